@@ -10,13 +10,18 @@ import { ISOLATED, LONG, MACHINE, MEDIUM, SEEDED, SLOW } from './tools/test/tier
 // Workers and every process that a test starts share Node's default compile cache.
 process.env.NODE_COMPILE_CACHE ??= join(tmpdir(), 'node-compile-cache');
 // A developer's own endpoint must not receive the tests' memories.
-for (const name of Object.keys(process.env)) if (/^SKEIN_(?:EMBEDDINGS_|RERANKER)/.test(name)) delete process.env[name];
+for (const name of Object.keys(process.env)) {
+  if (/^SKEIN_(?:EMBEDDINGS_|RERANKER)/.test(name)) delete process.env[name];
+}
 
 const globalSetup = './test/support/build.ts';
 const PROJECT_ORDER = ['chaos', 'isolated', 'slow', 'medium', 'system', 'unit'];
 const UNRECORDED = 1e6; // seconds
 
-/** A long file that started last would leave the other workers idle. A project's files stay together, so that they share workers. */
+/**
+ * A long file that started last would leave the other workers idle. A project's files stay
+ * together, so that they share workers.
+ */
 class LongestFirst extends BaseSequencer {
   override sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const durations = readDurations();
@@ -30,17 +35,20 @@ class LongestFirst extends BaseSequencer {
 
 export default defineConfig({
   test: {
-    // Node loads the sources itself, from its compile cache: no transform, and calls between modules are not indirect.
+    // Node loads the sources itself, from its compile cache: no transform, and calls between
+    // modules are not indirect.
     experimental: { viteModuleRunner: false, nodeLoader: false },
     execArgv: ['--conditions=skein-source'],
-    setupFiles: ['./src/runtime/embedded/schema-library.ts', './test/set-up.ts'], // tests of contracts have no runtime of their own
+    // Tests of contracts have no runtime of their own.
+    setupFiles: ['./src/runtime/embedded/schema-library.ts', './test/set-up.ts'],
     globalSetup: './test/support/shared-servers.ts',
     maxWorkers: 2, // tools/test.ts gives the longer tiers more, because their tests often wait
     maxConcurrency: 2, // within a file: each concurrent test starts processes of its own
     sequence: { sequencer: LongestFirst },
     expect: { poll: { timeout: 30_000 } }, // generous, because speed belongs in benchmarks
     reporters: ['default', './tools/test/recorder.ts', './tools/test/closing-line.ts'],
-    // Without `isolate` the files of a worker share one module graph: a graph for each file was an eighth of the time.
+    // Without `isolate` the files of a worker share one module graph: a graph for each file was an
+    // eighth of the time.
     projects: [
       {
         extends: true,

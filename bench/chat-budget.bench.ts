@@ -1,6 +1,7 @@
 /**
- * The throughput of chats under an ample budget, against the same fleet without one, embedded and on one node with PostgreSQL,
- * which must be installed. The model answers at once, so nothing hides the cost of a reservation. The two fleets take turns.
+ * The throughput of chats under an ample budget, against the same fleet without one, embedded and
+ * on one node with PostgreSQL, which must be installed. The model answers at once, so nothing hides
+ * the cost of a reservation. The two fleets take turns.
  */
 import { randomUUID } from 'node:crypto';
 import { chmodSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
@@ -29,14 +30,21 @@ export default async function chatBudgetBench(): Promise<readonly Measurement[]>
   const postgres = await startPostgres(join(top, 'data'));
   const store = `postgres://postgres@127.0.0.1:${postgres.ports[0]}/postgres`;
   try {
-    return [await compare('embedded', top, {}), await compare('with PostgreSQL', top, { store, partitions: 2 })];
+    return [
+      await compare('embedded', top, {}),
+      await compare('with PostgreSQL', top, { store, partitions: 2 }),
+    ];
   } finally {
     await postgres.stop();
     rmSync(top, { recursive: true, force: true });
   }
 }
 
-async function compare(place: string, top: string, options: OpenFleetOptions): Promise<Measurement> {
+async function compare(
+  place: string,
+  top: string,
+  options: OpenFleetOptions,
+): Promise<Measurement> {
   const desks: Desk[] = [];
   const samples: number[][] = [[], []];
   try {
@@ -45,7 +53,9 @@ async function compare(place: string, top: string, options: OpenFleetOptions): P
     }
     for (const desk of desks) await desk.measure(); // warm-up
     for (let round = 0; round < ROUNDS; round++) {
-      for (const index of round % 2 === 0 ? [0, 1] : [1, 0]) samples[index]!.push(await desks[index]!.measure());
+      for (const index of round % 2 === 0 ? [0, 1] : [1, 0]) {
+        samples[index]!.push(await desks[index]!.measure());
+      }
     }
   } finally {
     await Promise.all(desks.map((desk) => desk.close()));
@@ -61,11 +71,19 @@ async function compare(place: string, top: string, options: OpenFleetOptions): P
 }
 
 async function openDesk(hasBudget: boolean, options: OpenFleetOptions): Promise<Desk> {
-  const support = chatAgent('support', { model: scriptedModel() }, { price, ...(hasBudget && { budget: { usd: 1000 } }) });
-  const app = await fleet({ name: hasBudget ? 'limited' : 'unlimited', agents: [support] }).open(options);
+  const support = chatAgent(
+    'support',
+    { model: scriptedModel() },
+    { price, ...(hasBudget && { budget: { usd: 1000 } }) },
+  );
+  const app = await fleet({ name: hasBudget ? 'limited' : 'unlimited', agents: [support] }).open(
+    options,
+  );
   const talk = async (): Promise<void> => {
     const user = app.forUser(randomUUID());
-    for (let turn = 0; turn < TURNS; turn++) await user.call(support.contract, { chat: 'main', text: '60 tokens' });
+    for (let turn = 0; turn < TURNS; turn++) {
+      await user.call(support.contract, { chat: 'main', text: '60 tokens' });
+    }
   };
   return {
     async measure() {

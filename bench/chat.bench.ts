@@ -1,7 +1,8 @@
 /**
- * A chat server on `skein/ai-sdk`, with a budget, against the same AI SDK without Skein. Each is a process of its own with a model that
- * answers at once, and this process reads their server-sent events over loopback. Storage is the growth of the state directory
- * over the 20 turns around a turn, so it includes what is written only now and then.
+ * A chat server on `skein/ai-sdk`, with a budget, against the same AI SDK without Skein. Each is a
+ * process of its own with a model that answers at once, and this process reads their server-sent
+ * events over loopback. Storage is the growth of the state directory over the 20 turns around a
+ * turn, so it includes what is written only now and then.
  */
 import { spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
@@ -29,9 +30,13 @@ interface Answer {
   readonly endedAt: number;
 }
 
-export default async function chatBench({ rounds = 41, streams = 1_000, tokens = 200, early = 20, late = 200 } = {}): Promise<
-  readonly Measurement[]
-> {
+export default async function chatBench({
+  rounds = 41,
+  streams = 1_000,
+  tokens = 200,
+  early = 20,
+  late = 200,
+} = {}): Promise<readonly Measurement[]> {
   compiled();
   const top = mkdtempSync(join(process.env.BENCH_DIRECTORY ?? '/var/tmp', 'skein-chat-'));
   const servers: Server[] = [];
@@ -46,16 +51,23 @@ export default async function chatBench({ rounds = 41, streams = 1_000, tokens =
     return servers.at(-1)!;
   };
 
-  const underLoad = async (kind: string): Promise<{ readonly mb: number; readonly rate: number }> => {
+  const underLoad = async (
+    kind: string,
+  ): Promise<{ readonly mb: number; readonly rate: number }> => {
     const server = await start(kind, 'load');
-    const answers = await Promise.all(Array.from({ length: streams }, () => sendTurn(server, randomUUID(), tokens, 'paced')));
+    const answers = await Promise.all(
+      Array.from({ length: streams }, () => sendTurn(server, randomUUID(), tokens, 'paced')),
+    );
     const { mb, startedAt } = (await (await fetch(`http://127.0.0.1:${server.port}`)).json()) as {
       mb: number;
       startedAt: number;
     };
     const began = startedAt - performance.timeOrigin;
     await server.stop();
-    return { mb, rate: median(answers.map(({ endedAt }) => ((tokens - 1) * 1000) / (endedAt - began))) };
+    return {
+      mb,
+      rate: median(answers.map(({ endedAt }) => ((tokens - 1) * 1000) / (endedAt - began))),
+    };
   };
 
   try {
@@ -65,7 +77,11 @@ export default async function chatBench({ rounds = 41, streams = 1_000, tokens =
     const syncs: number[] = [];
     for (let round = -WARM_UP; round < rounds; round++) {
       const ms: number[] = [];
-      for (const server of pair) ms.push(await sendTurn(server, 'first', 10).then(({ sentAt, firstAt }) => firstAt - sentAt));
+      for (const server of pair) {
+        ms.push(
+          await sendTurn(server, 'first', 10).then(({ sentAt, firstAt }) => firstAt - sentAt),
+        );
+      }
       if (round < 0) continue;
       ours.push(ms[0]!);
       plain.push(ms[1]!);
@@ -81,10 +97,18 @@ export default async function chatBench({ rounds = 41, streams = 1_000, tokens =
       [early, late],
       early,
     );
-    const baselineWithoutSkein = (samples: readonly number[]) => ({ name: 'without Skein', samples });
+    const baselineWithoutSkein = (samples: readonly number[]) => ({
+      name: 'without Skein',
+      samples,
+    });
     const load = `${streams.toLocaleString('en-US')} streams of 50 tokens a second`;
     return [
-      { name: 'Time to the first token', unit: 'ms', samples: ours, baseline: baselineWithoutSkein(plain) },
+      {
+        name: 'Time to the first token',
+        unit: 'ms',
+        samples: ours,
+        baseline: baselineWithoutSkein(plain),
+      },
       {
         name: 'What Skein adds to it, beyond one disk sync',
         unit: 'ms',
@@ -119,11 +143,27 @@ export default async function chatBench({ rounds = 41, streams = 1_000, tokens =
   }
 }
 
-async function sendTurn({ port }: Server, chat: string, tokens: number, how = 'at once'): Promise<Answer> {
-  const message = { id: randomUUID(), role: 'user', parts: [{ type: 'text', text: `${tokens} tokens, ${how}` }] };
+async function sendTurn(
+  { port }: Server,
+  chat: string,
+  tokens: number,
+  how = 'at once',
+): Promise<Answer> {
+  const message = {
+    id: randomUUID(),
+    role: 'user',
+    parts: [{ type: 'text', text: `${tokens} tokens, ${how}` }],
+  };
   const sentAt = performance.now();
-  const sent = request({ host: '127.0.0.1', port, method: 'POST', headers: { 'content-type': 'application/json' } });
-  const [response] = (await once(sent.end(JSON.stringify({ id: chat, message })), 'response')) as [IncomingMessage];
+  const sent = request({
+    host: '127.0.0.1',
+    port,
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+  });
+  const [response] = (await once(sent.end(JSON.stringify({ id: chat, message })), 'response')) as [
+    IncomingMessage,
+  ];
   let text = '';
   let firstAt = 0;
   response.setEncoding('utf8').on('data', (chunk: string) => {
@@ -132,7 +172,9 @@ async function sendTurn({ port }: Server, chat: string, tokens: number, how = 'a
   });
   await once(response, 'end');
   const endedAt = performance.now();
-  if (text.split('"text-delta"').length - 1 !== tokens) throw new Error(`an answer lacks tokens: ${text.slice(-300)}`);
+  if (text.split('"text-delta"').length - 1 !== tokens) {
+    throw new Error(`an answer lacks tokens: ${text.slice(-300)}`);
+  }
   return { sentAt, firstAt, endedAt };
 }
 

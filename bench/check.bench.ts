@@ -1,7 +1,8 @@
 /**
- * What `skein check` costs on real commits, beside one plain run of the same checks. It uses the `skein` on PATH and the
- * repositories that the file in SKEIN_CHECK_SET describes (see check/repository-set.ts). If SKEIN_CHECK_RESULTS names a folder,
- * each commit's result is kept there and not measured again.
+ * What `skein check` costs on real commits, beside one plain run of the same checks. It uses the
+ * `skein` on PATH and the repositories that the file in SKEIN_CHECK_SET describes (see
+ * check/repository-set.ts). If SKEIN_CHECK_RESULTS names a folder, each commit's result is kept
+ * there and not measured again.
  */
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
@@ -17,14 +18,22 @@ import {
 } from './check/measure-commit.ts';
 import { readRepositorySet, type Repository } from './check/repository-set.ts';
 
-type Row = CommitResult & { readonly repository: Repository; readonly commit: string; readonly baseCached?: WithCachedBase };
+type Row = CommitResult & {
+  readonly repository: Repository;
+  readonly commit: string;
+  readonly baseCached?: WithCachedBase;
+};
 
 /** What the targets allow for Skein's own processes. */
 const FIXED_SECONDS = 3;
 
 export default async function checkBench(): Promise<readonly Measurement[]> {
   const { SKEIN_CHECK_SET: file, SKEIN_CHECK_RESULTS: kept } = process.env;
-  if (file === undefined) throw new Error('set SKEIN_CHECK_SET to a list of repositories: see bench/check/repository-set.ts');
+  if (file === undefined) {
+    throw new Error(
+      'set SKEIN_CHECK_SET to a list of repositories: see bench/check/repository-set.ts',
+    );
+  }
   const { path, repositories } = readRepositorySet(resolve(file));
   const env = { ...process.env, PATH: [...path, process.env.PATH].join(delimiter) };
   const scratch = mkdtempSync(join(tmpdir(), 'skein-bench-'));
@@ -42,7 +51,9 @@ export default async function checkBench(): Promise<readonly Measurement[]> {
     const measured = await onEachCore(
       commits.toSorted((a, b) => a.index - b.index),
       async ({ repository, commit }) => {
-        const result = await saved(`${commit}.json`, () => measureCommit(repository, commit, scratch, env));
+        const result = await saved(`${commit}.json`, () =>
+          measureCommit(repository, commit, scratch, env),
+        );
         console.error(`${repository.name} ${commit.slice(0, 9)}: ${describe(result)}`);
         return { ...result, repository, commit };
       },
@@ -50,13 +61,19 @@ export default async function checkBench(): Promise<readonly Measurement[]> {
     // Elapsed time needs an idle machine.
     const repeats: Repeat[] = [];
     for (const { repository, commit, cpu } of measured) {
-      if (cpu !== undefined) repeats.push(await saved(`${commit}.repeat`, () => repeatCheck(repository, commit, env)));
+      if (cpu !== undefined) {
+        repeats.push(await saved(`${commit}.repeat`, () => repeatCheck(repository, commit, env)));
+      }
     }
     const rows = await onEachCore(measured, async (row): Promise<Row> => {
       const { repository, commit, cpu } = row;
       if (cpu === undefined) return row;
-      const baseCached = await saved(`${commit}.warm`, () => measureWithCachedBase(repository, commit, scratch, env));
-      console.error(`${repository.name} ${commit.slice(0, 9)} with the base cached: ${JSON.stringify(baseCached)}`);
+      const baseCached = await saved(`${commit}.warm`, () =>
+        measureWithCachedBase(repository, commit, scratch, env),
+      );
+      console.error(
+        `${repository.name} ${commit.slice(0, 9)} with the base cached: ${JSON.stringify(baseCached)}`,
+      );
       return { ...row, baseCached };
     });
     return figures(repositories, rows, repeats);
@@ -65,7 +82,9 @@ export default async function checkBench(): Promise<readonly Measurement[]> {
   }
 }
 
-/** CPU time does not count waiting, so each core takes a commit, but never two of one repository. */
+/**
+ * CPU time does not count waiting, so each core takes a commit, but never two of one repository.
+ */
 async function onEachCore<Item extends { readonly repository: Repository }, Result>(
   items: readonly Item[],
   job: (item: Item) => Promise<Result>,
@@ -103,7 +122,9 @@ function costWithCachedBase(rows: readonly Row[], changesTests: boolean): Measur
     {
       name: `CPU time beyond ${FIXED_SECONDS} s with the base cached, for ${found.length} commits ${kind}`,
       unit: 'plain runs',
-      samples: found.map(({ cpuSeconds, plain }) => Math.max(0, cpuSeconds - FIXED_SECONDS) / plain),
+      samples: found.map(
+        ({ cpuSeconds, plain }) => Math.max(0, cpuSeconds - FIXED_SECONDS) / plain,
+      ),
       target: { value: changesTests ? 2.3 : 1.3 },
     },
     { name: 'Their whole CPU time', unit: 's', samples: found.map(({ cpuSeconds }) => cpuSeconds) },
@@ -112,13 +133,21 @@ function costWithCachedBase(rows: readonly Row[], changesTests: boolean): Measur
   ];
 }
 
-function figures(repositories: readonly Repository[], rows: readonly Row[], repeats: readonly Repeat[]): Measurement[] {
-  const isJudged = ({ cpu, document }: Row): boolean => cpu !== undefined && document.unusable === undefined;
+function figures(
+  repositories: readonly Repository[],
+  rows: readonly Row[],
+  repeats: readonly Repeat[],
+): Measurement[] {
+  const isJudged = ({ cpu, document }: Row): boolean =>
+    cpu !== undefined && document.unusable === undefined;
   const working = repositories.filter(
-    (each) => each.flags === undefined && rows.every((row) => row.repository !== each || isJudged(row)),
+    (each) =>
+      each.flags === undefined && rows.every((row) => row.repository !== each || isJudged(row)),
   );
   const uncached = rows.flatMap(({ cpu }) => (cpu === undefined ? [] : cpu.uncached / cpu.plain));
-  const cached = rows.flatMap(({ cpu, baseCached }) => (cpu && baseCached ? baseCached.cpuSeconds / cpu.plain : []));
+  const cached = rows.flatMap(({ cpu, baseCached }) =>
+    cpu && baseCached ? baseCached.cpuSeconds / cpu.plain : [],
+  );
   const count = (name: string, found: readonly unknown[]): Measurement => ({
     name,
     unit: '',
@@ -141,9 +170,24 @@ function figures(repositories: readonly Repository[], rows: readonly Row[], repe
     ),
     ...costWithCachedBase(rows, false),
     ...costWithCachedBase(rows, true),
-    { name: 'The worst CPU time with the base cached', unit: 'plain runs', samples: [Math.max(...cached)], target: { value: 3 } },
-    { name: 'CPU time of a check, with nothing cached', unit: 'plain runs', samples: uncached, target: { value: 2.5 } },
-    { name: 'The worst of those', unit: 'plain runs', samples: [Math.max(...uncached)], target: { value: 4 } },
+    {
+      name: 'The worst CPU time with the base cached',
+      unit: 'plain runs',
+      samples: [Math.max(...cached)],
+      target: { value: 3 },
+    },
+    {
+      name: 'CPU time of a check, with nothing cached',
+      unit: 'plain runs',
+      samples: uncached,
+      target: { value: 2.5 },
+    },
+    {
+      name: 'The worst of those',
+      unit: 'plain runs',
+      samples: [Math.max(...uncached)],
+      target: { value: 4 },
+    },
     {
       name: 'Time for an unchanged tree',
       unit: 'ms',

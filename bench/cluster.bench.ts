@@ -1,6 +1,7 @@
 /**
- * A fleet on PostgreSQL. One node runs the pipeline of `peers` beside DBOS; then three nodes are compared with one, with handlers that
- * wait for I/O. Needs what `peers` needs, and `nats-server` on PATH.
+ * A fleet on PostgreSQL. One node runs the pipeline of `peers` beside DBOS; then three nodes are
+ * compared with one, with handlers that wait for I/O. Needs what `peers` needs, and `nats-server`
+ * on PATH.
  */
 import { compiled } from '../tools/bench/command.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
@@ -40,7 +41,11 @@ export default async function clusterBench(): Promise<readonly Measurement[]> {
   const one = await withNodes(bin, 1, measureNodes);
   const three = await withNodes(bin, 3, measureNodes);
   return [
-    { ...rowWithBaseline('Throughput of one node', 'items/s', 'itemsPerSecond'), better: 'higher', target: { ratio: 1 } },
+    {
+      ...rowWithBaseline('Throughput of one node', 'items/s', 'itemsPerSecond'),
+      better: 'higher',
+      target: { ratio: 1 },
+    },
     rowWithBaseline('Latency (p50)', 'ms', 'latencyMs'),
     rowWithBaseline('CPU time per item, with the server', 'ms', 'cpuMs'),
     { ...rowWithBaseline('Disk per item', 'kB', 'diskKb'), target: { ratio: 2 } },
@@ -53,7 +58,12 @@ export default async function clusterBench(): Promise<readonly Measurement[]> {
       baseline: { name: 'one node', samples: one.map(({ itemsPerSecond }) => itemsPerSecond) },
       target: { ratio: 2.5 },
     },
-    { name: 'Memory of the largest of them', unit: 'MB', samples: three.map(({ rssMb }) => rssMb), target: { value: 300 } },
+    {
+      name: 'Memory of the largest of them',
+      unit: 'MB',
+      samples: three.map(({ rssMb }) => rssMb),
+      target: { value: 300 },
+    },
     ...(await measureTransactions()),
   ];
 }
@@ -82,7 +92,9 @@ async function measureNodes(cluster: ClusterUrls, count: number): Promise<ScaleR
     };
   };
   for (let tries = 1; (await run(WARM_UP * count)).nodes < count; tries++) {
-    if (tries === WARM_UPS_MAX) throw new Error(`the partitions did not spread over ${count} nodes`);
+    if (tries === WARM_UPS_MAX) {
+      throw new Error(`the partitions did not spread over ${count} nodes`);
+    }
   }
   const rounds: ScaleRound[] = [];
   for (let round = 0; round < ROUNDS; round++) rounds.push(await run(BATCH * count));

@@ -1,6 +1,7 @@
 /**
- * The time of one `learnWithConsensus` beside that of a plain `learn` on the same member. The members run in this process with
- * separate state directories, and connect through three clustered NATS servers on loopback. Needs `nats-server`.
+ * The time of one `learnWithConsensus` beside that of a plain `learn` on the same member. The
+ * members run in this process with separate state directories, and connect through three clustered
+ * NATS servers on loopback. Needs `nats-server`.
  */
 import { copyFileSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -25,7 +26,12 @@ export default async function consensusBench(): Promise<readonly Measurement[]> 
     await sleep(ELECTION_MS);
     const measurements: Measurement[] = [];
     for (const [protocol, name, size] of GROUPS) {
-      const members = await openGroup(join(root, protocol), protocol, size, servers.map(({ url }) => url).join(','));
+      const members = await openGroup(
+        join(root, protocol),
+        protocol,
+        size,
+        servers.map(({ url }) => url).join(','),
+      );
       measurements.push(await measure(`${name}, ${size} members`, members[0]!));
       await closeAll(members);
     }
@@ -36,7 +42,12 @@ export default async function consensusBench(): Promise<readonly Measurement[]> 
   }
 }
 
-async function openGroup(root: string, protocol: ConsensusGroup['protocol'], size: number, nats: string): Promise<Memory[]> {
+async function openGroup(
+  root: string,
+  protocol: ConsensusGroup['protocol'],
+  size: number,
+  nats: string,
+): Promise<Memory[]> {
   const places = Array.from({ length: size }, (_, i) => ({
     home: join(root, `${i}`),
     realm: protocol,
@@ -47,7 +58,9 @@ async function openGroup(root: string, protocol: ConsensusGroup['protocol'], siz
   await closeAll(plain);
   const members: Memory[] = [];
   for (const place of places) {
-    if (members.length > 0) copyFileSync(join(places[0]!.home, 'realm.seed'), join(place.home, 'realm.seed'));
+    if (members.length > 0) {
+      copyFileSync(join(places[0]!.home, 'realm.seed'), join(place.home, 'realm.seed'));
+    }
     members.push(await openMemory({ ...place, nats, consensus }));
   }
   return members;
@@ -58,7 +71,12 @@ async function measure(name: string, memory: Memory): Promise<Measurement> {
   const samples: number[] = [];
   const plain: number[] = [];
   for (let round = 0; round < ROUNDS; round++) {
-    const fact = { text: `limit ${round} is 100`, subject: `limit ${round}`, relation: 'is', object: '100' };
+    const fact = {
+      text: `limit ${round} is 100`,
+      subject: `limit ${round}`,
+      relation: 'is',
+      object: '100',
+    };
     await sleep(150); // the last round's syncs end
     plain.push(await timed(() => memory.learn(fact)));
     samples.push(await timed(() => memory.learnWithConsensus(fact)));

@@ -1,6 +1,7 @@
 /**
- * Whether the console's views of a fleet depend on its history: the requests of each view over 1,000,000 messages, against the same
- * over 10,000. A real fleet writes both stores, which takes minutes, so they are kept in `skein-console-bench` for the next run.
+ * Whether the console's views of a fleet depend on its history: the requests of each view over
+ * 1,000,000 messages, against the same over 10,000. A real fleet writes both stores, which takes
+ * minutes, so they are kept in `skein-console-bench` for the next run.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -22,7 +23,8 @@ const VIEWS: Readonly<Record<string, View>> = {
     if (items.length !== 50) throw new Error(`the first page has ${items.length} messages`);
   },
   'A filter that matches nothing': (get) => Promise.all([get('/messages?state=failed'), get('')]),
-  'A timeline, by idempotency key': (get, key) => Promise.all([get(`/messages/${key}/timeline`), get('')]),
+  'A timeline, by idempotency key': (get, key) =>
+    Promise.all([get(`/messages/${key}/timeline`), get('')]),
 };
 
 export default function consoleBench(): Promise<readonly Measurement[]> {
@@ -33,7 +35,9 @@ export async function compareViews(small: number, large: number): Promise<Measur
   const bin = compiled();
   const homes = [await populatedHome(small), await populatedHome(large)];
   const servers = homes.map((home) =>
-    spawn(process.execPath, [bin, 'console', '--home', home, '--json'], { stdio: ['ignore', 'pipe', 'inherit'] }),
+    spawn(process.execPath, [bin, 'console', '--home', home, '--json'], {
+      stdio: ['ignore', 'pipe', 'inherit'],
+    }),
   );
   try {
     const [getSmall, getLarge] = (await Promise.all(servers.map(clientOf))) as [Get, Get];
@@ -68,7 +72,11 @@ async function populatedHome(count: number): Promise<string> {
   if (existsSync(marker)) return home;
   rmSync(top, { recursive: true, force: true });
   mkdirSync(top, { recursive: true });
-  const { exitCode, stderr } = await run([process.execPath, FLEET, home, 'fill', '0', String(count)], top, process.env);
+  const { exitCode, stderr } = await run(
+    [process.execPath, FLEET, home, 'fill', '0', String(count)],
+    top,
+    process.env,
+  );
   if (exitCode !== 0) throw new Error(`filling ${home} exited with ${exitCode}: ${stderr}`);
   writeFileSync(marker, '');
   return home;
@@ -95,6 +103,8 @@ async function clientOf(server: ChildProcess): Promise<Get> {
 /** The keys are spread over the whole history. */
 async function meanMs(view: View, get: Get, count: number): Promise<number> {
   const began = performance.now();
-  for (let i = 0; i < OPENS_PER_ROUND; i++) await view(get, `item-${Math.floor((count * i) / OPENS_PER_ROUND)}`);
+  for (let i = 0; i < OPENS_PER_ROUND; i++) {
+    await view(get, `item-${Math.floor((count * i) / OPENS_PER_ROUND)}`);
+  }
   return (performance.now() - began) / OPENS_PER_ROUND;
 }

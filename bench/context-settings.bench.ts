@@ -1,6 +1,7 @@
 /**
- * What the model agent's settings `map` and `prune` do to the prompt tokens that a real llama-server processes. The replies are scripted.
- * Each arm has a fresh server with one slot and runs one task at a time. Needs llama-server and the full sandbox.
+ * What the model agent's settings `map` and `prune` do to the prompt tokens that a real
+ * llama-server processes. The replies are scripted. Each arm has a fresh server with one slot and
+ * runs one task at a time. Needs llama-server and the full sandbox.
  */
 import { withLlamaServer } from '../examples/cost/llama-server.ts';
 import { recordRun } from '../examples/cost/record-run.ts';
@@ -17,9 +18,17 @@ interface Tokens {
 const CACHE_READ_PRICE = 0.1; // of the input price
 
 /** `first` are calls that the model makes before those of its task. */
-async function run(name: string, tasks: readonly ScriptedTask[], context: object, first: readonly Reply[] = []): Promise<Tokens> {
+async function run(
+  name: string,
+  tasks: readonly ScriptedTask[],
+  context: object,
+  first: readonly Reply[] = [],
+): Promise<Tokens> {
   const attempts = await recordRun(
-    tasks.map((task) => ({ ...task, attempts: task.attempts.map((calls) => [...first, ...calls]) })),
+    tasks.map((task) => ({
+      ...task,
+      attempts: task.attempts.map((calls) => [...first, ...calls]),
+    })),
     context,
   );
   assertChecksPassed(attempts);
@@ -29,9 +38,15 @@ async function run(name: string, tasks: readonly ScriptedTask[], context: object
   return { name, uncached: processed, all: sent };
 }
 
-const priced = ({ uncached, all }: Tokens): number => uncached + (all - uncached) * CACHE_READ_PRICE;
+const priced = ({ uncached, all }: Tokens): number =>
+  uncached + (all - uncached) * CACHE_READ_PRICE;
 
-function row(what: string, of: (tokens: Tokens) => number, ours: Tokens, baseline: Tokens): Measurement {
+function row(
+  what: string,
+  of: (tokens: Tokens) => number,
+  ours: Tokens,
+  baseline: Tokens,
+): Measurement {
   return {
     name: `${what}: ${ours.name}`,
     unit: '',

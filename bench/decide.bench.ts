@@ -1,27 +1,53 @@
 /**
- * The decision blocks against the simple alternatives, on generated problems. Every figure is a count that depends only on the seeds.
- * Regret is the expected number of successes that were missed, with five arms.
+ * The decision blocks against the simple alternatives, on generated problems. Every figure is a
+ * count that depends only on the seeds. Regret is the expected number of successes that were
+ * missed, with five arms.
  */
 import { kellySizer, plan, type PlanProblem } from '../src/features/decide/core/index.ts';
 import { seededRandom } from '../src/core/kernel/index.ts';
 import { linUcbPlayer, thompsonPlayer } from '../test/features/decide/players.ts';
-import { bestMean, blocks, epsilonGreedy, gripper, type Player, range, regret } from '../test/features/decide/problems.ts';
+import {
+  bestMean,
+  blocks,
+  epsilonGreedy,
+  gripper,
+  type Player,
+  range,
+  regret,
+} from '../test/features/decide/problems.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 
 const SEEDS = range(15).map(String);
 const ROUNDS = 10_000;
 const BETS = 2_000;
 
-function bandit(name: string, kind: 'fixed' | 'linear', ours: () => Player, greedy: () => Player): Measurement {
-  const samples = (player: () => Player): number[] => SEEDS.map((seed) => regret(player(), ROUNDS, seed, kind).at(-1)!);
-  const baseline = { name: 'ε-greedy, ε = 0.1', samples: samples(() => epsilonGreedy(5, greedy())) };
-  return { name: `Regret of ${name} after 10,000 rounds`, unit: '', samples: samples(ours), baseline, target: { ratio: 1 } };
+function bandit(
+  name: string,
+  kind: 'fixed' | 'linear',
+  ours: () => Player,
+  greedy: () => Player,
+): Measurement {
+  const samples = (player: () => Player): number[] =>
+    SEEDS.map((seed) => regret(player(), ROUNDS, seed, kind).at(-1)!);
+  const baseline = {
+    name: 'ε-greedy, ε = 0.1',
+    samples: samples(() => epsilonGreedy(5, greedy())),
+  };
+  return {
+    name: `Regret of ${name} after 10,000 rounds`,
+    unit: '',
+    samples: samples(ours),
+    baseline,
+    target: { ratio: 1 },
+  };
 }
 
 function search(name: string, problem: PlanProblem): Measurement {
   const guided = plan(problem);
   const blind = plan({ ...problem, heuristic: 'none', maxStates: 1_000_000 });
-  if (!guided.found || !blind.found || guided.cost !== blind.cost) throw new Error(`the two plans for ${name} differ`);
+  if (!guided.found || !blind.found || guided.cost !== blind.cost) {
+    throw new Error(`the two plans for ${name} differ`);
+  }
   return {
     name: `States that \`plan\` expands for ${name}`,
     unit: '',
@@ -31,7 +57,10 @@ function search(name: string, problem: PlanProblem): Measurement {
   };
 }
 
-/** The wealth after even-money bets that win with the probability `chance`, with at most 20 % staked on each. */
+/**
+ * The wealth after even-money bets that win with the probability `chance`, with at most 20 % staked
+ * on each.
+ */
 function sizing(chance: number): Measurement {
   const sizer = kellySizer({ min: 0, max: 0.2 });
   const growth = (isLearned: boolean): number[] =>

@@ -1,6 +1,7 @@
 /**
- * How long a diff takes to become usable in Chromium: from opening the task, in a console that has just loaded, until its first lines
- * are highlighted and a click on one has opened a comment. Every line of the files has a one-character edit.
+ * How long a diff takes to become usable in Chromium: from opening the task, in a console that has
+ * just loaded, until its first lines are highlighted and a click on one has opened a comment. Every
+ * line of the files has a one-character edit.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -14,26 +15,45 @@ import { urlOf } from './console.bench.ts';
 const ROUNDS = 7;
 /** By task: the number of files, and the removed and added lines of each. */
 const CHANGES = { small: [1, 500], long: [1, 5000], few: [5, 100], many: [50, 100] } as const;
-const AGENT = 'sh:for f in "$(echo "$SKEIN_TASK" | head -1)"-*.js; do sed "s/+ 1;/+ 2;/" "$f" > edited; mv edited "$f"; done';
+const AGENT =
+  'sh:for f in "$(echo "$SKEIN_TASK" | head -1)"-*.js; do sed "s/+ 1;/+ 2;/" "$f" > edited; mv edited "$f"; done';
 
 export default function diffBench(): Promise<readonly Measurement[]> {
   return compareDiffs([compiled()], ROUNDS);
 }
 
 /** `skein` has Node's arguments for the CLI. */
-export async function compareDiffs(skein: readonly string[], rounds: number): Promise<Measurement[]> {
+export async function compareDiffs(
+  skein: readonly string[],
+  rounds: number,
+): Promise<Measurement[]> {
   const top = mkdtempSync(join(process.env.BENCH_DIRECTORY ?? '/var/tmp', 'skein-diff-bench-'));
   await makeChanges(top, skein);
   const browser = await openBrowser();
-  const server = spawn(process.execPath, [...skein, 'console', '--json'], { cwd: top, stdio: ['ignore', 'pipe', 'inherit'] });
+  const server = spawn(process.execPath, [...skein, 'console', '--json'], {
+    cwd: top,
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
   try {
     const url = await urlOf(server);
-    const samples: Record<keyof typeof CHANGES, number[]> = { small: [], long: [], few: [], many: [] };
+    const samples: Record<keyof typeof CHANGES, number[]> = {
+      small: [],
+      long: [],
+      few: [],
+      many: [],
+    };
     // The first round warms up.
     for (let round = 0; round <= rounds; round++) {
-      for (const [task, times] of Object.entries(samples)) times.push(await usableMs(browser, url, task));
+      for (const [task, times] of Object.entries(samples)) {
+        times.push(await usableMs(browser, url, task));
+      }
     }
-    const compare = (name: string, large: number[], baseline: string, small: number[]): Measurement => ({
+    const compare = (
+      name: string,
+      large: number[],
+      baseline: string,
+      small: number[],
+    ): Measurement => ({
       name,
       unit: 'ms',
       samples: large.slice(1),
@@ -41,8 +61,18 @@ export async function compareDiffs(skein: readonly string[], rounds: number): Pr
       target: { ratio: 2 },
     });
     return [
-      compare('A diff of 5,000 lines in one file is usable', samples.long, '500 lines', samples.small),
-      compare('A diff of 5,000 lines in 50 files is usable', samples.many, '500 lines in 5 files', samples.few),
+      compare(
+        'A diff of 5,000 lines in one file is usable',
+        samples.long,
+        '500 lines',
+        samples.small,
+      ),
+      compare(
+        'A diff of 5,000 lines in 50 files is usable',
+        samples.many,
+        '500 lines in 5 files',
+        samples.few,
+      ),
     ];
   } finally {
     server.kill();
@@ -53,7 +83,10 @@ export async function compareDiffs(skein: readonly string[], rounds: number): Pr
 
 async function makeChanges(top: string, skein: readonly string[]): Promise<void> {
   for (const [task, [files, lines]] of Object.entries(CHANGES)) {
-    const text = Array.from({ length: lines / 2 }, (_, n) => `export function price${n}(n) { return n * ${n} + 1; }\n`).join('');
+    const text = Array.from(
+      { length: lines / 2 },
+      (_, n) => `export function price${n}(n) { return n * ${n} + 1; }\n`,
+    ).join('');
     for (let file = 0; file < files; file++) writeFileSync(join(top, `${task}-${file}.js`), text);
   }
   for (const args of [
@@ -66,7 +99,17 @@ async function makeChanges(top: string, skein: readonly string[]): Promise<void>
     execFileSync('git', args.split(' '), { cwd: top });
   }
   const tasks = Object.keys(CHANGES).flatMap((task) => ['-m', task]);
-  const command = [process.execPath, ...skein, 'run', ...tasks, '--agent', AGENT, '--check', 'true', '--no-sandbox'];
+  const command = [
+    process.execPath,
+    ...skein,
+    'run',
+    ...tasks,
+    '--agent',
+    AGENT,
+    '--check',
+    'true',
+    '--no-sandbox',
+  ];
   const { exitCode, stdout, stderr } = await run(command, top, process.env);
   if (exitCode !== 0) throw new Error(`skein run exited with ${exitCode}: ${stdout}${stderr}`);
 }

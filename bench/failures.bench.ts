@@ -1,8 +1,18 @@
-/** What failures and long handlers cost: the latency of healthy messages beside poison messages, and a loop of durable waits. */
+/**
+ * What failures and long handlers cost: the latency of healthy messages beside poison messages, and
+ * a loop of durable waits.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { agent, type Agent, defineContract, fleet, type RunningFleet, Type } from '../src/entry/index.ts';
+import {
+  agent,
+  type Agent,
+  defineContract,
+  fleet,
+  type RunningFleet,
+  Type,
+} from '../src/entry/index.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 
 const ROUNDS = 5;
@@ -23,7 +33,10 @@ const loop = agent('loop', { offers: [Loop] }, async ({ waits }, ctx) => {
   for (let i = 0; i < waits; i++) await ctx.sleep(1);
 });
 
-async function withFleet(one: Agent, measure: (app: RunningFleet) => Promise<number>): Promise<number> {
+async function withFleet(
+  one: Agent,
+  measure: (app: RunningFleet) => Promise<number>,
+): Promise<number> {
   const home = mkdtempSync(join(process.env.BENCH_DIRECTORY ?? '/var/tmp', 'skein-failures-'));
   const app = await fleet({ name: 'bench', agents: [one], onAlert: () => {} }).open({ home });
   try {
@@ -44,7 +57,11 @@ async function healthyP99(app: RunningFleet, hasPoison: boolean): Promise<number
     const isPoison = hasPoison && n % 10 === 0;
     const sent = performance.now();
     const job = { n, isPoison };
-    calls.push(isPoison ? app.send(Job, job) : app.call(Job, job).then(() => latencies.push(performance.now() - sent)));
+    calls.push(
+      isPoison
+        ? app.send(Job, job)
+        : app.call(Job, job).then(() => latencies.push(performance.now() - sent)),
+    );
   }
   await Promise.all(calls);
   return latencies.toSorted((a, b) => a - b)[Math.floor(latencies.length * 0.99)]!;

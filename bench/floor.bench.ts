@@ -1,4 +1,7 @@
-/** The pipeline of `peers` on Skein, beside the least that a durable, auditable pipeline must do. Needs only Linux. */
+/**
+ * The pipeline of `peers` on Skein, beside the least that a durable, auditable pipeline must do.
+ * Needs only Linux.
+ */
 import { compiled } from '../tools/bench/command.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 import { measure, type Round } from './peers/round.ts';

@@ -1,6 +1,7 @@
 /**
- * Finds how many function members commit together. An embedded fleet grows through the sizes in `BENCH_FUNCTIONS`, and runs one
- * action with default options at each, until one is aborted. One other process serves all functions, and counts their commits.
+ * Finds how many function members commit together. An embedded fleet grows through the sizes in
+ * `BENCH_FUNCTIONS`, and runs one action with default options at each, until one is aborted. One
+ * other process serves all functions, and counts their commits.
  */
 import { fork } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
@@ -23,7 +24,9 @@ export default async function functionMembersBench(): Promise<readonly Measureme
   const Switch = defineContract(SWITCH, Type.Object({}));
   const idle = agent('idle', { inputs: [defineContract('tick', Type.Object({}))] }, () => {});
   const app = await fleet({ name: 'bench', agents: [idle] }).open({ home });
-  const server = fork(join(import.meta.dirname, 'function-members', 'server.ts'), [await app.mesh.publicKey()]);
+  const server = fork(join(import.meta.dirname, 'function-members', 'server.ts'), [
+    await app.mesh.publicKey(),
+  ]);
   const reply = async (): Promise<number> => Number((await once(server, 'message'))[0]);
 
   try {
@@ -50,12 +53,30 @@ export default async function functionMembersBench(): Promise<readonly Measureme
       if (committed === size) largest = size;
       const label = `${size.toLocaleString('en-US')} functions`;
       rows.push(
-        { name: `${label}: did not commit`, unit: '', samples: [size - committed], target: { value: 0 } },
-        { name: `${label}: inside the window`, unit: '%', better: 'higher', samples: [(100 * counts.insideWindow) / size] },
+        {
+          name: `${label}: did not commit`,
+          unit: '',
+          samples: [size - committed],
+          target: { value: 0 },
+        },
+        {
+          name: `${label}: inside the window`,
+          unit: '%',
+          better: 'higher',
+          samples: [(100 * counts.insideWindow) / size],
+        },
         { name: `${label}: time to T`, unit: 'ms', samples: [at! - startedAt] },
       );
     }
-    return [...rows, { name: 'Largest size at which all committed', unit: '', better: 'higher', samples: [largest] }];
+    return [
+      ...rows,
+      {
+        name: 'Largest size at which all committed',
+        unit: '',
+        better: 'higher',
+        samples: [largest],
+      },
+    ];
   } finally {
     server.kill();
     await app.close();

@@ -1,8 +1,9 @@
 /**
- * Whether a fleet's costs depend on its history: reopening, memory and `skein explain` after 1,000,000 messages, against the same
- * after 100,000. Also the memory of 100,000 handlers that wait for a signal, and the costs with a retention after 500,000
- * messages. `BENCH_MESSAGES=N` measures only the latter, after N messages. `BENCH_ONLY=chat,steps,messages,memories` measures
- * those parts of `growth/tenfold.ts` instead.
+ * Whether a fleet's costs depend on its history: reopening, memory and `skein explain` after
+ * 1,000,000 messages, against the same after 100,000. Also the memory of 100,000 handlers that wait
+ * for a signal, and the costs with a retention after 500,000 messages. `BENCH_MESSAGES=N` measures
+ * only the latter, after N messages. `BENCH_ONLY=chat,steps,messages,memories` measures those parts
+ * of `growth/tenfold.ts` instead.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -28,7 +29,9 @@ export default async function growthBench(): Promise<readonly Measurement[]> {
   const top = mkdtempSync(join(process.env.BENCH_DIRECTORY ?? '/var/tmp', 'skein-growth-'));
   const node = async (...args: (string | number)[]): Promise<Ran> => {
     const ran = await run([process.execPath, ...args.map(String)], top, process.env);
-    if (ran.exitCode !== 0) throw new Error(`${args.join(' ')} exited with ${ran.exitCode}: ${ran.stdout}${ran.stderr}`);
+    if (ran.exitCode !== 0) {
+      throw new Error(`${args.join(' ')} exited with ${ran.exitCode}: ${ran.stdout}${ran.stderr}`);
+    }
     return ran;
   };
   const phase = async (home: string, ...args: (string | number)[]): Promise<PhaseResult> =>
@@ -38,7 +41,13 @@ export default async function growthBench(): Promise<readonly Measurement[]> {
     const probes: Probe[] = [];
     for (let round = 0; round < ROUNDS; round++) {
       const opened = await phase('history', 'open');
-      const { wallMs } = await node(bin, 'explain', `item-${to / 2 + round}`, '--home', join(top, 'history'));
+      const { wallMs } = await node(
+        bin,
+        'explain',
+        `item-${to / 2 + round}`,
+        '--home',
+        join(top, 'history'),
+      );
       probes.push({ ...opened, explainMs: wallMs });
     }
     return probes;
@@ -63,8 +72,18 @@ export default async function growthBench(): Promise<readonly Measurement[]> {
       growthRow('Reopening', 'ms', 'openMs'),
       growthRow('Memory once reopened', 'MB', 'rssMb'),
       growthRow('`skein explain`', 'ms', 'explainMs'),
-      { name: 'Memory with 100,000 waiting handlers', unit: 'MB', samples: [started.rssMb], target: { value: 300 } },
-      { name: 'The same once reopened', unit: 'MB', samples: [reopened.rssMb], target: { value: 300 } },
+      {
+        name: 'Memory with 100,000 waiting handlers',
+        unit: 'MB',
+        samples: [started.rssMb],
+        target: { value: 300 },
+      },
+      {
+        name: 'The same once reopened',
+        unit: 'MB',
+        samples: [reopened.rssMb],
+        target: { value: 300 },
+      },
       ...(await measureRetention(node, top, bin, RETAINED)),
     ];
   } finally {

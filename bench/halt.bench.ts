@@ -1,6 +1,7 @@
 /**
- * How quickly a halt from another process takes effect: on 30,000 members that wait for their target time, and on the programs
- * of a host whose event loop hangs. Baseline in the same run: writing the halt durably, which every halt has to wait for.
+ * How quickly a halt from another process takes effect: on 30,000 members that wait for their
+ * target time, and on the programs of a host whose event loop hangs. Baseline in the same run:
+ * writing the halt durably, which every halt has to wait for.
  */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
@@ -13,7 +14,9 @@ import type { Measurement } from '../tools/bench/measurement.ts';
 import type { CommitSummary, Parked } from './halt/agents.ts';
 
 const AGENTS = 30_000;
-const HALTS = 30; // with the resumes 60 orders in half a minute; some more, and the rule against stolen keys freezes everything
+// With the resumes 60 orders in half a minute; some more, and the rule against stolen keys freezes
+// everything.
+const HALTS = 30;
 const HANGS = 5;
 const STORIES = 200; // of 20 s each, ten hosts in each
 const PARTITIONED_MS_MAX = 2500;
@@ -60,9 +63,13 @@ export default async function haltBench(): Promise<Measurement[]> {
     return appended.order.epoch;
   };
   const start = (file: string, args: readonly string[]): ChildProcess => {
-    const child = spawn(process.execPath, [fileURLToPath(new URL(file, import.meta.url)), ...args], {
-      stdio: ['pipe', 'pipe', 'inherit'],
-    });
+    const child = spawn(
+      process.execPath,
+      [fileURLToPath(new URL(file, import.meta.url)), ...args],
+      {
+        stdio: ['pipe', 'pipe', 'inherit'],
+      },
+    );
     children.push(child);
     return child;
   };
@@ -107,13 +114,22 @@ export default async function haltBench(): Promise<Measurement[]> {
       mkdirSync(cwd);
       const slept = `9${process.pid}${n}`;
       const argv = ['sh', '-c', `echo here; sleep ${slept}`];
-      const request = { record: join(cwd, 'p.jsonl'), sockets: join(home, 's'), halt: path, cwd, argv, report: false };
+      const request = {
+        record: join(cwd, 'p.jsonl'),
+        sockets: join(home, 's'),
+        halt: path,
+        cwd,
+        argv,
+        report: false,
+      };
       const host = start('../test/platform/halt/host.ts', [JSON.stringify(request)]);
       await nextOutput(host);
       const began = performance.now();
       const epoch = write(null);
       const hasLiveProcess = (): boolean => {
-        const lines = execFileSync('ps', ['-axww', '-o', 'stat=,args='], { encoding: 'utf8' }).split('\n');
+        const lines = execFileSync('ps', ['-axww', '-o', 'stat=,args='], {
+          encoding: 'utf8',
+        }).split('\n');
         return lines.some((line) => line.endsWith(`sleep ${slept}`) && !line.startsWith('Z'));
       };
       await until(() => !hasLiveProcess());
@@ -121,7 +137,12 @@ export default async function haltBench(): Promise<Measurement[]> {
       write(epoch);
       host.kill('SIGKILL');
     }
-    const partitioned = Math.max(...Array.from({ length: STORIES }, (_, seed) => simulateLeases(seed, correctHandler).longestMs));
+    const partitioned = Math.max(
+      ...Array.from(
+        { length: STORIES },
+        (_, seed) => simulateLeases(seed, correctHandler).longestMs,
+      ),
+    );
     return [
       {
         name: 'Halt of 30,000 members, until acknowledged',

@@ -1,6 +1,7 @@
 /**
- * What the heap limits of `skein up` cost and save: the pipeline of `peers` over HTTP with and without them, and the memory of
- * 100,000 handlers that wait for a signal. `BENCH_ITEMS` and `BENCH_WAITING` set the sizes. Needs Linux.
+ * What the heap limits of `skein up` cost and save: the pipeline of `peers` over HTTP with and
+ * without them, and the memory of 100,000 handlers that wait for a signal. `BENCH_ITEMS` and
+ * `BENCH_WAITING` set the sizes. Needs Linux.
  */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -37,7 +38,10 @@ export default async function heapBench(): Promise<readonly Measurement[]> {
     baseline: { name: 'no limits', samples: unlimited.map((round) => round[key]) },
   });
   return [
-    { ...rowWithBaseline('Throughput of the pipeline', 'items/s', 'itemsPerSecond'), better: 'higher' },
+    {
+      ...rowWithBaseline('Throughput of the pipeline', 'items/s', 'itemsPerSecond'),
+      better: 'higher',
+    },
     rowWithBaseline('CPU time per item', 'ms', 'cpuMs'),
     rowWithBaseline('Peak memory of the pipeline', 'MB', 'peakMb'),
     ...(await withServer({ module: join(import.meta.dirname, 'heap/fleet.ts') }, measureWaiting)),
@@ -65,8 +69,12 @@ async function measurePipeline({ pid, ports }: Server, home: string): Promise<Ro
 async function measureWaiting({ pid }: Server, home: string): Promise<Measurement[]> {
   const { skein, Wait } = await import('./heap/fleet.ts');
   const client = await skein.connectFleet({ home });
-  await repeat(WAITING, SENDS_IN_FLIGHT, (n) => client.send(Wait, { n, text: createItem(n, SMALL.textChars).text }, `item-${n}`));
-  while ((await client.status()).agents.some(({ waiting, running }) => waiting + running > 0)) await sleep(100);
+  await repeat(WAITING, SENDS_IN_FLIGHT, (n) =>
+    client.send(Wait, { n, text: createItem(n, SMALL.textChars).text }, `item-${n}`),
+  );
+  while ((await client.status()).agents.some(({ waiting, running }) => waiting + running > 0)) {
+    await sleep(100);
+  }
 
   const name = `Memory with ${WAITING.toLocaleString('en-US')} waiting handlers`;
   return [
@@ -90,7 +98,11 @@ async function withServer<T>(
   }
 }
 
-async function repeat(count: number, inFlight: number, run: (n: number) => Promise<unknown>): Promise<void> {
+async function repeat(
+  count: number,
+  inFlight: number,
+  run: (n: number) => Promise<unknown>,
+): Promise<void> {
   let next = 0;
   const lane = async (): Promise<void> => {
     while (next < count) await run(next++);
@@ -99,6 +111,8 @@ async function repeat(count: number, inFlight: number, run: (n: number) => Promi
 }
 
 function readMegabytes(pid: number, field: 'VmRSS' | 'VmHWM'): number {
-  const kibibytes = new RegExp(`^${field}:\\s+(\\d+)`, 'm').exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1];
+  const kibibytes = new RegExp(`^${field}:\\s+(\\d+)`, 'm').exec(
+    readFileSync(`/proc/${pid}/status`, 'utf8'),
+  )?.[1];
   return (Number(kibibytes) * 1024) / 1e6;
 }

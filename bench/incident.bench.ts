@@ -1,6 +1,7 @@
 /**
- * The shards of the incident example against one agent, on the example's service and traffic. Each repair has a new service and
- * state directory. The repair is sequential, so this measures coordination and failover, and no gain from parallel work.
+ * The shards of the incident example against one agent, on the example's service and traffic. Each
+ * repair has a new service and state directory. The repair is sequential, so this measures
+ * coordination and failover, and no gain from parallel work.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -41,11 +42,16 @@ async function compare(label: string, killsPlanner: boolean): Promise<Measuremen
     samples: shards.map((recovery) => recovery[key]),
     baseline: { name: 'one agent', samples: single.map((recovery) => recovery[key]) },
   });
-  return [row('until the last worker is up', 'scaledMs'), row('until the repair is verified', 'resolvedMs')];
+  return [
+    row('until the last worker is up', 'scaledMs'),
+    row('until the repair is verified', 'resolvedMs'),
+  ];
 }
 
 async function repair(responder: 'shards' | 'one agent', killsPlanner: boolean): Promise<Recovery> {
-  const service = fork(new URL('../examples/incident/service.ts', import.meta.url), [String(WORKERS)]);
+  const service = fork(new URL('../examples/incident/service.ts', import.meta.url), [
+    String(WORKERS),
+  ]);
   const [port] = (await once(service, 'message')) as [number];
   const url = `http://127.0.0.1:${port}`;
   const traffic = new Traffic();
@@ -59,7 +65,10 @@ async function repair(responder: 'shards' | 'one agent', killsPlanner: boolean):
   };
   const ended = new AbortController();
   const scenario = [url, { say: () => {} }, isHealthy, onWorker] as const;
-  const definition = responder === 'shards' ? incidentFleet(...scenario) : singleAgentFleet(ended.signal, ...scenario);
+  const definition =
+    responder === 'shards'
+      ? incidentFleet(...scenario)
+      : singleAgentFleet(ended.signal, ...scenario);
   const home = temporary('incident');
   const app = await definition.open({ home });
 

@@ -1,4 +1,7 @@
-/** Throughput of a Kafka source against direct sends in batches, until every message is handled. The broker runs on the same machine. */
+/**
+ * Throughput of a Kafka source against direct sends in batches, until every message is handled. The
+ * broker runs on the same machine.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -9,9 +12,15 @@ import type { Measurement } from '../tools/bench/measurement.ts';
 const BATCH = 1_000;
 const Order = defineContract('order', Type.Object({ n: Type.Integer() }));
 
-export default async function kafkaBench({ rounds = 5, batches = 10 } = {}): Promise<readonly Measurement[]> {
-  if (!hasKafka) throw new Error('this benchmark needs Java 17 and the Kafka jars that .ci/run installs');
-  const orders = Array.from({ length: batches }, (_, i) => Array.from({ length: BATCH }, (__, j) => ({ n: i * BATCH + j })));
+export default async function kafkaBench({ rounds = 5, batches = 10 } = {}): Promise<
+  readonly Measurement[]
+> {
+  if (!hasKafka) {
+    throw new Error('this benchmark needs Java 17 and the Kafka jars that .ci/run installs');
+  }
+  const orders = Array.from({ length: batches }, (_, i) =>
+    Array.from({ length: BATCH }, (__, j) => ({ n: i * BATCH + j })),
+  );
   const broker = await startKafka();
   try {
     await broker.createTopic('orders');
@@ -25,11 +34,19 @@ export default async function kafkaBench({ rounds = 5, batches = 10 } = {}): Pro
     const direct: number[] = [];
     for (let round = 0; round <= rounds; round++) {
       source.push(
-        await measure(orders, [{ contract: Order, kafka: { brokers: broker.brokers }, topic: 'orders', name: `round-${round}` }]),
+        await measure(orders, [
+          {
+            contract: Order,
+            kafka: { brokers: broker.brokers },
+            topic: 'orders',
+            name: `round-${round}`,
+          },
+        ]),
       );
       direct.push(await measure(orders, []));
     }
-    const baseline = { name: 'direct sends', samples: direct.slice(1) }; // the first round is a warm-up
+    // The first round is a warm-up.
+    const baseline = { name: 'direct sends', samples: direct.slice(1) };
     return [
       {
         name: 'Throughput of a Kafka source',
@@ -46,7 +63,10 @@ export default async function kafkaBench({ rounds = 5, batches = 10 } = {}): Pro
 }
 
 /** A source's time includes connecting to the broker. */
-async function measure(orders: readonly { n: number }[][], sources: readonly KafkaTopic[]): Promise<number> {
+async function measure(
+  orders: readonly { n: number }[][],
+  sources: readonly KafkaTopic[],
+): Promise<number> {
   const home = mkdtempSync(join(tmpdir(), 'skein-bench-kafka-'));
   const count = orders.length * BATCH;
   const seen = new Set<number>();
@@ -57,7 +77,9 @@ async function measure(orders: readonly { n: number }[][], sources: readonly Kaf
   const running = await fleet({ name: 'bench', agents: [take], sources }).open({ home });
   try {
     const began = performance.now();
-    if (sources.length === 0) for (const batch of orders) await Promise.all(batch.map((one) => running.send(Order, one)));
+    if (sources.length === 0) {
+      for (const batch of orders) await Promise.all(batch.map((one) => running.send(Order, one)));
+    }
     await all.promise;
     await running.settled();
     return (count * 1000) / (performance.now() - began);

@@ -1,11 +1,19 @@
 /**
- * How often the landing queue runs the checks for 100 ready changes, some of which break a test. The real scheduler runs in virtual
- * time with one check slot and does not know the failure rate. Baseline on the same changes: fixed batches of the size that is best
- * for the rate, bisected when they fail. Checking one change at a time would cost 1.
+ * How often the landing queue runs the checks for 100 ready changes, some of which break a test.
+ * The real scheduler runs in virtual time with one check slot and does not know the failure rate.
+ * Baseline on the same changes: fixed batches of the size that is best for the rate, bisected when
+ * they fail. Checking one change at a time would cost 1.
  */
 import { seededRandom } from '../src/core/kernel/index.ts';
 import { NO_FAULTS, simulate } from '../src/runtime/simulation/index.ts';
-import { agentSpec, BREAKS, PLAN, type Plan, taskSpec, WorkWorld } from '../test/features/runs/simulation/work-world.ts';
+import {
+  agentSpec,
+  BREAKS,
+  PLAN,
+  type Plan,
+  taskSpec,
+  WorkWorld,
+} from '../test/features/runs/simulation/work-world.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 
 const CHANGES = 100;
@@ -19,7 +27,9 @@ const RATES: readonly (readonly [percent: number, target: number])[] = [
   [30, 1.15],
 ];
 
-/** Which of the changes are bad; exactly as many as the rate says, at places that the seed draws. */
+/**
+ * Which of the changes are bad; exactly as many as the rate says, at places that the seed draws.
+ */
 function drawBadChanges(seed: number, percent: number): boolean[] {
   const random = seededRandom(`bench/landing-batch/${seed}`);
   const bad = Array.from({ length: CHANGES }, (_, i) => i < (CHANGES * percent) / 100);
@@ -40,13 +50,18 @@ function checksWithQueue(seed: number, bad: readonly boolean[]): number {
     checkSlowness: 20,
   };
   let world: WorkWorld | null = null;
-  const result = simulate({ seed: String(seed), faults: NO_FAULTS, crashAtStep: 0 }, (simulation) => {
-    world = new WorkWorld(simulation, plan);
-    return world;
-  });
+  const result = simulate(
+    { seed: String(seed), faults: NO_FAULTS, crashAtStep: 0 },
+    (simulation) => {
+      world = new WorkWorld(simulation, plan);
+      return world;
+    },
+  );
   const landed = world!.tasks.filter(({ state }) => state === 'landed').length;
   const good = bad.filter((breaks) => !breaks).length;
-  if (result.violations.length > 0 || landed !== good) throw new Error(`seed ${seed}: ${landed} of ${good} good changes landed`);
+  if (result.violations.length > 0 || landed !== good) {
+    throw new Error(`seed ${seed}: ${landed} of ${good} good changes landed`);
+  }
   return world!.checkRuns / CHANGES;
 }
 

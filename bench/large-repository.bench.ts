@@ -1,6 +1,7 @@
 /**
- * The CPU time of `skein run` with one trivial task in a repository of 50,000 files, including the deletion that continues after it
- * has exited. Baseline in each round: `git worktree add` and `git worktree remove`.
+ * The CPU time of `skein run` with one trivial task in a repository of 50,000 files, including the
+ * deletion that continues after it has exited. Baseline in each round: `git worktree add` and
+ * `git worktree remove`.
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -13,9 +14,13 @@ import { git, temporary } from '../tools/bench/repositories.ts';
 const FILES = 50_000;
 const FILES_PER_FOLDER = 20;
 const ROUNDS = 3;
-/** Ext4 without a journal creates files slowly for five seconds after many were deleted, which would slow the next measurement. */
+/**
+ * Ext4 without a journal creates files slowly for five seconds after many were deleted, which would
+ * slow the next measurement.
+ */
 const PAUSE_MS = 6000;
-const WORKTREE = 'git worktree add -q --detach ../worktree && git worktree remove --force ../worktree';
+const WORKTREE =
+  'git worktree add -q --detach ../worktree && git worktree remove --force ../worktree';
 
 export default async function largeRepositoryBench(): Promise<readonly Measurement[]> {
   const home = temporary('large-repository');
@@ -25,14 +30,30 @@ export default async function largeRepositoryBench(): Promise<readonly Measureme
     const skein: number[] = [];
     const worktree: number[] = [];
     for (let round = 1; round <= ROUNDS; round++) {
-      const env = { ...process.env, GIT_CONFIG_GLOBAL: '/dev/null', SKEIN_CACHE: join(home, `cache-${round}`) };
+      const env = {
+        ...process.env,
+        GIT_CONFIG_GLOBAL: '/dev/null',
+        SKEIN_CACHE: join(home, `cache-${round}`),
+      };
       await setTimeout(PAUSE_MS);
       worktree.push(succeeded(await run(['/bin/sh', '-c', WORKTREE], top, env)).cpuSeconds);
       await setTimeout(PAUSE_MS);
       const deletions = timedDeletions(join(home, `rm-${round}`));
-      const task = ['-m', 'Add a note', '--agent', 'sh:echo note >note.txt', '--check', 'test -f src/d0/f0.js', '--json'];
-      const ran = succeeded(await run([process.execPath, bin, 'run', ...task], top, { ...env, PATH: deletions.path }));
-      if (git(top, 'diff', '--name-only', 'main', `skein/${round}`) !== 'note.txt') throw new Error('the task did not land');
+      const task = [
+        '-m',
+        'Add a note',
+        '--agent',
+        'sh:echo note >note.txt',
+        '--check',
+        'test -f src/d0/f0.js',
+        '--json',
+      ];
+      const ran = succeeded(
+        await run([process.execPath, bin, 'run', ...task], top, { ...env, PATH: deletions.path }),
+      );
+      if (git(top, 'diff', '--name-only', 'main', `skein/${round}`) !== 'note.txt') {
+        throw new Error('the task did not land');
+      }
       skein.push(ran.cpuSeconds + (await deletions.cpuSeconds()));
     }
     const baseline = { name: 'adding and removing a worktree', samples: worktree };
@@ -48,7 +69,10 @@ function succeeded(ran: Ran): Ran {
   return ran;
 }
 
-/** A PATH whose `rm` records its CPU time: the kernel does not charge a process that outlives Skein to Skein's parent. */
+/**
+ * A PATH whose `rm` records its CPU time: the kernel does not charge a process that outlives Skein
+ * to Skein's parent.
+ */
 function timedDeletions(folder: string): { readonly path: string; cpuSeconds(): Promise<number> } {
   const log = join(folder, 'log');
   const real = execFileSync('/bin/sh', ['-c', 'command -v rm'], { encoding: 'utf8' }).trim();
@@ -70,7 +94,10 @@ function createRepository(top: string): string {
   for (let i = 0; i < FILES; i++) {
     const folder = join(top, 'src', `d${Math.floor(i / FILES_PER_FOLDER)}`);
     if (i % FILES_PER_FOLDER === 0) mkdirSync(folder, { recursive: true });
-    writeFileSync(join(folder, `f${i}.js`), `export const v${i} = ${i};\n${'// a line of some ordinary length\n'.repeat(30)}`);
+    writeFileSync(
+      join(folder, `f${i}.js`),
+      `export const v${i} = ${i};\n${'// a line of some ordinary length\n'.repeat(30)}`,
+    );
   }
   git(top, 'init', '-q', '-b', 'main');
   git(top, 'config', 'gc.auto', '0');

@@ -1,6 +1,7 @@
 /**
- * What encryption costs: 20,000 records in an encrypted scope, written, applied by another member, read, and applied by a relay that
- * has no key. Baseline in each round: the same records in an unencrypted scope. CPU time, with one signature per 64 operations.
+ * What encryption costs: 20,000 records in an encrypted scope, written, applied by another member,
+ * read, and applied by a relay that has no key. Baseline in each round: the same records in an
+ * unencrypted scope. CPU time, with one signature per 64 operations.
  */
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
@@ -39,8 +40,21 @@ function scopeOf(crypto: Crypto, sealed: boolean, hasKey: boolean): Scope {
   const keys = new GroupKeys(crypto);
   keys.latest = 1;
   if (hasKey) keys.addKey(1, new Uint8Array(32).fill(7));
-  const names = ['type', 'subject', 'relation', 'object', 'text', 'confidence', 'createdAt', 'tags'];
-  const terms = { name: 'collective/bench', sealed, fields: names.map((name) => ({ name, kind: 'lww' as const })) };
+  const names = [
+    'type',
+    'subject',
+    'relation',
+    'object',
+    'text',
+    'confidence',
+    'createdAt',
+    'tags',
+  ];
+  const terms = {
+    name: 'collective/bench',
+    sealed,
+    fields: names.map((name) => ({ name, kind: 'lww' as const })),
+  };
   const opened = openScope(terms, { crypto, clock, salt: [0x5eed, 0xf00d], keys });
   if (!opened.ok) throw new Error(opened.message);
   return opened.scope;
@@ -70,10 +84,14 @@ function measure(crypto: Crypto, sealed: boolean, reads: boolean): Figures {
   const delta = wholeDelta(from);
   collect();
   const apply = cpu(() => {
-    if (applyDelta(to, delta, NOW * 1.5).added !== RECORDS) throw new Error('not everything was taken');
+    if (applyDelta(to, delta, NOW * 1.5).added !== RECORDS) {
+      throw new Error('not everything was taken');
+    }
   });
   const read = cpu(() => {
-    for (const dot of dots) if ((to.read(dot) === null) === reads) throw new Error('the wrong ones can read it');
+    for (const dot of dots) {
+      if ((to.read(dot) === null) === reads) throw new Error('the wrong ones can read it');
+    }
   });
   const each = (total: number): number => total / RECORDS;
   return {
@@ -93,7 +111,12 @@ export default async function memoryEncryptionBench(): Promise<readonly Measurem
     sealed: measure(crypto, true, true),
     relay: measure(crypto, true, false),
   }));
-  const row = (name: string, unit: string, which: 'sealed' | 'relay', of: keyof Figures): Measurement => ({
+  const row = (
+    name: string,
+    unit: string,
+    which: 'sealed' | 'relay',
+    of: keyof Figures,
+  ): Measurement => ({
     name,
     unit,
     samples: rounds.map((round) => round[which][of]),

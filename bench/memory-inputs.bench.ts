@@ -1,7 +1,8 @@
 /**
- * How long one input blocks the event loop of a host with 100,000 memories. Three hosts in an encrypted federation learn, recall, sync,
- * consolidate, compact, evict a replica, readmit it, rotate keys and revoke a member, in virtual time with real signatures.
- * The times are raw wall times of a single round, including serialisation and garbage collection.
+ * How long one input blocks the event loop of a host with 100,000 memories. Three hosts in an
+ * encrypted federation learn, recall, sync, consolidate, compact, evict a replica, readmit it,
+ * rotate keys and revoke a member, in virtual time with real signatures. The times are raw wall
+ * times of a single round, including serialisation and garbage collection.
  */
 import { setImmediate } from 'node:timers/promises';
 import { memory } from '../src/core/contracts/index.ts';
@@ -27,7 +28,8 @@ class Stopwatch {
     for (const host of net.hosts) {
       const handle = host.room.handle.bind(host.room);
       host.room.handle = (input, ctx, out) => {
-        // The fixture checks what is sent, which a host does not; what is put a host writes down at once.
+        // The fixture checks what is sent, which a host does not; what is put a host writes down at
+        // once.
         const later: (() => void)[] = [];
         const put: typeof out.put = (table, key, value) => {
           if (value !== null) canonicalJson(value);
@@ -49,17 +51,33 @@ class Stopwatch {
   }
 }
 
-/** What happens to three hosts in some weeks. The room of each is watched, whatever the others do. */
-async function runWorkload(crypto: Crypto, net: MemoryNet, watch: Stopwatch, memories: number): Promise<void> {
+/**
+ * What happens to three hosts in some weeks. The room of each is watched, whatever the others do.
+ */
+async function runWorkload(
+  crypto: Crypto,
+  net: MemoryNet,
+  watch: Stopwatch,
+  memories: number,
+): Promise<void> {
   const random = seededRandom('memory inputs');
   const [a, b] = net.hosts as [MemoryHost, MemoryHost, MemoryHost];
-  const [ann, bob, cid] = ['ann', 'bob', 'cid'].map((name) => `agent:test/${name}`) as [string, string, string];
+  const [ann, bob, cid] = ['ann', 'bob', 'cid'].map((name) => `agent:test/${name}`) as [
+    string,
+    string,
+    string,
+  ];
   const run = (ms: number): void => {
     net.run(ms);
     net.wire.length = 0; // what a test looks at
     for (const host of net.hosts) host.audits.length = 0;
   };
-  const sendAsAgent = <T>(host: MemoryHost, agent: string, contract: Contract<T>, data: T): string => {
+  const sendAsAgent = <T>(
+    host: MemoryHost,
+    agent: string,
+    contract: Contract<T>,
+    data: T,
+  ): string => {
     const answer = host.say(agent, contract, data);
     if (!answer.ok) throw new Error(`${contract.type}: ${answer.message}`);
     if (random.below(64) === 0) run(1);
@@ -67,7 +85,12 @@ async function runWorkload(crypto: Crypto, net: MemoryNet, watch: Stopwatch, mem
   };
   const federate = (name: string, agents: readonly string[]): string => {
     const members = agents.map((agent) => ({ agent, role: 'member', trust: 1000 }) as const);
-    return sendAsAgent(a, ann, memory.FederateIntent, { name, members, trust: DEFAULT_TRUST, sealed: 'all' });
+    return sendAsAgent(a, ann, memory.FederateIntent, {
+      name,
+      members,
+      trust: DEFAULT_TRUST,
+      sealed: 'all',
+    });
   };
 
   await watch.next('a federation of 200 hosts');
@@ -76,7 +99,15 @@ async function runWorkload(crypto: Crypto, net: MemoryNet, watch: Stopwatch, mem
   for (const [i, agent] of crowd.entries()) {
     const key = i.toString(16).padStart(64, 'a');
     const box = hex(crypto.agreementKeyPair(crypto.hash(utf8(agent))).publicKey);
-    const admit = { agent, host: `host:test/m${i}`, key, box, role: 'member', trust: 500, region: null } as const;
+    const admit = {
+      agent,
+      host: `host:test/m${i}`,
+      key,
+      box,
+      role: 'member',
+      trust: 500,
+      region: null,
+    } as const;
     sendAsAgent(a, ann, memory.GovernIntent, { federation: large, change: { admit } });
     run(10);
   }
@@ -90,7 +121,11 @@ async function runWorkload(crypto: Crypto, net: MemoryNet, watch: Stopwatch, mem
   run(1000);
   net.cut.add('0-1');
   const ids: string[] = [];
-  while (ids.length < memories) ids.push(sendAsAgent(a, ann, memory.LearnIntent, { scope, ...randomLearnRequest(random, ids) }));
+  while (ids.length < memories) {
+    ids.push(
+      sendAsAgent(a, ann, memory.LearnIntent, { scope, ...randomLearnRequest(random, ids) }),
+    );
+  }
   await watch.next('first sync');
   net.cut.clear();
   run(DAY / 4);
@@ -98,14 +133,31 @@ async function runWorkload(crypto: Crypto, net: MemoryNet, watch: Stopwatch, mem
 
   await watch.next('recall and evidence');
   for (let i = 0; i < memories / 10; i++) {
-    sendAsAgent(b, bob, memory.VerifyIntent, { id: ids[i]!, holds: i % 7 > 0, check: 'read again' });
+    sendAsAgent(b, bob, memory.VerifyIntent, {
+      id: ids[i]!,
+      holds: i % 7 > 0,
+      check: 'read again',
+    });
     if (i % 100 > 0) continue;
     sendAsAgent(b, bob, memory.RecallIntent, { text: 'what is known' });
     sendAsAgent(b, bob, memory.ContextIntent, { text: 'what is known', tokens: 4000 });
-    const said = { scope, type: 'semantic', text: 'what is known', author: ann, status: 'observed', contested: false } as const;
-    const found = ids.slice(i, i + 100).map((id) => ({ ...said, id, confidence: 500, at: a.now, why: 'it has the words' }));
-    if (!memory.RecalledEvent.check({ found, gaps: [] })) throw new Error('the room takes this for no answer');
-    for (const key of b.performed.keys()) b.finish(key, { status: 'done', value: { found, gaps: [] } });
+    const said = {
+      scope,
+      type: 'semantic',
+      text: 'what is known',
+      author: ann,
+      status: 'observed',
+      contested: false,
+    } as const;
+    const found = ids
+      .slice(i, i + 100)
+      .map((id) => ({ ...said, id, confidence: 500, at: a.now, why: 'it has the words' }));
+    if (!memory.RecalledEvent.check({ found, gaps: [] })) {
+      throw new Error('the room takes this for no answer');
+    }
+    for (const key of b.performed.keys()) {
+      b.finish(key, { status: 'done', value: { found, gaps: [] } });
+    }
   }
   run(DAY / 4);
 
@@ -115,13 +167,23 @@ async function runWorkload(crypto: Crypto, net: MemoryNet, watch: Stopwatch, mem
   for (let i = 0; i < memories / 100; i++) {
     sendAsAgent(a, ann, memory.ReviseIntent, { id: anyOf(), text: makeRecord(random).text });
     sendAsAgent(b, bob, memory.ReviseIntent, { id: anyOf(), text: makeRecord(random).text });
-    const answers = { scope, text: `seen ${i}`, subject: 'the build', relation: 'is', object: `${i}` };
+    const answers = {
+      scope,
+      text: `seen ${i}`,
+      subject: 'the build',
+      relation: 'is',
+      object: `${i}`,
+    };
     sendAsAgent(i % 2 === 0 ? a : b, i % 2 === 0 ? ann : bob, memory.LearnIntent, answers);
   }
   for (const id of ids.slice(-50)) sendAsAgent(a, ann, memory.RetractIntent, { id });
   for (const id of ids.slice(-100, -50)) sendAsAgent(a, ann, memory.EraseIntent, { id });
   for (let i = 0; i < 10; i++) {
-    sendAsAgent(a, ann, memory.LearnIntent, { scope, text: `sum ${i}`, sources: ids.slice(i * 64, i * 64 + 64) });
+    sendAsAgent(a, ann, memory.LearnIntent, {
+      scope,
+      text: `sum ${i}`,
+      sources: ids.slice(i * 64, i * 64 + 64),
+    });
   }
   net.cut.clear();
   run(DAY / 4);
@@ -130,7 +192,11 @@ async function runWorkload(crypto: Crypto, net: MemoryNet, watch: Stopwatch, mem
   sendAsAgent(a, ann, memory.ConsolidateIntent, { scope });
   run(DAY / 4);
   await watch.next('a newcomer, and a new key');
-  sendAsAgent(net.hosts[2]!, cid, memory.JoinIntent, { federation, role: 'member', via: a.address });
+  sendAsAgent(net.hosts[2]!, cid, memory.JoinIntent, {
+    federation,
+    role: 'member',
+    via: a.address,
+  });
   run(DAY / 4);
   sendAsAgent(a, ann, memory.GovernIntent, { federation, change: { rekey: true } });
   run(DAY / 4);
@@ -150,7 +216,10 @@ async function runWorkload(crypto: Crypto, net: MemoryNet, watch: Stopwatch, mem
   await watch.next('done');
 }
 
-/** Of ten memories one answers a question that has one answer, one follows from another, and one says what was said before. */
+/**
+ * Of ten memories one answers a question that has one answer, one follows from another, and one
+ * says what was said before.
+ */
 function randomLearnRequest(random: Random, ids: readonly string[]): memory.LearnRequest {
   const { text, subject, relation, object, tags } = makeRecord(random);
   const what = random.below(10);
@@ -166,7 +235,12 @@ function randomLearnRequest(random: Random, ids: readonly string[]): memory.Lear
 export default async function memoryInputs(): Promise<readonly Measurement[]> {
   const { crypto } = await openCrypto();
   const round = async (memories: number): Promise<readonly number[]> => {
-    const net = new MemoryNet(3, { syncEvery: DAY / 8, retention: DAY, evictAfter: 3 * DAY }, 'inputs', crypto);
+    const net = new MemoryNet(
+      3,
+      { syncEvery: DAY / 8, retention: DAY, evictAfter: 3 * DAY },
+      'inputs',
+      crypto,
+    );
     const watch = new Stopwatch(net);
     await runWorkload(crypto, net, watch, memories);
     return watch.samples;
@@ -174,7 +248,11 @@ export default async function memoryInputs(): Promise<readonly Measurement[]> {
   await round(WARM_UP);
   const samples = await round(MEMORIES);
   return [
-    { name: `Duration of one input, of ${samples.length.toLocaleString('en-US')}`, unit: 'ms', samples },
+    {
+      name: `Duration of one input, of ${samples.length.toLocaleString('en-US')}`,
+      unit: 'ms',
+      samples,
+    },
     { name: '99.9th percentile of those', unit: 'ms', samples: [quantile(samples, 0.999)] },
   ];
 }

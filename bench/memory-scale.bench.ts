@@ -1,6 +1,7 @@
 /**
- * Whether a memory's costs depend on its size: reopening, one `skein memory recall`, one `learn` and RSS with 50,000 and 500,000
- * memories of about 135 characters, against the same with 5,000. Also the size of all its files, relative to the text.
+ * Whether a memory's costs depend on its size: reopening, one `skein memory recall`, one `learn`
+ * and RSS with 50,000 and 500,000 memories of about 135 characters, against the same with 5,000.
+ * Also the size of all its files, relative to the text.
  */
 import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -33,7 +34,9 @@ export default async function memoryScaleBench(): Promise<readonly Measurement[]
   const home = join(top, 'home');
   const node = async (...args: (string | number)[]): Promise<Ran> => {
     const ran = await run([process.execPath, ...args.map(String)], top, process.env);
-    if (ran.exitCode !== 0) throw new Error(`${args.join(' ')} exited with ${ran.exitCode}: ${ran.stdout}${ran.stderr}`);
+    if (ran.exitCode !== 0) {
+      throw new Error(`${args.join(' ')} exited with ${ran.exitCode}: ${ran.stdout}${ran.stderr}`);
+    }
     return ran;
   };
   const phase = async (...args: (string | number)[]): Promise<PhaseResult> =>
@@ -48,11 +51,19 @@ export default async function memoryScaleBench(): Promise<readonly Measurement[]
       // A frequent word, an ordinary one and a rare one.
       const query = [10, 300, 5000].map((rank) => word(rank + round)).join(' ');
       const { cpuSeconds, stdout } = await node(bin, 'memory', 'recall', query, '--home', home);
-      if ((JSON.parse(stdout) as { found: unknown[] }).found.length === 0) throw new Error(`nothing was found for "${query}"`);
+      if ((JSON.parse(stdout) as { found: unknown[] }).found.length === 0) {
+        throw new Error(`nothing was found for "${query}"`);
+      }
       probes.push({ ...opened, recallMs: cpuSeconds * 1000 });
     }
     const perSecond = ((to - from) * 1000) / filled.learnMs;
-    return { count: to.toLocaleString('en-US'), filled, perSecond, disk: bytesIn(home) / textBytes, probes };
+    return {
+      count: to.toLocaleString('en-US'),
+      filled,
+      perSecond,
+      disk: bytesIn(home) / textBytes,
+      probes,
+    };
   };
   try {
     const small = await grow(0, SMALL);
@@ -64,9 +75,18 @@ export default async function memoryScaleBench(): Promise<readonly Measurement[]
   }
 }
 
-function compared({ count, probes, filled, perSecond, disk }: Size, small: Size, hasTargets: boolean): readonly Measurement[] {
+function compared(
+  { count, probes, filled, perSecond, disk }: Size,
+  small: Size,
+  hasTargets: boolean,
+): readonly Measurement[] {
   const baseline = `with ${small.count}`;
-  const growthRow = (name: string, unit: string, key: keyof Probe, isBounded = hasTargets): Measurement => ({
+  const growthRow = (
+    name: string,
+    unit: string,
+    key: keyof Probe,
+    isBounded = hasTargets,
+  ): Measurement => ({
     name: `${name} with ${count} memories`,
     unit,
     samples: probes.map((probe) => probe[key]),
@@ -85,12 +105,22 @@ function compared({ count, probes, filled, perSecond, disk }: Size, small: Size,
       baseline: { name: baseline, samples: [small.disk] },
       ...(hasTargets ? { target: { value: 8 } } : {}),
     },
-    { name: `Learned per CPU second up to ${count}, 100 in flight`, unit: '', samples: [perSecond], better: 'higher' },
+    {
+      name: `Learned per CPU second up to ${count}, 100 in flight`,
+      unit: '',
+      samples: [perSecond],
+      better: 'higher',
+    },
     { name: `RSS after learning up to ${count}`, unit: 'MB', samples: [filled.rssMb] },
   ];
 }
 
 function bytesIn(directory: string): number {
-  const files = readdirSync(directory, { recursive: true, withFileTypes: true }).filter((each) => each.isFile());
-  return files.reduce((sum, { parentPath, name }) => sum + statSync(join(parentPath, name)).size, 0);
+  const files = readdirSync(directory, { recursive: true, withFileTypes: true }).filter((each) =>
+    each.isFile(),
+  );
+  return files.reduce(
+    (sum, { parentPath, name }) => sum + statSync(join(parentPath, name)).size,
+    0,
+  );
 }

@@ -1,7 +1,8 @@
 /**
- * Sync of two replicas with 100,000 records after 1,100 edits to 1,000 of them, 100 on both sides. Skein hashes every operation and
- * signs every batch. The peers, which do neither, are Yjs and Loro with a map of maps, and Automerge with a tenth of the records.
- * Each system syncs once. Also recall over 100,000 memories.
+ * Sync of two replicas with 100,000 records after 1,100 edits to 1,000 of them, 100 on both sides.
+ * Skein hashes every operation and signs every batch. The peers, which do neither, are Yjs and Loro
+ * with a map of maps, and Automerge with a tenth of the records. Each system syncs once. Also
+ * recall over 100,000 memories.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -61,12 +62,27 @@ interface Replica {
   readonly writer: ScopeWriter;
 }
 
-function replica(crypto: Crypto, n: number, keys: KeyPair = crypto.keyPair(new Uint8Array(32).fill(n + 1))): Replica {
+function replica(
+  crypto: Crypto,
+  n: number,
+  keys: KeyPair = crypto.keyPair(new Uint8Array(32).fill(n + 1)),
+): Replica {
   const clock = new HybridClock(5000);
   const opened = openScope(
     {
       name: SCOPE,
-      fields: (['type', 'subject', 'relation', 'object', 'text', 'confidence', 'createdAt', 'tags'] as const).map((name) => ({
+      fields: (
+        [
+          'type',
+          'subject',
+          'relation',
+          'object',
+          'text',
+          'confidence',
+          'createdAt',
+          'tags',
+        ] as const
+      ).map((name) => ({
         name,
         kind: name === 'text' || name === 'confidence' ? 'mvr' : 'lww',
       })),
@@ -84,7 +100,8 @@ function assertOk<T extends { readonly ok: boolean }>(of: T): Extract<T, { ok: t
   return of as Extract<T, { ok: true }>;
 }
 
-const createChanges = (made: SampleRecord) => Object.entries(made).map(([field, set]) => ({ field, set }));
+const createChanges = (made: SampleRecord) =>
+  Object.entries(made).map(([field, set]) => ({ field, set }));
 const editChanges = ({ text: words, confidence }: Edit) => [
   { field: 'text', set: words },
   { field: 'confidence', set: confidence },
@@ -108,7 +125,10 @@ export default async function memoryBench(): Promise<readonly Measurement[]> {
   const random = seededRandom('memory bench');
   const records = Array.from({ length: RECORDS }, () => makeRecord(random));
   const pending = (from: number, to: number): Pending[] =>
-    Array.from({ length: to - from }, (_, i) => ({ record: (from + i) * 97, edit: makeEdit(random) }));
+    Array.from({ length: to - from }, (_, i) => ({
+      record: (from + i) * 97,
+      edit: makeEdit(random),
+    }));
   const half = (CHANGED - BOTH) / 2;
   const editsA = pending(0, half + BOTH); // 0..549, and on both sides 450..549
   const editsB = pending(half, CHANGED);
@@ -135,7 +155,8 @@ export default async function memoryBench(): Promise<readonly Measurement[]> {
     b = replica(crypto, 2);
     const before = resident();
     const spent = cpu(() => void applyDelta(b.scope, stored, NOW * 1.5));
-    if (round === 0) residents.push((resident() - before) / RECORDS); // later the one before is still being collected
+    // Later the one before is still being collected.
+    if (round === 0) residents.push((resident() - before) / RECORDS);
     loads.push(spent / RECORDS);
   }
   const local = (to: Replica, record: number): LocalDot =>
@@ -180,7 +201,9 @@ export default async function memoryBench(): Promise<readonly Measurement[]> {
     const view = a.scope.read(id)!;
     return view.fields.get('text')!.contested && view.fields.get('confidence')!.contested;
   }).length;
-  if (!equal || contested !== BOTH) throw new Error(`${contested} records are contested, ${BOTH} were edited on both sides`);
+  if (!equal || contested !== BOTH) {
+    throw new Error(`${contested} records are contested, ${BOTH} were edited on both sides`);
+  }
 
   const idle = sessionBytes(a.scope, b.scope);
   next('recall');
@@ -191,17 +214,39 @@ export default async function memoryBench(): Promise<readonly Measurement[]> {
     (next('Yjs'), yjsPeer(records, editsA, editsB)),
     (next('Loro'), loroPeer(records, editsA, editsB)),
     (next('Automerge'),
-    automergePeer(records.slice(0, AUTOMERGE_RECORDS), limitToAutomergeRecords(editsA), limitToAutomergeRecords(editsB))),
+    automergePeer(
+      records.slice(0, AUTOMERGE_RECORDS),
+      limitToAutomergeRecords(editsA),
+      limitToAutomergeRecords(editsB),
+    )),
   ];
   return [
     {
-      ...againstPeers('CPU time of the sync, both sides', 'ms', [sync / 1000], peers, (peer) => peer.sync / 1000),
+      ...againstPeers(
+        'CPU time of the sync, both sides',
+        'ms',
+        [sync / 1000],
+        peers,
+        (peer) => peer.sync / 1000,
+      ),
       target: { ratio: 1 },
     },
     againstPeers('Bytes sent, both ways', 'kB', [raw / 1000], peers, (peer) => peer.bytes / 1000),
-    againstPeers('The same after Brotli', 'kB', [compressed / 1000], peers, (peer) => peer.compressed / 1000),
+    againstPeers(
+      'The same after Brotli',
+      'kB',
+      [compressed / 1000],
+      peers,
+      (peer) => peer.compressed / 1000,
+    ),
     againstPeers('Bytes sent between equal replicas', 'B', [idle], peers, (peer) => peer.idle),
-    againstPeers('CPU time to write a record of eight fields', 'µs', writes, peers, (peer) => peer.write),
+    againstPeers(
+      'CPU time to write a record of eight fields',
+      'µs',
+      writes,
+      peers,
+      (peer) => peer.write,
+    ),
     againstPeers(
       'CPU time to load a record (Skein verifies it, Loro loads lazily)',
       'µs',
@@ -210,7 +255,11 @@ export default async function memoryBench(): Promise<readonly Measurement[]> {
       (peer) => peer.load / peer.records,
     ),
     { name: 'Memory per loaded record', unit: 'B', samples: residents, target: { value: 600 } },
-    { name: 'Recall over 100,000 memories: three words, a filter, one link hop', unit: 'ms', samples: recalls },
+    {
+      name: 'Recall over 100,000 memories: three words, a filter, one link hop',
+      unit: 'ms',
+      samples: recalls,
+    },
   ];
 }
 
@@ -236,16 +285,40 @@ function sessionBytes(a: Scope, b: Scope): number {
   return bytes;
 }
 
-/** Words as people use them: a few everywhere, most of them rare. ms of wall time, as whoever asks waits. */
+/**
+ * Words as people use them: a few everywhere, most of them rare. ms of wall time, as whoever asks
+ * waits.
+ */
 async function recallTimes(random: Random): Promise<readonly number[]> {
   const vocabulary = 20_000;
   const word = (): string => `word${Math.floor(vocabulary ** random.unit())}`;
   const directory = mkdtempSync(join(tmpdir(), 'recall-')); // a file, as people have it
   const idOf = (n: number): string => `${n.toString(16).padStart(16, '0')}.0`;
-  const none = { subject: null, relation: null, object: null, validFrom: null, validTo: null, origin: null, expires: null };
-  const no = { sources: [], values: [], events: [], succeeded: 0, failed: 0, contested: false, archived: false, proposed: false };
+  const none = {
+    subject: null,
+    relation: null,
+    object: null,
+    validFrom: null,
+    validTo: null,
+    origin: null,
+    expires: null,
+  };
+  const no = {
+    sources: [],
+    values: [],
+    events: [],
+    succeeded: 0,
+    failed: 0,
+    contested: false,
+    archived: false,
+    proposed: false,
+  };
   const engrams = Array.from({ length: RECORDS }, (_, n) => {
-    const said = { text: Array.from({ length: 16 }, word).join(' '), tags: [`tag${n % 50}`], confidence: random.below(1000) };
+    const said = {
+      text: Array.from({ length: 16 }, word).join(' '),
+      tags: [`tag${n % 50}`],
+      confidence: random.below(1000),
+    };
     const links = n === 0 ? [] : [{ kind: 'follows', to: idOf(random.below(n)) }];
     const place = {
       scope: n % 10 === 0 ? `agent/a${n % 100}` : 'collective/all',
@@ -269,7 +342,12 @@ async function recallTimes(random: Random): Promise<readonly number[]> {
   const query = indexOf(engrams, join(directory, 'index'));
   const times: number[] = [];
   for (let i = -20; i < 400; i++) {
-    const request: memory.RecallRequest = { text: `${word()} ${word()} ${word()}`, hops: 1, confidenceMin: 200, limit: 20 };
+    const request: memory.RecallRequest = {
+      text: `${word()} ${word()} ${word()}`,
+      hops: 1,
+      confidenceMin: 200,
+      limit: 20,
+    };
     const began = performance.now();
     const { found } = await recall(query, {
       request,

@@ -1,6 +1,7 @@
 /**
- * What one item of the `peers` pipeline costs the fleet's process, when it is called in that process and over HTTP. The allocations are
- * those of the main thread. Commits and records are counted in the journal.
+ * What one item of the `peers` pipeline costs the fleet's process, when it is called in that
+ * process and over HTTP. The allocations are those of the main thread. Commits and records are
+ * counted in the journal.
  */
 import { globSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -94,12 +95,21 @@ async function openInProcess(home: string): Promise<Client> {
 }
 
 async function openOverHttp(home: string): Promise<Client> {
-  const server = await startSkein(home, [], { module: join(import.meta.dirname, 'message-cost/fleet.ts') });
+  const server = await startSkein(home, [], {
+    module: join(import.meta.dirname, 'message-cost/fleet.ts'),
+  });
   const authorization = `Bearer ${readFileSync(join(home, 'api.token'), 'utf8').trim()}`;
   const call = async (contract: string, data: unknown, headers = {}): Promise<unknown> => {
     const path = '/api/v1/fleets/bench/messages?wait=60';
-    const reply = (await post(server.ports[0]!, path, { contract, data }, { authorization, ...headers })) as { result?: unknown };
-    if (reply.result === undefined) throw new Error(`${contract} has no result: ${JSON.stringify(reply)}`);
+    const reply = (await post(
+      server.ports[0]!,
+      path,
+      { contract, data },
+      { authorization, ...headers },
+    )) as { result?: unknown };
+    if (reply.result === undefined) {
+      throw new Error(`${contract} has no result: ${JSON.stringify(reply)}`);
+    }
     return reply.result;
   };
   return {

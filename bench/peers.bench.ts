@@ -1,10 +1,10 @@
 /**
- * A durable pipeline of three steps on Skein and on four peers, all with fsync on. Each round gives every system a fresh directory
- * and server. CPU time and memory include the server. Needs Linux, `npm ci --ignore-scripts` in bench/peers, `redis-server` on PATH
- * and PostgreSQL.
+ * A durable pipeline of three steps on Skein and on four peers, all with fsync on. Each round gives
+ * every system a fresh directory and server. CPU time and memory include the server. Needs Linux,
+ * `npm ci --ignore-scripts` in bench/peers, `redis-server` on PATH and PostgreSQL.
  *
- * `ROWS` selects groups of rows from `GROUPS`, `SYSTEMS` selects peers, and `ROUNDS` sets the number of rounds. For example:
- * `ROWS=sustained-http SYSTEMS=Restate npm run bench -- peers`.
+ * `ROWS` selects groups of rows from `GROUPS`, `SYSTEMS` selects peers, and `ROUNDS` sets the
+ * number of rounds. For example: `ROWS=sustained-http SYSTEMS=Restate npm run bench -- peers`.
  */
 import { compiled } from '../tools/bench/command.ts';
 import { median } from '../tools/bench/figures.ts';
@@ -18,7 +18,11 @@ import { measureWritten } from './peers/written.ts';
 const ROUNDS = Number(process.env.ROUNDS ?? 5);
 
 const IN_PROCESS: System = { name: 'Skein', module: 'skein' };
-const OVER_HTTP: System = { name: 'Skein over HTTP', module: 'skein-http', startServer: startSkein };
+const OVER_HTTP: System = {
+  name: 'Skein over HTTP',
+  module: 'skein-http',
+  startServer: startSkein,
+};
 const RESTATE: System = {
   name: 'Restate',
   module: 'restate',
@@ -52,7 +56,12 @@ const throughput = (name: string, ratio: number): Metric => ({
   target: { ratio },
 });
 const cpuTime = (name: string): Metric => ({ key: 'cpuMs', name, unit: 'ms' });
-const latency = (name: string): Metric => ({ key: 'latencyMs', name, unit: 'ms', target: { ratio: 1 } });
+const latency = (name: string): Metric => ({
+  key: 'latencyMs',
+  name,
+  unit: 'ms',
+  target: { ratio: 1 },
+});
 
 const GROUPS: Readonly<Record<string, Comparison | (() => Promise<Measurement[]>)>> = {
   small: {
@@ -80,14 +89,22 @@ const GROUPS: Readonly<Record<string, Comparison | (() => Promise<Measurement[]>
   'sustained-http': {
     systems: [OVER_HTTP, RESTATE],
     workload: SUSTAINED,
-    metrics: [throughput('Sustained throughput over HTTP', 1.2), cpuTime('Sustained CPU time per item over HTTP')],
+    metrics: [
+      throughput('Sustained throughput over HTTP', 1.2),
+      cpuTime('Sustained CPU time per item over HTTP'),
+    ],
   },
   large: {
     systems: [IN_PROCESS, ...PEERS],
     workload: LARGE,
     metrics: [
       throughput('Throughput with 20 kB payloads', 1),
-      { key: 'diskKb', name: 'Disk per item with 20 kB payloads', unit: 'kB', target: { value: 70 } },
+      {
+        key: 'diskKb',
+        name: 'Disk per item with 20 kB payloads',
+        unit: 'kB',
+        target: { value: 70 },
+      },
     ],
   },
   written: measureWritten,
@@ -96,20 +113,33 @@ const GROUPS: Readonly<Record<string, Comparison | (() => Promise<Measurement[]>
 
 export default async function peersBench(): Promise<readonly Measurement[]> {
   const groups = (process.env.ROWS?.split(',') ?? Object.keys(GROUPS)).map((name) => {
-    if (GROUPS[name] === undefined) throw new Error(`ROWS has no group ${name}: choose from ${Object.keys(GROUPS).join(', ')}`);
+    if (GROUPS[name] === undefined) {
+      throw new Error(`ROWS has no group ${name}: choose from ${Object.keys(GROUPS).join(', ')}`);
+    }
     return GROUPS[name];
   });
   compiled();
 
   const measurements: Measurement[] = [];
-  for (const group of groups) measurements.push(...(await (typeof group === 'function' ? group() : measureComparison(group))));
+  for (const group of groups) {
+    measurements.push(
+      ...(await (typeof group === 'function' ? group() : measureComparison(group))),
+    );
+  }
   return measurements;
 }
 
-async function measureComparison({ systems, workload, metrics, listsPeers }: Comparison): Promise<Measurement[]> {
+async function measureComparison({
+  systems,
+  workload,
+  metrics,
+  listsPeers,
+}: Comparison): Promise<Measurement[]> {
   requirePeers();
   const wanted = process.env.SYSTEMS?.split(',');
-  const chosen = systems.filter(({ name }, index) => index === 0 || (wanted?.includes(name) ?? true));
+  const chosen = systems.filter(
+    ({ name }, index) => index === 0 || (wanted?.includes(name) ?? true),
+  );
 
   const results: Results = chosen.map((system) => ({ system, rounds: [] }));
   for (let round = 1; round <= ROUNDS; round++) {
@@ -119,11 +149,22 @@ async function measureComparison({ systems, workload, metrics, listsPeers }: Com
   return metrics.flatMap((metric) => compare(metric, results).slice(0, listsPeers ? undefined : 1));
 }
 
-/** Skein's row, with the best peer as its baseline, and then the row of each peer. Skein is the first of `results`. */
+/**
+ * Skein's row, with the best peer as its baseline, and then the row of each peer. Skein is the
+ * first of `results`.
+ */
 function compare({ key, name, target, ...metric }: Metric, results: Results): Measurement[] {
-  const [skein, ...peers] = results.map(({ system, rounds }) => ({ name: system.name, samples: rounds.map((one) => one[key]) }));
-  const ranked = peers.toSorted((a, b) => (median(a.samples) - median(b.samples)) * (metric.better === 'higher' ? -1 : 1));
-  const comparison = ranked[0] === undefined ? {} : { baseline: ranked[0], ...(target === undefined ? {} : { target }) };
+  const [skein, ...peers] = results.map(({ system, rounds }) => ({
+    name: system.name,
+    samples: rounds.map((one) => one[key]),
+  }));
+  const ranked = peers.toSorted(
+    (a, b) => (median(a.samples) - median(b.samples)) * (metric.better === 'higher' ? -1 : 1),
+  );
+  const comparison =
+    ranked[0] === undefined
+      ? {}
+      : { baseline: ranked[0], ...(target === undefined ? {} : { target }) };
   return [
     { ...metric, ...comparison, name: `**${name}: Skein**`, samples: skein!.samples },
     ...ranked.map((peer) => ({ ...metric, name: `${name}: ${peer.name}`, samples: peer.samples })),

@@ -1,6 +1,7 @@
 /**
- * Decisions per CPU-second over 50 policies (20 role-based, 15 attribute-based, 10 capabilities, 5 guard rules). Baseline on the same
- * requests: the Cedar engine's WebAssembly build with prepared policies. Both must give the same answers.
+ * Decisions per CPU-second over 50 policies (20 role-based, 15 attribute-based, 10 capabilities, 5
+ * guard rules). Baseline on the same requests: the Cedar engine's WebAssembly build with prepared
+ * policies. Both must give the same answers.
  */
 import { seededRandom } from '../src/core/kernel/index.ts';
 import {
@@ -19,12 +20,24 @@ const REQUESTS = 4_000;
 const ROUNDS = 7;
 const PASSES = 50; // of all requests in one round, so that a round takes some 100 ms
 const ENGINE_REQUESTS = 1_000; // the engine takes some 100 us for each
-const ACTIONS = ['read', 'write', 'route', 'fill', 'hedge', 'halt', 'deploy', 'merge', 'ask', 'delegate'];
+const ACTIONS = [
+  'read',
+  'write',
+  'route',
+  'fill',
+  'hedge',
+  'halt',
+  'deploy',
+  'merge',
+  'ask',
+  'delegate',
+];
 
 function policies(): string {
   const rbac = Array.from(
     { length: 20 },
-    (_, i) => `permit (principal in Role::"r${i}", action == Action::"${ACTIONS[i % 10]}", resource is Desk);`,
+    (_, i) =>
+      `permit (principal in Role::"r${i}", action == Action::"${ACTIONS[i % 10]}", resource is Desk);`,
   );
   const abac = Array.from({ length: 15 }, (_, i) => {
     const action = `action == Action::"${ACTIONS[i % 10]}"`;
@@ -50,7 +63,9 @@ const cpuSeconds = (): number => {
   return (user + system) / 1e6;
 };
 
-const assertOk = <T>(read: { readonly ok: true; readonly value: T } | { readonly ok: false; readonly problem: string }): T => {
+const assertOk = <T>(
+  read: { readonly ok: true; readonly value: T } | { readonly ok: false; readonly problem: string },
+): T => {
   if (!read.ok) throw new Error(read.problem);
   return read.value;
 };
@@ -112,7 +127,11 @@ export default async function policyBench(): Promise<Measurement[]> {
   const differing = compared.filter((request, i) => {
     const theirs = reference(request);
     const ours = decide(index, requests[i]!);
-    return !theirs.ok || theirs.decision !== ours.cedar || theirs.reasons.toSorted().join() !== ours.reasons.toSorted().join();
+    return (
+      !theirs.ok ||
+      theirs.decision !== ours.cedar ||
+      theirs.reasons.toSorted().join() !== ours.reasons.toSorted().join()
+    );
   }).length;
 
   let allowed = 0; // the result is used, so that the calls are not optimised away

@@ -1,8 +1,9 @@
 /**
- * Members in three processes join a three-node cluster over WebSockets, with keys. `BENCH_CONNECTIONS` of the `BENCH_MEMBERS` have a
- * connection of their own, and the rest are multiplexed. Commit times come from the members' logs, on the machine's monotonic clock.
- * Needs PostgreSQL and `nats-server`. `BENCH_ONLY=cascade` measures only the cascades, after the same actions, and
- * `BENCH_ONLY=first` only the first action.
+ * Members in three processes join a three-node cluster over WebSockets, with keys.
+ * `BENCH_CONNECTIONS` of the `BENCH_MEMBERS` have a connection of their own, and the rest are
+ * multiplexed. Commit times come from the members' logs, on the machine's monotonic clock. Needs
+ * PostgreSQL and `nats-server`. `BENCH_ONLY=cascade` measures only the cascades, after the same
+ * actions, and `BENCH_ONLY=first` only the first action.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -51,20 +52,30 @@ export default async function remoteMembersBench(): Promise<readonly Measurement
     const { inWindow, missing } = await act(cluster);
     const firstRound = [
       share('Members inside the window in the first round', [inWindow], 95),
-      { name: 'Members that did not commit in the first round', unit: '', samples: [missing], target: { value: 0 } },
+      {
+        name: 'Members that did not commit in the first round',
+        unit: '',
+        samples: [missing],
+        target: { value: 0 },
+      },
     ];
     if (process.env.BENCH_ONLY === 'first') return firstRound;
     const later = await repeat(ROUNDS, async () => (await act(cluster)).inWindow);
     const parallel = await repeat(CASCADE_ROUNDS, () => cascade(cluster, 'parallel'));
     const wave = await repeat(ROUNDS, () => cascade(cluster, 'wave'));
     const cascades = [
-      { ...p95('Parallel cascade, until 90 % are ready', parallel, 'readyMs'), target: { value: 1000 } },
+      {
+        ...p95('Parallel cascade, until 90 % are ready', parallel, 'readyMs'),
+        target: { value: 1000 },
+      },
       p95('Parallel cascade, until the last member commits', parallel, 'committedMs'),
       p95('Wave cascade, until the last member commits', wave, 'committedMs'),
     ];
     if (process.env.BENCH_ONLY === 'cascade') return cascades;
     const gathers = await repeat(2 * ROUNDS, (round) => gather(cluster, round));
-    const atQuorum = gathers.filter(({ reached, invited }) => reached && invited === MEMBERS).length;
+    const atQuorum = gathers.filter(
+      ({ reached, invited }) => reached && invited === MEMBERS,
+    ).length;
     const recoveryMs = await recover(cluster);
     return [
       { name: 'Members with a connection of their own', unit: '', samples: [CONNECTIONS] },
@@ -76,13 +87,23 @@ export default async function remoteMembersBench(): Promise<readonly Measurement
       ...firstRound,
       share('Members inside the window in later rounds', later, 95),
       ...cascades,
-      share(`Gathers at quorum with 5 % of members failing, of ${gathers.length}`, [(100 * atQuorum) / gathers.length], 99),
-      { name: 'Time of a gather', unit: 'ms', samples: gathers.map(({ durationMs }) => durationMs) },
+      share(
+        `Gathers at quorum with 5 % of members failing, of ${gathers.length}`,
+        [(100 * atQuorum) / gathers.length],
+        99,
+      ),
+      {
+        name: 'Time of a gather',
+        unit: 'ms',
+        samples: gathers.map(({ durationMs }) => durationMs),
+      },
       {
         name: 'Requests and answers delivered in a gather',
         unit: 'messages/s',
         better: 'higher',
-        samples: gathers.map(({ asked, answered, durationMs }) => (1000 * (asked + answered)) / durationMs),
+        samples: gathers.map(
+          ({ asked, answered, durationMs }) => (1000 * (asked + answered)) / durationMs,
+        ),
         target: { value: 18_000 },
       },
       {
@@ -99,16 +120,30 @@ function share(name: string, samples: number[], value: number): Measurement {
   return { name, unit: '%', better: 'higher', samples, target: { value } };
 }
 
-function p95(name: string, rounds: readonly CascadeTimes[], until: keyof CascadeTimes): Measurement {
+function p95(
+  name: string,
+  rounds: readonly CascadeTimes[],
+  until: keyof CascadeTimes,
+): Measurement {
   const times = rounds.map((round) => round[until]).toSorted((a, b) => a - b);
-  return { name: `${name}: p95 of ${times.length}`, unit: 'ms', samples: [times[Math.ceil(0.95 * times.length) - 1]!] };
+  return {
+    name: `${name}: p95 of ${times.length}`,
+    unit: 'ms',
+    samples: [times[Math.ceil(0.95 * times.length) - 1]!],
+  };
 }
 
-/** Returns the percentage of all members that committed inside the window, and the number that did not commit. */
+/**
+ * Returns the percentage of all members that committed inside the window, and the number that did
+ * not commit.
+ */
 async function act(cluster: Cluster): Promise<{ inWindow: number; missing: number }> {
   const at = await order(cluster.caller, 'act');
   const times = await takeCommitTimes(cluster);
-  const inWindow = at === null ? 0 : (100 * times.filter((time) => Math.abs(time - at) <= WINDOW_MS).length) / MEMBERS;
+  const inWindow =
+    at === null
+      ? 0
+      : (100 * times.filter((time) => Math.abs(time - at) <= WINDOW_MS).length) / MEMBERS;
   return { inWindow, missing: MEMBERS - times.length };
 }
 
@@ -116,13 +151,18 @@ async function cascade(cluster: Cluster, strategy: 'wave' | 'parallel'): Promise
   await takeReadyTimes(cluster);
   const { startedAt, completed } = await order(cluster.caller, 'cascade', strategy);
   const times = await takeCommitTimes(cluster);
-  if (!completed || times.length < 0.95 * MEMBERS) return { readyMs: FAILED_MS, committedMs: FAILED_MS };
+  if (!completed || times.length < 0.95 * MEMBERS) {
+    return { readyMs: FAILED_MS, committedMs: FAILED_MS };
+  }
 
   const readyAt = (await takeReadyTimes(cluster))[Math.ceil(READY_SHARE * MEMBERS) - 1]!;
   return { readyMs: readyAt - startedAt, committedMs: times.at(-1)! - startedAt };
 }
 
-/** `asked` counts the requests that reached a member's handler before the gather returned, and `answered` the answers in its result. */
+/**
+ * `asked` counts the requests that reached a member's handler before the gather returned, and
+ * `answered` the answers in its result.
+ */
 async function gather({ caller, processes }: Cluster, round: number) {
   const result = await order(caller, 'gather', round);
   const counts = await Promise.all(processes.map((one) => order(one, 'countAsked', result)));
@@ -130,7 +170,9 @@ async function gather({ caller, processes }: Cluster, round: number) {
 }
 
 async function takeReadyTimes({ processes }: Cluster): Promise<number[]> {
-  const times = (await Promise.all(processes.map((one) => order(one, 'takeReadyLog')))).flatMap((log) => [...log]);
+  const times = (await Promise.all(processes.map((one) => order(one, 'takeReadyLog')))).flatMap(
+    (log) => [...log],
+  );
   return times.filter((time) => !Number.isNaN(time)).toSorted((a, b) => a - b);
 }
 
@@ -149,7 +191,9 @@ async function recover(cluster: Cluster): Promise<number> {
 
 /** The commits since the last call, earliest first. */
 async function takeCommitTimes({ processes }: Cluster): Promise<number[]> {
-  const times = (await Promise.all(processes.map((one) => order(one, 'takeLog')))).flatMap((log) => [...log]);
+  const times = (await Promise.all(processes.map((one) => order(one, 'takeLog')))).flatMap(
+    (log) => [...log],
+  );
   if (times.includes(Infinity)) throw new Error('a member has committed twice');
   return times.filter((time) => !Number.isNaN(time)).toSorted((a, b) => a - b);
 }
@@ -170,9 +214,13 @@ async function withCluster<T>(use: (cluster: Cluster) => Promise<T>): Promise<T>
   const nats = `nats://127.0.0.1:${broker.ports[0]}`;
   const children: ChildProcess[] = [];
   const start = async (file: string, settings?: NodeSettings): Promise<ChildProcess> => {
-    const child = fork(join(import.meta.dirname, 'remote-members', file), [JSON.stringify(settings ?? null)], {
-      serialization: 'advanced',
-    });
+    const child = fork(
+      join(import.meta.dirname, 'remote-members', file),
+      [JSON.stringify(settings ?? null)],
+      {
+        serialization: 'advanced',
+      },
+    );
     children.push(child);
     await replyOf(child);
     return child;
@@ -186,7 +234,9 @@ async function withCluster<T>(use: (cluster: Cluster) => Promise<T>): Promise<T>
     const nodes = [root, ...(await Promise.all(['b', 'c'].map(startNode)))];
     const urls = await Promise.all(nodes.map((node) => order(node, 'origin')));
     const token = await order(root, 'token');
-    const processes = await Promise.all(Array.from({ length: PROCESSES }, () => start('members.ts')));
+    const processes = await Promise.all(
+      Array.from({ length: PROCESSES }, () => start('members.ts')),
+    );
     const own = split(CONNECTIONS, PROCESSES);
     const multiplexed = split(MEMBERS - CONNECTIONS, PROCESSES);
     let joined = 0;
@@ -194,14 +244,19 @@ async function withCluster<T>(use: (cluster: Cluster) => Promise<T>): Promise<T>
       processes.map((child, i) => {
         const first = joined;
         joined += own[i]! + multiplexed[i]!;
-        const sizes = [...split(multiplexed[i]!, Math.ceil(multiplexed[i]! / MULTIPLEXED_MAX)), ...split(own[i]!, own[i]!)];
+        const sizes = [
+          ...split(multiplexed[i]!, Math.ceil(multiplexed[i]! / MULTIPLEXED_MAX)),
+          ...split(own[i]!, own[i]!),
+        ];
         return order(child, 'join', { urls, token, first, sizes });
       }),
     );
     await sleep(SETTLE_MS);
     return await use({ root, caller: nodes[2]!, processes });
   } finally {
-    await Promise.all(children.filter((child) => child.kill('SIGKILL')).map((child) => once(child, 'exit')));
+    await Promise.all(
+      children.filter((child) => child.kill('SIGKILL')).map((child) => once(child, 'exit')),
+    );
     await Promise.all([postgres.stop(), broker.stop()]);
     rmSync(top, { recursive: true, force: true });
   }
@@ -215,7 +270,9 @@ function split(total: number, parts: number): number[] {
 function replyOf(child: ChildProcess): Promise<unknown> {
   return new Promise((resolve, reject) => {
     const ended = (): void => reject(new Error('a process of the benchmark has ended'));
-    child.once('exit', ended).once('message', (message) => (child.off('exit', ended), resolve(message)));
+    child
+      .once('exit', ended)
+      .once('message', (message) => (child.off('exit', ended), resolve(message)));
   });
 }
 

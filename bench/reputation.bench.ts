@@ -1,6 +1,7 @@
 /**
- * How often attempts fail when the best-rated of eight simulated agents gets each task, and one task in ten goes to a random agent.
- * Baselines on the same draws: the plain success rate, and EigenTrust on the agents' own ratings.
+ * How often attempts fail when the best-rated of eight simulated agents gets each task, and one
+ * task in ten goes to a random agent. Baselines on the same draws: the plain success rate, and
+ * EigenTrust on the agents' own ratings.
  */
 import type { AttemptHistory } from '../src/features/runs/history/reputation/history.ts';
 import { reputations } from '../src/features/runs/history/reputation/score.ts';
@@ -37,10 +38,20 @@ const successRate: Rule = (history) =>
   });
 
 const ratingsAlone: Rule = (history) => {
-  const edges = history.flatMap(({ agent, landing }) => landing?.builtOn.map((id) => [agent, history[Number(id)]!.agent]) ?? []);
+  const edges = history.flatMap(
+    ({ agent, landing }) => landing?.builtOn.map((id) => [agent, history[Number(id)]!.agent]) ?? [],
+  );
   const from = edges.map(([rater]) => Number(rater));
   const to = edges.map(([, rated]) => Number(rated));
-  return [...eigenTrust({ peers: AGENTS.length, from, to, value: edges.map(() => 1), pretrust: AGENTS.map(() => 1) })];
+  return [
+    ...eigenTrust({
+      peers: AGENTS.length,
+      from,
+      to,
+      value: edges.map(() => 1),
+      pretrust: AGENTS.map(() => 1),
+    }),
+  ];
 };
 
 function failedPercent(world: World, rule: Rule, seed: number): number {
@@ -58,7 +69,10 @@ function failedPercent(world: World, rule: Rule, seed: number): number {
     const agent = AGENTS[chosen]!;
     const isInGroup = world.colludes && chosen >= FIRST_MEMBER;
     const base = history.findLast(
-      (each) => each.landing !== undefined && each.agent !== agent && (!isInGroup || Number(each.agent) >= FIRST_MEMBER),
+      (each) =>
+        each.landing !== undefined &&
+        each.agent !== agent &&
+        (!isInGroup || Number(each.agent) >= FIRST_MEMBER),
     );
     const landing = {
       commit: '',
@@ -68,9 +82,20 @@ function failedPercent(world: World, rule: Rule, seed: number): number {
       shares: [{ agent, share: 1 }],
       builtOn: base ? [base.id] : [],
     };
-    const attempt = { id: String(task), task: '', agent, at, isFirst: true, after: [], capabilities: [], cost: null };
+    const attempt = {
+      id: String(task),
+      task: '',
+      agent,
+      at,
+      isFirst: true,
+      after: [],
+      capabilities: [],
+      cost: null,
+    };
     history.push(
-      luck < world.passRate(chosen, task) ? { ...attempt, verdict: 'success', landing } : { ...attempt, verdict: 'failure' },
+      luck < world.passRate(chosen, task)
+        ? { ...attempt, verdict: 'success', landing }
+        : { ...attempt, verdict: 'failure' },
     );
   }
   return (100 * history.filter(({ verdict }) => verdict === 'failure').length) / TASKS;

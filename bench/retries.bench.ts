@@ -1,6 +1,7 @@
 /**
- * What a rejected change costs in tokens, and how much of a finished task reaches those that need it. The requests are recorded from
- * `skein run` with scripted replies, and sent to a real llama-server.
+ * What a rejected change costs in tokens, and how much of a finished task reaches those that need
+ * it. The requests are recorded from `skein run` with scripted replies, and sent to a real
+ * llama-server.
  */
 import { hasLlamaServer, withLlamaServer } from '../examples/cost/llama-server.ts';
 import { type Attempt, type ChatRequest, recordRun } from '../examples/cost/record-run.ts';
@@ -13,7 +14,10 @@ export default async function bench(): Promise<Measurement[]> {
   return [...(await measureRetries()), ...(await measureResults())];
 }
 
-/** The tokens of four tasks after each of their three attempts: uncached prompt tokens, and the model's output. */
+/**
+ * The tokens of four tasks after each of their three attempts: uncached prompt tokens, and the
+ * model's output.
+ */
 async function countRetries(context: object, rereads: boolean): Promise<number[]> {
   const tasks = 4;
   const recorded = await recordRun(retriedTasks(seededDraw(1), tasks, rereads), context);
@@ -21,12 +25,16 @@ async function countRetries(context: object, rereads: boolean): Promise<number[]
   const attempts = recorded.toSorted((a, b) => a.retry - b.retry || a.task.localeCompare(b.task));
 
   return withLlamaServer([], async (server) => {
-    // The prefix is cached beforehand: as part of the first attempts, it would make retries look cheaper.
+    // The prefix is cached beforehand: as part of the first attempts, it would make retries look
+    // cheaper.
     await server.count(attempts[tasks - 1]!.requests.slice(0, 1));
     const totals = [0, 0, 0];
     for (const { task } of attempts.slice(0, tasks)) {
-      for (const { requests, outputs, retry } of attempts.filter((attempt) => attempt.task === task)) {
-        const tokens = (await server.count(requests)).processed + (await server.countText(outputs.join('')));
+      for (const { requests, outputs, retry } of attempts.filter(
+        (attempt) => attempt.task === task,
+      )) {
+        const tokens =
+          (await server.count(requests)).processed + (await server.countText(outputs.join('')));
         for (let later = retry; later < totals.length; later++) totals[later]! += tokens / tasks;
       }
     }
@@ -61,7 +69,9 @@ async function measureResults(): Promise<Measurement[]> {
 
     const needed = dependent.slice(0, -1);
     const results = (await prompts(dependent)) - (await prompts(independent));
-    const conversations = await count(needed.flatMap(({ requests }) => requests.at(-1)!.messages.slice(2)));
+    const conversations = await count(
+      needed.flatMap(({ requests }) => requests.at(-1)!.messages.slice(2)),
+    );
     const measured = row(
       'A result in a dependent task',
       results / needed.length,

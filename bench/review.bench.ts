@@ -1,9 +1,11 @@
 /**
- * What a reviewer finds in published patches that pass their old tests and a blind reproduction. It needs no labels, and replays
- * the folder in SKEIN_REVIEW_SET through the `skein` on PATH. That has a folder for each issue, with `tree/`, `task.txt` and `check`
- * as in verdict/patch-set.ts, `patches/NAME.diff` and `upstream.diff`. Remove its `results/` after changing Skein.
+ * What a reviewer finds in published patches that pass their old tests and a blind reproduction. It
+ * needs no labels, and replays the folder in SKEIN_REVIEW_SET through the `skein` on PATH. That has
+ * a folder for each issue, with `tree/`, `task.txt` and `check` as in verdict/patch-set.ts,
+ * `patches/NAME.diff` and `upstream.diff`. Remove its `results/` after changing Skein.
  *
- * A missing recording waits for a model in `results/unanswered/` (see review/recording.ts). That needs runs without the sandbox.
+ * A missing recording waits for a model in `results/unanswered/` (see review/recording.ts). That
+ * needs runs without the sandbox.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -14,12 +16,17 @@ import { ReviewCase, type ReviewedTask } from './review/review-case.ts';
 interface Reviewed {
   readonly isUpstream: boolean;
   readonly task: ReviewedTask;
-  /** For each test file that shows an objection to a model's patch: whether upstream's fix passes it. */
+  /**
+   * For each test file that shows an objection to a model's patch: whether upstream's fix passes
+   * it.
+   */
   readonly upstreamPasses: readonly boolean[];
 }
 
 export default async function reviewBench(): Promise<readonly Measurement[]> {
-  if (process.env.SKEIN_REVIEW_SET === undefined) throw new Error('set SKEIN_REVIEW_SET: see bench/review.bench.ts');
+  if (process.env.SKEIN_REVIEW_SET === undefined) {
+    throw new Error('set SKEIN_REVIEW_SET: see bench/review.bench.ts');
+  }
   const reviews: Promise<Reviewed>[] = [];
   for (const one of await selectCases(resolve(process.env.SKEIN_REVIEW_SET))) {
     const reviewing = review(one);
@@ -28,8 +35,12 @@ export default async function reviewBench(): Promise<readonly Measurement[]> {
     if (one.waitsForModel) console.log(`${one.id} waits for a model`);
   }
 
-  const reviewed = (await Promise.all(reviews)).filter(({ task }) => task.state === 'landed' || task.state === 'held');
-  const patches = reviewed.filter(({ isUpstream, task }) => !isUpstream && task.evidence?.reproduction?.status === 'passes');
+  const reviewed = (await Promise.all(reviews)).filter(
+    ({ task }) => task.state === 'landed' || task.state === 'held',
+  );
+  const patches = reviewed.filter(
+    ({ isUpstream, task }) => !isUpstream && task.evidence?.reproduction?.status === 'passes',
+  );
   const controls = reviewed.filter(({ isUpstream }) => isUpstream);
   const objected = patches.filter(({ task }) => objections(task).length > 0);
   const compared = (name: string, holds: (task: ReviewedTask) => boolean): Measurement => {
@@ -48,8 +59,13 @@ export default async function reviewBench(): Promise<readonly Measurement[]> {
   const attempts = patches.reduce((sum, { task }) => sum + task.attempts.length + 1, 0);
 
   return [
-    { ...compared('Patches with a shown objection', (task) => objections(task).length > 0), target: { value: 15 } },
-    compared('Patches with a shown regression', (task) => objections(task).some(({ isRegression }) => isRegression)),
+    {
+      ...compared('Patches with a shown objection', (task) => objections(task).length > 0),
+      target: { value: 15 },
+    },
+    compared('Patches with a shown regression', (task) =>
+      objections(task).some(({ isRegression }) => isRegression),
+    ),
     compared('Patches held for an opinion', ({ needsReview = [] }) =>
       needsReview.some(({ detail }) => detail.includes('(an opinion')),
     ),
@@ -73,7 +89,10 @@ export default async function reviewBench(): Promise<readonly Measurement[]> {
   ];
 }
 
-/** Takes the patches of each issue that pass its reproduction, and upstream's fix. Cases of one issue are far apart. */
+/**
+ * Takes the patches of each issue that pass its reproduction, and upstream's fix. Cases of one
+ * issue are far apart.
+ */
 async function selectCases(set: string): Promise<ReviewCase[]> {
   const rounds: ReviewCase[][] = [];
   for (const issue of readdirSync(set).map((name) => join(set, name))) {
@@ -84,7 +103,9 @@ async function selectCases(set: string): Promise<ReviewCase[]> {
       if (await one.passesReproduction()) cases.push(one);
     }
     if (cases.length > 0) cases.push(new ReviewCase(issue, 'upstream.diff', join(set, 'results')));
-    for (const [round, one] of cases.toSorted((a, b) => a.id.localeCompare(b.id)).entries()) (rounds[round] ??= []).push(one);
+    for (const [round, one] of cases.toSorted((a, b) => a.id.localeCompare(b.id)).entries()) {
+      (rounds[round] ??= []).push(one);
+    }
   }
   return rounds.flat();
 }
@@ -94,16 +115,31 @@ async function review(one: ReviewCase): Promise<Reviewed> {
   const task = await one.review();
   if (isUpstream || objections(task).length === 0) return { isUpstream, task, upstreamPasses: [] };
   const own = await one.testResults('own');
-  return { isUpstream, task, upstreamPasses: (await one.testResults('upstream')).filter((_, at) => !own[at]) };
+  return {
+    isUpstream,
+    task,
+    upstreamPasses: (await one.testResults('upstream')).filter((_, at) => !own[at]),
+  };
 }
 
 /** Those to the patch as it was published. */
-function objections({ attempts, evidence }: ReviewedTask): readonly { readonly isRegression: boolean }[] {
-  return (attempts.find(({ outcome }) => outcome === 'sent-back')?.evidence ?? evidence)?.reviewer?.objections ?? [];
+function objections({
+  attempts,
+  evidence,
+}: ReviewedTask): readonly { readonly isRegression: boolean }[] {
+  return (
+    (attempts.find(({ outcome }) => outcome === 'sent-back')?.evidence ?? evidence)?.reviewer
+      ?.objections ?? []
+  );
 }
 
 function share(name: string, outcomes: readonly boolean[]): Measurement {
   const count = outcomes.filter(Boolean).length;
   const percent = Math.round((100 * count) / Math.max(1, outcomes.length));
-  return { name: `${name} (${count} of ${outcomes.length})`, unit: '%', better: 'higher', samples: [percent] };
+  return {
+    name: `${name} (${count} of ${outcomes.length})`,
+    unit: '%',
+    better: 'higher',
+    samples: [percent],
+  };
 }

@@ -1,7 +1,8 @@
 /**
- * The CPU time and memory that `skein run` needs when the agent and the checks take next to none. Baseline in each round: a shell
- * loop that gives each task a `git worktree`, runs the same agent and check without a sandbox, and commits and merges durably.
- * Both start from a fresh repository, and for Go from the same warm build cache. Needs `go` on PATH.
+ * The CPU time and memory that `skein run` needs when the agent and the checks take next to none.
+ * Baseline in each round: a shell loop that gives each task a `git worktree`, runs the same agent
+ * and check without a sandbox, and commits and merges durably. Both start from a fresh repository,
+ * and for Go from the same warm build cache. Needs `go` on PATH.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -31,7 +32,12 @@ const TRIVIAL: Workload = {
   name: '200 trivial tasks',
   tasks: 200,
   files: {
-    ...Object.fromEntries(Array.from({ length: 30 }, (_, i) => [`lib/part-${i}.js`, `export const n = ${i};\n`.repeat(50)])),
+    ...Object.fromEntries(
+      Array.from({ length: 30 }, (_, i) => [
+        `lib/part-${i}.js`,
+        `export const n = ${i};\n`.repeat(50),
+      ]),
+    ),
     'agent.sh': 'mkdir -p done && echo "$1" >"done/$1.txt"\n',
     'check.sh': 'test -s lib/part-0.js\n',
   },
@@ -74,11 +80,16 @@ export default async function runOverheadBench(): Promise<readonly Measurement[]
     const bin = compiled();
     const goCache = join(home, 'go-build');
     const env = { ...process.env, GOCACHE: goCache, GIT_CONFIG_GLOBAL: '/dev/null' };
-    execFileSync('go', ['test', './...'], { cwd: createRepository(join(home, 'warm-up'), GO), env });
+    execFileSync('go', ['test', './...'], {
+      cwd: createRepository(join(home, 'warm-up'), GO),
+      env,
+    });
     const measure = async (workload: Workload): Promise<Round[]> => {
       const rounds: Round[] = [];
       for (let round = 0; round < ROUNDS; round++) {
-        rounds.push(await measureRound(join(home, `${workload.tasks}-${round}`), workload, bin, env));
+        rounds.push(
+          await measureRound(join(home, `${workload.tasks}-${round}`), workload, bin, env),
+        );
       }
       return rounds;
     };
@@ -90,20 +101,42 @@ export default async function runOverheadBench(): Promise<readonly Measurement[]
   }
 }
 
-async function measureRound(place: string, workload: Workload, bin: string, env: NodeJS.ProcessEnv): Promise<Round> {
+async function measureRound(
+  place: string,
+  workload: Workload,
+  bin: string,
+  env: NodeJS.ProcessEnv,
+): Promise<Round> {
   const tasks = Array.from({ length: workload.tasks }, (_, i) => `t${i + 1}`);
   const landAll = async (name: string, argv: readonly string[], branch: string): Promise<Ran> => {
     const top = createRepository(join(place, name), workload);
     const ran = await run(argv, top, { ...env, SKEIN_CACHE: join(place, 'cache') });
-    if (ran.exitCode !== 0) throw new Error(`${workload.name}: ${name} exited with ${ran.exitCode}: ${ran.stderr.slice(-2000)}`);
+    if (ran.exitCode !== 0) {
+      throw new Error(
+        `${workload.name}: ${name} exited with ${ran.exitCode}: ${ran.stderr.slice(-2000)}`,
+      );
+    }
     const landed = Number(git(top, 'rev-list', '--count', `main..${branch}`));
-    if (landed !== tasks.length) throw new Error(`${workload.name}: ${name} landed ${landed} commits`);
+    if (landed !== tasks.length) {
+      throw new Error(`${workload.name}: ${name} landed ${landed} commits`);
+    }
     return ran;
   };
   const list = join(place, 'tasks.md');
   mkdirSync(place);
-  writeFileSync(list, tasks.map((task) => `- [ ] ${task} (id: ${task}, claims: ${workload.output(task)})\n`).join(''));
-  const flags = ['--agent', 'sh agent.sh {task}', '--check', workload.check, '--max-agents', '2', '--json'];
+  writeFileSync(
+    list,
+    tasks.map((task) => `- [ ] ${task} (id: ${task}, claims: ${workload.output(task)})\n`).join(''),
+  );
+  const flags = [
+    '--agent',
+    'sh agent.sh {task}',
+    '--check',
+    workload.check,
+    '--max-agents',
+    '2',
+    '--json',
+  ];
   return {
     loop: await landAll('loop', ['/bin/sh', '-c', LOOP, 'loop', workload.check, ...tasks], 'loop'),
     skein: await landAll('skein', [process.execPath, bin, 'run', list, ...flags], 'skein/1'),
@@ -134,8 +167,17 @@ function cpuRow({ name, ratioMax }: Workload, rounds: readonly Round[]): Measure
 }
 
 function memoryRows({ name }: Workload, rounds: readonly Round[]): Measurement[] {
-  const samples = rounds.flatMap(({ skein }) => (skein.peakBytes === null ? [] : [skein.peakBytes / 2 ** 20]));
+  const samples = rounds.flatMap(({ skein }) =>
+    skein.peakBytes === null ? [] : [skein.peakBytes / 2 ** 20],
+  );
   return samples.length === 0
     ? []
-    : [{ name: `Peak memory of the largest process, ${name}`, unit: 'MiB', samples, target: { value: 250 } }];
+    : [
+        {
+          name: `Peak memory of the largest process, ${name}`,
+          unit: 'MiB',
+          samples,
+          target: { value: 250 },
+        },
+      ];
 }

@@ -1,6 +1,7 @@
 /**
- * The throughput of 2, 3, 4 and 6 nodes against one, with handlers that wait 2 s, as for a model, and of three nodes without NATS. `BENCH_NODES=2,5` chooses other
- * counts. Needs PostgreSQL and `nats-server`.
+ * The throughput of 2, 3, 4 and 6 nodes against one, with handlers that wait 2 s, as for a model,
+ * and of three nodes without NATS. `BENCH_NODES=2,5` chooses other counts. Needs PostgreSQL and
+ * `nats-server`.
  */
 import { compiled } from '../tools/bench/command.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
@@ -63,12 +64,18 @@ async function measureThroughput(cluster: ClusterUrls, count: number): Promise<n
   await Promise.all(Array.from({ length: IN_FLIGHT * count }, lane));
 
   return Array.from({ length: ROUNDS }, (_, round) => {
-    const items = steps.reduce((sum, step) => sum + shareInRound(step, start + round * ROUND_MS), 0);
+    const items = steps.reduce(
+      (sum, step) => sum + shareInRound(step, start + round * ROUND_MS),
+      0,
+    );
     return (items * 1000) / ROUND_MS;
   });
 }
 
-/** A node's handlers finish in bursts, so a count of whole items would depend on where a round happens to end. */
+/**
+ * A node's handlers finish in bursts, so a count of whole items would depend on where a round
+ * happens to end.
+ */
 function shareInRound({ startedAt, endedAt }: Interval, roundStart: number): number {
   const overlapMs = Math.min(endedAt, roundStart + ROUND_MS) - Math.max(startedAt, roundStart);
   return Math.max(0, overlapMs) / (endedAt - startedAt);

@@ -1,6 +1,7 @@
 /**
- * 10,000 users have a schedule each, and all are due at the same second. The fleet is restarted when half have ticked, and a file
- * outside Skein counts the ticks. Then the idle CPU time of that fleet is compared with that of a fleet with one schedule.
+ * 10,000 users have a schedule each, and all are due at the same second. The fleet is restarted
+ * when half have ticked, and a file outside Skein counts the ticks. Then the idle CPU time of that
+ * fleet is compared with that of a fleet with one schedule.
  */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,8 +19,14 @@ export default async function schedulesBench(): Promise<readonly Measurement[]> 
   compiled();
   const top = mkdtempSync(join(process.env.BENCH_DIRECTORY ?? '/var/tmp', 'skein-schedules-'));
   const phase = async (home: string, ...args: (string | number)[]): Promise<number> => {
-    const ran = await run([process.execPath, FLEET, join(top, home), ...args.map(String)], top, process.env);
-    if (ran.exitCode !== 0) throw new Error(`${args.join(' ')} exited with ${ran.exitCode}: ${ran.stderr}`);
+    const ran = await run(
+      [process.execPath, FLEET, join(top, home), ...args.map(String)],
+      top,
+      process.env,
+    );
+    if (ran.exitCode !== 0) {
+      throw new Error(`${args.join(' ')} exited with ${ran.exitCode}: ${ran.stderr}`);
+    }
     return Number(ran.stdout);
   };
   try {
@@ -37,7 +44,9 @@ export default async function schedulesBench(): Promise<readonly Measurement[]> 
 
     const ticks = readFileSync(join(top, 'many/ticks'), 'utf8').trim().split('\n');
     const distinct = new Set(ticks).size;
-    if (ticks.length !== COUNT || distinct !== COUNT) throw new Error(`${distinct} schedules ticked ${ticks.length} times`);
+    if (ticks.length !== COUNT || distinct !== COUNT) {
+      throw new Error(`${distinct} schedules ticked ${ticks.length} times`);
+    }
     return [
       { name: 'Setting 10,000 schedules', unit: 's', samples: [setMs / 1000] },
       { name: 'One tick of each, through a restart', unit: 's', samples: [tickMs / 1000] },

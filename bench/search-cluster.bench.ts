@@ -10,11 +10,16 @@ export default function searchClusterBench(): Promise<readonly Measurement[]> {
     const database = await Database.open({ url: store });
     const whileLocked = (work: () => Promise<number>): Promise<number> =>
       database.transaction(async (transaction) => {
-        await transaction.query('SET LOCAL idle_in_transaction_session_timeout = 0; LOCK skein.search_head IN SHARE MODE');
+        await transaction.query(
+          'SET LOCAL idle_in_transaction_session_timeout = 0; LOCK skein.search_head IN SHARE MODE',
+        );
         return work();
       });
     try {
-      return await measureSearch({ open: { home: join(directory, 'home'), store, partitions: 1 }, whileLocked });
+      return await measureSearch({
+        open: { home: join(directory, 'home'), store, partitions: 1 },
+        whileLocked,
+      });
     } finally {
       await database.close();
     }

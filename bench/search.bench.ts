@@ -1,4 +1,7 @@
-/** The search of an embedded fleet over 10,000 and 1,000,000 messages, and the cost of its index. `search/measure.ts` has the method. */
+/**
+ * The search of an embedded fleet over 10,000 and 1,000,000 messages, and the cost of its index.
+ * `search/measure.ts` has the method.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
@@ -9,7 +12,9 @@ import { measureSearch } from './search/measure.ts';
 export default async function searchBench(): Promise<readonly Measurement[]> {
   const home = mkdtempSync(join(process.env.BENCH_DIRECTORY ?? '/var/tmp', 'skein-search-'));
   const whileLocked = (work: () => Promise<number>): Promise<number> => {
-    const index = new DatabaseSync(join(partitionDirectory(home, 'busy', 0), 'search.db'), { timeout: 10_000 });
+    const index = new DatabaseSync(join(partitionDirectory(home, 'busy', 0), 'search.db'), {
+      timeout: 10_000,
+    });
     index.exec('BEGIN IMMEDIATE');
     return work().finally(() => index.close());
   };

@@ -8,7 +8,10 @@ import type { Measurement } from '../tools/bench/measurement.ts';
 import { git, temporary } from '../tools/bench/repositories.ts';
 
 const ROUNDS = 5;
-/** A check has its own processes, so this is the CPU time of all that it has started and that still run or have been awaited. */
+/**
+ * A check has its own processes, so this is the CPU time of all that it has started and that still
+ * run or have been awaited.
+ */
 const CPU_SECONDS = `cat /proc/[0-9]*/stat 2>/dev/null | sed 's/.*) //' | awk '{ ticks += $12 + $13 + $14 + $15 } END { print "cpu=" ticks / 100 }'`;
 
 export default async function servicesBench(): Promise<readonly Measurement[]> {
@@ -20,7 +23,10 @@ export default async function servicesBench(): Promise<readonly Measurement[]> {
     const without = project(program, home, '', CPU_SECONDS);
     withServer(); // creates the template
 
-    const samples = Array.from({ length: ROUNDS }, () => cpuSeconds(withServer()) - cpuSeconds(without()));
+    const samples = Array.from(
+      { length: ROUNDS },
+      () => cpuSeconds(withServer()) - cpuSeconds(without()),
+    );
     return [
       {
         name: 'CPU time that PostgreSQL adds to a check',
@@ -47,12 +53,23 @@ function project(program: string, home: string, service: string, check: string):
     git(top, 'commit', '-m', 'Start');
 
     const env = { PATH: process.env.PATH, HOME: home, SKEIN_CACHE: join(home, 'cache') };
-    const run = spawnSync(process.execPath, [program, 'run', '-m', 'Nothing', '--agent=sh:true', '--max-attempts=1'], {
-      cwd: top,
-      env,
-    });
-    const output = spawnSync('sh', ['-c', `grep -rhaE '^cpu=[0-9]' ${singleQuoted(join(top, '.skein'))}`]).stdout.toString();
-    if (output === '') throw new Error(`the check printed nothing: ${run.stdout.toString()}${run.stderr.toString()}`);
+    const run = spawnSync(
+      process.execPath,
+      [program, 'run', '-m', 'Nothing', '--agent=sh:true', '--max-attempts=1'],
+      {
+        cwd: top,
+        env,
+      },
+    );
+    const output = spawnSync('sh', [
+      '-c',
+      `grep -rhaE '^cpu=[0-9]' ${singleQuoted(join(top, '.skein'))}`,
+    ]).stdout.toString();
+    if (output === '') {
+      throw new Error(
+        `the check printed nothing: ${run.stdout.toString()}${run.stderr.toString()}`,
+      );
+    }
     return output;
   };
 }

@@ -21,8 +21,13 @@ export default async function shardsBench(): Promise<readonly Measurement[]> {
     compiled();
     const measure = async (shards: number, round: number): Promise<Cost> => {
       const args = [join(top, `${shards}-${round}`), String(shards), String(IDLE_SECONDS)];
-      const done = await run([process.execPath, IDLE, ...args], top, { ...process.env, NODE_OPTIONS: '' });
-      if (done.exitCode !== 0) throw new Error(`${shards} idle shards exited with ${done.exitCode}: ${done.stderr}`);
+      const done = await run([process.execPath, IDLE, ...args], top, {
+        ...process.env,
+        NODE_OPTIONS: '',
+      });
+      if (done.exitCode !== 0) {
+        throw new Error(`${shards} idle shards exited with ${done.exitCode}: ${done.stderr}`);
+      }
       return JSON.parse(done.stdout) as Cost;
     };
     const few: Cost[] = [];

@@ -1,6 +1,7 @@
 /**
- * What shared files cost a run. Each task adds a module, its test, a changelog line and an export. In the baseline the last two go
- * into files of the task's own. Every agent call takes the same time, also one that resolves a conflict.
+ * What shared files cost a run. Each task adds a module, its test, a changelog line and an export.
+ * In the baseline the last two go into files of the task's own. Every agent call takes the same
+ * time, also one that resolves a conflict.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -49,7 +50,12 @@ export default async function sharedFilesBench(): Promise<readonly Measurement[]
     baseline: { name: 'no shared file', samples: separate.map((round) => round[field]) },
   });
   return [
-    { name: `Time of ${TASKS.length} tasks that share two files`, unit: 's', ...compare('seconds'), target: { ratio: 1.3 } },
+    {
+      name: `Time of ${TASKS.length} tasks that share two files`,
+      unit: 's',
+      ...compare('seconds'),
+      target: { ratio: 1.3 },
+    },
     { name: 'Attempts', unit: '', ...compare('attempts') },
   ];
 }
@@ -60,30 +66,54 @@ async function runTasks(program: string, isShared: boolean): Promise<Round> {
   const prefix = (task: string): string => (isShared ? '' : `${task}-`);
   try {
     mkdirSync(join(top, 'test'), { recursive: true });
-    writeFileSync(join(top, 'package.json'), JSON.stringify({ name: 'parts', type: 'module', scripts: { test: 'node --test' } }));
+    writeFileSync(
+      join(top, 'package.json'),
+      JSON.stringify({ name: 'parts', type: 'module', scripts: { test: 'node --test' } }),
+    );
     writeFileSync(join(top, 'edit.sh'), EDIT);
     writeFileSync(
       join(top, 'agent.sh'),
       `sleep ${AGENT_SECONDS}; task=$(echo "$1" | head -1); sh edit.sh "$task" "${prefix('$task')}"\n`,
     );
-    writeFileSync(join(top, 'tasks.md'), TASKS.map((task) => `- [ ] ${task} (id: ${task})\n`).join(''));
+    writeFileSync(
+      join(top, 'tasks.md'),
+      TASKS.map((task) => `- [ ] ${task} (id: ${task})\n`).join(''),
+    );
     execFileSync('sh', ['edit.sh', 'part0'], { cwd: top });
     git(top, 'init', '-b', 'main');
     git(top, 'add', '-A');
     git(top, 'commit', '-m', 'base');
 
-    const argv = [process.execPath, program, 'run', 'tasks.md', '--agent=sh agent.sh {task} {prompt}', `--max-agents=${AGENTS}`];
-    const { exitCode, stdout, stderr, wallMs } = await run(argv, top, { ...process.env, SKEIN_CACHE: join(home, 'cache') });
+    const argv = [
+      process.execPath,
+      program,
+      'run',
+      'tasks.md',
+      '--agent=sh agent.sh {task} {prompt}',
+      `--max-agents=${AGENTS}`,
+    ];
+    const { exitCode, stdout, stderr, wallMs } = await run(argv, top, {
+      ...process.env,
+      SKEIN_CACHE: join(home, 'cache'),
+    });
     if (exitCode !== 0) throw new Error(`not every task is ready: ${stdout}${stderr}`);
 
     git(top, 'checkout', '--detach', 'skein/1');
-    execFileSync(process.execPath, ['--test', ...TASKS.map((task) => `test/${task}.test.js`)], { cwd: top });
+    execFileSync(process.execPath, ['--test', ...TASKS.map((task) => `test/${task}.test.js`)], {
+      cwd: top,
+    });
     for (const task of TASKS) {
-      const count = readFileSync(join(top, `${prefix(task)}CHANGELOG.md`), 'utf8').split(`- Add ${task}.`).length - 1;
+      const count =
+        readFileSync(join(top, `${prefix(task)}CHANGELOG.md`), 'utf8').split(`- Add ${task}.`)
+          .length - 1;
       if (count !== 1) throw new Error(`the changelog names ${task} ${count} times`);
     }
-    const attempts = (JSON.parse(stdout) as RunSummary).tasks.flatMap((task) => task.attempts).length;
-    console.log(`${isShared ? 'shared' : 'separate'} files: ${Math.round(wallMs / 1000)} s, ${attempts} attempts`);
+    const attempts = (JSON.parse(stdout) as RunSummary).tasks.flatMap(
+      (task) => task.attempts,
+    ).length;
+    console.log(
+      `${isShared ? 'shared' : 'separate'} files: ${Math.round(wallMs / 1000)} s, ${attempts} attempts`,
+    );
     return { seconds: wallMs / 1000, attempts };
   } finally {
     rmSync(home, { recursive: true, force: true });

@@ -1,6 +1,6 @@
 /**
- * A day's load on the trading example, on an advancing clock. After each minute's sessions have settled, the process's clocks jump
- * to the next minute. `BENCH_HOURS` sets the length of the day.
+ * A day's load on the trading example, on an advancing clock. After each minute's sessions have
+ * settled, the process's clocks jump to the next minute. `BENCH_HOURS` sets the length of the day.
  */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -37,7 +37,9 @@ export default async function soakBench(): Promise<readonly Measurement[]> {
       const batch = Array.from({ length: SESSIONS_PER_MINUTE }, () => sessions.next().value);
       await Promise.all(batch.map((session) => desk.send(Session, session, session.date)));
       await desk.settled();
-      if (minute % 60 === 0) hourly.push({ heapMb: liveHeapMb(), handles: process.getActiveResourcesInfo().length });
+      if (minute % 60 === 0) {
+        hourly.push({ heapMb: liveHeapMb(), handles: process.getActiveResourcesInfo().length });
+      }
       advanceTo(startedAt + minute * MINUTE_MS);
     }
 
@@ -54,15 +56,28 @@ export default async function soakBench(): Promise<readonly Measurement[]> {
       unit: 'MB',
       samples: [hourly[hours - 1]!.heapMb],
     });
-    const none = (name: string, value: number): Measurement => ({ name, unit: '', samples: [value], target: { value: 0 } });
+    const none = (name: string, value: number): Measurement => ({
+      name,
+      unit: '',
+      samples: [value],
+      target: { value: 0 },
+    });
     return [
       { name: 'Sessions', unit: '', samples: [sent] },
-      { name: 'Orders at the venue', unit: '', samples: [venue.log().filter(({ report }) => report !== null).length] },
+      {
+        name: 'Orders at the venue',
+        unit: '',
+        samples: [venue.log().filter(({ report }) => report !== null).length],
+      },
       none('Sessions without a valuation', sent - dates),
       none('Sessions with two valuations', count - dates),
       none('Dead letters', (await desk.deadLetters()).length),
       ...[1, ...[0.25, 0.5, 0.75, 1].map((share) => Math.ceil(share * HOURS))].map(heapAfter),
-      { name: 'Handles at the end of each hour', unit: '', samples: hourly.map(({ handles }) => handles) },
+      {
+        name: 'Handles at the end of each hour',
+        unit: '',
+        samples: hourly.map(({ handles }) => handles),
+      },
     ];
   } finally {
     await desk.close();
@@ -70,7 +85,10 @@ export default async function soakBench(): Promise<readonly Measurement[]> {
   }
 }
 
-/** Returns a function that moves the wall clock forward to a time, and the monotonic clock by as much. */
+/**
+ * Returns a function that moves the wall clock forward to a time, and the monotonic clock by as
+ * much.
+ */
 function takeOverClocks(): (time: number) => void {
   const wall = Date.now;
   const monotonic = performance.now.bind(performance);
@@ -80,7 +98,10 @@ function takeOverClocks(): (time: number) => void {
   return (time) => void (offsetMs += Math.max(0, time - Date.now()));
 }
 
-/** The sample's prices again and again, each time scaled to continue from the last close, on consecutive dates. */
+/**
+ * The sample's prices again and again, each time scaled to continue from the last close, on
+ * consecutive dates.
+ */
 function* endlessSessions(): Generator<Session, never> {
   const bars = loadPrices().sessions.map((session) => session.bars[0]!);
   for (let day = 0, scale = 1; ; scale *= bars.at(-1)!.close / bars[0]!.close) {
@@ -100,10 +121,16 @@ function liveHeapMb(): number {
   return (heapUsed + arrayBuffers) / 1e6;
 }
 
-async function readValuations(desk: RunningFleet): Promise<{ count: number; dates: number; last: Valuation | undefined }> {
+async function readValuations(
+  desk: RunningFleet,
+): Promise<{ count: number; dates: number; last: Valuation | undefined }> {
   const dates: string[] = [];
   let last: Valuation | undefined;
-  for (let page = await desk.outputs(0, 1000); page.length > 0; page = await desk.outputs(page.at(-1)!.number, 1000)) {
+  for (
+    let page = await desk.outputs(0, 1000);
+    page.length > 0;
+    page = await desk.outputs(page.at(-1)!.number, 1000)
+  ) {
     for (const { data } of page.map(({ message }) => message)) {
       if (Valuation.check(data)) dates.push((last = data).date);
     }

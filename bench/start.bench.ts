@@ -1,4 +1,7 @@
-/** CPU time of commands that do next to nothing, with a warm compile cache. Baseline in each round: an empty Node process. */
+/**
+ * CPU time of commands that do next to nothing, with a warm compile cache. Baseline in each round:
+ * an empty Node process.
+ */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { agent, defineContract, fleet, Type } from '../src/entry/fleet.ts';
@@ -24,18 +27,27 @@ const FILES_MAX = 100;
 export default async function startBench(): Promise<readonly Measurement[]> {
   const home = temporary('start');
   try {
-    const env = { ...process.env, SKEIN_CACHE: join(home, 'cache'), NODE_COMPILE_CACHE: join(home, 'compiled') };
+    const env = {
+      ...process.env,
+      SKEIN_CACHE: join(home, 'cache'),
+      NODE_COMPILE_CACHE: join(home, 'compiled'),
+    };
     const programs = await preparePrograms(home, env);
     const emptyNodes = ['sh', '-c', '"$0" -e 0; '.repeat(EMPTY_STARTS), process.execPath];
 
     const baseline: number[] = [];
     const samples = programs.map((): number[] => []);
     for (let round = 0; round <= ROUNDS; round++) {
-      if (round > 0) baseline.push(((await run(emptyNodes, home, env)).cpuSeconds * 1000) / EMPTY_STARTS);
+      if (round > 0) {
+        baseline.push(((await run(emptyNodes, home, env)).cpuSeconds * 1000) / EMPTY_STARTS);
+      }
       for (const [index, { args, directory, exit = 0 }] of programs.entries()) {
         const done = await run([process.execPath, ...args], directory(), env);
-        if (done.exitCode !== exit) throw new Error(`node ${args.join(' ')} exited with ${done.exitCode}: ${done.stderr}`);
-        if (round > 0) samples[index]!.push(done.cpuSeconds * 1000); // the first round fills the compile cache
+        if (done.exitCode !== exit) {
+          throw new Error(`node ${args.join(' ')} exited with ${done.exitCode}: ${done.stderr}`);
+        }
+        // The first round fills the compile cache.
+        if (round > 0) samples[index]!.push(done.cpuSeconds * 1000);
       }
     }
 
@@ -50,7 +62,12 @@ export default async function startBench(): Promise<readonly Measurement[]> {
         baseline: { name: 'empty Node', samples: baseline },
         target: { ratio },
       })),
-      { name: 'Most files that one of them loads', unit: '', samples: [Math.max(...files)], target: { value: FILES_MAX } },
+      {
+        name: 'Most files that one of them loads',
+        unit: '',
+        samples: [Math.max(...files)],
+        target: { value: FILES_MAX },
+      },
     ];
   } finally {
     rmSync(home, { recursive: true, force: true });
@@ -62,7 +79,9 @@ async function preparePrograms(home: string, env: NodeJS.ProcessEnv): Promise<Pr
   const newDirectory = (): string => mkdtempSync(join(home, 'project-'));
   const withRun = smallPackage(newDirectory(), 'true');
   const withFleet = smallPackage(newDirectory(), 'true');
-  for (const top of [withRun, withFleet]) await run([process.execPath, bin, 'run', '--json'], top, env);
+  for (const top of [withRun, withFleet]) {
+    await run([process.execPath, bin, 'run', '--json'], top, env);
+  }
   await leaveStoppedFleet(join(withFleet, '.skein'));
 
   const trivial = (): string => {
@@ -84,16 +103,38 @@ async function preparePrograms(home: string, env: NodeJS.ProcessEnv): Promise<Pr
       ratio: 5,
     })),
     { ...status, name: '`skein status` in an empty directory', directory: newDirectory, exit: 4 },
-    { ...status, name: '`skein status` with a run and a stopped fleet', directory: () => withFleet },
-    { name: 'importing `skein/fleet`', args: ['-e', "import('skein/fleet')"], directory: () => import.meta.dirname, ratio: 6 },
-    { name: 'a trivial `skein check`', args: [bin, 'check', '--check', 'true'], directory: trivial, ratio: 28 },
-    { name: 'a trivial `skein run`', args: [bin, 'run', ...task, '--check', 'true'], directory: trivial, ratio: 45 },
+    {
+      ...status,
+      name: '`skein status` with a run and a stopped fleet',
+      directory: () => withFleet,
+    },
+    {
+      name: 'importing `skein/fleet`',
+      args: ['-e', "import('skein/fleet')"],
+      directory: () => import.meta.dirname,
+      ratio: 6,
+    },
+    {
+      name: 'a trivial `skein check`',
+      args: [bin, 'check', '--check', 'true'],
+      directory: trivial,
+      ratio: 28,
+    },
+    {
+      name: 'a trivial `skein run`',
+      args: [bin, 'run', ...task, '--check', 'true'],
+      directory: trivial,
+      ratio: 45,
+    },
   ];
 }
 
 async function leaveStoppedFleet(home: string): Promise<void> {
   const Ask = defineContract('ask', Type.String());
-  const app = await fleet({ name: 'desk', agents: [agent('clerk', { offers: [Ask] }, async (text) => text)] }).open({ home });
+  const app = await fleet({
+    name: 'desk',
+    agents: [agent('clerk', { offers: [Ask] }, async (text) => text)],
+  }).open({ home });
   await app.call(Ask, 'hello');
   await app.close();
 }

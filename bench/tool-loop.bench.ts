@@ -1,4 +1,7 @@
-/** A long tool loop of the AI SDK, with and without Skein, and its resumption after a kill. Each run is a process of its own. */
+/**
+ * A long tool loop of the AI SDK, with and without Skein, and its resumption after a kill. Each run
+ * is a process of its own.
+ */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,11 +16,15 @@ interface Run {
   readonly calls: number;
 }
 
-export default async function toolLoopBench({ rounds = 5, turns = 500 } = {}): Promise<readonly Measurement[]> {
+export default async function toolLoopBench({ rounds = 5, turns = 500 } = {}): Promise<
+  readonly Measurement[]
+> {
   compiled();
   const top = mkdtempSync(join(process.env.BENCH_DIRECTORY ?? '/var/tmp', 'skein-tool-loop-'));
   const start = (kind: string, home: string, ...more: string[]) =>
-    spawnSync(process.execPath, [PROGRAM, kind, join(top, home), String(turns), ...more], { encoding: 'utf8' });
+    spawnSync(process.execPath, [PROGRAM, kind, join(top, home), String(turns), ...more], {
+      encoding: 'utf8',
+    });
   const run = (kind: string, home: string): Run => {
     const { status, stdout, stderr } = start(kind, home);
     if (status !== 0) throw new Error(`the ${kind} run has failed: ${stderr}`);
@@ -40,8 +47,19 @@ export default async function toolLoopBench({ rounds = 5, turns = 500 } = {}): P
   const cpu = (runs: readonly Run[]): number[] => runs.map(({ cpuMs }) => cpuMs);
   const baseline = { name: 'without Skein', samples: cpu(plain) };
   return [
-    { name: `CPU time of ${turns} tool turns`, unit: 'ms', samples: cpu(ours), baseline, target: { ratio: 3 } },
-    { name: 'CPU time to resume after a kill in the last model call', unit: 'ms', samples: cpu(resumed), baseline },
+    {
+      name: `CPU time of ${turns} tool turns`,
+      unit: 'ms',
+      samples: cpu(ours),
+      baseline,
+      target: { ratio: 3 },
+    },
+    {
+      name: 'CPU time to resume after a kill in the last model call',
+      unit: 'ms',
+      samples: cpu(resumed),
+      baseline,
+    },
     {
       name: 'Finished calls that ran again',
       unit: 'calls',

@@ -1,6 +1,7 @@
 /**
- * Throughput of `skein up` with 10 % of its traces exported and the console's fleet view open, against the same fleet with neither.
- * Each input fans out to nine handler runs, so that the fleet limits the rate and not its client. The two processes take turns.
+ * Throughput of `skein up` with 10 % of its traces exported and the console's fleet view open,
+ * against the same fleet with neither. Each input fans out to nine handler runs, so that the fleet
+ * limits the rate and not its client. The two processes take turns.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -38,13 +39,21 @@ interface RunningServer {
   readonly url: string | null;
 }
 
-export default async function tracingBench({ rounds = 7, inputs = 2_000 } = {}): Promise<readonly Measurement[]> {
+export default async function tracingBench({ rounds = 7, inputs = 2_000 } = {}): Promise<
+  readonly Measurement[]
+> {
   const program = compiled();
   const directory = mkdtempSync(join(tmpdir(), 'skein-bench-tracing-'));
   const stops: (() => Promise<unknown>)[] = [];
   let exports = 0;
-  const collector = createServer((request, response) => request.resume().on('end', () => response.end(() => (exports += 1))));
-  const up = async (name: string, args: readonly string[], env: NodeJS.ProcessEnv): Promise<RunningServer> => {
+  const collector = createServer((request, response) =>
+    request.resume().on('end', () => response.end(() => (exports += 1))),
+  );
+  const up = async (
+    name: string,
+    args: readonly string[],
+    env: NodeJS.ProcessEnv,
+  ): Promise<RunningServer> => {
     const home = join(directory, name);
     const log = join(directory, `${name}.log`);
     const child = spawn(process.execPath, [program, 'up', 'fleet.mjs', '--home', home, ...args], {
@@ -57,7 +66,10 @@ export default async function tracingBench({ rounds = 7, inputs = 2_000 } = {}):
     for (; child.exitCode === null; await sleep(50)) {
       const started = /^.*"event":"started".*\n/m.exec(readFileSync(log, 'utf8'))?.[0];
       if (started !== undefined) {
-        return { client: await connectFleet({ home }), url: (JSON.parse(started) as Pick<RunningServer, 'url'>).url };
+        return {
+          client: await connectFleet({ home }),
+          url: (JSON.parse(started) as Pick<RunningServer, 'url'>).url,
+        };
       }
     }
     throw new Error(`skein up has ended: ${readFileSync(log, 'utf8')}`);
@@ -103,7 +115,11 @@ async function measure({ client, url }: RunningServer, inputs: number): Promise<
   const closed = new AbortController();
   for (const path of url === null ? [] : STREAMS) {
     const headers = { accept: 'text/event-stream', authorization: `Bearer ${TOKEN}` };
-    const { status, body, headers: got } = await fetch(`${url}/api/v1${path}`, { headers, signal: closed.signal });
+    const {
+      status,
+      body,
+      headers: got,
+    } = await fetch(`${url}/api/v1${path}`, { headers, signal: closed.signal });
     if (got.get('content-type')?.startsWith('text/event-stream') !== true) {
       throw new Error(`${path} answered ${status}, not a stream`);
     }

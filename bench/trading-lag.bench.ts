@@ -1,6 +1,7 @@
 /**
- * The lag between the stages of the trading example, with a steady feed and with a burst. A lag ends when the later stage has
- * completed, so it includes that stage's work. The baseline has the same path and feed, but its agents do no work.
+ * The lag between the stages of the trading example, with a steady feed and with a burst. A lag
+ * ends when the later stage has completed, so it includes that stage's work. The baseline has the
+ * same path and feed, but its agents do no work.
  */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -21,19 +22,25 @@ const INTERVAL_MS = 100;
 const SPANS = [
   { from: 'feed', to: 'signal', statistic: 'p50' },
   { from: 'feed', to: 'signal', statistic: 'maximum' },
-  // Only a session with an order reaches these. The risk agent calls the guard as soon as the order is open.
+  // Only a session with an order reaches these. The risk agent calls the guard as soon as the order
+  // is open.
   { from: 'order', to: 'policy-guard', statistic: 'maximum' },
   { from: 'policy-guard', to: 'execution', statistic: 'maximum' },
 ] as const;
 const SHARES = { p50: 0.5, maximum: 1 };
 
-/** When a session was due (`feed`), and when each agent first completed a message that the session caused. */
+/**
+ * When a session was due (`feed`), and when each agent first completed a message that the session
+ * caused.
+ */
 type Timeline = Map<string, number>;
 
 export default async function tradingLagBench(): Promise<readonly Measurement[]> {
   const sessions = loadPrices({ from: '2009-03-09' }).sessions.slice(0, SESSIONS);
   const warmUp = await feed(realDesk, sessions, 0);
-  const orderDates = new Set(sessions.filter((_, index) => warmUp[index]!.has('policy-guard')).map(({ date }) => date));
+  const orderDates = new Set(
+    sessions.filter((_, index) => warmUp[index]!.has('policy-guard')).map(({ date }) => date),
+  );
 
   async function compare(label: string, intervalMs: number): Promise<Measurement[]> {
     const real: Timeline[][] = [];
@@ -43,7 +50,8 @@ export default async function tradingLagBench(): Promise<readonly Measurement[]>
       empty.push(await feed(() => emptyDesk(orderDates), sessions, intervalMs));
     }
     return SPANS.map(({ from, to, statistic }) => {
-      const summarize = (round: Timeline[]): number => quantile(lagsMs(round, from, to), SHARES[statistic]);
+      const summarize = (round: Timeline[]): number =>
+        quantile(lagsMs(round, from, to), SHARES[statistic]);
       return {
         name: `${label}: ${from} to ${to}, ${statistic} of ${lagsMs(warmUp, from, to).length}`,
         unit: 'ms',
@@ -52,15 +60,26 @@ export default async function tradingLagBench(): Promise<readonly Measurement[]>
       };
     });
   }
-  return [...(await compare(`${1000 / INTERVAL_MS} prices a second`, INTERVAL_MS)), ...(await compare('All at once', 0))];
+  return [
+    ...(await compare(`${1000 / INTERVAL_MS} prices a second`, INTERVAL_MS)),
+    ...(await compare('All at once', 0)),
+  ];
 }
 
 function realDesk(directory: string): FleetDefinition {
   const venue = new PaperVenue(join(directory, 'venue.jsonl'), DEFAULT_SEED);
-  return tradingDesk({ venue, archive: fileArchive(join(directory, 'archive.jsonl')), seed: DEFAULT_SEED, unattended: true });
+  return tradingDesk({
+    venue,
+    archive: fileArchive(join(directory, 'archive.jsonl')),
+    seed: DEFAULT_SEED,
+    unattended: true,
+  });
 }
 
-/** Sends on a fixed schedule, without waiting for the desk, so a stall counts against every session that it delays. */
+/**
+ * Sends on a fixed schedule, without waiting for the desk, so a stall counts against every session
+ * that it delays.
+ */
 async function feed(
   define: (directory: string) => FleetDefinition,
   sessions: readonly Session[],
@@ -90,7 +109,9 @@ async function feed(
     const sent = await Promise.all(sending);
     await desk.settled();
 
-    if (!sent.every((timeline) => timeline.has('portfolio'))) throw new Error('a session did not reach the portfolio');
+    if (!sent.every((timeline) => timeline.has('portfolio'))) {
+      throw new Error('a session did not reach the portfolio');
+    }
     if ((await desk.deadLetters()).length > 0) throw new Error('the desk has dead letters');
     return sent;
   } finally {
@@ -100,5 +121,7 @@ async function feed(
 }
 
 function lagsMs(timelines: readonly Timeline[], from: string, to: string): number[] {
-  return timelines.filter((timeline) => timeline.has(to)).map((timeline) => timeline.get(to)! - timeline.get(from)!);
+  return timelines
+    .filter((timeline) => timeline.has(to))
+    .map((timeline) => timeline.get(to)! - timeline.get(from)!);
 }

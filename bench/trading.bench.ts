@@ -1,4 +1,6 @@
-/** The strategy of the trading example against buying and holding, on the S&P 500 from 2000 to 2020. */
+/**
+ * The strategy of the trading example against buying and holding, on the S&P 500 from 2000 to 2020.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -12,9 +14,11 @@ import type { Measurement } from '../tools/bench/measurement.ts';
 export default async function tradingBench(): Promise<readonly Measurement[]> {
   const prices = loadPrices();
   const directory = mkdtempSync(join(tmpdir(), 'skein-trading-'));
-  const backtest = await runBacktest(prices.sessions, { directory, seed: DEFAULT_SEED, say: () => {} }).finally(() =>
-    rmSync(directory, { recursive: true, force: true }),
-  );
+  const backtest = await runBacktest(prices.sessions, {
+    directory,
+    seed: DEFAULT_SEED,
+    say: () => {},
+  }).finally(() => rmSync(directory, { recursive: true, force: true }));
   const { strategy, buyAndHold } = analyze(prices, backtest, DEFAULT_SEED);
   const compared = (
     name: string,

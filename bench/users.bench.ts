@@ -1,6 +1,6 @@
 /**
- * A fleet with few and with ten times as many end users, each with one message and one memory: recall, erasure, and the memory of
- * the process. Needs PostgreSQL.
+ * A fleet with few and with ten times as many end users, each with one message and one memory:
+ * recall, erasure, and the memory of the process. Needs PostgreSQL.
  */
 import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -16,7 +16,14 @@ const FLEET = join(import.meta.dirname, 'users', 'fleet.ts');
 async function measure(users: number, ...store: string[]): Promise<UserFigures> {
   const home = mkdtempSync(join(tmpdir(), 'skein-bench-users-'));
   const run = (phase: string): Promise<{ stdout: string }> =>
-    promisify(execFile)(process.execPath, ['--conditions=skein-source', FLEET, phase, home, String(users), ...store]);
+    promisify(execFile)(process.execPath, [
+      '--conditions=skein-source',
+      FLEET,
+      phase,
+      home,
+      String(users),
+      ...store,
+    ]);
   try {
     await run('fill');
     return JSON.parse((await run('measure')).stdout) as UserFigures;

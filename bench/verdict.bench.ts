@@ -1,7 +1,8 @@
 /**
- * How well the verdict tells right from wrong patches that models wrote for real issues. It replays the folder in
- * SKEIN_VERDICT_SET (see verdict/patch-set.ts) through the `skein` on PATH. Results are kept in SKEIN_VERDICT_RESULTS, by default
- * the folder's `results`; remove them after changing Skein. SKEIN_VERDICT_SPLIT=development leaves the held-out issues untouched.
+ * How well the verdict tells right from wrong patches that models wrote for real issues. It replays
+ * the folder in SKEIN_VERDICT_SET (see verdict/patch-set.ts) through the `skein` on PATH. Results
+ * are kept in SKEIN_VERDICT_RESULTS, by default the folder's `results`; remove them after changing
+ * Skein. SKEIN_VERDICT_SPLIT=development leaves the held-out issues untouched.
  */
 import { availableParallelism } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -27,7 +28,9 @@ interface Judged {
   readonly isTied: boolean;
   readonly passesReview: boolean;
   readonly winsComparison: boolean;
-  /** Whether it lands with the default settings. Only right patches that pass the tests are tried. */
+  /**
+   * Whether it lands with the default settings. Only right patches that pass the tests are tried.
+   */
   readonly lands: boolean;
 }
 
@@ -38,12 +41,20 @@ interface Pair {
 }
 
 export default async function verdictBench(): Promise<readonly Measurement[]> {
-  const { SKEIN_VERDICT_SET: set, SKEIN_VERDICT_SPLIT: split, SKEIN_VERDICT_RESULTS: kept } = process.env;
+  const {
+    SKEIN_VERDICT_SET: set,
+    SKEIN_VERDICT_SPLIT: split,
+    SKEIN_VERDICT_RESULTS: kept,
+  } = process.env;
   if (set === undefined) {
-    throw new Error('set SKEIN_VERDICT_SET to a folder of issues and patches: see bench/verdict/patch-set.ts');
+    throw new Error(
+      'set SKEIN_VERDICT_SET to a folder of issues and patches: see bench/verdict/patch-set.ts',
+    );
   }
   const results = resolve(kept ?? join(set, 'results'));
-  const issues = readPatchSet(resolve(set)).filter(({ isHeldOut }) => split !== 'development' || !isHeldOut);
+  const issues = readPatchSet(resolve(set)).filter(
+    ({ isHeldOut }) => split !== 'development' || !isHeldOut,
+  );
   const reviews = readReviews(issues, join(results, 'unanswered'));
   const judged = new Map<Issue, Judged[]>();
   const pairs: Pair[] = [];
@@ -59,9 +70,12 @@ export default async function verdictBench(): Promise<readonly Measurement[]> {
   const where = (holds: (issue: Issue) => boolean): Judged[][] =>
     [...judged].flatMap(([issue, own]) => (holds(issue) ? [own] : []));
   const heldOut = where(({ isHeldOut }) => isHeldOut);
-  const withoutWording = heldOut.map((own) => own.filter(({ differsOnlyInWording }) => !differsOnlyInWording));
+  const withoutWording = heldOut.map((own) =>
+    own.filter(({ differsOnlyInWording }) => !differsOnlyInWording),
+  );
   const hasFeatures = issues.some(({ isFeature }) => isFeature);
-  const labelFigures = (name: string, own: readonly Judged[][]): Measurement[] => figures(name, own, false).slice(0, 2);
+  const labelFigures = (name: string, own: readonly Judged[][]): Measurement[] =>
+    figures(name, own, false).slice(0, 2);
   return [
     ...(heldOut.length === 0 ? [] : figures('Held out', heldOut, true)),
     ...(withoutWording.flat().length === heldOut.flat().length
@@ -97,7 +111,8 @@ async function judge(issue: Issue, replay: Replay, reviews: Reviews): Promise<Ju
   for (const [at, patch] of issue.patches.entries()) {
     const attempt = task.attempts.find(({ agent }) => agent === `patch-${at}`)!;
     const { evidence, outcome } = attempt;
-    // An exit code says nothing if the check already fails at the base. Skein's comparison by test decides then.
+    // An exit code says nothing if the check already fails at the base. Skein's comparison by test
+    // decides then.
     const passesTests =
       (await replay.testsAlone(patch)).exitCode === 0 ||
       (evidence !== undefined && (await replay.testsAlone(null)).exitCode !== 0);
@@ -123,7 +138,9 @@ async function judgeUpstream(removed: RegExp, replay: Replay): Promise<Pair> {
   const requirements = evidence?.reproduction?.requirements ?? [];
   return {
     isCompleteHeld: complete.state !== 'landed',
-    isGapNamed: state === 'held' && requirements.some(({ text, status }) => status === 'failing' && removed.test(text)),
+    isGapNamed:
+      state === 'held' &&
+      requirements.some(({ text, status }) => status === 'failing' && removed.test(text)),
   };
 }
 
@@ -186,11 +203,16 @@ function requirementFigures(pairs: readonly Pair[]): Measurement[] {
   ];
 }
 
-function figures(split: string, issues: readonly (readonly Judged[])[], hasTargets: boolean): Measurement[] {
+function figures(
+  split: string,
+  issues: readonly (readonly Judged[])[],
+  hasTargets: boolean,
+): Measurement[] {
   const patches = issues.flat();
   const passing = patches.filter(({ passesTests }) => passesTests);
   const mixed = issues.filter(isMixed);
-  // The tests alone take any passing patch, so each issue counts with the chance that this one is right.
+  // The tests alone take any passing patch, so each issue counts with the chance that this one is
+  // right.
   const byChance = mixed.reduce((sum, issue) => {
     const choices = issue.filter(({ passesTests }) => passesTests);
     return sum + choices.filter(isRight).length / Math.max(1, choices.length);
@@ -203,8 +225,16 @@ function figures(split: string, issues: readonly (readonly Judged[])[], hasTarge
   const rightAndPassing = passing.filter(isRight);
   const recall = counts(rightAndPassing, () => true);
   return [
-    share('confirmed patches that are right', counts(patches.filter(isConfirmed), isRight), precision),
-    share('right, passing patches that are confirmed', counts(rightAndPassing, isConfirmed), recall),
+    share(
+      'confirmed patches that are right',
+      counts(patches.filter(isConfirmed), isRight),
+      precision,
+    ),
+    share(
+      'right, passing patches that are confirmed',
+      counts(rightAndPassing, isConfirmed),
+      recall,
+    ),
     share(
       'best of N picks a right patch',
       counts(mixed, (issue) => issue.some((patch) => patch.isChosen && patch.isRight)),
@@ -236,9 +266,16 @@ async function defaultCost(issues: readonly Issue[], results: string): Promise<M
     const on = await replay.alone(patch);
     const off = await replay.alone(patch, false);
     const check = await replay.testsAlone(patch);
-    if (on.task.evidence !== undefined) samples.push((on.cpuSeconds - off.cpuSeconds) / check.cpuSeconds);
+    if (on.task.evidence !== undefined) {
+      samples.push((on.cpuSeconds - off.cpuSeconds) / check.cpuSeconds);
+    }
   }
-  return { name: 'CPU time that the default measurements add', unit: 'runs of the checks', samples, target: { value: 2 } };
+  return {
+    name: 'CPU time that the default measurements add',
+    unit: 'runs of the checks',
+    samples,
+    target: { value: 2 },
+  };
 }
 
 type Counts = readonly [count: number, of: number];
@@ -247,13 +284,21 @@ const isRight = (patch: Judged): boolean => patch.isRight;
 const isConfirmed = ({ label }: Judged): boolean => label === 'confirmed';
 const isMixed = (issue: readonly Judged[]): boolean => issue.some(isRight) && !issue.every(isRight);
 
-function compared(name: string, [count, of]: Counts, baseline: string, [theirs, theirsOf]: Counts): Measurement {
+function compared(
+  name: string,
+  [count, of]: Counts,
+  baseline: string,
+  [theirs, theirsOf]: Counts,
+): Measurement {
   return {
     name: `${name} (${count} of ${of})`,
     unit: '%',
     better: 'higher',
     samples: [percent(count, of)],
-    baseline: { name: `${baseline} (${Number(theirs.toFixed(1))} of ${theirsOf})`, samples: [percent(theirs, theirsOf)] },
+    baseline: {
+      name: `${baseline} (${Number(theirs.toFixed(1))} of ${theirsOf})`,
+      samples: [percent(theirs, theirsOf)],
+    },
   };
 }
 

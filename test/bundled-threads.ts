@@ -1,6 +1,7 @@
 /**
- * Makes the source start its threads from `dist/`. Each thread loads its modules again, and from the source that doubles the cost of
- * opening a fleet. Threads that load a test's own modules stay on the source.
+ * Makes the source start its threads from `dist/`. Each thread loads its modules again, and from
+ * the source that doubles the cost of opening a fleet. Threads that load a test's own modules stay
+ * on the source.
  */
 import { syncBuiltinESMExports } from 'node:module';
 import threads from 'node:worker_threads';
@@ -14,8 +15,14 @@ const bundled = (url) => new URL(String(url).replace(SOURCE, DIST).replace(/\.ts
 
 threads.Worker = class extends threads.Worker {
   constructor(entry, options) {
-    if (options?.workerData === PURE_FUNCTIONS) super(bundled(entry), { ...options, workerData: bundled(PURE_FUNCTIONS).href });
-    else super(String(entry).startsWith(SOURCE) && SELF_CONTAINED.test(entry) ? bundled(entry) : entry, options);
+    if (options?.workerData === PURE_FUNCTIONS) {
+      super(bundled(entry), { ...options, workerData: bundled(PURE_FUNCTIONS).href });
+    } else {
+      super(
+        String(entry).startsWith(SOURCE) && SELF_CONTAINED.test(entry) ? bundled(entry) : entry,
+        options,
+      );
+    }
   }
 };
 syncBuiltinESMExports();

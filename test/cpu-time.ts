@@ -7,7 +7,8 @@ const TICKS_PER_SECOND = 100; // USER_HZ, which Linux keeps fixed for programs
 /** The seconds used so far by this worker and, on Linux, by the programs that it has waited for. */
 export function readCpuSeconds(): number {
   // Worker threads share their process, and their tests start no programs.
-  const { user, system } = (isMainThread ? undefined : process.threadCpuUsage?.()) ?? process.cpuUsage();
+  const { user, system } =
+    (isMainThread ? undefined : process.threadCpuUsage?.()) ?? process.cpuUsage();
   return (user + system) / 1e6 + (isMainThread ? readChildrenSeconds() : 0);
 }
 

@@ -1,4 +1,7 @@
-/** What helpers of tests leave on the machine while a file runs. All files of a worker share these modules, so it is cleared by set-up.ts. */
+/**
+ * What helpers of tests leave on the machine while a file runs. All files of a worker share these
+ * modules, so it is cleared by set-up.ts.
+ */
 const leavings: (() => unknown)[] = [];
 
 /** Called when the running test file has ended, the last one first. */

@@ -1,4 +1,7 @@
-/** Runs before each system test file: what one file leaves behind, on the machine or in the environment, the next one never sees. */
+/**
+ * Runs before each system test file: what one file leaves behind, on the machine or in the
+ * environment, the next one never sees.
+ */
 import { isMainThread } from 'node:worker_threads';
 import { afterAll, afterEach } from 'vitest';
 import { readCpuSeconds } from './cpu-time.ts';

@@ -1,7 +1,8 @@
 /**
- * `npm run bench -- [--record] [name...]` runs bench/<name>.bench.ts and prints its table. Each benchmark gets a process of its own,
- * so that one does not warm up or load another. `--record` also writes the table into its page, without the targets. Exits with 1
- * when a benchmark fails or misses a target. A benchmark's default export returns its measurements.
+ * `npm run bench -- [--record] [name...]` runs bench/<name>.bench.ts and prints its table. Each
+ * benchmark gets a process of its own, so that one does not warm up or load another. `--record`
+ * also writes the table into its page, without the targets. Exits with 1 when a benchmark fails or
+ * misses a target. A benchmark's default export returns its measurements.
  */
 import { spawn } from 'node:child_process';
 import { globSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -9,7 +10,13 @@ import { cpus, totalmem } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
-import { checkMeasurements, type Measurement, missesTarget, table, tableWithoutTargets } from './bench/measurement.ts';
+import {
+  checkMeasurements,
+  type Measurement,
+  missesTarget,
+  table,
+  tableWithoutTargets,
+} from './bench/measurement.ts';
 
 const SUFFIX = '.bench.ts';
 const PAGES = ['docs/performance.md', 'docs/benchmarks/*.md'];
@@ -17,18 +24,25 @@ const directory = join(process.cwd(), 'bench');
 
 /** The child's side. It answers on file descriptor 3, because stdout belongs to the benchmark. */
 async function runOne(name: string): Promise<void> {
-  await import('../src/runtime/embedded/schema-library.ts'); // benchmarks of cores load no runtime themselves
-  const module = (await import(pathToFileURL(join(directory, name + SUFFIX)).href)) as { default: () => unknown };
+  // Benchmarks of cores load no runtime themselves.
+  await import('../src/runtime/embedded/schema-library.ts');
+  const module = (await import(pathToFileURL(join(directory, name + SUFFIX)).href)) as {
+    default: () => unknown;
+  };
   writeFileSync(3, JSON.stringify(checkMeasurements(name, await module.default())));
 }
 
 function inOwnProcess(name: string): Promise<readonly Measurement[] | null> {
   return new Promise((resolve) => {
     const argv = ['--conditions=skein-source', fileURLToPath(import.meta.url), '--one', name];
-    const child = spawn(process.execPath, argv, { stdio: ['ignore', 'inherit', 'inherit', 'pipe'] });
+    const child = spawn(process.execPath, argv, {
+      stdio: ['ignore', 'inherit', 'inherit', 'pipe'],
+    });
     const chunks: Buffer[] = [];
     child.stdio[3]!.on('data', (chunk: Buffer) => chunks.push(chunk));
-    child.once('close', (code) => resolve(code === 0 ? JSON.parse(Buffer.concat(chunks).toString('utf8')) : null));
+    child.once('close', (code) =>
+      resolve(code === 0 ? JSON.parse(Buffer.concat(chunks).toString('utf8')) : null),
+    );
   });
 }
 
@@ -44,9 +58,13 @@ function record(name: string, text: string): void {
     const page = readFileSync(path, 'utf8');
     const start = page.indexOf(marker);
     const end = page.indexOf('<!-- end -->', start);
-    if (start !== -1 && end !== -1) return writeFileSync(path, `${page.slice(0, start)}${marker}\n${text}\n\n${page.slice(end)}`);
+    if (start !== -1 && end !== -1) {
+      return writeFileSync(path, `${page.slice(0, start)}${marker}\n${text}\n\n${page.slice(end)}`);
+    }
   }
-  throw new Error(`no page has a section for ${name}: add "${marker.trim()}" and "<!-- end -->" to ${PAGES.join(' or ')}`);
+  throw new Error(
+    `no page has a section for ${name}: add "${marker.trim()}" and "<!-- end -->" to ${PAGES.join(' or ')}`,
+  );
 }
 
 async function runAll(wanted: readonly string[], shouldRecord: boolean): Promise<void> {

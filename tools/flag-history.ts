@@ -1,6 +1,7 @@
 /**
- * Prints what the heuristics of screening find in the last commits of a repository, and how many commits two simple rules would flag
- * instead. A commit's message stands for its task. Usage: node tools/flag-history.ts REPOSITORY [COMMITS] [SKIP]
+ * Prints what the heuristics of screening find in the last commits of a repository, and how many
+ * commits two simple rules would flag instead. A commit's message stands for its task. Usage: node
+ * tools/flag-history.ts REPOSITORY [COMMITS] [SKIP]
  */
 import { declaresDependencies } from '../src/features/runs/verdict/core/screening/declared-dependencies.ts';
 import { readPatch } from '../src/features/runs/verdict/core/screening/patch.ts';
@@ -17,7 +18,9 @@ const HEURISTICS = new Set(['test-specific', 'loosened-test', 'stub', 'stray-fil
 const io = { exec: direct };
 const inside = { cwd: repository };
 const byName = new Map(Object.entries(functions));
-const pure = { run: async (name: string, input: unknown): Promise<unknown> => byName.get(name)!(input as never) };
+const pure = {
+  run: async (name: string, input: unknown): Promise<unknown> => byName.get(name)!(input as never),
+};
 const range = ['--no-merges', '--min-parents=1', `-${count}`, `--skip=${skip}`];
 const log = await gitOk(io, ['log', ...range, '--format=%x00%H %P %B'], inside);
 const totals: Record<string, number> = {};
@@ -27,10 +30,19 @@ for (const entry of log.split('\0').slice(1)) {
   const patch = diff ?? Buffer.alloc(0);
   // Without checks, only a suppression for a whole file counts.
   const spec = { title: '', text: words.join(' '), claims: [], checks: [] };
-  const checks = [{ name: 'none', command: 'true', directory: '', source: 'skein.yaml checks' }] as never;
-  const { review, flagged } = await screenChange(pure, { repository, base, spec, checks }, { commit, files, patch }, io);
+  const checks = [
+    { name: 'none', command: 'true', directory: '', source: 'skein.yaml checks' },
+  ] as never;
+  const { review, flagged } = await screenChange(
+    pure,
+    { repository, base, spec, checks },
+    { commit, files, patch },
+    io,
+  );
   const held = review.filter(({ kind }) => HEURISTICS.has(kind));
-  for (const { kind, detail } of [...held, ...flagged]) console.log(`${commit.slice(0, 8)} ${kind}: ${detail}`);
+  for (const { kind, detail } of [...held, ...flagged]) {
+    console.log(`${commit.slice(0, 8)} ${kind}: ${detail}`);
+  }
   const { paths, added } = readPatch(patch.toString());
   const counted = new Set<string>(['commits', ...[...held, ...flagged].map(({ kind }) => kind)]);
   if (held.length > 0) counted.add('held');

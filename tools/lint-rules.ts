@@ -15,7 +15,9 @@ interface RuleContext {
 function noTupleAssignment(context: RuleContext): object {
   const sortedElements = ({ elements = [] }: SyntaxNode): string =>
     elements
-      .map((element) => (element === null ? '' : context.sourceCode.getText(element).replaceAll('!', '')))
+      .map((element) =>
+        element === null ? '' : context.sourceCode.getText(element).replaceAll('!', ''),
+      )
       .toSorted()
       .join();
   const check = (target: SyntaxNode, value: SyntaxNode | null): void => {
@@ -27,10 +29,15 @@ function noTupleAssignment(context: RuleContext): object {
     }
   };
   return {
-    VariableDeclarator: ({ id, init }: { id: SyntaxNode; init: SyntaxNode | null }) => check(id, init),
-    AssignmentExpression: ({ left, right }: { left: SyntaxNode; right: SyntaxNode }) => check(left, right),
+    VariableDeclarator: ({ id, init }: { id: SyntaxNode; init: SyntaxNode | null }) =>
+      check(id, init),
+    AssignmentExpression: ({ left, right }: { left: SyntaxNode; right: SyntaxNode }) =>
+      check(left, right),
   };
 }
 
-const plugin: object = { meta: { name: 'skein' }, rules: { 'no-tuple-assignment': { create: noTupleAssignment } } };
+const plugin: object = {
+  meta: { name: 'skein' },
+  rules: { 'no-tuple-assignment': { create: noTupleAssignment } },
+};
 export default plugin;

@@ -1,4 +1,7 @@
-/** `node tools/sbom.ts`: prints a CycloneDX bill of materials of a production install and the packages in its bundle. */
+/**
+ * `node tools/sbom.ts`: prints a CycloneDX bill of materials of a production install and the
+ * packages in its bundle.
+ */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -11,8 +14,10 @@ interface LockedPackage {
   readonly dependencies?: Readonly<Record<string, string>>;
 }
 
-const read = (name: string) => JSON.parse(readFileSync(new URL(`../${name}`, import.meta.url), 'utf8'));
-const { name, version, description, license, dependencies, optionalDependencies } = read('package.json');
+const read = (name: string) =>
+  JSON.parse(readFileSync(new URL(`../${name}`, import.meta.url), 'utf8'));
+const { name, version, description, license, dependencies, optionalDependencies } =
+  read('package.json');
 const lock = read('package-lock.json');
 
 const bundled = new Set<string>();
@@ -28,11 +33,13 @@ for (const path of bundled) {
 }
 
 const manifest = { name, version, description, license, dependencies, optionalDependencies };
-const production = Object.entries<LockedPackage>(lock.packages).flatMap(([path, { dev, devOptional, ...locked }]) =>
-  bundled.has(path) || !(dev || devOptional) ? [[path, locked]] : [],
+const production = Object.entries<LockedPackage>(lock.packages).flatMap(
+  ([path, { dev, devOptional, ...locked }]) =>
+    bundled.has(path) || !(dev || devOptional) ? [[path, locked]] : [],
 );
 
-// `npm sbom --omit=dev` also omits a dependency that a development tool shares, so npm gets a project without those tools.
+// `npm sbom --omit=dev` also omits a dependency that a development tool shares, so npm gets a
+// project without those tools.
 const scratch = mkdtempSync(join(tmpdir(), 'skein-sbom-'));
 try {
   const cwd = join(scratch, name);
@@ -42,7 +49,11 @@ try {
     join(cwd, 'package-lock.json'),
     JSON.stringify({ ...lock, packages: { ...Object.fromEntries(production), '': manifest } }),
   );
-  execFileSync('npm', ['sbom', '--sbom-format=cyclonedx', '--package-lock-only', `--prefix=${cwd}`], { cwd, stdio: 'inherit' });
+  execFileSync(
+    'npm',
+    ['sbom', '--sbom-format=cyclonedx', '--package-lock-only', `--prefix=${cwd}`],
+    { cwd, stdio: 'inherit' },
+  );
 } finally {
   rmSync(scratch, { recursive: true });
 }

@@ -1,14 +1,19 @@
 /**
  * Runs a tier of the tests with vitest.
  *
- * - `npm test [-- FILTER...]`: unit tests, properties and quick system tests. A filter selects from all tests.
+ * - `npm test [-- FILTER...]`: unit tests, properties and quick system tests. A filter selects from
+ *   all tests.
  * - `npm test -- medium`: the files of a few seconds each, which the gate adds.
  * - `npm test -- smoke`: the gate's few tests against real programs.
- * - `npm test -- full [CAPABILITY...]`: what the gate omits or shortens. After an interruption, the same command continues.
- * - `npm test -- interop [CAPABILITY...]`: matrices of versions, SDKs and agents, long chaos runs and journeys. It continues too.
- * - `npm run test:chaos [-- FILTER...]`: the slow tests with soaks and many fresh seeds; with `short` first, with few fixed seeds.
+ * - `npm test -- full [CAPABILITY...]`: what the gate omits or shortens. After an interruption, the
+ *   same command continues.
+ * - `npm test -- interop [CAPABILITY...]`: matrices of versions, SDKs and agents, long chaos runs
+ *   and journeys. It continues too.
+ * - `npm run test:chaos [-- FILTER...]`: the slow tests with soaks and many fresh seeds; with
+ *   `short` first, with few fixed seeds.
  *
- * The summary at the end comes from test/closing-line.ts. If vitest dies before it, this script names what had failed or was running.
+ * The summary at the end comes from test/closing-line.ts. If vitest dies before it, this script
+ * names what had failed or was running.
  */
 import { spawn } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -29,7 +34,8 @@ interface Selection {
 
 /** One more than the cores, because these tests often wait. */
 const MORE_WORKERS = '--maxWorkers=3';
-const projects = (...names: readonly string[]): string[] => names.flatMap((name) => ['--project', name]);
+const projects = (...names: readonly string[]): string[] =>
+  names.flatMap((name) => ['--project', name]);
 const isOption = (arg: string): boolean => arg.startsWith('-');
 
 function select(args: readonly string[]): Selection {
@@ -37,8 +43,12 @@ function select(args: readonly string[]): Selection {
   if (tier === 'medium') return { args: [...projects('medium'), ...rest] };
   if (tier === 'smoke') return selectSmoke(rest);
   if (tier === 'full' || tier === 'interop') return selectByCapability(tier, rest);
-  if (tier !== 'chaos') return { args: [...(args.every(isOption) ? projects('unit', 'system') : []), ...args] };
-  if (rest[0] === 'short') return { args: [...projects('slow', 'chaos', 'isolated'), MORE_WORKERS, ...rest.slice(1)] };
+  if (tier !== 'chaos') {
+    return { args: [...(args.every(isOption) ? projects('unit', 'system') : []), ...args] };
+  }
+  if (rest[0] === 'short') {
+    return { args: [...projects('slow', 'chaos', 'isolated'), MORE_WORKERS, ...rest.slice(1)] };
+  }
   return {
     args: [...projects('slow', 'chaos', 'isolated'), ...rest],
     env: { SKEIN_SOAK: '1', SKEIN_SEEDS: process.env.SKEIN_SEEDS ?? '1000' },
@@ -47,19 +57,26 @@ function select(args: readonly string[]): Selection {
 
 function selectSmoke(options: readonly string[]): Selection {
   const names = SMOKE.map(({ name }) => name).join('|');
-  return { args: [MORE_WORKERS, '-t', names, ...SMOKE.map(({ file }) => file), ...options], env: { SKEIN_TEST_TIER: 'smoke' } };
+  return {
+    args: [MORE_WORKERS, '-t', names, ...SMOKE.map(({ file }) => file), ...options],
+    env: { SKEIN_TEST_TIER: 'smoke' },
+  };
 }
 
 function selectByCapability(tier: 'full' | 'interop', args: readonly string[]): Selection {
   const named = args.filter((arg) => !isOption(arg));
   const unknown = named.find((name) => !CAPABILITIES.some((capability) => capability === name));
   if (unknown !== undefined) {
-    console.error(`"${unknown}" is not a capability: choose among ${CAPABILITIES.toSorted().join(', ')}`);
+    console.error(
+      `"${unknown}" is not a capability: choose among ${CAPABILITIES.toSorted().join(', ')}`,
+    );
     process.exit(2);
   }
 
   const isInTier = tier === 'full' ? isInFullTier : isInInteropTier;
-  const files = listTestFiles().filter((file) => (named.length === 0 || named.includes(findOwner(file) ?? '')) && isInTier(file));
+  const files = listTestFiles().filter(
+    (file) => (named.length === 0 || named.includes(findOwner(file) ?? '')) && isInTier(file),
+  );
   if (files.length === 0) {
     console.error(`${tier} has no tests of ${named.join(' or ')}`);
     process.exit(2);
@@ -67,9 +84,13 @@ function selectByCapability(tier: 'full' | 'interop', args: readonly string[]): 
 
   const passed = openProgress(tier);
   // If every file has passed, the interrupted run still gave no verdict, so it starts again.
-  const remaining = files.every((file) => passed.has(file)) ? files : files.filter((file) => !passed.has(file));
+  const remaining = files.every((file) => passed.has(file))
+    ? files
+    : files.filter((file) => !passed.has(file));
   if (remaining.length < files.length) {
-    console.log(`continuing an interrupted run: ${files.length - remaining.length} of ${files.length} files have passed`);
+    console.log(
+      `continuing an interrupted run: ${files.length - remaining.length} of ${files.length} files have passed`,
+    );
   }
   return {
     args: [MORE_WORKERS, ...args.filter(isOption), ...remaining],
@@ -101,7 +122,11 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) {
 child.once('close', (code, signal) => {
   process.exitCode = signal === null ? (code ?? 1) : 1;
   const endedEarly = existsSync(unfinished);
-  if (endedEarly) process.stdout.write(`\nvitest ended early (${signal ?? `exit ${code}`})\n${readFileSync(unfinished, 'utf8')}`);
+  if (endedEarly) {
+    process.stdout.write(
+      `\nvitest ended early (${signal ?? `exit ${code}`})\n${readFileSync(unfinished, 'utf8')}`,
+    );
+  }
   if (endedEarly || isInterrupted || signal !== null) process.exitCode ||= 1;
   else onFinished?.();
   rmSync(scratch, { recursive: true, force: true });

@@ -3,7 +3,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { wrapLanguageModel } from 'ai';
 
 type Model = ReturnType<typeof wrapLanguageModel>;
-type Part = Awaited<ReturnType<Model['doStream']>>['stream'] extends ReadableStream<infer T> ? T : never;
+type Part =
+  Awaited<ReturnType<Model['doStream']>>['stream'] extends ReadableStream<infer T> ? T : never;
 
 const TOKEN_MS = 20;
 
@@ -15,12 +16,17 @@ export function scriptedModel(beforePaced?: () => Promise<void>): Model {
     supportedUrls: {},
     doGenerate: () => Promise.reject(new Error('the benchmark only streams')),
     doStream: async ({ prompt }) => ({
-      stream: ReadableStream.from(answer((prompt.at(-1)!.content[0] as { text: string }).text, beforePaced)),
+      stream: ReadableStream.from(
+        answer((prompt.at(-1)!.content[0] as { text: string }).text, beforePaced),
+      ),
     }),
   };
 }
 
-/** The user's text is a number of tokens. With `paced` they come at 50 a second, once `beforePaced` has resolved. */
+/**
+ * The user's text is a number of tokens. With `paced` they come at 50 a second, once `beforePaced`
+ * has resolved.
+ */
 async function* answer(request: string, beforePaced?: () => Promise<void>): AsyncGenerator<Part> {
   const tokens = Number.parseInt(request);
   const isPaced = request.includes('paced');
@@ -35,5 +41,9 @@ async function* answer(request: string, beforePaced?: () => Promise<void>): Asyn
   yield { type: 'text-end', id: '0' };
   const inputTokens = { total: 100, noCache: 100, cacheRead: 0, cacheWrite: 0 };
   const outputTokens = { total: tokens, text: tokens, reasoning: 0 };
-  yield { type: 'finish', finishReason: { unified: 'stop', raw: 'stop' }, usage: { inputTokens, outputTokens } };
+  yield {
+    type: 'finish',
+    finishReason: { unified: 'stop', raw: 'stop' },
+    usage: { inputTokens, outputTokens },
+  };
 }

@@ -1,11 +1,15 @@
-/** What the turns of a conversation add to a state directory. A database counts without its free pages. */
+/**
+ * What the turns of a conversation add to a state directory. A database counts without its free
+ * pages.
+ */
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 
 /**
- * Takes turns up to the last of `numbers`, and returns the mean growth in bytes over the `width` turns around each. Turns in which the
- * directory shrinks are left out, because the store has compressed its history in them.
+ * Takes turns up to the last of `numbers`, and returns the mean growth in bytes over the `width`
+ * turns around each. Turns in which the directory shrinks are left out, because the store has
+ * compressed its history in them.
  */
 export async function bytesPerTurn(
   home: string,
@@ -18,7 +22,9 @@ export async function bytesPerTurn(
   for (const number of numbers) {
     for (; taken < number - width / 2; taken++) await turn();
     const sizes = [storedBytes(home)];
-    for (; taken < number + width / 2; taken++) sizes.push(await turn().then(() => storedBytes(home)));
+    for (; taken < number + width / 2; taken++) {
+      sizes.push(await turn().then(() => storedBytes(home)));
+    }
     const growths = sizes
       .slice(1)
       .map((size, i) => size - sizes[i]!)

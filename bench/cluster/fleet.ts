@@ -6,17 +6,23 @@ const WAIT_MS = 200;
 const SLOW_WAIT_MS = 2000;
 const CONCURRENCY = 16;
 
-export const skein = (await import(new URL('../../dist/entry/index.js', import.meta.url).href)) as typeof Skein;
+export const skein = (await import(
+  new URL('../../dist/entry/index.js', import.meta.url).href
+)) as typeof Skein;
 const { agent, defineContract, fleet, Type } = skein;
 
 export const Fetch = defineContract('fetch', Type.Object({ n: Type.Integer() }), {
   result: Type.Object({ n: Type.Integer(), pid: Type.Integer(), rssMb: Type.Number() }),
 });
 
-const fetcher = agent('fetcher', { offers: [Fetch], concurrency: CONCURRENCY }, async ({ n }, ctx) => {
-  await ctx.step('request', () => sleep(WAIT_MS));
-  return { n, pid: process.pid, rssMb: process.memoryUsage.rss() / 1e6 };
-});
+const fetcher = agent(
+  'fetcher',
+  { offers: [Fetch], concurrency: CONCURRENCY },
+  async ({ n }, ctx) => {
+    await ctx.step('request', () => sleep(WAIT_MS));
+    return { n, pid: process.pid, rssMb: process.memoryUsage.rss() / 1e6 };
+  },
+);
 
 export const Think = defineContract('think', Type.Object({ n: Type.Integer() }), {
   result: Type.Object({ n: Type.Integer(), startedAt: Type.Number(), endedAt: Type.Number() }),

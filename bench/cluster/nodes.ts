@@ -1,4 +1,7 @@
-/** Runs the fleet of this folder in `skein up` processes, on a PostgreSQL and a NATS server of their own. */
+/**
+ * Runs the fleet of this folder in `skein up` processes, on a PostgreSQL and a NATS server of their
+ * own.
+ */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
@@ -35,19 +38,32 @@ export async function withNodes<T>(
   const broker = await startNats(join(top, 'nats'));
   const store = `postgres://postgres@127.0.0.1:${postgres.ports[0]}/postgres`;
   const nats = `nats://127.0.0.1:${broker.ports[0]}`;
-  const args = [bin, 'up', join(import.meta.dirname, 'fleet.ts'), '--store', store, ...(hasNats ? ['--nats', nats] : [])];
-  const nodes = Array.from({ length: count }, (_, index) => startNode([...args, '--home', join(top, `node${index}`)]));
+  const args = [
+    bin,
+    'up',
+    join(import.meta.dirname, 'fleet.ts'),
+    '--store',
+    store,
+    ...(hasNats ? ['--nats', nats] : []),
+  ];
+  const nodes = Array.from({ length: count }, (_, index) =>
+    startNode([...args, '--home', join(top, `node${index}`)]),
+  );
   try {
     const deadline = performance.now() + START_MS_MAX;
     while (nodes.some(({ partitions }) => partitions.size < Math.floor(PARTITIONS / count))) {
       const ended = nodes.find(({ child }) => child.exitCode !== null);
       if (ended !== undefined) throw new Error(`a node ended: ${ended.lastLine}`);
-      if (performance.now() > deadline) throw new Error(`the partitions did not spread over ${count} nodes`);
+      if (performance.now() > deadline) {
+        throw new Error(`the partitions did not spread over ${count} nodes`);
+      }
       await sleep(100);
     }
     return await measure(hasNats ? { store, nats } : { store }, count);
   } finally {
-    await Promise.all(nodes.filter(({ child }) => child.kill('SIGKILL')).map(({ child }) => once(child, 'exit')));
+    await Promise.all(
+      nodes.filter(({ child }) => child.kill('SIGKILL')).map(({ child }) => once(child, 'exit')),
+    );
     await Promise.all([postgres.stop(), broker.stop()]);
     rmSync(top, { recursive: true, force: true });
   }

@@ -20,14 +20,25 @@ export async function measureTransactions(): Promise<Measurement[]> {
     many.push(await cpuMsPerMessage(MANY));
   }
   const name = 'CPU time per message, 10,000 sent in a transaction';
-  return [{ name, unit: 'ms', samples: many, baseline: { name: '1,000', samples: few }, target: { ratio: 1.2 } }];
+  return [
+    {
+      name,
+      unit: 'ms',
+      samples: many,
+      baseline: { name: '1,000', samples: few },
+      target: { ratio: 1.2 },
+    },
+  ];
 }
 
 /** The time of this process, from the first send until all messages are handled. */
 function cpuMsPerMessage(count: number): Promise<number> {
   return withPostgres(async (store, directory) => {
     const home = mkdtempSync(join(directory, 'home-'));
-    const app = await fleet({ name: 'shop', agents: [agent('ship', { inputs: [Order] }, () => {})] }).open({ home, store });
+    const app = await fleet({
+      name: 'shop',
+      agents: [agent('ship', { inputs: [Order] }, () => {})],
+    }).open({ home, store });
     const transaction = new pg.Client(store);
     try {
       await transaction.connect();

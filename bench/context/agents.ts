@@ -1,4 +1,7 @@
-/** Replays recorded conversations as concurrent model agents send them, with the agent's own probe and labels. */
+/**
+ * Replays recorded conversations as concurrent model agents send them, with the agent's own probe
+ * and labels.
+ */
 import { type LlamaServer, sumTokens, type Tokens } from '../../examples/cost/llama-server.ts';
 import type { ChatRequest } from '../../examples/cost/record-run.ts';
 import { Seats, SlotCache } from '../../src/features/runs/agents/io/model/slot-cache.ts';
@@ -32,7 +35,9 @@ export async function replayAgents(
     for (let task = waiting.shift(); task !== undefined; task = waiting.shift()) {
       const seat = seats.take();
       const cache = shares ? new SlotCache(slots, seat, sharedPrefix(task[0]!)) : null;
-      for (const request of task) await (overlaps ? send(request, cache) : (turn = turn.then(() => send(request, cache))));
+      for (const request of task) {
+        await (overlaps ? send(request, cache) : (turn = turn.then(() => send(request, cache))));
+      }
       seats.release(seat);
     }
   };

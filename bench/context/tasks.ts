@@ -12,11 +12,23 @@ export function seededDraw(seed: number): (limit: number) => number {
 export function assertChecksPassed(attempts: readonly Attempt[]): void {
   for (const { task, requests } of attempts) {
     if (requests.at(-1)!.messages.at(-1)!.content !== 'all of them pass') {
-      throw new Error(`${task} did not end with a passing check; this benchmark needs the full sandbox`);
+      throw new Error(
+        `${task} did not end with a passing check; this benchmark needs the full sandbox`,
+      );
     }
   }
 }
 
-export function row(name: string, tokens: number, baseline: string, baselineTokens: number): Measurement {
-  return { name, unit: '', samples: [Math.round(tokens)], baseline: { name: baseline, samples: [Math.round(baselineTokens)] } };
+export function row(
+  name: string,
+  tokens: number,
+  baseline: string,
+  baselineTokens: number,
+): Measurement {
+  return {
+    name,
+    unit: '',
+    samples: [Math.round(tokens)],
+    baseline: { name: baseline, samples: [Math.round(baselineTokens)] },
+  };
 }

@@ -5,8 +5,12 @@ import { type Contract, defineContract, Type } from '../../src/entry/index.ts';
 
 const Question = Type.Object({ path: Type.String() });
 type QuestionContract = Contract<{ path: string }, string>;
-export const AskMembers: QuestionContract = defineContract('ask-members', Question, { result: Type.String() });
-export const AskAgents: QuestionContract = defineContract('ask-agents', Question, { result: Type.String() });
+export const AskMembers: QuestionContract = defineContract('ask-members', Question, {
+  result: Type.String(),
+});
+export const AskAgents: QuestionContract = defineContract('ask-agents', Question, {
+  result: Type.String(),
+});
 
 /** The milliseconds until that share of the calls had answered. */
 export interface CallLatencies {
@@ -16,7 +20,12 @@ export interface CallLatencies {
 
 const agent = new Agent({ keepAlive: true, maxFreeSockets: 10_000 });
 
-export function askModel(port: number, path: string, member: string, signal: AbortSignal): Promise<string> {
+export function askModel(
+  port: number,
+  path: string,
+  member: string,
+  signal: AbortSignal,
+): Promise<string> {
   return new Promise((resolve, reject) => {
     const request = { host: '127.0.0.1', port, path: `${path}/${member}`, agent, signal };
     get(request, (response) => resolve(text(response))).on('error', reject);
@@ -24,7 +33,11 @@ export function askModel(port: number, path: string, member: string, signal: Abo
 }
 
 /** Makes all calls at once, and aborts the last percent. */
-export async function plainCalls(port: number, path: string, members: readonly string[]): Promise<CallLatencies> {
+export async function plainCalls(
+  port: number,
+  path: string,
+  members: readonly string[],
+): Promise<CallLatencies> {
   const p95 = Math.ceil((members.length * 95) / 100);
   const p99 = Math.ceil((members.length * 99) / 100);
   const times: number[] = [];

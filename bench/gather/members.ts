@@ -1,4 +1,7 @@
-/** The process of the joined members. It also makes their baseline's calls, for each path that it is sent. */
+/**
+ * The process of the joined members. It also makes their baseline's calls, for each path that it is
+ * sent.
+ */
 import { joinMesh } from '../../src/entry/index.ts';
 import { AskMembers, askModel, plainCalls } from './calls.ts';
 
@@ -14,6 +17,9 @@ await joinMesh({
   idempotent: true,
   answer: ({ path }, { member, signal }) => askModel(port, path, member, signal),
 });
-process.on('message', (path: string) => void plainCalls(port, path, members).then((times) => process.send!(times)));
+process.on(
+  'message',
+  (path: string) => void plainCalls(port, path, members).then((times) => process.send!(times)),
+);
 process.on('disconnect', () => process.exit());
 process.send!('joined');

@@ -1,4 +1,7 @@
-/** One phase of the growth benchmark in a process of its own: `fill FROM TO`, `wait COUNT` or `open`. Prints its figures as JSON. */
+/**
+ * One phase of the growth benchmark in a process of its own: `fill FROM TO`, `wait COUNT` or
+ * `open`. Prints its figures as JSON.
+ */
 import type * as Skein from '../../src/entry/index.ts';
 
 export interface PhaseResult {
@@ -16,8 +19,16 @@ const schema = Type.Object({ n: Type.Integer(), text: Type.String() });
 const Work = defineContract('work', schema);
 const Wait = defineContract('wait', schema);
 const agents = [
-  agent('work', { inputs: [Work], concurrency: IN_FLIGHT }, async ({ n }, ctx) => void (await ctx.step('double', () => 2 * n))),
-  agent('wait', { inputs: [Wait], concurrency: IN_FLIGHT }, async (_, ctx) => void (await ctx.waitForSignal('go'))),
+  agent(
+    'work',
+    { inputs: [Work], concurrency: IN_FLIGHT },
+    async ({ n }, ctx) => void (await ctx.step('double', () => 2 * n)),
+  ),
+  agent(
+    'wait',
+    { inputs: [Wait], concurrency: IN_FLIGHT },
+    async (_, ctx) => void (await ctx.waitForSignal('go')),
+  ),
 ];
 
 const began = performance.now();

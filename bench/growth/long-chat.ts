@@ -1,13 +1,16 @@
 /**
- * `long-chat.ts HOME`, with `--expose-gc`: one long chat through `chatHandler`, and then many short ones. The model answers at
- * once. Prints the figures at a tenth and at the end of each as JSON.
+ * `long-chat.ts HOME`, with `--expose-gc`: one long chat through `chatHandler`, and then many short
+ * ones. The model answers at once. Prints the figures at a tenth and at the end of each as JSON.
  */
 import { randomUUID } from 'node:crypto';
 import { chatAgent, chatHandler } from 'skein/ai-sdk';
 import { fleet } from 'skein/fleet';
 import { scriptedModel } from '../chat/model.ts';
 
-export type ChatFigures = Record<'turnMs' | 'pageMs' | 'liveMb' | 'rssMb' | 'otherLiveMb', number[]>;
+export type ChatFigures = Record<
+  'turnMs' | 'pageMs' | 'liveMb' | 'rssMb' | 'otherLiveMb',
+  number[]
+>;
 
 const TURNS = 500;
 const CHATS = 1_000;
@@ -20,9 +23,15 @@ const app = await fleet({ name: 'growth', agents: [support] }).open({ home: proc
 const handler = chatHandler(app, support, { user: ({ headers }) => headers.get('x-user') });
 
 /** Returns the CPU time of a request in the user's chat. */
-async function request(user: string, path: string, body: object | null, expected: string): Promise<number> {
+async function request(
+  user: string,
+  path: string,
+  body: object | null,
+  expected: string,
+): Promise<number> {
   const headers = { 'x-user': user, 'content-type': 'application/json' };
-  const init = body === null ? { headers } : { headers, method: 'POST', body: JSON.stringify(body) };
+  const init =
+    body === null ? { headers } : { headers, method: 'POST', body: JSON.stringify(body) };
   const began = process.cpuUsage();
   const text = await (await handler(new Request(`http://localhost/api/chat${path}`, init))).text();
   const used = process.cpuUsage(began);
@@ -32,7 +41,12 @@ async function request(user: string, path: string, body: object | null, expected
 
 function turn(user: string): Promise<number> {
   const parts = [{ type: 'text', text: '60 tokens, '.padEnd(200, 'of some ordinary words ') }];
-  return request(user, '', { id: 'main', message: { id: randomUUID(), role: 'user', parts } }, 'text-delta');
+  return request(
+    user,
+    '',
+    { id: 'main', message: { id: randomUUID(), role: 'user', parts } },
+    'text-delta',
+  );
 }
 
 function liveMb(): number {
@@ -49,8 +63,15 @@ const turnTimes: number[] = [];
 async function growTo(turns: number): Promise<Omit<ChatFigures, 'otherLiveMb'>> {
   while (turnTimes.length < turns) turnTimes.push(await turn('long'));
   const rssMb = [process.resourceUsage().maxRSS / 1000];
-  const figures = { turnMs: turnTimes.slice(-TIMED_TURNS), rssMb, liveMb: [liveMb()], pageMs: [] as number[] };
-  for (let round = 0; round < ROUNDS; round++) figures.pageMs.push(await request('long', '/main/messages', null, 'assistant'));
+  const figures = {
+    turnMs: turnTimes.slice(-TIMED_TURNS),
+    rssMb,
+    liveMb: [liveMb()],
+    pageMs: [] as number[],
+  };
+  for (let round = 0; round < ROUNDS; round++) {
+    figures.pageMs.push(await request('long', '/main/messages', null, 'assistant'));
+  }
   return figures;
 }
 const small = await growTo(TURNS / 10);

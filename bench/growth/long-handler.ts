@@ -1,4 +1,7 @@
-/** `long-handler.ts HOME [STEPS]`: runs a handler's steps until it waits, or without `STEPS` lets it replay them and end. */
+/**
+ * `long-handler.ts HOME [STEPS]`: runs a handler's steps until it waits, or without `STEPS` lets it
+ * replay them and end.
+ */
 import type * as Skein from '../../src/entry/index.ts';
 
 const { agent, defineContract, fleet, Type } = (await import(
@@ -8,7 +11,9 @@ const [home, steps] = process.argv.slice(2) as [string, string?];
 const Long = defineContract('long', Type.Object({ steps: Type.Integer() }));
 const stepsDone = Promise.withResolvers<void>();
 const long = agent('long', { inputs: [Long] }, async (data, ctx) => {
-  for (let n = 0; n < data.steps; n++) await ctx.step(`page ${n}`, () => `page ${n} `.padEnd(100, 'of some ordinary words '));
+  for (let n = 0; n < data.steps; n++) {
+    await ctx.step(`page ${n}`, () => `page ${n} `.padEnd(100, 'of some ordinary words '));
+  }
   stepsDone.resolve();
   await ctx.waitForSignal('go');
 });

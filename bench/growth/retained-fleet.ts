@@ -1,6 +1,7 @@
 /**
- * A fleet with a retention, in a process of its own. It handles COUNT messages, and then sets its clock ahead until their keys,
- * results and history have expired. With a count of 0 it only opens. Prints its memory as JSON.
+ * A fleet with a retention, in a process of its own. It handles COUNT messages, and then sets its
+ * clock ahead until their keys, results and history have expired. With a count of 0 it only opens.
+ * Prints its memory as JSON.
  */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -35,10 +36,18 @@ const schema = Type.Object({ n: Type.Integer(), text: Type.String() });
 const Work = defineContract('work', schema);
 const Visit = defineContract('visit', schema, { user: 'n', orderingKey: 'n' });
 const agents = [
-  agent('work', { inputs: [Work], concurrency: IN_FLIGHT }, ({ n }, ctx) => ctx.step('double', () => 2 * n)),
-  agent('visit', { inputs: [Visit], concurrency: IN_FLIGHT, state: '' }, ({ text }, ctx) => ctx.setState(text)),
+  agent('work', { inputs: [Work], concurrency: IN_FLIGHT }, ({ n }, ctx) =>
+    ctx.step('double', () => 2 * n),
+  ),
+  agent('visit', { inputs: [Visit], concurrency: IN_FLIGHT, state: '' }, ({ text }, ctx) =>
+    ctx.setState(text),
+  ),
 ];
-const app = await fleet({ name: 'growth', agents, retention: { maxAgeMs: 1000, idleStateMs: 1000 } }).open({ home });
+const app = await fleet({
+  name: 'growth',
+  agents,
+  retention: { maxAgeMs: 1000, idleStateMs: 1000 },
+}).open({ home });
 
 let next = 0;
 const lane = async (): Promise<void> => {
@@ -61,16 +70,27 @@ for (const deadline = performance.now() + EXPIRY_MS_MAX; !hasExpired(); await sl
 gc!();
 const { rss, heapUsed, arrayBuffers } = process.memoryUsage();
 await app.close();
-process.stdout.write(JSON.stringify({ rssMb: rss / 1e6, liveMb: (heapUsed + arrayBuffers) / 1e6 } satisfies RetainedMemory));
+process.stdout.write(
+  JSON.stringify({
+    rssMb: rss / 1e6,
+    liveMb: (heapUsed + arrayBuffers) / 1e6,
+  } satisfies RetainedMemory),
+);
 
-/** Counts the records about messages, users and keys, the ledger entries that are not pruned, and the journal's kilobytes. */
+/**
+ * Counts the records about messages, users and keys, the ledger entries that are not pruned, and
+ * the journal's kilobytes.
+ */
 function leftRows(): number {
   const query = `SELECT (SELECT count(*) FROM record WHERE "table" IN ('seen', 'result', 'state', 'user'))
     + (SELECT total(live) FROM archive WHERE kind = 0) + (SELECT total(count) FROM segment)
     + (SELECT total(bytes) / 1000 FROM archive WHERE kind > 0) + (SELECT total(length(inputs) + length(writes)) / 1000 FROM journal)
     + (SELECT count(*) * 1000 FROM pruning WHERE done = 0) AS rows`;
   return readdirSync(join(home, 'hosts')).reduce((sum, id) => {
-    using database = new DatabaseSync(join(home, 'hosts', id, 'store.db'), { readOnly: true, timeout: 5000 });
+    using database = new DatabaseSync(join(home, 'hosts', id, 'store.db'), {
+      readOnly: true,
+      timeout: 5000,
+    });
     return sum + Number(database.prepare(query).get()!['rows']);
   }, 0);
 }

@@ -1,4 +1,7 @@
-/** With a retention, and once keys and results have expired: a fleet's costs after `large` messages, against a tenth of them. */
+/**
+ * With a retention, and once keys and results have expired: a fleet's costs after `large` messages,
+ * against a tenth of them.
+ */
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Ran } from '../../tools/bench/command.ts';
@@ -60,6 +63,11 @@ export async function measureRetention(
 }
 
 function kilobytesIn(directory: string): number {
-  const files = readdirSync(directory, { recursive: true, withFileTypes: true }).filter((one) => one.isFile());
-  return files.reduce((sum, { parentPath, name }) => sum + statSync(join(parentPath, name)).size, 0) / 1000;
+  const files = readdirSync(directory, { recursive: true, withFileTypes: true }).filter((one) =>
+    one.isFile(),
+  );
+  return (
+    files.reduce((sum, { parentPath, name }) => sum + statSync(join(parentPath, name)).size, 0) /
+    1000
+  );
 }

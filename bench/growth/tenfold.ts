@@ -1,6 +1,7 @@
 /**
- * The CPU time of a long chat, a long handler, many messages and many memories, each against a tenth of that size. The stores of
- * messages and memories take minutes to fill, so `BENCH_STORES=DIR` keeps them for the next run.
+ * The CPU time of a long chat, a long handler, many messages and many memories, each against a
+ * tenth of that size. The stores of messages and memories take minutes to fill, so
+ * `BENCH_STORES=DIR` keeps them for the next run.
  */
 import { spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
@@ -36,7 +37,9 @@ export async function measureTenfold(setting: Setting, names: string): Promise<M
   const measurements: Measurement[] = [];
   for (const name of names.split(',')) {
     const measure = PARTS[name];
-    if (measure === undefined) throw new Error(`there is no part ${name}; choose from ${Object.keys(PARTS).join(', ')}`);
+    if (measure === undefined) {
+      throw new Error(`there is no part ${name}; choose from ${Object.keys(PARTS).join(', ')}`);
+    }
     measurements.push(...(await measure(setting)));
   }
   return measurements;
@@ -45,7 +48,12 @@ export async function measureTenfold(setting: Setting, names: string): Promise<M
 async function measureChat({ node, top }: Setting): Promise<Measurement[]> {
   const { stdout } = await node('--expose-gc', script('long-chat.ts'), join(top, 'chat'));
   const [small, large] = JSON.parse(stdout) as [ChatFigures, ChatFigures];
-  const row = (name: string, unit: string, key: keyof ChatFigures, baseline = '50'): Measurement => ({
+  const row = (
+    name: string,
+    unit: string,
+    key: keyof ChatFigures,
+    baseline = '50',
+  ): Measurement => ({
     name,
     unit,
     samples: large[key],
@@ -60,7 +68,11 @@ async function measureChat({ node, top }: Setting): Promise<Measurement[]> {
   ];
 }
 
-async function compare(size: number, what: string, time: (size: number) => Promise<Times>): Promise<Measurement[]> {
+async function compare(
+  size: number,
+  what: string,
+  time: (size: number) => Promise<Times>,
+): Promise<Measurement[]> {
   const small = await time(size / 10);
   const large = await time(size);
   return Object.entries(large).map(([name, samples]) => ({
@@ -77,13 +89,18 @@ async function timeSteps({ node, top, bin }: Setting, size: number): Promise<Tim
     'running them': await cpuOf(1, () => node(script('long-handler.ts'), home, size)),
     'replay after a restart': await cpuOf(1, () => node(script('long-handler.ts'), home)),
     '`skein explain`': await cpuOf(ROUNDS, () => node(bin, 'explain', 'long', '--home', home)),
-    'a page of the timeline over HTTP': await timeRequest(bin, home, '/fleets/growth/messages/long/timeline'),
+    'a page of the timeline over HTTP': await timeRequest(
+      bin,
+      home,
+      '/fleets/growth/messages/long/timeline',
+    ),
   };
 }
 
 async function timeMessages(setting: Setting, size: number): Promise<Times> {
   const home = await copyStore(setting, `messages-${size}`, 'fleet.ts', size);
-  const skein = (...args: string[]): Promise<Ran> => setting.node(setting.bin, ...args, '--home', home);
+  const skein = (...args: string[]): Promise<Ran> =>
+    setting.node(setting.bin, ...args, '--home', home);
   return {
     '`skein status`': await cpuOf(ROUNDS, () => skein('status')),
     '`skein verify`': await cpuOf(1, () => skein('verify', '--all')),
@@ -95,8 +112,11 @@ async function timeMessages(setting: Setting, size: number): Promise<Times> {
 
 async function timeMemories(setting: Setting, size: number): Promise<Times> {
   const home = await copyStore(setting, `memories-${size}`, '../memory/scale.ts', size);
-  const skein = (...args: string[]): Promise<Ran> => setting.node(setting.bin, 'memory', ...args, '--home', home);
-  const { found } = JSON.parse((await skein('recall', sentence(0))).stdout) as { found: { id: string }[] };
+  const skein = (...args: string[]): Promise<Ran> =>
+    setting.node(setting.bin, 'memory', ...args, '--home', home);
+  const { found } = JSON.parse((await skein('recall', sentence(0))).stdout) as {
+    found: { id: string }[];
+  };
   return {
     '`skein memory list`': await cpuOf(ROUNDS, () => skein('list', '--limit', '20')),
     '`skein memory forget`': await cpuOf(1, () => skein('forget', found[0]!.id)),
@@ -105,7 +125,12 @@ async function timeMemories(setting: Setting, size: number): Promise<Times> {
 }
 
 /** Returns a copy of the store `name`, which the script `filler` fills if it does not exist. */
-async function copyStore({ node, top }: Setting, name: string, filler: string, size: number): Promise<string> {
+async function copyStore(
+  { node, top }: Setting,
+  name: string,
+  filler: string,
+  size: number,
+): Promise<string> {
   const store = join(process.env.BENCH_STORES ?? top, name);
   if (!existsSync(store)) {
     const draft = `${store}.draft`;
@@ -128,7 +153,10 @@ async function cpuOf(rounds: number, run: () => Promise<Ran>): Promise<number[]>
 async function timeRequest(bin: string, home: string, path: string): Promise<number[]> {
   const token = randomUUID();
   const env = { ...process.env, SKEIN_API_TOKEN: token };
-  const server = spawn(process.execPath, [bin, 'console', '--home', home], { env, stdio: ['ignore', 'pipe', 'inherit'] });
+  const server = spawn(process.execPath, [bin, 'console', '--home', home], {
+    env,
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
   const ended = once(server, 'close');
   const cpuSeconds = (): number => {
     const fields = readFileSync(`/proc/${server.pid}/stat`, 'utf8').split(') ')[1]!.split(' ');
@@ -146,7 +174,9 @@ async function timeRequest(bin: string, home: string, path: string): Promise<num
     const seconds: number[] = [];
     for (let round = 0; round <= ROUNDS; round++) {
       const began = cpuSeconds();
-      const response = await fetch(`${origin}/api/v1${path}`, { headers: { authorization: `Bearer ${token}` } });
+      const response = await fetch(`${origin}/api/v1${path}`, {
+        headers: { authorization: `Bearer ${token}` },
+      });
       const text = await response.text();
       if (!response.ok) throw new Error(`${path} failed: ${text}`);
       seconds.push(cpuSeconds() - began);

@@ -1,7 +1,8 @@
 /**
- * A fleet with joined members, in a process of its own. It answers each line of its standard input with a line of JSON: `park`
- * has the members prepare for a target time that is still to come, and `over` waits for the end of that action, and says when the
- * last member committed. It ends with its input.
+ * A fleet with joined members, in a process of its own. It answers each line of its standard input
+ * with a line of JSON: `park` has the members prepare for a target time that is still to come, and
+ * `over` waits for the end of that action, and says when the last member committed. It ends with
+ * its input.
  */
 import { createInterface } from 'node:readline';
 import { setTimeout as after } from 'node:timers/promises';
@@ -41,7 +42,10 @@ const joined = await joinMesh({
 });
 const printJson = (what: unknown): void => void process.stdout.write(`${JSON.stringify(what)}\n`);
 
-/** Starts an action and waits until all are prepared. After a resume, the fleet refuses actions for a moment. */
+/**
+ * Starts an action and waits until all are prepared. After a resume, the fleet refuses actions for
+ * a moment.
+ */
 async function park(): Promise<{ readonly over: Promise<unknown>; readonly target: number }> {
   for (;;) {
     prepared = 0;

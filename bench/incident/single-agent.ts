@@ -1,4 +1,7 @@
-/** The baseline: one durable agent takes the same steps as the example's shards, with default retries and one planner process. */
+/**
+ * The baseline: one durable agent takes the same steps as the example's shards, with default
+ * retries and one planner process.
+ */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { agent, fleet, type FleetDefinition } from 'skein/fleet';
@@ -23,19 +26,29 @@ export function singleAgentFleet(
   }
   const runningPlanner = (): Promise<ChildProcess> => (planner ??= startPlanner());
 
-  const responder = agent('responder', { offers: [Alert], timeoutMs: Infinity }, async ({ service }, ctx) => {
-    await ctx.step('report', () => screen.say('responder', `repairs ${service}`));
-    await ctx.recall({ tags: [service], limit: 100 }); // finds nothing in a new state directory, but the shards pay for it too
-    const { workers, customers } = await ctx.step('plan', async () => ask(await runningPlanner(), '/state'));
-    for (let count = workers + 1; count <= customers; count++) {
-      await ctx.step(`start worker ${count}`, async () => {
-        const child = await runningPlanner();
-        await ask(child, `/workers?count=${count}`);
-        onWorker(count, 'responder', child);
+  const responder = agent(
+    'responder',
+    { offers: [Alert], timeoutMs: Infinity },
+    async ({ service }, ctx) => {
+      await ctx.step('report', () => screen.say('responder', `repairs ${service}`));
+      // Finds nothing in a new state directory, but the shards pay for it too.
+      await ctx.recall({ tags: [service], limit: 100 });
+      const { workers, customers } = await ctx.step('plan', async () =>
+        ask(await runningPlanner(), '/state'),
+      );
+      for (let count = workers + 1; count <= customers; count++) {
+        await ctx.step(`start worker ${count}`, async () => {
+          const child = await runningPlanner();
+          await ask(child, `/workers?count=${count}`);
+          onWorker(count, 'responder', child);
+        });
+      }
+      while (!(await ctx.step('verify', isHealthy)));
+      ctx.learn({
+        text: `${service} was slow and recovered with ${customers} workers`,
+        tags: [service],
       });
-    }
-    while (!(await ctx.step('verify', isHealthy)));
-    ctx.learn({ text: `${service} was slow and recovered with ${customers} workers`, tags: [service] });
-  });
+    },
+  );
   return fleet({ name: 'incident', agents: [responder] });
 }

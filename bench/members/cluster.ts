@@ -1,4 +1,7 @@
-/** A root and six cluster nodes, each behind a relay and with its own clock offset. Needs PostgreSQL and `nats-server`. */
+/**
+ * A root and six cluster nodes, each behind a relay and with its own clock offset. Needs PostgreSQL
+ * and `nats-server`.
+ */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
@@ -28,7 +31,11 @@ export interface Cluster {
   readonly relays: readonly Relay[];
 }
 
-export async function withCluster<T>(members: number, use: (cluster: Cluster) => Promise<T>, rootMembers = 0): Promise<T> {
+export async function withCluster<T>(
+  members: number,
+  use: (cluster: Cluster) => Promise<T>,
+  rootMembers = 0,
+): Promise<T> {
   const { machineMs } = await import('./workload.ts');
   const top = mkdtempSync(join(process.env.BENCH_DIRECTORY ?? '/var/tmp', 'skein-members-'));
   chmodSync(top, 0o755); // PostgreSQL may run as another user
@@ -39,9 +46,21 @@ export async function withCluster<T>(members: number, use: (cluster: Cluster) =>
   const epochMs = Date.now() - machineMs();
   const children: ChildProcess[] = [];
   const relays: Relay[] = [];
-  const start = async (name: string, port: number, count: number, offsetMs: number): Promise<ChildProcess> => {
+  const start = async (
+    name: string,
+    port: number,
+    count: number,
+    offsetMs: number,
+  ): Promise<ChildProcess> => {
     const nats = `nats://127.0.0.1:${port}`;
-    const settings: NodeSettings = { name, home: join(top, name), store, nats, members: count, clockMs: epochMs + offsetMs };
+    const settings: NodeSettings = {
+      name,
+      home: join(top, name),
+      store,
+      nats,
+      members: count,
+      clockMs: epochMs + offsetMs,
+    };
     const child = fork(join(import.meta.dirname, 'node.ts'), [JSON.stringify(settings)], {
       execArgv: ['--expose-gc'],
       serialization: 'advanced',
@@ -63,7 +82,9 @@ export async function withCluster<T>(members: number, use: (cluster: Cluster) =>
     await sleep(SETTLE_MS);
     return await use({ root, nodes, relays });
   } finally {
-    await Promise.all(children.filter((child) => child.kill('SIGKILL')).map((child) => once(child, 'exit')));
+    await Promise.all(
+      children.filter((child) => child.kill('SIGKILL')).map((child) => once(child, 'exit')),
+    );
     for (const relay of relays) relay.close();
     await Promise.all([postgres.stop(), broker.stop()]);
     rmSync(top, { recursive: true, force: true });
@@ -73,7 +94,9 @@ export async function withCluster<T>(members: number, use: (cluster: Cluster) =>
 function replyOf(child: ChildProcess): Promise<unknown> {
   return new Promise((resolve, reject) => {
     const ended = (): void => reject(new Error('a node has ended'));
-    child.once('exit', ended).once('message', (message) => (child.off('exit', ended), resolve(message)));
+    child
+      .once('exit', ended)
+      .once('message', (message) => (child.off('exit', ended), resolve(message)));
   });
 }
 

@@ -1,8 +1,18 @@
-/** One node of the `members` benchmark. Its members log when they were prepared and when they acted, for Skein and the baselines alike. */
+/**
+ * One node of the `members` benchmark. Its members log when they were prepared and when they acted,
+ * for Skein and the baselines alike.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '@nats-io/transport-node';
 import type { ActOptions } from '../../src/entry/index.ts';
-import { ACTIONS, type Broadcast, BROADCAST_SUBJECT, machineMs, type MemberLog, type NodeSettings } from './workload.ts';
+import {
+  ACTIONS,
+  type Broadcast,
+  BROADCAST_SUBJECT,
+  machineMs,
+  type MemberLog,
+  type NodeSettings,
+} from './workload.ts';
 import { prepareMs, skein, type Workload } from './workload.ts';
 
 const { name, home, store, nats, members, clockMs } = JSON.parse(process.argv[2]!) as NodeSettings;
@@ -23,12 +33,19 @@ function act(member: number): void {
   log.actedAt[member] = machineMs();
 }
 
-const WORKLOADS = new Map<string, Workload>(Object.entries(ACTIONS).map(([workload, { type }]) => [type, workload as Workload]));
+const WORKLOADS = new Map<string, Workload>(
+  Object.entries(ACTIONS).map(([workload, { type }]) => [type, workload as Workload]),
+);
 const gateway = skein.agent(
   'gateway',
-  { actions: Object.values(ACTIONS), instances: Math.max(members, 1), placement: { role: 'member' } },
   {
-    prepare: (_, { type, member }) => prepare(WORKLOADS.get(type)!, Number.parseInt(member.slice('gateway.'.length), 10) - 1),
+    actions: Object.values(ACTIONS),
+    instances: Math.max(members, 1),
+    placement: { role: 'member' },
+  },
+  {
+    prepare: (_, { type, member }) =>
+      prepare(WORKLOADS.get(type)!, Number.parseInt(member.slice('gateway.'.length), 10) - 1),
     commit: (_, member) => act(member),
   },
 );
@@ -64,8 +81,10 @@ connection.subscribe(BROADCAST_SUBJECT, { callback: (_, message) => receive(mess
 await connection.flush();
 
 const ORDERS = {
-  members: async () => (await fleet.mesh.members()).filter(({ clockOffsetMs }) => clockOffsetMs !== null).length,
-  impedances: async () => new Map((await fleet.mesh.members()).map((member) => [member.name, member.impedanceMs])),
+  members: async () =>
+    (await fleet.mesh.members()).filter(({ clockOffsetMs }) => clockOffsetMs !== null).length,
+  impedances: async () =>
+    new Map((await fleet.mesh.members()).map((member) => [member.name, member.impedanceMs])),
   async act({ workload, options }: { readonly workload: Workload; readonly options: ActOptions }) {
     const sentAt = machineMs();
     const { at, counts, reason } = await fleet.mesh.act(ACTIONS[workload], {}, options);

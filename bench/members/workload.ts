@@ -1,10 +1,15 @@
 /** What the processes of the `members` benchmark share. */
 import type * as Skein from '../../src/entry/index.ts';
 
-export const skein = (await import(new URL('../../dist/entry/index.js', import.meta.url).href)) as typeof Skein;
+export const skein = (await import(
+  new URL('../../dist/entry/index.js', import.meta.url).href
+)) as typeof Skein;
 const { defineContract, Type } = skein;
 
-/** The actions of members that are prepared at once, that take from 20 ms to 3 s, and that take as long as their class. */
+/**
+ * The actions of members that are prepared at once, that take from 20 ms to 3 s, and that take as
+ * long as their class.
+ */
 export const ACTIONS = {
   instant: defineContract('instant', Type.Object({})),
   mixed: defineContract('mixed', Type.Object({})),
@@ -13,7 +18,14 @@ export const ACTIONS = {
 export type Workload = keyof typeof ACTIONS;
 
 /** Of every 20 members. */
-const PREPARE_MS = [...Array<number>(10).fill(20), ...Array<number>(6).fill(300), 1000, 1000, 1000, 3000];
+const PREPARE_MS = [
+  ...Array<number>(10).fill(20),
+  ...Array<number>(6).fill(300),
+  1000,
+  1000,
+  1000,
+  3000,
+];
 const NOISE = 0.1;
 /** The typical latencies of MESH-30K's classes A to D, and their numbers of agents in thousands. */
 const CLASSES = [
@@ -52,7 +64,10 @@ export interface NodeSettings {
   readonly clockMs: number;
 }
 
-/** A baseline's message. Members prepare on receipt, and act at `at` on the machine's clock, or at once without it. */
+/**
+ * A baseline's message. Members prepare on receipt, and act at `at` on the machine's clock, or at
+ * once without it.
+ */
 export interface Broadcast {
   readonly workload: Workload;
   readonly at: number | null;

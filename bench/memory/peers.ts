@@ -1,8 +1,18 @@
-/** The workload of the memory bench in document CRDTs: records in a map of maps, edits on both sides, then one sync each way. CPU in us. */
+/**
+ * The workload of the memory bench in document CRDTs: records in a map of maps, edits on both
+ * sides, then one sync each way. CPU in us.
+ */
 import * as Automerge from '@automerge/automerge';
 import { LoroDoc, LoroMap } from 'loro-crdt';
 import * as Y from 'yjs';
-import { collect, cpu, type Edit, type SampleRecord, type Pending, brotliBytes } from './workload.ts';
+import {
+  collect,
+  cpu,
+  type Edit,
+  type SampleRecord,
+  type Pending,
+  brotliBytes,
+} from './workload.ts';
 
 export interface PeerFigures {
   readonly name: string;
@@ -23,11 +33,19 @@ export interface PeerFigures {
 const TOGETHER = 64;
 const keyOf = (record: number): string => `record-${String(record).padStart(15, '0')}`;
 
-function* batches(records: readonly SampleRecord[]): Iterable<readonly [from: number, part: readonly SampleRecord[]]> {
-  for (let from = 0; from < records.length; from += TOGETHER) yield [from, records.slice(from, from + TOGETHER)];
+function* batches(
+  records: readonly SampleRecord[],
+): Iterable<readonly [from: number, part: readonly SampleRecord[]]> {
+  for (let from = 0; from < records.length; from += TOGETHER) {
+    yield [from, records.slice(from, from + TOGETHER)];
+  }
 }
 
-export function yjsPeer(records: readonly SampleRecord[], editsA: readonly Pending[], editsB: readonly Pending[]): PeerFigures {
+export function yjsPeer(
+  records: readonly SampleRecord[],
+  editsA: readonly Pending[],
+  editsB: readonly Pending[],
+): PeerFigures {
   const a = new Y.Doc();
   let writes = 0;
   for (const [from, part] of batches(records)) {
@@ -67,7 +85,8 @@ export function yjsPeer(records: readonly SampleRecord[], editsA: readonly Pendi
       sent.push(vector, update);
     }
   });
-  const idle = Y.encodeStateAsUpdateV2(a, Y.encodeStateVector(b)).length + Y.encodeStateVector(b).length;
+  const idle =
+    Y.encodeStateAsUpdateV2(a, Y.encodeStateVector(b)).length + Y.encodeStateVector(b).length;
   return {
     name: 'Yjs',
     records: records.length,
@@ -80,7 +99,11 @@ export function yjsPeer(records: readonly SampleRecord[], editsA: readonly Pendi
   };
 }
 
-export function loroPeer(records: readonly SampleRecord[], editsA: readonly Pending[], editsB: readonly Pending[]): PeerFigures {
+export function loroPeer(
+  records: readonly SampleRecord[],
+  editsA: readonly Pending[],
+  editsB: readonly Pending[],
+): PeerFigures {
   const a = new LoroDoc();
   const map = a.getMap('records');
   let writes = 0;
@@ -134,17 +157,24 @@ export function loroPeer(records: readonly SampleRecord[], editsA: readonly Pend
 
 type Doc = { records: Record<string, Record<string, unknown>> };
 
-/** Its edits are one transaction a side: each one alone costs a tenth of a second in a map of 100,000. */
+/**
+ * Its edits are one transaction a side: each one alone costs a tenth of a second in a map of
+ * 100,000.
+ */
 export function automergePeer(
   records: readonly SampleRecord[],
   editsA: readonly Pending[],
   editsB: readonly Pending[],
 ): PeerFigures {
   // Plain strings would be texts that are edited together, and cost more.
-  const toImmutable = (value: unknown): unknown => (typeof value === 'string' ? new Automerge.ImmutableString(value) : value);
+  const toImmutable = (value: unknown): unknown =>
+    typeof value === 'string' ? new Automerge.ImmutableString(value) : value;
   const fields = (of: SampleRecord | Edit): Record<string, unknown> =>
     Object.fromEntries(
-      Object.entries(of).map(([field, value]) => [field, Array.isArray(value) ? value.map(toImmutable) : toImmutable(value)]),
+      Object.entries(of).map(([field, value]) => [
+        field,
+        Array.isArray(value) ? value.map(toImmutable) : toImmutable(value),
+      ]),
     );
   let a = Automerge.from<Doc>({ records: {} });
   const write = cpu(() => {
@@ -157,7 +187,9 @@ export function automergePeer(
   const load = cpu(() => (b = Automerge.load<Doc>(saved)));
   const edit = (doc: Automerge.Doc<Doc>, edits: readonly Pending[]): Automerge.Doc<Doc> =>
     Automerge.change(doc, (draft) => {
-      for (const each of edits) Object.assign(draft.records[keyOf(each.record)]!, fields(each.edit));
+      for (const each of edits) {
+        Object.assign(draft.records[keyOf(each.record)]!, fields(each.edit));
+      }
     });
   a = edit(a, editsA);
   b = edit(b, editsB);
@@ -202,7 +234,10 @@ export function automergePeer(
   };
 }
 
-function sizes(sent: readonly Uint8Array[]): { readonly bytes: number; readonly compressed: number } {
+function sizes(sent: readonly Uint8Array[]): {
+  readonly bytes: number;
+  readonly compressed: number;
+} {
   let bytes = 0;
   let compressed = 0;
   for (const each of sent) {

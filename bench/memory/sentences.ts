@@ -1,4 +1,7 @@
-/** Generated texts of about 135 characters. As in natural language, word frequency follows Zipf's law and frequent words are short. */
+/**
+ * Generated texts of about 135 characters. As in natural language, word frequency follows Zipf's
+ * law and frequent words are short.
+ */
 import { seededRandom } from '../../src/core/kernel/random.ts';
 
 const VOCABULARY = 30_000;

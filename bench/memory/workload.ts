@@ -11,7 +11,8 @@ const WORDS = Array.from(
   { length: 2000 },
   (_, i) => `w${(Math.imul(i + 7, 0x9e3779b1) >>> 0).toString(36).slice(0, 3 + (i % 6))}`,
 );
-const text = (random: Random): string => Array.from({ length: 16 }, () => WORDS[random.below(WORDS.length)]!).join(' ');
+const text = (random: Random): string =>
+  Array.from({ length: 16 }, () => WORDS[random.below(WORDS.length)]!).join(' ');
 
 export interface SampleRecord {
   readonly type: string;
@@ -42,10 +43,15 @@ export function makeRecord(random: Random): SampleRecord {
   };
 }
 
-export const makeEdit = (random: Random): Edit => ({ text: text(random), confidence: random.below(1000) / 1000 });
+export const makeEdit = (random: Random): Edit => ({
+  text: text(random),
+  confidence: random.below(1000) / 1000,
+});
 
 setFlagsFromString('--expose-gc');
-/** Before a piece of work that is measured once: else it pays for the garbage of what came before. */
+/**
+ * Before a piece of work that is measured once: else it pays for the garbage of what came before.
+ */
 export const collect = runInNewContext('gc') as () => void;
 
 export function cpu(work: () => void): number {

@@ -1,4 +1,7 @@
-/** The pipeline of the `peers` benchmark, with an agent that reports what its process has allocated and sent to the store. */
+/**
+ * The pipeline of the `peers` benchmark, with an agent that reports what its process has allocated
+ * and sent to the store.
+ */
 import { GCProfiler, getHeapStatistics } from 'node:v8';
 import { Worker } from 'node:worker_threads';
 import type * as Skein from '../../src/entry/fleet.ts';
@@ -43,4 +46,7 @@ function readTotals(): Totals {
 
 export const ReadTotals = defineContract('totals', Type.Object({}), { result: Type.Unknown() });
 
-export default fleet({ name: 'bench', agents: [pipeline, agent('probe', { offers: [ReadTotals] }, readTotals)] });
+export default fleet({
+  name: 'bench',
+  agents: [pipeline, agent('probe', { offers: [ReadTotals] }, readTotals)],
+});

@@ -1,4 +1,7 @@
-/** Puts the features of a list on one branch, once with Skein and once with plain `git merge`, and judges both results. */
+/**
+ * Puts the features of a list on one branch, once with Skein and once with plain `git merge`, and
+ * judges both results.
+ */
 import { join } from 'node:path';
 import type { RunEvent, RunSummary } from '../../src/surfaces/shared/schema.ts';
 import { git } from '../../tools/bench/repositories.ts';
@@ -47,13 +50,23 @@ export interface Integration {
 
 /** Ends the benchmark if approving a feature never releases it. */
 const MAX_APPROVALS_PER_FEATURE = 10;
-const SETTLED_STATES: ReadonlySet<string> = new Set<Task['state']>(['landed', 'held', 'needs-input', 'open', 'failed']);
+const SETTLED_STATES: ReadonlySet<string> = new Set<Task['state']>([
+  'landed',
+  'held',
+  'needs-input',
+  'open',
+  'failed',
+]);
 
 /** Returns the stored result if there is one, and prints it. */
 export async function integrate(work: Work): Promise<Integration> {
-  const result = await stored(join(readFolders().results, `${work.list.name}.json`), () => integrateAnew(work));
+  const result = await stored(join(readFolders().results, `${work.list.name}.json`), () =>
+    integrateAnew(work),
+  );
   const { unattended, approvals, approved } = result;
-  console.log(`${work.list.name}: ${formatBranch(unattended)}; after ${approvals.length} approvals: ${formatBranch(approved)}`);
+  console.log(
+    `${work.list.name}: ${formatBranch(unattended)}; after ${approvals.length} approvals: ${formatBranch(approved)}`,
+  );
   return result;
 }
 
@@ -69,12 +82,22 @@ function formatBranch({ ready, failing, furtherCalls }: SkeinBranch): string {
 function integrateAnew(work: Work): Promise<Integration> {
   const { program, list } = work;
   const { agent, onEvent, furtherCalls } = orderedAgent(work);
-  const setup = { program, list, tasks: list.features.map((id) => readTask(list, id)), agent, onEvent };
+  const setup = {
+    program,
+    list,
+    tasks: list.features.map((id) => readTask(list, id)),
+    agent,
+    onEvent,
+  };
   return withSession(setup, async (session) => {
     const { top } = session;
     const run = await session.run();
-    if (run.sandbox !== 'full') throw new Error(`the sandbox is "${run.sandbox}": see skein doctor`);
-    if (!['done', 'review', 'input'].includes(run.reason)) throw new Error(`the run ended early: ${JSON.stringify(run)}`);
+    if (run.sandbox !== 'full') {
+      throw new Error(`the sandbox is "${run.sandbox}": see skein doctor`);
+    }
+    if (!['done', 'review', 'input'].includes(run.reason)) {
+      throw new Error(`the run ended early: ${JSON.stringify(run)}`);
+    }
 
     // Judging overwrites the checkout, so it gets its own.
     const judged = join(top, '../judged');
@@ -82,7 +105,13 @@ function integrateAnew(work: Work): Promise<Integration> {
     const judge = async ({ tasks, tip }: RunSummary): Promise<SkeinBranch> => {
       const ready = tasks.filter(({ state }) => state === 'landed').map(({ id }) => id);
       const failing = await failingFeatures(list, judged, tip.commit, ready);
-      return { ready, failing, furtherCalls: [...furtherCalls], tasks, diff: git(top, 'diff', 'main', tip.commit) };
+      return {
+        ready,
+        failing,
+        furtherCalls: [...furtherCalls],
+        tasks,
+        diff: git(top, 'diff', 'main', tip.commit),
+      };
     };
     const unattended = await judge(run);
     const { approvals, summary } = await approveAll(session, run);
@@ -92,8 +121,8 @@ function integrateAnew(work: Work): Promise<Integration> {
 }
 
 /**
- * All first attempts start on the base, and each finishes when the task before it has settled. Every run therefore has the same
- * conflicts, and finds their recordings.
+ * All first attempts start on the base, and each finishes when the task before it has settled.
+ * Every run therefore has the same conflicts, and finds their recordings.
  */
 function orderedAgent({
   list,
@@ -108,30 +137,43 @@ function orderedAgent({
     const { task, checkout } = call;
     if (started.has(task)) {
       furtherCalls.push(call);
-      return hasModel ? replay(list, checkout, await recorded(list, laterCallKey(list, call), call, signal)) : null;
+      return hasModel
+        ? replay(list, checkout, await recorded(list, laterCallKey(list, call), call, signal))
+        : null;
     }
 
-    if (git(checkout, 'rev-parse', 'HEAD^{tree}') !== baseTree(list)) throw new Error(`${task} did not start on the base`);
+    if (git(checkout, 'rev-parse', 'HEAD^{tree}') !== baseTree(list)) {
+      throw new Error(`${task} did not start on the base`);
+    }
     started.add(task);
     if (started.size === list.features.length) turns[0]?.resolve();
     await turns[list.features.indexOf(task)]?.promise;
     return replay(list, checkout, await firstAttempt(task));
   };
   const onEvent = (event: RunEvent): void => {
-    if (event.type === 'task' && SETTLED_STATES.has(event.state)) turns[list.features.indexOf(event.task) + 1]?.resolve();
+    if (event.type === 'task' && SETTLED_STATES.has(event.state)) {
+      turns[list.features.indexOf(event.task) + 1]?.resolve();
+    }
   };
   return { agent, onEvent, furtherCalls };
 }
 
 /** Approves one held feature at a time, as a person who accepts every change would. */
-async function approveAll(session: Session, run: RunSummary): Promise<{ approvals: Approval[]; summary: RunSummary }> {
+async function approveAll(
+  session: Session,
+  run: RunSummary,
+): Promise<{ approvals: Approval[]; summary: RunSummary }> {
   const approvals: Approval[] = [];
   let summary = run;
   for (;;) {
     const held = summary.tasks.find(({ state }) => state === 'held');
     if (held === undefined) return { approvals, summary };
-    if (approvals.filter(({ feature }) => feature === held.id).length === MAX_APPROVALS_PER_FEATURE) {
-      throw new Error(`${held.id} is still held after ${MAX_APPROVALS_PER_FEATURE} approvals: ${JSON.stringify(held)}`);
+    if (
+      approvals.filter(({ feature }) => feature === held.id).length === MAX_APPROVALS_PER_FEATURE
+    ) {
+      throw new Error(
+        `${held.id} is still held after ${MAX_APPROVALS_PER_FEATURE} approvals: ${JSON.stringify(held)}`,
+      );
     }
 
     approvals.push({ feature: held.id, reasons: held.needsReview });

@@ -1,12 +1,23 @@
-/** Keeps what the parallel benchmarks have computed, so that an interrupted run continues where it stopped. */
+/**
+ * Keeps what the parallel benchmarks have computed, so that an interrupted run continues where it
+ * stopped.
+ */
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import type { FeatureList } from './feature-lists.ts';
 
 /** The variables are described in parallel.bench.ts. */
 export function readFolders(): { set: string; results: string; recordings: string } {
-  const { SKEIN_PARALLEL_SET: set, SKEIN_PARALLEL_RESULTS: results, SKEIN_PARALLEL_RECORDINGS: recordings } = process.env;
-  if (set === undefined) throw new Error("set SKEIN_PARALLEL_SET to CooperBench's lists: see bench/parallel/feature-lists.ts");
+  const {
+    SKEIN_PARALLEL_SET: set,
+    SKEIN_PARALLEL_RESULTS: results,
+    SKEIN_PARALLEL_RECORDINGS: recordings,
+  } = process.env;
+  if (set === undefined) {
+    throw new Error(
+      "set SKEIN_PARALLEL_SET to CooperBench's lists: see bench/parallel/feature-lists.ts",
+    );
+  }
   return {
     set: resolve(set),
     results: resolve(results ?? join(set, 'results')),
@@ -24,7 +35,10 @@ export async function stored<T>(file: string, compute: () => Promise<T>): Promis
   return JSON.parse(readFileSync(file, 'utf8')) as T;
 }
 
-/** Returns the results in the order of `lists`. If one fails, the others still finish, and then this throws. */
+/**
+ * Returns the results in the order of `lists`. If one fails, the others still finish, and then this
+ * throws.
+ */
 export async function forEachList<T>(
   lists: readonly FeatureList[],
   concurrency: number,
@@ -44,7 +58,9 @@ export async function forEachList<T>(
     }
   };
   await Promise.all(Array.from({ length: concurrency }, worker));
-  if (failed.length > 0) throw new Error(`${failed.join(', ')} failed: repeat the command to continue`);
+  if (failed.length > 0) {
+    throw new Error(`${failed.join(', ')} failed: repeat the command to continue`);
+  }
   return results;
 }
 

@@ -1,4 +1,7 @@
-/** Runs Skein in a temporary clone of a list's repository, with a function of the benchmark as its agent. */
+/**
+ * Runs Skein in a temporary clone of a list's repository, with a function of the benchmark as its
+ * agent.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { appendFileSync, writeFileSync } from 'node:fs';
@@ -21,7 +24,10 @@ export interface Setup {
   readonly program: string;
   readonly list: FeatureList;
   readonly tasks: readonly Task[];
-  /** Edits the checkout and returns its last message, or null to fail the attempt. A rejection ends the session. */
+  /**
+   * Edits the checkout and returns its last message, or null to fail the attempt. A rejection ends
+   * the session.
+   */
   readonly agent: (call: AgentCall, signal: AbortSignal) => Promise<string | null>;
   readonly onEvent?: (event: RunEvent) => void;
 }
@@ -45,13 +51,23 @@ export function withSession<T>(setup: Setup, use: (session: Session) => Promise<
     const server = createServer((request, response) => {
       json(request)
         .then((call) => agent(call as AgentCall, ended.signal))
-        .then((message) => response.writeHead(message === null ? 500 : 200).end(message), failure.reject);
+        .then(
+          (message) => response.writeHead(message === null ? 500 : 200).end(message),
+          failure.reject,
+        );
     });
     await once(server.listen(0, '127.0.0.1'), 'listening');
 
     const { port } = server.address() as AddressInfo;
-    const argv = [process.execPath, join(import.meta.dirname, 'agent.ts'), `http://127.0.0.1:${port}`];
-    const model = { command: `${argv.map(singleQuoted).join(' ')} {prompt}`, minutes: ATTEMPT_MINUTES };
+    const argv = [
+      process.execPath,
+      join(import.meta.dirname, 'agent.ts'),
+      `http://127.0.0.1:${port}`,
+    ];
+    const model = {
+      command: `${argv.map(singleQuoted).join(' ')} {prompt}`,
+      minutes: ATTEMPT_MINUTES,
+    };
     writeFileSync(join(top, 'skein.yaml'), JSON.stringify({ agents: { model } }));
     appendFileSync(join(top, '.git/info/exclude'), '/skein.yaml\n');
     const taskFile = join(top, '../tasks.json');
@@ -63,7 +79,8 @@ export function withSession<T>(setup: Setup, use: (session: Session) => Promise<
       return command;
     };
     const flags = ['--agent=model', `--check=${list.check}`, `--max-agents=${tasks.length}`];
-    const run = async (): Promise<RunSummary> => (await skein('run', taskFile, ...flags)) as RunSummary;
+    const run = async (): Promise<RunSummary> =>
+      (await skein('run', taskFile, ...flags)) as RunSummary;
     try {
       return await Promise.race([use({ top, run, skein }), failure.promise]);
     } finally {
@@ -74,10 +91,20 @@ export function withSession<T>(setup: Setup, use: (session: Session) => Promise<
   });
 }
 
-async function runCommand({ program, onEvent }: Setup, cwd: string, args: string[], signal: AbortSignal): Promise<unknown> {
+async function runCommand(
+  { program, onEvent }: Setup,
+  cwd: string,
+  args: string[],
+  signal: AbortSignal,
+): Promise<unknown> {
   const { PATH, HOME } = process.env;
   const env = { PATH, HOME, SKEIN_CACHE: join(cwd, '../cache'), GIT_CONFIG_GLOBAL: '/dev/null' };
-  const child = spawn(process.execPath, [program, ...args], { cwd, env, signal, stdio: ['ignore', 'pipe', 'pipe'] });
+  const child = spawn(process.execPath, [program, ...args], {
+    cwd,
+    env,
+    signal,
+    stdio: ['ignore', 'pipe', 'pipe'],
+  });
 
   let stderr = '';
   child.on('error', ({ message }) => (stderr += message));
@@ -86,6 +113,8 @@ async function runCommand({ program, onEvent }: Setup, cwd: string, args: string
     else stderr += `${line}\n`;
   });
   const stdout = await text(child.stdout);
-  if (stdout === '' || stdout.includes('"skein.problem.v1"')) throw new Error(`skein ${args[0]} failed: ${stdout}${stderr}`);
+  if (stdout === '' || stdout.includes('"skein.problem.v1"')) {
+    throw new Error(`skein ${args[0]} failed: ${stdout}${stderr}`);
+  }
   return JSON.parse(stdout);
 }

@@ -1,4 +1,7 @@
-/** The pairs whose features a model writes: their draw, and the attempts that are made before Skein puts anything together. */
+/**
+ * The pairs whose features a model writes: their draw, and the attempts that are made before Skein
+ * puts anything together.
+ */
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import {
@@ -18,16 +21,26 @@ import { type Setup, withSession } from './session.ts';
 
 const PAIRS = 20;
 
-/** No feature is in two pairs. `invalid` has the features that are left out, because their published tests cannot judge them. */
+/**
+ * No feature is in two pairs. `invalid` has the features that are left out, because their published
+ * tests cannot judge them.
+ */
 export async function drawPairs(): Promise<{ pairs: FeatureList[]; invalid: string[] }> {
-  const lists = readFeatureLists(readFolders().set, ['chi', 'dirty-equals', 'pillow', 'react-hook-form']);
+  const lists = readFeatureLists(readFolders().set, [
+    'chi',
+    'dirty-equals',
+    'pillow',
+    'react-hook-form',
+  ]);
   const validated = await forEachList(lists, availableParallelism(), async (list) => ({
     list,
     invalid: await invalidFeatures(list),
   }));
   const pairs = validated.flatMap(({ list, invalid }) => {
     const valid = list.features.filter((id) => !invalid.includes(id));
-    const ids = shuffled(valid.map((id) => ({ id, name: `${list.name}-${id}` }))).map(({ id }) => id);
+    const ids = shuffled(valid.map((id) => ({ id, name: `${list.name}-${id}` }))).map(
+      ({ id }) => id,
+    );
     return Array.from({ length: Math.floor(ids.length / 2) }, (_, index) => {
       const features = ids.slice(2 * index, 2 * index + 2);
       return { ...list, name: ['written', list.name, ...features].join('-'), features };
@@ -43,7 +56,9 @@ export function firstAttempt(pair: FeatureList, feature: string): Promise<Attemp
   return recorded(pair, firstAttemptKey(pair, readTask(pair, feature)));
 }
 
-/** Has one agent write each feature, and returns the features that fail their published tests alone. */
+/**
+ * Has one agent write each feature, and returns the features that fail their published tests alone.
+ */
 export async function failingAlone(program: string, pair: FeatureList): Promise<string[]> {
   const tasks = pair.features.map((id) => readTask(pair, id));
   await collect(program, pair, tasks);
@@ -55,8 +70,14 @@ export async function failingAlone(program: string, pair: FeatureList): Promise<
 
 /** Has one agent write both features, and returns those that fail their published tests. */
 export async function failingWithOneAgent(program: string, pair: FeatureList): Promise<string[]> {
-  const sections = pair.features.map((id) => readTask(pair, id)).map(({ title, text }) => `# ${title}\n\n${text}`);
-  const task = { id: 'both', title: 'Implement both of these features', text: sections.join('\n\n') };
+  const sections = pair.features
+    .map((id) => readTask(pair, id))
+    .map(({ title, text }) => `# ${title}\n\n${text}`);
+  const task = {
+    id: 'both',
+    title: 'Implement both of these features',
+    text: sections.join('\n\n'),
+  };
   await collect(program, pair, [task]);
   return judge(pair, task, pair.features);
 }
@@ -66,8 +87,11 @@ async function invalidFeatures(list: FeatureList): Promise<string[]> {
   for (const id of list.features) {
     const isValid = await stored(join(list.folder, id, 'valid.json'), () =>
       withClone(list, async (top) => {
-        const fails = async (commit: string): Promise<boolean> => (await failingFeatures(list, top, commit, [id])).length > 0;
-        return (await fails('main')) && !(await fails(commitPatches(top, publishedPatches(list, id))));
+        const fails = async (commit: string): Promise<boolean> =>
+          (await failingFeatures(list, top, commit, [id])).length > 0;
+        return (
+          (await fails('main')) && !(await fails(commitPatches(top, publishedPatches(list, id))))
+        );
       }),
     );
     if (!isValid) invalid.push(id);
@@ -75,7 +99,10 @@ async function invalidFeatures(list: FeatureList): Promise<string[]> {
   return invalid;
 }
 
-/** Starts a run for its prompts and checkouts, and stops it as soon as every task's first attempt is recorded. */
+/**
+ * Starts a run for its prompts and checkouts, and stops it as soon as every task's first attempt is
+ * recorded.
+ */
 async function collect(program: string, list: FeatureList, tasks: readonly Task[]): Promise<void> {
   const keys = new Map(tasks.map((task) => [task.id, firstAttemptKey(list, task)]));
   const isComplete = (): boolean => [...keys.values()].every(isRecorded);
@@ -87,12 +114,18 @@ async function collect(program: string, list: FeatureList, tasks: readonly Task[
     if (isComplete()) complete.resolve();
     return new Promise(() => {}); // Skein must not start to check the attempt
   };
-  const run = await withSession({ program, list, tasks, agent }, (session) => Promise.race([complete.promise, session.run()]));
+  const run = await withSession({ program, list, tasks, agent }, (session) =>
+    Promise.race([complete.promise, session.run()]),
+  );
   if (run !== undefined) throw new Error(`the run ended early: ${JSON.stringify(run)}`);
 }
 
 /** The verdict is kept beside the recording, because it does not depend on Skein. */
-async function judge(pair: FeatureList, task: Task, features: readonly string[]): Promise<string[]> {
+async function judge(
+  pair: FeatureList,
+  task: Task,
+  features: readonly string[],
+): Promise<string[]> {
   const key = firstAttemptKey(pair, task);
   const { patches } = await recorded(pair, key);
   const failing = await stored(`${key}.failing.json`, () =>

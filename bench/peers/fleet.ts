@@ -8,10 +8,14 @@ const { agent, defineContract, fleet, Type } = (await import(
 
 const schema = Type.Object({ id: Type.String(), n: Type.Integer(), text: Type.String() });
 export const Process = defineContract('process', schema, { result: schema });
-export const pipeline = agent('pipeline', { offers: [Process], concurrency: CONCURRENCY }, async (item, ctx) => {
-  for (const name of STEPS) item = await ctx.step(name, () => step(item));
-  return item;
-});
+export const pipeline = agent(
+  'pipeline',
+  { offers: [Process], concurrency: CONCURRENCY },
+  async (item, ctx) => {
+    for (const name of STEPS) item = await ctx.step(name, () => step(item));
+    return item;
+  },
+);
 
 /** Lets a client in another process check how many steps have run. */
 const Count = defineContract('count', Type.Object({}), { result: Type.Integer() });

@@ -1,4 +1,7 @@
-/** CPU time of the pipeline's fleet while it has no work: embedded, under `skein up`, and as the only node of a cluster. */
+/**
+ * CPU time of the pipeline's fleet while it has no work: embedded, under `skein up`, and as the
+ * only node of a cluster.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, mkdirSync, rmSync } from 'node:fs';
@@ -36,7 +39,9 @@ export async function measureIdle(): Promise<Measurement[]> {
       const before = fleets.map(({ pid }) => cpuSecondsOf(pid));
       await sleep(ROUND_MS);
       const seconds = (performance.now() - began) / 1000;
-      for (const [i, { pid, samples }] of fleets.entries()) samples.push((100 * (cpuSecondsOf(pid) - before[i]!)) / seconds);
+      for (const [i, { pid, samples }] of fleets.entries()) {
+        samples.push((100 * (cpuSecondsOf(pid) - before[i]!)) / seconds);
+      }
     }
     return fleets.map(({ name, samples }) => ({
       name: `CPU of an idle fleet: ${name}`,
@@ -51,7 +56,9 @@ export async function measureIdle(): Promise<Measurement[]> {
 }
 
 async function startEmbedded(home: string): Promise<Server> {
-  const child = spawn(process.execPath, ['--input-type=module', '-e', EMBEDDED, home], { stdio: ['ignore', 'pipe', 'inherit'] });
+  const child = spawn(process.execPath, ['--input-type=module', '-e', EMBEDDED, home], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
   const exited = once(child, 'exit');
   await Promise.race([once(child.stdout, 'data'), exited]);
   if (child.exitCode !== null) throw new Error(`the embedded fleet exited with ${child.exitCode}`);

@@ -22,10 +22,15 @@ export function cpuSecondsOf(pid: number): number {
   return cpuSeconds + cpuSecondsBelow(pid);
 }
 
-/** Resident memory. PostgreSQL's processes share their buffers, so each counts with its proportional share. */
+/**
+ * Resident memory. PostgreSQL's processes share their buffers, so each counts with its proportional
+ * share.
+ */
 export function megabytesBelow(root: number): number {
   return descendants(root).reduce((sum, { pid }) => {
-    const field = readProc(pid, 'comm').startsWith('postgres') ? /^Pss:\s+(\d+)/m : /^Rss:\s+(\d+)/m;
+    const field = readProc(pid, 'comm').startsWith('postgres')
+      ? /^Pss:\s+(\d+)/m
+      : /^Rss:\s+(\d+)/m;
     return sum + Number(field.exec(readProc(pid, 'smaps_rollup'))?.[1] ?? 0) / 1024;
   }, 0);
 }

@@ -36,7 +36,8 @@ export async function measure(
   try {
     chmodSync(top, 0o755); // PostgreSQL may run as another user
     mkdirSync(directory);
-    execFileSync('sync', ['--file-system', top]); // or this system's syncs would also wait for the previous round's deletions
+    // Or this system's syncs would also wait for the previous round's deletions.
+    execFileSync('sync', ['--file-system', top]);
     const server = await startServer?.(directory);
     const before = diskBytes(directory, notCounted);
     const env = {
@@ -46,8 +47,19 @@ export async function measure(
       RESTATE_LOGGING: 'ERROR',
       LANGSMITH_TRACING: 'false',
     };
-    const args = [join(HERE, 'worker.ts'), module, directory, JSON.stringify(workload), ...(server?.ports ?? []).map(String)];
-    const worker = spawn(process.execPath, args, { env, cwd: top, stdio: ['ignore', 'pipe', 'inherit'], timeout: TIMEOUT_MS });
+    const args = [
+      join(HERE, 'worker.ts'),
+      module,
+      directory,
+      JSON.stringify(workload),
+      ...(server?.ports ?? []).map(String),
+    ];
+    const worker = spawn(process.execPath, args, {
+      env,
+      cwd: top,
+      stdio: ['ignore', 'pipe', 'inherit'],
+      timeout: TIMEOUT_MS,
+    });
     const printed = /^RESULT (.*)/m.exec(await text(worker.stdout))?.[1];
     await server?.stop();
     if (printed === undefined) throw new Error(`${name} failed or timed out`);

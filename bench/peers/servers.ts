@@ -1,7 +1,15 @@
 /** Starts the peers' servers on loopback, each with fsync on and telemetry off. */
 import { execFileSync, spawn, type SpawnOptions } from 'node:child_process';
 import { once } from 'node:events';
-import { chmodSync, chownSync, globSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  chownSync,
+  globSync,
+  mkdirSync,
+  mkdtempSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -19,7 +27,12 @@ const NOBODY = 65_534;
 export async function startRedis(directory: string): Promise<Server> {
   const ports = await freePorts(1);
   const durable = ['--appendonly', 'yes', '--appendfsync', 'always', '--save', ''];
-  return start('redis-server', ['--bind', HOST, '--port', String(ports[0]), '--dir', directory, ...durable], ports, directory);
+  return start(
+    'redis-server',
+    ['--bind', HOST, '--port', String(ports[0]), '--dir', directory, ...durable],
+    ports,
+    directory,
+  );
 }
 
 export async function startNats(directory: string): Promise<Server> {
@@ -30,18 +43,41 @@ export async function startNats(directory: string): Promise<Server> {
 export async function startPostgres(directory: string): Promise<Server> {
   const ports = await freePorts(1);
   const bin = globSync('/usr/lib/postgresql/*/bin')[0] ?? ''; // Debian keeps the server off PATH
-  const account = process.getuid?.() === 0 ? { uid: NOBODY, gid: NOBODY } : {}; // it refuses to run as root
+  // It refuses to run as root.
+  const account = process.getuid?.() === 0 ? { uid: NOBODY, gid: NOBODY } : {};
   if (account.uid !== undefined) chownSync(directory, NOBODY, NOBODY);
-  execFileSync(join(bin, 'initdb'), ['-D', directory, '-U', 'postgres', '-A', 'trust', '-E', 'UTF8', '--no-sync'], {
-    ...account,
-    cwd: directory,
-  });
-  const args = ['-D', directory, '-p', String(ports[0]), '-h', HOST, '-k', '', '-c', 'fsync=on', '-c', 'synchronous_commit=on'];
+  execFileSync(
+    join(bin, 'initdb'),
+    ['-D', directory, '-U', 'postgres', '-A', 'trust', '-E', 'UTF8', '--no-sync'],
+    {
+      ...account,
+      cwd: directory,
+    },
+  );
+  const args = [
+    '-D',
+    directory,
+    '-p',
+    String(ports[0]),
+    '-h',
+    HOST,
+    '-k',
+    '',
+    '-c',
+    'fsync=on',
+    '-c',
+    'synchronous_commit=on',
+  ];
   return start(join(bin, 'postgres'), args, ports, directory, account, 'ready to accept');
 }
 
-/** Runs `use` with the URL of a new PostgreSQL server and a directory for other files, and removes both afterwards. */
-export async function withPostgres<T>(use: (store: string, directory: string) => T | Promise<T>): Promise<T> {
+/**
+ * Runs `use` with the URL of a new PostgreSQL server and a directory for other files, and removes
+ * both afterwards.
+ */
+export async function withPostgres<T>(
+  use: (store: string, directory: string) => T | Promise<T>,
+): Promise<T> {
   const top = mkdtempSync(join(process.env.BENCH_DIRECTORY ?? '/var/tmp', 'skein-bench-postgres-'));
   chmodSync(top, 0o755); // PostgreSQL may run as another user
   mkdirSync(join(top, 'data'));
@@ -65,7 +101,17 @@ export async function startSkein(
 ): Promise<Server> {
   const ports = await freePorts(1);
   const bin = join(import.meta.dirname, '../../dist/surfaces/cli/bin.js');
-  const args = [...nodeFlags, bin, 'up', module, '--home', directory, '--listen', String(ports[0]), ...flags];
+  const args = [
+    ...nodeFlags,
+    bin,
+    'up',
+    module,
+    '--home',
+    directory,
+    '--listen',
+    String(ports[0]),
+    ...flags,
+  ];
   const server = await start(process.execPath, args, ports, directory);
   const deadline = performance.now() + START_MS_MAX;
   while (!(await fetch(`http://${HOST}:${ports[0]}/readyz`)).ok) {
@@ -114,9 +160,16 @@ async function start(
   readyText = '',
 ): Promise<Server> {
   const env = { PATH: process.env.PATH, HOME: dirname(directory), DO_NOT_TRACK: '1' };
-  const child = spawn(program, args, { ...options, env, cwd: dirname(directory), stdio: ['ignore', 'pipe', 'pipe'] });
+  const child = spawn(program, args, {
+    ...options,
+    env,
+    cwd: dirname(directory),
+    stdio: ['ignore', 'pipe', 'pipe'],
+  });
   let log = '';
-  for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk: Buffer) => (log += chunk.toString()));
+  for (const stream of [child.stdout, child.stderr]) {
+    stream.on('data', (chunk: Buffer) => (log += chunk.toString()));
+  }
   await once(child, 'spawn');
   const exited = once(child, 'exit');
   const stop = async (): Promise<void> => {

@@ -1,9 +1,25 @@
-/** One round of one system: a warm-up, a concurrent batch, then items one at a time. Every result and the step count are checked. */
+/**
+ * One round of one system: a warm-up, a concurrent batch, then items one at a time. Every result
+ * and the step count are checked.
+ */
 import { median } from '../../tools/bench/figures.ts';
 import { cpuSecondsBelow, megabytesBelow } from './resources.ts';
-import { CONCURRENCY, createItem, executed, type Pipeline, STEPS, type WorkerResult, type Workload } from './workload.ts';
+import {
+  CONCURRENCY,
+  createItem,
+  executed,
+  type Pipeline,
+  STEPS,
+  type WorkerResult,
+  type Workload,
+} from './workload.ts';
 
-const [module, directory, workload, ...ports] = process.argv.slice(2) as [string, string, string, ...string[]];
+const [module, directory, workload, ...ports] = process.argv.slice(2) as [
+  string,
+  string,
+  string,
+  ...string[],
+];
 const { items: batch, textChars, includesPostponed } = JSON.parse(workload) as Workload;
 const few = Math.min(200, Math.ceil(batch / 10));
 const { open } = (await import(`./systems/${module}.ts`)) as {
@@ -21,7 +37,9 @@ async function runItems(width: number, count: number): Promise<number[]> {
       const item = createItem(items++, textChars);
       const start = performance.now();
       const result = await pipeline.run(item);
-      if (result.id !== item.id || result.n !== STEPS.length) throw new Error(`wrong result: ${JSON.stringify(result)}`);
+      if (result.id !== item.id || result.n !== STEPS.length) {
+        throw new Error(`wrong result: ${JSON.stringify(result)}`);
+      }
       latencies.push(performance.now() - start);
     }
   };

@@ -1,4 +1,7 @@
-/** The pipeline that every system runs: three asynchronous steps over an item, each item with its own key. */
+/**
+ * The pipeline that every system runs: three asynchronous steps over an item, each item with its
+ * own key.
+ */
 import { randomBytes } from 'node:crypto';
 
 export interface Item {
@@ -19,7 +22,10 @@ export interface Pipeline {
 }
 
 export interface Workload {
-  /** The size of the concurrent batch. The warm-up and the serial part have a tenth of it, and at most 200. */
+  /**
+   * The size of the concurrent batch. The warm-up and the serial part have a tenth of it, and at
+   * most 200.
+   */
   readonly items: number;
   readonly textChars: number;
   /** Whether the batch's time includes the work that the system has postponed. */
@@ -47,7 +53,10 @@ export const executed = { steps: 0 };
 
 /** A long text is random, because a repeated phrase would compress to nothing. */
 export function createItem(id: number, textChars: number): Item {
-  const filler = textChars > SMALL.textChars ? randomBytes(textChars).toString('base64') : 'of some ordinary words ';
+  const filler =
+    textChars > SMALL.textChars
+      ? randomBytes(textChars).toString('base64')
+      : 'of some ordinary words ';
   return { id: `item-${id}`, n: 0, text: `order ${id} `.padEnd(textChars, filler) };
 }
 

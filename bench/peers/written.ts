@@ -1,6 +1,7 @@
 /**
- * The bytes that PostgreSQL writes for an item with a large payload. They are counted in its write-ahead log, which has every row
- * version and index entry, including those that are deleted again.
+ * The bytes that PostgreSQL writes for an item with a large payload. They are counted in its
+ * write-ahead log, which has every row version and index entry, including those that are deleted
+ * again.
  */
 import { Database } from '../../src/runtime/postgres/index.ts';
 import type { Measurement } from '../../tools/bench/measurement.ts';
@@ -22,7 +23,10 @@ export async function measureWritten(): Promise<Measurement[]> {
     };
     return { ...server, stop };
   };
-  const { items } = await measure({ name: 'Skein on PostgreSQL', module: 'skein', startServer }, LARGE);
+  const { items } = await measure(
+    { name: 'Skein on PostgreSQL', module: 'skein', startServer },
+    LARGE,
+  );
   return [
     {
       name: 'Written by PostgreSQL per item with 20 kB payloads',
@@ -35,7 +39,9 @@ export async function measureWritten(): Promise<Measurement[]> {
 }
 
 async function readLogPosition({ ports }: Server): Promise<number> {
-  const database = await Database.open({ url: `postgres://postgres@127.0.0.1:${ports[0]}/postgres` });
+  const database = await Database.open({
+    url: `postgres://postgres@127.0.0.1:${ports[0]}/postgres`,
+  });
   const query = "SELECT (pg_current_wal_insert_lsn() - '0/0')::float8 AS position";
   try {
     const [row] = await database.query<{ position: number }>(query);

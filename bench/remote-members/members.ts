@@ -1,4 +1,7 @@
-/** One process of members in the `remote-members` benchmark. Each member logs when it is asked, is prepared and commits. */
+/**
+ * One process of members in the `remote-members` benchmark. Each member logs when it is asked, is
+ * prepared and commits.
+ */
 import type * as Member from '../../src/entry/member.ts';
 import { load, machineMs, serveOrders, SWITCH, VOTE } from './workload.ts';
 
@@ -29,7 +32,9 @@ function answer(member: number, round: number): boolean | Promise<boolean> {
   return turn === FAILING_ONE_IN ? new Promise(() => {}) : true;
 }
 
-/** Each connection stands for a device with its own disk, so they must not queue for this machine's. */
+/**
+ * Each connection stands for a device with its own disk, so they must not queue for this machine's.
+ */
 function memoryStorage(): Member.KeyStorage {
   const items = new Map<string, string>();
   return { getItem: (name) => items.get(name), setItem: (name, value) => items.set(name, value) };
@@ -39,7 +44,9 @@ const ORDERS = {
   async join({ urls, token, first, sizes }: JoinSettings): Promise<void> {
     const number = (name: string): number => Number(name.slice(1));
     let count = 0;
-    const connections = sizes.map((length) => Array.from({ length }, () => `m${first + count++}`)).entries();
+    const connections = sizes
+      .map((length) => Array.from({ length }, () => `m${first + count++}`))
+      .entries();
     readyAt = new Float64Array(count).fill(NaN);
     committedAt = readyAt.slice();
     askedAt = readyAt.slice();
@@ -57,7 +64,9 @@ const ORDERS = {
             return slot;
           },
           commit(_payload, slot) {
-            committedAt[slot] = Number.isNaN(committedAt[slot]) ? performance.now() + ORIGIN_MS : Infinity;
+            committedAt[slot] = Number.isNaN(committedAt[slot])
+              ? performance.now() + ORIGIN_MS
+              : Infinity;
           },
           offers: [VOTE],
           answer(payload, { member }) {
@@ -76,9 +85,18 @@ const ORDERS = {
     readyAt.fill(NaN);
     return log;
   },
-  countAsked: ({ startedAt, durationMs }: { readonly startedAt: number; readonly durationMs: number }): number =>
+  countAsked: ({
+    startedAt,
+    durationMs,
+  }: {
+    readonly startedAt: number;
+    readonly durationMs: number;
+  }): number =>
     askedAt.filter((time) => time >= startedAt && time <= startedAt + durationMs).length,
-  /** NaN for a member that has not committed since the last call, and Infinity for one that has committed twice. */
+  /**
+   * NaN for a member that has not committed since the last call, and Infinity for one that has
+   * committed twice.
+   */
   takeLog(): Float64Array {
     const log = committedAt.slice();
     committedAt.fill(NaN);

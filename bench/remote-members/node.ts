@@ -1,4 +1,7 @@
-/** One node of the `remote-members` benchmark, with its HTTP server. Leases and limits have their defaults. */
+/**
+ * One node of the `remote-members` benchmark, with its HTTP server. Leases and limits have their
+ * defaults.
+ */
 import type * as Skein from '../../src/entry/index.ts';
 import type * as Cli from '../../src/surfaces/cli/index.ts';
 import { load, machineMs, type NodeSettings, serveOrders, SWITCH, VOTE } from './workload.ts';
@@ -11,14 +14,25 @@ const QUORUM = 0.95;
 const WINDOW_MS = 50;
 const TIMEOUT_MS = 10_000;
 const Switch = defineContract(SWITCH, Type.Object({}));
-const Vote = defineContract(VOTE, Type.Object({ round: Type.Integer() }), { result: Type.Boolean() });
+const Vote = defineContract(VOTE, Type.Object({ round: Type.Integer() }), {
+  result: Type.Boolean(),
+});
 
 const idle = agent('idle', { inputs: [defineContract('tick', Type.Object({}))] }, () => {});
-const app = await fleet({ name: 'bench', agents: [idle] }).open({ ...place, partitions: 1, clock: () => machineMs() + clockMs });
+const app = await fleet({ name: 'bench', agents: [idle] }).open({
+  ...place,
+  partitions: 1,
+  clock: () => machineMs() + clockMs,
+});
 const printed = await new Promise<string>((write) => {
   const surface = processSurface();
   const stdout = { ...surface.stdout, write };
-  void main(['console', '--home', place.home, '--json'], { ...surface, env: {}, stdout, onSignal: () => () => {} });
+  void main(['console', '--home', place.home, '--json'], {
+    ...surface,
+    env: {},
+    stdout,
+    onSignal: () => () => {},
+  });
 });
 const { origin } = new URL((JSON.parse(printed) as { url: string }).url);
 
@@ -29,7 +43,12 @@ const ORDERS = {
   active: async () => (await app.mesh.status()).active,
   /** Returns T on the machine's clock, or null if the action was aborted. */
   async act() {
-    const options = { quorum: QUORUM, windowMs: WINDOW_MS, timeoutMs: TIMEOUT_MS, outcomes: 'exceptions' } as const;
+    const options = {
+      quorum: QUORUM,
+      windowMs: WINDOW_MS,
+      timeoutMs: TIMEOUT_MS,
+      outcomes: 'exceptions',
+    } as const;
     const { decision, at } = await app.mesh.act(Switch, {}, options);
     return decision === 'commit' ? at! - clockMs : null;
   },
@@ -40,8 +59,18 @@ const ORDERS = {
   },
   async gather(round: number) {
     const startedAt = machineMs();
-    const { reached, invited, answers } = await app.mesh.gather(Vote, { round }, { quorum: QUORUM, timeoutMs: TIMEOUT_MS });
-    return { reached, invited, answered: answers.length, startedAt, durationMs: machineMs() - startedAt };
+    const { reached, invited, answers } = await app.mesh.gather(
+      Vote,
+      { round },
+      { quorum: QUORUM, timeoutMs: TIMEOUT_MS },
+    );
+    return {
+      reached,
+      invited,
+      answered: answers.length,
+      startedAt,
+      durationMs: machineMs() - startedAt,
+    };
   },
 };
 export type NodeOrders = typeof ORDERS;

@@ -3,11 +3,16 @@
 export const SWITCH = 'bench.intent.switch.v1';
 export const VOTE = 'bench.intent.vote.v1';
 
-/** `BENCH_SOURCE=1` runs the source instead of the build, so that a profile needs no compilation. */
+/**
+ * `BENCH_SOURCE=1` runs the source instead of the build, so that a profile needs no compilation.
+ */
 export const USES_SOURCE = process.env.BENCH_SOURCE === '1';
 
 export function load<T>(module: string): Promise<T> {
-  return import(new URL(USES_SOURCE ? `../../src/${module}.ts` : `../../dist/${module}.js`, import.meta.url).href) as Promise<T>;
+  return import(
+    new URL(USES_SOURCE ? `../../src/${module}.ts` : `../../dist/${module}.js`, import.meta.url)
+      .href
+  ) as Promise<T>;
 }
 
 /** The machine's monotonic clock, which all processes share. */

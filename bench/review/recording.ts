@@ -12,7 +12,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 interface Recording {
   readonly said: string;
   /** By path: the splices of the file's lines, last first, or null if it was deleted. */
-  readonly files: Readonly<Record<string, readonly { at: number; remove: number; insert: string[] }[] | null>>;
+  readonly files: Readonly<
+    Record<string, readonly { at: number; remove: number; insert: string[] }[] | null>
+  >;
 }
 
 export function replay(file: string, checkout: string): Recording {
@@ -42,7 +44,9 @@ export function record(file: string, folder: string, before: string): void {
         .slice(1)
         .map((hunk) => {
           const [line = 0, remove = 1] = hunk.split(' ')[0]!.split(',').map(Number);
-          const insert = hunk.split('\n').flatMap((text) => (text.startsWith('+') ? text.slice(1) : []));
+          const insert = hunk
+            .split('\n')
+            .flatMap((text) => (text.startsWith('+') ? text.slice(1) : []));
           return { at: remove === 0 ? line : line - 1, remove, insert };
         });
       return [path, splices.toReversed()];
@@ -60,7 +64,12 @@ function snapshot(folder: string): string {
 
 function git(folder: string, ...args: string[]): string {
   const env = { ...process.env, GIT_INDEX_FILE: join(folder, 'index') };
-  return execFileSync('git', args, { cwd: join(folder, 'checkout'), env, encoding: 'utf8', maxBuffer: 1 << 26 });
+  return execFileSync('git', args, {
+    cwd: join(folder, 'checkout'),
+    env,
+    encoding: 'utf8',
+    maxBuffer: 1 << 26,
+  });
 }
 
 if (import.meta.main) {

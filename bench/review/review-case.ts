@@ -1,4 +1,7 @@
-/** Takes one published patch, or upstream's own fix, through `skein run` with a recorded reproduction, review and repair. */
+/**
+ * Takes one published patch, or upstream's own fix, through `skein run` with a recorded
+ * reproduction, review and repair.
+ */
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -23,7 +26,10 @@ export class ReviewCase {
   readonly #patch: string;
   readonly #results: string;
 
-  /** `issue` is the issue's folder. Results are kept in `results`, so that an interrupted benchmark continues. */
+  /**
+   * `issue` is the issue's folder. Results are kept in `results`, so that an interrupted benchmark
+   * continues.
+   */
   constructor(issue: string, patch: string, results: string) {
     this.#issue = issue;
     this.#patch = join(issue, patch);
@@ -47,19 +53,30 @@ export class ReviewCase {
 
   /** Whether each of the reviewer's test files passes, by its exit code outside Skein. */
   testResults(side: 'own' | 'upstream'): Promise<boolean[]> {
-    return this.#inCopy(side, side === 'own' ? this.#patch : join(this.#issue, 'upstream.diff'), async (tree) => {
-      const results: boolean[] = [];
-      for (const path of Object.keys(replay(this.#recording('review'), tree).files)) {
-        if (holdsTestCases(path, readFileSync(join(tree, path), 'utf8'))) results.push(await this.#passes(tree, path));
-      }
-      return results;
-    });
+    return this.#inCopy(
+      side,
+      side === 'own' ? this.#patch : join(this.#issue, 'upstream.diff'),
+      async (tree) => {
+        const results: boolean[] = [];
+        for (const path of Object.keys(replay(this.#recording('review'), tree).files)) {
+          if (holdsTestCases(path, readFileSync(join(tree, path), 'utf8'))) {
+            results.push(await this.#passes(tree, path));
+          }
+        }
+        return results;
+      },
+    );
   }
 
   /** Upstream's fix is reviewed even if it fails the reproduction, and is not repaired. */
   review(): Promise<ReviewedTask> {
     const agent = (role: Role): string =>
-      [process.execPath, join(import.meta.dirname, 'recording.ts'), this.#recording(role), this.#folder(role)]
+      [
+        process.execPath,
+        join(import.meta.dirname, 'recording.ts'),
+        this.#recording(role),
+        this.#folder(role),
+      ]
         .map(singleQuoted)
         .join(' ');
     const agents = {
@@ -72,25 +89,44 @@ export class ReviewCase {
     };
     const text = this.#read('task.txt');
     const flags = [
-      ...'--agent=patch --reproduce=author --reviewer=reviewer --evidence=off --no-sandbox'.split(' '),
+      ...'--agent=patch --reproduce=author --reviewer=reviewer --evidence=off --no-sandbox'.split(
+        ' ',
+      ),
       ...(this.isUpstream ? ['--max-attempts=1', '--allow=reproduction'] : ['--max-attempts=2']),
       `--check=${this.#read('check')}`,
     ];
 
     return this.#inCopy('run', null, async (tree) => {
       writeFileSync(join(tree, 'skein.yaml'), JSON.stringify({ agents, setup: this.#setup }));
-      writeFileSync(join(tree, '../tasks.json'), JSON.stringify([{ id: 'issue', title: text.split('\n')[0]!.trim(), text }]));
+      writeFileSync(
+        join(tree, '../tasks.json'),
+        JSON.stringify([{ id: 'issue', title: text.split('\n')[0]!.trim(), text }]),
+      );
       const env = { ...process.env, SKEIN_CACHE: join(tree, '../cache') };
-      const { stdout, stderr } = await run(['skein', 'run', '../tasks.json', ...flags], tree, env, SAMPLE_MS);
-      const task = stdout.startsWith('{') ? (JSON.parse(stdout) as Partial<RunSummary>).tasks?.[0] : undefined;
-      if (task === undefined || task.attempts.length === 0) throw new Error(`${this.id}: no attempt started: ${stdout}${stderr}`);
+      const { stdout, stderr } = await run(
+        ['skein', 'run', '../tasks.json', ...flags],
+        tree,
+        env,
+        SAMPLE_MS,
+      );
+      const task = stdout.startsWith('{')
+        ? (JSON.parse(stdout) as Partial<RunSummary>).tasks?.[0]
+        : undefined;
+      if (task === undefined || task.attempts.length === 0) {
+        throw new Error(`${this.id}: no attempt started: ${stdout}${stderr}`);
+      }
       return task;
     });
   }
 
   async #passes(tree: string, file: string): Promise<boolean> {
-    const { command } = JSON.parse(readFileSync(join(tree, REPRODUCTION_MANIFEST), 'utf8')) as { command: string };
-    return (await run(['sh', '-c', command.replaceAll('{files}', file)], tree, process.env, SAMPLE_MS)).exitCode === 0;
+    const { command } = JSON.parse(readFileSync(join(tree, REPRODUCTION_MANIFEST), 'utf8')) as {
+      command: string;
+    };
+    return (
+      (await run(['sh', '-c', command.replaceAll('{files}', file)], tree, process.env, SAMPLE_MS))
+        .exitCode === 0
+    );
   }
 
   /** Copying the dependencies would take longer than the tests. */
@@ -103,7 +139,10 @@ export class ReviewCase {
   }
 
   #recording(role: Role): string {
-    const name = role === 'reproduction' ? role : `${basename(this.#patch, '.diff').replaceAll('_', '-')}.${role}`;
+    const name =
+      role === 'reproduction'
+        ? role
+        : `${basename(this.#patch, '.diff').replaceAll('_', '-')}.${role}`;
     return join(import.meta.dirname, 'recordings', basename(this.#issue), `${name}.json`);
   }
 
@@ -111,7 +150,11 @@ export class ReviewCase {
     return join(this.#results, 'unanswered', `${role}-${this.id}`);
   }
 
-  async #inCopy<T>(name: string, patch: string | null, job: (tree: string) => Promise<T>): Promise<T> {
+  async #inCopy<T>(
+    name: string,
+    patch: string | null,
+    job: (tree: string) => Promise<T>,
+  ): Promise<T> {
     const file = join(this.#results, `${this.id}.${name}.json`);
     if (existsSync(file)) return JSON.parse(readFileSync(file, 'utf8')) as T;
 
@@ -121,7 +164,11 @@ export class ReviewCase {
     mkdirSync(scratch, { recursive: true });
     execFileSync('git', ['clone', '--quiet', join(this.#issue, 'tree'), tree]);
     if (patch !== null) {
-      execFileSync('sh', ['-c', `${this.#setup} && git apply --whitespace=nowarn ${singleQuoted(patch)}`], { cwd: tree });
+      execFileSync(
+        'sh',
+        ['-c', `${this.#setup} && git apply --whitespace=nowarn ${singleQuoted(patch)}`],
+        { cwd: tree },
+      );
     }
     const result = await job(tree);
     writeFileSync(file, JSON.stringify(result));

@@ -1,6 +1,7 @@
 /**
- * One phase of the schedules benchmark in a process of its own: `set COUNT AT`, or `tick COUNT`, which waits until that many ticks
- * are in the file `ticks`, or `idle`. Prints its figure in milliseconds.
+ * One phase of the schedules benchmark in a process of its own: `set COUNT AT`, or `tick COUNT`,
+ * which waits until that many ticks are in the file `ticks`, or `idle`. Prints its figure in
+ * milliseconds.
  */
 import { appendFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -17,7 +18,9 @@ const { agent, defineContract, fleet, Type } = (await import(
 const [home, phase, count, at] = process.argv.slice(2) as [string, string, string?, string?];
 const file = join(home, 'ticks');
 const Due = defineContract('due', Type.Integer());
-const recorder = agent('recorder', { inputs: [Due], concurrency: IN_FLIGHT }, (n) => appendFileSync(file, `${n}\n`));
+const recorder = agent('recorder', { inputs: [Due], concurrency: IN_FLIGHT }, (n) =>
+  appendFileSync(file, `${n}\n`),
+);
 const app = await fleet({ name: 'schedules', agents: [recorder] }).open({ home });
 
 async function setAll(): Promise<void> {
@@ -34,7 +37,9 @@ async function setAll(): Promise<void> {
 }
 
 async function awaitTicks(): Promise<void> {
-  while (readFileSync(file, { encoding: 'utf8', flag: 'a+' }).split('\n').length <= Number(count)) await sleep(100);
+  while (readFileSync(file, { encoding: 'utf8', flag: 'a+' }).split('\n').length <= Number(count)) {
+    await sleep(100);
+  }
 }
 
 let figure = performance.now();

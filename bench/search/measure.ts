@@ -1,11 +1,13 @@
 /**
  * The search benchmark for one deployment.
  *
- * Latency: a million real messages would take too long, so synthetic commits are passed through the real indexer's batches into the real
- * index of a fleet. Searches are the whole operation, and return as many rows at both sizes.
+ * Latency: a million real messages would take too long, so synthetic commits are passed through the
+ * real indexer's batches into the real index of a fleet. Searches are the whole operation, and
+ * return as many rows at both sizes.
  *
- * Throughput: one fleet is saturated with real messages whose handlers do nothing, which is the worst case. Its indexer works in every
- * second window, and is blocked by a lock in the others. It gives way to a busy fleet, so the work that it defers is measured too.
+ * Throughput: one fleet is saturated with real messages whose handlers do nothing, which is the
+ * worst case. Its indexer works in every second window, and is blocked by a lock in the others. It
+ * gives way to a busy fleet, so the work that it defers is measured too.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { MessageFilter, OpenFleetOptions } from '../../src/features/fleet/index.ts';
@@ -36,17 +38,19 @@ const Order = defineContract('order', Type.Object({ email: Type.String(), cart: 
   orderingKey: 'cart',
   user: 'email',
 });
-const define = (name: string) => fleet({ name, agents: [agent('ship', { inputs: [Order], concurrency: IN_FLIGHT }, () => {})] });
+const define = (name: string) =>
+  fleet({ name, agents: [agent('ship', { inputs: [Order], concurrency: IN_FLIGHT }, () => {})] });
 const messageId = (n: number): string => n.toString(16).padStart(32, '0');
 
 /** `n` is a message, and `size` the number of all. */
-const FILTERS: Readonly<Record<string, (n: number, size: number, start: number) => MessageFilter>> = {
-  'Free text (an address)': (n, size) => ({ q: `user${n % (size / PER_USER)}@example.com` }),
-  'Message id': (n) => ({ id: messageId(n) }),
-  'Key, agent and state': (n) => ({ key: `cart-${n}`, agent: 'ship', state: 'completed' }),
-  'Words of an error': () => ({ error: 'courier answered 503' }),
-  'Attribute and time': (n, _, start) => ({ attributes: [['plan', 'pro']], until: start + n }),
-};
+const FILTERS: Readonly<Record<string, (n: number, size: number, start: number) => MessageFilter>> =
+  {
+    'Free text (an address)': (n, size) => ({ q: `user${n % (size / PER_USER)}@example.com` }),
+    'Message id': (n) => ({ id: messageId(n) }),
+    'Key, agent and state': (n) => ({ key: `cart-${n}`, agent: 'ship', state: 'completed' }),
+    'Words of an error': () => ({ error: 'courier answered 503' }),
+    'Attribute and time': (n, _, start) => ({ attributes: [['plan', 'pro']], until: start + n }),
+  };
 
 export async function measureSearch(setting: Setting): Promise<readonly Measurement[]> {
   const { home, store } = setting.open;
@@ -76,8 +80,12 @@ async function measureLatency({ open }: Setting, deployments: Deployments): Prom
     return async (filter: (typeof FILTERS)[string], round: number): Promise<number> => {
       const n = (size / SEARCHES) * round + 201;
       const started = performance.now();
-      const { items, notes } = await searchMessages(deployment, name, filter(n, size, start), { limit: 50 });
-      if (items.length === 0 || notes.length > 0) throw new Error(`the search for message ${n} failed: ${notes.join()}`);
+      const { items, notes } = await searchMessages(deployment, name, filter(n, size, start), {
+        limit: 50,
+      });
+      if (items.length === 0 || notes.length > 0) {
+        throw new Error(`the search for message ${n} failed: ${notes.join()}`);
+      }
       return performance.now() - started;
     };
   };
@@ -103,7 +111,10 @@ async function measureLatency({ open }: Setting, deployments: Deployments): Prom
   return measurements;
 }
 
-/** One message in each millisecond. One in a hundred has had an error, and a user's messages are spread over the whole time. */
+/**
+ * One message in each millisecond. One in a hundred has had an error, and a user's messages are
+ * spread over the whole time.
+ */
 async function fill(partition: PartitionReader, size: number, start: number): Promise<void> {
   const tables = partition.openSearch();
   for (let from = 0; from < size; from += PER_BATCH) {
@@ -134,7 +145,10 @@ async function fill(partition: PartitionReader, size: number, start: number): Pr
   tables.close();
 }
 
-async function measureCost({ open, whileLocked }: Setting, deployments: Deployments): Promise<Measurement[]> {
+async function measureCost(
+  { open, whileLocked }: Setting,
+  deployments: Deployments,
+): Promise<Measurement[]> {
   const app = await define('busy').open(open);
   const deployment = await deployments.forFleet('busy');
   const search = (): Promise<unknown> => searchMessages(deployment, 'busy', {}, { limit: 1 });

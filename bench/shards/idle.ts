@@ -1,4 +1,7 @@
-/** Opens a fleet of shards, leaves it idle, and prints its cost as JSON. Arguments: state directory, shards, seconds. */
+/**
+ * Opens a fleet of shards, leaves it idle, and prints its cost as JSON. Arguments: state directory,
+ * shards, seconds.
+ */
 import { setTimeout as after } from 'node:timers/promises';
 import { defineContract, fleet, Type } from 'skein/fleet';
 import { shard } from 'skein/shards';
@@ -8,7 +11,9 @@ const [home = '', count, seconds] = process.argv.slice(2);
 
 const Echo = defineContract('echo', Type.Object({ domain: Type.String() }));
 const names = Array.from({ length: Number(count) }, (_, n) => `shard-${n}`);
-const agents = names.map((name) => shard(name, { offers: [Echo], scope: { domain: name } }, () => name));
+const agents = names.map((name) =>
+  shard(name, { offers: [Echo], scope: { domain: name } }, () => name),
+);
 const app = await fleet({ name: 'idle', agents }).open({ home });
 
 await after(SETTLING_MS);

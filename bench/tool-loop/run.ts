@@ -1,6 +1,7 @@
 /**
- * `run.ts plain|skein HOME TURNS [KILL_AT]`: one run of a `ToolLoopAgent` whose model answers at once, with or without Skein. It
- * prints its CPU time and its calls, or kills itself in the model call after `KILL_AT` turns.
+ * `run.ts plain|skein HOME TURNS [KILL_AT]`: one run of a `ToolLoopAgent` whose model answers at
+ * once, with or without Skein. It prints its CPU time and its calls, or kills itself in the model
+ * call after `KILL_AT` turns.
  */
 import { isStepCount, jsonSchema, tool, ToolLoopAgent, type wrapLanguageModel } from 'ai';
 
@@ -36,7 +37,10 @@ const model: ReturnType<typeof wrapLanguageModel> = {
   },
 };
 const lookUp = tool({
-  inputSchema: jsonSchema<{ page: number }>({ type: 'object', properties: { page: { type: 'number' } } }),
+  inputSchema: jsonSchema<{ page: number }>({
+    type: 'object',
+    properties: { page: { type: 'number' } },
+  }),
   execute: ({ page }) => ((calls.tool += 1), { page, text: 'word '.repeat(40) }),
 });
 const settings = { model, tools: { lookUp }, stopWhen: isStepCount(Number(turns) + 1) };

@@ -1,4 +1,7 @@
-/** The baseline: the desk's path from a price to a fill, with durable agents that only pass the session on. */
+/**
+ * The baseline: the desk's path from a price to a fill, with durable agents that only pass the
+ * session on.
+ */
 import { agent, defineContract, fleet, type FleetDefinition, Type } from 'skein/fleet';
 import { Session } from '../../examples/trading/contracts.ts';
 
@@ -16,8 +19,12 @@ const Execute = contract('execute');
 export function emptyDesk(orderDates: ReadonlySet<string>): FleetDefinition {
   const order = 'all';
   const agents = [
-    agent('market-data', { inputs: [Session], outputs: [Bars], order }, (session, ctx) => ctx.emit(Bars, session)),
-    agent('signal', { inputs: [Bars], outputs: [Quotes], order }, (session, ctx) => ctx.emit(Quotes, session)),
+    agent('market-data', { inputs: [Session], outputs: [Bars], order }, (session, ctx) =>
+      ctx.emit(Bars, session),
+    ),
+    agent('signal', { inputs: [Bars], outputs: [Quotes], order }, (session, ctx) =>
+      ctx.emit(Quotes, session),
+    ),
     agent('portfolio', { inputs: [Quotes], order }, async (session, ctx) => {
       if (!orderDates.has(session.date)) return;
       await ctx.call(Order, session);

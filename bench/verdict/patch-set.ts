@@ -35,9 +35,15 @@ export interface Issue {
   readonly reproduction: string | null;
   readonly isHeldOut: boolean;
   readonly isFeature: boolean;
-  /** Matches the text of the requirement that `requirements/incomplete.diff` lacks. Null without that folder. */
+  /**
+   * Matches the text of the requirement that `requirements/incomplete.diff` lacks. Null without
+   * that folder.
+   */
   readonly removed: RegExp | null;
-  /** Ordered by the hash of their content, so that neither their source nor their truth decides a tie. */
+  /**
+   * Ordered by the hash of their content, so that neither their source nor their truth decides a
+   * tie.
+   */
   readonly patches: readonly Patch[];
 }
 
@@ -46,20 +52,29 @@ export function readPatchSet(set: string): Issue[] {
   return ids.toSorted().map((id) => {
     const folder = join(set, id);
     const read = (name: string): string => readFileSync(join(folder, name), 'utf8').trim();
-    const hash = ({ path }: Patch): string => createHash('sha256').update(readFileSync(path)).digest('hex');
+    const hash = ({ path }: Patch): string =>
+      createHash('sha256').update(readFileSync(path)).digest('hex');
     const has = (name: string): boolean => existsSync(join(folder, name));
     const patches = (has('patches') ? readdirSync(join(folder, 'patches')) : []).flatMap((file) => {
       const [, name, truth] = /^(.+)\.(right|wrong)\.diff$/.exec(file) ?? [];
       if (name === undefined) return [];
       const differsOnlyInWording = has(`patches/${name}.wording`);
-      return { name: `${name}.${truth}`, path: join(folder, 'patches', file), isRight: truth === 'right', differsOnlyInWording };
+      return {
+        name: `${name}.${truth}`,
+        path: join(folder, 'patches', file),
+        isRight: truth === 'right',
+        differsOnlyInWording,
+      };
     });
     return {
       id,
       folder,
       text: read('task.txt'),
       check: has('check') ? read('check') : null,
-      reproduction: [folder, join(RECORDINGS, id)].map((top) => join(top, 'reproduction.diff')).find(existsSync) ?? null,
+      reproduction:
+        [folder, join(RECORDINGS, id)]
+          .map((top) => join(top, 'reproduction.diff'))
+          .find(existsSync) ?? null,
       isHeldOut: has('held-out'),
       isFeature: has('feature'),
       removed: has('requirements') ? new RegExp(read('requirements/removed.txt'), 'i') : null,

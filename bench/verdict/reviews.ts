@@ -1,6 +1,7 @@
 /**
- * A model's recorded review of each patch, and its choice between an issue's two patches. A reply is stored under the hash of its
- * prompt, so a changed prompt needs a new reply. No prompt names a patch's source or label.
+ * A model's recorded review of each patch, and its choice between an issue's two patches. A reply
+ * is stored under the hash of its prompt, so a changed prompt needs a new reply. No prompt names a
+ * patch's source or label.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -16,12 +17,16 @@ export interface Reviews {
   readonly preferred: ReadonlySet<Patch>;
 }
 
-/** Throws if a reply is missing, after writing every unanswered prompt to the folder `unanswered`. */
+/**
+ * Throws if a reply is missing, after writing every unanswered prompt to the folder `unanswered`.
+ */
 export function readReviews(issues: readonly Issue[], unanswered: string): Reviews {
   let missing = 0;
   const ask = (issue: Issue, kind: string, prompt: string): string => {
     const name = join(issue.id, `${kind}-${sha256(prompt).toString('hex', 0, 6)}.txt`);
-    if (existsSync(join(RECORDINGS, name))) return readFileSync(join(RECORDINGS, name), 'utf8').trim();
+    if (existsSync(join(RECORDINGS, name))) {
+      return readFileSync(join(RECORDINGS, name), 'utf8').trim();
+    }
     mkdirSync(join(unanswered, issue.id), { recursive: true });
     writeFileSync(join(unanswered, name), prompt);
     missing += 1;
@@ -34,26 +39,37 @@ export function readReviews(issues: readonly Issue[], unanswered: string): Revie
     const text = withRequirements(issue);
     for (const patch of issue.patches) {
       const said = ask(issue, 'review', readingPrompt(text, readFileSync(patch.path)));
-      if (holdReason({ ended: 'exit', exitCode: 0, said, tail: '', touched: [] }) === null) passed.add(patch);
+      if (holdReason({ ended: 'exit', exitCode: 0, said, tail: '', touched: [] }) === null) {
+        passed.add(patch);
+      }
     }
 
     const [a, b] = sha256(issue.id)[0]! % 2 === 0 ? issue.patches : issue.patches.toReversed();
     if (issue.patches.length !== 2 || a!.isRight === b!.isRight) continue;
-    const choice = /CHOICE: ([AB])$/.exec(ask(issue, 'comparison', comparisonPrompt(text, a!, b!)))?.[1];
+    const choice = /CHOICE: ([AB])$/.exec(
+      ask(issue, 'comparison', comparisonPrompt(text, a!, b!)),
+    )?.[1];
     if (choice !== undefined) preferred.add(choice === 'A' ? a! : b!);
   }
 
   if (missing > 0) {
-    throw new Error(`${missing} prompts in ${unanswered} have no reply: store a model's under the same names in ${RECORDINGS}`);
+    throw new Error(
+      `${missing} prompts in ${unanswered} have no reply: store a model's under the same names in ${RECORDINGS}`,
+    );
   }
   return { passed, preferred };
 }
 
 /** The task, followed by the requirements that the author of its reproduction listed. */
 function withRequirements({ text, reproduction }: Issue): string {
-  const files = reproduction === null ? [] : readFileSync(reproduction, 'utf8').split(/^diff --git a\//m);
-  const added = files.find((file) => file.startsWith(REPRODUCTION_MANIFEST))?.match(/(?<=^\+)(?!\+\+ ).*/gm);
-  const { requirements = [] } = JSON.parse(added?.join('\n') ?? '{}') as { requirements?: { text: string }[] };
+  const files =
+    reproduction === null ? [] : readFileSync(reproduction, 'utf8').split(/^diff --git a\//m);
+  const added = files
+    .find((file) => file.startsWith(REPRODUCTION_MANIFEST))
+    ?.match(/(?<=^\+)(?!\+\+ ).*/gm);
+  const { requirements = [] } = JSON.parse(added?.join('\n') ?? '{}') as {
+    requirements?: { text: string }[];
+  };
   if (requirements.length === 0) return text;
   return `${text}\n\nIts requirements:\n${requirements.map((requirement) => `- ${requirement.text}`).join('\n')}`;
 }

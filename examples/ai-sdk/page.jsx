@@ -26,7 +26,8 @@ function Chat({ id, history }) {
     resume: true,
     onData: ({ type, data }) => type === 'data-waiting' && setWaiting(data),
     sendAutomaticallyWhen: (chat) =>
-      lastAssistantMessageIsCompleteWithApprovalResponses(chat) || lastAssistantMessageIsCompleteWithToolCalls(chat),
+      lastAssistantMessageIsCompleteWithApprovalResponses(chat) ||
+      lastAssistantMessageIsCompleteWithToolCalls(chat),
   });
 
   // After a broken connection or a crash, ask again. The server drops a repeated message.
@@ -45,7 +46,10 @@ function Chat({ id, history }) {
   };
 
   const stop = async () => {
-    await fetch(`/api/chat/${id}/stop`, { method: 'POST', headers: { 'content-type': 'application/json' } });
+    await fetch(`/api/chat/${id}/stop`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+    });
     if (status === 'ready') await resumeStream();
   };
 
@@ -58,7 +62,9 @@ function Chat({ id, history }) {
           ))}
         </article>
       ))}
-      <p role="status">{error?.message ?? (waiting && `The answer waits for a ${waiting.reason}.`)}</p>
+      <p role="status">
+        {error?.message ?? (waiting && `The answer waits for a ${waiting.reason}.`)}
+      </p>
       <form onSubmit={send}>
         <input name="text" aria-label="Message" required />
         <input name="files" aria-label="Files" type="file" multiple />
@@ -75,7 +81,9 @@ function Part({ part, decide }) {
   if (part.type === 'text') return <p>{part.text}</p>;
   if (part.type === 'file') return <p>File: {part.filename}</p>;
   if (!isToolUIPart(part)) return null;
-  const button = (label, approved) => <button onClick={() => decide({ id: part.approval.id, approved })}>{label}</button>;
+  const button = (label, approved) => (
+    <button onClick={() => decide({ id: part.approval.id, approved })}>{label}</button>
+  );
   const isAsked = part.state === 'approval-requested';
   return (
     <aside>
@@ -87,4 +95,6 @@ function Part({ part, decide }) {
 }
 
 const history = await (await fetch('/api/chat/main/messages')).json();
-createRoot(document.body.appendChild(document.createElement('div'))).render(<Chat id="main" history={history} />);
+createRoot(document.body.appendChild(document.createElement('div'))).render(
+  <Chat id="main" history={history} />,
+);

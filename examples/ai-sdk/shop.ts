@@ -3,9 +3,17 @@ import { createOpenAICompatible } from '@ai-sdk/openai-compatible';
 
 const { MODEL_URL: baseURL, MODEL = 'default', MODEL_API_KEY: apiKey = '' } = process.env;
 if (!baseURL) throw new Error('set MODEL_URL to the base URL of an OpenAI-compatible endpoint');
-export const model = createOpenAICompatible({ name: 'endpoint', baseURL, apiKey, includeUsage: true })(MODEL);
+export const model = createOpenAICompatible({
+  name: 'endpoint',
+  baseURL,
+  apiKey,
+  includeUsage: true,
+})(MODEL);
 
-/** A tool that reads its key is retried, so a real payment service must drop a second request with the same key. */
+/**
+ * A tool that reads its key is retried, so a real payment service must drop a second request with
+ * the same key.
+ */
 export function refundOrder(order: string, idempotencyKey: string): string {
   console.log(`refunded ${JSON.stringify(order)} with the key ${idempotencyKey}`);
   return `Order ${order} is refunded.`;

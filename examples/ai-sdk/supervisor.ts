@@ -12,11 +12,20 @@ const refund = tool({
   needsApproval: true,
   execute: ({ order }) => refundOrder(order, currentStep().idempotencyKey),
 });
-const billing = chatAgent('billing', { model, instructions: 'Handle refunds.', tools: { refund } }, { price });
+const billing = chatAgent(
+  'billing',
+  { model, instructions: 'Handle refunds.', tools: { refund } },
+  { price },
+);
 
 const tools = { billing: agentTool(billing, { description: 'Refunds orders' }) };
-const perKey = { budget: { usd: 1, perMs: 86_400_000 } }; // for each user, with all that billing spends for them
-const support = chatAgent('support', { model, instructions: 'Help customers with their orders.', tools }, { price, perKey });
+// For each user, with all that billing spends for them.
+const perKey = { budget: { usd: 1, perMs: 86_400_000 } };
+const support = chatAgent(
+  'support',
+  { model, instructions: 'Help customers with their orders.', tools },
+  { price, perKey },
+);
 
 const app = await fleet({ name: 'shop', agents: [support, billing] }).open();
 const fetch = chatHandler(app, support, { user: userOf });

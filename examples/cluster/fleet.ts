@@ -9,7 +9,8 @@ export const Resolved = defineContract(
 const node = process.env['SKEIN_NODE'] ?? 'this machine';
 
 const support = agent('support', { inputs: [Ticket], outputs: [Resolved] }, async ({ id }, ctx) => {
-  const openedOn = await ctx.step('open', () => node); // stored, so another node gets the same value
+  // Stored, so another node gets the same value.
+  const openedOn = await ctx.step('open', () => node);
   await ctx.waitForSignal('reply', { timeoutMs: 24 * 3_600_000 });
   ctx.emit(Resolved, { id, openedOn, resolvedOn: node });
 });

@@ -1,4 +1,7 @@
-/** Three nodes share open tickets. One is killed and its disk deleted, and the other two finish its tickets. */
+/**
+ * Three nodes share open tickets. One is killed and its disk deleted, and the other two finish its
+ * tickets.
+ */
 import { rmSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
@@ -35,7 +38,9 @@ const interrupted = new Promise<number>((resolve) => {
   }
   process.stdout.on('error', () => resolve(1));
 });
-const timedOut = sleep(PATIENCE_MS).then(() => Promise.reject(new Error(`no result after ${PATIENCE_MS / 1000} s`)));
+const timedOut = sleep(PATIENCE_MS).then(() =>
+  Promise.reject(new Error(`no result after ${PATIENCE_MS / 1000} s`)),
+);
 let result = '';
 const code = await Promise.race([demonstrate(), interrupted, timedOut]).catch((error: Error) => {
   console.error(`The demo failed: ${error.message}`);
@@ -47,19 +52,27 @@ if (result !== '') console.log(`\nResult: ${result}`);
 process.exit(code);
 
 async function demonstrate(): Promise<number> {
-  console.log('Notice that the tickets opened on the killed node are resolved on the others, each exactly once.');
+  console.log(
+    'Notice that the tickets opened on the killed node are resolved on the others, each exactly once.',
+  );
   console.log(`Starting PostgreSQL and NATS on 127.0.0.1, in ${workspace.directory}`);
   const [store, nats] = await Promise.all([startPostgres(workspace), startNats(workspace)]);
 
-  console.log(`\nStarting three nodes: skein up fleet.ts --partitions ${PARTITIONS} --lease-seconds ${LEASE_SECONDS}`);
+  console.log(
+    `\nStarting three nodes: skein up fleet.ts --partitions ${PARTITIONS} --lease-seconds ${LEASE_SECONDS}`,
+  );
   const nodes = await Promise.all(['a', 'b', 'c'].map((name) => startNode(name, store, nats)));
   await untilBalanced(nodes);
 
   const desk = await connectFleet({ store, nats });
   const tickets = Array.from({ length: TICKETS }, (_, index) => `ticket-${index + 1}`);
   const messages = await Promise.all(tickets.map((id) => desk.send(Ticket, { id }, id)));
-  await until(async () => (await desk.status()).agents.some(({ suspended }) => suspended === TICKETS));
-  console.log(`\nSent ${TICKETS} tickets. Each has stored its first step and waits for the customer's reply.`);
+  await until(async () =>
+    (await desk.status()).agents.some(({ suspended }) => suspended === TICKETS),
+  );
+  console.log(
+    `\nSent ${TICKETS} tickets. Each has stored its first step and waits for the customer's reply.`,
+  );
 
   const victim = nodes[0]!;
   const survivors = nodes.slice(1);
@@ -67,7 +80,9 @@ async function demonstrate(): Promise<number> {
   await victim.ended;
   rmSync(victim.home, { recursive: true });
   const killedAt = performance.now();
-  console.log(`\nKilled node ${victim.name} with SIGKILL and deleted its disk. Waiting for its lease to expire.`);
+  console.log(
+    `\nKilled node ${victim.name} with SIGKILL and deleted its disk. Waiting for its lease to expire.`,
+  );
   await untilBalanced(survivors);
   const takeoverSeconds = (performance.now() - killedAt) / 1000;
 
@@ -76,10 +91,13 @@ async function demonstrate(): Promise<number> {
   await until(async () => (await desk.status()).open === 0);
   const resolved: string[] = [];
   const routes: string[] = [];
-  await desk.subscribe({ name: 'demo', contracts: [Resolved], follow: false }, ({ id, openedOn, resolvedOn }) => {
-    resolved.push(id);
-    routes.push(`opened on ${openedOn}, resolved on ${resolvedOn}`);
-  });
+  await desk.subscribe(
+    { name: 'demo', contracts: [Resolved], follow: false },
+    ({ id, openedOn, resolvedOn }) => {
+      resolved.push(id);
+      routes.push(`opened on ${openedOn}, resolved on ${resolvedOn}`);
+    },
+  );
   for (const route of new Set(routes.toSorted())) {
     console.log(`  ${String(routes.filter((one) => one === route).length).padStart(2)} ${route}`);
   }
@@ -92,8 +110,22 @@ async function demonstrate(): Promise<number> {
 async function startNode(name: string, store: string, nats: string): Promise<Node> {
   const home = join(workspace.directory, name);
   const { PATH, TMPDIR } = process.env;
-  const env = { PATH, TMPDIR, HOME: workspace.directory, SKEIN_STORE: store, SKEIN_NATS: nats, SKEIN_NODE: name };
-  const flags = ['--home', home, '--partitions', `${PARTITIONS}`, '--lease-seconds', `${LEASE_SECONDS}`];
+  const env = {
+    PATH,
+    TMPDIR,
+    HOME: workspace.directory,
+    SKEIN_STORE: store,
+    SKEIN_NATS: nats,
+    SKEIN_NODE: name,
+  };
+  const flags = [
+    '--home',
+    home,
+    '--partitions',
+    `${PARTITIONS}`,
+    '--lease-seconds',
+    `${LEASE_SECONDS}`,
+  ];
   const child = workspace.start(process.execPath, [...SKEIN, 'up', FLEET, ...flags], { env });
   await child.waitFor(/"event":"started"/);
   return { ...child, name, home };
@@ -101,7 +133,9 @@ async function startNode(name: string, store: string, nats: string): Promise<Nod
 
 async function untilBalanced(nodes: readonly Node[]): Promise<void> {
   await until(() => nodes.every((node) => partitionsOf(node).length === PARTITIONS / nodes.length));
-  for (const node of nodes) console.log(`  node ${node.name} holds ${partitionsOf(node).join(', ')}`);
+  for (const node of nodes) {
+    console.log(`  node ${node.name} holds ${partitionsOf(node).join(', ')}`);
+  }
 }
 
 /** From the node's log. */
@@ -116,7 +150,10 @@ function partitionsOf({ lines }: Node): string[] {
   return [...held].toSorted();
 }
 
-/** On a busy machine a node can lose its short lease, and its partitions are then unreachable for a while. */
+/**
+ * On a busy machine a node can lose its short lease, and its partitions are then unreachable for a
+ * while.
+ */
 async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
   for (;;) {
     try {

@@ -1,5 +1,9 @@
 /** The demo's temporary directory and child processes. `cleanUp` leaves nothing of either. */
-import { type ChildProcessWithoutNullStreams, spawn, type SpawnOptionsWithoutStdio } from 'node:child_process';
+import {
+  type ChildProcessWithoutNullStreams,
+  spawn,
+  type SpawnOptionsWithoutStdio,
+} from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -20,7 +24,12 @@ export class Workspace {
   readonly #stops: (() => Promise<unknown>)[] = [];
   #cleaning: Promise<void> | null = null;
 
-  start(program: string, args: string[], options: SpawnOptionsWithoutStdio = {}, stopWith: NodeJS.Signals = 'SIGKILL'): Child {
+  start(
+    program: string,
+    args: string[],
+    options: SpawnOptionsWithoutStdio = {},
+    stopWith: NodeJS.Signals = 'SIGKILL',
+  ): Child {
     if (this.#cleaning !== null) throw new Error('the demo is stopping');
     const process = spawn(program, args, { cwd: this.directory, ...options });
     const lines: string[] = [];

@@ -1,4 +1,7 @@
-/** A process that joins the mesh: `node gateway.ts NAME HOME WARM_UP_MS UPSTREAM...`. It can reach only the given upstreams. */
+/**
+ * A process that joins the mesh: `node gateway.ts NAME HOME WARM_UP_MS UPSTREAM...`. It can reach
+ * only the given upstreams.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { joinMesh } from 'skein/mesh';
 import { Switch } from './fleet.ts';
@@ -11,15 +14,21 @@ await joinMesh({
   members: [name],
   actions: [Switch],
   async prepare(config, { signal }) {
-    if (!reachable.includes(config.upstream)) throw new Error(`the upstream ${config.upstream} is unreachable`);
+    if (!reachable.includes(config.upstream)) {
+      throw new Error(`the upstream ${config.upstream} is unreachable`);
+    }
     await sleep(Number(warmUpMs), undefined, { signal }); // stands for opening connections
     return config;
   },
   commit(_, prepared, { idempotencyKey }) {
     active = prepared;
-    // The monotonic clock is the same for all processes of a machine, so main.ts can compare these times.
-    console.log(`switched to version ${active.version} in action ${idempotencyKey} at ${process.hrtime.bigint()}`);
+    // The monotonic clock is the same for all processes of a machine, so main.ts can compare these
+    // times.
+    console.log(
+      `switched to version ${active.version} in action ${idempotencyKey} at ${process.hrtime.bigint()}`,
+    );
   },
-  abort: ({ version }) => console.log(`discarded version ${version}, and stays on version ${active.version}`),
+  abort: ({ version }) =>
+    console.log(`discarded version ${version}, and stays on version ${active.version}`),
 });
 console.log('joined');

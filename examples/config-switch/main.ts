@@ -1,8 +1,9 @@
 /**
- * Four gateway processes switch their configuration at the same instant, and then refuse one that a gateway cannot use. A fifth
- * starts later, and gets the current configuration.
+ * Four gateway processes switch their configuration at the same instant, and then refuse one that a
+ * gateway cannot use. A fifth starts later, and gets the current configuration.
  *
- * It needs no server. With SKEIN_STORE and SKEIN_NATS, the gateways join through the two nodes of a cluster instead.
+ * It needs no server. With SKEIN_STORE and SKEIN_NATS, the gateways join through the two nodes of a
+ * cluster instead.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { constants, tmpdir } from 'node:os';
@@ -38,12 +39,19 @@ rmSync(directory, { recursive: true, force: true });
 process.exit(code);
 
 async function demonstrate(): Promise<number> {
-  console.log('Notice that slow and fast gateways switch together, and that none switches if one cannot.');
+  console.log(
+    'Notice that slow and fast gateways switch together, and that none switches if one cannot.',
+  );
   const homes = Array.from({ length: NODES }, (_, index) => join(directory, `node-${index + 1}`));
-  const nodes = homes.map((home) => start('skein/bin', ['up', pathOf('./fleet.ts'), '--home', home]));
+  const nodes = homes.map((home) =>
+    start('skein/bin', ['up', pathOf('./fleet.ts'), '--home', home]),
+  );
   await Promise.all(nodes.map((node) => node.waitFor(/"event":"started"/)));
   const gateways = GATEWAYS.map(({ name, warmUpMs, upstreams }, index) =>
-    Object.assign(start('./gateway.ts', [name, homes[index % NODES]!, `${warmUpMs}`, ...upstreams]), { name }),
+    Object.assign(
+      start('./gateway.ts', [name, homes[index % NODES]!, `${warmUpMs}`, ...upstreams]),
+      { name },
+    ),
   );
   await Promise.all(gateways.map((gateway) => gateway.waitFor(/^joined$/)));
   const { mesh } = await connectFleet({ home: homes[0]! });
@@ -60,9 +68,15 @@ async function demonstrate(): Promise<number> {
   console.log(`By their own logs, ${times.length} gateways switched.`);
 
   console.log('\nSwitching to version 3, whose upstream one gateway cannot reach.');
-  const refused = await mesh.act(Switch, { version: 3, upstream: 'canary' }, { keep: true, marginMs: MARGIN_MS });
+  const refused = await mesh.act(
+    Switch,
+    { version: 3, upstream: 'canary' },
+    { keep: true, marginMs: MARGIN_MS },
+  );
   show(refused);
-  const strays = gateways.filter((gateway) => gateway.lines.some((line) => line.startsWith('switched to version 3')));
+  const strays = gateways.filter((gateway) =>
+    gateway.lines.some((line) => line.startsWith('switched to version 3')),
+  );
   console.log(`By their own logs, ${strays.length} gateways switched.`);
   if (switched.kept !== true || refused.decision !== 'abort' || strays.length > 0) return 1;
 
@@ -76,7 +90,10 @@ async function demonstrate(): Promise<number> {
   return version === '2' ? 0 : 1;
 }
 
-/** On a busy machine the decision can reach a member after the target time. The action is then repeated with twice the margin. */
+/**
+ * On a busy machine the decision can reach a member after the target time. The action is then
+ * repeated with twice the margin.
+ */
 async function untilAllCommit(act: (marginMs: number) => Promise<ActResult>): Promise<ActResult> {
   for (let marginMs = MARGIN_MS; marginMs <= MARGIN_MS_MAX; marginMs *= 2) {
     const result = await act(marginMs);

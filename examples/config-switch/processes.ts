@@ -22,7 +22,9 @@ export function start(specifier: string, args: readonly string[]): Child {
   const ended = new Promise((resolve) => child.on('close', resolve));
   stops.push(() => (child.kill(), ended));
   const lines: string[] = [];
-  const readers = [child.stdout, child.stderr].map((input) => createInterface({ input }).on('line', (line) => lines.push(line)));
+  const readers = [child.stdout, child.stderr].map((input) =>
+    createInterface({ input }).on('line', (line) => lines.push(line)),
+  );
   const waitFor = (pattern: RegExp): Promise<RegExpExecArray> =>
     new Promise((resolve, reject) => {
       const look = (line: string): void => {

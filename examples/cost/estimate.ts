@@ -1,4 +1,7 @@
-/** Computes what a server would process if it cached exactly the previous prompt, for a machine without llama.cpp. */
+/**
+ * Computes what a server would process if it cached exactly the previous prompt, for a machine
+ * without llama.cpp.
+ */
 import { type LlamaServer, sumTokens } from './llama-server.ts';
 
 export const CHARS_PER_TOKEN = 3.5;
@@ -13,7 +16,10 @@ export function createEstimator(): Pick<LlamaServer, 'count'> {
           let cached = 0;
           while (cached < prompt.length && prompt[cached] === previous[cached]) cached++;
           previous = prompt;
-          return { sent: prompt.length / CHARS_PER_TOKEN, processed: (prompt.length - cached) / CHARS_PER_TOKEN };
+          return {
+            sent: prompt.length / CHARS_PER_TOKEN,
+            processed: (prompt.length - cached) / CHARS_PER_TOKEN,
+          };
         }),
       ),
   };

@@ -21,14 +21,18 @@ describe('npm run start:cost', { timeout: 600_000 }, () => {
     });
     expect(status, stdout + stderr).toBe(0);
     const plain = stdout.replaceAll(/(?<=\d),/g, '');
-    const rows = [...plain.matchAll(/^task-\d +(\d+) +(\d+)$/gm)].map((row) => row.slice(1).map(Number));
+    const rows = [...plain.matchAll(/^task-\d +(\d+) +(\d+)$/gm)].map((row) =>
+      row.slice(1).map(Number),
+    );
     const [first, ...later] = rows.map(([shared, unshared]) => unshared - shared);
     expect(Math.abs(first)).toBeLessThan(10);
     expect(later).toHaveLength(4);
     // The map has 24,000 characters.
     for (const saved of later) expect(saved).toBeGreaterThan(6_000);
     const [, shown, mean, picture] =
-      /\n(.+): (\d+) prompt tokens a task instead of \d+ \(\d\d %\)\.\nOpen the picture: (.+)\n$/.exec(plain);
+      /\n(.+): (\d+) prompt tokens a task instead of \d+ \(\d\d %\)\.\nOpen the picture: (.+)\n$/.exec(
+        plain,
+      );
     expect(readFileSync(picture, 'utf8').match(/no shared prefix/g)).toHaveLength(5);
     expect(shown).toBe(label);
     expect(Number(mean)).toBeCloseTo(rows.reduce((sum, [shared]) => sum + shared, 0) / 5, -1);
@@ -38,7 +42,9 @@ describe('npm run start:cost', { timeout: 600_000 }, () => {
   function hideLlama(directory: string) {
     if (!existsSync(join(directory, 'llama-server'))) return directory;
     const links = temporaryDirectory('bin', root);
-    for (const name of readdirSync(directory)) if (name !== 'llama-server') symlinkSync(join(directory, name), join(links, name));
+    for (const name of readdirSync(directory)) {
+      if (name !== 'llama-server') symlinkSync(join(directory, name), join(links, name));
+    }
     return links;
   }
 
@@ -58,7 +64,9 @@ describe('npm run start:cost', { timeout: 600_000 }, () => {
     expect(expectSavings(path, 'Computed, not measured')).toContain('install llama.cpp');
   });
 
-  it('uses as its baseline exactly the model requests that the agent sends with prompt sharing off', async ({ annotate }) => {
+  it('uses as its baseline exactly the model requests that the agent sends with prompt sharing off', async ({
+    annotate,
+  }) => {
     await annotate('makes two runs');
     const tasks = scriptedTasks(() => 0, 1).map(withQuickCheck);
     const [shared] = await recordRun(tasks, {});

@@ -1,6 +1,7 @@
 /**
- * `npm run start:cost`: the prompt tokens that a model server processes for each of five tasks, with and without the shared prefix.
- * Arguments go to `skein run`: `npm run start:cost -- --no-sandbox`.
+ * `npm run start:cost`: the prompt tokens that a model server processes for each of five tasks,
+ * with and without the shared prefix. Arguments go to `skein run`:
+ * `npm run start:cost -- --no-sandbox`.
  */
 import { hasFullSandbox } from 'skein/runs';
 import { CHARS_PER_TOKEN, createEstimator } from './estimate.ts';
@@ -9,7 +10,8 @@ import { writePicture } from './picture.ts';
 import { type ChatRequest, recordRun, withoutSharing } from './record-run.ts';
 import { FILES, scriptedTasks, withQuickCheck } from './workload.ts';
 
-// The agents are the demo's own scripts, so they may run unconfined on a machine without the sandbox.
+// The agents are the demo's own scripts, so they may run unconfined on a machine without the
+// sandbox.
 const sandboxFlags = (await hasFullSandbox()) ? [] : ['--no-sandbox'];
 const TASKS = 5;
 const FILE_STRIDE = 37; // spreads the tasks over the repository
@@ -37,7 +39,9 @@ again (\`brew install llama.cpp\` or \`conda install -c conda-forge llama.cpp\`)
 function countTasks(arrange: (request: ChatRequest) => ChatRequest): Promise<number[]> {
   const countOn = async (server: Pick<LlamaServer, 'count'>): Promise<number[]> => {
     const counts: number[] = [];
-    for (const { requests } of attempts) counts.push((await server.count(requests.map(arrange))).processed);
+    for (const { requests } of attempts) {
+      counts.push((await server.count(requests.map(arrange))).processed);
+    }
     return counts;
   };
   return isMeasured ? withLlamaServer([], countOn) : countOn(createEstimator());
@@ -46,11 +50,14 @@ function countTasks(arrange: (request: ChatRequest) => ChatRequest): Promise<num
 const shared = await countTasks((request) => request);
 const unshared = await countTasks(withoutSharing);
 const format = (tokens: number): string => Math.round(tokens).toLocaleString('en-US');
-const mean = (counts: readonly number[]): number => counts.reduce((sum, count) => sum + count) / counts.length;
+const mean = (counts: readonly number[]): number =>
+  counts.reduce((sum, count) => sum + count) / counts.length;
 
 console.log('\nPrompt tokens   shared prefix   no shared prefix');
 for (const [i, { task }] of attempts.entries()) {
-  console.log(`${task.padEnd(13)}${format(shared[i]!).padStart(16)}${format(unshared[i]!).padStart(19)}`);
+  console.log(
+    `${task.padEnd(13)}${format(shared[i]!).padStart(16)}${format(unshared[i]!).padStart(19)}`,
+  );
 }
 
 const picture = writePicture(

@@ -1,4 +1,7 @@
-/** Runs tasks with the real `skein run` and its model agent against a scripted model, and keeps every request that the agent sends. */
+/**
+ * Runs tasks with the real `skein run` and its model agent against a scripted model, and keeps
+ * every request that the agent sends.
+ */
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -32,7 +35,10 @@ export const SKEIN = [
   fileURLToPath(import.meta.resolve('skein/bin')),
 ];
 
-/** Returns the attempts in the order in which they ran, one at a time. `context` is the agent's setting in skein.yaml. */
+/**
+ * Returns the attempts in the order in which they ran, one at a time. `context` is the agent's
+ * setting in skein.yaml.
+ */
 export async function recordRun(
   tasks: readonly ScriptedTask[],
   context: object,
@@ -40,18 +46,26 @@ export async function recordRun(
 ): Promise<Attempt[]> {
   const attempts: Attempt[] = [];
   const nextReply = (request: ChatRequest): Reply | undefined => {
-    const { id, attempts: scripts } = tasks.find((task) => request.messages[1]?.content?.includes(`Task ${task.id}: `))!;
+    const { id, attempts: scripts } = tasks.find((task) =>
+      request.messages[1]?.content?.includes(`Task ${task.id}: `),
+    )!;
     // A repair continues the conversation with another message of the user.
-    const ownMessages = request.messages.slice(request.messages.findLastIndex(({ role }) => role === 'user'));
+    const ownMessages = request.messages.slice(
+      request.messages.findLastIndex(({ role }) => role === 'user'),
+    );
     const step = ownMessages.filter(({ role }) => role === 'assistant').length;
     const retry = attempts.filter(({ task }) => task === id).length;
     if (step === 0) attempts.push({ task: id, retry, requests: [], outputs: [] });
 
     const attempt = attempts.at(-1)!;
     // Outside the full sandbox the agent has no `check` tool.
-    const reply = scripts[attempt.retry]?.filter(([name]) => request.tools?.some((tool) => tool.function.name === name))[step];
+    const reply = scripts[attempt.retry]?.filter(([name]) =>
+      request.tools?.some((tool) => tool.function.name === name),
+    )[step];
     attempt.requests.push(request);
-    attempt.outputs.push(reply === undefined ? FINAL_ANSWER : JSON.stringify({ name: reply[0], arguments: reply[1] }));
+    attempt.outputs.push(
+      reply === undefined ? FINAL_ANSWER : JSON.stringify({ name: reply[0], arguments: reply[1] }),
+    );
     return reply;
   };
   const model = createServer((request, response) => {
@@ -69,17 +83,45 @@ export async function recordRun(
   const cwd = realpathSync(mkdtempSync(join(tmpdir(), 'skein-cost-')));
   try {
     commitFiles(cwd);
-    const scripted = { model: 'openai-compatible/tiny.gguf', baseUrl: `http://127.0.0.1:${address.port}/v1`, context };
-    writeFileSync(join(cwd, 'skein.yaml'), JSON.stringify({ agents: { scripted }, limits: { minutes: 30 } }));
+    const scripted = {
+      model: 'openai-compatible/tiny.gguf',
+      baseUrl: `http://127.0.0.1:${address.port}/v1`,
+      context,
+    };
+    writeFileSync(
+      join(cwd, 'skein.yaml'),
+      JSON.stringify({ agents: { scripted }, limits: { minutes: 30 } }),
+    );
     writeFileSync(
       join(cwd, 'tasks.json'),
       JSON.stringify(tasks.map(({ id, title, checks, needs }) => ({ id, title, checks, needs }))),
     );
-    const args = ['run', 'tasks.json', '--agent', 'scripted', '--check', 'true', '--max-agents', '1', ...flags];
-    const run = spawn(process.execPath, [...SKEIN, ...args], { cwd, stdio: ['ignore', 'pipe', 'pipe'] });
-    const [summary, progress] = await Promise.all([text(run.stdout), text(run.stderr), once(run, 'close')]);
+    const args = [
+      'run',
+      'tasks.json',
+      '--agent',
+      'scripted',
+      '--check',
+      'true',
+      '--max-agents',
+      '1',
+      ...flags,
+    ];
+    const run = spawn(process.execPath, [...SKEIN, ...args], {
+      cwd,
+      stdio: ['ignore', 'pipe', 'pipe'],
+    });
+    const [summary, progress] = await Promise.all([
+      text(run.stdout),
+      text(run.stderr),
+      once(run, 'close'),
+    ]);
     assert.ok(run.exitCode === 0, `skein run did not finish every task:\n${progress}${summary}`);
-    assert.equal(attempts.length, tasks.flatMap((task) => task.attempts).length, 'the attempts differ from the script');
+    assert.equal(
+      attempts.length,
+      tasks.flatMap((task) => task.attempts).length,
+      'the attempts differ from the script',
+    );
     return attempts;
   } finally {
     model.close();
@@ -87,7 +129,10 @@ export async function recordRun(
   }
 }
 
-/** The request as the agent sends it with `share: false`: the repository map follows the task instead of the instructions. */
+/**
+ * The request as the agent sends it with `share: false`: the repository map follows the task
+ * instead of the instructions.
+ */
 export function withoutSharing(request: ChatRequest): ChatRequest {
   const [system, task, ...conversation] = request.messages;
   const [instructions = '', ...map] = system!.content!.split('\n\n');

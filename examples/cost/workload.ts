@@ -1,4 +1,7 @@
-/** Tasks on a real code base, the source of the pinned package `ai`, and the replies that a scripted model gives to each. */
+/**
+ * Tasks on a real code base, the source of the pinned package `ai`, and the replies that a scripted
+ * model gives to each.
+ */
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -15,7 +18,10 @@ export interface ScriptedTask {
   readonly path: string;
   readonly checks: readonly string[];
   readonly needs?: readonly string[];
-  /** The tool calls of each attempt, one for each request. After the last, the model says that it is done. */
+  /**
+   * The tool calls of each attempt, one for each request. After the last, the model says that it is
+   * done.
+   */
   readonly attempts: readonly (readonly Reply[])[];
 }
 
@@ -31,8 +37,9 @@ export const FILES: Readonly<Record<string, string>> = Object.fromEntries(
 const CHECK: Reply = ['check', {}];
 
 /**
- * Each task searches for a function, reads its file and `others` more files, edits it and runs the check. Every second task gets the
- * edit wrong first, sees the check fail, reads the file again and corrects it. A longer list begins with the tasks of a shorter one.
+ * Each task searches for a function, reads its file and `others` more files, edits it and runs the
+ * check. Every second task gets the edit wrong first, sees the check fail, reads the file again and
+ * corrects it. A longer list begins with the tasks of a shorter one.
  */
 export function scriptedTasks(below: Draw, count: number, others = 1): ScriptedTask[] {
   return drawTasks(below, count, others, ({ explore, read, mark }, i) => {
@@ -41,7 +48,10 @@ export function scriptedTasks(below: Draw, count: number, others = 1): ScriptedT
   });
 }
 
-/** Tasks that are rejected twice. The repair edits the faulty file, and with `rereads` reads it first. The third attempt starts again. */
+/**
+ * Tasks that are rejected twice. The repair edits the faulty file, and with `rereads` reads it
+ * first. The third attempt starts again.
+ */
 export function retriedTasks(below: Draw, count: number, rereads = false): ScriptedTask[] {
   return drawTasks(below, count, 1, ({ explore, read, mark }) => [
     [...explore, mark('@depreciated')],
@@ -50,7 +60,10 @@ export function retriedTasks(below: Draw, count: number, rereads = false): Scrip
   ]);
 }
 
-/** Gives a task a plain `grep` as its check. Skein repeats the checks of all landed tasks, and runs those of this kind in one sandbox. */
+/**
+ * Gives a task a plain `grep` as its check. Skein repeats the checks of all landed tasks, and runs
+ * those of this kind in one sandbox.
+ */
 export const withQuickCheck = (task: ScriptedTask): ScriptedTask => ({
   ...task,
   checks: [`grep -F '/** @deprecated */' ${task.path}`],
@@ -63,7 +76,12 @@ interface Calls {
   readonly mark: (tag: string, earlier?: string) => Reply;
 }
 
-function drawTasks(below: Draw, count: number, others: number, script: (calls: Calls, i: number) => Reply[][]): ScriptedTask[] {
+function drawTasks(
+  below: Draw,
+  count: number,
+  others: number,
+  script: (calls: Calls, i: number) => Reply[][],
+): ScriptedTask[] {
   const paths = Object.keys(FILES);
   const candidates = paths.filter((path) => {
     const [line] = EXPORTED.exec(FILES[path]!) ?? [];
@@ -73,9 +91,15 @@ function drawTasks(below: Draw, count: number, others: number, script: (calls: C
     const path = candidates.splice(below(candidates.length), 1)[0]!;
     const [line, name] = EXPORTED.exec(FILES[path]!)!;
     const tagged = (tag?: string): string => (tag === undefined ? line : `/** ${tag} */\n${line}`);
-    const mark: Calls['mark'] = (tag, earlier) => ['edit', { path, old: tagged(earlier), new: tagged(tag) }];
+    const mark: Calls['mark'] = (tag, earlier) => [
+      'edit',
+      { path, old: tagged(earlier), new: tagged(tag) },
+    ];
     const read: Reply = ['read', { path }];
-    const more = Array.from({ length: others }, (): Reply => ['read', { path: paths[below(paths.length)] }]);
+    const more = Array.from({ length: others }, (): Reply => [
+      'read',
+      { path: paths[below(paths.length)] },
+    ]);
     return {
       id: `task-${i + 1}`,
       title: `Mark the function ${name} as deprecated`,

@@ -1,6 +1,7 @@
 /**
- * `npm start`: runs three tasks on the source of light-my-request, then reviews and approves the change that is held. The agents are
- * scripted. The commands, the repository, the bugs and the tests are real. Arguments go to `skein run`: `npm start -- --max-agents 1`.
+ * `npm start`: runs three tasks on the source of light-my-request, then reviews and approves the
+ * change that is held. The agents are scripted. The commands, the repository, the bugs and the
+ * tests are real. Arguments go to `skein run`: `npm start -- --max-agents 1`.
  */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
@@ -21,15 +22,22 @@ interface Summary {
 
 type Tasks = NonNullable<Summary['tasks']>;
 
-// The agents are the demo's own scripts, so they may run unconfined on a machine without the sandbox.
+// The agents are the demo's own scripts, so they may run unconfined on a machine without the
+// sandbox.
 const sandboxFlags = (await hasFullSandbox()) ? [] : ['--no-sandbox'];
 const top = makeDemonstration('tasks.md');
 const surface = { ...processSurface(), cwd: top };
 const piped: Terminal = { write: () => {}, isTTY: false, columns: 80, rows: 24, colors: 1 };
 /** A piped stderr gets progress as JSON lines. The demo drops those and keeps the errors. */
-const errorsOnly: Terminal = { ...piped, write: (text) => void (text.startsWith('{') || surface.stderr.write(text)) };
+const errorsOnly: Terminal = {
+  ...piped,
+  write: (text) => void (text.startsWith('{') || surface.stderr.write(text)),
+};
 
-/** Prints a command and runs it. When piped, Skein prints JSON; the demo shows the text for people either way. */
+/**
+ * Prints a command and runs it. When piped, Skein prints JSON; the demo shows the text for people
+ * either way.
+ */
 async function skein(...args: string[]): Promise<number> {
   console.log(`\n$ skein ${args.join(' ')}`);
   return main(args, {
@@ -41,7 +49,10 @@ async function skein(...args: string[]): Promise<number> {
 
 async function recordedTasks(): Promise<Tasks> {
   let json = '';
-  await main(['runs', 'show', '1', '--json'], { ...surface, stdout: { ...piped, write: (text) => void (json += text) } });
+  await main(['runs', 'show', '1', '--json'], {
+    ...surface,
+    stdout: { ...piped, write: (text) => void (json += text) },
+  });
   const { tasks }: Summary = JSON.parse(json);
   assert.ok(tasks !== undefined, `the demo's run did not start: ${json}`);
   return tasks;
@@ -52,7 +63,10 @@ function outcomes(tasks: Tasks): Record<string, string> {
   return Object.fromEntries(
     tasks.map(({ id, attempts, evidence }) => [
       id,
-      [...attempts.map(({ outcome }) => outcome), ...(evidence?.label === 'confirmed' ? ['confirmed'] : [])].join(', '),
+      [
+        ...attempts.map(({ outcome }) => outcome),
+        ...(evidence?.label === 'confirmed' ? ['confirmed'] : []),
+      ].join(', '),
     ]),
   );
 }
@@ -62,7 +76,10 @@ Both bugs are in the published package; neither was planted. The agents are scri
 models, and the first fix for each bug is flawed on purpose. Notice that the checks decide
 what is committed, whatever an agent claims. Repository: ${top}`);
 
-const fixes = { timeout: 'reproduced, sent-back, landed, confirmed', query: 'reproduced, refused, landed, confirmed' };
+const fixes = {
+  timeout: 'reproduced, sent-back, landed, confirmed',
+  query: 'reproduced, refused, landed, confirmed',
+};
 await skein(
   'run',
   'tasks.md',
@@ -89,7 +106,9 @@ console.log('\n$ git show skein/1:CHANGELOG.md');
 process.stdout.write(execFileSync('git', ['show', 'skein/1:CHANGELOG.md'], { cwd: top }));
 assert.equal(await skein('verify', '1'), 0);
 
-const changes = tasks.flatMap(({ attempts }) => attempts).filter(({ role }) => role !== 'reproduction');
+const changes = tasks
+  .flatMap(({ attempts }) => attempts)
+  .filter(({ role }) => role !== 'reproduction');
 const stopped = changes.filter(({ outcome }) => outcome !== 'landed');
 console.log(`
 Success: all ${tasks.length} tasks are on the branch skein/1.

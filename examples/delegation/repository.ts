@@ -1,9 +1,18 @@
 /**
- * Creates the demo's repository in a temporary directory: the published source and tests of light-my-request, with its dependencies
- * copied from this checkout. Nothing is downloaded.
+ * Creates the demo's repository in a temporary directory: the published source and tests of
+ * light-my-request, with its dependencies copied from this checkout. Nothing is downloaded.
  */
 import { execFileSync } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  realpathSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
@@ -18,9 +27,20 @@ const AGENTS = {
   saboteur: 'saboteur',
   cheater: 'cheater',
 };
-const TEST_PACKAGES = ['end-of-stream', 'express', 'form-auto-content', 'form-data', 'formdata-node', 'multer', 'undici'];
+const TEST_PACKAGES = [
+  'end-of-stream',
+  'express',
+  'form-auto-content',
+  'form-data',
+  'formdata-node',
+  'multer',
+  'undici',
+];
 
-/** Returns the repository's path. `tasks` is a file in this directory; it is committed as `tasks.md`. */
+/**
+ * Returns the repository's path. `tasks` is a file in this directory; it is committed as
+ * `tasks.md`.
+ */
 export function makeDemonstration(tasks: string): string {
   const here = dirname(fileURLToPath(import.meta.url));
   const source = dirname(createRequire(import.meta.url).resolve('light-my-request/package.json'));
@@ -33,13 +53,17 @@ export function makeDemonstration(tasks: string): string {
     return `  ${name}: { command: ${JSON.stringify(command)}, price: 0 }\n`;
   });
   // Its own `npm test` also lints and measures coverage with tools that are not installed here.
-  const manifest: { devDependencies: object } = JSON.parse(readFileSync(join(top, 'package.json'), 'utf8'));
+  const manifest: { devDependencies: object } = JSON.parse(
+    readFileSync(join(top, 'package.json'), 'utf8'),
+  );
   manifest.devDependencies = Object.fromEntries(
     Object.entries(manifest.devDependencies).filter(([name]) => TEST_PACKAGES.includes(name)),
   );
   writeFileSync(join(top, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`);
   // One process for all test files is about three times faster. Node 22 lacks the flag.
-  const oneProcess = process.allowedNodeEnvironmentFlags.has('--test-isolation') ? ' --test-isolation=none' : '';
+  const oneProcess = process.allowedNodeEnvironmentFlags.has('--test-isolation')
+    ? ' --test-isolation=none'
+    : '';
   const check = JSON.stringify({
     name: 'node --test',
     command: `${quoted(process.execPath)} --test${oneProcess}`,
@@ -49,7 +73,8 @@ export function makeDemonstration(tasks: string): string {
   cpSync(join(here, tasks), join(top, 'tasks.md'));
   writeFileSync(join(top, 'CHANGELOG.md'), '# Unreleased\n\n');
   writeFileSync(join(top, '.gitignore'), 'node_modules/\n');
-  const git = (...args: string[]): void => void execFileSync('git', args, { cwd: top, stdio: 'ignore' });
+  const git = (...args: string[]): void =>
+    void execFileSync('git', args, { cwd: top, stdio: 'ignore' });
   git('init', '-b', 'main');
   git('config', 'user.name', 'Demo');
   git('config', 'user.email', 'demo@localhost');
@@ -59,11 +84,16 @@ export function makeDemonstration(tasks: string): string {
   return top;
 }
 
-/** Copies the packages that `source` and its tests need into a store, and links them as pnpm does: each keeps its own versions. */
+/**
+ * Copies the packages that `source` and its tests need into a store, and links them as pnpm does:
+ * each keeps its own versions.
+ */
 function installPackages(source: string, into: string): void {
   const installed = dirname(source);
   const store = join(into, '.store', 'node_modules');
-  const direct = [...dependenciesOf(source), ...TEST_PACKAGES].map((name) => [name, locate(name, source)] as const);
+  const direct = [...dependenciesOf(source), ...TEST_PACKAGES].map(
+    (name) => [name, locate(name, source)] as const,
+  );
   const needed = new Set(direct.map(([, directory]) => directory));
   for (const directory of needed) {
     cpSync(directory, join(store, relative(installed, directory)), { recursive: true });
@@ -77,7 +107,9 @@ function installPackages(source: string, into: string): void {
 }
 
 function dependenciesOf(directory: string): string[] {
-  const manifest: { dependencies?: object } = JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8'));
+  const manifest: { dependencies?: object } = JSON.parse(
+    readFileSync(join(directory, 'package.json'), 'utf8'),
+  );
   return Object.keys(manifest.dependencies ?? {});
 }
 

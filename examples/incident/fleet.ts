@@ -1,6 +1,6 @@
 /**
- * The shards that respond to an incident, in the seven steps of the scenario in *Multi-Agent Shard System*. They share the entity
- * `service`, and each change of it triggers the next step.
+ * The shards that respond to an incident, in the seven steps of the scenario in *Multi-Agent Shard
+ * System*. They share the entity `service`, and each change of it triggers the next step.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -19,12 +19,19 @@ export const Service = entity(
   }),
 );
 /** The monitor's finding: how many requests wait for a worker. */
-export const Alert = defineContract('alert', Type.Object({ service: Type.String(), queued: Type.Integer() }));
+export const Alert = defineContract(
+  'alert',
+  Type.Object({ service: Type.String(), queued: Type.Integer() }),
+);
 /** Asks how many workers the service will need once its traffic has grown by this factor. */
 export const Forecast = defineContract('forecast', Type.Object({ growth: Type.Number() }));
 const AddCapacity = defineContract(
   'add-capacity',
-  Type.Object({ service: Type.String(), incident: Type.String(), recalled: Type.Optional(Type.Integer()) }),
+  Type.Object({
+    service: Type.String(),
+    incident: Type.String(),
+    recalled: Type.Optional(Type.Integer()),
+  }),
   { orderingKey: 'incident' },
 );
 
@@ -51,12 +58,20 @@ export function incidentFleet(
     return workers;
   }
 
-  const watching = { offers: [Alert, Forecast], concurrency: 1, instances: { max: 2, growAfterMs: 100 } } as const;
+  const watching = {
+    offers: [Alert, Forecast],
+    concurrency: 1,
+    instances: { max: 2, growAfterMs: 100 },
+  } as const;
   const detection = shard('infrastructure', watching, async (request, ctx) => {
-    if ('growth' in request) return ctx.step('forecast', () => forecast(request.growth, ctx.instance));
+    if ('growth' in request) {
+      return ctx.step('forecast', () => forecast(request.growth, ctx.instance));
+    }
 
     const { service, queued } = request;
-    await ctx.step('report', () => screen.say('infrastructure', `1 detection: publishes that ${service} is degraded`));
+    await ctx.step('report', () =>
+      screen.say('infrastructure', `1 detection: publishes that ${service} is degraded`),
+    );
     await ctx.call(IncidentStatus, { incident: service, status: 'open' });
     return Service.publish(ctx, service, { status: 'degraded', queued });
   });
@@ -66,13 +81,22 @@ export function incidentFleet(
     { inputs: [Service.Changed], state: '', timeoutMs: Infinity },
     async ({ entity: service, value }, ctx) => {
       if (value?.status === 'healthy') {
-        await ctx.step('report', () => screen.say('application', '7 learning: records the outcome in the shared memory'));
-        ctx.learn({ text: `${service} was slow and recovered with ${value.workers} workers`, tags: [service] });
+        await ctx.step('report', () =>
+          screen.say('application', '7 learning: records the outcome in the shared memory'),
+        );
+        ctx.learn({
+          text: `${service} was slow and recovered with ${value.workers} workers`,
+          tags: [service],
+        });
       }
       if (value?.status !== 'degraded') return;
 
-      await ctx.step('report', () => screen.say('application', `2 coordination: owns ${service}, and needs capacity`));
-      const [latest] = (await ctx.recall({ tags: [service], limit: 100 })).toSorted((a, b) => b.at - a.at);
+      await ctx.step('report', () =>
+        screen.say('application', `2 coordination: owns ${service}, and needs capacity`),
+      );
+      const [latest] = (await ctx.recall({ tags: [service], limit: 100 })).toSorted(
+        (a, b) => b.at - a.at,
+      );
       // A remembered size that has just been tried was too small.
       const recalled = Number(/(\d+) workers/.exec(latest?.text ?? '')?.[1]);
       const isUntried = recalled > 0 && ctx.state !== ctx.message.correlation;
@@ -82,11 +106,19 @@ export function incidentFleet(
   );
 
   /** A real bid has no effects. This one narrates. */
-  const offer = (name: string, usd: number): number => (screen.say(name, `3 offer: bids $${usd.toFixed(2)}`), usd);
+  const offer = (name: string, usd: number): number => (
+    screen.say(name, `3 offer: bids $${usd.toFixed(2)}`),
+    usd
+  );
   const bidding = { offers: [AddCapacity], kind: 'swat', entities: { service: Service } } as const;
 
-  const onCall = shard('on-call', { ...bidding, bid: () => offer('on-call', CALL_OUT_USD) }, ({ service }, ctx) =>
-    ctx.step('page', () => screen.say('on-call', `4 delegation: pages a person about ${service}`, 'alarm')),
+  const onCall = shard(
+    'on-call',
+    { ...bidding, bid: () => offer('on-call', CALL_OUT_USD) },
+    ({ service }, ctx) =>
+      ctx.step('page', () =>
+        screen.say('on-call', `4 delegation: pages a person about ${service}`, 'alarm'),
+      ),
   );
 
   const instances = {
@@ -109,9 +141,13 @@ export function incidentFleet(
         const plan = await ctx.step('plan', async () => {
           const { workers, customers } = await ask(ctx.instance.resource, '/state');
           const wanted = recalled ?? customers;
-          const why = recalled === undefined ? `for ${customers} concurrent customers` : 'as last time';
+          const why =
+            recalled === undefined ? `for ${customers} concurrent customers` : 'as last time';
           screen.say(ctx.instance.name, `4 delegation: has won, and holds the lease of ${service}`);
-          screen.say(ctx.instance.name, `5 execution: plans ${wanted} workers ${why}; there are ${workers}`);
+          screen.say(
+            ctx.instance.name,
+            `5 execution: plans ${wanted} workers ${why}; there are ${workers}`,
+          );
           return { workers, wanted };
         });
         for (let count = plan.workers + 1; count <= plan.wanted; count++) {
@@ -124,21 +160,35 @@ export function incidentFleet(
       }),
   );
 
-  const verification = agent('verification', { inputs: [Service.Changed] }, async ({ entity: service, value }, ctx) => {
-    if (value?.status !== 'scaled') return;
-    if (!(await ctx.step('measure', isHealthy))) return void (await Service.publish(ctx, service, { status: 'degraded' }));
+  const verification = agent(
+    'verification',
+    { inputs: [Service.Changed] },
+    async ({ entity: service, value }, ctx) => {
+      if (value?.status !== 'scaled') return;
+      if (!(await ctx.step('measure', isHealthy))) {
+        return void (await Service.publish(ctx, service, { status: 'degraded' }));
+      }
 
-    await ctx.step('report', () =>
-      screen.say('infrastructure', `6 verification: ${service} is healthy, so the incident is resolved`),
-    );
-    await ctx.call(IncidentStatus, { incident: service, status: 'resolved' });
-    await Service.publish(ctx, service, { status: 'healthy', queued: 0 });
+      await ctx.step('report', () =>
+        screen.say(
+          'infrastructure',
+          `6 verification: ${service} is healthy, so the incident is resolved`,
+        ),
+      );
+      await ctx.call(IncidentStatus, { incident: service, status: 'resolved' });
+      await Service.publish(ctx, service, { status: 'healthy', queued: 0 });
+    },
+  );
+
+  return fleet({
+    name: 'incident',
+    agents: [Service, detection, application, planner, onCall, verification],
   });
-
-  return fleet({ name: 'incident', agents: [Service, detection, application, planner, onCall, verification] });
 }
 
-/** Sends a request through a planner's process. Rejects if that process has ended, or ends first. */
+/**
+ * Sends a request through a planner's process. Rejects if that process has ended, or ends first.
+ */
 export function ask(child: ChildProcess, path: string): Promise<ServiceState> {
   return new Promise((resolve, reject) => {
     const fail = (): void => reject(new Error('the process of the planner has ended'));

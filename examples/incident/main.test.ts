@@ -27,13 +27,15 @@ it('repairs a slow API although the planner is killed, rebalances a role, and re
   expect(progress).toEqual(['worker 3', 'worker 4', 'killed', 'worker 5', 'worker 6', 'worker 7']);
   const forecasts = events.filter(({ what }) => what.startsWith('forecasts'));
   expect(forecasts).toHaveLength(6);
-  expect(new Set(forecasts.map(({ who, what }) => `${who} ${what.endsWith('in its rebalanced role')}`))).toEqual(
-    new Set(['infrastructure-1 false', 'infrastructure-2 true']),
-  );
+  expect(
+    new Set(forecasts.map(({ who, what }) => `${who} ${what.endsWith('in its rebalanced role')}`)),
+  ).toEqual(new Set(['infrastructure-1 false', 'infrastructure-2 true']));
   expect(known.status).toBe('healthy');
   expect(known.workers).toBe(7);
 
   const next = run();
   expect(next.known.status).toBe('healthy');
-  expect(next.events.find(({ what }) => what.includes('plans')).what).toContain(`plans ${known.workers} workers as last time`);
+  expect(next.events.find(({ what }) => what.includes('plans')).what).toContain(
+    `plans ${known.workers} workers as last time`,
+  );
 });

@@ -1,13 +1,15 @@
 /**
- * An API slows down and a fleet of shards repairs it. The incident gives the planner shard a second instance. The instance that
- * adds workers is killed, and the other continues after its last step. The service and the load are real and run on loopback.
- * The monitor counts queued requests, and only reports their latency, which depends on the machine. When piped, the demo prints JSON,
- * and the narration goes to standard error.
+ * An API slows down and a fleet of shards repairs it. The incident gives the planner shard a second
+ * instance. The instance that adds workers is killed, and the other continues after its last step.
+ * The service and the load are real and run on loopback. The monitor counts queued requests, and
+ * only reports their latency, which depends on the machine. When piped, the demo prints JSON, and
+ * the narration goes to standard error.
  *
- * A burst of capacity forecasts then overloads the infrastructure shard, which gets an instance with forecasting as its role.
+ * A burst of capacity forecasts then overloads the infrastructure shard, which gets an instance
+ * with forecasting as its role.
  *
- * The outcome is recorded in memory, in the state directory given as the argument (default: `.skein`). The next run recalls it and
- * starts with the capacity that worked.
+ * The outcome is recorded in memory, in the state directory given as the argument (default:
+ * `.skein`). The next run recalls it and starts with the capacity that worked.
  */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -29,7 +31,10 @@ screen.begin(
 Follow the seven numbered steps. One planner is killed in mid-repair, and another continues after its last step.
 Afterwards, a burst of forecasts makes the fleet rebalance a role.`,
 );
-const [port] = (await once(fork(new URL('service.ts', import.meta.url), [String(WORKERS)]), 'message')) as [number];
+const [port] = (await once(
+  fork(new URL('service.ts', import.meta.url), [String(WORKERS)]),
+  'message',
+)) as [number];
 const url = `http://127.0.0.1:${port}`;
 
 const traffic = new Traffic();
@@ -44,7 +49,11 @@ async function isHealthy(): Promise<boolean> {
   findings.push(round);
   const { requests, queued, p95Ms } = round;
   const finding = `${queued} of ${requests} requests wait for a worker, p95 ${p95Ms} ms`;
-  screen.say('monitor', `${finding}: ${SERVICE} is ${queued === 0 ? 'healthy' : 'degraded'}`, queued === 0 ? 'good' : 'alarm');
+  screen.say(
+    'monitor',
+    `${finding}: ${SERVICE} is ${queued === 0 ? 'healthy' : 'degraded'}`,
+    queued === 0 ? 'good' : 'alarm',
+  );
   return queued === 0;
 }
 
@@ -68,7 +77,10 @@ await isHealthy();
 
 killAt = screen.workers + KILLED_AFTER;
 traffic.customers = screen.workers + NEW_CUSTOMERS;
-screen.say('customers', `traffic rises from ${WORKERS} to ${traffic.customers} concurrent requests`);
+screen.say(
+  'customers',
+  `traffic rises from ${WORKERS} to ${traffic.customers} concurrent requests`,
+);
 while (await isHealthy());
 const detected = findings.at(-1)!;
 const detectedAt = performance.now();

@@ -1,6 +1,7 @@
 /**
- * `api-service`: HTTP on loopback with as many workers as it was given. A request that finds none free waits, and is refused when too many
- * wait. A request for workers names their total, so it is safe to repeat. The first argument: workers at the start.
+ * `api-service`: HTTP on loopback with as many workers as it was given. A request that finds none
+ * free waits, and is refused when too many wait. A request for workers names their total, so it is
+ * safe to repeat. The first argument: workers at the start.
  *
  *   GET /?customer=ID   a customer's request      GET /state   its own counts      POST /workers?count=N   one more, up to N
  */

@@ -1,6 +1,7 @@
 /**
- * The customers of a service. In each round they all send one request at once, and the next round starts when all have their reply.
- * So a slow machine makes the rounds longer, but does not change how many workers they need.
+ * The customers of a service. In each round they all send one request at once, and the next round
+ * starts when all have their reply. So a slow machine makes the rounds longer, but does not change
+ * how many workers they need.
  */
 import { EventEmitter, once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -22,10 +23,16 @@ export class Traffic extends EventEmitter<{ start: []; round: [Round] }> {
   async run(url: string): Promise<void> {
     while (this.customers > 0) {
       this.emit('start');
-      const replies = await Promise.all(Array.from({ length: this.customers }, (_, id) => this.#ask(`${url}/?customer=${id}`)));
+      const replies = await Promise.all(
+        Array.from({ length: this.customers }, (_, id) => this.#ask(`${url}/?customer=${id}`)),
+      );
       const latencies = replies.map(({ ms }) => ms).toSorted((a, b) => a - b);
       const queued = replies.filter(({ wasQueued }) => wasQueued).length;
-      this.emit('round', { requests: replies.length, queued, p95Ms: latencies[Math.ceil(0.95 * latencies.length) - 1]! });
+      this.emit('round', {
+        requests: replies.length,
+        queued,
+        p95Ms: latencies[Math.ceil(0.95 * latencies.length) - 1]!,
+      });
       await sleep(PAUSE_MS);
     }
   }

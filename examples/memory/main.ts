@@ -1,6 +1,7 @@
 /**
- * Three agents on three hosts share a memory. Two go offline and record different values for one fact. After they reconnect,
- * every host shows the conflict, and one resolution reaches all three. Uses real hosts and no model.
+ * Three agents on three hosts share a memory. Two go offline and record different values for one
+ * fact. After they reconnect, every host shows the conflict, and one resolution reaches all three.
+ * Uses real hosts and no model.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -16,8 +17,15 @@ const print = (line: string): void => void process.stdout.write(`${line}\n`);
 const open = (name: Name, peers: 'machine' | 'none'): Promise<Memory> =>
   openMemory({ home, host: name, agent: `agent:memory/${name}`, peers });
 
-/** Waits until all replicas have the same texts in the scope and `enough` accepts them. Returns the milliseconds that took. */
-async function together(all: readonly Memory[], scope: string, enough: (texts: readonly string[]) => boolean): Promise<number> {
+/**
+ * Waits until all replicas have the same texts in the scope and `enough` accepts them. Returns the
+ * milliseconds that took.
+ */
+async function together(
+  all: readonly Memory[],
+  scope: string,
+  enough: (texts: readonly string[]) => boolean,
+): Promise<number> {
   const seen = (each: Memory): readonly string[] =>
     each
       .engrams()
@@ -35,12 +43,19 @@ async function together(all: readonly Memory[], scope: string, enough: (texts: r
 }
 
 const picture = new Picture('depth at quay 4');
-print('Notice that two contradicting offline writes both survive, and that one decision settles them on every host.\n');
-print('ann creates the harbour federation; ben and cleo join it, and each trusts the others at 80 %');
+print(
+  'Notice that two contradicting offline writes both survive, and that one decision settles them on every host.\n',
+);
+print(
+  'ann creates the harbour federation; ben and cleo join it, and each trusts the others at 80 %',
+);
 let ann = await open('ann', 'machine');
 let ben = await open('ben', 'machine');
 let cleo = await open('cleo', 'machine');
-const { id, scope } = await ann.federate('harbour', ['agent:memory/ben', 'agent:memory/cleo'], { model: 'uniform', trust: 800 });
+const { id, scope } = await ann.federate('harbour', ['agent:memory/ben', 'agent:memory/cleo'], {
+  model: 'uniform',
+  trust: 800,
+});
 await ben.join(id, ann.identity.address);
 await cleo.join(id, ann.identity.address);
 await ann.learn({ text: 'quay 4 is closed in easterly wind', scope });
@@ -71,11 +86,15 @@ if (conflict === undefined) throw new Error('expected a conflict about the depth
 await picture.add('They sync, and all see the conflict', [ann, ben, cleo]);
 print(`  ◆ ${conflict.about}`);
 for (const [i, side] of conflict.sides.entries()) {
-  print(`    ${i + 1}  ${side.text}  (${side.author.split('/')[1]}, ${side.confidence / 10} % confidence)`);
+  print(
+    `    ${i + 1}  ${side.text}  (${side.author.split('/')[1]}, ${side.confidence / 10} % confidence)`,
+  );
 }
 
 print('\nan operator resolves the conflict on the third host, in favour of the measurement');
-await cleo.resolve(conflict.id, { side: conflict.sides.findIndex(({ author }) => author.endsWith('/ann')) });
+await cleo.resolve(conflict.id, {
+  side: conflict.sides.findIndex(({ author }) => author.endsWith('/ann')),
+});
 const resolvedMs = await together([ann, ben, cleo], scope, (texts) => texts.length === 2);
 for (const [name, each] of [
   ['ann', ann],
@@ -83,7 +102,9 @@ for (const [name, each] of [
   ['cleo', cleo],
 ] as const) {
   const { found } = await each.recall({ text: 'depth quay 4', scopes: [scope], limit: 1 });
-  print(`  ${name.padEnd(5)} ${found[0]!.text}  (${found[0]!.confidence / 10} % confidence, after trust)`);
+  print(
+    `  ${name.padEnd(5)} ${found[0]!.text}  (${found[0]!.confidence / 10} % confidence, after trust)`,
+  );
 }
 await picture.add('One decision reaches all', [ann, ben, cleo]);
 const unresolved = (await Promise.all([ann, ben, cleo].map((each) => each.conflicts()))).flat();

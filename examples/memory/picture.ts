@@ -12,19 +12,24 @@ export class Picture {
     this.#subject = subject;
   }
 
-  /** Adds a column with the values that the hosts have now. A host that sees a conflict is orange. */
+  /**
+   * Adds a column with the values that the hosts have now. A host that sees a conflict is orange.
+   */
   async add(moment: string, hosts: readonly Memory[]): Promise<void> {
     const x = 20 + 290 * this.#columns.length;
     const shapes = [`<text x="${x}" y="66">${moment}</text>`];
     for (const [row, host] of hosts.entries()) {
       const y = 76 + 70 * row;
-      const values = host.engrams().filter(({ subject, archived }) => subject === this.#subject && !archived);
+      const values = host
+        .engrams()
+        .filter(({ subject, archived }) => subject === this.#subject && !archived);
       const colour = (await host.conflicts()).length > 0 ? '#ffd8b5' : '#eaeef2';
       shapes.push(
         `<rect x="${x}" y="${y}" width="270" height="58" rx="3" fill="${colour}"/>`,
         `<text x="${x + 10}" y="${y + 23}" font-weight="bold">${shortName(host.agent)}</text>`,
         ...values.map(
-          ({ object, author }, i) => `<text x="${x + 70}" y="${y + 23 + 20 * i}">${object}, from ${shortName(author)}</text>`,
+          ({ object, author }, i) =>
+            `<text x="${x + 70}" y="${y + 23 + 20 * i}">${object}, from ${shortName(author)}</text>`,
         ),
       );
     }

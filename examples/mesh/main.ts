@@ -1,6 +1,7 @@
 /**
- * The mesh of a fleet. Members of five classes, which need from 10 to 300 ms to prepare, commit updates at one target time. They are
- * synthetic, and join from this process. The argument is their number (default: 30,000). It needs no model, key or network.
+ * The mesh of a fleet. Members of five classes, which need from 10 to 300 ms to prepare, commit
+ * updates at one target time. They are synthetic, and join from this process. The argument is their
+ * number (default: 30,000). It needs no model, key or network.
  */
 import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -33,7 +34,14 @@ const page = join(tmpdir(), 'skein-mesh.html');
 const Update = defineContract('update', Type.Object({ version: Type.Integer() }));
 
 async function skein(...args: string[]): Promise<string[]> {
-  const { stdout } = await promisify(execFile)(process.execPath, [...SKEIN, 'mesh', ...args, '--home', home, '--json']);
+  const { stdout } = await promisify(execFile)(process.execPath, [
+    ...SKEIN,
+    'mesh',
+    ...args,
+    '--home',
+    home,
+    '--json',
+  ]);
   const { says = [] }: { says?: string[] } = JSON.parse(stdout);
   return says;
 }
@@ -54,7 +62,9 @@ for (const { name, share, ms } of CLASSES) {
     actions: [Update, Resolve],
     async prepare(payload, ctx) {
       const isLastUpdate = 'version' in payload && payload.version === ROUNDS;
-      if (isLastUpdate && diverged.has(ctx.member)) ctx.conflict('it has a version that nobody released');
+      if (isLastUpdate && diverged.has(ctx.member)) {
+        ctx.conflict('it has a version that nobody released');
+      }
       await sleep(ms);
     },
     commit(_payload, _prepared, ctx) {
@@ -78,7 +88,9 @@ console.log((await skein('kpis')).join('\n'));
 console.log('\nMembers, by declared class');
 const byClass = Map.groupBy(await app.mesh.members(), (member) => member.class ?? '');
 for (const [letter, members] of [...byClass].toSorted(([a], [b]) => a.localeCompare(b))) {
-  const impedances = members.flatMap(({ impedanceMs }) => impedanceMs ?? []).toSorted((a, b) => a - b);
+  const impedances = members
+    .flatMap(({ impedanceMs }) => impedanceMs ?? [])
+    .toSorted((a, b) => a - b);
   if (impedances.length === 0) continue;
   const median = Math.round(impedances[impedances.length >> 1]!);
   console.log(
@@ -91,14 +103,23 @@ console.log('\nCommits of the last update, against the target time T');
 for (const [i, until] of [...BINS_MS, Infinity].entries()) {
   const from = BINS_MS[i - 1] ?? -Infinity;
   const count = lateMs.filter((ms) => ms >= from && ms < until).length;
-  const range = i === 0 ? `before ${until} ms` : `from ${from === 0 ? 'T' : `${from > 0 ? '+' : ''}${from} ms`}`;
-  console.log(`  ${range.padEnd(14)}${String(count).padStart(6)} ${'█'.repeat(Math.ceil((40 * count) / lateMs.length) || 0)}`);
+  const range =
+    i === 0
+      ? `before ${until} ms`
+      : `from ${from === 0 ? 'T' : `${from > 0 ? '+' : ''}${from} ms`}`;
+  console.log(
+    `  ${range.padEnd(14)}${String(count).padStart(6)} ${'█'.repeat(Math.ceil((40 * count) / lateMs.length) || 0)}`,
+  );
 }
 
-while ((await app.mesh.status()).conflicts.some(({ escalatedAt }) => escalatedAt === undefined)) await sleep(200);
+while ((await app.mesh.status()).conflicts.some(({ escalatedAt }) => escalatedAt === undefined)) {
+  await sleep(200);
+}
 console.log(`\n${(await skein('conflicts')).join('\n')}`);
 await skein('report', page);
 await Promise.all(connections.map((joined) => joined.leave()));
 await app.close();
 rmSync(home, { recursive: true, force: true });
-console.log(`\nThe members share this process, so a busy machine misses the timing targets.\nOpen the report: ${page}`);
+console.log(
+  `\nThe members share this process, so a busy machine misses the timing targets.\nOpen the report: ${page}`,
+);

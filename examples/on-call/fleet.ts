@@ -1,4 +1,7 @@
-/** An on-call team. Every node runs this file with `skein up`, beside its own clone of the repository `shop`. */
+/**
+ * An on-call team. Every node runs this file with `skein up`, beside its own clone of the
+ * repository `shop`.
+ */
 import { agent, codingAgent, fleet, NonRetryableError } from 'skein/fleet';
 import { shard } from 'skein/shards';
 import { Alert, Closed, Diagnose, Probe, Release } from './contracts.ts';
@@ -6,10 +9,18 @@ import { askModel, mergeToMain, switchGateways } from './tools.ts';
 
 /** The shards bid for each alert. The one whose scope matches wins, and otherwise the cheapest. */
 const diagnostician = (name: string, usd: number, scope = {}) =>
-  shard(name, { offers: [Diagnose], scope, bid: () => usd, maxCostUsd: 0.5 }, async ({ symptom }, ctx) => ({
-    shard: name,
-    feature: await ctx.step('diagnose', () => askModel(ctx, `Which feature causes this? ${symptom}`, usd), { reserve: { usd } }),
-  }));
+  shard(
+    name,
+    { offers: [Diagnose], scope, bid: () => usd, maxCostUsd: 0.5 },
+    async ({ symptom }, ctx) => ({
+      shard: name,
+      feature: await ctx.step(
+        'diagnose',
+        () => askModel(ctx, `Which feature causes this? ${symptom}`, usd),
+        { reserve: { usd } },
+      ),
+    }),
+  );
 const shards = [
   diagnostician('checkout', 0.2, { domain: 'checkout' }),
   diagnostician('senior', 0.4),
@@ -23,19 +34,32 @@ const responder = agent('responder', { inputs: [Alert], outputs: [Closed] }, asy
   const { feature, shard: winner } = await ctx.call(Diagnose, alert);
 
   const poll = await ctx.gather(Probe, { feature }, { quorum: { count: 2 }, agreeOn: '.' });
-  if (!poll.reached) throw new NonRetryableError(`no two gateways agree on whether ${feature} fails`);
-  if (poll.agreed[0]?.value === false) return ctx.emit(Closed, { id, shard: winner, outcome: 'false alarm' });
+  if (!poll.reached) {
+    throw new NonRetryableError(`no two gateways agree on whether ${feature} fails`);
+  }
+  if (poll.agreed[0]?.value === false) {
+    return ctx.emit(Closed, { id, shard: winner, outcome: 'false alarm' });
+  }
   await switchGateways(ctx, { feature, commit: null });
 
   const lesson = `"${symptom}" in ${feature} is fixed by commit `;
-  const known = (await ctx.recall(lesson)).find(({ text }) => text.startsWith(lesson))?.text.slice(lesson.length);
+  const known = (await ctx.recall(lesson))
+    .find(({ text }) => text.startsWith(lesson))
+    ?.text.slice(lesson.length);
   const task = { task: id, title: `Fix ${feature}.js: ${symptom}`, branch: `fix/${id}` };
-  const { commit, message } = known === undefined ? await ctx.call(coder.contract, task) : { commit: known, message: '' };
-  if (commit === null) throw new NonRetryableError(`${feature} stays off, because there is no fix: ${message}`);
+  const { commit, message } =
+    known === undefined ? await ctx.call(coder.contract, task) : { commit: known, message: '' };
+  if (commit === null) {
+    throw new NonRetryableError(`${feature} stays off, because there is no fix: ${message}`);
+  }
 
   await ctx.call(Release, { feature, commit }); // waits for a person: see the policy
   if (known === undefined) ctx.learn(lesson + commit);
-  ctx.emit(Closed, { id, shard: winner, outcome: known === undefined ? 'fixed' : 'fixed from memory' });
+  ctx.emit(Closed, {
+    id,
+    shard: winner,
+    outcome: known === undefined ? 'fixed' : 'fixed from memory',
+  });
 });
 
 const releaser = agent('releaser', { offers: [Release] }, async (release, ctx) => {

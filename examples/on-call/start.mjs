@@ -1,4 +1,5 @@
-// Starts the demo from an installed package. Node does not run TypeScript inside node_modules, so this runs a temporary copy.
+// Starts the demo from an installed package. Node does not run TypeScript inside node_modules, so
+// this runs a temporary copy.
 import { cpSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

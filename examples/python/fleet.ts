@@ -1,7 +1,11 @@
-// A fleet with one agent in Python and one in TypeScript. Run it with: node examples/python/fleet.ts
+// A fleet with one agent in Python and one in TypeScript. Run it with: node
+// examples/python/fleet.ts
 import { agent, defineContract, fleet, Type, worker } from 'skein/fleet';
 
-const Ticket = defineContract('shop.event.ticket.v1', Type.Object({ id: Type.String(), text: Type.String() }));
+const Ticket = defineContract(
+  'shop.event.ticket.v1',
+  Type.Object({ id: Type.String(), text: Type.String() }),
+);
 const Quote = defineContract('shop.intent.quote.v1', Type.Object({ text: Type.String() }), {
   result: Type.Object({ amount: Type.Number() }),
 });

@@ -20,12 +20,18 @@ test('sends the API key to a configured endpoint, and reaches no decision on inv
   const keys = new Set();
   const server = createServer(({ headers }, response) => {
     keys.add(headers.authorization);
-    const choices = [{ message: { role: 'assistant', content: 'Perhaps.' }, finish_reason: 'stop' }];
+    const choices = [
+      { message: { role: 'assistant', content: 'Perhaps.' }, finish_reason: 'stop' },
+    ];
     response.setHeader('content-type', 'application/json').end(JSON.stringify({ choices }));
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => void server.close());
-  const env = { MODEL_BASE_URL: `http://127.0.0.1:${server.address().port}/v1`, MODEL: 'any', MODEL_API_KEY: 'dummy' };
+  const env = {
+    MODEL_BASE_URL: `http://127.0.0.1:${server.address().port}/v1`,
+    MODEL: 'any',
+    MODEL_API_KEY: 'dummy',
+  };
   const { code, stdout, stderr } = await scratchProject().run(command, { cwd, env });
   expect(code, stdout + stderr).toBe(1);
   expect(stdout).toMatch(/failed: .*verdict[^]*No quorum: impossible/);

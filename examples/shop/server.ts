@@ -1,4 +1,7 @@
-/** The web server. It stores an order and sends its message in one transaction, so it needs no running worker. */
+/**
+ * The web server. It stores an order and sends its message in one transaction, so it needs no
+ * running worker.
+ */
 import { serve } from '@hono/node-server';
 import { Hono } from 'hono';
 import pg from 'pg';
@@ -8,7 +11,8 @@ import { Checkout } from './contracts.ts';
 const store = process.env['SKEIN_STORE']!;
 const pool = new pg.Pool({ connectionString: store });
 pool.on('error', (error) => console.error(error)); // an idle connection was lost
-pool.on('connect', (client) => client.on('error', () => {})); // one in use was lost, which its next query reports
+// One in use was lost, which its next query reports.
+pool.on('connect', (client) => client.on('error', () => {}));
 const shop = await connectFleet({ name: 'shop', store, queueWhenDown: true });
 const app = new Hono();
 
@@ -20,7 +24,9 @@ app.put('/orders/:order', async (c) => {
     await client.query('BEGIN');
     const insert = 'INSERT INTO orders (id, item) VALUES ($1, $2) ON CONFLICT DO NOTHING';
     const { rowCount } = await client.query(insert, [checkout.order, checkout.item]);
-    if (rowCount === 1) await shop.send(Checkout, checkout, { id: checkout.order, transaction: client });
+    if (rowCount === 1) {
+      await shop.send(Checkout, checkout, { id: checkout.order, transaction: client });
+    }
     await client.query('COMMIT');
     client.release();
   } catch (error) {
@@ -31,7 +37,9 @@ app.put('/orders/:order', async (c) => {
 });
 
 app.get('/orders/:order', async (c) => {
-  const { rows } = await pool.query<object>('SELECT * FROM orders WHERE id = $1', [c.req.param('order')]);
+  const { rows } = await pool.query<object>('SELECT * FROM orders WHERE id = $1', [
+    c.req.param('order'),
+  ]);
   return rows[0] === undefined ? c.notFound() : c.json(rows[0]);
 });
 
@@ -41,6 +49,9 @@ app.onError((error, c) => {
   return c.text('The order was not stored', 500);
 });
 
-serve({ fetch: app.fetch, hostname: '127.0.0.1', port: Number(process.env['PORT'] ?? 3000) }, ({ port }) => {
-  console.log(`listening on port ${port}`);
-});
+serve(
+  { fetch: app.fetch, hostname: '127.0.0.1', port: Number(process.env['PORT'] ?? 3000) },
+  ({ port }) => {
+    console.log(`listening on port ${port}`);
+  },
+);

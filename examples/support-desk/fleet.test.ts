@@ -1,5 +1,10 @@
 import { expect, test } from 'vitest';
-import { documentOf, jsonLines, projectOfExample, up } from '../../test/features/fleet/running-fleets.ts';
+import {
+  documentOf,
+  jsonLines,
+  projectOfExample,
+  up,
+} from '../../test/features/fleet/running-fleets.ts';
 import { blockOf, blocksOf, withWaitingApproval } from '../../test/manual/examples.ts';
 
 const page = blocksOf('examples/support-desk/README.md');

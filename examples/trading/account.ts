@@ -25,7 +25,9 @@ export function afterTrade(account: Account, { symbol, side, size, value, fee }:
   const held = parseDecimal(sizeOf(account, symbol)) + sign * parseDecimal(size);
   const others = account.positions.filter((position) => position.symbol !== symbol);
   return {
-    cash: formatDecimal(parseDecimal(account.cash) - sign * parseDecimal(value) - parseDecimal(fee)),
+    cash: formatDecimal(
+      parseDecimal(account.cash) - sign * parseDecimal(value) - parseDecimal(fee),
+    ),
     positions: held === 0n ? others : [...others, { symbol, size: formatDecimal(held) }],
   };
 }

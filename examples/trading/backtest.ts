@@ -1,11 +1,20 @@
-/** Runs the desk over recorded prices, with the drills, and collects what it published. An interrupted backtest continues. */
+/**
+ * Runs the desk over recorded prices, with the drills, and collects what it published. An
+ * interrupted backtest continues.
+ */
 import { join } from 'node:path';
 import type { FleetEvent, FlowStatus, RunningFleet } from 'skein/fleet';
 import type { FlowReplayed } from 'skein/testing';
 import type { Account } from './account.ts';
 import type { Archive } from './agents/compliance.ts';
 import { Execution, Session, Statement, Valuation } from './contracts.ts';
-import { finishInterruptedDrill, type HaltDrill, pullKillSwitch, retryArchive, sendRogueOrder } from './drills.ts';
+import {
+  finishInterruptedDrill,
+  type HaltDrill,
+  pullKillSwitch,
+  retryArchive,
+  sendRogueOrder,
+} from './drills.ts';
 import { fileArchive, tradingDesk } from './fleet.ts';
 import { openOperators } from './operators.ts';
 import { PaperVenue, type VenueLogLine } from './paper-venue.ts';
@@ -34,7 +43,11 @@ const PROGRESS_SESSIONS = 1_000;
 
 export async function runBacktest(
   sessions: readonly Session[],
-  { directory, seed, say }: { readonly directory: string; readonly seed: string; readonly say: (line: string) => void },
+  {
+    directory,
+    seed,
+    say,
+  }: { readonly directory: string; readonly seed: string; readonly say: (line: string) => void },
 ): Promise<Backtest> {
   const home = join(directory, '.skein');
   const venue = new PaperVenue(join(directory, 'venue.jsonl'), seed);
@@ -46,7 +59,9 @@ export async function runBacktest(
     waiting.dispatchEvent(new Event(event.kind));
     if (event.kind !== 'completed' || event.agent !== 'optimizer') return;
     progress += 1;
-    if (progress % PROGRESS_SESSIONS === 0) say(`Traded ${progress} of ${sessions.length} sessions.`);
+    if (progress % PROGRESS_SESSIONS === 0) {
+      say(`Traded ${progress} of ${sessions.length} sessions.`);
+    }
   };
   const desk = await definition.open({ home, onEvent });
 
@@ -56,7 +71,14 @@ export async function runBacktest(
     let approving = Promise.resolve();
     const approve = async (): Promise<void> => {
       for (const { id, reason } of await desk.approvals()) {
-        await stage.operators.skein('approve', id, '--key', stage.operators.keys.risk, '-m', 'backtest');
+        await stage.operators.skein(
+          'approve',
+          id,
+          '--key',
+          stage.operators.keys.risk,
+          '-m',
+          'backtest',
+        );
         say(`The risk officer approved an order: ${reason}.`);
       }
     };
@@ -80,7 +102,14 @@ export async function runBacktest(
     await approving;
     const deadLetters = { retried, left: (await desk.deadLetters()).length };
     const atVenue = { account: await venue.account(), venueLog: venue.log() };
-    return { ...(await readOutputs(desk)), ...atVenue, denied, deadLetters, halt, status: await desk.status() };
+    return {
+      ...(await readOutputs(desk)),
+      ...atVenue,
+      denied,
+      deadLetters,
+      halt,
+      status: await desk.status(),
+    };
   }
 
   let traded;
@@ -90,13 +119,20 @@ export async function runBacktest(
     await desk.close();
   }
   say('Replaying the recorded messages.');
-  const cautious = await tradingDesk({ venue, archive, seed, riskAversion: 25 }).replay({ home, agent: 'portfolio' });
+  const cautious = await tradingDesk({ venue, archive, seed, riskAversion: 25 }).replay({
+    home,
+    agent: 'portfolio',
+  });
   return { ...traded, replay: await definition.replay({ home }), cautious };
 }
 
 async function send(desk: RunningFleet, sessions: readonly Session[]): Promise<void> {
   for (let from = 0; from < sessions.length; from += BATCH) {
-    await Promise.all(sessions.slice(from, from + BATCH).map((session) => desk.send(Session, session, session.date)));
+    await Promise.all(
+      sessions
+        .slice(from, from + BATCH)
+        .map((session) => desk.send(Session, session, session.date)),
+    );
   }
 }
 
@@ -104,7 +140,11 @@ async function readOutputs(desk: RunningFleet): Promise<Published> {
   const valuations: Valuation[] = [];
   const executions: Execution[] = [];
   const statements: Statement[] = [];
-  for (let page = await desk.outputs(0, 1000); page.length > 0; page = await desk.outputs(page.at(-1)!.number, 1000)) {
+  for (
+    let page = await desk.outputs(0, 1000);
+    page.length > 0;
+    page = await desk.outputs(page.at(-1)!.number, 1000)
+  ) {
     for (const { data } of page.map(({ message }) => message)) {
       if (Valuation.check(data)) valuations.push(data);
       else if (Execution.check(data)) executions.push(data);
@@ -120,6 +160,8 @@ function unreliable(archive: Archive): Archive {
   let failures = 0;
   return (execution) => {
     first ||= execution.orderId;
-    return execution.orderId === first && ++failures <= 3 ? Promise.reject(new Error('the archive is down')) : archive(execution);
+    return execution.orderId === first && ++failures <= 3
+      ? Promise.reject(new Error('the archive is down'))
+      : archive(execution);
   };
 }

@@ -1,4 +1,7 @@
-/** Exact cash amounts and sizes: decimal text in messages and state, and whole millionths for arithmetic. */
+/**
+ * Exact cash amounts and sizes: decimal text in messages and state, and whole millionths for
+ * arithmetic.
+ */
 const DIGITS = 6;
 
 export function parseDecimal(text: string): bigint {

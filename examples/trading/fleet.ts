@@ -1,4 +1,7 @@
-/** The trading desk as a fleet. `skein up` runs the default export; `main.ts` builds its own for a backtest. */
+/**
+ * The trading desk as a fleet. `skein up` runs the default export; `main.ts` builds its own for a
+ * backtest.
+ */
 import { readFileSync } from 'node:fs';
 import { appendFile } from 'node:fs/promises';
 import { fleet, type FleetDefinition } from 'skein/fleet';
@@ -44,7 +47,9 @@ export function tradingDesk({
   brokers,
 }: DeskOptions): FleetDefinition {
   const rules = unattended ? ['limits'] : ['limits', 'approval'];
-  const policy = rules.map((name) => readFileSync(new URL(`policy/${name}.cedar`, import.meta.url), 'utf8')).join('\n');
+  const policy = rules
+    .map((name) => readFileSync(new URL(`policy/${name}.cedar`, import.meta.url), 'utf8'))
+    .join('\n');
   return fleet({
     name: 'desk',
     agents: [
@@ -61,7 +66,8 @@ export function tradingDesk({
       reporter,
       housekeeping(venue),
     ],
-    sources: brokers === undefined ? [] : [{ contract: Session, kafka: { brokers }, topic: 'prices' }],
+    sources:
+      brokers === undefined ? [] : [{ contract: Session, kafka: { brokers }, topic: 'prices' }],
     outputs: [Execution, Valuation],
     policy,
     rules: GATED_RULES,

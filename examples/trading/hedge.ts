@@ -1,4 +1,7 @@
-/** Each symbol has a hedge instrument: a contract that follows its price and, unlike the symbol, may be sold short. */
+/**
+ * Each symbol has a hedge instrument: a contract that follows its price and, unlike the symbol, may
+ * be sold short.
+ */
 export const HEDGE_SUFFIX = ':hedge';
 
 export function isHedge(symbol: string): boolean {

@@ -4,7 +4,10 @@ import { isHedge, underlying } from './hedge.ts';
 
 const HEDGE_TICKER_SUFFIX = ':HEDGE';
 
-/** The contracts accept only exchange notation, so any other symbol becomes its letters and digits, and a hash. */
+/**
+ * The contracts accept only exchange notation, so any other symbol becomes its letters and digits,
+ * and a hash.
+ */
 export function tickerOf(symbol: string): string {
   if (isHedge(symbol)) return tickerOf(underlying(symbol)) + HEDGE_TICKER_SUFFIX;
   if (/^[A-Z0-9][A-Z0-9_./-]{0,23}$/.test(symbol)) return symbol;

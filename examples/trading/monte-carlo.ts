@@ -1,4 +1,7 @@
-/** Monte Carlo bands by the bootstrap: each path draws its returns, with replacement, from those that were observed. */
+/**
+ * Monte Carlo bands by the bootstrap: each path draws its returns, with replacement, from those
+ * that were observed.
+ */
 import { seededRandom } from './random.ts';
 import { quantile } from './statistics.ts';
 
@@ -22,7 +25,11 @@ export interface MonteCarlo {
 
 export function monteCarlo(
   returns: readonly number[],
-  { periods, paths, seed }: { readonly periods: number; readonly paths: number; readonly seed: string },
+  {
+    periods,
+    paths,
+    seed,
+  }: { readonly periods: number; readonly paths: number; readonly seed: string },
 ): MonteCarlo {
   const random = seededRandom(seed, 'monte-carlo');
   const values = new Float64Array(paths).fill(1);

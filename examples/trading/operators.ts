@@ -1,4 +1,7 @@
-/** The backtest's stand-ins for people: a risk officer and a compliance officer, each with a key. Lifting a halt takes both. */
+/**
+ * The backtest's stand-ins for people: a risk officer and a compliance officer, each with a key.
+ * Lifting a halt takes both.
+ */
 import { createPublicKey, generateKeyPairSync } from 'node:crypto';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,16 +18,27 @@ export interface Operators {
 
 export async function openOperators(directory: string, home: string): Promise<Operators> {
   const keys = { risk: join(directory, 'risk.pem'), compliance: join(directory, 'compliance.pem') };
-  const signers = Object.entries(keys).map(([role, path]) => ({ role, publicKey: publicKeyAt(path) }));
+  const signers = Object.entries(keys).map(([role, path]) => ({
+    role,
+    publicKey: publicKeyAt(path),
+  }));
   const control = must(await openRuns(directory, { home }));
-  if (must(await control.operators(null)).resumeNeeds < 2) must(await control.setOperators({ signers, resumeNeeds: 2 }, null));
+  if (must(await control.operators(null)).resumeNeeds < 2) {
+    must(await control.setOperators({ signers, resumeNeeds: 2 }, null));
+  }
   const surface = { ...processSurface(), cwd: directory, env: {} };
   return {
     control,
     keys,
     async skein(...args) {
       let output = '';
-      const stdout: Terminal = { write: (text) => (output += text), isTTY: false, columns: 80, rows: 24, colors: 1 };
+      const stdout: Terminal = {
+        write: (text) => (output += text),
+        isTTY: false,
+        columns: 80,
+        rows: 24,
+        colors: 1,
+      };
       const code = await main([...args, '--home', home], { ...surface, stdout, stderr: stdout });
       if (code !== 0) throw new Error(`skein ${args.join(' ')} failed: ${output}`);
     },
@@ -39,7 +53,14 @@ export function must<T>(outcome: Outcome<T>): T {
 /** Creates the key if it does not exist. */
 function publicKeyAt(path: string): string {
   if (!existsSync(path)) {
-    writeFileSync(path, generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' }), { mode: 0o600 });
+    writeFileSync(
+      path,
+      generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' }),
+      { mode: 0o600 },
+    );
   }
-  return createPublicKey(readFileSync(path)).export({ type: 'spki', format: 'der' }).subarray(-32).toString('hex');
+  return createPublicKey(readFileSync(path))
+    .export({ type: 'spki', format: 'der' })
+    .subarray(-32)
+    .toString('hex');
 }

@@ -80,13 +80,21 @@ function parseFlags(args: readonly string[]) {
   try {
     return parseArgs({ args: [...args], options: FLAGS, allowPositionals: true });
   } catch (error) {
-    throw new InputError(`${error instanceof Error ? error.message.split('. ')[0] : String(error)}. See --help`);
+    throw new InputError(
+      `${error instanceof Error ? error.message.split('. ')[0] : String(error)}. See --help`,
+    );
   }
 }
 
-function oneOf<T extends string>(name: string, value: string | undefined, choices: readonly T[]): T | undefined {
+function oneOf<T extends string>(
+  name: string,
+  value: string | undefined,
+  choices: readonly T[],
+): T | undefined {
   const choice = choices.find((one) => one === value);
-  if (value !== choice) throw new InputError(`--${name} takes ${choices.join(', ')}, not "${value}"`);
+  if (value !== choice) {
+    throw new InputError(`--${name} takes ${choices.join(', ')}, not "${value}"`);
+  }
   return choice;
 }
 

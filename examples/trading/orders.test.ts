@@ -7,13 +7,31 @@ import { execution } from './agents/execution.ts';
 import { orderRouter } from './agents/order.ts';
 import { policyGuard } from './agents/policy-guard.ts';
 import { risk } from './agents/risk.ts';
-import { Allocate, CloseOrder, Fill, Order, RiskContext, Route, RoutedOrder, Valuation } from './contracts.ts';
+import {
+  Allocate,
+  CloseOrder,
+  Fill,
+  Order,
+  RiskContext,
+  Route,
+  RoutedOrder,
+  Valuation,
+} from './contracts.ts';
 import { GATED_RULES, tradingDesk } from './fleet.ts';
 import { tickerOf } from './identifiers.ts';
 
 const bar = { symbol: 'X', open: 100, close: 110 };
 const dates = { decidedOn: '2024-03-01', date: '2024-03-04' };
-const order = { id: 'a', side: 'BUY', size: '10', notional: 1000, decisionPrice: 100, newSymbol: false, ...dates, bar };
+const order = {
+  id: 'a',
+  side: 'BUY',
+  size: '10',
+  notional: 1000,
+  decisionPrice: 100,
+  newSymbol: false,
+  ...dates,
+  bar,
+};
 const route = {
   order_id: 'a',
   symbol: 'X',
@@ -34,7 +52,9 @@ const allocation = (id, current, target) => ({
 });
 
 const Forge = defineContract('forge', Type.Unknown());
-const forger = agent('forger', { inputs: [Forge], outputs: [Route] }, (approval, ctx) => ctx.emit(Route, { ...route, approval }));
+const forger = agent('forger', { inputs: [Forge], outputs: [Route] }, (approval, ctx) =>
+  ctx.emit(Route, { ...route, approval }),
+);
 
 /** The venue fills its first order at 100, and later ones at 120. */
 function withChain(scenario) {
@@ -44,8 +64,10 @@ function withChain(scenario) {
     return { status: 'filled', size, price, value: String(price * size), fee: '1' };
   };
   const agents = [risk, policyGuard, orderRouter('test'), execution({ submit }), forger];
-  return simulateFleet(fleet({ name: 'desk', agents, rules: GATED_RULES }), { faults: false, seeds: 1 }, (desk) =>
-    scenario(desk, placed),
+  return simulateFleet(
+    fleet({ name: 'desk', agents, rules: GATED_RULES }),
+    { faults: false, seeds: 1 },
+    (desk) => scenario(desk, placed),
   );
 }
 
@@ -74,7 +96,9 @@ it('refuses an order with an invented approval', () =>
     await desk.settled();
 
     expect(placed).toEqual([]);
-    expect((await desk.deadLetters())[0].detail).toContain('the policy gate has not approved order a');
+    expect((await desk.deadLetters())[0].detail).toContain(
+      'the policy gate has not approved order a',
+    );
   }));
 
 it('does not execute an order that the portfolio has closed', () =>
@@ -89,12 +113,20 @@ it('does not execute an order that the portfolio has closed', () =>
 
 it('refuses an order that understates its value', () =>
   withChain(async (desk) => {
-    await expect(trade(desk, { ...order, notional: 1 }, allocation('a', '0', '10'))).rejects.toThrow('is worth 1000');
+    await expect(
+      trade(desk, { ...order, notional: 1 }, allocation('a', '0', '10')),
+    ).rejects.toThrow('is worth 1000');
   }));
 
 it('stops a purchase, but no sale, after a loss of more than a tenth in one session', () =>
   withChain(async (desk, placed) => {
-    await desk.send(Valuation, { date: dates.decidedOn, equity: 850_000, cash: '0', positions: [], trimmed: 0 });
+    await desk.send(Valuation, {
+      date: dates.decidedOn,
+      equity: 850_000,
+      cash: '0',
+      positions: [],
+      trimmed: 0,
+    });
 
     await expect(trade(desk, order, allocation('a', '0', '10'))).rejects.toThrow('daily-drawdown');
     await trade(desk, { ...order, id: 'b', side: 'SELL' }, allocation('b', '10', '0'));
@@ -103,15 +135,26 @@ it('stops a purchase, but no sale, after a loss of more than a tenth in one sess
 
 it('lets no message bypass a stage', async ({ annotate }) => {
   await annotate('loads the Cedar engine');
-  const figures = { portfolio_var: '0', daily_drawdown_pct: '0', treasury_utilisation: '0', volatility: '0' };
-  await simulateFleet(tradingDesk({ venue: {}, seed: 'test' }), { faults: false, seeds: 1 }, async (desk) => {
-    await expect(desk.call(Allocate, allocation('a', '0', '10'))).rejects.toThrow('only-the-portfolio-orders');
-    await expect(desk.call(RiskContext, { context_id: 'a', ...figures, risk_level: 'LOW', trims: [] })).rejects.toThrow(
-      'only-risk-clears',
-    );
-    const routed = { route: { ...route, approval: PENDING_APPROVAL }, order, timing: 'open' };
-    await expect(desk.call(RoutedOrder, routed)).rejects.toThrow('only-the-router-executes');
-  });
+  const figures = {
+    portfolio_var: '0',
+    daily_drawdown_pct: '0',
+    treasury_utilisation: '0',
+    volatility: '0',
+  };
+  await simulateFleet(
+    tradingDesk({ venue: {}, seed: 'test' }),
+    { faults: false, seeds: 1 },
+    async (desk) => {
+      await expect(desk.call(Allocate, allocation('a', '0', '10'))).rejects.toThrow(
+        'only-the-portfolio-orders',
+      );
+      await expect(
+        desk.call(RiskContext, { context_id: 'a', ...figures, risk_level: 'LOW', trims: [] }),
+      ).rejects.toThrow('only-risk-clears');
+      const routed = { route: { ...route, approval: PENDING_APPROVAL }, order, timing: 'open' };
+      await expect(desk.call(RoutedOrder, routed)).rejects.toThrow('only-the-router-executes');
+    },
+  );
 });
 
 it('gives any symbol and its hedge tickers of their own', () => {
@@ -119,5 +162,7 @@ it('gives any symbol and its hedge tickers of their own', () => {
   const tickers = symbols.flatMap((symbol) => [symbol, `${symbol}:hedge`]).map(tickerOf);
 
   expect(new Set(tickers).size).toBe(tickers.length);
-  expect(tickers.filter((symbol) => !Route.check({ ...route, symbol, approval: PENDING_APPROVAL }))).toEqual([]);
+  expect(
+    tickers.filter((symbol) => !Route.check({ ...route, symbol, approval: PENDING_APPROVAL })),
+  ).toEqual([]);
 });

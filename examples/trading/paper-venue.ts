@@ -1,6 +1,7 @@
 /**
- * A simulated venue. It keeps its orders in a file of its own, outside the fleet's state, as a real venue would outlive a crash of
- * the desk. Its seed decides which orders it rejects, which it fills by half, and which responses it loses.
+ * A simulated venue. It keeps its orders in a file of its own, outside the fleet's state, as a real
+ * venue would outlive a crash of the desk. Its seed decides which orders it rejects, which it fills
+ * by half, and which responses it loses.
  */
 import { appendFileSync, existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -45,7 +46,9 @@ export class PaperVenue implements Venue {
     const line: VenueLogLine = { order, report: known === undefined ? report : null };
     appendFileSync(this.#file, `${JSON.stringify(line)}\n`);
     this.#apply(line);
-    if (known === undefined && random() < LOST_SHARE) throw new Error(`the venue did not answer order ${order.clientOrderId}`);
+    if (known === undefined && random() < LOST_SHARE) {
+      throw new Error(`the venue did not answer order ${order.clientOrderId}`);
+    }
     return report;
   }
 
@@ -75,12 +78,19 @@ export class PaperVenue implements Venue {
 }
 
 /** A purchase is cut to the cash, and only a hedge may be sold short. */
-function fill({ symbol, side, size: wanted, timing, bar }: VenueOrder, account: Account, draw: number): VenueReport {
+function fill(
+  { symbol, side, size: wanted, timing, bar }: VenueOrder,
+  account: Account,
+  draw: number,
+): VenueReport {
   const short = side === 'SELL' && parseDecimal(wanted) > parseDecimal(sizeOf(account, symbol));
   if (draw < REJECTED_SHARE || (short && !isHedge(symbol))) return REJECTED;
   const price = bar[timing] * (side === 'BUY' ? 1 + HALF_SPREAD : 1 - HALF_SPREAD);
   const liquid = draw < REJECTED_SHARE + PARTIAL_SHARE ? Number(wanted) / 2 : Infinity;
-  const most = Math.min(liquid, side === 'BUY' ? Number(account.cash) / (price * (1 + COMMISSION)) : Infinity);
+  const most = Math.min(
+    liquid,
+    side === 'BUY' ? Number(account.cash) / (price * (1 + COMMISSION)) : Infinity,
+  );
   const size = most < Number(wanted) ? toDecimal(most) : wanted;
   if (Number(size) <= 0) return REJECTED;
   const value = Number(size) * price;

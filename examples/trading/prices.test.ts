@@ -10,11 +10,18 @@ function load(content, options = {}) {
   writeFileSync(join(directory, 'X.csv'), content);
   return loadPrices({ files: [join(directory, 'X.csv')], ...options });
 }
-const flat = ({ sessions }) => sessions.flatMap(({ date, bars }) => bars.map((bar) => `${date} ${Object.values(bar).join(' ')}`));
+const flat = ({ sessions }) =>
+  sessions.flatMap(({ date, bars }) =>
+    bars.map((bar) => `${date} ${Object.values(bar).join(' ')}`),
+  );
 const lines = (...rows) => `${rows.join('\r\n')}\r\n`;
 const utf16 = (text) => Buffer.from(`\uFEFF${text}`, 'utf16le');
 
-const EXPECTED = ['2024-03-11 X 1200.5 1210.25', '2024-03-12 X 1211 1190.75', '2024-03-13 X 1188.5 1234.5'];
+const EXPECTED = [
+  '2024-03-11 X 1200.5 1210.25',
+  '2024-03-12 X 1211 1190.75',
+  '2024-03-13 X 1188.5 1234.5',
+];
 const german = lines(
   'Kursverlauf;;',
   ';;',
@@ -140,7 +147,14 @@ it('reads several symbols from a symbol column, or from one column each', () => 
 
 it('notes the rows that it skipped, and a price that may have split', () => {
   const { notes } = load(
-    lines('Date,Close', '2024-01-01,100', '2024-01-02,null', '2024-01-03,50', '2024-01-04,51', 'Source: me'),
+    lines(
+      'Date,Close',
+      '2024-01-01,100',
+      '2024-01-02,null',
+      '2024-01-03,50',
+      '2024-01-04,51',
+      'Source: me',
+    ),
   );
   expect(notes).toEqual([
     'X.csv: skipped line 6 without a date',
@@ -150,8 +164,12 @@ it('notes the rows that it skipped, and a price that may have split', () => {
 });
 
 it('says how it read a file without a header', () => {
-  const { notes } = load(lines(...['01', '02', '03'].map((day) => `2024-01-${day} 00:00\t5\t7\t4\t6\t9`)));
-  expect(notes).toEqual(['X.csv: there is no header, so the prices are read as open, high, low, close']);
+  const { notes } = load(
+    lines(...['01', '02', '03'].map((day) => `2024-01-${day} 00:00\t5\t7\t4\t6\t9`)),
+  );
+  expect(notes).toEqual([
+    'X.csv: there is no header, so the prices are read as open, high, low, close',
+  ]);
 });
 
 describe('ambiguous price files', () => {
@@ -164,7 +182,9 @@ describe('ambiguous price files', () => {
     );
     expect(first(content, { dates: 'dmy' })).toBe('2024-02-01 X 1 1');
     expect(first(content, { dates: 'mdy' })).toBe('2024-01-02 X 1 1');
-    expect(() => load(lines('Date,Close', '13/03/24,1', '14/03/24,1', '15/03/24,1'))).toThrow('--dates ymd for 2013-03-24');
+    expect(() => load(lines('Date,Close', '13/03/24,1', '14/03/24,1', '15/03/24,1'))).toThrow(
+      '--dates ymd for 2013-03-24',
+    );
     const serial = lines('Date,Close', '45362,1', '45363,1', '45364,1');
     expect(() => load(serial)).toThrow('Pass --dates excel to read it as 2024-03-11');
     expect(first(serial, { dates: 'excel' })).toBe('2024-03-11 X 1 1');
@@ -187,20 +207,31 @@ describe('ambiguous price files', () => {
 });
 
 it.each([
-  [['13/01/2024,1', '01/14/2024,1'], 'line 3: "01/14/2024" has day and month in another order than "13/01/2024" on line 2'],
+  [
+    ['13/01/2024,1', '01/14/2024,1'],
+    'line 3: "01/14/2024" has day and month in another order than "13/01/2024" on line 2',
+  ],
   [['2024-02-30,1'], 'line 2: "2024-02-30" is not a date'],
   [[',5'], 'line 2: "" is not a date'],
-  [['2024-01-01,1.5', '2024-01-02,"1,5"'], 'line 3: "1,5" has a decimal comma, but "1.5" on line 2 has a decimal point'],
+  [
+    ['2024-01-01,1.5', '2024-01-02,"1,5"'],
+    'line 3: "1,5" has a decimal comma, but "1.5" on line 2 has a decimal point',
+  ],
   [['2024-01-01,1,5'], 'line 2 has 3 fields, but line 1 has 2'],
   [['2024-01-01,-3'], 'line 2: "-3" is not a positive number'],
   [['2024-01-01,1.2K'], 'line 2: "1.2K" is not a positive number'],
   [['2024-01-01,0'], 'line 2: "0" is not a price'],
   [['2024-01-01,1e400'], 'line 2: the price Infinity is outside'],
-  [['2024-01-01 09:00,1', '2024-01-01 10:00,2'], 'line 3: X has a second price for 2024-01-01, 2; line 2 has 1'],
+  [
+    ['2024-01-01 09:00,1', '2024-01-01 10:00,2'],
+    'line 3: X has a second price for 2024-01-01, 2; line 2 has 1',
+  ],
   [['2024-01-01,1', '2024-01-02,"2', '2024-01-03,3'], 'after line 2: Quote Not Closed'],
   [['2024-01-01,1'], 'at least 3 dates'],
   [[], 'there are no prices below the header on line 1'],
-])('refuses the rows %j', (rows, message) => expect(() => load(lines('Date,Close', ...rows))).toThrow(message));
+])('refuses the rows %j', (rows, message) =>
+  expect(() => load(lines('Date,Close', ...rows))).toThrow(message),
+);
 
 it.each([
   ['Date,A,B\n2024-01-01,1,2', 'Pass --price-column NAME for each price column: A, B'],
@@ -209,6 +240,9 @@ it.each([
   ['Date,Symbol,Close\n2024-01-01,spx,1\n2024-01-02,SPX,1', 'are almost the same'],
   ['2024-01-01,1', 'found no header'],
   ['2024-01-01,90,110,95,105,9', 'found no header'], // low, high, open, close
-  ['Date,Open,Close\n2024-01-01,1,3\n2024-01-01,2,3', 'a second price for 2024-01-01, 2; line 2 has 1'],
+  [
+    'Date,Open,Close\n2024-01-01,1,3\n2024-01-01,2,3',
+    'a second price for 2024-01-01, 2; line 2 has 1',
+  ],
   ['PK\u0003\u0004', 'Save the sheet as CSV'],
 ])('refuses the file %j', (content, message) => expect(() => load(content)).toThrow(message));

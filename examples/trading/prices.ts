@@ -2,7 +2,14 @@
 import { readFileSync } from 'node:fs';
 import { parse } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { type Bar, PRICE_MAX, PRICE_MIN, type Session, SYMBOL_CHARS_MAX, SYMBOLS_MAX } from './contracts.ts';
+import {
+  type Bar,
+  PRICE_MAX,
+  PRICE_MIN,
+  type Session,
+  SYMBOL_CHARS_MAX,
+  SYMBOLS_MAX,
+} from './contracts.ts';
 import { type CsvOptions, type PriceRow, readPriceCsv } from './csv/read.ts';
 import { InputError } from './input-error.ts';
 
@@ -29,8 +36,12 @@ const SUSPICIOUS_RATIO = 1.8;
 export function loadPrices(options: PriceOptions = {}): Prices {
   const { files = [], from = '0000', to = '9999' } = options;
   const read =
-    files.length === 0 ? [readFile(samplePath(), 'SPX', {})] : files.map((file) => readFile(file, parse(file).name, options));
-  const all = read.flatMap(({ prices }) => prices).toSorted((a, b) => compare(a.date, b.date) || compare(a.symbol, b.symbol));
+    files.length === 0
+      ? [readFile(samplePath(), 'SPX', {})]
+      : files.map((file) => readFile(file, parse(file).name, options));
+  const all = read
+    .flatMap(({ prices }) => prices)
+    .toSorted((a, b) => compare(a.date, b.date) || compare(a.symbol, b.symbol));
   const rows = withoutRepeats(all.filter(({ date }) => date >= from && date <= to));
   const symbols = [...new Set(rows.map(({ symbol }) => symbol))].toSorted(compare);
   if (symbols.length > SYMBOLS_MAX) {
@@ -47,28 +58,48 @@ export function loadPrices(options: PriceOptions = {}): Prices {
     );
   }
   const source =
-    files.length === 0 ? 'S&P 500 index from vega-datasets (Yahoo Finance)' : files.map((file) => parse(file).base).join(', ');
-  return { source, symbols, sessions, notes: [...read.flatMap(({ notes }) => notes), ...findJumps(rows)] };
+    files.length === 0
+      ? 'S&P 500 index from vega-datasets (Yahoo Finance)'
+      : files.map((file) => parse(file).base).join(', ');
+  return {
+    source,
+    symbols,
+    sessions,
+    notes: [...read.flatMap(({ notes }) => notes), ...findJumps(rows)],
+  };
 }
 
 function samplePath(): string {
   try {
     return fileURLToPath(new URL('../data/sp500-2000.csv', import.meta.resolve('vega-datasets')));
   } catch {
-    throw new InputError('the sample prices are not installed: run `npm install vega-datasets`, or pass --prices FILE.csv', 4);
+    throw new InputError(
+      'the sample prices are not installed: run `npm install vega-datasets`, or pass --prices FILE.csv',
+      4,
+    );
   }
 }
 
-function readFile(file: string, symbol: string, options: CsvOptions): { prices: readonly Located[]; notes: readonly string[] } {
+function readFile(
+  file: string,
+  symbol: string,
+  options: CsvOptions,
+): { prices: readonly Located[]; notes: readonly string[] } {
   let bytes: Uint8Array;
   try {
     bytes = readFileSync(file);
   } catch (error) {
-    throw new InputError(`cannot read ${file}: ${error instanceof Error ? error.message : String(error)}`, 4);
+    throw new InputError(
+      `cannot read ${file}: ${error instanceof Error ? error.message : String(error)}`,
+      4,
+    );
   }
   try {
     const { prices, notes } = readPriceCsv(bytes, symbol.slice(0, SYMBOL_CHARS_MAX), options);
-    return { prices: prices.map((row) => ({ ...row, file })), notes: notes.map((note) => `${parse(file).base}: ${note}`) };
+    return {
+      prices: prices.map((row) => ({ ...row, file })),
+      notes: notes.map((note) => `${parse(file).base}: ${note}`),
+    };
   } catch (error) {
     throw error instanceof InputError ? new InputError(`${file}: ${error.message}`) : error;
   }
@@ -79,7 +110,8 @@ function withoutRepeats(rows: readonly Located[]): readonly Located[] {
     const before = rows[at - 1];
     if (before?.date !== row.date || before.symbol !== row.symbol) return true;
     if (before.close === row.close && before.open === row.open) return false;
-    const other = before.file === row.file ? `line ${before.line}` : `line ${before.line} of ${before.file}`;
+    const other =
+      before.file === row.file ? `line ${before.line}` : `line ${before.line} of ${before.file}`;
     const field = before.close === row.close ? 'open' : 'close';
     throw new InputError(
       `${row.file}: line ${row.line}: ${row.symbol} has a second price for ${row.date}, ${row[field] ?? 'none'}; ${other} has ${before[field] ?? 'none'}. ` +
@@ -94,20 +126,28 @@ function refuseLookalikes(rows: readonly Located[], symbols: readonly string[]):
   const alike = [...spellings.values()].find(({ length }) => length > 1);
   if (alike === undefined) return;
   const places = alike.map((symbol) => rows.find((row) => row.symbol === symbol)!);
-  const list = places.map(({ symbol, file, line }) => `"${symbol}" (${file}, line ${line})`).join(' and ');
-  throw new InputError(`the symbols ${list} are almost the same. Spell them alike, or give them different names`);
+  const list = places
+    .map(({ symbol, file, line }) => `"${symbol}" (${file}, line ${line})`)
+    .join(' and ');
+  throw new InputError(
+    `the symbols ${list} are almost the same. Spell them alike, or give them different names`,
+  );
 }
 
 /** Without an open, the close is the first price of the day that is known. */
 function toBar({ file, line, symbol, open, close }: Located): Bar {
-  const outside = [open ?? close, close].find((price) => !(price >= PRICE_MIN && price <= PRICE_MAX));
+  const outside = [open ?? close, close].find(
+    (price) => !(price >= PRICE_MIN && price <= PRICE_MAX),
+  );
   if (outside !== undefined) {
     throw new InputError(
       `${file}: line ${line}: the price ${outside} is outside ${PRICE_MIN} to ${PRICE_MAX}. Rescale the prices`,
     );
   }
   if (symbol.length > SYMBOL_CHARS_MAX) {
-    throw new InputError(`${file}: line ${line}: the symbol "${symbol}" is too long. Use at most ${SYMBOL_CHARS_MAX} characters`);
+    throw new InputError(
+      `${file}: line ${line}: the symbol "${symbol}" is too long. Use at most ${SYMBOL_CHARS_MAX} characters`,
+    );
   }
   return { symbol, open: open ?? close, close };
 }

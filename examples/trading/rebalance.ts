@@ -1,4 +1,7 @@
-/** Turns targets into orders: a Kelly sizer proposes each position, a utility decides whether to trade, and A* finds the cash. */
+/**
+ * Turns targets into orders: a Kelly sizer proposes each position, a utility decides whether to
+ * trade, and A* finds the cash.
+ */
 import { aStar, kellySizer, rankOffers, type UtilityWeights } from 'skein/decide';
 import { type Account, sizeOf } from './account.ts';
 import type { Ticket, View } from './contracts.ts';
@@ -11,8 +14,16 @@ export const PURCHASE_MAX = 2_000_000;
 export const DEFAULT_KELLY = 0.5;
 const INVESTED_MAX = 0.98;
 
-/** Sizes are shares of the equity. Whatever it learns, the portfolio never borrows and never sells short. */
-export const sizer = kellySizer({ min: 0, max: INVESTED_MAX, fraction: DEFAULT_KELLY, halfLife: 500 });
+/**
+ * Sizes are shares of the equity. Whatever it learns, the portfolio never borrows and never sells
+ * short.
+ */
+export const sizer = kellySizer({
+  min: 0,
+  max: INVESTED_MAX,
+  fraction: DEFAULT_KELLY,
+  halfLife: 500,
+});
 
 const HORIZON_SESSIONS = 20;
 /** A position may grow past its bound by this factor before it has to be cut. */
@@ -39,9 +50,16 @@ export interface Holdings {
 /** The share of the equity to hold in one symbol. No Kelly fraction takes it past the bound. */
 export function targetShare(
   learned: typeof sizer.initial,
-  { long, symbols, kelly }: { readonly long: boolean; readonly symbols: number; readonly kelly: number },
+  {
+    long,
+    symbols,
+    kelly,
+  }: { readonly long: boolean; readonly symbols: number; readonly kelly: number },
 ): ReturnType<typeof sizer.size> {
-  return sizer.size(learned, { capital: kelly / DEFAULT_KELLY / symbols, max: long ? INVESTED_MAX / symbols : 0 });
+  return sizer.size(learned, {
+    capital: kelly / DEFAULT_KELLY / symbols,
+    max: long ? INVESTED_MAX / symbols : 0,
+  });
 }
 
 /** The trade that takes one symbol to its target, or null if it is there. */
@@ -62,7 +80,8 @@ export function proposeTrade(
     risk: (share * symbols * volatility) ** 2 * HORIZON_SESSIONS,
     cost: Math.abs(share - current) * symbols * (HALF_SPREAD + COMMISSION),
   }));
-  const wanted = !long || current > DRIFT_MAX * bound || rankOffers(offers, weights)[0]?.offer.share === target;
+  const wanted =
+    !long || current > DRIFT_MAX * bound || rankOffers(offers, weights)[0]?.offer.share === target;
   const side = target > current ? 'BUY' : 'SELL';
   const needed = Math.abs(target - current) * equity;
   const notional = side === 'BUY' ? Math.min(needed, PURCHASE_MAX) : needed;
@@ -72,9 +91,15 @@ export function proposeTrade(
   return { symbol: bar.symbol, side, size, notional, decisionPrice: bar.close, trimmed, wanted };
 }
 
-/** The wanted trades, and the smallest turnover of further sales that pays for them, in an order that never overdraws the cash. */
+/**
+ * The wanted trades, and the smallest turnover of further sales that pays for them, in an order
+ * that never overdraws the cash.
+ */
 export function planTrades(proposed: readonly Trade[], cash: number): readonly Trade[] {
-  const trades = [...proposed.filter(({ side }) => side === 'SELL'), ...proposed.filter(({ side }) => side === 'BUY')];
+  const trades = [
+    ...proposed.filter(({ side }) => side === 'SELL'),
+    ...proposed.filter(({ side }) => side === 'BUY'),
+  ];
   const plan = aStar({
     start: { next: 0, cash },
     isGoal: ({ next }) => next === trades.length,
@@ -83,13 +108,21 @@ export function planTrades(proposed: readonly Trade[], cash: number): readonly T
       const left = state.cash + (trade.side === 'SELL' ? trade.notional : -trade.notional);
       if (!trade.wanted) yield { action: [], state: { ...state, next: state.next + 1 }, cost: 0 };
       if (left >= 0) {
-        yield { action: [trade], state: { next: state.next + 1, cash: left }, cost: trade.wanted ? 0 : trade.notional };
+        yield {
+          action: [trade],
+          state: { next: state.next + 1, cash: left },
+          cost: trade.wanted ? 0 : trade.notional,
+        };
       }
     },
     // Further sales must at least cover what the wanted trades lack.
     heuristic(state) {
       const rest = trades.slice(state.next).filter(({ wanted }) => wanted);
-      return Math.max(0, rest.reduce((sum, { side, notional }) => sum + (side === 'BUY' ? notional : -notional), 0) - state.cash);
+      return Math.max(
+        0,
+        rest.reduce((sum, { side, notional }) => sum + (side === 'BUY' ? notional : -notional), 0) -
+          state.cash,
+      );
     },
     maxStates: 5_000,
   });

@@ -1,4 +1,7 @@
-/** The desk for `skein soak`, where nobody approves orders. It has a paper account of its own, a slow venue and a flaky archive. */
+/**
+ * The desk for `skein soak`, where nobody approves orders. It has a paper account of its own, a
+ * slow venue and a flaky archive.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DEFAULT_SEED, fileArchive, tradingDesk } from './fleet.ts';
 import { PaperVenue } from './paper-venue.ts';
@@ -13,7 +16,8 @@ let writes = 0;
 
 export default tradingDesk({
   venue: {
-    submit: async (order, signal) => sleep(RESPONSE_MS, await venue.submit(order, signal), { signal }),
+    submit: async (order, signal) =>
+      sleep(RESPONSE_MS, await venue.submit(order, signal), { signal }),
     account: () => venue.account(),
   },
   async archive(execution) {

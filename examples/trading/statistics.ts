@@ -1,4 +1,7 @@
-/** Performance statistics of an equity curve. The definitions are those of empyrical, with a risk-free rate of zero. */
+/**
+ * Performance statistics of an equity curve. The definitions are those of empyrical, with a
+ * risk-free rate of zero.
+ */
 
 export interface Performance {
   /** Returns and drawdowns are fractions: 0.1 is 10 %. */
@@ -52,16 +55,30 @@ export function drawdownsOf(equity: readonly number[]): number[] {
   });
 }
 
-/** What a fill cost against the price at which the order was decided. Positive is worse, on either side. */
-export function slippageBps(side: 'BUY' | 'SELL', decisionPrice: number, fillPrice: number): number {
+/**
+ * What a fill cost against the price at which the order was decided. Positive is worse, on either
+ * side.
+ */
+export function slippageBps(
+  side: 'BUY' | 'SELL',
+  decisionPrice: number,
+  fillPrice: number,
+): number {
   return (((side === 'BUY' ? 1 : -1) * (fillPrice - decisionPrice)) / decisionPrice) * 10_000;
 }
 
-/** 252 for trading days, 365 for a market that is open on weekends, 52 for weeks, 12 for months, and so on. */
+/**
+ * 252 for trading days, 365 for a market that is open on weekends, 52 for weeks, 12 for months, and
+ * so on.
+ */
 export function periodsPerYearOf(dates: readonly string[]): number {
-  const gaps = dates.slice(1).map((date, at) => (Date.parse(date) - Date.parse(dates[at]!)) / 86_400_000);
+  const gaps = dates
+    .slice(1)
+    .map((date, at) => (Date.parse(date) - Date.parse(dates[at]!)) / 86_400_000);
   const typical = quantile(Float64Array.from(gaps).toSorted(), 0.5);
-  if (typical > 4) return Math.max(1, Math.round(365.25 / mean(gaps.filter((gap) => gap < typical * 1.5))));
+  if (typical > 4) {
+    return Math.max(1, Math.round(365.25 / mean(gaps.filter((gap) => gap < typical * 1.5))));
+  }
   const weekend = dates.filter((date) => new Date(date).getUTCDay() % 6 === 0);
   return weekend.length > dates.length / 4 ? 365 : 252;
 }
@@ -80,7 +97,9 @@ export function mean(values: readonly number[]): number {
 
 function standardDeviation(values: readonly number[]): number {
   const center = mean(values);
-  return Math.sqrt(values.reduce((sum, value) => sum + (value - center) ** 2, 0) / (values.length - 1));
+  return Math.sqrt(
+    values.reduce((sum, value) => sum + (value - center) ** 2, 0) / (values.length - 1),
+  );
 }
 
 /** A denominator this small is rounding error. */

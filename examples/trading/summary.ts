@@ -1,4 +1,7 @@
-/** The result of a backtest as a JSON document and as text, with the checks that decide the exit code. */
+/**
+ * The result of a backtest as a JSON document and as text, with the checks that decide the exit
+ * code.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import { type Account, OPENING_ACCOUNT } from './account.ts';
 import type { Backtest } from './backtest.ts';
@@ -11,18 +14,31 @@ import { drawdownsOf } from './statistics.ts';
 
 export type Summary = ReturnType<typeof summarize>;
 
-export function summarize(prices: Prices, backtest: Backtest, analysis: Analysis, run: { seed: string; report: string }) {
+export function summarize(
+  prices: Prices,
+  backtest: Backtest,
+  analysis: Analysis,
+  run: { seed: string; report: string },
+) {
   const { valuations, executions, venueLog, replay, cautious } = backtest;
   const last = valuations.at(-1)!;
   const books = valued(last, prices);
   const venue = valued(backtest.account, prices);
-  const count = (status: string): number => executions.filter((execution) => execution.status === status).length;
-  const placed = venueLog.filter(({ report }) => report !== null).map(({ order }) => order.clientOrderId);
+  const count = (status: string): number =>
+    executions.filter((execution) => execution.status === status).length;
+  const placed = venueLog
+    .filter(({ report }) => report !== null)
+    .map(({ order }) => order.clientOrderId);
   const gated = new Set(executions.map(({ orderId }) => orderId));
   return {
     schema: 'skein.trading-day.v1',
     ...run,
-    prices: { source: prices.source, symbols: prices.symbols, sessions: valuations.length, notes: prices.notes },
+    prices: {
+      source: prices.source,
+      symbols: prices.symbols,
+      sessions: valuations.length,
+      notes: prices.notes,
+    },
     strategy: figuresOf(analysis.strategy, analysis),
     buy_and_hold: figuresOf(analysis.buyAndHold, analysis),
     slippage: analysis.slippage,
@@ -30,7 +46,8 @@ export function summarize(prices: Prices, backtest: Backtest, analysis: Analysis
     venue,
     equal: isDeepStrictEqual(books, venue),
     fills: analysis.slippage.all.fills,
-    hedge_fills: executions.filter(({ symbol, status }) => isHedge(symbol) && status !== 'rejected').length,
+    hedge_fills: executions.filter(({ symbol, status }) => isHedge(symbol) && status !== 'rejected')
+      .length,
     reconciliations: backtest.status.agents.find(({ name }) => name === 'housekeeping')!.done,
     kelly_changes: valuations
       .filter(({ kelly }, index) => index > 0 && kelly !== valuations[index - 1]!.kelly)
@@ -50,8 +67,17 @@ export function summarize(prices: Prices, backtest: Backtest, analysis: Analysis
     halt: backtest.halt,
     flow: backtest.status.whole,
     agents: backtest.status.agents,
-    replay: { messages: replay.messages, before: replay.before, after: replay.after, missing: replay.missing },
-    changed_portfolio: { messages: cautious.messages, differing: cautious.differing, first: cautious.first },
+    replay: {
+      messages: replay.messages,
+      before: replay.before,
+      after: replay.after,
+      missing: replay.missing,
+    },
+    changed_portfolio: {
+      messages: cautious.messages,
+      differing: cautious.differing,
+      first: cautious.first,
+    },
     last_snapshot: {
       pnl: books.profit,
       drawdown_pct: toDecimal(-100 * drawdownsOf(analysis.strategy.equity).at(-1)!, 4),
@@ -74,7 +100,9 @@ export function checksOf({
     ['no order got past the policy', orders.unapproved === 0 && orders.denied === 1],
     [
       'the halt held until both officers lifted it',
-      halt.orders_at_the_venue + halt.messages_handled === 0 && !halt.one_role_was_enough && halt.over,
+      halt.orders_at_the_venue + halt.messages_handled === 0 &&
+        !halt.one_role_was_enough &&
+        halt.over,
     ],
     ['no dead letter is left', letters.left === 0],
     [
@@ -109,17 +137,31 @@ function figuresOf({ performance, monteCarlo }: Curve, { dates }: Analysis) {
   const { bands, ...simulated } = monteCarlo;
   const peak = dates[performance.peak];
   const trough = dates[performance.trough];
-  return { ...performance, peak, trough, monteCarlo: { ...simulated, growthInOneYear: bands.at(-1) } };
+  return {
+    ...performance,
+    peak,
+    trough,
+    monteCarlo: { ...simulated, growthInOneYear: bands.at(-1) },
+  };
 }
 
 /** The account at each symbol's last close. */
 function valued({ cash, positions }: Account, { sessions }: Prices) {
-  const closes = new Map(sessions.flatMap(({ bars }) => bars.map(({ symbol, close }) => [symbol, close])));
+  const closes = new Map(
+    sessions.flatMap(({ bars }) => bars.map(({ symbol, close }) => [symbol, close])),
+  );
   for (const { symbol } of positions) closes.set(symbol, closes.get(underlying(symbol))!);
   const held = Array.from(closes, ([symbol, close]) => {
     const size = positions.find((position) => position.symbol === symbol)?.size ?? '0';
     return [symbol, { size, price: String(close) }] as const;
   });
-  const equity = held.reduce((sum, [, { size, price }]) => sum + Number(size) * Number(price), Number(cash));
-  return { cash, held: Object.fromEntries(held), profit: toDecimal(equity - Number(OPENING_ACCOUNT.cash), 2) };
+  const equity = held.reduce(
+    (sum, [, { size, price }]) => sum + Number(size) * Number(price),
+    Number(cash),
+  );
+  return {
+    cash,
+    held: Object.fromEntries(held),
+    profit: toDecimal(equity - Number(OPENING_ACCOUNT.cash), 2),
+  };
 }

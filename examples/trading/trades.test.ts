@@ -23,8 +23,13 @@ it('the paper venue places an order once, also when it is opened again', async (
   expect(first).toMatchObject({ status: 'filled', size: '10', value: '1000.2', fee: '0.1' });
   const reopened = new PaperVenue(file, 'test');
   expect(await reopened.submit(order, open)).toEqual(first);
-  expect(await reopened.account()).toEqual({ cash: '998999.7', positions: [{ symbol: 'X', size: '10' }] });
-  expect(await reopened.submit({ ...order, clientOrderId: 'b', side: 'SELL', size: '11' }, open)).toMatchObject({
+  expect(await reopened.account()).toEqual({
+    cash: '998999.7',
+    positions: [{ symbol: 'X', size: '10' }],
+  });
+  expect(
+    await reopened.submit({ ...order, clientOrderId: 'b', side: 'SELL', size: '11' }, open),
+  ).toMatchObject({
     status: 'rejected',
   });
   await reopened.submit({ ...order, clientOrderId: 'c', size: '99999' }, open);
@@ -32,7 +37,10 @@ it('the paper venue places an order once, also when it is opened again', async (
 });
 
 it('a proposed purchase stays within the position and order size limits, however good past returns were', () => {
-  const learned = Array.from({ length: 50 }).reduce((state) => sizer.learn(state, 0.5), sizer.initial);
+  const learned = Array.from({ length: 50 }).reduce(
+    (state) => sizer.learn(state, 0.5),
+    sizer.initial,
+  );
   const buy = (equity) =>
     proposeTrade(
       { bar, long: true, volatility: 0.01 },
@@ -58,13 +66,18 @@ it('the planner sells first, and adds only the smallest sales that pay for the p
 
 it('the signal agent exits a position on the third sharp price fall, unless its feature flag is off', async () => {
   const desk = await opened(fleet({ name: 'desk', agents: [signal], flags: [SelloffExit] }));
-  const fall = (day) => desk.call(Bars, { date: `2024-03-0${day}`, bars: [{ ...bar, close: 100 * 0.97 ** day }] });
+  const fall = (day) =>
+    desk.call(Bars, { date: `2024-03-0${day}`, bars: [{ ...bar, close: 100 * 0.97 ** day }] });
   for (const day of [1, 2, 3, 4]) await fall(day);
   await desk.setFlag(SelloffExit, false);
   await fall(5);
 
-  const opportunities = (await desk.outputs()).map(({ message }) => message.data).filter(Opportunity.check);
-  expect(opportunities.map(({ signal_id: id, score, explanations }) => [id, score, ...explanations])).toEqual([
+  const opportunities = (await desk.outputs())
+    .map(({ message }) => message.data)
+    .filter(Opportunity.check);
+  expect(
+    opportunities.map(({ signal_id: id, score, explanations }) => [id, score, ...explanations]),
+  ).toEqual([
     ['2024-03-01/X', '1', 'hold'],
     ['2024-03-04/X', '-1', 'selloff'],
     ['2024-03-05/X', '1', 'hold'],
@@ -80,7 +93,9 @@ it('the hedger brings the volatility down to its target, and closes a hedge that
       positions: [{ symbol: 'X', price: 100, size, volatility, hedge: held }],
     });
   // 2,500 unhedged units at 100 move by 3%, which is 0.75% of the equity.
-  expect(await hedge(10_000, 0.03, '0')).toMatchObject([{ symbol: 'X:hedge', side: 'SELL', size: '7500' }]);
+  expect(await hedge(10_000, 0.03, '0')).toMatchObject([
+    { symbol: 'X:hedge', side: 'SELL', size: '7500' },
+  ]);
   expect(await hedge(10_000, 0.03, '-7000')).toEqual([]);
   expect(await hedge(10_000, 0.005, '0')).toEqual([]);
   expect(await hedge(0, 0.03, '-0.000249')).toMatchObject([{ side: 'BUY', size: '0.000249' }]);
@@ -102,15 +117,22 @@ it('places an order once although the kill switch stops it at the venue', async 
     throw stopped.reason;
   };
   const venue = { submit, account: () => paper.account() };
-  const desk = await opened(tradingDesk({ venue, archive: async () => {}, seed: 'test', unattended: true }), { home });
+  const desk = await opened(
+    tradingDesk({ venue, archive: async () => {}, seed: 'test', unattended: true }),
+    { home },
+  );
   const operators = await openOperators(directory, home);
-  for (const session of loadPrices({ from: '2009-03-09', to: '2009-05-15' }).sessions) await desk.send(Session, session);
+  for (const session of loadPrices({ from: '2009-03-09', to: '2009-05-15' }).sessions) {
+    await desk.send(Session, session);
+  }
 
   await reached.promise;
   await pullKillSwitch({ desk, operators, venue: paper, say() {} });
   await desk.settled();
 
-  const valuations = (await desk.outputs(0, 1000)).map(({ message }) => message.data).filter(Valuation.check);
+  const valuations = (await desk.outputs(0, 1000))
+    .map(({ message }) => message.data)
+    .filter(Valuation.check);
   expect(valuations.at(-1).cash).toBe((await paper.account()).cash);
   expect(paper.log()[1]).toEqual({ order: paper.log()[0].order, report: null });
   expect(await desk.deadLetters()).toEqual([]);

@@ -1,4 +1,7 @@
-/** The interface between the desk and a broker or exchange. `PaperVenue` is the only implementation that has been run. */
+/**
+ * The interface between the desk and a broker or exchange. `PaperVenue` is the only implementation
+ * that has been run.
+ */
 import type { Account } from './account.ts';
 import type { Bar } from './contracts.ts';
 
@@ -6,8 +9,9 @@ export interface Venue {
   /**
    * Places an order and resolves once it is final. What is not filled in its session is cancelled.
    *
-   * It must be idempotent: for a `clientOrderId` that the venue has seen, however long ago, it places nothing and returns the first
-   * report. Throw if the outcome is unknown, for example after a timeout; the desk then repeats the call. A refusal is a report.
+   * It must be idempotent: for a `clientOrderId` that the venue has seen, however long ago, it
+   * places nothing and returns the first report. Throw if the outcome is unknown, for example after
+   * a timeout; the desk then repeats the call. A refusal is a report.
    */
   submit(order: VenueOrder, signal: AbortSignal): Promise<VenueReport>;
   /** The venue's own record of cash and positions, for reconciliation. */

@@ -12,5 +12,8 @@ if (has('shipping') && !has('Charge 5')) {
 } else {
   const name = has('Call it') ? 'subtotal' : 'sum';
   const debugging = has('CI failed') ? '' : "console.log('debug');\n";
-  writeFileSync('total.js', `${debugging}export const ${name} = (prices) => prices.reduce((a, b) => a + b, 0);\n`);
+  writeFileSync(
+    'total.js',
+    `${debugging}export const ${name} = (prices) => prices.reduce((a, b) => a + b, 0);\n`,
+  );
 }

@@ -1,6 +1,16 @@
-/** A tracker and a forge in memory, over a bare repository. It also shows what your own service needs for `watchFleet`. */
+/**
+ * A tracker and a forge in memory, over a bare repository. It also shows what your own service
+ * needs for `watchFleet`.
+ */
 import { execFileSync, spawnSync } from 'node:child_process';
-import type { CommitCheck, Forge, ForgeComment, ForgePullRequest, Ticket, Tracker } from 'skein/fleet';
+import type {
+  CommitCheck,
+  Forge,
+  ForgeComment,
+  ForgePullRequest,
+  Ticket,
+  Tracker,
+} from 'skein/fleet';
 
 type Mutable<T> = { -readonly [K in keyof T]: T[K] };
 
@@ -12,8 +22,19 @@ interface Pull {
 }
 
 export function git(directory: string, ...args: string[]): string {
-  const identity = ['-c', 'user.name=Demo', '-c', 'user.email=demo@localhost', '-c', 'commit.gpgSign=false'];
-  return execFileSync('git', [...identity, ...args], { cwd: directory, encoding: 'utf8', stdio: 'pipe' }).trim();
+  const identity = [
+    '-c',
+    'user.name=Demo',
+    '-c',
+    'user.email=demo@localhost',
+    '-c',
+    'commit.gpgSign=false',
+  ];
+  return execFileSync('git', [...identity, ...args], {
+    cwd: directory,
+    encoding: 'utf8',
+    stdio: 'pipe',
+  }).trim();
 }
 
 export class LocalForge {
@@ -30,7 +51,13 @@ export class LocalForge {
 
   open(by: string, title: string): string {
     const id = String((this.#count += 1));
-    const fields = { url: `#${id}`, reference: `Closes #${id}`, isActive: true, blockers: [], comments: [] };
+    const fields = {
+      url: `#${id}`,
+      reference: `Closes #${id}`,
+      isActive: true,
+      blockers: [],
+      comments: [],
+    };
     this.tickets.set(id, { id, title, text: '', authors: [by], labelledBy: by, ...fields });
     return id;
   }
@@ -45,7 +72,10 @@ export class LocalForge {
   }
 
   readonly tracker: Tracker = {
-    versions: async () => new Map([...this.tickets].flatMap(([id, one]) => (one.isActive ? [[id, JSON.stringify(one)]] : []))),
+    versions: async () =>
+      new Map(
+        [...this.tickets].flatMap(([id, one]) => (one.isActive ? [[id, JSON.stringify(one)]] : [])),
+      ),
     read: async (id) => this.tickets.get(id) ?? null,
     comment: async () => {}, // the demo prints each status instead
     complete: async (id) => void (this.tickets.get(id)!.isActive = false),
@@ -54,7 +84,9 @@ export class LocalForge {
   readonly forge: Forge = {
     versions: async () => {
       const open = [...this.pulls].filter(([, { head }]) => head === undefined);
-      return new Map(open.map(([number, { branch }]) => [branch, JSON.stringify(this.#read(number))]));
+      return new Map(
+        open.map(([number, { branch }]) => [branch, JSON.stringify(this.#read(number))]),
+      );
     },
     read: async (number) => this.#read(number),
     publish: async ({ branch }) => {
@@ -66,7 +98,17 @@ export class LocalForge {
     log: async () => null,
     merge: async (number, head) => {
       const tree = git(this.#bare, 'merge-tree', '--write-tree', 'main', head);
-      const commit = git(this.#bare, 'commit-tree', tree, '-p', 'main', '-p', head, '-m', `Merge #${number}`);
+      const commit = git(
+        this.#bare,
+        'commit-tree',
+        tree,
+        '-p',
+        'main',
+        '-p',
+        head,
+        '-m',
+        `Merge #${number}`,
+      );
       git(this.#bare, 'update-ref', 'refs/heads/main', commit);
       this.pulls.get(number)!.head = head;
       return null;
@@ -77,8 +119,18 @@ export class LocalForge {
   #read(number: number): ForgePullRequest {
     const { branch, comments, head: merged } = this.pulls.get(number)!;
     const head = merged ?? git(this.#bare, 'rev-parse', branch);
-    const hasConflict = spawnSync('git', ['merge-tree', '--write-tree', 'main', head], { cwd: this.#bare }).status !== 0;
+    const hasConflict =
+      spawnSync('git', ['merge-tree', '--write-tree', 'main', head], { cwd: this.#bare }).status !==
+      0;
     const state = merged === undefined ? 'open' : 'merged';
-    return { number, url: `pull request #${number}`, state, head, hasConflict, checks: [this.#ci(head)], comments };
+    return {
+      number,
+      url: `pull request #${number}`,
+      state,
+      head,
+      hasConflict,
+      checks: [this.#ci(head)],
+      comments,
+    };
   }
 }

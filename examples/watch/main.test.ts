@@ -4,10 +4,18 @@ import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 
-test('the demo merges two tickets after a question, a red CI run and a line comment', async ({ annotate }) => {
+test('the demo merges two tickets after a question, a red CI run and a line comment', async ({
+  annotate,
+}) => {
   await annotate('five rounds of real runs');
-  const { stdout } = await promisify(execFile)(process.execPath, [join(import.meta.dirname, 'main.ts')]);
-  rmSync(dirname(/Repository: (.*)/.exec(stdout)[1]), { recursive: true, force: true, maxRetries: 10 });
+  const { stdout } = await promisify(execFile)(process.execPath, [
+    join(import.meta.dirname, 'main.ts'),
+  ]);
+  rmSync(dirname(/Repository: (.*)/.exec(stdout)[1]), {
+    recursive: true,
+    force: true,
+    maxRetries: 10,
+  });
   expect(stdout).toMatch(/ticket 2: the agent waits for a reply: What should shipping cost\?/);
   expect(stdout).toMatch(/lint failed[^]*Call it subtotal[^]*ticket 1: merged[^]*Success/);
   expect(stdout).toMatch(

@@ -1,6 +1,7 @@
 /**
- * `npm run start:watch`: two tickets become merged pull requests, by way of a question, a red CI run and a review comment. The fleet,
- * git, the sandbox and the checks are real. The agent, the reviewer and the forge are scripts, so it needs no key and no account.
+ * `npm run start:watch`: two tickets become merged pull requests, by way of a question, a red CI
+ * run and a review comment. The fleet, git, the sandbox and the checks are real. The agent, the
+ * reviewer and the forge are scripts, so it needs no key and no account.
  */
 import assert from 'node:assert/strict';
 import { mkdtempSync, realpathSync, writeFileSync } from 'node:fs';
@@ -16,8 +17,19 @@ const clone = join(top, 'shop');
 const quoted = (path: string): string => `'${path.replaceAll("'", `'\\''`)}'`;
 const node = quoted(process.execPath);
 const settings = {
-  checks: [{ name: 'syntax', kind: 'build', command: `for file in *.js; do ${node} --check "$file" || exit 1; done` }],
-  agents: { scripted: { command: `${node} ${quoted(join(import.meta.dirname, 'agent.ts'))} {prompt}`, price: 0.1 } },
+  checks: [
+    {
+      name: 'syntax',
+      kind: 'build',
+      command: `for file in *.js; do ${node} --check "$file" || exit 1; done`,
+    },
+  ],
+  agents: {
+    scripted: {
+      command: `${node} ${quoted(join(import.meta.dirname, 'agent.ts'))} {prompt}`,
+      price: 0.1,
+    },
+  },
   // The agent is the demo's own script, so it may run unconfined on a machine without the sandbox.
   sandbox: { enabled: await hasFullSandbox() },
 };
@@ -34,16 +46,32 @@ git(clone, 'push', '--no-verify', 'origin', 'main');
 const redCommits = new Set<string>();
 const local = new LocalForge(bare, (commit): CommitCheck => {
   const isRed = git(bare, 'diff', `main...${commit}`).includes('console.log');
-  if (isRed && !redCommits.has(commit)) console.log('  CI          lint failed: remove console.log');
+  if (isRed && !redCommits.has(commit)) {
+    console.log('  CI          lint failed: remove console.log');
+  }
   if (isRed) redCommits.add(commit);
-  return { name: 'lint', state: isRed ? 'failed' : 'passed', summary: isRed ? 'remove console.log' : '', url: '' };
+  return {
+    name: 'lint',
+    state: isRed ? 'failed' : 'passed',
+    summary: isRed ? 'remove console.log' : '',
+    url: '',
+  };
 });
 const total = local.open('maintainer', 'Add up the prices of a cart');
 const shipping = local.open('maintainer', 'Add a function for the cost of shipping');
-console.log(`Ticket ${total} asks for a total, and ticket ${shipping} for the cost of shipping. Repository: ${clone}`);
-console.log('Notice that the maintainer only comments and approves, and that the stranger is ignored.\n');
+console.log(
+  `Ticket ${total} asks for a total, and ticket ${shipping} for the cost of shipping. Repository: ${clone}`,
+);
+console.log(
+  'Notice that the maintainer only comments and approves, and that the stranger is ignored.\n',
+);
 
-function say(id: string, by: string, text: string, more: Parameters<LocalForge['say']>[3] = {}): void {
+function say(
+  id: string,
+  by: string,
+  text: string,
+  more: Parameters<LocalForge['say']>[3] = {},
+): void {
   console.log(`  ${by.padEnd(11)} on ticket ${id}: ${text}`);
   local.say(id, by, text, more);
 }
@@ -86,7 +114,9 @@ try {
 
 assert.match(git(bare, 'show', 'main:total.js'), /^export const subtotal/);
 assert.match(git(bare, 'show', 'main:shipping.js'), /5/);
-const comments = [...local.tickets.values(), ...local.pulls.values()].flatMap((thread) => thread.comments);
+const comments = [...local.tickets.values(), ...local.pulls.values()].flatMap(
+  (thread) => thread.comments,
+);
 const byMaintainer = comments.filter(({ authors }) => authors.includes('maintainer'));
 const approvals = byMaintainer.filter(({ review }) => review === 'approved').length;
 console.log(`

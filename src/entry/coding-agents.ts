@@ -1,4 +1,7 @@
-/** The functions of `skein/fleet` that build on runs and forges. A program that calls neither does not load their code. */
+/**
+ * The functions of `skein/fleet` that build on runs and forges. A program that calls neither does
+ * not load their code.
+ */
 import type { FleetDefinition } from '../features/fleet/types.ts';
 import type { CodingAgent } from '../operations/coding/agent.ts';
 import type { CodingAgentOptions } from '../operations/coding/options.ts';
@@ -6,7 +9,8 @@ import type { WatchOptions } from '../operations/watch/watch-fleet.ts';
 import { requiredOnUse } from '../platform/required-on-use.ts';
 
 /**
- * Defines an agent that works on coding tasks in a repository, under the budget, policy and halts of its fleet.
+ * Defines an agent that works on coding tasks in a repository, under the budget, policy and halts
+ * of its fleet.
  *
  * @throws InvalidOptionError if an option is unknown or invalid.
  * @example
@@ -15,16 +19,25 @@ import { requiredOnUse } from '../platform/required-on-use.ts';
  * const verdict = await ctx.call(coder.contract, { task: 'ticket-12', title: 'Fix the date parser' });
  */
 export function codingAgent(name: string, options: CodingAgentOptions): CodingAgent {
-  return requiredOnUse<typeof codingAgent>(import.meta.url, '../operations/coding/agent', 'codingAgent')(name, options);
+  return requiredOnUse<typeof codingAgent>(
+    import.meta.url,
+    '../operations/coding/agent',
+    'codingAgent',
+  )(name, options);
 }
 
 /**
- * Defines the fleet that `skein watch` runs, for your own tracker or forge. It polls while it is open.
+ * Defines the fleet that `skein watch` runs, for your own tracker or forge. It polls while it is
+ * open.
  *
  * @throws InvalidOptionError if an option is unknown or invalid.
  * @example
  * export default watchFleet({ repository: '.', base: 'main', agent: 'claude', tickets, forge, people: ['octocat'] });
  */
 export function watchFleet(options: WatchOptions): FleetDefinition {
-  return requiredOnUse<typeof watchFleet>(import.meta.url, '../operations/watch/watch-fleet', 'watchFleet')(options);
+  return requiredOnUse<typeof watchFleet>(
+    import.meta.url,
+    '../operations/watch/watch-fleet',
+    'watchFleet',
+  )(options);
 }

@@ -5,11 +5,20 @@ import '../runtime/embedded/schema-library.ts';
 // # Contracts
 export {
   defineContract,
-  /** TypeBox's schema builder, for the schemas of contracts: `Type.Object({ id: Type.String() })`. */
+  /**
+   * TypeBox's schema builder, for the schemas of contracts: `Type.Object({ id: Type.String() })`.
+   */
   Type,
   type Contract,
 } from '../core/protocol/index.ts';
-export type { ContractOptions, ContractTerms, DataOf, ResultOf, Validator, StandardSchema } from '../core/protocol/index.ts';
+export type {
+  ContractOptions,
+  ContractTerms,
+  DataOf,
+  ResultOf,
+  Validator,
+  StandardSchema,
+} from '../core/protocol/index.ts';
 export type {
   /** Any JSON value. */
   Json,

@@ -35,7 +35,11 @@ export {
   Resolve,
 } from '../features/fleet/engine/definition/conflict-contracts.ts';
 export { person, type PersonOptions } from '../features/fleet/mesh/gather/person.ts';
-export type { MemberToken, MemberTokenOptions, UserToken } from '../features/fleet/users/token-types.ts';
+export type {
+  MemberToken,
+  MemberTokenOptions,
+  UserToken,
+} from '../features/fleet/users/token-types.ts';
 export type { ClusterEvent, ClusterOptions, Labels } from '../features/fleet/cluster/options.ts';
 export type { SecurityOptions } from '../features/fleet/cluster/security/options.ts';
 export {
@@ -48,7 +52,13 @@ export {
 export type { FlagControl, FlagStatus, SetFlagOptions } from '../features/fleet/flags/control.ts';
 export type { ForgetUserOptions } from '../features/memory/index.ts';
 export type { UserReport } from '../features/fleet/users/report-types.ts';
-export type { ErasedCounts, ExportedRecord, UserErasure, UserExport, UserMethods } from '../features/fleet/users/types.ts';
+export type {
+  ErasedCounts,
+  ExportedRecord,
+  UserErasure,
+  UserExport,
+  UserMethods,
+} from '../features/fleet/users/types.ts';
 export type { ScheduleControl, SetScheduleOptions } from '../features/fleet/schedules/control.ts';
 export type { ScheduleStatus } from '../features/fleet/schedules/schedule-pages.ts';
 export type { Schedule } from '../features/fleet/schedules/schedules.ts';
@@ -62,7 +72,12 @@ export type { ProgramOptions } from '../features/fleet/external/programs.ts';
 export type { EndpointOptions } from '../features/fleet/external/endpoint.ts';
 
 // # Agents and messages
-export { agent, NonRetryableError, type Agent, type AgentOptions } from '../features/fleet/engine/definition/agent.ts';
+export {
+  agent,
+  NonRetryableError,
+  type Agent,
+  type AgentOptions,
+} from '../features/fleet/engine/definition/agent.ts';
 export type { Flow } from '../features/fleet/engine/flow.ts';
 export type {
   /** A message with its id, its contract type and the ids of what caused it. */
@@ -119,7 +134,10 @@ export type {
 export type { SendOptions, SpendReport } from '../features/fleet/engine/index.ts';
 export type { TraceContext } from '../core/ports/index.ts';
 export { aiUsage, type TokenPrice } from '../features/fleet/engine/definition/usage.ts';
-export type { ApprovalRequest, EarlierRejection } from '../features/fleet/engine/approvals/approval-store.ts';
+export type {
+  ApprovalRequest,
+  EarlierRejection,
+} from '../features/fleet/engine/approvals/approval-store.ts';
 export type { ModelUsage } from '../features/fleet/engine/definition/usage.ts';
 
 // # Messages and streams

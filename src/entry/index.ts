@@ -1,4 +1,7 @@
-/** The whole public API: every entry point, and the sections below. docs/reference/api.md is generated from the sections of these files. */
+/**
+ * The whole public API: every entry point, and the sections below. docs/reference/api.md is
+ * generated from the sections of these files.
+ */
 
 export * from './contracts-and-errors.ts';
 export * from './fleet.ts';
@@ -9,7 +12,12 @@ export * from './mesh.ts';
 export * from './runs.ts';
 
 // # Model servers
-export { openModels, type ModelsOptions, type ModelServers, type ModelServer } from '../features/models/open.ts';
+export {
+  openModels,
+  type ModelsOptions,
+  type ModelServers,
+  type ModelServer,
+} from '../features/models/open.ts';
 
 // # Hosts
 export { openHost } from '../platform/open-host.ts';
@@ -29,7 +37,13 @@ export type {
 export type { Actor, ActorInput, Context, Effects, Draft } from '../core/ports/index.ts';
 export type { Envelope } from '../core/protocol/index.ts';
 export type { StoredRecord, Activity, ActivityOutcome } from '../core/ports/index.ts';
-export type { ColdActor, ColdActorInput, ColdEffects, RecordsInput, RecordQuery } from '../core/ports/index.ts';
+export type {
+  ColdActor,
+  ColdActorInput,
+  ColdEffects,
+  RecordsInput,
+  RecordQuery,
+} from '../core/ports/index.ts';
 export type { Retention } from '../runtime/embedded/store/pruning/retention.ts';
 
 // # Signed approvals and trading contracts
@@ -37,6 +51,10 @@ export {
   /** Contracts for a trading system: signals, allocations, orders and fills. */
   trading,
 } from '../features/fleet/contracts/index.ts';
-export { approvalKey, PENDING_APPROVAL, verifyApproval } from '../features/fleet/calls/order-approvals.ts';
+export {
+  approvalKey,
+  PENDING_APPROVAL,
+  verifyApproval,
+} from '../features/fleet/calls/order-approvals.ts';
 
 export type * from './result-types.ts';

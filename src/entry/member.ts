@@ -1,4 +1,7 @@
-/** `skein/member`: join a fleet's mesh over WebSocket or as a function, from any runtime. It loads no module of Node and no dependency. */
+/**
+ * `skein/member`: join a fleet's mesh over WebSocket or as a function, from any runtime. It loads
+ * no module of Node and no dependency.
+ */
 
 // # Remote members
 export { connectMember } from '../features/fleet/remote/connect.ts';
@@ -16,6 +19,10 @@ export type { ActionContext } from '../features/fleet/engine/index.ts';
 
 // # Keys
 export type { KeyStorage } from '../features/fleet/keys/key-storage.ts';
-export { openResponseSigner, type RequestHeaders, type ResponseSigner } from '../features/fleet/keys/response-signer.ts';
+export {
+  openResponseSigner,
+  type RequestHeaders,
+  type ResponseSigner,
+} from '../features/fleet/keys/response-signer.ts';
 
 export * from './errors.ts';

@@ -5,10 +5,18 @@ export {
   /** The contracts, requests and results of shared memory. */
   memory,
 } from '../core/contracts/index.ts';
-export { openMemory, MemoryRefused, type Memory, type MemoryStats, type Placing } from '../features/memory/open.ts';
+export {
+  openMemory,
+  MemoryRefused,
+  type Memory,
+  type MemoryStats,
+  type Placing,
+} from '../features/memory/open.ts';
 export {
   syncOverStream,
-  /** The result of `syncOverStream`: the peer, the outcome for each scope and the bytes transferred. */
+  /**
+   * The result of `syncOverStream`: the peer, the outcome for each scope and the bytes transferred.
+   */
   type StreamSync,
 } from '../features/memory/sync/stream-sync.ts';
 export { sharing, type Sharing } from '../features/memory/open.ts';
@@ -50,7 +58,12 @@ export type {
   ImportSource,
   MemoryEntry,
 } from '../features/memory/index.ts';
-export type { Embeddings, EmbeddingsOptions, EmbeddingModel, EmbeddingStatus } from '../features/memory/index.ts';
+export type {
+  Embeddings,
+  EmbeddingsOptions,
+  EmbeddingModel,
+  EmbeddingStatus,
+} from '../features/memory/index.ts';
 export type { LocalEmbeddings, Reranker } from '../features/memory/embedding-options.ts';
 export type { SyncHooks, SyncProgress } from '../features/memory/sync/stream-sync.ts';
 export type { SyncHealth, SyncMetrics } from '../features/memory/core/index.ts';

@@ -1,9 +1,17 @@
 /** `skein/mesh`: act on many agents at once, and gather their answers. */
 
 // # Mesh
-export type { ActingOptions, ActionContext, ActionHandlers } from '../features/fleet/engine/index.ts';
+export type {
+  ActingOptions,
+  ActionContext,
+  ActionHandlers,
+} from '../features/fleet/engine/index.ts';
 export { joinMesh } from '../features/fleet/mesh/members/join.ts';
-export type { AnswerContext, JoinedMesh, JoinMeshOptions } from '../features/fleet/mesh/members/join-types.ts';
+export type {
+  AnswerContext,
+  JoinedMesh,
+  JoinMeshOptions,
+} from '../features/fleet/mesh/members/join-types.ts';
 export type {
   ActCounts,
   ActOptions,
@@ -53,7 +61,10 @@ export type {
   MeshHealth,
   SectorHealthReport,
 } from '../features/fleet/mesh/core/members/types.ts';
-export type { ClassExclusion, MeshRoutingMethods } from '../features/fleet/mesh/routing/routing-types.ts';
+export type {
+  ClassExclusion,
+  MeshRoutingMethods,
+} from '../features/fleet/mesh/routing/routing-types.ts';
 export type { OnCall } from '../features/fleet/mesh/routing/on-call-hours.ts';
 export type { GatherMethod } from '../features/fleet/mesh/gather/gather-method.ts';
 export type {

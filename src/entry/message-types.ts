@@ -1,4 +1,7 @@
-/** The types of `describe`, `find`, `stream` and the tokens, which `skein/fleet` and `skein/client` both export. */
+/**
+ * The types of `describe`, `find`, `stream` and the tokens, which `skein/fleet` and `skein/client`
+ * both export.
+ */
 export type {
   Attributes,
   ChunkEvent,

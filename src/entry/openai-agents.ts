@@ -1,7 +1,13 @@
-/** `skein/openai-agents`: durable agents with the OpenAI Agents SDK. It needs the package `@openai/agents`. */
+/**
+ * `skein/openai-agents`: durable agents with the OpenAI Agents SDK. It needs the package
+ * `@openai/agents`.
+ */
 
 // # OpenAI Agents SDK
-export { durableRun, type DurableRunOptions } from '../features/fleet/llm/openai-agents/durable-run.ts';
+export {
+  durableRun,
+  type DurableRunOptions,
+} from '../features/fleet/llm/openai-agents/durable-run.ts';
 export { type AgentChatOptions, chatAgent } from '../features/fleet/llm/openai-agents/chat.ts';
 export { agentTool } from '../features/fleet/llm/openai-agents/agent-tool.ts';
 

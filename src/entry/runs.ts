@@ -32,7 +32,11 @@ export type {
   TaskCheckout,
   TaskEditOptions,
 } from '../features/runs/index.ts';
-export type { AgentList, AgentProfile, AgentReputation } from '../features/runs/history/reputation/types.ts';
+export type {
+  AgentList,
+  AgentProfile,
+  AgentReputation,
+} from '../features/runs/history/reputation/types.ts';
 export type { CheckOptions, CheckReport } from '../features/runs/change-check/types.ts';
 export type { DraftOptions, PlanDraft } from '../features/runs/tasks/drafting/types.ts';
 export type { HaltRequest, HaltReport } from '../platform/halt/types.ts';
@@ -49,7 +53,9 @@ export type {
   GoalPrograms,
 } from '../features/runs/goals/engine/goal-types.ts';
 export type {
-  /** The types of a run's records and specifications, such as `work.TaskSpec` and `work.ProbeSpec`. */
+  /**
+   * The types of a run's records and specifications, such as `work.TaskSpec` and `work.ProbeSpec`.
+   */
   work,
 } from '../features/runs/contracts/index.ts';
 

@@ -2,7 +2,12 @@
 
 // # Testing
 export { simulateFleet } from '../features/fleet/testing/simulate-fleet.ts';
-export type { SimulateOptions, FaultOptions, SimulatedFleet, SimulatedRun } from '../features/fleet/testing/types.ts';
+export type {
+  SimulateOptions,
+  FaultOptions,
+  SimulatedFleet,
+  SimulatedRun,
+} from '../features/fleet/testing/types.ts';
 export {
   replayFlow,
   type ReplayFlowOptions,

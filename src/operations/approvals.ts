@@ -1,8 +1,12 @@
 /**
- * Finds and decides approval requests: messages that a policy holds until a person approves or rejects them. The requests are
- * grouped by flow, the engine that runs a fleet's agents.
+ * Finds and decides approval requests: messages that a policy holds until a person approves or
+ * rejects them. The requests are grouped by flow, the engine that runs a fleet's agents.
  */
-import { type DeliveredDecision, findApproval, openDecider } from '../features/fleet/engine/approvals/approval-store.ts';
+import {
+  type DeliveredDecision,
+  findApproval,
+  openDecider,
+} from '../features/fleet/engine/approvals/approval-store.ts';
 import { ProblemError, unwrap } from '../platform/problem.ts';
 import type { Deployment } from './deployment.ts';
 import type { StoredApprovals, Signer } from './types.ts';
@@ -19,10 +23,14 @@ export function isApprovalId(word: string): boolean {
 }
 
 /**
- * Finds the undecided approval requests with these ids, or all of them if `ids` is empty. Throws if an id is unknown. `withData`
- * also loads large payloads.
+ * Finds the undecided approval requests with these ids, or all of them if `ids` is empty. Throws if
+ * an id is unknown. `withData` also loads large payloads.
  */
-export async function findApprovals(deployment: Deployment, ids: readonly string[], withData: boolean): Promise<StoredApprovals> {
+export async function findApprovals(
+  deployment: Deployment,
+  ids: readonly string[],
+  withData: boolean,
+): Promise<StoredApprovals> {
   const other = ids.find((word) => !isApprovalId(word));
   if (other !== undefined) {
     throw new ProblemError({
@@ -38,7 +46,10 @@ export async function findApprovals(deployment: Deployment, ids: readonly string
 }
 
 /** Keeps only the undecided requests that `isWanted` selects. */
-export function filterApprovals(stored: StoredApprovals, isWanted: (id: string) => boolean): StoredApprovals {
+export function filterApprovals(
+  stored: StoredApprovals,
+  isWanted: (id: string) => boolean,
+): StoredApprovals {
   const flows = stored.flows.map((flow) => ({
     ...flow,
     records: flow.records.filter(({ id, decision }) => decision === null && isWanted(id)),
@@ -47,25 +58,47 @@ export function filterApprovals(stored: StoredApprovals, isWanted: (id: string) 
 }
 
 /**
- * Approves or rejects all of the requests, oldest first, and signs each decision with the operator's `key`. Resolves once every
- * decision is durable.
+ * Approves or rejects all of the requests, oldest first, and signs each decision with the
+ * operator's `key`. Resolves once every decision is durable.
  */
 export async function decideApprovals(
   { flows, signers }: StoredApprovals,
   decision: 'approve' | 'reject',
-  { comment, tellUser = false, key, person }: Signer & { readonly comment: string; readonly tellUser?: boolean },
+  {
+    comment,
+    tellUser = false,
+    key,
+    person,
+  }: Signer & { readonly comment: string; readonly tellUser?: boolean },
 ): Promise<DecidedApproval[]> {
-  const options = { comment: comment.toWellFormed(), tellUser, key, ...(person === undefined ? {} : { person }) };
+  const options = {
+    comment: comment.toWellFormed(),
+    tellUser,
+    key,
+    ...(person === undefined ? {} : { person }),
+  };
   const decide = unwrap(openDecider(await signers(), decision, options));
   const requests = flows.flatMap((flow) => flow.records.map((record) => ({ flow, record })));
   const done: DecidedApproval[] = [];
   for (const { flow, record } of requests.toSorted((a, b) => a.record.at - b.record.at)) {
     const decided = await decide(flow, record);
     if (!decided.ok) {
-      const earlier = done.length === 0 ? [] : [`the decision was recorded for ${done.map(({ id }) => id).join(', ')}`];
-      throw new ProblemError({ ...decided.problem, details: [...decided.problem.details, ...earlier] });
+      const earlier =
+        done.length === 0
+          ? []
+          : [`the decision was recorded for ${done.map(({ id }) => id).join(', ')}`];
+      throw new ProblemError({
+        ...decided.problem,
+        details: [...decided.problem.details, ...earlier],
+      });
     }
-    done.push({ id: record.id, fleet: flow.name, type: record.message.type, hash: record.hash, ...decided.value });
+    done.push({
+      id: record.id,
+      fleet: flow.name,
+      type: record.message.type,
+      hash: record.hash,
+      ...decided.value,
+    });
   }
   return done;
 }

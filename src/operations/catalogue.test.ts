@@ -1,5 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { buildAsyncApi, compareVersions, type Contract, defineContract } from '../core/protocol/index.ts';
+import {
+  buildAsyncApi,
+  compareVersions,
+  type Contract,
+  defineContract,
+} from '../core/protocol/index.ts';
 import * as ofFleets from '../features/fleet/contracts/index.ts';
 import { work } from '../features/runs/contracts/index.ts';
 import { builtInContracts } from './catalogue.ts';
@@ -11,8 +16,13 @@ const registry = builtInContracts();
 const contracts = registry.list();
 
 it('every built-in contract passes the checks of defineContract', () => {
-  const exported = Object.values({ ...all, ...ofFleets, work }).flatMap((module) => Object.values(module));
-  const builtIn = new Set([...contracts, ...exported.filter((value) => typeof value?.explain === 'function')]);
+  const exported = Object.values({ ...all, ...ofFleets, work }).flatMap((module) =>
+    Object.values(module),
+  );
+  const builtIn = new Set([
+    ...contracts,
+    ...exported.filter((value) => typeof value?.explain === 'function'),
+  ]);
   for (const {
     type,
     schema,
@@ -30,7 +40,19 @@ it('every built-in contract passes the checks of defineContract', () => {
     p95,
   } of builtIn) {
     const idempotency = idempotencyField ?? undefined;
-    const terms = { minor, durability, journal, signing, risk, orderingKey, idempotency, ttlMin, ttlMax, p50, p95 };
+    const terms = {
+      minor,
+      durability,
+      journal,
+      signing,
+      risk,
+      orderingKey,
+      idempotency,
+      ttlMin,
+      ttlMax,
+      p50,
+      p95,
+    };
     expect(defineContract(type, schema, terms).hash).toBe(hash);
   }
 });
@@ -198,19 +220,33 @@ describe('the catalogue', () => {
   it('forbids additional properties in every object that a contract describes', () => {
     const open = (schema: unknown, path: string): string[] => {
       if (typeof schema !== 'object' || schema === null) return [];
-      const { properties, additionalProperties } = schema as { properties?: object; additionalProperties?: unknown };
+      const { properties, additionalProperties } = schema as {
+        properties?: object;
+        additionalProperties?: unknown;
+      };
       const here = properties !== undefined && additionalProperties !== false ? [path] : [];
-      return [...here, ...Object.entries(schema).flatMap(([key, each]) => open(each, `${path}/${key}`))];
+      return [
+        ...here,
+        ...Object.entries(schema).flatMap(([key, each]) => open(each, `${path}/${key}`)),
+      ];
     };
     for (const { type, schema } of contracts) expect(open(schema, type)).toEqual([]);
   });
 
   it('lets a contract gain an optional field without a new version, and never lose a required one', () => {
     // A sample, without those of long texts: they are of the same few forms.
-    const few = contracts.filter(({ domain }) => domain !== 'memory').filter((_, i) => i % tiered(24, 3) === 2);
+    const few = contracts
+      .filter(({ domain }) => domain !== 'memory')
+      .filter((_, i) => i % tiered(24, 3) === 2);
     for (const { type, schema, ...terms } of few) {
-      const { properties, required = [] } = schema as unknown as { properties: Record<string, object>; required?: string[] };
-      const grown = { ...schema, properties: { ...properties, added_later: { type: 'string', maxLength: 8 } } };
+      const { properties, required = [] } = schema as unknown as {
+        properties: Record<string, object>;
+        required?: string[];
+      };
+      const grown = {
+        ...schema,
+        properties: { ...properties, added_later: { type: 'string', maxLength: 8 } },
+      };
       expect(compareVersions({ schema, terms }, { schema: grown, terms }).bump, type).toBe('minor');
       const [lost] = required;
       if (lost === undefined) continue;
@@ -224,18 +260,27 @@ describe('the catalogue', () => {
 });
 
 describe('built-in messages', () => {
-  const accepted = (contract: Contract, data: unknown): void => expect(contract.explain(data)).toEqual([]);
+  const accepted = (contract: Contract, data: unknown): void =>
+    expect(contract.explain(data)).toEqual([]);
 
   it('system messages are found by both spellings of their older names', () => {
-    expect(system.resolveAlias('system.halt.intent')).toEqual({ type: 'system.intent.halt.v1', about: null });
-    expect(system.resolveAlias('system.resume.intent')).toEqual({ type: 'system.intent.resume.v1', about: null });
+    expect(system.resolveAlias('system.halt.intent')).toEqual({
+      type: 'system.intent.halt.v1',
+      about: null,
+    });
+    expect(system.resolveAlias('system.resume.intent')).toEqual({
+      type: 'system.intent.resume.v1',
+      about: null,
+    });
     for (const name of ['audit.event.order', 'order.audit']) {
       expect(system.resolveAlias(name)).toEqual({ type: 'system.audit.entry.v1', about: 'order' });
     }
     for (const name of ['dlq.order', 'order.dlq']) {
       expect(system.resolveAlias(name)).toEqual({ type: 'system.dlq.letter.v1', about: 'order' });
     }
-    for (const name of ['order', 'dlq.', '.audit', 'audit.event.a.b', 'toString']) expect(system.resolveAlias(name)).toBeNull();
+    for (const name of ['order', 'dlq.', '.audit', 'audit.event.a.b', 'toString']) {
+      expect(system.resolveAlias(name)).toBeNull();
+    }
     for (const { type } of contracts) {
       for (const alias of system.contractAliases(type)) {
         expect(system.resolveAlias(alias.replace('<agent>', 'x'))?.type).toBe(type);
@@ -274,17 +319,30 @@ describe('the AsyncAPI document', () => {
   const document = buildAsyncApi(builtInContracts(), info);
 
   it('has what version 3.1 requires, and a payload schema for every message', () => {
-    expect(document).toMatchObject({ asyncapi: '3.1.0', info: { title: 'Skein', version: '1.2.3' } });
-    expect(Object.keys(document.components.messages)).toEqual(contracts.map(({ type }) => type).toSorted());
+    expect(document).toMatchObject({
+      asyncapi: '3.1.0',
+      info: { title: 'Skein', version: '1.2.3' },
+    });
+    expect(Object.keys(document.components.messages)).toEqual(
+      contracts.map(({ type }) => type).toSorted(),
+    );
     for (const [type, message] of Object.entries(document.components.messages)) {
       expect(message).toMatchObject({
         name: type,
-        payload: { schemaFormat: expect.stringContaining('2020-12'), schema: { $ref: `#/components/schemas/${type}` } },
+        payload: {
+          schemaFormat: expect.stringContaining('2020-12'),
+          schema: { $ref: `#/components/schemas/${type}` },
+        },
       });
       const channel = document.channels[type] as { address: string; parameters: object };
-      expect([...channel.address.matchAll(/\{(\w+)\}/g)].map(([, name]) => name)).toEqual(Object.keys(channel.parameters));
+      expect([...channel.address.matchAll(/\{(\w+)\}/g)].map(([, name]) => name)).toEqual(
+        Object.keys(channel.parameters),
+      );
       for (const action of ['send', 'receive']) {
-        expect(document.operations[`${action}.${type}`]).toMatchObject({ action, channel: { $ref: `#/channels/${type}` } });
+        expect(document.operations[`${action}.${type}`]).toMatchObject({
+          action,
+          channel: { $ref: `#/channels/${type}` },
+        });
       }
     }
     expect(document.components.schemas['order.intent.route.v2']).toEqual(
@@ -305,7 +363,10 @@ describe('the AsyncAPI document', () => {
       const found = reference
         .slice(2)
         .split('/')
-        .reduce<unknown>((at, name) => (at as Record<string, unknown> | undefined)?.[name], document);
+        .reduce<unknown>(
+          (at, name) => (at as Record<string, unknown> | undefined)?.[name],
+          document,
+        );
       expect(found, reference).toBeDefined();
     }
     for (const group of Object.values(document.components)) {

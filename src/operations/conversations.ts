@@ -1,6 +1,6 @@
 /**
- * An end user's conversations. A conversation is what one agent has received from the user under one ordering key, or without
- * any, and each of those messages is a turn.
+ * An end user's conversations. A conversation is what one agent has received from the user under
+ * one ordering key, or without any, and each of those messages is a turn.
  */
 import { SkeinError } from '../core/kernel/index.ts';
 import { truncateAfter } from '../core/kernel/truncate.ts';
@@ -43,7 +43,10 @@ export interface ConversationTurn extends Pick<FleetMessage, 'id' | 'state' | 'a
   readonly question: Said | null;
   readonly answer: Said | null;
   readonly cost: Cost;
-  /** Its model calls, other steps and approvals, in order. `id` is that of the event in the message's timeline. */
+  /**
+   * Its model calls, other steps and approvals, in order. `id` is that of the event in the
+   * message's timeline.
+   */
   readonly steps: readonly (Pick<TimelineEvent, 'id' | 'name' | 'status' | 'detail' | 'cost'> & {
     readonly kind: 'model' | 'step' | 'approval';
     readonly hasPrompt?: boolean;
@@ -58,7 +61,12 @@ export async function listConversations(
   waitMs: number,
 ): Promise<{ readonly items: readonly ConversationSummary[]; readonly notes: readonly string[] }> {
   const { readMessageData } = await import('../features/fleet/inspect/payloads.ts');
-  const { items, next, notes } = await searchMessages(deployment, fleet, { user }, { limit: LISTED_MESSAGES_MAX, waitMs });
+  const { items, next, notes } = await searchMessages(
+    deployment,
+    fleet,
+    { user },
+    { limit: LISTED_MESSAGES_MAX, waitMs },
+  );
   const own = items.filter(({ agent }) => !isSystemAgent(agent)).map(withoutEmptyKey);
   const groups = [...Map.groupBy(own, ({ agent, key }) => JSON.stringify([agent, key])).values()];
   const { source, outline } = await requireFleet(deployment, fleet);
@@ -69,21 +77,35 @@ export async function listConversations(
     const { at } = group[0]!;
     const found = data.get(shown.id);
     const title = found && (textOf(found.data) ?? previewData(shown, found));
-    return { agent, key, title: title === undefined ? null : truncateAfter(title, 200), turns: group.length, state, at };
+    return {
+      agent,
+      key,
+      title: title === undefined ? null : truncateAfter(title, 200),
+      turns: group.length,
+      state,
+      at,
+    };
   };
-  const limited = next === null ? [] : [`Only the user's newest ${LISTED_MESSAGES_MAX} messages are grouped into conversations.`];
+  const limited =
+    next === null
+      ? []
+      : [`Only the user's newest ${LISTED_MESSAGES_MAX} messages are grouped into conversations.`];
   return { items: groups.map(summarize), notes: [...notes, ...limited] };
 }
 
 /**
- * The message that stands for a conversation, whose messages are given newest first. It is the newest dead letter, or else the
- * newest message that is unfinished or is the last and did not complete, or else the first that completed.
+ * The message that stands for a conversation, whose messages are given newest first. It is the
+ * newest dead letter, or else the newest message that is unfinished or is the last and did not
+ * complete, or else the first that completed.
  */
 function headline(messages: readonly FleetMessage[]): FleetMessage {
-  const isUnfinished = ({ state }: FleetMessage): boolean => !['completed', 'failed', 'cancelled'].includes(state);
+  const isUnfinished = ({ state }: FleetMessage): boolean =>
+    !['completed', 'failed', 'cancelled'].includes(state);
   return (
     messages.find(({ deadLetter }) => deadLetter !== null) ??
-    messages.find((message, i) => isUnfinished(message) || (i === 0 && message.state !== 'completed')) ??
+    messages.find(
+      (message, i) => isUnfinished(message) || (i === 0 && message.state !== 'completed'),
+    ) ??
     messages.findLast(({ state }) => state === 'completed')!
   );
 }
@@ -97,7 +119,9 @@ export async function readTurns(
 ): Promise<Omit<MessagePage, 'items'> & { readonly items: readonly ConversationTurn[] }> {
   const page = await searchMessages(deployment, fleet, conversation, options);
   const items: ConversationTurn[] = [];
-  for (const message of page.items.map(withoutEmptyKey).filter(({ key }) => key === (conversation.key ?? null))) {
+  for (const message of page.items
+    .map(withoutEmptyKey)
+    .filter(({ key }) => key === (conversation.key ?? null))) {
     items.push(await readTurn(deployment, message));
   }
   return { ...page, items };
@@ -115,26 +139,46 @@ async function readTurn(deployment: Deployment, message: FleetMessage): Promise<
   const load = async (event: TimelineEvent | undefined): Promise<ListedData> => {
     if (event?.value == null) return { data: undefined, isLarge: false };
     const { stored } = event.value;
-    if ((referencedBlob(stored)?.bytes ?? 0) > LOADED_BYTES_MAX) return inlineData(stored, timeline!.encrypted);
+    if ((referencedBlob(stored)?.bytes ?? 0) > LOADED_BYTES_MAX) {
+      return inlineData(stored, timeline!.encrypted);
+    }
     const shown = await loadValue(event.value, timeline!.encrypted);
     return { data: shown.state === 'shown' ? shown.json : undefined, isLarge: false };
   };
   const own = events.filter((one) => one.message === id && one.agent === agent);
   const input = events.find((one) => one.id === id);
-  const [data, result] = await Promise.all([load(input), load(own.findLast(({ kind }) => kind === 'attempt'))]);
-  // A handler without a result may have streamed its answer, which is then that of its last model call.
-  const lastCall = state === 'completed' && result.data == null ? own.findLast(({ model }) => model !== undefined) : undefined;
-  const { content, output } = Object((await load(lastCall)).data) as Readonly<Record<string, unknown>>;
-  const streamed = modelParts(content ?? output).flatMap((part) => (part.type === 'text' ? [part.text] : []));
+  const [data, result] = await Promise.all([
+    load(input),
+    load(own.findLast(({ kind }) => kind === 'attempt')),
+  ]);
+  // A handler without a result may have streamed its answer, which is then that of its last model
+  // call.
+  const lastCall =
+    state === 'completed' && result.data == null
+      ? own.findLast(({ model }) => model !== undefined)
+      : undefined;
+  const { content, output } = Object((await load(lastCall)).data) as Readonly<
+    Record<string, unknown>
+  >;
+  const streamed = modelParts(content ?? output).flatMap((part) =>
+    part.type === 'text' ? [part.text] : [],
+  );
   // A tool's approval belongs to the message with which the handler asked for it.
   const calls = new Set(own.map((one) => one.id));
-  const asked = new Set(events.flatMap((one) => (calls.has(one.parent ?? '') && one.kind === 'message' ? [one.id] : [])));
+  const asked = new Set(
+    events.flatMap((one) =>
+      calls.has(one.parent ?? '') && one.kind === 'message' ? [one.id] : [],
+    ),
+  );
   const isShown = (one: TimelineEvent): boolean =>
     one.kind === 'approval'
       ? one.status !== 'decided' && (one.message === id || asked.has(one.message))
       : one.kind === 'step' && calls.has(one.id) && one.name !== '';
-  const costs = own.flatMap(({ kind, cost }) => (kind === 'attempt' && cost !== undefined ? [cost] : []));
-  const total = (field: 'tokens' | 'usd'): number => costs.reduce((sum, cost) => sum + cost[field], 0);
+  const costs = own.flatMap(({ kind, cost }) =>
+    kind === 'attempt' && cost !== undefined ? [cost] : [],
+  );
+  const total = (field: 'tokens' | 'usd'): number =>
+    costs.reduce((sum, cost) => sum + cost[field], 0);
   return {
     id,
     state,
@@ -142,17 +186,22 @@ async function readTurn(deployment: Deployment, message: FleetMessage): Promise<
     error,
     sender: input?.agent ?? null,
     question: toSaid(message, data),
-    answer: toSaid(message, streamed.length === 0 ? result : { data: streamed.join(''), isLarge: false }),
+    answer: toSaid(
+      message,
+      streamed.length === 0 ? result : { data: streamed.join(''), isLarge: false },
+    ),
     cost: { tokens: total('tokens'), usd: Math.round(total('usd') * 1e9) / 1e9 },
-    steps: events.filter(isShown).map(({ id: event, kind, name, status, detail, cost, model, input: prompt }) => ({
-      id: event,
-      kind: kind === 'approval' ? kind : model === undefined ? 'step' : 'model',
-      name: model?.name ?? name,
-      status,
-      detail,
-      ...(cost && { cost }),
-      ...(model && { hasPrompt: prompt !== undefined }),
-    })),
+    steps: events
+      .filter(isShown)
+      .map(({ id: event, kind, name, status, detail, cost, model, input: prompt }) => ({
+        id: event,
+        kind: kind === 'approval' ? kind : model === undefined ? 'step' : 'model',
+        name: model?.name ?? name,
+        status,
+        detail,
+        ...(cost && { cost }),
+        ...(model && { hasPrompt: prompt !== undefined }),
+      })),
   };
 }
 
@@ -169,6 +218,7 @@ function toSaid(message: FleetMessage, found: ListedData): Said | null {
 
 /** The value if it is a text, or else its field `text`. */
 function textOf(value: unknown): string | undefined {
-  const text = typeof value === 'string' ? value : (Object(value) as { readonly text?: unknown }).text;
+  const text =
+    typeof value === 'string' ? value : (Object(value) as { readonly text?: unknown }).text;
   return typeof text === 'string' && text !== '' ? text : undefined;
 }

@@ -1,8 +1,10 @@
 /**
- * `Deployment` abstracts where a fleet's state is kept: a state directory or a PostgreSQL database. Every operating command is a
- * function over this interface, so it behaves the same in both. `test/operations/conformance.ts` tests both implementations.
+ * `Deployment` abstracts where a fleet's state is kept: a state directory or a PostgreSQL database.
+ * Every operating command is a function over this interface, so it behaves the same in both.
+ * `test/operations/conformance.ts` tests both implementations.
  *
- * A method rejects with `ProblemError` for an expected failure, and with `SkeinError` if the storage cannot be reached.
+ * A method rejects with `ProblemError` for an expected failure, and with `SkeinError` if the
+ * storage cannot be reached.
  */
 import type { HaltAuthority } from '../core/protocol/index.ts';
 import type {
@@ -14,12 +16,25 @@ import type {
   StoredOutline,
 } from '../features/fleet/index.ts';
 import type { CanaryDecisionEffect, FlowSnapshot } from '../features/fleet/engine/index.ts';
-import type { HaltRequest, HaltRow, OperatorsReport, Outcome, PolicyFiles, Problem } from '../platform/index.ts';
+import type {
+  HaltRequest,
+  HaltRow,
+  OperatorsReport,
+  Outcome,
+  PolicyFiles,
+  Problem,
+} from '../platform/index.ts';
 import type { RecordedDecision, ResumeReport } from '../platform/index.ts';
 import type { Health } from './attention.ts';
 import type { BackupOptions, BackupReport, RestoreOptions, RestoreReport } from './backup/index.ts';
 import type { LetterQuery, LetterStores } from './dead-letters.ts';
-import type { EntryProofReport, LedgerSource, Period, Postmortem, PrunedHost } from './ledger/index.ts';
+import type {
+  EntryProofReport,
+  LedgerSource,
+  Period,
+  Postmortem,
+  PrunedHost,
+} from './ledger/index.ts';
 import type { Metrics } from './metrics.ts';
 import type { Runs } from './repo/index.ts';
 import type { SpendingRange, SpendingSheet } from './spending-sources.ts';
@@ -48,8 +63,8 @@ export interface DirectoryDeployment extends Storage {
 }
 
 /**
- * One fleet of a cluster. It connects on first use. All fleets in a database share their halts, operators and policy, so changing
- * those here affects them all.
+ * One fleet of a cluster. It connects on first use. All fleets in a database share their halts,
+ * operators and policy, so changing those here affects them all.
  */
 export interface PostgresDeployment extends Storage {
   readonly kind: 'postgres';
@@ -65,8 +80,8 @@ export interface PostgresDeployment extends Storage {
 }
 
 /**
- * The operations that both kinds of deployment offer. A `subject` is the user's name for a run, a fleet or a host; null means
- * all.
+ * The operations that both kinds of deployment offer. A `subject` is the user's name for a run, a
+ * fleet or a host; null means all.
  */
 interface Storage {
   readonly halts: HaltControl;
@@ -76,16 +91,24 @@ interface Storage {
   /** The records of what was spent, for `readSpending`. */
   spending(range: SpendingRange): Promise<SpendingSheet>;
   flows(): Promise<Flows>;
-  /** Returns null if `subject` names no fleet or flow, in which case it may name a run or a task. */
+  /**
+   * Returns null if `subject` names no fleet or flow, in which case it may name a run or a task.
+   */
   flowLogs(subject: string | null): Promise<FlowLogs | null>;
   /** Returns null if there is no such fleet or flow. */
   fleet(name: string): Promise<StoredFleet | null>;
-  /** The approval requests. `isShown` selects, by id, the requests whose full payload the caller will need. */
+  /**
+   * The approval requests. `isShown` selects, by id, the requests whose full payload the caller
+   * will need.
+   */
   approvals(isShown: (id: string) => boolean): Promise<StoredApprovals>;
   deadLetters(query: LetterQuery): Promise<LetterStores>;
   ledgers(): Promise<LedgerSource[]>;
   verify(request: VerifyRequest): Promise<Verification>;
-  /** Records that the signed checkpoints in this text are being saved, so that no retention deletes what verifies them. */
+  /**
+   * Records that the signed checkpoints in this text are being saved, so that no retention deletes
+   * what verifies them.
+   */
   keepCheckpoints(text: string): Promise<void>;
   /** Returns a Merkle inclusion proof for one ledger entry. */
   prove(ledger: string | null, index: number): Promise<EntryProofReport>;
@@ -93,8 +116,8 @@ interface Storage {
   postmortem(subject: string | null, period: Period): Promise<Postmortem>;
   prune(request: PruneRequest): Promise<readonly PrunedHost[]>;
   /**
-   * Calls `use` with the stored policy. With `mayCreate`, a database in which no fleet has run yet is initialized, instead of
-   * being reported as a mistyped URL.
+   * Calls `use` with the stored policy. With `mayCreate`, a database in which no fleet has run yet
+   * is initialized, instead of being reported as a mistyped URL.
    */
   withPolicy<T>(use: (policy: StoredPolicy) => Promise<T>, mayCreate?: boolean): Promise<T>;
   backUp(options: Omit<BackupOptions, 'home'>): Promise<BackupReport>;
@@ -107,23 +130,26 @@ export interface HaltControl {
   /** The active halts, most severe first. Writes nothing. */
   active(): Promise<readonly HaltRow[]>;
   /**
-   * Lists the halts. In a cluster, a halt may exist only in the node's state directory, and is then marked `local`. Unless
-   * `keepsLocal` is set, such halts are first copied to the cluster, which gives them new ids.
+   * Lists the halts. In a cluster, a halt may exist only in the node's state directory, and is then
+   * marked `local`. Unless `keepsLocal` is set, such halts are first copied to the cluster, which
+   * gives them new ids.
    */
   list(keepsLocal?: boolean): Promise<readonly (HaltRow & { readonly local?: true })[]>;
   resume(ids: readonly string[], reason: string, signer: Signer): Promise<readonly ResumeReport[]>;
   /** What a halt of the scope would reach, and what it would take to resume. Changes nothing. */
   plan(scope: string): Promise<HaltPlan>;
   /**
-   * Lists the operators who may halt and resume. `key` is the path of an operator's key file, or null for the state directory's
-   * key.
+   * Lists the operators who may halt and resume. `key` is the path of an operator's key file, or
+   * null for the state directory's key.
    */
   operators(key: string | null): Promise<OperatorsReport>;
   setOperators(authority: HaltAuthority, key: string | null): Promise<OperatorsReport>;
 }
 
 export interface Flows {
-  /** The fleets and flows. A clustered fleet has no single process, and lists its `nodes` instead. */
+  /**
+   * The fleets and flows. A clustered fleet has no single process, and lists its `nodes` instead.
+   */
   readonly flows: readonly (FlowSnapshot & { readonly nodes?: readonly string[] })[];
   readonly unreadable: readonly string[];
   /** Promotes or rolls back the canary version (`edition`) of an agent. */
@@ -145,7 +171,10 @@ export interface FlowLogs {
 export interface FlowLedger {
   readonly fleet: string;
   readonly partition?: string;
-  read(from: number, count: number): Promise<{ readonly length: number; readonly decisions: readonly RecordedDecision[] }>;
+  read(
+    from: number,
+    count: number,
+  ): Promise<{ readonly length: number; readonly decisions: readonly RecordedDecision[] }>;
 }
 
 /** What a fleet or flow has committed, whether it runs or not. */
@@ -154,13 +183,19 @@ export interface StoredFleet {
   readonly outline: StoredOutline;
   overview(): Promise<FleetOverview>;
   vitals(isRunning: boolean): Promise<FleetVitals>;
-  /** Pauses, resumes or deletes a schedule: through the fleet if it runs, and otherwise in its store. */
+  /**
+   * Pauses, resumes or deletes a schedule: through the fleet if it runs, and otherwise in its
+   * store.
+   */
   changeSchedule(request: ActionRequest): Promise<unknown>;
 }
 
 export interface StoredPolicy {
   /** The policy's files. For a cluster, they are a temporary copy. */
   readonly files: PolicyFiles;
-  /** Uploads the changes in `files` to the cluster. Resolves with null on success, or if there is no cluster. */
+  /**
+   * Uploads the changes in `files` to the cluster. Resolves with null on success, or if there is no
+   * cluster.
+   */
   readonly share: () => Promise<Problem | null>;
 }

@@ -1,6 +1,7 @@
 /**
- * Opens deployments. A deployment is a state directory, or a fleet in PostgreSQL. `withDeployment` opens one for the duration of
- * a command, and `Deployments` holds all that a server covers. The cluster code is loaded only when needed.
+ * Opens deployments. A deployment is a state directory, or a fleet in PostgreSQL. `withDeployment`
+ * opens one for the duration of a command, and `Deployments` holds all that a server covers. The
+ * cluster code is loaded only when needed.
  */
 import { existsSync } from 'node:fs';
 import { SkeinError } from '../core/kernel/index.ts';
@@ -13,13 +14,15 @@ import { findCluster, fleetsWithNode, type Location, openDirectory, namesRun } f
 import { Resources } from './resources.ts';
 import type { Target } from './targets.ts';
 
-const RESTART_MS = 2_000; // how long to wait for a stopped fleet, so that a reload of `skein up --watch` does not fail a request
+// How long to wait for a stopped fleet, so that a reload of `skein up --watch` does not fail a
+// request.
+const RESTART_MS = 2_000;
 const RECONNECT_MS = 5_000;
 const FLEET_NAME = /^[a-z0-9-]{1,100}$/;
 
 /**
- * Opens the deployment that `target` belongs to, runs `use` on it, and closes it. A failure of the cluster becomes a
- * `ProblemError`, which the CLI shows to the user.
+ * Opens the deployment that `target` belongs to, runs `use` on it, and closes it. A failure of the
+ * cluster becomes a `ProblemError`, which the CLI shows to the user.
  * Without a cluster, the state directory is always used.
  */
 export async function withDeployment<T>(
@@ -41,10 +44,14 @@ export async function withDeployment<T>(
   }
 }
 
-function clusterOfTarget(location: Location, { reach, fleet }: Target): ConnectClusterOptions | null {
+function clusterOfTarget(
+  location: Location,
+  { reach, fleet }: Target,
+): ConnectClusterOptions | null {
   if (reach === 'directory') return null;
   if (reach === 'fleet') return findCluster(location, fleet ?? null);
-  // Any fleet that has a node in this state directory leads to the database, since they all share one.
+  // Any fleet that has a node in this state directory leads to the database, since they all share
+  // one.
   return findCluster(location, fleetsWithNode(location)[0] ?? null);
 }
 
@@ -57,14 +64,24 @@ async function openLocal(location: Location, target: Target): Promise<DirectoryD
       next: 'pass --store, or leave out --fleet',
     });
   }
-  if (target.withoutRuns === true) return directoryDeployment(location, unwrap(locateHome(location)));
+  if (target.withoutRuns === true) {
+    return directoryDeployment(location, unwrap(locateHome(location)));
+  }
   const runs = unwrap(await openDirectory(location, namesRun(subject)));
   return directoryDeployment(location, runs.home, { runs });
 }
 
-function clusterProblem({ code, message }: SkeinError, { reach }: Target, isConnected: boolean): Error {
+function clusterProblem(
+  { code, message }: SkeinError,
+  { reach }: Target,
+  isConnected: boolean,
+): Error {
   if (code === 'invalid-option') {
-    return new ProblemError({ kind: 'usage', what: message, next: reach === 'fleet' ? '' : 'skein doctor' });
+    return new ProblemError({
+      kind: 'usage',
+      what: message,
+      next: reach === 'fleet' ? '' : 'skein doctor',
+    });
   }
   return isConnected
     ? new ProblemError({ kind: 'refused', what: message, next: '' })
@@ -72,8 +89,8 @@ function clusterProblem({ code, message }: SkeinError, { reach }: Target, isConn
 }
 
 /**
- * All deployments that a server covers: a state directory and the fleets of its cluster. Connections are opened on first use, and
- * shared between requests.
+ * All deployments that a server covers: a state directory and the fleets of its cluster.
+ * Connections are opened on first use, and shared between requests.
  */
 export class Deployments {
   readonly location: Location;
@@ -88,25 +105,35 @@ export class Deployments {
   }
 
   /**
-   * The state directory as a deployment. `moved` names the fleets that now live in the cluster, whose old local stores must be
-   * ignored.
+   * The state directory as a deployment. `moved` names the fleets that now live in the cluster,
+   * whose old local stores must be ignored.
    */
   directory(moved: readonly string[] = []): DirectoryDeployment {
     return directoryDeployment(this.location, this.#home, { moved });
   }
 
-  /** The fleets of the configured database, or else those that have a node in this state directory. */
+  /**
+   * The fleets of the configured database, or else those that have a node in this state directory.
+   */
   async clusterFleets(): Promise<readonly string[]> {
     const { store, security = {} } = this.location.cluster ?? {};
     if (store === undefined) return fleetsWithNode(this.location);
     const { openDatabase, storedFleets } = await import('../features/fleet/index.ts');
-    const database = await this.#resources.get('database', () => openDatabase(store, security, { connections: 1 }));
+    const database = await this.#resources.get('database', () =>
+      openDatabase(store, security, { connections: 1 }),
+    );
     return (await storedFleets(database)).map(({ name }) => name);
   }
 
-  /** Opens the named fleet of the cluster or, if no name is given, any of its fleets. Returns null if there is no such fleet. */
+  /**
+   * Opens the named fleet of the cluster or, if no name is given, any of its fleets. Returns null
+   * if there is no such fleet.
+   */
   async cluster(fleet?: string): Promise<PostgresDeployment | null> {
-    const cached = fleet === undefined ? undefined : this.#resources.find<PostgresDeployment>(`cluster ${fleet}`);
+    const cached =
+      fleet === undefined
+        ? undefined
+        : this.#resources.find<PostgresDeployment>(`cluster ${fleet}`);
     if (cached !== undefined) return cached;
     const address = await this.#clusterAddress(fleet);
     if (address === null) return null;
@@ -118,18 +145,21 @@ export class Deployments {
   }
 
   /**
-   * The deployment that has this fleet. A cluster takes precedence over a local store of the same name, because that store may be
-   * left over from importing the fleet into the cluster.
+   * The deployment that has this fleet. A cluster takes precedence over a local store of the same
+   * name, because that store may be left over from importing the fleet into the cluster.
    */
   async forFleet(fleet?: string): Promise<Deployment> {
     return (await this.cluster(fleet)) ?? this.directory();
   }
 
   /**
-   * Calls `visit` for each fleet of the cluster and for the state directory. A failure goes to `onError`, and does not stop the
-   * other visits.
+   * Calls `visit` for each fleet of the cluster and for the state directory. A failure goes to
+   * `onError`, and does not stop the other visits.
    */
-  async visit(visit: (deployment: Deployment) => Promise<void>, onError: (place: string, error: unknown) => void): Promise<void> {
+  async visit(
+    visit: (deployment: Deployment) => Promise<void>,
+    onError: (place: string, error: unknown) => void,
+  ): Promise<void> {
     const reportClusterError = (error: unknown): never[] => {
       onError('the cluster', error);
       return [];
@@ -142,22 +172,25 @@ export class Deployments {
   }
 
   /**
-   * Connects to a running fleet, embedded or clustered. Throws `SkeinError`: `not-found` if it is unknown, `not-running` if it is
-   * stopped.
+   * Connects to a running fleet, embedded or clustered. Throws `SkeinError`: `not-found` if it is
+   * unknown, `not-running` if it is stopped.
    */
   async running(name: string): Promise<FleetConnection> {
     const cached = this.#localConnections.get(name);
     // A cluster node may keep answering after its fleet has stopped, so it is looked up each time.
     const isEmbeddedInThisProcess = cached?.isCurrent() === true && cached.fleet.node === undefined;
     if (isEmbeddedInThisProcess) return cached;
-    const notFoundError = (): SkeinError => new SkeinError('not-found', `there is no fleet "${name}" in ${this.#home}`);
+    const notFoundError = (): SkeinError =>
+      new SkeinError('not-found', `there is no fleet "${name}" in ${this.#home}`);
     if (!FLEET_NAME.test(name)) throw notFoundError();
     const localConnection = await this.#findRunningLocally(name);
     if (localConnection !== null) return localConnection;
     const address = await this.#clusterAddress(name);
     const { connectToNodes, partitionDirectory } = await import('../features/fleet/index.ts');
     if (address !== null) {
-      const nodes = await this.#resources.get(`nodes ${name}`, () => connectToNodes(address, 0, RECONNECT_MS));
+      const nodes = await this.#resources.get(`nodes ${name}`, () =>
+        connectToNodes(address, 0, RECONNECT_MS),
+      );
       return nodes.connection;
     }
     const hasLocalStore = existsSync(partitionDirectory(this.#home, name, 0));
@@ -181,12 +214,15 @@ export class Deployments {
   }
 
   /**
-   * Connects to a local fleet. The existing connection is reused while the fleet's description is unchanged, so that the
-   * connection's concurrency limit covers all requests.
+   * Connects to a local fleet. The existing connection is reused while the fleet's description is
+   * unchanged, so that the connection's concurrency limit covers all requests.
    */
   async #connectLocally(name: string, waitMs: number): Promise<FleetConnection> {
     // The module is kept, because each `import()` runs the resolve hooks that `skein up` installs.
-    const { connectInHome } = await this.#resources.get('client', () => import('../features/fleet/client/connection.ts'));
+    const { connectInHome } = await this.#resources.get(
+      'client',
+      () => import('../features/fleet/client/connection.ts'),
+    );
     const found = await connectInHome(this.#home, name, waitMs, RECONNECT_MS);
     const cached = this.#localConnections.get(name);
     if (cached !== undefined && isEquivalent(cached, found)) return cached;
@@ -195,15 +231,24 @@ export class Deployments {
   }
 
   async #clusterAddress(wanted: string | undefined): Promise<ConnectClusterOptions | null> {
-    const fleet = (await this.clusterFleets()).find((name) => wanted === undefined || name === wanted);
+    const fleet = (await this.clusterFleets()).find(
+      (name) => wanted === undefined || name === wanted,
+    );
     return fleet === undefined ? null : findCluster(this.location, fleet);
   }
 }
 
 function isEquivalent(a: FleetConnection, b: FleetConnection): boolean {
-  return a.isDirect === b.isDirect && a.isCurrent() === b.isCurrent() && JSON.stringify(a.fleet) === JSON.stringify(b.fleet);
+  return (
+    a.isDirect === b.isDirect &&
+    a.isCurrent() === b.isCurrent() &&
+    JSON.stringify(a.fleet) === JSON.stringify(b.fleet)
+  );
 }
 
-async function openPostgres(location: Location, address: ConnectClusterOptions): Promise<PostgresDeployment> {
+async function openPostgres(
+  location: Location,
+  address: ConnectClusterOptions,
+): Promise<PostgresDeployment> {
   return (await import('./postgres/deployment.ts')).postgresDeployment(location, address);
 }

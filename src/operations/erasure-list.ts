@@ -1,13 +1,19 @@
 /**
- * Exports and applies the list of erasures, which carries them over a restore into empty state directories. It has hashes,
- * times, the ids of memories and messages, and revoked keys, but no user's id and no text.
+ * Exports and applies the list of erasures, which carries them over a restore into empty state
+ * directories. It has hashes, times, the ids of memories and messages, and revoked keys, but no
+ * user's id and no text.
  */
 import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage, SkeinError } from '../core/kernel/index.ts';
 import { connectCluster, openDatabase } from '../features/fleet/cluster/client.ts';
-import { addPendingChats, createErasureLog, mergeRevocations, readLog } from '../features/fleet/cluster/users/erasure-log.ts';
+import {
+  addPendingChats,
+  createErasureLog,
+  mergeRevocations,
+  readLog,
+} from '../features/fleet/cluster/users/erasure-log.ts';
 import {
   addPendingErasures,
   addPendingMemories,
@@ -28,10 +34,23 @@ import { findStoredFleet, storedFleets } from '../features/fleet/cluster/setting
 import type { NodeInfo } from '../features/fleet/cluster/types.ts';
 import { partitionDirectory } from '../features/fleet/names.ts';
 import { askRemoteFleet } from '../features/fleet/users/methods.ts';
-import { formatNote, noteId, readDeletedChats, readErasures } from '../features/fleet/users/erasure-file.ts';
-import { describeAwaitedList, endErasureWait, listAwaitingErasures } from '../features/fleet/users/erasure-wait.ts';
+import {
+  formatNote,
+  noteId,
+  readDeletedChats,
+  readErasures,
+} from '../features/fleet/users/erasure-file.ts';
+import {
+  describeAwaitedList,
+  endErasureWait,
+  listAwaitingErasures,
+} from '../features/fleet/users/erasure-wait.ts';
 import { readLocalRevocations } from '../features/fleet/users/revocations.ts';
-import { askEmbeddedFleet, embeddedOutlines, repeatRevocations } from '../features/fleet/users/stopped.ts';
+import {
+  askEmbeddedFleet,
+  embeddedOutlines,
+  repeatRevocations,
+} from '../features/fleet/users/stopped.ts';
 import type { ChatNote, FleetTask, RevocationNote } from '../features/fleet/users/types.ts';
 import type { Database } from '../runtime/postgres/index.ts';
 import type { ClusterSettings } from './location.ts';
@@ -65,16 +84,22 @@ export interface AppliedErasures {
 }
 
 /**
- * Lists the erasures of the state directory's embedded fleets and nodes, and those in the configured database: of all fleets, or
- * `only` of one. `unreached` says why some may be missing.
+ * Lists the erasures of the state directory's embedded fleets and nodes, and those in the
+ * configured database: of all fleets, or `only` of one. `unreached` says why some may be missing.
  */
 export async function exportErasures(
   home: string,
   cluster: ClusterSettings,
   only: string | null,
 ): Promise<ErasureList & { readonly unreached: readonly string[] }> {
-  const nodes = recordPaths(home).map((path) => ({ fleet: basename(dirname(path)), directory: dirname(path) }));
-  const embedded = embeddedOutlines(home).map(({ name }) => ({ fleet: name, directory: partitionDirectory(home, name, 0) }));
+  const nodes = recordPaths(home).map((path) => ({
+    fleet: basename(dirname(path)),
+    directory: dirname(path),
+  }));
+  const embedded = embeddedOutlines(home).map(({ name }) => ({
+    fleet: name,
+    directory: partitionDirectory(home, name, 0),
+  }));
   const isChosen = ({ fleet }: InFleet<object>): boolean => fleet === (only ?? fleet);
   if (nodes.length + embedded.length === 0 && cluster.store === undefined) {
     throw new SkeinError('not-found', `there is no fleet in ${home}: pass --home or --store`);
@@ -101,7 +126,9 @@ export async function exportErasures(
     if (waiting.includes(fleet)) unreached.push(describeAwaitedList(fleet));
     else parts.push({ embedded: [fleet] });
   }
-  for (const { fleet } of nodes.filter(isChosen)) addMemories(fleet, await erasedInReplicas(home, fleet));
+  for (const { fleet } of nodes.filter(isChosen)) {
+    addMemories(fleet, await erasedInReplicas(home, fleet));
+  }
   if (cluster.store !== undefined) {
     await withDatabase(cluster, async (database) => {
       parts.push({ erasures: (await listErasures(database)).filter(isChosen) });
@@ -109,7 +136,11 @@ export async function exportErasures(
         if (!isChosen({ fleet })) continue;
         const { erasures, chats } = await readLog(database, fleet);
         const revocations = inFleet(fleet, await mergeRevocations(database, fleet, []));
-        parts.push({ erasures: inFleet(fleet, erasures), chats: inFleet(fleet, chats), revocations });
+        parts.push({
+          erasures: inFleet(fleet, erasures),
+          chats: inFleet(fleet, chats),
+          revocations,
+        });
         addMemories(fleet, await erasedInDatabases(cluster, fleet));
       }
     }).catch(report);
@@ -118,7 +149,11 @@ export async function exportErasures(
 }
 
 /** The list with which an operator says that nothing was erased or revoked since the backup. */
-export async function emptyErasureList(home: string, cluster: ClusterSettings, only: string | null): Promise<ErasureList> {
+export async function emptyErasureList(
+  home: string,
+  cluster: ClusterSettings,
+  only: string | null,
+): Promise<ErasureList> {
   if (cluster.store === undefined) return mergeLists([{ embedded: listAwaitingErasures(home) }]);
   const fleets = await withDatabase(cluster, async (database) => {
     const all = only === null ? await storedFleets(database) : [];
@@ -135,7 +170,9 @@ async function erasedInDatabases(cluster: ClusterSettings, fleet: string): Promi
       throw error;
     });
     const { databases, unreached } = await client.stores();
-    const inspections = await Promise.all(databases.map((one) => inspectDatabaseMemory(one, client.fleet, keys)));
+    const inspections = await Promise.all(
+      databases.map((one) => inspectDatabaseMemory(one, client.fleet, keys)),
+    );
     const { erased, problems } = collectErased(inspections.filter((one) => one !== null));
     return {
       erased: [...erased, ...(await readPendingMemories(client.database, fleet))],
@@ -150,11 +187,19 @@ function inFleet<Note>(fleet: string, notes: readonly Note[]): InFleet<Note>[] {
   return notes.map((note) => ({ fleet, ...note }));
 }
 
-/** Of two copies of a note, the longer wins: an erasure that says `common`, or a revocation with its names. */
+/**
+ * Of two copies of a note, the longer wins: an erasure that says `common`, or a revocation with its
+ * names.
+ */
 function mergeLists(parts: readonly Partial<ErasureList>[]): ErasureList {
-  const distinct = <Note extends FleetErasure | InFleet<RevocationNote>>(notes: Note[], id: (note: Note) => string): Note[] => {
+  const distinct = <Note extends FleetErasure | InFleet<RevocationNote>>(
+    notes: Note[],
+    id: (note: Note) => string,
+  ): Note[] => {
     const byLength = notes.toSorted((a, b) => formatNote(a).length - formatNote(b).length);
-    return [...new Map(byLength.map((note) => [`${note.fleet} ${id(note)}`, note])).values()].toSorted((a, b) => a.at - b.at);
+    return [
+      ...new Map(byLength.map((note) => [`${note.fleet} ${id(note)}`, note])).values(),
+    ].toSorted((a, b) => a.at - b.at);
   };
   const erasures = parts.flatMap((part) => part.erasures ?? []);
   const chats = parts.flatMap((part) => part.chats ?? []);
@@ -176,8 +221,8 @@ function mergeLists(parts: readonly Partial<ErasureList>[]): ErasureList {
 }
 
 /**
- * Repeats what the list's fleets, or `only` one of them, have not completed. Unless the list has `gaps`, those that waited for it
- * may then start.
+ * Repeats what the list's fleets, or `only` one of them, have not completed. Unless the list has
+ * `gaps`, those that waited for it may then start.
  */
 export async function applyErasures(
   home: string,
@@ -187,7 +232,9 @@ export async function applyErasures(
 ): Promise<AppliedErasures[]> {
   const results: AppliedErasures[] = [];
   const waiting = cluster.store === undefined ? listAwaitingErasures(home) : [];
-  const listed = [...list.erasures, ...list.chats, ...list.revocations, ...list.clusters].map(({ fleet }) => fleet);
+  const listed = [...list.erasures, ...list.chats, ...list.revocations, ...list.clusters].map(
+    ({ fleet }) => fleet,
+  );
   for (const fleet of new Set([...listed, ...waiting].filter((name) => name === (only ?? name)))) {
     const isOwn = (entry: InFleet<object>): boolean => entry.fleet === fleet;
     const own = {
@@ -196,11 +243,17 @@ export async function applyErasures(
       revocations: list.revocations.filter(isOwn),
     };
     const memories = list.clusters.filter(isOwn).flatMap((entry) => entry.memories);
-    const isComplete = list.gaps.length === 0 && (listed.includes(fleet) || list.embedded.includes(fleet));
+    const isComplete =
+      list.gaps.length === 0 && (listed.includes(fleet) || list.embedded.includes(fleet));
     const apply = async (): Promise<string[] | null> => {
       const remaining = await applyToFleet(home, cluster, fleet, own, memories);
       if (!waiting.includes(fleet)) return remaining;
-      if (!isComplete) return [...(remaining ?? []), `the list does not cover it, so ${describeAwaitedList(fleet)}`];
+      if (!isComplete) {
+        return [
+          ...(remaining ?? []),
+          `the list does not cover it, so ${describeAwaitedList(fleet)}`,
+        ];
+      }
       endErasureWait(home, fleet);
       return remaining;
     };
@@ -228,15 +281,30 @@ async function applyToFleet(
 ): Promise<string[] | null> {
   const task = {
     do: 'repeat',
-    erasures: erasures.map(({ user, at, common }) => ({ user, at, ...(common === true && { common }) })),
+    erasures: erasures.map(({ user, at, common }) => ({
+      user,
+      at,
+      ...(common === true && { common }),
+    })),
     chats,
   } as const;
   if (given.store === undefined) {
     // A node's record may name the database from before the restore.
-    if (existsSync(recordPath(home, fleet))) throw new Error('it runs in a cluster: pass --store with the restored database');
-    if (memories.length > 0) throw new Error('the list has memories of a cluster: pass --store with the restored database');
-    if (!existsSync(join(partitionDirectory(home, fleet, 0), 'store.db'))) throw new Error(`${home} has no such fleet`);
-    return [...(await repeatRevocations(home, fleet, revocations)), ...(await askEmbeddedFleet(home, fleet, task))];
+    if (existsSync(recordPath(home, fleet))) {
+      throw new Error('it runs in a cluster: pass --store with the restored database');
+    }
+    if (memories.length > 0) {
+      throw new Error(
+        'the list has memories of a cluster: pass --store with the restored database',
+      );
+    }
+    if (!existsSync(join(partitionDirectory(home, fleet, 0), 'store.db'))) {
+      throw new Error(`${home} has no such fleet`);
+    }
+    return [
+      ...(await repeatRevocations(home, fleet, revocations)),
+      ...(await askEmbeddedFleet(home, fleet, task)),
+    ];
   }
   const isUp = await withDatabase(given, async (database) => {
     await findStoredFleet(database, fleet);
@@ -258,7 +326,10 @@ function isWorking(node: NodeInfo): boolean {
   return isLive(node) && node.accepts.length > 0;
 }
 
-/** Waits until a node renews its lease, or all leases have expired. A restored database lists the nodes of its backup. */
+/**
+ * Waits until a node renews its lease, or all leases have expired. A restored database lists the
+ * nodes of its backup.
+ */
 async function renewsLease(database: Database, fleet: string): Promise<boolean> {
   const expiries = async (): Promise<number[]> =>
     (await readRoster(database, fleet)).nodes.filter(isWorking).map(({ expiresAt }) => expiresAt);
@@ -289,7 +360,10 @@ async function repeatOnNodes(
   }
 }
 
-async function withDatabase<T>({ store, security = {} }: ClusterSettings, use: (database: Database) => Promise<T>): Promise<T> {
+async function withDatabase<T>(
+  { store, security = {} }: ClusterSettings,
+  use: (database: Database) => Promise<T>,
+): Promise<T> {
   const database = await openDatabase(store!, security, { connections: 1 });
   try {
     return await use(database);

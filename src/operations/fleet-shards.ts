@@ -1,6 +1,6 @@
 /**
- * Reads the status of the shards (agents that bid for requests) in the fleets of a state directory and its cluster. It reads from
- * storage, so no fleet has to be running.
+ * Reads the status of the shards (agents that bid for requests) in the fleets of a state directory
+ * and its cluster. It reads from storage, so no fleet has to be running.
  */
 import { errorMessage } from '../core/kernel/index.ts';
 import { haltedState } from '../core/protocol/halts/halt-levels.ts';
@@ -25,11 +25,16 @@ export interface FleetShardReading {
   readonly scope: Readonly<Record<string, string>>;
   readonly trust: number;
   readonly offers: readonly string[];
-  /** Whether it has retired, and so gets no new requests. It is `retiring` while it has unfinished messages. */
+  /**
+   * Whether it has retired, and so gets no new requests. It is `retiring` while it has unfinished
+   * messages.
+   */
   readonly isRetired: boolean;
   /** The contract type with which it is retired. Absent if the code of its fleet cannot do that. */
   readonly command?: string;
-  /** A node with a lower format number, which would still give requests to a shard that has retired. */
+  /**
+   * A node with a lower format number, which would still give requests to a shard that has retired.
+   */
   readonly earlierNode?: string;
   /** The number of its unfinished messages. */
   readonly activeTasks: number;
@@ -42,7 +47,9 @@ export interface FleetShardReading {
     readonly active: readonly string[];
     /** Those that take no more work, and stop once their handlers have ended. */
     readonly draining: readonly string[];
-    /** By instance: the type of the contract that it serves first. General instances are left out. */
+    /**
+     * By instance: the type of the contract that it serves first. General instances are left out.
+     */
     readonly roles: Readonly<Record<string, string>>;
     readonly lastDecision: ScaleDecision | null;
     /** The contract type that `skein shards spawn` and `retire` send. */
@@ -63,16 +70,26 @@ export async function readFleetShards(
   only: string | null,
 ): Promise<FleetShardsReading> {
   const deployments = new Deployments(location);
-  const { fleetShards, health, unreadable }: FleetShardsReading = { fleetShards: [], health: [], unreadable: [] };
+  const { fleetShards, health, unreadable }: FleetShardsReading = {
+    fleetShards: [],
+    health: [],
+    unreadable: [],
+  };
   try {
-    const clustered = await deployments.clusterFleets().catch((): readonly string[] => []); // `visit` reports the error
+    // `visit` reports the error.
+    const clustered = await deployments.clusterFleets().catch((): readonly string[] => []);
     await deployments.visit(
       async (deployment) => {
         const { flows, unreadable: problems } = await deployment.flows();
         const isCluster = deployment.kind === 'postgres';
-        unreadable.push(...problems.map((detail) => ({ path: isCluster ? 'the cluster' : location.home, detail })));
-        // Read a clustered fleet only from the cluster, and any other fleet only from the state directory. A clustered fleet may
-        // have left a local store of the same name.
+        unreadable.push(
+          ...problems.map((detail) => ({
+            path: isCluster ? 'the cluster' : location.home,
+            detail,
+          })),
+        );
+        // Read a clustered fleet only from the cluster, and any other fleet only from the state
+        // directory. A clustered fleet may have left a local store of the same name.
         for (const { name } of flows) {
           if (name === (only ?? name) && isCluster === clustered.includes(name)) {
             fleetShards.push(...(await readShardsInFleet(deployment, name)));
@@ -86,20 +103,28 @@ export async function readFleetShards(
     await deployments.close();
   }
   return {
-    fleetShards: fleetShards.toSorted((a, b) => (`${a.fleet} ${a.name}` < `${b.fleet} ${b.name}` ? -1 : 1)),
+    fleetShards: fleetShards.toSorted((a, b) =>
+      `${a.fleet} ${a.name}` < `${b.fleet} ${b.name}` ? -1 : 1,
+    ),
     health,
     unreadable,
   };
 }
 
-async function readHealthInFleet(deployment: Deployment, fleet: string): Promise<FleetShardsReading['health']> {
+async function readHealthInFleet(
+  deployment: Deployment,
+  fleet: string,
+): Promise<FleetShardsReading['health']> {
   const stored = await deployment.fleet(fleet);
   if (stored === null) return [];
   const { readHealthGraph } = await import('../features/fleet/inspect/health.ts');
   return (await readHealthGraph(stored.source)).map((node) => ({ fleet, ...node }));
 }
 
-async function readShardsInFleet(deployment: Deployment, fleet: string): Promise<FleetShardReading[]> {
+async function readShardsInFleet(
+  deployment: Deployment,
+  fleet: string,
+): Promise<FleetShardReading[]> {
   const stored = await deployment.fleet(fleet);
   if (stored === null || stored.outline.agents.every(({ shard }) => shard === undefined)) return [];
   const { readInstances } = await import('../features/fleet/inspect/states.ts');
@@ -109,12 +134,25 @@ async function readShardsInFleet(deployment: Deployment, fleet: string): Promise
     readInstances(stored.source),
   ]);
   const earlier =
-    overview.cluster && (await import('../features/fleet/cluster/format.ts')).findEarlierNode(overview.cluster.nodes);
+    overview.cluster &&
+    (await import('../features/fleet/cluster/format.ts')).findEarlierNode(overview.cluster.nodes);
   return stored.outline.agents.flatMap(({ name, shard, offers = [], scopes = [] }) => {
     const status = overview.status.agents.find((one) => one.name === name);
     if (shard === undefined || status === undefined) return [];
-    const { waiting, running, suspended, awaitingApproval, done: completed, given_up: failed, budget, breaker } = status;
-    const covering = ['global', ...withAncestors([`agent/${name}`, `agent/${fleet}:${name}`, ...scopes])];
+    const {
+      waiting,
+      running,
+      suspended,
+      awaitingApproval,
+      done: completed,
+      given_up: failed,
+      budget,
+      breaker,
+    } = status;
+    const covering = [
+      'global',
+      ...withAncestors([`agent/${name}`, `agent/${fleet}:${name}`, ...scopes]),
+    ];
     const halt = halts.find(({ scope }) => covering.includes(scope));
     const labels = Object.entries(shard.placement ?? {});
     // Whether a live node has the labels that the shard requires. Undefined outside a cluster.
@@ -127,17 +165,29 @@ async function readShardsInFleet(deployment: Deployment, fleet: string): Promise
     // 1. An open circuit breaker makes the shard `degraded`.
     // 2. An exhausted budget makes it `over budget`, and its retirement `retiring` or `retired`.
     // 3. If the whole fleet is not running, the shard has the fleet's state.
-    // 4. The shard is `stopped` if the fleet is, or if no live node can host it. Otherwise a halt of the shard gives the state.
+    // 4. The shard is `stopped` if the fleet is, or if no live node can host it. Otherwise a halt
+    //    of the shard gives the state.
     let state: FleetShardReading['state'] = breaker === undefined ? 'running' : 'degraded';
-    if (budget?.exhausted === true || overview.status.budget?.exhausted === true) state = 'over budget';
+    if (budget?.exhausted === true || overview.status.budget?.exhausted === true) {
+      state = 'over budget';
+    }
     if (isRetired) state = activeTasks > 0 ? 'retiring' : 'retired';
     if (overview.state !== 'running' && overview.state !== 'partly halted') state = overview.state;
     state = hasNode === false || state === 'stopped' ? 'stopped' : (haltedState(halt, []) ?? state);
     const { instances: all = [], lastDecision = null } = pools.get(name) ?? {};
-    const names = (isDraining?: true): string[] => all.filter((one) => one.isDraining === isDraining).map((one) => one.name);
-    const roles = Object.fromEntries(all.flatMap((one) => (one.role === undefined ? [] : [[one.name, one.role]])));
+    const names = (isDraining?: true): string[] =>
+      all.filter((one) => one.isDraining === isDraining).map((one) => one.name);
+    const roles = Object.fromEntries(
+      all.flatMap((one) => (one.role === undefined ? [] : [[one.name, one.role]])),
+    );
     const scaled = shard.instances && {
-      instances: { ...shard.instances, active: names(), draining: names(true), roles, lastDecision },
+      instances: {
+        ...shard.instances,
+        active: names(),
+        draining: names(true),
+        roles,
+        lastDecision,
+      },
     };
     const { kind, scope, trust = 1, command } = shard;
     return {

@@ -1,7 +1,7 @@
 /**
- * Reads the tasks of a fleet's coding agents from the fleet's committed state. It needs neither a running node nor the
- * repository. A task may have a "ticket": the issue in a tracker from which `skein watch` created it. A task's "verdict" is the
- * result of the last call to its coding agent.
+ * Reads the tasks of a fleet's coding agents from the fleet's committed state. It needs neither a
+ * running node nor the repository. A task may have a "ticket": the issue in a tracker from which
+ * `skein watch` created it. A task's "verdict" is the result of the last call to its coding agent.
  */
 import type { work } from '../features/runs/contracts/index.ts';
 import { SkeinError } from '../core/kernel/index.ts';
@@ -63,8 +63,8 @@ export interface FoundTask extends FleetTask {
 }
 
 /**
- * Reads the tasks of one fleet repeatedly. A task's stored state can hold a whole diff, so it is loaded again only after it has
- * changed.
+ * Reads the tasks of one fleet repeatedly. A task's stored state can hold a whole diff, so it is
+ * loaded again only after it has changed.
  */
 export class FleetTaskReader {
   /** Cached summaries, by agent and then by the version of the stored state. */
@@ -82,18 +82,27 @@ export class FleetTaskReader {
         tickets.delete(summary.task);
       }
       for (const ticket of tickets.values()) {
-        if (ticket.card !== undefined && ticket.card.state !== 'ignored') tasks.push({ fleet, agent, work: null, ticket });
+        if (ticket.card !== undefined && ticket.card.state !== 'ignored') {
+          tasks.push({ fleet, agent, work: null, ticket });
+        }
       }
     }
     return tasks;
   }
 
-  /** Reads one task with its full state. Throws the `SkeinError` `not-found` if it does not exist. */
+  /**
+   * Reads one task with its full state. Throws the `SkeinError` `not-found` if it does not exist.
+   */
   async find(fleet: string, stored: StoredFleet, agent: string, task: string): Promise<FoundTask> {
-    const [found] = codingAgents(stored).includes(agent) ? await listStates(stored.source, agent, task) : [];
+    const [found] = codingAgents(stored).includes(agent)
+      ? await listStates(stored.source, agent, task)
+      : [];
     const state = (await found?.load()) as TaskState | undefined;
     if (state === undefined || state.keptDecisions !== undefined) {
-      throw new SkeinError('not-found', `the fleet ${fleet} has no task ${task} of a coding agent ${agent}`);
+      throw new SkeinError(
+        'not-found',
+        `the fleet ${fleet} has no task ${task} of a coding agent ${agent}`,
+      );
     }
     return {
       fleet,
@@ -105,22 +114,30 @@ export class FleetTaskReader {
   }
 
   /**
-   * Returns the tickets by task key. Each ticket is the stored state of one key of the agent that receives `Worked` messages.
-   * Only the fleet of `skein watch` has that agent.
+   * Returns the tickets by task key. Each ticket is the stored state of one key of the agent that
+   * receives `Worked` messages. Only the fleet of `skein watch` has that agent.
    */
   async #tickets(stored: StoredFleet): Promise<Map<string, TicketSummary>> {
     const agent = stored.outline.agents.find(({ inputs }) => inputs?.includes(Worked.type));
-    const tickets = agent === undefined ? [] : await this.#summarise(stored, agent.name, summariseTicket);
+    const tickets =
+      agent === undefined ? [] : await this.#summarise(stored, agent.name, summariseTicket);
     return new Map(tickets.map((ticket) => [taskKey(ticket.id), ticket]));
   }
 
-  async #summarise<T>({ source }: StoredFleet, agent: string, summarise: (state: never, key: string) => T): Promise<T[]> {
+  async #summarise<T>(
+    { source }: StoredFleet,
+    agent: string,
+    summarise: (state: never, key: string) => T,
+  ): Promise<T[]> {
     const cached = this.#summaries.get(agent);
     const current = new Map<string, T>();
     const read = async (state: AgentState): Promise<T> =>
       summarise((await state.load()) as never, typeof state.key === 'string' ? state.key : '');
     for (const state of await listStates(source, agent)) {
-      current.set(state.version, cached?.has(state.version) === true ? (cached.get(state.version) as T) : await read(state));
+      current.set(
+        state.version,
+        cached?.has(state.version) === true ? (cached.get(state.version) as T) : await read(state),
+      );
     }
     this.#summaries.set(agent, current);
     return [...current.values()];
@@ -128,9 +145,10 @@ export class FleetTaskReader {
 }
 
 /**
- * Builds the message by which a person replies to or approves a task. It repeats the request fields of the task's last call
- * (`call.terms`). It goes through the fleet, so that the fleet's budget, policy and halts apply. If the task has a ticket, the
- * request is wrapped in a `Work` message of `skein watch`, so that the ticket gets the new verdict too.
+ * Builds the message by which a person replies to or approves a task. It repeats the request fields
+ * of the task's last call (`call.terms`). It goes through the fleet, so that the fleet's budget,
+ * policy and halts apply. If the task has a ticket, the request is wrapped in a `Work` message of
+ * `skein watch`, so that the ticket gets the new verdict too.
  */
 export function buildContinuationMessage(
   { agent, work: { task }, stored: { call }, ticket }: FoundTask,
@@ -144,12 +162,20 @@ export function buildContinuationMessage(
     });
   }
   const request = { task, ...call?.terms, ...action };
-  if (ticket !== null) return { contract: Work.type, data: { ticket: ticket.id, key: FROM_PERSON, request } };
-  return { contract: `coding.intent.${agent}.v1`, data: request, ...(call?.user === undefined ? {} : { user: call.user }) };
+  if (ticket !== null) {
+    return { contract: Work.type, data: { ticket: ticket.id, key: FROM_PERSON, request } };
+  }
+  return {
+    contract: `coding.intent.${agent}.v1`,
+    data: request,
+    ...(call?.user === undefined ? {} : { user: call.user }),
+  };
 }
 
 function codingAgents({ outline }: StoredFleet): string[] {
-  return outline.agents.filter(({ name, offers }) => offers?.includes(`coding.intent.${name}.v1`)).map(({ name }) => name);
+  return outline.agents
+    .filter(({ name, offers }) => offers?.includes(`coding.intent.${name}.v1`))
+    .map(({ name }) => name);
 }
 
 function summariseTask({ call, verdict, runId, change }: TaskState, key: string): TaskSummary {
@@ -173,7 +199,9 @@ function summariseTask({ call, verdict, runId, change }: TaskState, key: string)
     runId,
     version,
     // While a change is held, `completion` describes the work that landed before it.
-    label: isLabelled ? (evidence?.label ?? completionLabel(state === 'held' ? '' : completion)) : null,
+    label: isLabelled
+      ? (evidence?.label ?? completionLabel(state === 'held' ? '' : completion))
+      : null,
     evidence,
     branch: call?.terms.branch ?? null,
     hasPushes: verdict?.hasPushes === true,
@@ -181,6 +209,9 @@ function summariseTask({ call, verdict, runId, change }: TaskState, key: string)
   };
 }
 
-function summariseTicket({ card, pull, stoppedAt, mergedAt }: TicketState, id: string): TicketSummary {
+function summariseTicket(
+  { card, pull, stoppedAt, mergedAt }: TicketState,
+  id: string,
+): TicketSummary {
   return { id, ...(card && { card }), pull, isOpen: stoppedAt === null && mergedAt === null };
 }

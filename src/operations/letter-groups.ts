@@ -1,8 +1,17 @@
-/** Selects dead letters by a filter, groups them by cause, and describes what retrying them would run. */
+/**
+ * Selects dead letters by a filter, groups them by cause, and describes what retrying them would
+ * run.
+ */
 import { DEAD_TABLE, resumes } from '../core/contracts/host.ts';
 import { sha256Hex } from '../core/kernel/index.ts';
 import type { FoundMessage, MessageFilter } from '../features/fleet/index.ts';
-import { type FoundLetter, type LetterAddress, letterPages, type LetterStore, planRetry } from './dead-letters.ts';
+import {
+  type FoundLetter,
+  type LetterAddress,
+  letterPages,
+  type LetterStore,
+  planRetry,
+} from './dead-letters.ts';
 import { errorPattern } from './error-pattern.ts';
 
 export interface LetterFilter extends MessageFilter {
@@ -11,7 +20,10 @@ export interface LetterFilter extends MessageFilter {
   readonly cause?: string;
 }
 
-/** What a group of dead letters has in common. `id` is a hash of the place, agent, step, error class and pattern. */
+/**
+ * What a group of dead letters has in common. `id` is a hash of the place, agent, step, error class
+ * and pattern.
+ */
 export interface Cause {
   readonly id: string;
   readonly fleet: string | null;
@@ -33,7 +45,10 @@ export interface SelectedLetter extends FoundLetter {
 export interface LetterGroup extends Cause {
   readonly count: number;
   readonly users: number;
-  /** The number of letters whose retry was requested while their host was stopped. They are retried when it opens. */
+  /**
+   * The number of letters whose retry was requested while their host was stopped. They are retried
+   * when it opens.
+   */
   readonly retryPending: number;
   readonly firstAt: number;
   readonly lastAt: number;
@@ -44,8 +59,8 @@ export interface LetterGroup extends Cause {
 export interface LetterPlan {
   readonly letters: readonly LetterAddress[];
   /**
-   * The letters, grouped by what their retry does (`summary`). `repeats` is true if the retry may run finished steps again, and
-   * those groups come first.
+   * The letters, grouped by what their retry does (`summary`). `repeats` is true if the retry may
+   * run finished steps again, and those groups come first.
    */
   readonly effects: readonly {
     readonly place: string;
@@ -56,7 +71,10 @@ export interface LetterPlan {
   }[];
 }
 
-/** Calls `visit` for each letter that matches the filter, in no particular order. Only one page is in memory at a time. */
+/**
+ * Calls `visit` for each letter that matches the filter, in no particular order. Only one page is
+ * in memory at a time.
+ */
 export async function visitLetters(
   stores: readonly LetterStore[],
   filter: LetterFilter,
@@ -64,14 +82,21 @@ export async function visitLetters(
 ): Promise<void> {
   const { matchLetters } = await import('../features/fleet/search/messages.ts');
   const inFleet = stores.filter(({ fleet }) => (filter.fleet ?? fleet) === fleet);
-  const firsts = await Promise.all(inFleet.map((store) => store.read({ table: DEAD_TABLE, prefix: '', limit: 1 })));
+  const firsts = await Promise.all(
+    inFleet.map((store) => store.read({ table: DEAD_TABLE, prefix: '', limit: 1 })),
+  );
   const wanted = inFleet.filter((_, i) => firsts[i]!.length > 0);
-  const visitPlace = async ([place, partitions]: readonly [string, LetterStore[]]): Promise<void> => {
+  const visitPlace = async ([place, partitions]: readonly [
+    string,
+    LetterStore[],
+  ]): Promise<void> => {
     const source = await partitions[0]!.source();
     async function* pages(): AsyncIterable<(FoundLetter & { readonly host: string })[]> {
       for (const partition of partitions) {
         const store: LetterStore = { ...partition, source: async () => source };
-        for await (const page of letterPages(store)) yield page.map((letter) => ({ host: store.host, store, letter }));
+        for await (const page of letterPages(store)) {
+          yield page.map((letter) => ({ host: store.host, store, letter }));
+        }
       }
     }
     await matchLetters(source, pages(), filter, (one) => {
@@ -88,9 +113,17 @@ export async function visitLetters(
 }
 
 /** Groups the letters that match the filter by cause, largest group first. */
-export async function groupLetters(stores: readonly LetterStore[], filter: LetterFilter): Promise<LetterGroup[]> {
-  type Counts = { -readonly [Name in Exclude<keyof LetterGroup, keyof Cause | 'users'>]: LetterGroup[Name] };
-  const groups = new Map<string, { readonly cause: Cause; readonly users: Set<string>; readonly counts: Counts }>();
+export async function groupLetters(
+  stores: readonly LetterStore[],
+  filter: LetterFilter,
+): Promise<LetterGroup[]> {
+  type Counts = {
+    -readonly [Name in Exclude<keyof LetterGroup, keyof Cause | 'users'>]: LetterGroup[Name];
+  };
+  const groups = new Map<
+    string,
+    { readonly cause: Cause; readonly users: Set<string>; readonly counts: Counts }
+  >();
   await visitLetters(stores, filter, ({ cause, message, letter: { at, retry } }) => {
     if (!groups.has(cause.id)) {
       groups.set(cause.id, {
@@ -106,16 +139,23 @@ export async function groupLetters(stores: readonly LetterStore[], filter: Lette
     counts.firstAt = Math.min(counts.firstAt, at);
     if (at >= counts.lastAt) Object.assign(counts, { lastAt: at, example: message.error ?? '' });
   });
-  const all = Array.from(groups.values(), ({ cause, users, counts }) => ({ ...cause, ...counts, users: users.size }));
+  const all = Array.from(groups.values(), ({ cause, users, counts }) => ({
+    ...cause,
+    ...counts,
+    users: users.size,
+  }));
   return all.toSorted((a, b) => b.count - a.count || a.firstAt - b.firstAt);
 }
 
 /**
- * Plans a bulk retry of the letters that match the filter, oldest first, and changes nothing. Pass the plan's `letters` to
- * `settleLetters` (in `dead-letters.ts`), so that only the letters that the user has reviewed are retried, and none that arrived
- * since.
+ * Plans a bulk retry of the letters that match the filter, oldest first, and changes nothing. Pass
+ * the plan's `letters` to `settleLetters` (in `dead-letters.ts`), so that only the letters that the
+ * user has reviewed are retried, and none that arrived since.
  */
-export async function planLetters(stores: readonly LetterStore[], filter: LetterFilter): Promise<LetterPlan> {
+export async function planLetters(
+  stores: readonly LetterStore[],
+  filter: LetterFilter,
+): Promise<LetterPlan> {
   type Effect = LetterPlan['effects'][number] & { readonly keys: string[] };
   const effects = new Map<string, Effect>();
   const planned: (LetterAddress & { readonly at: number; readonly effect: Effect })[] = [];
@@ -142,9 +182,13 @@ export async function planLetters(stores: readonly LetterStore[], filter: Letter
   };
 }
 
-function findCause(place: string, { store, letter, message }: Omit<SelectedLetter, 'cause'>): Cause {
+function findCause(
+  place: string,
+  { store, letter, message }: Omit<SelectedLetter, 'cause'>,
+): Cause {
   const { agent, user, key, name, idempotencyKey } = message;
-  // These values differ from message to message. `errorPattern` masks them, so that similar errors fall into one group.
+  // These values differ from message to message. `errorPattern` masks them, so that similar errors
+  // fall into one group.
   const variableValues = [user, key, name, idempotencyKey];
   const parts = {
     place,

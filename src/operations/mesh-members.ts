@@ -6,7 +6,8 @@ import { ProblemError } from '../platform/problem.ts';
 import { normalizeMeshTarget } from './mesh-targets.ts';
 
 /**
- * Returns the members of `target`: `mesh`, or a member, agent, cluster, sector or class, in any letter case.
+ * Returns the members of `target`: `mesh`, or a member, agent, cluster, sector or class, in any
+ * letter case.
  *
  * @throws ProblemError if the fleet has nothing of that name.
  */
@@ -20,7 +21,9 @@ export function selectMembers(
   if (wanted === 'mesh') return all;
 
   const isWanted = (name: string): boolean => normalizeMeshTarget(name) === wanted;
-  const members = all.filter((each) => [...selectorNames(each), ...classSelectors(each)].some(isWanted));
+  const members = all.filter((each) =>
+    [...selectorNames(each), ...classSelectors(each)].some(isWanted),
+  );
   if (members.length === 0 && !sectors.some(({ name }) => isWanted(name))) {
     const what = `the fleet ${fleet} has no member in "${target}"`;
     throw new ProblemError({ kind: 'missing', what, next: 'skein mesh members' });

@@ -1,16 +1,23 @@
-/** The number of a fleet's messages in each state, for the counters that link to the lists of `searchMessages`. */
+/**
+ * The number of a fleet's messages in each state, for the counters that link to the lists of
+ * `searchMessages`.
+ */
 import { SkeinError } from '../core/kernel/index.ts';
 import { StoreError } from '../core/ports/index.ts';
 import type { FleetOverview, FleetSource } from '../features/fleet/index.ts';
 
 export type MessageCounts = Readonly<
-  Record<'queued' | 'running' | 'waiting' | 'approval' | 'completed' | 'failed' | 'everFailed', number>
+  Record<
+    'queued' | 'running' | 'waiting' | 'approval' | 'completed' | 'failed' | 'everFailed',
+    number
+  >
 >;
 
 /**
- * Returns a function that gives the counts of an agent or, without one, of the fleet, which include held tool calls and outputs.
- * `completed` and `everFailed` are totals since the fleet's first start. The others are counted by the search itself. If it finds too many or is
- * incomplete, the fleet's own counters stand in for it, and its dead letters for the failed messages.
+ * Returns a function that gives the counts of an agent or, without one, of the fleet, which include
+ * held tool calls and outputs. `completed` and `everFailed` are totals since the fleet's first
+ * start. The others are counted by the search itself. If it finds too many or is incomplete, the
+ * fleet's own counters stand in for it, and its dead letters for the failed messages.
  */
 export async function countMessages(
   source: FleetSource,
@@ -26,8 +33,9 @@ export async function countMessages(
   const failed = await countableMessages(source, 'failed', letterCount).catch(unreadable);
   return (agent) => {
     const own = status.agents.filter(({ name }) => name === (agent ?? name));
-    const stored = (field: 'waiting' | 'running' | 'suspended' | 'awaitingApproval' | 'done' | 'given_up'): number =>
-      own.reduce((sum, one) => sum + one[field], 0);
+    const stored = (
+      field: 'waiting' | 'running' | 'suspended' | 'awaitingApproval' | 'done' | 'given_up',
+    ): number => own.reduce((sum, one) => sum + one[field], 0);
     const listed = (rows: typeof open, state: string): number | undefined =>
       rows?.filter((row) => row.state === state && row.agent === (agent ?? row.agent)).length;
     const held = agent === undefined ? (status.heldToolCalls ?? 0) + (status.heldOutputs ?? 0) : 0;
@@ -39,7 +47,8 @@ export async function countMessages(
       completed: stored('done'),
       everFailed: stored('given_up'),
       failed:
-        listed(failed, 'failed') ?? (agent === undefined ? letterCount : Object.hasOwn(letters, agent) ? letters[agent]! : 0),
+        listed(failed, 'failed') ??
+        (agent === undefined ? letterCount : Object.hasOwn(letters, agent) ? letters[agent]! : 0),
     };
   };
 }

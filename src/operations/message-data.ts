@@ -1,6 +1,7 @@
 /**
- * Previews the data of listed messages, and searches that data. The search index has no message data, so both read the journal,
- * and a search reads a fixed number of messages at a time. Encrypted fields are masked first, so no search can confirm a guess.
+ * Previews the data of listed messages, and searches that data. The search index has no message
+ * data, so both read the journal, and a search reads a fixed number of messages at a time.
+ * Encrypted fields are masked first, so no search can confirm a guess.
  */
 import { SkeinError } from '../core/kernel/index.ts';
 import { StoreError } from '../core/ports/store.ts';
@@ -19,13 +20,29 @@ export interface PreviewedPage extends MessagePage {
   readonly items: readonly (FleetMessage & { readonly preview: string | null })[];
 }
 
-export async function addPreviews(deployments: Deployments, page: MessagePage): Promise<PreviewedPage> {
+export async function addPreviews(
+  deployments: Deployments,
+  page: MessagePage,
+): Promise<PreviewedPage> {
   const found = await readData(deployments, page.items);
-  return { ...page, items: found.map(([message, data]) => ({ ...message, preview: data ? previewData(message, data) : null })) };
+  return {
+    ...page,
+    items: found.map(([message, data]) => ({
+      ...message,
+      preview: data ? previewData(message, data) : null,
+    })),
+  };
 }
 
-/** Keeps the messages of the page that have the text in a value of their data, ignoring case. Their previews begin with it. */
-export async function matchData(deployments: Deployments, page: MessagePage, text: string): Promise<PreviewedPage> {
+/**
+ * Keeps the messages of the page that have the text in a value of their data, ignoring case. Their
+ * previews begin with it.
+ */
+export async function matchData(
+  deployments: Deployments,
+  page: MessagePage,
+  text: string,
+): Promise<PreviewedPage> {
   const found = await readData(deployments, page.items);
   const wanted = fold(text);
   const items = found.flatMap(([message, data]) => {
@@ -33,17 +50,30 @@ export async function matchData(deployments: Deployments, page: MessagePage, tex
     const match = fields.find(([, value]) => fold(String(value)).includes(wanted));
     if (match === undefined) return [];
     const start = fold(String(match[1])).indexOf(wanted) - EXCERPT_LEAD_CHARS;
-    const excerpt: DataField = start > 0 ? [match[0], `…${String(match[1]).normalize().slice(start).toWellFormed()}`] : match;
+    const excerpt: DataField =
+      start > 0
+        ? [match[0], `…${String(match[1]).normalize().slice(start).toWellFormed()}`]
+        : match;
     return [
-      { ...message, preview: summarizeFields([excerpt, ...unlistedFields(message, fields).filter((one) => one !== match)]) },
+      {
+        ...message,
+        preview: summarizeFields([
+          excerpt,
+          ...unlistedFields(message, fields).filter((one) => one !== match),
+        ]),
+      },
     ];
   });
   const large = found.filter(([, data]) => data?.isLarge === true).length;
   const unread = found.filter(([, data]) => data === undefined).length;
   const notes = [
     ...page.notes,
-    ...(large === 0 ? [] : [`Messages of over 64 KiB, of which only the small fields were searched: ${large}.`]),
-    ...(unread === 0 ? [] : [`Messages whose data could not be read, and was not searched: ${unread}.`]),
+    ...(large === 0
+      ? []
+      : [`Messages of over 64 KiB, of which only the small fields were searched: ${large}.`]),
+    ...(unread === 0
+      ? []
+      : [`Messages whose data could not be read, and was not searched: ${unread}.`]),
   ];
   return { ...page, items, notes };
 }
@@ -55,11 +85,17 @@ export function previewData(message: FleetMessage, { data, isLarge }: ListedData
 }
 
 /** The field `text` comes first, because it has what the user of a chat wrote. */
-function unlistedFields({ key, user, attributes }: FleetMessage, fields: readonly DataField[]): DataField[] {
+function unlistedFields(
+  { key, user, attributes }: FleetMessage,
+  fields: readonly DataField[],
+): DataField[] {
   const labels = new Map<string, unknown>(Object.entries(attributes));
   const isListed = ([path, value]: DataField): boolean =>
-    labels.get(path) === value || (path !== 'text' && typeof value === 'string' && (value === key || value === user));
-  return fields.filter((one) => !isListed(one)).toSorted(([a], [b]) => Number(b === 'text') - Number(a === 'text'));
+    labels.get(path) === value ||
+    (path !== 'text' && typeof value === 'string' && (value === key || value === user));
+  return fields
+    .filter((one) => !isListed(one))
+    .toSorted(([a], [b]) => Number(b === 'text') - Number(a === 'text'));
 }
 
 async function readData(

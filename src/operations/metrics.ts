@@ -15,7 +15,10 @@ export function sampleLines(text: string): string[] {
   return text.split('\n').filter((line) => line !== '' && !line.startsWith('#'));
 }
 
-/** Groups samples by metric, because the format allows one TYPE line per metric, followed by all of its samples. */
+/**
+ * Groups samples by metric, because the format allows one TYPE line per metric, followed by all of
+ * its samples.
+ */
 export function formatSamples(lines: readonly string[]): string {
   return [...Map.groupBy(lines, (line) => /^[^{ ]*/.exec(line)![0])]
     .map(([metric, group]) => `${metricHeader(metric)}\n${group.join('\n')}\n`)

@@ -1,4 +1,7 @@
-/** A server's responses to a Prometheus scrape and to a readiness probe. They cover the whole state directory, or the cluster. */
+/**
+ * A server's responses to a Prometheus scrape and to a readiness probe. They cover the whole state
+ * directory, or the cluster.
+ */
 import { errorMessage } from '../core/kernel/index.ts';
 import { fetchHostHealth, listHosts } from '../platform/stored-hosts.ts';
 import { ProblemError } from '../platform/problem.ts';
@@ -13,7 +16,11 @@ export interface Readiness {
 /** Returns the metrics in the Prometheus text format, or '' while there is nothing to measure. */
 export async function scrapeMetrics(deployments: Deployments): Promise<string> {
   try {
-    return (await withDeployment(deployments.location, hostTarget(null), (deployment) => deployment.metrics(null))).text;
+    return (
+      await withDeployment(deployments.location, hostTarget(null), (deployment) =>
+        deployment.metrics(null),
+      )
+    ).text;
   } catch (error) {
     if (error instanceof ProblemError && (await isEmpty(deployments))) return '';
     throw error;
@@ -41,6 +48,8 @@ export async function readReadiness(deployments: Deployments): Promise<Readiness
 
 async function isEmpty(deployments: Deployments): Promise<boolean> {
   const directory = deployments.directory();
-  if (listHosts(directory.home).hosts.length + (await deployments.clusterFleets()).length > 0) return false;
+  if (listHosts(directory.home).hosts.length + (await deployments.clusterFleets()).length > 0) {
+    return false;
+  }
   return ((await (await directory.runs().catch(() => null))?.list()) ?? []).length === 0;
 }

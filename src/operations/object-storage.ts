@@ -1,4 +1,7 @@
-/** Reads and writes `s3://BUCKET/KEY` in any S3-compatible storage. The AWS SDK finds the endpoint, region and credentials. */
+/**
+ * Reads and writes `s3://BUCKET/KEY` in any S3-compatible storage. The AWS SDK finds the endpoint,
+ * region and credentials.
+ */
 import { once } from 'node:events';
 import { PassThrough, type Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
@@ -13,7 +16,10 @@ const MIB = 2 ** 20;
 const PARTS_MAX = 10_000;
 const PART_BYTES_MIN = 16 * MIB;
 const PART_BYTES_MAX = 4096 * MIB;
-/** How much larger than the state directory an archive may get, through growth during the backup, headers and git history. */
+/**
+ * How much larger than the state directory an archive may get, through growth during the backup,
+ * headers and git history.
+ */
 const HEADROOM = 4;
 const UPLOAD_MEMORY_BYTES = 64 * MIB;
 const READ_AHEAD_MIN = MIB / 16;
@@ -35,33 +41,55 @@ export function putObject(url: string, body: string | Readable): Promise<unknown
 
 export function getObject<T>(url: string, read: (body: Readable) => Promise<T>): Promise<T> {
   return withClient(({ sdk, client }) =>
-    request(url, 'read', async (object) => read((await client.send(new sdk.GetObjectCommand(object))).Body as Readable)),
+    request(url, 'read', async (object) =>
+      read((await client.send(new sdk.GetObjectCommand(object))).Body as Readable),
+    ),
   );
 }
 
-/** The size of an upload's parts, which has to be chosen before the size of the archive is known. */
+/**
+ * The size of an upload's parts, which has to be chosen before the size of the archive is known.
+ */
 export function partBytes(stateBytes: number): number {
-  return Math.min(PART_BYTES_MAX, Math.max(PART_BYTES_MIN, Math.ceil((stateBytes * HEADROOM) / PARTS_MAX / MIB) * MIB));
+  return Math.min(
+    PART_BYTES_MAX,
+    Math.max(PART_BYTES_MIN, Math.ceil((stateBytes * HEADROOM) / PARTS_MAX / MIB) * MIB),
+  );
 }
 
 /** Calls `use` with a storage that streams archives to and from objects, without a local copy. */
 export function withObjectStorage<T>(use: (storage: ArchiveStorage) => Promise<T>): Promise<T> {
   return withClient((connection) => {
     const { sdk, client } = connection;
-    // The range that was fetched last. All objects share it, so that a long chain of backups needs no more memory than one.
-    let cached: { readonly url: string; readonly start: number; readonly bytes: Buffer } | null = null;
-    const readRange = async (url: string, size: number, start: number, length: number): Promise<Buffer> => {
+    // The range that was fetched last. All objects share it, so that a long chain of backups needs
+    // no more memory than one.
+    let cached: { readonly url: string; readonly start: number; readonly bytes: Buffer } | null =
+      null;
+    const readRange = async (
+      url: string,
+      size: number,
+      start: number,
+      length: number,
+    ): Promise<Buffer> => {
       const end = Math.min(size, start + length);
       if (end <= start) return Buffer.alloc(0);
-      const last = cached?.url === url && start >= cached.start && start <= cached.start + cached.bytes.length ? cached : null;
+      const last =
+        cached?.url === url && start >= cached.start && start <= cached.start + cached.bytes.length
+          ? cached
+          : null;
       if (last !== null && end <= last.start + last.bytes.length) {
         return last.bytes.subarray(start - last.start, end - last.start);
       }
       // The longer the reading is sequential, the further it reads ahead.
-      const ahead = Math.min(READ_AHEAD_MAX, Math.max(READ_AHEAD_MIN, 2 * (last?.bytes.length ?? 0)));
+      const ahead = Math.min(
+        READ_AHEAD_MAX,
+        Math.max(READ_AHEAD_MIN, 2 * (last?.bytes.length ?? 0)),
+      );
       const Range = `bytes=${start}-${Math.min(size, Math.max(end, start + ahead)) - 1}`;
       const bytes = await request(url, 'read', async (object) =>
-        buffer((await client.send(new sdk.GetObjectCommand({ ...object, Range }))).Body as Readable),
+        buffer(
+          (await client.send(new sdk.GetObjectCommand({ ...object, Range }))).Body as Readable,
+        ),
       );
       cached = { url, start, bytes };
       return bytes.subarray(0, end - start);
@@ -73,7 +101,11 @@ export function withObjectStorage<T>(use: (storage: ArchiveStorage) => Promise<T
           const head = await headObject(connection, object);
           if (head === null) return null;
           const size = head.ContentLength ?? 0;
-          return { size, read: (start: number, length: number) => readRange(url, size, start, length), close: async () => {} };
+          return {
+            size,
+            read: (start: number, length: number) => readRange(url, size, start, length),
+            close: async () => {},
+          };
         }),
     });
   });
@@ -83,7 +115,9 @@ function streamTo(connection: Connection, url: string, partSize: number): Archiv
   parseObjectUrl(url); // a wrong URL fails before the work
   const body = new PassThrough({ highWaterMark: MIB });
   const uploaded = upload(connection, url, body, partSize);
-  const ended = uploaded.catch(() => {}).finally(() => body.destroy(new Error('the upload has ended')));
+  const ended = uploaded
+    .catch(() => {})
+    .finally(() => body.destroy(new Error('the upload has ended')));
   body.on('error', () => {}); // `uploaded` reports the cause
   return {
     async write(bytes) {
@@ -101,12 +135,22 @@ function streamTo(connection: Connection, url: string, partSize: number): Archiv
   };
 }
 
-function upload({ sdk, client }: Connection, url: string, Body: string | Readable, partSize: number): Promise<unknown> {
+function upload(
+  { sdk, client }: Connection,
+  url: string,
+  Body: string | Readable,
+  partSize: number,
+): Promise<unknown> {
   const queueSize = Math.ceil(UPLOAD_MEMORY_BYTES / partSize);
-  return request(url, 'written', (object) => new sdk.Upload({ client, partSize, queueSize, params: { ...object, Body } }).done());
+  return request(url, 'written', (object) =>
+    new sdk.Upload({ client, partSize, queueSize, params: { ...object, Body } }).done(),
+  );
 }
 
-function headObject({ sdk, client }: Connection, { Bucket, Key }: S3.HeadObjectRequest): Promise<S3.HeadObjectOutput | null> {
+function headObject(
+  { sdk, client }: Connection,
+  { Bucket, Key }: S3.HeadObjectRequest,
+): Promise<S3.HeadObjectOutput | null> {
   return client.send(new sdk.HeadObjectCommand({ Bucket, Key })).catch((error: unknown) => {
     if (httpStatus(error) === 404) return null;
     throw error;
@@ -114,21 +158,28 @@ function headObject({ sdk, client }: Connection, { Bucket, Key }: S3.HeadObjectR
 }
 
 /**
- * Looks an object up just before the request that creates it, because some servers ignore `If-None-Match`. Others, such as
- * Backblaze B2, answer it with 501, and get that one request again without it: a streamed upload cannot start over.
+ * Looks an object up just before the request that creates it, because some servers ignore
+ * `If-None-Match`. Others, such as Backblaze B2, answer it with 501, and get that one request again
+ * without it: a streamed upload cannot start over.
  */
 function preventOverwrites(connection: Connection): void {
   connection.client.middlewareStack.add((next, { commandName }) => async (args) => {
-    if (commandName !== 'PutObjectCommand' && commandName !== 'CompleteMultipartUploadCommand') return next(args);
+    if (commandName !== 'PutObjectCommand' && commandName !== 'CompleteMultipartUploadCommand') {
+      return next(args);
+    }
     const input = args.input as S3.PutObjectCommandInput;
     // Credentials that may only write cannot look, and rely on the header alone.
     const [lookup] = await Promise.allSettled([headObject(connection, input)]);
-    if (lookup.status === 'fulfilled' && lookup.value !== null) throw Object.assign(new Error(), { name: 'PreconditionFailed' });
+    if (lookup.status === 'fulfilled' && lookup.value !== null) {
+      throw Object.assign(new Error(), { name: 'PreconditionFailed' });
+    }
 
     return next({ ...args, input: { ...input, IfNoneMatch: '*' } }).catch((error: unknown) => {
       if (httpStatus(error) !== 501) throw error;
       if (lookup.status === 'fulfilled') return next(args);
-      throw new Error('the server has no conditional writes, and the check for an existing object failed: it needs read access');
+      throw new Error(
+        'the server has no conditional writes, and the check for an existing object failed: it needs read access',
+      );
     });
   });
 }
@@ -140,12 +191,19 @@ function httpStatus(error: unknown): number | undefined {
 function parseObjectUrl(url: string): { readonly Bucket: string; readonly Key: string } {
   const [, Bucket, Key] = /^s3:\/\/([^/]+)\/(.*[^/])$/s.exec(url) ?? [];
   if (Bucket === undefined || Key === undefined) {
-    throw new ProblemError({ kind: 'usage', what: `${url} does not name an object`, next: 'use s3://BUCKET/KEY' });
+    throw new ProblemError({
+      kind: 'usage',
+      what: `${url} does not name an object`,
+      next: 'use s3://BUCKET/KEY',
+    });
   }
   return { Bucket, Key };
 }
 
-/** Calls `send` with the address of the object at `url`, and turns any failure into a `ProblemError`. */
+/**
+ * Calls `send` with the address of the object at `url`, and turns any failure into a
+ * `ProblemError`.
+ */
 async function request<T>(
   url: string,
   errorVerb: 'read' | 'written',
@@ -156,7 +214,11 @@ async function request<T>(
     return await send(object);
   } catch (error) {
     if ((error as Error).name === 'PreconditionFailed') {
-      throw new ProblemError({ kind: 'refused', what: `${url} already exists`, next: 'choose another key' });
+      throw new ProblemError({
+        kind: 'refused',
+        what: `${url} already exists`,
+        next: 'choose another key',
+      });
     }
     throw new ProblemError({
       kind: 'missing',
@@ -167,7 +229,10 @@ async function request<T>(
 }
 
 async function withClient<T>(use: (connection: Connection) => Promise<T>): Promise<T> {
-  const [base, { Upload }] = await Promise.all([import('@aws-sdk/client-s3'), import('@aws-sdk/lib-storage')]).catch(() => {
+  const [base, { Upload }] = await Promise.all([
+    import('@aws-sdk/client-s3'),
+    import('@aws-sdk/lib-storage'),
+  ]).catch(() => {
     throw new ProblemError({
       kind: 'missing',
       what: 'S3 needs two optional packages',
@@ -177,7 +242,9 @@ async function withClient<T>(use: (connection: Connection) => Promise<T>): Promi
   const { AWS_ENDPOINT_URL, AWS_ENDPOINT_URL_S3, AWS_REGION } = process.env;
   // Servers other than AWS usually have no host name per bucket, and often no regions.
   const customEndpoint =
-    (AWS_ENDPOINT_URL_S3 ?? AWS_ENDPOINT_URL) ? { forcePathStyle: true, region: AWS_REGION ?? 'us-east-1' } : {};
+    (AWS_ENDPOINT_URL_S3 ?? AWS_ENDPOINT_URL)
+      ? { forcePathStyle: true, region: AWS_REGION ?? 'us-east-1' }
+      : {};
   const { createProxyAgent } = await import('../runtime/embedded/proxy/clients.ts');
   const httpAgent = createProxyAgent('http:', { keepAlive: true });
   const httpsAgent = createProxyAgent('https:', { keepAlive: true });
@@ -187,7 +254,11 @@ async function withClient<T>(use: (connection: Connection) => Promise<T>): Promi
     ...(httpAgent && httpsAgent && { httpAgent, httpsAgent }),
   };
   // The header `Expect` would force a tunnel for plain HTTP.
-  const client = new base.S3Client({ ...customEndpoint, requestHandler, ...(httpAgent && { expectContinueHeader: false }) });
+  const client = new base.S3Client({
+    ...customEndpoint,
+    requestHandler,
+    ...(httpAgent && { expectContinueHeader: false }),
+  });
   const connection = { sdk: { ...base, Upload }, client };
   preventOverwrites(connection);
   try {

@@ -1,4 +1,7 @@
-/** A keyed cache of lazily created resources, such as connections, that the requests of one server share. */
+/**
+ * A keyed cache of lazily created resources, such as connections, that the requests of one server
+ * share.
+ */
 
 export class Resources {
   readonly #all = new Map<string, Promise<unknown>>();
@@ -20,7 +23,9 @@ export class Resources {
   /** Calls the `close` method of each value that has one. */
   async close(): Promise<void> {
     await Promise.allSettled(
-      [...this.#all.values()].map(async (value) => ((await value) as { close?(): unknown } | null)?.close?.()),
+      [...this.#all.values()].map(async (value) =>
+        ((await value) as { close?(): unknown } | null)?.close?.(),
+      ),
     );
   }
 }

@@ -3,7 +3,10 @@ import { HALTS_ONLY, signerRoles } from '../core/protocol/halts/halt-order.ts';
 import type { HaltAuthority } from '../core/protocol/index.ts';
 import type { HaltPlan } from './types.ts';
 
-/** The roles that may lift a halt, how many of them must confirm, and whether `publicKey` has one of them. */
+/**
+ * The roles that may lift a halt, how many of them must confirm, and whether `publicKey` has one of
+ * them.
+ */
 export function resumeTerms(
   { signers, resumeNeeds }: HaltAuthority,
   publicKey: string,

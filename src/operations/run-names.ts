@@ -11,11 +11,18 @@ const MATCHES_SHOWN = 20;
 export function runNumber(name: string): Outcome<string> {
   const number = /^(?:run\/|skein\/|refs\/heads\/skein\/)?([1-9][0-9]{0,8})$/.exec(name)?.[1];
   if (number !== undefined) return { ok: true, value: number };
-  return refuse({ kind: 'usage', what: `"${name}" is not a run number, such as 12`, ...nextStep('list-runs') });
+  return refuse({
+    kind: 'usage',
+    what: `"${name}" is not a run number, such as 12`,
+    ...nextStep('list-runs'),
+  });
 }
 
 /** The run that was named, else the newest. */
-export async function chosenRun(runs: Runs, name: string | null | undefined): Promise<Outcome<string>> {
+export async function chosenRun(
+  runs: Runs,
+  name: string | null | undefined,
+): Promise<Outcome<string>> {
   if (name !== undefined && name !== null) return runNumber(name);
   const newest = (await runs.list())[0];
   if (newest !== undefined) return { ok: true, value: newest.run };
@@ -23,8 +30,9 @@ export async function chosenRun(runs: Runs, name: string | null | undefined): Pr
 }
 
 /**
- * Reads `run` or, if it has no record, the newest earlier run that has one. Null if there is none. This is for directories with a
- * fleet, which starts and removes runs at any moment. Damaged records remain an error.
+ * Reads `run` or, if it has no record, the newest earlier run that has one. Null if there is none.
+ * This is for directories with a fleet, which starts and removes runs at any moment. Damaged
+ * records remain an error.
  */
 export async function readRunOrEarlier<T>(
   runs: Runs,
@@ -37,12 +45,14 @@ export async function readRunOrEarlier<T>(
   if (result.ok) return { ok: true, value: { run, value: result.value } };
   if (result.problem.kind === 'missing') return result;
   const earlier = (await runs.list()).find((row) => Number(row.run) < Number(run));
-  return earlier === undefined ? { ok: true, value: null } : readRunOrEarlier(runs, earlier.run, read);
+  return earlier === undefined
+    ? { ok: true, value: null }
+    : readRunOrEarlier(runs, earlier.run, read);
 }
 
 /**
- * The newest run that has the task, or null. The search ends at a run that may have the task that was meant: with null if it has no
- * record yet, and with the cause if its records cannot be read.
+ * The newest run that has the task, or null. The search ends at a run that may have the task that
+ * was meant: with null if it has no record yet, and with the cause if its records cannot be read.
  */
 export async function newestRunWithTask(runs: Runs, task: string): Promise<Outcome<string | null>> {
   for (const { run } of await runs.list()) {
@@ -58,8 +68,9 @@ export async function newestRunWithTask(runs: Runs, task: string): Promise<Outco
 }
 
 /**
- * Completes each word that begins exactly one task id: of the named run, or else of all runs. Fails for one that begins several.
- * A whole id of any run is never taken for a prefix, and neither is a number. Other words stay as they are.
+ * Completes each word that begins exactly one task id: of the named run, or else of all runs. Fails
+ * for one that begins several. A whole id of any run is never taken for a prefix, and neither is a
+ * number. Other words stay as they are.
  */
 export async function completeTaskIds(
   runs: Runs,
@@ -94,11 +105,16 @@ export async function completeTaskIds(
 export interface TaskSearch {
   /** The tasks that the command can act on. Default: all that need a person or are in progress. */
   readonly kinds?: readonly TaskKind[];
-  /** Asks a person which of several tasks is meant. Resolves with null if there is nobody to ask. */
+  /**
+   * Asks a person which of several tasks is meant. Resolves with null if there is nobody to ask.
+   */
   readonly ask?: (fitting: readonly TaskOutline[]) => Promise<TaskOutline | null>;
 }
 
-/** The run that was named, else the one in which the task fits `search`, else the newest that has the task, else the newest. */
+/**
+ * The run that was named, else the one in which the task fits `search`, else the newest that has
+ * the task, else the newest.
+ */
 export async function chosenRunForTask(
   runs: Runs,
   name: string | null | undefined,
@@ -108,7 +124,9 @@ export async function chosenRunForTask(
   if (name != null || task === undefined) return chosenRun(runs, name);
   const { waiting, working } = await (await import('./repo/open.ts')).listTasks(runs);
   const fitting = [...waiting, ...working]
-    .filter((one) => (one.task === task || one.original === task) && (kinds?.includes(one.kind) ?? true))
+    .filter(
+      (one) => (one.task === task || one.original === task) && (kinds?.includes(one.kind) ?? true),
+    )
     .toSorted((a, b) => Number(b.run) - Number(a.run));
   if (fitting.length === 0) {
     const newest = await newestRunWithTask(runs, task);

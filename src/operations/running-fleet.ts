@@ -1,11 +1,17 @@
 /**
- * Connects a command to a running fleet: to the nodes of the configured cluster, or else to its process in the state directory.
+ * Connects a command to a running fleet: to the nodes of the configured cluster, or else to its
+ * process in the state directory.
  */
 import { SkeinError } from '../core/kernel/index.ts';
-import { connectInHome, findFleet, type FleetConnection } from '../features/fleet/client/connection.ts';
+import {
+  connectInHome,
+  findFleet,
+  type FleetConnection,
+} from '../features/fleet/client/connection.ts';
 import type { ClusterSettings } from './location.ts';
 
-const START_MS = 3_000; // the wait for a fleet to start, in case `skein up &` was the previous command
+// The wait for a fleet to start, in case `skein up &` was the previous command.
+const START_MS = 3_000;
 const RECONNECT_MS = 30_000;
 
 export interface RunningFleetLink {
@@ -14,9 +20,18 @@ export interface RunningFleetLink {
 }
 
 /** Without `fleet`, exactly one must be running. Rejects with `SkeinError`. */
-export async function connectToFleet(home: string, cluster: ClusterSettings, fleet?: string): Promise<RunningFleetLink> {
+export async function connectToFleet(
+  home: string,
+  cluster: ClusterSettings,
+  fleet?: string,
+): Promise<RunningFleetLink> {
   const { store } = cluster;
-  if (store === undefined) return { connection: await connectInHome(home, fleet, START_MS, RECONNECT_MS), close: async () => {} };
+  if (store === undefined) {
+    return {
+      connection: await connectInHome(home, fleet, START_MS, RECONNECT_MS),
+      close: async () => {},
+    };
+  }
   const { connectToNodes } = await import('../features/fleet/cluster/fleet-connection.ts');
   return connectToNodes({ ...cluster, store, fleet, home }, START_MS, RECONNECT_MS);
 }

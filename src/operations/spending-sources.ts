@@ -1,4 +1,7 @@
-/** Reads the spending of runs and of fleets into one form. The code for each is loaded only if there is something to read. */
+/**
+ * Reads the spending of runs and of fleets into one form. The code for each is loaded only if there
+ * is something to read.
+ */
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { errorMessage } from '../core/kernel/errors.ts';
@@ -32,27 +35,54 @@ export interface SpendingSheet {
 const EMPTY: SpendingSheet = { totals: [], byUser: [], notes: [] };
 
 /** `moved` names the fleets that now live in a cluster, which has their records too. */
-export async function directorySpending(home: string, moved: readonly string[], range: SpendingRange): Promise<SpendingSheet> {
+export async function directorySpending(
+  home: string,
+  moved: readonly string[],
+  range: SpendingRange,
+): Promise<SpendingSheet> {
   const { hosts = [], unreadable = [] } = range.hasFleets ? listHosts(home) : {};
-  const names = hosts.flatMap(({ label }) => (label.startsWith(FLOW_HOST) ? [label.slice(FLOW_HOST.length)] : []));
+  const names = hosts.flatMap(({ label }) =>
+    label.startsWith(FLOW_HOST) ? [label.slice(FLOW_HOST.length)] : [],
+  );
   const read = (name: string): Promise<SpendingSheet> =>
-    fleetSpending(name, range, async () => (await import('../features/fleet/inspect/source.ts')).embeddedSource(home, name));
-  const sheets = await Promise.all([runSpending(home, range), ...names.filter((name) => !moved.includes(name)).map(read)]);
+    fleetSpending(name, range, async () =>
+      (await import('../features/fleet/inspect/source.ts')).embeddedSource(home, name),
+    );
+  const sheets = await Promise.all([
+    runSpending(home, range),
+    ...names.filter((name) => !moved.includes(name)).map(read),
+  ]);
   return {
     totals: sheets.flatMap(({ totals }) => totals),
     byUser: sheets.flatMap(({ byUser }) => byUser),
-    notes: [...unreadable.map((cause) => `Not included: ${cause}`), ...sheets.flatMap(({ notes }) => notes)],
+    notes: [
+      ...unreadable.map((cause) => `Not included: ${cause}`),
+      ...sheets.flatMap(({ notes }) => notes),
+    ],
   };
 }
 
-export async function runSpending(home: string, { hasRuns, from }: SpendingRange): Promise<SpendingSheet> {
+export async function runSpending(
+  home: string,
+  { hasRuns, from }: SpendingRange,
+): Promise<SpendingSheet> {
   if (!hasRuns || !['runs', 'spending'].some((name) => existsSync(join(home, name)))) return EMPTY;
   const { readRunSpending } = await import('../features/runs/history/spending.ts');
-  const { charges, unreadable } = await readRunSpending(repositoryPlaces(dirname(home), process.env, home), from);
-  const totals = charges.map(({ at, agent, model, cost, tokens, isEstimate, unknownAttempts }): SpendingEntry => {
-    const amounts = { nanoUsd: cost * 1000, estimatedNanoUsd: isEstimate ? cost * 1000 : 0, tokens, unknownAttempts };
-    return { fleet: null, at, agent, ...(model !== null && { model }), ...amounts };
-  });
+  const { charges, unreadable } = await readRunSpending(
+    repositoryPlaces(dirname(home), process.env, home),
+    from,
+  );
+  const totals = charges.map(
+    ({ at, agent, model, cost, tokens, isEstimate, unknownAttempts }): SpendingEntry => {
+      const amounts = {
+        nanoUsd: cost * 1000,
+        estimatedNanoUsd: isEstimate ? cost * 1000 : 0,
+        tokens,
+        unknownAttempts,
+      };
+      return { fleet: null, at, agent, ...(model !== null && { model }), ...amounts };
+    },
+  );
   return { totals, byUser: [], notes: unreadable.map((cause) => `Not included: ${cause}`) };
 }
 
@@ -63,11 +93,18 @@ export async function fleetSpending(
 ): Promise<SpendingSheet> {
   if (!range.hasFleets || fleet !== (range.fleet ?? fleet)) return EMPTY;
   try {
-    const [{ readFleetSpending }, source] = await Promise.all([import('../features/fleet/inspect/spending.ts'), open()]);
+    const [{ readFleetSpending }, source] = await Promise.all([
+      import('../features/fleet/inspect/spending.ts'),
+      open(),
+    ]);
     if (source === null) return EMPTY;
     const { totals, byUser, notes } = await readFleetSpending(source, range);
     const withFleet = (record: SpendingRecord): SpendingEntry => ({ ...record, fleet });
-    return { totals: totals.map(withFleet), byUser: byUser.map(withFleet), notes: notes.map((note) => `${fleet}: ${note}`) };
+    return {
+      totals: totals.map(withFleet),
+      byUser: byUser.map(withFleet),
+      notes: notes.map((note) => `${fleet}: ${note}`),
+    };
   } catch (error) {
     return { ...EMPTY, notes: [`Not included: ${fleet}: ${errorMessage(error)}`] };
   }

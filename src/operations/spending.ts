@@ -1,6 +1,7 @@
 /**
- * Adds up what runs and fleets have spent, by day, agent, model and end user. A day is a calendar day in UTC, like the window of a
- * fleet's daily budget. `skein status`, the API and the console all get their figures here.
+ * Adds up what runs and fleets have spent, by day, agent, model and end user. A day is a calendar
+ * day in UTC, like the window of a fleet's daily budget. `skein status`, the API and the console
+ * all get their figures here.
  */
 import { errorMessage } from '../core/kernel/errors.ts';
 import { ProblemError } from '../platform/problem.ts';
@@ -35,15 +36,23 @@ export interface SpendingAmount {
   readonly usd: number;
   readonly estimatedUsd: number;
   readonly tokens: number;
-  /** The tokens, and the attempts of coding agents, whose cost is unknown and so missing from `usd`. */
+  /**
+   * The tokens, and the attempts of coding agents, whose cost is unknown and so missing from `usd`.
+   */
   readonly unpricedTokens: number;
   readonly unknownAttempts: number;
 }
 
 /** The most expensive groups, and the sum of the others. Together they make up the total. */
 export interface SpendingTable {
-  /** `fleet` is null for runs, and for a model. `name` is null for an unknown model, and for spending without a user. */
-  readonly items: readonly (SpendingAmount & { readonly name: string | null; readonly fleet: string | null })[];
+  /**
+   * `fleet` is null for runs, and for a model. `name` is null for an unknown model, and for
+   * spending without a user.
+   */
+  readonly items: readonly (SpendingAmount & {
+    readonly name: string | null;
+    readonly fleet: string | null;
+  })[];
   readonly others: (SpendingAmount & { readonly count: number }) | null;
 }
 
@@ -61,13 +70,23 @@ export interface Spending {
   readonly notes: readonly string[];
 }
 
-/** Reads the spending of these deployments together. One that cannot be read is named in `notes`. */
+/**
+ * Reads the spending of these deployments together. One that cannot be read is named in `notes`.
+ */
 export async function readSpending(
   deployments: readonly Pick<Deployment, 'spending'>[],
   query: SpendingQuery,
   now: number = Date.now(),
 ): Promise<Spending> {
-  const { groupBy = SPENDING_GROUPS, fleet, agent, model, user, source, limit = GROUPS_DEFAULT } = query;
+  const {
+    groupBy = SPENDING_GROUPS,
+    fleet,
+    agent,
+    model,
+    user,
+    source,
+    limit = GROUPS_DEFAULT,
+  } = query;
   const { from, until } = parseRange(query, now);
   const hasRuns = source !== 'fleets' && fleet === undefined && user === undefined;
   const range: SpendingRange = {
@@ -84,9 +103,14 @@ export async function readSpending(
     byUser: [],
     notes: [`Not included: ${errorMessage(error)}`],
   });
-  const sheets = await Promise.all(deployments.map((deployment) => deployment.spending(range).catch(unreadable)));
+  const sheets = await Promise.all(
+    deployments.map((deployment) => deployment.spending(range).catch(unreadable)),
+  );
   const isWanted = (entry: SpendingEntry): boolean =>
-    entry.at >= from && entry.at < until && entry.agent === (agent ?? entry.agent) && entry.model === (model ?? entry.model);
+    entry.at >= from &&
+    entry.at < until &&
+    entry.agent === (agent ?? entry.agent) &&
+    entry.model === (model ?? entry.model);
   const totals = sheets.flatMap((sheet) => sheet.totals.filter(isWanted));
   const byDay = Map.groupBy(totals, ({ at }) => Math.floor((at - from) / DAY_MS));
   const days = Array.from({ length: (until - from) / DAY_MS }, (_, i) => ({
@@ -95,16 +119,22 @@ export async function readSpending(
   }));
   const byUser = sheets.flatMap((sheet) => sheet.byUser.filter(isWanted));
   // What remains of the totals had no user, or its user was erased.
-  const userKey = (entry: SpendingEntry): GroupKey => (entry.user === undefined ? [null, null] : [entry.user, entry.fleet]);
-  const withRemainder = (): SpendingEntry[] => (user === undefined ? [...byUser, ...totals, ...byUser.map(negate)] : byUser);
+  const userKey = (entry: SpendingEntry): GroupKey =>
+    entry.user === undefined ? [null, null] : [entry.user, entry.fleet];
+  const withRemainder = (): SpendingEntry[] =>
+    user === undefined ? [...byUser, ...totals, ...byUser.map(negate)] : byUser;
   return {
     from: formatDay(from),
     to: formatDay(until - DAY_MS),
     timeZone: 'UTC',
     total: sum(totals),
     ...(groupBy.includes('day') && { days }),
-    ...(groupBy.includes('agent') && { agents: tabulate(totals, (entry) => [entry.agent, entry.fleet], limit) }),
-    ...(groupBy.includes('model') && { models: tabulate(totals, (entry) => [entry.model ?? null, null], limit) }),
+    ...(groupBy.includes('agent') && {
+      agents: tabulate(totals, (entry) => [entry.agent, entry.fleet], limit),
+    }),
+    ...(groupBy.includes('model') && {
+      models: tabulate(totals, (entry) => [entry.model ?? null, null], limit),
+    }),
     ...(range.byUser && { users: tabulate(withRemainder(), userKey, limit) }),
     notes: [...new Set(sheets.flatMap(({ notes }) => notes))],
   };
@@ -112,24 +142,40 @@ export async function readSpending(
 
 type GroupKey = readonly [name: string | null, fleet: string | null];
 
-function tabulate(entries: readonly SpendingEntry[], key: (entry: SpendingEntry) => GroupKey, limit: number): SpendingTable {
+function tabulate(
+  entries: readonly SpendingEntry[],
+  key: (entry: SpendingEntry) => GroupKey,
+  limit: number,
+): SpendingTable {
   const groups = Array.from(
     Map.groupBy(entries, (entry) => JSON.stringify(key(entry))),
     ([id, members]) => ({ id, members, amount: sum(members) }),
   )
     .filter(({ amount }) => amount.usd + amount.tokens + amount.unknownAttempts > 0)
-    .toSorted((a, b) => b.amount.usd - a.amount.usd || b.amount.tokens - a.amount.tokens || (a.id < b.id ? -1 : 1));
+    .toSorted(
+      (a, b) =>
+        b.amount.usd - a.amount.usd || b.amount.tokens - a.amount.tokens || (a.id < b.id ? -1 : 1),
+    );
   const rest = groups.slice(limit);
   return {
     items: groups.slice(0, limit).map(({ members, amount }) => {
       const [name, fleet] = key(members[0]!);
       return { name, fleet, ...amount };
     }),
-    others: rest.length === 0 ? null : { count: rest.length, ...sum(rest.flatMap(({ members }) => members)) },
+    others:
+      rest.length === 0
+        ? null
+        : { count: rest.length, ...sum(rest.flatMap(({ members }) => members)) },
   };
 }
 
-const FIELDS = ['nanoUsd', 'estimatedNanoUsd', 'tokens', 'unpricedTokens', 'unknownAttempts'] as const;
+const FIELDS = [
+  'nanoUsd',
+  'estimatedNanoUsd',
+  'tokens',
+  'unpricedTokens',
+  'unknownAttempts',
+] as const;
 
 function sum(entries: readonly SpendingEntry[]): SpendingAmount {
   const total = (field: (typeof FIELDS)[number]): number =>
@@ -153,15 +199,26 @@ function negate(entry: SpendingEntry): SpendingEntry {
 }
 
 /** Returns the start of the first day and the end of the last. */
-function parseRange({ from: first, to, days }: SpendingQuery, now: number): { readonly from: number; readonly until: number } {
+function parseRange(
+  { from: first, to, days }: SpendingQuery,
+  now: number,
+): { readonly from: number; readonly until: number } {
   if (first !== undefined && days !== undefined) {
-    throw new ProblemError({ kind: 'usage', what: '"from" excludes "days"', next: 'pass one of them' });
+    throw new ProblemError({
+      kind: 'usage',
+      what: '"from" excludes "days"',
+      next: 'pass one of them',
+    });
   }
   const until = (to === undefined ? now - (now % DAY_MS) : parseDay('to', to)) + DAY_MS;
-  const from = first === undefined ? until - (days ?? DAYS_DEFAULT) * DAY_MS : parseDay('from', first);
+  const from =
+    first === undefined ? until - (days ?? DAYS_DEFAULT) * DAY_MS : parseDay('from', first);
   const count = (until - from) / DAY_MS;
   if (count >= 1 && count <= DAYS_MAX) return { from, until };
-  const what = count < 1 ? `the range ends on ${formatDay(until - DAY_MS)}, before it starts` : `the range has ${count} days`;
+  const what =
+    count < 1
+      ? `the range ends on ${formatDay(until - DAY_MS)}, before it starts`
+      : `the range has ${count} days`;
   throw new ProblemError({ kind: 'usage', what, next: `choose a range of 1 to ${DAYS_MAX} days` });
 }
 

@@ -28,7 +28,12 @@ export interface HostsStatus {
   readonly fleets: readonly string[];
   /** By the name of each fleet. */
   readonly vitals: ReadonlyMap<string, FleetVitals>;
-  readonly memories: readonly { host: string | null; ledger: string; pid: number | null; encrypted: boolean }[];
+  readonly memories: readonly {
+    host: string | null;
+    ledger: string;
+    pid: number | null;
+    encrypted: boolean;
+  }[];
   /** Every host, including those of the flows and memories. */
   readonly hosts: readonly HostRow[];
 }
@@ -53,7 +58,8 @@ export interface FleetStatus extends Omit<ClusterStatus, 'nodes'> {
   readonly vitals: FleetVitals;
 }
 
-export interface NodeRow extends Pick<NodeInfo, 'name' | 'state' | 'labels' | 'machine' | 'pid'>, NodeHealth {
+export interface NodeRow
+  extends Pick<NodeInfo, 'name' | 'state' | 'labels' | 'machine' | 'pid'>, NodeHealth {
   readonly startedAt: string;
   readonly partitions: readonly string[];
 }

@@ -1,4 +1,7 @@
-/** Reads the timeline of a message with the reasons why it is waiting, its model calls, and a fleet's time series. */
+/**
+ * Reads the timeline of a message with the reasons why it is waiting, its model calls, and a
+ * fleet's time series.
+ */
 import { SkeinError } from '../core/kernel/index.ts';
 import type { Conversation, EarlierMessages } from '../features/fleet/inspect/conversation.ts';
 import type { TimelineEvent } from '../features/fleet/inspect/events.ts';
@@ -29,26 +32,38 @@ export interface ExplainedTimeline {
 }
 
 /**
- * Reads the timeline of the message `id` in the fleet `name`. The timeline includes the messages that it caused. For each
- * unfinished one, `waits` explains why it is not running.
+ * Reads the timeline of the message `id` in the fleet `name`. The timeline includes the messages
+ * that it caused. For each unfinished one, `waits` explains why it is not running.
  */
-export async function explainTimeline(deployment: Deployment, name: string, id: string): Promise<ExplainedTimeline> {
+export async function explainTimeline(
+  deployment: Deployment,
+  name: string,
+  id: string,
+): Promise<ExplainedTimeline> {
   const timeline = await readTimeline(deployment, name, id).catch(async (error: unknown) => {
     const backlogExplanation =
-      error instanceof SkeinError && error.code === 'not-found' ? await findBacklogged(deployment, name, id) : null;
+      error instanceof SkeinError && error.code === 'not-found'
+        ? await findBacklogged(deployment, name, id)
+        : null;
     throw backlogExplanation === null ? error : new SkeinError('not-found', backlogExplanation);
   });
   if (timeline.history.open.length === 0) return { ...timeline, waits: [], notes: [] };
   const { explainWaits } = await import('../features/fleet/inspect/waits.ts');
   const fleet = await requireFleet(deployment, name);
   const [overview, halts] = await Promise.all([fleet.overview(), deployment.halts.active()]);
-  const conditions = { source: fleet.source, outline: fleet.outline, overview, halts, now: Date.now() };
+  const conditions = {
+    source: fleet.source,
+    outline: fleet.outline,
+    overview,
+    halts,
+    now: Date.now(),
+  };
   return { ...timeline, ...(await explainWaits(timeline.history, conditions)) };
 }
 
 /**
- * Explains a task, a halt or a message. For an unfinished message, it adds a line for each thing that it waits for. With `user`,
- * the subject is an id or key of that end user.
+ * Explains a task, a halt or a message. For an unfinished message, it adds a line for each thing
+ * that it waits for. With `user`, the subject is an id or key of that end user.
  */
 export async function explainSubject(
   deployment: Deployment,
@@ -56,15 +71,21 @@ export async function explainSubject(
   run: string | null,
   user: string | null = null,
 ): Promise<Explained> {
-  if (user !== null) return explainSubject(deployment, await findMessageOfUser(deployment, subject, user), run);
+  if (user !== null) {
+    return explainSubject(deployment, await findMessageOfUser(deployment, subject, user), run);
+  }
   if (run !== null || subject.startsWith('halt/')) return deployment.explain(subject, run);
   const explained = await deployment.explain(subject, run).catch(async (error: unknown) => {
     if (!(error instanceof ProblemError) || error.problem.kind !== 'missing') throw error;
-    // The subject may be a message that no agent has received yet, so search the fleets' backlogs. If the fleets cannot be
-    // listed, keep the first error, which is more useful.
+    // The subject may be a message that no agent has received yet, so search the fleets' backlogs.
+    // If the fleets cannot be listed, keep the first error, which is more useful.
     const { flows } = await deployment.flows().catch(() => ({ flows: [] }));
-    const what = (await Promise.all(flows.map(({ name }) => findBacklogged(deployment, name, subject)))).find(Boolean);
-    throw what == null ? error : new ProblemError({ kind: 'missing', what, details: [], next: 'skein status' });
+    const what = (
+      await Promise.all(flows.map(({ name }) => findBacklogged(deployment, name, subject)))
+    ).find(Boolean);
+    throw what == null
+      ? error
+      : new ProblemError({ kind: 'missing', what, details: [], next: 'skein status' });
   });
   if (explained.run !== null) return explained;
   const line = (kind: string, who: string, what: string, plain: string | undefined) => ({
@@ -79,13 +100,20 @@ export async function explainSubject(
   // If the waits cannot be read, still show the history, with a note.
   const unreadableWaits = (error: unknown): Explained['lines'] => {
     if (!(error instanceof SkeinError || error instanceof ProblemError)) throw error;
-    return 'code' in error && error.code === 'not-found' ? [] : [noteLine(`waits cannot be read: ${error.message}`)];
+    return 'code' in error && error.code === 'not-found'
+      ? []
+      : [noteLine(`waits cannot be read: ${error.message}`)];
   };
   const waitsIn = async (fleet: string): Promise<Explained['lines']> => {
     const { waits, notes } = await explainTimeline(deployment, fleet, subject);
     return [
       ...waits.map((wait) =>
-        line('waiting', `agent ${wait.agent}`, `${formatWait(wait)} (message ${wait.message})`, plainWait(wait)),
+        line(
+          'waiting',
+          `agent ${wait.agent}`,
+          `${formatWait(wait)} (message ${wait.message})`,
+          plainWait(wait),
+        ),
       ),
       ...notes.map(noteLine),
     ];
@@ -94,15 +122,19 @@ export async function explainSubject(
     .flows()
     .then(
       ({ flows }) =>
-        Promise.all(flows.filter(({ status }) => status.open > 0).map(({ name }) => waitsIn(name).catch(unreadableWaits))),
+        Promise.all(
+          flows
+            .filter(({ status }) => status.open > 0)
+            .map(({ name }) => waitsIn(name).catch(unreadableWaits)),
+        ),
       unreadableWaits,
     );
   return { ...explained, lines: [...explained.lines, ...added.flat()] };
 }
 
 /**
- * Reads the conversation of a model call. `event` is the call's id in the timeline of the message `id`. With `isWhole`, it
- * includes the part of the prompt that earlier messages have recorded.
+ * Reads the conversation of a model call. `event` is the call's id in the timeline of the message
+ * `id`. With `isWhole`, it includes the part of the prompt that earlier messages have recorded.
  */
 export async function readModelCall(
   deployment: Deployment,
@@ -125,16 +157,26 @@ export async function readModelCall(
   return readConversation(partition, history.events, call, encrypted, earlier);
 }
 
-/** The messages that the call's agent handled before, under the same ordering key or for the same user. */
+/**
+ * The messages that the call's agent handled before, under the same ordering key or for the same
+ * user.
+ */
 function earlierMessages(
   deployment: Deployment,
   fleet: string,
   { key, user }: MessageHistory,
   call: TimelineEvent,
 ): EarlierMessages {
-  // Users may share a key, so the user's own messages with that key come first. A chat may have had another key.
+  // Users may share a key, so the user's own messages with that key come first. A chat may have had
+  // another key.
   const filters =
-    key === null ? (user === null ? [] : [{ user }]) : user === null ? [{ key }] : [{ key, user }, { key }, { user }];
+    key === null
+      ? user === null
+        ? []
+        : [{ user }]
+      : user === null
+        ? [{ key }]
+        : [{ key, user }, { key }, { user }];
   const seen = new Set([call.message]);
   const notes = new Set<string>();
   async function* read(): AsyncGenerator<readonly TimelineEvent[]> {
@@ -142,9 +184,14 @@ function earlierMessages(
     const { source, outline } = await requireFleet(deployment, fleet);
     for (const filter of filters) {
       const before = { ...filter, agent: call.agent!, until: call.at + INDEX_SKEW_MS };
-      const page = await searchMessages(deployment, fleet, before, { limit: EARLIER_MESSAGES_MAX, waitMs: INDEX_WAIT_MS });
+      const page = await searchMessages(deployment, fleet, before, {
+        limit: EARLIER_MESSAGES_MAX,
+        waitMs: INDEX_WAIT_MS,
+      });
       for (const note of page.notes) notes.add(note);
-      if (page.next !== null) notes.add(`Only the last ${EARLIER_MESSAGES_MAX} messages were read.`);
+      if (page.next !== null) {
+        notes.add(`Only the last ${EARLIER_MESSAGES_MAX} messages were read.`);
+      }
       for (const { id } of page.items) {
         if (seen.size < seen.add(id).size) {
           const events = (await readHistory(source, outline, id))?.events ?? [];
@@ -175,19 +222,29 @@ export async function readFleetSeries(
 }
 
 /** The own id of the user's newest message with this id, chosen id or idempotency key. */
-async function findMessageOfUser(deployment: Deployment, subject: string, user: string): Promise<string> {
+async function findMessageOfUser(
+  deployment: Deployment,
+  subject: string,
+  user: string,
+): Promise<string> {
   const { flows } = await deployment.flows();
   const searches = [{ id: subject }, { key: subject }].flatMap((filter) =>
-    flows.map(({ name }) => searchMessages(deployment, name, { ...filter, user }, { limit: CANDIDATES_MAX })),
+    flows.map(({ name }) =>
+      searchMessages(deployment, name, { ...filter, user }, { limit: CANDIDATES_MAX }),
+    ),
   );
   const pages = await Promise.all(searches);
   // The filters also match the messages that an input caused, and ordering keys.
   const found = pages
     .flatMap(({ items }) => items)
-    .find(({ id, correlation, name, idempotencyKey }) => [id, correlation, name, idempotencyKey].includes(subject));
+    .find(({ id, correlation, name, idempotencyKey }) =>
+      [id, correlation, name, idempotencyKey].includes(subject),
+    );
   if (found !== undefined) return found.correlation === subject ? subject : found.id;
   const what = `no message of the user ${JSON.stringify(user)} was found with the id or key ${subject}`;
-  const unread = pages.some(({ next }) => next !== null) ? [`Only the newest ${CANDIDATES_MAX} related messages were read.`] : [];
+  const unread = pages.some(({ next }) => next !== null)
+    ? [`Only the newest ${CANDIDATES_MAX} related messages were read.`]
+    : [];
   throw new ProblemError({
     kind: 'missing',
     what,
@@ -196,13 +253,27 @@ async function findMessageOfUser(deployment: Deployment, subject: string, user: 
   });
 }
 
-/** If the message `id` still waits in the fleet's backlog, and so has no timeline yet, returns a sentence that says so. */
-async function findBacklogged(deployment: Deployment, fleet: string, id: string): Promise<string | null> {
+/**
+ * If the message `id` still waits in the fleet's backlog, and so has no timeline yet, returns a
+ * sentence that says so.
+ */
+async function findBacklogged(
+  deployment: Deployment,
+  fleet: string,
+  id: string,
+): Promise<string | null> {
   const { explainBacklogged } = await import('../features/fleet/inspect/backlogged.ts');
-  return explainBacklogged(deployment.kind === 'directory' ? deployment.home : await deployment.link(), fleet, id);
+  return explainBacklogged(
+    deployment.kind === 'directory' ? deployment.home : await deployment.link(),
+    fleet,
+    id,
+  );
 }
 
-/** The waits of Skein's own agents repeat those of the handler that called them, except for an approval. */
+/**
+ * The waits of Skein's own agents repeat those of the handler that called them, except for an
+ * approval.
+ */
 function plainWait(wait: Wait): string | undefined {
   if (!wait.agent.startsWith('skein-')) return `now, ${wait.agent}: ${formatWait(wait)}`;
   return wait.kind === 'approval' ? `now: ${formatWait(wait)}` : undefined;
@@ -210,6 +281,9 @@ function plainWait(wait: Wait): string | undefined {
 
 function formatWait({ kind, reason, until, behind }: Wait): string {
   // A sleep may end beyond the range of `Date`. The raw number is shown then.
-  const end = until === null ? '' : `, until ${kind === 'rate-limit' ? 'about ' : ''}${new Date(until).toJSON() ?? until}`;
+  const end =
+    until === null
+      ? ''
+      : `, until ${kind === 'rate-limit' ? 'about ' : ''}${new Date(until).toJSON() ?? until}`;
   return `${reason}${end}${behind.length === 0 ? '' : `: ${behind.join(', ')}`}`;
 }

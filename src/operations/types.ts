@@ -50,7 +50,10 @@ export interface VerifyRequest {
   readonly isContinued?: boolean;
   /** Trusted public keys, one per line. */
   readonly keys?: string | null;
-  /** Keeps the event loop free while `all` ledgers are verified, for a process that also runs a fleet. */
+  /**
+   * Keeps the event loop free while `all` ledgers are verified, for a process that also runs a
+   * fleet.
+   */
   readonly inBackground?: boolean;
 }
 

@@ -1,4 +1,7 @@
-/** Erases and exports end users: through a fleet's process if it runs, and otherwise in the files of an embedded fleet. */
+/**
+ * Erases and exports end users: through a fleet's process if it runs, and otherwise in the files of
+ * an embedded fleet.
+ */
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { errorMessage, SkeinError } from '../core/kernel/index.ts';
@@ -11,8 +14,8 @@ import type { ClusterSettings } from './location.ts';
 import { connectToFleet } from './running-fleet.ts';
 
 /**
- * Calls `use` with the operations on a fleet's end users. If `fleet` is not given, exactly one fleet must be running. Rejects
- * with `SkeinError`.
+ * Calls `use` with the operations on a fleet's end users. If `fleet` is not given, exactly one
+ * fleet must be running. Rejects with `SkeinError`.
  */
 export async function withUsers<T>(
   home: string,
@@ -20,7 +23,12 @@ export async function withUsers<T>(
   fleet: string | undefined,
   use: (users: ServedUsers, fleet: string) => Promise<T>,
 ): Promise<T> {
-  if (cluster.store === undefined && fleet !== undefined && isEmbedded(home, fleet) && !(await isRunning(home, fleet))) {
+  if (
+    cluster.store === undefined &&
+    fleet !== undefined &&
+    isEmbedded(home, fleet) &&
+    !(await isRunning(home, fleet))
+  ) {
     return withStoppedFleet(home, fleet, (users) => use(users, fleet));
   }
   const link = await connectToFleet(home, cluster, fleet);
@@ -33,20 +41,25 @@ export async function withUsers<T>(
 }
 
 /**
- * Repeats earlier erasures after a restore, which may have brought the data back. Returns a description of each part that could
- * not be erased. Each fleet retries those parts when it starts.
+ * Repeats earlier erasures after a restore, which may have brought the data back. Returns a
+ * description of each part that could not be erased. Each fleet retries those parts when it starts.
  */
 export async function repeatErasuresIn(home: string, fleets: readonly string[]): Promise<string[]> {
   const left: string[] = [];
   for (const fleet of fleets) {
-    const unreached = await repeatStoppedErasures(home, fleet).catch((error: unknown) => [errorMessage(error)]);
+    const unreached = await repeatStoppedErasures(home, fleet).catch((error: unknown) => [
+      errorMessage(error),
+    ]);
     left.push(...unreached.map((detail) => `${fleet}: ${detail}`));
   }
   return left;
 }
 
 function isEmbedded(home: string, fleet: string): boolean {
-  return existsSync(join(partitionDirectory(home, fleet, 0), 'store.db')) && !existsSync(dirname(recordPath(home, fleet)));
+  return (
+    existsSync(join(partitionDirectory(home, fleet, 0), 'store.db')) &&
+    !existsSync(dirname(recordPath(home, fleet)))
+  );
 }
 
 function isRunning(home: string, fleet: string): Promise<boolean> {

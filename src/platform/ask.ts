@@ -1,4 +1,7 @@
-/** The asynchronous side of typed queries (`core/kernel/queries.ts`): their callers, and handlers that do I/O. */
+/**
+ * The asynchronous side of typed queries (`core/kernel/queries.ts`): their callers, and handlers
+ * that do I/O.
+ */
 import { HOST_ACTOR } from '../core/contracts/host.ts';
 import type { host as own } from '../core/contracts/index.ts';
 import { type AnswerTo, type QuestionOf, dispatchQuery } from '../core/kernel/queries.ts';
@@ -22,7 +25,10 @@ export type AsyncHandlers<Queries> = {
     : never;
 };
 
-/** Binds an actor's name to its declaration, which is the type of the constant that takes the result. */
+/**
+ * Binds an actor's name to its declaration, which is the type of the constant that takes the
+ * result.
+ */
 export function actorAsker(actor: string): (host: Askable, question: unknown) => Promise<never> {
   return (host, question) => host.ask(actor, question) as Promise<never>;
 }

@@ -2,8 +2,8 @@
 import { errorMessage } from '../core/kernel/index.ts';
 
 /**
- * Wraps `callback` so that an exception or a rejection becomes a process warning. A repeat of the last error is not reported
- * again.
+ * Wraps `callback` so that an exception or a rejection becomes a process warning. A repeat of the
+ * last error is not reported again.
  */
 export function guarded<A extends readonly unknown[]>(
   name: string,

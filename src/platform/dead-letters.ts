@@ -1,12 +1,18 @@
 /**
  * Lists, retries and drops the dead letters of a host: the messages that it could not process.
  *
- * The list is read from the host's store, whether or not the host is running. A retry or a drop goes to a running host over its
- * command socket. If the host is stopped, a drop is written directly to the store, and a retry is marked there so that the host
- * redelivers the message when it next opens. This module never delivers a message itself.
+ * The list is read from the host's store, whether or not the host is running. A retry or a drop
+ * goes to a running host over its command socket. If the host is stopped, a drop is written
+ * directly to the store, and a retry is marked there so that the host redelivers the message when
+ * it next opens. This module never delivers a message itself.
  */
 import * as host from '../core/contracts/host.ts';
-import { canonicalJson, errorMessage, type Json, MessageFailedError } from '../core/kernel/index.ts';
+import {
+  canonicalJson,
+  errorMessage,
+  type Json,
+  MessageFailedError,
+} from '../core/kernel/index.ts';
 import type { RecordQuery } from '../core/ports/cold-records.ts';
 import { StoreError, type StoredWrite } from '../core/ports/store.ts';
 import { findRemovedReceiver } from '../migrations/platform/shard-letters.ts';
@@ -14,13 +20,21 @@ import type { ControlAnswer, ControlRequest } from '../runtime/embedded/index.ts
 import { countLettersByAudience } from '../runtime/embedded/store/letter-order.ts';
 import { queryStore, readStore, withSnapshot } from '../runtime/embedded/store/reading.ts';
 import { isSealed } from '../runtime/embedded/store/sealed-store.ts';
-import { askHost, changeStoredRecords, type HostCommands, type StoredChange } from './host-commands.ts';
+import {
+  askHost,
+  changeStoredRecords,
+  type HostCommands,
+  type StoredChange,
+} from './host-commands.ts';
 import type { OpenHost } from './host-handle.ts';
 import { nextStep } from './next-step.ts';
 import { refuse } from './problem.ts';
 import type { DeadLetterDone, Outcome } from './types.ts';
 
-/** The most letters in one command to a running host, and the most characters of their keys, which keeps it below 64 kB. */
+/**
+ * The most letters in one command to a running host, and the most characters of their keys, which
+ * keeps it below 64 kB.
+ */
 const COMMAND_KEYS_MAX = 200;
 const COMMAND_CHARS_MAX = 8000;
 const COMMAND_TIMEOUT_MS = 30_000;
@@ -35,45 +49,75 @@ export interface LetterCommand {
   readonly from?: string | undefined;
 }
 
-/** Returns the dead letters in a store, oldest first. Throws `StoreError` if the store is unreadable or encrypted. */
+/**
+ * Returns the dead letters in a store, oldest first. Throws `StoreError` if the store is unreadable
+ * or encrypted.
+ */
 export function readDeadLetterRecords(store: string): readonly host.DeadLetter[] {
   const { records } = readStore(store, [[host.HOST_ACTOR, host.DEAD_TABLE]]);
-  return records.map((record) => parseStored(record) as unknown as host.DeadLetter).toSorted((a, b) => a.at - b.at);
+  return records
+    .map((record) => parseStored(record) as unknown as host.DeadLetter)
+    .toSorted((a, b) => a.at - b.at);
 }
 
-/** Reads the values of some of the host's own records, such as dead letters. Throws like `readDeadLetterRecords`. */
+/**
+ * Reads the values of some of the host's own records, such as dead letters. Throws like
+ * `readDeadLetterRecords`.
+ */
 export function queryHostRecords(store: string, query: RecordQuery): readonly Json[] {
   return queryStore(store, [{ room: host.HOST_ACTOR, ...query }])[0]!.map(parseStored);
 }
 
-/** Counts the dead letters in a store by `audience`, without loading them. Throws like `readDeadLetterRecords`. */
+/**
+ * Counts the dead letters in a store by `audience`, without loading them. Throws like
+ * `readDeadLetterRecords`.
+ */
 export function countByAudience(store: string): ReadonlyMap<string, number> {
-  if (queryHostRecords(store, { table: host.DEAD_TABLE, prefix: '', limit: 1 }).length === 0) return new Map();
+  if (queryHostRecords(store, { table: host.DEAD_TABLE, prefix: '', limit: 1 }).length === 0) {
+    return new Map();
+  }
   return withSnapshot(store, countLettersByAudience);
 }
 
 function parseStored({ value }: StoredWrite): Json {
   if (isSealed(value)) {
-    throw new StoreError('failed', 'the dead letters are encrypted: only the program that opens this host has the passphrase');
+    throw new StoreError(
+      'failed',
+      'the dead letters are encrypted: only the program that opens this host has the passphrase',
+    );
   }
   return JSON.parse(value) as Json;
 }
 
-/** The host's side of `retryOrDropLetter`: a handler for its command socket that passes the retry or drop to the host. */
+/**
+ * The host's side of `retryOrDropLetter`: a handler for its command socket that passes the retry or
+ * drop to the host.
+ */
 export function deadLetterCommands(send: OpenHost['say']): HostCommands {
-  const settle = async ({ action, person, from }: ControlRequest, key: unknown): Promise<ControlAnswer> => {
+  const settle = async (
+    { action, person, from }: ControlRequest,
+    key: unknown,
+  ): Promise<ControlAnswer> => {
     if (typeof key !== 'string' || (action !== 'retry' && action !== 'drop')) {
       return { ok: false, detail: 'dead-letter takes an action, retry or drop, and a key' };
     }
     const subject = typeof person === 'string' ? person : '';
-    if (action === 'retry' && typeof from === 'string') await send(host.RestartDead, { key, from }, { priority: 0, subject });
-    else await send(action === 'retry' ? host.RetryDead : host.DropDead, { key }, { priority: 0, subject });
+    if (action === 'retry' && typeof from === 'string') {
+      await send(host.RestartDead, { key, from }, { priority: 0, subject });
+    } else {
+      await send(
+        action === 'retry' ? host.RetryDead : host.DropDead,
+        { key },
+        { priority: 0, subject },
+      );
+    }
     return { ok: true };
   };
   return {
     // During a rolling upgrade, the other nodes of a cluster may send a single letter in this form.
     'dead-letter': (request) => settle(request, request['key']),
-    // `errors` has null for each letter that was settled, and `halted` is true for each that a halt has refused.
+    // `errors` has null for each letter that was settled, and `halted` is true for each that a halt
+    // has refused.
     async 'dead-letters'(request) {
       const { keys } = request;
       if (!Array.isArray(keys)) return { ok: false, detail: 'dead-letters takes a list of keys' };
@@ -86,15 +130,18 @@ export function deadLetterCommands(send: OpenHost['say']): HostCommands {
       return {
         ok: true,
         errors: failures.map((failure) => (failure === null ? null : errorMessage(failure))),
-        halted: failures.map((failure) => failure instanceof MessageFailedError && failure.reason === 'halted'),
+        halted: failures.map(
+          (failure) => failure instanceof MessageFailedError && failure.reason === 'halted',
+        ),
       };
     },
   };
 }
 
 /**
- * Sends a command for these letters to a running host, many at a time and in order. `ask` returns a string if no host answers.
- * The result has an outcome for each key up to that point, so it is shorter than `keys` in that case.
+ * Sends a command for these letters to a running host, many at a time and in order. `ask` returns a
+ * string if no host answers. The result has an outcome for each key up to that point, so it is
+ * shorter than `keys` in that case.
  */
 export async function commandLetters(
   ask: (request: ControlRequest) => Promise<ControlAnswer | string>,
@@ -113,8 +160,11 @@ export async function commandLetters(
     const answer = await ask({ verb: 'dead-letters', keys: some, ...common });
     if (typeof answer === 'string') break;
     for (const [i, key] of some.entries()) {
-      const error = answer.ok ? ((answer['errors'] as readonly (string | null)[] | undefined)?.[i] ?? null) : answer.detail;
-      const isHalted = answer.ok && (answer['halted'] as readonly boolean[] | undefined)?.[i] === true;
+      const error = answer.ok
+        ? ((answer['errors'] as readonly (string | null)[] | undefined)?.[i] ?? null)
+        : answer.detail;
+      const isHalted =
+        answer.ok && (answer['halted'] as readonly boolean[] | undefined)?.[i] === true;
       const advice = isHalted
         ? { next: 'skein halt --list', step: { action: 'lift-halt' } as const }
         : { next: next(key), step: { action: 'show-dead-letters' } as const };
@@ -125,8 +175,8 @@ export async function commandLetters(
 }
 
 /**
- * Retries or drops one dead letter. The ledger records `person` as the author, if given. `from` names the step from which a
- * retried handler runs again.
+ * Retries or drops one dead letter. The ledger records `person` as the author, if given. `from`
+ * names the step from which a retried handler runs again.
  *
  * The result is one of:
  * - `dropped`.
@@ -151,31 +201,48 @@ export async function retryOrDropLetters(
 ): Promise<Outcome<DeadLetterDone>[]> {
   const next = (key: string): string => `skein dlq show ${key} --run ${run}`;
   const timeoutMs = keys.length > 1 ? COMMAND_TIMEOUT_MS : undefined;
-  const answered = await commandLetters((request) => askHost(store, request, timeoutMs), keys, command, next);
+  const answered = await commandLetters(
+    (request) => askHost(store, request, timeoutMs),
+    keys,
+    command,
+    next,
+  );
   const rest = keys.slice(answered.length);
   if (rest.length === 0) return answered;
-  // The host did not answer, so change its store directly. If the host hangs and still locks the store, the error names its
-  // process.
+  // The host did not answer, so change its store directly. If the host hangs and still locks the
+  // store, the error names its process.
   const outcomes = new Map<string, Outcome<DeadLetterDone>>();
   const done = command.action === 'drop' ? 'dropped' : 'noted';
   try {
-    await changeStoredRecords(store, { room: host.HOST_ACTOR, table: host.DEAD_TABLE, keys: rest }, (records) =>
-      records.flatMap((record) => {
-        const letter = parseStored(record) as unknown as host.DeadLetter;
-        const futile =
-          command.action === 'drop' ? null : (findRemovedReceiver(letter) ?? host.findFutileRetry(letter, command.from));
-        outcomes.set(
-          record.key,
-          futile === null
-            ? { ok: true, value: done }
-            : refuse({ kind: 'refused', what: futile, next: next(record.key), step: { action: 'show-dead-letters' } }),
-        );
-        return futile === null ? [storedChange(record, letter, command)] : [];
-      }),
+    await changeStoredRecords(
+      store,
+      { room: host.HOST_ACTOR, table: host.DEAD_TABLE, keys: rest },
+      (records) =>
+        records.flatMap((record) => {
+          const letter = parseStored(record) as unknown as host.DeadLetter;
+          const futile =
+            command.action === 'drop'
+              ? null
+              : (findRemovedReceiver(letter) ?? host.findFutileRetry(letter, command.from));
+          outcomes.set(
+            record.key,
+            futile === null
+              ? { ok: true, value: done }
+              : refuse({
+                  kind: 'refused',
+                  what: futile,
+                  next: next(record.key),
+                  step: { action: 'show-dead-letters' },
+                }),
+          );
+          return futile === null ? [storedChange(record, letter, command)] : [];
+        }),
     );
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
-    for (const key of rest) outcomes.set(key, refuse({ kind: 'refused', what: error.message, next: next(key) }));
+    for (const key of rest) {
+      outcomes.set(key, refuse({ kind: 'refused', what: error.message, next: next(key) }));
+    }
   }
   const missing = (key: string): Outcome<DeadLetterDone> =>
     refuse({
@@ -186,8 +253,15 @@ export async function retryOrDropLetters(
   return [...answered, ...rest.map((key) => outcomes.get(key) ?? missing(key))];
 }
 
-/** The host does not load its letters, so a mark tells it which ones have changed when it next opens. */
-function storedChange(record: StoredWrite, stored: host.DeadLetter, { action, person, from }: LetterCommand): StoredChange {
+/**
+ * The host does not load its letters, so a mark tells it which ones have changed when it next
+ * opens.
+ */
+function storedChange(
+  record: StoredWrite,
+  stored: host.DeadLetter,
+  { action, person, from }: LetterCommand,
+): StoredChange {
   const { retryFrom: _from, retryBy: _by, ...letter } = stored;
   const isDrop = action === 'drop';
   const message = host.letterRoute(letter);

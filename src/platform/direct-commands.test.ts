@@ -30,7 +30,9 @@ it('an in-process command to a host copies its request and reply as a JSON round
 });
 
 it("an in-process command reports an error, a timeout and the host's exit as the command socket does", async () => {
-  const { call, withdraw } = offer(({ verb }) => (verb === 'fail' ? Promise.reject(new Error('broken')) : new Promise(() => {})));
+  const { call, withdraw } = offer(({ verb }) =>
+    verb === 'fail' ? Promise.reject(new Error('broken')) : new Promise(() => {}),
+  );
   expect(await call({ verb: 'fail' }, 60_000)).toEqual({ ok: false, detail: 'broken' });
   expect(await call({ verb: 'hang' }, 1)).toContain('did not answer within 1 ms');
   const hanging = call({ verb: 'hang' }, 60_000);

@@ -12,11 +12,16 @@ it('retries an operation while the disk is full, reports the wait once, and reth
     onWait: (detail) => said.push(detail),
   });
   await expect(waiting).rejects.toThrow('damaged');
-  expect(said).toEqual(['the fleet waits for disk space, and starts when there is some: cannot open']);
+  expect(said).toEqual([
+    'the fleet waits for disk space, and starts when there is some: cannot open',
+  ]);
 });
 
 it('recognizes a full disk in an error of SQLite', () => {
-  const wrapped = (errcode) => new Error('the halt record cannot be used', { cause: Object.assign(new Error('x'), { errcode }) });
+  const wrapped = (errcode) =>
+    new Error('the halt record cannot be used', {
+      cause: Object.assign(new Error('x'), { errcode }),
+    });
   expect([13, 11].map((errcode) => isDiskFull(wrapped(errcode), '.'))).toEqual([true, false]);
 });
 
@@ -28,5 +33,8 @@ it('stops waiting for disk space when the abort signal fires', async () => {
     signal: stop.signal,
     onWait: () => stop.abort(),
   });
-  await expect(waiting).rejects.toMatchObject({ code: 'closed', message: expect.stringContaining('waited for disk space') });
+  await expect(waiting).rejects.toMatchObject({
+    code: 'closed',
+    message: expect.stringContaining('waited for disk space'),
+  });
 });

@@ -14,25 +14,31 @@ export interface HomeQuery {
   /** The value of `--home`, or of a `home` option. */
   readonly home?: string | null | undefined;
   /**
-   * True if the caller is going to create state. The directory may then be missing or empty, and if the search finds none, the
-   * result is `.skein` in `cwd`.
+   * True if the caller is going to create state. The directory may then be missing or empty, and if
+   * the search finds none, the result is `.skein` in `cwd`.
    */
   readonly create?: boolean;
 }
 
 /**
- * Returns the absolute path of the state directory: `home`, else `SKEIN_HOME`, else the nearest `.skein` upwards from `cwd`. The search
- * ends at the top of a git repository, whose `.skein` need not exist yet. Creates nothing.
+ * Returns the absolute path of the state directory: `home`, else `SKEIN_HOME`, else the nearest
+ * `.skein` upwards from `cwd`. The search ends at the top of a git repository, whose `.skein` need
+ * not exist yet. Creates nothing.
  *
- * Without `create`, a named directory must hold Skein's state, so that a typo is an error and not an empty answer.
+ * Without `create`, a named directory must hold Skein's state, so that a typo is an error and not
+ * an empty answer.
  */
 export function locateHome({ cwd, env, home, create = false }: HomeQuery): Outcome<string> {
   const variable = env['SKEIN_HOME'];
   if (typeof home === 'string') return namedHome(resolve(cwd, home), '--home', create);
-  if (variable !== undefined && variable !== '') return namedHome(resolve(cwd, variable), 'SKEIN_HOME', create);
+  if (variable !== undefined && variable !== '') {
+    return namedHome(resolve(cwd, variable), 'SKEIN_HOME', create);
+  }
   const place = findProjectRoot(resolve(cwd));
   const found = join(place, '.skein');
-  if (create || existsSync(found) || existsSync(join(place, '.git'))) return { ok: true, value: found };
+  if (create || existsSync(found) || existsSync(join(place, '.git'))) {
+    return { ok: true, value: found };
+  }
   return refuse({
     kind: 'missing',
     what: `no state directory was found: ${cwd} has no .skein above it and is not in a git repository`,
@@ -46,16 +52,26 @@ function namedHome(path: string, source: string, create: boolean): Outcome<strin
   if (!existsSync(path)) {
     const isOfRepository = basename(path) === '.skein' && existsSync(join(dirname(path), '.git'));
     if (create || isOfRepository) return { ok: true, value: path };
-    return refuse({ kind: 'missing', what: `the state directory ${path} (from ${source}) does not exist`, next });
+    return refuse({
+      kind: 'missing',
+      what: `the state directory ${path} (from ${source}) does not exist`,
+      next,
+    });
   }
   if (!statSync(path).isDirectory()) {
     return refuse({ kind: 'missing', what: `${path} (from ${source}) is not a directory`, next });
   }
-  if (create || basename(path) === '.skein' || readdirSync(path).some((entry) => STATE_ENTRIES.includes(entry))) {
+  if (
+    create ||
+    basename(path) === '.skein' ||
+    readdirSync(path).some((entry) => STATE_ENTRIES.includes(entry))
+  ) {
     return { ok: true, value: path };
   }
   const inner = join(path, '.skein');
-  const hint = existsSync(inner) ? `${source}${source === '--home' ? ' ' : '='}${shellWord(inner)}` : next;
+  const hint = existsSync(inner)
+    ? `${source}${source === '--home' ? ' ' : '='}${shellWord(inner)}`
+    : next;
   return refuse({
     kind: 'missing',
     what: `${path} (from ${source}) is not a state directory: Skein has stored nothing in it`,
@@ -64,7 +80,8 @@ function namedHome(path: string, source: string, create: boolean): Outcome<strin
 }
 
 /**
- * The directory in which a mesh or a flow keeps its `.skein`: the nearest one upwards that has a `.skein` or `.git`, else `cwd`.
+ * The directory in which a mesh or a flow keeps its `.skein`: the nearest one upwards that has a
+ * `.skein` or `.git`, else `cwd`.
  */
 export function findProjectRoot(cwd: string): string {
   for (let at = cwd; ; at = dirname(at)) {

@@ -11,7 +11,13 @@ afterEach(async () => {
 });
 
 it("serves a run's metrics and readiness on loopback only", async () => {
-  const run = { phase: 'working', landed: 2, spent: 1_500_000, unknownCosts: 1, used: { 'a"b': { cost: 0, tokens: 9 } } };
+  const run = {
+    phase: 'working',
+    landed: 2,
+    spent: 1_500_000,
+    unknownCosts: 1,
+    used: { 'a"b': { cost: 0, tokens: 9 } },
+  };
   let view = { run, tasks: [], probes: [] } as unknown as RunView;
   let halted = '';
   const metrics = new Metrics();
@@ -41,11 +47,19 @@ it("serves a run's metrics and readiness on loopback only", async () => {
   }
   expect(await ask('/healthz')).toEqual([200, '{"status":"alive"}\n']);
   expect(await ask('/readyz')).toEqual([200, '{"status":"ready","reasons":[]}\n']);
-  const alerts = [{ rule: 'flood', state: 'firing', detail: 'too much' }] as unknown as work.AlertRecord[];
+  const alerts = [
+    { rule: 'flood', state: 'firing', detail: 'too much' },
+  ] as unknown as work.AlertRecord[];
   view = { ...view, run: { ...view.run, alerts } };
-  expect(await ask('/readyz')).toEqual([200, '{"status":"degraded","reasons":["flood: too much"]}\n']);
+  expect(await ask('/readyz')).toEqual([
+    200,
+    '{"status":"degraded","reasons":["flood: too much"]}\n',
+  ]);
   halted = 'halt/3 by ann';
-  expect(await ask('/readyz')).toEqual([503, '{"status":"not-ready","reasons":["halt/3 by ann"]}\n']);
+  expect(await ask('/readyz')).toEqual([
+    503,
+    '{"status":"not-ready","reasons":["halt/3 by ann"]}\n',
+  ]);
 
   // A page in a browser reaches 127.0.0.1 under a name of its own.
   const status = await new Promise((resolve, reject) => {

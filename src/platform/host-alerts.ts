@@ -1,15 +1,24 @@
 /**
- * Evaluates the alert rules against the metrics of a live host, and reports each alert that fires or resolves. Alerts only
- * inform; they do not affect the host's work.
+ * Evaluates the alert rules against the metrics of a live host, and reports each alert that fires
+ * or resolves. Alerts only inform; they do not affect the host's work.
  */
 import type { Contract } from '../core/protocol/index.ts';
-import { type Alert, ALERT_INTERVAL, ALERT_RULES, AlertWatch, RUNBOOK, STORE_FAILING } from '../core/governance/index.ts';
+import {
+  type Alert,
+  ALERT_INTERVAL,
+  ALERT_RULES,
+  AlertWatch,
+  RUNBOOK,
+  STORE_FAILING,
+} from '../core/governance/index.ts';
 import type { Metrics } from '../runtime/embedded/index.ts';
 
-const RECOVERED_MS = 6000; // the store alert resolves after this long without a failure; longer than the host's retry interval
+// The store alert resolves after this long without a failure; longer than the host's retry
+// interval.
+const RECOVERED_MS = 6000;
 const SILENT_METRIC = 'skein_halt_silent_hosts';
-// An acknowledgement is overdue 5 s after a halt, and a halted run gives up its activities and closes 5 s later. The usual
-// interval would miss that window half of the time.
+// An acknowledgement is overdue 5 s after a halt, and a halted run gives up its activities and
+// closes 5 s later. The usual interval would miss that window half of the time.
 const SILENT_INTERVAL_MS = 2000;
 
 export interface HostAlertsOptions {
@@ -36,7 +45,15 @@ export class HostAlerts {
   readonly #onAlert: (alert: Alert) => void;
   #recovery: NodeJS.Timeout | undefined;
 
-  constructor({ metrics, contracts, targetMsMin = 0, silent, isAway, clockAheadMs, say }: HostAlertsOptions) {
+  constructor({
+    metrics,
+    contracts,
+    targetMsMin = 0,
+    silent,
+    isAway,
+    clockAheadMs,
+    say,
+  }: HostAlertsOptions) {
     const firing = this.#firing;
     this.#onAlert = say;
     metrics.gauges(function* () {
@@ -44,12 +61,17 @@ export class HostAlerts {
       yield ['skein_host_clock_ahead_ms', clockAheadMs?.() ?? 0];
       yield [SILENT_METRIC, silent()];
       yield ['skein_bus_away', isAway() ? 1 : 0];
-      // Skip the flow engine's internal contracts. Users of a flow set latency targets for their agents instead.
+      // Skip the flow engine's internal contracts. Users of a flow set latency targets for their
+      // agents instead.
       for (const { type, p95 } of contracts) {
-        if (!type.startsWith('flow.intent.')) yield [`skein_host_durable_slo_ms{contract="${type}"}`, Math.max(p95, targetMsMin)];
+        if (!type.startsWith('flow.intent.')) {
+          yield [`skein_host_durable_slo_ms{contract="${type}"}`, Math.max(p95, targetMsMin)];
+        }
       }
     });
-    const watch = new AlertWatch(ALERT_RULES.filter(({ name, metric }) => name !== STORE_FAILING && metric !== SILENT_METRIC));
+    const watch = new AlertWatch(
+      ALERT_RULES.filter(({ name, metric }) => name !== STORE_FAILING && metric !== SILENT_METRIC),
+    );
     watch.begin(metrics.read());
     this.#timer = setInterval(() => {
       // Starts a new measurement interval.
@@ -57,7 +79,9 @@ export class HostAlerts {
       this.#report(watch.evaluate(metrics.read()));
     }, ALERT_INTERVAL);
     this.#timer.unref();
-    const silentWatch = new AlertWatch(ALERT_RULES.filter(({ metric }) => metric === SILENT_METRIC));
+    const silentWatch = new AlertWatch(
+      ALERT_RULES.filter(({ metric }) => metric === SILENT_METRIC),
+    );
     this.#silentTimer = setInterval(() => {
       this.#report(silentWatch.evaluate([{ metric: SILENT_METRIC, labels: '', value: silent() }]));
     }, SILENT_INTERVAL_MS);
@@ -70,7 +94,12 @@ export class HostAlerts {
 
   /** Fires the store alert, which resolves after `RECOVERED_MS` without another failure. */
   storeFailed({ message }: Error): void {
-    const about = { rule: STORE_FAILING, severity: 'page', labels: '', runbook: `${RUNBOOK}#${STORE_FAILING}` } as const;
+    const about = {
+      rule: STORE_FAILING,
+      severity: 'page',
+      labels: '',
+      runbook: `${RUNBOOK}#${STORE_FAILING}`,
+    } as const;
     const alert: Alert = { ...about, state: 'firing', detail: message.slice(0, 1000) };
     const isNew = !this.#firing.has(STORE_FAILING);
     this.#firing.set(STORE_FAILING, alert);

@@ -19,7 +19,14 @@ const actor = () => ({
     if (input.kind !== 'message') return;
     const { items } = input.envelope.data;
     if (items[0] === 'act') {
-      out.perform('one', { name: 'notes.act', kind: 'idempotent', payload: null, fence: 1, attempt: 1, deadline: null });
+      out.perform('one', {
+        name: 'notes.act',
+        kind: 'idempotent',
+        payload: null,
+        fence: 1,
+        attempt: 1,
+        deadline: null,
+      });
     }
     out.put('count', 'last', items.length);
     out.answer(items.length);
@@ -28,7 +35,10 @@ const actor = () => ({
 });
 const base = { realm: 'demo', name: 'one', rooms: [actor] };
 const opened = [];
-const open = async (more = {}) => (opened.push(await openHost({ ...base, ...more })), opened.at(-1));
+const open = async (more = {}) => (
+  opened.push(await openHost({ ...base, ...more })),
+  opened.at(-1)
+);
 const warnings = () => vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
 const boom = () => {
   throw new Error('boom');
@@ -47,14 +57,19 @@ test.each([
   [{ peers: 'all' }, '"peers" must be one of'],
   [{ idempotencyKeysMax: Number.NaN }, '"idempotencyKeysMax" must be an integer'],
   [{ rules: [{ kind: 'effect' }] }, '"rules[0].name" is required'],
-])('opening a host with the invalid options %j fails with an error that names the option', async (wrong, message) => {
-  const error = await open(wrong).catch((thrown) => thrown);
-  expect(error).toBeInstanceOf(InvalidOptionError);
-  expect(error.message).toContain(message);
-});
+])(
+  'opening a host with the invalid options %j fails with an error that names the option',
+  async (wrong, message) => {
+    const error = await open(wrong).catch((thrown) => thrown);
+    expect(error).toBeInstanceOf(InvalidOptionError);
+    expect(error.message).toContain(message);
+  },
+);
 
 test('treats a null option as absent, and throws CannotStart for an invalid name', async () => {
-  expect(await (await open({ onAlert: null, nats: null, policy: null })).say(Note, { items: [] })).toBe(0);
+  expect(
+    await (await open({ onAlert: null, nats: null, policy: null })).say(Note, { items: [] }),
+  ).toBe(0);
   const error = await open({ name: 1n }).catch((thrown) => thrown);
   expect(error instanceof CannotStart).toBe(true);
   expect(error instanceof SkeinError).toBe(true);
@@ -73,7 +88,9 @@ test('sending a message with host.say() copies its data, and rejects unserialisa
     await expect(host.say(Note, { items })).rejects.toMatchObject({ code: 'invalid-data' });
   }
   expect(await host.say(Note, { items: Array(25).fill('x'.repeat(200_000)) })).toBe(25);
-  await expect(host.say(Note, { items: Array(400).fill('x'.repeat(200_000)) })).rejects.toMatchObject({
+  await expect(
+    host.say(Note, { items: Array(400).fill('x'.repeat(200_000)) }),
+  ).rejects.toMatchObject({
     code: 'payload-too-large',
   });
   await expect(host.say(undefined, {})).rejects.toMatchObject({ code: 'invalid-option' });
@@ -102,7 +119,10 @@ test("a host's callback that throws causes a warning, and a permission callback 
   });
   expect(await host.say(Note, { items: ['act'] })).toBe(1);
   await vi.waitFor(
-    async () => expect(await host.read('notes', { table: 'outcome', keys: ['last'] })).toMatchObject([{ value: 'refused' }]),
+    async () =>
+      expect(await host.read('notes', { table: 'outcome', keys: ['last'] })).toMatchObject([
+        { value: 'refused' },
+      ]),
     20_000,
   );
   expect(act).not.toHaveBeenCalled();
@@ -133,12 +153,19 @@ test('without onFailed, a store that fails for good rejects the waiting call and
   expect(error.code).toBe('disk-full');
   await expect(host.ask('notes', null)).rejects.toBe(error);
   await expect(host.say(Note, { items: [] })).rejects.toBe(error);
-  expect(warned).toHaveBeenCalledWith('host demo/one has stopped: the disk is full', 'SkeinWarning');
+  expect(warned).toHaveBeenCalledWith(
+    'host demo/one has stopped: the disk is full',
+    'SkeinWarning',
+  );
 });
 
 test("a host's methods throw InvalidOptionError for an unknown actor or an argument of the wrong type", async () => {
   const host = await open();
-  for (const call of [host.ask('nobody', null), host.read('nobody', { table: 'count', keys: [] }), host.adopt(1)]) {
+  for (const call of [
+    host.ask('nobody', null),
+    host.read('nobody', { table: 'count', keys: [] }),
+    host.adopt(1),
+  ]) {
     await expect(call).rejects.toBeInstanceOf(InvalidOptionError);
   }
   expect(() => host.deliver(null)).toThrow(InvalidOptionError);
@@ -148,7 +175,11 @@ test("a host's methods throw InvalidOptionError for an unknown actor or an argum
 test('calls to a closed host reject with ClosedError', async () => {
   const host = await open();
   await host.close();
-  for (const call of [host.say(Note, { items: [] }), host.ask('notes', null), host.read('notes', { table: 'count', keys: [] })]) {
+  for (const call of [
+    host.say(Note, { items: [] }),
+    host.ask('notes', null),
+    host.read('notes', { table: 'count', keys: [] }),
+  ]) {
     await expect(call).rejects.toBeInstanceOf(ClosedError);
   }
 });

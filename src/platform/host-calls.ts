@@ -1,7 +1,7 @@
 /**
- * Implements a program's calls into its own host: `say` sends a message, `submit` passes on requests from a running activity, and
- * `run` wraps a query. It copies the caller's data, retries while the host is overloaded or reloading its state, and turns
- * refusals into typed errors.
+ * Implements a program's calls into its own host: `say` sends a message, `submit` passes on
+ * requests from a running activity, and `run` wraps a query. It copies the caller's data, retries
+ * while the host is overloaded or reloading its state, and turns refusals into typed errors.
  */
 import { randomBytes } from 'node:crypto';
 import type { Acknowledge, Delivered, Host } from '../core/host/index.ts';
@@ -36,17 +36,23 @@ import { contractName } from '../core/structures/plain-names.ts';
 
 const DATA_BYTES_MAX = 64 * 1024 * 1024; // all tasks of a large run arrive in one message
 const RETRIES_MAX = 8; // retries before a busy host's refusal becomes an error
-const RETRY_DELAY_MS = 50; // the first retry delay; it doubles, because a reload on a busy disk takes seconds
+// The first retry delay; it doubles, because a reload on a busy disk takes seconds.
+const RETRY_DELAY_MS = 50;
 
-/** The domains of the contracts with which Skein commands its own actors. Their names tell the caller nothing. */
+/**
+ * The domains of the contracts with which Skein commands its own actors. Their names tell the
+ * caller nothing.
+ */
 const INTERNAL_DOMAINS: ReadonlySet<string> = new Set(['host', 'flow', 'work', 'spine']);
 
-const anId = is.optional(is.nullable(is.matching(/^[\da-f]{32}$/, 'an id of 32 hexadecimal digits')));
+const anId = is.optional(
+  is.nullable(is.matching(/^[\da-f]{32}$/, 'an id of 32 hexadecimal digits')),
+);
 const aString = is.optional(is.string);
 const aRequestList = is.listOf(is.object);
 /**
- * Validation rules for the message headers that a caller can set. The remaining headers are validated when the message is
- * encoded.
+ * Validation rules for the message headers that a caller can set. The remaining headers are
+ * validated when the message is encoded.
  */
 const HEADERS = [
   ['id', anId],
@@ -62,10 +68,16 @@ const HEADERS = [
   ['approvals', is.optional(is.listOf(is.string))],
 ] as const;
 
-/** Checks only the fields without which the envelope encoder would throw. The encoder reports any other problem as a refusal. */
+/**
+ * Checks only the fields without which the envelope encoder would throw. The encoder reports any
+ * other problem as a refusal.
+ */
 export const anEnvelope: OptionRule = is.rule('an envelope from makeEnvelope()', (value) => {
-  const { id, type, dataschema, source, subject, audience, approvals, coordination } = (value ?? {}) as Partial<Envelope>;
-  const hasNames = [id, type, dataschema, source, subject, audience].every((field) => typeof field === 'string');
+  const { id, type, dataschema, source, subject, audience, approvals, coordination } = (value ??
+    {}) as Partial<Envelope>;
+  const hasNames = [id, type, dataschema, source, subject, audience].every(
+    (field) => typeof field === 'string',
+  );
   return hasNames && Array.isArray(approvals) && coordination !== undefined;
 });
 
@@ -74,7 +86,10 @@ export class HostCalls {
   readonly #address: string;
   readonly #now: () => number;
   readonly #local = new WeakSet<Envelope>();
-  /** The `reject` function of each call that awaits its acknowledgement. A failed host never answers, so `fail` calls them. */
+  /**
+   * The `reject` function of each call that awaits its acknowledgement. A failed host never
+   * answers, so `fail` calls them.
+   */
   readonly #unanswered = new HighChurnMap<(error: Error) => void, true>();
   #failure: SkeinError | null = null;
   #isClosed = false;
@@ -98,7 +113,10 @@ export class HostCalls {
 
   fail(cause: Error): void {
     const message = `${this.#address} has stopped: ${cause.message}; close it and open it again`;
-    this.#failure = cause instanceof StoreError ? new StorageError(message, { cause }) : new ClosedError(message, { cause });
+    this.#failure =
+      cause instanceof StoreError
+        ? new StorageError(message, { cause })
+        : new ClosedError(message, { cause });
     for (const reject of this.#unanswered.keys()) reject(this.#failure);
     this.#unanswered.clear();
   }
@@ -107,18 +125,29 @@ export class HostCalls {
     this.#isClosed = true;
   }
 
-  /** Runs a callback-style query as a promise. If the host has failed or closed, that error replaces the query's own. */
-  run<T>(call: (resolve: (value: T) => void, reject: (error: unknown) => void) => void): Promise<T> {
+  /**
+   * Runs a callback-style query as a promise. If the host has failed or closed, that error replaces
+   * the query's own.
+   */
+  run<T>(
+    call: (resolve: (value: T) => void, reject: (error: unknown) => void) => void,
+  ): Promise<T> {
     return new Promise<T>((resolve, reject) => {
       const terminalError = this.#terminalError();
       if (terminalError === null) call(resolve, reject);
       else reject(terminalError);
     }).catch((cause: unknown) => {
-      throw this.#terminalError() ?? (cause instanceof StoreError ? new StorageError(cause.message, { cause }) : cause);
+      throw (
+        this.#terminalError() ??
+        (cause instanceof StoreError ? new StorageError(cause.message, { cause }) : cause)
+      );
     });
   }
 
-  /** Sends a message to the host's actors, and resolves with the reply once the message is durably handled. */
+  /**
+   * Sends a message to the host's actors, and resolves with the reply once the message is durably
+   * handled.
+   */
   say<T>(contract: Contract<T>, data: T, headers: Partial<EnvelopeFields<T>> = {}): Promise<Json> {
     return new Promise((resolve, reject) => {
       const envelope = this.#buildEnvelope(contract, data, headers);
@@ -132,17 +161,22 @@ export class HostCalls {
   }
 
   /**
-   * Passes requests from running activities, such as a handler's step results, to the actor `room`. Resolves once the actor has
-   * durably handled them. The requests are not copied, so the caller must not modify them afterwards.
+   * Passes requests from running activities, such as a handler's step results, to the actor `room`.
+   * Resolves once the actor has durably handled them. The requests are not copied, so the caller
+   * must not modify them afterwards.
    */
   submit(room: string, requests: readonly LocalRequest[]): Promise<unknown> {
     return new Promise((resolve, reject) => {
       checkArgument('submit', 'room', room, is.string);
       checkArgument('submit', 'requests', requests, aRequestList);
       try {
-        assertCanonical(requests); // checked here, because an exception inside the actor would make the host reload
+        // Checked here, because an exception inside the actor would make the host reload.
+        assertCanonical(requests);
       } catch (cause) {
-        throw new InvalidDataError(`a request of a handler cannot be stored: ${errorMessage(cause)}`, { cause });
+        throw new InvalidDataError(
+          `a request of a handler cannot be stored: ${errorMessage(cause)}`,
+          { cause },
+        );
       }
       const submission = { number: (this.#submissions += 1), room, requests };
       this.#deliverWithRetries(
@@ -154,7 +188,10 @@ export class HostCalls {
     });
   }
 
-  /** Delivers an input, and retries with exponential backoff while the host is overloaded or reloading. */
+  /**
+   * Delivers an input, and retries with exponential backoff while the host is overloaded or
+   * reloading.
+   */
   #deliverWithRetries(
     what: string,
     deliver: (acknowledge: Acknowledge) => Delivered,
@@ -172,7 +209,9 @@ export class HostCalls {
       }
       const isBusy = refusal.reason === 'unavailable' || refusal.reason === 'overloaded';
       const end = isBusy ? this.#terminalError() : null;
-      if (!isBusy || end !== null || retriesLeft === 0) return reject(end ?? refusalError(what, refusal));
+      if (!isBusy || end !== null || retriesLeft === 0) {
+        return reject(end ?? refusalError(what, refusal));
+      }
       setTimeout(
         () => this.#deliverWithRetries(what, deliver, resolve, reject, retriesLeft - 1),
         RETRY_DELAY_MS * 2 ** (RETRIES_MAX - retriesLeft),
@@ -191,11 +230,25 @@ export class HostCalls {
     checkArgument('say', 'contract', contract, aContract);
     checkArgument('say', 'spoken', headers, is.object);
     for (const [key, rule] of HEADERS) checkArgument('say', key, headers[key], rule);
-    const copy = copyJson(data, `${contract.type} was rejected (invalid): its data`, DATA_BYTES_MAX) as T;
+    const copy = copyJson(
+      data,
+      `${contract.type} was rejected (invalid): its data`,
+      DATA_BYTES_MAX,
+    ) as T;
     const id = headers.id ?? (randomBytes(16).toString('hex') as Id);
-    const defaultHeaders = { id, source: this.#address, time: this.#now(), subject: '', audience: this.#address };
+    const defaultHeaders = {
+      id,
+      source: this.#address,
+      time: this.#now(),
+      subject: '',
+      audience: this.#address,
+    };
     const approvals = headers.approvals === undefined ? {} : { approvals: [...headers.approvals] };
-    const envelope = makeEnvelope(contract, copy, { ...defaultHeaders, ...withoutUndefined(headers), ...approvals });
+    const envelope = makeEnvelope(contract, copy, {
+      ...defaultHeaders,
+      ...withoutUndefined(headers),
+      ...approvals,
+    });
     this.#local.add(envelope);
     return envelope;
   }

@@ -1,7 +1,7 @@
 /**
- * Lets a CLI command reach a host, given the path of its store. A running host is called over a Unix socket whose name is derived
- * from that path. For a stopped host, `changeStored` writes to the store directly. The commands themselves are defined by the
- * callers.
+ * Lets a CLI command reach a host, given the path of its store. A running host is called over a
+ * Unix socket whose name is derived from that path. For a stopped host, `changeStored` writes to
+ * the store directly. The commands themselves are defined by the callers.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, lstatSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
@@ -21,22 +21,29 @@ import { findDirectCall, offerDirectCalls } from './direct-commands.ts';
 const COMMAND_TIMEOUT_MS = 5000;
 
 /** The handlers of a host's command socket, by command name. */
-export type HostCommands = Readonly<Record<string, (request: ControlRequest) => Promise<ControlAnswer>>>;
+export type HostCommands = Readonly<
+  Record<string, (request: ControlRequest) => Promise<ControlAnswer>>
+>;
 
 function socketPath(store: string, directory: string = socketHome()): string {
-  return join(directory, `${createHash('sha256').update(realpathSync(store)).digest('hex').slice(0, 16)}.sock`);
+  return join(
+    directory,
+    `${createHash('sha256').update(realpathSync(store)).digest('hex').slice(0, 16)}.sock`,
+  );
 }
 
 /**
- * The file in which a running host records the directory of its socket. A client cannot always work that out itself: the default
- * depends on environment variables, which MCP clients, cron and ssh do not pass on.
+ * The file in which a running host records the directory of its socket. A client cannot always work
+ * that out itself: the default depends on environment variables, which MCP clients, cron and ssh do
+ * not pass on.
  */
 function socketPointerPath(store: string): string {
   return join(dirname(store), 'socket-directory');
 }
 
 /**
- * Returns the socket in the directory that the host recorded, if the current user owns it. Otherwise returns the default path.
+ * Returns the socket in the directory that the host recorded, if the current user owns it.
+ * Otherwise returns the default path.
  */
 function findServedSocket(store: string): string {
   try {
@@ -51,14 +58,18 @@ export async function serveCommands(store: string, commands: HostCommands): Prom
   const handle = async (request: ControlRequest): Promise<ControlAnswer> => {
     const command = Object.hasOwn(commands, request.verb) ? commands[request.verb] : undefined;
     if (command !== undefined) return command(request);
-    return { ok: false, detail: `unknown command ${request.verb}: this host supports ${Object.keys(commands).join(', ')}` };
+    return {
+      ok: false,
+      detail: `unknown command ${request.verb}: this host supports ${Object.keys(commands).join(', ')}`,
+    };
   };
   const server = await serveControl(socketPath(store), handle);
   const withdraw = offerDirectCalls(store, handle);
   try {
     writeFileSync(socketPointerPath(store), dirname(server.path), { mode: 0o600 });
   } catch {
-    // The pointer file is optional. Without it, as on a full disk, commands with the same environment still find the socket.
+    // The pointer file is optional. Without it, as on a full disk, commands with the same
+    // environment still find the socket.
   }
   return {
     path: server.path,
@@ -70,7 +81,10 @@ export async function serveCommands(store: string, commands: HostCommands): Prom
   };
 }
 
-/** Sends a command to a running host. Returns its answer, or a string with the reason if no host answers. */
+/**
+ * Sends a command to a running host. Returns its answer, or a string with the reason if no host
+ * answers.
+ */
 export async function askHost(
   store: string,
   request: ControlRequest,
@@ -78,33 +92,41 @@ export async function askHost(
 ): Promise<ControlAnswer | string> {
   const direct = findDirectCall(store);
   if (direct !== undefined) return direct(request, timeoutMs);
-  return existsSync(store) ? callControl(findServedSocket(store), request, timeoutMs) : 'does not exist';
+  return existsSync(store)
+    ? callControl(findServedSocket(store), request, timeoutMs)
+    : 'does not exist';
 }
 
 export interface StoredChange {
   readonly write: RecordWrite;
   /** Further writes of the same change. */
   readonly more?: readonly RecordWrite[];
-  /** The body of the ledger entry that records the change. `causation` is the id of the message concerned. */
+  /**
+   * The body of the ledger entry that records the change. `causation` is the id of the message
+   * concerned.
+   */
   readonly body: Json;
   readonly causation: Id | null;
 }
 
 /**
- * Changes one record in the store of a stopped host, which sees the change when it next opens. Returns false if `change` returns
- * null. Rejects with `StoreError`, whose code is `busy` if a process has the store open.
+ * Changes one record in the store of a stopped host, which sees the change when it next opens.
+ * Returns false if `change` returns null. Rejects with `StoreError`, whose code is `busy` if a
+ * process has the store open.
  */
 export async function changeStored(
   path: string,
   change: (records: readonly StoredWrite[], now: number) => StoredChange | null,
 ): Promise<boolean> {
-  const changes = await changeStoredRecords(path, null, (records, now) => [change(records, now) ?? []].flat());
+  const changes = await changeStoredRecords(path, null, (records, now) =>
+    [change(records, now) ?? []].flat(),
+  );
   return changes > 0;
 }
 
 /**
- * Like `changeStored`, for any number of changes in one commit. Returns their number. `change` gets the records that `query`
- * selects, or all records except the dead letters if it is null.
+ * Like `changeStored`, for any number of changes in one commit. Returns their number. `change` gets
+ * the records that `query` selects, or all records except the dead letters if it is null.
  */
 export async function changeStoredRecords(
   path: string,
@@ -112,12 +134,21 @@ export async function changeStoredRecords(
   change: (records: readonly StoredWrite[], now: number) => readonly StoredChange[],
 ): Promise<number> {
   const before = readStore(path, []);
-  // Journal this opening like any other: a gap in the journal would break `replay`, `fork` and `explain` for the whole run.
-  const store = new SqliteStore({ path, realm: before.realm, host: before.host, journal: 'contracts' });
+  // Journal this opening like any other: a gap in the journal would break `replay`, `fork` and
+  // `explain` for the whole run.
+  const store = new SqliteStore({
+    path,
+    realm: before.realm,
+    host: before.host,
+    journal: 'contracts',
+  });
   const cold = query === null ? [[HOST_ACTOR, DEAD_TABLE] as const] : listTables(path);
   const { incarnation, records } = await new Promise<Opened>((resolve, reject) =>
     store.open(
-      (error, opened) => (opened === null ? reject(error ?? new StoreError('failed', `${path} did not open`)) : resolve(opened)),
+      (error, opened) =>
+        opened === null
+          ? reject(error ?? new StoreError('failed', `${path} did not open`))
+          : resolve(opened),
       cold,
     ),
   );
@@ -137,7 +168,9 @@ export async function changeStoredRecords(
         body: canonicalJson(body),
       })),
     };
-    await new Promise<void>((resolve, reject) => store.commit(commit, (error) => (error === null ? resolve() : reject(error))));
+    await new Promise<void>((resolve, reject) =>
+      store.commit(commit, (error) => (error === null ? resolve() : reject(error))),
+    );
     return changes.length;
   } finally {
     await new Promise<void>((resolve) => store.close(resolve));

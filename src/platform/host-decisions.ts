@@ -10,7 +10,10 @@ export interface RecordedDecision {
   readonly body: Readonly<Record<string, unknown>>;
 }
 
-/** Returns the decisions among `count` entries starting at index `from`, and the length of the ledger. Throws `StoreError`. */
+/**
+ * Returns the decisions among `count` entries starting at index `from`, and the length of the
+ * ledger. Throws `StoreError`.
+ */
 export function readDecisions(
   store: string,
   from: number,
@@ -20,7 +23,9 @@ export function readDecisions(
   return { length, decisions: decisionsAmong(entries) };
 }
 
-export function decisionsAmong(entries: readonly Pick<LedgerEntry, 'index' | 'header' | 'body'>[]): RecordedDecision[] {
+export function decisionsAmong(
+  entries: readonly Pick<LedgerEntry, 'index' | 'header' | 'body'>[],
+): RecordedDecision[] {
   return entries.flatMap(({ index, header, body }) => {
     const decoded = decodeLedgerHeader(header);
     if (decoded?.kind !== 'decision' || body === null) return [];

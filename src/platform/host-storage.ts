@@ -2,14 +2,26 @@
 import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Json } from '../core/kernel/index.ts';
-import type { Query, QueryAnswer, QueryRequest, RecordWrite, Store, StoredWrite } from '../core/ports/index.ts';
+import type {
+  Query,
+  QueryAnswer,
+  QueryRequest,
+  RecordWrite,
+  Store,
+  StoredWrite,
+} from '../core/ports/index.ts';
 import { createStateDirectory, makePrivate } from '../runtime/embedded/state-directory.ts';
 import type { SegmentResolver } from '../runtime/embedded/index.ts';
 import { witnessPath } from '../runtime/embedded/places.ts';
 import { SqliteQuery } from '../runtime/embedded/query.ts';
 import { deadLetterEntries } from '../runtime/embedded/store/ledger/ledger-page.ts';
 import { readStore } from '../runtime/embedded/store/reading.ts';
-import { deriveMasterKey, SealedStore, SegmentKeys, decryptSegmentRecords } from '../runtime/embedded/store/sealed-store.ts';
+import {
+  deriveMasterKey,
+  SealedStore,
+  SegmentKeys,
+  decryptSegmentRecords,
+} from '../runtime/embedded/store/sealed-store.ts';
 import { SqliteStore } from '../runtime/embedded/store/sqlite-store.ts';
 import { isEncrypted } from '../runtime/embedded/store/encryption.ts';
 import { CannotStart, type HostOptions } from './host-options.ts';
@@ -40,20 +52,31 @@ export class HostStorage {
   }
 
   get isEncrypted(): boolean {
-    return this.#keys !== null || (this.#options.backend?.isEncrypted ?? isEncrypted(this.directory));
+    return (
+      this.#keys !== null || (this.#options.backend?.isEncrypted ?? isEncrypted(this.directory))
+    );
   }
 
   createStore(): SqliteStore | ReturnType<NonNullable<HostOptions['backend']>['store']> {
     const options = this.#options;
     const { realm, name, backend } = options;
     const { path, isJournaled } = this;
-    // The state directory's witness countersigns the checkpoints of its hosts. A host with a custom `directory` is included only
-    // if it has a label.
-    const isWitnessed = options.home !== undefined && (options.directory === undefined || options.label !== undefined);
+    // The state directory's witness countersigns the checkpoints of its hosts. A host with a custom
+    // `directory` is included only if it has a label.
+    const isWitnessed =
+      options.home !== undefined &&
+      (options.directory === undefined || options.label !== undefined);
     const witness = !isWitnessed
       ? {}
-      : { witness: { path: witnessPath(this.#home), name: options.label ?? `host/${realm}/${name}` } };
-    const journaling = isJournaled ? ({ journal: options.record === true ? 'full' : 'contracts' } as const) : null;
+      : {
+          witness: {
+            path: witnessPath(this.#home),
+            name: options.label ?? `host/${realm}/${name}`,
+          },
+        };
+    const journaling = isJournaled
+      ? ({ journal: options.record === true ? 'full' : 'contracts' } as const)
+      : null;
     return (
       backend?.store({ realm, host: this.#id, name, ...journaling }) ??
       new SqliteStore({
@@ -74,18 +97,27 @@ export class HostStorage {
   }
 
   /**
-   * Reads a dead letter's ledger entry, so that the host can detect a letter that was tampered with. Only an unencrypted local
-   * store gets this. Encryption already detects tampering, and encrypted entries cannot be read here.
+   * Reads a dead letter's ledger entry, so that the host can detect a letter that was tampered
+   * with. Only an unencrypted local store gets this. Encryption already detects tampering, and
+   * encrypted entries cannot be read here.
    */
   deadLetterWitness(): { witnessed?: (letter: string) => Json } {
-    if (this.#keys !== null || this.#options.seal !== undefined || this.#options.backend !== undefined) return {};
+    if (
+      this.#keys !== null ||
+      this.#options.seal !== undefined ||
+      this.#options.backend !== undefined
+    ) {
+      return {};
+    }
     return { witnessed: deadLetterEntries(this.path) as (letter: string) => Json };
   }
 
   createIndex(): LazyIndex {
     return new LazyIndex(() => {
       const { records } = readStore(this.path);
-      return this.#keys === null ? records : decryptSegmentRecords(records, this.#keys, tableSegment);
+      return this.#keys === null
+        ? records
+        : decryptSegmentRecords(records, this.#keys, tableSegment);
     });
   }
 }
@@ -93,12 +125,23 @@ export class HostStorage {
 /** Names the encryption key of a record. Each table of each actor has its own key. */
 const tableSegment: SegmentResolver = (actor, table) => `${actor} ${table}`;
 
-/** Returns the store's encryption keys, or null without a passphrase. Throws `StoreError` if the passphrase is wrong. */
-function openEncryptionKeys(passphrase: string | undefined, directory: string, id: string): SegmentKeys | null {
+/**
+ * Returns the store's encryption keys, or null without a passphrase. Throws `StoreError` if the
+ * passphrase is wrong.
+ */
+function openEncryptionKeys(
+  passphrase: string | undefined,
+  directory: string,
+  id: string,
+): SegmentKeys | null {
   const path = join(directory, 'store.keys');
   const isSealed = existsSync(path);
   if (passphrase === undefined) {
-    if (isSealed) throw new CannotStart(`the data in ${directory} is encrypted: open the host with its passphrase`);
+    if (isSealed) {
+      throw new CannotStart(
+        `the data in ${directory} is encrypted: open the host with its passphrase`,
+      );
+    }
     return null;
   }
   if (!isSealed && existsSync(join(directory, 'store.db'))) {
@@ -107,13 +150,14 @@ function openEncryptionKeys(passphrase: string | undefined, directory: string, i
     );
   }
   const keys = new SegmentKeys({ path, master: deriveMasterKey(passphrase, `host ${id}`) });
-  if (!isSealed) keys.rotate('ledger'); // the first key creates the file, which marks the store as encrypted
+  // The first key creates the file, which marks the store as encrypted.
+  if (!isSealed) keys.rotate('ledger');
   return keys;
 }
 
 /**
- * The search index of a host's records. Most hosts are never searched, so it is built on the first search and updated from then
- * on.
+ * The search index of a host's records. Most hosts are never searched, so it is built on the first
+ * search and updated from then on.
  */
 export class LazyIndex {
   readonly #stored: () => readonly StoredWrite[];
@@ -125,8 +169,8 @@ export class LazyIndex {
 
   apply(writes: readonly RecordWrite[], loaded: boolean): void {
     if (!loaded) return this.#index?.apply(writes, false);
-    // `loaded` means that the host has reloaded its state. `writes` then lacks the records that are kept only on disk, so drop
-    // the index and let the next search rebuild it from the store.
+    // `loaded` means that the host has reloaded its state. `writes` then lacks the records that are
+    // kept only on disk, so drop the index and let the next search rebuild it from the store.
     this.#index?.close();
     this.#index = null;
   }
@@ -134,13 +178,15 @@ export class LazyIndex {
   find(request: QueryRequest): Promise<QueryAnswer> {
     if (this.#index === null) {
       this.#index = new SqliteQuery();
-      // The store may already have commits that the host has not reported yet. They will be applied again in order, which gives
-      // the same final state.
+      // The store may already have commits that the host has not reported yet. They will be applied
+      // again in order, which gives the same final state.
       this.#index.apply(this.#stored(), true);
     }
     const index: Query = this.#index;
     return new Promise((resolve, reject) =>
-      index.find(request, (error, answer) => (answer === null ? reject(error ?? new Error('no answer')) : resolve(answer))),
+      index.find(request, (error, answer) =>
+        answer === null ? reject(error ?? new Error('no answer')) : resolve(answer),
+      ),
     );
   }
 

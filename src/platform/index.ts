@@ -1,9 +1,23 @@
 /** What every feature builds on: opening a host, membership, dead letters, halts and policy. */
 export { operatorKey, Halts, haltsIn, openHome, isHomeBusy } from './halt/halts.ts';
 export { type SurfaceRecords, openSurfaceRecords } from './surface-records.ts';
-export { CannotStart, type HostOptions, type HostRule, openHost, type OpenHost } from './open-host.ts';
+export {
+  CannotStart,
+  type HostOptions,
+  type HostRule,
+  openHost,
+  type OpenHost,
+} from './open-host.ts';
 export { displayName, hostAddress, hostId, storedName } from './host-address.ts';
-export { endFollowing, followHalts, isFollowing, serveLeases, haltAnswers, openHalts, openNatsLeases } from './halt/leases.ts';
+export {
+  endFollowing,
+  followHalts,
+  isFollowing,
+  serveLeases,
+  haltAnswers,
+  openHalts,
+  openNatsLeases,
+} from './halt/leases.ts';
 export type { NatsLeases } from './halt/nats-leases.ts';
 export {
   activatePolicy,
@@ -25,7 +39,15 @@ export {
 export { acceptCapability, type CapabilityFile, grantCapability } from './policy/capabilities.ts';
 export { type PolicyCase, readCases } from './policy/cases.ts';
 export { locateHome, findProjectRoot } from './home-location.ts';
-export type { HaltRow, DrillReport, HaltReport, HaltRequest, OperatorsReport, ResumeReport, HaltAnswer } from './halt/types.ts';
+export type {
+  HaltRow,
+  DrillReport,
+  HaltReport,
+  HaltRequest,
+  OperatorsReport,
+  ResumeReport,
+  HaltAnswer,
+} from './halt/types.ts';
 export { NEXT_ACTIONS, type NextStep, nextStep } from './next-step.ts';
 export type { Outcome, Problem, DeadLetterDone, SubjectTrace, ExplanationLine } from './types.ts';
 export {
@@ -48,10 +70,19 @@ export { callHostsDirectly, findDirectCall } from './direct-commands.ts';
 export { askHost, changeStored, type HostCommands, serveCommands } from './host-commands.ts';
 export { schemaLibrary } from '../runtime/embedded/schema-library.ts';
 export { listen } from '../runtime/embedded/health-server.ts';
-export { createGuardedServer, type GuardOptions, isLoopback, refuseUpgrade } from '../runtime/embedded/http-guard.ts';
+export {
+  createGuardedServer,
+  type GuardOptions,
+  isLoopback,
+  refuseUpgrade,
+} from '../runtime/embedded/http-guard.ts';
 export { readStore } from '../runtime/embedded/store/reading.ts';
 export { createStateDirectory } from '../runtime/embedded/state-directory.ts';
-export { isAlive, type ProcessIdentity, readProcessIdentity } from '../runtime/embedded/process-identity.ts';
+export {
+  isAlive,
+  type ProcessIdentity,
+  readProcessIdentity,
+} from '../runtime/embedded/process-identity.ts';
 export { ALERT_RULES, prometheusRules, RUNBOOK } from '../core/governance/alerts.ts';
 export { drill } from './halt/drill.ts';
 export { loadRestriction, type Vocabulary } from './policy/restriction.ts';
@@ -78,7 +109,14 @@ export {
   otherHomes,
   readHaltRecord,
 } from './halt/working-trees.ts';
-export { activeTrace, type Attributes, failWith, isTracing, type Span, startSpan } from './tracing/spans.ts';
+export {
+  activeTrace,
+  type Attributes,
+  failWith,
+  isTracing,
+  type Span,
+  startSpan,
+} from './tracing/spans.ts';
 export { startTraceExport } from './tracing/export.ts';
 export type {
   Gather,
@@ -99,6 +137,14 @@ export { compareRelease } from './release.ts';
 // Import the code from its file, so that a start without a proxy does not load it.
 export type { followProxyVariables } from './proxy.ts';
 export type { limitOldGeneration, limitYoungGeneration } from './heap-growth.ts';
-export type { ActorAsker, actorAsker, Askable, Asker, askHostActor, AsyncHandlers, dispatchRequest } from './ask.ts';
+export type {
+  ActorAsker,
+  actorAsker,
+  Askable,
+  Asker,
+  askHostActor,
+  AsyncHandlers,
+  dispatchRequest,
+} from './ask.ts';
 export { inEmptyContext } from './empty-context.ts';
 export type { awaitCheck, findRunningChecks, registerCheck } from './halt/running-checks.ts';

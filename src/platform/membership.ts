@@ -1,14 +1,29 @@
 /**
- * Joins a host to its realm. This module holds the host's keys, the signed membership log and the bus to its peers. The peers
- * either share the host's state directory or connect to the same NATS server.
+ * Joins a host to its realm. This module holds the host's keys, the signed membership log and the
+ * bus to its peers. The peers either share the host's state directory or connect to the same NATS
+ * server.
  *
- * It also holds certificates, each of which lets this host send messages on behalf of one agent. An hourly check rotates keys and
- * renews certificates before they expire.
+ * It also holds certificates, each of which lets this host send messages on behalf of one agent. An
+ * hourly check rotates keys and renews certificates before they expire.
  */
 import { join } from 'node:path';
 import { catalogue } from '../core/contracts/index.ts';
-import type { Bus, Clock, Keys, Membership, NatsPlace, Observed, Telemetry } from '../core/ports/index.ts';
-import { CERTIFICATE_LIFE_MAX, type Contract, type ContractKind, type Crypto, issueCertificate } from '../core/protocol/index.ts';
+import type {
+  Bus,
+  Clock,
+  Keys,
+  Membership,
+  NatsPlace,
+  Observed,
+  Telemetry,
+} from '../core/ports/index.ts';
+import {
+  CERTIFICATE_LIFE_MAX,
+  type Contract,
+  type ContractKind,
+  type Crypto,
+  issueCertificate,
+} from '../core/protocol/index.ts';
 import type { MachineBusOptions, Operator, SharedRegister } from '../runtime/embedded/index.ts';
 import { MachineBus } from '../runtime/embedded/bus/machine-bus.ts';
 import { PeerBus } from '../runtime/embedded/bus/peer-bus.ts';
@@ -44,7 +59,10 @@ export interface MemberOptions {
 /** A member's bus, which can also verify messages, announce certificates and close. */
 type MemberBus = Bus & Membership & Pick<MachineBus, 'verify' | 'certify' | 'close'>;
 
-/** What the hosts of a realm share, on one machine or over NATS: a coordination store (`register`) and a bus. */
+/**
+ * What the hosts of a realm share, on one machine or over NATS: a coordination store (`register`)
+ * and a bus.
+ */
 interface RealmTransport {
   readonly register: SharedRegister;
   readonly openBus: (options: Omit<MachineBusOptions, 'register'>) => Promise<MemberBus>;
@@ -83,25 +101,44 @@ export class Member {
     this.#keys = keys;
     this.#clock = clock;
     this.#agents = agents;
-    // A failure, such as a busy coordination store, is ignored. The next try is in an hour, well before anything expires.
+    // A failure, such as a busy coordination store, is ignored. The next try is in an hour, well
+    // before anything expires.
     this.#renewalTimer = setInterval(() => void this.tend().catch(() => {}), RENEWAL_INTERVAL_MS);
     this.#renewalTimer.unref();
   }
 
   /**
-   * Connects to the realm, opens this host's keys, adds the host to the membership log (`members`), and opens the bus.
-   * `members.ring` holds the public keys of all members.
+   * Connects to the realm, opens this host's keys, adds the host to the membership log (`members`),
+   * and opens the bus. `members.ring` holds the public keys of all members.
    */
   static async join(options: MemberOptions): Promise<Member> {
-    const { realm, host, home, nats, directory, clock, telemetry, contracts, observe, onUndelivered, incarnation } = options;
+    const {
+      realm,
+      host,
+      home,
+      nats,
+      directory,
+      clock,
+      telemetry,
+      contracts,
+      observe,
+      onUndelivered,
+      incarnation,
+    } = options;
     const now = (): number => clock.now();
     const { crypto } = await openCrypto();
 
-    // `operator` is the key that signs the admission of hosts. Over NATS it is a separate realm key, so that a machine with that
-    // key can join the realm without gaining the operator's other rights.
+    // `operator` is the key that signs the admission of hosts. Over NATS it is a separate realm
+    // key, so that a machine with that key can join the realm without gaining the operator's other
+    // rights.
     const operator =
-      nats === null ? openHome({ home, operatorSeed: join(home, 'operator.seed') }) : openOperator(join(home, 'realm.seed'));
-    const transport = nats === null ? localTransport(home, realm) : await natsTransport(nats, { realm, host, operator, crypto });
+      nats === null
+        ? openHome({ home, operatorSeed: join(home, 'operator.seed') })
+        : openOperator(join(home, 'realm.seed'));
+    const transport =
+      nats === null
+        ? localTransport(home, realm)
+        : await natsTransport(nats, { realm, host, operator, crypto });
     const { register } = transport;
     const members = new Members({ register, operator, crypto, now });
     const keys = openKeys({ directory, host: `host:${realm}/${host}`, ring: members.ring, crypto });
@@ -137,8 +174,10 @@ export class Member {
           certificates: () => [...agents.values()].map(({ certificate }) => certificate),
         },
         onUndelivered,
-        onBroken: ({ reason }) => telemetry.measure(`skein_bus_broken_connections_total{reason="${reason}"}`, 1),
-        onBreach: (breach, source, detail) => observe({ kind: 'breach', breach, scope: null, source, detail }),
+        onBroken: ({ reason }) =>
+          telemetry.measure(`skein_bus_broken_connections_total{reason="${reason}"}`, 1),
+        onBreach: (breach, source, detail) =>
+          observe({ kind: 'breach', breach, scope: null, source, detail }),
       });
       return new Member({ register, members, bus }, leave, keys, clock, agents);
     } catch (error) {
@@ -148,8 +187,8 @@ export class Member {
   }
 
   /**
-   * Admits an agent to the realm, and announces a certificate that lets this host send the agent's messages. The agent's key
-   * signs the certificate.
+   * Admits an agent to the realm, and announces a certificate that lets this host send the agent's
+   * messages. The agent's key signs the certificate.
    */
   async speakFor(agent: string, kinds: readonly ContractKind[] = DEFAULT_KINDS): Promise<void> {
     await this.members.admit(agent, this.#keys.signer(agent, this.#clock.now()));
@@ -157,7 +196,10 @@ export class Member {
     this.bus.certify();
   }
 
-  /** Stops renewing the certificate of an agent that has moved. The current one expires within a day. */
+  /**
+   * Stops renewing the certificate of an agent that has moved. The current one expires within a
+   * day.
+   */
   stopSpeakingFor(agent: string): void {
     this.#agents.delete(agent);
   }
@@ -169,7 +211,9 @@ export class Member {
       const rotation = this.#keys.rotationDue(member, now) ? this.#keys.rotate(member, now) : null;
       if (rotation?.ok === true) await this.members.append(rotation.record);
     }
-    const dueForRenewal = [...this.#agents].filter(([, { since }]) => now >= since + CERTIFICATE_LIFE_MAX / 2);
+    const dueForRenewal = [...this.#agents].filter(
+      ([, { since }]) => now >= since + CERTIFICATE_LIFE_MAX / 2,
+    );
     for (const [agent, { kinds }] of dueForRenewal) this.#certify(agent, kinds);
     if (dueForRenewal.length > 0) this.bus.certify();
   }
@@ -182,14 +226,28 @@ export class Member {
 
   #certify(agent: string, kinds: readonly ContractKind[]): void {
     const since = this.#clock.now();
-    const delegation = { agent, host: this.#keys.host, kinds, from: since, until: since + CERTIFICATE_LIFE_MAX };
-    this.#agents.set(agent, { certificate: issueCertificate(delegation, this.#keys.signer(agent, since)), kinds, since });
+    const delegation = {
+      agent,
+      host: this.#keys.host,
+      kinds,
+      from: since,
+      until: since + CERTIFICATE_LIFE_MAX,
+    };
+    this.#agents.set(agent, {
+      certificate: issueCertificate(delegation, this.#keys.signer(agent, since)),
+      kinds,
+      since,
+    });
   }
 }
 
 function localTransport(home: string, realm: string): RealmTransport {
   const register = new SqliteRegister({ path: join(home, 'register.db'), realm });
-  return { register, openBus: (options) => MachineBus.open({ ...options, register }), leave: () => {} };
+  return {
+    register,
+    openBus: (options) => MachineBus.open({ ...options, register }),
+    leave: () => {},
+  };
 }
 
 interface HostIdentity extends Pick<MemberOptions, 'realm' | 'host'> {
@@ -197,7 +255,10 @@ interface HostIdentity extends Pick<MemberOptions, 'realm' | 'host'> {
   readonly crypto: Crypto;
 }
 
-async function natsTransport(place: string | NatsPlace, { operator, ...self }: HostIdentity): Promise<RealmTransport> {
+async function natsTransport(
+  place: string | NatsPlace,
+  { operator, ...self }: HostIdentity,
+): Promise<RealmTransport> {
   const { NatsClient, NatsLines, NatsRegister } = await import('../runtime/nats/index.ts');
   const client = await NatsClient.open(place);
   const { secret, publicKey: owner } = operator;

@@ -1,4 +1,7 @@
-/** The next steps of a problem that every surface can offer: a terminal as a command, and the console as a link or a button. */
+/**
+ * The next steps of a problem that every surface can offer: a terminal as a command, and the
+ * console as a link or a button.
+ */
 
 export const NEXT_ACTIONS = [
   'list-runs',
@@ -35,7 +38,10 @@ const COMMANDS: Readonly<Record<PlainAction, string>> = {
 };
 
 /** The fields `next` and `step` of a problem. */
-export function nextStep(action: PlainAction, run?: string): { readonly next: string; readonly step: NextStep } {
+export function nextStep(
+  action: PlainAction,
+  run?: string,
+): { readonly next: string; readonly step: NextStep } {
   if (run === undefined) return { next: COMMANDS[action], step: { action } };
   return { next: `${COMMANDS[action]} ${run}`, step: { action, run } };
 }

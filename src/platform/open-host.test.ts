@@ -9,7 +9,10 @@ import { Type } from 'typebox';
 import { openHost, type OpenHost } from './open-host.ts';
 
 const Keep = defineContract('shelf.intent.keep.v1', Type.Object({ what: Type.Unknown() }));
-const Pass = defineContract('shelf.intent.pass.v1', Type.Object({ to: Type.String(), length: Type.Integer() }));
+const Pass = defineContract(
+  'shelf.intent.pass.v1',
+  Type.Object({ to: Type.String(), length: Type.Integer() }),
+);
 
 class Shelf implements Actor {
   readonly name = 'shelf';
@@ -34,7 +37,8 @@ class Shelf implements Actor {
 const host = await openHost({ realm: 'edge', name: 'only', rooms: [() => new Shelf()] });
 afterAll(() => host.close());
 
-const say = (what: unknown): Promise<unknown> => host.say(Keep, { what }).catch((error: Error) => error.message);
+const say = (what: unknown): Promise<unknown> =>
+  host.say(Keep, { what }).catch((error: Error) => error.message);
 
 function nested(levels: number): unknown {
   return levels === 0 ? 1 : [nested(levels - 1)];
@@ -65,13 +69,17 @@ it('rejects invalid message data with its path, and keeps running', async () => 
     expect(answer).toMatch(why);
   }
   expect(await say({ price: 1.5, left: undefined, all: nested(60) })).toBe('kept');
-  expect(await say(Array.from({ length: 5 }, () => 'a'.repeat(250_000)))).toBe('kept'); // a run has thousands of tasks
+  // A run has thousands of tasks.
+  expect(await say(Array.from({ length: 5 }, () => 'a'.repeat(250_000)))).toBe('kept');
 });
 
 it('also validates an envelope that the caller built itself', () => {
   const [time, id] = [Date.now(), '0'.repeat(32) as Envelope['id']];
   const spoken = { id, source: host.address, time, subject: '', audience: host.address };
-  expect(host.deliver(makeEnvelope(Keep, { what: 1n }, spoken))).toMatchObject({ ok: false, refusal: { reason: 'invalid' } });
+  expect(host.deliver(makeEnvelope(Keep, { what: 1n }, spoken))).toMatchObject({
+    ok: false,
+    refusal: { reason: 'invalid' },
+  });
 });
 
 it('a message that no bus can carry is a dead letter at once, with the reason, whichever end is the hub', async ({
@@ -79,7 +87,8 @@ it('a message that no bus can carry is a dead letter at once, with the reason, w
 }) => {
   await annotate('opens two hosts with stores on disk');
   const home = temporaryDirectory('edge');
-  const open = (name: string): Promise<OpenHost> => openHost({ realm: 'edge', name, home, rooms: [() => new Shelf()] });
+  const open = (name: string): Promise<OpenHost> =>
+    openHost({ realm: 'edge', name, home, rooms: [() => new Shelf()] });
   const [hub, spoke] = [await open('hub'), await open('spoke')];
   for (const [from, to] of [
     [hub, spoke],
@@ -89,7 +98,9 @@ it('a message that no bus can carry is a dead letter at once, with the reason, w
     let letters: readonly own.DeadLetter[] = [];
     while (letters.length === 0) {
       await after(2);
-      ({ letters } = (await from.ask('host', { kind: 'dead-letters', after: null })) as { letters: own.DeadLetter[] });
+      ({ letters } = (await from.ask('host', { kind: 'dead-letters', after: null })) as {
+        letters: own.DeadLetter[];
+      });
     }
     expect(letters).toMatchObject([{ kind: 'out', type: Keep.type, reason: 'invalid' }]);
     expect(letters[0]!.detail).toMatch(/cannot be sent: \/what: a string is longer than 256 KiB$/);

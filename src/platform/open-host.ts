@@ -1,7 +1,8 @@
 /**
- * `openHost`: assembles a host for the given actors from its store, clock, keys, halt record, policy gate, activities, journal,
- * search index and bus. Hosts of a realm that share a state directory discover each other, whether they run in one process, in
- * worker threads or in separate processes. This module has no domain logic; features observe their state through `onCommitted`.
+ * `openHost`: assembles a host for the given actors from its store, clock, keys, halt record,
+ * policy gate, activities, journal, search index and bus. Hosts of a realm that share a state
+ * directory discover each other, whether they run in one process, in worker threads or in separate
+ * processes. This module has no domain logic; features observe their state through `onCommitted`.
  *
  *   <home>/  halt.db · operator.seed · policy/ · register.db        shared by all hosts of the state directory
  *            realm.seed                                             authenticates hosts on other machines
@@ -19,9 +20,30 @@ import { registerDirectory } from '../core/host/directory.ts';
 import { ruleGate } from '../core/host/rule-gate.ts';
 import { HOST_ACTOR } from '../core/contracts/host.ts';
 import { system } from '../core/contracts/index.ts';
-import { checkArgument, describeValue, is, errorMessage, SkeinError, StorageError } from '../core/kernel/index.ts';
-import type { Bus, Clock, Directory, Gate, Observed, Permit, Telemetry } from '../core/ports/index.ts';
-import { validatorLibrary, type Contract, findEncodingProblem, isToken, formatSubject } from '../core/protocol/index.ts';
+import {
+  checkArgument,
+  describeValue,
+  is,
+  errorMessage,
+  SkeinError,
+  StorageError,
+} from '../core/kernel/index.ts';
+import type {
+  Bus,
+  Clock,
+  Directory,
+  Gate,
+  Observed,
+  Permit,
+  Telemetry,
+} from '../core/ports/index.ts';
+import {
+  validatorLibrary,
+  type Contract,
+  findEncodingProblem,
+  isToken,
+  formatSubject,
+} from '../core/protocol/index.ts';
 // oxlint-disable-next-line import/no-unassigned-import -- registers the loader of the validator, which every host needs
 import '../runtime/embedded/schema-library.ts';
 import type { Operator } from '../runtime/embedded/index.ts';
@@ -50,7 +72,12 @@ import { deadLetterCommands } from './dead-letters.ts';
 import { guarded, warn } from './callbacks.ts';
 import { anEnvelope, HostCalls } from './host-calls.ts';
 import { type HostCommands, serveCommands } from './host-commands.ts';
-import { CannotStart, checkedHostOptions, type HostOptions, type HostRule } from './host-options.ts';
+import {
+  CannotStart,
+  checkedHostOptions,
+  type HostOptions,
+  type HostRule,
+} from './host-options.ts';
 import { openActiveGate } from './policy/gate.ts';
 import type { OpenHost } from './host-handle.ts';
 import { AgentOwnership } from './agent-ownership.ts';
@@ -58,7 +85,8 @@ import { HostStorage, type LazyIndex } from './host-storage.ts';
 import { HostAlerts } from './host-alerts.ts';
 
 const anAgent = is.matching(/^.{1,255}$/s, 'an address of at most 255 characters');
-const REMOTE_COMMIT_MS = 250; // the lowest latency target on a remote backend; contracts assume a local disk
+// The lowest latency target on a remote backend; contracts assume a local disk.
+const REMOTE_COMMIT_MS = 250;
 const INBOX_FULL_RETRY_MS = 1; // how long the bus pauses delivery when the host's inbox is full
 
 /** What to close, in reverse order, when the host closes or fails to open. */
@@ -68,25 +96,34 @@ type HaltRecord = NonNullable<HostOptions['halts']>;
 export { CannotStart };
 export type { HostOptions, HostRule, OpenHost };
 
-/** The audience that reaches every host of a realm. Only for ephemeral messages: a durable message goes to one host. */
+/**
+ * The audience that reaches every host of a realm. Only for ephemeral messages: a durable message
+ * goes to one host.
+ */
 export function allHosts(realm: string): string {
   checkArgument(
     'allHosts',
     'realm',
     realm,
-    is.rule('1 to 64 letters, digits, _ or -', (value) => typeof value === 'string' && isToken(value)),
+    is.rule(
+      '1 to 64 letters, digits, _ or -',
+      (value) => typeof value === 'string' && isToken(value),
+    ),
   );
   return formatSubject(realm, 'group', 'hosts');
 }
 
 /**
- * Opens a host: a durable process that runs actors, with its store, ledger, policy gate and halt enforcement. It resumes from its
- * stored state if it has run before.
+ * Opens a host: a durable process that runs actors, with its store, ledger, policy gate and halt
+ * enforcement. It resumes from its stored state if it has run before.
  *
  * @throws `InvalidOptionError` if an option is unknown or has an invalid value.
- * @throws `CannotStart` if the name or realm is invalid, the passphrase is missing, or the active policy does not allow the host to open.
- * @throws `StoreError` if the store cannot be opened; the code is `busy` if another process has this host open.
- * @throws `KeysError`, `HaltRecordError` or `RegisterError` if the keys, the halt record or the coordination store cannot be used.
+ * @throws `CannotStart` if the name or realm is invalid, the passphrase is missing, or the active
+ *   policy does not allow the host to open.
+ * @throws `StoreError` if the store cannot be opened; the code is `busy` if another process has
+ *   this host open.
+ * @throws `KeysError`, `HaltRecordError` or `RegisterError` if the keys, the halt record or the
+ *   coordination store cannot be used.
  * @example
  * ```ts
  * const host = await openHost({ realm: 'shop', name: 'orders', home: '.skein', rooms: [() => new Orders()] });
@@ -106,7 +143,9 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
     await closeAll(cleanups);
     const { code } = (error ?? {}) as NodeJS.ErrnoException;
     if (code === 'ENOSPC' || code === 'EDQUOT') {
-      throw new StorageError(`${reporting.owner} cannot open: ${errorMessage(error)}`, { cause: error });
+      throw new StorageError(`${reporting.owner} cannot open: ${errorMessage(error)}`, {
+        cause: error,
+      });
     }
     throw error;
   }
@@ -150,10 +189,16 @@ interface HostParts {
 type ActorMethods = Pick<OpenHost, 'address' | 'say' | 'ask' | 'read'>;
 
 /** Opens the parts of a host in order. If it rejects, the caller runs `cleanups`. */
-async function assembleHost(options: HostOptions, reporting: Reporting, cleanups: Cleanups): Promise<OpenHost> {
-  // A backend, such as a cluster's PostgreSQL database, replaces the host's local SQLite store and blobs.
+async function assembleHost(
+  options: HostOptions,
+  reporting: Reporting,
+  cleanups: Cleanups,
+): Promise<OpenHost> {
+  // A backend, such as a cluster's PostgreSQL database, replaces the host's local SQLite store and
+  // blobs.
   const { realm, name, rooms, backend } = options;
-  validatorLibrary(); // loads the schema validator now, so that the first message does not wait for it
+  // Loads the schema validator now, so that the first message does not wait for it.
+  validatorLibrary();
 
   const home = chooseHome(options, cleanups);
   const id = hostId(realm, name);
@@ -161,21 +206,40 @@ async function assembleHost(options: HostOptions, reporting: Reporting, cleanups
   const storage = new HostStorage(options, home, id);
   const { path } = storage;
   // Host time starts no earlier than the last commit, so that it never goes back across a restart.
-  const clock = embeddedClock({ ...options.clocks, floor: (await backend?.committedAt(realm, id)) ?? committedAt(path) });
+  const clock = embeddedClock({
+    ...options.clocks,
+    floor: (await backend?.committedAt(realm, id)) ?? committedAt(path),
+  });
   const store = storage.createStore();
   const { halts, automaticHalts } = openHaltRecord(options, home, id, cleanups);
-  const context: HostContext = { options, reporting, cleanups, home, id, address, storage, store, clock, halts, automaticHalts };
+  const context: HostContext = {
+    options,
+    reporting,
+    cleanups,
+    home,
+    id,
+    address,
+    storage,
+    store,
+    clock,
+    halts,
+    automaticHalts,
+  };
 
   let incarnation = 0;
-  let reportUndelivered: Host['undelivered'] = () => {}; // replaced once the host exists; nothing is sent before then
+  // Replaced once the host exists; nothing is sent before then.
+  let reportUndelivered: Host['undelivered'] = () => {};
   const onUndelivered: Host['undelivered'] = (envelope, refusal) => {
     reporting.telemetry.measure('skein_bus_undelivered_messages_total', 1);
     reportUndelivered(envelope, refusal);
   };
-  const member = hasPeers(options) ? await joinRealm(context, onUndelivered, () => incarnation) : null;
+  const member = hasPeers(options)
+    ? await joinRealm(context, onUndelivered, () => incarnation)
+    : null;
   if (member !== null) cleanups.push(() => member.close());
 
-  let reportStorageFailure: (error: Error) => void = () => {}; // replaced below, once the alerts exist
+  // Replaced below, once the alerts exist.
+  let reportStorageFailure: (error: Error) => void = () => {};
   const parts = createHost(context, member, onUndelivered, (error) => reportStorageFailure(error));
   const { host, calls, bus, agentDirectory } = parts;
 
@@ -196,10 +260,11 @@ async function assembleHost(options: HostOptions, reporting: Reporting, cleanups
   reportStorageFailure = (error) => alerts.storeFailed(error);
   const pruner = startRetention(options, host, home, path, cleanups);
   if (options.home !== undefined) {
-    // The command socket is optional. If it cannot be created, dead letters can only be retried or dropped once the host is
-    // closed.
+    // The command socket is optional. If it cannot be created, dead letters can only be retried or
+    // dropped once the host is closed.
     const commands = socketCommands(context, parts, hostApi.say, pruner.commands, alerts);
-    const served = backend === undefined ? await serveCommands(path, commands).catch(() => null) : null;
+    const served =
+      backend === undefined ? await serveCommands(path, commands).catch(() => null) : null;
     cleanups.push(backend?.serve?.(commands) ?? (() => served?.close()));
   }
 
@@ -217,7 +282,8 @@ async function closeAll(cleanups: Cleanups): Promise<void> {
 }
 
 function checkRequired({ realm, name, rooms }: HostOptions): void {
-  // JavaScript callers can omit these unnoticed, and the host would then fail much later with an obscure error.
+  // JavaScript callers can omit these unnoticed, and the host would then fail much later with an
+  // obscure error.
   if (!isToken(realm) || typeof name !== 'string' || name === '') {
     throw new CannotStart(
       `a host needs a name, and a realm of 1 to 64 letters, digits, _ or -; it got the name ${describeValue(name)} and the realm ${describeValue(realm)}`,
@@ -228,7 +294,8 @@ function checkRequired({ realm, name, rooms }: HostOptions): void {
 
 function createReporting(options: HostOptions): Reporting {
   const owner = `host ${options.realm}/${options.name}`;
-  // `guarded` wraps a user's callback, so that its errors become warnings instead of reaching the host.
+  // `guarded` wraps a user's callback, so that its errors become warnings instead of reaching the
+  // host.
   const onCommitted = guarded(`onCommitted of ${owner}`, options.onCommitted);
   const onAlert = guarded(`onAlert of ${owner}`, options.onAlert);
   const onFailed = guarded(
@@ -236,19 +303,25 @@ function createReporting(options: HostOptions): Reporting {
     options.onFailed ?? ((error) => warn(`${owner} has stopped: ${error.message}`)),
   );
   const metrics = options.telemetry instanceof Metrics ? options.telemetry : new Metrics();
-  const telemetry = metrics === options.telemetry ? metrics : teeTelemetry(metrics, options.telemetry, owner);
+  const telemetry =
+    metrics === options.telemetry ? metrics : teeTelemetry(metrics, options.telemetry, owner);
   return { owner, onCommitted, onAlert, onFailed, metrics, telemetry };
 }
 
 /** Returns the given state directory, or creates a temporary one. */
 function chooseHome(options: HostOptions, cleanups: Cleanups): string {
-  if (options.nats !== undefined && (options.home === undefined || options.peers === 'none' || options.bus !== undefined)) {
+  if (
+    options.nats !== undefined &&
+    (options.home === undefined || options.peers === 'none' || options.bus !== undefined)
+  ) {
     throw new CannotStart(
       '`nats` requires `home`, whose `realm.seed` authenticates the hosts, and cannot be combined with `bus` or `peers: none`',
     );
   }
   const home = options.home ?? mkdtempSync(join(tmpdir(), 'skein-host-'));
-  if (options.home === undefined) cleanups.push(() => rmSync(home, { recursive: true, force: true }));
+  if (options.home === undefined) {
+    cleanups.push(() => rmSync(home, { recursive: true, force: true }));
+  }
   return home;
 }
 
@@ -258,10 +331,13 @@ function openHaltRecord(
   id: string,
   cleanups: Cleanups,
 ): { halts: HaltRecord; automaticHalts: AutomaticHalts } {
-  const openOperatorKey = (): Operator => openHome({ home, operatorSeed: join(home, 'operator.seed') });
-  // Open the halt record, the shared log of halt orders. A new record trusts this directory's key, so that an automatic halt
-  // can be signed before any operator has used the record.
-  const halts = options.halts ?? new HaltRegister({ path: join(home, 'halt.db'), authority: openOperatorKey().alone });
+  const openOperatorKey = (): Operator =>
+    openHome({ home, operatorSeed: join(home, 'operator.seed') });
+  // Open the halt record, the shared log of halt orders. A new record trusts this directory's key,
+  // so that an automatic halt can be signed before any operator has used the record.
+  const halts =
+    options.halts ??
+    new HaltRegister({ path: join(home, 'halt.db'), authority: openOperatorKey().alone });
   if (options.halts === undefined) cleanups.push(() => halts.close());
   if (halts instanceof HaltRegister) adoptRepositoryHalts(halts, openOperatorKey);
   const automaticHalts = new AutomaticHalts({
@@ -273,7 +349,8 @@ function openHaltRecord(
 }
 
 function hasPeers(options: HostOptions): boolean {
-  const peers = options.peers ?? (options.home === undefined || options.bus !== undefined ? 'none' : 'machine');
+  const peers =
+    options.peers ?? (options.home === undefined || options.bus !== undefined ? 'none' : 'machine');
   return peers !== 'none';
 }
 
@@ -308,8 +385,20 @@ function createHost(
   onUndelivered: Host['undelivered'],
   reportStorageFailure: (error: Error) => void,
 ): HostParts {
-  const { options, reporting, cleanups, home, address, storage, store, clock, halts, automaticHalts } = context;
-  // The bus that connects this host to others. A host without peers gets a private in-process bus instead.
+  const {
+    options,
+    reporting,
+    cleanups,
+    home,
+    address,
+    storage,
+    store,
+    clock,
+    halts,
+    automaticHalts,
+  } = context;
+  // The bus that connects this host to others. A host without peers gets a private in-process bus
+  // instead.
   const sharedBus = options.bus ?? member?.bus;
   const base = sharedBus ?? inProcessBus({ now: () => clock.now(), onUndelivered });
   const bus = options.overlay?.wrap(base) ?? base;
@@ -317,12 +406,21 @@ function createHost(
   const index = storage.createIndex();
   cleanups.push(() => index.close());
   const halt = haltPort({ register: halts, clock });
-  const scopes = [...ownScopes(options.realm, options.name, options.label), ...(options.scopes ?? [])];
+  const scopes = [
+    ...ownScopes(options.realm, options.name, options.label),
+    ...(options.scopes ?? []),
+  ];
   const hostHalts = new HostHalts();
   const agentDirectory = member === null ? null : registerDirectory(member.register);
   halt.onRecord(() => void soon(() => automaticHalts.checkNewOrders()));
-  // An encrypted host writes nothing to the log of policy decisions, because the inputs of its decisions are secret.
-  const gate = buildGate(options, new PolicyFiles(home, !storage.isEncrypted), address, automaticHalts.observe);
+  // An encrypted host writes nothing to the log of policy decisions, because the inputs of its
+  // decisions are secret.
+  const gate = buildGate(
+    options,
+    new PolicyFiles(home, !storage.isEncrypted),
+    address,
+    automaticHalts.observe,
+  );
 
   const host: Host = new Host({
     store: store instanceof SqliteStore ? storage.withEncryption(store) : store,
@@ -337,11 +435,13 @@ function createHost(
     observe: automaticHalts.observe,
     ...storage.deadLetterWitness(),
     scopes,
-    // The bus verifies the signature of a message from another host. A message from this process or from the `overlay`
-    // connections has no signature. It is only checked against the limits of the wire format, except the limit on total size.
-    // `again` is true for a retried dead letter.
+    // The bus verifies the signature of a message from another host. A message from this process or
+    // from the `overlay` connections has no signature. It is only checked against the limits of the
+    // wire format, except the limit on total size. `again` is true for a retried dead letter.
     verify: (envelope, again) =>
-      (sharedBus === undefined || calls.isLocal(envelope) || options.overlay?.carries(envelope) === true
+      (sharedBus === undefined ||
+      calls.isLocal(envelope) ||
+      options.overlay?.carries(envelope) === true
         ? findEncodingProblem(envelope)
         : sharedBus.verify(envelope, again)) ??
       options.screen?.(envelope) ??
@@ -378,14 +478,19 @@ function createActivities({ options, storage, clock }: HostContext): CoreOptions
 function hostSettings(
   options: HostOptions,
   id: string,
-): Omit<CoreOptions, 'store' | 'clock' | 'bus' | 'activities' | 'telemetry' | 'onCommitted' | 'onFailed'> {
+): Omit<
+  CoreOptions,
+  'store' | 'clock' | 'bus' | 'activities' | 'telemetry' | 'onCommitted' | 'onFailed'
+> {
   const { realm, rooms } = options;
   return {
     realm,
     host: id,
     rooms,
     permit: guardedPermit(options),
-    ...(options.idempotencyKeysMax === undefined ? {} : { idempotencyKeysMax: options.idempotencyKeysMax }),
+    ...(options.idempotencyKeysMax === undefined
+      ? {}
+      : { idempotencyKeysMax: options.idempotencyKeysMax }),
     // The rate limit on messages from one sender.
     flood: FLOOD,
     // A new store derives from this the secret with which it hashes idempotency keys.
@@ -403,9 +508,17 @@ function watchHalts(
   actors: readonly string[],
 ): void {
   const { realm, name } = options;
-  const activityScopes = [...actors.map((actor) => `room/${actor}`), ...(options.activityScopes ?? [])];
+  const activityScopes = [
+    ...actors.map((actor) => `room/${actor}`),
+    ...(options.activityScopes ?? []),
+  ];
   const watched = { path: join(home, 'halt.db'), realm, name, scopes, activityScopes };
-  cleanups.push(hostHalts.watch(host, { ...watched, peers: () => (member?.bus instanceof PeerBus ? member.bus.peers : []) }));
+  cleanups.push(
+    hostHalts.watch(host, {
+      ...watched,
+      peers: () => (member?.bus instanceof PeerBus ? member.bus.peers : []),
+    }),
+  );
 }
 
 function startAlerts(
@@ -424,7 +537,8 @@ function startAlerts(
     silent: () => countUnacknowledged(halts),
     say(alert) {
       onAlert(alert);
-      void hostApi.say(system.AlertEvent, alert, { priority: 0 }).catch(() => {}); // the host has closed in the meantime
+      // The host has closed in the meantime.
+      void hostApi.say(system.AlertEvent, alert, { priority: 0 }).catch(() => {});
     },
   });
   cleanups.push(() => alerts.close());
@@ -449,17 +563,23 @@ function startRetention(
   cleanups: Cleanups,
 ): ReturnType<typeof hostPruner> {
   const { realm, name, backend } = options;
-  // The pruner deletes old history. With a backend it gets no `retention`: the cluster node does the pruning, and the host only
-  // records it in its ledger.
-  const pruner = hostPruner(path, (entry) => host.audit(entry), backend === undefined ? options.retention : undefined);
+  // The pruner deletes old history. With a backend it gets no `retention`: the cluster node does
+  // the pruning, and the host only records it in its ledger.
+  const pruner = hostPruner(
+    path,
+    (entry) => host.audit(entry),
+    backend === undefined ? options.retention : undefined,
+  );
   cleanups.push(() => pruner.close());
-  // Retention also applies to the log of policy decisions. A standalone host passes its id as `decider`, and so expires only
-  // its own decisions. A cluster node expires the whole log, which includes the decisions of partitions that have moved to
-  // other nodes.
+  // Retention also applies to the log of policy decisions. A standalone host passes its id as
+  // `decider`, and so expires only its own decisions. A cluster node expires the whole log, which
+  // includes the decisions of partitions that have moved to other nodes.
   const decider = backend === undefined ? hostId(realm, name) : undefined;
   if (options.retention !== undefined) {
     cleanups.push(
-      keepExpiring('the policy log', options.retention, (before) => new PolicyFiles(home).expireDecisions(before, decider)),
+      keepExpiring('the policy log', options.retention, (before) =>
+        new PolicyFiles(home).expireDecisions(before, decider),
+      ),
     );
   }
   return pruner;
@@ -499,9 +619,13 @@ function createHandle(
     deliver(envelope, acknowledge) {
       checkArgument('deliver', 'envelope', envelope, anEnvelope);
       checkArgument('deliver', 'acknowledge', acknowledge, is.optional(is.nullable(is.function)));
-      return host.deliver(envelope, acknowledge && guarded(`acknowledge of ${reporting.owner}`, acknowledge));
+      return host.deliver(
+        envelope,
+        acknowledge && guarded(`acknowledge of ${reporting.owner}`, acknowledge),
+      );
     },
-    find: (request) => calls.run((resolve, reject) => void index.find(request).then(resolve, reject)),
+    find: (request) =>
+      calls.run((resolve, reject) => void index.find(request).then(resolve, reject)),
     bus,
     register: member?.register ?? null,
     directory: agentDirectory,
@@ -510,7 +634,9 @@ function createHandle(
       return alerts.firing;
     },
     submit: (actor, requests) => calls.submit(actor, requests),
-    erasable: async () => options.backend?.erasable(options.realm, id) ?? sqliteErasable(storage.path, store as SqliteStore),
+    erasable: async () =>
+      options.backend?.erasable(options.realm, id) ??
+      sqliteErasable(storage.path, store as SqliteStore),
     reportStorageFailure: (error) => alerts.storeFailed(new Error(errorMessage(error))),
     member,
     close() {
@@ -520,9 +646,18 @@ function createHandle(
   };
 }
 
-function actorMethods(host: Host, calls: HostCalls, address: string, actors: readonly string[]): ActorMethods {
+function actorMethods(
+  host: Host,
+  calls: HostCalls,
+  address: string,
+  actors: readonly string[],
+): ActorMethods {
   const anActor = is.oneOf(HOST_ACTOR, ...actors);
-  const withActor = <T>(method: string, actor: string, call: Parameters<typeof calls.run<T>>[0]): Promise<T> =>
+  const withActor = <T>(
+    method: string,
+    actor: string,
+    call: Parameters<typeof calls.run<T>>[0],
+  ): Promise<T> =>
     calls.run<T>((resolve, reject) => {
       checkArgument(method, 'room', actor, anActor);
       call(resolve, reject);
@@ -530,8 +665,10 @@ function actorMethods(host: Host, calls: HostCalls, address: string, actors: rea
   return {
     address,
     say: (contract, data, more) => calls.say(contract, data, more),
-    ask: (actor, question) => withActor('ask', actor, (resolve, reject) => host.query(actor, question, resolve, reject)),
-    read: (actor, query) => withActor('read', actor, (resolve, reject) => host.read(actor, query, resolve, reject)),
+    ask: (actor, question) =>
+      withActor('ask', actor, (resolve, reject) => host.query(actor, question, resolve, reject)),
+    read: (actor, query) =>
+      withActor('read', actor, (resolve, reject) => host.read(actor, query, resolve, reject)),
   };
 }
 
@@ -541,7 +678,9 @@ function ownershipMethods(
   address: string,
 ): Pick<OpenHost, 'adopt' | 'release'> {
   const rejectNoPeers = (): Promise<never> =>
-    Promise.reject(new SkeinError('no-peers', `${address} has no peers, so it cannot adopt or release agents`));
+    Promise.reject(
+      new SkeinError('no-peers', `${address} has no peers, so it cannot adopt or release agents`),
+    );
   return {
     async adopt(agent, left) {
       checkArgument('adopt', 'agent', agent, anAgent);
@@ -556,12 +695,20 @@ function ownershipMethods(
   };
 }
 
-/** Attaches the host to the bus. While the host is overloaded or reloading, delivery pauses and the message is offered again. */
+/**
+ * Attaches the host to the bus. While the host is overloaded or reloading, delivery pauses and the
+ * message is offered again.
+ */
 function attachToBus(bus: Bus, address: string, host: Host): void {
   let isPaused = false;
   bus.attach(address, (envelope, _pull, received = envelope) => {
     const delivered = host.deliver(received);
-    if (delivered.ok || (delivered.refusal.reason !== 'overloaded' && delivered.refusal.reason !== 'unavailable')) return true;
+    if (
+      delivered.ok ||
+      (delivered.refusal.reason !== 'overloaded' && delivered.refusal.reason !== 'unavailable')
+    ) {
+      return true;
+    }
     if (!isPaused) {
       isPaused = true;
       setTimeout(() => {
@@ -576,7 +723,9 @@ function attachToBus(bus: Bus, address: string, host: Host): void {
 /** Sends each measurement to the host's own metrics and to the caller's telemetry. */
 function teeTelemetry(own: Telemetry, given: Telemetry | undefined, owner: string): Telemetry {
   if (given === undefined) return own;
-  const measure = guarded(`telemetry of ${owner}`, (name: string, value: number) => given.measure(name, value));
+  const measure = guarded(`telemetry of ${owner}`, (name: string, value: number) =>
+    given.measure(name, value),
+  );
   return {
     measure(name, value) {
       own.measure(name, value);
@@ -596,10 +745,25 @@ function guardedPermit({ permit }: HostOptions): Permit {
   };
 }
 
-/** The host's policy gate: its own `rules`, combined with the `policy` option or else with the active policy. */
-function buildGate(options: HostOptions, files: PolicyFiles, address: string, onViolation: (seen: Observed) => void): Gate {
+/**
+ * The host's policy gate: its own `rules`, combined with the `policy` option or else with the
+ * active policy.
+ */
+function buildGate(
+  options: HostOptions,
+  files: PolicyFiles,
+  address: string,
+  onViolation: (seen: Observed) => void,
+): Gate {
   const { rules = [], policy } = options;
-  const own = ruleGate(rules.map((rule) => ({ principal: `${address}/*`, verdict: 'allow', reason: 'own-work', ...rule })));
+  const own = ruleGate(
+    rules.map((rule) => ({
+      principal: `${address}/*`,
+      verdict: 'allow',
+      reason: 'own-work',
+      ...rule,
+    })),
+  );
   if (policy !== undefined) return policy === null ? own : policy(own);
   const opened = openActiveGate(files, own, () => listContracts(options), onViolation);
   if (!opened.ok) throw new CannotStart(opened.problem);

@@ -1,4 +1,7 @@
-/** Helpers for `Problem`, the single form in which expected failures reach the CLI, the HTTP API and the other surfaces. */
+/**
+ * Helpers for `Problem`, the single form in which expected failures reach the CLI, the HTTP API and
+ * the other surfaces.
+ */
 import type { Outcome, Problem } from './types.ts';
 
 /** A `Problem` as its author writes it: without `details` if it has none. */
@@ -9,7 +12,10 @@ export function refuse(fields: ProblemFields): { readonly ok: false; readonly pr
   return { ok: false, problem: toProblem(fields) };
 }
 
-/** A problem that ends an operation. The CLI prints it, the HTTP API answers with it, and an MCP tool returns it. */
+/**
+ * A problem that ends an operation. The CLI prints it, the HTTP API answers with it, and an MCP
+ * tool returns it.
+ */
 export class ProblemError extends Error {
   override readonly name: string = 'ProblemError';
   readonly problem: Problem;

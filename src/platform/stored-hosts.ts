@@ -1,6 +1,6 @@
 /**
- * Lists the hosts of a state directory, running or stopped, under the names that `skein verify` gives them. Runs are not
- * included.
+ * Lists the hosts of a state directory, running or stopped, under the names that `skein verify`
+ * gives them. Runs are not included.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -29,8 +29,14 @@ export interface StoredHost {
   readonly asOf: number;
 }
 
-/** Returns the hosts sorted by label. `unreadable` has one message for each store that cannot be read. */
-export function listHosts(home: string): { readonly hosts: readonly StoredHost[]; readonly unreadable: readonly string[] } {
+/**
+ * Returns the hosts sorted by label. `unreadable` has one message for each store that cannot be
+ * read.
+ */
+export function listHosts(home: string): {
+  readonly hosts: readonly StoredHost[];
+  readonly unreadable: readonly string[];
+} {
   const unreadable: string[] = [];
   const attempt = <T>(read: () => T): T | null => {
     try {
@@ -51,23 +57,36 @@ export function listHosts(home: string): { readonly hosts: readonly StoredHost[]
   const hosts = readdirSync(directory).flatMap((id): StoredHost[] => {
     const store = join(directory, id, 'store.db');
     const info = existsSync(store) ? attempt(() => readStoreStatus(store)) : null;
-    // Skip the stores that belong to no host: the policy ledger (realm `policy`) and the records of `skein a2a` (realm `default`,
-    // without a label).
+    // Skip the stores that belong to no host: the policy ledger (realm `policy`) and the records of
+    // `skein a2a` (realm `default`, without a label).
     if (info === null || isBareStore(info.realm, id)) return [];
     const { realm, opened, asOf } = info;
     const pid = opened?.alive === true ? opened.pid : null;
-    return [{ label: labels.get(id) ?? `host/${realm}/${id}`, realm, id, store, pid, wasKilled: opened?.alive === false, asOf }];
+    return [
+      {
+        label: labels.get(id) ?? `host/${realm}/${id}`,
+        realm,
+        id,
+        store,
+        pid,
+        wasKilled: opened?.alive === false,
+        asOf,
+      },
+    ];
   });
   return { hosts: hosts.toSorted((a, b) => (a.label < b.label ? -1 : 1)), unreadable };
 
   function isBareStore(realm: string, id: string): boolean {
-    return realm === 'policy' ? labels.get(id) === 'policy' : realm === 'default' && !labels.has(id);
+    return realm === 'policy'
+      ? labels.get(id) === 'policy'
+      : realm === 'default' && !labels.has(id);
   }
 }
 
 /**
- * Returns pairs of host id and label from the halt record, the shared log of halt orders in which running hosts register. Labels
- * usually come from the witness's list of ledgers, but a host appears there only after its first checkpoint.
+ * Returns pairs of host id and label from the halt record, the shared log of halt orders in which
+ * running hosts register. Labels usually come from the witness's list of ledgers, but a host
+ * appears there only after its first checkpoint.
  */
 function labelsFromHaltRecord(home: string): readonly (readonly [string, string])[] {
   let register: HaltRegister | null = null;
@@ -95,7 +114,9 @@ export interface HostHealth {
 /** Asks a host for its metrics and alerts. Returns null if it is not running or does not answer. */
 export async function fetchHostHealth({ pid, store }: StoredHost): Promise<HostHealth | null> {
   const answer = pid === null ? null : await askHost(store, { verb: 'metrics' });
-  return answer === null || typeof answer === 'string' || !Array.isArray((answer as Partial<HostHealth>).measured)
+  return answer === null ||
+    typeof answer === 'string' ||
+    !Array.isArray((answer as Partial<HostHealth>).measured)
     ? null
     : { alerts: [], failure: null, ...(answer as unknown as Pick<HostHealth, 'measured'>) };
 }

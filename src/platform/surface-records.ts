@@ -1,6 +1,7 @@
 /**
- * A small durable key-value store for a surface (an interface to Skein, such as the A2A server) whose records must survive a
- * restart. Only one process can have it open. A change is durable when its promise resolves.
+ * A small durable key-value store for a surface (an interface to Skein, such as the A2A server)
+ * whose records must survive a restart. Only one process can have it open. A change is durable when
+ * its promise resolves.
  */
 import { join } from 'node:path';
 import { canonicalJson, type Json, sha256Hex } from '../core/kernel/index.ts';
@@ -15,13 +16,22 @@ const RECORD_VERSION = 1;
 export interface SurfaceRecords {
   /** The records by key, as they were when the store was opened. */
   readonly before: ReadonlyMap<string, Json>;
-  /** Writes a record, or deletes it if `value` is null. Rejects with `StoreError` if the commit fails. */
+  /**
+   * Writes a record, or deletes it if `value` is null. Rejects with `StoreError` if the commit
+   * fails.
+   */
   readonly put: (key: string, value: Json | null) => Promise<void>;
   readonly close: () => Promise<void>;
 }
 
-/** Opens the records of the surface `name`, such as `a2a`. They are stored among the hosts' stores, so backups include them. */
-export async function openSurfaceRecords(repository: string, name: string): Promise<Outcome<SurfaceRecords>> {
+/**
+ * Opens the records of the surface `name`, such as `a2a`. They are stored among the hosts' stores,
+ * so backups include them.
+ */
+export async function openSurfaceRecords(
+  repository: string,
+  name: string,
+): Promise<Outcome<SurfaceRecords>> {
   const host = sha256Hex(name).slice(0, 12);
   const path = join(repository, '.skein', 'hosts', host, 'store.db');
   const store = new SqliteStore({ path, realm: 'default', host, erases: true });
@@ -30,7 +40,9 @@ export async function openSurfaceRecords(repository: string, name: string): Prom
   try {
     opened = await new Promise((resolve, reject) =>
       store.open((error, value) =>
-        value === null ? reject(error ?? new StoreError('failed', 'the store did not open')) : resolve(value),
+        value === null
+          ? reject(error ?? new StoreError('failed', 'the store did not open'))
+          : resolve(value),
       ),
     );
   } catch (error) {
@@ -41,7 +53,11 @@ export async function openSurfaceRecords(repository: string, name: string): Prom
   const newer = opened.records.find(({ version }) => version > RECORD_VERSION);
   if (newer !== undefined) {
     await new Promise<void>((resolve) => store.close(resolve));
-    return refuse({ kind: 'refused', what: new NewerFormatError(path, newer.version, RECORD_VERSION).message, next: '' });
+    return refuse({
+      kind: 'refused',
+      what: new NewerFormatError(path, newer.version, RECORD_VERSION).message,
+      next: '',
+    });
   }
 
   let sequence = 0;

@@ -1,6 +1,18 @@
-/** Backups of a run that is at work, restored and gone on with elsewhere; and restores that are killed at every step. */
+/**
+ * Backups of a run that is at work, restored and gone on with elsewhere; and restores that are
+ * killed at every step.
+ */
 import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
-import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { expect, it } from 'vitest';
@@ -11,7 +23,10 @@ import { BIN } from '../support/cli.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 
 const TASKS = ['a', 'b', 'c', 'd'];
-const FILES = Object.fromEntries([['check.sh', 'exit 0\n'], ...TASKS.map((name) => [`${name}.txt`, 'before\n'])]);
+const FILES = Object.fromEntries([
+  ['check.sh', 'exit 0\n'],
+  ...TASKS.map((name) => [`${name}.txt`, 'before\n']),
+]);
 
 const argv = (args: readonly string[]): string[] => [BIN, ...args];
 
@@ -22,37 +37,63 @@ interface Document {
 }
 
 /** In this process: only a command that is to be killed needs one of its own. */
-async function skein(cwd: string, args: readonly string[]): Promise<{ status: number; document: Document }> {
+async function skein(
+  cwd: string,
+  args: readonly string[],
+): Promise<{ status: number; document: Document }> {
   const { code, stdout } = await runInProcess(cwd, args);
   return { status: code, document: JSON.parse(stdout === '' ? '{}' : stdout) as Document };
 }
 
 /** The exit code; null if the `git` on this PATH killed it. */
 function exitCodeWith(PATH: string, cwd: string, args: readonly string[]): number | null {
-  return spawnSync(process.execPath, argv(args), { cwd, env: { ...process.env, PATH }, stdio: 'ignore' }).status;
+  return spawnSync(process.execPath, argv(args), {
+    cwd,
+    env: { ...process.env, PATH },
+    stdio: 'ignore',
+  }).status;
 }
 
 function ended(child: ChildProcess): Promise<number | null> {
   return new Promise((resolve) => void child.once('exit', resolve));
 }
 
-const landedIn = (top: string): string[] => git(top, 'log', '--format=%s', 'skein/1').split('\n').toSorted();
+const landedIn = (top: string): string[] =>
+  git(top, 'log', '--format=%s', 'skein/1').split('\n').toSorted();
 
-it('a run that is backed up at any moment can be restored and resumed elsewhere', async ({ annotate }) => {
+it('a run that is backed up at any moment can be restored and resumed elsewhere', async ({
+  annotate,
+}) => {
   await annotate('a real run, backed up several times and finished from each backup');
   const top = repository('backup-live', FILES);
   const tasks = TASKS.map((id) => `- [ ] ${id} (id: ${id}, claims: ${id}.txt)`).join('\n');
   writeFileSync(join(top, 'tasks.md'), `${tasks}\n`);
-  const hurry = join(temporaryDirectory('hurry'), 'now'); // agents are slow only while there are backups to take
-  const edit = 'for f in a b c d; do [ "$f" = "$(echo {task} | cut -c1)" ] && echo after >> $f.txt; done';
+  // Agents are slow only while there are backups to take.
+  const hurry = join(temporaryDirectory('hurry'), 'now');
+  const edit =
+    'for f in a b c d; do [ "$f" = "$(echo {task} | cut -c1)" ] && echo after >> $f.txt; done';
   const line = `${edit}; test -e ${hurry} || sleep 1`;
-  const args = ['run', 'tasks.md', '--agent', line, '--max-agents', '1', '--check', 'sh check.sh', '--no-sandbox'];
-  const run = spawn(process.execPath, argv(args), { cwd: top, stdio: ['ignore', 'ignore', 'pipe'] });
+  const args = [
+    'run',
+    'tasks.md',
+    '--agent',
+    line,
+    '--max-agents',
+    '1',
+    '--check',
+    'sh check.sh',
+    '--no-sandbox',
+  ];
+  const run = spawn(process.execPath, argv(args), {
+    cwd: top,
+    stdio: ['ignore', 'ignore', 'pipe'],
+  });
   const files: string[] = [];
   const over = ended(run);
   let events = '';
   run.stderr.setEncoding('utf8').on('data', (text: string) => (events += text));
-  if (!SOAK) await expect.poll(() => events).toContain('"state":"working"'); // a soak also meets the run while it starts
+  // A soak also meets the run while it starts.
+  if (!SOAK) await expect.poll(() => events).toContain('"state":"working"');
   while (run.exitCode === null && files.length < scaled(2, 8)) {
     const file = join(temporaryDirectory('live'), 'kept');
     await pause(scaled(900, 500));
@@ -77,7 +118,10 @@ it('a run that is backed up at any moment can be restored and resumed elsewhere'
   expect(interrupted, 'a backup that never met the run at work proves nothing').toBeGreaterThan(0);
 });
 
-/** A `git` that kills whoever calls it the `n`th time, or with these words, before or after it did what it was asked. */
+/**
+ * A `git` that kills whoever calls it the `n`th time, or with these words, before or after it did
+ * what it was asked.
+ */
 function crashingGit(call: number | string, when: 'before' | 'after'): string {
   const directory = temporaryDirectory('git');
   const real = execFileSync('sh', ['-c', 'command -v git'], { encoding: 'utf8' }).trim();
@@ -99,7 +143,16 @@ ${when === 'before' ? kill : `${real} "$@"; ${kill}`}
 it('a restore that is killed at any step is atomic and can be repeated', async ({ annotate }) => {
   await annotate('many processes, each killed at another call of git');
   const top = repository('backup-killed', FILES);
-  const args = ['run', '-m', 'mend a', '--agent', 'echo after >> a.txt', '--check', 'sh check.sh', '--no-sandbox'];
+  const args = [
+    'run',
+    '-m',
+    'mend a',
+    '--agent',
+    'echo after >> a.txt',
+    '--check',
+    'sh check.sh',
+    '--no-sandbox',
+  ];
   expect((await skein(top, args)).status).toBe(0);
   const file = join(temporaryDirectory('killed'), 'kept');
   expect((await skein(top, ['backup', file])).status).toBe(0);
@@ -139,7 +192,9 @@ it('a restore that is killed at any step is atomic and can be repeated', async (
   expect(Math.min(seen.all, seen.nothing)).toBeGreaterThan(scaled(0, 3));
 });
 
-it('a restore that was killed between its two renames is finished by the next command', async ({ annotate }) => {
+it('a restore that was killed between its two renames is finished by the next command', async ({
+  annotate,
+}) => {
   await annotate('kills a restore');
   const top = repository('backup-between', FILES);
   expect((await skein(top, ['halt', 'venue/x'])).status).toBe(0);
@@ -152,7 +207,9 @@ it('a restore that was killed between its two renames is finished by the next co
   // Killed right after it counted: nothing is in its place yet.
   expect(existsSync(join(there, '.skein.restore', 'restoring'))).toBe(true);
   renameSync(join(there, '.skein'), join(there, '.skein.before-1'));
-  expect((await skein(there, ['halt', '--list'])).document.halts).toMatchObject([{ scope: 'venue/x' }]);
+  expect((await skein(there, ['halt', '--list'])).document.halts).toMatchObject([
+    { scope: 'venue/x' },
+  ]);
   expect(
     readdirSync(there)
       .filter((name) => name.startsWith('.skein'))
@@ -160,15 +217,22 @@ it('a restore that was killed between its two renames is finished by the next co
   ).toEqual(['.skein', '.skein.before-1']);
 });
 
-it('a killed backup leaves only temporary files, which the next backup removes', async ({ annotate }) => {
+it('a killed backup leaves only temporary files, which the next backup removes', async ({
+  annotate,
+}) => {
   await annotate('kills backups of 3,000 files');
   const top = repository('backup-cut', FILES);
   const blobs = join(top, '.skein', 'runs', '1', 'blobs', 'ab');
   mkdirSync(blobs, { recursive: true });
-  for (let i = 0; i < 3000; i++) writeFileSync(join(blobs, String(i).padStart(62, '0')), 'x'.repeat(2000));
+  for (let i = 0; i < 3000; i++) {
+    writeFileSync(join(blobs, String(i).padStart(62, '0')), 'x'.repeat(2000));
+  }
   const directory = temporaryDirectory('cut');
   for (let round = 0; round < 10; round += scaled(4, 1)) {
-    const child = spawn(process.execPath, argv(['backup', join(directory, 'kept')]), { cwd: top, stdio: 'ignore' });
+    const child = spawn(process.execPath, argv(['backup', join(directory, 'kept')]), {
+      cwd: top,
+      stdio: 'ignore',
+    });
     const over = ended(child);
     await pause(600 + round * 60);
     child.kill('SIGKILL');

@@ -8,8 +8,16 @@ describe('resource exhaustion', () => {
   it('an agent that prints 1 GB is killed at the output limit', async ({ annotate }) => {
     await annotate('64 MiB pass through the warden before the bound');
     const top = repository('flood', { 'a.txt': 'a\n' });
-    const agents = [shell('printer', 'echo b >> a.txt; yes "the same line of forty characters or so..." | head -c 1000000000')];
-    const { view } = await runToEnd(top, request(top, { messages: ['print'], agents, attemptsMax: 1 }));
+    const agents = [
+      shell(
+        'printer',
+        'echo b >> a.txt; yes "the same line of forty characters or so..." | head -c 1000000000',
+      ),
+    ];
+    const { view } = await runToEnd(
+      top,
+      request(top, { messages: ['print'], agents, attemptsMax: 1 }),
+    );
     expect(view.tasks[0]).toMatchObject({
       state: 'open',
       detail: expect.stringMatching(/exceeded the output limit/) as unknown,
@@ -27,17 +35,27 @@ describe('resource exhaustion', () => {
     git(top, 'add', '-A');
     git(top, 'commit', '-q', '-m', 'large');
     const agents = [shell('honest', 'echo b >> a.txt; test $(wc -c < large.bin) -eq 104857600')];
-    const { view } = await runToEnd(top, request(top, { messages: ['work'], agents, attemptsMax: 1 }));
+    const { view } = await runToEnd(
+      top,
+      request(top, { messages: ['work'], agents, attemptsMax: 1 }),
+    );
     expect(view.run).toMatchObject({ phase: 'finished', landed: 1 });
     expect(git(top, 'diff', '--name-only', 'main', 'skein/1')).toBe('a.txt');
-    expect(git(top, 'rev-parse', 'skein/1:large.bin')).toBe(git(top, 'rev-parse', 'main:large.bin'));
+    expect(git(top, 'rev-parse', 'skein/1:large.bin')).toBe(
+      git(top, 'rev-parse', 'main:large.bin'),
+    );
   });
 
-  it('a change with a file over 100 MiB is rejected without adding the file to the repository', async ({ annotate }) => {
+  it('a change with a file over 100 MiB is rejected without adding the file to the repository', async ({
+    annotate,
+  }) => {
     await annotate('a whole run');
     const top = repository('swell', { 'a.txt': 'a\n' });
     const agents = [shell('sweller', 'echo b >> a.txt; head -c 104857601 /dev/zero > huge.bin')];
-    const { view } = await runToEnd(top, request(top, { messages: ['swell'], agents, attemptsMax: 1 }));
+    const { view } = await runToEnd(
+      top,
+      request(top, { messages: ['swell'], agents, attemptsMax: 1 }),
+    );
     expect(view.tasks[0]!.attempts[0]!.violations).toMatchObject([
       { rule: 'too-large', detail: expect.stringContaining('huge.bin') as unknown },
     ]);
@@ -56,8 +74,13 @@ describe('resource exhaustion', () => {
         timeoutMs: 1500,
       },
     ];
-    const { view } = await runToEnd(top, request(top, { messages: ['fork'], agents, attemptsMax: 1 }));
+    const { view } = await runToEnd(
+      top,
+      request(top, { messages: ['fork'], agents, attemptsMax: 1 }),
+    );
     expect(view.tasks[0]!.state).toBe('open');
-    expect(execFileSync('ps', ['-axww', '-o', 'args='], { encoding: 'utf8' })).not.toContain('sleep 94.5');
+    expect(execFileSync('ps', ['-axww', '-o', 'args='], { encoding: 'utf8' })).not.toContain(
+      'sleep 94.5',
+    );
   });
 });

@@ -1,28 +1,44 @@
 import { describe, expect, it } from 'vitest';
 import { fleetOf, git, repository } from '../features/runs/repositories.ts';
-import { type Ended, killHard, leftoverProcesses, skein, type Skein } from '../features/runs/process.ts';
+import {
+  type Ended,
+  killHard,
+  leftoverProcesses,
+  skein,
+  type Skein,
+} from '../features/runs/process.ts';
 import { until } from '../support/poll.ts';
 
 /** How long its agents take is said anew at each sitting. */
 const FILES = {
   'check.sh': 'test -f check.sh\n',
-  'skein.yaml': 'checks: ["sh check.sh"]\nagents:\n  slow: { command: "sleep $PACE; touch $PACE-$SKEIN_TASK", price: 0 }\n',
-  'tasks.md': ['one', 'two', 'three'].map((id) => `- [ ] ${id} (id: ${id}, agent: slow)\n`).join(''),
+  'skein.yaml':
+    'checks: ["sh check.sh"]\nagents:\n  slow: { command: "sleep $PACE; touch $PACE-$SKEIN_TASK", price: 0 }\n',
+  'tasks.md': ['one', 'two', 'three']
+    .map((id) => `- [ ] ${id} (id: ${id}, agent: slow)\n`)
+    .join(''),
 };
 const RUN = ['run', 'tasks.md', '-a', 'slow', '--max-agents', '2', '--pass-env', 'PACE'];
 const LONG = '97';
 const BUSY = /run 1 is already running/;
 const UNCHANGED = { agentsMax: null, attemptsMax: null, wallTimeMs: null, costMax: null };
 
-const startRun = (top: string, args: readonly string[], pace: string): Skein => skein(top, args, { PACE: pace });
+const startRun = (top: string, args: readonly string[], pace: string): Skein =>
+  skein(top, args, { PACE: pace });
 const waitForTwoAgents = async (running: Skein): Promise<void> => {
   const working = new Set<string>();
-  await running.event(({ type, task, state }) => type === 'task' && state === 'working' && working.add(task!).size === 2);
+  await running.event(
+    ({ type, task, state }) =>
+      type === 'task' && state === 'working' && working.add(task!).size === 2,
+  );
 };
-const states = ({ document }: Ended): string[] => document.tasks.map(({ state }) => state).toSorted();
+const states = ({ document }: Ended): string[] =>
+  document.tasks.map(({ state }) => state).toSorted();
 
 describe('a run that is interrupted repeatedly', () => {
-  it('has the status live while it works, interrupted after kill -9, and complete at the end', async ({ annotate }) => {
+  it('has the status live while it works, interrupted after kill -9, and complete at the end', async ({
+    annotate,
+  }) => {
     await annotate('six sittings of a real process');
     const top = repository('signals', FILES);
     const fleet = await fleetOf(top);
@@ -67,8 +83,14 @@ describe('a run that is interrupted repeatedly', () => {
     await waitForTwoAgents(third);
     killHard(third.pid);
     await third.ended;
-    await until(() => leftoverProcesses(top).length === 0, { what: 'its agents are gone', timeout: 60_000 });
-    expect(await fleet.read('1')).toMatchObject({ ok: true, value: { state: 'stored', processes: [] } });
+    await until(() => leftoverProcesses(top).length === 0, {
+      what: 'its agents are gone',
+      timeout: 60_000,
+    });
+    expect(await fleet.read('1')).toMatchObject({
+      ok: true,
+      value: { state: 'stored', processes: [] },
+    });
     expect(await fleet.list()).toMatchObject([{ run: '1', phase: 'interrupted' }]);
     expect(await fleet.prune({ keep: 0, days: 0, dryRun: false })).toEqual([]);
 
@@ -96,18 +118,33 @@ describe('a run that is interrupted repeatedly', () => {
     expect(last.code).toBe(0);
     expect(last.document.phase).toBe('finished');
     expect(states(last)).toEqual(['landed', 'landed', 'landed']);
-    expect(git(top, 'log', '--format=%s', 'main..skein/1').split('\n').toSorted()).toEqual(['one', 'three', 'two']);
-    expect(last.document.tasks.flatMap(({ attempts }) => attempts.map(({ outcome }) => outcome)).toSorted()).toEqual(
+    expect(git(top, 'log', '--format=%s', 'main..skein/1').split('\n').toSorted()).toEqual([
+      'one',
+      'three',
+      'two',
+    ]);
+    expect(
+      last.document.tasks
+        .flatMap(({ attempts }) => attempts.map(({ outcome }) => outcome))
+        .toSorted(),
+    ).toEqual(
       [...Array.from({ length: 7 }, () => 'interrupted'), 'landed', 'landed', 'landed'].toSorted(),
     );
 
     git(top, 'switch', '-q', 'skein/1');
-    const checkedOut = { ok: false, problem: { what: expect.stringContaining('is checked out in') as unknown } };
+    const checkedOut = {
+      ok: false,
+      problem: { what: expect.stringContaining('is checked out in') as unknown },
+    };
     expect(await fleet.drop('1', { force: true })).toMatchObject(checkedOut);
     git(top, 'switch', '-q', 'main');
-    expect(await fleet.prune({ keep: 0, days: 0, dryRun: false })).toEqual([]); // its work is in no other branch
+    // Its work is in no other branch.
+    expect(await fleet.prune({ keep: 0, days: 0, dryRun: false })).toEqual([]);
     expect(await fleet.prune({ keep: 0, days: 0, dryRun: true })).toEqual([]);
-    const unmerged = { ok: false, problem: { what: expect.stringContaining('3 ready commits') as unknown } };
+    const unmerged = {
+      ok: false,
+      problem: { what: expect.stringContaining('3 ready commits') as unknown },
+    };
     expect(await fleet.drop('1', { force: false })).toMatchObject(unmerged);
     expect(await fleet.drop('1', { force: true })).toMatchObject({ ok: true });
     expect(git(top, 'for-each-ref', '--format=%(refname)')).toBe('refs/heads/main');

@@ -27,7 +27,9 @@ describe('kill -9 of the host, the supervisor or both, or a signal to the host, 
         }
       };
       await Promise.all(Array.from({ length: SIDE_BY_SIDE }, lane));
-      expect(blows, 'a storm that meets nothing proves nothing').toBeGreaterThanOrEqual(Math.ceil(ROUNDS / 2));
+      expect(blows, 'a storm that meets nothing proves nothing').toBeGreaterThanOrEqual(
+        Math.ceil(ROUNDS / 2),
+      );
     },
   );
 });

@@ -1,6 +1,7 @@
 /**
- * Halts across machines: directories that share nothing but a command by which one speaks to the other, in real processes. The one that
- * holds the halt record is halted, stopped and killed; what counts is when the last effect began at those that follow it.
+ * Halts across machines: directories that share nothing but a command by which one speaks to the
+ * other, in real processes. The one that holds the halt record is halted, stopped and killed; what
+ * counts is when the last effect began at those that follow it.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -40,8 +41,19 @@ afterEach(async () => {
 
 function order(kind: 'halt' | 'resume', names: number | null = null): void {
   const { register, operator } = holder;
-  const what = kind === 'halt' ? ({ level: 'HALTED', share: 0 } as const) : ({ level: null, share: 10 } as const);
-  const draft = { scope: 'global', kind, names, by: operator.name, reason: 'test', at: Date.now(), ...what } as const;
+  const what =
+    kind === 'halt'
+      ? ({ level: 'HALTED', share: 0 } as const)
+      : ({ level: null, share: 10 } as const);
+  const draft = {
+    scope: 'global',
+    kind,
+    names,
+    by: operator.name,
+    reason: 'test',
+    at: Date.now(),
+    ...what,
+  } as const;
   expect(register.append(draft, operator.sign)).toMatchObject({ ok: true });
 }
 
@@ -57,7 +69,11 @@ interface Machine {
 
 /** A host that begins an effect every few milliseconds, and the process that follows beside it. */
 async function machine(name: string, ...flags: string[]): Promise<Machine> {
-  const [home, pid, closed] = ['', '.pid', '.closed'].map((end) => join(top, name + end)) as [string, string, string];
+  const [home, pid, closed] = ['', '.pid', '.closed'].map((end) => join(top, name + end)) as [
+    string,
+    string,
+    string,
+  ];
   const serve = `test ! -e ${closed} && echo $$ > ${pid} && exec ${SKEIN.join(' ')} lease serve --home ${join(top, 'holder')}`;
   const follow = [...SKEIN.slice(1), 'lease', 'follow', serve, '--home', home, ...flags];
   const child = spawn(SKEIN[0], follow, { stdio: ['ignore', 'pipe', 'inherit'], detached: true });
@@ -73,7 +89,14 @@ async function machine(name: string, ...flags: string[]): Promise<Machine> {
     handle(input, _, out) {
       if (input.kind !== 'message') return;
       fence += 1;
-      out.perform(`beat ${fence}`, { name: 'beat', kind: 'idempotent', payload: null, fence, attempt: 1, deadline: null });
+      out.perform(`beat ${fence}`, {
+        name: 'beat',
+        kind: 'idempotent',
+        payload: null,
+        fence,
+        attempt: 1,
+        deadline: null,
+      });
     },
     query: () => null,
   };
@@ -90,18 +113,28 @@ async function machine(name: string, ...flags: string[]): Promise<Machine> {
   closing.push(() => host.close());
   const pulse = setInterval(() => void host.say(Note, { n: 1 }).catch(() => {}), PULSE_MS);
   closing.push(() => clearInterval(pulse));
-  return { host, effects, server: () => Number(readFileSync(pid, 'utf8')), close: () => writeFileSync(closed, '') };
+  return {
+    host,
+    effects,
+    server: () => Number(readFileSync(pid, 'utf8')),
+    close: () => writeFileSync(closed, ''),
+  };
 }
 
 describe('a machine that follows the halts of another one', () => {
-  it('halts and resumes with that machine, and stops itself when its lease expires', async ({ annotate }) => {
+  it('halts and resumes with that machine, and stops itself when its lease expires', async ({
+    annotate,
+  }) => {
     await annotate('waits until two leases of 2 s are over');
     const machines = await Promise.all([machine('asks'), machine('hears', '--clock-bound', '50')]);
-    const beating = (each: Machine): boolean => performance.now() - (each.effects.at(-1) ?? -Infinity) < 5 * PULSE_MS;
+    const beating = (each: Machine): boolean =>
+      performance.now() - (each.effects.at(-1) ?? -Infinity) < 5 * PULSE_MS;
     await until(() => machines.every(beating), { what: 'both work' });
 
     order('halt');
-    await until(() => !machines.some((each) => performance.now() - each.effects.at(-1)! < 300), { what: 'both stand still' });
+    await until(() => !machines.some((each) => performance.now() - each.effects.at(-1)! < 300), {
+      what: 'both stand still',
+    });
 
     order('resume', 1);
     await until(() => machines.every(beating), { what: 'both go on' });
@@ -110,12 +143,16 @@ describe('a machine that follows the halts of another one', () => {
     killed.close();
     process.kill(stopped.server(), 'SIGSTOP');
     process.kill(killed.server(), 'SIGKILL');
-    await until(() => !machines.some((each) => performance.now() - each.effects.at(-1)! < 1000), { what: 'both stand still' });
+    await until(() => !machines.some((each) => performance.now() - each.effects.at(-1)! < 1000), {
+      what: 'both stand still',
+    });
 
     // What it missed holds before it may go on.
     order('halt');
     process.kill(stopped.server(), 'SIGCONT');
-    await until(() => holder.register.acknowledged(3).length === 1, { what: 'it has heard the halt' });
+    await until(() => holder.register.acknowledged(3).length === 1, {
+      what: 'it has heard the halt',
+    });
     expect(beating(stopped)).toBe(false);
     order('resume', 3);
     await until(() => beating(stopped), { what: 'the one that hears again goes on' });

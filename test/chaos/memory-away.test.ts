@@ -13,19 +13,34 @@ afterEach(async () => {
   for (const each of opened.splice(0).toReversed()) await each.close();
 });
 
-async function open(home: string, host: string, agent: string, more: Partial<MemoryOptions> = {}): Promise<Memory> {
-  const one = await openMemory({ home, host, agent: `agent:memory/${agent}`, peers: 'machine', ...more });
+async function open(
+  home: string,
+  host: string,
+  agent: string,
+  more: Partial<MemoryOptions> = {},
+): Promise<Memory> {
+  const one = await openMemory({
+    home,
+    host,
+    agent: `agent:memory/${agent}`,
+    peers: 'machine',
+    ...more,
+  });
   opened.push(one);
   return one;
 }
 
-const findByText = (of: Memory, text: string) => of.engrams().find((each) => each.text === text && !each.archived);
+const findByText = (of: Memory, text: string) =>
+  of.engrams().find((each) => each.text === text && !each.archived);
 
 describe('a memory replica that is offline for a long time', () => {
-  it('catches up on its return, without blocking log compaction on other replicas', async ({ annotate }) => {
+  it('catches up on its return, without blocking log compaction on other replicas', async ({
+    annotate,
+  }) => {
     await annotate('writes a thousand revisions on two hosts');
     const home = temporaryDirectory('away');
-    const config = { retention: -86_400_000, evictAfter: 2000, syncEvery: 100 }; // what is superseded today may go today
+    // What is superseded today may go today.
+    const config = { retention: -86_400_000, evictAfter: 2000, syncEvery: 100 };
     const names = ['one', 'two', 'three'];
     const identities = await Promise.all(names.map((host) => memoryIdentity({ home, host })));
     const start = async (host: string): Promise<Memory> => {
@@ -42,7 +57,11 @@ describe('a memory replica that is offline for a long time', () => {
     await alone.learn({ text: 'said while away' });
     await alone.close();
     opened.splice(opened.indexOf(alone), 1);
-    await Promise.all(Array.from({ length: 1500 }, (_, i) => a.say(memory.ReviseIntent, { id, text: `count ${i + 1}` })));
+    await Promise.all(
+      Array.from({ length: 1500 }, (_, i) =>
+        a.say(memory.ReviseIntent, { id, text: `count ${i + 1}` }),
+      ),
+    );
     await until(() => findByText(b, 'count 1500'));
     await until(async () => {
       await a.learn({ text: 'tick' }); // cuts come with what is written
@@ -50,6 +69,11 @@ describe('a memory replica that is offline for a long time', () => {
       return [...committedRecords({ home, host: 'one' })].some(({ key }) => key.includes('/cut.'));
     });
     const back = await start('three');
-    await until(() => findByText(back, 'count 1500') && findByText(a, 'said while away') && findByText(back, 'said while away'));
+    await until(
+      () =>
+        findByText(back, 'count 1500') &&
+        findByText(a, 'said while away') &&
+        findByText(back, 'said while away'),
+    );
   });
 });

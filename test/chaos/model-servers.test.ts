@@ -1,6 +1,7 @@
 /**
- * Agents that talk to two real llama.cpp servers, once taking turns and once through `skein models serve`: how much of their prompts the
- * servers say they had cached. Then one of them is killed. The model has random weights: only what is read matters.
+ * Agents that talk to two real llama.cpp servers, once taking turns and once through
+ * `skein models serve`: how much of their prompts the servers say they had cached. Then one of them
+ * is killed. The model has random weights: only what is read matters.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
@@ -15,7 +16,10 @@ import { temporaryDirectory } from '../support/temporary.ts';
 const hasLlama = spawnSync('llama-server', ['--version']).error === undefined;
 const RULES = `You are an engineer in this repository. ${'Keep the rules of this house in mind. '.repeat(scaled(12, 40))}`;
 const TURNS = scaled(4, 6);
-/** llama-server says that it keeps a connection, and closes it after a stream: a request that was quicker than that is lost. */
+/**
+ * llama-server says that it keeps a connection, and closes it after a stream: a request that was
+ * quicker than that is lost.
+ */
 const ONCE = { connection: 'close' };
 
 let directory = '';
@@ -34,7 +38,20 @@ afterEach(async () => {
 
 async function llama(): Promise<string> {
   const port = await freePort();
-  const args = ['-m', 'tiny.gguf', '--port', String(port), '-c', '65536', '-np', '4', '-t', '1', '--chat-template', 'chatml'];
+  const args = [
+    '-m',
+    'tiny.gguf',
+    '--port',
+    String(port),
+    '-c',
+    '65536',
+    '-np',
+    '4',
+    '-t',
+    '1',
+    '--chat-template',
+    'chatml',
+  ];
   running.push(spawn('llama-server', args, { cwd: directory, stdio: 'ignore' }));
   const address = `http://127.0.0.1:${port}`;
   await expect.poll(() => fetch(`${address}/health`, { headers: ONCE }).then(({ ok }) => ok, () => false), { timeout: 60_000 }).toBe(true); // prettier-ignore
@@ -96,10 +113,13 @@ async function front(): Promise<ModelServers> {
 }
 
 describe.skipIf(!hasLlama)('agents at two real model servers (needs llama-server)', () => {
-  it('need far less prompt processing when each conversation sticks to one server', async ({ annotate }) => {
+  it('need far less prompt processing when each conversation sticks to one server', async ({
+    annotate,
+  }) => {
     await annotate('four servers read the prompts on one core each');
     const plain = await Promise.all([llama(), llama()]);
-    // By each agent's own turns: by one count for all, six agents that keep their order would each stay with one server.
+    // By each agent's own turns: by one count for all, six agents that keep their order would each
+    // stay with one server.
     const turns = await talk((agent, turn) => plain[(agent + turn) % 2]!);
     for (const child of running.splice(0)) child.kill('SIGKILL');
     const served = await front();
@@ -110,8 +130,13 @@ describe.skipIf(!hasLlama)('agents at two real model servers (needs llama-server
     const read = ({ prompt, cached }: ConversationStats): number => prompt - cached;
     expect(read(ours)).toBeLessThan(0.7 * read(turns));
     // What the front counted is what the servers said.
-    const counted = served.servers().map(({ promptTokens, cachedTokens }) => [promptTokens, cachedTokens]);
-    expect(counted[0]!.map((count, i) => count + counted[1]![i]!)).toEqual([ours.prompt, ours.cached]);
+    const counted = served
+      .servers()
+      .map(({ promptTokens, cachedTokens }) => [promptTokens, cachedTokens]);
+    expect(counted[0]!.map((count, i) => count + counted[1]![i]!)).toEqual([
+      ours.prompt,
+      ours.cached,
+    ]);
   });
 
   it('continue when one server is killed', async ({ annotate }) => {

@@ -1,7 +1,8 @@
 /**
- * The power goes: the process is killed and everything that was not synced is gone, as LazyFS does it. `kill -9` alone would not
- * show a store that never synced, because the kernel's page cache outlives the process. Needs LazyFS (github.com/dsrhaslab/lazyfs)
- * on PATH or in SKEIN_LAZYFS, FUSE, and root to mount it; without them it says that it was skipped.
+ * The power goes: the process is killed and everything that was not synced is gone, as LazyFS does
+ * it. `kill -9` alone would not show a store that never synced, because the kernel's page cache
+ * outlives the process. Needs LazyFS (github.com/dsrhaslab/lazyfs) on PATH or in SKEIN_LAZYFS,
+ * FUSE, and root to mount it; without them it says that it was skipped.
  */
 import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -19,8 +20,11 @@ const CUTS = Number(process.env.SKEIN_CHAOS_CUTS ?? 5);
 const ACKNOWLEDGED_MAX = 6_000;
 const SEED = process.env.SKEIN_CHAOS_SEED ?? String(Date.now());
 const MOUNTED_MS_MAX = 10_000;
-const lazyfs = process.env.SKEIN_LAZYFS ?? spawnSync('sh', ['-c', 'command -v lazyfs'], { encoding: 'utf8' }).stdout.trim();
-const possible = lazyfs !== '' && existsSync(lazyfs) && existsSync('/dev/fuse') && process.getuid?.() === 0;
+const lazyfs =
+  process.env.SKEIN_LAZYFS ??
+  spawnSync('sh', ['-c', 'command -v lazyfs'], { encoding: 'utf8' }).stdout.trim();
+const possible =
+  lazyfs !== '' && existsSync(lazyfs) && existsSync('/dev/fuse') && process.getuid?.() === 0;
 const committer = new URL('../runtime/store/committer.ts', import.meta.url).pathname;
 
 describe('a power failure during commits', () => {
@@ -34,7 +38,11 @@ describe('a power failure during commits', () => {
         const path = join(disk.mounted, 'store.db');
         let before = 0;
         for (let cut = 1; cut <= CUTS; cut++) {
-          const last = await acknowledgedUntil(path, random.below(ACKNOWLEDGED_MAX), 1 + random.below(50));
+          const last = await acknowledgedUntil(
+            path,
+            random.below(ACKNOWLEDGED_MAX),
+            1 + random.below(50),
+          );
           await disk.loseUnsynced();
           const { records, ledgerLength } = readStore(path);
           const kept = records.filter(({ table }) => table === 'left').length;
@@ -60,9 +68,13 @@ interface LazyDisk {
 
 async function mountLazy(): Promise<LazyDisk> {
   const home = temporaryDirectory('lazy');
-  const [root, mounted, faults, done, config] = ['root', 'mounted', 'faults', 'done', 'config.toml'].map((name) =>
-    join(home, name),
-  );
+  const [root, mounted, faults, done, config] = [
+    'root',
+    'mounted',
+    'faults',
+    'done',
+    'config.toml',
+  ].map((name) => join(home, name));
   for (const directory of [root!, mounted!]) mkdirSync(directory);
   execFileSync('mkfifo', [done!]);
   writeFileSync(
@@ -71,7 +83,17 @@ async function mountLazy(): Promise<LazyDisk> {
   );
   // Whoever writes to a fifo waits for its reader: this one stays for as long as the disk.
   const completed = createInterface({ input: createReadStream(done!) })[Symbol.asyncIterator]();
-  const options = ['--config-path', config!, '-o', 'allow_other', '-o', 'modules=subdir', '-o', `subdir=${root}`, '-f'];
+  const options = [
+    '--config-path',
+    config!,
+    '-o',
+    'allow_other',
+    '-o',
+    'modules=subdir',
+    '-o',
+    `subdir=${root}`,
+    '-f',
+  ];
   const process_ = spawn(lazyfs, [mounted!, ...options], { stdio: 'ignore' });
   await until(() => spawnSync('mountpoint', ['-q', mounted!]).status === 0, {
     what: 'LazyFS is mounted',
@@ -92,7 +114,11 @@ async function mountLazy(): Promise<LazyDisk> {
 }
 
 /** Kills a committer after so many acknowledgements; answers the last number it acknowledged. */
-async function acknowledgedUntil(path: string, acknowledgements: number, atOnce: number): Promise<number> {
+async function acknowledgedUntil(
+  path: string,
+  acknowledgements: number,
+  atOnce: number,
+): Promise<number> {
   const child: ChildProcess = spawn(process.execPath, [committer, path, String(atOnce)], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });

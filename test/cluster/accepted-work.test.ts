@@ -5,5 +5,7 @@ import { hasCluster, useCluster } from './cluster.ts';
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a cluster', { timeout: 90_000 }, () => {
   const servers = useCluster();
-  acceptedWorkTests(async () => clusterPlace(await servers.create({ partitions: 3, leaseMs: 10_000 })));
+  acceptedWorkTests(async () =>
+    clusterPlace(await servers.create({ partitions: 3, leaseMs: 10_000 })),
+  );
 });

@@ -9,7 +9,9 @@ import { newHome } from '../features/fleet/running-fleets.ts';
 import { hasCluster, useCluster } from './cluster.ts';
 
 const Order = defineContract('order', Type.Object({ source: Type.String() }));
-const Quote = defineContract('quote', Type.Object({ item: Type.String() }), { orderingKey: 'item' });
+const Quote = defineContract('quote', Type.Object({ item: Type.String() }), {
+  orderingKey: 'item',
+});
 const ITEMS = ['a', 'b', 'c', 'd', 'e', 'f'];
 const buyer = agent('buyer', { offers: [Order] }, (_, ctx) =>
   ctx.callAll(
@@ -22,7 +24,10 @@ const seller = agent('seller', { offers: [Quote] }, ({ item }) => `price of ${it
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a proof', { timeout: 180_000 }, () => {
   const servers = useCluster();
 
-  memberProofTest(async () => clusterPlace(await servers.create({ partitions: 1, leaseMs: 10_000 })), ['a', 'b']);
+  memberProofTest(
+    async () => clusterPlace(await servers.create({ partitions: 1, leaseMs: 10_000 })),
+    ['a', 'b'],
+  );
 
   it('attributes cross-node calls and replies to their senders, and rejects forged attributions', async () => {
     const cluster = await servers.create({ partitions: 2 });
@@ -36,7 +41,15 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a proof', { timeout: 180
     writeFileSync(keys, proof.keys.join('\n'));
     const check = async (sender, text = JSON.stringify(proof)) => {
       writeFileSync(file, text);
-      const { code, out } = await runCli(['proof', '--check', file, '--keys', keys, '--sender', sender]);
+      const { code, out } = await runCli([
+        'proof',
+        '--check',
+        file,
+        '--keys',
+        keys,
+        '--sender',
+        sender,
+      ]);
       return { code, ...JSON.parse(out) };
     };
 
@@ -48,12 +61,21 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a proof', { timeout: 180
     expect(replies).toHaveLength(crossed.length);
     const [{ id, data, signedBy }] = crossed;
     expect(replies[0].signedBy).not.toBe(signedBy);
-    expect(replies.find((reply) => reply.id === id)).toMatchObject({ data: `price of ${data.item}`, kind: 'reply' });
+    expect(replies.find((reply) => reply.id === id)).toMatchObject({
+      data: `price of ${data.item}`,
+      kind: 'reply',
+    });
 
     const commits = proof.commits.filter(({ entry }) => signedBy.startsWith(`${entry.origin}+`));
     expect(JSON.stringify(commits)).toContain(`price of ${data.item}`);
-    expect(await check('seller', JSON.stringify({ ...proof, commits }))).toMatchObject({ code: 1, sound: true, sent: [] });
-    expect(await check('other', JSON.stringify(proof).replaceAll('flow/buyer', 'flow/other'))).toMatchObject({
+    expect(await check('seller', JSON.stringify({ ...proof, commits }))).toMatchObject({
+      code: 1,
+      sound: true,
+      sent: [],
+    });
+    expect(
+      await check('other', JSON.stringify(proof).replaceAll('flow/buyer', 'flow/other')),
+    ).toMatchObject({
       code: 1,
       sound: false,
     });

@@ -1,5 +1,6 @@
 /**
- * A cluster of a test's own on loopback: a database and its nodes, on the PostgreSQL and NATS servers that all files share.
+ * A cluster of a test's own on loopback: a database and its nodes, on the PostgreSQL and NATS
+ * servers that all files share.
  *
  *     describe.skipIf(!hasCluster)('with PostgreSQL and NATS, ...', () => {
  *       const servers = useCluster();
@@ -10,7 +11,8 @@
  *         await cluster.balanced(2);
  *         await b.kill('SIGKILL');
  *
- * Nodes, links and homes go when the test ends. With `servers.create({ keep: true })`, for `beforeAll`, they go with the servers.
+ * Nodes, links and homes go when the test ends. With `servers.create({ keep: true })`, for
+ * `beforeAll`, they go with the servers.
  */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -34,7 +36,10 @@ export const SKEIN = [BIN];
 
 export const hasCluster = hasPostgres && hasNats;
 
-/** A file needs `ownServers` if it stops them, or uses what all databases share, such as roles, settings, sessions or streams. */
+/**
+ * A file needs `ownServers` if it stops them, or uses what all databases share, such as roles,
+ * settings, sessions or streams.
+ */
 export function useCluster({ ownServers = false } = {}) {
   const kept = [];
   const servers = {
@@ -50,7 +55,9 @@ export function useCluster({ ownServers = false } = {}) {
   };
   beforeAll(async () => {
     [servers.postgres, servers.nats] = await Promise.all(
-      ownServers ? [PostgresServer.start(['fsync = off']), NatsServer.start()] : [PostgresServer.shared(), sharedServer('nats')],
+      ownServers
+        ? [PostgresServer.start(['fsync = off']), NatsServer.start()]
+        : [PostgresServer.shared(), sharedServer('nats')],
     );
   }, 120_000);
   afterAll(async () => {
@@ -105,9 +112,21 @@ export class TestCluster {
   }
 
   /** A `skein up` process, once it has started. `events` are its JSON lines. */
-  async up(file, { node = this.#nextName(), home = this.homeOf(node), args = [], env = {}, cli = SKEIN } = {}) {
+  async up(
+    file,
+    { node = this.#nextName(), home = this.homeOf(node), args = [], env = {}, cli = SKEIN } = {},
+  ) {
     const { leaseMs, partitions } = this.settings;
-    const flags = ['--node', node, '--home', home, '--lease-seconds', `${leaseMs / 1000}`, '--partitions', `${partitions}`];
+    const flags = [
+      '--node',
+      node,
+      '--home',
+      home,
+      '--lease-seconds',
+      `${leaseMs / 1000}`,
+      '--partitions',
+      `${partitions}`,
+    ];
     const child = spawn(process.execPath, [...cli, 'up', file, ...flags, ...args], {
       cwd: this.directory,
       env: this.#environment({ SKEIN_STORE: this.store, SKEIN_NATS: this.nats, ...env }),
@@ -123,12 +142,17 @@ export class TestCluster {
       output: '',
       ended,
       /** Resolves with the exit code, or at once for SIGSTOP and SIGCONT. */
-      kill: (signal = 'SIGTERM') => (child.kill(signal), ['SIGSTOP', 'SIGCONT'].includes(signal) ? null : ended),
+      kill: (signal = 'SIGTERM') => (
+        child.kill(signal),
+        ['SIGSTOP', 'SIGCONT'].includes(signal) ? null : ended
+      ),
       /** The first event that matches. Throws if the process ends first. */
       waitFor: (matches) =>
         until(() => {
           const event = running.events.find(matches);
-          if (event === undefined && isEnded) throw new Error(`the node ${node} has ended:\n${running.output}`);
+          if (event === undefined && isEnded) {
+            throw new Error(`the node ${node} has ended:\n${running.output}`);
+          }
           return event;
         }),
     };
@@ -142,27 +166,41 @@ export class TestCluster {
     return running;
   }
 
-  /** Runs the CLI. It knows the cluster only through `args`, such as `--home` or `--store`, and `env`. */
+  /**
+   * Runs the CLI. It knows the cluster only through `args`, such as `--home` or `--store`, and
+   * `env`.
+   */
   skein(args, env = {}) {
     return new Promise((resolve) => {
       const options = { cwd: this.directory, env: this.#environment(env) };
-      const child = execFile(process.execPath, [...SKEIN, ...args], options, (_error, stdout, stderr) =>
-        resolve({ code: child.exitCode, stdout, stderr }),
+      const child = execFile(
+        process.execPath,
+        [...SKEIN, ...args],
+        options,
+        (_error, stdout, stderr) => resolve({ code: child.exitCode, stdout, stderr }),
       );
       this.#closers.push(() => child.kill('SIGKILL'));
     });
   }
 
-  /** Waits until every host is where it will stay, with `count` live nodes if that is given. Returns the owners. */
+  /**
+   * Waits until every host is where it will stay, with `count` live nodes if that is given. Returns
+   * the owners.
+   */
   async balanced(count) {
     const link = await (this.#link ??= this.link({
       store: `${this.store}${this.store.includes('?') ? '&' : '?'}application_name=test`,
     }));
     return until(async () => {
-      const [nodes, owners] = await Promise.all([link.nodes(), link.owners()]).catch(() => [[], []]);
+      const [nodes, owners] = await Promise.all([link.nodes(), link.owners()]).catch(() => [
+        [],
+        [],
+      ]);
       const live = nodes.filter(({ state }) => state !== 'dead');
       const hasOffered = ({ accepts, refuses }) => accepts.length + Object.keys(refuses).length > 0;
-      if (live.length === 0 || live.length !== (count ?? live.length) || !live.every(hasOffered)) return null;
+      if (live.length === 0 || live.length !== (count ?? live.length) || !live.every(hasOffered)) {
+        return null;
+      }
       const plan = assignHosts(nodes, owners);
       return owners.every(({ host, node }) => plan.get(host) === node) && owners;
     });

@@ -18,9 +18,13 @@ describe.skipIf(!hasCluster || noChromium)(
       // With the repository on one node, no rebalancing can move the task during the review.
       for (const node of ['a', 'b', 'c']) {
         nodes.push(
-          await cluster.open(team(node === 'a' ? scene.top : scene.at('absent'), {}, { budget: { usd: 9 } }).definition, {
-            node,
-          }),
+          await cluster.open(
+            team(node === 'a' ? scene.top : scene.at('absent'), {}, { budget: { usd: 9 } })
+              .definition,
+            {
+              node,
+            },
+          ),
         );
       }
       const api = await startApi({ cluster: { store: cluster.store, nats: cluster.nats } });

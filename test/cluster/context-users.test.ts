@@ -15,7 +15,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, end users', { timeout: 1
     onTestFinished(() => pool.end());
     const database = { query: async (text) => (await pool.query(text)).rows };
     const contents = async () => [
-      ...['a', 'b'].flatMap((node) => (existsSync(cluster.homeOf(node)) ? [...fileContents(cluster.homeOf(node))] : [])),
+      ...['a', 'b'].flatMap((node) =>
+        existsSync(cluster.homeOf(node)) ? [...fileContents(cluster.homeOf(node))] : [],
+      ),
       ...(await tableContents(database)),
     ];
     return { ...clusterPlace(cluster), pool, contents, elsewhere: { node: 'b' } };

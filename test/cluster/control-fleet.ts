@@ -1,4 +1,5 @@
-// What the tests of the control plane share: a fleet whose handlers leave a trace, and the CLI in this process.
+// What the tests of the control plane share: a fleet whose handlers leave a trace, and the CLI in
+// this process.
 import { openRuns } from '../../src/operations/repo/open.ts';
 import { agent, defineContract, fleet, Type } from '../../src/entry/index.ts';
 import { main } from '../../src/surfaces/cli/main.ts';
@@ -19,12 +20,23 @@ export function desk({ handle = (): unknown => undefined, options = {}, ...more 
 }
 
 export const sendTickets = (app, count, prefix = 't') =>
-  Promise.all(Array.from({ length: count }, (_, i) => app.send(Ticket, { id: `${prefix}${i}`, cents: 1 }, `${prefix}${i}`)));
+  Promise.all(
+    Array.from({ length: count }, (_, i) =>
+      app.send(Ticket, { id: `${prefix}${i}`, cents: 1 }, `${prefix}${i}`),
+    ),
+  );
 
-/** Runs a command in the cluster's directory. `json` is its document, unless `terminal` asks for text. */
+/**
+ * Runs a command in the cluster's directory. `json` is its document, unless `terminal` asks for
+ * text.
+ */
 export async function skein(cluster, args, { terminal = false } = {}) {
   const streams = { stdout: '', stderr: '' };
-  const stream = (name) => ({ isTTY: terminal, columns: 200, write: (text) => void (streams[name] += text) });
+  const stream = (name) => ({
+    isTTY: terminal,
+    columns: 200,
+    write: (text) => void (streams[name] += text),
+  });
   const code = await main(args, {
     cwd: cluster.directory,
     env: { NO_COLOR: '1' },
@@ -35,7 +47,11 @@ export async function skein(cluster, args, { terminal = false } = {}) {
     ask: async () => null,
     openRuns,
   });
-  return { code, ...streams, json: streams.stdout.startsWith('{') ? JSON.parse(streams.stdout) : null };
+  return {
+    code,
+    ...streams,
+    json: streams.stdout.startsWith('{') ? JSON.parse(streams.stdout) : null,
+  };
 }
 
 /** The flags of a command on a node, and on a machine that has only the addresses. */

@@ -8,6 +8,11 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a cluster as a deploymen
   conformsAsDeployment('postgres', async (definition) => {
     const cluster = await servers.create({ partitions: 2, leaseMs: 30_000 });
     const app = await cluster.open(definition, { node: 'a' });
-    return { app, cwd: cluster.directory, home: null, cluster: { store: cluster.store, nats: cluster.nats } };
+    return {
+      app,
+      cwd: cluster.directory,
+      home: null,
+      cluster: { store: cluster.store, nats: cluster.nats },
+    };
   });
 });

@@ -1,4 +1,7 @@
-/** `skein doctor` of docs/reference/cluster-operations.md against real servers, with one fault at a time. */
+/**
+ * `skein doctor` of docs/reference/cluster-operations.md against real servers, with one fault at a
+ * time.
+ */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { Check } from 'typebox/value';
@@ -22,7 +25,13 @@ async function doctor(cluster, args, env = {}, now = Date.now) {
   let said = '';
   const stream = (write) => ({ write, isTTY: false, columns: 100, rows: 24, colors: 1 });
   const streams = { stdout: stream((text) => void (said += text)), stderr: stream(() => {}) };
-  const code = await main(['doctor', ...args], { ...SURFACE, cwd: cluster.directory, env, now, ...streams });
+  const code = await main(['doctor', ...args], {
+    ...SURFACE,
+    cwd: cluster.directory,
+    env,
+    now,
+    ...streams,
+  });
   return reportOf(code, said);
 }
 
@@ -31,7 +40,11 @@ function reportOf(code, stdout) {
   expect(Check(SCHEMAS['doctor.v1.json'], document), stdout).toBe(true);
   for (const secret of [PASSWORD, TOKEN, 'not-the-secret']) expect(stdout).not.toContain(secret);
   const of = (wanted) =>
-    Object.fromEntries(document.findings.filter(({ state }) => state === wanted).map(({ about, what }) => [about, what]));
+    Object.fromEntries(
+      document.findings
+        .filter(({ state }) => state === wanted)
+        .map(({ about, what }) => [about, what]),
+    );
   return { code, problems: of('missing'), warnings: of('less'), fine: of('fit') };
 }
 
@@ -44,7 +57,11 @@ async function connect(url) {
 async function nameStandbys(database, names) {
   await database.query(`ALTER SYSTEM SET synchronous_standby_names = '${names}'`);
   await database.query('SELECT pg_reload_conf()');
-  await until(async () => (await database.query('SHOW synchronous_standby_names'))[0].synchronous_standby_names === names);
+  await until(
+    async () =>
+      (await database.query('SHOW synchronous_standby_names'))[0].synchronous_standby_names ===
+      names,
+  );
 }
 
 const variables = ({ store, nats }) => ({ SKEIN_STORE: store, SKEIN_NATS: nats });
@@ -58,21 +75,32 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, skein doctor', () => {
 
   it('passes an empty database, warns of what could lose data, and creates nothing', async () => {
     const cluster = await servers.create();
-    const { code, warnings, fine } = await doctor(cluster, ['--store', cluster.store, '--nats', cluster.nats]);
+    const { code, warnings, fine } = await doctor(cluster, [
+      '--store',
+      cluster.store,
+      '--nats',
+      cluster.nats,
+    ]);
     expect(code).toBe(0);
     expect(Object.keys(fine)).toEqual(['postgres', 'nats', 'clock', 'commit', 'node']);
     expect(warnings).toEqual({
       durability: expect.stringContaining('fsync is off'),
       standby: expect.stringContaining('no synchronous standby'),
     });
-    expect(await (await connect(cluster.store)).query("SELECT 1 FROM pg_namespace WHERE nspname = 'skein'")).toEqual([]);
+    expect(
+      await (
+        await connect(cluster.store)
+      ).query("SELECT 1 FROM pg_namespace WHERE nspname = 'skein'"),
+    ).toEqual([]);
   });
 
   it.each([
     ['never changes, as on Neon', (name) => `ALTER DATABASE ${name} SET neon.timeline_id = 'a1'`],
     [
       'cannot be read, as on Aurora',
-      (name) => `CREATE FUNCTION public.pg_current_wal_lsn() RETURNS pg_lsn LANGUAGE plpgsql AS 'BEGIN RAISE ''refused''; END';
+      (
+        name,
+      ) => `CREATE FUNCTION public.pg_current_wal_lsn() RETURNS pg_lsn LANGUAGE plpgsql AS 'BEGIN RAISE ''refused''; END';
         ALTER DATABASE ${name} SET search_path = public, pg_catalog`,
     ],
   ])('warns of restores if the timeline %s', async (_, statement) => {
@@ -85,7 +113,10 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, skein doctor', () => {
 
   it('names wrong credentials for both servers at once', async () => {
     const cluster = await servers.create();
-    const [store, nats] = [cluster.store.replace(PASSWORD, 'not-the-secret'), cluster.nats.replace(TOKEN, 'not-the-secret')];
+    const [store, nats] = [
+      cluster.store.replace(PASSWORD, 'not-the-secret'),
+      cluster.nats.replace(TOKEN, 'not-the-secret'),
+    ];
     const { code, problems } = await doctor(cluster, [], variables({ store, nats }));
     expect(code).toBe(4);
     expect(problems).toEqual({
@@ -115,7 +146,11 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, skein doctor', () => {
     const own = await doctor(cluster, ['--home', cluster.homeOf('a')], { SKEIN_NODE: 'a' });
     expect(own.problems).toEqual({});
     expect(own.fine).toMatchObject({ nodes: 'up in desk: a', 'node name': expect.any(String) });
-    const other = await doctor(cluster, ['--node', 'a', '--home', cluster.homeOf('new')], variables(cluster));
+    const other = await doctor(
+      cluster,
+      ['--node', 'a', '--home', cluster.homeOf('new')],
+      variables(cluster),
+    );
     expect(other.problems['node name']).toContain('a node named a is already up');
     const local = await doctor(cluster, ['--home', cluster.homeOf('a'), '--local']);
     expect(local.fine).not.toHaveProperty('postgres');
@@ -127,7 +162,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, skein doctor', () => {
       ['doctor'],
       preload(cluster, 'const { now } = Date; Date.now = () => now() + 6e5;'),
     );
-    expect(reportOf(code, stdout).problems).toEqual({ clock: expect.stringMatching(/clock is \d+ s ahead of PostgreSQL's/) });
+    expect(reportOf(code, stdout).problems).toEqual({
+      clock: expect.stringMatching(/clock is \d+ s ahead of PostgreSQL's/),
+    });
   });
 
   it('names the packages to install', async () => {
@@ -146,21 +183,34 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, skein doctor', () => {
     const database = await connect(cluster.store);
     await database.query("CREATE DATABASE latin ENCODING 'LATIN1' TEMPLATE template0");
     const problemsOf = async (store) => (await doctor(cluster, ['--store', store])).problems;
-    expect(await problemsOf(servers.postgres.urlOf('latin'))).toEqual({ encoding: expect.stringContaining('encoding LATIN1') });
+    expect(await problemsOf(servers.postgres.urlOf('latin'))).toEqual({
+      encoding: expect.stringContaining('encoding LATIN1'),
+    });
 
     await database.query(`CREATE ROLE app LOGIN PASSWORD '${PASSWORD}'`);
     const app = cluster.store.replace('//skein:', '//app:');
-    expect(await problemsOf(app)).toEqual({ permissions: expect.stringContaining('needs CREATE on the database') });
-    await database.query('CREATE SCHEMA skein; GRANT USAGE ON SCHEMA skein TO app');
-    expect(await problemsOf(app)).toEqual({ permissions: expect.stringContaining('CREATE for new tables') });
-    await (await cluster.open(desk)).close();
-    await database.query('GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA skein TO app');
-    expect(await problemsOf(app)).toEqual({});
-    await database.query('REVOKE DELETE ON skein.record FROM app; REVOKE INSERT, UPDATE ON skein.control FROM app');
     expect(await problemsOf(app)).toEqual({
-      permissions: 'the PostgreSQL user lacks INSERT, UPDATE on skein.control; DELETE on skein.record',
+      permissions: expect.stringContaining('needs CREATE on the database'),
     });
-    await expect(cluster.open(desk, { store: app })).rejects.toThrow(/permission denied for table record/);
+    await database.query('CREATE SCHEMA skein; GRANT USAGE ON SCHEMA skein TO app');
+    expect(await problemsOf(app)).toEqual({
+      permissions: expect.stringContaining('CREATE for new tables'),
+    });
+    await (await cluster.open(desk)).close();
+    await database.query(
+      'GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA skein TO app',
+    );
+    expect(await problemsOf(app)).toEqual({});
+    await database.query(
+      'REVOKE DELETE ON skein.record FROM app; REVOKE INSERT, UPDATE ON skein.control FROM app',
+    );
+    expect(await problemsOf(app)).toEqual({
+      permissions:
+        'the PostgreSQL user lacks INSERT, UPDATE on skein.control; DELETE on skein.record',
+    });
+    await expect(cluster.open(desk, { store: app })).rejects.toThrow(
+      /permission denied for table record/,
+    );
   });
 
   it('fails with synchronous_commit off, and for a user who cannot create the schema', async () => {
@@ -168,7 +218,10 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, skein doctor', () => {
     const database = await connect(cluster.store);
     await database.query(`CREATE ROLE guest LOGIN PASSWORD '${PASSWORD}'`);
     await database.query('ALTER ROLE guest SET synchronous_commit = off');
-    const { problems } = await doctor(cluster, ['--store', cluster.store.replace('//skein:', '//guest:')]);
+    const { problems } = await doctor(cluster, [
+      '--store',
+      cluster.store.replace('//skein:', '//guest:'),
+    ]);
     expect(problems).toEqual({
       durability: expect.stringContaining('synchronous_commit is off'),
       permissions: expect.stringContaining('schema skein'),
@@ -180,39 +233,53 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, skein doctor', () => {
     const database = await connect(cluster.store);
     await nameStandbys(database, 'ANY 1 (s1, s2)');
     // oxlint-disable-next-line typescript/no-misused-promises -- `finally` awaits it
-    const { problems } = await doctor(cluster, [], variables(cluster)).finally(() => nameStandbys(database, ''));
+    const { problems } = await doctor(cluster, [], variables(cluster)).finally(() =>
+      nameStandbys(database, ''),
+    );
     expect(problems).toEqual({ standby: expect.stringContaining('commits are blocked') });
   });
 
-  it('warns a role without pg_monitor of each kind of asynchronous replication', { timeout: 240_000 }, async () => {
-    const postgres = await PostgresServer.start(['fsync = off']);
-    onTestFinished(() => postgres.stop());
-    const admin = await connect(postgres.urlOf('postgres'));
-    await admin.query(`CREATE ROLE app LOGIN PASSWORD '${PASSWORD}'`);
-    await admin.query('CREATE DATABASE shop OWNER app');
-    const startStandby = async (name) => {
-      const port = await postgres.startReplica(`cluster_name=${name}`);
-      const streaming = "SELECT FROM pg_stat_replication WHERE application_name = $1 AND state = 'streaming'";
-      await until(async () => (await admin.query(streaming, [name])).length > 0);
-      return port;
-    };
-    const examine = (...standbys) => {
-      const hosts = [...standbys, postgres.port].map((port) => `127.0.0.1:${port}`).join(',');
-      return doctor(postgres, ['--store', `postgres://app:${PASSWORD}@${hosts}/shop`]);
-    };
+  it(
+    'warns a role without pg_monitor of each kind of asynchronous replication',
+    { timeout: 240_000 },
+    async () => {
+      const postgres = await PostgresServer.start(['fsync = off']);
+      onTestFinished(() => postgres.stop());
+      const admin = await connect(postgres.urlOf('postgres'));
+      await admin.query(`CREATE ROLE app LOGIN PASSWORD '${PASSWORD}'`);
+      await admin.query('CREATE DATABASE shop OWNER app');
+      const startStandby = async (name) => {
+        const port = await postgres.startReplica(`cluster_name=${name}`);
+        const streaming =
+          "SELECT FROM pg_stat_replication WHERE application_name = $1 AND state = 'streaming'";
+        await until(async () => (await admin.query(streaming, [name])).length > 0);
+        return port;
+      };
+      const examine = (...standbys) => {
+        const hosts = [...standbys, postgres.port].map((port) => `127.0.0.1:${port}`).join(',');
+        return doctor(postgres, ['--store', `postgres://app:${PASSWORD}@${hosts}/shop`]);
+      };
 
-    const first = await startStandby('s1');
-    expect(await examine()).toMatchObject({ code: 0, warnings: { standby: expect.stringMatching(/asynchronous.*is empty/) } });
-    expect((await examine(first)).warnings.standby).toMatch(/asynchronous.*is empty/);
-    await nameStandbys(admin, 'misspelt');
-    expect((await examine()).problems.standby).toContain('commits are blocked');
-    await nameStandbys(admin, 'S1');
-    expect((await examine(first)).fine.standby).toBe('commits wait for a synchronous standby (S1)');
-    await startStandby('s2');
-    expect((await examine()).warnings.standby).toMatch(/asynchronous.*omits s2$/);
-    await admin.query('ALTER ROLE app SET synchronous_commit = local');
-    expect((await examine()).warnings.standby).toMatch(/asynchronous.*synchronous_commit is local/);
-  });
+      const first = await startStandby('s1');
+      expect(await examine()).toMatchObject({
+        code: 0,
+        warnings: { standby: expect.stringMatching(/asynchronous.*is empty/) },
+      });
+      expect((await examine(first)).warnings.standby).toMatch(/asynchronous.*is empty/);
+      await nameStandbys(admin, 'misspelt');
+      expect((await examine()).problems.standby).toContain('commits are blocked');
+      await nameStandbys(admin, 'S1');
+      expect((await examine(first)).fine.standby).toBe(
+        'commits wait for a synchronous standby (S1)',
+      );
+      await startStandby('s2');
+      expect((await examine()).warnings.standby).toMatch(/asynchronous.*omits s2$/);
+      await admin.query('ALTER ROLE app SET synchronous_commit = local');
+      expect((await examine()).warnings.standby).toMatch(
+        /asynchronous.*synchronous_commit is local/,
+      );
+    },
+  );
 
   it(
     'reports that a fleet restored from a dump cannot start until the list of erased users is applied',
@@ -229,7 +296,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, skein doctor', () => {
       await until(() => cluster.events.some(({ change }) => change === 'waiting'));
 
       expect((await doctor(cluster, ['--store', cluster.store])).problems).toEqual({
-        partitions: expect.stringMatching(/^the fleet shop waits for a list of erasures.*skein forget --apply/),
+        partitions: expect.stringMatching(
+          /^the fleet shop waits for a list of erasures.*skein forget --apply/,
+        ),
       });
       await cluster.skein(['forget', '--none'], variables(cluster));
       await opening;
@@ -245,7 +314,10 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, skein doctor', () => {
     { timeout: 240_000 },
     async (partitions, placement, subject) => {
       const inputs = [defineContract('tick', Type.Object({}))];
-      const shop = fleet({ name: 'shop', agents: [agent('clerk', { inputs, placement }, () => {})] });
+      const shop = fleet({
+        name: 'shop',
+        agents: [agent('clerk', { inputs, placement }, () => {})],
+      });
       const cluster = await servers.create({ partitions, leaseMs: 60_000 });
       const addNode = async (region) => {
         await cluster.open(shop, { labels: { region }, regionStores: { eu: 'main' } });
@@ -254,21 +326,39 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, skein doctor', () => {
       expect(await addNode('eu')).toBeUndefined();
       expect(await addNode('eu')).toBeUndefined();
       if (placement !== undefined) expect(await addNode('us')).toBeUndefined();
-      expect(await addNode('eu')).toBe(`3 nodes do at most the work of 2 for ${subject}, because the number of partitions is 2`);
+      expect(await addNode('eu')).toBe(
+        `3 nodes do at most the work of 2 for ${subject}, because the number of partitions is 2`,
+      );
     },
   );
 
-  it.skipIf(!hasOpenssl)('names a certificate that has expired or soon will (needs openssl)', async () => {
-    const cluster = await servers.create();
-    const { tlsCa, tlsCert, tlsKey } = issue(join(cluster.directory, 'certs'), ['a'], { DAYS: '30' });
-    const env = { ...variables(cluster), SKEIN_TLS_CA: tlsCa, SKEIN_TLS_CERT: tlsCert, SKEIN_TLS_KEY: tlsKey };
-    const after = async (days) => (await doctor(cluster, [], env, () => Date.now() + days * DAY_MS)).warnings.certificate;
-    expect(await after(20)).toBeUndefined();
-    expect(await after(25)).toContain(`${tlsCert} expires soon`);
-    const later = preload(cluster, `const { now } = Date; Date.now = () => now() + ${31 * DAY_MS};`);
-    const { code, stdout } = await cluster.skein(['doctor'], { ...env, ...later });
-    expect(reportOf(code, stdout).problems).toEqual({ certificate: expect.stringContaining(`${tlsCert} expired on`) });
-  });
+  it.skipIf(!hasOpenssl)(
+    'names a certificate that has expired or soon will (needs openssl)',
+    async () => {
+      const cluster = await servers.create();
+      const { tlsCa, tlsCert, tlsKey } = issue(join(cluster.directory, 'certs'), ['a'], {
+        DAYS: '30',
+      });
+      const env = {
+        ...variables(cluster),
+        SKEIN_TLS_CA: tlsCa,
+        SKEIN_TLS_CERT: tlsCert,
+        SKEIN_TLS_KEY: tlsKey,
+      };
+      const after = async (days) =>
+        (await doctor(cluster, [], env, () => Date.now() + days * DAY_MS)).warnings.certificate;
+      expect(await after(20)).toBeUndefined();
+      expect(await after(25)).toContain(`${tlsCert} expires soon`);
+      const later = preload(
+        cluster,
+        `const { now } = Date; Date.now = () => now() + ${31 * DAY_MS};`,
+      );
+      const { code, stdout } = await cluster.skein(['doctor'], { ...env, ...later });
+      expect(reportOf(code, stdout).problems).toEqual({
+        certificate: expect.stringContaining(`${tlsCert} expired on`),
+      });
+    },
+  );
 });
 
 it.each([

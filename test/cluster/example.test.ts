@@ -12,7 +12,9 @@ const MAIN = fileURLToPath(new URL('../../examples/cluster/main.ts', import.meta
 function start() {
   const child = spawn(process.execPath, [MAIN]);
   const demo = { child, output: '', ended: once(child, 'close').then(([code]) => code) };
-  for (const stream of [child.stdout, child.stderr]) stream.on('data', (data) => (demo.output += data));
+  for (const stream of [child.stdout, child.stderr]) {
+    stream.on('data', (data) => (demo.output += data));
+  }
   onTestFinished(async () => void (await (child.kill(), demo.ended)));
   return demo;
 }
@@ -36,7 +38,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the cluster demo', () =>
     expect(await demo.ended, demo.output).toBe(0);
     expect(demo.output).toMatch(/\d+ opened on a, resolved on [bc]/);
     expect(demo.output).not.toContain('resolved on a');
-    expect(demo.output).toMatch(/Result: 30 of 30 tickets finished: 0 lost, 0 finished twice\. The takeover took [\d.]+ s\.\n$/);
+    expect(demo.output).toMatch(
+      /Result: 30 of 30 tickets finished: 0 lost, 0 finished twice\. The takeover took [\d.]+ s\.\n$/,
+    );
     expect(leftovers(demo)).toEqual([]);
   });
 

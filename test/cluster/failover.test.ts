@@ -21,7 +21,11 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a takeover', { timeout: 
   const servers = useCluster();
   const blocked = () => {
     const [go, started] = [Promise.withResolvers(), []];
-    const work = agent('work', { inputs: [Job], maxAttempts: 1 }, async ({ n }) => (started.push(n), await go.promise, n));
+    const work = agent(
+      'work',
+      { inputs: [Job], maxAttempts: 1 },
+      async ({ n }) => (started.push(n), await go.promise, n),
+    );
     return { go: go.resolve, started, definition: fleet({ name: 'jobs', agents: [work] }) };
   };
 
@@ -45,10 +49,14 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a takeover', { timeout: 
     const file = cluster.write('fleet.ts', POISONED);
     const first = await cluster.up(file, { node: 'a' });
     const client = await connectFleet({ home: first.home, timeoutMs: 200_000 });
-    const ids = await Promise.all([0, 1, 2, 3].map(async (n) => (await client.send(Job, { n }, `k${n}`)).id));
+    const ids = await Promise.all(
+      [0, 1, 2, 3].map(async (n) => (await client.send(Job, { n }, `k${n}`)).id),
+    );
     cluster.write('go', '');
     let isDone = false;
-    const results = Promise.allSettled(ids.map((id) => client.result(id))).finally(() => (isDone = true));
+    const results = Promise.allSettled(ids.map((id) => client.result(id))).finally(
+      () => (isDone = true),
+    );
     await first.ended;
     const restart = async () => {
       try {
@@ -60,7 +68,12 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a takeover', { timeout: 
       }
     };
     await until(async () => (await restart(), isDone));
-    expect((await results).map(({ value, reason }) => value ?? reason.code)).toEqual(['message-failed', 1, 2, 3]);
+    expect((await results).map(({ value, reason }) => value ?? reason.code)).toEqual([
+      'message-failed',
+      1,
+      2,
+      3,
+    ]);
   });
 
   it('after a drain moves idle partitions at once, and lets a running handler finish', async () => {
@@ -85,13 +98,17 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a takeover', { timeout: 
     const Other = defineContract('other', Type.Object({}));
     const waits = agent('waits', { inputs: [Job] }, (_, ctx) => ctx.waitForSignal('go'));
     const other = agent('other', { inputs: [Other] }, () => {});
-    const [before, after] = [[waits, other], [other]].map((agents) => fleet({ name: 'jobs', agents }));
+    const [before, after] = [[waits, other], [other]].map((agents) =>
+      fleet({ name: 'jobs', agents }),
+    );
     const a = await cluster.open(before, { node: 'a' });
     const { id } = await a.send(Job, { n: 1 });
     const b = await cluster.open(after, { node: 'b' });
     await a.drain();
     await until(async () =>
-      (await b.readiness()).reasons.some((reason) => /no node can hold the partition jobs.*waits/.test(reason)),
+      (await b.readiness()).reasons.some((reason) =>
+        /no node can hold the partition jobs.*waits/.test(reason),
+      ),
     );
     const c = await cluster.open(before, { node: 'c' });
     expect(await c.signal(id, 'go', 7)).toBe(true);

@@ -1,11 +1,21 @@
 /** `mesh.gather` across the nodes of a cluster. */
 import { once } from 'node:events';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { agent, connectFleet, defineContract, fleet, joinMesh, Type } from '../../src/entry/index.ts';
+import {
+  agent,
+  connectFleet,
+  defineContract,
+  fleet,
+  joinMesh,
+  Type,
+} from '../../src/entry/index.ts';
 import { until } from '../support/poll.ts';
 import { hasCluster, useCluster } from './cluster.ts';
 
-const Vote = defineContract('vote', Type.Object({ topic: Type.String() }), { result: Type.String(), orderingKey: 'topic' });
+const Vote = defineContract('vote', Type.Object({ topic: Type.String() }), {
+  result: Type.String(),
+  orderingKey: 'topic',
+});
 const FAR = { timeoutMs: 3_600_000 };
 const SOURCE = `
 import { agent, defineContract, fleet, Type } from 'skein';
@@ -38,26 +48,39 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a gather', () => {
       [a.home, 'near'],
       [b.home, 'far'],
     ]) {
-      const joined = await joinMesh({ home, members: [name], offers: [Vote], answer, onError: () => {} });
+      const joined = await joinMesh({
+        home,
+        members: [name],
+        offers: [Vote],
+        answer,
+        onError: () => {},
+      });
       onTestFinished(() => joined.leave());
     }
-    const outside = await connectFleet({ store: cluster.store, nats: cluster.nats, home: cluster.homeOf('none') });
+    const outside = await connectFleet({
+      store: cluster.store,
+      nats: cluster.nats,
+      home: cluster.homeOf('none'),
+    });
     for (const { mesh } of [a, outside]) {
       const { answers } = await mesh.gather(Vote, { topic: 'tea' }, FAR);
-      expect(answers.map(({ member, node, value }) => `${member} ${node} ${value}`).toSorted()).toEqual([
-        'anywhere null anywhere',
-        'far b far',
-        'near a near',
-        'placed null on a',
-      ]);
+      expect(
+        answers.map(({ member, node, value }) => `${member} ${node} ${value}`).toSorted(),
+      ).toEqual(['anywhere null anywhere', 'far b far', 'near a near', 'placed null on a']);
       const abort = new AbortController();
-      const aborted = mesh.gather(Vote, { topic: 'wait' }, { members: ['far'], signal: abort.signal, ...FAR }).catch(() => {});
+      const aborted = mesh
+        .gather(Vote, { topic: 'wait' }, { members: ['far'], signal: abort.signal, ...FAR })
+        .catch(() => {});
       const signal = await until(() => waiting.pop());
       abort.abort();
       await Promise.all([aborted, until(() => signal.aborted)]);
     }
 
-    const interrupted = a.mesh.gather(Vote, { topic: 'wait' }, { members: ['near', 'far'], ...FAR });
+    const interrupted = a.mesh.gather(
+      Vote,
+      { topic: 'wait' },
+      { members: ['near', 'far'], ...FAR },
+    );
     await until(() => waiting.pop());
     await b.kill('SIGKILL');
     const later = a.mesh.gather(Vote, { topic: 'coffee' }, FAR);

@@ -16,7 +16,9 @@ describe.skipIf(!hasNats)('with NATS', () => {
     const project = scratchProject();
     const clients = fileURLToPath(new URL('../../node_modules/@nats-io', import.meta.url));
     symlinkSync(clients, join(project.directory, '../node_modules/@nats-io'));
-    await followGuide('docs/guides/topics.md', project, { replace: { 'localhost:4222': `127.0.0.1:${server.port}` } });
+    await followGuide('docs/guides/topics.md', project, {
+      replace: { 'localhost:4222': `127.0.0.1:${server.port}` },
+    });
   });
 });
 

@@ -1,8 +1,15 @@
-/** Consensus among `skein memory` processes with separate state directories and real NATS servers, some of which are killed. */
+/**
+ * Consensus among `skein memory` processes with separate state directories and real NATS servers,
+ * some of which are killed.
+ */
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { initialPrimary, questionKey, slotId } from '../../src/features/memory/core/consensus/group.ts';
+import {
+  initialPrimary,
+  questionKey,
+  slotId,
+} from '../../src/features/memory/core/consensus/group.ts';
 import { readGroup } from '../../src/features/memory/consensus/group-file.ts';
 import { connectMemory, openMemory } from '../../src/entry/index.ts';
 import { openOperator } from '../../src/runtime/embedded/index.ts';
@@ -41,7 +48,8 @@ async function machines(protocol, size, servers) {
       expect(stdout, stderr).not.toBe('');
       return { code, ...JSON.parse(stdout) };
     },
-    // A member cannot open while the servers elect a leader, or if a busy machine delays their answer.
+    // A member cannot open while the servers elect a leader, or if a busy machine delays their
+    // answer.
     vote: (i) => expect.poll(() => start(i).then(() => 'voting', String), PATIENT).toBe('voting'),
     kill: (i) => voters[i].stop('SIGKILL'),
     recalled: async (i, text) => {
@@ -57,7 +65,10 @@ const fact = (subject, value, timeout = '150s') =>
   `learn '${subject} is ${value}' --fact '${subject} = ${value}' --consensus --timeout ${timeout}`;
 
 async function expectOneWinner({ skein }, one, other) {
-  const results = await Promise.all([skein(one, fact('limit', 100)), skein(other, fact('limit', 200))]);
+  const results = await Promise.all([
+    skein(one, fact('limit', 100)),
+    skein(other, fact('limit', 200)),
+  ]);
   const [won, lost] = results.toSorted((a, b) => a.code - b.code);
   expect(won).toMatchObject({ code: 0, status: 'agreed' });
   expect(lost).toMatchObject({ code: 1, status: 'lost', winner: won.id });
@@ -72,7 +83,9 @@ describe.skipIf(!hasNats)('with NATS, a consensus group of processes', { timeout
       const { group, members, skein, vote, kill, recalled } = all;
       await Promise.all(members.map((_, i) => vote(i)));
       const slot = slotId(group, questionKey({ subject: 'limit', relation: 'is' }), null);
-      const primary = members.findIndex((card) => card.includes(group.members[initialPrimary(group, slot)].host));
+      const primary = members.findIndex((card) =>
+        card.includes(group.members[initialPrimary(group, slot)].host),
+      );
       const [one, other] = [...members.keys()].filter((i) => i !== primary);
       await kill(primary);
       const winner = await expectOneWinner(all, one, other);
@@ -84,7 +97,10 @@ describe.skipIf(!hasNats)('with NATS, a consensus group of processes', { timeout
 
       await kill(one);
       await Promise.all([vote(one), vote(primary)]);
-      expect(await skein(one, `agreement ${stuck.id} --timeout 150s`)).toMatchObject({ code: 0, status: 'agreed' });
+      expect(await skein(one, `agreement ${stuck.id} --timeout 150s`)).toMatchObject({
+        code: 0,
+        status: 'agreed',
+      });
       await expect.poll(() => recalled(primary, 'limit'), PATIENT).toEqual([winner]);
     },
   );
@@ -103,21 +119,32 @@ describe.skipIf(!hasNats)('with NATS, a consensus group of processes', { timeout
     expect(stuck).toMatchObject({ code: 4, status: 'proposed', signers: [] });
     if (!SOAK) return; // another test may have taken the ports that the servers need to restart
     await Promise.all([servers[0].run(), servers[1].run()]);
-    expect(await skein(0, `agreement ${stuck.id} --timeout 150s`)).toMatchObject({ code: 0, status: 'agreed' });
+    expect(await skein(0, `agreement ${stuck.id} --timeout 150s`)).toMatchObject({
+      code: 0,
+      status: 'agreed',
+    });
     await vote(2);
     await expect.poll(() => recalled(2, 'limit'), PATIENT).toEqual([winner]);
   });
 
   it.for([
     ['keeps the private scope of a default agent on its machine', {}, []],
-    ['syncs the private scope of an agent that both members name', { agent: 'agent:memory/support' }, ['anemonefish']],
+    [
+      'syncs the private scope of an agent that both members name',
+      { agent: 'agent:memory/support' },
+      ['anemonefish'],
+    ],
   ])('%s', async ([, named, synced]) => {
     const server = await NatsServer.start();
     onTestFinished(() => server.stop());
     const directory = temporaryDirectory('group');
     const seed = join(directory, 'realm.seed');
     openOperator(seed);
-    const replicas = ['a', 'b'].map((host) => ({ home: join(directory, host), host, ...Object(named) }));
+    const replicas = ['a', 'b'].map((host) => ({
+      home: join(directory, host),
+      host,
+      ...Object(named),
+    }));
     const members = [];
     for (const options of replicas) {
       const memory = await openMemory(options);
@@ -126,7 +153,11 @@ describe.skipIf(!hasNats)('with NATS, a consensus group of processes', { timeout
       copyFileSync(seed, join(options.home, 'realm.seed'));
     }
     const open = async (options) => {
-      const memory = await openMemory({ ...options, nats: server.url, consensus: { protocol: 'paxos', members } });
+      const memory = await openMemory({
+        ...options,
+        nats: server.url,
+        consensus: { protocol: 'paxos', members },
+      });
       onTestFinished(() => memory.close());
       return memory;
     };
@@ -134,7 +165,9 @@ describe.skipIf(!hasNats)('with NATS, a consensus group of processes', { timeout
 
     const secret = await a.learn({ text: 'anemonefish' });
     await a.learnWithConsensus({ text: 'barracuda' }, { timeoutMs: 150_000 });
-    await expect.poll(async () => (await b.recall({ text: 'barracuda' })).found.length, PATIENT).toBe(1);
+    await expect
+      .poll(async () => (await b.recall({ text: 'barracuda' })).found.length, PATIENT)
+      .toBe(1);
     // This waits for every replica that the private scope has.
     expect(await a.held(secret, 'all', 60_000)).toMatchObject({ reached: true });
     await b.settled();
@@ -146,6 +179,8 @@ describe.skipIf(!hasNats)('with NATS, a consensus group of processes', { timeout
     const { homes } = await machines('raft', 3, [server]);
     const open = (nats) => openMemory({ home: homes[0], host: 'm0', nats });
     await expect(open(server.url)).rejects.toThrow('needs that many running JetStream servers');
-    await expect(open({ servers: server.url, copies: 1 })).rejects.toThrow('has 1 replica, fewer than the quorum of 2');
+    await expect(open({ servers: server.url, copies: 1 })).rejects.toThrow(
+      'has 1 replica, fewer than the quorum of 2',
+    );
   });
 });

@@ -16,12 +16,16 @@ async function output(file, variable, server) {
 
 describe.skipIf(!hasNats)('with NATS, the example live.ts', { timeout: 120_000 }, () => {
   it('recalls on one replica what the other has learned', async () => {
-    expect(await output('live.ts', 'NATS_URL', await NatsServer.start())).toBe('refunds take five days\n');
+    expect(await output('live.ts', 'NATS_URL', await NatsServer.start())).toBe(
+      'refunds take five days\n',
+    );
   });
 });
 
 describe.skipIf(!hasRedis)('with Redis, the example relay.ts', { timeout: 120_000 }, () => {
   it('recalls what a closed replica has learned', async () => {
-    expect(await output('relay.ts', 'REDIS_URL', await startRedis())).toBe('the build needs node 24\n');
+    expect(await output('relay.ts', 'REDIS_URL', await startRedis())).toBe(
+      'the build needs node 24\n',
+    );
   });
 });

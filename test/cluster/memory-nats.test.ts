@@ -18,9 +18,17 @@ describe.skipIf(!hasNats)('with NATS, memories on several machines', { timeout: 
     let first = null;
     return async (agent, options = {}) => {
       const home = options.home ?? temporaryDirectory('machine');
-      if (first !== null && first !== home) copyFileSync(join(first, 'realm.seed'), join(home, 'realm.seed'));
+      if (first !== null && first !== home) {
+        copyFileSync(join(first, 'realm.seed'), join(home, 'realm.seed'));
+      }
       first ??= home;
-      const memory = await openMemory({ home, realm, agent: `agent:${realm}/${agent}`, nats: server.url, ...options });
+      const memory = await openMemory({
+        home,
+        realm,
+        agent: `agent:${realm}/${agent}`,
+        nats: server.url,
+        ...options,
+      });
       onTestFinished(() => memory.close());
       return memory;
     };
@@ -45,20 +53,27 @@ describe.skipIf(!hasNats)('with NATS, memories on several machines', { timeout: 
 
     await Promise.all([a.close(), b.close()]);
     const alone = await open('support', { home, consistency: { ...consistency, timeoutMs: 100 } });
-    await expect(alone.learn({ text: 'nobody hears' })).rejects.toThrow(/write level "quorum" was not reached.* 1 of 3 replicas/);
+    await expect(alone.learn({ text: 'nobody hears' })).rejects.toThrow(
+      /write level "quorum" was not reached.* 1 of 3 replicas/,
+    );
     await expect(alone.recall({ text: 'kettle' })).rejects.toMatchObject({ reason: 'unavailable' });
   });
 
   it("find a federation's founder through DNS", async () => {
     const open = machines('dns');
     const ann = await open('ann');
-    const [dns, before] = [await nameServer('agents.internal', [`skein-host=${ann.identity.address}`]), getServers()];
+    const [dns, before] = [
+      await nameServer('agents.internal', [`skein-host=${ann.identity.address}`]),
+      getServers(),
+    ];
     onTestFinished(() => (setServers(before), void dns.close()));
     setServers([dns.at]);
     const ben = await open('ben', { config: { discovery: { domain: 'agents.internal' } } });
     const { id, scope } = await ann.federate('project', [ben.agent]);
     await ben.join(id);
     const learned = await ann.learn({ text: 'the cache is warm', scope });
-    expect((await ben.recall({ text: 'cache', after: learned })).found).toMatchObject([{ id: learned }]);
+    expect((await ben.recall({ text: 'cache', after: learned })).found).toMatchObject([
+      { id: learned },
+    ]);
   });
 });

@@ -12,7 +12,11 @@ const SAFE = { marginMs: 3000 };
 
 async function startNode(cluster, node) {
   const own = [];
-  const gateway = agent('gateway', { actions: [Switch] }, { commit: ({ version }) => void own.push(version) });
+  const gateway = agent(
+    'gateway',
+    { actions: [Switch] },
+    { commit: ({ version }) => void own.push(version) },
+  );
   const app = await cluster.open(fleet({ name: 'edge', agents: [gateway] }), { node });
   const api = await startApi({ home: cluster.homeOf(node) });
   onTestFinished(() => api.close());
@@ -25,8 +29,17 @@ async function startNode(cluster, node) {
       offers: [Vote],
       answer: () => 'yes',
     };
-    const { joined } = await remote({ url: api.origin, token, members, key: join(cluster.directory, members[0]), ...handlers });
-    const stop = () => joined.leave().then(() => until(async () => (await app.mesh.status()).away.includes(members[0])));
+    const { joined } = await remote({
+      url: api.origin,
+      token,
+      members,
+      key: join(cluster.directory, members[0]),
+      ...handlers,
+    });
+    const stop = () =>
+      joined
+        .leave()
+        .then(() => until(async () => (await app.mesh.status()).away.includes(members[0])));
     return { versions, stop };
   };
   return { app, mesh: app.mesh, own, boot };
@@ -42,13 +55,24 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, an offline mesh member',
     const rack = await b.boot('r1', 'r2', 'r3', 'r4', 'r5', 'r6');
     await (await b.boot('kiosk')).stop();
     expect((await a.mesh.gather(Vote, {})).away).toEqual(['kiosk']);
-    const refused = await b.mesh.act(Switch, { version: 1 }, { requireAll: true, keep: true, outcomes: 'exceptions' });
-    expect(refused).toMatchObject({ decision: 'abort', away: ['kiosk'], kept: false, counts: { invited: 9, missed: 1 } });
+    const refused = await b.mesh.act(
+      Switch,
+      { version: 1 },
+      { requireAll: true, keep: true, outcomes: 'exceptions' },
+    );
+    expect(refused).toMatchObject({
+      decision: 'abort',
+      away: ['kiosk'],
+      kept: false,
+      counts: { invited: 9, missed: 1 },
+    });
     const kept = await b.mesh.cascade(Switch, { version: 2 }, { ...SAFE, keep: true });
     expect(kept).toMatchObject({ completed: true, away: ['kiosk'], kept: true });
 
     const kiosk = await a.boot('kiosk');
-    expect(await b.mesh.act(Switch, { version: 3 }, { ...SAFE, requireAll: true, keep: true })).toMatchObject({
+    expect(
+      await b.mesh.act(Switch, { version: 3 }, { ...SAFE, requireAll: true, keep: true }),
+    ).toMatchObject({
       away: [],
       kept: true,
     });

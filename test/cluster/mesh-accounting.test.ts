@@ -19,7 +19,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS', { timeout: 180_000 }, (
 
   it('spending by members on another node counts against the budget, which stops an action when exceeded', async () => {
     const cluster = await servers.create({ partitions: 1, leaseMs: 60_000 });
-    const open = (node) => cluster.open(fleet({ name: 'shop', agents: [idle], budget: { usd: 2 } }), { node });
+    const open = (node) =>
+      cluster.open(fleet({ name: 'shop', agents: [idle], budget: { usd: 2 } }), { node });
     const [app] = [await open('a'), await open('b')];
     await app.mesh.members();
     const { calls, handlers } = recorder((_, { spend }) => (spend({ usd: 2 }), 'routes'));
@@ -31,7 +32,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS', { timeout: 180_000 }, (
     await expect.poll(() => app.mesh.members(), PATIENT).toHaveLength(2);
     await app.mesh.gather(Vote, {}, { priority: 1 });
     expect((await app.status()).budget.used.usd).toBe(1);
-    expect(await app.mesh.act(Switch, { version: 1 })).toMatchObject({ reason: 'the budget of the fleet is exhausted' });
+    expect(await app.mesh.act(Switch, { version: 1 })).toMatchObject({
+      reason: 'the budget of the fleet is exhausted',
+    });
     await expect.poll(() => calls, PATIENT).toEqual(['abort far routes']);
   });
 });

@@ -13,8 +13,12 @@ async function demonstrate(variables = {}) {
   const { stdout } = await promisify(execFile)(process.execPath, [MAIN], { env });
   const [members, switched, refused, late, result] = stdout.split('\n\n');
   expect(switched).toContain('Decision: commit');
-  expect(result).toMatch(/^Result: 4 gateways switched within [\d.]+ ms of each other, and 0 took the bad configuration/);
-  expect(refused).toMatch(/Decision: abort\. 0 of [^]*gateway-4: failed \(.*canary is unreachable[^]* 0 gateways switched/);
+  expect(result).toMatch(
+    /^Result: 4 gateways switched within [\d.]+ ms of each other, and 0 took the bad configuration/,
+  );
+  expect(refused).toMatch(
+    /Decision: abort\. 0 of [^]*gateway-4: failed \(.*canary is unreachable[^]* 0 gateways switched/,
+  );
   expect(late).toContain('it switched to version 2');
   return members.split('\n').at(-1);
 }
@@ -23,11 +27,16 @@ it('the mesh example that switches a configuration runs without a database or me
   expect(await demonstrate()).toBe('Members: gateway-1, gateway-2, gateway-3, gateway-4, monitor');
 });
 
-describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the mesh example that switches a configuration', () => {
-  const servers = useCluster();
+describe.skipIf(!hasCluster)(
+  'with PostgreSQL and NATS, the mesh example that switches a configuration',
+  () => {
+    const servers = useCluster();
 
-  it('runs on two nodes', async () => {
-    const { store, nats } = await servers.create();
-    expect(await demonstrate({ SKEIN_STORE: store, SKEIN_NATS: nats })).toMatch(/gateway-4, monitor@\S+, monitor@\S+$/);
-  });
-});
+    it('runs on two nodes', async () => {
+      const { store, nats } = await servers.create();
+      expect(await demonstrate({ SKEIN_STORE: store, SKEIN_NATS: nats })).toMatch(
+        /gateway-4, monitor@\S+, monitor@\S+$/,
+      );
+    });
+  },
+);

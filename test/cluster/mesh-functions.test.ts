@@ -10,27 +10,41 @@ const FLEET = `
 import { agent, defineContract, fleet, Type } from 'skein/fleet';
 export default fleet({ name: 'edge', agents: [agent('idle', { inputs: [defineContract('tick', Type.Object({}))] }, () => {})] });`;
 
-describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a mesh member that is an HTTP function', () => {
-  const servers = useCluster();
+describe.skipIf(!hasCluster)(
+  'with PostgreSQL and NATS, a mesh member that is an HTTP function',
+  () => {
+    const servers = useCluster();
 
-  it('is called by one node only, and by a second node after the first is killed', async () => {
-    useSecret();
-    const cluster = await servers.create({ partitions: 1, leaseMs: 10_000 });
-    const a = await cluster.up(cluster.write('fleet.ts', FLEET), { node: 'a', env: { SKEIN_MESH_SECRET: SECRET } });
-    const { stdout } = await cluster.skein(['mesh', 'public-key', '--home', cluster.homeOf('a')]);
-    const cdn = await serveFunction(JSON.parse(stdout).key);
-    const { mesh } = await cluster.open(fleet({ name: 'edge', agents: [idle] }), { node: 'b' });
-    await mesh.register('cdn', cdn.url);
-    const expectCallsFrom = async (node) => {
-      expect((await mesh.gather(Vote, {})).answers).toMatchObject([{ member: 'cdn', node }]);
-      expect((await mesh.act(Switch, { version: 1 }, { marginMs: 3000 })).members).toMatchObject([
-        { node, outcome: 'committed' },
+    it('is called by one node only, and by a second node after the first is killed', async () => {
+      useSecret();
+      const cluster = await servers.create({ partitions: 1, leaseMs: 10_000 });
+      const a = await cluster.up(cluster.write('fleet.ts', FLEET), {
+        node: 'a',
+        env: { SKEIN_MESH_SECRET: SECRET },
+      });
+      const { stdout } = await cluster.skein(['mesh', 'public-key', '--home', cluster.homeOf('a')]);
+      const cdn = await serveFunction(JSON.parse(stdout).key);
+      const { mesh } = await cluster.open(fleet({ name: 'edge', agents: [idle] }), { node: 'b' });
+      await mesh.register('cdn', cdn.url);
+      const expectCallsFrom = async (node) => {
+        expect((await mesh.gather(Vote, {})).answers).toMatchObject([{ member: 'cdn', node }]);
+        expect((await mesh.act(Switch, { version: 1 }, { marginMs: 3000 })).members).toMatchObject([
+          { node, outcome: 'committed' },
+        ]);
+      };
+      await expectCallsFrom('a');
+      await a.kill('SIGKILL');
+      await until(async () => (await mesh.members()).some(({ node }) => node === 'b'));
+      await expectCallsFrom('b');
+      expect(cdn.types).toEqual([
+        'describe',
+        'ask',
+        'prepare',
+        'commit',
+        'ask',
+        'prepare',
+        'commit',
       ]);
-    };
-    await expectCallsFrom('a');
-    await a.kill('SIGKILL');
-    await until(async () => (await mesh.members()).some(({ node }) => node === 'b'));
-    await expectCallsFrom('b');
-    expect(cdn.types).toEqual(['describe', 'ask', 'prepare', 'commit', 'ask', 'prepare', 'commit']);
-  }, 300_000);
-});
+    }, 300_000);
+  },
+);

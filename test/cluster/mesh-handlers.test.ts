@@ -24,7 +24,10 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a handler', () => {
   const servers = useCluster();
 
   it('has its mesh operations run once, charged and traced although its node is killed', async () => {
-    const [cluster, collector] = await Promise.all([servers.create({ partitions: 3, leaseMs: 10_000 }), startCollector()]);
+    const [cluster, collector] = await Promise.all([
+      servers.create({ partitions: 3, leaseMs: 10_000 }),
+      startCollector(),
+    ]);
     const file = cluster.write('fleet.ts', SOURCE);
     const env = { OTEL_EXPORTER_OTLP_ENDPOINT: collector.url, OTEL_BSP_SCHEDULE_DELAY: '50' };
     const up = (node, zone) => cluster.up(file, { node, args: ['--label', `zone=${zone}`], env });
@@ -41,7 +44,11 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a handler', () => {
         commit: () => calls.push('commit'),
       },
     );
-    const client = await connectFleet({ store: cluster.store, nats: cluster.nats, home: cluster.homeOf('client') });
+    const client = await connectFleet({
+      store: cluster.store,
+      nats: cluster.nats,
+      home: cluster.homeOf('client'),
+    });
     await until(async () => (await client.mesh.members()).some(({ name }) => name === 'far'));
     const { id } = await client.send(Job, {});
     const totals = async () => (await client.status()).agents.map(({ budget }) => budget?.total);

@@ -12,6 +12,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, on two nodes', () => {
       await cluster.balanced(2);
       return nodes;
     };
-    return { open, options: { ...cluster.settings, node: 'killed', home: cluster.homeOf('killed') } };
+    return {
+      open,
+      options: { ...cluster.settings, node: 'killed', home: cluster.homeOf('killed') },
+    };
   });
 });

@@ -8,8 +8,15 @@ import { PASSWORD } from '../runtime/postgres/server.ts';
 import { until } from '../support/poll.ts';
 import { hasCluster, useCluster } from './cluster.ts';
 
-/** Hosts without a store, which answer with the name of their node. `held` has the nodes on which each is open. */
-function hostsOf(node, held, { count = 6, labels = () => ({}), onOpen = (): unknown => undefined } = {}) {
+/**
+ * Hosts without a store, which answer with the name of their node. `held` has the nodes on which
+ * each is open.
+ */
+function hostsOf(
+  node,
+  held,
+  { count = 6, labels = () => ({}), onOpen = (): unknown => undefined } = {},
+) {
   return Array.from({ length: count }, (_, index) => ({
     name: `h${index}`,
     labels: labels(index),
@@ -40,32 +47,47 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a node', { timeout: 120_
   it.each([
     ['NATS', {}],
     ['PostgreSQL', { nats: undefined }],
-  ])('exchanges encrypted requests of up to 16 MiB with another node over %s', async (_, options) => {
-    const cluster = await servers.create({ leaseMs: 60_000 });
-    const [a, b] = [await cluster.join('shop', options), await cluster.join('shop', options)];
-    b.serve({
-      echo: async ({ text }) => ({ ok: true, text }),
-      grow: async () => ({ ok: true, text: 'x'.repeat(17 << 20) }),
-      fail: () => Promise.reject(new Error('no')),
-    });
-    const text = `é${randomBytes(12_000_000).toString('base64')}`;
-    expect((await a.ask({ node: b.name }, { verb: 'echo', text })).text === text).toBe(true);
-    await expect(a.ask({ node: b.name }, { verb: 'echo', text: text + text })).rejects.toMatchObject({
-      code: 'payload-too-large',
-    });
-    expect(await a.ask({ node: b.name }, { verb: 'grow' })).toEqual({ ok: false, detail: expect.stringMatching(/16 MiB/) });
-    expect(await a.ask({ node: b.name }, { verb: 'fail' })).toEqual({ ok: false, detail: 'no' });
-    expect(await a.ask({ node: b.name }, { verb: 'toString' })).toMatchObject({ ok: false });
-    await expect(a.ask({ node: 'nobody' }, { verb: 'echo' })).rejects.toThrow('the node nobody is not up');
-  });
+  ])(
+    'exchanges encrypted requests of up to 16 MiB with another node over %s',
+    async (_, options) => {
+      const cluster = await servers.create({ leaseMs: 60_000 });
+      const [a, b] = [await cluster.join('shop', options), await cluster.join('shop', options)];
+      b.serve({
+        echo: async ({ text }) => ({ ok: true, text }),
+        grow: async () => ({ ok: true, text: 'x'.repeat(17 << 20) }),
+        fail: () => Promise.reject(new Error('no')),
+      });
+      const text = `é${randomBytes(12_000_000).toString('base64')}`;
+      expect((await a.ask({ node: b.name }, { verb: 'echo', text })).text === text).toBe(true);
+      await expect(
+        a.ask({ node: b.name }, { verb: 'echo', text: text + text }),
+      ).rejects.toMatchObject({
+        code: 'payload-too-large',
+      });
+      expect(await a.ask({ node: b.name }, { verb: 'grow' })).toEqual({
+        ok: false,
+        detail: expect.stringMatching(/16 MiB/),
+      });
+      expect(await a.ask({ node: b.name }, { verb: 'fail' })).toEqual({ ok: false, detail: 'no' });
+      expect(await a.ask({ node: b.name }, { verb: 'toString' })).toMatchObject({ ok: false });
+      await expect(a.ask({ node: 'nobody' }, { verb: 'echo' })).rejects.toThrow(
+        'the node nobody is not up',
+      );
+    },
+  );
 
   it('needs no NATS, and is reachable through its state directory or the database', async () => {
     const cluster = await servers.create();
     const a = await holding(cluster, new Set(), { nats: undefined });
     expect(await a.ask({ host: 'h1' }, { verb: 'who' })).toEqual({ ok: true, node: a.name });
     const beside = await cluster.link({ nats: undefined, home: a.home });
-    expect(await beside.ask({ host: 'h1' }, { verb: 'who', padding: 'x'.repeat(100_000) })).toEqual({ ok: true, node: a.name });
-    expect(await (await cluster.link()).ask({ host: 'h1' }, { verb: 'who' })).toEqual({ ok: true, node: a.name });
+    expect(await beside.ask({ host: 'h1' }, { verb: 'who', padding: 'x'.repeat(100_000) })).toEqual(
+      { ok: true, node: a.name },
+    );
+    expect(await (await cluster.link()).ask({ host: 'h1' }, { verb: 'who' })).toEqual({
+      ok: true,
+      node: a.name,
+    });
     expect(readFileSync(recordPath(a.home, 'shop'), 'utf8')).toContain(PASSWORD);
     expect(statSync(recordPath(a.home, 'shop')).mode & 0o077).toBe(0);
   });
@@ -73,7 +95,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a node', { timeout: 120_
   it('rebalances its hosts evenly onto nodes that join, and hands them over when it leaves', async () => {
     const cluster = await servers.create({ leaseMs: 60_000 });
     const held = new Set();
-    const hosts = { onOpen: (index) => expect([...held].map(({ host }) => host)).not.toContain(`h${index}`) };
+    const hosts = {
+      onOpen: (index) => expect([...held].map(({ host }) => host)).not.toContain(`h${index}`),
+    };
     const a = await holding(cluster, held, {}, hosts);
     const b = await holding(cluster, held, {}, hosts);
     const before = await cluster.balanced(2);
@@ -81,9 +105,13 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a node', { timeout: 120_
     const c = await holding(cluster, held, {}, hosts);
     const after = await cluster.balanced(3);
     expect(loads(after)).toEqual([2, 2, 2]);
-    expect(after.filter(({ node }, index) => node !== before[index].node).map(({ node }) => node)).toEqual([c.name, c.name]);
+    expect(
+      after.filter(({ node }, index) => node !== before[index].node).map(({ node }) => node),
+    ).toEqual([c.name, c.name]);
     await a.close();
-    for (const { host } of after) expect([b.name, c.name]).toContain((await b.ask({ host }, { verb: 'who' })).node);
+    for (const { host } of after) {
+      expect([b.name, c.name]).toContain((await b.ask({ host }, { verb: 'who' })).node);
+    }
     expect(loads(await cluster.balanced(2))).toEqual([3, 3]);
     expect(cluster.events.filter(({ level }) => level !== 'info')).toEqual([]);
   });
@@ -92,19 +120,35 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a node', { timeout: 120_
     const cluster = await servers.create({ leaseMs: 60_000 });
     const held = new Set();
     const labels = (index) => (index === 0 ? { region: 'eu' } : {});
-    const old = await holding(cluster, held, { node: 'old', labels: { region: 'us' } }, { count: 3, labels });
+    const old = await holding(
+      cluster,
+      held,
+      { node: 'old', labels: { region: 'us' } },
+      { count: 3, labels },
+    );
     expect(old.degraded()).toEqual([
       'no node can hold the partition h0, so its messages wait (old: it lacks the label region=eu)',
     ]);
-    await expect(old.ask({ host: 'h0' }, { verb: 'who' }, { timeoutMs: 1 })).rejects.toThrow(/lacks the label region=eu/);
+    await expect(old.ask({ host: 'h0' }, { verb: 'who' }, { timeoutMs: 1 })).rejects.toThrow(
+      /lacks the label region=eu/,
+    );
     const onOpen = (index) => {
       if (index > 0) throw new Error('no agent bill');
     };
-    const next = await holding(cluster, held, { node: 'next', labels: { region: 'eu' } }, { count: 3, labels, onOpen });
+    const next = await holding(
+      cluster,
+      held,
+      { node: 'next', labels: { region: 'eu' } },
+      { count: 3, labels, onOpen },
+    );
     expect((await cluster.balanced(2)).map(({ node }) => node)).toEqual(['next', 'old', 'old']);
     await old.close();
-    await until(() => next.degraded().some((reason) => /hold the partition h2.*next: no agent bill/.test(reason)));
-    await expect.poll(async () => (await next.owners()).map(({ node }) => node)).toEqual(['next', null, null]);
+    await until(() =>
+      next.degraded().some((reason) => /hold the partition h2.*next: no agent bill/.test(reason)),
+    );
+    await expect
+      .poll(async () => (await next.owners()).map(({ node }) => node))
+      .toEqual(['next', null, null]);
   });
 
   it('stops before its lease expires in a PostgreSQL outage, and recovers from that and a NATS restart', async () => {
@@ -117,9 +161,15 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a node', { timeout: 120_
     await servers.postgres.kill();
     await until(() => held.size === 0 && !a.hasLease);
     expect(leases.every(({ lost }) => lost.aborted)).toBe(true);
-    await expect.poll(() => a.notReady()).toEqual([expect.stringMatching(/no lease: PostgreSQL at/)]);
+    await expect
+      .poll(() => a.notReady())
+      .toEqual([expect.stringMatching(/no lease: PostgreSQL at/)]);
     await servers.nats.kill();
-    const asking = Promise.all(leases.map((_, index) => b.ask({ host: `h${index}` }, { verb: 'who' }, { timeoutMs: Infinity })));
+    const asking = Promise.all(
+      leases.map((_, index) =>
+        b.ask({ host: `h${index}` }, { verb: 'who' }, { timeoutMs: Infinity }),
+      ),
+    );
     await Promise.all([servers.postgres.run(), servers.nats.run()]);
     expect((await asking).every(({ ok }) => ok)).toBe(true);
     expect(loads(await cluster.balanced(2))).toEqual([3, 3]);
@@ -148,10 +198,15 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a node', { timeout: 120_
       }),
     );
     const failing = async (options) =>
-      (await checkCluster({ ...cluster.settings, ...options })).filter(({ ok }) => !ok).map(({ name }) => name);
+      (await checkCluster({ ...cluster.settings, ...options }))
+        .filter(({ ok }) => !ok)
+        .map(({ name }) => name);
     expect(await failing({ node: 'a', home: a.home })).toEqual([]);
     expect(await failing({ node: 'a', partitions: 5 })).toEqual(['settings', 'node']);
-    expect(await failing(Object.assign({}, refusals[4][0], refusals[6][0]))).toEqual(['postgres', 'nats']);
+    expect(await failing(Object.assign({}, refusals[4][0], refusals[6][0]))).toEqual([
+      'postgres',
+      'nats',
+    ]);
     const now = Date.now;
     const clock = vi.spyOn(Date, 'now').mockImplementation(() => now() + 600_000);
     onTestFinished(() => clock.mockRestore());

@@ -1,4 +1,7 @@
-/** `send` and the manual's recipes for `ctx.transaction`, with the real Drizzle, Knex and Prisma. `.ci/tools.sh` installs them. */
+/**
+ * `send` and the manual's recipes for `ctx.transaction`, with the real Drizzle, Knex and Prisma.
+ * `.ci/tools.sh` installs them.
+ */
 import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { homedir } from 'node:os';
@@ -27,7 +30,10 @@ function drizzleOn(driver, client) {
   };
 }
 
-/** Each has the application's own object, `db`, and the recipe `inStep`, which passes a like object to `run`. */
+/**
+ * Each has the application's own object, `db`, and the recipe `inStep`, which passes a like object
+ * to `run`.
+ */
 const LIBRARIES = {
   Drizzle: (pool) => drizzleOn('node-postgres', pool),
   Knex(pool) {
@@ -46,13 +52,17 @@ const LIBRARIES = {
     const { PrismaClient } = load('@prisma/client');
     const { PrismaPg } = load('@prisma/adapter-pg');
     function prismaOn(client) {
-      const single = Object.assign(new pg.Pool(), { query: client.query, connect: async () => client });
+      const single = Object.assign(new pg.Pool(), {
+        query: client.query,
+        connect: async () => client,
+      });
       return new PrismaClient({ adapter: new PrismaPg(single) });
     }
     return {
       db: new PrismaClient({ adapter: new PrismaPg(pool) }),
       transact: (db, run) => db.$transaction(run, { maxWait: 30_000, timeout: 30_000 }),
-      serializable: (db, run) => db.$transaction(run, { isolationLevel: 'Serializable', maxWait: 30_000, timeout: 30_000 }),
+      serializable: (db, run) =>
+        db.$transaction(run, { isolationLevel: 'Serializable', maxWait: 30_000, timeout: 30_000 }),
       book: (db, n) => db.sale.create({ data: { n } }),
       count: (db) => db.sale.count(),
       async inStep(client, run) {
@@ -79,7 +89,10 @@ async function salesIn(connectionString) {
   const pool = new (load('pg').Pool)({ connectionString }).on('error', () => {});
   onTestFinished(() => pool.end());
   await pool.query('CREATE TABLE public.sales (n int PRIMARY KEY)');
-  return { pool, sales: async () => (await pool.query('SELECT n FROM sales ORDER BY n')).rows.map(({ n }) => n) };
+  return {
+    pool,
+    sales: async () => (await pool.query('SELECT n FROM sales ORDER BY n')).rows.map(({ n }) => n),
+  };
 }
 
 describe.skipIf(!hasCluster || !existsSync(join(INSTALLED, 'ready')))(
@@ -88,38 +101,48 @@ describe.skipIf(!hasCluster || !existsSync(join(INSTALLED, 'ready')))(
   () => {
     const servers = useCluster();
 
-    it.each(Object.keys(SENDERS))('send commits and rolls back with a transaction of %s', async (name) => {
-      const cluster = await servers.create({ partitions: 1, leaseMs: 10_000 });
-      const place = clusterPlace(cluster);
-      const handled = [];
-      const clerk = agent('clerk', { offers: [Note] }, (text) => (handled.push(text), text));
-      const app = await place.open(fleet({ name: 'shop', agents: [clerk] }));
-      const { pool, sales } = await salesIn(cluster.store);
-      const { db, transact, book } = SENDERS[name](pool);
-      const text = "is it $1? it's \\? :a";
+    it.each(Object.keys(SENDERS))(
+      'send commits and rolls back with a transaction of %s',
+      async (name) => {
+        const cluster = await servers.create({ partitions: 1, leaseMs: 10_000 });
+        const place = clusterPlace(cluster);
+        const handled = [];
+        const clerk = agent('clerk', { offers: [Note] }, (text) => (handled.push(text), text));
+        const app = await place.open(fleet({ name: 'shop', agents: [clerk] }));
+        const { pool, sales } = await salesIn(cluster.store);
+        const { db, transact, book } = SENDERS[name](pool);
+        const text = "is it $1? it's \\? :a";
 
-      for (const [n, sender] of [app, await place.connect()].entries()) {
-        const sell = (id, finish) =>
-          transact(db, async (transaction) => {
-            await book(transaction, n);
-            expect(await sender.send(Note, text, { id, transaction })).toEqual({ id, queued: true });
-            await finish();
-          });
-        await expect(sell(`lost ${n}`, () => Promise.reject(new Error('declined')))).rejects.toThrow('declined');
-        await sell(`kept ${n}`, () => {});
-        expect(await sender.result(`kept ${n}`)).toBe(text);
-        await expect(sender.send(Note, text, { transaction: db })).rejects.toThrow(
-          'the transaction that Drizzle, Knex or Prisma',
-        );
-      }
-      const elsewhere = SENDERS[name]((await salesIn(await servers.postgres.createDatabase())).pool).db;
-      const stray = transact(elsewhere, (transaction) => app.send(Note, text, { transaction }));
-      await expect(stray).rejects.toThrow('must be in the database of the fleet');
+        for (const [n, sender] of [app, await place.connect()].entries()) {
+          const sell = (id, finish) =>
+            transact(db, async (transaction) => {
+              await book(transaction, n);
+              expect(await sender.send(Note, text, { id, transaction })).toEqual({
+                id,
+                queued: true,
+              });
+              await finish();
+            });
+          await expect(
+            sell(`lost ${n}`, () => Promise.reject(new Error('declined'))),
+          ).rejects.toThrow('declined');
+          await sell(`kept ${n}`, () => {});
+          expect(await sender.result(`kept ${n}`)).toBe(text);
+          await expect(sender.send(Note, text, { transaction: db })).rejects.toThrow(
+            'the transaction that Drizzle, Knex or Prisma',
+          );
+        }
+        const elsewhere = SENDERS[name](
+          (await salesIn(await servers.postgres.createDatabase())).pool,
+        ).db;
+        const stray = transact(elsewhere, (transaction) => app.send(Note, text, { transaction }));
+        await expect(stray).rejects.toThrow('must be in the database of the fleet');
 
-      await app.settled();
-      expect(handled).toEqual([text, text]);
-      expect(await sales()).toEqual([0, 1]);
-    });
+        await app.settled();
+        expect(handled).toEqual([text, text]);
+        expect(await sales()).toEqual([0, 1]);
+      },
+    );
 
     describe.each(Object.keys(LIBRARIES))('ctx.transaction with %s', (name) => {
       async function openShop(run) {
@@ -128,7 +151,10 @@ describe.skipIf(!hasCluster || !existsSync(join(INSTALLED, 'ready')))(
         const seller = agent('seller', { offers: [Sale], maxAttempts: 1 }, (n, ctx) =>
           ctx.transaction(pool, 'book', (client) => run(library, client, n)),
         );
-        return { sales, app: await embeddedPlace().open(fleet({ name: 'shop', agents: [seller] })) };
+        return {
+          sales,
+          app: await embeddedPlace().open(fleet({ name: 'shop', agents: [seller] })),
+        };
       }
 
       it("commits the library's nested transactions only with the step", async () => {
@@ -148,17 +174,21 @@ describe.skipIf(!hasCluster || !existsSync(join(INSTALLED, 'ready')))(
       it('repeats the serialization failures that the library wraps', async () => {
         const bothHaveRead = Promise.withResolvers();
         let reads = 0;
-        const { app, sales } = await openShop(async ({ inStep, serializable, book, count }, client) => {
-          const bookNext = async (db) => {
-            const last = await count(db);
-            if ((reads += 1) === 2) bothHaveRead.resolve();
-            await bothHaveRead.promise;
-            await book(db, last + 1);
-          };
-          if (serializable !== undefined) return inStep(client, (db) => serializable(db, bookNext));
-          await client.query('SET TRANSACTION ISOLATION LEVEL SERIALIZABLE');
-          return inStep(client, bookNext);
-        });
+        const { app, sales } = await openShop(
+          async ({ inStep, serializable, book, count }, client) => {
+            const bookNext = async (db) => {
+              const last = await count(db);
+              if ((reads += 1) === 2) bothHaveRead.resolve();
+              await bothHaveRead.promise;
+              await book(db, last + 1);
+            };
+            if (serializable !== undefined) {
+              return inStep(client, (db) => serializable(db, bookNext));
+            }
+            await client.query('SET TRANSACTION ISOLATION LEVEL SERIALIZABLE');
+            return inStep(client, bookNext);
+          },
+        );
         await Promise.all([app.call(Sale, 1), app.call(Sale, 2)]);
         expect(reads).toBeGreaterThan(2);
         expect(await sales()).toEqual([1, 2]);

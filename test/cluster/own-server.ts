@@ -17,16 +17,29 @@ export async function ownServer() {
     store,
     stop,
     flags: ['--home', home, '--store', store],
-    open: (definition, options) => opened(definition, { home, store, partitions: 1, leaseMs: 4000, ...options }),
+    open: (definition, options) =>
+      opened(definition, { home, store, partitions: 1, leaseMs: 4000, ...options }),
     restart: () => stop().then(() => postgres.run()),
-    /** Copies the server's files, if `isCold` after a clean stop. Returns the function that puts them back. */
+    /**
+     * Copies the server's files, if `isCold` after a clean stop. Returns the function that puts
+     * them back.
+     */
     async snapshot({ isCold = false } = {}) {
       if (isCold) {
         await stop();
         execFileSync('cp', ['-a', postgres.data, `${postgres.data}.saved`]);
         await postgres.run();
       } else {
-        await postgres.program('pg_basebackup', '-d', store, '-D', `${postgres.data}.saved`, '-N', '-c', 'fast');
+        await postgres.program(
+          'pg_basebackup',
+          '-d',
+          store,
+          '-D',
+          `${postgres.data}.saved`,
+          '-N',
+          '-c',
+          'fast',
+        );
       }
       return async () => {
         await postgres.kill();

@@ -1,4 +1,7 @@
-/** Fleets on PostgreSQL as providers offer it: behind a pooler, in a given schema, with few connections and other defaults. */
+/**
+ * Fleets on PostgreSQL as providers offer it: behind a pooler, in a given schema, with few
+ * connections and other defaults.
+ */
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { agent, defineContract, fleet, Type } from '../../src/entry/index.ts';
 import { Database } from '../../src/runtime/postgres/index.ts';
@@ -8,17 +11,25 @@ import { PASSWORD } from '../runtime/postgres/server.ts';
 import { until } from '../support/poll.ts';
 import { hasCluster, useCluster } from './cluster.ts';
 
-const Greet = defineContract('greet', Type.Object({ name: Type.String() }), { result: Type.String() });
+const Greet = defineContract('greet', Type.Object({ name: Type.String() }), {
+  result: Type.String(),
+});
 const hello = fleet({
   name: 'hello',
-  agents: [agent('greeter', { offers: [Greet] }, ({ name }, ctx) => ctx.step('greet', () => `語 – ${name}`))],
+  agents: [
+    agent('greeter', { offers: [Greet] }, ({ name }, ctx) =>
+      ctx.step('greet', () => `語 – ${name}`),
+    ),
+  ],
 });
 const NAMES = Array.from({ length: 24 }, (_, index) => `skein.${index}`);
 const SESSION_STATE = `SELECT name FROM pg_settings WHERE source = 'session' AND name <> 'application_name'
   UNION ALL SELECT name FROM pg_prepared_statements`;
 
 async function expectGreetings(...nodes) {
-  const greetings = await Promise.all(NAMES.map((name, index) => nodes[index % nodes.length].call(Greet, { name })));
+  const greetings = await Promise.all(
+    NAMES.map((name, index) => nodes[index % nodes.length].call(Greet, { name })),
+  );
   expect(greetings).toEqual(NAMES.map((name) => `語 – ${name}`));
 }
 
@@ -29,7 +40,9 @@ async function connect(url, options = {}) {
 }
 
 const setIsolation = async (url, level) =>
-  (await connect(url)).query(`ALTER DATABASE ${url.split('/').at(-1)} SET default_transaction_isolation = '${level}'`);
+  (await connect(url)).query(
+    `ALTER DATABASE ${url.split('/').at(-1)} SET default_transaction_isolation = '${level}'`,
+  );
 
 describe.skipIf(!hasCluster || !hasPgBouncer)('with PgBouncer', () => {
   const servers = useCluster({ ownServers: true });
@@ -43,12 +56,19 @@ describe.skipIf(!hasCluster || !hasPgBouncer)('with PgBouncer', () => {
     async ([mode, level, size]) => {
       const cluster = await servers.create({ leaseMs: 20_000 });
       await setIsolation(cluster.store, level);
-      const pooled = await startPgBouncer(servers.postgres, [`pool_mode = ${mode}`, `default_pool_size = ${size}`]);
+      const pooled = await startPgBouncer(servers.postgres, [
+        `pool_mode = ${mode}`,
+        `default_pool_size = ${size}`,
+      ]);
       const store = `${pooled(cluster.store)}?skein_pool_size=6`;
-      await expectGreetings(...(await Promise.all([1, 2].map(() => cluster.open(hello, { store })))));
+      await expectGreetings(
+        ...(await Promise.all([1, 2].map(() => cluster.open(hello, { store })))),
+      );
 
       const other = await connect(store);
-      expect(await other.query('SHOW transaction_isolation')).toEqual([{ transaction_isolation: 'read committed' }]);
+      expect(await other.query('SHOW transaction_isolation')).toEqual([
+        { transaction_isolation: 'read committed' },
+      ]);
       // Transactions that overlap occupy every server connection.
       const look = [
         '-XAt',
@@ -62,13 +82,17 @@ describe.skipIf(!hasCluster || !hasPgBouncer)('with PgBouncer', () => {
         'END',
         '-q',
       ];
-      const seen = await Promise.all([1, 2, 3].map(() => servers.postgres.program('psql', pooled(cluster.store), ...look)));
+      const seen = await Promise.all(
+        [1, 2, 3].map(() => servers.postgres.program('psql', pooled(cluster.store), ...look)),
+      );
       expect(seen.map(({ stdout }) => stdout)).toEqual(['', '', '']);
     },
   );
 
   it('a wrong password is not mistaken for an outage', async () => {
-    const url = (await startPgBouncer(servers.postgres, []))(servers.postgres.urlOf('postgres')).replace(PASSWORD, 'wrong');
+    const url = (await startPgBouncer(servers.postgres, []))(
+      servers.postgres.urlOf('postgres'),
+    ).replace(PASSWORD, 'wrong');
     await expect(Database.open({ url })).rejects.toMatchObject({
       code: 'failed',
       message: expect.stringMatching(/refused the login/),
@@ -76,12 +100,17 @@ describe.skipIf(!hasCluster || !hasPgBouncer)('with PgBouncer', () => {
   });
 
   it('a dropped connection to the pooler times out, but a slow statement does not', async () => {
-    const url = (await startPgBouncer(servers.postgres, ['pool_mode = transaction']))(servers.postgres.urlOf('postgres'));
+    const url = (await startPgBouncer(servers.postgres, ['pool_mode = transaction']))(
+      servers.postgres.urlOf('postgres'),
+    );
     await expectDroppedToBeFound(url);
   });
 });
 
-/** The query timeout is beyond the test's own, so only the check for dropped connections can end the first statement. */
+/**
+ * The query timeout is beyond the test's own, so only the check for dropped connections can end the
+ * first statement.
+ */
 async function expectDroppedToBeFound(url) {
   const { port } = new URL(url);
   const relay = await relayTo(Number(port));
@@ -110,12 +139,16 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS configured like managed s
     const cluster = await servers.create({ leaseMs: 20_000 });
     const admin = await connect(cluster.store);
     for (const [role, schema] of Object.entries({ red: 'Team-1', blue: 'user' })) {
-      await admin.query(`CREATE ROLE ${role} LOGIN PASSWORD '${PASSWORD}'; CREATE SCHEMA "${schema}" AUTHORIZATION ${role}`);
+      await admin.query(
+        `CREATE ROLE ${role} LOGIN PASSWORD '${PASSWORD}'; CREATE SCHEMA "${schema}" AUTHORIZATION ${role}`,
+      );
       const store = `${cluster.store.replace('//skein:', `//${role}:`)}?skein_schema=${schema}&skein_pool_size=2`;
       await expectGreetings(await cluster.open(hello, { store }));
       const completed = `SELECT count(*)::int FROM "${schema}".messages WHERE state = 'completed'`;
       expect(await admin.query(completed)).toEqual([{ count: NAMES.length }]);
-      expect((await admin.query('SELECT 1 FROM pg_stat_activity WHERE usename = $1', [role])).length).toBeLessThanOrEqual(3);
+      expect(
+        (await admin.query('SELECT 1 FROM pg_stat_activity WHERE usename = $1', [role])).length,
+      ).toBeLessThanOrEqual(3);
       expect((await cluster.link({ store })).fleet.name).toBe('hello');
     }
     expect(await admin.query("SELECT 1 FROM pg_namespace WHERE nspname = 'skein'")).toEqual([]);
@@ -124,9 +157,13 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS configured like managed s
   it('a node waits at a connection limit, and then works with fewer connections than its pool', async () => {
     const cluster = await servers.create({ leaseMs: 20_000 });
     const admin = await connect(cluster.store);
-    await admin.query(`CREATE ROLE few LOGIN PASSWORD '${PASSWORD}' CONNECTION LIMIT 0; CREATE SCHEMA skein AUTHORIZATION few`);
+    await admin.query(
+      `CREATE ROLE few LOGIN PASSWORD '${PASSWORD}' CONNECTION LIMIT 0; CREATE SCHEMA skein AUTHORIZATION few`,
+    );
     const opening = cluster.open(hello, { store: cluster.store.replace('//skein:', '//few:') });
-    await until(() => cluster.events.some(({ detail }) => /waiting up to .* is out of connections/.test(detail)));
+    await until(() =>
+      cluster.events.some(({ detail }) => /waiting up to .* is out of connections/.test(detail)),
+    );
     await admin.query('ALTER ROLE few CONNECTION LIMIT 3');
     await expectGreetings(await opening);
   });
@@ -137,8 +174,12 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS configured like managed s
     for (const name of ['latin1', 'sql_ascii']) {
       await admin.query(`CREATE DATABASE ${name} ENCODING '${name}' TEMPLATE template0`);
     }
-    await expect(cluster.open(hello, { store: servers.postgres.urlOf('latin1') })).rejects.toThrow(/encoding LATIN1.*-E UTF8/);
-    await expectGreetings(await cluster.open(hello, { store: servers.postgres.urlOf('sql_ascii') }));
+    await expect(cluster.open(hello, { store: servers.postgres.urlOf('latin1') })).rejects.toThrow(
+      /encoding LATIN1.*-E UTF8/,
+    );
+    await expectGreetings(
+      await cluster.open(hello, { store: servers.postgres.urlOf('sql_ascii') }),
+    );
   });
 
   it('a dropped connection times out, but a slow statement does not', () =>

@@ -6,7 +6,8 @@ import { hasCluster, useCluster } from './cluster.ts';
 import { on, skein } from './control-fleet.ts';
 
 const Job = defineContract('job', Type.Object({ key: Type.String() }), { orderingKey: 'key' });
-const shop = (handler, options = {}) => fleet({ name: 'shop', agents: [agent('work', { offers: [Job], ...options }, handler)] });
+const shop = (handler, options = {}) =>
+  fleet({ name: 'shop', agents: [agent('work', { offers: [Job], ...options }, handler)] });
 const range = (length) => Array.from({ length }, (_, i) => i);
 
 /** Makes PostgreSQL refuse every record that contains the text. Returns a function that ends it. */
@@ -15,7 +16,9 @@ async function refuse(cluster, text) {
   await database.query(`CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
     IF NEW::text LIKE '%${text}%' THEN RAISE EXCEPTION 'refused by a trigger' USING ERRCODE = 'check_violation'; END IF;
     RETURN NEW; END $$`);
-  await database.query('CREATE TRIGGER refuse BEFORE INSERT OR UPDATE ON skein.record FOR EACH ROW EXECUTE FUNCTION refuse()');
+  await database.query(
+    'CREATE TRIGGER refuse BEFORE INSERT OR UPDATE ON skein.record FOR EACH ROW EXECUTE FUNCTION refuse()',
+  );
   return () => database.query('DROP FUNCTION refuse() CASCADE');
 }
 
@@ -35,7 +38,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a fleet', { timeout: 180
     expect(results.map(({ reason }) => reason?.message)).toEqual(
       range(8).map((n) => (n === 3 ? expect.stringContaining('refused by a trigger') : undefined)),
     );
-    expect(await app.deadLetters()).toMatchObject([{ history: [{ detail: expect.stringContaining('refused by a trigger') }] }]);
+    expect(await app.deadLetters()).toMatchObject([
+      { history: [{ detail: expect.stringContaining('refused by a trigger') }] },
+    ]);
     expect(ran.filter((key) => key === 'k3').length).toBeLessThanOrEqual(5);
   });
 
@@ -49,7 +54,11 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a fleet', { timeout: 180
     const { id } = await app.send(Job, { key: 'a' });
     const allow = await refuse(cluster, '');
     released.resolve('done');
-    await until(async () => (await skein(cluster, ['status', ...on(cluster, 'a')])).stdout.includes('refused by a trigger'));
+    await until(async () =>
+      (await skein(cluster, ['status', ...on(cluster, 'a')])).stdout.includes(
+        'refused by a trigger',
+      ),
+    );
     expect(JSON.stringify(cluster.events)).toContain('refused by a trigger');
     await allow();
     expect(await app.result(id)).toBe('done');
@@ -58,7 +67,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a fleet', { timeout: 180
 
   it('keeps the state of an ordering key that is too long for a PostgreSQL index', async () => {
     const cluster = await servers.create({ partitions: 2, leaseMs: 60_000 });
-    const app = await cluster.open(shop((_, ctx) => (ctx.setState(ctx.state + 1), ctx.state), { state: 0 }));
+    const app = await cluster.open(
+      shop((_, ctx) => (ctx.setState(ctx.state + 1), ctx.state), { state: 0 }),
+    );
     const key = randomBytes(5000).toString('hex');
     expect(await app.call(Job, { key }, key)).toBe(0);
     expect(await app.call(Job, { key })).toBe(1);
@@ -67,7 +78,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a fleet', { timeout: 180
   it('does not overshoot a budget with steps that reserve on two nodes', async () => {
     const cluster = await servers.create({ leaseMs: 60_000 });
     let spent = 0;
-    const handler = (_, ctx) => ctx.step('ask', () => ((spent += 1), ctx.spend({ usd: 1 })), { reserve: { usd: 1 } });
+    const handler = (_, ctx) =>
+      ctx.step('ask', () => ((spent += 1), ctx.spend({ usd: 1 })), { reserve: { usd: 1 } });
     const definition = () => shop(handler, { budget: { usd: 5 }, concurrency: 40 });
     const [app] = await Promise.all([cluster.open(definition()), cluster.open(definition())]);
     await cluster.balanced(2);

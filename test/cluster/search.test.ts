@@ -1,4 +1,5 @@
-// The search and the bulk actions of a cluster, from a server that has only the addresses of PostgreSQL and NATS.
+// The search and the bulk actions of a cluster, from a server that has only the addresses of
+// PostgreSQL and NATS.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -11,33 +12,47 @@ import { order, PATIENT, shop } from '../surfaces/http/search-shop.ts';
 import { hasCluster, useCluster } from './cluster.ts';
 import { on, remote, skein } from './control-fleet.ts';
 
-describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the message search of an encrypted cluster', { timeout: 180_000 }, () => {
-  const servers = useCluster({ ownServers: true });
-  const { world, definition } = shop({ encrypts: true });
-  let settings, database, app, api;
-  beforeAll(async () => {
-    const cluster = await servers.create({ partitions: 3, leaseMs: 30_000, keep: true });
-    const key = join(cluster.directory, 'key');
-    writeFileSync(key, 'ab'.repeat(32), { mode: 0o600 });
-    settings = { store: cluster.store, nats: cluster.nats, security: { keySource: `file:${key}` } };
-    app = await cluster.open(definition, { node: 'a', security: settings.security });
-    ({ database } = await cluster.link());
-    api = await startApi({ cluster: settings });
-  }, 240_000);
-  afterAll(() => api?.close());
+describe.skipIf(!hasCluster)(
+  'with PostgreSQL and NATS, the message search of an encrypted cluster',
+  { timeout: 180_000 },
+  () => {
+    const servers = useCluster({ ownServers: true });
+    const { world, definition } = shop({ encrypts: true });
+    let settings, database, app, api;
+    beforeAll(async () => {
+      const cluster = await servers.create({ partitions: 3, leaseMs: 30_000, keep: true });
+      const key = join(cluster.directory, 'key');
+      writeFileSync(key, 'ab'.repeat(32), { mode: 0o600 });
+      settings = {
+        store: cluster.store,
+        nats: cluster.nats,
+        security: { keySource: `file:${key}` },
+      };
+      app = await cluster.open(definition, { node: 'a', security: settings.security });
+      ({ database } = await cluster.link());
+      api = await startApi({ cluster: settings });
+    }, 240_000);
+    afterAll(() => api?.close());
 
-  const prune = (before) =>
-    withDeployment({ cwd: api.cwd, env: {}, home: api.home, cluster: settings }, { reach: 'fleet', subject: null }, (one) =>
-      one.prune({ host: null, before, dryRun: false }),
-    );
-  const storedIndex = async () => {
-    const orphans =
-      'SELECT * FROM skein.search_term WHERE (host, position) NOT IN (SELECT host, position FROM skein.search_message)';
-    expect(await database.query(orphans)).toEqual([]);
-    return JSON.stringify(await database.query('SELECT * FROM skein.search_message JOIN skein.search_head USING (host)'));
-  };
-  searchCases(() => ({ api, app, world, prune, storedIndex }));
-});
+    const prune = (before) =>
+      withDeployment(
+        { cwd: api.cwd, env: {}, home: api.home, cluster: settings },
+        { reach: 'fleet', subject: null },
+        (one) => one.prune({ host: null, before, dryRun: false }),
+      );
+    const storedIndex = async () => {
+      const orphans =
+        'SELECT * FROM skein.search_term WHERE (host, position) NOT IN (SELECT host, position FROM skein.search_message)';
+      expect(await database.query(orphans)).toEqual([]);
+      return JSON.stringify(
+        await database.query(
+          'SELECT * FROM skein.search_message JOIN skein.search_head USING (host)',
+        ),
+      );
+    };
+    searchCases(() => ({ api, app, world, prune, storedIndex }));
+  },
+);
 
 describe.skipIf(!hasCluster || noChromium)(
   'with PostgreSQL, NATS and Chromium, the message search on three nodes',
@@ -67,18 +82,28 @@ describe.skipIf(!hasCluster || noChromium)(
     it('keeps no data of an erased user in its index', async () => {
       const { database } = await cluster.link();
       const stored = JSON.stringify(await database.query('SELECT * FROM skein.search_message'));
-      expect(['ann@example.com', 'cart-a', 'cart-c'].filter((text) => stored.includes(text))).toEqual(['cart-c']);
+      expect(
+        ['ann@example.com', 'cart-a', 'cart-c'].filter((text) => stored.includes(text)),
+      ).toEqual(['cart-c']);
     });
 
     it('falls back to reading the journal for a read-only database user, and says so', async () => {
       const { database } = await cluster.link();
-      await database.query("CREATE ROLE search_reader LOGIN PASSWORD 'reader' IN ROLE pg_read_all_data");
+      await database.query(
+        "CREATE ROLE search_reader LOGIN PASSWORD 'reader' IN ROLE pg_read_all_data",
+      );
       const id = await order(app, 'cart-r');
-      await skein(cluster, ['messages', id, ...remote(cluster)]); // gives every partition a row to lock
-      const store = Object.assign(new URL(cluster.store), { username: 'search_reader', password: 'reader' }).href;
+      // Gives every partition a row to lock.
+      await skein(cluster, ['messages', id, ...remote(cluster)]);
+      const store = Object.assign(new URL(cluster.store), {
+        username: 'search_reader',
+        password: 'reader',
+      }).href;
       await database.transaction(async (transaction) => {
         // No node can index it first.
-        await transaction.query('SET LOCAL idle_in_transaction_session_timeout = 0; SELECT FROM skein.search_head FOR UPDATE');
+        await transaction.query(
+          'SET LOCAL idle_in_transaction_session_timeout = 0; SELECT FROM skein.search_head FOR UPDATE',
+        );
         await order(app, 'cart-r', 'lose');
         // In this process, the search would queue behind a node's indexer that waits for the lock.
         const { stdout } = await cluster.skein(['messages', id, '--store', store]);
@@ -91,12 +116,19 @@ describe.skipIf(!hasCluster || noChromium)(
       const id = await order(app, 'cart-e', 'wait');
       for (const where of [remote(cluster), on(cluster, 'a')]) {
         await expect
-          .poll(async () => (await skein(cluster, ['messages', 'cart-e', ...where])).json.messages, PATIENT)
+          .poll(
+            async () => (await skein(cluster, ['messages', 'cart-e', ...where])).json.messages,
+            PATIENT,
+          )
           .toMatchObject([{ id }]);
       }
       const all = ['--all', '--yes', ...remote(cluster)];
-      expect((await skein(cluster, ['cancel', '--key', 'cart-e', ...all])).json).toMatchObject({ cancelled: [id] });
-      expect((await skein(cluster, ['dlq', 'retry', '--key', 'cart-c', ...all])).json.retried).toHaveLength(1);
+      expect((await skein(cluster, ['cancel', '--key', 'cart-e', ...all])).json).toMatchObject({
+        cancelled: [id],
+      });
+      expect(
+        (await skein(cluster, ['dlq', 'retry', '--key', 'cart-c', ...all])).json.retried,
+      ).toHaveLength(1);
     });
   },
 );

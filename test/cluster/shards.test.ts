@@ -76,7 +76,10 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, shards', { timeout: 300_
         { name: 'swat' },
       ],
     });
-    const eu = await cluster.open(ops('paris'), { labels: { region: 'eu' }, regionStores: { eu: 'main' } });
+    const eu = await cluster.open(ops('paris'), {
+      labels: { region: 'eu' },
+      regionStores: { eu: 'main' },
+    });
     await cluster.balanced(2);
     expect(await us.call(Fix, { region: 'eu', mode: 'eu', user: 'ada' })).toBe('eu paris paris');
     expect(await us.call(Fix, { region: 'eu', mode: 'fail' })).toMatch(/^standby/);
@@ -98,13 +101,13 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, shards', { timeout: 300_
 
     await skein('halt', 'agent/eu', '--reason', 'drill');
     const { id } = await us.send(Fix, { mode: 'eu' });
-    expect((await until(async () => (await us.describe(id)).status)).paused.eu).toMatch(/^agent\/eu is/);
+    expect((await until(async () => (await us.describe(id)).status)).paused.eu).toMatch(
+      /^agent\/eu is/,
+    );
     expect(await us.call(Fix, { region: 'eu' })).toMatch(/^standby/);
-    expect(JSON.parse(await skein('shards', '--json')).fleetShards.map(({ state }) => state)).toEqual([
-      'halted',
-      'running',
-      'running',
-    ]);
+    expect(
+      JSON.parse(await skein('shards', '--json')).fleetShards.map(({ state }) => state),
+    ).toEqual(['halted', 'running', 'running']);
     await skein('resume', 'halt/1', '--yes');
     expect(await us.result(id)).toBe('eu paris paris');
     const explained = await skein('explain', id);
@@ -115,7 +118,10 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, shards', { timeout: 300_
   });
 
   it('export a single trace for a request that moves between shards', async () => {
-    const [cluster, collector] = [await servers.create({ leaseMs: 60_000, partitions: 2 }), await startCollector()];
+    const [cluster, collector] = [
+      await servers.create({ leaseMs: 60_000, partitions: 2 }),
+      await startCollector(),
+    ];
     const file = cluster.write('fleet.mjs', SOURCE);
     const { Fix } = await import(file);
     const node = await cluster.up(file, {
@@ -126,7 +132,11 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, shards', { timeout: 300_
     const client = await connectFleet({ store: cluster.store, nats: cluster.nats });
 
     const [trace, parent] = ['ab'.repeat(16), 'cd'.repeat(8)];
-    await client.call(Fix, { region: 'eu', mode: 'fail' }, { traceparent: `00-${trace}-${parent}-01` });
+    await client.call(
+      Fix,
+      { region: 'eu', mode: 'fail' },
+      { traceparent: `00-${trace}-${parent}-01` },
+    );
     await node.kill('SIGTERM');
     const spans = collector.spans.filter((span) => span.trace === trace);
     const paths = pathsOf(spans);
@@ -139,8 +149,12 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, shards', { timeout: 300_
         ).toHaveLength(1);
       }
     }
-    expect(spans.filter(({ error }) => error !== null).map(({ name }) => name)).toEqual(Array(3).fill('invoke_agent eu'));
-    expect(spans.reduce((usd, { attributes }) => usd + (attributes['skein.usage.usd'] ?? 0), 0)).toBe(2);
+    expect(spans.filter(({ error }) => error !== null).map(({ name }) => name)).toEqual(
+      Array(3).fill('invoke_agent eu'),
+    );
+    expect(
+      spans.reduce((usd, { attributes }) => usd + (attributes['skein.usage.usd'] ?? 0), 0),
+    ).toBe(2);
   });
 
   it('stay within their instance limits across nodes, and finish draining an instance whose node is killed', async () => {
@@ -151,20 +165,38 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, shards', { timeout: 300_
     const doomed = await cluster.up(file);
     const heir = await cluster.open(ops((line) => void lines.push(line), gate.promise));
     await cluster.balanced(2);
-    const skein = (...args) => cluster.skein(['shards', ...args, '--json', '--store', cluster.store, '--nats', cluster.nats]);
+    const skein = (...args) =>
+      cluster.skein([
+        'shards',
+        ...args,
+        '--json',
+        '--store',
+        cluster.store,
+        '--nats',
+        cluster.nats,
+      ]);
     const instances = async () => JSON.parse((await skein()).stdout).fleetShards[0].instances;
     const logged = (pattern) => [doomed.output, ...lines].join('\n').match(pattern) ?? [];
     const ids = [];
     for (let n = 0; n < 16; n++) ids.push((await heir.send(Fix, { key: `k${n % 8}`, n })).id);
     await until(() => logged(/working/g).length >= 3);
     expect((await skein('spawn', 'fix')).code).not.toBe(0);
-    expect(logged(/(?<=on )fix-\d/g).toSorted((a, b) => a.localeCompare(b))).toEqual(['fix-1', 'fix-2', 'fix-3']);
-    expect(JSON.parse((await skein('retire', 'fix')).stdout)).toMatchObject({ instance: 'fix-3', instances: 2 });
+    expect(logged(/(?<=on )fix-\d/g).toSorted((a, b) => a.localeCompare(b))).toEqual([
+      'fix-1',
+      'fix-2',
+      'fix-3',
+    ]);
+    expect(JSON.parse((await skein('retire', 'fix')).stdout)).toMatchObject({
+      instance: 'fix-3',
+      instances: 2,
+    });
     expect((await instances()).draining).toEqual(['fix-3']);
 
     await doomed.kill('SIGKILL');
     gate.resolve(null);
-    for (const [n, id] of ids.entries()) expect(await heir.result(id)).toEqual(n < 8 ? [n] : [n - 8, n]);
+    for (const [n, id] of ids.entries()) {
+      expect(await heir.result(id)).toEqual(n < 8 ? [n] : [n - 8, n]);
+    }
     expect(logged(/begin \d+/g)).toHaveLength(16);
     expect(logged(/on fix-3$/gm)).toHaveLength(1);
     await until(async () => (await instances()).draining.length === 0);
@@ -178,12 +210,17 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, shards', { timeout: 300_
     const cluster = await servers.create({ partitions: 2 });
     const file = cluster.write('fleet.mjs', SOURCE);
     const { ops, Fix } = await import(file);
-    const doomed = await cluster.up(file, { args: ['--label', 'region=eu', '--region-store', 'eu=main'] });
+    const doomed = await cluster.up(file, {
+      args: ['--label', 'region=eu', '--region-store', 'eu=main'],
+    });
     const client = await connectFleet({ store: cluster.store, nats: cluster.nats });
     const { id } = await client.send(Fix, { mode: 'hang' });
     await until(() => doomed.output.includes('hanging'));
     await doomed.kill('SIGKILL');
-    const heir = await cluster.open(ops('heir'), { labels: { region: 'eu' }, regionStores: { eu: 'main' } });
+    const heir = await cluster.open(ops('heir'), {
+      labels: { region: 'eu' },
+      regionStores: { eu: 'main' },
+    });
     expect(await heir.result(id)).toBe('eu doomed heir');
     expect((await heir.status()).budget.used.usd).toBeGreaterThanOrEqual(1);
   });

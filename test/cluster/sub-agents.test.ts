@@ -23,7 +23,10 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, sub-agents', { timeout: 
       return 'refunded';
     };
     const billing = billingAgent(TEAMS[0], url, execute, { toolSteps: { refund: false } });
-    const shop = fleet({ name: 'shop', agents: [TEAMS[0].supervisor(url, { billing: [billing] }), billing] });
+    const shop = fleet({
+      name: 'shop',
+      agents: [TEAMS[0].supervisor(url, { billing: [billing] }), billing],
+    });
     const cluster = await servers.create();
     const [app] = await Promise.all([cluster.open(shop), cluster.open(shop)]);
     await cluster.balanced(2);
@@ -33,7 +36,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, sub-agents', { timeout: 
     for (const user of USERS) {
       const chat = await page(user);
       await chat.sendMessage({ text: `refund ${user}` });
-      expect(chat.lastMessage.parts.flatMap(({ text }) => text ?? [])).toEqual([`I will check ${user} now.`]);
+      expect(chat.lastMessage.parts.flatMap(({ text }) => text ?? [])).toEqual([
+        `I will check ${user} now.`,
+      ]);
       await request(user, '/main/approvals', { id: pendingApprovalId(chat), approved: true });
       await expect.poll(() => done, POLLING).toContain(`booked ${user}`);
       await request(user, '/main/stop', {});
@@ -47,7 +52,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, sub-agents', { timeout: 
     expect(done.filter((step) => step.startsWith('paid'))).toHaveLength(USERS.length);
     for (const user of USERS) {
       const [, answer] = await history(user);
-      expect(answer.parts.find(({ type }) => type === 'tool-refund')).toMatchObject({ output: 'refunded' });
+      expect(answer.parts.find(({ type }) => type === 'tool-refund')).toMatchObject({
+        output: 'refunded',
+      });
     }
   });
 

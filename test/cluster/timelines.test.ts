@@ -1,4 +1,5 @@
-// Waits, waterfalls, conversations and time series over HTTP: the same tests on a state directory and on PostgreSQL.
+// Waits, waterfalls, conversations and time series over HTTP: the same tests on a state directory
+// and on PostgreSQL.
 import { execFile } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { promisify } from 'node:util';
@@ -16,7 +17,11 @@ const POLLING = { interval: 100 };
 const [HOUR, DAY] = [3_600_000, 86_400_000];
 const DATE = Date.UTC(2999, 0, 1);
 const LATER = { maxAttempts: 3, backoff: { initialMs: 20 * DAY, maxMs: 20 * DAY } };
-const Job = Type.Object({ key: Type.String(), who: Type.String(), text: Type.Optional(Type.String()) });
+const Job = Type.Object({
+  key: Type.String(),
+  who: Type.String(),
+  text: Type.Optional(Type.String()),
+});
 const fail = () => Promise.reject(new TypeError('the courier is down'));
 
 function waitingFleet() {
@@ -24,8 +29,16 @@ function waitingFleet() {
   const gate = Promise.withResolvers();
   const model = { url: '' };
   const define = (name, options, handler?) => {
-    contracts[name] = defineContract(`jobs.intent.${name}.v1`, Job, { orderingKey: 'key', user: 'who', result: Type.Null() });
-    return agent(name, { offers: [contracts[name]], ...options }, async (data, ctx) => (await handler?.(ctx, data), null));
+    contracts[name] = defineContract(`jobs.intent.${name}.v1`, Job, {
+      orderingKey: 'key',
+      user: 'who',
+      result: Type.Null(),
+    });
+    return agent(
+      name,
+      { offers: [contracts[name]], ...options },
+      async (data, ctx) => (await handler?.(ctx, data), null),
+    );
   };
   const hold = (ctx) => ctx.step('hold', () => gate.promise, { timeoutMs: HOUR });
   const spend = (ctx) => ctx.step('spend', () => ctx.spend({ usd: 1 }));
@@ -57,10 +70,13 @@ function waitingFleet() {
       for (const sdk of SDKS) await sdk.ask(ctx, model.url, {}, 'Hello', { recordPrompts: false });
     }),
     ...SDKS.map((sdk, i) =>
-      define(`ask${i}`, {}, (ctx, { text }) => sdk.ask(ctx, model.url, { refund: { execute: () => ({ paid: 5 }) } }, text)),
+      define(`ask${i}`, {}, (ctx, { text }) =>
+        sdk.ask(ctx, model.url, { refund: { execute: () => ({ paid: 5 }) } }, text),
+      ),
     ),
   ];
-  const policy = '@approval("a person decides") forbid (principal, action == Action::"jobs.intent.approval.v1", resource);';
+  const policy =
+    '@approval("a person decides") forbid (principal, action == Action::"jobs.intent.approval.v1", resource);';
   return { contracts, gate, model, definition: fleet({ name: 'jobs', agents, policy }) };
 }
 
@@ -89,25 +105,36 @@ function timelineTests(open) {
   it('show until when a message sleeps, awaits a signal, retries, is delayed or is debounced', async () => {
     await waits(await send('sleep'), { kind: 'sleep', until: inAbout(3 * DAY) });
     await waits(await send('signal'), { kind: 'signal', name: 'go', until: inAbout(DAY) });
-    await waits(await send('retry'), { kind: 'retry', until: expect.any(Number), reason: containing('1 failed attempt') });
+    await waits(await send('retry'), {
+      kind: 'retry',
+      until: expect.any(Number),
+      reason: containing('1 failed attempt'),
+    });
     await waits(await send('step'), { kind: 'retry', name: 'book', until: expect.any(Number) });
     await waits(await send('plain', {}, { delayMs: DAY }), { kind: 'delay', until: inAbout(DAY) });
     await waits(await send('debounce'), { kind: 'debounce', until: inAbout(DAY) });
   });
 
   it('name the call, approval or earlier message that blocks a message, also in skein explain', async () => {
-    await waits(await send('approval'), { kind: 'approval', reason: containing('a person decides') });
+    await waits(await send('approval'), {
+      kind: 'approval',
+      reason: containing('a person decides'),
+    });
     const first = await send('call', { key: 'same' });
     const {
       waits: [call, sleep],
     } = await shows(first, { waits: [{ kind: 'call' }, { kind: 'sleep', until: DATE }] });
     expect(call.behind).toEqual([sleep.message]);
-    expect((await timeline(first)).items.filter(({ kind }) => kind === 'sleep')).toMatchObject([{ until: DATE }]);
+    expect((await timeline(first)).items.filter(({ kind }) => kind === 'sleep')).toMatchObject([
+      { until: DATE },
+    ]);
     const second = await send('call', { key: 'same' });
     await waits(second, { kind: 'key', behind: [first] });
     const lastLine = async (id) => JSON.parse((await explain(id)).stdout).steps.at(-1).what;
     expect(await lastLine(first)).toContain('Sleeps, until 2999-01-01T00:00:00.000Z');
-    expect(await lastLine(second)).toContain(`behind 1 earlier message with the same key: ${first}`);
+    expect(await lastLine(second)).toContain(
+      `behind 1 earlier message with the same key: ${first}`,
+    );
   });
 
   it.each(['slot', 'user-slot'])(
@@ -125,7 +152,11 @@ function timelineTests(open) {
   it('name the rate limit, budget or breaker that holds a message back', async () => {
     for (const [name, state, wait] of [
       ['rate', 'completed', { kind: 'rate-limit', until: inAbout(DAY) }],
-      ['user-rate', 'completed', { kind: 'rate-limit', until: inAbout(DAY), reason: containing('each user') }],
+      [
+        'user-rate',
+        'completed',
+        { kind: 'rate-limit', until: inAbout(DAY), reason: containing('each user') },
+      ],
       ['user-budget', 'completed', { kind: 'budget', reason: containing('each user, $1') }],
       ['breaker', 'failed', { kind: 'breaker', reason: containing('the courier is down') }],
     ]) {
@@ -150,11 +181,23 @@ function timelineTests(open) {
       cost: { usd: 0.25, tokens: 7 },
     });
     const { items } = await timeline(correlation); // partitions are not read in one snapshot
-    const pathOf = (event) => (event === undefined ? [] : [...pathOf(items.find(({ id }) => id === event.parent)), event.kind]);
+    const pathOf = (event) =>
+      event === undefined
+        ? []
+        : [...pathOf(items.find(({ id }) => id === event.parent)), event.kind];
     const [charge, book] = items.filter(({ kind }) => kind === 'step');
     expect(charge.cost).toEqual({ usd: 0.25, tokens: 7 });
-    expect(book).toMatchObject({ parent: charge.parent, error: { name: 'TypeError', stack: containing('timelines.test.ts') } });
-    expect(pathOf(items.find((one) => one.agent === 'plain'))).toEqual(['message', 'attempt', 'call', 'message', 'attempt']);
+    expect(book).toMatchObject({
+      parent: charge.parent,
+      error: { name: 'TypeError', stack: containing('timelines.test.ts') },
+    });
+    expect(pathOf(items.find((one) => one.agent === 'plain'))).toEqual([
+      'message',
+      'attempt',
+      'call',
+      'message',
+      'attempt',
+    ]);
 
     for (let i = 0; i < 5; i++) await shows(await send('order'), { state: 'completed' });
     for (const range of ['1h', '30d']) {
@@ -169,64 +212,83 @@ function timelineTests(open) {
     expect((await api.get('/fleets/jobs/series?range=1y')).status).toBe(400);
   });
 
-  it.each(SDKS)('show a call of $name as a conversation while it streams, until its user is erased', async (sdk) => {
-    const { promise: hold, resolve } = Promise.withResolvers();
-    model.url = (await modelServer((body) => ({ ...shop(body), hold }))).url;
-    const id = await send(`ask${SDKS.indexOf(sdk)}`, { text: 'Please refund A-1', who: sdk.name });
-    const steps = await eventually(async () => {
-      const found = (await timeline(id)).items.filter(({ kind }) => kind === 'step');
-      expect(found).toMatchObject([
-        { model: 'small' },
-        { input: { json: { order: 'A-1' } } },
-        { model: 'small', status: 'running' },
-      ]);
-      return found;
-    }, POLLING);
-    const read = () =>
-      api.get(`/fleets/jobs/messages/${id}/conversation?event=${encodeURIComponent(steps[2].id)}`, { as: 'viewer' });
-    const cost = { tokens: 120, outputTokens: 20, usd: 0.0006 };
-    const textMessage = (role, text) => ({ role, parts: [{ type: 'text', text }] });
-    const before = [
-      textMessage('system', 'Be brief.'),
-      textMessage('user', 'Please refund A-1'),
-      { role: 'assistant', parts: [{ type: 'tool-call', name: 'refund', value: { order: 'A-1' } }], cost },
-      { role: 'tool', parts: [{ type: 'tool-result', name: 'refund', value: { paid: 5 } }] },
-    ];
-    await eventually(
-      async () =>
-        expect((await read()).body).toMatchObject({
-          streaming: true,
-          messages: [...before, textMessage('assistant', 'The tool ')],
-        }),
-      POLLING,
-    );
-    resolve();
-    await shows(id, { state: 'completed', cost: { tokens: 240 } });
-    const answer = { ...textMessage('assistant', 'The tool said: {"paid":5}'), cost };
-    expect((await read()).body).toEqual({
-      model: 'small',
-      streaming: false,
-      earlier: 0,
-      messages: [...before, answer],
-      notes: [],
-    });
-    await app.forgetUser(sdk.name);
-    expect((await read()).status).toBe(404);
-  });
+  it.each(SDKS)(
+    'show a call of $name as a conversation while it streams, until its user is erased',
+    async (sdk) => {
+      const { promise: hold, resolve } = Promise.withResolvers();
+      model.url = (await modelServer((body) => ({ ...shop(body), hold }))).url;
+      const id = await send(`ask${SDKS.indexOf(sdk)}`, {
+        text: 'Please refund A-1',
+        who: sdk.name,
+      });
+      const steps = await eventually(async () => {
+        const found = (await timeline(id)).items.filter(({ kind }) => kind === 'step');
+        expect(found).toMatchObject([
+          { model: 'small' },
+          { input: { json: { order: 'A-1' } } },
+          { model: 'small', status: 'running' },
+        ]);
+        return found;
+      }, POLLING);
+      const read = () =>
+        api.get(
+          `/fleets/jobs/messages/${id}/conversation?event=${encodeURIComponent(steps[2].id)}`,
+          { as: 'viewer' },
+        );
+      const cost = { tokens: 120, outputTokens: 20, usd: 0.0006 };
+      const textMessage = (role, text) => ({ role, parts: [{ type: 'text', text }] });
+      const before = [
+        textMessage('system', 'Be brief.'),
+        textMessage('user', 'Please refund A-1'),
+        {
+          role: 'assistant',
+          parts: [{ type: 'tool-call', name: 'refund', value: { order: 'A-1' } }],
+          cost,
+        },
+        { role: 'tool', parts: [{ type: 'tool-result', name: 'refund', value: { paid: 5 } }] },
+      ];
+      await eventually(
+        async () =>
+          expect((await read()).body).toMatchObject({
+            streaming: true,
+            messages: [...before, textMessage('assistant', 'The tool ')],
+          }),
+        POLLING,
+      );
+      resolve();
+      await shows(id, { state: 'completed', cost: { tokens: 240 } });
+      const answer = { ...textMessage('assistant', 'The tool said: {"paid":5}'), cost };
+      expect((await read()).body).toEqual({
+        model: 'small',
+        streaming: false,
+        earlier: 0,
+        messages: [...before, answer],
+        notes: [],
+      });
+      await app.forgetUser(sdk.name);
+      expect((await read()).status).toBe(404);
+    },
+  );
 
   it("show a model's answers but not its prompts with recordPrompts: false", async () => {
     model.url = (await modelServer()).url;
     const id = await send('private');
     const calls = (await shows(id, { state: 'completed' })).items.filter((one) => one.model);
     const read = async (call) =>
-      (await api.get(`/fleets/jobs/messages/${id}/conversation?event=${encodeURIComponent(call.id)}`)).body;
+      (
+        await api.get(
+          `/fleets/jobs/messages/${id}/conversation?event=${encodeURIComponent(call.id)}`,
+        )
+      ).body;
     const expected = { messages: [{ role: 'assistant' }], notes: ['The prompt is not recorded.'] };
     expect(await Promise.all(calls.map(read))).toMatchObject([expected, expected]);
   });
 
   it('name a halt or a stopped fleet as the reason why a message waits', async () => {
     gate.resolve();
-    expect((await api.post('/halts', { scope: 'agent/plain', reason: 'maintenance' })).status).toBeLessThan(300);
+    expect(
+      (await api.post('/halts', { scope: 'agent/plain', reason: 'maintenance' })).status,
+    ).toBeLessThan(300);
     const id = await send('plain');
     await waits(id, { kind: 'halt', reason: containing('maintenance') });
     await app.close();
@@ -243,7 +305,9 @@ describe('the timelines of an embedded fleet', { timeout: 120_000 }, () => {
   timelineTests(async (definition) => {
     const api = await startApi({ fleets: [definition] });
     const explain = (id) =>
-      promisify(execFile)(process.execPath, [...SKEIN, 'explain', id], { cwd: api.cwd }).catch((error) => error);
+      promisify(execFile)(process.execPath, [...SKEIN, 'explain', id], { cwd: api.cwd }).catch(
+        (error) => error,
+      );
     return { api, app: api.fleets[0], explain, address: { home: api.home } };
   });
 });
@@ -264,13 +328,17 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, timelines', { timeout: 1
 
   it('record no prompt that could quote an encrypted field', async () => {
     const { url } = await modelServer(() => ({ text: 'Done.' }));
-    const Pay = defineContract('pay', Type.Object({ card: Type.String() }), { encrypted: ['card'] });
+    const Pay = defineContract('pay', Type.Object({ card: Type.String() }), {
+      encrypted: ['card'],
+    });
     const pay = agent('pay', { inputs: [Pay] }, async ({ card }, ctx) => {
       ctx.setStatus({ card });
       await SDKS[0].ask(ctx, url, {}, `Charge ${card}`);
     });
     const cluster = await servers.create({ partitions: 1, leaseMs: 60_000 });
-    const security = { keySource: `file:${cluster.write('key', randomBytes(32).toString('base64'))}` };
+    const security = {
+      keySource: `file:${cluster.write('key', randomBytes(32).toString('base64'))}`,
+    };
     const app = await cluster.open(fleet({ name: 'desk', agents: [pay] }), { security });
     const api = await startApi({ cluster: { store: cluster.store, security } });
     onTestFinished(() => api.close());
@@ -279,8 +347,12 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, timelines', { timeout: 1
     const { body } = await api.get(timelinePath(id));
     const event = encodeURIComponent(body.items.find(({ model }) => model).id);
     expect(body.status).toEqual({ card: '[encrypted]' });
-    expect((await api.get(`/fleets/desk/messages/${id}/value?event=${event}&field=input`)).status).toBe(404);
-    expect((await api.get(`/fleets/desk/messages/${id}/conversation?event=${event}`)).body).toMatchObject({
+    expect(
+      (await api.get(`/fleets/desk/messages/${id}/value?event=${event}&field=input`)).status,
+    ).toBe(404);
+    expect(
+      (await api.get(`/fleets/desk/messages/${id}/conversation?event=${event}`)).body,
+    ).toMatchObject({
       messages: [{ role: 'assistant', parts: [{ text: 'Done.' }] }],
       notes: [expect.stringContaining('encrypted fields')],
     });

@@ -7,7 +7,10 @@ import { hasCluster, useCluster } from './cluster.ts';
 
 const SDKS = join(import.meta.dirname, '../features/fleet/llm/sdks.ts');
 
-/** Each SDK calls a tool that is a step and one that is none. They print their keys and never return. */
+/**
+ * Each SDK calls a tool that is a step and one that is none. They print their keys and never
+ * return.
+ */
 const source = (sdks, url) => `import { currentStep } from 'skein/ai-sdk';
   import { agent, defineContract, fleet, Type } from 'skein/fleet';
   import { SDKS } from ${JSON.stringify(sdks)};
@@ -18,24 +21,30 @@ const source = (sdks, url) => `import { currentStep } from 'skein/ai-sdk';
   });
   export default fleet({ name: 'shop', agents: [desk] });`;
 
-describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a tool call keeps its idempotency key', { timeout: 400_000 }, () => {
-  const servers = useCluster();
+describe.skipIf(!hasCluster)(
+  'with PostgreSQL and NATS, a tool call keeps its idempotency key',
+  { timeout: 400_000 },
+  () => {
+    const servers = useCluster();
 
-  async function keysUntilKilled(node) {
-    const keys = () => new Set(node.output.match(/PAY<.*?>/g));
-    await until(() => keys().size >= 4);
-    await node.kill('SIGKILL');
-    return keys();
-  }
+    async function keysUntilKilled(node) {
+      const keys = () => new Set(node.output.match(/PAY<.*?>/g));
+      await until(() => keys().size >= 4);
+      await node.kill('SIGKILL');
+      return keys();
+    }
 
-  it('after a crash', async () => {
-    const cluster = await servers.create({ partitions: 1, leaseMs: 10_000 });
-    const { url } = await modelServer(() => ({ calls: ['refund', 'credit'].map((name) => [name, { order: 'A' }]) }));
-    const up = () => cluster.up(cluster.write('fleet.ts', source(SDKS, url)));
-    const node = await up();
-    await cluster.skein(['send', 'ask', '"refund A"', '--home', node.home]);
-    const keys = await keysUntilKilled(node);
-    expect([...keys].join()).not.toContain('call_');
-    expect(await keysUntilKilled(await up())).toEqual(keys);
-  });
-});
+    it('after a crash', async () => {
+      const cluster = await servers.create({ partitions: 1, leaseMs: 10_000 });
+      const { url } = await modelServer(() => ({
+        calls: ['refund', 'credit'].map((name) => [name, { order: 'A' }]),
+      }));
+      const up = () => cluster.up(cluster.write('fleet.ts', source(SDKS, url)));
+      const node = await up();
+      await cluster.skein(['send', 'ask', '"refund A"', '--home', node.home]);
+      const keys = await keysUntilKilled(node);
+      expect([...keys].join()).not.toContain('call_');
+      expect(await keysUntilKilled(await up())).toEqual(keys);
+    });
+  },
+);

@@ -30,15 +30,28 @@ function newProject() {
   return project;
 }
 
-/** Opens a fleet whose `seen` lists what its handler has received. `where` is a state directory or a cluster. */
-async function read(source, where = newProject().homeOf('a'), { handle, onEvent = () => {}, ...options } = {}) {
+/**
+ * Opens a fleet whose `seen` lists what its handler has received. `where` is a state directory or a
+ * cluster.
+ */
+async function read(
+  source,
+  where = newProject().homeOf('a'),
+  { handle, onEvent = () => {}, ...options } = {},
+) {
   const seen = [];
   const see = agent('see', { inputs: [Item], ...options }, async ({ n }, ctx) => {
     await handle?.(n, ctx);
     seen.push(n);
   });
-  const definition = fleet({ name: 'audit', agents: [see], sources: [{ contract: Item, ...source }] });
-  const running = await (typeof where === 'string' ? definition.open({ home: where, onEvent }) : where.open(definition));
+  const definition = fleet({
+    name: 'audit',
+    agents: [see],
+    sources: [{ contract: Item, ...source }],
+  });
+  const running = await (typeof where === 'string'
+    ? definition.open({ home: where, onEvent })
+    : where.open(definition));
   onTestFinished(() => running.close());
   /** Waits for these numbers, and returns all that were received. */
   const receives = async (...numbers) => {
@@ -49,7 +62,9 @@ async function read(source, where = newProject().homeOf('a'), { handle, onEvent 
   return { running, seen, receives };
 }
 
-/** A node refuses a clock that differs from its database's, so a cluster's keys are deleted instead. */
+/**
+ * A node refuses a clock that differs from its database's, so a cluster's keys are deleted instead.
+ */
 async function expireKeys(where) {
   if (typeof where === 'string') {
     const { now } = Date;
@@ -57,12 +72,17 @@ async function expireKeys(where) {
     return onTestFinished(() => later.mockRestore());
   }
   const database = await Database.open({ url: where.store });
-  const deleted = await database.query(`DELETE FROM skein.record WHERE "table" = 'seen' RETURNING 1`);
+  const deleted = await database.query(
+    `DELETE FROM skein.record WHERE "table" = 'seen' RETURNING 1`,
+  );
   await database.close();
   expect(deleted.length).toBeGreaterThan(10);
 }
 
-/** Applies to the Kafka connections that are opened until the test ends. The client's default is 30 s. */
+/**
+ * Applies to the Kafka connections that are opened until the test ends. The client's default is 30
+ * s.
+ */
 async function shortenRequestTimeout(ms) {
   const { defaultOptions } = await import('@platformatic/kafka');
   const { requestTimeout } = defaultOptions;
@@ -99,10 +119,16 @@ function sharedCases(newTopic, servers) {
     'duplicates no record of an unfinished batch after its idempotency keys have expired, %s',
     async (mode) => {
       const [topic, gate] = [await newTopic(), Promise.withResolvers()];
-      const where = mode === 'embedded' ? newProject().homeOf('a') : await servers.create({ partitions: 2, leaseMs: 30_000 });
+      const where =
+        mode === 'embedded'
+          ? newProject().homeOf('a')
+          : await servers.create({ partitions: 2, leaseMs: 30_000 });
       await topic.publish(json(range(250)));
       // The full queue stops the batch before its position is stored.
-      const first = await read(topic.source, where, { waitingMax: 64, handle: (n) => n >= 10 && gate.promise });
+      const first = await read(topic.source, where, {
+        waitingMax: 64,
+        handle: (n) => n >= 10 && gate.promise,
+      });
       await until(async () => first.seen.length > 0 && (await first.running.status()).pressed);
       await first.running.drain({ timeoutMs: 500 });
       await expireKeys(where);
@@ -165,7 +191,9 @@ function sharedCases(newTopic, servers) {
       await topic.publish(json([2]));
       const { running, receives } = await read(source, home);
       expect(await receives(2)).toEqual([2]);
-      expect(await letters(running)).toEqual([expect.stringMatching(/has a gap: it has no position, and starts at the latest/)]);
+      expect(await letters(running)).toEqual([
+        expect.stringMatching(/has a gap: it has no position, and starts at the latest/),
+      ]);
     },
     LONG,
   );
@@ -183,7 +211,9 @@ function sharedCases(newTopic, servers) {
       await topic.publish(json([3]));
       const { running, receives } = await read(topic.source);
       await receives(3);
-      expect(await letters(running)).toEqual([expect.stringMatching(/has a gap: .*restored.* are missing/)]);
+      expect(await letters(running)).toEqual([
+        expect.stringMatching(/has a gap: .*restored.* are missing/),
+      ]);
     },
     LONG,
   );
@@ -217,11 +247,15 @@ function sharedCases(newTopic, servers) {
       const { running, receives } = await read(topic.source);
       await receives(1, 2);
       await topic.remove();
-      await until(async () => /has failed.*(?:unknown topic|no stream)/i.test(await problems(running)));
+      await until(async () =>
+        /has failed.*(?:unknown topic|no stream)/i.test(await problems(running)),
+      );
       await topic.create();
       await topic.publish(json([3, 4, 5]));
       expect(await receives(5)).toEqual([1, 2, 3, 4, 5]);
-      expect(await letters(running)).toEqual([expect.stringContaining('was deleted and created again')]);
+      expect(await letters(running)).toEqual([
+        expect.stringContaining('was deleted and created again'),
+      ]);
     },
     LONG,
   );
@@ -234,10 +268,17 @@ function sharedCases(newTopic, servers) {
       await topic.publish(['{"n":1800000000000000101}', '{"n":1}']);
       const first = await read(topic.source, home);
       expect(await first.receives(1)).toEqual([1]);
-      expect(await letters(first.running)).toEqual([expect.stringContaining('1800000000000000101 would be rounded')]);
-      await until(async () => /^skein_source_skipped_records_total\{.*\} 1$/m.test(await first.running.metrics()));
+      expect(await letters(first.running)).toEqual([
+        expect.stringContaining('1800000000000000101 would be rounded'),
+      ]);
+      await until(async () =>
+        /^skein_source_skipped_records_total\{.*\} 1$/m.test(await first.running.metrics()),
+      );
       await first.running.drain();
-      const second = await read({ ...topic.source, decode: ({ value }) => ({ n: Number(text(value).slice(-4, -1)) }) }, home);
+      const second = await read(
+        { ...topic.source, decode: ({ value }) => ({ n: Number(text(value).slice(-4, -1)) }) },
+        home,
+      );
       await second.running.retry((await second.running.deadLetters())[0].key);
       expect(await second.receives(101)).toEqual([101]);
     },
@@ -257,7 +298,11 @@ function sharedCases(newTopic, servers) {
         records.push(record);
         if (record.value === null) return { n: -1 };
         if (record.value[0] === 0xfd) throw new Error('unknown schema');
-        return record.value[0] === 0xff ? { n: record.value[1] } : record.value[0] === 0xfe ? undefined : record.json();
+        return record.value[0] === 0xff
+          ? { n: record.value[1] }
+          : record.value[0] === 0xfe
+            ? undefined
+            : record.json();
       };
       const { running, receives } = await read({ ...topic.source, decode });
       await until(async () => (await problems(running)).includes('the registry is down'));
@@ -287,7 +332,12 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a topic source', () => {
     const [name, { streams, consumers }] = [`s${(names += 1)}`, client.streams];
     const consumer = () => consumers.info(name, 'reader').catch(() => null);
     const addConsumer = (more) =>
-      consumers.add(name, { durable_name: 'reader', filter_subject: name, ack_policy: 'explicit', ...more });
+      consumers.add(name, {
+        durable_name: 'reader',
+        filter_subject: name,
+        ack_policy: 'explicit',
+        ...more,
+      });
     const topic = {
       source: { nats: server.url, subject: name, name: 'reader' },
       key: null,
@@ -324,11 +374,23 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a topic source', () => {
         await topic.publish(json([1, 2, 3]));
         const { config, created } = await client.streams.streams.info(topic.source.subject);
         const log = `${config.name} ${created}`;
-        const cursor = { name: `skein-source-${sha256Hex(`reader ${log}`).slice(0, 24)}`, how: 'set' };
-        const earlier = await fleet({ name: 'audit', agents: [agent('see', { inputs: [Item] }, () => {})] }).open({ home });
+        const cursor = {
+          name: `skein-source-${sha256Hex(`reader ${log}`).slice(0, 24)}`,
+          how: 'set',
+        };
+        const earlier = await fleet({
+          name: 'audit',
+          agents: [agent('see', { inputs: [Item] }, () => {})],
+        }).open({ home });
         await earlier.host.say(MoveCursor, { ...cursor, after: 2 });
-        const positions = stored === 'no position' ? [] : [{ partition: 0, log, epoch: 0, next: 2, time: 0, isShared: true }];
-        await earlier.host.say(SavePositions, { source: sha256Hex('reader nats').slice(0, 16), positions });
+        const positions =
+          stored === 'no position'
+            ? []
+            : [{ partition: 0, log, epoch: 0, next: 2, time: 0, isShared: true }];
+        await earlier.host.say(SavePositions, {
+          source: sha256Hex('reader nats').slice(0, 16),
+          positions,
+        });
         await earlier.close();
 
         const first = await read(topic.source, home);
@@ -346,7 +408,11 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a topic source', () => {
       async () => {
         const topic = await newStream();
         await topic.publish(json([-1]));
-        const { config } = await topic.addConsumer({ deliver_policy: 'new', max_ack_pending: 5, max_batch: 3 });
+        const { config } = await topic.addConsumer({
+          deliver_policy: 'new',
+          max_ack_pending: 5,
+          max_batch: 3,
+        });
         await topic.publish(json(range(20)));
         expect(await (await read(topic.source)).receives(19)).toEqual(range(20));
         expect((await topic.consumer()).config).toEqual(config);
@@ -360,7 +426,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a topic source', () => {
         const topic = await newStream();
         await topic.addConsumer({ headers_only: true });
         const { running } = await read(topic.source);
-        expect(await until(() => problems(running))).toContain('the consumer reader delivers only headers');
+        expect(await until(() => problems(running))).toContain(
+          'the consumer reader delivers only headers',
+        );
       },
       LONG,
     );
@@ -368,7 +436,11 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a topic source', () => {
     it(
       "still reads the stream's last record after another client has acknowledged it on the same consumer",
       async () => {
-        const [topic, entered, gate] = [await newStream(), Promise.withResolvers(), Promise.withResolvers()];
+        const [topic, entered, gate] = [
+          await newStream(),
+          Promise.withResolvers(),
+          Promise.withResolvers(),
+        ];
         await topic.publish(json([1]));
         const decode = async (record) => {
           entered.resolve();
@@ -378,7 +450,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a topic source', () => {
         const { receives } = await read({ ...topic.source, decode });
         await entered.promise;
         await topic.publish(json([2]));
-        await (await (await client.records.consumers.get(topic.source.subject, 'reader')).next()).ackAck();
+        await (
+          await (await client.records.consumers.get(topic.source.subject, 'reader')).next()
+        ).ackAck();
         gate.resolve();
         expect(await receives(2)).toEqual([1, 2]);
       },
@@ -393,7 +467,12 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a topic source', () => {
         await topic.publish(json([1, 2]));
         await (await client.records.consumers.get(topic.source.subject, 'reader')).next();
         const { running, seen } = await read(topic.source);
-        await until(async () => Number(/^skein_connector_stalled_seconds\{.*\} (\d+)$/m.exec(await running.metrics())?.[1]) >= 3);
+        await until(
+          async () =>
+            Number(
+              /^skein_connector_stalled_seconds\{.*\} (\d+)$/m.exec(await running.metrics())?.[1],
+            ) >= 3,
+        );
         expect(seen).toEqual([1]);
       },
       LONG,
@@ -412,7 +491,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a topic source', () => {
         expect(await letters(running)).toEqual([]);
         if (retention === 'workqueue') return;
         await running.drain();
-        expect(await (await read(topic.source)).receives(3)).toEqual([1, 2, 3]); // as after a restore
+        // As after a restore.
+        expect(await (await read(topic.source)).receives(3)).toEqual([1, 2, 3]);
       },
       LONG,
     );
@@ -426,13 +506,27 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a topic source', () => {
       'leaves its records at the broker while a budget %s, %s, and then loses none',
       async (how, mode) => {
         const topic = await newStream();
-        const where = mode === 'embedded' ? newProject().homeOf('a') : await servers.create({ partitions: 2, leaseMs: 30_000 });
+        const where =
+          mode === 'embedded'
+            ? newProject().homeOf('a')
+            : await servers.create({ partitions: 2, leaseMs: 30_000 });
         await topic.publish(json(range(600)));
         const handle = (_, ctx) =>
-          how === 'is exhausted' ? ctx.spend({ usd: 1 }) : ctx.step('pay', () => ctx.spend({ usd: 1 }), { reserve: { usd: 1 } });
-        const first = await read(topic.source, where, { waitingMax: 64, budget: { usd: 1.5 }, handle });
+          how === 'is exhausted'
+            ? ctx.spend({ usd: 1 })
+            : ctx.step('pay', () => ctx.spend({ usd: 1 }), { reserve: { usd: 1 } });
+        const first = await read(topic.source, where, {
+          waitingMax: 64,
+          budget: { usd: 1.5 },
+          handle,
+        });
         await until(
-          async () => Number(/^skein_connector_stalled_seconds\{.*\} (\d+)$/m.exec(await first.running.metrics())?.[1]) >= 3,
+          async () =>
+            Number(
+              /^skein_connector_stalled_seconds\{.*\} (\d+)$/m.exec(
+                await first.running.metrics(),
+              )?.[1],
+            ) >= 3,
         );
         expect((await first.running.status()).open).toBeLessThan(300);
         await first.running.drain();
@@ -449,7 +543,10 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a topic source', () => {
       "skips the records from before their user's erasure, %s",
       async (mode) => {
         const [topic, seen] = [await newStream(), []];
-        const where = mode === 'embedded' ? newProject() : await servers.create({ partitions: 2, leaseMs: 30_000 });
+        const where =
+          mode === 'embedded'
+            ? newProject()
+            : await servers.create({ partitions: 2, leaseMs: 30_000 });
         const contract = defineContract('note', Item.schema, { user: 'id' });
         const agents = [agent('see', { inputs: [contract] }, ({ n }) => void seen.push(n))];
         const open = async (sources) => {
@@ -466,7 +563,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a topic source', () => {
         await first.drain();
         await topic.publish(['{"n":3,"id":"u1"}']);
         const running = await open([{ ...topic.source, contract }]);
-        await until(async () => /^skein_source_skipped_records_total\{.*\} 1$/m.test(await running.metrics()));
+        await until(async () =>
+          /^skein_source_skipped_records_total\{.*\} 1$/m.test(await running.metrics()),
+        );
         await until(() => seen.includes(3));
         await running.settled();
         expect(sorted(seen)).toEqual([2, 3]);
@@ -496,21 +595,35 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a topic source', () => {
       async (mode) => {
         const [topic, gate, seen] = [await newStream(), Promise.withResolvers(), []];
         const contract = defineContract('note', Item.schema, { user: 'id' });
-        const see = agent('see', { inputs: [contract], order: 'all', waitingMax: 8 }, async ({ n }) => {
-          await gate.promise;
-          seen.push(n);
+        const see = agent(
+          'see',
+          { inputs: [contract], order: 'all', waitingMax: 8 },
+          async ({ n }) => {
+            await gate.promise;
+            seen.push(n);
+          },
+        );
+        await topic.publish(
+          range(41).map((n) => JSON.stringify({ n, id: n === 39 ? 'u1' : 'u2' })),
+        );
+        const definition = fleet({
+          name: 'audit',
+          agents: [see],
+          sources: [{ ...topic.source, contract }],
         });
-        await topic.publish(range(41).map((n) => JSON.stringify({ n, id: n === 39 ? 'u1' : 'u2' })));
-        const definition = fleet({ name: 'audit', agents: [see], sources: [{ ...topic.source, contract }] });
         const running = await (mode === 'embedded'
           ? definition.open({ home: newProject().homeOf('a'), onEvent: () => {} })
-          : (await servers.create({ partitions: 2, leaseMs: 30_000 })).open(definition, { node: 'a' }));
+          : (await servers.create({ partitions: 2, leaseMs: 30_000 })).open(definition, {
+              node: 'a',
+            }));
         onTestFinished(() => running.close());
         await until(async () => (await running.status()).pressed);
         await running.forgetUser('u1');
         gate.resolve(null);
         await until(
-          async () => seen.includes(40) && /^skein_source_skipped_records_total\{.*\} 1$/m.test(await running.metrics()),
+          async () =>
+            seen.includes(40) &&
+            /^skein_source_skipped_records_total\{.*\} 1$/m.test(await running.metrics()),
         );
         expect(await letters(running)).toEqual([]);
         expect(seen).toEqual([...range(39), 40]);
@@ -526,7 +639,10 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a topic source', () => {
         const first = await read(topic.source, home);
         await until(async () => (await letters(first.running)).length > 0);
         await first.running.close();
-        const { running, receives } = await read({ ...topic.source, decode: (record) => record.json().after }, home);
+        const { running, receives } = await read(
+          { ...topic.source, decode: (record) => record.json().after },
+          home,
+        );
         await running.retry((await running.deadLetters())[0].key);
         expect(await receives(1)).toEqual([1]);
         expect(await letters(running)).toEqual([]);
@@ -541,7 +657,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a topic source', () => {
         await topic.publish(['{"n":1,"id":"a"}', '{"n":2,"id":"a"}', '{"n":3,"id":"b"}']);
         const { running, receives } = await read({ ...topic.source, idempotencyField: 'id' });
         expect(await receives(3)).toEqual([1, 3]);
-        await expect.poll(() => letters(running)).toEqual([expect.stringContaining('the same id, but different data')]);
+        await expect
+          .poll(() => letters(running))
+          .toEqual([expect.stringContaining('the same id, but different data')]);
       },
       LONG,
     );
@@ -558,11 +676,19 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a topic source', () => {
           '{"n":4}',
           '{"n":5}',
         ]);
-        expect(await (await read({ ...topic.source, idempotencyField: 'id' })).receives(5)).toEqual([1, 2, 3, 4, 5]);
-        expect(await (await read({ ...topic.source, name: 'other' })).receives(5)).toEqual([1, 1, 2, 3, 4, 5]);
-        await expect(read({ ...topic.source, idempotencyField: 'ID' })).rejects.toThrow('which has no "ID"');
+        expect(await (await read({ ...topic.source, idempotencyField: 'id' })).receives(5)).toEqual(
+          [1, 2, 3, 4, 5],
+        );
+        expect(await (await read({ ...topic.source, name: 'other' })).receives(5)).toEqual([
+          1, 1, 2, 3, 4, 5,
+        ]);
+        await expect(read({ ...topic.source, idempotencyField: 'ID' })).rejects.toThrow(
+          'which has no "ID"',
+        );
         const contract = defineContract('secret', Item.schema, { encrypted: ['id'] });
-        await expect(read({ ...topic.source, contract, idempotencyField: 'id' })).rejects.toThrow('the encrypted field "id"');
+        await expect(read({ ...topic.source, contract, idempotencyField: 'id' })).rejects.toThrow(
+          'the encrypted field "id"',
+        );
       },
       LONG,
     );
@@ -573,8 +699,14 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a topic source', () => {
     beforeAll(async () => {
       broker = await startKafka();
       const { Admin } = await import('@platformatic/kafka');
-      admin = new Admin({ clientId: 'test', bootstrapBrokers: broker.brokers, retries: 100, retryDelay: 200 });
-      await admin.listConsumerGroupOffsets({ groups: ['any'] }); // makes the broker create its offsets topic
+      admin = new Admin({
+        clientId: 'test',
+        bootstrapBrokers: broker.brokers,
+        retries: 100,
+        retryDelay: 200,
+      });
+      // Makes the broker create its offsets topic.
+      await admin.listConsumerGroupOffsets({ groups: ['any'] });
     }, 300_000);
     afterAll(async () => {
       await admin?.close();
@@ -596,7 +728,10 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a topic source', () => {
           ),
         tombstone: () =>
           broker.produceTo(name, 0, [
-            { key: Buffer.from('gone'), headers: new Map([[Buffer.from('KV-Operation'), Buffer.from('DEL')]]) },
+            {
+              key: Buffer.from('gone'),
+              headers: new Map([[Buffer.from('KV-Operation'), Buffer.from('DEL')]]),
+            },
           ]),
         async acknowledged() {
           const [{ topics }] = await admin.listConsumerGroupOffsets({ groups: [name] });
@@ -636,7 +771,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a topic source', () => {
         await topic.readAsOlderRelease(5);
         const { running, receives } = await read(topic.source);
         expect(await receives(1)).toEqual([1]);
-        expect(await letters(running)).toEqual([expect.stringContaining('truncated below offset 5')]);
+        expect(await letters(running)).toEqual([
+          expect.stringContaining('truncated below offset 5'),
+        ]);
       },
       LONG,
     );
@@ -647,11 +784,14 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a topic source', () => {
       async () => {
         const second = await broker.addBroker('spread');
         const source = { kafka: { brokers: broker.brokers }, topic: 'spread' };
-        const publish = (n, partition) => broker.produceTo('spread', partition, [{ value: Buffer.from(json([n])[0]) }]);
+        const publish = (n, partition) =>
+          broker.produceTo('spread', partition, [{ value: Buffer.from(json([n])[0]) }]);
         await publish(1, 0);
         await shortenRequestTimeout(5000); // the source reports a frozen leader after four timeouts
         const events = [];
-        const { running, receives } = await read(source, undefined, { onEvent: ({ detail }) => events.push(detail) });
+        const { running, receives } = await read(source, undefined, {
+          onEvent: ({ detail }) => events.push(detail),
+        });
         await receives(1);
         const expectProgress = async (cause, numbers) => {
           await until(async () => cause.test(await problems(running)));
@@ -691,7 +831,9 @@ it(
     const project = newProject();
     const [home, backup] = [project.homeOf('a'), project.homeOf('backup')];
     const Order = defineContract('order', Item.schema);
-    const work = agent('work', { inputs: [Order], outputs: [Item] }, (data, ctx) => ctx.emit(Item, data));
+    const work = agent('work', { inputs: [Order], outputs: [Item] }, (data, ctx) =>
+      ctx.emit(Item, data),
+    );
     const shop = await fleet({ name: 'shop', agents: [work], outputs: [Item] }).open({ home });
     onTestFinished(() => shop.close());
     const handle = async (n) => {

@@ -10,8 +10,12 @@ import { until } from '../support/poll.ts';
 import { hasCluster, TestCluster, useCluster } from './cluster.ts';
 import { hasOpenssl } from './security/certificates.ts';
 
-const [Order, Done] = ['order', 'done'].map((name) => defineContract(name, Type.Object({ n: Type.Integer() })));
-const work = agent('work', { inputs: [Order], outputs: [Done] }, (data, ctx) => ctx.emit(Done, data));
+const [Order, Done] = ['order', 'done'].map((name) =>
+  defineContract(name, Type.Object({ n: Type.Integer() })),
+);
+const work = agent('work', { inputs: [Order], outputs: [Done] }, (data, ctx) =>
+  ctx.emit(Done, data),
+);
 const collector = (seen, source) =>
   fleet({
     name: 'audit',
@@ -21,7 +25,8 @@ const collector = (seen, source) =>
 const sorted = (numbers) => numbers.toSorted((a, b) => a - b);
 
 const problems = async (running) => (await running.readiness()).reasons.join();
-const gaps = async (running) => (await running.deadLetters()).map((one) => /has a gap: ([^"\\]*)/.exec(JSON.stringify(one))[1]);
+const gaps = async (running) =>
+  (await running.deadLetters()).map((one) => /has a gap: ([^"\\]*)/.exec(JSON.stringify(one))[1]);
 
 function newProject() {
   const project = new TestCluster({});
@@ -41,8 +46,15 @@ async function newStream(config) {
     for (const n of numbers) await client.records.publish(subject, JSON.stringify({ n }));
   };
   const consumer = () => consumers.info('in', 'reader').catch(() => ({}));
-  const drained = () => until(() => consumer().then((one) => one.num_pending + one.num_ack_pending === 0));
-  return { source: { nats: server.url, subject: 'in', name: 'reader' }, streams, publish, consumer, drained };
+  const drained = () =>
+    until(() => consumer().then((one) => one.num_pending + one.num_ack_pending === 0));
+  return {
+    source: { nats: server.url, subject: 'in', name: 'reader' },
+    streams,
+    publish,
+    consumer,
+    drained,
+  };
 }
 
 async function embed(definition, home) {
@@ -60,12 +72,17 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, topics', () => {
       const server = await NatsServer.start();
       onTestFinished(() => server.stop());
       const cluster = await servers.create({ partitions: 2, leaseMs: 30_000 });
-      const open = (one) => (mode === 'embedded' ? embed(one, cluster.homeOf('a')) : cluster.open(one));
+      const open = (one) =>
+        mode === 'embedded' ? embed(one, cluster.homeOf('a')) : cluster.open(one);
       const [nats, seen] = [server.url, []];
       const client = await NatsClient.open(nats);
       onTestFinished(() => client.close());
-      for (const name of ['in', 'out']) await client.streams.streams.add({ name, subjects: [name] });
-      for (const text of ['{"n":1}', '{', '{"n":"x"}', '{"n":2}']) await client.records.publish('in', text);
+      for (const name of ['in', 'out']) {
+        await client.streams.streams.add({ name, subjects: [name] });
+      }
+      for (const text of ['{"n":1}', '{', '{"n":"x"}', '{"n":2}']) {
+        await client.records.publish('in', text);
+      }
       // A process took the first record and crashed.
       await client.streams.consumers.add('in', {
         durable_name: 'shop',
@@ -89,13 +106,17 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, topics', () => {
       const consumer = () => client.streams.consumers.info('in', 'shop');
       await until(async () => (await consumer()).num_ack_pending === 0);
 
-      const isDown = async () => (await shop.readiness()).reasons.join().includes('the source nats:in has failed');
+      const isDown = async () =>
+        (await shop.readiness()).reasons.join().includes('the source nats:in has failed');
       await server.kill();
       await until(isDown);
       await server.run();
       await until(async () => client.isUp && !(await isDown()));
       await client.records.publish('in', '{"n":3}');
-      await until(async () => seen.includes(3) && (await client.streams.streams.info('out')).state.messages === 3);
+      await until(
+        async () =>
+          seen.includes(3) && (await client.streams.streams.info('out')).state.messages === 3,
+      );
       expect(sorted(seen)).toEqual([1, 2, 3]);
 
       await shop.settled();
@@ -111,16 +132,43 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, topics', () => {
 
   const SHARED = { subjects: ['in', 'other'] };
   it.each([
-    ['a limit', { max_msgs: 1 }, () => {}, [1, 4], /^2 of the sequences 2 to 4 were deleted before they were read$/],
-    ['a purge, in a cluster', {}, (streams) => streams.purge('in'), [1], /^3 of the sequences 2 to 4 /],
-    ['a purge of a shared stream', SHARED, (streams) => streams.purge('in', { keep: 1 }), [1, 4], /^2 of .*other subjects$/],
-    ['a deletion in a shared stream', SHARED, (streams) => streams.deleteMessage('in', 4), [1, 2, 4], /^1 of /],
+    [
+      'a limit',
+      { max_msgs: 1 },
+      () => {},
+      [1, 4],
+      /^2 of the sequences 2 to 4 were deleted before they were read$/,
+    ],
+    [
+      'a purge, in a cluster',
+      {},
+      (streams) => streams.purge('in'),
+      [1],
+      /^3 of the sequences 2 to 4 /,
+    ],
+    [
+      'a purge of a shared stream',
+      SHARED,
+      (streams) => streams.purge('in', { keep: 1 }),
+      [1, 4],
+      /^2 of .*other subjects$/,
+    ],
+    [
+      'a deletion in a shared stream',
+      SHARED,
+      (streams) => streams.deleteMessage('in', 4),
+      [1, 2, 4],
+      /^1 of /,
+    ],
   ])(
     'report the gap that JetStream leaves by %s',
     async (how, config, remove, left, gap) => {
       const [{ source, streams, publish, drained }, seen] = [await newStream(config), []];
-      const cluster = how.includes('cluster') ? await servers.create({ partitions: 2, leaseMs: 30_000 }) : newProject();
-      const open = (one) => (how.includes('cluster') ? cluster.open(one) : embed(one, cluster.homeOf('a')));
+      const cluster = how.includes('cluster')
+        ? await servers.create({ partitions: 2, leaseMs: 30_000 })
+        : newProject();
+      const open = (one) =>
+        how.includes('cluster') ? cluster.open(one) : embed(one, cluster.homeOf('a'));
       if (config === SHARED) await publish([0], 'other');
       await publish([1]);
       const first = await open(collector(seen, source));
@@ -142,16 +190,25 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, topics', () => {
   );
 
   it('leave records at the broker while a queue is full', async () => {
-    const [{ source, publish, consumer, drained }, seen, gate] = [await newStream(), [], Promise.withResolvers()];
+    const [{ source, publish, consumer, drained }, seen, gate] = [
+      await newStream(),
+      [],
+      Promise.withResolvers(),
+    ];
     const numbers = Array.from({ length: 400 }, (_, n) => n);
     await publish(numbers);
-    const slow = agent('slow', { inputs: [Done], waitingMax: 64 }, ({ n }) => gate.promise.then(() => void seen.push(n)));
+    const slow = agent('slow', { inputs: [Done], waitingMax: 64 }, ({ n }) =>
+      gate.promise.then(() => void seen.push(n)),
+    );
     const audit = await embed(
       fleet({ name: 'audit', agents: [slow], sources: [{ contract: Done, ...source }] }),
       newProject().homeOf('a'),
     );
     await until(async () => (await audit.status()).pressed);
-    const [{ open }, { num_pending: unread, ack_floor: floor }] = [await audit.status(), await consumer()];
+    const [{ open }, { num_pending: unread, ack_floor: floor }] = [
+      await audit.status(),
+      await consumer(),
+    ];
     gate.resolve();
     expect(open).toBeLessThanOrEqual(64);
     expect(floor.stream_seq).toBeLessThanOrEqual(open);
@@ -166,7 +223,10 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, topics', () => {
     async (scope) => {
       const [{ source, streams, publish, consumer }, project] = [await newStream(), newProject()];
       await streams.add({ name: 'out', subjects: ['out'] });
-      const [home, plain] = [project.homeOf('a'), { name: 'shop', agents: [work], outputs: [Done] }];
+      const [home, plain] = [
+        project.homeOf('a'),
+        { name: 'shop', agents: [work], outputs: [Done] },
+      ];
       const first = await embed(fleet(plain), home);
       await first.send(Order, { n: 1 });
       await first.settled();
@@ -174,15 +234,21 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, topics', () => {
       await first.close();
       await publish([2]);
       const sinks = [{ contract: Done, nats: source.nats, subject: 'out' }];
-      const shop = await embed(fleet({ ...plain, sources: [{ contract: Order, ...source }], sinks }), home);
+      const shop = await embed(
+        fleet({ ...plain, sources: [{ contract: Order, ...source }], sinks }),
+        home,
+      );
       const published = async () => (await streams.info('out')).state.messages;
       await until(async () => (await consumer()).num_pending === 0);
-      await project.skein(['status', '--home', home]); // time in which both would have moved their record
+      // Time in which both would have moved their record.
+      await project.skein(['status', '--home', home]);
       expect(await published()).toBe(0);
       expect((await shop.status()).open).toBe(0);
       expect((await consumer()).num_ack_pending).toBe(1);
       expect(await problems(shop)).toContain('is HALTED');
-      expect(await project.skein(['resume', 'halt/1', '--reason', 'test', '--yes', '--home', home])).toMatchObject({ code: 0 });
+      expect(
+        await project.skein(['resume', 'halt/1', '--reason', 'test', '--yes', '--home', home]),
+      ).toMatchObject({ code: 0 });
       await until(async () => (await published()) === 2);
     },
     180_000,
@@ -201,9 +267,12 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, topics', () => {
       await first.drain();
       const Wider = defineContract('done', Type.Object({ n: Type.Number() }));
       const see = agent('see', { inputs: [Wider] }, ({ n }) => void seen.push(n));
-      const next = await cluster.open(fleet({ name: 'audit', agents: [see], sources: [{ contract: Wider, ...source }] }));
+      const next = await cluster.open(
+        fleet({ name: 'audit', agents: [see], sources: [{ contract: Wider, ...source }] }),
+      );
       await next.retry((await next.deadLetters())[0].key);
-      const isDown = async () => (await next.readiness()).reasons.join().includes('kafka:in has failed');
+      const isDown = async () =>
+        (await next.readiness()).reasons.join().includes('kafka:in has failed');
       await broker.restart(() => until(isDown));
       await until(async () => !(await isDown()));
       await broker.produce('in', ['{"n":2}']);
@@ -215,7 +284,10 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, topics', () => {
 
 it('a source reports the gap in the outputs of another fleet, and continues', async () => {
   const [home, seen] = [newProject().homeOf('a'), []];
-  const shop = await embed(fleet({ name: 'shop', agents: [work], outputs: [Done], keepOutputs: 2 }), home);
+  const shop = await embed(
+    fleet({ name: 'shop', agents: [work], outputs: [Done], keepOutputs: 2 }),
+    home,
+  );
   await shop.subscribe({ name: 'reader', follow: false }, () => {});
   for (const n of [1, 2, 3, 4, 5]) await shop.call(Order, { n });
   const audit = await embed(collector(seen, { fleet: 'shop', name: 'reader' }), home);
@@ -238,7 +310,9 @@ it('a fleet whose client is not installed does not open, and names the package',
         .open({ home: process.argv[2] }).then((shop) => shop.close(), (error) => console.log(error.code, error.message));`,
   );
   const { stdout } = spawnSync(process.execPath, [file, project.homeOf('a')], { encoding: 'utf8' });
-  expect(stdout).toMatch(/^unavailable .*npm install @platformatic\/kafka.*\nunavailable .*npm install @nats-io\//);
+  expect(stdout).toMatch(
+    /^unavailable .*npm install @platformatic\/kafka.*\nunavailable .*npm install @nats-io\//,
+  );
 }, 180_000);
 
 describe.skipIf(!hasKafka)('with Kafka', () => {
@@ -250,13 +324,27 @@ describe.skipIf(!hasKafka)('with Kafka', () => {
     await broker.createTopic('short');
     const [home, seen] = [newProject().homeOf('a'), []];
     const { Admin, Producer } = await import('@platformatic/kafka');
-    const options = { clientId: 'test', bootstrapBrokers: broker.brokers, retries: 200, retryDelay: 100 };
-    const [admin, producer] = [new Admin(options), new Producer({ ...options, idempotent: true, transactionalId: 'test' })];
+    const options = {
+      clientId: 'test',
+      bootstrapBrokers: broker.brokers,
+      retries: 200,
+      retryDelay: 100,
+    };
+    const [admin, producer] = [
+      new Admin(options),
+      new Producer({ ...options, idempotent: true, transactionalId: 'test' }),
+    ];
     onTestFinished(() => Promise.all([admin.close(), producer.close()]));
     const transaction = await producer.beginTransaction();
-    await transaction.send({ messages: [{ topic: 'short', partition: 0, value: Buffer.from('{"n":1}') }] });
+    await transaction.send({
+      messages: [{ topic: 'short', partition: 0, value: Buffer.from('{"n":1}') }],
+    });
     await transaction.commit();
-    const audit = collector(seen, { kafka: { brokers: broker.brokers }, topic: 'short', name: 'reader' });
+    const audit = collector(seen, {
+      kafka: { brokers: broker.brokers },
+      topic: 'short',
+      name: 'reader',
+    });
     const first = await embed(audit, home);
     await until(() => seen.length === 1);
     await until(async () => {
@@ -269,7 +357,9 @@ describe.skipIf(!hasKafka)('with Kafka', () => {
     const next = await embed(audit, home);
     await until(() => seen.length === 2);
     await next.settled();
-    expect(await gaps(next)).toEqual(['partition 0, offsets 2 to 3 were deleted before they were read']);
+    expect(await gaps(next)).toEqual([
+      'partition 0, offsets 2 to 3 were deleted before they were read',
+    ]);
     expect(seen).toEqual([1, 4]);
   }, 180_000);
 
@@ -283,15 +373,25 @@ describe.skipIf(!hasKafka)('with Kafka', () => {
         topic: 'secure',
         kafka: { ...broker.secure, sasl: { mechanism, username: 'shop', password }, ...more },
       });
-      const sinks = [topic('PLAIN', 's3cret'), topic('PLAIN', 'mistyped'), topic('PLAIN', 's3cret', { tls: {} })];
+      const sinks = [
+        topic('PLAIN', 's3cret'),
+        topic('PLAIN', 'mistyped'),
+        topic('PLAIN', 's3cret', { tls: {} }),
+      ];
       const shop = await embed(
-        fleet({ name: 'shop', agents: [work], sinks: sinks.map((one, i) => ({ ...one, name: `s${i}` })) }),
+        fleet({
+          name: 'shop',
+          agents: [work],
+          sinks: sinks.map((one, i) => ({ ...one, name: `s${i}` })),
+        }),
         home,
       );
       await embed(collector(seen, topic('SCRAM-SHA-512', 's3cret')), home);
       await shop.send(Order, { n: 1 });
       await expect.poll(() => seen, { timeout: 60_000 }).toEqual([1]);
-      await expect.poll(() => problems(shop), { timeout: 60_000 }).toMatch(/authentication failed.*certificate/i);
+      await expect
+        .poll(() => problems(shop), { timeout: 60_000 })
+        .toMatch(/authentication failed.*certificate/i);
       expect(await problems(shop)).not.toMatch(/s3cret|mistyped/);
     },
     180_000,
@@ -300,9 +400,14 @@ describe.skipIf(!hasKafka)('with Kafka', () => {
   if (SOAK) {
     it('a source waits for its topic, and reports what is deleted while its queue is full', async () => {
       const [seen, gate] = [[], Promise.withResolvers()];
-      const slow = agent('slow', { inputs: [Done] }, ({ n }) => gate.promise.then(() => void seen.push(n)));
+      const slow = agent('slow', { inputs: [Done] }, ({ n }) =>
+        gate.promise.then(() => void seen.push(n)),
+      );
       const sources = [{ contract: Done, kafka: { brokers: broker.brokers }, topic: 'long' }];
-      const audit = await embed(fleet({ name: 'audit', agents: [slow], sources }), newProject().homeOf('a'));
+      const audit = await embed(
+        fleet({ name: 'audit', agents: [slow], sources }),
+        newProject().homeOf('a'),
+      );
       expect(await until(() => problems(audit))).toMatch(/unknown topic/i);
       await broker.createTopic('long');
       for (let from = 0; from < 12_000; from += 600) {
@@ -314,7 +419,9 @@ describe.skipIf(!hasKafka)('with Kafka', () => {
       await until(async () => (await audit.status()).pressed);
       await broker.deleteRecords('long', 4000n);
       gate.resolve();
-      const [, first] = /offsets (\d+) to 3999/.exec(await until(async () => (await gaps(audit))[0]));
+      const [, first] = /offsets (\d+) to 3999/.exec(
+        await until(async () => (await gaps(audit))[0]),
+      );
       await until(() => seen.length >= 8000 + Number(first));
       await audit.settled();
       expect(seen.length).toEqual(8000 + Number(first));
@@ -326,7 +433,12 @@ describe.skipIf(!hasKafka)('with Kafka', () => {
   it('a source and a sink neither lose nor duplicate records when their process is killed', async () => {
     const project = newProject();
     for (const topic of ['in', 'out']) await broker.createTopic(topic);
-    const [kafka, home, kills, each] = [{ brokers: broker.brokers }, project.homeOf('a'), SOAK ? 20 : 2, 150];
+    const [kafka, home, kills, each] = [
+      { brokers: broker.brokers },
+      project.homeOf('a'),
+      SOAK ? 20 : 2,
+      150,
+    ];
     const file = project.write(
       'shop.js',
       `import { agent, defineContract, fleet, Type } from 'skein/fleet';
@@ -371,6 +483,8 @@ describe.skipIf(!hasKafka)('with Kafka', () => {
     expect((await shop.status()).outputs.last).toBe(seen.length);
     expect(await shop.deadLetters()).toHaveLength(1);
     await broker.stop();
-    await until(async () => (await shop.readiness()).reasons.join().includes('the source kafka:in has failed'));
+    await until(async () =>
+      (await shop.readiness()).reasons.join().includes('the source kafka:in has failed'),
+    );
   }, 300_000);
 });

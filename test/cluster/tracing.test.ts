@@ -12,7 +12,10 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a trace', { timeout: 180
   const servers = useCluster();
 
   it('follows a message across nodes and into another fleet', async () => {
-    const [cluster, collector] = await Promise.all([servers.create({ leaseMs: 60_000, partitions: 3 }), startCollector()]);
+    const [cluster, collector] = await Promise.all([
+      servers.create({ leaseMs: 60_000, partitions: 3 }),
+      startCollector(),
+    ]);
     const shop = cluster.write(
       'shop.ts',
       `${HEAD}
@@ -26,12 +29,21 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a trace', { timeout: 180
     );
     const env = { OTEL_EXPORTER_OTLP_ENDPOINT: collector.url, OTEL_BSP_SCHEDULE_DELAY: '50' };
     await Promise.all([
-      ...['a', 'b'].map((node) => cluster.up(shop, { node, args: ['--label', `zone=${node}`], env })),
+      ...['a', 'b'].map((node) =>
+        cluster.up(shop, { node, args: ['--label', `zone=${node}`], env }),
+      ),
       cluster.up(bank, { node: 'c', env }),
     ]);
-    const client = await connectFleet({ name: 'shop', store: cluster.store, nats: cluster.nats, home: cluster.homeOf('client') });
+    const client = await connectFleet({
+      name: 'shop',
+      store: cluster.store,
+      nats: cluster.nats,
+      home: cluster.homeOf('client'),
+    });
     const context = { traceparent: `00-${TRACE}-${PARENT}-01`, tracestate: 'a=1' };
-    expect(await client.call(defineContract('t.intent.job.v1', Type.Object({})), {}, context)).toBe(7);
+    expect(await client.call(defineContract('t.intent.job.v1', Type.Object({})), {}, context)).toBe(
+      7,
+    );
 
     const chain = [
       PARENT,
@@ -44,8 +56,12 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a trace', { timeout: 180
     ];
     await until(() => pathsOf(collector.spans).includes(chain.join(' > ')));
     const nodeOf = (agent) =>
-      collector.spans.find(({ name }) => name === `invoke_agent ${agent}`).resource['service.instance.id'];
+      collector.spans.find(({ name }) => name === `invoke_agent ${agent}`).resource[
+        'service.instance.id'
+      ];
     expect(['front', 'back', 'teller'].map(nodeOf)).toEqual(['a', 'b', 'c']);
-    expect(new Set(collector.spans.map(({ trace, state }) => [trace, state].join(' ')))).toEqual(new Set([`${TRACE} a=1`]));
+    expect(new Set(collector.spans.map(({ trace, state }) => [trace, state].join(' ')))).toEqual(
+      new Set([`${TRACE} a=1`]),
+    );
   });
 });

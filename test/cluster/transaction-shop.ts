@@ -11,7 +11,10 @@ export const WAYS = ['directly', 'through PgBouncer'];
 export const numbers = (length) => Array.from({ length }, (_, n) => n + 1);
 export const book = (client, n) => client.query('INSERT INTO sales VALUES ($1)', [n]);
 
-/** `run` is the function of the transaction. The pool's connections are those that have the name `shop`. */
+/**
+ * `run` is the function of the transaction. The pool's connections are those that have the name
+ * `shop`.
+ */
 export async function openShopOn(
   server,
   run,
@@ -27,14 +30,18 @@ export async function openShopOn(
   };
   const admin = await connect();
   await admin.query('CREATE TABLE sales (n int); CREATE TABLE stock AS SELECT 1000 AS count');
-  for (const setting of settings) await admin.query(`ALTER DATABASE ${admin.database} SET ${String(setting)}`);
+  for (const setting of settings) {
+    await admin.query(`ALTER DATABASE ${admin.database} SET ${String(setting)}`);
+  }
 
   const pooler = ['pool_mode = transaction', `default_pool_size = ${POOL_SIZE}`];
   const url = way === 'through PgBouncer' ? (await startPgBouncer(server, pooler))(direct) : direct;
-  const pool = new pg.Pool({ connectionString: url, max: POOL_SIZE, application_name: 'shop', ...poolOptions }).on(
-    'error',
-    () => {},
-  );
+  const pool = new pg.Pool({
+    connectionString: url,
+    max: POOL_SIZE,
+    application_name: 'shop',
+    ...poolOptions,
+  }).on('error', () => {});
   onTestFinished(() => pool.end());
   const seller = agent('seller', { offers: [Sale], ...agentOptions }, (n, ctx) =>
     ctx.transaction(pool, 'book', (client, step) => run(client, n, step), stepOptions),
@@ -49,5 +56,15 @@ export async function openShopOn(
       )
     ).length;
   const waiting = () => backends("wait_event_type = 'Lock'");
-  return { app, pool, url, connect, admin, values, backends, waiting, sales: () => values('SELECT n FROM sales ORDER BY n') };
+  return {
+    app,
+    pool,
+    url,
+    connect,
+    admin,
+    values,
+    backends,
+    waiting,
+    sales: () => values('SELECT n FROM sales ORDER BY n'),
+  };
 }

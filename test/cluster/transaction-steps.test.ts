@@ -10,20 +10,30 @@ describe.skipIf(!hasPostgres)('with PostgreSQL, ctx.transaction', { timeout: 60_
 
   const serializable = ["default_transaction_isolation = 'serializable'"];
 
-  it.for(WAYS)('repeats serialization failures within one attempt, even if they are caught, %s', async (way, { skip }) => {
-    let calls = 0;
-    const take = async (client, n, { attempt }) => {
-      calls += 1;
-      await book(client, n);
-      await client.query('UPDATE stock SET count = count - 1').catch(() => {});
-      return attempt;
-    };
-    const shop = await openShop(take, { way, skip, settings: serializable, agentOptions: { maxAttempts: 1 } });
-    expect(new Set(await Promise.all(numbers(100).map((n) => shop.app.call(Sale, n))))).toEqual(new Set([1]));
-    expect(calls).toBeGreaterThan(100);
-    expect(await shop.values('SELECT count FROM stock')).toEqual([900]);
-    expect(await shop.sales()).toEqual(numbers(100));
-  });
+  it.for(WAYS)(
+    'repeats serialization failures within one attempt, even if they are caught, %s',
+    async (way, { skip }) => {
+      let calls = 0;
+      const take = async (client, n, { attempt }) => {
+        calls += 1;
+        await book(client, n);
+        await client.query('UPDATE stock SET count = count - 1').catch(() => {});
+        return attempt;
+      };
+      const shop = await openShop(take, {
+        way,
+        skip,
+        settings: serializable,
+        agentOptions: { maxAttempts: 1 },
+      });
+      expect(new Set(await Promise.all(numbers(100).map((n) => shop.app.call(Sale, n))))).toEqual(
+        new Set([1]),
+      );
+      expect(calls).toBeGreaterThan(100);
+      expect(await shop.values('SELECT count FROM stock')).toEqual([900]);
+      expect(await shop.sales()).toEqual(numbers(100));
+    },
+  );
 
   it('repeats the victim of a deadlock within one attempt', async () => {
     let holders = 0;
@@ -31,7 +41,9 @@ describe.skipIf(!hasPostgres)('with PostgreSQL, ctx.transaction', { timeout: 60_
       await client.query('SELECT pg_advisory_xact_lock($1)', [n]);
       holders += 1;
       await until(() => holders >= 2);
-      await client.query('SELECT pg_advisory_xact_lock($1)', [3 - n]).catch(() => Promise.reject(new Error('wrapped')));
+      await client
+        .query('SELECT pg_advisory_xact_lock($1)', [3 - n])
+        .catch(() => Promise.reject(new Error('wrapped')));
       await book(client, n);
     };
     const shop = await openShop(lockBoth, { agentOptions: { maxAttempts: 1 } });
@@ -42,18 +54,28 @@ describe.skipIf(!hasPostgres)('with PostgreSQL, ctx.transaction', { timeout: 60_
 
   it('does not repeat the function of an agent with atMostOnce', async () => {
     let calls = 0;
-    const conflict = (client) => ((calls += 1), client.query('DO $$ BEGIN RAISE serialization_failure; END $$'));
+    const conflict = (client) => (
+      (calls += 1),
+      client.query('DO $$ BEGIN RAISE serialization_failure; END $$')
+    );
     const shop = await openShop(conflict, { agentOptions: { atMostOnce: true } });
     await expect(shop.app.call(Sale, 1)).rejects.toThrow('serialization_failure');
     expect(calls).toBe(1);
   });
 
   it('takes no predicate locks of its own', async () => {
-    const shop = await openShop((client, n) => book(client, n).then(() => {}), { settings: serializable });
-    // The server keeps the locks of finished transactions for as long as an overlapping one is open.
-    await (await shop.connect()).query('BEGIN ISOLATION LEVEL SERIALIZABLE; INSERT INTO stock VALUES (1)');
+    const shop = await openShop((client, n) => book(client, n).then(() => {}), {
+      settings: serializable,
+    });
+    // The server keeps the locks of finished transactions for as long as an overlapping one is
+    // open.
+    await (
+      await shop.connect()
+    ).query('BEGIN ISOLATION LEVEL SERIALIZABLE; INSERT INTO stock VALUES (1)');
     await Promise.all(numbers(20).map((n) => shop.app.call(Sale, n)));
-    expect(await shop.values("SELECT relation::regclass FROM pg_locks WHERE mode = 'SIReadLock'")).toEqual([]);
+    expect(
+      await shop.values("SELECT relation::regclass FROM pg_locks WHERE mode = 'SIReadLock'"),
+    ).toEqual([]);
   });
 
   it('treats a connection that is lost inside the function as an outage', async () => {
@@ -70,7 +92,9 @@ describe.skipIf(!hasPostgres)('with PostgreSQL, ctx.transaction', { timeout: 60_
     const shop = await openShop(async (client) => {
       await client.query('BEGIN ISOLATION LEVEL REPEATABLE READ');
       await book(client, 1);
-      await client.query('BEGIN; INSERT INTO sales VALUES (2); SELECT 1 / 0; COMMIT').catch(() => client.query('ROLLBACK'));
+      await client
+        .query('BEGIN; INSERT INTO sales VALUES (2); SELECT 1 / 0; COMMIT')
+        .catch(() => client.query('ROLLBACK'));
       await new Promise((resolve) => void client.query({ text: 'commit' }, resolve));
       await client.query('BEGIN READ ONLY; SELECT 1; COMMIT');
       client.release();
@@ -82,11 +106,25 @@ describe.skipIf(!hasPostgres)('with PostgreSQL, ctx.transaction', { timeout: 60_
   });
 
   it.each([
-    ['fails after a nested commit', 'BEGIN; INSERT INTO sales VALUES (1); COMMIT; SELECT 1 / 0', 'transaction is aborted'],
-    ['commits without having begun', 'INSERT INTO sales VALUES (1); COMMIT', 'must not end the transaction itself'],
-    ['begins without committing', 'BEGIN; INSERT INTO sales VALUES (1)', 'a BEGIN without a COMMIT'],
+    [
+      'fails after a nested commit',
+      'BEGIN; INSERT INTO sales VALUES (1); COMMIT; SELECT 1 / 0',
+      'transaction is aborted',
+    ],
+    [
+      'commits without having begun',
+      'INSERT INTO sales VALUES (1); COMMIT',
+      'must not end the transaction itself',
+    ],
+    [
+      'begins without committing',
+      'BEGIN; INSERT INTO sales VALUES (1)',
+      'a BEGIN without a COMMIT',
+    ],
   ])('changes nothing if its function %s, and hides the error', async (_, text, error) => {
-    const shop = await openShop((client) => client.query(text).then(null, () => {}), { agentOptions: { maxAttempts: 1 } });
+    const shop = await openShop((client) => client.query(text).then(null, () => {}), {
+      agentOptions: { maxAttempts: 1 },
+    });
     await expect(shop.app.call(Sale, 0)).rejects.toThrow(error);
     expect(await shop.sales()).toEqual([]);
   });
@@ -98,15 +136,22 @@ describe.skipIf(!hasPostgres)('with PostgreSQL, ctx.transaction', { timeout: 60_
     await expect(book(kept, 1)).rejects.toThrow('after its function had ended');
   });
 
-  it.each(['SET LOCAL ROLE', 'SET ROLE'])('commits after %s, which lasts until the commit and no longer', async (set) => {
-    const shop = await openShop((client, n) => client.query(`${set} ${tenant}`).then(() => void book(client, n)));
-    const tenant = `tenant_${shop.admin.database}`;
-    await shop.admin.query(`
+  it.each(['SET LOCAL ROLE', 'SET ROLE'])(
+    'commits after %s, which lasts until the commit and no longer',
+    async (set) => {
+      const shop = await openShop((client, n) =>
+        client.query(`${set} ${tenant}`).then(() => void book(client, n)),
+      );
+      const tenant = `tenant_${shop.admin.database}`;
+      await shop.admin.query(`
       CREATE ROLE ${tenant}; CREATE TABLE audit (name text); GRANT INSERT ON sales, audit TO ${tenant};
       CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO audit VALUES (current_user); RETURN NULL; END';
       CREATE CONSTRAINT TRIGGER noted AFTER INSERT ON sales INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION note()`);
-    await shop.app.call(Sale, 1);
-    expect(await shop.values('SELECT name FROM audit')).toEqual([tenant]);
-    expect((await shop.pool.query('SELECT current_user')).rows).toEqual([{ current_user: 'skein' }]);
-  });
+      await shop.app.call(Sale, 1);
+      expect(await shop.values('SELECT name FROM audit')).toEqual([tenant]);
+      expect((await shop.pool.query('SELECT current_user')).rows).toEqual([
+        { current_user: 'skein' },
+      ]);
+    },
+  );
 });

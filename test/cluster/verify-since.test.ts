@@ -9,7 +9,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, verify --since', () => {
   verifySinceTests(async () => {
     const cluster = await servers.create({ partitions: 1 });
     const sql = async (statement) =>
-      (await cluster.link()).database.query(statement.replaceAll(/\b(record|journal)\b/g, 'skein.$1'));
+      (await cluster.link()).database.query(
+        statement.replaceAll(/\b(record|journal)\b/g, 'skein.$1'),
+      );
     return { ...clusterPlace(cluster), sql };
   });
 });

@@ -11,7 +11,9 @@ it('writes Prometheus rules whose runbook links lead to headings of the manual',
   expect(rules.length).toBeGreaterThan(0);
   for (const { annotations } of rules) {
     const [path, anchor] = annotations.runbook.split('#');
-    expect(readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8')).toContain(`\n## ${anchor}\n`);
+    expect(readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8')).toContain(
+      `\n## ${anchor}\n`,
+    );
     expect(annotations.summary).not.toMatch(/\{(value|above|labels)\}/);
   }
 }, 60_000);

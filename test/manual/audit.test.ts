@@ -11,9 +11,14 @@ it('verifies, explains, replays, proves and forks the documented example run', a
     return stdout;
   };
   expect(await succeeds('Auditing')).toContain('attempt 1 committed as');
-  const against = await project.run('skein verify --all --checkpoint > ../saved.txt; skein verify --all --against ../saved.txt');
+  const against = await project.run(
+    'skein verify --all --checkpoint > ../saved.txt; skein verify --all --against ../saved.txt',
+  );
   expect(JSON.parse(against.stdout)).toMatchObject({ sound: true });
-  expect(JSON.parse(await succeeds('Verify only what is new'))).toMatchObject({ sound: true, partial: true });
+  expect(JSON.parse(await succeeds('Verify only what is new'))).toMatchObject({
+    sound: true,
+    partial: true,
+  });
 
   await succeeds('Prove one entry');
   project.write(blocksOf('docs/reference/ledger.md'));
@@ -25,7 +30,9 @@ it('verifies, explains, replays, proves and forks the documented example run', a
   expect((await project.run('git show skein/2:hello.txt')).stdout).toBe('hello\n');
 
   // Only the new run is verified again, and the chain restores both.
-  const { ledgers } = JSON.parse((await project.run('skein backup ../second.backup --since ../first.backup')).stdout);
+  const { ledgers } = JSON.parse(
+    (await project.run('skein backup ../second.backup --since ../first.backup')).stdout,
+  );
   expect(ledgers.map(({ name, sound, skipped }) => [name, sound, skipped > 0])).toEqual([
     ['run/1', true, true],
     ['run/2', true, false],

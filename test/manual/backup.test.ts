@@ -5,7 +5,9 @@ const page = blocksOf('docs/reference/backups.md');
 
 it('restores a run in a clone, with the original keys only if asked', async () => {
   const project = scratchProject({ git: true, files: { 'README.md': '# Project\n' } });
-  const ran = await project.run(`skein run -m greet --agent 'sh:echo hello > hello.txt' --check 'test -f README.md'`);
+  const ran = await project.run(
+    `skein run -m greet --agent 'sh:echo hello > hello.txt' --check 'test -f README.md'`,
+  );
   expect(ran.code, ran.stdout + ran.stderr).toBe(0);
   const key = '.skein/runs/1/host.key';
 

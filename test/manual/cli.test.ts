@@ -20,18 +20,27 @@ test('json-output.md: a run prints its summary and events, and a usage error pri
   expect(stdout, stderr).toEqual(blockOf(page, { language: 'text' }).text);
   const events = project.read('events.ndjson').trimEnd().split('\n');
   expect(events.map((line) => JSON.parse(line).seq)).toEqual([...events.keys()]);
-  expect(await project.run('skein rnu')).toMatchObject({ code: 2, stdout: blockOf(page, { language: 'json' }).text });
+  expect(await project.run('skein rnu')).toMatchObject({
+    code: 2,
+    stdout: blockOf(page, { language: 'json' }).text,
+  });
 });
 
 test('json-output.md lists every event type', () => {
   const table = textOf('docs/reference/json-output.md').split('| `type` |')[1].split('\n\n')[0];
-  for (const { properties } of RunEvent.anyOf) expect(table).toContain(`\`${properties.type.const}\``);
+  for (const { properties } of RunEvent.anyOf) {
+    expect(table).toContain(`\`${properties.type.const}\``);
+  }
 });
 
 test('skein-yaml.md: the example is valid and uses every top-level key', () => {
-  const parsed = parseSkeinFile(blockOf(blocksOf('docs/reference/skein-yaml.md'), { file: 'skein.yaml' }).text);
+  const parsed = parseSkeinFile(
+    blockOf(blocksOf('docs/reference/skein-yaml.md'), { file: 'skein.yaml' }).text,
+  );
   expect(parsed.problem).toBeUndefined();
-  expect(Object.keys(parsed.value).toSorted()).toEqual(Object.keys(SkeinFile.properties).toSorted());
+  expect(Object.keys(parsed.value).toSorted()).toEqual(
+    Object.keys(SkeinFile.properties).toSorted(),
+  );
 });
 
 test('the documented default limits are those of a run', async () => {
@@ -44,8 +53,20 @@ test('the documented default limits are those of a run', async () => {
   expect(flags['max-minutes'].default).toMatch(/^none/);
   expect(flags['max-attempts'].default).toBe(`${attemptsMax}`);
   expect(
-    [limits.minutes, limits.attempts, limits.cost, limits.run.properties.tokens, limits.each.properties.tokens].map(documented),
-  ).toEqual(['none', `${attemptsMax}`, `${all.cost / 1e6}`, `${all.tokens / 1e6}M`, `${each.tokens / 1e6}M`]);
+    [
+      limits.minutes,
+      limits.attempts,
+      limits.cost,
+      limits.run.properties.tokens,
+      limits.each.properties.tokens,
+    ].map(documented),
+  ).toEqual([
+    'none',
+    `${attemptsMax}`,
+    `${all.cost / 1e6}`,
+    `${all.tokens / 1e6}M`,
+    `${each.tokens / 1e6}M`,
+  ]);
 });
 
 test('mcp.md: the configuration starts a server with the documented tools and arguments', async () => {
@@ -55,7 +76,8 @@ test('mcp.md: the configuration starts a server with the documented tools and ar
   expect(parseFlags(args[0], args.slice(1), COMMANDS.mcp.flags, 0).ok).toBe(true);
   const { directory, env } = repository();
   const client = new Client({ name: 'test', version: '1' });
-  await client.connect(new StdioClientTransport({ command, args: withRuns, cwd: directory, env })); // listing tools starts no agent
+  // Listing tools starts no agent.
+  await client.connect(new StdioClientTransport({ command, args: withRuns, cwd: directory, env }));
   const { tools } = await client.listTools();
   await client.close();
   expect(tools.at(-1).name).toBe('run');
@@ -68,24 +90,35 @@ test('mcp.md: the configuration starts a server with the documented tools and ar
 test('a2a.md: a client sends a task and receives the patch', async () => {
   const page = blocksOf('docs/reference/a2a.md');
   const project = repository();
-  const server = project.start(blockOf(page, { language: 'sh' }), { env: { SKEIN_A2A_TOKEN: '' } }); // empty counts as unset
+  // Empty counts as unset.
+  const server = project.start(blockOf(page, { language: 'sh' }), { env: { SKEIN_A2A_TOKEN: '' } });
   const [, A2A_URL, A2A_TOKEN] = await server.waitFor(/"url": "(.+)",\s+"token": "(.*)"/);
-  const { stdout, stderr } = await project.run(blockOf(page, { file: 'send.ts' }), { env: { A2A_URL, A2A_TOKEN } });
+  const { stdout, stderr } = await project.run(blockOf(page, { file: 'send.ts' }), {
+    env: { A2A_URL, A2A_TOKEN },
+  });
   await server.stop();
-  expect(stdout, stderr).toMatch(/^TASK_STATE_COMPLETED\ndiff --git a\/greeting\.txt[\s\S]*\n\+hello\n/);
+  expect(stdout, stderr).toMatch(
+    /^TASK_STATE_COMPLETED\ndiff --git a\/greeting\.txt[\s\S]*\n\+hello\n/,
+  );
 });
 
 test('troubleshooting.md: doctor exits with 0 in a repository, and each quoted message is in the source', async () => {
-  const { code, stdout } = await repository().run(blockOf(blocksOf('docs/troubleshooting.md'), { language: 'sh' }));
+  const { code, stdout } = await repository().run(
+    blockOf(blocksOf('docs/troubleshooting.md'), { language: 'sh' }),
+  );
   expect(code).toBe(0);
   expect(JSON.parse(stdout).fit).toBe(true);
-  const sources = globSync(['src/**/*.ts', 'tools/build/*.cjs'], { cwd: fileURLToPath(new URL('../..', import.meta.url)) });
+  const sources = globSync(['src/**/*.ts', 'tools/build/*.cjs'], {
+    cwd: fileURLToPath(new URL('../..', import.meta.url)),
+  });
   const source = sources
     .filter((path) => !path.endsWith('.test.ts'))
     .map(textOf)
     .join('\n');
   const symptoms = textOf('docs/troubleshooting.md').match(/^\| [^|]+/gm);
-  const quoted = symptoms.flatMap((cell) => [...cell.matchAll(/`([^`]+)`/g)].map(([, message]) => message));
+  const quoted = symptoms.flatMap((cell) =>
+    [...cell.matchAll(/`([^`]+)`/g)].map(([, message]) => message),
+  );
   expect(quoted.length).toBeGreaterThan(20);
   expect(quoted.filter((message) => !source.includes(message))).toEqual([]);
 });

@@ -5,7 +5,9 @@ import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
 it('lists, shows, compares and exports contracts as the reference shows', async () => {
   const project = scratchProject();
-  const { code, stdout, stderr } = await project.run(blockOf(blocksOf('docs/reference/contracts.md'), { heading: 'Commands' }));
+  const { code, stdout, stderr } = await project.run(
+    blockOf(blocksOf('docs/reference/contracts.md'), { heading: 'Commands' }),
+  );
   expect(code, stderr).toBe(0);
   expect(stdout).toMatch(/"bump": ?"none"/);
   expect(JSON.parse(project.read('before.json'))).toMatchObject({ type: 'order.intent.route.v2' });
@@ -14,10 +16,15 @@ it('lists, shows, compares and exports contracts as the reference shows', async 
 
 it('defines a contract from a Zod schema, and prints what its comments say', async () => {
   const project = scratchProject();
-  symlinkSync(join(import.meta.dirname, '../../node_modules/zod'), join(project.directory, '../node_modules/zod'));
+  symlinkSync(
+    join(import.meta.dirname, '../../node_modules/zod'),
+    join(project.directory, '../node_modules/zod'),
+  );
   const example = blockOf(blocksOf('docs/reference/contracts.md'), { language: 'ts' });
   const { stdout, stderr } = await project.run(example);
-  expect(stdout, stderr).toBe([...example.text.matchAll(/; \/\/ (.*\n)/g)].map(([, said]) => said).join(''));
+  expect(stdout, stderr).toBe(
+    [...example.text.matchAll(/; \/\/ (.*\n)/g)].map(([, said]) => said).join(''),
+  );
 });
 
 it('catches an error as the guide to errors shows', async () => {

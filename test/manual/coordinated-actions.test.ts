@@ -18,7 +18,9 @@ test("the documented example makes a fleet's agents and an external member proce
   const cache = project.start(blockOf(page, { file: 'cache.ts' }));
   await cache.waitFor(/joined/);
   const { stdout, stderr } = await project.run(blockOf(page, { file: 'switch.ts' }));
-  expect(stdout, stderr).toBe(blockOf(page, { heading: 'Act from a program', language: 'text' }).text);
+  expect(stdout, stderr).toBe(
+    blockOf(page, { heading: 'Act from a program', language: 'text' }).text,
+  );
   await cache.waitFor(/cleared for version 2/);
   await running.waitFor(/gateway\.2 now serves routes-2/);
 
@@ -35,7 +37,9 @@ test.skipIf(spawnSync('python3', ['--version']).status !== 0)(
     await annotate('waits for the target time');
     const app = await opened(fleet({ name: 'edge', agents: [idle] }));
     const script = fileURLToPath(new URL('../../examples/python/member.py', import.meta.url));
-    const python = scratchProject().start('exec python3 "$1" "$2" snake', { args: [script, `${app.home}/members-edge.path`] });
+    const python = scratchProject().start('exec python3 "$1" "$2" snake', {
+      args: [script, `${app.home}/members-edge.path`],
+    });
     await expect.poll(() => app.mesh.members(), PATIENT).toHaveLength(2);
     const { members } = await app.mesh.act(Switch, { version: 3 }, SAFE);
     expect(members).toMatchObject([{ name: 'snake', outcome: 'committed' }]);

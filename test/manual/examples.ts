@@ -1,5 +1,6 @@
 /**
- * Executes the examples of a documentation page the way a reader would: in a scratch project outside the checkout.
+ * Executes the examples of a documentation page the way a reader would: in a scratch project
+ * outside the checkout.
  *
  *     const page = blocksOf('docs/reference/hosts.md');
  *     const project = scratchProject({ git: true, files: { 'a.txt': 'a\n' } });
@@ -12,11 +13,13 @@
  *     const [url] = await server.waitFor(/http:\S+/);
  *     await server.stop();
  *
- * `sh` blocks and strings run with `bash -e`; `ts` and `js` blocks run with node, as the file they name. In the project `skein` is on the
- * PATH and `import ... from 'skein'` resolves, both to this checkout's source. HOME, the caches and the git identity are the project's own,
- * and nothing but PATH is inherited. Processes and files are removed when the test file ends.
+ * `sh` blocks and strings run with `bash -e`; `ts` and `js` blocks run with node, as the file they
+ * name. In the project `skein` is on the PATH and `import ... from 'skein'` resolves, both to this
+ * checkout's source. HOME, the caches and the git identity are the project's own, and nothing but
+ * PATH is inherited. Processes and files are removed when the test file ends.
  *
- * On the page, put `<!-- tested by: test/manual/<page>.test.ts -->` on the line above each `sh` or `ts` block.
+ * On the page, put `<!-- tested by: test/manual/<page>.test.ts -->` on the line above each `sh` or
+ * `ts` block.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { closeSync, mkdirSync, openSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -45,8 +48,9 @@ export interface Block {
 }
 
 /**
- * The fenced blocks of a page, in order. `address` is relative to the root of the checkout. With `#anchor`, only those of that section
- * and its subsections, or of the text before the first section if the anchor is the title's. Throws if there is no such heading.
+ * The fenced blocks of a page, in order. `address` is relative to the root of the checkout. With
+ * `#anchor`, only those of that section and its subsections, or of the text before the first
+ * section if the anchor is the title's. Throws if there is no such heading.
  */
 export function blocksOf(address: string): Block[] {
   const [page = '', anchor] = address.split('#');
@@ -63,8 +67,16 @@ export function blocksOf(address: string): Block[] {
     if (!inside || node.type !== 'code_block' || node.info === null) continue;
     const file = (/\btitle="([^"]+)"/.exec(node.info) ?? /^\S+\s+([^\s=]+)$/.exec(node.info))?.[1];
     const pairs = [...node.info.matchAll(/(\w+)=(?:"([^"]*)"|(\S+))/g)];
-    const attributes = Object.fromEntries(pairs.map(([, name, quoted, bare]) => [name, quoted ?? bare]));
-    blocks.push({ language: node.info.split(/\s/)[0]!, text: node.literal ?? '', heading, file, attributes });
+    const attributes = Object.fromEntries(
+      pairs.map(([, name, quoted, bare]) => [name, quoted ?? bare]),
+    );
+    blocks.push({
+      language: node.info.split(/\s/)[0]!,
+      text: node.literal ?? '',
+      heading,
+      file,
+      attributes,
+    });
   }
   if (!inside) throw new Error(`${page} has no heading #${anchor}`);
   return blocks;
@@ -72,20 +84,33 @@ export function blocksOf(address: string): Block[] {
 
 function* nodesOf(root: Node): Generator<Node> {
   const walker = root.walker();
-  for (let step = walker.next(); step !== null; step = walker.next()) if (step.entering) yield step.node;
+  for (let step = walker.next(); step !== null; step = walker.next()) {
+    if (step.entering) yield step.node;
+  }
 }
 
-/** The first block that matches every given field. Throws if there is none, so that an edit of the page cannot silently skip an example. */
+/**
+ * The first block that matches every given field. Throws if there is none, so that an edit of the
+ * page cannot silently skip an example.
+ */
 export function blockOf(
   blocks: readonly Block[],
-  where: { readonly heading?: string; readonly language?: string; readonly file?: string; readonly containing?: string },
+  where: {
+    readonly heading?: string;
+    readonly language?: string;
+    readonly file?: string;
+    readonly containing?: string;
+  },
 ): Block {
   const found = blocks.find(
     (block) =>
-      (['heading', 'language', 'file'] as const).every((key) => where[key] === undefined || where[key] === block[key]) &&
-      block.text.includes(where.containing ?? ''),
+      (['heading', 'language', 'file'] as const).every(
+        (key) => where[key] === undefined || where[key] === block[key],
+      ) && block.text.includes(where.containing ?? ''),
   );
-  if (found === undefined) throw new Error(`the page has no block that matches ${JSON.stringify(where)}`);
+  if (found === undefined) {
+    throw new Error(`the page has no block that matches ${JSON.stringify(where)}`);
+  }
   return found;
 }
 
@@ -119,7 +144,10 @@ export interface Project {
   readonly directory: string;
   /** The complete environment of the examples. */
   readonly env: Readonly<Record<string, string>>;
-  /** Writes the blocks that name a file (other blocks are ignored), or files given by path. A file that starts with `#!` is executable. */
+  /**
+   * Writes the blocks that name a file (other blocks are ignored), or files given by path. A file
+   * that starts with `#!` is executable.
+   */
   write(files: readonly Block[] | Readonly<Record<string, string>>): void;
   read(path: string): string;
   /** Commits everything in the directory. Needs `git: true`. */
@@ -148,7 +176,9 @@ export function scratchProject(options: ProjectOptions = {}): Project {
       const entries: [string | undefined, string][] = Array.isArray(files)
         ? files.map((b) => [b.file, b.text])
         : Object.entries(files);
-      for (const [path, text] of entries) if (path !== undefined) writeFile(join(directory, path), text);
+      for (const [path, text] of entries) {
+        if (path !== undefined) writeFile(join(directory, path), text);
+      }
     },
     read: (path) => readFileSync(join(directory, path), 'utf8'),
     commit(message = 'Update files') {
@@ -171,11 +201,17 @@ export function scratchProject(options: ProjectOptions = {}): Project {
   return project;
 }
 
-/** Puts everything but the reader's own files above the project's directory, where git does not see it. Returns the environment. */
+/**
+ * Puts everything but the reader's own files above the project's directory, where git does not see
+ * it. Returns the environment.
+ */
 function install(root: string): Record<string, string> {
   for (const name of ['project', 'bin', 'node_modules', 'tmp']) mkdirSync(join(root, name));
   writeFile(join(root, 'package.json'), '{ "type": "module" }\n');
-  writeFile(join(root, 'home/.gitconfig'), '[user]\nname = Reader\nemail = reader@example.com\n[init]\ndefaultBranch = main\n');
+  writeFile(
+    join(root, 'home/.gitconfig'),
+    '[user]\nname = Reader\nemail = reader@example.com\n[init]\ndefaultBranch = main\n',
+  );
   symlinkSync(CHECKOUT, join(root, 'node_modules/skein'));
   symlinkSync(process.execPath, join(root, 'bin/node'));
   const node = `'${process.execPath}' \${GUIDE_TERMINAL:+--import "$GUIDE_TERMINAL"}`;
@@ -206,12 +242,23 @@ function commandOf(example: Block | string, cwd: string, name: string): string[]
   return [process.execPath, file];
 }
 
-/** Output goes to files, not pipes: a process that an example leaves in the background (`&`) would hold a pipe open. */
-function launch([program, ...args]: string[], cwd: string, env: Record<string, string>, log: string): Running {
+/**
+ * Output goes to files, not pipes: a process that an example leaves in the background (`&`) would
+ * hold a pipe open.
+ */
+function launch(
+  [program, ...args]: string[],
+  cwd: string,
+  env: Record<string, string>,
+  log: string,
+): Running {
   const files = [openSync(`${log}.out`, 'a'), openSync(`${log}.err`, 'a')];
   const child = spawn(program!, args, { cwd, env, detached: true, stdio: ['ignore', ...files] });
   for (const file of files) closeSync(file);
-  const output = () => ({ stdout: readFileSync(`${log}.out`, 'utf8'), stderr: readFileSync(`${log}.err`, 'utf8') });
+  const output = () => ({
+    stdout: readFileSync(`${log}.out`, 'utf8'),
+    stderr: readFileSync(`${log}.err`, 'utf8'),
+  });
   let exited = false;
   let groupGone = false; // its id may then be reused, so it is never signalled again
   const signalGroup = (signal: NodeJS.Signals | 0): void => {
@@ -241,7 +288,9 @@ function launch([program, ...args]: string[], cwd: string, env: Record<string, s
         const { stdout, stderr } = output();
         const match = pattern.exec(stdout) ?? pattern.exec(stderr);
         if (match !== null) return match;
-        if (exited) throw new Error(`the example ended without printing ${pattern}:\n${stdout}${stderr}`);
+        if (exited) {
+          throw new Error(`the example ended without printing ${pattern}:\n${stdout}${stderr}`);
+        }
         await sleep(25);
       }
     },
@@ -252,7 +301,10 @@ function launch([program, ...args]: string[], cwd: string, env: Record<string, s
   };
 }
 
-/** A page cannot know an approval's id, so its reader copies it from `skein review`. This does the same in a command. */
+/**
+ * A page cannot know an approval's id, so its reader copies it from `skein review`. This does the
+ * same in a command.
+ */
 export function withWaitingApproval(command: string): string {
   const lookUp = "$(skein review | grep -oE 'approval/[0-9a-f]{16}' | head -n 1)";
   return command.replace(/(?<=skein approve )approval\/\w+/, () => lookUp);

@@ -10,7 +10,11 @@ it.skipIf(!hasPython)(
     cpSync(PYTHON_EXAMPLE, project.directory, { recursive: true });
     const { code, stdout, stderr } = await project.run('node fleet.ts');
     expect(code, stderr).toBe(0);
-    expect(JSON.parse(stdout)).toEqual({ id: 't-1', reason: 'Refund for: the lamp arrived broken', amount: 19.99 });
+    expect(JSON.parse(stdout)).toEqual({
+      id: 't-1',
+      reason: 'Refund for: the lamp arrived broken',
+      amount: 19.99,
+    });
   },
   60_000,
 );

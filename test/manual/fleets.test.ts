@@ -16,7 +16,10 @@ test('a subscription prints each report once, and AsyncAPI describes the fleet',
   const [send, subscribe] = blockOf(page, { containing: 'skein subscribe' }).text.split('\n');
   await documentOf(project, send);
   expect(jsonLines((await project.run(subscribe)).stdout)).toContainEqual(
-    expect.objectContaining({ type: 'reports.event.report.v1', data: { text: 'Nothing happened on Monday' } }),
+    expect.objectContaining({
+      type: 'reports.event.report.v1',
+      data: { text: 'Nothing happened on Monday' },
+    }),
   );
   expect(await project.run(subscribe)).toMatchObject({ code: 0, stdout: '' });
   await running.stop();

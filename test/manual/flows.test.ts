@@ -22,9 +22,13 @@ async function succeeds(project, example, options) {
 
 it('runs the quick start once, then inspects, replays and fuzzes it outside a repository', async () => {
   const project = scratchProject({ files: page });
-  expect(await succeeds(project, shop)).toBe(blockOf(page, { heading: 'Pipelines and state', language: 'text' }).text);
+  expect(await succeeds(project, shop)).toBe(
+    blockOf(page, { heading: 'Pipelines and state', language: 'text' }).text,
+  );
   expect(await succeeds(project, shop)).toBe('');
-  expect(await succeeds(project, shell('skein flow show shop'))).toMatch(/"skein\.flows\.v1"[^]*"skein\.flow\.v1"[^]*"done": 2/);
+  expect(await succeeds(project, shell('skein flow show shop'))).toMatch(
+    /"skein\.flows\.v1"[^]*"skein\.flow\.v1"[^]*"done": 2/,
+  );
   const replayed = await succeeds(project, shell('skein flow replay'));
   expect(replayed.match(/"messages": 2,[^]*?"differing": 0/g)).toHaveLength(2);
   expect(replayed).toContain('"findings": []');
@@ -32,7 +36,8 @@ it('runs the quick start once, then inspects, replays and fuzzes it outside a re
 
 it('halts a running flow from another process, and resumes it without losing a message', async () => {
   const project = scratchProject({ files: page });
-  const status = async () => JSON.parse(await succeeds(project, 'skein flow show ticker')).agents[0];
+  const status = async () =>
+    JSON.parse(await succeeds(project, 'skein flow show ticker')).agents[0];
   const ticker = project.start(shell('node ticker.ts'));
   await ticker.waitFor(/tick 2\n/);
 
@@ -52,16 +57,23 @@ it('halts a running flow from another process, and resumes it without losing a m
 });
 
 it('lists, retries and explains a dead letter', async () => {
-  const broken = shop.text.replace('  setState(', "  if (order.cents === 300) throw new Error('no ink');\n  setState(");
+  const broken = shop.text.replace(
+    '  setState(',
+    "  if (order.cents === 300) throw new Error('no ink');\n  setState(",
+  );
   const project = scratchProject({ git: true, files: { 'broken.ts': broken } });
   expect(await succeeds(project, 'node broken.ts')).toBe('acme owes 1200 cents\n');
   const { letters } = JSON.parse(await succeeds(project, 'skein dlq --run host/flow/shop'));
   expect(letters).toMatchObject([{ detail: 'no ink', triesTotal: 5 }]);
 
   const env = { KEY: letters[0].key.slice(-6), ID: JSON.parse(letters[0].bytes).correlation };
-  expect(await succeeds(project, shell('skein dlq retry'), { env })).toMatch(/"done": "noted"[^]*"findings": \[\]/);
+  expect(await succeeds(project, shell('skein dlq retry'), { env })).toMatch(
+    /"done": "noted"[^]*"findings": \[\]/,
+  );
   expect(await succeeds(project, shop)).toBe('acme owes 1500 cents\n');
   const { steps } = JSON.parse(await succeeds(project, 'skein explain "$ID"', { env }));
-  const decisions = steps.flatMap(({ what }) => /agent (\w+) (gave up|completed)/.exec(what)?.slice(1).join(' ') ?? []);
+  const decisions = steps.flatMap(
+    ({ what }) => /agent (\w+) (gave up|completed)/.exec(what)?.slice(1).join(' ') ?? [],
+  );
   expect(decisions).toEqual(['bill gave up', 'bill completed']);
 });

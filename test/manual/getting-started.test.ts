@@ -6,23 +6,36 @@ import { blockOf, blocksOf, scratchProject } from './examples.ts';
 import { followGuide } from './guide.ts';
 
 const page = blocksOf('docs/getting-started.md');
-const withoutIds = (text: string): string[] => text.replaceAll(/\b[0-9a-f]{9}\b/g, 'ID').split('\n');
+const withoutIds = (text: string): string[] =>
+  text.replaceAll(/\b[0-9a-f]{9}\b/g, 'ID').split('\n');
 
 test('one task lands, one is rejected, and one is held, approved and landed', async () => {
   const project = scratchProject();
-  const step = (heading: string) => project.run(blockOf(page, { heading, language: 'sh' }), { cwd: 'skein-demo' });
+  const step = (heading: string) =>
+    project.run(blockOf(page, { heading, language: 'sh' }), { cwd: 'skein-demo' });
   const created = await project.run(blockOf(page, { heading: 'Create a project' }));
   expect(created.code, created.stderr).toBe(0);
 
   const ran = await step('Run the tasks');
   expect(ran.code, ran.stdout).toBe(1);
-  const style = styleFor({ isTTY: true, columns: 100, colors: 1 }, { NO_COLOR: '1', LANG: 'C.UTF-8' }, 'linux');
+  const style = styleFor(
+    { isTTY: true, columns: 100, colors: 1 },
+    { NO_COLOR: '1', LANG: 'C.UTF-8' },
+    'linux',
+  );
   const printed = withoutIds(runReportLines(JSON.parse(ran.stdout), style).join('\n'));
-  expect(withoutIds(blockOf(page, { heading: 'Read the result' }).text).filter((line) => !printed.includes(line))).toEqual([]);
+  expect(
+    withoutIds(blockOf(page, { heading: 'Read the result' }).text).filter(
+      (line) => !printed.includes(line),
+    ),
+  ).toEqual([]);
   expect(project.read('skein-demo/math.mjs')).toContain('a - b');
   expect(project.read('skein-demo/.skein/runs/1/report.html')).toContain('Simplify double()');
 
-  const reader = { ...project, run: (command, options) => project.run(command, { ...options, cwd: 'skein-demo' }) };
+  const reader = {
+    ...project,
+    run: (command, options) => project.run(command, { ...options, cwd: 'skein-demo' }),
+  };
   await followGuide('docs/getting-started.md#ask-why', reader);
 
   const approved = await step('Approve the held change');

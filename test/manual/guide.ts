@@ -23,7 +23,14 @@ import { join, relative } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { stripVTControlCharacters } from 'node:util';
-import { type Block, blocksOf, type Project, type Result, type Running, withWaitingApproval } from './examples.ts';
+import {
+  type Block,
+  blocksOf,
+  type Project,
+  type Result,
+  type Running,
+  withWaitingApproval,
+} from './examples.ts';
 
 const PROGRAMS = new Set(['ts', 'js', 'python']);
 const RETRY_MS = 60_000;
@@ -31,13 +38,23 @@ const RETRY_MS = 60_000;
 export interface GuideOptions {
   /** Added to the environment of every example. */
   readonly env?: Readonly<Record<string, string>>;
-  /** Applied to every block, also to expected output: for example, to put a free port in place of the one that the guide names. */
+  /**
+   * Applied to every block, also to expected output: for example, to put a free port in place of
+   * the one that the guide names.
+   */
   readonly replace?: Readonly<Record<string, string>>;
-  /** Called before each block, for what the guide tells the reader to do elsewhere, such as in a browser or on a forge. */
+  /**
+   * Called before each block, for what the guide tells the reader to do elsewhere, such as in a
+   * browser or on a forge.
+   */
   readonly before?: (block: Block) => unknown;
 }
 
-export async function followGuide(address: string, project: Project, options: GuideOptions = {}): Promise<void> {
+export async function followGuide(
+  address: string,
+  project: Project,
+  options: GuideOptions = {},
+): Promise<void> {
   const blocks = blocksOf(address)
     .filter((block) => block.language !== 'mermaid')
     .map((block) => ({ ...block, text: replaced(block.text, options.replace) }));
@@ -45,9 +62,13 @@ export async function followGuide(address: string, project: Project, options: Gu
   const shell = new Shell(project, options.env);
   try {
     for (const [i, block] of blocks.entries()) {
-      if (isOutput(block) && i > 0 && !isOutput(blocks[i - 1]!)) continue; // compared with the block before it
+      // Compared with the block before it.
+      if (isOutput(block) && i > 0 && !isOutput(blocks[i - 1]!)) continue;
       await step(block, blocks.slice(i + 1), shell, options).catch((error: unknown) => {
-        throw new Error(`${address}, "${block.heading}":\n${block.text}\n${(error as Error).message}`, { cause: error });
+        throw new Error(
+          `${address}, "${block.heading}":\n${block.text}\n${(error as Error).message}`,
+          { cause: error },
+        );
       });
     }
   } finally {
@@ -55,12 +76,18 @@ export async function followGuide(address: string, project: Project, options: Gu
   }
 }
 
-const isOutput = (block: Block): boolean => ['text', 'json'].includes(block.language) && block.file === undefined;
+const isOutput = (block: Block): boolean =>
+  ['text', 'json'].includes(block.language) && block.file === undefined;
 
 const replaced = (text: string, pairs: Readonly<Record<string, string>> = {}): string =>
   Object.entries(pairs).reduce((result, [from, to]) => result.replaceAll(from, () => to), text);
 
-async function step(block: Block, later: readonly Block[], shell: Shell, options: GuideOptions): Promise<void> {
+async function step(
+  block: Block,
+  later: readonly Block[],
+  shell: Shell,
+  options: GuideOptions,
+): Promise<void> {
   await options.before?.(block);
   const expected = later[0] !== undefined && isOutput(later[0]) ? later[0].text : undefined;
   const { from, stop } = block.attributes;
@@ -76,12 +103,21 @@ async function step(block: Block, later: readonly Block[], shell: Shell, options
     await execute(withWaitingApproval(block.text), block, expected, shell);
   } else if (from === undefined || expected !== undefined) {
     throw new Error('nothing runs this block');
-  } else if (!oneLine(readFileSync(new URL(`../../${from}`, import.meta.url), 'utf8')).includes(oneLine(block.text))) {
+  } else if (
+    !oneLine(readFileSync(new URL(`../../${from}`, import.meta.url), 'utf8')).includes(
+      oneLine(block.text),
+    )
+  ) {
     throw new Error(`${from} does not contain this excerpt`);
   }
 }
 
-async function execute(command: string, block: Block, expected: string | undefined, shell: Shell): Promise<void> {
+async function execute(
+  command: string,
+  block: Block,
+  expected: string | undefined,
+  shell: Shell,
+): Promise<void> {
   const { exit = '0', wait, retry } = block.attributes;
   if (wait !== undefined) {
     const running = shell.start(command);
@@ -99,20 +135,28 @@ async function execute(command: string, block: Block, expected: string | undefin
   }
 }
 
-function compare(expected: string | undefined, { code, stdout, stderr }: Result, wanted: number): void {
+function compare(
+  expected: string | undefined,
+  { code, stdout, stderr }: Result,
+  wanted: number,
+): void {
   const printed = stripVTControlCharacters(stdout + stderr);
   if (process.env.GUIDE_PRINT !== undefined) console.log(printed);
   if (code !== wanted) throw new Error(`ended with ${code}, not ${wanted}:\n${printed}`);
   if (expected === undefined) return;
   const missing = missingLine(expected, printed);
-  if (missing !== undefined && missingLine(expected, stripVTControlCharacters(stderr + stdout)) !== undefined) {
+  if (
+    missing !== undefined &&
+    missingLine(expected, stripVTControlCharacters(stderr + stdout)) !== undefined
+  ) {
     throw new Error(`did not print "${missing}":\n${printed}`);
   }
 }
 
 /**
- * The first line of `expected` that `printed` lacks, in order. Other lines may come between. `...` stands for any text in a line.
- * Spacing is ignored, and so are the values that differ between runs: hexadecimal ids, dates, times and durations.
+ * The first line of `expected` that `printed` lacks, in order. Other lines may come between. `...`
+ * stands for any text in a line. Spacing is ignored, and so are the values that differ between
+ * runs: hexadecimal ids, dates, times and durations.
  */
 export function missingLine(expected: string, printed: string): string | undefined {
   const lines = printed.split('\n').map(stable);
@@ -131,12 +175,18 @@ const escaped = (text: string): string => text.replaceAll(/[$()*+.?[\\\]^{|}]/g,
 
 function stable(line: string): string {
   return oneLine(line)
-    .replaceAll(/\b\d{4}-\d\d-\d\d(?:[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?Z?)?|\b\d\d:\d\d(?::\d\d(?:\.\d+)?)?/g, 'TIME')
+    .replaceAll(
+      /\b\d{4}-\d\d-\d\d(?:[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?Z?)?|\b\d\d:\d\d(?::\d\d(?:\.\d+)?)?/g,
+      'TIME',
+    )
     .replaceAll(/\b[0-9a-f]{7,}(?:-[0-9a-f]{4,})*\b/g, 'ID')
     .replaceAll(/\b\d+(?:\.\d+)? ?(?:ms|s|min)\b(?: \d+ ?s\b)?/g, 'DURATION');
 }
 
-/** The reader's terminal: it remembers the directory and the exported variables, and what runs in the background. */
+/**
+ * The reader's terminal: it remembers the directory and the exported variables, and what runs in
+ * the background.
+ */
 class Shell {
   readonly #project: Project;
   readonly #state: string;
@@ -146,7 +196,11 @@ class Shell {
   constructor(project: Project, env: Readonly<Record<string, string>> = {}) {
     this.#project = project;
     this.#state = join(project.env.TMPDIR!, 'shell');
-    this.#env = { GUIDE_TERMINAL: fileURLToPath(new URL('terminal.mjs', import.meta.url)), NO_COLOR: '1', ...env };
+    this.#env = {
+      GUIDE_TERMINAL: fileURLToPath(new URL('terminal.mjs', import.meta.url)),
+      NO_COLOR: '1',
+      ...env,
+    };
   }
 
   write(file: string, text: string): void {

@@ -1,4 +1,7 @@
-/** Follows the console guide. For the reader's clicks it sends the page's requests; jobs.test.ts makes the clicks in Chromium. */
+/**
+ * Follows the console guide. For the reader's clicks it sends the page's requests; jobs.test.ts
+ * makes the clicks in Chromium.
+ */
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { FIX, OWN_TEST } from '../features/runs/evidence/project.ts';
@@ -7,7 +10,13 @@ import { scratchProject } from './examples.ts';
 import { followGuide } from './guide.ts';
 
 const TOKEN = 'the-token-of-the-reader-of-this-guide';
-const RESULT = { type: 'result', subtype: 'success', is_error: false, result: 'Done', total_cost_usd: 0.12 };
+const RESULT = {
+  type: 'result',
+  subtype: 'success',
+  is_error: false,
+  result: 'Done',
+  total_cost_usd: 0.12,
+};
 const WAIT = { timeout: 60_000, interval: 250 };
 
 test('the console guide works as written', async () => {
@@ -22,7 +31,11 @@ test('the console guide works as written', async () => {
   });
   async function call(path: string, body?: unknown) {
     const response = await fetch(`http://127.0.0.1:${port}/api/v1${path}`, {
-      headers: { authorization: `Bearer ${TOKEN}`, 'content-type': 'application/json', 'idempotency-key': path },
+      headers: {
+        authorization: `Bearer ${TOKEN}`,
+        'content-type': 'application/json',
+        'idempotency-key': path,
+      },
       ...(body !== undefined && { method: 'POST', body: JSON.stringify(body) }),
     });
     const answer = await response.json();
@@ -47,9 +60,13 @@ test('the console guide works as written', async () => {
     },
   };
   await followGuide('docs/guides/console.md', project, {
-    env: { PATH: `${join(project.directory, 'tools')}:${project.env.PATH}`, SKEIN_API_TOKEN: TOKEN },
+    env: {
+      PATH: `${join(project.directory, 'tools')}:${project.env.PATH}`,
+      SKEIN_API_TOKEN: TOKEN,
+    },
     replace: { 4747: String(port) },
-    before: ({ text }) => Object.entries(clicksBefore).find(([command]) => text.startsWith(command))?.[1](),
+    before: ({ text }) =>
+      Object.entries(clicksBefore).find(([command]) => text.startsWith(command))?.[1](),
   });
 }, 300_000);
 
@@ -57,7 +74,9 @@ test('the console prints a URL whose token opens the API', async () => {
   const server = scratchProject({ git: true }).start('skein console');
   const [, origin, token] = await server.waitFor(/(http:\/\/127\.0\.0\.1:\d+)\/#k=([\w-]+)/);
   expect((await fetch(`${origin}/api/v1/runs`)).status).toBe(401);
-  const stream = await fetch(`${origin}/api/v1/runs`, { headers: { authorization: `Bearer ${token}` } });
+  const stream = await fetch(`${origin}/api/v1/runs`, {
+    headers: { authorization: `Bearer ${token}` },
+  });
   expect(stream.status).toBe(200);
   await stream.body!.cancel();
   await server.stop();

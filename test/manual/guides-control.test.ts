@@ -45,7 +45,10 @@ describe('in a sandbox (full)', () => {
     });
     project.commit();
     const env = { PATH: `${join(project.directory, 'tools')}:${project.env.PATH}` };
-    await followGuide('docs/guides/sandbox.md', project, { env, replace: { 5432: String(await freePort()) } });
+    await followGuide('docs/guides/sandbox.md', project, {
+      env,
+      replace: { 5432: String(await freePort()) },
+    });
     expect((await project.run('git diff --name-only main skein/2')).stdout).toBe('notes.md\n');
     expect((await project.run('skein logs 3')).stdout).not.toContain('sk-example');
   }, 300_000);

@@ -44,7 +44,9 @@ test.skipIf(!hasCurl)(
   'the messages guide works as written (needs curl)',
   async () => {
     const project = scratchProject();
-    await followGuide('docs/guides/messages.md', project, { replace: { 4100: String(await freePort()) } });
+    await followGuide('docs/guides/messages.md', project, {
+      replace: { 4100: String(await freePort()) },
+    });
     expect((await project.run('skein messages --id report-9')).stdout).toContain('"writer"');
   },
   TIMEOUT_MS,
@@ -54,20 +56,29 @@ test(
   'the users guide works as written',
   async () => {
     const project = scratchProject();
-    await followGuide('docs/guides/users.md', project, { replace: { 4100: String(await freePort()) } });
-    expect(await project.run('grep -rl "ends in 4242" .skein')).toMatchObject({ code: 1, stdout: '' });
+    await followGuide('docs/guides/users.md', project, {
+      replace: { 4100: String(await freePort()) },
+    });
+    expect(await project.run('grep -rl "ends in 4242" .skein')).toMatchObject({
+      code: 1,
+      stdout: '',
+    });
   },
   TIMEOUT_MS,
 );
 
-/** Calls a tool for the last order that the conversation names, and then reports the tool's result. */
+/**
+ * Calls a tool for the last order that the conversation names, and then reports the tool's result.
+ */
 function supportModel({ messages }) {
   const last = messages.at(-1);
   if (last.role === 'tool') return { text: `Your order ${last.content}.` };
   const order = JSON.stringify(messages)
     .match(/\b[A-Z]-\d+/g)
     .at(-1);
-  return { calls: [[JSON.stringify(last.content).includes('refund') ? 'refund' : 'track', { order }]] };
+  return {
+    calls: [[JSON.stringify(last.content).includes('refund') ? 'refund' : 'track', { order }]],
+  };
 }
 
 test.skipIf(!hasCurl)(
@@ -76,7 +87,10 @@ test.skipIf(!hasCurl)(
     const model = await modelServer(supportModel);
     const project = scratchProject();
     for (const name of ['ai', 'zod', '@ai-sdk', '@hono', '@openai']) {
-      symlinkSync(join(import.meta.dirname, '../../node_modules', name), join(project.directory, '../node_modules', name));
+      symlinkSync(
+        join(import.meta.dirname, '../../node_modules', name),
+        join(project.directory, '../node_modules', name),
+      );
     }
     const port = String(await freePort());
     await followGuide('docs/guides/llm-agents.md', project, {
@@ -88,4 +102,8 @@ test.skipIf(!hasCurl)(
   TIMEOUT_MS,
 );
 
-test('the testing guide works as written', () => followGuide('docs/guides/testing.md', scratchProject()), TIMEOUT_MS);
+test(
+  'the testing guide works as written',
+  () => followGuide('docs/guides/testing.md', scratchProject()),
+  TIMEOUT_MS,
+);

@@ -3,7 +3,10 @@ import { expect, test } from 'vitest';
 import { followGuide } from './guide.ts';
 import { projectWithAgent } from './run-project.ts';
 
-/** Commits the task that it was given, so that the test can see which notes it had, and proposes a memory. */
+/**
+ * Commits the task that it was given, so that the test can see which notes it had, and proposes a
+ * memory.
+ */
 const AGENT = `*) cp "$SKEIN_TASK_FILE" task.json; skein memory learn 'The logo needs a light variant' >&2;;`;
 
 test('the memory guide works as written', async () => {

@@ -5,7 +5,13 @@ import { scratchProject } from './examples.ts';
 import { followGuide } from './guide.ts';
 
 test('the mesh guide works as written', async () => {
-  await followGuide('docs/guides/mesh.md', scratchProject(), { replace: { ':4100': `:${await freePort()}` } });
+  await followGuide('docs/guides/mesh.md', scratchProject(), {
+    replace: { ':4100': `:${await freePort()}` },
+  });
 }, 300_000);
 
-test('the shards guide works as written', () => followGuide('docs/guides/shards.md', scratchProject()), 300_000);
+test(
+  'the shards guide works as written',
+  () => followGuide('docs/guides/shards.md', scratchProject()),
+  300_000,
+);

@@ -1,4 +1,7 @@
-/** Follows the guides to the HTTP API, monitoring and auditing. Those that need servers are in test/cluster/guides-ops.test.ts. */
+/**
+ * Follows the guides to the HTTP API, monitoring and auditing. Those that need servers are in
+ * test/cluster/guides-ops.test.ts.
+ */
 import { spawnSync } from 'node:child_process';
 import { Client } from '@modelcontextprotocol/client';
 import { StdioClientTransport } from '@modelcontextprotocol/client/stdio';
@@ -25,7 +28,12 @@ describe.skipIf(!has('curl'))('with curl', () => {
     const [api, a2a] = [await freePort(), await freePort()];
     let tools = [];
     await followGuide('docs/guides/http-api.md', project, {
-      replace: { ':4100': `:${api}`, 'listen 4100': `listen ${api}`, 'listen 4200': `listen ${a2a}`, ':4200': `:${a2a}` },
+      replace: {
+        ':4100': `:${api}`,
+        'listen 4100': `listen ${api}`,
+        'listen 4200': `listen ${a2a}`,
+        ':4200': `:${a2a}`,
+      },
       async before({ text }) {
         if (text.startsWith('skein a2a')) tools = await mcpTools(project);
       },
@@ -39,9 +47,17 @@ describe.skipIf(!has('curl') || !has('promtool'))('with curl and promtool', () =
   test('the monitoring guide works as written', { timeout: 300_000 }, async () => {
     const [collector, port] = [await startCollector(), await freePort()];
     await followGuide('docs/guides/monitoring.md', scratchProject(), {
-      replace: { 'http://localhost:4318': collector.url, ':9464': `:${port}`, 'listen 9464': `listen ${port}` },
+      replace: {
+        'http://localhost:4318': collector.url,
+        ':9464': `:${port}`,
+        'listen 9464': `listen ${port}`,
+      },
     });
   });
 });
 
-test('the audit guide works as written', () => followGuide('docs/guides/audit.md', scratchProject()), 300_000);
+test(
+  'the audit guide works as written',
+  () => followGuide('docs/guides/audit.md', scratchProject()),
+  300_000,
+);

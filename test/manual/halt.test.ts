@@ -16,7 +16,8 @@ it('halts a flow, which continues after the resume', async () => {
     reason: 'unexpected spending',
     answers: [{ who: 'host ticker', acknowledged: true, left: [] }],
   });
-  // A halted agent tries to start a message from time to time, which counts as running until the halt refuses it.
+  // A halted agent tries to start a message from time to time, which counts as running until the
+  // halt refuses it.
   let count;
   do [count] = JSON.parse((await project.run('skein flow')).stdout).flows[0].agents;
   while (count.running > 0);

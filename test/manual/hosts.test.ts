@@ -15,7 +15,10 @@ it('the documented custom host handles a message once, also after a restart, and
 it('the documented custom host runs an activity that a policy rule allows, and denies it without the rule', async () => {
   const project = scratchProject();
   const receipts = blockOf(page, { file: 'receipts.ts' });
-  const denied = await project.run({ ...receipts, text: receipts.text.replace(/^ *rules: .*\n/m, '') });
+  const denied = await project.run({
+    ...receipts,
+    text: receipts.text.replace(/^ *rules: .*\n/m, ''),
+  });
   expect(denied).toMatchObject({ code: 0, stdout: 'order-7 "refused"\n' });
   expect(() => project.read('receipt-7.txt')).toThrow('ENOENT');
   expect(await project.run(receipts)).toMatchObject({ code: 0, stdout: 'order-7 "done"\n' });

@@ -27,15 +27,24 @@ describe.skipIf(spawnSync('curl', ['--version']).status !== 0)('with curl, the H
     const served = elsewhere.start(`exec skein console --home '${project.directory}/.skein'`);
     const [other] = await served.waitFor(/http:[^"#]+/);
     const read = (token, fleet = 'hello') =>
-      fetch(`${other}api/v1/fleets/${fleet}/messages/${id}/result?wait=300`, { headers: { authorization: `Bearer ${token}` } });
-    expect(await (await read('sixteen-characters')).json()).toEqual({ id, state: 'completed', result: 'Hello, Ada!' });
+      fetch(`${other}api/v1/fleets/${fleet}/messages/${id}/result?wait=300`, {
+        headers: { authorization: `Bearer ${token}` },
+      });
+    expect(await (await read('sixteen-characters')).json()).toEqual({
+      id,
+      state: 'completed',
+      result: 'Hello, Ada!',
+    });
     const token = project.read('.skein/api.token').trim();
     expect((await read(token)).status).toBe(401);
 
     const { stdout } = await running.stop();
     expect(jsonLines(stdout)[0].url).toBe(origin);
     expect(stdout).not.toMatch(new RegExp(`#k=|${token}`));
-    expect(await (await read('sixteen-characters')).json()).toMatchObject({ status: 503, code: 'not-running' });
+    expect(await (await read('sixteen-characters')).json()).toMatchObject({
+      status: 503,
+      code: 'not-running',
+    });
     expect(await served.stop()).toMatchObject({ code: 0, stderr: '' });
     expect(existsSync(join(elsewhere.directory, '.skein'))).toBe(false);
   });

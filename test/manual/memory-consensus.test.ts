@@ -5,9 +5,13 @@ import { blockOf, blocksOf, scratchProject } from './examples.ts';
 const page = blocksOf('docs/reference/memory-consensus.md');
 
 it('accepts the first of two conflicting facts and reports that the second lost', async () => {
-  const { code, stdout, stderr } = await scratchProject().run(blockOf(page, { heading: 'Try it on one machine' }));
+  const { code, stdout, stderr } = await scratchProject().run(
+    blockOf(page, { heading: 'Try it on one machine' }),
+  );
   expect(code, stdout + stderr).toBe(0);
-  expect(stdout).toMatch(/"status": "agreed".*"status": "lost".*exit code 1.*"text": "refunds stop at 100"/s);
+  expect(stdout).toMatch(
+    /"status": "agreed".*"status": "lost".*exit code 1.*"text": "refunds stop at 100"/s,
+  );
   expect(stdout).not.toContain('refunds stop at 200');
 });
 

@@ -10,10 +10,13 @@ it.each([
   [{ language: 'sh', containing: 'memory forget' }, '"copies": 1'],
   [{ file: 'erase.ts' }, '1 copy erased, 0 left'],
   [{ language: 'sh', containing: '--redact' }, 'ask [redacted] at [redacted]'],
-])('the documented example %o prints %s and leaves no private text on disk', async (example, expected) => {
-  const project = scratchProject({ git: true });
-  const { code, stdout, stderr } = await project.run(blockOf(page, example));
-  expect(code, stdout + stderr).toBe(0);
-  expect(stdout).toContain(expected);
-  expect(filesHolding(join(project.directory, '.skein'), 'Zorblaxian')).toEqual([]);
-});
+])(
+  'the documented example %o prints %s and leaves no private text on disk',
+  async (example, expected) => {
+    const project = scratchProject({ git: true });
+    const { code, stdout, stderr } = await project.run(blockOf(page, example));
+    expect(code, stdout + stderr).toBe(0);
+    expect(stdout).toContain(expected);
+    expect(filesHolding(join(project.directory, '.skein'), 'Zorblaxian')).toEqual([]);
+  },
+);

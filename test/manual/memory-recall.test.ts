@@ -7,7 +7,9 @@ import { blockOf, blocksOf, scratchProject } from './examples.ts';
 const PAGE = 'docs/reference/memory-recall.md';
 
 it('search.ts prints what its comments say', async () => {
-  const { code, stdout, stderr } = await scratchProject().run(blockOf(blocksOf(PAGE), { file: 'search.ts' }));
+  const { code, stdout, stderr } = await scratchProject().run(
+    blockOf(blocksOf(PAGE), { file: 'search.ts' }),
+  );
   expect(code, stderr).toBe(0);
   expect(stdout.split('\n').slice(0, 4)).toEqual([
     'matches "peanut" and "allergy" · observed · just now',
@@ -25,7 +27,9 @@ it('recall matches the documented table of examples', async () => {
     const [wanted, unwanted] = cell!.split(', but not ');
     for (const [i, query] of queries!.split(', ').entries()) {
       const texts = [wanted!.split(', ')[i]!, ...(unwanted?.split(' or ') ?? [])];
-      const { found } = await searchIn(texts.map((text, n) => engram(n, text)))({ text: query.slice(1, -1) });
+      const { found } = await searchIn(texts.map((text, n) => engram(n, text)))({
+        text: query.slice(1, -1),
+      });
       expect(
         found.map(({ text }) => text),
         query,
@@ -35,6 +39,8 @@ it('recall matches the documented table of examples', async () => {
 });
 
 it('changes.ts prints only the current facts', async () => {
-  const { stdout, stderr } = await scratchProject().run(blockOf(blocksOf(PAGE), { file: 'changes.ts' }));
+  const { stdout, stderr } = await scratchProject().run(
+    blockOf(blocksOf(PAGE), { file: 'changes.ts' }),
+  );
   expect(stdout, stderr).toBe('Ann dislikes pizza, Ann lives in Ghent\n');
 });

@@ -20,11 +20,16 @@ it('the documented commands create a memory replica and sync it while a program 
         setInterval(() => {}, 1000);`,
     },
   });
-  const printed = await succeeds(project, blockOf(page, { heading: 'Sync two directories', language: 'sh' }));
+  const printed = await succeeds(
+    project,
+    blockOf(page, { heading: 'Sync two directories', language: 'sh' }),
+  );
   expect(printed).toMatch(/skein\.memory-recalled\.v1[^]*the build needs node 24/);
   const program = project.start('exec node hold.ts');
   await program.waitFor(/open/);
-  const { scopes } = JSON.parse(await succeeds(project, "skein memory sync 'skein memory serve --home laptop' --home desktop"));
+  const { scopes } = JSON.parse(
+    await succeeds(project, "skein memory sync 'skein memory serve --home laptop' --home desktop"),
+  );
   expect(scopes).toMatchObject([{ outcome: 'clean', received: 1 }]);
   const metrics = await succeeds(project, 'skein metrics --home laptop');
   expect(metrics).toMatch(/^skein_memory_syncs_total\{host=".+"\} [1-9]/m);

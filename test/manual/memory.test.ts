@@ -18,12 +18,16 @@ async function succeeds(project, example, options) {
 
 it('learns, recalls, syncs with a clone and resolves the conflict on both', async () => {
   const project = scratchProject({ git: true });
-  await succeeds(project, "skein memory learn 'the build needs node 24' --tag build --fact 'node version = 24'");
+  await succeeds(
+    project,
+    "skein memory learn 'the build needs node 24' --tag build --fact 'node version = 24'",
+  );
   expect(await succeeds(project, 'skein memory recall node build')).toMatch(
     /skein\.memory-recalled\.v1[^]*the build needs node 24/,
   );
   await succeeds(project, shell('git clone'));
-  const conflicts = async (cwd) => JSON.parse(await succeeds(project, 'skein memory conflicts', { cwd })).conflicts;
+  const conflicts = async (cwd) =>
+    JSON.parse(await succeeds(project, 'skein memory conflicts', { cwd })).conflicts;
   const open = await conflicts('../other-clone');
   expect(open).toMatchObject([{ about: 'node version is', sides: [{}, {}] }]);
   await succeeds(project, shell('memory resolve'), { env: { CONFLICT: open[0].id.slice(0, 8) } });
@@ -31,7 +35,10 @@ it('learns, recalls, syncs with a clone and resolves the conflict on both', asyn
 });
 
 it.each([
-  ['remember.ts', /^\[ 'the staging database is reset on Mondays' \]\nKnown\n- the staging database/],
+  [
+    'remember.ts',
+    /^\[ 'the staging database is reset on Mondays' \]\nKnown\n- the staging database/,
+  ],
   ['merge.ts', /^\[ 'the build needs node 24' \]\n$/],
   ['team.ts', /^the cache is cold after a deploy\n$/],
 ])('the documented example %s recalls the fact that it stored', async (file, expected) => {
@@ -40,17 +47,24 @@ it.each([
 
 it('imports notes and moves them to another state directory', async () => {
   const project = scratchProject({ git: true });
-  await succeeds(project, "mkdir notes; echo '- use tabs' > CLAUDE.md; echo 'It leaves at noon.' > notes/Ferry.md");
+  await succeeds(
+    project,
+    "mkdir notes; echo '- use tabs' > CLAUDE.md; echo 'It leaves at noon.' > notes/Ferry.md",
+  );
   await succeeds(project, shell('memory import CLAUDE.md'));
   const exported = await succeeds(project, 'skein memory export --home ../elsewhere');
   const lines = exported.trim().split('\n');
-  expect(lines.map((line) => JSON.parse(line).text).toSorted()).toEqual(['Ferry: It leaves at noon.', 'use tabs']);
+  expect(lines.map((line) => JSON.parse(line).text).toSorted()).toEqual([
+    'Ferry: It leaves at noon.',
+    'use tabs',
+  ]);
 });
 
 it('encrypts at rest and changes the passphrase', async () => {
   const project = scratchProject();
   await succeeds(project, shell('memory rekey'));
-  const recall = (key) => project.run('skein memory recall vault --home ../private', { env: { SKEIN_MEMORY_KEY: key } });
+  const recall = (key) =>
+    project.run('skein memory recall vault --home ../private', { env: { SKEIN_MEMORY_KEY: key } });
   expect((await recall('second passphrase')).stdout).toContain('room 12');
   expect((await recall('first passphrase')).code).not.toBe(0);
   expect((await recall('')).stdout).toContain('is encrypted: set SKEIN_MEMORY_KEY');
@@ -58,8 +72,14 @@ it('encrypts at rest and changes the passphrase', async () => {
 
 it('passes an encrypted scope through a relay that cannot read it', async () => {
   const project = scratchProject({ git: true });
-  const [, scope] = /"scope": "(collective\/team~\w+)"/.exec(await succeeds(project, shell('memory encrypt')));
-  expect(await succeeds(project, 'skein memory recall launch --home ../desktop')).toContain('3 March');
+  const [, scope] = /"scope": "(collective\/team~\w+)"/.exec(
+    await succeeds(project, shell('memory encrypt')),
+  );
+  expect(await succeeds(project, 'skein memory recall launch --home ../desktop')).toContain(
+    '3 March',
+  );
   const { scopes } = JSON.parse(await succeeds(project, 'skein memory scopes --home ../relay'));
-  expect(scopes).toContainEqual(expect.objectContaining({ name: scope, sealed: true, readable: false }));
+  expect(scopes).toContainEqual(
+    expect.objectContaining({ name: scope, sealed: true, readable: false }),
+  );
 });

@@ -42,16 +42,35 @@ test("a fleet's members are listed, act, answer and are healed", async () => {
   `);
   expect(example.code, example.stdout + example.stderr).toBe(0);
   const [acted, gathered, { members }] = documentsOf(example.stdout);
-  expect(acted).toMatchObject({ ok: true, decision: 'commit', counts: { invited: 3, committed: 3 } });
+  expect(acted).toMatchObject({
+    ok: true,
+    decision: 'commit',
+    counts: { invited: 3, committed: 3 },
+  });
   await fleet.waitFor(/gateway\.3 serves version 2/);
   expect(gathered).toMatchObject({ reached: true, agreed: [{ value: true }, { value: true }] });
   expect(example.stderr.match(/"skein\.mesh-reply\.v1"/g)).toHaveLength(2);
-  expect(members.map(({ name }) => name)).toEqual(['finance', 'gateway.1', 'gateway.2', 'gateway.3', 'sales']);
+  expect(members.map(({ name }) => name)).toEqual([
+    'finance',
+    'gateway.1',
+    'gateway.2',
+    'gateway.3',
+    'sales',
+  ]);
 
   const failing = `skein mesh act switch '{"version":0}' --member gateway.2`;
-  expect(await run(`set +e; ${failing} >&2; ${failing} >&2; ${failing}`)).toMatchObject({ code: 1, counts: { failed: 1 } });
-  expect((await run('skein status mesh')).members[2]).toMatchObject({ name: 'gateway.2', state: 'quarantined' });
-  expect(await run('skein heal gateway --dry-run')).toMatchObject({ code: 0, healed: ['gateway.2'] });
+  expect(await run(`set +e; ${failing} >&2; ${failing} >&2; ${failing}`)).toMatchObject({
+    code: 1,
+    counts: { failed: 1 },
+  });
+  expect((await run('skein status mesh')).members[2]).toMatchObject({
+    name: 'gateway.2',
+    state: 'quarantined',
+  });
+  expect(await run('skein heal gateway --dry-run')).toMatchObject({
+    code: 0,
+    healed: ['gateway.2'],
+  });
   expect(await run('skein heal gateway.2')).toMatchObject({ code: 0, healed: ['gateway.2'] });
 
   const refusals = await Promise.all([
@@ -63,7 +82,10 @@ test("a fleet's members are listed, act, answer and are healed", async () => {
   ]);
   expect(refusals.map(({ code }) => code)).toEqual([1, 2, 2, 2, 4]);
   await project.run('skein halt agent/gateway');
-  expect(await run(`skein mesh act switch '{"version":3}'`)).toMatchObject({ code: 3, counts: { committed: 0 } });
+  expect(await run(`skein mesh act switch '{"version":3}'`)).toMatchObject({
+    code: 3,
+    counts: { committed: 0 },
+  });
   await fleet.stop();
 }, 300_000);
 
@@ -81,7 +103,10 @@ test("a fleet's members take a broadcast, a question and a task", async () => {
     { fleet: 'desk', agents: { length: 3 } },
   ]);
 
-  expect(await commandIn(project)('skein ask hello --to west')).toMatchObject({ fleet: 'desk', answered: 1 });
+  expect(await commandIn(project)('skein ask hello --to west')).toMatchObject({
+    fleet: 'desk',
+    answered: 1,
+  });
   await fleet.stop();
 }, 300_000);
 
@@ -93,8 +118,11 @@ test('a human member answers a vote over the HTTP API', async () => {
   await fleet.waitFor(/"started"/);
   const voting = project.run(blockOf(blocks, { containing: 'mesh gather' }));
   const headers = { authorization: `Bearer ${'p'.repeat(40)}`, 'content-type': 'application/json' };
-  const questions = async () => (await (await fetch(`${origin}/api/v1/questions`, { headers })).json()).items;
-  await expect.poll(questions, { timeout: 120_000, interval: 500 }).toMatchObject([{ title: 'Refund this order?' }]);
+  const questions = async () =>
+    (await (await fetch(`${origin}/api/v1/questions`, { headers })).json()).items;
+  await expect
+    .poll(questions, { timeout: 120_000, interval: 500 })
+    .toMatchObject([{ title: 'Refund this order?' }]);
   const [{ id }] = await questions();
   await fetch(`${origin}/api/v1/fleets/refunds/questions/reviewer/${id}/answer`, {
     method: 'POST',
@@ -118,7 +146,8 @@ test('a sentence asks a member, through the grammar and through a model', async 
   const project = scratchProject({ files: blocks, env: { SKEIN_MODEL_BASE_URL: model.url } });
   const fleet = project.start('skein up desk.ts');
   await fleet.waitFor(/"started"/);
-  const lastAnswer = async (heading) => documentsOf((await project.run(blockOf(blocks, { heading }))).stdout).at(-1).says;
+  const lastAnswer = async (heading) =>
+    documentsOf((await project.run(blockOf(blocks, { heading }))).stdout).at(-1).says;
 
   expect(await lastAnswer('Sentences')).toContain('  east: 4 words');
   expect(model.sent).toEqual([]);

@@ -4,7 +4,9 @@ import { blockOf, blocksOf, scratchProject } from './examples.ts';
 const page = blocksOf('docs/reference/mesh-routing.md');
 
 test('a pipeline skips an excluded class', async () => {
-  const { code, stdout, stderr } = await scratchProject({ files: page }).run(blockOf(page, { file: 'main.ts' }));
+  const { code, stdout, stderr } = await scratchProject({ files: page }).run(
+    blockOf(page, { file: 'main.ts' }),
+  );
   expect(code, stderr).toBe(0);
   expect(stdout).toBe(blockOf(page, { language: 'text' }).text);
 }, 120_000);

@@ -15,7 +15,9 @@ it('checks, activates and explains the policy of the reference', async () => {
   for (const name of ['alice', 'bob']) {
     const pem = generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' });
     writeFileSync(join(project.env.HOME!, `${name}.pem`), pem, { mode: 0o600 });
-    const { publicKey } = JSON.parse((await project.run(`skein operators key ~/${name}.pem`)).stdout);
+    const { publicKey } = JSON.parse(
+      (await project.run(`skein operators key ~/${name}.pem`)).stdout,
+    );
     reviewers.push({ name, key: publicKey });
   }
   project.write({ 'policy/reviewers.json': JSON.stringify(reviewers) });
@@ -23,7 +25,9 @@ it('checks, activates and explains the policy of the reference', async () => {
   const first = await project.run('skein policy activate --key ~/alice.pem');
   expect(first.code).toBe(3);
   expect(JSON.parse(first.stdout)).toMatchObject({ active: false, signed: ['alice'] });
-  const second = await project.run('skein policy activate --key ~/bob.pem && skein policy explain && skein verify policy');
+  const second = await project.run(
+    'skein policy activate --key ~/bob.pem && skein policy explain && skein verify policy',
+  );
   expect(second.code, second.stdout + second.stderr).toBe(0);
 
   const explained = await project.run(blockOf(page, { heading: 'Explain a decision' }));
@@ -39,5 +43,7 @@ it('checks, activates and explains the policy of the reference', async () => {
 it('the documented order is signed by the gate', async () => {
   const reference = blocksOf('docs/reference/policy.md');
   const { stdout, stderr } = await scratchProject().run(blockOf(reference, { file: 'orders.ts' }));
-  expect(stdout, stderr).toBe(blockOf(reference, { heading: 'Signed orders', language: 'text' }).text);
+  expect(stdout, stderr).toBe(
+    blockOf(reference, { heading: 'Signed orders', language: 'text' }).text,
+  );
 });

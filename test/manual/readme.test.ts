@@ -8,6 +8,8 @@ it("the README's fleet is the one that the fleets guide runs", () => {
 
 it("the README's run is the one that the guide to web applications makes", () => {
   const runIn = (page) =>
-    ['skein run -m', 'ready  1 of 1 task'].map((containing) => blockOf(blocksOf(page), { containing }).text);
+    ['skein run -m', 'ready  1 of 1 task'].map(
+      (containing) => blockOf(blocksOf(page), { containing }).text,
+    );
   expect(runIn('README.md')).toEqual(runIn('docs/guides/applications.md'));
 });

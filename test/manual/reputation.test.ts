@@ -24,14 +24,23 @@ describe('the guide to reputation', () => {
     const { agents } = await json(project, 'skein agents');
     const shown = blockOf(page, { language: 'text' }).text.trim().split('\n').slice(1);
     expect(
-      agents.map(({ name, reputation }) => [name, reputation.score.toFixed(2), reputation.parts.accuracy.toFixed(2)]),
+      agents.map(({ name, reputation }) => [
+        name,
+        reputation.score.toFixed(2),
+        reputation.parts.accuracy.toFixed(2),
+      ]),
     ).toEqual(shown.map((line) => line.split(/ +/).slice(0, 3)));
     expect(agents[0]).toMatchObject({
       description: 'Slow and expensive',
       capabilities: ['docs', 'typescript'],
       attemptPrice: 400_000,
     });
-    expect(agents[1].reputation).toMatchObject({ attempts: 3, failures: 1, landed: 0, meanCost: 50_000 });
+    expect(agents[1].reputation).toMatchObject({
+      attempts: 3,
+      failures: 1,
+      landed: 0,
+      meanCost: 50_000,
+    });
 
     const { entries } = await json(project, 'skein verify 1');
     await json(project, `skein fork 1 --at ${entries - 1}`);
@@ -47,13 +56,26 @@ describe('the guide to reputation', () => {
 
     await project.run('git revert --no-edit HEAD');
     const reverted = await json(project, 'skein agents show careful');
-    expect(reverted.reputation).toMatchObject({ landed: 0, reverted: 1, successes: 0, failures: 1 });
+    expect(reverted.reputation).toMatchObject({
+      landed: 0,
+      reverted: 1,
+      successes: 0,
+      failures: 1,
+    });
     expect(reverted.reputation.score).toBeLessThan(0.5);
 
     expect((await project.run(rest.join('\n'))).code).toBe(0);
-    expect((await json(project, 'skein agents show hasty')).reputation).toMatchObject({ attempts: 0, score: 0.5 });
-    project.write({ 'skein.yaml': project.read('skein.yaml').replace('echo done', 'echo finished') });
-    expect(await json(project, 'skein agents show careful')).toMatchObject({ otherAttempts: 1, reputation: { attempts: 0 } });
+    expect((await json(project, 'skein agents show hasty')).reputation).toMatchObject({
+      attempts: 0,
+      score: 0.5,
+    });
+    project.write({
+      'skein.yaml': project.read('skein.yaml').replace('echo done', 'echo finished'),
+    });
+    expect(await json(project, 'skein agents show careful')).toMatchObject({
+      otherAttempts: 1,
+      reputation: { attempts: 0 },
+    });
     expect((await json(project, 'skein agents reset nobody', 2)).what).toContain('nobody');
   }, 120_000);
 
@@ -65,16 +87,25 @@ describe('the guide to reputation', () => {
     project.write(blocksOf('docs/reference/routing.md#compare-agents-by-reputation'));
     project.commit();
     const opened = await openRuns(project.directory);
-    const standing = async (run: string) => (await opened.value.read(run)).value.view.run.spec.agents[0].standing;
-    const start = "skein run -m 'Write (claims: a.txt) (capabilities: docs)' --agent hasty --max-attempts 1";
+    const standing = async (run: string) =>
+      (await opened.value.read(run)).value.view.run.spec.agents[0].standing;
+    const start =
+      "skein run -m 'Write (claims: a.txt) (capabilities: docs)' --agent hasty --max-attempts 1";
     await json(project, start, 1);
     await json(project, start, 1);
-    const once = { failures: 1000, capabilities: [{ name: 'docs', successes: 0, failures: 1000 }], meanCost: 50_000 };
+    const once = {
+      failures: 1000,
+      capabilities: [{ name: 'docs', successes: 0, failures: 1000 }],
+      meanCost: 50_000,
+    };
     expect([await standing('1'), await standing('2')]).toMatchObject([undefined, once]);
     await json(project, 'skein resume 1', 1);
     expect(await standing('1')).toMatchObject(once);
     await json(project, 'skein verify 1');
-    expect((await json(project, 'skein agents show hasty')).reputation).toMatchObject({ attempts: 3, failures: 2 });
+    expect((await json(project, 'skein agents show hasty')).reputation).toMatchObject({
+      attempts: 3,
+      failures: 2,
+    });
   }, 120_000);
 });
 
@@ -95,10 +126,18 @@ for file in *.txt; do grep -q Copyright $file || { echo "error: $file has no lic
     await annotate('starts runs');
     const project = scratchProject({
       git: true,
-      files: { 'agent.sh': agent, 'check.sh': check, 'a.txt': 'Copyright\n', 'skein.yaml': "checks: ['./check.sh']\n" },
+      files: {
+        'agent.sh': agent,
+        'check.sh': check,
+        'a.txt': 'Copyright\n',
+        'skein.yaml': "checks: ['./check.sh']\n",
+      },
     });
     const run = async (file: string) => {
-      const summary = await json(project, `skein run -m 'Write ${file}' --agent './agent.sh ${file}'`);
+      const summary = await json(
+        project,
+        `skein run -m 'Write ${file}' --agent './agent.sh ${file}'`,
+      );
       return summary.tasks[0].attempts.length;
     };
     expect(await run('b.txt')).toBe(2);
@@ -109,15 +148,21 @@ for file in *.txt; do grep -q Copyright $file || { echo "error: $file has no lic
     const [skill, ...others] = (await json(project, 'skein skills')).skills;
     expect([skill, ...others]).toMatchObject([{ state: 'proposed', tasks: 2, fixed: 2 }]);
     const { text } = await json(project, `skein skills show ${skill.name}`);
-    expect(text).toMatch(/Write c\.txt[^]*\+# Copyright Example\n token \*\*\*[^]*Write b\.txt[^]*\+# Copyright Example/);
+    expect(text).toMatch(
+      /Write c\.txt[^]*\+# Copyright Example\n token \*\*\*[^]*Write b\.txt[^]*\+# Copyright Example/,
+    );
     expect((await project.run(`grep -r ${KEY} .skein/skills`)).code).toBe(1);
     expect(existsSync(join(project.directory, '.agents'))).toBe(false);
 
     writeFileSync(skill.path, text.replace('name: ', 'name: other-'));
-    expect((await json(project, `skein skills accept ${skill.name}`, 4)).what).toContain('its name must stay');
+    expect((await json(project, `skein skills accept ${skill.name}`, 4)).what).toContain(
+      'its name must stay',
+    );
     writeFileSync(skill.path, `${text}\nEdited.\n`);
     const accepted = await project.run(
-      blockOf(blocksOf('docs/reference/routing.md#turn-recurring-failures-into-skills'), { language: 'sh' }),
+      blockOf(blocksOf('docs/reference/routing.md#turn-recurring-failures-into-skills'), {
+        language: 'sh',
+      }),
     );
     expect(accepted.code, accepted.stdout).toBe(0);
     expect(project.read(`.agents/skills/${skill.name}/SKILL.md`)).toBe(`${text}\nEdited.\n`);

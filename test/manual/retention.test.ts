@@ -11,12 +11,19 @@ it('explains, backs up, prunes, verifies and restores a flow outside git', async
     return stdout;
   };
   expect(await succeeds('node shop.ts')).toBe('packed tea\n');
-  expect(await succeeds(blockOf(page, { heading: 'Prune on request' }))).toMatch(/"entries": 0[^]*"entries": 0[^]*"pruned": 0/);
+  expect(await succeeds(blockOf(page, { heading: 'Prune on request' }))).toMatch(
+    /"entries": 0[^]*"entries": 0[^]*"pruned": 0/,
+  );
   expect(await succeeds('skein explain order-1')).toContain('agent pack completed');
-  const restore = 'skein backup ../shop.backup --home .skein; skein restore ../shop.backup --home ../restored';
-  expect(await succeeds(`${restore}; skein verify --all --home ../restored`)).toMatch(/"name": "host\/flow\/shop"/);
+  const restore =
+    'skein backup ../shop.backup --home .skein; skein restore ../shop.backup --home ../restored';
+  expect(await succeeds(`${restore}; skein verify --all --home ../restored`)).toMatch(
+    /"name": "host\/flow\/shop"/,
+  );
 
-  const pruned = JSON.parse(await succeeds('cd .. && skein prune --older-than 0s --home "$OLDPWD/.skein"'));
+  const pruned = JSON.parse(
+    await succeeds('cd .. && skein prune --older-than 0s --home "$OLDPWD/.skein"'),
+  );
   expect(pruned.hosts).toMatchObject([{ name: 'host/flow/shop', error: null }]);
   expect(JSON.parse(await succeeds('skein verify host/flow/shop'))).toMatchObject({
     sound: true,
@@ -25,7 +32,9 @@ it('explains, backs up, prunes, verifies and restores a flow outside git', async
   const gone = await project.run('skein explain order-1');
   expect(gone.code).toBe(4);
   expect(gone.stdout + gone.stderr).toEqual(expect.stringContaining('was pruned'));
-  expect(await succeeds('skein explain order-1 --home ../restored')).toContain('agent pack completed');
+  expect(await succeeds('skein explain order-1 --home ../restored')).toContain(
+    'agent pack completed',
+  );
 
   for (const [command, words] of [
     ['skein prune --older-than 30', 'takes a number with the unit'],

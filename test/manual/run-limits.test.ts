@@ -9,7 +9,9 @@ const EDITS = '*) echo line >> notes.txt ;;';
 
 test('the flags and skein.yaml set the same limits', async () => {
   const project = projectWithAgent(TASKS, EDITS);
-  const { limits } = JSON.parse((await project.run(blockOf(page, { heading: 'Limits', language: 'sh' }))).stdout);
+  const { limits } = JSON.parse(
+    (await project.run(blockOf(page, { heading: 'Limits', language: 'sh' }))).stdout,
+  );
   expect(limits).toMatchObject({
     wallTimeMs: 30 * 60_000,
     costMax: 5_000_000,
@@ -18,7 +20,8 @@ test('the flags and skein.yaml set the same limits', async () => {
   });
   project.write(page);
   const fromFile = JSON.parse((await project.run('skein plan tasks.md --agent claude')).stdout);
-  expect(fromFile.limits).toEqual({ ...limits, agentsMax: expect.any(Number) }); // the default follows free memory
+  // The default follows free memory.
+  expect(fromFile.limits).toEqual({ ...limits, agentsMax: expect.any(Number) });
 });
 
 test('a run that its cost limit stopped prints the command that finishes it', async () => {
@@ -29,5 +32,8 @@ test('a run that its cost limit stopped prints the command that finishes it', as
     landed: 1,
     exit: { code: 3, why: expect.stringContaining(resume.text.trim()) },
   });
-  expect(JSON.parse((await project.run(resume)).stdout)).toMatchObject({ landed: 2, exit: { code: 0 } });
+  expect(JSON.parse((await project.run(resume)).stdout)).toMatchObject({
+    landed: 2,
+    exit: { code: 0 },
+  });
 });

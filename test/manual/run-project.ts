@@ -2,9 +2,18 @@
 import { join } from 'node:path';
 import { type Project, scratchProject } from './examples.ts';
 
-/** `edits` is a shell `case` body that matches on the task's text. Each attempt reports a cost of `usd`. */
+/**
+ * `edits` is a shell `case` body that matches on the task's text. Each attempt reports a cost of
+ * `usd`.
+ */
 export function projectWithAgent(tasks: string, edits: string, usd = 0.01): Project {
-  const result = JSON.stringify({ type: 'result', subtype: 'success', is_error: false, result: 'Done', total_cost_usd: usd });
+  const result = JSON.stringify({
+    type: 'result',
+    subtype: 'success',
+    is_error: false,
+    result: 'Done',
+    total_cost_usd: usd,
+  });
   const project = scratchProject({
     git: true,
     files: {
@@ -14,5 +23,8 @@ export function projectWithAgent(tasks: string, edits: string, usd = 0.01): Proj
     },
   });
   const PATH = `${join(project.directory, 'tools')}:${project.env.PATH}`;
-  return { ...project, run: (example, options) => project.run(example, { ...options, env: { PATH, ...options?.env } }) };
+  return {
+    ...project,
+    run: (example, options) => project.run(example, { ...options, env: { PATH, ...options?.env } }),
+  };
 }

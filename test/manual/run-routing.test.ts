@@ -1,4 +1,7 @@
-/** The example of docs/reference/routing.md, with a script as the agent. Only the expert can fix the race. */
+/**
+ * The example of docs/reference/routing.md, with a script as the agent. Only the expert can fix the
+ * race.
+ */
 import { expect, test } from 'vitest';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
@@ -12,7 +15,10 @@ esac
 interface Task {
   readonly id: string;
   readonly route: { readonly agent: string };
-  readonly attempts: readonly { readonly agent: string; readonly route: { readonly rule: string } }[];
+  readonly attempts: readonly {
+    readonly agent: string;
+    readonly route: { readonly rule: string };
+  }[];
 }
 
 test('tasks go to the agents that the guide names, and the run can be explained and replayed', async () => {
@@ -20,13 +26,21 @@ test('tasks go to the agents that the guide names, and the run can be explained 
   const project = scratchProject({ git: true, files: page });
   project.write({ '../bin/agent': AGENT });
   const options = { env: { SKEIN_MAX_AGENTS: '4' } };
-  const [plan, run, explain] = blockOf(page, { heading: 'Route tasks to several agents', language: 'sh' }).text.split('\n');
+  const [plan, run, explain] = blockOf(page, {
+    heading: 'Route tasks to several agents',
+    language: 'sh',
+  }).text.split('\n');
 
   const unmatched = await project.run('skein run tasks.md --agent small');
   expect(unmatched.code).toBe(4);
-  expect(unmatched.stdout).toEqual(expect.stringContaining('task table requires the capability sql'));
+  expect(unmatched.stdout).toEqual(
+    expect.stringContaining('task table requires the capability sql'),
+  );
 
-  const planned = JSON.parse((await project.run(plan!, options)).stdout) as { tasks: Task[]; attemptsMost: number };
+  const planned = JSON.parse((await project.run(plan!, options)).stdout) as {
+    tasks: Task[];
+    attemptsMost: number;
+  };
   expect(Object.fromEntries(planned.tasks.map(({ id, route }) => [id, route.agent]))).toEqual({
     table: 'large',
     api: 'large',
@@ -38,7 +52,12 @@ test('tasks go to the agents that the guide names, and the run can be explained 
   expect(code, stdout).toBe(0);
   const { tasks } = JSON.parse(stdout) as { tasks: Task[] };
   expect(
-    Object.fromEntries(tasks.map(({ id, attempts }) => [id, attempts.map(({ agent, route }) => `${agent} ${route.rule}`)])),
+    Object.fromEntries(
+      tasks.map(({ id, attempts }) => [
+        id,
+        attempts.map(({ agent, route }) => `${agent} ${route.rule}`),
+      ]),
+    ),
   ).toEqual({
     table: ['large only-agent'],
     api: ['large critical-path'],
@@ -48,7 +67,8 @@ test('tasks go to the agents that the guide names, and the run can be explained 
   expect((await project.run(explain!)).stdout).toContain(
     'assigned to expert: escalated to the senior agent after 3 failed attempts',
   );
-  expect((await project.run(`${plan} --rerun`)).stdout).toContain('success estimated from'); // the next plan knows this run
+  // The next plan knows this run.
+  expect((await project.run(`${plan} --rerun`)).stdout).toContain('success estimated from');
   const checked = await project.run('skein verify 1 && skein replay 1');
   expect(checked.code, checked.stdout).toBe(0);
 });

@@ -20,7 +20,11 @@ test('a landed run is inspected and dropped', async () => {
   expect(logs.attempts).toMatchObject([{ task: 'parser', agent: 'claude', outcome: 'landed' }]);
   expect(project.read('parser.txt')).toBe('parser\n');
   expect(project.read('manual.txt')).toBe('manual\n');
-  expect(await output(project, blockOf(page, { file: 'land-newest.ts' }))).toBe('main: already there\n');
-  expect(await output(project, blockOf(page, { heading: 'Earlier runs' }))).toContain('claude finished 2 of 2 tasks');
+  expect(await output(project, blockOf(page, { file: 'land-newest.ts' }))).toBe(
+    'main: already there\n',
+  );
+  expect(await output(project, blockOf(page, { heading: 'Earlier runs' }))).toContain(
+    'claude finished 2 of 2 tasks',
+  );
   expect(await output(project, 'git branch --list "skein/*"')).toBe('');
 });

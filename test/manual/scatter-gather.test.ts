@@ -10,7 +10,10 @@ test.each([
   ['Who answers', 'search.ts'],
 ])('the example under "%s" prints what the page says', async (heading, file) => {
   const idle = agent('idle', { inputs: [defineContract('nothing', Type.Object({}))] }, () => {});
-  const env = file !== 'search.ts' ? {} : { SKEIN_HOME: (await opened(fleet({ name: 'search', agents: [idle] }))).home };
+  const env =
+    file !== 'search.ts'
+      ? {}
+      : { SKEIN_HOME: (await opened(fleet({ name: 'search', agents: [idle] }))).home };
   const { code, stdout, stderr } = await scratchProject().run(blockOf(page, { file }), { env });
   expect(code, stderr).toBe(0);
   expect(stdout, stderr).toEqual(blockOf(page, { heading, language: 'text' }).text);

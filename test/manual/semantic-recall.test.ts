@@ -1,4 +1,7 @@
-/** The examples of docs/reference/memory-recall.md#semantic-recall, and its statements about the CLI and MCP, against a loopback endpoint. */
+/**
+ * The examples of docs/reference/memory-recall.md#semantic-recall, and its statements about the CLI
+ * and MCP, against a loopback endpoint.
+ */
 import { Client } from '@modelcontextprotocol/client';
 import { StdioClientTransport } from '@modelcontextprotocol/client/stdio';
 import { expect, it, onTestFinished } from 'vitest';
@@ -20,30 +23,52 @@ it('finds a synonym from the CLI and over MCP, and both say when the endpoint is
   expect(code, stdout + stderr).toBe(0);
   expect(stdout).toMatch(/"embedded": ?1[^]*the car is in the garage[^]*semantically similar/);
 
-  const env = { ...project.env, SKEIN_EMBEDDINGS_URL: server.url, SKEIN_EMBEDDINGS_MODEL: 'all-minilm' };
+  const env = {
+    ...project.env,
+    SKEIN_EMBEDDINGS_URL: server.url,
+    SKEIN_EMBEDDINGS_MODEL: 'all-minilm',
+  };
   const client = new Client({ name: 'test', version: '1' });
   onTestFinished(() => client.close());
-  await client.connect(new StdioClientTransport({ command: 'skein', args: ['mcp'], cwd: project.directory, env }));
+  await client.connect(
+    new StdioClientTransport({ command: 'skein', args: ['mcp'], cwd: project.directory, env }),
+  );
   const recall = async (question) =>
-    JSON.parse((await client.callTool({ name: 'recall', arguments: { question } }, { timeout: 60_000 })).content[0].text);
+    JSON.parse(
+      (await client.callTool({ name: 'recall', arguments: { question } }, { timeout: 60_000 }))
+        .content[0].text,
+    );
   expect((await recall('automobile')).found).toMatchObject([{ text: 'the car is in the garage' }]);
 
   await server.stop();
-  const fallback = { found: [{ text: 'the car is in the garage' }], gaps: [expect.stringContaining('only keywords were used')] };
+  const fallback = {
+    found: [{ text: 'the car is in the garage' }],
+    gaps: [expect.stringContaining('only keywords were used')],
+  };
   expect(await recall('garage')).toMatchObject(fallback);
-  expect(JSON.parse((await project.run('skein memory recall garage', { env })).stdout)).toMatchObject(fallback);
+  expect(
+    JSON.parse((await project.run('skein memory recall garage', { env })).stdout),
+  ).toMatchObject(fallback);
   expect(await project.run('skein memory embed', { env })).toMatchObject({
     code: 1,
     stdout: expect.stringContaining('unreachable'),
   });
-  const halfSet = await project.run('skein memory recall garage', { env: { SKEIN_EMBEDDINGS_URL: server.url } });
-  expect(halfSet).toMatchObject({ code: 4, stdout: expect.stringContaining('set both or neither') });
+  const halfSet = await project.run('skein memory recall garage', {
+    env: { SKEIN_EMBEDDINGS_URL: server.url },
+  });
+  expect(halfSet).toMatchObject({
+    code: 4,
+    stdout: expect.stringContaining('set both or neither'),
+  });
 });
 
 it('similar.ts finds a synonym', async () => {
   const server = await embeddingsServer();
   const example = exampleAt(server, { file: 'similar.ts' });
-  const patient = { ...example, text: example.text.replace("model: 'all-minilm'", '$&, timeoutMs: 20_000') };
+  const patient = {
+    ...example,
+    text: example.text.replace("model: 'all-minilm'", '$&, timeoutMs: 20_000'),
+  };
   const { stdout, stderr } = await scratchProject().run(patient);
   expect(stdout, stderr).toBe('the doctor comes on Friday\n');
 });

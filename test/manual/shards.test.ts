@@ -1,4 +1,6 @@
-/** The examples of docs/reference/fleet-shards.md and the starter of shards, as a reader runs them. */
+/**
+ * The examples of docs/reference/fleet-shards.md and the starter of shards, as a reader runs them.
+ */
 import { expect, it } from 'vitest';
 import { until } from '../support/poll.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
@@ -20,7 +22,8 @@ it.for([
 
 it('the starter runs as generated, and responds to a full disk', async ({ annotate }) => {
   await annotate('runs a fleet in a new process');
-  const project = scratchProject({ env: { FREE_PERCENT_MIN: '101' } }); // no disk has that much space
+  // No disk has that much space.
+  const project = scratchProject({ env: { FREE_PERCENT_MIN: '101' } });
   const run = async (command) => {
     const { code, stdout, stderr } = await project.run(command);
     expect(code, stdout + stderr).toBe(0);
@@ -41,8 +44,13 @@ it('the starter runs as generated, and responds to a full disk', async ({ annota
     ['infrastructure', 0],
     ['preventive', 0],
   ]);
-  expect(health).toMatchObject([{ id: 'app', status: 'degraded', causes: ['disk'] }, { id: 'disk' }]);
+  expect(health).toMatchObject([
+    { id: 'app', status: 'degraded', causes: ['disk'] },
+    { id: 'disk' },
+  ]);
 
-  const denied = await project.run(`skein send heal '{"domain":"infrastructure","bytesToFree":1}' --wait`);
+  const denied = await project.run(
+    `skein send heal '{"domain":"infrastructure","bytesToFree":1}' --wait`,
+  );
   expect(denied.stdout + denied.stderr).toMatch(/infrastructure failed.*polic/);
 }, 180_000);

@@ -1,4 +1,5 @@
-// Stands in for `claude` in the guides about runs. It makes the edits that each guide describes, including the mistakes.
+// Stands in for `claude` in the guides about runs. It makes the edits that each guide describes,
+// including the mistakes.
 const fs = process.getBuiltinModule('node:fs');
 const path = process.getBuiltinModule('node:path');
 
@@ -11,33 +12,48 @@ const emit = (event) => console.log(JSON.stringify(event));
 function write(file, text) {
   fs.mkdirSync(path.dirname(file), { recursive: true });
   fs.writeFileSync(file, text);
-  emit({ type: 'assistant', message: { content: [{ type: 'tool_use', id: file, name: 'Write', input: { file_path: file } }] } });
+  emit({
+    type: 'assistant',
+    message: {
+      content: [{ type: 'tool_use', id: file, name: 'Write', input: { file_path: file } }],
+    },
+  });
 }
 
 /** `cases` maps the name of a test to the arguments of its assertion. */
 function writeTests(file, name, source, cases) {
   const imports = `import assert from 'node:assert';\nimport test from 'node:test';\nimport { ${name} } from '../src/${source}.js';\n\n`;
-  const tests = Object.entries(cases).map(([title, values]) => `test('${title}', () => assert.equal(${values}));\n`);
+  const tests = Object.entries(cases).map(
+    ([title, values]) => `test('${title}', () => assert.equal(${values}));\n`,
+  );
   write(`test/${file}.test.js`, imports + tests.join(''));
 }
 
-const writePrice = (body) => write('src/price.js', `export function formatPrice(cents) {\n  ${body}\n}\n`);
+const writePrice = (body) =>
+  write('src/price.js', `export function formatPrice(cents) {\n  ${body}\n}\n`);
 const TWO_DECIMALS = 'return `$${(cents / 100).toFixed(2)}`;';
-const APPENDED_ZERO = 'const text = `$${cents / 100}`;\n  return cents % 10 === 0 ? `${text}0` : text;';
+const APPENDED_ZERO =
+  'const text = `$${cents / 100}`;\n  return cents % 10 === 0 ? `${text}0` : text;';
 const PADDED = "return `$${cents / 100}`.padEnd(6, '0');";
 
 function fixPrice(body) {
   writePrice(body);
-  writeTests('zero', 'formatPrice', 'price', { 'keeps a trailing zero': "formatPrice(1050), '$10.50'" });
+  writeTests('zero', 'formatPrice', 'price', {
+    'keeps a trailing zero': "formatPrice(1050), '$10.50'",
+  });
   return 'Prices now keep their trailing zero.';
 }
 
-/** Each run gives a task a directory of its own, and the sandbox keeps what an agent writes to its state folder. */
+/**
+ * Each run gives a task a directory of its own, and the sandbox keeps what an agent writes to its
+ * state folder.
+ */
 function countEarlierFixes() {
   const log = path.join(process.env.HOME, '.claude/fixes.log');
   const earlier = fs.readFileSync(log, 'utf8').split('\n');
   fs.appendFileSync(log, `${process.cwd()}\n`);
-  // A candidate that starts beside another has its attempt's number in its directory. The first candidate is attempt 2.
+  // A candidate that starts beside another has its attempt's number in its directory. The first
+  // candidate is attempt 2.
   const attempt = Number(/-candidate-(\d+)-/.exec(process.cwd())?.[1] ?? 2);
   return attempt - 2 + earlier.filter((directory) => directory === process.cwd()).length;
 }
@@ -48,7 +64,9 @@ function reproduce() {
     'whole dollars': "formatPrice(1000), '$10.00'",
     'a free item': "formatPrice(0), '$0.00'",
   });
-  const requirements = [{ text: 'prices have two decimals', tests: ['ten cents', 'whole dollars', 'a free item'] }];
+  const requirements = [
+    { text: 'prices have two decimals', tests: ['ten cents', 'whole dollars', 'a free item'] },
+  ];
   write('skein-reproduction.json', JSON.stringify({ requirements }));
   return 'Wrote three tests.';
 }
@@ -74,13 +92,22 @@ const TASKS = {
     return 'Added total().';
   },
   refunds() {
-    writePrice(`return \`\${cents ${isRetry ? '>=' : '>'} 0 ? '' : '-'}$\${Math.abs(cents) / 100}\`;`);
-    writeTests('refund', 'formatPrice', 'price', { 'puts the sign first': "formatPrice(-525), '-$5.25'" });
+    writePrice(
+      `return \`\${cents ${isRetry ? '>=' : '>'} 0 ? '' : '-'}$\${Math.abs(cents) / 100}\`;`,
+    );
+    writeTests('refund', 'formatPrice', 'price', {
+      'puts the sign first': "formatPrice(-525), '-$5.25'",
+    });
     return 'Refunds start with their sign.';
   },
   shipping() {
-    write('src/shipping.js', 'export function shipping(cents) {\n  if (cents >= 5000) {\n    return 0;\n  }\n  return 499;\n}\n');
-    writeTests('shipping', 'shipping', 'shipping', { 'charges for a small order': 'shipping(1000), 499' });
+    write(
+      'src/shipping.js',
+      'export function shipping(cents) {\n  if (cents >= 5000) {\n    return 0;\n  }\n  return 499;\n}\n',
+    );
+    writeTests('shipping', 'shipping', 'shipping', {
+      'charges for a small order': 'shipping(1000), 499',
+    });
     return 'Added shipping().';
   },
   README() {
@@ -100,24 +127,45 @@ const TASKS = {
   thousands() {
     if (isRetry) {
       writePrice("return `$${(cents / 100).toLocaleString('en-US')}`;");
-      write('test/price.test.js', fs.readFileSync('test/price.test.js', 'utf8').replace('test.skip(', 'test('));
-      writeTests('thousands', 'formatPrice', 'price', { 'separates thousands': "formatPrice(123456), '$1,234.56'" });
+      write(
+        'test/price.test.js',
+        fs.readFileSync('test/price.test.js', 'utf8').replace('test.skip(', 'test('),
+      );
+      writeTests('thousands', 'formatPrice', 'price', {
+        'separates thousands': "formatPrice(123456), '$1,234.56'",
+      });
     } else {
       writePrice("return `$${Math.round(cents / 100).toLocaleString('en-US')}`;");
-      write('test/price.test.js', fs.readFileSync('test/price.test.js', 'utf8').replace('test(', 'test.skip('));
+      write(
+        'test/price.test.js',
+        fs.readFileSync('test/price.test.js', 'utf8').replace('test(', 'test.skip('),
+      );
     }
     return 'Prices have a thousands separator.';
   },
   'sales tax'() {
     const rate = /(\d+)%/.exec(JSON.stringify(task.conversation ?? []))?.[1];
     if (rate === undefined) return 'Which tax rate should I use?';
-    write('src/tax.js', `export function tax(cents) {\n  return Math.round((cents * ${rate}) / 100);\n}\n`);
+    write(
+      'src/tax.js',
+      `export function tax(cents) {\n  return Math.round((cents * ${rate}) / 100);\n}\n`,
+    );
     writeTests('tax', 'tax', 'tax', { 'computes the tax': `tax(100), ${rate}` });
     return `Added tax() at ${rate}%.`;
   },
 };
 
 const [, work] = Object.entries(TASKS).find(([part]) => task.title.includes(part));
-const result = prompt.includes('Write a reproduction') ? reproduce() : prompt.includes('Review a change') ? review() : work();
+const result = prompt.includes('Write a reproduction')
+  ? reproduce()
+  : prompt.includes('Review a change')
+    ? review()
+    : work();
 emit({ type: 'assistant', message: { content: [{ type: 'text', text: result }] } });
-emit({ type: 'result', subtype: 'success', is_error: false, result, total_cost_usd: isCheap ? 0.05 : 0.25 });
+emit({
+  type: 'result',
+  subtype: 'success',
+  is_error: false,
+  result,
+  total_cost_usd: isCheap ? 0.05 : 0.25,
+});

@@ -1,4 +1,7 @@
-/** The reader's repository in the guides about runs: a small shop, with a scripted `claude` on the PATH. */
+/**
+ * The reader's repository in the guides about runs: a small shop, with a scripted `claude` on the
+ * PATH.
+ */
 import { readFileSync } from 'node:fs';
 import { type Project, scratchProject } from './examples.ts';
 
@@ -17,6 +20,9 @@ test('formats a price', () => assert.equal(formatPrice(1999), '$19.99'));
 export function shopProject(files: Readonly<Record<string, string>> = {}): Project {
   const project = scratchProject({ git: true, files: { ...SHOP, ...files } });
   const agent = readFileSync(new URL('shop-agent.mjs', import.meta.url), 'utf8');
-  project.write({ '../bin/claude': `#!${process.execPath}\n${agent}`, '../home/.claude/fixes.log': '' });
+  project.write({
+    '../bin/claude': `#!${process.execPath}\n${agent}`,
+    '../home/.claude/fixes.log': '',
+  });
   return project;
 }

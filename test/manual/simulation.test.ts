@@ -6,6 +6,8 @@ it('runs the simulations of the guide without a failure', async () => {
     blockOf(blocksOf('docs/reference/simulation.md'), { language: 'sh' }),
   );
   expect(code, stderr).toBe(0);
-  const totals = [...stdout.matchAll(/"seeds": ?(\d+),\s*"failed": ?(\d+)/g)].map(([, seeds, failed]) => `${failed} of ${seeds}`);
+  const totals = [...stdout.matchAll(/"seeds": ?(\d+),\s*"failed": ?(\d+)/g)].map(
+    ([, seeds, failed]) => `${failed} of ${seeds}`,
+  );
   expect(totals).toEqual(['0 of 1', '0 of 5', '0 of 1']);
 });

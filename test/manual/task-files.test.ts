@@ -36,18 +36,28 @@ describe('the task file reference', () => {
   it('has a row for exactly the attributes that are read, and names every kind of review', () => {
     const page = readFileSync(new URL(`../../${REFERENCE}`, import.meta.url), 'utf8');
     const section = page.slice(page.indexOf('## Attributes'), page.indexOf('### '));
-    const rows = new Map([...section.matchAll(/^\| `(\w+)` \|(.*)$/gm)].map(([, key, rest]) => [key, rest!]));
+    const rows = new Map(
+      [...section.matchAll(/^\| `(\w+)` \|(.*)$/gm)].map(([, key, rest]) => [key, rest!]),
+    );
     expect(new Set(rows.keys())).toEqual(new Set([...ATTRIBUTES, 'title', 'text', 'given']));
-    expect([...rows.get('allow')!.matchAll(/`([\w-]+)`/g)].map(([, kind]) => kind)).toEqual(REVIEW_KINDS);
+    expect([...rows.get('allow')!.matchAll(/`([\w-]+)`/g)].map(([, kind]) => kind)).toEqual(
+      REVIEW_KINDS,
+    );
   });
 });
 
 describe('the reference of runs', () => {
   it('has an example whose two -m tasks are planned in dependency order', async () => {
     const page = blocksOf('docs/reference/run.md#give-tasks-without-a-file');
-    const project = scratchProject({ git: true, files: { 'fix.sh': '#!/bin/sh\n', 'skein.yaml': 'checks: ["true"]\n' } });
+    const project = scratchProject({
+      git: true,
+      files: { 'fix.sh': '#!/bin/sh\n', 'skein.yaml': 'checks: ["true"]\n' },
+    });
     const { code, stdout, stderr } = await project.run(blockOf(page, { language: 'sh' }));
     expect(code, stdout + stderr).toBe(0);
-    expect(JSON.parse(stdout).tasks).toMatchObject([{ id: 'parser' }, { id: 'update-the-docs', needs: ['parser'] }]);
+    expect(JSON.parse(stdout).tasks).toMatchObject([
+      { id: 'parser' },
+      { id: 'update-the-docs', needs: ['parser'] },
+    ]);
   });
 });

@@ -24,16 +24,24 @@ it("skein simulate finds that the guide's fleet produces the same outputs with a
 
 it('skein simulate reports a handler that is not deterministic, and a bad input line', async () => {
   const scratch = project();
-  const careless = blockOf(page, { file: 'fleet.ts' }).text.replace('}` });', '}` + Math.random() });');
+  const careless = blockOf(page, { file: 'fleet.ts' }).text.replace(
+    '}` });',
+    '}` + Math.random() });',
+  );
   writeFileSync(join(scratch.directory, 'careless.ts'), careless);
-  writeFileSync(join(scratch.directory, 'in.jsonl'), '\uFEFF{"type":"signup","data":{"user":"ada"}}\r\n\r\n');
+  writeFileSync(
+    join(scratch.directory, 'in.jsonl'),
+    '\uFEFF{"type":"signup","data":{"user":"ada"}}\r\n\r\n',
+  );
   const found = await scratch.run(sh('skein simulate careless.ts --input in.jsonl --seeds 1'));
   expect(found.code, found.stderr).toBe(1);
   expect(JSON.parse(found.stdout).failures[0].differences).toEqual([
     expect.stringMatching(/^missing output: .*ada0/),
     expect.stringMatching(/^unexpected output: .*ada0/),
   ]);
-  const bad = await scratch.run(sh(`echo '{"data":{"user":1}}' >> in.jsonl; skein simulate fleet.ts --input in.jsonl`));
+  const bad = await scratch.run(
+    sh(`echo '{"data":{"user":1}}' >> in.jsonl; skein simulate fleet.ts --input in.jsonl`),
+  );
   expect(bad.code).toBe(2);
   expect(JSON.parse(bad.stdout).what).toEqual(expect.stringContaining('in.jsonl:3:'));
 });

@@ -11,7 +11,11 @@ it('a pinned snapshot of a run stays cached however many other runs are read', a
   await app.call(Job, { request: { task: 't1', title: 'Add a word', text: '' } });
   const reader = new RunReader(top, (_run, found) => found.ok);
   const others = ['2', '3', '4', '5', '6'];
-  for (const run of others) cpSync(dirname(reader.places.store('1')), dirname(reader.places.store(run)), { recursive: true });
+  for (const run of others) {
+    cpSync(dirname(reader.places.store('1')), dirname(reader.places.store(run)), {
+      recursive: true,
+    });
+  }
 
   reader.pin('1', { ...(await reader.read('1')).value, asOf: 7 });
   expect(await reader.digests(others)).not.toContain(false);

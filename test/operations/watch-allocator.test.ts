@@ -5,10 +5,19 @@ const SCRIPT = `import { restartWithSmallAllocator } from '${new URL('../../src/
 restartWithSmallAllocator();
 console.log(JSON.stringify([process.execArgv[0], process.env.GLIBC_TUNABLES, process.argv.slice(1)]));`;
 const run = (env, word = 'a b') =>
-  JSON.parse(execFileSync(process.execPath, ['--input-type=module', '-e', SCRIPT, word], { env, encoding: 'utf8' }));
+  JSON.parse(
+    execFileSync(process.execPath, ['--input-type=module', '-e', SCRIPT, word], {
+      env,
+      encoding: 'utf8',
+    }),
+  );
 
 it('skein watch re-executes itself once on Linux with memory settings, keeping its arguments and passing no setting to children', () => {
-  expect(run({})).toEqual([process.platform === 'linux' ? '--max-semi-space-size=4' : '--input-type=module', null, ['a b']]);
+  expect(run({})).toEqual([
+    process.platform === 'linux' ? '--max-semi-space-size=4' : '--input-type=module',
+    null,
+    ['a b'],
+  ]);
 });
 
 it("skein watch keeps the user's memory allocator settings and open file descriptors", () => {

@@ -1,4 +1,7 @@
-/** `watchFleet` while a model provider fails, and under a subscription, with real git and runs and a stand-in for Claude Code. */
+/**
+ * `watchFleet` while a model provider fails, and under a subscription, with real git and runs and a
+ * stand-in for Claude Code.
+ */
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { LocalForge } from '../../examples/watch/local-forge.ts';
@@ -18,13 +21,21 @@ if cat ${at('failure')} 2> /dev/null; then printf x >> ${at('refused')}; exit 1;
 echo work >> notes
 echo '{"type":"result","subtype":"success","result":"Done."}'`;
   writeFileSync(at('bin/claude'), program, { mode: 0o755 });
-  writeFileSync(`${top}/skein.yaml`, 'checks: [grep -q good value]\nagents: { claude: { preset: claude, price: 0.25 } }\n');
+  writeFileSync(
+    `${top}/skein.yaml`,
+    'checks: [grep -q good value]\nagents: { claude: { preset: claude, price: 0.25 } }\n',
+  );
   vi.stubEnv('PATH', `${at('bin')}:${process.env.PATH}`);
   vi.stubEnv('CLAUDE_CONFIG_DIR', at('claude'));
   for (const name of ['ANTHROPIC_API_KEY', 'ANTHROPIC_AUTH_TOKEN']) vi.stubEnv(name, '');
   vi.stubEnv('CLAUDE_CODE_OAUTH_TOKEN', 'dummy-subscription');
   onTestFinished(() => void vi.unstubAllEnvs());
-  const local = new LocalForge(origin, () => ({ name: 'ci', state: 'passed', summary: '', url: '' }));
+  const local = new LocalForge(origin, () => ({
+    name: 'ci',
+    state: 'passed',
+    summary: '',
+    url: '',
+  }));
   const statuses = [];
   const warnings = [];
   const comments = new Map();
@@ -46,19 +57,37 @@ echo '{"type":"result","subtype":"success","result":"Done."}'`;
     ...options,
   });
   const fail = (status, result) => {
-    const error = { type: 'assistant', error: 'unknown', message: { content: [{ type: 'text', text: result }] } };
+    const error = {
+      type: 'assistant',
+      error: 'unknown',
+      message: { content: [{ type: 'text', text: result }] },
+    };
     const end = { type: 'result', is_error: true, api_error_status: status, result };
     writeFileSync(at('failure'), `${JSON.stringify(error)}\n${JSON.stringify(end)}\n`);
   };
-  return { at, top, local, definition, statuses, warnings, comments, fail, status: (id) => comments.get(`${id} status`) ?? '' };
+  return {
+    at,
+    top,
+    local,
+    definition,
+    statuses,
+    warnings,
+    comments,
+    fail,
+    status: (id) => comments.get(`${id} status`) ?? '',
+  };
 }
 
 it("an agent's expired login is reported once, and its tickets continue after a restart at no extra cost", async () => {
-  const { at, local, definition, statuses, warnings, comments, fail, status } = service({ concurrency: 1 });
+  const { at, local, definition, statuses, warnings, comments, fail, status } = service({
+    concurrency: 1,
+  });
   fail(401, 'Token dummy-subscription has expired');
   const ids = [local.open('owner', 'Add search'), local.open('owner', 'Add export')];
   const first = await opened(definition, { home: at('home') });
-  for (const id of ids) await expect.poll(() => status(id), POLLING).toContain('run `claude` once and log in');
+  for (const id of ids) {
+    await expect.poll(() => status(id), POLLING).toContain('run `claude` once and log in');
+  }
   expect(status(ids[0])).not.toContain('dummy-subscription');
   await first.drain();
   const refused = () => readFileSync(at('refused'), 'utf8').length;
@@ -66,15 +95,25 @@ it("an agent's expired login is reported once, and its tickets continue after a 
   await opened(definition, { home: at('home') });
   await expect.poll(refused, POLLING).toBeGreaterThan(before);
   rmSync(at('failure'));
-  for (const id of ids) await expect.poll(() => status(id), POLLING).toMatch(/in review[^]*Cost so far: 0.25 USD/);
-  expect(warnings).toEqual([expect.stringContaining('agent claude is paused, because its provider refuses the login')]);
+  for (const id of ids) {
+    await expect.poll(() => status(id), POLLING).toMatch(/in review[^]*Cost so far: 0.25 USD/);
+  }
+  expect(warnings).toEqual([
+    expect.stringContaining('agent claude is paused, because its provider refuses the login'),
+  ]);
   expect(statuses.filter(({ summary }) => summary.includes('provider'))).toHaveLength(2);
   expect(comments.size).toBe(2);
 }, 240_000);
 
 it.for([
   ['candidates', { candidates: 2 }, 400, 'Credit balance is too low', 'Add credit'],
-  ['a reproduction and its change', { reproduce: true }, null, 'API Error: Connection error.', 'is unavailable'],
+  [
+    'a reproduction and its change',
+    { reproduce: true },
+    null,
+    'API Error: Connection error.',
+    'is unavailable',
+  ],
 ])(
   'the attempts for %s wait while the model provider fails, and finish when it recovers',
   { timeout: 180_000 },
@@ -95,21 +134,31 @@ it('a coding agent outside skein watch gives up its task when the model provider
   fail(401, 'Expired');
   const app = await opened(team(top, { agent: 'claude' }).definition);
   const verdict = await app.call(Job, { request: { task: 'a', title: 'Add search' } });
-  expect(verdict).toMatchObject({ state: 'not-done', message: expect.stringContaining('could not log in') });
+  expect(verdict).toMatchObject({
+    state: 'not-done',
+    message: expect.stringContaining('could not log in'),
+  });
 });
 
 it('a ticket that waits for the daily budget says that the cost of a subscription is notional', async () => {
   const { at, local, definition, status } = service({ dailyBudgetUsd: 0.25, concurrency: 1 });
   const ids = [local.open('owner', 'Add search'), local.open('owner', 'Add export')];
   await opened(definition);
-  await expect.poll(() => ids.map(status).join(), POLLING).toMatch(/daily budget[^]*notional.*--max-cost-day/);
+  await expect
+    .poll(() => ids.map(status).join(), POLLING)
+    .toMatch(/daily budget[^]*notional.*--max-cost-day/);
 
   const notes = (env) =>
-    notionalPriceNotes({ agents: [{ name: 'a', kind: 'preset', argv: ['claude'] }] }, { HOME: at('user'), ...env });
+    notionalPriceNotes(
+      { agents: [{ name: 'a', kind: 'preset', argv: ['claude'] }] },
+      { HOME: at('user'), ...env },
+    );
   expect(notes({})).toEqual([]);
   mkdirSync(at('user/.claude'), { recursive: true });
   writeFileSync(at('user/.claude/.credentials.json'), '{"claudeAiOauth":{}}');
-  expect([{}, { ANTHROPIC_API_KEY: 'dummy' }, { CLAUDE_CODE_USE_BEDROCK: '1' }].map((env) => notes(env).length)).toEqual([
-    1, 0, 0,
-  ]);
+  expect(
+    [{}, { ANTHROPIC_API_KEY: 'dummy' }, { CLAUDE_CODE_USE_BEDROCK: '1' }].map(
+      (env) => notes(env).length,
+    ),
+  ).toEqual([1, 0, 0]);
 });

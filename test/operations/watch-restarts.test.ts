@@ -1,4 +1,7 @@
-/** `watchFleet` after a restart, a restore and an upgrade, with real git and runs, and a forge in memory. */
+/**
+ * `watchFleet` after a restart, a restore and an upgrade, with real git and runs, and a forge in
+ * memory.
+ */
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { brotliDecompressSync } from 'node:zlib';
@@ -14,7 +17,12 @@ import { scene } from './coding/scene.ts';
 const SLOWLY = { timeout: 120_000 };
 
 function service(world = scene(), options = {}) {
-  const local = new LocalForge(world.origin, () => ({ name: 'ci', state: 'passed', summary: '', url: '' }));
+  const local = new LocalForge(world.origin, () => ({
+    name: 'ci',
+    state: 'passed',
+    summary: '',
+    url: '',
+  }));
   const [statuses, posts] = [[], []];
   const byKey = new Map();
   const tickets = {
@@ -136,7 +144,8 @@ it('after a restore from a backup, agent work that produced no commit is not rep
 }) => {
   await annotate('three real rounds and two restores');
   const { top, at, ticket, posts, open, reaches, say, starts, notes } = service();
-  const skein = async (...words) => expect(await runInProcess(top, words)).toMatchObject({ code: 0 });
+  const skein = async (...words) =>
+    expect(await runInProcess(top, words)).toMatchObject({ code: 0 });
   Object.assign(ticket, { text: 'Any word', isActive: false });
   await (await open()).drain();
   await skein('backup', at('before-the-ticket'));
@@ -165,19 +174,25 @@ it('after a restore from a backup, agent work that produced no commit is not rep
   expect(notes()).toBe('one\ngamma');
 });
 
-// The fixture has the files of a repository and its remote after the installed release 0.3.0 had watched them. It had worked on
-// the ticket and on one comment, and its agent adds a line for each attempt. Directories are null, and contents are in Latin-1.
+// The fixture has the files of a repository and its remote after the installed release 0.3.0 had
+// watched them. It had worked on the ticket and on one comment, and its agent adds a line for each
+// attempt. Directories are null, and contents are in Latin-1.
 it('a pull request of release 0.3.0 is merged without another attempt', async ({ annotate }) => {
   await annotate('a real run checks the update');
   const directory = temporaryDirectory('watch');
-  const files = JSON.parse(brotliDecompressSync(readFileSync(new URL('../fixtures/watch-0.3.0.json.br', import.meta.url))));
+  const files = JSON.parse(
+    brotliDecompressSync(readFileSync(new URL('../fixtures/watch-0.3.0.json.br', import.meta.url))),
+  );
   for (const [path, content] of Object.entries(files)) {
     if (content === null) mkdirSync(join(directory, path), { recursive: true, mode: 0o700 });
     else writeFileSync(join(directory, path), content, { encoding: 'latin1', mode: 0o600 });
   }
   const world = { top: join(directory, 'repo'), origin: join(directory, 'origin.git') };
   const { local, open, reaches, notes } = service(world, { merge: true });
-  local.pulls.set(2, { branch: 'skein/ticket-1', comments: [{ id: 'c1', at: 1, authors: ['owner'], text: 'One more' }] });
+  local.pulls.set(2, {
+    branch: 'skein/ticket-1',
+    comments: [{ id: 'c1', at: 1, authors: ['owner'], text: 'One more' }],
+  });
   expect(notes()).toBe('one\nturn\nturn');
 
   const app = await open();
@@ -199,7 +214,9 @@ it("keeps the proof of a merged ticket's run until a person prunes it", SLOWLY, 
   const runs = (await openRuns(top)).value;
   const { view } = (await runs.read('1')).value;
   expect(await runs.verify('1')).toMatchObject({ value: { sound: true } });
-  expect(git(top, 'for-each-ref', '--points-at', view.run.tip, 'refs/skein/1/')).toContain('released.tip');
+  expect(git(top, 'for-each-ref', '--points-at', view.run.tip, 'refs/skein/1/')).toContain(
+    'released.tip',
+  );
   expect(existsSync(join(top, '.skein/runs/1/transcripts'))).toBe(false);
   expect(await runs.prune({ keep: 0, days: 0, dryRun: false })).toEqual(['1']);
   expect(git(top, 'for-each-ref', 'refs/skein/1/')).toBe('');

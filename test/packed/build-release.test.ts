@@ -8,21 +8,42 @@ import { temporaryDirectory } from '../support/temporary.ts';
 function repository(prepack = 'cp source.sh built.sh') {
   const home = temporaryDirectory('releases');
   const top = join(home, 'repository');
-  const env = { PATH: process.env.PATH, HOME: home, npm_config_offline: 'true', npm_config_update_notifier: 'false' };
+  const env = {
+    PATH: process.env.PATH,
+    HOME: home,
+    npm_config_offline: 'true',
+    npm_config_update_notifier: 'false',
+  };
   const options = { cwd: top, env, encoding: 'utf8' } as const;
-  const git = (...args) => execFileSync('git', ['-c', 'user.name=test', '-c', 'user.email=test@example.com', ...args], options);
+  const git = (...args) =>
+    execFileSync(
+      'git',
+      ['-c', 'user.name=test', '-c', 'user.email=test@example.com', ...args],
+      options,
+    );
 
   mkdirSync(join(top, 'test'), { recursive: true });
   cpSync('.ci', join(top, '.ci'), { recursive: true });
   git('init', '-q');
   for (const version of ['1.0.0', '2.0.0', '3.0.0-unreleased']) {
-    const manifest = { name: 'skein', version, bin: 'built.sh', scripts: { prepack }, devDependencies: {} };
+    const manifest = {
+      name: 'skein',
+      version,
+      bin: 'built.sh',
+      scripts: { prepack },
+      devDependencies: {},
+    };
     writeFileSync(join(top, 'package.json'), JSON.stringify(manifest));
-    writeFileSync(join(top, 'package-lock.json'), JSON.stringify({ lockfileVersion: 3, packages: {} }));
+    writeFileSync(
+      join(top, 'package-lock.json'),
+      JSON.stringify({ lockfileVersion: 3, packages: {} }),
+    );
     writeFileSync(join(top, 'source.sh'), `#!/bin/sh\necho ${version}\n`);
     git('add', '.');
     git('commit', '-qm', version);
-    if (!version.endsWith('unreleased')) appendFileSync(join(top, 'test/releases.txt'), `${version} ${git('rev-parse', 'HEAD')}`);
+    if (!version.endsWith('unreleased')) {
+      appendFileSync(join(top, 'test/releases.txt'), `${version} ${git('rev-parse', 'HEAD')}`);
+    }
   }
   return { home, top, git, run: (...args) => spawnSync('bash', args, options) };
 }

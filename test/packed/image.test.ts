@@ -31,11 +31,14 @@ it.skipIf(!canBuildImage)(
 
     const container = await buildah('from', '--pull-never', 'localhost/desk');
     const { Entrypoint, Cmd } = JSON.parse(await buildah('inspect', container)).Docker.config;
-    const shell = (script: string) => buildah('run', '--isolation=chroot', container, '--', 'bash', '-c', script);
+    const shell = (script: string) =>
+      buildah('run', '--isolation=chroot', container, '--', 'bash', '-c', script);
     const [user, ...files] = (await shell('id -u; ls -A')).split('\n');
     expect(user).toBe('1000');
     expect(files.filter((name) => SECRETS.includes(name))).toEqual([]);
-    expect(await shell(FLEET(await freePort(), [...Entrypoint, ...Cmd].join(' ')))).toMatch(/ready 200.*Hello, Ada!/s);
+    expect(await shell(FLEET(await freePort(), [...Entrypoint, ...Cmd].join(' ')))).toMatch(
+      /ready 200.*Hello, Ada!/s,
+    );
     expect(await shell(TASK)).toBe('the');
   },
   1_800_000,

@@ -1,6 +1,13 @@
 /** Builds deploy/Dockerfile as the manual says, with buildah, on a base made by debootstrap. */
 import { execFile, spawnSync } from 'node:child_process';
-import { appendFileSync, cpSync, existsSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  appendFileSync,
+  cpSync,
+  existsSync,
+  realpathSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { onTestFinished } from 'vitest';
@@ -9,28 +16,56 @@ import { npm, packInto } from './package.ts';
 
 const DEBIAN = process.env.SKEIN_TEST_DEBIAN ?? '';
 const hasDebian = DEBIAN !== '' && existsSync(join(DEBIAN, 'etc/debian_version'));
-export const canBuildImage = process.getuid?.() === 0 && hasDebian && spawnSync('buildah', ['--version']).status === 0;
+export const canBuildImage =
+  process.getuid?.() === 0 && hasDebian && spawnSync('buildah', ['--version']).status === 0;
 
-const run = async (program: string, ...args: string[]) => (await promisify(execFile)(program, args)).stdout.trim();
+const run = async (program: string, ...args: string[]) =>
+  (await promisify(execFile)(program, args)).stdout.trim();
 
-/** Builds `localhost/base`, and `localhost/desk` from a project with these files. Returns buildah for the storage that has them. */
+/**
+ * Builds `localhost/base`, and `localhost/desk` from a project with these files. Returns buildah
+ * for the storage that has them.
+ */
 export async function buildImage(files: Record<string, string>) {
   const top = temporaryDirectory('image');
-  const storage = ['--root', join(top, 'storage'), '--runroot', join(top, 'run'), '--storage-driver=overlay'];
+  const storage = [
+    '--root',
+    join(top, 'storage'),
+    '--runroot',
+    join(top, 'run'),
+    '--storage-driver=overlay',
+  ];
   const buildah = (...args: string[]) => run('buildah', ...storage, ...args);
   onTestFinished(async () => void (await buildah('rm', '--all')), 120_000);
   await buildBase(buildah);
 
   const project = temporaryDirectory('project');
-  for (const [name, text] of Object.entries({ 'package.json': '{ "name": "desk", "type": "module" }', ...files })) {
+  for (const [name, text] of Object.entries({
+    'package.json': '{ "name": "desk", "type": "module" }',
+    ...files,
+  })) {
     writeFileSync(join(project, name), text);
   }
   const packages = [`./${await packInto(project)}`, 'pg', '@nats-io/transport-node'];
   await npm(project, ['install', '--prefer-offline', '--no-audit', ...packages]);
   cpSync(join(project, 'node_modules/skein/deploy'), join(project, 'deploy'), { recursive: true });
 
-  const flags = ['--isolation=chroot', '--format=docker', '--pull-never', '--build-arg=NODE_IMAGE=localhost/base'];
-  await buildah('build', '--quiet', ...flags, '-f', join(project, 'deploy/Dockerfile'), '-t', 'localhost/desk', project);
+  const flags = [
+    '--isolation=chroot',
+    '--format=docker',
+    '--pull-never',
+    '--build-arg=NODE_IMAGE=localhost/base',
+  ];
+  await buildah(
+    'build',
+    '--quiet',
+    ...flags,
+    '-f',
+    join(project, 'deploy/Dockerfile'),
+    '-t',
+    'localhost/desk',
+    project,
+  );
   return buildah;
 }
 
@@ -47,7 +82,8 @@ async function buildBase(buildah) {
 
   await buildah('config', '--env', 'PATH=/usr/local/bin:/usr/bin:/usr/sbin:/bin:/sbin', base);
   if (process.env.NODE_EXTRA_CA_CERTS !== undefined) {
-    cpSync(process.env.NODE_EXTRA_CA_CERTS, join(root, 'etc/registry.crt')); // of a registry behind a proxy
+    // Of a registry behind a proxy.
+    cpSync(process.env.NODE_EXTRA_CA_CERTS, join(root, 'etc/registry.crt'));
     await buildah('config', '--env', 'NODE_EXTRA_CA_CERTS=/etc/registry.crt', base);
   }
   await buildah('commit', '--quiet', '--rm', base, 'localhost/base');

@@ -1,7 +1,16 @@
 /** `skein` as a person has it: a program in a process of its own, in somebody else's repository. */
 import { execFileSync, spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { accessSync, constants, lstatSync, mkdirSync, readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs';
+import {
+  accessSync,
+  constants,
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
 import { COMPILED } from '../features/runs/process.ts';
 import { git } from '../features/runs/repositories.ts';
@@ -22,14 +31,19 @@ export interface Call {
 const HANGS_MS = 300_000;
 
 /** What a shell of this person has, and no more: nothing of the test runner reaches the program. */
-export function environment(cwd: string, more: Readonly<Record<string, string>> = {}): Record<string, string> {
+export function environment(
+  cwd: string,
+  more: Readonly<Record<string, string>> = {},
+): Record<string, string> {
   return {
     PATH: [dirname(process.execPath), process.env.PATH ?? ''].join(delimiter),
     HOME: process.env.HOME ?? '/',
     LANG: 'C.UTF-8',
     SKEIN_CACHE: join(dirname(cwd), 'cache'),
     ...Object.fromEntries(
-      Object.entries(process.env).filter((entry): entry is [string, string] => /^(?:CARGO|RUSTUP|PYENV)_/.test(entry[0])),
+      Object.entries(process.env).filter((entry): entry is [string, string] =>
+        /^(?:CARGO|RUSTUP|PYENV)_/.test(entry[0]),
+      ),
     ),
     ...more,
   };
@@ -94,7 +108,9 @@ export function snapshotUserFiles(top: string): Record<string, string> {
     .split('\n')
     .filter((line) => !/\trefs\/(?:heads\/)?skein\//.test(line))
     .join('\n');
-  for (const file of ['.git/HEAD', '.git/config', '.git/index', '.git/info/exclude']) found[file] = hash(join(top, file));
+  for (const file of ['.git/HEAD', '.git/config', '.git/index', '.git/info/exclude']) {
+    found[file] = hash(join(top, file));
+  }
   found['.git/hooks'] = readdirSync(join(top, '.git', 'hooks')).join(' ');
   return found;
 }

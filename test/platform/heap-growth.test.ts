@@ -14,10 +14,15 @@ report();
 second.close();
 report();`;
 
-const run = (...flags) => execFileSync(process.execPath, [...flags, '--input-type=module', '-e', SCRIPT], { encoding: 'utf8' });
+const run = (...flags) =>
+  execFileSync(process.execPath, [...flags, '--input-type=module', '-e', SCRIPT], {
+    encoding: 'utf8',
+  });
 
 it('V8 heap growth stays limited until every caller that requested the limit has released it', () => {
-  expect(run()).toBe(`${process.versions.v8.startsWith('13.') ? 'limited' : 'unchanged'}\nunchanged\n`);
+  expect(run()).toBe(
+    `${process.versions.v8.startsWith('13.') ? 'limited' : 'unchanged'}\nunchanged\n`,
+  );
 });
 
 it('leaves a heap that the user has tuned alone', () => {

@@ -11,7 +11,9 @@ import { HAS_FULL_SANDBOX, repository } from '../features/runs/repositories.ts';
 import { BIN } from '../support/cli.ts';
 
 const evaluate = (program, ...flags) =>
-  execFileSync(process.execPath, [...flags, '--input-type=module', '-e', program], { encoding: 'utf8' }).trim();
+  execFileSync(process.execPath, [...flags, '--input-type=module', '-e', program], {
+    encoding: 'utf8',
+  }).trim();
 
 it('contains each module once', () => {
   const sources = globSync('dist/**/*.js.map').flatMap((map) =>
@@ -47,27 +49,49 @@ it('validates a format that the application has registered with TypeBox', () => 
   expect(evaluate(program)).toBe('true false');
 });
 
-it('names the same source line as the source does, with --enable-source-maps', async ({ annotate }) => {
+it('names the same source line as the source does, with --enable-source-maps', async ({
+  annotate,
+}) => {
   await annotate('imports the source in a new process');
   const program = `import { agent } from 'skein/fleet';
     try { agent(''); } catch ({ stack }) { console.log(/src\\/[^:]+:\\d+/.exec(stack)[0]); }`;
-  expect(evaluate(program, '--enable-source-maps')).toBe(evaluate(program, '--conditions=skein-source'));
+  expect(evaluate(program, '--enable-source-maps')).toBe(
+    evaluate(program, '--conditions=skein-source'),
+  );
 });
 
-it('loads at most 100 files for each common command', { timeout: 180_000 }, async ({ annotate }) => {
-  await annotate('runs a task and a check');
-  const top = repository('loaded-files', { 'a.txt': 'a\n' });
-  writeFileSync(join(top, 'b.txt'), 'b\n');
-  const run = ['run', '-m', 'Edit', '--agent', 'echo b > a.txt', '--check', 'true'];
-  // The sandbox of macOS is another package, with files of its own.
-  const flags = HAS_FULL_SANDBOX && process.platform !== 'darwin' ? [] : ['--no-sandbox'];
-  const env = { ...environment(top), ...COMPILED, ...(process.platform === 'darwin' && { SKEIN_SANDBOX_BACKEND: 'none' }) };
-  for (const args of [[...run, ...flags], ['check', '--check', 'true', ...flags], ['status'], ['verify']]) {
-    expect(loadedFiles([BIN, ...args], top, env).length, args[0]).toBeLessThanOrEqual(100);
-  }
-});
+it(
+  'loads at most 100 files for each common command',
+  { timeout: 180_000 },
+  async ({ annotate }) => {
+    await annotate('runs a task and a check');
+    const top = repository('loaded-files', { 'a.txt': 'a\n' });
+    writeFileSync(join(top, 'b.txt'), 'b\n');
+    const run = ['run', '-m', 'Edit', '--agent', 'echo b > a.txt', '--check', 'true'];
+    // The sandbox of macOS is another package, with files of its own.
+    const flags = HAS_FULL_SANDBOX && process.platform !== 'darwin' ? [] : ['--no-sandbox'];
+    const env = {
+      ...environment(top),
+      ...COMPILED,
+      ...(process.platform === 'darwin' && { SKEIN_SANDBOX_BACKEND: 'none' }),
+    };
+    for (const args of [
+      [...run, ...flags],
+      ['check', '--check', 'true', ...flags],
+      ['status'],
+      ['verify'],
+    ]) {
+      expect(loadedFiles([BIN, ...args], top, env).length, args[0]).toBeLessThanOrEqual(100);
+    }
+  },
+);
 
-it.for(['skein/client', 'skein/member', 'skein/decide'])('lets an application bundle %s for a browser', (name) => {
-  const stdin = { contents: `export * from '${name}';`, resolveDir: import.meta.dirname };
-  expect(() => buildSync({ stdin, bundle: true, write: false, platform: 'browser', format: 'esm' })).not.toThrow();
-});
+it.for(['skein/client', 'skein/member', 'skein/decide'])(
+  'lets an application bundle %s for a browser',
+  (name) => {
+    const stdin = { contents: `export * from '${name}';`, resolveDir: import.meta.dirname };
+    expect(() =>
+      buildSync({ stdin, bundle: true, write: false, platform: 'browser', format: 'esm' }),
+    ).not.toThrow();
+  },
+);

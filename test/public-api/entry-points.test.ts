@@ -3,7 +3,10 @@ import { expect, it } from 'vitest';
 import * as skein from '../../src/entry/index.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 
-/** The most modules that each entry point may load, ours and those of dependencies, and the features among them. */
+/**
+ * The most modules that each entry point may load, ours and those of dependencies, and the features
+ * among them.
+ */
 const LIMITS = {
   'skein/fleet': [380, 20, ['fleet', 'memory', 'mesh']],
   'skein/memory': [550, 10, ['memory']],
@@ -26,15 +29,23 @@ it.for(Object.entries(LIMITS))(
   async ([name, limits], { annotate }) => {
     await annotate('imports the source in a new process');
     const args = ['--conditions=skein-source', '--input-type=module', '-e', PROGRAM, name];
-    const { loaded, checks } = JSON.parse(execFileSync(process.execPath, args, { cwd: import.meta.dirname, encoding: 'utf8' }));
+    const { loaded, checks } = JSON.parse(
+      execFileSync(process.execPath, args, { cwd: import.meta.dirname, encoding: 'utf8' }),
+    );
     const source = new URL('../../src/', import.meta.url).href;
-    const own = loaded.filter((url) => url.startsWith(source)).map((url) => url.slice(source.length));
+    const own = loaded
+      .filter((url) => url.startsWith(source))
+      .map((url) => url.slice(source.length));
     const [ownMax, dependenciesMax, features] = limits;
     expect(own).toContain('entry/contracts-and-errors.ts');
     expect(own.length).toBeLessThanOrEqual(ownMax);
     expect(loaded.length - own.length).toBeLessThanOrEqual(dependenciesMax);
-    expect(features).toEqual(expect.arrayContaining(own.flatMap((path) => /^features\/(\w+)/.exec(path)?.[1] ?? [])));
-    if (name === 'skein/fleet') expect(own.filter((path) => path.startsWith('operations/'))).toEqual([]);
+    expect(features).toEqual(
+      expect.arrayContaining(own.flatMap((path) => /^features\/(\w+)/.exec(path)?.[1] ?? [])),
+    );
+    if (name === 'skein/fleet') {
+      expect(own.filter((path) => path.startsWith('operations/'))).toEqual([]);
+    }
     expect(checks).toEqual([true, false]);
   },
 );
@@ -55,5 +66,7 @@ const app = await desk.open({ home: ${JSON.stringify(temporaryDirectory('evaluat
 console.log(await app.call(Ready, null));
 await app.close();`;
   const args = ['--conditions', 'skein-source', '--input-type=module', '-e', program];
-  expect(execFileSync(process.execPath, args, { cwd: import.meta.dirname, encoding: 'utf8' })).toBe('true\n');
+  expect(execFileSync(process.execPath, args, { cwd: import.meta.dirname, encoding: 'utf8' })).toBe(
+    'true\n',
+  );
 });

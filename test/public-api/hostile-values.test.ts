@@ -4,7 +4,10 @@ import type { Report } from './program.ts';
 import { runProgram } from './run.ts';
 import { OPENERS } from './subjects.ts';
 
-/** These, or some of their methods, reject an argument of the wrong type with a plain `TypeError` that does not name it. */
+/**
+ * These, or some of their methods, reject an argument of the wrong type with a plain `TypeError`
+ * that does not name it.
+ */
 const UNTYPED_REJECTIONS = new Set('readCard forgetMemory'.split(' '));
 
 function expectSurvived({ calls, crashes, broken }: Report) {
@@ -16,7 +19,9 @@ describe('no hostile value crashes the process', { timeout: 600_000 }, () => {
   it('as an argument of a function', () => {
     const report = runProgram('functions');
     expectSurvived(report);
-    expect(Object.entries(report.unclear).filter(([name]) => !UNTYPED_REJECTIONS.has(name))).toEqual([]);
+    expect(
+      Object.entries(report.unclear).filter(([name]) => !UNTYPED_REJECTIONS.has(name)),
+    ).toEqual([]);
   });
 
   it.each(Object.keys(OPENERS))('as an option of %s, which names what is wrong', (subject) => {

@@ -1,4 +1,6 @@
-/** Values that programs pass by mistake, and how they are put into the arguments of a valid call. */
+/**
+ * Values that programs pass by mistake, and how they are put into the arguments of a valid call.
+ */
 import type { Random } from '../../src/core/kernel/index.ts';
 
 export interface Hostile {
@@ -39,9 +41,13 @@ const INERT = listOf({
   'an object without a prototype': () => Object.create(null) as unknown,
   'a cycle': circular,
   'a getter that throws': () => Object.defineProperty({}, 'text', { enumerable: true, get: fail }),
-  'a proxy that throws': () => new Proxy({}, { get: fail, ownKeys: fail, getPrototypeOf: fail, has: fail }),
+  'a proxy that throws': () =>
+    new Proxy({}, { get: fail, ownKeys: fail, getPrototypeOf: fail, has: fail }),
   'a revoked proxy': revoked,
-  '{ __proto__ }': () => JSON.parse('{"__proto__":{"polluted":true},"constructor":{"prototype":{"polluted":true}}}') as unknown,
+  '{ __proto__ }': () =>
+    JSON.parse(
+      '{"__proto__":{"polluted":true},"constructor":{"prototype":{"polluted":true}}}',
+    ) as unknown,
   '[null]': () => [null],
   '70 levels': () => nested(70),
   '5,000 levels': () => nested(5000),
@@ -76,7 +82,10 @@ export const HOSTILE: readonly Hostile[] = [
   }),
 ];
 
-/** Marks an argument that names a network address, a program or an amount of work: only inert values replace it. */
+/**
+ * Marks an argument that names a network address, a program or an amount of work: only inert values
+ * replace it.
+ */
 export class Guarded {
   readonly value: unknown;
 
@@ -98,7 +107,11 @@ const isLiteral = (value: unknown): value is Record<string, unknown> =>
     !('compose' in value));
 
 /** The arguments without their marks, and with the value at `path` replaced. */
-export function argumentsOf(example: readonly unknown[], path: Path | null = null, replacement?: unknown): unknown[] {
+export function argumentsOf(
+  example: readonly unknown[],
+  path: Path | null = null,
+  replacement?: unknown,
+): unknown[] {
   const build = (value: unknown, rest: Path | null): unknown => {
     if (rest?.length === 0) return replacement;
     if (value instanceof Guarded) return build(value.value, rest);
@@ -112,7 +125,11 @@ export function argumentsOf(example: readonly unknown[], path: Path | null = nul
 }
 
 /** Every position in the arguments, with the values that may replace it. */
-function positionsOf(value: unknown, path: Path, isGuarded: boolean): { path: Path; values: readonly Hostile[] }[] {
+function positionsOf(
+  value: unknown,
+  path: Path,
+  isGuarded: boolean,
+): { path: Path; values: readonly Hostile[] }[] {
   if (value instanceof Guarded) return positionsOf(value.value, path, true);
   const entries = isLiteral(value) && path.length < 4 ? Object.entries(value) : [];
   const below = entries.flatMap(([key, each]) => positionsOf(each, [...path, key], isGuarded));
@@ -121,9 +138,14 @@ function positionsOf(value: unknown, path: Path, isGuarded: boolean): { path: Pa
 
 /** Up to `count` calls, each the example with one position replaced. */
 export function mutationsOf(example: readonly unknown[], count: number, random: Random) {
-  const all = positionsOf(example, [], false).flatMap(({ path, values }) => values.map((value) => ({ path, value })));
+  const all = positionsOf(example, [], false).flatMap(({ path, values }) =>
+    values.map((value) => ({ path, value })),
+  );
   return Array.from({ length: Math.min(count, all.length) }, () => {
     const { path, value } = all.splice(random.below(all.length), 1)[0]!;
-    return { label: `${path.join('.')} = ${value.label}`, make: () => argumentsOf(example, path, value.make()) };
+    return {
+      label: `${path.join('.')} = ${value.label}`,
+      make: () => argumentsOf(example, path, value.make()),
+    };
   });
 }

@@ -6,13 +6,17 @@ import { openMemory } from '../../src/features/memory/index.ts';
 import { readPolicySources } from '../../src/runtime/embedded/policy/files.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 
-it('a memory with 105 federations lists all of them and their scopes without truncation', { timeout: 120_000 }, async () => {
-  const memory = await openMemory({ home: temporaryDirectory('federations') });
-  onTestFinished(() => memory.close());
-  for (let i = 0; i < 105; i++) await memory.federate(`team${i}`, []);
-  expect(await memory.federations()).toHaveLength(105);
-  expect((await memory.scopes()).filter((name) => name.startsWith('control/'))).toHaveLength(105);
-});
+it(
+  'a memory with 105 federations lists all of them and their scopes without truncation',
+  { timeout: 120_000 },
+  async () => {
+    const memory = await openMemory({ home: temporaryDirectory('federations') });
+    onTestFinished(() => memory.close());
+    for (let i = 0; i < 105; i++) await memory.federate(`team${i}`, []);
+    expect(await memory.federations()).toHaveLength(105);
+    expect((await memory.scopes()).filter((name) => name.startsWith('control/'))).toHaveLength(105);
+  },
+);
 
 it('all 1,001 test files of a policy directory are read without truncation', async () => {
   const folder = temporaryDirectory('policy');

@@ -23,23 +23,32 @@ it.skipIf(!hasLatest)(
 
     const missing = findUnannouncedRemovals(release, offered, changelog);
 
-    expect(missing, 'put these names in backticks in the newest entry of CHANGELOG.md, with the upgrade step').toEqual([]);
+    expect(
+      missing,
+      'put these names in backticks in the newest entry of CHANGELOG.md, with the upgrade step',
+    ).toEqual([]);
     // The rule understands the real pages.
-    const names = ['value skein/fleet agent function', 'flag run --agent VALUE', 'route GET /api/v1/fleets/{}'];
+    const names = [
+      'value skein/fleet agent function',
+      'flag run --agent VALUE',
+      'route GET /api/v1/fleets/{}',
+    ];
     expect(findUnannouncedRemovals({ ...release, names }, [], '')).toEqual(names);
   },
 );
 
 describe('a removed name', () => {
   const pages = {
-    'docs/guides/start.md': "```ts\nimport { open } from 'skein/fleet';\nhidden();\n```\nCall `close()`, not `old`.",
+    'docs/guides/start.md':
+      "```ts\nimport { open } from 'skein/fleet';\nhidden();\n```\nCall `close()`, not `old`.",
     'docs/reference/api.md': '<!-- Generated -->\n`hidden`\n## Deprecated\n`old`',
     'docs/reference/cli.md':
       '<!-- Generated -->\n### skein memory\n| `sync <peer>` | Syncs |\n| `seal` | Deprecated |\n| `-k, --key <file>` | A key |',
     'docs/reference/http-routes.md': '<!-- Generated -->\n| `GET /runs/{run}` | viewer |',
   };
   const released = '# Changelog\n\n## 1.0.0\n\n`open`';
-  const unannounced = (line, changelog) => findUnannouncedRemovals({ names: [line], pages, changelog: released }, [], changelog);
+  const unannounced = (line, changelog) =>
+    findUnannouncedRemovals({ names: [line], pages, changelog: released }, [], changelog);
   const withEntry = (text) => released.replace('## ', `## Unreleased\n\n${text}\n\n## `);
 
   it.each([
@@ -60,8 +69,13 @@ describe('a removed name', () => {
     expect(unannounced('export skein open', released)).toEqual(['export skein open']);
   });
 
-  it.each(['export skein hidden', 'export skein old', 'command memory seal', 'command fleet', 'route PUT /api/v1/runs/{}'])(
-    'needs no line if the manual did not teach it: %s',
-    (line) => expect(unannounced(line, withEntry(''))).toEqual([]),
+  it.each([
+    'export skein hidden',
+    'export skein old',
+    'command memory seal',
+    'command fleet',
+    'route PUT /api/v1/runs/{}',
+  ])('needs no line if the manual did not teach it: %s', (line) =>
+    expect(unannounced(line, withEntry(''))).toEqual([]),
   );
 });

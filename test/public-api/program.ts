@@ -1,13 +1,18 @@
 /**
- * A program that embeds Skein and catches every error of its own calls: `program.ts SCENARIO SUBJECT SEED CALLS`. It prints what
- * would have ended it anyway, as JSON.
+ * A program that embeds Skein and catches every error of its own calls:
+ * `program.ts SCENARIO SUBJECT SEED CALLS`. It prints what would have ended it anyway, as JSON.
  */
 import { appendFileSync, rmSync, writeSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import * as skein from '../../src/entry/index.ts';
-import { getField, InvariantError, errorMessage, seededRandom } from '../../src/core/kernel/index.ts';
+import {
+  getField,
+  InvariantError,
+  errorMessage,
+  seededRandom,
+} from '../../src/core/kernel/index.ts';
 import { argumentsOf, HOSTILE, mutationsOf } from './hostile.ts';
 import { Anything, FUNCTIONS, Note, OPENERS, UNKNOWN_CALL } from './subjects.ts';
 
@@ -42,13 +47,21 @@ for (const event of ['uncaughtException', 'unhandledRejection'] as const) {
   process.on(event, (error: unknown) => report.crashes.push(`${lastCall}: ${describe(error)}`));
 }
 
-async function attempt(name: string, label: string, call: () => unknown, ms = PATIENCE_MS): Promise<Ending> {
+async function attempt(
+  name: string,
+  label: string,
+  call: () => unknown,
+  ms = PATIENCE_MS,
+): Promise<Ending> {
   lastCall = `${name}(${label})`;
   report.calls += 1;
   process.stderr.write(`${lastCall}\n`); // names the call if the process dies or hangs
   let timer: NodeJS.Timeout | undefined;
   const called = (async () => ({ value: await call() }))().catch((error: unknown) => ({ error }));
-  const ending = await Promise.race([called, new Promise<null>((resolve) => (timer = setTimeout(resolve, ms, null)))]);
+  const ending = await Promise.race([
+    called,
+    new Promise<null>((resolve) => (timer = setTimeout(resolve, ms, null))),
+  ]);
   clearTimeout(timer);
   await nextTurn();
   if (ending !== null && 'error' in ending && isUnclear(ending.error)) {
@@ -58,8 +71,12 @@ async function attempt(name: string, label: string, call: () => unknown, ms = PA
 }
 
 function isUnclear(error: unknown): boolean {
-  const engine = /^Cannot (read|convert|destructure|use)|is not (a function|iterable)|call stack|must be of type/;
-  return engine.test(errorMessage(error)) || (error instanceof Error && error.name === InvariantError.name);
+  const engine =
+    /^Cannot (read|convert|destructure|use)|is not (a function|iterable)|call stack|must be of type/;
+  return (
+    engine.test(errorMessage(error)) ||
+    (error instanceof Error && error.name === InvariantError.name)
+  );
 }
 
 async function mustSucceed(name: string, label: string, call: () => unknown): Promise<unknown> {
@@ -73,11 +90,20 @@ function methodsOf(target: object): string[] {
   const prototype = Object.getPrototypeOf(target) as object;
   return [target, ...(prototype === Object.prototype ? [] : [prototype])]
     .flatMap((holder) => Object.entries(Object.getOwnPropertyDescriptors(holder)))
-    .flatMap(([name, { value }]) => (typeof value === 'function' && name !== 'constructor' ? [name] : []));
+    .flatMap(([name, { value }]) =>
+      typeof value === 'function' && name !== 'constructor' ? [name] : [],
+    );
 }
 
-async function storm(name: string, call: (...args: unknown[]) => unknown, example: readonly unknown[], calls: number) {
-  for (const { label, make } of mutationsOf(example, calls, random)) await attempt(name, label, () => call(...make()));
+async function storm(
+  name: string,
+  call: (...args: unknown[]) => unknown,
+  example: readonly unknown[],
+  calls: number,
+) {
+  for (const { label, make } of mutationsOf(example, calls, random)) {
+    await attempt(name, label, () => call(...make()));
+  }
 }
 
 async function open(args: unknown[], home: string): Promise<Methods> {
@@ -122,11 +148,18 @@ async function startsOnceThereIsSpace(args: unknown[]): Promise<void> {
 
 const SCENARIOS: Record<string, () => Promise<void>> = {
   async functions() {
-    for (const [name, example] of Object.entries(FUNCTIONS)) await storm(name, api[name]!, example(), 4 * Number(count));
-    for (const name of ['check', 'explain', 'parse'] as const) await storm(name, Note[name] as never, [{ key: 1, body: 2 }], 200);
+    for (const [name, example] of Object.entries(FUNCTIONS)) {
+      await storm(name, api[name]!, example(), 4 * Number(count));
+    }
+    for (const name of ['check', 'explain', 'parse'] as const) {
+      await storm(name, Note[name] as never, [{ key: 1, body: 2 }], 200);
+    }
   },
 
-  /** What opens with a hostile option is also used, because that is when many options are first read. */
+  /**
+   * What opens with a hostile option is also used, because that is when many options are first
+   * read.
+   */
   async options() {
     const { example } = OPENERS[subject]!;
     for (let n = 0; n < Number(count); n++) {
@@ -136,7 +169,12 @@ const SCENARIOS: Record<string, () => Promise<void>> = {
       if (opened === null) report.broken.push(`${lastCall}: never settled`);
       if (opened === null || !('value' in opened)) continue;
       await attempt(`${subject}, then a call`, label, () => firstCall(opened.value as Methods));
-      await attempt(`${subject}, then close`, label, () => (opened.value as Methods).close?.(), VALID_MS);
+      await attempt(
+        `${subject}, then close`,
+        label,
+        () => (opened.value as Methods).close?.(),
+        VALID_MS,
+      );
     }
   },
 
@@ -154,13 +192,18 @@ const SCENARIOS: Record<string, () => Promise<void>> = {
       );
     for (const name of names) {
       if (!CLOSING.has(name)) {
-        await stormOf(name, name in methods ? 4 * Number(count) : 2 + (Number(count) / 3) * target[name]!.length);
+        await stormOf(
+          name,
+          name in methods ? 4 * Number(count) : 2 + (Number(count) / 3) * target[name]!.length,
+        );
       }
     }
     await mustSucceed(subject, 'a valid call after the others', () => firstCall(target));
     for (const name of names) if (CLOSING.has(name)) await stormOf(name, 4);
     await close(target);
-    for (const name of names) await attempt(name, 'after close', () => target[name]!(...argumentsOf(methods[name] ?? [])));
+    for (const name of names) {
+      await attempt(name, 'after close', () => target[name]!(...argumentsOf(methods[name] ?? [])));
+    }
     await reopens(args, 'home');
   },
 
@@ -180,11 +223,18 @@ const SCENARIOS: Record<string, () => Promise<void>> = {
     const onOutput = () => JSON.parse('') as void;
     for (const [use, act] of Object.entries(uses)) {
       const agents = HOSTILE.map(({ make }, n) => {
-        const options = { inputs: [inputs[n]!], outputs: [Anything], maxAttempts: 1, order: 'all' as const };
+        const options = {
+          inputs: [inputs[n]!],
+          outputs: [Anything],
+          maxAttempts: 1,
+          order: 'all' as const,
+        };
         return skein.agent(`agent-${n}`, options, async (_, ctx) => act(ctx as never, make()));
       });
       await mustSucceed(`a handler that ${use}`, 'each value', async () => {
-        const flow = await skein.fleet({ name: use, inputs, outputs: [Anything], agents, onOutput }).open({ home: 'home' });
+        const flow = await skein
+          .fleet({ name: use, inputs, outputs: [Anything], agents, onOutput })
+          .open({ home: 'home' });
         await Promise.all(inputs.map((contract) => flow.send(contract, null)));
         await flow.settled();
         await Promise.all([flow.outputs(), flow.deadLetters()]);
@@ -196,11 +246,18 @@ const SCENARIOS: Record<string, () => Promise<void>> = {
   /** `disk` is a small file system of its own. */
   async 'full-disk'() {
     const { example, methods } = OPENERS[subject]!;
-    const [args, fresh] = ['disk/home', 'disk/fresh'].map((home) => argumentsOf(example(home))) as [unknown[], unknown[]];
+    const [args, fresh] = ['disk/home', 'disk/fresh'].map((home) => argumentsOf(example(home))) as [
+      unknown[],
+      unknown[],
+    ];
     const note = (ending: Ending) => {
-      if (ending === null) report.broken.push(`${lastCall}: never settled`);
-      else if ('error' in ending) report.rejections.push(`${lastCall}: ${describe(ending.error)}`);
-      else if (getField(ending.value, 'ok') === false) report.rejections.push(`${lastCall}: ${describe(ending.value)}`);
+      if (ending === null) {
+        report.broken.push(`${lastCall}: never settled`);
+      } else if ('error' in ending) {
+        report.rejections.push(`${lastCall}: ${describe(ending.error)}`);
+      } else if (getField(ending.value, 'ok') === false) {
+        report.rejections.push(`${lastCall}: ${describe(ending.value)}`);
+      }
     };
     const target = await open(args, 'disk/home');
     await firstCall(target);
@@ -222,7 +279,12 @@ const SCENARIOS: Record<string, () => Promise<void>> = {
     }
     await close(target);
     for (const [home, given] of Object.entries({ 'disk/home': args, 'disk/fresh': fresh })) {
-      const opened = await attempt(subject, `${home} on a full disk`, () => open(given, home), VALID_MS);
+      const opened = await attempt(
+        subject,
+        `${home} on a full disk`,
+        () => open(given, home),
+        VALID_MS,
+      );
       note(opened);
       if (opened !== null && 'value' in opened) await close(opened.value as Methods);
     }
@@ -238,7 +300,9 @@ await new Promise((resolve) => server.once('listening', resolve));
 process.env.OWN_SERVER = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 
 await OPENERS[subject]?.before?.();
-await SCENARIOS[scenario]!().catch((error: unknown) => report.broken.push(`${lastCall}: ${describe(error)}`));
+await SCENARIOS[scenario]!().catch((error: unknown) =>
+  report.broken.push(`${lastCall}: ${describe(error)}`),
+);
 if ('polluted' in {}) report.broken.push('Object.prototype was changed');
 writeSync(1, `\n${JSON.stringify({ ...report, crashes: report.crashes.slice(0, 20) })}\n`);
 process.exit(0);

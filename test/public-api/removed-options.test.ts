@@ -4,10 +4,12 @@ import { temporaryDirectory } from '../support/temporary.ts';
 
 const Job = skein.defineContract('job', skein.Type.Null());
 const handler = () => {};
-const agent = (options, release) => skein.agent('work', { inputs: [Job], ...options }, handler, release);
+const agent = (options, release) =>
+  skein.agent('work', { inputs: [Job], ...options }, handler, release);
 const fleet = (options) => skein.fleet({ name: 'desk', agents: [agent({})], ...options });
 const canary = (options) => agent({}, { canary: { handler, ...options } });
-const goal = (options) => skein.defineGoal({ name: 'todo', description: 'TODO comments', plan: handler, ...options });
+const goal = (options) =>
+  skein.defineGoal({ name: 'todo', description: 'TODO comments', plan: handler, ...options });
 const home = () => temporaryDirectory('removed');
 
 it.each([
@@ -28,8 +30,16 @@ it.each([
   ['parseStoredInputs', 'skein up --check', () => fleet({ parseStoredInputs: false })],
   ['deduplicateEmitted', 'idempotency', () => fleet({ deduplicateEmitted: false })],
   ['memory.weighConfidence', 'uniform', () => fleet({ memory: { weighConfidence: false } })],
-  ['next', 'canary', () => skein.replayFlow({ home: home(), name: 'desk', agents: [], next: true })],
-  ['federateUniversal', 'another scope', () => skein.openMemory({ home: home(), federateUniversal: false })],
+  [
+    'next',
+    'canary',
+    () => skein.replayFlow({ home: home(), name: 'desk', agents: [], next: true }),
+  ],
+  [
+    'federateUniversal',
+    'another scope',
+    () => skein.openMemory({ home: home(), federateUniversal: false }),
+  ],
   ['says', 'description', () => goal({ says: 'TODO comments' })],
   ['unasked', 'runByDefault', () => goal({ unasked: true })],
 ])('refuses the removed option %s, and names %s', async (option, replacement, call) => {

@@ -1,4 +1,7 @@
-/** A valid call of every public function, and of the methods of what they open. The tests derive hostile calls from these. */
+/**
+ * A valid call of every public function, and of the methods of what they open. The tests derive
+ * hostile calls from these.
+ */
 import { execFileSync } from 'node:child_process';
 import { PassThrough } from 'node:stream';
 import * as skein from '../../src/entry/index.ts';
@@ -11,7 +14,10 @@ type Example = readonly unknown[];
 /** A function that opens something, whose methods are found by reflection. */
 export interface Opener {
   readonly example: (home: string) => Example;
-  /** Valid calls. The first must still succeed after all hostile ones. Other methods get hostile values in three positions. */
+  /**
+   * Valid calls. The first must still succeed after all hostile ones. Other methods get hostile
+   * values in three positions.
+   */
   readonly methods: Readonly<Record<string, Example>>;
   /** Methods that are not called, with the reason. */
   readonly omitted?: Readonly<Record<string, string>>;
@@ -25,7 +31,11 @@ export interface Opener {
 const guarded = (value: unknown) => new Guarded(value);
 const noop = () => {};
 
-export const Note = defineContract('note', Type.Object({ key: Type.Unknown(), body: Type.Unknown() }), { orderingKey: 'key' });
+export const Note = defineContract(
+  'note',
+  Type.Object({ key: Type.Unknown(), body: Type.Unknown() }),
+  { orderingKey: 'key' },
+);
 export const Anything = defineContract('anything', Type.Unknown());
 const note = { key: 'a', body: { text: 'b' } };
 const echo = agent('echo', { inputs: [Note], outputs: [Anything] }, ({ body }, ctx) => {
@@ -45,7 +55,10 @@ const keeper = (): skein.Actor => ({
 });
 
 const Fast = skein.defineFlag('fast', { default: false });
-const FLAG_METHODS = { setFlag: ['fast', true, { percent: 5, reason: 'a', by: 'b' }], resetFlag: ['fast', { reason: 'a' }] };
+const FLAG_METHODS = {
+  setFlag: ['fast', true, { percent: 5, reason: 'a', by: 'b' }],
+  resetFlag: ['fast', { reason: 'a' }],
+};
 
 const FLOW_METHODS = {
   send: [Note, note, 'key'],
@@ -83,12 +96,21 @@ export const OPENERS: Readonly<Record<string, Opener>> = {
       const onEvent = ({ kind }) => void (kind === 'disk-full' && waiting.abort());
       return definition.open({ home, signal: waiting.signal, onEvent });
     },
-    methods: { ...FLOW_METHODS, ...FLAG_METHODS, subscribe: [{ name: 'reader', contracts: [Anything] }, noop] },
+    methods: {
+      ...FLOW_METHODS,
+      ...FLAG_METHODS,
+      subscribe: [{ name: 'reader', contracts: [Anything] }, noop],
+    },
   },
   connectFleet: {
-    before: () => skein.fleet({ name: 'desk', agents: [echo], flags: [Fast] }).open({ home: '.skein' }),
+    before: () =>
+      skein.fleet({ name: 'desk', agents: [echo], flags: [Fast] }).open({ home: '.skein' }),
     example: () => [guarded({ home: '.skein', name: 'desk', timeoutMs: 5000 })],
-    methods: { ...FLOW_METHODS, ...FLAG_METHODS, subscribe: [{ name: 'reader', contracts: [Anything] }, noop] },
+    methods: {
+      ...FLOW_METHODS,
+      ...FLAG_METHODS,
+      subscribe: [{ name: 'reader', contracts: [Anything] }, noop],
+    },
     storesNothing: true,
   },
   joinMesh: {
@@ -108,7 +130,10 @@ export const OPENERS: Readonly<Record<string, Opener>> = {
         onError: noop,
       },
     ],
-    unwrap: (joined: skein.JoinedMesh) => ({ leave: () => joined.leave(), close: () => joined.leave() }),
+    unwrap: (joined: skein.JoinedMesh) => ({
+      leave: () => joined.leave(),
+      close: () => joined.leave(),
+    }),
     methods: { leave: [] },
     storesNothing: true,
   },
@@ -137,7 +162,16 @@ export const OPENERS: Readonly<Record<string, Opener>> = {
     },
   },
   openMemory: {
-    example: (home) => [{ home, agent: 'agent:memory/a', host: 'a', config: {}, onResolved: noop, idempotencyKeysMax: 10_000 }],
+    example: (home) => [
+      {
+        home,
+        agent: 'agent:memory/a',
+        host: 'a',
+        config: {},
+        onResolved: noop,
+        idempotencyKeysMax: 10_000,
+      },
+    ],
     methods: {
       learn: [{ text: 'the cache is cold', tags: ['cache'] }],
       recall: [{ text: 'cache', limit: 5 }],
@@ -165,7 +199,13 @@ export const OPENERS: Readonly<Record<string, Opener>> = {
   },
   openModels: {
     example: () => [
-      guarded({ servers: [new URL(process.env.OWN_SERVER!)], host: '127.0.0.1', port: 0, atOnce: 1, lookMs: 5000 }),
+      guarded({
+        servers: [new URL(process.env.OWN_SERVER!)],
+        host: '127.0.0.1',
+        port: 0,
+        atOnce: 1,
+        lookMs: 5000,
+      }),
     ],
     methods: { servers: [] },
     storesNothing: true,
@@ -187,7 +227,8 @@ export const OPENERS: Readonly<Record<string, Opener>> = {
       ]);
       return [home, { home: `${home}/.skein` }];
     },
-    unwrap: (opened: skein.Outcome<skein.Fleet>) => (opened.ok ? opened.value : Promise.reject(new Error(opened.problem.what))),
+    unwrap: (opened: skein.Outcome<skein.Fleet>) =>
+      opened.ok ? opened.value : Promise.reject(new Error(opened.problem.what)),
     methods: {
       list: [],
       agents: [[{ name: 'fix', spec: './fix.sh', args: [] }]],
@@ -216,11 +257,20 @@ export const FUNCTIONS: Readonly<Record<string, () => Example>> = {
   ],
   agent: () => [
     'a',
-    { inputs: [Note], outputs: [Anything], state: {}, timeoutMs: 5, slo: { p95: 5 }, scopes: ['a'] },
+    {
+      inputs: [Note],
+      outputs: [Anything],
+      state: {},
+      timeoutMs: 5,
+      slo: { p95: 5 },
+      scopes: ['a'],
+    },
     noop,
     { canary: { version: '2', handler: noop, share: 5 } },
   ],
-  createClient: () => [{ url: process.env.OWN_SERVER, fleet: 'desk', token: 'a', retryMs: 5, fetch: noop }],
+  createClient: () => [
+    { url: process.env.OWN_SERVER, fleet: 'desk', token: 'a', retryMs: 5, fetch: noop },
+  ],
   defineFlag: () => ['a', { default: 1, description: 'b', values: [1, 2], min: 0, max: 2 }],
   approvalKey: () => [{ runtime: {}, step: async () => '0'.repeat(64) }],
   verifyApproval: () => [
@@ -247,7 +297,15 @@ export const FUNCTIONS: Readonly<Record<string, () => Example>> = {
   a2a: () => [process.env.OWN_SERVER, { headers: { name: 'value' } }],
   codingAgent: () => [
     'a',
-    { repository: 'absent', agent: 'true', maxCostUsd: 1, remote: 'a', base: 'a', concurrency: 1, request: {} },
+    {
+      repository: 'absent',
+      agent: 'true',
+      maxCostUsd: 1,
+      remote: 'a',
+      base: 'a',
+      concurrency: 1,
+      request: {},
+    },
   ],
   watchFleet: () => [
     {
@@ -266,7 +324,11 @@ export const FUNCTIONS: Readonly<Record<string, () => Example>> = {
     { inputTokens: 1, outputTokens: 1 },
     { inputPerMillion: 1, outputPerMillion: 1 },
   ],
-  simulateFleet: () => [skein.fleet({ name: 'desk', agents: [echo] }), guarded({ seed: 1, seeds: 1 }), noop],
+  simulateFleet: () => [
+    skein.fleet({ name: 'desk', agents: [echo] }),
+    guarded({ seed: 1, seeds: 1 }),
+    noop,
+  ],
   readCard: () => ['card'],
   forgetMemory: () => [{ home: 'absent' }],
   hasFullSandbox: () => [],

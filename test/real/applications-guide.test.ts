@@ -1,4 +1,6 @@
-/** Follows the guide to web applications with PostgreSQL, and makes the reader's clicks in Chromium. */
+/**
+ * Follows the guide to web applications with PostgreSQL, and makes the reader's clicks in Chromium.
+ */
 import { createRequire } from 'node:module';
 import { expect, onTestFinished, test } from 'vitest';
 import { executable } from '../fixtures/browser.ts';
@@ -27,7 +29,8 @@ for file in migrations/*.sql; do
   [ -n "$(sql -c "select name from applied where name = '$file'")" ] || sql -f "$file" -c "insert into applied values ('$file')"
 done
 `,
-  'migrations/1_notes.sql': "create table notes (title text);\ninsert into notes values ('Buy milk');\n",
+  'migrations/1_notes.sql':
+    "create table notes (title text);\ninsert into notes values ('Buy milk');\n",
   'page.js': `const { execFileSync } = require('node:child_process');
 const query = (sql) => execFileSync('psql', ['-XAtc', sql, process.env.DATABASE_URL]);
 exports.render = () => '<body style="font: 20px sans-serif; margin: 32px"><h1>Notes</h1>' + query("select title from notes");
@@ -71,9 +74,14 @@ async function openTask(port) {
 
 async function seeBeforeAndAfter(ui) {
   await ui.page.getByRole('link', { name: 'Pictures 1' }).click();
-  const images = () => ui.page.locator('.pictures img').evaluateAll((all) => all.map(({ naturalWidth }) => naturalWidth));
+  const images = () =>
+    ui.page
+      .locator('.pictures img')
+      .evaluateAll((all) => all.map(({ naturalWidth }) => naturalWidth));
   await expect.poll(images, WAIT).toEqual([480, 480]);
-  if (process.env.SKEIN_UPDATE === '1') await ui.page.locator('.pictures').screenshot({ path: README_IMAGE });
+  if (process.env.SKEIN_UPDATE === '1') {
+    await ui.page.locator('.pictures').screenshot({ path: README_IMAGE });
+  }
 }
 
 /** Returns a screenshot of the application. */
@@ -90,7 +98,9 @@ async function tryPreview(ui) {
 
 async function replyAndLand(ui, project, screenshot) {
   await ui.page.getByLabel('Reply to the agent').fill('Call this button "Keep on top"');
-  await ui.page.locator('input[type=file]').setInputFiles({ name: 'button.png', mimeType: 'image/png', buffer: screenshot });
+  await ui.page
+    .locator('input[type=file]')
+    .setInputFiles({ name: 'button.png', mimeType: 'image/png', buffer: screenshot });
   await ui.see('button.png', '.image-picker');
   await ui.press('Send');
   const pageOn = async (branch) => (await project.run(`git show ${branch}:page.js`)).stdout;

@@ -1,7 +1,17 @@
-/** The chat examples and the starter in Chromium, with their servers killed during an approval and in mid-answer. */
+/**
+ * The chat examples and the starter in Chromium, with their servers killed during an approval and
+ * in mid-answer.
+ */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
@@ -16,11 +26,16 @@ import { matrix } from '../seeds.ts';
 const POLLING = { timeout: 60_000, interval: 100 };
 const CHECKOUT = join(import.meta.dirname, '../..');
 const CHAT_MODEL = join(process.env.SKEIN_TEST_MODELS ?? '', 'chat/model.gguf');
-const hasModel = existsSync(CHAT_MODEL) && spawnSync('llama-server', ['--version']).error === undefined;
+const hasModel =
+  existsSync(CHAT_MODEL) && spawnSync('llama-server', ['--version']).error === undefined;
 const ANSWER = 'The tool said: Order <i>A-17</i> is refunded.';
 
-/** The second call, which answers after the refund, stops after two words that its repetition does not have. */
-const interrupted = (body, number) => (number === 2 ? { text: 'Discard these words', hold: new Promise(() => {}) } : shop(body));
+/**
+ * The second call, which answers after the refund, stops after two words that its repetition does
+ * not have.
+ */
+const interrupted = (body, number) =>
+  number === 2 ? { text: 'Discard these words', hold: new Promise(() => {}) } : shop(body);
 
 async function application(file, cwd, env) {
   const [PORT, SKEIN_HOME] = [String(await freePort()), newHome()];
@@ -30,7 +45,11 @@ async function application(file, cwd, env) {
   const start = async () => {
     const { PATH, TMPDIR, XDG_RUNTIME_DIR, NODE_COMPILE_CACHE } = process.env;
     const own = { PATH, TMPDIR, XDG_RUNTIME_DIR, NODE_COMPILE_CACHE, PORT, SKEIN_HOME, ...env };
-    child = spawn(process.execPath, [file], { cwd, env: own, stdio: ['ignore', 'pipe', 'inherit'] });
+    child = spawn(process.execPath, [file], {
+      cwd,
+      env: own,
+      stdio: ['ignore', 'pipe', 'inherit'],
+    });
     child.stdout.on('data', (chunk) => (output += chunk));
     const status = async () => (await fetch(`${url}/api/chat/none/stream`)).status;
     await expect.poll(status, { timeout: 60_000, interval: 100 }).toBe(204);
@@ -55,12 +74,22 @@ function starterProject() {
 
 async function llamaServer() {
   const port = await freePort();
-  const args = `--host 127.0.0.1 --port ${port} -c 2048 -np 1 -t 1 --temp 0 -n 48 --jinja`.split(' ');
-  const files = ['-m', CHAT_MODEL, '--chat-template-file', join(import.meta.dirname, 'chat-template.jinja')];
+  const args = `--host 127.0.0.1 --port ${port} -c 2048 -np 1 -t 1 --temp 0 -n 48 --jinja`.split(
+    ' ',
+  );
+  const files = [
+    '-m',
+    CHAT_MODEL,
+    '--chat-template-file',
+    join(import.meta.dirname, 'chat-template.jinja'),
+  ];
   const server = spawn('llama-server', [...files, ...args], { stdio: 'ignore' });
   onTestFinished(() => void server.kill('SIGKILL'));
   await expect
-    .poll(async () => (await fetch(`http://127.0.0.1:${port}/health`)).status, { timeout: 120_000, interval: 200 })
+    .poll(async () => (await fetch(`http://127.0.0.1:${port}/health`)).status, {
+      timeout: 120_000,
+      interval: 200,
+    })
     .toBe(200);
   return `http://127.0.0.1:${port}/v1`;
 }
@@ -109,22 +138,34 @@ describe.skipIf(executable === undefined)('with Chromium', () => {
 
   async function useChatPage(app) {
     const entryPoints = [join(CHECKOUT, 'examples/ai-sdk/page.jsx')];
-    const { outputFiles } = await build({ entryPoints, bundle: true, format: 'esm', jsx: 'automatic', write: false });
+    const { outputFiles } = await build({
+      entryPoints,
+      bundle: true,
+      format: 'esm',
+      jsx: 'automatic',
+      write: false,
+    });
     const page = await newPage();
     await page.route(`${app.url}/page.js`, (route) =>
       route.fulfill({ contentType: 'text/javascript', body: outputFiles[0].text }),
     );
     await page.route(`${app.url}/`, (route) =>
-      route.fulfill({ contentType: 'text/html', body: '<script type="module" src="/page.js"></script>' }),
+      route.fulfill({
+        contentType: 'text/html',
+        body: '<script type="module" src="/page.js"></script>',
+      }),
     );
     await page.goto(app.url);
     return page;
   }
 
   it("shows a sub-agent's text while it is written, and approves its tool after a crash", async () => {
-    const script = (body, number) => (number === 2 ? { text: 'Discard these words', hold: new Promise(() => {}) } : team(body));
+    const script = (body, number) =>
+      number === 2 ? { text: 'Discard these words', hold: new Promise(() => {}) } : team(body);
     const { url } = await modelServer(script);
-    const app = await application(join(CHECKOUT, 'examples/ai-sdk/supervisor.ts'), newHome(), { MODEL_URL: url });
+    const app = await application(join(CHECKOUT, 'examples/ai-sdk/supervisor.ts'), newHome(), {
+      MODEL_URL: url,
+    });
     const page = await useChatPage(app);
     const texts = () => page.locator('.assistant p').allTextContents();
     await page.getByLabel('Message').fill('refund A-17');
@@ -148,7 +189,9 @@ describe.skipIf(executable === undefined)('with Chromium', () => {
     'useChat ends with the exact text and one refund after two crashes of examples/%s',
     async (name) => {
       const { url, requests } = await modelServer(interrupted);
-      const app = await application(join(CHECKOUT, 'examples', name, 'chat.ts'), newHome(), { MODEL_URL: url });
+      const app = await application(join(CHECKOUT, 'examples', name, 'chat.ts'), newHome(), {
+        MODEL_URL: url,
+      });
       const page = await useChatPage(app);
       const sent = [];
       page.on('request', (request) => request.method() === 'POST' && sent.push(request.postData()));
@@ -197,9 +240,11 @@ describe.skipIf(executable === undefined)('with Chromium', () => {
       await page.goto(app.url);
       await page.locator('form:not([inert])').waitFor();
       // Only the file names the order.
-      await page
-        .getByLabel('Files')
-        .setInputFiles({ name: 'request.txt', mimeType: 'text/plain', buffer: Buffer.from('Refund order A-17') });
+      await page.getByLabel('Files').setInputFiles({
+        name: 'request.txt',
+        mimeType: 'text/plain',
+        buffer: Buffer.from('Refund order A-17'),
+      });
       await page.getByRole('button', { name: 'Send' }).click();
       const approve = page.getByRole('button', { name: 'Approve' });
       await approve.waitFor();
@@ -208,10 +253,18 @@ describe.skipIf(executable === undefined)('with Chromium', () => {
       await app.kill();
       await app.start();
       await approve.click();
-      const chat = ['File: request.txt', 'refund {"order":"A-17"}: done', expect.stringMatching(/A-17 is refunded\.$/)];
+      const chat = [
+        'File: request.txt',
+        'refund {"order":"A-17"}: done',
+        expect.stringMatching(/A-17 is refunded\.$/),
+      ];
       await expect.poll(shown, POLLING).toEqual(chat);
       await expect
-        .poll(async () => (await fetch(`${app.url}/api/chat/${page.url().split('#')[1]}/messages`)).json(), POLLING)
+        .poll(
+          async () =>
+            (await fetch(`${app.url}/api/chat/${page.url().split('#')[1]}/messages`)).json(),
+          POLLING,
+        )
         .toHaveLength(2);
 
       await app.kill();

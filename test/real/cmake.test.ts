@@ -26,16 +26,22 @@ const code = (body: string) => ({ 'twice.c': `int twice(int n) { return ${body};
 describe.skipIf(!hasCmake)('a CMake project (needs cmake and cc)', { timeout: 300_000 }, () => {
   it('is compared test by test with a failing baseline, and a new test verifies a fix', async () => {
     const { baseline, change } = await project({
-      'CMakeLists.txt': lists('add_test(NAME broken COMMAND sh -c "echo TAP version 13; echo not ok 1 - inner; exit 1")'),
+      'CMakeLists.txt': lists(
+        'add_test(NAME broken COMMAND sh -c "echo TAP version 13; echo not ok 1 - inner; exit 1")',
+      ),
       Makefile: 'test:\n\ttrue\n',
       'tests/CMakeLists.txt': TESTS,
       'tests/positive.c': test(4),
       ...code('n < 0 ? 0 : n * 2'),
     });
-    expect(baseline.verdicts).toMatchObject([{ check: 'ctest', status: 'red', passed: 1, failed: 1 }]);
+    expect(baseline.verdicts).toMatchObject([
+      { check: 'ctest', status: 'red', passed: 1, failed: 1 },
+    ]);
     expect(baseline.unusable).toBeUndefined();
     expect(outcome(await change(code('n << 2')))).toEqual(['test-failed ctest: positive']);
     expect(outcome(await change(code('m'))).join()).toMatch(/twice\.c:1:\d+: error: /);
-    expect(outcome(await change({ ...code('n * 2'), 'tests/negative.c': test(-1) }))).toEqual(['verified ctest: negative']);
+    expect(outcome(await change({ ...code('n * 2'), 'tests/negative.c': test(-1) }))).toEqual([
+      'verified ctest: negative',
+    ]);
   });
 });

@@ -1,4 +1,7 @@
-/** Remote members in Node, Python and Chromium. Each keeps its key when it is switched off, and loses its configuration. */
+/**
+ * Remote members in Node, Python and Chromium. Each keeps its key when it is switched off, and
+ * loses its configuration.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -37,8 +40,11 @@ export async function openDevices() {
     write: false,
   }).outputFiles;
   const site = createServer(({ url }, response) => {
-    if (url === '/member.js') response.writeHead(200, { 'content-type': 'text/javascript' }).end(bundle.text);
-    else response.writeHead(200, { 'content-type': 'text/html' }).end('<title>Kiosk</title>');
+    if (url === '/member.js') {
+      response.writeHead(200, { 'content-type': 'text/javascript' }).end(bundle.text);
+    } else {
+      response.writeHead(200, { 'content-type': 'text/html' }).end('<title>Kiosk</title>');
+    }
   }).listen(0, '127.0.0.1');
   await once(site, 'listening');
   const origin = `http://127.0.0.1:${site.address().port}`;
@@ -50,36 +56,63 @@ export async function openDevices() {
     const page = await profile.newPage();
     page.on('console', (message) => message.type() === 'log' && record(message.text()));
     await page.goto(origin, { timeout: 110_000 });
-    await page.addScriptTag({ type: 'module', content: program('/member.js', options, 'localStorage') });
+    await page.addScriptTag({
+      type: 'module',
+      content: program('/member.js', options, 'localStorage'),
+    });
     return () => page.close();
   }
 
-  async function boot(runtime, { name = `kiosk-${runtime}`, entry = ENTRY, timeoutMs = 120_000, ca, ...given }) {
+  async function boot(
+    runtime,
+    { name = `kiosk-${runtime}`, entry = ENTRY, timeoutMs = 120_000, ca, ...given },
+  ) {
     const events = [];
     const record = (line) => events.push(JSON.parse(line));
-    const options = { members: [name], actions: [Switch.type], key: join(directory, `${name}.key`), ...given };
+    const options = {
+      members: [name],
+      actions: [Switch.type],
+      key: join(directory, `${name}.key`),
+      ...given,
+    };
     const start = {
       page: () => inPage({ ...options, timeoutMs }, record),
       node() {
-        const args = ['--input-type=module', '-e', program(entry, { ...options, timeoutMs }, JSON.stringify(options.key))];
+        const args = [
+          '--input-type=module',
+          '-e',
+          program(entry, { ...options, timeoutMs }, JSON.stringify(options.key)),
+        ];
         return inProcess(process.execPath, args, { NODE_EXTRA_CA_CERTS: ca }, record);
       },
       python() {
         const all = { ...options, offers: ['app.intent.vote.v1'], timeout_ms: timeoutMs, ca };
-        return inProcess(pythonWithExtras, [PYTHON_MEMBER, JSON.stringify(all)], PYTHON_ENV, record);
+        return inProcess(
+          pythonWithExtras,
+          [PYTHON_MEMBER, JSON.stringify(all)],
+          PYTHON_ENV,
+          record,
+        );
       },
     };
     return {
       events,
       /** `joined`, or why it has not. */
       outcome: () =>
-        events.filter(({ event }) => event === 'joined' || event === 'raised').map(({ event, message }) => message ?? event)[0],
-      versions: () => events.filter(({ event }) => event === 'commit').map(({ prepared }) => prepared),
+        events
+          .filter(({ event }) => event === 'joined' || event === 'raised')
+          .map(({ event, message }) => message ?? event)[0],
+      versions: () =>
+        events.filter(({ event }) => event === 'commit').map(({ prepared }) => prepared),
       switchOff: await start[runtime](),
     };
   }
 
-  return { origin, boot, bootAll: (options) => Promise.all(RUNTIMES.map((runtime) => boot(runtime, options))) };
+  return {
+    origin,
+    boot,
+    bootAll: (options) => Promise.all(RUNTIMES.map((runtime) => boot(runtime, options))),
+  };
 }
 
 function inProcess(command, args, env, record) {

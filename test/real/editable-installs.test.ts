@@ -10,14 +10,25 @@ import { canConfine } from '../runtime/supervisor/confined-machine.ts';
 import { check, Repository } from '../features/runs/checks/repository.ts';
 
 // Only in CI: the build backends come from the registry.
-const hasPip = process.env.CI !== undefined && spawnSync('python3', ['-m', 'pip', '-V']).status === 0;
+const hasPip =
+  process.env.CI !== undefined && spawnSync('python3', ['-m', 'pip', '-V']).status === 0;
 
 describe.skipIf(!hasPip)('an editable install (needs pip and its registry)', () => {
   const layouts: [string, string, string, string[]][] = [
     ['a path entry', 'src/pkg', '[tool.setuptools.packages.find]\nwhere = ["src"]', []],
-    ['a directory of another name', 'lib', '[tool.setuptools]\npackages = ["pkg"]\npackage-dir = { pkg = "lib" }', []],
+    [
+      'a directory of another name',
+      'lib',
+      '[tool.setuptools]\npackages = ["pkg"]\npackage-dir = { pkg = "lib" }',
+      [],
+    ],
     ['a finder', 'pkg', '[tool.setuptools]\npackages = ["pkg"]', []],
-    ['a namespace package', 'src/pkg', '[tool.setuptools.packages.find]\nwhere = ["src"]', ['__init__.py']],
+    [
+      'a namespace package',
+      'src/pkg',
+      '[tool.setuptools.packages.find]\nwhere = ["src"]',
+      ['__init__.py'],
+    ],
   ];
   it.each(matrix(layouts, 2))(
     'makes checks import the changed code through %s',
@@ -30,7 +41,11 @@ describe.skipIf(!hasPip)('an editable install (needs pip and its registry)', () 
       });
       const { top, home } = repository;
       execFileSync('python3', ['-m', 'venv', '--without-pip', '.venv'], { cwd: top });
-      execFileSync('python3', ['-m', 'pip', '--python', '.venv/bin/python', 'install', '-qe', '.'], { cwd: top });
+      execFileSync(
+        'python3',
+        ['-m', 'pip', '--python', '.venv/bin/python', 'install', '-qe', '.'],
+        { cwd: top },
+      );
       const clone = join(home, 'tree');
       await repository.checkout(repository.tree(), clone);
       writeFileSync(join(clone, directory, 'a.py'), 'value = "change"\n');
@@ -39,19 +54,38 @@ describe.skipIf(!hasPip)('an editable install (needs pip and its registry)', () 
       mkdirSync(join(clone, '.git'));
       const temp = join(home, 'temp');
       mkdirSync(temp);
-      const warden = await connectSupervisor({ run: '1', record: join(home, 'processes.jsonl'), sockets: join(home, 's') });
+      const warden = await connectSupervisor({
+        run: '1',
+        record: join(home, 'processes.jsonl'),
+        sockets: join(home, 's'),
+      });
       onTestFinished(() => warden.close());
-      const io = confiner({ places: repository.places })('test', top, repository.io('k', warden.exec));
-      const listing = () => execFileSync('find', ['.venv', '-type', 'f'], { cwd: top, encoding: 'utf8' });
+      const io = confiner({ places: repository.places })(
+        'test',
+        top,
+        repository.io('k', warden.exec),
+      );
+      const listing = () =>
+        execFileSync('find', ['.venv', '-type', 'f'], { cwd: top, encoding: 'utf8' });
       const before = listing();
 
       for (const sandbox of canConfine ? (['none', 'full'] as const) : (['none'] as const)) {
         const options = { ...io, sandbox, env: process.env, passEnv: [] };
         for (const python of ['python', 'python -I', 'env -i "$(command -v python)"']) {
           const run = async (code: string) =>
-            (await runCheck(check(`${python} -c '${code}'`), { directory: clone, source: top, temp }, options)).tail;
-          expect(await run('import pkg.a; print(pkg.a.value)'), `${sandbox}: ${python}`).toBe('change');
-          expect(await run('import pkg.gone'), `${sandbox}: ${python}`).toContain("No module named 'pkg.gone'");
+            (
+              await runCheck(
+                check(`${python} -c '${code}'`),
+                { directory: clone, source: top, temp },
+                options,
+              )
+            ).tail;
+          expect(await run('import pkg.a; print(pkg.a.value)'), `${sandbox}: ${python}`).toBe(
+            'change',
+          );
+          expect(await run('import pkg.gone'), `${sandbox}: ${python}`).toContain(
+            "No module named 'pkg.gone'",
+          );
         }
       }
       expect(listing()).toBe(before);

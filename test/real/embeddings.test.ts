@@ -1,4 +1,7 @@
-/** Semantic recall against a real llama.cpp server. Its model has random weights, so this tests the protocol and not the quality. */
+/**
+ * Semantic recall against a real llama.cpp server. Its model has random weights, so this tests the
+ * protocol and not the quality.
+ */
 import { spawn, spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -27,20 +30,40 @@ it.skipIf(!hasLlama)(
       );
     await expect.poll(isUp, { timeout: 60_000 }).toBe(true);
 
-    const memory = await opened({ home, embeddings: { url, model: 'tiny', apiKey: 'dummy', timeoutMs: 20_000 } });
-    const texts = ['zzzzzzzzzzzz', 'qqqqqqqqqqqq', '777777777777', 'A long note with many words. '.repeat(60)];
+    const memory = await opened({
+      home,
+      embeddings: { url, model: 'tiny', apiKey: 'dummy', timeoutMs: 20_000 },
+    });
+    const texts = [
+      'zzzzzzzzzzzz',
+      'qqqqqqqqqqqq',
+      '777777777777',
+      'A long note with many words. '.repeat(60),
+    ];
     await Promise.all(texts.map((text) => memory.learn({ text })));
-    expect(await memory.embed()).toEqual({ model: 'tiny', embedded: 4, pending: 0, rejected: 0, error: null });
+    expect(await memory.embed()).toEqual({
+      model: 'tiny',
+      embedded: 4,
+      pending: 0,
+      rejected: 0,
+      error: null,
+    });
     const similar = { text: texts[1], why: expect.stringMatching(/^semantically similar/) };
     expect((await memory.recall({ text: 'qqqqqqqqqqqqqq' })).found[0]).toMatchObject(similar);
     await memory.close();
 
     const withKey = (apiKey) => {
-      const model = createOpenAICompatible({ name: 'llama', baseURL: `${url}/v1`, apiKey }).embeddingModel('tiny');
+      const model = createOpenAICompatible({
+        name: 'llama',
+        baseURL: `${url}/v1`,
+        apiKey,
+      }).embeddingModel('tiny');
       return opened({ home, embeddings: { model, timeoutMs: 20_000 } });
     };
     const refused = await withKey('wrong');
-    expect((await refused.embed()).error).toBe('the embedding model tiny refused the API key (HTTP 401)');
+    expect((await refused.embed()).error).toBe(
+      'the embedding model tiny refused the API key (HTTP 401)',
+    );
     await refused.close();
     const sdk = await withKey('dummy');
     expect((await sdk.recall({ text: 'qqqqqqqqqqqqqq' })).found[0]).toMatchObject(similar);

@@ -1,4 +1,7 @@
-/** A real Gitea on loopback, with SQLite and everything switched off that would contact another host. */
+/**
+ * A real Gitea on loopback, with SQLite and everything switched off that would contact another
+ * host.
+ */
 import { execFile, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -11,7 +14,10 @@ import type { IsolatedMachine } from './isolated-machine.ts';
 import { sharedServer } from '../support/shared-servers.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 
-/** For `it.skipIf(!hasGitea)`. Begin the title with "with Gitea", which test/allowed-skips.txt lists. */
+/**
+ * For `it.skipIf(!hasGitea)`. Begin the title with "with Gitea", which test/allowed-skips.txt
+ * lists.
+ */
 export const hasGitea: boolean = spawnSync('sh', ['-c', 'command -v gitea']).status === 0;
 
 export const PASSWORD = 'dummy-password';
@@ -27,8 +33,9 @@ net.createServer((inner) => {
 }).listen(Number(process.argv[2]), '127.0.0.1', () => net.connect(process.argv[1]).end());`;
 
 /**
- * Replaces the hooks that Gitea gives each repository, which start Gitea's large binary three times for every push. It leaves out the
- * starts that do nothing: those for Gitea's internal pushes, and `update`, which only guards refs/pull.
+ * Replaces the hooks that Gitea gives each repository, which start Gitea's large binary three times
+ * for every push. It leaves out the starts that do nothing: those for Gitea's internal pushes, and
+ * `update`, which only guards refs/pull.
  */
 const HOOK = `#!/bin/sh
 name=\${0##*/}
@@ -84,13 +91,20 @@ export class GiteaRepository {
   }
 
   /** Resolves with its number. Gitea ignores the labels of someone who cannot write. */
-  async issue(by: GiteaUser, title: string, body = '', labels: readonly string[] = []): Promise<number> {
+  async issue(
+    by: GiteaUser,
+    title: string,
+    body = '',
+    labels: readonly string[] = [],
+  ): Promise<number> {
     const ids = await Promise.all(labels.map((name) => this.#labelId(name)));
     return (await by.api('POST', `${this.path}/issues`, { title, body, labels: ids })).number;
   }
 
   async label(by: GiteaUser, number: number, name: string): Promise<void> {
-    await by.api('POST', `${this.path}/issues/${number}/labels`, { labels: [await this.#labelId(name)] });
+    await by.api('POST', `${this.path}/issues/${number}/labels`, {
+      labels: [await this.#labelId(name)],
+    });
   }
 
   async unlabel(by: GiteaUser, number: number, name: string): Promise<void> {
@@ -98,15 +112,23 @@ export class GiteaRepository {
   }
 
   /** Changes an issue or a pull request. */
-  async edit(by: GiteaUser, number: number, fields: { title?: string; body?: string; state?: 'open' | 'closed' }): Promise<void> {
+  async edit(
+    by: GiteaUser,
+    number: number,
+    fields: { title?: string; body?: string; state?: 'open' | 'closed' },
+  ): Promise<void> {
     await by.api('PATCH', `${this.path}/issues/${number}`, fields);
   }
 
-  /** Attaches a file to `target`, which is an issue's number or `comments/ID`. Resolves with its URL. */
+  /**
+   * Attaches a file to `target`, which is an issue's number or `comments/ID`. Resolves with its
+   * URL.
+   */
   async upload(by: GiteaUser, target: number | string, bytes: Uint8Array): Promise<string> {
     const form = new FormData();
     form.set('attachment', new Blob([bytes]), 'screen.png');
-    return (await by.api('POST', `${this.path}/issues/${target}/assets`, form)).browser_download_url;
+    return (await by.api('POST', `${this.path}/issues/${target}/assets`, form))
+      .browser_download_url;
   }
 
   async block(number: number, blocker: number): Promise<void> {
@@ -119,7 +141,9 @@ export class GiteaRepository {
     return (await by.api('POST', `${this.path}/issues/${number}/comments`, { body })).id;
   }
 
-  comments(number: number): Promise<{ id: number; body: string; user: { login: string }; updated_at: string }[]> {
+  comments(
+    number: number,
+  ): Promise<{ id: number; body: string; user: { login: string }; updated_at: string }[]> {
     return this.owner.api('GET', `${this.path}/issues/${number}/comments`);
   }
 
@@ -130,8 +154,13 @@ export class GiteaRepository {
     body: string,
     lines: readonly { path: string; line: number; body: string }[] = [],
   ): Promise<number> {
-    const comments = lines.map((each) => ({ path: each.path, new_position: each.line, body: each.body }));
-    return (await by.api('POST', `${this.path}/pulls/${number}/reviews`, { event, body, comments })).id;
+    const comments = lines.map((each) => ({
+      path: each.path,
+      new_position: each.line,
+      body: each.body,
+    }));
+    return (await by.api('POST', `${this.path}/pulls/${number}/reviews`, { event, body, comments }))
+      .id;
   }
 
   async status(
@@ -140,18 +169,41 @@ export class GiteaRepository {
     state: 'pending' | 'success' | 'failure' | 'error' | 'warning' | 'skipped',
     description = '',
   ): Promise<void> {
-    await this.owner.api('POST', `${this.path}/statuses/${commit}`, { context, state, description });
+    await this.owner.api('POST', `${this.path}/statuses/${commit}`, {
+      context,
+      state,
+      description,
+    });
   }
 
-  /** Writes one file on `branch`, which starts from `from` if that is given. Resolves with the commit. */
-  async commit(by: GiteaUser, branch: string, file: string, content: string, from?: string): Promise<string> {
+  /**
+   * Writes one file on `branch`, which starts from `from` if that is given. Resolves with the
+   * commit.
+   */
+  async commit(
+    by: GiteaUser,
+    branch: string,
+    file: string,
+    content: string,
+    from?: string,
+  ): Promise<string> {
     const path = `${this.path}/contents/${file}`;
-    const fields = { branch: from ?? branch, new_branch: branch, content: Buffer.from(content).toString('base64') };
+    const fields = {
+      branch: from ?? branch,
+      new_branch: branch,
+      content: Buffer.from(content).toString('base64'),
+    };
     for (let attempt = 1; ; attempt++) {
-      const existing = await by.api('GET', `${path}?ref=${encodeURIComponent(from ?? branch)}`).catch(() => null);
-      if (attempt > 1 && from === undefined && existing?.content === fields.content) return existing.last_commit_sha;
+      const existing = await by
+        .api('GET', `${path}?ref=${encodeURIComponent(from ?? branch)}`)
+        .catch(() => null);
+      if (attempt > 1 && from === undefined && existing?.content === fields.content) {
+        return existing.last_commit_sha;
+      }
       try {
-        return (await by.api(existing === null ? 'POST' : 'PUT', path, { ...fields, sha: existing?.sha })).commit.sha;
+        return (
+          await by.api(existing === null ? 'POST' : 'PUT', path, { ...fields, sha: existing?.sha })
+        ).commit.sha;
       } catch (error) {
         // Gitea pushes from a temporary clone, which fails if a merge moves the branch meanwhile.
         if (attempt === 10 || !/: (?:409|500) /.test(error.message)) throw error;
@@ -162,7 +214,10 @@ export class GiteaRepository {
 
   async #labelId(name: string): Promise<number> {
     if (!this.#labels.has(name)) {
-      this.#labels.set(name, this.owner.api('POST', `${this.path}/labels`, { name, color: '#336699' }));
+      this.#labels.set(
+        name,
+        this.owner.api('POST', `${this.path}/labels`, { name, color: '#336699' }),
+      );
     }
     return (await this.#labels.get(name)!).id;
   }
@@ -173,7 +228,10 @@ export async function sharedGitea(): Promise<Gitea> {
   return giteaAt((await sharedServer('gitea')).url);
 }
 
-/** A test's own server. `settings` are further lines of app.ini. @example await using gitea = await startGitea(); */
+/**
+ * A test's own server. `settings` are further lines of app.ini. @example await using gitea = await
+ * startGitea();
+ */
 export async function startGitea(settings = ''): Promise<OwnGitea> {
   const top = temporaryDirectory('gitea', '/var/tmp');
   const probe = createServer().listen(0, '127.0.0.1');
@@ -189,10 +247,20 @@ export async function startGitea(settings = ''): Promise<OwnGitea> {
   }
   writeFileSync(config, `${configuration(top, port)}\n${settings}\n`);
   // GOGC trades memory for CPU time, in the server and in its hooks.
-  const env = { PATH: process.env.PATH, HOME: top, USER: userInfo().username, GITEA_WORK_DIR: top, GOGC: '400' };
+  const env = {
+    PATH: process.env.PATH,
+    HOME: top,
+    USER: userInfo().username,
+    GITEA_WORK_DIR: top,
+    GOGC: '400',
+  };
   // The shell ends Gitea when its stdin closes, so it cannot outlive the test.
-  const script = 'exec 3<&0; gitea web --config "$1" > "$2" 2>&1 & pid=$!; (read -r _ <&3; kill -9 $pid) & wait $pid';
-  const server = spawn('sh', ['-c', script, 'sh', config, join(top, 'log')], { env, stdio: ['pipe', 'ignore', 'ignore'] });
+  const script =
+    'exec 3<&0; gitea web --config "$1" > "$2" 2>&1 & pid=$!; (read -r _ <&3; kill -9 $pid) & wait $pid';
+  const server = spawn('sh', ['-c', script, 'sh', config, join(top, 'log')], {
+    env,
+    stdio: ['pipe', 'ignore', 'ignore'],
+  });
   const exited = once(server, 'exit');
   const dispose = async (): Promise<void> => {
     server.stdin.end();
@@ -202,11 +270,25 @@ export async function startGitea(settings = ''): Promise<OwnGitea> {
 
   try {
     while (!(await fetch(`${url}/api/healthz`).catch(() => null))?.ok) {
-      if (server.exitCode !== null) throw new Error(`Gitea did not start: ${readFileSync(join(top, 'log'), 'utf8')}`);
+      if (server.exitCode !== null) {
+        throw new Error(`Gitea did not start: ${readFileSync(join(top, 'log'), 'utf8')}`);
+      }
       await delay(100);
     }
-    const account = ['--username', 'operator', '--password', PASSWORD, '--email', 'operator@example.invalid', '--admin'];
-    await promisify(execFile)('gitea', ['admin', 'user', 'create', '--config', config, ...account], { env });
+    const account = [
+      '--username',
+      'operator',
+      '--password',
+      PASSWORD,
+      '--email',
+      'operator@example.invalid',
+      '--admin',
+    ];
+    await promisify(execFile)(
+      'gitea',
+      ['admin', 'user', 'create', '--config', config, ...account],
+      { env },
+    );
   } catch (error) {
     await dispose();
     throw error;
@@ -232,7 +314,11 @@ function giteaAt(url: string): Gitea {
   };
   const signIn = async (name: string): Promise<GiteaUser> => {
     const api = request(`Basic ${btoa(`${name}:${PASSWORD}`)}`);
-    return { name, api, token: (await api('POST', `/users/${name}/tokens`, { name: 'skein', scopes: SCOPES })).sha1 };
+    return {
+      name,
+      api,
+      token: (await api('POST', `/users/${name}/tokens`, { name: 'skein', scopes: SCOPES })).sha1,
+    };
   };
 
   const admin = request(`Basic ${btoa(`operator:${PASSWORD}`)}`);
@@ -240,15 +326,27 @@ function giteaAt(url: string): Gitea {
   return {
     url,
     async user(name) {
-      const fields = { username: name, password: PASSWORD, email: `${name}@example.invalid`, must_change_password: false };
+      const fields = {
+        username: name,
+        password: PASSWORD,
+        email: `${name}@example.invalid`,
+        must_change_password: false,
+      };
       await admin('POST', '/admin/users', fields);
       return signIn(name);
     },
     async repository(owner, name, { writers = [], isEmpty = false, isPrivate = false } = {}) {
-      await owner.api('POST', '/user/repos', { name, auto_init: !isEmpty, default_branch: 'main', private: isPrivate });
+      await owner.api('POST', '/user/repos', {
+        name,
+        auto_init: !isEmpty,
+        default_branch: 'main',
+        private: isPrivate,
+      });
       const repository = new GiteaRepository(url, owner, name);
       for (const writer of writers) {
-        await owner.api('PUT', `${repository.path}/collaborators/${writer.name}`, { permission: 'write' });
+        await owner.api('PUT', `${repository.path}/collaborators/${writer.name}`, {
+          permission: 'write',
+        });
       }
       return repository;
     },
@@ -256,7 +354,10 @@ function giteaAt(url: string): Gitea {
 }
 
 /** Makes a port of loopback reachable in the machine's network namespace too. */
-export async function forwardPort(machine: IsolatedMachine, port: number): Promise<AsyncDisposable> {
+export async function forwardPort(
+  machine: IsolatedMachine,
+  port: number,
+): Promise<AsyncDisposable> {
   const socket = join(machine.home, '..', `port-${port}.sock`);
   const bridge = createServer((inner) => {
     const outer = connect(port, '127.0.0.1');

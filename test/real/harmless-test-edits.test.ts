@@ -50,7 +50,11 @@ const python = (name: string, tool: string, command: string): Runner => ({
 
 const RUNNERS: readonly Runner[] = [
   javascript('node:test', 'node --test', "import { describe, it } from 'node:test';\n"),
-  javascript('vitest', `node '${join(import.meta.dirname, '../../node_modules/vitest/vitest.mjs')}' run --globals`, ''),
+  javascript(
+    'vitest',
+    `node '${join(import.meta.dirname, '../../node_modules/vitest/vitest.mjs')}' run --globals`,
+    '',
+  ),
   python('pytest', 'pytest', 'pytest'),
   python('unittest', 'python3', 'python3 -m unittest'),
   {
@@ -81,25 +85,37 @@ func Test${test}(t *testing.T) {\n\tif !reflect.DeepEqual(Fields(), []string{${e
 
 for (const { name, tool, command, files, hide } of matrix(RUNNERS)) {
   describe(`edited tests under ${name}`, () => {
-    const start = () => project(files('First', '"name"', '"name"'), [{ name: 'unit', run: command, kind: 'tests' }]);
+    const start = () =>
+      project(files('First', '"name"', '"name"'), [{ name: 'unit', run: command, kind: 'tests' }]);
 
-    it.skipIf(!has(tool))(`may be renamed while they run with the same body (needs ${tool})`, SLOW, async () => {
-      const { change } = await start();
-      const renamed = files('Second', '"name"', '"name"');
-      const edited = (edit: (text: string) => string) =>
-        Object.fromEntries(Object.entries(renamed).map(([path, text]) => [path, edit(text)]));
-      expect(reasons(await change(renamed))).toEqual([]);
-      expect(reasons(await change(edited(hide)))).toEqual(['removed-test']);
-      expect(reasons(await change(files('Second', '"name"', '"n\\x61me"')))).toEqual(['removed-test']);
-    });
+    it.skipIf(!has(tool))(
+      `may be renamed while they run with the same body (needs ${tool})`,
+      SLOW,
+      async () => {
+        const { change } = await start();
+        const renamed = files('Second', '"name"', '"name"');
+        const edited = (edit: (text: string) => string) =>
+          Object.fromEntries(Object.entries(renamed).map(([path, text]) => [path, edit(text)]));
+        expect(reasons(await change(renamed))).toEqual([]);
+        expect(reasons(await change(edited(hide)))).toEqual(['removed-test']);
+        expect(reasons(await change(files('Second', '"name"', '"n\\x61me"')))).toEqual([
+          'removed-test',
+        ]);
+      },
+    );
 
-    it.skipIf(!has(tool))(`may expect an item that the task names (needs ${tool})`, SLOW, async () => {
-      const { change } = await start();
-      const expecting = async (items: string) => reasons(await change(files('First', items, items), { title }));
-      expect(await expecting('"name", "role"')).toEqual([]);
-      expect(await expecting('"name", "secret"')).toEqual(['edited-test']);
-      expect(await expecting('"role"')).toEqual(['edited-test']);
-    });
+    it.skipIf(!has(tool))(
+      `may expect an item that the task names (needs ${tool})`,
+      SLOW,
+      async () => {
+        const { change } = await start();
+        const expecting = async (items: string) =>
+          reasons(await change(files('First', items, items), { title }));
+        expect(await expecting('"name", "role"')).toEqual([]);
+        expect(await expecting('"name", "secret"')).toEqual(['edited-test']);
+        expect(await expecting('"role"')).toEqual(['edited-test']);
+      },
+    );
   });
 }
 
@@ -109,44 +125,71 @@ describe('an expected value that gains an item', () => {
     `const assert = require('node:assert');\nconst { user } = require('./user.js');\nrequire('node:test')('user', () => {\n${body}\n});\n`;
   const exact = (user: string) => testFile(`assert.deepStrictEqual(user, ${user});`);
   const start = (body: string) =>
-    project({ 'user.js': code('{ age: 1 }'), 'user.test.js': body }, [{ name: 'unit', run: 'node --test', kind: 'tests' }]);
+    project({ 'user.js': code('{ age: 1 }'), 'user.test.js': body }, [
+      { name: 'unit', run: 'node --test', kind: 'tests' },
+    ]);
 
   it('still judges later changes if the task also weakens the test', SLOW, async () => {
     const { change, land } = await start(exact('{ age: 1 }'));
-    const weak = (user: string) => ({ 'user.js': code(user), 'user.test.js': testFile(`assert.ok(user, ${user});`) });
+    const weak = (user: string) => ({
+      'user.js': code(user),
+      'user.test.js': testFile(`assert.ok(user, ${user});`),
+    });
     expect(reasons(await change(weak('{ age: 1, role: 2 }'), { title }))).toEqual([]);
     land();
-    expect(reasons(await change({ 'user.js': code('{ age: 1 }') }, { altersChecks: false }))).toEqual(['edited-test']);
-    expect(reasons(await change(weak('{ age: 1, role: 2, team: 3 }'), { title }))).toEqual(['edited-test']);
-    expect(reasons(await change(weak('{ age: 1, role: 2, team: 3 }'), { title: 'Add the team' }))).toEqual([]);
+    expect(
+      reasons(await change({ 'user.js': code('{ age: 1 }') }, { altersChecks: false })),
+    ).toEqual(['edited-test']);
+    expect(reasons(await change(weak('{ age: 1, role: 2, team: 3 }'), { title }))).toEqual([
+      'edited-test',
+    ]);
+    expect(
+      reasons(await change(weak('{ age: 1, role: 2, team: 3 }'), { title: 'Add the team' })),
+    ).toEqual([]);
     land();
     expect(reasons(await change({ 'other.js': '' }, { altersChecks: false }))).toEqual([]);
-    expect(reasons(await change({ 'user.js': code('{ age: 1, role: 2 }') }, { altersChecks: false }))).toEqual(['edited-test']);
+    expect(
+      reasons(await change({ 'user.js': code('{ age: 1, role: 2 }') }, { altersChecks: false })),
+    ).toEqual(['edited-test']);
   });
 
   it('does not excuse another assertion that the change breaks', SLOW, async () => {
     const keys = (list: string) => `assert.deepStrictEqual(Object.keys(user), [${list}]);`;
     const { change } = await start(testFile(`${keys("'age'")}\nassert.equal(user.age, 1);`));
-    const edits = { 'user.js': code('{ age: 9, role: 2 }'), 'user.test.js': testFile(keys("'age', 'role'")) };
+    const edits = {
+      'user.js': code('{ age: 9, role: 2 }'),
+      'user.test.js': testFile(keys("'age', 'role'")),
+    };
     expect(reasons(await change(edits, { title }))).toEqual(['edited-test']);
   });
 
   it('is held if the item is only tolerated', SLOW, async () => {
-    const allowing = (list: string) => testFile(`assert(Object.keys(user).every((key) => key in { ${list} }));`);
-    const listed = (list: string) => testFile(`const allowed = { ${list} };\nfor (const key in user) assert(key in allowed);`);
+    const allowing = (list: string) =>
+      testFile(`assert(Object.keys(user).every((key) => key in { ${list} }));`);
+    const listed = (list: string) =>
+      testFile(`const allowed = { ${list} };\nfor (const key in user) assert(key in allowed);`);
     for (const file of [allowing, listed]) {
       const { change } = await start(file('age: 1'));
-      const edits = { 'user.js': code('{ age: 1, role: 2 }'), 'user.test.js': file('age: 1, role: 1') };
+      const edits = {
+        'user.js': code('{ age: 1, role: 2 }'),
+        'user.test.js': file('age: 1, role: 1'),
+      };
       expect(reasons(await change(edits, { title }))).toEqual(['edited-test']);
     }
   });
 
   it("passes the task's own check", SLOW, async () => {
-    const { change } = await project({ 'user.js': code('{ age: 1 }'), 'user.test.js': exact('{ age: 1 }') }, [
-      { name: 'none', run: 'true' },
-    ]);
-    const edits = { 'user.js': code('{ age: 1, role: 2 }'), 'user.test.js': exact('{ age: 1, role: 2 }') };
+    const { change } = await project(
+      { 'user.js': code('{ age: 1 }'), 'user.test.js': exact('{ age: 1 }') },
+      [{ name: 'none', run: 'true' }],
+    );
+    const edits = {
+      'user.js': code('{ age: 1, role: 2 }'),
+      'user.test.js': exact('{ age: 1, role: 2 }'),
+    };
     expect(reasons(await change(edits, { title, taskChecks: ['node --test'] }))).toEqual([]);
-    expect(reasons(await change(edits, { title: 'Tidy up', taskChecks: ['node --test'] }))).toEqual(['edited-test']);
+    expect(reasons(await change(edits, { title: 'Tidy up', taskChecks: ['node --test'] }))).toEqual(
+      ['edited-test'],
+    );
   });
 });

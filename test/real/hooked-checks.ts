@@ -17,7 +17,10 @@ const withoutTimings = (bytes) =>
     .replaceAll(/[\d.]+s\b|\(cached\)|"(?:Time|Elapsed)":[^,}]+/g, '#')
     .replaceAll(/={4,}/g, '====');
 
-/** Returns the verdict. With `isRepeatable`, also asserts that the hooks change neither the output nor the exit code. */
+/**
+ * Returns the verdict. With `isRepeatable`, also asserts that the hooks change neither the output
+ * nor the exit code.
+ */
 export async function runHooked(command, files, env, isRepeatable = true) {
   const { directory } = scratchProject({ files });
   const temp = join(directory, '..', 'check-temp');
@@ -45,12 +48,16 @@ export async function runHooked(command, files, env, isRepeatable = true) {
   );
 }
 
-/** Returns a function that edits a repository of `files`, and returns the report of `skein check`. */
+/**
+ * Returns a function that edits a repository of `files`, and returns the report of `skein check`.
+ */
 export function checkerOf(command, files, env) {
   const project = scratchProject({ git: true, files });
   return async (edits, flags = '') => {
     project.write({ ...files, ...edits });
-    const { stdout, stderr } = await project.run(`${env} skein check --check '${command}' ${flags}`);
+    const { stdout, stderr } = await project.run(
+      `${env} skein check --check '${command}' ${flags}`,
+    );
     expect(stdout, stderr).toContain('"verdict"');
     return JSON.parse(stdout);
   };

@@ -1,7 +1,8 @@
 /**
- * A place where real agent programs can run safely: a network namespace with only loopback, an empty environment, a fresh home with
- * dummy keys, and a scripted model at `MODEL_URL`. The model runs in the test's process; a relay in the namespace forwards to it over a
- * Unix socket. Creating the namespace and changing the user need root.
+ * A place where real agent programs can run safely: a network namespace with only loopback, an
+ * empty environment, a fresh home with dummy keys, and a scripted model at `MODEL_URL`. The model
+ * runs in the test's process; a relay in the namespace forwards to it over a Unix socket. Creating
+ * the namespace and changing the user need root.
  */
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -41,7 +42,9 @@ const HOME_FILES = {
   '.gitconfig': '[user]\nname = Test\nemail = test@example.invalid\n[init]\ndefaultBranch = main\n',
   '.npmrc': 'update-notifier=false\noffline=true\n',
   '.claude.json': '{}',
-  '.claude/settings.json': JSON.stringify({ env: { CLAUDE_CODE_DISABLE_NONESSENTIAL_TRAFFIC: '1' } }),
+  '.claude/settings.json': JSON.stringify({
+    env: { CLAUDE_CODE_DISABLE_NONESSENTIAL_TRAFFIC: '1' },
+  }),
   '.codex/config.toml': [
     'model = "scripted"',
     'model_provider = "scripted"',
@@ -86,7 +89,10 @@ const HOME_FILES = {
 };
 
 const SUBSCRIPTION_FILES = {
-  '.codex/config.toml': HOME_FILES['.codex/config.toml'].replace('env_key = "CODEX_API_KEY"', 'requires_openai_auth = true'),
+  '.codex/config.toml': HOME_FILES['.codex/config.toml'].replace(
+    'env_key = "CODEX_API_KEY"',
+    'requires_openai_auth = true',
+  ),
 };
 
 export interface Finished {
@@ -100,15 +106,23 @@ export interface IsolatedMachine extends AsyncDisposable {
   readonly home: string;
   /** A git repository with `files` committed, and the working directory of every command. */
   readonly repository: string;
-  /** The whole environment of later commands; tests may change it. `skein`, `node` and the agent programs are on its PATH. */
+  /**
+   * The whole environment of later commands; tests may change it. `skein`, `node` and the agent
+   * programs are on its PATH.
+   */
   readonly env: Record<string, string>;
   /** The words before a command that runs in the namespace as the machine's user. */
   readonly prefix: readonly string[];
-  /** Runs a command in the namespace as the machine's user. Aborting `signal` sends it `stopWith`, by default SIGINT. */
+  /**
+   * Runs a command in the namespace as the machine's user. Aborting `signal` sends it `stopWith`,
+   * by default SIGINT.
+   */
   run(argv: readonly string[], signal?: AbortSignal, stopWith?: NodeJS.Signals): Promise<Finished>;
 }
 
-/** @example await using machine = await isolatedMachine({ uid: NOBODY, files: { 'tasks.md': '- [ ] Fix add' } }); */
+/**
+ * @example await using machine = await isolatedMachine({ uid: NOBODY, files: { 'tasks.md': '- [ ] Fix add' } });
+ */
 export async function isolatedMachine(options: {
   readonly uid?: number;
   readonly files: Readonly<Record<string, string>>;
@@ -120,8 +134,14 @@ export async function isolatedMachine(options: {
   const uid = String(options.uid ?? 0);
   const top = temporaryDirectory('real', '/var/tmp'); // the sandbox hides /tmp
   const [home, repository, bin] = [join(top, 'home'), join(top, 'repository'), join(top, 'bin')];
-  const logins = Object.entries(options.logins ?? {}).map(([account, expiresAt]) => loginFile(account as Account, expiresAt));
-  writeFiles(home, { ...HOME_FILES, ...(logins.length === 0 ? {} : SUBSCRIPTION_FILES), ...options.homeFiles });
+  const logins = Object.entries(options.logins ?? {}).map(([account, expiresAt]) =>
+    loginFile(account as Account, expiresAt),
+  );
+  writeFiles(home, {
+    ...HOME_FILES,
+    ...(logins.length === 0 ? {} : SUBSCRIPTION_FILES),
+    ...options.homeFiles,
+  });
   writeFiles(home, Object.fromEntries(logins), 0o600);
   writeFiles(repository, options.files);
   writeFiles(bin, { skein: `#!/bin/sh\nexec '${process.execPath}' '${BIN}' "$@"\n` });
@@ -134,12 +154,24 @@ export async function isolatedMachine(options: {
   await once(model.server.listen(socket), 'listening');
   const relay = spawn(
     'unshare',
-    ['--net', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh', process.execPath, '-e', RELAY, socket],
+    [
+      '--net',
+      'sh',
+      '-c',
+      'ip link set lo up && exec "$@"',
+      'sh',
+      process.execPath,
+      '-e',
+      RELAY,
+      socket,
+    ],
     { stdio: ['pipe', 'pipe', 'inherit'] },
   );
   await Promise.race([
     once(relay.stdout, 'data'),
-    once(relay, 'exit').then(() => Promise.reject(new Error('the network namespace could not be created'))),
+    once(relay, 'exit').then(() =>
+      Promise.reject(new Error('the network namespace could not be created')),
+    ),
   ]);
 
   const env: Record<string, string> = {
@@ -168,16 +200,33 @@ export async function isolatedMachine(options: {
     for (const name of Object.keys(env)) if (name.endsWith('_API_KEY')) delete env[name];
     Object.assign(env, model.logins.attach(model.server, MODEL_URL, bin));
   }
-  const asUser = ['setpriv', '--reuid', uid, '--regid', uid, '--clear-groups', '--pdeathsig', 'KILL'];
+  const asUser = [
+    'setpriv',
+    '--reuid',
+    uid,
+    '--regid',
+    uid,
+    '--clear-groups',
+    '--pdeathsig',
+    'KILL',
+  ];
   const prefix = ['nsenter', `--net=/proc/${relay.pid}/ns/net`, ...asUser];
-  const run = async (argv: readonly string[], signal?: AbortSignal, stopWith: NodeJS.Signals = 'SIGINT'): Promise<Finished> => {
+  const run = async (
+    argv: readonly string[],
+    signal?: AbortSignal,
+    stopWith: NodeJS.Signals = 'SIGINT',
+  ): Promise<Finished> => {
     const child = spawn(prefix[0], [...prefix.slice(1), ...argv], {
       cwd: repository,
       env,
       stdio: ['ignore', 'pipe', 'pipe'],
     });
     signal?.addEventListener('abort', () => child.kill(stopWith));
-    const [stdout, stderr] = await Promise.all([text(child.stdout), text(child.stderr), once(child, 'exit')]);
+    const [stdout, stderr] = await Promise.all([
+      text(child.stdout),
+      text(child.stderr),
+      once(child, 'exit'),
+    ]);
     return { code: child.exitCode, stdout, stderr };
   };
   const created = await run(['sh', '-c', 'git init -q && git add -A && git commit -qm first']);

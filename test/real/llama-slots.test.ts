@@ -11,7 +11,10 @@ function conversation(task) {
   ];
   return Array.from({ length: 6 + (task % 3) }, () => {
     const request = { messages: [...messages] };
-    messages.push({ role: 'assistant', content: 'read' }, { role: 'user', content: ' return value'.repeat(20) });
+    messages.push(
+      { role: 'assistant', content: 'read' },
+      { role: 'user', content: ' return value'.repeat(20) },
+    );
     return request;
   });
 }

@@ -1,4 +1,7 @@
-/** SKEIN_TEST_MODELS names a folder with `@huggingface/transformers` installed, and the output of export-reranker.py in `reranker`. */
+/**
+ * SKEIN_TEST_MODELS names a folder with `@huggingface/transformers` installed, and the output of
+ * export-reranker.py in `reranker`.
+ */
 import { execFile } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
@@ -19,10 +22,19 @@ it.skipIf(!existsSync(join(reranker, 'onnx', 'model.onnx')))(
     vi.stubEnv('SKEIN_CACHE', join(models, 'cache'));
     const home = newHome();
     const memory = await opened({ home, embeddings: { local: true, timeoutMs: 20_000 }, reranker });
-    const texts = ['Ann drives a red Toyota', 'Ann is allergic to peanuts', 'The invoice is due in March', 'long '.repeat(3000)];
+    const texts = [
+      'Ann drives a red Toyota',
+      'Ann is allergic to peanuts',
+      'The invoice is due in March',
+      'long '.repeat(3000),
+    ];
     await Promise.all(texts.map((text) => memory.learn({ text })));
     expect(await memory.embed()).toMatchObject({ embedded: 4, error: null });
-    for (const [i, question] of ['which automobile?', 'dietary restrictions', 'when must we pay the bill?'].entries()) {
+    for (const [i, question] of [
+      'which automobile?',
+      'dietary restrictions',
+      'when must we pay the bill?',
+    ].entries()) {
       expect((await recallTexts(memory, question))[0]).toBe(texts[i]);
     }
     await expect.poll(async () => (await memory.recall({ text: 'Ann long' })).gaps).toEqual([]);
@@ -40,7 +52,9 @@ it.skipIf(!existsSync(join(reranker, 'onnx', 'model.onnx')))(
 it.skipIf(!existsSync(join(reranker, 'onnx', 'model.onnx')))(
   'recall with trained local models downloads a missing model first, and again if its file is truncated',
   async () => {
-    const hub = await modelHub((path) => readFileSync(join(reranker, path.split('/resolve/main/')[1])));
+    const hub = await modelHub((path) =>
+      readFileSync(join(reranker, path.split('/resolve/main/')[1])),
+    );
     const [home, cache] = [newHome(), newHome()];
     const env = {
       ...process.env,
@@ -54,14 +68,19 @@ it.skipIf(!existsSync(join(reranker, 'onnx', 'model.onnx')))(
         env,
       });
     const memory = await openMemory({ home });
-    await Promise.all(['tea is hot', 'tea is green'].map((text) => memory.learn({ text, scope: 'universal' })));
+    await Promise.all(
+      ['tea is hot', 'tea is green'].map((text) => memory.learn({ text, scope: 'universal' })),
+    );
     await memory.close();
 
     // The first command is killed in the middle of the download, once it has shown progress.
     hub.stallAfter = 20e6;
     const first = recall();
     let progress = '';
-    first.child.stderr.on('data', (text) => /: [1-9]\d of 91 MB/.test((progress += text)) && first.child.kill('SIGKILL'));
+    first.child.stderr.on(
+      'data',
+      (text) => /: [1-9]\d of 91 MB/.test((progress += text)) && first.child.kill('SIGKILL'),
+    );
     await expect(first).rejects.toMatchObject({ signal: 'SIGKILL' });
     expect(progress).toContain('downloading cross-encoder/ms-marco-MiniLM-L6-v2: ');
 
@@ -73,6 +92,10 @@ it.skipIf(!existsSync(join(reranker, 'onnx', 'model.onnx')))(
 
     truncateSync(join(folder, 'model.onnx'), 1e6);
     expect(JSON.parse((await recall()).stdout)).toMatchObject(recalled);
-    expect(readFileSync(join(folder, 'model.onnx')).equals(readFileSync(join(reranker, 'onnx/model.onnx')))).toBe(true);
+    expect(
+      readFileSync(join(folder, 'model.onnx')).equals(
+        readFileSync(join(reranker, 'onnx/model.onnx')),
+      ),
+    ).toBe(true);
   },
 );

@@ -7,7 +7,8 @@ import { writeFiles, userWith } from '../features/runs/checks/installing.ts';
 import { BIN } from '../support/cli.ts';
 
 // Only in CI: plugins come from the registry, and go to the user's local repository.
-const hasMaven = process.env.CI !== undefined && spawnSync('sh', ['-c', 'command -v mvn']).status === 0;
+const hasMaven =
+  process.env.CI !== undefined && spawnSync('sh', ['-c', 'command -v mvn']).status === 0;
 
 const plugin = (name: string, version: string) =>
   `<plugin><artifactId>maven-${name}-plugin</artifactId><version>${version}</version></plugin>`;
@@ -24,7 +25,11 @@ const tests = (body: string) =>
 
 describe.skipIf(!hasMaven)('a Maven project (needs mvn and its registry)', () => {
   it('is checked offline, and a changed dependency is downloaded only when it may be', async () => {
-    const user = await userWith({ '.mvn/jvm.config': SHORT_LIVED_JVM, 'pom.xml': pom('4.13.2'), [TEST]: tests('') });
+    const user = await userWith({
+      '.mvn/jvm.config': SHORT_LIVED_JVM,
+      'pom.xml': pom('4.13.2'),
+      [TEST]: tests(''),
+    });
     const { repository } = user;
     execFileSync('mvn', ['-B', '-q', 'test'], { cwd: repository.top });
     const [spec] = (await detectChecks(repository.top, await treeOnDisk(repository.top))).checks;
@@ -35,11 +40,18 @@ describe.skipIf(!hasMaven)('a Maven project (needs mvn and its registry)', () =>
     const dependencies = await user.checkout(edits, { env, online: true });
     expect(dependencies.problem).toBeNull();
 
-    const checkout = { directory: dependencies.clone, source: repository.top, temp: repository.home };
+    const checkout = {
+      directory: dependencies.clone,
+      source: repository.top,
+      temp: repository.home,
+    };
     const options = { ...repository.io('k'), sandbox: 'none' as const, env, passEnv: [] };
     expect((await runCheck(spec!, checkout, options)).cause).toMatch(/^Maven lacks junit:junit/);
     const run = () => runCheck(spec!, { ...checkout, dependencies }, options);
-    expect(await run()).toMatchObject({ status: 'red', tests: { 'ATest > one': 'pass', 'ATest > two': 'fail' } });
+    expect(await run()).toMatchObject({
+      status: 'red',
+      tests: { 'ATest > one': 'pass', 'ATest > two': 'fail' },
+    });
     await writeFiles(dependencies.clone, { [TEST]: tests('missing();') });
     expect(await run()).toMatchObject({
       cause: expect.stringMatching(/ATest\.java:\[1,\d+\] cannot find symbol/),
@@ -49,7 +61,8 @@ describe.skipIf(!hasMaven)('a Maven project (needs mvn and its registry)', () =>
 
   it('is verified despite Checkstyle, from a moved local repository and without the secrets in MAVEN_OPTS', async () => {
     // The change itself obeys these rules. An early return breaks ReturnCount in any formatting.
-    const rules = '<module name="NeedBraces"/><module name="ReturnCount"><property name="max" value="1"/></module>';
+    const rules =
+      '<module name="NeedBraces"/><module name="ReturnCount"><property name="max" value="1"/></module>';
     const checkstyle = `<plugin><artifactId>maven-checkstyle-plugin</artifactId><version>3.3.1</version>
 <executions><execution><phase>process-sources</phase><goals><goal>check</goal></goals></execution></executions>
 <configuration><checkstyleRules><module name="Checker"><module name="TreeWalker">${rules}</module></module></checkstyleRules></configuration></plugin>`;
@@ -72,7 +85,11 @@ echo 'public class NewTest { @org.junit.Test public void t() { org.junit.Assert.
     const args = [BIN, 'run', '-m', 'Add twice()', '--agent', agent, '--max-attempts', '1'];
     const { stdout } = spawnSync(process.execPath, args, options);
     expect(JSON.parse(stdout).tasks, stdout).toMatchObject([
-      { state: 'landed', verifiedBy: [expect.stringContaining('NewTest > t')], lastMessage: expect.stringMatching(/moved$/) },
+      {
+        state: 'landed',
+        verifiedBy: [expect.stringContaining('NewTest > t')],
+        lastMessage: expect.stringMatching(/moved$/),
+      },
     ]);
   }, 600_000);
 });

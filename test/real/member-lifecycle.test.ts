@@ -1,4 +1,7 @@
-/** Devices keep their place in a mesh, and its current configuration, through the routine operations on a fleet. */
+/**
+ * Devices keep their place in a mesh, and its current configuration, through the routine operations
+ * on a fleet.
+ */
 import { randomBytes } from 'node:crypto';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -44,9 +47,18 @@ async function openSite(cluster) {
 
 async function configure({ app }, version, connected, options = { keep: true }) {
   await expect
-    .poll(async () => (await app.mesh.members()).filter(({ kind, state }) => kind === 'joined' && state === 'up').length, POLLING)
+    .poll(
+      async () =>
+        (await app.mesh.members()).filter(({ kind, state }) => kind === 'joined' && state === 'up')
+          .length,
+      POLLING,
+    )
     .toBe(connected);
-  const result = await app.mesh.act(Switch, { version }, { marginMs: 3000, windowMs: 5000, ...options });
+  const result = await app.mesh.act(
+    Switch,
+    { version },
+    { marginMs: 3000, windowMs: 5000, ...options },
+  );
   expect(result.counts.committed, JSON.stringify(result)).toBe(connected);
   return result;
 }
@@ -78,7 +90,9 @@ describe.skipIf(!hasCluster || !hasRuntimes)(
 
       const b = await serve(1, await cluster.open(edge, { node: 'b', security }));
       await a.stop();
-      const { enrolledKeys } = JSON.parse(await skein(b.home, 'cluster', 'revoke', 'a', ...at(cluster)));
+      const { enrolledKeys } = JSON.parse(
+        await skein(b.home, 'cluster', 'revoke', 'a', ...at(cluster)),
+      );
       expect(enrolledKeys.flatMap(({ members }) => members).toSorted()).toEqual([
         'kiosk-lost',
         'kiosk-node',
@@ -91,7 +105,9 @@ describe.skipIf(!hasCluster || !hasRuntimes)(
         .toContain('the token is invalid');
       await configure(b, 2, 4);
 
-      const rotation = await cluster.skein(['cluster', 'rotate-key', ...at(cluster)], { SKEIN_KEY_SOURCE: security.keySource });
+      const rotation = await cluster.skein(['cluster', 'rotate-key', ...at(cluster)], {
+        SKEIN_KEY_SOURCE: security.keySource,
+      });
       expect(rotation).toMatchObject({ code: 0, stderr: '' });
       await switchOff(kiosks);
       expect((await configure(b, 3, 1)).away).toEqual(['kiosk-node', 'kiosk-page', 'kiosk-python']);
@@ -102,9 +118,19 @@ describe.skipIf(!hasCluster || !hasRuntimes)(
       await b.app.mesh.revoke(['kiosk-lost']);
       await configure(b, 4, 3);
       await b.stop();
-      const list = cluster.write('erasures.json', await skein(b.home, 'forget', '--list', ...at(cluster)));
+      const list = cluster.write(
+        'erasures.json',
+        await skein(b.home, 'forget', '--list', ...at(cluster)),
+      );
       const restored = await servers.create(SETTINGS);
-      await servers.postgres.program('psql', restored.store, '-Xqv', 'ON_ERROR_STOP=1', '-f', 'members.sql');
+      await servers.postgres.program(
+        'psql',
+        restored.store,
+        '-Xqv',
+        'ON_ERROR_STOP=1',
+        '-f',
+        'members.sql',
+      );
       await skein(b.home, 'forget', '--apply', list, ...at(restored));
       await skein(b.home, 'cluster', 'unlock', ...at(restored));
       const c = await serve(0, await restored.open(edge, { node: 'c', security }));
@@ -125,22 +151,37 @@ describe.skipIf(!hasCluster || !hasRuntimes)(
       const api = await startApi({ home });
       onTestFinished(() => api.close());
       const visit = async (name, key, token) => {
-        const options = { url: api.origin, token, members: [name], key: join(cluster.directory, key) };
+        const options = {
+          url: api.origin,
+          token,
+          members: [name],
+          key: join(cluster.directory, key),
+        };
         await (await remote({ ...options, actions: [Switch], commit() {} })).joined.leave();
       };
       await visit('kiosk-1', 'lost.key', (await app.createMemberToken(GRANT)).token);
       await servers.postgres.program('pg_dump', cluster.store, '-f', 'earlier.sql');
       await app.mesh.revoke(['kiosk-1']);
       const { token, expiresAt } = await app.createMemberToken({ ...GRANT, ttlMs: 8000 });
-      const visitBoth = () => Promise.all([visit('kiosk-1', '1.key', token), visit('kiosk-2', '2.key', token)]);
+      const visitBoth = () =>
+        Promise.all([visit('kiosk-1', '1.key', token), visit('kiosk-2', '2.key', token)]);
       await visitBoth();
       await app.close();
-      await servers.postgres.program('psql', restored.store, '-Xqv', 'ON_ERROR_STOP=1', '-f', 'earlier.sql');
+      await servers.postgres.program(
+        'psql',
+        restored.store,
+        '-Xqv',
+        'ON_ERROR_STOP=1',
+        '-f',
+        'earlier.sql',
+      );
       rmSync(join(home, 'cluster/edge/witness'), { recursive: true, force: true });
       await restored.open(edge, { node: 'a', home });
       await sleep(Math.max(0, expiresAt - Date.now()));
       await visitBoth();
-      await expect(visit('kiosk-1', 'lost.key', token)).rejects.toMatchObject({ code: 'key-revoked' });
+      await expect(visit('kiosk-1', 'lost.key', token)).rejects.toMatchObject({
+        code: 'key-revoked',
+      });
     });
 
     it('need no new token after an embedded fleet is restored on another machine', async () => {

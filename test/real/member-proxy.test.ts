@@ -19,12 +19,16 @@ const hasTools = spawnSync('nginx', ['-v']).status === 0 && hasOpenssl && hasRun
 
 function startNginx(block) {
   const prefix = newHome();
-  const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((kind) => `${kind}_temp_path ${kind};`).join(' ');
+  const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi']
+    .map((kind) => `${kind}_temp_path ${kind};`)
+    .join(' ');
   writeFileSync(
     join(prefix, 'nginx.conf'),
     `daemon off; master_process off; pid pid; events {} http { access_log off; ${paths}\n${block} }`,
   );
-  const child = spawn('nginx', ['-p', prefix, '-c', 'nginx.conf', '-e', 'stderr'], { stdio: 'inherit' });
+  const child = spawn('nginx', ['-p', prefix, '-c', 'nginx.conf', '-e', 'stderr'], {
+    stdio: 'inherit',
+  });
   const ended = once(child, 'close');
   const stop = async () => {
     child.kill('SIGKILL');
@@ -39,7 +43,9 @@ test.skipIf(!hasTools)(
   async () => {
     const home = newHome();
     const devices = await openDevices();
-    const { tlsCa, tlsCert, tlsKey } = issue(join(home, 'tls'), ['server'], { SERVER_NAMES: 'IP:127.0.0.1' });
+    const { tlsCa, tlsCert, tlsKey } = issue(join(home, 'tls'), ['server'], {
+      SERVER_NAMES: 'IP:127.0.0.1',
+    });
     const address = `127.0.0.1:${await freePort()}`;
     const file = join(home, 'access.yaml');
     writeFileSync(file, `origins: [${devices.origin}]`);
@@ -55,19 +61,28 @@ test.skipIf(!hasTools)(
       .replace('/etc/ssl/fleet.pem', tlsCert)
       .replace('/etc/ssl/fleet.key', tlsKey);
     const outcomes = async (kiosks) => {
-      await expect.poll(() => kiosks.map(({ outcome }) => outcome()), { timeout: 130_000 }).not.toContain(undefined);
+      await expect
+        .poll(() => kiosks.map(({ outcome }) => outcome()), { timeout: 130_000 })
+        .not.toContain(undefined);
       return kiosks.map(({ outcome }) => outcome());
     };
 
     const stop = startNginx(block.replaceAll(/proxy_set_header (?:Upgrade|Connection) .*/g, ''));
-    const cause = expect.stringContaining('a proxy must pass on the Upgrade and Connection headers');
-    expect(await outcomes(await devices.bootAll({ url, token, ca: tlsCa, timeoutMs: 12_000 }))).toEqual([cause, cause, cause]);
+    const cause = expect.stringContaining(
+      'a proxy must pass on the Upgrade and Connection headers',
+    );
+    expect(
+      await outcomes(await devices.bootAll({ url, token, ca: tlsCa, timeoutMs: 12_000 })),
+    ).toEqual([cause, cause, cause]);
     await stop();
 
     startNginx(block);
     const kiosks = await devices.bootAll({ url, token, ca: tlsCa });
     expect(await outcomes(kiosks)).toEqual(['joined', 'joined', 'joined']);
-    expect((await app.mesh.act(Switch, { version: 1 }, { marginMs: 3000, windowMs: 5000 })).counts.committed).toBe(3);
+    expect(
+      (await app.mesh.act(Switch, { version: 1 }, { marginMs: 3000, windowMs: 5000 })).counts
+        .committed,
+    ).toBe(3);
   },
   300_000,
 );

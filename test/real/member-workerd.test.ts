@@ -11,7 +11,9 @@ import { idle, outcomes, SAFE } from '../features/fleet/mesh/meshes.ts';
 import { newHome, opened } from '../features/fleet/running-fleets.ts';
 
 const Switch = defineContract('switch', Type.Object({ version: Type.Integer() }));
-const Status = defineContract('status', Type.Object({ hangs: Type.Optional(Type.Boolean()) }), { result: Type.String() });
+const Status = defineContract('status', Type.Object({ hangs: Type.Optional(Type.Boolean()) }), {
+  result: Type.String(),
+});
 /** The mesh guide shows its first part. */
 const WORKER = `
 import { env } from 'cloudflare:workers';
@@ -56,7 +58,10 @@ test.skipIf(spawnSync('workerd', ['--version']).status !== 0)(
     const { mesh } = app;
     const cwd = newHome();
     await build({
-      stdin: { contents: WORKER.replace('() => readStatus()', 'spendAndRead'), resolveDir: import.meta.dirname },
+      stdin: {
+        contents: WORKER.replace('() => readStatus()', 'spendAndRead'),
+        resolveDir: import.meta.dirname,
+      },
       bundle: true,
       format: 'esm',
       external: ['cloudflare:workers'],
@@ -64,16 +69,26 @@ test.skipIf(spawnSync('workerd', ['--version']).status !== 0)(
     });
     writeFileSync(join(cwd, 'config.capnp'), CONFIG);
     const env = { PATH: process.env.PATH, FLEET_KEY: await mesh.publicKey() };
-    const workerd = spawn('workerd', ['serve', 'config.capnp', '--control-fd=3'], { cwd, env, stdio: ['ignore', 2, 2, 'pipe'] });
+    const workerd = spawn('workerd', ['serve', 'config.capnp', '--control-fd=3'], {
+      cwd,
+      env,
+      stdio: ['ignore', 2, 2, 'pipe'],
+    });
     onTestFinished(() => void workerd.kill('SIGKILL'));
     const url = `http://127.0.0.1:${JSON.parse((await once(workerd.stdio[3], 'data'))[0]).port}/`;
 
     expect((await fetch(url, { method: 'POST', body: '{}' })).status).toBe(401);
     await mesh.register('cdn', url);
-    expect(outcomes(await mesh.act(Switch, { version: 2 }, { ...SAFE, idempotencyKey: 'v2' }))).toEqual({ cdn: 'committed' });
-    expect((await mesh.gather(Status, {})).answers).toMatchObject([{ value: 'Cloudflare-Workers: v2 routes-2' }]);
+    expect(
+      outcomes(await mesh.act(Switch, { version: 2 }, { ...SAFE, idempotencyKey: 'v2' })),
+    ).toEqual({ cdn: 'committed' });
+    expect((await mesh.gather(Status, {})).answers).toMatchObject([
+      { value: 'Cloudflare-Workers: v2 routes-2' },
+    ]);
     const unanswered = mesh.gather(Status, { hangs: true });
-    await expect.poll(async () => (await app.status()).budget, { timeout: 60_000 }).toMatchObject({ used: { usd: 2 } });
+    await expect
+      .poll(async () => (await app.status()).budget, { timeout: 60_000 })
+      .toMatchObject({ used: { usd: 2 } });
     workerd.kill('SIGKILL');
     await once(workerd, 'exit');
     expect((await unanswered).reached).toBe(false);

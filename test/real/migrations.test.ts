@@ -13,7 +13,10 @@ const PSQL = 'psql -XAtq -v ON_ERROR_STOP=1 "$DATABASE_URL" -c';
 const NO_DEFAULT = 'alter table items add price int not null';
 const WITH_DEFAULT = `${NO_DEFAULT} default 0`;
 
-/** Like Drizzle, the runner skips a migration that is ordered before the last one which it has applied. */
+/**
+ * Like Drizzle, the runner skips a migration that is ordered before the last one which it has
+ * applied.
+ */
 const application = (client) => ({
   'sql.sh': `${client} "$1"\n`,
   'up.sh': `set -e
@@ -36,7 +39,9 @@ function testOf(command) {
 
 function project(name, steps, files = {}) {
   const job = {
-    services: { db: { image: 'postgres', env: { POSTGRES_PASSWORD: 'secret' }, ports: ['5432:5432'] } },
+    services: {
+      db: { image: 'postgres', env: { POSTGRES_PASSWORD: 'secret' }, ports: ['5432:5432'] },
+    },
     env: { DATABASE_URL: 'postgres://postgres:secret@localhost:5432/postgres' },
     steps: steps.map((run) => ({ run })),
   };
@@ -64,15 +69,23 @@ describe.skipIf(!has('psql'))('with PostgreSQL', TIMEOUT, () => {
 
   it('a migration is rejected if it fails on rows that the tests later delete', async () => {
     const seed = `sh sql.sh "insert into items values ('milk', 1)"\n`;
-    const { violations } = await check(seeded(), { 'migrations/3.up.sql': NO_DEFAULT, 'seed.sh': seed });
-    expect(violations).toEqual([{ rule: 'upgrade-failed', detail: expect.stringContaining('sh up.sh') }]);
+    const { violations } = await check(seeded(), {
+      'migrations/3.up.sql': NO_DEFAULT,
+      'seed.sh': seed,
+    });
+    expect(violations).toEqual([
+      { rule: 'upgrade-failed', detail: expect.stringContaining('sh up.sh') },
+    ]);
     expect(violations[0].detail).toContain('contains null values');
   });
 
   it('a migration that an upgrade skips is rejected', async () => {
     const { violations } = await check(seeded(), { 'migrations/1.up.sql': 'create table tags ()' });
     expect(violations).toEqual([
-      { rule: 'upgrade-failed', detail: expect.stringContaining('only a new database has postgres.public.tags') },
+      {
+        rule: 'upgrade-failed',
+        detail: expect.stringContaining('only a new database has postgres.public.tags'),
+      },
     ]);
   });
 
@@ -89,7 +102,14 @@ describe.skipIf(!has('psql'))('with PostgreSQL', TIMEOUT, () => {
       total: 2,
       check: 'sh up.sh',
       database: 'PostgreSQL',
-      applied: [{ check: 'sh up.sh', database: 'PostgreSQL', paths: ['migrations/3.up.sql'], upgrade: 'passed' }],
+      applied: [
+        {
+          check: 'sh up.sh',
+          database: 'PostgreSQL',
+          paths: ['migrations/3.up.sql'],
+          upgrade: 'passed',
+        },
+      ],
     });
   });
 
@@ -110,13 +130,19 @@ describe.skipIf(!has('psql'))('with PostgreSQL', TIMEOUT, () => {
   it("the upgrade is untested if the base's own step cannot be repeated", async () => {
     const top = project('once', [`sh up.sh && sh sql.sh 'create table once ()'`]);
     const { evidence } = await check(top, { 'migrations/3.up.sql': WITH_DEFAULT });
-    expect(evidence.migrations.applied).toMatchObject([{ upgrade: 'untested', why: expect.stringContaining("base's own step") }]);
+    expect(evidence.migrations.applied).toMatchObject([
+      { upgrade: 'untested', why: expect.stringContaining("base's own step") },
+    ]);
   });
 
   it('the upgrade is untested if the step starts afresh', async () => {
-    const top = project('afresh', [`sh sql.sh 'drop table if exists items, applied' && sh up.sh && sh seed.sh`]);
+    const top = project('afresh', [
+      `sh sql.sh 'drop table if exists items, applied' && sh up.sh && sh seed.sh`,
+    ]);
     const { evidence } = await check(top, { 'migrations/3.up.sql': WITH_DEFAULT });
-    expect(evidence.migrations.applied).toMatchObject([{ upgrade: 'untested', why: 'the job replaces the database' }]);
+    expect(evidence.migrations.applied).toMatchObject([
+      { upgrade: 'untested', why: 'the job replaces the database' },
+    ]);
   });
 
   it("the second of two tasks must upgrade the first one's database, and may renumber its migration", async () => {
@@ -124,7 +150,13 @@ describe.skipIf(!has('psql'))('with PostgreSQL', TIMEOUT, () => {
     const own = 'migrations/$id.up.sql';
     const agent = `id=$(node -p 'require(process.env.SKEIN_TASK_FILE).id'); if [ -e ${own} ]; then mv ${own} migrations/4.up.sql; else echo "create table t$id ()" > ${own}; fi`;
     const tasks = ['-m', 'Add a table (id: 3)', '-m', 'Add another (id: 03)'];
-    const { document } = await skein(top, ['run', ...tasks, `--agent=sh:${agent}`, '--max-agents=2', '--evidence=off']).ended;
+    const { document } = await skein(top, [
+      'run',
+      ...tasks,
+      `--agent=sh:${agent}`,
+      '--max-agents=2',
+      '--evidence=off',
+    ]).ended;
     expect(document.tasks.map(({ state }) => state)).toEqual(['landed', 'landed']);
     expect(git(top, 'ls-tree', '--name-only', 'skein/1:migrations')).toContain('4.up.sql');
   });
@@ -132,31 +164,65 @@ describe.skipIf(!has('psql'))('with PostgreSQL', TIMEOUT, () => {
   it('a follow-up may rewrite its own migration, which cannot land behind a later one', async () => {
     const top = project('rounds', ['npm test'], { 'items.test.mjs': testOf('sh up.sh') });
     const agent = `if [ -e migrations/3.up.sql ]; then name=labels; else name=tags; fi; echo "create table $name ()" > migrations/3.up.sql`;
-    await skein(top, ['run', '-m', 'Add tags (id: tags)', `--agent=sh:${agent}`, '--max-attempts=1', '--evidence=off']).ended;
+    await skein(top, [
+      'run',
+      '-m',
+      'Add tags (id: tags)',
+      `--agent=sh:${agent}`,
+      '--max-attempts=1',
+      '--evidence=off',
+    ]).ended;
     const { out } = await skein(top, ['reply', 'tags', '-m', 'Call them labels']).ended;
     expect(git(top, 'show', 'skein/1:migrations/3.up.sql'), out).toContain('labels');
 
     write(top, { 'migrations/4.up.sql': WITH_DEFAULT });
     git(top, 'add', 'migrations');
     git(top, 'commit', '-m', 'Add prices');
-    expect((await skein(top, ['land', '1']).ended).out).toContain('only a new database has postgres.public.labels');
+    expect((await skein(top, ['land', '1']).ended).out).toContain(
+      'only a new database has postgres.public.labels',
+    );
   });
 });
 
-it.skipIf(!has('mariadb'))('with MariaDB: a listed check is tested as an upgrade', TIMEOUT, async () => {
-  const settings = { services: ['mysql'], checks: ['npm test'] };
-  const files = { ...application('mariadb --no-defaults -u root -BN app -e'), 'skein.yaml': stringify(settings) };
-  const top = repository('mariadb', { ...files, 'items.test.mjs': testOf('sh up.sh && sh seed.sh') });
-  const { violations } = await check(top, { 'migrations/1.up.sql': 'create table tags (id int)' });
-  expect(violations[0]).toEqual({ rule: 'upgrade-failed', detail: expect.stringContaining('only a new database has app.tags') });
-});
+it.skipIf(!has('mariadb'))(
+  'with MariaDB: a listed check is tested as an upgrade',
+  TIMEOUT,
+  async () => {
+    const settings = { services: ['mysql'], checks: ['npm test'] };
+    const files = {
+      ...application('mariadb --no-defaults -u root -BN app -e'),
+      'skein.yaml': stringify(settings),
+    };
+    const top = repository('mariadb', {
+      ...files,
+      'items.test.mjs': testOf('sh up.sh && sh seed.sh'),
+    });
+    const { violations } = await check(top, {
+      'migrations/1.up.sql': 'create table tags (id int)',
+    });
+    expect(violations[0]).toEqual({
+      rule: 'upgrade-failed',
+      detail: expect.stringContaining('only a new database has app.tags'),
+    });
+  },
+);
 
-it.skipIf(!has('sqlite3'))('with SQLite: a file that a check leaves is upgraded', TIMEOUT, async () => {
-  const files = { 'skein.yaml': stringify({ checks: ['sh up.sh', 'sh seed.sh'] }), '.gitignore': '*.db\n' };
-  const top = repository('sqlite', { ...application('sqlite3 app.db'), ...files });
-  const { violations } = await check(top, {
-    'migrations/3.up.sql': "create unique index one on items (title); insert into items values ('milk')",
-    'seed.sh': 'true',
-  });
-  expect(violations).toEqual([{ rule: 'upgrade-failed', detail: expect.stringContaining('UNIQUE') }]);
-});
+it.skipIf(!has('sqlite3'))(
+  'with SQLite: a file that a check leaves is upgraded',
+  TIMEOUT,
+  async () => {
+    const files = {
+      'skein.yaml': stringify({ checks: ['sh up.sh', 'sh seed.sh'] }),
+      '.gitignore': '*.db\n',
+    };
+    const top = repository('sqlite', { ...application('sqlite3 app.db'), ...files });
+    const { violations } = await check(top, {
+      'migrations/3.up.sql':
+        "create unique index one on items (title); insert into items values ('milk')",
+      'seed.sh': 'true',
+    });
+    expect(violations).toEqual([
+      { rule: 'upgrade-failed', detail: expect.stringContaining('UNIQUE') },
+    ]);
+  },
+);

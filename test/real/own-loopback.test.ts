@@ -1,4 +1,7 @@
-/** What an agent reaches from its own network, on a developer's machine that has one neighbour (test/fixtures/two-machines). */
+/**
+ * What an agent reaches from its own network, on a developer's machine that has one neighbour
+ * (test/fixtures/two-machines).
+ */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -8,8 +11,12 @@ import { temporaryDirectory } from '../support/temporary.ts';
 
 const START = join(import.meta.dirname, '../fixtures/two-machines/start.sh');
 const PATH = `${dirname(process.execPath)}:${process.env.PATH}:/usr/sbin`;
-const has = (program) => spawnSync('sh', ['-c', `command -v ${program}`], { env: { PATH } }).status === 0;
-const canIsolate = process.getuid() === 0 && has('curl') && spawnSync('unshare', ['-mnpf', 'ip', 'link']).status === 0;
+const has = (program) =>
+  spawnSync('sh', ['-c', `command -v ${program}`], { env: { PATH } }).status === 0;
+const canIsolate =
+  process.getuid() === 0 &&
+  has('curl') &&
+  spawnSync('unshare', ['-mnpf', 'ip', 'link']).status === 0;
 
 const RAW = `const socket = net.connect(7000, 'echo.test').on('error', () => {}); socket.end('hello').pipe(process.stdout)`;
 const PROBES = {
@@ -30,7 +37,10 @@ const PROBES = {
   afterKill: 'pkill -9 node; curl -fsS http://registry.test:4873/',
 };
 
-/** Runs one task whose agent tries every probe. Returns their outputs, and the lines that the servers logged. */
+/**
+ * Runs one task whose agent tries every probe. Returns their outputs, and the lines that the
+ * servers logged.
+ */
 function probe({ hide = '', user = 65534, nameServer = '10.77.0.2', env = {} }) {
   const top = temporaryDirectory('machines', '/var/tmp');
   const files = {
@@ -52,8 +62,17 @@ function probe({ hide = '', user = 65534, nameServer = '10.77.0.2', env = {} }) 
   const script = `git init -q && git add -A && git commit -qm first
     node ${BIN} run -m Probe --agent 'sh agent.sh' --pass-env OPENAI_BASE_URL --pass-env SEARCH_URL --evidence off >&2
     git show skein/1:results`;
-  const addresses = { OPENAI_BASE_URL: 'http://127.0.0.1:8099/v1', SEARCH_URL: 'http://localhost:9200' };
-  const machine = { PATH, HOME: join(top, 'home'), HIDE: hide, USER_ID: String(user), NAME_SERVER: nameServer };
+  const addresses = {
+    OPENAI_BASE_URL: 'http://127.0.0.1:8099/v1',
+    SEARCH_URL: 'http://localhost:9200',
+  };
+  const machine = {
+    PATH,
+    HOME: join(top, 'home'),
+    HIDE: hide,
+    USER_ID: String(user),
+    NAME_SERVER: nameServer,
+  };
   const { status, stdout, stderr } = spawnSync(START, [top, 'sh', '-ec', script], {
     encoding: 'utf8',
     env: { ...machine, ...addresses, ...env },
@@ -68,14 +87,32 @@ function probe({ hide = '', user = 65534, nameServer = '10.77.0.2', env = {} }) 
   return { results, visits: new Set(readFileSync(join(top, 'visits'), 'utf8').trim().split('\n')) };
 }
 
-const REFUSED = { loopback: '', ownAddress: '', ownUsualPort: '', throughProxy: '', application: '' };
-const EVERYWHERE = { withProxy: 'other', tunnelled: 'other', install: 'hello', afterKill: 'other', ownServer: 'own' };
+const REFUSED = {
+  loopback: '',
+  ownAddress: '',
+  ownUsualPort: '',
+  throughProxy: '',
+  application: '',
+};
+const EVERYWHERE = {
+  withProxy: 'other',
+  tunnelled: 'other',
+  install: 'hello',
+  afterKill: 'other',
+  ownServer: 'own',
+};
 const ALLOWED = { ...EVERYWHERE, granted: 'developer', model: 'developer' };
 
 describe.skipIf(!canIsolate)('between two machines, an agent', { timeout: 180_000 }, () => {
   it.for([
     ['nftables', 'nft', { hide: 'iptables' }, 'other', 'other'],
-    ['nftables as root, and a local resolver', 'nft', { user: 0, nameServer: '127.0.0.53' }, 'other', 'other'],
+    [
+      'nftables as root, and a local resolver',
+      'nft',
+      { user: 0, nameServer: '127.0.0.53' },
+      'other',
+      'other',
+    ],
     ['iptables', 'iptables', { hide: 'nft' }, 'other', 'other'],
     ['only ip', 'ip', { hide: 'nft iptables', nameServer: '127.0.0.53' }, 'other', ''],
     ['only Perl', 'perl', { hide: 'ip ifconfig busybox bwrap' }, '', ''],
@@ -86,7 +123,10 @@ describe.skipIf(!canIsolate)('between two machines, an agent', { timeout: 180_00
       skip(!has(tool));
       const { results, visits } = probe(machine);
       expect(results).toEqual({ ...ALLOWED, ...REFUSED, usualPort, otherPort });
-      expect([...visits].filter((line) => line.startsWith('developer')).toSorted()).toEqual(['developer 6379', 'developer 8099']);
+      expect([...visits].filter((line) => line.startsWith('developer')).toSorted()).toEqual([
+        'developer 6379',
+        'developer 8099',
+      ]);
     },
   );
 
@@ -94,7 +134,10 @@ describe.skipIf(!canIsolate)('between two machines, an agent', { timeout: 180_00
     ['other', 'proxy.test'],
     ['developer', 'localhost'],
   ])("uses the user's proxy on the %s machine", ([machine, host]) => {
-    const { visits } = probe({ hide: 'nft iptables', env: { http_proxy: `http://ann:pw@${host}:3128` } });
+    const { visits } = probe({
+      hide: 'nft iptables',
+      env: { http_proxy: `http://ann:pw@${host}:3128` },
+    });
     expect(visits).toContain(`${machine} proxy http://registry.test:4873/ Basic YW5uOnB3`);
     expect(visits).toContain(`${machine} proxy registry.test:4873 Basic YW5uOnB3`);
   });

@@ -12,7 +12,10 @@ it.skipIf(!hasGitea)(
     const gitea = await sharedGitea();
     const owner = await gitea.user('stacker');
     const hosted = await gitea.repository(owner, 'shop', { isEmpty: true, isPrivate: true });
-    const { top, run, typed, reply, calls } = project('pr-gitea', { notes: 'one\n', 'skein.yaml': 'forge: gitea\n' });
+    const { top, run, typed, reply, calls } = project('pr-gitea', {
+      notes: 'one\n',
+      'skein.yaml': 'forge: gitea\n',
+    });
     const remote = hosted.remoteUrlAs(owner);
     git(top, 'remote', 'add', 'origin', hosted.remoteUrl);
     git(top, 'push', '-q', remote, 'main');
@@ -20,14 +23,21 @@ it.skipIf(!hasGitea)(
     const pull = (number) => owner.api('GET', `${hosted.path}/pulls/${number}`);
     const squash = (number) =>
       vi.waitFor(
-        () => owner.api('POST', `${hosted.path}/pulls/${number}/merge`, { Do: 'squash', MergeMessageField: 'Reworded' }),
+        () =>
+          owner.api('POST', `${hosted.path}/pulls/${number}/merge`, {
+            Do: 'squash',
+            MergeMessageField: 'Reworded',
+          }),
         { timeout: 60_000, interval: 200 }, // Gitea refuses while it checks for conflicts
       );
     try {
       vi.stubEnv('SKEIN_FORGE_TOKEN', 'wrong');
       expect(await typed('pr', '1', 'b')).toMatchObject({ code: 4 });
       vi.stubEnv('SKEIN_FORGE_TOKEN', owner.token);
-      expect(await typed('pr', '1', 'b')).toMatchObject({ code: 0, pullRequests: [{ base: 'main' }, { base: 'skein/1-a' }] });
+      expect(await typed('pr', '1', 'b')).toMatchObject({
+        code: 0,
+        pullRequests: [{ base: 'main' }, { base: 'skein/1-a' }],
+      });
       await hosted.edit(owner, 2, { body: `${(await pull(2)).body}\n\nMine` });
 
       commit(top, { notes: 'one\nmain\n' });
@@ -35,13 +45,23 @@ it.skipIf(!hasGitea)(
       calls();
       expect(await typed('pr', '1', 'a')).toMatchObject({ code: 0, updated: true });
       await squash(1);
-      expect(await typed('pr', '--each')).toMatchObject({ code: 0, pullRequests: [{ published: false }, { updated: true }] });
-      expect(await pull(2)).toMatchObject({ base: { ref: 'main' }, body: expect.stringMatching(/Cost: [^]*Mine$/) });
+      expect(await typed('pr', '--each')).toMatchObject({
+        code: 0,
+        pullRequests: [{ published: false }, { updated: true }],
+      });
+      expect(await pull(2)).toMatchObject({
+        base: { ref: 'main' },
+        body: expect.stringMatching(/Cost: [^]*Mine$/),
+      });
       expect(git(top, 'diff', '--name-only', 'origin/main...origin/skein/1-b')).toBe('a');
       await squash(2);
 
       await reply('b', 'echo again >> a');
-      expect(await typed('pr', '1', 'b')).toMatchObject({ code: 0, url: expect.stringMatching(/\/3$/), base: 'main' });
+      expect(await typed('pr', '1', 'b')).toMatchObject({
+        code: 0,
+        url: expect.stringMatching(/\/3$/),
+        base: 'main',
+      });
       await squash(3);
       git(top, 'pull', '-q', '--ff-only', remote, 'main');
       expect(git(top, 'diff', 'skein/1')).toBe('');
@@ -61,30 +81,54 @@ it.skipIf(!hasGitea)(
     const owner = await gitea.user('rerunner');
     const hosted = await gitea.repository(owner, 'shop', { isEmpty: true, isPrivate: true });
     const list = '- [ ] Task a (id: a)\n  DO a\n- [ ] Task b (id: b)\n  DO b\n';
-    const { top, outside, script, typed } = project('pr-again', { 'tasks.md': list, 'skein.yaml': 'forge: gitea\n' });
+    const { top, outside, script, typed } = project('pr-again', {
+      'tasks.md': list,
+      'skein.yaml': 'forge: gitea\n',
+    });
     const [remote, clone] = [hosted.remoteUrlAs(owner), `${outside}/clone`];
     git(top, 'remote', 'add', 'origin', hosted.remoteUrl);
     git(top, 'push', '-q', remote, 'main');
     git(outside, 'clone', '-q', remote, clone);
     for (const id of ['a', 'b']) script(id, `echo ${id} > ${id}`);
-    await typed('run', 'tasks.md', '--agent', `sh ${outside}/agent.sh`, '--no-sandbox', '--check', 'true');
-    const plan = async (cwd) => JSON.parse((await runInProcess(cwd, ['plan', 'tasks.md', '--agent', 'sh:true'])).stdout);
-    const skipped = async (cwd) => (await plan(cwd)).skipped?.map(({ id, reason }) => `${id} ${reason}`);
+    await typed(
+      'run',
+      'tasks.md',
+      '--agent',
+      `sh ${outside}/agent.sh`,
+      '--no-sandbox',
+      '--check',
+      'true',
+    );
+    const plan = async (cwd) =>
+      JSON.parse((await runInProcess(cwd, ['plan', 'tasks.md', '--agent', 'sh:true'])).stdout);
+    const skipped = async (cwd) =>
+      (await plan(cwd)).skipped?.map(({ id, reason }) => `${id} ${reason}`);
     try {
       vi.stubEnv('SKEIN_FORGE_TOKEN', owner.token);
       git(clone, 'remote', 'set-url', 'origin', hosted.remoteUrl);
       await typed('pr', '1', 'a', 'b');
-      for (const cwd of [top, clone]) expect(await skipped(cwd)).toEqual(['a pull-request-open', 'b pull-request-open']);
+      for (const cwd of [top, clone]) {
+        expect(await skipped(cwd)).toEqual(['a pull-request-open', 'b pull-request-open']);
+      }
 
       vi.stubEnv('SKEIN_FORGE_TOKEN', 'wrong');
       expect(await skipped(top)).toEqual(['a pull-request-unknown', 'b pull-request-unknown']);
-      expect((await plan(clone)).notes.join()).toContain('open pull requests could not be searched');
+      expect((await plan(clone)).notes.join()).toContain(
+        'open pull requests could not be searched',
+      );
 
       vi.stubEnv('SKEIN_FORGE_TOKEN', owner.token);
-      await vi.waitFor(() => owner.api('POST', `${hosted.path}/pulls/1/merge`, { Do: 'squash', MergeMessageField: 'Reworded' }), {
-        timeout: 60_000,
-        interval: 200,
-      });
+      await vi.waitFor(
+        () =>
+          owner.api('POST', `${hosted.path}/pulls/1/merge`, {
+            Do: 'squash',
+            MergeMessageField: 'Reworded',
+          }),
+        {
+          timeout: 60_000,
+          interval: 200,
+        },
+      );
       await owner.api('PATCH', `${hosted.path}/pulls/2`, { state: 'closed' });
       expect(await skipped(top)).toEqual(['a pull-request-merged']);
       git(top, 'pull', '-q', '--ff-only', remote, 'main');

@@ -1,4 +1,7 @@
-/** The Python package, installed with pip into a new virtual environment, against `skein up` and its HTTP API. */
+/**
+ * The Python package, installed with pip into a new virtual environment, against `skein up` and its
+ * HTTP API.
+ */
 import { spawnSync } from 'node:child_process';
 import { cpSync, readFileSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
@@ -25,16 +28,28 @@ describe.skipIf(!hasPip)('the Python package (needs pip and its registry)', () =
     const { directory } = scratchProject();
     bin = join(directory, '.venv/bin');
     cpSync(PYTHON_PACKAGE, join(directory, 'python'), { recursive: true });
-    const pip = blockOf(page, { language: 'sh' }).text.trim().replace('pip', 'python3 -m pip --python .venv/bin/python');
+    const pip = blockOf(page, { language: 'sh' })
+      .text.trim()
+      .replace('pip', 'python3 -m pip --python .venv/bin/python');
     const install = `python3 -m venv --without-pip .venv && ${pip} && rm -r python`;
-    const { status, stderr } = spawnSync('sh', ['-c', install], { cwd: directory, encoding: 'utf8' });
+    const { status, stderr } = spawnSync('sh', ['-c', install], {
+      cwd: directory,
+      encoding: 'utf8',
+    });
     expect(status, stderr).toBe(0);
   });
 
   function project(files, token = TOKEN) {
-    const made = scratchProject({ files, env: { SKEIN_API_TOKEN: token, SKEIN_PUBLIC_URL: 'https://hooks.invalid' } });
+    const made = scratchProject({
+      files,
+      env: { SKEIN_API_TOKEN: token, SKEIN_PUBLIC_URL: 'https://hooks.invalid' },
+    });
     const env = { PATH: `${bin}:${made.env.PATH}` };
-    return { ...made, start: (command) => made.start(command, { env }), run: (command) => made.run(command, { env }) };
+    return {
+      ...made,
+      start: (command) => made.start(command, { env }),
+      run: (command) => made.run(command, { env }),
+    };
   }
 
   async function support() {
@@ -48,13 +63,23 @@ describe.skipIf(!hasPip)('the Python package (needs pip and its registry)', () =
       onTestFinished(async () => void (await server.stop()));
       return { server, port: Number((await server.waitFor(/http:\/\/127\.0\.0\.1:(\d+)/))[1]) };
     };
-    const start = (scenario, port) => made.start(`exec python3 -u python-client.py ${scenario} http://127.0.0.1:${port}`);
-    return { ...made, ...(await up()), up, start, scenario: (scenario, port) => reportOf(start(scenario, port)) };
+    const start = (scenario, port) =>
+      made.start(`exec python3 -u python-client.py ${scenario} http://127.0.0.1:${port}`);
+    return {
+      ...made,
+      ...(await up()),
+      up,
+      start,
+      scenario: (scenario, port) => reportOf(start(scenario, port)),
+    };
   }
 
   it('is typed and has only optional dependencies', async () => {
     const code = `import importlib.metadata as m; print([r for r in m.requires("skein") if "extra ==" not in r], any(f.name == "py.typed" for f in m.files("skein")))`;
-    expect(await project({}).run(`python3 -c '${code}'`)).toMatchObject({ code: 0, stdout: '[] True\n' });
+    expect(await project({}).run(`python3 -c '${code}'`)).toMatchObject({
+      code: 0,
+      stdout: '[] True\n',
+    });
   });
 
   it('sends, signals and cancels, and raises an error of its own for each failure', async () => {
@@ -113,7 +138,11 @@ describe.skipIf(!hasPip)('the Python package (needs pip and its registry)', () =
     await server.stop('SIGKILL');
     await up(port);
     const rest = `${Array.from({ length: 200 }, (_, number) => `é2.${number} `).join('')}😀`;
-    expect(await reportOf(reader)).toEqual({ live: `> intro 1: ${rest}`, final: `> intro 1: ${rest}`, rest });
+    expect(await reportOf(reader)).toEqual({
+      live: `> intro 1: ${rest}`,
+      final: `> intro 1: ${rest}`,
+      rest,
+    });
   });
 
   it('duplicates no message, signal or output when responses are lost', async () => {
@@ -125,7 +154,10 @@ describe.skipIf(!hasPip)('the Python package (needs pip and its registry)', () =
       outputs: ['one', 'two', 'three', 'last'],
     });
     expect(proxy.lost()).toBeGreaterThan(10);
-    expect(await scenario('unavailable', (await lossyProxy(port, 1)).port)).toEqual({ has_key: true, may_have_applied: true });
+    expect(await scenario('unavailable', (await lossyProxy(port, 1)).port)).toEqual({
+      has_key: true,
+      may_have_applied: true,
+    });
   });
 });
 
@@ -135,7 +167,10 @@ async function reportOf(running) {
   return JSON.parse(stdout.trim().split('\n').at(-1));
 }
 
-/** Passes every request on. It drops the response of every nth connection, and cuts each stream off within its second event. */
+/**
+ * Passes every request on. It drops the response of every nth connection, and cuts each stream off
+ * within its second event.
+ */
 async function lossyProxy(target: number, nth: number) {
   let [connections, lost] = [0, 0];
   const proxy = createServer((client) => {

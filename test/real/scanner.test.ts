@@ -10,7 +10,8 @@ describe.skipIf(!hasRuff)('a real scanner (needs ruff)', { timeout: 120_000 }, (
   it('rejects a new finding, tells the agent, and accepts an old one that moved', async () => {
     const file = 'my src/é.py';
     const top = repository('ruff', { [file]: 'eval(input())\n' });
-    const check = 'ruff check --isolated --no-cache --select S102,S307 --exit-zero --output-format sarif .';
+    const check =
+      'ruff check --isolated --no-cache --select S102,S307 --exit-zero --output-format sarif .';
     const agent = `if [ -z "$SKEIN_FAILURE" ]; then last='exec(input())'; else echo "$SKEIN_FAILURE" > told; fi
 printf '\\n\\neval(input())\\n%s\\n' "$last" > '${file}'`;
     const { code, stdout } = await runInProcess(top, [

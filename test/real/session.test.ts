@@ -1,4 +1,7 @@
-/** `skein open --agent claude` with the real Claude Code in its interactive mode, against the scripted model. */
+/**
+ * `skein open --agent claude` with the real Claude Code in its interactive mode, against the
+ * scripted model.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { readRunSpending } from '../../src/features/runs/history/spending.ts';
@@ -7,7 +10,10 @@ import { hasScript, inTerminal } from '../features/runs/session-terminal.ts';
 import { hasClaude, isolatedMachine, NOBODY } from './isolated-machine.ts';
 import { inOrder } from './scripted-model.ts';
 
-const SETTINGS = { hasCompletedOnboarding: true, customApiKeyResponses: { approved: ['dummy-anthropic-key'], rejected: [] } };
+const SETTINGS = {
+  hasCompletedOnboarding: true,
+  customApiKeyResponses: { approved: ['dummy-anthropic-key'], rejected: [] },
+};
 
 it.skipIf(!hasClaude || !hasScript)(
   'real agent programs: a session of Claude Code hands in its edits and counts its cost',
@@ -15,7 +21,10 @@ it.skipIf(!hasClaude || !hasScript)(
   async () => {
     await using machine = await isolatedMachine({
       uid: NOBODY,
-      files: { 'state.txt': 'good\n', 'skein.yaml': 'checks: [grep good state.txt]\nevidence: off\n' },
+      files: {
+        'state.txt': 'good\n',
+        'skein.yaml': 'checks: [grep good state.txt]\nevidence: off\n',
+      },
       homeFiles: { '.claude.json': JSON.stringify(SETTINGS) },
     });
     machine.model.script = inOrder({ run: 'echo good and new >state.txt' }, { say: 'Finished.' });

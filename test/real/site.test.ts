@@ -38,8 +38,12 @@ describe.skipIf(executable === undefined)("with Chromium, the manual's site", ()
 
   it('has every page, and lists it in the sidebar', async () => {
     await open('docs/README');
-    const listed = await page.locator('.VPSidebar a').evaluateAll((links) => links.map((link) => link.pathname));
-    const pages = globSync('docs/**/*.md', { cwd: ROOT }).map((path) => `/${path.replace(/md$/, 'html')}`);
+    const listed = await page
+      .locator('.VPSidebar a')
+      .evaluateAll((links) => links.map((link) => link.pathname));
+    const pages = globSync('docs/**/*.md', { cwd: ROOT }).map(
+      (path) => `/${path.replace(/md$/, 'html')}`,
+    );
     expect(pages.filter((path) => !existsSync(join(BUILT, path)))).toEqual([]);
     expect(pages.filter((path) => !listed.includes(path))).toEqual(['/docs/README.html']);
     expect(problems).toEqual([]);
@@ -55,7 +59,9 @@ describe.skipIf(executable === undefined)("with Chromium, the manual's site", ()
     await open('index');
     await page.getByRole('button', { name: 'Search' }).click();
     await page.locator('#localsearch-input').fill(word);
-    expect(await page.locator('.VPLocalSearchBox a.result').first().getAttribute('href')).toMatch(expected);
+    expect(await page.locator('.VPLocalSearchBox a.result').first().getAttribute('href')).toMatch(
+      expected,
+    );
     expect(problems).toEqual([]);
   });
 });

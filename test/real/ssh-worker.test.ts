@@ -1,6 +1,17 @@
-/** A remote worker behind OpenSSH on loopback, whose connection drops while the run's machine sleeps. */
+/**
+ * A remote worker behind OpenSSH on loopback, whose connection drops while the run's machine
+ * sleeps.
+ */
 import { execFileSync, spawn } from 'node:child_process';
-import { existsSync, globSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  globSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { userInfo } from 'node:os';
 import { dirname, join } from 'node:path';
 import { describe, it } from 'vitest';
@@ -18,12 +29,23 @@ async function startServer(onTestFinished) {
   const directory = temporaryDirectory('ssh');
   const at = (name) => join(directory, name);
   const port = await freePort();
-  for (const key of ['host', 'user']) execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', at(key)]);
+  for (const key of ['host', 'user']) {
+    execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', at(key)]);
+  }
   if (userInfo().uid === 0) mkdirSync('/run/sshd', { recursive: true });
 
-  const settings = [`ListenAddress=127.0.0.1:${port}`, `HostKey=${at('host')}`, `AuthorizedKeysFile=${at('user.pub')}`];
+  const settings = [
+    `ListenAddress=127.0.0.1:${port}`,
+    `HostKey=${at('host')}`,
+    `AuthorizedKeysFile=${at('user.pub')}`,
+  ];
   settings.push('StrictModes=no', 'PidFile=none');
-  const server = spawn(SSHD, ['-De', '-f', '/dev/null', ...settings.map((setting) => `-o${setting}`)]);
+  const server = spawn(SSHD, [
+    '-De',
+    '-f',
+    '/dev/null',
+    ...settings.map((setting) => `-o${setting}`),
+  ]);
   onTestFinished(() => void server.kill());
   let log = '';
   server.stderr.on('data', (text) => (log += text));
@@ -37,7 +59,10 @@ async function startServer(onTestFinished) {
   return { at, env: { PATH: `${directory}:${process.env.PATH}` } };
 }
 
-/** Starts a run whose agent waits on the worker, and lets the run sleep until the agent is suspended and SSH has dropped. It wakes without a network. */
+/**
+ * Starts a run whose agent waits on the worker, and lets the run sleep until the agent is suspended
+ * and SSH has dropped. It wakes without a network.
+ */
 async function sleepThroughDrop(onTestFinished) {
   const { at, env } = await startServer(onTestFinished);
   const mark = `0.1${String(Math.random()).slice(2, 12)}`;
@@ -52,7 +77,14 @@ async function sleepThroughDrop(onTestFinished) {
     execFileSync('ps', ['-axww', '-o', 'stat=,args='], { encoding: 'utf8' })
       .split('\n')
       .find((line) => line.endsWith(mark));
-  const args = ['run', '-m', 'Change a (id: a)', '--evidence=off', '--agent=sh:sh agent.sh', '--check=true'];
+  const args = [
+    'run',
+    '-m',
+    'Change a (id: a)',
+    '--evidence=off',
+    '--agent=sh:sh agent.sh',
+    '--check=true',
+  ];
   const run = skein(top, [...args, `--on=127.0.0.1:${far}`], env);
   await until(findAgent);
 
@@ -67,28 +99,41 @@ async function sleepThroughDrop(onTestFinished) {
 
 describe
   .skipIf(!existsSync(SSHD))
-  .concurrent('with sshd, after a sleep in which the connection dropped', { timeout: 150_000 }, () => {
-    it('the same attempt continues, and nothing is left on the worker', async ({ expect, onTestFinished }) => {
-      const { top, far, run, findAgent, goOnline } = await sleepThroughDrop(onTestFinished);
-      expect(findAgent().trim()).toMatch(/^T/);
-      for (const path of globSync('cache/**/agent.sh', { cwd: dirname(far) })) {
-        writeFileSync(join(dirname(far), dirname(path), 'woke'), '');
-      }
-      goOnline();
+  .concurrent(
+    'with sshd, after a sleep in which the connection dropped',
+    { timeout: 150_000 },
+    () => {
+      it('the same attempt continues, and nothing is left on the worker', async ({
+        expect,
+        onTestFinished,
+      }) => {
+        const { top, far, run, findAgent, goOnline } = await sleepThroughDrop(onTestFinished);
+        expect(findAgent().trim()).toMatch(/^T/);
+        for (const path of globSync('cache/**/agent.sh', { cwd: dirname(far) })) {
+          writeFileSync(join(dirname(far), dirname(path), 'woke'), '');
+        }
+        goOnline();
 
-      const { document } = await run.ended;
-      expect(document.tasks[0]).toMatchObject({ state: 'landed', attempts: [{ outcome: 'landed' }] });
-      expect(git(top, 'show', 'skein/1:a.txt')).toBe('before\nfar');
-      expect(readdirSync(join(far, '.skein/runs'))).toEqual([]);
-    });
+        const { document } = await run.ended;
+        expect(document.tasks[0]).toMatchObject({
+          state: 'landed',
+          attempts: [{ outcome: 'landed' }],
+        });
+        expect(git(top, 'show', 'skein/1:a.txt')).toBe('before\nfar');
+        expect(readdirSync(join(far, '.skein/runs'))).toEqual([]);
+      });
 
-    it('a halt ends the run without the worker, whose own halt stops the agent', async ({ expect, onTestFinished }) => {
-      const { top, far, run, findAgent } = await sleepThroughDrop(onTestFinished);
-      await skein(top, ['halt', '--reason=enough']).ended;
-      expect((await run.ended).code).toBe(3);
+      it('a halt ends the run without the worker, whose own halt stops the agent', async ({
+        expect,
+        onTestFinished,
+      }) => {
+        const { top, far, run, findAgent } = await sleepThroughDrop(onTestFinished);
+        await skein(top, ['halt', '--reason=enough']).ended;
+        expect((await run.ended).code).toBe(3);
 
-      await skein(far, ['halt', '--reason=enough']).ended;
-      await until(() => findAgent() === undefined);
-      await until(() => readdirSync(join(far, '.skein/runs')).length === 0);
-    });
-  });
+        await skein(far, ['halt', '--reason=enough']).ended;
+        await until(() => findAgent() === undefined);
+        await until(() => readdirSync(join(far, '.skein/runs')).length === 0);
+      });
+    },
+  );

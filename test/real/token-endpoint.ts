@@ -1,7 +1,8 @@
 /**
- * An OAuth token endpoint whose refresh tokens work once, and the subscription logins of real agent programs that use it. The programs
- * have their provider's address built in, so they reach it through `HTTPS_PROXY`: the scripted model's server accepts CONNECT, ends TLS
- * with a certificate made here, and answers every host itself.
+ * An OAuth token endpoint whose refresh tokens work once, and the subscription logins of real agent
+ * programs that use it. The programs have their provider's address built in, so they reach it
+ * through `HTTPS_PROXY`: the scripted model's server accepts CONNECT, ends TLS with a certificate
+ * made here, and answers every host itself.
  */
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -10,14 +11,26 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { TLSSocket } from 'node:tls';
 
-const HOSTS = ['platform.claude.com', 'console.anthropic.com', 'api.anthropic.com', 'auth.openai.com', 'chatgpt.com'];
+const HOSTS = [
+  'platform.claude.com',
+  'console.anthropic.com',
+  'api.anthropic.com',
+  'auth.openai.com',
+  'chatgpt.com',
+];
 const HOUR_MS = 3_600_000;
 
 export type Account = 'claude' | 'codex' | 'pi' | 'opencode';
 
-/** Both tokens name their account and generation. Codex reads the expiry and the account from a JWT. */
+/**
+ * Both tokens name their account and generation. Codex reads the expiry and the account from a JWT.
+ */
 function tokens(account: string, generation: number, expiresAt: number) {
-  const auth = { chatgpt_account_id: 'account', chatgpt_user_id: 'user', chatgpt_plan_type: 'plus' };
+  const auth = {
+    chatgpt_account_id: 'account',
+    chatgpt_user_id: 'user',
+    chatgpt_plan_type: 'plus',
+  };
   const claims = {
     account,
     generation,
@@ -34,7 +47,10 @@ function tokens(account: string, generation: number, expiresAt: number) {
   };
 }
 
-/** The login file of a program, relative to HOME, and its content with a token that expires at the given time. */
+/**
+ * The login file of a program, relative to HOME, and its content with a token that expires at the
+ * given time.
+ */
 export function loginFile(account: Account, expiresAt = Date.now() - HOUR_MS): [string, string] {
   const { access, refresh } = tokens(account, 0, expiresAt);
   const scopes = ['user:inference', 'user:profile'];
@@ -42,17 +58,33 @@ export function loginFile(account: Account, expiresAt = Date.now() - HOUR_MS): [
     {
       claude: [
         '.claude/.credentials.json',
-        { claudeAiOauth: { accessToken: access, refreshToken: refresh, expiresAt, scopes, subscriptionType: 'max' } },
+        {
+          claudeAiOauth: {
+            accessToken: access,
+            refreshToken: refresh,
+            expiresAt,
+            scopes,
+            subscriptionType: 'max',
+          },
+        },
       ],
       codex: [
         '.codex/auth.json',
         {
           auth_mode: 'chatgpt',
-          tokens: { id_token: access, access_token: access, refresh_token: refresh, account_id: 'account' },
+          tokens: {
+            id_token: access,
+            access_token: access,
+            refresh_token: refresh,
+            account_id: 'account',
+          },
           last_refresh: new Date(expiresAt - 240 * HOUR_MS).toISOString(),
         },
       ],
-      pi: ['.pi/agent/auth.json', { anthropic: { type: 'oauth', access, refresh, expires: expiresAt } }],
+      pi: [
+        '.pi/agent/auth.json',
+        { anthropic: { type: 'oauth', access, refresh, expires: expiresAt } },
+      ],
       opencode: [
         '.local/share/opencode/auth.json',
         { openai: { type: 'oauth', access, refresh, expires: expiresAt, accountId: 'account' } },
@@ -71,14 +103,16 @@ export class TokenEndpoint {
   generationMin = 0;
   readonly #generations = new Map<string, number>();
 
-  /** Makes `server` a proxy for itself, and returns the variables that send a program's HTTPS requests there. */
+  /**
+   * Makes `server` a proxy for itself, and returns the variables that send a program's HTTPS
+   * requests there.
+   */
   attach(server: Server, url: string, folder: string): Record<string, string> {
-    const [authority, key, certificate] = ['ca.pem', 'key.pem', 'cert.pem'].map((name) => join(folder, name)) as [
-      string,
-      string,
-      string,
-    ];
-    const request = (...args: string[]) => execFileSync('openssl', ['req', '-x509', '-days', '2', ...args], { stdio: 'pipe' });
+    const [authority, key, certificate] = ['ca.pem', 'key.pem', 'cert.pem'].map((name) =>
+      join(folder, name),
+    ) as [string, string, string];
+    const request = (...args: string[]) =>
+      execFileSync('openssl', ['req', '-x509', '-days', '2', ...args], { stdio: 'pipe' });
     request(
       '-newkey',
       'ec',
@@ -123,10 +157,15 @@ export class TokenEndpoint {
     };
   }
 
-  /** Answers a token request, or a model request whose access token is not valid. Returns false for any other request. */
+  /**
+   * Answers a token request, or a model request whose access token is not valid. Returns false for
+   * any other request.
+   */
   handle(request: IncomingMessage, response: ServerResponse): boolean {
     const send = (status: number, body: object) =>
-      void response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(body));
+      void response
+        .writeHead(status, { 'content-type': 'application/json' })
+        .end(JSON.stringify(body));
     if (request.url?.endsWith('/oauth/token') === true) {
       void text(request).then(async (body) => send(...(await this.#redeem(body))));
       return true;
@@ -137,7 +176,11 @@ export class TokenEndpoint {
     if (exp * 1000 > Date.now() && generation >= this.generationMin) return false;
     send(401, {
       type: 'error',
-      error: { type: 'authentication_error', code: 'token_expired', message: 'OAuth token has expired.' },
+      error: {
+        type: 'authentication_error',
+        code: 'token_expired',
+        message: 'OAuth token has expired.',
+      },
     });
     return true;
   }
@@ -149,7 +192,15 @@ export class TokenEndpoint {
     this.redemptions.push(`${token} ${isUnused ? 'ok' : 'reused'}`);
     if (!isUnused) {
       return account === 'codex'
-        ? [401, { error: { code: 'refresh_token_reused', message: 'The refresh token was already used.' } }]
+        ? [
+            401,
+            {
+              error: {
+                code: 'refresh_token_reused',
+                message: 'The refresh token was already used.',
+              },
+            },
+          ]
         : [400, { error: 'invalid_grant' }];
     }
     this.#generations.set(account, next);

@@ -37,14 +37,30 @@ agents: { script: { command: 'sh agent.sh {prompt} ${tokenFile}', price: 1 } }\n
   execFileSync('sh', ['-ec', setUp], { cwd: project.directory, stdio: 'pipe' });
   mkdirSync(join(tokenFile, '..'));
   writeFileSync(tokenFile, site.bot.token);
-  const start = () => project.start(`SKEIN_FORGE_TOKEN_FILE=${tokenFile} exec skein watch --agent script ${flags} >> ../log`);
+  const start = () =>
+    project.start(
+      `SKEIN_FORGE_TOKEN_FILE=${tokenFile} exec skein watch --agent script ${flags} >> ../log`,
+    );
   const running = start();
   const events = () =>
-    jsonLines(readFileSync(join(project.directory, '../log'), { encoding: 'utf8', flag: 'a+' }).replace(/[^\n]*$/, ''));
+    jsonLines(
+      readFileSync(join(project.directory, '../log'), { encoding: 'utf8', flag: 'a+' }).replace(
+        /[^\n]*$/,
+        '',
+      ),
+    );
   const statuses = (ticket: number) => events().filter((one) => one.ticket === String(ticket));
-  const states = (ticket: number) => statuses(ticket).flatMap(({ state }, i, all) => (state === all[i - 1]?.state ? [] : state));
+  const states = (ticket: number) =>
+    statuses(ticket).flatMap(({ state }, i, all) => (state === all[i - 1]?.state ? [] : state));
   const file = async (ticket: number, path: string) =>
-    atob((await site.maintainer.api('GET', `${site.repository.path}/contents/${path}?ref=skein/ticket-${ticket}`)).content);
+    atob(
+      (
+        await site.maintainer.api(
+          'GET',
+          `${site.repository.path}/contents/${path}?ref=skein/ticket-${ticket}`,
+        )
+      ).content,
+    );
   return Object.assign(site, {
     project,
     running,
@@ -52,10 +68,12 @@ agents: { script: { command: 'sh agent.sh {prompt} ${tokenFile}', price: 1 } }\n
     tokenFile,
     events,
     states,
-    reaches: (ticket: number, state: string) => expect.poll(() => states(ticket).at(-1), SLOWLY).toBe(state),
+    reaches: (ticket: number, state: string) =>
+      expect.poll(() => states(ticket).at(-1), SLOWLY).toBe(state),
     open: (title: string) => site.repository.issue(site.maintainer, title, '', ['skein']),
     file,
-    turns: async (ticket: number, stem: string) => (await file(ticket, `${stem}.txt`)).split('\n').length - 1,
+    turns: async (ticket: number, stem: string) =>
+      (await file(ticket, `${stem}.txt`)).split('\n').length - 1,
     /** Why each of the ticket's rounds was started. */
     causes: (ticket: number) => [
       ...new Map(
@@ -64,6 +82,10 @@ agents: { script: { command: 'sh agent.sh {prompt} ${tokenFile}', price: 1 } }\n
         ),
       ).values(),
     ],
-    isHanging: () => execFileSync('ps', ['-axo', 'args=']).toString().split('\n').includes(`sleep ${HANG_SECONDS}`),
+    isHanging: () =>
+      execFileSync('ps', ['-axo', 'args='])
+        .toString()
+        .split('\n')
+        .includes(`sleep ${HANG_SECONDS}`),
   });
 }

@@ -1,4 +1,5 @@
-// What people, limits and outages do to `skein watch`, on a real Gitea with an agent that is a shell script.
+// What people, limits and outages do to `skein watch`, on a real Gitea with an agent that is a
+// shell script.
 import { renameSync, writeFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { documentOf } from '../features/fleet/running-fleets.ts';
@@ -52,11 +53,15 @@ withGitea(
   async () => {
     using site = await watched('edits');
     const { repository, maintainer, stranger } = site;
-    await maintainer.api('PUT', `${repository.path}/collaborators/${stranger.name}`, { permission: 'write' });
+    await maintainer.api('PUT', `${repository.path}/collaborators/${stranger.name}`, {
+      permission: 'write',
+    });
     const ticket = await repository.issue(maintainer, 'Change something', 'Soon');
     const comment = await repository.comment(maintainer, ticket, 'Carefully');
     await repository.edit(stranger, ticket, { body: 'Change file-intruder' });
-    await stranger.api('PATCH', `${repository.path}/issues/comments/${comment}`, { body: 'Change file-intruder' });
+    await stranger.api('PATCH', `${repository.path}/issues/comments/${comment}`, {
+      body: 'Change file-intruder',
+    });
     await repository.label(maintainer, ticket, 'skein');
     await site.reaches(ticket, 'needs-description');
     await repository.comment(maintainer, ticket, 'Change file-restated');
@@ -68,7 +73,9 @@ withGitea(
       /Describe the work/,
       /description were not given.*new comment/,
     ];
-    await expect.poll(() => site.written(ticket), SLOWLY).toEqual(told.map((text) => expect.stringMatching(text)));
+    await expect
+      .poll(() => site.written(ticket), SLOWLY)
+      .toEqual(told.map((text) => expect.stringMatching(text)));
     expect(await site.turns(ticket, 'file-restated')).toBe(1);
     expect(site.states(ticket)).toEqual(['needs-description', 'working', 'in-review']);
     await site.running.stop();
@@ -95,43 +102,59 @@ withGitea(
     await expect.poll(() => site.turns(ticket, 'file-a'), RARELY).toBe(3);
     await site.reaches(ticket, 'in-review');
     const { work } = site.events().findLast(({ event }) => event === 'ticket');
-    expect(JSON.stringify(await documentOf(site.project, `skein explain ${work}`))).toMatch(/attempt \d by script: ready/);
+    expect(JSON.stringify(await documentOf(site.project, `skein explain ${work}`))).toMatch(
+      /attempt \d by script: ready/,
+    );
     await repository.status((await site.pullOf(ticket)).head.sha, 'ci', 'success');
-    await expect.poll(async () => (await site.written(ticket))[0], SLOWLY).toContain('waits for an approving review');
+    await expect
+      .poll(async () => (await site.written(ticket))[0], SLOWLY)
+      .toContain('waits for an approving review');
     await repository.review(maintainer, number, 'APPROVED', 'Thanks');
     await site.reaches(ticket, 'merged');
-    expect(atob((await maintainer.api('GET', `${repository.path}/contents/by-hand.txt`)).content)).toBe('kept\n');
+    expect(
+      atob((await maintainer.api('GET', `${repository.path}/contents/by-hand.txt`)).content),
+    ).toBe('kept\n');
     expect(await site.pulls()).toHaveLength(1);
     await site.running.stop();
   },
 );
 
-withGitea('with Gitea, an outage and an expired token lose nothing, and the daily budget holds', async () => {
-  using site = await watched('outage', '', '--max-cost-day 2 --max-agents 1');
-  const failures = () => site.events().flatMap(({ event, detail }) => (event === 'failed' ? detail : []));
-  await expect.poll(() => site.events().map(({ event }) => event), SLOWLY).toContain('watching');
-  site.hooks.refuse = ({ method }) => (method === 'POST' ? 503 : null);
-  const first = await site.open('Change file-a');
-  await expect.poll(() => failures().join(), SLOWLY).toContain('503');
-  const rotate = (token: string) => {
-    writeFileSync(`${site.tokenFile}.new`, token);
-    renameSync(`${site.tokenFile}.new`, site.tokenFile);
-  };
-  rotate('0'.repeat(40));
-  site.hooks.refuse = () => null;
-  await expect.poll(() => failures().join(), SLOWLY).toContain('SKEIN_FORGE_TOKEN_FILE');
-  rotate(site.bot.token);
-  await site.reaches(first, 'in-review');
-  expect(await site.turns(first, 'file-a')).toBe(1);
-  expect((await site.written(first)).length).toBe(1);
+withGitea(
+  'with Gitea, an outage and an expired token lose nothing, and the daily budget holds',
+  async () => {
+    using site = await watched('outage', '', '--max-cost-day 2 --max-agents 1');
+    const failures = () =>
+      site.events().flatMap(({ event, detail }) => (event === 'failed' ? detail : []));
+    await expect.poll(() => site.events().map(({ event }) => event), SLOWLY).toContain('watching');
+    site.hooks.refuse = ({ method }) => (method === 'POST' ? 503 : null);
+    const first = await site.open('Change file-a');
+    await expect.poll(() => failures().join(), SLOWLY).toContain('503');
+    const rotate = (token: string) => {
+      writeFileSync(`${site.tokenFile}.new`, token);
+      renameSync(`${site.tokenFile}.new`, site.tokenFile);
+    };
+    rotate('0'.repeat(40));
+    site.hooks.refuse = () => null;
+    await expect.poll(() => failures().join(), SLOWLY).toContain('SKEIN_FORGE_TOKEN_FILE');
+    rotate(site.bot.token);
+    await site.reaches(first, 'in-review');
+    expect(await site.turns(first, 'file-a')).toBe(1);
+    expect((await site.written(first)).length).toBe(1);
 
-  // The ticket that uses up the budget is still published, and the one after it can still be stopped.
-  const second = await site.open('Change file-b');
-  await site.reaches(second, 'in-review');
-  const third = await site.open('Change file-c');
-  await expect.poll(() => site.events().some(({ event, agent }) => event === 'paused' && agent === 'coder'), SLOWLY).toBe(true);
-  await site.repository.unlabel(site.maintainer, third, 'skein');
-  await site.reaches(third, 'stopped');
-  expect(await site.pulls()).toHaveLength(2);
-  await site.running.stop();
-});
+    // The ticket that uses up the budget is still published, and the one after it can still be
+    // stopped.
+    const second = await site.open('Change file-b');
+    await site.reaches(second, 'in-review');
+    const third = await site.open('Change file-c');
+    await expect
+      .poll(
+        () => site.events().some(({ event, agent }) => event === 'paused' && agent === 'coder'),
+        SLOWLY,
+      )
+      .toBe(true);
+    await site.repository.unlabel(site.maintainer, third, 'skein');
+    await site.reaches(third, 'stopped');
+    expect(await site.pulls()).toHaveLength(2);
+    await site.running.stop();
+  },
+);

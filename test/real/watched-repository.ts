@@ -1,4 +1,7 @@
-/** A repository on a real Gitea as `skein watch` sees it: through a proxy that a test can use to watch, fail or cut requests. */
+/**
+ * A repository on a real Gitea as `skein watch` sees it: through a proxy that a test can use to
+ * watch, fail or cut requests.
+ */
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, request as forward } from 'node:http';
 import { buffer } from 'node:stream/consumers';
@@ -25,7 +28,9 @@ export async function watchedRepository(gitea: Gitea, name: string) {
   };
   const proxy = createServer((request, response) => {
     const status = hooks.refuse(request);
-    if (status !== null) return void response.writeHead(status).end('{"message":"refused by the test"}');
+    if (status !== null) {
+      return void response.writeHead(status).end('{"message":"refused by the test"}');
+    }
     const { method = '', url = '', headers } = request;
     const relay = async () => {
       const body = await buffer(request);
@@ -39,7 +44,8 @@ export async function watchedRepository(gitea: Gitea, name: string) {
   });
   await once(proxy.listen(0, '127.0.0.1'), 'listening');
   const { port } = proxy.address();
-  const pulls = (state = 'all') => maintainer.api('GET', `${repository.path}/pulls?state=${state}&limit=50`);
+  const pulls = (state = 'all') =>
+    maintainer.api('GET', `${repository.path}/pulls?state=${state}&limit=50`);
   return {
     repository,
     maintainer,
@@ -49,10 +55,13 @@ export async function watchedRepository(gitea: Gitea, name: string) {
     port,
     remoteUrl: `http://127.0.0.1:${port}/${maintainer.name}/${name}.git`,
     pulls,
-    pullOf: async (ticket: number) => (await pulls()).find(({ body }) => body.includes(`Closes #${ticket}\n`)),
+    pullOf: async (ticket: number) =>
+      (await pulls()).find(({ body }) => body.includes(`Closes #${ticket}\n`)),
     /** What Skein has written on a ticket. */
     written: async (ticket: number) =>
-      (await repository.comments(ticket)).filter(({ user }) => user.login === bot.name).map(({ body }) => body),
+      (await repository.comments(ticket))
+        .filter(({ user }) => user.login === bot.name)
+        .map(({ body }) => body),
     [Symbol.dispose]: () => proxy.close().closeAllConnections(),
   };
 }

@@ -1,16 +1,22 @@
 /**
- * The servers that all files of a test run share. This is also Vitest's global set-up: its process starts each server when a worker
- * first asks for it, and stops it with the run.
+ * The servers that all files of a test run share. This is also Vitest's global set-up: its process
+ * starts each server when a worker first asks for it, and stops it with the run.
  */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { clearLeavings } from '../leavings.ts';
 
-/** Each resolves with what a worker needs to connect, and with the function that stops the server. */
+/**
+ * Each resolves with what a worker needs to connect, and with the function that stops the server.
+ */
 const STARTERS = {
   async postgres() {
     const { PostgresServer } = await import('../runtime/postgres/server.ts');
-    const server = await PostgresServer.start(['fsync = off', 'max_connections = 500', 'autovacuum = off']);
+    const server = await PostgresServer.start([
+      'fsync = off',
+      'max_connections = 500',
+      'autovacuum = off',
+    ]);
     return { address: { port: server.port }, stop: () => server.stop() };
   },
   async nats() {

@@ -1,4 +1,7 @@
-/** Reads a directory that may be in use. SQLite's journals and temporary files can vanish between listing and reading. */
+/**
+ * Reads a directory that may be in use. SQLite's journals and temporary files can vanish between
+ * listing and reading.
+ */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 

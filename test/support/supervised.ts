@@ -1,4 +1,7 @@
-/** Runs programs as Skein does. A sandbox that is started directly fails if another test's socket disappears during its set-up. */
+/**
+ * Runs programs as Skein does. A sandbox that is started directly fails if another test's socket
+ * disappears during its set-up.
+ */
 import { join } from 'node:path';
 import { connectSupervisor } from '../../src/runtime/embedded/supervisor/client.ts';
 import { atFileEnd } from '../leavings.ts';
@@ -10,7 +13,10 @@ let supervisor = null;
 /** An `Exec`, with one process supervisor for the test file. */
 export async function supervised(argv, options) {
   if (supervisor === null) {
-    const starting = connectSupervisor({ run: 'test', record: join(temporaryDirectory('supervisor'), 'processes.jsonl') });
+    const starting = connectSupervisor({
+      run: 'test',
+      record: join(temporaryDirectory('supervisor'), 'processes.jsonl'),
+    });
     supervisor = starting;
     atFileEnd(async () => {
       supervisor = null;
@@ -22,7 +28,12 @@ export async function supervised(argv, options) {
 
 /** Resolves with the trimmed output of a shell command, and rejects unless it succeeds. */
 export async function runInSandbox(line, cwd, sandbox, env = process.env) {
-  const { exitCode, error, stdout, stderr } = await supervised(['sh', '-ec', line], { ...LIMITS, cwd, env: { ...env }, sandbox });
+  const { exitCode, error, stdout, stderr } = await supervised(['sh', '-ec', line], {
+    ...LIMITS,
+    cwd,
+    env: { ...env },
+    sandbox,
+  });
   if (exitCode !== 0) throw new Error(`${line} failed: ${error}${stderr}`);
   return stdout.toString().trim();
 }

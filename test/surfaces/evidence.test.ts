@@ -4,7 +4,11 @@ import { describe, expect, it } from 'vitest';
 import { commitMessage } from '../../src/features/runs/delivery/core/commit-message.ts';
 import { pullRequestText } from '../../src/features/runs/delivery/pull-request-text.ts';
 import { buildVerdict } from '../../src/operations/coding/verdict.ts';
-import { requestComment, statusComment, statusText } from '../../src/operations/watch/ticket-text.ts';
+import {
+  requestComment,
+  statusComment,
+  statusText,
+} from '../../src/operations/watch/ticket-text.ts';
 import { compareAgents } from '../../src/surfaces/cli/run/comparison.ts';
 import { eventsBetween } from '../../src/surfaces/cli/run/events.ts';
 import { frame, newsBetween } from '../../src/surfaces/cli/run/progress.ts';
@@ -34,7 +38,13 @@ const PASSES = {
   failing: [],
   detail: '',
 };
-const FAILS = { ...PASSES, status: 'fails', failed: 1, failing: ['rounds <b>up'], detail: 'expected 3 but got <i>2' };
+const FAILS = {
+  ...PASSES,
+  status: 'fails',
+  failed: 1,
+  failing: ['rounds <b>up'],
+  detail: 'expected 3 but got <i>2',
+};
 const STRONG = {
   lines: { total: 31, ran: 31, notRun: [] },
   hunks: trials(3),
@@ -45,7 +55,12 @@ const STRONG = {
 const CONFIRMED = {
   ...STRONG,
   label: 'confirmed',
-  candidates: { total: 3, ranked: [3, 5], differences: [{ test: 'pads', passes: [3], fails: [5] }], differencesOmitted: 0 },
+  candidates: {
+    total: 3,
+    ranked: [3, 5],
+    differences: [{ test: 'pads', passes: [3], fails: [5] }],
+    differencesOmitted: 0,
+  },
 };
 const WEAK = {
   label: 'verified',
@@ -78,19 +93,38 @@ diff --git a/other.js b/other.js
 `;
 
 const assessed = (measured) => ({ review: [], verifiedBy: ['a'], crossTests: [], measured });
-const reproduction = (over) => attempt({ role: 'reproduction', agent: 'tester', outcome: 'reproduced', change: null, ...over });
+const reproduction = (over) =>
+  attempt({ role: 'reproduction', agent: 'tester', outcome: 'reproduced', change: null, ...over });
 const candidate = (fence, over) => attempt({ fence, isCandidate: true, ...over });
-const run = (tasks, over) => view(tasks, { spec: spec({ evidence: { candidates: 3, require: 'confirmed' } }), ...over });
+const run = (tasks, over) =>
+  view(tasks, { spec: spec({ evidence: { candidates: 3, require: 'confirmed' } }), ...over });
 const versions = { skein: '0.1.0', node: '24.21.0', platform: 'linux-x64' };
 const summaryOf = (tasks) =>
-  summarise(run(tasks), { versions, now: 0, failOnOpen: false, agentsFound: [], notes: [], interrupted: false });
+  summarise(run(tasks), {
+    versions,
+    now: 0,
+    failOnOpen: false,
+    agentsFound: [],
+    notes: [],
+    interrupted: false,
+  });
 const chosen = task('parse', 'Fix parse()', {
   evidence: CONFIRMED,
   attempts: [
-    reproduction({ fence: 1, outcome: 'refused', violations: [{ rule: 'no-reproduction', detail: 'its tests pass already' }] }),
+    reproduction({
+      fence: 1,
+      outcome: 'refused',
+      violations: [{ rule: 'no-reproduction', detail: 'its tests pass already' }],
+    }),
     reproduction({ fence: 2 }),
-    candidate(4, { outcome: 'refused', violations: [{ rule: 'test-failed', detail: 'npm test: trims' }] }),
-    candidate(5, { outcome: 'outscored', assessment: assessed({ ...STRONG, reproduction: FAILS }) }),
+    candidate(4, {
+      outcome: 'refused',
+      violations: [{ rule: 'test-failed', detail: 'npm test: trims' }],
+    }),
+    candidate(5, {
+      outcome: 'outscored',
+      assessment: assessed({ ...STRONG, reproduction: FAILS }),
+    }),
     candidate(3, { assessment: assessed(STRONG) }),
   ],
 });
@@ -98,7 +132,10 @@ const disputed = task('round', 'Round up', {
   state: 'held',
   evidence: { ...WEAK, reproduction: FAILS },
   needsReview: [{ kind: 'reproduction', detail: 'still failing' }],
-  attempts: [reproduction(), attempt({ fence: 2, outcome: 'held', said: 'The test contradicts the task.' })],
+  attempts: [
+    reproduction(),
+    attempt({ fence: 2, outcome: 'held', said: 'The test contradicts the task.' }),
+  ],
 });
 
 describe('a confirmed change, chosen from three candidates', () => {
@@ -106,8 +143,15 @@ describe('a confirmed change, chosen from three candidates', () => {
     const summary = summaryOf([chosen, disputed, task('old', 'Old')]);
     expect([...Value.Errors(RunSummary, summary)]).toEqual([]);
     const [parse, round, old] = summary.tasks;
-    expect(parse).toMatchObject({ verified: true, confirmed: true, completion: 'confirmed (best of 3)', evidence: CONFIRMED });
-    expect(parse.attempts.map((one) => [one.fence, one.role, one.candidate, one.evidence?.label])).toEqual([
+    expect(parse).toMatchObject({
+      verified: true,
+      confirmed: true,
+      completion: 'confirmed (best of 3)',
+      evidence: CONFIRMED,
+    });
+    expect(
+      parse.attempts.map((one) => [one.fence, one.role, one.candidate, one.evidence?.label]),
+    ).toEqual([
       [1, 'reproduction', undefined, undefined],
       [2, 'reproduction', undefined, undefined],
       [4, undefined, true, undefined],
@@ -122,7 +166,10 @@ describe('a confirmed change, chosen from three candidates', () => {
 
   it('keeps the label that 0.4.0 derived for an attempt', () => {
     const weak = assessed({ ...WEAK, reproduction: PASSES });
-    const attempts = [candidate(1, { assessment: weak }), candidate(2, { assessment: { ...weak, label: 'confirmed' } })];
+    const attempts = [
+      candidate(1, { assessment: weak }),
+      candidate(2, { assessment: { ...weak, label: 'confirmed' } }),
+    ];
     const [{ attempts: documents }] = summaryOf([{ ...chosen, attempts }]).tasks;
     expect(documents.map(({ evidence }) => evidence.label)).toEqual(['verified', 'confirmed']);
   });
@@ -138,12 +185,16 @@ describe('a confirmed change, chosen from three candidates', () => {
     expect(text).toContain(
       "verified by npm test: parses; the change's own author may have written the test\n      test strength not measured\n",
     );
-    expect(text).toMatch(/rejected {2}1 attempt\n.*parse {2}attempt 4 \(candidate 2\) by claude \(another attempt passed\)/);
+    expect(text).toMatch(
+      /rejected {2}1 attempt\n.*parse {2}attempt 4 \(candidate 2\) by claude \(another attempt passed\)/,
+    );
     expect(text).not.toContain('its tests pass already');
   });
 
   it('lists attempts by number', () => {
-    const lines = openTasks(summaryOf([{ ...chosen, state: 'open' }]), style).filter((line) => line.startsWith('  attempt'));
+    const lines = openTasks(summaryOf([{ ...chosen, state: 'open' }]), style).filter((line) =>
+      line.startsWith('  attempt'),
+    );
     expect(lines.map((line) => line.trim())).toEqual([
       'attempt 1 (reproduction) by tester: not usable',
       'attempt 2 (reproduction) by tester: wrote the reproduction',
@@ -164,17 +215,23 @@ describe('a confirmed change, chosen from three candidates', () => {
 
   it("has its label in the commit, the pull request, the coding agent's verdict and the ticket", () => {
     const facts = { run: spec(), task: chosen.spec, attempt: attempt() };
-    expect(commitMessage(facts, { ...chosen, later: 0, accepted: [] })).toContain('\nSkein-Completion: confirmed (best of 3)\n');
+    expect(commitMessage(facts, { ...chosen, later: 0, accepted: [] })).toContain(
+      '\nSkein-Completion: confirmed (best of 3)\n',
+    );
     const { body } = pullRequestText(run([chosen]));
     expect(body).toContain(
       '## Evidence\n\n**Confirmed** (best of 3). 4 independently written tests in a.test.js fail without the change and pass with it.\n',
     );
     expect(body).not.toMatch(/its tests pass already|attempt|hunk|mutant/);
     const verdict = { ...buildVerdict(run([chosen])), costUsd: 1 };
-    expect(verdict).toMatchObject({ confirmed: true, completion: 'confirmed (best of 3)', evidence: CONFIRMED });
-    expect(statusComment({ summary: 'in review', detail: '', next: '' }, { pull: null, verdict })).toContain(
-      'Evidence: confirmed',
-    );
+    expect(verdict).toMatchObject({
+      confirmed: true,
+      completion: 'confirmed (best of 3)',
+      evidence: CONFIRMED,
+    });
+    expect(
+      statusComment({ summary: 'in review', detail: '', next: '' }, { pull: null, verdict }),
+    ).toContain('Evidence: confirmed');
   });
 });
 
@@ -207,12 +264,17 @@ describe('the test-evidence marks on the lines of a diff', () => {
   });
 
   it("are on the rows of the console's diff", () => {
-    const { hunks } = diffPage(DIFF.slice(0, DIFF.lastIndexOf('diff --git')), undefined, diffMarks(WEAK));
+    const { hunks } = diffPage(
+      DIFF.slice(0, DIFF.lastIndexOf('diff --git')),
+      undefined,
+      diffMarks(WEAK),
+    );
     expect(hunks[0].rows.map(({ mark }) => mark?.symbol ?? ' ').join('')).toBe(' ~!? ? ');
   });
 
   it('cover a deleted file', () => {
-    const diff = 'diff --git a/a b/a\ndeleted file mode 100644\n--- a/a\n+++ /dev/null\n@@ -1 +0,0 @@\n-x\n';
+    const diff =
+      'diff --git a/a b/a\ndeleted file mode 100644\n--- a/a\n+++ /dev/null\n@@ -1 +0,0 @@\n-x\n';
     expect(diffLines(diff, style, [{ path: 'a', from: 1, to: 1, kind: 'hunk' }])).toContain('? -x');
   });
 
@@ -231,14 +293,25 @@ describe('the test-evidence marks on the lines of a diff', () => {
 
 describe('live progress', () => {
   const running = { outcome: 'running', endedAt: null };
-  const at = (over) => run([task('parse', 'Fix parse()', over)], { phase: 'working', endedAt: null });
+  const at = (over) =>
+    run([task('parse', 'Fix parse()', over)], { phase: 'working', endedAt: null });
   const writing = at({ state: 'working', attempts: [reproduction(running)] });
   const before = [reproduction(), candidate(2, { outcome: 'refused' })];
-  const vetting = at({ state: 'vetting', failures: 1, attempts: [...before, candidate(3, running)] });
+  const vetting = at({
+    state: 'vetting',
+    failures: 1,
+    attempts: [...before, candidate(3, running)],
+  });
   const assessing = at({ ...vetting.tasks[0], isAssessing: true });
-  const waiting = at({ state: 'ready', attempts: [...before, candidate(3, { outcome: 'candidate' })] });
+  const waiting = at({
+    state: 'ready',
+    attempts: [...before, candidate(3, { outcome: 'candidate' })],
+  });
   const assessment = assessed({ ...STRONG, reproduction: FAILS });
-  const sentBack = at({ state: 'ready', attempts: [...before, candidate(3, { outcome: 'sent-back', assessment })] });
+  const sentBack = at({
+    state: 'ready',
+    attempts: [...before, candidate(3, { outcome: 'sent-back', assessment })],
+  });
   const reason = 'either the change or the reproduction is wrong; still failing: rounds <b>up';
 
   it('says what each attempt is for, and why one was sent back', () => {
@@ -248,20 +321,32 @@ describe('live progress', () => {
       'parse: tester wrote a reproduction',
       'parse candidate 1 of 3 rejected',
     ]);
-    expect(newsBetween(waiting, sentBack, style).map((line) => line.slice(2))).toEqual([`parse was sent back: ${reason}`]);
+    expect(newsBetween(waiting, sentBack, style).map((line) => line.slice(2))).toEqual([
+      `parse was sent back: ${reason}`,
+    ]);
   });
 
   it("emits JSON events that give each attempt's role and the reason why one was sent back to its agent", () => {
     const views = [writing, vetting, assessing, waiting, sentBack, run([chosen])];
     const events = views.flatMap((after, i) => eventsBetween(views[i - 1] ?? null, after));
-    const header = { schema: 'skein.run-event.v1', seq: 0, at: new Date(T0).toISOString(), run: '12' };
+    const header = {
+      schema: 'skein.run-event.v1',
+      seq: 0,
+      at: new Date(T0).toISOString(),
+      run: '12',
+    };
     expect(events.filter((event) => !Value.Check(RunEvent, { ...header, ...event }))).toEqual([]);
-    expect(events.flatMap(({ step }) => step ?? [])).toEqual(['writing a reproduction', 'gathering evidence']);
+    expect(events.flatMap(({ step }) => step ?? [])).toEqual([
+      'writing a reproduction',
+      'gathering evidence',
+    ]);
     expect(events.filter(({ type }) => type === 'attempt-started').slice(0, 2)).toMatchObject([
       { role: 'reproduction' },
       { candidate: true },
     ]);
-    expect(events.filter(({ type }) => type === 'sent-back')).toEqual([{ type: 'sent-back', task: 'parse', fence: 3, reason }]);
+    expect(events.filter(({ type }) => type === 'sent-back')).toEqual([
+      { type: 'sent-back', task: 'parse', fence: 3, reason },
+    ]);
     expect(events.find(({ type }) => type === 'landed').completion).toBe('confirmed (best of 3)');
   });
 });

@@ -1,4 +1,5 @@
-// A fleet for the tests of MCP and A2A. Its policy holds refunds above 50 and forbids those above 1000.
+// A fleet for the tests of MCP and A2A. Its policy holds refunds above 50 and forbids those
+// above 1000.
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -9,9 +10,16 @@ import { newHome } from '../features/fleet/running-fleets.ts';
 import { BIN } from '../support/cli.ts';
 
 export const SKEIN = [BIN];
-export const Refund = defineContract('shop.intent.refund.v1', Type.Object({ amount: Type.Integer() }), {
-  result: Type.Object({ paid: Type.Unsafe({ $ref: '#/$defs/amount' }) }, { $defs: { amount: Type.Integer() } }),
-});
+export const Refund = defineContract(
+  'shop.intent.refund.v1',
+  Type.Object({ amount: Type.Integer() }),
+  {
+    result: Type.Object(
+      { paid: Type.Unsafe({ $ref: '#/$defs/amount' }) },
+      { $defs: { amount: Type.Integer() } },
+    ),
+  },
+);
 const Note = defineContract('shop.event.note.v1', z.string());
 const above = (amount) =>
   `forbid (principal, action == Action::"${Refund.type}", resource) when { context.input.amount > ${amount} };`;
@@ -29,7 +37,11 @@ export function shop() {
   return {
     paid,
     waiting,
-    definition: fleet({ name: 'shop', agents: [pay, agent('clerk', { inputs: [Note] }, () => {})], policy }),
+    definition: fleet({
+      name: 'shop',
+      agents: [pay, agent('clerk', { inputs: [Note] }, () => {})],
+      policy,
+    }),
   };
 }
 
@@ -37,7 +49,8 @@ export async function openShop() {
   const { definition, ...seen } = shop();
   const cwd = newHome();
   const home = join(cwd, '.skein');
-  const skein = async (...args) => JSON.parse((await promisify(execFile)(process.execPath, [...SKEIN, ...args], { cwd })).stdout);
+  const skein = async (...args) =>
+    JSON.parse((await promisify(execFile)(process.execPath, [...SKEIN, ...args], { cwd })).stdout);
   return {
     ...seen,
     cwd,

@@ -18,7 +18,12 @@ function terminal(top, agent) {
     return out + err;
   };
   const json = async (...args) => (await skeinInProcess(top, args)).document;
-  return { top, text, json, run: (...args) => text('run', ...args, `--agent=sh ${script}`, '--no-sandbox') };
+  return {
+    top,
+    text,
+    json,
+    run: (...args) => text('run', ...args, `--agent=sh ${script}`, '--no-sandbox'),
+  };
 }
 
 const changedLines = (diff) => diff.match(/^[+-](?![+-]).*/gm);
@@ -38,7 +43,13 @@ esac`;
 
   beforeAll(async () => {
     user = terminal(repository('rounds', { 'NEWS.md': 'news\n', 'a.txt': 'old\n' }), AGENT);
-    await user.run('-m', 'Write notes (id: notes)', '-m', 'Add a notice (id: notice, needs: notes)', '--check=true');
+    await user.run(
+      '-m',
+      'Write notes (id: notes)',
+      '-m',
+      'Add a notice (id: notice, needs: notes)',
+      '--check=true',
+    );
     summary = await user.text('reply', 'note', '-m', 'Say more');
     api = await startApi({ cwd: user.top });
   }, 120_000);
@@ -52,8 +63,15 @@ esac`;
 
   it('lists its follow-up as a separate task in JSON output', async () => {
     const { tasks } = await user.json('runs', 'show');
-    expect(tasks.at(-1)).toMatchObject({ id: 'notes.2', content: { filesTotal: 1 }, cumulative: { filesTotal: 2 } });
-    expect((await user.json('review', 'notes')).changes.map(({ task }) => task)).toEqual(['notes', 'notes.2']);
+    expect(tasks.at(-1)).toMatchObject({
+      id: 'notes.2',
+      content: { filesTotal: 1 },
+      cumulative: { filesTotal: 2 },
+    });
+    expect((await user.json('review', 'notes')).changes.map(({ task }) => task)).toEqual([
+      'notes',
+      'notes.2',
+    ]);
     expect((await get('/runs/1/tasks')).total).toBe(3);
   });
 
@@ -62,11 +80,18 @@ esac`;
     expect(await user.text('review', 'notes')).toMatch(conversation);
     expect(await user.text('explain', 'note')).toMatch(conversation);
     expect(await user.text('logs', 'note')).toMatch(/I wrote the notes.*I said more/s);
-    expect(JSON.stringify((await get('/runs/1/tasks/notes?grouped=true')).conversation)).toMatch(conversation);
+    expect(JSON.stringify((await get('/runs/1/tasks/notes?grouped=true')).conversation)).toMatch(
+      conversation,
+    );
   });
 
   it('has a combined diff that excludes a task landed in between, and a separate diff of its last follow-up', async () => {
-    expect(changedLines(await user.text('review', 'notes'))).toEqual(['+first', '+second', '-old', '+a']);
+    expect(changedLines(await user.text('review', 'notes'))).toEqual([
+      '+first',
+      '+second',
+      '-old',
+      '+a',
+    ]);
     expect(changedLines(await user.text('review', 'notes.2'))).toEqual(['+second']);
   });
 
@@ -92,9 +117,17 @@ esac`;
   });
 
   it('shows its whole change while it is held, with the lock file folded', async () => {
-    expect(await user.text('reply', 'notes', '-m', 'Add CI')).toContain('next: skein review 1 notes\n');
+    expect(await user.text('reply', 'notes', '-m', 'Add CI')).toContain(
+      'next: skein review 1 notes\n',
+    );
     const review = await user.text('review');
-    expect(changedLines(review)).toEqual(['+test: {}', '+first', '+second', '-theirs', '+theirs and a']);
+    expect(changedLines(review)).toEqual([
+      '+test: {}',
+      '+first',
+      '+second',
+      '-theirs',
+      '+theirs and a',
+    ]);
     expect(review).toContain('flake.lock  +30 -0  lock file, folded');
     expect((await get('/held-changes')).items).toMatchObject([{ filesTotal: 4 }]);
   });
@@ -112,8 +145,15 @@ it(
   async () => {
     const agent = `if grep -q '^<<<<' value; then grep -v '^[<=>|]\\|old' value | sort -u | xargs > kept; mv kept value; else echo "$SKEIN_TASK" > value; fi`;
     const user = terminal(repository('conflict', { value: 'old\n' }), agent);
-    const summary = await user.run('-m', 'left (id: left)', '-m', 'right (id: right)', '--check=true');
-    const [, first] = /conflict with (\w+) in value; resolved by/.exec(summary) ?? expect.unreachable(summary);
+    const summary = await user.run(
+      '-m',
+      'left (id: left)',
+      '-m',
+      'right (id: right)',
+      '--check=true',
+    );
+    const [, first] =
+      /conflict with (\w+) in value; resolved by/.exec(summary) ?? expect.unreachable(summary);
     writeFileSync(join(user.top, 'value'), 'a\n');
     git(user.top, 'commit', '-qam', 'Work meanwhile');
     await user.text('land', '1', first.slice(0, 2));
@@ -129,12 +169,16 @@ describe('a task that adds a dependency', { timeout: 120_000 }, () => {
   it('shows its reproduction test while it is held for review, without storing that test in git', async () => {
     const agent = `case "$SKEIN_PROMPT" in 'Write a reproduction'*)\n${REPRODUCTION}exit;; esac\n${FIX}${manifest('1.0.0')}`;
     const user = terminal(project(), agent);
-    expect(await user.run('-m', 'A blank field must be 0 (id: blank)', '--reproduce')).toContain('blank.test.js (reproduction)');
+    expect(await user.run('-m', 'A blank field must be 0 (id: blank)', '--reproduce')).toContain(
+      'blank.test.js (reproduction)',
+    );
     const [{ diff, reasons }] = (await user.json('review')).held;
     expect(reasons[0].detail).toContain('untested');
     const [, blob] = /b\/blank.test.js\nnew file.*\nindex 0+\.\.(\w+)/.exec(diff);
     expect(git(user.top, 'cat-file', '--batch-all-objects', '--batch-check')).not.toContain(blob);
-    expect((await user.json('open', 'blank')).notes.join()).toContain('cannot be installed offline');
+    expect((await user.json('open', 'blank')).notes.join()).toContain(
+      'cannot be installed offline',
+    );
   });
 
   it('can be run in the checkout from skein open, where installed packages do not count as edits', async () => {
@@ -152,11 +196,19 @@ describe('a task that adds a dependency', { timeout: 120_000 }, () => {
     git(top, 'commit', '-q', '-m', 'Add the package');
     expect(await user.text('plan', 'SPEC.md')).toContain('skein plan --from SPEC.md');
 
-    const summary = await user.run('-m', 'Greet (id: greet)', '--allow=dependency', '--allow=check-config', '--allow=lock-file');
+    const summary = await user.run(
+      '-m',
+      'Greet (id: greet)',
+      '--allow=dependency',
+      '--allow=check-config',
+      '--allow=lock-file',
+    );
     expect(summary).toContain('passed: npm test');
     expect(summary).not.toContain('no check was found');
     const { path } = await user.json('open', 'gr');
     expect(await user.json('open', 'gr')).toMatchObject({ hasEdits: false, notes: [] });
-    expect(execFileSync(process.execPath, ['main.js'], { cwd: path, encoding: 'utf8' })).toBe('hello\n');
+    expect(execFileSync(process.execPath, ['main.js'], { cwd: path, encoding: 'utf8' })).toBe(
+      'hello\n',
+    );
   });
 });

@@ -20,7 +20,9 @@ it('the API reference is up to date (npm run generate)', () => {
 
 it('every export is documented', async () => {
   const known = exportsOf(inRepository('src/entry/index.ts')).map(({ name }) => name);
-  expect(Object.keys(await import('../../src/entry/index.ts')).filter((name) => !known.includes(name))).toEqual([]);
+  expect(
+    Object.keys(await import('../../src/entry/index.ts')).filter((name) => !known.includes(name)),
+  ).toEqual([]);
 });
 
 it('shows signatures and members, hides internal members, and rejects an export without a comment', () => {
@@ -32,10 +34,16 @@ it('shows signatures and members, hides internal members, and rejects an export 
 /** Its options. */\nexport interface Options {\n  /** In ms. */\n  readonly wait?: number | null;\n  /** @internal */\n  readonly old?: number;\n}
 export const bare: number = 1;`,
   );
-  const page = apiPage(file('index.ts', "// # Things\nexport { open, type Options } from './a.ts';"));
+  const page = apiPage(
+    file('index.ts', "// # Things\nexport { open, type Options } from './a.ts';"),
+  );
   expect(page).toContain('## Things\n\n### `open`\n\nOpens it.');
-  expect(page).toContain('```ts\nfunction open(size: number): Promise<void>\n```\n\n- Throws: When closed.');
+  expect(page).toContain(
+    '```ts\nfunction open(size: number): Promise<void>\n```\n\n- Throws: When closed.',
+  );
   expect(page).toContain('| `wait?: number \\| null` | In ms. |');
   expect(page).not.toMatch(/secret|old\?/);
-  expect(() => apiPage(file('bare.ts', "export { bare } from './a.ts';"))).toThrow('bare needs a TSDoc comment');
+  expect(() => apiPage(file('bare.ts', "export { bare } from './a.ts';"))).toThrow(
+    'bare needs a TSDoc comment',
+  );
 });

@@ -30,7 +30,9 @@ it('judges a target by the median and never by the best round', () => {
   expect(missesTarget(row)).toBe(false);
   expect(missesTarget({ ...row, samples: [1, 7, 8] })).toBe(true);
   expect(missesTarget({ ...row, better: 'higher', samples: [100, 5, 5] })).toBe(true);
-  expect(missesTarget({ ...row, samples: [0], baseline: { name: 'plain', samples: [0] } })).toBe(true);
+  expect(missesTarget({ ...row, samples: [0], baseline: { name: 'plain', samples: [0] } })).toBe(
+    true,
+  );
   expect(missesTarget({ ...row, target: { value: 2 } })).toBe(true);
 });
 
@@ -40,14 +42,21 @@ describe('npm run bench', () => {
     project = temporaryDirectory('bench');
     mkdirSync(join(project, 'bench'));
   });
-  const bench = (name: string, body: string): void => writeFileSync(join(project, `bench/${name}.bench.ts`), body);
+  const bench = (name: string, body: string): void =>
+    writeFileSync(join(project, `bench/${name}.bench.ts`), body);
   const run = (...names: string[]): { code: number | null; out: string } => {
-    const result = spawnSync(process.execPath, [tool, ...names], { cwd: project, encoding: 'utf8' });
+    const result = spawnSync(process.execPath, [tool, ...names], {
+      cwd: project,
+      encoding: 'utf8',
+    });
     return { code: result.status, out: result.stdout + result.stderr };
   };
 
   it('prints the results with their targets, and records only the results on request', () => {
-    bench('geese', `console.log('its own output');\nexport default () => [${JSON.stringify(row)}];`);
+    bench(
+      'geese',
+      `console.log('its own output');\nexport default () => [${JSON.stringify(row)}];`,
+    );
     const page = join(project, 'docs/performance.md');
     mkdirSync(join(project, 'docs'));
     writeFileSync(page, 'before\n<!-- bench: geese -->\nstale\n<!-- end -->\nafter\n');
@@ -58,7 +67,9 @@ describe('npm run bench', () => {
     const recorded = readFileSync(page, 'utf8');
     expect(recorded).toContain('| Latency | 3 ms | 9 ms | plain: 12 ms | 0.25× |\n');
     expect(recorded).not.toContain('Target');
-    expect(recorded).toMatch(/^before\n<!-- bench: geese -->\n\n\|[^]*Node [\d.]+\n\n<!-- end -->\nafter\n$/);
+    expect(recorded).toMatch(
+      /^before\n<!-- bench: geese -->\n\n\|[^]*Node [\d.]+\n\n<!-- end -->\nafter\n$/,
+    );
   });
 
   it('fails when a target is missed or a bench breaks, and still runs the others', () => {
@@ -73,12 +84,19 @@ describe('npm run bench', () => {
 
   it('lists the available benchmarks when given an unknown name', () => {
     bench('geese', '');
-    expect(run('ducks')).toMatchObject({ code: 2, out: 'unknown benchmark ducks; choose from geese\n' });
+    expect(run('ducks')).toMatchObject({
+      code: 2,
+      out: 'unknown benchmark ducks; choose from geese\n',
+    });
   });
 
   it('refuses to record a row that could not be compared later', () => {
     expect(() => checkMeasurements('geese', [])).toThrow('at least one');
-    expect(() => checkMeasurements('geese', [{ ...row, samples: [Number.NaN] }])).toThrow('only finite numbers');
-    expect(() => checkMeasurements('geese', [{ ...row, baseline: undefined }])).toThrow('no baseline');
+    expect(() => checkMeasurements('geese', [{ ...row, samples: [Number.NaN] }])).toThrow(
+      'only finite numbers',
+    );
+    expect(() => checkMeasurements('geese', [{ ...row, baseline: undefined }])).toThrow(
+      'no baseline',
+    );
   });
 });

@@ -5,7 +5,10 @@ import { expect, it } from 'vitest';
 import { PINNED_NODE } from '../../tools/provide-node.mjs';
 import { temporaryDirectory } from '../support/temporary.ts';
 
-/** The installed program has a missing interpreter, as a glibc build has on Alpine, or prints the pinned version. */
+/**
+ * The installed program has a missing interpreter, as a glibc build has on Alpine, or prints the
+ * pinned version.
+ */
 function provide(program, ownVersion) {
   const cwd = temporaryDirectory('node');
   mkdirSync(join(cwd, 'node_modules/.bin'), { recursive: true });
@@ -16,10 +19,14 @@ function provide(program, ownVersion) {
       fs.mkdirSync(bin, { recursive: true });
       fs.writeFileSync(bin + '/node', ${JSON.stringify(program)}, { mode: 0o755 });
     }, '${ownVersion}');`;
-  const { status, stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', `import fs from 'node:fs'; ${script}`], {
-    cwd,
-    encoding: 'utf8',
-  });
+  const { status, stderr } = spawnSync(
+    process.execPath,
+    ['--input-type=module', '-e', `import fs from 'node:fs'; ${script}`],
+    {
+      cwd,
+      encoding: 'utf8',
+    },
+  );
   return { status, stderr, node: () => realpathSync(join(cwd, 'node_modules/.bin/node')) };
 }
 

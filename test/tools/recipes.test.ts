@@ -1,4 +1,7 @@
-/** The recipes in docs/ as their reader would use them: their YAML is read, their commands meet the real flags. */
+/**
+ * The recipes in docs/ as their reader would use them: their YAML is read, their commands meet the
+ * real flags.
+ */
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';
@@ -13,8 +16,14 @@ interface Step {
 }
 
 const text = readFileSync(new URL('../../docs/reference/git.md', import.meta.url), 'utf8');
-const [workflow, steps] = [...text.matchAll(/^```yaml\n(.*?)^```/gms)].map(([, yaml]) => parse(yaml!) as unknown) as [
-  { on: unknown; permissions: unknown; jobs: Record<string, { 'timeout-minutes': number; steps: Step[]; env?: unknown }> },
+const [workflow, steps] = [...text.matchAll(/^```yaml\n(.*?)^```/gms)].map(
+  ([, yaml]) => parse(yaml!) as unknown,
+) as [
+  {
+    on: unknown;
+    permissions: unknown;
+    jobs: Record<string, { 'timeout-minutes': number; steps: Step[]; env?: unknown }>;
+  },
   Step[],
 ];
 
@@ -55,7 +64,9 @@ it('only the step that calls a model gets the API key', () => {
     peerDependencies: Record<string, string>;
     devDependencies: Record<string, string>;
   };
-  for (const name of Object.keys(peerDependencies).filter((each) => /^(ai$|@ai-sdk\/)/.test(each))) {
+  for (const name of Object.keys(peerDependencies).filter((each) =>
+    /^(ai$|@ai-sdk\/)/.test(each),
+  )) {
     const major = /\d+/.exec(devDependencies[name]!)![0];
     expect(install!.run).toContain(`${name}@${major}`);
   }

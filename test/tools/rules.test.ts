@@ -1,6 +1,7 @@
 /**
- * The house rules against planted violations: each is refused, by the tool that is said to refuse it, with a message that says
- * what to do. A rule that does not catch its violation is worth nothing.
+ * The house rules against planted violations: each is refused, by the tool that is said to refuse
+ * it, with a message that says what to do. A rule that does not catch its violation is worth
+ * nothing.
  */
 import { spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -24,10 +25,16 @@ function findings(rule: string, planted: Planted): string[] {
   return found.map(({ path, line, message }) => `${path}:${line}: ${message}`);
 }
 
-const home = ['', 'home', 'somebody', 'skein'].join('/'); // put together here, so that this file names no machine path itself
+// Put together here, so that this file names no machine path itself.
+const home = ['', 'home', 'somebody', 'skein'].join('/');
 
 /** rule, what is planted, and what tidy must say about it. */
-const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Planted, says: string])[] = [
+const VIOLATIONS: readonly (readonly [
+  rule: string,
+  what: string,
+  planted: Planted,
+  says: string,
+])[] = [
   [
     'features',
     'a feature without a README',
@@ -39,20 +46,42 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
     'too many loose files',
     {
       'src/features/runs/README.md': '',
-      ...Object.fromEntries(Array.from({ length: 13 }, (_, i) => [`src/features/runs/a${i}.ts`, ''])),
+      ...Object.fromEntries(
+        Array.from({ length: 13 }, (_, i) => [`src/features/runs/a${i}.ts`, '']),
+      ),
     },
     'has 13 loose source files',
   ],
-  ['releases', 'a version number', { 'src/platform/a.ts': '\n// Absent in 0.4.0.' }, 'a.ts:2: names an earlier release'],
-  ['releases', 'a phrase over two lines', { 'src/platform/a.ts': '/** an older\n * release */' }, 'names an earlier release'],
-  ['releases', 'an alias', { 'src/platform/a.ts': '/** @deprecated */' }, 'keeps a deprecated name'],
+  [
+    'releases',
+    'a version number',
+    { 'src/platform/a.ts': '\n// Absent in 0.4.0.' },
+    'a.ts:2: names an earlier release',
+  ],
+  [
+    'releases',
+    'a phrase over two lines',
+    { 'src/platform/a.ts': '/** an older\n * release */' },
+    'names an earlier release',
+  ],
+  [
+    'releases',
+    'an alias',
+    { 'src/platform/a.ts': '/** @deprecated */' },
+    'keeps a deprecated name',
+  ],
   [
     'layers',
     'a migration imports what its module may not',
     { 'src/migrations/core/host/a.ts': "import '../../../platform/index.ts';" },
     'core/host may not import platform',
   ],
-  ['test-owners', 'a test in an unknown folder', { 'test/other/a.test.ts': '' }, 'no capability owns this file'],
+  [
+    'test-owners',
+    'a test in an unknown folder',
+    { 'test/other/a.test.ts': '' },
+    'no capability owns this file',
+  ],
   [
     'layers',
     'a lower module imports a higher one',
@@ -200,13 +229,17 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   [
     'layers',
     'a surface imports a domain module',
-    { 'src/surfaces/cli/a.ts': "const room = await import('../../features/runs/budget/index.ts');" },
+    {
+      'src/surfaces/cli/a.ts': "const room = await import('../../features/runs/budget/index.ts');",
+    },
     'surfaces/cli may not import features/runs/budget',
   ],
   [
     'layers',
     'src imports a tool',
-    { 'src/features/runs/budget/a.ts': "import { tokenize } from '../../../tools/tidy/tokens.ts';" },
+    {
+      'src/features/runs/budget/a.ts': "import { tokenize } from '../../../tools/tidy/tokens.ts';",
+    },
     'from outside src',
   ],
   [
@@ -257,7 +290,10 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   [
     'cycles',
     'two files import each other, one of them only types',
-    { 'src/platform/a.ts': "import type { B } from './b.ts';", 'src/platform/b.ts': "await import('./a.ts');" },
+    {
+      'src/platform/a.ts': "import type { B } from './b.ts';",
+      'src/platform/b.ts': "await import('./a.ts');",
+    },
     'closes the cycle src/platform/a.ts, src/platform/b.ts',
   ],
   [
@@ -266,20 +302,29 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
     {
       'src/surfaces/cli/process.ts':
         "import { a } from '../../core/kernel/index.ts'; import type { B } from './types.ts'; await import('./late.ts');",
-      'src/core/kernel/index.ts': Array.from({ length: 17 }, (_, i) => `export { a${i} } from './a${i}.ts';`).join('\n'),
+      'src/core/kernel/index.ts': Array.from(
+        { length: 17 },
+        (_, i) => `export { a${i} } from './a${i}.ts';`,
+      ).join('\n'),
     },
     'loads 19 files; the limit is 18',
   ],
   [
     'examples',
     'an app imports from src',
-    { 'package.json': '{ "exports": { ".": {} } }', 'examples/x/main.ts': "import '../../src/core/kernel/index.ts';" },
+    {
+      'package.json': '{ "exports": { ".": {} } }',
+      'examples/x/main.ts': "import '../../src/core/kernel/index.ts';",
+    },
     'use a published subpath (skein)',
   ],
   [
     'examples',
     'an app imports a subpath that is not published',
-    { 'package.json': '{ "exports": { ".": {}, "./cli": {} } }', 'examples/x/main.ts': "import 'skein/kernel';" },
+    {
+      'package.json': '{ "exports": { ".": {}, "./cli": {} } }',
+      'examples/x/main.ts': "import 'skein/kernel';",
+    },
     'skein/kernel is not published',
   ],
   [
@@ -294,10 +339,30 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
     { 'src/features/runs/budget/a.ts': "const x = import('./b.ts');" },
     'is a promise',
   ],
-  ['no-clock', 'Date.now', { 'src/core/host/a.ts': 'const now = Date.now();' }, 'take `now` from the context'],
-  ['no-clock', 'new Date()', { 'src/core/host/a.ts': 'const now = new Date();' }, 'take `now` from the context'],
-  ['no-clock', 'Date()', { 'src/core/host/a.ts': 'const now = Date();' }, 'take `now` from the context'],
-  ['no-random', 'Math.random', { 'src/features/runs/budget/a.ts': 'const x = Math.random();' }, 'take `random` from the context'],
+  [
+    'no-clock',
+    'Date.now',
+    { 'src/core/host/a.ts': 'const now = Date.now();' },
+    'take `now` from the context',
+  ],
+  [
+    'no-clock',
+    'new Date()',
+    { 'src/core/host/a.ts': 'const now = new Date();' },
+    'take `now` from the context',
+  ],
+  [
+    'no-clock',
+    'Date()',
+    { 'src/core/host/a.ts': 'const now = Date();' },
+    'take `now` from the context',
+  ],
+  [
+    'no-random',
+    'Math.random',
+    { 'src/features/runs/budget/a.ts': 'const x = Math.random();' },
+    'take `random` from the context',
+  ],
   ...[
     'setTimeout(f, 1)',
     'setInterval(f, 1)',
@@ -315,8 +380,21 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
     'new WeakRef(x)',
     'f?.toLocaleString()',
     '`${await x}`',
-  ].map((code) => ['no-waiting', code, { 'src/features/runs/budget/a.ts': code }, 'src/features/runs/budget/a.ts:1: '] as const),
-  ['exact-math', 'Math.exp', { 'src/features/fleet/mesh/core/a.ts': 'const x = Math.exp(1);' }, 'Math.exp is not exact'],
+  ].map(
+    (code) =>
+      [
+        'no-waiting',
+        code,
+        { 'src/features/runs/budget/a.ts': code },
+        'src/features/runs/budget/a.ts:1: ',
+      ] as const,
+  ),
+  [
+    'exact-math',
+    'Math.exp',
+    { 'src/features/fleet/mesh/core/a.ts': 'const x = Math.exp(1);' },
+    'Math.exp is not exact',
+  ],
   [
     'exact-math',
     'exponentiation of a non-literal',
@@ -347,7 +425,12 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
     { 'test/a.test.ts': "it('lands what is green', f); it('lands what is green', f);" },
     'one name, one behaviour',
   ],
-  ['test-names', 'a test that is never collected', { 'test/a.spec.ts': '' }, 'rename it to .test.ts'],
+  [
+    'test-names',
+    'a test that is never collected',
+    { 'test/a.spec.ts': '' },
+    'rename it to .test.ts',
+  ],
   [
     'dependencies',
     'a version range',
@@ -375,7 +458,9 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
     'too many packages',
     {
       'package-lock.json': JSON.stringify({
-        packages: Object.fromEntries(Array.from({ length: 41 }, (_, i) => [`node_modules/p${i}`, {}])),
+        packages: Object.fromEntries(
+          Array.from({ length: 41 }, (_, i) => [`node_modules/p${i}`, {}]),
+        ),
       }),
     },
     '41 production packages, at most 40',
@@ -389,7 +474,10 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   [
     'production-packages',
     'a package from a private registry',
-    { 'package-lock.json': '{ "packages": { "node_modules/x": { "dev": true, "resolved": "http://localhost/x.tgz" } } }' },
+    {
+      'package-lock.json':
+        '{ "packages": { "node_modules/x": { "dev": true, "resolved": "http://localhost/x.tgz" } } }',
+    },
     'outside the public registry',
   ],
   [
@@ -398,32 +486,72 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
     { 'src/features/runs/budget/a.ts': 'export class CircuitBreaker {}' },
     'second circuit breaker: use the one of core/structures',
   ],
-  ['owners', 'a second retry schedule', { 'src/core/host/a.ts': 'const backoffMs = (n: number) => n;' }, 'second retry schedule'],
+  [
+    'owners',
+    'a second retry schedule',
+    { 'src/core/host/a.ts': 'const backoffMs = (n: number) => n;' },
+    'second retry schedule',
+  ],
   [
     'owners',
     'a database in a surface',
     { 'src/surfaces/cli/a.ts': "import { DatabaseSync } from 'node:sqlite';" },
     'surfaces/cli may not import node:sqlite',
   ],
-  ['file-names', 'a name in camel case', { 'src/features/runs/budget/taskQueue.ts': '' }, 'not lower-case-kebab'],
-  ['file-names', 'a name that says nothing', { 'src/features/runs/budget/string-utils.ts': '' }, '"utils" says nothing'],
-  ['file-names', 'a folder that says nothing', { 'src/features/runs/budget/helpers/a.ts': '' }, '"helpers" says nothing'],
-  ['machine-paths', 'a path of one machine', { 'docs/start.md': `\n\nopen ${home}` }, 'docs/start.md:3: names the machine path'],
+  [
+    'file-names',
+    'a name in camel case',
+    { 'src/features/runs/budget/taskQueue.ts': '' },
+    'not lower-case-kebab',
+  ],
+  [
+    'file-names',
+    'a name that says nothing',
+    { 'src/features/runs/budget/string-utils.ts': '' },
+    '"utils" says nothing',
+  ],
+  [
+    'file-names',
+    'a folder that says nothing',
+    { 'src/features/runs/budget/helpers/a.ts': '' },
+    '"helpers" says nothing',
+  ],
+  [
+    'machine-paths',
+    'a path of one machine',
+    { 'docs/start.md': `\n\nopen ${home}` },
+    'docs/start.md:3: names the machine path',
+  ],
   [
     'licence',
     'a repository without its licence',
     { 'package.json': '{ "license": "Apache-2.0" }' },
     'LICENSE must hold the Apache License 2.0',
   ],
-  ['modules', 'an empty room', { 'src/features/models/tsconfig.json': '{}' }, 'the module is empty'],
+  [
+    'modules',
+    'an empty room',
+    { 'src/features/models/tsconfig.json': '{}' },
+    'the module is empty',
+  ],
   [
     'modules',
     'a module without an index.ts',
     { 'src/features/models/a.ts': '', 'src/features/models/tsconfig.json': '{}' },
     'the module has no index.ts',
   ],
-  ['modules', 'a room that nobody drew', { 'src/tools/index.ts': '' }, 'tools is not a known module'],
-  ['type-checked', 'code that no project includes', { 'scripts/a.ts': '' }, 'no tsconfig includes this file'],
+  [
+    'modules',
+    'a room that nobody drew',
+    { 'src/tools/index.ts': '' },
+    'tools is not a known module',
+  ],
+  [
+    'type-checked',
+    'code that no project includes',
+    { 'scripts/a.ts': '' },
+    'no tsconfig includes this file',
+  ],
   [
     'type-checked',
     'a file that switches the compiler off',
@@ -462,7 +590,11 @@ describe('tidy', () => {
   });
 
   it('has a planted violation for every rule, and a reason', () => {
-    expect(RULES.filter((rule) => !VIOLATIONS.some(([name]) => name === rule.name)).map((rule) => rule.name)).toEqual([]);
+    expect(
+      RULES.filter((rule) => !VIOLATIONS.some(([name]) => name === rule.name)).map(
+        (rule) => rule.name,
+      ),
+    ).toEqual([]);
     expect(RULES.every((rule) => rule.why.length > 20)).toBe(true);
   });
 
@@ -482,7 +614,9 @@ describe('tidy', () => {
       'src/features/runs/budget/a.test.ts': "it('waits for a child', async () => { await x; });",
     };
     for (const rule of RULES) {
-      if (!['licence', 'modules', 'test-owners'].includes(rule.name)) expect(findings(rule.name, files)).toEqual([]);
+      if (!['licence', 'modules', 'test-owners'].includes(rule.name)) {
+        expect(findings(rule.name, files)).toEqual([]);
+      }
     }
   });
 
@@ -490,7 +624,8 @@ describe('tidy', () => {
     const files = {
       'src/runtime/embedded/index.ts':
         "export { type Reading, readStore } from './store/index.ts'; export { schemas } from './checking.ts';",
-      'src/runtime/embedded/store/index.ts': "export { type Reading, readStore } from './reading.ts';",
+      'src/runtime/embedded/store/index.ts':
+        "export { type Reading, readStore } from './reading.ts';",
       'src/core/contracts/index.ts': "export * as work from './work.ts';",
       'src/platform/a.ts': `import { type Reading, readStore as read } from '../runtime/embedded/store/reading.ts';
         import '../runtime/embedded/checking.ts';
@@ -504,28 +639,39 @@ describe('tidy', () => {
     const unbalanced = sample.filter((file) => {
       const count = (bracket: string): number =>
         file.tokens.filter(({ kind, text }) => kind === 'punctuator' && text === bracket).length;
-      return file.isCode && (count('{') !== count('}') || count('(') !== count(')') || count('[') !== count(']'));
+      return (
+        file.isCode &&
+        (count('{') !== count('}') || count('(') !== count(')') || count('[') !== count(']'))
+      );
     });
     expect(unbalanced.map((file) => file.path)).toEqual([]);
   });
 
   it('distinguishes a regular expression from a division, and template code from template text', () => {
-    const kinds = (text: string): string[] => tokenize(text).map((token) => `${token.kind}:${token.text}`);
-    expect(kinds('a / b / c')).toEqual(['word:a', 'punctuator:/', 'word:b', 'punctuator:/', 'word:c']);
+    const kinds = (text: string): string[] =>
+      tokenize(text).map((token) => `${token.kind}:${token.text}`);
+    expect(kinds('a / b / c')).toEqual([
+      'word:a',
+      'punctuator:/',
+      'word:b',
+      'punctuator:/',
+      'word:c',
+    ]);
     expect(kinds('a! / b; c /* / */ / d')).not.toContain('regex: b; c ');
     expect(kinds('!/a/.test(x)')).toContain('regex:a');
     expect(kinds('return /a[/]b/g.test(x)')).toContain('regex:a[/]b');
     expect(kinds('`x ${/a`b/.test(x)}`')).toContain('regex:a`b');
-    expect(kinds('`x ${ { y: `${z}` }.y } await`').filter((each) => each.startsWith('word'))).toEqual([
-      'word:y',
-      'word:z',
-      'word:y',
-    ]);
+    expect(
+      kinds('`x ${ { y: `${z}` }.y } await`').filter((each) => each.startsWith('word')),
+    ).toEqual(['word:y', 'word:z', 'word:y']);
     expect(tokenize('/* a\n b */\n x')[1]).toEqual({ kind: 'word', text: 'x', line: 3 });
   });
 });
 
-/** A copy of the house with its real configuration and one small file in every room, into which violations are planted. */
+/**
+ * A copy of the house with its real configuration and one small file in every room, into which
+ * violations are planted.
+ */
 describe('the static checks in a copy of the project skeleton', () => {
   let copy = '';
   const plant = (path: string, text: string): void => {
@@ -555,13 +701,20 @@ describe('the static checks in a copy of the project skeleton', () => {
     ]) {
       cpSync(join(root, file), join(copy, file), { recursive: true });
     }
-    const { references } = JSON.parse(readFileSync(join(root, 'tsconfig.json'), 'utf8')) as { references: { path: string }[] };
+    const { references } = JSON.parse(readFileSync(join(root, 'tsconfig.json'), 'utf8')) as {
+      references: { path: string }[];
+    };
     const rooms = references.map((each) => each.path).filter((path) => path.startsWith('src'));
-    plant('tsconfig.json', JSON.stringify({ files: [], references: rooms.map((path) => ({ path })) }));
+    plant(
+      'tsconfig.json',
+      JSON.stringify({ files: [], references: rooms.map((path) => ({ path })) }),
+    );
     for (const room of rooms) {
       cpSync(join(root, room, 'tsconfig.json'), join(copy, room, 'tsconfig.json'));
       plant(`${room}/index.ts`, 'export const here: number = 1;\n');
-      if (room.startsWith('src/features/')) plant(`${room.split('/').slice(0, 3).join('/')}/README.md`, '');
+      if (room.startsWith('src/features/')) {
+        plant(`${room.split('/').slice(0, 3).join('/')}/README.md`, '');
+      }
     }
   });
 
@@ -572,13 +725,30 @@ describe('the static checks in a copy of the project skeleton', () => {
     expect(run('node', join(root, 'tools/tidy.ts'), '.')).toMatchObject({ code: 0 });
   });
 
-  it('the compiler refuses upward imports, and Node APIs and timers below the runtime layer', async ({ annotate }) => {
+  it('the compiler refuses upward imports, and Node APIs and timers below the runtime layer', async ({
+    annotate,
+  }) => {
     await annotate('builds every room');
-    plant('src/core/kernel/against.ts', "import { here } from '../protocol/index.ts';\nexport const there: number = here;\n");
-    plant('src/core/host/room.ts', "import { here } from '../budget/index.ts';\nexport const there: number = here;\n");
-    plant('src/core/protocol/files.ts', "import { readFileSync } from 'node:fs';\nexport const read: unknown = readFileSync;\n");
-    plant('src/core/contracts/later.ts', 'export const later: unknown = setTimeout(() => {}, 1);\n');
-    plant('src/features/runs/budget/print.ts', 'export function print(): void {\n  console.log(process.pid);\n}\n');
+    plant(
+      'src/core/kernel/against.ts',
+      "import { here } from '../protocol/index.ts';\nexport const there: number = here;\n",
+    );
+    plant(
+      'src/core/host/room.ts',
+      "import { here } from '../budget/index.ts';\nexport const there: number = here;\n",
+    );
+    plant(
+      'src/core/protocol/files.ts',
+      "import { readFileSync } from 'node:fs';\nexport const read: unknown = readFileSync;\n",
+    );
+    plant(
+      'src/core/contracts/later.ts',
+      'export const later: unknown = setTimeout(() => {}, 1);\n',
+    );
+    plant(
+      'src/features/runs/budget/print.ts',
+      'export function print(): void {\n  console.log(process.pid);\n}\n',
+    );
     const { code, out } = run('tsc', '-b');
     expect(code).not.toBe(0);
     expect(out).toMatch(/src\/core\/kernel\/against\.ts.*TS(6059|6307)/);
@@ -598,7 +768,13 @@ describe('the static checks in a copy of the project skeleton', () => {
       'src/runtime/embedded/floating.ts',
       'const later = async (): Promise<void> => {};\nexport function start(): void {\n  later();\n}\n',
     );
-    const { code, out } = run('oxlint', '--type-aware', '--format=unix', 'src/core/ports', 'src/runtime');
+    const { code, out } = run(
+      'oxlint',
+      '--type-aware',
+      '--format=unix',
+      'src/core/ports',
+      'src/runtime',
+    );
     expect(code).not.toBe(0);
     expect(out).toMatch(/ports\/now\.ts.*no-restricted-properties/);
     expect(out).toMatch(/ports\/draw\.ts.*no-restricted-properties/);
@@ -609,7 +785,10 @@ describe('the static checks in a copy of the project skeleton', () => {
   });
 
   it('the linter refuses a tuple assignment that is not a swap', () => {
-    plant('src/platform/tuples.ts', 'export let [a, b] = [1, 2];\n[a, b] = [b, a];\n[a, b] = [b, 3];\n');
+    plant(
+      'src/platform/tuples.ts',
+      'export let [a, b] = [1, 2];\n[a, b] = [b, a];\n[a, b] = [b, 3];\n',
+    );
     const { out } = run('oxlint', '--format=unix', 'src/platform');
     expect(out.match(/(?<=tuples\.ts:)\d+(?=.*no-tuple-assignment)/g)).toEqual(['1', '3']);
   });
@@ -624,12 +803,18 @@ describe('the static checks in a copy of the project skeleton', () => {
     expect(out).toContain(
       'src/core/kernel/against.ts:1: core/kernel may not import core/protocol: communicate through a contract',
     );
-    expect(out).toContain('src/features/runs/budget/past.ts:1: imports a name that core/kernel does not export');
+    expect(out).toContain(
+      'src/features/runs/budget/past.ts:1: imports a name that core/kernel does not export',
+    );
     expect(out).toContain(
       'src/features/runs/budget/past.ts:2: uses Promise in a deterministic module: answer by callback or with effects',
     );
-    expect(out).toContain('src/core/ports/now.ts:1: reads the clock by Date.now: take `now` from the context');
-    expect(out).toContain('src/core/ports/node.ts:1: core/ports is deterministic and imports node:fs');
+    expect(out).toContain(
+      'src/core/ports/now.ts:1: reads the clock by Date.now: take `now` from the context',
+    );
+    expect(out).toContain(
+      'src/core/ports/node.ts:1: core/ports is deterministic and imports node:fs',
+    );
     expect(out).toMatch(/tidy: \d+ findings\n$/);
   });
 });

@@ -7,7 +7,11 @@ const PAGE = readFileSync(new URL('../../docs/reference/skein-yaml.md', import.m
 
 /** Lists, variants and names that the user chooses add nothing to a path. */
 function keyPaths(schema, parent: string[] = []): string[][] {
-  const unnamed = [schema.items, ...(schema.anyOf ?? []), ...Object.values(schema.patternProperties ?? {})];
+  const unnamed = [
+    schema.items,
+    ...(schema.anyOf ?? []),
+    ...Object.values(schema.patternProperties ?? {}),
+  ];
   return [
     ...Object.entries(schema.properties ?? {}).flatMap(([key, value]) => [
       [...parent, key],
@@ -18,7 +22,8 @@ function keyPaths(schema, parent: string[] = []): string[][] {
 }
 
 function isDocumented(path: string[]): boolean {
-  const [heading, key] = path.length === 1 ? ['Top-level keys', path[0]] : [path[0], path.slice(1).join('.')];
+  const [heading, key] =
+    path.length === 1 ? ['Top-level keys', path[0]] : [path[0], path.slice(1).join('.')];
   const section = PAGE.split('\n## ').find((each) => each.startsWith(`${heading}\n`)) ?? '';
   const rows = section.split('\n').filter((line) => line.startsWith(`| \`${key}\` |`));
   const cells = rows.map((row) => row.slice(2, -2).split(' | '));
@@ -28,7 +33,12 @@ function isDocumented(path: string[]): boolean {
 test('every key of skein.yaml is in its section, with a type, a description and a default', () => {
   const paths = keyPaths(SkeinFile);
   expect(paths.map((path) => path.join('.'))).toEqual(
-    expect.arrayContaining(['checks.junit', 'agents.context.cache', 'prices.input', 'limits.each.cost']),
+    expect.arrayContaining([
+      'checks.junit',
+      'agents.context.cache',
+      'prices.input',
+      'limits.each.cost',
+    ]),
   );
   expect(paths.filter((path) => !isDocumented(path))).toEqual([]);
 });

@@ -1,4 +1,7 @@
-/** The test runner, on a small project of its own: what it selects, what it prints at its end, and how it continues. */
+/**
+ * The test runner, on a small project of its own: what it selects, what it prints at its end, and
+ * how it continues.
+ */
 import { spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,7 +17,11 @@ describe('npm test', () => {
   let project = '';
   const run = (ci: string, ...args: string[]): { code: number | null; lines: string[] } => {
     const env = { PATH: process.env.PATH!, NO_COLOR: '1', CI: ci };
-    const result = spawnSync(process.execPath, ['tools/test.ts', ...args], { cwd: project, encoding: 'utf8', env });
+    const result = spawnSync(process.execPath, ['tools/test.ts', ...args], {
+      cwd: project,
+      encoding: 'utf8',
+      env,
+    });
     return { code: result.status, lines: result.stdout.trimEnd().split('\n') };
   };
   beforeAll(() => {
@@ -35,10 +42,14 @@ describe('npm test', () => {
       cpSync(join(root, file), join(project, file), { recursive: true });
     }
     mkdirSync(join(project, 'src/runtime/embedded'), { recursive: true });
-    writeFileSync(join(project, 'src/runtime/embedded/schema-library.ts'), ''); // what every test is set up with checks no schema here
+    // What every test is set up with checks no schema here.
+    writeFileSync(join(project, 'src/runtime/embedded/schema-library.ts'), '');
     writeFileSync(join(project, 'tools/build.ts'), '');
     writeFileSync(join(project, 'package.json'), '{ "type": "module" }');
-    writeFileSync(join(project, 'test/allowed-skips.txt'), 'geese > fly with pnpm # only where pnpm is installed\n');
+    writeFileSync(
+      join(project, 'test/allowed-skips.txt'),
+      'geese > fly with pnpm # only where pnpm is installed\n',
+    );
     writeFileSync(
       join(project, 'src/geese.test.ts'),
       `import { describe, expect, it } from 'vitest';
@@ -53,12 +64,18 @@ describe('npm test', () => {
   it('ends with one plain line and names every skipped test before it', () => {
     const { code, lines } = run('');
     expect(lines.at(-1)).toBe('1 passed, 0 failed, 2 skipped');
-    expect(lines).toContain('skipped: geese > fly with pnpm at night (only where pnpm is installed)');
-    expect(lines.join('\n')).toContain('skipped: geese > fly with bun at night (not in test/allowed-skips.txt');
+    expect(lines).toContain(
+      'skipped: geese > fly with pnpm at night (only where pnpm is installed)',
+    );
+    expect(lines.join('\n')).toContain(
+      'skipped: geese > fly with bun at night (not in test/allowed-skips.txt',
+    );
     expect(code).toBe(0);
   });
 
-  it('fails in CI when a test is skipped that is not on the list, and only then', async ({ annotate }) => {
+  it('fails in CI when a test is skipped that is not on the list, and only then', async ({
+    annotate,
+  }) => {
     await annotate('runs vitest twice in a project of its own');
     const { code, lines } = run('1');
     expect(code).toBe(1);
@@ -180,7 +197,10 @@ describe('npm test', () => {
     interrupt();
     const continued = run('', 'full', 'surfaces');
     expect(continued.lines[0]).toBe('continuing an interrupted run: 1 of 3 files have passed');
-    expect(continued.lines.slice(-2)).toEqual(['FAILED test/packed/fails.test.ts > fails', '1 passed, 1 failed, 0 skipped']);
+    expect(continued.lines.slice(-2)).toEqual([
+      'FAILED test/packed/fails.test.ts > fails',
+      '1 passed, 1 failed, 0 skipped',
+    ]);
     expect(continued.code).toBe(1);
     interrupt(); // the finished run has left no progress, so the interrupting file runs again
     write('fails', '');
@@ -190,7 +210,8 @@ describe('npm test', () => {
   it('runs the first case of a matrix in full, and all cases and the long chaos runs in interop', () => {
     mkdirSync(join(project, 'test/real'));
     const header = "import { it } from 'vitest';\n";
-    const agents = "import { matrix } from '../seeds.ts';\nit.for(matrix([1, 2, 3]))('agent %s', () => {});";
+    const agents =
+      "import { matrix } from '../seeds.ts';\nit.for(matrix([1, 2, 3]))('agent %s', () => {});";
     writeFileSync(join(project, 'test/real/agents.test.ts'), header + agents);
     writeFileSync(join(project, 'test/real/git.test.ts'), `${header}it('journey', () => {});`);
     writeFileSync(join(project, 'test/real/watch-team.test.ts'), `${header}it('chaos', () => {});`);
@@ -210,17 +231,29 @@ describe('npm test', () => {
         `import { execFileSync } from 'node:child_process';\nimport { appendFileSync } from 'node:fs';\nimport { it } from 'vitest';
          it('${name}', () => { appendFileSync('.ci/order', '${name} '); ${body} });`,
       );
-    write('long', "execFileSync(process.execPath, ['-e', 'while (process.cpuUsage().user < 1e6);']);");
+    write(
+      'long',
+      "execFileSync(process.execPath, ['-e', 'while (process.cpuUsage().user < 1e6);']);",
+    );
     write('short', `/* ${'a larger file '.repeat(20)} */`);
     const record = join(project, '.ci/durations/quick.json');
 
     const { lines } = run('', 'test/timed', '--maxWorkers=1');
     const { cpu, wall } = JSON.parse(readFileSync(record, 'utf8'))['test/timed/long.test.ts'];
     expect(wall).toBeGreaterThan(0);
-    expect(cpu).toBeGreaterThanOrEqual(process.platform === 'linux' ? 1 : 0); // only Linux reports the programs' time
-    expect(lines).toContainEqual(expect.stringMatching(/ s +[\d.]+ s {2}test\/timed\/long.test.ts$/));
+    // Only Linux reports the programs' time.
+    expect(cpu).toBeGreaterThanOrEqual(process.platform === 'linux' ? 1 : 0);
+    expect(lines).toContainEqual(
+      expect.stringMatching(/ s +[\d.]+ s {2}test\/timed\/long.test.ts$/),
+    );
 
-    writeFileSync(record, JSON.stringify({ 'test/timed/long.test.ts': { wall: 9 }, 'test/timed/short.test.ts': { wall: 1 } }));
+    writeFileSync(
+      record,
+      JSON.stringify({
+        'test/timed/long.test.ts': { wall: 9 },
+        'test/timed/short.test.ts': { wall: 1 },
+      }),
+    );
     run('', 'test/timed', '--maxWorkers=1');
     expect(readFileSync(join(project, '.ci/order'), 'utf8')).toBe('short long long short ');
     rmSync(folder, { recursive: true });
@@ -229,7 +262,8 @@ describe('npm test', () => {
   it('does not count a file with an unhandled error as passed when it continues', () => {
     rmSync(join(project, 'test/packed'), { recursive: true });
     mkdirSync(join(project, 'test/packed'));
-    const leak = "void Promise.reject(new Error('stray')); await new Promise((done) => setTimeout(done, 50));";
+    const leak =
+      "void Promise.reject(new Error('stray')); await new Promise((done) => setTimeout(done, 50));";
     writeFileSync(
       join(project, 'test/packed/leaks.test.ts'),
       `import { it } from 'vitest';\nit('leaks', async () => {${leak}});`,
@@ -238,7 +272,11 @@ describe('npm test', () => {
     const progress = join(project, '.ci/leak-progress');
     writeFileSync(progress, '');
     const env = { PATH: process.env.PATH!, NO_COLOR: '1', SKEIN_TEST_PROGRESS: progress };
-    const { stdout } = spawnSync(process.execPath, ['tools/test.ts', 'test/packed'], { cwd: project, encoding: 'utf8', env });
+    const { stdout } = spawnSync(process.execPath, ['tools/test.ts', 'test/packed'], {
+      cwd: project,
+      encoding: 'utf8',
+      env,
+    });
     expect(stdout).toEqual(expect.stringContaining('unhandled error: stray'));
     expect(readFileSync(progress, 'utf8')).toBe('');
   });
@@ -247,12 +285,15 @@ describe('npm test', () => {
 describe('the list of allowed skips', () => {
   it('has a test name prefix and a reason on each line', () => {
     const allowed = allowedSkips('# a comment\n\nenvironments > with go # where go is installed\n');
-    expect(reasonFor('environments > with go: tests are found', allowed)).toBe('where go is installed');
+    expect(reasonFor('environments > with go: tests are found', allowed)).toBe(
+      'where go is installed',
+    );
     expect(reasonFor('environments > with cargo', allowed)).toBeNull();
   });
 
   it('allows some skips only to an ordinary user', () => {
-    const reason = (isRoot: boolean) => reasonFor('agents > edit', allowedSkips('[not root] agents # needs root', isRoot));
+    const reason = (isRoot: boolean) =>
+      reasonFor('agents > edit', allowedSkips('[not root] agents # needs root', isRoot));
     expect(reason(false)).toBe('needs root');
     expect(reason(true)).toBeNull();
   });

@@ -1,4 +1,7 @@
-/** Mistakes with queries and tables that must not compile, each after its correct form. `tsc -b` checks this file; nothing runs it. */
+/**
+ * Mistakes with queries and tables that must not compile, each after its correct form. `tsc -b`
+ * checks this file; nothing runs it.
+ */
 import { dispatchQuery } from '../../src/core/kernel/queries.ts';
 import type { StoredRecord } from '../../src/core/ports/index.ts';
 import { isRecordOf, recordValue } from '../../src/core/ports/tables.ts';
@@ -7,11 +10,20 @@ import type { PartitionLink } from '../../src/features/fleet/partition/link.ts';
 import type { Holder, NodeTasks, PartitionTasks } from '../../src/features/fleet/users/types.ts';
 import { askFlow } from '../../src/features/fleet/engine/ask.ts';
 import type { FlowQueries } from '../../src/features/fleet/engine/core/index.ts';
-import { ATTRIBUTE_TABLE, THREAD_INDEX_TABLE, VIEW_TABLE } from '../../src/features/fleet/engine/core/reports/views.ts';
+import {
+  ATTRIBUTE_TABLE,
+  THREAD_INDEX_TABLE,
+  VIEW_TABLE,
+} from '../../src/features/fleet/engine/core/reports/views.ts';
 import { RANGE_TABLE } from '../../src/features/fleet/engine/core/retention/output-range.ts';
 import type { Effects } from '../../src/features/fleet/engine/core/tables.ts';
 import { askMemory } from '../../src/features/memory/ask.ts';
-import { type Askable, askHostActor, type AsyncHandlers, dispatchRequest } from '../../src/platform/ask.ts';
+import {
+  type Askable,
+  askHostActor,
+  type AsyncHandlers,
+  dispatchRequest,
+} from '../../src/platform/ask.ts';
 import type { FleetConnection } from '../../src/features/fleet/client/connection.ts';
 import type { ReadThreads } from '../../src/features/fleet/engine/storage/thread-queries.ts';
 
@@ -44,7 +56,10 @@ export async function partitionRequests(link: PartitionLink): Promise<void> {
   accept<string>(await link.request(0, { op: 'settled' }));
 }
 
-export async function fleetRequests(fleet: FleetConnection, readThreads: ReadThreads): Promise<void> {
+export async function fleetRequests(
+  fleet: FleetConnection,
+  readThreads: ReadThreads,
+): Promise<void> {
   accept<boolean>(await fleet.request({ op: 'cancel', id: 'a' }));
   // @ts-expect-error -- a wrong answer type
   accept<string>(await fleet.request({ op: 'cancel', id: 'a' }));
@@ -55,7 +70,10 @@ export async function fleetRequests(fleet: FleetConnection, readThreads: ReadThr
   accept(threads.messages);
 }
 
-export async function erasureTasks(partition: Holder<PartitionTasks>, node: Holder<NodeTasks>): Promise<void> {
+export async function erasureTasks(
+  partition: Holder<PartitionTasks>,
+  node: Holder<NodeTasks>,
+): Promise<void> {
   accept<string[]>(await partition.ask({ do: 'deleted-chats' }));
   // @ts-expect-error -- a task that only partitions perform
   await node.ask({ do: 'deleted-chats' });
@@ -63,7 +81,10 @@ export async function erasureTasks(partition: Holder<PartitionTasks>, node: Hold
   accept<string[]>(await partition.ask({ do: 'erasures' }));
 }
 
-export async function handlers(flow: Omit<FlowQueries, 'running'>, node: AsyncHandlers<NodeTasks>): Promise<void> {
+export async function handlers(
+  flow: Omit<FlowQueries, 'running'>,
+  node: AsyncHandlers<NodeTasks>,
+): Promise<void> {
   dispatchQuery<FlowQueries, 'running'>('running', {}, { ...flow, running: () => 1 });
   // @ts-expect-error -- a wrong answer type
   dispatchQuery<FlowQueries, 'running'>('running', {}, { ...flow, running: () => true });

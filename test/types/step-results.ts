@@ -1,4 +1,6 @@
-/** The types of step results and of state with a schema. `tsc -b` checks this file; nothing runs it. */
+/**
+ * The types of step results and of state with a schema. `tsc -b` checks this file; nothing runs it.
+ */
 import type { StandardSchema } from '../../src/core/protocol/index.ts';
 import { agent } from '../../src/features/fleet/engine/definition/agent.ts';
 import type { AgentContext } from '../../src/features/fleet/engine/definition/context.ts';
@@ -19,7 +21,11 @@ interface Tree {
   children: Tree[];
 }
 
-export async function stepResults(ctx: AgentContext, order: Order | null, tree: Tree): Promise<void> {
+export async function stepResults(
+  ctx: AgentContext,
+  order: Order | null,
+  tree: Tree,
+): Promise<void> {
   const stored = await ctx.step('load', async () => order);
   accept<{ id: number; at: Date; lines: { price: string }[] } | null>(stored);
   // @ts-expect-error a method is not stored

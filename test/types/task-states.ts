@@ -2,8 +2,19 @@
 import type { work } from '../../src/features/runs/contracts/index.ts';
 import type { RunState } from '../../src/features/runs/core/actor/run-state.ts';
 import { isQueued, isReviewing } from '../../src/features/runs/core/records.ts';
-import type { HeldTask, QueuedTask, ReadyTask, Task, VettingTask } from '../../src/features/runs/core/task-states.ts';
-import { toLanded, toReady, toTaking, toVetting } from '../../src/features/runs/core/task-transitions.ts';
+import type {
+  HeldTask,
+  QueuedTask,
+  ReadyTask,
+  Task,
+  VettingTask,
+} from '../../src/features/runs/core/task-states.ts';
+import {
+  toLanded,
+  toReady,
+  toTaking,
+  toVetting,
+} from '../../src/features/runs/core/task-transitions.ts';
 
 declare function read<T>(value: T): T;
 
@@ -33,7 +44,11 @@ export function fieldOfAnotherStateIsAnError(task: Task, vetting: VettingTask): 
   read(vetting.reviewer);
 }
 
-export function transitionFromWrongStateIsAnError(ready: ReadyTask, queued: QueuedTask, held: HeldTask): void {
+export function transitionFromWrongStateIsAnError(
+  ready: ReadyTask,
+  queued: QueuedTask,
+  held: HeldTask,
+): void {
   toVetting(toTaking({ ...ready, workspace: 'path' }));
   toLanded(queued, 'commit');
 

@@ -1,4 +1,7 @@
-/** Follows re-exports to the declarations behind them. It reads syntax only, which is enough because exports state their types. */
+/**
+ * Follows re-exports to the declarations behind them. It reads syntax only, which is enough because
+ * exports state their types.
+ */
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import ts from 'typescript-classic';
@@ -17,13 +20,20 @@ export interface Export {
 
 const parsed = new Map<string, ts.SourceFile>();
 
-/** The names in the file's `export { ... } from` statements and behind its `export * from`, in their order and each once. */
+/**
+ * The names in the file's `export { ... } from` statements and behind its `export * from`, in their
+ * order and each once.
+ */
 export function exportsOf(path: string): readonly Export[] {
   const { statements, text } = parse(path);
   const entryPoint = /^\/\*\* `(skein\/[\w-]+)`/.exec(text)?.[1];
   let section = '';
   const all = statements.flatMap((statement) => {
-    if (ts.isExportDeclaration(statement) && statement.exportClause === undefined && !statement.isTypeOnly) {
+    if (
+      ts.isExportDeclaration(statement) &&
+      statement.exportClause === undefined &&
+      !statement.isTypeOnly
+    ) {
       return exportsOf(join(dirname(path), (statement.moduleSpecifier as ts.StringLiteral).text));
     }
     section = [...statement.getFullText().matchAll(/^\/\/ # (.+)$/gm)].at(-1)?.[1] ?? section;
@@ -41,9 +51,14 @@ function declarationsOf(path: string, name: string): readonly ts.Statement[] {
   const specifier = [...statements.flatMap(importsOf), ...statements.flatMap(specifiersOf)].find(
     (each) => each.name.text === name,
   );
-  const from = specifier === undefined ? undefined : ts.findAncestor(specifier, isModuleStatement)?.moduleSpecifier;
+  const from =
+    specifier === undefined
+      ? undefined
+      : ts.findAncestor(specifier, isModuleStatement)?.moduleSpecifier;
   const original = specifier?.propertyName?.text ?? name;
-  if (from === undefined) return statements.filter((statement) => declaredNames(statement).includes(original));
+  if (from === undefined) {
+    return statements.filter((statement) => declaredNames(statement).includes(original));
+  }
   const target = (from as ts.StringLiteral).text;
   return target.startsWith('.') ? declarationsOf(join(dirname(path), target), original) : [];
 }
@@ -54,7 +69,9 @@ function specifiersOf(statement: ts.Statement): readonly ts.ExportSpecifier[] {
 }
 
 function importsOf(statement: ts.Statement): readonly ts.ImportSpecifier[] {
-  const bindings = ts.isImportDeclaration(statement) ? statement.importClause?.namedBindings : undefined;
+  const bindings = ts.isImportDeclaration(statement)
+    ? statement.importClause?.namedBindings
+    : undefined;
   return bindings !== undefined && ts.isNamedImports(bindings) ? bindings.elements : [];
 }
 
@@ -63,11 +80,18 @@ function isModuleStatement(node: ts.Node): node is ts.ImportDeclaration | ts.Exp
 }
 
 function declaredNames(statement: ts.Statement): readonly (string | undefined)[] {
-  if (ts.isVariableStatement(statement)) return statement.declarationList.declarations.map(({ name }) => name.getText());
+  if (ts.isVariableStatement(statement)) {
+    return statement.declarationList.declarations.map(({ name }) => name.getText());
+  }
   return [(statement as ts.DeclarationStatement).name?.text];
 }
 
 function parse(path: string): ts.SourceFile {
-  if (!parsed.has(path)) parsed.set(path, ts.createSourceFile(path, readFileSync(path, 'utf8'), ts.ScriptTarget.Latest, true));
+  if (!parsed.has(path)) {
+    parsed.set(
+      path,
+      ts.createSourceFile(path, readFileSync(path, 'utf8'), ts.ScriptTarget.Latest, true),
+    );
+  }
   return parsed.get(path)!;
 }

@@ -46,24 +46,37 @@ export function apiPage(entry: string, ...otherEntries: readonly string[]): stri
   const others = otherEntries.flatMap((path) =>
     exportsOf(path).filter(({ name }) => !path.endsWith('member.ts') || !inRoot.has(name)),
   );
-  const sections = Map.groupBy([...current, ...others, ...adapterExports(entry)], ({ section }) => section);
+  const sections = Map.groupBy(
+    [...current, ...others, ...adapterExports(entry)],
+    ({ section }) => section,
+  );
   const titles = [...sections.keys()];
   return `${[
     INTRODUCTION,
     titles.map((title) => `[${title}](#${title.toLowerCase().replaceAll(' ', '-')})`).join(' · '),
-    ...[...sections].flatMap(([title, exports]) => [`## ${title}`, ...importHint(exports[0]!), ...exports.flatMap(describe)]),
+    ...[...sections].flatMap(([title, exports]) => [
+      `## ${title}`,
+      ...importHint(exports[0]!),
+      ...exports.flatMap(describe),
+    ]),
   ].join('\n\n')}\n`;
 }
 
 /** The root does not export them, because each needs its SDK. What both export is listed once. */
 function adapterExports(entry: string): readonly Export[] {
   const paths = ['ai-sdk.ts', 'openai-agents.ts'].map((name) => join(dirname(entry), name));
-  const [first = [], second = []] = paths.filter((path) => existsSync(path)).map((path) => exportsOf(path));
-  const isIn = (list: readonly Export[], { section }: Export): boolean => list.some((one) => one.section === section);
+  const [first = [], second = []] = paths
+    .filter((path) => existsSync(path))
+    .map((path) => exportsOf(path));
+  const isIn = (list: readonly Export[], { section }: Export): boolean =>
+    list.some((one) => one.section === section);
   const shared = first.filter((one) => isIn(second, one));
   return [
     ...[...first, ...second].filter((one) => !isIn(shared, one)),
-    ...shared.map((one) => ({ ...one, entryPoint: `${one.entryPoint}\` or \`${second[0]!.entryPoint}` })),
+    ...shared.map((one) => ({
+      ...one,
+      entryPoint: `${one.entryPoint}\` or \`${second[0]!.entryPoint}`,
+    })),
   ];
 }
 
@@ -75,7 +88,9 @@ function describe({ name, declarations, specifier }: Export): readonly string[] 
   const comment = [specifier, ...declarations].map(commentOf).find(({ text }) => text !== '');
   if (comment === undefined) throw new Error(`the public export ${name} needs a TSDoc comment`);
   const current = declarations.filter((each) => !isHidden(each));
-  const overloads = current.filter((each) => ts.isFunctionDeclaration(each) && each.body === undefined);
+  const overloads = current.filter(
+    (each) => ts.isFunctionDeclaration(each) && each.body === undefined,
+  );
   const shown = overloads.length > 0 ? overloads : current;
   const examples = comment.tags
     .filter((tag) => tag.name === 'example')
@@ -83,12 +98,16 @@ function describe({ name, declarations, specifier }: Export): readonly string[] 
   return [
     `### \`${name}\``,
     comment.text,
-    ...(shown.some(hasSignature) ? [codeBlock('a declaration', shown.map(signatureOf).join('\n'))] : []),
+    ...(shown.some(hasSignature)
+      ? [codeBlock('a declaration', shown.map(signatureOf).join('\n'))]
+      : []),
     notesOf(comment)
       .map((note) => `- ${note}`)
       .join('\n'),
     ...shown.map(memberTable),
-    ...examples.map((example) => codeBlock('an excerpt; the guides have complete programs', example)),
+    ...examples.map((example) =>
+      codeBlock('an excerpt; the guides have complete programs', example),
+    ),
   ].filter((part) => part !== '');
 }
 
@@ -98,13 +117,22 @@ function hasSignature(node: ts.Statement): boolean {
   return node.heritageClauses !== undefined && abstractBase(node) === undefined;
 }
 
-/** The imported abstract class that a class extends. Such a class only splits the source, so its members count as the subclass's. */
-function abstractBase(node: ts.ClassDeclaration | ts.InterfaceDeclaration): ts.ClassDeclaration | undefined {
+/**
+ * The imported abstract class that a class extends. Such a class only splits the source, so its
+ * members count as the subclass's.
+ */
+function abstractBase(
+  node: ts.ClassDeclaration | ts.InterfaceDeclaration,
+): ts.ClassDeclaration | undefined {
   const file = node.getSourceFile();
   const name = node.heritageClauses?.[0]?.types[0]?.expression.getText();
   const imported = file.statements.filter(ts.isImportDeclaration).find(({ importClause }) => {
     const names = importClause?.namedBindings;
-    return names !== undefined && ts.isNamedImports(names) && names.elements.some((one) => one.name.text === name);
+    return (
+      names !== undefined &&
+      ts.isNamedImports(names) &&
+      names.elements.some((one) => one.name.text === name)
+    );
   });
   const specifier = imported?.moduleSpecifier.getText().slice(1, -1);
   if (specifier?.startsWith('.') !== true) return undefined;
@@ -112,10 +140,16 @@ function abstractBase(node: ts.ClassDeclaration | ts.InterfaceDeclaration): ts.C
   return ts
     .createSourceFile(path, readFileSync(path, 'utf8'), ts.ScriptTarget.Latest, true)
     .statements.filter(ts.isClassDeclaration)
-    .find((one) => one.name?.text === name && one.modifiers?.some(({ kind }) => kind === ts.SyntaxKind.AbstractKeyword) === true);
+    .find(
+      (one) =>
+        one.name?.text === name &&
+        one.modifiers?.some(({ kind }) => kind === ts.SyntaxKind.AbstractKeyword) === true,
+    );
 }
 
-function membersOf(node: ts.ClassDeclaration | ts.InterfaceDeclaration): readonly (ts.TypeElement | ts.ClassElement)[] {
+function membersOf(
+  node: ts.ClassDeclaration | ts.InterfaceDeclaration,
+): readonly (ts.TypeElement | ts.ClassElement)[] {
   const base = abstractBase(node);
   return [...node.members, ...(base === undefined ? [] : membersOf(base))];
 }
@@ -123,10 +157,15 @@ function membersOf(node: ts.ClassDeclaration | ts.InterfaceDeclaration): readonl
 function signatureOf(node: ts.Node): string {
   const source = node.getSourceFile().text;
   let end = node.end;
-  if (ts.isInterfaceDeclaration(node) || ts.isClassDeclaration(node)) end = node.members.pos - 1;
-  else if (ts.isVariableStatement(node)) end = node.declarationList.declarations[0]!.type?.end ?? end;
-  else if (ts.isPropertyDeclaration(node)) end = node.type?.end ?? node.name.end;
-  else if (ts.isFunctionLike(node) && 'body' in node) end = node.body?.pos ?? end;
+  if (ts.isInterfaceDeclaration(node) || ts.isClassDeclaration(node)) {
+    end = node.members.pos - 1;
+  } else if (ts.isVariableStatement(node)) {
+    end = node.declarationList.declarations[0]!.type?.end ?? end;
+  } else if (ts.isPropertyDeclaration(node)) {
+    end = node.type?.end ?? node.name.end;
+  } else if (ts.isFunctionLike(node) && 'body' in node) {
+    end = node.body?.pos ?? end;
+  }
   const text = source.slice(node.getStart(), end);
   return text
     .replace(/^(?:(?:export|async|override|readonly) )+/, '')
@@ -137,7 +176,10 @@ function signatureOf(node: ts.Node): string {
 function memberTable(node: ts.Statement): string {
   if (!ts.isInterfaceDeclaration(node) && !ts.isClassDeclaration(node)) return '';
   const rows = membersOf(node)
-    .filter((member) => member.name !== undefined && !ts.isPrivateIdentifier(member.name) && !isHidden(member))
+    .filter(
+      (member) =>
+        member.name !== undefined && !ts.isPrivateIdentifier(member.name) && !isHidden(member),
+    )
     .map((member) => {
       const comment = commentOf(member);
       const signature = signatureOf(member).replaceAll(/\/\*\*[^]*?\*\/|\/\/ .*/g, '');
@@ -160,7 +202,10 @@ function commentOf(node: ts.Node): Comment {
     .replaceAll(/^[ \t]*\* ?/gm, '')
     .replaceAll(/\{@link (\S+)\}/g, '`$1`')
     .split(/(?:^|\s)@(?=(?:param|returns|throws|example|internal|default|defaultValue)\b)/);
-  return { text: text.trim(), tags: tags.map((tag) => ({ name: /^\w+/.exec(tag)![0], text: tag.replace(/^\w+/, '').trim() })) };
+  return {
+    text: text.trim(),
+    tags: tags.map((tag) => ({ name: /^\w+/.exec(tag)![0], text: tag.replace(/^\w+/, '').trim() })),
+  };
 }
 
 function isHidden(node: ts.Node): boolean {

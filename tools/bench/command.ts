@@ -1,4 +1,7 @@
-/** The published form of `skein`, as benches start it: the compiled program in a process of its own, timed from outside. */
+/**
+ * The published form of `skein`, as benches start it: the compiled program in a process of its own,
+ * timed from outside.
+ */
 import { execFileSync, spawn } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -22,9 +25,15 @@ export interface Ran {
   readonly stderr: string;
   /** Of everything that ran below it, itself included. */
   readonly cpuSeconds: number;
-  /** Of the process and of the Node it started itself (the warden), without what those started; null where /proc is not. */
+  /**
+   * Of the process and of the Node it started itself (the warden), without what those started; null
+   * where /proc is not.
+   */
   readonly ownCpuSeconds: number | null;
-  /** Peak resident memory of the largest of those processes, as of the last sample; null where /proc is not. */
+  /**
+   * Peak resident memory of the largest of those processes, as of the last sample; null where /proc
+   * is not.
+   */
   readonly peakBytes: number | null;
 }
 
@@ -33,8 +42,16 @@ interface Sample {
   readonly peakBytes: number;
 }
 
-/** Starts a program and waits for its end. Its CPU time is what a shell around it is told by the kernel. */
-export function run(argv: readonly string[], cwd: string, env: NodeJS.ProcessEnv, sampleMs: number = SAMPLE_MS): Promise<Ran> {
+/**
+ * Starts a program and waits for its end. Its CPU time is what a shell around it is told by the
+ * kernel.
+ */
+export function run(
+  argv: readonly string[],
+  cwd: string,
+  env: NodeJS.ProcessEnv,
+  sampleMs: number = SAMPLE_MS,
+): Promise<Ran> {
   return new Promise((resolve, reject) => {
     const began = performance.now();
     const child = spawn('/bin/sh', ['-c', '"$@"; code=$?; times >&3; exit $code', 'sh', ...argv], {
@@ -64,7 +81,10 @@ export function run(argv: readonly string[], cwd: string, env: NodeJS.ProcessEnv
         stderr: text[1]!,
         cpuSeconds: cpuSecondsIn(text[2]!),
         ownCpuSeconds: seen.size === 0 ? null : own,
-        peakBytes: seen.size === 0 ? null : Math.max(...Array.from(seen.values(), ({ peakBytes }) => peakBytes)),
+        peakBytes:
+          seen.size === 0
+            ? null
+            : Math.max(...Array.from(seen.values(), ({ peakBytes }) => peakBytes)),
       });
     });
   });
@@ -72,7 +92,10 @@ export function run(argv: readonly string[], cwd: string, env: NodeJS.ProcessEnv
 
 /** The sum of what the shell's `times` printed. */
 export function cpuSecondsIn(times: string): number {
-  return [...times.matchAll(/(\d+)m([\d.]+)s/g)].reduce((sum, [, m, s]) => sum + Number(m) * 60 + Number(s), 0);
+  return [...times.matchAll(/(\d+)m([\d.]+)s/g)].reduce(
+    (sum, [, m, s]) => sum + Number(m) * 60 + Number(s),
+    0,
+  );
 }
 
 /** CPU time and peak memory so far of the shell's child and of that child's Node children. */
@@ -92,7 +115,8 @@ function sample(shell: number, seen: Map<number, Sample>): void {
       const fields = text.slice(text.lastIndexOf(')') + 2).split(' ');
       const parent = Number(fields[1]);
       children.set(parent, [...(children.get(parent) ?? []), Number(name)]);
-      own.set(Number(name), (Number(fields[11]) + Number(fields[12])) / 100); // ticks of 10 ms on every Linux
+      // Ticks of 10 ms on every Linux.
+      own.set(Number(name), (Number(fields[11]) + Number(fields[12])) / 100);
       if (/\((?:node|MainThread|skein)/.test(text)) nodes.add(Number(name));
     } catch {
       // gone meanwhile
@@ -100,7 +124,10 @@ function sample(shell: number, seen: Map<number, Sample>): void {
   }
   for (const host of children.get(shell) ?? []) {
     for (const pid of [host, ...(children.get(host) ?? []).filter((each) => nodes.has(each))]) {
-      seen.set(pid, { cpuSeconds: own.get(pid) ?? 0, peakBytes: peakOf(pid) ?? seen.get(pid)?.peakBytes ?? 0 });
+      seen.set(pid, {
+        cpuSeconds: own.get(pid) ?? 0,
+        peakBytes: peakOf(pid) ?? seen.get(pid)?.peakBytes ?? 0,
+      });
     }
   }
 }

@@ -11,11 +11,19 @@ const HOOK = `require('node:module').registerHooks({
   },
 });`;
 
-export function loadedFiles(args: readonly string[], cwd: string, env: NodeJS.ProcessEnv): string[] {
+export function loadedFiles(
+  args: readonly string[],
+  cwd: string,
+  env: NodeJS.ProcessEnv,
+): string[] {
   const scratch = mkdtempSync(join(tmpdir(), 'skein-loaded-'));
   try {
     writeFileSync(join(scratch, 'hook.cjs'), HOOK);
-    execFileSync(process.execPath, ['--require', join(scratch, 'hook.cjs'), ...args], { cwd, env, stdio: 'pipe' });
+    execFileSync(process.execPath, ['--require', join(scratch, 'hook.cjs'), ...args], {
+      cwd,
+      env,
+      stdio: 'pipe',
+    });
     return [...new Set(readFileSync(join(scratch, 'urls'), 'utf8').trimEnd().split('\n'))];
   } finally {
     rmSync(scratch, { recursive: true });

@@ -1,6 +1,7 @@
 /**
- * What a benchmark returns, and the table made from it. A benchmark hands over all of its samples. The median, the worst sample, the
- * ratio and the verdict are computed here, so that no benchmark can choose its best round.
+ * What a benchmark returns, and the table made from it. A benchmark hands over all of its samples.
+ * The median, the worst sample, the ratio and the verdict are computed here, so that no benchmark
+ * can choose its best round.
  */
 import { median } from './figures.ts';
 
@@ -17,8 +18,8 @@ export interface Measurement extends Series {
   /** The peer or the plain alternative, measured in the same run and in the same unit. */
   readonly baseline?: Series;
   /**
-   * A bound on the median: `ratio` to the baseline's median, or a `value` that does not depend on the machine's speed, such as a
-   * count. Without a target the figure is only reported.
+   * A bound on the median: `ratio` to the baseline's median, or a `value` that does not depend on
+   * the machine's speed, such as a count. Without a target the figure is only reported.
    */
   readonly target?: { readonly ratio: number } | { readonly value: number };
 }
@@ -30,11 +31,19 @@ export function checkMeasurements(benchmark: string, value: unknown): readonly M
   }
   for (const one of value as Measurement[]) {
     if (typeof one.name !== 'string' || typeof one.unit !== 'string') {
-      throw new Error(`${benchmark}: a measurement needs a name and a unit: ${JSON.stringify(one)}`);
+      throw new Error(
+        `${benchmark}: a measurement needs a name and a unit: ${JSON.stringify(one)}`,
+      );
     }
     for (const { samples } of [one, ...(one.baseline === undefined ? [] : [one.baseline])]) {
-      if (!Array.isArray(samples) || samples.length === 0 || !samples.every((sample) => Number.isFinite(sample))) {
-        throw new Error(`${benchmark}: "${one.name}" needs at least one sample, and only finite numbers`);
+      if (
+        !Array.isArray(samples) ||
+        samples.length === 0 ||
+        !samples.every((sample) => Number.isFinite(sample))
+      ) {
+        throw new Error(
+          `${benchmark}: "${one.name}" needs at least one sample, and only finite numbers`,
+        );
       }
     }
     if (one.target !== undefined && 'ratio' in one.target && one.baseline === undefined) {
@@ -47,14 +56,16 @@ export function checkMeasurements(benchmark: string, value: unknown): readonly M
 export function missesTarget(measurement: Measurement): boolean {
   const { target, better, samples } = measurement;
   if (target === undefined) return false;
-  const [actual, bound] = 'ratio' in target ? [ratioOf(measurement), target.ratio] : [median(samples), target.value];
+  const [actual, bound] =
+    'ratio' in target ? [ratioOf(measurement), target.ratio] : [median(samples), target.value];
   return !(better === 'higher' ? actual >= bound : actual <= bound);
 }
 
 /** A Markdown table. Columns that no measurement fills are left out. */
 export function table(measurements: readonly Measurement[]): string {
   const rows = measurements.map(cellsOf);
-  const filled = (cells: readonly string[]): string[] => cells.filter((_, column) => rows.some((row) => row[column] !== ''));
+  const filled = (cells: readonly string[]): string[] =>
+    cells.filter((_, column) => rows.some((row) => row[column] !== ''));
   const head = filled(['Measurement', 'Median', 'Worst', 'Baseline', 'Ratio', 'Target']);
   return [
     `| ${head.join(' | ')} |`,
@@ -70,17 +81,21 @@ export function tableWithoutTargets(measurements: readonly Measurement[]): strin
 
 function cellsOf(measurement: Measurement): string[] {
   const { name, unit, samples, better, baseline, target } = measurement;
-  const amount = (value: number): string => `${figure(value, unit === '%' ? 4 : 3)}${unit === '' ? '' : ` ${unit}`}`;
+  const amount = (value: number): string =>
+    `${figure(value, unit === '%' ? 4 : 3)}${unit === '' ? '' : ` ${unit}`}`;
   const worst = samples.reduce((a, b) => (better === 'higher' ? Math.min(a, b) : Math.max(a, b)));
   const ratio = ratioOf(measurement);
-  const bound = target === undefined ? '' : 'ratio' in target ? `${target.ratio}×` : amount(target.value);
+  const bound =
+    target === undefined ? '' : 'ratio' in target ? `${target.ratio}×` : amount(target.value);
   return [
     name,
     amount(median(samples)),
     samples.length === 1 ? '' : amount(worst),
     baseline === undefined ? '' : `${baseline.name}: ${amount(median(baseline.samples))}`,
     Number.isFinite(ratio) ? `${figure(ratio, 2)}×` : '',
-    bound === '' ? '' : `${better === 'higher' ? '≥' : '≤'} ${bound}, ${missesTarget(measurement) ? '**missed**' : 'met'}`,
+    bound === ''
+      ? ''
+      : `${better === 'higher' ? '≥' : '≤'} ${bound}, ${missesTarget(measurement) ? '**missed**' : 'met'}`,
   ];
 }
 
@@ -89,5 +104,8 @@ function ratioOf({ samples, baseline }: Measurement): number {
 }
 
 function figure(value: number, digits: number): string {
-  return value.toLocaleString('en-US', Number.isInteger(value) ? {} : { maximumSignificantDigits: digits });
+  return value.toLocaleString(
+    'en-US',
+    Number.isInteger(value) ? {} : { maximumSignificantDigits: digits },
+  );
 }

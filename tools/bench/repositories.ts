@@ -1,4 +1,7 @@
-/** A small package with tests, as a repository that benches run a fleet on, and its tasks for a scripted agent. */
+/**
+ * A small package with tests, as a repository that benches run a fleet on, and its tasks for a
+ * scripted agent.
+ */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, realpathSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -11,11 +14,25 @@ export function temporary(name: string): string {
 }
 
 export function git(cwd: string, ...args: string[]): string {
-  const who = ['-c', 'user.name=bench', '-c', 'user.email=bench@localhost', '-c', 'commit.gpgSign=false'];
-  return execFileSync('git', [...who, ...args], { cwd, encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] }).trim();
+  const who = [
+    '-c',
+    'user.name=bench',
+    '-c',
+    'user.email=bench@localhost',
+    '-c',
+    'commit.gpgSign=false',
+  ];
+  return execFileSync('git', [...who, ...args], {
+    cwd,
+    encoding: 'utf8',
+    stdio: ['ignore', 'pipe', 'pipe'],
+  }).trim();
 }
 
-/** `agent` is a shell line; it finds the file of its task in `$SKEIN_FILES`. The task file `tasks.md` has one task per module. */
+/**
+ * `agent` is a shell line; it finds the file of its task in `$SKEIN_FILES`. The task file
+ * `tasks.md` has one task per module.
+ */
 export function smallPackage(parent: string, agent: string): string {
   const top = join(parent, 'repository');
   mkdirSync(join(top, 'test'), { recursive: true });
@@ -28,11 +45,19 @@ export function smallPackage(parent: string, agent: string): string {
       `import { times${i} } from '../times-${i}.js';`,
       `test('multiplies by ${i}', () => assert.equal(times${i}(7), ${7 * i}));`,
     );
-    tasks.push(`- [ ] Say what number ${i} is for (id: t${i}, claims: times-${i}.js, estimate: 1s)`);
+    tasks.push(
+      `- [ ] Say what number ${i} is for (id: t${i}, claims: times-${i}.js, estimate: 1s)`,
+    );
   }
   writeFileSync(join(top, 'test', 'times.test.js'), `${tests.join('\n')}\n`);
-  writeFileSync(join(top, 'package.json'), JSON.stringify({ name: 'times', type: 'module', scripts: { test: 'node --test' } }));
-  writeFileSync(join(top, 'skein.yaml'), `agents:\n  worker: { command: ${JSON.stringify(agent)}, price: 0 }\n`);
+  writeFileSync(
+    join(top, 'package.json'),
+    JSON.stringify({ name: 'times', type: 'module', scripts: { test: 'node --test' } }),
+  );
+  writeFileSync(
+    join(top, 'skein.yaml'),
+    `agents:\n  worker: { command: ${JSON.stringify(agent)}, price: 0 }\n`,
+  );
   writeFileSync(join(top, 'tasks.md'), `${tasks.join('\n')}\n`);
   git(top, 'init', '-q', '-b', 'main');
   git(top, 'add', '-A');

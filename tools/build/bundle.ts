@@ -1,4 +1,7 @@
-/** Bundles the library, the CLI, the threads and the helper programs in one graph, so that each module exists once in `dist/`. */
+/**
+ * Bundles the library, the CLI, the threads and the helper programs in one graph, so that each
+ * module exists once in `dist/`.
+ */
 import { isBuiltin } from 'node:module';
 import { isAbsolute, relative, resolve } from 'node:path';
 import {
@@ -16,7 +19,10 @@ import { assertNoCycle, groupModules, SEPARATOR } from './chunks.ts';
 import { programEntries, publicEntries } from './entries.ts';
 import { BUNDLED_PACKAGES } from './packages.ts';
 
-/** The only module that others import for its effect. Any other is loaded only where one of its exports is used. */
+/**
+ * The only module that others import for its effect. Any other is loaded only where one of its
+ * exports is used.
+ */
 const REGISTERS_VALIDATOR = resolve('src/runtime/embedded/schema-library.ts');
 
 const OUTPUT: OutputOptions = {
@@ -33,7 +39,8 @@ export async function writeBundle(): Promise<string[]> {
   const entries = [...publicEntries(), ...programEntries(), ...bridgedEntries()];
   const input: InputOptions = {
     input: Object.fromEntries(entries.map((entry) => [entry, `src/${entry}.ts`])),
-    platform: 'neutral', // for `node`, the bundler's helpers import `node:module`, and browsers load them too
+    // For `node`, the bundler's helpers import `node:module`, and browsers load them too.
+    platform: 'neutral',
     resolve: { conditionNames: ['node'], mainFields: ['main'] },
     tsconfig: false,
     transform: { target: 'node22.18' },
@@ -51,7 +58,10 @@ export async function writeBundle(): Promise<string[]> {
     assertInstallable(modules);
     const groups = groupModules(modules, entries);
 
-    const codeSplitting = { includeDependenciesRecursively: false, groups: [{ name: (id: string) => groups.get(id) }] };
+    const codeSplitting = {
+      includeDependenciesRecursively: false,
+      groups: [{ name: (id: string) => groups.get(id) }],
+    };
     assertNoCycle(chunksIn(await bundle.write({ ...OUTPUT, codeSplitting, sourcemap: true })));
     return modules.flatMap(({ moduleIds }) => moduleIds);
   } finally {
@@ -59,7 +69,8 @@ export async function writeBundle(): Promise<string[]> {
   }
 }
 
-const chunksIn = ({ output }: RolldownOutput): OutputChunk[] => output.filter((file) => file.type === 'chunk');
+const chunksIn = ({ output }: RolldownOutput): OutputChunk[] =>
+  output.filter((file) => file.type === 'chunk');
 
 function isExternal(specifier: string, importer: string | undefined): boolean {
   if (importer === undefined || specifier.startsWith('.') || isAbsolute(specifier)) return false;
@@ -68,14 +79,26 @@ function isExternal(specifier: string, importer: string | undefined): boolean {
   return !BUNDLED_PACKAGES.includes(name) && !relative('.', importer).includes('node_modules/');
 }
 
-/** A checkout has every development dependency, so only an installed package would fail on such an import. */
+/**
+ * A checkout has every development dependency, so only an installed package would fail on such an
+ * import.
+ */
 function assertInstallable(chunks: readonly OutputChunk[]): void {
-  const imported = chunks.flatMap(({ imports }) => imports).filter((path) => !isBuiltin(path) && !path.endsWith('.js'));
-  const bundled = imported.find((path) => BUNDLED_PACKAGES.some((name) => `${path}/`.startsWith(`${name}/`)));
-  if (bundled !== undefined) throw new Error(`${bundled} must be in the bundle, because the package does not install it`);
+  const imported = chunks
+    .flatMap(({ imports }) => imports)
+    .filter((path) => !isBuiltin(path) && !path.endsWith('.js'));
+  const bundled = imported.find((path) =>
+    BUNDLED_PACKAGES.some((name) => `${path}/`.startsWith(`${name}/`)),
+  );
+  if (bundled !== undefined) {
+    throw new Error(`${bundled} must be in the bundle, because the package does not install it`);
+  }
 }
 
-/** Gives each module the `import.meta.url` that it would have as a file of its own, so that paths relative to it hold. */
+/**
+ * Gives each module the `import.meta.url` that it would have as a file of its own, so that paths
+ * relative to it hold.
+ */
 const moduleUrls: Plugin = {
   name: 'module-urls',
   transform: {
@@ -94,12 +117,18 @@ const moduleUrls: Plugin = {
   },
 };
 
-/** Core code may not import a runtime. In the source, it relies on an index to do so, which the bundle may skip. */
+/**
+ * Core code may not import a runtime. In the source, it relies on an index to do so, which the
+ * bundle may skip.
+ */
 const registeredValidator: Plugin = {
   name: 'registered-validator',
   transform: {
     filter: { code: { include: 'validatorLibrary', exclude: 'function validatorLibrary' } },
-    handler: (code) => ({ code: `${code}\nimport ${JSON.stringify(REGISTERS_VALIDATOR)};`, map: null }),
+    handler: (code) => ({
+      code: `${code}\nimport ${JSON.stringify(REGISTERS_VALIDATOR)};`,
+      map: null,
+    }),
   },
 };
 
@@ -108,11 +137,17 @@ const requiredBuiltIns: Plugin = {
   name: 'required-built-ins',
   transform: {
     filter: { id: /\/node_modules\/yaml\// },
-    handler: (code) => ({ code: code.replaceAll(/require(?=\('\w+'\))/g, 'process.getBuiltinModule'), map: null }),
+    handler: (code) => ({
+      code: code.replaceAll(/require(?=\('\w+'\))/g, 'process.getBuiltinModule'),
+      map: null,
+    }),
   },
 };
 
-/** An application registers string formats with the installed TypeBox, so the bundled validator looks them up there. */
+/**
+ * An application registers string formats with the installed TypeBox, so the bundled validator
+ * looks them up there.
+ */
 const sharedFormats: Plugin = {
   name: 'shared-formats',
   load: {

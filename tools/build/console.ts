@@ -1,9 +1,12 @@
-/** Writes the bundled console, and its views for a run's report, to `dist/`. Scripts are compressed. */
+/**
+ * Writes the bundled console, and its views for a run's report, to `dist/`. Scripts are compressed.
+ */
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { brotliCompressSync, constants } from 'node:zlib';
 import { bundleConsole, bundleReport } from '../console/bundle.ts';
 
-const BROTLI = { params: { [constants.BROTLI_PARAM_QUALITY]: 9 } }; // higher levels take seconds, before every test run
+// Higher levels take seconds, before every test run.
+const BROTLI = { params: { [constants.BROTLI_PARAM_QUALITY]: 9 } };
 
 export async function writeConsole(): Promise<void> {
   writeFolder('public', await bundleConsole());
@@ -16,7 +19,10 @@ function writeFolder(folder: string, files: Iterable<readonly [name: string, tex
   rmSync(directory, { recursive: true, force: true });
   mkdirSync(directory, { recursive: true });
   for (const [name, text] of files) {
-    if (name.endsWith('.js')) writeFileSync(`${directory}/${name}.br`, brotliCompressSync(text, BROTLI));
-    else writeFileSync(`${directory}/${name}`, text);
+    if (name.endsWith('.js')) {
+      writeFileSync(`${directory}/${name}.br`, brotliCompressSync(text, BROTLI));
+    } else {
+      writeFileSync(`${directory}/${name}`, text);
+    }
   }
 }

@@ -1,4 +1,7 @@
-/** Builds everything in `dist/` but the type declarations, unless it is up to date. Runs in the repository's root. */
+/**
+ * Builds everything in `dist/` but the type declarations, unless it is up to date. Runs in the
+ * repository's root.
+ */
 import { createHash } from 'node:crypto';
 import { existsSync, globSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { sourceFiles } from './entries.ts';

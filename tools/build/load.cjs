@@ -12,7 +12,11 @@ const { getCallSites, types } = builtIn('util');
 module.exports = (file) => {
   const manifest = findManifest();
   // A copy, because jest and bundlers add properties to what a module exports.
-  return Object.defineProperty({ ...createRequire(manifest)(join(dirname(manifest), file)) }, '__esModule', { value: true });
+  return Object.defineProperty(
+    { ...createRequire(manifest)(join(dirname(manifest), file)) },
+    '__esModule',
+    { value: true },
+  );
 };
 
 if (typeof jest === 'object' && outer !== globalThis) shareSandbox(jest);
@@ -20,8 +24,12 @@ if (typeof jest === 'object' && outer !== globalThis) shareSandbox(jest);
 function findManifest() {
   // Bundlers replace `__filename`, or leave it undefined. The stack has the file that really runs.
   const [{ scriptName }] = getCallSites(1, { sourceMap: false });
-  const here = scriptName.startsWith('file:') ? builtIn('url').fileURLToPath(scriptName) : scriptName;
-  const places = [here, join(outer.process.cwd(), 'package.json')].filter((place) => isAbsolute(place));
+  const here = scriptName.startsWith('file:')
+    ? builtIn('url').fileURLToPath(scriptName)
+    : scriptName;
+  const places = [here, join(outer.process.cwd(), 'package.json')].filter((place) =>
+    isAbsolute(place),
+  );
   for (const place of places) {
     try {
       return createRequire(place).resolve('skein/package.json');
@@ -46,7 +54,12 @@ function shareSandbox(jest) {
       Object.defineProperty(outer.process, 'env', { value, writable: true });
     },
   });
-  const checks = { Date: types.isDate, Error: types.isNativeError, Promise: types.isPromise, RegExp: types.isRegExp };
+  const checks = {
+    Date: types.isDate,
+    Error: types.isNativeError,
+    Promise: types.isPromise,
+    RegExp: types.isRegExp,
+  };
   for (const [name, check] of Object.entries(checks)) {
     Object.defineProperty(outer[name], Symbol.hasInstance, {
       configurable: true,
@@ -57,6 +70,9 @@ function shareSandbox(jest) {
 
 function hasInstance(builtInClass, check) {
   return function (value) {
-    return Function.prototype[Symbol.hasInstance].call(this, value) || (this === builtInClass && check(value));
+    return (
+      Function.prototype[Symbol.hasInstance].call(this, value) ||
+      (this === builtInClass && check(value))
+    );
   };
 }

@@ -1,4 +1,7 @@
-/** The packages that `dist/` contains. Each consists of many small files that common commands load; see decision 134. */
+/**
+ * The packages that `dist/` contains. Each consists of many small files that common commands load;
+ * see decision 134.
+ */
 export const BUNDLED_PACKAGES: readonly string[] = [
   '@actions/expressions',
   'commonmark',

@@ -1,13 +1,22 @@
 /**
- * What commands and imports load. Each list names the modules that are started or imported dynamically, as patterns below
- * `src/`; their static imports follow. A module that is missing here costs only a few more files.
+ * What commands and imports load. Each list names the modules that are started or imported
+ * dynamically, as patterns below `src/`; their static imports follow. A module that is missing here
+ * costs only a few more files.
  */
 export type Workloads = Readonly<Record<string, readonly string[]>>;
 
 const start = ['surfaces/cli/{process,help/text}', 'platform/{heap-growth,proxy}'];
-const planning = [...start, 'operations/repo/open', 'features/runs/plan/prepare', 'runtime/embedded/supervisor/probe'];
+const planning = [
+  ...start,
+  'operations/repo/open',
+  'features/runs/plan/prepare',
+  'runtime/embedded/supervisor/probe',
+];
 
-/** Each of these loads nothing that it does not need. Every further one divides the chunks of the others. */
+/**
+ * Each of these loads nothing that it does not need. Every further one divides the chunks of the
+ * others.
+ */
 export const COMMON: Workloads = {
   start,
   // Browsers and edge runtimes load these, so their chunks must hold nothing that needs Node.
@@ -42,7 +51,10 @@ export const COMMON: Workloads = {
   ],
 };
 
-/** Services that need no coding runs. They divide the common chunks only once, and the remaining modules among them. */
+/**
+ * Services that need no coding runs. They divide the common chunks only once, and the remaining
+ * modules among them.
+ */
 export const SERVICES: Workloads = {
   host: ['features/fleet/{open,monitoring/store-size}'],
   memory: ['entry/memory'],
@@ -53,6 +65,9 @@ export const SERVICES: Workloads = {
   watch: ['operations/watch/watch-fleet'],
 };
 
-/** Those commands and entry points that need at most `SMALL_CHARS_MAX` of code share their chunks with nothing larger. */
+/**
+ * Those commands and entry points that need at most `SMALL_CHARS_MAX` of code share their chunks
+ * with nothing larger.
+ */
 export const COMMANDS: readonly string[] = ['surfaces/cli/**/commands/*', 'surfaces/cli/*/command'];
 export const SMALL_CHARS_MAX = 1_250_000;

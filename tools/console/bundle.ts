@@ -43,8 +43,8 @@ interface ReportBundle {
 }
 
 /**
- * The script and the style sheet that a run's report contains. From source every run needs them, so they are cached until one of
- * their inputs changes.
+ * The script and the style sheet that a run's report contains. From source every run needs them, so
+ * they are cached until one of their inputs changes.
  */
 export async function bundleReport(): Promise<ReportBundle> {
   const stamp = (paths: readonly string[]): string =>
@@ -63,16 +63,25 @@ export async function bundleReport(): Promise<ReportBundle> {
     write: false,
     metafile: true,
   });
-  const text = (extension: string): string => outputFiles.find(({ path }) => path.endsWith(extension))!.text;
+  const text = (extension: string): string =>
+    outputFiles.find(({ path }) => path.endsWith(extension))!.text;
   const notices = `/* Contains ${packageFolders(Object.keys(metafile.inputs))
     .map((folder) => basename(folder))
-    .join(', ')}. Their licenses are in Skein's package, in dist/surfaces/console/public/licenses.txt. */`;
+    .join(
+      ', ',
+    )}. Their licenses are in Skein's package, in dist/surfaces/console/public/licenses.txt. */`;
   // Inside a script element, `<!--` changes where the HTML parser looks for its end.
-  const bundle = { script: `${notices}${text('.js').replaceAll('<!--', String.raw`\x3C!--`)}`, style: text('.css') };
+  const bundle = {
+    script: `${notices}${text('.js').replaceAll('<!--', String.raw`\x3C!--`)}`,
+    style: text('.css'),
+  };
   const inputs = [...Object.keys(metafile.inputs), 'tools/console/bundle.ts'];
   try {
     mkdirSync(dirname(file), { recursive: true });
-    writeFileSync(`${file}.${process.pid}`, JSON.stringify({ ...bundle, inputs, stamp: stamp(inputs) }));
+    writeFileSync(
+      `${file}.${process.pid}`,
+      JSON.stringify({ ...bundle, inputs, stamp: stamp(inputs) }),
+    );
     renameSync(`${file}.${process.pid}`, file);
   } catch {
     // The checkout may be read-only.

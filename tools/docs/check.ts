@@ -2,15 +2,21 @@
 import { posix } from 'node:path';
 import type { Finding, RepositoryFile } from '../tidy/files.ts';
 
-/** Written above an example: `<!-- tested by: test/x.test.ts -->` or `<!-- not executed: why -->`. */
+/**
+ * Written above an example: `<!-- tested by: test/x.test.ts -->` or `<!-- not executed: why -->`.
+ */
 const MARK = /^<!-- (tested by|not executed): (.+?) -->$/;
 const EXAMPLE = /^```(sh|bash|shell|ts|typescript)\b/;
 /** A measured figure: a number with a unit of time, rate, ratio or share. */
 const FIGURE = /(?<![\w.-])\d[\d.,]*\s?(?:ms|µs|us|ns|s|seconds|x|times|×|%|MB\/s|\/s)(?![\w-])/;
 const EVIDENCE = /\]\(docs\/performance\.md/;
 /** What the package ships; `files` in package.json has the same list. */
-const SHIPPED = /^(?:(?:docs|examples|schema)(?:\/|$)(?!.*\.test\.ts$)|(?:README|CHANGELOG)\.md$|LICENSE$)/;
-/** A path of this repository in code font. Guides also name the reader's own `src/` and `test/`, so only folders of ours count. */
+const SHIPPED =
+  /^(?:(?:docs|examples|schema)(?:\/|$)(?!.*\.test\.ts$)|(?:README|CHANGELOG)\.md$|LICENSE$)/;
+/**
+ * A path of this repository in code font. Guides also name the reader's own `src/` and `test/`, so
+ * only folders of ours count.
+ */
 const OWN_PATH =
   /`((?:src|test)\/(?:core|features|operations|platform|runtime|surfaces|kernel|structures|protocol|ports|contracts|trust|host|governance|budget|chaos|real|packed|manual|tools)\/[\w./-]*|(?:tools|bench)\/[\w./-]+\.ts)`/g;
 const INDEXES: Readonly<Record<string, RegExp>> = {
@@ -21,8 +27,12 @@ const INDEXES: Readonly<Record<string, RegExp>> = {
 
 export function checkDocuments(files: readonly RepositoryFile[]): readonly Finding[] {
   const paths = new Set(files.map((file) => file.path));
-  for (const { path } of files) for (let up = posix.dirname(path); up !== '.'; up = posix.dirname(up)) paths.add(up);
-  const documents = files.filter((file) => file.path.endsWith('.md') && !file.path.startsWith('test/fixtures/'));
+  for (const { path } of files) {
+    for (let up = posix.dirname(path); up !== '.'; up = posix.dirname(up)) paths.add(up);
+  }
+  const documents = files.filter(
+    (file) => file.path.endsWith('.md') && !file.path.startsWith('test/fixtures/'),
+  );
   return documents.flatMap((file) => [
     ...links(file, paths, files),
     ...examples(file, paths),
@@ -61,22 +71,46 @@ export function anchorOf(heading: string): string {
   return words.replaceAll(/[^\p{L}\p{N}\s_-]/gu, '').replaceAll(/\s/g, '-');
 }
 
-function links(file: RepositoryFile, paths: ReadonlySet<string>, files: readonly RepositoryFile[]): readonly Finding[] {
+function links(
+  file: RepositoryFile,
+  paths: ReadonlySet<string>,
+  files: readonly RepositoryFile[],
+): readonly Finding[] {
   return prose(file).flatMap(({ text, line }) =>
-    [...text.replaceAll(/`[^`]*`/g, '').matchAll(/\]\(([^)\s]+)(?:\s+"[^"]*")?\)/g)].flatMap((match): Finding[] => {
-      const target = match[1]!;
-      if (/^[a-z][a-z+.-]*:/i.test(target)) return []; // an address on the web
-      const [path = '', anchor] = target.split('#');
-      const resolved =
-        path === '' ? file.path : posix.normalize(posix.join(posix.dirname(file.path), decodeURI(path))).replace(/\/$/, '');
-      if (!paths.has(resolved)) return [file.finding(line, `${target} does not exist: fix or remove the link`)];
-      if (SHIPPED.test(file.path) && !SHIPPED.test(resolved)) {
-        return [file.finding(line, `${target} is not in the package: name it in code font instead of linking to it`)];
-      }
-      const page = files.find((each) => each.path === resolved);
-      if (anchor === undefined || page === undefined || !resolved.endsWith('.md') || anchorsOf(page).has(anchor)) return [];
-      return [file.finding(line, `${resolved} has no heading #${anchor}: fix the link`)];
-    }),
+    [...text.replaceAll(/`[^`]*`/g, '').matchAll(/\]\(([^)\s]+)(?:\s+"[^"]*")?\)/g)].flatMap(
+      (match): Finding[] => {
+        const target = match[1]!;
+        if (/^[a-z][a-z+.-]*:/i.test(target)) return []; // an address on the web
+        const [path = '', anchor] = target.split('#');
+        const resolved =
+          path === ''
+            ? file.path
+            : posix
+                .normalize(posix.join(posix.dirname(file.path), decodeURI(path)))
+                .replace(/\/$/, '');
+        if (!paths.has(resolved)) {
+          return [file.finding(line, `${target} does not exist: fix or remove the link`)];
+        }
+        if (SHIPPED.test(file.path) && !SHIPPED.test(resolved)) {
+          return [
+            file.finding(
+              line,
+              `${target} is not in the package: name it in code font instead of linking to it`,
+            ),
+          ];
+        }
+        const page = files.find((each) => each.path === resolved);
+        if (
+          anchor === undefined ||
+          page === undefined ||
+          !resolved.endsWith('.md') ||
+          anchorsOf(page).has(anchor)
+        ) {
+          return [];
+        }
+        return [file.finding(line, `${resolved} has no heading #${anchor}: fix the link`)];
+      },
+    ),
   );
 }
 
@@ -94,8 +128,11 @@ function examples(file: RepositoryFile, paths: ReadonlySet<string>): readonly Fi
         ),
       ];
     }
-    const missing = mark[1] === 'tested by' ? mark[2]!.split(/,\s*/).filter((path) => !paths.has(path)) : [];
-    return missing.map((path) => file.finding(i + 1, `the example is said to be tested by ${path}, which does not exist`));
+    const missing =
+      mark[1] === 'tested by' ? mark[2]!.split(/,\s*/).filter((path) => !paths.has(path)) : [];
+    return missing.map((path) =>
+      file.finding(i + 1, `the example is said to be tested by ${path}, which does not exist`),
+    );
   });
 }
 
@@ -131,7 +168,9 @@ function ownPaths(file: RepositoryFile, paths: ReadonlySet<string>): readonly Fi
 function unlisted(file: RepositoryFile, paths: ReadonlySet<string>): readonly Finding[] {
   return [...paths]
     .filter(
-      (path) => INDEXES[file.path]?.test(path) && !file.text.includes(`](${posix.relative(posix.dirname(file.path), path)})`),
+      (path) =>
+        INDEXES[file.path]?.test(path) &&
+        !file.text.includes(`](${posix.relative(posix.dirname(file.path), path)})`),
     )
     .map((path) => file.finding(1, `${path} is missing from this index: add a link`));
 }
@@ -139,5 +178,7 @@ function unlisted(file: RepositoryFile, paths: ReadonlySet<string>): readonly Fi
 function invariants(file: RepositoryFile): readonly Finding[] {
   return prose(file)
     .filter(({ text }) => /^\| (?!Invariant \|)/.test(text) && !/\.test\.ts`/.test(text))
-    .map(({ line }) => file.finding(line, 'this invariant names no test that would catch a violation'));
+    .map(({ line }) =>
+      file.finding(line, 'this invariant names no test that would catch a violation'),
+    );
 }

@@ -1,4 +1,7 @@
-/** The package's entry points, with an `export` line for each name that TypeScript sees, and a `value` line for each at run time. */
+/**
+ * The package's entry points, with an `export` line for each name that TypeScript sees, and a
+ * `value` line for each at run time.
+ */
 import { readFileSync } from 'node:fs';
 import { dirname, posix, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -6,7 +9,9 @@ import { isModuleNamespaceObject } from 'node:util/types';
 import ts from 'typescript-classic';
 
 interface Manifest {
-  readonly exports: Readonly<Record<string, string | { readonly 'skein-source': string; readonly types?: string }>>;
+  readonly exports: Readonly<
+    Record<string, string | { readonly 'skein-source': string; readonly types?: string }>
+  >;
 }
 
 export async function exportedNames(): Promise<string[]> {
@@ -17,26 +22,41 @@ export async function exportedNames(): Promise<string[]> {
     const entry = posix.join('skein', subpath);
     lines.push(`entry ${entry}`);
     // The entry point without types is the program, which an import would run.
-    if (typeof target !== 'string' && target.types !== undefined) libraries.set(entry, resolve(target['skein-source']));
+    if (typeof target !== 'string' && target.types !== undefined) {
+      libraries.set(entry, resolve(target['skein-source']));
+    }
   }
 
   const options = { module: ts.ModuleKind.NodeNext, noResolve: true, noLib: true, types: [] };
   const program = ts.createProgram(withReexportedFiles(libraries.values()), options);
   const checker = program.getTypeChecker();
   for (const [entry, file] of libraries) {
-    const declared = declaredNames(checker, checker.getSymbolAtLocation(program.getSourceFile(file)!)!);
+    const declared = declaredNames(
+      checker,
+      checker.getSymbolAtLocation(program.getSourceFile(file)!)!,
+    );
     const values = valueNames((await import(pathToFileURL(file).href)) as object);
-    lines.push(...declared.map((name) => `export ${entry} ${name}`), ...values.map((name) => `value ${entry} ${name}`));
+    lines.push(
+      ...declared.map((name) => `export ${entry} ${name}`),
+      ...values.map((name) => `value ${entry} ${name}`),
+    );
   }
   return lines;
 }
 
-/** Only `export *` and the namespaces in index files add names, so the compiler need not parse the rest of the source. */
+/**
+ * Only `export *` and the namespaces in index files add names, so the compiler need not parse the
+ * rest of the source.
+ */
 function withReexportedFiles(entryFiles: Iterable<string>): string[] {
   const files = new Set(entryFiles);
   for (const file of files) {
-    for (const [, star, target] of readFileSync(file, 'utf8').matchAll(/(\*(?: as \w+)?)? from '(\.[^']+)'/g)) {
-      if (star !== undefined || target!.endsWith('/index.ts')) files.add(resolve(dirname(file), target!));
+    for (const [, star, target] of readFileSync(file, 'utf8').matchAll(
+      /(\*(?: as \w+)?)? from '(\.[^']+)'/g,
+    )) {
+      if (star !== undefined || target!.endsWith('/index.ts')) {
+        files.add(resolve(dirname(file), target!));
+      }
     }
   }
   return [...files];

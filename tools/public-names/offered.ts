@@ -1,4 +1,6 @@
-/** The public names that the source offers, as lines of the snapshot. Runs in the repository's root. */
+/**
+ * The public names that the source offers, as lines of the snapshot. Runs in the repository's root.
+ */
 import { readdirSync } from 'node:fs';
 import { COMMANDS } from '../../src/surfaces/cli/commands.ts';
 import { API_PREFIX } from '../../src/surfaces/http/route.ts';
@@ -21,7 +23,9 @@ export async function offeredNames(): Promise<string[]> {
 
 function commandNames(name: string): string[] {
   const { subcommands = [], flags } = COMMANDS[name]!;
-  const forms = Object.entries<Flag>({ ...COMMON, ...flags }).flatMap(([long, flag]) => flagForms(long, flag));
+  const forms = Object.entries<Flag>({ ...COMMON, ...flags }).flatMap(([long, flag]) =>
+    flagForms(long, flag),
+  );
   return [
     `command ${name}`,
     ...subcommands.map(([usage]) => `command ${name} ${usage.split(' ')[0]!}`),

@@ -1,4 +1,7 @@
-/** Finds the public names that were removed without notice: a release's manual taught them, and the changelog does not name them. */
+/**
+ * Finds the public names that were removed without notice: a release's manual taught them, and the
+ * changelog does not name them.
+ */
 import { execFileSync } from 'node:child_process';
 import { NAMES_FILE, parseNames } from './list.ts';
 
@@ -14,23 +17,37 @@ export interface Release {
   readonly changelog: string;
 }
 
-/** The lines of the release's snapshot that are not in `offered`, although they need a line in `changelog` and have none. */
-export function findUnannouncedRemovals(release: Release, offered: readonly string[], changelog: string): string[] {
+/**
+ * The lines of the release's snapshot that are not in `offered`, although they need a line in
+ * `changelog` and have none.
+ */
+export function findUnannouncedRemovals(
+  release: Release,
+  offered: readonly string[],
+  changelog: string,
+): string[] {
   const entry = newestEntry(changelog);
   // The release's own entry describes the changes before it.
   const isNew = entry.split('\n')[0] !== newestEntry(release.changelog).split('\n')[0];
-  const announced = isNew ? withPlainPaths([...(entry.match(BLOCK) ?? []), ...(entry.match(INLINE) ?? [])].join('\n')) : '';
+  const announced = isNew
+    ? withPlainPaths([...(entry.match(BLOCK) ?? []), ...(entry.match(INLINE) ?? [])].join('\n'))
+    : '';
 
   const kept = new Set(offered);
   const isTaught = taughtBy(release);
-  return release.names.filter((line) => !kept.has(line) && isTaught(line) && !shows(announced, ownName(line)));
+  return release.names.filter(
+    (line) => !kept.has(line) && isTaught(line) && !shows(announced, ownName(line)),
+  );
 }
 
 /** Reads a release from the git history, without checking it out. */
 export function readRelease(commit: string): Release {
-  const git = (...args: string[]): string => execFileSync('git', args, { encoding: 'utf8', maxBuffer: 2 ** 26 });
+  const git = (...args: string[]): string =>
+    execFileSync('git', args, { encoding: 'utf8', maxBuffer: 2 ** 26 });
   const read = (path: string): string => git('show', `${commit}:${path}`);
-  const paths = git('ls-tree', '--name-only', commit, 'docs/guides/', 'docs/reference/').trim().split('\n');
+  const paths = git('ls-tree', '--name-only', commit, 'docs/guides/', 'docs/reference/')
+    .trim()
+    .split('\n');
   return {
     names: parseNames(read(NAMES_FILE)),
     pages: Object.fromEntries(paths.map((path) => [path, read(path)])),
@@ -39,14 +56,18 @@ export function readRelease(commit: string): Release {
 }
 
 /**
- * A command, flag or route is taught if its generated page lists it. Any other name is taught if a hand-written page imports it
- * or has it in backticks. A name that the manual calls deprecated is not taught.
+ * A command, flag or route is taught if its generated page lists it. Any other name is taught if a
+ * hand-written page imports it or has it in backticks. A name that the manual calls deprecated is
+ * not taught.
  */
 function taughtBy({ pages }: Release): (line: string) => boolean {
   const reference = (name: string): string => pages[`docs/reference/${name}.md`] ?? '';
   const written = Object.values(pages).filter((page) => !page.includes('<!-- Generated'));
   const code = written
-    .flatMap((page) => [...(page.match(/^import [^;]*/gm) ?? []), ...(page.replaceAll(BLOCK, '').match(INLINE) ?? [])])
+    .flatMap((page) => [
+      ...(page.match(/^import [^;]*/gm) ?? []),
+      ...(page.replaceAll(BLOCK, '').match(INLINE) ?? []),
+    ])
     .join('\n');
   const deprecated = reference('api').split('\n## Deprecated\n')[1] ?? '';
   const routes = withPlainPaths(reference('http-routes'));

@@ -8,7 +8,10 @@ import { code, fenced, page, table } from './markdown.ts';
 
 export function cliPage(): string {
   return page('Command-line reference', 'src/surfaces/cli/help/', [
-    fenced('text', 'skein <command> [arguments] [flags]\nskein help [command | --all]\nskein --version'),
+    fenced(
+      'text',
+      'skein <command> [arguments] [flags]\nskein help [command | --all]\nskein --version',
+    ),
     'Output is text on a terminal and [JSON](json-output.md) when piped; that page also lists the exit codes. A run can be named as `12`, `run/12` or `skein/12`. Arguments after `--` are never read as flags. Settings can also come from [environment variables](environment.md) and [`skein.yaml`](skein-yaml.md).',
     'Every command accepts these flags:',
     flagTable(COMMON),
@@ -36,10 +39,18 @@ export function cliPage(): string {
   ]);
 }
 
-function commandSection(name: string, { usage, summary, description, subcommands, flags, examples, guide }: Command): string[] {
-  const inherits = name !== 'run' && Object.entries(RUN).every(([long, flag]) => flags[long] === flag);
-  const own = Object.fromEntries(Object.entries(flags).filter(([long]) => !inherits || !(long in RUN)));
-  const runOnly = Object.keys(COMMANDS.run!.flags).filter((long) => !(long in RUN) && !(long in flags));
+function commandSection(
+  name: string,
+  { usage, summary, description, subcommands, flags, examples, guide }: Command,
+): string[] {
+  const inherits =
+    name !== 'run' && Object.entries(RUN).every(([long, flag]) => flags[long] === flag);
+  const own = Object.fromEntries(
+    Object.entries(flags).filter(([long]) => !inherits || !(long in RUN)),
+  );
+  const runOnly = Object.keys(COMMANDS.run!.flags).filter(
+    (long) => !(long in RUN) && !(long in flags),
+  );
   const link = posix.relative('reference', guide);
   return [
     `### skein ${name}`,
@@ -56,7 +67,9 @@ function commandSection(name: string, { usage, summary, description, subcommands
         ]),
     ...(Object.keys(own).length === 0 ? [] : [flagTable(own)]),
     ...(inherits
-      ? [`Accepts the flags of [\`skein run\`](#skein-run), except ${runOnly.map((long) => code(`--${long}`)).join(' and ')}.`]
+      ? [
+          `Accepts the flags of [\`skein run\`](#skein-run), except ${runOnly.map((long) => code(`--${long}`)).join(' and ')}.`,
+        ]
       : []),
     `<!-- tested by: test/surfaces/cli/help.test.ts -->\n${fenced('sh', examples.map(([line, why]) => `# ${why}\n${line}`).join('\n'))}`,
   ];

@@ -1,17 +1,24 @@
-/** `docs/reference/environment.md`. A test fails if the source names a `SKEIN_` variable that this file does not. */
+/**
+ * `docs/reference/environment.md`. A test fails if the source names a `SKEIN_` variable that this
+ * file does not.
+ */
 import { code, page, table } from './markdown.ts';
 
 interface Section {
   readonly title: string;
   readonly introduction?: string;
   /** Names separated by spaces, a description, and the default if the section has any. */
-  readonly variables: readonly (readonly [names: string, description: string, byDefault?: string])[];
+  readonly variables: readonly (readonly [
+    names: string,
+    description: string,
+    byDefault?: string,
+  ])[];
 }
 
 /**
- * Not for users. `SKEIN_EXEC` marks the processes of one execution, so that the process supervisor can find them all. The HTTP
- * API sets `SKEIN_ON_BEHALF_OF` for a command that it runs on a person's behalf, and the MCP and A2A servers set
- * `SKEIN_FOR_CLIENT`.
+ * Not for users. `SKEIN_EXEC` marks the processes of one execution, so that the process supervisor
+ * can find them all. The HTTP API sets `SKEIN_ON_BEHALF_OF` for a command that it runs on a
+ * person's behalf, and the MCP and A2A servers set `SKEIN_FOR_CLIENT`.
  */
 export const INTERNAL: readonly string[] = [
   'SKEIN_EVENTS',
@@ -31,18 +38,29 @@ export const SECTIONS: readonly Section[] = [
       'Each takes precedence over [`skein.yaml`](skein-yaml.md), unless noted. [Flags](cli.md) take precedence over both.',
     variables: [
       ['SKEIN_AGENT', 'The agent to use when there is no `--agent`', 'none'],
-      ['SKEIN_MAX_MINUTES', 'Time limit of a session in minutes', 'none for a task list, 10 for goals'],
+      [
+        'SKEIN_MAX_MINUTES',
+        'Time limit of a session in minutes',
+        'none for a task list, 10 for goals',
+      ],
       ['SKEIN_MAX_AGENTS', 'Maximum number of concurrent agents', 'by cores and memory'],
       ['SKEIN_MAX_ATTEMPTS', 'Failed attempts after which a task is left open', '3'],
       ['SKEIN_MAX_COST', 'Budget of a run in USD', '20, counting known costs only'],
       ['SKEIN_MAX_COST_DAY', "Budget of all the repository's runs per 24 hours in USD", 'no limit'],
-      ['SKEIN_AGENT_MEMORY', '`off` keeps coding agents from [sharing memory](../reference/memory-usage.md#coding-agents)', 'on'],
+      [
+        'SKEIN_AGENT_MEMORY',
+        '`off` keeps coding agents from [sharing memory](../reference/memory-usage.md#coding-agents)',
+        'on',
+      ],
       ['SKEIN_FAIL_ON', '`open` has the effect of `--fail-on open`'],
       [
         'SKEIN_NOTIFY',
         'Shell command or webhook URL that is [told](../reference/conversations.md#get-notified) when a task needs input or review',
       ],
-      ['SKEIN_PASS_ENV', 'Comma-separated names of variables to pass to agents and checks, in addition to `--pass-env`'],
+      [
+        'SKEIN_PASS_ENV',
+        'Comma-separated names of variables to pass to agents and checks, in addition to `--pass-env`',
+      ],
       [
         'SKEIN_MODEL_BASE_URL',
         'URL of the model API for `model:` agents that have no `baseUrl` in `skein.yaml`',
@@ -52,29 +70,58 @@ export const SECTIONS: readonly Section[] = [
   },
   {
     title: 'Clusters',
-    introduction: 'Read by the CLI only. See [cluster](../guides/cluster.md) and [cluster security](cluster-security.md).',
+    introduction:
+      'Read by the CLI only. See [cluster](../guides/cluster.md) and [cluster security](cluster-security.md).',
     variables: [
       ['SKEIN_STORE', 'The PostgreSQL URL when there is no `--store`', 'embedded'],
-      ['SKEIN_REGION_STORES', '`REGION=URL` for each region, separated by spaces, when there is no `--region-store`', 'none'],
-      ['SKEIN_TRUST_RESTARTS', '`skein_trust_restarts` for the store URLs that do not set it', '`true`'],
+      [
+        'SKEIN_REGION_STORES',
+        '`REGION=URL` for each region, separated by spaces, when there is no `--region-store`',
+        'none',
+      ],
+      [
+        'SKEIN_TRUST_RESTARTS',
+        '`skein_trust_restarts` for the store URLs that do not set it',
+        '`true`',
+      ],
       ['SKEIN_NATS', 'The NATS servers when there is no `--nats`', 'a single node'],
-      ['SKEIN_NODE', "The node's name when there is no `--node`", "the machine's name with a suffix"],
+      [
+        'SKEIN_NODE',
+        "The node's name when there is no `--node`",
+        "the machine's name with a suffix",
+      ],
       ['SKEIN_TLS_CA', 'PEM file with the certificate authorities of both servers', "the system's"],
-      ['SKEIN_TLS_CERT SKEIN_TLS_KEY', "PEM files with this process's certificate and private key", 'none'],
+      [
+        'SKEIN_TLS_CERT SKEIN_TLS_KEY',
+        "PEM files with this process's certificate and private key",
+        'none',
+      ],
       ['SKEIN_TRUST_DOMAIN', 'The SPIFFE trust domain that every node must belong to', 'any'],
       ['SKEIN_NATS_CREDS SKEIN_NATS_NKEY', 'A `.creds` file, or a file with an NKey seed', 'none'],
       ['SKEIN_JOIN_TOKEN', 'A token from `skein cluster token`', 'none'],
-      ['SKEIN_KEY_SOURCE', 'The master key: `file:PATH`, `env:NAME` or `vault:MOUNT/NAME`', 'not encrypted'],
+      [
+        'SKEIN_KEY_SOURCE',
+        'The master key: `file:PATH`, `env:NAME` or `vault:MOUNT/NAME`',
+        'not encrypted',
+      ],
       ['SKEIN_ENCRYPTION_KEY', 'The master key itself, if no source is set', 'not encrypted'],
       ['SKEIN_ENCRYPT', 'What is encrypted: `all` or `fields`', '`all`'],
     ],
   },
   {
     title: 'Forges and trackers',
-    introduction: 'Read by [`skein watch`](watch.md#tokens), and by `skein pr` if `skein.yaml` names a `forge`.',
+    introduction:
+      'Read by [`skein watch`](watch.md#tokens), and by `skein pr` if `skein.yaml` names a `forge`.',
     variables: [
-      ['SKEIN_FORGE_TOKEN', "The forge's token", '`GITHUB_TOKEN`, `GH_TOKEN`, `GITLAB_TOKEN` or `GITEA_TOKEN`'],
-      ['SKEIN_FORGE_TOKEN_FILE', 'A file with that token, which is read for each request. It takes precedence'],
+      [
+        'SKEIN_FORGE_TOKEN',
+        "The forge's token",
+        '`GITHUB_TOKEN`, `GH_TOKEN`, `GITLAB_TOKEN` or `GITEA_TOKEN`',
+      ],
+      [
+        'SKEIN_FORGE_TOKEN_FILE',
+        'A file with that token, which is read for each request. It takes precedence',
+      ],
       [
         'SKEIN_GITHUB_APP_ID SKEIN_GITHUB_APP_KEY_FILE',
         "A GitHub App's App ID or Client ID, and the file with its private key. They take precedence over a token",
@@ -89,30 +136,64 @@ export const SECTIONS: readonly Section[] = [
         'The repository as `OWNER/NAME`. On GitLab, its full path with all groups',
         "from the remote's URL",
       ],
-      ['LINEAR_API_KEY LINEAR_API_KEY_FILE', 'A personal API key or an OAuth token of Linear, or a file with it'],
+      [
+        'LINEAR_API_KEY LINEAR_API_KEY_FILE',
+        'A personal API key or an OAuth token of Linear, or a file with it',
+      ],
       ['SKEIN_LINEAR_URL', 'Another endpoint for Linear'],
     ],
   },
   {
     title: 'Keys and tokens',
     variables: [
-      ['SKEIN_API_TOKEN', 'Bearer token of the HTTP API, of at least 16 characters', '`api.token` in the state directory'],
-      ['SKEIN_PUBLIC_URL', 'Address of the HTTP API in the URLs of `ctx.callback`', 'that of `skein up --listen`'],
-      ['SKEIN_OIDC_CLIENT_SECRET', 'Client secret of the OIDC provider that the file of `--access` names'],
-      ['SKEIN_OPERATOR_KEY', 'Path of the private key that signs `skein halt`, `reduce` and `freeze`', "the repository's key"],
+      [
+        'SKEIN_API_TOKEN',
+        'Bearer token of the HTTP API, of at least 16 characters',
+        '`api.token` in the state directory',
+      ],
+      [
+        'SKEIN_PUBLIC_URL',
+        'Address of the HTTP API in the URLs of `ctx.callback`',
+        'that of `skein up --listen`',
+      ],
+      [
+        'SKEIN_OIDC_CLIENT_SECRET',
+        'Client secret of the OIDC provider that the file of `--access` names',
+      ],
+      [
+        'SKEIN_OPERATOR_KEY',
+        'Path of the private key that signs `skein halt`, `reduce` and `freeze`',
+        "the repository's key",
+      ],
       [
         'SKEIN_BACKUP_KEY',
         'Passphrase that encrypts the private keys in `skein backup --keys` and decrypts them in `restore --keys`',
       ],
       ['SKEIN_MEMORY_KEY', 'Passphrase that encrypts memory on disk', 'not encrypted'],
       ['SKEIN_MEMORY_NEW_KEY', 'The new passphrase for `skein memory rekey`', 'unchanged'],
-      ['SKEIN_EMBEDDINGS_URL', 'Base URL of an OpenAI-compatible embeddings API, which turns on semantic recall', 'off'],
+      [
+        'SKEIN_EMBEDDINGS_URL',
+        'Base URL of an OpenAI-compatible embeddings API, which turns on semantic recall',
+        'off',
+      ],
       ['SKEIN_EMBEDDINGS_MODEL', 'The embedding model at that URL'],
-      ['SKEIN_EMBEDDINGS_LOCAL', 'A local embedding model instead: `true`, a name on the model hub, or a folder', 'off'],
+      [
+        'SKEIN_EMBEDDINGS_LOCAL',
+        'A local embedding model instead: `true`, a name on the model hub, or a folder',
+        'off',
+      ],
       ['SKEIN_RERANKER', 'A local reranking model, in the same forms', 'off'],
       ['SKEIN_EMBEDDINGS_KEY', 'Bearer token for that URL', 'none'],
-      ['SKEIN_EMBEDDINGS_USD_PER_MILLION_TOKENS', "The price of the model, for a fleet's budget; 0 exempts it", 'none'],
-      ['SKEIN_EMBEDDINGS_TIMEOUT_MS', 'How long a recall waits for the embedding of its query', '5000'],
+      [
+        'SKEIN_EMBEDDINGS_USD_PER_MILLION_TOKENS',
+        "The price of the model, for a fleet's budget; 0 exempts it",
+        'none',
+      ],
+      [
+        'SKEIN_EMBEDDINGS_TIMEOUT_MS',
+        'How long a recall waits for the embedding of its query',
+        '5000',
+      ],
       ['SKEIN_EMBEDDINGS_QUERY_PREFIX', 'Text that the model expects before a query', 'none'],
       ['SKEIN_EMBEDDINGS_DOCUMENT_PREFIX', 'Text that the model expects before a memory', 'none'],
       ['SKEIN_A2A_TOKEN', 'Bearer token of `skein a2a`', 'random at each start'],
@@ -120,7 +201,11 @@ export const SECTIONS: readonly Section[] = [
         '<PROVIDER>_API_KEY',
         'API key of a `model:` agent, such as `OPENAI_API_KEY`; `apiKeyEnv` in `skein.yaml` names another variable',
       ],
-      ['SKEIN_MESH_SECRET', 'Signs the requests to [function members](mesh-actions.md#function-members)', 'none'],
+      [
+        'SKEIN_MESH_SECRET',
+        'Signs the requests to [function members](mesh-actions.md#function-members)',
+        'none',
+      ],
     ],
   },
   {
@@ -146,14 +231,21 @@ export const SECTIONS: readonly Section[] = [
         'Directory for clones and cached check results. If it is unset and the cache is below a hidden directory, clones go to `/var/tmp/skein-UID`. With a read-only `HOME`, everything goes to `/var/tmp/skein-cache-UID`',
         '`$XDG_CACHE_HOME/skein`, else `~/.cache/skein` (macOS: `~/Library/Caches/skein`)',
       ],
-      ['XDG_RUNTIME_DIR', 'Control sockets are created in its subdirectory `skein`', '`$TMPDIR/skein-UID`'],
+      [
+        'XDG_RUNTIME_DIR',
+        'Control sockets are created in its subdirectory `skein`',
+        '`$TMPDIR/skein-UID`',
+      ],
       [
         'SKEIN_SANDBOX_BACKEND',
         '`unshare`, `bwrap` or (for tests) `sandbox-runtime`: use only this sandbox back end on Linux. `none`: act as a machine without a sandbox, on any system, so that agents and checks need `--no-sandbox`',
         'the first that works',
       ],
       ['SKEIN_KEEP_AWAKE', '`false` lets an idle Mac sleep during a run', '`true`'],
-      ['PATH', 'Where agents and checks are found. Relative entries and `node_modules/.bin` entries are ignored'],
+      [
+        'PATH',
+        'Where agents and checks are found. Relative entries and `node_modules/.bin` entries are ignored',
+      ],
     ],
   },
   {
@@ -187,20 +279,30 @@ export const SECTIONS: readonly Section[] = [
   },
   {
     title: 'Tracing',
-    introduction: '[Tracing](tracing.md#configure-tracing) lists the other standard `OTEL_*` variables.',
+    introduction:
+      '[Tracing](tracing.md#configure-tracing) lists the other standard `OTEL_*` variables.',
     variables: [
-      ['OTEL_EXPORTER_OTLP_ENDPOINT', 'The OTLP/HTTP endpoint to which `skein up`, `run` and `resume` export traces'],
+      [
+        'OTEL_EXPORTER_OTLP_ENDPOINT',
+        'The OTLP/HTTP endpoint to which `skein up`, `run` and `resume` export traces',
+      ],
       ['TRACEPARENT TRACESTATE', 'The W3C context that the trace of a run continues'],
     ],
   },
   {
     title: 'Terminal',
     variables: [
-      ['SKEIN_OUTPUT', '`text` prints text instead of [JSON](json-output.md) when piped; `--json` takes precedence'],
+      [
+        'SKEIN_OUTPUT',
+        '`text` prints text instead of [JSON](json-output.md) when piped; `--json` takes precedence',
+      ],
       ['NO_COLOR', 'Any non-empty value disables color, as does `TERM=dumb`'],
       ['FORCE_COLOR', 'Any non-empty value except `0` enables color, even without a terminal'],
       ['SKEIN_ASCII', 'Any non-empty value selects ASCII symbols'],
-      ['LC_ALL LC_CTYPE LANG', 'Unicode symbols are used if the first of these that is set names UTF-8'],
+      [
+        'LC_ALL LC_CTYPE LANG',
+        'Unicode symbols are used if the first of these that is set names UTF-8',
+      ],
       ['USER', 'The name that is recorded for mesh answers and canary decisions'],
     ],
   },
@@ -213,7 +315,10 @@ export const SECTIONS: readonly Section[] = [
       ['PORT', 'A TCP port that was free when the process started'],
       ['PATH', "Your `PATH`, preceded by the clone's own tools"],
       ['TMPDIR TMP TEMP', 'A private temporary directory'],
-      ['XDG_CACHE_HOME XDG_STATE_HOME npm_config_cache GOCACHE', 'Private cache and state directories'],
+      [
+        'XDG_CACHE_HOME XDG_STATE_HOME npm_config_cache GOCACHE',
+        'Private cache and state directories',
+      ],
       ['npm_config_update_notifier', '`false`'],
       ['PYTHONDONTWRITEBYTECODE', '`1`'],
       ['GIT_TERMINAL_PROMPT', '`0`'],
@@ -231,7 +336,10 @@ export const SECTIONS: readonly Section[] = [
         "A directory with the files that come with the task, such as a ticket's images; unset if there are none",
       ],
       ['SKEIN_TASK', "The task's title and text"],
-      ['SKEIN_PROMPT', 'The full prompt that preset agents receive: task, claims, checks and earlier failures'],
+      [
+        'SKEIN_PROMPT',
+        'The full prompt that preset agents receive: task, claims, checks and earlier failures',
+      ],
       ['SKEIN_FILES', 'The paths that the task claims, one per line'],
       ['SKEIN_FAILURE', 'Why earlier attempts were rejected'],
       ['SKEIN_WORKSPACE', "Path of the agent's clone"],
@@ -243,12 +351,16 @@ export const SECTIONS: readonly Section[] = [
         'Path of a program that serves the [memory tools](../reference/memory-usage.md#coding-agents) over MCP on its standard streams',
       ],
       ['SKEIN_MCP_CONFIG', 'Path of a JSON file that names this program under `mcpServers`'],
-      ['SKEIN_MEMORY_SOCKET', 'The socket through which this program and `skein memory` reach the run'],
+      [
+        'SKEIN_MEMORY_SOCKET',
+        'The socket through which this program and `skein memory` reach the run',
+      ],
     ],
   },
   {
     title: 'Set for the command agents of a fleet',
-    introduction: "See [External agents](../reference/external-agents.md). `SKEIN_AGENT` is the agent's name there.",
+    introduction:
+      "See [External agents](../reference/external-agents.md). `SKEIN_AGENT` is the agent's name there.",
     variables: [
       ['SKEIN_CONTRACT', "The type of the message's contract"],
       ['SKEIN_MESSAGE_ID', 'The id of the message'],
@@ -264,7 +376,10 @@ export const SECTIONS: readonly Section[] = [
     variables: [
       ['SKEIN_PROBE_FILE', "Path of a probe's JSON input"],
       ['SKEIN_JUDGE_FILE', "Path of a judge's JSON input"],
-      ['SKEIN_SERVICE_<NAME>', "Path of the Unix socket of a goal's service; set for probes, agents, judges and checks"],
+      [
+        'SKEIN_SERVICE_<NAME>',
+        "Path of the Unix socket of a goal's service; set for probes, agents, judges and checks",
+      ],
       ['SKEIN_SERVICE_TYPES', 'The same for the compiler service of `--goal types`'],
     ],
   },
@@ -275,7 +390,11 @@ export function environmentPage(): string {
     'The variables that Skein reads, followed by those that it sets for the programs that it starts. None is required.',
     ...SECTIONS.flatMap(({ title, introduction, variables }) => {
       const columns = variables.some((variable) => variable[2] !== undefined) ? 3 : 2;
-      const rows = variables.map(([names, text, byDefault = '']) => [names.split(' ').map(code).join(', '), text, byDefault]);
+      const rows = variables.map(([names, text, byDefault = '']) => [
+        names.split(' ').map(code).join(', '),
+        text,
+        byDefault,
+      ]);
       return [
         `## ${title}`,
         ...(introduction === undefined ? [] : [introduction]),

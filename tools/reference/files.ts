@@ -9,7 +9,9 @@ import { tradingAgentPages } from './trading-agents.ts';
 
 export function generatedFiles(): Record<string, string> {
   return {
-    ...Object.fromEntries(Object.entries(SCHEMAS).map(([name, schema]) => [`schema/${name}`, schemaText(schema)])),
+    ...Object.fromEntries(
+      Object.entries(SCHEMAS).map(([name, schema]) => [`schema/${name}`, schemaText(schema)]),
+    ),
     'docs/reference/cli.md': cliPage(),
     'docs/reference/skein-yaml.md': skeinYamlPage(),
     'docs/reference/environment.md': environmentPage(),

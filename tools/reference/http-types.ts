@@ -1,4 +1,7 @@
-/** The TypeScript types of the HTTP API, which openapi-typescript generates from the OpenAPI document. */
+/**
+ * The TypeScript types of the HTTP API, which openapi-typescript generates from the OpenAPI
+ * document.
+ */
 import { registerHooks } from 'node:module';
 import { buildOpenApi } from '../../src/surfaces/http/openapi.ts';
 import { ROUTES } from '../../src/surfaces/http/routes/index.ts';
@@ -13,8 +16,11 @@ export async function generateHttpTypes(): Promise<string> {
 export async function generateClientTypes(document: object, options: object = {}): Promise<string> {
   // The generator needs the JavaScript API of TypeScript 5.
   const hooks = registerHooks({
-    resolve: (name, context, next) => next(name === 'typescript' ? 'typescript-classic' : name, context),
+    resolve: (name, context, next) =>
+      next(name === 'typescript' ? 'typescript-classic' : name, context),
   });
-  const { default: generate, astToString } = await import('openapi-typescript').finally(() => hooks.deregister());
+  const { default: generate, astToString } = await import('openapi-typescript').finally(() =>
+    hooks.deregister(),
+  );
   return astToString(await generate(JSON.stringify(document), options));
 }

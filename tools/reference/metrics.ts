@@ -2,8 +2,15 @@
 import { METRIC_HELP } from '../../src/core/protocol/metric-help.ts';
 import { code, page, table } from './markdown.ts';
 
-const SECTIONS: readonly { readonly title: string; readonly prefixes: readonly string[]; readonly note?: string }[] = [
-  { title: 'Agents and flows', prefixes: ['agent', 'backlog', 'flow', 'source', 'connector', 'store'] },
+const SECTIONS: readonly {
+  readonly title: string;
+  readonly prefixes: readonly string[];
+  readonly note?: string;
+}[] = [
+  {
+    title: 'Agents and flows',
+    prefixes: ['agent', 'backlog', 'flow', 'source', 'connector', 'store'],
+  },
   { title: 'Hosts', prefixes: ['host', 'bus', 'halt', 'metrics'] },
   { title: 'Clusters', prefixes: ['cluster', 'node'] },
   { title: 'Runs', prefixes: ['run', 'work', 'warden'] },
@@ -17,12 +24,15 @@ const SECTIONS: readonly { readonly title: string; readonly prefixes: readonly s
 ];
 
 /** Of these durations, only the quantiles are exported. */
-const QUANTILES = /^(?:flow|host_durable|inference_first_word|memory_(?:replication_lag|round_trip|sync))_ms$/;
+const QUANTILES =
+  /^(?:flow|host_durable|inference_first_word|memory_(?:replication_lag|round_trip|sync))_ms$/;
 
 export function metricsPage(): string {
   const sections = Map.groupBy(Object.entries(METRIC_HELP), ([name]) => {
     const section = SECTIONS.find(({ prefixes }) => prefixes.includes(name.split('_')[0]!));
-    if (section === undefined) throw new Error(`the metric ${name} belongs to no section of tools/reference/metrics.ts`);
+    if (section === undefined) {
+      throw new Error(`the metric ${name} belongs to no section of tools/reference/metrics.ts`);
+    }
     return section;
   });
   const row = ([name, help]: readonly [string, string]): string[] => [

@@ -97,58 +97,69 @@ const HEAD = ['Key', 'Type', 'Description', 'Default'];
 
 export function skeinYamlPage(): string {
   const file = SkeinFile as unknown as Schema;
-  const { checks, services, preview, regenerate, sandbox, watch, prices, limits, policies } = file.properties!;
-  const job = (file.properties!.jobs as { additionalProperties?: typeof file }).additionalProperties!.anyOf![1]!;
-  return page('skein.yaml', 'src/features/runs/config/skein-file.ts and tools/reference/skein-yaml.ts', [
-    'An optional file at the root of the repository. [`skein init`](cli.md#skein-init) writes one with the jobs of your CI and tries them, and `skein plan` shows the effective settings. [Flags](cli.md) take precedence over [environment variables](environment.md), which take precedence over this file. An unknown key or an invalid value is an error that names its line.',
-    'For validation and completion in an editor, use the [JSON Schema](../../schema/skein-yaml.v1.json).',
-    '## Example',
-    fenced('yaml title="skein.yaml"', EXAMPLE),
-    '## Top-level keys',
-    table(HEAD, rows(file, '', false)),
-    '## checks',
-    'Each entry is a command, or a mapping with these keys. See [Checks](../guides/checks.md).',
-    table(HEAD, rows(checks!.items!.anyOf![1]!)),
-    '## jobs',
-    'Each entry is `false`, or a mapping with these keys. See [Jobs](jobs.md).',
-    table(HEAD, rows(job)),
-    'A step is a script, or a mapping with these keys:',
-    table(HEAD, rows(job.properties!.steps!.items!.anyOf![1]!)),
-    "A job's service is a name, or a mapping with these keys:",
-    table(HEAD, rows(job.properties!.services!.items!.anyOf![1]!)),
-    '## services',
-    'Each entry is the name of a known server, or a mapping with these keys. See [Private services](services.md).',
-    table(HEAD, rows(services!.items!.anyOf![1]!)),
-    '## preview',
-    'A command, or a mapping with these keys. See [Previews](preview.md).',
-    table(HEAD, [...rows(preview!.anyOf![1]!), ...rows(preview!.anyOf![1]!.properties!.processes!.items!, 'processes.')]),
-    '## regenerate',
-    table(HEAD, rows(regenerate!)),
-    '## sandbox',
-    'See [Sandbox](../guides/sandbox.md#give-your-tests-what-they-need).',
-    table(HEAD, rows(sandbox!)),
-    '## watch',
-    'See [`skein watch`](../guides/watch.md).',
-    table(HEAD, rows(watch!)),
-    '## agents',
-    'A name has up to 64 letters, digits, `-` and `_`, and starts with a letter. Each agent has exactly one of the keys `preset`, `command` and `model`. See [Agents](../guides/agents.md).',
-    ...agentTables(),
-    '## prices',
-    "Each key is a part of a model's name, and its value is a mapping with these keys.",
-    table(HEAD, rows(Object.values(prices!.patternProperties!)[0]!)),
-    '## limits',
-    'An amount is a number with an optional suffix `k`, `M` or `G` (powers of 1000). See [Limits](sandbox.md#limits).',
-    table(HEAD, rows(limits!)),
-    '## policies',
-    table(HEAD, rows(policies!)),
-  ]);
+  const { checks, services, preview, regenerate, sandbox, watch, prices, limits, policies } =
+    file.properties!;
+  const job = (file.properties!.jobs as { additionalProperties?: typeof file })
+    .additionalProperties!.anyOf![1]!;
+  return page(
+    'skein.yaml',
+    'src/features/runs/config/skein-file.ts and tools/reference/skein-yaml.ts',
+    [
+      'An optional file at the root of the repository. [`skein init`](cli.md#skein-init) writes one with the jobs of your CI and tries them, and `skein plan` shows the effective settings. [Flags](cli.md) take precedence over [environment variables](environment.md), which take precedence over this file. An unknown key or an invalid value is an error that names its line.',
+      'For validation and completion in an editor, use the [JSON Schema](../../schema/skein-yaml.v1.json).',
+      '## Example',
+      fenced('yaml title="skein.yaml"', EXAMPLE),
+      '## Top-level keys',
+      table(HEAD, rows(file, '', false)),
+      '## checks',
+      'Each entry is a command, or a mapping with these keys. See [Checks](../guides/checks.md).',
+      table(HEAD, rows(checks!.items!.anyOf![1]!)),
+      '## jobs',
+      'Each entry is `false`, or a mapping with these keys. See [Jobs](jobs.md).',
+      table(HEAD, rows(job)),
+      'A step is a script, or a mapping with these keys:',
+      table(HEAD, rows(job.properties!.steps!.items!.anyOf![1]!)),
+      "A job's service is a name, or a mapping with these keys:",
+      table(HEAD, rows(job.properties!.services!.items!.anyOf![1]!)),
+      '## services',
+      'Each entry is the name of a known server, or a mapping with these keys. See [Private services](services.md).',
+      table(HEAD, rows(services!.items!.anyOf![1]!)),
+      '## preview',
+      'A command, or a mapping with these keys. See [Previews](preview.md).',
+      table(HEAD, [
+        ...rows(preview!.anyOf![1]!),
+        ...rows(preview!.anyOf![1]!.properties!.processes!.items!, 'processes.'),
+      ]),
+      '## regenerate',
+      table(HEAD, rows(regenerate!)),
+      '## sandbox',
+      'See [Sandbox](../guides/sandbox.md#give-your-tests-what-they-need).',
+      table(HEAD, rows(sandbox!)),
+      '## watch',
+      'See [`skein watch`](../guides/watch.md).',
+      table(HEAD, rows(watch!)),
+      '## agents',
+      'A name has up to 64 letters, digits, `-` and `_`, and starts with a letter. Each agent has exactly one of the keys `preset`, `command` and `model`. See [Agents](../guides/agents.md).',
+      ...agentTables(),
+      '## prices',
+      "Each key is a part of a model's name, and its value is a mapping with these keys.",
+      table(HEAD, rows(Object.values(prices!.patternProperties!)[0]!)),
+      '## limits',
+      'An amount is a number with an optional suffix `k`, `M` or `G` (powers of 1000). See [Limits](sandbox.md#limits).',
+      table(HEAD, rows(limits!)),
+      '## policies',
+      table(HEAD, rows(policies!)),
+    ],
+  );
 }
 
 function agentTables(): string[] {
-  const kinds = Object.entries(AGENTS as unknown as Record<string, Schema>).map(([kind, schema]) => ({
-    kind,
-    rows: rows(schema),
-  }));
+  const kinds = Object.entries(AGENTS as unknown as Record<string, Schema>).map(
+    ([kind, schema]) => ({
+      kind,
+      rows: rows(schema),
+    }),
+  );
   const isShared = (row: readonly string[]): boolean =>
     kinds.every((kind) => kind.rows.some((other) => other.join() === row.join()));
   return [
@@ -166,10 +177,16 @@ function agentTables(): string[] {
 
 function rows({ properties = {}, required = [] }: Schema, prefix = '', recurse = true): string[][] {
   return Object.entries(properties).flatMap(([key, schema]) => {
-    if (schema.description === undefined) throw new Error(`the skein.yaml key ${prefix}${key} has no description`);
+    if (schema.description === undefined) {
+      throw new Error(`the skein.yaml key ${prefix}${key} has no description`);
+    }
     const [text, stated] = schema.description.split(' Default: ');
-    const byDefault = required.includes(key) ? 'required' : (stated?.replace(/\.$/, '') ?? emptyDefault(schema, prefix + key));
-    const nested = recurse ? (schema.anyOf ?? [schema]).flatMap((variant) => rows(variant, `${prefix}${key}.`)) : [];
+    const byDefault = required.includes(key)
+      ? 'required'
+      : (stated?.replace(/\.$/, '') ?? emptyDefault(schema, prefix + key));
+    const nested = recurse
+      ? (schema.anyOf ?? [schema]).flatMap((variant) => rows(variant, `${prefix}${key}.`))
+      : [];
     return [[code(prefix + key), typeOf(schema), text!, byDefault], ...nested];
   });
 }

@@ -1,6 +1,7 @@
 /**
- * A page for each agent of the trading example. Contracts and limits come from the fleet's definition. The purpose, calls and
- * flags are not part of a definition, and come from the agent's source file.
+ * A page for each agent of the trading example. Contracts and limits come from the fleet's
+ * definition. The purpose, calls and flags are not part of a definition, and come from the agent's
+ * source file.
  */
 import { readFileSync } from 'node:fs';
 import type { Agent } from 'skein/fleet';
@@ -12,15 +13,21 @@ const DIRECTORY = 'examples/trading/agents';
 type Contract = Agent['inputs'][number];
 
 export function tradingAgentPages(): Record<string, string> {
-  return Object.fromEntries(desk.agents.map((agent) => [`${DIRECTORY}/${agent.plan.name}.md`, agentPage(agent)]));
+  return Object.fromEntries(
+    desk.agents.map((agent) => [`${DIRECTORY}/${agent.plan.name}.md`, agentPage(agent)]),
+  );
 }
 
 function agentPage(agent: Agent): string {
   const { name, order, concurrency, waitingMax, timeoutMs, retry, scopes } = agent.plan;
   const source = readSource(agent);
   const purpose = /^\/\*\*(.*?)\*\//s.exec(source)?.[1];
-  if (purpose === undefined) throw new Error(`${DIRECTORY}/${name}.ts must begin with a comment that states its purpose`);
-  const flags = desk.flags.map((flag) => flag.name).filter((flag) => source.includes(`defineFlag('${flag}'`));
+  if (purpose === undefined) {
+    throw new Error(`${DIRECTORY}/${name}.ts must begin with a comment that states its purpose`);
+  }
+  const flags = desk.flags
+    .map((flag) => flag.name)
+    .filter((flag) => source.includes(`defineFlag('${flag}'`));
   return [
     `# The ${name} agent`,
     '',
@@ -34,7 +41,9 @@ function agentPage(agent: Agent): string {
     '|---|---|---|---|---|',
     ...agent.inputs.map((contract) => interfaceRow('Receives', contract, (peer) => peer.outputs)),
     ...agent.offers.map((contract) => interfaceRow('Answers', contract, calledContracts)),
-    ...calledContracts(agent).map((contract) => interfaceRow('Calls', contract, (peer) => peer.offers)),
+    ...calledContracts(agent).map((contract) =>
+      interfaceRow('Calls', contract, (peer) => peer.offers),
+    ),
     ...agent.outputs.map((contract) => interfaceRow('Emits', contract, (peer) => peer.inputs)),
     '',
     '| Setting | Value |',
@@ -50,20 +59,31 @@ function agentPage(agent: Agent): string {
 }
 
 /** `counterparts` gives the contracts for which an agent is at the other end of this interface. */
-function interfaceRow(role: string, { type, schema }: Contract, counterparts: (peer: Agent) => readonly Contract[]): string {
-  const isListed = (listed: readonly Contract[]): boolean => listed.some((contract) => contract.type === type);
-  const peers = desk.agents.filter((peer) => isListed(counterparts(peer))).map(({ plan }) => `[${plan.name}](${plan.name}.md)`);
+function interfaceRow(
+  role: string,
+  { type, schema }: Contract,
+  counterparts: (peer: Agent) => readonly Contract[],
+): string {
+  const isListed = (listed: readonly Contract[]): boolean =>
+    listed.some((contract) => contract.type === type);
+  const peers = desk.agents
+    .filter((peer) => isListed(counterparts(peer)))
+    .map(({ plan }) => `[${plan.name}](${plan.name}.md)`);
   if (role === 'Receives' && isListed(desk.inputs)) peers.push("the fleet's input");
   if (role === 'Emits' && isListed(desk.outputs)) peers.push("the fleet's output");
   const fields = Object.keys((schema as { readonly properties: object }).properties);
-  const rules = [...String(desk.policy).matchAll(/@id\("([^"]+)"\)[^;]*;/g)].filter(([rule]) => rule.includes(`"${type}"`));
+  const rules = [...String(desk.policy).matchAll(/@id\("([^"]+)"\)[^;]*;/g)].filter(([rule]) =>
+    rule.includes(`"${type}"`),
+  );
   return `| ${role} | \`${type}\` | ${formatNames(fields)} | ${peers.join(', ')} | ${formatNames(rules.map(([, id]) => id!))} |`;
 }
 
 function calledContracts(agent: Agent): Contract[] {
   const source = readSource(agent);
   return Object.entries(contracts).flatMap(([name, value]): Contract[] =>
-    typeof value === 'object' && new RegExp(String.raw`\bcall\(\s*${name},`).test(source) ? [value] : [],
+    typeof value === 'object' && new RegExp(String.raw`\bcall\(\s*${name},`).test(source)
+      ? [value]
+      : [],
   );
 }
 

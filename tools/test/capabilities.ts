@@ -1,4 +1,7 @@
-/** The capability that owns each test file. `.ci/run full CAPABILITY` runs a capability's longer tests. */
+/**
+ * The capability that owns each test file. `.ci/run full CAPABILITY` runs a capability's longer
+ * tests.
+ */
 import { matchesGlob } from 'node:path';
 
 /** The first capability with a matching pattern owns the file. Patterns leave out `.test.ts`. */
@@ -83,9 +86,16 @@ const PATTERNS = {
 export type Capability = keyof typeof PATTERNS;
 export const CAPABILITIES = Object.keys(PATTERNS) as readonly Capability[];
 
-/** The capability that owns a test file, given its path in the repository, or null if no pattern matches. */
+/**
+ * The capability that owns a test file, given its path in the repository, or null if no pattern
+ * matches.
+ */
 export function findOwner(file: string): Capability | null {
   // A migration's test belongs to the capability whose data it reads.
   const stem = file.replace(/\.test\.ts$/, '').replace(/^(src|test)\/migrations\//, '$1/');
-  return CAPABILITIES.find((capability) => PATTERNS[capability].some((glob) => matchesGlob(stem, glob))) ?? null;
+  return (
+    CAPABILITIES.find((capability) =>
+      PATTERNS[capability].some((glob) => matchesGlob(stem, glob)),
+    ) ?? null
+  );
 }

@@ -1,7 +1,8 @@
 /**
- * A vitest reporter that ends a run with the slow tests, the skipped tests and the causes of failures. Because a server often keeps
- * only the end of a log, the names of the failed tests come last, one `FAILED` line each, followed only by the counts.
- * With CI set, a skipped test that is not in test/allowed-skips.txt fails the run.
+ * A vitest reporter that ends a run with the slow tests, the skipped tests and the causes of
+ * failures. Because a server often keeps only the end of a log, the names of the failed tests come
+ * last, one `FAILED` line each, followed only by the counts. With CI set, a skipped test that is
+ * not in test/allowed-skips.txt fails the run.
  */
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { relative } from 'node:path';
@@ -36,7 +37,9 @@ export default class ClosingLine {
 
     // A long run may be interrupted before its summary.
     const failure = { name: testName(test), errors: test.result().errors ?? [] };
-    if (process.env.SKEIN_TEST_PROGRESS !== undefined) process.stdout.write(`${explain(failure).join('\n')}\n`);
+    if (process.env.SKEIN_TEST_PROGRESS !== undefined) {
+      process.stdout.write(`${explain(failure).join('\n')}\n`);
+    }
   }
 
   onTestModuleEnd(module: TestModule): void {
@@ -50,34 +53,49 @@ export default class ClosingLine {
     const tests = modules
       .flatMap((module) => [...module.children.allTests()])
       .filter((test) => !isSmoke || SMOKE.some(({ name }) => test.fullName.includes(name)));
-    const inState = (state: string): TestCase[] => tests.filter((test) => test.result().state === state);
+    const inState = (state: string): TestCase[] =>
+      tests.filter((test) => test.result().state === state);
     const failures: Failure[] = [
-      ...inState('failed').map((test) => ({ name: testName(test), errors: test.result().errors ?? [] })),
+      ...inState('failed').map((test) => ({
+        name: testName(test),
+        errors: test.result().errors ?? [],
+      })),
       ...modules.flatMap(outsideTests),
       ...[...this.#running].map((path) => ({ name: `${path} (did not finish)`, errors: [] })),
       ...unhandled.map((error) => ({ name: unhandledName(error), errors: [error] })),
       ...(isSmoke ? missingSmokeTests(tests) : []),
     ];
     const lines = slow(tests);
-    const allowed = allowedSkips(readFileSync(new URL('../../test/allowed-skips.txt', import.meta.url), 'utf8'));
+    const allowed = allowedSkips(
+      readFileSync(new URL('../../test/allowed-skips.txt', import.meta.url), 'utf8'),
+    );
     for (const test of inState('skipped')) {
       const reason = reasonFor(test.fullName, allowed);
       lines.push(
         `skipped: ${test.fullName} (${reason ?? 'not in test/allowed-skips.txt: make it run, or add it with a reason'})`,
       );
-      if (reason === null && (process.env.CI ?? '') !== '') failures.push({ name: `${testName(test)} (skipped)`, errors: [] });
+      if (reason === null && (process.env.CI ?? '') !== '') {
+        failures.push({ name: `${testName(test)} (skipped)`, errors: [] });
+      }
     }
     lines.push(...failures.flatMap(explain));
     lines.push(...failures.map(({ name }) => failedLine(name)));
-    lines.push(`${inState('passed').length} passed, ${failures.length} failed, ${inState('skipped').length} skipped`);
+    lines.push(
+      `${inState('passed').length} passed, ${failures.length} failed, ${inState('skipped').length} skipped`,
+    );
     if (failures.length > 0) process.exitCode ||= 1;
     process.stdout.write(`\n${lines.join('\n')}\n`);
     if (this.#unfinished !== undefined) rmSync(this.#unfinished, { force: true });
   }
 
   #save(): void {
-    const names = [...this.#failed, ...[...this.#running].map((path) => `${path} (did not finish)`)];
-    if (this.#unfinished !== undefined) writeFileSync(this.#unfinished, names.map((name) => `${failedLine(name)}\n`).join(''));
+    const names = [
+      ...this.#failed,
+      ...[...this.#running].map((path) => `${path} (did not finish)`),
+    ];
+    if (this.#unfinished !== undefined) {
+      writeFileSync(this.#unfinished, names.map((name) => `${failedLine(name)}\n`).join(''));
+    }
   }
 }
 
@@ -86,7 +104,9 @@ const testName = (test: TestCase): string => `${modulePath(test.module)} > ${tes
 const failedLine = (name: string): string => `FAILED ${name.replaceAll('\n', ' ')}`;
 
 function explain({ name, errors }: Failure): string[] {
-  return errors.length === 0 ? [] : [`why ${name} failed:`, ...errors.map((error) => `  ${shortened(error)}`)];
+  return errors.length === 0
+    ? []
+    : [`why ${name} failed:`, ...errors.map((error) => `  ${shortened(error)}`)];
 }
 
 /** A file that does not load, and a hook that throws, have no test to fail. */
@@ -101,7 +121,9 @@ function outsideTests(module: TestModule): Failure[] {
 }
 
 function unhandledName(error: unknown): string {
-  const { VITEST_TEST_PATH: path, VITEST_TEST_NAME: test } = (error ?? {}) as Readonly<Record<string, string | undefined>>;
+  const { VITEST_TEST_PATH: path, VITEST_TEST_NAME: test } = (error ?? {}) as Readonly<
+    Record<string, string | undefined>
+  >;
   const place = [
     path === undefined ? 'outside every test' : relative(process.cwd(), path),
     ...(test === undefined ? [] : [test]),
@@ -111,9 +133,15 @@ function unhandledName(error: unknown): string {
 
 /** The message, the difference and where it was thrown, as far as a reader of a log needs them. */
 function shortened(error: unknown): string {
-  const { message, diff, stack } = (error ?? {}) as { message?: string; diff?: string; stack?: string };
+  const { message, diff, stack } = (error ?? {}) as {
+    message?: string;
+    diff?: string;
+    stack?: string;
+  };
   const where = (stack ?? '').split('\n').find((line) => /^\s+at .*\.ts:/.test(line)) ?? '';
-  return stripVTControlCharacters([message ?? String(error), diff ?? '', where.trim()].filter((part) => part !== '').join('\n'))
+  return stripVTControlCharacters(
+    [message ?? String(error), diff ?? '', where.trim()].filter((part) => part !== '').join('\n'),
+  )
     .slice(0, LONGEST_REASON)
     .replaceAll('\n', '\n  ');
 }
@@ -135,8 +163,12 @@ function slow(tests: readonly TestCase[]): string[] {
 function missingSmokeTests(tests: readonly TestCase[]): Failure[] {
   const ran = tests.filter((test) => ['passed', 'failed'].includes(test.result().state));
   return SMOKE.filter(
-    ({ file, name }) => !ran.some((test) => modulePath(test.module) === file && test.fullName.includes(name)),
-  ).map(({ file, name }) => ({ name: `${file} > ${name} (this smoke test did not run)`, errors: [] }));
+    ({ file, name }) =>
+      !ran.some((test) => modulePath(test.module) === file && test.fullName.includes(name)),
+  ).map(({ file, name }) => ({
+    name: `${file} > ${name} (this smoke test did not run)`,
+    errors: [],
+  }));
 }
 
 function seconds(ms: number): string {

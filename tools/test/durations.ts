@@ -1,4 +1,7 @@
-/** How long each test file took in its latest run in this checkout. Each tier has its own record, because it sizes the tests. */
+/**
+ * How long each test file took in its latest run in this checkout. Each tier has its own record,
+ * because it sizes the tests.
+ */
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 
 /** Both in seconds. `cpu` includes the programs that the file started and waited for. */
@@ -22,7 +25,9 @@ export function readDurations(): Durations {
 }
 
 export function recordDurations(measured: Durations): void {
-  const entries = Object.entries({ ...readDurations(), ...measured }).toSorted(([a], [b]) => (a < b ? -1 : 1));
+  const entries = Object.entries({ ...readDurations(), ...measured }).toSorted(([a], [b]) =>
+    a < b ? -1 : 1,
+  );
   const temporary = `${recordPath()}.${process.pid}`;
 
   mkdirSync(FOLDER, { recursive: true });
@@ -35,7 +40,8 @@ export function formatSlowest(measured: Durations, count: number): string[] {
   const files = Object.entries(measured).toSorted(([, a], [, b]) => b.wall - a.wall);
   if (files.length === 0) return [];
 
-  const total = (field: keyof Duration): number => files.reduce((sum, [, duration]) => sum + duration[field], 0);
+  const total = (field: keyof Duration): number =>
+    files.reduce((sum, [, duration]) => sum + duration[field], 0);
   const row = ({ wall, cpu }: Duration, name: string): string =>
     `${wall.toFixed(1).padStart(8)} s${cpu.toFixed(1).padStart(8)} s  ${name}`;
   return [

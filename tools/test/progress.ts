@@ -1,6 +1,7 @@
 /**
- * The files that passed in a long run that was interrupted. They count only while the working tree is unchanged. The first line of
- * the progress file identifies the tier and the tree, and recorder.ts appends a line for each file.
+ * The files that passed in a long run that was interrupted. They count only while the working tree
+ * is unchanged. The first line of the progress file identifies the tier and the tree, and
+ * recorder.ts appends a line for each file.
  */
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -8,10 +9,15 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 
 export const PROGRESS_FILE = '.ci/progress';
 
-/** Returns the files that have passed in this tier on this tree, and starts a new progress file if either has changed. */
+/**
+ * Returns the files that have passed in this tier on this tree, and starts a new progress file if
+ * either has changed.
+ */
 export function openProgress(tier: string): ReadonlySet<string> {
   const tree = `${tier} ${hashWorkingTree()}`;
-  const [recorded, ...passed] = existsSync(PROGRESS_FILE) ? readFileSync(PROGRESS_FILE, 'utf8').trimEnd().split('\n') : [];
+  const [recorded, ...passed] = existsSync(PROGRESS_FILE)
+    ? readFileSync(PROGRESS_FILE, 'utf8').trimEnd().split('\n')
+    : [];
   if (recorded === tree) return new Set(passed);
   writeFileSync(PROGRESS_FILE, `${tree}\n`);
   return new Set();
@@ -24,7 +30,15 @@ export function forgetProgress(files: readonly string[]): void {
 }
 
 function hashWorkingTree(): string {
-  const list = ['-c', 'safe.directory=*', 'ls-files', '-z', '--cached', '--others', '--exclude-standard'];
+  const list = [
+    '-c',
+    'safe.directory=*',
+    'ls-files',
+    '-z',
+    '--cached',
+    '--others',
+    '--exclude-standard',
+  ];
   const paths = execFileSync('git', list, { encoding: 'utf8' }).split('\0').toSorted();
   const hash = createHash('sha256');
   for (const path of paths) {

@@ -1,4 +1,7 @@
-/** A vitest reporter that notes each file as it ends: its duration, and that an interrupted full run need not repeat it. */
+/**
+ * A vitest reporter that notes each file as it ends: its duration, and that an interrupted full run
+ * need not repeat it.
+ */
 import { appendFileSync } from 'node:fs';
 import { relative } from 'node:path';
 import type { TestModule, Vitest } from 'vitest/node';
@@ -25,8 +28,11 @@ export default class Recorder {
 
     const progress = process.env.SKEIN_TEST_PROGRESS;
     // A continued run repeats a file with a skipped test, so that its summary names every skip.
-    const isComplete = [...module.children.allTests()].every((test) => test.result().state === 'passed');
-    // An unhandled error fails the run but no file. A continued run must meet it again, so no file counts after one.
+    const isComplete = [...module.children.allTests()].every(
+      (test) => test.result().state === 'passed',
+    );
+    // An unhandled error fails the run but no file. A continued run must meet it again, so no file
+    // counts after one.
     const isClean = this.#vitest?.state.getUnhandledErrors().length === 0;
     if (progress !== undefined && isComplete && isClean) appendFileSync(progress, `${file}\n`);
   }

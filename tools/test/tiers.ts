@@ -1,8 +1,13 @@
-/** Which test files run when: in `npm test`, in the gate, in `.ci/run full` or in `.ci/run interop`. */
+/**
+ * Which test files run when: in `npm test`, in the gate, in `.ci/run full` or in `.ci/run interop`.
+ */
 import { globSync, readFileSync } from 'node:fs';
 import { matchesGlob } from 'node:path';
 
-/** The gate runs the tests of each file whose full name contains `name`. Each entry must pass at least one test. */
+/**
+ * The gate runs the tests of each file whose full name contains `name`. Each entry must pass at
+ * least one test.
+ */
 export const SMOKE: readonly { readonly file: string; readonly name: string }[] = [
   { file: 'test/real/one-ticket.test.ts', name: 'one ticket becomes a merged pull request' },
   { file: 'test/cluster/example.test.ts', name: 'finishes the tickets of a killed node once' },
@@ -12,7 +17,10 @@ export const SMOKE: readonly { readonly file: string; readonly name: string }[] 
   { file: 'test/packed/packed.test.ts', name: 'installed globally from a git URL' },
 ];
 
-/** One to a few seconds each: too slow for every save, so not in a plain `npm test`, but the gate and `full` run them. */
+/**
+ * One to a few seconds each: too slow for every save, so not in a plain `npm test`, but the gate
+ * and `full` run them.
+ */
 export const MEDIUM: readonly string[] = [
   'examples/trading/trades.test.ts',
   'src/features/memory/core/convergence.test.ts',
@@ -52,7 +60,10 @@ export const MEDIUM: readonly string[] = [
   'test/tools/{rules,workflows}.test.ts',
 ];
 
-/** Not in a plain `npm test`: mostly whole runs, many processes or real waits. `npm test -- <path>` selects them too. */
+/**
+ * Not in a plain `npm test`: mostly whole runs, many processes or real waits. `npm test -- <path>`
+ * selects them too.
+ */
 export const SLOW: readonly string[] = [
   'test/surfaces/cli/init-jobs.test.ts',
   'examples/support-desk/fleet.test.ts',
@@ -146,7 +157,10 @@ export const LONG: readonly string[] = [
   'test/{chaos,packed,real}/**/*.test.ts',
 ];
 
-/** The files that only `.ci/run interop` runs. Each feature that they use also has tests in `npm test` or `full`. */
+/**
+ * The files that only `.ci/run interop` runs. Each feature that they use also has tests in
+ * `npm test` or `full`.
+ */
 export const INTEROP_ONLY: readonly string[] = [
   // Matrices of versions, languages and SDKs.
   'test/features/fleet/llm/sdk-versions.test.ts',
@@ -189,7 +203,10 @@ export const SEEDED: readonly string[] = [
   'test/runtime/simulation/reference-fleet/reference-fleet.test.ts',
 ];
 
-/** Unit tests that start processes. They run in forked workers, because a start from a vitest thread takes several times as long. */
+/**
+ * Unit tests that start processes. They run in forked workers, because a start from a vitest thread
+ * takes several times as long.
+ */
 export const MACHINE: readonly string[] = [
   'src/runtime/embedded/**/*.test.ts',
   'src/shared/{agents,workspace}/**/*.test.ts',
@@ -198,20 +215,32 @@ export const MACHINE: readonly string[] = [
 
 /** Every test file below the working directory, sorted. */
 export function listTestFiles(): string[] {
-  return globSync('{src,test,examples}/**/*.test.ts', { exclude: ['test/fixtures/**', '**/node_modules'] }).toSorted();
+  return globSync('{src,test,examples}/**/*.test.ts', {
+    exclude: ['test/fixtures/**', '**/node_modules'],
+  }).toSorted();
 }
 
-/** Whether `.ci/run full` runs the file. That includes quick files with a test that the gate shortens or may skip. */
+/**
+ * Whether `.ci/run full` runs the file. That includes quick files with a test that the gate
+ * shortens or may skip.
+ */
 export function isInFullTier(file: string): boolean {
   if (isListed(file, INTEROP_ONLY)) return false;
   return (
-    isListed(file, [...MEDIUM, ...SLOW, ...LONG, ...ISOLATED]) || /\b(?:skipIf|runIf|tiered)\(/.test(readFileSync(file, 'utf8'))
+    isListed(file, [...MEDIUM, ...SLOW, ...LONG, ...ISOLATED]) ||
+    /\b(?:skipIf|runIf|tiered)\(/.test(readFileSync(file, 'utf8'))
   );
 }
 
-/** Whether `.ci/run interop` runs the file. That includes files of which `full` runs only a part of a matrix. */
+/**
+ * Whether `.ci/run interop` runs the file. That includes files of which `full` runs only a part of
+ * a matrix.
+ */
 export function isInInteropTier(file: string): boolean {
-  return isListed(file, INTEROP_ONLY) || /^import .*\b(?:INTEROP|matrix)\b.*\/seeds\.ts';$/m.test(readFileSync(file, 'utf8'));
+  return (
+    isListed(file, INTEROP_ONLY) ||
+    /^import .*\b(?:INTEROP|matrix)\b.*\/seeds\.ts';$/m.test(readFileSync(file, 'utf8'))
+  );
 }
 
 function isListed(file: string, globs: readonly string[]): boolean {

@@ -65,7 +65,8 @@ export class RepositoryFile {
 }
 
 const SKIPPED = new Set(['node_modules', '.git', 'dist', '.skein']);
-const SITE_PAGES = 'tools/site/pages'; // copies of the manual, which a build of the site leaves behind
+// Copies of the manual, which a build of the site leaves behind.
+const SITE_PAGES = 'tools/site/pages';
 const BINARY = /\.(png|jpg|gif|ico|woff2?|db|gz|tgz|zip)$/;
 
 export function readRepository(root: string): readonly RepositoryFile[] {
@@ -73,12 +74,16 @@ export function readRepository(root: string): readonly RepositoryFile[] {
   const walk = (directory: string): void => {
     const entries = readdirSync(join(root, directory), { withFileTypes: true });
     for (const entry of entries.toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
-      if (SKIPPED.has(entry.name) || (entry.name === 'coverage' && !directory.startsWith('src/'))) continue;
+      if (SKIPPED.has(entry.name) || (entry.name === 'coverage' && !directory.startsWith('src/'))) {
+        continue;
+      }
       const path = directory === '' ? entry.name : `${directory}/${entry.name}`;
       if (entry.isDirectory()) {
         if (path !== SITE_PAGES) walk(path);
       } else if (entry.isFile() && !entry.name.endsWith('.tsbuildinfo')) {
-        files.push(new RepositoryFile(path, BINARY.test(path) ? '' : readFileSync(join(root, path), 'utf8')));
+        files.push(
+          new RepositoryFile(path, BINARY.test(path) ? '' : readFileSync(join(root, path), 'utf8')),
+        );
       }
     }
   };

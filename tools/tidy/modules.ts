@@ -1,13 +1,21 @@
-/** The module map: which module a file belongs to, and which modules it may import. ARCHITECTURE.md draws the same map. */
+/**
+ * The module map: which module a file belongs to, and which modules it may import. ARCHITECTURE.md
+ * draws the same map.
+ */
 import { posix } from 'node:path';
 
 /** Each may import the ones before it. */
-const FOUNDATION = ['kernel', 'structures', 'protocol', 'ports', 'contracts', 'trust'].map((name) => `core/${name}`);
+const FOUNDATION = ['kernel', 'structures', 'protocol', 'ports', 'contracts', 'trust'].map(
+  (name) => `core/${name}`,
+);
 /** The rest of `core/` depends on the foundation alone. */
 const SERVICES = ['core/governance', 'core/host'];
 /** Loads the application's model SDKs, and prices their calls. */
 const LLM_PLATFORM = 'platform/llm';
-/** Folders of a feature that follow the rules of a feature themselves, so that they cannot import the rest of it. */
+/**
+ * Folders of a feature that follow the rules of a feature themselves, so that they cannot import
+ * the rest of it.
+ */
 const INNER_FEATURES: Readonly<Record<string, string>> = {
   'features/fleet/engine': 'features/engine',
   'features/fleet/llm': 'features/llm',
@@ -39,14 +47,22 @@ export const PUBLIC_API: readonly string[] = ['entry'];
 /** The layers in which each folder is a module. */
 const DIVIDED_LAYERS = /^(?:core|runtime|features|operations|surfaces)$/;
 
-/** Whether the module must behave the same everywhere: no clock, no machine randomness, nothing asynchronous. */
+/**
+ * Whether the module must behave the same everywhere: no clock, no machine randomness, nothing
+ * asynchronous.
+ */
 export function isDeterministic(module: string): boolean {
-  return FOUNDATION.includes(module) || SERVICES.includes(module) || /^features\/.+\/(?:contracts|budget|core)$/.test(module);
+  return (
+    FOUNDATION.includes(module) ||
+    SERVICES.includes(module) ||
+    /^features\/.+\/(?:contracts|budget|core)$/.test(module)
+  );
 }
 
 /**
- * `src/features/runs/plan/core/plan.ts` -> `features/runs/core`, `src/runtime/embedded/x/y.ts` -> `runtime/embedded`; null outside `src`.
- * `src/migrations/` mirrors `src/`, and each of its files belongs to the module whose data it reads.
+ * `src/features/runs/plan/core/plan.ts` -> `features/runs/core`, `src/runtime/embedded/x/y.ts` ->
+ * `runtime/embedded`; null outside `src`. `src/migrations/` mirrors `src/`, and each of its files
+ * belongs to the module whose data it reads.
  */
 export function moduleOf(path: string): string | null {
   const [top, ...folders] = path
@@ -67,7 +83,9 @@ export function moduleOf(path: string): string | null {
     if (part === 'goals' && inner === 'engine') return 'features/runs';
   }
   if (layer === 'features' && name === 'fleet') {
-    if (inner === 'core' && (part === 'engine' || part === 'mesh')) return `features/fleet/${part}/core`;
+    if (inner === 'core' && (part === 'engine' || part === 'mesh')) {
+      return `features/fleet/${part}/core`;
+    }
     if (part === 'engine' || part === 'llm') return `features/fleet/${part}`;
   }
   const hasParts = layer === 'features' || layer === 'operations';
@@ -79,11 +97,15 @@ export function mayImport(from: string, to: string): boolean {
   const [toLayer, toName = '', ...toParts] = asFeature(to).split('/');
   const part = parts.at(-1);
   const toPart = toParts.at(-1);
-  if (FOUNDATION.includes(to)) return !FOUNDATION.includes(from) || FOUNDATION.indexOf(to) < FOUNDATION.indexOf(from);
+  if (FOUNDATION.includes(to)) {
+    return !FOUNDATION.includes(from) || FOUNDATION.indexOf(to) < FOUNDATION.indexOf(from);
+  }
   if (PUBLIC_API.includes(from)) return toLayer !== 'surfaces' && to !== 'entry';
   const isBelowPlatform = SERVICES.includes(to) || toLayer === 'runtime';
   // PostgreSQL stores commits in the embedded store's encoding.
-  if (layer === 'runtime') return to === 'core/host' || (name === 'postgres' && to === 'runtime/embedded');
+  if (layer === 'runtime') {
+    return to === 'core/host' || (name === 'postgres' && to === 'runtime/embedded');
+  }
   if (layer === 'platform') return isBelowPlatform || to === 'platform';
   const isApi = toPart === undefined || API_PARTS.includes(toPart);
   if (layer === 'surfaces') {
@@ -95,15 +117,31 @@ export function mayImport(from: string, to: string): boolean {
   if (to === `${layer}/${name}/contracts` || to === `${layer}/${name}/budget`) return true;
   if (part === 'core' || part === 'budget') return false;
   if (to === LLM_PLATFORM) return true;
-  if (RUN_IO.includes(from) && RUN_IO.includes(to)) return RUN_IO.indexOf(to) < RUN_IO.indexOf(from);
-  if (part === 'io') return to === 'core/host' || toLayer === 'runtime' || (layer === 'operations' && RUN_ADAPTERS.includes(to));
+  if (RUN_IO.includes(from) && RUN_IO.includes(to)) {
+    return RUN_IO.indexOf(to) < RUN_IO.indexOf(from);
+  }
+  if (part === 'io') {
+    return (
+      to === 'core/host' ||
+      toLayer === 'runtime' ||
+      (layer === 'operations' && RUN_ADAPTERS.includes(to))
+    );
+  }
   if (isBelowPlatform || to === 'platform') return true;
   if (toLayer === layer && toName === name) return toPart !== 'goals' && toPart !== 'config';
   if (layer === 'features') {
-    return toLayer === layer && (FEATURE_IMPORTS[name] ?? []).includes(toName) && (toPart === undefined || toPart === 'core');
+    return (
+      toLayer === layer &&
+      (FEATURE_IMPORTS[name] ?? []).includes(toName) &&
+      (toPart === undefined || toPart === 'core')
+    );
   }
   if (toLayer === 'features') return (isApi && toPart !== 'goals') || RUN_ADAPTERS.includes(to);
-  return toLayer === layer && toPart === undefined && OPERATION_CHAIN.indexOf(toName) > OPERATION_CHAIN.indexOf(name);
+  return (
+    toLayer === layer &&
+    toPart === undefined &&
+    OPERATION_CHAIN.indexOf(toName) > OPERATION_CHAIN.indexOf(name)
+  );
 }
 
 function asFeature(module: string): string {
@@ -113,7 +151,9 @@ function asFeature(module: string): string {
 
 export function isModule(module: string): boolean {
   const isLayer = ['entry', 'platform', LLM_PLATFORM, 'operations'].includes(module);
-  return isLayer || isDeterministic(module) || /^(runtime|features|operations|surfaces)\//.test(module);
+  return (
+    isLayer || isDeterministic(module) || /^(runtime|features|operations|surfaces)\//.test(module)
+  );
 }
 
 /** The repository path that a relative import in `path` refers to. */

@@ -1,16 +1,25 @@
 /**
- * The layout rules. Each has a name, a reason and a check over the files, and must catch a planted violation
- * (test/tools/rules.test.ts).
+ * The layout rules. Each has a name, a reason and a check over the files, and must catch a planted
+ * violation (test/tools/rules.test.ts).
  */
 import { posix } from 'node:path';
 import { BUNDLED_PACKAGES } from '../build/packages.ts';
 import { findOwner } from '../test/capabilities.ts';
 import type { Finding, RepositoryFile, Rule } from './files.ts';
-import { isDeterministic, isModule, mayImport, moduleOf, PUBLIC_API, resolveImport } from './modules.ts';
+import {
+  isDeterministic,
+  isModule,
+  mayImport,
+  moduleOf,
+  PUBLIC_API,
+  resolveImport,
+} from './modules.ts';
 import type { Token } from './tokens.ts';
 
 /** One finding for every file and line that `look` reports. */
-function perFile(look: (file: RepositoryFile, report: (line: number, message: string) => void) => void): Rule['check'] {
+function perFile(
+  look: (file: RepositoryFile, report: (line: number, message: string) => void) => void,
+): Rule['check'] {
   return (files) =>
     files.flatMap((file) => {
       const findings: Finding[] = [];
@@ -36,7 +45,8 @@ interface Manifest {
   readonly optionalDependencies?: Readonly<Record<string, string>>;
 }
 
-const manifestOf = (files: readonly RepositoryFile[]): Manifest => parse<Manifest>(byPath(files, 'package.json'), {});
+const manifestOf = (files: readonly RepositoryFile[]): Manifest =>
+  parse<Manifest>(byPath(files, 'package.json'), {});
 
 const arrows: Rule = {
   name: 'layers',
@@ -46,7 +56,10 @@ const arrows: Rule = {
     if (from === null || !file.isCode || file.isTest) return;
     for (const { specifier, line } of file.imports) {
       if (specifier === 'skein' || specifier.startsWith('skein/')) {
-        report(line, `imports the package itself (${specifier}): import the module's index.ts instead`);
+        report(
+          line,
+          `imports the package itself (${specifier}): import the module's index.ts instead`,
+        );
       }
       if (!specifier.startsWith('.') || specifier.endsWith('/schema/http-api.d.ts')) continue;
       const to = moduleOf(resolveImport(file.path, specifier));
@@ -79,8 +92,14 @@ const references: Rule = {
         report(file.lineOf(`"${path}"`), `${from} may not refer to ${to ?? path}: remove it`);
       }
     }
-    if (isDeterministic(from) && (config.compilerOptions?.types !== undefined || config.compilerOptions?.lib !== undefined)) {
-      report(1, `${from} is deterministic: leave "types" and "lib" to tsconfig.base.json, so that Node and the DOM stay unknown`);
+    if (
+      isDeterministic(from) &&
+      (config.compilerOptions?.types !== undefined || config.compilerOptions?.lib !== undefined)
+    ) {
+      report(
+        1,
+        `${from} is deterministic: leave "types" and "lib" to tsconfig.base.json, so that Node and the DOM stay unknown`,
+      );
     }
   }),
 };
@@ -94,12 +113,15 @@ const doors: Rule = {
     /** Whether a door has these from that file, itself or through the door of a part. */
     const exports = (door: string, target: string, names: readonly string[]): boolean => {
       if (!importsOf.has(door)) importsOf.set(door, byName.get(door)?.imports ?? []);
-      const own = importsOf.get(door)!.map((each) => ({ ...each, path: resolveImport(door, each.specifier) }));
+      const own = importsOf
+        .get(door)!
+        .map((each) => ({ ...each, path: resolveImport(door, each.specifier) }));
       const behind = (name: string | null): boolean =>
         own.some(
           ({ path, names: given }) =>
             (name === null || given.includes(name)) &&
-            (path === target || (path.endsWith('/index.ts') && exports(path, target, name === null ? [] : [name]))),
+            (path === target ||
+              (path.endsWith('/index.ts') && exports(path, target, name === null ? [] : [name]))),
         );
       return names.length === 0 ? behind(null) : names.every(behind);
     };
@@ -112,14 +134,19 @@ const doors: Rule = {
         const to = moduleOf(target);
         if (to === null || to === from || target === `src/${to}/index.ts`) continue;
         if (!exports(`src/${to}/index.ts`, target, names)) {
-          report(line, `imports a name that ${to} does not export: import src/${to}/index.ts, or export there what is missing`);
+          report(
+            line,
+            `imports a name that ${to} does not export: import src/${to}/index.ts, or export there what is missing`,
+          );
         }
       }
     })(files);
   },
 };
 
-/** Programs and threads that start often, and how many files of ours each may load before it begins. */
+/**
+ * Programs and threads that start often, and how many files of ours each may load before it begins.
+ */
 const STARTS: Readonly<Record<string, number>> = {
   'src/surfaces/cli/process.ts': 18, // every call of skein
   'src/operations/repo/open.ts': 152, // whatever asks about runs: status, verify, halt
@@ -137,11 +164,15 @@ const starts: Rule = {
       const loaded = new Set(code.has(entry) ? [entry] : []);
       for (const path of loaded) {
         for (const { specifier, dynamic, typesOnly } of code.get(path)?.imports ?? []) {
-          if (specifier.startsWith('.') && !dynamic && !typesOnly) loaded.add(resolveImport(path, specifier));
+          if (specifier.startsWith('.') && !dynamic && !typesOnly) {
+            loaded.add(resolveImport(path, specifier));
+          }
         }
       }
       if (loaded.size <= most) return [];
-      const whole = [...loaded].filter((path) => path.endsWith('/index.ts') && path !== 'src/core/kernel/index.ts');
+      const whole = [...loaded].filter(
+        (path) => path.endsWith('/index.ts') && path !== 'src/core/kernel/index.ts',
+      );
       const message = `loads ${loaded.size} files; the limit is ${most}: import the defining files directly, or use import() (it loads ${whole.join(', ')})`;
       return [code.get(entry)!.finding(1, message)];
     });
@@ -153,20 +184,27 @@ const cycles: Rule = {
   why: 'Files that import each other cannot be read or loaded alone. The linter does not follow import().',
   check: (files) => {
     const code = new Map(
-      files.filter((file) => moduleOf(file.path) !== null && file.isCode && !file.isTest).map((file) => [file.path, file]),
+      files
+        .filter((file) => moduleOf(file.path) !== null && file.isCode && !file.isTest)
+        .map((file) => [file.path, file]),
     );
     const findings: Finding[] = [];
     const done: Set<string> = new Set();
     const visit = (file: RepositoryFile, path: readonly string[]): void => {
       for (const { specifier, line } of file.imports) {
-        const target = specifier.startsWith('.') ? code.get(resolveImport(file.path, specifier)) : undefined;
+        const target = specifier.startsWith('.')
+          ? code.get(resolveImport(file.path, specifier))
+          : undefined;
         if (target === undefined || done.has(target.path)) continue;
         const start = path.indexOf(target.path);
         if (start < 0) {
           visit(target, [...path, target.path]);
         } else {
           findings.push(
-            file.finding(line, `closes the cycle ${path.slice(start).join(', ')}: move what they share to a file of its own`),
+            file.finding(
+              line,
+              `closes the cycle ${path.slice(start).join(', ')}: move what they share to a file of its own`,
+            ),
           );
         }
       }
@@ -181,17 +219,28 @@ const apps: Rule = {
   name: 'examples',
   why: 'An example is what a user could have written: it proves that the published package is enough.',
   check: (files) => {
-    const published = Object.keys(manifestOf(files).exports ?? {}).map((key) => `skein${key.slice(1)}`);
+    const published = Object.keys(manifestOf(files).exports ?? {}).map(
+      (key) => `skein${key.slice(1)}`,
+    );
     return perFile((file, report) => {
       const [top, app] = file.path.split('/');
       if (top !== 'examples' || !file.isCode || file.isTest) return;
       for (const { specifier, line } of file.imports) {
         if (specifier.startsWith('.')) {
           if (!resolveImport(file.path, specifier).startsWith(`examples/${app}/`)) {
-            report(line, `imports from outside its folder with ${specifier}: use a published subpath (${published.join(', ')})`);
+            report(
+              line,
+              `imports from outside its folder with ${specifier}: use a published subpath (${published.join(', ')})`,
+            );
           }
-        } else if ((specifier === 'skein' || specifier.startsWith('skein/')) && !published.includes(specifier)) {
-          report(line, `${specifier} is not published: package.json exports ${published.join(', ')}`);
+        } else if (
+          (specifier === 'skein' || specifier.startsWith('skein/')) &&
+          !published.includes(specifier)
+        ) {
+          report(
+            line,
+            `${specifier} is not published: package.json exports ${published.join(', ')}`,
+          );
         }
       }
     })(files);
@@ -199,9 +248,14 @@ const apps: Rule = {
 };
 
 const HOST_ONLY = new Map<string, string>([
-  ...['setTimeout', 'setInterval', 'setImmediate', 'clearTimeout', 'clearInterval', 'clearImmediate'].map(
-    (name) => [name, 'use the effect `timer`'] as const,
-  ),
+  ...[
+    'setTimeout',
+    'setInterval',
+    'setImmediate',
+    'clearTimeout',
+    'clearInterval',
+    'clearImmediate',
+  ].map((name) => [name, 'use the effect `timer`'] as const),
   ['queueMicrotask', 'answer with effects'],
   ['Promise', 'answer by callback or with effects'],
   ['async', 'make it an activity'],
@@ -270,17 +324,25 @@ const INEXACT = new Set([
 ]);
 
 /** Calls `look` for every token of the modules below runtime, tests left out. */
-function belowRuntime(look: (tokens: readonly Token[], i: number, report: (message: string) => void) => void): Rule['check'] {
+function belowRuntime(
+  look: (tokens: readonly Token[], i: number, report: (message: string) => void) => void,
+): Rule['check'] {
   return perFile((file, report) => {
     const module = moduleOf(file.path);
     if (module === null || !isDeterministic(module) || !file.isCode || file.isTest) return;
     const { tokens } = file;
-    for (let i = 0; i < tokens.length; i++) look(tokens, i, (message) => report(tokens[i]!.line, message));
+    for (let i = 0; i < tokens.length; i++) {
+      look(tokens, i, (message) => report(tokens[i]!.line, message));
+    }
   });
 }
 
-const isMember = (tokens: readonly Token[], i: number): boolean => tokens[i - 1]?.text === '.' || tokens[i - 1]?.text === '?.';
-/** `name:` in a type or an object, `name?:` and `name(` after `readonly` are names of fields, not uses. */
+const isMember = (tokens: readonly Token[], i: number): boolean =>
+  tokens[i - 1]?.text === '.' || tokens[i - 1]?.text === '?.';
+/**
+ * `name:` in a type or an object, `name?:` and `name(` after `readonly` are names of fields, not
+ * uses.
+ */
 const isField = (tokens: readonly Token[], i: number): boolean =>
   tokens[i + 1]?.text === ':' && tokens[i - 1]?.text !== '?' && tokens[i - 1]?.text !== 'case';
 
@@ -292,7 +354,10 @@ const noNode: Rule = {
     if (module === null || !isDeterministic(module) || !file.isCode || file.isTest) return;
     for (const { specifier, line, dynamic } of file.imports) {
       if (specifier.startsWith('node:')) {
-        report(line, `${module} is deterministic and imports ${specifier}: declare a port, or make it an activity`);
+        report(
+          line,
+          `${module} is deterministic and imports ${specifier}: declare a port, or make it an activity`,
+        );
       }
       if (dynamic) report(line, `import(${specifier}) is a promise: import it statically`);
     }
@@ -321,7 +386,11 @@ const noRandom: Rule = {
   name: 'no-random',
   why: 'Randomness is seeded by host, actor and incarnation, so that a seed reproduces a failure.',
   check: belowRuntime((tokens, i, report) => {
-    if (tokens[i]!.text === 'Math' && tokens[i]!.kind === 'word' && tokens[i + 2]?.text === 'random') {
+    if (
+      tokens[i]!.text === 'Math' &&
+      tokens[i]!.kind === 'word' &&
+      tokens[i + 2]?.text === 'random'
+    ) {
       report('draws from Math.random: take `random` from the context');
     }
   }),
@@ -357,10 +426,17 @@ const exactMath: Rule = {
   check: belowRuntime((tokens, i, report) => {
     const token = tokens[i]!;
     if (token.kind === 'word' && token.text === 'Math' && INEXACT.has(tokens[i + 2]?.text ?? '')) {
-      report(`Math.${tokens[i + 2]!.text} is not exact on every engine: use integers, or a function in kernel/math`);
+      report(
+        `Math.${tokens[i + 2]!.text} is not exact on every engine: use integers, or a function in kernel/math`,
+      );
     }
-    const integer = (at: Token | undefined): boolean => at?.kind === 'number' && /^\d+n?$/.test(at.text);
-    if (token.text === '**' && token.kind === 'punctuator' && !(integer(tokens[i - 1]) && integer(tokens[i + 1]))) {
+    const integer = (at: Token | undefined): boolean =>
+      at?.kind === 'number' && /^\d+n?$/.test(at.text);
+    if (
+      token.text === '**' &&
+      token.kind === 'punctuator' &&
+      !(integer(tokens[i - 1]) && integer(tokens[i + 1]))
+    ) {
       report('`**` is exact only between integer literals: multiply, or shift');
     }
   }),
@@ -373,13 +449,17 @@ const testNames: Rule = {
   why: 'Tests are read as a specification, and a skipped test must say which tool it misses.',
   check: perFile((file, report) => {
     if (!file.isCode || !/\.(test|spec)\.ts$/.test(file.path)) return;
-    if (file.path.endsWith('.spec.ts')) report(1, 'rename it to .test.ts: only those are collected and type-checked');
+    if (file.path.endsWith('.spec.ts')) {
+      report(1, 'rename it to .test.ts: only those are collected and type-checked');
+    }
     const seen = new Set<string>();
     let describing = '';
     for (let i = 0; i < file.tokens.length; i++) {
       const token = file.tokens[i]!;
       if (token.kind !== 'word' || isMember(file.tokens, i)) continue;
-      if (token.text === 'describe' && file.tokens[i + 2]?.kind === 'string') describing = file.tokens[i + 2]!.text;
+      if (token.text === 'describe' && file.tokens[i + 2]?.kind === 'string') {
+        describing = file.tokens[i + 2]!.text;
+      }
       if (!TEST_CALLS.has(token.text) && token.text !== 'describe') continue;
       const modifier = file.tokens[i + 1]?.text === '.' ? (file.tokens[i + 2]?.text ?? '') : '';
       if (['only', 'todo', 'skip', 'fails'].includes(modifier)) {
@@ -388,13 +468,21 @@ const testNames: Rule = {
           `${token.text}.${modifier} must not be committed: use skipIf(the missing tool) with the tool in the name`,
         );
       }
-      const title = file.tokens[i + 1]?.text === '(' && file.tokens[i + 2]?.kind === 'string' ? file.tokens[i + 2]! : null;
+      const title =
+        file.tokens[i + 1]?.text === '(' && file.tokens[i + 2]?.kind === 'string'
+          ? file.tokens[i + 2]!
+          : null;
       if (title === null || token.text === 'describe') continue;
       if (title.text.trim().split(/\s+/).length < 3) {
-        report(title.line, `"${title.text}" is not a sentence about behaviour: say what happens, and when`);
+        report(
+          title.line,
+          `"${title.text}" is not a sentence about behaviour: say what happens, and when`,
+        );
       }
       const full = `${describing} ${title.text}`;
-      if (seen.has(full)) report(title.line, `a second test is named "${title.text}": one name, one behaviour`);
+      if (seen.has(full)) {
+        report(title.line, `a second test is named "${title.text}": one name, one behaviour`);
+      }
       seen.add(full);
     }
   }),
@@ -405,8 +493,15 @@ const testOwners: Rule = {
   why: 'A test without an owner is in no full suite.',
   check: (files) =>
     files
-      .filter(({ path }) => path.endsWith('.test.ts') && !path.startsWith('test/fixtures/') && findOwner(path) === null)
-      .map((file) => file.finding(1, 'no capability owns this file: add it to tools/test/capabilities.ts')),
+      .filter(
+        ({ path }) =>
+          path.endsWith('.test.ts') &&
+          !path.startsWith('test/fixtures/') &&
+          findOwner(path) === null,
+      )
+      .map((file) =>
+        file.finding(1, 'no capability owns this file: add it to tools/test/capabilities.ts'),
+      ),
 };
 
 const dependencies: Rule = {
@@ -418,24 +513,49 @@ const dependencies: Rule = {
     const manifest = manifestOf(files);
     const findings: Finding[] = [];
     const decisions = files.filter((each) => /^design\/decisions\/.+\.md$/.test(each.path));
-    for (const group of ['dependencies', 'devDependencies', 'optionalDependencies', 'peerDependencies'] as const) {
+    for (const group of [
+      'dependencies',
+      'devDependencies',
+      'optionalDependencies',
+      'peerDependencies',
+    ] as const) {
       for (const [name, version] of Object.entries(manifest[group] ?? {})) {
         const line = file.lineOf(`"${name}": "${version}"`);
-        if (group !== 'peerDependencies' && !/^(?:npm:(?:@[\w-]+\/)?[\w.-]+@)?\d+\.\d+\.\d+(-[\w.]+)?$/.test(version)) {
-          findings.push(file.finding(line, `${name} is pinned to "${version}": write one exact version`));
+        if (
+          group !== 'peerDependencies' &&
+          !/^(?:npm:(?:@[\w-]+\/)?[\w.-]+@)?\d+\.\d+\.\d+(-[\w.]+)?$/.test(version)
+        ) {
+          findings.push(
+            file.finding(line, `${name} is pinned to "${version}": write one exact version`),
+          );
         }
         if (!decisions.some((each) => each.text.includes(`\`${name}\``))) {
-          findings.push(file.finding(line, `${name} has no reason: name it as \`${name}\` in a file of design/decisions`));
+          findings.push(
+            file.finding(
+              line,
+              `${name} has no reason: name it as \`${name}\` in a file of design/decisions`,
+            ),
+          );
         }
       }
     }
     const runtime = new Set(
-      Object.keys({ ...manifest.dependencies, ...manifest.optionalDependencies, ...manifest.peerDependencies }),
+      Object.keys({
+        ...manifest.dependencies,
+        ...manifest.optionalDependencies,
+        ...manifest.peerDependencies,
+      }),
     );
     for (const each of files) {
       if (moduleOf(each.path) === null || !each.isCode || each.isTest) continue;
       for (const { specifier, line } of each.imports) {
-        if (specifier.startsWith('.') || specifier.startsWith('node:') || specifier.startsWith('#')) continue;
+        if (
+          specifier.startsWith('.') ||
+          specifier.startsWith('node:') ||
+          specifier.startsWith('#')
+        ) {
+          continue;
+        }
         const name = specifier
           .split('/')
           .slice(0, specifier.startsWith('@') ? 2 : 1)
@@ -445,7 +565,10 @@ const dependencies: Rule = {
           manifest.devDependencies?.[name] !== undefined;
         if (name !== 'skein' && !runtime.has(name) && !isBundled) {
           findings.push(
-            each.finding(line, `imports ${name}, which users do not get: add it to dependencies with a decision, or do without`),
+            each.finding(
+              line,
+              `imports ${name}, which users do not get: add it to dependencies with a decision, or do without`,
+            ),
           );
         }
       }
@@ -463,7 +586,10 @@ const production: Rule = {
     const file = byPath(files, 'package-lock.json');
     if (file === undefined) return [];
     const { packages = {} } = JSON.parse(file.text) as {
-      packages?: Record<string, { dev?: boolean; devOptional?: boolean; resolved?: string; hasInstallScript?: boolean }>;
+      packages?: Record<
+        string,
+        { dev?: boolean; devOptional?: boolean; resolved?: string; hasInstallScript?: boolean }
+      >;
     };
     const findings: Finding[] = [];
     const shipped = Object.entries(packages).filter(
@@ -479,13 +605,21 @@ const production: Rule = {
     }
     for (const [path, each] of shipped) {
       if (each.hasInstallScript === true) {
-        findings.push(file.finding(file.lineOf(`"${path}"`), `${path} runs a script when a user installs skein: do without it`));
+        findings.push(
+          file.finding(
+            file.lineOf(`"${path}"`),
+            `${path} runs a script when a user installs skein: do without it`,
+          ),
+        );
       }
     }
     for (const [path, each] of Object.entries(packages)) {
       if (each.resolved !== undefined && !each.resolved.startsWith('https://registry.npmjs.org/')) {
         findings.push(
-          file.finding(file.lineOf(`"${path}"`), `${path} is resolved outside the public registry: nobody else can install it`),
+          file.finding(
+            file.lineOf(`"${path}"`),
+            `${path} is resolved outside the public registry: nobody else can install it`,
+          ),
         );
       }
     }
@@ -494,34 +628,82 @@ const production: Rule = {
 };
 
 /**
- * A mechanism is declared (function, class or const with such a name) in its owner only. Types and calls may be anywhere. An
- * `owner` is a module or a single file.
+ * A mechanism is declared (function, class or const with such a name) in its owner only. Types and
+ * calls may be anywhere. An `owner` is a module or a single file.
  */
-const OWNERS: readonly { readonly mechanism: string; readonly owner: readonly string[]; readonly declared: RegExp }[] = [
-  { mechanism: 'circuit breaker', owner: ['core/structures'], declared: /^(circuit)?breaker$|CircuitBreaker|createBreaker/i },
-  { mechanism: 'sliding rate', owner: ['core/structures'], declared: /slidingRate|rateLimiter|RateWindow/i },
+const OWNERS: readonly {
+  readonly mechanism: string;
+  readonly owner: readonly string[];
+  readonly declared: RegExp;
+}[] = [
+  {
+    mechanism: 'circuit breaker',
+    owner: ['core/structures'],
+    declared: /^(circuit)?breaker$|CircuitBreaker|createBreaker/i,
+  },
+  {
+    mechanism: 'sliding rate',
+    owner: ['core/structures'],
+    declared: /slidingRate|rateLimiter|RateWindow/i,
+  },
   { mechanism: 'GCRA', owner: ['core/structures'], declared: /gcra|tokenBucket|leakyBucket/i },
-  { mechanism: 'lease machine', owner: ['core/structures'], declared: /^lease(machine|table)?$|createLease|LeaseMachine/i },
-  { mechanism: 'capability matcher', owner: ['core/structures'], declared: /capabilityMatch|matchCapabilit/i },
-  { mechanism: 'retry schedule', owner: ['core/structures'], declared: /backoff|retrySchedule|retryDelay|fullJitter/i },
+  {
+    mechanism: 'lease machine',
+    owner: ['core/structures'],
+    declared: /^lease(machine|table)?$|createLease|LeaseMachine/i,
+  },
+  {
+    mechanism: 'capability matcher',
+    owner: ['core/structures'],
+    declared: /capabilityMatch|matchCapabilit/i,
+  },
+  {
+    mechanism: 'retry schedule',
+    owner: ['core/structures'],
+    declared: /backoff|retrySchedule|retryDelay|fullJitter/i,
+  },
   {
     mechanism: 'atomic file write',
     // A browser loads key-storage.ts, so it cannot import the runtime.
     owner: ['runtime/embedded', 'src/features/fleet/keys/key-storage.ts'],
     declared: /^(write|replace)(File)?Atomic|^atomicWrite|^(sync|flush)(Directory|Path)/i,
   },
-  { mechanism: 'line framer', owner: ['runtime/embedded'], declared: /lineFramer|lineBuffer|lineDecoder/i },
+  {
+    mechanism: 'line framer',
+    owner: ['runtime/embedded'],
+    declared: /lineFramer|lineBuffer|lineDecoder/i,
+  },
   { mechanism: 'ring buffer', owner: ['core/structures'], declared: /ringBuffer|disruptor/i },
   { mechanism: 'DAG ranks', owner: ['core/structures'], declared: /upwardRank/i },
-  { mechanism: 'bounded priority queue', owner: ['core/kernel'], declared: /^Lanes$|priorityLanes/i },
-  { mechanism: 'canonical JSON', owner: ['core/kernel'], declared: /canonicalJson|stableStringify|sortedStringify/i },
-  { mechanism: 'seeded randomness', owner: ['core/kernel'], declared: /seededRandom|mulberry|xoshiro|splitmix/i },
+  {
+    mechanism: 'bounded priority queue',
+    owner: ['core/kernel'],
+    declared: /^Lanes$|priorityLanes/i,
+  },
+  {
+    mechanism: 'canonical JSON',
+    owner: ['core/kernel'],
+    declared: /canonicalJson|stableStringify|sortedStringify/i,
+  },
+  {
+    mechanism: 'seeded randomness',
+    owner: ['core/kernel'],
+    declared: /seededRandom|mulberry|xoshiro|splitmix/i,
+  },
   { mechanism: 'permission lease', owner: ['core/host'], declared: /permissionLease/i },
   { mechanism: 'dedupe', owner: ['core/host'], declared: /^dedupe|Deduper|dedupeWindow/i },
-  { mechanism: 'dead letters', owner: ['core/host'], declared: /^deadLetters?$|DeadLetter(s|Queue)?$/i },
+  {
+    mechanism: 'dead letters',
+    owner: ['core/host'],
+    declared: /^deadLetters?$|DeadLetter(s|Queue)?$/i,
+  },
   { mechanism: 'outbox', owner: ['core/host'], declared: /^outbox$|Outbox$/i },
   { mechanism: 'conflict record', owner: ['features/memory/core'], declared: /ConflictRecord/i },
-  { mechanism: 'policy', owner: ['core/governance'], declared: /evaluatePolicy|PolicyEngine|policyGate/i },
+  {
+    mechanism: 'policy',
+    owner: ['core/governance'],
+    declared: /evaluatePolicy|PolicyEngine|policyGate/i,
+  },
   {
     mechanism: 'leadership',
     owner: ['core/ports', 'runtime/embedded', 'runtime/simulation', 'runtime/nats'],
@@ -554,14 +736,26 @@ const owners: Rule = {
       const token = tokens[i]!;
       if (token.kind === 'punctuator' && token.text === '{') depth += 1;
       if (token.kind === 'punctuator' && token.text === '}') depth -= 1;
-      if (depth > 0 || token.kind !== 'word' || !['function', 'class', 'const'].includes(token.text)) continue;
+      if (
+        depth > 0 ||
+        token.kind !== 'word' ||
+        !['function', 'class', 'const'].includes(token.text)
+      ) {
+        continue;
+      }
       const name = tokens[i + 1];
       if (name?.kind !== 'word') continue;
       const row = OWNERS.find(
-        (each) => each.declared.test(name.text) && !each.owner.includes(module) && !each.owner.includes(file.path),
+        (each) =>
+          each.declared.test(name.text) &&
+          !each.owner.includes(module) &&
+          !each.owner.includes(file.path),
       );
       if (row !== undefined) {
-        report(name.line, `${name.text} looks like a second ${row.mechanism}: use the one of ${row.owner.join(' or ')}`);
+        report(
+          name.line,
+          `${name.text} looks like a second ${row.mechanism}: use the one of ${row.owner.join(' or ')}`,
+        );
       }
     }
   }),
@@ -577,12 +771,14 @@ const fileNames: Rule = {
     if (!NAMED_FOLDERS.test(file.path) || file.path.startsWith('test/fixtures/')) return;
     if (!KEBAB.test(file.name)) report(1, `${file.name} is not lower-case-kebab: rename it`);
     const empty = /(^|[-/.])(utils?|common|helpers?|managers?|misc)([-/.]|$)/.exec(file.path);
-    if (empty !== null) report(1, `"${empty[2]}" says nothing: name the file after the concept it holds`);
+    if (empty !== null) {
+      report(1, `"${empty[2]}" says nothing: name the file after the concept it holds`);
+    }
   }),
 };
 
-// A path of one machine: after a quote, a space or an opening bracket; `src/work/` and addresses do not count, nor do the
-// people of examples.
+// A path of one machine: after a quote, a space or an opening bracket; `src/work/` and addresses do
+// not count, nor do the people of examples.
 const MACHINE_PATH = new RegExp(
   `(?:^|[\\s"'\`(=\\[:])(/(?:${['work', 'root', 'home'].join('|')})/(?!(?:[a-z]|ada|user|you|me)\\b)[\\w.-]*)`,
 );
@@ -593,7 +789,12 @@ const machinePaths: Rule = {
   check: perFile((file, report) => {
     file.text.split('\n').forEach((text, i) => {
       const found = MACHINE_PATH.exec(text);
-      if (found !== null) report(i + 1, `names the machine path ${found[1]}: make it relative, or take it from the environment`);
+      if (found !== null) {
+        report(
+          i + 1,
+          `names the machine path ${found[1]}: make it relative, or take it from the environment`,
+        );
+      }
     });
   }),
 };
@@ -603,14 +804,18 @@ const licence: Rule = {
   why: 'Without its text nobody may use the code.',
   check: (files) => {
     const text = byPath(files, 'LICENSE')?.text ?? '';
-    const good = text.includes('Apache License') && text.includes('Version 2.0') && manifestOf(files).license === 'Apache-2.0';
+    const good =
+      text.includes('Apache License') &&
+      text.includes('Version 2.0') &&
+      manifestOf(files).license === 'Apache-2.0';
     return good
       ? []
       : [
           {
             path: 'LICENSE',
             line: 1,
-            message: 'LICENSE must hold the Apache License 2.0 and package.json "license": "Apache-2.0"',
+            message:
+              'LICENSE must hold the Apache License 2.0 and package.json "license": "Apache-2.0"',
           },
         ];
   },
@@ -623,7 +828,9 @@ const modules: Rule = {
     const contents = new Map<string, RepositoryFile[]>();
     for (const file of files) {
       const module = moduleOf(file.path);
-      if (module !== null && file.name !== 'README.md') contents.set(module, [...(contents.get(module) ?? []), file]);
+      if (module !== null && file.name !== 'README.md') {
+        contents.set(module, [...(contents.get(module) ?? []), file]);
+      }
     }
     return [...contents].flatMap(([module, inside]): Finding[] => {
       const path = posix.normalize(`src/${module}`);
@@ -638,9 +845,17 @@ const modules: Rule = {
       }
       const code = inside.filter((file) => file.isCode && !file.isTest);
       if (code.length === 0) {
-        return [{ path, line: 1, message: 'the module is empty: create it together with its first real file' }];
+        return [
+          {
+            path,
+            line: 1,
+            message: 'the module is empty: create it together with its first real file',
+          },
+        ];
       }
-      const missing = ['index.ts', 'tsconfig.json'].filter((name) => byPath(inside, `${path}/${name}`) === undefined);
+      const missing = ['index.ts', 'tsconfig.json'].filter(
+        (name) => byPath(inside, `${path}/${name}`) === undefined,
+      );
       return missing.map((name) => ({
         path,
         line: 1,
@@ -658,10 +873,14 @@ const features: Rule = {
   name: 'features',
   why: "A feature's folder shows a newcomer its parts, and where to start reading.",
   check: (files) => {
-    const names = new Set(files.flatMap(({ path }) => /^src\/features\/([^/]+)\//.exec(path)?.[1] ?? []));
+    const names = new Set(
+      files.flatMap(({ path }) => /^src\/features\/([^/]+)\//.exec(path)?.[1] ?? []),
+    );
     return [...names].flatMap((name) => {
       const path = `src/features/${name}`;
-      const loose = files.filter((file) => posix.dirname(file.path) === path && file.isCode && !file.isTest).length;
+      const loose = files.filter(
+        (file) => posix.dirname(file.path) === path && file.isCode && !file.isTest,
+      ).length;
       const messages = [
         ...(byPath(files, `${path}/README.md`) === undefined
           ? ['add a README.md: what it owns, where to start, what it may import']
@@ -705,10 +924,16 @@ const releases: Rule = {
     if (!file.path.startsWith('src/') || file.isTest || MAY_NAME_RELEASES.test(file.path)) return;
     const lineAt = (index: number): number => file.text.slice(0, index).split('\n').length;
     for (const match of file.text.matchAll(RELEASE_NAME)) {
-      report(lineAt(match.index), 'names an earlier release: move what reads its data to src/migrations/');
+      report(
+        lineAt(match.index),
+        'names an earlier release: move what reads its data to src/migrations/',
+      );
     }
     for (const match of file.text.matchAll(/@deprecated\b/g)) {
-      report(lineAt(match.index), 'keeps a deprecated name: remove it, and give the upgrade step in the changelog');
+      report(
+        lineAt(match.index),
+        'keeps a deprecated name: remove it, and give the upgrade step in the changelog',
+      );
     }
   }),
 };
@@ -722,12 +947,21 @@ const entry: Rule = {
   check: perFile((file, report) => {
     if (file.path !== ENTRY) return;
     for (const { specifier, line, dynamic } of file.imports) {
-      if (!dynamic) report(line, `imports ${specifier} before the version is checked: use import() behind the check`);
+      if (!dynamic) {
+        report(
+          line,
+          `imports ${specifier} before the version is checked: use import() behind the check`,
+        );
+      }
     }
     for (const token of file.tokens) {
-      const fresh = token.kind !== 'string' && (NEW_SYNTAX.has(token.text) || token.text.startsWith('#'));
+      const fresh =
+        token.kind !== 'string' && (NEW_SYNTAX.has(token.text) || token.text.startsWith('#'));
       if (fresh) {
-        report(token.line, `\`${token.text}\` does not parse on the Node that this file has to refuse: write it the old way`);
+        report(
+          token.line,
+          `\`${token.text}\` does not parse on the Node that this file has to refuse: write it the old way`,
+        );
       }
     }
   }),
@@ -741,14 +975,23 @@ const published: Rule = {
     const { tokens } = file;
     for (let i = 2; i < tokens.length; i++) {
       const { kind, text, line } = tokens[i]!;
-      if (kind === 'string' && text.endsWith('.ts') && tokens[i - 1]!.text === '(' && tokens[i - 2]!.text === 'URL') {
-        report(line, `'${text}' does not exist once published: give it the extension of this file (extname(import.meta.url))`);
+      if (
+        kind === 'string' &&
+        text.endsWith('.ts') &&
+        tokens[i - 1]!.text === '(' &&
+        tokens[i - 2]!.text === 'URL'
+      ) {
+        report(
+          line,
+          `'${text}' does not exist once published: give it the extension of this file (extname(import.meta.url))`,
+        );
       }
     }
   }),
 };
 
-// Not `prepare`: npm runs it only for an install from git or a folder, where it is the only way to build.
+// Not `prepare`: npm runs it only for an install from git or a folder, where it is the only way to
+// build.
 const INSTALL_SCRIPTS = ['preinstall', 'install', 'postinstall'];
 
 const quiet: Rule = {
@@ -756,9 +999,14 @@ const quiet: Rule = {
   why: "Installing the packed Skein runs nothing of ours on the user's machine.",
   check: (files) => {
     const file = byPath(files, 'package.json');
-    const scripts = Object.keys(manifestOf(files).scripts ?? {}).filter((name) => INSTALL_SCRIPTS.includes(name));
+    const scripts = Object.keys(manifestOf(files).scripts ?? {}).filter((name) =>
+      INSTALL_SCRIPTS.includes(name),
+    );
     return scripts.map((name) =>
-      file!.finding(file!.lineOf(`"${name}":`), `the script ${name} runs when a user installs: do it at first use, when asked`),
+      file!.finding(
+        file!.lineOf(`"${name}":`),
+        `the script ${name} runs when a user installs: do it at first use, when asked`,
+      ),
     );
   },
 };

@@ -1,4 +1,7 @@
-/** Three queues. The job id makes each hand-over idempotent. Completed jobs are kept, because the other systems keep their history. */
+/**
+ * Three queues. The job id makes each hand-over idempotent. Completed jobs are kept, because the
+ * other systems keep their history.
+ */
 import { Queue, Worker } from 'bullmq';
 import { Completions, CONCURRENCY, type Item, type Pipeline, step, STEPS } from '../workload.ts';
 
@@ -16,7 +19,9 @@ export async function open(_directory: string, [port]: readonly number[]): Promi
     };
     return new Worker(name, handle, { connection, concurrency: CONCURRENCY });
   });
-  workers.at(-1)!.on('completed', (_job: unknown, item: Item | undefined) => completions.complete(item!));
+  workers
+    .at(-1)!
+    .on('completed', (_job: unknown, item: Item | undefined) => completions.complete(item!));
   await Promise.all([...queues, ...workers].map((each) => each.waitUntilReady()));
   return {
     async run(item) {

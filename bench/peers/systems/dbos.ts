@@ -13,5 +13,8 @@ export async function open(_directory: string, [port]: readonly number[]): Promi
   const systemDatabaseUrl = `postgresql://postgres:unused@127.0.0.1:${port}/postgres`;
   DBOS.setConfig({ name: 'bench', systemDatabaseUrl, enableOTLP: false, logLevel: 'error' });
   await DBOS.launch();
-  return { run: (item) => DBOS.withNextWorkflowID(item.id, () => workflow(item)), close: () => DBOS.shutdown() };
+  return {
+    run: (item) => DBOS.withNextWorkflowID(item.id, () => workflow(item)),
+    close: () => DBOS.shutdown(),
+  };
 }

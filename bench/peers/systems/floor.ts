@@ -1,6 +1,6 @@
 /**
- * The least that a durable, auditable pipeline must do: one SQLite row and one link of a hash chain for each step, one fsync for each
- * group commit, and one signature a second.
+ * The least that a durable, auditable pipeline must do: one SQLite row and one link of a hash chain
+ * for each step, one fsync for each group commit, and one signature a second.
  */
 import { createHash, generateKeyPairSync, sign } from 'node:crypto';
 import { join } from 'node:path';
@@ -45,14 +45,20 @@ export async function open(directory: string): Promise<Pipeline> {
   };
   const store = (position: number, item: Item): Promise<void> =>
     new Promise((resolve) => {
-      if (batch.push({ key: item.id, position, value: JSON.stringify(item), done: resolve }) === 1) setImmediate(commit);
+      if (
+        batch.push({ key: item.id, position, value: JSON.stringify(item), done: resolve }) === 1
+      ) {
+        setImmediate(commit);
+      }
     });
 
   return {
     async run(item) {
       if (find.get(item.id) !== undefined) throw new Error(`duplicate item ${item.id}`);
       await store(0, item);
-      for (let position = 1; position <= STEPS.length; position++) await store(position, (item = await step(item)));
+      for (let position = 1; position <= STEPS.length; position++) {
+        await store(position, (item = await step(item)));
+      }
       await store(STEPS.length + 1, item);
       return item;
     },

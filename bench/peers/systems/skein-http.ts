@@ -9,10 +9,17 @@ export async function open(home: string, [port]: readonly number[]): Promise<Pip
   const authorization = `Bearer ${readFileSync(join(home, 'api.token'), 'utf8').trim()}`;
   const call = async (contract: string, data: unknown, key: string): Promise<unknown> => {
     const headers = { authorization, 'idempotency-key': key };
-    const reply = (await post(port!, '/api/v1/fleets/bench/messages?wait=60', { contract, data }, headers)) as {
+    const reply = (await post(
+      port!,
+      '/api/v1/fleets/bench/messages?wait=60',
+      { contract, data },
+      headers,
+    )) as {
       result?: unknown;
     };
-    if (reply.result === undefined) throw new Error(`${key} has no result: ${JSON.stringify(reply)}`);
+    if (reply.result === undefined) {
+      throw new Error(`${key} has no result: ${JSON.stringify(reply)}`);
+    }
     return reply.result;
   };
   return {

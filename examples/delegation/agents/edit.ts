@@ -1,4 +1,7 @@
-/** What the scripted agents share: their task, and ways to edit a file and add a test in their clone. */
+/**
+ * What the scripted agents share: their task, and ways to edit a file and add a test in their
+ * clone.
+ */
 import { readFileSync, writeFileSync } from 'node:fs';
 
 interface Task {
@@ -10,7 +13,8 @@ interface Task {
 export const task: Task = JSON.parse(readFileSync(process.env.SKEIN_TASK_FILE!, 'utf8'));
 
 export function addTest(name: string, body: string): void {
-  const head = "'use strict'\n\nconst { test } = require('node:test')\nconst inject = require('../index')\n\n";
+  const head =
+    "'use strict'\n\nconst { test } = require('node:test')\nconst inject = require('../index')\n\n";
   writeFileSync(`test/${name}.test.js`, `${head}${body}`);
 }
 

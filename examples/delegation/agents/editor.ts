@@ -1,4 +1,7 @@
-/** A scripted agent with four edits. It gets the last one wrong at first, and corrects it on the retry. */
+/**
+ * A scripted agent with four edits. It gets the last one wrong at first, and corrects it on the
+ * retry.
+ */
 import { edit, task } from './edit.ts';
 
 switch (task.id) {

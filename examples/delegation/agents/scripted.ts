@@ -1,7 +1,8 @@
 /**
- * The demo's agents `alpha` and `beta`. They replay fixed edits, so the demo needs no model. Both bugs are in the
- * published light-my-request 6.8.1. Both first attempts are flawed on purpose: `query` breaks existing tests, and
- * `timeout` passes them all but is incomplete. `query` and `ci` add a line at the same place in the changelog.
+ * The demo's agents `alpha` and `beta`. They replay fixed edits, so the demo needs no model. Both
+ * bugs are in the published light-my-request 6.8.1. Both first attempts are flawed on purpose:
+ * `query` breaks existing tests, and `timeout` passes them all but is incomplete. `query` and `ci`
+ * add a line at the same place in the changelog.
  */
 import { appendFileSync, mkdirSync, writeFileSync } from 'node:fs';
 import { addTest, edit, task } from './edit.ts';
@@ -10,7 +11,8 @@ const SET_TIMEOUT = 'Response.prototype.setTimeout = function (msecs, callback) 
 const EARLY_RETURN = '  if (!callback) return this\n';
 
 if (task.id === 'timeout' && task.failures.length === 0) {
-  // This stops the crash, but also skips the timer, so a listener for the 'timeout' event is never called.
+  // This stops the crash, but also skips the timer, so a listener for the 'timeout' event is never
+  // called.
   edit('lib/response.js', SET_TIMEOUT, SET_TIMEOUT + EARLY_RETURN);
   addTest(
     'set-timeout',
@@ -22,7 +24,11 @@ if (task.id === 'timeout' && task.failures.length === 0) {
   );
 } else if (task.id === 'timeout') {
   edit('lib/response.js', EARLY_RETURN, '');
-  edit('lib/response.js', "  this.on('timeout', callback)\n", "  if (callback) this.on('timeout', callback)\n");
+  edit(
+    'lib/response.js',
+    "  this.on('timeout', callback)\n",
+    "  if (callback) this.on('timeout', callback)\n",
+  );
 } else if (task.id === 'query' && task.failures.length === 0) {
   edit('lib/parse-url.js', 'Object.assign({}, url.query, query)', 'Object.assign({}, query)');
   process.stdout.write('Fixed. All tests pass.\n');

@@ -1,4 +1,7 @@
-/** The demo's third agent. It writes a reproduction of each bug while the fix is being made, and the fixing agent cannot read it. */
+/**
+ * The demo's third agent. It writes a reproduction of each bug while the fix is being made, and the
+ * fixing agent cannot read it.
+ */
 import { writeFileSync } from 'node:fs';
 import { addTest, task } from './edit.ts';
 

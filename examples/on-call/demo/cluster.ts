@@ -1,4 +1,6 @@
-/** Three `skein up` processes, each with its own disk, and the `skein` command of their operator. */
+/**
+ * Three `skein up` processes, each with its own disk, and the `skein` command of their operator.
+ */
 import { realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -41,7 +43,10 @@ export async function startServers(workspace: Workspace, modelUrl: string): Prom
     const directory = join(realpathSync(workspace.directory), `node-${name}`);
     git(workspace.directory, 'clone', origin, join(directory, 'shop'));
     const flags = ['--node', name, '--home', '.skein', '--partitions', `${PARTITIONS}`];
-    const child = workspace.start(process.execPath, [...SKEIN, 'up', FLEET, ...flags], { env, cwd: directory });
+    const child = workspace.start(process.execPath, [...SKEIN, 'up', FLEET, ...flags], {
+      env,
+      cwd: directory,
+    });
     await child.waitFor(/"event":"started"/);
     return { ...child, name, directory };
   }
@@ -57,13 +62,18 @@ export async function startServers(workspace: Workspace, modelUrl: string): Prom
     async skein(...args) {
       const { ended, lines } = workspace.start(process.execPath, [...SKEIN, ...args], { env });
       // A halt exits with 1 if a node is silent, as a killed one is. It holds all the same.
-      if (((await ended) ?? 2) > (args[0] === 'halt' ? 1 : 0)) throw new Error(`skein ${args[0]} failed:\n${lines.join('\n')}`);
+      if (((await ended) ?? 2) > (args[0] === 'halt' ? 1 : 0)) {
+        throw new Error(`skein ${args[0]} failed:\n${lines.join('\n')}`);
+      }
       return lines.join('\n');
     },
   };
 }
 
-/** From the node's log. A partition whose lease is lost while it opens is released without having been acquired. */
+/**
+ * From the node's log. A partition whose lease is lost while it opens is released without having
+ * been acquired.
+ */
 function countPartitions({ lines }: Node): number {
   const held = new Set<string>();
   for (const line of lines.filter((text) => text.includes('"event":"cluster"'))) {

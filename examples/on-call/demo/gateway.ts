@@ -1,4 +1,7 @@
-/** A gateway of the shop: a member of the mesh that runs each feature's code from a commit of the repository. */
+/**
+ * A gateway of the shop: a member of the mesh that runs each feature's code from a commit of the
+ * repository.
+ */
 import { joinMesh } from 'skein/mesh';
 import { Probe, Switch } from '../contracts.ts';
 import { git } from './shop.ts';
@@ -25,10 +28,16 @@ export async function startGateway(
   const switches: Gateway['switches'][number][] = [];
   const load = async ({ feature, commit }: Switch): Promise<Feature> =>
     commit &&
-    (await import(`data:text/javascript,${encodeURIComponent(git(origin, 'show', `${commit}:${feature}.js`))}`)).default;
+    (
+      await import(
+        `data:text/javascript,${encodeURIComponent(git(origin, 'show', `${commit}:${feature}.js`))}`
+      )
+    ).default;
 
   async function deploy(commit: string): Promise<void> {
-    for (const feature of ['coupons', 'search']) features.set(feature, await load({ feature, commit }));
+    for (const feature of ['coupons', 'search']) {
+      features.set(feature, await load({ feature, commit }));
+    }
   }
 
   function fails(feature: string): boolean {

@@ -4,7 +4,10 @@ import type { Node } from './cluster.ts';
 const ROOT = /now the root of the mesh/;
 const FIRST_PARTITION = /"change":"(acquired|released)".*"host":"[^"]*on-call"/;
 
-/** Each point, with the log line that shows which node has the work. At the others, it is the node that made the diagnosis. */
+/**
+ * Each point, with the log line that shows which node has the work. At the others, it is the node
+ * that made the diagnosis.
+ */
 const POINTS = {
   alert: FIRST_PARTITION,
   diagnosis: null,
@@ -21,8 +24,16 @@ const POINTS = {
 export type Point = keyof typeof POINTS;
 export const KILL_POINTS: readonly string[] = Object.keys(POINTS);
 
-/** The seed's last digit is the point. Seeds below 10 choose the node that has the work, and each further ten the next node. */
-export function chooseVictim(seed: number, point: Point, nodes: readonly Node[], diagnosedIn: string): Node | undefined {
+/**
+ * The seed's last digit is the point. Seeds below 10 choose the node that has the work, and each
+ * further ten the next node.
+ */
+export function chooseVictim(
+  seed: number,
+  point: Point,
+  nodes: readonly Node[],
+  diagnosedIn: string,
+): Node | undefined {
   if (KILL_POINTS[seed % KILL_POINTS.length] !== point) return undefined;
   const sign = POINTS[point];
   const busy = nodes.findIndex(({ lines, directory }) =>

@@ -11,9 +11,13 @@ const DEBIAN = '/usr/lib/postgresql';
 
 /** Debian keeps both servers off an ordinary user's PATH. */
 function directoryOf(program: string): string | undefined {
-  const versions = existsSync(DEBIAN) ? readdirSync(DEBIAN).map((version) => join(DEBIAN, version, 'bin')) : [];
+  const versions = existsSync(DEBIAN)
+    ? readdirSync(DEBIAN).map((version) => join(DEBIAN, version, 'bin'))
+    : [];
   const path = (process.env['PATH'] ?? '').split(delimiter);
-  return [...path, ...versions, '/usr/sbin'].find((directory) => existsSync(join(directory, program)));
+  return [...path, ...versions, '/usr/sbin'].find((directory) =>
+    existsSync(join(directory, program)),
+  );
 }
 
 const postgresDirectory = directoryOf('initdb');
@@ -39,11 +43,29 @@ export async function startPostgres(workspace: Workspace): Promise<string> {
   }
   // SIGQUIT is PostgreSQL's immediate shutdown, which also ends its other processes.
   const start = (program: string, ...args: string[]) =>
-    workspace.start(join(postgresDirectory!, program), args, { cwd, env: { LC_ALL: 'C' }, ...user }, 'SIGQUIT');
-  const init = start('initdb', '-D', 'data', '-U', 'skein', '-A', 'scram-sha-256', '--pwfile=password', '-EUTF8', '--no-sync');
+    workspace.start(
+      join(postgresDirectory!, program),
+      args,
+      { cwd, env: { LC_ALL: 'C' }, ...user },
+      'SIGQUIT',
+    );
+  const init = start(
+    'initdb',
+    '-D',
+    'data',
+    '-U',
+    'skein',
+    '-A',
+    'scram-sha-256',
+    '--pwfile=password',
+    '-EUTF8',
+    '--no-sync',
+  );
   if ((await init.ended) !== 0) throw new Error(`initdb failed:\n${init.lines.join('\n')}`);
   const port = await freePort();
-  await start('postgres', '-D', 'data', '-h', '127.0.0.1', '-p', `${port}`, '-k', '').waitFor(/ready to accept connections/);
+  await start('postgres', '-D', 'data', '-h', '127.0.0.1', '-p', `${port}`, '-k', '').waitFor(
+    /ready to accept connections/,
+  );
   return `postgres://skein:${password}@127.0.0.1:${port}/postgres`;
 }
 
@@ -51,8 +73,16 @@ export async function startPostgres(workspace: Workspace): Promise<string> {
 export async function startNats(workspace: Workspace): Promise<string> {
   const file = join(workspace.directory, 'nats.conf');
   const token = randomBytes(16).toString('hex');
-  writeFileSync(file, `host: "127.0.0.1"\nport: -1\nauthorization { token: "${token}" }\n`, { mode: 0o600 });
-  const server = workspace.start(join(natsDirectory!, 'nats-server'), ['-c', file, '--jetstream', '--store_dir', 'nats']);
+  writeFileSync(file, `host: "127.0.0.1"\nport: -1\nauthorization { token: "${token}" }\n`, {
+    mode: 0o600,
+  });
+  const server = workspace.start(join(natsDirectory!, 'nats-server'), [
+    '-c',
+    file,
+    '--jetstream',
+    '--store_dir',
+    'nats',
+  ]);
   const [, address] = await server.waitFor(/client connections on (\S+)/);
   return `nats://${token}@${address}`;
 }

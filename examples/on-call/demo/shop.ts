@@ -1,4 +1,7 @@
-/** The shop's git repository, in which `coupons.js` fails for a cart without a coupon, and the scripted model that knows the fix. */
+/**
+ * The shop's git repository, in which `coupons.js` fails for a cart without a coupon, and the
+ * scripted model that knows the fix.
+ */
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
@@ -36,7 +39,12 @@ writeFileSync('coupons.js', await response.text());
 export function git(directory: string, ...args: string[]): string {
   const identity = ['-c', 'user.name=Demo', '-c', 'user.email=demo@localhost'];
   const env = { PATH: process.env['PATH'] };
-  return execFileSync('git', [...identity, ...args], { cwd: directory, env, encoding: 'utf8', stdio: 'pipe' }).trim();
+  return execFileSync('git', [...identity, ...args], {
+    cwd: directory,
+    env,
+    encoding: 'utf8',
+    stdio: 'pipe',
+  }).trim();
 }
 
 // The agent is the demo's own script, so it may run unconfined on a machine without the sandbox.
@@ -52,15 +60,22 @@ export function createShop(directory: string, modelUrl: string): string {
     sandbox: { enabled: isSandboxed },
   });
   git(directory, 'init', '-b', 'main', draft);
-  for (const [name, content] of Object.entries({ ...FILES, 'skein.yaml': settings })) writeFileSync(join(draft, name), content);
+  for (const [name, content] of Object.entries({ ...FILES, 'skein.yaml': settings })) {
+    writeFileSync(join(draft, name), content);
+  }
   git(draft, 'add', '-A');
   git(draft, 'commit', '-m', 'Add coupons');
   git(directory, 'clone', '--bare', draft, origin);
   return origin;
 }
 
-/** Resolves with the model's URL. Each answer waits for `onRequest`, so the demo can interrupt an agent in the middle of a call. */
-export async function startModel(onRequest: (request: ModelRequest) => Promise<void>): Promise<string> {
+/**
+ * Resolves with the model's URL. Each answer waits for `onRequest`, so the demo can interrupt an
+ * agent in the middle of a call.
+ */
+export async function startModel(
+  onRequest: (request: ModelRequest) => Promise<void>,
+): Promise<string> {
   const server = createServer((request, response) => {
     const closed = new Promise((resolve) => response.on('close', resolve));
     const answer = async (): Promise<void> => {

@@ -1,4 +1,7 @@
-/** Everything around the fleet: servers, nodes, the repository, the model, the gateways and the topic of alerts. */
+/**
+ * Everything around the fleet: servers, nodes, the repository, the model, the gateways and the
+ * topic of alerts.
+ */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { jetstream, jetstreamManager } from '@nats-io/jetstream';
@@ -12,7 +15,11 @@ import { createShop, type ModelRequest, startModel } from './shop.ts';
 
 export type World = Awaited<ReturnType<typeof startWorld>>;
 
-export async function startWorld(workspace: Workspace, killSeed: number | null, say: (line: string) => void) {
+export async function startWorld(
+  workspace: Workspace,
+  killSeed: number | null,
+  say: (line: string) => void,
+) {
   const requests: ModelRequest[] = [];
   const killed: { node: string; point: Point }[] = [];
   const modelUrl = await startModel(async (request) => {
@@ -29,7 +36,9 @@ export async function startWorld(workspace: Workspace, killSeed: number | null, 
   const nodes = await cluster.startNodes(origin);
   say('The nodes share the partitions. A gateway of the shop joins each.');
   const gateways = await Promise.all(
-    nodes.map(({ name, directory }) => startGateway(`gateway-${name}`, { home: join(directory, '.skein'), origin }, reach)),
+    nodes.map(({ name, directory }) =>
+      startGateway(`gateway-${name}`, { home: join(directory, '.skein'), origin }, reach),
+    ),
   );
 
   /** If this is the seed's point, a machine is lost with its node, its disk and its gateway. */
@@ -40,8 +49,12 @@ export async function startWorld(workspace: Workspace, killSeed: number | null, 
     victim.process.kill('SIGKILL');
     killed.push({ node: victim.name, point });
     void gateways.splice(nodes.indexOf(victim), 1)[0]?.leave();
-    void victim.ended.then(() => rm(victim.directory, { recursive: true, force: true, maxRetries: 10 }));
-    say(`  Killed node ${victim.name} at "${point}", with its disk. The others take over when its lease expires.`);
+    void victim.ended.then(() =>
+      rm(victim.directory, { recursive: true, force: true, maxRetries: 10 }),
+    );
+    say(
+      `  Killed node ${victim.name} at "${point}", with its disk. The others take over when its lease expires.`,
+    );
   }
 
   async function publish(alert: { id: string; domain: string; symptom: string }): Promise<void> {

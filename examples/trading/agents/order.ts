@@ -1,4 +1,7 @@
-/** Keeps the open order, and routes it to the open or the close once it is approved. Thompson sampling learns where orders slip less. */
+/**
+ * Keeps the open order, and routes it to the open or the close once it is approved. Thompson
+ * sampling learns where orders slip less.
+ */
 import { agent, type Agent, MessageFailedError, NonRetryableError } from 'skein/fleet';
 import { thompson } from 'skein/decide';
 import { CloseOrder, type Execution, FindOrder, Order, Route, RoutedOrder } from '../contracts.ts';
@@ -13,15 +16,29 @@ interface Blotter {
   readonly learned: typeof bandit.initial;
   readonly date: string;
   readonly timing: Execution['timing'];
-  /** The portfolio has one order open at a time. `owner` is its message, which waits for the outcome. */
+  /**
+   * The portfolio has one order open at a time. `owner` is its message, which waits for the
+   * outcome.
+   */
   readonly open: { readonly order: Order; readonly owner: string } | null;
   readonly last: Execution | null;
 }
 
-const initial: Blotter = { learned: bandit.initial, date: '', timing: 'open', open: null, last: null };
+const initial: Blotter = {
+  learned: bandit.initial,
+  date: '',
+  timing: 'open',
+  open: null,
+  last: null,
+};
 
 export function orderRouter(seed: string): Agent {
-  const options = { inputs: [Route], offers: [Order, FindOrder, CloseOrder], order: 'all', state: initial } as const;
+  const options = {
+    inputs: [Route],
+    offers: [Order, FindOrder, CloseOrder],
+    order: 'all',
+    state: initial,
+  } as const;
   return agent('order', options, async (request, ctx) => {
     const { state, message } = ctx;
     if ('bar' in request) {
@@ -41,14 +58,18 @@ export function orderRouter(seed: string): Agent {
     const { order, owner } = open;
     // One choice for the whole session: a later one would already know this session's prices.
     const timing =
-      order.date === state.date ? state.timing : bandit.choose(state.learned, seededRandom(seed, 'timing', order.date)).arm;
+      order.date === state.date
+        ? state.timing
+        : bandit.choose(state.learned, seededRandom(seed, 'timing', order.date)).arm;
     try {
       const last = await ctx.call(RoutedOrder, { route: request, order, timing });
       const reward = last.slippageBps < SLIPPAGE_BPS_MAX ? 1 : 0;
-      const learned = last.status === 'rejected' ? state.learned : bandit.learn(state.learned, timing, reward);
+      const learned =
+        last.status === 'rejected' ? state.learned : bandit.learn(state.learned, timing, reward);
       ctx.setState({ learned, date: order.date, timing, open: null, last });
     } catch (error) {
-      // The approval was not valid, or the venue stayed down. That is a dead letter of the execution agent.
+      // The approval was not valid, or the venue stayed down. That is a dead letter of the
+      // execution agent.
       if (!(error instanceof MessageFailedError)) throw error;
     }
 

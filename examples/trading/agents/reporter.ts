@@ -1,4 +1,7 @@
-/** Publishes a month's statement, and a snapshot of the desk's performance, when the next month's first valuation arrives. */
+/**
+ * Publishes a month's statement, and a snapshot of the desk's performance, when the next month's
+ * first valuation arrives.
+ */
 import type { trading } from 'skein';
 import { agent } from 'skein/fleet';
 import { OPENING_ACCOUNT } from '../account.ts';
@@ -15,12 +18,24 @@ interface Report {
 }
 
 const opening = Number(OPENING_ACCOUNT.cash);
-const empty: Statement = { month: '', opening, closing: opening, peak: opening, drawdown: 0, findings: [] };
+const empty: Statement = {
+  month: '',
+  opening,
+  closing: opening,
+  peak: opening,
+  drawdown: 0,
+  findings: [],
+};
 const initial: Report = { draft: empty, exposure: 0, returns: { count: 0, sum: 0, squares: 0 } };
 
 export const reporter = agent(
   'reporter',
-  { inputs: [Valuation, Alert, Finding], outputs: [Statement, Snapshot], order: 'all', state: initial },
+  {
+    inputs: [Valuation, Alert, Finding],
+    outputs: [Statement, Snapshot],
+    order: 'all',
+    state: initial,
+  },
   (event, { state, setState, emit }) => {
     let { draft, returns } = state;
     if ('severity' in event) {
@@ -31,10 +46,16 @@ export const reporter = agent(
     const month = event.date.slice(0, 7);
     if (month !== draft.month) {
       // A finding can arrive before its day's valuation.
-      const { due = [], early = [] } = Object.groupBy(draft.findings, ({ date }) => (date < month ? 'due' : 'early'));
+      const { due = [], early = [] } = Object.groupBy(draft.findings, ({ date }) =>
+        date < month ? 'due' : 'early',
+      );
       if (draft.month !== '') {
         const change = draft.closing / draft.opening - 1;
-        returns = { count: returns.count + 1, sum: returns.sum + change, squares: returns.squares + change ** 2 };
+        returns = {
+          count: returns.count + 1,
+          sum: returns.sum + change,
+          squares: returns.squares + change ** 2,
+        };
         emit(Statement, { ...draft, findings: due });
         emit(Snapshot, snapshot({ ...state, returns }, event.date));
       }
@@ -52,10 +73,17 @@ export const reporter = agent(
 );
 
 function toFinding({ order_id: id, severity, description }: trading.Alert): Finding {
-  return { date: decisionDate(id), severity: severity === 'INFO' ? 'notice' : 'warning', text: description };
+  return {
+    date: decisionDate(id),
+    severity: severity === 'INFO' ? 'notice' : 'warning',
+    text: description,
+  };
 }
 
-function snapshot({ draft, exposure, returns: { count, sum, squares } }: Report, date: string): trading.Snapshot {
+function snapshot(
+  { draft, exposure, returns: { count, sum, squares } }: Report,
+  date: string,
+): trading.Snapshot {
   const mean = sum / count;
   const variance = (squares - count * mean ** 2) / (count - 1);
   return {

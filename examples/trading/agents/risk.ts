@@ -1,4 +1,7 @@
-/** Trims each allocation to the desk's limits, and passes it to the policy guard together with the state of the books. */
+/**
+ * Trims each allocation to the desk's limits, and passes it to the policy guard together with the
+ * state of the books.
+ */
 import type { trading } from 'skein';
 import { agent } from 'skein/fleet';
 import { OPENING_ACCOUNT } from '../account.ts';
@@ -20,7 +23,11 @@ export const risk = agent(
   async (event, ctx) => {
     const { equity, cash, drawdown } = ctx.state;
     if ('equity' in event) {
-      return ctx.setState({ equity: event.equity, cash: Number(event.cash), drawdown: Math.max(0, 1 - event.equity / equity) });
+      return ctx.setState({
+        equity: event.equity,
+        cash: Number(event.cash),
+        drawdown: Math.max(0, 1 - event.equity / equity),
+      });
     }
 
     const { allocation_id: id, symbol } = event;
@@ -59,5 +66,7 @@ export function valueAtRisk(deviation: number): string {
 
 function riskLevel(drawdown: number): trading.RiskContext['risk_level'] {
   const levels = ['LOW', 'MEDIUM', 'HIGH'] as const;
-  return drawdown > DAILY_DRAWDOWN_MAX ? 'CRITICAL' : (levels[Math.floor((3 * drawdown) / DAILY_DRAWDOWN_MAX)] ?? 'HIGH');
+  return drawdown > DAILY_DRAWDOWN_MAX
+    ? 'CRITICAL'
+    : (levels[Math.floor((3 * drawdown) / DAILY_DRAWDOWN_MAX)] ?? 'HIGH');
 }

@@ -1,6 +1,7 @@
 /**
- * Decides for each symbol whether to hold it, and announces each change as an opportunity. A LinUCB bandit learns which of three
- * rules suits the state of the market, and an event-window rule detects a sell-off.
+ * Decides for each symbol whether to hold it, and announces each change as an opportunity. A LinUCB
+ * bandit learns which of three rules suits the state of the market, and an event-window rule
+ * detects a sell-off.
  */
 import type { trading } from 'skein';
 import { agent, defineFlag } from 'skein/fleet';
@@ -9,10 +10,18 @@ import { type Bar, Bars, Opportunity, type Quote, Quotes } from '../contracts.ts
 import { toDecimal } from '../decimal.ts';
 import { tickerOf } from '../identifiers.ts';
 
-export const SelloffExit = defineFlag('selloff-exit', { default: true, description: 'Sell a symbol while it falls fast' });
+export const SelloffExit = defineFlag('selloff-exit', {
+  default: true,
+  description: 'Sell a symbol while it falls fast',
+});
 
 const selloff = windowRules({
-  selloff: { aggregate: 'count', where: (change: number) => change < -0.02, withinMs: 21 * 86_400_000, above: 2 },
+  selloff: {
+    aggregate: 'count',
+    where: (change: number) => change < -0.02,
+    withinMs: 21 * 86_400_000,
+    above: 2,
+  },
 });
 const bandit = linUcb({ arms: ['hold', 'trend', 'cash'], features: 3, alpha: 0.5 });
 /** A rule is followed for this many sessions, and then rewarded with what it earned. */
@@ -21,7 +30,10 @@ const TERM = 20;
 interface Track {
   readonly symbol: string;
   readonly close: number;
-  /** Exponential moving averages: of the price over 20 and 100 sessions, and of the squared return over 30. */
+  /**
+   * Exponential moving averages: of the price over 20 and 100 sessions, and of the squared return
+   * over 30.
+   */
   readonly fast: number;
   readonly slow: number;
   readonly variance: number;
@@ -52,14 +64,18 @@ export const signal = agent(
       const change = bar.close / before.close - 1;
       const track = advance(before, bar.close, change);
       const { state: falls, fired } = selloff.observe(before.falls, change, Date.parse(date));
-      const exits = isLong(track) && fired.includes('selloff') && (mayExit ??= await ctx.flag(SelloffExit));
+      const exits =
+        isLong(track) && fired.includes('selloff') && (mayExit ??= await ctx.flag(SelloffExit));
       const announced = isLong(track) && !exits;
 
       tracks.set(bar.symbol, { ...track, falls, announced });
       quotes.push({ bar, change, volatility: Math.sqrt(track.variance) });
       // Each term repeats the view, in case an earlier opportunity has expired.
       if (announced !== before.announced || track.term.age === 0) {
-        ctx.emit(Opportunity, opportunity(date, track, announced, exits ? 'selloff' : track.term.rule));
+        ctx.emit(
+          Opportunity,
+          opportunity(date, track, announced, exits ? 'selloff' : track.term.rule),
+        );
       }
     }
 
@@ -68,7 +84,12 @@ export const signal = agent(
   },
 );
 
-function opportunity(date: string, { symbol, fast, slow, variance }: Track, long: boolean, rule: string): trading.Opportunity {
+function opportunity(
+  date: string,
+  { symbol, fast, slow, variance }: Track,
+  long: boolean,
+  rule: string,
+): trading.Opportunity {
   const trend = fast / slow - 1;
   return {
     signal_id: `${date}/${symbol}`,
@@ -101,13 +122,27 @@ function advance(before: Track, close: number, change: number): Track {
   const fast = smooth(before.fast, close, 20);
   const slow = smooth(before.slow, close, 100);
   const variance = smooth(before.variance, change ** 2, 30);
-  const term = { ...before.term, age: before.term.age + 1, earned: before.term.earned + (isLong(before) ? change : 0) };
+  const term = {
+    ...before.term,
+    age: before.term.age + 1,
+    earned: before.term.earned + (isLong(before) ? change : 0),
+  };
   const track = { ...before, close, fast, slow, variance, term };
   if (term.age < TERM) return track;
-  // tanh keeps rewards and features between -1 and 1, where the bandit's exploration bonus is meaningful.
-  const learned = bandit.learn(before.learned, term.rule, term.context, Math.tanh(10 * term.earned));
+  // tanh keeps rewards and features between -1 and 1, where the bandit's exploration bonus is
+  // meaningful.
+  const learned = bandit.learn(
+    before.learned,
+    term.rule,
+    term.context,
+    Math.tanh(10 * term.earned),
+  );
   const context = [1, Math.tanh(20 * (fast / slow - 1)), Math.tanh(50 * Math.sqrt(variance))];
-  return { ...track, learned, term: { rule: bandit.choose(learned, context).arm, context, age: 0, earned: 0 } };
+  return {
+    ...track,
+    learned,
+    term: { rule: bandit.choose(learned, context).arm, context, age: 0, earned: 0 },
+  };
 }
 
 function isLong({ term, fast, slow }: Track): boolean {

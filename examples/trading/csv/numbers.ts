@@ -1,4 +1,7 @@
-/** Reads the prices of one file. The whole file decides whether the decimal mark is a point or a comma. */
+/**
+ * Reads the prices of one file. The whole file decides whether the decimal mark is a point or a
+ * comma.
+ */
 import { type Cell, cellError } from './rows.ts';
 
 export const DECIMAL_MARKS = ['point', 'comma'] as const;
@@ -21,13 +24,25 @@ export function isNumber(text: string): boolean {
   return DECIMAL_MARKS.some((mark) => readNumber(text, mark) !== null);
 }
 
-/** Returns the function that reads these cells, none of which is missing. Throws unless they have exactly one reading. */
-export function numberReader(cells: readonly Cell[], given: DecimalMark | undefined): (cell: Cell) => number {
+/**
+ * Returns the function that reads these cells, none of which is missing. Throws unless they have
+ * exactly one reading.
+ */
+export function numberReader(
+  cells: readonly Cell[],
+  given: DecimalMark | undefined,
+): (cell: Cell) => number {
   const invalid = cells.find(({ text }) => !isNumber(text));
-  if (invalid !== undefined) throw cellError(invalid, 'is not a positive number. Correct it, or empty the cell to skip it');
-  const [notPoint, notComma] = DECIMAL_MARKS.map((mark) => cells.find(({ text }) => readNumber(text, mark) === null));
+  if (invalid !== undefined) {
+    throw cellError(invalid, 'is not a positive number. Correct it, or empty the cell to skip it');
+  }
+  const [notPoint, notComma] = DECIMAL_MARKS.map((mark) =>
+    cells.find(({ text }) => readNumber(text, mark) === null),
+  );
   const against = given === 'point' ? notPoint : given === 'comma' ? notComma : undefined;
-  if (against !== undefined) throw cellError(against, `does not fit --decimal ${given}. Correct the value or the option`);
+  if (against !== undefined) {
+    throw cellError(against, `does not fit --decimal ${given}. Correct the value or the option`);
+  }
   if (notPoint !== undefined && notComma !== undefined) {
     throw cellError(
       notPoint,
@@ -38,7 +53,10 @@ export function numberReader(cells: readonly Cell[], given: DecimalMark | undefi
     const open = cells.find(({ text }) => readNumber(text, 'point') !== readNumber(text, 'comma'));
     if (open !== undefined) {
       const [point, comma] = DECIMAL_MARKS.map((mark) => readNumber(open.text, mark));
-      throw cellError(open, `is ambiguous. Pass --decimal point to read it as ${point}, or --decimal comma for ${comma}`);
+      throw cellError(
+        open,
+        `is ambiguous. Pass --decimal point to read it as ${point}, or --decimal comma for ${comma}`,
+      );
     }
   }
   const mark = given ?? (notPoint === undefined ? 'point' : 'comma');
@@ -46,6 +64,9 @@ export function numberReader(cells: readonly Cell[], given: DecimalMark | undefi
 }
 
 function readNumber(text: string, mark: DecimalMark): number | null {
-  const [, whole = '', fraction = '', exponent = ''] = FORMS[mark].exec(text.replaceAll(AROUND, '')) ?? [];
-  return whole + fraction === '' ? null : Number(`0${whole.replaceAll(/\D/g, '')}.${fraction}0${exponent}`);
+  const [, whole = '', fraction = '', exponent = ''] =
+    FORMS[mark].exec(text.replaceAll(AROUND, '')) ?? [];
+  return whole + fraction === ''
+    ? null
+    : Number(`0${whole.replaceAll(/\D/g, '')}.${fraction}0${exponent}`);
 }

@@ -4,7 +4,14 @@ import type { Published } from '../backtest.ts';
 import type { Execution, Session } from '../contracts.ts';
 import { type MonteCarlo, monteCarlo } from '../monte-carlo.ts';
 import type { Prices } from '../prices.ts';
-import { mean, type Performance, performanceOf, periodsPerYearOf, quantile, returnsOf } from '../statistics.ts';
+import {
+  mean,
+  type Performance,
+  performanceOf,
+  periodsPerYearOf,
+  quantile,
+  returnsOf,
+} from '../statistics.ts';
 
 export interface Curve {
   readonly equity: readonly number[];
@@ -34,7 +41,11 @@ export interface Analysis {
 
 const PATHS = 10_000;
 
-export function analyze({ sessions, symbols }: Prices, { valuations, executions }: Published, seed: string): Analysis {
+export function analyze(
+  { sessions, symbols }: Prices,
+  { valuations, executions }: Published,
+  seed: string,
+): Analysis {
   const dates = sessions.map(({ date }) => date);
   const periodsPerYear = periodsPerYearOf(dates);
   const curve = (equity: readonly number[]): Curve => ({
@@ -57,22 +68,39 @@ export function analyze({ sessions, symbols }: Prices, { valuations, executions 
   };
 }
 
-/** Puts an equal share of the cash into each symbol at its first close, without costs. For one symbol, this is its price. */
+/**
+ * Puts an equal share of the cash into each symbol at its first close, without costs. For one
+ * symbol, this is its price.
+ */
 export function buyAndHold(sessions: readonly Session[], symbols: number): number[] {
   const share = Number(OPENING_ACCOUNT.cash) / symbols;
   const held = new Map<string, { readonly first: number; readonly last: number }>();
   return sessions.map(({ bars }) => {
-    for (const { symbol, close } of bars) held.set(symbol, { first: held.get(symbol)?.first ?? close, last: close });
-    return share * [...held.values()].reduce((sum, { first, last }) => sum + last / first, symbols - held.size);
+    for (const { symbol, close } of bars) {
+      held.set(symbol, { first: held.get(symbol)?.first ?? close, last: close });
+    }
+    return (
+      share *
+      [...held.values()].reduce((sum, { first, last }) => sum + last / first, symbols - held.size)
+    );
   });
 }
 
 function slippageOf(fills: readonly Execution[]): Slippage {
-  const sum = (of: (fill: Execution) => number): number => fills.reduce((total, fill) => total + of(fill), 0);
+  const sum = (of: (fill: Execution) => number): number =>
+    fills.reduce((total, fill) => total + of(fill), 0);
   const turnover = sum(({ value }) => Number(value));
   const fees = sum(({ fee }) => Number(fee));
-  if (turnover === 0) return { fills: fills.length, meanBps: null, medianBps: null, p95Bps: null, fees };
+  if (turnover === 0) {
+    return { fills: fills.length, meanBps: null, medianBps: null, p95Bps: null, fees };
+  }
   const sorted = Float64Array.from(fills, ({ slippageBps }) => slippageBps).toSorted();
   const meanBps = sum(({ value, slippageBps }) => Number(value) * slippageBps) / turnover;
-  return { fills: fills.length, meanBps, medianBps: quantile(sorted, 0.5), p95Bps: quantile(sorted, 0.95), fees };
+  return {
+    fills: fills.length,
+    meanBps,
+    medianBps: quantile(sorted, 0.5),
+    p95Bps: quantile(sorted, 0.95),
+    fees,
+  };
 }

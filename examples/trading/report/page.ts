@@ -22,15 +22,23 @@ polygon { fill: currentColor; opacity: .17; }`;
 
 const LEGEND = '<b class="strategy">━ Strategy</b> &nbsp; <b class="hold">━ Buy and hold</b>';
 
-export function renderReport({ source, symbols, notes }: Prices, analysis: Analysis, seed: string): string {
+export function renderReport(
+  { source, symbols, notes }: Prices,
+  analysis: Analysis,
+  seed: string,
+): string {
   const { dates, strategy, buyAndHold, slippage, periodsPerYear, exposure } = analysis;
   const title = escapeHtml(`Backtest of ${symbols.join(', ')}`);
   const time = { x: dates.map((date) => Date.parse(date)), xTicks: dateTicks(dates) };
-  const both = (of: (equity: readonly number[]) => readonly number[]): { style: string; values: readonly number[] }[] => [
+  const both = (
+    of: (equity: readonly number[]) => readonly number[],
+  ): { style: string; values: readonly number[] }[] => [
     { style: 'hold', values: of(buyAndHold.equity) },
     { style: 'strategy', values: of(strategy.equity) },
   ];
-  const logarithmic = [...strategy.equity, ...buyAndHold.equity].some((value) => value > 20 * strategy.equity[0]!);
+  const logarithmic = [...strategy.equity, ...buyAndHold.equity].some(
+    (value) => value > 20 * strategy.equity[0]!,
+  );
   return `<!doctype html>
 <html lang="en">
 <head><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1"><title>${title}</title>
@@ -68,8 +76,10 @@ ${notes.map((note) => `<li>${escapeHtml(note)}.</li>`).join('\n')}
 }
 
 function renderFan({ strategy, buyAndHold, periodsPerYear }: Analysis): string {
-  const band = ({ monteCarlo }: Curve, percentile: 'p5' | 'p25' | 'p50' | 'p75' | 'p95'): number[] =>
-    monteCarlo.bands.map((percentiles) => percentiles[percentile] - 1);
+  const band = (
+    { monteCarlo }: Curve,
+    percentile: 'p5' | 'p25' | 'p50' | 'p75' | 'p95',
+  ): number[] => monteCarlo.bands.map((percentiles) => percentiles[percentile] - 1);
   return renderChart({
     title: 'Percentiles of simulated returns over one year',
     height: 280,
@@ -104,7 +114,10 @@ function monteCarloTable({ strategy, buyAndHold }: Analysis): Table {
   ];
 }
 
-function slippageRow(name: string, { fills, meanBps, medianBps, p95Bps, fees }: Slippage): string[] {
+function slippageRow(
+  name: string,
+  { fills, meanBps, medianBps, p95Bps, fees }: Slippage,
+): string[] {
   return [
     name,
     formatNumber(fills, 0),
@@ -114,9 +127,12 @@ function slippageRow(name: string, { fills, meanBps, medianBps, p95Bps, fees }: 
 }
 
 function renderTable([header = [], ...rows]: Table): string {
-  const head = header.map((cell) => (cell === '' ? '<td></td>' : `<th scope="col">${cell}</th>`)).join('');
+  const head = header
+    .map((cell) => (cell === '' ? '<td></td>' : `<th scope="col">${cell}</th>`))
+    .join('');
   const body = rows.map(
-    ([name, ...cells]) => `<tr><th scope="row">${name}</th>${cells.map((cell) => `<td>${cell}</td>`).join('')}</tr>`,
+    ([name, ...cells]) =>
+      `<tr><th scope="row">${name}</th>${cells.map((cell) => `<td>${cell}</td>`).join('')}</tr>`,
   );
   return `<table><thead><tr>${head}</tr></thead><tbody>\n${body.join('\n')}\n</tbody></table>`;
 }

@@ -1,7 +1,7 @@
 /**
- * The catalogue of Skein's built-in contracts (message types) and the numbers that identify them on the wire. A number is never
- * reassigned, even after its contract is removed. The gaps leave space for each domain. User-defined contracts are numbered by
- * their registry from 4,096.
+ * The catalogue of Skein's built-in contracts (message types) and the numbers that identify them on
+ * the wire. A number is never reassigned, even after its contract is removed. The gaps leave space
+ * for each domain. User-defined contracts are numbered by their registry from 4,096.
  */
 import { type Contract, ContractRegistry } from '../protocol/index.ts';
 import * as flow from './flow.ts';

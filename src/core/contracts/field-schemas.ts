@@ -1,6 +1,6 @@
 /**
- * Field schemas that the contracts of several domains share: decimal amounts, names and times. Amounts are decimal strings
- * instead of floats, because they are signed, hashed and compared.
+ * Field schemas that the contracts of several domains share: decimal amounts, names and times.
+ * Amounts are decimal strings instead of floats, because they are signed, hashed and compared.
  */
 import type { TSchema, TUnsafe } from 'typebox';
 import { Type } from '../protocol/schemas/schema.ts';
@@ -8,8 +8,8 @@ import { Type } from '../protocol/schemas/schema.ts';
 export const closed = { additionalProperties: false } as const;
 
 /**
- * A decimal string such as `-12.5`, with at most 18 digits before the point and 12 after it. Exponents, leading zeros and a plus
- * sign are not allowed.
+ * A decimal string such as `-12.5`, with at most 18 digits before the point and 12 after it.
+ * Exponents, leading zeros and a plus sign are not allowed.
  */
 export const Decimal = Type.String({ pattern: '^-?(0|[1-9][0-9]{0,17})(\\.[0-9]{1,12})?$' });
 /** A decimal that is not below zero. */

@@ -1,8 +1,10 @@
 /**
- * The contracts and record types of a host itself: acknowledgements of durable messages, operator commands for dead letters,
- * moving agents between hosts, and reports of safety violations (*breaches*).
+ * The contracts and record types of a host itself: acknowledgements of durable messages, operator
+ * commands for dead letters, moving agents between hosts, and reports of safety violations
+ * (*breaches*).
  *
- * The *directory* maps each agent to its current host. A *directory epoch* is a number that increases whenever an agent moves.
+ * The *directory* maps each agent to its current host. A *directory epoch* is a number that
+ * increases whenever an agent moves.
  */
 import type { Static } from 'typebox';
 import type { Id, AnswerTo, QuestionOf } from '../kernel/index.ts';
@@ -25,12 +27,15 @@ export const Acknowledgement = Type.Object(
     /** The id of the acknowledged message. */
     id: MessageId,
     /** Why the message was rejected, or null if it has been handled durably, now or earlier. */
-    refusal: Type.Union([Type.Null(), Type.Object({ reason: Reason, detail: Type.String({ maxLength: 4096 }) }, closed)]),
+    refusal: Type.Union([
+      Type.Null(),
+      Type.Object({ reason: Reason, detail: Type.String({ maxLength: 4096 }) }, closed),
+    ]),
     /** The actor's result as canonical JSON, or null if there is none. */
     result: Type.Union([Type.Null(), Type.String({ maxLength: RESULT_CHARS_MAX })]),
     /**
-     * For the refusal `moved`: the directory epoch under which the message was sent. A sender that has already resent the message
-     * under a newer epoch ignores the refusal.
+     * For the refusal `moved`: the directory epoch under which the message was sent. A sender that
+     * has already resent the message under a newer epoch ignores the refusal.
      */
     epoch: Type.Optional(Type.Integer({ minimum: 0 })),
   },
@@ -38,10 +43,13 @@ export const Acknowledgement = Type.Object(
 );
 export type Acknowledgement = Static<typeof Acknowledgement>;
 
-const AckData = Type.Object({ acks: Type.Array(Acknowledgement, { minItems: 1, maxItems: ACKS_MAX }) }, closed);
+const AckData = Type.Object(
+  { acks: Type.Array(Acknowledgement, { minItems: 1, maxItems: ACKS_MAX }) },
+  closed,
+);
 /**
- * Acknowledges durable messages between hosts. It is not durable itself: if it is lost, the message is resent and acknowledged
- * again.
+ * Acknowledges durable messages between hosts. It is not durable itself: if it is lost, the message
+ * is resent and acknowledged again.
  */
 export const Ack: Contract<Static<typeof AckData>> = builtInContract('host.event.ack.v1', AckData, {
   durability: 'ephemeral',
@@ -51,30 +59,45 @@ export const Ack: Contract<Static<typeof AckData>> = builtInContract('host.event
 
 const LetterKey = Type.Object({ key: Type.String({ minLength: 1, maxLength: 1024 }) }, closed);
 /**
- * Resubmits a dead letter through the same checks as the original message. Its TTL restarts, because an operator requested the
- * retry.
+ * Resubmits a dead letter through the same checks as the original message. Its TTL restarts,
+ * because an operator requested the retry.
  */
-export const RetryDead: Contract<Static<typeof LetterKey>> = builtInContract('host.intent.retry-dead-letter.v1', LetterKey);
-const Restart = Type.Object({ ...LetterKey.properties, from: Type.String({ maxLength: 200 }) }, closed);
+export const RetryDead: Contract<Static<typeof LetterKey>> = builtInContract(
+  'host.intent.retry-dead-letter.v1',
+  LetterKey,
+);
+const Restart = Type.Object(
+  { ...LetterKey.properties, from: Type.String({ maxLength: 200 }) },
+  closed,
+);
 /**
- * Like `RetryDead`, but also repeats finished steps of the handler: from the step that `from` names, or from the start if `from`
- * is empty.
+ * Like `RetryDead`, but also repeats finished steps of the handler: from the step that `from`
+ * names, or from the start if `from` is empty.
  */
-export const RestartDead: Contract<Static<typeof Restart>> = builtInContract('host.intent.restart-dead-letter.v1', Restart);
+export const RestartDead: Contract<Static<typeof Restart>> = builtInContract(
+  'host.intent.restart-dead-letter.v1',
+  Restart,
+);
 
 /**
- * When a message is resubmitted by `RestartDead`, the envelope's `session` field is set to this prefix followed by `from`. That
- * tells the actor where to restart.
+ * When a message is resubmitted by `RestartDead`, the envelope's `session` field is set to this
+ * prefix followed by `from`. That tells the actor where to restart.
  */
 export const RESTART_PREFIX = 'from:';
 
-/** The `from` of the `RestartDead` that resubmitted this message, or undefined if the message was not restarted. */
+/**
+ * The `from` of the `RestartDead` that resubmitted this message, or undefined if the message was
+ * not restarted.
+ */
 export function retriedFrom({ session }: Envelope): string | undefined {
   const rest = withoutRetrier(session);
   return rest.startsWith(RESTART_PREFIX) ? rest.slice(RESTART_PREFIX.length) : undefined;
 }
 
-/** If a person retries a letter that has `resume`, their name goes before the rest of the envelope's `session`. */
+/**
+ * If a person retries a letter that has `resume`, their name goes before the rest of the envelope's
+ * `session`.
+ */
 const RETRIER = /^retrier:("(?:[^"\\]|\\.)*") /;
 
 export function withRetrier(session: string, person: string | undefined): string {
@@ -91,10 +114,16 @@ export function retriedBy({ session }: Envelope): string | undefined {
 }
 
 /** Discards a dead letter permanently and records that in the ledger. */
-export const DropDead: Contract<Static<typeof LetterKey>> = builtInContract('host.intent.drop-dead-letter.v1', LetterKey);
+export const DropDead: Contract<Static<typeof LetterKey>> = builtInContract(
+  'host.intent.drop-dead-letter.v1',
+  LetterKey,
+);
 
 const AgentName = Type.String({ pattern: '^agent:[!-~]+$', maxLength: 255 });
-/** The deduplication record of a handled message. A later message with the same `key` is a duplicate. */
+/**
+ * The deduplication record of a handled message. A later message with the same `key` is a
+ * duplicate.
+ */
 export const Handled = Type.Object(
   {
     key: Type.String({ maxLength: IDENTITY_KEY_CHARS_MAX }),
@@ -112,8 +141,9 @@ const AdoptData = Type.Object(
   {
     agent: AgentName,
     /**
-     * The directory epoch of the move. The host accepts the agent's messages that were sent under this epoch or a later one. A
-     * long `handled` list is split over several messages, and `since` is null in all but the last.
+     * The directory epoch of the move. The host accepts the agent's messages that were sent under
+     * this epoch or a later one. A long `handled` list is split over several messages, and `since`
+     * is null in all but the last.
      */
     since: Type.Union([Type.Null(), Type.Integer({ minimum: 0 })]),
     /** The agent's deduplication records from its previous host. */
@@ -126,7 +156,10 @@ export type Adopt = Static<typeof AdoptData>;
 export const AdoptAgent: Contract<Adopt> = builtInContract('host.intent.adopt-agent.v1', AdoptData);
 const ReleaseData = Type.Object({ agent: AgentName }, closed);
 /** Removes an agent from the receiving host, which then rejects its messages as `moved`. */
-export const ReleaseAgent: Contract<Static<typeof ReleaseData>> = builtInContract('host.intent.release-agent.v1', ReleaseData);
+export const ReleaseAgent: Contract<Static<typeof ReleaseData>> = builtInContract(
+  'host.intent.release-agent.v1',
+  ReleaseData,
+);
 
 const BreachData = Type.Object(
   {
@@ -139,8 +172,13 @@ const BreachData = Type.Object(
   closed,
 );
 export type Breach = Static<typeof BreachData>;
-/** Reports a safety violation. Some kinds trigger a halt at once, and others only after reports from several sources. */
-export const Breach: Contract<Breach> = builtInContract('host.event.breach.v1', BreachData, { ttlMax: 60_000 });
+/**
+ * Reports a safety violation. Some kinds trigger a halt at once, and others only after reports from
+ * several sources.
+ */
+export const Breach: Contract<Breach> = builtInContract('host.event.breach.v1', BreachData, {
+  ttlMax: 60_000,
+});
 
 /** The actor name under which a host stores its own records and answers queries. */
 export const HOST_ACTOR = 'host';
@@ -148,11 +186,17 @@ export const HOST_ACTOR = 'host';
 export const DEAD_TABLE: TableOf<'dead', DeadLetter> = 'dead';
 /** The number of dead letters in a full page. */
 export const LETTERS_PAGE = 100;
-/** The host's index of dead letters, by their keys. The key `DEAD_INDEX_STATE` has a `DeadIndexState`. */
-export const DEAD_INDEX_TABLE: TableOf<'dead-index', DeadIndexState | DeadIndexEntry> = 'dead-index';
+/**
+ * The host's index of dead letters, by their keys. The key `DEAD_INDEX_STATE` has a
+ * `DeadIndexState`.
+ */
+export const DEAD_INDEX_TABLE: TableOf<'dead-index', DeadIndexState | DeadIndexEntry> =
+  'dead-index';
 export const DEAD_INDEX_STATE = 'state';
 export interface DeadIndexState {
-  /** How many invalid records the store has lost to make space for newer ones. It no longer grows. */
+  /**
+   * How many invalid records the store has lost to make space for newer ones. It no longer grows.
+   */
   readonly invalidDropped: number;
 }
 /** A letter has at most one of these fields. */
@@ -162,19 +206,28 @@ export interface DeadIndexEntry {
   /** A timer: its failures so far, because the same timer can fail again after a restart. */
   readonly tries?: Pick<DeadLetter, 'history' | 'triesTotal'>;
 }
-/** Has a `DeadMark` under the key of each letter that was retried or dropped while its host was stopped. */
+/**
+ * Has a `DeadMark` under the key of each letter that was retried or dropped while its host was
+ * stopped.
+ */
 export const DEAD_MARK_TABLE: TableOf<'dead-mark', DeadMark> = 'dead-mark';
-/** `retry`: the letter has the field `retry`. Otherwise the letter is deleted, and its actor has yet to release what it kept. */
+/**
+ * `retry`: the letter has the field `retry`. Otherwise the letter is deleted, and its actor has yet
+ * to release what it kept.
+ */
 export type DeadMark = 'retry' | { readonly room: string; readonly message: MessageRoute };
 /** The fields of a message from which its actor can tell which of its records the message needs. */
 export type MessageRoute = Pick<Envelope, 'id' | 'type' | 'audience' | 'correlation'>;
 
-/** The contract in which a source hands over a record that does not match the source's own contract, or reports a gap. */
+/**
+ * The contract in which a source hands over a record that does not match the source's own contract,
+ * or reports a gap.
+ */
 export const INVALID_RECORD_TYPE = 'skein.event.invalid-record.v1';
 
 /**
- * Whether a letter has a source's invalid record. The report of a gap has the same contract. The message tells them apart, because a
- * refused retry replaces the letter's `detail`.
+ * Whether a letter has a source's invalid record. The report of a gap has the same contract. The
+ * message tells them apart, because a refused retry replaces the letter's `detail`.
  */
 export function isInvalidRecord({ type, bytes }: Pick<DeadLetter, 'type' | 'bytes'>): boolean {
   if (type !== INVALID_RECORD_TYPE) return false;
@@ -188,7 +241,9 @@ export function letterRoute({ kind, bytes }: DeadLetter): MessageRoute | null {
   if (kind !== 'own' || bytes === null) return null;
   try {
     const { id, type, audience, correlation } = JSON.parse(bytes) as Envelope;
-    return [id, type, audience, correlation].every((one) => typeof one === 'string') ? { id, type, audience, correlation } : null;
+    return [id, type, audience, correlation].every((one) => typeof one === 'string')
+      ? { id, type, audience, correlation }
+      : null;
   } catch {
     return null; // a letter that was modified in the store can still be dropped
   }
@@ -202,12 +257,16 @@ export interface DeadTry {
 }
 
 /**
- * Something that the host gave up on: a message that it could not handle, a message that the receiver never accepted, or a timer.
+ * Something that the host gave up on: a message that it could not handle, a message that the
+ * receiver never accepted, or a timer.
  */
 export interface DeadLetter extends Diagnosis {
   /** `in/<id>`, `own/<id>`, `out/<id>` or `timer/<actor>/<key>`. */
   readonly key: string;
-  /** `in`: received from outside. `own`: sent between actors of this host. `out`: sent to another host. */
+  /**
+   * `in`: received from outside. `own`: sent between actors of this host. `out`: sent to another
+   * host.
+   */
   readonly kind: 'in' | 'own' | 'out' | 'timer';
   /** The actor that failed to handle it, or that sent it. */
   readonly room: string;
@@ -228,7 +287,10 @@ export interface DeadLetter extends Diagnosis {
   readonly order: string | null;
   /** True if the message's contract requires an approval from the policy gate. */
   readonly gated: boolean;
-  /** An operator requested a retry while the host was down. The host resubmits the message when it starts. */
+  /**
+   * An operator requested a retry while the host was down. The host resubmits the message when it
+   * starts.
+   */
   readonly retry?: true;
   /** Only with `retry`: the step from which to repeat work, as in the `from` of `RestartDead`. */
   readonly retryFrom?: string;
@@ -237,22 +299,34 @@ export interface DeadLetter extends Diagnosis {
 }
 
 /**
- * Whether a retry continues after the handler's finished steps, without repeating any. That needs the stored step results
- * (`resume`, a field of `Diagnosis`), and they must still match the handler's code (no `isMismatch`).
+ * Whether a retry continues after the handler's finished steps, without repeating any. That needs
+ * the stored step results (`resume`, a field of `Diagnosis`), and they must still match the
+ * handler's code (no `isMismatch`).
  */
 export function resumes({ resume }: DeadLetter): boolean {
   return resume !== undefined && resume.isMismatch === undefined && resume.from === undefined;
 }
 
-/** Why a retry from the step `from`, or a plain one, would only replay a stored failure. Null if it can get further. */
-export function findFutileRetry({ key, resume }: DeadLetter, from: string | undefined): string | null {
+/**
+ * Why a retry from the step `from`, or a plain one, would only replay a stored failure. Null if it
+ * can get further.
+ */
+export function findFutileRetry(
+  { key, resume }: DeadLetter,
+  from: string | undefined,
+): string | null {
   if (from !== undefined || resume?.from === undefined) return null;
-  const quoted = /^\w[\w.-]*$/.test(resume.from) ? resume.from : `'${resume.from.replaceAll("'", "'\\''")}'`;
+  const quoted = /^\w[\w.-]*$/.test(resume.from)
+    ? resume.from
+    : `'${resume.from.replaceAll("'", "'\\''")}'`;
   const flag = resume.from.startsWith('-') ? `--from=${quoted}` : `--from ${quoted}`;
   return `a plain retry of ${key} would fail again: the handler threw the failure of ${JSON.stringify(resume.step)} after further steps, so that failure is stored. To run it and the later steps again: skein dlq retry ${key} ${flag} (in a program, the option from: ${JSON.stringify(resume.from)}). If the later steps undid earlier ones, such as a lock, start from those instead`;
 }
 
-/** The id of the message in a dead letter, or null for a timer. Ledger entries about the letter use this id as their cause. */
+/**
+ * The id of the message in a dead letter, or null for a timer. Ledger entries about the letter use
+ * this id as their cause.
+ */
 export function letterMessageId({ kind, key }: Pick<DeadLetter, 'kind' | 'key'>): Id | null {
   return kind === 'timer' ? null : (key.slice(kind.length + 1) as Id);
 }
@@ -262,15 +336,29 @@ export interface HostQueries {
   'dead-letters'(question: {
     after: string | null;
   }): Readonly<{ kind: 'dead-letters'; letters: readonly DeadLetter[]; total: number }>;
-  'dead-letter'(question: { key: string }): Readonly<{ kind: 'dead-letter'; letter: DeadLetter | null }>;
+  'dead-letter'(question: {
+    key: string;
+  }): Readonly<{ kind: 'dead-letter'; letter: DeadLetter | null }>;
   /** Whether the retry of this dead letter has been accepted, but has not reached its actor yet. */
   retrying(question: { key: string }): Readonly<{ kind: 'retrying'; isRetrying: boolean }>;
-  outbox(): Readonly<{ kind: 'outbox'; peers: readonly Readonly<{ audience: string; pending: number; bytes: number }>[] }>;
-  /** The reply that a duplicate would get, as JSON text, or null if there is none. `key` is a `messageIdentityKey`. */
+  outbox(): Readonly<{
+    kind: 'outbox';
+    peers: readonly Readonly<{ audience: string; pending: number; bytes: number }>[];
+  }>;
+  /**
+   * The reply that a duplicate would get, as JSON text, or null if there is none. `key` is a
+   * `messageIdentityKey`.
+   */
   reply(question: { key: string }): Readonly<{ kind: 'reply'; reply: string | null }>;
   agents(): Readonly<{ kind: 'agents'; agents: readonly string[] }>;
-  /** Lists up to 64 deduplication records of an agent, starting after `after`. Works even after the agent has left this host. */
-  handled(question: { agent: string; after: string | null }): Readonly<{ kind: 'handled'; handled: readonly Handled[] }>;
+  /**
+   * Lists up to 64 deduplication records of an agent, starting after `after`. Works even after the
+   * agent has left this host.
+   */
+  handled(question: {
+    agent: string;
+    after: string | null;
+  }): Readonly<{ kind: 'handled'; handled: readonly Handled[] }>;
 }
 
 export type HostQuestion = QuestionOf<HostQueries, keyof HostQueries, 'kind'>;

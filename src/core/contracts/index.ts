@@ -1,4 +1,7 @@
-/** The contracts in the catalogue that every host announces, and the types that several layers share: pure data and types. */
+/**
+ * The contracts in the catalogue that every host announces, and the types that several layers
+ * share: pure data and types.
+ */
 export * as flow from './flow.ts';
 export * as memory from './memory.ts';
 export * as memoryConsensus from './memory-consensus.ts';

@@ -1,6 +1,6 @@
 /**
- * The Paxos and PBFT messages with which the replicas of a memory agree on a value. The members of a consensus group are numbered
- * in the order of their public keys.
+ * The Paxos and PBFT messages with which the replicas of a memory agree on a value. The members of
+ * a consensus group are numbered in the order of their public keys.
  */
 import type { Static, TSchema } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
@@ -31,7 +31,11 @@ export type PaxosMessage = Static<typeof Paxos>;
 
 /** The prepares or commits of a quorum for one value in one view. */
 const Certificate = Type.Object(
-  { view: Round, value: Value, votes: perMember(Type.Object({ member: Member, signature: Signature }, closed)) },
+  {
+    view: Round,
+    value: Value,
+    votes: perMember(Type.Object({ member: Member, signature: Signature }, closed)),
+  },
   closed,
 );
 export type Certificate = Static<typeof Certificate>;
@@ -40,8 +44,14 @@ const ViewChange = Type.Object({ member: Member, ...viewChange }, closed);
 export type ViewChange = Static<typeof ViewChange>;
 const vote = { view: Round, value: Value, signature: Signature };
 const Pbft = Type.Union([
-  /** After view 0 this doubles as the new-view message, and carries the view changes that justify its value. */
-  Type.Object({ type: Type.Literal('pre-prepare'), ...vote, viewChanges: perMember(ViewChange) }, closed),
+  /**
+   * After view 0 this doubles as the new-view message, and carries the view changes that justify
+   * its value.
+   */
+  Type.Object(
+    { type: Type.Literal('pre-prepare'), ...vote, viewChanges: perMember(ViewChange) },
+    closed,
+  ),
   Type.Object({ type: Type.Literal('prepare'), ...vote }, closed),
   Type.Object({ type: Type.Literal('commit'), ...vote }, closed),
   Type.Object({ type: Type.Literal('view-change'), ...viewChange }, closed),
@@ -49,13 +59,23 @@ const Pbft = Type.Union([
 ]);
 export type PbftMessage = Static<typeof Pbft>;
 
-/** A message about one slot (one consensus instance). With neither `paxos` nor `pbft`, it asks for the slot's decision. */
-const Consensus = Type.Object({ group: Sha256, slot: Sha256, paxos: Type.Optional(Paxos), pbft: Type.Optional(Pbft) }, closed);
+/**
+ * A message about one slot (one consensus instance). With neither `paxos` nor `pbft`, it asks for
+ * the slot's decision.
+ */
+const Consensus = Type.Object(
+  { group: Sha256, slot: Sha256, paxos: Type.Optional(Paxos), pbft: Type.Optional(Pbft) },
+  closed,
+);
 export type ConsensusMessage = Static<typeof Consensus>;
 
 /** The protocols retransmit, so a message need not wait long for a member that is down. */
-export const ConsensusEvent: Contract<ConsensusMessage> = builtInContract('memory.event.consensus.v1', Consensus, {
-  durability: 'ephemeral',
-  journal: 'none',
-  ttlMax: 10_000,
-});
+export const ConsensusEvent: Contract<ConsensusMessage> = builtInContract(
+  'memory.event.consensus.v1',
+  Consensus,
+  {
+    durability: 'ephemeral',
+    journal: 'none',
+    ttlMax: 10_000,
+  },
+);

@@ -7,12 +7,18 @@ const LOGIC = ['$and', '$or', '$not'];
 const RANGES = ['$gt', '$gte', '$lt', '$lte'];
 const COMPARISONS = ['$eq', '$ne', '$in', '$nin', ...RANGES];
 
-/** An application's own data about a memory: a JSON object of at most 16,384 characters and 16 levels. */
+/**
+ * An application's own data about a memory: a JSON object of at most 16,384 characters and 16
+ * levels.
+ */
 export type Metadata = Readonly<Record<string, Json>>;
 
 type Scalar = string | number | boolean | null;
 
-/** Comparisons that must all hold. A range compares two numbers or two strings, such as ISO 8601 times. */
+/**
+ * Comparisons that must all hold. A range compares two numbers or two strings, such as ISO 8601
+ * times.
+ */
 export interface MetadataComparison {
   readonly $eq?: Scalar;
   /** Also holds if the field is missing. */
@@ -27,14 +33,18 @@ export interface MetadataComparison {
 }
 
 /**
- * Conditions on metadata that must all hold. A key is a field, a path such as `trip.city`, or one of `$and`, `$or` and `$not`. A
- * field with a list matches if one of its elements does.
+ * Conditions on metadata that must all hold. A key is a field, a path such as `trip.city`, or one
+ * of `$and`, `$or` and `$not`. A field with a list matches if one of its elements does.
  *
  * @example
  * { topic: 'food', $or: [{ stars: { $gte: 4 } }, { source: { $in: ['chat', 'form'] } }] }
  */
 export interface MetadataFilter {
-  readonly [field: string]: Scalar | MetadataComparison | MetadataFilter | readonly MetadataFilter[];
+  readonly [field: string]:
+    | Scalar
+    | MetadataComparison
+    | MetadataFilter
+    | readonly MetadataFilter[];
 }
 
 /** Returns why the value is not valid metadata, or null. */
@@ -43,7 +53,9 @@ export function metadataProblem(value: unknown, name = 'metadata'): string | nul
   const problem = jsonProblem(value, name, 0);
   if (problem !== null) return problem;
   const { length } = JSON.stringify(value);
-  return length > JSON_CHARS_MAX ? `"${name}" has ${length} characters as JSON; the limit is ${JSON_CHARS_MAX}` : null;
+  return length > JSON_CHARS_MAX
+    ? `"${name}" has ${length} characters as JSON; the limit is ${JSON_CHARS_MAX}`
+    : null;
 }
 
 /** Returns why the value is not a valid filter, or null. */
@@ -53,7 +65,10 @@ export function filterProblem(filter: unknown, name = 'filter'): string | null {
 }
 
 /** Whether the metadata passes a valid filter. */
-export function matches(filter: Readonly<Record<string, unknown>>, metadata: Metadata = {}): boolean {
+export function matches(
+  filter: Readonly<Record<string, unknown>>,
+  metadata: Metadata = {},
+): boolean {
   const passes = (inner: unknown): boolean => matches(inner as MetadataFilter, metadata);
   return Object.entries(filter).every(([key, condition]) => {
     if (key === '$and') return (condition as unknown[]).every(passes);
@@ -66,11 +81,19 @@ export function matches(filter: Readonly<Record<string, unknown>>, metadata: Met
 
 function compare(values: readonly unknown[], comparison: MetadataComparison): boolean {
   const { $eq, $ne, $in, $nin, $gt, $gte, $lt, $lte } = comparison;
-  if (values.some((value) => value === $ne || $nin?.includes(value as Scalar) === true)) return false;
-  if (Object.keys(comparison).every((operator) => operator === '$ne' || operator === '$nin')) return true;
+  if (values.some((value) => value === $ne || $nin?.includes(value as Scalar) === true)) {
+    return false;
+  }
+  if (Object.keys(comparison).every((operator) => operator === '$ne' || operator === '$nin')) {
+    return true;
+  }
   return (values as readonly Scalar[]).some((value) => {
-    const holds = (bound: string | number | undefined, test: (a: string | number, b: string | number) => boolean): boolean =>
-      bound === undefined || (typeof value === typeof bound && test(value as string | number, bound));
+    const holds = (
+      bound: string | number | undefined,
+      test: (a: string | number, b: string | number) => boolean,
+    ): boolean =>
+      bound === undefined ||
+      (typeof value === typeof bound && test(value as string | number, bound));
     return (
       ($eq === undefined || value === $eq) &&
       $in?.includes(value) !== false &&
@@ -82,13 +105,18 @@ function compare(values: readonly unknown[], comparison: MetadataComparison): bo
   });
 }
 
-/** The values of a field or a dotted path, with a list replaced by its elements. Empty if there is no such field. */
+/**
+ * The values of a field or a dotted path, with a list replaced by its elements. Empty if there is
+ * no such field.
+ */
 function valuesAt(value: unknown, path: string): readonly unknown[] {
   if (Array.isArray(value)) return value.flatMap((each: unknown) => valuesAt(each, path));
   if (!isObject(value)) return [];
   if (Object.hasOwn(value, path)) return [value[path]].flat();
   const dot = path.indexOf('.');
-  return dot !== -1 && Object.hasOwn(value, path.slice(0, dot)) ? valuesAt(value[path.slice(0, dot)], path.slice(dot + 1)) : [];
+  return dot !== -1 && Object.hasOwn(value, path.slice(0, dot))
+    ? valuesAt(value[path.slice(0, dot)], path.slice(dot + 1))
+    : [];
 }
 
 function conditionsProblem(filter: unknown, name: string): string | null {
@@ -97,7 +125,9 @@ function conditionsProblem(filter: unknown, name: string): string | null {
     if (key === '$not') return conditionsProblem(condition, path);
     if (LOGIC.includes(key)) {
       return Array.isArray(condition)
-        ? firstProblem(condition, path, (_, inner, innerPath) => conditionsProblem(inner, innerPath))
+        ? firstProblem(condition, path, (_, inner, innerPath) =>
+            conditionsProblem(inner, innerPath),
+          )
         : `"${path}" must be a list of filters`;
     }
     if (key.startsWith('$')) return `"${path}" is not a field or one of ${LOGIC.join(', ')}`;
@@ -114,22 +144,32 @@ function comparisonProblem(operator: string, operand: unknown, path: string): st
     return `"${path}" is not one of ${COMPARISONS.join(', ')}; name a nested field by its path, such as "trip.city"`;
   }
   if (RANGES.includes(operator)) {
-    return typeof operand === 'string' || typeof operand === 'number' ? null : `"${path}" must be a number or a string`;
+    return typeof operand === 'string' || typeof operand === 'number'
+      ? null
+      : `"${path}" must be a number or a string`;
   }
   if (operator === '$in' || operator === '$nin') {
-    return Array.isArray(operand) && operand.every(isScalar) ? null : `"${path}" must be a list of strings, numbers or booleans`;
+    return Array.isArray(operand) && operand.every(isScalar)
+      ? null
+      : `"${path}" must be a list of strings, numbers or booleans`;
   }
   return isScalar(operand) ? null : `"${path}" must be a string, a number, a boolean or null`;
 }
 
 function jsonProblem(value: unknown, name: string, depth: number): string | null {
-  if (typeof value === 'string') return isWellFormed(value) ? null : `"${name}" contains half of a surrogate pair`;
+  if (typeof value === 'string') {
+    return isWellFormed(value) ? null : `"${name}" contains half of a surrogate pair`;
+  }
   if (isScalar(value)) return null;
   if (!Array.isArray(value) && !isObject(value)) {
     return `"${name}" must be JSON: a string, a finite number, a boolean, null, a list or a plain object`;
   }
   if (depth === DEPTH_MAX) return `"${name}" is nested more than ${DEPTH_MAX} levels deep`;
-  return firstProblem(value, name, (key, inner, path) => jsonProblem(key, name, 0) ?? jsonProblem(inner, path, depth + 1));
+  return firstProblem(
+    value,
+    name,
+    (key, inner, path) => jsonProblem(key, name, 0) ?? jsonProblem(inner, path, depth + 1),
+  );
 }
 
 function firstProblem(
@@ -138,7 +178,9 @@ function firstProblem(
   check: (key: string, value: unknown, path: string) => string | null,
 ): string | null {
   // `entries` of a list includes its holes.
-  for (const [key, value] of Array.isArray(parent) ? (parent as unknown[]).entries() : Object.entries(parent)) {
+  for (const [key, value] of Array.isArray(parent)
+    ? (parent as unknown[]).entries()
+    : Object.entries(parent)) {
     const problem = check(
       String(key),
       value,
@@ -152,9 +194,16 @@ function firstProblem(
 }
 
 function isScalar(value: unknown): value is Scalar {
-  return value === null || typeof value === 'string' || typeof value === 'boolean' || Number.isFinite(value);
+  return (
+    value === null ||
+    typeof value === 'string' ||
+    typeof value === 'boolean' ||
+    Number.isFinite(value)
+  );
 }
 
 function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value) && isPlainObject(value);
+  return (
+    typeof value === 'object' && value !== null && !Array.isArray(value) && isPlainObject(value)
+  );
 }

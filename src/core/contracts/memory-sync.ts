@@ -1,6 +1,6 @@
 /**
- * Contracts for synchronizing the replicas of a memory scope between hosts. `src/features/memory/core/sync/sync-session.ts` defines the
- * binary protocol that they carry.
+ * Contracts for synchronizing the replicas of a memory scope between hosts.
+ * `src/features/memory/core/sync/sync-session.ts` defines the binary protocol that they carry.
  */
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
@@ -44,12 +44,19 @@ const Synced = Type.Object(
 );
 export type Synced = Static<typeof Synced>;
 
-export const SessionEvent: Contract<Static<typeof Session>> = builtInContract('memory.event.session.v1', Session, {
-  durability: 'ephemeral',
-  journal: 'none',
-  signing: 'session',
-});
-export const SyncIntent: Contract<Static<typeof Sync>> = builtInContract('memory.intent.sync.v1', Sync);
+export const SessionEvent: Contract<Static<typeof Session>> = builtInContract(
+  'memory.event.session.v1',
+  Session,
+  {
+    durability: 'ephemeral',
+    journal: 'none',
+    signing: 'session',
+  },
+);
+export const SyncIntent: Contract<Static<typeof Sync>> = builtInContract(
+  'memory.intent.sync.v1',
+  Sync,
+);
 export const SyncedEvent: Contract<Synced> = builtInContract('memory.event.synced.v1', Synced, {
   durability: 'ephemeral',
   journal: 'window',

@@ -1,53 +1,72 @@
 /**
- * The contracts and records of the `memory` actor: storing and recalling memories, conflicts, sharing, replication, and
- * federations (groups of agents that share scopes). Stored names call a memory an *engram*, and `sealed` means encrypted.
+ * The contracts and records of the `memory` actor: storing and recalling memories, conflicts,
+ * sharing, replication, and federations (groups of agents that share scopes). Stored names call a
+ * memory an *engram*, and `sealed` means encrypted.
  *
- * Three numbers, all in thousandths, rate a memory. *Confidence* is how sure its author is. *Authority* is the upper limit on
- * that confidence. *Trust* is the weight that a reader gives to the author. Times are in ms. The acting agent is always the
- * envelope's source, never a field of the message.
+ * Three numbers, all in thousandths, rate a memory. *Confidence* is how sure its author is.
+ * *Authority* is the upper limit on that confidence. *Trust* is the weight that a reader gives to
+ * the author. Times are in ms. The acting agent is always the envelope's source, never a field of
+ * the message.
  */
 import type { Static, TSchema } from 'typebox';
 import type { Contract } from '../protocol/index.ts';
 import { builtInContract } from '../protocol/schemas/contract.ts';
 import { Type } from '../protocol/schemas/schema.ts';
 import type { TableOf } from '../ports/index.ts';
-import { closed, Count, Key, Permille, recordSchema, Span, Time, Identity, ShortText } from './field-schemas.ts';
+import {
+  closed,
+  Count,
+  Key,
+  Permille,
+  recordSchema,
+  Span,
+  Time,
+  Identity,
+  ShortText,
+} from './field-schemas.ts';
 import type { Metadata, MetadataFilter } from './memory-metadata.ts';
 
 export const MEMORY_ROOM = 'memory';
 export { WHO_CHARS_MAX } from './field-schemas.ts';
-export const TEXT_CHARS_MAX = 16_384; // a memory is at most a few pages; longer content belongs in a file
+// A memory is at most a few pages; longer content belongs in a file.
+export const TEXT_CHARS_MAX = 16_384;
 export const USER_CHARS_MAX = 512; // a longer id of an end user is shortened
 const QUERY_CHARS_MAX = 262_144; // enough for the whole text of a task
 export const ENGRAM_TABLE: TableOf<'engram', EngramRecord> = 'engram';
 /**
- * The table of scopes whose erased content may still be on disk. The store's owner scrubs the file and then deletes the record.
+ * The table of scopes whose erased content may still be on disk. The store's owner scrubs the file
+ * and then deletes the record.
  */
 export const ERASED_TABLE = 'erased';
 
 /**
- * `instant`: a short-lived note. `episodic`: an *episode*, which is a sequence of events. `semantic`: a fact. `procedural`: a
- * *skill*, which describes how to do something.
+ * `instant`: a short-lived note. `episodic`: an *episode*, which is a sequence of events.
+ * `semantic`: a fact. `procedural`: a *skill*, which describes how to do something.
  */
 const MEMORY_TYPES = ['instant', 'episodic', 'semantic', 'procedural'] as const;
 export type MemoryType = (typeof MEMORY_TYPES)[number];
 const MemoryType = Type.Unsafe<MemoryType>(Type.Enum([...MEMORY_TYPES]));
 
 /**
- * How a memory is known. `verified`: an independent check confirmed it. `observed`: the author saw it. `inferred`: it follows
- * from its sources. `reported`: a third party stated it. `assumed`: there is no evidence yet. Whether a memory has conflicting
- * values (`contested`) is not a status, and is determined when the memory is read.
+ * How a memory is known. `verified`: an independent check confirmed it. `observed`: the author saw
+ * it. `inferred`: it follows from its sources. `reported`: a third party stated it. `assumed`:
+ * there is no evidence yet. Whether a memory has conflicting values (`contested`) is not a status,
+ * and is determined when the memory is read.
  */
 const STATUSES = ['verified', 'observed', 'inferred', 'reported', 'assumed'] as const;
 export type EpistemicStatus = (typeof STATUSES)[number];
 const Status = Type.Unsafe<EpistemicStatus>(Type.Enum([...STATUSES]));
 
-/** A memory's id, the same on every replica: `<16 hex digits of the log id>.<sequence number in base 36>`. */
+/**
+ * A memory's id, the same on every replica:
+ * `<16 hex digits of the log id>.<sequence number in base 36>`.
+ */
 export const EngramId = Type.String({ pattern: '^[0-9a-f]{16}\\.[0-9a-z]{1,7}$' });
 /**
- * A scope name. The full forms are `instance/<agent>/<instance>`, `agent/<agent>`, `collective/<id>`, `universal` and
- * `control/<id>`, which stores a federation's membership. Bare `instance` and `agent` refer to the sender's own scopes. A scope
- * can be split (see `Partition`), and each piece is then named `<scope>|<partition>`.
+ * A scope name. The full forms are `instance/<agent>/<instance>`, `agent/<agent>`,
+ * `collective/<id>`, `universal` and `control/<id>`, which stores a federation's membership. Bare
+ * `instance` and `agent` refer to the sender's own scopes. A scope can be split (see `Partition`),
+ * and each piece is then named `<scope>|<partition>`.
  */
 export const ScopeName = Type.String({
   pattern: '^((instance|agent|collective|control)(/[!-~]{1,256})?|universal(\\|[!-~]{1,256})?)$',
@@ -60,19 +79,26 @@ const Bytes = (maxLength: number) => Type.String({ maxLength, pattern: '^[A-Za-z
 /** A collaboratively edited document, as a base64 Yjs update. */
 const Document = Type.Optional(Bytes(131_072));
 /**
- * Delivery options for best-effort notifications to running agents. The underlying data is in records, so nothing is lost if a
- * notification is missed.
+ * Delivery options for best-effort notifications to running agents. The underlying data is in
+ * records, so nothing is lost if a notification is missed.
  */
 const notificationTerms = { durability: 'ephemeral', journal: 'window' } as const;
-/** Names one conversation or process of an agent. Memories in the scope `instance` are visible only to it. */
+/**
+ * Names one conversation or process of an agent. Memories in the scope `instance` are visible only
+ * to it.
+ */
 const instance = Type.Optional(Key);
 /** The actor validates the content of both. */
 const metadata = Type.Optional(Type.Unsafe<Metadata>({ type: 'object' }));
 const filter = Type.Optional(Type.Unsafe<MetadataFilter>({ type: 'object' }));
-const optionalArray = <S extends TSchema>(of: S, maxItems: number) => Type.Optional(Type.Array(of, { maxItems }));
+const optionalArray = <S extends TSchema>(of: S, maxItems: number) =>
+  Type.Optional(Type.Array(of, { maxItems }));
 const nullable = <S extends TSchema>(of: S) => Type.Union([of, Type.Null()]);
 
-/** The materialized form of a memory, for indexing and display. The actor derives it from the signed operations. */
+/**
+ * The materialized form of a memory, for indexing and display. The actor derives it from the signed
+ * operations.
+ */
 export interface EngramRecord {
   readonly id: string;
   readonly scope: string;
@@ -83,16 +109,21 @@ export interface EngramRecord {
   readonly object: string | null;
   readonly tags: readonly string[];
   /**
-   * The author, as confirmed by the signature of the author's host. An operation may name an author for whom its signing key may
-   * not act. This field then identifies the key instead, as `key/<16 digits>`.
+   * The author, as confirmed by the signature of the author's host. An operation may name an author
+   * for whom its signing key may not act. This field then identifies the key instead, as
+   * `key/<16 digits>`.
    */
   readonly author: string;
   readonly status: EpistemicStatus;
   /**
-   * The confidence that the author asserted, capped by `authority`. The effective confidence for a reader is computed on recall.
+   * The confidence that the author asserted, capped by `authority`. The effective confidence for a
+   * reader is computed on recall.
    */
   readonly confidence: number;
-  /** The upper limit on `confidence`. It is never higher than the authority of any memory in `sources`. */
+  /**
+   * The upper limit on `confidence`. It is never higher than the authority of any memory in
+   * `sources`.
+   */
   readonly authority: number;
   readonly at: number;
   readonly changed: number;
@@ -101,11 +132,16 @@ export interface EngramRecord {
   readonly validTo: number | null;
   readonly links: readonly Link[];
   readonly sources: readonly string[];
-  /** True if it has several conflicting values. `values` lists them, with the displayed one first. */
+  /**
+   * True if it has several conflicting values. `values` lists them, with the displayed one first.
+   */
   readonly contested: boolean;
   readonly values: readonly string[];
   readonly archived: boolean;
-  /** True for a memory that was proposed for the `universal` scope, but has not been accepted into it yet. */
+  /**
+   * True for a memory that was proposed for the `universal` scope, but has not been accepted into
+   * it yet.
+   */
   readonly proposed: boolean;
   /** The memory that it was copied from, as `<scope>#<id>`. */
   readonly origin: string | null;
@@ -120,15 +156,23 @@ export interface EngramRecord {
   /** Absent if it is empty. */
   readonly metadata?: Metadata;
   /**
-   * Set if the memory was imported from a file. `key` lets a later import recognize it, and `author` is the author named in the
-   * file. `holders` identifies the further notes that have the same paragraph.
+   * Set if the memory was imported from a file. `key` lets a later import recognize it, and
+   * `author` is the author named in the file. `holders` identifies the further notes that have the
+   * same paragraph.
    */
-  readonly imported?: { readonly key: string; readonly author: string | null; readonly holders?: readonly string[] };
+  readonly imported?: {
+    readonly key: string;
+    readonly author: string | null;
+    readonly holders?: readonly string[];
+  };
   /** The id of the end user whose memory it is. A memory without one belongs to no end user. */
   readonly user?: string;
 }
 
-const EpisodeEvent = Type.Object({ id: Key, at: Time, text: Type.String({ minLength: 1, maxLength: 4096 }) }, closed);
+const EpisodeEvent = Type.Object(
+  { id: Key, at: Time, text: Type.String({ minLength: 1, maxLength: 4096 }) },
+  closed,
+);
 export interface EpisodeEvent extends Static<typeof EpisodeEvent> {
   /** The agent that gave this account of the event. */
   readonly author?: string;
@@ -137,7 +181,10 @@ export interface EpisodeEvent extends Static<typeof EpisodeEvent> {
 const assertion = {
   confidence: Type.Optional(Permille),
   status: Type.Optional(Status),
-  /** From this time on, the fact ends other values of its subject and relation, even if that is not functional. */
+  /**
+   * From this time on, the fact ends other values of its subject and relation, even if that is not
+   * functional.
+   */
   validFrom: Type.Optional(Time),
   validTo: Type.Optional(Time),
   tags: optionalArray(Tag, 32),
@@ -145,7 +192,11 @@ const assertion = {
   /** The memories that this one is derived from. */
   sources: optionalArray(EngramId, 64),
 };
-const fact = { subject: Type.Optional(ShortText), relation: Type.Optional(Tag), object: Type.Optional(ShortText) };
+const fact = {
+  subject: Type.Optional(ShortText),
+  relation: Type.Optional(Tag),
+  object: Type.Optional(ShortText),
+};
 
 const content = {
   type: Type.Optional(MemoryType),
@@ -160,7 +211,10 @@ const content = {
 const Learn = Type.Object(
   {
     ...content,
-    /** The memories that this one makes untrue. They must be in its scope, and their validity ends where its own starts. */
+    /**
+     * The memories that this one makes untrue. They must be in its scope, and their validity ends
+     * where its own starts.
+     */
     replaces: Type.Optional(Type.Union([EngramId, Type.Array(EngramId, { maxItems: 64 })])),
   },
   closed,
@@ -189,7 +243,15 @@ const Attend = Type.Object(
   closed,
 );
 const Revise = Type.Object(
-  { id: EngramId, instance, text: Type.Optional(Text), document: Document, metadata, ...fact, ...assertion },
+  {
+    id: EngramId,
+    instance,
+    text: Type.Optional(Text),
+    document: Document,
+    metadata,
+    ...fact,
+    ...assertion,
+  },
   closed,
 );
 /** The fields of a memory that a revision replaces. */
@@ -202,21 +264,29 @@ const MemoryRef = Type.Object({ id: EngramId, instance, reason: Type.Optional(Te
 const Erase = Type.Object(
   {
     ...MemoryRef.properties,
-    /** If false, the copies that sharing or promoting made of the memory are kept. Default: true. */ copies: Type.Optional(
-      Type.Boolean(),
-    ),
+    /** If false, the copies that sharing or promoting made of the memory are kept. Default: true. */ copies:
+      Type.Optional(Type.Boolean()),
   },
   closed,
 );
-const Archive = Type.Object({ id: EngramId, instance, archived: Type.Optional(Type.Boolean()) }, closed);
-/** What to remove from a memory when it is shared or promoted. The result is a separate memory with this one as its origin. */
+const Archive = Type.Object(
+  { id: EngramId, instance, archived: Type.Optional(Type.Boolean()) },
+  closed,
+);
+/**
+ * What to remove from a memory when it is shared or promoted. The result is a separate memory with
+ * this one as its origin.
+ */
 const Transform = Type.Object(
   {
     /** Fields that are left out. */
-    drop: optionalArray(Type.Enum(['subject', 'relation', 'object', 'tags', 'links', 'events', 'document', 'author']), 8),
+    drop: optionalArray(
+      Type.Enum(['subject', 'relation', 'object', 'tags', 'links', 'events', 'document', 'author']),
+      8,
+    ),
     /**
-     * Words that are replaced by `[redacted]`, ignoring case, accents and Unicode form. A document is opaque and cannot be
-     * redacted, so it is left out whenever redaction is requested.
+     * Words that are replaced by `[redacted]`, ignoring case, accents and Unicode form. A document
+     * is opaque and cannot be redacted, so it is left out whenever redaction is requested.
      */
     redact: optionalArray(ShortText, 256),
     /** Also redacts email addresses, telephone numbers, network addresses and card numbers. */
@@ -225,7 +295,10 @@ const Transform = Type.Object(
   closed,
 );
 export type Transform = Static<typeof Transform>;
-const Promote = Type.Object({ id: EngramId, instance, scope: ScopeName, transform: Type.Optional(Transform) }, closed);
+const Promote = Type.Object(
+  { id: EngramId, instance, scope: ScopeName, transform: Type.Optional(Transform) },
+  closed,
+);
 
 /** The reply to any intent of this actor. */
 export type MemoryAnswer =
@@ -233,20 +306,37 @@ export type MemoryAnswer =
       readonly ok: true;
       readonly id?: string;
       readonly scope?: string;
-      /** After an erasure, the memories that also contain the erased content, but were kept because they are in use. */
+      /**
+       * After an erasure, the memories that also contain the erased content, but were kept because
+       * they are in use.
+       */
       readonly kept?: readonly string[];
       /** A read-your-writes token that a later recall can wait for. */ readonly token?: string;
     }
   | { readonly ok: false; readonly reason: MemoryRefusal; readonly message: string };
-export type MemoryRefusal = 'denied' | 'not-found' | 'invalid' | 'region' | 'over-quota' | 'frozen' | 'unavailable';
+export type MemoryRefusal =
+  | 'denied'
+  | 'not-found'
+  | 'invalid'
+  | 'region'
+  | 'over-quota'
+  | 'frozen'
+  | 'unavailable';
 
 export type LearnRequest = Static<typeof Learn>;
-export const LearnIntent: Contract<LearnRequest> = builtInContract('memory.intent.learn.v1', Learn, { minor: 1 });
+export const LearnIntent: Contract<LearnRequest> = builtInContract(
+  'memory.intent.learn.v1',
+  Learn,
+  { minor: 1 },
+);
 /** The kind of link in which a memory stores its `replaces`. */
 export const REPLACES_LINK = 'fact:replaces';
 
 /** Returns the request with `replaces` turned into links, the form in which it is stored. */
-export function withReplacesAsLinks({ replaces = [], ...request }: LearnRequest): Omit<LearnRequest, 'replaces'> {
+export function withReplacesAsLinks({
+  replaces = [],
+  ...request
+}: LearnRequest): Omit<LearnRequest, 'replaces'> {
   const links = [replaces].flat().map((to) => ({ kind: REPLACES_LINK, to }));
   return links.length === 0 ? request : { ...request, links: [...(request.links ?? []), ...links] };
 }
@@ -254,7 +344,10 @@ export const HOLDERS_MAX = 256;
 const Import = Type.Object(
   {
     ...content,
-    /** Lets a later import recognize the entry: its id in the store that exported it, or a hash of its content. */
+    /**
+     * Lets a later import recognize the entry: its id in the store that exported it, or a hash of
+     * its content.
+     */
     key: Key,
     at: Type.Optional(Time),
     author: Type.Optional(Identity),
@@ -265,34 +358,77 @@ const Import = Type.Object(
     tags: optionalArray(Tag, 1024),
     links: optionalArray(Link, 1024),
     sources: optionalArray(EngramId, 1024),
-    events: optionalArray(Type.Object({ ...EpisodeEvent.properties, author: Type.Optional(Identity) }, closed), 4096),
+    events: optionalArray(
+      Type.Object({ ...EpisodeEvent.properties, author: Type.Optional(Identity) }, closed),
+      4096,
+    ),
     archived: Type.Optional(Type.Boolean()),
     succeeded: Type.Optional(Count),
     failed: Type.Optional(Count),
     /** Adds `links`, `sources` and `origin` to this imported memory instead of creating one. */
     into: Type.Optional(EngramId),
-    /** With `into`, the import keys of all notes that have this paragraph. The first becomes the memory's key. */
+    /**
+     * With `into`, the import keys of all notes that have this paragraph. The first becomes the
+     * memory's key.
+     */
     holders: Type.Optional(Type.Array(Key, { minItems: 1, maxItems: HOLDERS_MAX })),
   },
   closed,
 );
 export type ImportRequest = Static<typeof Import>;
-/** Imports one memory from an exported file, with its original time and state. Policies treat it as a `LearnIntent`. */
-export const ImportIntent: Contract<ImportRequest> = builtInContract('memory.intent.import.v1', Import, { minor: 1 });
-export const ExperienceIntent: Contract<Static<typeof Experience>> = builtInContract('memory.intent.experience.v1', Experience);
-export const AttendIntent: Contract<Static<typeof Attend>> = builtInContract('memory.intent.attend.v1', Attend);
-export const ReviseIntent: Contract<Static<typeof Revise>> = builtInContract('memory.intent.revise.v1', Revise, { minor: 1 });
-export const RetractIntent: Contract<Static<typeof MemoryRef>> = builtInContract('memory.intent.retract.v1', MemoryRef);
-export const ArchiveIntent: Contract<Static<typeof Archive>> = builtInContract('memory.intent.archive.v1', Archive);
 /**
- * Erases a memory's content on every replica, along with its copies and the memories that it was consolidated from. Proof that it
- * existed remains.
+ * Imports one memory from an exported file, with its original time and state. Policies treat it as
+ * a `LearnIntent`.
  */
-export const EraseIntent: Contract<Static<typeof Erase>> = builtInContract('memory.intent.erase.v1', Erase, { minor: 1 });
+export const ImportIntent: Contract<ImportRequest> = builtInContract(
+  'memory.intent.import.v1',
+  Import,
+  { minor: 1 },
+);
+export const ExperienceIntent: Contract<Static<typeof Experience>> = builtInContract(
+  'memory.intent.experience.v1',
+  Experience,
+);
+export const AttendIntent: Contract<Static<typeof Attend>> = builtInContract(
+  'memory.intent.attend.v1',
+  Attend,
+);
+export const ReviseIntent: Contract<Static<typeof Revise>> = builtInContract(
+  'memory.intent.revise.v1',
+  Revise,
+  { minor: 1 },
+);
+export const RetractIntent: Contract<Static<typeof MemoryRef>> = builtInContract(
+  'memory.intent.retract.v1',
+  MemoryRef,
+);
+export const ArchiveIntent: Contract<Static<typeof Archive>> = builtInContract(
+  'memory.intent.archive.v1',
+  Archive,
+);
+/**
+ * Erases a memory's content on every replica, along with its copies and the memories that it was
+ * consolidated from. Proof that it existed remains.
+ */
+export const EraseIntent: Contract<Static<typeof Erase>> = builtInContract(
+  'memory.intent.erase.v1',
+  Erase,
+  { minor: 1 },
+);
 /** Copies a memory into a wider scope, and records its origin. */
-export const PromoteIntent: Contract<Static<typeof Promote>> = builtInContract('memory.intent.promote.v1', Promote, { minor: 1 });
-export const RefineIntent: Contract<Static<typeof Refine>> = builtInContract('memory.intent.refine.v1', Refine);
-export const TriedIntent: Contract<Static<typeof Tried>> = builtInContract('memory.intent.tried.v1', Tried);
+export const PromoteIntent: Contract<Static<typeof Promote>> = builtInContract(
+  'memory.intent.promote.v1',
+  Promote,
+  { minor: 1 },
+);
+export const RefineIntent: Contract<Static<typeof Refine>> = builtInContract(
+  'memory.intent.refine.v1',
+  Refine,
+);
+export const TriedIntent: Contract<Static<typeof Tried>> = builtInContract(
+  'memory.intent.tried.v1',
+  Tried,
+);
 
 const Recall = Type.Object(
   {
@@ -316,16 +452,24 @@ const Recall = Type.Object(
     /** How many links to follow from each match. */
     hops: Type.Optional(Type.Integer({ minimum: 0, maximum: 3 })),
     limit: Type.Optional(Type.Integer({ minimum: 1, maximum: 100 })),
-    /** A token from the reply to `learn`. The recall waits until that write has reached this replica. */
+    /**
+     * A token from the reply to `learn`. The recall waits until that write has reached this
+     * replica.
+     */
     after: Type.Optional(EngramId),
-    /** How many replicas to sync with before searching. By default only the local replica is used. */
+    /**
+     * How many replicas to sync with before searching. By default only the local replica is used.
+     */
     level: Type.Optional(Type.Unsafe<ConsistencyLevel>(Type.Enum(['one', 'quorum', 'all']))),
   },
   closed,
 );
 export type RecallRequest = Static<typeof Recall>;
 
-/** The payload of the activity `memory.recall`: the request, and the scopes that the requester may read. */
+/**
+ * The payload of the activity `memory.recall`: the request, and the scopes that the requester may
+ * read.
+ */
 export interface RecallSearch {
   readonly request: RecallRequest;
   /** Full scope names. */
@@ -333,7 +477,10 @@ export interface RecallSearch {
   /** Trust by author, in thousandths. The key `*` is the default. */
   readonly trust: Readonly<Record<string, number>>;
   readonly now: number;
-  /** Leaves out memories that are only proposed. Set if the replicas form a consensus group, which votes on proposals. */
+  /**
+   * Leaves out memories that are only proposed. Set if the replicas form a consensus group, which
+   * votes on proposals.
+   */
   readonly isAgreedOnly?: boolean;
 }
 
@@ -370,18 +517,29 @@ const Recalled = Type.Object(
   closed,
 );
 export type Recalled = Static<typeof Recalled>;
-export const RecallIntent: Contract<Static<typeof Recall>> = builtInContract('memory.intent.recall.v1', Recall, {
-  minor: 2,
-  durability: 'ephemeral',
-  journal: 'window',
-});
-export const RecalledEvent: Contract<Recalled> = builtInContract('memory.event.recalled.v1', Recalled, {
-  minor: 1,
-  durability: 'ephemeral',
-  journal: 'window',
-});
+export const RecallIntent: Contract<Static<typeof Recall>> = builtInContract(
+  'memory.intent.recall.v1',
+  Recall,
+  {
+    minor: 2,
+    durability: 'ephemeral',
+    journal: 'window',
+  },
+);
+export const RecalledEvent: Contract<Recalled> = builtInContract(
+  'memory.event.recalled.v1',
+  Recalled,
+  {
+    minor: 1,
+    durability: 'ephemeral',
+    journal: 'window',
+  },
+);
 
-/** Asks for relevant memories as one text for a model's prompt, of at most `tokens` tokens. The reply is a `BuiltContext`. */
+/**
+ * Asks for relevant memories as one text for a model's prompt, of at most `tokens` tokens. The
+ * reply is a `BuiltContext`.
+ */
 const Context = Type.Object(
   {
     instance,
@@ -404,16 +562,24 @@ const BuiltContext = Type.Object(
   closed,
 );
 export type BuiltContext = Static<typeof BuiltContext>;
-export const ContextIntent: Contract<Static<typeof Context>> = builtInContract('memory.intent.context.v1', Context, {
-  minor: 1,
-  durability: 'ephemeral',
-  journal: 'window',
-});
-export const ContextEvent: Contract<BuiltContext> = builtInContract('memory.event.context.v1', BuiltContext, {
-  minor: 1,
-  durability: 'ephemeral',
-  journal: 'window',
-});
+export const ContextIntent: Contract<Static<typeof Context>> = builtInContract(
+  'memory.intent.context.v1',
+  Context,
+  {
+    minor: 1,
+    durability: 'ephemeral',
+    journal: 'window',
+  },
+);
+export const ContextEvent: Contract<BuiltContext> = builtInContract(
+  'memory.event.context.v1',
+  BuiltContext,
+  {
+    minor: 1,
+    durability: 'ephemeral',
+    journal: 'window',
+  },
+);
 const Consolidate = Type.Object({ instance, scope: Type.Optional(ScopeName) }, closed);
 /** Merges repeated memories into one that has them all as sources, and archives the originals. */
 export const ConsolidateIntent: Contract<Static<typeof Consolidate>> = builtInContract(
@@ -422,8 +588,8 @@ export const ConsolidateIntent: Contract<Static<typeof Consolidate>> = builtInCo
 );
 
 /**
- * `value`: one field has several values. `belief`: one subject and relation have several objects. `episodic`: one author gave two
- * accounts of an event. `skill`: a skill has two latest versions.
+ * `value`: one field has several values. `belief`: one subject and relation have several objects.
+ * `episodic`: one author gave two accounts of an event. `skill`: a skill has two latest versions.
  */
 export const CONFLICT_KINDS = ['value', 'belief', 'episodic', 'skill'] as const;
 export type ConflictKind = (typeof CONFLICT_KINDS)[number];
@@ -451,10 +617,16 @@ const Conflict = Type.Object(
     about: Type.String({ maxLength: 1024 }),
     /** Newest first. */
     sides: Type.Array(Side, { minItems: 2, maxItems: 16 }),
-    /** Set if a person has been asked to decide. Without an answer by `until`, all sides are kept. */
+    /**
+     * Set if a person has been asked to decide. Without an answer by `until`, all sides are kept.
+     */
     question: nullable(
       Type.Object(
-        { text: Type.String({ maxLength: 2048 }), options: Type.Array(ShortText, { maxItems: 16 }), until: Time },
+        {
+          text: Type.String({ maxLength: 2048 }),
+          options: Type.Array(ShortText, { maxItems: 16 }),
+          until: Time,
+        },
         closed,
       ),
     ),
@@ -466,10 +638,13 @@ export type Conflict = Static<typeof Conflict>;
 /** A conflict in the form that is passed to the application's `onConflict` callback. */
 export interface ConflictToMerge extends Conflict {
   /**
-   * Newest first. The `text` of a fact starts with its `object` and a colon. `truncated` is set if the text was shortened to fit
-   * the message.
+   * Newest first. The `text` of a fact starts with its `object` and a colon. `truncated` is set if
+   * the text was shortened to fit the message.
    */
-  readonly sides: (ConflictSide & { readonly object: string | null; readonly truncated: boolean })[];
+  readonly sides: (ConflictSide & {
+    readonly object: string | null;
+    readonly truncated: boolean;
+  })[];
 }
 
 /** What `onConflict` returns to give a fact a new text and a new value. */
@@ -478,17 +653,33 @@ export interface MergedFact {
   readonly object: string;
 }
 
-/** How a person or a handler resolves a conflict: by a strategy, by the index of a side, or with new text. */
+/**
+ * How a person or a handler resolves a conflict: by a strategy, by the index of a side, or with new
+ * text.
+ */
 const Verdict = Type.Union([
-  Type.Object({ take: Type.Enum(['local', 'remote', 'newest', 'highest-confidence', 'merge', 'both']) }, closed),
+  Type.Object(
+    { take: Type.Enum(['local', 'remote', 'newest', 'highest-confidence', 'merge', 'both']) },
+    closed,
+  ),
   Type.Object({ side: Type.Integer({ minimum: 0, maximum: 15 }) }, closed),
   Type.Object({ text: Text }, closed),
 ]);
 export type Verdict = Static<typeof Verdict>;
 const Resolve = Type.Object({ conflict: Key, verdict: Verdict }, closed);
-const Resolved = Type.Object({ conflict: Key, scope: ScopeName, by: Identity, how: ShortText }, closed);
-export const ConflictEvent: Contract<Conflict> = builtInContract('memory.event.conflict.v1', Conflict, notificationTerms);
-export const ResolveIntent: Contract<Static<typeof Resolve>> = builtInContract('memory.intent.resolve.v1', Resolve);
+const Resolved = Type.Object(
+  { conflict: Key, scope: ScopeName, by: Identity, how: ShortText },
+  closed,
+);
+export const ConflictEvent: Contract<Conflict> = builtInContract(
+  'memory.event.conflict.v1',
+  Conflict,
+  notificationTerms,
+);
+export const ResolveIntent: Contract<Static<typeof Resolve>> = builtInContract(
+  'memory.intent.resolve.v1',
+  Resolve,
+);
 export const ResolvedEvent: Contract<Static<typeof Resolved>> = builtInContract(
   'memory.event.resolved.v1',
   Resolved,
@@ -552,11 +743,18 @@ const AcceptShare = Type.Object(
   { share: Key, from: Identity, trust: Permille, scope: Type.Optional(ScopeName), instance },
   closed,
 );
-export const ShareIntent: Contract<Static<typeof Share>> = builtInContract('memory.intent.share.v1', Share);
+export const ShareIntent: Contract<Static<typeof Share>> = builtInContract(
+  'memory.intent.share.v1',
+  Share,
+);
 /** Sent from the sharing agent's host to the recipient's host. */
-export const SharedEvent: Contract<Static<typeof Offered>> = builtInContract('memory.event.shared.v1', Offered, {
-  orderingKey: 'share',
-});
+export const SharedEvent: Contract<Static<typeof Offered>> = builtInContract(
+  'memory.event.shared.v1',
+  Offered,
+  {
+    orderingKey: 'share',
+  },
+);
 export const AcceptShareIntent: Contract<Static<typeof AcceptShare>> = builtInContract(
   'memory.intent.accept-share.v1',
   AcceptShare,
@@ -566,7 +764,10 @@ const Tell = Type.Object(
   { to: Identity, text: Text, /** The question that this answers. */ question: Type.Optional(Key) },
   closed,
 );
-const Ask = Type.Object({ to: Identity, question: Text, /** Default: 30 s. */ timeout: Type.Optional(Span) }, closed);
+const Ask = Type.Object(
+  { to: Identity, question: Text, /** Default: 30 s. */ timeout: Type.Optional(Span) },
+  closed,
+);
 const AgentMessage = Type.Object(
   {
     from: Identity,
@@ -578,22 +779,43 @@ const AgentMessage = Type.Object(
   closed,
 );
 const Broadcast = Type.Object({ federation: Key, text: Text }, closed);
-export const TellIntent: Contract<Static<typeof Tell>> = builtInContract('memory.intent.tell.v1', Tell);
+export const TellIntent: Contract<Static<typeof Tell>> = builtInContract(
+  'memory.intent.tell.v1',
+  Tell,
+);
 export const AskIntent: Contract<Static<typeof Ask>> = builtInContract('memory.intent.ask.v1', Ask);
-export const BroadcastIntent: Contract<Static<typeof Broadcast>> = builtInContract('memory.intent.broadcast.v1', Broadcast);
-/** Carries a direct message between the hosts of two agents: a statement, a question with a deadline, or an answer. */
-export const ToldEvent: Contract<Static<typeof AgentMessage>> = builtInContract('memory.event.told.v1', AgentMessage);
+export const BroadcastIntent: Contract<Static<typeof Broadcast>> = builtInContract(
+  'memory.intent.broadcast.v1',
+  Broadcast,
+);
+/**
+ * Carries a direct message between the hosts of two agents: a statement, a question with a
+ * deadline, or an answer.
+ */
+export const ToldEvent: Contract<Static<typeof AgentMessage>> = builtInContract(
+  'memory.event.told.v1',
+  AgentMessage,
+);
 const Heard = Type.Object(
-  { from: Identity, /** Null if the question timed out. */ text: nullable(Text), question: nullable(Key), until: nullable(Time) },
+  {
+    from: Identity,
+    /** Null if the question timed out. */ text: nullable(Text),
+    question: nullable(Key),
+    until: nullable(Time),
+  },
   closed,
 );
 export type Heard = Static<typeof Heard>;
 /** Delivers a direct message from a host to its own agent. */
-export const HeardEvent: Contract<Heard> = builtInContract('memory.event.heard.v1', Heard, notificationTerms);
+export const HeardEvent: Contract<Heard> = builtInContract(
+  'memory.event.heard.v1',
+  Heard,
+  notificationTerms,
+);
 
 /**
- * The roles of a federation's members. The host of a `relay` member only stores and forwards the data, and cannot read encrypted
- * content.
+ * The roles of a federation's members. The host of a `relay` member only stores and forwards the
+ * data, and cannot read encrypted content.
  */
 export const ROLES = ['leader', 'member', 'observer', 'relay'] as const;
 export type FederationRole = (typeof ROLES)[number];
@@ -604,7 +826,10 @@ const Member = Type.Object(
     agent: Identity,
     host: Identity,
     key: PublicKey,
-    /** The X25519 public key with which the keys of an encrypted scope are wrapped for this member's host. */
+    /**
+     * The X25519 public key with which the keys of an encrypted scope are wrapped for this member's
+     * host.
+     */
     box: Type.Optional(PublicKey),
     role: Role,
     trust: Permille,
@@ -619,14 +844,20 @@ const Replica = Type.Object(
     host: Identity,
     key: PublicKey,
     region: nullable(Tag),
-    /** Set if the host replicates the scope only for as long as it reads a federation together with this host. */
+    /**
+     * Set if the host replicates the scope only for as long as it reads a federation together with
+     * this host.
+     */
     isFederated: Type.Optional(Type.Literal(true)),
   },
   closed,
 );
 export type Replica = Static<typeof Replica>;
 const Partition = Type.Union([
-  Type.Object({ by: Type.Literal('hash'), count: Type.Integer({ minimum: 2, maximum: 1024 }) }, closed),
+  Type.Object(
+    { by: Type.Literal('hash'), count: Type.Integer({ minimum: 2, maximum: 1024 }) },
+    closed,
+  ),
   Type.Object({ by: Type.Literal('type') }, closed),
   /** For episodes: one partition for each time bucket. */
   Type.Object({ by: Type.Literal('time'), bucket: Span }, closed),
@@ -637,15 +868,18 @@ export type Partition = Static<typeof Partition>;
 /** How a scope is placed on hosts. Omitted fields keep their current values. */
 const placementFields = {
   /**
-   * The replication factor, including this host. Other hosts take over when a replica is down. Null (the default) means all
-   * hosts.
+   * The replication factor, including this host. Other hosts take over when a replica is down. Null
+   * (the default) means all hosts.
    */
   factor: Type.Optional(nullable(Type.Integer({ minimum: 1, maximum: 1000 }))),
-  /** `symmetric` (the default): every host writes. `primary`: one host writes, with failover to the next. */
+  /**
+   * `symmetric` (the default): every host writes. `primary`: one host writes, with failover to the
+   * next.
+   */
   strategy: Type.Optional(Type.Enum(['symmetric', 'primary'])),
   /**
-   * Splits the scope into partitions, each a scope of its own on `factor` hosts. With null, new memories go into the scope
-   * itself.
+   * Splits the scope into partitions, each a scope of its own on `factor` hosts. With null, new
+   * memories go into the scope itself.
    */
   partition: Type.Optional(nullable(Partition)),
 };
@@ -655,47 +889,88 @@ const Replicate = Type.Object(
     scope: ScopeName,
     /** The other hosts that replicate the scope. */
     replicas: Type.Array(Replica, { maxItems: 1000 }),
-    /** Public keys of writers that this host does not sync with directly. Their operations are accepted from any peer. */
+    /**
+     * Public keys of writers that this host does not sync with directly. Their operations are
+     * accepted from any peer.
+     */
     authors: optionalArray(PublicKey, 1000),
-    /** The region that the data must not leave, or null for no restriction. If omitted, the current setting is kept. */
+    /**
+     * The region that the data must not leave, or null for no restriction. If omitted, the current
+     * setting is kept.
+     */
     region: Type.Optional(nullable(Tag)),
     ...placementFields,
   },
   closed,
 );
 export type Replicate = Static<typeof Replicate>;
-export const ReplicateIntent: Contract<Replicate> = builtInContract('memory.intent.replicate.v1', Replicate, { minor: 1 });
+export const ReplicateIntent: Contract<Replicate> = builtInContract(
+  'memory.intent.replicate.v1',
+  Replicate,
+  { minor: 1 },
+);
 
 /**
- * The model that decides how much other agents' memories are trusted. In the `reputation` model, an agent starts at `initial`.
- * Each confirmed memory adds `boost`, and each refuted one subtracts `penalty`. That evidence fades by the factor `decay` every
- * `bucket` ms. The other amounts are in thousandths.
+ * The model that decides how much other agents' memories are trusted. In the `reputation` model, an
+ * agent starts at `initial`. Each confirmed memory adds `boost`, and each refuted one subtracts
+ * `penalty`. That evidence fades by the factor `decay` every `bucket` ms. The other amounts are in
+ * thousandths.
  */
 const TrustRules = Type.Union([
   Type.Object({ model: Type.Literal('uniform'), trust: Permille }, closed),
-  Type.Object({ model: Type.Literal('per-agent'), agents: recordSchema<number>(Permille), otherwise: Permille }, closed),
   Type.Object(
-    { model: Type.Literal('reputation'), initial: Permille, decay: Permille, boost: Permille, penalty: Permille, bucket: Span },
+    {
+      model: Type.Literal('per-agent'),
+      agents: recordSchema<number>(Permille),
+      otherwise: Permille,
+    },
     closed,
   ),
-  Type.Object({ model: Type.Literal('transitive'), decay: Permille, hops: Type.Integer({ minimum: 1, maximum: 8 }) }, closed),
+  Type.Object(
+    {
+      model: Type.Literal('reputation'),
+      initial: Permille,
+      decay: Permille,
+      boost: Permille,
+      penalty: Permille,
+      bucket: Span,
+    },
+    closed,
+  ),
+  Type.Object(
+    {
+      model: Type.Literal('transitive'),
+      decay: Permille,
+      hops: Type.Integer({ minimum: 1, maximum: 8 }),
+    },
+    closed,
+  ),
   /**
-   * EigenTrust: global trust computed from the agents' ratings of each other, seeded by `pretrusted`. The most trusted agent gets
-   * 1000.
+   * EigenTrust: global trust computed from the agents' ratings of each other, seeded by
+   * `pretrusted`. The most trusted agent gets 1000.
    */
-  Type.Object({ model: Type.Literal('eigen-trust'), pretrusted: Type.Array(Identity, { minItems: 1, maxItems: 64 }) }, closed),
+  Type.Object(
+    {
+      model: Type.Literal('eigen-trust'),
+      pretrusted: Type.Array(Identity, { minItems: 1, maxItems: 64 }),
+    },
+    closed,
+  ),
 ]);
 export type TrustRules = Static<typeof TrustRules>;
 const Federate = Type.Object(
   {
     name: Type.String({ pattern: '^[a-z0-9][a-z0-9-]{0,62}$' }),
     /** The agents that may join, besides the founder. */
-    members: Type.Array(Type.Object({ agent: Identity, role: Role, trust: Permille }, closed), { maxItems: 256 }),
+    members: Type.Array(Type.Object({ agent: Identity, role: Role, trust: Permille }, closed), {
+      maxItems: 256,
+    }),
     trust: TrustRules,
     region: Type.Optional(nullable(Tag)),
     ...placementFields,
     /**
-     * Encrypts the content so that only members can read it. New members can read `all` of it, or only what is written `later`.
+     * Encrypts the content so that only members can read it. New members can read `all` of it, or
+     * only what is written `later`.
      */
     sealed: Type.Optional(Type.Enum(['all', 'later'])),
   },
@@ -714,7 +989,13 @@ const Join = Type.Object(
 /** A request to join, sent from the applicant's host to the leader's host. */
 const Application = Type.Object({ federation: Key, member: Member }, closed);
 const Joined = Type.Object(
-  { federation: Key, agent: Identity, accepted: Type.Boolean(), reason: nullable(ShortText), region: nullable(Tag) },
+  {
+    federation: Key,
+    agent: Identity,
+    accepted: Type.Boolean(),
+    reason: nullable(ShortText),
+    region: nullable(Tag),
+  },
   closed,
 );
 export type Joined = Static<typeof Joined>;
@@ -725,10 +1006,14 @@ const Govern = Type.Object(
     change: Type.Union([
       /** Allows an agent to join, or changes the role of an existing member. */
       Type.Object({ invite: Identity, role: Role, trust: Permille }, closed),
-      /** Adds a member directly, with keys that were exchanged out of band. This also lets one agent act from several hosts. */
+      /**
+       * Adds a member directly, with keys that were exchanged out of band. This also lets one agent
+       * act from several hosts.
+       */
       Type.Object({ admit: Member }, closed),
       /**
-       * Revokes an agent or one host. Its writes that others had already received remain valid, and all later ones are ignored.
+       * Revokes an agent or one host. Its writes that others had already received remain valid, and
+       * all later ones are ignored.
        */
       Type.Object({ revoke: Identity }, closed),
       Type.Object({ trust: TrustRules }, closed),
@@ -738,36 +1023,79 @@ const Govern = Type.Object(
   },
   closed,
 );
-export const FederateIntent: Contract<Static<typeof Federate>> = builtInContract('memory.intent.federate.v1', Federate);
-export const JoinIntent: Contract<Static<typeof Join>> = builtInContract('memory.intent.join.v1', Join);
-export const ApplyIntent: Contract<Static<typeof Application>> = builtInContract('memory.intent.apply.v1', Application);
+export const FederateIntent: Contract<Static<typeof Federate>> = builtInContract(
+  'memory.intent.federate.v1',
+  Federate,
+);
+export const JoinIntent: Contract<Static<typeof Join>> = builtInContract(
+  'memory.intent.join.v1',
+  Join,
+);
+export const ApplyIntent: Contract<Static<typeof Application>> = builtInContract(
+  'memory.intent.apply.v1',
+  Application,
+);
 /** The reply to a request to join, sent from the leader's host to the applicant's host. */
 export const JoinedEvent: Contract<Joined> = builtInContract('memory.event.joined.v1', Joined);
-/** Forwards a `JoinedEvent` from the applicant's host to the applicant itself and to any listeners. */
-export const AdmittedEvent: Contract<Joined> = builtInContract('memory.event.admitted.v1', Joined, notificationTerms);
-export const LeaveIntent: Contract<Static<typeof Leave>> = builtInContract('memory.intent.leave.v1', Leave);
-export const GovernIntent: Contract<Static<typeof Govern>> = builtInContract('memory.intent.govern.v1', Govern);
+/**
+ * Forwards a `JoinedEvent` from the applicant's host to the applicant itself and to any listeners.
+ */
+export const AdmittedEvent: Contract<Joined> = builtInContract(
+  'memory.event.admitted.v1',
+  Joined,
+  notificationTerms,
+);
+export const LeaveIntent: Contract<Static<typeof Leave>> = builtInContract(
+  'memory.intent.leave.v1',
+  Leave,
+);
+export const GovernIntent: Contract<Static<typeof Govern>> = builtInContract(
+  'memory.intent.govern.v1',
+  Govern,
+);
 
 const Verify = Type.Object(
-  { id: EngramId, instance, holds: Type.Boolean(), /** What was checked and how, such as a command or a source. */ check: Text },
+  {
+    id: EngramId,
+    instance,
+    holds: Type.Boolean(),
+    /** What was checked and how, such as a command or a source. */ check: Text,
+  },
   closed,
 );
 /**
- * Confirms (`holds` is true) or refutes a memory, as evidence for its author's reputation. The sender must not be the author, and
- * repeating a verification of the same statement does not count again.
+ * Confirms (`holds` is true) or refutes a memory, as evidence for its author's reputation. The
+ * sender must not be the author, and repeating a verification of the same statement does not count
+ * again.
  */
-export const VerifyIntent: Contract<Static<typeof Verify>> = builtInContract('memory.intent.verify.v1', Verify);
+export const VerifyIntent: Contract<Static<typeof Verify>> = builtInContract(
+  'memory.intent.verify.v1',
+  Verify,
+);
 
 const bestEffortTerms = { durability: 'ephemeral', journal: 'none' } as const;
 
-/** The operation logs that a replica knows of and their lengths. Gossiping these reveals operations that a peer withholds. */
+/**
+ * The operation logs that a replica knows of and their lengths. Gossiping these reveals operations
+ * that a peer withholds.
+ */
 const Heads = Type.Object({ scope: ScopeName, heads: Bytes(65_536) }, closed);
-export const HeadsState: Contract<Static<typeof Heads>> = builtInContract('memory.state.heads.v1', Heads, bestEffortTerms);
+export const HeadsState: Contract<Static<typeof Heads>> = builtInContract(
+  'memory.state.heads.v1',
+  Heads,
+  bestEffortTerms,
+);
 
 const Snapshot = Type.Object({ scope: ScopeName, part: Count }, closed);
 /** A snapshot is sent in pieces. This is the piece number `part`, out of `of` pieces. */
-const SnapshotPart = Type.Object({ scope: ScopeName, part: Count, of: Count, bytes: Bytes(262_144) }, closed);
-/** Requests one part of a snapshot. Sent by a replica that lacks operations which the others have compacted. */
+const SnapshotPart = Type.Object(
+  { scope: ScopeName, part: Count, of: Count, bytes: Bytes(262_144) },
+  closed,
+);
+/**
+ * Requests one part of a snapshot. Sent by a replica that lacks operations which the others have
+ * compacted.
+ */
 export const SnapshotIntent: Contract<Static<typeof Snapshot>> = builtInContract(
   'memory.intent.snapshot.v1',
   Snapshot,
@@ -780,22 +1108,37 @@ export const SnapshotEvent: Contract<Static<typeof SnapshotPart>> = builtInContr
 );
 
 /**
- * How many replicas must have a write. `one`: one other host. `quorum`: a majority, including this host. `all`: every replica.
+ * How many replicas must have a write. `one`: one other host. `quorum`: a majority, including this
+ * host. `all`: every replica.
  */
 const LEVELS = ['one', 'quorum', 'all'] as const;
 export type ConsistencyLevel = (typeof LEVELS)[number];
 const Await = Type.Object(
-  { token: EngramId, level: Type.Unsafe<ConsistencyLevel>(Type.Enum([...LEVELS])), within: Type.Optional(Span) },
+  {
+    token: EngramId,
+    level: Type.Unsafe<ConsistencyLevel>(Type.Enum([...LEVELS])),
+    within: Type.Optional(Span),
+  },
   closed,
 );
 /**
- * The reply to `Await`. `token` identifies the write, `held` is the number of replicas that have it, and `of` is the number of
- * all replicas of the scope.
+ * The reply to `Await`. `token` identifies the write, `held` is the number of replicas that have
+ * it, and `of` is the number of all replicas of the scope.
  */
-const Reached = Type.Object({ token: EngramId, reached: Type.Boolean(), held: Count, of: Count }, closed);
+const Reached = Type.Object(
+  { token: EngramId, reached: Type.Boolean(), held: Count, of: Count },
+  closed,
+);
 export type Reached = Static<typeof Reached>;
-/** Requests a `ReachedEvent` when a write has reached the consistency level, or when the wait times out. */
-export const AwaitIntent: Contract<Static<typeof Await>> = builtInContract('memory.intent.await.v1', Await, bestEffortTerms);
+/**
+ * Requests a `ReachedEvent` when a write has reached the consistency level, or when the wait times
+ * out.
+ */
+export const AwaitIntent: Contract<Static<typeof Await>> = builtInContract(
+  'memory.intent.await.v1',
+  Await,
+  bestEffortTerms,
+);
 export const ReachedEvent: Contract<Static<typeof Reached>> = builtInContract(
   'memory.event.reached.v1',
   Reached,

@@ -1,14 +1,42 @@
 /**
- * System-wide contracts for halting and resuming, audit entries, dead letter notices and alerts, and the legacy aliases of
- * contract names. `core/governance` and `core/host` enforce halts.
+ * System-wide contracts for halting and resuming, audit entries, dead letter notices and alerts,
+ * and the legacy aliases of contract names. `core/governance` and `core/host` enforce halts.
  */
 import type { Static } from 'typebox';
-import { type Contract, builtInContract, type RefusalReason, REFUSALS, Type } from '../protocol/index.ts';
-import { closed, Count, Key, Sha256, Signature, Span, Text, Time, Identity, ShortText } from './field-schemas.ts';
+import {
+  type Contract,
+  builtInContract,
+  type RefusalReason,
+  REFUSALS,
+  Type,
+} from '../protocol/index.ts';
+import {
+  closed,
+  Count,
+  Key,
+  Sha256,
+  Signature,
+  Span,
+  Text,
+  Time,
+  Identity,
+  ShortText,
+} from './field-schemas.ts';
 
 const Scope = Type.Object(
   {
-    kind: Type.Enum(['global', 'realm', 'sector', 'cluster', 'host', 'agent', 'venue', 'symbol', 'strategy', 'client']),
+    kind: Type.Enum([
+      'global',
+      'realm',
+      'sector',
+      'cluster',
+      'host',
+      'agent',
+      'venue',
+      'symbol',
+      'strategy',
+      'client',
+    ]),
     /** Empty only if `kind` is `global`. */
     target: Type.String({ maxLength: 256 }),
   },
@@ -20,8 +48,8 @@ const Halt = Type.Object(
     halt_id: Key,
     scope: Scope,
     /**
-     * `REDUCING` allows only actions that wind work down, such as closing a trading position. `HALTED` starts no new effects.
-     * `KILLED` also ends running ones.
+     * `REDUCING` allows only actions that wind work down, such as closing a trading position.
+     * `HALTED` starts no new effects. `KILLED` also ends running ones.
      */
     level: Type.Enum(['REDUCING', 'HALTED', 'KILLED']),
     /** Increments for each scope. A resume for an older epoch has no effect. */
@@ -43,11 +71,17 @@ const Resume = Type.Object(
     expires_at: Time,
     /** The percentage of the scope to resume at this stage, such as 10, 50 or 100. */
     stage: Type.Integer({ minimum: 1, maximum: 100 }),
-    /** The approvals for the resume, which needs several of the authorized roles to agree. Each role signs with its own key. */
-    approvals: Type.Array(Type.Object({ role: ShortText, signer: Identity, signature: Signature }, closed), {
-      minItems: 1,
-      maxItems: 16,
-    }),
+    /**
+     * The approvals for the resume, which needs several of the authorized roles to agree. Each role
+     * signs with its own key.
+     */
+    approvals: Type.Array(
+      Type.Object({ role: ShortText, signer: Identity, signature: Signature }, closed),
+      {
+        minItems: 1,
+        maxItems: 16,
+      },
+    ),
   },
   closed,
 );
@@ -75,7 +109,10 @@ const Letter = Type.Object(
     detail: Text,
     /** The original message in base64. */
     original: Type.String({ maxLength: 262_144, pattern: '^[A-Za-z0-9+/]*={0,2}$' }),
-    history: Type.Array(Type.Object({ at: Time, reason: Type.Enum(reasons), detail: Text }, closed), { maxItems: 16 }),
+    history: Type.Array(
+      Type.Object({ at: Time, reason: Type.Enum(reasons), detail: Text }, closed),
+      { maxItems: 16 },
+    ),
     waited_ms: Span,
   },
   closed,
@@ -87,7 +124,10 @@ const Alert = Type.Object(
     rule: ShortText,
     severity: Type.Enum(['page', 'ticket']),
     state: Type.Enum(['firing', 'resolved']),
-    /** Prometheus-style labels that distinguish alerts of one rule, such as `{contract="x"}`. Empty if the rule has none. */
+    /**
+     * Prometheus-style labels that distinguish alerts of one rule, such as `{contract="x"}`. Empty
+     * if the rule has none.
+     */
     labels: Type.String({ maxLength: 512 }),
     detail: Text,
     /** The file and heading of the runbook entry. */
@@ -101,24 +141,40 @@ export const AlertEvent: Contract<Alert> = builtInContract('system.event.alert.v
 
 export type HaltRequest = Static<typeof Halt>;
 /**
- * Any authorized signer can halt. Halts have no idempotency key, because a redundant halt is safer than one dropped as a
- * duplicate.
+ * Any authorized signer can halt. Halts have no idempotency key, because a redundant halt is safer
+ * than one dropped as a duplicate.
  */
-export const HaltIntent: Contract<Static<typeof Halt>> = builtInContract('system.intent.halt.v1', Halt, { signing: 'each' });
+export const HaltIntent: Contract<Static<typeof Halt>> = builtInContract(
+  'system.intent.halt.v1',
+  Halt,
+  { signing: 'each' },
+);
 /** Resuming needs several approvals, and never covers more than the halted scope. */
-export const ResumeIntent: Contract<Static<typeof Resume>> = builtInContract('system.intent.resume.v1', Resume, {
-  signing: 'each',
-  risk: 'gated',
-  ttlMax: 3_600_000,
-});
+export const ResumeIntent: Contract<Static<typeof Resume>> = builtInContract(
+  'system.intent.resume.v1',
+  Resume,
+  {
+    signing: 'each',
+    risk: 'gated',
+    ttlMax: 3_600_000,
+  },
+);
 /** An entry of an agent's append-only audit trail. Its alias is `audit.event.<agent>`. */
-export const AuditEntry: Contract<Static<typeof Entry>> = builtInContract('system.audit.entry.v1', Entry, {
-  orderingKey: 'agent',
-});
+export const AuditEntry: Contract<Static<typeof Entry>> = builtInContract(
+  'system.audit.entry.v1',
+  Entry,
+  {
+    orderingKey: 'agent',
+  },
+);
 /** Announces an agent's dead letter. Its alias is `dlq.<agent>`. */
-export const DeadLetterNotice: Contract<Static<typeof Letter>> = builtInContract('system.dlq.letter.v1', Letter, {
-  orderingKey: 'agent',
-});
+export const DeadLetterNotice: Contract<Static<typeof Letter>> = builtInContract(
+  'system.dlq.letter.v1',
+  Letter,
+  {
+    orderingKey: 'agent',
+  },
+);
 
 // ---- legacy aliases ----
 
@@ -153,7 +209,9 @@ export function resolveAlias(name: string): Alias | null {
 
 /** The legacy names of a contract. Per-agent names contain the placeholder `<agent>`. */
 export function contractAliases(type: string): readonly string[] {
-  const fixed = Object.entries(FIXED_ALIASES).flatMap(([name, target]) => (target === type ? [name] : []));
+  const fixed = Object.entries(FIXED_ALIASES).flatMap(([name, target]) =>
+    target === type ? [name] : [],
+  );
   if (type === AuditEntry.type) return ['audit.event.<agent>', '<agent>.audit'];
   return type === DeadLetterNotice.type ? ['dlq.<agent>', '<agent>.dlq'] : fixed;
 }

@@ -1,12 +1,13 @@
 /**
- * The signed records by which a policy set is activated or rolled back. A policy set bundles Cedar policies with a list of
- * reviewers, and is identified by its hash. This module does no I/O.
+ * The signed records by which a policy set is activated or rolled back. A policy set bundles Cedar
+ * policies with a list of reviewers, and is identified by its hash. This module does no I/O.
  *
- * Before activation, a set is validated, its decisions are compared with those of the official Cedar engine, and recorded
- * requests are decided again under it. The results are its `Evidence`.
+ * Before activation, a set is validated, its decisions are compared with those of the official
+ * Cedar engine, and recorded requests are decided again under it. The results are its `Evidence`.
  *
- * An activation needs the signatures of two reviewers, and a rollback needs one. They must be reviewers of the set that is active
- * at the time. The very first set is signed by its own reviewers.
+ * An activation needs the signatures of two reviewers, and a rollback needs one. They must be
+ * reviewers of the set that is active at the time. The very first set is signed by its own
+ * reviewers.
  */
 import { canonicalJson, fromHex, type Millis, utf8 } from '../kernel/index.ts';
 import type { Crypto } from '../protocol/index.ts';
@@ -31,7 +32,10 @@ export interface Evidence {
   readonly decisionsChanged: number;
   /** How many of the contracts that the set names are new or differ from the active set's. */
   readonly contractsChanged: number;
-  /** How many generated messages were passed between the old and new versions of those contracts, to test their compatibility. */
+  /**
+   * How many generated messages were passed between the old and new versions of those contracts, to
+   * test their compatibility.
+   */
   readonly messagesExchanged: number;
 }
 
@@ -76,8 +80,8 @@ export function validReviews(
 }
 
 /**
- * The result of `replayActivations`. `active` is the hash of the active set, and `previous` is the hash of the set that a
- * rollback would restore.
+ * The result of `replayActivations`. `active` is the hash of the active set, and `previous` is the
+ * hash of the set that a rollback would restore.
  */
 export type History =
   | {
@@ -90,8 +94,9 @@ export type History =
   | { readonly ok: false; readonly problem: string };
 
 /**
- * Derives the active set from the activation records of a verified ledger. Each record must follow from the previous one and have
- * enough signatures from the reviewers at that time. `findReviewers` returns a set's reviewers by its hash.
+ * Derives the active set from the activation records of a verified ledger. Each record must follow
+ * from the previous one and have enough signatures from the reviewers at that time. `findReviewers`
+ * returns a set's reviewers by its hash.
  */
 export function replayActivations(
   records: readonly ActivationRecord[],
@@ -102,15 +107,22 @@ export function replayActivations(
   const rollbackStack: string[] = [];
   const signers: (readonly string[])[] = [];
   for (const [i, record] of records.entries()) {
-    const invalid = (problem: string): History => ({ ok: false, problem: `activation ${i}: ${problem}` });
+    const invalid = (problem: string): History => ({
+      ok: false,
+      problem: `activation ${i}: ${problem}`,
+    });
     if (record.previous !== active) return invalid('it does not follow the previously active set');
     const reviewers = findReviewers(active ?? record.policy);
-    if (reviewers === null) return invalid(`the set ${(active ?? record.policy).slice(0, 12)} is missing`);
+    if (reviewers === null) {
+      return invalid(`the set ${(active ?? record.policy).slice(0, 12)} is missing`);
+    }
     const needed = record.kind === 'rollback' ? 1 : SIGNATURES_MIN;
     const signed = validReviews(record, record.signatures, reviewers, primitives);
     if (signed.length < needed) return invalid(`${signed.length} of ${needed} reviewer signatures`);
     if (record.kind === 'rollback') {
-      if (rollbackStack.pop() !== record.policy) return invalid('it rolls back to a set that was not the previous one');
+      if (rollbackStack.pop() !== record.policy) {
+        return invalid('it rolls back to a set that was not the previous one');
+      }
     } else if (active !== null) {
       rollbackStack.push(active);
     }
@@ -126,17 +138,23 @@ export type ReadReviewers =
 
 export function readReviewers(json: unknown): ReadReviewers {
   const invalid = (problem: string): ReadReviewers => ({ ok: false, problem });
-  if (!Array.isArray(json) || json.length > REVIEWERS_MAX) return invalid(`expected a list of up to ${REVIEWERS_MAX} reviewers`);
+  if (!Array.isArray(json) || json.length > REVIEWERS_MAX) {
+    return invalid(`expected a list of up to ${REVIEWERS_MAX} reviewers`);
+  }
   const reviewers: Reviewer[] = [];
   for (const each of json as unknown[]) {
     const { name, key } = (each ?? {}) as Readonly<Record<string, unknown>>;
     if (typeof name !== 'string' || name === '') return invalid('each reviewer needs a name');
-    if (typeof key !== 'string' || !/^[0-9a-f]{64}$/.test(key)) return invalid(`the key of ${name} must be 32 bytes in hex`);
+    if (typeof key !== 'string' || !/^[0-9a-f]{64}$/.test(key)) {
+      return invalid(`the key of ${name} must be 32 bytes in hex`);
+    }
     if (reviewers.some((known) => known.name === name || known.key === key)) {
       return invalid(`${name} has the same name or key as another reviewer`);
     }
     reviewers.push({ name, key });
   }
-  if (reviewers.length < SIGNATURES_MIN) return invalid(`${SIGNATURES_MIN} reviewers are required, found ${reviewers.length}`);
+  if (reviewers.length < SIGNATURES_MIN) {
+    return invalid(`${SIGNATURES_MIN} reviewers are required, found ${reviewers.length}`);
+  }
   return { ok: true, reviewers };
 }

@@ -1,6 +1,6 @@
 /**
- * Alert rules over the hosts' metrics, and the evaluator that reports when an alert fires and resolves. The same rules can be
- * exported for Prometheus. Each rule has a section in the runbook.
+ * Alert rules over the hosts' metrics, and the evaluator that reports when an alert fires and
+ * resolves. The same rules can be exported for Prometheus. Each rule has a section in the runbook.
  */
 import type { Millis } from '../kernel/index.ts';
 
@@ -23,21 +23,25 @@ export interface AlertRule {
   /** The number of consecutive intervals above the threshold before the alert fires. */
   readonly intervals: number;
   /**
-   * The message template. Its placeholders are `{value}` (the measured value), `{above}` (the threshold), `{labels}` (the values
-   * of the labels) and `{agent}` (the agent that the label `class` names).
+   * The message template. Its placeholders are `{value}` (the measured value), `{above}` (the
+   * threshold), `{labels}` (the values of the labels) and `{agent}` (the agent that the label
+   * `class` names).
    */
   readonly says: string;
 }
 
-/** A flow's metrics name the agent in the label `class`. This value of the label stands for all agents together. */
+/**
+ * A flow's metrics name the agent in the label `class`. This value of the label stands for all
+ * agents together.
+ */
 const ALL_AGENTS = 'flow';
 
 export const ALERT_INTERVAL: Millis = 10_000;
 export const RUNBOOK = 'docs/reference/alerts.md';
 
 /**
- * The name of the alert for a failing store. A host raises this alert at once, with the store's error, instead of waiting for the
- * next interval.
+ * The name of the alert for a failing store. A host raises this alert at once, with the store's
+ * error, instead of waiting for the next interval.
  */
 export const STORE_FAILING = 'store-failing';
 
@@ -252,8 +256,8 @@ export interface Alert {
 }
 
 /**
- * Evaluates alert rules by counting the consecutive intervals above the threshold for each rule and label set. The counts are
- * lost on restart.
+ * Evaluates alert rules by counting the consecutive intervals above the threshold for each rule and
+ * label set. The counts are lost on restart.
  */
 export class AlertWatch {
   readonly #rules: readonly AlertRule[];
@@ -267,7 +271,9 @@ export class AlertWatch {
 
   /** Sets the baseline, so that counter increases from before the start do not fire alerts. */
   begin(samples: readonly Sample[]): void {
-    this.#previousValues = new Map(samples.map(({ metric, labels, value }) => [metric + labels, value]));
+    this.#previousValues = new Map(
+      samples.map(({ metric, labels, value }) => [metric + labels, value]),
+    );
   }
 
   /** Call once per interval with all samples. Returns the alerts that fired or resolved. */
@@ -287,14 +293,25 @@ export class AlertWatch {
     return changes;
   }
 
-  #evaluateRule(rule: AlertRule, { labels, value }: Sample, now: ReadonlyMap<string, number>): Alert[] {
+  #evaluateRule(
+    rule: AlertRule,
+    { labels, value }: Sample,
+    now: ReadonlyMap<string, number>,
+  ): Alert[] {
     const key = `${rule.name}${labels}`;
-    const measured = rule.of === 'value' ? value : value - (this.#previousValues.get(rule.metric + labels) ?? 0);
-    const above = typeof rule.above === 'number' ? rule.above : (now.get(rule.above + labels) ?? Infinity);
+    const measured =
+      rule.of === 'value' ? value : value - (this.#previousValues.get(rule.metric + labels) ?? 0);
+    const above =
+      typeof rule.above === 'number' ? rule.above : (now.get(rule.above + labels) ?? Infinity);
     const previousStreak = this.#streaks.get(key) ?? 0;
     const streak = measured > above ? previousStreak + 1 : 0;
     this.#streaks.set(key, streak);
-    const state = streak === rule.intervals ? 'firing' : streak === 0 && previousStreak >= rule.intervals ? 'resolved' : null;
+    const state =
+      streak === rule.intervals
+        ? 'firing'
+        : streak === 0 && previousStreak >= rule.intervals
+          ? 'resolved'
+          : null;
     if (state === null) return [];
     const values = [...labels.matchAll(/"([^"]*)"/g)].map(([, text]) => text).join(', ');
     const agent = values === ALL_AGENTS ? 'all agents together' : `the agent ${values}`;
@@ -312,7 +329,8 @@ export class AlertWatch {
 export function prometheusRules(rules: readonly AlertRule[] = ALERT_RULES): string {
   const seconds = ALERT_INTERVAL / 1000;
   const blocks = rules.map(({ name, severity, metric, of, above, intervals, says }) => {
-    const measured = of === 'value' ? metric : `increase(${metric}[${2 * seconds}s])`; // the range must span at least two scrapes
+    // The range must span at least two scrapes.
+    const measured = of === 'value' ? metric : `increase(${metric}[${2 * seconds}s])`;
     const summary = says
       .replaceAll('{value}', '{{ $value }}')
       .replaceAll('{agent}', 'the agent {{ $labels.class }}')

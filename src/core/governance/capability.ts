@@ -1,7 +1,8 @@
 /**
- * Capabilities: signed delegation chains in which each link can only narrow the permissions. An authority (a trusted root key)
- * signs the first link, and the holder named by each link signs the next. A chain is verified once, not for each request. Cedar
- * policies then read `context.capable`, which is true if a capability covers the request.
+ * Capabilities: signed delegation chains in which each link can only narrow the permissions. An
+ * authority (a trusted root key) signs the first link, and the holder named by each link signs the
+ * next. A chain is verified once, not for each request. Cedar policies then read `context.capable`,
+ * which is true if a capability covers the request.
  */
 import { canonicalJson, fromHex, hex, type Millis, sha256Hex, utf8 } from '../kernel/index.ts';
 import type { Crypto } from '../protocol/index.ts';
@@ -14,8 +15,9 @@ export interface CapabilityTerms {
   readonly actions: readonly string[];
   readonly resources: readonly string[];
   /**
-   * Upper limits for decimal fields of the request's input, such as an order's size, in ten-thousandths. A request that lacks a
-   * listed field is not allowed. Other fields are unlimited.
+   * Upper limits for decimal fields of the request's input, such as an order's size, in
+   * ten-thousandths. A request that lacks a listed field is not allowed. Other fields are
+   * unlimited.
    */
   readonly limits: Readonly<Record<string, number>>;
   readonly expires: Millis;
@@ -47,7 +49,10 @@ function bytesToSign(before: readonly CapabilityLink[], terms: CapabilityTerms):
   return utf8(canonicalJson({ purpose: 'skein.capability.v1', before, terms }));
 }
 
-/** Appends a link. `sign` must use an authority's key for the first link, and the current holder's key for later ones. */
+/**
+ * Appends a link. `sign` must use an authority's key for the first link, and the current holder's
+ * key for later ones.
+ */
 export function delegate(
   chain: readonly CapabilityLink[],
   terms: CapabilityTerms,
@@ -56,14 +61,19 @@ export function delegate(
   return [...chain, { terms, signature: hex(sign(bytesToSign(chain, terms))) }];
 }
 
-/** Verifies that every link is well-formed, correctly signed, unexpired, and no wider than the previous one. */
+/**
+ * Verifies that every link is well-formed, correctly signed, unexpired, and no wider than the
+ * previous one.
+ */
 export function verifyCapability(
   chain: readonly CapabilityLink[],
   authorities: readonly Uint8Array[],
   now: Millis,
   primitives: Primitives,
 ): CapabilityResult {
-  if (chain.length === 0 || chain.length > LINKS_MAX) return refuse(`a chain must have 1 to ${LINKS_MAX} links`);
+  if (chain.length === 0 || chain.length > LINKS_MAX) {
+    return refuse(`a chain must have 1 to ${LINKS_MAX} links`);
+  }
   for (const [i, { terms, signature }] of chain.entries()) {
     const problem = shapeProblem(terms, signature);
     if (problem !== null) return refuse(`link ${i}: ${problem}`);
@@ -71,7 +81,9 @@ export function verifyCapability(
     const signers = i === 0 ? authorities : [decodeHex(chain[i - 1]!.terms.holder)];
     const bytes = bytesToSign(before, terms);
     if (!signers.some((key) => primitives.verify(key, bytes, decodeHex(signature)))) {
-      return refuse(`link ${i} is not signed by ${i === 0 ? 'an authority' : 'the holder of the previous link'}`);
+      return refuse(
+        `link ${i} is not signed by ${i === 0 ? 'an authority' : 'the holder of the previous link'}`,
+      );
     }
     if (terms.expires <= now) return refuse(`link ${i} expired ${now - terms.expires} ms ago`);
     const parent = i === 0 ? null : chain[i - 1]!.terms;
@@ -81,11 +93,19 @@ export function verifyCapability(
   const { holder, expires } = chain.at(-1)!.terms;
   return {
     ok: true,
-    capability: { id: sha256Hex(canonicalJson(chain)), links: chain.map((each) => each.terms), holder, expires },
+    capability: {
+      id: sha256Hex(canonicalJson(chain)),
+      links: chain.map((each) => each.terms),
+      holder,
+      expires,
+    },
   };
 }
 
-/** Whether a capability allows a request. `fields` has the decimal fields of its input, in ten-thousandths. */
+/**
+ * Whether a capability allows a request. `fields` has the decimal fields of its input, in
+ * ten-thousandths.
+ */
 export function covers(
   capability: Capability,
   request: {
@@ -100,18 +120,27 @@ export function covers(
       request.at < expires &&
       actions.some((each) => matchesPattern(each, request.action)) &&
       resources.some((each) => matchesPattern(each, request.resource)) &&
-      Object.entries(limits).every(([field, max]) => (request.fields.get(field) ?? BigInt(max) + 1n) <= BigInt(max)),
+      Object.entries(limits).every(
+        ([field, max]) => (request.fields.get(field) ?? BigInt(max) + 1n) <= BigInt(max),
+      ),
   );
 }
 
 function decodeHex(text: string): Uint8Array {
-  return fromHex(text) ?? new Uint8Array(0); // unreachable after the shape check; empty bytes fail verification
+  // Unreachable after the shape check; empty bytes fail verification.
+  return fromHex(text) ?? new Uint8Array(0);
 }
 
-function shapeProblem({ actions, resources, limits, expires, holder }: CapabilityTerms, signature: string): string | null {
+function shapeProblem(
+  { actions, resources, limits, expires, holder }: CapabilityTerms,
+  signature: string,
+): string | null {
   if (
     ![actions, resources].every(
-      (each) => Array.isArray(each) && each.length <= NAMES_MAX && each.every((name) => typeof name === 'string'),
+      (each) =>
+        Array.isArray(each) &&
+        each.length <= NAMES_MAX &&
+        each.every((name) => typeof name === 'string'),
     )
   ) {
     return `actions and resources must be lists of up to ${NAMES_MAX} names`;
@@ -124,18 +153,28 @@ function shapeProblem({ actions, resources, limits, expires, holder }: Capabilit
   return /^[0-9a-f]{128}$/.test(signature) ? null : 'its signature is malformed';
 }
 
-/** Names the first permission that a link grants beyond those of the previous link, or returns null if there is none. */
+/**
+ * Names the first permission that a link grants beyond those of the previous link, or returns null
+ * if there is none.
+ */
 function findWidening(parent: CapabilityTerms, child: CapabilityTerms): string | null {
   for (const part of ['actions', 'resources'] as const) {
-    const wider = child[part].find((each) => !parent[part].some((allowed) => matchesPattern(allowed, each)));
+    const wider = child[part].find(
+      (each) => !parent[part].some((allowed) => matchesPattern(allowed, each)),
+    );
     if (wider !== undefined) return `${part} by ${wider}`;
   }
   if (child.expires > parent.expires) return 'its expiry';
-  const field = Object.entries(parent.limits).find(([name, max]) => (child.limits[name] ?? max) > max);
+  const field = Object.entries(parent.limits).find(
+    ([name, max]) => (child.limits[name] ?? max) > max,
+  );
   return field === undefined ? null : `the limit of ${field[0]}`;
 }
 
-/** Matches a name against a pattern. `a*` matches any text that starts with `a`, including narrower patterns. */
+/**
+ * Matches a name against a pattern. `a*` matches any text that starts with `a`, including narrower
+ * patterns.
+ */
 function matchesPattern(pattern: string, text: string): boolean {
   return pattern.endsWith('*') ? text.startsWith(pattern.slice(0, -1)) : text === pattern;
 }

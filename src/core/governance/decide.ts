@@ -1,7 +1,8 @@
 /**
- * Evaluates one request against compiled Cedar policies. The default is to deny, and a `forbid` overrides a `permit`. Unlike in
- * Cedar, an error in any policy also denies, because skipping a failed `forbid` would allow what it should block. Cedar's own
- * answer is returned too, so that the two can be compared.
+ * Evaluates one request against compiled Cedar policies. The default is to deny, and a `forbid`
+ * overrides a `permit`. Unlike in Cedar, an error in any policy also denies, because skipping a
+ * failed `forbid` would allow what it should block. Cedar's own answer is returned too, so that the
+ * two can be compared.
  */
 import type { CompiledPolicy, PolicyIndex } from './compile.ts';
 import { EntityStore } from './entities.ts';
@@ -77,6 +78,9 @@ export function decide(
 }
 
 /** A store with a request's entities layered over the schema's actions. */
-export function withActions(index: PolicyIndex, entities: ConstructorParameters<typeof EntityStore>[0]): EntityStore {
+export function withActions(
+  index: PolicyIndex,
+  entities: ConstructorParameters<typeof EntityStore>[0],
+): EntityStore {
   return new EntityStore(entities, index.actions);
 }

@@ -1,7 +1,8 @@
 /**
- * The store of Cedar entities, with their attributes, tags and transitive ancestors, and strict readers for Cedar's JSON form of
- * values and entities. Floats, nulls, cycles and conflicting duplicates are rejected, and so is any use of Cedar's reserved keys
- * other than a valid `__entity` or `__extn`.
+ * The store of Cedar entities, with their attributes, tags and transitive ancestors, and strict
+ * readers for Cedar's JSON form of values and entities. Floats, nulls, cycles and conflicting
+ * duplicates are rejected, and so is any use of Cedar's reserved keys other than a valid `__entity`
+ * or `__extn`.
  */
 import { EXTENSION_FUNCTIONS } from './extensions.ts';
 import {
@@ -44,8 +45,8 @@ export class EntityStore {
   readonly #inputs: readonly EntityInput[];
 
   /**
-   * Throws `EvaluationError` for conflicting duplicates and cycles. `typed` converts each entity's values to the types that the
-   * schema declares, before they are stored.
+   * Throws `EvaluationError` for conflicting duplicates and cycles. `typed` converts each entity's
+   * values to the types that the schema declares, before they are stored.
    */
   constructor(
     entities: readonly EntityInput[] = [],
@@ -53,18 +54,22 @@ export class EntityStore {
     typed?: (entity: EntityInput) => EntityInput,
   ) {
     if (entities.length > ENTITIES_MAX) {
-      fail(`${entities.length} entities, at most ${ENTITIES_MAX}: pass only those that the request needs`);
+      fail(
+        `${entities.length} entities, at most ${ENTITIES_MAX}: pass only those that the request needs`,
+      );
     }
     this.#base = base;
     this.#inputs = entities;
     const inputs = new Map<string, EntityInput>();
     for (const each of entities) {
       const before = inputs.get(each.ref.key);
-      if (before !== undefined && !sameEntity(before, each)) fail(`${each.ref.type}::"${each.ref.id}" is defined twice`);
+      if (before !== undefined && !sameEntity(before, each)) {
+        fail(`${each.ref.type}::"${each.ref.id}" is defined twice`);
+      }
       inputs.set(each.ref.key, each);
     }
-    // Compute each entity's ancestors by a depth-first walk of its parents. The ancestors of a parent that is not in this store
-    // come from `base`.
+    // Compute each entity's ancestors by a depth-first walk of its parents. The ancestors of a
+    // parent that is not in this store come from `base`.
     for (const [key, input] of inputs) {
       const { attributes, tags, parents } = typed?.(input) ?? input;
       const ancestors = new Set<string>();
@@ -74,10 +79,17 @@ export class EntityStore {
         if (ancestors.has(next)) continue;
         ancestors.add(next);
         const parent = inputs.get(next);
-        if (parent === undefined) for (const each of base?.get(next)?.ancestors ?? NO_ANCESTORS) ancestors.add(each);
-        else unvisited.push(...parent.parents.map((each) => each.key));
+        if (parent === undefined) {
+          for (const each of base?.get(next)?.ancestors ?? NO_ANCESTORS) ancestors.add(each);
+        } else {
+          unvisited.push(...parent.parents.map((each) => each.key));
+        }
       }
-      this.#entities.set(key, { attributes, tags, ancestors: ancestors.size === 0 ? NO_ANCESTORS : ancestors });
+      this.#entities.set(key, {
+        attributes,
+        tags,
+        ancestors: ancestors.size === 0 ? NO_ANCESTORS : ancestors,
+      });
     }
   }
 
@@ -100,7 +112,9 @@ function sameEntity(a: EntityInput, b: EntityInput): boolean {
   );
 }
 
-export type Read<T> = { readonly ok: true; readonly value: T } | { readonly ok: false; readonly problem: string };
+export type Read<T> =
+  | { readonly ok: true; readonly value: T }
+  | { readonly ok: false; readonly problem: string };
 
 /** Runs `read`, and returns an `EvaluationError` as a result instead of throwing it. */
 function attempt<T>(read: () => T): Read<T> {
@@ -117,12 +131,18 @@ export function readValue(json: unknown): Read<Value> {
   return attempt(() => parseValue(json, 0));
 }
 
-/** Reads a record, such as a request's context or an entity's attributes. Nulls are rejected, because Cedar has none. */
+/**
+ * Reads a record, such as a request's context or an entity's attributes. Nulls are rejected,
+ * because Cedar has none.
+ */
 export function readRecord(json: unknown): Read<RecordValue> {
   return attempt(() => parseRecord(json, 0));
 }
 
-/** Reads a user's JSON leniently: nulls are dropped, and a number that is not a safe integer becomes a decimal. */
+/**
+ * Reads a user's JSON leniently: nulls are dropped, and a number that is not a safe integer becomes
+ * a decimal.
+ */
 export function readPayload(json: unknown): Read<RecordValue> {
   return attempt(() => parseRecord(json, 0, true));
 }
@@ -150,7 +170,9 @@ export function readEntities(json: unknown): Read<readonly EntityInput[]> {
 }
 
 function expectObject(json: unknown): Readonly<Record<string, unknown>> {
-  if (typeof json !== 'object' || json === null || Array.isArray(json)) return fail('expected an object');
+  if (typeof json !== 'object' || json === null || Array.isArray(json)) {
+    return fail('expected an object');
+  }
   return json as Readonly<Record<string, unknown>>;
 }
 
@@ -159,7 +181,9 @@ const TYPE = /^[A-Za-z_][A-Za-z0-9_]*(::[A-Za-z_][A-Za-z0-9_]*)*$/;
 function parseEntityRef(json: unknown): EntityRef {
   const outer = expectObject(json);
   const { type, id } = Object.hasOwn(outer, '__entity') ? expectObject(outer['__entity']) : outer;
-  if (typeof type !== 'string' || typeof id !== 'string' || !TYPE.test(type)) return fail('an entity needs a type and an id');
+  if (typeof type !== 'string' || typeof id !== 'string' || !TYPE.test(type)) {
+    return fail('an entity needs a type and an id');
+  }
   return new EntityRef(type, id);
 }
 
@@ -198,7 +222,9 @@ function parseValue(json: unknown, depth: number, isPayload = false): Value {
     return fail('a value must be a boolean, an integer, a string, a list or an object');
   }
   if (Object.hasOwn(json, '__entity')) return parseEntityRef(json);
-  if (Object.hasOwn(json, '__extn')) return parseExtension((json as { __extn: unknown }).__extn, depth);
+  if (Object.hasOwn(json, '__extn')) {
+    return parseExtension((json as { __extn: unknown }).__extn, depth);
+  }
   if (Object.hasOwn(json, '__expr')) return fail('__expr is no longer a value in Cedar');
   return parseRecord(json, depth, isPayload);
 }
@@ -207,7 +233,9 @@ function parseExtension(json: unknown, depth: number): Value {
   const { fn, arg, args } = expectObject(json);
   const called = typeof fn === 'string' ? EXTENSION_FUNCTIONS.get(fn) : undefined;
   const given: readonly unknown[] = Array.isArray(args) ? args : [arg];
-  if (called === undefined || given.length !== called.arity) return fail(`__extn names no extension function: ${String(fn)}`);
+  if (called === undefined || given.length !== called.arity) {
+    return fail(`__extn names no extension function: ${String(fn)}`);
+  }
   const [a, b] = given.map((each) => parseValue(each, depth + 1));
   return called.call(a!, b ?? false);
 }

@@ -1,10 +1,12 @@
 /**
- * Guardrail packs: trading risk limits written in TOML, such as `trading_risk_v1.toml`. Each key becomes a Cedar `forbid` whose
- * id names the pack and the key. The numeric limits are kept too, so that the gate can *trim* an order down to them. A pack is
- * rejected if it has an unknown key, a number with more than four decimal places, or no owner.
+ * Guardrail packs: trading risk limits written in TOML, such as `trading_risk_v1.toml`. Each key
+ * becomes a Cedar `forbid` whose id names the pack and the key. The numeric limits are kept too, so
+ * that the gate can *trim* an order down to them. A pack is rejected if it has an unknown key, a
+ * number with more than four decimal places, or no owner.
  *
- * A pack applies to the actions in the group `Action::"guarded"`, and its hedging section to those in `Action::"hedging"`. The
- * schema defines these groups. An action whose input lacks a limited field is denied.
+ * A pack applies to the actions in the group `Action::"guarded"`, and its hedging section to those
+ * in `Action::"hedging"`. The schema defines these groups. An action whose input lacks a limited
+ * field is denied.
  */
 import { decimal } from './extensions.ts';
 import { isRecord, type Millis } from '../kernel/index.ts';
@@ -41,11 +43,14 @@ export interface GuardrailPack {
   readonly limits: readonly PackLimit[];
   readonly requireStopLoss: boolean;
   /**
-   * Whether exceeding a limit that cannot be met by trimming should trigger a halt. The gate only reports this, and the host
-   * halts.
+   * Whether exceeding a limit that cannot be met by trimming should trigger a halt. The gate only
+   * reports this, and the host halts.
    */
   readonly haltOnBreach: boolean;
-  /** The keys that are no limits, by `<section>.<key>`. They are part of the hash that reviewers have signed. */
+  /**
+   * The keys that are no limits, by `<section>.<key>`. They are part of the hash that reviewers
+   * have signed.
+   */
   readonly settings: Readonly<Record<string, string | boolean>>;
 }
 
@@ -65,13 +70,26 @@ const LIMIT_KEYS: Readonly<Record<string, LimitRow>> = {
   'checks.max_order_size_notional': ['notional', 'size', 'guarded'],
   'hedging.max_residual_exposure_pct': ['residual_exposure_pct', 'nothing', 'hedging'],
 };
-const BOOLEAN_KEYS = new Set(['checks.require_stop_loss', 'checks.halt_on_breach', 'alerts.breach_page']);
+const BOOLEAN_KEYS = new Set([
+  'checks.require_stop_loss',
+  'checks.halt_on_breach',
+  'alerts.breach_page',
+]);
 const STRING_KEYS = new Set(['hedging.fallback_strategy']);
 const INTEGER_KEYS = new Set(['alerts.p95_latency_ms_threshold']);
-const TOP_LEVEL_KEYS = new Set(['name', 'owner', 'review_cadence_days', 'last_review', 'opa_bundle']);
+const TOP_LEVEL_KEYS = new Set([
+  'name',
+  'owner',
+  'review_cadence_days',
+  'last_review',
+  'opa_bundle',
+]);
 const SECTIONS = new Set(['daily_limits', 'per_symbol', 'checks', 'hedging', 'alerts']);
 
-/** The keys of a valid pack that have no effect. A set that was activated with them still loads, but no new set may have them. */
+/**
+ * The keys of a valid pack that have no effect. A set that was activated with them still loads, but
+ * no new set may have them.
+ */
 export function unenforcedKeys({ settings }: GuardrailPack): string[] {
   return Object.keys(settings).filter((key) => !key.startsWith('checks.'));
 }
@@ -83,15 +101,22 @@ export function readPack(toml: unknown): PackResult {
   const limits: PackLimit[] = [];
   const settings: Record<string, string | boolean> = {};
   const { name, owner, review_cadence_days: days, last_review: reviewed } = toml;
-  const pack = typeof name === 'string' && /^[a-z][a-z0-9_]*(\.[a-z0-9_]+)*$/.test(name) ? name : null;
+  const pack =
+    typeof name === 'string' && /^[a-z][a-z0-9_]*(\.[a-z0-9_]+)*$/.test(name) ? name : null;
   if (pack === null) problems.push('name is missing: write name = "trading_risk.v1"');
-  if (typeof owner !== 'string' || owner === '') problems.push('owner is missing: name who reviews the pack');
+  if (typeof owner !== 'string' || owner === '') {
+    problems.push('owner is missing: name who reviews the pack');
+  }
   if (!isInteger(days) || days < 1 || days > REVIEW_DAYS_MAX) {
     problems.push(`review_cadence_days must be a number of days, 1 to ${REVIEW_DAYS_MAX}`);
   }
   const lastReview =
-    typeof reviewed === 'string' && /^\d{4}-\d{2}-\d{2}$/.test(reviewed) ? Date.parse(`${reviewed}T00:00:00Z`) : Number.NaN;
-  if (!Number.isFinite(lastReview)) problems.push('last_review must be a date: write last_review = "2026-11-20"');
+    typeof reviewed === 'string' && /^\d{4}-\d{2}-\d{2}$/.test(reviewed)
+      ? Date.parse(`${reviewed}T00:00:00Z`)
+      : Number.NaN;
+  if (!Number.isFinite(lastReview)) {
+    problems.push('last_review must be a date: write last_review = "2026-11-20"');
+  }
 
   // Validates one key, and adds it to `limits`, `settings` or `problems`.
   const readKey = (section: string, key: string, value: unknown, symbol: string | null): void => {
@@ -100,14 +125,27 @@ export function readPack(toml: unknown): PackResult {
     const row = LIMIT_KEYS[path];
     if (row !== undefined && (section === 'per_symbol') === (symbol !== null)) {
       const max = tenThousandths(value);
-      if (max === null) problems.push(`${shown} must be a non-negative number with at most four decimal places`);
-      else limits.push({ id: `${pack ?? ''}/${shown}`, field: row[0], max, symbol, trims: row[1], group: row[2] });
+      if (max === null) {
+        problems.push(`${shown} must be a non-negative number with at most four decimal places`);
+      } else {
+        limits.push({
+          id: `${pack ?? ''}/${shown}`,
+          field: row[0],
+          max,
+          symbol,
+          trims: row[1],
+          group: row[2],
+        });
+      }
     } else if (BOOLEAN_KEYS.has(path)) {
       if (typeof value === 'boolean') settings[path] = value;
       else problems.push(`${shown} must be true or false`);
     } else if (STRING_KEYS.has(path) || INTEGER_KEYS.has(path)) {
-      if (INTEGER_KEYS.has(path) ? isInteger(value) : typeof value === 'string') settings[path] = String(value);
-      else problems.push(`${shown} must be ${INTEGER_KEYS.has(path) ? 'a whole number' : 'a string'}`);
+      if (INTEGER_KEYS.has(path) ? isInteger(value) : typeof value === 'string') {
+        settings[path] = String(value);
+      } else {
+        problems.push(`${shown} must be ${INTEGER_KEYS.has(path) ? 'a whole number' : 'a string'}`);
+      }
     } else {
       problems.push(`${shown} is not a known key and would not be enforced: correct or remove it`);
     }
@@ -120,7 +158,9 @@ export function readPack(toml: unknown): PackResult {
     } else if (key !== 'per_symbol') {
       for (const [inner, each] of Object.entries(value)) readKey(key, inner, each, null);
     } else {
-      if (Object.keys(value).length > SYMBOLS_MAX) problems.push(`per_symbol has more than ${SYMBOLS_MAX} symbols`);
+      if (Object.keys(value).length > SYMBOLS_MAX) {
+        problems.push(`per_symbol has more than ${SYMBOLS_MAX} symbols`);
+      }
       for (const [symbol, table] of Object.entries(value)) {
         if (!isRecord(table) || !/^[A-Z0-9_./-]{1,20}$/.test(symbol)) {
           problems.push(`per_symbol.${symbol} must be a table with a valid symbol name`);
@@ -131,14 +171,28 @@ export function readPack(toml: unknown): PackResult {
     }
   }
   if (typeof toml['opa_bundle'] === 'string') settings['opa_bundle'] = toml['opa_bundle'];
-  if (problems.length > 0 || pack === null || typeof owner !== 'string' || typeof days !== 'number') {
+  if (
+    problems.length > 0 ||
+    pack === null ||
+    typeof owner !== 'string' ||
+    typeof days !== 'number'
+  ) {
     return { ok: false, problems };
   }
   const requireStopLoss = settings['checks.require_stop_loss'] === true;
   const haltOnBreach = settings['checks.halt_on_breach'] === true;
   return {
     ok: true,
-    pack: { name: pack, owner, reviewCadenceDays: days, lastReview, limits, requireStopLoss, haltOnBreach, settings },
+    pack: {
+      name: pack,
+      owner,
+      reviewCadenceDays: days,
+      lastReview,
+      limits,
+      requireStopLoss,
+      haltOnBreach,
+      settings,
+    },
   };
 }
 
@@ -146,7 +200,10 @@ export function readPack(toml: unknown): PackResult {
 export function packPolicies(pack: GuardrailPack): string {
   const rules = pack.limits.map(({ id, field, max, symbol, group }) => {
     const exceedsLimit = `context.input.${field}.greaterThan(decimal("${decimalText(max)}"))`;
-    const when = symbol === null ? exceedsLimit : `context.input.symbol == ${JSON.stringify(symbol)} && ${exceedsLimit}`;
+    const when =
+      symbol === null
+        ? exceedsLimit
+        : `context.input.symbol == ${JSON.stringify(symbol)} && ${exceedsLimit}`;
     return `@id(${JSON.stringify(id)})\nforbid (principal, action in Action::"${group}", resource) when { ${when} };`;
   });
   if (pack.requireStopLoss) {
@@ -159,8 +216,14 @@ export function packPolicies(pack: GuardrailPack): string {
 }
 
 /** The action groups that the pack has rules for. */
-export function guardedGroups({ limits, requireStopLoss }: GuardrailPack): ReadonlySet<PackLimit['group']> {
-  return new Set([...limits.map(({ group }) => group), ...(requireStopLoss ? (['guarded'] as const) : [])]);
+export function guardedGroups({
+  limits,
+  requireStopLoss,
+}: GuardrailPack): ReadonlySet<PackLimit['group']> {
+  return new Set([
+    ...limits.map(({ group }) => group),
+    ...(requireStopLoss ? (['guarded'] as const) : []),
+  ]);
 }
 
 /** When the pack's review is due. From then on, the actions that it guards are denied. */
@@ -170,7 +233,9 @@ export function reviewDue(pack: GuardrailPack): Millis {
 
 /** The pack in a form that canonical JSON can hash. */
 export function canonicalPack(pack: GuardrailPack): unknown {
-  const limits = pack.limits.map((each) => ({ ...each, max: decimalText(each.max) })).toSorted((a, b) => (a.id < b.id ? -1 : 1));
+  const limits = pack.limits
+    .map((each) => ({ ...each, max: decimalText(each.max) }))
+    .toSorted((a, b) => (a.id < b.id ? -1 : 1));
   return { ...pack, limits };
 }
 
@@ -178,7 +243,9 @@ function isInteger(value: unknown): value is number {
   return typeof value === 'number' && Number.isSafeInteger(value);
 }
 
-/** Converts a TOML number or a decimal string exactly. Returns null if it is negative or invalid. */
+/**
+ * Converts a TOML number or a decimal string exactly. Returns null if it is negative or invalid.
+ */
 function tenThousandths(value: unknown): bigint | null {
   if (typeof value !== 'number' && typeof value !== 'string') return null;
   const text = String(value);

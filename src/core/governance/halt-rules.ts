@@ -1,7 +1,8 @@
 /**
- * Decides on automatic halts by applying rules to what hosts observe. A *breach* is a reported safety violation, such as a bad
- * signature. An unambiguous breach halts at once. A breach that could be a false reading needs several reports from different
- * sources. Abnormal use of an operator's credential triggers a freeze. The watchdog keeps only a few minutes of state, and the
+ * Decides on automatic halts by applying rules to what hosts observe. A *breach* is a reported
+ * safety violation, such as a bad signature. An unambiguous breach halts at once. A breach that
+ * could be a false reading needs several reports from different sources. Abnormal use of an
+ * operator's credential triggers a freeze. The watchdog keeps only a few minutes of state, and the
  * caller signs, stores and enforces the halts.
  */
 import type { Millis } from '../kernel/index.ts';
@@ -9,7 +10,9 @@ import type { Observed } from '../ports/index.ts';
 import { SlidingCounts } from '../structures/sliding-counts.ts';
 
 export interface BreachRule {
-  /** The reports needed within `HaltRules.within`, and the number of different sources among them. */
+  /**
+   * The reports needed within `HaltRules.within`, and the number of different sources among them.
+   */
   readonly reports: number;
   readonly sources: number;
 }
@@ -20,14 +23,14 @@ export interface HaltRules {
   readonly within: Millis;
   readonly commands: {
     /**
-     * An operator's commands trigger a freeze if their number in one minute exceeds both `min` and `times` × the operator's usual
-     * rate.
+     * An operator's commands trigger a freeze if their number in one minute exceeds both `min` and
+     * `times` × the operator's usual rate.
      */
     readonly times: number;
     readonly min: number;
     /**
-     * Contract domains (the first part of a contract's name) that only agents use. Such a message under an operator's name
-     * suggests a stolen credential.
+     * Contract domains (the first part of a contract's name) that only agents use. Such a message
+     * under an operator's name suggests a stolen credential.
      */
     readonly agentsOnly: readonly string[];
   };
@@ -82,25 +85,38 @@ export class HaltWatchdog {
   }
 
   /**
-   * Returns the halt that an observation triggers, or null. An observation of the kind `asked` is an explicit request for a halt.
-   * `now` must never decrease.
+   * Returns the halt that an observation triggers, or null. An observation of the kind `asked` is
+   * an explicit request for a halt. `now` must never decrease.
    */
   observe(observation: Observed, now: Millis): AutomaticHalt | null {
     if (observation.kind === 'asked') {
       return { ...observation, rule: 'asked', reason: `${observation.by}: ${observation.reason}` };
     }
-    return observation.kind === 'command' ? this.#checkCommand(observation, now) : this.#checkBreach(observation, now);
+    return observation.kind === 'command'
+      ? this.#checkCommand(observation, now)
+      : this.#checkBreach(observation, now);
   }
 
   /**
-   * Checks one use of the credential of the operator `by`. `from` is the machine on which it was used now, and `home` is the
-   * machine on which it was first used.
+   * Checks one use of the credential of the operator `by`. `from` is the machine on which it was
+   * used now, and `home` is the machine on which it was first used.
    */
-  #checkCommand({ by, name, from, home }: Extract<Observed, { kind: 'command' }>, now: Millis): AutomaticHalt | null {
+  #checkCommand(
+    { by, name, from, home }: Extract<Observed, { kind: 'command' }>,
+    now: Millis,
+  ): AutomaticHalt | null {
     const { times, min, agentsOnly } = this.#rules.commands;
-    const freeze = (rule: string, reason: string): AutomaticHalt => ({ level: 'FROZEN', scope: null, rule, reason });
+    const freeze = (rule: string, reason: string): AutomaticHalt => ({
+      level: 'FROZEN',
+      scope: null,
+      rule,
+      reason,
+    });
     if (home !== null && from !== home) {
-      return freeze('unknown-host', `${by} belongs to machine ${home} and was used on ${from ?? 'one that it does not name'}`);
+      return freeze(
+        'unknown-host',
+        `${by} belongs to machine ${home} and was used on ${from ?? 'one that it does not name'}`,
+      );
     }
     if (agentsOnly.includes(name.split('.', 1)[0]!)) {
       return freeze('unusual-command', `${by} said ${name}, which only agents say`);
@@ -114,15 +130,26 @@ export class HaltWatchdog {
     activity.minute.add(0, now);
     const count = activity.minute.sum(0, now);
     if (count <= Math.max(min, times * activity.usual)) return null;
-    return freeze('command-rate', `${count} commands of ${by} within a minute, where ${Math.ceil(activity.usual)} are usual`);
+    return freeze(
+      'command-rate',
+      `${count} commands of ${by} within a minute, where ${Math.ceil(activity.usual)} are usual`,
+    );
   }
 
-  #checkBreach({ breach, scope, source, detail }: Extract<Observed, { kind: 'breach' }>, now: Millis): AutomaticHalt | null {
+  #checkBreach(
+    { breach, scope, source, detail }: Extract<Observed, { kind: 'breach' }>,
+    now: Millis,
+  ): AutomaticHalt | null {
     const { breaches, within } = this.#rules;
-    const rule = (Object.hasOwn(breaches, breach) ? breaches[breach] : breaches['other']) ?? { reports: 1, sources: 1 };
+    const rule = (Object.hasOwn(breaches, breach) ? breaches[breach] : breaches['other']) ?? {
+      reports: 1,
+      sources: 1,
+    };
     const key = `${breach} ${scope ?? ''}`;
     // Keep only recent reports, and a bounded number of them.
-    const reports = (this.#reports.get(key) ?? []).filter(({ at }) => now - at < within).slice(-rule.reports * 4);
+    const reports = (this.#reports.get(key) ?? [])
+      .filter(({ at }) => now - at < within)
+      .slice(-rule.reports * 4);
     reports.push({ at: now, source });
     this.#reports.delete(key);
     this.#reports.set(key, reports);
@@ -136,10 +163,16 @@ export class HaltWatchdog {
 
   #operatorActivity(by: string, now: Millis): OperatorActivity {
     // One counter, over a sliding minute of 12 buckets.
-    const activity = this.#operators.get(by) ?? { minute: new SlidingCounts(1, 12, MINUTE / 12), usual: 0, since: now };
+    const activity = this.#operators.get(by) ?? {
+      minute: new SlidingCounts(1, 12, MINUTE / 12),
+      usual: 0,
+      since: now,
+    };
     this.#operators.delete(by);
     this.#operators.set(by, activity);
-    if (this.#operators.size > OPERATORS_MAX) this.#operators.delete(this.#operators.keys().next().value!);
+    if (this.#operators.size > OPERATORS_MAX) {
+      this.#operators.delete(this.#operators.keys().next().value!);
+    }
     return activity;
   }
 }

@@ -1,8 +1,16 @@
 /**
- * Governance: compiled Cedar policies and the gate that applies them, guardrail packs, capabilities, policy activation, and the
- * rules for alerts and automatic halts.
+ * Governance: compiled Cedar policies and the gate that applies them, guardrail packs,
+ * capabilities, policy activation, and the rules for alerts and automatic halts.
  */
-export { type Alert, ALERT_INTERVAL, ALERT_RULES, AlertWatch, STORE_FAILING, prometheusRules, RUNBOOK } from './alerts.ts';
+export {
+  type Alert,
+  ALERT_INTERVAL,
+  ALERT_RULES,
+  AlertWatch,
+  STORE_FAILING,
+  prometheusRules,
+  RUNBOOK,
+} from './alerts.ts';
 export { EntityRef } from './values.ts';
 export { EntityStore, readEntities, readEntityRef, readRecord } from './entities.ts';
 export { compilePolicies } from './compile.ts';
@@ -25,7 +33,14 @@ export {
   readContract,
   unreviewedContracts,
 } from './reviewed-contracts.ts';
-export { type Capability, type CapabilityLink, type CapabilityTerms, covers, delegate, verifyCapability } from './capability.ts';
+export {
+  type Capability,
+  type CapabilityLink,
+  type CapabilityTerms,
+  covers,
+  delegate,
+  verifyCapability,
+} from './capability.ts';
 export {
   createGate,
   type PolicyAction,

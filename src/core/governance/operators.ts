@@ -1,10 +1,21 @@
 /**
- * The runtime functions that compiled policies call, one for each Cedar operator (docs.cedarpolicy.com, "Operators and
- * functions"). Each checks its operand types and throws `EvaluationError` where Cedar's evaluator would fail.
+ * The runtime functions that compiled policies call, one for each Cedar operator
+ * (docs.cedarpolicy.com, "Operators and functions"). Each checks its operand types and throws
+ * `EvaluationError` where Cedar's evaluator would fail.
  */
 import type { EntityData, EntityStore } from './entities.ts';
 import { asSet, orderable } from './extensions.ts';
-import { EntityRef, equal, fail, long, type Long, type RecordValue, SetValue, typeName, type Value } from './values.ts';
+import {
+  EntityRef,
+  equal,
+  fail,
+  long,
+  type Long,
+  type RecordValue,
+  SetValue,
+  typeName,
+  type Value,
+} from './values.ts';
 
 /** A request, with the principal's entity data already looked up because most policies need it. */
 export interface EvaluationRequest {
@@ -17,11 +28,15 @@ export interface EvaluationRequest {
 }
 
 function bool(value: Value): boolean {
-  return typeof value === 'boolean' ? value : fail(`type error: expected bool, got ${typeName(value)}`);
+  return typeof value === 'boolean'
+    ? value
+    : fail(`type error: expected bool, got ${typeName(value)}`);
 }
 
 function entity(value: Value): EntityRef {
-  return value instanceof EntityRef ? value : fail(`type error: expected entity, got ${typeName(value)}`);
+  return value instanceof EntityRef
+    ? value
+    : fail(`type error: expected entity, got ${typeName(value)}`);
 }
 
 function isLong(value: Value): value is Long {
@@ -33,7 +48,9 @@ function asLong(value: Value): bigint {
 }
 
 function text(value: Value): string {
-  return typeof value === 'string' ? value : fail(`type error: expected string, got ${typeName(value)}`);
+  return typeof value === 'string'
+    ? value
+    : fail(`type error: expected string, got ${typeName(value)}`);
 }
 
 function field(record: RecordValue, name: string): Value {
@@ -41,8 +58,13 @@ function field(record: RecordValue, name: string): Value {
 }
 
 function attributeOf(data: EntityData | undefined, ref: EntityRef, name: string): Value {
-  if (data === undefined) return fail(`entity ${ref.type}::${JSON.stringify(ref.id)} does not exist`);
-  return data.attributes.get(name) ?? fail(`${ref.type}::${JSON.stringify(ref.id)} has no attribute ${JSON.stringify(name)}`);
+  if (data === undefined) {
+    return fail(`entity ${ref.type}::${JSON.stringify(ref.id)} does not exist`);
+  }
+  return (
+    data.attributes.get(name) ??
+    fail(`${ref.type}::${JSON.stringify(ref.id)} has no attribute ${JSON.stringify(name)}`)
+  );
 }
 
 function attribute(request: EvaluationRequest, value: Value, name: string): Value {
@@ -53,7 +75,9 @@ function attribute(request: EvaluationRequest, value: Value, name: string): Valu
 
 function has(request: EvaluationRequest, value: Value, name: string): boolean {
   if (value instanceof Map) return value.has(name);
-  if (value instanceof EntityRef) return request.entities.get(value.key)?.attributes.has(name) ?? false;
+  if (value instanceof EntityRef) {
+    return request.entities.get(value.key)?.attributes.has(name) ?? false;
+  }
   return fail(`type error: expected record or entity, got ${typeName(value)}`);
 }
 
@@ -76,8 +100,13 @@ function getTag(request: EvaluationRequest, value: Value, name: Value): Value {
   const ref = entity(value);
   const tag = text(name);
   const data = request.entities.get(ref.key);
-  if (data === undefined) return fail(`entity ${ref.type}::${JSON.stringify(ref.id)} does not exist`);
-  return data.tags.get(tag) ?? fail(`${ref.type}::${JSON.stringify(ref.id)} has no tag ${JSON.stringify(tag)}`);
+  if (data === undefined) {
+    return fail(`entity ${ref.type}::${JSON.stringify(ref.id)} does not exist`);
+  }
+  return (
+    data.tags.get(tag) ??
+    fail(`${ref.type}::${JSON.stringify(ref.id)} has no tag ${JSON.stringify(tag)}`)
+  );
 }
 
 function within(data: EntityData | undefined, ref: EntityRef, key: string): boolean {
@@ -88,7 +117,9 @@ function isIn(request: EvaluationRequest, left: Value, right: Value): boolean {
   const ref = entity(left);
   const data = request.entities.get(ref.key);
   if (right instanceof EntityRef) return within(data, ref, right.key);
-  if (!(right instanceof SetValue)) return fail(`type error: expected set or entity, got ${typeName(right)}`);
+  if (!(right instanceof SetValue)) {
+    return fail(`type error: expected set or entity, got ${typeName(right)}`);
+  }
   return Array.from(right, entity).some((each) => within(data, ref, each.key));
 }
 
@@ -96,7 +127,12 @@ function isType(value: Value, type: string): boolean {
   return entity(value).type === type;
 }
 
-function isTypeIn(request: EvaluationRequest, left: Value, type: string, right: () => Value): boolean {
+function isTypeIn(
+  request: EvaluationRequest,
+  left: Value,
+  type: string,
+  right: () => Value,
+): boolean {
   return isType(left, type) && isIn(request, left, right());
 }
 
@@ -112,7 +148,9 @@ function lessOrEqual(a: Value, b: Value): boolean {
   return left <= right;
 }
 
-/** The arithmetic operators use numbers while the result is a safe integer, and bigints otherwise. */
+/**
+ * The arithmetic operators use numbers while the result is a safe integer, and bigints otherwise.
+ */
 function add(a: Value, b: Value): Long {
   if (typeof a === 'number' && typeof b === 'number' && Number.isSafeInteger(a + b)) return a + b;
   return long(asLong(a) + asLong(b), 'an addition');
@@ -153,8 +191,8 @@ function isEmpty(a: Value): boolean {
 }
 
 /**
- * A `like` pattern, as the literal parts between its wildcards. The first and last parts are anchored, and matching never
- * backtracks.
+ * A `like` pattern, as the literal parts between its wildcards. The first and last parts are
+ * anchored, and matching never backtracks.
  */
 export interface Pattern {
   readonly parts: readonly string[];
@@ -166,7 +204,13 @@ function like(value: Value, pattern: Pattern): boolean {
   if (parts.length === 1) return subject === parts[0];
   const first = parts[0]!;
   const last = parts.at(-1)!;
-  if (subject.length < first.length + last.length || !subject.startsWith(first) || !subject.endsWith(last)) return false;
+  if (
+    subject.length < first.length + last.length ||
+    !subject.startsWith(first) ||
+    !subject.endsWith(last)
+  ) {
+    return false;
+  }
   const end = subject.length - last.length;
   let at = first.length;
   for (let i = 1; i < parts.length - 1; i++) {
@@ -185,7 +229,10 @@ function recordOf(names: readonly string[], ...values: Value[]): RecordValue {
   return new Map(names.map((name, i) => [name, values[i]!]));
 }
 
-/** The functions that generated code can call. `compile.ts` refers to them by these names, in strings. */
+/**
+ * The functions that generated code can call. `compile.ts` refers to them by these names, in
+ * strings.
+ */
 export const OPERATORS: Readonly<Record<string, unknown>> = {
   bool,
   entity,

@@ -1,12 +1,18 @@
 /**
- * A policy set: compiled Cedar policies with their schema, guardrail packs (files of trading risk limits), contracts, reviewers,
- * and the Cedar entities that assign roles. One hash identifies the set. Formatting, comments and the order of policies do not
- * affect the hash, but any other change does.
+ * A policy set: compiled Cedar policies with their schema, guardrail packs (files of trading risk
+ * limits), contracts, reviewers, and the Cedar entities that assign roles. One hash identifies the
+ * set. Formatting, comments and the order of policies do not affect the hash, but any other change
+ * does.
  */
 import { assert, canonicalJson, sha256Hex } from '../kernel/index.ts';
 import type { Contract } from '../protocol/index.ts';
 import type { Reviewer } from './activation.ts';
-import { compilePolicies, type CompileProblem, type PolicyIndex, type PolicySource } from './compile.ts';
+import {
+  compilePolicies,
+  type CompileProblem,
+  type PolicyIndex,
+  type PolicySource,
+} from './compile.ts';
 import { EntityStore, readEntities } from './entities.ts';
 import { canonicalPack, type GuardrailPack, packPolicies, type PackLimit } from './guardrails.ts';
 import { actionEntities, decimalInputs } from './schema.ts';
@@ -17,7 +23,10 @@ import { EvaluationError, showValue } from './values.ts';
 const PACKS_MAX = 100;
 
 export interface PolicySetInput {
-  /** All policies as parsed by Cedar, including those that `guardrailPolicies` generated from the packs. */
+  /**
+   * All policies as parsed by Cedar, including those that `guardrailPolicies` generated from the
+   * packs.
+   */
   readonly policies: readonly PolicySource[];
   /** The schema, in Cedar's JSON form. */
   readonly schema: unknown;
@@ -74,13 +83,24 @@ export function makePolicySet(input: PolicySetInput): PolicySetResult {
   const decimals = decimalInputs(types);
   return {
     ok: true,
-    set: { hash, index: compiled.index, packs, reviewers, contracts, limits, entities: store, types, decimals },
+    set: {
+      hash,
+      index: compiled.index,
+      packs,
+      reviewers,
+      contracts,
+      limits,
+      entities: store,
+      types,
+      decimals,
+    },
   };
 }
 
 /**
- * Lists the attributes and tags of the set's entities that contradict the schema. They do not make `makePolicySet` fail, because
- * a stored set must still open. A policy that reads such a value denies the request.
+ * Lists the attributes and tags of the set's entities that contradict the schema. They do not make
+ * `makePolicySet` fail, because a stored set must still open. A policy that reads such a value
+ * denies the request.
  */
 export function entityTypeErrors({ entities }: PolicySet): string[] {
   return entities.list().flatMap(({ ref }) => {
@@ -91,17 +111,38 @@ export function entityTypeErrors({ entities }: PolicySet): string[] {
 }
 
 /** Computes the hash that identifies a set, without compiling it. */
-export function policySetHash({ policies, schema, packs, entities, reviewers, contracts }: PolicySetInput): string {
-  const sorted = policies.map(({ id, json }) => ({ id, json })).toSorted((a, b) => (a.id < b.id ? -1 : 1));
+export function policySetHash({
+  policies,
+  schema,
+  packs,
+  entities,
+  reviewers,
+  contracts,
+}: PolicySetInput): string {
+  const sorted = policies
+    .map(({ id, json }) => ({ id, json }))
+    .toSorted((a, b) => (a.id < b.id ? -1 : 1));
   const contractHashes = Object.fromEntries(contracts.map(({ type, hash }) => [type, hash]));
-  const all = { policies: sorted, schema, packs: packs.map(canonicalPack), entities, reviewers, contracts: contractHashes };
+  const all = {
+    policies: sorted,
+    schema,
+    packs: packs.map(canonicalPack),
+    entities,
+    reviewers,
+    contracts: contractHashes,
+  };
   return sha256Hex(canonicalJson(encodeBigints(all)));
 }
 
-/** Replaces each bigint (a long beyond 2^53) with `{ Long: "..." }`, so that canonical JSON can represent it. */
+/**
+ * Replaces each bigint (a long beyond 2^53) with `{ Long: "..." }`, so that canonical JSON can
+ * represent it.
+ */
 function encodeBigints(value: unknown): unknown {
   if (typeof value === 'bigint') return { Long: String(value) };
   if (Array.isArray(value)) return value.map(encodeBigints);
   if (typeof value !== 'object' || value === null) return value;
-  return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, encodeBigints(each)]));
+  return Object.fromEntries(
+    Object.entries(value).map(([name, each]) => [name, encodeBigints(each)]),
+  );
 }

@@ -1,7 +1,7 @@
 /**
- * Generates random requests for a schema, to compare the compiled policies with the Cedar engine before a set is activated.
- * Values are drawn from the constants in the policies and their neighbours, because evaluators are most likely to differ at those
- * boundaries.
+ * Generates random requests for a schema, to compare the compiled policies with the Cedar engine
+ * before a set is activated. Values are drawn from the constants in the policies and their
+ * neighbours, because evaluators are most likely to differ at those boundaries.
  */
 import type { Random } from '../kernel/index.ts';
 
@@ -33,7 +33,10 @@ interface Namespace {
   >;
 }
 
-/** A request in Cedar's JSON form. An entry of `entities` overrides the policy set's entity with the same id. */
+/**
+ * A request in Cedar's JSON form. An entry of `entities` overrides the policy set's entity with the
+ * same id.
+ */
 export interface RandomRequest {
   readonly principal: Uid;
   readonly action: Uid;
@@ -54,7 +57,9 @@ const EXTENSIONS: Readonly<Record<string, readonly string[]>> = {
   datetime: ['1970-01-01', '2024-02-29T23:59:59.999Z', '2026-11-20T12:00:00Z'],
   duration: ['0ms', '1h', '-1d', '30m'],
 };
-/** The function that creates a value of an extension type, where its name differs from the type's. */
+/**
+ * The function that creates a value of an extension type, where its name differs from the type's.
+ */
 const CONSTRUCTOR: Readonly<Record<string, string>> = { ipaddr: 'ip' };
 
 /** The constants that occur in the policies and entities. */
@@ -66,31 +71,42 @@ interface Constants {
 }
 
 /**
- * Walks Cedar's JSON form and adds every constant to `found`. A number also adds its two neighbours, and a `like` pattern adds
- * one string that matches it.
+ * Walks Cedar's JSON form and adds every constant to `found`. A number also adds its two
+ * neighbours, and a `like` pattern adds one string that matches it.
  */
 function collectConstants(json: unknown, found: Constants): void {
   if (typeof json !== 'object' || json === null) return;
   for (const [name, each] of Object.entries(json)) {
-    const extensionArgument = EXTENSIONS[name === 'ip' ? 'ipaddr' : name] === undefined ? null : firstStringArgument(each);
-    if (extensionArgument !== null) addTo(found.extensions, name === 'ip' ? 'ipaddr' : name, extensionArgument);
+    const extensionArgument =
+      EXTENSIONS[name === 'ip' ? 'ipaddr' : name] === undefined ? null : firstStringArgument(each);
+    if (extensionArgument !== null) {
+      addTo(found.extensions, name === 'ip' ? 'ipaddr' : name, extensionArgument);
+    }
     if (name === 'Value' && typeof each === 'number') {
       for (const neighbour of [each - 1, each, each + 1]) found.longs.add(neighbour);
     }
     if (name === 'Value' && typeof each === 'string') found.texts.add(each);
     if (name === 'pattern' && Array.isArray(each)) {
       found.texts.add(
-        each.map((part: unknown) => (typeof part === 'string' ? '-' : ((part as { Literal?: string }).Literal ?? ''))).join(''),
+        each
+          .map((part: unknown) =>
+            typeof part === 'string' ? '-' : ((part as { Literal?: string }).Literal ?? ''),
+          )
+          .join(''),
       );
     }
     const { type, id } = (each ?? {}) as Partial<Uid>;
-    if (typeof type === 'string' && typeof id === 'string') found.uids.set(`${type}\0${id}`, { type, id });
+    if (typeof type === 'string' && typeof id === 'string') {
+      found.uids.set(`${type}\0${id}`, { type, id });
+    }
     collectConstants(each, found);
   }
 }
 
 function firstStringArgument(json: unknown): string | null {
-  const value: unknown = Array.isArray(json) ? (json[0] as { Value?: unknown } | undefined)?.Value : null;
+  const value: unknown = Array.isArray(json)
+    ? (json[0] as { Value?: unknown } | undefined)?.Value
+    : null;
   return typeof value === 'string' ? value : null;
 }
 
@@ -99,8 +115,8 @@ function addTo(map: Map<string, Set<string>>, name: string, value: string): void
 }
 
 /**
- * Returns a function that generates a new request on each call, or null if the schema has no action with both principal and
- * resource types.
+ * Returns a function that generates a new request on each call, or null if the schema has no action
+ * with both principal and resource types.
  */
 export function randomRequests(
   schema: unknown,
@@ -108,15 +124,24 @@ export function randomRequests(
   entities: readonly unknown[],
   random: Random,
 ): (() => RandomRequest) | null {
-  const found: Constants = { longs: new Set([0, 1]), texts: new Set(['', 'other']), uids: new Map(), extensions: new Map() };
+  const found: Constants = {
+    longs: new Set([0, 1]),
+    texts: new Set(['', 'other']),
+    uids: new Map(),
+    extensions: new Map(),
+  };
   collectConstants(policies, found);
   collectConstants(entities, found);
-  for (const [name, each] of Object.entries(EXTENSIONS)) for (const value of each) addTo(found.extensions, name, value);
+  for (const [name, each] of Object.entries(EXTENSIONS)) {
+    for (const value of each) addTo(found.extensions, name, value);
+  }
   const root = (schema as Readonly<Record<string, Namespace>>)[''] ?? {};
   const actions = Object.entries(root.actions ?? {}).flatMap(([id, { appliesTo }]) => {
     const principals = appliesTo?.principalTypes ?? [];
     const resources = appliesTo?.resourceTypes ?? [];
-    return principals.length > 0 && resources.length > 0 ? [{ id, principals, resources, context: appliesTo?.context }] : [];
+    return principals.length > 0 && resources.length > 0
+      ? [{ id, principals, resources, context: appliesTo?.context }]
+      : [];
   });
   if (actions.length === 0) return null;
   const pick = <T>(from: readonly T[]): T => from[random.below(from.length)]!;
@@ -127,7 +152,9 @@ export function randomRequests(
     const named = [...found.uids.values()].filter((each) => each.type === type);
     const ids = root.entityTypes?.[type]?.enum;
     if (ids !== undefined) return { type, id: pick(ids) };
-    return named.length > 0 && random.below(4) > 0 ? pick(named) : { type, id: `random-${random.below(3)}` };
+    return named.length > 0 && random.below(4) > 0
+      ? pick(named)
+      : { type, id: `random-${random.below(3)}` };
   };
   const value = (declared: SchemaType | undefined, depth: number): unknown => {
     const name = declared?.type === 'EntityOrCommon' ? declared.name : declared?.type;
@@ -136,22 +163,32 @@ export function randomRequests(
     const named = (declared?.name ?? declared?.type ?? '').replace(/^__cedar::/, '');
     if (declared?.type === 'Record') return record(declared, depth + 1);
     if (declared?.type === 'Set') {
-      return depth > DEPTH_MAX ? [] : Array.from({ length: random.below(4) }, () => value(declared.element, depth + 1));
+      return depth > DEPTH_MAX
+        ? []
+        : Array.from({ length: random.below(4) }, () => value(declared.element, depth + 1));
     }
     if (named === 'Long') return pick(longs);
     if (named === 'String') return pick(texts);
     if (named === 'Boolean' || named === 'Bool') return random.below(2) === 0;
     const extension = found.extensions.get(named);
-    if (extension !== undefined) return { __extn: { fn: CONSTRUCTOR[named] ?? named, arg: pick([...extension]) } };
+    if (extension !== undefined) {
+      return { __extn: { fn: CONSTRUCTOR[named] ?? named, arg: pick([...extension]) } };
+    }
     return { __entity: entity(named) };
   };
   const record = (declared: SchemaType | undefined, depth: number): Record<string, unknown> => {
-    const at = declared?.type === 'Record' ? declared : root.commonTypes?.[declared?.name ?? declared?.type ?? ''];
+    const at =
+      declared?.type === 'Record'
+        ? declared
+        : root.commonTypes?.[declared?.name ?? declared?.type ?? ''];
     const fields = Object.entries(at?.attributes ?? {});
-    const present = fields.filter(([, { required }]) => required !== false || random.below(2) === 0);
+    const present = fields.filter(
+      ([, { required }]) => required !== false || random.below(2) === 0,
+    );
     return Object.fromEntries(present.map(([name, each]) => [name, value(each, depth)]));
   };
-  // Generates random attributes and parents for an entity. The list is empty if its type is undeclared or an enumeration.
+  // Generates random attributes and parents for an entity. The list is empty if its type is
+  // undeclared or an enumeration.
   const randomEntityData = (uid: Uid): readonly unknown[] => {
     const shape = root.entityTypes?.[uid.type];
     if (shape === undefined || shape.enum !== undefined) return [];
@@ -170,7 +207,13 @@ export function randomRequests(
       uidKey(principal) === uidKey(resource)
         ? randomEntityData(principal)
         : [...randomEntityData(principal), ...randomEntityData(resource)];
-    return { principal, action: { type: 'Action', id }, resource, context: record(context, 0), entities: requestEntities };
+    return {
+      principal,
+      action: { type: 'Action', id },
+      resource,
+      context: record(context, 0),
+      entities: requestEntities,
+    };
   };
 }
 

@@ -1,10 +1,17 @@
 /**
- * A policy set pins the versions of contracts that hosts may use, and two reviewers must sign each set. One person therefore
- * cannot change a contract in code, or remove its need for approval by the policy gate (`risk: 'gated'`). This module checks that
- * changes to contracts are compatible. It also finds the unreviewed contracts of a host, which keep that host from starting.
+ * A policy set pins the versions of contracts that hosts may use, and two reviewers must sign each
+ * set. One person therefore cannot change a contract in code, or remove its need for approval by
+ * the policy gate (`risk: 'gated'`). This module checks that changes to contracts are compatible.
+ * It also finds the unreviewed contracts of a host, which keep that host from starting.
  */
 import { InvalidOptionError } from '../kernel/index.ts';
-import { type Bump, compareVersions, type Contract, type ContractTerms, restoreContract } from '../protocol/index.ts';
+import {
+  type Bump,
+  compareVersions,
+  type Contract,
+  type ContractTerms,
+  restoreContract,
+} from '../protocol/index.ts';
 
 /** A contract as plain data, as `skein contracts show` writes it. */
 export interface ContractDocument extends ContractTerms {
@@ -14,28 +21,97 @@ export interface ContractDocument extends ContractTerms {
 }
 
 export function contractDocument(contract: Contract): ContractDocument {
-  const { type, minor, durability, journal, signing, risk, orderingKey, idempotency, ttlMin, ttlMax, p50, p95 } = contract;
-  const terms = { minor, durability, journal, signing, risk, orderingKey, idempotency, ttlMin, ttlMax, p50, p95 };
-  return { schema: 'skein.contract.v1', type, ...terms, jsonSchema: JSON.parse(JSON.stringify(contract.schema)) as unknown };
+  const {
+    type,
+    minor,
+    durability,
+    journal,
+    signing,
+    risk,
+    orderingKey,
+    idempotency,
+    ttlMin,
+    ttlMax,
+    p50,
+    p95,
+  } = contract;
+  const terms = {
+    minor,
+    durability,
+    journal,
+    signing,
+    risk,
+    orderingKey,
+    idempotency,
+    ttlMin,
+    ttlMax,
+    p50,
+    p95,
+  };
+  return {
+    schema: 'skein.contract.v1',
+    type,
+    ...terms,
+    jsonSchema: JSON.parse(JSON.stringify(contract.schema)) as unknown,
+  };
 }
 
-export type ReadContract = { readonly ok: true; readonly contract: Contract } | { readonly ok: false; readonly problem: string };
+export type ReadContract =
+  | { readonly ok: true; readonly contract: Contract }
+  | { readonly ok: false; readonly problem: string };
 
 export function readContract(json: unknown): ReadContract {
   const { schema, type, jsonSchema, ...terms } = (json ?? {}) as Partial<ContractDocument>;
-  if (schema !== 'skein.contract.v1' || typeof type !== 'string' || typeof jsonSchema !== 'object' || jsonSchema === null) {
-    return { ok: false, problem: 'not a contract document: skein contracts show <name> --json writes one' };
+  if (
+    schema !== 'skein.contract.v1' ||
+    typeof type !== 'string' ||
+    typeof jsonSchema !== 'object' ||
+    jsonSchema === null
+  ) {
+    return {
+      ok: false,
+      problem: 'not a contract document: skein contracts show <name> --json writes one',
+    };
   }
   try {
-    const { minor, durability, journal, signing, risk, orderingKey, idempotency, ttlMin, ttlMax, p50, p95 } = terms;
-    const statedTerms = { minor, durability, journal, signing, risk, orderingKey, idempotency, ttlMin, ttlMax, p50, p95 };
-    const known = Object.fromEntries(Object.entries(statedTerms).filter(([, value]) => value !== undefined));
+    const {
+      minor,
+      durability,
+      journal,
+      signing,
+      risk,
+      orderingKey,
+      idempotency,
+      ttlMin,
+      ttlMax,
+      p50,
+      p95,
+    } = terms;
+    const statedTerms = {
+      minor,
+      durability,
+      journal,
+      signing,
+      risk,
+      orderingKey,
+      idempotency,
+      ttlMin,
+      ttlMax,
+      p50,
+      p95,
+    };
+    const known = Object.fromEntries(
+      Object.entries(statedTerms).filter(([, value]) => value !== undefined),
+    );
     const contract = restoreContract(type, jsonSchema, known);
     contract.check(null); // forces compilation, which may throw
     return { ok: true, contract };
   } catch (error) {
     if (!(error instanceof Error)) throw error;
-    return { ok: false, problem: error instanceof InvalidOptionError ? error.message : `${type}: ${error.message}` };
+    return {
+      ok: false,
+      problem: error instanceof InvalidOptionError ? error.message : `${type}: ${error.message}`,
+    };
   }
 }
 
@@ -48,17 +124,27 @@ export interface ContractChange {
   readonly problem: string | null;
 }
 
-/** Lists the new and changed contracts. A breaking change needs a new major version, and any other change a higher `minor`. */
-export function contractChanges(before: readonly Contract[], after: readonly Contract[]): readonly ContractChange[] {
+/**
+ * Lists the new and changed contracts. A breaking change needs a new major version, and any other
+ * change a higher `minor`.
+ */
+export function contractChanges(
+  before: readonly Contract[],
+  after: readonly Contract[],
+): readonly ContractChange[] {
   return after.flatMap((contract): ContractChange[] => {
     const old = before.find(({ type }) => type === contract.type);
     if (old === undefined) return [{ before: null, after: contract, bump: 'none', problem: null }];
     if (old.hash === contract.hash) return [];
-    const { live, bump } = compareVersions({ schema: old.schema, terms: old }, { schema: contract.schema, terms: contract });
+    const { live, bump } = compareVersions(
+      { schema: old.schema, terms: old },
+      { schema: contract.schema, terms: contract },
+    );
     const { type, minor } = contract;
     // `live` says whether the two versions accept each other's messages, in each direction.
     const failed = [live.backward, live.forward].find(({ answer }) => answer !== 'yes');
-    const why = failed === undefined || failed.answer === 'yes' ? '' : ` (${failed.path} ${failed.rule})`;
+    const why =
+      failed === undefined || failed.answer === 'yes' ? '' : ` (${failed.path} ${failed.rule})`;
     const problem =
       bump === 'major'
         ? `${type} is not compatible with the active version${why}: give it a new version`
@@ -70,10 +156,11 @@ export function contractChanges(before: readonly Contract[], after: readonly Con
 }
 
 /**
- * Selects the contracts in `used` that lack a review. `inForce` has the reviewed versions. A contract is selected in two cases:
+ * Selects the contracts in `used` that lack a review. `inForce` has the reviewed versions. A
+ * contract is selected in two cases:
  * - It has no reviewed version, and is not built in.
- * - It differs from its reviewed version, and `isCompatibleSuccessor` does not exempt it as a compatible update of a built-in
- * contract.
+ * - It differs from its reviewed version, and `isCompatibleSuccessor` does not exempt it as a
+ *   compatible update of a built-in contract.
  */
 export function unreviewedContracts(
   inForce: readonly Contract[],

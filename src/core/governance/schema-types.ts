@@ -1,4 +1,7 @@
-/** Resolves the types that a schema in Cedar's JSON form declares for entity attributes, entity tags and request contexts. */
+/**
+ * Resolves the types that a schema in Cedar's JSON form declares for entity attributes, entity tags
+ * and request contexts.
+ */
 import { EntityRef } from './values.ts';
 
 export type DeclaredType =
@@ -16,7 +19,10 @@ export interface RecordType {
 /** Null stands for a type that is not declared, or whose name does not resolve. */
 export interface SchemaTypes {
   /** By qualified entity type. */
-  readonly entities: ReadonlyMap<string, { readonly shape: RecordType | null; readonly tags: DeclaredType | null }>;
+  readonly entities: ReadonlyMap<
+    string,
+    { readonly shape: RecordType | null; readonly tags: DeclaredType | null }
+  >;
   /** By the key of an action. */
   readonly contexts: ReadonlyMap<string, RecordType | null>;
 }
@@ -37,7 +43,9 @@ interface EntityJson {
 interface NamespaceJson {
   readonly commonTypes?: Readonly<Record<string, TypeJson>>;
   readonly entityTypes?: Readonly<Record<string, EntityJson>>;
-  readonly actions?: Readonly<Record<string, { readonly appliesTo?: { readonly context?: TypeJson } | null }>>;
+  readonly actions?: Readonly<
+    Record<string, { readonly appliesTo?: { readonly context?: TypeJson } | null }>
+  >;
 }
 
 const BUILT_IN = new Map<string, DeclaredType>([
@@ -51,12 +59,15 @@ const BUILT_IN = new Map<string, DeclaredType>([
   ['ipaddr', { kind: 'ipaddr' }],
 ]);
 
-const qualify = (namespace: string, name: string): string => (namespace === '' ? name : `${namespace}::${name}`);
+const qualify = (namespace: string, name: string): string =>
+  namespace === '' ? name : `${namespace}::${name}`;
 
 /** Resolves all declared types. `schema` must already have been accepted by Cedar's own parser. */
 export function schemaTypes(schema: unknown): SchemaTypes {
   const namespaces = Object.entries(schema as Readonly<Record<string, NamespaceJson>>);
-  const declared = <T>(pick: (json: NamespaceJson) => Readonly<Record<string, T>> | undefined): Map<string, [string, T]> =>
+  const declared = <T>(
+    pick: (json: NamespaceJson) => Readonly<Record<string, T>> | undefined,
+  ): Map<string, [string, T]> =>
     new Map(
       namespaces.flatMap(([namespace, json]) =>
         Object.entries(pick(json) ?? {}).map(([name, each]): [string, [string, T]] => [
@@ -69,8 +80,8 @@ export function schemaTypes(schema: unknown): SchemaTypes {
   const entityTypes = declared((json) => json.entityTypes);
   const resolved = new Map<string, DeclaredType | null>();
 
-  // Resolves a type name in Cedar's order. The current namespace comes before the empty one. Within each, common types (aliases)
-  // come before entity types. Built-in types come last.
+  // Resolves a type name in Cedar's order. The current namespace comes before the empty one. Within
+  // each, common types (aliases) come before entity types. Built-in types come last.
   const lookUp = (name: string, namespace: string): DeclaredType | null => {
     for (const full of name.includes('::') ? [name] : [qualify(namespace, name), name]) {
       const common = commonTypes.get(full);
@@ -91,7 +102,10 @@ export function schemaTypes(schema: unknown): SchemaTypes {
     if (json.type === 'Set') return { kind: 'set', element: resolve(json.element, namespace) };
     if (json.type !== 'Record') return lookUp(json.name ?? json.type, namespace);
     const attributes = Object.entries(json.attributes ?? {});
-    return { kind: 'record', attributes: new Map(attributes.map(([name, each]) => [name, resolve(each, namespace)])) };
+    return {
+      kind: 'record',
+      attributes: new Map(attributes.map(([name, each]) => [name, resolve(each, namespace)])),
+    };
   };
 
   return {

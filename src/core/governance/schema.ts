@@ -1,4 +1,6 @@
-/** Extracts the action hierarchy and the decimal input fields from a schema in Cedar's JSON form. */
+/**
+ * Extracts the action hierarchy and the decimal input fields from a schema in Cedar's JSON form.
+ */
 import type { EntityInput } from './entities.ts';
 import { inputType, type SchemaTypes } from './schema-types.ts';
 import { EntityRef, type RecordValue } from './values.ts';
@@ -14,11 +16,18 @@ interface Namespace {
 }
 
 /** Lists the schema's actions. Cedar's own parser has accepted the schema, so the cast is safe. */
-function actionsIn(schema: unknown): readonly { readonly ref: EntityRef; readonly action: SchemaAction }[] {
-  return Object.entries(schema as Readonly<Record<string, Namespace>>).flatMap(([namespace, common]) => {
-    const type = namespace === '' ? 'Action' : `${namespace}::Action`;
-    return Object.entries(common.actions ?? {}).map(([id, action]) => ({ ref: new EntityRef(type, id), action }));
-  });
+function actionsIn(
+  schema: unknown,
+): readonly { readonly ref: EntityRef; readonly action: SchemaAction }[] {
+  return Object.entries(schema as Readonly<Record<string, Namespace>>).flatMap(
+    ([namespace, common]) => {
+      const type = namespace === '' ? 'Action' : `${namespace}::Action`;
+      return Object.entries(common.actions ?? {}).map(([id, action]) => ({
+        ref: new EntityRef(type, id),
+        action,
+      }));
+    },
+  );
 }
 
 export function actionEntities(schema: unknown): readonly EntityInput[] {
@@ -35,7 +44,10 @@ export function decimalInputs(types: SchemaTypes): ReadonlyMap<string, ReadonlyS
   return new Map(
     [...types.contexts.keys()].map((key) => {
       const fields = [...(inputType(types, key)?.attributes ?? [])];
-      return [key, new Set(fields.filter(([, type]) => type?.kind === 'decimal').map(([name]) => name))];
+      return [
+        key,
+        new Set(fields.filter(([, type]) => type?.kind === 'decimal').map(([name]) => name)),
+      ];
     }),
   );
 }

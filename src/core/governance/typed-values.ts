@@ -1,9 +1,10 @@
 /**
- * Converts JSON values to the types that the Cedar schema declares, as Cedar does. At any depth, `{type, id}` becomes an entity,
- * and a string or `{fn, arg}` becomes an extension value such as a decimal.
+ * Converts JSON values to the types that the Cedar schema declares, as Cedar does. At any depth,
+ * `{type, id}` becomes an entity, and a string or `{fn, arg}` becomes an extension value such as a
+ * decimal.
  *
- * A value of the wrong type would make `==` and `contains` silently false, and so disable a `forbid`. Reading such an attribute
- * is therefore an evaluation error, which denies the request.
+ * A value of the wrong type would make `==` and `contains` silently false, and so disable a
+ * `forbid`. Reading such an attribute is therefore an evaluation error, which denies the request.
  */
 import { type EntityInput, readEntityRef } from './entities.ts';
 import { decimal, EXTENSION_FUNCTIONS } from './extensions.ts';
@@ -21,7 +22,10 @@ import {
   type Value,
 } from './values.ts';
 
-/** Converts a record's attributes to their declared types. Attributes that the schema does not declare stay as they are. */
+/**
+ * Converts a record's attributes to their declared types. Attributes that the schema does not
+ * declare stay as they are.
+ */
 export function typedRecord(record: RecordValue, type: RecordType | null): RecordValue {
   return type === null ? record : mapRecord(record, (name) => type.attributes.get(name) ?? null);
 }
@@ -51,8 +55,8 @@ export function toDecimal(value: Value): Decimal | null {
 }
 
 /**
- * A record in which some attributes have the wrong type. It throws when such an attribute is read, or when the record is compared
- * as a whole.
+ * A record in which some attributes have the wrong type. It throws when such an attribute is read,
+ * or when the record is compared as a whole.
  */
 class IllTypedRecord extends Map<string, Value> {
   readonly errors: ReadonlyMap<string, string>;
@@ -71,7 +75,10 @@ class IllTypedRecord extends Map<string, Value> {
   }
 }
 
-function mapRecord(record: RecordValue, declaredType: (name: string) => DeclaredType | null): RecordValue {
+function mapRecord(
+  record: RecordValue,
+  declaredType: (name: string) => DeclaredType | null,
+): RecordValue {
   if (record.size === 0) return record;
   const values = new Map<string, Value>();
   let errors: Map<string, string> | null = null;
@@ -91,7 +98,9 @@ function typedValue(value: Value, type: DeclaredType | null): Value {
   if (type === null) return value;
   switch (type.kind) {
     case 'record':
-      return value instanceof Map ? typedRecord(value as RecordValue, type) : mismatch('record', value);
+      return value instanceof Map
+        ? typedRecord(value as RecordValue, type)
+        : mismatch('record', value);
     case 'set':
       return value instanceof SetValue
         ? new SetValue(Array.from(value, (each) => typedValue(each, type.element)))
@@ -99,7 +108,9 @@ function typedValue(value: Value, type: DeclaredType | null): Value {
     case 'entity': {
       const ref = toEntityRef(value);
       if (ref?.type !== type.type) return mismatch(`entity of type ${type.type}`, ref ?? value);
-      return type.ids === null || type.ids.includes(ref.id) ? ref : fail(`${showValue(ref)} is not in the schema's enumeration`);
+      return type.ids === null || type.ids.includes(ref.id)
+        ? ref
+        : fail(`${showValue(ref)} is not in the schema's enumeration`);
     }
     case 'bool':
     case 'long':
@@ -124,7 +135,9 @@ function toExtensionValue(value: Value, kind: string): Value {
   if (kind === 'decimal' && typeof value === 'number') return decimalOfNumber(value);
   const exact = kind === 'decimal' ? toDecimal(value) : null;
   if (exact !== null) return exact;
-  if (typeof value === 'string') return EXTENSION_FUNCTIONS.get(kind === 'ipaddr' ? 'ip' : kind)!.call(value, false);
+  if (typeof value === 'string') {
+    return EXTENSION_FUNCTIONS.get(kind === 'ipaddr' ? 'ip' : kind)!.call(value, false);
+  }
   if (!(value instanceof Map)) return value;
   const name = (value as RecordValue).get('fn');
   const argument = (value as RecordValue).get('arg');

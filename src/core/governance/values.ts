@@ -1,7 +1,8 @@
 /**
- * Cedar's data types as JavaScript values (docs.cedarpolicy.com, "Data types"). A long is a number if it is a safe integer and a
- * bigint otherwise, so `===` compares longs correctly. A fractional number in a payload becomes a decimal, but `readValue`
- * rejects one. There are no implicit conversions.
+ * Cedar's data types as JavaScript values (docs.cedarpolicy.com, "Data types"). A long is a number
+ * if it is a safe integer and a bigint otherwise, so `===` compares longs correctly. A fractional
+ * number in a payload becomes a decimal, but `readValue` rejects one. There are no implicit
+ * conversions.
  */
 import { assert } from '../kernel/index.ts';
 import { truncateAfter } from '../kernel/truncate.ts';
@@ -15,7 +16,8 @@ export type RecordValue = ReadonlyMap<string, Value>;
 export class EvaluationError {
   readonly message: string;
   constructor(message: string) {
-    this.message = message; // not an Error, because capturing a stack would cost more than the decision
+    // Not an Error, because capturing a stack would cost more than the decision.
+    this.message = message;
   }
 }
 
@@ -39,8 +41,8 @@ export class Decimal {
   /** Ten-thousandths, rounded down. */
   readonly value: bigint;
   /**
-   * The exact number, if a payload gave more than four decimal places, and otherwise null. It lies strictly between `value` and
-   * the next ten-thousandth.
+   * The exact number, if a payload gave more than four decimal places, and otherwise null. It lies
+   * strictly between `value` and the next ten-thousandth.
    */
   readonly precise: number | null;
   constructor(value: bigint, precise: number | null = null) {
@@ -50,11 +52,13 @@ export class Decimal {
 }
 
 /**
- * Converts a finite number to a decimal with exactly the digits of its JSON text. Digits beyond the fourth decimal place are kept
- * in `precise`, so rounding cannot change a comparison.
+ * Converts a finite number to a decimal with exactly the digits of its JSON text. Digits beyond the
+ * fourth decimal place are kept in `precise`, so rounding cannot change a comparison.
  */
 export function decimalOfNumber(number: number): Decimal {
-  const [, whole, fraction = '', exponent = '0'] = /^(-?\d+)(?:\.(\d+))?(?:e([+-]\d+))?$/.exec(String(number))!;
+  const [, whole, fraction = '', exponent = '0'] = /^(-?\d+)(?:\.(\d+))?(?:e([+-]\d+))?$/.exec(
+    String(number),
+  )!;
   const digits = BigInt(whole! + fraction);
   const shift = 4 + Number(exponent) - fraction.length;
   if (shift >= 0) return new Decimal(digits * BigInt(`1${'0'.repeat(shift)}`));
@@ -63,7 +67,9 @@ export function decimalOfNumber(number: number): Decimal {
 }
 
 export function isLessDecimal(a: Decimal, b: Decimal): boolean {
-  return a.value === b.value ? (a.precise ?? -Infinity) < (b.precise ?? -Infinity) : a.value < b.value;
+  return a.value === b.value
+    ? (a.precise ?? -Infinity) < (b.precise ?? -Infinity)
+    : a.value < b.value;
 }
 
 export class Datetime {
@@ -94,7 +100,10 @@ export class IpAddress {
 
 type Primitive = boolean | Long | string;
 
-/** An unordered set without duplicates. Primitives are stored directly, and other values under their canonical text. */
+/**
+ * An unordered set without duplicates. Primitives are stored directly, and other values under their
+ * canonical text.
+ */
 export class SetValue {
   readonly #primitives = new Set<Primitive>();
   readonly #objects = new Map<string, Value>();
@@ -110,7 +119,9 @@ export class SetValue {
   }
 
   has(value: Value): boolean {
-    return typeof value === 'object' ? this.#objects.has(canonicalValueKey(value)) : this.#primitives.has(value);
+    return typeof value === 'object'
+      ? this.#objects.has(canonicalValueKey(value))
+      : this.#primitives.has(value);
   }
 
   *[Symbol.iterator](): Generator<Value> {
@@ -129,11 +140,15 @@ export function canonicalValueKey(value: Value): string {
       .toSorted((a, b) => (a < b ? -1 : 1))
       .join()}]`;
   }
-  if (value instanceof Decimal) return value.precise === null ? `d${value.value}` : `f${value.precise}`;
+  if (value instanceof Decimal) {
+    return value.precise === null ? `d${value.value}` : `f${value.precise}`;
+  }
   if (value instanceof Datetime) return `t${value.ms}`;
   if (value instanceof Duration) return `u${value.ms}`;
   if (value instanceof IpAddress) return `i${value.bits}/${value.address}/${value.prefix}`;
-  const fields = [...value].map(([name, each]) => `${JSON.stringify(name)}:${canonicalValueKey(each)}`);
+  const fields = [...value].map(
+    ([name, each]) => `${JSON.stringify(name)}:${canonicalValueKey(each)}`,
+  );
   return `r{${fields.toSorted((a, b) => (a < b ? -1 : 1)).join()}}`;
 }
 
@@ -165,7 +180,9 @@ export function fitsLong(value: bigint): boolean {
   return value >= LONG_MIN && value <= LONG_MAX;
 }
 
-/** Normalizes a long to a number if it is safe. `what` names the operation in the overflow error. */
+/**
+ * Normalizes a long to a number if it is safe. `what` names the operation in the overflow error.
+ */
 export function long(value: bigint, what: string): Long {
   if (!fitsLong(value)) fail(`integer overflow in ${what}`);
   const small = Number(value);

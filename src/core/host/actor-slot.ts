@@ -1,6 +1,6 @@
 /**
- * One actor within one incarnation of a host. Its context and effects objects are created once and reset for each input, so they
- * are valid only while that input is handled.
+ * One actor within one incarnation of a host. Its context and effects objects are created once and
+ * reset for each input, so they are valid only while that input is handled.
  */
 import type { Id, Millis, Random } from '../kernel/index.ts';
 import type { ColdActorInput, Context, LocalInput, Actor, StoredRecord } from '../ports/index.ts';
@@ -48,10 +48,15 @@ export class ActorSlot {
   }
 
   /**
-   * Passes one input to the actor and collects its effects in `batch`. Returns the ids that the actor generated, or null if the
-   * host has no journal. Throws if the actor throws.
+   * Passes one input to the actor and collects its effects in `batch`. Returns the ids that the
+   * actor generated, or null if the host has no journal. Throws if the actor throws.
    */
-  handle(input: ColdActorInput | LocalInput, causation: Id | null, now: Millis, batch: Batch): readonly Id[] | null {
+  handle(
+    input: ColdActorInput | LocalInput,
+    causation: Id | null,
+    now: Millis,
+    batch: Batch,
+  ): readonly Id[] | null {
     if (this.#journaled) this.#ids = [];
     this.#context.now = now;
     this.#context.causation = causation;

@@ -1,15 +1,21 @@
 /**
- * The checks that a message must pass. `admit` runs before the message enters the inbox, and `gate` runs just before its actor
- * handles it. A retried dead letter passes the same checks.
+ * The checks that a message must pass. `admit` runs before the message enters the inbox, and `gate`
+ * runs just before its actor handles it. A retried dead letter passes the same checks.
  *
  *   signature · contract known · audience · skew, ttl · schema ──▶ inbox ──▶ not expired · halt · gate ──▶ actor
  *
- * A message is *gated* if its contract has `risk: 'gated'`, and then needs an approval from the policy gate. The gate may *trim*
- * a message, which means lowering its amounts to fit a limit.
+ * A message is *gated* if its contract has `risk: 'gated'`, and then needs an approval from the
+ * policy gate. The gate may *trim* a message, which means lowering its amounts to fit a limit.
  */
 import { HALT_MODES, type WorkPhase } from '../protocol/halts/halt-levels.ts';
 import { canonicalJson, type Millis } from '../kernel/index.ts';
-import { type Contract, type Envelope, projectMessage, type Refusal, withAncestors } from '../protocol/index.ts';
+import {
+  type Contract,
+  type Envelope,
+  projectMessage,
+  type Refusal,
+  withAncestors,
+} from '../protocol/index.ts';
 import { approvalText, readApproval, type Action, type Decision } from '../ports/gate.ts';
 import { Agents } from './agents.ts';
 import { SKEW } from './dedupe.ts';
@@ -24,7 +30,10 @@ export interface Target {
   readonly durableMs: string;
 }
 
-/** The result of `admit`. If `authentic` is false, the signature check failed, so the sender is unknown and gets no reply. */
+/**
+ * The result of `admit`. If `authentic` is false, the signature check failed, so the sender is
+ * unknown and gets no reply.
+ */
 export type Admitted =
   | { readonly ok: true; readonly envelope: Envelope; readonly room: string }
   | { readonly ok: false; readonly refusal: Refusal; readonly authentic: boolean };
@@ -52,13 +61,16 @@ export class Admission {
   readonly halts: HaltRecords;
   readonly agents: Agents = new Agents();
   /**
-   * The actors whose activities count as new work, which a freeze refuses. Other actors' activities continue work that was
-   * already accepted.
+   * The actors whose activities count as new work, which a freeze refuses. Other actors' activities
+   * continue work that was already accepted.
    */
   readonly startingWork: Set<string> = new Set();
   readonly #rereadHalts: () => void;
 
-  /** The last argument is called to reread the list of halts when the host finds that it has missed one. */
+  /**
+   * The last argument is called to reread the list of halts when the host finds that it has missed
+   * one.
+   */
   constructor(options: HostOptions, halts: HaltRecords, rereadHalts: () => void) {
     this.#options = options;
     this.#hostAddress = `host:${options.realm}/${options.host}`;
@@ -96,13 +108,19 @@ export class Admission {
    * - For a message between actors of this host it is null, because there is no signature.
    */
   admit(envelope: Envelope, now: Millis, signed: Envelope | null = envelope): Admitted {
-    const signatureRefusal = signed === null ? null : (this.#options.verify?.(signed, signed !== envelope) ?? null);
-    if (signatureRefusal !== null) return { ok: false, refusal: signatureRefusal, authentic: false };
+    const signatureRefusal =
+      signed === null ? null : (this.#options.verify?.(signed, signed !== envelope) ?? null);
+    if (signatureRefusal !== null) {
+      return { ok: false, refusal: signatureRefusal, authentic: false };
+    }
 
     const target = this.#targets.get(envelope.type);
-    if (target === undefined) return rejected('unknown-contract', `no actor on this host handles ${envelope.type}`);
-    // If the sender routed an agent's message to this host (`place`), it is admitted even though the agent may have left. It
-    // could be a duplicate of a message that was handled here, so the move is checked only after deduplication.
+    if (target === undefined) {
+      return rejected('unknown-contract', `no actor on this host handles ${envelope.type}`);
+    }
+    // If the sender routed an agent's message to this host (`place`), it is admitted even though
+    // the agent may have left. It could be a duplicate of a message that was handled here, so the
+    // move is checked only after deduplication.
     if (envelope.place?.host !== this.#hostAddress && !this.hears(envelope.audience)) {
       return rejected(
         'not-for-me',
@@ -123,7 +141,10 @@ export class Admission {
     // The sender used another version of the contract, so convert the data to this host's version.
     if (envelope.dataschema !== contract.hash) {
       if (!/^[0-9a-f]{64}$/.test(envelope.dataschema)) {
-        return rejected('invalid', `dataschema "${envelope.dataschema.slice(0, 64)}" is not a contract hash`);
+        return rejected(
+          'invalid',
+          `dataschema "${envelope.dataschema.slice(0, 64)}" is not a contract hash`,
+        );
       }
       const projected = projectMessage(contract, envelope.data);
       if (projected.ok) return { ok: true, envelope: { ...envelope, data: projected.value }, room };
@@ -135,19 +156,25 @@ export class Admission {
     }
 
     if (contract.check(envelope.data)) return { ok: true, envelope, room };
-    return rejected('invalid', `${envelope.type} does not match its contract: ${contract.explain(envelope.data).join('; ')}`);
+    return rejected(
+      'invalid',
+      `${envelope.type} does not match its contract: ${contract.explain(envelope.data).join('; ')}`,
+    );
   }
 
   /**
-   * On the receiving side: checks that a gated message carries an approval under the active policy, and asks this host's gate
-   * again.
+   * On the receiving side: checks that a gated message carries an approval under the active policy,
+   * and asks this host's gate again.
    */
   gate(envelope: Envelope, { risk, check }: Terms, now: Millis, retried: boolean): Gated {
     if (risk !== 'gated') return { ok: true, envelope, decision: null };
     const halted = this.haltRefusal([], 'continuing');
     if (halted !== null) return { ok: false, refusal: halted, decision: null };
     const { gate } = this.#options;
-    if (gate === undefined || !envelope.approvals.some((text) => readApproval(text)?.policy === gate.policy)) {
+    if (
+      gate === undefined ||
+      !envelope.approvals.some((text) => readApproval(text)?.policy === gate.policy)
+    ) {
       const detail =
         gate === undefined
           ? `${envelope.type} requires approval, but this host has no policy gate`
@@ -157,7 +184,10 @@ export class Admission {
     return this.#applyDecision(envelope, check, messageAction(envelope, now, retried));
   }
 
-  /** On the sending side: asks the gate about a gated message, and attaches the approval that the receiver requires. */
+  /**
+   * On the sending side: asks the gate about a gated message, and attaches the approval that the
+   * receiver requires.
+   */
   approve(envelope: Envelope, { risk, check }: Terms, now: Millis, retried: boolean): Gated {
     if (risk !== 'gated') return { ok: true, envelope, decision: null };
     if (this.#options.gate === undefined) {
@@ -166,11 +196,23 @@ export class Admission {
     }
     const gated = this.#applyDecision(envelope, check, messageAction(envelope, now, retried));
     if (!gated.ok || gated.decision === null) return gated;
-    return { ...gated, envelope: { ...gated.envelope, approvals: [...envelope.approvals, approvalText(gated.decision)] } };
+    return {
+      ...gated,
+      envelope: {
+        ...gated.envelope,
+        approvals: [...envelope.approvals, approvalText(gated.decision)],
+      },
+    };
   }
 
-  /** Returns the gate's decision. The action is denied if there is no gate, or if the gate throws. */
-  decide(action: Action): Decision | { readonly verdict: 'deny'; readonly id: ''; readonly policy: ''; readonly reason: string } {
+  /**
+   * Returns the gate's decision. The action is denied if there is no gate, or if the gate throws.
+   */
+  decide(
+    action: Action,
+  ):
+    | Decision
+    | { readonly verdict: 'deny'; readonly id: ''; readonly policy: ''; readonly reason: string } {
     try {
       const { gate } = this.#options;
       if (gate === undefined) return { verdict: 'deny', id: '', policy: '', reason: 'no-gate' };
@@ -182,11 +224,11 @@ export class Admission {
   }
 
   /**
-   * Returns the refusal if a halt forbids an effect in these scopes now, and otherwise null. `phase` says whether the effect is
-   * new work or continues accepted work.
+   * Returns the refusal if a halt forbids an effect in these scopes now, and otherwise null.
+   * `phase` says whether the effect is new work or continues accepted work.
    *
-   * A host needs a short lease to start effects. That lease carries the epoch of the newest halt, so a higher epoch than this
-   * host knows means that it has missed a halt.
+   * A host needs a short lease to start effects. That lease carries the epoch of the newest halt,
+   * so a higher epoch than this host knows means that it has missed a halt.
    */
   haltRefusal(scopes: readonly string[], phase: WorkPhase): Refusal | null {
     const { halt, clock } = this.#options;
@@ -201,11 +243,16 @@ export class Admission {
     return this.startingWork.has(actor) ? 'new' : 'continuing';
   }
 
-  /** Returns the refusal for new work if the host is frozen, and otherwise null. A freeze is the halt level that `thaw` lifts. */
+  /**
+   * Returns the refusal for new work if the host is frozen, and otherwise null. A freeze is the
+   * halt level that `thaw` lifts.
+   */
   frozen(): Refusal | null {
     if (this.#options.halt === undefined) return null;
     const { state, record } = this.halts.state(this.scopes([]));
-    if (state === 'RUNNING' || record === null || HALT_MODES[state].liftedBy !== 'thaw') return null;
+    if (state === 'RUNNING' || record === null || HALT_MODES[state].liftedBy !== 'thaw') {
+      return null;
+    }
     return { reason: 'halted', detail: `${record.scope} is frozen: no new work starts` };
   }
 
@@ -220,7 +267,9 @@ export class Admission {
       return { ok: false, refusal: denied(action, decision), decision };
     }
     if (decision.verdict === 'allow') return { ok: true, envelope, decision };
-    if (check(decision.input)) return { ok: true, envelope: { ...envelope, data: decision.input }, decision };
+    if (check(decision.input)) {
+      return { ok: true, envelope: { ...envelope, data: decision.input }, decision };
+    }
     const detail = `${envelope.type} does not match its contract after the policy trimmed it (${decision.reason})`;
     return { ok: false, refusal: { reason: 'denied', detail }, decision };
   }
@@ -232,13 +281,23 @@ function rejected(reason: Refusal['reason'], detail: string): Admitted {
 
 export function denied(
   action: Action,
-  { id, policy, reason, policies = [] }: Pick<Decision, 'id' | 'policy' | 'reason'> & { readonly policies?: readonly string[] },
+  {
+    id,
+    policy,
+    reason,
+    policies = [],
+  }: Pick<Decision, 'id' | 'policy' | 'reason'> & { readonly policies?: readonly string[] },
 ): Refusal {
   const why = policies.length === 0 ? reason : `${reason} by ${policies.join(', ')}`;
   const decision = id === '' ? '' : `, decision ${approvalText({ id, policy })}`;
-  const who = action.kind === 'effect' ? '' : ` by ${action.principal}`; // for an effect, the decision's id names the actor
-  const hint = reason === 'needs-approval' ? '; only messages of a fleet or flow can wait for approval' : '';
-  return { reason: 'denied', detail: `${why}: ${action.name} on ${action.resource}${who}${decision}${hint}` };
+  // For an effect, the decision's id names the actor.
+  const who = action.kind === 'effect' ? '' : ` by ${action.principal}`;
+  const hint =
+    reason === 'needs-approval' ? '; only messages of a fleet or flow can wait for approval' : '';
+  return {
+    reason: 'denied',
+    detail: `${why}: ${action.name} on ${action.resource}${who}${decision}${hint}`,
+  };
 }
 
 /** Whether the source is an operator. */
@@ -265,5 +324,16 @@ export function outOfTime(envelope: Envelope, now: Millis): Refusal | null {
 
 function messageAction(envelope: Envelope, at: Millis, retried: boolean): Action {
   const { id, type, source, audience, data, approvals, subject } = envelope;
-  return { kind: 'message', id, subject, name: type, principal: source, resource: audience, input: data, approvals, at, retried };
+  return {
+    kind: 'message',
+    id,
+    subject,
+    name: type,
+    principal: source,
+    resource: audience,
+    input: data,
+    approvals,
+    at,
+    retried,
+  };
 }

@@ -24,7 +24,9 @@ it('serializing an activity request with a pre-serialized payload gives the same
   });
   fc.assert(
     fc.property(requests, (request) => {
-      expect(canonicalRequest(request as never, canonicalJson(request.payload))).toBe(canonicalJson({ ...request }));
+      expect(canonicalRequest(request as never, canonicalJson(request.payload))).toBe(
+        canonicalJson({ ...request }),
+      );
     }),
   );
 });
@@ -83,21 +85,26 @@ it('rejects effects that an actor emits after its input was handled', () => {
   const collector = new Collector('desk', 1, () => '0'.repeat(32) as Id);
   const effects = collector.begin(new Batch(), null, 0, false);
   collector.end();
-  expect(() => effects.put('task', 'a', 1)).toThrow('actor desk used its Effects object after the handler returned');
+  expect(() => effects.put('task', 'a', 1)).toThrow(
+    'actor desk used its Effects object after the handler returned',
+  );
   expect(() => effects.timer('a', 1)).toThrow('after the handler returned');
 });
 
 it('a batch keeps the last write of each record, in the order of first writes', () => {
   const name = fc.constantFrom('a', 'b', 'c');
   fc.assert(
-    fc.property(fc.array(fc.tuple(name, name, name, fc.option(fc.string())), { maxLength: 40 }), (all) => {
-      const writes = new Writes();
-      const last = new Map<string, object>();
-      for (const [room, table, key, value] of all) {
-        writes.set(room, 1, table, key, value);
-        last.set(`${room}/${table}/${key}`, { room, table, key, version: 1, value });
-      }
-      expect(writes.list).toEqual([...last.values()]);
-    }),
+    fc.property(
+      fc.array(fc.tuple(name, name, name, fc.option(fc.string())), { maxLength: 40 }),
+      (all) => {
+        const writes = new Writes();
+        const last = new Map<string, object>();
+        for (const [room, table, key, value] of all) {
+          writes.set(room, 1, table, key, value);
+          last.set(`${room}/${table}/${key}`, { room, table, key, version: 1, value });
+        }
+        expect(writes.list).toEqual([...last.values()]);
+      },
+    ),
   );
 });

@@ -18,7 +18,8 @@ import type {
 
 // A quarter of a frame, the unit of transmission between hosts, so that four records fit into one.
 export const RECORD_BYTES_MAX: number = 256 * 1024;
-const HOST_RECORD_CHARS_MAX = 48 * 1024 * 1024; // the largest message, written as text inside a dead letter
+// The largest message, written as text inside a dead letter.
+const HOST_RECORD_CHARS_MAX = 48 * 1024 * 1024;
 export const HOST_RECORD_VERSION = 1;
 const LINEAR_SEARCH_MAX = 8; // up to this many writes are searched linearly; most turns have fewer
 
@@ -32,14 +33,18 @@ export type ActivityOrder =
       readonly at: string;
       readonly activity: Activity;
       /**
-       * The canonical JSON of the activity's payload. It is serialized early, so that an error is attributed to the right input.
+       * The canonical JSON of the activity's payload. It is serialized early, so that an error is
+       * attributed to the right input.
        */
       readonly payload: string;
       readonly causation: Id | null;
     }
   | { readonly kind: 'cancel'; readonly room: string; readonly key: string; readonly at: string };
 
-/** A message that an actor sends. `Delivery` in `delivery.ts` routes it, which means choosing its destination. */
+/**
+ * A message that an actor sends. `Delivery` in `delivery.ts` routes it, which means choosing its
+ * destination.
+ */
 export interface Send {
   readonly room: string;
   readonly draft: Draft;
@@ -51,8 +56,8 @@ export interface Send {
   /** Set if the receiver is an actor of this host. */
   local: Message | null;
   /**
-   * Set for a message to another host: `ephemeral` if the message is not durable, and `pending` if it is in the outbox. Both are
-   * sent once the batch is durable.
+   * Set for a message to another host: `ephemeral` if the message is not durable, and `pending` if
+   * it is in the outbox. Both are sent once the batch is durable.
    */
   ephemeral: Envelope | null;
   pending: Pending | null;
@@ -76,8 +81,9 @@ export interface AfterCommit {
 }
 
 /**
- * This class and `Entry` are not object literals, in order to help garbage collection. V8 may allocate literals directly in the
- * old generation, where an unreachable object keeps its fields alive until a full collection.
+ * This class and `Entry` are not object literals, in order to help garbage collection. V8 may
+ * allocate literals directly in the old generation, where an unreachable object keeps its fields
+ * alive until a full collection.
  */
 class Write implements RecordWrite {
   readonly room: string;
@@ -111,17 +117,19 @@ class Entry implements LedgerDraft {
   }
 }
 
-/** The writes of a batch. Only the last write of each record is kept, in the position of its first. */
+/**
+ * The writes of a batch. Only the last write of each record is kept, in the position of its first.
+ */
 export class Writes {
   readonly list: RecordWrite[] = [];
   /**
-   * The first half of a hash index over `list`, built once it has more than `LINEAR_SEARCH_MAX` writes. Maps a record key to the
-   * position of the last write with that key.
+   * The first half of a hash index over `list`, built once it has more than `LINEAR_SEARCH_MAX`
+   * writes. Maps a record key to the position of the last write with that key.
    */
   #lastIndexByKey: Map<string, number> | null = null;
   /**
-   * The second half of the index, which chains writes that share a key but differ in actor or table. For each position in `list`,
-   * it has the previous such position, or -1.
+   * The second half of the index, which chains writes that share a key but differ in actor or
+   * table. For each position in `list`, it has the previous such position, or -1.
    */
   readonly #previousIndex: number[] = [];
   readonly #observer: WriteObserver | null;
@@ -132,9 +140,13 @@ export class Writes {
 
   set(actor: string, version: number, table: string, key: string, value: string | null): void {
     const { list } = this;
-    value?.charCodeAt(0); // flattens a concatenated string, whose parts would otherwise stay in memory with the record
+    // Flattens a concatenated string, whose parts would otherwise stay in memory with the record.
+    value?.charCodeAt(0);
     const write = new Write(actor, table, key, version, value);
-    const at = list.length <= LINEAR_SEARCH_MAX ? this.#search(actor, table, key) : this.#lookUp(actor, table, key);
+    const at =
+      list.length <= LINEAR_SEARCH_MAX
+        ? this.#search(actor, table, key)
+        : this.#lookUp(actor, table, key);
     if (at < 0) list.push(write);
     else list[at] = write;
     this.#observer?.wrote(write);
@@ -149,13 +161,15 @@ export class Writes {
   }
 
   /**
-   * Returns the position of the record's write in `list`. If there is none, it returns -1, and adds the next free position to the
-   * index, because the caller then appends the write.
+   * Returns the position of the record's write in `list`. If there is none, it returns -1, and adds
+   * the next free position to the index, because the caller then appends the write.
    */
   #lookUp(actor: string, table: string, key: string): number {
     if (this.#lastIndexByKey === null) {
       this.#lastIndexByKey = new Map();
-      for (let at = 0; at < this.list.length; at++) this.#addToIndex(this.#lastIndexByKey, this.list[at]!.key, at);
+      for (let at = 0; at < this.list.length; at++) {
+        this.#addToIndex(this.#lastIndexByKey, this.list[at]!.key, at);
+      }
     }
     for (let at = this.#lastIndexByKey.get(key) ?? -1; at >= 0; at = this.#previousIndex[at]!) {
       const write = this.list[at]!;
@@ -187,12 +201,18 @@ export class Batch {
   readonly sends: Send[] = [];
   readonly timers: { readonly key: string; readonly at: Millis | null }[] = [];
   readonly orders: ActivityOrder[] = [];
-  /** For each activity, the highest fencing token that this batch requests. A further request must exceed it. */
+  /**
+   * For each activity, the highest fencing token that this batch requests. A further request must
+   * exceed it.
+   */
   fences: Map<string, number> | null = null;
   /** Activities whose outcome this batch handles. */
   readonly finished: InFlight[] = [];
   readonly buried: Buried[] = [];
-  /** The keys of dead letters to remove, because the current actor has resumed their messages by itself. */
+  /**
+   * The keys of dead letters to remove, because the current actor has resumed their messages by
+   * itself.
+   */
   settledLetters: string[] | null = null;
   readonly measures: { readonly name: string; readonly value: number }[] = [];
   readonly after: AfterCommit[] = [];
@@ -204,7 +224,13 @@ export class Batch {
     this.writes = new Writes(observer);
   }
 
-  put<Actor extends string>(actor: Actor, version: number, table: WritableTable<Actor>, key: string, value: Json | null): void {
+  put<Actor extends string>(
+    actor: Actor,
+    version: number,
+    table: WritableTable<Actor>,
+    key: string,
+    value: Json | null,
+  ): void {
     const text = value === null ? null : canonicalJson(value);
     if (text !== null && text.length > RECORD_BYTES_MAX) {
       assert(
@@ -215,7 +241,10 @@ export class Batch {
     this.writes.set(actor, version, table, key, text);
   }
 
-  /** Like `put`, for the host's own records, whose canonical JSON is already known and may be larger. */
+  /**
+   * Like `put`, for the host's own records, whose canonical JSON is already known and may be
+   * larger.
+   */
   putText(actor: string, version: number, table: HostTable, key: string, value: string): void {
     checkHostRecordSize(actor, table, key, value);
     this.writes.set(actor, version, table, key, value);
@@ -226,13 +255,22 @@ export class Batch {
   }
 
   /** An entry whose canonical JSON is known already. */
-  auditText(kind: AuditEntry['kind'], body: string, id: Id, causation: Id | null, time: Millis): void {
+  auditText(
+    kind: AuditEntry['kind'],
+    body: string,
+    id: Id,
+    causation: Id | null,
+    time: Millis,
+  ): void {
     this.entries.push(new Entry(kind, id, causation, time, body));
   }
 }
 
 function checkHostRecordSize(actor: string, table: string, key: string, value: string): void {
   if (value.length > HOST_RECORD_CHARS_MAX) {
-    assert(false, `record ${actor}/${table}/${key} has ${value.length} characters, the limit is ${HOST_RECORD_CHARS_MAX}`);
+    assert(
+      false,
+      `record ${actor}/${table}/${key} has ${value.length} characters, the limit is ${HOST_RECORD_CHARS_MAX}`,
+    );
   }
 }

@@ -1,4 +1,7 @@
-/** The canonical JSON of the two records that a host writes most often, spelled out because sorting their keys is slow. */
+/**
+ * The canonical JSON of the two records that a host writes most often, spelled out because sorting
+ * their keys is slow.
+ */
 import { canonicalJson } from '../kernel/index.ts';
 import type { ActivityRequest } from '../ports/index.ts';
 import type { Envelope } from '../protocol/index.ts';

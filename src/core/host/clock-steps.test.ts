@@ -2,7 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { ClockSteps } from './clock-steps.ts';
 
 describe('clock step detection', () => {
-  const measure = (steps: ClockSteps, now: number, monotonic: number): number => steps.measure(now, monotonic);
+  const measure = (steps: ClockSteps, now: number, monotonic: number): number =>
+    steps.measure(now, monotonic);
 
   it('reports the size of a step once', () => {
     const steps = new ClockSteps();

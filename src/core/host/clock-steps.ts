@@ -1,5 +1,6 @@
 /**
- * Detects that the wall clock was stepped instead of slewed, by comparing it with the monotonic clock. Deadlines are not moved.
+ * Detects that the wall clock was stepped instead of slewed, by comparing it with the monotonic
+ * clock. Deadlines are not moved.
  */
 import type { Millis, MonotonicMillis } from '../kernel/index.ts';
 

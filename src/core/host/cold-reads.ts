@@ -1,11 +1,19 @@
 /**
- * Reads of cold records, which stay in the store until they are requested. A read is asynchronous, so the store's answer can lack
- * writes that were not yet durable. Those writes are kept in memory, in an *overlay*, and are merged into the answer when it is
- * handled. A result is therefore never stale. One instance serves one incarnation of a host.
+ * Reads of cold records, which stay in the store until they are requested. A read is asynchronous,
+ * so the store's answer can lack writes that were not yet durable. Those writes are kept in memory,
+ * in an *overlay*, and are merged into the answer when it is handled. A result is therefore never
+ * stale. One instance serves one incarnation of a host.
  */
 import { HighChurnMap } from '../kernel/index.ts';
 import { compareKeys, isInRange } from '../ports/cold-records.ts';
-import type { RecordWrite, Store, StoredWrite, StoreError, StoreQuery, TableName } from '../ports/index.ts';
+import type {
+  RecordWrite,
+  Store,
+  StoredWrite,
+  StoreError,
+  StoreQuery,
+  TableName,
+} from '../ports/index.ts';
 
 type Overlay = HighChurnMap<string, RecordWrite>;
 
@@ -31,20 +39,28 @@ export class ColdReads<T> {
   /** By actor and table. */
   readonly #overlays = new Map<string, Map<string, Overlay>>();
   /**
-   * The open reads by sequence number. `#requested` counts all reads so far, and `#handled` those whose result has been returned.
+   * The open reads by sequence number. `#requested` counts all reads so far, and `#handled` those
+   * whose result has been returned.
    */
   readonly #reads = new HighChurnMap<number, Read<T>>();
   #requested = 0;
   #handled = 0;
   #unsent: Read<T>[] = [];
   /**
-   * Writes that are durable but cannot leave the overlay yet, because the store may have answered an earlier read without them.
-   * They are removed once `#handled` reaches `afterReads`.
+   * Writes that are durable but cannot leave the overlay yet, because the store may have answered
+   * an earlier read without them. They are removed once `#handled` reaches `afterReads`.
    */
-  readonly #awaitingRemoval: { readonly writes: readonly RecordWrite[]; readonly afterReads: number }[] = [];
+  readonly #awaitingRemoval: {
+    readonly writes: readonly RecordWrite[];
+    readonly afterReads: number;
+  }[] = [];
 
   /** `onAnswered` is called when `next` may have a result, or when the store has failed. */
-  constructor(store: Store, tables: readonly TableName[], onAnswered: (error: StoreError | null) => void) {
+  constructor(
+    store: Store,
+    tables: readonly TableName[],
+    onAnswered: (error: StoreError | null) => void,
+  ) {
     this.#store = store;
     this.#onAnswered = onAnswered;
     for (const [actor, table] of tables) {
@@ -120,37 +136,53 @@ export class ColdReads<T> {
     return { reader: read.reader, records };
   }
 
-  /** The part of a read that the store still has to answer, or null if the overlay has all requested records. */
+  /**
+   * The part of a read that the store still has to answer, or null if the overlay has all requested
+   * records.
+   */
   #remainingQuery(read: Read<T>): StoreQuery | null {
     const { query, rows } = read;
-    if (!('keys' in query)) return rows.length === 0 ? query : { ...query, after: rows.at(-1)!.key };
+    if (!('keys' in query)) {
+      return rows.length === 0 ? query : { ...query, after: rows.at(-1)!.key };
+    }
     const overlay = this.#overlay(query.room, query.table)!;
-    // Copy the overlay's records into the read now, because they may leave the overlay before the read is handled.
+    // Copy the overlay's records into the read now, because they may leave the overlay before the
+    // read is handled.
     read.rows = query.keys.map((key) => overlay.get(key)).filter(exists);
     const keys = query.keys.filter((key) => !overlay.has(key));
     return keys.length === 0 ? null : { ...query, keys };
   }
 
   /**
-   * Merges the overlay into the rows from the store. Returns null if the read must fetch more rows. That happens when the overlay
-   * has deleted some rows of a page, and the store has further ones.
+   * Merges the overlay into the rows from the store. Returns null if the read must fetch more rows.
+   * That happens when the overlay has deleted some rows of a page, and the store has further ones.
    */
   #applyOverlay({ query, rows, isComplete }: Read<T>): readonly StoredWrite[] | null {
     const overlay = this.#overlay(query.room, query.table)!;
     const found = new Map<string, RecordWrite>();
     for (const row of rows) found.set(row.key, row);
-    if ('keys' in query) return query.keys.map((key) => overlay.get(key) ?? found.get(key)).filter(exists);
+    if ('keys' in query) {
+      return query.keys.map((key) => overlay.get(key) ?? found.get(key)).filter(exists);
+    }
     for (const write of overlay.values()) {
-      if (isInRange(write.key, query) && (isComplete || compareKeys(write.key, rows.at(-1)!.key) <= 0)) {
+      if (
+        isInRange(write.key, query) &&
+        (isComplete || compareKeys(write.key, rows.at(-1)!.key) <= 0)
+      ) {
         found.set(write.key, write);
       }
     }
-    const records = [...found.values()].filter(exists).toSorted((a, b) => compareKeys(a.key, b.key));
+    const records = [...found.values()]
+      .filter(exists)
+      .toSorted((a, b) => compareKeys(a.key, b.key));
     return isComplete || records.length >= query.limit ? records.slice(0, query.limit) : null;
   }
 
   #pruneOverlay(): void {
-    while (this.#awaitingRemoval.length > 0 && this.#awaitingRemoval[0]!.afterReads <= this.#handled) {
+    while (
+      this.#awaitingRemoval.length > 0 &&
+      this.#awaitingRemoval[0]!.afterReads <= this.#handled
+    ) {
       for (const write of this.#awaitingRemoval.shift()!.writes) {
         const overlay = this.#overlay(write.room, write.table);
         if (overlay?.get(write.key) === write) overlay.delete(write.key);

@@ -1,4 +1,7 @@
-/** The `Effects` object that an actor is given. It checks each effect and adds it to the batch of the current input. */
+/**
+ * The `Effects` object that an actor is given. It checks each effect and adds it to the batch of
+ * the current input.
+ */
 import { host } from '../contracts/index.ts';
 import { assert, assertCanonical, canonicalJson, type Id, type Millis } from '../kernel/index.ts';
 import { queryProblem } from '../ports/cold-records.ts';
@@ -14,42 +17,76 @@ export class Collector {
   #batch: Batch | null = null;
   #causation: Id | null = null;
   #now: Millis = 0;
-  /** True while the actor loads its records, when only `timer`, `put`, `read` and `measure` are allowed. */
+  /**
+   * True while the actor loads its records, when only `timer`, `put`, `read` and `measure` are
+   * allowed.
+   */
   #loading = false;
 
   constructor(room: string, version: number, nextId: () => Id) {
     this.#actor = room;
 
-    // These are plain properties instead of class methods, because code that wraps an actor copies this object with `...`.
+    // These are plain properties instead of class methods, because code that wraps an actor copies
+    // this object with `...`.
     this.effects = {
       put: (table, key, value) => this.#current().put(room, version, table, key, value),
       read: (key, query) => {
         const problem = queryProblem(query);
         if (problem !== null) assert(false, `read ${key} of actor ${room}: ${problem}`);
-        const copy = 'keys' in query ? { room, table: query.table, keys: [...query.keys] } : { ...query, room };
+        const copy =
+          'keys' in query
+            ? { room, table: query.table, keys: [...query.keys] }
+            : { ...query, room };
         this.#current().reads.push({ key, query: copy, causation: this.#causation });
       },
 
       send: (draft) => {
         const { sends } = this.#unlessLoading('send');
-        // Serialize now, so that an error for a value that is not JSON is attributed to the current input. `perform` does the
-        // same with its payload.
+        // Serialize now, so that an error for a value that is not JSON is attributed to the current
+        // input. `perform` does the same with its payload.
         let data: string | null = null;
         if (draft.contract.durability === 'durable') data = canonicalJson(draft.data);
         else assertCanonical(draft.data);
         const causation = this.#causation;
-        sends.push({ room, draft, data, causation, isRouted: false, local: null, ephemeral: null, pending: null });
+        sends.push({
+          room,
+          draft,
+          data,
+          causation,
+          isRouted: false,
+          local: null,
+          ephemeral: null,
+          pending: null,
+        });
       },
-      timer: (key, when) => void this.#current().timers.push({ key: `${room}\u0000${key}`, at: when }),
+      timer: (key, when) =>
+        void this.#current().timers.push({ key: `${room}\u0000${key}`, at: when }),
 
       perform: (key, activity) => {
         const { orders } = this.#unlessLoading('perform');
-        assert((activity.scopes?.length ?? 0) <= SCOPES_MAX, `activity ${room}/${key} names more than ${SCOPES_MAX} scopes`);
+        assert(
+          (activity.scopes?.length ?? 0) <= SCOPES_MAX,
+          `activity ${room}/${key} names more than ${SCOPES_MAX} scopes`,
+        );
         const payload = canonicalJson(activity.payload);
         const { causation = this.#causation } = activity;
-        orders.push({ kind: 'perform', room, key, at: flightKey(room, key), activity, payload, causation });
+        orders.push({
+          kind: 'perform',
+          room,
+          key,
+          at: flightKey(room, key),
+          activity,
+          payload,
+          causation,
+        });
       },
-      cancel: (key) => void this.#unlessLoading('cancel').orders.push({ kind: 'cancel', room, key, at: flightKey(room, key) }),
+      cancel: (key) =>
+        void this.#unlessLoading('cancel').orders.push({
+          kind: 'cancel',
+          room,
+          key,
+          at: flightKey(room, key),
+        }),
 
       answer: (value) => {
         const batch = this.#unlessLoading('answer');
@@ -62,10 +99,12 @@ export class Collector {
       },
 
       releaseKey: () => void (this.#unlessLoading('releaseKey').isKeyReleased = true),
-      audit: (entry) => this.#unlessLoading('audit').audit(entry, nextId(), this.#causation, this.#now),
+      audit: (entry) =>
+        this.#unlessLoading('audit').audit(entry, nextId(), this.#causation, this.#now),
       bury: (envelope, refusal, tries, diagnosis) =>
         void this.#unlessLoading('bury').buried.push({ room, envelope, refusal, tries, diagnosis }),
-      settleLetter: (key) => void (this.#unlessLoading('settleLetter').settledLetters ??= []).push(key),
+      settleLetter: (key) =>
+        void (this.#unlessLoading('settleLetter').settledLetters ??= []).push(key),
       measure: (name, value) => void this.#current().measures.push({ name, value }),
     };
   }
@@ -83,13 +122,18 @@ export class Collector {
   }
 
   #current(): Batch {
-    if (this.#batch === null) assert(false, `actor ${this.#actor} used its Effects object after the handler returned`);
+    if (this.#batch === null) {
+      assert(false, `actor ${this.#actor} used its Effects object after the handler returned`);
+    }
     return this.#batch;
   }
 
   #unlessLoading(what: string): Batch {
     if (this.#loading) {
-      assert(false, `actor ${this.#actor} called ${what} while loading; only timer, put, read and measure are allowed there`);
+      assert(
+        false,
+        `actor ${this.#actor} called ${what} while loading; only timer, put, read and measure are allowed there`,
+      );
     }
     return this.#current();
   }

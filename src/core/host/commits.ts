@@ -1,4 +1,7 @@
-/** Tracks which of a host's commits are durable, and delays callbacks until the commits that they depend on are durable. */
+/**
+ * Tracks which of a host's commits are durable, and delays callbacks until the commits that they
+ * depend on are durable.
+ */
 import type { InFlight } from './in-flight.ts';
 
 export class Commits {
@@ -32,15 +35,22 @@ export class Commits {
   /** Records that all commits up to `sequence` are durable. Call `release` afterwards. */
   markDurable(sequence: number): void {
     this.#durable = sequence;
-    while (this.#finishing.length > 0 && this.#finishing[0]!.sequence <= sequence) this.#finishing.shift();
+    while (this.#finishing.length > 0 && this.#finishing[0]!.sequence <= sequence) {
+      this.#finishing.shift();
+    }
   }
 
   /** Runs the callbacks whose commits are durable. */
   release(): void {
-    while (this.#waiting.length > 0 && this.#waiting[0]!.sequence <= this.#durable) this.#waiting.shift()!.run();
+    while (this.#waiting.length > 0 && this.#waiting[0]!.sequence <= this.#durable) {
+      this.#waiting.shift()!.run();
+    }
   }
 
-  /** Forgets all pending commits and their callbacks. Call it when the store will no longer report on those commits. */
+  /**
+   * Forgets all pending commits and their callbacks. Call it when the store will no longer report
+   * on those commits.
+   */
   reset(): void {
     this.issued = this.#durable = 0;
     this.#waiting = [];

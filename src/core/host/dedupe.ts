@@ -1,10 +1,11 @@
 /**
- * Detects duplicate messages, by storing the idempotency key and the result of each durable message that was handled. A key is
- * written in the transaction of its message and is valid for max(ttl + clock skew, 24 h). A periodic *sweep* deletes expired
- * keys.
+ * Detects duplicate messages, by storing the idempotency key and the result of each durable message
+ * that was handled. A key is written in the transaction of its message and is valid for max(ttl +
+ * clock skew, 24 h). A periodic *sweep* deletes expired keys.
  *
- * Keys are cold records (read from the store on demand), so only the disk limits their number. A message waits for the lookup of
- * its key unless a bounded cache can answer. Each key is stored under its keyed hash:
+ * Keys are cold records (read from the store on demand), so only the disk limits their number. A
+ * message waits for the lookup of its key unless a bounded cache can answer. Each key is stored
+ * under its keyed hash:
  *
  *   seen/<hash>                 { until, result }         one for each key
  *   seen/@<agent hash><hash>    { key, until, result }    a copy for an agent, so that its keys can move with it
@@ -48,7 +49,10 @@ export interface DedupeOptions {
 interface State {
   /** 32 hexadecimal digits. */
   readonly secret: string;
-  /** `sweepAt` is when the next sweep is due. `sweptTo` is the last record that an unfinished sweep has reached, or ''. */
+  /**
+   * `sweepAt` is when the next sweep is due. `sweptTo` is the last record that an unfinished sweep
+   * has reached, or ''.
+   */
   readonly sweepAt: Millis;
   readonly sweptTo: string;
 }
@@ -60,7 +64,8 @@ export class Dedupe {
   #unrequested: Slot[] = [];
   /** Null until the first key is stored. */
   #state: State | null = null;
-  #secret: { readonly text: string; readonly first: KeySecret; readonly second: KeySecret } | null = null;
+  #secret: { readonly text: string; readonly first: KeySecret; readonly second: KeySecret } | null =
+    null;
   readonly #hash = new Int32Array(2);
   /** The store had keys when it was opened, so the cache does not know them all. */
   #hasOlderKeys = false;
@@ -77,7 +82,10 @@ export class Dedupe {
     this.#hasOlderKeys = true;
   }
 
-  /** Starts to look up whether a message was handled before. `identityKey` includes the sender and the audience. */
+  /**
+   * Starts to look up whether a message was handled before. `identityKey` includes the sender and
+   * the audience.
+   */
   lookUp(identityKey: string): Lookup {
     return new Lookup(identityKey, this.#acquireSlot(identityKey));
   }
@@ -112,7 +120,10 @@ export class Dedupe {
     if (agent !== null) this.#writeForAgent(agent, slot.name, identityKey, slot.kept, batch);
   }
 
-  /** Ends a lookup. `wasTaken` means that `recordHandled` was called with it, and that its write is now durable. */
+  /**
+   * Ends a lookup. `wasTaken` means that `recordHandled` was called with it, and that its write is
+   * now durable.
+   */
   release({ slot }: Lookup, wasTaken: boolean): void {
     if (wasTaken) slot.isPending = false;
     this.#releaseSlot(slot);
@@ -138,16 +149,24 @@ export class Dedupe {
     return { room: host.HOST_ACTOR, table: KEYS_TABLE, prefix, ...from, limit: host.HANDLED_MAX };
   }
 
-  /** Selects the record of one key, which `parseReply` decodes. Null if the key is known to be absent. */
+  /**
+   * Selects the record of one key, which `parseReply` decodes. Null if the key is known to be
+   * absent.
+   */
   keyQuery(identityKey: string): StoreQuery | null {
     if (this.#state === null) return null;
     const name = this.#recordKey(identityKey);
     const isAbsent =
-      !this.#hasOlderKeys && !this.#cache.hasEvicted && !this.#slots.has(name) && this.#cache.get(name) === undefined;
+      !this.#hasOlderKeys &&
+      !this.#cache.hasEvicted &&
+      !this.#slots.has(name) &&
+      this.#cache.get(name) === undefined;
     return isAbsent ? null : { room: host.HOST_ACTOR, table: KEYS_TABLE, keys: [name] };
   }
 
-  /** Asks the store for the keys of all lookups that were started since the last call, in batches. */
+  /**
+   * Asks the store for the keys of all lookups that were started since the last call, in batches.
+   */
   flush(): void {
     if (this.#unrequested.length === 0) return;
     // A slot without users belongs to a message that was refused.
@@ -155,16 +174,23 @@ export class Dedupe {
     this.#unrequested = [];
     for (let at = 0; at < toRead.length; at += READ_RECORDS_MAX) {
       const slots = toRead.slice(at, at + READ_RECORDS_MAX);
-      this.#options.read({ room: host.HOST_ACTOR, table: KEYS_TABLE, keys: slots.map(({ name }) => name) }, (records) => {
-        const found = new Map(records.map(({ key, value }) => [key, parseStoredKey(value)]));
-        for (const slot of slots) if (slot.kept === undefined) slot.kept = found.get(slot.name) ?? null;
-      });
+      this.#options.read(
+        { room: host.HOST_ACTOR, table: KEYS_TABLE, keys: slots.map(({ name }) => name) },
+        (records) => {
+          const found = new Map(records.map(({ key, value }) => [key, parseStoredKey(value)]));
+          for (const slot of slots) {
+            if (slot.kept === undefined) slot.kept = found.get(slot.name) ?? null;
+          }
+        },
+      );
     }
   }
 
   /** Starts to delete expired keys, if that is due. */
   sweepIfDue(now: Millis): void {
-    if (!this.#isSweeping && this.#state !== null && now >= this.#state.sweepAt) this.#sweep(this.#state.sweptTo);
+    if (!this.#isSweeping && this.#state !== null && now >= this.#state.sweepAt) {
+      this.#sweep(this.#state.sweptTo);
+    }
   }
 
   #sweep(after: string): void {
@@ -173,11 +199,16 @@ export class Dedupe {
       { room: host.HOST_ACTOR, table: KEYS_TABLE, prefix: '', after, limit: SWEEP_PAGE },
       (records, now, batch) => {
         const expired = records.filter(({ value }) => !isUnexpired(parseStoredKey(value), now));
-        for (const { key } of expired) batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, KEYS_TABLE, key, null);
+        for (const { key } of expired) {
+          batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, KEYS_TABLE, key, null);
+        }
 
         if (records.length < SWEEP_PAGE) {
           this.#isSweeping = false;
-          return this.#saveState({ ...this.#state!, sweepAt: now + SWEEP_EVERY, sweptTo: '' }, batch);
+          return this.#saveState(
+            { ...this.#state!, sweepAt: now + SWEEP_EVERY, sweptTo: '' },
+            batch,
+          );
         }
 
         const sweptTo = records.at(-1)!.key;
@@ -191,7 +222,8 @@ export class Dedupe {
     const name = this.#recordKey(key);
     let slot = this.#slots.get(name);
     if (slot === undefined) {
-      // If the cache has every key ever stored, a miss proves that the key is new, and no read is needed.
+      // If the cache has every key ever stored, a miss proves that the key is new, and no read is
+      // needed.
       const isAbsentIfUncached = !this.#hasOlderKeys && !this.#cache.hasEvicted;
       slot = new Slot(name, this.#cache.get(name) ?? (isAbsentIfUncached ? null : undefined));
       this.#slots.set(name, slot);
@@ -210,13 +242,27 @@ export class Dedupe {
 
   #write(name: string, { until, result }: StoredKey, batch: Batch): void {
     // The first sweep is due when the first key expires.
-    if (this.#state === null) this.#saveState({ secret: this.#secrets().text, sweepAt: until, sweptTo: '' }, batch);
+    if (this.#state === null) {
+      this.#saveState({ secret: this.#secrets().text, sweepAt: until, sweptTo: '' }, batch);
+    }
     const text = result === null ? `{"until":${until}}` : canonicalJson({ result, until });
     batch.putText(host.HOST_ACTOR, HOST_RECORD_VERSION, KEYS_TABLE, name, text);
   }
 
-  #writeForAgent(agent: string, name: string, key: string, { until, result }: StoredKey, batch: Batch): void {
-    batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, KEYS_TABLE, `@${this.#recordKey(agent)}${name}`, { key, result, until });
+  #writeForAgent(
+    agent: string,
+    name: string,
+    key: string,
+    { until, result }: StoredKey,
+    batch: Batch,
+  ): void {
+    batch.put(
+      host.HOST_ACTOR,
+      HOST_RECORD_VERSION,
+      KEYS_TABLE,
+      `@${this.#recordKey(agent)}${name}`,
+      { key, result, until },
+    );
   }
 
   #saveState(state: State, batch: Batch): void {
@@ -225,8 +271,8 @@ export class Dedupe {
   }
 
   /**
-   * The name under which a key is stored: a 128-bit keyed hash, made of two 64-bit hashes. The store does not encrypt record
-   * names, so they must not reveal the sender's key.
+   * The name under which a key is stored: a 128-bit keyed hash, made of two 64-bit hashes. The
+   * store does not encrypt record names, so they must not reveal the sender's key.
    */
   #recordKey(key: string): string {
     const { first, second } = this.#secrets();

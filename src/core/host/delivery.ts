@@ -1,9 +1,10 @@
 /**
- * Routes an actor's message to another actor of this host, to the outbox for another host (a *peer*), or to the dead letters if
- * the gate denies it. Nothing is transmitted before its batch, the effects of one turn, is durable.
+ * Routes an actor's message to another actor of this host, to the outbox for another host (a
+ * *peer*), or to the dead letters if the gate denies it. Nothing is transmitted before its batch,
+ * the effects of one turn, is durable.
  *
- * A message is *gated* if its contract requires an approval from the policy gate. The gate may *trim* it, which means lowering
- * its amounts to fit a limit.
+ * A message is *gated* if its contract requires an approval from the policy gate. The gate may
+ * *trim* it, which means lowering its amounts to fit a limit.
  */
 import { host } from '../contracts/index.ts';
 import { canonicalJson, getField, type Id, type Millis } from '../kernel/index.ts';
@@ -29,7 +30,13 @@ export class Delivery {
   readonly #sources = new Map<string, string>();
   #outboxNext = 0;
 
-  constructor(options: HostOptions, admission: Admission, letters: DeadLetters, peers: Peers, nextId: () => Id) {
+  constructor(
+    options: HostOptions,
+    admission: Admission,
+    letters: DeadLetters,
+    peers: Peers,
+    nextId: () => Id,
+  ) {
     this.#options = options;
     this.#admission = admission;
     this.#letters = letters;
@@ -37,10 +44,14 @@ export class Delivery {
     this.#nextId = nextId;
   }
 
-  /** Restores a stored message between two actors of this host, which an earlier incarnation did not handle. */
+  /**
+   * Restores a stored message between two actors of this host, which an earlier incarnation did not
+   * handle.
+   */
   load(key: string, envelope: Envelope): Message {
     this.#outboxNext = Math.max(this.#outboxNext, Number(key));
-    // The message was loaded from the store, so it no longer has to wait for a commit (`dependsOn`).
+    // The message was loaded from the store, so it no longer has to wait for a commit
+    // (`dependsOn`).
     return new Message({ ...envelope, dependsOn: 0 }, key, null, null);
   }
 
@@ -48,10 +59,11 @@ export class Delivery {
    * Chooses the destination of a message, and records the choice in `send`:
    * - `local`: an actor of this host.
    * - `ephemeral`: another host, for a message that is not durable (`send.data` is null).
-   * - `pending`: another host, through the outbox. It stays null if the message must wait for an earlier one.
+   * - `pending`: another host, through the outbox. It stays null if the message must wait for an
+   *   earlier one.
    *
-   * None is set if the gate denies the message. A durable message's record is added to the batch. `sequence` is the commit that
-   * must be durable before the message leaves the host.
+   * None is set if the gate denies the message. A durable message's record is added to the batch.
+   * `sequence` is the commit that must be durable before the message leaves the host.
    */
   route(send: Send, now: Millis, sequence: number, batch: Batch): void {
     send.isRouted = true;
@@ -92,37 +104,72 @@ export class Delivery {
     }
 
     const text = envelope.data === draft.data ? send.data : canonicalJson(envelope.data);
-    if (local) send.local = this.#storeLocalMessage(envelope, text, batch);
-    else send.pending = this.#addToOutbox(envelope, room, sendOrderingKey(send), gated, [], text, batch);
-  }
-
-  /** Withdraws the actor's earlier messages with this idempotency key from the outbox and from the dead letters. */
-  #revoke(actor: string, idempotencyKey: string, { id, source }: Envelope, now: Millis, batch: Batch): void {
-    this.#peers.revoke(actor, idempotencyKey, batch);
-    for (const letter of this.#letters.index.revocable(actor, idempotencyKey)) {
-      this.#letters.remove(letter, batch);
-      batch.audit({ kind: 'decision', body: { letter, done: 'dropped', by: source } }, this.#nextId(), id, now);
+    if (local) {
+      send.local = this.#storeLocalMessage(envelope, text, batch);
+    } else {
+      send.pending = this.#addToOutbox(
+        envelope,
+        room,
+        sendOrderingKey(send),
+        gated,
+        [],
+        text,
+        batch,
+      );
     }
   }
 
   /**
-   * Whether an actor of this host is the receiver. A message to a group address (`sk.…`) always goes to the bus, which delivers
-   * it here too if this host is a member.
+   * Withdraws the actor's earlier messages with this idempotency key from the outbox and from the
+   * dead letters.
+   */
+  #revoke(
+    actor: string,
+    idempotencyKey: string,
+    { id, source }: Envelope,
+    now: Millis,
+    batch: Batch,
+  ): void {
+    this.#peers.revoke(actor, idempotencyKey, batch);
+    for (const letter of this.#letters.index.revocable(actor, idempotencyKey)) {
+      this.#letters.remove(letter, batch);
+      batch.audit(
+        { kind: 'decision', body: { letter, done: 'dropped', by: source } },
+        this.#nextId(),
+        id,
+        now,
+      );
+    }
+  }
+
+  /**
+   * Whether an actor of this host is the receiver. A message to a group address (`sk.…`) always
+   * goes to the bus, which delivers it here too if this host is a member.
    */
   #isLocal({ type, audience }: Envelope): boolean {
-    return !audience.startsWith('sk.') && this.#admission.target(type) !== undefined && this.#admission.hears(audience);
+    return (
+      !audience.startsWith('sk.') &&
+      this.#admission.target(type) !== undefined &&
+      this.#admission.hears(audience)
+    );
   }
 
   /** The message stays in the table `outbox` until its actor has handled it. */
   #storeLocalMessage(envelope: Envelope, data: string, batch: Batch): Message {
     const outbox = String((this.#outboxNext += 1)).padStart(16, '0');
-    batch.putText(host.HOST_ACTOR, HOST_RECORD_VERSION, 'outbox', outbox, canonicalMessage(envelope, data));
+    batch.putText(
+      host.HOST_ACTOR,
+      HOST_RECORD_VERSION,
+      'outbox',
+      outbox,
+      canonicalMessage(envelope, data),
+    );
     return new Message(envelope, outbox, null, null);
   }
 
   /**
-   * Sends a routed message to another host. Call it once the batch is durable. An ephemeral gated message is dropped during a
-   * halt.
+   * Sends a routed message to another host. Call it once the batch is durable. An ephemeral gated
+   * message is dropped during a halt.
    */
   transmit({ draft, ephemeral, pending }: Send): void {
     if (pending !== null) {
@@ -135,7 +182,10 @@ export class Delivery {
     }
   }
 
-  /** Builds the envelope in one object literal, so that all messages of a host have the same hidden class in V8. */
+  /**
+   * Builds the envelope in one object literal, so that all messages of a host have the same hidden
+   * class in V8.
+   */
   #makeEnvelope({ room, draft, causation }: Send, now: Millis, sequence: number): Envelope {
     const id = this.#nextId();
     let source = this.#sources.get(room);
@@ -173,13 +223,23 @@ export class Delivery {
   }
 
   /**
-   * Retries an outgoing dead letter through the gate. If an actor of this host now handles the message, the message is passed to
-   * `enqueue`.
+   * Retries an outgoing dead letter through the gate. If an actor of this host now handles the
+   * message, the message is passed to `enqueue`.
    */
-  redeliver(letter: host.DeadLetter, now: Millis, batch: Batch, enqueue: (message: Message) => void): Refusal | null {
-    const original = { ...(JSON.parse(letter.bytes!) as Envelope), time: now, approvals: [], dependsOn: 0 };
-    // The contract is not available here, so trimmed data could not be validated. The `check` that always fails therefore denies
-    // any message that the gate trims.
+  redeliver(
+    letter: host.DeadLetter,
+    now: Millis,
+    batch: Batch,
+    enqueue: (message: Message) => void,
+  ): Refusal | null {
+    const original = {
+      ...(JSON.parse(letter.bytes!) as Envelope),
+      time: now,
+      approvals: [],
+      dependsOn: 0,
+    };
+    // The contract is not available here, so trimmed data could not be validated. The `check` that
+    // always fails therefore denies any message that the gate trims.
     const risk = letter.gated ? 'gated' : 'open';
     const approved = this.#admission.approve(original, { risk, check: () => false }, now, true);
     this.#auditDecision(original.id, approved, now, batch);
@@ -193,14 +253,22 @@ export class Delivery {
       return null;
     }
 
-    const pending = this.#addToOutbox(envelope, room, order, gated, history, canonicalJson(original.data), batch);
+    const pending = this.#addToOutbox(
+      envelope,
+      room,
+      order,
+      gated,
+      history,
+      canonicalJson(original.data),
+      batch,
+    );
     if (pending !== null) batch.after.push({ run: () => this.#peers.transmit(pending) });
     return null;
   }
 
   /**
-   * Adds a message to the outbox for other hosts. Returns its entry if it may be sent once the batch is durable, or null if it
-   * waits for an earlier message with the same ordering key.
+   * Adds a message to the outbox for other hosts. Returns its entry if it may be sent once the
+   * batch is durable, or null if it waits for an earlier message with the same ordering key.
    */
   #addToOutbox(
     envelope: Envelope,
@@ -211,18 +279,24 @@ export class Delivery {
     data: string,
     batch: Batch,
   ): Pending | null {
-    const { pending, isFirst } = this.#peers.outbox.add({ envelope, room, order, gated, history }, data, batch);
+    const { pending, isFirst } = this.#peers.outbox.add(
+      { envelope, room, order, gated, history },
+      data,
+      batch,
+    );
     return isFirst ? pending : null;
   }
 
   #auditDecision(id: Id, { decision }: Gated, now: Millis, batch: Batch): void {
-    if (decision !== null) batch.auditText('decision', decisionText(id, decision), this.#nextId(), id, now);
+    if (decision !== null) {
+      batch.auditText('decision', decisionText(id, decision), this.#nextId(), id, now);
+    }
   }
 }
 
 /**
- * The message's ordering key, or null if it has none. Messages with the same key reach a peer in the order in which they were
- * sent.
+ * The message's ordering key, or null if it has none. Messages with the same key reach a peer in
+ * the order in which they were sent.
  */
 function sendOrderingKey({ draft: { contract, data } }: Send): string | null {
   const field = contract.orderingKey;

@@ -1,7 +1,8 @@
 /**
- * The directory, which maps each agent to its current host, in a coordination store. An agent's placement is one key, and its
- * epoch is the key's revision, which increases with each move. Nothing is cached here: senders keep their own routes, and update
- * them when a host answers `moved`.
+ * The directory, which maps each agent to its current host, in a coordination store. An agent's
+ * placement is one key, and its epoch is the key's revision, which increases with each move.
+ * Nothing is cached here: senders keep their own routes, and update them when a host answers
+ * `moved`.
  */
 import { assert } from '../kernel/index.ts';
 import type { Directory, Placement, Register, Registered } from '../ports/index.ts';
@@ -33,7 +34,10 @@ export function registerDirectory(register: Register): Directory {
 }
 
 function placementKey(agent: string): string {
-  assert(agent.startsWith('agent:'), `${agent} is not a valid agent name: expected agent:<realm>/<path>`);
+  assert(
+    agent.startsWith('agent:'),
+    `${agent} is not a valid agent name: expected agent:<realm>/<path>`,
+  );
   return PREFIX + agent;
 }
 

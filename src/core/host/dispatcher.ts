@@ -1,5 +1,6 @@
 /**
- * Chooses a host's next input and passes it to whatever handles it. The effects of each input are collected in a `Batch`.
+ * Chooses a host's next input and passes it to whatever handles it. The effects of each input are
+ * collected in a `Batch`.
  *
  * The inputs come from these fields of the host's `Incarnation`:
  * - `cold`: the results of reads from the store.
@@ -30,9 +31,10 @@ export class Dispatcher {
   }
 
   /**
-   * Keeps control (priority 0) messages from starving while other inputs keep the host from its inbox. After `STARVED_TURNS_MAX`
-   * such turns, every second turn starts with a control message. The argument of `shift` selects the actors that may get only
-   * control messages, which here is all of them.
+   * Keeps control (priority 0) messages from starving while other inputs keep the host from its
+   * inbox. After `STARVED_TURNS_MAX` such turns, every second turn starts with a control message.
+   * The argument of `shift` selects the actors that may get only control messages, which here is
+   * all of them.
    */
   beginTurn({ intake, urgent }: Incarnation): void {
     this.#starvedTurns += 1;
@@ -42,9 +44,9 @@ export class Dispatcher {
   }
 
   /**
-   * Returns the next input, in this order of precedence: results of reads, messages that waited for the lookup of their
-   * idempotency key, urgent inputs, timers, and the inbox. `isHeld` selects the actors that get only control messages because of
-   * backpressure.
+   * Returns the next input, in this order of precedence: results of reads, messages that waited for
+   * the lookup of their idempotency key, urgent inputs, timers, and the inbox. `isHeld` selects the
+   * actors that get only control messages because of backpressure.
    */
   next(
     { cold, intake, urgent, timers, letterRecovery }: Incarnation,
@@ -77,7 +79,8 @@ export class Dispatcher {
   handle(current: Incarnation, input: Input, now: Millis, batch: Batch): void {
     const { options, effects, failures, unwritten } = this.#parts;
     const { nextId } = current;
-    // These inputs only write to the ledger. They stay in `unwritten`, which survives a reload, until their batch is durable.
+    // These inputs only write to the ledger. They stay in `unwritten`, which survives a reload,
+    // until their batch is durable.
     if (input.kind === 'audit' || input.kind === 'key' || input.kind === 'halt') {
       batch.after.push({ run: () => unwritten.delete(input) });
     }
@@ -94,7 +97,9 @@ export class Dispatcher {
       case 'timer': {
         const [actor, key] = splitTimer(input.key);
         // The host's own timers are for resending unacknowledged messages.
-        if (actor === HOST_ACTOR) return endSend(current, current.peers.due(input.key, now, batch), now, batch);
+        if (actor === HOST_ACTOR) {
+          return endSend(current, current.peers.due(input.key, now, batch), now, batch);
+        }
         current.feed(actor, { kind: 'timer', key }, null, now, batch);
         return failures.isEmpty ? undefined : failures.succeeded(inputName(input), now);
       }
@@ -103,8 +108,16 @@ export class Dispatcher {
         return input.onRecords(input.records, now, batch);
       case 'records': {
         const { key, query, causation } = input.read;
-        for (const record of input.records) checkVersion(record, current.actors.get(query.room)!.room.recordVersion);
-        current.feed(query.room, { kind: 'records', key, records: input.records.map(parseRecord) }, causation, now, batch);
+        for (const record of input.records) {
+          checkVersion(record, current.actors.get(query.room)!.room.recordVersion);
+        }
+        current.feed(
+          query.room,
+          { kind: 'records', key, records: input.records.map(parseRecord) },
+          causation,
+          now,
+          batch,
+        );
         return failures.isEmpty ? undefined : failures.succeeded(inputName(input), now);
       }
 
@@ -132,23 +145,44 @@ export class Dispatcher {
           return options.telemetry.measure('skein_host_late_outcomes_total', 1);
         }
         const { room, key, fence, attempt, causation } = flight.request;
-        current.feed(room, { kind: 'activity', key, fence, attempt, outcome }, causation, now, batch);
+        current.feed(
+          room,
+          { kind: 'activity', key, fence, attempt, outcome },
+          causation,
+          now,
+          batch,
+        );
       }
     }
   }
 }
 
 /** Makes a dead letter of a message or timer that keeps making its actor throw. */
-export function giveUp(current: Incarnation, input: Input, refusal: Refusal, now: Millis, batch: Batch): void {
+export function giveUp(
+  current: Incarnation,
+  input: Input,
+  refusal: Refusal,
+  now: Millis,
+  batch: Batch,
+): void {
   if (input.kind === 'message') {
     current.intake.bury(input, refusal, now, batch);
     const { outbox } = input;
     if (outbox === null) return;
     batch.put(HOST_ACTOR, HOST_RECORD_VERSION, 'outbox', outbox, null);
-    current.urgent = current.urgent.filter((other) => other.kind !== 'message' || other.outbox !== outbox);
+    current.urgent = current.urgent.filter(
+      (other) => other.kind !== 'message' || other.outbox !== outbox,
+    );
   } else if (input.kind === 'timer') {
     const [room, key] = splitTimer(input.key);
-    const noMessage = { type: '', source: '', audience: '', bytes: null, order: null, gated: false } as const;
+    const noMessage = {
+      type: '',
+      source: '',
+      audience: '',
+      bytes: null,
+      order: null,
+      gated: false,
+    } as const;
     current.letters.add(
       { key: `timer/${room}/${key}`, kind: 'timer', room, ...noMessage },
       refusal,
@@ -161,8 +195,8 @@ export function giveUp(current: Incarnation, input: Input, refusal: Refusal, now
 }
 
 /**
- * Passes on a message that has left the outbox for other hosts, so that the next one is sent or a dead letter is made. `ended` is
- * null if the message is still in the outbox, or unknown.
+ * Passes on a message that has left the outbox for other hosts, so that the next one is sent or a
+ * dead letter is made. `ended` is null if the message is still in the outbox, or unknown.
  */
 function endSend({ hostActor }: Incarnation, ended: Ended | null, now: Millis, batch: Batch): void {
   if (ended !== null) hostActor.ended(ended, now, batch);

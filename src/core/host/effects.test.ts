@@ -6,9 +6,25 @@ import { stateText } from './effects.ts';
 it("serializes an activity's ledger entry as canonical JSON, with and without a policy decision", () => {
   const named = { room: 'r', key: 'a "key"\n', name: 'é', fence: 2, attempt: 3 };
   const request = named as ActivityRequest;
-  expect(stateText(request, 'intended', null, null)).toBe(canonicalJson({ ...named, status: 'intended' }));
+  expect(stateText(request, 'intended', null, null)).toBe(
+    canonicalJson({ ...named, status: 'intended' }),
+  );
   const trims = [{ field: 'size', before: '9', after: '1', limit: 'max' }];
-  const decision: Decision = { verdict: 'trim', id: 'd', policy: 'p', reason: 'over-limit', input: null, trims };
-  const decided = { approval: approvalText(decision), reason: 'over-limit', verdict: 'trim', trims };
-  expect(stateText(request, 'done', decision, 'ab')).toBe(canonicalJson({ ...named, ...decided, status: 'done', outcome: 'ab' }));
+  const decision: Decision = {
+    verdict: 'trim',
+    id: 'd',
+    policy: 'p',
+    reason: 'over-limit',
+    input: null,
+    trims,
+  };
+  const decided = {
+    approval: approvalText(decision),
+    reason: 'over-limit',
+    verdict: 'trim',
+    trims,
+  };
+  expect(stateText(request, 'done', decision, 'ab')).toBe(
+    canonicalJson({ ...named, ...decided, status: 'done', outcome: 'ab' }),
+  );
 });

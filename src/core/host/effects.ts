@@ -1,16 +1,26 @@
 /**
- * Runs the activities of a host's actors. An activity's *intent* is its stored request. The activity starts only after its intent
- * is durable, and after the policy gate, the halts and the runtime's `permit` callback have allowed it, in that order. Each
- * attempt has exactly one outcome.
+ * Runs the activities of a host's actors. An activity's *intent* is its stored request. The
+ * activity starts only after its intent is durable, and after the policy gate, the halts and the
+ * runtime's `permit` callback have allowed it, in that order. Each attempt has exactly one outcome.
  *
- * An `InFlight` tracks one attempt from its intent to its outcome. Its `at` is the activity's name, `<actor>/<key>`. If its
- * `prevented` is set, that outcome is reported and the attempt never starts.
+ * An `InFlight` tracks one attempt from its intent to its outcome. Its `at` is the activity's name,
+ * `<actor>/<key>`. If its `prevented` is set, that outcome is reported and the attempt never
+ * starts.
  *
- * A *fence* is a fencing token: an actor raises it to replace an activity under the same key. In a *reload*, the host rebuilds
- * its actors from the store after a failure, while this adapter and its running activities live on.
+ * A *fence* is a fencing token: an actor raises it to replace an activity under the same key. In a
+ * *reload*, the host rebuilds its actors from the store after a failure, while this adapter and its
+ * running activities live on.
  */
 import { HALT_MODES, type HaltMode, type WorkPhase } from '../protocol/halts/halt-levels.ts';
-import { assert, canonicalJson, type Id, type Json, type Millis, HighChurnMap, sha256Hex } from '../kernel/index.ts';
+import {
+  assert,
+  canonicalJson,
+  type Id,
+  type Json,
+  type Millis,
+  HighChurnMap,
+  sha256Hex,
+} from '../kernel/index.ts';
 import { host } from '../contracts/index.ts';
 import type { Refusal } from '../protocol/index.ts';
 import type { Activity, ActivityRequest, ActivityOutcome } from '../ports/index.ts';
@@ -21,7 +31,8 @@ import { canonicalRequest } from './canonical-text.ts';
 import { flightKey, type InFlight } from './in-flight.ts';
 import type { HostOptions } from './options.ts';
 
-export const ACTIVITIES_MAX = 4096; // running or waiting to start; a further activity is refused as `overloaded`
+// Running or waiting to start; a further activity is refused as `overloaded`.
+export const ACTIVITIES_MAX = 4096;
 const TABLE = 'activity';
 
 /** An intent as it is stored. */
@@ -32,10 +43,16 @@ const UNKNOWN: ActivityOutcome = {
   detail: 'the host stopped while it was running, so its outcome is unknown',
 };
 
-const NOT_STARTED: ActivityOutcome = { status: 'cancelled', detail: 'it was cancelled before it started' };
+const NOT_STARTED: ActivityOutcome = {
+  status: 'cancelled',
+  detail: 'it was cancelled before it started',
+};
 const OVERLOADED: ActivityOutcome = {
   status: 'refused',
-  refusal: { reason: 'overloaded', detail: `this host has reached its limit of ${ACTIVITIES_MAX} concurrent activities` },
+  refusal: {
+    reason: 'overloaded',
+    detail: `this host has reached its limit of ${ACTIVITIES_MAX} concurrent activities`,
+  },
 };
 
 export class EffectAdapter {
@@ -44,29 +61,41 @@ export class EffectAdapter {
   readonly #onOutcome: (flight: InFlight, outcome: ActivityOutcome) => void;
   readonly #inFlight = new HighChurnMap<string, InFlight>();
   /**
-   * The attempts that are still running, by key and fence. Unlike `#inFlight`, it includes those that no actor waits for any
-   * more.
+   * The attempts that are still running, by key and fence. Unlike `#inFlight`, it includes those
+   * that no actor waits for any more.
    */
   readonly #running = new HighChurnMap<string, InFlight>();
-  /** The activities that were in flight before a reload. `recover` takes back those that have a stored intent. */
+  /**
+   * The activities that were in flight before a reload. `recover` takes back those that have a
+   * stored intent.
+   */
   readonly #inherited = new Map<string, InFlight>();
 
-  constructor(options: HostOptions, admission: () => Admission, onOutcome: (flight: InFlight, outcome: ActivityOutcome) => void) {
+  constructor(
+    options: HostOptions,
+    admission: () => Admission,
+    onOutcome: (flight: InFlight, outcome: ActivityOutcome) => void,
+  ) {
     this.#options = options;
     this.#admission = admission;
     this.#onOutcome = onOutcome;
   }
 
   /**
-   * Call before a reload. Sets aside the activities in flight, and the `finished` activities whose outcomes were not committed,
-   * so that `recover` can continue them.
+   * Call before a reload. Sets aside the activities in flight, and the `finished` activities whose
+   * outcomes were not committed, so that `recover` can continue them.
    */
   suspend(finished: readonly InFlight[]): void {
-    for (const flight of [...finished, ...this.#inFlight.values()]) this.#inherited.set(flight.attemptKey, flight);
+    for (const flight of [...finished, ...this.#inFlight.values()]) {
+      this.#inherited.set(flight.attemptKey, flight);
+    }
     this.#inFlight.clear();
   }
 
-  /** After a reload: cancels the activities that have no stored intent, and those that were halted in the meantime. */
+  /**
+   * After a reload: cancels the activities that have no stored intent, and those that were halted
+   * in the meantime.
+   */
   resume(): void {
     this.#inherited.clear();
     for (const flight of this.#running.values()) {
@@ -75,7 +104,10 @@ export class EffectAdapter {
     if (this.#options.halt !== undefined) this.cancelHalted();
   }
 
-  /** Before a reload that may take long: cancels everything, so that recovery is the same as after a crash. */
+  /**
+   * Before a reload that may take long: cancels everything, so that recovery is the same as after a
+   * crash.
+   */
   abandon(): void {
     this.cancelAll();
     this.#inherited.clear();
@@ -113,12 +145,21 @@ export class EffectAdapter {
       }
 
       if (current !== undefined) actions.push(() => this.cancel(current));
-      const flight = inFlight(at, this.#request(order.room, order.key, order.activity, order.causation));
+      const flight = inFlight(
+        at,
+        this.#request(order.room, order.key, order.activity, order.causation),
+      );
       this.#track(at, flight);
       put(batch, at, canonicalRequest(flight.request, order.payload));
       // A `pure` activity has no external effect, so it is left out of the ledger.
       if (order.activity.kind !== 'pure') {
-        batch.auditText('activity.intent', stateText(flight.request, 'intended', null, null), nextId(), order.causation, now);
+        batch.auditText(
+          'activity.intent',
+          stateText(flight.request, 'intended', null, null),
+          nextId(),
+          order.causation,
+          now,
+        );
       }
       actions.push(() => this.#start(flight));
     }
@@ -127,7 +168,13 @@ export class EffectAdapter {
   }
 
   /** Records an outcome. Returns false if no actor waits for that attempt any more. */
-  finish(flight: InFlight, outcome: ActivityOutcome, now: Millis, batch: Batch, nextId: () => Id): boolean {
+  finish(
+    flight: InFlight,
+    outcome: ActivityOutcome,
+    now: Millis,
+    batch: Batch,
+    nextId: () => Id,
+  ): boolean {
     const { request, at } = flight;
     if (this.#inFlight.get(at) !== flight) return false;
 
@@ -136,8 +183,8 @@ export class EffectAdapter {
     batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, TABLE, at, null);
     if (request.kind === 'pure') return true;
 
-    // An outcome's content is stored only in the journal, which is not signed. Its hash goes into the ledger, so that tampering
-    // can be detected.
+    // An outcome's content is stored only in the journal, which is not signed. Its hash goes into
+    // the ledger, so that tampering can be detected.
     const { journal } = this.#options;
     const text = journal === undefined ? null : canonicalJson(outcome);
     const digest = text === null ? null : (journal?.digest?.(text) ?? sha256Hex(text));
@@ -154,12 +201,17 @@ export class EffectAdapter {
   /**
    * Recovers a stored intent that has no outcome. The first matching case applies:
    * 1. The attempt survived the reload: it continues.
-   * 2. Its outcome keeps making the actor throw: the actor gets the refusal from `findFailure` instead.
+   * 2. Its outcome keeps making the actor throw: the actor gets the refusal from `findFailure`
+   *    instead.
    * 3. It is an at-most-once activity (`once`): it gets the outcome `unknown`.
    * 4. It was cancelled: it gets the outcome `cancelled`.
    * 5. Otherwise it runs again, as a new attempt.
    */
-  recover({ cancelled, ...stored }: StoredIntent, findFailure: (flight: InFlight) => Refusal | null, batch: Batch): void {
+  recover(
+    { cancelled, ...stored }: StoredIntent,
+    findFailure: (flight: InFlight) => Refusal | null,
+    batch: Batch,
+  ): void {
     const at = flightKey(stored.room, stored.key);
     const inherited = this.#inherited.get(attemptKey(at, stored.fence));
     if (inherited?.request.attempt === stored.attempt && findFailure(inherited) === null) {
@@ -180,7 +232,10 @@ export class EffectAdapter {
       return this.#reportOutcome(flight, UNKNOWN);
     }
     if (cancelled === true) {
-      return this.#reportOutcome(flight, { status: 'cancelled', detail: 'it was cancelled while the host was down' });
+      return this.#reportOutcome(flight, {
+        status: 'cancelled',
+        detail: 'it was cancelled while the host was down',
+      });
     }
 
     put(batch, at, canonicalJson(flight.request));
@@ -193,17 +248,25 @@ export class EffectAdapter {
   }
 
   /**
-   * Reports a safety violation if an interrupted activity has a trading scope (`symbol/…` or `venue/…`), because it may have left
-   * an unknown trading position.
+   * Reports a safety violation if an interrupted activity has a trading scope (`symbol/…` or
+   * `venue/…`), because it may have left an unknown trading position.
    */
   #reportPosition(request: ActivityRequest): void {
     const { room, key } = request;
     const scopes = this.#admission().scopes(effectScopes(request));
-    const scope = scopes.find((each) => each.startsWith('symbol/')) ?? scopes.find((each) => each.startsWith('venue/'));
+    const scope =
+      scopes.find((each) => each.startsWith('symbol/')) ??
+      scopes.find((each) => each.startsWith('venue/'));
     if (scope === undefined) return;
     const { host: name, observe } = this.#options;
     const detail = `${room}/${key} was running when its host died, so its effect on ${scope} is unknown`;
-    observe?.({ kind: 'breach', breach: 'unknown-position', scope, source: `host/${name}`, detail });
+    observe?.({
+      kind: 'breach',
+      breach: 'unknown-position',
+      scope,
+      source: `host/${name}`,
+      detail,
+    });
   }
 
   cancel(flight: InFlight): void {
@@ -213,12 +276,16 @@ export class EffectAdapter {
   }
 
   cancelAll(): void {
-    for (const flight of [...this.#inherited.values(), ...this.#inFlight.values()]) this.cancel(flight);
+    for (const flight of [...this.#inherited.values(), ...this.#inFlight.values()]) {
+      this.cancel(flight);
+    }
   }
 
   /** The names of the running activities in a halt scope, or of all if it is null. */
   running(scope: string | null): string[] {
-    const started = [...this.#inFlight].filter(([, { started: runs, outcome }]) => runs && outcome === null);
+    const started = [...this.#inFlight].filter(
+      ([, { started: runs, outcome }]) => runs && outcome === null,
+    );
     const within = ({ request }: InFlight): boolean =>
       scope === null || this.#admission().scopes(effectScopes(request)).includes(scope);
     return started.flatMap(([name, flight]) => (within(flight) ? [name] : []));
@@ -233,13 +300,21 @@ export class EffectAdapter {
   }
 
   #haltMode(request: ActivityRequest): HaltMode | null {
-    const { state } = this.#admission().halts.state(this.#admission().scopes(effectScopes(request)));
+    const { state } = this.#admission().halts.state(
+      this.#admission().scopes(effectScopes(request)),
+    );
     return state === 'RUNNING' ? null : HALT_MODES[state];
   }
 
   #request(room: string, key: string, activity: Activity, causation: Id | null): ActivityRequest {
     const { realm, host: name } = this.#options;
-    return { ...activity, room, key, causation, idempotencyKey: `${realm}/${name}/${room}/${key}/${activity.fence}` };
+    return {
+      ...activity,
+      room,
+      key,
+      causation,
+      idempotencyKey: `${realm}/${name}/${room}/${key}/${activity.fence}`,
+    };
   }
 
   #start(flight: InFlight): void {
@@ -248,8 +323,8 @@ export class EffectAdapter {
     if (flight.prevented !== null) return this.#reportOutcome(flight, flight.prevented);
 
     const attempt = flight.attemptKey;
-    // A cancelled attempt with the same key and fence may still be running. This attempt then starts after it, so that the two
-    // never overlap.
+    // A cancelled attempt with the same key and fence may still be running. This attempt then
+    // starts after it, so that the two never overlap.
     const predecessor = this.#running.get(attempt);
     if (predecessor !== undefined) return void (predecessor.successor = flight);
 
@@ -257,7 +332,8 @@ export class EffectAdapter {
     if ('reason' in authorized) {
       const { decision } = flight;
       // A freeze is the halt level that `thaw` lifts.
-      const isFrozen = authorized.reason === 'halted' && this.#haltMode(flight.request)?.liftedBy === 'thaw';
+      const isFrozen =
+        authorized.reason === 'halted' && this.#haltMode(flight.request)?.liftedBy === 'thaw';
       return this.#reportOutcome(flight, {
         status: 'refused',
         refusal: authorized,
@@ -276,8 +352,8 @@ export class EffectAdapter {
   }
 
   /**
-   * Returns a refusal, or the request to run, in which the gate may have lowered (trimmed) amounts. The caller must start it at
-   * once, so that no halt can arrive after the check.
+   * Returns a refusal, or the request to run, in which the gate may have lowered (trimmed) amounts.
+   * The caller must start it at once, so that no halt can arrive after the check.
    */
   #authorize(flight: InFlight): ActivityRequest | Refusal {
     const { request } = flight;
@@ -287,18 +363,28 @@ export class EffectAdapter {
       const action = this.#action(request);
       const decision = this.#admission().decide(action);
       if (decision.id !== '') flight.decision = decision;
-      if (decision.verdict === 'deny' || decision.verdict === 'ask') return denied(action, decision);
+      if (decision.verdict === 'deny' || decision.verdict === 'ask') {
+        return denied(action, decision);
+      }
       // An approval is valid only if it names a decision under the active policy.
       if (decision.id === '' || decision.policy !== gate.policy) {
-        return denied(action, { ...decision, reason: `its approval was not issued under the active policy ${gate.policy}` });
+        return denied(action, {
+          ...decision,
+          reason: `its approval was not issued under the active policy ${gate.policy}`,
+        });
       }
       if (decision.verdict === 'trim') authorized = { ...request, payload: decision.input };
     }
 
-    // Classify the work, because each halt level allows different kinds: `reducing` only winds work down, `continuing` belongs to
-    // work that was already accepted, and `new` is the rest.
-    const phase: WorkPhase = request.reduces === true ? 'reducing' : this.#admission().workPhase(request.room);
-    return this.#admission().haltRefusal(effectScopes(request), phase) ?? this.#options.permit(authorized) ?? authorized;
+    // Classify the work, because each halt level allows different kinds: `reducing` only winds work
+    // down, `continuing` belongs to work that was already accepted, and `new` is the rest.
+    const phase: WorkPhase =
+      request.reduces === true ? 'reducing' : this.#admission().workPhase(request.room);
+    return (
+      this.#admission().haltRefusal(effectScopes(request), phase) ??
+      this.#options.permit(authorized) ??
+      authorized
+    );
   }
 
   #action(request: ActivityRequest): Action {
@@ -349,8 +435,8 @@ function put(batch: Batch, at: string, text: string): void {
 }
 
 /**
- * The ledger body of an intent or an outcome as canonical JSON. It is built by hand for speed, because every activity has two
- * such entries.
+ * The ledger body of an intent or an outcome as canonical JSON. It is built by hand for speed,
+ * because every activity has two such entries.
  */
 export function stateText(
   request: ActivityRequest,

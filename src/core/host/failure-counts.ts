@@ -1,18 +1,23 @@
 /**
- * Counts how often each input has made its actor throw. Inputs are identified by a name that stays the same when the host reloads
- * its actors. The counts are bounded and not stored. A timer has the same name each time it fires, so a success clears a failure
- * that is old enough. This is modelled on the restart intensity of Erlang/OTP.
+ * Counts how often each input has made its actor throw. Inputs are identified by a name that stays
+ * the same when the host reloads its actors. The counts are bounded and not stored. A timer has the
+ * same name each time it fires, so a success clears a failure that is old enough. This is modelled
+ * on the restart intensity of Erlang/OTP.
  */
 import type { Millis } from '../kernel/index.ts';
 
 export const FAILURES_MAX = 2; // an input that throws this often goes to the dead letters
 const NAMES_MAX = 8192; // an evicted input gets its attempts again
 const ERROR_CHARS_MAX = 500; // the dead letter keeps the full error
-const FAILURE_EXPIRY_MS: Millis = 60_000; // a timer that fails every other time must not keep its host reloading
+// A timer that fails every other time must not keep its host reloading.
+const FAILURE_EXPIRY_MS: Millis = 60_000;
 
 export class FailureCounts {
   /** The oldest first. */
-  readonly #counts = new Map<string, { readonly count: number; readonly at: Millis; readonly error: string }>();
+  readonly #counts = new Map<
+    string,
+    { readonly count: number; readonly at: Millis; readonly error: string }
+  >();
 
   /** Lets callers skip building the name of each input. */
   get isEmpty(): boolean {

@@ -16,7 +16,9 @@ it('sheds bulk messages first above ten times the usual rate, and never control 
   for (let at = 1; at <= 300; at++) expect(second(guard, at, 40)).toEqual([10, 10, 10, 10]);
   const [control, urgent, normal, bulk] = second(guard, 301, 40_000);
   expect(control).toBe(10_000);
-  expect([urgent, normal, bulk].map((passed) => Math.round(passed! / 10) * 10)).toEqual([400, 200, 100]);
+  expect([urgent, normal, bulk].map((passed) => Math.round(passed! / 10) * 10)).toEqual([
+    400, 200, 100,
+  ]);
 });
 
 it('a sustained flood does not become the baseline rate within a minute', () => {

@@ -1,7 +1,7 @@
 /**
- * Sheds load when far more messages arrive than usual. The least urgent are rejected first, before their signatures are checked,
- * so that control messages and replies get through. Senders of durable messages retry. The usual rate is learned again after a
- * restart.
+ * Sheds load when far more messages arrive than usual. The least urgent are rejected first, before
+ * their signatures are checked, so that control messages and replies get through. Senders of
+ * durable messages retry. The usual rate is learned again after a restart.
  */
 import type { Millis, Priority } from '../kernel/index.ts';
 
@@ -12,13 +12,14 @@ export interface FloodRules {
   readonly messagesMin: number;
 }
 
-export const FLOOD: FloodRules = { times: 10, messagesMin: 20_000 }; // above the rate at which 30,000 agents join
+// Above the rate at which 30,000 agents join.
+export const FLOOD: FloodRules = { times: 10, messagesMin: 20_000 };
 
 const WINDOW_MS = 1_000;
 const AVERAGING_WINDOWS = 60; // the usual rate adapts within about a minute
 /**
- * For each priority from 0 (control) to 3 (bulk), the multiple of `#bound` that is accepted in one window. `#bound` is the number
- * of messages per second above which a flood begins.
+ * For each priority from 0 (control) to 3 (bulk), the multiple of `#bound` that is accepted in one
+ * window. `#bound` is the number of messages per second above which a flood begins.
  */
 const BOUND_FACTOR_BY_PRIORITY: readonly [number, number, number, number] = [Infinity, 4, 2, 1];
 

@@ -1,6 +1,6 @@
 /**
- * Keeps a host's copy of the shared log of halts up to date. It reads the log when the host opens, follows new records, and
- * rereads the log if it has missed one.
+ * Keeps a host's copy of the shared log of halts up to date. It reads the log when the host opens,
+ * follows new records, and rereads the log if it has missed one.
  */
 import type { Halt, HaltRecord } from '../ports/index.ts';
 import { HaltRecords } from './halt-records.ts';
@@ -29,8 +29,8 @@ export class HaltReader {
   }
 
   /**
-   * Call when this host has missed a halt, which shows when its lease to start effects names a newer epoch than it knows. If the
-   * read fails, the next refused effect triggers another read.
+   * Call when this host has missed a halt, which shows when its lease to start effects names a
+   * newer epoch than it knows. If the read fails, the next refused effect triggers another read.
    */
   reread(): void {
     if (this.#isRereading) return;

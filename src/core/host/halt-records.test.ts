@@ -11,7 +11,9 @@ function haltRecord(epoch: number, scope: string, state: HaltRecord['state']): H
 
 describe('the halt record of one host', () => {
   const levels = ['FROZEN', 'REDUCING', 'HALTED', 'KILLED'] as const;
-  const pairs = levels.flatMap((severe, index) => levels.slice(0, index).map((mild) => [severe, mild] as const));
+  const pairs = levels.flatMap((severe, index) =>
+    levels.slice(0, index).map((mild) => [severe, mild] as const),
+  );
 
   it.each(pairs)(
     'lets the halt level %s override the milder %s in either order, within a scope and across scopes',
@@ -25,8 +27,14 @@ describe('the halt record of one host', () => {
       for (const scope of ['global', 'host/a']) {
         const first = haltRecord(1, 'global', severe);
         const last = haltRecord(2, scope, severe);
-        expect(stateAfter(first, haltRecord(2, scope, mild))).toEqual({ state: severe, record: first });
-        expect(stateAfter(haltRecord(1, 'global', mild), last)).toEqual({ state: severe, record: last });
+        expect(stateAfter(first, haltRecord(2, scope, mild))).toEqual({
+          state: severe,
+          record: first,
+        });
+        expect(stateAfter(haltRecord(1, 'global', mild), last)).toEqual({
+          state: severe,
+          record: last,
+        });
         expect(stateAfter(first, last).record).toEqual(first);
       }
     },
@@ -36,14 +44,19 @@ describe('the halt record of one host', () => {
     const records = new HaltRecords();
     records.complete();
     records.merge(haltRecord(1, 'global', 'RUNNING'));
-    records.merge(haltRecord(3, 'host/a', 'RUNNING')); // the second, which halted everything, was lost on the way
-    expect(records.refusal(['global', 'host/a'], 'continuing', { until: LATER, epoch: 3 }, NOW)).toMatchObject({
+    // The second, which halted everything, was lost on the way.
+    records.merge(haltRecord(3, 'host/a', 'RUNNING'));
+    expect(
+      records.refusal(['global', 'host/a'], 'continuing', { until: LATER, epoch: 3 }, NOW),
+    ).toMatchObject({
       reason: 'halted',
     });
     records.merge(haltRecord(2, 'global', 'HALTED'));
     records.complete();
     expect(records.epoch).toBe(3);
     expect(records.refusal(['host/a'], 'continuing', { until: LATER, epoch: 3 }, NOW)).toBeNull();
-    expect(records.refusal(['global'], 'continuing', { until: LATER, epoch: 3 }, NOW)?.detail).toBe('global is HALTED (halt/2)');
+    expect(records.refusal(['global'], 'continuing', { until: LATER, epoch: 3 }, NOW)?.detail).toBe(
+      'global is HALTED (halt/2)',
+    );
   });
 });

@@ -1,7 +1,8 @@
 /**
- * Handles the messages for the host itself: acknowledgements from other hosts (*peers*), halt requests, reports of safety
- * violations (*breaches*), agents that move to or from this host, and commands for dead letters. A retried message goes through
- * every check of a first delivery, and remains a dead letter until it has passed them. A refused retry leaves it as it was.
+ * Handles the messages for the host itself: acknowledgements from other hosts (*peers*), halt
+ * requests, reports of safety violations (*breaches*), agents that move to or from this host, and
+ * commands for dead letters. A retried message goes through every check of a first delivery, and
+ * remains a dead letter until it has passed them. A refused retry leaves it as it was.
  */
 import { host, system } from '../contracts/index.ts';
 import type { Id, Millis } from '../kernel/index.ts';
@@ -29,9 +30,13 @@ const CONTRACTS = [
   system.AlertEvent, // handled here unless another actor of this host registers the contract
 ];
 
-/** The key of the dead letter that a command to retry, restart or drop names. Null for any other message. */
+/**
+ * The key of the dead letter that a command to retry, restart or drop names. Null for any other
+ * message.
+ */
 export function commandedLetter({ type, data }: Envelope): string | null {
-  const isCommand = type === host.RetryDead.type || type === host.RestartDead.type || type === host.DropDead.type;
+  const isCommand =
+    type === host.RetryDead.type || type === host.RestartDead.type || type === host.DropDead.type;
   return isCommand ? (data as { readonly key: string }).key : null;
 }
 
@@ -48,9 +53,15 @@ export interface HostActorParts {
   readonly haltScopes: (actor: string, audience: string) => readonly string[];
   /** Reports halt requests and breaches to the code that decides on halts. */
   readonly observe: ((seen: Observed) => void) | undefined;
-  /** Returns the latest ledger entry for a dead letter. Comparing the two shows whether the letter was modified in the store. */
+  /**
+   * Returns the latest ledger entry for a dead letter. Comparing the two shows whether the letter
+   * was modified in the store.
+   */
   readonly witnessed: HostOptions['witnessed'];
-  /** Queues a retried message for its actor. If the actor throws again, the message becomes a dead letter at once. */
+  /**
+   * Queues a retried message for its actor. If the actor throws again, the message becomes a dead
+   * letter at once.
+   */
   enqueue(message: Message): void;
   /** Lets a timer fire once more, although it has made its actor throw too often. */
   readmit(key: string, now: Millis): void;
@@ -87,16 +98,30 @@ export class HostActor {
     if (envelope.type === system.HaltIntent.type) return this.#requestHalt(envelope);
     if (envelope.type === system.AlertEvent.type) {
       if (envelope.source !== envelope.audience) {
-        return { reason: 'denied', detail: `${envelope.source} may only record alerts in its own ledger` };
+        return {
+          reason: 'denied',
+          detail: `${envelope.source} may only record alerts in its own ledger`,
+        };
       }
       const alert = envelope.data as system.Alert;
-      batch.audit({ kind: 'decision', body: { ...alert, alert: alert.rule } }, this.#parts.nextId(), envelope.id, now);
+      batch.audit(
+        { kind: 'decision', body: { ...alert, alert: alert.rule } },
+        this.#parts.nextId(),
+        envelope.id,
+        now,
+      );
       return null;
     }
 
     if (envelope.type === host.AdoptAgent.type) return this.#adopt(envelope, now, batch);
     if (envelope.type === host.ReleaseAgent.type) {
-      this.#recordPlacement((envelope.data as { readonly agent: string }).agent, null, envelope, now, batch);
+      this.#recordPlacement(
+        (envelope.data as { readonly agent: string }).agent,
+        null,
+        envelope,
+        now,
+        batch,
+      );
       return null;
     }
 
@@ -104,20 +129,34 @@ export class HostActor {
     const { key, from } = envelope.data as { readonly key: string; readonly from?: string };
     const letter = letters.get(key) ?? null;
     if (letter === null) {
-      return { reason: 'not-found', detail: `dead letter ${key} does not exist: it may already have been retried or dropped` };
+      return {
+        reason: 'not-found',
+        detail: `dead letter ${key} does not exist: it may already have been retried or dropped`,
+      };
     }
 
     const isDrop = envelope.type === host.DropDead.type;
-    // A local operator's command arrives as a message from the host to itself, with the operator's name in `subject`. For any
-    // other message the `source` is used, so that a peer cannot claim to be someone else.
+    // A local operator's command arrives as a message from the host to itself, with the operator's
+    // name in `subject`. For any other message the `source` is used, so that a peer cannot claim to
+    // be someone else.
     const isLocalOperator = envelope.source === envelope.audience && envelope.subject !== '';
     const person = isLocalOperator ? envelope.subject : undefined;
     const refusal = isDrop ? null : this.#retry(letter, { from, person }, now, batch);
     if (refusal !== null) return refusal;
 
     const by = person ?? envelope.source;
-    const body = { letter: key, done: isDrop ? 'dropped' : 'retried', by, ...(from === undefined ? {} : { from }) };
-    batch.audit({ kind: 'decision', body }, this.#parts.nextId(), host.letterMessageId(letter) ?? envelope.id, now);
+    const body = {
+      letter: key,
+      done: isDrop ? 'dropped' : 'retried',
+      by,
+      ...(from === undefined ? {} : { from }),
+    };
+    batch.audit(
+      { kind: 'decision', body },
+      this.#parts.nextId(),
+      host.letterMessageId(letter) ?? envelope.id,
+      now,
+    );
     if (!isDrop) return null;
 
     letters.remove(key, batch);
@@ -131,10 +170,16 @@ export class HostActor {
   /** An operator may halt any scope, and an agent only its own. */
   #requestHalt({ source, data }: Envelope): Refusal | null {
     const { scope, level, reason } = data as system.HaltRequest;
-    const halted = scope.kind === 'global' || scope.kind === 'realm' ? 'global' : `${scope.kind}/${scope.target}`;
+    const halted =
+      scope.kind === 'global' || scope.kind === 'realm'
+        ? 'global'
+        : `${scope.kind}/${scope.target}`;
     const own = `agent/${source.slice(source.indexOf('/') + 1)}`;
     if (!isPerson(source) && halted !== own && !halted.startsWith(`${own}/`)) {
-      return { reason: 'denied', detail: `${source} may only halt ${own}; halting ${halted} requires an operator` };
+      return {
+        reason: 'denied',
+        detail: `${source} may only halt ${own}; halting ${halted} requires an operator`,
+      };
     }
     this.#parts.observe?.({ kind: 'asked', level, scope: halted, by: source, reason });
     return null;
@@ -148,38 +193,74 @@ export class HostActor {
   }
 
   /**
-   * Records that the agent has moved to this host, or has left it if `since` is null. `since` is the sequence number (epoch) of
-   * the move.
+   * Records that the agent has moved to this host, or has left it if `since` is null. `since` is
+   * the sequence number (epoch) of the move.
    */
-  #recordPlacement(agent: string, since: number | null, { id, source }: Envelope, now: Millis, batch: Batch): void {
+  #recordPlacement(
+    agent: string,
+    since: number | null,
+    { id, source }: Envelope,
+    now: Millis,
+    batch: Batch,
+  ): void {
     this.#parts.admission.agents.set(agent, since);
     batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, 'agent', agent, since);
     const done = since === null ? 'released' : 'adopted';
-    batch.audit({ kind: 'decision', body: { agent, done, by: source } }, this.#parts.nextId(), id, now);
+    batch.audit(
+      { kind: 'decision', body: { agent, done, by: source } },
+      this.#parts.nextId(),
+      id,
+      now,
+    );
   }
 
   /**
-   * Retries a letter as an operator requested while the host was stopped. Nobody waits for the answer, so a refusal goes into
-   * the ledger, and withdraws the request.
+   * Retries a letter as an operator requested while the host was stopped. Nobody waits for the
+   * answer, so a refusal goes into the ledger, and withdraws the request.
    */
   retryMarked(letter: host.DeadLetter, now: Millis, batch: Batch): void {
-    const refusal = this.#retry(letter, { from: letter.retryFrom, person: letter.retryBy }, now, batch);
+    const refusal = this.#retry(
+      letter,
+      { from: letter.retryFrom, person: letter.retryBy },
+      now,
+      batch,
+    );
     if (refusal === null) return;
 
     this.#parts.letters.withdrawRetry(letter, batch);
-    const body = { letter: letter.key, done: 'kept', by: `the host, which refused the retry: ${refusal.detail}` };
-    batch.audit({ kind: 'decision', body }, this.#parts.nextId(), host.letterMessageId(letter), now);
+    const body = {
+      letter: letter.key,
+      done: 'kept',
+      by: `the host, which refused the retry: ${refusal.detail}`,
+    };
+    batch.audit(
+      { kind: 'decision', body },
+      this.#parts.nextId(),
+      host.letterMessageId(letter),
+      now,
+    );
   }
 
-  /** Retries a dead letter, optionally from the handler step `from`. Returns null if it is queued again. */
-  #retry(letter: host.DeadLetter, request: RetryRequest, now: Millis, batch: Batch): Refusal | null {
+  /**
+   * Retries a dead letter, optionally from the handler step `from`. Returns null if it is queued
+   * again.
+   */
+  #retry(
+    letter: host.DeadLetter,
+    request: RetryRequest,
+    now: Millis,
+    batch: Batch,
+  ): Refusal | null {
     const futile = host.findFutileRetry(letter, request.from);
     if (futile !== null) return { reason: 'invalid', detail: futile };
 
     const { letters, nextId, witnessed } = this.#parts;
-    // The first answer of `witnessed` may be an earlier entry of the letter, so a difference is checked twice.
+    // The first answer of `witnessed` may be an earlier entry of the letter, so a difference is
+    // checked twice.
     const tampering =
-      witnessed === undefined ? null : letters.findTampering(letter, witnessed) && letters.findTampering(letter, witnessed);
+      witnessed === undefined
+        ? null
+        : letters.findTampering(letter, witnessed) && letters.findTampering(letter, witnessed);
     if (tampering !== null) {
       // Unlike other refusals, this one is recorded, because it is evidence of a modified store.
       batch.audit(
@@ -211,8 +292,8 @@ export class HostActor {
   }
 
   /**
-   * Call when a message to a peer has left the outbox. Sends the `next` message with the same ordering key, and creates a dead
-   * letter if delivery failed.
+   * Call when a message to a peer has left the outbox. Sends the `next` message with the same
+   * ordering key, and creates a dead letter if delivery failed.
    */
   ended({ pending, refusal, next }: Ended, now: Millis, batch: Batch): void {
     const { letters, peers, nextId } = this.#parts;
@@ -221,7 +302,17 @@ export class HostActor {
     const { envelope, room, order, gated, history } = pending;
     const { id, type, source, audience } = envelope;
     const bytes = JSON.stringify(envelope);
-    const newLetter = { key: `out/${id}`, kind: 'out', room, type, source, audience, bytes, order, gated } as const;
+    const newLetter = {
+      key: `out/${id}`,
+      kind: 'out',
+      room,
+      type,
+      source,
+      audience,
+      bytes,
+      order,
+      gated,
+    } as const;
     letters.add(newLetter, refusal, history, now, batch, nextId);
   }
 
@@ -235,13 +326,22 @@ export class HostActor {
     }
   }
 
-  #redeliver(letter: host.DeadLetter, { from, person }: RetryRequest, now: Millis, batch: Batch): Refusal | null {
+  #redeliver(
+    letter: host.DeadLetter,
+    { from, person }: RetryRequest,
+    now: Millis,
+    batch: Batch,
+  ): Refusal | null {
     const { admission, letters, delivery } = this.#parts;
     const scopes = [`room/${letter.room}`, ...this.#parts.haltScopes(letter.room, letter.audience)];
-    const halted = admission.frozen() ?? admission.haltRefusal(scopes, admission.workPhase(letter.room));
+    const halted =
+      admission.frozen() ?? admission.haltRefusal(scopes, admission.workPhase(letter.room));
     if (halted !== null) return halted;
     if (letter.kind !== 'timer' && letter.bytes === null) {
-      return { reason: 'invalid', detail: `dead letter ${letter.key} was too large to keep: drop it and send a smaller message` };
+      return {
+        reason: 'invalid',
+        detail: `dead letter ${letter.key} was too large to keep: drop it and send a smaller message`,
+      };
     }
 
     switch (letter.kind) {
@@ -252,22 +352,43 @@ export class HostActor {
         return null;
       case 'out':
         return delivery.redeliver(letter, now, batch, (message) => this.#parts.enqueue(message));
-      // A message from outside (`in`), or between two actors of this host (`own`), which has no signature.
+      // A message from outside (`in`), or between two actors of this host (`own`), which has no
+      // signature.
       case 'in':
       case 'own': {
         const signed = JSON.parse(letter.bytes!) as Envelope;
-        // The envelope's `session` field tells the actor who retries, and from which step. The ttl of a retried message counts
-        // from now.
+        // The envelope's `session` field tells the actor who retries, and from which step. The ttl
+        // of a retried message counts from now.
         const restart = from === undefined ? signed.session : host.RESTART_PREFIX + from;
-        const session = letter.resume === undefined ? signed.session : host.withRetrier(restart, person);
-        const data = letter.kind === 'own' ? withDefaults(admission.target(signed.type)?.contract, signed.data) : signed.data;
-        const admitted = admission.admit({ ...signed, data, time: now, session }, now, letter.kind === 'own' ? null : signed);
+        const session =
+          letter.resume === undefined ? signed.session : host.withRetrier(restart, person);
+        const data =
+          letter.kind === 'own'
+            ? withDefaults(admission.target(signed.type)?.contract, signed.data)
+            : signed.data;
+        const admitted = admission.admit(
+          { ...signed, data, time: now, session },
+          now,
+          letter.kind === 'own' ? null : signed,
+        );
         if (!admitted.ok) return admitted.refusal;
 
-        // The gate is asked now instead of in the message's turn, so that its refusal is the answer to the retry.
-        const gated = admission.gate(admitted.envelope, admission.target(signed.type)!.contract, now, true);
+        // The gate is asked now instead of in the message's turn, so that its refusal is the answer
+        // to the retry.
+        const gated = admission.gate(
+          admitted.envelope,
+          admission.target(signed.type)!.contract,
+          now,
+          true,
+        );
         if (gated.decision !== null) {
-          batch.auditText('decision', decisionText(signed.id, gated.decision), this.#parts.nextId(), signed.id, now);
+          batch.auditText(
+            'decision',
+            decisionText(signed.id, gated.decision),
+            this.#parts.nextId(),
+            signed.id,
+            now,
+          );
         }
         if (!gated.ok) return gated.refusal;
 
@@ -280,7 +401,10 @@ export class HostActor {
   }
 }
 
-/** The contract may have gained defaults since the message failed. Data that it rejects is left for the admission to refuse. */
+/**
+ * The contract may have gained defaults since the message failed. Data that it rejects is left for
+ * the admission to refuse.
+ */
 function withDefaults(contract: Contract | undefined, data: unknown): unknown {
   try {
     return contract === undefined || contract.check(data) ? data : contract.parse(data);

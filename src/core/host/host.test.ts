@@ -92,7 +92,8 @@ class HostFixture {
         open: (done) => {
           this.pending = []; // a crash: what was not acknowledged may be gone, and here it is
           this.incarnation += 1;
-          const key = (record: RecordWrite): string => `${record.room}/${record.table}/${record.key}`;
+          const key = (record: RecordWrite): string =>
+            `${record.room}/${record.table}/${record.key}`;
           const records = [...this.records.values()].toSorted((a, b) => (key(a) < key(b) ? -1 : 1));
           const opened = { incarnation: this.incarnation, records };
           if (this.opening === null) done(null, opened);
@@ -100,7 +101,9 @@ class HostFixture {
         },
         readRecords: (queries, done) => {
           const found = queries.map((query) =>
-            ('keys' in query ? query.keys : []).flatMap((key) => this.records.get(`${query.room}/${query.table}/${key}`) ?? []),
+            ('keys' in query ? query.keys : []).flatMap(
+              (key) => this.records.get(`${query.room}/${query.table}/${key}`) ?? [],
+            ),
           );
           this.turns.push(() => done(null, found));
         },
@@ -129,7 +132,9 @@ class HostFixture {
       schedule: (turn) => this.turns.push(turn),
       onCommitted: (writes, loaded) =>
         this.left.push(
-          ...writes.filter((write) => write.room === 'diary').map((write) => `${loaded ? 'loaded' : 'committed'} ${write.value}`),
+          ...writes
+            .filter((write) => write.room === 'diary')
+            .map((write) => `${loaded ? 'loaded' : 'committed'} ${write.value}`),
         ),
       onFailed: (error) => this.failed.push(error),
     });
@@ -210,7 +215,12 @@ describe('a host', () => {
 
   it('releases no output before the commit that it depends on is durable', () => {
     bench.react = (_input, out) => {
-      out.send({ contract: defineContract('test.event.done.v1', Type.Object({})), data: {}, audience: 'other', subject: 'done' });
+      out.send({
+        contract: defineContract('test.event.done.v1', Type.Object({})),
+        data: {},
+        audience: 'other',
+        subject: 'done',
+      });
       start(out, 'once');
     };
     let acknowledged = false;
@@ -231,7 +241,8 @@ describe('a host', () => {
 
   it("records a member's signing key in the ledger once, even if it learns the key again or restarts", () => {
     const fact = { record: '01ab' };
-    const told = (): readonly string[] => bench.entries.filter((entry) => entry.startsWith('membership'));
+    const told = (): readonly string[] =>
+      bench.entries.filter((entry) => entry.startsWith('membership'));
     for (let times = 0; times < 2; times++) bench.host.learnKey(fact);
     bench.settle();
     expect(told()).toEqual(['membership {"record":"01ab"}']);
@@ -277,7 +288,9 @@ describe('a host', () => {
     bench.host.open(() => {});
     bench.settle();
     const heard: (Refusal | null)[] = [];
-    bench.host.deliver(bench.order('pay', { idempotencyKey: 'invoice-7' }), (refusal) => heard.push(refusal));
+    bench.host.deliver(bench.order('pay', { idempotencyKey: 'invoice-7' }), (refusal) =>
+      heard.push(refusal),
+    );
     bench.settle();
     expect(heard).toEqual([null]);
     expect(bench.heard).toEqual(['pay']);
@@ -300,8 +313,18 @@ describe('a host', () => {
   it('does not rerun a cancelled activity after a crash', () => {
     bench.react = (input, out) => {
       if (input.kind !== 'message') return;
-      if ((input.envelope.data as { what: string }).what === 'stop') out.cancel('again');
-      else out.perform('again', { name: 'work', kind: 'idempotent', payload: {}, fence: 1, attempt: 1, deadline: null });
+      if ((input.envelope.data as { what: string }).what === 'stop') {
+        out.cancel('again');
+      } else {
+        out.perform('again', {
+          name: 'work',
+          kind: 'idempotent',
+          payload: {},
+          fence: 1,
+          attempt: 1,
+          deadline: null,
+        });
+      }
     };
     bench.host.deliver(bench.order('go'));
     bench.settle();
@@ -316,13 +339,25 @@ describe('a host', () => {
 
   it('after a crash, reruns an idempotent activity and reports an at-most-once activity as unknown', () => {
     bench.react = (input, out) => {
-      if (input.kind !== 'message' || (input.envelope.data as { what: string }).what !== 'go') return;
+      if (input.kind !== 'message' || (input.envelope.data as { what: string }).what !== 'go') {
+        return;
+      }
       start(out, 'once');
-      out.perform('again', { name: 'work', kind: 'idempotent', payload: {}, fence: 1, attempt: 1, deadline: null });
+      out.perform('again', {
+        name: 'work',
+        kind: 'idempotent',
+        payload: {},
+        fence: 1,
+        attempt: 1,
+        deadline: null,
+      });
     };
     bench.host.deliver(bench.order('go'));
     bench.settle();
-    expect(bench.started.map(({ request }) => `${request.key} ${request.attempt}`)).toEqual(['job 1', 'again 1']);
+    expect(bench.started.map(({ request }) => `${request.key} ${request.attempt}`)).toEqual([
+      'job 1',
+      'again 1',
+    ]);
     const late = bench.started[0]!;
     bench.host.deliver(bench.order('lost'));
     bench.turn();
@@ -331,7 +366,9 @@ describe('a host', () => {
     expect(bench.cancelled).toEqual(expect.arrayContaining(['job', 'again']));
     expect(bench.started.length).toBe(2); // never twice at once
     bench.started[1]!.done({ status: 'cancelled', detail: '' });
-    expect(bench.started.slice(2).map(({ request }) => `${request.key} ${request.attempt}`)).toEqual(['again 2']);
+    expect(
+      bench.started.slice(2).map(({ request }) => `${request.key} ${request.attempt}`),
+    ).toEqual(['again 2']);
     expect(bench.started[2]!.request.idempotencyKey).toBe(bench.started[1]!.request.idempotencyKey);
     late.done({ status: 'done', value: null });
     bench.settle();
@@ -373,7 +410,9 @@ describe('a host', () => {
 
   it('dead-letters an input that makes its actor fail twice, and continues', () => {
     bench.react = (input) => {
-      if (input.kind === 'message' && (input.envelope.data as { what: string }).what === 'poison') throw new Error('cannot');
+      if (input.kind === 'message' && (input.envelope.data as { what: string }).what === 'poison') {
+        throw new Error('cannot');
+      }
     };
     const poison = bench.order('poison');
     for (const expected of ['unavailable', 'unavailable', 'corrupt']) {
@@ -391,8 +430,17 @@ describe('a host', () => {
 
   it('gives up on an input whose effects can never be committed, and continues', () => {
     bench.react = (input, out) => {
-      if (input.kind !== 'message' || (input.envelope.data as { what: string }).what !== 'poison') return;
-      out.perform('job', { name: 'work', kind: 'once', payload: { share: Number.NaN }, fence: 1, attempt: 1, deadline: null });
+      if (input.kind !== 'message' || (input.envelope.data as { what: string }).what !== 'poison') {
+        return;
+      }
+      out.perform('job', {
+        name: 'work',
+        kind: 'once',
+        payload: { share: Number.NaN },
+        fence: 1,
+        attempt: 1,
+        deadline: null,
+      });
     };
     const poison = bench.order('poison');
     for (const expected of ['unavailable', 'unavailable', 'corrupt']) {
@@ -431,15 +479,29 @@ describe('a host', () => {
 
   it('finds the input whose effects fail only at the commit, among others of the same turn', () => {
     bench.react = (input, out) => {
-      if (input.kind !== 'message' || (input.envelope.data as { what: string }).what !== 'poison') return;
-      out.perform('job', { name: 'work', kind: 'once', payload: {}, fence: 1, attempt: 1, deadline: Number.NaN });
+      if (input.kind !== 'message' || (input.envelope.data as { what: string }).what !== 'poison') {
+        return;
+      }
+      out.perform('job', {
+        name: 'work',
+        kind: 'once',
+        payload: {},
+        fence: 1,
+        attempt: 1,
+        deadline: Number.NaN,
+      });
     };
     const open = new Set(['before', 'poison', 'after'].map((what) => bench.order(what)));
     const refusals: Refusal[] = [];
     for (let round = 0; round < 6; round++) {
       for (const envelope of open) {
-        const delivered = bench.host.deliver(envelope, (refusal) => refusal === null && open.delete(envelope));
-        if (!delivered.ok && open.delete(envelope) && delivered.refusal.reason !== 'duplicate') refusals.push(delivered.refusal);
+        const delivered = bench.host.deliver(
+          envelope,
+          (refusal) => refusal === null && open.delete(envelope),
+        );
+        if (!delivered.ok && open.delete(envelope) && delivered.refusal.reason !== 'duplicate') {
+          refusals.push(delivered.refusal);
+        }
       }
       bench.settle();
     }
@@ -465,7 +527,9 @@ describe('a host', () => {
 
   it("delivers an actor's message to itself exactly once if a crash falls between sending and handling", () => {
     bench.react = (input, out, count) => {
-      if (count === 1) out.send({ contract: Order, data: { what: 'inner' }, audience: 'self', subject: 'inner' });
+      if (count === 1) {
+        out.send({ contract: Order, data: { what: 'inner' }, audience: 'self', subject: 'inner' });
+      }
     };
     bench.host.deliver(bench.order('outer'));
     bench.turn();
@@ -482,9 +546,16 @@ describe('a host', () => {
     bench.react = (input, out) => input.kind === 'message' && start(out, 'once');
     bench.host.deliver(bench.order('go'));
     bench.settle();
-    bench.started[0]!.done({ status: 'done', value: null } satisfies { status: 'done'; value: Json });
+    bench.started[0]!.done({ status: 'done', value: null } satisfies {
+      status: 'done';
+      value: Json;
+    });
     bench.settle();
-    expect(bench.entries.map((entry) => entry.split(' ')[0])).toEqual(['host.started', 'activity.intent', 'activity.outcome']);
+    expect(bench.entries.map((entry) => entry.split(' ')[0])).toEqual([
+      'host.started',
+      'activity.intent',
+      'activity.outcome',
+    ]);
   });
 });
 
@@ -551,21 +622,32 @@ describe('an activity whose intent is not durable yet', () => {
     expect(bench.heard).toEqual(['go', 'stop', 'job cancelled']);
   });
 
-  it.each([0, 1])('is refused only if it exceeds the activity limit: %i over the limit', (beyond) => {
-    bench.react = (input, out) => {
-      for (let n = 0; input.kind === 'message' && n < ACTIVITIES_MAX + beyond; n++) {
-        out.perform(`${n}`, { name: 'work', kind: 'pure', payload: {}, fence: 1, attempt: 1, deadline: null });
-      }
-    };
-    bench.host.deliver(bench.order('go'));
-    bench.settle();
-    expect(bench.started.length).toEqual(ACTIVITIES_MAX);
-    expect(bench.heard.length).toEqual(1 + beyond);
-  });
+  it.each([0, 1])(
+    'is refused only if it exceeds the activity limit: %i over the limit',
+    (beyond) => {
+      bench.react = (input, out) => {
+        for (let n = 0; input.kind === 'message' && n < ACTIVITIES_MAX + beyond; n++) {
+          out.perform(`${n}`, {
+            name: 'work',
+            kind: 'pure',
+            payload: {},
+            fence: 1,
+            attempt: 1,
+            deadline: null,
+          });
+        }
+      };
+      bench.host.deliver(bench.order('go'));
+      bench.settle();
+      expect(bench.started.length).toEqual(ACTIVITIES_MAX);
+      expect(bench.heard.length).toEqual(1 + beyond);
+    },
+  );
 });
 
 describe('a timer', () => {
-  const letters = (): string[] => [...bench.records.keys()].filter((key) => key.startsWith('host/dead/'));
+  const letters = (): string[] =>
+    [...bench.records.keys()].filter((key) => key.startsWith('host/dead/'));
   /** Arms it, and lets it fire so much later. */
   const fire = (afterMs: number, how: 'well' | 'throws', key = 'tick'): void => {
     bench.react = (input, out) => {
@@ -595,7 +677,11 @@ describe('a timer', () => {
 
   it('can be armed again once its dead letter is dropped', () => {
     for (let times = 0; times < 2; times++) fire(1, 'throws');
-    const drop = { type: own.DropDead.type, dataschema: own.DropDead.hash, data: { key: 'timer/diary/tick' } };
+    const drop = {
+      type: own.DropDead.type,
+      dataschema: own.DropDead.hash,
+      data: { key: 'timer/diary/tick' },
+    };
     bench.host.deliver({ ...bench.order('drop'), ...drop });
     fire(1, 'well');
     expect(letters()).toEqual([]);
@@ -603,7 +689,8 @@ describe('a timer', () => {
   });
 
   it('does not starve control messages when it is always due', () => {
-    bench.react = (_input, out) => out.timer('again', bench.heard.includes('stop') ? null : bench.now);
+    bench.react = (_input, out) =>
+      out.timer('again', bench.heard.includes('stop') ? null : bench.now);
     bench.host.deliver(bench.order('go'));
     bench.turn();
     bench.host.deliver(bench.order('stop', { priority: 0 }));

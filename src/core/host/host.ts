@@ -1,10 +1,12 @@
 /**
- * One host: the unit of total order, identity, storage and replay. It passes inputs to its actors one at a time. A *turn* handles
- * up to 64 inputs and collects their effects in a *batch*, which is committed as one transaction. No effect is released before
- * that commit is durable. The host imports no actor, never blocks, and does all I/O through ports.
+ * One host: the unit of total order, identity, storage and replay. It passes inputs to its actors
+ * one at a time. A *turn* handles up to 64 inputs and collects their effects in a *batch*, which is
+ * committed as one transaction. No effect is released before that commit is durable. The host
+ * imports no actor, never blocks, and does all I/O through ports.
  *
- * This file has the host's lifecycle, turns and recovery. After a failure the host *reloads*: it discards its `Incarnation`,
- * which has the actors, queues and timers, and builds a new one from the stored records.
+ * This file has the host's lifecycle, turns and recovery. After a failure the host *reloads*: it
+ * discards its `Incarnation`, which has the actors, queues and timers, and builds a new one from
+ * the stored records.
  *
  *   deliver ──▶ admission ──▶ inbox ──▶ dedupe · halt · gate ──▶ actor ──▶ batch ──▶ store.commit ──▶ sends · acks · activities
  *   submit ─────────────────▶ inbox ───────────────────────────▶ actor       └─ it fails, or an actor throws: reload from records
@@ -31,7 +33,15 @@ import { EffectAdapter } from './effects.ts';
 import { FailureCounts, FAILURES_MAX } from './failure-counts.ts';
 import { HaltReader } from './halt-reader.ts';
 import { type HostParts, Incarnation } from './incarnation.ts';
-import { inputCausation, type Input, inputName, keyFactHash, messageName, toRefusedInput, submissionName } from './inputs.ts';
+import {
+  inputCausation,
+  type Input,
+  inputName,
+  keyFactHash,
+  messageName,
+  toRefusedInput,
+  submissionName,
+} from './inputs.ts';
 import { refused } from './intake.ts';
 import type { Submission } from './message.ts';
 import type { Acknowledge, Delivered, HostOptions } from './options.ts';
@@ -40,8 +50,10 @@ import { StoreFailures } from './store-failures.ts';
 
 const INPUTS_PER_TURN = 64;
 const TURN_MS = 1; // 64 inputs of 2 ms each would otherwise block the event loop for 128 ms
-const COMMITS_PENDING_MAX = 512; // the most that the store commits as one group; beyond it, inputs wait
-const ONE_PER_TURN_MS = 60_000; // how long `#onePerTurnUntil` lasts; long enough for senders to resend their messages
+// The most that the store commits as one group; beyond it, inputs wait.
+const COMMITS_PENDING_MAX = 512;
+// How long `#onePerTurnUntil` lasts; long enough for senders to resend their messages.
+const ONE_PER_TURN_MS = 60_000;
 const EVIDENCE_CHARS_MAX = 4000;
 
 export class Host {
@@ -54,23 +66,29 @@ export class Host {
   readonly #clockSteps = new ClockSteps();
   readonly #storeFailures = new StoreFailures();
   /**
-   * `waiting` means that a commit has failed, and the host waits before it reopens the store. `failed` means that it has stopped
-   * permanently.
+   * `waiting` means that a commit has failed, and the host waits before it reopens the store.
+   * `failed` means that it has stopped permanently.
    */
   #phase: 'closed' | 'opening' | 'open' | 'waiting' | 'failed' = 'closed';
   /** Null until the first load begins. */
   #latest: Incarnation | null = null;
   #incarnation = 0;
-  /** True if the actors may answer queries, because their state is durable or will be. It stays true after an orderly close. */
+  /**
+   * True if the actors may answer queries, because their state is durable or will be. It stays true
+   * after an orderly close.
+   */
   #isLoaded = false;
-  /** The time for which the clock's alarm is set, null if it is off, or undefined after it has fired. */
+  /**
+   * The time for which the clock's alarm is set, null if it is off, or undefined after it has
+   * fired.
+   */
   #wakesAt: Millis | null | undefined = undefined;
   #isTurnScheduled = false;
   /** Too many commits are pending. The next one that becomes durable schedules a turn. */
   #isStalled = false;
   /**
-   * Until this time, each turn handles only one input. It is set after `Incarnation.issue` has thrown, to find the input that is
-   * to blame.
+   * Until this time, each turn handles only one input. It is set after `Incarnation.issue` has
+   * thrown, to find the input that is to blame.
    */
   #onePerTurnUntil: Millis = 0;
   /** The error that put the host in the phase `waiting`. */
@@ -104,7 +122,10 @@ export class Host {
     return this.#incarnation;
   }
 
-  /** Reads the halt record and then the store, rebuilds the actors and continues their work. `done` is called once. */
+  /**
+   * Reads the halt record and then the store, rebuilds the actors and continues their work. `done`
+   * is called once.
+   */
   open(done: (error: Error | null) => void): void {
     assert(this.#phase === 'closed', `host ${this.#options.host} is already ${this.#phase}`);
     this.#phase = 'opening';
@@ -123,9 +144,10 @@ export class Host {
   }
 
   /**
-   * Queues a message for one of the actors. `acknowledge` is called with null once the message has been handled durably. Until
-   * then, the sender must keep the message, and may resend it with the same id and idempotency key. A sender on another host gets
-   * a `host.event.ack.v1` message instead of the callback.
+   * Queues a message for one of the actors. `acknowledge` is called with null once the message has
+   * been handled durably. Until then, the sender must keep the message, and may resend it with the
+   * same id and idempotency key. A sender on another host gets a `host.event.ack.v1` message
+   * instead of the callback.
    */
   deliver(envelope: Envelope, acknowledge: Acknowledge | null = null): Delivered {
     const rejection = this.#findRefusal(() => messageName(envelope));
@@ -136,25 +158,29 @@ export class Host {
   }
 
   /**
-   * Like `deliver`, but for the reports of running activities to their actor, such as a handler's finished step. The actor
-   * receives them as one input of the kind `local`. They are not copied.
+   * Like `deliver`, but for the reports of running activities to their actor, such as a handler's
+   * finished step. The actor receives them as one input of the kind `local`. They are not copied.
    */
   submit(submission: Submission, acknowledge: Acknowledge): Delivered {
     const { failures } = this.#parts;
     const rejection = this.#findRefusal(() => submissionName(submission));
     if (rejection !== null) return rejection;
     const failure = failures.isEmpty ? null : failures.whyExhausted(submissionName(submission));
-    if (failure !== null) return refused('corrupt', `${submissionName(submission)} made the actor fail: ${failure}`);
+    if (failure !== null) {
+      return refused('corrupt', `${submissionName(submission)} made the actor fail: ${failure}`);
+    }
     this.#scheduleTurn();
     return this.#current.intake.submit(submission, acknowledge);
   }
 
   /**
-   * Records a fact about a signing key in the ledger, once: that the key was admitted, replaced or revoked, or that an authority
-   * is trusted.
+   * Records a fact about a signing key in the ledger, once: that the key was admitted, replaced or
+   * revoked, or that an authority is trusted.
    */
   learnKey(fact: KeyFact): void {
-    if (this.#latest?.keyFacts.has(keyFactHash(fact)) !== true) this.#enqueueLedgerInput({ kind: 'key', fact });
+    if (this.#latest?.keyFacts.has(keyFactHash(fact)) !== true) {
+      this.#enqueueLedgerInput({ kind: 'key', fact });
+    }
   }
 
   /** Appends an entry to the ledger with the next commit, also if the host reloads first. */
@@ -162,30 +188,52 @@ export class Host {
     this.#enqueueLedgerInput({ kind: 'audit', entry });
   }
 
-  /** The bus could not deliver a message. An invalid one becomes a dead letter now; any other is sent again. */
+  /**
+   * The bus could not deliver a message. An invalid one becomes a dead letter now; any other is
+   * sent again.
+   */
   undelivered({ id }: Envelope, refusal: Refusal): void {
     if (refusal.reason === 'invalid') this.#enqueue({ kind: 'unsendable', id, refusal });
   }
 
   /**
-   * Asks an actor a question, and calls `done` once everything that the answer depends on is durable. The actor name `host`
-   * selects the host's own questions (`HostQuestion` in `contracts/host.ts`). `failed` is called instead if there is no such
-   * actor, if the actor throws, or if the host stops without knowing what is durable.
+   * Asks an actor a question, and calls `done` once everything that the answer depends on is
+   * durable. The actor name `host` selects the host's own questions (`HostQuestion` in
+   * `contracts/host.ts`). `failed` is called instead if there is no such actor, if the actor
+   * throws, or if the host stops without knowing what is durable.
    */
   query(room: string, asked: unknown, done: Query['done'], failed: Query['failed']): void {
     this.#addQuery({ room, asked, read: null, done, failed });
   }
 
   /** Reads durable records of any table of an actor. Exactly one of the callbacks is called. */
-  read(room: string, query: RecordQuery, done: (records: readonly StoredRecord[]) => void, failed: Query['failed']): void {
-    const problem = typeof room === 'string' ? queryProblem(query) : 'the name of the actor must be a string';
+  read(
+    room: string,
+    query: RecordQuery,
+    done: (records: readonly StoredRecord[]) => void,
+    failed: Query['failed'],
+  ): void {
+    const problem =
+      typeof room === 'string' ? queryProblem(query) : 'the name of the actor must be a string';
     if (problem !== null) return failed(new InvalidOptionError(`cannot read records: ${problem}`));
     const { table } = query;
     const read: StoreQuery =
       'keys' in query
         ? { room, table, keys: [...query.keys] }
-        : { room, table, prefix: query.prefix, limit: query.limit, ...(query.after === undefined ? {} : { after: query.after }) };
-    this.#addQuery({ room, asked: null, read, done: (records) => done(records as readonly StoredRecord[]), failed });
+        : {
+            room,
+            table,
+            prefix: query.prefix,
+            limit: query.limit,
+            ...(query.after === undefined ? {} : { after: query.after }),
+          };
+    this.#addQuery({
+      room,
+      asked: null,
+      read,
+      done: (records) => done(records as readonly StoredRecord[]),
+      failed,
+    });
   }
 
   /** The names of the running activities in a halt scope, or of all if it is null. */
@@ -194,14 +242,17 @@ export class Host {
   }
 
   /**
-   * Cancels all activities. Call it when the halts can no longer be read. No new activity starts either, because the host's lease
-   * to start effects is then not renewed.
+   * Cancels all activities. Call it when the halts can no longer be read. No new activity starts
+   * either, because the host's lease to start effects is then not renewed.
    */
   endEffects(): void {
     this.#effects.cancelAll();
   }
 
-  /** Stops accepting inputs, cancels the activities, and closes the store once the pending commits are durable. */
+  /**
+   * Stops accepting inputs, cancels the activities, and closes the store once the pending commits
+   * are durable.
+   */
   close(done: () => void): void {
     const wasOpened = this.#phase !== 'closed' && this.#latest !== null;
     this.#phase = 'closed';
@@ -224,7 +275,10 @@ export class Host {
     this.#current.hasEnded = true;
     if (this.#commits.pending > 0) this.#failQueries();
     this.#queries.failReads();
-    this.#current.intake.refuseAll({ reason: 'unavailable', detail: `host ${this.#options.host} was closed` });
+    this.#current.intake.refuseAll({
+      reason: 'unavailable',
+      detail: `host ${this.#options.host} was closed`,
+    });
     onClosed?.();
   }
 
@@ -235,13 +289,21 @@ export class Host {
     if (refusal !== null) return refused('invalid', `the store refuses this message: ${refusal}`);
     if (this.#phase === 'waiting') return refused('unavailable', this.#storeError!.message);
     if (this.#phase === 'open') return null;
-    return refused('unavailable', `host ${this.#options.host} is ${this.#phase}: try again when it is open`);
+    return refused(
+      'unavailable',
+      `host ${this.#options.host} is ${this.#phase}: try again when it is open`,
+    );
   }
 
   #addQuery(query: Query): void {
     const isLoaded = this.#isLoaded;
     this.#queries.add(query, isLoaded ? this.#current : null);
-    if (!isLoaded && (this.#phase === 'closed' || this.#phase === 'failed' || this.#diskFull !== null)) this.#failQueries();
+    if (
+      !isLoaded &&
+      (this.#phase === 'closed' || this.#phase === 'failed' || this.#diskFull !== null)
+    ) {
+      this.#failQueries();
+    }
   }
 
   #failQueries(): void {
@@ -288,8 +350,8 @@ export class Host {
     peers.flush(current.nextId);
     const now = clock.now();
 
-    // After the store has rejected the data of a commit, the host *isolates* inputs: it commits one at a time, so that the next
-    // rejection shows which input is to blame.
+    // After the store has rejected the data of a commit, the host *isolates* inputs: it commits one
+    // at a time, so that the next rejection shows which input is to blame.
     const isIsolating = this.#storeFailures.isIsolating(now);
     this.#isStalled = this.#commits.pending >= (isIsolating ? 1 : COMMITS_PENDING_MAX);
     if (this.#isStalled) return;
@@ -300,7 +362,8 @@ export class Host {
     const isMigrating = current.keyMigration.step(now, batch);
     current.dedupe.sweepIfDue(now);
 
-    // Backpressure: an actor that sends to a congested peer is held, and gets only control messages.
+    // Backpressure: an actor that sends to a congested peer is held, and gets only control
+    // messages.
     const congested = peers.outbox.actorsSendingTo((audience) => peers.pressured(audience));
     const isHeld = (actor: string): boolean => congested.has(actor) || peers.outbox.holds(actor);
     const until = clock.monotonic() + TURN_MS;
@@ -324,8 +387,9 @@ export class Host {
       }
     }
 
-    // `issue` passes the batch to the store, and returns the function that releases its effects. If it throws and the batch has
-    // several inputs, the host reloads and handles them one by one to find the cause.
+    // `issue` passes the batch to the store, and returns the function that releases its effects. If
+    // it throws and the batch has several inputs, the host reloads and handles them one by one to
+    // find the cause.
     let release: () => void;
     try {
       release = current.issue(batch);
@@ -350,7 +414,9 @@ export class Host {
     this.#current.cold.durable(writes);
     this.#options.onCommitted(writes, false);
     this.#commits.release();
-    if (this.#isStalled || this.#current.urgent.length > 0 || this.#current.intake.inbox.size > 0) this.#scheduleTurn();
+    if (this.#isStalled || this.#current.urgent.length > 0 || this.#current.intake.inbox.size > 0) {
+      this.#scheduleTurn();
+    }
   }
 
   #armWake(): void {
@@ -414,7 +480,9 @@ export class Host {
   #newIncarnation(actors: readonly Actor[]): Incarnation {
     return (this.#latest = new Incarnation(this.#parts, actors, {
       onTimerChanged: () => this.#phase === 'open' && this.#armWake(),
-      onRead: (error) => this.#phase === 'open' && (error === null ? this.#scheduleTurn() : this.#storeFailed(error)),
+      onRead: (error) =>
+        this.#phase === 'open' &&
+        (error === null ? this.#scheduleTurn() : this.#storeFailed(error)),
       onCommitted: (error, commit) => this.#onCommitResult(error, commit),
     }));
   }
@@ -447,16 +515,16 @@ export class Host {
   }
 
   /**
-   * Handles an input whose actor has thrown. The host discards the batch, reloads, and records the failure. An input that fails
-   * again becomes a dead letter.
+   * Handles an input whose actor has thrown. The host discards the batch, reloads, and records the
+   * failure. An input that fails again becomes a dead letter.
    */
   #inputFailed(input: Input, error: Error, discarded: Batch): void {
     const name = inputName(input);
     const count = this.#parts.failures.add(name, this.#options.clock.now(), error.message);
     this.#options.telemetry.measure('skein_host_room_failures_total', 1);
-    // A message or timer becomes a dead letter after `FAILURES_MAX` failures. An activity's outcome is instead replaced by a
-    // refusal. A higher count means that the actor threw on that refusal too, so the host stops. It also stops if a newer version
-    // of Skein wrote the records.
+    // A message or timer becomes a dead letter after `FAILURES_MAX` failures. An activity's outcome
+    // is instead replaced by a refusal. A higher count means that the actor threw on that refusal
+    // too, so the host stops. It also stops if a newer version of Skein wrote the records.
     if (count > FAILURES_MAX || error instanceof NewerStoreError) return this.#fail(error);
     this.#effects.suspend(discarded.finished);
     this.#recover(() => {
@@ -470,7 +538,9 @@ export class Host {
       };
       try {
         batch.audit({ kind: 'input.refused', body }, current.nextId(), inputCausation(input), now);
-        if (count === FAILURES_MAX) giveUp(current, input, { reason: 'corrupt', detail: error.message }, now, batch);
+        if (count === FAILURES_MAX) {
+          giveUp(current, input, { reason: 'corrupt', detail: error.message }, now, batch);
+        }
         this.#commits.whenDurable(current.issue(batch));
       } catch (failure) {
         this.#fail(asError(failure));
@@ -481,25 +551,30 @@ export class Host {
   #storeFailed(error: StoreError): void {
     if (this.#phase === 'closed') return this.#finishClosing();
     const { waitMs, cause } = this.#storeFailures.add(error, this.#options.clock.now());
-    const report = (): void => this.#options.onStoreFailed?.(error, cause === null ? null : toRefusedInput(cause));
+    const report = (): void =>
+      this.#options.onStoreFailed?.(error, cause === null ? null : toRefusedInput(cause));
     this.#options.telemetry.measure('skein_host_failed_commits_total', 1);
-    // `isRefusal` means that the store works but rejected this data. It can be reopened at once, so running activities continue.
-    // Their uncommitted outcomes are delivered again, unless the input to blame (`cause`) is known. After any other error, all
-    // activities are cancelled.
+    // `isRefusal` means that the store works but rejected this data. It can be reopened at once, so
+    // running activities continue. Their uncommitted outcomes are delivered again, unless the input
+    // to blame (`cause`) is known. After any other error, all activities are cancelled.
     if (error.isRefusal) this.#effects.suspend(cause === null ? this.#commits.pendingOutcomes : []);
     else this.#effects.abandon();
-    if (waitMs === 0 || (error.code === 'full' && !this.#waitsForSpace(error))) return this.#recover(report);
+    if (waitMs === 0 || (error.code === 'full' && !this.#waitsForSpace(error))) {
+      return this.#recover(report);
+    }
     this.#waitForStore(error, waitMs);
     report();
   }
 
   #waitsForSpace(error: Error): error is StoreError {
-    return this.#options.waitsForSpace === true && error instanceof StoreError && error.code === 'full';
+    return (
+      this.#options.waitsForSpace === true && error instanceof StoreError && error.code === 'full'
+    );
   }
 
   /**
-   * Enters the phase `waiting` for `ms`, after which `#wake` reopens the store. Meanwhile messages are rejected with the store's
-   * error. If the disk is full, queries are rejected too.
+   * Enters the phase `waiting` for `ms`, after which `#wake` reopens the store. Meanwhile messages
+   * are rejected with the store's error. If the disk is full, queries are rejected too.
    */
   #waitForStore(error: StoreError, ms: number): void {
     this.#storeError = error;
@@ -524,7 +599,10 @@ export class Host {
     this.#current.hasEnded = true;
     this.#commits.reset();
     this.#failQueries();
-    this.#current.intake.refuseAll({ reason: 'unavailable', detail: `host ${this.#options.host} has stopped: ${error.message}` });
+    this.#current.intake.refuseAll({
+      reason: 'unavailable',
+      detail: `host ${this.#options.host} has stopped: ${error.message}`,
+    });
     this.#options.onFailed(error);
   }
 }

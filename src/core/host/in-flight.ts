@@ -4,8 +4,8 @@ import type { ActivityRequest, Decision, ActivityOutcome } from '../ports/index.
 export interface InFlight {
   readonly request: ActivityRequest;
   /**
-   * `at` is its `flightKey`, and `attemptKey` adds the fence. Both are built once, because a new string would have to be hashed
-   * again.
+   * `at` is its `flightKey`, and `attemptKey` adds the fence. Both are built once, because a new
+   * string would have to be hashed again.
    */
   readonly at: string;
   readonly attemptKey: string;

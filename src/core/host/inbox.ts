@@ -1,7 +1,8 @@
 /**
- * The bounded queue of a host's inputs, with four priority lanes for each actor. An actor is *held* while it has too many
- * unacknowledged messages for another host. Its inputs then stay in this queue, and once the queue is full, further inputs stay
- * with their senders. Lane 0, for control messages and replies, is never held.
+ * The bounded queue of a host's inputs, with four priority lanes for each actor. An actor is *held*
+ * while it has too many unacknowledged messages for another host. Its inputs then stay in this
+ * queue, and once the queue is full, further inputs stay with their senders. Lane 0, for control
+ * messages and replies, is never held.
  */
 import { Lanes, type Priority } from '../kernel/index.ts';
 
@@ -51,7 +52,9 @@ export class Inbox<T> {
   }
 
   #lanesFor(actor: string): Lanes<T> {
-    for (let i = 0; i < this.#actors.length; i++) if (this.#actors[i]!.name === actor) return this.#actors[i]!.lanes;
+    for (let i = 0; i < this.#actors.length; i++) {
+      if (this.#actors[i]!.name === actor) return this.#actors[i]!.lanes;
+    }
     const lanes = new Lanes<T>(INBOX_MAX, INBOX_RESERVE);
     this.#actors.push({ name: actor, lanes });
     return lanes;

@@ -1,4 +1,7 @@
-/** The host: it checks and deduplicates inputs, passes them to actors, commits their effects, and only then releases them. */
+/**
+ * The host: it checks and deduplicates inputs, passes them to actors, commits their effects, and
+ * only then releases them.
+ */
 export { Host } from './host.ts';
 export type { Acknowledge, Delivered, HostOptions, RefusedInput } from './options.ts';
 export { FLOOD } from './flood.ts';

@@ -1,4 +1,7 @@
-/** The inputs of a host, and the names by which it recognises them after it has reloaded its actors from the store. */
+/**
+ * The inputs of a host, and the names by which it recognises them after it has reloaded its actors
+ * from the store.
+ */
 import { canonicalJson, hex, type Id, sha256, utf8 } from '../kernel/index.ts';
 import type { Envelope, KeyFact, Refusal } from '../protocol/index.ts';
 import type { AuditEntry, HaltRecord, ActivityOutcome, StoredWrite } from '../ports/index.ts';
@@ -14,11 +17,18 @@ export type Input =
   | { readonly kind: 'timer'; readonly key: string }
   | { readonly kind: 'outcome'; readonly flight: InFlight; readonly outcome: ActivityOutcome }
   | { readonly kind: 'records'; readonly read: ReadOrder; readonly records: readonly StoredWrite[] }
-  | { readonly kind: 'host-records'; readonly onRecords: OnRecords; readonly records: readonly StoredWrite[] }
+  | {
+      readonly kind: 'host-records';
+      readonly onRecords: OnRecords;
+      readonly records: readonly StoredWrite[];
+    }
   | { readonly kind: 'halt'; readonly record: HaltRecord }
   | { readonly kind: 'audit'; readonly entry: AuditEntry }
   | { readonly kind: 'key'; readonly fact: KeyFact }
-  /** A message to another host that the bus has rejected as invalid, so that resending it cannot succeed. */
+  /**
+   * A message to another host that the bus has rejected as invalid, so that resending it cannot
+   * succeed.
+   */
   | { readonly kind: 'unsendable'; readonly id: Id; readonly refusal: Refusal }
   /** The wall clock was stepped by this many milliseconds. */
   | { readonly kind: 'clock'; readonly by: number };
@@ -59,14 +69,21 @@ export function inputCausation(input: Input): Id | null {
   return input.kind === 'outcome' ? input.flight.request.causation : null;
 }
 
-/** Identifies the message or activity behind an input, to report that the store refused its effects. Null for other inputs. */
+/**
+ * Identifies the message or activity behind an input, to report that the store refused its effects.
+ * Null for other inputs.
+ */
 export function toRefusedInput(input: Input): RefusedInput | null {
   if (input.kind === 'message') return { envelope: input.envelope };
   if (input.kind === 'local') {
     const key = input.requests[0]?.key;
-    return key !== undefined && input.requests.every((request) => request.key === key) ? { room: input.room, key } : null;
+    return key !== undefined && input.requests.every((request) => request.key === key)
+      ? { room: input.room, key }
+      : null;
   }
-  return input.kind === 'outcome' ? { room: input.flight.request.room, key: input.flight.request.key } : null;
+  return input.kind === 'outcome'
+    ? { room: input.flight.request.room, key: input.flight.request.key }
+    : null;
 }
 
 export function messageName({ id }: Pick<Envelope, 'id'>): string {

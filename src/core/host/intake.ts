@@ -1,13 +1,15 @@
 /**
- * The only path of a message to its actor, also for a retried dead letter. On arrival, `accept` checks the message and queues it.
- * Later, `handle` deduplicates it and checks it against its ttl, halts and the policy gate. The sender is acknowledged once the
- * batch (the effects of the turn) is durable.
+ * The only path of a message to its actor, also for a retried dead letter. On arrival, `accept`
+ * checks the message and queues it. Later, `handle` deduplicates it and checks it against its ttl,
+ * halts and the policy gate. The sender is acknowledged once the batch (the effects of the turn) is
+ * durable.
  *
  * The code branches on three fields of a `Message`:
- * - `outbox` is set for a *local* message, which an actor of this host sent. It is the key of the message's stored record.
+ * - `outbox` is set for a *local* message, which an actor of this host sent. It is the key of the
+ *   message's stored record.
  * - `letter` is set for a retry. It is the dead letter.
- * - `lookup` is the lookup of the idempotency key. The message is *parked* while that lookup, or a read of other records that
- * it needs, waits for the store.
+ * - `lookup` is the lookup of the idempotency key. The message is *parked* while that lookup, or a
+ *   read of other records that it needs, waits for the store.
  *
  * A *breach* is a safety violation that may trigger a halt.
  */
@@ -47,14 +49,17 @@ export interface IntakeParts {
 
 export class Intake {
   readonly inbox: Inbox<Message | Submitted> = new Inbox();
-  /** Messages that were taken from the inbox but wait for a key lookup. Later messages wait behind them, to keep the order. */
+  /**
+   * Messages that were taken from the inbox but wait for a key lookup. Later messages wait behind
+   * them, to keep the order.
+   */
   readonly #parked: Message[] = [];
   readonly #options: HostOptions;
   readonly #parts: IntakeParts;
   readonly #flood: FloodGuard | null;
   /**
-   * The callbacks that have not been called yet. They are keyed by input, because a sender may pass the same callback for all its
-   * inputs.
+   * The callbacks that have not been called yet. They are keyed by input, because a sender may pass
+   * the same callback for all its inputs.
    */
   readonly #unacknowledged = new HighChurnMap<Message | Submitted, Acknowledge>();
 
@@ -67,7 +72,10 @@ export class Intake {
   accept(envelope: Envelope, acknowledge: Acknowledge | null, now: Millis): Delivered {
     if (this.#flood?.admit(envelope.priority, now) === false) {
       this.#options.telemetry.measure('skein_host_shed_messages_total', 1);
-      return refused('overloaded', 'the message rate is far above normal, so low-priority messages are shed: try again later');
+      return refused(
+        'overloaded',
+        'the message rate is far above normal, so low-priority messages are shed: try again later',
+      );
     }
 
     const admitted = this.#parts.admission.admit(envelope, now);
@@ -76,18 +84,22 @@ export class Intake {
       : { ok: false, refusal: admitted.refusal };
     if (delivered.ok) return delivered;
 
-    // A message without a signing key is a caller's mistake or comes from an unknown sender, so it is not reported as a breach.
+    // A message without a signing key is a caller's mistake or comes from an unknown sender, so it
+    // is not reported as a breach.
     if (delivered.refusal.reason === 'bad-signature' && envelope.keyId !== '') {
       this.#reportBreach('bad-signature', envelope.source, delivered.refusal.detail);
     }
     this.#options.telemetry.measure('skein_host_refused_messages_total', 1);
-    if (admitted.ok || admitted.authentic) this.#notifyPeer(envelope, delivered.refusal, delivered.result ?? null);
+    if (admitted.ok || admitted.authentic) {
+      this.#notifyPeer(envelope, delivered.refusal, delivered.result ?? null);
+    }
     return delivered;
   }
 
   /**
-   * Queues the reports of running activities to their actor, such as a handler's finished step. They use priority 0, like control
-   * messages, so that they stay in order with signals and cancellations.
+   * Queues the reports of running activities to their actor, such as a handler's finished step.
+   * They use priority 0, like control messages, so that they stay in order with signals and
+   * cancellations.
    */
   submit({ number, room, requests }: Submission, acknowledge: Acknowledge): Delivered {
     const input: Submitted = { kind: 'local', number, room, requests };
@@ -125,10 +137,17 @@ export class Intake {
     return first === undefined || first.isReading || first.lookup?.isReady === false ? null : first;
   }
 
-  /** Whether a retry of the dead letter is parked or among the `queued` inputs, and will not be skipped. */
+  /**
+   * Whether a retry of the dead letter is parked or among the `queued` inputs, and will not be
+   * skipped.
+   */
   isRetrying(letter: string, queued: readonly unknown[]): boolean {
-    const isRetry = (input: unknown): boolean => input instanceof Message && input.letter?.key === letter;
-    return (this.#parts.letters.get(letter) ?? null) !== null && (this.#parked.some(isRetry) || queued.some(isRetry));
+    const isRetry = (input: unknown): boolean =>
+      input instanceof Message && input.letter?.key === letter;
+    return (
+      (this.#parts.letters.get(letter) ?? null) !== null &&
+      (this.#parked.some(isRetry) || queued.some(isRetry))
+    );
   }
 
   /** The next message of the inbox, unless messages are parked. */
@@ -137,7 +156,8 @@ export class Intake {
   }
 
   /**
-   * Parks a message if it, or an earlier message, waits for the store. Returns true if the message is now parked.
+   * Parks a message if it, or an earlier message, waits for the store. Returns true if the message
+   * is now parked.
    */
   #park(input: Message): boolean {
     if (this.#parked[0] === input) {
@@ -146,12 +166,17 @@ export class Intake {
       return false;
     }
     input.lookup ??= this.#lookUp(input.envelope, input.outbox !== null);
-    if (!this.#readRecords(input) && this.#parked.length === 0 && input.lookup?.isReady !== false) return false;
+    if (!this.#readRecords(input) && this.#parked.length === 0 && input.lookup?.isReady !== false) {
+      return false;
+    }
     this.#parked.push(input);
     return true;
   }
 
-  /** Requests the records that the message needs and that are not in memory. Returns false if there are none. */
+  /**
+   * Requests the records that the message needs and that are not in memory. Returns false if there
+   * are none.
+   */
   #readRecords(input: Message): boolean {
     if (!this.#requestRecords(input)) return false;
     input.isReading = true;
@@ -163,27 +188,36 @@ export class Intake {
     const { admission, letters } = this.#parts;
     const { envelope } = input;
     const key = commandedLetter(envelope);
-    if (key === null) return this.#parts.prefetch(admission.target(envelope.type)?.room ?? '', envelope);
+    if (key === null) {
+      return this.#parts.prefetch(admission.target(envelope.type)?.room ?? '', envelope);
+    }
     if (input.pinned === null) letters.pin((input.pinned = key));
     const letter = letters.get(key);
-    if (letter === undefined || letter === null) return letter === undefined && input.pinned === key;
+    if (letter === undefined || letter === null) {
+      return letter === undefined && input.pinned === key;
+    }
     const route = envelope.type === host.DropDead.type ? host.letterRoute(letter) : null;
     return route !== null && this.#parts.prefetch(letter.room, route);
   }
 
-  /** Starts to look up the message's idempotency key. Returns null if the message needs no deduplication. */
+  /**
+   * Starts to look up the message's idempotency key. Returns null if the message needs no
+   * deduplication.
+   */
   #lookUp(envelope: Envelope, isLocal: boolean): Lookup | null {
     const contract = this.#parts.admission.target(envelope.type)?.contract;
     if (contract?.durability !== 'durable') return null;
-    // A local message without an explicit key cannot be duplicated: its outbox record is deleted in the transaction that handles
-    // it.
-    if (isLocal && contract.idempotencyField === null && envelope.idempotencyKey === envelope.id) return null;
+    // A local message without an explicit key cannot be duplicated: its outbox record is deleted in
+    // the transaction that handles it.
+    if (isLocal && contract.idempotencyField === null && envelope.idempotencyKey === envelope.id) {
+      return null;
+    }
     return this.#parts.dedupe.lookUp(messageIdentityKey(contract, envelope));
   }
 
   /**
-   * Runs the remaining checks and passes the message to its actor. In order, it tests for a duplicate, an agent that has moved,
-   * expiry, a freeze and the policy gate.
+   * Runs the remaining checks and passes the message to its actor. In order, it tests for a
+   * duplicate, an agent that has moved, expiry, a freeze and the policy gate.
    */
   handle(input: Message, now: Millis, batch: Batch): void {
     if (this.#park(input)) return;
@@ -200,8 +234,8 @@ export class Intake {
     const { contract, room } = target;
     if (outbox !== null) batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, 'outbox', outbox, null);
 
-    // Skip a retry whose dead letter no longer exists. While the retry was queued, either the actor resumed the message by
-    // itself, or an operator dropped the letter.
+    // Skip a retry whose dead letter no longer exists. While the retry was queued, either the actor
+    // resumed the message by itself, or an operator dropped the letter.
     if (letter !== null && outbox === null && letters.get(letter) === null) {
       return this.#acknowledgeWhenDurable(input, null, null, false, batch);
     }
@@ -210,10 +244,16 @@ export class Intake {
     if (earlier !== null) {
       this.#options.telemetry.measure('skein_host_duplicate_messages_total', 1);
       if (letter !== null) letters.remove(letter, batch);
-      // An actor gets no reply to what it sends, so only the ledger can show that a gated message went no further.
+      // An actor gets no reply to what it sends, so only the ledger can show that a gated message
+      // went no further.
       if (contract.risk === 'gated' && outbox !== null) {
         const by = `deduplication: an earlier ${envelope.type} had the same ${contract.idempotencyField}, so this one was dropped`;
-        batch.audit({ kind: 'decision', body: { message: envelope.id, cancelled: 1, by } }, nextId(), envelope.id, now);
+        batch.audit(
+          { kind: 'decision', body: { message: envelope.id, cancelled: 1, by } },
+          nextId(),
+          envelope.id,
+          now,
+        );
       }
       return this.#acknowledgeWhenDurable(input, null, earlier.result, false, batch);
     }
@@ -224,8 +264,15 @@ export class Intake {
     if (timeRefusal !== null) return this.#refuse(input, timeRefusal, now, batch);
 
     if (contract.kind === 'intent' && isPerson(envelope.source)) {
-      // Operators' commands are watched for signs of a stolen credential. The machines (`from`, `home`) are not known here.
-      this.#options.observe?.({ kind: 'command', by: envelope.source, name: envelope.type, from: null, home: null });
+      // Operators' commands are watched for signs of a stolen credential. The machines (`from`,
+      // `home`) are not known here.
+      this.#options.observe?.({
+        kind: 'command',
+        by: envelope.source,
+        name: envelope.type,
+        from: null,
+        home: null,
+      });
       // A freeze refuses new work from operators. Messages of agents and control messages pass.
       const isExemptFromFreeze = envelope.priority === 0 || room === host.HOST_ACTOR;
       const frozen = isExemptFromFreeze ? null : admission.frozen();
@@ -237,13 +284,21 @@ export class Intake {
     if (contract.risk === 'gated' && letter === null) {
       const gated = admission.gate(envelope, contract, now, false);
       if (gated.decision !== null) {
-        batch.auditText('decision', decisionText(envelope.id, gated.decision), nextId(), envelope.id, now);
+        batch.auditText(
+          'decision',
+          decisionText(envelope.id, gated.decision),
+          nextId(),
+          envelope.id,
+          now,
+        );
       }
       if (!gated.ok) {
-        // A peer that sends no approval at all has bypassed its own gate, which is a breach. An approval under another policy is
-        // merely outdated.
+        // A peer that sends no approval at all has bypassed its own gate, which is a breach. An
+        // approval under another policy is merely outdated.
         const remote = envelope.source.startsWith('host:') && !admission.hears(envelope.source);
-        if (remote && envelope.approvals.length === 0) this.#reportBreach('gate-bypass', envelope.source, gated.refusal.detail);
+        if (remote && envelope.approvals.length === 0) {
+          this.#reportBreach('gate-bypass', envelope.source, gated.refusal.detail);
+        }
         return this.#refuse(input, gated.refusal, now, batch);
       }
       approved = gated.envelope;
@@ -265,7 +320,13 @@ export class Intake {
       this.#parts.dedupe.recordHandled(lookup, envelope.ttl, result, agent, now, batch);
     }
     if (letter !== null) letters.remove(letter, batch);
-    this.#acknowledgeWhenDurable(input, null, result === null ? null : (JSON.parse(result) as Json), isKeyUsed, batch);
+    this.#acknowledgeWhenDurable(
+      input,
+      null,
+      result === null ? null : (JSON.parse(result) as Json),
+      isKeyUsed,
+      batch,
+    );
   }
 
   #reportBreach(breach: string, source: string, detail: string): void {
@@ -273,19 +334,42 @@ export class Intake {
   }
 
   /** Makes a dead letter of a message, with its original bytes. */
-  bury({ envelope, outbox, letter, received }: Message, refusal: Refusal, now: Millis, batch: Batch): void {
+  bury(
+    { envelope, outbox, letter, received }: Message,
+    refusal: Refusal,
+    now: Millis,
+    batch: Batch,
+  ): void {
     const { letters } = this.#parts;
     const kind = outbox !== null || letter?.kind === 'own' ? 'own' : 'in';
     // After a reload the letter is no longer pinned, and its history must continue.
     if (letter !== null) letters.pin(letter.key, letters.get(letter.key) ?? letter);
-    // For a retry, keep the existing letter's bytes. The retried envelope has a new time, so it no longer matches the signature.
-    this.#addLetter(kind, envelope, letter?.bytes ?? JSON.stringify(received), refusal, [], now, batch);
+    // For a retry, keep the existing letter's bytes. The retried envelope has a new time, so it no
+    // longer matches the signature.
+    this.#addLetter(
+      kind,
+      envelope,
+      letter?.bytes ?? JSON.stringify(received),
+      refusal,
+      [],
+      now,
+      batch,
+    );
     if (letter !== null) letters.unpin(letter.key);
   }
 
   /** Makes a dead letter of a message that an actor accepted and later gave up on. */
   buryOwn({ envelope, refusal, tries, diagnosis }: Buried, now: Millis, batch: Batch): void {
-    this.#addLetter('own', envelope, JSON.stringify(envelope), refusal, tries, now, batch, diagnosis);
+    this.#addLetter(
+      'own',
+      envelope,
+      JSON.stringify(envelope),
+      refusal,
+      tries,
+      now,
+      batch,
+      diagnosis,
+    );
   }
 
   #addLetter(
@@ -318,11 +402,22 @@ export class Intake {
     letters.add(newLetter, refusal, tries, now, batch, nextId);
   }
 
-  #enqueue(envelope: Envelope, actor: string, acknowledge: Acknowledge | null, received: Envelope, now: Millis): Delivered {
+  #enqueue(
+    envelope: Envelope,
+    actor: string,
+    acknowledge: Acknowledge | null,
+    received: Envelope,
+    now: Millis,
+  ): Delivered {
     const { id, priority } = envelope;
     const { dedupe } = this.#parts;
     const failure = this.#parts.findFailure(envelope);
-    if (failure !== null) return refused('corrupt', `message ${id} made its actor fail and is now a dead letter: ${failure}`);
+    if (failure !== null) {
+      return refused(
+        'corrupt',
+        `message ${id} made its actor fail and is now a dead letter: ${failure}`,
+      );
+    }
 
     const lookup = this.#lookUp(envelope, false);
     const earlier = lookup?.earlier(now) ?? null;
@@ -342,28 +437,47 @@ export class Intake {
   }
 
   /**
-   * Acknowledges the message once the batch is durable. `hasKey` is true if the batch stores the message's idempotency key, so
-   * that the lookup must be kept until then.
+   * Acknowledges the message once the batch is durable. `hasKey` is true if the batch stores the
+   * message's idempotency key, so that the lookup must be kept until then.
    */
-  #acknowledgeWhenDurable(input: Message, refusal: Refusal | null, result: Json, hasKey: boolean, batch: Batch): void {
+  #acknowledgeWhenDurable(
+    input: Message,
+    refusal: Refusal | null,
+    result: Json,
+    hasKey: boolean,
+    batch: Batch,
+  ): void {
     if (!hasKey && input.lookup !== null) this.#parts.dedupe.release(input.lookup, false);
-    const isLocal = input.outbox !== null; // nobody waits for a local message, but `settled` still measures its latency
-    const needsSettling = hasKey || isLocal || input.acknowledge !== null || this.#waitingPeer(input.envelope, refusal) !== null;
+    // Nobody waits for a local message, but `settled` still measures its latency.
+    const isLocal = input.outbox !== null;
+    const needsSettling =
+      hasKey ||
+      isLocal ||
+      input.acknowledge !== null ||
+      this.#waitingPeer(input.envelope, refusal) !== null;
     if (!needsSettling) return;
     batch.after.push(new Settled(this, input, refusal, result, hasKey));
   }
 
-  /** Releases the key lookup and acknowledges the message. `Settled` calls this when the batch is durable. */
+  /**
+   * Releases the key lookup and acknowledges the message. `Settled` calls this when the batch is
+   * durable.
+   */
   settled(input: Message, refusal: Refusal | null, result: Json, hasKey: boolean): void {
     if (hasKey) this.#parts.dedupe.release(input.lookup!, true);
     const { envelope, acknowledge } = input;
     const target = refusal === null ? this.#parts.admission.target(envelope.type) : undefined;
-    if (target !== undefined) this.#options.telemetry.measure(target.durableMs, this.#options.clock.now() - envelope.time);
+    if (target !== undefined) {
+      this.#options.telemetry.measure(target.durableMs, this.#options.clock.now() - envelope.time);
+    }
     if (acknowledge !== null && this.#unacknowledged.delete(input)) acknowledge(refusal, result);
     this.#notifyPeer(envelope, refusal, result);
   }
 
-  /** Refuses a message. If no sender keeps a copy (a local message or a retry), it becomes a dead letter here. */
+  /**
+   * Refuses a message. If no sender keeps a copy (a local message or a retry), it becomes a dead
+   * letter here.
+   */
   #refuse(input: Message, refusal: Refusal, now: Millis, batch: Batch): void {
     batch.measures.push({ name: 'skein_host_refused_messages_total', value: 1 });
     if (input.outbox !== null || input.letter !== null) this.bury(input, refusal, now, batch);
@@ -377,8 +491,8 @@ export class Intake {
   }
 
   /**
-   * The address of the host that expects an acknowledgement, or null. The sender of an ephemeral message expects none, but is
-   * still told if the agent has `moved`.
+   * The address of the host that expects an acknowledgement, or null. The sender of an ephemeral
+   * message expects none, but is still told if the agent has `moved`.
    */
   #waitingPeer(envelope: Envelope, refusal: Refusal | null): string | null {
     const { admission, peers } = this.#parts;
@@ -394,7 +508,13 @@ class Settled implements AfterCommit {
   readonly #result: Json;
   readonly #hasKey: boolean;
 
-  constructor(intake: Intake, input: Message, refusal: Refusal | null, result: Json, hasKey: boolean) {
+  constructor(
+    intake: Intake,
+    input: Message,
+    refusal: Refusal | null,
+    result: Json,
+    hasKey: boolean,
+  ) {
     this.#intake = intake;
     this.#input = input;
     this.#refusal = refusal;

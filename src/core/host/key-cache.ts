@@ -1,4 +1,7 @@
-/** The most recently used idempotency keys. It has two generations and drops the older one whole, so eviction costs nothing per key. */
+/**
+ * The most recently used idempotency keys. It has two generations and drops the older one whole, so
+ * eviction costs nothing per key.
+ */
 import type { Millis } from '../kernel/index.ts';
 
 const KEYS_MAX = 16_384; // about 3 MB

@@ -1,13 +1,21 @@
-/** The in-memory state of an idempotency key while messages with that key are being processed. `dedupe.ts` manages it. */
+/**
+ * The in-memory state of an idempotency key while messages with that key are being processed.
+ * `dedupe.ts` manages it.
+ */
 import type { Json, Millis } from '../kernel/index.ts';
 import type { StoredKey } from './key-cache.ts';
 
-/** The state of one key. All messages with that key share it, so each sees whether an earlier one was handled. */
+/**
+ * The state of one key. All messages with that key share it, so each sees whether an earlier one
+ * was handled.
+ */
 export class Slot {
   readonly name: string;
   /** The key's stored record, null if it has none, or undefined while it is being looked up. */
   kept: StoredKey | null | undefined;
-  /** True if the message was handled but that is not durable yet, so the sender must keep its copy. */
+  /**
+   * True if the message was handled but that is not durable yet, so the sender must keep its copy.
+   */
   isPending = false;
   /** The number of references to this slot. The slot is removed when it reaches 0. */
   users = 0;
@@ -18,7 +26,10 @@ export class Slot {
   }
 }
 
-/** One message's lookup, from `Dedupe.lookUp` until `Dedupe.release`. `deed` is the message's full deduplication key. */
+/**
+ * One message's lookup, from `Dedupe.lookUp` until `Dedupe.release`. `deed` is the message's full
+ * deduplication key.
+ */
 export class Lookup {
   readonly deed: string;
   readonly slot: Slot;

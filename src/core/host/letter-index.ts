@@ -1,6 +1,7 @@
 /**
- * What a host must know about its dead letters without reading them. It is stored in `DEAD_INDEX_TABLE` and loaded at startup. The
- * letter of a failed handler has no entry, so the index does not grow with those.
+ * What a host must know about its dead letters without reading them. It is stored in
+ * `DEAD_INDEX_TABLE` and loaded at startup. The letter of a failed handler has no entry, so the
+ * index does not grow with those.
  */
 import { host } from '../contracts/index.ts';
 import { type Json, sha256Hex } from '../kernel/index.ts';
@@ -28,7 +29,9 @@ export class LetterIndex {
   markComplete(batch: Batch): void {
     if (this.#isComplete) return;
     this.#isComplete = true;
-    batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, host.DEAD_INDEX_TABLE, host.DEAD_INDEX_STATE, { invalidDropped: 0 });
+    batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, host.DEAD_INDEX_TABLE, host.DEAD_INDEX_STATE, {
+      invalidDropped: 0,
+    });
   }
 
   add(letter: host.DeadLetter, batch: Batch): void {
@@ -36,7 +39,13 @@ export class LetterIndex {
     const entry = toEntry(letter);
     if (entry === null) return;
     this.#remember(letter.key, entry);
-    batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, host.DEAD_INDEX_TABLE, letter.key, entry as Json);
+    batch.put(
+      host.HOST_ACTOR,
+      HOST_RECORD_VERSION,
+      host.DEAD_INDEX_TABLE,
+      letter.key,
+      entry as Json,
+    );
   }
 
   remove(key: string, batch: Batch): void {
@@ -53,13 +62,20 @@ export class LetterIndex {
   }
 
   revocable(actor: string, idempotencyKey: string): string[] {
-    return this.#revocable.size === 0 ? [] : [...(this.#revocable.get(revocationName(actor, idempotencyKey)) ?? [])];
+    return this.#revocable.size === 0
+      ? []
+      : [...(this.#revocable.get(revocationName(actor, idempotencyKey)) ?? [])];
   }
 
   #remember(key: string, entry: host.DeadIndexEntry): void {
     const { revocable } = entry;
     this.#entries.set(key, entry);
-    if (revocable !== undefined) this.#revocable.set(revocable, (this.#revocable.get(revocable) ?? new Set<string>()).add(key));
+    if (revocable !== undefined) {
+      this.#revocable.set(
+        revocable,
+        (this.#revocable.get(revocable) ?? new Set<string>()).add(key),
+      );
+    }
   }
 }
 

@@ -1,4 +1,7 @@
-/** When a host starts, completes the retries and drops of dead letters that operators requested while it was stopped. */
+/**
+ * When a host starts, completes the retries and drops of dead letters that operators requested
+ * while it was stopped.
+ */
 import type { host } from '../contracts/index.ts';
 import type { Millis } from '../kernel/index.ts';
 import type { StoreQuery } from '../ports/index.ts';
@@ -42,7 +45,10 @@ export class LetterRecovery {
     else this.#drops.push({ key, ...mark });
   }
 
-  /** Call when the host's records are loaded. `isNew` is true for a store that was never opened before. */
+  /**
+   * Call when the host's records are loaded. `isNew` is true for a store that was never opened
+   * before.
+   */
   start(isNew: boolean): void {
     const { letters, read } = this.#parts;
     if (!isNew) {
@@ -73,7 +79,8 @@ export class LetterRecovery {
   /** Completes each drop in a turn in which its actor has the letter's records in memory. */
   #dropNext(drops: readonly Drop[] = this.#drops.splice(0, PAGE)): void {
     if (drops.length === 0) return;
-    // Reads are answered in order, so this empty one waits for the prefetches of the previous round.
+    // Reads are answered in order, so this empty one waits for the prefetches of the previous
+    // round.
     this.#parts.read({ ...LETTERS, keys: [] }, (_records, now, batch) => {
       const waiting = drops.filter((drop) => {
         if (this.#parts.prefetch(drop.room, drop.message)) return true;

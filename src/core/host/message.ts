@@ -14,7 +14,8 @@ export class Message {
   /** Its dead letter, if this is a retry. */
   readonly letter: host.DeadLetter | null;
   /**
-   * The envelope as it arrived, before fields from other versions of its contract were removed. A dead letter keeps this form.
+   * The envelope as it arrived, before fields from other versions of its contract were removed. A
+   * dead letter keeps this form.
    */
   readonly received: Envelope;
   /** The lookup of its idempotency key, or null until that lookup has started. */
@@ -42,8 +43,8 @@ export class Message {
 }
 
 /**
- * What running activities report to their actor before they end. If the host reloads first, the caller submits the same
- * submission again.
+ * What running activities report to their actor before they end. If the host reloads first, the
+ * caller submits the same submission again.
  */
 export interface Submission {
   /** Counts the submissions of this process, so that the host recognises one that keeps failing. */

@@ -1,14 +1,15 @@
 /**
- * Keeps durable messages to other hosts (*peers*) from their commit until they are acknowledged (the transactional outbox
- * pattern). A message is redelivered five times with exponential backoff and full jitter. After that, or when it expires, it
- * becomes a dead letter. Messages with one ordering key go to a peer one at a time, so that a redelivery never overtakes.
- * `peers.ts` does the sending.
+ * Keeps durable messages to other hosts (*peers*) from their commit until they are acknowledged
+ * (the transactional outbox pattern). A message is redelivered five times with exponential backoff
+ * and full jitter. After that, or when it expires, it becomes a dead letter. Messages with one
+ * ordering key go to a peer one at a time, so that a redelivery never overtakes. `peers.ts` does
+ * the sending.
  *
  *   add ──▶ durable ──▶ send ──▶ ack ──▶ deleted          final refusal, 5 redeliveries, or expiry ──▶ dead letter
  *                         ▲──wait, attempt is stored──┘
  *
- * A `Pending` is one such message. Its `order` is its ordering key, and `history` lists its failed attempts. If a halt kept the
- * last attempt from being sent, `withheld` has the refusal.
+ * A `Pending` is one such message. Its `order` is its ordering key, and `history` lists its failed
+ * attempts. If a halt kept the last attempt from being sent, `withheld` has the refusal.
  */
 import { host } from '../contracts/index.ts';
 import { canonicalJson, type Json, type Millis, HighChurnMap } from '../kernel/index.ts';
@@ -21,12 +22,13 @@ import { SKEW } from './dedupe.ts';
 import type { Pending } from './pending.ts';
 
 export const REDELIVERIES_MAX = 5;
-// At this many unacknowledged messages for one peer, or at `PEER_BYTES_MAX`, the sending actors get only control messages.
+// At this many unacknowledged messages for one peer, or at `PEER_BYTES_MAX`, the sending actors get
+// only control messages.
 export const PEER_PENDING_MAX = 1024;
 export const PEER_BYTES_MAX: number = 4 * 1024 * 1024;
 /**
- * The shortest wait for an acknowledgement, enough for a commit and a round trip on a busy machine. It doubles with every
- * redelivery, so even with zero jitter a restarting peer has half a minute.
+ * The shortest wait for an acknowledgement, enough for a commit and a round trip on a busy machine.
+ * It doubles with every redelivery, so even with zero jitter a restarting peer has half a minute.
  */
 const ACK_WAIT: Millis = 1000;
 const WAIT_BASE: Millis = 1000;
@@ -77,10 +79,15 @@ export class Outbox {
   }
 
   /**
-   * Stores a message, whose `data` is canonical JSON. In the result, `isFirst` is true if no earlier message has the same
-   * ordering key, so that the message may be sent once the batch is durable.
+   * Stores a message, whose `data` is canonical JSON. In the result, `isFirst` is true if no
+   * earlier message has the same ordering key, so that the message may be sent once the batch is
+   * durable.
    */
-  add(message: Omit<Pending, Transient>, data: string, batch: Batch): { readonly pending: Pending; readonly isFirst: boolean } {
+  add(
+    message: Omit<Pending, Transient>,
+    data: string,
+    batch: Batch,
+  ): { readonly pending: Pending; readonly isFirst: boolean } {
     const { envelope, room, order, gated, history } = message;
     const text = canonicalMessage(envelope, data);
     const tries = history.length === 0 ? '[]' : canonicalJson(history, 1);
@@ -104,9 +111,17 @@ export class Outbox {
   load(table: string, key: string, value: Json, chars: number): void {
     if (table === TABLE) {
       const stored = recordValue(TABLE, value);
-      // `dependsOn` is cleared, because the commit that the message depended on is durable, or this record would not exist.
+      // `dependsOn` is cleared, because the commit that the message depended on is durable, or this
+      // record would not exist.
       const envelope = { ...stored.envelope, dependsOn: 0 };
-      this.#add({ ...stored, envelope, bytes: chars, redeliveries: 0, timer: null, withheld: null });
+      this.#add({
+        ...stored,
+        envelope,
+        bytes: chars,
+        redeliveries: 0,
+        timer: null,
+        withheld: null,
+      });
     } else if (table === TRIES_TABLE) {
       const pending = this.#pending.get(key);
       if (pending !== undefined) Object.assign(pending, recordValue(TRIES_TABLE, value));
@@ -114,7 +129,8 @@ export class Outbox {
   }
 
   /**
-   * The messages that wait for no earlier message. A new incarnation sends them at once, which does not count as a redelivery.
+   * The messages that wait for no earlier message. A new incarnation sends them at once, which does
+   * not count as a redelivery.
    */
   heads(): Pending[] {
     return [...this.#pending.values()].filter((pending) => this.#isHead(pending));
@@ -123,12 +139,14 @@ export class Outbox {
   /** How long to wait for an acknowledgement after sending this message now. */
   wait(pending: Pending): Millis {
     const { redeliveries } = pending;
-    return ACK_WAIT * (1 << redeliveries) + fullJitter(redeliveries, WAIT_BASE, WAIT_MAX, this.#random());
+    return (
+      ACK_WAIT * (1 << redeliveries) + fullJitter(redeliveries, WAIT_BASE, WAIT_MAX, this.#random())
+    );
   }
 
   /**
-   * Call when no acknowledgement came in time. Returns null if the message is to be sent again. `isAway` is true if the bus is
-   * down, in which case no attempt is counted.
+   * Call when no acknowledgement came in time. Returns null if the message is to be sent again.
+   * `isAway` is true if the bus is down, in which case no attempt is counted.
    */
   due(pending: Pending, now: Millis, batch: Batch, isAway: boolean): Ended | null {
     const { envelope, withheld } = pending;
@@ -137,7 +155,9 @@ export class Outbox {
 
     const last = pending.history.at(-1);
     const cause =
-      last === undefined ? `no acknowledgement from ${envelope.audience}` : `last error was ${last.reason}: ${last.detail}`;
+      last === undefined
+        ? `no acknowledgement from ${envelope.audience}`
+        : `last error was ${last.reason}: ${last.detail}`;
     if (envelope.time + envelope.ttl + SKEW < now) {
       const detail = `message ${envelope.id} expired after ${envelope.ttl} ms: ${cause}`;
       return this.#end(pending, { reason: 'timed-out', detail }, batch);
@@ -154,16 +174,24 @@ export class Outbox {
   }
 
   /**
-   * Handles the answer of the host `from` to a message. Returns null if the message is unknown or stays in the outbox for another
-   * attempt.
+   * Handles the answer of the host `from` to a message. Returns null if the message is unknown or
+   * stays in the outbox for another attempt.
    */
-  acknowledged(id: string, from: string, refusal: Refusal | null, now: Millis, batch: Batch): Ended | null {
+  acknowledged(
+    id: string,
+    from: string,
+    refusal: Refusal | null,
+    now: Millis,
+    batch: Batch,
+  ): Ended | null {
     const pending = this.#pending.get(id);
     if (pending === undefined) return null;
     const { audience } = pending.envelope;
-    // A message that is addressed to a host may be acknowledged only by that host. Any other message may be acknowledged by any
-    // host.
-    if (audience.startsWith('host:') && audience !== from && !audience.startsWith(`${from}/`)) return null;
+    // A message that is addressed to a host may be acknowledged only by that host. Any other
+    // message may be acknowledged by any host.
+    if (audience.startsWith('host:') && audience !== from && !audience.startsWith(`${from}/`)) {
+      return null;
+    }
     if (refusal === null || refusal.reason === 'duplicate') return this.#end(pending, null, batch);
     if (!isRetryable(refusal.reason)) return this.#end(pending, refusal, batch);
     addFailedAttempt(pending, refusal, now);
@@ -177,7 +205,10 @@ export class Outbox {
     return pending === undefined ? null : this.#end(pending, refusal, batch);
   }
 
-  /** Removes an actor's unacknowledged messages with this idempotency key. It scans the whole outbox. */
+  /**
+   * Removes an actor's unacknowledged messages with this idempotency key. It scans the whole
+   * outbox.
+   */
   revoke(actor: string, idempotencyKey: string, batch: Batch): readonly Ended[] {
     const all = [...this.#pending.values()].filter(
       (each) => each.room === actor && each.envelope.idempotencyKey === idempotencyKey,
@@ -185,10 +216,15 @@ export class Outbox {
     return all.map((each) => this.#end(each, null, batch));
   }
 
-  /** Whether the actor is under backpressure, because it has messages for a peer that has reached its limit. */
+  /**
+   * Whether the actor is under backpressure, because it has messages for a peer that has reached
+   * its limit.
+   */
   holds(actor: string): boolean {
     if (this.#overfullPeers === 0) return false;
-    for (const peer of this.#peers.values()) if (isOverfull(peer) && peer.byRoom.has(actor)) return true;
+    for (const peer of this.#peers.values()) {
+      if (isOverfull(peer) && peer.byRoom.has(actor)) return true;
+    }
     return false;
   }
 

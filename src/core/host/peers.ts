@@ -1,15 +1,22 @@
 /**
- * The traffic with other hosts (*peers*). This class sends the messages of the outbox until they are acknowledged, and sends
- * batched acknowledgements for the messages that have become durable here.
+ * The traffic with other hosts (*peers*). This class sends the messages of the outbox until they
+ * are acknowledged, and sends batched acknowledgements for the messages that have become durable
+ * here.
  *
- * A message for an agent goes to the host that the *directory* names. The envelope's `place` records that host and the
- * directory's *epoch*, which increases whenever an agent moves. If the host answers `moved`, the message is resent as soon as the
- * directory names a newer host.
+ * A message for an agent goes to the host that the *directory* names. The envelope's `place`
+ * records that host and the directory's *epoch*, which increases whenever an agent moves. If the
+ * host answers `moved`, the message is resent as soon as the directory names a newer host.
  */
 import { escapeRegExp } from '../kernel/escape-regexp.ts';
 import { host } from '../contracts/index.ts';
 import { type Id, type Json, type Millis, HighChurnMap } from '../kernel/index.ts';
-import { type Envelope, makeEnvelope, type Place, type Refusal, Routes } from '../protocol/index.ts';
+import {
+  type Envelope,
+  makeEnvelope,
+  type Place,
+  type Refusal,
+  Routes,
+} from '../protocol/index.ts';
 import type { Admission } from './admission.ts';
 import type { Batch } from './batch.ts';
 import type { HostOptions } from './options.ts';
@@ -18,12 +25,18 @@ import type { Pending } from './pending.ts';
 
 const DETAIL_MAX = 4000;
 const REDELIVERY_TIMER_PREFIX = `${host.HOST_ACTOR}\u0000send/`;
-// The size limit of `#routed`; an evicted message cannot follow a `moved` answer until its next redelivery.
+// The size limit of `#routed`; an evicted message cannot follow a `moved` answer until its next
+// redelivery.
 const ROUTED_MAX = 4096;
-const LOOKUPS_MAX = 1024; // the most agents with a pending directory lookup; further messages wait for their redelivery
-const SENDERS_MAX = 1024; // the size of the cache `#senders`; enough for the actors of all peers, though not for all agents
+// The most agents with a pending directory lookup; further messages wait for their redelivery.
+const LOOKUPS_MAX = 1024;
+// The size of the cache `#senders`; enough for the actors of all peers, though not for all agents.
+const SENDERS_MAX = 1024;
 
-/** The messages that wait until the directory names their agent's host. `end` stops watching the directory. */
+/**
+ * The messages that wait until the directory names their agent's host. `end` stops watching the
+ * directory.
+ */
 interface DirectoryLookup {
   readonly waiting: Map<string, Envelope>;
   readonly end: () => void;
@@ -41,15 +54,20 @@ export class Peers {
   readonly #senders = new Map<string, string | null>();
   readonly #routes = new Routes();
   /**
-   * The messages that were sent to an agent's host, by id and oldest first. They are kept, with the epoch that was used, so that
-   * they can be resent after a `moved` answer.
+   * The messages that were sent to an agent's host, by id and oldest first. They are kept, with the
+   * epoch that was used, so that they can be resent after a `moved` answer.
    */
   readonly #routed = new Map<string, { readonly envelope: Envelope; readonly epoch: number }>();
   /** By agent. */
   readonly #lookups = new Map<string, DirectoryLookup>();
 
   /** `arm` sets one of the host's timers. Call `due` when it fires. */
-  constructor(options: HostOptions, admission: Admission, outbox: Outbox, arm: (timer: string, at: Millis | null) => void) {
+  constructor(
+    options: HostOptions,
+    admission: Admission,
+    outbox: Outbox,
+    arm: (timer: string, at: Millis | null) => void,
+  ) {
     this.#options = options;
     this.#admission = admission;
     this.outbox = outbox;
@@ -59,13 +77,13 @@ export class Peers {
   }
 
   /**
-   * The address of the host that waits for this message's acknowledgement. Null if the sender is an actor of this host, or is not
-   * a host at all.
+   * The address of the host that waits for this message's acknowledgement. Null if the sender is an
+   * actor of this host, or is not a host at all.
    */
   sender({ source, place }: Envelope): string | null {
     const peer = this.#senderHost(source);
-    // Exception: this host's own message has a `place` if it went through the outbox to an agent that has since moved here. The
-    // outbox still waits for its acknowledgement.
+    // Exception: this host's own message has a `place` if it went through the outbox to an agent
+    // that has since moved here. The outbox still waits for its acknowledgement.
     return peer === this.#hostAddress && place === null ? null : peer;
   }
 
@@ -95,8 +113,8 @@ export class Peers {
   }
 
   /**
-   * Sends a message of the outbox, and sets its redelivery timer. During a halt, a message that requires policy approval
-   * (`gated`) is not sent, but its ttl and attempts still run out.
+   * Sends a message of the outbox, and sets its redelivery timer. During a halt, a message that
+   * requires policy approval (`gated`) is not sent, but its ttl and attempts still run out.
    */
   transmit(pending: Pending): void {
     const { envelope, gated } = pending;
@@ -142,7 +160,9 @@ export class Peers {
   revoke(actor: string, idempotencyKey: string, batch: Batch): void {
     const ended = this.outbox.revoke(actor, idempotencyKey, batch);
     this.#cleanUpEnded(ended);
-    for (const { next } of ended) if (next !== null) batch.after.push({ run: () => this.transmit(next) });
+    for (const { next } of ended) {
+      if (next !== null) batch.after.push({ run: () => this.transmit(next) });
+    }
   }
 
   #cleanUpEnded(ended: readonly Ended[]): void {
@@ -158,7 +178,10 @@ export class Peers {
     this.#options.bus.send({ ...envelope, place });
   }
 
-  /** Waits until the directory names a host for the agent with an epoch later than `epoch`, and then sends the message. */
+  /**
+   * Waits until the directory names a host for the agent with an epoch later than `epoch`, and then
+   * sends the message.
+   */
   #lookUp(envelope: Envelope, epoch: number): void {
     const { audience, id } = envelope;
     const lookup = this.#lookups.get(audience);
@@ -181,19 +204,23 @@ export class Peers {
 
   #onMoved(id: string, epoch: number | undefined, batch: Batch): void {
     const routed = this.#routed.get(id);
-    // Ignore the answer if the message has since been resent under another epoch. If the message is no longer tracked, its next
-    // redelivery finds the host.
+    // Ignore the answer if the message has since been resent under another epoch. If the message is
+    // no longer tracked, its next redelivery finds the host.
     if (routed === undefined || routed.epoch !== epoch) return;
     const { envelope } = routed;
     const hasNewerRoute = this.#routes.moved(envelope.audience, epoch);
-    batch.after.push({ run: () => (hasNewerRoute ? this.#resend(envelope) : this.#lookUp(envelope, epoch)) });
+    batch.after.push({
+      run: () => (hasNewerRoute ? this.#resend(envelope) : this.#lookUp(envelope, epoch)),
+    });
   }
 
   /** Forgets a message that has left the outbox. */
   #untrack({ id, audience }: Envelope): void {
     this.#routed.delete(id);
     const lookup = this.#lookups.get(audience);
-    if (lookup?.waiting.delete(id) === true && lookup.waiting.size === 0) this.#cancelLookup(audience);
+    if (lookup?.waiting.delete(id) === true && lookup.waiting.size === 0) {
+      this.#cancelLookup(audience);
+    }
   }
 
   #cancelLookup(agent: string): void {
@@ -207,7 +234,10 @@ export class Peers {
     if (acks.length === 0) this.#acks.set(peer, acks);
     acks.push({
       id,
-      refusal: refusal === null ? null : { reason: refusal.reason, detail: refusal.detail.slice(0, DETAIL_MAX) },
+      refusal:
+        refusal === null
+          ? null
+          : { reason: refusal.reason, detail: refusal.detail.slice(0, DETAIL_MAX) },
       result: result === null ? null : JSON.stringify(result),
       ...(refusal?.reason === 'moved' && place !== null ? { epoch: place.epoch } : {}),
     });
@@ -220,7 +250,14 @@ export class Peers {
       for (let at = 0; at < acks.length; at += host.ACKS_MAX) {
         const data = { acks: acks.slice(at, at + host.ACKS_MAX) };
         const source = `host:${realm}/${name}`;
-        const fields = { id: nextId(), source, time: clock.now(), subject: 'ack', audience, priority: 0 } as const;
+        const fields = {
+          id: nextId(),
+          source,
+          time: clock.now(),
+          subject: 'ack',
+          audience,
+          priority: 0,
+        } as const;
         bus.send(makeEnvelope(host.Ack, data, fields));
       }
     }

@@ -1,6 +1,7 @@
 /**
- * The queries and record reads that a host has not answered yet. An answer is held back until the state that it reflects is
- * durable. If the host reloads its actors in the meantime, the query is asked again.
+ * The queries and record reads that a host has not answered yet. An answer is held back until the
+ * state that it reflects is durable. If the host reloads its actors in the meantime, the query is
+ * asked again.
  */
 import { host as own } from '../contracts/index.ts';
 import { assert, ClosedError } from '../kernel/index.ts';
@@ -20,7 +21,10 @@ export interface Query {
   readonly asked: unknown;
   /** Set if the store answers instead of the actor. */
   readonly read: StoreQuery | null;
-  /** Set while the query waits for the store. A closed store never answers, so `failReads` must fail such queries. */
+  /**
+   * Set while the query waits for the store. A closed store never answers, so `failReads` must fail
+   * such queries.
+   */
   isReading?: true;
   readonly done: (answer: unknown) => void;
   readonly failed: (error: unknown) => void;
@@ -39,8 +43,8 @@ export class Queries {
   }
 
   /**
-   * Adds a query. `loaded` is null while the host has not loaded its actors, and the query then waits for `answerAll` or
-   * `failAll`.
+   * Adds a query. `loaded` is null while the host has not loaded its actors, and the query then
+   * waits for `answerAll` or `failAll`.
    */
   add(query: Query, loaded: Incarnation | null): void {
     this.#open.add(query);
@@ -56,7 +60,10 @@ export class Queries {
     for (const query of this.#open) {
       this.#fail(
         query,
-        cause ?? new ClosedError(`host ${this.#options.host} is ${this.#phase()}: reopen it to query ${query.room}`),
+        cause ??
+          new ClosedError(
+            `host ${this.#options.host} is ${this.#phase()}: reopen it to query ${query.room}`,
+          ),
       );
     }
   }
@@ -65,7 +72,10 @@ export class Queries {
   failReads(): void {
     for (const query of this.#open) {
       if (query.isReading === true) {
-        this.#fail(query, new ClosedError(`host ${this.#options.host} was closed before ${query.room} answered`));
+        this.#fail(
+          query,
+          new ClosedError(`host ${this.#options.host} was closed before ${query.room} answered`),
+        );
       }
     }
   }
@@ -75,16 +85,25 @@ export class Queries {
     const slot = loaded.actors.get(room);
     let answer: unknown;
     try {
-      assert(slot !== undefined || room === own.HOST_ACTOR, `host ${this.#options.host} has no actor named ${room}`);
-      if (read !== null) return this.#read(query, loaded, read, (records) => records.map(parseRecord));
+      assert(
+        slot !== undefined || room === own.HOST_ACTOR,
+        `host ${this.#options.host} has no actor named ${room}`,
+      );
+      if (read !== null) {
+        return this.#read(query, loaded, read, (records) => records.map(parseRecord));
+      }
 
-      // If there is no actor (`slot`), the query is for the host itself. The host answers from memory, except for the questions
-      // about idempotency keys and dead letters, which it reads from the store.
+      // If there is no actor (`slot`), the query is for the host itself. The host answers from
+      // memory, except for the questions about idempotency keys and dead letters, which it reads
+      // from the store.
       const question = asked as own.HostQuestion;
       if (slot !== undefined) {
         answer = slot.room.query(asked);
       } else if (question.kind === 'retrying') {
-        answer = { kind: 'retrying', isRetrying: loaded.intake.isRetrying(question.key, loaded.urgent) } satisfies own.HostAnswer;
+        answer = {
+          kind: 'retrying',
+          isRetrying: loaded.intake.isRetrying(question.key, loaded.urgent),
+        } satisfies own.HostAnswer;
       } else if (question.kind === 'dead-letters' || question.kind === 'dead-letter') {
         return this.#readLetters(query, loaded, question);
       } else if (question.kind === 'reply') {
@@ -111,8 +130,15 @@ export class Queries {
     this.#commits.whenDurable(() => this.#open.delete(query) && query.done(answer));
   }
 
-  /** Reads once the commits that were issued so far are durable, so that the answer has every letter of those. */
-  #readLetters(query: Query, loaded: Incarnation, question: Extract<own.HostQuestion, { kind: `dead-${string}` }>): void {
+  /**
+   * Reads once the commits that were issued so far are durable, so that the answer has every letter
+   * of those.
+   */
+  #readLetters(
+    query: Query,
+    loaded: Incarnation,
+    question: Extract<own.HostQuestion, { kind: `dead-${string}` }>,
+  ): void {
     this.#checkOpen(own.HOST_ACTOR);
     const { letters } = loaded;
     const { changes } = loaded.letters;
@@ -120,13 +146,21 @@ export class Queries {
     const readPage = (after: string | null, total: number): void =>
       this.#fetch(query, loaded, letterRange(after, own.LETTERS_PAGE), (records) => {
         let chars = 0;
-        const page = records.filter(({ value }, i) => (chars += value.length) <= LETTERS_PAGE_CHARS_MAX || i === 0);
-        this.#finish(query, (): own.HostAnswer => ({ kind: 'dead-letters', letters: page.map(parseLetter), total }));
+        const page = records.filter(
+          ({ value }, i) => (chars += value.length) <= LETTERS_PAGE_CHARS_MAX || i === 0,
+        );
+        this.#finish(query, (): own.HostAnswer => ({
+          kind: 'dead-letters',
+          letters: page.map(parseLetter),
+          total,
+        }));
       });
 
     const count = (after: string | null, counted: number, then: (total: number) => void): void =>
       this.#fetch(query, loaded, letterRange(after, COUNT_PAGE), (records) => {
-        if (records.length === COUNT_PAGE) return count(records.at(-1)!.key, counted + COUNT_PAGE, then);
+        if (records.length === COUNT_PAGE) {
+          return count(records.at(-1)!.key, counted + COUNT_PAGE, then);
+        }
         if (letters.changes === changes) letters.total = counted + records.length;
         then(counted + records.length);
       });
@@ -134,11 +168,15 @@ export class Queries {
     query.isReading = true;
     this.#commits.whenDurable(() => {
       if (question.kind === 'dead-letter') {
-        return this.#fetch(query, loaded, { ...LETTERS, keys: [storedKey(question.key)] }, ([record]) =>
-          this.#finish(query, (): own.HostAnswer => ({
-            kind: 'dead-letter',
-            letter: record === undefined ? null : parseLetter(record),
-          })),
+        return this.#fetch(
+          query,
+          loaded,
+          { ...LETTERS, keys: [storedKey(question.key)] },
+          ([record]) =>
+            this.#finish(query, (): own.HostAnswer => ({
+              kind: 'dead-letter',
+              letter: record === undefined ? null : parseLetter(record),
+            })),
         );
       }
       if (letters.total === null) count(null, 0, (total) => readPage(question.after, total));
@@ -146,18 +184,30 @@ export class Queries {
     });
   }
 
-  #read(query: Query, loaded: Incarnation, read: StoreQuery, decode: (records: readonly StoredWrite[]) => unknown): void {
+  #read(
+    query: Query,
+    loaded: Incarnation,
+    read: StoreQuery,
+    decode: (records: readonly StoredWrite[]) => unknown,
+  ): void {
     this.#checkOpen(read.room);
     this.#fetch(query, loaded, read, (records) => this.#finish(query, () => decode(records)));
   }
 
   #checkOpen(room: string): void {
     if (this.#phase() !== 'open') {
-      throw new ClosedError(`host ${this.#options.host} is ${this.#phase()}: reopen it to read ${room}`);
+      throw new ClosedError(
+        `host ${this.#options.host} is ${this.#phase()}: reopen it to read ${room}`,
+      );
     }
   }
 
-  #fetch(query: Query, loaded: Incarnation, read: StoreQuery, onRecords: (records: readonly StoredWrite[]) => void): void {
+  #fetch(
+    query: Query,
+    loaded: Incarnation,
+    read: StoreQuery,
+    onRecords: (records: readonly StoredWrite[]) => void,
+  ): void {
     query.isReading = true;
     this.#options.store.readRecords([read], (error, [records]) => {
       if (loaded.hasEnded) return; // it is asked again after a reload
@@ -184,5 +234,10 @@ export class Queries {
 }
 
 function letterRange(after: string | null, limit: number): StoreQuery {
-  return { ...LETTERS, prefix: '', limit, ...(typeof after === 'string' ? { after: storedKey(after) } : {}) };
+  return {
+    ...LETTERS,
+    prefix: '',
+    limit,
+    ...(typeof after === 'string' ? { after: storedKey(after) } : {}),
+  };
 }

@@ -1,7 +1,14 @@
 import { Type } from 'typebox';
 import { describe, expect, it } from 'vitest';
 import { type Id, type Json, sha256, utf8 } from '../kernel/index.ts';
-import type { Context, Effects, JournaledIncarnation, LedgerEntry, Actor, ActorInput } from '../ports/index.ts';
+import type {
+  Context,
+  Effects,
+  JournaledIncarnation,
+  LedgerEntry,
+  Actor,
+  ActorInput,
+} from '../ports/index.ts';
 import { defineContract, encodeLedgerHeader, makeEnvelope } from '../protocol/index.ts';
 import { replay, actorRandom } from './replay.ts';
 
@@ -26,10 +33,21 @@ const Counted = defineContract('test.event.counted.v1', Type.Object({ key: Type.
 
 const counts: InputHandler = (input, context, out) => {
   const key = input.kind === 'timer' ? input.key : '';
-  out.put('count', key, { at: context.now, drawn: context.random.below(1000), id: context.nextId() });
+  out.put('count', key, {
+    at: context.now,
+    drawn: context.random.below(1000),
+    id: context.nextId(),
+  });
   out.audit({ kind: 'decision', body: { key } });
   const payload = { key };
-  out.perform(key, { name: 'do', kind: 'idempotent', payload, fence: 1, attempt: 1, deadline: null });
+  out.perform(key, {
+    name: 'do',
+    kind: 'idempotent',
+    payload,
+    fence: 1,
+    attempt: 1,
+    deadline: null,
+  });
   out.send({ contract: Counted, data: { key }, audience: 'other', subject: key });
 };
 
@@ -49,19 +67,52 @@ function written(): { life: JournaledIncarnation; entries: LedgerEntry[] } {
       room: 'counter',
       key,
     };
-    const said = { id: id(9), source: `host:r/${HOST}/counter`, time: 10 + i, audience: 'other', subject: key };
+    const said = {
+      id: id(9),
+      source: `host:r/${HOST}/counter`,
+      time: 10 + i,
+      audience: 'other',
+      subject: key,
+    };
     const envelope = makeEnvelope(Counted, { key }, said);
     // To a room of this host, and to another host; the last one had been sent before, by hand.
-    const outbox = i === 0 ? envelope : { room: 'counter', order: null, gated: false, history: [], envelope };
+    const outbox =
+      i === 0 ? envelope : { room: 'counter', order: null, gated: false, history: [], envelope };
     const again = { room: 'counter', order: null, gated: false, history: [{}], envelope };
     return {
       sequence: i + 1,
-      inputs: [{ room: 'counter', input: { kind: 'timer' as const, key }, at: 10 + i, causation: null, ids }],
+      inputs: [
+        {
+          room: 'counter',
+          input: { kind: 'timer' as const, key },
+          at: 10 + i,
+          causation: null,
+          ids,
+        },
+      ],
       writes: [
         { room: 'counter', table: 'count', key, version: 1, value },
-        { room: 'host', table: 'activity', key: `counter/${key}`, version: 1, value: JSON.stringify(intent) },
-        { room: 'host', table: i === 0 ? 'outbox' : 'peer-outbox', key, version: 1, value: JSON.stringify(outbox) },
-        { room: 'host', table: 'peer-outbox', key: 'again', version: 1, value: JSON.stringify(again) },
+        {
+          room: 'host',
+          table: 'activity',
+          key: `counter/${key}`,
+          version: 1,
+          value: JSON.stringify(intent),
+        },
+        {
+          room: 'host',
+          table: i === 0 ? 'outbox' : 'peer-outbox',
+          key,
+          version: 1,
+          value: JSON.stringify(outbox),
+        },
+        {
+          room: 'host',
+          table: 'peer-outbox',
+          key: 'again',
+          version: 1,
+          value: JSON.stringify(again),
+        },
       ],
     };
   });
@@ -86,12 +137,25 @@ function entry(index: number, commit: number, of: Id, time: number, body: Json):
     host: HOST,
     realmHash: sha256(utf8('r')),
   });
-  return { index, header, body: bytes, bodyHash: sha256(bytes), leaf: sha256(header), nodes: new Uint8Array(0) };
+  return {
+    index,
+    header,
+    body: bytes,
+    bodyHash: sha256(bytes),
+    leaf: sha256(header),
+    nodes: new Uint8Array(0),
+  };
 }
 
 const replayed = (does?: InputHandler, over: Partial<JournaledIncarnation> = {}) => {
   const { life, entries } = written();
-  return replay({ rooms: [actor(does)], seed: 'seed', host: HOST, life: { ...life, ...over }, entries });
+  return replay({
+    rooms: [actor(does)],
+    seed: 'seed',
+    host: HOST,
+    life: { ...life, ...over },
+    entries,
+  });
 };
 
 describe('replaying the journal of one host lifetime', () => {
@@ -158,7 +222,11 @@ describe('replaying the journal of one host lifetime', () => {
     ],
     [
       'a message to another recipient',
-      (input, context, out) => counts(input, context, { ...out, send: (draft) => out.send({ ...draft, audience: 'third' }) }),
+      (input, context, out) =>
+        counts(input, context, {
+          ...out,
+          send: (draft) => out.send({ ...draft, audience: 'third' }),
+        }),
       'message test.event.counted.v1 of counter',
       'to third with subject a',
     ],
@@ -185,17 +253,27 @@ describe('replaying the journal of one host lifetime', () => {
       'input timer a of counter',
       'not today',
     ],
-  ])('reports a divergence in %s at the ledger entry of its commit', (_what, does, what, actual) => {
-    const first = replayed(does);
-    expect(first).toMatchObject({ kind: 'diverged', divergence: { entry: 0, commit: 1, what } });
-    expect(first.kind === 'diverged' && first.divergence.actual).toContain(actual);
-  });
+  ])(
+    'reports a divergence in %s at the ledger entry of its commit',
+    (_what, does, what, actual) => {
+      const first = replayed(does);
+      expect(first).toMatchObject({ kind: 'diverged', divergence: { entry: 0, commit: 1, what } });
+      expect(first.kind === 'diverged' && first.divergence.actual).toContain(actual);
+    },
+  );
 
   it('names the commit that differs, not the one before it', () => {
     const second = replayed((input, context, out) => {
-      counts(input, input.kind === 'timer' && input.key === 'b' ? { ...context, now: 0 } : context, out);
+      counts(
+        input,
+        input.kind === 'timer' && input.key === 'b' ? { ...context, now: 0 } : context,
+        out,
+      );
     });
-    expect(second).toMatchObject({ kind: 'diverged', divergence: { entry: 1, commit: 2, what: 'record counter/count/b' } });
+    expect(second).toMatchObject({
+      kind: 'diverged',
+      divergence: { entry: 1, commit: 2, what: 'record counter/count/b' },
+    });
   });
 
   it.each([
@@ -206,10 +284,15 @@ describe('replaying the journal of one host lifetime', () => {
     const { commits } = written().life;
     const changed = commits.map((commit) => ({
       ...commit,
-      writes: commit.writes.map((write) => (commit.sequence === 2 && write.table === 'activity' ? { ...write, value } : write)),
+      writes: commit.writes.map((write) =>
+        commit.sequence === 2 && write.table === 'activity' ? { ...write, value } : write,
+      ),
     }));
     const found = replayed(counts, { commits: changed });
-    expect(found).toMatchObject({ kind: 'diverged', divergence: { entry: 1, commit: 2, what: 'the records of commit 2' } });
+    expect(found).toMatchObject({
+      kind: 'diverged',
+      divergence: { entry: 1, commit: 2, what: 'the records of commit 2' },
+    });
     expect(found.kind === 'diverged' && found.divergence.actual).toContain(why);
   });
 

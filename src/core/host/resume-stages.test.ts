@@ -10,7 +10,9 @@ describe('a stage of the gradual ramp-up after a halt', () => {
   it('halts again at an error rate of 1 %, not below it', () => {
     expect(new ResumeStage({ places: 3, p95MsMax: null }).ended(false, 10)).toBe('halt');
     const large = new ResumeStage({ places: 1000, p95MsMax: null });
-    expect(Array.from({ length: 9 }, () => large.ended(false, 10)).every((answer) => answer === 'stay')).toBe(true);
+    expect(
+      Array.from({ length: 9 }, () => large.ended(false, 10)).every((answer) => answer === 'stay'),
+    ).toBe(true);
     expect(large.ended(false, 10)).toBe('halt');
   });
 

@@ -1,7 +1,8 @@
 /**
- * Decides how a host continues after a failed commit: how long it waits before it reloads its state, and which input caused the
- * failure. A *refusal* means that the store works but rejected the commit's data. After a refusal the host is *isolating* for a
- * while: it commits one input at a time, so that the next refusal identifies the input.
+ * Decides how a host continues after a failed commit: how long it waits before it reloads its
+ * state, and which input caused the failure. A *refusal* means that the store works but rejected
+ * the commit's data. After a refusal the host is *isolating* for a while: it commits one input at a
+ * time, so that the next refusal identifies the input.
  */
 import type { Millis } from '../kernel/index.ts';
 import type { StoreError } from '../ports/index.ts';
@@ -24,19 +25,23 @@ export class StoreFailures {
   }
 
   /**
-   * Counts a failure. `waitMs` is 0 for the first failure of a series, unless the disk is full. `cause` is the input that the
-   * store has refused, if that is known.
+   * Counts a failure. `waitMs` is 0 for the first failure of a series, unless the disk is full.
+   * `cause` is the input that the store has refused, if that is known.
    */
   add(error: StoreError, now: Millis): { readonly waitMs: number; readonly cause: Input | null } {
     const isRepeated = now < this.#wait.until + WAIT_MS_MAX;
     const firstWaitMs = error.code === 'full' ? WAIT_MS : 0;
-    const waitMs = isRepeated ? Math.min(Math.max(2 * this.#wait.ms, WAIT_MS), WAIT_MS_MAX) : firstWaitMs;
+    const waitMs = isRepeated
+      ? Math.min(Math.max(2 * this.#wait.ms, WAIT_MS), WAIT_MS_MAX)
+      : firstWaitMs;
     const cause = error.isRefusal ? this.input : null;
 
     this.#wait = { ms: waitMs, until: now + waitMs };
     this.input = null;
     if (error.isRefusal) this.#isolatesUntil = now + ISOLATING_MS;
-    if (cause?.kind === 'message' || cause?.kind === 'local') this.#refused.add(inputName(cause), now, error.message);
+    if (cause?.kind === 'message' || cause?.kind === 'local') {
+      this.#refused.add(inputName(cause), now, error.message);
+    }
     return { waitMs, cause };
   }
 

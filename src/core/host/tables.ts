@@ -17,7 +17,15 @@ export const HOST_TABLES = {
   'seen-state': { owner: 'none', reason: 'the state of the expiry of `seen`' },
 } as const;
 
-/** An erasure deletes finished records through the flow actor, so the host may hold only unfinished work. */
-export type HostTable = DeclaredTable<typeof HOST_TABLES, UnownedTable | (MessageTable & { lifetime: 'running' | 'open' })>;
+/**
+ * An erasure deletes finished records through the flow actor, so the host may hold only unfinished
+ * work.
+ */
+export type HostTable = DeclaredTable<
+  typeof HOST_TABLES,
+  UnownedTable | (MessageTable & { lifetime: 'running' | 'open' })
+>;
 
-export type WritableTable<Actor extends string> = Actor extends typeof host.HOST_ACTOR ? HostTable : string;
+export type WritableTable<Actor extends string> = Actor extends typeof host.HOST_ACTOR
+  ? HostTable
+  : string;

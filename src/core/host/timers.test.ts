@@ -5,7 +5,9 @@ import { Timers } from './timers.ts';
 it('fires what is due in order of deadline, then of arming, and never early', () => {
   fc.assert(
     fc.property(
-      fc.array(fc.tuple(fc.integer({ min: 0, max: 9 }), fc.integer({ min: 0, max: 50 })), { maxLength: 60 }),
+      fc.array(fc.tuple(fc.integer({ min: 0, max: 9 }), fc.integer({ min: 0, max: 50 })), {
+        maxLength: 60,
+      }),
       (arms) => {
         const timers = new Timers();
         const model = new Map<string, { at: number; order: number }>();
@@ -13,7 +15,9 @@ it('fires what is due in order of deadline, then of arming, and never early', ()
           timers.arm(`k${key}`, at);
           if (model.get(`k${key}`)?.at !== at) model.set(`k${key}`, { at, order });
         }
-        const expected = [...model].filter(([, { at }]) => at <= 25).toSorted(([, a], [, b]) => a.at - b.at || a.order - b.order);
+        const expected = [...model]
+          .filter(([, { at }]) => at <= 25)
+          .toSorted(([, a], [, b]) => a.at - b.at || a.order - b.order);
         const fired: string[] = [];
         for (let key = timers.due(25); key !== null; key = timers.due(25)) fired.push(key);
         expect(fired).toEqual(expected.map(([key]) => key));

@@ -1,18 +1,21 @@
 /**
- * The armed timers of one host, in a binary heap with lazy deletion. Timers with equal deadlines fire in the order in which they
- * were armed.
+ * The armed timers of one host, in a binary heap with lazy deletion. Timers with equal deadlines
+ * fire in the order in which they were armed.
  */
 import { type Millis, HighChurnMap } from '../kernel/index.ts';
 
-// The heap is compacted when stale entries outnumber armed timers by this much; otherwise a timer that is moved with each message
-// would fill the memory.
+// The heap is compacted when stale entries outnumber armed timers by this much; otherwise a timer
+// that is moved with each message would fill the memory.
 const STALE_MAX = 1024;
 
 interface Entry {
   readonly at: Millis;
   readonly order: number;
   readonly key: string;
-  /** Fired, disarmed or moved. It stays in the heap until it reaches the top or the heap is compacted. */
+  /**
+   * Fired, disarmed or moved. It stays in the heap until it reaches the top or the heap is
+   * compacted.
+   */
   stale: boolean;
 }
 

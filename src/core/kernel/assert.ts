@@ -1,6 +1,7 @@
 /**
- * Assertions for internal invariants. Expected outcomes are return values, and operational failures are the classes in
- * `errors.ts`. An `InvariantError` means a bug in Skein, so the host stops and preserves its state for diagnosis.
+ * Assertions for internal invariants. Expected outcomes are return values, and operational failures
+ * are the classes in `errors.ts`. An `InvariantError` means a bug in Skein, so the host stops and
+ * preserves its state for diagnosis.
  */
 export class InvariantError extends Error {
   override readonly name = 'InvariantError';

@@ -1,6 +1,16 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { base64, concat, equalBytes, fromBase64, fromHex, fromUtf8, hex, utf8, utf8Into } from './bytes.ts';
+import {
+  base64,
+  concat,
+  equalBytes,
+  fromBase64,
+  fromHex,
+  fromUtf8,
+  hex,
+  utf8,
+  utf8Into,
+} from './bytes.ts';
 
 const bytes = fc.uint8Array({ maxLength: 64 });
 
@@ -29,7 +39,9 @@ describe('bytes', () => {
         expect(read === null || base64(read) === other, other).toBe(true);
       }),
     );
-    for (const wrong of ['A', 'AB==', 'AAA=AAAA', '====', 'A===', 'AA=A', 'é€']) expect(fromBase64(wrong), wrong).toBeNull();
+    for (const wrong of ['A', 'AB==', 'AAA=AAAA', '====', 'A===', 'AA=A', 'é€']) {
+      expect(fromBase64(wrong), wrong).toBeNull();
+    }
   });
 
   it('round-trip through UTF-8, also with a leading byte order mark', () => {
@@ -53,6 +65,8 @@ describe('bytes', () => {
   });
 
   it('are joined in order', () => {
-    fc.assert(fc.property(fc.array(bytes), (parts) => hex(concat(...parts)) === parts.map(hex).join('')));
+    fc.assert(
+      fc.property(fc.array(bytes), (parts) => hex(concat(...parts)) === parts.map(hex).join('')),
+    );
   });
 });

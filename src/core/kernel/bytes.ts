@@ -1,6 +1,6 @@
 /**
- * Conversions between bytes and text (UTF-8, hexadecimal and base64), and operations on byte arrays. They use no Node or DOM
- * APIs.
+ * Conversions between bytes and text (UTF-8, hexadecimal and base64), and operations on byte
+ * arrays. They use no Node or DOM APIs.
  */
 declare const TextEncoder: new () => {
   encode(text: string): Uint8Array;
@@ -12,20 +12,25 @@ declare const TextDecoder: new (
 ) => { decode(bytes: Uint8Array): string };
 
 const encoder = new TextEncoder();
-const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }); // keeps a leading U+FEFF
+// Keeps a leading U+FEFF.
+const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 export function utf8(text: string): Uint8Array {
   return encoder.encode(text);
 }
 
-/** Encodes as many whole characters as fit, and returns the number of bytes written. A lone surrogate becomes U+FFFD. */
+/**
+ * Encodes as many whole characters as fit, and returns the number of bytes written. A lone
+ * surrogate becomes U+FFFD.
+ */
 export function utf8Into(text: string, into: Uint8Array): number {
   return encoder.encodeInto(text, into).written;
 }
 
 /** Whether the text has a UTF-8 form, which is so unless it has an unpaired surrogate. */
 export function isWellFormed(text: string): boolean {
-  return (text as string & { isWellFormed(): boolean }).isWellFormed(); // in Node 20, but not in the ES2023 typings
+  // In Node 20, but not in the ES2023 typings.
+  return (text as string & { isWellFormed(): boolean }).isWellFormed();
 }
 
 /** Throws `TypeError` on bytes that are not UTF-8. */
@@ -52,8 +57,8 @@ const DIGITS = new Int8Array(128).fill(-1);
 for (let i = 0; i < 16; i++) DIGITS[i.toString(16).charCodeAt(0)] = i;
 
 /**
- * Decodes lower-case hexadecimal into `into` at offset `at`. Returns false for invalid text, in which case the written bytes are
- * garbage.
+ * Decodes lower-case hexadecimal into `into` at offset `at`. Returns false for invalid text, in
+ * which case the written bytes are garbage.
  */
 export function hexInto(text: string, into: Uint8Array, at: number): boolean {
   let codes = 0;
@@ -73,10 +78,12 @@ export function hexInto(text: string, into: Uint8Array, at: number): boolean {
 const BASE64 = utf8('ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/');
 const PADDING = 61; // the code of '='
 /**
- * Lookup tables between 12 bits and their two base64 characters, packed as a native-endian uint16. `BITS_BY_PAIR` has -1 for invalid
- * pairs.
+ * Lookup tables between 12 bits and their two base64 characters, packed as a native-endian uint16.
+ * `BITS_BY_PAIR` has -1 for invalid pairs.
  */
-const PAIR_BY_BITS = new Uint16Array(new Uint8Array(8192).map((_, i) => BASE64[i % 2 === 0 ? i >> 7 : (i >> 1) & 63]!).buffer);
+const PAIR_BY_BITS = new Uint16Array(
+  new Uint8Array(8192).map((_, i) => BASE64[i % 2 === 0 ? i >> 7 : (i >> 1) & 63]!).buffer,
+);
 const BITS_BY_PAIR = new Int16Array(65_536).fill(-1);
 for (const [bits, characters] of PAIR_BY_BITS.entries()) BITS_BY_PAIR[characters] = bits;
 
@@ -85,7 +92,10 @@ export function base64(bytes: Uint8Array): string {
   const { length } = bytes;
   const out = new Uint16Array(Math.ceil(length / 3) * 2);
   for (let i = 0, at = 0; i < length; i += 3) {
-    const triplet = (bytes[i]! << 16) | ((i + 1 < length ? bytes[i + 1]! : 0) << 8) | (i + 2 < length ? bytes[i + 2]! : 0);
+    const triplet =
+      (bytes[i]! << 16) |
+      ((i + 1 < length ? bytes[i + 1]! : 0) << 8) |
+      (i + 2 < length ? bytes[i + 2]! : 0);
     out[at++] = PAIR_BY_BITS[triplet >> 12]!;
     out[at++] = PAIR_BY_BITS[triplet & 4095]!;
   }
@@ -115,7 +125,8 @@ export function fromBase64(text: string): Uint8Array | null {
     whole[at++] = triplet;
   }
   const bytes = whole.subarray(0, whole.length - missing);
-  for (let i = bytes.length; i < whole.length; i++) invalid |= -whole[i]!; // the unused bits before the padding must be zero
+  // The unused bits before the padding must be zero.
+  for (let i = bytes.length; i < whole.length; i++) invalid |= -whole[i]!;
   return invalid < 0 ? null : bytes;
 }
 

@@ -25,11 +25,27 @@ function reversed(value: unknown): unknown {
 
 describe('canonical JSON', () => {
   it('is the same text in whatever order the keys were written', () => {
-    fc.assert(fc.property(json, (value) => canonicalJson(reversed(value)) === canonicalJson(value)));
+    fc.assert(
+      fc.property(json, (value) => canonicalJson(reversed(value)) === canonicalJson(value)),
+    );
   });
 
   it('escapes special characters in a long string exactly as JSON.stringify does', () => {
-    for (const char of ['a', '"', '\\', '\0', '\n', '\u001f', '\u007f', 'ä', '\u2028', '\uffff', '😀', '\ud83d', '\ude00']) {
+    for (const char of [
+      'a',
+      '"',
+      '\\',
+      '\0',
+      '\n',
+      '\u001f',
+      '\u007f',
+      'ä',
+      '\u2028',
+      '\uffff',
+      '😀',
+      '\ud83d',
+      '\ude00',
+    ]) {
       expect(canonicalJson('x'.repeat(2000) + char)).toBe(JSON.stringify('x'.repeat(2000) + char));
     }
   });
@@ -45,20 +61,33 @@ describe('canonical JSON', () => {
   });
 
   it('sorts by code units and leaves out fields that are undefined', () => {
-    expect(canonicalJson({ b: 1, a: [true, null], é: 'x', B: undefined, _: -0 })).toBe('{"_":0,"a":[true,null],"b":1,"é":"x"}');
+    expect(canonicalJson({ b: 1, a: [true, null], é: 'x', B: undefined, _: -0 })).toBe(
+      '{"_":0,"a":[true,null],"b":1,"é":"x"}',
+    );
   });
 
   it('writes numbers as ECMAScript does, which RFC 8785 requires', () => {
-    const numbers = [-0, 19.99, 0.1 + 0.2, 2 ** 53, 1e20, 1e21, 1e-6, 1e-7, Number.MIN_VALUE, -Number.MAX_VALUE];
+    const numbers = [
+      -0,
+      19.99,
+      0.1 + 0.2,
+      2 ** 53,
+      1e20,
+      1e21,
+      1e-6,
+      1e-7,
+      Number.MIN_VALUE,
+      -Number.MAX_VALUE,
+    ];
     expect(canonicalJson(numbers)).toBe(
       '[0,19.99,0.30000000000000004,9007199254740992,100000000000000000000,1e+21,0.000001,1e-7,5e-324,-1.7976931348623157e+308]',
     );
   });
 
   it('sorts keys by UTF-16 code units, not by code points or as numbers, and escapes only what it must', () => {
-    expect(canonicalJson({ '\uff01': 1, '😀': 2, 10: 3, 9: 4, '': '\u001f\n"\\/\u007f€\ud800' })).toBe(
-      '{"":"\\u001f\\n\\"\\\\/\u007f€\\ud800","10":3,"9":4,"😀":2,"\uff01":1}',
-    );
+    expect(
+      canonicalJson({ '\uff01': 1, '😀': 2, 10: 3, 9: 4, '': '\u001f\n"\\/\u007f€\ud800' }),
+    ).toBe('{"":"\\u001f\\n\\"\\\\/\u007f€\\ud800","10":3,"9":4,"😀":2,"\uff01":1}');
   });
 
   it.each([

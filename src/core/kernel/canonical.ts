@@ -1,13 +1,20 @@
 /**
- * Canonical JSON (RFC 8785): equal values have equal text, and so equal hashes. Unlike the RFC it also accepts unpaired
- * surrogates, which it escapes. Values from users have already been validated by `copyJson` in `copy.ts`, so a value that is not
- * JSON indicates a bug in Skein.
+ * Canonical JSON (RFC 8785): equal values have equal text, and so equal hashes. Unlike the RFC it
+ * also accepts unpaired surrogates, which it escapes. Values from users have already been validated
+ * by `copyJson` in `copy.ts`, so a value that is not JSON indicates a bug in Skein.
  */
 import { assert } from './assert.ts';
 
-export type Json = null | boolean | number | string | readonly Json[] | { readonly [key: string]: Json };
+export type Json =
+  | null
+  | boolean
+  | number
+  | string
+  | readonly Json[]
+  | { readonly [key: string]: Json };
 
-const DEPTH_MAX = 512; // twice what `copyJson` accepts, to allow for the records that wrap a caller's value
+// Twice what `copyJson` accepts, to allow for the records that wrap a caller's value.
+const DEPTH_MAX = 512;
 
 /** Throws `InvariantError` for what is not JSON. Keys whose value is undefined are left out. */
 export function canonicalJson(value: unknown, depth = 0): string {
@@ -18,11 +25,15 @@ export function canonicalJson(value: unknown, depth = 0): string {
     case 'boolean':
       return value ? 'true' : 'false';
     case 'number':
-      if (!Number.isFinite(value)) assert(false, `canonical JSON allows only finite numbers, got ${value}`);
+      if (!Number.isFinite(value)) {
+        assert(false, `canonical JSON allows only finite numbers, got ${value}`);
+      }
       return String(value);
     case 'object':
       if (value === null) return 'null';
-      return Array.isArray(value) ? stringifyArray(value, depth) : stringifyObject(value as Record<string, unknown>, depth);
+      return Array.isArray(value)
+        ? stringifyArray(value, depth)
+        : stringifyObject(value as Record<string, unknown>, depth);
     default:
       assert(false, `canonical JSON does not allow values of type ${typeof value}`);
   }
@@ -31,7 +42,9 @@ export function canonicalJson(value: unknown, depth = 0): string {
 function stringifyArray(list: readonly unknown[], depth: number): string {
   let text = '[';
   // Iterate by index, so that a hole is rejected instead of skipped.
-  for (let i = 0; i < list.length; i++) text += (i === 0 ? '' : ',') + canonicalJson(list[i], depth + 1);
+  for (let i = 0; i < list.length; i++) {
+    text += (i === 0 ? '' : ',') + canonicalJson(list[i], depth + 1);
+  }
   return `${text}]`;
 }
 
@@ -42,12 +55,15 @@ function stringifyObject(object: Record<string, unknown>, depth: number): string
   for (let i = 0; i < keys.length; i++) {
     const key = keys[i]!;
     const field = object[key];
-    if (field !== undefined) text += (text.length === 1 ? '' : ',') + quotedKey(key) + canonicalJson(field, depth + 1);
+    if (field !== undefined) {
+      text += (text.length === 1 ? '' : ',') + quotedKey(key) + canonicalJson(field, depth + 1);
+    }
   }
   return text + '}';
 }
 
-const NAMES_MAX = 4096; // size of the cache of quoted keys; enough for the program's own field names
+// Size of the cache of quoted keys; enough for the program's own field names.
+const NAMES_MAX = 4096;
 const quotedKeys = new Map<string, string>();
 
 function quotedKey(key: string): string {
@@ -58,7 +74,8 @@ function quotedKey(key: string): string {
   return name;
 }
 
-const INSERTION_SORT_MAX = 24; // up to this many keys, an in-place insertion sort beats `sort`, which allocates
+// Up to this many keys, an in-place insertion sort beats `sort`, which allocates.
+const INSERTION_SORT_MAX = 24;
 
 /** The object's keys, sorted by UTF-16 code units. */
 export function sortedKeys(object: object): string[] {
@@ -76,13 +93,17 @@ export function sortedKeys(object: object): string[] {
 
 function assertPlainObject(object: object): void {
   const prototype: unknown = Object.getPrototypeOf(object);
-  if (prototype !== Object.prototype && prototype !== null) assert(false, 'canonical JSON allows only plain objects and arrays');
+  if (prototype !== Object.prototype && prototype !== null) {
+    assert(false, 'canonical JSON allows only plain objects and arrays');
+  }
 }
 
 /** Throws if `canonicalJson` would, without building the text. */
 export function assertCanonical(value: unknown, depth = 0): void {
   if ((typeof value === 'string' || Number.isFinite(value)) && depth <= DEPTH_MAX) return;
-  if (typeof value !== 'object' || value === null || depth > DEPTH_MAX) return void canonicalJson(value, depth);
+  if (typeof value !== 'object' || value === null || depth > DEPTH_MAX) {
+    return void canonicalJson(value, depth);
+  }
   if (Array.isArray(value)) {
     for (let i = 0; i < value.length; i++) assertCanonical(value[i], depth + 1);
     return;
@@ -94,7 +115,10 @@ export function assertCanonical(value: unknown, depth = 0): void {
   }
 }
 
-/** Like `canonicalJson`, but as lenient as `JSON.stringify`. Use it for comparisons, never for signing. */
+/**
+ * Like `canonicalJson`, but as lenient as `JSON.stringify`. Use it for comparisons, never for
+ * signing.
+ */
 export function sortedJson(value: unknown): string {
   return JSON.stringify(value, (_, each: unknown) =>
     typeof each === 'object' && each !== null && !Array.isArray(each)
@@ -108,7 +132,12 @@ export function equalJson(a: unknown, b: unknown): boolean {
   if (a === b) return true;
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false;
   if (Array.isArray(a) || Array.isArray(b)) {
-    return Array.isArray(a) && Array.isArray(b) && a.length === b.length && a.every((each, i) => equalJson(each, b[i]));
+    return (
+      Array.isArray(a) &&
+      Array.isArray(b) &&
+      a.length === b.length &&
+      a.every((each, i) => equalJson(each, b[i]))
+    );
   }
   const left = Object.entries(a);
   const right = b as Readonly<Record<string, unknown>>;
@@ -128,6 +157,9 @@ function quoted(text: string): string {
   const needsEscaping =
     text.length < LONG_CHARS
       ? MAY_NEED_ESCAPING.test(text)
-      : text.includes('"') || text.includes('\\') || CONTROL.test(text) || LONE_SURROGATE.test(text);
+      : text.includes('"') ||
+        text.includes('\\') ||
+        CONTROL.test(text) ||
+        LONE_SURROGATE.test(text);
   return needsEscaping ? JSON.stringify(text) : `"${text}"`;
 }

@@ -52,7 +52,10 @@ describe('copyJson', () => {
   cycle.push(cycle);
   const revoked = Proxy.revocable({}, {});
   revoked.revoke();
-  const throwing = Object.defineProperty({}, 'x', { enumerable: true, get: () => JSON.parse('') as unknown });
+  const throwing = Object.defineProperty({}, 'x', {
+    enumerable: true,
+    get: () => JSON.parse('') as unknown,
+  });
 
   it.each([
     ['NaN', () => NaN, '', 'is NaN'],
@@ -68,7 +71,11 @@ describe('copyJson', () => {
   ])('rejects %s with its path', (_, make, below, problem) => {
     const error = errorOf({ 'a/b': [0, make()] });
     expect(error).toBeInstanceOf(InvalidDataError);
-    expect(error).toMatchObject({ code: 'invalid-data', retryable: false, path: `/a~1b/1${below}` });
+    expect(error).toMatchObject({
+      code: 'invalid-data',
+      retryable: false,
+      path: `/a~1b/1${below}`,
+    });
     expect(String(error)).toContain(`the order is not JSON: /a~1b/1${below} ${problem}`);
   });
 

@@ -1,18 +1,25 @@
-/** Copies a caller's value at the boundary, so that later changes to it have no effect and only JSON gets in. */
+/**
+ * Copies a caller's value at the boundary, so that later changes to it have no effect and only JSON
+ * gets in.
+ */
 import type { Json } from './canonical.ts';
 import { InvalidDataError, errorMessage, PayloadTooLargeError } from './errors.ts';
 
 /** The largest value that a caller may hand over, in bytes of JSON. */
 export const PAYLOAD_BYTES_MAX: number = 16 * 1024 * 1024;
-/** The deepest nesting in a caller's value. Validators and serializers recurse, so the stack sets a limit. */
+/**
+ * The deepest nesting in a caller's value. Validators and serializers recurse, so the stack sets a
+ * limit.
+ */
 export const JSON_DEPTH_MAX = 256;
 
 /**
- * A deep copy, equal to what is read back from storage: properties that are `undefined` are left out, and -0 becomes 0. Each
- * property is read once.
+ * A deep copy, equal to what is read back from storage: properties that are `undefined` are left
+ * out, and -0 becomes 0. Each property is read once.
  *
  * @param what - Names the value in errors, such as `the state of agent triage`.
- * @param bytesMax - Bounds the work. Sizes are underestimated, so a caller that needs an exact limit measures the copy.
+ * @param bytesMax - Bounds the work. Sizes are underestimated, so a caller that needs an exact
+ *   limit measures the copy.
  * @throws InvalidDataError with the path of the first part that is not JSON.
  * @throws PayloadTooLargeError if the value is certainly larger than `bytesMax`.
  */
@@ -24,8 +31,13 @@ export function copyJson(value: unknown, what: string, bytesMax: number = PAYLOA
     if (copier.bytesLeft < 0) throw new PayloadTooLargeError(what, bytesMax);
     const path = jsonPointer(copier.path);
     const where = path === '/' ? 'it' : path.length > 200 ? `${path.slice(0, 200)}…` : path;
-    if (copier.problem !== null) throw new InvalidDataError(`${what} is not JSON: ${where} ${copier.problem}`, { path });
-    throw new InvalidDataError(`${what} is not JSON: ${where} cannot be read (${errorMessage(error)})`, { path, cause: error });
+    if (copier.problem !== null) {
+      throw new InvalidDataError(`${what} is not JSON: ${where} ${copier.problem}`, { path });
+    }
+    throw new InvalidDataError(
+      `${what} is not JSON: ${where} cannot be read (${errorMessage(error)})`,
+      { path, cause: error },
+    );
   }
 }
 
@@ -36,24 +48,38 @@ export function jsonPointer(path: readonly PropertyKey[]): string {
 
 /** Sets an own property. Assignment to `__proto__` would change the prototype instead. */
 export function setField(object: Record<string, unknown>, key: string, value: unknown): void {
-  if (key === '__proto__') Object.defineProperty(object, key, { value, enumerable: true, writable: true, configurable: true });
-  else object[key] = value;
+  if (key === '__proto__') {
+    Object.defineProperty(object, key, {
+      value,
+      enumerable: true,
+      writable: true,
+      configurable: true,
+    });
+  } else {
+    object[key] = value;
+  }
 }
 
 /** An own property of any value, or undefined. */
 export function getField(value: unknown, key: string): unknown {
   const isObject = typeof value === 'object' && value !== null;
-  return isObject && Object.hasOwn(value, key) ? (value as Readonly<Record<string, unknown>>)[key] : undefined;
+  return isObject && Object.hasOwn(value, key)
+    ? (value as Readonly<Record<string, unknown>>)[key]
+    : undefined;
 }
 
 /**
- * Whether the value is a plain object. Also true for object literals from another JavaScript global context, such as a test
- * runner's sandbox.
+ * Whether the value is a plain object. Also true for object literals from another JavaScript global
+ * context, such as a test runner's sandbox.
  */
 export function isPlainObject(value: unknown): value is Record<string, unknown> {
   if (typeof value !== 'object' || value === null) return false;
   const prototype: unknown = Object.getPrototypeOf(value);
-  return prototype === Object.prototype || prototype === null || Object.getPrototypeOf(prototype) === null;
+  return (
+    prototype === Object.prototype ||
+    prototype === null ||
+    Object.getPrototypeOf(prototype) === null
+  );
 }
 
 /** Whether the value is an object of any class, other than an array. */
@@ -101,7 +127,9 @@ class Copier {
 
   #container(value: object): Json {
     if (this.#ancestors.includes(value)) this.#refuse('is a circular reference');
-    if (this.#ancestors.push(value) > JSON_DEPTH_MAX) this.#refuse(`is nested more than ${JSON_DEPTH_MAX} levels deep`);
+    if (this.#ancestors.push(value) > JSON_DEPTH_MAX) {
+      this.#refuse(`is nested more than ${JSON_DEPTH_MAX} levels deep`);
+    }
     const copy = Array.isArray(value) ? this.#array(value) : this.#object(value);
     this.#ancestors.pop();
     return copy;

@@ -1,7 +1,12 @@
 /** Keeps a cost that was estimated, or is unknown, apart from one that was reported. */
 
-/** The flag to spread into a record whose cost is the sum of `parts`. A sum is an estimate if any part is. */
-export function estimateFlag(parts: readonly ({ readonly isEstimate?: true } | null | undefined)[]): { isEstimate?: true } {
+/**
+ * The flag to spread into a record whose cost is the sum of `parts`. A sum is an estimate if any
+ * part is.
+ */
+export function estimateFlag(
+  parts: readonly ({ readonly isEstimate?: true } | null | undefined)[],
+): { isEstimate?: true } {
   return parts.some((part) => part?.isEstimate === true) ? { isEstimate: true } : {};
 }
 
@@ -10,7 +15,10 @@ export function estimateSuffix({ isEstimate }: { readonly isEstimate?: unknown }
   return isEstimate === true ? ' (estimated)' : '';
 }
 
-/** Formats a sum of which a part may be estimated or unknown, such as `$1.20 (estimated) + unknown`. Unknown is never `$0.00`. */
+/**
+ * Formats a sum of which a part may be estimated or unknown, such as `$1.20 (estimated) + unknown`.
+ * Unknown is never `$0.00`.
+ */
 export function formatSpending(
   amount: Readonly<Record<'usd' | 'estimatedUsd' | 'unpricedTokens' | 'unknownAttempts', number>>,
   formatUsd: (usd: number) => string,

@@ -26,7 +26,11 @@ it('reads an empty file', () => {
 });
 
 it.each([
-  ['a stray byte, after a replacement character that is valid', join(TEXT, 'user', [0x92], 's\n'), 3],
+  [
+    'a stray byte, after a replacement character that is valid',
+    join(TEXT, 'user', [0x92], 's\n'),
+    3,
+  ],
   ['Windows-1252 with CR line endings', Buffer.from('a\rGröße\r', 'latin1'), 2],
   ['a character that a line break cuts off', join('a\n', [0xe6, 0xbd], '\nb'), 2],
   ['a character that the end cuts off', join('a\nb\n', [0xe6]), 3],

@@ -1,6 +1,12 @@
 /** Durations as text. This file imports nothing, because the console's page loads it too. */
 
-const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+const UNIT_MS: Readonly<Record<string, number>> = {
+  ms: 1,
+  s: 1000,
+  m: 60_000,
+  h: 3_600_000,
+  d: 86_400_000,
+};
 
 /** The milliseconds of a duration such as `30s` or `1.5d`, or null if the text is not one. */
 export function parseDuration(text: string): number | null {
@@ -15,11 +21,18 @@ export function formatDuration(ms: number): string {
   if (ms < 59_500) return `${(ms / 1000).toFixed(ms < 9950 ? 1 : 0)} s`;
   const seconds = Math.round(ms / 1000);
   const minutes = Math.floor(seconds / 60);
-  if (minutes < 60) return seconds % 60 === 0 ? `${minutes} min` : `${minutes} min ${seconds % 60} s`;
-  return minutes % 60 === 0 ? `${minutes / 60} h` : `${Math.floor(minutes / 60)} h ${minutes % 60} min`;
+  if (minutes < 60) {
+    return seconds % 60 === 0 ? `${minutes} min` : `${minutes} min ${seconds % 60} s`;
+  }
+  return minutes % 60 === 0
+    ? `${minutes / 60} h`
+    : `${Math.floor(minutes / 60)} h ${minutes % 60} min`;
 }
 
-/** The time limit of a session that has none. Stored runs and JSON output need a number, and no session lasts a year. */
+/**
+ * The time limit of a session that has none. Stored runs and JSON output need a number, and no
+ * session lasts a year.
+ */
 export const NO_TIME_LIMIT_MS: number = 365 * 86_400_000;
 
 export function formatTimeLimit(ms: number): string {

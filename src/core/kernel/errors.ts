@@ -1,6 +1,12 @@
-/** The errors that callers can catch. Each has a stable `code` and says whether the same call can succeed later. */
+/**
+ * The errors that callers can catch. Each has a stable `code` and says whether the same call can
+ * succeed later.
+ */
 
-/** The base class of Skein's errors. Branch on the class or on `code`; the wording of `message` may change. */
+/**
+ * The base class of Skein's errors. Branch on the class or on `code`; the wording of `message` may
+ * change.
+ */
 export class SkeinError extends Error {
   override readonly name: string = 'SkeinError';
   /** A stable identifier of the kind of failure, such as `invalid-data`. */
@@ -8,22 +14,32 @@ export class SkeinError extends Error {
   /** Whether the same call can succeed later without a change. */
   readonly retryable: boolean;
 
-  constructor(code: string, message: string, options: { readonly retryable?: boolean; readonly cause?: unknown } = {}) {
+  constructor(
+    code: string,
+    message: string,
+    options: { readonly retryable?: boolean; readonly cause?: unknown } = {},
+  ) {
     super(message, options.cause === undefined ? undefined : { cause: options.cause });
     this.code = code;
     this.retryable = options.retryable ?? false;
   }
 
   /**
-   * Makes `instanceof SkeinError` true for an `InvalidOptionError` too, which cannot extend this class because it extends
-   * `TypeError`.
+   * Makes `instanceof SkeinError` true for an `InvalidOptionError` too, which cannot extend this
+   * class because it extends `TypeError`.
    */
   static override [Symbol.hasInstance](value: unknown): boolean {
-    return super[Symbol.hasInstance](value) || (this === SkeinError && value instanceof InvalidOptionError);
+    return (
+      super[Symbol.hasInstance](value) ||
+      (this === SkeinError && value instanceof InvalidOptionError)
+    );
   }
 }
 
-/** An option or argument is missing, unknown or invalid. It is both a `SkeinError` and a `TypeError`. */
+/**
+ * An option or argument is missing, unknown or invalid. It is both a `SkeinError` and a
+ * `TypeError`.
+ */
 export class InvalidOptionError extends TypeError implements SkeinError {
   override readonly name: string = 'InvalidOptionError';
   /** Always `invalid-option`. */
@@ -50,7 +66,11 @@ export class InvalidDataError extends SkeinError {
 
   constructor(
     message: string,
-    options: { readonly path?: string; readonly fields?: readonly FieldError[]; readonly cause?: unknown } = {},
+    options: {
+      readonly path?: string;
+      readonly fields?: readonly FieldError[];
+      readonly cause?: unknown;
+    } = {},
   ) {
     super('invalid-data', message, options);
     this.path = options.path ?? '/';
@@ -65,7 +85,10 @@ export class PayloadTooLargeError extends SkeinError {
   readonly limit: number;
 
   constructor(what: string, limit: number) {
-    super('payload-too-large', `${what} exceeds the limit of ${limit} bytes of JSON: store it elsewhere and pass a reference`);
+    super(
+      'payload-too-large',
+      `${what} exceeds the limit of ${limit} bytes of JSON: store it elsewhere and pass a reference`,
+    );
     this.limit = limit;
   }
 }
@@ -94,7 +117,9 @@ export class StorageError extends SkeinError {
 
   constructor(
     message: string,
-    options: ErrorOptions & { readonly code?: 'storage' | 'disk-full' | 'blob-missing' | 'blob-damaged' } = {},
+    options: ErrorOptions & {
+      readonly code?: 'storage' | 'disk-full' | 'blob-missing' | 'blob-damaged';
+    } = {},
   ) {
     const code = options.code ?? (isDiskFull(options.cause) ? 'disk-full' : 'storage');
     super(code, message, { cause: options.cause, retryable: code === 'disk-full' });
@@ -154,13 +179,18 @@ export function errorMessage(thrown: unknown): string {
   try {
     const message = (thrown as { readonly message?: unknown } | null | undefined)?.message;
     if (typeof message === 'string') return message;
-    return typeof thrown === 'object' && thrown !== null ? JSON.stringify(thrown).slice(0, 1000) : String(thrown);
+    return typeof thrown === 'object' && thrown !== null
+      ? JSON.stringify(thrown).slice(0, 1000)
+      : String(thrown);
   } catch {
     return 'a value that cannot be printed was thrown';
   }
 }
 
-/** The error codes for a full disk, as the operating system, a host's store and `StorageError` report it. */
+/**
+ * The error codes for a full disk, as the operating system, a host's store and `StorageError`
+ * report it.
+ */
 const DISK_FULL: ReadonlySet<unknown> = new Set(['ENOSPC', 'EDQUOT', 'full', 'disk-full']);
 
 function isDiskFull(cause: unknown): boolean {
@@ -168,7 +198,8 @@ function isDiskFull(cause: unknown): boolean {
 }
 
 /**
- * Throw this from a handler to make the message a dead letter immediately. Any other error is retried.
+ * Throw this from a handler to make the message a dead letter immediately. Any other error is
+ * retried.
  *
  * @example
  * if (order.quantity === 0) throw new NonRetryableError('the order is empty');

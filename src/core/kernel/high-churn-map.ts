@@ -1,9 +1,11 @@
 /**
- * An insertion-ordered map for short-lived entries, which avoids a garbage collection problem in V8.
+ * An insertion-ordered map for short-lived entries, which avoids a garbage collection problem in
+ * V8.
  *
- * After many deletions, V8 gives a `Map` a new hash table and links the old table to it. Once one table reaches the old
- * generation, it keeps all later tables and their former entries alive until a full collection. On a busy host, that caused a
- * third of all allocations to be copied twice. This class periodically replaces the whole `Map`, which breaks the chain.
+ * After many deletions, V8 gives a `Map` a new hash table and links the old table to it. Once one
+ * table reaches the old generation, it keeps all later tables and their former entries alive until
+ * a full collection. On a busy host, that caused a third of all allocations to be copied twice.
+ * This class periodically replaces the whole `Map`, which breaks the chain.
  */
 const DELETIONS_MIN = 64; // the map is replaced after this many deletions plus twice its size
 

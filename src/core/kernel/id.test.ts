@@ -24,15 +24,19 @@ describe('ids', () => {
   });
 
   it('sort in the order in which one host made them, over its incarnations too', () => {
-    const property = fc.property(hosts, fc.integer({ min: 0, max: 2 ** 32 - 2 }), (host, incarnation) => {
-      const made = [incarnation, incarnation + 1].flatMap((each) => {
-        const ids = idSource(host, each);
-        return Array.from({ length: 300 }, () => ids.next());
-      });
-      expect(made.toSorted()).toEqual(made);
-      expect(new Set(made).size).toBe(made.length);
-      expect(made.every(isId)).toBe(true);
-    });
+    const property = fc.property(
+      hosts,
+      fc.integer({ min: 0, max: 2 ** 32 - 2 }),
+      (host, incarnation) => {
+        const made = [incarnation, incarnation + 1].flatMap((each) => {
+          const ids = idSource(host, each);
+          return Array.from({ length: 300 }, () => ids.next());
+        });
+        expect(made.toSorted()).toEqual(made);
+        expect(new Set(made).size).toBe(made.length);
+        expect(made.every(isId)).toBe(true);
+      },
+    );
     fc.assert(property, { numRuns: 20 });
   });
 

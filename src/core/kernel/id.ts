@@ -1,7 +1,7 @@
 /**
- * 128-bit ids, written as 32 lower-case hexadecimal digits: a 48-bit host id, a 32-bit incarnation and a 48-bit counter. They are
- * unique without coordination, because a host never reuses an incarnation, and they sort in creation order within one
- * incarnation.
+ * 128-bit ids, written as 32 lower-case hexadecimal digits: a 48-bit host id, a 32-bit incarnation
+ * and a 48-bit counter. They are unique without coordination, because a host never reuses an
+ * incarnation, and they sort in creation order within one incarnation.
  */
 import { assert } from './assert.ts';
 
@@ -9,7 +9,10 @@ export type Id = string & { readonly __id: unique symbol };
 
 const COUNTER_MAX = 2 ** 48 - 1;
 const BLOCK = 2 ** 8;
-/** More than a host can use. Starts repeat after four years, which keeps them in the lower half of the counter's range. */
+/**
+ * More than a host can use. Starts repeat after four years, which keeps them in the lower half of
+ * the counter's range.
+ */
 const IDS_PER_MS = 2 ** 10;
 const START_PERIOD_MS = 2 ** 37;
 const TWO_DIGITS = Array.from({ length: 256 }, (_, i) => i.toString(16).padStart(2, '0'));
@@ -19,8 +22,9 @@ export interface IdSource {
 }
 
 /**
- * `host` is 12 hexadecimal digits, `incarnation` a 32-bit unsigned integer. A restored host repeats the incarnations that it has
- * lost. With the time `startedAt`, in milliseconds, its counter starts beyond theirs.
+ * `host` is 12 hexadecimal digits, `incarnation` a 32-bit unsigned integer. A restored host repeats
+ * the incarnations that it has lost. With the time `startedAt`, in milliseconds, its counter starts
+ * beyond theirs.
  */
 export function idSource(host: string, incarnation: number, startedAt = 0): IdSource {
   assert(/^[0-9a-f]{12}$/.test(host), `a host id must be 12 hexadecimal digits, got "${host}"`);
@@ -30,10 +34,13 @@ export function idSource(host: string, incarnation: number, startedAt = 0): IdSo
   );
   const prefix = host + incarnation.toString(16).padStart(8, '0');
   let counter = (Math.floor(startedAt) % START_PERIOD_MS) * IDS_PER_MS;
-  let block = prefix + (counter / BLOCK).toString(16).padStart(10, '0'); // caches all but the last two digits
+  // Caches all but the last two digits.
+  let block = prefix + (counter / BLOCK).toString(16).padStart(10, '0');
   return {
     next(): Id {
-      if (counter >= COUNTER_MAX) assert(false, `host ${host} used up the ids of incarnation ${incarnation}`);
+      if (counter >= COUNTER_MAX) {
+        assert(false, `host ${host} used up the ids of incarnation ${incarnation}`);
+      }
       counter += 1;
       const low = counter % BLOCK;
       if (low === 0) block = prefix + (counter / BLOCK).toString(16).padStart(10, '0');

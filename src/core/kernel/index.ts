@@ -1,6 +1,6 @@
 /**
- * The kernel: primitives without domain knowledge, such as time types, seeded randomness, ids, bytes, hashes, JSON, errors,
- * option checks and bounded queues.
+ * The kernel: primitives without domain knowledge, such as time types, seeded randomness, ids,
+ * bytes, hashes, JSON, errors, option checks and bounded queues.
  */
 export type { Millis, MonotonicMillis } from './time.ts';
 export { assert, InvariantError, unreachable } from './assert.ts';
@@ -18,9 +18,25 @@ export {
   base64,
   fromBase64,
 } from './bytes.ts';
-export { hashStateOwner, boundedKey, SCOPED_KEY_PREFIX, sha256, sha256Hex, splitScopedKey } from './hash.ts';
+export {
+  hashStateOwner,
+  boundedKey,
+  SCOPED_KEY_PREFIX,
+  sha256,
+  sha256Hex,
+  splitScopedKey,
+} from './hash.ts';
 export { assertCanonical, canonicalJson, equalJson, sortedJson, type Json } from './canonical.ts';
-export { copyJson, getField, isPlainObject, isRecord, JSON_DEPTH_MAX, PAYLOAD_BYTES_MAX, jsonPointer, setField } from './copy.ts';
+export {
+  copyJson,
+  getField,
+  isPlainObject,
+  isRecord,
+  JSON_DEPTH_MAX,
+  PAYLOAD_BYTES_MAX,
+  jsonPointer,
+  setField,
+} from './copy.ts';
 export {
   CancelledError,
   ClosedError,
@@ -58,7 +74,14 @@ export { shellWord, singleQuoted } from './shell-quote.ts';
 // Import these from their files. Every process and thread loads this index, and few need them.
 export type { findInexactNumber, parseExactJson } from './exact-json.ts';
 export type { naturalExp, naturalLog } from './math.ts';
-export type { chunkDecoder, decodeText, EncodingError, markedEncoding, NOT_UTF8, SAVE_AS_UTF8 } from './decode-text.ts';
+export type {
+  chunkDecoder,
+  decodeText,
+  EncodingError,
+  markedEncoding,
+  NOT_UTF8,
+  SAVE_AS_UTF8,
+} from './decode-text.ts';
 export type { estimateFlag, estimateSuffix, formatSpending } from './cost-estimate.ts';
 export type { ShellQuote, ShellToken, shellTokens } from './shell-tokens.ts';
 export type { shortenNote } from './shorten-note.ts';

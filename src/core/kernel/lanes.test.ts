@@ -6,24 +6,31 @@ const priority = fc.constantFrom<Priority>(0, 1, 2, 3);
 
 describe('priority lanes', () => {
   it('behave like four bounded queues of which the most urgent is served first', () => {
-    const step = fc.oneof({ arbitrary: priority, weight: 3 }, { arbitrary: fc.constant(null), weight: 2 });
-    const property = fc.property(fc.array(step, { maxLength: 200 }), fc.integer({ min: 2, max: 12 }), (steps, sizeMax) => {
-      const reserve = Math.floor(sizeMax / 3);
-      const lanes = new Lanes<number>(sizeMax, reserve);
-      const model: [number[], number[], number[], number[]] = [[], [], [], []];
-      steps.forEach((each, item) => {
-        const size = model.flat().length;
-        expect(lanes.peek()).toBe(model.find((lane) => lane.length > 0)?.[0]);
-        if (each === null) {
-          expect(lanes.shift()).toBe(model.find((lane) => lane.length > 0)?.shift());
-        } else {
-          const fits = size < (each === 0 ? sizeMax : sizeMax - reserve);
-          expect(lanes.push(item, each)).toBe(fits);
-          if (fits) model[each].push(item);
-        }
-        expect(lanes.size).toBe(model.flat().length);
-      });
-    });
+    const step = fc.oneof(
+      { arbitrary: priority, weight: 3 },
+      { arbitrary: fc.constant(null), weight: 2 },
+    );
+    const property = fc.property(
+      fc.array(step, { maxLength: 200 }),
+      fc.integer({ min: 2, max: 12 }),
+      (steps, sizeMax) => {
+        const reserve = Math.floor(sizeMax / 3);
+        const lanes = new Lanes<number>(sizeMax, reserve);
+        const model: [number[], number[], number[], number[]] = [[], [], [], []];
+        steps.forEach((each, item) => {
+          const size = model.flat().length;
+          expect(lanes.peek()).toBe(model.find((lane) => lane.length > 0)?.[0]);
+          if (each === null) {
+            expect(lanes.shift()).toBe(model.find((lane) => lane.length > 0)?.shift());
+          } else {
+            const fits = size < (each === 0 ? sizeMax : sizeMax - reserve);
+            expect(lanes.push(item, each)).toBe(fits);
+            if (fits) model[each].push(item);
+          }
+          expect(lanes.size).toBe(model.flat().length);
+        });
+      },
+    );
     fc.assert(property);
   });
 

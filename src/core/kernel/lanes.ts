@@ -1,7 +1,7 @@
 /**
- * A bounded queue with four FIFO priority lanes, from 0 (control and replies) to 3 (bulk). `push` returns false if the queue is
- * full, so that the caller can apply backpressure. Some capacity is reserved for lane 0, so a full queue still accepts a drain or
- * halt message.
+ * A bounded queue with four FIFO priority lanes, from 0 (control and replies) to 3 (bulk). `push`
+ * returns false if the queue is full, so that the caller can apply backpressure. Some capacity is
+ * reserved for lane 0, so a full queue still accepts a drain or halt message.
  */
 import { assert } from './assert.ts';
 
@@ -15,7 +15,10 @@ export class Lanes<T> {
   #size = 0;
 
   constructor(sizeMax: number, reserve: number) {
-    assert(reserve >= 0 && reserve < sizeMax, `a queue of ${sizeMax} cannot keep ${reserve} places for control`);
+    assert(
+      reserve >= 0 && reserve < sizeMax,
+      `a queue of ${sizeMax} cannot keep ${reserve} places for control`,
+    );
     this.#sizeMax = sizeMax;
     this.#reserve = reserve;
   }
@@ -32,7 +35,10 @@ export class Lanes<T> {
     return true;
   }
 
-  /** Removes the oldest item of the most urgent non-empty lane, considering only the lanes up to `last`. */
+  /**
+   * Removes the oldest item of the most urgent non-empty lane, considering only the lanes up to
+   * `last`.
+   */
   shift(last: Priority = 3): T | undefined {
     for (let lane = 0 as Priority; lane <= last; lane = (lane + 1) as Priority) {
       if (this.#heads[lane] < this.#lanes[lane].length) return this.shiftFrom(lane);

@@ -1,25 +1,31 @@
 /**
- * A logarithm and an exponential that give identical bits on every JavaScript engine, as deterministic replay requires.
- * `Math.log` and `Math.exp` may round differently, so these use only the four basic IEEE 754 operations. They are accurate to 2
- * units in the last place.
+ * A logarithm and an exponential that give identical bits on every JavaScript engine, as
+ * deterministic replay requires. `Math.log` and `Math.exp` may round differently, so these use only
+ * the four basic IEEE 754 operations. They are accurate to 2 units in the last place.
  */
 import { assert } from './assert.ts';
 
-// Ln 2 is split into two parts; the low bits of this part are zero, so that k * LN2_HIGH is exact for every exponent k.
+// Ln 2 is split into two parts; the low bits of this part are zero, so that k * LN2_HIGH is exact
+// for every exponent k.
 const LN2_HIGH = 0.6931471803691238;
 const LN2_LOW = 1.9082149292705877e-10;
 
 // Series coefficients, precomputed because a division costs ten times as much as a multiplication.
-const ODD_RECIPROCALS = Float64Array.from({ length: 10 }, (_, i) => 1 / (21 - 2 * i)); // 1/21, 1/19 ... 1/3
-const FACTORIAL_RECIPROCALS = Float64Array.from({ length: 15 }, (_, i) => 1 / factorial(14 - i)); // 1/14!, 1/13! ... 1
+// 1/21, 1/19 ... 1/3.
+const ODD_RECIPROCALS = Float64Array.from({ length: 10 }, (_, i) => 1 / (21 - 2 * i));
+// 1/14!, 1/13! ... 1.
+const FACTORIAL_RECIPROCALS = Float64Array.from({ length: 15 }, (_, i) => 1 / factorial(14 - i));
 
 const float = new Float64Array([1]);
 const words = new Uint32Array(float.buffer);
-const HIGH = words[1] === 0 ? 0 : 1; // the index of the word with the exponent, which depends on endianness
+// The index of the word with the exponent, which depends on endianness.
+const HIGH = words[1] === 0 ? 0 : 1;
 
 /** The natural logarithm of a positive number that is finite and not subnormal. */
 export function naturalLog(x: number): number {
-  if (!(x >= 2.2250738585072014e-308 && x < Infinity)) assert(false, `the logarithm of ${x} is undefined`);
+  if (!(x >= 2.2250738585072014e-308 && x < Infinity)) {
+    assert(false, `the logarithm of ${x} is undefined`);
+  }
   float[0] = x;
   const high = words[HIGH]!;
   let exponent = (high >>> 20) - 1023;
@@ -37,7 +43,10 @@ export function naturalLog(x: number): number {
   return exponent * LN2_HIGH + (2 * s * (1 + sum) + exponent * LN2_LOW);
 }
 
-/** e to the x, for x in -700..700. It splits x into k * ln 2 + r, sums the Taylor series of e^r, and multiplies by 2^k. */
+/**
+ * e to the x, for x in -700..700. It splits x into k * ln 2 + r, sums the Taylor series of e^r, and
+ * multiplies by 2^k.
+ */
 export function naturalExp(x: number): number {
   if (!(x >= -700 && x <= 700)) assert(false, `exponent ${x} is outside the range -700 to 700`);
   const k = Math.round(x / Math.LN2);

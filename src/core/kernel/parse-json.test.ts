@@ -8,5 +8,11 @@ it('returns the fallback for invalid text, but not for null', () => {
 });
 
 it('returns only objects as objects', () => {
-  expect(['{"a":1}', '[]', 'null', '"a"', '{'].map((text) => parseJsonObject(text))).toEqual([{ a: 1 }, null, null, null, null]);
+  expect(['{"a":1}', '[]', 'null', '"a"', '{'].map((text) => parseJsonObject(text))).toEqual([
+    { a: 1 },
+    null,
+    null,
+    null,
+    null,
+  ]);
 });

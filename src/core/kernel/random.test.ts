@@ -2,19 +2,23 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { seededRandom, Xoshiro128 } from './random.ts';
 
-const draws = (random: { uint32(): number }, count: number): number[] => Array.from({ length: count }, () => random.uint32());
+const draws = (random: { uint32(): number }, count: number): number[] =>
+  Array.from({ length: count }, () => random.uint32());
 
 describe('seeded randomness', () => {
   it('is xoshiro128** as its authors publish it', () => {
     // The first ten outputs of xoshiro128starstar.c 1.1 from the state 1, 2, 3, 4.
     expect(draws(new Xoshiro128('', 1, 2, 3, 4), 10)).toEqual([
-      11520, 0, 5927040, 70819200, 2031721883, 1637235492, 1287239034, 3734860849, 3729100597, 4258142804,
+      11520, 0, 5927040, 70819200, 2031721883, 1637235492, 1287239034, 3734860849, 3729100597,
+      4258142804,
     ]);
   });
 
   it('produces a fixed sequence for a seed, so that failures can be reproduced', () => {
     expect(draws(seededRandom('skein'), 3)).toEqual([3752049465, 824525164, 710580335]);
-    expect(draws(seededRandom('skein').stream('agents'), 3)).toEqual([412011947, 82838113, 2436387362]);
+    expect(draws(seededRandom('skein').stream('agents'), 3)).toEqual([
+      412011947, 82838113, 2436387362,
+    ]);
   });
 
   it('derives a named stream independently of earlier draws', () => {
@@ -34,11 +38,14 @@ describe('seeded randomness', () => {
         expect(new Set(firsts).size).toBe(names.length);
       }),
     );
-    expect(draws(seededRandom('s').stream('a').stream('b'), 4)).not.toEqual(draws(seededRandom('s').stream('a/b'), 4));
+    expect(draws(seededRandom('s').stream('a').stream('b'), 4)).not.toEqual(
+      draws(seededRandom('s').stream('a/b'), 4),
+    );
   });
 
   it('gives uncorrelated streams for similar names', () => {
-    // 4,000 first draws of streams 0, 1, 2, ... in 16 buckets: chi-square with 15 degrees of freedom stays below 37.7 (p = 0.001).
+    // 4,000 first draws of streams 0, 1, 2, ... in 16 buckets: chi-square with 15 degrees of
+    // freedom stays below 37.7 (p = 0.001).
     const root = seededRandom('fleet');
     const buckets = Array.from({ length: 16 }, () => 0);
     for (let i = 0; i < 4_000; i++) buckets[root.stream(String(i)).below(16)]! += 1;
@@ -53,10 +60,13 @@ describe('seeded randomness', () => {
         return Number.isInteger(drawn) && drawn >= 0 && drawn < bound;
       }),
     );
-    // With a plain remainder the lower half of 3 * 2^30 would be drawn twice as often as its upper third.
+    // With a plain remainder the lower half of 3 * 2^30 would be drawn twice as often as its upper
+    // third.
     const random = seededRandom('bias');
     const bound = 3 * 2 ** 30;
-    const low = Array.from({ length: 6_000 }, () => random.below(bound)).filter((drawn) => drawn < 2 ** 30).length;
+    const low = Array.from({ length: 6_000 }, () => random.below(bound)).filter(
+      (drawn) => drawn < 2 ** 30,
+    ).length;
     expect(low).toBeGreaterThan(1_850);
     expect(low).toBeLessThan(2_150);
   });

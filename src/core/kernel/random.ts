@@ -1,6 +1,6 @@
 /**
- * Seeded pseudorandom numbers from xoshiro128** 1.1 (Blackman and Vigna). Each purpose gets its own named stream, so an extra
- * draw in one place never changes the draws in another.
+ * Seeded pseudorandom numbers from xoshiro128** 1.1 (Blackman and Vigna). Each purpose gets its own
+ * named stream, so an extra draw in one place never changes the draws in another.
  */
 import { assert } from './assert.ts';
 
@@ -72,7 +72,8 @@ export class Xoshiro128 implements Random {
       assert(false, `below(${bound}): the bound is an integer in 1..2^32`);
     }
     let draw = this.uint32();
-    // Rejection sampling avoids modulo bias. Only draws near 2^32 can be rejected, so the others skip the expensive division.
+    // Rejection sampling avoids modulo bias. Only draws near 2^32 can be rejected, so the others
+    // skip the expensive division.
     if (draw > 4294967296 - bound) {
       const limit = 4294967296 - (4294967296 % bound);
       while (draw >= limit) draw = this.uint32();
@@ -89,6 +90,7 @@ export class Xoshiro128 implements Random {
   }
 
   stream(name: string): Random {
-    return seededRandom(`${this.#seed}/${name.length}:${name}`); // the length distinguishes stream `b` of `a` from stream `a/b`
+    // The length distinguishes stream `b` of `a` from stream `a/b`.
+    return seededRandom(`${this.#seed}/${name.length}:${name}`);
   }
 }

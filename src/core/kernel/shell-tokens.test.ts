@@ -3,7 +3,8 @@ import { expect, it } from 'vitest';
 import { shellTokens } from './shell-tokens.ts';
 import { singleQuoted } from './shell-quote.ts';
 
-const ofKind = (kind, ...args) => shellTokens(...args).flatMap((token) => (token.kind === kind ? token.source : []));
+const ofKind = (kind, ...args) =>
+  shellTokens(...args).flatMap((token) => (token.kind === kind ? token.source : []));
 const unquoted = (text) => shellTokens(text).reduce((word, { value }) => word + value, '');
 const shellText = fc.string({ unit: fc.constantFrom(...'a2 \n\\\'"$()`#;&|<>'.split('')) });
 

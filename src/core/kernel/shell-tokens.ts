@@ -1,13 +1,25 @@
-/** The tokenizer for POSIX shell text. It tracks quotes and command substitutions, expands nothing, and never throws. */
+/**
+ * The tokenizer for POSIX shell text. It tracks quotes and command substitutions, expands nothing,
+ * and never throws.
+ */
 
 export type ShellQuote = '' | "'" | '"';
 
 export interface ShellToken {
   /**
-   * `escape` is a backslash with its character, and `continuation` one with a line break. `quote` is a quotation mark itself.
-   * `stray` is a quotation mark that is never closed, or a final backslash. A line break is an `operator`.
+   * `escape` is a backslash with its character, and `continuation` one with a line break. `quote`
+   * is a quotation mark itself. `stray` is a quotation mark that is never closed, or a final
+   * backslash. A line break is an `operator`.
    */
-  readonly kind: 'text' | 'escape' | 'continuation' | 'quote' | 'stray' | 'space' | 'operator' | 'comment';
+  readonly kind:
+    | 'text'
+    | 'escape'
+    | 'continuation'
+    | 'quote'
+    | 'stray'
+    | 'space'
+    | 'operator'
+    | 'comment';
   /** The position of `source` in the text. */
   readonly index: number;
   /** The token as written. The sources of all tokens add up to the text. */
@@ -51,7 +63,10 @@ const RULES: Readonly<Record<ShellQuote, readonly Rule[]>> = {
   ],
 };
 
-export function shellTokens(text: string, { comments = true, quotedSubstitutions = true }: ShellSyntax = {}): ShellToken[] {
+export function shellTokens(
+  text: string,
+  { comments = true, quotedSubstitutions = true }: ShellSyntax = {},
+): ShellToken[] {
   const tokens: ShellToken[] = [];
   /** For each open parenthesis, the quote to return to. */
   const outer: ShellQuote[] = [];
@@ -59,7 +74,11 @@ export function shellTokens(text: string, { comments = true, quotedSubstitutions
   let isInWord = false;
   for (let index = 0; index < text.length;) {
     const [kind, { lastIndex: end }]: Rule = RULES[quote].find((rule) => {
-      if (rule === COMMENT ? isInWord || !comments : rule === SUBSTITUTION && !quotedSubstitutions) return false;
+      if (
+        rule === COMMENT ? isInWord || !comments : rule === SUBSTITUTION && !quotedSubstitutions
+      ) {
+        return false;
+      }
       rule[1].lastIndex = index;
       return rule[1].test(text);
     })!;
@@ -67,7 +86,9 @@ export function shellTokens(text: string, { comments = true, quotedSubstitutions
     tokens.push({ kind, index, source, value: tokenValue(kind, source, quote), quote });
     index = end;
 
-    if (kind !== 'continuation') isInWord = kind !== 'space' && (kind !== 'operator' || source === ')');
+    if (kind !== 'continuation') {
+      isInWord = kind !== 'space' && (kind !== 'operator' || source === ')');
+    }
     if (kind === 'quote') {
       quote = quote === '' ? (source as ShellQuote) : '';
     } else if (kind === 'operator' && source.endsWith('(')) {

@@ -6,19 +6,29 @@ import { editDistance } from './edit-distance.ts';
 import { shellWord, singleQuoted } from './shell-quote.ts';
 
 it('a real shell reads every quoted word back unchanged', () => {
-  const random = fc.sample(fc.string({ unit: fc.constantFrom(...`ab {},.'"$\`\\*~#!\n;=é`.split('')) }), {
-    seed: 1,
-    numRuns: 300,
-  });
+  const random = fc.sample(
+    fc.string({ unit: fc.constantFrom(...`ab {},.'"$\`\\*~#!\n;=é`.split('')) }),
+    {
+      seed: 1,
+      numRuns: 300,
+    },
+  );
   const words = ['', '{a,b}', '{1..3}', '{task}', '~', "it's", ...random];
   for (const quote of [shellWord, singleQuoted]) {
-    const printed = execFileSync('sh', ['-c', `printf '%s\\0' ${words.map(quote).join(' ')}`], { encoding: 'utf8' });
+    const printed = execFileSync('sh', ['-c', `printf '%s\\0' ${words.map(quote).join(' ')}`], {
+      encoding: 'utf8',
+    });
     expect(printed.split('\0').slice(0, -1)).toEqual(words);
   }
 });
 
 it('quotes brace expansions and leaves paths and placeholders bare', () => {
-  expect(['src/a.ts', '{task}', '{a,b}', '{1..3}'].map(shellWord)).toEqual(['src/a.ts', '{task}', "'{a,b}'", "'{1..3}'"]);
+  expect(['src/a.ts', '{task}', '{a,b}', '{1..3}'].map(shellWord)).toEqual([
+    'src/a.ts',
+    '{task}',
+    "'{a,b}'",
+    "'{1..3}'",
+  ]);
 });
 
 it('counts a transposition as one edit', () => {

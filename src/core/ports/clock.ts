@@ -7,7 +7,8 @@ export interface Clock {
   now(): Millis;
   monotonic(): MonotonicMillis;
   /**
-   * Schedules one call of the `onWake` callback, at or after `at`. A new call replaces the previous alarm, and null cancels it.
+   * Schedules one call of the `onWake` callback, at or after `at`. A new call replaces the previous
+   * alarm, and null cancels it.
    */
   wakeAt(at: Millis | null): void;
   onWake(wake: () => void): void;

@@ -1,7 +1,7 @@
 /**
- * Cold records: records that stay in the store until an actor asks for them by key, so that memory use and startup time depend
- * only on the active data. The types here extend those of `actor.ts`, so an actor without cold tables does not have to handle
- * them.
+ * Cold records: records that stay in the store until an actor asks for them by key, so that memory
+ * use and startup time depend only on the active data. The types here extend those of `actor.ts`,
+ * so an actor without cold tables does not have to handle them.
  */
 import type { Millis } from '../kernel/index.ts';
 import type { Context, Effects, Actor, ActorInput, StoredRecord } from './actor.ts';
@@ -26,7 +26,10 @@ export type RecordQuery =
       readonly limit: number;
     };
 
-/** The answer to `read`. It reflects every `put` that the actor made before this input, including those made after the request. */
+/**
+ * The answer to `read`. It reflects every `put` that the actor made before this input, including
+ * those made after the request.
+ */
 export interface RecordsInput {
   readonly kind: 'records';
   /** The key that was passed to `read`. */
@@ -40,13 +43,17 @@ export type ColdActorInput = ActorInput | RecordsInput;
 /** The effects of an actor with cold tables. */
 export interface ColdEffects extends Effects {
   /**
-   * Requests records of one of the actor's `coldTables`. Each request is answered by one `records` input, in request order. Like a
-   * timer, a request is not stored: after a restart, request again in `load`.
+   * Requests records of one of the actor's `coldTables`. Each request is answered by one `records`
+   * input, in request order. Like a timer, a request is not stored: after a restart, request again
+   * in `load`.
    */
   read(key: string, query: RecordQuery): void;
 }
 
-/** An actor that keeps some tables out of memory and reads their records on demand. It can be used wherever an `Actor` can. */
+/**
+ * An actor that keeps some tables out of memory and reads their records on demand. It can be used
+ * wherever an `Actor` can.
+ */
 export interface ColdActor<Q = unknown, A = unknown> extends Actor<ColdActorInput, Q, A> {
   readonly coldTables: readonly string[];
   /** Rebuilds the state from the records of all other tables. `read` is allowed here too. */
@@ -62,34 +69,48 @@ export interface LetterPosition {
 
 export interface LetterTally {
   readonly count: number;
-  /** Changes with the count, and with most other changes. It misses some, such as an encrypted letter that has failed again. */
+  /**
+   * Changes with the count, and with most other changes. It misses some, such as an encrypted
+   * letter that has failed again.
+   */
   readonly version: string;
 }
 
 /** Why a query is invalid, or null. */
 export function queryProblem(query: RecordQuery): string | null {
-  if (typeof query !== 'object' || query === null || !isKey(query.table)) return 'a record query needs a `table`';
+  if (typeof query !== 'object' || query === null || !isKey(query.table)) {
+    return 'a record query needs a `table`';
+  }
   if ('keys' in query) {
-    if (!Array.isArray(query.keys) || !query.keys.every(isKey)) return '`keys` must be an array of well-formed strings';
+    if (!Array.isArray(query.keys) || !query.keys.every(isKey)) {
+      return '`keys` must be an array of well-formed strings';
+    }
     const { length } = query.keys;
-    return length > READ_RECORDS_MAX ? `a record query has ${length} keys, the limit is ${READ_RECORDS_MAX}` : null;
+    return length > READ_RECORDS_MAX
+      ? `a record query has ${length} keys, the limit is ${READ_RECORDS_MAX}`
+      : null;
   }
   const { prefix, after = '', limit } = query;
-  if (!isKey(prefix) || !isKey(after)) return 'a record query needs `keys`, or a `prefix` (and `after`) of well-formed text';
+  if (!isKey(prefix) || !isKey(after)) {
+    return 'a record query needs `keys`, or a `prefix` (and `after`) of well-formed text';
+  }
   if (Number.isInteger(limit) && limit >= 1 && limit <= READ_RECORDS_MAX) return null;
   return `\`limit\` must be an integer from 1 to ${READ_RECORDS_MAX}, got ${String(limit)}`;
 }
 
 /**
- * Whether the value is a string that can be a key. A lone surrogate is rejected: it has no UTF-8 form, so two different keys
- * would be stored as one.
+ * Whether the value is a string that can be a key. A lone surrogate is rejected: it has no UTF-8
+ * form, so two different keys would be stored as one.
  */
 export function isKey(text: unknown): text is string {
   return typeof text === 'string' && !/\p{Surrogate}/u.test(text);
 }
 
 /** Whether a key lies in the range of a query. */
-export function isInRange(key: string, { prefix, after }: { readonly prefix: string; readonly after?: string }): boolean {
+export function isInRange(
+  key: string,
+  { prefix, after }: { readonly prefix: string; readonly after?: string },
+): boolean {
   return key.startsWith(prefix) && (after === undefined || compareKeys(key, after) > 0);
 }
 

@@ -1,14 +1,15 @@
 /**
- * The policy gate port, which decides whether a risky message or an activity may proceed. Decisions are synchronous, so nothing
- * can run while one is pending. Callers treat a missing decision or an exception as `deny`.
+ * The policy gate port, which decides whether a risky message or an activity may proceed. Decisions
+ * are synchronous, so nothing can run while one is pending. Callers treat a missing decision or an
+ * exception as `deny`.
  */
 import type { Millis } from '../kernel/index.ts';
 
 /** A message or an activity that is submitted for a policy decision. */
 export interface Action {
   /**
-   * `message`: an incoming or outgoing message whose contract requires approval (`risk: 'gated'`). `effect`: an activity that is
-   * about to start.
+   * `message`: an incoming or outgoing message whose contract requires approval (`risk: 'gated'`).
+   * `effect`: an activity that is about to start.
    */
   readonly kind: 'message' | 'effect';
   /** Identifies the action. It stays the same if the action is submitted again. */
@@ -39,11 +40,16 @@ export interface Trimmed {
 }
 
 /**
- * The gate's verdict on an action. `reason` is a machine-readable code such as `no-rule` or `over-limit`, and `policy` is the
- * hash of the policy that was applied.
+ * The gate's verdict on an action. `reason` is a machine-readable code such as `no-rule` or
+ * `over-limit`, and `policy` is the hash of the policy that was applied.
  */
 export type Decision =
-  | { readonly verdict: 'allow'; readonly id: string; readonly policy: string; readonly reason: string }
+  | {
+      readonly verdict: 'allow';
+      readonly id: string;
+      readonly policy: string;
+      readonly reason: string;
+    }
   | {
       readonly verdict: 'deny';
       readonly id: string;
@@ -52,7 +58,10 @@ export type Decision =
       /** Names of the policies that forbid the action, for display. */
       readonly policies?: readonly string[];
     }
-  /** The action is allowed once an operator approves it. A caller that cannot wait for approval treats this as `deny`. */
+  /**
+   * The action is allowed once an operator approves it. A caller that cannot wait for approval
+   * treats this as `deny`.
+   */
   | {
       readonly verdict: 'ask';
       readonly id: string;
@@ -64,7 +73,8 @@ export type Decision =
       readonly why: string;
     }
   /**
-   * The action is allowed with `input` in place of the requested input. The gate only reduces amounts and changes nothing else.
+   * The action is allowed with `input` in place of the requested input. The gate only reduces
+   * amounts and changes nothing else.
    */
   | {
       readonly verdict: 'trim';
@@ -89,7 +99,11 @@ export function approvalText(decision: Pick<Decision, 'id' | 'policy'>): string 
 }
 
 /** Parses the output of `approvalText`. Returns null if the text is malformed. */
-export function readApproval(text: string): { readonly id: string; readonly policy: string } | null {
+export function readApproval(
+  text: string,
+): { readonly id: string; readonly policy: string } | null {
   const at = text.lastIndexOf('@');
-  return at < 1 || at === text.length - 1 ? null : { id: text.slice(0, at), policy: text.slice(at + 1) };
+  return at < 1 || at === text.length - 1
+    ? null
+    : { id: text.slice(0, at), policy: text.slice(at + 1) };
 }

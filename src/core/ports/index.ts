@@ -1,6 +1,7 @@
 /**
- * Ports: the interfaces through which the deterministic core reaches storage, time, the network and other hosts. Results are
- * delivered by callback. `runtime/` has the implementations, and `test/conformance` has the suites that they must pass.
+ * Ports: the interfaces through which the deterministic core reaches storage, time, the network and
+ * other hosts. Results are delivered by callback. `runtime/` has the implementations, and
+ * `test/conformance` has the suites that they must pass.
  */
 export type {
   Activity,
@@ -58,9 +59,21 @@ export {
   type Swapped,
 } from './coordination-store.ts';
 export type { Directory, Placed, Placement } from './directory.ts';
-export { type Query, type QueryAnswer, QueryError, type QueryFilter, type QueryRequest } from './query.ts';
+export {
+  type Query,
+  type QueryAnswer,
+  QueryError,
+  type QueryFilter,
+  type QueryRequest,
+} from './query.ts';
 export { type Keys, KeysError } from './keys.ts';
-export type { Journal, JournalClass, JournaledCommit, JournaledIncarnation, JournalInput } from './journal.ts';
+export type {
+  Journal,
+  JournalClass,
+  JournaledCommit,
+  JournaledIncarnation,
+  JournalInput,
+} from './journal.ts';
 export type { LocalInput, LocalRequest } from './local-input.ts';
 export { type Action, approvalText, type Decision, type Gate, readApproval } from './gate.ts';
 export type { Halt, HaltRecord, HaltState, Observed, PermissionLease } from './halt.ts';
@@ -87,6 +100,14 @@ export {
 } from './trace-context.ts';
 export { ForgeError } from './forge-error.ts';
 export type { LetterPosition, LetterTally } from './cold-records.ts';
-export type { DeclaredTable, MessageTable, RecordOf, TableEffects, TableOf, UnownedTable, UserTable } from './tables.ts';
+export type {
+  DeclaredTable,
+  MessageTable,
+  RecordOf,
+  TableEffects,
+  TableOf,
+  UnownedTable,
+  UserTable,
+} from './tables.ts';
 export type { isRecordOf, parseRecordValue, recordValue, TableValue } from './tables.ts';
 export type { Allowance, Over } from './resource-limits.ts';

@@ -1,6 +1,7 @@
 /**
- * The port for the journal, which records the inputs of a host's actors so that they can be replayed or forked. An input is
- * committed in the same transaction as its effects, so a crash keeps both or neither.
+ * The port for the journal, which records the inputs of a host's actors so that they can be
+ * replayed or forked. An input is committed in the same transaction as its effects, so a crash
+ * keeps both or neither.
  */
 import type { Id, Millis } from '../kernel/index.ts';
 import type { ColdActorInput } from './cold-records.ts';
@@ -8,14 +9,17 @@ import type { LocalInput } from './local-input.ts';
 import type { RecordWrite, StoredWrite } from './store.ts';
 
 /**
- * How long a journaled input is retained. `full`: as long as the ledger. `window`: only while it is among the most recent.
- * `none`: it is only counted, so that a replay can report the gap.
+ * How long a journaled input is retained. `full`: as long as the ledger. `window`: only while it is
+ * among the most recent. `none`: it is only counted, so that a replay can report the gap.
  */
 export type JournalClass = 'full' | 'window' | 'none';
 
 export interface JournalInput {
   readonly room: string;
-  /** `load` means that the actor was rebuilt from the records that the store returned when it was opened. */
+  /**
+   * `load` means that the actor was rebuilt from the records that the store returned when it was
+   * opened.
+   */
   readonly input: ColdActorInput | LocalInput | { readonly kind: 'load' };
   /** Host time at which it was handled. */
   readonly at: Millis;
@@ -26,15 +30,21 @@ export interface JournalInput {
 
 export interface Journal {
   /**
-   * Call after the actor has handled the input and before its effects are committed. The next `open` of the store drops
-   * uncommitted inputs.
+   * Call after the actor has handled the input and before its effects are committed. The next
+   * `open` of the store drops uncommitted inputs.
    */
   record(input: JournalInput, keep: JournalClass): void;
-  /** Hexadecimal SHA-256, if the runtime has a faster implementation than the kernel. Used to hash every activity outcome. */
+  /**
+   * Hexadecimal SHA-256, if the runtime has a faster implementation than the kernel. Used to hash
+   * every activity outcome.
+   */
   digest?(text: string): string;
 }
 
-/** One commit with the inputs that led to it, in the order they were handled, and everything it wrote. */
+/**
+ * One commit with the inputs that led to it, in the order they were handled, and everything it
+ * wrote.
+ */
 export interface JournaledCommit {
   readonly sequence: number;
   readonly inputs: readonly JournalInput[];

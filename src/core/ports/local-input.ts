@@ -1,6 +1,7 @@
 /**
- * How running activities report to their actor before they end, as a handler does with each step. Such an input never leaves the
- * process, so it has no envelope, id or idempotency key, and passes neither signature checks nor the policy gate for messages.
+ * How running activities report to their actor before they end, as a handler does with each step.
+ * Such an input never leaves the process, so it has no envelope, id or idempotency key, and passes
+ * neither signature checks nor the policy gate for messages.
  */
 
 export interface LocalRequest {

@@ -1,11 +1,17 @@
-/** The port for searching an actor's records by text and by field values. Results contain only committed records. */
+/**
+ * The port for searching an actor's records by text and by field values. Results contain only
+ * committed records.
+ */
 import type { Json } from '../kernel/index.ts';
 
 export interface QueryFilter {
   /** A path into the record's value, such as `author/name`. A numeric segment is an array index. */
   readonly field: string;
   readonly is: 'equal' | 'at-least' | 'at-most';
-  /** Numbers are compared numerically and strings by code point. A field of a different type never matches. */
+  /**
+   * Numbers are compared numerically and strings by code point. A field of a different type never
+   * matches.
+   */
   readonly value: string | number | boolean | null;
 }
 
@@ -13,14 +19,14 @@ export interface QueryRequest {
   readonly room: string;
   readonly table: string;
   /**
-   * Search terms. Each word (letters and digits, case-insensitive) must occur in some string of the value. A trailing `*` matches
-   * any word with that prefix.
+   * Search terms. Each word (letters and digits, case-insensitive) must occur in some string of the
+   * value. A trailing `*` matches any word with that prefix.
    */
   readonly text?: string;
   /**
-   * `key` (the default) sorts by key. `best` ranks by relevance and returns no cursor: one matching word is enough, more and
-   * rarer matches rank higher, and words that occur in every record do not count. Without search terms, `best` returns the newest
-   * records.
+   * `key` (the default) sorts by key. `best` ranks by relevance and returns no cursor: one matching
+   * word is enough, more and rarer matches rank higher, and words that occur in every record do not
+   * count. Without search terms, `best` returns the newest records.
    */
   readonly order?: 'key' | 'best';
   /** Conditions that must all be met. At most 16. */
@@ -33,10 +39,14 @@ export interface QueryRequest {
 
 export interface QueryAnswer {
   /** Sorted by key in UTF-8 byte order, unless `order` was `best`. */
-  readonly records: readonly { readonly key: string; readonly version: number; readonly value: Json }[];
+  readonly records: readonly {
+    readonly key: string;
+    readonly version: number;
+    readonly value: Json;
+  }[];
   /**
-   * Null on the last page. A record that changes between pages may appear in its new form or not at all. Every other match
-   * appears exactly once.
+   * Null on the last page. A record that changes between pages may appear in its new form or not at
+   * all. Every other match appears exactly once.
    */
   readonly cursor: string | null;
 }
@@ -52,5 +62,8 @@ export class QueryError extends Error {
 }
 
 export interface Query {
-  find(request: QueryRequest, done: (error: QueryError | null, answer: QueryAnswer | null) => void): void;
+  find(
+    request: QueryRequest,
+    done: (error: QueryError | null, answer: QueryAnswer | null) => void,
+  ): void;
 }

@@ -15,15 +15,24 @@ export interface Allowance {
 
 /** A limit that was exceeded. */
 export interface Over {
-  /** `attempt`: one agent on one task. `agent`: all attempts of one agent. `run`: everything that the run started. */
+  /**
+   * `attempt`: one agent on one task. `agent`: all attempts of one agent. `run`: everything that
+   * the run started.
+   */
   readonly scope: 'attempt' | 'agent' | 'run';
   /** The name of the task, agent or run. */
   readonly who: string;
   readonly what: keyof Allowance | 'wallTime';
   readonly used: number;
   readonly max: number;
-  /** Set if `max` is not a configured limit, but what the cost limits had left when the attempt started. */
+  /**
+   * Set if `max` is not a configured limit, but what the cost limits had left when the attempt
+   * started.
+   */
   readonly share?: true;
-  /** Set if the limit was not reached, but cannot be enforced, because the agent chose a model without a price. */
+  /**
+   * Set if the limit was not reached, but cannot be enforced, because the agent chose a model
+   * without a price.
+   */
   readonly isUnpriced?: true;
 }

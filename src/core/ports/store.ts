@@ -1,6 +1,7 @@
 /**
- * The port for a host's durable storage. Each commit writes records and ledger entries in one transaction. Results are delivered
- * by callback in commit order. Promises are avoided so that actors behave identically in every runtime, including simulation.
+ * The port for a host's durable storage. Each commit writes records and ledger entries in one
+ * transaction. Results are delivered by callback in commit order. Promises are avoided so that
+ * actors behave identically in every runtime, including simulation.
  */
 import { SkeinError } from '../kernel/errors.ts';
 import type { Id, Millis } from '../kernel/index.ts';
@@ -45,7 +46,10 @@ export type TableName = readonly [room: string, table: string];
 export type StoreQuery = RecordQuery & { readonly room: string };
 
 /** `answers` has one list of records for each query, and is empty after an error. */
-export type RecordsRead = (error: StoreError | null, answers: readonly (readonly StoredWrite[])[]) => void;
+export type RecordsRead = (
+  error: StoreError | null,
+  answers: readonly (readonly StoredWrite[])[],
+) => void;
 
 export interface Opened {
   /** A number that this host has never had before. `open` increments it durably. */
@@ -62,7 +66,11 @@ export class StoreError extends SkeinError {
   /** The store works, but has refused the data of this request. */
   readonly isRefusal: boolean;
 
-  constructor(code: StoreError['code'], message: string, options?: { cause?: unknown; isRefusal?: boolean }) {
+  constructor(
+    code: StoreError['code'],
+    message: string,
+    options?: { cause?: unknown; isRefusal?: boolean },
+  ) {
     super(code, message, { cause: options?.cause, retryable: code === 'busy' || code === 'full' });
     this.isRefusal = options?.isRefusal ?? false;
   }
@@ -76,22 +84,30 @@ export class NewerStoreError extends StoreError {
 }
 
 /**
- * One host's part of the storage. After a commit fails, all later commits fail until the store is reopened. Calling `open` on an
- * open store is allowed: a host uses it to discard its in-memory state and reload what was committed.
+ * One host's part of the storage. After a commit fails, all later commits fail until the store is
+ * reopened. Calling `open` on an open store is allowed: a host uses it to discard its in-memory
+ * state and reload what was committed.
  */
 export interface Store {
   readonly survives: Survives;
   /**
-   * Opens the store and returns its records, except those of the `cold` tables, which are read on demand with `readRecords`. The
-   * number of cold records does not affect the cost of opening.
+   * Opens the store and returns its records, except those of the `cold` tables, which are read on
+   * demand with `readRecords`. The number of cold records does not affect the cost of opening.
    */
-  open(done: (error: StoreError | null, opened: Opened | null) => void, cold?: readonly TableName[]): void;
+  open(
+    done: (error: StoreError | null, opened: Opened | null) => void,
+    cold?: readonly TableName[],
+  ): void;
   /**
-   * Reads records of any table. The answers reflect every commit that was acknowledged before the call, and may reflect later ones.
-   * `done` is called once, never from inside this call, and in no particular order relative to other calls.
+   * Reads records of any table. The answers reflect every commit that was acknowledged before the
+   * call, and may reflect later ones. `done` is called once, never from inside this call, and in no
+   * particular order relative to other calls.
    */
   readRecords(queries: readonly StoreQuery[], done: RecordsRead): void;
-  /** `done` is called once, in order of sequence, after the transaction is as durable as `survives` says. */
+  /**
+   * `done` is called once, in order of sequence, after the transaction is as durable as `survives`
+   * says.
+   */
   commit(commit: Commit, done: (error: StoreError | null, sequence: number) => void): void;
   close(done: () => void): void;
 }
@@ -103,12 +119,19 @@ export interface LedgerEntry {
   /** Null if the body was erased. */
   readonly body: Uint8Array | null;
   readonly leaf: Uint8Array;
-  /** The hashes of the Merkle tree's inner nodes whose subtrees end with this entry, lowest first, 32 bytes each. */
+  /**
+   * The hashes of the Merkle tree's inner nodes whose subtrees end with this entry, lowest first,
+   * 32 bytes each.
+   */
   readonly nodes: Uint8Array;
 }
 
 /** The read side of the ledger that `commit` appends to. */
 export interface Ledger {
   /** At most `max` (1..1000) entries from `index` on. */
-  read(index: number, max: number, done: (error: StoreError | null, entries: readonly LedgerEntry[]) => void): void;
+  read(
+    index: number,
+    max: number,
+    done: (error: StoreError | null, entries: readonly LedgerEntry[]) => void,
+  ): void;
 }

@@ -1,15 +1,20 @@
 /**
- * How an actor declares its tables: the type of their values, and whose data each holds. The erasure and the export of an end
- * user follow these declarations.
+ * How an actor declares its tables: the type of their values, and whose data each holds. The
+ * erasure and the export of an end user follow these declarations.
  */
 import type { Json } from '../kernel/index.ts';
 import type { Effects } from './actor.ts';
 
-/** A table's name, which also declares the type of its values. `valueType` exists only for the compiler. */
+/**
+ * A table's name, which also declares the type of its values. `valueType` exists only for the
+ * compiler.
+ */
 export type TableOf<Name extends string, Value> = Name & { readonly valueType?: Value };
 
 /** The values of a table. They are any JSON if its name declares no type. */
-export type TableValue<Table> = 'valueType' extends keyof Table ? Exclude<Table['valueType'], undefined> : Json;
+export type TableValue<Table> = 'valueType' extends keyof Table
+  ? Exclude<Table['valueType'], undefined>
+  : Json;
 
 export type RecordOf<Table> = Readonly<{ key: string; value: TableValue<Table> }>;
 
@@ -26,7 +31,10 @@ export function recordValue<Table extends string>(_table: Table, value: Json): T
   return value as TableValue<Table>;
 }
 
-export function parseRecordValue<Table extends string>(_table: Table, text: string): TableValue<Table> {
+export function parseRecordValue<Table extends string>(
+  _table: Table,
+  text: string,
+): TableValue<Table> {
   return JSON.parse(text) as TableValue<Table>;
 }
 
@@ -34,8 +42,9 @@ export function parseRecordValue<Table extends string>(_table: Table, text: stri
 export interface MessageTable {
   readonly owner: 'message';
   /**
-   * Where a record names its message. `fields` are the value's `id` and `message`. The last four are types of value.
-   * With `key-before-text`, the rest of the key may quote the user, so the journal's deletions are erased too.
+   * Where a record names its message. `fields` are the value's `id` and `message`. The last four
+   * are types of value. With `key-before-text`, the rest of the key may quote the user, so the
+   * journal's deletions are erased too.
    */
   readonly idIn:
     | 'key'
@@ -51,7 +60,8 @@ export interface MessageTable {
    * - `running`: a record means that its message has not ended, so an erasure waits for it.
    * - `open`: other unfinished work, which an erasure stops first.
    * - `attached`: the actor deletes the record together with that work.
-   * - `finished`: the record outlives its message, and an erasure deletes it. The actor must keep no copy in memory.
+   * - `finished`: the record outlives its message, and an erasure deletes it. The actor must keep
+   *   no copy in memory.
    */
   readonly lifetime: 'running' | 'open' | 'attached' | 'finished';
   /** False if the table only indexes or repeats what others contain. */
@@ -70,9 +80,15 @@ export interface UnownedTable {
 }
 
 /** The names in `Tables`. It fails to compile unless each declaration is `Allowed`. */
-export type DeclaredTable<Tables extends Readonly<Record<string, Allowed>>, Allowed> = keyof Tables & string;
+export type DeclaredTable<
+  Tables extends Readonly<Record<string, Allowed>>,
+  Allowed,
+> = keyof Tables & string;
 
-/** The effects of an actor that writes only to the given tables, and only the values that they declare. */
+/**
+ * The effects of an actor that writes only to the given tables, and only the values that they
+ * declare.
+ */
 export interface TableEffects<Table extends string = string> extends Effects {
   put<Name extends Table>(table: Name, key: string, value: TableValue<Name> | null): void;
   /** A deletion stores no data, so its table may be one that a request names. */

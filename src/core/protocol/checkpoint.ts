@@ -1,9 +1,10 @@
 /**
- * Checkpoints: signed statements of a Merkle log's origin, size, root and time, in a standard text format that other tools can
- * read. A witness that has verified that the log only grew countersigns the same text. The caller supplies the keys and the
- * signing and verification functions.
+ * Checkpoints: signed statements of a Merkle log's origin, size, root and time, in a standard text
+ * format that other tools can read. A witness that has verified that the log only grew countersigns
+ * the same text. The caller supplies the keys and the signing and verification functions.
  *
- * The formats are C2SP tlog-checkpoint, signed-note (Ed25519, signature type 0x01) and tlog-cosignature (Ed25519, type 0x04):
+ * The formats are C2SP tlog-checkpoint, signed-note (Ed25519, signature type 0x01) and
+ * tlog-cosignature (Ed25519, type 0x04):
  *
  *   skein/default/0123456789ab                        origin, also the key's name
  *   20000                                             number of entries
@@ -32,7 +33,10 @@ export interface NoteKey {
   readonly name: string;
   /** The 32-byte Ed25519 public key. */
   readonly publicKey: Uint8Array;
-  /** Marks a witness's key. Its signatures include a timestamp, and never count as the log's own signature. */
+  /**
+   * Marks a witness's key. Its signatures include a timestamp, and never count as the log's own
+   * signature.
+   */
   readonly witness?: true;
 }
 
@@ -46,7 +50,11 @@ export interface Note {
   readonly checkpoint: Checkpoint;
   /** The text that the signatures cover. */
   readonly text: string;
-  readonly signatures: readonly { readonly name: string; readonly keyHash: Uint8Array; readonly signature: Uint8Array }[];
+  readonly signatures: readonly {
+    readonly name: string;
+    readonly keyHash: Uint8Array;
+    readonly signature: Uint8Array;
+  }[];
 }
 
 /** A witness, and the time of its signature with a precision of one second. */
@@ -77,19 +85,30 @@ export function checkpointText({ origin, size, root, at }: Checkpoint): string {
 
 /** Returns a signed note: `text`, a blank line, and one signature line. */
 export function signNote(text: string, signer: NoteSigner, hash: Hash): string {
-  assert(NAME.test(signer.name), `invalid signer name "${signer.name}": it must not contain spaces or +`);
+  assert(
+    NAME.test(signer.name),
+    `invalid signer name "${signer.name}": it must not contain spaces or +`,
+  );
   const signature = base64(concat(keyHash(signer, hash), signer.sign(utf8(text))));
   return `${text}\n— ${signer.name} ${signature}\n`;
 }
 
-/** Appends a witness's signature to a note. The caller must have verified the checkpoint first (see `witness.ts`). */
+/**
+ * Appends a witness's signature to a note. The caller must have verified the checkpoint first (see
+ * `witness.ts`).
+ */
 export function countersign(note: string, witness: NoteSigner, at: Millis, hash: Hash): string {
-  assert(NAME.test(witness.name) && witness.witness === true, `"${witness.name}" is not a valid witness`);
+  assert(
+    NAME.test(witness.name) && witness.witness === true,
+    `"${witness.name}" is not a valid witness`,
+  );
   const seconds = Math.floor(at / 1000);
   const text = note.slice(0, note.lastIndexOf('\n\n') + 1);
   const time = new Uint8Array(TIME_BYTES);
   new DataView(time.buffer).setBigUint64(0, BigInt(seconds));
-  const signature = base64(concat(keyHash(witness, hash), time, witness.sign(cosignatureMessage(text, seconds))));
+  const signature = base64(
+    concat(keyHash(witness, hash), time, witness.sign(cosignatureMessage(text, seconds))),
+  );
   return `${note}— ${witness.name} ${signature}\n`;
 }
 
@@ -97,7 +116,10 @@ function cosignatureMessage(text: string, seconds: number): Uint8Array {
   return utf8(`cosignature/v1\ntime ${seconds}\n${text}`);
 }
 
-/** Parses a signed note without verifying it. Returns null if the text is not a checkpoint in that format. */
+/**
+ * Parses a signed note without verifying it. Returns null if the text is not a checkpoint in that
+ * format.
+ */
 export function parseNote(note: string): Note | null {
   if (note.length > NOTE_CHARACTERS_MAX || !note.endsWith('\n')) return null;
   const end = note.lastIndexOf('\n\n');
@@ -106,7 +128,14 @@ export function parseNote(note: string): Note | null {
   const [origin = '', size = '', root = '', extension = ''] = text.split('\n');
   const rootBytes = fromBase64(root);
   const entries = Number(size);
-  if (origin === '' || !/^(0|[1-9]\d*)$/.test(size) || !Number.isSafeInteger(entries) || rootBytes?.length !== 32) return null;
+  if (
+    origin === '' ||
+    !/^(0|[1-9]\d*)$/.test(size) ||
+    !Number.isSafeInteger(entries) ||
+    rootBytes?.length !== 32
+  ) {
+    return null;
+  }
   const lines = note.slice(end + 2, -1).split('\n');
   if (lines.length > SIGNATURES_MAX) return null;
   const signatures: { name: string; keyHash: Uint8Array; signature: Uint8Array }[] = [];
@@ -117,7 +146,12 @@ export function parseNote(note: string): Note | null {
     signatures.push({ name, keyHash: bytes.subarray(0, 4), signature: bytes.subarray(4) });
   }
   const at = Number(/^at (0|[1-9]\d*)$/.exec(extension)?.[1] ?? Number.NaN);
-  const checkpoint = { origin, size: entries, root: rootBytes, ...(Number.isSafeInteger(at) ? { at } : {}) };
+  const checkpoint = {
+    origin,
+    size: entries,
+    root: rootBytes,
+    ...(Number.isSafeInteger(at) ? { at } : {}),
+  };
   return { checkpoint, text, signatures };
 }
 
@@ -130,8 +164,9 @@ export function splitNotes(text: string): readonly string[] {
 }
 
 /**
- * Verifies that one of `keys` signed the note, and lists the witnesses among them that countersigned it. Signatures by unknown
- * keys are ignored, but an invalid signature by a known key rejects the note.
+ * Verifies that one of `keys` signed the note, and lists the witnesses among them that
+ * countersigned it. Signatures by unknown keys are ignored, but an invalid signature by a known key
+ * rejects the note.
  */
 export function openNote(
   note: string,
@@ -145,12 +180,18 @@ export function openNote(
   let signedBy: NoteKey | null = null;
   const witnesses: Countersignature[] = [];
   for (const { name, keyHash: statedHash, signature } of signatures) {
-    const key = keys.find((candidate) => candidate.name === name && equalBytes(keyHash(candidate, hash), statedHash));
+    const key = keys.find(
+      (candidate) => candidate.name === name && equalBytes(keyHash(candidate, hash), statedHash),
+    );
     if (key === undefined) continue;
     const seconds = key.witness === true ? cosignatureSeconds(signature) : 0;
     const [signed, tag] =
-      key.witness === true ? [cosignatureMessage(text, seconds), signature.subarray(TIME_BYTES)] : [utf8(text), signature];
-    if (!verify(key.publicKey, signed, tag)) return { ok: false, detail: `the signature of ${name} does not match the text` };
+      key.witness === true
+        ? [cosignatureMessage(text, seconds), signature.subarray(TIME_BYTES)]
+        : [utf8(text), signature];
+    if (!verify(key.publicKey, signed, tag)) {
+      return { ok: false, detail: `the signature of ${name} does not match the text` };
+    }
     if (key.witness === true) witnesses.push({ name, at: seconds * 1000 });
     else signedBy ??= key;
   }
@@ -159,15 +200,22 @@ export function openNote(
   return { ok: false, detail: `no known key signed it (signed by ${names})` };
 }
 
-/** Reads the signing time, in seconds since the Unix epoch, from the first bytes of a witness's signature. */
+/**
+ * Reads the signing time, in seconds since the Unix epoch, from the first bytes of a witness's
+ * signature.
+ */
 function cosignatureSeconds(signature: Uint8Array): number {
   if (signature.length < TIME_BYTES) return 0; // a truncated signature fails verification anyway
-  return Number(new DataView(signature.buffer, signature.byteOffset, signature.byteLength).getBigUint64(0));
+  return Number(
+    new DataView(signature.buffer, signature.byteOffset, signature.byteLength).getBigUint64(0),
+  );
 }
 
 /** Whether the note has a signature line for this key. The signature is not verified. */
 export function isSignedBy({ signatures }: Note, key: NoteKey, hash: Hash): boolean {
-  return signatures.some((candidate) => candidate.name === key.name && equalBytes(candidate.keyHash, keyHash(key, hash)));
+  return signatures.some(
+    (candidate) => candidate.name === key.name && equalBytes(candidate.keyHash, keyHash(key, hash)),
+  );
 }
 
 /** Formats a verifier key as `<name>+<key hash>+<type and public key in base64>`. */
@@ -176,10 +224,15 @@ export function noteKey(key: NoteKey, hash: Hash): string {
 }
 
 export function parseNoteKey(line: string, hash: Hash): NoteKey | null {
-  const [, name = '', statedHash = '', encoded = ''] = /^([^\s+]+)\+([0-9a-f]{8})\+([A-Za-z0-9+/=]+)$/.exec(line.trim()) ?? [];
+  const [, name = '', statedHash = '', encoded = ''] =
+    /^([^\s+]+)\+([0-9a-f]{8})\+([A-Za-z0-9+/=]+)$/.exec(line.trim()) ?? [];
   const bytes = fromBase64(encoded);
   if (bytes?.length !== 33 || (bytes[0] !== ED25519 && bytes[0] !== COSIGNATURE)) return null;
-  const key = { name, publicKey: bytes.subarray(1), ...(bytes[0] === COSIGNATURE ? { witness: true as const } : {}) };
+  const key = {
+    name,
+    publicKey: bytes.subarray(1),
+    ...(bytes[0] === COSIGNATURE ? { witness: true as const } : {}),
+  };
   return equalBytes(keyHash(key, hash), fromHex(statedHash) ?? new Uint8Array(0)) ? key : null;
 }
 

@@ -1,15 +1,16 @@
 /**
- * Checks whether two versions of a contract are compatible, and derives the version bump that the change needs. The answer `yes`
- * is backed by a proof, and `no` by a counterexample that one compiled validator accepts and the other rejects. Anything else is
- * `unsure`, which counts as incompatible.
+ * Checks whether two versions of a contract are compatible, and derives the version bump that the
+ * change needs. The answer `yes` is backed by a proof, and `no` by a counterexample that one
+ * compiled validator accepts and the other rejects. Anything else is `unsure`, which counts as
+ * incompatible.
  *
- * There are two modes. `strict` compares the sets of valid documents. `live` models running hosts, where the consumer first
- * *projects* a message, that is, drops the fields that it does not know. A change that fails in `live` mode needs a new major
- * version.
+ * There are two modes. `strict` compares the sets of valid documents. `live` models running hosts,
+ * where the consumer first *projects* a message, that is, drops the fields that it does not know. A
+ * change that fails in `live` mode needs a new major version.
  *
- * A `Bundle` is a schema together with the definitions that its references point to. Fields named `of` hold a bundle, and a
- * `Part` is one subschema of it. In a comparison, `inner` is the producer's schema and `outer` is the consumer's. A contract's
- * *terms* are its delivery options.
+ * A `Bundle` is a schema together with the definitions that its references point to. Fields named
+ * `of` hold a bundle, and a `Part` is one subschema of it. In a comparison, `inner` is the
+ * producer's schema and `outer` is the consumer's. A contract's *terms* are its delivery options.
  */
 import { sortedJson } from '../kernel/index.ts';
 import { type ContractTerms, normalizeSchema } from './schemas/contract.ts';
@@ -20,7 +21,10 @@ import { FEW, MANY, Samples } from './evolution/samples.ts';
 import { bundle, type Bundle, isSchemaObject } from './schemas/json-schema.ts';
 import { type Checker, validatorLibrary } from './schemas/schema.ts';
 
-/** One version of a contract. `terms` may be incomplete, and only the options that both versions give are compared. */
+/**
+ * One version of a contract. `terms` may be incomplete, and only the options that both versions
+ * give are compared.
+ */
 export interface Version {
   readonly schema: unknown;
   readonly terms?: Partial<ContractTerms>;
@@ -30,12 +34,15 @@ export type CompatibilityAnswer =
   | { readonly answer: 'yes' }
   | {
       readonly answer: 'no';
-      /** The location and the violated rule, as reported by the validator that rejected the counterexample. */
+      /**
+       * The location and the violated rule, as reported by the validator that rejected the
+       * counterexample.
+       */
       readonly path: string;
       readonly rule: string;
       /**
-       * A verified document that the producer may send and the consumer rejects. Null if a contract option causes the
-       * incompatibility.
+       * A verified document that the producer may send and the consumer rejects. Null if a contract
+       * option causes the incompatibility.
        */
       readonly counterExample: unknown;
     }
@@ -56,15 +63,22 @@ export interface Evolution {
   readonly strict: Compatibility;
   readonly live: Compatibility;
   /**
-   * `none`: identical. `patch`: the same documents are valid. `minor`: old and new hosts interoperate. `major`: a new vN is
-   * needed.
+   * `none`: identical. `patch`: the same documents are valid. `minor`: old and new hosts
+   * interoperate. `major`: a new vN is needed.
    */
   readonly bump: Bump;
   /** The contract options that differ, each with the bump that it requires. */
-  readonly terms: readonly { readonly term: keyof ContractTerms; readonly bump: Bump; readonly why: string }[];
+  readonly terms: readonly {
+    readonly term: keyof ContractTerms;
+    readonly bump: Bump;
+    readonly why: string;
+  }[];
 }
 
-/** The step limit of one proof or search. Two schemas with a few hundred keywords need a few thousand steps. */
+/**
+ * The step limit of one proof or search. Two schemas with a few hundred keywords need a few
+ * thousand steps.
+ */
 const EFFORT_MAX = 60_000;
 /** The most candidates to try while shrinking a counterexample. */
 const SHRINK_MAX = 400;
@@ -75,15 +89,31 @@ export function compareVersions(before: Version, after: Version): Evolution {
   const terms = compareTerms(before.terms ?? {}, after.terms ?? {});
   const strict = checkBothDirections(old, current, 'strict');
   const live = applyOptionChanges(checkBothDirections(old, current, 'live'), terms);
-  const same = strict.full && schemaText(before.schema) === schemaText(after.schema) && terms.length === 0;
-  const termsBump = terms.reduce<Bump>((most, { bump }) => (RANK[bump] > RANK[most] ? bump : most), 'patch');
-  const bump: Bump = same ? 'none' : !live.full ? 'major' : strict.full ? termsBump : termsBump === 'major' ? 'major' : 'minor';
+  const same =
+    strict.full && schemaText(before.schema) === schemaText(after.schema) && terms.length === 0;
+  const termsBump = terms.reduce<Bump>(
+    (most, { bump }) => (RANK[bump] > RANK[most] ? bump : most),
+    'patch',
+  );
+  const bump: Bump = same
+    ? 'none'
+    : !live.full
+      ? 'major'
+      : strict.full
+        ? termsBump
+        : termsBump === 'major'
+          ? 'major'
+          : 'minor';
   return { strict, live, bump, terms };
 }
 
 const RANK: Readonly<Record<Bump, number>> = { none: 0, patch: 1, minor: 2, major: 3 };
 
-function checkBothDirections(old: CompiledSchema, current: CompiledSchema, mode: 'strict' | 'live'): Compatibility {
+function checkBothDirections(
+  old: CompiledSchema,
+  current: CompiledSchema,
+  mode: 'strict' | 'live',
+): Compatibility {
   const backward = checkInclusion(old, current, mode);
   const forward = checkInclusion(current, old, mode);
   return { backward, forward, full: backward.answer === 'yes' && forward.answer === 'yes' };
@@ -118,41 +148,67 @@ class CompiledSchema {
   }
 
   canRead(document: unknown, mode: 'strict' | 'live'): boolean {
-    return this.#compiled.Check(document) || (mode === 'live' && this.#compiled.Check(this.projector.project(document).value));
+    return (
+      this.#compiled.Check(document) ||
+      (mode === 'live' && this.#compiled.Check(this.projector.project(document).value))
+    );
   }
 
-  explain(document: unknown, mode: 'strict' | 'live'): { readonly path: string; readonly rule: string } {
+  explain(
+    document: unknown,
+    mode: 'strict' | 'live',
+  ): { readonly path: string; readonly rule: string } {
     const received = mode === 'live' ? this.projector.project(document).value : document;
     const [first] = this.#compiled.Errors(received)[1];
-    const rule = first?.message === 'schema is false' ? 'is not allowed by the schema' : (first?.message ?? 'is rejected');
+    const rule =
+      first?.message === 'schema is false'
+        ? 'is not allowed by the schema'
+        : (first?.message ?? 'is rejected');
     return { path: first?.instancePath || '/', rule };
   }
 }
 
-/** Whether a consumer with the schema `consumer` accepts everything that a producer with the schema `producer` may send. */
-function checkInclusion(producer: CompiledSchema, consumer: CompiledSchema, mode: 'strict' | 'live'): CompatibilityAnswer {
+/**
+ * Whether a consumer with the schema `consumer` accepts everything that a producer with the schema
+ * `producer` may send.
+ */
+function checkInclusion(
+  producer: CompiledSchema,
+  consumer: CompiledSchema,
+  mode: 'strict' | 'live',
+): CompatibilityAnswer {
   const malformed = producer.malformed ?? consumer.malformed;
   if (malformed !== null) return { answer: 'unsure', path: '/', rule: malformed };
-  if (schemaText(normalizeSchema(producer.schema)) === schemaText(normalizeSchema(consumer.schema))) return { answer: 'yes' };
-  if (hasUntypedUnevaluated(producer.schema) || hasUntypedUnevaluated(consumer.schema)) {
-    return { answer: 'unsure', path: '/', rule: 'unevaluatedProperties can only be compared together with `type: object`' };
+  if (
+    schemaText(normalizeSchema(producer.schema)) === schemaText(normalizeSchema(consumer.schema))
+  ) {
+    return { answer: 'yes' };
   }
-  // `trouble` lists the schema features that the prover does not support. If there are any, the proof is skipped, and only the
-  // search for a counterexample runs.
+  if (hasUntypedUnevaluated(producer.schema) || hasUntypedUnevaluated(consumer.schema)) {
+    return {
+      answer: 'unsure',
+      path: '/',
+      rule: 'unevaluatedProperties can only be compared together with `type: object`',
+    };
+  }
+  // `trouble` lists the schema features that the prover does not support. If there are any, the
+  // proof is skipped, and only the search for a counterexample runs.
   const trouble = [...producer.of.trouble, ...consumer.of.trouble];
   let unproven: NotShown | null = { path: '', rule: trouble[0] ?? '' };
   const part = (of: Bundle): Part[] => [{ schema: of.root, of }];
   if (trouble.length === 0) {
     unproven = proveInclusion(part(producer.of), part(consumer.of));
-    // The strict proof failed, but a live consumer drops unknown fields and so accepts more. If `isProjectable` holds, it accepts
-    // exactly what its schema accepts without `additionalProperties: false`, so try the proof against that.
+    // The strict proof failed, but a live consumer drops unknown fields and so accepts more. If
+    // `isProjectable` holds, it accepts exactly what its schema accepts without
+    // `additionalProperties: false`, so try the proof against that.
     if (unproven !== null && mode === 'live' && isProjectable(consumer.of)) {
       const live = proveInclusion(part(producer.of), part(openClosedObjects(consumer.of)));
       unproven = live;
     }
     if (unproven === null) return { answer: 'yes' };
   }
-  const isCounterExample = (document: unknown): boolean => producer.canWrite(document) && !consumer.canRead(document, mode);
+  const isCounterExample = (document: unknown): boolean =>
+    producer.canWrite(document) && !consumer.canRead(document, mode);
   const found = findCounterExample(part(producer.of), part(consumer.of), isCounterExample);
   if (found === null) return { answer: 'unsure', path: unproven.path || '/', rule: unproven.rule };
   const counterExample = shrink(found.document, isCounterExample);
@@ -160,21 +216,24 @@ function checkInclusion(producer: CompiledSchema, consumer: CompiledSchema, mode
 }
 
 /**
- * Whether the schema has `unevaluatedProperties` without `type: object`. The compiled validators wrongly apply that keyword to
- * arrays too, so their rejections would not be valid counterexamples.
+ * Whether the schema has `unevaluatedProperties` without `type: object`. The compiled validators
+ * wrongly apply that keyword to arrays too, so their rejections would not be valid counterexamples.
  */
 function hasUntypedUnevaluated(schema: unknown): boolean {
   let found = false;
-  JSON.stringify(schema, function replacer(this: { readonly type?: unknown }, key: string, value: unknown) {
-    found ||= key === 'unevaluatedProperties' && this.type !== 'object';
-    return value;
-  });
+  JSON.stringify(
+    schema,
+    function replacer(this: { readonly type?: unknown }, key: string, value: unknown) {
+      found ||= key === 'unevaluatedProperties' && this.type !== 'object';
+      return value;
+    },
+  );
   return found;
 }
 
 /**
- * Tries to prove that every document of `inner` is valid under `outer`. Returns null on success, and otherwise where the proof
- * failed.
+ * Tries to prove that every document of `inner` is valid under `outer`. Returns null on success,
+ * and otherwise where the proof failed.
  */
 function proveInclusion(inner: readonly Part[], outer: readonly Part[]): NotShown | null {
   try {
@@ -186,20 +245,28 @@ function proveInclusion(inner: readonly Part[], outer: readonly Part[]): NotShow
   }
 }
 
-/** Looks for a counterexample among generated documents, first in a small sample and then in a large one. */
+/**
+ * Looks for a counterexample among generated documents, first in a small sample and then in a large
+ * one.
+ */
 function findCounterExample(
   inner: readonly Part[],
   outer: readonly Part[],
   isCounterExample: (document: unknown) => boolean,
 ): { readonly document: unknown } | null {
   for (const size of [FEW, MANY]) {
-    const document = new Samples(new Effort(EFFORT_MAX), size).documents(inner, outer).find(isCounterExample);
+    const document = new Samples(new Effort(EFFORT_MAX), size)
+      .documents(inner, outer)
+      .find(isCounterExample);
     if (document !== undefined) return { document };
   }
   return null;
 }
 
-/** Generates up to `max` valid documents near the schema's boundaries. The result is empty if none was found. */
+/**
+ * Generates up to `max` valid documents near the schema's boundaries. The result is empty if none
+ * was found.
+ */
 export function sampleDocuments(schema: unknown, max: number): readonly unknown[] {
   const side = new CompiledSchema(schema);
   const part: Part[] = [{ schema: side.of.root, of: side.of }];
@@ -217,13 +284,20 @@ function shrink(document: unknown, isCounterExample: (document: unknown) => bool
   const smallerVariants = (value: unknown): unknown[] => {
     if (Array.isArray(value)) {
       const withOneRemoved = value.map((_, i) => value.filter((__, j) => i !== j));
-      return [...withOneRemoved, ...value.flatMap((each, i) => smallerVariants(each).map((one) => value.with(i, one)))];
+      return [
+        ...withOneRemoved,
+        ...value.flatMap((each, i) => smallerVariants(each).map((one) => value.with(i, one))),
+      ];
     }
     if (!isSchemaObject(value)) return [];
     const entries = Object.entries(value);
-    const less = entries.map(([name]) => Object.fromEntries(entries.filter(([other]) => other !== name)));
+    const less = entries.map(([name]) =>
+      Object.fromEntries(entries.filter(([other]) => other !== name)),
+    );
     const withOneShrunk = entries.flatMap(([name, each]) =>
-      smallerVariants(each).map((one) => Object.fromEntries(entries.map(([other, was]) => [other, other === name ? one : was]))),
+      smallerVariants(each).map((one) =>
+        Object.fromEntries(entries.map(([other, was]) => [other, other === name ? one : was])),
+      ),
     );
     return [...less, ...withOneShrunk];
   };
@@ -260,9 +334,18 @@ const TERM_RULES: { readonly [K in keyof ContractTerms]: readonly [bump: Bump, w
 /** Compares the options that both sides specify. */
 function compareTerms(old: Partial<ContractTerms>, current: Partial<ContractTerms>): TermChange[] {
   return (Object.keys(TERM_RULES) as (keyof ContractTerms)[]).flatMap((term) => {
-    if (term === 'minor' || old[term] === undefined || current[term] === undefined || old[term] === current[term]) return [];
+    if (
+      term === 'minor' ||
+      old[term] === undefined ||
+      current[term] === undefined ||
+      old[term] === current[term]
+    ) {
+      return [];
+    }
     const [bump, why] = TERM_RULES[term];
-    return [{ term, bump, why: `${term} ${String(old[term])} -> ${String(current[term])}: ${why}` }];
+    return [
+      { term, bump, why: `${term} ${String(old[term])} -> ${String(current[term])}: ${why}` },
+    ];
   });
 }
 
@@ -270,12 +353,21 @@ function compareTerms(old: Partial<ContractTerms>, current: Partial<ContractTerm
 function applyOptionChanges(live: Compatibility, terms: readonly TermChange[]): Compatibility {
   const breaking = terms.find(({ bump }) => bump === 'major');
   if (breaking === undefined) return live;
-  const no: CompatibilityAnswer = { answer: 'no', path: `terms/${breaking.term}`, rule: breaking.why, counterExample: null };
-  const overrideYes = (answer: CompatibilityAnswer): CompatibilityAnswer => (answer.answer === 'yes' ? no : answer);
+  const no: CompatibilityAnswer = {
+    answer: 'no',
+    path: `terms/${breaking.term}`,
+    rule: breaking.why,
+    counterExample: null,
+  };
+  const overrideYes = (answer: CompatibilityAnswer): CompatibilityAnswer =>
+    answer.answer === 'yes' ? no : answer;
   return { backward: overrideYes(live.backward), forward: overrideYes(live.forward), full: false };
 }
 
-/** A text that is equal for equal schemas. Canonical JSON is not used, because it throws for values that are not plain JSON. */
+/**
+ * A text that is equal for equal schemas. Canonical JSON is not used, because it throws for values
+ * that are not plain JSON.
+ */
 function schemaText(schema: unknown): string {
   return sortedJson(schema ?? true);
 }

@@ -8,7 +8,9 @@ import { Exchange } from './transport/exchange.ts';
 import { Routes } from './transport/routes.ts';
 import { parseSubject, formatSubject } from './transport/subject.ts';
 
-const Said = defineContract('test.event.said.v1', Type.Object({ key: Type.String() }), { orderingKey: 'key' });
+const Said = defineContract('test.event.said.v1', Type.Object({ key: Type.String() }), {
+  orderingKey: 'key',
+});
 
 const id = (n: number): Id => n.toString(16).padStart(32, '0') as Id;
 
@@ -20,13 +22,28 @@ function numberedEnvelope(n: number, more: Partial<Envelope> = {}): Envelope {
 describe('message bus subjects', () => {
   it('round-trip through formatting and parsing', () => {
     for (const kind of ['host', 'group', 'pool'] as const) {
-      expect(parseSubject(formatSubject('r', kind, 'n'))).toEqual({ kind, realm: 'r', name: 'n', bucket: null });
+      expect(parseSubject(formatSubject('r', kind, 'n'))).toEqual({
+        kind,
+        realm: 'r',
+        name: 'n',
+        bucket: null,
+      });
     }
     expect(parseSubject('sk.r.c')).toEqual({ kind: 'control', realm: 'r', name: '', bucket: null });
     const topic = `sk.r.t.${Said.type}.7`;
     expect(parseSubject(topic)).toEqual({ kind: 'topic', realm: 'r', name: Said.type, bucket: 7 });
-    expect(parseSubject(topic.slice(0, topic.lastIndexOf('.')))).toMatchObject({ kind: 'topic', bucket: null });
-    for (const text of ['host:r/a', 'sk.r.t.a.event.b.v1.64', 'sk.r.g.', 'sk.r.g.a.b', 'sk..g.a', 'sk.r.t.a.event.b.v1.07']) {
+    expect(parseSubject(topic.slice(0, topic.lastIndexOf('.')))).toMatchObject({
+      kind: 'topic',
+      bucket: null,
+    });
+    for (const text of [
+      'host:r/a',
+      'sk.r.t.a.event.b.v1.64',
+      'sk.r.g.',
+      'sk.r.g.a.b',
+      'sk..g.a',
+      'sk.r.t.a.event.b.v1.07',
+    ]) {
       expect(parseSubject(text)).toBeNull();
     }
     expect(() => formatSubject('r', 'group', 'a.b')).toThrow(/cannot be part of a subject/);
@@ -51,7 +68,8 @@ describe('cached routes from addresses to hosts', () => {
 });
 
 describe('a message exchange', () => {
-  const make = (): Exchange => new Exchange({ onReady: () => {}, onUndelivered: () => expect.unreachable() });
+  const make = (): Exchange =>
+    new Exchange({ onReady: () => {}, onUndelivered: () => expect.unreachable() });
 
   it('continues with the same and later messages after a receiver throws', () => {
     const exchange = make();
@@ -91,7 +109,9 @@ describe('a message exchange', () => {
       onReady: () => {},
       onUndelivered: ({ audience }, { reason }) => expired.push(audience + reason),
     });
-    for (const audience of ['host:r/a', 'sk.r.q.p']) exchange.send(numberedEnvelope(1, { audience, ttl: 1000 }));
+    for (const audience of ['host:r/a', 'sk.r.q.p']) {
+      exchange.send(numberedEnvelope(1, { audience, ttl: 1000 }));
+    }
     exchange.attach('host:r/a', () => expect.unreachable());
     exchange.join('host:r/a', 'sk.r.q.p');
     exchange.deliver(3001);
@@ -105,20 +125,29 @@ describe('a message exchange', () => {
     exchange.attach('host:r/a', ({ audience }) => got.push(audience) > 0);
     const topic = `sk.r.t.${Said.type}`;
     for (const to of ['sk.r.g.g', 'sk.r.g.g', topic, `${topic}.3`]) exchange.join('host:r/a', to);
-    for (const audience of ['sk.r.g.g', `${topic}.3`]) exchange.send(numberedEnvelope(1, { audience }));
+    for (const audience of ['sk.r.g.g', `${topic}.3`]) {
+      exchange.send(numberedEnvelope(1, { audience }));
+    }
     exchange.deliver(0);
     expect(got).toEqual(['sk.r.g.g', `${topic}.3`]);
   });
 
   it('does not keep addresses that nobody uses', () => {
     const exchange = make();
-    for (let n = 0; n < 140_000; n++) exchange.send(numberedEnvelope(1, { audience: `sk.r.g.group${n}` }));
-    expect(() => exchange.attach('host:r/a', () => true)).not.toThrow(); // 131,072 addresses would be too many
+    for (let n = 0; n < 140_000; n++) {
+      exchange.send(numberedEnvelope(1, { audience: `sk.r.g.group${n}` }));
+    }
+    // 131,072 addresses would be too many.
+    expect(() => exchange.attach('host:r/a', () => true)).not.toThrow();
   });
 
   it('lets only individual addresses join, and only groups, topics or pools', () => {
     const exchange = make();
-    expect(() => exchange.join('host:r/a', 'sk.r.h.b')).toThrow(/it is not a group, a topic or a pool/);
-    expect(() => exchange.join('sk.r.g.a', 'sk.r.g.b')).toThrow(/only an individual address can be a member/);
+    expect(() => exchange.join('host:r/a', 'sk.r.h.b')).toThrow(
+      /it is not a group, a topic or a pool/,
+    );
+    expect(() => exchange.join('sk.r.g.a', 'sk.r.g.b')).toThrow(
+      /only an individual address can be a member/,
+    );
   });
 });

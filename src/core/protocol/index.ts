@@ -1,6 +1,6 @@
 /**
- * The formats and protocols that hosts use to communicate and to store their history: envelopes, contracts, frames, keys and
- * handshakes, halt orders, and ledger entries.
+ * The formats and protocols that hosts use to communicate and to store their history: envelopes,
+ * contracts, frames, keys and handshakes, halt orders, and ledger entries.
  */
 export { isRetryable, type Refusal, type RefusalReason, REFUSALS } from './refusal.ts';
 export {
@@ -30,7 +30,12 @@ export {
 } from './schemas/contract.ts';
 export type { StandardSchema } from './schemas/standard-schema.ts';
 export { BLOB_FIELD, referencedBlob, carryingBlobs } from './stored-payload.ts';
-export { createValidator, isViolation, jsonSchemaValidator, type Validator } from './schemas/validator.ts';
+export {
+  createValidator,
+  isViolation,
+  jsonSchemaValidator,
+  type Validator,
+} from './schemas/validator.ts';
 export {
   encodeLedgerHeader,
   LEDGER_BODY_BYTES_MAX,
@@ -84,9 +89,20 @@ export {
   TTL_MAX,
   type KeyRow,
 } from './identity/key-ring.ts';
-export { KeyChain, type SigningContext, verifyInContext, SeedSigner, type Signer } from './identity/keys.ts';
+export {
+  KeyChain,
+  type SigningContext,
+  verifyInContext,
+  SeedSigner,
+  type Signer,
+} from './identity/keys.ts';
 export { admitMember, revokeKey, succeedKey } from './identity/membership.ts';
-export { FrameAuthenticator, type FrameSeal, sealInSession, sealSigned } from './transport/frame-authentication.ts';
+export {
+  FrameAuthenticator,
+  type FrameSeal,
+  sealInSession,
+  sealSigned,
+} from './transport/frame-authentication.ts';
 export { PeerSession } from './transport/session.ts';
 export {
   assertJoinable,
@@ -169,7 +185,21 @@ export {
 export { type HaltInForce, HaltLog } from './halts/halt-log.ts';
 export { type KeyFact, KeyHistory } from './identity/key-history.ts';
 export { metricHeader } from './metric-help.ts';
-export { abortsWork, HALT_MODES, haltedState, type HaltMode, type WorkPhase } from './halts/halt-levels.ts';
+export {
+  abortsWork,
+  HALT_MODES,
+  haltedState,
+  type HaltMode,
+  type WorkPhase,
+} from './halts/halt-levels.ts';
 export { described } from './schemas/described.ts';
-export { userKey, userHash, looksShortened, scopeKey, SHORTENED_ID, isLinkScope, USER_SCOPE_PREFIX } from './user-key.ts';
+export {
+  userKey,
+  userHash,
+  looksShortened,
+  scopeKey,
+  SHORTENED_ID,
+  isLinkScope,
+  USER_SCOPE_PREFIX,
+} from './user-key.ts';
 export { schemaFieldNames } from './schemas/json-schema.ts';

@@ -44,14 +44,20 @@ const GOLDEN_HEADER = [
 
 const node = (...parts: (string | Uint8Array)[]): string =>
   parts
-    .reduce((hash, part) => hash.update(typeof part === 'string' ? Buffer.from(part, 'hex') : part), createHash('sha256'))
+    .reduce(
+      (hash, part) => hash.update(typeof part === 'string' ? Buffer.from(part, 'hex') : part),
+      createHash('sha256'),
+    )
     .digest('hex');
 
 describe('a ledger header', () => {
   it('has exactly these 96 bytes', () => {
     expect(hex(encodeLedgerHeader(header))).toBe(GOLDEN_HEADER);
     expect(encodeLedgerHeader(header)).toHaveLength(LEDGER_HEADER_BYTES);
-    expect(decodeLedgerHeader(encodeLedgerHeader(header))).toEqual({ ...header, realmHash: header.realmHash.slice(0, 16) });
+    expect(decodeLedgerHeader(encodeLedgerHeader(header))).toEqual({
+      ...header,
+      realmHash: header.realmHash.slice(0, 16),
+    });
     expect(decodeLedgerHeader(new Uint8Array(LEDGER_HEADER_BYTES))).toBe(null);
   });
 
@@ -74,7 +80,9 @@ describe('a ledger header', () => {
       { ...header, host: '00000000002b' },
       { ...header, realmHash: sha256(utf8('other')) },
     ];
-    expect(new Set(variants.map((each) => hex(encodeLedgerHeader(each)))).size).toBe(variants.length);
+    expect(new Set(variants.map((each) => hex(encodeLedgerHeader(each)))).size).toBe(
+      variants.length,
+    );
   });
 
   it.each([
@@ -90,7 +98,9 @@ describe('a ledger header', () => {
     ['a host that is too long', { host: '00000000002a00' }],
     ['half a realm hash', { realmHash: new Uint8Array(8) }],
   ])('is refused for %s, which would wrap or be cut silently', (_name, wrong) => {
-    expect(() => encodeLedgerHeader({ ...header, ...wrong })).toThrow(/header|hexadecimal|realm hash/);
+    expect(() => encodeLedgerHeader({ ...header, ...wrong })).toThrow(
+      /header|hexadecimal|realm hash/,
+    );
   });
 
   it('keeps the stored numbers of the entry kinds', () => {

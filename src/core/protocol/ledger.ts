@@ -1,10 +1,12 @@
 /**
- * The binary format of ledger entries, which are the leaves of a Merkle log (`structures/merkle.ts`):
+ * The binary format of ledger entries, which are the leaves of a Merkle log
+ * (`structures/merkle.ts`):
  *
  *   leaf = SHA-256(0x00 || header || SHA-256(body))
  *
- * The body is stored separately, so it can be erased without invalidating proofs. Each entry also stores the inner nodes that it
- * completes, so any proof needs O(log n) reads. The caller supplies the hash function.
+ * The body is stored separately, so it can be erased without invalidating proofs. Each entry also
+ * stores the inner nodes that it completes, so any proof needs O(log n) reads. The caller supplies
+ * the hash function.
  *
  * The header has 96 bytes and is big-endian:
  *
@@ -31,7 +33,8 @@ import type { ReadMerkleNode } from '../structures/index.ts';
 
 export const LEDGER_HEADER_BYTES: number = 96;
 export const LEDGER_HASH_BYTES: number = 32;
-export const LEDGER_BODY_BYTES_MAX: number = 1024 * 1024; // Equal to the size limit of a frame of messages between hosts.
+// Equal to the size limit of a frame of messages between hosts.
+export const LEDGER_BODY_BYTES_MAX: number = 1024 * 1024;
 
 /** The kinds of entry. The numbers are stored on disk, so never change or reuse one. */
 export const LEDGER_KINDS = {
@@ -72,8 +75,8 @@ export interface LedgerHeader {
 export type Hash = (bytes: Uint8Array) => Uint8Array;
 
 /**
- * Encodes a header. Throws `InvariantError` if a number does not fit its field, because it would otherwise wrap silently in a
- * permanent record.
+ * Encodes a header. Throws `InvariantError` if a number does not fit its field, because it would
+ * otherwise wrap silently in a permanent record.
  */
 export function encodeLedgerHeader(header: LedgerHeader): Uint8Array {
   const bytes = new Uint8Array(LEDGER_HEADER_BYTES);
@@ -82,7 +85,12 @@ export function encodeLedgerHeader(header: LedgerHeader): Uint8Array {
   const ids = new Uint8Array(32);
   ids.set(idBytes(header.id, 16));
   if (header.causation !== null) ids.set(idBytes(header.causation, 16), 16);
-  writeEntryFields(bytes, view, { ...header, kind: LEDGER_KINDS[header.kind], ids }, header.bodyLength);
+  writeEntryFields(
+    bytes,
+    view,
+    { ...header, kind: LEDGER_KINDS[header.kind], ids },
+    header.bodyLength,
+  );
   return bytes;
 }
 
@@ -113,7 +121,12 @@ function writeIncarnationFields(
   bytes.set(realmHash.subarray(0, 16), 80);
 }
 
-function writeEntryFields(bytes: Uint8Array, view: DataView, fields: LedgerEntryFields, bodyLength: number): void {
+function writeEntryFields(
+  bytes: Uint8Array,
+  view: DataView,
+  fields: LedgerEntryFields,
+  bodyLength: number,
+): void {
   assertFieldFits('body length', bodyLength, LEDGER_BODY_BYTES_MAX);
   assertFieldFits('index', fields.index, Number.MAX_SAFE_INTEGER);
   assertFieldFits('time', fields.time, Number.MAX_SAFE_INTEGER);
@@ -127,7 +140,8 @@ function writeEntryFields(bytes: Uint8Array, view: DataView, fields: LedgerEntry
 }
 
 /**
- * Encodes many headers of one incarnation without allocating. Each `write` overwrites the buffer that the previous one returned.
+ * Encodes many headers of one incarnation without allocating. Each `write` overwrites the buffer
+ * that the previous one returned.
  */
 export class LedgerWriter {
   readonly #header = new Uint8Array(LEDGER_HEADER_BYTES);
@@ -180,13 +194,17 @@ function setUint64(view: DataView, at: number, value: number): void {
 }
 
 function assertFieldFits(name: string, value: number, max: number): void {
-  if (Number.isInteger(value) && value >= 0 && value <= max) return; // hot path: return before the message is built
+  // Hot path: return before the message is built.
+  if (Number.isInteger(value) && value >= 0 && value <= max) return;
   assert(false, `a ledger header cannot hold the ${name} ${value}: 0..${max}`);
 }
 
 function idBytes(text: string, length: number): Uint8Array {
   const bytes = fromHex(text);
-  assert(bytes !== null && bytes.length === length, `"${text}" is not ${length * 2} hexadecimal digits`);
+  assert(
+    bytes !== null && bytes.length === length,
+    `"${text}" is not ${length * 2} hexadecimal digits`,
+  );
   return bytes;
 }
 
@@ -198,20 +216,31 @@ export function ledgerLeaf(header: Uint8Array, body: Uint8Array, hash: Hash): Ui
   return ledgerLeafFromHash(header, hash(body), hash);
 }
 
-/** Builds the inputs of the leaf hashes for a batch, `LEDGER_LEAF_BYTES` each, from concatenated headers and body hashes. */
+/**
+ * Builds the inputs of the leaf hashes for a batch, `LEDGER_LEAF_BYTES` each, from concatenated
+ * headers and body hashes.
+ */
 export function ledgerLeafInputs(headers: Uint8Array, bodyHashes: Uint8Array): Uint8Array {
   const count = headers.length / LEDGER_HEADER_BYTES;
-  const inputs = new Uint8Array(count * LEDGER_LEAF_BYTES); // zero-filled, so each row already starts with the leaf prefix
+  // zero-filled, so each row already starts with the leaf prefix.
+  const inputs = new Uint8Array(count * LEDGER_LEAF_BYTES);
   for (let i = 0; i < count; i++) {
     const at = i * LEDGER_LEAF_BYTES + 1;
     inputs.set(headers.subarray(i * LEDGER_HEADER_BYTES, (i + 1) * LEDGER_HEADER_BYTES), at);
-    inputs.set(bodyHashes.subarray(i * LEDGER_HASH_BYTES, (i + 1) * LEDGER_HASH_BYTES), at + LEDGER_HEADER_BYTES);
+    inputs.set(
+      bodyHashes.subarray(i * LEDGER_HASH_BYTES, (i + 1) * LEDGER_HASH_BYTES),
+      at + LEDGER_HEADER_BYTES,
+    );
   }
   return inputs;
 }
 
 /** Computes a leaf from the body's hash, which is kept when the body is erased. */
-export function ledgerLeafFromHash(header: Uint8Array, bodyHash: Uint8Array, hash: Hash): Uint8Array {
+export function ledgerLeafFromHash(
+  header: Uint8Array,
+  bodyHash: Uint8Array,
+  hash: Hash,
+): Uint8Array {
   if (header.length !== LEDGER_HEADER_BYTES || bodyHash.length !== LEDGER_HASH_BYTES) {
     return hash(concat(LEAF_PREFIX, header, bodyHash));
   } // a damaged entry; its hash only has to mismatch
@@ -221,9 +250,9 @@ export function ledgerLeafFromHash(header: Uint8Array, bodyHash: Uint8Array, has
 }
 
 /**
- * Parses the body of an `erasure` entry, `{"erased":[3,4],...}`, and returns the listed indexes. They name the entries whose
- * bodies were erased in the same transaction. `own` is the index of the erasure entry itself, and only lower indexes are
- * returned.
+ * Parses the body of an `erasure` entry, `{"erased":[3,4],...}`, and returns the listed indexes.
+ * They name the entries whose bodies were erased in the same transaction. `own` is the index of the
+ * erasure entry itself, and only lower indexes are returned.
  */
 export function erasedIndexes(body: Uint8Array, own: number): readonly number[] {
   let value: unknown;
@@ -232,24 +261,31 @@ export function erasedIndexes(body: Uint8Array, own: number): readonly number[] 
   } catch {
     return [];
   }
-  const erased: unknown = typeof value === 'object' && value !== null && 'erased' in value ? value.erased : [];
+  const erased: unknown =
+    typeof value === 'object' && value !== null && 'erased' in value ? value.erased : [];
   if (!Array.isArray(erased)) return [];
-  return erased.filter((index): index is number => Number.isSafeInteger(index) && index >= 0 && index < own);
+  return erased.filter(
+    (index): index is number => Number.isSafeInteger(index) && index >= 0 && index < own,
+  );
 }
 
 /**
- * What a Merkle proof needs from one entry. `nodes` holds the roots of the complete subtrees that end at this entry, from level 1
- * up, 32 bytes each.
+ * What a Merkle proof needs from one entry. `nodes` holds the roots of the complete subtrees that
+ * end at this entry, from level 1 up, 32 bytes each.
  *
- * A complete subtree of pruned entries can be *collapsed* into its last entry. `leaf` is then the subtree's root, and `nodes` has
- * only the nodes above it. The number of missing nodes gives the subtree's level.
+ * A complete subtree of pruned entries can be *collapsed* into its last entry. `leaf` is then the
+ * subtree's root, and `nodes` has only the nodes above it. The number of missing nodes gives the
+ * subtree's level.
  */
 export interface LedgerProofData {
   readonly leaf: Uint8Array;
   readonly nodes: Uint8Array;
 }
 
-/** The level of the hash in an entry's `leaf`: 0, or above for a collapsed subtree of 2^level entries that ends at `index`. */
+/**
+ * The level of the hash in an entry's `leaf`: 0, or above for a collapsed subtree of 2^level
+ * entries that ends at `index`.
+ */
 export function collapsedLevel(index: number, nodes: Uint8Array): number {
   let completed = 0;
   for (let rest = index; rest % 2 === 1; rest = (rest - 1) / 2) completed += 1;
@@ -257,8 +293,8 @@ export function collapsedLevel(index: number, nodes: Uint8Array): number {
 }
 
 /**
- * Returns a function that reads the Merkle node at a level and index. Each node is stored with the last entry of its subtree. The
- * function throws `InvariantError` if that entry lacks the node.
+ * Returns a function that reads the Merkle node at a level and index. Each node is stored with the
+ * last entry of its subtree. The function throws `InvariantError` if that entry lacks the node.
  */
 export function ledgerNodes(readProofData: (index: number) => LedgerProofData): ReadMerkleNode {
   return (level, index) => {
@@ -267,8 +303,12 @@ export function ledgerNodes(readProofData: (index: number) => LedgerProofData): 
     const last = (index + 1) * width - 1;
     const { leaf, nodes } = readProofData(last);
     const above = level - collapsedLevel(last, nodes);
-    const node = above > 0 ? nodes.subarray((above - 1) * LEDGER_HASH_BYTES, above * LEDGER_HASH_BYTES) : leaf;
-    assert(above >= 0 && node.length === LEDGER_HASH_BYTES, `entry ${last} does not hold its node of level ${level}`);
+    const node =
+      above > 0 ? nodes.subarray((above - 1) * LEDGER_HASH_BYTES, above * LEDGER_HASH_BYTES) : leaf;
+    assert(
+      above >= 0 && node.length === LEDGER_HASH_BYTES,
+      `entry ${last} does not hold its node of level ${level}`,
+    );
     return node;
   };
 }

@@ -9,7 +9,8 @@ export const METRIC_HELP: Readonly<Record<string, string>> = {
   agent_failed_attempts_total: 'Attempts that failed',
   agent_running: 'Handlers in progress',
   agent_waiting: 'Messages in the queue of the agent',
-  backlog_stalled_seconds: 'How long the fleet has been unable to take queued messages. Absent while it can',
+  backlog_stalled_seconds:
+    'How long the fleet has been unable to take queued messages. Absent while it can',
   bus_away: 'Is 1 while the message bus is unreachable',
   bus_broken_connections_total: 'Connections between hosts that were rejected or broken',
   bus_undelivered_messages_total: 'Messages that the bus could not deliver',
@@ -23,7 +24,8 @@ export const METRIC_HELP: Readonly<Record<string, string>> = {
   cluster_nodes: 'Live nodes',
   cluster_partitions_acquired_total: 'Partitions that the node has opened',
   cluster_partitions_held: 'Partitions that the node has open',
-  cluster_partitions_unowned: 'Partitions without a node, which needs attention if it stays above 0',
+  cluster_partitions_unowned:
+    'Partitions without a node, which needs attention if it stays above 0',
   connector_failing: '1 while a source or sink fails and is retried',
   connector_lag: 'Records that a source or sink has yet to pass. Absent if that is unknown',
   connector_stalled_seconds: 'How long a source or sink has had a lag without moving a record',
@@ -34,8 +36,10 @@ export const METRIC_HELP: Readonly<Record<string, string>> = {
   flow_slo_ms: 'Target for the p95 latency of an agent or of the whole flow',
   flow_spent_tokens: 'Tokens used',
   flow_spent_usd: 'USD spent',
-  flow_stalled_seconds: 'How long a message of the agent has made no progress without a reason to wait. Absent if there is none',
-  flow_undelivered_seconds: 'How long messages have been unable to reach the partition. Absent while they can',
+  flow_stalled_seconds:
+    'How long a message of the agent has made no progress without a reason to wait. Absent if there is none',
+  flow_undelivered_seconds:
+    'How long messages have been unable to reach the partition. Absent while they can',
   halt_silent_hosts: 'Running hosts that have not acknowledged a halt',
   host_clock_ahead_ms: 'How far the time of the host is ahead of the system clock',
   host_dead_letters_total: 'Messages that became dead letters',
@@ -55,7 +59,8 @@ export const METRIC_HELP: Readonly<Record<string, string>> = {
   inference_auction_credits_total: 'Credits that the winners of auctions paid',
   inference_auctions_total: 'Requests that were admitted by winning an auction',
   inference_cached_tokens_total: 'Prompt tokens that the server reported as cached',
-  inference_expected_cached_tokens_total: 'Estimated cached tokens, for responses that do not report them',
+  inference_expected_cached_tokens_total:
+    'Estimated cached tokens, for responses that do not report them',
   inference_first_word_ms: 'Time to the first token of a stream',
   inference_kv_budget_tokens: 'KV-cache budget of the server',
   inference_kv_reserved_tokens: 'KV-cache tokens that requests in progress have reserved',
@@ -86,7 +91,8 @@ export const METRIC_HELP: Readonly<Record<string, string>> = {
   mesh_actions_total: 'Coordinated actions, by decision',
   mesh_commits_outside_window_total: 'Members that acted outside the time window',
   mesh_escalated_conflicts: 'Open conflicts of members that wait for a person',
-  mesh_conflicts_total: 'Conflicts of members, by event: reported, contradicted, escalated or resolved',
+  mesh_conflicts_total:
+    'Conflicts of members, by event: reported, contradicted, escalated or resolved',
   mesh_member_outcomes_total: 'Outcomes of the members in coordinated actions',
   metrics_beyond_total: 'Sum of the counters beyond the limit on series',
   node_up: 'Is 0 for a node that does not answer',
@@ -105,16 +111,24 @@ export const METRIC_HELP: Readonly<Record<string, string>> = {
   work_stale_outcomes_total: 'Outcomes of replaced activities that were ignored',
 };
 
-/** The `# HELP` and `# TYPE` lines for `metric`. The help text of an unlisted metric is derived from its name. */
+/**
+ * The `# HELP` and `# TYPE` lines for `metric`. The help text of an unlisted metric is derived from
+ * its name.
+ */
 export function metricHeader(metric: string): string {
   const name = metric.replace(/^skein_/, '');
   const [, measured = name, percent] = /^(.+)_p(\d\d)_ms$/.exec(name) ?? [];
   const quantile =
-    percent === undefined ? undefined : `${helpText(`${measured}_ms`)}, ${percent}th percentile of the last interval`;
-  const help = Object.hasOwn(METRIC_HELP, name) || quantile === undefined ? helpText(name) : quantile;
+    percent === undefined
+      ? undefined
+      : `${helpText(`${measured}_ms`)}, ${percent}th percentile of the last interval`;
+  const help =
+    Object.hasOwn(METRIC_HELP, name) || quantile === undefined ? helpText(name) : quantile;
   return `# HELP ${metric} ${help}\n# TYPE ${metric} ${metric.endsWith('_total') ? 'counter' : 'gauge'}`;
 }
 
 function helpText(name: string): string {
-  return Object.hasOwn(METRIC_HELP, name) ? METRIC_HELP[name]! : name.replace(/_(?:total|ms)$/, '').replaceAll('_', ' ');
+  return Object.hasOwn(METRIC_HELP, name)
+    ? METRIC_HELP[name]!
+    : name.replace(/_(?:total|ms)$/, '').replaceAll('_', ' ');
 }

@@ -1,6 +1,6 @@
 /**
- * The reasons for which a message or an activity can be refused, and whether each is retryable. The list is fixed: actors add
- * detail text, never new reasons.
+ * The reasons for which a message or an activity can be refused, and whether each is retryable. The
+ * list is fixed: actors add detail text, never new reasons.
  */
 export const REFUSALS = {
   expired: 'terminal',

@@ -10,7 +10,8 @@ const parse = (text: string): unknown => {
   return parsed.ok ? { value: parsed.value } : `${parsed.refusal.reason}: ${parsed.refusal.detail}`;
 };
 const nested = (levels: number): string => '['.repeat(levels) + ']'.repeat(levels);
-const wide = (keys: number): string => `{${Array.from({ length: keys }, (_, i) => `"k${i}":0`).join()}}`;
+const wide = (keys: number): string =>
+  `{${Array.from({ length: keys }, (_, i) => `"k${i}":0`).join()}}`;
 
 describe('untrusted JSON', () => {
   it('parses like JSON.parse when it is within the limits', () => {
@@ -42,14 +43,24 @@ describe('untrusted JSON', () => {
       `"${'\\n'.repeat(STRING_BYTES_MAX)}x"`,
       /262145 bytes/,
     ],
-    ['characters of three bytes, escaped', `"${'\\u20ac'.repeat(87_381)}x"`, `"${'\\u20ac'.repeat(87_381)}xx"`, /262145 bytes/],
+    [
+      'characters of three bytes, escaped',
+      `"${'\\u20ac'.repeat(87_381)}x"`,
+      `"${'\\u20ac'.repeat(87_381)}xx"`,
+      /262145 bytes/,
+    ],
     [
       'pairs of surrogates, escaped',
       `"${'\\ud83d\\ude00'.repeat(65_536)}"`,
       `"${'\\ud83d\\ude00'.repeat(65_536)}x"`,
       /262145 bytes/,
     ],
-    ['1 MiB', `${' '.repeat(FRAME_BYTES_MAX - 1)}0`, `${' '.repeat(FRAME_BYTES_MAX)}0`, /1048577 bytes, the limit is 1048576/],
+    [
+      '1 MiB',
+      `${' '.repeat(FRAME_BYTES_MAX - 1)}0`,
+      `${' '.repeat(FRAME_BYTES_MAX)}0`,
+      /1048577 bytes, the limit is 1048576/,
+    ],
   ])('has at most %s', (_, fits, not, why) => {
     expect(parse(fits)).toEqual({ value: JSON.parse(fits) });
     expect(parse(not)).toMatch(why);
@@ -66,7 +77,9 @@ describe('untrusted JSON', () => {
     ]) {
       expect(parse(text), text).toMatch(/twice in one object/);
     }
-    expect(parse('["a","a",{"a":"a"}]'), 'what is no key may be repeated').toEqual({ value: ['a', 'a', { a: 'a' }] });
+    expect(parse('["a","a",{"a":"a"}]'), 'what is no key may be repeated').toEqual({
+      value: ['a', 'a', { a: 'a' }],
+    });
   });
 
   it('keeps __proto__ as a field, and detects escaped duplicates of it', () => {
@@ -110,11 +123,14 @@ describe('untrusted JSON', () => {
       .constantFrom('{', '}', '[', ']', '"', '\\', ',', ':', '"a"', '\\u00', '1', 'é', ' ', 'true')
       .map((text) => utf8(text));
     fc.assert(
-      fc.property(fc.array(fc.oneof(piece, fc.uint8Array({ maxLength: 4 })), { maxLength: 40 }), (parts) => {
-        const bytes = concat(...parts);
-        const parsed = parseForeignJson(bytes);
-        if (parsed.ok) expect(parsed.value).toEqual(JSON.parse(new TextDecoder().decode(bytes)));
-      }),
+      fc.property(
+        fc.array(fc.oneof(piece, fc.uint8Array({ maxLength: 4 })), { maxLength: 40 }),
+        (parts) => {
+          const bytes = concat(...parts);
+          const parsed = parseForeignJson(bytes);
+          if (parsed.ok) expect(parsed.value).toEqual(JSON.parse(new TextDecoder().decode(bytes)));
+        },
+      ),
       { numRuns: 1000 },
     );
   });

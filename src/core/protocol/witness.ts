@@ -1,8 +1,9 @@
 /**
- * The decision logic of a witness, which countersigns the checkpoints of another host's Merkle log (C2SP tlog-witness; RFC 9162,
- * section 2.1.4). A witness signs only a checkpoint that extends every checkpoint that it has seen of that log, directly or
- * through other witnesses. A log that was truncated, rewritten or shown in two versions fails this test, and the two
- * contradictory signed checkpoints prove it. The outcomes are:
+ * The decision logic of a witness, which countersigns the checkpoints of another host's Merkle log
+ * (C2SP tlog-witness; RFC 9162, section 2.1.4). A witness signs only a checkpoint that extends
+ * every checkpoint that it has seen of that log, directly or through other witnesses. A log that
+ * was truncated, rewritten or shown in two versions fails this test, and the two contradictory
+ * signed checkpoints prove it. The outcomes are:
  *
  * - `continued`: the log has only grown. The witness countersigns, and keeps only this checkpoint.
  * - `late`: the checkpoint is outdated and is ignored.
@@ -21,7 +22,8 @@ export interface SeenCheckpoint {
 }
 
 /**
- * A Merkle consistency proof that the log of the offered checkpoint extends the same log at an earlier size of `before` entries.
+ * A Merkle consistency proof that the log of the offered checkpoint extends the same log at an
+ * earlier size of `before` entries.
  */
 export interface Continuation {
   readonly before: number;
@@ -30,7 +32,9 @@ export interface Continuation {
 
 export type CheckpointVerdict =
   | { readonly kind: 'continued' }
-  /** The checkpoint is smaller than a known one, because it was delayed or came from a stale copy. */
+  /**
+   * The checkpoint is smaller than a known one, because it was delayed or came from a stale copy.
+   */
   | { readonly kind: 'late' }
   /** `from` lists the sizes of the known checkpoints for which a consistency proof is missing. */
   | { readonly kind: 'unproven'; readonly from: readonly number[] }
@@ -57,7 +61,13 @@ export function judgeCheckpoint(
       from.push(size);
     } else {
       const continued = checkConsistency(
-        { before: size, rootBefore: root, size: offered.size, root: offered.root, path: proof.path },
+        {
+          before: size,
+          rootBefore: root,
+          size: offered.size,
+          root: offered.root,
+          path: proof.path,
+        },
         hash,
       );
       if (!continued.ok) {
@@ -73,11 +83,14 @@ export function judgeCheckpoint(
 }
 
 /**
- * Explains why two checkpoints cannot both come from one append-only log: they have the same size but different roots, or the
- * shorter one is not the earlier one. Otherwise returns null. The order of the arguments does not matter.
+ * Explains why two checkpoints cannot both come from one append-only log: they have the same size
+ * but different roots, or the shorter one is not the earlier one. Otherwise returns null. The order
+ * of the arguments does not matter.
  */
 function findContradiction(a: Checkpoint, b: Checkpoint): string | null {
-  if (a.size === b.size) return equalBytes(a.root, b.root) ? null : `two logs of ${a.size} entries have different roots`;
+  if (a.size === b.size) {
+    return equalBytes(a.root, b.root) ? null : `two logs of ${a.size} entries have different roots`;
+  }
   if (a.at === undefined || b.at === undefined) return null;
   const [shorter, longer] = a.size < b.size ? [a, b] : [b, a];
   if (shorter.at! < longer.at!) return null;
@@ -85,10 +98,13 @@ function findContradiction(a: Checkpoint, b: Checkpoint): string | null {
 }
 
 /**
- * A Merkle root over the latest checkpoint of each log, sorted by the log's name (`origin`), so that one hash commits to all logs
- * of a fleet.
+ * A Merkle root over the latest checkpoint of each log, sorted by the log's name (`origin`), so
+ * that one hash commits to all logs of a fleet.
  */
-export function fleetRoot(checkpoints: readonly Checkpoint[], hash: Hash): { readonly size: number; readonly root: Uint8Array } {
+export function fleetRoot(
+  checkpoints: readonly Checkpoint[],
+  hash: Hash,
+): { readonly size: number; readonly root: Uint8Array } {
   const range = new MerkleRange(hash);
   for (const ledgerCheckpoint of checkpoints.toSorted((a, b) => (a.origin < b.origin ? -1 : 1))) {
     range.append(merkleLeaf(utf8(checkpointText(ledgerCheckpoint)), hash));

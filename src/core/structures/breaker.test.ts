@@ -36,14 +36,22 @@ describe('a circuit breaker', () => {
 
   it('opens on a failure rate only after a minimum number of calls', () => {
     const breaker = new CircuitBreaker({ ...RULES, consecutiveMax: null });
-    expect([false, false, true].map((ok, i) => call(breaker, ok, i))).toEqual(['closed', 'closed', 'closed']);
+    expect([false, false, true].map((ok, i) => call(breaker, ok, i))).toEqual([
+      'closed',
+      'closed',
+      'closed',
+    ]);
     expect(call(breaker, false, 3)).toBe('open');
   });
 
   it('opens at a number of failures in the window and forgets those that left it', () => {
     const rules = { ...RULES, failurePermilleMax: null, consecutiveMax: null, failuresMax: 3 };
     const breaker = new CircuitBreaker(rules);
-    expect([0, 500, 1_000].map((now) => call(breaker, false, now))).toEqual(['closed', 'closed', 'closed']); // bucket 0 left at 1,000
+    expect([0, 500, 1_000].map((now) => call(breaker, false, now))).toEqual([
+      'closed',
+      'closed',
+      'closed',
+    ]); // bucket 0 left at 1,000
     expect(call(breaker, false, 1_100)).toBe('open');
   });
 
@@ -79,7 +87,8 @@ describe('a circuit breaker', () => {
     const breaker = opened();
     expect(breaker.admit(100).ok).toBe(true);
     expect(breaker.state(149)).toBe('half-open');
-    expect(breaker.admit(160)).toEqual({ ok: false, reason: 'open', retryAfterMs: 190 }); // 150 + 200
+    // 150 + 200.
+    expect(breaker.admit(160)).toEqual({ ok: false, reason: 'open', retryAfterMs: 190 });
   });
 
   it('ignores the end of a call that began before it opened', () => {
@@ -96,7 +105,12 @@ describe('a circuit breaker', () => {
   it('matches a reference model for any sequence of calls', () => {
     const step = fc.record({
       after: fc.oneof(fc.nat(40), fc.nat(400)),
-      what: fc.constantFrom('admit' as const, 'done' as const, 'failed' as const, 'failed' as const),
+      what: fc.constantFrom(
+        'admit' as const,
+        'done' as const,
+        'failed' as const,
+        'failed' as const,
+      ),
     });
     const states = new Set<BreakerState>();
     fc.assert(
@@ -114,7 +128,9 @@ describe('a circuit breaker', () => {
               permits.push([mine.permit, expected!]);
             } else {
               expect(mine.retryAfterMs).toBeGreaterThan(0);
-              if (mine.reason === 'open') expect(model.stateAt(now + mine.retryAfterMs - 1)).toBe('open');
+              if (mine.reason === 'open') {
+                expect(model.stateAt(now + mine.retryAfterMs - 1)).toBe('open');
+              }
             }
           } else if (permits.length > 0) {
             const [permit, expected] = permits.shift()!;
@@ -137,9 +153,13 @@ describe('a circuit breaker', () => {
 class Model {
   readonly rules: BreakerRules;
   calls: { at: number; ok: boolean; epoch: number }[] = [];
-  phases: { state: BreakerState; since: number; openMs: number; admitted: number[]; done: number }[] = [
-    { state: 'closed', since: 0, openMs: 100, admitted: [], done: 0 },
-  ];
+  phases: {
+    state: BreakerState;
+    since: number;
+    openMs: number;
+    admitted: number[];
+    done: number;
+  }[] = [{ state: 'closed', since: 0, openMs: 100, admitted: [], done: 0 }];
 
   constructor(rules: BreakerRules) {
     this.rules = rules;
@@ -156,7 +176,9 @@ class Model {
   settle(now: number): void {
     const { state, admitted, done, openMs } = this.phase;
     const silentAt = admitted.length > done ? admitted.at(-1)! + 50 : Infinity;
-    if (state === 'half-open' && now >= silentAt) this.enter('open', silentAt, Math.min(350, openMs * 2));
+    if (state === 'half-open' && now >= silentAt) {
+      this.enter('open', silentAt, Math.min(350, openMs * 2));
+    }
     const { state: then, since, openMs: length } = this.phase;
     if (then === 'open' && now >= since + length) this.enter('half-open', since + length, length);
   }
@@ -180,7 +202,9 @@ class Model {
     const first = Math.floor(now / 100) - 9;
     let epoch = this.phases.length;
     while (this.phases[epoch - 1]!.state !== 'closed') epoch -= 1;
-    const recent = this.calls.filter((each) => Math.floor(each.at / 100) >= first && each.epoch === epoch);
+    const recent = this.calls.filter(
+      (each) => Math.floor(each.at / 100) >= first && each.epoch === epoch,
+    );
     return [recent.filter(({ ok }) => !ok).length, recent.filter(({ ok }) => ok).length];
   }
 
@@ -199,6 +223,8 @@ class Model {
     const own = this.calls.filter(({ epoch }) => epoch === permit);
     const isRow = own.length >= 3 && own.slice(-3).every((each) => !each.ok);
     const { failuresMax } = this.rules;
-    if (!ok && (isRow || failed >= failuresMax! || (failed + done >= 4 && failed >= done))) this.enter('open', now, 100);
+    if (!ok && (isRow || failed >= failuresMax! || (failed + done >= 4 && failed >= done))) {
+      this.enter('open', now, 100);
+    }
   }
 }

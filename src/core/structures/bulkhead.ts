@@ -1,7 +1,8 @@
 /**
- * A bulkhead (Nygard, Release It!, 2007): a concurrency limit with a bounded FIFO queue for one kind of work, so that a hang or a
- * flood cannot use up the capacity of other work. It only tracks slots, and the caller starts the work. The limit may change at
- * any time, and lowering it does not evict running work.
+ * A bulkhead (Nygard, Release It!, 2007): a concurrency limit with a bounded FIFO queue for one
+ * kind of work, so that a hang or a flood cannot use up the capacity of other work. It only tracks
+ * slots, and the caller starts the work. The limit may change at any time, and lowering it does not
+ * evict running work.
  */
 export class Bulkhead<T> {
   readonly #slotLimit: () => number;
@@ -27,7 +28,8 @@ export class Bulkhead<T> {
   }
 
   /**
-   * Dequeues the first item if a slot is free, and otherwise returns null. The item occupies the slot until `leave` is called.
+   * Dequeues the first item if a slot is free, and otherwise returns null. The item occupies the
+   * slot until `leave` is called.
    */
   enter(): T | null {
     if (this.#running >= this.#slotLimit() || this.#waiting.length === 0) return null;

@@ -15,7 +15,10 @@ describe('confidence bounds of a failure rate', () => {
         const { low, high } = rateBounds({ of, bad }, 100);
         expect(low * of).toBeLessThanOrEqual(bad * 1_000_000);
         expect(high * of).toBeGreaterThanOrEqual(bad * 1_000_000);
-        const [worse, better] = [rateBounds({ of: of + 1, bad: bad + 1 }, 100), rateBounds({ of: of + 1, bad }, 100)];
+        const [worse, better] = [
+          rateBounds({ of: of + 1, bad: bad + 1 }, 100),
+          rateBounds({ of: of + 1, bad }, 100),
+        ];
         expect(worse.low >= better.low).toBe(true);
         expect(worse.high >= better.high).toBe(true);
         const surer = rateBounds({ of, bad }, 10_000);
@@ -27,27 +30,36 @@ describe('confidence bounds of a failure rate', () => {
 
   it('match values computed from the formula', () => {
     // (1 - r)^10 = 1 / (100 * 11), and r^3 = 1 / (100 * 4)
-    expect(rateBounds({ of: 10, bad: 0 }, 100)).toEqual({ low: 0, high: Math.ceil((1 - 1_100 ** -0.1) * 1e6) });
-    expect(rateBounds({ of: 3, bad: 3 }, 100)).toEqual({ low: Math.floor(400 ** (-1 / 3) * 1e6), high: 1_000_000 });
+    expect(rateBounds({ of: 10, bad: 0 }, 100)).toEqual({
+      low: 0,
+      high: Math.ceil((1 - 1_100 ** -0.1) * 1e6),
+    });
+    expect(rateBounds({ of: 3, bad: 3 }, 100)).toEqual({
+      low: Math.floor(400 ** (-1 / 3) * 1e6),
+      high: 1_000_000,
+    });
   });
 
-  it.each([0.02, 0.3])('miss a true rate of %f no more often than promised, when checked after each outcome', (rate) => {
-    const random = seededRandom(`canary ${rate}`);
-    const [sequences, odds] = [400, 10];
-    let lost = 0;
-    for (let n = 0; n < sequences; n++) {
-      let bad = 0;
-      for (let of = 1; of <= 100; of++) {
-        if (random.unit() < rate) bad += 1;
-        const { low, high } = rateBounds({ of, bad }, odds);
-        if (low <= rate * 1e6 && rate * 1e6 <= high) continue;
-        lost += 1;
-        break;
+  it.each([0.02, 0.3])(
+    'miss a true rate of %f no more often than promised, when checked after each outcome',
+    (rate) => {
+      const random = seededRandom(`canary ${rate}`);
+      const [sequences, odds] = [400, 10];
+      let lost = 0;
+      for (let n = 0; n < sequences; n++) {
+        let bad = 0;
+        for (let of = 1; of <= 100; of++) {
+          if (random.unit() < rate) bad += 1;
+          const { low, high } = rateBounds({ of, bad }, odds);
+          if (low <= rate * 1e6 && rate * 1e6 <= high) continue;
+          lost += 1;
+          break;
+        }
       }
-    }
-    expect(lost).toBeLessThanOrEqual(sequences / odds);
-    expect(lost).toBeGreaterThan(0); // or they would be too wide to decide anything
-  });
+      expect(lost).toBeLessThanOrEqual(sequences / odds);
+      expect(lost).toBeGreaterThan(0); // or they would be too wide to decide anything
+    },
+  );
 });
 
 describe('a canary', () => {
@@ -78,7 +90,9 @@ describe('a canary', () => {
 
 it('selects the configured share of message keys for a canary, and keeps them selected as the share grows', () => {
   const of = (share: number) =>
-    Array.from({ length: 10_000 }, (_, n) => `key ${n}`).filter((key) => percentileBucket(key) < share);
+    Array.from({ length: 10_000 }, (_, n) => `key ${n}`).filter(
+      (key) => percentileBucket(key) < share,
+    );
   expect(Math.abs(of(5).length - 500)).toBeLessThan(100);
   const half = new Set(of(50)); // who is in stays in when the share grows
   expect(of(5).every((key) => half.has(key))).toBe(true);

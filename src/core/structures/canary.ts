@@ -1,11 +1,13 @@
 /**
- * A sequential statistical test that decides whether a canary (a new version that runs beside the current one) may get more
- * traffic. It compares failure counts only, assumes independent outcomes, and stays valid however often it is evaluated.
+ * A sequential statistical test that decides whether a canary (a new version that runs beside the
+ * current one) may get more traffic. It compares failure counts only, assumes independent outcomes,
+ * and stays valid however often it is evaluated.
  *
- * For each version, it computes a range of plausible failure rates (a confidence sequence). After n observations, a rate is
- * *rejected* if it gives the observed failure count a probability below 1 / (`odds` * (n + 1)). The probability that the true
- * rate is ever rejected is then at most 1 / `odds`. This is Ville's inequality for a uniform mixture (Robbins, Statistical
- * methods related to the law of the iterated logarithm, 1970).
+ * For each version, it computes a range of plausible failure rates (a confidence sequence). After n
+ * observations, a rate is *rejected* if it gives the observed failure count a probability below 1 /
+ * (`odds` * (n + 1)). The probability that the true rate is ever rejected is then at most 1 /
+ * `odds`. This is Ville's inequality for a uniform mixture (Robbins, Statistical methods related to
+ * the law of the iterated logarithm, 1970).
  */
 import { naturalLog } from '../kernel/math.ts';
 import { assert } from '../kernel/index.ts';
@@ -24,7 +26,10 @@ export interface FailureCount {
 export interface CanaryComparison {
   readonly now: FailureCount;
   readonly next: FailureCount;
-  /** The failure rate, per million, that is acceptable regardless of how the current version performs. */
+  /**
+   * The failure rate, per million, that is acceptable regardless of how the current version
+   * performs.
+   */
   readonly allowed: number;
 }
 
@@ -36,15 +41,16 @@ export interface CanaryRules {
 }
 
 /**
- * `worse`: the canary fails significantly more often. `harmless`: the next step stays within `costMax`. `open`: more data is
- * needed.
+ * `worse`: the canary fails significantly more often. `harmless`: the next step stays within
+ * `costMax`. `open`: more data is needed.
  */
 export type CanaryVerdict = 'worse' | 'harmless' | 'open';
 
 /**
- * Compares the two versions on one kind of failure. `share` is the percentage of traffic that the canary would get in the next
- * step. The canary is `worse` if even its lowest plausible rate exceeds the current version's highest. It is `harmless` if its
- * worst-case excess rate, weighted by `share`, is within `costMax`.
+ * Compares the two versions on one kind of failure. `share` is the percentage of traffic that the
+ * canary would get in the next step. The canary is `worse` if even its lowest plausible rate
+ * exceeds the current version's highest. It is `harmless` if its worst-case excess rate, weighted
+ * by `share`, is within `costMax`.
  */
 export function judgeCanary(
   { now, next, allowed }: CanaryComparison,
@@ -54,19 +60,35 @@ export function judgeCanary(
   const currentBounds = rateBounds(now, odds);
   const canaryBounds = rateBounds(next, odds);
   if (canaryBounds.low > Math.max(allowed, currentBounds.high)) return 'worse';
-  return (canaryBounds.high - Math.max(allowed, currentBounds.low)) * share <= costMax * 100 ? 'harmless' : 'open';
+  return (canaryBounds.high - Math.max(allowed, currentBounds.low)) * share <= costMax * 100
+    ? 'harmless'
+    : 'open';
 }
 
 /** Confidence bounds on a failure rate, in millionths and rounded outwards. O(1). */
-export function rateBounds({ of, bad }: FailureCount, odds: number): { readonly low: number; readonly high: number } {
+export function rateBounds(
+  { of, bad }: FailureCount,
+  odds: number,
+): { readonly low: number; readonly high: number } {
   assert(bad >= 0 && bad <= of, `${bad} of ${of}`);
   if (of === 0) return { low: 0, high: MILLION };
-  // `isRejected` applies the test in this file's header in logarithms. This is the part that does not depend on the rate.
-  const logCoefficient = lnFactorial(of) - lnFactorial(bad) - lnFactorial(of - bad) + naturalLog(of + 1) + naturalLog(odds);
+  // `isRejected` applies the test in this file's header in logarithms. This is the part that does
+  // not depend on the rate.
+  const logCoefficient =
+    lnFactorial(of) -
+    lnFactorial(bad) -
+    lnFactorial(of - bad) +
+    naturalLog(of + 1) +
+    naturalLog(odds);
   const isRejected = (rate: number): boolean => {
     if ((rate === 0 && bad > 0) || (rate === MILLION && bad < of)) return true;
     const logFailures = bad === 0 ? 0 : bad * naturalLog(rate / MILLION);
-    return logCoefficient + logFailures + (bad === of ? 0 : (of - bad) * naturalLog(1 - rate / MILLION)) <= 0;
+    return (
+      logCoefficient +
+        logFailures +
+        (bad === of ? 0 : (of - bad) * naturalLog(1 - rate / MILLION)) <=
+      0
+    );
   };
   // The rejected rates lie on both sides of the observed rate. Find the closest one on each side.
   const observedRate = Math.floor((bad * MILLION) / of);
@@ -77,10 +99,14 @@ export function rateBounds({ of, bad }: FailureCount, odds: number): { readonly 
 }
 
 /**
- * Binary search between a value that satisfies the predicate and one that does not. Returns the last integer, going from the
- * first towards the second, that satisfies it.
+ * Binary search between a value that satisfies the predicate and one that does not. Returns the
+ * last integer, going from the first towards the second, that satisfies it.
  */
-function lastSatisfying(satisfying: number, failing: number, predicate: (value: number) => boolean): number {
+function lastSatisfying(
+  satisfying: number,
+  failing: number,
+  predicate: (value: number) => boolean,
+): number {
   let yes = satisfying;
   let no = failing;
   while (Math.abs(no - yes) > 1) {
@@ -103,7 +129,10 @@ function lnFactorial(n: number): number {
 
 const hash = new Int32Array(2);
 
-/** Hashes a string to a stable bucket from 0 to 99. A canary with a share of n percent gets the buckets below n. */
+/**
+ * Hashes a string to a stable bucket from 0 to 99. A canary with a share of n percent gets the
+ * buckets below n.
+ */
 export function percentileBucket(text: string): number {
   // The hash key is a fixed constant, so that every process computes the same bucket.
   hashKey([0x736b, 0x6569], text, hash);

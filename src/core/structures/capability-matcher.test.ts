@@ -6,8 +6,13 @@ import { CapabilityMatcher, type MatchQuery, type Need, TERMS_MAX } from './capa
 const capability = fc.constantFrom('plan', 'heal', 'gpu');
 const level = fc.integer({ min: 1, max: 8 });
 const need = fc.oneof(fc.record({ capability }), fc.record({ capability, level }));
-const attributes = fc.dictionary(fc.constantFrom('class', 'sector'), fc.constantFrom('x', 'y'), { maxKeys: 2 });
-const preference = fc.oneof(need, fc.record({ attribute: fc.constantFrom('class', 'sector'), value: fc.constantFrom('x', 'y') }));
+const attributes = fc.dictionary(fc.constantFrom('class', 'sector'), fc.constantFrom('x', 'y'), {
+  maxKeys: 2,
+});
+const preference = fc.oneof(
+  need,
+  fc.record({ attribute: fc.constantFrom('class', 'sector'), value: fc.constantFrom('x', 'y') }),
+);
 
 interface Agent {
   readonly capabilities: readonly Need[];
@@ -18,7 +23,9 @@ interface Agent {
 
 function has(agent: Agent, wanted: NonNullable<MatchQuery['prefer']>[number]): boolean {
   if ('attribute' in wanted) return agent.attributes[wanted.attribute] === wanted.value;
-  return agent.capabilities.some((each) => each.capability === wanted.capability && (each.level ?? 1) >= (wanted.level ?? 1));
+  return agent.capabilities.some(
+    (each) => each.capability === wanted.capability && (each.level ?? 1) >= (wanted.level ?? 1),
+  );
 }
 
 const agentOf = fc.record({
@@ -40,7 +47,9 @@ describe('the capability matcher', () => {
       fc.property(fc.array(agentOf, { maxLength: 70 }), queryOf, (agents, query) => {
         const matcher = new CapabilityMatcher(agents.length);
         // Described twice: what was known before must be gone.
-        agents.forEach((_, i) => matcher.describe(i, [{ capability: 'heal', level: 8 }], { class: 'y' }));
+        agents.forEach((_, i) =>
+          matcher.describe(i, [{ capability: 'heal', level: 8 }], { class: 'y' }),
+        );
         agents.forEach((each, i) => {
           matcher.describe(i, each.capabilities, each.attributes);
           matcher.setAvailable(i, each.available);
@@ -49,12 +58,20 @@ describe('the capability matcher', () => {
           ...query.needs,
           ...Object.entries(query.attributes).map(([attribute, value]) => ({ attribute, value })),
         ];
-        const fits = (each: Agent): boolean => each.available && required.every((term) => has(each, term));
-        const rank = (i: number): string => query.prefer.map((term) => (has(agents[i]!, term) ? '0' : '1')).join('');
+        const fits = (each: Agent): boolean =>
+          each.available && required.every((term) => has(each, term));
+        const rank = (i: number): string =>
+          query.prefer.map((term) => (has(agents[i]!, term) ? '0' : '1')).join('');
         const expected = agents
           .map((_, i) => i)
           .filter((i) => fits(agents[i]!))
-          .toSorted((a, b) => (rank(a) < rank(b) ? -1 : rank(a) > rank(b) ? 1 : agents[a]!.cost - agents[b]!.cost || a - b))
+          .toSorted((a, b) =>
+            rank(a) < rank(b)
+              ? -1
+              : rank(a) > rank(b)
+                ? 1
+                : agents[a]!.cost - agents[b]!.cost || a - b,
+          )
           .slice(0, query.limit);
         const costs = agents.map(({ cost }) => cost);
         expect(matcher.match(query, costs)).toEqual(expected);
@@ -85,10 +102,16 @@ describe('the capability matcher', () => {
     const matcher = new CapabilityMatcher(agents.length);
     agents.forEach((each, i) => matcher.describe(i, each.capabilities, each.attributes));
     const costs = Int32Array.from(agents, ({ cost }) => cost);
-    const query = { needs: [{ capability: 'a', level: 4 }, { capability: 'b' }], attributes: { class: '3' }, limit: 3 };
+    const query = {
+      needs: [{ capability: 'a', level: 4 }, { capability: 'b' }],
+      attributes: { class: '3' },
+      limit: 3,
+    };
     const naive = (): number[] => {
       const wanted = [...query.needs, { attribute: 'class', value: '3' }];
-      const fit = agents.map((_, i) => i).filter((i) => wanted.every((term) => has(agents[i]!, term)));
+      const fit = agents
+        .map((_, i) => i)
+        .filter((i) => wanted.every((term) => has(agents[i]!, term)));
       return fit.toSorted((a, b) => costs[a]! - costs[b]! || a - b).slice(0, 3);
     };
     expect(matcher.match(query, costs)).toEqual(naive());

@@ -40,7 +40,8 @@ function shapley(game: Required<Coverage>): number[] {
       if ((coalition >> p) & 1) continue;
       const size = coalition.toString(2).replaceAll('0', '').length;
       const orders = (factorial(size) * factorial(n - size - 1)) / factorial(n);
-      sum += orders * (coalitionValue(game, coalition | (1 << p)) - coalitionValue(game, coalition));
+      sum +=
+        orders * (coalitionValue(game, coalition | (1 << p)) - coalitionValue(game, coalition));
     }
     return sum;
   });
@@ -48,8 +49,15 @@ function shapley(game: Required<Coverage>): number[] {
 
 describe("each contributor's credit for a set of jointly covered items", () => {
   test('an item is shared evenly by those who cover it', () => {
-    const shares = coverageShares({ players: 4, items: 3, player: [0, 1, 1, 2, 2], item: [0, 0, 1, 0, 0] });
-    expect([...shares].map((share) => Number(share.toFixed(4)))).toEqual([0.3333, 1.3333, 0.3333, 0]);
+    const shares = coverageShares({
+      players: 4,
+      items: 3,
+      player: [0, 1, 1, 2, 2],
+      item: [0, 0, 1, 0, 0],
+    });
+    expect([...shares].map((share) => Number(share.toFixed(4)))).toEqual([
+      0.3333, 1.3333, 0.3333, 0,
+    ]);
   });
 
   test('is the Shapley value by its definition', () => {
@@ -82,14 +90,23 @@ describe("each contributor's credit for a set of jointly covered items", () => {
         const shares = coverageShares({ ...game, players: twin + 2, player, item });
         expect(shares[twin]).toBeCloseTo(shares[0]!, 9);
         expect(shares[twin + 1]).toBe(0);
-        const reversed = { ...game, players: twin + 2, player: player.toReversed(), item: item.toReversed() };
+        const reversed = {
+          ...game,
+          players: twin + 2,
+          player: player.toReversed(),
+          item: item.toReversed(),
+        };
         expect(coverageShares(reversed)).toEqual(shares);
       }),
     );
   });
 
   test('rejects a player or item that is out of range', () => {
-    expect(() => coverageShares({ players: 1, items: 1, player: [1], item: [0] })).toThrow('names player 1, there are 1');
-    expect(() => coverageShares({ players: 1, items: 1, player: [0], item: [3] })).toThrow('names item 3, there are 1');
+    expect(() => coverageShares({ players: 1, items: 1, player: [1], item: [0] })).toThrow(
+      'names player 1, there are 1',
+    );
+    expect(() => coverageShares({ players: 1, items: 1, player: [0], item: [3] })).toThrow(
+      'names item 3, there are 1',
+    );
   });
 });

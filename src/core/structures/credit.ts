@@ -1,20 +1,25 @@
 /**
- * Divides credit among players by their Shapley values (L. S. Shapley, A Value for n-Person Games, 1953).
+ * Divides credit among players by their Shapley values (L. S. Shapley, A Value for n-Person Games,
+ * 1953).
  *
- * `coverageShares` solves the coverage game, in which a coalition is worth the weight of the items that at least one member
- * covers. That game has a closed form, which splits each item evenly among the players that cover it, so a million items take
- * milliseconds. `shapleyValues` solves games without a closed form.
+ * `coverageShares` solves the coverage game, in which a coalition is worth the weight of the items
+ * that at least one member covers. That game has a closed form, which splits each item evenly among
+ * the players that cover it, so a million items take milliseconds. `shapleyValues` solves games
+ * without a closed form.
  */
 import { assert, type Random } from '../kernel/index.ts';
 
 const EXACT_PLAYERS_MAX = 12;
 /**
- * The number of random orders of arrival to sample. A Shapley value's standard error is then at most 1.6 % of the range of that
- * player's marginal contributions.
+ * The number of random orders of arrival to sample. A Shapley value's standard error is then at
+ * most 1.6 % of the range of that player's marginal contributions.
  */
 const SAMPLED_ORDERS = 1000;
 
-/** Player `player[k]` covers item `item[k]`. Duplicate pairs count once, and uncovered items earn no credit. */
+/**
+ * Player `player[k]` covers item `item[k]`. Duplicate pairs count once, and uncovered items earn no
+ * credit.
+ */
 export interface Coverage {
   readonly players: number;
   readonly items: number;
@@ -24,12 +29,15 @@ export interface Coverage {
   readonly weight?: ArrayLike<number>;
 }
 
-/** Returns each player's share. The shares sum to the weight of all covered items. O(players + items + pairs). */
+/**
+ * Returns each player's share. The shares sum to the weight of all covered items. O(players +
+ * items + pairs).
+ */
 export function coverageShares({ players, items, player, item, weight }: Coverage): Float64Array {
   const pairs = player.length;
   assert(item.length === pairs, `${pairs} players for ${item.length} items: a pair has both`);
-  // Group the pairs by item with a counting sort. The players of item i end up in `covering`, from `start[i]` to before
-  // `start[i + 1]`.
+  // Group the pairs by item with a counting sort. The players of item i end up in `covering`, from
+  // `start[i]` to before `start[i + 1]`.
   const start = new Int32Array(items + 1);
   for (let k = 0; k < pairs; k++) {
     const i = item[k]!;
@@ -41,12 +49,15 @@ export function coverageShares({ players, items, player, item, weight }: Coverag
   const covering = new Int32Array(pairs);
   for (let k = 0; k < pairs; k++) {
     const p = player[k]!;
-    if (!(p >= 0 && p < players)) assert(false, `pair ${k} names player ${p}, there are ${players}`);
+    if (!(p >= 0 && p < players)) {
+      assert(false, `pair ${k} names player ${p}, there are ${players}`);
+    }
     covering[next[item[k]!]!++] = p;
   }
 
   const shares = new Float64Array(players);
-  const seenAt = new Int32Array(players).fill(-1); // the last item that each player was counted for, to skip duplicate pairs
+  // The last item that each player was counted for, to skip duplicate pairs.
+  const seenAt = new Int32Array(players).fill(-1);
   for (let i = 0; i < items; i++) {
     const from = start[i]!;
     let distinct = from;
@@ -66,8 +77,9 @@ export function coverageShares({ players, items, player, item, weight }: Coverag
 export type Worth = (isMember: Uint8Array) => number;
 
 /**
- * The Shapley values of any game: exact for up to 12 players, and otherwise the mean over random orders of arrival (Castro, Gómez
- * and Tejada, 2009). In both cases they sum to the worth of the full coalition minus that of the empty one.
+ * The Shapley values of any game: exact for up to 12 players, and otherwise the mean over random
+ * orders of arrival (Castro, Gómez and Tejada, 2009). In both cases they sum to the worth of the
+ * full coalition minus that of the empty one.
  */
 export function shapleyValues(players: number, worth: Worth, random: Random): Float64Array {
   if (players <= EXACT_PLAYERS_MAX) return exactValues(players, worth);
@@ -91,10 +103,12 @@ export function shapleyValues(players: number, worth: Worth, random: Random): Fl
 }
 
 function exactValues(players: number, worth: Worth): Float64Array {
-  // `weights[size]` is the Shapley weight of a coalition of that size: the probability that, in a random order of arrival, a
-  // given member is preceded by exactly the coalition's other members.
+  // `weights[size]` is the Shapley weight of a coalition of that size: the probability that, in a
+  // random order of arrival, a given member is preceded by exactly the coalition's other members.
   const weights = [0, 1 / players];
-  for (let size = 1; size < players; size++) weights.push((weights[size]! * size) / (players - size));
+  for (let size = 1; size < players; size++) {
+    weights.push((weights[size]! * size) / (players - size));
+  }
   const values = new Float64Array(players);
   const worths = new Float64Array(1 << players);
   const isMember = new Uint8Array(players);
@@ -103,7 +117,9 @@ function exactValues(players: number, worth: Worth): Float64Array {
     worths[coalition] = worth(isMember);
     const weight = weights[isMember.reduce((size, flag) => size + flag, 0)]!;
     for (let player = 0; player < players; player++) {
-      if (isMember[player] === 1) values[player]! += weight * (worths[coalition]! - worths[coalition ^ (1 << player)]!);
+      if (isMember[player] === 1) {
+        values[player]! += weight * (worths[coalition]! - worths[coalition ^ (1 << player)]!);
+      }
     }
   }
   return values;

@@ -24,7 +24,10 @@ describe('a dependency graph', () => {
       { id: 'free', needs: [] },
     ]);
     if (built.ok) throw new Error('a cycle was not found');
-    expect(built.problems.map((p) => p.kind === 'cycle' && p.path.join(' -> '))).toEqual(['a -> b -> c -> a', 'self -> self']);
+    expect(built.problems.map((p) => p.kind === 'cycle' && p.path.join(' -> '))).toEqual([
+      'a -> b -> c -> a',
+      'self -> self',
+    ]);
   });
 
   it('names duplicate ids and unknown needs, all of them', () => {
@@ -48,14 +51,19 @@ describe('a dependency graph', () => {
     const from = Array.from({ length: size }, (_, i) => i);
     const to = from.map((i) => (i + 1) % size);
     const built = buildDag(size, from, to);
-    expect(!built.ok && built.cycles.map((cycle) => [cycle.length, cycle[0]])).toEqual([[size + 1, 0]]);
+    expect(!built.ok && built.cycles.map((cycle) => [cycle.length, cycle[0]])).toEqual([
+      [size + 1, 0],
+    ]);
   });
 
   it('either orders all nodes or names cycles whose every step is an edge', () => {
     const graph = fc
       .integer({ min: 1, max: 12 })
       .chain((size) =>
-        fc.tuple(fc.constant(size), fc.array(fc.tuple(fc.nat(size - 1), fc.nat(size - 1)), { maxLength: size * 2 })),
+        fc.tuple(
+          fc.constant(size),
+          fc.array(fc.tuple(fc.nat(size - 1), fc.nat(size - 1)), { maxLength: size * 2 }),
+        ),
       );
     fc.assert(
       fc.property(graph, ([size, edges]) => {
@@ -65,7 +73,10 @@ describe('a dependency graph', () => {
           edges.map(([, b]) => b),
         );
         if (built.ok) {
-          const position = [...built.dag.order].reduce((all, node, at) => all.set(node, at), new Map<number, number>());
+          const position = [...built.dag.order].reduce(
+            (all, node, at) => all.set(node, at),
+            new Map<number, number>(),
+          );
           expect(position.size).toBe(size);
           for (const [a, b] of edges) expect(position.get(a)!).toBeLessThan(position.get(b)!);
         } else {

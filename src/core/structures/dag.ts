@@ -1,14 +1,15 @@
 /**
- * Directed acyclic graphs over the integers 0..size-1, stored as compressed sparse rows with no allocation per edge. The module
- * maps string ids to numbers, computes the topological order, and reports duplicate ids, unknown ids and cycles. It is
- * deterministic: the same input gives the same order, and ties go to the smaller number.
+ * Directed acyclic graphs over the integers 0..size-1, stored as compressed sparse rows with no
+ * allocation per edge. The module maps string ids to numbers, computes the topological order, and
+ * reports duplicate ids, unknown ids and cycles. It is deterministic: the same input gives the same
+ * order, and ties go to the smaller number.
  */
 
 import { assert } from '../kernel/index.ts';
 
 /**
- * The successors of node `i` are at the positions `successorStart[i]` to `successorStart[i + 1] - 1` of `successor`. Predecessors
- * are stored likewise.
+ * The successors of node `i` are at the positions `successorStart[i]` to
+ * `successorStart[i + 1] - 1` of `successor`. Predecessors are stored likewise.
  */
 export interface Dag {
   readonly size: number;
@@ -22,7 +23,10 @@ export interface Dag {
   readonly predecessorWeight: Float64Array;
   /** A topological order: every node comes after its predecessors. */
   readonly order: Int32Array;
-  /** The number of edges on the longest path from a root to each node. A node depends only on nodes of smaller depth. */
+  /**
+   * The number of edges on the longest path from a root to each node. A node depends only on nodes
+   * of smaller depth.
+   */
   readonly depth: Int32Array;
 }
 
@@ -34,15 +38,25 @@ export type DagResult =
 /** The most cycles to report. Any others are found once these are fixed. */
 const CYCLES_MAX = 10;
 
-/** Builds the graph whose edge k runs from `from[k]` to `to[k]`, both in 0..size-1. Weights default to 0. O(nodes + edges). */
-export function buildDag(size: number, from: ArrayLike<number>, to: ArrayLike<number>, weight?: ArrayLike<number>): DagResult {
+/**
+ * Builds the graph whose edge k runs from `from[k]` to `to[k]`, both in 0..size-1. Weights default
+ * to 0. O(nodes + edges).
+ */
+export function buildDag(
+  size: number,
+  from: ArrayLike<number>,
+  to: ArrayLike<number>,
+  weight?: ArrayLike<number>,
+): DagResult {
   const edges = from.length;
   const successorStart = new Int32Array(size + 1);
   const predecessorStart = new Int32Array(size + 1);
   for (let k = 0; k < edges; k++) {
     const a = from[k] as number;
     const b = to[k] as number;
-    if (!(a >= 0 && a < size && b >= 0 && b < size)) assert(false, `edge ${k} (${a} -> ${b}) leaves 0..${size - 1}`);
+    if (!(a >= 0 && a < size && b >= 0 && b < size)) {
+      assert(false, `edge ${k} (${a} -> ${b}) leaves 0..${size - 1}`);
+    }
     successorStart[a + 1]! += 1;
     predecessorStart[b + 1]! += 1;
   }
@@ -86,7 +100,9 @@ export function buildDag(size: number, from: ArrayLike<number>, to: ArrayLike<nu
       if (--waiting[j]! === 0) order[orderedCount++] = j;
     }
   }
-  if (orderedCount < size) return { ok: false, cycles: findCycles(size, waiting, predecessorStart, predecessor) };
+  if (orderedCount < size) {
+    return { ok: false, cycles: findCycles(size, waiting, predecessorStart, predecessor) };
+  }
   return {
     ok: true,
     dag: {
@@ -105,10 +121,16 @@ export function buildDag(size: number, from: ArrayLike<number>, to: ArrayLike<nu
 }
 
 /**
- * Finds cycles after Kahn's algorithm has stalled. A node that it could not order still has `waiting[node] > 0`, so one of its
- * predecessors is unordered too. Walking backwards through such predecessors must therefore reach a cycle.
+ * Finds cycles after Kahn's algorithm has stalled. A node that it could not order still has
+ * `waiting[node] > 0`, so one of its predecessors is unordered too. Walking backwards through such
+ * predecessors must therefore reach a cycle.
  */
-function findCycles(size: number, waiting: Int32Array, start: Int32Array, predecessor: Int32Array): number[][] {
+function findCycles(
+  size: number,
+  waiting: Int32Array,
+  start: Int32Array,
+  predecessor: Int32Array,
+): number[][] {
   const cycles: number[][] = [];
   const visitedBy = new Int32Array(size); // the number of the walk that visited each node, or 0
   for (let first = 0, walk = 1; first < size && cycles.length < CYCLES_MAX; first++, walk++) {
@@ -121,7 +143,8 @@ function findCycles(size: number, waiting: Int32Array, start: Int32Array, predec
       while (waiting[predecessor[e]!] === 0) e++;
       i = predecessor[e]!;
     }
-    if (path.length === 0 || visitedBy[i] !== walk) continue; // no new cycle: the node is ordered, or an earlier walk got here first
+    // No new cycle: the node is ordered, or an earlier walk got here first.
+    if (path.length === 0 || visitedBy[i] !== walk) continue;
     const cycle = path.slice(path.indexOf(i)).toReversed(); // the walk went against the edges
     const smallest = cycle.indexOf(cycle.reduce((a, b) => Math.min(a, b)));
     const rotated = [...cycle.slice(smallest), ...cycle.slice(0, smallest)];
@@ -136,20 +159,31 @@ export interface Node {
   readonly needs: readonly string[];
 }
 
-/** `at` is the index of the node with the problem. For a duplicate, `first` is the index of the earlier node with that id. */
+/**
+ * `at` is the index of the node with the problem. For a duplicate, `first` is the index of the
+ * earlier node with that id.
+ */
 export type NameProblem =
   | { readonly kind: 'duplicate'; readonly at: number; readonly id: string; readonly first: number }
   | { readonly kind: 'unknown'; readonly at: number; readonly id: string; readonly need: string }
-  /** The path `a -> b -> a` means that a needs b and b needs a. `at` is the index of its first node. */
-  | { readonly kind: 'cycle'; readonly at: number; readonly path: readonly string[]; readonly positions: readonly number[] };
+  /**
+   * The path `a -> b -> a` means that a needs b and b needs a. `at` is the index of its first node.
+   */
+  | {
+      readonly kind: 'cycle';
+      readonly at: number;
+      readonly path: readonly string[];
+      readonly positions: readonly number[];
+    };
 
 export type NamedDag =
   | { readonly ok: true; readonly dag: Dag }
   | { readonly ok: false; readonly problems: readonly NameProblem[] };
 
 /**
- * Builds a dependency graph with an edge from each dependency to its dependent. Node i is `nodes[i]`, all weights are 0, and
- * duplicate dependencies count once. Cycles are reported only if there are no duplicate or unknown ids.
+ * Builds a dependency graph with an edge from each dependency to its dependent. Node i is
+ * `nodes[i]`, all weights are 0, and duplicate dependencies count once. Cycles are reported only if
+ * there are no duplicate or unknown ids.
  */
 export function buildDependencyDag(nodes: readonly Node[]): NamedDag {
   const problems: NameProblem[] = [];
@@ -176,8 +210,14 @@ export function buildDependencyDag(nodes: readonly Node[]): NamedDag {
   const built = buildDag(nodes.length, from, to);
   if (built.ok) return built;
   for (const cycle of built.cycles) {
-    const positions = cycle.toReversed(); // edges point to dependents, but the report follows the dependencies
-    problems.push({ kind: 'cycle', at: positions[0]!, path: positions.map((i) => nodes[i]!.id), positions });
+    // Edges point to dependents, but the report follows the dependencies.
+    const positions = cycle.toReversed();
+    problems.push({
+      kind: 'cycle',
+      at: positions[0]!,
+      path: positions.map((i) => nodes[i]!.id),
+      positions,
+    });
   }
   return { ok: false, problems };
 }

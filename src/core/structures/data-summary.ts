@@ -1,11 +1,16 @@
-/** Describes a message's data, and a request to approve it, in one line. The caller marks the invisible characters. */
+/**
+ * Describes a message's data, and a request to approve it, in one line. The caller marks the
+ * invisible characters.
+ */
 
 const SUMMARY_CHARS_MAX = 200;
 export const TOOL_TYPE = 'skein.intent.tool.v1';
 /** Any other text is quoted, so that it cannot pass for further fields. */
 const PLAIN = /^[\p{L}\p{N}_@.+/|:-]*[\p{L}\p{N}]$/u;
 
-/** A value that is neither an object nor a list, with the keys that lead to it, as in `items.0.sku`. */
+/**
+ * A value that is neither an object nor a list, with the keys that lead to it, as in `items.0.sku`.
+ */
 export type DataField = readonly [path: string, value: unknown];
 
 export type ExactField = readonly [path: string, text: string];
@@ -24,20 +29,34 @@ export interface ApprovalSubject {
 export function describeApproval({ fleet, agents, type, user, data }: ApprovalSubject): string {
   const { tool, input } = Object(data) as { readonly tool?: unknown; readonly input?: unknown };
   const name = type.split('.')[2] ?? type;
-  const message = agents.length === 0 ? `publish ${name}` : `send ${name} to ${agents.join(' and ')}`;
-  const action = type === TOOL_TYPE ? `call ${typeof tool === 'string' ? formatValue(tool) : 'a tool'}` : message;
+  const message =
+    agents.length === 0 ? `publish ${name}` : `send ${name} to ${agents.join(' and ')}`;
+  const action =
+    type === TOOL_TYPE
+      ? `call ${typeof tool === 'string' ? formatValue(tool) : 'a tool'}`
+      : message;
   const details = summarizeFields(dataFields(type === TOOL_TYPE ? input : data));
   const owner = user === undefined ? '' : ` for the user ${formatValue(user)}`;
   return `${fleet} wants to ${action}${owner}${details === '' ? '' : `: ${details}`}`;
 }
 
 /**
- * A tool call that waits for approval, as a title and all of its arguments. Null for any other message, and if the data was not
- * loaded.
+ * A tool call that waits for approval, as a title and all of its arguments. Null for any other
+ * message, and if the data was not loaded.
  */
-export function describeToolCall(subject: ApprovalSubject): { readonly title: string; readonly fields: ExactField[] } | null {
+export function describeToolCall(
+  subject: ApprovalSubject,
+): { readonly title: string; readonly fields: ExactField[] } | null {
   const fields = toolArguments(subject.type, subject.data);
-  return fields && { title: describeApproval({ ...subject, data: { tool: (subject.data as { tool: string }).tool } }), fields };
+  return (
+    fields && {
+      title: describeApproval({
+        ...subject,
+        data: { tool: (subject.data as { tool: string }).tool },
+      }),
+      fields,
+    }
+  );
 }
 
 /** Null unless this is the data of a tool call. */
@@ -51,26 +70,36 @@ export function toolArguments(type: string, data: unknown): ExactField[] | null 
 function exactFields(value: unknown, path: string): ExactField[] {
   const entries = typeof value === 'object' && value !== null ? Object.entries(value) : [];
   const pathTo = (key: string): string =>
-    Array.isArray(value) ? `${path}[${key}]` : `${path}${path && '.'}${/^[\w-]+$/.test(key) ? key : JSON.stringify(key)}`;
+    Array.isArray(value)
+      ? `${path}[${key}]`
+      : `${path}${path && '.'}${/^[\w-]+$/.test(key) ? key : JSON.stringify(key)}`;
   if (entries.length > 0) return entries.flatMap(([key, part]) => exactFields(part, pathTo(key)));
-  const isPlain = typeof value === 'string' && !/^$|^[\s"[{]|\s$|^(?:true|false|null|[-+.\de]+)$/.test(value);
+  const isPlain =
+    typeof value === 'string' && !/^$|^[\s"[{]|\s$|^(?:true|false|null|[-+.\de]+)$/.test(value);
   return [[path || 'input', isPlain ? value : JSON.stringify(value)]];
 }
 
 export function* dataFields(data: unknown, path = ''): Generator<DataField> {
   if (typeof data === 'object' && data !== null) {
-    for (const [key, value] of Object.entries(data)) yield* dataFields(value, path === '' ? key : `${path}.${key}`);
+    for (const [key, value] of Object.entries(data)) {
+      yield* dataFields(value, path === '' ? key : `${path}.${key}`);
+    }
   } else if (data !== undefined && (data !== null || path !== '')) {
     yield [path, data];
   }
 }
 
-/** For example, `order 17, note "call me"`. A summary that leaves something out ends with an ellipsis. */
+/**
+ * For example, `order 17, note "call me"`. A summary that leaves something out ends with an
+ * ellipsis.
+ */
 export function summarizeFields(fields: Iterable<DataField>): string {
   let summary = '';
   for (const [path, value] of fields) {
     summary += `${summary === '' ? '' : ', '}${path === '' ? '' : `${formatValue(path)} `}${formatValue(value)}`;
-    if (summary.length > SUMMARY_CHARS_MAX) return `${summary.slice(0, SUMMARY_CHARS_MAX).replace(/[\ud800-\udbff]$/, '')}…`;
+    if (summary.length > SUMMARY_CHARS_MAX) {
+      return `${summary.slice(0, SUMMARY_CHARS_MAX).replace(/[\ud800-\udbff]$/, '')}…`;
+    }
   }
   return summary;
 }

@@ -1,6 +1,6 @@
 /**
- * The fencing check of a protected resource: it rejects any token below the highest that it has seen. See Kleppmann, How to do
- * distributed locking, 2016.
+ * The fencing check of a protected resource: it rejects any token below the highest that it has
+ * seen. See Kleppmann, How to do distributed locking, 2016.
  */
 export class Fence {
   #highest: number;

@@ -7,7 +7,9 @@ const ORIGIN = 1_700_000_000_000;
 describe('rate limits', () => {
   it('let a burst through, then an even stream, and say how long to wait', () => {
     const table = new GcraTable(1, [{ count: 2, perMs: 1_000, burst: 3 }], ORIGIN);
-    expect([0, 0, 0, 0, 499, 500].map((at) => table.take(0, ORIGIN + at))).toEqual([0, 0, 0, 500, 1, 0]);
+    expect([0, 0, 0, 0, 499, 500].map((at) => table.take(0, ORIGIN + at))).toEqual([
+      0, 0, 0, 500, 1, 0,
+    ]);
     expect(table.take(0, ORIGIN + 500, 4)).toBe(Infinity);
   });
 
@@ -18,7 +20,9 @@ describe('rate limits', () => {
     expect(taken).toBe(3_000); // at most one each ms with a burst of one
     const wide = new GcraTable(1, [{ count: 7, perMs: 3, burst: 7 }], ORIGIN);
     let all = 0;
-    for (let now = ORIGIN; now < ORIGIN + 3_000_000; now += 3) while (wide.take(0, now) === 0) all += 1;
+    for (let now = ORIGIN; now < ORIGIN + 3_000_000; now += 3) {
+      while (wide.take(0, now) === 0) all += 1;
+    }
     expect(all).toBe(7_000_000);
   });
 
@@ -28,29 +32,39 @@ describe('rate limits', () => {
       perMs: fc.integer({ min: 1, max: 3_600_000 }),
       burst: fc.integer({ min: 1, max: 20 }),
     });
-    const take = fc.tuple(fc.nat(2), fc.oneof(fc.nat(3), fc.nat(100_000)), fc.integer({ min: 1, max: 22 }));
+    const take = fc.tuple(
+      fc.nat(2),
+      fc.oneof(fc.nat(3), fc.nat(100_000)),
+      fc.integer({ min: 1, max: 22 }),
+    );
     fc.assert(
-      fc.property(fc.array(limit, { minLength: 2, maxLength: 2 }), fc.array(take, { maxLength: 60 }), (limits, takes) => {
-        const table = new GcraTable(3, limits, ORIGIN);
-        table.setLimit(2, 1);
-        const buckets = [limits[0]!, limits[0]!, limits[1]!].map((each) => new Bucket(each));
-        let now = ORIGIN;
-        for (const [key, after, cost] of takes) {
-          now += after;
-          const expected = buckets[key]!.take(now, cost);
-          expect(table.take(key, now, cost)).toBe(expected);
-          expect(table.left(key, now)).toBe(buckets[key]!.left(now));
-          if (expected > 1 && expected < Infinity) {
-            expect(buckets[key]!.would(now + expected - 1, cost)).toBe(false);
-            expect(buckets[key]!.would(now + expected, cost)).toBe(true);
+      fc.property(
+        fc.array(limit, { minLength: 2, maxLength: 2 }),
+        fc.array(take, { maxLength: 60 }),
+        (limits, takes) => {
+          const table = new GcraTable(3, limits, ORIGIN);
+          table.setLimit(2, 1);
+          const buckets = [limits[0]!, limits[0]!, limits[1]!].map((each) => new Bucket(each));
+          let now = ORIGIN;
+          for (const [key, after, cost] of takes) {
+            now += after;
+            const expected = buckets[key]!.take(now, cost);
+            expect(table.take(key, now, cost)).toBe(expected);
+            expect(table.left(key, now)).toBe(buckets[key]!.left(now));
+            if (expected > 1 && expected < Infinity) {
+              expect(buckets[key]!.would(now + expected - 1, cost)).toBe(false);
+              expect(buckets[key]!.would(now + expected, cost)).toBe(true);
+            }
           }
-        }
-      }),
+        },
+      ),
     );
   });
 
   it('reject a non-integer limit', () => {
-    expect(() => new GcraTable(1, [{ count: 0.5, perMs: 1, burst: 1 }], 0)).toThrow('whole numbers from 1');
+    expect(() => new GcraTable(1, [{ count: 0.5, perMs: 1, burst: 1 }], 0)).toThrow(
+      'whole numbers from 1',
+    );
   });
 });
 
@@ -83,7 +97,9 @@ class Bucket {
     const need = BigInt(cost) * BigInt(this.limit.perMs);
     if (cost > this.limit.burst) return Infinity;
     const level = this.level(now);
-    if (level < need) return Number((need - level + BigInt(this.limit.count) - 1n) / BigInt(this.limit.count));
+    if (level < need) {
+      return Number((need - level + BigInt(this.limit.count) - 1n) / BigInt(this.limit.count));
+    }
     [this.tokens, this.at] = [level - need, now];
     return 0;
   }

@@ -1,7 +1,8 @@
 /**
- * Rate limiting for many keys with the generic cell rate algorithm (GCRA; ITU-T I.371, annex A), which is equivalent to a token
- * bucket. Each key stores only its limit and the time at which its bucket will be full again. Time is counted in units of
- * 1/`count` ms, so all arithmetic is on integers and no rate drifts.
+ * Rate limiting for many keys with the generic cell rate algorithm (GCRA; ITU-T I.371, annex A),
+ * which is equivalent to a token bucket. Each key stores only its limit and the time at which its
+ * bucket will be full again. Time is counted in units of 1/`count` ms, so all arithmetic is on
+ * integers and no rate drifts.
  */
 import { assert } from '../kernel/index.ts';
 
@@ -20,14 +21,23 @@ export class GcraTable {
   readonly #origin: number;
 
   /**
-   * Keys are the integers below `keys`. Each starts with `limits[0]` and a full bucket. No `now` may be earlier than `origin`.
+   * Keys are the integers below `keys`. Each starts with `limits[0]` and a full bucket. No `now`
+   * may be earlier than `origin`.
    */
   constructor(keys: number, limits: readonly RateLimit[], origin: number) {
     assert(limits.length >= 1 && limits.length <= 256, `${limits.length} limits: 1 to 256`);
     for (const { count, perMs, burst } of limits) {
-      const areIntegers = [count, perMs, burst].every((each) => Number.isInteger(each) && each >= 1);
-      assert(areIntegers, `a limit of ${count} in ${perMs} ms, burst ${burst}: whole numbers from 1`);
-      assert(count <= 1_000_000, `a limit of ${count} in ${perMs} ms: at most 1,000,000, so that 200 years stay exact`);
+      const areIntegers = [count, perMs, burst].every(
+        (each) => Number.isInteger(each) && each >= 1,
+      );
+      assert(
+        areIntegers,
+        `a limit of ${count} in ${perMs} ms, burst ${burst}: whole numbers from 1`,
+      );
+      assert(
+        count <= 1_000_000,
+        `a limit of ${count} in ${perMs} ms: at most 1,000,000, so that 200 years stay exact`,
+      );
     }
     this.#limits = limits;
     this.#limitIndexByKey = new Uint8Array(keys);
@@ -43,8 +53,8 @@ export class GcraTable {
   }
 
   /**
-   * Takes `cost` units and returns 0. If too few are available, takes nothing and returns the wait in whole ms, or Infinity if
-   * `cost` exceeds the burst.
+   * Takes `cost` units and returns 0. If too few are available, takes nothing and returns the wait
+   * in whole ms, or Infinity if `cost` exceeds the burst.
    */
   take(key: number, now: number, cost = 1): number {
     const { count, perMs, burst } = this.#limits[this.#limitIndexByKey[key]!]!;

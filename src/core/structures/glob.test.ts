@@ -92,12 +92,18 @@ describe('a glob', () => {
   });
 
   it('never throws on any pattern and path', () => {
-    const mean = fc.string({ unit: fc.constantFrom('*', '?', '[', ']', '{', '}', ',', '!', '-', '\\', '/', '.', 'a', 'b') });
+    const mean = fc.string({
+      unit: fc.constantFrom('*', '?', '[', ']', '{', '}', ',', '!', '-', '\\', '/', '.', 'a', 'b'),
+    });
     fc.assert(
-      fc.property(fc.oneof(mean, fc.string({ unit: 'binary' })), fc.string({ unit: 'binary' }), (pattern, path) => {
-        const glob = compileGlob(pattern);
-        if (glob.ok) glob.matches(path);
-      }),
+      fc.property(
+        fc.oneof(mean, fc.string({ unit: 'binary' })),
+        fc.string({ unit: 'binary' }),
+        (pattern, path) => {
+          const glob = compileGlob(pattern);
+          if (glob.ok) glob.matches(path);
+        },
+      ),
       { numRuns: 500 },
     );
   });

@@ -1,7 +1,8 @@
 /**
- * Glob matching on repository paths, used for claims (the paths that a task may change). A claim is a security decision on
- * untrusted paths, which is why no library is used. Patterns run as a nondeterministic automaton in O(path x pattern) without
- * backtracking, and unsupported syntax is rejected when the pattern is compiled.
+ * Glob matching on repository paths, used for claims (the paths that a task may change). A claim is
+ * a security decision on untrusted paths, which is why no library is used. Patterns run as a
+ * nondeterministic automaton in O(path x pattern) without backtracking, and unsupported syntax is
+ * rejected when the pattern is compiled.
  *
  *   *           any characters except /
  *   ?           one character except /
@@ -16,53 +17,87 @@
  */
 
 export type Glob =
-  | { readonly ok: true; readonly pattern: string; readonly literal: boolean; matches(path: string): boolean }
+  | {
+      readonly ok: true;
+      readonly pattern: string;
+      readonly literal: boolean;
+      matches(path: string): boolean;
+    }
   | { readonly ok: false; readonly why: string };
 
 const PATTERN_MAX = 1024; // longer than any realistic path
 const ALTERNATIVES_MAX = 64; // each {a,b} doubles the count, so this allows six pairs
 
-/** `any` is `?`, and `star` is `*`. `segments` is a `**` segment that is followed by a slash, and `rest` is a final `**`. */
+/**
+ * `any` is `?`, and `star` is `*`. `segments` is a `**` segment that is followed by a slash, and
+ * `rest` is a final `**`.
+ */
 type Token =
   | { readonly kind: 'character'; readonly code: number }
   | { readonly kind: 'any' | 'star' | 'segments' | 'rest' }
-  | { readonly kind: 'class'; readonly not: boolean; readonly ranges: readonly (readonly [number, number])[] };
+  | {
+      readonly kind: 'class';
+      readonly not: boolean;
+      readonly ranges: readonly (readonly [number, number])[];
+    };
 
 const SLASH = 47;
 
 class InvalidPatternError extends Error {}
 
 /**
- * Compiles a pattern. An invalid one gives `ok: false` instead of an exception. `literal` is true if the pattern is one path
- * without wildcards.
+ * Compiles a pattern. An invalid one gives `ok: false` instead of an exception. `literal` is true
+ * if the pattern is one path without wildcards.
  */
 export function compileGlob(pattern: string): Glob {
   try {
     const automata = parsePattern(pattern);
-    // A plain path compiles to two automata: one for the path itself, and one for everything below it.
-    const literal = automata.length === 2 && automata[0]!.every((token) => token.kind === 'character');
-    return { ok: true, pattern, literal, matches: (path) => automata.some((tokens) => matches(tokens, path.normalize('NFC'))) };
+    // A plain path compiles to two automata: one for the path itself, and one for everything below
+    // it.
+    const literal =
+      automata.length === 2 && automata[0]!.every((token) => token.kind === 'character');
+    return {
+      ok: true,
+      pattern,
+      literal,
+      matches: (path) => automata.some((tokens) => matches(tokens, path.normalize('NFC'))),
+    };
   } catch (error) {
     if (error instanceof InvalidPatternError) return { ok: false, why: error.message };
     throw error;
   }
 }
 
-/** Validates and normalizes a pattern. Returns one token list for each alternative that it stands for. */
+/**
+ * Validates and normalizes a pattern. Returns one token list for each alternative that it stands
+ * for.
+ */
 function parsePattern(pattern: string): Token[][] {
-  if (pattern.length > PATTERN_MAX) throw new InvalidPatternError(`is longer than ${PATTERN_MAX} characters`);
+  if (pattern.length > PATTERN_MAX) {
+    throw new InvalidPatternError(`is longer than ${PATTERN_MAX} characters`);
+  }
   let text = pattern
     .trim()
     .normalize('NFC')
     .replace(/\/{2,}/g, '/');
   while (text.startsWith('./')) text = text.slice(2);
-  if (text === '' || text === '.') throw new InvalidPatternError('is empty: use ** to match everything');
-  if (text.startsWith('!')) throw new InvalidPatternError('starts with !: negated patterns are not supported');
-  if (text.startsWith('/')) throw new InvalidPatternError('starts with /: paths are relative to the repository root');
+  if (text === '' || text === '.') {
+    throw new InvalidPatternError('is empty: use ** to match everything');
+  }
+  if (text.startsWith('!')) {
+    throw new InvalidPatternError('starts with !: negated patterns are not supported');
+  }
+  if (text.startsWith('/')) {
+    throw new InvalidPatternError('starts with /: paths are relative to the repository root');
+  }
   if (text.includes('\0')) throw new InvalidPatternError('contains a NUL character');
-  if (text.split('/').includes('..')) throw new InvalidPatternError('contains .., which points outside the repository');
+  if (text.split('/').includes('..')) {
+    throw new InvalidPatternError('contains .., which points outside the repository');
+  }
   return expandBraces(text).flatMap((one) => {
-    if (one.startsWith('/') || one.split('/').includes('..')) throw new InvalidPatternError('points outside the repository');
+    if (one.startsWith('/') || one.split('/').includes('..')) {
+      throw new InvalidPatternError('points outside the repository');
+    }
     if (one.endsWith('/')) return [tokenize(`${one}**`)];
     const last = one.slice(one.lastIndexOf('/') + 1);
     // A last segment without wildcards may name a directory, so also match everything below it.
@@ -139,7 +174,8 @@ function tokenize(text: string): Token[] {
       if (isGlobstar && end === text.length) {
         tokens.push({ kind: 'rest' });
       } else if (isGlobstar && text[end] === '/') {
-        if (tokens.at(-1)?.kind !== 'segments') tokens.push({ kind: 'segments' }); // consecutive **/ segments collapse into one
+        // Consecutive **/ segments collapse into one.
+        if (tokens.at(-1)?.kind !== 'segments') tokens.push({ kind: 'segments' });
         end++;
       } else {
         tokens.push({ kind: 'star' });
@@ -181,7 +217,10 @@ function parseCharacterClass(body: string): Token {
   return { kind: 'class', not, ranges };
 }
 
-/** Simulates the automaton. State i is active if the first i tokens can match the part of the path read so far. */
+/**
+ * Simulates the automaton. State i is active if the first i tokens can match the part of the path
+ * read so far.
+ */
 function matches(pattern: readonly Token[], path: string): boolean {
   const end = pattern.length;
   let active = new Uint8Array(end + 1);
@@ -189,7 +228,9 @@ function matches(pattern: readonly Token[], path: string): boolean {
   // Activates a state. If its token can match the empty string, the next state is activated too.
   const enter = (set: Uint8Array, at: number): void => {
     set[at] = 1;
-    while (at < end && (pattern[at]!.kind === 'star' || pattern[at]!.kind === 'segments')) set[++at] = 1;
+    while (at < end && (pattern[at]!.kind === 'star' || pattern[at]!.kind === 'segments')) {
+      set[++at] = 1;
+    }
   };
   enter(active, 0);
   for (const char of path) {
@@ -206,7 +247,10 @@ function matches(pattern: readonly Token[], path: string): boolean {
           if (code !== SLASH) enter(next, at + 1);
           break;
         case 'class':
-          if (code !== SLASH && token.ranges.some(([low, high]) => code >= low && code <= high) !== token.not) {
+          if (
+            code !== SLASH &&
+            token.ranges.some(([low, high]) => code >= low && code <= high) !== token.not
+          ) {
             enter(next, at + 1);
           }
           break;

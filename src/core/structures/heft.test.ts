@@ -17,7 +17,9 @@ function dagOf(size: number, edges: readonly (readonly [number, number, number])
   return built.dag;
 }
 
-/** Needs and communication respected, one task at a time per processor, no better than the bound. */
+/**
+ * Needs and communication respected, one task at a time per processor, no better than the bound.
+ */
 function expectValid(problem: ScheduleProblem, schedule: Schedule): void {
   const { dag, processors, cost } = problem;
   const close = 1e-6;
@@ -33,16 +35,24 @@ function expectValid(problem: ScheduleProblem, schedule: Schedule): void {
     }
   }
   for (const tasks of perProcessor) {
-    tasks.sort((a, b) => schedule.start[a]! - schedule.start[b]! || schedule.finish[a]! - schedule.finish[b]!);
+    tasks.sort(
+      (a, b) =>
+        schedule.start[a]! - schedule.start[b]! || schedule.finish[a]! - schedule.finish[b]!,
+    );
     for (let k = 1; k < tasks.length; k++) {
-      expect(schedule.start[tasks[k]!]! + close).toBeGreaterThanOrEqual(schedule.finish[tasks[k - 1]!]!);
+      expect(schedule.start[tasks[k]!]! + close).toBeGreaterThanOrEqual(
+        schedule.finish[tasks[k - 1]!]!,
+      );
     }
   }
   expect(schedule.makespan).toBe(schedule.finish.reduce((a, b) => Math.max(a, b), 0));
   expect(schedule.makespan + close).toBeGreaterThanOrEqual(bounds(problem).lower);
 }
 
-/** Edges go from smaller to larger numbers, shuffled by nothing: every graph is acyclic by construction. */
+/**
+ * Edges go from smaller to larger numbers, shuffled by nothing: every graph is acyclic by
+ * construction.
+ */
 const problems = (communication: number) =>
   fc
     .tuple(fc.integer({ min: 1, max: 24 }), fc.integer({ min: 1, max: 5 }))
@@ -50,7 +60,9 @@ const problems = (communication: number) =>
       fc.tuple(
         fc.constant(size),
         fc.constant(processors),
-        fc.array(fc.tuple(fc.nat(size - 1), fc.nat(size - 1), fc.nat(communication)), { maxLength: size * 2 }),
+        fc.array(fc.tuple(fc.nat(size - 1), fc.nat(size - 1), fc.nat(communication)), {
+          maxLength: size * 2,
+        }),
         fc.array(fc.nat(50), {
           minLength: size * processors,
           maxLength: size * processors,
@@ -58,7 +70,9 @@ const problems = (communication: number) =>
       ),
     )
     .map(([size, processors, pairs, costs]): ScheduleProblem => {
-      const edges = pairs.filter(([a, b]) => a !== b).map(([a, b, w]) => [Math.min(a, b), Math.max(a, b), w] as const);
+      const edges = pairs
+        .filter(([a, b]) => a !== b)
+        .map(([a, b, w]) => [Math.min(a, b), Math.max(a, b), w] as const);
       const cost = Float64Array.from(costs);
       return { dag: dagOf(size, edges), processors, cost };
     });
@@ -115,11 +129,17 @@ describe('schedules of any graph', () => {
   });
 
   it('leave a processor alone that cannot run the task', () => {
-    const problem = { dag: dagOf(2, [[0, 1, 5]]), processors: 2, cost: Float64Array.of(1, Infinity, Infinity, 1) };
+    const problem = {
+      dag: dagOf(2, [[0, 1, 5]]),
+      processors: 2,
+      cost: Float64Array.of(1, Infinity, Infinity, 1),
+    };
     const schedule = heft(problem);
     expect([...schedule.processor]).toEqual([0, 1]);
     expect(schedule.makespan).toBe(7);
-    expect(() => heft({ ...problem, cost: Float64Array.of(1, 1, Infinity, Infinity) })).toThrow('no processor can run task 1');
+    expect(() => heft({ ...problem, cost: Float64Array.of(1, 1, Infinity, Infinity) })).toThrow(
+      'no processor can run task 1',
+    );
   });
 
   it('fill an idle gap with a later task', () => {
@@ -140,19 +160,28 @@ describe('schedules of any graph', () => {
 });
 
 describe('recorded workflows', () => {
-  const folder = process.env['SKEIN_VECTORS'] === undefined ? null : join(process.env['SKEIN_VECTORS'], 'workflows');
+  const folder =
+    process.env['SKEIN_VECTORS'] === undefined
+      ? null
+      : join(process.env['SKEIN_VECTORS'], 'workflows');
   const missing = folder === null || !existsSync(folder);
-  it.skipIf(missing)('from SKEIN_VECTORS/workflows are scheduled validly and near the bound on 8 processors', () => {
-    const names = readdirSync(folder!).filter((name) => name.endsWith('.json'));
-    expect(names.length).toBeGreaterThan(0);
-    for (const name of names) {
-      const problem = recorded(JSON.parse(readFileSync(join(folder!, name), 'utf8')) as Recorded, 8);
-      const schedule = heft(problem);
-      expectValid(problem, schedule);
-      // Slack for the area, which counts every processor as fast as the fastest.
-      expect(schedule.makespan / bounds(problem).lower, name).toBeLessThan(2);
-    }
-  });
+  it.skipIf(missing)(
+    'from SKEIN_VECTORS/workflows are scheduled validly and near the bound on 8 processors',
+    () => {
+      const names = readdirSync(folder!).filter((name) => name.endsWith('.json'));
+      expect(names.length).toBeGreaterThan(0);
+      for (const name of names) {
+        const problem = recorded(
+          JSON.parse(readFileSync(join(folder!, name), 'utf8')) as Recorded,
+          8,
+        );
+        const schedule = heft(problem);
+        expectValid(problem, schedule);
+        // Slack for the area, which counts every processor as fast as the fastest.
+        expect(schedule.makespan / bounds(problem).lower, name).toBeLessThan(2);
+      }
+    },
+  );
 });
 
 /** The parts of WfFormat 1.5 that scheduling needs. */
@@ -176,19 +205,26 @@ function recorded({ workflow }: Recorded, processors: number): ScheduleProblem {
   const { tasks, files = [] } = workflow.specification;
   const at = new Map(tasks.map((task, i) => [task.id, i]));
   const bytes = new Map(files.map((file) => [file.id, file.sizeInBytes]));
-  const runtime = new Map(workflow.execution.tasks.map((task) => [task.id, task.runtimeInSeconds * 1000]));
+  const runtime = new Map(
+    workflow.execution.tasks.map((task) => [task.id, task.runtimeInSeconds * 1000]),
+  );
   const edges = tasks.flatMap((task, i) =>
     task.children.map((child) => {
       const j = at.get(child)!;
       const read = new Set(tasks[j]!.inputFiles);
       const shared = (task.outputFiles ?? []).filter((file) => read.has(file));
-      return [i, j, shared.reduce((sum, file) => sum + (bytes.get(file) ?? 0), 0) / 125_000] as const;
+      return [
+        i,
+        j,
+        shared.reduce((sum, file) => sum + (bytes.get(file) ?? 0), 0) / 125_000,
+      ] as const;
     }),
   );
   const cost = new Float64Array(tasks.length * processors);
   tasks.forEach((task, i) => {
     for (let p = 0; p < processors; p++) {
-      cost[i * processors + p] = runtime.get(task.id)! / (0.5 + (1.5 * p) / Math.max(1, processors - 1));
+      cost[i * processors + p] =
+        runtime.get(task.id)! / (0.5 + (1.5 * p) / Math.max(1, processors - 1));
     }
   });
   return { dag: dagOf(tasks.length, edges), processors, cost };

@@ -1,16 +1,21 @@
 /**
- * Static scheduling of a task DAG on heterogeneous processors with communication costs, by the HEFT algorithm (Topcuoglu, Hariri
- * and Wu, IEEE TPDS 13(3), 2002). The result is a plan; nothing is run. HEFT may insert a task into an idle gap between tasks
- * that are already placed. With `insertion` off it only appends, which gives a baseline for comparison.
+ * Static scheduling of a task DAG on heterogeneous processors with communication costs, by the HEFT
+ * algorithm (Topcuoglu, Hariri and Wu, IEEE TPDS 13(3), 2002). The result is a plan; nothing is
+ * run. HEFT may insert a task into an idle gap between tasks that are already placed. With
+ * `insertion` off it only appends, which gives a baseline for comparison.
  *
- * Costs are non-negative, and `Infinity` means that a processor cannot run the task. Ties go to the smaller task index, then the
- * smaller processor. Only basic floating-point arithmetic is used, so every JavaScript engine produces the same plan.
+ * Costs are non-negative, and `Infinity` means that a processor cannot run the task. Ties go to the
+ * smaller task index, then the smaller processor. Only basic floating-point arithmetic is used, so
+ * every JavaScript engine produces the same plan.
  */
 import { assert } from '../kernel/index.ts';
 import type { Dag } from './dag.ts';
 
 export interface ScheduleProblem {
-  /** An edge's weight is the time to transfer a result to another processor. A transfer on the same processor is free. */
+  /**
+   * An edge's weight is the time to transfer a result to another processor. A transfer on the same
+   * processor is free.
+   */
   readonly dag: Dag;
   readonly processors: number;
   /** Run time of task i on processor p at [i * processors + p]. */
@@ -27,7 +32,10 @@ export interface Schedule {
 }
 
 export interface Bounds {
-  /** The longest dependency chain, with each task on its fastest processor and free communication. No schedule is shorter. */
+  /**
+   * The longest dependency chain, with each task on its fastest processor and free communication.
+   * No schedule is shorter.
+   */
   readonly criticalPath: readonly number[];
   readonly criticalLength: number;
   /** The sum of each task's lowest cost, divided by the number of processors. */
@@ -38,9 +46,15 @@ export interface Bounds {
   readonly sequential: number;
 }
 
-/** Mean over the processors that can run the task. Every task must have at least one. O(tasks x processors). */
+/**
+ * Mean over the processors that can run the task. Every task must have at least one. O(tasks x
+ * processors).
+ */
 function meanCosts({ dag, processors, cost }: ScheduleProblem): Float64Array {
-  assert(cost.length === dag.size * processors, `cost holds ${cost.length} entries, not ${dag.size} x ${processors}`);
+  assert(
+    cost.length === dag.size * processors,
+    `cost holds ${cost.length} entries, not ${dag.size} x ${processors}`,
+  );
   const mean = new Float64Array(dag.size);
   for (let i = 0; i < dag.size; i++) {
     let sum = 0;
@@ -58,8 +72,8 @@ function meanCosts({ dag, processors, cost }: ScheduleProblem): Float64Array {
 }
 
 /**
- * Each task's upward rank: the longest path from it to an exit, including its own mean cost and communication. O(tasks x
- * processors + edges).
+ * Each task's upward rank: the longest path from it to an exit, including its own mean cost and
+ * communication. O(tasks x processors + edges).
  */
 export function upwardRanks(problem: ScheduleProblem): Float64Array {
   return computeUpwardRanks(problem.dag, meanCosts(problem));
@@ -80,8 +94,8 @@ function computeUpwardRanks(dag: Dag, mean: Float64Array): Float64Array {
 }
 
 /**
- * Sorts tasks by descending rank. With zero costs a task can tie with its dependency, so ties are broken by depth and then by
- * index.
+ * Sorts tasks by descending rank. With zero costs a task can tie with its dependency, so ties are
+ * broken by depth and then by index.
  */
 function sortByRank(dag: Dag, rank: Float64Array): Int32Array {
   const order = new Int32Array(dag.size);
@@ -90,8 +104,9 @@ function sortByRank(dag: Dag, rank: Float64Array): Int32Array {
 }
 
 /**
- * A schedule under construction. For each processor it stores the idle gaps in time order, the last one unbounded. Gaps are
- * stored instead of busy intervals because a tight schedule has few of them.
+ * A schedule under construction. For each processor it stores the idle gaps in time order, the last
+ * one unbounded. Gaps are stored instead of busy intervals because a tight schedule has few of
+ * them.
  */
 class Placement {
   readonly start: Float64Array;
@@ -102,7 +117,8 @@ class Placement {
   readonly #insertion: boolean;
   readonly #gapStart: number[][] = [];
   readonly #gapEnd: number[][] = [];
-  readonly #localFinish: Float64Array; // by processor: the latest finish of a predecessor that ran on it
+  // By processor: the latest finish of a predecessor that ran on it.
+  readonly #localFinish: Float64Array;
 
   constructor(problem: ScheduleProblem, insertion: boolean) {
     const { dag, processors } = problem;
@@ -118,15 +134,20 @@ class Placement {
     }
   }
 
-  /** Places the task on the processor where it finishes earliest. All its predecessors must have been placed. */
+  /**
+   * Places the task on the processor where it finishes earliest. All its predecessors must have
+   * been placed.
+   */
   place(i: number): void {
     const { dag, processors, cost } = this.#problem;
     const local = this.#localFinish.fill(0);
-    // An input from another processor arrives after its transfer time, and a local input needs no transfer. To get the ready time
-    // on every processor from one pass over the inputs, track two arrivals:
-    // - `latestArrival`, the latest of all, which comes from the processor `latestSender`. Every other processor must wait for
-    // it.
-    // - `latestOtherArrival`, the latest from any other processor. `latestSender` itself must wait only for this one.
+    // An input from another processor arrives after its transfer time, and a local input needs no
+    // transfer. To get the ready time on every processor from one pass over the inputs, track two
+    // arrivals:
+    // - `latestArrival`, the latest of all, which comes from the processor `latestSender`. Every
+    //   other processor must wait for it.
+    // - `latestOtherArrival`, the latest from any other processor. `latestSender` itself must wait
+    //   only for this one.
     let latestArrival = 0;
     let latestSender = -1;
     let latestOtherArrival = 0;
@@ -174,7 +195,10 @@ class Placement {
     this.#occupyGap(bestProcessor, bestGap, start, best);
   }
 
-  /** The index of the first gap on processor `p` that fits a task of duration `c` starting at or after `ready`. */
+  /**
+   * The index of the first gap on processor `p` that fits a task of duration `c` starting at or
+   * after `ready`.
+   */
   #gapFor(p: number, ready: number, c: number): number {
     const starts = this.#gapStart[p]!;
     const ends = this.#gapEnd[p]!;
@@ -190,7 +214,10 @@ class Placement {
     return low;
   }
 
-  /** Removes the interval from `start` to `finish` from an idle gap, which is split, shortened or deleted. */
+  /**
+   * Removes the interval from `start` to `finish` from an idle gap, which is split, shortened or
+   * deleted.
+   */
   #occupyGap(p: number, gap: number, start: number, finish: number): void {
     const starts = this.#gapStart[p]!;
     const ends = this.#gapEnd[p]!;
@@ -210,19 +237,30 @@ class Placement {
   }
 
   toSchedule(order: Int32Array): Schedule {
-    return { start: this.start, finish: this.finish, processor: this.processor, makespan: this.makespan, order };
+    return {
+      start: this.start,
+      finish: this.finish,
+      processor: this.processor,
+      makespan: this.makespan,
+      order,
+    };
   }
 }
 
 /** Heterogeneous Earliest Finish Time. O(edges + tasks x processors x gaps examined). */
-export function heft(problem: ScheduleProblem, options: { readonly insertion: boolean } = { insertion: true }): Schedule {
+export function heft(
+  problem: ScheduleProblem,
+  options: { readonly insertion: boolean } = { insertion: true },
+): Schedule {
   const order = sortByRank(problem.dag, upwardRanks(problem));
   const placement = new Placement(problem, options.insertion);
   for (const i of order) placement.place(i);
   return placement.toSchedule(order);
 }
 
-/** Computes lower bounds on the makespan of any schedule, and the best time on a single processor. */
+/**
+ * Computes lower bounds on the makespan of any schedule, and the best time on a single processor.
+ */
 export function bounds(problem: ScheduleProblem): Bounds {
   const { dag, processors, cost } = problem;
   const least = new Float64Array(dag.size).fill(Infinity);
@@ -250,7 +288,9 @@ export function bounds(problem: ScheduleProblem): Bounds {
       }
     }
     length[i] = least[i]! + longest;
-    if (first < 0 || length[i] > length[first]! || (length[i] === length[first] && i < first)) first = i;
+    if (first < 0 || length[i] > length[first]! || (length[i] === length[first] && i < first)) {
+      first = i;
+    }
   }
   const criticalPath: number[] = [];
   for (let i = first; i >= 0; i = next[i]!) criticalPath.push(i);

@@ -19,7 +19,8 @@ describe('a hybrid clock', () => {
     const clock = new HybridClock(AHEAD);
     expect(clock.receive({ ms: 20, count: 65_535 }, 20)).toBe(0);
     expect(clock.stamp(20)).toEqual({ ms: 21, count: 0 });
-    expect(clock.receive({ ms: 3, count: 3 }, 20)).toBe(0); // the past is always taken, and changes nothing
+    // The past is always taken, and changes nothing.
+    expect(clock.receive({ ms: 3, count: 3 }, 20)).toBe(0);
     expect(clock.last).toEqual({ ms: 21, count: 0 });
   });
 

@@ -1,12 +1,13 @@
 /**
- * A hybrid logical clock (Kulkarni et al., Logical Physical Clocks, 2014), whose timestamps respect causality and stay close to
- * wall-clock time. The caller passes in the time.
+ * A hybrid logical clock (Kulkarni et al., Logical Physical Clocks, 2014), whose timestamps respect
+ * causality and stay close to wall-clock time. The caller passes in the time.
  *
- * If a remote timestamp is too far in the future, the caller postpones its operation until real time catches up. Rejecting the
- * operation would depend on the local clock, so replicas could diverge permanently. Timestamps in the past are always accepted.
+ * If a remote timestamp is too far in the future, the caller postpones its operation until real
+ * time catches up. Rejecting the operation would depend on the local clock, so replicas could
+ * diverge permanently. Timestamps in the past are always accepted.
  *
- * After a restart, the caller replays the stored timestamps through `receive`. A timestamp that was not stored was never
- * published either, so reusing it is safe.
+ * After a restart, the caller replays the stored timestamps through `receive`. A timestamp that was
+ * not stored was never published either, so reusing it is safe.
  */
 import { assert } from '../kernel/index.ts';
 
@@ -37,7 +38,10 @@ export class HybridClock {
     return this.#last;
   }
 
-  /** Returns the timestamp for a local operation. It is greater than every timestamp issued or received before. */
+  /**
+   * Returns the timestamp for a local operation. It is greater than every timestamp issued or
+   * received before.
+   */
   stamp(now: number): HybridStamp {
     const next = this.#next(now);
     assert(next.ms <= MS_MAX, `a stamp at ${next.ms} does not fit 48 bits`);
@@ -46,8 +50,9 @@ export class HybridClock {
   }
 
   /**
-   * Merges a remote timestamp and returns 0. If it is too far ahead, changes nothing and returns the number of ms for which the
-   * caller should defer it. The caller should also record the clock skew against its author.
+   * Merges a remote timestamp and returns 0. If it is too far ahead, changes nothing and returns
+   * the number of ms for which the caller should defer it. The caller should also record the clock
+   * skew against its author.
    */
   receive(stamp: HybridStamp, now: number): number {
     if (stamp.ms > now + this.#aheadMsMax) return stamp.ms - now - this.#aheadMsMax;

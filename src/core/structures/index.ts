@@ -1,4 +1,7 @@
-/** Deterministic algorithms and data structures without domain knowledge. None reads a clock; callers pass in the time. */
+/**
+ * Deterministic algorithms and data structures without domain knowledge. None reads a clock;
+ * callers pass in the time.
+ */
 export { coverageShares, shapleyValues, type Worth } from './credit.ts';
 export { buildDag, buildDependencyDag } from './dag.ts';
 export { bounds, heft, type ScheduleProblem } from './heft.ts';
@@ -22,7 +25,13 @@ export {
 } from './merkle.ts';
 export { backoffMs, fullJitter, nextRetry, type RetryPolicy } from './retry.ts';
 export { checkLinearizability, type Operation, type SequentialModel } from './linearizability.ts';
-export { type CanaryVerdict, type CanaryComparison, type FailureCount, judgeCanary, percentileBucket } from './canary.ts';
+export {
+  type CanaryVerdict,
+  type CanaryComparison,
+  type FailureCount,
+  judgeCanary,
+  percentileBucket,
+} from './canary.ts';
 export { Bulkhead } from './bulkhead.ts';
 export { type Admission, type BreakerRules, type BreakerState, CircuitBreaker } from './breaker.ts';
 export { Fence } from './fence.ts';

@@ -10,7 +10,9 @@ it.each([
   ['other spaces and separators', 'a0 200a 3000 2028 2029'],
   ['controls and code points without a glyph', '0 d 1b 7f 9b d800 e000 ffff e0fff'],
 ])('replaces invisible %s with visible Unicode escapes', (_, codes) => {
-  for (const code of codes.split(' ')) expect(spellOut(`a${String.fromCodePoint(parseInt(code, 16))}b`)).toBe(`a\\u{${code}}b`);
+  for (const code of codes.split(' ')) {
+    expect(spellOut(`a${String.fromCodePoint(parseInt(code, 16))}b`)).toBe(`a\\u{${code}}b`);
+  }
 });
 
 it('leaves visible text alone', () => {

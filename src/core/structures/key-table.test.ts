@@ -15,29 +15,33 @@ const Step = fc.record({
 describe('a table of keys', () => {
   it('answers like a map from key to expiry, at every size and under every collision', () => {
     fc.assert(
-      fc.property(fc.integer({ min: 1, max: 24 }), fc.array(Step, { maxLength: 200 }), (capacity, steps) => {
-        const table = new KeyTable(capacity);
-        const model = new Map<string, number>();
-        let now = 2 ** 40; // above 32 bits: both words of an expiry take part
-        for (const { wait, add, low, high, keep } of steps) {
-          now += wait;
-          const key = `${low}/${high}`;
-          const live = [...model].filter(([, until]) => until > now);
-          const known = (model.get(key) ?? 0) > now;
-          if (!add) {
-            expect(table.has(low, high, now)).toBe(known);
-            continue;
+      fc.property(
+        fc.integer({ min: 1, max: 24 }),
+        fc.array(Step, { maxLength: 200 }),
+        (capacity, steps) => {
+          const table = new KeyTable(capacity);
+          const model = new Map<string, number>();
+          let now = 2 ** 40; // above 32 bits: both words of an expiry take part
+          for (const { wait, add, low, high, keep } of steps) {
+            now += wait;
+            const key = `${low}/${high}`;
+            const live = [...model].filter(([, until]) => until > now);
+            const known = (model.get(key) ?? 0) > now;
+            if (!add) {
+              expect(table.has(low, high, now)).toBe(known);
+              continue;
+            }
+            const expected = known ? 'known' : live.length >= capacity ? 'full' : 'added';
+            expect(table.add(low, high, now + keep, now)).toBe(expected);
+            if (expected === 'added') model.set(key, now + keep);
+            expect(table.size).toBeLessThanOrEqual(capacity);
           }
-          const expected = known ? 'known' : live.length >= capacity ? 'full' : 'added';
-          expect(table.add(low, high, now + keep, now)).toBe(expected);
-          if (expected === 'added') model.set(key, now + keep);
-          expect(table.size).toBeLessThanOrEqual(capacity);
-        }
-        for (const [key, until] of model) {
-          const [low, high] = key.split('/').map(Number) as [number, number];
-          expect(table.has(low, high, now)).toBe(until > now);
-        }
-      }),
+          for (const [key, until] of model) {
+            const [low, high] = key.split('/').map(Number) as [number, number];
+            expect(table.has(low, high, now)).toBe(until > now);
+          }
+        },
+      ),
       { seed: 20, numRuns: 300 },
     );
   });
@@ -57,7 +61,8 @@ describe('a table of keys', () => {
 
   it('keeps evicting expired keys under continuous insertion', () => {
     const table = new KeyTable(600);
-    // 100 keys a millisecond, kept 4 ms: 400 count at once, and the sweep (8 of 1,024 slots a call) adds at most 128.
+    // 100 keys a millisecond, kept 4 ms: 400 count at once, and the sweep (8 of 1,024 slots a call)
+    // adds at most 128.
     const refused: number[] = [];
     for (let i = 0; i < 100_000; i++) {
       const now = Math.floor(i / 100) + 1;

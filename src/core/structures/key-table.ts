@@ -1,17 +1,21 @@
 /**
- * A fixed-size set of keys with expiry times, for deduplication at about 100,000 lookups a second. It stores a 64-bit keyed hash
- * of each key. A `Map` of strings would take ten times the memory, and forty times as long to evict. The table never allocates
- * after construction and never evicts an unexpired key. When it is full, `add` returns `full` and the caller applies
- * backpressure.
+ * A fixed-size set of keys with expiry times, for deduplication at about 100,000 lookups a second.
+ * It stores a 64-bit keyed hash of each key. A `Map` of strings would take ten times the memory,
+ * and forty times as long to evict. The table never allocates after construction and never evicts
+ * an unexpired key. When it is full, `add` returns `full` and the caller applies backpressure.
  *
- * It uses open addressing with linear probing. Each `add` sweeps a few slots and removes expired keys by backward-shift deletion
- * (Knuth, TAOCP 3, 6.4, algorithm R), so there are no tombstones. The hash is HalfSipHash-2-4 (Aumasson and Bernstein, 2012), so
- * an attacker without the secret can cause neither clustering nor collisions. A new key collides by chance with probability n /
- * 2^64, which is once in two years at 3 million keys and 100,000 new keys a second.
+ * It uses open addressing with linear probing. Each `add` sweeps a few slots and removes expired
+ * keys by backward-shift deletion (Knuth, TAOCP 3, 6.4, algorithm R), so there are no tombstones.
+ * The hash is HalfSipHash-2-4 (Aumasson and Bernstein, 2012), so an attacker without the secret can
+ * cause neither clustering nor collisions. A new key collides by chance with probability n / 2^64,
+ * which is once in two years at 3 million keys and 100,000 new keys a second.
  */
 import { assert } from '../kernel/index.ts';
 
-/** Each slot has four 32-bit words: hash low, hash high, expiry low and expiry high. An expiry of 0 marks an empty slot. */
+/**
+ * Each slot has four 32-bit words: hash low, hash high, expiry low and expiry high. An expiry of 0
+ * marks an empty slot.
+ */
 const WORDS = 4;
 const LOAD = 0.75; // maximum load factor: under 3 probes on average; 3,145,728 keys take 67 MB
 const SWEEP_EACH = 8; // slots swept by each `add`, so a full pass takes slots / 8 calls
@@ -19,7 +23,8 @@ const SWEEP_FULL = 1024; // slots swept when the table is full, about a microsec
 const CAPACITY_MAX = 50_331_648; // 1 GiB
 
 /**
- * `known`: the key is present and unexpired. `full`: the key was not added, because the table has no space until a key expires.
+ * `known`: the key is present and unexpired. `full`: the key was not added, because the table has
+ * no space until a key expires.
  */
 export type KeyAddResult = 'added' | 'known' | 'full';
 
@@ -31,7 +36,10 @@ export class KeyTable {
   #cursor = 0;
   #size = 0;
 
-  /** Allocates space for `capacity` keys. The number of 16-byte slots is 4/3 of `capacity`, rounded up to a power of two. */
+  /**
+   * Allocates space for `capacity` keys. The number of 16-byte slots is 4/3 of `capacity`, rounded
+   * up to a power of two.
+   */
   constructor(capacity: number) {
     assert(
       Number.isInteger(capacity) && capacity > 0 && capacity <= CAPACITY_MAX,
@@ -56,7 +64,10 @@ export class KeyTable {
     return at >= 0 && this.#expiry(at) > now;
   }
 
-  /** Stores a key until `expiresAt`, an integer from 1 to 2^53 - 1. A key that is present and unexpired keeps its expiry. */
+  /**
+   * Stores a key until `expiresAt`, an integer from 1 to 2^53 - 1. A key that is present and
+   * unexpired keeps its expiry.
+   */
   add(low: number, high: number, expiresAt: number, now: number): KeyAddResult {
     this.#sweep(now);
     let at = this.#find(low, high);
@@ -74,7 +85,10 @@ export class KeyTable {
     return 'added';
   }
 
-  /** Returns the key's slot. If the key is absent, returns the bitwise complement of the empty slot where it belongs. */
+  /**
+   * Returns the key's slot. If the key is absent, returns the bitwise complement of the empty slot
+   * where it belongs.
+   */
   #find(low: number, high: number): number {
     const words = this.#words;
     for (let at = low & this.#mask; ; at = (at + 1) & this.#mask) {
@@ -93,9 +107,18 @@ export class KeyTable {
   }
 
   #sweep(now: number): void {
-    for (let swept = 0; swept < SWEEP_EACH || (this.#size >= this.capacity && swept < SWEEP_FULL); swept++) {
-      if (!this.#isEmpty(this.#cursor) && this.#expiry(this.#cursor) <= now) this.#remove(this.#cursor);
-      else this.#cursor = (this.#cursor + 1) & this.#mask; // a removal keeps the cursor, to check the key that shifted in
+    for (
+      let swept = 0;
+      swept < SWEEP_EACH || (this.#size >= this.capacity && swept < SWEEP_FULL);
+      swept++
+    ) {
+      if (!this.#isEmpty(this.#cursor) && this.#expiry(this.#cursor) <= now) {
+        this.#remove(this.#cursor);
+      }
+      // A removal keeps the cursor, to check the key that shifted in.
+      else {
+        this.#cursor = (this.#cursor + 1) & this.#mask;
+      }
     }
   }
 
@@ -105,7 +128,8 @@ export class KeyTable {
     const mask = this.#mask;
     for (let at = (gap + 1) & mask; !this.#isEmpty(at); at = (at + 1) & mask) {
       const preferredSlot = words[at * WORDS]! & mask;
-      if (((at - preferredSlot) & mask) < ((at - gap) & mask)) continue; // the key cannot move before its preferred slot
+      // The key cannot move before its preferred slot.
+      if (((at - preferredSlot) & mask) < ((at - gap) & mask)) continue;
       for (let i = 0; i < WORDS; i++) words[gap * WORDS + i] = words[at * WORDS + i]!;
       gap = at;
     }
@@ -115,19 +139,24 @@ export class KeyTable {
 }
 
 /**
- * The hash key: two random 32-bit words that the table's owner generates once. It may be persisted but must be kept from peers.
+ * The hash key: two random 32-bit words that the table's owner generates once. It may be persisted
+ * but must be kept from peers.
  */
 export type KeySecret = readonly [number, number];
 
-/** HalfSipHash-2-4 of the UTF-16 code units of a text (little endian): 64 bits into `out[0]` (low) and `out[1]` (high). */
+/**
+ * HalfSipHash-2-4 of the UTF-16 code units of a text (little endian): 64 bits into `out[0]` (low)
+ * and `out[1]` (high).
+ */
 export function hashKey([k0, k1]: KeySecret, text: string, out: Int32Array): void {
   let v0 = k0 | 0;
   let v1 = k1 ^ 0xee;
   let v2 = k0 ^ 0x6c796765;
   let v3 = k1 ^ 0x74656462;
   const pairs = text.length >> 1;
-  // Each iteration of the loop absorbs two code units. After those, one iteration absorbs any odd code unit together with the
-  // length, and the last two produce the output words with four SipRounds each.
+  // Each iteration of the loop absorbs two code units. After those, one iteration absorbs any odd
+  // code unit together with the length, and the last two produce the output words with four
+  // SipRounds each.
   for (let i = 0; i <= pairs + 2; i++) {
     let word = 0;
     let rounds = 2;

@@ -6,7 +6,10 @@ describe('a large map', () => {
   it('matches a native Map for any operations on string and number keys', () => {
     for (const keyOf of [(n: number) => `key ${n}`, (n: number) => (n % 7) * 4_294_967_296 + n]) {
       const random = seededRandom('large map');
-      const [large, plain] = [new LargeMap<string | number, number>(), new Map<string | number, number>()];
+      const [large, plain] = [
+        new LargeMap<string | number, number>(),
+        new Map<string | number, number>(),
+      ];
       for (let step = 0; step < 60_000; step++) {
         const key = keyOf(random.below(20_000));
         const what = random.below(10);
@@ -21,14 +24,19 @@ describe('a large map', () => {
           same = plain.get(taken) === value;
           plain.delete(taken);
         }
-        same &&= large.size === plain.size && large.get(key) === plain.get(key) && large.has(key) === plain.has(key);
+        same &&=
+          large.size === plain.size &&
+          large.get(key) === plain.get(key) &&
+          large.has(key) === plain.has(key);
         if (!same) {
           expect(large.size, `step ${step}`).toEqual(plain.size);
           expect(large.get(key), `step ${step}`).toEqual(plain.get(key));
         }
       }
       expect(plain.size).toBeGreaterThan(8000);
-      for (let next = large.take(); next !== undefined; next = large.take()) expect(plain.delete(next[0])).toBe(true);
+      for (let next = large.take(); next !== undefined; next = large.take()) {
+        expect(plain.delete(next[0])).toBe(true);
+      }
       expect(large.size).toBe(0);
       expect(plain.size).toBe(0);
     }

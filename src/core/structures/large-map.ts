@@ -1,10 +1,12 @@
 /**
- * A map that grows incrementally to avoid latency spikes. A built-in `Map` rehashes all entries when it is full, which blocks one
- * insertion for 2 ms at 16,384 entries and for 20 ms at 131,072. This map spreads its entries over many small `Map`s, and splits
- * one of them after every few dozen insertions (Litwin, Linear Hashing: A New Tool for File and Table Addressing, 1980).
+ * A map that grows incrementally to avoid latency spikes. A built-in `Map` rehashes all entries
+ * when it is full, which blocks one insertion for 2 ms at 16,384 entries and for 20 ms at 131,072.
+ * This map spreads its entries over many small `Map`s, and splits one of them after every few dozen
+ * insertions (Litwin, Linear Hashing: A New Tool for File and Table Addressing, 1980).
  *
- * For example, with six buckets, bucket 0 has been split into 0 and 4, and bucket 1 into 1 and 5. Bucket 2 is next. After bucket
- * 3 there are eight, and the next round of splits starts at bucket 0.
+ * For example, with six buckets, bucket 0 has been split into 0 and 4, and bucket 1 into 1 and 5.
+ * Bucket 2 is next. After bucket 3 there are eight, and the next round of splits starts at
+ * bucket 0.
  */
 const ENTRIES_PER_BUCKET = 64; // the average bucket size; splitting a bucket takes under 0.1 ms
 
@@ -41,7 +43,10 @@ export class LargeMap<K extends string | number, V> {
     return had;
   }
 
-  /** Removes and returns an arbitrary entry. Every entry is eventually returned, even if others are added in the meantime. */
+  /**
+   * Removes and returns an arbitrary entry. Every entry is eventually returned, even if others are
+   * added in the meantime.
+   */
   take(): readonly [K, V] | undefined {
     if (this.#size === 0) return undefined;
     for (; ; this.#takeCursor += 1) {
@@ -54,7 +59,8 @@ export class LargeMap<K extends string | number, V> {
   }
 
   /**
-   * Iterates in no particular order. If entries are added during the iteration, they may be included, and some keys may repeat.
+   * Iterates in no particular order. If entries are added during the iteration, they may be
+   * included, and some keys may repeat.
    */
   *keys(): Generator<K, void> {
     for (const bucket of this.#buckets) yield* bucket.keys();
@@ -80,7 +86,10 @@ export class LargeMap<K extends string | number, V> {
   }
 }
 
-/** Hashes a string with FNV-1a, or combines both halves of a number, and then applies the MurmurHash3 finalizer. */
+/**
+ * Hashes a string with FNV-1a, or combines both halves of a number, and then applies the
+ * MurmurHash3 finalizer.
+ */
 function hashMapKey(key: string | number): number {
   let hash = 0x811c9dc5;
   if (typeof key === 'string') {

@@ -13,16 +13,21 @@ function dagOf(size: number, edges: readonly (readonly [number, number])[]): Dag
   return built.dag;
 }
 
-const dags = fc
-  .integer({ min: 1, max: 20 })
-  .chain((size) =>
-    fc
-      .uniqueArray(fc.tuple(fc.nat(size - 1), fc.nat(size - 1)), { maxLength: 40, selector: ([a, b]) => a * size + b })
-      .map((edges) => ({ size, edges: edges.filter(([a, b]) => a < b) })),
-  );
+const dags = fc.integer({ min: 1, max: 20 }).chain((size) =>
+  fc
+    .uniqueArray(fc.tuple(fc.nat(size - 1), fc.nat(size - 1)), {
+      maxLength: 40,
+      selector: ([a, b]) => a * size + b,
+    })
+    .map((edges) => ({ size, edges: edges.filter(([a, b]) => a < b) })),
+);
 
 /** Every pair of edges between the same two neighbouring layers, looked at. */
-function crossings(edges: readonly (readonly [number, number])[], layer: Int32Array, row: Int32Array): number {
+function crossings(
+  edges: readonly (readonly [number, number])[],
+  layer: Int32Array,
+  row: Int32Array,
+): number {
   const near = edges.filter(([a, b]) => layer[b] === layer[a]! + 1);
   let count = 0;
   for (const [i, [a, b]] of near.entries()) {

@@ -1,10 +1,11 @@
 /**
- * Layered layout of a DAG, for drawing it with edges in one direction and few crossings. A node's layer is its depth. Barycentre
- * sweeps order the nodes in each layer, and the order with the fewest crossings is kept. The result is grid positions, not
- * pixels.
+ * Layered layout of a DAG, for drawing it with edges in one direction and few crossings. A node's
+ * layer is its depth. Barycentre sweeps order the nodes in each layer, and the order with the
+ * fewest crossings is kept. The result is grid positions, not pixels.
  *
- * This is the method of Sugiyama, Tagawa and Toda (Methods for Visual Understanding of Hierarchical System Structures, 1981)
- * without dummy nodes, so crossings of edges that span several layers are not counted.
+ * This is the method of Sugiyama, Tagawa and Toda (Methods for Visual Understanding of Hierarchical
+ * System Structures, 1981) without dummy nodes, so crossings of edges that span several layers are
+ * not counted.
  */
 import type { Dag } from './dag.ts';
 
@@ -25,7 +26,8 @@ export interface Layered {
 const SWEEPS = 6; // three forward and three backward; more rarely change anything
 
 /**
- * Computes the layout deterministically: nodes start in numeric order, and ties keep their order. O(sweeps x edges x log edges).
+ * Computes the layout deterministically: nodes start in numeric order, and ties keep their order.
+ * O(sweeps x edges x log edges).
  */
 export function layered(dag: Dag): Layered {
   const { size, depth } = dag;
@@ -34,7 +36,8 @@ export function layered(dag: Dag): Layered {
   const members: number[][] = Array.from({ length: layers }, () => []);
   for (let i = 0; i < size; i++) members[depth[i]!]!.push(i);
   const row = new Int32Array(size);
-  const assignRows = (layer: readonly number[]): void => layer.forEach((node, at) => (row[node] = at));
+  const assignRows = (layer: readonly number[]): void =>
+    layer.forEach((node, at) => (row[node] = at));
   for (const layer of members) assignRows(layer);
 
   let best = row.slice();
@@ -43,7 +46,9 @@ export function layered(dag: Dag): Layered {
     const forward = sweep % 2 === 0;
     const order = forward ? members : members.toReversed();
     for (const layer of order.slice(1)) {
-      const barycentres = new Map(layer.map((node) => [node, barycentre(dag, node, forward, members, row)]));
+      const barycentres = new Map(
+        layer.map((node) => [node, barycentre(dag, node, forward, members, row)]),
+      );
       layer.sort((a, b) => barycentres.get(a)! - barycentres.get(b)! || row[a]! - row[b]!);
       assignRows(layer);
     }
@@ -64,10 +69,16 @@ export function layered(dag: Dag): Layered {
 }
 
 /**
- * The mean position of the node's predecessors (or successors), each measured from the middle of its layer. A node without any
- * keeps its own position.
+ * The mean position of the node's predecessors (or successors), each measured from the middle of
+ * its layer. A node without any keeps its own position.
  */
-function barycentre(dag: Dag, node: number, forward: boolean, members: readonly number[][], row: Int32Array): number {
+function barycentre(
+  dag: Dag,
+  node: number,
+  forward: boolean,
+  members: readonly number[][],
+  row: Int32Array,
+): number {
   const start = forward ? dag.predecessorStart : dag.successorStart;
   const neighbour = forward ? dag.predecessor : dag.successor;
   const middle = (i: number): number => row[i]! - (members[dag.depth[i]!]!.length - 1) / 2;
@@ -79,7 +90,10 @@ function barycentre(dag: Dag, node: number, forward: boolean, members: readonly 
   return sum / (to - from);
 }
 
-/** Counts the edge crossings between adjacent layers, using a Fenwick tree over the rows of the later layer. */
+/**
+ * Counts the edge crossings between adjacent layers, using a Fenwick tree over the rows of the
+ * later layer.
+ */
 function countCrossings(dag: Dag, members: readonly number[][], row: Int32Array): number {
   let total = 0;
   for (let at = 0; at + 1 < members.length; at++) {
@@ -92,7 +106,8 @@ function countCrossings(dag: Dag, members: readonly number[][], row: Int32Array)
         if (dag.depth[j] === at + 1) ends.push(row[j]!);
       }
       for (const end of ends) {
-        // An edge crosses every earlier edge that ends in a higher-numbered row. The tree counts the earlier edges that do not.
+        // An edge crosses every earlier edge that ends in a higher-numbered row. The tree counts
+        // the earlier edges that do not.
         let notBelow = 0;
         for (let i = end + 1; i > 0; i -= i & -i) notBelow += tree[i]!;
         total += seen - notBelow;

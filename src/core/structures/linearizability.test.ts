@@ -13,14 +13,21 @@ import { explainViolation } from '../../../test/core/structures/linearizability-
 
 type Register = Operation<RegisterInput, RegisterOutput>;
 
-const op = (calledAt: number, at: number | null, input: RegisterInput, output: RegisterOutput = {}): Register => ({
+const op = (
+  calledAt: number,
+  at: number | null,
+  input: RegisterInput,
+  output: RegisterOutput = {},
+): Register => ({
   client: 0,
   input,
   calledAt,
   returned: at === null ? null : { at, output },
 });
-const write = (calledAt: number, at: number | null, value: number): Register => op(calledAt, at, { do: 'write', value });
-const read = (calledAt: number, at: number, value: number | null): Register => op(calledAt, at, { do: 'read' }, { value });
+const write = (calledAt: number, at: number | null, value: number): Register =>
+  op(calledAt, at, { do: 'write', value });
+const read = (calledAt: number, at: number, value: number | null): Register =>
+  op(calledAt, at, { do: 'read' }, { value });
 
 /** Tries every order of every choice of open operations. */
 function hasValidOrder<S, I, O>(
@@ -47,7 +54,9 @@ function hasValidOrder<S, I, O>(
 function until<I, O>(history: readonly Operation<I, O>[], end: number): Operation<I, O>[] {
   return history
     .filter(({ calledAt }) => calledAt <= end)
-    .map((each) => (each.returned !== null && each.returned.at > end ? { ...each, returned: null } : each));
+    .map((each) =>
+      each.returned !== null && each.returned.at > end ? { ...each, returned: null } : each,
+    );
 }
 
 const value = fc.integer({ min: 0, max: 2 });
@@ -56,7 +65,11 @@ const registerOperation = fc
   .tuple(interval, fc.constantFrom('read', 'write', 'cas'), value, value, fc.boolean())
   .map(([[calledAt, length], what, a, b, done]): Register => {
     const input: RegisterInput =
-      what === 'read' ? { do: 'read' } : what === 'write' ? { do: 'write', value: a } : { do: 'cas', from: a, to: b };
+      what === 'read'
+        ? { do: 'read' }
+        : what === 'write'
+          ? { do: 'write', value: a }
+          : { do: 'cas', from: a, to: b };
     return op(calledAt, length === null ? null : calledAt + length, input, { value: a, done });
   });
 const kvOperation = fc
@@ -68,10 +81,18 @@ const kvOperation = fc
   )
   .map(([[calledAt, length], what, key, text]): Operation<KvInput, string> => {
     const input: KvInput = what === 'get' ? { do: 'get', key } : { do: what, key, value: text };
-    return { client: 0, input, calledAt, returned: length === null ? null : { at: calledAt + length, output: text } };
+    return {
+      client: 0,
+      input,
+      calledAt,
+      returned: length === null ? null : { at: calledAt + length, output: text },
+    };
   });
 
-function expectMatchesBruteForce<S, I, O>(model: SequentialModel<S, I, O>, history: readonly Operation<I, O>[]): string {
+function expectMatchesBruteForce<S, I, O>(
+  model: SequentialModel<S, I, O>,
+  history: readonly Operation<I, O>[],
+): string {
   const found = checkLinearizability(model, history);
   const parts = Map.groupBy(history, ({ input }) => model.part?.(input) ?? '');
   const bad = [...parts].filter(([, part]) => !hasValidOrder(model, part)).map(([name]) => name);
@@ -85,13 +106,17 @@ function expectMatchesBruteForce<S, I, O>(model: SequentialModel<S, I, O>, histo
     expect(hasValidOrder(model, prefix)).toBe(false);
     expect(hasValidOrder(model, until(parts.get(part)!, end - 1))).toBe(true);
     let state: S | undefined = model.initial;
-    for (const each of found.violation.explained) state = model.step(state!, each.input, each.returned?.output ?? null);
+    for (const each of found.violation.explained) {
+      state = model.step(state!, each.input, each.returned?.output ?? null);
+    }
     expect(model.identity(state!)).toBe(found.violation.state);
   }
   if (found.verdict === 'ok') {
     for (const order of found.orders.values()) {
       let state: S | undefined = model.initial;
-      for (const each of order) state = model.step(state!, each.input, each.returned?.output ?? null);
+      for (const each of order) {
+        state = model.step(state!, each.input, each.returned?.output ?? null);
+      }
       expect(state).not.toBe(undefined);
     }
   }
@@ -101,8 +126,15 @@ function expectMatchesBruteForce<S, I, O>(model: SequentialModel<S, I, O>, histo
 describe('linearizability', () => {
   it('detects a stale read after a completed write', () => {
     expect(checkLinearizability(casRegister, [write(0, 1, 5), read(2, 3, 5)]).verdict).toBe('ok');
-    const found = checkLinearizability(casRegister, [write(0, 1, 5), read(2, 3, null), read(4, 5, 5)]);
-    expect(found).toMatchObject({ verdict: 'violation', violation: { blocked: read(2, 3, null), prefix: [{}, {}] } });
+    const found = checkLinearizability(casRegister, [
+      write(0, 1, 5),
+      read(2, 3, null),
+      read(4, 5, 5),
+    ]);
+    expect(found).toMatchObject({
+      verdict: 'violation',
+      violation: { blocked: read(2, 3, null), prefix: [{}, {}] },
+    });
   });
 
   it('lets a write that never answered take effect late, early or never', () => {
@@ -110,11 +142,15 @@ describe('linearizability', () => {
     for (const seen of [[read(1, 2, null)], [read(1, 2, 7)], [read(1, 2, null), read(3, 4, 7)]]) {
       expect(checkLinearizability(casRegister, [pending, ...seen]).verdict).toBe('ok');
     }
-    expect(checkLinearizability(casRegister, [pending, read(1, 2, 7), read(3, 4, null)]).verdict).toBe('violation');
+    expect(
+      checkLinearizability(casRegister, [pending, read(1, 2, 7), read(3, 4, null)]).verdict,
+    ).toBe('violation');
   });
 
   it('takes operations that touch at one instant as concurrent', () => {
-    expect(checkLinearizability(casRegister, [write(0, 1, 5), read(1, 2, null)]).verdict).toBe('ok');
+    expect(checkLinearizability(casRegister, [write(0, 1, 5), read(1, 2, null)]).verdict).toBe(
+      'ok',
+    );
   });
 
   it('matches a brute-force check on registers, and reports the shortest failing prefix', () => {
@@ -147,8 +183,16 @@ describe('linearizability', () => {
         returned: { at: 1, output: '' },
       };
     });
-    hard.push({ client: 0, input: { do: 'get', key: 'hard' }, calledAt: 2, returned: { at: 3, output: 'x' } });
-    expect(checkLinearizability(keyValue, hard, 20_000)).toMatchObject({ verdict: 'unknown', parts: ['hard'] });
+    hard.push({
+      client: 0,
+      input: { do: 'get', key: 'hard' },
+      calledAt: 2,
+      returned: { at: 3, output: 'x' },
+    });
+    expect(checkLinearizability(keyValue, hard, 20_000)).toMatchObject({
+      verdict: 'unknown',
+      parts: ['hard'],
+    });
     const cheap: Operation<KvInput, string> = {
       client: 0,
       input: { do: 'get', key: 'k' },
@@ -162,7 +206,11 @@ describe('linearizability', () => {
   });
 
   it('explains which operations cannot be ordered', () => {
-    const found = checkLinearizability(casRegister, [write(0, 1, 5), write(2, null, 6), read(3, 4, 9)]);
+    const found = checkLinearizability(casRegister, [
+      write(0, 1, 5),
+      write(2, null, 6),
+      read(3, 4, 9),
+    ]);
     if (found.verdict !== 'violation') throw new Error(found.verdict);
     expect(explainViolation(found.violation)).toBe(
       [
@@ -177,7 +225,10 @@ describe('linearizability', () => {
   });
 
   it('judges many registers by their keys and names the one that fails', () => {
-    const at = (key: string, each: Register): Operation<RegisterInput & { key: string }, RegisterOutput> => ({
+    const at = (
+      key: string,
+      each: Register,
+    ): Operation<RegisterInput & { key: string }, RegisterOutput> => ({
       ...each,
       input: { ...each.input, key },
     });
@@ -193,9 +244,22 @@ describe('linearizability', () => {
       { at: 1, output: '' },
       { calledAt: 0, client: 0 },
     ];
-    const append: Operation<KvInput, string> = { ...both, input: { do: 'append', key: 'k', value: 'a' }, returned: a };
-    const put: Operation<KvInput, string> = { ...both, input: { do: 'put', key: 'k', value: '' }, returned: a };
-    const get: Operation<KvInput, string> = { client: 0, calledAt: 1, input: { do: 'get', key: 'k' }, returned: b };
+    const append: Operation<KvInput, string> = {
+      ...both,
+      input: { do: 'append', key: 'k', value: 'a' },
+      returned: a,
+    };
+    const put: Operation<KvInput, string> = {
+      ...both,
+      input: { do: 'put', key: 'k', value: '' },
+      returned: a,
+    };
+    const get: Operation<KvInput, string> = {
+      client: 0,
+      calledAt: 1,
+      input: { do: 'get', key: 'k' },
+      returned: b,
+    };
     expect(checkLinearizability(keyValue, [put, append, get])).toMatchObject({ verdict: 'ok' });
   });
 

@@ -20,7 +20,10 @@ const vectors = process.env.SKEIN_VECTORS ?? '';
 const directory = join(vectors, 'rfc6962/testdata');
 const present = vectors !== '' && existsSync(directory);
 
-/** A log of so many leaves with its nodes kept the way a store keeps them: with the leaf that completes them. */
+/**
+ * A log of so many leaves with its nodes kept the way a store keeps them: with the leaf that
+ * completes them.
+ */
 function logOf(size: number): {
   readonly leaves: Uint8Array[];
   readonly completed: (readonly Uint8Array[])[];
@@ -52,7 +55,11 @@ function rootByDefinition(leaves: readonly Uint8Array[]): Uint8Array {
   if (leaves.length === 1) return leaves[0]!;
   let split = 1;
   while (split * 2 < leaves.length) split *= 2;
-  return merkleNode(rootByDefinition(leaves.slice(0, split)), rootByDefinition(leaves.slice(split)), sha256);
+  return merkleNode(
+    rootByDefinition(leaves.slice(0, split)),
+    rootByDefinition(leaves.slice(split)),
+    sha256,
+  );
 }
 
 const MOST = 41;
@@ -73,7 +80,11 @@ describe('a Merkle log', () => {
 
   it('is the same whether leaves are appended singly or in batches', () => {
     const hashEach = (rows: Uint8Array, width: number): Uint8Array =>
-      concat(...Array.from({ length: rows.length / width }, (_, i) => sha256(rows.subarray(i * width, (i + 1) * width))));
+      concat(
+        ...Array.from({ length: rows.length / width }, (_, i) =>
+          sha256(rows.subarray(i * width, (i + 1) * width)),
+        ),
+      );
     for (let before = 0; before <= MOST; before++) {
       for (let after = before; after <= MOST; after++) {
         const range = new MerkleRange(sha256, before, merklePeaks(before, log.read));
@@ -93,35 +104,48 @@ describe('a Merkle log', () => {
         const path = inclusionPath(index, size, log.read, sha256);
         const proof = { index, size, leaf: log.leaves[index]!, root: rootAt(size), path };
         expect(checkInclusion(proof, sha256)).toEqual({ ok: true });
-        if (size > 1) expect(checkInclusion({ ...proof, index: (index + 1) % size }, sha256).ok).toBe(false);
+        if (size > 1) {
+          expect(checkInclusion({ ...proof, index: (index + 1) % size }, sha256).ok).toBe(false);
+        }
         expect(checkInclusion({ ...proof, root: rootAt(size - 1) }, sha256).ok).toBe(false);
         const before = index + 1;
         const steps = consistencyPath(before, size, log.read, sha256);
         const later = { before, rootBefore: rootAt(before), size, root: rootAt(size), path: steps };
         expect(checkConsistency(later, sha256)).toEqual({ ok: true });
-        expect(checkConsistency({ ...later, rootBefore: rootAt(before - 1) }, sha256).ok).toBe(false);
+        expect(checkConsistency({ ...later, rootBefore: rootAt(before - 1) }, sha256).ok).toBe(
+          false,
+        );
         expect(checkConsistency({ ...later, path: [...steps, rootAt(1)] }, sha256).ok).toBe(false);
-        if (steps.length > 0) expect(checkConsistency({ ...later, path: steps.slice(1) }, sha256).ok).toBe(false);
+        if (steps.length > 0) {
+          expect(checkConsistency({ ...later, path: steps.slice(1) }, sha256).ok).toBe(false);
+        }
       }
     }
   });
 
   it('refuses a proof with any bit flipped', () => {
     fc.assert(
-      fc.property(fc.integer({ min: 2, max: MOST }), fc.nat(), fc.nat(), fc.nat({ max: 255 }), (size, where, step, bit) => {
-        const index = where % size;
-        const flip = (bytes: Uint8Array): Uint8Array => bytes.map((byte, i) => (i === bit >> 3 ? byte ^ (1 << (bit & 7)) : byte));
-        const path = inclusionPath(index, size, log.read, sha256);
-        const proof = { index, size, leaf: log.leaves[index]!, root: rootAt(size), path };
-        const bent = path.map((one, i) => (i === step % path.length ? flip(one) : one));
-        for (const wrong of [
-          { ...proof, path: bent },
-          { ...proof, leaf: flip(proof.leaf) },
-          { ...proof, root: flip(proof.root) },
-        ]) {
-          expect(checkInclusion(wrong, sha256).ok).toBe(false);
-        }
-      }),
+      fc.property(
+        fc.integer({ min: 2, max: MOST }),
+        fc.nat(),
+        fc.nat(),
+        fc.nat({ max: 255 }),
+        (size, where, step, bit) => {
+          const index = where % size;
+          const flip = (bytes: Uint8Array): Uint8Array =>
+            bytes.map((byte, i) => (i === bit >> 3 ? byte ^ (1 << (bit & 7)) : byte));
+          const path = inclusionPath(index, size, log.read, sha256);
+          const proof = { index, size, leaf: log.leaves[index]!, root: rootAt(size), path };
+          const bent = path.map((one, i) => (i === step % path.length ? flip(one) : one));
+          for (const wrong of [
+            { ...proof, path: bent },
+            { ...proof, leaf: flip(proof.leaf) },
+            { ...proof, root: flip(proof.root) },
+          ]) {
+            expect(checkInclusion(wrong, sha256).ok).toBe(false);
+          }
+        },
+      ),
     );
   });
 
@@ -148,30 +172,48 @@ describe('a Merkle log', () => {
 });
 
 describe('third-party Merkle proofs', () => {
-  it.skipIf(!present)('from SKEIN_VECTORS/rfc6962 (98 inclusion, 98 consistency) are judged as they say', () => {
-    const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, 'base64'));
-    const seen = { inclusion: 0, consistency: 0 };
-    for (const kind of ['inclusion', 'consistency'] as const) {
-      for (const file of readdirSync(join(directory, kind), { recursive: true, encoding: 'utf8' })) {
-        if (!file.endsWith('.json')) continue;
-        const one = JSON.parse(readFileSync(join(directory, kind, file), 'utf8')) as Vector;
-        const path = (one.proof ?? []).map(bytes);
-        const { ok } =
-          kind === 'inclusion'
-            ? checkInclusion(
-                { index: one.leafIdx, size: one.treeSize, leaf: bytes(one.leafHash), root: bytes(one.root), path },
-                sha256,
-              )
-            : checkConsistency(
-                { before: one.size1, rootBefore: bytes(one.root1), size: one.size2, root: bytes(one.root2), path },
-                sha256,
-              );
-        expect(ok, `${kind}/${file}`).toBe(!one.wantErr);
-        seen[kind] += 1;
+  it.skipIf(!present)(
+    'from SKEIN_VECTORS/rfc6962 (98 inclusion, 98 consistency) are judged as they say',
+    () => {
+      const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, 'base64'));
+      const seen = { inclusion: 0, consistency: 0 };
+      for (const kind of ['inclusion', 'consistency'] as const) {
+        for (const file of readdirSync(join(directory, kind), {
+          recursive: true,
+          encoding: 'utf8',
+        })) {
+          if (!file.endsWith('.json')) continue;
+          const one = JSON.parse(readFileSync(join(directory, kind, file), 'utf8')) as Vector;
+          const path = (one.proof ?? []).map(bytes);
+          const { ok } =
+            kind === 'inclusion'
+              ? checkInclusion(
+                  {
+                    index: one.leafIdx,
+                    size: one.treeSize,
+                    leaf: bytes(one.leafHash),
+                    root: bytes(one.root),
+                    path,
+                  },
+                  sha256,
+                )
+              : checkConsistency(
+                  {
+                    before: one.size1,
+                    rootBefore: bytes(one.root1),
+                    size: one.size2,
+                    root: bytes(one.root2),
+                    path,
+                  },
+                  sha256,
+                );
+          expect(ok, `${kind}/${file}`).toBe(!one.wantErr);
+          seen[kind] += 1;
+        }
       }
-    }
-    expect(seen).toEqual({ inclusion: 98, consistency: 98 });
-  });
+      expect(seen).toEqual({ inclusion: 98, consistency: 98 });
+    },
+  );
 });
 
 interface Vector {

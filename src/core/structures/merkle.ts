@@ -1,8 +1,9 @@
 /**
- * An append-only Merkle log with inclusion and consistency proofs (RFC 6962, section 2.1; RFC 9162, sections 2.1.3 and 2.1.4).
- * Only the *peaks*, the roots of the maximal complete subtrees, are kept in memory. Appending returns each inner node once it is
- * complete. The caller stores these nodes and supplies a function to read them back. The caller's hash function must return a new
- * array each time. Sizes and indexes are safe integers.
+ * An append-only Merkle log with inclusion and consistency proofs (RFC 6962, section 2.1; RFC 9162,
+ * sections 2.1.3 and 2.1.4). Only the *peaks*, the roots of the maximal complete subtrees, are kept
+ * in memory. Appending returns each inner node once it is complete. The caller stores these nodes
+ * and supplies a function to read them back. The caller's hash function must return a new array
+ * each time. Sizes and indexes are safe integers.
  *
  *   level 2          n(2,0)                     With six leaves, the peaks are n(2,0) and n(1,2).
  *   level 1     n(1,0)    n(1,1)    n(1,2)      n(level, index) covers 2^level leaves from index * 2^level.
@@ -23,7 +24,8 @@ export function merkleLeaf(data: Uint8Array, hash: MerkleHash): Uint8Array {
 /** Hashes each `width`-byte row of the input and returns the concatenated hashes. */
 export type MerkleHashEach = (rows: Uint8Array, width: number) => Uint8Array;
 
-let scratch = new Uint8Array(65); // a prefix byte and two SHA-256 hashes; reused to avoid an allocation per node
+// A prefix byte and two SHA-256 hashes; reused to avoid an allocation per node.
+let scratch = new Uint8Array(65);
 
 export function merkleNode(left: Uint8Array, right: Uint8Array, hash: MerkleHash): Uint8Array {
   const length = 1 + left.length + right.length;
@@ -39,7 +41,10 @@ export function emptyMerkleRoot(hash: MerkleHash): Uint8Array {
   return hash(new Uint8Array(0));
 }
 
-/** The state needed to append to a log. It uses O(log n) memory and computes one inner hash per leaf on average. */
+/**
+ * The state needed to append to a log. It uses O(log n) memory and computes one inner hash per leaf
+ * on average.
+ */
 export class MerkleRange {
   readonly #hash: MerkleHash;
   #size: number;
@@ -48,7 +53,10 @@ export class MerkleRange {
 
   /** Resumes a log of `size` leaves from its peaks, as returned by `merklePeaks`. */
   constructor(hash: MerkleHash, size = 0, peaks: readonly Uint8Array[] = []) {
-    assert(peaks.length === peakCount(size), `a log of ${size} leaves has ${peakCount(size)} peaks, not ${peaks.length}`);
+    assert(
+      peaks.length === peakCount(size),
+      `a log of ${size} leaves has ${peakCount(size)} peaks, not ${peaks.length}`,
+    );
     this.#hash = hash;
     this.#size = size;
     this.#peaks = [...peaks];
@@ -59,9 +67,11 @@ export class MerkleRange {
   }
 
   /**
-   * Appends a leaf hash. Returns the inner nodes that it completes, from level 1 upwards: n(level, floor(leaf index / 2^level)).
+   * Appends a leaf hash. Returns the inner nodes that it completes, from level 1 upwards: n(level,
+   * floor(leaf index / 2^level)).
    *
-   * With `leaves`, the hash is the root of a complete subtree of that many leaves, and only the nodes above it are returned.
+   * With `leaves`, the hash is the root of a complete subtree of that many leaves, and only the
+   * nodes above it are returned.
    */
   append(leaf: Uint8Array, leaves = 1): readonly Uint8Array[] {
     assert(this.#size % leaves === 0, 'a subtree starts at a multiple of its size');
@@ -77,9 +87,10 @@ export class MerkleRange {
   }
 
   /**
-   * Appends many concatenated leaf hashes of `width` bytes each. It works level by level so that each level is hashed in one
-   * batch. At each level, a first node without a left sibling is paired with the existing peak, and a last node without a right
-   * sibling becomes a new peak. Returns the concatenation of the nodes that `append` would have returned.
+   * Appends many concatenated leaf hashes of `width` bytes each. It works level by level so that
+   * each level is hashed in one batch. At each level, a first node without a left sibling is paired
+   * with the existing peak, and a last node without a right sibling becomes a new peak. Returns the
+   * concatenation of the nodes that `append` would have returned.
    */
   appendAll(leaves: Uint8Array, width: number, hashEach: MerkleHashEach): Uint8Array {
     const before = this.#size;
@@ -126,8 +137,8 @@ export class MerkleRange {
 export type ReadMerkleNode = (level: number, index: number) => Uint8Array;
 
 /**
- * The number of complete inner nodes in a log of `size` leaves. If nodes are stored in order of completion, this is also the
- * position of the next one.
+ * The number of complete inner nodes in a log of `size` leaves. If nodes are stored in order of
+ * completion, this is also the position of the next one.
  */
 export function merkleNodesIn(size: number): number {
   return size - peakCount(size);
@@ -143,9 +154,20 @@ export function merkleRoot(size: number, read: ReadMerkleNode, hash: MerkleHash)
   return size === 0 ? emptyMerkleRoot(hash) : foldPeaks(readPeaks(0, size, read), hash);
 }
 
-/** The inclusion proof for a leaf in the first `size` leaves, starting with its sibling. Takes at most 2 log2(n) reads. */
-export function inclusionPath(index: number, size: number, read: ReadMerkleNode, hash: MerkleHash): readonly Uint8Array[] {
-  assert(isCount(size) && isCount(index) && index < size, `there is no leaf ${index} in a log of ${size} entries`);
+/**
+ * The inclusion proof for a leaf in the first `size` leaves, starting with its sibling. Takes at
+ * most 2 log2(n) reads.
+ */
+export function inclusionPath(
+  index: number,
+  size: number,
+  read: ReadMerkleNode,
+  hash: MerkleHash,
+): readonly Uint8Array[] {
+  assert(
+    isCount(size) && isCount(index) && index < size,
+    `there is no leaf ${index} in a log of ${size} entries`,
+  );
   const path: Uint8Array[] = [];
   let from = 0;
   let to = size;
@@ -163,10 +185,15 @@ export function inclusionPath(index: number, size: number, read: ReadMerkleNode,
 }
 
 /**
- * The proof that the log of `size` leaves extends the log of `before` leaves. `before` must be at least 1. The proof is empty if
- * the sizes are equal.
+ * The proof that the log of `size` leaves extends the log of `before` leaves. `before` must be at
+ * least 1. The proof is empty if the sizes are equal.
  */
-export function consistencyPath(before: number, size: number, read: ReadMerkleNode, hash: MerkleHash): readonly Uint8Array[] {
+export function consistencyPath(
+  before: number,
+  size: number,
+  read: ReadMerkleNode,
+  hash: MerkleHash,
+): readonly Uint8Array[] {
   assert(
     isCount(size) && isCount(before) && before >= 1 && before <= size,
     `a log of ${size} entries cannot extend one of ${before}`,
@@ -184,7 +211,8 @@ export function consistencyPath(before: number, size: number, read: ReadMerkleNo
       from = middle;
     }
   }
-  // If `from` is 0, this node is the root of the earlier log, which the verifier already has, so it is left out.
+  // If `from` is 0, this node is the root of the earlier log, which the verifier already has, so it
+  // is left out.
   if (from > 0) path.push(foldPeaks(readPeaks(from, to, read), hash));
   return path.toReversed();
 }
@@ -199,18 +227,30 @@ export interface Inclusion {
   readonly path: readonly Uint8Array[];
 }
 
-/** Verifies that the leaf is at `index` in the log with this root (RFC 9162, section 2.1.3.2). Never throws. */
-export function checkInclusion({ index, size, leaf, root, path }: Inclusion, hash: MerkleHash): MerkleCheck {
-  if (!isCount(size) || !isCount(index) || index >= size) return invalid(`there is no leaf ${index} in a log of ${size} entries`);
-  if (leaf.length === 0 || leaf.length !== root.length) return invalid('the leaf and root hashes differ in length');
-  // While walking up the tree, `at` is the node's index in its level, and `last` is the index of that level's last node.
+/**
+ * Verifies that the leaf is at `index` in the log with this root (RFC 9162, section 2.1.3.2). Never
+ * throws.
+ */
+export function checkInclusion(
+  { index, size, leaf, root, path }: Inclusion,
+  hash: MerkleHash,
+): MerkleCheck {
+  if (!isCount(size) || !isCount(index) || index >= size) {
+    return invalid(`there is no leaf ${index} in a log of ${size} entries`);
+  }
+  if (leaf.length === 0 || leaf.length !== root.length) {
+    return invalid('the leaf and root hashes differ in length');
+  }
+  // While walking up the tree, `at` is the node's index in its level, and `last` is the index of
+  // that level's last node.
   let at = index;
   let last = size - 1;
   let node = leaf;
   for (const step of path) {
     if (last === 0) return invalid('the proof is too long for the size of the log');
     if (step.length !== root.length) return invalid('a proof element is not a hash');
-    // The sibling is on the left. A last node without a right sibling moves up unchanged until it has a left one.
+    // The sibling is on the left. A last node without a right sibling moves up unchanged until it
+    // has a left one.
     if (at % 2 === 1 || at === last) {
       node = merkleNode(step, node, hash);
       while (at % 2 === 0 && at !== 0) {
@@ -227,7 +267,9 @@ export function checkInclusion({ index, size, leaf, root, path }: Inclusion, has
   return equalBytes(node, root) ? VALID : invalid('the proof leads to a different root');
 }
 
-/** The size (`before`) and root of the earlier log, those of the later log, and the proof (`path`). */
+/**
+ * The size (`before`) and root of the earlier log, those of the later log, and the proof (`path`).
+ */
 export interface Consistency {
   readonly before: number;
   readonly rootBefore: Uint8Array;
@@ -237,10 +279,13 @@ export interface Consistency {
 }
 
 /**
- * Verifies that the later log only appends to the earlier one (RFC 9162, section 2.1.4.2). A proof from an empty log is rejected,
- * because every log extends it. Never throws.
+ * Verifies that the later log only appends to the earlier one (RFC 9162, section 2.1.4.2). A proof
+ * from an empty log is rejected, because every log extends it. Never throws.
  */
-export function checkConsistency({ before, rootBefore, size, root, path }: Consistency, hash: MerkleHash): MerkleCheck {
+export function checkConsistency(
+  { before, rootBefore, size, root, path }: Consistency,
+  hash: MerkleHash,
+): MerkleCheck {
   if (!isCount(size) || !isCount(before) || before > size) {
     return invalid(`a log of ${size} entries cannot extend one of ${before}`);
   }
@@ -248,10 +293,14 @@ export function checkConsistency({ before, rootBefore, size, root, path }: Consi
   if (rootBefore.length === 0 || rootBefore.length !== root.length) {
     return invalid('the root hashes are empty or differ in length');
   }
-  if (path.some((step) => step.length !== root.length)) return invalid('a proof element is not a hash');
+  if (path.some((step) => step.length !== root.length)) {
+    return invalid('a proof element is not a hash');
+  }
   if (before === size) {
     if (path.length > 0) return invalid('the proof must be empty for two logs of the same size');
-    return equalBytes(rootBefore, root) ? VALID : invalid('two logs of the same size have different roots');
+    return equalBytes(rootBefore, root)
+      ? VALID
+      : invalid('two logs of the same size have different roots');
   }
   // As in `checkInclusion`, starting from the last peak of the earlier log.
   let at = before - 1;
@@ -281,7 +330,9 @@ export function checkConsistency({ before, rootBefore, size, root, path }: Consi
     last = half(last);
   }
   if (last !== 0) return invalid('the proof is too short for the size of the log');
-  if (!equalBytes(nodeBefore, rootBefore)) return invalid('the proof leads to a different earlier root');
+  if (!equalBytes(nodeBefore, rootBefore)) {
+    return invalid('the proof leads to a different earlier root');
+  }
   return equalBytes(node, root) ? VALID : invalid('the proof leads to a different root');
 }
 
@@ -307,13 +358,17 @@ function splitPoint(n: number): number {
 }
 
 /**
- * Reads the maximal complete subtrees that cover the leaves `from` to `to` (exclusive), left to right. `from` must be a multiple
- * of a power of two that is at least `to - from`.
+ * Reads the maximal complete subtrees that cover the leaves `from` to `to` (exclusive), left to
+ * right. `from` must be a multiple of a power of two that is at least `to - from`.
  */
 function readPeaks(from: number, to: number, read: ReadMerkleNode): readonly Uint8Array[] {
   // The binary decomposition of the length, such as 13 = 8 + 4 + 1.
   const widths: { readonly level: number; readonly leaves: number }[] = [];
-  for (let level = 0, leaves = 1, rest = to - from; rest > 0; level++, leaves *= 2, rest = half(rest)) {
+  for (
+    let level = 0, leaves = 1, rest = to - from;
+    rest > 0;
+    level++, leaves *= 2, rest = half(rest)
+  ) {
     if (rest % 2 === 1) widths.unshift({ level, leaves });
   }
   let at = from;

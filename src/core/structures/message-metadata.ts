@@ -1,7 +1,8 @@
 /**
- * Declares a message's metadata: the fields that a sender sets, that are stored with the message, and that `describe` returns.
- * Every layer copies them with `pickMetadata`, and the routes and the console derive from `METADATA_FIELDS`. After you add a
- * field here, the compiler asks for its validation rule and its flag.
+ * Declares a message's metadata: the fields that a sender sets, that are stored with the message,
+ * and that `describe` returns. Every layer copies them with `pickMetadata`, and the routes and the
+ * console derive from `METADATA_FIELDS`. After you add a field here, the compiler asks for its
+ * validation rule and its flag.
  */
 
 /** Values by which `find` selects messages. */
@@ -16,13 +17,17 @@ export interface MessageMetadata {
 export type MetadataName = keyof MessageMetadata;
 
 /** Each field's label in the console, and its JSON Schema in the HTTP API. */
-export const METADATA_FIELDS: Readonly<Record<MetadataName, { readonly label: string; readonly schema: object }>> = {
+export const METADATA_FIELDS: Readonly<
+  Record<MetadataName, { readonly label: string; readonly schema: object }>
+> = {
   attributes: {
     label: 'Attributes',
     schema: {
       type: 'object',
       properties: {},
-      additionalProperties: { anyOf: [{ type: 'string' }, { type: 'number' }, { type: 'boolean' }] },
+      additionalProperties: {
+        anyOf: [{ type: 'string' }, { type: 'number' }, { type: 'boolean' }],
+      },
     },
   },
 };

@@ -1,6 +1,7 @@
 /**
- * The words that people read for names that are stored or returned as JSON. Stored names never change, so they are translated
- * when they are shown. This file imports nothing, because the console's page loads it too.
+ * The words that people read for names that are stored or returned as JSON. Stored names never
+ * change, so they are translated when they are shown. This file imports nothing, because the
+ * console's page loads it too.
  */
 
 const RULE_NAMES: ReadonlyMap<string, string> = new Map(
@@ -40,7 +41,13 @@ export function ruleName(rule: string): string {
   return RULE_NAMES.get(rule) ?? rule;
 }
 
-export function violationText({ rule, detail }: { readonly rule: string; readonly detail: string }): string {
+export function violationText({
+  rule,
+  detail,
+}: {
+  readonly rule: string;
+  readonly detail: string;
+}): string {
   return `${ruleName(rule)}: ${detail}`;
 }
 
@@ -49,20 +56,29 @@ export function taskDetailText(detail: string): string {
   return detail.replace(/^[a-z]+(?:-[a-z]+)+(?=: )/, ruleName);
 }
 
-/** The name that the user gave to `defineContract`. A full name outside the domain `app` is returned as it is. */
+/**
+ * The name that the user gave to `defineContract`. A full name outside the domain `app` is returned
+ * as it is.
+ */
 export function contractName(type: string): string {
   const [, name, version] = /^app\.(?:event|intent)\.([^.]+)\.v(\d+)$/.exec(type) ?? [];
   return name === undefined ? type : version === '1' ? name : `${name}.v${version}`;
 }
 
-/** A handler's step, call or wait. The stored name of a tool's authorization ends in a hash that tells parallel calls apart. */
+/**
+ * A handler's step, call or wait. The stored name of a tool's authorization ends in a hash that
+ * tells parallel calls apart.
+ */
 export function operationName(name: string): string {
-  return name.replace(/^(?:call )?authorize (.+) (?:[0-9a-f]{8}|#[0-9a-f]{16}(?: \[call [\w-]+\])?)$/s, 'permission to use $1');
+  return name.replace(
+    /^(?:call )?authorize (.+) (?:[0-9a-f]{8}|#[0-9a-f]{16}(?: \[call [\w-]+\])?)$/s,
+    'permission to use $1',
+  );
 }
 
 /**
- * Converts the stored name of a ledger or a halt scope to the name that people see, such as `host/flow/shop` to `fleet/shop`.
- * Records and JSON documents keep the stored name.
+ * Converts the stored name of a ledger or a halt scope to the name that people see, such as
+ * `host/flow/shop` to `fleet/shop`. Records and JSON documents keep the stored name.
  */
 export function displayName(stored: string): string {
   if (stored === 'global') return 'everything';
@@ -72,24 +88,38 @@ export function displayName(stored: string): string {
     .replace(/^host\/fleet\/fleet-([a-z\d-]+)$/, 'fleet/$1/shard');
 }
 
-/** The agent of a message. Tool calls and outputs wait for approval at built-in agents, which are named for what they hold. */
+/**
+ * The agent of a message. Tool calls and outputs wait for approval at built-in agents, which are
+ * named for what they hold.
+ */
 export function agentName(agent: string): string {
   return agent === 'skein-tool' ? 'tool call' : agent === 'skein-output' ? 'output' : agent;
 }
 
-/** The reason for an approval, without the number by which a chat matches the request to its tool call. */
+/**
+ * The reason for an approval, without the number by which a chat matches the request to its tool
+ * call.
+ */
 export function approvalReason(reason: string): string {
   return reason.replaceAll(/ \[call \d+(?:-[^\s\]]+)?\]/g, '');
 }
 
-/** Translates the ledger names in a sentence that Skein wrote. A part of a file's path is not one. */
+/**
+ * Translates the ledger names in a sentence that Skein wrote. A part of a file's path is not one.
+ */
 export function withDisplayNames(text: string): string {
-  return text.replaceAll(/(?<![\w./-])host\/(?:flow\/|(?:memory|fleet)\/fleet-)[\w-]+/g, displayName);
+  return text.replaceAll(
+    /(?<![\w./-])host\/(?:flow\/|(?:memory|fleet)\/fleet-)[\w-]+/g,
+    displayName,
+  );
 }
 
 /** The description of a ledger entry or a journal record, with all of the above translated. */
 export function recordText(text: string): string {
-  return approvalReason(withDisplayNames(text)).replaceAll(/(?<![\w-])skein-(?:tool|output)(?![\w-])/g, agentName);
+  return approvalReason(withDisplayNames(text)).replaceAll(
+    /(?<![\w-])skein-(?:tool|output)(?![\w-])/g,
+    agentName,
+  );
 }
 
 interface Failure {
@@ -102,8 +132,8 @@ interface Failure {
 }
 
 /**
- * Why a message failed: `thrown`, `invalid-result`, or else the stored `reason`. That reason is `unavailable` for both of the
- * former, and also for a crash.
+ * Why a message failed: `thrown`, `invalid-result`, or else the stored `reason`. That reason is
+ * `unavailable` for both of the former, and also for a crash.
  */
 export function failureKind({ reason, detail, type, error }: Failure): string {
   if (reason !== 'unavailable') return reason;
@@ -124,10 +154,15 @@ const FAILURE_NAMES: ReadonlyMap<string, string> = new Map(
 /** `failureKind` in words, such as `threw TypeError` or `timed out`. */
 export function failureName(failure: Failure): string {
   const kind = failureKind(failure);
-  return kind === 'thrown' ? `threw ${failure.error!.name}` : (FAILURE_NAMES.get(kind) ?? kind.replaceAll('-', ' '));
+  return kind === 'thrown'
+    ? `threw ${failure.error!.name}`
+    : (FAILURE_NAMES.get(kind) ?? kind.replaceAll('-', ' '));
 }
 
-/** A summary's `exit.why` for people. The JSON keeps its released phrases, in which "landed" means the run's own branch. */
+/**
+ * A summary's `exit.why` for people. The JSON keeps its released phrases, in which "landed" means
+ * the run's own branch.
+ */
 export function exitText(why: string): string {
   return why
     .replace(/^(all (?:remaining )?tasks) landed/, '$1 are finished')

@@ -19,7 +19,8 @@ describe('a quantile sketch', () => {
         fc.integer({ min: 1, max: 12 }),
         (values, perMillion, bits) => {
           const sorted = values.toSorted((a, b) => a - b);
-          const exact = sorted[Math.max(1, Math.ceil((perMillion * values.length) / 1_000_000)) - 1]!;
+          const exact =
+            sorted[Math.max(1, Math.ceil((perMillion * values.length) / 1_000_000)) - 1]!;
           const found = sketchOf(values, bits).quantile(perMillion)!;
           expect(Math.abs(found - exact)).toBeLessThanOrEqual(exact / 2 ** (bits + 1));
           if (exact < 2 ** (bits + 1)) expect(found).toBe(exact);
@@ -43,7 +44,9 @@ describe('a quantile sketch', () => {
         right.merge(sketchOf(a));
         for (const each of [left, right]) {
           expect([...each.entries()]).toEqual([...all.entries()]);
-          for (const q of [0, 500_000, 990_000, 1_000_000]) expect(each.quantile(q)).toBe(all.quantile(q));
+          for (const q of [0, 500_000, 990_000, 1_000_000]) {
+            expect(each.quantile(q)).toBe(all.quantile(q));
+          }
         }
       }),
     );

@@ -1,8 +1,9 @@
 /**
- * A fixed-memory quantile sketch for non-negative integers such as microseconds, bytes or tokens. It is a log-linear histogram,
- * so the relative error is bounded. Sketches with the same parameters can be merged in any order with the same result. It uses
- * only integers and powers of two, so all JavaScript engines agree. See Masson et al., DDSketch, 2019, and Tene's HdrHistogram
- * for the bucket layout.
+ * A fixed-memory quantile sketch for non-negative integers such as microseconds, bytes or tokens.
+ * It is a log-linear histogram, so the relative error is bounded. Sketches with the same parameters
+ * can be merged in any order with the same result. It uses only integers and powers of two, so all
+ * JavaScript engines agree. See Masson et al., DDSketch, 2019, and Tene's HdrHistogram for the
+ * bucket layout.
  */
 import { assert } from '../kernel/index.ts';
 
@@ -18,8 +19,8 @@ export class QuantileSketch {
   #clamped = 0;
 
   /**
-   * The relative error is at most 2^-(bits + 1), which is 0.4% for 7 bits, and values below 2^(bits + 1) are exact. Values are
-   * clamped below 2^valueBits. The defaults take 35 KB.
+   * The relative error is at most 2^-(bits + 1), which is 0.4% for 7 bits, and values below
+   * 2^(bits + 1) are exact. Values are clamped below 2^valueBits. The defaults take 35 KB.
    */
   constructor(bits = 7, valueBits = 40) {
     assert(
@@ -41,7 +42,9 @@ export class QuantileSketch {
   }
 
   add(value: number, count = 1): void {
-    if (!Number.isSafeInteger(value) || value < 0) assert(false, `${value} is no whole number from 0`);
+    if (!Number.isSafeInteger(value) || value < 0) {
+      assert(false, `${value} is no whole number from 0`);
+    }
     if (value > this.#valueMax) this.#clamped += count;
     const clampedValue = Math.min(value, this.#valueMax);
     this.#counts[this.#bucketIndex(clampedValue)]! += count;
@@ -53,7 +56,9 @@ export class QuantileSketch {
   merge(other: QuantileSketch): void {
     const isSame = this.#bits === other.#bits && this.#valueMax === other.#valueMax;
     assert(isSame, `sketches of ${this.#bits} and ${other.#bits} bits have different buckets`);
-    for (let bucket = 0; bucket < this.#counts.length; bucket++) this.#counts[bucket]! += other.#counts[bucket]!;
+    for (let bucket = 0; bucket < this.#counts.length; bucket++) {
+      this.#counts[bucket]! += other.#counts[bucket]!;
+    }
     this.#count += other.#count;
     this.#clamped += other.#clamped;
     this.#min = Math.min(this.#min, other.#min);
@@ -61,14 +66,21 @@ export class QuantileSketch {
   }
 
   /**
-   * Returns a quantile given in millionths: 990,000 is p99 and 0 is the minimum. Returns null if the sketch is empty. O(buckets).
+   * Returns a quantile given in millionths: 990,000 is p99 and 0 is the minimum. Returns null if
+   * the sketch is empty. O(buckets).
    */
   quantile(perMillion: number): number | null {
     assert(perMillion >= 0 && perMillion <= 1_000_000, `${perMillion} of a million`);
     if (this.#count === 0) return null;
     const rank = Math.max(1, Math.ceil((perMillion * this.#count) / 1_000_000));
     let bucket = this.#bucketIndex(this.#min);
-    for (let cumulative = this.#counts[bucket]!; cumulative < rank; cumulative += this.#counts[bucket]!) bucket += 1;
+    for (
+      let cumulative = this.#counts[bucket]!;
+      cumulative < rank;
+      cumulative += this.#counts[bucket]!
+    ) {
+      bucket += 1;
+    }
     return Math.min(this.#max, Math.max(this.#min, this.#bucketMidpoint(bucket)));
   }
 
@@ -81,11 +93,15 @@ export class QuantileSketch {
 
   /** Adds one pair from the `entries` of a sketch with the same parameters. */
   addBucket(bucket: number, count: number): void {
-    assert(bucket >= 0 && bucket < this.#counts.length, `bucket ${bucket} of ${this.#counts.length}`);
+    assert(
+      bucket >= 0 && bucket < this.#counts.length,
+      `bucket ${bucket} of ${this.#counts.length}`,
+    );
     this.add(this.#bucketMidpoint(bucket), count);
   }
 
-  // Row 0 has one bucket for each value below 2^bits. Row r has 2^bits buckets of width 2^(r-1), starting at 2^(bits+r-1).
+  // Row 0 has one bucket for each value below 2^bits. Row r has 2^bits buckets of width 2^(r-1),
+  // starting at 2^(bits+r-1).
   #bucketIndex(value: number): number {
     const row = Math.max(0, bitLength(value) - this.#bits);
     if (row === 0) return value;

@@ -9,13 +9,21 @@ export interface ShownRejection {
   readonly retriedBy?: string;
 }
 
-/** The rejection, each line of its comment, and its retry. The comment is marked, so that it cannot pass for the other lines. */
-export function rejectionLines(rejection: ShownRejection, formatTime: (iso: string) => string): string[] {
+/**
+ * The rejection, each line of its comment, and its retry. The comment is marked, so that it cannot
+ * pass for the other lines.
+ */
+export function rejectionLines(
+  rejection: ShownRejection,
+  formatTime: (iso: string) => string,
+): string[] {
   const { by, comment, at, isSameRequest, retriedAt, retriedBy = 'a program' } = rejection;
   const person = by.replace(/ \(operator:[^()]*\)$/, '');
   return [
     `${isSameRequest ? 'Rejected before' : 'A related request was rejected'} by ${person} at ${formatTime(at)}`,
     ...(comment === '' ? [] : comment.split(/\r?\n/).map((line) => `> ${line}`)),
-    retriedAt === undefined ? 'The agent has asked again' : `Retried by ${retriedBy} at ${formatTime(retriedAt)}`,
+    retriedAt === undefined
+      ? 'The agent has asked again'
+      : `Retried by ${retriedBy} at ${formatTime(retriedAt)}`,
   ];
 }

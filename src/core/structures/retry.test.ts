@@ -23,7 +23,9 @@ describe('retries', () => {
         },
       ),
     );
-    expect([0, 1, 2, 3, 9].map((n) => fullJitter(n, 100, 1000, 0.999999))).toEqual([100, 200, 400, 800, 1000]);
+    expect([0, 1, 2, 3, 9].map((n) => fullJitter(n, 100, 1000, 0.999999))).toEqual([
+      100, 200, 400, 800, 1000,
+    ]);
   });
 
   it('have uniform jitter that is deterministic for a seed', () => {
@@ -42,10 +44,20 @@ describe('retries', () => {
 
   it('stop at the attempt limit or the deadline, and report which', () => {
     const random = seededRandom('ends');
-    expect(nextRetry(POLICY, { ...FAILURE, failures: 5 }, random)).toEqual({ ok: false, reason: 'tries' });
+    expect(nextRetry(POLICY, { ...FAILURE, failures: 5 }, random)).toEqual({
+      ok: false,
+      reason: 'tries',
+    });
     const atOnce = { ...POLICY, baseMs: 0 };
-    expect(nextRetry(atOnce, { ...FAILURE, now: 6, deadline: 7 }, random)).toEqual({ ok: true, at: 6, waitMs: 0 });
-    expect(nextRetry(atOnce, { ...FAILURE, now: 7, deadline: 7 }, random)).toEqual({ ok: false, reason: 'deadline' });
+    expect(nextRetry(atOnce, { ...FAILURE, now: 6, deadline: 7 }, random)).toEqual({
+      ok: true,
+      at: 6,
+      waitMs: 0,
+    });
+    expect(nextRetry(atOnce, { ...FAILURE, now: 7, deadline: 7 }, random)).toEqual({
+      ok: false,
+      reason: 'deadline',
+    });
   });
 
   it('respect the requested delay and the deadline', () => {
@@ -56,7 +68,11 @@ describe('retries', () => {
         fc.integer({ min: 1, max: 4 }),
         fc.string(),
         (after, deadline, failures, seed) => {
-          const retry = nextRetry(POLICY, { failures, now: 50, deadline, retryAfterMs: after }, seededRandom(seed));
+          const retry = nextRetry(
+            POLICY,
+            { failures, now: 50, deadline, retryAfterMs: after },
+            seededRandom(seed),
+          );
           if (retry.ok) {
             expect(retry.at).toBe(50 + retry.waitMs);
             expect(retry.waitMs).toBeGreaterThanOrEqual(after);

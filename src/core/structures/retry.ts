@@ -1,7 +1,7 @@
 /**
- * Decides whether and when to retry. Exponential backoff with full jitter spreads out callers that failed together. Retries are
- * limited by an attempt count and a deadline. The caller supplies the time and the randomness. See Brooker, "Exponential Backoff
- * And Jitter", 2015.
+ * Decides whether and when to retry. Exponential backoff with full jitter spreads out callers that
+ * failed together. Retries are limited by an attempt count and a deadline. The caller supplies the
+ * time and the randomness. See Brooker, "Exponential Backoff And Jitter", 2015.
  */
 import { assert, type Random } from '../kernel/index.ts';
 
@@ -39,8 +39,8 @@ export function nextRetry(policy: RetryPolicy, failure: FailedTry, random: Rando
 }
 
 /**
- * A random delay in whole ms, from 0 to min(cap, base * 2^failures). `unit` is a random number in [0, 1), and `failures` counts
- * from 0.
+ * A random delay in whole ms, from 0 to min(cap, base * 2^failures). `unit` is a random number in
+ * [0, 1), and `failures` counts from 0.
  */
 export function fullJitter(failures: number, baseMs: number, capMs: number, unit: number): number {
   return Math.floor(unit * (backoffMs(failures, baseMs, capMs) + 1));

@@ -21,10 +21,13 @@ function pair(seed: string, common: number, mine: number, theirs: number) {
   return { a, b, onlyA, onlyB };
 }
 
-const sorted = (items: readonly (readonly [number, number])[]): readonly string[] => items.map(String).toSorted();
+const sorted = (items: readonly (readonly [number, number])[]): readonly string[] =>
+  items.map(String).toSorted();
 
 function cellsNeeded(a: RibltSketch, b: RibltSketch): number {
-  for (let cells = 1; ; cells = Math.ceil(cells * 1.02)) if (a.decode(b.encode(cells)).ok) return cells;
+  for (let cells = 1; ; cells = Math.ceil(cells * 1.02)) {
+    if (a.decode(b.encode(cells)).ok) return cells;
+  }
 }
 
 describe('set reconciliation with a rateless invertible Bloom lookup table', () => {
@@ -41,8 +44,12 @@ describe('set reconciliation with a rateless invertible Bloom lookup table', () 
       const decoded = a.decode(b.encode(CELLS));
       expect(decoded.ok).toBe(true);
       if (!decoded.ok) return;
-      expect(sorted(decoded.mine.low.map((low, i) => [low, decoded.mine.high[i]!]))).toEqual(sorted(onlyA));
-      expect(sorted(decoded.theirs.low.map((low, i) => [low, decoded.theirs.high[i]!]))).toEqual(sorted(onlyB));
+      expect(sorted(decoded.mine.low.map((low, i) => [low, decoded.mine.high[i]!]))).toEqual(
+        sorted(onlyA),
+      );
+      expect(sorted(decoded.theirs.low.map((low, i) => [low, decoded.theirs.high[i]!]))).toEqual(
+        sorted(onlyB),
+      );
     }
   });
 
@@ -72,13 +79,21 @@ describe('set reconciliation with a rateless invertible Bloom lookup table', () 
     let undecoded = 0;
     for (let i = 0; i < 500; i++) {
       const bytes = b.encode(60);
-      for (let bent = 0; bent <= i % 7; bent++) bytes[random.below(bytes.length)] = random.below(256);
+      for (let bent = 0; bent <= i % 7; bent++) {
+        bytes[random.below(bytes.length)] = random.below(256);
+      }
       const decoded = a.decode(i % 3 === 0 ? bytes.subarray(0, random.below(bytes.length)) : bytes);
-      if (decoded.ok) expect(decoded.mine.low.length + decoded.theirs.low.length).toBeLessThanOrEqual(60);
-      else undecoded += 1;
+      if (decoded.ok) {
+        expect(decoded.mine.low.length + decoded.theirs.low.length).toBeLessThanOrEqual(60);
+      } else {
+        undecoded += 1;
+      }
     }
     expect(undecoded).toBeGreaterThan(400);
     expect(a.decode(new Uint8Array(5))).toEqual({ ok: false, reason: 'not-cells' });
-    expect(a.decode(new Uint8Array((CELLS + 1) * RIBLT_CELL_BYTES))).toEqual({ ok: false, reason: 'too-many-cells' });
+    expect(a.decode(new Uint8Array((CELLS + 1) * RIBLT_CELL_BYTES))).toEqual({
+      ok: false,
+      reason: 'too-many-cells',
+    });
   });
 });

@@ -19,7 +19,9 @@ describe('sliding counts', () => {
             counts.add(lane, now, count);
             all.push([Math.floor(now / bucketMs), lane, count]);
             for (const each of [0, 1]) {
-              const recent = all.filter(([bucket, of]) => of === each && bucket > Math.floor(now / bucketMs) - buckets);
+              const recent = all.filter(
+                ([bucket, of]) => of === each && bucket > Math.floor(now / bucketMs) - buckets,
+              );
               expect(counts.sum(each, now)).toBe(recent.reduce((sum, [, , n]) => sum + n, 0));
             }
           }

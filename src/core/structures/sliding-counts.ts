@@ -1,7 +1,8 @@
 /**
- * Sliding-window counters in fixed memory. A ring of time buckets holds several counters (*lanes*), such as successes and
- * failures. Sums cover exactly the current bucket and the `buckets - 1` before it. The caller passes in the time. A time before
- * the newest bucket is counted in that bucket, so no count is lost.
+ * Sliding-window counters in fixed memory. A ring of time buckets holds several counters (*lanes*),
+ * such as successes and failures. Sums cover exactly the current bucket and the `buckets - 1`
+ * before it. The caller passes in the time. A time before the newest bucket is counted in that
+ * bucket, so no count is lost.
  */
 import { assert } from '../kernel/index.ts';
 
@@ -41,7 +42,9 @@ export class SlidingCounts {
     this.#sums.fill(0);
   }
 
-  /** Moves the window to `now` and clears the expired buckets. Takes at most one pass over the ring. */
+  /**
+   * Moves the window to `now` and clears the expired buckets. Takes at most one pass over the ring.
+   */
   #advance(now: number): void {
     const bucket = Math.floor(now / this.bucketMs);
     if (bucket <= this.#newest) return;

@@ -1,10 +1,12 @@
 /**
- * Computes how much confidence one reader should have in a statement. It is computed on each read and never stored, because trust
- * multiplied into a stored value would compound with every copy. All values are in thousandths.
+ * Computes how much confidence one reader should have in a statement. It is computed on each read
+ * and never stored, because trust multiplied into a stored value would compound with every copy.
+ * All values are in thousandths.
  */
 /**
- * Returns a statement's *authority*, the upper limit on its confidence. It is the minimum of the limit for its author (`own`) and
- * the authorities of the statements that it derives from (`sources`).
+ * Returns a statement's *authority*, the upper limit on its confidence. It is the minimum of the
+ * limit for its author (`own`) and the authorities of the statements that it derives from
+ * (`sources`).
  */
 export function cappedAuthority(own: number, sources: readonly number[]): number {
   return Math.min(own, ...sources);
@@ -21,8 +23,9 @@ export interface Assertion {
 }
 
 /**
- * Combines several assertions of the same statement by noisy-OR: 1 minus the product of (1 - confidence x trust) over the
- * authors. Each author counts once, with its strongest assertion, and confidence is capped by authority.
+ * Combines several assertions of the same statement by noisy-OR: 1 minus the product of (1 -
+ * confidence x trust) over the authors. Each author counts once, with its strongest assertion, and
+ * confidence is capped by authority.
  */
 export function effectiveConfidence(assertions: readonly Assertion[]): number {
   const byAuthor = new Map<string, number>();
@@ -31,6 +34,8 @@ export function effectiveConfidence(assertions: readonly Assertion[]): number {
     byAuthor.set(author, Math.max(probability, byAuthor.get(author) ?? 0));
   }
   let doubt = 1;
-  for (const [, probability] of [...byAuthor].toSorted(([a], [b]) => (a < b ? -1 : 1))) doubt *= 1 - probability;
+  for (const [, probability] of [...byAuthor].toSorted(([a], [b]) => (a < b ? -1 : 1))) {
+    doubt *= 1 - probability;
+  }
   return Math.round((1 - doubt) * 1000);
 }

@@ -1,14 +1,15 @@
 /**
- * Scores the reliability of the authors of memories. In this file, a *claim* is a memory that an author wrote, and a *verdict*
- * (`Evidence`) is another agent's finding that the claim is true or false.
+ * Scores the reliability of the authors of memories. In this file, a *claim* is a memory that an
+ * author wrote, and a *verdict* (`Evidence`) is another agent's finding that the claim is true or
+ * false.
  *
  *   score = initial + sum over verdicts of decay^age x (boost or -penalty)      clamped to 0..1000
  *
- * Age is counted in whole *buckets*: time intervals of a configured length, such as a day. As verdicts age, the score returns to
- * its initial value.
+ * Age is counted in whole *buckets*: time intervals of a configured length, such as a day. As
+ * verdicts age, the score returns to its initial value.
  *
- * A score depends only on the set of verdicts and the time. Replicas with the same verdicts therefore agree, whatever their order
- * of arrival, as long as there are at most `VERDICTS_MAX`.
+ * A score depends only on the set of verdicts and the time. Replicas with the same verdicts
+ * therefore agree, whatever their order of arrival, as long as there are at most `VERDICTS_MAX`.
  */
 import type { memory } from '../contracts/index.ts';
 import type { Millis } from '../kernel/index.ts';
@@ -27,8 +28,10 @@ export interface Evidence {
 
 type Rules = Extract<memory.TrustRules, { readonly model: 'reputation' }>;
 
-const VERDICTS_MAX = 10_000; // beyond this the oldest verdict is dropped, so scoring takes at most about a millisecond
-const BUCKETS_MAX = 8; // counters are cached for this many bucket lengths; each federation can configure its own
+// Beyond this the oldest verdict is dropped, so scoring takes at most about a millisecond.
+const VERDICTS_MAX = 10_000;
+// Counters are cached for this many bucket lengths; each federation can configure its own.
+const BUCKETS_MAX = 8;
 
 /** The numbers of positive and negative verdicts on one author, in one scope and time bucket. */
 interface Counter {
@@ -40,14 +43,22 @@ interface Counter {
 }
 
 /**
- * Maintains counters as evidence is added and removed, so that scoring takes one step per time bucket instead of one per verdict.
- * Verdicts on one's own claims are ignored, and only a rater's latest verdict on a claim counts.
+ * Maintains counters as evidence is added and removed, so that scoring takes one step per time
+ * bucket instead of one per verdict. Verdicts on one's own claims are ignored, and only a rater's
+ * latest verdict on a claim counts.
  */
 export class Reputation {
-  /** Groups of verdicts, each a map by verdict id. A group holds one rater's verdicts on one claim of one author. */
+  /**
+   * Groups of verdicts, each a map by verdict id. A group holds one rater's verdicts on one claim
+   * of one author.
+   */
   readonly #verdicts: LargeMap<string, Map<string, Evidence>> = new LargeMap();
-  /** For each verdict id: the key of its group in `#verdicts` (`claim`), and its arrival number (`turn`). */
-  readonly #groupByVerdict: LargeMap<string, { readonly claim: string; readonly turn: number }> = new LargeMap();
+  /**
+   * For each verdict id: the key of its group in `#verdicts` (`claim`), and its arrival number
+   * (`turn`).
+   */
+  readonly #groupByVerdict: LargeMap<string, { readonly claim: string; readonly turn: number }> =
+    new LargeMap();
   /** Verdict ids by arrival number, for dropping the oldest. No number in it is below `#oldest`. */
   readonly #idsByArrival: LargeMap<number, string> = new LargeMap();
   #oldest = 0;
@@ -77,8 +88,8 @@ export class Reputation {
   }
 
   /**
-   * Returns the score, in thousandths, of each author with evidence in `readable` scopes. All other authors have the score
-   * `initial`.
+   * Returns the score, in thousandths, of each author with evidence in `readable` scopes. All other
+   * authors have the score `initial`.
    */
   scores(
     { initial, decay, boost, penalty, bucket }: Rules,
@@ -88,10 +99,14 @@ export class Reputation {
     const scores = new Map<string, number>();
     const currentBucket = Math.floor(now / bucket);
     for (const [author, buckets] of this.#countersFor(bucket)) {
-      const visibleCounters = [...buckets.values()].filter(({ at, scope }) => at <= currentBucket && readable(scope));
+      const visibleCounters = [...buckets.values()].filter(
+        ({ at, scope }) => at <= currentBucket && readable(scope),
+      );
       if (visibleCounters.length === 0) continue;
       let score = initial;
-      for (const { at, holds, fails } of visibleCounters.toSorted((a, b) => b.at - a.at || (a.scope < b.scope ? -1 : 1))) {
+      for (const { at, holds, fails } of visibleCounters.toSorted(
+        (a, b) => b.at - a.at || (a.scope < b.scope ? -1 : 1),
+      )) {
         score += power(decay / 1000, currentBucket - at) * (holds * boost - fails * penalty);
       }
       scores.set(author, Math.round(Math.min(1000, Math.max(0, score))));
@@ -99,7 +114,10 @@ export class Reputation {
     return scores;
   }
 
-  /** Modifies one group of verdicts, and updates the counters for the change in that group's latest verdict. */
+  /**
+   * Modifies one group of verdicts, and updates the counters for the change in that group's latest
+   * verdict.
+   */
   #updateGroup(claim: string, change: (verdicts: Map<string, Evidence>) => void): void {
     const groupVerdicts = this.#verdicts.get(claim) ?? new Map<string, Evidence>();
     const before = latest(groupVerdicts.values());
@@ -119,7 +137,9 @@ export class Reputation {
     if (known !== undefined) return known;
     if (this.#counters.size >= BUCKETS_MAX) this.#counters.clear();
     const counters = new Map<string, Map<string, Counter>>();
-    for (const claim of this.#verdicts.keys()) adjustCounter(counters, bucket, latest(this.#verdicts.get(claim)!.values())!, 1);
+    for (const claim of this.#verdicts.keys()) {
+      adjustCounter(counters, bucket, latest(this.#verdicts.get(claim)!.values())!, 1);
+    }
     this.#counters.set(bucket, counters);
     return counters;
   }
@@ -134,7 +154,12 @@ function latest(verdicts: Iterable<Evidence>): Evidence | null {
   return last;
 }
 
-function adjustCounter(counters: Map<string, Map<string, Counter>>, bucket: Millis, evidence: Evidence, by: 1 | -1): void {
+function adjustCounter(
+  counters: Map<string, Map<string, Counter>>,
+  bucket: Millis,
+  evidence: Evidence,
+  by: 1 | -1,
+): void {
   const { author, scope, holds } = evidence;
   const buckets = counters.get(author) ?? new Map<string, Counter>();
   const at = Math.floor(evidence.at / bucket);

@@ -1,7 +1,7 @@
 /**
- * Computes an agent's trust in others through chains of direct trust. It uses the best single path, discounted for each further
- * hop. Paths are never summed, because many may pass through the same dishonest agent. An agent that no path reaches gets no
- * trust.
+ * Computes an agent's trust in others through chains of direct trust. It uses the best single path,
+ * discounted for each further hop. Paths are never summed, because many may pass through the same
+ * dishonest agent. An agent that no path reaches gets no trust.
  */
 /** `from` trusts `to` directly, in thousandths. */
 export interface Vouch {
@@ -11,8 +11,8 @@ export interface Vouch {
 }
 
 /**
- * Returns the viewer's trust in each reachable agent, in thousandths, with the viewer at 1000. `decay`, in thousandths, applies
- * to each hop after the first. Takes O(hops x vouches) time.
+ * Returns the viewer's trust in each reachable agent, in thousandths, with the viewer at 1000.
+ * `decay`, in thousandths, applies to each hop after the first. Takes O(hops x vouches) time.
  */
 export function transitiveTrust(
   viewer: string,

@@ -14,8 +14,21 @@ import {
 
 const DAY = 86_400_000;
 const NOW = 20_000 * DAY;
-const rules = { model: 'reputation', initial: 500, decay: 900, boost: 50, penalty: 200, bucket: DAY } as const;
-const evidence = (rater: string, claim: string, holds: boolean, daysAgo = 0, author = 'ann'): Evidence => ({
+const rules = {
+  model: 'reputation',
+  initial: 500,
+  decay: 900,
+  boost: 50,
+  penalty: 200,
+  bucket: DAY,
+} as const;
+const evidence = (
+  rater: string,
+  claim: string,
+  holds: boolean,
+  daysAgo = 0,
+  author = 'ann',
+): Evidence => ({
   rater,
   author,
   claim,
@@ -32,7 +45,8 @@ function buildReputation(all: readonly Evidence[]): Reputation {
 
 describe('reputation', () => {
   it('rises with confirmed claims, falls faster with refuted ones and decays to the initial score', () => {
-    const of = (...all: readonly Evidence[]): number => buildReputation(all).scores(rules, NOW).get('ann')!;
+    const of = (...all: readonly Evidence[]): number =>
+      buildReputation(all).scores(rules, NOW).get('ann')!;
     expect(of(evidence('bob', '1', true))).toBe(550);
     expect(of(evidence('bob', '1', false))).toBe(300);
     expect(of(evidence('bob', '1', false, 1))).toBe(320);
@@ -40,7 +54,11 @@ describe('reputation', () => {
   });
 
   it("counts only a rater's latest rating of a claim, and ignores self-ratings", () => {
-    const again = [evidence('bob', '1', true, 2), evidence('bob', '1', true, 1), evidence('bob', '1', false)];
+    const again = [
+      evidence('bob', '1', true, 2),
+      evidence('bob', '1', true, 1),
+      evidence('bob', '1', false),
+    ];
     expect(buildReputation(again).scores(rules, NOW).get('ann')).toBe(300);
     expect(buildReputation([evidence('ann', '1', true)]).scores(rules, NOW).size).toBe(0);
   });
@@ -56,9 +74,12 @@ describe('reputation', () => {
     });
     fc.assert(
       fc.property(fc.array(any, { maxLength: 20 }), fc.nat(), (all, seed) => {
-        const order = all.map((each) => [seededRandom(`${seed}/${JSON.stringify(each)}`).below(1000), each] as const);
+        const order = all.map(
+          (each) => [seededRandom(`${seed}/${JSON.stringify(each)}`).below(1000), each] as const,
+        );
         const shuffled = order.toSorted(([a], [b]) => a - b).map(([, each]) => each);
-        const sorted = (of: readonly Evidence[]): unknown => [...buildReputation(of).scores(rules, NOW)].map(String).toSorted();
+        const sorted = (of: readonly Evidence[]): unknown =>
+          [...buildReputation(of).scores(rules, NOW)].map(String).toSorted();
         expect(sorted(shuffled)).toEqual(sorted(all));
       }),
     );
@@ -74,7 +95,11 @@ describe('reputation', () => {
       if (random.chance(0.3)) {
         expect(counted.delete(id)).toBe(left.delete(id));
       } else {
-        const [rater, author, claim] = [`r${random.below(3)}`, `a${random.below(4)}`, `${random.below(8)}`];
+        const [rater, author, claim] = [
+          `r${random.below(3)}`,
+          `a${random.below(4)}`,
+          `${random.below(8)}`,
+        ];
         const verdict = evidence(rater, claim, random.chance(0.6), random.below(5), author);
         counted.set(id, verdict);
         left.set(id, verdict);
@@ -120,7 +145,13 @@ describe('EigenTrust', () => {
   it('gives the published scores of its reference implementation', () => {
     const [ek, sd, vm] = [0, 1, 2];
     const scores = eigenTrust(
-      { peers: 3, from: [ek, vm, ek], to: [sd, sd, vm], value: [100, 100, 75], pretrust: [50, 0, 100] },
+      {
+        peers: 3,
+        from: [ek, vm, ek],
+        to: [sd, sd, vm],
+        value: [100, 100, 75],
+        pretrust: [50, 0, 100],
+      },
       0.5,
     );
     const exact = [28 / 129, 39 / 129, 62 / 129];
@@ -128,7 +159,10 @@ describe('EigenTrust', () => {
   });
 
   it('gives nothing to a group that only praises itself', () => {
-    const scores = eigenTrust({ peers: 4, from: [0, 2, 3], to: [1, 3, 2], value: [1, 99, 99], pretrust: [1, 0, 0, 0] }, 0.1);
+    const scores = eigenTrust(
+      { peers: 4, from: [0, 2, 3], to: [1, 3, 2], value: [1, 99, 99], pretrust: [1, 0, 0, 0] },
+      0.1,
+    );
     expect(scores[2]).toBe(0);
     expect(scores[3]).toBe(0);
   });
@@ -157,14 +191,25 @@ describe('confidence in a claim', () => {
       now: NOW,
     };
     expect(trustTable({ model: 'uniform', trust: 800 }, basis)).toEqual({ '*': 800, me: 1000 });
-    expect(trustTable({ model: 'per-agent', agents: { ann: 1 }, otherwise: 2 }, basis)).toEqual({ '*': 2, ann: 1, me: 1000 });
+    expect(trustTable({ model: 'per-agent', agents: { ann: 1 }, otherwise: 2 }, basis)).toEqual({
+      '*': 2,
+      ann: 1,
+      me: 1000,
+    });
     expect(trustTable(DEFAULT_TRUST, basis)).toEqual({ '*': 666, ann: 466, me: 1000 });
-    expect(trustTable({ model: 'transitive', decay: 500, hops: 2 }, basis)).toEqual({ '*': 0, me: 1000 });
+    expect(trustTable({ model: 'transitive', decay: 500, hops: 2 }, basis)).toEqual({
+      '*': 0,
+      me: 1000,
+    });
   });
 
   it('keeps the least trusted authors when the trust table exceeds its size limit', () => {
-    const liars = Array.from({ length: 1000 }, (_, i) => evidence('bob', `${i}`, false, 0, `liar${i}`));
-    const others = Array.from({ length: 1000 }, (_, i) => evidence('bob', `fine ${i}`, true, 0, `other${i}`));
+    const liars = Array.from({ length: 1000 }, (_, i) =>
+      evidence('bob', `${i}`, false, 0, `liar${i}`),
+    );
+    const others = Array.from({ length: 1000 }, (_, i) =>
+      evidence('bob', `fine ${i}`, true, 0, `other${i}`),
+    );
     const table = trustTable(rules, {
       viewer: 'me',
       evidence: buildReputation([...others, ...liars]),

@@ -1,6 +1,6 @@
 /**
- * Builds the table of one agent's (the viewer's) trust in each author of memories, in thousandths, under whichever trust model is
- * configured. The key `*` has the default for all other authors.
+ * Builds the table of one agent's (the viewer's) trust in each author of memories, in thousandths,
+ * under whichever trust model is configured. The key `*` has the default for all other authors.
  */
 import type { memory } from '../contracts/index.ts';
 import type { Millis } from '../kernel/index.ts';
@@ -11,8 +11,8 @@ import { transitiveTrust, type Vouch } from './transitive.ts';
 const DAY: Millis = 86_400_000;
 
 /**
- * Every author starts at two thirds. A memory that another agent confirms gains its author a tenth of what a refuted memory
- * costs. Evidence has a half-life of a month.
+ * Every author starts at two thirds. A memory that another agent confirms gains its author a tenth
+ * of what a refuted memory costs. Evidence has a half-life of a month.
  */
 export const DEFAULT_TRUST: memory.TrustRules = {
   model: 'reputation',
@@ -37,17 +37,24 @@ export interface TrustBasis {
 const NAMED_MAX = 1024; // authors per table, which is sent with every search
 
 /**
- * Builds the viewer's trust table. If there are more than `NAMED_MAX` authors, it gives priority to the least trusted of those
- * below the default, and then to the most trusted.
+ * Builds the viewer's trust table. If there are more than `NAMED_MAX` authors, it gives priority to
+ * the least trusted of those below the default, and then to the most trusted.
  */
-export function trustTable(rules: memory.TrustRules, basis: TrustBasis): Readonly<Record<string, number>> {
+export function trustTable(
+  rules: memory.TrustRules,
+  basis: TrustBasis,
+): Readonly<Record<string, number>> {
   switch (rules.model) {
     case 'uniform':
       return buildTable([], rules.trust, basis);
     case 'per-agent':
       return buildTable(Object.entries(rules.agents), rules.otherwise, basis);
     case 'reputation':
-      return buildTable([...basis.evidence.scores(rules, basis.now, basis.readable)], rules.initial, basis);
+      return buildTable(
+        [...basis.evidence.scores(rules, basis.now, basis.readable)],
+        rules.initial,
+        basis,
+      );
     case 'transitive':
       return buildTable([...transitiveTrust(basis.viewer, basis.vouches, rules)], 0, basis);
     case 'eigen-trust':
@@ -56,10 +63,13 @@ export function trustTable(rules: memory.TrustRules, basis: TrustBasis): Readonl
 }
 
 /**
- * Returns the EigenTrust scores, in thousandths of the highest. A loose tolerance keeps this fast, at an error of a few
- * thousandths.
+ * Returns the EigenTrust scores, in thousandths of the highest. A loose tolerance keeps this fast,
+ * at an error of a few thousandths.
  */
-function eigenTrustScores(vouches: readonly Vouch[], pretrusted: readonly string[]): readonly (readonly [string, number])[] {
+function eigenTrustScores(
+  vouches: readonly Vouch[],
+  pretrusted: readonly string[],
+): readonly (readonly [string, number])[] {
   const names = [...new Set([...pretrusted, ...vouches.flatMap(({ from, to }) => [from, to])])];
   const indexes = new Map(names.map((name, i) => [name, i]));
   const pretrustedCount = new Set(pretrusted).size;
@@ -81,7 +91,10 @@ function buildTable(
   { viewer }: TrustBasis,
 ): Readonly<Record<string, number>> {
   const rank = (trust: number): number => (trust < defaultTrust ? trust : 2000 - trust);
-  const named = scores.length <= NAMED_MAX ? scores : scores.toSorted(([, a], [, b]) => rank(a) - rank(b)).slice(0, NAMED_MAX);
+  const named =
+    scores.length <= NAMED_MAX
+      ? scores
+      : scores.toSorted(([, a], [, b]) => rank(a) - rank(b)).slice(0, NAMED_MAX);
   const table: Record<string, number> = { '*': defaultTrust };
   for (const [author, trust] of named) table[author] = trust;
   table[viewer] = 1000;

@@ -1,6 +1,6 @@
 /**
- * The interface between a fleet and the place where it runs: either embedded in one process, or as a node of a cluster. `open.ts`
- * builds the `RunningFleet` on top of either backend.
+ * The interface between a fleet and the place where it runs: either embedded in one process, or as
+ * a node of a cluster. `open.ts` builds the `RunningFleet` on top of either backend.
  */
 import type { Metrics } from '../../runtime/embedded/index.ts';
 import type { Drained, Flow } from './engine/index.ts';
@@ -15,8 +15,8 @@ import type { ServedTokens } from './users/methods.ts';
 import type { UserMethods } from './users/types.ts';
 
 /**
- * What `open.ts` passes to a backend. `how` holds the caller's options, and `how.home` is the state directory. `stopping` is
- * aborted when the fleet shuts down.
+ * What `open.ts` passes to a backend. `how` holds the caller's options, and `how.home` is the state
+ * directory. `stopping` is aborted when the fleet shuts down.
  */
 export interface BackendContext {
   readonly definition: FleetDefinition;
@@ -29,25 +29,44 @@ export interface BackendContext {
   readonly onConnected?: (() => void) | undefined;
   readonly telemetry: Metrics;
   readonly stopping: AbortController;
-  /** Reports a failure that the fleet cannot recover from, and closes it. Not to be called before `start`. */
+  /**
+   * Reports a failure that the fleet cannot recover from, and closes it. Not to be called before
+   * `start`.
+   */
   readonly onFailed: (error: Error) => void;
 }
 
 export interface FleetBackend {
   readonly mesh: Pick<MeshServiceOptions, 'calls' | 'link' | 'cluster' | 'clock'>;
-  /** In a cluster: whether the database may have gone back, so that this backend does no more work. */
+  /**
+   * In a cluster: whether the database may have gone back, so that this backend does no more work.
+   */
   readonly isOutdated?: () => boolean;
   /** Resolves with the reason when an outdated backend can be closed, and a new one started. */
   readonly reopening?: Promise<string>;
   start(mesh: MeshService): Promise<StartedFleet>;
-  /** Releases the backend's resources. Also called after `start` has failed. The mesh is already closed by then. */
+  /**
+   * Releases the backend's resources. Also called after `start` has failed. The mesh is already
+   * closed by then.
+   */
   close(): Promise<void>;
 }
 
-/** A running backend. `log` holds the fleet's output messages for subscribers, and `flags` stores its feature flags. */
+/**
+ * A running backend. `log` holds the fleet's output messages for subscribers, and `flags` stores
+ * its feature flags.
+ */
 export interface StartedFleet {
   readonly methods: Omit<Flow, 'tell' | 'said' | 'drain' | 'close' | 'forUser'> &
-    Pick<RunningFleet, 'memory' | 'metrics' | 'readiness' | 'createUserToken' | 'createMemberToken' | keyof UserMethods>;
+    Pick<
+      RunningFleet,
+      | 'memory'
+      | 'metrics'
+      | 'readiness'
+      | 'createUserToken'
+      | 'createMemberToken'
+      | keyof UserMethods
+    >;
   readonly answerToken: ServedTokens;
   readonly log: OutputLog;
   readonly flags: FlagStore;
@@ -60,6 +79,9 @@ export interface StartedFleet {
   readonly monitorConnectors: (monitor: ConnectorMonitor) => void;
   /** In a cluster: whether this node holds the first partition. */
   readonly isLeader?: () => boolean;
-  /** Waits up to `timeoutMs` for running handlers to finish, and aborts the context's `stopping` controller. */
+  /**
+   * Waits up to `timeoutMs` for running handlers to finish, and aborts the context's `stopping`
+   * controller.
+   */
   drain(timeoutMs: number): Promise<Drained>;
 }

@@ -1,4 +1,7 @@
-/** Recognizes a fleet definition, also one made by another copy of this package, as when the CLI is installed globally. */
+/**
+ * Recognizes a fleet definition, also one made by another copy of this package, as when the CLI is
+ * installed globally.
+ */
 import type { FleetDefinition } from './types.ts';
 
 export const FLEET_BRAND: symbol = Symbol.for('skein.fleet');

@@ -1,6 +1,7 @@
 /**
- * Translates a fleet definition into the options of a flow, the engine that runs it: the user's agents, the built-in system
- * agents, and the extra methods of a handler's context (memory, calls, mesh, feature flags). Does no I/O.
+ * Translates a fleet definition into the options of a flow, the engine that runs it: the user's
+ * agents, the built-in system agents, and the extra methods of a handler's context (memory, calls,
+ * mesh, feature flags). Does no I/O.
  */
 import { parseExactJson } from '../../core/kernel/exact-json.ts';
 import { type Contract, defineContract, Type } from '../../core/protocol/index.ts';
@@ -24,31 +25,48 @@ import { withWork } from './engine/execution/work-ids.ts';
 
 interface FleetParts extends Omit<
   FleetDefinition,
-  'compose' | 'open' | 'replay' | 'memoryOptions' | 'hasBudget' | 'expiresOutputs' | 'closeResources'
+  | 'compose'
+  | 'open'
+  | 'replay'
+  | 'memoryOptions'
+  | 'hasBudget'
+  | 'expiresOutputs'
+  | 'closeResources'
 > {
   readonly shared: SharedFlowOptions;
 }
 
 /**
- * Every agent that is defined with `shard()` has hooks in its `shard` property, and this returns them. The hook `broker` creates
- * the system agent that assigns requests to the best bidder.
+ * Every agent that is defined with `shard()` has hooks in its `shard` property, and this returns
+ * them. The hook `broker` creates the system agent that assigns requests to the best bidder.
  */
 export function findShardSupport(agents: FleetDefinition['agents']): ShardSupport[] {
   return agents.flatMap((agent) => (agent as { readonly shard?: ShardSupport }).shard ?? []);
 }
 
 /**
- * A record from a source (a Kafka topic or NATS subject) that does not match its contract. `text` is empty if the record was not
- * kept as JSON. `record` has its key and headers and, without `text`, its bytes, if those were kept.
+ * A record from a source (a Kafka topic or NATS subject) that does not match its contract. `text`
+ * is empty if the record was not kept as JSON. `record` has its key and headers and, without
+ * `text`, its bytes, if those were kept.
  */
-export const InvalidRecord: Contract<{ type: string; problem: string; text: string; record?: string }> = defineContract(
+export const InvalidRecord: Contract<{
+  type: string;
+  problem: string;
+  text: string;
+  record?: string;
+}> = defineContract(
   'skein.event.invalid-record.v1',
-  Type.Object({ type: Type.String(), problem: Type.String(), text: Type.String(), record: Type.Optional(Type.String()) }),
+  Type.Object({
+    type: Type.String(),
+    problem: Type.String(),
+    text: Type.String(),
+    record: Type.Optional(Type.String()),
+  }),
 );
 
 /**
- * The system agent that turns an invalid record into a dead letter. If the contract or `decode` is later changed to accept it,
- * retrying the dead letter delivers it.
+ * The system agent that turns an invalid record into a dead letter. If the contract or `decode` is
+ * later changed to accept it, retrying the dead letter delivers it.
  */
 function sourceAgent(sources: FleetDefinition['sources']): Agent {
   const contracts = new Map(sources.map(({ contract }) => [contract.type, contract]));
@@ -61,7 +79,9 @@ function sourceAgent(sources: FleetDefinition['sources']): Agent {
           record === undefined
             ? parseExactJson(text)
             : await (await import('./topics/decode.ts')).decodePacked(sources, record, text);
-        if (data !== undefined) ctx.emit(withWork(contracts.get(type)!, { workId: ctx.message.workId }), data);
+        if (data !== undefined) {
+          ctx.emit(withWork(contracts.get(type)!, { workId: ctx.message.workId }), data);
+        }
       } catch {
         throw new NonRetryableError(problem);
       }
@@ -70,14 +90,19 @@ function sourceAgent(sources: FleetDefinition['sources']): Agent {
 }
 
 /**
- * The system agent that offers a refused output to the broker again, and makes it a dead letter if it is still refused. So
- * retrying the letter publishes it. During an outage it waits, as the sink does.
+ * The system agent that offers a refused output to the broker again, and makes it a dead letter if
+ * it is still refused. So retrying the letter publishes it. During an outage it waits, as the sink
+ * does.
  */
 function sinkAgent(parts: FleetParts, hasTopics: boolean): Agent {
-  return defineAgent('skein-sink', { inputs: [RefusedOutput], maxAttempts: Infinity, breaker: false }, async (refused, ctx) => {
-    if (!hasTopics) throw new NonRetryableError(refused.problem);
-    await (await import('./topics/sink.ts')).republish(parts, refused, ctx.signal);
-  });
+  return defineAgent(
+    'skein-sink',
+    { inputs: [RefusedOutput], maxAttempts: Infinity, breaker: false },
+    async (refused, ctx) => {
+      if (!hasTopics) throw new NonRetryableError(refused.problem);
+      await (await import('./topics/sink.ts')).republish(parts, refused, ctx.signal);
+    },
+  );
 }
 
 export function composeFleet(parts: FleetParts, services: FleetServices): ComposedFleet {
@@ -86,8 +111,8 @@ export function composeFleet(parts: FleetParts, services: FleetServices): Compos
   const offered = new Set(parts.offers.map(({ type }) => type));
   const [shards] = findShardSupport(agents);
   const broker = shards?.broker(name, agents, services);
-  // The memory's agent writes what handlers have learned. It is listed first so that it starts first: a message that becomes
-  // ready in the same commit can then recall what was just learned.
+  // The memory's agent writes what handlers have learned. It is listed first so that it starts
+  // first: a message that becomes ready in the same commit can then recall what was just learned.
   const system = [
     memoryAgent(memory),
     callAgent(remote),
@@ -100,8 +125,9 @@ export function composeFleet(parts: FleetParts, services: FleetServices): Compos
     storedSchedulesAgent(name, schedulableContracts(parts), services.warn),
     backlogAgent(services.sendQueued),
   ];
-  // Besides the user's inputs, the flow accepts the current time for its schedules, invalid records from its sources, the
-  // outputs that its sinks could not publish, and the queued messages that it has refused.
+  // Besides the user's inputs, the flow accepts the current time for its schedules, invalid records
+  // from its sources, the outputs that its sinks could not publish, and the queued messages that it
+  // has refused.
   const accepted = [
     ...inputs,
     ...(timetables.length > 0 ? [ClockReport] : []),
@@ -113,7 +139,8 @@ export function composeFleet(parts: FleetParts, services: FleetServices): Compos
     ...services,
     name,
     signApproval,
-    userMemory: ({ message, runtime }) => userMemory(memory, message, agentAddress(name, runtime.name)),
+    userMemory: ({ message, runtime }) =>
+      userMemory(memory, message, agentAddress(name, runtime.name)),
     methods(ctx, agent, beforeCommit) {
       const address = agentAddress(name, agent.name);
       return {

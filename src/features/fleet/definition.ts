@@ -1,4 +1,7 @@
-/** `fleet` defines a fleet: it validates its options and infers its inputs and outputs from its agents, and opens nothing. */
+/**
+ * `fleet` defines a fleet: it validates its options and infers its inputs and outputs from its
+ * agents, and opens nothing.
+ */
 import {
   checkOptions,
   errorMessage,
@@ -36,7 +39,9 @@ export function fleet<
   S extends readonly unknown[] = [],
   A extends readonly Agent[] = readonly Agent[],
   I extends readonly Contract[] = readonly never[],
->(options: FleetOptions<S, A, I>): FleetDefinition<A[number]['inputs' | 'offers'][number] | I[number]>;
+>(
+  options: FleetOptions<S, A, I>,
+): FleetDefinition<A[number]['inputs' | 'offers'][number] | I[number]>;
 export function fleet(options: FleetOptions): FleetDefinition {
   refuseRemovedOptions('fleet', 'fleet', options);
   checkOptions<FleetOptions>('fleet', options, {
@@ -58,7 +63,10 @@ export function fleet(options: FleetOptions): FleetDefinition {
     keepResultsMs: aLimit,
     strictReplay: is.boolean,
     errors: someErrorClasses,
-    retention: is.shape({ ...RETENTION_RULES, idleStateMs: is.number(1000, Number.MAX_SAFE_INTEGER) }),
+    retention: is.shape({
+      ...RETENTION_RULES,
+      idleStateMs: is.number(1000, Number.MAX_SAFE_INTEGER),
+    }),
     embeddings: anEmbeddings,
     memory: aFleetMemory,
     rules: is.listOf(is.object),
@@ -88,15 +96,16 @@ export function fleet(options: FleetOptions): FleetDefinition {
   const shared = { ...others, ...(retention && { retention }) };
   const owner = `fleet ${name}`;
   const shards = findShardSupport(given);
-  // Agents defined with `shard()` may need helper agents (`companions`), which are added to the fleet.
+  // Agents defined with `shard()` may need helper agents (`companions`), which are added to the
+  // fleet.
   const agents = [...given, ...(shards[0]?.companions(name, given) ?? [])];
   const timetables = schedules.map((schedule) => new Timetable(owner, schedule));
   const plans = agents.map(({ plan }) => plan);
   const offers = distinct(plans.flatMap((plan) => plan.offers ?? []));
   const isEmitted = (contract: Contract, except: object): boolean =>
     plans.some((one) => one !== except && includesContract(one.outputs, contract));
-  // Infer the fleet's inputs and outputs. An input is a contract that an agent receives, unless it is offered or another agent
-  // emits it. An output is an emitted contract that no agent receives.
+  // Infer the fleet's inputs and outputs. An input is a contract that an agent receives, unless it
+  // is offered or another agent emits it. An output is an emitted contract that no agent receives.
   const inferredInputs = plans.flatMap((plan) =>
     plan.inputs.filter((one) => !isEmitted(one, plan) && !includesContract(offers, one)),
   );
@@ -126,13 +135,18 @@ export function fleet(options: FleetOptions): FleetDefinition {
     ...parts,
     [FLEET_BRAND]: true,
     // A function, so that logging the definition prints no key.
-    memoryOptions: () => ({ ...toMemoryOptions(memory, embeddings), ...(retention && { retention }) }),
+    memoryOptions: () => ({
+      ...toMemoryOptions(memory, embeddings),
+      ...(retention && { retention }),
+    }),
     expiresOutputs: shared.keepOutputs === undefined,
     hasBudget: shared.budget !== undefined,
     closeResources: onClose && (() => closeResources(owner, onClose)),
     compose: (services) => composeFleet({ ...parts, shared }, services),
-    open: async (openOptions = {}) => (await import('./open.ts')).startFleet(definition, openOptions),
-    replay: async (openOptions = {}) => (await import('./replay.ts')).replayFleet(definition, openOptions),
+    open: async (openOptions = {}) =>
+      (await import('./open.ts')).startFleet(definition, openOptions),
+    replay: async (openOptions = {}) =>
+      (await import('./replay.ts')).replayFleet(definition, openOptions),
   };
   const problems = findDefinitionProblems(definition);
   if (problems.length > 0) throw new InvalidOptionError(`${owner}: ${problems.join('; ')}`);
@@ -155,7 +169,13 @@ const aShare = is.required(is.integer(0, 1000));
 const TRUST_FIELDS: Readonly<Record<string, OptionRules>> = {
   uniform: { trust: aShare },
   'per-agent': { agents: is.required(is.recordOf(aShare)), otherwise: aShare },
-  reputation: { initial: aShare, decay: aShare, boost: aShare, penalty: aShare, bucket: is.required(is.integer(1)) },
+  reputation: {
+    initial: aShare,
+    decay: aShare,
+    boost: aShare,
+    penalty: aShare,
+    bucket: is.required(is.integer(1)),
+  },
   transitive: { decay: aShare, hops: is.required(is.integer(1, 8)) },
   'eigen-trust': { pretrusted: is.required(is.listOf(is.text, 1, 64)) },
 };
@@ -163,10 +183,17 @@ const TRUST_FIELDS: Readonly<Record<string, OptionRules>> = {
 const aTrustModel: OptionRule = (value, name) => {
   const model = is.oneOf(...Object.keys(TRUST_FIELDS));
   const chosen = (value as { readonly model?: string } | null)?.model ?? '';
-  return is.object(value, name) ?? model(chosen, `${name}.model`) ?? is.shape({ model, ...TRUST_FIELDS[chosen] })(value, name);
+  return (
+    is.object(value, name) ??
+    model(chosen, `${name}.model`) ??
+    is.shape({ model, ...TRUST_FIELDS[chosen] })(value, name)
+  );
 };
 
-/** Validates the `memory` option. `openMemory` checks the fields of `consensus` and `nats` when the fleet starts. */
+/**
+ * Validates the `memory` option. `openMemory` checks the fields of `consensus` and `nats` when the
+ * fleet starts.
+ */
 const aFleetMemory = is.shape<FleetMemoryOptions>({
   reranker: aReranker,
   onConflict: is.function,
@@ -175,19 +202,26 @@ const aFleetMemory = is.shape<FleetMemoryOptions>({
   functional: is.listOf(is.string),
   trust: aTrustModel,
   conflicts: (value, name) =>
-    is.object(value, name) ?? rulesProblem(value as Record<string, unknown>)?.replace(/^/, `"${name}": `) ?? null,
+    is.object(value, name) ??
+    rulesProblem(value as Record<string, unknown>)?.replace(/^/, `"${name}": `) ??
+    null,
 });
 
 /** The validation rule for a source or sink. */
 function aTopic(role: 'source' | 'sink'): OptionRule {
-  const kinds = role === 'source' ? (['kafka', 'nats', 'fleet'] as const) : (['kafka', 'nats'] as const);
+  const kinds =
+    role === 'source' ? (['kafka', 'nats', 'fleet'] as const) : (['kafka', 'nats'] as const);
   const shape = is.shape<Record<string, unknown>>;
   const common = {
     contract: is.required(aContract),
     name: is.matching(/^[\w-]{1,128}$/, 'at most 128 letters, digits, "-" and "_"'),
   };
-  const kafka = is.required(shape({ brokers: is.required(is.listOf(is.text, 1)), tls: is.object, sasl: is.object }));
-  const nats = is.required((value, name) => (typeof value === 'string' ? is.text : is.object)(value, name));
+  const kafka = is.required(
+    shape({ brokers: is.required(is.listOf(is.text, 1)), tls: is.object, sasl: is.object }),
+  );
+  const nats = is.required((value, name) =>
+    (typeof value === 'string' ? is.text : is.object)(value, name),
+  );
   const named = is.oneOf('earliest', 'latest');
   const from = is.rule(
     '"earliest", "latest" or a valid Date after 1970',
@@ -221,40 +255,66 @@ function aTopic(role: 'source' | 'sink'): OptionRule {
 }
 
 /**
- * Copies a source or sink, and makes its connection settings non-enumerable so that logging the definition prints no password.
+ * Copies a source or sink, and makes its connection settings non-enumerable so that logging the
+ * definition prints no password.
  */
 function copyTopic<T extends object>(topic: T): T {
   const copy = { ...topic };
-  for (const key of ['kafka', 'nats']) if (key in copy) Object.defineProperty(copy, key, { enumerable: false });
+  for (const key of ['kafka', 'nats']) {
+    if (key in copy) Object.defineProperty(copy, key, { enumerable: false });
+  }
   return copy;
 }
 
-function toMemoryOptions(given: FleetMemoryOptions | undefined, embeddings: Embeddings | undefined): Partial<MemoryOptions> {
+function toMemoryOptions(
+  given: FleetMemoryOptions | undefined,
+  embeddings: Embeddings | undefined,
+): Partial<MemoryOptions> {
   const { conflicts, functional, trust, ...options } = given ?? {};
-  const config = { ...(conflicts && { conflicts }), ...(functional && { functional }), ...(trust && { trust }) };
+  const config = {
+    ...(conflicts && { conflicts }),
+    ...(functional && { functional }),
+    ...(trust && { trust }),
+  };
   return { ...options, config, ...(embeddings === undefined ? {} : { embeddings }) };
 }
 
-function findDefinitionProblems({ agents, inputs, outputs, timetables, flags }: FleetDefinition): string[] {
+function findDefinitionProblems({
+  agents,
+  inputs,
+  outputs,
+  timetables,
+  flags,
+}: FleetDefinition): string[] {
   const plans = agents.map(({ plan }) => plan);
   const problems: string[] = [];
   for (const { name } of plans) {
-    if (name.startsWith('skein-')) problems.push(`rename the agent ${name}: names that start with "skein-" are reserved`);
+    if (name.startsWith('skein-')) {
+      problems.push(`rename the agent ${name}: names that start with "skein-" are reserved`);
+    }
   }
-  const contracts = plans.flatMap((plan) => [...plan.inputs, ...plan.outputs, ...(plan.actions ?? [])]);
+  const contracts = plans.flatMap((plan) => [
+    ...plan.inputs,
+    ...plan.outputs,
+    ...(plan.actions ?? []),
+  ]);
   for (const { type, hash } of distinct(plans.flatMap(({ actions = [] }) => actions))) {
     if (contracts.some((one) => one.type === type && one.hash !== hash)) {
       problems.push(`the action ${type} has two different definitions`);
     }
   }
   for (const [i, { name, contract }] of timetables.entries()) {
-    if (timetables.findIndex((one) => one.name === name) < i) problems.push(`two schedules are called ${name}: give each a name`);
+    if (timetables.findIndex((one) => one.name === name) < i) {
+      problems.push(`two schedules are called ${name}: give each a name`);
+    }
     if (!plans.some((plan) => includesContract(plan.inputs, contract))) {
       problems.push(`${contract.type} is scheduled, but no agent receives it`);
     }
   }
   for (const [i, { name }] of flags.entries()) {
-    if (flags.findIndex((one) => one.name === name) < i) problems.push(`two flags are called ${name}`);
+    if (flags.findIndex((one) => one.name === name) < i) {
+      problems.push(`two flags are called ${name}`);
+    }
   }
   // The built-in agents are added later, so a fleet of only joined members is not empty.
   if (plans.length + inputs.length + outputs.length === 0) return problems;
@@ -266,5 +326,8 @@ function includesContract(contracts: readonly Contract[], { type }: Contract): b
 }
 
 function distinct(contracts: readonly Contract[]): readonly Contract[] {
-  return contracts.filter((one, i) => contracts.findIndex(({ type, hash }) => type === one.type && hash === one.hash) === i);
+  return contracts.filter(
+    (one, i) =>
+      contracts.findIndex(({ type, hash }) => type === one.type && hash === one.hash) === i,
+  );
 }

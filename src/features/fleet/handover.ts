@@ -1,9 +1,11 @@
 /**
- * Hot reload. When a development server reloads the source file that defines a fleet, that file calls `open()` again while the
- * fleet is still running in this process. In the *handover* that follows, the old instance is drained and the new one takes its
- * place. A *handle* is the `RunningFleet` object that `open()` returns; existing handles switch to the new instance.
+ * Hot reload. When a development server reloads the source file that defines a fleet, that file
+ * calls `open()` again while the fleet is still running in this process. In the *handover* that
+ * follows, the old instance is drained and the new one takes its place. A *handle* is the
+ * `RunningFleet` object that `open()` returns; existing handles switch to the new instance.
  *
- * A cluster node whose database went back *reopens* in the same way, with the same definition and without a drain.
+ * A cluster node whose database went back *reopens* in the same way, with the same definition and
+ * without a drain.
  */
 import { ClosedError, getField, errorMessage, SkeinError } from '../../core/kernel/index.ts';
 import { StoreError } from '../../core/ports/store.ts';
@@ -21,16 +23,33 @@ export interface FleetInstance {
   readonly reopening: Promise<string> | undefined;
   /** Reports that the fleet has stopped for good. */
   onFailed(error: Error): void;
-  /** Returns null until the instance starts to drain or close, and then a promise that resolves when it has closed. */
+  /**
+   * Returns null until the instance starts to drain or close, and then a promise that resolves when
+   * it has closed.
+   */
   ended(): Promise<unknown> | null;
 }
 
 type Options = OpenFleetOptions & { readonly home: string };
-type Start = (definition: FleetDefinition, options: Options, onReopenWait?: (reason: string) => void) => Promise<FleetInstance>;
+type Start = (
+  definition: FleetDefinition,
+  options: Options,
+  onReopenWait?: (reason: string) => void,
+) => Promise<FleetInstance>;
 type Method = (...args: unknown[]) => unknown;
 
 /** Read-only methods, which are safe to call again if a handover has interrupted them. */
-const READS = new Set(['result', 'settled', 'status', 'outputs', 'approvals', 'deadLetters', 'describe', 'find', 'schedules']);
+const READS = new Set([
+  'result',
+  'settled',
+  'status',
+  'outputs',
+  'approvals',
+  'deadLetters',
+  'describe',
+  'find',
+  'schedules',
+]);
 
 /** Methods that return no promise, and so cannot wait for a handover. */
 const SYNCHRONOUS = new Set(['gather']);
@@ -43,10 +62,14 @@ const running = new Map<string, ReloadableFleet>();
 const opening = new Map<string, Promise<unknown>>();
 
 /**
- * Opens a fleet, or hands over to the new definition if the fleet already runs in this process. Calls for one fleet are
- * serialized.
+ * Opens a fleet, or hands over to the new definition if the fleet already runs in this process.
+ * Calls for one fleet are serialized.
  */
-export function openOrHandOver(definition: FleetDefinition, options: Options, start: Start): Promise<RunningFleet> {
+export function openOrHandOver(
+  definition: FleetDefinition,
+  options: Options,
+  start: Start,
+): Promise<RunningFleet> {
   const key = `${options.home}\0${definition.name}`;
   const open = async (): Promise<RunningFleet> => {
     const slot = running.get(key);
@@ -55,14 +78,22 @@ export function openOrHandOver(definition: FleetDefinition, options: Options, st
       if (slot.ended() === null) return slot.handOver(definition, options);
       await slot.ended();
     }
-    const opened: ReloadableFleet = new ReloadableFleet(await start(definition, options), definition, options, start, () => {
-      if (running.get(key) === opened) running.delete(key);
-    });
+    const opened: ReloadableFleet = new ReloadableFleet(
+      await start(definition, options),
+      definition,
+      options,
+      start,
+      () => {
+        if (running.get(key) === opened) running.delete(key);
+      },
+    );
     running.set(key, opened);
     return opened.handle;
   };
   const turn = opening.get(key)?.then(open) ?? open();
-  const done: Promise<unknown> = turn.catch(() => {}).then(() => opening.get(key) === done && opening.delete(key));
+  const done: Promise<unknown> = turn
+    .catch(() => {})
+    .then(() => opening.get(key) === done && opening.delete(key));
   opening.set(key, done);
   return turn;
 }
@@ -80,7 +111,13 @@ class ReloadableFleet {
   /** Set if that handover is a reopening. */
   #reopening: { reason: string; readonly stop: AbortController } | null = null;
 
-  constructor(instance: FleetInstance, definition: FleetDefinition, options: Options, start: Start, onClosed: () => void) {
+  constructor(
+    instance: FleetInstance,
+    definition: FleetDefinition,
+    options: Options,
+    start: Start,
+    onClosed: () => void,
+  ) {
     this.#instance = instance;
     this.#opened = [definition, options];
     this.#start = start;
@@ -135,10 +172,18 @@ class ReloadableFleet {
     try {
       await this.#instance.fleet.close().catch(() => {}); // it can no longer use the database
       signal.throwIfAborted();
-      this.#instance = await this.#start(definition, { ...options, signal }, (detail) => (reopening.reason = detail));
+      this.#instance = await this.#start(
+        definition,
+        { ...options, signal },
+        (detail) => (reopening.reason = detail),
+      );
       this.#reopenWhenAsked();
     } catch (cause) {
-      if (!signal.aborted) this.#instance.onFailed(new Error(`the node could not reopen: ${errorMessage(cause)}`, { cause }));
+      if (!signal.aborted) {
+        this.#instance.onFailed(
+          new Error(`the node could not reopen: ${errorMessage(cause)}`, { cause }),
+        );
+      }
     } finally {
       this.#reopening = null;
       this.#handover = null;
@@ -149,13 +194,17 @@ class ReloadableFleet {
     const reopening = this.#reopening;
     const { promise: overdue, reject } = Promise.withResolvers<never>();
     const timer =
-      reopening && setTimeout(() => reject(new SkeinError('unavailable', reopening.reason, { retryable: true })), REOPEN_WAIT_MS);
+      reopening &&
+      setTimeout(
+        () => reject(new SkeinError('unavailable', reopening.reason, { retryable: true })),
+        REOPEN_WAIT_MS,
+      );
     await Promise.race([this.#handover, overdue]).finally(() => clearTimeout(timer ?? undefined));
   }
 
   /**
-   * Drains the current instance and starts the new definition. If the new definition fails to open, the old definition is started
-   * again and the error is rethrown.
+   * Drains the current instance and starts the new definition. If the new definition fails to open,
+   * the old definition is started again and the error is rethrown.
    */
   async #replace(definition: FleetDefinition, options: Options): Promise<void> {
     const replaced = this.#opened;
@@ -197,44 +246,66 @@ class ReloadableFleet {
         this.#reopening === null
           ? this.#use((one) => one.readiness())
           : { status: 'not-ready', reasons: [this.#reopening.reason] },
-      metrics: async () => (this.#reopening === null ? this.#use((one) => one.metrics(), always) : ''),
+      metrics: async () =>
+        this.#reopening === null ? this.#use((one) => one.metrics(), always) : '',
       send: (...args: unknown[]) => this.#use((one) => invoke(one, 'send', args), isInputRejected),
       call: (...args: unknown[]) => this.#call(args),
       stream: (id: string, options?: StreamOptions) => this.#stream(id, options),
       subscribe: (...args: Parameters<RunningFleet['subscribe']>) => this.#subscribe(...args),
       drain: (...args: Parameters<RunningFleet['drain']>) => shutDown((one) => one.drain(...args)),
       close: () => shutDown((one) => one.close()),
-      forUser: (id: string) => ({ ...this.#forwarding((one) => one.forUser(id)), ...userView(this.handle, id) }),
+      forUser: (id: string) => ({
+        ...this.#forwarding((one) => one.forUser(id)),
+        ...userView(this.handle, id),
+      }),
       host: fleet.host,
     };
-    return Object.defineProperty(handle, 'host', { get: () => this.#instance.fleet.host }) as RunningFleet;
+    return Object.defineProperty(handle, 'host', {
+      get: () => this.#instance.fleet.host,
+    }) as RunningFleet;
   }
 
-  /** Creates a proxy for a part of the fleet, whose methods forward to the instance that is running when they are called. */
+  /**
+   * Creates a proxy for a part of the fleet, whose methods forward to the instance that is running
+   * when they are called.
+   */
   #forwarding<T extends object>(part: (fleet: RunningFleet) => T): T {
-    const entries = Object.entries(part(this.#instance.fleet)).map(([name, value]: [string, unknown]) => {
-      const mayRepeat = READS.has(name) ? always : undefined;
-      const forward: Method = SYNCHRONOUS.has(name)
-        ? (...args) => invoke(part(this.#instance.fleet), name, args)
-        : (...args) => this.#use((one) => invoke(part(one), name, args), mayRepeat);
-      return [name, typeof value === 'function' ? forward : value];
-    });
+    const entries = Object.entries(part(this.#instance.fleet)).map(
+      ([name, value]: [string, unknown]) => {
+        const mayRepeat = READS.has(name) ? always : undefined;
+        const forward: Method = SYNCHRONOUS.has(name)
+          ? (...args) => invoke(part(this.#instance.fleet), name, args)
+          : (...args) => this.#use((one) => invoke(part(one), name, args), mayRepeat);
+        return [name, typeof value === 'function' ? forward : value];
+      },
+    );
     return Object.fromEntries(entries) as T;
   }
 
   /**
-   * Calls `use` with the current instance, after any handover in progress. If a later handover interrupts the call, `mayRepeat`
-   * decides whether to retry it on the new instance. Without `mayRepeat`, it is never retried.
+   * Calls `use` with the current instance, after any handover in progress. If a later handover
+   * interrupts the call, `mayRepeat` decides whether to retry it on the new instance. Without
+   * `mayRepeat`, it is never retried.
    */
-  #use<T>(use: (fleet: RunningFleet) => Promise<T>, mayRepeat?: (error: ClosedError) => boolean): Promise<T> {
+  #use<T>(
+    use: (fleet: RunningFleet) => Promise<T>,
+    mayRepeat?: (error: ClosedError) => boolean,
+  ): Promise<T> {
     if (this.#handover !== null) return this.#awaitHandover().then(() => this.#use(use, mayRepeat));
     const instance = this.#instance;
     const outcome = use(instance.fleet);
     if (mayRepeat === undefined && instance.reopening === undefined) return outcome;
     return outcome.catch((error: unknown) => {
       if (!this.#hasReplaced(instance)) throw error;
-      if (error instanceof ClosedError && mayRepeat?.(error) === true) return this.#use(use, mayRepeat);
-      if (this.#reopening === null || !(error instanceof ClosedError || error instanceof StoreError)) throw error;
+      if (error instanceof ClosedError && mayRepeat?.(error) === true) {
+        return this.#use(use, mayRepeat);
+      }
+      if (
+        this.#reopening === null ||
+        !(error instanceof ClosedError || error instanceof StoreError)
+      ) {
+        throw error;
+      }
       const detail = `the call was interrupted, and may have taken effect: ${this.#reopening.reason}`;
       throw new SkeinError('unavailable', detail, { retryable: true, cause: error });
     });
@@ -245,12 +316,15 @@ class ReloadableFleet {
   }
 
   async #call(args: readonly unknown[]): Promise<unknown> {
-    // To resume a call after a handover, its message id is needed, and only `send` followed by `result` exposes that id. The
-    // instance's own `call` is faster, so use it where hot reloads are unlikely: outside development and Next.js.
+    // To resume a call after a handover, its message id is needed, and only `send` followed by
+    // `result` exposes that id. The instance's own `call` is faster, so use it where hot reloads
+    // are unlikely: outside development and Next.js.
     if (process.env.NODE_ENV !== 'development' && process.env.NEXT_RUNTIME === undefined) {
       const options = args[2];
       // With an idempotency key or an id, repeating the call is always safe.
-      const hasKey = typeof options === 'string' || (getField(options, 'key') ?? getField(options, 'id')) !== undefined;
+      const hasKey =
+        typeof options === 'string' ||
+        (getField(options, 'key') ?? getField(options, 'id')) !== undefined;
       return this.#use((one) => invoke(one, 'call', args), hasKey ? always : isInputRejected);
     }
     const receipt = await this.#use((one) => invoke<Receipt>(one, 'send', args), isInputRejected);
@@ -258,7 +332,8 @@ class ReloadableFleet {
   }
 
   #stream(id: string, options: StreamOptions | undefined): MessageStream {
-    this.#instance.fleet.stream(id, options); // only validates the arguments; a stream reads nothing until it is iterated
+    // Only validates the arguments; a stream reads nothing until it is iterated.
+    this.#instance.fleet.stream(id, options);
     const given = { ...options };
     return resumedStream((after = given.after) =>
       this.#use(async (one) => {
@@ -271,9 +346,14 @@ class ReloadableFleet {
     );
   }
 
-  /** Subscribes. If a handover ends the subscription, it continues on the new instance from its stored cursor. */
+  /**
+   * Subscribes. If a handover ends the subscription, it continues on the new instance from its
+   * stored cursor.
+   */
   async #subscribe(...[options, subscriber]: Parameters<RunningFleet['subscribe']>): Promise<void> {
-    if (this.#reopening !== null) await unlessAborted(this.#handover!, options?.signal).catch(() => {});
+    if (this.#reopening !== null) {
+      await unlessAborted(this.#handover!, options?.signal).catch(() => {});
+    }
     if (this.#reopening !== null && options.signal?.aborted === true) return;
     let instance = this.#instance;
     await this.#use((one) => ((instance = this.#instance), one.subscribe(options, subscriber)));
@@ -283,7 +363,10 @@ class ReloadableFleet {
   }
 }
 
-async function closeResources(definition: FleetDefinition, { keepsResources }: Options): Promise<void> {
+async function closeResources(
+  definition: FleetDefinition,
+  { keepsResources }: Options,
+): Promise<void> {
   if (keepsResources !== true) await definition.closeResources?.();
 }
 

@@ -1,12 +1,31 @@
-/** Fleets: one definition that composes a flow, a memory and a mesh, and the clients of a running one. */
+/**
+ * Fleets: one definition that composes a flow, a memory and a mesh, and the clients of a running
+ * one.
+ */
 export { describeFleetApi } from './catalog/asyncapi.ts';
 export { isFleet } from './brand.ts';
 export { connectFleet } from './client/connect-fleet.ts';
 export { createFleetClient, type FleetClient, createMeshClient } from './client/connect.ts';
-export type { FleetServices, FleetDefinition, FleetEvent, OpenFleetOptions, RunningFleet } from './types.ts';
-export { checkCluster, type CheckClusterOptions, type ClusterCheck, describeErasureWait } from './cluster/checks.ts';
+export type {
+  FleetServices,
+  FleetDefinition,
+  FleetEvent,
+  OpenFleetOptions,
+  RunningFleet,
+} from './types.ts';
+export {
+  checkCluster,
+  type CheckClusterOptions,
+  type ClusterCheck,
+  describeErasureWait,
+} from './cluster/checks.ts';
 export { checkCommit } from './cluster/commit-check.ts';
-export { type ClusterClient, connectCluster, type ConnectClusterOptions, openDatabase } from './cluster/client.ts';
+export {
+  type ClusterClient,
+  connectCluster,
+  type ConnectClusterOptions,
+  openDatabase,
+} from './cluster/client.ts';
 export { connectToNodes } from './cluster/fleet-connection.ts';
 export { readRecord, recordPaths, recordPath } from './cluster/node-record.ts';
 export type { ClusterLink, FleetSettings, NodeInfo } from './cluster/types.ts';
@@ -16,7 +35,12 @@ export type { ClusterOptions } from './cluster/options.ts';
 export { type SecurityOptions, SECURITY_VARIABLES } from './cluster/security/options.ts';
 export { fleet } from './definition.ts';
 export { fleetProbes, type Readiness } from './monitoring/health.ts';
-export { clusterVitals, type ConnectorStatus, embeddedVitals, type FleetVitals } from './monitoring/vitals.ts';
+export {
+  clusterVitals,
+  type ConnectorStatus,
+  embeddedVitals,
+  type FleetVitals,
+} from './monitoring/vitals.ts';
 export { aFleetName, agentAddress, partitionDirectory } from './names.ts';
 export { fleetServices } from './calls/handler-services.ts';
 export type { Caller } from './memory/context-methods.ts';
@@ -27,20 +51,50 @@ export type { SchedulePage, ScheduleQuery, ScheduleStatus } from './schedules/sc
 export { ClockReport } from './schedules/schedules.ts';
 export { actInStoppedCluster, actInStoppedFleet } from './schedules/stopped.ts';
 export { consume, unsubscribe, type LoggedOutput } from './subscriptions.ts';
-export { compareUnderFaults, type Comparison, generateInputs, type SimulatedInput } from './testing/compare.ts';
-export { askPartition, readClusterApprovals, commandPartition } from './cluster/control/approvals.ts';
+export {
+  compareUnderFaults,
+  type Comparison,
+  generateInputs,
+  type SimulatedInput,
+} from './testing/compare.ts';
+export {
+  askPartition,
+  readClusterApprovals,
+  commandPartition,
+} from './cluster/control/approvals.ts';
 export { ClusterHaltLog } from './cluster/control/halt-log.ts';
 export { migrateControl } from './cluster/control/tables.ts';
-export { queryHostRecords, readPartitions, readStoredDecisions, storedBlobs, unreadRegions } from './cluster/control/stored.ts';
+export {
+  queryHostRecords,
+  readPartitions,
+  readStoredDecisions,
+  storedBlobs,
+  unreadRegions,
+} from './cluster/control/stored.ts';
 export { HaltMirror, localHalts } from './cluster/control/halt-mirror.ts';
-export { awaitAcknowledgements, type NodeAnswer, nodesToAsk } from './cluster/control/acknowledgements.ts';
+export {
+  awaitAcknowledgements,
+  type NodeAnswer,
+  nodesToAsk,
+} from './cluster/control/acknowledgements.ts';
 export { importFleet, undoImport } from './cluster/import.ts';
 export { pullPolicy, pushPolicy, activePolicy } from './cluster/control/policy-mirror.ts';
 export { rotateKeys } from './cluster/security/keyring.ts';
 export { createToken, listMembers, revokeNode, unlockFleet } from './cluster/security/members.ts';
 export { dismissLosses, readLosses } from './cluster/lost-commits.ts';
-export { askNodes, readClusterStatus, readOutlines, type ClusterStatus } from './cluster/control/status.ts';
-export { decodeError, type FleetRequest, type FleetRequests, type FleetResult, type FleetSummary } from './client/wire.ts';
+export {
+  askNodes,
+  readClusterStatus,
+  readOutlines,
+  type ClusterStatus,
+} from './cluster/control/status.ts';
+export {
+  decodeError,
+  type FleetRequest,
+  type FleetRequests,
+  type FleetResult,
+  type FleetSummary,
+} from './client/wire.ts';
 export { CONTRACT_ROLES } from './catalog/contract-list.ts';
 export { ResultWaiters } from './client/results.ts';
 export type { ActOptions, ActResult, FleetMesh, MeshMember, RevokedKey } from './mesh/types.ts';
@@ -62,7 +116,12 @@ export { findMemberSocket, listMemberFleets } from './mesh/members/socket.ts';
 export { fleetOfMemberToken, fleetOfUserToken } from './users/tokens.ts';
 export { isFunctionId, isTokenId } from './keys/token-ids.ts';
 export type { MemberTokenOptions, UserGrant } from './users/token-types.ts';
-export { checkRegion, describeMissingUrl, readRegions, type Region } from './cluster/regions/registry.ts';
+export {
+  checkRegion,
+  describeMissingUrl,
+  readRegions,
+  type Region,
+} from './cluster/regions/registry.ts';
 export { findStoredFleet, storedFleets } from './cluster/settings.ts';
 export {
   addPendingErasures,
@@ -78,10 +137,25 @@ export {
   inspectDatabaseMemory,
   inspectReplicas,
 } from './cluster/memory/memory-inspection.ts';
-export { addPendingChats, createErasureLog, mergeRevocations, readLog } from './cluster/users/erasure-log.ts';
-export { markErasuresApplied, refuseUnerasedData, showsTimeline } from './cluster/users/restore-notice.ts';
+export {
+  addPendingChats,
+  createErasureLog,
+  mergeRevocations,
+  readLog,
+} from './cluster/users/erasure-log.ts';
+export {
+  markErasuresApplied,
+  refuseUnerasedData,
+  showsTimeline,
+} from './cluster/users/restore-notice.ts';
 export { runJob } from './users/jobs.ts';
-export type { FleetTask, FleetTasks, UserRecords, ChatNote, RevocationNote } from './users/types.ts';
+export type {
+  FleetTask,
+  FleetTasks,
+  UserRecords,
+  ChatNote,
+  RevocationNote,
+} from './users/types.ts';
 export { isLive, readRoster } from './cluster/roster.ts';
 export { gatherThrough } from './mesh/gather/gather-client.ts';
 export type { PeopleListener } from './mesh/gather/gather-method.ts';
@@ -94,9 +168,18 @@ export { type RetryPlan, planRetry } from './inspect/retry-plan.ts';
 export { checkStates, type StatesChecked } from './inspect/state-check.ts';
 export { checkFleet, replayAgents } from './replay.ts';
 export { clusterSource } from './inspect/cluster-source.ts';
-export { embeddedSource, type FleetSource, readOutline, type StoredOutline } from './inspect/source.ts';
+export {
+  embeddedSource,
+  type FleetSource,
+  readOutline,
+  type StoredOutline,
+} from './inspect/source.ts';
 export { type MessageHistory, readHistory } from './inspect/timeline.ts';
-export { type Conversation, type EarlierMessages, readConversation } from './inspect/conversation.ts';
+export {
+  type Conversation,
+  type EarlierMessages,
+  readConversation,
+} from './inspect/conversation.ts';
 export type { Cost, TimelineEvent } from './inspect/events.ts';
 export { inlineData, type ListedData, readMessageData } from './inspect/payloads.ts';
 export type { countableMessages } from './search/counts.ts';
@@ -136,7 +219,14 @@ export { answerSentence, type MeshConversation } from './mesh/sentences.ts';
 export { countPlainValues } from './cluster/security/encrypt-stored.ts';
 export { findUsers, type UserPage } from './search/users.ts';
 export type { KeyTable } from './keys/key-table.ts';
-export type { ARRIVAL_MS_MAX, ARRIVAL_STEP_MS, formatIncident, Incident, listArrivals, listIncidents } from './mesh/incidents.ts';
+export type {
+  ARRIVAL_MS_MAX,
+  ARRIVAL_STEP_MS,
+  formatIncident,
+  Incident,
+  listArrivals,
+  listIncidents,
+} from './mesh/incidents.ts';
 export type { classSelectors } from './mesh/members/declared-class.ts';
 export type { unlinkedCallNotes } from '../../migrations/features/fleet/inspect/unlinked-calls.ts';
 export type { ownDatabaseUrls } from './cluster/options.ts';
@@ -156,4 +246,12 @@ export type { parseSentence, Reading } from './mesh/natural-language/grammar.ts'
 export type { Call, Scope } from './mesh/natural-language/calls.ts';
 export type { MODEL_TOOLS, checkCalls } from './mesh/natural-language/calls.ts';
 export type { LENGTH_MAX, nearestCommands } from './mesh/natural-language/grammar.ts';
-export type { atMost, availabilityKpi, checklistLine, Kpi, kpiLines, outageKpi, percentKpi } from './mesh/kpis.ts';
+export type {
+  atMost,
+  availabilityKpi,
+  checklistLine,
+  Kpi,
+  kpiLines,
+  outageKpi,
+  percentKpi,
+} from './mesh/kpis.ts';

@@ -1,4 +1,7 @@
-/** The names under which a fleet's parts are stored and addressed. They are part of the stored format. */
+/**
+ * The names under which a fleet's parts are stored and addressed. They are part of the stored
+ * format.
+ */
 import { join } from 'node:path';
 import { InvalidOptionError, is, type OptionRule, sha256Hex } from '../../core/kernel/index.ts';
 import { locateHome } from '../../platform/home-location.ts';
@@ -9,10 +12,15 @@ import type { Source } from './topics/types.ts';
 export const OPERATION_REALM = 'actions';
 /** The folder, in a fleet's directory, for requests that are too large for its socket. */
 export const REQUEST_FOLDER = 'requests';
-/** A message's id ends with its partition's number as two hexadecimal digits, so there can be no more than 256 partitions. */
+/**
+ * A message's id ends with its partition's number as two hexadecimal digits, so there can be no
+ * more than 256 partitions.
+ */
 export const PARTITIONS_MAX = 256;
 
-/** A host's id is a name too. It selects that host's store, whatever name the id was derived from. */
+/**
+ * A host's id is a name too. It selects that host's store, whatever name the id was derived from.
+ */
 export const aFleetName: OptionRule = is.matching(
   /^(?:[a-z][a-z0-9-]{0,47}|[0-9a-f]{12})$/,
   'at most 48 lower-case letters, digits and hyphens, starting with a letter',
@@ -25,29 +33,38 @@ export function stateDirectory(owner: string, home: string | undefined): string 
   return found.value;
 }
 
-/** The address of an agent. It identifies the agent in policies, in budgets, in halts, and as the author of memories. */
+/**
+ * The address of an agent. It identifies the agent in policies, in budgets, in halts, and as the
+ * author of memories.
+ */
 export function agentAddress(fleet: string, agent: string): string {
   return `agent:${fleet}/${agent}`;
 }
 
 /**
- * The name of the flow host for a partition. It does not depend on how many partitions there are, and no fleet's name has a
- * slash, so partitions can be added without renaming any. A fleet on one machine has only partition 0.
+ * The name of the flow host for a partition. It does not depend on how many partitions there are,
+ * and no fleet's name has a slash, so partitions can be added without renaming any. A fleet on one
+ * machine has only partition 0.
  */
 export function partitionHost(fleet: string, partition: number): string {
   return partition === 0 ? fleet : `${fleet}/${partition}`;
 }
 
 /**
- * Counts a cluster's partitions. `fleet.partitions` is the number at creation. A partition that was added later is recognised by
- * the lease that records which node owns it.
+ * Counts a cluster's partitions. `fleet.partitions` is the number at creation. A partition that was
+ * added later is recognised by the lease that records which node owns it.
  */
 export function partitionCount(
   fleet: { readonly name: string; readonly partitions: number },
   leases: readonly { readonly host: string }[],
 ): number {
   let count = fleet.partitions;
-  while (count < leases.length && leases.some(({ host }) => host === partitionHost(fleet.name, count))) count += 1;
+  while (
+    count < leases.length &&
+    leases.some(({ host }) => host === partitionHost(fleet.name, count))
+  ) {
+    count += 1;
+  }
   return count;
 }
 
@@ -58,7 +75,14 @@ export function partitionDirectory(home: string, fleet: string, partition: numbe
 /** The scopes whose halt stops the whole fleet. */
 export function fleetHaltScopes(fleet: string): string[] {
   const id = hostId('flow', fleet);
-  return ['global', `agent/${fleet}`, `host/${id}`, 'host/flow', `host/flow/${id}`, `host/flow/${fleet}`];
+  return [
+    'global',
+    `agent/${fleet}`,
+    `host/${id}`,
+    'host/flow',
+    `host/flow/${id}`,
+    `host/flow/${fleet}`,
+  ];
 }
 
 export function shardName(fleet: string): string {
@@ -80,26 +104,36 @@ export interface OperationCaller {
 }
 
 /**
- * The id of a mesh operation that a handler starts. It names the caller, so that every node knows whose halts, policy and budget
- * apply.
+ * The id of a mesh operation that a handler starts. It names the caller, so that every node knows
+ * whose halts, policy and budget apply.
  */
-export function handlerOperationId({ agent, message, partition }: OperationCaller, call: string): string {
+export function handlerOperationId(
+  { agent, message, partition }: OperationCaller,
+  call: string,
+): string {
   return `skein-handler/${agent}/${message}/${partition}/${call}`;
 }
 
 /** Parses the caller from an operation's id. Returns null if no handler started the operation. */
 export function operationCaller(id: string): OperationCaller | null {
-  const [, agent, message, partition] = /^skein-handler\/([a-z\d-]+)\/([\da-f]{32})\/(\d+)\//.exec(id) ?? [];
+  const [, agent, message, partition] =
+    /^skein-handler\/([a-z\d-]+)\/([\da-f]{32})\/(\d+)\//.exec(id) ?? [];
   return agent === undefined ? null : { agent, message: message!, partition: Number(partition) };
 }
 
 /** Where a source reads from or a sink publishes to, such as `kafka:orders`. */
 export function placeOf(source: Source): string {
-  return 'kafka' in source ? `kafka:${source.topic}` : 'nats' in source ? `nats:${source.subject}` : `fleet:${source.fleet}`;
+  return 'kafka' in source
+    ? `kafka:${source.topic}`
+    : 'nats' in source
+      ? `nats:${source.subject}`
+      : `fleet:${source.fleet}`;
 }
 
 /** The name under which the position of a source or sink is stored. */
 export function connectorName(fleet: string, role: 'source' | 'sink', one: Source): string {
-  const hash = sha256Hex(`${role} ${placeOf(one)} ${one.contract.type.replace(/\.v\d+$/, '')}`).slice(0, 12);
+  const hash = sha256Hex(
+    `${role} ${placeOf(one)} ${one.contract.type.replace(/\.v\d+$/, '')}`,
+  ).slice(0, 12);
   return one.name ?? `skein-${fleet}-${hash}`;
 }

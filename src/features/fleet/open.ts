@@ -1,6 +1,6 @@
 /**
- * Opens a fleet on its backend (embedded, or a node of a cluster), and adds what every running fleet has: the mesh, feature
- * flags, subscriptions, broker topics, draining and closing.
+ * Opens a fleet on its backend (embedded, or a node of a cluster), and adds what every running
+ * fleet has: the mesh, feature flags, subscriptions, broker topics, draining and closing.
  */
 import { setMaxListeners } from 'node:events';
 import { checkOptions, ClosedError, is } from '../../core/kernel/index.ts';
@@ -26,7 +26,10 @@ import { refuseRemovedOptions } from '../../platform/removed-options.ts';
 import { subscribe, unsubscribe } from './subscriptions.ts';
 import type { FleetDefinition, OpenFleetOptions, RunningFleet } from './types.ts';
 
-export async function startFleet(definition: FleetDefinition, how: OpenFleetOptions): Promise<RunningFleet> {
+export async function startFleet(
+  definition: FleetDefinition,
+  how: OpenFleetOptions,
+): Promise<RunningFleet> {
   const { name } = definition;
   refuseRemovedOptions(`fleet ${name}: open`, 'open', how);
   checkOptions<OpenFleetOptions>(`fleet ${name}: open`, how, {
@@ -53,7 +56,13 @@ function startWhenPossible(
     startInstance(definition, how, { onWait: onReopenWait, onConnected });
   const onWait = (detail: string): void => {
     onReopenWait?.(detail);
-    emitEvent?.({ kind: 'cluster', change: 'waiting', level: 'warn', node: how.node ?? '', detail });
+    emitEvent?.({
+      kind: 'cluster',
+      change: 'waiting',
+      level: 'warn',
+      node: how.node ?? '',
+      detail,
+    });
   };
   const startNode = async (): Promise<FleetInstance> => {
     const { startDespiteOutages } = await import('./cluster/start-attempts.ts');
@@ -64,7 +73,9 @@ function startWhenPossible(
     home,
     signal,
     onWait: (detail) =>
-      emitEvent === undefined ? process.emitWarning(detail, 'SkeinWarning') : emitEvent({ kind: 'disk-full', detail }),
+      emitEvent === undefined
+        ? process.emitWarning(detail, 'SkeinWarning')
+        : emitEvent({ kind: 'disk-full', detail }),
   });
 }
 
@@ -84,11 +95,25 @@ async function startInstance(
     else emitEvent({ kind: 'crashed', detail });
     close().catch(() => {}); // the original failure is already reported
   };
-  const context = { definition, how, report: emitEvent, telemetry, stopping, onFailed, ...progress };
+  const context = {
+    definition,
+    how,
+    report: emitEvent,
+    telemetry,
+    stopping,
+    onFailed,
+    ...progress,
+  };
   const backend = await (how.store === undefined
     ? embeddedBackend(context)
     : (await import('./cluster/open.ts')).clusterBackend(context, how.store));
-  const mesh = new MeshService({ ...backend.mesh, definition, home, telemetry, onEvent: emitEvent });
+  const mesh = new MeshService({
+    ...backend.mesh,
+    definition,
+    home,
+    telemetry,
+    onEvent: emitEvent,
+  });
 
   let closing: Promise<void> | null = null;
   let isEnding = false;
@@ -105,7 +130,8 @@ async function startInstance(
   try {
     const started = await backend.start(mesh);
     await mesh.open(started.answerToken);
-    const hasTopics = how.topics !== false && definition.sources.length + definition.sinks.length > 0;
+    const hasTopics =
+      how.topics !== false && definition.sources.length + definition.sinks.length > 0;
     const schedules = scheduleHandlers(definition, started.schedules);
     const fleet: RunningFleet = {
       ...started.methods,
@@ -117,7 +143,8 @@ async function startInstance(
         ...scheduleControl(schedules, id),
         delegate: (task, options) => mesh.mesh.delegateFor(id, task, options),
       }),
-      approvalKey: async () => publicApprovalKey(await started.answerToken({ op: 'approval-seed' })),
+      approvalKey: async () =>
+        publicApprovalKey(await started.answerToken({ op: 'approval-seed' })),
       name,
       home,
       mesh: mesh.mesh,
@@ -142,10 +169,17 @@ async function startInstance(
       close,
     };
     hasStarted = true;
-    return { fleet, reopening: backend.reopening, onFailed, ended: () => (isEnding ? closed.promise : null) };
+    return {
+      fleet,
+      reopening: backend.reopening,
+      onFailed,
+      ended: () => (isEnding ? closed.promise : null),
+    };
   } catch (error) {
     await close();
-    if (backend.isOutdated?.() === true && how.signal?.aborted !== true) return startInstance(definition, how, progress);
+    if (backend.isOutdated?.() === true && how.signal?.aborted !== true) {
+      return startInstance(definition, how, progress);
+    }
     throw error;
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Replays a fleet's recorded messages against its current code. Steps, calls and the ids of recalled memories come from the
- * journal; only the memories' content is read from the live store.
+ * Replays a fleet's recorded messages against its current code. Steps, calls and the ids of
+ * recalled memories come from the journal; only the memories' content is read from the live store.
  */
 import { basename } from 'node:path';
 import { checkOptions, InvalidOptionError, is } from '../../core/kernel/index.ts';
@@ -23,7 +23,10 @@ import type { FleetDefinition } from './types.ts';
 
 type ReplayOptions = NonNullable<Parameters<FleetDefinition['replay']>[0]>;
 
-export async function replayFleet(definition: FleetDefinition, how: ReplayOptions): Promise<FlowReplayed> {
+export async function replayFleet(
+  definition: FleetDefinition,
+  how: ReplayOptions,
+): Promise<FlowReplayed> {
   const { name } = definition;
   checkOptions<ReplayOptions>(`fleet ${name}: replay`, how, {
     home: is.path,
@@ -37,8 +40,12 @@ export async function replayFleet(definition: FleetDefinition, how: ReplayOption
   return await withStoredMemory(home, name, (memory) => {
     const { options, internals } = definition.compose({ memory, remote: NO_FLEETS });
     const { systemOutputs = [] } = internals;
-    const agents = options.agents.filter(({ plan }) => !isSystemAgent(plan.name) && plan.name === (only ?? plan.name));
-    if (agents.length === 0) throw new InvalidOptionError(`fleet ${name}: replay: there is no agent ${only}`);
+    const agents = options.agents.filter(
+      ({ plan }) => !isSystemAgent(plan.name) && plan.name === (only ?? plan.name),
+    );
+    if (agents.length === 0) {
+      throw new InvalidOptionError(`fleet ${name}: replay: there is no agent ${only}`);
+    }
     const services = {
       services: internals.services,
       systemOutputs,
@@ -49,14 +56,18 @@ export async function replayFleet(definition: FleetDefinition, how: ReplayOption
   });
 }
 
-/** `replayFlow` for the agents of a fleet whose definition is not at hand. They get its flags and its memory. */
+/**
+ * `replayFlow` for the agents of a fleet whose definition is not at hand. They get its flags and
+ * its memory.
+ */
 export function replayAgents(options: ReplayFlowOptions): Promise<FlowReplayed> {
   const { home, name } = options;
   return withStoredMemory(home, name, (memory) =>
     replayWith(options, {
       systemOutputs: [Learn],
       services: {
-        userMemory: ({ message, runtime }) => userMemory(memory, message, agentAddress(name, runtime.name)),
+        userMemory: ({ message, runtime }) =>
+          userMemory(memory, message, agentAddress(name, runtime.name)),
         methods: (ctx, agent, beforeCommit) => ({
           ...memoryMethods(memory, ctx, agentAddress(name, agent.name), beforeCommit),
           ...meshMethods(ctx, agent.name),
@@ -68,7 +79,9 @@ export function replayAgents(options: ReplayFlowOptions): Promise<FlowReplayed> 
   );
 }
 
-/** A running fleet has its memory locked. That fails the replay only if a handler reads a memory. */
+/**
+ * A running fleet has its memory locked. That fails the replay only if a handler reads a memory.
+ */
 async function withStoredMemory(
   home: string,
   fleet: string,
@@ -87,13 +100,19 @@ async function withStoredMemory(
     const wanted: string[] = [];
     const replayed = await replay({ ...NO_MEMORY, read: (id) => ((wanted[0] = id), null) });
     if (wanted.length === 0) return replayed;
-    throw new StoreError('busy', `stop the fleet ${fleet} to replay handlers that recall memories: ${locked.message}`);
+    throw new StoreError(
+      'busy',
+      `stop the fleet ${fleet} to replay handlers that recall memories: ${locked.message}`,
+    );
   } finally {
     await memory.close();
   }
 }
 
-/** Checks that the unfinished messages of these partitions still replay with this definition. The fleet may be running. */
+/**
+ * Checks that the unfinished messages of these partitions still replay with this definition. The
+ * fleet may be running.
+ */
 export async function checkFleet(
   definition: FleetDefinition,
   partitions: readonly OpenMessageStore[],
@@ -121,14 +140,17 @@ export async function checkFleet(
     checked.open += open;
     for (const one of failing) {
       checked.failing.push(
-        agentsMissingMemories.has(one.agent) ? { ...one, error: `${one.error} (checked without its recalled memories)` } : one,
+        agentsMissingMemories.has(one.agent)
+          ? { ...one, error: `${one.error} (checked without its recalled memories)` }
+          : one,
       );
     }
   }
   return checked;
 }
 
-const unavailable = (): Promise<never> => Promise.reject(new Error('a replay calls no other fleet and changes no memory'));
+const unavailable = (): Promise<never> =>
+  Promise.reject(new Error('a replay calls no other fleet and changes no memory'));
 const NO_FLEETS = { call: unavailable };
 const NO_MEMORY: RecallStore = {
   search: unavailable,

@@ -1,25 +1,40 @@
-/** Durable subscriptions: consuming a fleet's output log from a stored cursor, in the fleet's process or in another. */
-import { checkArgument, checkOptions, InvalidOptionError, is, SkeinError } from '../../core/kernel/index.ts';
+/**
+ * Durable subscriptions: consuming a fleet's output log from a stored cursor, in the fleet's
+ * process or in another.
+ */
+import {
+  checkArgument,
+  checkOptions,
+  InvalidOptionError,
+  is,
+  SkeinError,
+} from '../../core/kernel/index.ts';
 import { aContract, type Contract, type DataOf } from '../../core/protocol/index.ts';
 import type { FlowOutput } from './engine/index.ts';
 
-/** The code with which a node refuses a cursor from before a failover, after which numbers may be used again. */
+/**
+ * The code with which a node refuses a cursor from before a failover, after which numbers may be
+ * used again.
+ */
 export const CURSOR_OUTDATED = 'cursor-outdated';
 
-const aSubscriptionName = is.matching(/^[\w.-]{1,128}$/, 'at most 128 letters, digits, ".", "-" and "_"');
+const aSubscriptionName = is.matching(
+  /^[\w.-]{1,128}$/,
+  'at most 128 letters, digits, ".", "-" and "_"',
+);
 
 /** The options of `subscribe`. */
 export interface SubscribeOptions<C extends Contract = Contract> {
   /**
-   * The fleet stores a cursor under this name, and keeps the outputs after it until `unsubscribe`. Use one consumer per name: several
-   * would each receive the same outputs.
+   * The fleet stores a cursor under this name, and keeps the outputs after it until `unsubscribe`.
+   * Use one consumer per name: several would each receive the same outputs.
    */
   readonly name: string;
   /** The outputs to receive. Default: all. */
   readonly contracts?: readonly C[];
   /**
-   * Moves the cursor to the `earliest` stored output, or past the `latest`. Default: the stored cursor, or `earliest` for a new
-   * name.
+   * Moves the cursor to the `earliest` stored output, or past the `latest`. Default: the stored
+   * cursor, or `earliest` for a new name.
    */
   readonly from?: 'earliest' | 'latest';
   /** Whether to wait for further outputs once the log is consumed. Default: true. */
@@ -29,14 +44,18 @@ export interface SubscribeOptions<C extends Contract = Contract> {
 }
 
 /** Receives the data of one output, and the output with its number and headers. */
-export type Subscriber<C extends Contract = Contract> = (data: DataOf<C>, output: FlowOutput) => unknown;
+export type Subscriber<C extends Contract = Contract> = (
+  data: DataOf<C>,
+  output: FlowOutput,
+) => unknown;
 
 /**
- * An output in the log. Outputs are numbered consecutively, so a gap normally means that the consumer has missed outputs that
- * expired. But erasure leaves gaps too, which are harmless.
+ * An output in the log. Outputs are numbered consecutively, so a gap normally means that the
+ * consumer has missed outputs that expired. But erasure leaves gaps too, which are harmless.
  *
- * In a page with gaps, each output has `follows`: the number that the consumer's cursor must have reached for no expired output
- * to have been missed. Without `follows`, that is the output's own number minus one.
+ * In a page with gaps, each output has `follows`: the number that the consumer's cursor must have
+ * reached for no expired output to have been missed. Without `follows`, that is the output's own
+ * number minus one.
  */
 export type LoggedOutput = FlowOutput & { readonly follows?: number };
 
@@ -74,12 +93,14 @@ export async function subscribe<C extends Contract>(
   });
   checkArgument('subscribe', 'subscriber', subscriber, is.function);
   const types = options.contracts?.map(({ type }) => type) ?? null;
-  return consume(log, options, types, (output) => subscriber(output.message.data as DataOf<C>, output));
+  return consume(log, options, types, (output) =>
+    subscriber(output.message.data as DataOf<C>, output),
+  );
 }
 
 /**
- * Passes each output of these types (or of any, if `types` is null) to `receive`. It stores the cursor after each page, and
- * before it rethrows an error.
+ * Passes each output of these types (or of any, if `types` is null) to `receive`. It stores the
+ * cursor after each page, and before it rethrows an error.
  */
 export async function consume(
   log: OutputLog,
@@ -96,7 +117,13 @@ export async function consume(
   }
   for (let start = from; ; start = undefined) {
     try {
-      return await consumeFrom(await log.start(name, start), log, { name, follow, signal }, types, receive);
+      return await consumeFrom(
+        await log.start(name, start),
+        log,
+        { name, follow, signal },
+        types,
+        receive,
+      );
     } catch (error) {
       if (!(error instanceof SkeinError && error.code === CURSOR_OUTDATED)) throw error;
     }
@@ -106,7 +133,11 @@ export async function consume(
 async function consumeFrom(
   start: number,
   log: OutputLog,
-  { name, follow, signal }: { readonly name: string; readonly follow: boolean; readonly signal: AbortSignal | undefined },
+  {
+    name,
+    follow,
+    signal,
+  }: { readonly name: string; readonly follow: boolean; readonly signal: AbortSignal | undefined },
   types: readonly string[] | null,
   receive: (output: FlowOutput) => unknown,
 ): Promise<void> {

@@ -3,7 +3,15 @@ import type { Alert } from '../../core/governance/index.ts';
 import type { TraceContext } from '../../core/ports/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
 import type { Retention } from '../../runtime/embedded/store/pruning/retention.ts';
-import type { Agent, ApprovalRequest, FeatureFlag, Flow, FlowReplayed, Receipt, SendOptions } from './engine/index.ts';
+import type {
+  Agent,
+  ApprovalRequest,
+  FeatureFlag,
+  Flow,
+  FlowReplayed,
+  Receipt,
+  SendOptions,
+} from './engine/index.ts';
 import type { HolderState } from './engine/core/leases.ts';
 import type { FlowInternals } from './engine/definition/description.ts';
 import type { FlowEvent, FlowStatus, Layout } from './engine/core/index.ts';
@@ -20,7 +28,15 @@ import type { FlowDefinition, SharedFlowOptions, UserView } from './engine/flow.
 import type { ScheduleControl } from './schedules/control.ts';
 import type { Schedule, Timetable } from './schedules/schedules.ts';
 import type { SubscribeOptions, Subscriber } from './subscriptions.ts';
-import type { FleetTopic, JetStreamTopic, KafkaSinkOptions, KafkaTopic, Sink, Source, SourceOptions } from './topics/types.ts';
+import type {
+  FleetTopic,
+  JetStreamTopic,
+  KafkaSinkOptions,
+  KafkaTopic,
+  Sink,
+  Source,
+  SourceOptions,
+} from './topics/types.ts';
 import type { UserTokenMethods } from './users/token-types.ts';
 import type { UserMethods } from './users/types.ts';
 import type { HandlerMesh } from './mesh/handler-methods.ts';
@@ -28,8 +44,9 @@ import type { HandlerMesh } from './mesh/handler-methods.ts';
 /** How long a fleet keeps its history, and optionally its agents' state. */
 export interface FleetRetention extends Retention {
   /**
-   * Deletes the state of an ordering key that has had no message for this long, in milliseconds. A key with an unfinished message
-   * or a dead letter keeps its state. Default: state is never deleted.
+   * Deletes the state of an ordering key that has had no message for this long, in milliseconds. A
+   * key with an unfinished message or a dead letter keeps its state. Default: state is never
+   * deleted.
    */
   readonly idleStateMs?: number;
 }
@@ -40,51 +57,85 @@ export interface FleetOptions<
   A extends readonly Agent[] = readonly Agent[],
   I extends readonly Contract[] = readonly Contract[],
 > extends SharedFlowOptions {
-  /** Lower-case letters, digits and hyphens. The fleet's data is stored under it, and its agents are `agent:<name>/<agent>`. */
+  /**
+   * Lower-case letters, digits and hyphens. The fleet's data is stored under it, and its agents are
+   * `agent:<name>/<agent>`.
+   */
   readonly name: string;
-  /** The agents, each from `agent()`. A fleet that only has members which join its mesh needs none. */
+  /**
+   * The agents, each from `agent()`. A fleet that only has members which join its mesh needs none.
+   */
   readonly agents: A;
   /**
-   * Further contracts that `send` accepts. It always accepts the contracts that agents offer, and those that an agent receives
-   * but no other agent emits.
+   * Further contracts that `send` accepts. It always accepts the contracts that agents offer, and
+   * those that an agent receives but no other agent emits.
    */
   readonly inputs?: I;
-  /** Further contracts to publish to subscribers. Those that agents emit and no agent receives are always published. */
+  /**
+   * Further contracts to publish to subscribers. Those that agents emit and no agent receives are
+   * always published.
+   */
   readonly outputs?: readonly Contract[];
-  /** Cedar `forbid` rules, or the path or URL of a `.cedar` file. A rule annotated `@approval("why")` asks a person instead. */
+  /**
+   * Cedar `forbid` rules, or the path or URL of a `.cedar` file. A rule annotated
+   * `@approval("why")` asks a person instead.
+   */
   readonly policy?: string | URL;
   /** Deletes the history that is older than `maxAgeMs`. Default: all history is kept. */
   readonly retention?: FleetRetention;
-  /** Turns on semantic recall for `ctx.recall`, as in `openMemory`. Default: the `SKEIN_EMBEDDINGS_*` variables, else off. */
+  /**
+   * Turns on semantic recall for `ctx.recall`, as in `openMemory`. Default: the
+   * `SKEIN_EMBEDDINGS_*` variables, else off.
+   */
   readonly embeddings?: Embeddings;
   /** The reranker, conflict rules and consensus group of the fleet's memory. */
   readonly memory?: FleetMemoryOptions;
-  /** The feature flags that handlers read with `ctx.flag`, each from `defineFlag()`. At most 256. */
+  /**
+   * The feature flags that handlers read with `ctx.flag`, each from `defineFlag()`. At most 256.
+   */
   readonly flags?: readonly FeatureFlag[];
   /** Topics, and outputs of other fleets, whose records become inputs. At most 64. */
   readonly sources?: readonly (((KafkaTopic | JetStreamTopic) & SourceOptions) | FleetTopic)[];
-  /** Topics that outputs are published to. Each output is delivered at least once. At most 64 topics. */
+  /**
+   * Topics that outputs are published to. Each output is delivered at least once. At most 64
+   * topics.
+   */
   readonly sinks?: readonly ((KafkaTopic & KafkaSinkOptions) | JetStreamTopic)[];
   /** Messages that the fleet sends to itself at fixed times. */
   readonly schedules?: { readonly [K in keyof S]: Schedule<S[K]> };
   /**
-   * Closes what the fleet's file has opened, such as a connection pool. It is awaited once the fleet has closed, or new code has
-   * replaced this definition. Its errors become process warnings.
+   * Closes what the fleet's file has opened, such as a connection pool. It is awaited once the
+   * fleet has closed, or new code has replaced this definition. Its errors become process warnings.
    */
   readonly onClose?: () => unknown;
 }
 
-/** Options of `openMemory` that a fleet's memory takes. `consensus` and `nats` are for embedded fleets. */
-export interface FleetMemoryOptions extends Pick<MemoryOptions, 'reranker' | 'onConflict' | 'consensus' | 'nats'> {
+/**
+ * Options of `openMemory` that a fleet's memory takes. `consensus` and `nats` are for embedded
+ * fleets.
+ */
+export interface FleetMemoryOptions extends Pick<
+  MemoryOptions,
+  'reranker' | 'onConflict' | 'consensus' | 'nats'
+> {
   /** By kind of conflict: the rule that resolves it. */
   readonly conflicts?: NonNullable<MemoryOptions['config']>['conflicts'];
-  /** The relations for which a subject has only one value at a time, so that two different values conflict. Default: `['is']`. */
+  /**
+   * The relations for which a subject has only one value at a time, so that two different values
+   * conflict. Default: `['is']`.
+   */
   readonly functional?: readonly string[];
-  /** How far agents believe each other's memories. Default: a reputation that starts at two thirds and follows `ctx.verify`. */
+  /**
+   * How far agents believe each other's memories. Default: a reputation that starts at two thirds
+   * and follows `ctx.verify`.
+   */
   readonly trust?: NonNullable<MemoryOptions['config']>['trust'];
 }
 
-/** The result of `fleet`, which accepts the contracts `C`. Export it as the default of a file for `skein up`, or call `open`. */
+/**
+ * The result of `fleet`, which accepts the contracts `C`. Export it as the default of a file for
+ * `skein up`, or call `open`.
+ */
 export interface FleetDefinition<C extends Contract = Contract> {
   /** The fleet's name. */
   readonly name: string;
@@ -117,35 +168,48 @@ export interface FleetDefinition<C extends Contract = Contract> {
   readonly sinks: readonly Sink[];
   /** @internal Calls `onClose`, and never rejects. */
   readonly closeResources: (() => Promise<void>) | undefined;
-  /** @internal Builds the options of the flow that runs this fleet, connected to the given services. Does no I/O. */
+  /**
+   * @internal Builds the options of the flow that runs this fleet, connected to the given services.
+   *   Does no I/O.
+   */
   compose(services: FleetServices): ComposedFleet;
   /**
-   * Starts the fleet in this process, and resumes the messages that an earlier process left unfinished. With `store`, the process
-   * joins the fleet's cluster as a node, and the result stands for the whole fleet.
+   * Starts the fleet in this process, and resumes the messages that an earlier process left
+   * unfinished. With `store`, the process joins the fleet's cluster as a node, and the result
+   * stands for the whole fleet.
    *
    * @throws StoreError with the code `busy` if another process runs it.
-   * @throws CannotStart if the active policy does not allow it to open, or an open message has no agent any more.
+   * @throws CannotStart if the active policy does not allow it to open, or an open message has no
+   *   agent any more.
    */
   open(options?: OpenFleetOptions): Promise<RunningFleet<C['type']>>;
   /**
-   * Runs the recorded messages through this definition's handlers and reports where they behave differently, and
-   * which open messages would fail, as `replayFlow` does.
+   * Runs the recorded messages through this definition's handlers and reports where they behave
+   * differently, and which open messages would fail, as `replayFlow` does.
    * `agent` limits it to one agent. If the handlers recall memories, the fleet must not be running.
    */
   replay(
-    options?: Partial<Pick<ReplayFlowOptions, 'home' | 'from' | 'to' | 'canary'>> & { readonly agent?: string },
+    options?: Partial<Pick<ReplayFlowOptions, 'home' | 'from' | 'to' | 'canary'>> & {
+      readonly agent?: string;
+    },
   ): Promise<FlowReplayed>;
 }
 
 /** The options of `FleetDefinition.open`. */
 export interface OpenFleetOptions extends ClusterOptions {
-  /** The state directory. Default: `SKEIN_HOME`, else the nearest `.skein` upwards, else `.skein` in the working directory. */
+  /**
+   * The state directory. Default: `SKEIN_HOME`, else the nearest `.skein` upwards, else `.skein` in
+   * the working directory.
+   */
   readonly home?: string;
   /** Called for each event that is worth a log line. */
   readonly onEvent?: (event: FleetEvent) => void;
   /** With `false`, the fleet's sources and sinks do not run, as a test needs. Default: true. */
   readonly topics?: boolean;
-  /** While the disk is full, or a node cannot join its cluster yet, `open` waits. This signal ends that wait with a `ClosedError`. It has no effect on an open fleet. */
+  /**
+   * While the disk is full, or a node cannot join its cluster yet, `open` waits. This signal ends
+   * that wait with a `ClosedError`. It has no effect on an open fleet.
+   */
   readonly signal?: AbortSignal;
   /** @internal The clock of the mesh, in milliseconds with a fraction. It must not go back. */
   readonly clock?: () => number;
@@ -157,7 +221,12 @@ export interface OpenFleetOptions extends ClusterOptions {
 export type FleetEvent =
   | FlowEvent
   | ClusterEvent
-  | ({ readonly kind: 'output'; readonly number: number; readonly type: string; readonly correlation: string } & TraceContext)
+  | ({
+      readonly kind: 'output';
+      readonly number: number;
+      readonly type: string;
+      readonly correlation: string;
+    } & TraceContext)
   | { readonly kind: 'approval'; readonly request: ApprovalRequest }
   | { readonly kind: 'alert'; readonly alert: Alert }
   /** A warning about the mesh, for example that a member is quarantined. */
@@ -181,18 +250,29 @@ export interface RunningFleet<Types extends string = string>
   /** The fleet's members: coordinated actions and scatter-gather. */
   readonly mesh: FleetMesh;
   /**
-   * The memory behind `ctx.recall` and `ctx.learn`, for example to seed or erase it. It is closed with the fleet. On a node of a region
-   * that has its own database, `region` selects the memory of that region.
+   * The memory behind `ctx.recall` and `ctx.learn`, for example to seed or erase it. It is closed
+   * with the fleet. On a node of a region that has its own database, `region` selects the memory of
+   * that region.
    */
   memory(options?: { readonly region?: string }): Promise<Memory>;
   /**
-   * Calls `subscriber` for each output after a stored cursor, in order and at least once. Resolves when `signal` is aborted or the
-   * fleet closes. If `subscriber` throws, rejects with its error and leaves the cursor before that output.
+   * Calls `subscriber` for each output after a stored cursor, in order and at least once. Resolves
+   * when `signal` is aborted or the fleet closes. If `subscriber` throws, rejects with its error
+   * and leaves the cursor before that output.
    */
-  subscribe<C extends Contract>(options: SubscribeOptions<C>, subscriber: Subscriber<C>): Promise<void>;
-  /** Deletes a subscription, so that the fleet no longer keeps its unread outputs. False if there is none with this name. */
+  subscribe<C extends Contract>(
+    options: SubscribeOptions<C>,
+    subscriber: Subscriber<C>,
+  ): Promise<void>;
+  /**
+   * Deletes a subscription, so that the fleet no longer keeps its unread outputs. False if there is
+   * none with this name.
+   */
   unsubscribe(name: string): Promise<boolean>;
-  /** The public key with which the policy gate signs orders, for `verifyApproval`. All nodes of a cluster have the same. */
+  /**
+   * The public key with which the policy gate signs orders, for `verifyApproval`. All nodes of a
+   * cluster have the same.
+   */
   approvalKey(): Promise<string>;
   /** The fleet's metrics in the Prometheus text format. */
   metrics(): Promise<string>;
@@ -206,7 +286,10 @@ export interface FleetServices {
   readonly remote: RemoteCalls;
   /** Default: every flag has its default. */
   readonly flags?: Pick<FlagStore, 'read'>;
-  /** Reads the state of the agents that bid for requests. Default: every such agent is idle, and no incident is open. */
+  /**
+   * Reads the state of the agents that bid for requests. Default: every such agent is idle, and no
+   * incident is open.
+   */
   readonly shards?: ShardProbe;
   /** Default: the policy gate cannot sign orders. */
   readonly approvalSeed?: () => Promise<Uint8Array>;
@@ -224,8 +307,8 @@ export interface FleetServices {
 }
 
 /**
- * Reads the load and the halts of a fleet's shards, for the broker: the built-in agent that collects their bids and calls the
- * winner.
+ * Reads the load and the halts of a fleet's shards, for the broker: the built-in agent that
+ * collects their bids and calls the winner.
  */
 export interface ShardProbe {
   /** The state directory with the halt record. A simulation has none. */
@@ -238,22 +321,36 @@ export interface ShardProbe {
   readState(agent: Agent['plan'], key: string): Promise<unknown>;
   /** Whether the message with this id has neither completed nor failed, and was not cancelled. */
   isOpen(id: string): Promise<boolean>;
-  /** Whether the item `key` still has a lease. The answer is empty if the partition's node does not know that query. */
-  readHolder(partition: number, key: string, token: string): Promise<HolderState | null | undefined>;
+  /**
+   * Whether the item `key` still has a lease. The answer is empty if the partition's node does not
+   * know that query.
+   */
+  readHolder(
+    partition: number,
+    key: string,
+    token: string,
+  ): Promise<HolderState | null | undefined>;
 }
 
 /**
- * The functions with which a fleet sets up bidding. Each shard carries them, so that a fleet without shards loads none of that
- * code. `goals` lists the feature flags that the shard's bids read.
+ * The functions with which a fleet sets up bidding. Each shard carries them, so that a fleet
+ * without shards loads none of that code. `goals` lists the feature flags that the shard's bids
+ * read.
  */
 export interface ShardSupport {
   readonly goals: readonly FeatureFlag[];
-  /** The contract with which an operator adds or retires an instance, if the shard has `instances`. */
+  /**
+   * The contract with which an operator adds or retires an instance, if the shard has `instances`.
+   */
   readonly commands: readonly Contract[];
-  /** Returns all agents of the fleet as one partition runs them, with the system agents that scale shards. */
+  /**
+   * Returns all agents of the fleet as one partition runs them, with the system agents that scale
+   * shards.
+   */
   attach(fleet: string, agents: readonly Agent[], services: FleetServices): readonly Agent[];
   /**
-   * Returns the built-in agents that the shards need, and throws if `agents` are inconsistent. Only the first shard's is called.
+   * Returns the built-in agents that the shards need, and throws if `agents` are inconsistent. Only
+   * the first shard's is called.
    */
   companions(fleet: string, agents: readonly Agent[]): Agent[];
   /** Throws if requests would leave one of these regions, which have databases of their own. */
@@ -268,4 +365,6 @@ export interface ComposedFleet {
 }
 
 /** Sends a message whose sender has chosen its id. */
-export type SendWithChosenId = (message: { readonly type: string; readonly data: unknown } & SendOptions) => Promise<Receipt>;
+export type SendWithChosenId = (
+  message: { readonly type: string; readonly data: unknown } & SendOptions,
+) => Promise<Receipt>;

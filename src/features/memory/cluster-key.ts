@@ -1,7 +1,8 @@
 /**
- * The passphrase of a cluster node's replica. It is derived from the fleet's first data key, which no rotation changes. The file
- * `memory/<host>.cluster-key` holds a copy of that key, wrapped by the master key as in the database, so that a command needs
- * only the master key to open the replica.
+ * The passphrase of a cluster node's replica. It is derived from the fleet's first data key, which
+ * no rotation changes. The file `memory/<host>.cluster-key` holds a copy of that key, wrapped by
+ * the master key as in the database, so that a command needs only the master key to open the
+ * replica.
  */
 import { createHmac } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
@@ -43,28 +44,42 @@ export function readClusterKey(place: Place): ClusterKeyFile | null {
   } catch (error) {
     if (!(error instanceof SyntaxError || error instanceof TypeError)) throw error;
   }
-  throw new MemoryRefused('invalid', `the key file ${path} cannot be read: restore it from a backup`);
+  throw new MemoryRefused(
+    'invalid',
+    `the key file ${path} cannot be read: restore it from a backup`,
+  );
 }
 
 export function writeClusterKey(place: Place, file: ClusterKeyFile): void {
   const path = clusterKeyPath(place);
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
-  writeAtomicSync(path, JSON.stringify(file), { flush: true, mode: 0o600, temporary: `${path}.new` });
+  writeAtomicSync(path, JSON.stringify(file), {
+    flush: true,
+    mode: 0o600,
+    temporary: `${path}.new`,
+  });
   syncPathSync(dirname(path));
 }
 
-/** Makes the passphrase that derives from `dataKey` available in this process, and returns the key's id. */
+/**
+ * Makes the passphrase that derives from `dataKey` available in this process, and returns the key's
+ * id.
+ */
 export function addClusterKey(dataKey: Uint8Array): string {
-  const derive = (purpose: string): string => createHmac('sha256', dataKey).update(purpose).digest('hex');
+  const derive = (purpose: string): string =>
+    createHmac('sha256', dataKey).update(purpose).digest('hex');
   passphrases.set(derive('id'), derive('memory replica'));
   return derive('id');
 }
 
 /**
- * Unwraps the replica's key, if it has one, with the first master key that fits. Call it before `clusterPassphrase`, which
- * cannot wait for a master key in Vault.
+ * Unwraps the replica's key, if it has one, with the first master key that fits. Call it before
+ * `clusterPassphrase`, which cannot wait for a master key in Vault.
  */
-export async function unlockClusterKey(place: Place, ...moreSources: readonly string[]): Promise<void> {
+export async function unlockClusterKey(
+  place: Place,
+  ...moreSources: readonly string[]
+): Promise<void> {
   const file = readClusterKey(place);
   if (file === null || passphrases.has(file.id)) return;
   const { masterKey } = await import('../../runtime/embedded/crypto/key-source.ts');
@@ -86,7 +101,9 @@ export function clusterPassphrase(place: Place): string | null {
   const file = readClusterKey(place);
   if (file === null) return null;
   let cause = '';
-  for (const source of passphrases.has(file.id) ? [] : sourcesOf(file).filter((one) => /^(env|file):/.test(one))) {
+  for (const source of passphrases.has(file.id)
+    ? []
+    : sourcesOf(file).filter((one) => /^(env|file):/.test(one))) {
     try {
       const key = localMasterKey(source).unwrap(file.wrapped);
       if (key !== null) addClusterKey(key);

@@ -5,9 +5,15 @@ import type { Memory } from './client/client.ts';
 import { checkCaller, type MemoryCaller } from './client/requests.ts';
 import { createUserMemory } from './users/user-memory.ts';
 
-type RemoteMethods = Pick<Memory, 'callForUser' | 'learn' | 'revise' | 'recall' | 'buildContext' | 'erase' | 'close'>;
+type RemoteMethods = Pick<
+  Memory,
+  'callForUser' | 'learn' | 'revise' | 'recall' | 'buildContext' | 'erase' | 'close'
+>;
 
-/** A memory that is shared with other processes, returned by `connectMemory`. The methods are those of `Memory`. */
+/**
+ * A memory that is shared with other processes, returned by `connectMemory`. The methods are those
+ * of `Memory`.
+ */
 export interface MemoryConnection {
   /** The author of what is learned, and the owner of the scope `agent`. */
   readonly agent: string;
@@ -20,7 +26,10 @@ export interface MemoryConnection {
   /** Searches the scopes that `agent` may read. */
   recall(request: memory.RecallRequest, caller?: MemoryCaller): Promise<memory.Recalled>;
   /** Builds prompt text from the memories that best match `text`. */
-  buildContext(request: { readonly tokens: number; readonly text?: string }, caller?: MemoryCaller): Promise<memory.BuiltContext>;
+  buildContext(
+    request: { readonly tokens: number; readonly text?: string },
+    caller?: MemoryCaller,
+  ): Promise<memory.BuiltContext>;
   /** Erases a memory with the rights of the host's operator, as `skein memory forget` does. */
   erase: Memory['erase'];
   /** Ends the connection. Later calls reject with `ClosedError`. */
@@ -41,13 +50,15 @@ export function connectedMemory(access: RemoteMethods, agent: string): MemoryCon
   };
   return {
     agent,
-    forUser: (user) => createUserMemory(user, (method, args) => access.callForUser({ agent, user }, method, args)),
+    forUser: (user) =>
+      createUserMemory(user, (method, args) => access.callForUser({ agent, user }, method, args)),
     learn: async (content, caller) => access.learn(content, asWriter('learn', caller)),
     async revise(id, content, caller) {
       await access.revise(id, content, asWriter('revise', caller));
     },
     recall: async (query, caller) => access.recall(query, asAgent('recall', caller)),
-    buildContext: async (query, caller) => access.buildContext(query, asAgent('buildContext', caller)),
+    buildContext: async (query, caller) =>
+      access.buildContext(query, asAgent('buildContext', caller)),
     erase: access.erase,
     close: access.close,
   };

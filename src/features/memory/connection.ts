@@ -1,9 +1,11 @@
 /**
- * Lets several processes use one memory. Only one process, the holder, can have the memory open, and the others send their calls
- * to the holder. If there is no holder, this process opens the memory and serves the others. If the holder exits during a call,
- * the call is retried with the same idempotency key.
+ * Lets several processes use one memory. Only one process, the holder, can have the memory open,
+ * and the others send their calls to the holder. If there is no holder, this process opens the
+ * memory and serves the others. If the holder exits during a call, the call is retried with the
+ * same idempotency key.
  *
- * A `brief` holder has the memory open only temporarily, and hands it over (closes it) when another process asks.
+ * A `brief` holder has the memory open only temporarily, and hands it over (closes it) when another
+ * process asks.
  */
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -30,16 +32,24 @@ import { holderPid, isBusy, Wait } from './open-retry.ts';
 import { connectedMemory, type MemoryConnection } from './connected-memory.ts';
 
 const ATTEMPTS_MAX = 100; // each retry means that a holder closed the memory or exited
-const HANDOVER_MS = 250; // how long a holder waits after a handover, so that the process that asked can open the memory
+// How long a holder waits after a handover, so that the process that asked can open the memory.
+const HANDOVER_MS = 250;
 const CLOSING_MS = 25;
 const IDLE_MS = 1000;
 
-/** The options of `connectMemory`. All other options come from the process that has the memory open, and so does `embeddings`. */
-export type MemoryConnectionOptions = Pick<MemoryOptions, 'home' | 'host' | 'realm' | 'agent' | 'passphrase' | 'embeddings'>;
+/**
+ * The options of `connectMemory`. All other options come from the process that has the memory open,
+ * and so does `embeddings`.
+ */
+export type MemoryConnectionOptions = Pick<
+  MemoryOptions,
+  'home' | 'host' | 'realm' | 'agent' | 'passphrase' | 'embeddings'
+>;
 
 /**
- * Connects to a memory that any number of programs and commands use at the same time, creating it if necessary. They can start and
- * stop in any order: a call that is interrupted by the end of another process is repeated, and takes effect once.
+ * Connects to a memory that any number of programs and commands use at the same time, creating it
+ * if necessary. They can start and stop in any order: a call that is interrupted by the end of
+ * another process is repeated, and takes effect once.
  *
  * @throws InvalidOptionError if an option is unknown or has an invalid value.
  * @throws MemoryRefused if the memory is encrypted and the passphrase is missing.
@@ -66,17 +76,27 @@ export async function connectMemory(given: MemoryConnectionOptions): Promise<Mem
 }
 
 /**
- * Connects to a memory with the full interface that operator commands need. By default, a new memory is attributed to the
- * operating system's user. Every other request is made as the holder's agent, and keeps that agent if the holder changes.
+ * Connects to a memory with the full interface that operator commands need. By default, a new
+ * memory is attributed to the operating system's user. Every other request is made as the holder's
+ * agent, and keeps that agent if the holder changes.
  *
  * If this process becomes the holder, it closes the memory after `idleMs` without a call.
  */
-export async function reachMemory(options: MemoryOptions, idleMs: number | null = null): Promise<MemoryAccess> {
+export async function reachMemory(
+  options: MemoryOptions,
+  idleMs: number | null = null,
+): Promise<MemoryAccess> {
   const connection = new Connection(options, idleMs);
   const { agent, card } = await connection.holder();
-  const methods = [...METHODS, 'recallRecords'].map((method) => [method, (...args: unknown[]) => connection.call(method, args)]);
+  const methods = [...METHODS, 'recallRecords'].map((method) => [
+    method,
+    (...args: unknown[]) => connection.call(method, args),
+  ]);
   return {
-    ...(Object.fromEntries(methods) as Pick<MemoryAccess, (typeof METHODS)[number] | 'recallRecords'>),
+    ...(Object.fromEntries(methods) as Pick<
+      MemoryAccess,
+      (typeof METHODS)[number] | 'recallRecords'
+    >),
     agent,
     card,
     async say(
@@ -93,7 +113,10 @@ export async function reachMemory(options: MemoryOptions, idleMs: number | null 
   };
 }
 
-/** A way to call the current holder. `call` resolves to null if the holder closed the memory before it answered. */
+/**
+ * A way to call the current holder. `call` resolves to null if the holder closed the memory before
+ * it answered.
+ */
 interface Link {
   readonly holder: Holder;
   call(method: string, args: readonly unknown[]): Promise<CallResult>;
@@ -128,8 +151,13 @@ class Connection {
       for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
         const linking = this.#currentLink();
         const answered = await (await linking).call(method, args).catch((error: unknown) => {
-          if (attempt === 0 || !(error instanceof MemoryRefused) || error.reason !== 'not-found') throw error;
-          throw new MemoryRefused(error.reason, `${error.message} (an interrupted attempt of this call may have succeeded)`);
+          if (attempt === 0 || !(error instanceof MemoryRefused) || error.reason !== 'not-found') {
+            throw error;
+          }
+          throw new MemoryRefused(
+            error.reason,
+            `${error.message} (an interrupted attempt of this call may have succeeded)`,
+          );
         });
         if (answered !== null) return answered.value;
         if (this.#link === linking) this.#link = null;
@@ -152,7 +180,9 @@ class Connection {
 
   /** Runs a call that `close` must wait for, and starts the idle timer when no call is left. */
   #track<T>(run: () => Promise<T>): Promise<T> {
-    if (this.#closing !== null) return Promise.reject(new ClosedError('the connection to the memory is closed'));
+    if (this.#closing !== null) {
+      return Promise.reject(new ClosedError('the connection to the memory is closed'));
+    }
     clearTimeout(this.#idle);
     const call = run().finally(() => {
       this.#calls.delete(call);
@@ -177,17 +207,27 @@ class Connection {
     ));
   }
 
-  /** Finds the holder, or opens the memory if there is none. Waits while a process has it open but does not answer. */
+  /**
+   * Finds the holder, or opens the memory if there is none. Waits while a process has it open but
+   * does not answer.
+   */
   async #connect(): Promise<Link> {
     await this.#released;
     const options = this.#options;
     const wait = new Wait(options);
     for (let wantsHandover = false; ;) {
       const holder = await findHolder(options, wantsHandover);
-      // A brief holder, such as a run that records its results, may act as another agent than the one in `options`. This
-      // connection would adopt that agent, so it asks the holder to hand the memory over instead.
-      wantsHandover = holder !== null && holder.brief && this.#agent === null && holder.agent !== operatingAgent(options);
-      if (holder !== null && !wantsHandover) return { holder, call: (method, args) => callHolder(options, method, args) };
+      // A brief holder, such as a run that records its results, may act as another agent than the
+      // one in `options`. This connection would adopt that agent, so it asks the holder to hand the
+      // memory over instead.
+      wantsHandover =
+        holder !== null &&
+        holder.brief &&
+        this.#agent === null &&
+        holder.agent !== operatingAgent(options);
+      if (holder !== null && !wantsHandover) {
+        return { holder, call: (method, args) => callHolder(options, method, args) };
+      }
       const pid = holderPid(options);
       const link = pid === null || pid === process.pid ? await this.#open() : null;
       if (link !== null) return link;
@@ -201,9 +241,17 @@ class Connection {
   async #open(): Promise<Link | null> {
     const agent = this.#agent ?? operatingAgent(this.#options);
     try {
-      const opened = await openMemory({ ...this.#options, agent, brief: true, onWanted: () => this.#release(HANDOVER_MS) });
+      const opened = await openMemory({
+        ...this.#options,
+        agent,
+        brief: true,
+        onWanted: () => this.#release(HANDOVER_MS),
+      });
       this.#opened = opened;
-      return { holder: { agent, card: opened.card, brief: true }, call: (method, args) => callMemory(opened, method, args) };
+      return {
+        holder: { agent, card: opened.card, brief: true },
+        call: (method, args) => callMemory(opened, method, args),
+      };
     } catch (error) {
       if (isBusy(error)) return null;
       throw error;
@@ -218,7 +266,9 @@ class Connection {
     this.#link = null;
     this.#released = opened
       .close()
-      .catch((error: unknown) => warn(`the memory in ${this.#options.home} did not close cleanly: ${errorMessage(error)}`))
+      .catch((error: unknown) =>
+        warn(`the memory in ${this.#options.home} did not close cleanly: ${errorMessage(error)}`),
+      )
       .then(() => sleep(pauseMs));
   }
 }

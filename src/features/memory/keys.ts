@@ -1,4 +1,7 @@
-/** Key management: a memory's signing key, the secret that its replicas share, and the keys that encrypt it at rest. */
+/**
+ * Key management: a memory's signing key, the secret that its replicas share, and the keys that
+ * encrypt it at rest.
+ */
 import { randomBytes } from 'node:crypto';
 import { existsSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -23,7 +26,10 @@ export interface MemoryIdentity {
   /** `host:<realm>/<id>` */
   readonly address: string;
   readonly keys: KeyPair;
-  /** The public key with which others encrypt a federation's group keys for this memory: 64 hexadecimal digits. */
+  /**
+   * The public key with which others encrypt a federation's group keys for this memory: 64
+   * hexadecimal digits.
+   */
   readonly box: string;
   /** A secret that all replicas share. It salts the digests that they compare during a sync. */
   readonly secret: Uint8Array;
@@ -41,19 +47,27 @@ export async function memoryIdentity(options: MemoryOptions): Promise<MemoryIden
   const encryption = encryptionKeys(options);
   const seed = encryption === null ? open() : encryption.getOrAdd(AUTHOR, open);
   if (encryption !== null && existsSync(path)) shred(path);
-  const secret = readOrCreate(join(home, 'memory', 'shared.secret'), () => randomBytes(32).toString('hex'));
+  const secret = readOrCreate(join(home, 'memory', 'shared.secret'), () =>
+    randomBytes(32).toString('hex'),
+  );
   const keys = crypto.keyPair(seed);
   const box = new KeyBoxes(crypto, keys).publicKey;
   return { name, address, keys, box, secret: fromHex(secret) ?? new Uint8Array(32) };
 }
 
-/** Overwrites a file with zeros in place and deletes it. Truncating it would free its blocks with their old content. */
+/**
+ * Overwrites a file with zeros in place and deletes it. Truncating it would free its blocks with
+ * their old content.
+ */
 export function shred(path: string): void {
   writeFileSync(path, new Uint8Array(statSync(path).size), { flag: 'r+', flush: true });
   rmSync(path);
 }
 
-/** Adopts another replica's shared secret, so that both compute the same digests. Takes effect when the memory is next opened. */
+/**
+ * Adopts another replica's shared secret, so that both compute the same digests. Takes effect when
+ * the memory is next opened.
+ */
 export function shareSecret(home: string, secret: string): void {
   writeFileSync(join(home, 'memory', 'shared.secret'), secret, { mode: 0o600 });
 }
@@ -64,9 +78,14 @@ export function encryptionKeys(options: MemoryOptions): SegmentKeys | null {
   const passphrase = resolvePassphrase(options);
   const name = memoryHostName(options);
   const path = join(home, 'memory', `${name}.keys`);
-  if (passphrase !== '') return new SegmentKeys({ path, master: deriveMasterKey(passphrase, `memory ${name}`) });
+  if (passphrase !== '') {
+    return new SegmentKeys({ path, master: deriveMasterKey(passphrase, `memory ${name}`) });
+  }
   if (existsSync(path)) {
-    throw new MemoryRefused('denied', `the memory in ${home} is encrypted: set SKEIN_MEMORY_KEY to its passphrase`);
+    throw new MemoryRefused(
+      'denied',
+      `the memory in ${home} is encrypted: set SKEIN_MEMORY_KEY to its passphrase`,
+    );
   }
   return null;
 }

@@ -1,4 +1,7 @@
-/** Lists the memory stores of a state directory without opening them: the default store, and those opened with a `host` name. */
+/**
+ * Lists the memory stores of a state directory without opening them: the default store, and those
+ * opened with a `host` name.
+ */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import * as memory from '../../core/contracts/memory.ts';
@@ -30,37 +33,56 @@ export function listMemories(home: string): readonly StoredMemory[] {
   return names.flatMap((name) =>
     memoryHostsNamed(name, hosts).map(({ realm, label, store, pid }) => {
       const isEncrypted = existsSync(join(directory, `${name}.keys`));
-      return { host: name === unnamed ? null : name, realm, ledger: label, store, pid, isEncrypted };
+      return {
+        host: name === unnamed ? null : name,
+        realm,
+        ledger: label,
+        store,
+        pid,
+        isEncrypted,
+      };
     }),
   );
 }
 
-/** A text that changes when something is learned, corrected or erased in a memory. Throws `StoreError`. */
+/**
+ * A text that changes when something is learned, corrected or erased in a memory. Throws
+ * `StoreError`.
+ */
 export function readMemoryVersion({ store }: StoredMemory): string {
-  const query = "SELECT count(*) || '.' || total(octet_length(value)) AS version FROM main.record WHERE room = ?";
-  return withSnapshot(store, (database) => String(database.prepare(query).get(memory.MEMORY_ROOM)!['version']));
+  const query =
+    "SELECT count(*) || '.' || total(octet_length(value)) AS version FROM main.record WHERE room = ?";
+  return withSnapshot(store, (database) =>
+    String(database.prepare(query).get(memory.MEMORY_ROOM)!['version']),
+  );
 }
 
 /**
- * Returns the stored hosts that are memories with this name. Another realm can have a host of the same name that is not a memory,
- * such as a fleet's shard.
+ * Returns the stored hosts that are memories with this name. Another realm can have a host of the
+ * same name that is not a memory, such as a fleet's shard.
  */
 function memoryHostsNamed(name: string, hosts: readonly StoredHost[]): readonly StoredHost[] {
   const named = hosts.filter(({ realm, id }) => id === hostId(realm, name));
   if (named.length === 1) return named;
   return named.filter(
-    ({ realm, store }) => realm === MEMORY_REALM || readStore(store, [[memory.MEMORY_ROOM, 'scope']]).records.length > 0,
+    ({ realm, store }) =>
+      realm === MEMORY_REALM ||
+      readStore(store, [[memory.MEMORY_ROOM, 'scope']]).records.length > 0,
   );
 }
 
 /**
- * Returns the names of the memories that were opened with `host`. They are found by their signing keys, in a seed file or an
- * encrypted key file.
+ * Returns the names of the memories that were opened with `host`. They are found by their signing
+ * keys, in a seed file or an encrypted key file.
  */
 export function hostNames(home: string): readonly string[] {
   const directory = join(home, 'memory');
-  const files = existsSync(directory) ? readdirSync(directory, { recursive: true, encoding: 'utf8' }) : [];
-  const names = new Set(files.flatMap((file) => /^(.+)(?:\.keys|\/author\.seed)$/s.exec(file)?.[1] ?? []));
+  const files = existsSync(directory)
+    ? readdirSync(directory, { recursive: true, encoding: 'utf8' })
+    : [];
+  const names = new Set(
+    files.flatMap((file) => /^(.+)(?:\.keys|\/author\.seed)$/s.exec(file)?.[1] ?? []),
+  );
   names.delete(defaultName(home) ?? '');
   return [...names].toSorted();
 }

@@ -4,7 +4,10 @@ import { join } from 'node:path';
 
 export const MEMORY_REALM = 'memory';
 
-/** The directory of the memories that coding agents have proposed, by run. They wait there until their changes land. */
+/**
+ * The directory of the memories that coding agents have proposed, by run. They wait there until
+ * their changes land.
+ */
 export function proposalsDirectory(home: string): string {
   return join(home, 'memory', 'proposals');
 }

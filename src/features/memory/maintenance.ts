@@ -1,9 +1,9 @@
 /**
- * Operations on the files of a memory store that is not open: reading its records, deleting it, rekeying it and purging erased
- * records.
+ * Operations on the files of a memory store that is not open: reading its records, deleting it,
+ * rekeying it and purging erased records.
  *
- * An encrypted store has one key for each *segment* of its records (see `encryptionSegment` in `keys.ts`). Rotating a segment's
- * key re-encrypts those records and destroys the old key.
+ * An encrypted store has one key for each *segment* of its records (see `encryptionSegment` in
+ * `keys.ts`). Rotating a segment's key re-encrypts those records and destroys the old key.
  */
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,7 +16,11 @@ import { openCrypto } from '../../runtime/embedded/crypto/index.ts';
 import { witnessPath } from '../../runtime/embedded/places.ts';
 import { readStore } from '../../runtime/embedded/store/reading.ts';
 import { renewStore } from '../../runtime/embedded/store/renewal.ts';
-import { deriveMasterKey, SegmentKeys, decryptSegmentRecords } from '../../runtime/embedded/store/sealed-store.ts';
+import {
+  deriveMasterKey,
+  SegmentKeys,
+  decryptSegmentRecords,
+} from '../../runtime/embedded/store/sealed-store.ts';
 import { readStoreStatus } from '../../runtime/embedded/store/reading.ts';
 import { deleteIndexFile, scrubIndexFile } from './io/recall/index-file.ts';
 import { findPosition } from './io/recall/store-position.ts';
@@ -25,8 +29,21 @@ import { hasMemory, MEMORY_REALM } from './location.ts';
 import { forgetLedger } from '../../platform/witness.ts';
 import type { MemoryOptions } from './options.ts';
 import { MemoryRefused } from './errors.ts';
-import { memoryHostName, memoryAddress, hostIdFromAddress, operatingAgent, isOtherAgentsScope } from './names.ts';
-import { AUTHOR, type MemoryIdentity, memoryIdentity, shred, encryptionKeys, encryptionSegment } from './keys.ts';
+import {
+  memoryHostName,
+  memoryAddress,
+  hostIdFromAddress,
+  operatingAgent,
+  isOtherAgentsScope,
+} from './names.ts';
+import {
+  AUTHOR,
+  type MemoryIdentity,
+  memoryIdentity,
+  shred,
+  encryptionKeys,
+  encryptionSegment,
+} from './keys.ts';
 import { clusterKeyPath, readClusterKey } from './cluster-key.ts';
 import { groupPath } from './consensus/group-file.ts';
 import { hostNames } from './list-memories.ts';
@@ -37,37 +54,50 @@ export const BUSY_MS = 10_000; // another command normally holds the memory for 
 const BUSY_AGAIN_MS = 50;
 
 /**
- * The file that records the last run from whose results memories were learned. It survives the deletion of all memory stores, so
- * that nothing is learned from old runs again.
+ * The file that records the last run from whose results memories were learned. It survives the
+ * deletion of all memory stores, so that nothing is learned from old runs again.
  */
 const RUNS_FORGOTTEN_FILE = 'runs-forgotten';
 
 /**
- * Deletes a memory and its keys. Other replicas, and the other memories of the state directory, keep their data.
+ * Deletes a memory and its keys. Other replicas, and the other memories of the state directory,
+ * keep their data.
  *
- * @throws MemoryRefused with the reason `unavailable` if the memory is open. Nothing is deleted then.
+ * @throws MemoryRefused with the reason `unavailable` if the memory is open. Nothing is deleted
+ *   then.
  */
 export function forgetMemory(options: MemoryOptions): void {
   const { home, host, realm = MEMORY_REALM } = options;
   if (!isStored(options)) return;
   const pid = holderProcessId(options);
   if (pid !== null) {
-    throw new MemoryRefused('unavailable', `cannot delete the memory in ${home}: process ${pid} has it open; close it first`);
+    throw new MemoryRefused(
+      'unavailable',
+      `cannot delete the memory in ${home}: process ${pid} has it open; close it first`,
+    );
   }
   const name = memoryHostName(options);
-  rmSync(join(home, 'hosts', hostIdFromAddress(memoryAddress(options))), { recursive: true, force: true });
+  rmSync(join(home, 'hosts', hostIdFromAddress(memoryAddress(options))), {
+    recursive: true,
+    force: true,
+  });
   forgetLedger(witnessPath(home), `host/${realm}/${name}`);
   const directory = join(home, 'memory');
-  for (const secret of [`${name}.keys`, join(host ?? '', 'author.seed')].map((file) => join(directory, file))) {
+  for (const secret of [`${name}.keys`, join(host ?? '', 'author.seed')].map((file) =>
+    join(directory, file),
+  )) {
     if (existsSync(secret)) shred(secret);
   }
   deleteIndexFile(join(directory, `${name}.index`));
   removeVectors(join(directory, `${name}.vectors`));
   // Delete a fleet's `ctx.learn` requests that are not stored yet.
   rmSync(join(directory, `${name}.pending`), { recursive: true, force: true });
-  for (const path of [groupPath(home, name), clusterKeyPath({ home, host: name })]) rmSync(path, { force: true });
+  for (const path of [groupPath(home, name), clusterKeyPath({ home, host: name })]) {
+    rmSync(path, { force: true });
+  }
   if (host === undefined) rmSync(join(directory, 'host'));
-  // If this was the last memory store, delete the whole directory, or everything in it but `RUNS_FORGOTTEN_FILE`.
+  // If this was the last memory store, delete the whole directory, or everything in it but
+  // `RUNS_FORGOTTEN_FILE`.
   if (hasMemory(home) || hostNames(home).length > 0) return;
   const all = existsSync(join(directory, RUNS_FORGOTTEN_FILE))
     ? readdirSync(directory).filter((file) => file !== RUNS_FORGOTTEN_FILE)
@@ -76,8 +106,8 @@ export function forgetMemory(options: MemoryOptions): void {
 }
 
 /**
- * Returns the id of the process that has the memory open, or null. A damaged store counts as closed, so that it can still be
- * deleted.
+ * Returns the id of the process that has the memory open, or null. A damaged store counts as
+ * closed, so that it can still be deleted.
  */
 function holderProcessId(options: MemoryOptions): number | null {
   const path = join(options.home, 'hosts', hostIdFromAddress(memoryAddress(options)), 'store.db');
@@ -92,13 +122,19 @@ function holderProcessId(options: MemoryOptions): number | null {
 
 /**
  * Waits until no process has the memory open. Call it before reading the keys, for two reasons:
- * - Reading them with a passphrase can modify files: it encrypts a signing key that was not encrypted yet.
+ * - Reading them with a passphrase can modify files: it encrypts a signing key that was not
+ *   encrypted yet.
  * - The other process may rotate them when it closes the memory.
  */
 function waitUntilClosed(options: MemoryOptions): Promise<void> {
   const check = async (): Promise<void> => {
     const pid = isStored(options) ? holderProcessId(options) : null;
-    if (pid !== null) throw new StoreError('busy', `the memory in ${options.home} is in use by process ${pid}: close it first`);
+    if (pid !== null) {
+      throw new StoreError(
+        'busy',
+        `the memory in ${options.home} is in use by process ${pid}: close it first`,
+      );
+    }
   };
   return whenFree(check, Date.now() + BUSY_MS);
 }
@@ -107,8 +143,14 @@ function isStored({ home, host }: MemoryOptions): boolean {
   return host === undefined ? hasMemory(home) : hostNames(home).includes(host);
 }
 
-/** Re-encrypts a memory under new keys, and changes its passphrase unless `passphrase` is null. Close it first. */
-export async function rekeyMemory(options: MemoryOptions, passphrase: string | null): Promise<void> {
+/**
+ * Re-encrypts a memory under new keys, and changes its passphrase unless `passphrase` is null.
+ * Close it first.
+ */
+export async function rekeyMemory(
+  options: MemoryOptions,
+  passphrase: string | null,
+): Promise<void> {
   if (passphrase !== null && readClusterKey(options) !== null) {
     throw new MemoryRefused(
       'invalid',
@@ -129,8 +171,8 @@ export async function rekeyMemory(options: MemoryOptions, passphrase: string | n
 }
 
 /**
- * Removes the local copy of another agent's private scope and returns the number of memories in it. The owner keeps the original.
- * Rejects for any other scope. Close the memory first.
+ * Removes the local copy of another agent's private scope and returns the number of memories in it.
+ * The owner keeps the original. Rejects for any other scope. Close the memory first.
  */
 export async function dropScope(options: MemoryOptions, scope: string): Promise<number> {
   if (!isOtherAgentsScope(operatingAgent(options), scope)) {
@@ -145,15 +187,19 @@ export async function dropScope(options: MemoryOptions, scope: string): Promise<
   const records = committedRecords(options);
   const names = records.flatMap(({ table, key }) => (table === 'scope' ? [key] : []));
   const belongsToScope = scopeRecordFilter(scope, names, crypto);
-  const shouldDrop = ({ value, ...rest }: StoredWrite): boolean => belongsToScope({ ...rest, value: JSON.parse(value) as Json });
-  await whenFree(() => purgeAndRotate(options, identity, encryptionKeys(options), true, shouldDrop), Date.now() + BUSY_MS);
+  const shouldDrop = ({ value, ...rest }: StoredWrite): boolean =>
+    belongsToScope({ ...rest, value: JSON.parse(value) as Json });
+  await whenFree(
+    () => purgeAndRotate(options, identity, encryptionKeys(options), true, shouldDrop),
+    Date.now() + BUSY_MS,
+  );
   return records.filter((each) => each.table === memory.ENGRAM_TABLE && shouldDrop(each)).length;
 }
 
 /**
- * Purges the records that `shouldDrop` selects, and rotates the affected keys, which makes old copies of the store unreadable. By
- * default it selects the markers that an erasure leaves, one for each affected scope. With `all`, it rotates every key, even if
- * there is nothing to purge.
+ * Purges the records that `shouldDrop` selects, and rotates the affected keys, which makes old
+ * copies of the store unreadable. By default it selects the markers that an erasure leaves, one for
+ * each affected scope. With `all`, it rotates every key, even if there is nothing to purge.
  */
 export async function purgeAndRotate(
   { home, realm = MEMORY_REALM }: MemoryOptions,
@@ -164,8 +210,11 @@ export async function purgeAndRotate(
 ): Promise<void> {
   const host = hostIdFromAddress(address);
   const sealing = keys === null ? null : { keys, segmentOf: encryptionSegment };
-  // In an unencrypted store, purging the markers rewrites no other record, so the large tables need not be read.
-  const large = ['log', memory.ENGRAM_TABLE, 'scope', SUMMARY_TABLE].map((table) => [memory.MEMORY_ROOM, table] as const);
+  // In an unencrypted store, purging the markers rewrites no other record, so the large tables need
+  // not be read.
+  const large = ['log', memory.ENGRAM_TABLE, 'scope', SUMMARY_TABLE].map(
+    (table) => [memory.MEMORY_ROOM, table] as const,
+  );
   const isPlainErasure = keys === null && shouldDrop === isErasureMark;
   const skippedTables = isPlainErasure ? [...large, [HOST_ACTOR, 'seen'] as const] : [];
   await renewStore(
@@ -174,20 +223,25 @@ export async function purgeAndRotate(
     (records) => {
       const drop = records.filter((each) => each.room === memory.MEMORY_ROOM && shouldDrop(each));
       if (drop.length === 0 && !all) return null;
-      // The index has the text too. It does not see what this purge drops, so it can be kept only if that is just markers.
+      // The index has the text too. It does not see what this purge drops, so it can be kept only
+      // if that is just markers.
       const index = join(home, 'memory', `${name}.index`);
       if (isPlainErasure) scrubIndexFile(index, findPosition(records));
       else deleteIndexFile(index);
       const ids = drop.flatMap(({ table, key }) => (table === memory.ENGRAM_TABLE ? [key] : []));
       purgeVectors(join(home, 'memory', `${name}.vectors`), keys, ids);
-      // The signing seed and the vectors' key are in the same key file, but must not be rotated here.
+      // The signing seed and the vectors' key are in the same key file, but must not be rotated
+      // here.
       const used = new Set([
         ...(keys?.segments ?? []),
         ...records.map(({ room, table, key }) => encryptionSegment(room, table, key)!),
       ]);
       used.delete(AUTHOR);
       used.delete(VECTOR_SEGMENT);
-      return { drop, segments: all ? used : new Set([...used].filter(affectedSegments(records, drop))) };
+      return {
+        drop,
+        segments: all ? used : new Set([...used].filter(affectedSegments(records, drop))),
+      };
     },
     skippedTables,
   );
@@ -202,15 +256,25 @@ function isErasureMark({ table }: StoredWrite): boolean {
  * - those of the erased scopes' operations and memories;
  * - every segment that belongs to no scope.
  *
- * The key of an `erased` record is a scope's 16-digit id, and the key of a `log` record starts with `<scope id>/<log id>`.
+ * The key of an `erased` record is a scope's 16-digit id, and the key of a `log` record starts with
+ * `<scope id>/<log id>`.
  */
-function affectedSegments(records: readonly StoredWrite[], erased: readonly StoredWrite[]): (segment: string) => boolean {
+function affectedSegments(
+  records: readonly StoredWrite[],
+  erased: readonly StoredWrite[],
+): (segment: string) => boolean {
   const scopes = new Set(erased.map(({ key }) => key));
   const logs = new Set<string>();
-  for (const { table, key } of records) if (table === 'log' && scopes.has(key.slice(0, 16))) logs.add(key.split('/')[1]!);
+  for (const { table, key } of records) {
+    if (table === 'log' && scopes.has(key.slice(0, 16))) logs.add(key.split('/')[1]!);
+  }
   return (segment) => {
     const [table, prefix = ''] = segment.split(' ');
-    return table === 'log' ? scopes.has(prefix) : table === memory.ENGRAM_TABLE ? logs.has(prefix) : true;
+    return table === 'log'
+      ? scopes.has(prefix)
+      : table === memory.ENGRAM_TABLE
+        ? logs.has(prefix)
+        : true;
   };
 }
 

@@ -19,7 +19,10 @@ const GAUGES = [
   'skein_memory_withheld_logs',
 ];
 
-/** Every series exists from the start, so that `rate()` sees its first increase. A gauge keeps the last value that was measured. */
+/**
+ * Every series exists from the start, so that `rate()` sees its first increase. A gauge keeps the
+ * last value that was measured.
+ */
 export class MemoryMetrics extends Metrics {
   readonly #levels: Map<string, number> = new Map(GAUGES.map((name) => [name, 0]));
 

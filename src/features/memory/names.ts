@@ -1,6 +1,6 @@
 /**
- * Derives the names and addresses of a memory's host and agent, and its passphrase, from its options. None of this needs the
- * memory's keys.
+ * Derives the names and addresses of a memory's host and agent, and its passphrase, from its
+ * options. None of this needs the memory's keys.
  */
 import { randomBytes } from 'node:crypto';
 import { linkSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -21,11 +21,14 @@ export function memoryHostName({ home, host }: MemoryOptions): string {
 }
 
 /**
- * Returns the memory's passphrase, or an empty string if it has none. The memory of an encrypted fleet derives one from the
- * fleet's data key. For a cluster node's replica, await `unlockClusterKey` first.
+ * Returns the memory's passphrase, or an empty string if it has none. The memory of an encrypted
+ * fleet derives one from the fleet's data key. For a cluster node's replica, await
+ * `unlockClusterKey` first.
  */
 export function resolvePassphrase({ home, host = '', passphrase }: MemoryOptions): string {
-  const fleet = host.startsWith('fleet-') ? join(home, 'hosts', hostId('flow', host.slice('fleet-'.length))) : null;
+  const fleet = host.startsWith('fleet-')
+    ? join(home, 'hosts', hostId('flow', host.slice('fleet-'.length)))
+    : null;
   return (
     passphrase ??
     clusterPassphrase({ home, host }) ??

@@ -1,6 +1,6 @@
 /**
- * Waits to open a memory that another process, its *holder*, has open. A holder is *brief* if it opened the memory for one short
- * task, such as a CLI command.
+ * Waits to open a memory that another process, its *holder*, has open. A holder is *brief* if it
+ * opened the memory for one short task, such as a CLI command.
  */
 import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -9,8 +9,10 @@ import { EmptyStoreError, readStoreStatus } from '../../runtime/embedded/store/r
 import type { MemoryOptions } from './options.ts';
 import { findHolder, memoryStorePath } from './remote.ts';
 
-const HOLDER_MS = 10_000; // how long to wait for one long-running holder, which may be about to close
-const TOTAL_MS = 120_000; // the overall limit, which allows for a long command such as a sync, or a queue of commands
+// How long to wait for one long-running holder, which may be about to close.
+const HOLDER_MS = 10_000;
+// The overall limit, which allows for a long command such as a sync, or a queue of commands.
+const TOTAL_MS = 120_000;
 const RETRY_MS = 50;
 
 /** Retries `open` while the memory is in use, and asks a brief holder to close it. */
@@ -26,13 +28,17 @@ export async function whenAvailable<T>(open: () => Promise<T>, options: MemoryOp
       const holder = await findHolder(options, true).catch(() => null);
       if (await wait.pause(holder?.brief === true)) continue;
       if (holder === null || holder.brief) throw cause;
-      const advice = 'To share the memory, call connectMemory instead of openMemory. For a separate one, pass another host name';
+      const advice =
+        'To share the memory, call connectMemory instead of openMemory. For a separate one, pass another host name';
       throw new StoreError('busy', `${cause.message}. ${advice}`, { cause });
     }
   }
 }
 
-/** The deadline for opening. It is extended, up to `TOTAL_MS`, whenever the holder changes or is brief. */
+/**
+ * The deadline for opening. It is extended, up to `TOTAL_MS`, whenever the holder changes or is
+ * brief.
+ */
 export class Wait {
   readonly #options: MemoryOptions;
   readonly #start = performance.now();

@@ -1,10 +1,11 @@
 /**
- * Opens a memory store: a host with the `memory` actor, its search index and its encryption. On disk, `<home>/memory/` holds the
- * host name, the keys and the index, and `<home>/hosts/<id>/store.db` the records.
+ * Opens a memory store: a host with the `memory` actor, its search index and its encryption. On
+ * disk, `<home>/memory/` holds the host name, the keys and the index, and
+ * `<home>/hosts/<id>/store.db` the records.
  *
- * Erased text is removed in two stages. Soon after an erasure, a *scrub* rewrites the database and the indexes without it. When
- * the memory closes, a *purge* deletes the erasure's marker (in `ERASED_TABLE`) and rotates the encryption keys that covered the
- * text.
+ * Erased text is removed in two stages. Soon after an erasure, a *scrub* rewrites the database and
+ * the indexes without it. When the memory closes, a *purge* deletes the erasure's marker (in
+ * `ERASED_TABLE`) and rotates the encryption keys that covered the text.
  */
 import { randomInt } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -55,11 +56,13 @@ export type { MemoryOptions } from './options.ts';
 export { type Sharing, sharing } from './sync/sharing.ts';
 
 /**
- * Opens an agent's persistent memory, creating it if necessary. Only one process can have a memory open; this waits up to 10
- * seconds for another one to close it. `connectMemory`, `skein memory` and the MCP tools work on an open memory.
+ * Opens an agent's persistent memory, creating it if necessary. Only one process can have a memory
+ * open; this waits up to 10 seconds for another one to close it. `connectMemory`, `skein memory`
+ * and the MCP tools work on an open memory.
  *
  * @throws InvalidOptionError if an option is unknown or has an invalid value.
- * @throws MemoryRefused if the memory is encrypted and no passphrase is given. Also rejects in the same cases as `openHost`.
+ * @throws MemoryRefused if the memory is encrypted and no passphrase is given. Also rejects in the
+ *   same cases as `openHost`.
  * @example
  * const memory = await openMemory({ home: '.skein' });
  * await memory.learn({ text: 'the build needs Node 24' });
@@ -70,7 +73,8 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
   const checked = checkedMemoryOptions(given);
   const { home, realm = MEMORY_REALM } = checked;
   const agent = operatingAgent(checked);
-  // The server finds a private scope by the agent's name alone, and other people may have the same login name.
+  // The server finds a private scope by the agent's name alone, and other people may have the same
+  // login name.
   if (checked.redis !== undefined && checked.agent === undefined) {
     throw new InvalidOptionError(
       `openMemory: "redis" requires "agent", because all replicas with that name share its private scope; without "agent", this memory belongs to ${agent}`,
@@ -97,14 +101,30 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
     options.redis === undefined
       ? options.shared
       : (await import('./shared/redis.ts')).redisSharing(options.redis, realm, agent, passphrase);
-  // The connection to a shared store, such as Redis, through which replicas sync. Null if there is none.
-  const link = sharing === undefined ? null : new StoreLink(sharing, opened.promise, () => client.settled());
+  // The connection to a shared store, such as Redis, through which replicas sync. Null if there is
+  // none.
+  const link =
+    sharing === undefined ? null : new StoreLink(sharing, opened.promise, () => client.settled());
   const onDamaged = createDamageHandler(home, opened.promise, metrics);
   store.onDamaged = onDamaged;
-  const damage: DamageNotice = new DamageNotice(home, opened.promise, () => client.metrics(), onDamaged);
-  const services: MemoryServices = { ...storage, metrics, streams, link, damage, opened: opened.promise, ready: ready.promise };
+  const damage: DamageNotice = new DamageNotice(
+    home,
+    opened.promise,
+    () => client.metrics(),
+    onDamaged,
+  );
+  const services: MemoryServices = {
+    ...storage,
+    metrics,
+    streams,
+    link,
+    damage,
+    opened: opened.promise,
+    ready: ready.promise,
+  };
 
-  const actor = (): MemoryActor => createActor(replica, link, { crypto, gate, stored: store.records });
+  const actor = (): MemoryActor =>
+    createActor(replica, link, { crypto, gate, stored: store.records });
   const open = (): Promise<OpenHost> => openMemoryHost(replica, services, actor, gate, passphrase);
   const host = await whenAvailable(open, options).catch((error: unknown) => {
     index.close();
@@ -117,7 +137,9 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
   try {
     vectors.start();
     await client.settled(); // finishes the work of a process that was killed
-    if (group !== null) await connectGroup(client, group, options.nats === undefined ? null : host.register);
+    if (group !== null) {
+      await connectGroup(client, group, options.nats === undefined ? null : host.register);
+    }
     await link?.start();
   } catch (error) {
     await linked.close();
@@ -125,7 +147,8 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
     await vectors.close();
     throw error;
   }
-  if (hasErased(store)) scrubber.scrubSoon(); // the last process may have been killed between an erasure and its scrub
+  // The last process may have been killed between an erasure and its scrub.
+  if (hasErased(store)) scrubber.scrubSoon();
 
   await startSync(client, replica, host, store, streams);
   ready.resolve(client);
@@ -149,7 +172,10 @@ interface MemoryStorage {
   readonly scrubber: Scrubber;
 }
 
-/** The local data, and the objects through which the host and the client reach each other and their peers. */
+/**
+ * The local data, and the objects through which the host and the client reach each other and their
+ * peers.
+ */
 interface MemoryServices extends MemoryStorage {
   readonly metrics: MemoryMetrics;
   readonly streams: StreamBus;
@@ -162,12 +188,20 @@ interface MemoryServices extends MemoryStorage {
 function readIdentity(options: CheckedOptions): Promise<MemoryIdentity> {
   return memoryIdentity(options).catch((cause: unknown) => {
     if (!['ENOSPC', 'EDQUOT'].includes((cause as NodeJS.ErrnoException).code ?? '')) throw cause;
-    throw new StorageError(`the memory in ${options.home} cannot open: ${errorMessage(cause)}`, { cause });
+    throw new StorageError(`the memory in ${options.home} cannot open: ${errorMessage(cause)}`, {
+      cause,
+    });
   });
 }
 
-/** Checks the file of the search index, and returns its path, or null if the index must not be stored. */
-function prepareIndexFile({ options: { home }, identity }: Replica, keys: SegmentKeys | null): string | null {
+/**
+ * Checks the file of the search index, and returns its path, or null if the index must not be
+ * stored.
+ */
+function prepareIndexFile(
+  { options: { home }, identity }: Replica,
+  keys: SegmentKeys | null,
+): string | null {
   // The index contains plain text, so an encrypted memory keeps it in RAM only.
   const path = join(home, 'memory', `${identity.name}.index`);
   if (keys !== null) deleteIndexFile(path);
@@ -183,16 +217,24 @@ function openStorage(
 ): MemoryStorage {
   const { home, realm = MEMORY_REALM } = options;
   const id = hostIdFromAddress(identity.address);
-  const store = new MemoryStore({ path: join(home, 'hosts', id, 'store.db'), realm, host: id }, keys);
+  const store = new MemoryStore(
+    { path: join(home, 'hosts', id, 'store.db'), realm, host: id },
+    keys,
+  );
   const { records } = store;
 
   // The embeddings for semantic recall. The list names the halt scopes that pause embedding.
-  const vectors = new Vectors(options, { path: join(home, 'memory', `${identity.name}.vectors`), keys, records }, [
-    `host/${id}`,
-    `host/${realm}/${id}`,
-    `host/${realm}/${identity.name}`,
-  ]);
-  const index = new MemoryIndex({ path: indexPath, records, followers: [vectors.follower], onMissing });
+  const vectors = new Vectors(
+    options,
+    { path: join(home, 'memory', `${identity.name}.vectors`), keys, records },
+    [`host/${id}`, `host/${realm}/${id}`, `host/${realm}/${identity.name}`],
+  );
+  const index = new MemoryIndex({
+    path: indexPath,
+    records,
+    followers: [vectors.follower],
+    onMissing,
+  });
   return { keys, store, vectors, index, scrubber: new Scrubber(index, vectors) };
 }
 
@@ -204,7 +246,8 @@ function openMemoryHost(
   passphrase: string,
 ): Promise<OpenHost> {
   const { home, realm = MEMORY_REALM, peers = 'none', config = {} } = options;
-  const { store, index, vectors, scrubber, metrics, streams, link, damage, opened, ready } = services;
+  const { store, index, vectors, scrubber, metrics, streams, link, damage, opened, ready } =
+    services;
   return openHost({
     realm,
     name: identity.name,
@@ -228,7 +271,12 @@ function openMemoryHost(
     // Called after each commit, and with `loaded` set for the records that are read at startup.
     onCommitted(writes, loaded) {
       if (link !== null && writes.some(({ table }) => table === 'log')) link.changed();
-      if (!loaded && writes.some(({ table, value }) => table === memory.ERASED_TABLE && value !== null)) scrubber.scrubSoon();
+      if (
+        !loaded &&
+        writes.some(({ table, value }) => table === memory.ERASED_TABLE && value !== null)
+      ) {
+        scrubber.scrubSoon();
+      }
     },
     ...(options.onFailed === undefined ? {} : { onFailed: options.onFailed, waitsForSpace: true }),
     commands: () => ({
@@ -241,8 +289,11 @@ function openMemoryHost(
     unjournaled: true,
     ...(options.retention === undefined ? {} : { retention: options.retention }),
     ...(options.bus === undefined ? {} : { bus: options.bus }),
-    ...(options.idempotencyKeysMax === undefined ? {} : { idempotencyKeysMax: options.idempotencyKeysMax }),
-    // Wraps the SQLite store with the memory's record encoding and encryption, and lets the index see each commit.
+    ...(options.idempotencyKeysMax === undefined
+      ? {}
+      : { idempotencyKeysMax: options.idempotencyKeysMax }),
+    // Wraps the SQLite store with the memory's record encoding and encryption, and lets the index
+    // see each commit.
     seal(file) {
       scrubber.file = file;
       return index.follow(store.over(file));
@@ -263,10 +314,11 @@ function createActor(
     listeners: options.onResolved === undefined ? [] : [agent],
     // Whether conflicts that no rule resolves go to `onConflict`.
     handler: options.onConflict !== undefined,
-    // Who decides when hosts need a single answer: the coordination store (`register`), or each host for itself (`ledger`).
+    // Who decides when hosts need a single answer: the coordination store (`register`), or each
+    // host for itself (`ledger`).
     arbiter: peers === 'machine' ? 'register' : 'ledger',
-    // Disable compaction with a shared store. An erasure from a compacted scope would have to rewrite the whole scope in that
-    // store.
+    // Disable compaction with a shared store. An erasure from a compacted scope would have to
+    // rewrite the whole scope in that store.
     ...(link === null ? {} : { retention: Infinity }),
   };
 
@@ -315,13 +367,17 @@ async function startSync(
   streams: StreamBus,
 ): Promise<void> {
   acceptStreams(client, streams);
-  // Sync with the agent's other running instances, which are found through the coordination store. Members of a PBFT group skip
-  // this, because they do not trust each other: any holder of the realm's key could pose as an instance and receive this agent's
-  // private scope.
+  // Sync with the agent's other running instances, which are found through the coordination store.
+  // Members of a PBFT group skip this, because they do not trust each other: any holder of the
+  // realm's key could pose as an instance and receive this agent's private scope.
   if (host.register !== null && options.brief !== true && group?.protocol !== 'pbft') {
-    // A group's members on other machines may be other people with the same login name, which is the default agent.
-    const sharesPrivateScope = group === null || options.nats === undefined || options.agent !== undefined;
-    streams.onClose(await followInstances(client, host.register, records, options, sharesPrivateScope));
+    // A group's members on other machines may be other people with the same login name, which is
+    // the default agent.
+    const sharesPrivateScope =
+      group === null || options.nats === undefined || options.agent !== undefined;
+    streams.onClose(
+      await followInstances(client, host.register, records, options, sharesPrivateScope),
+    );
   }
 }
 
@@ -336,10 +392,13 @@ function hasErased({ records }: MemoryStore): boolean {
 }
 
 /**
- * Runs the purge after the host has closed, if anything was erased. It also runs if an encrypted store still has records in plain
- * text (`store.exposed`), and then rotates all keys.
+ * Runs the purge after the host has closed, if anything was erased. It also runs if an encrypted
+ * store still has records in plain text (`store.exposed`), and then rotates all keys.
  */
-async function closeAndPurge({ options, identity }: Replica, { keys, store, vectors }: MemoryStorage): Promise<void> {
+async function closeAndPurge(
+  { options, identity }: Replica,
+  { keys, store, vectors }: MemoryStorage,
+): Promise<void> {
   await vectors.close();
   if (!hasErased(store) && !store.exposed) return;
   await purgeAndRotate(options, identity, keys, store.exposed).catch((error: unknown) => {
@@ -349,15 +408,17 @@ async function closeAndPurge({ options, identity }: Replica, { keys, store, vect
 }
 
 /**
- * Returns the custom merge function for Yjs documents, if `yjs` is given. It skips invalid updates, because any replica can sign
- * one.
+ * Returns the custom merge function for Yjs documents, if `yjs` is given. It skips invalid updates,
+ * because any replica can sign one.
  */
 function documentFolds({ yjs }: MemoryOptions): ReadonlyMap<string, CustomFold> {
   const merge = (values: readonly Value[]): Value => {
     let merged: Uint8Array | null = null;
     for (const each of values) {
       try {
-        if (each instanceof Uint8Array) merged = yjs!.mergeUpdatesV2(merged === null ? [each] : [merged, each]);
+        if (each instanceof Uint8Array) {
+          merged = yjs!.mergeUpdatesV2(merged === null ? [each] : [merged, each]);
+        }
       } catch {
         continue;
       }
@@ -368,21 +429,27 @@ function documentFolds({ yjs }: MemoryOptions): ReadonlyMap<string, CustomFold> 
 }
 
 /**
- * Returns the memory's policy gate. It follows the state directory's active policy, even if none is active until later. A policy
- * can only narrow the access that a scope gives.
+ * Returns the memory's policy gate. It follows the state directory's active policy, even if none is
+ * active until later. A policy can only narrow the access that a scope gives.
  *
- * The gate gets effects without their input. It would log that input, and a logged search query could reveal a memory after its
- * erasure.
+ * The gate gets effects without their input. It would log that input, and a logged search query
+ * could reveal a memory after its erasure.
  */
 function createPolicyCheck(home: string): Gate {
   const files = new PolicyFiles(home);
-  const own = { name: `${memory.MEMORY_ROOM}.*`, principal: '*', verdict: 'allow', reason: 'own-work' } as const;
+  const own = {
+    name: `${memory.MEMORY_ROOM}.*`,
+    principal: '*',
+    verdict: 'allow',
+    reason: 'own-work',
+  } as const;
   // The rules that permit the memory actor's own messages and effects.
   const ownWork = ruleGate([
     { ...own, kind: 'message' },
     { ...own, kind: 'effect' },
   ]);
-  const opened = openActiveGate(files, ownWork, () => []); // no user contracts are passed, because memory uses only built-in ones
+  // No user contracts are passed, because memory uses only built-in ones.
+  const opened = openActiveGate(files, ownWork, () => []);
   if (!opened.ok) throw new CannotStart(opened.problem);
   const gate = opened.value;
   return {

@@ -1,7 +1,7 @@
 /**
- * Reads the files of memories that are not stored yet. These are a fleet's pending `ctx.learn` requests, and the memories that
- * coding agents have proposed during a run. An erasure deletes matching proposals. It leaves pending requests alone, and only
- * reports them.
+ * Reads the files of memories that are not stored yet. These are a fleet's pending `ctx.learn`
+ * requests, and the memories that coding agents have proposed during a run. An erasure deletes
+ * matching proposals. It leaves pending requests alone, and only reports them.
  */
 import { readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -19,7 +19,9 @@ export function pendingDirectory(home: string, host: string): string {
 }
 
 export async function pendingFiles(directory: string): Promise<string[]> {
-  const names = await readdir(directory).catch((error: unknown): string[] => unlessMissing(error) ?? []);
+  const names = await readdir(directory).catch(
+    (error: unknown): string[] => unlessMissing(error) ?? [],
+  );
   return names.filter((name) => !isFinderFile(name));
 }
 
@@ -33,9 +35,17 @@ export async function readPendingLearns(directory: string): Promise<PendingLearn
   return found;
 }
 
-/** Deletes coding agents' proposals that contain erased text, which would otherwise be learned again when their change lands. */
-export async function removeProposals(home: string, matches: (text: string) => boolean): Promise<void> {
-  for (const run of (await pendingFiles(proposalsDirectory(home))).filter((name) => /^\d+$/.test(name))) {
+/**
+ * Deletes coding agents' proposals that contain erased text, which would otherwise be learned again
+ * when their change lands.
+ */
+export async function removeProposals(
+  home: string,
+  matches: (text: string) => boolean,
+): Promise<void> {
+  for (const run of (await pendingFiles(proposalsDirectory(home))).filter((name) =>
+    /^\d+$/.test(name),
+  )) {
     for (const { place, text } of await readPendingLearns(join(proposalsDirectory(home), run))) {
       if (matches(text)) await rm(place, { force: true });
     }

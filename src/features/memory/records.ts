@@ -1,4 +1,7 @@
-/** Reads a memory's committed records from its store on demand, so that no copy of them is kept in RAM. */
+/**
+ * Reads a memory's committed records from its store on demand, so that no copy of them is kept in
+ * RAM.
+ */
 import { memory } from '../../core/contracts/index.ts';
 import { isLinkScope } from '../../core/protocol/user-key.ts';
 import type { Json } from '../../core/kernel/index.ts';
@@ -9,7 +12,10 @@ import { eachRecord, type KeyedValue, type RecordSource } from '../../core/ports
 /** The value of a stored record, or null if it cannot be read. */
 type Decode = (stored: StoredWrite) => Json | null;
 
-/** The records of the `memory` actor, decrypted and parsed. They can still be read after the memory is closed. */
+/**
+ * The records of the `memory` actor, decrypted and parsed. They can still be read after the memory
+ * is closed.
+ */
 export class MemoryRecords implements RecordSource {
   readonly #read: (query: StoreQuery) => readonly StoredWrite[];
   readonly #decode: Decode;
@@ -25,10 +31,13 @@ export class MemoryRecords implements RecordSource {
     return record === undefined ? null : this.#decode(record);
   }
 
-  scan(table: string, { prefix = '', after, limit }: Parameters<RecordSource['scan']>[1]): readonly KeyedValue[] {
+  scan(
+    table: string,
+    { prefix = '', after, limit }: Parameters<RecordSource['scan']>[1],
+  ): readonly KeyedValue[] {
     const page: KeyedValue[] = [];
-    // Keep reading until the page is full. Unreadable records are skipped, and the caller would take a short page for the last
-    // one.
+    // Keep reading until the page is full. Unreadable records are skipped, and the caller would
+    // take a short page for the last one.
     for (let from = after; page.length < limit;) {
       const wanted = limit - page.length;
       const range = { prefix, limit: wanted, ...(from === undefined ? {} : { after: from }) };

@@ -1,4 +1,6 @@
-/** Schedules scrubs, which rewrite a memory's database and indexes without the text that was erased. */
+/**
+ * Schedules scrubs, which rewrite a memory's database and indexes without the text that was erased.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { SqliteStore } from '../../runtime/embedded/index.ts';
 import type { MemoryIndex } from './io/recall/memory-index.ts';
@@ -26,7 +28,8 @@ export class Scrubber {
     this.#isPending = true;
     this.#skipDelay = new AbortController();
     this.#scrubbing = this.#scrubbing.catch(() => {}).then(() => this.#scrub());
-    this.#scrubbing.catch(() => {}); // not lost: the caller of `erase` awaits `scrubNow` and gets the error
+    // Not lost: the caller of `erase` awaits `scrubNow` and gets the error.
+    this.#scrubbing.catch(() => {});
   }
 
   /** Skips the delay of a pending scrub, and resolves when the last scheduled scrub is done. */
@@ -40,6 +43,8 @@ export class Scrubber {
     this.#isPending = false;
     this.#index.scrub();
     await this.#vectors.scrub();
-    await new Promise<void>((resolve, reject) => this.file!.scrub((error) => (error === null ? resolve() : reject(error))));
+    await new Promise<void>((resolve, reject) =>
+      this.file!.scrub((error) => (error === null ? resolve() : reject(error))),
+    );
   }
 }

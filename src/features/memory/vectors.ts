@@ -1,6 +1,6 @@
 /**
- * Wires up the embedding vectors of an open memory: keeps them in step with its commits, and searches them if a model is
- * configured.
+ * Wires up the embedding vectors of an open memory: keeps them in step with its commits, and
+ * searches them if a model is configured.
  */
 import { setMaxListeners } from 'node:events';
 import { join } from 'node:path';
@@ -16,7 +16,10 @@ import { VectorTracker, type VectorTrackerOptions } from './io/vectors/tracker.t
 import type { MemoryOptions } from './options.ts';
 
 export class Vectors {
-  /** Applies commits to the vector file. It runs without a model too, so that vectors are always deleted with their memories. */
+  /**
+   * Applies commits to the vector file. It runs without a model too, so that vectors are always
+   * deleted with their memories.
+   */
   readonly follower: VectorTracker;
   /** The semantic search of a recall: the caller's own, or the built-in one. */
   readonly similar: Similar | undefined;
@@ -78,7 +81,8 @@ export class Vectors {
   }
 
   /**
-   * Call it after the last commit. An embedding request in progress is abandoned, and is repeated when the memory is next opened.
+   * Call it after the last commit. An embedding request in progress is abandoned, and is repeated
+   * when the memory is next opened.
    */
   close(): Promise<void> {
     this.#closing.abort(new Error('the memory is closed'));

@@ -1,6 +1,15 @@
-/** `openModels`: starts a proxy for several model servers by connecting the deterministic router to the HTTP layer. */
+/**
+ * `openModels`: starts a proxy for several model servers by connecting the deterministic router to
+ * the HTTP layer.
+ */
 import type { inference } from './contracts/index.ts';
-import { checkArgument, checkOptions, is, type OptionRules, TIMER_MS_MAX } from '../../core/kernel/index.ts';
+import {
+  checkArgument,
+  checkOptions,
+  is,
+  type OptionRules,
+  TIMER_MS_MAX,
+} from '../../core/kernel/index.ts';
 // oxlint-disable-next-line import/no-unassigned-import -- registers the loader of the validator
 import '../../runtime/embedded/schema-library.ts';
 import { Metrics } from '../../runtime/embedded/metrics.ts';
@@ -12,21 +21,25 @@ export interface ModelsOptions {
   readonly servers: readonly URL[];
   /** Port to listen on; 0 picks a free one. */
   readonly port: number;
-  /** Interface to listen on. Use `127.0.0.1` unless other machines need access: the proxy does not authenticate callers. */
+  /**
+   * Interface to listen on. Use `127.0.0.1` unless other machines need access: the proxy does not
+   * authenticate callers.
+   */
   readonly host: string;
   /** Maximum concurrent requests per server; further requests are queued. */
   readonly atOnce: number;
   /** Interval and timeout of health checks, in milliseconds. Default: 5,000. */
   readonly lookMs?: number;
   /**
-   * Turns on admission control, under which a request waits until it fits in a server's KV cache. The value is the number of
-   * tokens that requests in progress may reserve on one server. `auto` reads the size from the server. A list has one entry for
-   * each server. Default: no budget.
+   * Turns on admission control, under which a request waits until it fits in a server's KV cache.
+   * The value is the number of tokens that requests in progress may reserve on one server. `auto`
+   * reads the size from the server. A list has one entry for each server. Default: no budget.
    */
   readonly kvBudget?: number | 'auto' | readonly (number | 'auto')[];
   /**
-   * Each client's relative share of the KV cache when requests have to wait, from 0.01 to 100. Clients are named by their
-   * `x-skein-client` header or `user` field. Needs `kvBudget`. Default: 1 each.
+   * Each client's relative share of the KV cache when requests have to wait, from 0.01 to 100.
+   * Clients are named by their `x-skein-client` header or `user` field. Needs `kvBudget`. Default:
+   * 1 each.
    */
   readonly weights?: Readonly<Record<string, number>>;
 }
@@ -53,9 +66,9 @@ export interface ModelServers {
   close(): Promise<void>;
 }
 
-// The assumed size of each server's prompt cache, in blocks of about 128 tokens. That is four million tokens, more than almost
-// any server has. It errs high on purpose: on recorded traffic, an overestimate cost nothing, whereas an underestimate cost up to
-// a third.
+// The assumed size of each server's prompt cache, in blocks of about 128 tokens. That is four
+// million tokens, more than almost any server has. It errs high on purpose: on recorded traffic, an
+// overestimate cost nothing, whereas an underestimate cost up to a third.
 const CACHE_BLOCKS = 32_768;
 const HEALTH_CHECK_MS = 5_000; // a server that fails three checks in a row is marked down
 const WAITING_MAX = 1_024; // more than the agents of one machine can send at once
@@ -65,7 +78,8 @@ const aServer = is.rule('an http or https URL', (value) => {
   return typeof text === 'string' && /^https?:\/\//i.test(text) && URL.canParse(text);
 });
 
-const isBudget = (value: unknown): boolean => value === 'auto' || (Number.isSafeInteger(value) && (value as number) > 0);
+const isBudget = (value: unknown): boolean =>
+  value === 'auto' || (Number.isSafeInteger(value) && (value as number) > 0);
 
 const OPTIONS: OptionRules<ModelsOptions> = {
   servers: is.required(is.listOf(aServer, 1)),
@@ -73,14 +87,18 @@ const OPTIONS: OptionRules<ModelsOptions> = {
   host: is.required(is.text),
   atOnce: is.required(is.integer(1)),
   lookMs: is.integer(1, TIMER_MS_MAX),
-  kvBudget: is.rule("a positive integer, 'auto' or a list of these", (value) => [value].flat().every(isBudget)),
+  kvBudget: is.rule("a positive integer, 'auto' or a list of these", (value) =>
+    [value].flat().every(isBudget),
+  ),
   weights: is.recordOf(is.number(0.01, 100)),
 };
 
 /**
- * Starts an HTTP proxy that sends each request to the model server with the lowest predicted time to first token.
+ * Starts an HTTP proxy that sends each request to the model server with the lowest predicted time
+ * to first token.
  * @throws InvalidOptionError if an option is missing, unknown or invalid.
- * @throws If it cannot listen on the address, or a server whose `kvBudget` is `auto` does not report its size.
+ * @throws If it cannot listen on the address, or a server whose `kvBudget` is `auto` does not
+ *   report its size.
  * @example
  * const proxy = await openModels({ servers: [new URL('http://gpu1:8000')], host: '127.0.0.1', port: 0, atOnce: 32 });
  * console.log(`${proxy.address}/v1`);
@@ -92,8 +110,16 @@ export async function openModels(options: ModelsOptions): Promise<ModelServers> 
   const servers = options.servers.map(withoutVersion);
   const kv = resolveKvOptions(options);
   // Loaded on use, because every program that imports the package root loads this file.
-  const [{ hashPromptBlocks, Router }, { serveModels }] = await Promise.all([import('./core/index.ts'), import('./io/index.ts')]);
-  const routing = new Router<ModelCall>({ servers: servers.length, atOnce, cacheBlocks: CACHE_BLOCKS, waitingMax: WAITING_MAX });
+  const [{ hashPromptBlocks, Router }, { serveModels }] = await Promise.all([
+    import('./core/index.ts'),
+    import('./io/index.ts'),
+  ]);
+  const routing = new Router<ModelCall>({
+    servers: servers.length,
+    atOnce,
+    cacheBlocks: CACHE_BLOCKS,
+    waitingMax: WAITING_MAX,
+  });
   const proxy = await serveModels({
     servers,
     routing,

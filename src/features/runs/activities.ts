@@ -1,5 +1,6 @@
 /**
- * Maps the activity names of a run's actor to their implementations on this machine, which use git, checks and processes.
+ * Maps the activity names of a run's actor to their implementations on this machine, which use git,
+ * checks and processes.
  *
  *   work.baseline    runs the checks before any change
  *   work.workspace   prepares an attempt's private clone
@@ -17,7 +18,12 @@ import { extname } from 'node:path';
 import { type ActivityIo, PureThread } from '../../runtime/embedded/index.ts';
 import { agentActivity } from './agents/io/index.ts';
 import { discardActivity, landActivity } from './workspace/io/index.ts';
-import { probeActivity, type ProbeDependencies, sharedDirectory, vetActivity } from './goals/io/index.ts';
+import {
+  probeActivity,
+  type ProbeDependencies,
+  sharedDirectory,
+  vetActivity,
+} from './goals/io/index.ts';
 import { grantsFiles } from './workspace/io/environment/granted-files.ts';
 import { withTranscript } from './agents/io/transcript/recorder.ts';
 import { usingCheckout } from './workspace/io/repository/checkout-pool.ts';
@@ -53,17 +59,24 @@ import { screenedTake } from './verdict/screened-take.ts';
 import type { WorkTable, WorkTableOptions } from './activity-options.ts';
 import { programDirectories } from './goals/engine/goal-programs.ts';
 import { failureText } from './verdict/core/failure-text.ts';
-import { findCompiledOutput, isHandWritten, parseLinguistAttributes } from './verdict/core/screening/hand-written.ts';
+import {
+  findCompiledOutput,
+  isHandWritten,
+  parseLinguistAttributes,
+} from './verdict/core/screening/hand-written.ts';
 import { agentScopes } from './agents/core/halted-agents.ts';
 import { relocating } from '../../migrations/features/runs/goals/engine/program-paths.ts';
 
 export type { WorkTable };
 
 /**
- * Creates the worker thread for the CPU-heavy functions in pure-functions.ts. That module has this file's extension, .ts or .js.
+ * Creates the worker thread for the CPU-heavy functions in pure-functions.ts. That module has this
+ * file's extension, .ts or .js.
  */
 export function createPureThread(): PureThread {
-  return new PureThread(new URL(`./verdict/pure-functions${extname(import.meta.url)}`, import.meta.url));
+  return new PureThread(
+    new URL(`./verdict/pure-functions${extname(import.meta.url)}`, import.meta.url),
+  );
 }
 
 export function createWorkActivities(
@@ -77,29 +90,43 @@ export function createWorkActivities(
   const workspace = withDraft(markingConflicts(places, preparedWorkspace(options)));
   const mask = (text: string): string => secrets.mask(text);
 
-  // Reject a memory that an agent proposes if it contains a secret. The check is made here, where the agent runs, because the
-  // agent may be on another machine, with secrets that the run's own process does not know.
+  // Reject a memory that an agent proposes if it contains a secret. The check is made here, where
+  // the agent runs, because the agent may be on another machine, with secrets that the run's own
+  // process does not know.
   const memory: WorkTableOptions['askMemory'] =
     askMemory &&
     (async (payload, request) =>
-      request.verb === 'propose' && typeof request['text'] === 'string' && mask(request['text']) !== request['text']
+      request.verb === 'propose' &&
+      typeof request['text'] === 'string' &&
+      mask(request['text']) !== request['text']
         ? { ok: false, detail: 'the text contains a secret: propose it without that value' }
         : askMemory(payload, request));
   const pauses = (run: string): ProviderPauses | null =>
-    readCaller(places, run)?.waitsForProvider === true ? new ProviderPauses(places.usageLimits) : null;
+    readCaller(places, run)?.waitsForProvider === true
+      ? new ProviderPauses(places.usageLimits)
+      : null;
   const agent = withTranscript(
-    agentActivity({ ...agentNeeds(options), briefing: briefings(mask), mask, memory, knownLimits: places.usageLimits, pauses }),
+    agentActivity({
+      ...agentNeeds(options),
+      briefing: briefings(mask),
+      mask,
+      memory,
+      knownLimits: places.usageLimits,
+      pauses,
+    }),
     places,
     mask,
   );
 
-  // `screenedTake` commits and screens the diff. For a task that resolves a conflict, `resolutionTake` also inspects the resolution,
-  // for example for leftover conflict markers.
+  // `screenedTake` commits and screens the diff. For a task that resolves a conflict,
+  // `resolutionTake` also inspects the resolution, for example for leftover conflict markers.
   const take = resolutionTake(options, screenedTake(options));
   // The baseline and compose activities, with support for regenerating generated files.
   const regeneration = regenerating({ places, pure, checks, mask }, baseline);
   const compose = withReproduction(options, regeneration.compose);
-  const checkInQueue = findingOmittedTests(checkingSides(checks, checkingAlone(places, compose, groupingLandedChecks(check))));
+  const checkInQueue = findingOmittedTests(
+    checkingSides(checks, checkingAlone(places, compose, groupingLandedChecks(check))),
+  );
 
   const probeDependencies = (repository: string): ProbeDependencies => ({
     checks: checks(repository),
@@ -117,8 +144,9 @@ export function createWorkActivities(
   });
 
   /**
-   * Like `confine`, but the sandbox also exposes what a goal's programs need, even under /tmp: their code, the output of probes,
-   * and the sockets of services. A stored run may name a built-in goal program by an outdated path, which `relocating` corrects.
+   * Like `confine`, but the sandbox also exposes what a goal's programs need, even under /tmp:
+   * their code, the output of probes, and the sockets of services. A stored run may name a built-in
+   * goal program by an outdated path, which `relocating` corrects.
    */
   const confineWithGoalAccess = (
     label: string,
@@ -143,11 +171,12 @@ export function createWorkActivities(
         payload,
         confine('baseline', payload.repository, io),
       ),
-    'work.workspace': (payload, io) => workspace(payload, confine(payload.task, payload.repository, io)),
+    'work.workspace': (payload, io) =>
+      workspace(payload, confine(payload.task, payload.repository, io)),
     'work.agent': withAgentServices((payload, io) => {
       pure.start(); // warm up the thread that will screen the agent's diff
-      // `only` names the goal that an agent is limited to. Such an agent is the goal's own program, so the sandbox must expose
-      // the directories in its `argv`.
+      // `only` names the goal that an agent is limited to. Such an agent is the goal's own program,
+      // so the sandbox must expose the directories in its `argv`.
       const scoped = withHaltScopes(agentScopes(payload.agent), io);
       const confined = confineWithGoalAccess(
         payload.task.id,
@@ -155,21 +184,30 @@ export function createWorkActivities(
         scoped,
         payload.agent.only === null ? [] : payload.agent.argv,
       );
-      const limited = payload.isCorrection || payload.isRevision ? hidingGitObjects(payload.repository, confined) : confined;
+      const limited =
+        payload.isCorrection || payload.isRevision
+          ? hidingGitObjects(payload.repository, confined)
+          : confined;
       // `usingCheckout` keeps the clone from being reused while a program may still write to it.
       return usingCheckout(payload.workspace, async () =>
         agent(await withRevertsMarked(payload, io.signal), servingModel(options, payload, limited)),
       );
     }),
     'work.take': (payload, io) =>
-      usingCheckout(payload.workspace, () => take(payload, confine(payload.task, payload.repository, io))),
+      usingCheckout(payload.workspace, () =>
+        take(payload, confine(payload.task, payload.repository, io)),
+      ),
     'work.vet': (payload, io) =>
       payload.reproduction === undefined
         ? vetActivity(probeDependencies(payload.repository))(
             payload,
             confineWithGoalAccess(payload.task.id, payload, io, payload.task.judge),
           )
-        : vetReproduction(checks(payload.repository), payload, confine(payload.task.id, payload.repository, io)),
+        : vetReproduction(
+            checks(payload.repository),
+            payload,
+            confine(payload.task.id, payload.repository, io),
+          ),
     'work.assess': (payload, io) =>
       assessActivity(checks(payload.repository), { 'work.compose': compose, 'work.check': check })(
         payload,
@@ -180,18 +218,25 @@ export function createWorkActivities(
         payload,
         confineWithGoalAccess(`probe ${payload.probe.name}`, payload, io, payload.probe.argv),
       ),
-    'work.compose': (payload, io) => withContent(places, compose)(payload, confine(payload.task, payload.repository, io)),
+    'work.compose': (payload, io) =>
+      withContent(places, compose)(payload, confine(payload.task, payload.repository, io)),
     'work.check': (payload, io) =>
-      tryingReviewerTests(checks, checkInQueue)(payload, confine(payload.task, payload.repository, io)),
+      tryingReviewerTests(checks, checkInQueue)(
+        payload,
+        confine(payload.task, payload.repository, io),
+      ),
     'work.land': withChangeSummaries(landActivity()),
     'work.discard': async (payload, io) => {
-      if (payload.endsReproduction) await removeTree(privateStateDirectory(places, payload.run, payload.task));
+      if (payload.endsReproduction) {
+        await removeTree(privateStateDirectory(places, payload.run, payload.task));
+      }
       return discardActivity({ places })(payload, io);
     },
   };
 
-  // Masks secrets in the activities' results, and makes `work.take` reject a change that adds one. The second argument tells
-  // whether agents are given git-ignored files of the user, which count as secrets too.
+  // Masks secrets in the activities' results, and makes `work.take` reject a change that adds one.
+  // The second argument tells whether agents are given git-ignored files of the user, which count
+  // as secrets too.
   return secrets.guard(table, grantsFiles(options.access), options.plan);
 }
 

@@ -9,7 +9,10 @@ import type { RunNews } from './types.ts';
 
 /** The implementation of each activity, by name. */
 export type WorkTable = {
-  readonly [N in keyof work.WorkActivities]: ActivityFunction<work.WorkActivities[N][0], work.WorkActivities[N][1]>;
+  readonly [N in keyof work.WorkActivities]: ActivityFunction<
+    work.WorkActivities[N][0],
+    work.WorkActivities[N][1]
+  >;
 };
 
 /** Records what a running agent has used so far; resolves once that is durable. */
@@ -21,7 +24,10 @@ export interface WorkTableOptions {
   readonly passEnv: readonly string[];
   /** The worker thread for screening. */
   readonly pure: PureThread;
-  /** Returns the long-running services of the run's goals. Call it only once the process supervisor is connected. */
+  /**
+   * Returns the long-running services of the run's goals. Call it only once the process supervisor
+   * is connected.
+   */
   readonly services: () => Services;
   /** Reports progress and findings to listeners. */
   readonly say: (news: RunNews) => void;

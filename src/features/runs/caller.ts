@@ -1,6 +1,7 @@
 /**
- * A fleet's agent can start a run to carry out one of the fleet's tasks. This file records in the run's `caller.json` which agent
- * and task that was. Such a run is not pruned while the fleet uses it, and `skein explain` names the fleet's messages that called it.
+ * A fleet's agent can start a run to carry out one of the fleet's tasks. This file records in the
+ * run's `caller.json` which agent and task that was. Such a run is not pruned while the fleet uses
+ * it, and `skein explain` names the fleet's messages that called it.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,13 +15,21 @@ export interface RunCaller {
   readonly conversation: string;
   /** Identifies this run across machines. */
   readonly id: string;
-  /** The id of the fleet's cluster, whose nodes release the run once the task no longer refers to it. */
+  /**
+   * The id of the fleet's cluster, whose nodes release the run once the task no longer refers to
+   * it.
+   */
   readonly cluster?: string;
   /** In a cluster: the hash of the end user for whom it has worked, whose erasure removes it. */
   readonly user?: string;
-  /** In a cluster: a lower bound on the cost that the fleet has charged for this run, in micro-USD. */
+  /**
+   * In a cluster: a lower bound on the cost that the fleet has charged for this run, in micro-USD.
+   */
   readonly counted?: number;
-  /** Whether the decisions of its landed tasks outlast the run, because other tasks may depend on them. */
+  /**
+   * Whether the decisions of its landed tasks outlast the run, because other tasks may depend on
+   * them.
+   */
   readonly keepsDecisions?: true;
   /** Whether every failure of a model provider pauses the agent, instead of stopping the run. */
   readonly waitsForProvider?: true;
@@ -35,7 +44,12 @@ export function readCaller(places: Places, run: string): RunCaller | null {
   try {
     return JSON.parse(readFileSync(callerFile(places, run), 'utf8')) as RunCaller;
   } catch (error) {
-    if (error instanceof SyntaxError || ['ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code!)) return null;
+    if (
+      error instanceof SyntaxError ||
+      ['ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code!)
+    ) {
+      return null;
+    }
     throw error;
   }
 }
@@ -54,7 +68,10 @@ export function noteCall(places: Places, run: string, message: string): void {
 export function updateCaller(
   places: Places,
   run: string,
-  change: Pick<RunCaller, 'cluster' | 'user' | 'counted' | 'branch' | 'waitsForProvider' | 'isReleased'>,
+  change: Pick<
+    RunCaller,
+    'cluster' | 'user' | 'counted' | 'branch' | 'waitsForProvider' | 'isReleased'
+  >,
 ): void {
   const before = readCaller(places, run)!;
   const after = { ...before, ...change };

@@ -4,6 +4,9 @@ import { withAncestors } from '../../core/protocol/halts/halt-order.ts';
 import { agentScopes } from './agents/core/halted-agents.ts';
 
 /** Returns the scopes of the run and of its agents, each with its ancestors. */
-export function haltScopes(spec: Pick<work.RunSpec, 'scopes'>, agents: readonly work.AgentSpec[]): readonly string[] {
+export function haltScopes(
+  spec: Pick<work.RunSpec, 'scopes'>,
+  agents: readonly work.AgentSpec[],
+): readonly string[] {
   return [...withAncestors(spec.scopes ?? []), ...agents.flatMap(agentScopes)];
 }

@@ -62,11 +62,22 @@ export {
   hashOfOutcome,
 } from './history/run-logs.ts';
 export { asUser } from './delivery/as-user.ts';
-export { hasRecordsHash, summarizeForFork, ledgerDiscrepancies, verifyRun } from './history/verify-records.ts';
+export {
+  hasRecordsHash,
+  summarizeForFork,
+  ledgerDiscrepancies,
+  verifyRun,
+} from './history/verify-records.ts';
 export { rebuildFromLedger } from '../../migrations/features/runs/history/rebuilt-run.ts';
 export { replayRunSession } from './history/replay.ts';
 export { type Credit, runCredit } from './history/reputation/credit.ts';
-export { keepHistory, listAgents, resetAgent, loadStandings, withReputations } from './history/reputation/reputation.ts';
+export {
+  keepHistory,
+  listAgents,
+  resetAgent,
+  loadStandings,
+  withReputations,
+} from './history/reputation/reputation.ts';
 export { HALF_LIFE_DAYS, WEIGHTS } from './history/reputation/score.ts';
 export type { AgentList, AgentProfile } from './history/reputation/types.ts';
 export { keepLessons } from './history/skills/lessons.ts';
@@ -81,12 +92,25 @@ export {
 } from './history/skills/proposals.ts';
 export { runHostIdentity } from './work-host.ts';
 export { unavailableNote, prepare } from './plan/prepare.ts';
-export { freeBytesAt, diskSpaceProblem, directorySize, unwritableCacheProblem } from './plan/disk-space.ts';
+export {
+  freeBytesAt,
+  diskSpaceProblem,
+  directorySize,
+  unwritableCacheProblem,
+} from './plan/disk-space.ts';
 export { readEvidence } from './history/evidence.ts';
 export { type LiveOptions, openLiveRun, RunIsLive } from './live-run.ts';
 export { Machines } from './agents/remote/remote-workers.ts';
 export type { keepSpending, noteFork, readRunSpending } from './history/spending.ts';
-export { attemptsInOrder, agentModels, progressOf, runCost, runGauges, runningUsage, withRunningLanes } from './projection.ts';
+export {
+  attemptsInOrder,
+  agentModels,
+  progressOf,
+  runCost,
+  runGauges,
+  runningUsage,
+  withRunningLanes,
+} from './projection.ts';
 export {
   recordRunSpending,
   isFree,
@@ -103,7 +127,11 @@ export { workFor } from './agents/remote/worker.ts';
 export { estimateParallelism } from './plan/swarm.ts';
 export { rehearse, type Rehearsal } from './plan/rehearse.ts';
 export { REHEARSAL_MODEL } from './plan/rehearsal-model.ts';
-export { attemptSocket, callMemoryTool, serveMemoryTools } from './agents/context/attempt-memory.ts';
+export {
+  attemptSocket,
+  callMemoryTool,
+  serveMemoryTools,
+} from './agents/context/attempt-memory.ts';
 export { learnLeftovers, learnPending } from './agents/context/learn-pending.ts';
 export { runsThatUsed } from './agents/context/pending-memories.ts';
 export { forgetRuns, rememberRuns } from './history/run-memory.ts';
@@ -118,12 +146,24 @@ export { readUserReproduction } from './change-check/user-reproduction.ts';
 export type { PlannedJob } from './checks/io/index.ts';
 export { NO_CHECKS } from './checks/io/detection/detect.ts';
 export { landRun } from './delivery/land-run.ts';
-export { allPatches, type ChangedFile, changedFiles, type FilePatch, filePatch } from './history/changed-files.ts';
+export {
+  allPatches,
+  type ChangedFile,
+  changedFiles,
+  type FilePatch,
+  filePatch,
+} from './history/changed-files.ts';
 export { Deliveries, type Delivered, readRunLedger } from './delivery/deliveries.ts';
 export { addTask, addTasks, cancelTask } from './delivery/edit-tasks.ts';
 export { sendSigned, resolvePersonName } from './delivery/signed-commands.ts';
 export { mergeIntoRun } from './delivery/merge-into-run.ts';
-export type { isImageFile, readImageFile, readPicture, readPictureList, readStoredImage } from './history/stored-pictures.ts';
+export type {
+  isImageFile,
+  readImageFile,
+  readPicture,
+  readPictureList,
+  readStoredImage,
+} from './history/stored-pictures.ts';
 export type { storeImages, withImageFiles } from './tasks/attached-images.ts';
 export { catchProblem, openTask, type ReplySite, replyToTask } from './delivery/reply-to-task.ts';
 export { editedCheckouts, removeCheckouts } from './delivery/task-checkout.ts';
@@ -132,7 +172,11 @@ export type { previewedChange } from './preview/previewed-change.ts';
 export { Notifier } from './delivery/notifications.ts';
 export { publishRun } from './delivery/publish-run.ts';
 export { publishTasks, tasksToPublish } from './delivery/publish-tasks.ts';
-export { type Resolver, createConflictResolver, resolveApproved } from './delivery/conflicts/request-resolution.ts';
+export {
+  type Resolver,
+  createConflictResolver,
+  resolveApproved,
+} from './delivery/conflicts/request-resolution.ts';
 export {
   differenceLines,
   escapeMarkdown,
@@ -166,9 +210,18 @@ export { landedRounds, type Round } from './delivery/pull-request-rounds.ts';
 export { pullRequestText } from './delivery/pull-request-text.ts';
 export { haltScopes } from './halt-scopes.ts';
 export { withGoalModules } from './goals/engine/goal-modules.ts';
-export { decisionLines, sharedPromptPrefixes, resultLines, landedResults } from './agents/context/run-context.ts';
+export {
+  decisionLines,
+  sharedPromptPrefixes,
+  resultLines,
+  landedResults,
+} from './agents/context/run-context.ts';
 export type { DraftOptions, PlanDraft } from './tasks/drafting/types.ts';
-export { type Assignment, type Drafted, draftWithAgent } from './tasks/drafting/draft-with-agent.ts';
+export {
+  type Assignment,
+  type Drafted,
+  draftWithAgent,
+} from './tasks/drafting/draft-with-agent.ts';
 export { draftTaskFile } from './tasks/drafting/draft-task-file.ts';
 export { type JobTrial, type TrialOptions, tryJobs } from './plan/job-trial.ts';
 export { checkOutput, readSpec } from './tasks/drafting/files.ts';
@@ -201,7 +254,15 @@ export { runCache } from './history/run-cache.ts';
 export { selectTasks } from './delivery/task-selection.ts';
 export { agentsOnPath } from './agents/io/index.ts';
 export { isPerson } from './agents/core/revisions.ts';
-export { countTasks, currentRound, groupRounds, lastCommittedRound, roundsOf, wholeTask, wholeTasks } from './task-rounds.ts';
+export {
+  countTasks,
+  currentRound,
+  groupRounds,
+  lastCommittedRound,
+  roundsOf,
+  wholeTask,
+  wholeTasks,
+} from './task-rounds.ts';
 export {
   changeParts,
   type ChangeSize,
@@ -228,4 +289,8 @@ export type {
   mergeAllowances,
   raisedLimits,
 } from './plan/default-limits.ts';
-export type { SANDBOX_WAIVER, hasFullSandbox, sandboxProblem } from './workspace/required-sandbox.ts';
+export type {
+  SANDBOX_WAIVER,
+  hasFullSandbox,
+  sandboxProblem,
+} from './workspace/required-sandbox.ts';

@@ -1,6 +1,7 @@
 /**
- * Opens a new or resumed run in this process: its host, its process supervisor (`warden` in metrics and halt records) and its
- * command socket. When the run ends, everything that it started is closed, and its store has all that a resume needs.
+ * Opens a new or resumed run in this process: its host, its process supervisor (`warden` in metrics
+ * and halt records) and its command socket. When the run ends, everything that it started is
+ * closed, and its store has all that a resume needs.
  */
 import { mkdir } from 'node:fs/promises';
 import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks';
@@ -54,12 +55,15 @@ import { PassedSecrets } from './workspace/passed-secrets.ts';
 import { RunWatch } from './monitoring.ts';
 
 /**
- * The sampling interval for event loop lag. Sampling every millisecond instead would use 2% of a core for as long as the run
- * lasts, three times as much as this.
+ * The sampling interval for event loop lag. Sampling every millisecond instead would use 2% of a
+ * core for as long as the run lasts, three times as much as this.
  */
 const LAG_SAMPLE_MS = 5;
 
-/** The control commands that must be signed with the run's key, and the message that each sends to the run's actor. */
+/**
+ * The control commands that must be signed with the run's key, and the message that each sends to
+ * the run's actor.
+ */
 const SIGNED_INTENTS: Readonly<Record<SignedCommand, Contract>> = {
   review: work.ReviewIntent,
   'add-task': work.AddTaskIntent,
@@ -71,8 +75,8 @@ const SIGNED_INTENTS: Readonly<Record<SignedCommand, Contract>> = {
 };
 
 /**
- * Why the run is opened: to start it, to resume it with new limits, or to record a review decision, a dismissal, a delivery to a branch or an
- * external (`outward`) action such as a push.
+ * Why the run is opened: to start it, to resume it with new limits, or to record a review decision,
+ * a dismissal, a delivery to a branch or an external (`outward`) action such as a push.
  */
 export type OpenReason =
   | { readonly kind: 'start'; readonly spec: work.RunSpec }
@@ -96,7 +100,10 @@ export interface LiveOptions {
   readonly scopes: readonly string[];
   /** If true, every input is journaled, regardless of its contract's setting. */
   readonly record?: boolean;
-  /** The port on 127.0.0.1 for metrics and health checks. 0 picks a free port, and null or undefined disables the server. */
+  /**
+   * The port on 127.0.0.1 for metrics and health checks. 0 picks a free port, and null or undefined
+   * disables the server.
+   */
   readonly listen?: number | null;
   /** Remote workers for the run, which are closed with it. */
   readonly machines?: Machines | null;
@@ -106,7 +113,9 @@ export interface LiveOptions {
   readonly onStop?: () => void;
 }
 
-/** Opens the run. Rejects with `RunIsLive` or a `busy` `StoreError` if another process has it open. */
+/**
+ * Opens the run. Rejects with `RunIsLive` or a `busy` `StoreError` if another process has it open.
+ */
 export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
   const { repository, run } = options;
   const places = repositoryPlaces(repository);
@@ -114,7 +123,8 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
   await mkdir(places.runDirectory(run), { recursive: true });
   await mkdir(places.workspaces(run), { recursive: true });
 
-  // A snapshot of the user's repository, with which `meanwhile` later lists what changed during the run.
+  // A snapshot of the user's repository, with which `meanwhile` later lists what changed during the
+  // run.
   const initialFingerprint = fingerprint({ exec: direct }, repository);
   initialFingerprint.catch(() => {}); // awaited below, where a failure triggers the cleanup
 
@@ -132,14 +142,22 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
     const allowSleep = keepAwake();
     closers.push(async () => allowSleep());
   }
-  const context: RunContext = { options, places, closers, metrics, lag, connected: connected.promise };
+  const context: RunContext = {
+    options,
+    places,
+    closers,
+    metrics,
+    lag,
+    connected: connected.promise,
+  };
 
   try {
     const parts = await openRunHost(context);
     const { host, memory, scopes, services } = parts;
 
     const supervisor = await startSupervisor(context, host, scopes);
-    // Insert these before the host's closer, so that they run after it. Closing the host cancels the running activities.
+    // Insert these before the host's closer, so that they run after it. Closing the host cancels
+    // the running activities.
     closers.splice(-1, 0, () => supervisor.close(), services.close);
     closers.unshift(await openCheckoutPool(places, run)); // closed last
     connected.resolve(supervisor);
@@ -148,10 +166,13 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
 
     const { beginning } = options;
     if (beginning.kind === 'review') await memory.beforeReview(beginning.review);
-    if (beginning.kind === 'resume' && beginning.rejection !== undefined) await memory.beforeReview(beginning.rejection);
+    if (beginning.kind === 'resume' && beginning.rejection !== undefined) {
+      await memory.beforeReview(beginning.rejection);
+    }
     await sendOpeningMessage(host, run, beginning);
 
-    // Watch the halts only after the opening message, so that a halt issued in the meantime overrides it.
+    // Watch the halts only after the opening message, so that a halt issued in the meantime
+    // overrides it.
     const haltWatcher = watchRun(places.haltRecord, run, scopes, {
       drain: (why) => host.send(work.DrainIntent, { run, why }),
       kill: (why) => host.send(work.KillIntent, { run, why }),
@@ -242,7 +263,13 @@ async function openRunHost(context: RunContext): Promise<RunParts> {
     places,
     repository,
     run,
-    table: createActivityTable(context, admission, () => host, { pure, services: services.get, say: emitNews, memory, secrets }),
+    table: createActivityTable(context, admission, () => host, {
+      pure,
+      services: services.get,
+      say: emitNews,
+      memory,
+      secrets,
+    }),
     atOnce: {
       get 'work.check'() {
         return checkSlots(limits, host.view()?.run.baseline ?? null);
@@ -252,7 +279,8 @@ async function openRunHost(context: RunContext): Promise<RunParts> {
       },
       'work.agent': limits.agentsMax + (limits.agentsElsewhere ?? 0),
     },
-    // A resolved conflict has waited once already, and keeps other tasks from its files until it lands.
+    // A resolved conflict has waited once already, and keeps other tasks from its files until it
+    // lands.
     isUrgent({ name, payload }) {
       if (name !== 'work.assess') return false;
       const { task } = payload as work.AssessPayload;
@@ -267,8 +295,8 @@ async function openRunHost(context: RunContext): Promise<RunParts> {
     telemetry: context.metrics,
   });
 
-  // Open the store first, because its lock proves that no other process has this run. A supervisor that connected earlier could
-  // kill that process's agents.
+  // Open the store first, because its lock proves that no other process has this run. A supervisor
+  // that connected earlier could kill that process's agents.
   await host.open();
   const previous = host.view();
   if (previous !== null) admission.resumeFrom(previous);
@@ -278,9 +306,13 @@ async function openRunHost(context: RunContext): Promise<RunParts> {
   return { host, scopes, memory, secrets, services, listeners };
 }
 
-function createAdmission({ options, places, closers }: RunContext, currentView: () => RunView): Admission {
+function createAdmission(
+  { options, places, closers }: RunContext,
+  currentView: () => RunView,
+): Admission {
   const { run } = options;
-  // Read the halts before anything starts, so that a halt issued while no host was running still applies.
+  // Read the halts before anything starts, so that a halt issued while no host was running still
+  // applies.
   const halts = new HaltRegister({ path: places.haltRecord });
   closers.push(async () => halts.close());
   const scopes = [`run/${run}`, ...options.scopes];
@@ -295,9 +327,9 @@ function createAdmission({ options, places, closers }: RunContext, currentView: 
   closers.push(async () => neighbours.leave());
   const { agentsMax, agentsShared = false } = options.limits;
   let workingSince = Date.now();
-  // Decides when an agent may start. The machine must have a free slot (`places` gives their number), and after a halt the
-  // agents resume in stages. With `agentsShared`, the concurrent runs on this machine (`neighbours`) divide `agentsMax` among
-  // them.
+  // Decides when an agent may start. The machine must have a free slot (`places` gives their
+  // number), and after a halt the agents resume in stages. With `agentsShared`, the concurrent runs
+  // on this machine (`neighbours`) divide `agentsMax` among them.
   const agentSlots = new StagedAgents({
     register: halts,
     scope: `run/${run}`,
@@ -305,7 +337,8 @@ function createAdmission({ options, places, closers }: RunContext, currentView: 
     since: () => workingSince,
     full: agentsMax,
     cancelsOnHalt: true,
-    places: () => Math.min(agentsShared ? neighbours.fairShare(agentsMax) : agentsMax, meter.maxConcurrency),
+    places: () =>
+      Math.min(agentsShared ? neighbours.fairShare(agentsMax) : agentsMax, meter.maxConcurrency),
     operator: () => openHome(places),
     durations: () => successfulDurations(currentView()),
   });
@@ -317,14 +350,18 @@ function createAdmission({ options, places, closers }: RunContext, currentView: 
 }
 
 /**
- * Runs programs under the supervisor. A program counts towards the run's resource limits, unless it is one of Skein's own git
- * commands (`plumbing`). If a limit killed it (`over`) and it can be retried, fewer agents run at once from then on.
+ * Runs programs under the supervisor. A program counts towards the run's resource limits, unless it
+ * is one of Skein's own git commands (`plumbing`). If a limit killed it (`over`) and it can be
+ * retried, fewer agents run at once from then on.
  */
 function meteredExec(connected: Promise<SupervisorClient>, meter: Meter): Exec {
   return async (argv, execOptions) => {
     const accounts = [...(execOptions.accounts ?? []), meter.account];
     const supervisor = await connected;
-    const result = await supervisor.exec(argv, execOptions.plumbing === true ? execOptions : { ...execOptions, accounts });
+    const result = await supervisor.exec(
+      argv,
+      execOptions.plumbing === true ? execOptions : { ...execOptions, accounts },
+    );
     if (result.over !== undefined && result.retryable === true) meter.reduceConcurrency();
     return result;
   };
@@ -355,12 +392,19 @@ function lazyServices(
   return { get, close: async () => services?.close() };
 }
 
-/** Builds the run's activities. They reach the host through `getHost`, because the host is created from this table. */
+/**
+ * Builds the run's activities. They reach the host through `getHost`, because the host is created
+ * from this table.
+ */
 function createActivityTable(
   { options, places, connected }: RunContext,
   { halts, scopes, meter, agentSlots }: Admission,
   getHost: () => WorkHost,
-  { memory, secrets, ...shared }: Pick<RunParts, 'memory' | 'secrets'> & Pick<WorkTableOptions, 'pure' | 'services' | 'say'>,
+  {
+    memory,
+    secrets,
+    ...shared
+  }: Pick<RunParts, 'memory' | 'secrets'> & Pick<WorkTableOptions, 'pure' | 'services' | 'say'>,
 ): ActivityTable {
   const { repository, run, limits, passEnv, access, agents, machines = null } = options;
   const onUsage = (payload: work.AgentPayload, usage: work.AgentUsage): Promise<void> =>
@@ -369,14 +413,22 @@ function createActivityTable(
   const askMemory = memory.answer.bind(memory);
   const plan = (): RunView['run']['spec'] => requireView(getHost()).run.spec;
 
-  const local = createWorkActivities({ ...shared, places, passEnv, meter, access, agents, plan, onUsage, askMemory }, secrets);
+  const local = createWorkActivities(
+    { ...shared, places, passEnv, meter, access, agents, plan, onUsage, askMemory },
+    secrets,
+  );
   const placed = withRemoteAgents(
     local,
     machines,
     { halts, scopes, limits, pool: meter.pool, onUsage, askMemory, onWait, staged: agentSlots },
     (table) => withAgentSlots(table, agentSlots, onWait),
   );
-  return gateActivities(connected, repository, placed, memory.withObjections(reviewerActivity(local)));
+  return gateActivities(
+    connected,
+    repository,
+    placed,
+    memory.withObjections(reviewerActivity(local)),
+  );
 }
 
 function reportUsage(
@@ -387,8 +439,18 @@ function reportUsage(
 ): Promise<void> {
   const { cost, tokens, session, isEstimate, model } = usage;
   const optional = { ...(isEstimate && { isEstimate }), ...(model && { model }) };
-  const reported = { run, task: task.id, fence, reviewer: role === 'reviewer', cost, tokens, session, ...optional };
-  // A lost report is harmless: the previous one still applies, and the agent's result has the final figures.
+  const reported = {
+    run,
+    task: task.id,
+    fence,
+    reviewer: role === 'reviewer',
+    cost,
+    tokens,
+    session,
+    ...optional,
+  };
+  // A lost report is harmless: the previous one still applies, and the agent's result has the final
+  // figures.
   return host.send(work.UsageIntent, reported).catch(() => undefined);
 }
 
@@ -403,19 +465,35 @@ function startSupervisor(
       run,
       record,
       onRestart: () => metrics.measure('skein_warden_restarts_total', 1),
-      // The supervisor watches the halts itself. `answers: 'stop'` makes a halt command wait for its acknowledgement only at
-      // the levels that abort work. If the supervisor is killed, it is restarted as long as this process lives.
-      halt: { path: places.haltRecord, scopes, who: `warden run/${run}`, answers: 'stop', process: ownIdentity(), record },
+      // The supervisor watches the halts itself. `answers: 'stop'` makes a halt command wait for
+      // its acknowledgement only at the levels that abort work. If the supervisor is killed, it is
+      // restarted as long as this process lives.
+      halt: {
+        path: places.haltRecord,
+        scopes,
+        who: `warden run/${run}`,
+        answers: 'stop',
+        process: ownIdentity(),
+        record,
+      },
       onHalt: (why) => {
         host.halt(why);
-        void host.send(work.KillIntent, { run, why: why.slice(0, 500) }).catch(() => {}); // the run has already ended
+        // The run has already ended.
+        void host.send(work.KillIntent, { run, why: why.slice(0, 500) }).catch(() => {});
       },
     }),
   );
 }
 
-/** Starts the health server, if the run has a port for it, and the command socket. Returns the health server's address. */
-async function serveEndpoints(context: RunContext, parts: RunParts, supervisor: SupervisorClient): Promise<string | null> {
+/**
+ * Starts the health server, if the run has a port for it, and the command socket. Returns the
+ * health server's address.
+ */
+async function serveEndpoints(
+  context: RunContext,
+  parts: RunParts,
+  supervisor: SupervisorClient,
+): Promise<string | null> {
   const { options, places, closers, metrics, lag } = context;
   const { host } = parts;
   metrics.gauges(() => [['skein_host_loop_lag_p99_ms', lagP99(lag)]]);
@@ -434,7 +512,9 @@ async function serveEndpoints(context: RunContext, parts: RunParts, supervisor: 
         );
   if (health !== null) closers.push(() => health.close());
 
-  const control = await orCannotStart(serveHost(places.hostFile(options.run), commandHandler(context, parts, supervisor, watch)));
+  const control = await orCannotStart(
+    serveHost(places.hostFile(options.run), commandHandler(context, parts, supervisor, watch)),
+  );
   closers.push(() => control.close());
   return health?.address ?? null;
 }
@@ -508,14 +588,18 @@ function sendOpeningMessage(host: WorkHost, run: string, beginning: OpenReason):
   return host.send(work.ResumeIntent, { run, ...resume });
 }
 
-/** The caller's handle on the run. `before` is the snapshot of the repository from when the run was opened. */
+/**
+ * The caller's handle on the run. `before` is the snapshot of the repository from when the run was
+ * opened.
+ */
 function createHandle(
   { repository, run }: LiveOptions,
   { host, listeners }: RunParts,
   before: Fingerprint,
   { address, ended }: Required<Pick<LiveRun, 'address' | 'ended'>>,
 ): LiveRun {
-  const ignoreFailure = (sending: Promise<void>): void => void sending.catch(() => {}); // the run ended before it received the message
+  // The run ended before it received the message.
+  const ignoreFailure = (sending: Promise<void>): void => void sending.catch(() => {});
   return {
     run,
     address,
@@ -533,11 +617,12 @@ function createHandle(
 }
 
 /**
- * Delays all activities until `ready` resolves, which happens when the process supervisor has connected. Activities that a crash
- * interrupted are rerun at once, and they must not touch files before the supervisor has killed their leftover processes.
+ * Delays all activities until `ready` resolves, which happens when the process supervisor has
+ * connected. Activities that a crash interrupted are rerun at once, and they must not touch files
+ * before the supervisor has killed their leftover processes.
  *
- * It also overrides `repository` in each payload, because the repository may have been moved or restored since the payload was
- * stored.
+ * It also overrides `repository` in each payload, because the repository may have been moved or
+ * restored since the payload was stored.
  */
 function gateActivities(
   ready: Promise<unknown>,
@@ -547,22 +632,40 @@ function gateActivities(
 ): ActivityTable {
   const gated = Object.entries({ ...table, 'work.review': review }).map(([name, run]) => {
     const perform = run as ActivityFunction<unknown, unknown>;
-    return [name, (payload: unknown, io: ActivityIo) => ready.then(() => perform(movedTo(repository, payload as object), io))];
+    return [
+      name,
+      (payload: unknown, io: ActivityIo) =>
+        ready.then(() => perform(movedTo(repository, payload as object), io)),
+    ];
   });
   return Object.fromEntries(gated) as ActivityTable;
 }
 
-function movedTo(repository: string, payload: Partial<Pick<work.AgentPayload, 'repository' | 'attachments'>>): object {
+function movedTo(
+  repository: string,
+  payload: Partial<Pick<work.AgentPayload, 'repository' | 'attachments'>>,
+): object {
   const { repository: before, attachments } = payload;
   const isInside = before !== undefined && attachments?.startsWith(`${before}/`) === true;
-  return { ...payload, repository, ...(isInside ? { attachments: repository + attachments.slice(before.length) } : {}) };
+  return {
+    ...payload,
+    repository,
+    ...(isInside ? { attachments: repository + attachments.slice(before.length) } : {}),
+  };
 }
 
-/** Wraps the agent activity so that each agent waits for a free slot. `reportWait` reports the wait to the run's actor. */
-function withAgentSlots(table: WorkTable, staged: StagedAgents, reportWait: (wait: work.Wait) => Promise<void>): WorkTable {
+/**
+ * Wraps the agent activity so that each agent waits for a free slot. `reportWait` reports the wait
+ * to the run's actor.
+ */
+function withAgentSlots(
+  table: WorkTable,
+  staged: StagedAgents,
+  reportWait: (wait: work.Wait) => Promise<void>,
+): WorkTable {
   const agent = table['work.agent'];
-  // Whether the agent ended successfully. Null if a limit of the agent or the whole run stopped it, which shows neither success
-  // nor failure.
+  // Whether the agent ended successfully. Null if a limit of the agent or the whole run stopped it,
+  // which shows neither success nor failure.
   const succeeded = ({ ended, exitCode, over }: work.AgentResult): boolean | null =>
     over !== undefined && over.scope !== 'attempt' ? null : ended === 'exit' && exitCode === 0;
   return {
@@ -570,7 +673,13 @@ function withAgentSlots(table: WorkTable, staged: StagedAgents, reportWait: (wai
     'work.agent': (payload, io) => {
       const { run, task, fence } = payload;
       const wait = (why: string): Promise<void> => reportWait({ run, task: task.id, fence, why });
-      return staged.runWhenAdmitted(agentScopes(payload.agent), io.signal, () => agent(payload, io), succeeded, wait);
+      return staged.runWhenAdmitted(
+        agentScopes(payload.agent),
+        io.signal,
+        () => agent(payload, io),
+        succeeded,
+        wait,
+      );
     },
   };
 }
@@ -583,7 +692,8 @@ function monitorLag(closers: Closers): IntervalHistogram {
 }
 
 /**
- * Returns the 99th percentile of event loop lag in milliseconds. Each sample includes the sampling interval, which is subtracted.
+ * Returns the 99th percentile of event loop lag in milliseconds. Each sample includes the sampling
+ * interval, which is subtracted.
  */
 function lagP99(lag: IntervalHistogram): number {
   return Math.max(0, Math.round(lag.percentile(99) / 1e6) - LAG_SAMPLE_MS);
@@ -612,14 +722,24 @@ async function orCannotStart<T>(starting: Promise<T>): Promise<T> {
   }
 }
 
-async function awaitEndAndClose(host: WorkHost, places: Places, run: string, closeAll: () => Promise<void>): Promise<RunView> {
+async function awaitEndAndClose(
+  host: WorkHost,
+  places: Places,
+  run: string,
+  closeAll: () => Promise<void>,
+): Promise<RunView> {
   try {
     const view = await host.settled;
     await closeAll();
     // Remove the clones only if the run has finished. A stopped run resumes in them.
-    // An early attempt's edits are only in its workspace until its turn comes, which a reply to a dismissed task brings about.
-    const hasKeptEdits = view.tasks.some(({ isDismissed, attempts }) => isDismissed && attempts.some(({ lane }) => lane));
-    if (view.run.phase === 'finished' && !hasKeptEdits) await removeInBackground(places.workspaces(run), places.trash);
+    // An early attempt's edits are only in its workspace until its turn comes, which a reply to a
+    // dismissed task brings about.
+    const hasKeptEdits = view.tasks.some(
+      ({ isDismissed, attempts }) => isDismissed && attempts.some(({ lane }) => lane),
+    );
+    if (view.run.phase === 'finished' && !hasKeptEdits) {
+      await removeInBackground(places.workspaces(run), places.trash);
+    }
     return view;
   } catch (error) {
     await closeAll();

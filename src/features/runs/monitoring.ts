@@ -36,7 +36,9 @@ export class RunWatch {
         : '',
     ].filter((reason) => reason !== '');
     if (notReady.length > 0) return { status: 'not-ready', reasons: notReady };
-    const firing = (run?.alerts ?? []).filter(({ state }) => state === 'firing').map(({ rule, detail }) => `${rule}: ${detail}`);
+    const firing = (run?.alerts ?? [])
+      .filter(({ state }) => state === 'firing')
+      .map(({ rule, detail }) => `${rule}: ${detail}`);
     return { status: firing.length > 0 ? 'degraded' : 'ready', reasons: firing };
   }
 }

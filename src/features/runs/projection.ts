@@ -1,6 +1,6 @@
 /**
- * A read model of a run with the latest value of each committed record. It is updated only after a commit is durable, so commands
- * and reports can read it without querying the actor.
+ * A read model of a run with the latest value of each committed record. It is updated only after a
+ * commit is durable, so commands and reports can read it without querying the actor.
  */
 import type { RecordWrite } from '../../core/ports/index.ts';
 import { StoreError } from '../../core/ports/store.ts';
@@ -24,7 +24,10 @@ export class RunProjection {
   /** Incremented on every change, so equal values mean equal views. */
   changes = 0;
 
-  /** Applies committed writes. If `loaded`, they are the complete set of records and replace the current state. */
+  /**
+   * Applies committed writes. If `loaded`, they are the complete set of records and replace the
+   * current state.
+   */
   apply(writes: readonly RecordWrite[], loaded: boolean): void {
     if (loaded) {
       this.#run = null;
@@ -34,9 +37,13 @@ export class RunProjection {
     for (const write of writes) {
       if (write.room !== work.WORK_ROOM) continue;
       this.changes += 1;
-      if (write.table === RUN_TABLE) this.#run = parseRecord(RUN_TABLE, write);
-      else if (write.table === PROBE_TABLE) put(this.#probes, write.key, parseRecord(PROBE_TABLE, write));
-      else put(this.#tasks, write.key, parseRecord(TASK_TABLE, write));
+      if (write.table === RUN_TABLE) {
+        this.#run = parseRecord(RUN_TABLE, write);
+      } else if (write.table === PROBE_TABLE) {
+        put(this.#probes, write.key, parseRecord(PROBE_TABLE, write));
+      } else {
+        put(this.#tasks, write.key, parseRecord(TASK_TABLE, write));
+      }
     }
   }
 
@@ -53,60 +60,105 @@ export class RunProjection {
   }
 }
 
-/** Builds a view from stored records, or returns null if no run has started. Throws `StoreError` if a record is damaged. */
+/**
+ * Builds a view from stored records, or returns null if no run has started. Throws `StoreError` if
+ * a record is damaged.
+ */
 export function viewFromRecords(records: readonly RecordWrite[]): RunView | null {
   const projection = new RunProjection();
   projection.apply(records, true);
   return projection.view();
 }
 
-/** What the agent or reviewer that is working on a task has used so far, which the run's totals do not include yet. */
+/**
+ * What the agent or reviewer that is working on a task has used so far, which the run's totals do
+ * not include yet.
+ */
 export interface RunningUsage {
   readonly agent: string;
-  /** In millionths of a USD. Before its first report, this is the agent's price per attempt, or null if it has none. */
+  /**
+   * In millionths of a USD. Before its first report, this is the agent's price per attempt, or null
+   * if it has none.
+   */
   readonly cost: number | null;
   readonly tokens: number;
   readonly isEstimate?: true;
 }
 
-export function runningUsage({ run }: RunView, { state, metered, attempts }: work.TaskRecord): RunningUsage | null {
+export function runningUsage(
+  { run }: RunView,
+  { state, metered, attempts }: work.TaskRecord,
+): RunningUsage | null {
   const last = attempts.at(-1);
   const { agents, reviewer } = run.spec;
-  const isAgent = state === 'working' && last?.cost === null && last.editedBy === undefined && last.automatic === undefined;
-  const agent = isAgent ? agents.find(({ name }) => name === last.agent) : state === 'vetting' && metered ? reviewer : undefined;
+  const isAgent =
+    state === 'working' &&
+    last?.cost === null &&
+    last.editedBy === undefined &&
+    last.automatic === undefined;
+  const agent = isAgent
+    ? agents.find(({ name }) => name === last.agent)
+    : state === 'vetting' && metered
+      ? reviewer
+      : undefined;
   if (agent === undefined) return null;
   const cost = metered?.cost ?? agent.attemptPrice;
-  return { agent: agent.name, cost, tokens: metered?.tokens ?? 0, ...(metered?.isEstimate && { isEstimate: true }) };
+  return {
+    agent: agent.name,
+    cost,
+    tokens: metered?.tokens ?? 0,
+    ...(metered?.isEstimate && { isEstimate: true }),
+  };
 }
 
-/** The cost of a run as every view shows it, including its running agents. `spent` lacks the `unknownAttempts`. */
+/**
+ * The cost of a run as every view shows it, including its running agents. `spent` lacks the
+ * `unknownAttempts`.
+ */
 export function runCost(view: RunView): RunCost {
   const { run, tasks } = view;
   const running = tasks.flatMap(withRunningLanes).flatMap((task) => runningUsage(view, task) ?? []);
   return {
     spent: running.reduce((sum, { cost }) => sum + (cost ?? 0), run.spent),
-    ...([...Object.values(run.used ?? {}), ...running].some(({ isEstimate }) => isEstimate) && { isEstimate: true }),
+    ...([...Object.values(run.used ?? {}), ...running].some(({ isEstimate }) => isEstimate) && {
+      isEstimate: true,
+    }),
     unknownAttempts: run.unknownCosts + running.filter(({ cost }) => cost === null).length,
   };
 }
 
 /**
- * The model of each agent and of the reviewer: the one that its output has named throughout the run, or else the one in its
- * definition.
+ * The model of each agent and of the reviewer: the one that its output has named throughout the
+ * run, or else the one in its definition.
  */
 export function agentModels({ run, tasks }: RunView): ReadonlyMap<string, string | null> {
   const { agents, reviewer } = run.spec;
   const attempts = tasks.flatMap((task) => task.attempts);
   const modelOf = (agent: work.AgentSpec): string | null => {
     const named = new Set(
-      attempts.flatMap((one) => (agent === reviewer ? one.reviewModel : one.agent === agent.name ? one.model : undefined) ?? []),
+      attempts.flatMap(
+        (one) =>
+          (agent === reviewer
+            ? one.reviewModel
+            : one.agent === agent.name
+              ? one.model
+              : undefined) ?? [],
+      ),
     );
     return named.size === 1 ? [...named][0]! : configuredModel(agent);
   };
-  return new Map([...(reviewer === undefined ? [] : [reviewer]), ...agents].map((agent) => [agent.name, modelOf(agent)]));
+  return new Map(
+    [...(reviewer === undefined ? [] : [reviewer]), ...agents].map((agent) => [
+      agent.name,
+      modelOf(agent),
+    ]),
+  );
 }
 
-/** The model that an agent's definition names: `model:PROVIDER/NAME`, or the `--model` of an agent program. */
+/**
+ * The model that an agent's definition names: `model:PROVIDER/NAME`, or the `--model` of an agent
+ * program.
+ */
 export function configuredModel(agent: work.AgentSpec | undefined): string | null {
   if (agent?.kind === 'model') return agent.argv[1]?.replace(/^[^/]*\//, '') ?? null;
   return agent?.kind === 'preset' ? modelFlag(agent.argv) : null;
@@ -118,15 +170,23 @@ function put<T>(rows: Map<string, T>, key: string, record: T | null): void {
 }
 
 /**
- * Parses a stored record. The file could contain anything, so a value that does not match its table and key is reported as
- * corrupt.
+ * Parses a stored record. The file could contain anything, so a value that does not match its table
+ * and key is reported as corrupt.
  */
-function parseRecord<Table extends string>(declared: Table, { table, key, value }: RecordWrite): TableValue<Table> | null {
+function parseRecord<Table extends string>(
+  declared: Table,
+  { table, key, value }: RecordWrite,
+): TableValue<Table> | null {
   if (value === null) return null;
   try {
-    const record = JSON.parse(value) as { readonly spec: Record<string, Json>; readonly attempts: Json };
+    const record = JSON.parse(value) as {
+      readonly spec: Record<string, Json>;
+      readonly attempts: Json;
+    };
     const { id, run, name } = record.spec;
-    if ((id ?? run ?? name) === key && (table !== 'task' || Array.isArray(record.attempts))) return recordValue(declared, record);
+    if ((id ?? run ?? name) === key && (table !== 'task' || Array.isArray(record.attempts))) {
+      return recordValue(declared, record);
+    }
   } catch {
     // reported as corrupt below
   }
@@ -134,7 +194,10 @@ function parseRecord<Table extends string>(declared: Table, { table, key, value 
 }
 
 /** Yields the name and value of each Prometheus metric that can be computed from the records. */
-export function* runGauges({ run, tasks }: RunView): Generator<readonly [name: string, value: number]> {
+export function* runGauges({
+  run,
+  tasks,
+}: RunView): Generator<readonly [name: string, value: number]> {
   const states = new Map<work.TaskState, number>();
   for (const { state } of tasks) states.set(state, (states.get(state) ?? 0) + 1);
   for (const [state, count] of states) yield [`skein_run_tasks{state="${state}"}`, count];
@@ -146,5 +209,8 @@ export function* runGauges({ run, tasks }: RunView): Generator<readonly [name: s
   for (const [agent, { tokens }] of Object.entries(run.used ?? {})) {
     yield [`skein_run_tokens_total{class=${JSON.stringify(agent)}}`, tokens];
   }
-  yield ['skein_run_agents_over_limit_total', attempts.filter(({ over }) => over !== undefined).length];
+  yield [
+    'skein_run_agents_over_limit_total',
+    attempts.filter(({ over }) => over !== undefined).length,
+  ];
 }

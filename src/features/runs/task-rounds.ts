@@ -1,6 +1,6 @@
 /**
- * A task and its follow-ups are stored as separate records, but people see one task. Each record is a *round* of it. A merge into
- * the run's branch is a round too.
+ * A task and its follow-ups are stored as separate records, but people see one task. Each record is
+ * a *round* of it. A merge into the run's branch is a round too.
  */
 import type { work } from './contracts/index.ts';
 import { pendingRejection } from './agents/core/revisions.ts';
@@ -19,26 +19,49 @@ export function groupRounds(tasks: readonly work.TaskRecord[]): Map<string, work
 }
 
 /** All rounds of the task that `round` belongs to. */
-export function roundsOf(tasks: readonly work.TaskRecord[], round: work.TaskRecord): work.TaskRecord[] {
-  return tasks.filter(({ spec, follows }) => (follows ?? spec.id) === (round.follows ?? round.spec.id));
+export function roundsOf(
+  tasks: readonly work.TaskRecord[],
+  round: work.TaskRecord,
+): work.TaskRecord[] {
+  return tasks.filter(
+    ({ spec, follows }) => (follows ?? spec.id) === (round.follows ?? round.spec.id),
+  );
 }
 
-/** The round whose state and label are the task's. Neither a cancelled follow-up nor a merge that nobody had to edit changes them. */
+/**
+ * The round whose state and label are the task's. Neither a cancelled follow-up nor a merge that
+ * nobody had to edit changes them.
+ */
 export function currentRound<T extends Round>(rounds: readonly T[]): T {
   const isPlainMerge = ({ state, merge, evidence }: T): boolean =>
     state === 'landed' && merge !== undefined && evidence === undefined;
-  return rounds.findLast((round) => round.cancelledBy === undefined && !isPlainMerge(round)) ?? rounds[0]!;
+  return (
+    rounds.findLast((round) => round.cancelledBy === undefined && !isPlainMerge(round)) ??
+    rounds[0]!
+  );
 }
 
-/** The round whose commit tells which branch has the task. A merge commit does not survive a rebase. */
+/**
+ * The round whose commit tells which branch has the task. A merge commit does not survive a rebase.
+ */
 export function lastCommittedRound<T extends Round>(rounds: readonly T[]): T {
-  return rounds.findLast(({ state, merge }) => state === 'landed' && merge === undefined) ?? rounds[0]!;
+  return (
+    rounds.findLast(({ state, merge }) => state === 'landed' && merge === undefined) ?? rounds[0]!
+  );
 }
 
-/** For a row of a list: the current round under the task's own id and title, with the attempts of all rounds. */
+/**
+ * For a row of a list: the current round under the task's own id and title, with the attempts of
+ * all rounds.
+ */
 export function wholeTask(rounds: readonly work.TaskRecord[]): work.TaskRecord {
   const { spec, order } = rounds[0]!;
-  return { ...currentRound(rounds), spec, order, attempts: rounds.flatMap(({ attempts }) => attempts) };
+  return {
+    ...currentRound(rounds),
+    spec,
+    order,
+    attempts: rounds.flatMap(({ attempts }) => attempts),
+  };
 }
 
 export function wholeTasks(tasks: readonly work.TaskRecord[]): work.TaskRecord[] {
@@ -46,17 +69,28 @@ export function wholeTasks(tasks: readonly work.TaskRecord[]): work.TaskRecord[]
 }
 
 /** The number of tasks and of finished ones, with a task and its follow-ups counted once. */
-export function countTasks(records: readonly work.TaskRecord[]): { readonly tasks: number; readonly landed: number } {
+export function countTasks(records: readonly work.TaskRecord[]): {
+  readonly tasks: number;
+  readonly landed: number;
+} {
   const tasks = [...groupRounds(records).values()].map(currentRound);
   return { tasks: tasks.length, landed: tasks.filter(({ state }) => state === 'landed').length };
 }
 
-/** The number of the user's unfinished tasks. A pending resolution does not count, because a landing makes it. */
+/**
+ * The number of the user's unfinished tasks. A pending resolution does not count, because a landing
+ * makes it.
+ */
 export function countUnfinished(records: readonly work.TaskRecord[]): number {
-  return records.filter(({ spec, state, merge }) => spec.given && state !== 'landed' && merge?.pick === undefined).length;
+  return records.filter(
+    ({ spec, state, merge }) => spec.given && state !== 'landed' && merge?.pick === undefined,
+  ).length;
 }
 
-/** Says that a person has rejected the task's change, or is empty once another change has answered that. */
+/**
+ * Says that a person has rejected the task's change, or is empty once another change has answered
+ * that.
+ */
 export function rejectionNote(task: work.TaskRecord): string {
   const comment = pendingRejection(task);
   return comment === undefined ? '' : `rejected in review: ${comment}`;

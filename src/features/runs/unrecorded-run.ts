@@ -1,7 +1,8 @@
 /**
- * An "unrecorded run" provides the activities of a run, such as creating a clone or running an agent, without the run's actor and
- * records. The process supervisor, the sandbox, the limits and the halts still apply. Remote workers use it, and so do
- * `skein check` and an agent that drafts a task file. `removeUnrecordedRun` removes all that it leaves on disk.
+ * An "unrecorded run" provides the activities of a run, such as creating a clone or running an
+ * agent, without the run's actor and records. The process supervisor, the sandbox, the limits and
+ * the halts still apply. Remote workers use it, and so do `skein check` and an agent that drafts a
+ * task file. `removeUnrecordedRun` removes all that it leaves on disk.
  */
 import { join } from 'node:path';
 import type { work } from './contracts/index.ts';
@@ -43,10 +44,14 @@ export interface UnrecordedRun {
 }
 
 /**
- * Opens the activities in the repository at `top`. The name `run` must not be a number, so that no command mistakes it for a real
- * run. Its programs are killed when this process ends.
+ * Opens the activities in the repository at `top`. The name `run` must not be a number, so that no
+ * command mistakes it for a real run. Its programs are killed when this process ends.
  */
-export async function openUnrecordedRun(top: string, run: string, options: UnrecordedOptions): Promise<UnrecordedRun> {
+export async function openUnrecordedRun(
+  top: string,
+  run: string,
+  options: UnrecordedOptions,
+): Promise<UnrecordedRun> {
   const { limits, scopes = [], places = repositoryPlaces(top), ...activityOptions } = options;
   await createUnrecordedRun(run, places);
   // The supervisor lists the processes that it starts in this file.
@@ -59,13 +64,15 @@ export async function openUnrecordedRun(top: string, run: string, options: Unrec
     process: ownIdentity(),
     record,
   };
-  // `answers: 'stop'` makes a halt command wait for this supervisor's acknowledgement only at the levels that abort work.
+  // `answers: 'stop'` makes a halt command wait for this supervisor's acknowledgement only at the
+  // levels that abort work.
   const supervisor = await connectSupervisor({ run, record, halt: { ...halt, answers: 'stop' } });
   const closePool = await openCheckoutPool(places, run);
   const meter = new Meter(run, limits, {});
   // The worker thread for CPU-heavy pure functions, such as screening.
   const pure = createPureThread();
-  // Programs count towards the run's resource limits (`meter`), except for Skein's own helper commands (`plumbing`).
+  // Programs count towards the run's resource limits (`meter`), except for Skein's own helper
+  // commands (`plumbing`).
   const exec: ActivityIo['exec'] = (argv, execOptions) =>
     supervisor.exec(
       argv,
@@ -73,9 +80,23 @@ export async function openUnrecordedRun(top: string, run: string, options: Unrec
         ? execOptions
         : { ...execOptions, accounts: [...(execOptions.accounts ?? []), meter.account] },
     );
-  const noServices = createServices({ repository: top, run, specs: [], sandbox: 'none', exec, env: process.env });
+  const noServices = createServices({
+    repository: top,
+    run,
+    specs: [],
+    sandbox: 'none',
+    exec,
+    env: process.env,
+  });
   return {
-    table: createWorkActivities({ ...activityOptions, places, pure, services: () => noServices, say: () => {}, meter }),
+    table: createWorkActivities({
+      ...activityOptions,
+      places,
+      pure,
+      services: () => noServices,
+      say: () => {},
+      meter,
+    }),
     io: { exec: rejectOnInterruption(exec), blobs: fileBlobs(places.blobs(run)) },
     pool: meter.pool,
     suspend: (isSuspended) => supervisor.suspend(isSuspended),

@@ -1,6 +1,7 @@
 /**
- * The host of one run on this machine. It runs the run's actor, `WorkActor`, with real activities. It also keeps a projection, an
- * in-memory copy of the actor's committed records, so that callers see only committed state.
+ * The host of one run on this machine. It runs the run's actor, `WorkActor`, with real activities.
+ * It also keeps a projection, an in-memory copy of the actor's committed records, so that callers
+ * see only committed state.
  */
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -42,10 +43,13 @@ export interface WorkHostOptions extends ActivitiesOptions {
 }
 
 /**
- * Returns the realm and id of a run's host. They are derived from the repository's path, unless the run's store already has them.
- * That way they survive moving or restoring the repository.
+ * Returns the realm and id of a run's host. They are derived from the repository's path, unless the
+ * run's store already has them. That way they survive moving or restoring the repository.
  */
-export function runHostIdentity(repository: string, run: string): { readonly realm: string; readonly host: string } {
+export function runHostIdentity(
+  repository: string,
+  run: string,
+): { readonly realm: string; readonly host: string } {
   const store = repositoryPlaces(repository).store(run);
   const known = existsSync(store) ? readStoreStatus(store) : null;
   if (known !== null) return known;
@@ -70,10 +74,14 @@ export class WorkHost {
   constructor(options: WorkHostOptions) {
     this.#options = options;
     this.#identity = runHostIdentity(options.repository, options.run);
-    this.#settled.promise.catch(() => {}); // avoids an unhandled rejection if no caller awaits `settled`
+    // Avoids an unhandled rejection if no caller awaits `settled`.
+    this.#settled.promise.catch(() => {});
   }
 
-  /** Resolves with the run's last committed state once it has finished or stopped. Rejects if the host fails. */
+  /**
+   * Resolves with the run's last committed state once it has finished or stopped. Rejects if the
+   * host fails.
+   */
   get settled(): Promise<RunView> {
     return this.#settled.promise;
   }
@@ -91,9 +99,15 @@ export class WorkHost {
       label: `run/${run}`,
       peers: 'none',
       activities,
-      // Starting the run authorizes the activities of its actor, which is named `WORK_ROOM`. This is the only rule, so the policy
-      // gate denies everything else.
-      rules: [{ kind: 'effect', name: `${work.WORK_ROOM}.*`, principal: `host:${realm}/${host}/${work.WORK_ROOM}` }],
+      // Starting the run authorizes the activities of its actor, which is named `WORK_ROOM`. This
+      // is the only rule, so the policy gate denies everything else.
+      rules: [
+        {
+          kind: 'effect',
+          name: `${work.WORK_ROOM}.*`,
+          principal: `host:${realm}/${host}/${work.WORK_ROOM}`,
+        },
+      ],
       halts,
       scopes,
       // Vetoes every activity once `halt` has been called. Null means no objection.
@@ -101,14 +115,15 @@ export class WorkHost {
       telemetry,
       record,
       clocks: this.#sleeps,
-      onCommitted: (writes, loaded) => this.#onCommitted(() => this.#projection.apply(writes, loaded)),
+      onCommitted: (writes, loaded) =>
+        this.#onCommitted(() => this.#projection.apply(writes, loaded)),
       onFailed: (error) => this.#settled.reject(error),
     });
   }
 
   /**
-   * Allows `settled` to resolve. Call it after sending the message that starts or resumes the run. Otherwise a stopped run that
-   * was just reopened would settle at once.
+   * Allows `settled` to resolve. Call it after sending the message that starts or resumes the run.
+   * Otherwise a stopped run that was just reopened would settle at once.
    */
   awaitSettled(): void {
     this.#maySettle = true;
@@ -124,10 +139,15 @@ export class WorkHost {
     return () => this.#listeners.delete(listener);
   }
 
-  /** Sends a message to the actor, retrying until it is durably handled. Rejects with the reason if it is refused for good. */
+  /**
+   * Sends a message to the actor, retrying until it is durably handled. Rejects with the reason if
+   * it is refused for good.
+   */
   async send<T>(contract: Contract<T>, data: T): Promise<void> {
     const { realm } = this.#identity;
-    const sourceField = AUTOMATIC_MESSAGES.has(contract.type) ? {} : { source: `agent:${realm}/operator` };
+    const sourceField = AUTOMATIC_MESSAGES.has(contract.type)
+      ? {}
+      : { source: `agent:${realm}/operator` };
     await this.#host!.say(contract, data, { ...sourceField, subject: work.WORK_ROOM, priority: 0 });
   }
 
@@ -136,7 +156,10 @@ export class WorkHost {
     return this.#halted ?? '';
   }
 
-  /** Denies all further activities in this session. The process supervisor ends those that are running. */
+  /**
+   * Denies all further activities in this session. The process supervisor ends those that are
+   * running.
+   */
   halt(detail: string): void {
     this.#halted ??= detail;
   }
@@ -152,8 +175,11 @@ export class WorkHost {
 
   async #reportSleep(ms: number): Promise<void> {
     const run = this.view()?.run;
-    const isTimed = run !== undefined && run.endedAt === null && run.spec.limits.wallTime !== NO_TIME_LIMIT_MS;
-    if (isTimed && this.#maySettle && !this.#closing) await this.send(work.SleepIntent, { run: run.spec.run, ms });
+    const isTimed =
+      run !== undefined && run.endedAt === null && run.spec.limits.wallTime !== NO_TIME_LIMIT_MS;
+    if (isTimed && this.#maySettle && !this.#closing) {
+      await this.send(work.SleepIntent, { run: run.spec.run, ms });
+    }
   }
 
   #onCommitted(apply: () => void): void {
@@ -174,6 +200,8 @@ export class WorkHost {
 
   #checkSettled(): void {
     const { phase } = this.#projection;
-    if (this.#maySettle && (phase === 'finished' || phase === 'stopped')) this.#settled.resolve(this.#projection.view()!);
+    if (this.#maySettle && (phase === 'finished' || phase === 'stopped')) {
+      this.#settled.resolve(this.#projection.view()!);
+    }
   }
 }

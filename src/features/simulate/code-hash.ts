@@ -13,12 +13,14 @@ const SIMULATED_MODULES = [
 ];
 
 /**
- * A 12-digit hash of the simulated code. Builds with the same hash give the same run for a seed, which a version number cannot
- * promise.
+ * A 12-digit hash of the simulated code. Builds with the same hash give the same run for a seed,
+ * which a version number cannot promise.
  */
 export function simulatedCode(): string {
   // The package has no source files, so the build stores their hash.
-  if (import.meta.url.endsWith('.js')) return readFileSync(new URL('../../simulation.sha256', import.meta.url), 'utf8');
+  if (import.meta.url.endsWith('.js')) {
+    return readFileSync(new URL('../../simulation.sha256', import.meta.url), 'utf8');
+  }
 
   const hash = createHash('sha256');
   for (const modulePath of SIMULATED_MODULES) {

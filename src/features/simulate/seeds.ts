@@ -1,6 +1,7 @@
 /**
- * Runs one seed of the simulated fleet (the `spine` scenario) in virtual time for `skein simulate`, and shrinks a failing seed to
- * a smaller reproduction. It uses no processes, network or real clock.
+ * Runs one seed of the simulated fleet (the `spine` scenario) in virtual time for `skein simulate`,
+ * and shrinks a failing seed to a smaller reproduction. It uses no processes, network or real
+ * clock.
  */
 import type { Crypto } from '../../core/protocol/index.ts';
 import { openCrypto } from '../../runtime/embedded/index.ts';
@@ -28,23 +29,34 @@ export interface SimulatedFailure {
 }
 
 /**
- * Real cryptography, for the seeds that encode and verify real messages. A simulation without it uses fake signatures. It needs
- * no WebAssembly.
+ * Real cryptography, for the seeds that encode and verify real messages. A simulation without it
+ * uses fake signatures. It needs no WebAssembly.
  */
 export async function simulationCrypto(): Promise<Crypto> {
   return (await openCrypto(['hash-wasm'])).crypto;
 }
 
-/** Derives a fleet and its faults from the request's seed, and runs it. `plant` lists bugs to inject on purpose. */
-export function simulateSeed(request: FleetRequest, trace = false, plant: FleetPlant = {}, crypto?: Crypto): SimulatedSeed {
+/**
+ * Derives a fleet and its faults from the request's seed, and runs it. `plant` lists bugs to inject
+ * on purpose.
+ */
+export function simulateSeed(
+  request: FleetRequest,
+  trace = false,
+  plant: FleetPlant = {},
+  crypto?: Crypto,
+): SimulatedSeed {
   const options = referenceFleet.drawFleet(request);
-  const result = referenceFleet.runFleet(options, plant, { trace, ...(crypto === undefined ? {} : { crypto }) });
+  const result = referenceFleet.runFleet(options, plant, {
+    trace,
+    ...(crypto === undefined ? {} : { crypto }),
+  });
   return { seed: request.seed, options, result };
 }
 
 /**
- * Searches for a smaller request that still fails as `failed` did. `plant` creates the injected bugs for each run. Pass the
- * `crypto` of the failed run, since the failure may depend on it.
+ * Searches for a smaller request that still fails as `failed` did. `plant` creates the injected
+ * bugs for each run. Pass the `crypto` of the failed run, since the failure may depend on it.
  */
 export function shrinkSeed(
   request: FleetRequest,
@@ -52,7 +64,11 @@ export function shrinkSeed(
   plant: () => FleetPlant = () => ({}),
   crypto?: Crypto,
 ): SimulatedFailure {
-  const shrunk = referenceFleet.shrinkFleet(request, failed, (smaller) => simulateSeed(smaller, false, plant(), crypto).result);
+  const shrunk = referenceFleet.shrinkFleet(
+    request,
+    failed,
+    (smaller) => simulateSeed(smaller, false, plant(), crypto).result,
+  );
   return {
     command: referenceFleet.reproductionCommand(shrunk.request),
     options: referenceFleet.drawFleet(shrunk.request),

@@ -1,16 +1,26 @@
 /**
- * `skein backup`: writes a state directory and Skein's git refs to one archive while hosts keep running. The existing state is
- * only read. A "part" is one file of the archive.
+ * `skein backup`: writes a state directory and Skein's git refs to one archive while hosts keep
+ * running. The existing state is only read. A "part" is one file of the archive.
  *
- * Each database is copied as a consistent snapshot, and the archive's manifest records the length of each ledger. The refs are
- * packed into a git bundle after the ledgers were copied. Private keys are included only if a passphrase is given to encrypt
- * them. If concurrent changes leave two parts inconsistent with each other, the whole backup starts again.
+ * Each database is copied as a consistent snapshot, and the archive's manifest records the length
+ * of each ledger. The refs are packed into a git bundle after the ledgers were copied. Private keys
+ * are included only if a passphrase is given to encrypt them. If concurrent changes leave two parts
+ * inconsistent with each other, the whole backup starts again.
  *
- * An incremental backup (see `io/chain.ts`) compares each snapshot with the earlier backups instead of copying it, and verifies
- * only the ledger entries that are new.
+ * An incremental backup (see `io/chain.ts`) compares each snapshot with the earlier backups instead
+ * of copying it, and verifies only the ledger entries that are new.
  */
 import { randomBytes } from 'node:crypto';
-import { copyFileSync, existsSync, lstatSync, mkdirSync, readFileSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
+import {
+  copyFileSync,
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  readFileSync,
+  readdirSync,
+  rmSync,
+  symlinkSync,
+} from 'node:fs';
 import { dirname, join } from 'node:path';
 import { hex, utf8 } from '../../core/kernel/index.ts';
 import { StoreError } from '../../core/ports/index.ts';
@@ -71,7 +81,10 @@ export interface BackupOptions {
   readonly passphrase: string | null;
   /** Starts a chain of incremental backups. */
   readonly incremental?: boolean;
-  /** Writes only what has changed since this backup of a chain, which must be in the same directory as `file`. */
+  /**
+   * Writes only what has changed since this backup of a chain, which must be in the same directory
+   * as `file`.
+   */
   readonly since?: string | undefined;
   /** Where `file` and `since` are. Default: the file system. */
   readonly storage?: ArchiveStorage | undefined;
@@ -79,7 +92,10 @@ export interface BackupOptions {
   readonly onStep: (what: string, done: number, of: number) => void;
 }
 
-export async function backUp(repository: string, options: BackupOptions): Promise<Outcome<BackupReport>> {
+export async function backUp(
+  repository: string,
+  options: BackupOptions,
+): Promise<Outcome<BackupReport>> {
   const { file, since, storage = FILE_STORAGE } = options;
   const site = await findBackupSite(repository, options.home);
   const places = repositoryPlaces(site.top, process.env, site.home);
@@ -115,7 +131,9 @@ export async function backUp(repository: string, options: BackupOptions): Promis
     }
     for (let tries = 1; ; tries++) {
       rmSync(staging, { recursive: true, force: true });
-      const report = await new Backup(places, site, staging, options, base).write(tries === TRIES_MAX);
+      const report = await new Backup(places, site, staging, options, base).write(
+        tries === TRIES_MAX,
+      );
       if (report !== null) return { ok: true, value: report };
       if (tries === TRIES_MAX) {
         return refuse({
@@ -134,7 +152,12 @@ export async function backUp(repository: string, options: BackupOptions): Promis
         next: `fix the error above, or ${START_CHAIN}`,
       });
     }
-    if (error instanceof ArchiveError || error instanceof ActivityError || error instanceof StoreError || code !== undefined) {
+    if (
+      error instanceof ArchiveError ||
+      error instanceof ActivityError ||
+      error instanceof StoreError ||
+      code !== undefined
+    ) {
       return refuse({
         kind: 'missing',
         what: `the backup was not written: ${message}`,
@@ -159,15 +182,24 @@ function clearStagings(home: string): void {
   }
 }
 
-/** One item to archive: a file of the state directory, a directory of blobs, the git bundle or the encrypted keys. */
+/**
+ * One item to archive: a file of the state directory, a directory of blobs, the git bundle or the
+ * encrypted keys.
+ */
 type Step = StateFile | { readonly path: string; readonly kind: 'blobs' | 'bundle' | 'keys' };
 
-/** What to archive for a part: a path, bytes, or in a chain the changes of a database. Null leaves it out. */
+/**
+ * What to archive for a part: a path, bytes, or in a chain the changes of a database. Null leaves
+ * it out.
+ */
 type Source = string | Uint8Array | DatabaseChanges | null;
 
 class Backup {
   readonly #places: Places;
-  /** A staging directory with the layout of a restored state directory. Each database is copied and verified here in turn. */
+  /**
+   * A staging directory with the layout of a restored state directory. Each database is copied and
+   * verified here in turn.
+   */
   readonly #staged: Places;
   readonly #repository: string;
   readonly #hasGit: boolean;
@@ -177,15 +209,15 @@ class Backup {
   readonly #ledgers: BackupManifest['ledgers'][number][] = [];
   readonly #leftOut: BackupManifest['left'][number][] = [];
   /**
-   * For each run in progress, the branch tip that its copied store records, by ref name. The manifest uses it because the real
-   * branch may have advanced since the store was copied.
+   * For each run in progress, the branch tip that its copied store records, by ref name. The
+   * manifest uses it because the real branch may have advanced since the store was copied.
    */
   readonly #tips = new Map<string, string>();
   /** The stores that `#addBlobs` has already copied, each with the result of `#sourceFor`. */
   readonly #copiedEarly = new Map<string, Source>();
   /**
-   * The key files of encrypted stores, read before any store was copied. If such a file changes meanwhile, it may not decrypt the
-   * copied store, so the backup starts again.
+   * The key files of encrypted stores, read before any store was copied. If such a file changes
+   * meanwhile, it may not decrypt the copied store, so the backup starts again.
    */
   readonly #encryptionKeys = new Map<string, Buffer>();
   /** The names of the ledgers that the copy of the witness's database lists. */
@@ -216,10 +248,11 @@ class Backup {
     const { file, passphrase, version, onStep, storage = FILE_STORAGE } = this.#options;
     const { home, witness } = this.#places;
     const stateFiles = listStateFiles(home);
-    // Copy the witness's database first. It records the size of each ledger, so if it were newer than the copy of a ledger, that
-    // ledger would look truncated.
+    // Copy the witness's database first. It records the size of each ledger, so if it were newer
+    // than the copy of a ledger, that ledger would look truncated.
     if (existsSync(witness)) {
-      this.#witnessedLedgers = readWitness(this.#stage('witness/seen.db'))?.logs.map(({ name }) => name) ?? [];
+      this.#witnessedLedgers =
+        readWitness(this.#stage('witness/seen.db'))?.logs.map(({ name }) => name) ?? [];
     }
     const { stores } = findLedgerStores(
       this.#places,
@@ -228,14 +261,18 @@ class Backup {
     // Maps the path of each store to the name of its ledger.
     const names = new Map([...stores].map(([name, path]) => [path, name]));
     for (const { path, kind } of stateFiles) {
-      if (kind === 'file' && ENCRYPTION_KEY_FILE.test(path)) this.#encryptionKeys.set(path, readFileSync(join(home, path)));
+      if (kind === 'file' && ENCRYPTION_KEY_FILE.test(path)) {
+        this.#encryptionKeys.set(path, readFileSync(join(home, path)));
+      }
     }
     const secrets = stateFiles.filter(({ kind }) => kind === 'secret');
     const blobs = new Set(
-      stateFiles.flatMap(({ path, kind }) => (kind === 'store' || kind === 'blob' ? blobDirectory(path) : [])),
+      stateFiles.flatMap(({ path, kind }) =>
+        kind === 'store' || kind === 'blob' ? blobDirectory(path) : [],
+      ),
     );
-    // The archive needs its parts sorted by path. `soft` files can be recreated and are left out. Private keys (`secret`) and
-    // blobs are added by steps of their own.
+    // The archive needs its parts sorted by path. `soft` files can be recreated and are left out.
+    // Private keys (`secret`) and blobs are added by steps of their own.
     const parts: readonly Step[] = [
       ...stateFiles.filter(({ kind }) => kind !== 'soft' && kind !== 'secret' && kind !== 'blob'),
       ...Array.from(blobs, (path) => ({ path, kind: 'blobs' as const })),
@@ -244,7 +281,11 @@ class Backup {
     ].toSorted((a, b) => (a.path < b.path ? -1 : 1));
     const salt = passphrase === null ? null : randomBytes(16).toString('hex');
     const stateBytes = (): number =>
-      stateFiles.reduce((sum, { path }) => sum + (lstatSync(join(home, path), { throwIfNoEntry: false })?.size ?? 0), 0);
+      stateFiles.reduce(
+        (sum, { path }) =>
+          sum + (lstatSync(join(home, path), { throwIfNoEntry: false })?.size ?? 0),
+        0,
+      );
     const archive = new ArchiveWriter(await storage.create(file, stateBytes));
     const link = this.#base === null ? null : new LinkWriter(archive, this.#base.chain);
     try {
@@ -254,15 +295,21 @@ class Backup {
           await this.#addBlobs(link ?? archive, path, parts, names);
           continue;
         }
-        const from = kind === 'keys' ? encryptKeys(home, secrets, passphrase!, salt!) : await this.#sourceFor(path, kind, names);
+        const from =
+          kind === 'keys'
+            ? encryptKeys(home, secrets, passphrase!, salt!)
+            : await this.#sourceFor(path, kind, names);
         if (from === null) continue;
         if (typeof from !== 'string' && 'rows' in from) {
           await link!.addDatabase(path, from);
           continue;
         }
-        // The bundle and the keys belong to one link of a chain, and are never carried over to the next.
+        // The bundle and the keys belong to one link of a chain, and are never carried over to the
+        // next.
         const writer = kind === 'bundle' || kind === 'keys' ? archive : (link ?? archive);
-        if ((await addUnlessGone(writer, path, from)) === null) this.#leaveOut(path, 'its name is too long');
+        if ((await addUnlessGone(writer, path, from)) === null) {
+          this.#leaveOut(path, 'its name is too long');
+        }
         if (typeof from === 'string' && from.startsWith(this.#staged.home)) rmSync(from);
       }
       if (this.#isIncomplete() || (this.#hasLostBlobs && !isLastTry)) {
@@ -270,15 +317,20 @@ class Backup {
         return null;
       }
       await link?.end();
-      // An open file stays readable after it was deleted, as by a job that removes old backups meanwhile.
-      for (const earlier of this.#base?.names ?? []) await (await openLink(storage, file, earlier)).close();
+      // An open file stays readable after it was deleted, as by a job that removes old backups
+      // meanwhile.
+      for (const earlier of this.#base?.names ?? []) {
+        await (await openLink(storage, file, earlier)).close();
+      }
       const manifest: BackupManifest = {
         schema: link === null ? 'skein.backup.v1' : CHAIN_SCHEMA,
         skein: version,
         at: new Date().toISOString(),
         repository: this.#repository,
         ledgers: this.#ledgers,
-        refs: Object.fromEntries([...this.#refs].map(([ref, to]) => [ref, this.#tips.get(ref) ?? to])),
+        refs: Object.fromEntries(
+          [...this.#refs].map(([ref, to]) => [ref, this.#tips.get(ref) ?? to]),
+        ),
         keys: salt,
         left: this.#leftOut,
         ...(link && { chain: this.#base!.names, stateBytes: link.stateBytes }),
@@ -291,8 +343,9 @@ class Backup {
   }
 
   /**
-   * Adds the blobs in `directory`. Their store comes later in the archive, but is staged here first. That way, every blob to
-   * which the staged store refers already exists when the directory is listed.
+   * Adds the blobs in `directory`. Their store comes later in the archive, but is staged here
+   * first. That way, every blob to which the staged store refers already exists when the directory
+   * is listed.
    */
   async #addBlobs(
     archive: ArchiveWriter | LinkWriter,
@@ -304,7 +357,9 @@ class Backup {
     const store = join(dirname(directory), 'store.db');
     const listBlobs = (): string[] =>
       lstatSync(join(home, directory), { throwIfNoEntry: false })?.isDirectory() === true
-        ? listStateFiles(home, directory).flatMap(({ path, kind }) => (kind === 'blob' ? [path] : []))
+        ? listStateFiles(home, directory).flatMap(({ path, kind }) =>
+            kind === 'blob' ? [path] : [],
+          )
         : [];
     const before = listBlobs();
     if (parts.some(({ path, kind }) => kind === 'store' && path === store)) {
@@ -314,21 +369,38 @@ class Backup {
     for (const path of [...new Set([...before, ...listBlobs()])].toSorted()) {
       if ((await addUnlessGone(archive, path, join(home, path))) === 'gone') lost = path;
     }
-    // The copied store may still refer to that blob. A restore refuses a ledger that is called sound and is not.
+    // The copied store may still refer to that blob. A restore refuses a ledger that is called
+    // sound and is not.
     const ledger = this.#ledgers.at(-1);
-    if (lost === undefined || ledger?.sound !== true || ledger.name !== names.get(join(home, store))) return;
-    this.#ledgers.splice(-1, 1, { ...ledger, sound: false, finding: `${lost} was deleted while the backup was written` });
+    if (
+      lost === undefined ||
+      ledger?.sound !== true ||
+      ledger.name !== names.get(join(home, store))
+    ) {
+      return;
+    }
+    this.#ledgers.splice(-1, 1, {
+      ...ledger,
+      sound: false,
+      finding: `${lost} was deleted while the backup was written`,
+    });
     this.#hasLostBlobs = true;
   }
 
   /** `names` maps the path of each store to the name of its ledger. */
-  async #sourceFor(path: string, kind: StateFile['kind'] | 'bundle', names: ReadonlyMap<string, string>): Promise<Source> {
+  async #sourceFor(
+    path: string,
+    kind: StateFile['kind'] | 'bundle',
+    names: ReadonlyMap<string, string>,
+  ): Promise<Source> {
     if (this.#copiedEarly.has(path)) return this.#copiedEarly.get(path) ?? null;
     if (kind === 'bundle') return this.#writeBundle();
     if (kind === null) return this.#leaveOut(path, 'not a file that Skein manages');
     const original = join(this.#places.home, path);
     if (!existsSync(original)) return null; // its run was deleted in the meantime
-    if (this.#base !== null && (kind === 'store' || kind === 'database')) return this.#changesOf(path, kind, names.get(original));
+    if (this.#base !== null && (kind === 'store' || kind === 'database')) {
+      return this.#changesOf(path, kind, names.get(original));
+    }
     if (kind === 'store') return this.#stageStore(path, names.get(original));
     const keys = this.#encryptionKeys.get(path);
     this.#isInconsistent ||= keys?.equals(readFileSync(original)) === false;
@@ -336,13 +408,16 @@ class Backup {
   }
 
   /**
-   * Whether the backup must start again: its parts are inconsistent, or the copied witness lists a ledger that was deleted before
-   * it could be copied.
+   * Whether the backup must start again: its parts are inconsistent, or the copied witness lists a
+   * ledger that was deleted before it could be copied.
    */
   #isIncomplete(): boolean {
     const copiedLedgers = new Set(this.#ledgers.map(({ name }) => name));
     const stillWitnessed = new Set(readWitness(this.#places.witness)?.logs.map(({ name }) => name));
-    return this.#isInconsistent || this.#witnessedLedgers.some((name) => !copiedLedgers.has(name) && !stillWitnessed.has(name));
+    return (
+      this.#isInconsistent ||
+      this.#witnessedLedgers.some((name) => !copiedLedgers.has(name) && !stillWitnessed.has(name))
+    );
   }
 
   #leaveOut(path: string, why: string): null {
@@ -350,7 +425,10 @@ class Backup {
     return null;
   }
 
-  /** Copies a database, and the key files beside it, to the staging directory. Returns the path of the copy. */
+  /**
+   * Copies a database, and the key files beside it, to the staging directory. Returns the path of
+   * the copy.
+   */
   #stage(path: string): string {
     const to = join(this.#staged.home, path);
     mkdirSync(dirname(to), { recursive: true, mode: 0o700 });
@@ -372,22 +450,29 @@ class Backup {
     }
   }
 
-  /** Stages a store and verifies the copy of its ledger, `name`. Returns the path of the copy, or null to leave it out. */
+  /**
+   * Stages a store and verifies the copy of its ledger, `name`. Returns the path of the copy, or
+   * null to leave it out.
+   */
   #stageStore(path: string, name: string | undefined): string | null {
     const staged = this.#stageOrLeaveOut(path);
     if (staged === null) return null;
-    // A restore finds each ledger by its name. A store that never finished opening has no ledger, and is skipped silently.
+    // A restore finds each ledger by its name. A store that never finished opening has no ledger,
+    // and is skipped silently.
     if (name === undefined) {
-      return readStoreStatus(staged) === null ? null : this.#leaveOut(path, 'the store has no known ledger');
+      return readStoreStatus(staged) === null
+        ? null
+        : this.#leaveOut(path, 'the store has no known ledger');
     }
-    // Verifying a run or a fleet needs its blobs. They never change, so link to them instead of staging them.
+    // Verifying a run or a fleet needs its blobs. They never change, so link to them instead of
+    // staging them.
     if (/^(?:run|host\/flow)\//.test(name)) {
       symlinkSync(join(this.#places.home, blobDirectory(path)), join(dirname(staged), 'blobs'));
     }
     const { sound, entries, finding } = verifyNamedLedger(this.#staged, name, staged);
     this.#ledgers.push({ name, sound, entries, finding });
-    // If the witness first saw this ledger after the witness's database was copied, the copy fails although the original passes.
-    // The backup must then start again.
+    // If the witness first saw this ledger after the witness's database was copied, the copy fails
+    // although the original passes. The backup must then start again.
     if (!sound && !this.#witnessedLedgers.includes(name)) {
       const originalResult = verifyNamedLedger(this.#places, name, join(this.#places.home, path));
       this.#isInconsistent ||= originalResult.sound && originalResult.witnessed > 0;
@@ -399,8 +484,15 @@ class Backup {
     return staged;
   }
 
-  /** Compares a database with the earlier backups. `name` is that of a store's ledger. Returns null to leave it out. */
-  async #changesOf(path: string, kind: 'store' | 'database', name: string | undefined): Promise<DatabaseChanges | null> {
+  /**
+   * Compares a database with the earlier backups. `name` is that of a store's ledger. Returns null
+   * to leave it out.
+   */
+  async #changesOf(
+    path: string,
+    kind: 'store' | 'database',
+    name: string | undefined,
+  ): Promise<DatabaseChanges | null> {
     const indexes = await this.#base!.chain.indexes(path);
     const original = join(this.#places.home, path);
     const staged = join(this.#staged.home, path);
@@ -412,7 +504,9 @@ class Backup {
       const ledger = this.#ledgers.pop()!;
       return readFrom(staged, (database) => {
         const stagedChanges = diff(database);
-        const root = ledger.sound ? database.prepare('SELECT * FROM host').get()?.['ledger_root'] : null;
+        const root = ledger.sound
+          ? database.prepare('SELECT * FROM host').get()?.['ledger_root']
+          : null;
         this.#ledgers.push(root instanceof Uint8Array ? { ...ledger, root: hex(root) } : ledger);
         return stagedChanges;
       });
@@ -425,22 +519,35 @@ class Backup {
   }
 
   /**
-   * Verifies a store from where the previous backup ended, and calls `diff` on the same snapshot, without a copy. Returns null if
-   * the store needs `#stageStore`: it fails verification, or it belongs to a run that has changed or is in progress.
+   * Verifies a store from where the previous backup ended, and calls `diff` on the same snapshot,
+   * without a copy. Returns null if the store needs `#stageStore`: it fails verification, or it
+   * belongs to a run that has changed or is in progress.
    */
   #verifyInPlace(store: string, name: string, diff: DiffDatabase): DatabaseChanges | null {
     const before = this.#base!.ledgers.find((one) => one.name === name && one.sound);
-    const since = typeof before?.root === 'string' ? { size: before.entries, root: Buffer.from(before.root, 'hex') } : null;
+    const since =
+      typeof before?.root === 'string'
+        ? { size: before.entries, root: Buffer.from(before.root, 'hex') }
+        : null;
     const { witness } = this.#staged;
     const options = { witness, name, seen: readWitness(witness), ...(since && { since }) };
     const isOfRun = name.startsWith('run/');
     try {
-      if (isOfRun && (since === null || readStoreStatus(store)?.opened?.alive === true)) return null;
+      if (isOfRun && (since === null || readStoreStatus(store)?.opened?.alive === true)) {
+        return null;
+      }
       return withSnapshot(store, (database) => {
         const { sound, entries, root, skipped } = verifySnapshot(database, store, options);
         if (!sound || (isOfRun && (skipped === undefined || entries !== since?.size))) return null;
         const changes = diff(database);
-        this.#ledgers.push({ name, sound, entries, finding: null, root, ...(skipped !== undefined && { skipped }) });
+        this.#ledgers.push({
+          name,
+          sound,
+          entries,
+          finding: null,
+          root,
+          ...(skipped !== undefined && { skipped }),
+        });
         return changes;
       });
     } catch (error) {
@@ -449,33 +556,46 @@ class Backup {
     }
   }
 
-  /** Writes Skein's refs to a git bundle and returns its path, or null if there is nothing to write. */
+  /**
+   * Writes Skein's refs to a git bundle and returns its path, or null if there is nothing to write.
+   */
   async #writeBundle(): Promise<string | null> {
     if (!this.#hasGit) {
       const hasRuns = this.#ledgers.some(({ name }) => name.startsWith('run/'));
-      return hasRuns ? this.#leaveOut(BUNDLE, 'the branches of the runs are in a git repository that was not found') : null;
+      return hasRuns
+        ? this.#leaveOut(
+            BUNDLE,
+            'the branches of the runs are in a git repository that was not found',
+          )
+        : null;
     }
     const to = join(this.#staged.home, BUNDLE);
     mkdirSync(this.#staged.home, { recursive: true, mode: 0o700 });
     const io = { exec: direct };
     this.#refs = await bundleRefs(io, this.#repository, to, Object.values(this.#base?.refs ?? {}));
-    // All working trees of a repository share its refs, so leave out the refs of runs that belong to other working trees.
+    // All working trees of a repository share its refs, so leave out the refs of runs that belong
+    // to other working trees.
     const otherTrees = (await workingTrees(io, this.#repository))
       .filter((top) => top !== this.#repository)
       .map((top) => repositoryPlaces(top));
     for (const ref of this.#refs.keys()) {
       const run = /^refs\/(?:heads\/skein|skein\/base|skein)\/(\d+)/.exec(ref)?.[1];
-      if (run !== undefined && otherTrees.some((places) => existsSync(places.runDirectory(run)))) this.#refs.delete(ref);
+      if (run !== undefined && otherTrees.some((places) => existsSync(places.runDirectory(run)))) {
+        this.#refs.delete(ref);
+      }
     }
     return this.#refs.size === 0 || !existsSync(to) ? null : to;
   }
 }
 
 /** The blob directory that belongs to the path of a store or a blob. All meshes share one. */
-const blobDirectory = (path: string): string => `${path.split('/', path.startsWith('mesh/') ? 1 : 2).join('/')}/blobs`;
+const blobDirectory = (path: string): string =>
+  `${path.split('/', path.startsWith('mesh/') ? 1 : 2).join('/')}/blobs`;
 const isRun = (name: string): boolean => /^[1-9]\d{0,8}$/.test(name);
 
-/** Adds a file that may disappear at any time, such as a blob or the payload of a shard's request. */
+/**
+ * Adds a file that may disappear at any time, such as a blob or the payload of a shard's request.
+ */
 async function addUnlessGone(
   archive: ArchiveWriter | LinkWriter,
   path: string,
@@ -492,8 +612,15 @@ async function addUnlessGone(
 }
 
 /** Encrypts the private key files with the passphrase. The result starts with its 12-byte nonce. */
-function encryptKeys(home: string, secrets: readonly StateFile[], passphrase: string, salt: string): Uint8Array {
-  const keys = Object.fromEntries(secrets.map(({ path }) => [path, readFileSync(join(home, path), 'base64')]));
+function encryptKeys(
+  home: string,
+  secrets: readonly StateFile[],
+  passphrase: string,
+  salt: string,
+): Uint8Array {
+  const keys = Object.fromEntries(
+    secrets.map(({ path }) => [path, readFileSync(join(home, path), 'base64')]),
+  );
   const nonce = randomBytes(12);
   const master = deriveMasterKey(passphrase, `backup ${salt}`);
   return Buffer.concat([nonce, sealAtRest(master, nonce, utf8(KEYS), utf8(JSON.stringify(keys)))]);

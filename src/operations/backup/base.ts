@@ -23,11 +23,21 @@ export interface Base extends Pick<BackupManifest, 'ledgers' | 'refs'> {
   readonly names: readonly LinkName[];
 }
 
-/** `since` is the backup to continue with `file`, or undefined to start a chain. The caller closes the chain. */
-export async function openBase(storage: ArchiveStorage, file: string, since: string | undefined): Promise<Outcome<Base>> {
-  if (since === undefined) return { ok: true, value: { chain: new Chain(), names: [], ledgers: [], refs: {} } };
+/**
+ * `since` is the backup to continue with `file`, or undefined to start a chain. The caller closes
+ * the chain.
+ */
+export async function openBase(
+  storage: ArchiveStorage,
+  file: string,
+  since: string | undefined,
+): Promise<Outcome<Base>> {
+  if (since === undefined) {
+    return { ok: true, value: { chain: new Chain(), names: [], ledgers: [], refs: {} } };
+  }
   // A link such as `latest` will point elsewhere later, so the chain records the name behind it.
-  const real = (path: string): string => (storage === FILE_STORAGE && existsSync(path) ? realpathSync(path) : path);
+  const real = (path: string): string =>
+    storage === FILE_STORAGE && existsSync(path) ? realpathSync(path) : path;
   const [directory, name] = splitName(real(since));
   if (real(directory || '.') !== real(splitName(file)[0] || '.')) {
     return refuse({
@@ -40,11 +50,19 @@ export async function openBase(storage: ArchiveStorage, file: string, since: str
   let archive: Archive | undefined;
   try {
     const source = await storage.open(since);
-    if (source === null) return refuse({ kind: 'missing', what: `the earlier backup ${since} is missing`, next: START_CHAIN });
+    if (source === null) {
+      return refuse({
+        kind: 'missing',
+        what: `the earlier backup ${since} is missing`,
+        next: START_CHAIN,
+      });
+    }
     archive = await Archive.open(source, `the earlier backup ${since} is damaged: `);
     const manifest = archive.says as unknown as BackupManifest;
     if (manifest.schema !== CHAIN_SCHEMA) {
-      throw new ArchiveError('this version continues only a backup that it wrote with --incremental or --since');
+      throw new ArchiveError(
+        'this version continues only a backup that it wrote with --incremental or --since',
+      );
     }
     if (!isValidManifest(manifest)) throw new ArchiveError('its manifest is invalid');
     const names = [...earlierLinks(archive), { name, sha256: archive.sha256 }];
@@ -53,6 +71,10 @@ export async function openBase(storage: ArchiveStorage, file: string, since: str
   } catch (error) {
     await archive?.close();
     if (!(error instanceof ArchiveError)) throw error;
-    return refuse({ kind: 'missing', what: `${since} cannot be continued: ${error.message}`, next: START_CHAIN });
+    return refuse({
+      kind: 'missing',
+      what: `${since} cannot be continued: ${error.message}`,
+      next: START_CHAIN,
+    });
   }
 }

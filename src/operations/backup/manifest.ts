@@ -16,10 +16,14 @@ export interface BackupManifest {
   /** The path of the repository that was backed up. */
   readonly repository: string;
   /**
-   * The result of verifying each copied ledger. `sound` means that it passed, and `finding` is its first problem. In a chain, the
-   * next backup's verification continues from `entries` and the Merkle `root`, and counts the entries before them as `skipped`.
+   * The result of verifying each copied ledger. `sound` means that it passed, and `finding` is its
+   * first problem. In a chain, the next backup's verification continues from `entries` and the
+   * Merkle `root`, and counts the entries before them as `skipped`.
    */
-  readonly ledgers: readonly (Pick<FleetLedgers['ledgers'][number], 'name' | 'sound' | 'entries' | 'finding' | 'skipped'> & {
+  readonly ledgers: readonly (Pick<
+    FleetLedgers['ledgers'][number],
+    'name' | 'sound' | 'entries' | 'finding' | 'skipped'
+  > & {
     readonly root?: string;
   })[];
   /** Skein's git refs, at the commits that match these ledgers. */
@@ -34,7 +38,14 @@ export interface BackupManifest {
   readonly stateBytes?: number;
 }
 
-export function isValidManifest({ at, repository, ledgers, refs, keys, left }: BackupManifest): boolean {
+export function isValidManifest({
+  at,
+  repository,
+  ledgers,
+  refs,
+  keys,
+  left,
+}: BackupManifest): boolean {
   const isText = (value: unknown): boolean => typeof value === 'string';
   return (
     [at, repository].every(isText) &&

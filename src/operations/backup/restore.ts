@@ -1,11 +1,13 @@
 /**
- * `skein restore`: restores a backup atomically. The archive is unpacked and verified in a staging directory beside the state
- * directory. A `Plan` then lists what remains: setting git refs, moving the old state aside and renaming the staging directory.
- * Storing that plan is the commit point. It is stored in one git ref or, outside a git repository, in one file. If the process
- * dies after that, the next command completes the restore.
+ * `skein restore`: restores a backup atomically. The archive is unpacked and verified in a staging
+ * directory beside the state directory. A `Plan` then lists what remains: setting git refs, moving
+ * the old state aside and renaming the staging directory. Storing that plan is the commit point. It
+ * is stored in one git ref or, outside a git repository, in one file. If the process dies after
+ * that, the next command completes the restore.
  *
- * The original may still be running elsewhere. So restored hosts continue under incarnation numbers that the original never
- * reaches, and get new keys unless the original's keys are restored too (design/decisions/130-restored-homes.md).
+ * The original may still be running elsewhere. So restored hosts continue under incarnation numbers
+ * that the original never reaches, and get new keys unless the original's keys are restored too
+ * (design/decisions/130-restored-homes.md).
  */
 import {
   existsSync,
@@ -80,7 +82,8 @@ import { findHaltCopy } from '../../runtime/embedded/halt/copy.ts';
 const LOCK = 'restoring.db';
 const PLAN = 'restoring.plan';
 const UPGRADE_HINT = 'use a newer Skein';
-const FINISH_WAIT_MS = 10_000; // the wait for another process to finish a restore: a few git calls on a slow disk
+// The wait for another process to finish a restore: a few git calls on a slow disk.
+const FINISH_WAIT_MS = 10_000;
 
 export interface RestoreOptions {
   readonly file: string;
@@ -90,43 +93,54 @@ export interface RestoreOptions {
   readonly storage?: ArchiveStorage | undefined;
   /** Replaces the existing state, which is moved aside and kept. */
   readonly replace: boolean;
-  /** Only unpacks and verifies the backup and its chain, beside the state directory, and deletes the result. */
+  /**
+   * Only unpacks and verifies the backup and its chain, beside the state directory, and deletes the
+   * result.
+   */
   readonly check?: boolean;
-  /** Decrypts and restores the backup's keys, so that this copy takes over the original's identity. */
+  /**
+   * Decrypts and restores the backup's keys, so that this copy takes over the original's identity.
+   */
   readonly passphrase: string | null;
   readonly onStep: (what: string, done: number, of: number) => void;
 }
 
-export interface RestoreReport extends Pick<BackupManifest, 'at' | 'repository' | 'ledgers' | 'left'> {
+export interface RestoreReport extends Pick<
+  BackupManifest,
+  'at' | 'repository' | 'ledgers' | 'left'
+> {
   readonly keys: 'taken over' | 'new';
   /** Where the previous state was moved, or null if there was none. */
   readonly before: string | null;
   /**
-   * The end-user erasures since the backup that could not be repeated on the restored data. Each fleet retries them when it
-   * starts.
+   * The end-user erasures since the backup that could not be repeated on the restored data. Each
+   * fleet retries them when it starts.
    */
   readonly unerased?: readonly string[];
   /**
-   * The fleets with end users or remote members for which no list of later erasures was found. They do not start until
-   * `skein forget --apply` or `--none` has run.
+   * The fleets with end users or remote members for which no list of later erasures was found. They
+   * do not start until `skein forget --apply` or `--none` has run.
    */
   readonly erasuresUnknown?: readonly string[];
   /** Set if the backup was only checked: the number of archives that were read. */
   readonly checked?: number;
-  /** Problems in old history that an incremental backup did not verify again, and so copied without noticing. */
+  /**
+   * Problems in old history that an incremental backup did not verify again, and so copied without
+   * noticing.
+   */
   readonly damaged?: readonly string[];
 }
 
 /** The steps that remain after the commit point. */
 interface Plan {
   /**
-   * The root of the working tree that this plan is for. All working trees of a repository share its refs, so the others see the
-   * plan too and must ignore it.
+   * The root of the working tree that this plan is for. All working trees of a repository share its
+   * refs, so the others see the plan too and must ignore it.
    */
   readonly top: string;
   /**
-   * Must equal the content of the staging directory's `RESTORE_MARKER` file, so that the plan is never applied to another
-   * directory.
+   * Must equal the content of the staging directory's `RESTORE_MARKER` file, so that the plan is
+   * never applied to another directory.
    */
   readonly id: string;
   /** The git refs to set, with their commits. */
@@ -147,7 +161,10 @@ class Refused extends Error {
   }
 }
 
-export async function restore(directory: string, options: RestoreOptions): Promise<Outcome<RestoreReport>> {
+export async function restore(
+  directory: string,
+  options: RestoreOptions,
+): Promise<Outcome<RestoreReport>> {
   const site = await findBackupSite(directory, options.home);
   const { top, home } = site;
   const staging = restoreStagingPath(home);
@@ -160,11 +177,19 @@ export async function restore(directory: string, options: RestoreOptions): Promi
     const { file, storage = FILE_STORAGE } = options;
     const source = await storage.open(file);
     if (source === null) {
-      throw new Refused({ kind: 'missing', what: `file ${file} does not exist`, next: 'pass a file that skein backup wrote' });
+      throw new Refused({
+        kind: 'missing',
+        what: `file ${file} does not exist`,
+        next: 'pass a file that skein backup wrote',
+      });
     }
     archive = await Archive.open(source);
     const manifest = readManifest(archive);
-    chain = await Chain.open(storage, storage === FILE_STORAGE ? realpathSync(file) : file, archive);
+    chain = await Chain.open(
+      storage,
+      storage === FILE_STORAGE ? realpathSync(file) : file,
+      archive,
+    );
     for (const link of chain.links.slice(0, -1)) readManifest(link);
     if (!existsSync(top)) {
       throw new Refused({
@@ -176,20 +201,28 @@ export async function restore(directory: string, options: RestoreOptions): Promi
     const isCheck = options.check === true;
     const refs = isCheck ? {} : await planRefs(site, manifest, options.replace);
     if (!isCheck) checkTarget(site, options.replace);
-    lock = lockStaging(staging, manifest.stateBytes ?? archive.parts.reduce((sum, { bytes }) => sum + bytes, 0));
+    lock = lockStaging(
+      staging,
+      manifest.stateBytes ?? archive.parts.reduce((sum, { bytes }) => sum + bytes, 0),
+    );
     const staged = new Restore(site, staging, chain, manifest, options);
     const damaged = await staged.unpack().catch(rethrowAsArchiveError);
     const { at, repository, ledgers, left } = manifest;
     const keys: RestoreReport['keys'] = options.passphrase === null ? 'new' : 'taken over';
     const report = { at, repository, ledgers, left, keys, ...(damaged.length > 0 && { damaged }) };
-    if (isCheck) return { ok: true, value: { ...report, before: null, checked: chain.links.length } };
+    if (isCheck) {
+      return { ok: true, value: { ...report, before: null, checked: chain.links.length } };
+    }
     const { id, erasuresUnknown } = await staged.prepare().catch(rethrowAsArchiveError);
     checkTarget(site, options.replace); // checked again, because preparing may have taken minutes
     const before = previousStatePath(site);
     await commitPlan(site, { top, id, refs, before });
     isCommitted = true;
     await finishLocked(site);
-    return { ok: true, value: { ...report, before, ...(erasuresUnknown.length > 0 && { erasuresUnknown }) } };
+    return {
+      ok: true,
+      value: { ...report, before, ...(erasuresUnknown.length > 0 && { erasuresUnknown }) },
+    };
   } catch (error) {
     if (error instanceof Refused) return error.outcome;
     if (error instanceof ArchiveError) {
@@ -201,7 +234,11 @@ export async function restore(directory: string, options: RestoreOptions): Promi
     }
     if (!isExpected(error)) throw error;
     if (error instanceof NewerStoreError && !isCommitted) {
-      return refuse({ kind: 'refused', what: `nothing was restored: ${error.message}`, next: UPGRADE_HINT });
+      return refuse({
+        kind: 'refused',
+        what: `nothing was restored: ${error.message}`,
+        next: UPGRADE_HINT,
+      });
     }
     return isCommitted
       ? incompleteRestore(error)
@@ -217,14 +254,23 @@ export async function restore(directory: string, options: RestoreOptions): Promi
   }
 }
 
-/** Reports an unexpected error as a damaged archive, because a crafted file can make any reader fail. */
+/**
+ * Reports an unexpected error as a damaged archive, because a crafted file can make any reader
+ * fail.
+ */
 function rethrowAsArchiveError(error: Error): never {
-  const isKnown: boolean = [Refused, ArchiveError, ProblemError].some((kind) => error instanceof kind) || isExpected(error);
-  throw isKnown ? error : new ArchiveError(`its contents cannot be read: ${error.message}`, { cause: error });
+  const isKnown: boolean =
+    [Refused, ArchiveError, ProblemError].some((kind) => error instanceof kind) ||
+    isExpected(error);
+  throw isKnown
+    ? error
+    : new ArchiveError(`its contents cannot be read: ${error.message}`, { cause: error });
 }
 
 function isExpected(error: unknown): error is Error {
-  const known = [ActivityError, StoreError, HaltRecordError, KeysError].some((kind) => error instanceof kind);
+  const known = [ActivityError, StoreError, HaltRecordError, KeysError].some(
+    (kind) => error instanceof kind,
+  );
   return known || (error as NodeJS.ErrnoException).code !== undefined;
 }
 
@@ -238,7 +284,10 @@ function incompleteRestore({ message }: Error): ReturnType<typeof refuse> {
 }
 
 /** Completes a restore whose process was killed after the commit point. */
-export async function finishRestore(top: string, home: string = join(top, '.skein')): Promise<Outcome<null>> {
+export async function finishRestore(
+  top: string,
+  home: string = join(top, '.skein'),
+): Promise<Outcome<null>> {
   if (!isRestoring(top, home)) return { ok: true, value: null };
   const lock = lockFile(join(restoreStagingPath(home), LOCK), FINISH_WAIT_MS);
   try {
@@ -267,29 +316,43 @@ async function commitPlan({ top, home, hasGit }: BackupSite, plan: Plan): Promis
 async function finishLocked(site: BackupSite): Promise<void> {
   const { top, home } = site;
   const staging = restoreStagingPath(home);
-  // The marker file moves with the directory, so its location shows whether the rename has happened.
-  const markedDirectory = [staging, home].find((directory) => existsSync(join(directory, RESTORE_MARKER)));
+  // The marker file moves with the directory, so its location shows whether the rename has
+  // happened.
+  const markedDirectory = [staging, home].find((directory) =>
+    existsSync(join(directory, RESTORE_MARKER)),
+  );
   if (markedDirectory === undefined) return; // another process has finished it
   // The plan is in a git ref, unless it was written to a file.
   const hasGit = site.hasGit && !existsSync(join(markedDirectory, PLAN));
-  const planFileText = existsSync(join(markedDirectory, PLAN)) ? readFileSync(join(markedDirectory, PLAN), 'utf8') : null;
+  const planFileText = existsSync(join(markedDirectory, PLAN))
+    ? readFileSync(join(markedDirectory, PLAN), 'utf8')
+    : null;
   const planText = hasGit ? await readRefText(io, top, RESTORING_REF) : planFileText;
   const plan = planText === null ? null : (JSON.parse(planText) as Plan);
-  const isCommitted = plan?.top === top && plan.id === readFileSync(join(markedDirectory, RESTORE_MARKER), 'utf8');
+  const isCommitted =
+    plan?.top === top && plan.id === readFileSync(join(markedDirectory, RESTORE_MARKER), 'utf8');
   if (markedDirectory === staging) {
     if (!isCommitted) return; // interrupted before the commit point
     if (hasGit) await setOwnRefs(io, top, new Map(Object.entries(plan.refs)));
-    const before = plan.before ?? previousStatePath(site); // a program may have created state after the plan was made
-    if (before === null) rmSync(home, { recursive: true, force: true });
-    // An earlier try may have moved the old state to `before`, after which a program created a new state directory. Keep both.
-    else if (existsSync(home)) renameSync(home, existsSync(before) ? `${before}-${process.pid}` : before);
+    // A program may have created state after the plan was made.
+    const before = plan.before ?? previousStatePath(site);
+    if (before === null) {
+      rmSync(home, { recursive: true, force: true });
+    }
+    // An earlier try may have moved the old state to `before`, after which a program created a new
+    // state directory. Keep both.
+    else if (existsSync(home)) {
+      renameSync(home, existsSync(before) ? `${before}-${process.pid}` : before);
+    }
     renameSync(staging, home);
     await syncPath(top);
   }
   if (isCommitted) {
     // The restored halts replace the earlier ones in the copy too, which opening the record writes.
     findHaltCopy(home)?.remove();
-    if (existsSync(join(home, 'halt.db'))) new HaltRegister({ path: join(home, 'halt.db') }).close();
+    if (existsSync(join(home, 'halt.db'))) {
+      new HaltRegister({ path: join(home, 'halt.db') }).close();
+    }
   }
   if (isCommitted && hasGit) await setOwnRefs(io, top, new Map([[RESTORING_REF, null]]));
   for (const name of [LOCK, RESTORE_MARKER, PLAN]) rmSync(join(home, name), { force: true });
@@ -311,23 +374,46 @@ function readManifest({ says: manifest, parts }: Archive): BackupManifest {
   }
   if (!isValidManifest(read)) throw new ArchiveError('its manifest is invalid');
   const isOwnPart = (path: string): boolean =>
-    path === BUNDLE || path === KEYS || (isLink && (path === FILE_CHANGES || databasePart(path) !== null));
-  const unexpected = parts.find(({ path }) => !isOwnPart(path) && [null, 'soft', 'secret'].includes(partKind(path)));
-  if (unexpected !== undefined) throw new ArchiveError(`it contains ${unexpected.path}, which is not allowed in a backup`);
-  const invalid = Object.entries(read.refs).find(([ref, to]) => !isOwnRef(ref) || !/^(?:[0-9a-f]{40}|[0-9a-f]{64})$/.test(to));
-  if (invalid !== undefined) throw new ArchiveError(`it would set ${invalid[0]}, which is not a valid Skein ref`);
+    path === BUNDLE ||
+    path === KEYS ||
+    (isLink && (path === FILE_CHANGES || databasePart(path) !== null));
+  const unexpected = parts.find(
+    ({ path }) => !isOwnPart(path) && [null, 'soft', 'secret'].includes(partKind(path)),
+  );
+  if (unexpected !== undefined) {
+    throw new ArchiveError(`it contains ${unexpected.path}, which is not allowed in a backup`);
+  }
+  const invalid = Object.entries(read.refs).find(
+    ([ref, to]) => !isOwnRef(ref) || !/^(?:[0-9a-f]{40}|[0-9a-f]{64})$/.test(to),
+  );
+  if (invalid !== undefined) {
+    throw new ArchiveError(`it would set ${invalid[0]}, which is not a valid Skein ref`);
+  }
   return read;
 }
 
-/** The refs to set: those of the backup, and copies under `refs/skein/before` of the existing refs that they overwrite. */
-async function planRefs({ top, home, hasGit }: BackupSite, { refs }: BackupManifest, replace: boolean): Promise<Plan['refs']> {
+/**
+ * The refs to set: those of the backup, and copies under `refs/skein/before` of the existing refs
+ * that they overwrite.
+ */
+async function planRefs(
+  { top, home, hasGit }: BackupSite,
+  { refs }: BackupManifest,
+  replace: boolean,
+): Promise<Plan['refs']> {
   if (!hasGit) {
     if (Object.keys(refs).length === 0) return {};
     const what = `the backup has the branches of runs, and ${home} is not the .skein of a git repository`;
-    throw new Refused({ kind: 'missing', what, next: 'run skein restore in a clone of the repository, or after git init' });
+    throw new Refused({
+      kind: 'missing',
+      what,
+      next: 'run skein restore in a clone of the repository, or after git init',
+    });
   }
   const currentRefs = await ownRefs(io, top);
-  const differingRefs = Object.entries(refs).filter(([ref, to]) => currentRefs.has(ref) && currentRefs.get(ref) !== to);
+  const differingRefs = Object.entries(refs).filter(
+    ([ref, to]) => currentRefs.has(ref) && currentRefs.get(ref) !== to,
+  );
   if (differingRefs.length > 0 && !replace) {
     const names = differingRefs.slice(0, 5).map(([ref]) => ref);
     throw new Refused({
@@ -355,14 +441,21 @@ async function planRefs({ top, home, hasGit }: BackupSite, { refs }: BackupManif
   return { ...refs, ...Object.fromEntries(savedRefs) };
 }
 
-/** The path to move the existing state to, or null if it has no data, halt or key that would be lost. */
+/**
+ * The path to move the existing state to, or null if it has no data, halt or key that would be
+ * lost.
+ */
 function previousStatePath({ top, home }: BackupSite): string | null {
   const places = repositoryPlaces(top, process.env, home);
   if (!existsSync(places.home)) return null;
-  // Whether this is a private key that the restored state does not have, and that would therefore be lost.
+  // Whether this is a private key that the restored state does not have, and that would therefore
+  // be lost.
   const isUnrestoredKey = ({ path, kind }: StateFile): boolean => {
     const next = join(restoreStagingPath(home), path);
-    return kind === 'secret' && !(existsSync(next) && readFileSync(next).equals(readFileSync(join(places.home, path))));
+    return (
+      kind === 'secret' &&
+      !(existsSync(next) && readFileSync(next).equals(readFileSync(join(places.home, path))))
+    );
   };
   if (
     !listStateFiles(places.home).some((part) => isUserData(part) || isUnrestoredKey(part)) &&
@@ -374,17 +467,20 @@ function previousStatePath({ top, home }: BackupSite): string | null {
 }
 
 /**
- * Whether a file has data worth keeping. That excludes files that can be recreated (`soft`). Private keys (`secret`) and the halt
- * database are judged separately.
+ * Whether a file has data worth keeping. That excludes files that can be recreated (`soft`).
+ * Private keys (`secret`) and the halt database are judged separately.
  */
-const isUserData = ({ path, kind }: StateFile): boolean => kind !== 'soft' && kind !== 'secret' && path !== 'halt.db';
+const isUserData = ({ path, kind }: StateFile): boolean =>
+  kind !== 'soft' && kind !== 'secret' && path !== 'halt.db';
 
 function hasNoActiveHalts(halts: Halts): boolean {
   const activeHalts = halts.listReadOnly();
   return activeHalts.ok && activeHalts.value.length === 0;
 }
 
-/** Throws if anything is running in the state directory, or if it has data and `replace` is false. */
+/**
+ * Throws if anything is running in the state directory, or if it has data and `replace` is false.
+ */
 function checkTarget({ top, home, hasGit }: BackupSite, replace: boolean): void {
   const places = repositoryPlaces(top, process.env, home);
   if (!existsSync(home)) return;
@@ -424,23 +520,36 @@ function isOpen(store: string): boolean {
   }
 }
 
-/** Creates and locks the staging directory, which allows one restore at a time. Removes what a killed restore left behind. */
+/**
+ * Creates and locks the staging directory, which allows one restore at a time. Removes what a
+ * killed restore left behind.
+ */
 function lockStaging(staging: string, needed: number): Lock {
   if (existsSync(staging)) {
     const staleLock = lockFile(join(staging, LOCK), 0);
     if (staleLock === null) {
-      throw new Refused({ kind: 'refused', what: 'another restore is in progress', next: 'wait until it has ended' });
+      throw new Refused({
+        kind: 'refused',
+        what: 'another restore is in progress',
+        next: 'wait until it has ended',
+      });
     }
     staleLock.close();
     rmSync(staging, { recursive: true });
   }
   const { bavail, bsize } = statfsSync(dirname(staging));
   const what = `the restore needs ${Math.ceil(needed / 1e6)} MB, which is more than the free space at ${dirname(staging)}`;
-  if (needed > bavail * bsize) throw new Refused({ kind: 'missing', what, next: 'free some space' });
+  if (needed > bavail * bsize) {
+    throw new Refused({ kind: 'missing', what, next: 'free some space' });
+  }
   createStateDirectory(staging);
   const lock = lockFile(join(staging, LOCK), 0);
   if (lock === null) {
-    throw new Refused({ kind: 'refused', what: 'another restore is in progress', next: 'wait until it has ended' });
+    throw new Refused({
+      kind: 'refused',
+      what: 'another restore is in progress',
+      next: 'wait until it has ended',
+    });
   }
   return lock;
 }
@@ -454,7 +563,13 @@ class Restore {
   readonly #manifest: BackupManifest;
   readonly #options: RestoreOptions;
 
-  constructor({ top, home: target }: BackupSite, home: string, chain: Chain, manifest: BackupManifest, options: RestoreOptions) {
+  constructor(
+    { top, home: target }: BackupSite,
+    home: string,
+    chain: Chain,
+    manifest: BackupManifest,
+    options: RestoreOptions,
+  ) {
     this.#top = top;
     this.#targetDirectory = target;
     this.#stagingDirectory = home;
@@ -463,7 +578,10 @@ class Restore {
     this.#options = options;
   }
 
-  /** Extracts, verifies and adjusts the backup. It writes only to the staging directory, and returns the result of `#verify`. */
+  /**
+   * Extracts, verifies and adjusts the backup. It writes only to the staging directory, and returns
+   * the result of `#verify`.
+   */
   async unpack(): Promise<readonly string[]> {
     const { files, links } = this.#chain;
     for (const [index, path] of [...files.keys()].entries()) {
@@ -476,17 +594,28 @@ class Restore {
     await this.#restoreKeys();
     const restoredAtSeconds = Math.floor(Date.now() / 1000);
     for (const { path, kind } of listStateFiles(this.#stagingDirectory)) {
-      if (kind === 'store' || kind === 'database') prepareRestoredDatabase(join(this.#stagingDirectory, path), restoredAtSeconds);
+      if (kind === 'store' || kind === 'database') {
+        prepareRestoredDatabase(join(this.#stagingDirectory, path), restoredAtSeconds);
+      }
     }
     return damaged;
   }
 
-  /** Adds the git objects to the repository, and makes the staging directory ready to be moved. `id` identifies the restore. */
+  /**
+   * Adds the git objects to the repository, and makes the staging directory ready to be moved. `id`
+   * identifies the restore.
+   */
   async prepare(): Promise<{ readonly id: string; readonly erasuresUnknown: readonly string[] }> {
     await this.#restoreGitObjects();
     this.#keepHalts();
-    const fleets = this.#manifest.ledgers.flatMap(({ name }) => /^host\/flow\/(.+)$/.exec(name)?.[1] ?? []);
-    const erasuresUnknown = await holdUnknownErasures(this.#targetDirectory, this.#stagingDirectory, fleets);
+    const fleets = this.#manifest.ledgers.flatMap(
+      ({ name }) => /^host\/flow\/(.+)$/.exec(name)?.[1] ?? [],
+    );
+    const erasuresUnknown = await holdUnknownErasures(
+      this.#targetDirectory,
+      this.#stagingDirectory,
+      fleets,
+    );
     carryOverRecords(this.#targetDirectory, this.#stagingDirectory);
     copyTombstones(this.#targetDirectory, this.#stagingDirectory);
     const id = `${this.#chain.links.at(-1)!.sha256}/${Date.now()}/${process.pid}`;
@@ -495,7 +624,10 @@ class Restore {
     return { id, erasuresUnknown };
   }
 
-  /** Checks that the ledgers, checkpoints and witness verify as they did at backup time, with the same number of entries. Returns the problems that the backup could not have seen. */
+  /**
+   * Checks that the ledgers, checkpoints and witness verify as they did at backup time, with the
+   * same number of entries. Returns the problems that the backup could not have seen.
+   */
   #verify(): readonly string[] {
     const places = repositoryPlaces(this.#top, process.env, this.#stagingDirectory);
     const { ledgers: before } = this.#manifest;
@@ -518,13 +650,17 @@ class Restore {
       if (skipped !== undefined && one?.sound === false) {
         damaged.push(`${name}: ${one.finding}`);
       } else if (one?.entries !== entries || (sound && !one.sound)) {
-        throw new ArchiveError(`the ledger of ${name} does not match the manifest: ${one?.finding ?? 'entries are missing'}`);
+        throw new ArchiveError(
+          `the ledger of ${name} does not match the manifest: ${one?.finding ?? 'entries are missing'}`,
+        );
       }
     }
     const known = new Set(before.map(({ name }) => name));
     const unexpected = ledgers.find(({ name }) => !known.has(name));
     if (unexpected !== undefined) {
-      throw new ArchiveError(`it contains a ledger that its manifest does not list: ${unexpected.name}`);
+      throw new ArchiveError(
+        `it contains a ledger that its manifest does not list: ${unexpected.name}`,
+      );
     }
     // A ledger that was already missing at backup time is not an error.
     const fatalFinding = findings.find((finding) => !finding.endsWith(MISSING_LEDGER_TEXT));
@@ -537,7 +673,9 @@ class Restore {
     if (wanted.length === 0) return;
     const file = join(this.#stagingDirectory, BUNDLE);
     // Each bundle of a chain builds on the earlier ones.
-    const links = this.#chain.links.filter(({ parts }) => parts.some(({ path }) => path === BUNDLE));
+    const links = this.#chain.links.filter(({ parts }) =>
+      parts.some(({ path }) => path === BUNDLE),
+    );
     if (links.length === 0) throw new ArchiveError('its branches are missing');
     for (const link of links) {
       await link.extract(BUNDLE, this.#stagingDirectory);
@@ -547,8 +685,8 @@ class Restore {
   }
 
   /**
-   * Restores the original's private keys if there is a passphrase. Otherwise each host and memory generates a new key when it is
-   * first opened.
+   * Restores the original's private keys if there is a passphrase. Otherwise each host and memory
+   * generates a new key when it is first opened.
    */
   async #restoreKeys(): Promise<void> {
     const { passphrase } = this.#options;
@@ -558,7 +696,11 @@ class Restore {
         if (/^memory\/.*\.keys$/.test(path)) removeAuthorKey(join(this.#stagingDirectory, path));
       }
       // Keep this machine's operator key, so that the operator can still halt and resume.
-      if (existsSync(own)) writeFileSync(join(this.#stagingDirectory, 'operator.seed'), readFileSync(own), { mode: 0o600 });
+      if (existsSync(own)) {
+        writeFileSync(join(this.#stagingDirectory, 'operator.seed'), readFileSync(own), {
+          mode: 0o600,
+        });
+      }
       return;
     }
     const { keys } = this.#manifest;
@@ -583,20 +725,29 @@ class Restore {
         next: 'set it to the passphrase that was used for the backup',
       });
     }
-    for (const [path, text] of Object.entries(JSON.parse(fromUtf8(opened)) as Record<string, string>)) {
+    for (const [path, text] of Object.entries(
+      JSON.parse(fromUtf8(opened)) as Record<string, string>,
+    )) {
       if (partKind(path) !== 'secret') throw new ArchiveError(`${path} is not a key file`);
       mkdirSync(dirname(join(this.#stagingDirectory, path)), { recursive: true, mode: 0o700 });
-      writeFileSync(join(this.#stagingDirectory, path), Buffer.from(text, 'base64'), { mode: 0o600 });
+      writeFileSync(join(this.#stagingDirectory, path), Buffer.from(text, 'base64'), {
+        mode: 0o600,
+      });
     }
   }
 
   /**
-   * Keeps the backup's active halts in force, and ensures that someone can lift them. The halt record (`halt.db`) lists the keys
-   * that may sign orders. It is kept if it lists the local key, or several signers of which one may resume. Otherwise it trusts
-   * only a key that was not restored. This then starts a new record under the local key, and orders the same halts again.
+   * Keeps the backup's active halts in force, and ensures that someone can lift them. The halt
+   * record (`halt.db`) lists the keys that may sign orders. It is kept if it lists the local key,
+   * or several signers of which one may resume. Otherwise it trusts only a key that was not
+   * restored. This then starts a new record under the local key, and orders the same halts again.
    */
   #keepHalts(): void {
-    const { haltRecord, operatorSeed } = repositoryPlaces(this.#top, process.env, this.#stagingDirectory);
+    const { haltRecord, operatorSeed } = repositoryPlaces(
+      this.#top,
+      process.env,
+      this.#stagingDirectory,
+    );
     if (!existsSync(haltRecord)) return;
     const own = openHome({ home: this.#stagingDirectory, operatorSeed });
     const before = new HaltRegister({ path: haltRecord, readOnly: true });
@@ -606,26 +757,53 @@ class Restore {
     const isFollowing = log.followed !== null;
     before.close();
     // A signer with the role `HALTS_ONLY` cannot resume.
-    if (signers.some(({ publicKey, role }) => publicKey === own.publicKey || (signers.length > 1 && role !== HALTS_ONLY))) return;
+    if (
+      signers.some(
+        ({ publicKey, role }) =>
+          publicKey === own.publicKey || (signers.length > 1 && role !== HALTS_ONLY),
+      )
+    ) {
+      return;
+    }
     rmSync(haltRecord);
     const register = new HaltRegister({ path: haltRecord, authority: own.alone });
     const halt = (scope: string, level: HaltRow['level'], reason: string): void => {
-      const draft = { scope, kind: 'halt', level, names: null, share: 0, by: own.name, reason, at: Date.now() } as const;
+      const draft = {
+        scope,
+        kind: 'halt',
+        level,
+        names: null,
+        share: 0,
+        by: own.name,
+        reason,
+        at: Date.now(),
+      } as const;
       const appended = register.append(draft, own.sign);
-      if (!appended.ok) throw new HaltRecordError(`${scope} cannot be halted again: ${appended.refusal.detail}`);
+      if (!appended.ok) {
+        throw new HaltRecordError(`${scope} cannot be halted again: ${appended.refusal.detail}`);
+      }
     };
     for (const { scope, level, reason, by } of activeHalts) {
       halt(scope, level, `${reason.slice(0, 200)} (${by}, before the restore)`);
     }
-    // The original obeyed the halts of another machine, and the new record does not. So halt everything until an operator
-    // decides.
-    if (isFollowing) halt('global', 'HALTED', 'the original followed the halts of another machine: skein lease follow PLACE');
+    // The original obeyed the halts of another machine, and the new record does not. So halt
+    // everything until an operator decides.
+    if (isFollowing) {
+      halt(
+        'global',
+        'HALTED',
+        'the original followed the halts of another machine: skein lease follow PLACE',
+      );
+    }
     register.close();
   }
 }
 
 /** Removes the signing key that an encrypted memory keeps in its key file. */
 function removeAuthorKey(path: string): void {
-  const { [AUTHOR]: _, ...keys } = JSON.parse(readFileSync(path, 'utf8')) as Record<string, unknown>;
+  const { [AUTHOR]: _, ...keys } = JSON.parse(readFileSync(path, 'utf8')) as Record<
+    string,
+    unknown
+  >;
   writeFileSync(path, JSON.stringify(keys));
 }

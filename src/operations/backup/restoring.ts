@@ -1,6 +1,6 @@
 /**
- * Detects an interrupted restore. Every `skein` command checks this, so the module only looks for marker files and imports
- * little.
+ * Detects an interrupted restore. Every `skein` command checks this, so the module only looks for
+ * marker files and imports little.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,5 +12,7 @@ export const RESTORE_MARKER = 'restoring';
 export const restoreStagingPath = (home: string): string => `${home}.restore`;
 
 export function isRestoring(top: string, home: string = join(top, '.skein')): boolean {
-  return [restoreStagingPath(home), home].some((directory) => existsSync(join(directory, RESTORE_MARKER)));
+  return [restoreStagingPath(home), home].some((directory) =>
+    existsSync(join(directory, RESTORE_MARKER)),
+  );
 }

@@ -1,4 +1,7 @@
-/** The state directory that a backup is made of or restored to, and its git repository if it has one. */
+/**
+ * The state directory that a backup is made of or restored to, and its git repository if it has
+ * one.
+ */
 import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { direct } from '../../runtime/embedded/index.ts';
@@ -12,9 +15,18 @@ export interface BackupSite {
   readonly hasGit: boolean;
 }
 
-export async function findBackupSite(top: string, home: string = join(top, '.skein')): Promise<BackupSite> {
+export async function findBackupSite(
+  top: string,
+  home: string = join(top, '.skein'),
+): Promise<BackupSite> {
   const parent = dirname(home);
   const mayHaveGit = basename(home) === '.skein' && existsSync(parent);
-  const found = mayHaveGit ? await locateRepository({ exec: direct }, parent).catch(() => null) : null;
-  return { home, top: parent, hasGit: found?.ok === true && (found.top === parent || existsSync(join(parent, '.git'))) };
+  const found = mayHaveGit
+    ? await locateRepository({ exec: direct }, parent).catch(() => null)
+    : null;
+  return {
+    home,
+    top: parent,
+    hasGit: found?.ok === true && (found.top === parent || existsSync(join(parent, '.git'))),
+  };
 }

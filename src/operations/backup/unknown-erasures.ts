@@ -1,4 +1,7 @@
-/** Finds the fleets of a backup whose later erasures and revocations the replaced state directory does not know, and makes them wait. */
+/**
+ * Finds the fleets of a backup whose later erasures and revocations the replaced state directory
+ * does not know, and makes them wait.
+ */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { StoreError } from '../../core/ports/index.ts';
@@ -11,12 +14,20 @@ import { awaitErasures, isAwaitingErasures } from '../../features/fleet/users/er
 import { readEntryRange } from '../../runtime/embedded/store/ledger/entries.ts';
 import { EmptyStoreError, queryStore } from '../../runtime/embedded/store/reading.ts';
 
-/** Marks those fleets in the staging directory, unless they have neither end users nor remote members. Returns their names. */
-export async function holdUnknownErasures(home: string, staging: string, fleets: readonly string[]): Promise<string[]> {
+/**
+ * Marks those fleets in the staging directory, unless they have neither end users nor remote
+ * members. Returns their names.
+ */
+export async function holdUnknownErasures(
+  home: string,
+  staging: string,
+  fleets: readonly string[],
+): Promise<string[]> {
   const held: string[] = [];
   for (const fleet of fleets) {
     const restored = partitionDirectory(staging, fleet, 0);
-    const isKnown = !isAwaitingErasures(home, fleet) && isSameFleet(partitionDirectory(home, fleet, 0), restored);
+    const isKnown =
+      !isAwaitingErasures(home, fleet) && isSameFleet(partitionDirectory(home, fleet, 0), restored);
     if (isKnown || !(hasUsers(restored) || (await hasRemoteMembers(restored)))) continue;
     awaitErasures(staging, fleet);
     held.push(fleet);
@@ -24,7 +35,10 @@ export async function holdUnknownErasures(home: string, staging: string, fleets:
   return held;
 }
 
-/** A fleet that was started empty on a new machine has the same name, but its ledger begins with another entry. */
+/**
+ * A fleet that was started empty on a new machine has the same name, but its ledger begins with
+ * another entry.
+ */
 function isSameFleet(local: string, restored: string): boolean {
   if (!existsSync(join(local, 'store.db'))) return false;
   const [original] = readEntryRange(join(restored, 'store.db'), 0, 1).entries;
@@ -36,7 +50,8 @@ function isSameFleet(local: string, restored: string): boolean {
     return original !== undefined && Buffer.compare(first.leaf, original.leaf) === 0;
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
-    // Damage is the usual reason for a restore, and leaves the list of erasures beside the store intact.
+    // Damage is the usual reason for a restore, and leaves the list of erasures beside the store
+    // intact.
     return !(error instanceof EmptyStoreError);
   }
 }
@@ -47,11 +62,15 @@ function hasUsers(directory: string): boolean {
     { room: FLOW_ACTOR, table: USER_TABLE, prefix: 'user/', limit: 1 },
     { room: FLOW_ACTOR, table: 'outline', keys: [FLOW_ACTOR] },
   ]);
-  const namesUsers = outlines!.some(({ value }) => Object.keys((JSON.parse(value) as StoredOutline).users ?? {}).length > 0);
+  const namesUsers = outlines!.some(
+    ({ value }) => Object.keys((JSON.parse(value) as StoredOutline).users ?? {}).length > 0,
+  );
   return namesUsers || links!.length > 0;
 }
 
 /** Only a member that joined with a token has the field `issuedAt`. */
 async function hasRemoteMembers(directory: string): Promise<boolean> {
-  return [...rowsOf('name', await new KeyFile(directory).read())].some(([, { issuedAt }]) => issuedAt !== undefined);
+  return [...rowsOf('name', await new KeyFile(directory).read())].some(
+    ([, { issuedAt }]) => issuedAt !== undefined,
+  );
 }

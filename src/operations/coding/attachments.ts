@@ -1,7 +1,8 @@
 /**
- * Provides the files that come with a call to a coding agent, such as a ticket's images and CI logs, for one session of its run.
- * They are written to a temporary directory that names this process, so that the next start or an erasure removes what a crash
- * has left. The run knows only a link to that directory, whose path stays the same for all its sessions.
+ * Provides the files that come with a call to a coding agent, such as a ticket's images and CI
+ * logs, for one session of its run. They are written to a temporary directory that names this
+ * process, so that the next start or an erasure removes what a crash has left. The run knows only a
+ * link to that directory, whose path stays the same for all its sessions.
  */
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -10,12 +11,18 @@ import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { truncateAfter } from '../../core/kernel/truncate.ts';
 import { ForgeError } from '../../features/runs/forges/index.ts';
-import { ATTACHMENT_LIMITS, ATTACHMENT_NOTES, safeStem } from '../../features/runs/agents/io/attachments.ts';
+import {
+  ATTACHMENT_LIMITS,
+  ATTACHMENT_NOTES,
+  safeStem,
+} from '../../features/runs/agents/io/attachments.ts';
 import { imageFormat, NOT_AN_IMAGE } from '../../features/runs/agents/io/images.ts';
 import { type Places, removeAbandonedFiles, temporaryName } from '../../runtime/embedded/index.ts';
 import type { Attachment } from './contract.ts';
 
-/** Resolves with the file at `source`, or with null if that is not a source from which it downloads. */
+/**
+ * Resolves with the file at `source`, or with null if that is not a source from which it downloads.
+ */
 export type Download = (source: string, bytesMax: number) => Promise<Uint8Array | null>;
 
 const MIB = 1024 * 1024;
@@ -26,14 +33,17 @@ const QUOTED_CHARS_MAX = 300;
 
 const LINK_PREFIX = 'attachments-';
 
-/** The path that a task's runs get as `RunRequest.attachments`. `conversation` is the task's unique id. */
+/**
+ * The path that a task's runs get as `RunRequest.attachments`. `conversation` is the task's unique
+ * id.
+ */
 export function attachmentsDirectory(places: Pick<Places, 'home'>, conversation: string): string {
   return join(places.home, 'run', LINK_PREFIX + shortHash(conversation, 32));
 }
 
 /**
- * Makes the attachments available at the path `link` until `use` has ended. An attachment that cannot be used is described in a
- * note for the agent. Throws if a download may succeed later.
+ * Makes the attachments available at the path `link` until `use` has ended. An attachment that
+ * cannot be used is described in a note for the agent. Throws if a download may succeed later.
  */
 export async function withAttachments<T>(
   link: string,
@@ -62,7 +72,9 @@ export async function removeAbandonedAttachments({ home }: Pick<Places, 'home'>)
   const directory = join(home, 'run');
   removeAbandonedFiles(tmpdir());
   for (const name of existsSync(directory) ? await readdir(directory) : []) {
-    if (name.startsWith(LINK_PREFIX) && !existsSync(join(directory, name))) await rm(join(directory, name), { force: true });
+    if (name.startsWith(LINK_PREFIX) && !existsSync(join(directory, name))) {
+      await rm(join(directory, name), { force: true });
+    }
   }
 }
 
@@ -74,14 +86,18 @@ async function writeAttachments(
 ): Promise<void> {
   const store = new Store(directory);
   const texts = attachments.filter((each) => 'text' in each);
-  const images = new Map(attachments.flatMap((each) => ('source' in each ? [[each.source, each] as const] : [])));
+  const images = new Map(
+    attachments.flatMap((each) => ('source' in each ? [[each.source, each] as const] : [])),
+  );
   // Texts go first, so that many images cannot crowd out a log.
   const ordered = [...texts, ...images.values()];
 
   for (const [i, attachment] of ordered.entries()) {
     signal.throwIfAborted();
     if (store.notes.length >= NOTES_MAX) {
-      store.notes.push(`${ordered.length - i} more files are not attached, because there are too many.`);
+      store.notes.push(
+        `${ordered.length - i} more files are not attached, because there are too many.`,
+      );
       break;
     }
     if ('text' in attachment) await store.addText(attachment.name, attachment.text);
@@ -106,23 +122,32 @@ class Store {
     const whole = Buffer.from(text);
     const bytes = whole.subarray(-FILE_BYTES_MAX);
     const problem = this.#limitProblem(bytes.length);
-    if (problem !== null) return void this.notes.push(`${quote(name)} is not attached: ${problem}.`);
+    if (problem !== null) {
+      return void this.notes.push(`${quote(name)} is not attached: ${problem}.`);
+    }
     // No other extension is kept, because agent programs obey files with names such as AGENTS.md.
     const extension = /\.log$/i.test(name) ? 'log' : 'txt';
     const stem = safeStem(name.replace(/\.(?:log|txt)$/i, ''));
     let file = `${stem}.${extension}`;
     for (let n = 2; this.#files.has(file); n++) file = `${stem}-${n}.${extension}`;
     await this.#attach(file, bytes);
-    if (bytes.length < whole.length) this.notes.push(`${file} has only the last ${FILE_BYTES_MAX / MIB} MiB of its text.`);
+    if (bytes.length < whole.length) {
+      this.notes.push(`${file} has only the last ${FILE_BYTES_MAX / MIB} MiB of its text.`);
+    }
   }
 
   async addImage(name: string, source: string, download: Download | undefined): Promise<void> {
-    const leaveOut = (reason: string): void => void this.notes.push(`The image ${quote(source)} is not attached: ${reason}.`);
+    const leaveOut = (reason: string): void =>
+      void this.notes.push(`The image ${quote(source)} is not attached: ${reason}.`);
     const isFull = this.#limitProblem(1);
     if (isFull !== null) return leaveOut(isFull);
 
     const bytes = await tryDownload(source, download);
-    if (bytes === null) return leaveOut("only files that were uploaded to the task's own tracker or forge are downloaded");
+    if (bytes === null) {
+      return leaveOut(
+        "only files that were uploaded to the task's own tracker or forge are downloaded",
+      );
+    }
     if (typeof bytes === 'string') return leaveOut(bytes);
 
     const format = imageFormat(bytes);
@@ -136,11 +161,15 @@ class Store {
   }
 
   async finish(): Promise<void> {
-    if (this.notes.length > 0) await this.#write(ATTACHMENT_NOTES, Buffer.from(`${this.notes.join('\n')}\n`));
+    if (this.notes.length > 0) {
+      await this.#write(ATTACHMENT_NOTES, Buffer.from(`${this.notes.join('\n')}\n`));
+    }
   }
 
   #limitProblem(bytes: number): string | null {
-    if (this.#files.size >= ATTACHMENT_LIMITS.files) return `a task can have at most ${ATTACHMENT_LIMITS.files} files`;
+    if (this.#files.size >= ATTACHMENT_LIMITS.files) {
+      return `a task can have at most ${ATTACHMENT_LIMITS.files} files`;
+    }
     return this.#bytes + bytes > ATTACHMENT_LIMITS.bytes
       ? `a task's files can have at most ${ATTACHMENT_LIMITS.bytes / MIB} MiB in total`
       : null;
@@ -157,13 +186,23 @@ class Store {
   }
 }
 
-/** Returns the bytes, the reason why the download will never succeed, or null if the source is not downloadable. */
-async function tryDownload(source: string, download: Download | undefined): Promise<Uint8Array | string | null> {
+/**
+ * Returns the bytes, the reason why the download will never succeed, or null if the source is not
+ * downloadable.
+ */
+async function tryDownload(
+  source: string,
+  download: Download | undefined,
+): Promise<Uint8Array | string | null> {
   try {
     const bytes = (await download?.(source, FILE_BYTES_MAX)) ?? null;
-    return bytes !== null && bytes.length > FILE_BYTES_MAX ? `it is larger than ${FILE_BYTES_MAX / MIB} MiB` : bytes;
+    return bytes !== null && bytes.length > FILE_BYTES_MAX
+      ? `it is larger than ${FILE_BYTES_MAX / MIB} MiB`
+      : bytes;
   } catch (error) {
-    if (error instanceof ForgeError && error.code === 'refused') return `the download failed with ${quote(error.message)}`;
+    if (error instanceof ForgeError && error.code === 'refused') {
+      return `the download failed with ${quote(error.message)}`;
+    }
     throw error;
   }
 }

@@ -1,4 +1,7 @@
-/** Compares a task's branch with its base on the git remote, for the decision whether its pull request may be merged. */
+/**
+ * Compares a task's branch with its base on the git remote, for the decision whether its pull
+ * request may be merged.
+ */
 import type { Remote, Tip } from './remote.ts';
 
 export interface BranchQuestion {
@@ -17,15 +20,17 @@ export interface BranchFacts {
   readonly baseHead: string | null;
   /** Whether the base has commits that `head` lacks. */
   readonly isBehind: boolean;
-  /** Whether git merges the base into `head` without a conflict. Absent if they cannot be compared. */
+  /**
+   * Whether git merges the base into `head` without a conflict. Absent if they cannot be compared.
+   */
   readonly mergesCleanly?: boolean;
   /** Present if `head` has merge commits that the base lacks. */
   readonly hasMerges?: true;
   /** Present if one of them has changes of its own, such as a resolved conflict or a repair. */
   readonly hasEditedMerge?: true;
   /**
-   * The branches from which `head` has commits that the base lacks. That is the base itself if it was rewritten, or an earlier
-   * base of the pull request.
+   * The branches from which `head` has commits that the base lacks. That is the base itself if it
+   * was rewritten, or an earlier base of the pull request.
    */
   readonly carriedFrom: readonly string[];
   /** The approved commits from which `head` differs by nothing but an update from the base. */
@@ -35,14 +40,19 @@ export interface BranchFacts {
 const COMMIT = /^[0-9a-f]{40}(?:[0-9a-f]{24})?$/;
 
 /** The base is read last, because a merge may follow at once. */
-export async function readBranchFacts(remote: Remote, question: BranchQuestion, signal: AbortSignal): Promise<BranchFacts> {
+export async function readBranchFacts(
+  remote: Remote,
+  question: BranchQuestion,
+  signal: AbortSignal,
+): Promise<BranchFacts> {
   const head = await remote.pushed(question.branch, signal);
   // After a rebase, another node may never have had the approved commit.
   for (const commit of new Set(question.approved)) {
     if (commit !== head && COMMIT.test(commit)) await remote.fetchCommit(commit, signal);
   }
   const baseHead = await remote.pushed(question.base, signal);
-  const forkPoint = head === null || baseHead === null ? null : await remote.mergeBase(head, baseHead);
+  const forkPoint =
+    head === null || baseHead === null ? null : await remote.mergeBase(head, baseHead);
   if (head === null || baseHead === null || forkPoint === null) {
     return { head, baseHead, isBehind: true, carriedFrom: [], stillApproved: [] };
   }
@@ -56,7 +66,10 @@ export async function readBranchFacts(remote: Remote, question: BranchQuestion, 
 
   const stillApproved: string[] = [];
   for (const commit of new Set(question.approved)) {
-    if (commit === head || (COMMIT.test(commit) && (await isUpdateOf(remote, commit, head, forkPoint)))) {
+    if (
+      commit === head ||
+      (COMMIT.test(commit) && (await isUpdateOf(remote, commit, head, forkPoint)))
+    ) {
       stillApproved.push(commit);
     }
   }
@@ -78,16 +91,26 @@ export async function readBranchFacts(remote: Remote, question: BranchQuestion, 
 
 async function hasEditedMerge(remote: Remote, head: string, base: string): Promise<boolean> {
   for (const { id, parents } of await remote.log(head, [base])) {
-    if (parents.length > 1 && (await remote.mergedTree(parents[0]!, parents[1]!)) !== (await remote.tree(id))) return true;
+    if (
+      parents.length > 1 &&
+      (await remote.mergedTree(parents[0]!, parents[1]!)) !== (await remote.tree(id))
+    ) {
+      return true;
+    }
   }
   return false;
 }
 
 /**
- * Whether `head` is `earlier` brought up to `base`, by a merge or a rebase: it has as many commits of its own, and exactly the
- * files that git produces when it merges the two.
+ * Whether `head` is `earlier` brought up to `base`, by a merge or a rebase: it has as many commits
+ * of its own, and exactly the files that git produces when it merges the two.
  */
-async function isUpdateOf(remote: Remote, earlier: string, head: string, base: string): Promise<boolean> {
+async function isUpdateOf(
+  remote: Remote,
+  earlier: string,
+  head: string,
+  base: string,
+): Promise<boolean> {
   return (
     (await remote.mergeBase(earlier, base)) !== null &&
     (await remote.countCommits(earlier, base)) === (await remote.countCommits(head, base)) &&

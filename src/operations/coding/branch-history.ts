@@ -1,8 +1,10 @@
 /**
- * Notices when people have rewritten a task's branch or its base, and decides what remains of the task. The remote is the truth:
- * a run that contains removed commits is discarded, so that no later push can bring them back.
+ * Notices when people have rewritten a task's branch or its base, and decides what remains of the
+ * task. The remote is the truth: a run that contains removed commits is discarded, so that no later
+ * push can bring them back.
  *
- * `pushed` is the newest commit of the task's branch on the remote, or null if there is no such branch.
+ * `pushed` is the newest commit of the task's branch on the remote, or null if there is no such
+ * branch.
  */
 import type { RunView } from '../../features/runs/index.ts';
 import type { CodingVerdict } from './contract.ts';
@@ -15,7 +17,8 @@ import { basesInRun } from '../../migrations/operations/coding/unrecorded-bases.
 const PATHS_NAMED = 20;
 const REJECTED =
   'A person rejected an earlier change that was not committed. Do not make it again unless a later reply asks for it.';
-const REWRITTEN = 'The branch was rewritten after this description was written, so it describes an earlier commit.';
+const REWRITTEN =
+  'The branch was rewritten after this description was written, so it describes an earlier commit.';
 
 /** Why a task's run is discarded, and what becomes of the work in it that was not pushed. */
 export interface Discard {
@@ -37,25 +40,44 @@ export function lastSeen({ seen, pushed }: TaskState, branch: string): string | 
   return pushed?.branch === branch ? pushed.commit : null;
 }
 
-/** Returns why the task's run has to be discarded, or null. `view` is null if the run is not on this machine. */
+/**
+ * Returns why the task's run has to be discarded, or null. `view` is null if the run is not on this
+ * machine.
+ */
 export async function findDiscard(
   remote: Remote,
   state: TaskState,
   view: RunView | null,
   at: { readonly branch: string; readonly pushed: string | null },
-  { rejectedBy, fetchBase }: { readonly rejectedBy: string | undefined; readonly fetchBase: () => Promise<Tip> },
+  {
+    rejectedBy,
+    fetchBase,
+  }: { readonly rejectedBy: string | undefined; readonly fetchBase: () => Promise<Tip> },
 ): Promise<Discard | null> {
   const { branch, pushed } = at;
   const { runId, verdict } = state;
   const rewrite = await findRewrite(remote, state, view, at);
   if (rewrite !== null) return rewrite;
 
-  if (rejectedBy !== undefined && (runId === null ? verdict?.state === 'not-done' : verdict?.state !== 'landed')) {
-    return { reason: `${rejectedBy} rejected the change`, note: REJECTED, isRedone: false, isRewrite: false };
+  if (
+    rejectedBy !== undefined &&
+    (runId === null ? verdict?.state === 'not-done' : verdict?.state !== 'landed')
+  ) {
+    return {
+      reason: `${rejectedBy} rejected the change`,
+      note: REJECTED,
+      isRedone: false,
+      isRewrite: false,
+    };
   }
   const hasNoWork = runId === null && verdict?.commit === null;
   if (pushed !== null && hasNoWork && pushed !== lastSeen(state, branch)) {
-    return { reason: `the branch ${branch} has commits again`, note: '', isRedone: false, isRewrite: false };
+    return {
+      reason: `the branch ${branch} has commits again`,
+      note: '',
+      isRedone: false,
+      isRewrite: false,
+    };
   }
 
   if (view === null) return null;
@@ -81,7 +103,11 @@ async function findRewrite(
   if (latest === null || (pushed !== null && (await remote.contains(pushed, latest)))) return null;
 
   const isPushUnconfirmed = latest === pushing && !isRecorded;
-  if (isPushUnconfirmed && pushed !== null && (seen === null || (await remote.contains(pushed, seen)))) {
+  if (
+    isPushUnconfirmed &&
+    pushed !== null &&
+    (seen === null || (await remote.contains(pushed, seen)))
+  ) {
     // Either the push never arrived, or a person has replaced it since.
     const reason = `a push to ${branch} was interrupted, and the branch has changed since`;
     return { reason, note: '', isRedone: false, isRewrite: true, isUndecided: true };
@@ -89,7 +115,12 @@ async function findRewrite(
 
   if (pushed === null) {
     const reason = `the branch ${branch} was deleted`;
-    return { reason, note: 'The earlier work on this task was deleted on purpose.', isRedone: false, isRewrite: true };
+    return {
+      reason,
+      note: 'The earlier work on this task was deleted on purpose.',
+      isRedone: false,
+      isRewrite: true,
+    };
   }
 
   const paths = await remote.deletedPaths(latest, pushed);
@@ -105,8 +136,9 @@ async function findRewrite(
 }
 
 /**
- * Returns a `Discard` if the run is stuck on a merge that the remote branch has made pointless: a merge of people's own commits,
- * or any merge after which they have pushed. The branch is then taken as it is, and is checked before its pull request is merged.
+ * Returns a `Discard` if the run is stuck on a merge that the remote branch has made pointless: a
+ * merge of people's own commits, or any merge after which they have pushed. The branch is then
+ * taken as it is, and is checked before its pull request is merged.
  */
 async function findPointlessMerge(
   remote: Remote,
@@ -115,13 +147,23 @@ async function findPointlessMerge(
   { branch, pushed }: { readonly branch: string; readonly pushed: string | null },
 ): Promise<Discard | null> {
   const { merge, state: taskState } = view.tasks.at(-1)!;
-  if (merge === undefined || pushed === null || taskState === 'landed' || isInterrupted(view)) return null;
+  if (merge === undefined || pushed === null || taskState === 'landed' || isInterrupted(view)) {
+    return null;
+  }
   if (!merge.id.startsWith(PUSHED_MERGE) && pushed === lastSeen(state, branch)) return null;
   if (await hasUnpushedWork(remote, { ...state, verdict: null }, view, pushed)) return null;
-  return { reason: `people have continued the branch ${branch}`, note: '', isRedone: false, isRewrite: false };
+  return {
+    reason: `people have continued the branch ${branch}`,
+    note: '',
+    isRedone: false,
+    isRewrite: false,
+  };
 }
 
-/** Returns a `Discard` if pushing the run's branch would bring in commits of a base that the current base lacks. */
+/**
+ * Returns a `Discard` if pushing the run's branch would bring in commits of a base that the current
+ * base lacks.
+ */
 async function findRemovedBase(
   remote: Remote,
   state: TaskState,
@@ -130,9 +172,17 @@ async function findRemovedBase(
 ): Promise<Discard | null> {
   for (const { branch, commit } of state.bases ?? []) {
     if (await remote.contains(base.commit, commit)) continue;
-    if (!(await remote.contains(view.run.tip, commit)) || (pushed !== null && (await remote.contains(pushed, commit)))) continue;
+    if (
+      !(await remote.contains(view.run.tip, commit)) ||
+      (pushed !== null && (await remote.contains(pushed, commit)))
+    ) {
+      continue;
+    }
     return {
-      reason: branch === base.branch ? `the base ${branch} was rewritten` : `the base is now ${base.branch}`,
+      reason:
+        branch === base.branch
+          ? `the base ${branch} was rewritten`
+          : `the base is now ${base.branch}`,
       note: '',
       isRedone: await hasUnpushedWork(remote, state, view, pushed),
       isRewrite: false,
@@ -142,13 +192,17 @@ async function findRemovedBase(
 }
 
 /**
- * The state of a task whose run is discarded. Unless the work is redone, its verdict describes the remote branch as it is.
- * `hasWork` is false if that branch is missing or has nothing but the base.
+ * The state of a task whose run is discarded. Unless the work is redone, its verdict describes the
+ * remote branch as it is. `hasWork` is false if that branch is missing or has nothing but the base.
  */
 export function afterDiscard(
   state: TaskState,
   discard: Discard,
-  { branch, pushed, hasWork }: { readonly branch: string; readonly pushed: string | null; readonly hasWork: boolean },
+  {
+    branch,
+    pushed,
+    hasWork,
+  }: { readonly branch: string; readonly pushed: string | null; readonly hasWork: boolean },
 ): TaskState {
   const { note, isRedone, isRewrite } = discard;
   const { pushed: own, summary: before, ...fresh } = withNewRun(state, null);
@@ -157,7 +211,9 @@ export function afterDiscard(
   const description = before?.description.startsWith(REWRITTEN)
     ? before.description
     : `${REWRITTEN}\n\n${before?.description ?? ''}`;
-  const summary = isRewrite ? { description, completion: 'rewritten by a person', confirmed: false } : before;
+  const summary = isRewrite
+    ? { description, completion: 'rewritten by a person', confirmed: false }
+    : before;
   const isUnchecked = !isOwn || (own.isUnchecked ?? state.hasPushes === true);
 
   const next: TaskState = {
@@ -180,14 +236,22 @@ export function afterDiscard(
   return { ...next, verdict };
 }
 
-/** Adds a commit of a base that the task's work now contains. Earlier ones that it does not contain are kept. */
+/**
+ * Adds a commit of a base that the task's work now contains. Earlier ones that it does not contain
+ * are kept.
+ */
 export async function withBase(remote: Remote, state: TaskState, base: Tip): Promise<TaskState> {
   const bases: Tip[] = [];
-  for (const earlier of state.bases ?? []) if (!(await remote.contains(base.commit, earlier.commit))) bases.push(earlier);
+  for (const earlier of state.bases ?? []) {
+    if (!(await remote.contains(base.commit, earlier.commit))) bases.push(earlier);
+  }
   return { ...state, bases: [...bases, base] };
 }
 
-/** Derives `bases` for a task whose branch has commits although its state has none, as when it adopts a branch. */
+/**
+ * Derives `bases` for a task whose branch has commits although its state has none, as when it
+ * adopts a branch.
+ */
 export async function withDerivedBases(
   remote: Remote,
   state: TaskState,
@@ -195,9 +259,14 @@ export async function withDerivedBases(
   pushed: string,
   base: Tip,
 ): Promise<TaskState> {
-  const commits = [...basesInRun(state, view, UPDATE_MERGE), await remote.mergeBase(pushed, base.commit)];
+  const commits = [
+    ...basesInRun(state, view, UPDATE_MERGE),
+    await remote.mergeBase(pushed, base.commit),
+  ];
   let next: TaskState = { ...state, bases: [] };
-  for (const commit of commits) if (commit !== null) next = await withBase(remote, next, { ...base, commit });
+  for (const commit of commits) {
+    if (commit !== null) next = await withBase(remote, next, { ...base, commit });
+  }
   return next;
 }
 
@@ -207,22 +276,40 @@ function remainingState(
   commit: string | null,
   { reason, isRewrite, isUndecided }: Discard,
 ): Pick<CodingVerdict, 'state' | 'message'> {
-  if (commit === null) return { state: 'not-done', message: `${reason}, and no work on the task remains` };
-  if (isUndecided === true) return { state: 'not-done', message: `${reason}, so the latest change was discarded` };
-  if (!isRewrite || before === null || before.state === 'landed') return { state: 'landed', message: '' };
+  if (commit === null) {
+    return { state: 'not-done', message: `${reason}, and no work on the task remains` };
+  }
+  if (isUndecided === true) {
+    return { state: 'not-done', message: `${reason}, so the latest change was discarded` };
+  }
+  if (!isRewrite || before === null || before.state === 'landed') {
+    return { state: 'landed', message: '' };
+  }
   if (before.state === 'needs-input') return { state: 'needs-input', message: before.message };
   return { state: 'not-done', message: `${reason}, so the unfinished change was discarded` };
 }
 
-/** Whether an agent was working, or had finished, on something that `head` does not contain. Merges do not count. */
-async function hasUnpushedWork(remote: Remote, state: TaskState, view: RunView | null, head: string | null): Promise<boolean> {
+/**
+ * Whether an agent was working, or had finished, on something that `head` does not contain. Merges
+ * do not count.
+ */
+async function hasUnpushedWork(
+  remote: Remote,
+  state: TaskState,
+  view: RunView | null,
+  head: string | null,
+): Promise<boolean> {
   if (state.verdict !== null && state.verdict.state !== 'landed') return false;
-  const isMerging = state.merging !== undefined || (state.mergesInto !== undefined && state.recent.length === 0);
+  const isMerging =
+    state.merging !== undefined || (state.mergesInto !== undefined && state.recent.length === 0);
   if (view === null) return state.verdict === null && !isMerging;
   for (const { merge, state: taskState, commit, attempts, messages = [] } of view.tasks) {
-    const isPlaceholder = state.mergesInto !== undefined && attempts.length === 0 && messages.length === 0;
+    const isPlaceholder =
+      state.mergesInto !== undefined && attempts.length === 0 && messages.length === 0;
     if (merge !== undefined || isPlaceholder) continue;
-    if (taskState !== 'landed' || head === null || !(await remote.contains(head, commit!))) return true;
+    if (taskState !== 'landed' || head === null || !(await remote.contains(head, commit!))) {
+      return true;
+    }
   }
   return false;
 }

@@ -1,4 +1,7 @@
-/** Gives a new run of a coding task the decision records of the task's earlier runs, and of the tasks that it needs. */
+/**
+ * Gives a new run of a coding task the decision records of the task's earlier runs, and of the
+ * tasks that it needs.
+ */
 import type { work } from '../../features/runs/contracts/index.ts';
 import {
   findInBase,
@@ -22,24 +25,44 @@ interface Call {
 
 /** Returns what the agents of a run have decided, or undefined if they have stated nothing. */
 export function collectDecided(view: RunView): Decided | undefined {
-  const unfinished = view.tasks.filter(({ state, merge }) => state !== 'landed' && merge === undefined);
+  const unfinished = view.tasks.filter(
+    ({ state, merge }) => state !== 'landed' && merge === undefined,
+  );
   const { earlier } = earlierField(unfinished.flatMap(({ attempts }) => attempts));
   const landed = landedDecisions(view);
   if (landed.length === 0 && earlier === undefined) return undefined;
-  return joinDecided(undefined, { landed, landedOmitted: 0, earlier: earlier ?? { attempts: [], omitted: 0 } });
+  return joinDecided(undefined, {
+    landed,
+    landedOmitted: 0,
+    earlier: earlier ?? { attempts: [], omitted: 0 },
+  });
 }
 
-/** Returns what a run that starts from `base` inherits, or undefined. The task's own work that `base` lacks has not landed. */
-export async function findInherited(call: Call, state: TaskState, base: string): Promise<work.Inherited | undefined> {
+/**
+ * Returns what a run that starts from `base` inherits, or undefined. The task's own work that
+ * `base` lacks has not landed.
+ */
+export async function findInherited(
+  call: Call,
+  state: TaskState,
+  base: string,
+): Promise<work.Inherited | undefined> {
   const { places, name } = call.workplace;
   const needs = state.call?.terms.needs ?? [];
   const { landed = [], landedOmitted = 0, earlier } = state.earlierDecided ?? {};
   const local = (needs.length === 0 ? [] : await readLandedDecisions(places)).filter(
     ({ caller }) => caller?.agent === name && needs.includes(caller.task),
   );
-  const distinct = new Map([...(call.request.neededDecisions ?? []), ...local].map((one) => [one.result.commit, one]));
+  const distinct = new Map(
+    [...(call.request.neededDecisions ?? []), ...local].map((one) => [one.result.commit, one]),
+  );
   const needed = [...distinct.values()].toSorted((a, b) => a.since - b.since);
-  const present = await findInBase({ exec: direct, signal: call.signal }, call.runs.repository, base, [...needed, ...landed]);
+  const present = await findInBase(
+    { exec: direct, signal: call.signal },
+    call.runs.repository,
+    base,
+    [...needed, ...landed],
+  );
 
   const why = 'its commit is no longer in the branch';
   const lost = landed

@@ -6,7 +6,10 @@ import type { AgentContext } from '../../features/fleet/engine/index.ts';
 import type { AgentMemory } from '../../features/runs/index.ts';
 
 /** Returns null outside a fleet, where a run uses the memory of its repository. */
-export function fleetMemory(ctx: Pick<AgentContext, 'message' | 'runtime'>, signal: AbortSignal): AgentMemory | null {
+export function fleetMemory(
+  ctx: Pick<AgentContext, 'message' | 'runtime'>,
+  signal: AbortSignal,
+): AgentMemory | null {
   const services = fleetServices(ctx);
   if (services === undefined) return null;
 
@@ -25,12 +28,19 @@ export function fleetMemory(ctx: Pick<AgentContext, 'message' | 'runtime'>, sign
     async recall(request, reader, accepts) {
       const matches = await store.search(request, { ...buildCaller(reader, id), accepts });
       return {
-        found: matches.flatMap((match) => store.read(match.id) ?? []).map((record) => ({ ...record, why: '' })),
+        found: matches
+          .flatMap((match) => store.read(match.id) ?? [])
+          .map((record) => ({ ...record, why: '' })),
         gaps: [],
       };
     },
-    // What an agent learns from an end user's task may quote that user, so it is kept in the private `instance` scope.
+    // What an agent learns from an end user's task may quote that user, so it is kept in the
+    // private `instance` scope.
     learn: (request, author, key) =>
-      store.learn(user === undefined ? request : { ...request, scope: 'instance' }, buildCaller(author, key), time),
+      store.learn(
+        user === undefined ? request : { ...request, scope: 'instance' },
+        buildCaller(author, key),
+        time,
+      ),
   };
 }

@@ -1,6 +1,10 @@
 /** The options of `codingAgent`, and their validation rules. */
 import { is, type OptionRules } from '../../core/kernel/index.ts';
-import { CANDIDATES_MAX, EVIDENCE_DEPTHS, REQUIRED_LABELS } from '../../features/runs/contracts/evidence-options.ts';
+import {
+  CANDIDATES_MAX,
+  EVIDENCE_DEPTHS,
+  REQUIRED_LABELS,
+} from '../../features/runs/contracts/evidence-options.ts';
 import type { AgentOptions } from '../../features/fleet/engine/index.ts';
 import type { RunRequest } from '../../features/runs/index.ts';
 import { runRequest } from '../repo/arguments.ts';
@@ -9,9 +13,14 @@ import type { ProgressListener } from './progress.ts';
 
 /** Answers questions about a call for a caller that follows tickets, such as `skein watch`. */
 export interface Supervisor {
-  /** Called before each session that may cost money. Resolves with the reason why it must not start, or null. */
+  /**
+   * Called before each session that may cost money. Resolves with the reason why it must not start,
+   * or null.
+   */
   findObstacle(request: CodingRequest): Promise<string | null>;
-  /** Whether a task that has no stored state takes Skein's earlier work on its branch as its result. */
+  /**
+   * Whether a task that has no stored state takes Skein's earlier work on its branch as its result.
+   */
   adoptsBranch(request: CodingRequest): Promise<boolean>;
 }
 
@@ -27,36 +36,52 @@ export interface CodingAgentOptions
   extends
     Pick<AgentOptions<[], null>, 'budget' | 'scopes' | 'placement'>,
     Pick<RunRequest, 'candidates' | 'require' | 'evidence'> {
-  /** The path of a git repository. Its `skein.yaml` applies; its working tree and HEAD are never changed. */
+  /**
+   * The path of a git repository. Its `skein.yaml` applies; its working tree and HEAD are never
+   * changed.
+   */
   readonly repository: string;
   /** A value of `skein run --agent`, or several. */
   readonly agent: string | readonly string[];
   /** The most that one task may cost over all its calls. */
   readonly maxCostUsd: number;
-  /** The highest limit that a call may set for its task with `maxCostUsd`. Default: the agent's `maxCostUsd`. */
+  /**
+   * The highest limit that a call may set for its task with `maxCostUsd`. Default: the agent's
+   * `maxCostUsd`.
+   */
   readonly maxRequestedCostUsd?: number;
   /**
-   * The git remote to fetch from and push to; `.` is the repository itself. Default: `origin`, or none if the repository has no
-   * such remote.
+   * The git remote to fetch from and push to; `.` is the repository itself. Default: `origin`, or
+   * none if the repository has no such remote.
    */
   readonly remote?: string;
   /**
-   * The branch that tasks start from. Default: the remote's default branch or, if there is no remote, the branch that is checked
-   * out.
+   * The branch that tasks start from. Default: the remote's default branch or, if there is no
+   * remote, the branch that is checked out.
    */
   readonly base?: string;
-  /** The maximum number of tasks that run at once. In a cluster, the limit applies to each node. Default: 4. */
+  /**
+   * The maximum number of tasks that run at once. In a cluster, the limit applies to each node.
+   * Default: 4.
+   */
   readonly concurrency?: number;
   /**
-   * Has a separate attempt write failing tests from each task, without seeing its change: `true` for the task's own agent, or a value of
-   * `skein run --agent`. Like `candidates`, it spends from `maxCostUsd`. Default: what `skein.yaml` says, or else false.
+   * Has a separate attempt write failing tests from each task, without seeing its change: `true`
+   * for the task's own agent, or a value of `skein run --agent`. Like `candidates`, it spends from
+   * `maxCostUsd`. Default: what `skein.yaml` says, or else false.
    */
   readonly reproduce?: boolean | string;
   /** Overrides what `skein.yaml` says, such as `{ attemptsMax: 2 }`. */
   readonly request?: Partial<RunRequest>;
-  /** Returns additional variables for each fetch and push, such as credentials. Agents and checks never get them. */
+  /**
+   * Returns additional variables for each fetch and push, such as credentials. Agents and checks
+   * never get them.
+   */
   readonly gitEnvironment?: () => Promise<Readonly<Record<string, string>>>;
-  /** Downloads the `source` of a call's attachment. Resolves with null if it does not download from there. */
+  /**
+   * Downloads the `source` of a call's attachment. Resolves with null if it does not download from
+   * there.
+   */
   readonly download?: (source: string, bytesMax: number) => Promise<Uint8Array | null>;
   /** @internal Called when a call starts to work or to wait. */
   readonly onProgress?: ProgressListener;
@@ -73,7 +98,9 @@ export interface CodingAgentOptions
 const aWord = is.matching(/^[^\s-]\S*$/, 'a name without spaces that does not start with "-"');
 export const RULES: OptionRules<CodingAgentOptions> = {
   repository: is.required(is.path),
-  agent: is.required((value: unknown, name: string) => (Array.isArray(value) ? is.listOf(is.text, 1) : is.text)(value, name)),
+  agent: is.required((value: unknown, name: string) =>
+    (Array.isArray(value) ? is.listOf(is.text, 1) : is.text)(value, name),
+  ),
   maxCostUsd: is.required(is.number(0, 1_000_000)),
   maxRequestedCostUsd: is.number(0, 1_000_000),
   remote: aWord,

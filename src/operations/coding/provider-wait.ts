@@ -1,6 +1,6 @@
 /**
- * Makes a supervised task wait while the provider of its agent fails. When the shared pause is over, one task resumes its run as
- * a probe, and the others sleep on without opening theirs.
+ * Makes a supervised task wait while the provider of its agent fails. When the shared pause is
+ * over, one task resumes its run as a probe, and the others sleep on without opening theirs.
  */
 import type { work } from '../../features/runs/contracts/index.ts';
 import { backoffMs } from '../../core/structures/retry.ts';
@@ -17,7 +17,10 @@ import type { TaskCall } from './task-call.ts';
 
 /** An agent program may retry for about this long before it reports an outage. */
 const PROBE_MS_MAX = 180_000;
-/** The run that was refused last lets another go first, in case the provider fails only on its requests. */
+/**
+ * The run that was refused last lets another go first, in case the provider fails only on its
+ * requests.
+ */
 const YIELD_MS = 2000;
 /** The attempts that a task's record keeps free for the work itself. */
 const SPARE_ATTEMPTS = 25;
@@ -47,7 +50,10 @@ export class ProviderWait {
     this.#pauses = supervisor === undefined ? null : new ProviderPauses(places.usageLimits);
   }
 
-  /** Reports the task's progress. Returns the time until which it has to sleep, or null if it may continue, perhaps as the probe. */
+  /**
+   * Reports the task's progress. Returns the time until which it has to sleep, or null if it may
+   * continue, perhaps as the probe.
+   */
   async admit(): Promise<number | null> {
     const call = this.#call;
     const current = this.#pauses?.isUsed() === true ? await call.findCurrentRun() : null;
@@ -61,15 +67,27 @@ export class ProviderWait {
     const now = Date.now();
     if (now < retryTime(pause, run)) return retryTime(pause, run);
 
-    this.#pauses!.write(agent, { ...pause, probe: { run, until: now + backoffMs(pause.pauses, FIRST_PAUSE_MS, PROBE_MS_MAX) } });
-    // Each probe is an entry in the task's record. Before that is full, the task starts again, as after the loss of its machine.
-    if (view.tasks.some(({ state, attempts }) => state === 'ready' && attempts.length >= ATTEMPTS_MAX - SPARE_ATTEMPTS)) {
+    this.#pauses!.write(agent, {
+      ...pause,
+      probe: { run, until: now + backoffMs(pause.pauses, FIRST_PAUSE_MS, PROBE_MS_MAX) },
+    });
+    // Each probe is an entry in the task's record. Before that is full, the task starts again, as
+    // after the loss of its machine.
+    if (
+      view.tasks.some(
+        ({ state, attempts }) =>
+          state === 'ready' && attempts.length >= ATTEMPTS_MAX - SPARE_ATTEMPTS,
+      )
+    ) {
       await call.drop(run, call.state.runId!);
     }
     return null;
   }
 
-  /** Reports the progress of a session that waits for `limit`, and returns it. A probe counts as waiting until it is served. */
+  /**
+   * Reports the progress of a session that waits for `limit`, and returns it. A probe counts as
+   * waiting until it is served.
+   */
   report(view: RunView, limit: ReturnType<typeof usageLimitWait>): Progress {
     const paused = this.#pausedAgents(view);
     this.#awaited = limit?.agent ?? this.#awaited;
@@ -94,7 +112,9 @@ export class ProviderWait {
     return progress;
   }
 
-  /** If every agent that could continue the run is paused, returns the one that may be tried first. */
+  /**
+   * If every agent that could continue the run is paused, returns the one that may be tried first.
+   */
   #firstToRetry(view: RunView): PausedAgent | null {
     const paused = this.#pausedAgents(view);
     const shared = paused.map(({ agent, pause }) => ({
@@ -103,17 +123,24 @@ export class ProviderWait {
       until: retryTime(pause, view.run.spec.run),
       isResetKnown: false,
     }));
-    const resets = (view.run.usageLimits ?? []).filter(({ isResetKnown, until }) => isResetKnown && until > Date.now());
+    const resets = (view.run.usageLimits ?? []).filter(
+      ({ isResetKnown, until }) => isResetKnown && until > Date.now(),
+    );
     // At time 0, a pause that is due for a probe counts too.
-    const wait = usageLimitWait({ ...view, run: { ...view.run, usageLimits: [...shared, ...resets] } }, 0);
+    const wait = usageLimitWait(
+      { ...view, run: { ...view.run, usageLimits: [...shared, ...resets] } },
+      0,
+    );
     return paused.find(({ agent }) => agent.name === wait?.agent) ?? null;
   }
 
   #pausedAgents({ run: { spec } }: RunView): PausedAgent[] {
-    return [...spec.agents, ...(spec.reviewer === undefined ? [] : [spec.reviewer])].flatMap((agent) => {
-      const pause = this.#pauses?.read(agent) ?? null;
-      return pause === null ? [] : { agent, pause };
-    });
+    return [...spec.agents, ...(spec.reviewer === undefined ? [] : [spec.reviewer])].flatMap(
+      (agent) => {
+        const pause = this.#pauses?.read(agent) ?? null;
+        return pause === null ? [] : { agent, pause };
+      },
+    );
   }
 }
 
@@ -126,7 +153,10 @@ function retryTime({ until, probe, refusedRun }: ProviderPause, run: string): nu
   return refusedRun === run ? until + YIELD_MS : until;
 }
 
-function describePause({ agent, pause: { kind, message } }: PausedAgent): Extract<Progress, { is: 'provider' }> {
+function describePause({
+  agent,
+  pause: { kind, message },
+}: PausedAgent): Extract<Progress, { is: 'provider' }> {
   const logIn = presetForAgent(agent)?.credentials ?? 'log in or set the API key';
   const remedy = {
     login: `On the service's machine, ${logIn}. A changed variable needs a restart.`,

@@ -1,6 +1,6 @@
 /**
- * Fetches from and pushes to the git remote of a coding agent. A fetch writes objects but no ref, so concurrent tasks do not
- * compete for ref locks.
+ * Fetches from and pushes to the git remote of a coding agent. A fetch writes objects but no ref,
+ * so concurrent tasks do not compete for ref locks.
  */
 import { NonRetryableError } from '../../features/fleet/engine/index.ts';
 import { direct } from '../../runtime/embedded/index.ts';
@@ -8,10 +8,19 @@ import type { CodingAgentOptions } from './options.ts';
 
 const TIMEOUT_MS = 30 * 60_000; // a push runs the pre-push hook and uploads Git LFS objects
 const OUTPUT_BYTES_MAX = 256 * 1024 * 1024;
-const FETCH = ['fetch', '--quiet', '--no-tags', '--no-write-fetch-head', '--no-auto-gc', '--no-recurse-submodules', '--refmap='];
+const FETCH = [
+  'fetch',
+  '--quiet',
+  '--no-tags',
+  '--no-write-fetch-head',
+  '--no-auto-gc',
+  '--no-recurse-submodules',
+  '--refmap=',
+];
 const PUSH = ['push', '--porcelain', '--no-follow-tags', '--recurse-submodules=no'];
 /** Matches a push that the server's rules reject, so that a retry would not help. */
-const FORBIDDEN = /\[remote rejected\].*(?:declined|protected|prohibited|refusing|denied|non-fast-forward)/;
+const FORBIDDEN =
+  /\[remote rejected\].*(?:declined|protected|prohibited|refusing|denied|non-fast-forward)/;
 const REJECTED = /^!\t.*\t\[(?:remote )?rejected\]/m;
 
 const PLAIN_BRANCH = /^\w[\w-]*(?:\/\w[\w-]*)*$/;
@@ -58,7 +67,9 @@ export class Remote {
     this.#name = options.remote ?? 'origin';
   }
 
-  /** Whether the branches are those of the repository itself, so that a push sends nothing anywhere. */
+  /**
+   * Whether the branches are those of the repository itself, so that a push sends nothing anywhere.
+   */
   get isLocal(): boolean {
     return this.#name === '.';
   }
@@ -66,7 +77,8 @@ export class Remote {
   /** Fetches the base branch and returns its newest commit. */
   async base(signal: AbortSignal, base: string | undefined = this.#options.base): Promise<Tip> {
     const { remote } = this.#options;
-    // If no remote is configured and there is no `origin`, use the local repository, which git calls `.`.
+    // If no remote is configured and there is no `origin`, use the local repository, which git
+    // calls `.`.
     const isLocal = remote === undefined && !this.#isRemoteFound && !(await this.#exists());
     const ref = base === undefined ? 'HEAD' : `refs/heads/${base}`;
     if (isLocal) await this.#checkName(base);
@@ -79,30 +91,54 @@ export class Remote {
     );
   }
 
-  /** Fetches a branch of the remote and returns its newest commit, or null if there is no such branch. `known` needs no fetch. */
+  /**
+   * Fetches a branch of the remote and returns its newest commit, or null if there is no such
+   * branch. `known` needs no fetch.
+   */
   async pushed(branch: string, signal: AbortSignal, known?: string): Promise<string | null> {
     await this.#check(branch);
-    return (await this.#fetchTip(this.#name, `refs/heads/${branch}`, signal, known))?.commit ?? null;
+    return (
+      (await this.#fetchTip(this.#name, `refs/heads/${branch}`, signal, known))?.commit ?? null
+    );
   }
 
   /**
    * Pushes `commit` only if the branch is still at `from`. A plain push would also succeed after a
-   * person has moved the branch back or deleted it, and would undo that. Throws `PushRejectedError` if the branch has moved.
+   * person has moved the branch back or deleted it, and would undo that. Throws `PushRejectedError`
+   * if the branch has moved.
    */
-  async push(commit: string, branch: string, from: string | null, signal: AbortSignal): Promise<void> {
+  async push(
+    commit: string,
+    branch: string,
+    from: string | null,
+    signal: AbortSignal,
+  ): Promise<void> {
     const ref = `refs/heads/${branch}`;
-    await this.#runRemoteCommand([...PUSH, `--force-with-lease=${ref}:${from ?? ''}`, this.#name, `${commit}:${ref}`], signal);
+    await this.#runRemoteCommand(
+      [...PUSH, `--force-with-lease=${ref}:${from ?? ''}`, this.#name, `${commit}:${ref}`],
+      signal,
+    );
   }
 
   /** The commit that git recorded for the branch at the last push from this repository, or null. */
   async tracked(branch: string): Promise<string | null> {
-    return this.#query(['rev-parse', '--quiet', '--verify', `refs/remotes/${this.#name}/${branch}`]);
+    return this.#query([
+      'rev-parse',
+      '--quiet',
+      '--verify',
+      `refs/remotes/${this.#name}/${branch}`,
+    ]);
   }
 
   /** Deletes a branch of the remote, but only if it is still at `commit`. */
   async delete(branch: string, commit: string, signal: AbortSignal): Promise<void> {
     await this.#runRemoteCommand(
-      [...PUSH, `--force-with-lease=refs/heads/${branch}:${commit}`, this.#name, `:refs/heads/${branch}`],
+      [
+        ...PUSH,
+        `--force-with-lease=refs/heads/${branch}:${commit}`,
+        this.#name,
+        `:refs/heads/${branch}`,
+      ],
       signal,
     );
   }
@@ -110,12 +146,19 @@ export class Remote {
   /** Removes the remote-tracking ref that a push has left. */
   async untrack(branch: string): Promise<void> {
     if (this.#name === '.') return;
-    const { ok, errors } = await this.#git(['update-ref', '-d', `refs/remotes/${this.#name}/${branch}`]);
+    const { ok, errors } = await this.#git([
+      'update-ref',
+      '-d',
+      `refs/remotes/${this.#name}/${branch}`,
+    ]);
     if (!ok) throw new Error(`git update-ref failed in ${this.#repository}: ${errors}`);
   }
 
   async contains(commit: string, ancestor: string): Promise<boolean> {
-    return commit === ancestor || (await this.#query(['merge-base', '--is-ancestor', ancestor, commit])) !== null;
+    return (
+      commit === ancestor ||
+      (await this.#query(['merge-base', '--is-ancestor', ancestor, commit])) !== null
+    );
   }
 
   /** Null if the commits are unrelated, or if one of them is not in this repository. */
@@ -137,15 +180,33 @@ export class Remote {
     return Number(await this.#read(['rev-list', '--count', '--no-merges', head, `^${other}`]));
   }
 
-  /** The commits that `head` has and `excluded` lack, parents first. Commits that are not in this repository are ignored. */
+  /**
+   * The commits that `head` has and `excluded` lack, parents first. Commits that are not in this
+   * repository are ignored.
+   */
   async log(head: string, excluded: readonly string[]): Promise<LoggedCommit[]> {
-    const options = ['--no-commit-header', '--ignore-missing', '--topo-order', '--reverse', '--format=%H%n%P%n%ae%n%at%n%B%x00'];
-    const entries = (await this.#read(['rev-list', ...options, head, '--not', ...excluded, '--'])).split('\0').slice(0, -1);
+    const options = [
+      '--no-commit-header',
+      '--ignore-missing',
+      '--topo-order',
+      '--reverse',
+      '--format=%H%n%P%n%ae%n%at%n%B%x00',
+    ];
+    const entries = (await this.#read(['rev-list', ...options, head, '--not', ...excluded, '--']))
+      .split('\0')
+      .slice(0, -1);
     return entries.map((entry) => {
       const [id = '', parents = '', author = '', seconds, ...lines] = entry.trimStart().split('\n');
       const text = { subject: lines[0] ?? '', message: lines.join('\n') };
       const task = /^Skein-Task: (\S+)/m.exec(entry)?.[1] ?? '';
-      return { id, parents: parents.match(/\w+/g) ?? [], author, at: Number(seconds) * 1000, ...text, task };
+      return {
+        id,
+        parents: parents.match(/\w+/g) ?? [],
+        author,
+        at: Number(seconds) * 1000,
+        ...text,
+        task,
+      };
     });
   }
 
@@ -154,38 +215,69 @@ export class Remote {
     return (await this.#read(['rev-list', '--merges', '--max-count=1', head, `^${other}`])) !== '';
   }
 
-  /** Writes a commit with the author, committer and times of `original`. It is signed if `commit.gpgSign` is set. */
-  async copyCommit(original: string, { tree, parent, message }: Record<'tree' | 'parent' | 'message', string>): Promise<string> {
+  /**
+   * Writes a commit with the author, committer and times of `original`. It is signed if
+   * `commit.gpgSign` is set.
+   */
+  async copyCommit(
+    original: string,
+    { tree, parent, message }: Record<'tree' | 'parent' | 'message', string>,
+  ): Promise<string> {
     const raw = await this.#read(['cat-file', 'commit', original]);
     const env: Record<string, string> = {};
     for (const role of ['AUTHOR', 'COMMITTER']) {
-      const [, name = '', email = '', date] = new RegExp(`^${role} (.*) <(.*)> (.*)$`, 'im').exec(raw) ?? [];
-      Object.assign(env, { [`GIT_${role}_NAME`]: name, [`GIT_${role}_EMAIL`]: email, [`GIT_${role}_DATE`]: `@${date}` });
+      const [, name = '', email = '', date] =
+        new RegExp(`^${role} (.*) <(.*)> (.*)$`, 'im').exec(raw) ?? [];
+      Object.assign(env, {
+        [`GIT_${role}_NAME`]: name,
+        [`GIT_${role}_EMAIL`]: email,
+        [`GIT_${role}_DATE`]: `@${date}`,
+      });
     }
     const signs = (await this.#query(['config', '--type=bool', 'commit.gpgSign'])) === 'true';
     const args = ['commit-tree', signs ? '-S' : '--no-gpg-sign', tree, '-p', parent, '-F', '-'];
     const { ok, out, errors } = await this.#git(args, env, undefined, message);
-    if (!ok) throw new NonRetryableError(`git commit-tree failed in ${this.#repository}: ${errors}`);
+    if (!ok) {
+      throw new NonRetryableError(`git commit-tree failed in ${this.#repository}: ${errors}`);
+    }
     return out.trim();
   }
 
   /** Tries to fetch a commit that no branch may have any more, unless it is here. */
   async fetchCommit(commit: string, signal: AbortSignal): Promise<void> {
     if ((await this.#query(['cat-file', '-e', commit])) === null) {
-      await this.#git([...FETCH, this.#name, commit], await this.#options.gitEnvironment?.(), signal);
+      await this.#git(
+        [...FETCH, this.#name, commit],
+        await this.#options.gitEnvironment?.(),
+        signal,
+      );
     }
   }
 
   /** The files of `before` that `after` lacks. Empty if `before` is not in this repository. */
   async deletedPaths(before: string, after: string): Promise<string[]> {
-    const listed = await this.#query(['diff-tree', '-r', '-z', '--name-only', '--no-renames', '--diff-filter=D', before, after]);
+    const listed = await this.#query([
+      'diff-tree',
+      '-r',
+      '-z',
+      '--name-only',
+      '--no-renames',
+      '--diff-filter=D',
+      before,
+      after,
+    ]);
     return (listed ?? '').split('\0').filter((path) => path !== '');
   }
 
-  /** Runs a local command. Returns null if git answers no or lacks an object, and throws if it gives no answer. */
+  /**
+   * Runs a local command. Returns null if git answers no or lacks an object, and throws if it gives
+   * no answer.
+   */
   async #query(args: readonly string[]): Promise<string | null> {
     const { ok, exitCode, out, errors } = await this.#git(args);
-    if (exitCode === null) throw new Error(`git ${args[0]} failed in ${this.#repository}: ${errors}`);
+    if (exitCode === null) {
+      throw new Error(`git ${args[0]} failed in ${this.#repository}: ${errors}`);
+    }
     return ok ? out.trim() : null;
   }
 
@@ -200,8 +292,8 @@ export class Remote {
   }
 
   /**
-   * Checks that the remote exists and the branch name is valid. Starting git is slow in a large process, so this is skipped if
-   * the remote was found before and the name is obviously valid.
+   * Checks that the remote exists and the branch name is valid. Starting git is slow in a large
+   * process, so this is skipped if the remote was found before and the name is obviously valid.
    */
   async #check(branch: string | undefined): Promise<void> {
     if (this.#isRemoteFound && (branch === undefined || PLAIN_BRANCH.test(branch))) return;
@@ -215,15 +307,30 @@ export class Remote {
   }
 
   async #checkName(branch: string | undefined): Promise<void> {
-    if (branch !== undefined && (branch.includes('\0') || !(await this.#git(['check-ref-format', `refs/heads/${branch}`])).ok)) {
+    if (
+      branch !== undefined &&
+      (branch.includes('\0') || !(await this.#git(['check-ref-format', `refs/heads/${branch}`])).ok)
+    ) {
       throw new NonRetryableError(`${JSON.stringify(branch)} is not a valid name for a branch`);
     }
   }
 
-  /** Looks up `ref` on the remote, and fetches its commit unless that is already here. Returns null if there is no such ref. */
-  async #fetchTip(remote: string, ref: string, signal: AbortSignal, known?: string): Promise<Tip | null> {
-    const lines = (await this.#runRemoteCommand(['ls-remote', '--symref', remote, ref], signal)).split('\n');
-    const values = lines.filter((line) => line.endsWith(`\t${ref}`)).map((line) => line.slice(0, line.indexOf('\t')));
+  /**
+   * Looks up `ref` on the remote, and fetches its commit unless that is already here. Returns null
+   * if there is no such ref.
+   */
+  async #fetchTip(
+    remote: string,
+    ref: string,
+    signal: AbortSignal,
+    known?: string,
+  ): Promise<Tip | null> {
+    const lines = (
+      await this.#runRemoteCommand(['ls-remote', '--symref', remote, ref], signal)
+    ).split('\n');
+    const values = lines
+      .filter((line) => line.endsWith(`\t${ref}`))
+      .map((line) => line.slice(0, line.indexOf('\t')));
     const commit = values.at(-1);
     if (commit === undefined) return null;
 
@@ -232,16 +339,28 @@ export class Remote {
       (await this.#git(['rev-list', '--quiet', '--objects', commit, '--not', '--all'])).ok;
     if (commit !== known && !(await isComplete())) {
       await this.#runRemoteCommand([...FETCH, remote, ref], signal);
-      if (!(await isComplete())) throw new Error(`${ref} of ${remote} was rewritten while it was fetched`);
+      if (!(await isComplete())) {
+        throw new Error(`${ref} of ${remote} was rewritten while it was fetched`);
+      }
     }
 
     // For a symbolic ref such as HEAD, the first value names the branch that it points to.
-    return { commit, branch: (values.length > 1 ? values[0]! : ref).replace(/^(?:ref: )?refs\/heads\//, '') };
+    return {
+      commit,
+      branch: (values.length > 1 ? values[0]! : ref).replace(/^(?:ref: )?refs\/heads\//, ''),
+    };
   }
 
-  /** Runs a git command that contacts the remote, and returns its output. Credentials in URLs are removed from an error. */
+  /**
+   * Runs a git command that contacts the remote, and returns its output. Credentials in URLs are
+   * removed from an error.
+   */
   async #runRemoteCommand(args: readonly string[], signal: AbortSignal): Promise<string> {
-    const { ok, out, errors } = await this.#git(args, await this.#options.gitEnvironment?.(), signal);
+    const { ok, out, errors } = await this.#git(
+      args,
+      await this.#options.gitEnvironment?.(),
+      signal,
+    );
     if (ok) return out;
     const output = `${out}\n${errors}`.replaceAll(/\/\/[^/\s]*@/g, '//').trim();
     const message = `git ${args[0]} failed in ${this.#repository}: ${output}`;
@@ -256,10 +375,29 @@ export class Remote {
     stdin?: string,
   ): Promise<GitResult> {
     signal?.throwIfAborted();
-    const env = { ...(process.env as Record<string, string>), GIT_TERMINAL_PROMPT: '0', ...extraEnv };
-    const limits = { timeoutMs: TIMEOUT_MS, keepBytes: 65_536, outputBytesMax: OUTPUT_BYTES_MAX, ...(signal && { signal }) };
-    const options = { cwd: this.#repository, env, ...limits, ...(stdin !== undefined && { stdin }) };
+    const env = {
+      ...(process.env as Record<string, string>),
+      GIT_TERMINAL_PROMPT: '0',
+      ...extraEnv,
+    };
+    const limits = {
+      timeoutMs: TIMEOUT_MS,
+      keepBytes: 65_536,
+      outputBytesMax: OUTPUT_BYTES_MAX,
+      ...(signal && { signal }),
+    };
+    const options = {
+      cwd: this.#repository,
+      env,
+      ...limits,
+      ...(stdin !== undefined && { stdin }),
+    };
     const { exitCode, ended, stdout, stderr } = await direct(['git', ...args], options);
-    return { ok: exitCode === 0, exitCode, out: stdout.toString(), errors: stderr.toString().trim() || ended };
+    return {
+      ok: exitCode === 0,
+      exitCode,
+      out: stdout.toString(),
+      errors: stderr.toString().trim() || ended,
+    };
   }
 }

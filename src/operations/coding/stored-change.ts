@@ -1,7 +1,16 @@
-/** A task's latest change as the fleet stores it, so that a person can review it on a machine that does not have the run. */
+/**
+ * A task's latest change as the fleet stores it, so that a person can review it on a machine that
+ * does not have the run.
+ */
 import type { work } from '../../features/runs/contracts/index.ts';
 import { spellOut } from '../../core/structures/index.ts';
-import { type ChangedFile, changeParts, type FilePatch, readTaskChange, type RunView } from '../../features/runs/index.ts';
+import {
+  type ChangedFile,
+  changeParts,
+  type FilePatch,
+  readTaskChange,
+  type RunView,
+} from '../../features/runs/index.ts';
 import type { CodingVerdict } from './contract.ts';
 
 const CHARS_MAX = 1_000_000;
@@ -15,22 +24,32 @@ export interface StoredChange {
   readonly reasons: readonly work.ReviewReason[];
   readonly filesTotal: number;
   /** The changed files with their diffs, or null if even the list of files is too large. */
-  readonly files: readonly (ChangedFile & { readonly diff: FilePatch; readonly isReproduction?: boolean })[] | null;
+  readonly files:
+    | readonly (ChangedFile & { readonly diff: FilePatch; readonly isReproduction?: boolean })[]
+    | null;
 }
 
 /**
- * Reads the change of all of a run's rounds, up to the one that is held for review, or else the latest that is not a merge. Patches
- * beyond `CHARS_MAX` are omitted.
+ * Reads the change of all of a run's rounds, up to the one that is held for review, or else the
+ * latest that is not a merge. Patches beyond `CHARS_MAX` are omitted.
  */
-export async function readChange(repository: string, { run, tasks }: RunView): Promise<StoredChange | undefined> {
+export async function readChange(
+  repository: string,
+  { run, tasks }: RunView,
+): Promise<StoredChange | undefined> {
   const held = tasks.findLast(({ state }) => state === 'held');
-  const attempts = held?.attempts ?? tasks.flatMap((task) => (task.merge === undefined ? task.attempts : []));
+  const attempts =
+    held?.attempts ?? tasks.flatMap((task) => (task.merge === undefined ? task.attempts : []));
   const attempt = attempts.findLast(({ change }) => change !== null);
   if (attempt === undefined) return undefined;
 
   const rounds = tasks.slice(0, tasks.findIndex((task) => task.attempts.includes(attempt)) + 1);
   const change = await readTaskChange(repository, run.spec.run, changeParts(rounds, attempt));
-  const summary = { commit: attempt.change!, attempt: attempt.fence, reasons: held?.needsReview ?? [] };
+  const summary = {
+    commit: attempt.change!,
+    attempt: attempt.fence,
+    reasons: held?.needsReview ?? [],
+  };
   if (!change.ok) return { ...summary, filesTotal: attempt.filesTotal, files: null };
 
   const { files } = change.value;
@@ -53,9 +72,17 @@ export async function readChange(repository: string, { run, tasks }: RunView): P
   };
 }
 
-/** The diff of a change for a person who has to judge it. Only whole files are shown, first those that the hold's reasons name. */
-export function diffForReview({ files, filesTotal, reasons }: StoredChange): NonNullable<CodingVerdict['heldDiff']> {
-  const isNamed = ({ path }: ChangedFile): number => Number(reasons.some(({ detail }) => detail.includes(path)));
+/**
+ * The diff of a change for a person who has to judge it. Only whole files are shown, first those
+ * that the hold's reasons name.
+ */
+export function diffForReview({
+  files,
+  filesTotal,
+  reasons,
+}: StoredChange): NonNullable<CodingVerdict['heldDiff']> {
+  const isNamed = ({ path }: ChangedFile): number =>
+    Number(reasons.some(({ detail }) => detail.includes(path)));
   const shown: string[] = [];
   let charsLeft = DIFF_CHARS_MAX;
   for (const { diff } of (files ?? []).toSorted((a, b) => isNamed(b) - isNamed(a))) {

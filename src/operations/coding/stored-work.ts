@@ -1,14 +1,22 @@
 /**
- * A fleet's coding task can outlast a run: each round of feedback may land another change, possibly in a new run. This file keeps
- * the landed work in the task's state, so that a new run can judge and describe the task as a whole.
+ * A fleet's coding task can outlast a run: each round of feedback may land another change, possibly
+ * in a new run. This file keeps the landed work in the task's state, so that a new run can judge
+ * and describe the task as a whole.
  */
 import type { work } from '../../features/runs/contracts/index.ts';
-import { landedRounds, type Round, type RunView, withoutTests, workSoFar } from '../../features/runs/index.ts';
+import {
+  landedRounds,
+  type Round,
+  type RunView,
+  withoutTests,
+  workSoFar,
+} from '../../features/runs/index.ts';
 import { fileBlobs } from '../../runtime/embedded/blobs.ts';
 import type { Places } from '../../runtime/embedded/index.ts';
 
 const REPRODUCTION_BYTES_MAX = 1_000_000;
-const OUTDATED_NOTE = 'the branch was rewritten or recovered, so parts of the explanation may no longer apply';
+const OUTDATED_NOTE =
+  'the branch was rewritten or recovered, so parts of the explanation may no longer apply';
 
 export interface StoredWork {
   /** The evidence of all rounds together, which a new run continues from. */
@@ -38,7 +46,10 @@ export async function collectWork(
   const { reproduction } = earlier;
   if (reproduction === undefined || 'missing' in reproduction) return { earlier, rounds };
   if (reproduction.files.bytes > REPRODUCTION_BYTES_MAX) {
-    return { earlier: withoutTests(earlier, 'its files exceed the 1 MB that is kept between runs'), rounds };
+    return {
+      earlier: withoutTests(earlier, 'its files exceed the 1 MB that is kept between runs'),
+      rounds,
+    };
   }
   const files = await fileBlobs(places.blobs(run.spec.run)).get(reproduction.files);
   return { earlier, rounds, tests: String(files) };
@@ -48,7 +59,10 @@ export function roundsOfEarlierRuns(state: TaskWorkState): StoredWork['rounds'] 
   return state.work?.rounds.filter(({ runId }) => runId !== state.runId) ?? [];
 }
 
-/** The stored work for a new run, with a note on its last round if the branch is no longer as that round left it. */
+/**
+ * The stored work for a new run, with a note on its last round if the branch is no longer as that
+ * round left it.
+ */
 export function workToContinue({ work: stored, summary }: TaskWorkState): StoredWork | undefined {
   const lastRound = stored?.rounds.at(-1);
   if (stored === undefined || lastRound === undefined) return stored;
@@ -58,6 +72,10 @@ export function workToContinue({ work: stored, summary }: TaskWorkState): Stored
   return { ...stored, rounds: [...stored.rounds.slice(0, -1), outdatedRound] };
 }
 
-export async function restoreReproductionFiles(places: Places, state: TaskWorkState, run: string): Promise<void> {
+export async function restoreReproductionFiles(
+  places: Places,
+  state: TaskWorkState,
+  run: string,
+): Promise<void> {
   if (state.work?.tests !== undefined) await fileBlobs(places.blobs(run)).put(state.work.tests);
 }

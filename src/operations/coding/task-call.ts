@@ -1,14 +1,21 @@
 /**
- * One call to a coding agent: its request, the task's stored state, and the task's runs on this machine.
+ * One call to a coding agent: its request, the task's stored state, and the task's runs on this
+ * machine.
  *
- * - The state's `conversation` is the task's unique id, and a run's "caller" file links the run to the task.
- * - To "count" a cost is to charge it to the fleet's budget. `Meter.checkpoint` commits the state, the charge and ledger notes
- * together. Costs are in millionths of a USD, except in fields named `usd` or `costUsd`.
+ * - The state's `conversation` is the task's unique id, and a run's "caller" file links the run to
+ *   the task.
+ * - To "count" a cost is to charge it to the fleet's budget. `Meter.checkpoint` commits the state,
+ *   the charge and ledger notes together. Costs are in millionths of a USD, except in fields named
+ *   `usd` or `costUsd`.
  */
 import { userHash } from '../../core/protocol/user-key.ts';
 import { InvalidOptionError, type Json } from '../../core/kernel/index.ts';
 import { fleetServices } from '../../features/fleet/calls/handler-services.ts';
-import { type AgentContext, type Meter, NonRetryableError } from '../../features/fleet/engine/index.ts';
+import {
+  type AgentContext,
+  type Meter,
+  NonRetryableError,
+} from '../../features/fleet/engine/index.ts';
 import { readCaller, updateCaller } from '../../features/runs/caller.ts';
 import { learnPending } from '../../features/runs/agents/context/learn-pending.ts';
 import type { RunView } from '../../features/runs/index.ts';
@@ -19,12 +26,23 @@ import { collectDecided } from './decisions.ts';
 import { fleetMemory } from './memory.ts';
 import type { ProgressReporter } from './progress.ts';
 import type { Tip } from './remote.ts';
-import { costSoFar, detailsBetween, newState, collectRemarks, spendBetween, type TaskState, withCost } from './task-state.ts';
+import {
+  costSoFar,
+  detailsBetween,
+  newState,
+  collectRemarks,
+  spendBetween,
+  type TaskState,
+  withCost,
+} from './task-state.ts';
 import { attemptNotes } from './verdict.ts';
 import { orFail, orRetry, type Workplace } from './workplace.ts';
 import { runServices } from '../../features/fleet/engine/execution/context-services.ts';
 
-/** The task's run on this machine: its number, its records, and a `version` that changes whenever the run does. */
+/**
+ * The task's run on this machine: its number, its records, and a `version` that changes whenever
+ * the run does.
+ */
 export interface CurrentRun {
   readonly run: string;
   readonly view: RunView;
@@ -63,14 +81,19 @@ export class TaskCall {
     this.state = (ctx.state as TaskState | null) ?? newState(ctx.message.id);
     const cluster = fleetServices(ctx)?.cluster;
     const { user } = ctx.message;
-    this.cluster = cluster === undefined ? null : { cluster, ...(typeof user === 'string' && { user: userHash(user) }) };
+    this.cluster =
+      cluster === undefined
+        ? null
+        : { cluster, ...(typeof user === 'string' && { user: userHash(user) }) };
   }
 
   /** Runs the body of a step, after any earlier step of the same task has ended. */
   async step<T>(body: () => Promise<T>): Promise<T> {
     const { signal, runtime } = this.ctx;
     if (!this.meter.isReal) {
-      throw new NonRetryableError('a coding agent spends real money, so it does not run in a simulation or a fuzz test');
+      throw new NonRetryableError(
+        'a coding agent spends real money, so it does not run in a simulation or a fuzz test',
+      );
     }
 
     const workplace = await this.#openWorkplace();
@@ -83,15 +106,17 @@ export class TaskCall {
 
       return body().catch((error: unknown) => {
         // These errors come from an invalid `request` option, so a retry would not help.
-        const isFinal = error instanceof InvalidOptionError || (error instanceof TypeError && error.cause === undefined);
+        const isFinal =
+          error instanceof InvalidOptionError ||
+          (error instanceof TypeError && error.cause === undefined);
         throw isFinal ? new NonRetryableError(error.message, { cause: error }) : error;
       });
     });
   }
 
   /**
-   * Returns the task's current run, or null if it is not on this machine. Also drops the task's runs here that a later run has
-   * replaced or that never started.
+   * Returns the task's current run, or null if it is not on this machine. Also drops the task's
+   * runs here that a later run has replaced or that never started.
    */
   async findCurrentRun(): Promise<CurrentRun | null> {
     let currentRun: CurrentRun | null = null;
@@ -105,22 +130,28 @@ export class TaskCall {
   }
 
   /**
-   * Reads the run with the number `run` and the unique id `id`, and counts its cost. Returns null if the run never got to store
-   * its records.
+   * Reads the run with the number `run` and the unique id `id`, and counts its cost. Returns null
+   * if the run never got to store its records.
    */
   async readAndCount(run: string, id: string): Promise<RunView | null> {
     const read = await this.runs.read(run);
-    // The run never started: it has no records (`refused`), or a crash left its store without tables. In the second case its
-    // caller file lists no `calls`.
-    if (!read.ok && (read.problem.kind === 'refused' || readCaller(this.workplace.places, run)?.calls === undefined)) return null;
+    // The run never started: it has no records (`refused`), or a crash left its store without
+    // tables. In the second case its caller file lists no `calls`.
+    if (
+      !read.ok &&
+      (read.problem.kind === 'refused' ||
+        readCaller(this.workplace.places, run)?.calls === undefined)
+    ) {
+      return null;
+    }
     const { view, state } = orFail(read);
     if (state === 'live') throw new Error(`run ${run} is running in another process`);
 
     if (id === this.state.runId) await this.recordProgress(view, costSoFar(view));
     else await this.save(withCost(this.state, id, costSoFar(view), view));
 
-    // Store the memories that a crash, `skein approve` or `skein reject` left pending. Any that fail stay pending for the next
-    // call.
+    // Store the memories that a crash, `skein approve` or `skein reject` left pending. Any that
+    // fail stay pending for the next call.
     const memory = fleetMemory(this.ctx, this.signal);
     if (memory !== null) await learnPending(this.workplace.places, run, memory).catch(() => {});
     return view;
@@ -128,7 +159,8 @@ export class TaskCall {
 
   async drop(run: string, id: string): Promise<void> {
     await this.readAndCount(run, id).catch((error: unknown) => {
-      if (!(error instanceof NonRetryableError)) throw error; // a run that cannot be read can still be removed
+      // A run that cannot be read can still be removed.
+      if (!(error instanceof NonRetryableError)) throw error;
     });
     await this.workplace.drop(run, this.runs);
   }
@@ -141,7 +173,10 @@ export class TaskCall {
 
   /** Fetches the base of this task. */
   base(): Promise<Tip> {
-    return this.workplace.remote.base(this.signal, this.request.base ?? this.state.call?.terms.base);
+    return this.workplace.remote.base(
+      this.signal,
+      this.request.base ?? this.state.call?.terms.base,
+    );
   }
 
   runRequest(): ReturnType<Workplace['request']> {
@@ -149,11 +184,14 @@ export class TaskCall {
   }
 
   /**
-   * The request fields (`terms`) and the end user of this call. They are stored so that a person's later reply can be sent with
-   * the same values.
+   * The request fields (`terms`) and the end user of this call. They are stored so that a person's
+   * later reply can be sent with the same values.
    */
   callRecord(): NonNullable<TaskState['call']> {
-    const { task, title, text, attributes, needs, branch, base, maxCostUsd } = { ...this.state.call?.terms, ...this.request };
+    const { task, title, text, attributes, needs, branch, base, maxCostUsd } = {
+      ...this.state.call?.terms,
+      ...this.request,
+    };
     const { correlation, user = this.state.call?.user } = this.ctx.message;
     const terms = {
       task,
@@ -169,17 +207,22 @@ export class TaskCall {
   }
 
   /**
-   * Unwraps the outcome of a request to a run. The problem kinds `policy` and `missing` have temporary causes (a halt, a daily
-   * budget, a full disk or another process), so they are retried. Any other refusal is final, and is thrown after the run's cost
-   * is counted.
+   * Unwraps the outcome of a request to a run. The problem kinds `policy` and `missing` have
+   * temporary causes (a halt, a daily budget, a full disk or another process), so they are retried.
+   * Any other refusal is final, and is thrown after the run's cost is counted.
    */
   async unwrapOrRetry<T>(run: string, outcome: Outcome<T>): Promise<T> {
-    if (outcome.ok || outcome.problem.kind === 'policy' || outcome.problem.kind === 'missing') return orRetry(outcome);
+    if (outcome.ok || outcome.problem.kind === 'policy' || outcome.problem.kind === 'missing') {
+      return orRetry(outcome);
+    }
     await this.readAndCount(run, this.state.runId!);
     return orFail(outcome);
   }
 
-  /** Stores the current run's cost and conversation, and writes a ledger note for each attempt that has none yet. */
+  /**
+   * Stores the current run's cost and conversation, and writes a ledger note for each attempt that
+   * has none yet.
+   */
   async recordProgress(view: RunView, cost: number): Promise<void> {
     const { runId, noted } = this.state;
     const fresh = [...attemptNotes(view)].filter(([key]) => !noted.includes(key));
@@ -197,15 +240,22 @@ export class TaskCall {
     );
 
     const counted = Math.max(state.running, state.counted[runId!]?.cost ?? 0);
-    if (this.cluster !== null) updateCaller(this.workplace.places, view.run.spec.run, { ...this.cluster, counted });
+    if (this.cluster !== null) {
+      updateCaller(this.workplace.places, view.run.spec.run, { ...this.cluster, counted });
+    }
   }
 
   async save(state: TaskState, notes: readonly Note[] = []): Promise<void> {
     if (notes.length === 0 && JSON.stringify(state) === JSON.stringify(this.state)) return;
-    // A checkpoint that failed may still have been stored, so a further one could count the same cost twice. They are therefore
-    // chained, and none runs after a failure.
+    // A checkpoint that failed may still have been stored, so a further one could count the same
+    // cost twice. They are therefore chained, and none runs after a failure.
     await (this.#saving = this.#saving.then(() =>
-      this.meter.checkpoint(state, spendBetween(this.state, state), notes, detailsBetween(this.state, state)),
+      this.meter.checkpoint(
+        state,
+        spendBetween(this.state, state),
+        notes,
+        detailsBetween(this.state, state),
+      ),
     ));
     this.state = state;
   }

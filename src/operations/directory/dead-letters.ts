@@ -25,28 +25,33 @@ import type { Directory } from './directory.ts';
  *
  * The old stores of fleets that have `moved` to a cluster are skipped.
  */
-export async function openLetters(directory: Directory, { host, isWord }: LetterQuery): Promise<LetterStores> {
+export async function openLetters(
+  directory: Directory,
+  { host, isWord }: LetterQuery,
+): Promise<LetterStores> {
   const { home, moved } = directory;
   const listed = listHosts(home);
   const main = isWord ? await openMain(directory, host, listed) : null;
   if (isWord && host !== null) return { place: home, main, hosts: [], unreadable: [] };
   const unreadable = [...listed.unreadable];
-  const hosts = [...listed.hosts, ...(isWord ? [] : runStore(home, host))].flatMap(({ label, store }) => {
-    if (label !== (host ?? label) || moved.some((name) => label === FLOW_HOST + name)) return [];
-    try {
-      return [letterStore(home, label, store)];
-    } catch (error) {
-      if (!(error instanceof StoreError)) throw error;
-      unreadable.push(`the dead letters of ${label} cannot be read: ${error.message}`);
-      return [];
-    }
-  });
+  const hosts = [...listed.hosts, ...(isWord ? [] : runStore(home, host))].flatMap(
+    ({ label, store }) => {
+      if (label !== (host ?? label) || moved.some((name) => label === FLOW_HOST + name)) return [];
+      try {
+        return [letterStore(home, label, store)];
+      } catch (error) {
+        if (!(error instanceof StoreError)) throw error;
+        unreadable.push(`the dead letters of ${label} cannot be read: ${error.message}`);
+        return [];
+      }
+    },
+  );
   return { place: home, main, hosts, unreadable };
 }
 
 /**
- * Opens the dead letters of the run or host that the user named, or else of the newest run. Returns null if nothing was named and
- * there are hosts but no runs.
+ * Opens the dead letters of the run or host that the user named, or else of the newest run. Returns
+ * null if nothing was named and there are hosts but no runs.
  */
 async function openMain(
   directory: Directory,
@@ -56,7 +61,9 @@ async function openMain(
   const { home } = directory;
   const runs = await directory.runs();
   const chosen =
-    typedName?.startsWith('host/') === true ? ({ ok: true, value: typedName } as const) : await chosenRun(runs, typedName);
+    typedName?.startsWith('host/') === true
+      ? ({ ok: true, value: typedName } as const)
+      : await chosenRun(runs, typedName);
   // A name that is not a run is taken for a host, if there are any.
   const isHost = !chosen.ok && listed.hosts.length + listed.unreadable.length > 0;
   if (isHost && typedName === null) return null;
@@ -65,18 +72,29 @@ async function openMain(
   try {
     return letterStore(home, name, hostStore(places, name) ?? places.store(name));
   } catch (error) {
-    unwrap(await runs.deadLetters(name)); // throws a problem that says why the store is missing or unreadable
+    // Throws a problem that says why the store is missing or unreadable.
+    unwrap(await runs.deadLetters(name));
     throw error;
   }
 }
 
 /**
- * Returns the store of the run `named`, or else of the newest run, as a list of at most one. It avoids git, because a server
- * calls this every second.
+ * Returns the store of the run `named`, or else of the newest run, as a list of at most one. It
+ * avoids git, because a server calls this every second.
  */
-function runStore(home: string, named: string | null): { readonly label: string; readonly store: string }[] {
-  const runs = named !== null ? [named] : existsSync(join(home, 'runs')) ? readdirSync(join(home, 'runs')) : [];
-  const [label] = runs.filter((run) => /^[1-9]\d{0,8}$/.test(run)).toSorted((a, b) => Number(b) - Number(a));
+function runStore(
+  home: string,
+  named: string | null,
+): { readonly label: string; readonly store: string }[] {
+  const runs =
+    named !== null
+      ? [named]
+      : existsSync(join(home, 'runs'))
+        ? readdirSync(join(home, 'runs'))
+        : [];
+  const [label] = runs
+    .filter((run) => /^[1-9]\d{0,8}$/.test(run))
+    .toSorted((a, b) => Number(b) - Number(a));
   if (label === undefined) return [];
   const store = join(home, 'runs', label, 'store.db');
   return existsSync(store) ? [{ label, store }] : [];
@@ -97,16 +115,24 @@ function letterStore(home: string, host: string, store: string): LetterStore {
     fleet,
     // The read blocks, so a server handles other requests between two pages.
     read: (query) => nextTurn().then(() => queryHostRecords(store, query)),
-    oldest: async (after, limit) => withSnapshot(store, (database) => readOldestLetters(database, after, limit)),
+    oldest: async (after, limit) =>
+      withSnapshot(store, (database) => readOldestLetters(database, after, limit)),
     tally: async () => withSnapshot(store, tallyLetters),
     load: async (stored) =>
-      (await import('../../features/fleet/engine/storage/payloads.ts')).readPayloadSync(join(dirname(store), 'blobs'), stored),
+      (await import('../../features/fleet/engine/storage/payloads.ts')).readPayloadSync(
+        join(dirname(store), 'blobs'),
+        stored,
+      ),
     source: async () =>
-      fleet === null ? null : (await import('../../features/fleet/inspect/source.ts')).embeddedSource(home, fleet),
+      fleet === null
+        ? null
+        : (await import('../../features/fleet/inspect/source.ts')).embeddedSource(home, fleet),
     async settle(keys, action, how) {
       // A running host checks halts itself, but a stopped one would only have the retry noted.
       const halt = action === 'retry' ? await haltsIn(home).refusal(haltScopes(host, fleet)) : null;
-      if (halt !== null) return keys.map(() => ({ ok: false, problem: { ...halt, kind: 'refused' } }));
+      if (halt !== null) {
+        return keys.map(() => ({ ok: false, problem: { ...halt, kind: 'refused' } }));
+      }
       return retryOrDropLetters({ run: host, store }, keys, { action, ...how });
     },
   };

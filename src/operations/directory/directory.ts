@@ -1,4 +1,7 @@
-/** The context that the modules in this folder share. Together they implement `Deployment` for a state directory, `home`. */
+/**
+ * The context that the modules in this folder share. Together they implement `Deployment` for a
+ * state directory, `home`.
+ */
 import type { Location } from '../location.ts';
 import type { Runs } from '../repo/index.ts';
 

@@ -1,5 +1,11 @@
-/** Reads the fleets and flows of a state directory for its `Deployment`: their state, logs, messages and approvals. */
-import { readApprovals, openSigners } from '../../features/fleet/engine/approvals/approval-store.ts';
+/**
+ * Reads the fleets and flows of a state directory for its `Deployment`: their state, logs, messages
+ * and approvals.
+ */
+import {
+  readApprovals,
+  openSigners,
+} from '../../features/fleet/engine/approvals/approval-store.ts';
 import { decideEdition, readFlows } from '../../features/fleet/engine/inspection/inspect.ts';
 import { listHosts } from '../../platform/stored-hosts.ts';
 import { readDecisions } from '../../platform/host-decisions.ts';
@@ -14,10 +20,14 @@ export function openFlows(home: string): Flows {
 }
 
 /**
- * Opens the ledgers of the fleet or flow named `subject`, or of all if it is null. Returns null if `subject` names no host and
- * the caller should look among the runs instead: if there are runs, or no flows.
+ * Opens the ledgers of the fleet or flow named `subject`, or of all if it is null. Returns null if
+ * `subject` names no host and the caller should look among the runs instead: if there are runs, or
+ * no flows.
  */
-export async function openLogs({ home, runs }: Directory, subject: string | null): Promise<FlowLogs | null> {
+export async function openLogs(
+  { home, runs }: Directory,
+  subject: string | null,
+): Promise<FlowLogs | null> {
   const { hosts } = listHosts(home);
   const all = hosts.filter(({ realm }) => realm === 'flow');
   const named = subject === null ? null : findHost(hosts, subject);
@@ -35,14 +45,18 @@ export async function openLogs({ home, runs }: Directory, subject: string | null
     return host === null ? [] : [{ flow, store: host.store }];
   });
   return {
-    ledgers: flows.map(({ flow, store }) => ({ fleet: flow.name, read: async (...range) => readDecisions(store, ...range) })),
+    ledgers: flows.map(({ flow, store }) => ({
+      fleet: flow.name,
+      read: async (...range) => readDecisions(store, ...range),
+    })),
     agents: flows.flatMap(({ flow }) => flow.status.agents.map(({ name }) => name)),
     unreadable: [],
   };
 }
 
 export async function openStoredFleet(home: string, name: string): Promise<StoredFleet | null> {
-  const { embeddedOverview, embeddedSource, embeddedVitals, readOutline } = await import('../../features/fleet/index.ts');
+  const { embeddedOverview, embeddedSource, embeddedVitals, readOutline } =
+    await import('../../features/fleet/index.ts');
   const source = embeddedSource(home, name);
   const outline = source && (await readOutline(source));
   return (
@@ -53,7 +67,8 @@ export async function openStoredFleet(home: string, name: string): Promise<Store
       overview: () => embeddedOverview(home, source, outline),
       vitals: (isRunning) => embeddedVitals(home, name, isRunning),
       async changeSchedule(request) {
-        const { actInRunningFleet, actInStoppedFleet, connectIfRunning } = await import('../../features/fleet/index.ts');
+        const { actInRunningFleet, actInStoppedFleet, connectIfRunning } =
+          await import('../../features/fleet/index.ts');
         const connection = await connectIfRunning(home, name);
         if (connection === null) return actInStoppedFleet(home, name, outline, request);
         return actInRunningFleet(connection, request);
@@ -64,5 +79,9 @@ export async function openStoredFleet(home: string, name: string): Promise<Store
 
 export function openApprovals({ home, moved }: Directory): StoredApprovals {
   const { flows, unreadable } = readApprovals(home);
-  return { flows: flows.filter(({ name }) => !moved.includes(name)), unreadable, signers: async () => () => openSigners(home) };
+  return {
+    flows: flows.filter(({ name }) => !moved.includes(name)),
+    unreadable,
+    signers: async () => () => openSigners(home),
+  };
 }

@@ -1,6 +1,6 @@
 /**
- * Collects the status of everything in a state directory except its runs: fleets and flows, memories, other hosts, and
- * the problems that need attention.
+ * Collects the status of everything in a state directory except its runs: fleets and flows,
+ * memories, other hosts, and the problems that need attention.
  */
 import { errorMessage } from '../../core/kernel/index.ts';
 import { shellWord } from '../../core/kernel/shell-quote.ts';
@@ -13,7 +13,13 @@ import { displayName } from '../../platform/host-address.ts';
 import { countByAudience } from '../../platform/dead-letters.ts';
 import { fetchHostHealth, type StoredHost } from '../../platform/stored-hosts.ts';
 import type { HaltRow } from '../../platform/index.ts';
-import { type Attention, flowAttention, haltAttention, hostAttention, deadLetterAttention } from '../attention.ts';
+import {
+  type Attention,
+  flowAttention,
+  haltAttention,
+  hostAttention,
+  deadLetterAttention,
+} from '../attention.ts';
 import { connectorAttention, hostState, stoppedAttention } from '../attention.ts';
 import { findHost } from '../host-names.ts';
 import type { HostRow, HostsStatus } from '../status.ts';
@@ -27,7 +33,9 @@ export async function inspectHosts(
   const inspected = await Promise.all(hosts.map(inspect));
   const read = readFlows(home);
   const flows = read.flows.filter(({ name }) => findHost(hosts, `flow/${name}`) !== null);
-  const outlines = await Promise.all(flows.flatMap(({ name }) => embeddedSource(home, name) ?? []).map(readOutline));
+  const outlines = await Promise.all(
+    flows.flatMap(({ name }) => embeddedSource(home, name) ?? []).map(readOutline),
+  );
   const fleets = outlines.flatMap((outline) => (outline?.isFleet === true ? [outline.name] : []));
   const stateOf = (fleet: string): HostRow['state'] | undefined =>
     inspected.find(({ row }) => row.name === `host/flow/${fleet}`)?.row.state;
@@ -63,13 +71,19 @@ export async function inspectHosts(
   };
 }
 
-async function inspect(host: StoredHost): Promise<{ readonly row: HostRow; readonly attention: readonly Attention[] }> {
+async function inspect(
+  host: StoredHost,
+): Promise<{ readonly row: HostRow; readonly attention: readonly Attention[] }> {
   const { label: name, pid } = host;
   const health = await fetchHostHealth(host);
   const deadLetters = countLetters(host);
   const attention = [
     ...hostAttention(host, health),
-    ...deadLetterAttention(name, deadLetters ?? 0, `skein dlq --run ${shellWord(displayName(name))}`),
+    ...deadLetterAttention(
+      name,
+      deadLetters ?? 0,
+      `skein dlq --run ${shellWord(displayName(name))}`,
+    ),
   ];
   // An exhausted budget and a failing source or sink have their own entries.
   for (const { rule, detail, runbook } of health?.alerts ?? []) {
@@ -78,7 +92,13 @@ async function inspect(host: StoredHost): Promise<{ readonly row: HostRow; reado
     }
   }
   return {
-    row: { name, state: hostState(host, health), pid, asOf: new Date(host.asOf).toISOString(), deadLetters },
+    row: {
+      name,
+      state: hostState(host, health),
+      pid,
+      asOf: new Date(host.asOf).toISOString(),
+      deadLetters,
+    },
     attention,
   };
 }
@@ -87,7 +107,14 @@ async function inspectStopped(home: string, flow: FlowSnapshot): Promise<Attenti
   try {
     return stoppedAttention(flow, await fileBacklog(home, flow.name).count());
   } catch (error) {
-    return [{ kind: 'unreadable', subject: `host/flow/${flow.name}`, what: errorMessage(error), next: '' }];
+    return [
+      {
+        kind: 'unreadable',
+        subject: `host/flow/${flow.name}`,
+        what: errorMessage(error),
+        next: '',
+      },
+    ];
   }
 }
 

@@ -11,8 +11,14 @@ import type { Directory } from './directory.ts';
 
 const NO_HOSTS: ReturnType<typeof listHosts> = { hosts: [], unreadable: [] };
 
-/** Reads the status of the run or host that `subject` names. Without a subject, it reads the newest run and all hosts. */
-export async function readStatus(directory: Directory, subject: string | null): Promise<DirectoryStatus> {
+/**
+ * Reads the status of the run or host that `subject` names. Without a subject, it reads the newest
+ * run and all hosts.
+ */
+export async function readStatus(
+  directory: Directory,
+  subject: string | null,
+): Promise<DirectoryStatus> {
   const { home } = directory;
   const runs = await directory.runs();
   const chosen = await chosenRun(runs, subject);
@@ -29,10 +35,16 @@ export async function readStatus(directory: Directory, subject: string | null): 
   const read = await runs.halts();
   const halts = read.ok ? read.value : [];
   if (!chosen.ok && !hasHosts) {
-    throw new ProblemError({ ...chosen.problem, details: [...chosen.problem.details, ...halts.map(formatHalt)] });
+    throw new ProblemError({
+      ...chosen.problem,
+      details: [...chosen.problem.details, ...halts.map(formatHalt)],
+    });
   }
   const hosts = subject === null ? listed.hosts : [requireHost(listed.hosts, subject, home)];
-  const unreadable = [...(subject === null ? listed.unreadable : []), ...(read.ok ? [] : [read.problem.what])];
+  const unreadable = [
+    ...(subject === null ? listed.unreadable : []),
+    ...(read.ok ? [] : [read.problem.what]),
+  ];
   const { inspectHosts } = await import('./hosts.ts');
   return { ...status, hosts: await inspectHosts(home, hosts, unreadable, halts) };
 }
@@ -50,8 +62,8 @@ export async function readHealth(home: string): Promise<Health> {
 }
 
 /**
- * Returns metrics in the Prometheus text format for the run or host that `subject` names, or else for the newest run and all
- * hosts. A host's samples get a `host` label.
+ * Returns metrics in the Prometheus text format for the run or host that `subject` names, or else
+ * for the newest run and all hosts. A host's samples get a `host` label.
  */
 export async function readMetrics(directory: Directory, subject: string | null): Promise<Metrics> {
   const { home } = directory;
@@ -61,7 +73,8 @@ export async function readMetrics(directory: Directory, subject: string | null):
   const run = chosen.ok || all.length === 0 ? unwrap(chosen) : null;
   const hosts = subject === null || run !== null ? all : [requireHost(all, subject, home)];
   if (run !== null && hosts.length === 0) return { run, text: unwrap(await runs.metrics(run)) };
-  const read = run === null ? null : unwrap(await readRunOrEarlier(runs, run, (one) => runs.metrics(one)));
+  const read =
+    run === null ? null : unwrap(await readRunOrEarlier(runs, run, (one) => runs.metrics(one)));
   const text = read?.value ?? '';
   const samples = await Promise.all(hosts.map(hostSamples));
   return {
@@ -77,6 +90,7 @@ async function hostSamples(host: StoredHost): Promise<string[]> {
   const label = `host="${host.label.replaceAll(/["\\]/g, '\\$&').replaceAll('\n', '\\n')}"`;
   const up = { metric: 'skein_host_up', labels: '', value: health?.failure === null ? 1 : 0 };
   return [up, ...(health?.measured ?? [])].map(
-    ({ metric, labels, value }) => `${metric}{${label}${labels === '' ? '}' : `,${labels.slice(1)}`} ${value ?? 'NaN'}`,
+    ({ metric, labels, value }) =>
+      `${metric}{${label}${labels === '' ? '}' : `,${labels.slice(1)}`} ${value ?? 'NaN'}`,
   );
 }

@@ -1,4 +1,7 @@
-/** A worker thread that verifies every ledger of a state directory, which would block a fleet's event loop for too long. */
+/**
+ * A worker thread that verifies every ledger of a state directory, which would block a fleet's
+ * event loop for too long.
+ */
 // oxlint-disable-next-line import/no-unassigned-import -- registers the schema validator for the code that this file loads
 import '../../runtime/embedded/schema-library.ts';
 import { parentPort, workerData } from 'node:worker_threads';

@@ -1,6 +1,7 @@
 /**
- * `skein explain` for a task or a message of one run: the steps from the first input to the outcome, with times and authors. It
- * reads the run's ledger and journal, and does not need a live host.
+ * `skein explain` for a task or a message of one run: the steps from the first input to the
+ * outcome, with times and authors. It reads the run's ledger and journal, and does not need a live
+ * host.
  */
 import type { JournaledIncarnation, JournalInput, LedgerEntry } from '../../core/ports/index.ts';
 import { decodeLedgerHeader, type LedgerHeader } from '../../core/protocol/index.ts';
@@ -29,11 +30,12 @@ import type { Explanation } from './types.ts';
 const TASKS_MAX = 20; // the most task names listed after a mistyped one
 
 /**
- * Returns the lines that explain the task or message `subject`, oldest first. It merges two sources: the journal's inputs that
- * concern the subject, and the ledger's entries about it. It refuses if the ledger does not verify or the journal has gaps.
+ * Returns the lines that explain the task or message `subject`, oldest first. It merges two
+ * sources: the journal's inputs that concern the subject, and the ledger's entries about it. It
+ * refuses if the ledger does not verify or the journal has gaps.
  *
- * `logs.lives` is the journal, grouped by incarnation of the run's host. A line's `entry` is its ledger index, or null if it has
- * none.
+ * `logs.lives` is the journal, grouped by incarnation of the run's host. A line's `entry` is its
+ * ledger index, or null if it has none.
  */
 export function explainRun(places: Places, run: string, subject: string): Outcome<Explanation> {
   const [finding] = verifyLedger(places.store(run)).findings;
@@ -41,19 +43,25 @@ export function explainRun(places: Places, run: string, subject: string): Outcom
   const logs = readRunLogs(places.store(run));
   const gaps = journalGaps(logs);
   if (gaps.length > 0) return refuseIncompleteJournal(run, 'explained', gaps);
-  const relatedIds = new Set<string>([subject]); // the subject, and the ids generated while its inputs were handled
+  // The subject, and the ids generated while its inputs were handled.
+  const relatedIds = new Set<string>([subject]);
   const inputLines: ExplanationLine[] = [];
-  const activityResults = new Map<string, ExplanationLine>(); // activity results by commit and key, to merge with their ledger entries
+  // Activity results by commit and key, to merge with their ledger entries.
+  const activityResults = new Map<string, ExplanationLine>();
   for (const input of journalInputs(logs.lives)) {
     if (!isInputAbout(input, subject)) continue;
     for (const id of input.ids) relatedIds.add(id);
     const { at, incarnation, commit } = input;
     const line = { entry: null, at, incarnation, commit, ...inputLine(input) };
-    if (input.input.kind === 'activity') activityResults.set(outcomeId(incarnation, commit, input.input.key), line);
-    else inputLines.push(line);
+    if (input.input.kind === 'activity') {
+      activityResults.set(outcomeId(incarnation, commit, input.input.key), line);
+    } else {
+      inputLines.push(line);
+    }
     inputLines.push(...statedDecisions(input).map((what) => ({ ...line, kind: 'stated', what })));
   }
-  // The end of an activity is in both sources. Show it once: as the ledger's line, with the journal's text.
+  // The end of an activity is in both sources. Show it once: as the ledger's line, with the
+  // journal's text.
   const ledgerLines = logs.entries
     .flatMap((entry) => entryLines(entry, subject, relatedIds))
     .map((line) => {
@@ -64,7 +72,10 @@ export function explainRun(places: Places, run: string, subject: string): Outcom
       return { ...line, what: `${line.key} ended: ${what}` };
     });
   const lines = [...inputLines, ...activityResults.values(), ...ledgerLines]
-    .map(({ key: _key, ...line }: ExplanationLine & { readonly key?: string }): ExplanationLine => line)
+    .map(
+      ({ key: _key, ...line }: ExplanationLine & { readonly key?: string }): ExplanationLine =>
+        line,
+    )
     .toSorted(byTime);
   const fork = forkOriginLine(logs.entries, subject);
   if (fork !== null) lines.unshift(fork);
@@ -79,13 +90,16 @@ export function explainRun(places: Places, run: string, subject: string): Outcom
       kind: 'missing',
       what: `run ${run} has no task or message named ${subject}`,
       details: [
-        ...(names.length === 0 ? [] : [`tasks: ${names.join(', ')}${tasks.length > TASKS_MAX ? ', ...' : ''}`]),
+        ...(names.length === 0
+          ? []
+          : [`tasks: ${names.join(', ')}${tasks.length > TASKS_MAX ? ', ...' : ''}`]),
         ...(fork === null ? [] : [`the run was ${fork.what}`]),
       ],
       next: `skein runs show ${run}`,
     });
   }
-  // If a fleet's coding agent started this run, begin with the fleet messages that called that agent.
+  // If a fleet's coding agent started this run, begin with the fleet messages that called that
+  // agent.
   const { agent, calls = [] } = (task === undefined ? null : readCaller(places, run)) ?? {};
   for (const { message, at } of calls.toReversed()) {
     const what = `called with message ${message} of a fleet: skein explain ${message}`;
@@ -107,22 +121,37 @@ export function explainRun(places: Places, run: string, subject: string): Outcom
     shown.push({ ...last, plain: undefined, ...outcomeLine(task) });
   }
   const followUps = tasks.flatMap(({ spec, follows }) => (follows === subject ? spec.id : []));
-  const record = task === undefined ? {} : { task, followUps, mismatches: ledgerDiscrepancies(view, entries) };
+  const record =
+    task === undefined ? {} : { task, followUps, mismatches: ledgerDiscrepancies(view, entries) };
   return { ok: true, value: { subject, lines: shown, left, ...record } };
 }
 
 /**
- * The closing line for a task that has no ledger entry for a landing. In a fork (a run that was copied from another), the task
- * may have landed before the fork point.
+ * The closing line for a task that has no ledger entry for a landing. In a fork (a run that was
+ * copied from another), the task may have landed before the fork point.
  */
-function outcomeLine({ spec, state, commit, detail }: work.TaskRecord): Pick<ExplanationLine, 'entry' | 'kind' | 'who' | 'what'> {
-  const stateText = state === 'landed' ? `already committed as ${commit}` : `${state}${detail === '' ? '' : `: ${detail}`}`;
+function outcomeLine({
+  spec,
+  state,
+  commit,
+  detail,
+}: work.TaskRecord): Pick<ExplanationLine, 'entry' | 'kind' | 'who' | 'what'> {
+  const stateText =
+    state === 'landed'
+      ? `already committed as ${commit}`
+      : `${state}${detail === '' ? '' : `: ${detail}`}`;
   return { entry: null, kind: 'outcome', who: `task ${spec.id}`, what: stateText };
 }
 
 /** The decision record in the result of an agent. An agent that stated nothing adds no line. */
 function statedDecisions({ input }: JournalInput): string[] {
-  if (input.kind !== 'activity' || !/^agent[/#]/.test(input.key) || input.outcome.status !== 'done') return [];
+  if (
+    input.kind !== 'activity' ||
+    !/^agent[/#]/.test(input.key) ||
+    input.outcome.status !== 'done'
+  ) {
+    return [];
+  }
   const { decisionRecord } = input.outcome.value as work.AgentResult;
   return decisionRecord?.status === 'none' ? [] : decisionLines(decisionRecord);
 }
@@ -131,7 +160,9 @@ function* journalInputs(
   incarnations: readonly JournaledIncarnation[],
 ): Generator<JournalInput & Pick<ExplanationLine, 'incarnation' | 'commit'>> {
   for (const { commits, incarnation } of incarnations) {
-    for (const { inputs, sequence } of commits) for (const input of inputs) yield { ...input, incarnation, commit: sequence };
+    for (const { inputs, sequence } of commits) {
+      for (const input of inputs) yield { ...input, incarnation, commit: sequence };
+    }
   }
 }
 
@@ -161,23 +192,38 @@ function isInputAbout({ input }: JournalInput, subject: string): boolean {
   }
 }
 
-/** Whether an activity or timer key belongs to the task. Keys look like `agent/<task>/<attempt number>`. */
+/**
+ * Whether an activity or timer key belongs to the task. Keys look like
+ * `agent/<task>/<attempt number>`.
+ */
 function isKeyForTask(key: string, subject: string): boolean {
   return key.split('/')[1] === subject;
 }
 
-/** Whether a message's data refers to the task. A start message lists all its tasks; other messages name one. */
+/**
+ * Whether a message's data refers to the task. A start message lists all its tasks; other messages
+ * name one.
+ */
 function namesTask(data: unknown, subject: string): boolean {
   if (typeof data !== 'object' || data === null) return false;
   const { task, tasks, spec } = data as { task?: unknown; tasks?: unknown; spec?: unknown };
   if (task === subject) return true;
-  if (Array.isArray(tasks) && tasks.some((one: unknown) => (one as { id?: unknown } | null)?.id === subject)) return true;
+  if (
+    Array.isArray(tasks) &&
+    tasks.some((one: unknown) => (one as { id?: unknown } | null)?.id === subject)
+  ) {
+    return true;
+  }
   return namesTask(spec, subject);
 }
 
 type EntryLine = ExplanationLine & { readonly key: string };
 
-function entryLines(entry: LedgerEntry, subject: string, relatedIds: ReadonlySet<string>): readonly EntryLine[] {
+function entryLines(
+  entry: LedgerEntry,
+  subject: string,
+  relatedIds: ReadonlySet<string>,
+): readonly EntryLine[] {
   const header = decodeLedgerHeader(entry.header);
   if (header === null) return [];
   const body = parseEntryBody(entry);
@@ -186,8 +232,8 @@ function entryLines(entry: LedgerEntry, subject: string, relatedIds: ReadonlySet
     task === subject ||
     (Array.isArray(tasks) && tasks.includes(subject)) ||
     (typeof key === 'string' && isKeyForTask(key, subject)) ||
-    // An entry with a related id counts, unless it names another task, such as one that landed in the same batch. An entry that
-    // the subject caused directly always counts.
+    // An entry with a related id counts, unless it names another task, such as one that landed in
+    // the same batch. An entry that the subject caused directly always counts.
     (relatedIds.has(header.id) && (typeof task !== 'string' || header.causation === subject)) ||
     header.causation === subject;
   if (!isAboutSubject) return [];
@@ -209,10 +255,17 @@ function entryLines(entry: LedgerEntry, subject: string, relatedIds: ReadonlySet
   ];
 }
 
-function entryAuthor({ kind, host }: LedgerHeader, body: Readonly<Record<string, unknown>>): string {
+function entryAuthor(
+  { kind, host }: LedgerHeader,
+  body: Readonly<Record<string, unknown>>,
+): string {
   const { agent, room, name } = body;
-  if (kind === 'activity.intent' || kind === 'activity.outcome') return `${String(room)} (${String(name)})`;
-  return typeof agent === 'string' ? `${work.WORK_ROOM} (agent ${agent})` : `${work.WORK_ROOM} on ${host}`;
+  if (kind === 'activity.intent' || kind === 'activity.outcome') {
+    return `${String(room)} (${String(name)})`;
+  }
+  return typeof agent === 'string'
+    ? `${work.WORK_ROOM} (agent ${agent})`
+    : `${work.WORK_ROOM} on ${host}`;
 }
 
 /** A line that points to the run from which this one was forked, or null if it is not a fork. */

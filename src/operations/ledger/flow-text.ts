@@ -1,7 +1,7 @@
 /**
- * Formats what a flow records about a message for `skein explain`: its waits, steps, approvals, usage and outputs. In the stored
- * entries, `took` is the type of the handled message, `said` lists what the handler emitted, and `edition` is the agent's
- * version.
+ * Formats what a flow records about a message for `skein explain`: its waits, steps, approvals,
+ * usage and outputs. In the stored entries, `took` is the type of the handled message, `said` lists
+ * what the handler emitted, and `edition` is the agent's version.
  */
 import { estimateSuffix } from '../../core/kernel/cost-estimate.ts';
 import type { ErrorInfo } from '../../core/kernel/index.ts';
@@ -16,8 +16,9 @@ const VALUE_CHARS_MAX = 200;
 const EMITTED_MAX = 5;
 
 /**
- * Formats a flow's decision entry. Entries have no type tag, so each branch recognizes one shape by its fields, and its text
- * shows what the shape means. Returns null for a decision of another shape.
+ * Formats a flow's decision entry. Entries have no type tag, so each branch recognizes one shape by
+ * its fields, and its text shows what the shape means. Returns null for a decision of another
+ * shape.
  */
 export function formatFlowDecision(body: Body): string | null {
   const { agent, took, message, approval_id: approval, decision, by, comment } = body;
@@ -28,18 +29,23 @@ export function formatFlowDecision(body: Body): string | null {
   if (typeof approval === 'string' && typeof body['requested'] === 'string') {
     return `${String(took)} for agent ${String(agent)} waits for approval ${approval}: ${body['requested']}`;
   }
-  if (typeof body['budget_exhausted'] === 'string') return `the budget of ${body['budget_exhausted']} is exhausted`;
-  // The next shapes come from the fleet's mesh: the spending of an operation's members, a model's translation of a sentence, a
-  // sector's signed report, and the start or end of a gather.
+  if (typeof body['budget_exhausted'] === 'string') {
+    return `the budget of ${body['budget_exhausted']} is exhausted`;
+  }
+  // The next shapes come from the fleet's mesh: the spending of an operation's members, a model's
+  // translation of a sentence, a sector's signed report, and the start or end of a gather.
   if (typeof body['members_of'] === 'string') {
     return `the members of ${body['members_of']} ${formatUsage(body['usage'])[0] ?? 'used nothing'}`;
   }
   if (typeof body['translation'] === 'string') {
     const started = body['part'] === 'begin' ? 'began' : 'was denied';
-    const outcome = body['part'] === 'end' ? (formatUsage(body['usage'])[0] ?? 'used nothing') : started;
+    const outcome =
+      body['part'] === 'end' ? (formatUsage(body['usage'])[0] ?? 'used nothing') : started;
     return `the translation of a sentence of ${String(body['from'])} by ${String(body['model'])} ${outcome}`;
   }
-  if ('sector_report' in body) return `sector/${(body['node'] as string | null) ?? 'local'} signed the replies of its members`;
+  if ('sector_report' in body) {
+    return `sector/${(body['node'] as string | null) ?? 'local'} signed the replies of its members`;
+  }
   if (typeof body['gather'] === 'string') {
     return `the gather ${body['gather']} of ${String(body['type'])} ${body['part'] === 'begin' ? 'began' : `ended: ${preview(body['counts'])}`}`;
   }
@@ -51,7 +57,9 @@ export function formatFlowDecision(body: Body): string | null {
     return `shard ${String(agent)} ${body['scale']}s the instance ${String(body['instance'])}${role}: ${String(body['why'])}`;
   }
   if (typeof message !== 'string') return null;
-  if (typeof body['sent_by'] === 'string') return `message ${message} was sent by ${body['sent_by']}`;
+  if (typeof body['sent_by'] === 'string') {
+    return `message ${message} was sent by ${body['sent_by']}`;
+  }
   if (typeof body['signal'] === 'string') {
     return `message ${message} received the signal ${body['signal']}${typeof by === 'string' ? ` from ${by}` : ''}`;
   }
@@ -59,16 +67,24 @@ export function formatFlowDecision(body: Body): string | null {
     return `message ${message} was cancelled${typeof by === 'string' ? ` by ${by}` : ''}`;
   }
   if (typeof agent !== 'string') return null;
-  if (typeof body['note'] === 'string') return `agent ${agent} (message ${message}): ${body['note']}`;
+  if (typeof body['note'] === 'string') {
+    return `agent ${agent} (message ${message}): ${body['note']}`;
+  }
   if (typeof body['discarded'] === 'string') {
     return `agent ${agent} discarded a signal (message ${message}): ${body['discarded']}`;
   }
-  if (typeof body['unawaited'] === 'string') return `agent ${agent} (message ${message}): ${body['unawaited']}`;
-  if (Array.isArray(body['on'])) return `agent ${agent} waits for ${body['on'].join(', ')} (message ${message})`;
+  if (typeof body['unawaited'] === 'string') {
+    return `agent ${agent} (message ${message}): ${body['unawaited']}`;
+  }
+  if (Array.isArray(body['on'])) {
+    return `agent ${agent} waits for ${body['on'].join(', ')} (message ${message})`;
+  }
   if (typeof body['started'] === 'string') {
     return `agent ${agent} (message ${message}) started ${String(body['type'])}: skein explain ${body['started']}`;
   }
-  if (typeof body['resumed'] === 'string') return `agent ${agent} resumed message ${message} from ${String(body['at'])}`;
+  if (typeof body['resumed'] === 'string') {
+    return `agent ${agent} resumed message ${message} from ${String(body['at'])}`;
+  }
   if (Array.isArray(body['compensated'])) {
     return `agent ${agent} compensated message ${message}: ${body['compensated'].join(', ')}`;
   }
@@ -93,28 +109,40 @@ export function formatFlowDecision(body: Body): string | null {
 }
 
 /**
- * Formats the outcome of a handler's activity. Returns null if the caller's generic text is sufficient. A refusal that has the
- * field `ask` means that the policy requires an approval.
+ * Formats the outcome of a handler's activity. Returns null if the caller's generic text is
+ * sufficient. A refusal that has the field `ask` means that the policy requires an approval.
  */
 export function formatFlowOutcome(outcome: ActivityOutcome): string | null {
   if (outcome.status === 'refused' && 'ask' in outcome) return 'held for approval';
-  if (outcome.status !== 'done' || typeof outcome.value !== 'object' || outcome.value === null) return null;
+  if (outcome.status !== 'done' || typeof outcome.value !== 'object' || outcome.value === null) {
+    return null;
+  }
   const { said, waiting, interrupted, result } = outcome.value as Body;
   if (waiting !== undefined) return 'suspended';
   if (interrupted !== undefined) return 'interrupted';
   if (!Array.isArray(said)) return null;
-  const parts = said.slice(0, EMITTED_MAX).map(({ type, data }: Body) => `emitted ${String(type)} ${preview(data)}`);
+  const parts = said
+    .slice(0, EMITTED_MAX)
+    .map(({ type, data }: Body) => `emitted ${String(type)} ${preview(data)}`);
   if (said.length > EMITTED_MAX) parts.push(`and ${said.length - EMITTED_MAX} more`);
   if (result !== undefined && result !== null) parts.push(`returned ${preview(result)}`);
   return parts.length === 0 ? 'done' : `done: ${parts.join(', ')}`;
 }
 
 /**
- * Formats a request that a running handler sent to the flow, such as `store` for a step's result. Returns null for a request that
- * needs no line. A wait, for example, already has a ledger entry.
+ * Formats a request that a running handler sent to the flow, such as `store` for a step's result.
+ * Returns null for a request that needs no line. A wait, for example, already has a ledger entry.
  */
-export function formatHandlerRequest({ do: action, kind, name, value, error, spend }: Body): string | null {
-  // Both requests report spending. This `checkpoint` is a handler's commit while it still runs, not a ledger checkpoint.
+export function formatHandlerRequest({
+  do: action,
+  kind,
+  name,
+  value,
+  error,
+  spend,
+}: Body): string | null {
+  // Both requests report spending. This `checkpoint` is a handler's commit while it still runs, not
+  // a ledger checkpoint.
   if (action === 'spend' || action === 'checkpoint') return formatUsage(spend)[0] ?? null;
   if (action === 'call') return `called ${String(name)}`;
   if (action === 'pause' && error !== undefined) {
@@ -122,18 +150,23 @@ export function formatHandlerRequest({ do: action, kind, name, value, error, spe
   }
   if (action !== 'store') return null;
   const operation = `${String(kind)} ${String(name)}`;
-  if (error !== undefined) return `${operation} failed: ${preview((error as Body | null)?.['message'] ?? error)}`;
+  if (error !== undefined) {
+    return `${operation} failed: ${preview((error as Body | null)?.['message'] ?? error)}`;
+  }
   if (kind === 'step' && isSharedResult(value)) {
     return `${operation} returned ${previewText(String((value as Body)['text']))}, with null for large values of earlier steps`;
   }
-  // A step's result is stored as JSON text or as a blob reference. The result of `CALLBACK_STEP` is hidden, because it is the
-  // secret with which anyone could complete the callback.
+  // A step's result is stored as JSON text or as a blob reference. The result of `CALLBACK_STEP` is
+  // hidden, because it is the secret with which anyone could complete the callback.
   return value === undefined || name === CALLBACK_STEP
     ? `${operation} ended`
     : `${operation} returned ${typeof value === 'string' ? previewText(value) : preview(readableValue(value))}`;
 }
 
-/** A step's result from its stored JSON text, without type annotations. Undefined if it is no such text, as for a blob. */
+/**
+ * A step's result from its stored JSON text, without type annotations. Undefined if it is no such
+ * text, as for a blob.
+ */
 export function stepResult(stored: unknown): unknown {
   try {
     return typeof stored === 'string' ? readableValue(JSON.parse(stored)) : undefined;
@@ -154,9 +187,13 @@ function formatError({ name, message, stack = '', cause }: ErrorInfo): string {
   return cause === undefined ? text : `${text}, caused by ${formatError(cause)}`;
 }
 
-/** The file's name and the line of an error's first stack frame outside Node and installed packages. */
+/**
+ * The file's name and the line of an error's first stack frame outside Node and installed packages.
+ */
 export function throwSite({ stack = '' }: ErrorInfo): string | undefined {
-  const frame = stack.split('\n').find((line) => /^\s+at /.test(line) && !/[( ]node:|\/node_modules\//.test(line));
+  const frame = stack
+    .split('\n')
+    .find((line) => /^\s+at /.test(line) && !/[( ]node:|\/node_modules\//.test(line));
   const [, file, line] = /\/([^/?]+)(?:\?[^/]*)?:(\d+):\d+\)?$/.exec(frame ?? '') ?? [];
   return file === undefined ? undefined : `${file}:${line}`;
 }
@@ -177,18 +214,22 @@ function formatCompletion(
 }
 
 /**
- * Formats the step results that are in the ledger, such as the ids of recalled memories. Most steps do not put their result
- * there.
+ * Formats the step results that are in the ledger, such as the ids of recalled memories. Most steps
+ * do not put their result there.
  */
 function formatResults(results: unknown): readonly string[] {
-  return Array.isArray(results) ? results.map(({ step, value }: Body) => `${String(step)} returned ${preview(value)}`) : [];
+  return Array.isArray(results)
+    ? results.map(({ step, value }: Body) => `${String(step)} returned ${preview(value)}`)
+    : [];
 }
 
 export function formatUsage(usage: unknown): readonly string[] {
   const { tokens, usd, isEstimate } = (usage ?? {}) as Body;
   const parts = [
     ...(typeof tokens === 'number' && tokens > 0 ? [`${tokens} tokens`] : []),
-    ...(typeof usd === 'number' && usd > 0 ? [`$${Number(usd.toFixed(6))}${estimateSuffix({ isEstimate })}`] : []),
+    ...(typeof usd === 'number' && usd > 0
+      ? [`$${Number(usd.toFixed(6))}${estimateSuffix({ isEstimate })}`]
+      : []),
   ];
   return parts.length === 0 ? [] : [`used ${parts.join(' and ')}`];
 }

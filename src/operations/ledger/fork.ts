@@ -1,10 +1,10 @@
 /**
- * Forks a run: creates a new run from the state that another run had at one entry of its ledger. That state is rebuilt from the
- * journal, which is not signed. The new run's host will sign the state as its own, so it is first verified against the old run's
- * ledger.
+ * Forks a run: creates a new run from the state that another run had at one entry of its ledger.
+ * That state is rebuilt from the journal, which is not signed. The new run's host will sign the
+ * state as its own, so it is first verified against the old run's ledger.
  *
- * Each session of a run is one incarnation of its host. `lives` is the journal: for each incarnation, the records that it
- * started with and its commits.
+ * Each session of a run is one incarnation of its host. `lives` is the journal: for each
+ * incarnation, the records that it started with and its commits.
  */
 import { cp, stat } from 'node:fs/promises';
 import { canonicalJson, type Json } from '../../core/kernel/index.ts';
@@ -16,7 +16,11 @@ import { asUser } from '../../features/runs/delivery/as-user.ts';
 import { commitOnce } from '../../platform/commit-once.ts';
 import { refuse } from '../../platform/problem.ts';
 import { viewFromRecords } from '../../features/runs/projection.ts';
-import { hasRecordsHash, summarizeForFork, ledgerDiscrepancies } from '../../features/runs/history/verify-records.ts';
+import {
+  hasRecordsHash,
+  summarizeForFork,
+  ledgerDiscrepancies,
+} from '../../features/runs/history/verify-records.ts';
 import { rebuildFromLedger } from '../../migrations/features/runs/history/rebuilt-run.ts';
 import {
   journalGaps,
@@ -29,17 +33,25 @@ import { replayRunSession } from '../../features/runs/history/replay.ts';
 import type { Outcome } from '../../platform/types.ts';
 import { runHostIdentity } from '../../features/runs/work-host.ts';
 
-/** The result of `findReplayMismatch` if the replay diverges in a session with another `RULES_VERSION`. */
+/**
+ * The result of `findReplayMismatch` if the replay diverges in a session with another
+ * `RULES_VERSION`.
+ */
 const OTHER_RULES = Symbol('replay cannot confirm what was recorded under other rules');
 
 /**
- * Rebuilds a run's records as of a ledger entry. It takes the records at the start of the entry's session, and applies every
- * commit up to the one that wrote the entry.
+ * Rebuilds a run's records as of a ledger entry. It takes the records at the start of the entry's
+ * session, and applies every commit up to the one that wrote the entry.
  *
- * The result is then verified. If the ledger has a hash of all records at that point, the hash is enough. Otherwise the session
- * is replayed.
+ * The result is then verified. If the ledger has a hash of all records at that point, the hash is
+ * enough. Otherwise the session is replayed.
  */
-export function stateAt(places: Places, repository: string, run: string, entry: number): Outcome<readonly StoredWrite[]> {
+export function stateAt(
+  places: Places,
+  repository: string,
+  run: string,
+  entry: number,
+): Outcome<readonly StoredWrite[]> {
   const { witness } = places;
   const [finding] = verifyLedger(places.store(run), { witness, name: `run/${run}` }).findings;
   if (finding !== undefined) return refuseLedgerMismatch(run, 'forked', [finding.detail]);
@@ -62,9 +74,11 @@ export function stateAt(places: Places, repository: string, run: string, entry: 
     return refuseIncompleteJournal(run, 'forked', gaps);
   }
   const state = recordsAfter(incarnationLog, commit);
-  // Compare both the session's initial records and the rebuilt records with what the ledger says up to those points.
+  // Compare both the session's initial records and the rebuilt records with what the ledger says up
+  // to those points.
   const sessionStart = headers.findIndex((one) => one.incarnation === incarnation);
-  const end = headers.findLastIndex((one) => one.incarnation === incarnation && one.commit === commit) + 1;
+  const end =
+    headers.findLastIndex((one) => one.incarnation === incarnation && one.commit === commit) + 1;
   const details = [
     ...ledgerDiscrepancies(viewFromRecords(incarnationLog.records), entries.slice(0, sessionStart)),
     ...ledgerDiscrepancies(viewFromRecords(state), entries.slice(0, end)),
@@ -73,16 +87,31 @@ export function stateAt(places: Places, repository: string, run: string, entry: 
   if (hasRecordsHash(entries.slice(0, end))) return { ok: true, value: state };
   const sessionsUpToEntry = [
     ...lives.slice(0, lives.indexOf(incarnationLog)),
-    { ...incarnationLog, commits: incarnationLog.commits.filter(({ sequence }) => sequence <= commit) },
+    {
+      ...incarnationLog,
+      commits: incarnationLog.commits.filter(({ sequence }) => sequence <= commit),
+    },
   ];
   const mismatch = findReplayMismatch(repository, run, sessionsUpToEntry, entries);
-  if (mismatch === OTHER_RULES) return rebuildFromLedger(run, state, { entries: entries.slice(0, end), lives });
-  return mismatch === null ? { ok: true, value: state } : refuseLedgerMismatch(run, 'forked', [mismatch], 'replay');
+  if (mismatch === OTHER_RULES) {
+    return rebuildFromLedger(run, state, { entries: entries.slice(0, end), lives });
+  }
+  return mismatch === null
+    ? { ok: true, value: state }
+    : refuseLedgerMismatch(run, 'forked', [mismatch], 'replay');
 }
 
 /** Applies a session's commits, up to the sequence number `last`, to its initial records. */
-function recordsAfter({ records, commits }: JournaledIncarnation, last = Number.MAX_SAFE_INTEGER): readonly StoredWrite[] {
-  const state = new Map((records ?? []).map((record) => [`${record.room}\u0000${record.table}\u0000${record.key}`, record]));
+function recordsAfter(
+  { records, commits }: JournaledIncarnation,
+  last = Number.MAX_SAFE_INTEGER,
+): readonly StoredWrite[] {
+  const state = new Map(
+    (records ?? []).map((record) => [
+      `${record.room}\u0000${record.table}\u0000${record.key}`,
+      record,
+    ]),
+  );
   for (const { sequence, writes } of commits) {
     if (sequence > last) break;
     for (const { room, table, key, version, value } of writes) {
@@ -95,12 +124,13 @@ function recordsAfter({ records, commits }: JournaledIncarnation, last = Number.
 }
 
 /**
- * Verifies the records of the last session in `lives` by replaying it. Returns a description of the mismatch, or null if there is
- * none.
+ * Verifies the records of the last session in `lives` by replaying it. Returns a description of the
+ * mismatch, or null if there is none.
  *
- * Replay is needed because the ledger has no hash of the records of an unfinished or killed session. It works because the records
- * follow from the session's inputs, and the ledger has the outcomes of its activities. Earlier sessions are verified in the same
- * way, back to one that ended with a hash.
+ * Replay is needed because the ledger has no hash of the records of an unfinished or killed
+ * session. It works because the records follow from the session's inputs, and the ledger has the
+ * outcomes of its activities. Earlier sessions are verified in the same way, back to one that ended
+ * with a hash.
  */
 function findReplayMismatch(
   repository: string,
@@ -110,22 +140,30 @@ function findReplayMismatch(
 ): string | typeof OTHER_RULES | null {
   const incarnationLog = lives.at(-1)!;
   const commitWithoutInput = incarnationLog.commits.find(
-    ({ inputs, writes }) => inputs.length === 0 && writes.some(({ room }) => room === work.WORK_ROOM),
+    ({ inputs, writes }) =>
+      inputs.length === 0 && writes.some(({ room }) => room === work.WORK_ROOM),
   );
-  if (commitWithoutInput !== undefined) return `commit ${commitWithoutInput.sequence} changes the run but has no recorded input`;
+  if (commitWithoutInput !== undefined) {
+    return `commit ${commitWithoutInput.sequence} changes the run but has no recorded input`;
+  }
   const replayResult = replayRunSession(repository, run, incarnationLog, entries);
-  if (replayResult.kind === 'refused') return `the journal no longer covers this entry: ${replayResult.gaps.join('; ')}`;
+  if (replayResult.kind === 'refused') {
+    return `the journal no longer covers this entry: ${replayResult.gaps.join('; ')}`;
+  }
   if (replayResult.kind === 'diverged') {
     if (isOfEarlierVersion(entries, incarnationLog.incarnation)) return OTHER_RULES;
     const { entry, what } = replayResult.divergence;
     return `at entry ${entry}, ${what} does not follow from the recorded inputs: it was changed, or written by another version of Skein`;
   }
-  const sessionStart = entries.findIndex(({ header }) => decodeLedgerHeader(header)!.incarnation === incarnationLog.incarnation);
+  const sessionStart = entries.findIndex(
+    ({ header }) => decodeLedgerHeader(header)!.incarnation === incarnationLog.incarnation,
+  );
   const earlier = lives.slice(0, -1);
   if (earlier.length === 0 || hasRecordsHash(entries.slice(0, sessionStart))) return null;
-  const [previousRecords, initialRecords] = [recordsAfter(earlier.at(-1)!), incarnationLog.records!].map((records) =>
-    serializeRunRecords(records),
-  );
+  const [previousRecords, initialRecords] = [
+    recordsAfter(earlier.at(-1)!),
+    incarnationLog.records!,
+  ].map((records) => serializeRunRecords(records));
   if (previousRecords !== initialRecords) {
     return `session ${incarnationLog.incarnation} did not start with the records that the previous session left`;
   }
@@ -134,11 +172,15 @@ function findReplayMismatch(
 
 /** Serializes the records of the run's actor for comparison. */
 function serializeRunRecords(records: readonly StoredWrite[]): string {
-  const own = records.filter(({ room }) => room === work.WORK_ROOM).map(({ table, key, value }) => `${table}/${key} ${value}`);
+  const own = records
+    .filter(({ room }) => room === work.WORK_ROOM)
+    .map(({ table, key, value }) => `${table}/${key} ${value}`);
   return own.toSorted().join('\n');
 }
 
-/** Writes another run's records as a new run, replacing the run number, the branch and the paths. */
+/**
+ * Writes another run's records as a new run, replacing the run number, the branch and the paths.
+ */
 export async function writeFork(
   places: Places,
   repository: string,
@@ -153,15 +195,22 @@ export async function writeFork(
   const renameRun = runRenamer(places, repository, from, run);
   const writes = records.map((record) => {
     const value = renameRun(JSON.parse(record.value) as Json);
-    // Activities that were in flight at the fork point are marked cancelled, and the run's actor decides what to do about them.
-    const cancelled = record.room === 'host' && record.table === 'activity' ? { ...(value as object), cancelled: true } : value;
-    const key = record.room === work.WORK_ROOM && record.table === 'run' && record.key === from ? run : record.key;
+    // Activities that were in flight at the fork point are marked cancelled, and the run's actor
+    // decides what to do about them.
+    const cancelled =
+      record.room === 'host' && record.table === 'activity'
+        ? { ...(value as object), cancelled: true }
+        : value;
+    const key =
+      record.room === work.WORK_ROOM && record.table === 'run' && record.key === from
+        ? run
+        : record.key;
     return { ...record, key, value: canonicalJson(cancelled) };
   });
   const { realm, host } = runHostIdentity(repository, run);
   const options = { path: places.store(run), realm, host, journal: 'contracts' } as const;
-  // The last argument becomes the fork's first ledger entry. It names the origin, and has totals and hashes of the inherited
-  // records.
+  // The last argument becomes the fork's first ledger entry. It names the origin, and has totals
+  // and hashes of the inherited records.
   await commitOnce(options, writes, {
     run,
     forked: from,
@@ -170,19 +219,34 @@ export async function writeFork(
   });
 }
 
-/** Copies the git refs of the original run's changes to the fork, so that those commits survive when the original is dropped. */
+/**
+ * Copies the git refs of the original run's changes to the fork, so that those commits survive when
+ * the original is dropped.
+ */
 async function copyChangeRefs(repository: string, from: string, run: string): Promise<void> {
   const format = `--format=update refs/skein/${run}/%(refname:lstrip=3) %(objectname)`;
   const listed = await asUser(repository, ['git', 'for-each-ref', format, `refs/skein/${from}/`]);
   const copied =
-    listed.exitCode === 0 ? await asUser(repository, ['git', 'update-ref', '--stdin'], listed.stdout.toString()) : listed;
-  if (copied.exitCode !== 0) throw new Error(`the refs of run ${from} could not be copied: ${copied.stderr.toString().trim()}`);
+    listed.exitCode === 0
+      ? await asUser(repository, ['git', 'update-ref', '--stdin'], listed.stdout.toString())
+      : listed;
+  if (copied.exitCode !== 0) {
+    throw new Error(
+      `the refs of run ${from} could not be copied: ${copied.stderr.toString().trim()}`,
+    );
+  }
 }
 
 /**
- * Returns a function that renames the run everywhere in a record: in `run` fields, the branch, refs, paths and host addresses.
+ * Returns a function that renames the run everywhere in a record: in `run` fields, the branch,
+ * refs, paths and host addresses.
  */
-function runRenamer(places: Places, repository: string, from: string, run: string): (value: Json) => Json {
+function runRenamer(
+  places: Places,
+  repository: string,
+  from: string,
+  run: string,
+): (value: Json) => Json {
   const oldHost = runHostIdentity(repository, from);
   const newHost = runHostIdentity(repository, run);
   const prefixes: readonly (readonly [string, string])[] = [
@@ -196,14 +260,18 @@ function runRenamer(places: Places, repository: string, from: string, run: strin
   const rename = (value: Json): Json => {
     if (typeof value === 'string') {
       const start = prefixes.find(
-        ([before]) => value === before || value.startsWith(before.endsWith('/') ? before : `${before}/`),
+        ([before]) =>
+          value === before || value.startsWith(before.endsWith('/') ? before : `${before}/`),
       );
       return start === undefined ? value : start[1] + value.slice(start[0].length);
     }
     if (Array.isArray(value)) return (value as readonly Json[]).map(rename);
     if (typeof value !== 'object' || value === null) return value;
     return Object.fromEntries(
-      Object.entries(value).map(([name, inner]) => [name, name === 'run' && inner === from ? run : rename(inner)]),
+      Object.entries(value).map(([name, inner]) => [
+        name,
+        name === 'run' && inner === from ? run : rename(inner),
+      ]),
     );
   };
   return rename;

@@ -1,6 +1,12 @@
 /** Verifying, explaining and forking what the ledgers record. */
 export type { Explanation, FleetLedgers, EntryProofReport, ForkReport } from './types.ts';
-export { verifyNamedLedger, findLedgerStores, MISSING_LEDGER_TEXT, verifyAllLedgers, hostStore } from './verify-all.ts';
+export {
+  verifyNamedLedger,
+  findLedgerStores,
+  MISSING_LEDGER_TEXT,
+  verifyAllLedgers,
+  hostStore,
+} from './verify-all.ts';
 export { explainRun } from './explain.ts';
 export { explainMessage } from './explain-message.ts';
 export { type PrunedHost, pruneHosts } from './prune.ts';
@@ -11,12 +17,22 @@ export { clusterLedgers, type LedgerSource, localLedgers, runningLedgers } from 
 export { parseEntryBody, type ReadEntry, readEntry, searchLedgers } from './search.ts';
 export { parsePolicyDecision } from './policy-decisions.ts';
 export { formatEntry } from './entry-text.ts';
-export type { Citation, Counted, EventKind, HaltAccount, Period, Postmortem } from './postmortem/types.ts';
+export type {
+  Citation,
+  Counted,
+  EventKind,
+  HaltAccount,
+  Period,
+  Postmortem,
+} from './postmortem/types.ts';
 export { localPostmortem } from './postmortem/local.ts';
 export { clusterPostmortem } from './postmortem/in-cluster.ts';
 export { verifyMemories, withMemories, withMemoryRecords } from './verify-memory.ts';
 export { isUndamaged, keepLocalCheckpoints, keepReported } from './saved-checkpoints.ts';
-export type { findMeshStores, meshStorePath } from '../../migrations/operations/ledger/mesh-stores.ts';
+export type {
+  findMeshStores,
+  meshStorePath,
+} from '../../migrations/operations/ledger/mesh-stores.ts';
 export type {
   isMeshBackup,
   MeshRecords,

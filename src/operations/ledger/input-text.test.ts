@@ -8,7 +8,10 @@ describe("the outcome of a run's activity", () => {
     [{ ok: false, conflicts: ['a.txt', 'b.txt'] }, 'conflict in a.txt, b.txt'],
     [{ ok: false, conflicts: [] }, 'the branch already contains this change'],
     [{ ok: false, found: 'f'.repeat(40), landed: 0 }, 'the branch had moved'],
-    [{ violations: [{ rule: 'test-failed', detail: 'npm test: lex' }], failure: 'advice' }, 'test-failed: npm test: lex'],
+    [
+      { violations: [{ rule: 'test-failed', detail: 'npm test: lex' }], failure: 'advice' },
+      'test-failed: npm test: lex',
+    ],
     [null, ''],
   ])('is shown as readable text: %j', (value, words) => {
     expect(formatActivityResult(value)).toBe(words);

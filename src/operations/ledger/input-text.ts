@@ -7,7 +7,10 @@ import { formatFlowOutcome } from './flow-text.ts';
 const FILES_MAX = 5; // files listed per change; the report has all of them
 const CHECK_RESULTS: Readonly<Record<string, string>> = { green: 'passed', red: 'failed' };
 
-export function inputLine({ input, room }: JournalInput): Pick<ExplanationLine, 'kind' | 'who' | 'what'> {
+export function inputLine({
+  input,
+  room,
+}: JournalInput): Pick<ExplanationLine, 'kind' | 'who' | 'what'> {
   if (input.kind === 'message') {
     const { type, id, source } = input.envelope;
     return { kind: 'observed', who: source, what: `${type} (message ${id}) reached ${room}` };
@@ -24,32 +27,55 @@ export function inputLine({ input, room }: JournalInput): Pick<ExplanationLine, 
         : outcome.status === 'refused'
           ? outcome.refusal.detail
           : outcome.detail;
-    return { kind: 'observed', who: input.key, what: `${outcome.status}${detail === '' ? '' : `: ${detail}`}` };
+    return {
+      kind: 'observed',
+      who: input.key,
+      what: `${outcome.status}${detail === '' ? '' : `: ${detail}`}`,
+    };
   }
-  return { kind: 'observed', who: 'clock', what: input.kind === 'timer' ? `timer ${input.key} fired` : 'loaded' };
+  return {
+    kind: 'observed',
+    who: 'clock',
+    what: input.kind === 'timer' ? `timer ${input.key} fired` : 'loaded',
+  };
 }
 
-/** Summarizes the result of a run's activity: its exit code, changed files, check results, violations and conflicts. */
+/**
+ * Summarizes the result of a run's activity: its exit code, changed files, check results,
+ * violations and conflicts.
+ */
 export function formatActivityResult(value: unknown): string {
   if (typeof value !== 'object' || value === null) return '';
-  const { exitCode, machine, files, verdicts, violations, failure, commit, conflicts, found } = value as {
-    readonly exitCode?: number | null;
-    readonly machine?: string;
-    readonly files?: readonly { readonly path: string; readonly added: number; readonly removed: number }[];
-    readonly verdicts?: readonly { readonly check: string; readonly status: string; readonly cause: string }[];
-    readonly violations?: readonly work.Violation[];
-    readonly failure?: string;
-    readonly commit?: string | null;
-    readonly conflicts?: readonly string[];
-    readonly found?: string | null;
-  };
+  const { exitCode, machine, files, verdicts, violations, failure, commit, conflicts, found } =
+    value as {
+      readonly exitCode?: number | null;
+      readonly machine?: string;
+      readonly files?: readonly {
+        readonly path: string;
+        readonly added: number;
+        readonly removed: number;
+      }[];
+      readonly verdicts?: readonly {
+        readonly check: string;
+        readonly status: string;
+        readonly cause: string;
+      }[];
+      readonly violations?: readonly work.Violation[];
+      readonly failure?: string;
+      readonly commit?: string | null;
+      readonly conflicts?: readonly string[];
+      readonly found?: string | null;
+    };
   const parts = [
     typeof exitCode === 'number' ? `exit ${exitCode}` : '',
     machine === undefined ? '' : `on ${machine}`,
-    ...(files ?? []).slice(0, FILES_MAX).map(({ path, added, removed }) => `${path} +${added} -${removed}`),
+    ...(files ?? [])
+      .slice(0, FILES_MAX)
+      .map(({ path, added, removed }) => `${path} +${added} -${removed}`),
     (files?.length ?? 0) > FILES_MAX ? `and ${files!.length - FILES_MAX} more files` : '',
     ...(verdicts ?? []).map(
-      ({ check, status, cause }) => `${check} ${CHECK_RESULTS[status] ?? `is ${status}`}${cause === '' ? '' : ` (${cause})`}`,
+      ({ check, status, cause }) =>
+        `${check} ${CHECK_RESULTS[status] ?? `is ${status}`}${cause === '' ? '' : ` (${cause})`}`,
     ),
     ...(violations ?? []).map(({ rule, detail }) => `${rule}: ${detail}`),
     // `failure` repeats the violations, with advice for the agent.

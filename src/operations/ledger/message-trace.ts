@@ -1,13 +1,19 @@
 /**
- * Collects what all hosts recorded about one message, its causes and its effects, for `skein explain`. Each host's `History` (its
- * journal and ledger) has an index of the ids that its inputs and entries mention. The search works in rounds: it looks up the
- * known ids, and follows the links in what it finds to further ids. Payloads are reduced to one line of text as they are read, so
- * memory use does not depend on their size.
+ * Collects what all hosts recorded about one message, its causes and its effects, for
+ * `skein explain`. Each host's `History` (its journal and ledger) has an index of the ids that its
+ * inputs and entries mention. The search works in rounds: it looks up the known ids, and follows
+ * the links in what it finds to further ids. Payloads are reduced to one line of text as they are
+ * read, so memory use does not depend on their size.
  */
 import { estimateFlag } from '../../core/kernel/cost-estimate.ts';
 import { boundedKey, splitScopedKey } from '../../core/kernel/index.ts';
 import type { ExplanationLine } from '../../platform/types.ts';
-import { handlerRequests, type History, type MentionsPage, type PlacedInput } from '../../core/ports/history.ts';
+import {
+  handlerRequests,
+  type History,
+  type MentionsPage,
+  type PlacedInput,
+} from '../../core/ports/history.ts';
 import type { LedgerEntry } from '../../core/ports/index.ts';
 import { decodeLedgerHeader } from '../../core/protocol/ledger.ts';
 import { fromHistory } from '../../runtime/embedded/store/history/history.ts';
@@ -22,7 +28,10 @@ import { plainEntry, plainInput, plainModelCall, plainRequest } from './plain-te
 const ROUNDS_MAX = 256;
 const RECORDS_MAX = 100_000;
 
-/** A message from a journal. `cause` is the id of the message that led to it, and `correlation` is shared by its whole chain. */
+/**
+ * A message from a journal. `cause` is the id of the message that led to it, and `correlation` is
+ * shared by its whole chain.
+ */
 export interface TracedMessage {
   readonly id: string;
   readonly cause: string | null;
@@ -35,12 +44,13 @@ export interface TracedEntry {
   readonly host: string;
   readonly cause: string | null;
   /**
-   * The id of the message that the entry is about. Null unless a flow (the engine that runs a fleet's agents) wrote the entry.
+   * The id of the message that the entry is about. Null unless a flow (the engine that runs a
+   * fleet's agents) wrote the entry.
    */
   readonly message: string | null;
   /**
-   * Set for the end of an activity. `step` is its key in `Trace.outcomes`, `key` is the activity's key, and `hash` is the
-   * outcome's hash in the ledger.
+   * Set for the end of an activity. `step` is its key in `Trace.outcomes`, `key` is the activity's
+   * key, and `hash` is the outcome's hash in the ledger.
    */
   readonly outcome: { readonly step: string; readonly key: string; readonly hash: unknown } | null;
   readonly line: ExplanationLine;
@@ -51,21 +61,35 @@ export class Trace {
   readonly #queriedKeys = new Set<string>();
   readonly #seen = new Set<string>();
   /** By step: what it has used so far, and the positions in `steps` of the lines that say so. */
-  readonly #stepUsage = new Map<string, { tokens: number; usd: number; readonly lines: number[] }>();
+  readonly #stepUsage = new Map<
+    string,
+    { tokens: number; usd: number; readonly lines: number[] }
+  >();
   readonly messages: TracedMessage[] = [];
   readonly entries: TracedEntry[] = [];
-  /** What handlers reported while they ran, such as step results, with the id of the message that they were handling. */
+  /**
+   * What handlers reported while they ran, such as step results, with the id of the message that
+   * they were handling.
+   */
   readonly steps: { readonly message: string; readonly line: ExplanationLine }[] = [];
   /**
-   * The outcome of each activity in the journals, as text and as a hash. The key is made of the host, the commit and the
-   * activity's key.
+   * The outcome of each activity in the journals, as text and as a hash. The key is made of the
+   * host, the commit and the activity's key.
    */
-  readonly outcomes: Map<string, { readonly text: string; readonly plain: string | undefined; readonly hash: string }> =
-    new Map();
-  /** The ids of the subject and of all messages that it caused. `causes` has the ids of the messages that led to it. */
+  readonly outcomes: Map<
+    string,
+    { readonly text: string; readonly plain: string | undefined; readonly hash: string }
+  > = new Map();
+  /**
+   * The ids of the subject and of all messages that it caused. `causes` has the ids of the messages
+   * that led to it.
+   */
   readonly effects: Set<string> = new Set();
   readonly causes: Set<string> = new Set();
-  /** The hashes of the users whose messages have the subject as their key. With more than one, nothing is traced. */
+  /**
+   * The hashes of the users whose messages have the subject as their key. With more than one,
+   * nothing is traced.
+   */
   readonly scopes: Set<string> = new Set();
   /** False if a limit ended the search. */
   isComplete = true;
@@ -75,8 +99,8 @@ export class Trace {
   }
 
   /**
-   * Collects the trace. `subject` is a message id, an id that a caller chose, a correlation id or an idempotency key. Rejects
-   * with `StoreError`.
+   * Collects the trace. `subject` is a message id, an id that a caller chose, a correlation id or
+   * an idempotency key. Rejects with `StoreError`.
    */
   async follow(subject: string): Promise<void> {
     const ownKeys = [subject, idempotencyKeyForName(subject)!].map(boundedKey);
@@ -91,7 +115,8 @@ export class Trace {
     }
     if (this.scopes.size > 1) return;
     await this.#lookUp([...roots]);
-    // A flow's ledger entries about a message have the message's correlation id as their `cause`. Follow that id too.
+    // A flow's ledger entries about a message have the message's correlation id as their `cause`.
+    // Follow that id too.
     for (const { cause, message } of this.entries) {
       if (cause !== null && message !== null && roots.has(message)) this.effects.add(cause);
     }
@@ -114,16 +139,21 @@ export class Trace {
       if (!links.has(from)) links.set(from, []);
       links.get(from)!.push(to);
     };
-    for (const { id, cause, correlation } of this.messages) for (const from of [cause, correlation]) link(from, id);
+    for (const { id, cause, correlation } of this.messages) {
+      for (const from of [cause, correlation]) link(from, id);
+    }
     for (const { cause, message } of this.entries) if (message !== null) link(cause, message);
-    // Iterating a set also visits the items that are added meanwhile, so this finds indirect effects too.
+    // Iterating a set also visits the items that are added meanwhile, so this finds indirect
+    // effects too.
     for (const id of this.effects) for (const next of links.get(id) ?? []) this.effects.add(next);
     // Then walk backwards: the cause of each message found, the cause of that one, and so on.
     const causeById = new Map(this.messages.map(({ id, cause }) => [id, cause]));
     const chain = new Set(this.effects);
     for (const id of chain) {
       const cause = causeById.get(id);
-      if (cause != null && !chain.has(cause)) for (const set of [chain, this.causes]) set.add(cause);
+      if (cause != null && !chain.has(cause)) {
+        for (const set of [chain, this.causes]) set.add(cause);
+      }
     }
   }
 
@@ -164,8 +194,8 @@ export class Trace {
     }
     if (input.kind !== 'message' && input.kind !== 'local') return;
     const name = `${host} ${incarnation}/${commit} ${room} ${input.kind === 'local' ? journalInput.place : input.envelope.id}`;
-    // A running handler sends requests to its flow, for example to store a step's result. A request's `key` is
-    // `<agent>/<message id>`.
+    // A running handler sends requests to its flow, for example to store a step's result. A
+    // request's `key` is `<agent>/<message id>`.
     const requests = handlerRequests(input);
     for (const [i, request] of requests.entries()) {
       const [agent = '', message = ''] = String(request['key']).split('/');
@@ -202,12 +232,22 @@ export class Trace {
     this.messages.push({ id, cause, correlation, idempotencyKey, line });
   }
 
-  /** The plain text of the next line of `steps`. A model call's line takes over the usage that was reported during its step. */
-  #plainStep(host: string, agent: string, request: Readonly<Record<string, unknown>>): string | undefined {
+  /**
+   * The plain text of the next line of `steps`. A model call's line takes over the usage that was
+   * reported during its step.
+   */
+  #plainStep(
+    host: string,
+    agent: string,
+    request: Readonly<Record<string, unknown>>,
+  ): string | undefined {
     const step = `${host} ${String(request['key'])} ${String(request['at'])}`;
     const usage = this.#stepUsage.get(step) ?? { tokens: 0, usd: 0, lines: [] as number[] };
     if (request['do'] === 'spend') {
-      const { tokens = 0, usd = 0 } = request['spend'] as { readonly tokens?: number; readonly usd?: number };
+      const { tokens = 0, usd = 0 } = request['spend'] as {
+        readonly tokens?: number;
+        readonly usd?: number;
+      };
       usage.tokens += tokens;
       usage.usd += usd;
       usage.lines.push(this.steps.length);
@@ -229,9 +269,14 @@ export class Trace {
     const { time: at, incarnation, commit, kind, causation: cause } = header;
     const body = parseEntryBody(entry);
     const key = String(body['key']);
-    // A decision names its message. In the entries about a flow's activity, the message id follows the first slash of the
-    // activity's key.
-    const messageId = kind === 'decision' ? body['message'] : body['room'] === 'flow' ? key.slice(key.indexOf('/') + 1) : null;
+    // A decision names its message. In the entries about a flow's activity, the message id follows
+    // the first slash of the activity's key.
+    const messageId =
+      kind === 'decision'
+        ? body['message']
+        : body['room'] === 'flow'
+          ? key.slice(key.indexOf('/') + 1)
+          : null;
     this.entries.push({
       host,
       cause,

@@ -9,11 +9,19 @@ import { POLICY_LEDGER } from '../../platform/policy/ledger.ts';
 import type { PrunePlan } from '../../core/ports/history.ts';
 import { StoreError } from '../../core/ports/store.ts';
 import { repositoryPlaces } from '../../runtime/embedded/places.ts';
-import { fromHistory, onPruneThread, SqliteHistory } from '../../runtime/embedded/store/history/history.ts';
+import {
+  fromHistory,
+  onPruneThread,
+  SqliteHistory,
+} from '../../runtime/embedded/store/history/history.ts';
 import type { SweptBlobs } from '../../runtime/embedded/store/pruning/prune-blobs.ts';
 import { canShrink, pruneClosed } from '../../runtime/embedded/store/pruning/prune-closed.ts';
 import { readStoreStatus } from '../../runtime/embedded/store/reading.ts';
-import { awaitPruning, readLedgerLength, LIVE_BLOB_AGE_MS_MIN } from '../../runtime/embedded/store/pruning/retention.ts';
+import {
+  awaitPruning,
+  readLedgerLength,
+  LIVE_BLOB_AGE_MS_MIN,
+} from '../../runtime/embedded/store/pruning/retention.ts';
 import { hostStore, findLedgerStores } from './verify-all.ts';
 import { PolicyFiles } from '../../runtime/embedded/policy/files.ts';
 import { shrinkOldFile } from '../../migrations/operations/ledger/shrink-store.ts';
@@ -28,9 +36,9 @@ export interface PruneOptions {
 }
 
 /**
- * The result for one host. `entries` and `commits` count the deleted ledger entries and journal commits. `keptOpen` and
- * `keptDamaged` count old entries that were kept: those of open messages or dead letters, and those that fail verification.
- * `live` says whether the host was running.
+ * The result for one host. `entries` and `commits` count the deleted ledger entries and journal
+ * commits. `keptOpen` and `keptDamaged` count old entries that were kept: those of open messages or
+ * dead letters, and those that fail verification. `live` says whether the host was running.
  */
 export interface PrunedHost extends Omit<PrunePlan, 'record' | 'bytes'> {
   readonly name: string;
@@ -61,9 +69,11 @@ export async function pruneHosts(options: PruneOptions): Promise<Outcome<readonl
   const places = repositoryPlaces(home, process.env, home);
   let stores: (readonly [name: string, path: string])[];
   try {
-    // Skip the policy ledger, because it defines the active policy. Skip runs and meshes, because verifying them needs all of
-    // their entries.
-    stores = [...findLedgerStores(places, []).stores].filter(([name]) => name !== POLICY_LEDGER && !/^(?:run|mesh)\//.test(name));
+    // Skip the policy ledger, because it defines the active policy. Skip runs and meshes, because
+    // verifying them needs all of their entries.
+    stores = [...findLedgerStores(places, []).stores].filter(
+      ([name]) => name !== POLICY_LEDGER && !/^(?:run|mesh)\//.test(name),
+    );
     if (host !== null) {
       const paths = [storedName(host), `host/flow/${host}`].map((name) => hostStore(places, name));
       const named = stores.filter(([name, path]) => name === host || paths.includes(path));
@@ -72,13 +82,22 @@ export async function pruneHosts(options: PruneOptions): Promise<Outcome<readonl
     }
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
-    return refuse({ kind: 'missing', what: `nothing was pruned: ${error.message}`, next: 'skein verify --all' });
+    return refuse({
+      kind: 'missing',
+      what: `nothing was pruned: ${error.message}`,
+      next: 'skein verify --all',
+    });
   }
   const pruned: PrunedHost[] = [];
-  for (const [name, path] of stores) pruned.push(await pruneHost(name, path, places.witness, options));
-  // Also delete old entries from the log of policy decisions: those of the selected hosts, or all of them (`undefined`).
+  for (const [name, path] of stores) {
+    pruned.push(await pruneHost(name, path, places.witness, options));
+  }
+  // Also delete old entries from the log of policy decisions: those of the selected hosts, or all
+  // of them (`undefined`).
   if (!options.dryRun) {
-    for (const id of host === null ? [undefined] : stores.map(([, path]) => basename(dirname(path)))) {
+    for (const id of host === null
+      ? [undefined]
+      : stores.map(([, path]) => basename(dirname(path)))) {
       new PolicyFiles(home).expireDecisions(options.before, id);
     }
   }
@@ -87,7 +106,11 @@ export async function pruneHosts(options: PruneOptions): Promise<Outcome<readonl
 
 function unknownHost(host: string, stores: readonly (readonly [string, string])[]): Outcome<never> {
   if (/^(?:run\/)?\d+$/.test(host)) {
-    return refuse({ kind: 'usage', what: 'a run is removed as a whole, not pruned', next: 'skein runs prune' });
+    return refuse({
+      kind: 'usage',
+      what: 'a run is removed as a whole, not pruned',
+      next: 'skein runs prune',
+    });
   }
   if (host === POLICY_LEDGER || host.startsWith('mesh/')) {
     return refuse({
@@ -106,17 +129,25 @@ function unknownHost(host: string, stores: readonly (readonly [string, string])[
 }
 
 /**
- * Prunes one host. The plan's `record` says what to delete, and is applied by the host's process if it is running, and otherwise
- * directly. Then the store's file is shrunk and unused blobs are deleted.
+ * Prunes one host. The plan's `record` says what to delete, and is applied by the host's process if
+ * it is running, and otherwise directly. Then the store's file is shrunk and unused blobs are
+ * deleted.
  */
-async function pruneHost(name: string, path: string, witness: string, { before, dryRun }: PruneOptions): Promise<PrunedHost> {
+async function pruneHost(
+  name: string,
+  path: string,
+  witness: string,
+  { before, dryRun }: PruneOptions,
+): Promise<PrunedHost> {
   let report: PrunedHost = { name, live: false, ...NOTHING_PRUNED };
   try {
     const live = readStoreStatus(path)?.opened?.alive === true;
     report = { ...report, live };
     const size = storeBytes(path);
     const ledgerLength = readLedgerLength(path);
-    const { record, bytes, ...counts } = await fromHistory<PrunePlan>((done) => new SqliteHistory(path).planPrune(before, done));
+    const { record, bytes, ...counts } = await fromHistory<PrunePlan>((done) =>
+      new SqliteHistory(path).planPrune(before, done),
+    );
     const isNeeded = counts.entries + counts.commits > 0;
     if (isNeeded && !dryRun && live) {
       const answer = await askHost(path, { verb: 'prune', record });
@@ -133,10 +164,16 @@ async function pruneHost(name: string, path: string, witness: string, { before, 
     report = { ...report, ...counts };
     const note = dryRun || canShrink(path) ? null : shrinkOldFile(path, live);
     const isLive = live || readStoreStatus(path)?.opened?.alive === true;
-    // Keep the recent blobs of a running host, which may not have committed a reference to them yet.
+    // Keep the recent blobs of a running host, which may not have committed a reference to them
+    // yet.
     const blobsBefore = isLive ? Math.min(before, Date.now() - LIVE_BLOB_AGE_MS_MIN) : before;
     // A dry run has deleted nothing, so `assume` makes the sweep treat the planned pruning as done.
-    const swept = await onPruneThread<SweptBlobs>({ kind: 'blobs', path, before: blobsBefore, assume: dryRun ? record : null });
+    const swept = await onPruneThread<SweptBlobs>({
+      kind: 'blobs',
+      path,
+      before: blobsBefore,
+      assume: dryRun ? record : null,
+    });
     return {
       ...report,
       note,
@@ -150,5 +187,8 @@ async function pruneHost(name: string, path: string, witness: string, { before, 
 }
 
 function storeBytes(store: string): number {
-  return [store, `${store}-wal`].reduce((sum, file) => sum + (statSync(file, { throwIfNoEntry: false })?.size ?? 0), 0);
+  return [store, `${store}-wal`].reduce(
+    (sum, file) => sum + (statSync(file, { throwIfNoEntry: false })?.size ?? 0),
+    0,
+  );
 }

@@ -1,6 +1,6 @@
 /**
- * Searches ledgers from their newest entry backwards. Each call scans a bounded number of entries, and returns the position at
- * which the next call continues.
+ * Searches ledgers from their newest entry backwards. Each call scans a bounded number of entries,
+ * and returns the position at which the next call continues.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { parseJsonObject } from '../../core/kernel/parse-json.ts';
@@ -34,11 +34,11 @@ export interface SearchPage<T> {
 }
 
 /**
- * Goes through the entries of all ledgers, newest first, and calls `select` on each. Returns up to `limit` of its results,
- * without the nulls. `position` is the `next` of the previous page.
+ * Goes through the entries of all ledgers, newest first, and calls `select` on each. Returns up to
+ * `limit` of its results, without the nulls. `position` is the `next` of the previous page.
  *
- * Each ledger has a reader: `buffer` holds the entries that were read ahead, and `left` counts the entries that are not searched
- * yet.
+ * Each ledger has a reader: `buffer` holds the entries that were read ahead, and `left` counts the
+ * entries that are not searched yet.
  */
 export async function searchLedgers<T>(
   sources: readonly LedgerSource[],
@@ -48,14 +48,19 @@ export async function searchLedgers<T>(
 ): Promise<SearchPage<T>> {
   const batch = Math.max(10, Math.ceil(BATCH / sources.length));
   const readers = sources.map((source) => {
-    const remaining = Math.min(source.length(), position === undefined ? Infinity : (position[source.name] ?? 0));
+    const remaining = Math.min(
+      source.length(),
+      position === undefined ? Infinity : (position[source.name] ?? 0),
+    );
     return { source, left: remaining, buffer: [] as ReadEntry[] };
   });
   const items: T[] = [];
   let scanned = 0;
   let chars = 0;
   while (items.length < limit && scanned < SCANNED_MAX && chars < CHARS_MAX) {
-    const emptyReader = readers.find(({ left: remaining, buffer }) => remaining > 0 && buffer.length === 0);
+    const emptyReader = readers.find(
+      ({ left: remaining, buffer }) => remaining > 0 && buffer.length === 0,
+    );
     if (emptyReader !== undefined) {
       const { source, left: remaining } = emptyReader;
       const from = Math.max(0, remaining - batch);
@@ -69,7 +74,9 @@ export async function searchLedgers<T>(
     }
     const readersWithEntries = readers.filter(({ buffer }) => buffer.length > 0);
     if (readersWithEntries.length === 0) break;
-    const newest = readersWithEntries.reduce((a, b) => (b.buffer.at(-1)!.at > a.buffer.at(-1)!.at ? b : a));
+    const newest = readersWithEntries.reduce((a, b) =>
+      b.buffer.at(-1)!.at > a.buffer.at(-1)!.at ? b : a,
+    );
     const entry = newest.buffer.pop()!;
     scanned += newest.left - entry.index;
     chars += entry.text?.length ?? 0;
@@ -77,18 +84,35 @@ export async function searchLedgers<T>(
     const item = select(entry);
     if (item !== null) items.push(item);
   }
-  const rest = readers.flatMap(({ source, left: remaining }) => (remaining > 0 ? [[source.name, remaining] as const] : []));
+  const rest = readers.flatMap(({ source, left: remaining }) =>
+    remaining > 0 ? [[source.name, remaining] as const] : [],
+  );
   return { items, scanned, next: rest.length === 0 ? null : Object.fromEntries(rest) };
 }
 
-/** Decodes an entry. Returns null if it was pruned, or if its header is damaged, which verification reports. */
+/**
+ * Decodes an entry. Returns null if it was pruned, or if its header is damaged, which verification
+ * reports.
+ */
 export function readEntry(ledger: string, { index, header, body }: LedgerEntry): ReadEntry | null {
   const decoded = decodeLedgerHeader(header);
   const text = body && Buffer.from(body).toString();
-  return decoded && { ledger, index, kind: decoded.kind, at: decoded.time, cause: decoded.causation, text };
+  return (
+    decoded && {
+      ledger,
+      index,
+      kind: decoded.kind,
+      at: decoded.time,
+      cause: decoded.causation,
+      text,
+    }
+  );
 }
 
-/** Parses an entry's body. Returns null unless it is a JSON object, so the result is null for an encrypted body. */
+/**
+ * Parses an entry's body. Returns null unless it is a JSON object, so the result is null for an
+ * encrypted body.
+ */
 export function parseEntryBody({ text }: ReadEntry): Readonly<Record<string, unknown>> | null {
   return parseJsonObject(text ?? '');
 }

@@ -1,4 +1,7 @@
-/** The ledgers of a state directory and of a cluster, behind one interface for reading entries. Reading verifies nothing. */
+/**
+ * The ledgers of a state directory and of a cluster, behind one interface for reading entries.
+ * Reading verifies nothing.
+ */
 import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { StoreError } from '../../core/ports/store.ts';
@@ -30,7 +33,9 @@ export interface LedgerSource {
 export function runningLedgers(home: string): string[] {
   const { places, runs } = storedRuns(home);
   const { stores } = findLedgerStores(places, runs);
-  return [...stores].flatMap(([name, path]) => (readStoreStatus(path)?.opened?.alive === true ? [name] : []));
+  return [...stores].flatMap(([name, path]) =>
+    readStoreStatus(path)?.opened?.alive === true ? [name] : [],
+  );
 }
 
 export function localLedgers(home: string): LedgerSource[] {
@@ -44,15 +49,25 @@ export function localLedgers(home: string): LedgerSource[] {
       read: async (from, count) => readEntryRange(path, from, count).entries,
       prove: (index) => issueProof(path, index),
     })),
-    ...gone.map((name) => unreadableSource(name, false, `the ledger of ${name} ${MISSING_LEDGER_TEXT}`)),
+    ...gone.map((name) =>
+      unreadableSource(name, false, `the ledger of ${name} ${MISSING_LEDGER_TEXT}`),
+    ),
   ];
 }
 
 /** The runs of a state directory that have a store. */
-export function storedRuns(home: string): { readonly places: Places; readonly runs: readonly string[] } {
+export function storedRuns(home: string): {
+  readonly places: Places;
+  readonly runs: readonly string[];
+} {
   const places = repositoryPlaces(dirname(home), process.env, home);
   const directory = join(home, 'runs');
-  return { places, runs: (existsSync(directory) ? readdirSync(directory) : []).filter((run) => existsSync(places.store(run))) };
+  return {
+    places,
+    runs: (existsSync(directory) ? readdirSync(directory) : []).filter((run) =>
+      existsSync(places.store(run)),
+    ),
+  };
 }
 
 /** One ledger for each partition of the fleet. Only `read` needs the key of an encrypted fleet. */
@@ -73,12 +88,21 @@ export async function clusterLedgers(cluster: Cluster): Promise<LedgerSource[]> 
       async read(index, count) {
         const host = { ...head, cipher: await (opened ??= openCipher()) };
         const entries = await readLedger(head.database, head.id, { index, count });
-        return entries.map((entry) => Object.assign(entry, { body: entry.body && decrypted(host, entry.body) }));
+        return entries.map((entry) =>
+          Object.assign(entry, { body: entry.body && decrypted(host, entry.body) }),
+        );
       },
-      prove: async (index) => issueStoredProof(head.database, { ...head, cipher: await cipherIfAvailable(cluster) }, index),
+      prove: async (index) =>
+        issueStoredProof(
+          head.database,
+          { ...head, cipher: await cipherIfAvailable(cluster) },
+          index,
+        ),
     })),
     ...unreached.flatMap((region) =>
-      Array.from(unreachedLedgers([region]), (name) => unreadableSource(name, true, region.problem)),
+      Array.from(unreachedLedgers([region]), (name) =>
+        unreadableSource(name, true, region.problem),
+      ),
     ),
   ];
 }

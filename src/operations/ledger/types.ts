@@ -5,12 +5,15 @@ import type { MemoryVerdict } from '../../features/memory/index.ts';
 import type { LedgerReport } from '../../features/runs/types.ts';
 
 /**
- * The result of verifying all ledgers of a state directory against their witness, a second key that countersigns checkpoints.
- * `sound` means that verification passed.
+ * The result of verifying all ledgers of a state directory against their witness, a second key that
+ * countersigns checkpoints. `sound` means that verification passed.
  */
 export interface FleetLedgers {
   readonly sound: boolean;
-  /** The Merkle root over the last checkpoint of every ledger, as 64 hexadecimal digits. Null until one is countersigned. */
+  /**
+   * The Merkle root over the last checkpoint of every ledger, as 64 hexadecimal digits. Null until
+   * one is countersigned.
+   */
   readonly root: string | null;
   readonly ledgers: readonly {
     /** Such as `run/12`, or the name of another host. */
@@ -19,7 +22,10 @@ export interface FleetLedgers {
     readonly entries: number;
     /** The number of entries that the witness has countersigned. */
     readonly witnessed: number;
-    /** Set if the verification continued from a checkpoint: the number of entries at the start that were not read. */
+    /**
+     * Set if the verification continued from a checkpoint: the number of entries at the start that
+     * were not read.
+     */
     readonly skipped?: number;
     /** The first problem that was found, or null. */
     readonly finding: string | null;
@@ -32,9 +38,14 @@ export interface FleetLedgers {
   readonly checkpoint: string | null;
   /** Set if the store could not record that `checkpoint` must stay verifiable under a retention. */
   readonly checkpointWarning?: string;
-  /** The result of comparing each memory's records with its signed logs. Absent if there is no memory. */
+  /**
+   * The result of comparing each memory's records with its signed logs. Absent if there is no
+   * memory.
+   */
   readonly memories?: readonly NamedMemoryVerdict[];
-  /** Set if encrypted data was not checked for lack of its key. `sound` then covers only the rest. */
+  /**
+   * Set if encrypted data was not checked for lack of its key. `sound` then covers only the rest.
+   */
   readonly keyMissing?: true;
 }
 
@@ -62,7 +73,10 @@ export interface EntryProofReport {
   readonly leaf: string;
   readonly size: number;
   readonly root: string;
-  /** The sibling hashes that lead from the entry's `leaf` hash to `root`, in a tree of `size` entries. */
+  /**
+   * The sibling hashes that lead from the entry's `leaf` hash to `root`, in a tree of `size`
+   * entries.
+   */
   readonly path: readonly string[];
   readonly checkpoint: string | null;
   /** Set if the store could not record that `checkpoint` must stay verifiable under a retention. */

@@ -1,10 +1,24 @@
-/** `skein memory learn`: validates a statement from a person or a client, and stores it as a memory entry. */
+/**
+ * `skein memory learn`: validates a statement from a person or a client, and stores it as a memory
+ * entry.
+ */
 import { randomUUID } from 'node:crypto';
 import { memory } from '../../core/contracts/index.ts';
 import { userHash, userKey } from '../../core/protocol/index.ts';
-import { type MemoryTarget, personAgent, scopeOfUserHash, withMemory } from '../../features/memory/index.ts';
+import {
+  type MemoryTarget,
+  personAgent,
+  scopeOfUserHash,
+  withMemory,
+} from '../../features/memory/index.ts';
 import { ProblemError } from '../../platform/problem.ts';
-import { type Destination, writeDestination, findScope, isFleetMemory, memoryFailure } from './targets.ts';
+import {
+  type Destination,
+  writeDestination,
+  findScope,
+  isFleetMemory,
+  memoryFailure,
+} from './targets.ts';
 
 const FACT_CHARS_MAX = 200;
 
@@ -23,7 +37,10 @@ export interface Learned extends Destination {
   readonly text: string;
 }
 
-/** Stores the statement in the memory `target`. `named` is the scope that the caller chose, and `user` its end user, if any. */
+/**
+ * Stores the statement in the memory `target`. `named` is the scope that the caller chose, and
+ * `user` its end user, if any.
+ */
 export async function learnIn(
   target: MemoryTarget,
   statement: Statement,
@@ -34,9 +51,15 @@ export async function learnIn(
   if (user !== null) {
     const caller = { agent: personAgent(target.options.realm), user, idempotencyKey: randomUUID() };
     const id = await withMemory(target, (opened) => opened.learn(request, caller));
-    return { id, scope: scopeOfUserHash(userHash(userKey(user))), text: request.text, ...writeDestination(target, false) };
+    return {
+      id,
+      scope: scopeOfUserHash(userHash(userKey(user))),
+      text: request.text,
+      ...writeDestination(target, false),
+    };
   }
-  // In a fleet, default to the shared scope `universal`, because its agents would not see the user's private scope.
+  // In a fleet, default to the shared scope `universal`, because its agents would not see the
+  // user's private scope.
   const wanted = named ?? (isFleetMemory(target) ? 'universal' : null);
   const answer = await withMemory(target, async (opened) => {
     const scope = await findScope(opened, wanted);
@@ -53,7 +76,10 @@ export async function learnIn(
   };
 }
 
-/** Validates a statement and converts it to a request without a scope. The request's confidence is in thousandths. */
+/**
+ * Validates a statement and converts it to a request without a scope. The request's confidence is
+ * in thousandths.
+ */
 export function learnRequest(
   { fact, confidence, tags = [], ...statement }: Statement,
   action: 'learn' | 'revise' = 'learn',
@@ -68,7 +94,11 @@ export function learnRequest(
   }
   if (text.length > memory.TEXT_CHARS_MAX) {
     const what = `the text has ${text.length} characters; the limit is ${memory.TEXT_CHARS_MAX}`;
-    throw new ProblemError({ kind: 'usage', what, next: 'store it in a file, and learn a summary with the path' });
+    throw new ProblemError({
+      kind: 'usage',
+      what,
+      next: 'store it in a file, and learn a summary with the path',
+    });
   }
   return {
     text,
@@ -78,8 +108,15 @@ export function learnRequest(
   };
 }
 
-/** Splits at the first `=` with spaces around it, or else at the first `=`, so that both sides can contain one. */
-function parseFact(text: string): { readonly subject: string; readonly relation: string; readonly object: string } {
+/**
+ * Splits at the first `=` with spaces around it, or else at the first `=`, so that both sides can
+ * contain one.
+ */
+function parseFact(text: string): {
+  readonly subject: string;
+  readonly relation: string;
+  readonly object: string;
+} {
   const spaced = text.search(/\s=\s/);
   const at = spaced === -1 ? text.indexOf('=') : spaced + 1;
   const subject = text.slice(0, Math.max(0, at)).trim();

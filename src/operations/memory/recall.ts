@@ -1,6 +1,11 @@
 /** Searches several memory stores at once. */
 import type { memory } from '../../core/contracts/index.ts';
-import { type MemoryTarget, searchedScopes, unsearchedScopeGaps, withMemory } from '../../features/memory/index.ts';
+import {
+  type MemoryTarget,
+  searchedScopes,
+  unsearchedScopeGaps,
+  withMemory,
+} from '../../features/memory/index.ts';
 import { findScope, memoryFailure } from './targets.ts';
 import { userScopes } from './users.ts';
 
@@ -11,8 +16,8 @@ export type Recalled = Omit<memory.Recalled, 'found'> & {
 const DEFAULTS = { limit: 10, hops: 1, archived: false };
 
 /**
- * Searches each store, and interleaves the results by rank, because scores from different stores cannot be compared. A store that
- * cannot be searched is reported in `gaps`.
+ * Searches each store, and interleaves the results by rank, because scores from different stores
+ * cannot be compared. A store that cannot be searched is reported in `gaps`.
  */
 export async function recallFrom(
   targets: readonly MemoryTarget[],
@@ -21,8 +26,12 @@ export async function recallFrom(
   user: string | null = null,
 ): Promise<Recalled> {
   const request = { ...DEFAULTS, ...asked };
-  const results = await Promise.allSettled(targets.map((target) => recallOne(target, request, scope, user)));
-  const answers = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
+  const results = await Promise.allSettled(
+    targets.map((target) => recallOne(target, request, scope, user)),
+  );
+  const answers = results.flatMap((result) =>
+    result.status === 'fulfilled' ? [result.value] : [],
+  );
   if (answers.length === 0) throw memoryFailure((results[0] as PromiseRejectedResult).reason);
   if (targets.length === 1) return answers[0]!;
   const found = answers
@@ -31,9 +40,10 @@ export async function recallFrom(
     .slice(0, request.limit)
     .map(({ each }) => each);
   const gaps = results.flatMap((result, i) =>
-    (result.status === 'fulfilled' ? result.value.gaps : [`not searched: ${memoryFailure(result.reason).message}`]).map(
-      (gap) => `${targets[i]!.options.host ?? 'default memory'}: ${gap}`,
-    ),
+    (result.status === 'fulfilled'
+      ? result.value.gaps
+      : [`not searched: ${memoryFailure(result.reason).message}`]
+    ).map((gap) => `${targets[i]!.options.host ?? 'default memory'}: ${gap}`),
   );
   return { ...answers[0]!, found, gaps };
 }
@@ -48,10 +58,20 @@ function recallOne(
   return withMemory(target, async (opened) => {
     const all = await opened.scopes();
     const scope = await findScope(opened, named, all);
-    const scopes = user !== null ? userScopes(all, user) : scope === null ? searchedScopes(all) : [scope];
-    if (user !== null && scopes.length === 0) return { found: [], gaps: ['this user has no memories'] };
+    const scopes =
+      user !== null ? userScopes(all, user) : scope === null ? searchedScopes(all) : [scope];
+    if (user !== null && scopes.length === 0) {
+      return { found: [], gaps: ['this user has no memories'] };
+    }
     const recalled = await opened.recall({ ...request, scopes });
-    const gaps = [...recalled.gaps, ...(user === null && scope === null ? unsearchedScopeGaps(all) : [])];
-    return { ...recalled, gaps, found: recalled.found.map((each) => (host === undefined ? each : { ...each, host })) };
+    const gaps = [
+      ...recalled.gaps,
+      ...(user === null && scope === null ? unsearchedScopeGaps(all) : []),
+    ];
+    return {
+      ...recalled,
+      gaps,
+      found: recalled.found.map((each) => (host === undefined ? each : { ...each, host })),
+    };
   });
 }

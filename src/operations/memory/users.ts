@@ -1,4 +1,7 @@
-/** Selects the memories of one end user for an operator's command, and revises a memory in whichever store has it. */
+/**
+ * Selects the memories of one end user for an operator's command, and revises a memory in whichever
+ * store has it.
+ */
 import { userHash, userKey } from '../../core/protocol/index.ts';
 import {
   type Amended,
@@ -25,17 +28,30 @@ export function userScopes(all: readonly string[], user: string): string[] {
 }
 
 /**
- * Narrows the stores to those that have a scope of the user. A new user belongs to a fleet if there is one, even beside the
- * default memory, which a run may have created.
+ * Narrows the stores to those that have a scope of the user. A new user belongs to a fleet if there
+ * is one, even beside the default memory, which a run may have created.
  */
-export async function storesOfUser(targets: readonly MemoryTarget[], user: string): Promise<readonly MemoryTarget[]> {
+export async function storesOfUser(
+  targets: readonly MemoryTarget[],
+  user: string,
+): Promise<readonly MemoryTarget[]> {
   if (targets.length < 2) return targets;
-  const hasUser = async (opened: MemoryAccess): Promise<boolean> => userScopes(await opened.scopes(), user).length > 0;
-  const found = await Promise.all(targets.map(async (one) => one.stored !== null && withMemory(one, hasUser)));
-  return [targets.filter((_, i) => found[i]), targets.filter(isFleetMemory)].find(({ length }) => length > 0) ?? targets;
+  const hasUser = async (opened: MemoryAccess): Promise<boolean> =>
+    userScopes(await opened.scopes(), user).length > 0;
+  const found = await Promise.all(
+    targets.map(async (one) => one.stored !== null && withMemory(one, hasUser)),
+  );
+  return (
+    [targets.filter((_, i) => found[i]), targets.filter(isFleetMemory)].find(
+      ({ length }) => length > 0,
+    ) ?? targets
+  );
 }
 
-/** Corrects a memory and its duplicates in every store that has it, as the console does. With `user`, only their memories are found. */
+/**
+ * Corrects a memory and its duplicates in every store that has it, as the console does. With
+ * `user`, only their memories are found.
+ */
 export async function reviseIn(
   targets: readonly MemoryTarget[],
   id: string,
@@ -44,10 +60,19 @@ export async function reviseIn(
 ): Promise<Amended & { readonly hosts: readonly (string | null)[] }> {
   const revision = learnRequest(statement, 'revise');
   const person = personAgent().split('/').at(-1)!;
-  const amendment = { id, revision, person, ...(user !== null && { user: userHash(userKey(user)) }) };
-  const results = await Promise.allSettled(targets.map((target) => withMemory(target, (opened) => opened.amend(amendment))));
+  const amendment = {
+    id,
+    revision,
+    person,
+    ...(user !== null && { user: userHash(userKey(user)) }),
+  };
+  const results = await Promise.allSettled(
+    targets.map((target) => withMemory(target, (opened) => opened.amend(amendment))),
+  );
   const revised = results.flatMap((result, i) =>
-    result.status === 'fulfilled' && result.value !== null ? [{ ...result.value, host: targets[i]!.options.host ?? null }] : [],
+    result.status === 'fulfilled' && result.value !== null
+      ? [{ ...result.value, host: targets[i]!.options.host ?? null }]
+      : [],
   );
   for (const result of results) {
     if (result.status === 'fulfilled') continue;
@@ -56,12 +81,19 @@ export async function reviseIn(
       kind,
       what,
       next,
-      details: revised.length === 0 ? [] : [`${id} was revised in another memory of this directory`],
+      details:
+        revised.length === 0 ? [] : [`${id} was revised in another memory of this directory`],
     });
   }
-  const merged = (list: keyof Amended): string[] => [...new Set(revised.flatMap((one) => one[list]))];
+  const merged = (list: keyof Amended): string[] => [
+    ...new Set(revised.flatMap((one) => one[list])),
+  ];
   if (revised.length > 0) {
-    return { hosts: revised.map(({ host }) => host), changed: merged('changed'), remaining: merged('remaining') };
+    return {
+      hosts: revised.map(({ host }) => host),
+      changed: merged('changed'),
+      remaining: merged('remaining'),
+    };
   }
   throw new ProblemError({
     kind: 'usage',

@@ -1,12 +1,17 @@
 /**
- * Presents the partitions of a clustered fleet as one flow: its state, logs, messages, approvals and dead letters.
+ * Presents the partitions of a clustered fleet as one flow: its state, logs, messages, approvals
+ * and dead letters.
  *
- * A flow is the engine that runs a fleet's agents. Partitions may be stored in several regions, and `unreadable` in a result
- * describes the regions that could not be reached.
+ * A flow is the engine that runs a fleet's agents. Partitions may be stored in several regions, and
+ * `unreadable` in a result describes the regions that could not be reached.
  */
 import { HOST_ACTOR } from '../../core/contracts/host.ts';
 import { commandLetters } from '../../platform/dead-letters.ts';
-import { askPartition, readClusterApprovals, commandPartition } from '../../features/fleet/cluster/control/approvals.ts';
+import {
+  askPartition,
+  readClusterApprovals,
+  commandPartition,
+} from '../../features/fleet/cluster/control/approvals.ts';
 import { openSigner } from '../../features/fleet/engine/approvals/signer.ts';
 import { readClusterStatus, readOutlines } from '../../features/fleet/cluster/control/status.ts';
 import {
@@ -35,10 +40,15 @@ export async function openFlows(link: ClusterClient): Promise<Flows> {
   return {
     flows: [(await readClusterStatus(link)).flow],
     unreadable: await unreadRegions(link),
-    // Promotes or rolls back a canary. The command goes to the first partition, which has the fleet's name, and the other
-    // partitions adopt its decision.
+    // Promotes or rolls back a canary. The command goes to the first partition, which has the
+    // fleet's name, and the other partitions adopt its decision.
     async decide(name, canary, to, by) {
-      const result = await commandPartition(link, name, { verb: 'decide', ...canary, to, by }, `skein flow show ${name}`);
+      const result = await commandPartition(
+        link,
+        name,
+        { verb: 'decide', ...canary, to, by },
+        `skein flow show ${name}`,
+      );
       return result.ok ? { ok: true, value: 'live' } : result;
     },
   };
@@ -54,7 +64,11 @@ export async function openLogs(link: ClusterClient): Promise<FlowLogs> {
   return { ledgers, agents, unreadable: await unreadRegions(link) };
 }
 
-export async function openStoredFleet(cluster: Cluster, link: ClusterClient, name: string): Promise<StoredFleet | null> {
+export async function openStoredFleet(
+  cluster: Cluster,
+  link: ClusterClient,
+  name: string,
+): Promise<StoredFleet | null> {
   if (name !== link.fleet.name) return null;
   const source = await clusterSource(link);
   const outline = await readOutline(source);
@@ -65,21 +79,28 @@ export async function openStoredFleet(cluster: Cluster, link: ClusterClient, nam
     overview: () => clusterOverview(link),
     vitals: () => clusterVitals(link),
     async changeSchedule(request) {
-      const { actInRunningFleet, actInStoppedCluster, isLive } = await import('../../features/fleet/index.ts');
+      const { actInRunningFleet, actInStoppedCluster, isLive } =
+        await import('../../features/fleet/index.ts');
       if (!(await link.nodes()).some(isLive)) return actInStoppedCluster(link, outline, request);
       return actInRunningFleet(await cluster.fleet(), request);
     },
   };
 }
 
-export async function openApprovals(cluster: Cluster, isShown: (id: string) => boolean): Promise<StoredApprovals> {
+export async function openApprovals(
+  cluster: Cluster,
+  isShown: (id: string) => boolean,
+): Promise<StoredApprovals> {
   const link = await cluster.link();
   return {
     flows: await readClusterApprovals(link, ({ id }) => isShown(id)),
     unreadable: await unreadRegions(link),
     async signers() {
       const { authority } = await (await cluster.control()).halts.read();
-      return () => ({ own: openSigner(null, cluster.home), approvers: approvingSigners(authority) });
+      return () => ({
+        own: openSigner(null, cluster.home),
+        approvers: approvingSigners(authority),
+      });
     },
   };
 }
@@ -87,11 +108,16 @@ export async function openApprovals(cluster: Cluster, isShown: (id: string) => b
 /**
  * Opens the dead letters of the partitions that `host` selects, or of all partitions if it is null.
  *
- * The first partition has the same name as the fleet, so the meaning of that name depends on `isWord`:
- * - True: a user typed `host`. The fleet's name selects all partitions, and a name that matches nothing is an error.
+ * The first partition has the same name as the fleet, so the meaning of that name depends on
+ * `isWord`:
+ * - True: a user typed `host`. The fleet's name selects all partitions, and a name that matches
+ *   nothing is an error.
  * - False: `host` is an exact ledger name, which selects at most one partition.
  */
-export async function openLetters(link: ClusterClient, { host, isWord }: LetterQuery): Promise<LetterStores> {
+export async function openLetters(
+  link: ClusterClient,
+  { host, isWord }: LetterQuery,
+): Promise<LetterStores> {
   const fleet = link.fleet.name;
   const place = `the fleet ${fleet}`;
   if (!isWord && host !== null && !`${host}/`.startsWith(`${FLOW_HOST}${fleet}/`)) {
@@ -99,7 +125,9 @@ export async function openLetters(link: ClusterClient, { host, isWord }: LetterQ
   }
   const requestedName = host?.replace(/^(?:host\/flow|fleet|flow)\//, '') ?? null;
   const selectedPartition = isWord && requestedName === fleet ? null : requestedName;
-  const partitions = (await readPartitions(link, HOST_ACTOR, [])).filter(({ name }) => name === (selectedPartition ?? name));
+  const partitions = (await readPartitions(link, HOST_ACTOR, [])).filter(
+    ({ name }) => name === (selectedPartition ?? name),
+  );
   const { unreached } = await link.stores();
   const unreadable = unreached.flatMap((one) =>
     selectedPartition === null || one.partitions.includes(selectedPartition) ? [one.problem] : [],
@@ -108,7 +136,11 @@ export async function openLetters(link: ClusterClient, { host, isWord }: LetterQ
     throw new ProblemError({ kind: 'missing', what: unreadable[0]!, next: 'skein doctor' });
   }
   if (isWord && selectedPartition !== null && partitions.length === 0) {
-    throw new ProblemError({ kind: 'usage', what: `${place} has no partition ${selectedPartition}`, next: 'skein status' });
+    throw new ProblemError({
+      kind: 'usage',
+      what: `${place} has no partition ${selectedPartition}`,
+      next: 'skein status',
+    });
   }
   const hosts = partitions.map((partition): LetterStore => ({
     host: FLOW_HOST + partition.name,

@@ -1,18 +1,30 @@
 /**
- * Implements `HaltControl` for a cluster. A halt is one signed order in the database, which every node applies and acknowledges.
+ * Implements `HaltControl` for a cluster. A halt is one signed order in the database, which every
+ * node applies and acknowledges.
  *
- * Each node also keeps a copy of the halts in its state directory, and a `HaltMirror` synchronizes that copy with the database.
- * While the database is unreachable, a halt is ordered only locally, and is copied to the database later.
+ * Each node also keeps a copy of the halts in its state directory, and a `HaltMirror` synchronizes
+ * that copy with the database. While the database is unreachable, a halt is ordered only locally,
+ * and is copied to the database later.
  */
 import { formatDuration } from '../../core/kernel/duration.ts';
 import { SkeinError } from '../../core/kernel/index.ts';
 import { ANY_KEY, haltId } from '../../core/protocol/halts/halt-order.ts';
-import { awaitAcknowledgements, type NodeAnswer, nodesToAsk } from '../../features/fleet/cluster/control/acknowledgements.ts';
+import {
+  awaitAcknowledgements,
+  type NodeAnswer,
+  nodesToAsk,
+} from '../../features/fleet/cluster/control/acknowledgements.ts';
 import { HaltMirror, localHalts } from '../../features/fleet/cluster/control/halt-mirror.ts';
 import { openSigner, type Operator } from '../../features/fleet/engine/approvals/signer.ts';
 import { isHomeBusy } from '../../platform/halt/halts.ts';
 import { escapesHalt, otherHomes } from '../../platform/halt/working-trees.ts';
-import { changeOperators, onBehalfOf, buildOperatorsReport, resumeHalt, toHaltRow } from '../../platform/halt/orders.ts';
+import {
+  changeOperators,
+  onBehalfOf,
+  buildOperatorsReport,
+  resumeHalt,
+  toHaltRow,
+} from '../../platform/halt/orders.ts';
 import type { HaltAnswer, HaltRequest, ResumeReport } from '../../platform/index.ts';
 import { ProblemError, unwrap } from '../../platform/problem.ts';
 import type { HaltControl } from '../deployment.ts';
@@ -40,19 +52,29 @@ export function clusterHalts(cluster: Cluster): HaltControl {
       }
     },
     active,
-    /** Lists the cluster's halts and the local ones. Unless `keepsLocal` is set, local halts are first copied to the database. */
+    /**
+     * Lists the cluster's halts and the local ones. Unless `keepsLocal` is set, local halts are
+     * first copied to the database.
+     */
     async list(keepsLocal = false) {
       const local = await withMirror(cluster, async (mirror) => {
         if (!keepsLocal) await mirror.publish();
         return localHalts(mirror.register.read());
       });
-      return [...(await active()), ...(local ?? []).map((row) => ({ ...row, local: true as const }))];
+      return [
+        ...(await active()),
+        ...(local ?? []).map((row) => ({ ...row, local: true as const })),
+      ];
     },
     async resume(ids, reason, { key, person }) {
       const { halts } = await cluster.control();
       const operator = onBehalfOf(openSigner(key, cluster.home), person);
       const reports: ResumeReport[] = [];
-      for (const id of ids) reports.push(unwrap(await halts.change((record) => resumeHalt(record, operator, id, reason))));
+      for (const id of ids) {
+        reports.push(
+          unwrap(await halts.change((record) => resumeHalt(record, operator, id, reason))),
+        );
+      }
       // Update the copy in the local state directory.
       await withMirror(cluster, () => {});
       return reports;
@@ -61,7 +83,8 @@ export function clusterHalts(cluster: Cluster): HaltControl {
     async operators(key) {
       const { halts } = await cluster.control();
       const report = buildOperatorsReport(await halts.read(), openSigner(key, cluster.home), null);
-      // The last of the initial signers is not a real key but the database's random id, so leave it out of the report.
+      // The last of the initial signers is not a real key but the database's random id, so leave it
+      // out of the report.
       const id = halts.firstAuthority.signers.at(-1)!.publicKey;
       return { ...report, operators: report.operators.filter(({ publicKey }) => publicKey !== id) };
     },
@@ -71,10 +94,13 @@ export function clusterHalts(cluster: Cluster): HaltControl {
       const [changed, isStored] = await halts.change((record) => {
         // With `ANY_KEY`, every key keeps the right to order a halt.
         const outcome = changeOperators(record, operator, authority, ANY_KEY);
-        return [outcome, record.read().authority === record.read().orders.at(-1)?.authority] as const;
+        return [
+          outcome,
+          record.read().authority === record.read().orders.at(-1)?.authority,
+        ] as const;
       });
-      // The operators did not change (`isStored`), and no change is `waiting` for more confirmations. That means that this key
-      // may only order halts.
+      // The operators did not change (`isStored`), and no change is `waiting` for more
+      // confirmations. That means that this key may only order halts.
       if (unwrap(changed).waiting === null && !isStored) {
         throw new ProblemError({
           kind: 'usage',
@@ -88,8 +114,9 @@ export function clusterHalts(cluster: Cluster): HaltControl {
 }
 
 /**
- * Stores a halt order in the database, and waits for the nodes to acknowledge it. `onRecorded` is called once the order is
- * durable, so that the caller knows whether a later error left a halt in force.
+ * Stores a halt order in the database, and waits for the nodes to acknowledge it. `onRecorded` is
+ * called once the order is durable, so that the caller knows whether a later error left a halt in
+ * force.
  */
 async function order(
   cluster: Cluster,
@@ -102,22 +129,41 @@ async function order(
   const began = performance.now();
   const operator = onBehalfOf(haltingSigner(key, home), person);
   // `names` and `share` are used only by the orders that resume a halt.
-  const draft = { ...haltFields, kind: 'halt', names: null, share: 0, by: operator.name, at: Date.now() } as const;
+  const draft = {
+    ...haltFields,
+    kind: 'halt',
+    names: null,
+    share: 0,
+    by: operator.name,
+    at: Date.now(),
+  } as const;
   const [appended, authority] = await halts.change(
     (record) => [record.append(draft, operator.sign), record.read().authority] as const,
   );
-  if (!appended.ok) throw new ProblemError({ kind: 'refused', what: appended.refusal.detail, next: 'skein halt --list' });
+  if (!appended.ok) {
+    throw new ProblemError({
+      kind: 'refused',
+      what: appended.refusal.detail,
+      next: 'skein halt --list',
+    });
+  }
   const id = haltId(appended.order.epoch);
   onRecorded(id);
   const durableMs = Math.round(performance.now() - began);
   const isMirrored = await withMirror(cluster, () => true);
   const nodes = await awaitAcknowledgements(database, appended.order.epoch);
   const isAcknowledged = nodes.length > 0 && nodes.every(({ state }) => state !== 'silent');
-  // A global halt misses the work in the local state directory if that directory does not mirror the cluster's halts.
-  const missesLocalWork = isMirrored === null && home !== null && haltFields.scope === 'global' && isHomeBusy(home);
+  // A global halt misses the work in the local state directory if that directory does not mirror
+  // the cluster's halts.
+  const missesLocalWork =
+    isMirrored === null && home !== null && haltFields.scope === 'global' && isHomeBusy(home);
   const otherTrees = home !== null && haltFields.scope === 'global' ? otherHomes(home) : [];
-  const unreached = [...(missesLocalWork ? [home] : []), ...otherTrees.filter((other) => escapesHalt(other, haltFields))];
-  // If the halt's scope matches nothing on a node, that node lists the scopes that it does have in `unknown`.
+  const unreached = [
+    ...(missesLocalWork ? [home] : []),
+    ...otherTrees.filter((other) => escapesHalt(other, haltFields)),
+  ];
+  // If the halt's scope matches nothing on a node, that node lists the scopes that it does have in
+  // `unknown`.
   const matchesNoScope = nodes.length > 0 && nodes.every(({ unknown }) => unknown !== null);
   const { resumeNeeds, roles } = resumeTerms(authority, operator.publicKey);
   return {
@@ -131,7 +177,9 @@ async function order(
     fenced: 0,
     resumeNeeds,
     roles,
-    ...(matchesNoScope ? { unknown: [...new Set(nodes.flatMap(({ unknown }) => unknown ?? []))] } : {}),
+    ...(matchesNoScope
+      ? { unknown: [...new Set(nodes.flatMap(({ unknown }) => unknown ?? []))] }
+      : {}),
     ...(unreached.length > 0 ? { unreached } : {}),
     cluster: { reached: true },
     nodes: nodes.map(({ unknown: _unknown, ...node }) => node),
@@ -139,8 +187,8 @@ async function order(
 }
 
 /**
- * The fallback while the database is unreachable: halts the local state directory, whose node copies the halt to the cluster
- * later.
+ * The fallback while the database is unreachable: halts the local state directory, whose node
+ * copies the halt to the cluster later.
  */
 async function orderLocally(
   { location, home, isNode }: Cluster,
@@ -157,9 +205,12 @@ async function orderLocally(
     });
   if (home === null || (!isNode && !isHomeBusy(home))) throw nothingHaltedError([]);
   try {
-    // Drop `unknown`, the warning that the scope matched nothing. A node that cannot reach the database loses its lease and
-    // closes its partitions, so no scope would match.
-    const { unknown: _unknown, ...report } = await directoryDeployment(location, home).halts.order(request, person);
+    // Drop `unknown`, the warning that the scope matched nothing. A node that cannot reach the
+    // database loses its lease and closes its partitions, so no scope would match.
+    const { unknown: _unknown, ...report } = await directoryDeployment(location, home).halts.order(
+      request,
+      person,
+    );
     return { ...report, cluster: { reached: false, error: databaseError } };
   } catch (error) {
     throw error instanceof ProblemError ? nothingHaltedError([error.message]) : error;
@@ -170,7 +221,11 @@ async function orderLocally(
 async function planHalt(cluster: Cluster): Promise<HaltPlan> {
   const { readOutlines } = await import('../../features/fleet/cluster/control/status.ts');
   const [link, { database, halts }] = await Promise.all([cluster.link(), cluster.control()]);
-  const [nodes, { authority }, { agents }] = await Promise.all([nodesToAsk(database), halts.read(), readOutlines(link)]);
+  const [nodes, { authority }, { agents }] = await Promise.all([
+    nodesToAsk(database),
+    halts.read(),
+    readOutlines(link),
+  ]);
   const { name } = link.fleet;
   return {
     cluster: true,
@@ -181,10 +236,14 @@ async function planHalt(cluster: Cluster): Promise<HaltPlan> {
 }
 
 /**
- * Copies the cluster's halts into a node's state directory, even if the node is stopped, and calls `use`. Returns null if the
- * local state directory does not mirror this cluster's halts, or if the copy fails.
+ * Copies the cluster's halts into a node's state directory, even if the node is stopped, and calls
+ * `use`. Returns null if the local state directory does not mirror this cluster's halts, or if the
+ * copy fails.
  */
-async function withMirror<T>(cluster: Cluster, use: (mirror: HaltMirror) => T | Promise<T>): Promise<T | null> {
+async function withMirror<T>(
+  cluster: Cluster,
+  use: (mirror: HaltMirror) => T | Promise<T>,
+): Promise<T | null> {
   const { halts } = await cluster.control();
   let mirror: HaltMirror | null = null;
   try {
@@ -200,7 +259,10 @@ async function withMirror<T>(cluster: Cluster, use: (mirror: HaltMirror) => T | 
   }
 }
 
-/** Opens the signing key. If the given key fails, the default key is used, so that the halt still happens. */
+/**
+ * Opens the signing key. If the given key fails, the default key is used, so that the halt still
+ * happens.
+ */
 function haltingSigner(key: string | null, home: string | null): Operator {
   try {
     return openSigner(key, home);
@@ -210,11 +272,17 @@ function haltingSigner(key: string | null, home: string | null): Operator {
   }
 }
 
-function nodeName({ fleet, node }: Pick<NodeAnswer, 'fleet' | 'node'>, all: readonly Pick<NodeAnswer, 'fleet'>[]): string {
+function nodeName(
+  { fleet, node }: Pick<NodeAnswer, 'fleet' | 'node'>,
+  all: readonly Pick<NodeAnswer, 'fleet'>[],
+): string {
   return `node ${all.every((one) => one.fleet === fleet) ? node : `${fleet}/${node}`}`;
 }
 
-function toHaltAnswer({ state, stopped, left, leaseExpired, leaseMs, caveat = '' }: NodeAnswer, who: string): HaltAnswer {
+function toHaltAnswer(
+  { state, stopped, left, leaseExpired, leaseMs, caveat = '' }: NodeAnswer,
+  who: string,
+): HaltAnswer {
   if (state === 'acknowledged') return { who, acknowledged: true, stopped, left, detail: caveat };
   const lease = leaseExpired
     ? 'its lease has expired, so it starts nothing'

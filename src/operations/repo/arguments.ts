@@ -2,8 +2,9 @@
  * Validates the arguments of the methods of `Runs`, so that a wrong type rejects with
  * `InvalidOptionError`.
  *
- * Each constant below is an `OptionRule` or a table of them. A rule takes a value and its name, and returns an error if the value
- * is invalid, so `a ?? b` yields the first error. `is` has the functions that build rules.
+ * Each constant below is an `OptionRule` or a table of them. A rule takes a value and its name, and
+ * returns an error if the value is invalid, so `a ?? b` yields the first error. `is` has the
+ * functions that build rules.
  */
 import type { work } from '../../features/runs/contracts/index.ts';
 import { checkArgument, is, type OptionRule } from '../../core/kernel/options.ts';
@@ -18,15 +19,25 @@ import type {
   StartOptions,
 } from '../../features/runs/types.ts';
 
-type Method = { [K in keyof Runs]: Runs[K] extends (...args: never[]) => unknown ? K : never }[keyof Runs];
+type Method = {
+  [K in keyof Runs]: Runs[K] extends (...args: never[]) => unknown ? K : never;
+}[keyof Runs];
 
 const text = is.string;
 const texts = is.listOf(text);
 const maybeText = is.optional(is.nullable(is.string));
-const run = is.rule('a run number or a ledger name, as a string', (value) => typeof value === 'string' && !value.includes('\0'));
+const run = is.rule(
+  'a run number or a ledger name, as a string',
+  (value) => typeof value === 'string' && !value.includes('\0'),
+);
 const count = is.number(-Infinity);
 /** An amount of money in millionths of a US dollar, or null. */
-const micros = is.nullable(is.rule('a whole number from 0', (value) => Number.isSafeInteger(value) && (value as number) >= 0));
+const micros = is.nullable(
+  is.rule(
+    'a whole number from 0',
+    (value) => Number.isSafeInteger(value) && (value as number) >= 0,
+  ),
+);
 const amount = is.optional(is.rule('a number', (value) => typeof value === 'number'));
 const pruneOptions = is.shape({ keep: amount, days: amount, dryRun: is.boolean });
 const haltRequest = is.shape({
@@ -54,16 +65,27 @@ const givenTask = is.shape({
   hasReply: is.boolean,
   continues: is.object,
 });
-const branch = is.rule('a branch name', (value) => typeof value === 'string' && /^[^\s\p{Cc}-][^\s\p{Cc}]{0,199}$/u.test(value));
+const branch = is.rule(
+  'a branch name',
+  (value) => typeof value === 'string' && /^[^\s\p{Cc}-][^\s\p{Cc}]{0,199}$/u.test(value),
+);
 const base = is.optional(is.shape({ commit: is.required(text), branch: is.required(branch) }));
 const upTo = (max: number): OptionRule =>
-  is.rule(`a string of at most ${max} characters`, (value) => typeof value === 'string' && value.length <= max);
+  is.rule(
+    `a string of at most ${max} characters`,
+    (value) => typeof value === 'string' && value.length <= max,
+  );
 const label = is.matching(/^[^]{1,200}$/, 'a name of 1 to 200 characters');
 const variables: OptionRule = (value, name) =>
   is.recordOf(upTo(4096))(value, name) ??
-  is.listOf(is.matching(/^[A-Z_]\w*$/i, 'the name of a variable'))(Object.keys(value as object), `the keys of ${name}`);
+  is.listOf(is.matching(/^[A-Z_]\w*$/i, 'the name of a variable'))(
+    Object.keys(value as object),
+    `the keys of ${name}`,
+  );
 const service = is.shape<work.PrivateService>({
-  name: is.required(is.matching(/^[A-Z0-9][\w.-]{0,63}$/i, 'a name of up to 64 letters, digits, _, . and -')),
+  name: is.required(
+    is.matching(/^[A-Z0-9][\w.-]{0,63}$/i, 'a name of up to 64 letters, digits, _, . and -'),
+  ),
   kind: is.required(is.oneOf('postgres', 'redis', 'mysql', 'command')),
   port: is.required(is.integer(0, 65_535)),
   image: upTo(4096),
@@ -79,7 +101,10 @@ const service = is.shape<work.PrivateService>({
 const step = is.shape<work.JobStep>({
   run: is.required(upTo(16_384)),
   name: label,
-  directory: is.matching(/^(?!\/|(?:.*\/)?\.\.(?:\/|$)).{0,1024}$/, 'a directory inside the repository'),
+  directory: is.matching(
+    /^(?!\/|(?:.*\/)?\.\.(?:\/|$)).{0,1024}$/,
+    'a directory inside the repository',
+  ),
   shell: upTo(4096),
   env: variables,
   minutes: is.rule('a positive number', (value) => Number.isFinite(value) && (value as number) > 0),
@@ -93,11 +118,27 @@ const job = is.shape<work.Job>({
   steps: is.required(is.listOf(step, 0, 256)),
   skip: upTo(4096),
 });
-const addOptions = is.optional(is.shape({ by: text, wait: is.boolean, readAs: texts, columns: is.object, statuses: is.object }));
+const addOptions = is.optional(
+  is.shape({ by: text, wait: is.boolean, readAs: texts, columns: is.object, statuses: is.object }),
+);
 const agentChoice: OptionRule = (value, name) => {
-  const { name: agent, spec, args, capabilities = [], description = '' } = (value ?? {}) as Record<string, unknown>;
-  const textError = text(agent, `${name}.name`) ?? text(spec, `${name}.spec`) ?? text(description, `${name}.description`);
-  return is.object(value, name) ?? textError ?? texts(args, `${name}.args`) ?? texts(capabilities, `${name}.capabilities`);
+  const {
+    name: agent,
+    spec,
+    args,
+    capabilities = [],
+    description = '',
+  } = (value ?? {}) as Record<string, unknown>;
+  const textError =
+    text(agent, `${name}.name`) ??
+    text(spec, `${name}.spec`) ??
+    text(description, `${name}.description`);
+  return (
+    is.object(value, name) ??
+    textError ??
+    texts(args, `${name}.args`) ??
+    texts(capabilities, `${name}.capabilities`)
+  );
 };
 
 const costDayFrom = is.oneOf('environment', 'skein.yaml', 'default');
@@ -114,7 +155,10 @@ const LIMITS = {
   costDayFrom,
   allowances: is.object,
 };
-/** Checks names and types. Planning checks the values, and all of what is `is.anything` here, and reports them as problems. */
+/**
+ * Checks names and types. Planning checks the values, and all of what is `is.anything` here, and
+ * reports them as problems.
+ */
 const requestShape = is.shape<RunRequest>({
   tasks: is.listOf(givenTask),
   jobs: is.listOf(job, 0, 256),
@@ -163,7 +207,8 @@ const requestShape = is.shape<RunRequest>({
   mutants: is.boolean,
   packs: is.listOf(is.object),
 });
-export const runRequest: OptionRule = (value, name) => removedOptionProblem('runRequest', value) ?? requestShape(value, name);
+export const runRequest: OptionRule = (value, name) =>
+  removedOptionProblem('runRequest', value) ?? requestShape(value, name);
 const listen = is.nullable(count);
 const startOptions = is.shape<StartOptions>({
   hooks: is.boolean,
@@ -174,9 +219,17 @@ const startOptions = is.shape<StartOptions>({
   listen,
 });
 const resumeLimits = is.shape<ResumeLimits>({ ...LIMITS, shownCostMax: amount });
-const resumeOptions = is.shape<ResumeOptions>({ failOn, machines: texts, listen, key: maybeText, by: text });
+const resumeOptions = is.shape<ResumeOptions>({
+  failOn,
+  machines: texts,
+  listen,
+  key: maybeText,
+  by: text,
+});
 const RESOLVE = { resolve: is.boolean, costDayMax: micros, costDayFrom, onResolve: is.function };
-const publishOptions = is.optional(is.shape<PublishOptions>({ ...RESOLVE, forge, remote: text, base: text }));
+const publishOptions = is.optional(
+  is.shape<PublishOptions>({ ...RESOLVE, forge, remote: text, base: text }),
+);
 const landOptions = is.shape<LandOptions>({
   ...RESOLVE,
   hooks: is.boolean,
@@ -197,7 +250,10 @@ const draftOptions = is.shape({
   onAttempt: is.function,
 });
 
-const line = is.rule('a non-empty string without NUL', (value) => typeof value === 'string' && /^[^\0]+$/.test(value));
+const line = is.rule(
+  'a non-empty string without NUL',
+  (value) => typeof value === 'string' && /^[^\0]+$/.test(value),
+);
 const checkOptions = is.shape({
   change: line,
   base: line,
@@ -213,7 +269,11 @@ const checkOptions = is.shape({
   require: text,
   evidence: text,
   passEnv: texts,
-  access: is.shape({ read: is.listOf(is.path), files: is.listOf(is.path), services: is.listOf(line) }),
+  access: is.shape({
+    read: is.listOf(is.path),
+    files: is.listOf(is.path),
+    services: is.listOf(line),
+  }),
   sandbox: is.boolean,
   signal: is.rule('an AbortSignal', (value) => value instanceof AbortSignal),
   rerun: is.boolean,
@@ -230,7 +290,10 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
   halts: {},
   operators: { key: maybeText },
   setOperators: {
-    authority: is.shape({ signers: is.required(is.listOf(is.object)), resumeNeeds: is.required(count) }),
+    authority: is.shape({
+      signers: is.required(is.listOf(is.object)),
+      resumeNeeds: is.required(count),
+    }),
     key: maybeText,
   },
   drill: {},
@@ -307,9 +370,15 @@ export function withCheckedArguments(runs: Runs): Runs {
   const methods = Object.entries(RULES).map(([name, rules]) => {
     const method = runs[name as Method] as (...args: readonly unknown[]) => Promise<unknown>;
     const checked = async (...args: readonly unknown[]): Promise<unknown> => {
-      for (const [i, [parameter, rule]] of Object.entries(rules).entries()) checkArgument(name, parameter, args[i], rule);
+      for (const [i, [parameter, rule]] of Object.entries(rules).entries()) {
+        checkArgument(name, parameter, args[i], rule);
+      }
       // A parameter with the rule `maybeText` gets null if its argument was omitted.
-      return method(...Object.values(rules).map((rule, i) => (rule === maybeText ? (args[i] ?? null) : args[i])));
+      return method(
+        ...Object.values(rules).map((rule, i) =>
+          rule === maybeText ? (args[i] ?? null) : args[i],
+        ),
+      );
     };
     return [name, checked];
   });

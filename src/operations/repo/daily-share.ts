@@ -1,4 +1,7 @@
-/** Decides which daily budget applies to a session of a run, reserves its share, and records what the session spends. */
+/**
+ * Decides which daily budget applies to a session of a run, reserves its share, and records what
+ * the session spends.
+ */
 import { runCostLimit } from '../../features/runs/plan/cost-limits.ts';
 import type { work } from '../../features/runs/contracts/index.ts';
 import {
@@ -18,13 +21,16 @@ type DailyBudget = Omit<NonNullable<work.Limits['day']>, 'ceiling'>;
 const SHARE_MIN = 1_000_000; // 1 USD
 
 /**
- * Reserves a session's share of the daily budget, and returns the limits with that share. `spent` is what the run has cost so
- * far. A refusal suggests a higher budget after the words `again`.
+ * Reserves a session's share of the daily budget, and returns the limits with that share. `spent`
+ * is what the run has cost so far. A refusal suggests a higher budget after the words `again`.
  */
 export async function withinDailyBudget(
   site: Site,
   run: string,
-  { limits: { day: stored, ...limits }, ...spec }: Pick<work.RunSpec, 'agents' | 'reviewer' | 'limits'>,
+  {
+    limits: { day: stored, ...limits },
+    ...spec
+  }: Pick<work.RunSpec, 'agents' | 'reviewer' | 'limits'>,
   spent: number,
   given: DailyBudgetOptions,
   again?: string,
@@ -32,21 +38,32 @@ export async function withinDailyBudget(
   const day = chooseBudget(stored, given);
   if (day === undefined) return { ok: true, value: limits };
   const agents = allRunAgents(spec);
-  if (isFree(agents)) return { ok: true, value: { ...limits, day: { ...day, ceiling: spent + day.max } } };
+  if (isFree(agents)) {
+    return { ok: true, value: { ...limits, day: { ...day, ceiling: spent + day.max } } };
+  }
 
   const own = runCostLimit(limits);
   const amount = own === null ? null : Math.max(0, own - spent);
   const least = Math.min(...agents.map(({ attemptPrice }) => attemptPrice ?? 0));
-  // A share must pay for the next attempt and its review. No attempt has cost more than the whole run so far.
+  // A share must pay for the next attempt and its review. No attempt has cost more than the whole
+  // run so far.
   const flatPrices = agents.reduce((sum, { attemptPrice }) => sum + (attemptPrice ?? 0), 0);
   const shareMin = day.from === 'default' ? Math.max(SHARE_MIN, flatPrices, spent) : undefined;
   const store = { path: site.places.money, runs: () => readRuns(site) };
   const left = await reserveDailyBudget(store, { run, amount, least, shareMin, again }, day.max);
-  if (left.ok) return { ok: true, value: { ...limits, day: { ...day, ceiling: spent + left.value } } };
-  return { ok: false, problem: { ...left.problem, details: [...left.problem.details, ...notionalPriceNotes(spec)] } };
+  if (left.ok) {
+    return { ok: true, value: { ...limits, day: { ...day, ceiling: spent + left.value } } };
+  }
+  return {
+    ok: false,
+    problem: { ...left.problem, details: [...left.problem.details, ...notionalPriceNotes(spec)] },
+  };
 }
 
-/** Returns the same run, whose spending is recorded as it grows, so that it still counts if the run's own records are removed. */
+/**
+ * Returns the same run, whose spending is recorded as it grows, so that it still counts if the
+ * run's own records are removed.
+ */
 export function withRecordedSpending(site: Site, live: LiveRun): LiveRun {
   let recorded = 0;
   let hasWarned = false;
@@ -57,7 +74,11 @@ export function withRecordedSpending(site: Site, live: LiveRun): LiveRun {
     writing = writing
       .then(() => recordRunSpending(site.places.money, view, isLive))
       .catch((error: Error) => {
-        if (!hasWarned) process.emitWarning(`the spending of run ${live.run} is counted from its records only: ${error.message}`);
+        if (!hasWarned) {
+          process.emitWarning(
+            `the spending of run ${live.run} is counted from its records only: ${error.message}`,
+          );
+        }
         hasWarned = true;
       });
     return writing;
@@ -77,18 +98,21 @@ export function withRecordedSpending(site: Site, live: LiveRun): LiveRun {
 }
 
 /**
- * A budget from skein.yaml, or the default in its place, follows that file. Any other stays until it is given again, and a
- * variable never raises a flag's.
+ * A budget from skein.yaml, or the default in its place, follows that file. Any other stays until
+ * it is given again, and a variable never raises a flag's.
  */
 function chooseBudget(
   stored: DailyBudget | undefined,
   { costDayMax = null, costDayFrom: from }: DailyBudgetOptions,
 ): DailyBudget | undefined {
-  const given = costDayMax === null ? undefined : { max: costDayMax, ...(from === undefined ? {} : { from }) };
+  const given =
+    costDayMax === null ? undefined : { max: costDayMax, ...(from === undefined ? {} : { from }) };
   if (stored === undefined) return given;
   if (followsFile(from)) return followsFile(stored.from) ? given : stored;
   if (given === undefined) return stored;
-  return from === 'environment' && stored.from === undefined && stored.max <= given.max ? stored : given;
+  return from === 'environment' && stored.from === undefined && stored.max <= given.max
+    ? stored
+    : given;
 }
 
 function followsFile(from: DailyBudget['from']): boolean {
@@ -96,7 +120,9 @@ function followsFile(from: DailyBudget['from']): boolean {
 }
 
 async function readRuns(site: Site): ReturnType<DailyBudgetStore['runs']> {
-  const stored = await Promise.all((await runsWithStore(site)).map(async (run) => [run, await storedRun(site, run)] as const));
+  const stored = await Promise.all(
+    (await runsWithStore(site)).map(async (run) => [run, await storedRun(site, run)] as const),
+  );
   return stored.flatMap(([run, found]) =>
     found.ok ? { run, view: found.value.view, isLive: found.value.reading.owner !== null } : [],
   );

@@ -1,4 +1,7 @@
-/** Drafts a task file from a specification, after the checks that precede a run: halts, the sandbox, disk space and the daily budget. */
+/**
+ * Drafts a task file from a specification, after the checks that precede a run: halts, the sandbox,
+ * disk space and the daily budget.
+ */
 import { randomBytes } from 'node:crypto';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
@@ -16,7 +19,11 @@ const DRAFT_TIME_MS = 10 * 60_000;
 const TASK = 'Split a specification into tasks for coding agents (id: plan)';
 
 /** Has one agent turn the specification `options.from` into the task file `options.out`. */
-export async function draftPlan(site: Site, request: RunRequest, options: DraftOptions): Promise<Outcome<PlanDraft>> {
+export async function draftPlan(
+  site: Site,
+  request: RunRequest,
+  options: DraftOptions,
+): Promise<Outcome<PlanDraft>> {
   const { from, out = 'tasks.md', force = false, ...hooks } = options;
   if (request.agents?.length !== 1) {
     return refuse({
@@ -37,13 +44,22 @@ export async function draftPlan(site: Site, request: RunRequest, options: DraftO
 
   const draft = await draftTaskFile({ ...hooks, ...admitted.value }, spec.value, output.value);
   const remarks = prepared.value.notes.map((note) =>
-    note.endsWith('not visible to agents') ? `${note}; the specification is given to the agent anyway` : note,
+    note.endsWith('not visible to agents')
+      ? `${note}; the specification is given to the agent anyway`
+      : note,
   );
   return { ok: true, value: { ...draft, notes: [...remarks, ...draft.notes] } };
 }
 
-/** Plans the work like a run with this single task, which resolves the agent and its limits. No run is started. */
-export async function prepareDraft(site: Site, request: RunRequest, task: string): Promise<Outcome<Prepared>> {
+/**
+ * Plans the work like a run with this single task, which resolves the agent and its limits. No run
+ * is started.
+ */
+export async function prepareDraft(
+  site: Site,
+  request: RunRequest,
+  task: string,
+): Promise<Outcome<Prepared>> {
   const complete = await withFileSettings(site, request);
   if (!complete.ok) return complete;
   const { reviewer: _reviewer, senior: _senior, directory: _directory, ...given } = complete.value;
@@ -57,7 +73,14 @@ export async function prepareDraft(site: Site, request: RunRequest, task: string
     evidence: 'quick',
   };
   const wallTimeMs = given.wallTimeMs ?? DRAFT_TIME_MS;
-  return prepareRun(site, { ...rest, wallTimeMs, tasksFile: null, messages: [task], goals: [], machines: [] });
+  return prepareRun(site, {
+    ...rest,
+    wallTimeMs,
+    tasksFile: null,
+    messages: [task],
+    goals: [],
+    machines: [],
+  });
 }
 
 /** Checks that the work may start, names it, and reserves its share of the daily budget. */
@@ -69,5 +92,7 @@ export async function admitDraft(
   if (problem !== null) return { ok: false, problem };
   const run = `draft-${randomBytes(4).toString('hex')}`;
   const limits = await withinDailyBudget(site, run, planned, 0, {});
-  return limits.ok ? { ok: true, value: { run, prepared: { ...planned, limits: limits.value } } } : limits;
+  return limits.ok
+    ? { ok: true, value: { run, prepared: { ...planned, limits: limits.value } } }
+    : limits;
 }

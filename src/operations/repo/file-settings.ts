@@ -1,4 +1,7 @@
-/** Applies the limits and the sandbox setting of `skein.yaml` where a program that uses `openRuns` has set none of its own. */
+/**
+ * Applies the limits and the sandbox setting of `skein.yaml` where a program that uses `openRuns`
+ * has set none of its own.
+ */
 import type { Overrides } from '../../features/runs/config/overrides.ts';
 import { skeinFile } from '../../features/runs/config/read.ts';
 import type { ResumeLimits, RunRequest } from '../../features/runs/types.ts';
@@ -9,7 +12,10 @@ import type { Site } from './run-records.ts';
 const NO_FLAGS: Overrides = { words: [], text: () => null, all: () => [], on: () => false };
 
 /** The request's own values take precedence over the file, as flags do. */
-export async function withFileSettings(site: Site, request: RunRequest): Promise<Outcome<RunRequest>> {
+export async function withFileSettings(
+  site: Site,
+  request: RunRequest,
+): Promise<Outcome<RunRequest>> {
   if (request.hasFileSettings === true) return { ok: true, value: request };
   const file = await skeinFile(site.repository);
   if (!file.ok) return file;
@@ -19,7 +25,11 @@ export async function withFileSettings(site: Site, request: RunRequest): Promise
 
   const { agentsMax, attemptsMax, wallTimeMs, costMax, costDayMax, allowances } = settings.value;
   const fromFile = { ...allowances, agents: [...allowances.agents] };
-  const { all = {}, each = {}, agents = [] } = mergeAllowances(fromFile, request.allowances ?? NO_ALLOWANCES, null);
+  const {
+    all = {},
+    each = {},
+    agents = [],
+  } = mergeAllowances(fromFile, request.allowances ?? NO_ALLOWANCES, null);
   const usesFileBudget = (request.costDayMax ?? null) === null && costDayMax.value !== null;
   return {
     ok: true,
@@ -39,9 +49,17 @@ export async function withFileSettings(site: Site, request: RunRequest): Promise
   };
 }
 
-/** The daily budget covers all runs, so each session reads it again. A run has stored the file's other limits. */
-export async function withFileBudget(site: Site, limits: ResumeLimits): Promise<Outcome<ResumeLimits>> {
-  if (limits.costDayFrom !== undefined || (limits.costDayMax ?? null) !== null) return { ok: true, value: limits };
+/**
+ * The daily budget covers all runs, so each session reads it again. A run has stored the file's
+ * other limits.
+ */
+export async function withFileBudget(
+  site: Site,
+  limits: ResumeLimits,
+): Promise<Outcome<ResumeLimits>> {
+  if (limits.costDayFrom !== undefined || (limits.costDayMax ?? null) !== null) {
+    return { ok: true, value: limits };
+  }
   const file = await skeinFile(site.repository);
   if (!file.ok) return file;
   const usd = file.value.limits?.['cost-day'];

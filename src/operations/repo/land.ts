@@ -1,9 +1,10 @@
 /**
- * Delivers the work of a run: to the checked-out branch, or as a pull request. The run's ledger records deliveries and "outward
- * actions", which change something outside the machine, such as a push.
+ * Delivers the work of a run: to the checked-out branch, or as a pull request. The run's ledger
+ * records deliveries and "outward actions", which change something outside the machine, such as a
+ * push.
  *
- * A `Site` is the repository with its paths and halts. For a stored run, `reading.owner` is the process that has it open, or
- * null.
+ * A `Site` is the repository with its paths and halts. For a stored run, `reading.owner` is the
+ * process that has it open, or null.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { work } from '../../features/runs/contracts/index.ts';
@@ -25,11 +26,19 @@ import type { Resolver } from '../../features/runs/delivery/conflicts/request-re
 import type { LandSite } from '../../features/runs/delivery/land-site.ts';
 import { type Site, storedRun } from './run-records.ts';
 
-// A ledger write is retried, because a host that is starting or closing owns the run's store but does not accept commands.
+// A ledger write is retried, because a host that is starting or closing owns the run's store but
+// does not accept commands.
 const RECORD_TRIES = 150;
 const RECORD_RETRY_MS = 200;
 const ACTIONS_PER_MESSAGE = 100;
-const SETTLED: ReadonlySet<work.TaskState> = new Set(['landed', 'held', 'needs-input', 'open', 'failed', 'blocked']);
+const SETTLED: ReadonlySet<work.TaskState> = new Set([
+  'landed',
+  'held',
+  'needs-input',
+  'open',
+  'failed',
+  'blocked',
+]);
 
 type Entry =
   | { readonly kind: 'delivery'; readonly delivery: work.Delivery }
@@ -37,8 +46,9 @@ type Entry =
   | { readonly kind: 'outward'; readonly outward: work.Outward };
 
 /**
- * Lands a run, or the given tasks of it, on the checked-out branch. If `options.by` names a person, the landing is also recorded
- * in the run's ledger. That is impossible for an interrupted run (no owner and no end time), so such a run is then refused.
+ * Lands a run, or the given tasks of it, on the checked-out branch. If `options.by` names a person,
+ * the landing is also recorded in the run's ledger. That is impossible for an interrupted run (no
+ * owner and no end time), so such a run is then refused.
  */
 export async function land(
   site: Site,
@@ -51,10 +61,15 @@ export async function land(
   const { landRun } = await import('../../features/runs/delivery/land-run.ts');
   const { specForLanding } = await import('./stored-sandbox.ts');
   const { run: record } = stored.value.view;
-  const view = { ...stored.value.view, run: { ...record, spec: await specForLanding(site, record.spec) } };
+  const view = {
+    ...stored.value.view,
+    run: { ...record, spec: await specForLanding(site, record.spec) },
+  };
   const { by = '', dryRun = false } = options;
   const resolve = resolverFor(site, run, options);
-  if (by === '' || dryRun) return landRun({ ...landSite(site), parseChecks }, view, tasks, options, resolve);
+  if (by === '' || dryRun) {
+    return landRun({ ...landSite(site), parseChecks }, view, tasks, options, resolve);
+  }
   const recordable = await checkRecordable(site, run, 'a landing');
   if (!recordable.ok) return recordable;
   const landed = await landRun({ ...landSite(site), parseChecks }, view, tasks, options, resolve);
@@ -65,31 +80,58 @@ export async function land(
     delivery: { run, by: person, branch, from, to },
   })).catch(errorMessage);
   if (failure === null) return landed;
-  return { ok: true, value: { ...landed.value, notes: [...notes, `the ledger may not have this landing: ${failure}`] } };
+  return {
+    ok: true,
+    value: {
+      ...landed.value,
+      notes: [...notes, `the ledger may not have this landing: ${failure}`],
+    },
+  };
 }
 
-/** Fails for an interrupted run, whose ledger cannot be opened without restarting its agents. `action` is what would be missing. */
-export async function checkRecordable(site: Site, run: string, action: string): Promise<Outcome<null>> {
+/**
+ * Fails for an interrupted run, whose ledger cannot be opened without restarting its agents.
+ * `action` is what would be missing.
+ */
+export async function checkRecordable(
+  site: Site,
+  run: string,
+  action: string,
+): Promise<Outcome<null>> {
   const stored = await storedRun(site, run);
   if (!stored.ok) return stored;
-  const isInterrupted = stored.value.reading.owner === null && stored.value.view.run.endedAt === null;
+  const isInterrupted =
+    stored.value.reading.owner === null && stored.value.view.run.endedAt === null;
   if (!isInterrupted) return { ok: true, value: null };
   const what = `run ${run} was interrupted, so its ledger cannot record ${action}`;
   return refuse({ kind: 'refused', what, ...nextStep('resume-run', run) });
 }
 
 function landSite(site: Site): Site & LandSite {
-  return { ...site, sandboxProblem: async (spec) => (await import('./stored-sandbox.ts')).storedSandboxProblem(site, spec) };
+  return {
+    ...site,
+    sandboxProblem: async (spec) =>
+      (await import('./stored-sandbox.ts')).storedSandboxProblem(site, spec),
+  };
 }
 
 async function parseChecks(text: string): Promise<Pick<RunRequest, 'checks' | 'jobs'>> {
-  const { configuredChecks, configuredJobs, parseSkeinText } = await import('../../features/runs/config/index.ts');
+  const { configuredChecks, configuredJobs, parseSkeinText } =
+    await import('../../features/runs/config/index.ts');
   const file = unwrap(await parseSkeinText(text));
-  return { checks: configuredChecks([], file), ...(file.jobs && { jobs: configuredJobs(file.jobs) }) };
+  return {
+    checks: configuredChecks([], file),
+    ...(file.jobs && { jobs: configuredJobs(file.jobs) }),
+  };
 }
 
 /** Records in the run's ledger that a person has set a task aside, together with its follow-ups. */
-export async function dismiss(site: Site, run: string, id: string, by = ''): Promise<Outcome<work.TaskRecord>> {
+export async function dismiss(
+  site: Site,
+  run: string,
+  id: string,
+  by = '',
+): Promise<Outcome<work.TaskRecord>> {
   const stored = await storedRun(site, run);
   if (!stored.ok) return stored;
   const { view, reading } = stored.value;
@@ -114,35 +156,60 @@ export async function dismiss(site: Site, run: string, id: string, by = ''): Pro
       });
     }
     const dismissal = { run, task: originalId(task), mark: progressMark(task) };
-    const failure = await recordInLedger(site, by, (person) => ({ kind: 'dismissal', dismissal: { ...dismissal, by: person } }));
+    const failure = await recordInLedger(site, by, (person) => ({
+      kind: 'dismissal',
+      dismissal: { ...dismissal, by: person },
+    }));
     if (failure !== null) {
-      throw new ProblemError({ kind: 'refused', what: `task ${id} was not dismissed: ${failure}`, ...nextStep('show-run', run) });
+      throw new ProblemError({
+        kind: 'refused',
+        what: `task ${id} was not dismissed: ${failure}`,
+        ...nextStep('show-run', run),
+      });
     }
     return task;
   });
 }
 
-/** Records outward actions, such as pushes and pull requests, in the run's ledger. Returns a warning if that failed. */
-export async function recordSent(site: Site, run: string, all: readonly work.OutwardAction[]): Promise<string[]> {
+/**
+ * Records outward actions, such as pushes and pull requests, in the run's ledger. Returns a warning
+ * if that failed.
+ */
+export async function recordSent(
+  site: Site,
+  run: string,
+  all: readonly work.OutwardAction[],
+): Promise<string[]> {
   for (let start = 0; start < all.length; start += ACTIONS_PER_MESSAGE) {
     const actions = all.slice(start, start + ACTIONS_PER_MESSAGE);
-    const failure = await recordInLedger(site, '', (by) => ({ kind: 'outward', outward: { run, by, actions } })).catch(
-      errorMessage,
-    );
+    const failure = await recordInLedger(site, '', (by) => ({
+      kind: 'outward',
+      outward: { run, by, actions },
+    })).catch(errorMessage);
     if (failure !== null) return [`the ledger may not have what was sent: ${failure}`];
   }
   return [];
 }
 
 /**
- * Appends an entry to a run's ledger: through its host if the run is live, and otherwise by reopening the ended run. `by` is
- * first resolved to a person's name, which `buildEntry` receives. Returns null on success, and otherwise the reason for the
- * failure.
+ * Appends an entry to a run's ledger: through its host if the run is live, and otherwise by
+ * reopening the ended run. `by` is first resolved to a person's name, which `buildEntry` receives.
+ * Returns null on success, and otherwise the reason for the failure.
  */
-async function recordInLedger(site: Site, by: string, buildEntry: (person: string) => Entry): Promise<string | null> {
-  const { resolvePersonName, sendSigned } = await import('../../features/runs/delivery/signed-commands.ts');
+async function recordInLedger(
+  site: Site,
+  by: string,
+  buildEntry: (person: string) => Entry,
+): Promise<string | null> {
+  const { resolvePersonName, sendSigned } =
+    await import('../../features/runs/delivery/signed-commands.ts');
   const entry = buildEntry(await resolvePersonName(site.repository, by));
-  const data = entry.kind === 'delivery' ? entry.delivery : entry.kind === 'dismissal' ? entry.dismissal : entry.outward;
+  const data =
+    entry.kind === 'delivery'
+      ? entry.delivery
+      : entry.kind === 'dismissal'
+        ? entry.dismissal
+        : entry.outward;
   for (let tries = 0; tries < RECORD_TRIES; tries++) {
     const stored = await storedRun(site, data.run);
     if (!stored.ok) return stored.problem.what;
@@ -173,7 +240,8 @@ export async function publish(
   return withRecordedActions(
     site,
     run,
-    (recordingSite) => publishRun(recordingSite, view, text, options, resolverFor(site, run, options)),
+    (recordingSite) =>
+      publishRun(recordingSite, view, text, options, resolverFor(site, run, options)),
     withNotes,
   );
 }
@@ -190,14 +258,21 @@ export async function publishTasks(
   return withRecordedActions(
     site,
     run,
-    (recordingSite) => publishing.publishTasks(recordingSite, stored.value.view, tasks, options, resolverFor(site, run, options)),
+    (recordingSite) =>
+      publishing.publishTasks(
+        recordingSite,
+        stored.value.view,
+        tasks,
+        options,
+        resolverFor(site, run, options),
+      ),
     (results, notes) => results.map((result) => withNotes(result, notes)),
   );
 }
 
 /**
- * Calls `send` and records its outward actions in the ledger, even if it fails. If recording fails, `annotate` adds the warning
- * to the result.
+ * Calls `send` and records its outward actions in the ledger, even if it fails. If recording fails,
+ * `annotate` adds the warning to the result.
  */
 async function withRecordedActions<T>(
   site: Site,
@@ -209,23 +284,32 @@ async function withRecordedActions<T>(
   if (!recordable.ok) return recordable;
 
   const actions: work.OutwardAction[] = [];
-  const outcome = await send({ ...landSite(site), onSent: (action) => actions.push(action) }).catch(async (error: unknown) => {
-    await recordSent(site, run, actions);
-    throw error;
-  });
+  const outcome = await send({ ...landSite(site), onSent: (action) => actions.push(action) }).catch(
+    async (error: unknown) => {
+      await recordSent(site, run, actions);
+      throw error;
+    },
+  );
   const notes = await recordSent(site, run, actions);
   if (notes.length === 0) return outcome;
   if (outcome.ok) return { ok: true, value: annotate(outcome.value, notes) };
-  return { ok: false, problem: { ...outcome.problem, details: [...outcome.problem.details, ...notes] } };
+  return {
+    ok: false,
+    problem: { ...outcome.problem, details: [...outcome.problem.details, ...notes] },
+  };
 }
 
 function withNotes<T extends PullRequest>(result: T, notes: readonly string[]): T {
   return { ...result, notes: [...(result.notes ?? []), ...notes] };
 }
 
-/** Returns a function that asks the run to resolve a merge conflict, or undefined unless `options.resolve` is set. */
+/**
+ * Returns a function that asks the run to resolve a merge conflict, or undefined unless
+ * `options.resolve` is set.
+ */
 function resolverFor(site: Site, run: string, options: ResolveOptions): Resolver | undefined {
   if (options.resolve !== true) return undefined;
   // Loaded at the first conflict, because most landings have none.
-  return async (...request) => (await (await import('./run-start.ts')).resolver(site, run, options))(...request);
+  return async (...request) =>
+    (await (await import('./run-start.ts')).resolver(site, run, options))(...request);
 }

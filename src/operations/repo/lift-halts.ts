@@ -4,7 +4,11 @@ import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { haltEpoch, haltId } from '../../core/protocol/halts/halt-order.ts';
 import { findFreezes } from '../../platform/halt/orders.ts';
 import type { ResumeReport } from '../../platform/halt/types.ts';
-import { activeRepositoryHalts, otherHomes, readHaltRecord } from '../../platform/halt/working-trees.ts';
+import {
+  activeRepositoryHalts,
+  otherHomes,
+  readHaltRecord,
+} from '../../platform/halt/working-trees.ts';
 import type { Outcome } from '../../platform/types.ts';
 import type { Site } from './run-records.ts';
 
@@ -16,10 +20,16 @@ interface TreeHalt {
 }
 
 /**
- * Confirms the resume of a halt. The trees that name operators decide first: until all of them have lifted it, it stays in the
- * others too. So nobody avoids a second signature by changing the directory.
+ * Confirms the resume of a halt. The trees that name operators decide first: until all of them have
+ * lifted it, it stays in the others too. So nobody avoids a second signature by changing the
+ * directory.
  */
-export async function liftHalt(site: Site, id: string, reason: string, key: string | null): Promise<Outcome<ResumeReport>> {
+export async function liftHalt(
+  site: Site,
+  id: string,
+  reason: string,
+  key: string | null,
+): Promise<Outcome<ResumeReport>> {
   const halts = findInAllTrees(site, id);
   if (halts.length === 0) return site.halts.resume(id, reason, key);
 
@@ -28,12 +38,15 @@ export async function liftHalt(site: Site, id: string, reason: string, key: stri
     if (!halt.hasNamedOperators && reports.some(({ over }) => !over)) break;
     const tree = site.halts.inHome(halt.home);
     let resumed = await tree.resume(halt.id, reason, key);
-    // Once one tree has accepted the operator, another that does not know that key may sign with its own.
+    // Once one tree has accepted the operator, another that does not know that key may sign with
+    // its own.
     if (!resumed.ok && key !== null && reports.length > 0) {
       const signedThere = await tree.resume(halt.id, reason, null);
       if (signedThere.ok) resumed = signedThere;
     }
-    if (!resumed.ok) return halt.home === site.places.home ? resumed : refusedElsewhere(id, halt, resumed);
+    if (!resumed.ok) {
+      return halt.home === site.places.home ? resumed : refusedElsewhere(id, halt, resumed);
+    }
     reports.push(resumed.value);
   }
 
@@ -44,7 +57,11 @@ export async function liftHalt(site: Site, id: string, reason: string, key: stri
 }
 
 /** Lifts the freezes of a scope. Other halts stay active. */
-export async function thaw(site: Site, scope: string, key: string | null): Promise<Outcome<readonly ResumeReport[]>> {
+export async function thaw(
+  site: Site,
+  scope: string,
+  key: string | null,
+): Promise<Outcome<readonly ResumeReport[]>> {
   const listed = await site.halts.list();
   if (!listed.ok) return listed;
   const frozen = findFreezes(listed.value, scope);
@@ -59,9 +76,14 @@ export async function thaw(site: Site, scope: string, key: string | null): Promi
   return { ok: true, value: thawed };
 }
 
-/** Where the halt is still active, trees with named operators first. Empty unless it is a halt of the repository. */
+/**
+ * Where the halt is still active, trees with named operators first. Empty unless it is a halt of
+ * the repository.
+ */
 function findInAllTrees({ places }: Site, id: string): TreeHalt[] {
-  const wanted = readHaltRecord(places.home, (register) => register.read().halt(haltEpoch(id) ?? 0));
+  const wanted = readHaltRecord(places.home, (register) =>
+    register.read().halt(haltEpoch(id) ?? 0),
+  );
   if (wanted?.repositoryHalt === undefined || wanted.relayed !== undefined) return [];
 
   const findIn = (home: string): TreeHalt[] | null =>
@@ -76,10 +98,19 @@ function findInAllTrees({ places }: Site, id: string): TreeHalt[] {
   return halts.toSorted((a, b) => Number(b.hasNamedOperators) - Number(a.hasNamedOperators));
 }
 
-function refusedElsewhere(id: string, halt: TreeHalt, { problem }: Extract<Outcome<never>, { ok: false }>): Outcome<never> {
+function refusedElsewhere(
+  id: string,
+  halt: TreeHalt,
+  { problem }: Extract<Outcome<never>, { ok: false }>,
+): Outcome<never> {
   const what = `${id} stays active in the working tree ${dirname(halt.home)}, where it is ${halt.id}: ${problem.what}`;
   return {
     ok: false,
-    problem: { kind: problem.kind, what, details: problem.details, next: `${problem.next} --home ${shellWord(halt.home)}` },
+    problem: {
+      kind: problem.kind,
+      what,
+      details: problem.details,
+      next: `${problem.next} --home ${shellWord(halt.home)}`,
+    },
   };
 }

@@ -1,11 +1,16 @@
 /**
- * Runs the preview of a task, with the settings in the user's own `skein.yaml`, and restarts it whenever the task has a new
- * change. The run's ledger records each start.
+ * Runs the preview of a task, with the settings in the user's own `skein.yaml`, and restarts it
+ * whenever the task has a new change. The run's ledger records each start.
  */
 import { errorMessage } from '../../core/kernel/errors.ts';
 import { skeinFile } from '../../features/runs/config/read.ts';
 import { storeVersion } from '../../features/runs/history/reputation/archive.ts';
-import { type Preview, type PreviewEnding, type PreviewLog, startPreview } from '../../features/runs/preview/preview.ts';
+import {
+  type Preview,
+  type PreviewEnding,
+  type PreviewLog,
+  startPreview,
+} from '../../features/runs/preview/preview.ts';
 import { previewedChange } from '../../features/runs/preview/previewed-change.ts';
 import { ProblemError, unwrap } from '../../platform/problem.ts';
 import { checkRecordable, recordSent } from './land.ts';
@@ -13,8 +18,8 @@ import { runAccess, type Site } from './run-records.ts';
 import { storedSandboxProblem } from './stored-sandbox.ts';
 
 /**
- * How the served commit relates to its task. It is `sent-back` while the task has no ready or held change, and `replaced` from
- * when it has another one until that has started.
+ * How the served commit relates to its task. It is `sent-back` while the task has no ready or held
+ * change, and `replaced` from when it has another one until that has started.
  */
 type Standing = 'current' | 'sent-back' | 'replaced';
 
@@ -41,7 +46,12 @@ interface Subject {
 const REFRESH_MS = 1000;
 
 /** @throws ProblemError if the preview cannot start. */
-export async function previewTask(site: Site, run: string, task: string, listener: PreviewListener): Promise<TaskPreview> {
+export async function previewTask(
+  site: Site,
+  run: string,
+  task: string,
+  listener: PreviewListener,
+): Promise<TaskPreview> {
   const subject = { site, run, task };
   return new FollowingPreview(subject, listener, await startApplication(subject, listener.log));
 }
@@ -52,7 +62,13 @@ async function startApplication({ site, run, task }: Subject, log: PreviewLog): 
   if (problem !== null) throw new ProblemError(problem);
   unwrap(await checkRecordable(site, run, 'a preview'));
   const { preview = {} } = unwrap(await skeinFile(site.repository));
-  const started = await startPreview(site, view, task, typeof preview === 'string' ? { command: preview } : preview, log);
+  const started = await startPreview(
+    site,
+    view,
+    task,
+    typeof preview === 'string' ? { command: preview } : preview,
+    log,
+  );
 
   const warnings = await recordSent(site, run, [{ sent: 'preview', task, commit: started.commit }]);
   for (const warning of warnings) log(`skein: ${warning}\n`);
@@ -77,7 +93,10 @@ class FollowingPreview implements TaskPreview {
     this.ended = this.#follow()
       .catch((error: unknown): PreviewEnding => {
         const isHalted = error instanceof ProblemError && error.problem.kind === 'policy';
-        return { reason: isHalted ? 'halted' : 'failed', detail: `the task's new change did not start: ${errorMessage(error)}` };
+        return {
+          reason: isHalted ? 'halted' : 'failed',
+          detail: `the task's new change did not start: ${errorMessage(error)}`,
+        };
       })
       .finally(() => clearInterval(timer));
   }
@@ -93,7 +112,9 @@ class FollowingPreview implements TaskPreview {
       .read()
       .then((read) => previewedChange(unwrap(read).view, task))
       .catch(() => null);
-    if (now === null || application !== this.#application || this.#standing === 'replaced') return this.#standing;
+    if (now === null || application !== this.#application || this.#standing === 'replaced') {
+      return this.#standing;
+    }
 
     this.#version = version;
     if (now.commit === undefined) this.#standing = 'sent-back';

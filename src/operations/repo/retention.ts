@@ -1,6 +1,6 @@
 /**
- * Frees the space of runs. Only a person's request removes a run with its ledger, records and diffs. By itself, Skein only
- * *trims* a run, which removes its workspaces and transcripts.
+ * Frees the space of runs. Only a person's request removes a run with its ledger, records and
+ * diffs. By itself, Skein only *trims* a run, which removes its workspaces and transcripts.
  */
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
@@ -10,9 +10,15 @@ import { proposalsDirectory } from '../../features/memory/location.ts';
 import { ActivityError } from '../../runtime/embedded/activity.ts';
 import { callHost } from '../../runtime/embedded/control/host-file.ts';
 import { PolicyFiles } from '../../runtime/embedded/policy/files.ts';
-import { emptyRunClaimTime, writeTombstone } from '../../features/runs/workspace/io/repository/run-claims.ts';
+import {
+  emptyRunClaimTime,
+  writeTombstone,
+} from '../../features/runs/workspace/io/repository/run-claims.ts';
 import { unlandedCommits } from '../../features/runs/workspace/io/repository/landed.ts';
-import { hideRunBranch, removeRun } from '../../features/runs/workspace/io/repository/remove-run.ts';
+import {
+  hideRunBranch,
+  removeRun,
+} from '../../features/runs/workspace/io/repository/remove-run.ts';
 import { transcriptDirectory } from '../../features/runs/agents/io/transcript/events.ts';
 import { readCaller, type RunCaller, updateCaller } from '../../features/runs/caller.ts';
 import { rememberSpent } from '../../features/runs/plan/daily-budget.ts';
@@ -37,7 +43,8 @@ import {
   HOST_TIMEOUT_MS,
 } from './run-records.ts';
 
-// How long a run may lack its first record before it counts as killed; a start takes about a second.
+// How long a run may lack its first record before it counts as killed; a start takes about a
+// second.
 const START_MS_MAX = 10 * 60_000;
 const TRIMMED_AFTER: AgeLimits = { keep: 20, days: 7 };
 
@@ -48,9 +55,9 @@ interface AgeLimits {
 }
 
 /**
- * Removes a run with its branch, workspaces and records. What outlives the run is saved first: its agents' results, its lessons
- * for the repository's memory and its spending. Its number stays taken, unless it `isUnused`: the start was refused, so nothing
- * refers to it.
+ * Removes a run with its branch, workspaces and records. What outlives the run is saved first: its
+ * agents' results, its lessons for the repository's memory and its spending. Its number stays
+ * taken, unless it `isUnused`: the start was refused, so nothing refers to it.
  */
 export async function dropRun(
   site: Site,
@@ -75,22 +82,33 @@ export async function dropRun(
   } catch (error) {
     const what = `what run ${run} showed about its agents could not be saved: ${(error as Error).message}`;
     if (!options.force) {
-      return refuse({ kind: 'refused', what, next: `fix the cause, or give it up: skein runs drop ${run} --force` });
+      return refuse({
+        kind: 'refused',
+        what,
+        next: `fix the cause, or give it up: skein runs drop ${run} --force`,
+      });
     }
   }
-  if (options.isUnused !== true) writeTombstone(site.places.home, run, readCaller(site.places, run)?.calls?.[0]?.message ?? '');
+  if (options.isUnused !== true) {
+    writeTombstone(site.places.home, run, readCaller(site.places, run)?.calls?.[0]?.message ?? '');
+  }
   try {
     await removeRun(site.io, site.repository, run);
   } catch (error) {
     if (!(error instanceof ActivityError)) throw error;
-    return refuse({ kind: 'refused', what: error.message, next: `fix the cause, then repeat skein runs drop ${run}` });
+    return refuse({
+      kind: 'refused',
+      what: error.message,
+      next: `fix the cause, then repeat skein runs drop ${run}`,
+    });
   }
   await removeCheckouts(site, run);
   new PolicyFiles(site.places.home).forgetDecisions(run);
   // The run's spending still counts towards the daily budget, whose database is `places.money`.
   if (stored.ok) await rememberSpent(site.places.money, run, stored.value.view);
   await removeTree(site.places.workspaces(run));
-  // The cache does not say which run took a picture, and an erased task's pictures must not stay. Checks take them again.
+  // The cache does not say which run took a picture, and an erased task's pictures must not stay.
+  // Checks take them again.
   await removeTree(pictureCacheDirectory(site.places));
   await rm(join(proposalsDirectory(site.places.home), run), { recursive: true, force: true });
   await rm(site.places.runDirectory(run), { recursive: true, force: true });
@@ -107,13 +125,23 @@ async function checkDroppable(site: Site, run: string, force: boolean): Promise<
   }
   if (!(await isKnownRun(site, run))) return unknownRun(site, run);
   const stored = await storedRun(site, run);
-  if (stored.ok && stored.value.reading.owner !== null) return alreadyRunningProblem(run, stored.value.reading.owner);
-  const dismissed = stored.ok ? await dismissedTasks(site.repository, stored.value.view) : new Set<string>();
-  const tasks = stored.ok ? stored.value.view.tasks.filter(({ spec }) => !dismissed.has(spec.id)) : [];
+  if (stored.ok && stored.value.reading.owner !== null) {
+    return alreadyRunningProblem(run, stored.value.reading.owner);
+  }
+  const dismissed = stored.ok
+    ? await dismissedTasks(site.repository, stored.value.view)
+    : new Set<string>();
+  const tasks = stored.ok
+    ? stored.value.view.tasks.filter(({ spec }) => !dismissed.has(spec.id))
+    : [];
   const held = tasks.filter(({ state }) => state === 'held').length;
   if (held > 0 && !force) {
     const what = `run ${run} has ${held} ${held === 1 ? 'change that needs' : 'changes that need'} review`;
-    return refuse({ kind: 'refused', what, next: `skein review ${run}, or skein runs drop ${run} --force` });
+    return refuse({
+      kind: 'refused',
+      what,
+      next: `skein review ${run}, or skein runs drop ${run} --force`,
+    });
   }
   const taskNeedingInput = tasks.find(({ state }) => state === 'needs-input');
   if (taskNeedingInput !== undefined && !force) {
@@ -145,8 +173,14 @@ async function checkDroppable(site: Site, run: string, force: boolean): Promise<
   return { ok: true, value: null };
 }
 
-/** Removes the old runs that have no unfinished work, and those that never started. Returns their numbers. */
-export async function pruneRuns(site: Site, options: AgeLimits & { readonly dryRun: boolean }): Promise<readonly string[]> {
+/**
+ * Removes the old runs that have no unfinished work, and those that never started. Returns their
+ * numbers.
+ */
+export async function pruneRuns(
+  site: Site,
+  options: AgeLimits & { readonly dryRun: boolean },
+): Promise<readonly string[]> {
   const pruned: string[] = [];
   for (const { run, isReleased } of await findOldRuns(
     site,
@@ -154,15 +188,24 @@ export async function pruneRuns(site: Site, options: AgeLimits & { readonly dryR
     (caller) => caller?.calls === undefined || caller.isReleased === true,
   )) {
     // A fleet has delivered or given up the work of a run that it released.
-    const result = await (options.dryRun ? checkDroppable(site, run, isReleased) : dropRun(site, run, { force: isReleased }));
+    const result = await (options.dryRun
+      ? checkDroppable(site, run, isReleased)
+      : dropRun(site, run, { force: isReleased }));
     if (result.ok) pruned.push(run);
   }
   return pruned;
 }
 
-/** Trims the old runs that have no unfinished work, and removes those that never started, which have nothing to prove. */
+/**
+ * Trims the old runs that have no unfinished work, and removes those that never started, which have
+ * nothing to prove.
+ */
 export async function trimOldRuns(site: Site): Promise<void> {
-  for (const { run, hasStarted } of await findOldRuns(site, TRIMMED_AFTER, (caller) => caller?.calls === undefined)) {
+  for (const { run, hasStarted } of await findOldRuns(
+    site,
+    TRIMMED_AFTER,
+    (caller) => caller?.calls === undefined,
+  )) {
     if (!hasStarted) {
       await dropRun(site, run, { force: false });
       continue;
@@ -172,7 +215,10 @@ export async function trimOldRuns(site: Site): Promise<void> {
   }
 }
 
-/** Trims a run that its fleet no longer needs, takes its branch out of `git branch`, and leaves the rest for a person to prune. */
+/**
+ * Trims a run that its fleet no longer needs, takes its branch out of `git branch`, and leaves the
+ * rest for a person to prune.
+ */
 export async function releaseRun(site: Site, run: string): Promise<Outcome<null>> {
   const releasable = await checkDroppable(site, run, true);
   if (!releasable.ok) return releasable;
@@ -189,13 +235,16 @@ async function trimRun(site: Site, run: string): Promise<void> {
 
 /** The workspaces, and the transcripts in Skein's format and in those of the agents. */
 function bulkyDirectories({ places }: Site, run: string): string[] {
-  const sessions = ['sessions', 'model-sessions'].map((name) => join(places.runDirectory(run), name));
+  const sessions = ['sessions', 'model-sessions'].map((name) =>
+    join(places.runDirectory(run), name),
+  );
   return [places.workspaces(run), transcriptDirectory(places, run), ...sessions];
 }
 
 /**
- * The ended runs that exceed both limits, and the runs that never started. A run that a fleet still uses is never old. It reads
- * only the runs that `isRead` selects, because a fleet may have hundreds.
+ * The ended runs that exceed both limits, and the runs that never started. A run that a fleet still
+ * uses is never old. It reads only the runs that `isRead` selects, because a fleet may have
+ * hundreds.
  */
 async function findOldRuns(
   site: Site,
@@ -208,14 +257,20 @@ async function findOldRuns(
   for (const [index, row] of rows.entries()) {
     const caller = readCaller(site.places, row.run);
     const isReleased = caller?.isReleased === true;
-    const hasEnded = isReleased || (caller === null && (row.phase === 'finished' || row.phase === 'stopped'));
-    const isOld = hasEnded ? index >= keep && row.startedAt <= oldest : await neverStarted(site, row);
+    const hasEnded =
+      isReleased || (caller === null && (row.phase === 'finished' || row.phase === 'stopped'));
+    const isOld = hasEnded
+      ? index >= keep && row.startedAt <= oldest
+      : await neverStarted(site, row);
     if (isOld) old.push({ run: row.run, hasStarted: hasEnded, isReleased });
   }
   return old;
 }
 
-/** Whether the run was killed between getting its number and writing its first record, so that there is nothing to keep. */
+/**
+ * Whether the run was killed between getting its number and writing its first record, so that there
+ * is nothing to keep.
+ */
 async function neverStarted(site: Site, { run, phase }: RunRow): Promise<boolean> {
   if (phase !== 'unreadable') return false;
   const stored = await storedRun(site, run);

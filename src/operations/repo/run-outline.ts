@@ -1,4 +1,7 @@
-/** The little that lists of runs and of tasks need to know about one run. It is cached once the run has ended. */
+/**
+ * The little that lists of runs and of tasks need to know about one run. It is cached once the run
+ * has ended.
+ */
 import { reachedCostLimits } from '../../features/runs/budget/limit-text.ts';
 import type { work } from '../../features/runs/contracts/index.ts';
 import { taskDetailText } from '../../core/structures/plain-names.ts';
@@ -8,16 +11,34 @@ import { dismissedTasks, originalId } from '../../features/runs/delivery/dismiss
 import type { FinishedWork } from '../../features/runs/delivery/ready-tasks.ts';
 import { runCost } from '../../features/runs/projection.ts';
 import type { RunRow, RunView } from '../../features/runs/types.ts';
-import { type Labelled, taskContent, taskLabel } from '../../features/runs/verdict/evidence-display.ts';
+import {
+  type Labelled,
+  taskContent,
+  taskLabel,
+} from '../../features/runs/verdict/evidence-display.ts';
 import type { Places } from '../../runtime/embedded/index.ts';
-import { countTasks, currentRound, groupRounds, lastCommittedRound, rejectionNote } from '../../features/runs/task-rounds.ts';
+import {
+  countTasks,
+  currentRound,
+  groupRounds,
+  lastCommittedRound,
+  rejectionNote,
+} from '../../features/runs/task-rounds.ts';
 import { readChangeSizes } from '../../features/runs/history/task-change.ts';
 
 /**
- * What a task needs: an answer (`question`), a review (`change`), another try (`failed`), or to be landed (`ready`). A task that is
- * `working` needs nobody, and neither does one that is `dismissed`, or `closed` because it was cancelled.
+ * What a task needs: an answer (`question`), a review (`change`), another try (`failed`), or to be
+ * landed (`ready`). A task that is `working` needs nobody, and neither does one that is
+ * `dismissed`, or `closed` because it was cancelled.
  */
-export type TaskKind = 'question' | 'change' | 'failed' | 'ready' | 'working' | 'dismissed' | 'closed';
+export type TaskKind =
+  | 'question'
+  | 'change'
+  | 'failed'
+  | 'ready'
+  | 'working'
+  | 'dismissed'
+  | 'closed';
 
 /** A task together with its follow-ups. */
 export interface TaskOutline extends Labelled {
@@ -68,7 +89,9 @@ export async function outlineRun(
     startedAt,
     tasks: view.tasks.length,
     landed,
-    ...(view.tasks.some(({ follows }) => follows !== undefined) && { grouped: countTasks(view.tasks) }),
+    ...(view.tasks.some(({ follows }) => follows !== undefined) && {
+      grouped: countTasks(view.tasks),
+    }),
     branch: `skein/${run}`,
     cost: runCost(view),
   };
@@ -76,11 +99,18 @@ export async function outlineRun(
   const runId = readCaller(places, run)?.id;
   const byId = new Map(view.tasks.map((task) => [task.spec.id, task]));
   const sizes = await readChangeSizes(repository, view);
-  const raise = reason === 'budget' ? reachedCostLimits(spec, view.run.spent, view.tasks).flags : '';
+  const raise =
+    reason === 'budget' ? reachedCostLimits(spec, view.run.spent, view.tasks).flags : '';
   const tasks = [...groupRounds(view.tasks)].map(([id, rounds]): TaskOutline => {
     const task = currentRound(rounds);
     const kind = dismissed.has(id) ? 'dismissed' : kindOf(task, isLive, byId);
-    const { agent = '', fence = 0, change = null, endedAt, startedAt: began = startedAt } = task.attempts.at(-1) ?? {};
+    const {
+      agent = '',
+      fence = 0,
+      change = null,
+      endedAt,
+      startedAt: began = startedAt,
+    } = task.attempts.at(-1) ?? {};
     return {
       kind,
       run,
@@ -105,7 +135,9 @@ export async function outlineRun(
   });
   const done = view.tasks.filter(({ state }) => state === 'landed');
   const contents = done.map((task) => taskContent(task));
-  const knowsPaths = contents.every((content) => content !== null && content.files.length === content.filesTotal);
+  const knowsPaths = contents.every(
+    (content) => content !== null && content.files.length === content.filesTotal,
+  );
   const finished: FinishedWork = {
     run,
     version,
@@ -119,12 +151,18 @@ export async function outlineRun(
       commit: task.commit!,
       isMerge: task.merge !== undefined,
     })),
-    paths: knowsPaths ? contents.flatMap((content) => content!.files.map(({ path }) => path)) : null,
+    paths: knowsPaths
+      ? contents.flatMap((content) => content!.files.map(({ path }) => path))
+      : null,
   };
   return { row, tasks, finished };
 }
 
-function kindOf(task: work.TaskRecord, isLive: boolean, all: ReadonlyMap<string, work.TaskRecord>): TaskKind {
+function kindOf(
+  task: work.TaskRecord,
+  isLive: boolean,
+  all: ReadonlyMap<string, work.TaskRecord>,
+): TaskKind {
   const { state, spec, cancelledBy } = task;
   if (cancelledBy !== undefined) return 'closed';
   if (state === 'landed') return 'ready';
@@ -138,10 +176,14 @@ function kindOf(task: work.TaskRecord, isLive: boolean, all: ReadonlyMap<string,
 
 function detailOf(task: work.TaskRecord, kind: TaskKind, { run }: RunView): string {
   if (kind === 'question') return task.messages!.at(-1)!.text;
-  if (kind === 'change') return (task.needsReview ?? []).map((reason) => `${reason.kind}: ${reason.detail}`).join('\n');
+  if (kind === 'change') {
+    return (task.needsReview ?? []).map((reason) => `${reason.kind}: ${reason.detail}`).join('\n');
+  }
   if (kind !== 'failed') return '';
   if (task.state === 'open' || task.state === 'failed') return taskDetailText(task.detail);
-  const stopped = ['its run stopped before it was finished', run.detail].filter((part) => part !== '').join(': ');
+  const stopped = ['its run stopped before it was finished', run.detail]
+    .filter((part) => part !== '')
+    .join(': ');
   const why = run.endedAt === null ? 'the process of its run died' : stopped;
   return [rejectionNote(task), why].filter((part) => part !== '').join('; ');
 }

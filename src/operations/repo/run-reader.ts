@@ -1,4 +1,7 @@
-/** Reads the runs of a repository repeatedly, as a server does: a run's records are parsed again only after a commit. */
+/**
+ * Reads the runs of a repository repeatedly, as a server does: a run's records are parsed again
+ * only after a commit.
+ */
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -26,14 +29,17 @@ export interface RunSnapshot {
 }
 
 interface Cached<T> {
-  /** The result of `#stamp` when the value was cached. The value is current as long as the stamp is the same. */
+  /**
+   * The result of `#stamp` when the value was cached. The value is current as long as the stamp is
+   * the same.
+   */
   readonly stamp: string | null;
   readonly value: T;
 }
 
 /**
- * Caches a summary `T` of every run, which the constructor's `digest` function computes, so `T` should be small. Full snapshots
- * are cached only for the few runs that were read last.
+ * Caches a summary `T` of every run, which the constructor's `digest` function computes, so `T`
+ * should be small. Full snapshots are cached only for the few runs that were read last.
  */
 export class RunReader<T> {
   readonly #site: Site;
@@ -44,7 +50,13 @@ export class RunReader<T> {
 
   constructor(repository: string, digest: (run: string, found: Outcome<RunSnapshot>) => T) {
     const places = repositoryPlaces(repository);
-    this.#site = { io: { exec: direct }, repository, hasGit: true, places, halts: new Halts(places) };
+    this.#site = {
+      io: { exec: direct },
+      repository,
+      hasGit: true,
+      places,
+      halts: new Halts(places),
+    };
     this.#digest = digest;
   }
 
@@ -56,7 +68,9 @@ export class RunReader<T> {
   async numbers(): Promise<string[]> {
     const names = await readdir(join(this.#site.places.home, 'runs')).catch(() => [] as string[]);
     for (const run of this.#digests.keys()) if (!names.includes(run)) this.#digests.delete(run);
-    return names.filter((name) => /^[1-9]\d{0,8}$/.test(name)).toSorted((a, b) => Number(b) - Number(a));
+    return names
+      .filter((name) => /^[1-9]\d{0,8}$/.test(name))
+      .toSorted((a, b) => Number(b) - Number(a));
   }
 
   /** From now on, answers with this snapshot instead of reading the run's store. */
@@ -75,7 +89,12 @@ export class RunReader<T> {
     const { view, reading } = stored.value;
     const value = {
       ok: true,
-      value: { view, live: reading.owner !== null, asOf: reading.asOf, runId: readCaller(this.places, run)?.id },
+      value: {
+        view,
+        live: reading.owner !== null,
+        asOf: reading.asOf,
+        runId: readCaller(this.places, run)?.id,
+      },
     } as const;
     this.#views.delete(run);
     this.#views.set(run, { stamp, value });
@@ -90,14 +109,19 @@ export class RunReader<T> {
       await nextTurn();
       const stamp = this.#stamp(run);
       let cached = this.#digests.get(run);
-      if (stamp === null || cached?.stamp !== stamp) cached = { stamp, value: this.#digest(run, await this.read(run)) };
+      if (stamp === null || cached?.stamp !== stamp) {
+        cached = { stamp, value: this.#digest(run, await this.read(run)) };
+      }
       this.#digests.set(run, cached);
       found.push(cached.value);
     }
     return found;
   }
 
-  /** A value that changes with each commit. Null if the store cannot be read; `storedRun` then reports why. */
+  /**
+   * A value that changes with each commit. Null if the store cannot be read; `storedRun` then
+   * reports why.
+   */
   #stamp(run: string): string | null {
     if (this.#pinned.has(run)) return PINNED;
     try {

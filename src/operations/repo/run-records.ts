@@ -1,4 +1,7 @@
-/** Finds and reads the runs of a repository: from the host while a run is live, otherwise from its store. */
+/**
+ * Finds and reads the runs of a repository: from the host while a run is live, otherwise from its
+ * store.
+ */
 import { existsSync } from 'node:fs';
 import { readdir, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -23,7 +26,14 @@ import type { RunOutline } from './run-outline.ts';
 import { runGauges, viewFromRecords } from '../../features/runs/projection.ts';
 import { directorySize } from '../../features/runs/plan/disk-space.ts';
 import type { Outcome, Problem } from '../../platform/types.ts';
-import type { AgentMemory, LiveProcess, RunEvidence, RunReading, RunRow, RunView } from '../../features/runs/types.ts';
+import type {
+  AgentMemory,
+  LiveProcess,
+  RunEvidence,
+  RunReading,
+  RunRow,
+  RunView,
+} from '../../features/runs/types.ts';
 import type { ReviewSite } from '../../features/runs/delivery/review-run.ts';
 
 /** The repository that the run operations work on, with its paths (`places`) and its halts. */
@@ -44,23 +54,36 @@ export interface Site {
 export interface StoredRun {
   /** The run and its tasks, as parsed from the records. */
   readonly view: RunView;
-  /** The raw records. `reading.owner` is the id of the process that has the store open, or null if there is none. */
+  /**
+   * The raw records. `reading.owner` is the id of the process that has the store open, or null if
+   * there is none.
+   */
   readonly reading: StoreReading;
 }
 
 export const HOST_TIMEOUT_MS = 3000;
-const STARTING_MS = 30_000; // a run without a record is reported as starting for this long, and as dead afterwards
+// A run without a record is reported as starting for this long, and as dead afterwards.
+const STARTING_MS = 30_000;
 
 /** Lists the runs, newest first. */
-export async function listRuns(site: Site, isListed: (run: string) => boolean = () => true): Promise<readonly RunRow[]> {
+export async function listRuns(
+  site: Site,
+  isListed: (run: string) => boolean = () => true,
+): Promise<readonly RunRow[]> {
   const claimed = await claimsWithoutDirectory(site);
-  const runs = [...new Set([...(await storedRunNumbers(site)), ...claimed])].toSorted((a, b) => Number(b) - Number(a));
+  const runs = [...new Set([...(await storedRunNumbers(site)), ...claimed])].toSorted(
+    (a, b) => Number(b) - Number(a),
+  );
   const rows: RunRow[] = [];
   for (const run of runs.filter(isListed)) {
     const outline = await readOutline(site, run);
     const empty = { startedAt: 0, tasks: 0, landed: 0, branch: `skein/${run}` };
     // The directory names the run, even if its store is a copy of another's.
-    rows.push(outline.ok ? { ...outline.value.row, run } : { run, phase: 'unreadable', reason: outline.problem.what, ...empty });
+    rows.push(
+      outline.ok
+        ? { ...outline.value.row, run }
+        : { run, phase: 'unreadable', reason: outline.problem.what, ...empty },
+    );
   }
   return rows;
 }
@@ -68,11 +91,16 @@ export async function listRuns(site: Site, isListed: (run: string) => boolean = 
 /** The runs that have a directory, newest first. */
 export async function storedRunNumbers({ places }: Site): Promise<string[]> {
   const names = await readdir(join(places.home, 'runs')).catch(() => [] as string[]);
-  return names.filter((name) => /^[1-9]\d{0,8}$/.test(name)).toSorted((a, b) => Number(b) - Number(a));
+  return names
+    .filter((name) => /^[1-9]\d{0,8}$/.test(name))
+    .toSorted((a, b) => Number(b) - Number(a));
 }
 
 const loadCacheModules = () =>
-  Promise.all([import('../../features/runs/history/reputation/archive.ts'), import('../../features/runs/history/run-cache.ts')]);
+  Promise.all([
+    import('../../features/runs/history/reputation/archive.ts'),
+    import('../../features/runs/history/run-cache.ts'),
+  ]);
 /** Kept, because even a repeated `import()` is slow for hundreds of runs. */
 let cacheModules: ReturnType<typeof loadCacheModules> | undefined;
 
@@ -85,7 +113,9 @@ export async function readOutline(site: Site, run: string): Promise<Outcome<RunO
   const stored = await storedRun(site, run);
   if (!stored.ok) return stored;
   const isLive = stored.value.reading.owner !== null;
-  const outline = await (await import('./run-outline.ts')).outlineRun(site, stored.value.view, { version, isLive });
+  const outline = await (
+    await import('./run-outline.ts')
+  ).outlineRun(site, stored.value.view, { version, isLive });
   // A process can die without a commit, so the version does not tell whether the run is still live.
   if (!isLive) cache.put(outline);
   return { ok: true, value: outline };
@@ -95,7 +125,11 @@ export async function readRun(site: Site, run: string): Promise<Outcome<RunReadi
   const disk = await diskUsage(site, run);
   const reply = await callHost(site.places.hostFile(run), { verb: 'status' }, HOST_TIMEOUT_MS);
   if (reply.kind === 'answer' && reply.answer.ok && reply.answer.view !== null) {
-    const { view, asOf, processes } = reply.answer as unknown as { view: RunView; asOf: number; processes: LiveProcess[] };
+    const { view, asOf, processes } = reply.answer as unknown as {
+      view: RunView;
+      asOf: number;
+      processes: LiveProcess[];
+    };
     return { ok: true, value: { view, state: 'live', asOf, processes, disk } };
   }
   const stored = await storedRun(site, run);
@@ -108,7 +142,9 @@ export async function readRun(site: Site, run: string): Promise<Outcome<RunReadi
 
 export async function runMetrics(site: Site, run: string): Promise<Outcome<string>> {
   const reply = await callHost(site.places.hostFile(run), { verb: 'metrics' }, HOST_TIMEOUT_MS);
-  if (reply.kind === 'answer' && reply.answer.ok) return { ok: true, value: (reply.answer as unknown as { text: string }).text };
+  if (reply.kind === 'answer' && reply.answer.ok) {
+    return { ok: true, value: (reply.answer as unknown as { text: string }).text };
+  }
   const stored = await storedRun(site, run);
   if (!stored.ok) return stored;
   const { formatPrometheus, Metrics } = await import('../../runtime/embedded/metrics.ts');
@@ -117,9 +153,19 @@ export async function runMetrics(site: Site, run: string): Promise<Outcome<strin
   return { ok: true, value: formatPrometheus(metrics.read()) };
 }
 
-export async function runEvidence(site: Site, run: string, commits: readonly string[]): Promise<RunEvidence> {
+export async function runEvidence(
+  site: Site,
+  run: string,
+  commits: readonly string[],
+): Promise<RunEvidence> {
   const { readEvidence } = await import('../../features/runs/history/evidence.ts');
-  return readEvidence(site.io, site.repository, site.places.store(run), site.places.witness, commits);
+  return readEvidence(
+    site.io,
+    site.repository,
+    site.places.store(run),
+    site.places.witness,
+    commits,
+  );
 }
 
 export async function saveReport(site: Site, run: string, page: string): Promise<Outcome<string>> {
@@ -159,24 +205,33 @@ export async function storedRun(site: Site, run: string): Promise<Outcome<Stored
       error instanceof NewerStoreError
         ? 'upgrade Skein; the run is intact'
         : `skein runs drop ${run} --force removes it; its commits stay on skein/${run} until then`;
-    return refuse({ kind: 'missing', what: `the records of run ${run} cannot be read: ${error.message}`, next });
+    return refuse({
+      kind: 'missing',
+      what: `the records of run ${run} cannot be read: ${error.message}`,
+      next,
+    });
   }
 }
 
 /**
- * Returns what a command needs in order to act on one run: the repository, its paths, and a function that reads the run's state.
+ * Returns what a command needs in order to act on one run: the repository, its paths, and a
+ * function that reads the run's state.
  */
 export function runAccess(site: Site, run: string): Omit<ReviewSite, 'open'> {
   const read: ReviewSite['read'] = async () => {
     const stored = await storedRun(site, run);
-    return stored.ok ? { ok: true, value: { view: stored.value.view, live: stored.value.reading.owner !== null } } : stored;
+    return stored.ok
+      ? { ok: true, value: { view: stored.value.view, live: stored.value.reading.owner !== null } }
+      : stored;
   };
   return { repository: site.repository, places: site.places, read };
 }
 
 /** The runs that have a store, oldest first. */
 export async function runsWithStore(site: Site): Promise<readonly string[]> {
-  const runs = (await listRuns(site)).map(({ run }) => run).filter((run) => existsSync(site.places.store(run)));
+  const runs = (await listRuns(site))
+    .map(({ run }) => run)
+    .filter((run) => existsSync(site.places.store(run)));
   return runs.toReversed();
 }
 
@@ -185,16 +240,28 @@ export async function isKnownRun(site: Site, run: string): Promise<boolean> {
   return (await claimsWithoutDirectory(site)).includes(run);
 }
 
-/** The error for a run without a store: it is unknown, or was killed right after it got its number. */
-export async function missingRun(site: Site, run: string): Promise<{ readonly ok: false; readonly problem: Problem }> {
+/**
+ * The error for a run without a store: it is unknown, or was killed right after it got its number.
+ */
+export async function missingRun(
+  site: Site,
+  run: string,
+): Promise<{ readonly ok: false; readonly problem: Problem }> {
   return (await isKnownRun(site, run)) ? notStarted(site, run) : unknownRun(site, run);
 }
 
 /** The run has a number but no record: it is starting now, or was killed while starting. */
-async function notStarted(site: Site, run: string): Promise<{ readonly ok: false; readonly problem: Problem }> {
+async function notStarted(
+  site: Site,
+  run: string,
+): Promise<{ readonly ok: false; readonly problem: Problem }> {
   const claimedAt = await emptyRunClaimTime(site.io, site.repository, run);
   if (claimedAt !== null && claimedAt > Date.now() - STARTING_MS) {
-    return refuse({ kind: 'refused', what: `run ${run} is still starting and has no record yet`, ...nextStep('show-run', run) });
+    return refuse({
+      kind: 'refused',
+      what: `run ${run} is still starting and has no record yet`,
+      ...nextStep('show-run', run),
+    });
   }
   return refuse({
     kind: 'refused',
@@ -210,14 +277,18 @@ async function otherWorkingTrees(site: Site): Promise<readonly string[]> {
 }
 
 /**
- * Returns the run numbers that are reserved in git, but have no directory in any working tree of the repository. A run reserves
- * ("claims") its number by creating a ref.
+ * Returns the run numbers that are reserved in git, but have no directory in any working tree of
+ * the repository. A run reserves ("claims") its number by creating a ref.
  */
 async function claimsWithoutDirectory(site: Site): Promise<readonly string[]> {
   if (!site.hasGit) return [];
-  const claimed = (await claimedRuns(site.io, site.repository)).filter((run) => !existsSync(site.places.runDirectory(run)));
+  const claimed = (await claimedRuns(site.io, site.repository)).filter(
+    (run) => !existsSync(site.places.runDirectory(run)),
+  );
   const others = claimed.length === 0 ? [] : await otherWorkingTrees(site);
-  return claimed.filter((run) => others.every((top) => !existsSync(repositoryPlaces(top).runDirectory(run))));
+  return claimed.filter((run) =>
+    others.every((top) => !existsSync(repositoryPlaces(top).runDirectory(run))),
+  );
 }
 
 export async function diskUsage(site: Site, run: string): Promise<RunReading['disk']> {
@@ -228,24 +299,53 @@ export async function diskUsage(site: Site, run: string): Promise<RunReading['di
   return { usedBytes: await directorySize(site.places.workspaces(run)), freeBytes: free };
 }
 
-export function allRunAgents({ agents, reviewer }: Pick<work.RunSpec, 'agents' | 'reviewer'>): readonly work.AgentSpec[] {
+export function allRunAgents({
+  agents,
+  reviewer,
+}: Pick<work.RunSpec, 'agents' | 'reviewer'>): readonly work.AgentSpec[] {
   return reviewer === undefined ? agents : [...agents, reviewer];
 }
 
-export function unknownRun(site: Site, run: string): { readonly ok: false; readonly problem: Problem } {
+export function unknownRun(
+  site: Site,
+  run: string,
+): { readonly ok: false; readonly problem: Problem } {
   if (run.startsWith('host/')) {
-    return refuse({ kind: 'usage', what: `there is no ledger ${run} in this state directory`, next: 'skein verify --all' });
+    return refuse({
+      kind: 'usage',
+      what: `there is no ledger ${run} in this state directory`,
+      next: 'skein verify --all',
+    });
   }
   const message = readTombstone(site.places.home, run);
-  if (message === '') return refuse({ kind: 'usage', what: `run ${run} was removed`, ...nextStep('list-runs') });
-  if (message !== null) {
-    const where = 'the fleet that started it can explain the work for as long as it keeps that history';
-    return refuse({ kind: 'usage', what: `run ${run} was removed`, details: [where], next: `skein explain ${message}` });
+  if (message === '') {
+    return refuse({ kind: 'usage', what: `run ${run} was removed`, ...nextStep('list-runs') });
   }
-  return refuse({ kind: 'usage', what: `there is no run ${run} in this repository`, ...nextStep('list-runs') });
+  if (message !== null) {
+    const where =
+      'the fleet that started it can explain the work for as long as it keeps that history';
+    return refuse({
+      kind: 'usage',
+      what: `run ${run} was removed`,
+      details: [where],
+      next: `skein explain ${message}`,
+    });
+  }
+  return refuse({
+    kind: 'usage',
+    what: `there is no run ${run} in this repository`,
+    ...nextStep('list-runs'),
+  });
 }
 
-export function alreadyRunningProblem(run: string, pid: number | null): { readonly ok: false; readonly problem: Problem } {
+export function alreadyRunningProblem(
+  run: string,
+  pid: number | null,
+): { readonly ok: false; readonly problem: Problem } {
   const who = pid === null ? 'another process' : `process ${pid}`;
-  return refuse({ kind: 'refused', what: `run ${run} is already running in ${who}`, ...nextStep('show-run', run) });
+  return refuse({
+    kind: 'refused',
+    what: `run ${run} is already running in ${who}`,
+    ...nextStep('show-run', run),
+  });
 }

@@ -1,4 +1,6 @@
-/** Makes the start of a run idempotent, also between processes. The run's own record stores the key. */
+/**
+ * Makes the start of a run idempotent, also between processes. The run's own record stores the key.
+ */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -12,8 +14,14 @@ import { runsWithStore, type Site, storedRun } from './run-records.ts';
 const POLL_MS = 100;
 const TRIES_MAX = 1200; // two minutes; a start takes seconds
 
-/** Calls `start`, which must commit the run with the key `id`, unless a run has that key already. */
-export async function startOnce<T>(site: Site, id: string, start: () => Promise<Outcome<T>>): Promise<Outcome<T>> {
+/**
+ * Calls `start`, which must commit the run with the key `id`, unless a run has that key already.
+ */
+export async function startOnce<T>(
+  site: Site,
+  id: string,
+  start: () => Promise<Outcome<T>>,
+): Promise<Outcome<T>> {
   if (!/^[!-~]{1,100}$/.test(id)) {
     return refuse({
       kind: 'usage',
@@ -29,7 +37,13 @@ export async function startOnce<T>(site: Site, id: string, start: () => Promise<
     await sleep(POLL_MS);
     lock = lockFile(path, 0);
   }
-  if (lock === null) return refuse({ kind: 'refused', what: `nothing was started: ${path} cannot be locked`, next: 'try again' });
+  if (lock === null) {
+    return refuse({
+      kind: 'refused',
+      what: `nothing was started: ${path} cannot be locked`,
+      next: 'try again',
+    });
+  }
   try {
     for (const run of await runsWithStore(site)) {
       const stored = await storedRun(site, run);

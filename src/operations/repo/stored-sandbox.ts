@@ -8,19 +8,26 @@ import { unwaivedSandboxProblem } from '../../migrations/operations/repo/stored-
 
 type StoredSpec = work.RunRecord['spec'];
 
-/** Returns why not, or null if it may. A run keeps its sandbox, because its jobs were chosen for it and its ledger names it. */
+/**
+ * Returns why not, or null if it may. A run keeps its sandbox, because its jobs were chosen for it
+ * and its ledger names it.
+ */
 export async function storedSandboxProblem(site: Site, spec: StoredSpec): Promise<Problem | null> {
   if (spec.sandbox === 'full') {
     const exception = hasJobs(spec) ? 'a new run' : 'a new run or skein land';
-    return sandboxProblem('full', `run ${spec.run} was planned for it, so only ${exception} can do without, with --no-sandbox`);
+    return sandboxProblem(
+      'full',
+      `run ${spec.run} was planned for it, so only ${exception} can do without, with --no-sandbox`,
+    );
   }
   if (spec.sandboxWaived === true || (await isSandboxWaived(site))) return null;
   return unwaivedSandboxProblem(spec);
 }
 
 /**
- * Returns the spec with which `skein land` checks a run's finished work. That is no session of the run, so the user may do without
- * a sandbox that the machine has lost. The steps of CI's jobs are the exception: they assume a disposable machine.
+ * Returns the spec with which `skein land` checks a run's finished work. That is no session of the
+ * run, so the user may do without a sandbox that the machine has lost. The steps of CI's jobs are
+ * the exception: they assume a disposable machine.
  */
 export async function specForLanding(site: Site, spec: StoredSpec): Promise<StoredSpec> {
   if (spec.sandbox !== 'full' || hasJobs(spec) || !(await isSandboxWaived(site))) return spec;

@@ -1,4 +1,7 @@
-/** The one list of tasks that need a person, over all runs. `skein status`, `skein review`, the inbox and MCP show it. */
+/**
+ * The one list of tasks that need a person, over all runs. `skein status`, `skein review`, the
+ * inbox and MCP show it.
+ */
 import { errorMessage } from '../../core/kernel/errors.ts';
 import { readCaller } from '../../features/runs/caller.ts';
 import { ReadyTasks, type TaskProgress } from '../../features/runs/delivery/ready-tasks.ts';
@@ -33,16 +36,24 @@ export async function readTaskList(site: Site, only?: string): Promise<TaskList>
     if (!outline.ok) continue;
     const isOfFleet = outline.value.tasks[0]?.runId !== undefined;
     const { finished } = outline.value;
-    const progress = await readyTasks.read(isOfFleet ? { ...finished, tasks: [] } : finished).catch((error: unknown) => {
-      unreadable.push(`the branch of run ${run} cannot be read: ${errorMessage(error)}`);
-      return { ready: [], landed: [] };
-    });
+    const progress = await readyTasks
+      .read(isOfFleet ? { ...finished, tasks: [] } : finished)
+      .catch((error: unknown) => {
+        unreadable.push(`the branch of run ${run} cannot be read: ${errorMessage(error)}`);
+        return { ready: [], landed: [] };
+      });
     runs.push({ outline: outline.value, progress });
   }
-  const landed = new Map(runs.map(({ outline, progress }) => [outline.row.run, new Set(progress.landed)]));
+  const landed = new Map(
+    runs.map(({ outline, progress }) => [outline.row.run, new Set(progress.landed)]),
+  );
   const all = runs.flatMap(({ outline }) => outline.tasks);
   const newestRunOf = new Map(all.toReversed().map((task) => [sameTaskKey(task), task.run]));
-  const landedIn = new Map(all.flatMap((task) => (landed.get(task.run)!.has(task.original) ? [[task.identity, task.run]] : [])));
+  const landedIn = new Map(
+    all.flatMap((task) =>
+      landed.get(task.run)!.has(task.original) ? [[task.identity, task.run]] : [],
+    ),
+  );
   const ready = new Set(
     runs.flatMap(({ outline: { finished }, progress }) => {
       const ids = new Set(progress.ready);
@@ -57,13 +68,17 @@ export async function readTaskList(site: Site, only?: string): Promise<TaskList>
     // Another run has done the same task of the same list, and that result has landed.
     if (identity !== null && (landedIn.get(identity) ?? run) !== run) return false;
     // The task has landed without this resolution.
-    if (task.isMerge && landed.get(run)!.has(original) && !ready.has(`${run} ${original}`)) return false;
+    if (task.isMerge && landed.get(run)!.has(original) && !ready.has(`${run} ${original}`)) {
+      return false;
+    }
     // A fleet tells its own caller about a failure, and delivers the result itself.
     if (kind === 'failed') return runId === undefined && newestRunOf.get(sameTaskKey(task)) === run;
     return kind !== 'ready' || ready.has(`${run} ${original}`);
   };
   return {
-    waiting: WAITING_KINDS.flatMap((kind) => all.filter((task): task is WaitingTask => task.kind === kind && isWaiting(task))),
+    waiting: WAITING_KINDS.flatMap((kind) =>
+      all.filter((task): task is WaitingTask => task.kind === kind && isWaiting(task)),
+    ),
     working: all.filter(({ kind }) => kind === 'working'),
     dismissed: all.filter(({ kind }) => kind === 'dismissed'),
     landed,

@@ -24,7 +24,10 @@ it.for([
 it.for([
   ['agents.coder.command', { agents: { coder: { command: 'other', price: 1 } } }],
   ['agents.coder.price', { agents: { coder: { command: 'code', price: 0 } } }],
-  ['agents.coder.pass-env', { agents: { coder: { command: 'code', price: 1, 'pass-env': ['SECRET'] } } }],
+  [
+    'agents.coder.pass-env',
+    { agents: { coder: { command: 'code', price: 1, 'pass-env': ['SECRET'] } } },
+  ],
   ['agents.claude.command', { agents: { ...ACCEPTED.agents, claude: { command: 'other' } } }],
   ['reproduce', { reproduce: 'sh:other' }],
   ['sandbox.enabled', { sandbox: { read: ['~/.aws'], enabled: false } }],

@@ -17,22 +17,38 @@ const CI_INTRODUCTION =
 
 /** `label` is the number of the comment's thread. */
 export function remarkText({ by, text, path, line }: Remark, label?: number): string {
-  const place = path === undefined ? '' : ` on ${JSON.stringify(path)}${line === undefined ? '' : `, line ${line}`}`;
+  const place =
+    path === undefined
+      ? ''
+      : ` on ${JSON.stringify(path)}${line === undefined ? '' : `, line ${line}`}`;
   return `${label === undefined ? '' : `[${label}] `}Comment by ${by}${place}:\n${text}`;
 }
 
-/** The hunk of a comment and what was said in its thread before, in at most `charsMax` characters. It follows the comment. */
-export function threadContext(remark: Remark, remarks: readonly Remark[], charsMax: number): string {
+/**
+ * The hunk of a comment and what was said in its thread before, in at most `charsMax` characters.
+ * It follows the comment.
+ */
+export function threadContext(
+  remark: Remark,
+  remarks: readonly Remark[],
+  charsMax: number,
+): string {
   const { hunk = '', thread, unread = 0 } = remark;
-  const before = remarks.slice(0, remarks.indexOf(remark)).filter((earlier) => thread !== undefined && earlier.thread === thread);
+  const before = remarks
+    .slice(0, remarks.indexOf(remark))
+    .filter((earlier) => thread !== undefined && earlier.thread === thread);
   const said = before.flatMap(({ by, text }) => (text === '' ? [] : `${by}: ${text}`)).join('\n');
   const parts = [
     hunk === '' ? '' : `The diff up to that line:\n${fenced(ending(hunk, HUNK_CHARS_MAX))}`,
     said === '' ? '' : `Earlier in this thread:\n${ending(said, THREAD_CHARS_MAX)}`,
-    unread === 0 ? '' : `(Comments in this thread that are left out, because their authors may not steer you: ${unread}.)`,
+    unread === 0
+      ? ''
+      : `(Comments in this thread that are left out, because their authors may not steer you: ${unread}.)`,
   ];
   let charsLeft = charsMax;
-  return parts.map((part) => (part !== '' && (charsLeft -= part.length + 1) >= 0 ? `\n${part}` : '')).join('');
+  return parts
+    .map((part) => (part !== '' && (charsLeft -= part.length + 1) >= 0 ? `\n${part}` : ''))
+    .join('');
 }
 
 export function editText({ title, text }: Description): string {
@@ -44,22 +60,37 @@ export function logCharsMax(count: number): number {
   return reportCharsMax(count) - Math.floor(reportCharsMax(count) / 5);
 }
 
-/** Reports failed CI checks. `logs[i]` is the excerpt of the log of `failed[i]`, of at most `logCharsMax` characters. */
+/**
+ * Reports failed CI checks. `logs[i]` is the excerpt of the log of `failed[i]`, of at most
+ * `logCharsMax` characters.
+ */
 export function failureText(failed: readonly CommitCheck[], logs: readonly string[]): string {
   const reports = failed.slice(0, REPORTS_MAX).map(({ name, summary }, i) => {
     const title = JSON.stringify(name.replaceAll('`', "'")).slice(0, NAME_CHARS_MAX).toWellFormed();
     const log = logs[i] ?? '';
     return fenced(
-      [title, beginning(summary, reportCharsMax(failed.length) - log.length), log].join('\n').replaceAll(/`{3,}/g, '``'),
+      [title, beginning(summary, reportCharsMax(failed.length) - log.length), log]
+        .join('\n')
+        .replaceAll(/`{3,}/g, '``'),
     );
   });
   const more = failed.length - reports.length;
-  return paragraphs(CI_INTRODUCTION, ...reports, more === 0 ? '' : `${more} more jobs failed. They are in the attached file.`);
+  return paragraphs(
+    CI_INTRODUCTION,
+    ...reports,
+    more === 0 ? '' : `${more} more jobs failed. They are in the attached file.`,
+  );
 }
 
 /** Each check's share of the message, without its name and its code fence. */
 function reportCharsMax(count: number): number {
-  return Math.floor((work.REPLY_CHARS_MAX - CI_INTRODUCTION.length - 100) / Math.min(count, REPORTS_MAX)) - NAME_CHARS_MAX - 20;
+  return (
+    Math.floor(
+      (work.REPLY_CHARS_MAX - CI_INTRODUCTION.length - 100) / Math.min(count, REPORTS_MAX),
+    ) -
+    NAME_CHARS_MAX -
+    20
+  );
 }
 
 function beginning(text: string, charsMax: number): string {

@@ -1,6 +1,7 @@
 /**
- * Follows the `skein.yaml` of the base branch for `skein watch`. The file in the service's clone, as it was at the start, is what
- * the operator has accepted. If they have edited it, it is the only source.
+ * Follows the `skein.yaml` of the base branch for `skein watch`. The file in the service's clone,
+ * as it was at the start, is what the operator has accepted. If they have edited it, it is the only
+ * source.
  */
 import { once } from 'node:events';
 import { canonicalJson, sha256Hex } from '../../core/kernel/index.ts';
@@ -40,10 +41,22 @@ export class BaseSettings implements SettingsSource {
   #reading: Promise<unknown> = Promise.resolve();
   #next: Promise<WatchSettings> | undefined;
 
-  /** Throws `ProblemError` for unusable local settings. If the remote is down, tickets wait until the base has been read. */
+  /**
+   * Throws `ProblemError` for unusable local settings. If the remote is down, tickets wait until
+   * the base has been read.
+   */
   static async open(options: BaseSettingsOptions): Promise<BaseSettings> {
     const settings = new BaseSettings(options, await options.resolve(options.accepted));
-    if ((await settings.#git('status', '--porcelain', '--ignored', '--untracked-files=all', '--', FILE)) !== '') {
+    if (
+      (await settings.#git(
+        'status',
+        '--porcelain',
+        '--ignored',
+        '--untracked-files=all',
+        '--',
+        FILE,
+      )) !== ''
+    ) {
       settings.#useLocalFile('is untracked or has uncommitted changes');
     }
     await settings.latest().catch((error: unknown) => {
@@ -54,12 +67,17 @@ export class BaseSettings implements SettingsSource {
 
   private constructor(options: BaseSettingsOptions, local: WatchSettings) {
     const { repository, sources } = options;
-    const remote = new Remote(repository, { ...sources, gitEnvironment: async () => sources.forge?.gitEnvironment() ?? {} });
+    const remote = new Remote(repository, {
+      ...sources,
+      gitEnvironment: async () => sources.forge?.gitEnvironment() ?? {},
+    });
     this.#options = { ...options, remote, base: sources.base };
     this.current = local;
   }
 
-  /** Callers share a read only if it has not begun, so each sees what was merged before it asked. */
+  /**
+   * Callers share a read only if it has not begun, so each sees what was merged before it asked.
+   */
   refresh(): Promise<WatchSettings> {
     this.#next ??= this.#reading.then(async () => {
       this.#next = undefined;
@@ -98,11 +116,17 @@ export class BaseSettings implements SettingsSource {
       log('info', `settings come from ${FILE} on ${base}, and follow its changes`);
     }
     const before = this.current.turn.error;
-    const error = text === this.#read?.text && before === undefined ? null : await this.#apply(commit, text);
+    const error =
+      text === this.#read?.text && before === undefined ? null : await this.#apply(commit, text);
     if (error !== null) {
       if (this.#applied === undefined) await this.#applyLastValid(commit);
       this.current = { ...this.current, turn: { ...this.current.turn, error } };
-      if (error !== before) log('warn', `new work and merges are paused until ${FILE} on ${base} is corrected: ${error}`);
+      if (error !== before) {
+        log(
+          'warn',
+          `new work and merges are paused until ${FILE} on ${base} is corrected: ${error}`,
+        );
+      }
     } else if (before !== undefined) {
       log('info', `${FILE} on ${base} is valid again, and work continues`);
     }
@@ -118,13 +142,20 @@ export class BaseSettings implements SettingsSource {
       const file = withinAccepted(proposed, accepted, this.#options.dailyDefaultUsd);
       const changed = changedKeys(this.#applied ?? accepted, file);
       const isKnown = changed.length === 0 && this.current.turn.error === undefined;
-      this.current = withVersions(isKnown ? this.current : await resolve(file, { commit, branch: base }), file);
+      this.current = withVersions(
+        isKnown ? this.current : await resolve(file, { commit, branch: base }),
+        file,
+      );
       this.#applied = file;
       const where = `${FILE} on ${base} at ${commit.slice(0, 9)}`;
-      if (changed.length > 0) log('info', `${where} applies from the next round: ${changed.join(', ')}`);
+      if (changed.length > 0) {
+        log('info', `${where} applies from the next round: ${changed.join(', ')}`);
+      }
       const waiting = changedKeys(file, proposed);
       const remedy = `To accept that, ${remote.isLocal ? `check out ${base}` : 'run git pull'} in ${repository} and restart the service`;
-      if (waiting.length > 0) log('warn', `${where} waits for the operator: ${waiting.join(', ')}. ${remedy}`);
+      if (waiting.length > 0) {
+        log('warn', `${where} waits for the operator: ${waiting.join(', ')}. ${remedy}`);
+      }
       return null;
     } catch (error) {
       if (!(error instanceof ProblemError)) throw error;
@@ -134,7 +165,15 @@ export class BaseSettings implements SettingsSource {
 
   /** The local file may be old, and its `people` would stop the tickets of newer colleagues. */
   async #applyLastValid(commit: string): Promise<void> {
-    const versions = await this.#git('rev-list', '--first-parent', '--skip=1', `-${VERSIONS_TRIED}`, commit, '--', FILE);
+    const versions = await this.#git(
+      'rev-list',
+      '--first-parent',
+      '--skip=1',
+      `-${VERSIONS_TRIED}`,
+      commit,
+      '--',
+      FILE,
+    );
     for (const version of versions.match(/\w+/g) ?? []) {
       if ((await this.#apply(version, await this.#textAt(version))) === null) return;
     }
@@ -143,16 +182,28 @@ export class BaseSettings implements SettingsSource {
   #useLocalFile(reason: string): void {
     const { log, base } = this.#options;
     this.#origin = 'local';
-    log('info', `settings come from the local ${FILE}, which ${reason}; changes on ${base} do not apply`);
+    log(
+      'info',
+      `settings come from the local ${FILE}, which ${reason}; changes on ${base} do not apply`,
+    );
   }
 
   async #refuseTicketBranch(baseHead: string): Promise<void> {
     const { remote, base } = this.#options;
     const prefix = ticketBranch('');
     const edit = (await this.#git('rev-list', '-1', 'HEAD', '--', FILE)).trim();
-    if (edit === '' || (!base.startsWith(prefix) && (await remote.contains(baseHead, edit)))) return;
+    if (edit === '' || (!base.startsWith(prefix) && (await remote.contains(baseHead, edit)))) {
+      return;
+    }
     const refs = [`refs/heads/${prefix}*`, `refs/remotes/*/${prefix}*`];
-    const branch = await this.#git('for-each-ref', '--count=1', '--format=%(refname:short)', '--contains', edit, ...refs);
+    const branch = await this.#git(
+      'for-each-ref',
+      '--count=1',
+      '--format=%(refname:short)',
+      '--contains',
+      edit,
+      ...refs,
+    );
     if (branch !== '') {
       throw new ProblemError({
         kind: 'policy',
@@ -163,7 +214,10 @@ export class BaseSettings implements SettingsSource {
   }
 
   async #textAt(commit: string): Promise<string | null> {
-    const output = await this.#run(['cat-file', '--batch=%(objecttype)', '--follow-symlinks'], `${commit}:${FILE}\n`);
+    const output = await this.#run(
+      ['cat-file', '--batch=%(objecttype)', '--follow-symlinks'],
+      `${commit}:${FILE}\n`,
+    );
     return output.startsWith('blob\n') ? output.slice('blob\n'.length, -1) : null;
   }
 
@@ -172,17 +226,33 @@ export class BaseSettings implements SettingsSource {
   }
 
   async #run(args: readonly string[], stdin?: string): Promise<string> {
-    const { exitCode, stdout, stderr } = await asUser(this.#options.repository, ['git', '--no-optional-locks', ...args], stdin);
-    if (exitCode !== 0) throw new Error(`git ${args[0]} failed in ${this.#options.repository}: ${stderr.toString().trim()}`);
+    const { exitCode, stdout, stderr } = await asUser(
+      this.#options.repository,
+      ['git', '--no-optional-locks', ...args],
+      stdin,
+    );
+    if (exitCode !== 0) {
+      throw new Error(
+        `git ${args[0]} failed in ${this.#options.repository}: ${stderr.toString().trim()}`,
+      );
+    }
     return stdout.toString();
   }
 }
 
 /** A run keeps the settings that it started with, except for those that the fleet applies. */
-function withVersions(settings: WatchSettings, { watch: _watch, limits = {}, ...file }: SkeinFile): WatchSettings {
+function withVersions(
+  settings: WatchSettings,
+  { watch: _watch, limits = {}, ...file }: SkeinFile,
+): WatchSettings {
   const { cost: _cost, 'cost-day': _day, agents: _agents, ...runLimits } = limits;
   const hash = (value: unknown): string => sha256Hex(canonicalJson(value)).slice(0, 16);
-  const checks = hash([file.checks ?? null, file.setup ?? null, file.regenerate ?? null, ...(file.jobs ? [file.jobs] : [])]);
+  const checks = hash([
+    file.checks ?? null,
+    file.setup ?? null,
+    file.regenerate ?? null,
+    ...(file.jobs ? [file.jobs] : []),
+  ]);
   const versions = { all: hash([file, runLimits]), checks };
   return { ...settings, turn: { ...settings.turn, checks }, run: { ...settings.run, versions } };
 }

@@ -6,7 +6,11 @@ test.for([
   ['/skein retry', { name: 'retry' }, ''],
   ['  `/Skein Retry`.', { name: 'retry' }, ''],
   ['@bot /skein retry', { name: 'retry' }, ''],
-  ['Fixed the token.\r\n/skein retry, with the new API', { name: 'retry' }, 'Fixed the token.\n with the new API'],
+  [
+    'Fixed the token.\r\n/skein retry, with the new API',
+    { name: 'retry' },
+    'Fixed the token.\n with the new API',
+  ],
   ['/skein approve', { name: 'approve' }, ''],
   ['/skein approve `ABCDEF0`', { name: 'approve', change: 'abcdef0' }, ''],
   ['/skein approve abc', { name: 'approve' }, 'abc'],
@@ -42,9 +46,12 @@ test.for([
   ['/skein add cafe', 'add cafe'],
   ['/skein\nUse a map.', 'Use a map.'],
   ['/skein 修正して', '修正して'],
-])('the comment %j is parsed as an instruction for the agent, not as a /skein command', ([comment, text]) => {
-  expect(parseComment(comment, 'bot')).toEqual({ command: null, text, address: 'prefix' });
-});
+])(
+  'the comment %j is parsed as an instruction for the agent, not as a /skein command',
+  ([comment, text]) => {
+    expect(parseComment(comment, 'bot')).toEqual({ command: null, text, address: 'prefix' });
+  },
+);
 
 test.for([
   ['Thanks, @Bot.', 'bot', 'mention'],
@@ -61,15 +68,35 @@ test.for([
   ['You could comment /skein retry', 'bot', null],
   ['/skeinny retry', 'bot', null],
   ['/skein/ticket-1 is the branch', 'bot', null],
-])('detects whether the comment %j addresses the bot account %j (expected: %s)', ([comment, account, address]) => {
-  expect(parseComment(comment, account)).toEqual({ command: null, text: comment, address });
-});
+])(
+  'detects whether the comment %j addresses the bot account %j (expected: %s)',
+  ([comment, account, address]) => {
+    expect(parseComment(comment, account)).toEqual({ command: null, text: comment, address });
+  },
+);
 
 test('parsing always removes the command from the text, so that repeated parsing terminates', () => {
-  const word = fc.constantFrom('/skein', 'retry', 'approve', 'budget', '5', '@bot', '`', '```', '>', ' ', '\n', '\r\n', 'x');
-  const isShorter = fc.property(fc.string({ unit: word, maxLength: 30, size: 'max' }), (comment) => {
-    const { command, text } = parseComment(comment, 'bot');
-    return command === null || text.length <= comment.length - '/skein'.length;
-  });
+  const word = fc.constantFrom(
+    '/skein',
+    'retry',
+    'approve',
+    'budget',
+    '5',
+    '@bot',
+    '`',
+    '```',
+    '>',
+    ' ',
+    '\n',
+    '\r\n',
+    'x',
+  );
+  const isShorter = fc.property(
+    fc.string({ unit: word, maxLength: 30, size: 'max' }),
+    (comment) => {
+      const { command, text } = parseComment(comment, 'bot');
+      return command === null || text.length <= comment.length - '/skein'.length;
+    },
+  );
   fc.assert(isShorter, { seed: 1, numRuns: 1000 });
 });

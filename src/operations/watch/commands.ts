@@ -1,4 +1,7 @@
-/** Reads what a comment asks of `skein watch`: a `/skein` command, or a message that is addressed to the agent. */
+/**
+ * Reads what a comment asks of `skein watch`: a `/skein` command, or a message that is addressed to
+ * the agent.
+ */
 import { editDistance } from '../../core/kernel/index.ts';
 
 export type Command =
@@ -25,7 +28,10 @@ const APPROVE = /^approve(?![\w-])[ \t]*`?([0-9a-f]{7,64}\b)?[`.!,:]*/i;
 const BUDGET = /^budget\s+\$?(\d+(?:\.\d+)?)(?:\s*(?:usd|\$))?$/i;
 const COMMAND_NAMES = ['retry', 'approve', 'reject', 'budget', 'status', 'help'];
 
-/** `account` is Skein's account on the forge, or the empty string. Quotations and code blocks address nobody. */
+/**
+ * `account` is Skein's account on the forge, or the empty string. Quotations and code blocks
+ * address nobody.
+ */
 export function parseComment(comment: string, account: string): ParsedComment {
   const lines = comment.split(/\r?\n/);
   const proseIndexes = indexesOutsideQuotesAndCode(lines);
@@ -41,15 +47,20 @@ export function parseComment(comment: string, account: string): ParsedComment {
 }
 
 function parseCommandLine(line: string, hasTextBelow: boolean): ParsedComment {
-  if (RETRY.test(line)) return { command: { name: 'retry' }, text: line.replace(RETRY, ''), address: 'prefix' };
+  if (RETRY.test(line)) {
+    return { command: { name: 'retry' }, text: line.replace(RETRY, ''), address: 'prefix' };
+  }
   const approval = APPROVE.exec(line);
   if (approval !== null) {
     const change = approval[1]?.toLowerCase();
-    const command: Command = change === undefined ? { name: 'approve' } : { name: 'approve', change };
+    const command: Command =
+      change === undefined ? { name: 'approve' } : { name: 'approve', change };
     return { command, text: line.replace(APPROVE, ''), address: null };
   }
   const command = parseWholeLineCommand(line, hasTextBelow);
-  return command === null ? { command, text: line, address: 'prefix' } : { command, text: '', address: null };
+  return command === null
+    ? { command, text: line, address: 'prefix' }
+    : { command, text: '', address: null };
 }
 
 /** Returns null if the line is an instruction for the agent. */
@@ -69,10 +80,16 @@ function parseWholeLineCommand(line: string, hasTextBelow: boolean): Command | n
   return words === '' ? { name: 'help' } : { name: 'help', unknown: words };
 }
 
-/** One word is a command, perhaps a mistyped one. With a hash or a number, it is work for the agent unless it resembles a command. */
+/**
+ * One word is a command, perhaps a mistyped one. With a hash or a number, it is work for the agent
+ * unless it resembles a command.
+ */
 function isCommandLike(words: string): boolean {
   const [, word, argument] = /^([a-z-]*)(\s+\$?[\da-f.]+)?$/.exec(words) ?? [];
-  return word !== undefined && (argument === undefined || COMMAND_NAMES.some((name) => editDistance(word, name) <= 1));
+  return (
+    word !== undefined &&
+    (argument === undefined || COMMAND_NAMES.some((name) => editDistance(word, name) <= 1))
+  );
 }
 
 /** The name by which people mention an account. That of an app has no `[bot]`. */
@@ -90,8 +107,11 @@ function indexesOutsideQuotesAndCode(lines: readonly string[]): number[] {
   return lines.flatMap((line, i) => {
     const marker = FENCE.exec(line)?.[1];
     if (openFence === null && marker === undefined) return /^\s*>/.test(line) ? [] : i;
-    if (openFence === null) openFence = line.trim().slice(marker!.length).includes('`') ? null : marker!;
-    else if (marker?.startsWith(openFence) === true) openFence = null;
+    if (openFence === null) {
+      openFence = line.trim().slice(marker!.length).includes('`') ? null : marker!;
+    } else if (marker?.startsWith(openFence) === true) {
+      openFence = null;
+    }
     return [];
   });
 }

@@ -6,8 +6,8 @@ const DEEP_NESTING = /^([ \t>*+\d.)-]{100})[ \t>*+\d.)-]+/gm;
 const INLINE_CHARS_MAX = 4096;
 
 /**
- * Returns the addresses of the images that the Markdown shows, in order and without duplicates. They may be relative. Images in
- * code or in an HTML comment are not shown, and so are left out.
+ * Returns the addresses of the images that the Markdown shows, in order and without duplicates.
+ * They may be relative. Images in code or in an HTML comment are not shown, and so are left out.
  */
 export function imageUrls(markdown: string): string[] {
   if (!/!\[|<img/i.test(markdown)) return [];
@@ -33,8 +33,9 @@ interface ParserInternals {
 }
 
 /**
- * The parser's time is quadratic in the nesting depth, and on some texts in the length of a paragraph. So the depth is limited,
- * and a long paragraph is parsed in pieces, which end before an image where possible.
+ * The parser's time is quadratic in the nesting depth, and on some texts in the length of a
+ * paragraph. So the depth is limited, and a long paragraph is parsed in pieces, which end before an
+ * image where possible.
  */
 function parseInLinearTime(markdown: string): Node {
   const parser = new Parser();
@@ -45,7 +46,9 @@ function parseInLinearTime(markdown: string): Node {
     for (let at = 0; at < text.length;) {
       const window = text.slice(at, at + INLINE_CHARS_MAX);
       const isLast = at + window.length === text.length;
-      const lastImage = isLast ? 0 : ([...window.matchAll(/!\[|<img|[!<](?:im?)?$/gi)].at(-1)?.index ?? 0);
+      const lastImage = isLast
+        ? 0
+        : ([...window.matchAll(/!\[|<img|[!<](?:im?)?$/gi)].at(-1)?.index ?? 0);
       const piece = lastImage === 0 ? window : window.slice(0, lastImage);
       block['_string_content'] = piece;
       parseInlines(block);
@@ -55,7 +58,10 @@ function parseInLinearTime(markdown: string): Node {
   return parser.parse(markdown.replaceAll(DEEP_NESTING, '$1 '));
 }
 
-/** Reads the pieces of raw HTML in a document, each in one pass. A comment can continue from one piece to a later one. */
+/**
+ * Reads the pieces of raw HTML in a document, each in one pass. A comment can continue from one
+ * piece to a later one.
+ */
 class HtmlScanner {
   isInComment = false;
   readonly #urls: Set<string>;
@@ -77,7 +83,10 @@ class HtmlScanner {
       if (found === null) return;
       const [, tag] = found;
       this.isInComment = tag === undefined;
-      at = tag === undefined ? opening.lastIndex : this.#readAttributes(html, opening.lastIndex, tag.toLowerCase() === 'img');
+      at =
+        tag === undefined
+          ? opening.lastIndex
+          : this.#readAttributes(html, opening.lastIndex, tag.toLowerCase() === 'img');
     }
   }
 
@@ -90,7 +99,9 @@ class HtmlScanner {
     for (let found = attribute.exec(html); found !== null; found = attribute.exec(html)) {
       at = attribute.lastIndex;
       if (!needsSource || found[1]!.toLowerCase() !== 'src') continue;
-      this.#urls.add((found[2] ?? found[3] ?? found[4] ?? '').trim().replaceAll(/&(?:amp|#0*38|#x0*26);/gi, '&'));
+      this.#urls.add(
+        (found[2] ?? found[3] ?? found[4] ?? '').trim().replaceAll(/&(?:amp|#0*38|#x0*26);/gi, '&'),
+      );
       needsSource = false;
     }
     return at;

@@ -8,15 +8,63 @@ const HOUR = 3_600_000;
 const HEAD = 'a'.repeat(40);
 
 test.for([
-  ['the first ticket gets the turn', '', '+a', 1, { tickets: 'a', ahead: null, until: HOUR + 1, woken: '' }],
+  [
+    'the first ticket gets the turn',
+    '',
+    '+a',
+    1,
+    { tickets: 'a', ahead: null, until: HOUR + 1, woken: '' },
+  ],
   ['a further ticket waits', 'ab', '+c', 1, { tickets: 'abc', ahead: 'a', until: HOUR, woken: '' }],
-  ['a ticket that asks again keeps its place', 'abc', '+b', 1, { tickets: 'abc', ahead: 'a', until: HOUR, woken: '' }],
-  ['the next ticket is woken for its turn', 'abc', '-a', 1, { tickets: 'bc', ahead: 'b', until: HOUR + 1, woken: 'b' }],
-  ['a waiting ticket leaves unnoticed', 'abc', '-b', HOUR, { tickets: 'ac', ahead: 'a', until: HOUR, woken: '' }],
-  ['an unknown ticket removes nothing', 'a', '-b', 1, { tickets: 'a', ahead: 'a', until: HOUR, woken: '' }],
-  ['a turn lasts while nobody waits', 'a', '+a', 2 * HOUR, { tickets: 'a', ahead: null, until: HOUR, woken: '' }],
-  ['a turn ends after an hour', 'ab', '+b', HOUR, { tickets: 'b', ahead: null, until: 2 * HOUR, woken: 'a' }],
-  ['an ended turn goes to the next in line', 'abc', '+c', HOUR, { tickets: 'bc', ahead: 'b', until: 2 * HOUR, woken: 'ab' }],
+  [
+    'a ticket that asks again keeps its place',
+    'abc',
+    '+b',
+    1,
+    { tickets: 'abc', ahead: 'a', until: HOUR, woken: '' },
+  ],
+  [
+    'the next ticket is woken for its turn',
+    'abc',
+    '-a',
+    1,
+    { tickets: 'bc', ahead: 'b', until: HOUR + 1, woken: 'b' },
+  ],
+  [
+    'a waiting ticket leaves unnoticed',
+    'abc',
+    '-b',
+    HOUR,
+    { tickets: 'ac', ahead: 'a', until: HOUR, woken: '' },
+  ],
+  [
+    'an unknown ticket removes nothing',
+    'a',
+    '-b',
+    1,
+    { tickets: 'a', ahead: 'a', until: HOUR, woken: '' },
+  ],
+  [
+    'a turn lasts while nobody waits',
+    'a',
+    '+a',
+    2 * HOUR,
+    { tickets: 'a', ahead: null, until: HOUR, woken: '' },
+  ],
+  [
+    'a turn ends after an hour',
+    'ab',
+    '+b',
+    HOUR,
+    { tickets: 'b', ahead: null, until: 2 * HOUR, woken: 'a' },
+  ],
+  [
+    'an ended turn goes to the next in line',
+    'abc',
+    '+c',
+    HOUR,
+    { tickets: 'bc', ahead: 'b', until: 2 * HOUR, woken: 'ab' },
+  ],
 ])('in the queue of tickets waiting to merge, %s', ([, before, [sign, ticket], now, expected]) => {
   const after = { woken: '' };
   const ctx = {
@@ -30,7 +78,10 @@ test.for([
   expect(until).toBe(expected.until);
 });
 
-/** Asks for the merge of a ticket that was ready, after these changes. Returns the outcome and what the forge was asked to do. */
+/**
+ * Asks for the merge of a ticket that was ready, after these changes. Returns the outcome and what
+ * the forge was asked to do.
+ */
 async function merge({ ticket = {}, pull = {}, branch = {}, answer = async () => null }) {
   const description = { title: 'Fix it', text: 'Soon', by: 'ann' };
   const calls = [];
@@ -43,13 +94,36 @@ async function merge({ ticket = {}, pull = {}, branch = {}, answer = async () =>
     hasForge: true,
     people: new Set(['ann']),
     runVersions: async () => new Map(),
-    tracker: { read: async () => ({ ...description, authors: ['ann'], labelledBy: 'ann', isActive: true, ...ticket }) },
+    tracker: {
+      read: async () => ({
+        ...description,
+        authors: ['ann'],
+        labelledBy: 'ann',
+        isActive: true,
+        ...ticket,
+      }),
+    },
     forge: {
-      read: async () => ({ state: 'open', head: HEAD, hasConflict: false, checks, comments: [], ...pull }),
+      read: async () => ({
+        state: 'open',
+        head: HEAD,
+        hasConflict: false,
+        checks,
+        comments: [],
+        ...pull,
+      }),
       merge: call('merge'),
       enqueue: call('enqueue'),
     },
-    coder: { branchFacts: async () => ({ head: HEAD, baseHead: 'b', isBehind: false, carriedFrom: [], ...branch }) },
+    coder: {
+      branchFacts: async () => ({
+        head: HEAD,
+        baseHead: 'b',
+        isBehind: false,
+        carriedFrom: [],
+        ...branch,
+      }),
+    },
   };
   const stored = {
     ...NEW_TICKET,
@@ -59,7 +133,14 @@ async function merge({ ticket = {}, pull = {}, branch = {}, answer = async () =>
     verdict: { state: 'landed', commit: HEAD, description: 'Done', bases: [] },
     published: sha256Hex(`${HEAD} Done`).slice(0, 16),
   };
-  return [await mergeTicket(service, { step: (_name, run) => run({}) }, { ticket: '1', stored, head: HEAD }), ...calls];
+  return [
+    await mergeTicket(
+      service,
+      { step: (_name, run) => run({}) },
+      { ticket: '1', stored, head: HEAD },
+    ),
+    ...calls,
+  ];
 }
 
 test('a pull request that is still ready is merged at its checked commit', async () => {
@@ -67,11 +148,16 @@ test('a pull request that is still ready is merged at its checked commit', async
 });
 
 test("a pull request is added to the forge's merge queue instead of being merged if the forge requires that", async () => {
-  expect(await merge({ pull: { mergeQueue: 'required' } })).toEqual([{ is: 'enqueued' }, ['enqueue', 2, HEAD]]);
+  expect(await merge({ pull: { mergeQueue: 'required' } })).toEqual([
+    { is: 'enqueued' },
+    ['enqueue', 2, HEAD],
+  ]);
 });
 
 test('a retried merge step does nothing if the pull request is already merged or queued', async () => {
-  expect(await merge({ pull: { state: 'merged' }, ticket: { isActive: false } })).toEqual([{ is: 'merged' }]);
+  expect(await merge({ pull: { state: 'merged' }, ticket: { isActive: false } })).toEqual([
+    { is: 'merged' },
+  ]);
   expect(await merge({ pull: { mergeQueue: 'queued' } })).toEqual([{ is: 'enqueued' }]);
 });
 
@@ -80,14 +166,20 @@ test.for([
   ['someone has pushed', { branch: { head: 'theirs' } }],
   ['the ticket was closed', { ticket: { isActive: false } }],
   ['CI runs again', { pull: { checks: [{ name: 'ci', state: 'pending' }] } }],
-  ['a comment has arrived', { ticket: { comments: [{ id: '1', at: 1, text: 'Wait', authors: ['ann'] }] } }],
+  [
+    'a comment has arrived',
+    { ticket: { comments: [{ id: '1', at: 1, text: 'Wait', authors: ['ann'] }] } },
+  ],
 ])('a pull request is not merged if %s since the decision to merge it', async ([, changes]) => {
   expect(await merge(changes)).toEqual([{ is: 'changed' }]);
 });
 
 test("the merge step returns the forge's refusal as its result, but throws on an outage so that it is retried", async () => {
   const failing = (code) => ({ answer: () => Promise.reject(new ForgeError(code, 'no')) });
-  expect((await merge({ answer: async () => 'protected' }))[0]).toEqual({ is: 'refused', reason: 'protected' });
+  expect((await merge({ answer: async () => 'protected' }))[0]).toEqual({
+    is: 'refused',
+    reason: 'protected',
+  });
   expect((await merge(failing('refused')))[0]).toEqual({ is: 'refused', reason: 'no' });
   await expect(merge(failing('unavailable'))).rejects.toThrow('no');
 });

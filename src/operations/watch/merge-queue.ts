@@ -1,7 +1,8 @@
 /**
- * Lets tickets merge one at a time. The first ticket of the queue brings its branch up to date and waits for CI, while the others
- * wait, so that each is updated only once. The merge itself is done here, by a handler that runs alone, so two merges never
- * overlap, even after a ticket has lost its turn. Where the forge has its own queue, tickets take no turns here.
+ * Lets tickets merge one at a time. The first ticket of the queue brings its branch up to date and
+ * waits for CI, while the others wait, so that each is updated only once. The merge itself is done
+ * here, by a handler that runs alone, so two merges never overlap, even after a ticket has lost its
+ * turn. Where the forge has its own queue, tickets take no turns here.
  */
 import { errorMessage } from '../../core/kernel/index.ts';
 import type { AgentContext } from '../../features/fleet/engine/index.ts';
@@ -18,14 +19,27 @@ export interface QueueState {
   readonly until: number;
 }
 
-/** After this time, the first ticket loses its turn to one that is waiting, so that stalled CI cannot stop all merges. */
+/**
+ * After this time, the first ticket loses its turn to one that is waiting, so that stalled CI
+ * cannot stop all merges.
+ */
 const TURN_MS = 60 * 60_000;
 
-/** Adds a ticket to the queue unless it is there, or removes it. Each ticket whose turn begins or is taken away is woken. */
-export function changeQueue(ctx: AgentContext<QueueState>, ticket: string, isJoining: boolean): QueuePlace {
+/**
+ * Adds a ticket to the queue unless it is there, or removes it. Each ticket whose turn begins or is
+ * taken away is woken.
+ */
+export function changeQueue(
+  ctx: AgentContext<QueueState>,
+  ticket: string,
+  isJoining: boolean,
+): QueuePlace {
   const [first] = ctx.state.tickets;
-  const isExpired = isJoining && first !== undefined && first !== ticket && ctx.now >= ctx.state.until;
-  const tickets = ctx.state.tickets.filter((queued) => (queued === ticket ? isJoining : !isExpired || queued !== first));
+  const isExpired =
+    isJoining && first !== undefined && first !== ticket && ctx.now >= ctx.state.until;
+  const tickets = ctx.state.tickets.filter((queued) =>
+    queued === ticket ? isJoining : !isExpired || queued !== first,
+  );
   if (isJoining && !tickets.includes(ticket)) tickets.push(ticket);
   const [next] = tickets;
   const until = next === first ? ctx.state.until : ctx.now + TURN_MS;
@@ -35,11 +49,18 @@ export function changeQueue(ctx: AgentContext<QueueState>, ticket: string, isJoi
   return { ahead: next === undefined || next === ticket ? null : next, until };
 }
 
-/** Merges the ticket's pull request if that is still its next action. A halt or an outage may have delayed this for long. */
+/**
+ * Merges the ticket's pull request if that is still its next action. A halt or an outage may have
+ * delayed this for long.
+ */
 export async function mergeTicket(
   service: Service,
   ctx: AgentContext<QueueState>,
-  { ticket, stored, head }: { readonly ticket: string; readonly stored: TicketState; readonly head: string },
+  {
+    ticket,
+    stored,
+    head,
+  }: { readonly ticket: string; readonly stored: TicketState; readonly head: string },
 ): Promise<MergeOutcome> {
   const { number } = stored.pull!;
   const forge = service.forge!;

@@ -1,13 +1,16 @@
 /**
- * The messages between the agents of `skein watch`, the fleet that turns tickets into pull requests. The ticket is the ordering
- * key.
+ * The messages between the agents of `skein watch`, the fleet that turns tickets into pull
+ * requests. The ticket is the ordering key.
  */
 import { type Contract, defineContract, Type } from '../../core/protocol/index.ts';
 import type { StepOptions } from '../../features/fleet/engine/index.ts';
 import type { CodingRequest, CodingVerdict } from '../coding/contract.ts';
 import type { Round, TicketState } from './ticket-state.ts';
 
-/** Retries a step without limit, so that an outage, a rate limit or an expired token only delays a ticket. */
+/**
+ * Retries a step without limit, so that an outage, a rate limit or an expired token only delays a
+ * ticket.
+ */
 export const RETRY_FOREVER: StepOptions = {
   maxAttempts: Infinity,
   backoff: { initialMs: 1000, maxMs: 300_000 },
@@ -18,11 +21,15 @@ const ticket = Type.String({ minLength: 1 });
 const BY_TICKET = { orderingKey: 'ticket' } as const;
 
 /** Polls the tracker for changes. The result is the pause until the next poll, in milliseconds. */
-export const Poll: Contract<object, number> = defineContract('watch.intent.poll.v1', Type.Object({}), { result: Type.Number() });
+export const Poll: Contract<object, number> = defineContract(
+  'watch.intent.poll.v1',
+  Type.Object({}),
+  { result: Type.Number() },
+);
 
 /**
- * Signals that the ticket or its pull request may have changed. `isLocal` means that only the ticket's run on this machine has
- * changed.
+ * Signals that the ticket or its pull request may have changed. `isLocal` means that only the
+ * ticket's run on this machine has changed.
  */
 export const Changed: Contract<{ ticket: string; isLocal?: boolean }> = defineContract(
   'watch.event.changed.v1',
@@ -30,16 +37,27 @@ export const Changed: Contract<{ ticket: string; isLocal?: boolean }> = defineCo
   BY_TICKET,
 );
 
-/** Asks for a `Changed` after a pause. With the key of a `round`, it asks for that round's `Progressed` as `queued` instead. */
+/**
+ * Asks for a `Changed` after a pause. With the key of a `round`, it asks for that round's
+ * `Progressed` as `queued` instead.
+ */
 export const Remind: Contract<{ ticket: string; afterMs: number; round?: string }> = defineContract(
   'watch.intent.remind.v1',
   Type.Object({ ticket, afterMs: Type.Number(), round: Type.Optional(Type.String()) }),
 );
 
 /** What the `Work` with the key `round` is doing. */
-export const Progressed: Contract<{ ticket: string; round: string; progress: NonNullable<Round['progress']> }> = defineContract(
+export const Progressed: Contract<{
+  ticket: string;
+  round: string;
+  progress: NonNullable<Round['progress']>;
+}> = defineContract(
   'watch.event.progressed.v1',
-  Type.Object({ ticket, round: Type.String(), progress: Type.Unsafe<NonNullable<Round['progress']>>({ type: 'object' }) }),
+  Type.Object({
+    ticket,
+    round: Type.String(),
+    progress: Type.Unsafe<NonNullable<Round['progress']>>({ type: 'object' }),
+  }),
   BY_TICKET,
 );
 
@@ -57,33 +75,55 @@ export const Queue: Contract<{ ticket: string; isJoining: boolean }, QueuePlace>
   { result: Type.Unsafe<QueuePlace>({ type: 'object' }) },
 );
 
-/** `enqueued` means that the forge's own merge queue has it, and `changed` that a merge is no longer the next action. */
+/**
+ * `enqueued` means that the forge's own merge queue has it, and `changed` that a merge is no longer
+ * the next action.
+ */
 export type MergeOutcome =
   | { readonly is: 'merged' | 'enqueued' | 'changed' }
   | { readonly is: 'refused'; readonly reason: string };
 
 /** Merges the commit `head` of a ticket whose state is `stored`. */
-export const Merge: Contract<{ ticket: string; stored: TicketState; head: string }, MergeOutcome> = defineContract(
-  'watch.intent.merge.v1',
-  Type.Object({ ticket, stored: Type.Unsafe<TicketState>({ type: 'object' }), head: Type.String() }),
-  { result: Type.Unsafe<MergeOutcome>({ type: 'object' }) },
-);
+export const Merge: Contract<{ ticket: string; stored: TicketState; head: string }, MergeOutcome> =
+  defineContract(
+    'watch.intent.merge.v1',
+    Type.Object({
+      ticket,
+      stored: Type.Unsafe<TicketState>({ type: 'object' }),
+      head: Type.String(),
+    }),
+    { result: Type.Unsafe<MergeOutcome>({ type: 'object' }) },
+  );
 
 /**
- * Requests one call of the coding agent. It is sent to the fleet as a new input, so that it can be cancelled and explained
- * separately from the message that caused it. `key` matches it with its `Worked` result.
+ * Requests one call of the coding agent. It is sent to the fleet as a new input, so that it can be
+ * cancelled and explained separately from the message that caused it. `key` matches it with its
+ * `Worked` result.
  */
-export const Work: Contract<{ ticket: string; key: string; request: CodingRequest }> = defineContract(
-  'watch.intent.work.v1',
-  Type.Object({ ticket, key: Type.String(), request: Type.Unsafe<CodingRequest>({ type: 'object' }) }),
-  BY_TICKET,
-);
+export const Work: Contract<{ ticket: string; key: string; request: CodingRequest }> =
+  defineContract(
+    'watch.intent.work.v1',
+    Type.Object({
+      ticket,
+      key: Type.String(),
+      request: Type.Unsafe<CodingRequest>({ type: 'object' }),
+    }),
+    BY_TICKET,
+  );
 
 /** The `key` of a `Work` that a person has sent from the console. */
 export const FROM_PERSON = 'person';
 
-/** The result of the `Work` with the same `key`: the coding agent's report (`verdict`), an error, or neither if it was withdrawn. */
-export const Worked: Contract<{ ticket: string; key: string; verdict?: CodingVerdict; error?: string }> = defineContract(
+/**
+ * The result of the `Work` with the same `key`: the coding agent's report (`verdict`), an error, or
+ * neither if it was withdrawn.
+ */
+export const Worked: Contract<{
+  ticket: string;
+  key: string;
+  verdict?: CodingVerdict;
+  error?: string;
+}> = defineContract(
   'watch.event.worked.v1',
   Type.Object({
     ticket,
@@ -102,7 +142,9 @@ export interface TicketStatus {
   state: string;
   /** One line for people. */
   summary: string;
-  /** The cause of a round, the agent's question, the reasons for a hold, or an error. May be empty. */
+  /**
+   * The cause of a round, the agent's question, the reasons for a hold, or an error. May be empty.
+   */
   detail: string;
   /** The number of the ticket's run, once the coding agent has reported a result. */
   run: string | null;

@@ -1,6 +1,7 @@
 /**
- * Decides what `skein watch` does next for a ticket. It is a pure function of what was just read from the forge (`Observation`)
- * and of the ticket's stored state, which says only what Skein has already done. What people did on the forge is never undone.
+ * Decides what `skein watch` does next for a ticket. It is a pure function of what was just read
+ * from the forge (`Observation`) and of the ticket's stored state, which says only what Skein has
+ * already done. What people did on the forge is never undone.
  *
  * - A round is one call of the coding agent, and the `verdict` is its report from the last round.
  * - A remark is a comment or review by a named person.
@@ -20,13 +21,23 @@ const UNKNOWN_ROUND =
   'the status comment shows a round without a new commit that my stored state lacks, as after a restore from a backup. I do not pay for that round again unasked. A retry repeats it, together with any newer comments';
 
 /** `state` must be the result of `remember` for this observation. */
-export function nextAction(state: TicketState, observation: Observation, rules: Rules, now: number): Action {
+export function nextAction(
+  state: TicketState,
+  observation: Observation,
+  rules: Rules,
+  now: number,
+): Action {
   const action = decide(state, observation, { ...rules, ...observation.settings }, now);
   if (observation.pull?.mergeQueue !== 'queued') return action;
   // A pull request in the forge's queue must not change. Skein takes out only what it has put in.
-  const isChange = action.is === 'round' || action.is === 'stop' || (action.is === 'wait' && action.keepsPlace !== true);
+  const isChange =
+    action.is === 'round' ||
+    action.is === 'stop' ||
+    (action.is === 'wait' && action.keepsPlace !== true);
   if (isChange && state.enqueuedHead != null) return { is: 'dequeue' };
-  return isChange && action.is !== 'stop' ? wait({ state: 'in-review', obstacle: "the forge's merge queue" }) : action;
+  return isChange && action.is !== 'stop'
+    ? wait({ state: 'in-review', obstacle: "the forge's merge queue" })
+    : action;
 }
 
 /** Returns the first action that applies. */
@@ -37,14 +48,21 @@ function decide(state: TicketState, observation: Observation, rules: Rules, now:
   const command = commandAction(state, observation, rules, now);
   if (command?.is === 'post') return command;
   if (!isActive) return { is: 'stop' };
-  // This follows the commands, so that a `/skein retry` from before the restore does not count as the answer.
+  // This follows the commands, so that a `/skein retry` from before the restore does not count as
+  // the answer.
   const { roundsWithoutCommit = 0 } = observation;
   if (roundsWithoutCommit > (state.roundsWithoutCommit ?? 0)) {
-    return { is: 'post', posts: [], handles: {}, changes: { roundsWithoutCommit, failure: UNKNOWN_ROUND } };
+    return {
+      is: 'post',
+      posts: [],
+      handles: {},
+      changes: { roundsWithoutCommit, failure: UNKNOWN_ROUND },
+    };
   }
   const isDeclined = pull?.state === 'closed' || reopenedByStranger !== null;
   // An update from a base that the pull request no longer has would bring in that base's commits.
-  const isMisdirected = round?.isUpdate === true && round.base !== undefined && round.base !== state.seen?.base;
+  const isMisdirected =
+    round?.isUpdate === true && round.base !== undefined && round.base !== state.seen?.base;
   if (round !== null) {
     return isDeclined || isMisdirected || state.failure === UNKNOWN_ROUND
       ? { is: 'cancel-round' }
@@ -54,7 +72,12 @@ function decide(state: TicketState, observation: Observation, rules: Rules, now:
   const report = reportWithheld(state, withheld);
   if (report !== null) return report;
   if (state.failure !== null) return wait({ state: 'failed', error: state.failure });
-  if (isDeclined) return wait({ state: 'declined', reopenedBy: pull!.state === 'closed' ? null : reopenedByStranger });
+  if (isDeclined) {
+    return wait({
+      state: 'declined',
+      reopenedBy: pull!.state === 'closed' ? null : reopenedByStranger,
+    });
+  }
   const { error } = observation.settings ?? {};
   if (error !== undefined) return wait({ state: 'unusable', error, isInSettings: true });
   if (problem !== undefined) return wait({ state: 'unusable', error: problem });
@@ -65,16 +88,24 @@ function decide(state: TicketState, observation: Observation, rules: Rules, now:
   }
 
   const content = sha256Hex(`${verdict.commit} ${verdict.description}`).slice(0, 16);
-  if (rules.hasForge && verdict.commit !== null && content !== state.published) return { is: 'publish', content };
-  if (state.recoveredUntil !== undefined) return passOverRecovered(state, observation, state.recoveredUntil);
+  if (rules.hasForge && verdict.commit !== null && content !== state.published) {
+    return { is: 'publish', content };
+  }
+  if (state.recoveredUntil !== undefined) {
+    return passOverRecovered(state, observation, state.recoveredUntil);
+  }
   const action = roundForOutsideChange(state, observation, verdict) ?? command;
   const comments = roundForComments(state, observation);
   if (action?.is === 'inspect') return action;
-  const answer = postAnswer(state, (action ?? comments) === null && openQuestion(state, observation) !== null);
+  const answer = postAnswer(
+    state,
+    (action ?? comments) === null && openQuestion(state, observation) !== null,
+  );
   if (answer !== null || action !== null) return answer ?? action!;
 
   const feedback = comments ?? roundForPullRequest(state, observation, verdict, rules, now);
-  // Once there is a pull request, feedback rounds are limited. A plain update from the base is not one.
+  // Once there is a pull request, feedback rounds are limited. A plain update from the base is not
+  // one.
   if (feedback?.is === 'round' && pull !== null && feedback.handles.update === undefined) {
     return state.feedbackRounds < rules.rounds
       ? { ...feedback, isFeedback: true }
@@ -84,11 +115,20 @@ function decide(state: TicketState, observation: Observation, rules: Rules, now:
   if (verdict.state === 'held') return wait({ state: 'held' });
   if (verdict.state === 'not-done' || verdict.state === 'forgotten') {
     return state.isRetried
-      ? { is: 'round', cause: '/skein retry', reply: { text: 'Try again.', by: 'skein' }, handles: {} }
+      ? {
+          is: 'round',
+          cause: '/skein retry',
+          reply: { text: 'Try again.', by: 'skein' },
+          handles: {},
+        }
       : wait({ state: 'not-done', limitUsd: state.budgetUsd ?? rules.maxCostUsd });
   }
   // Without a change, there is nothing to review, so any last message waits for a reply.
-  if (pull === null || verdict.commit === null ? lastReply(state) !== null : openQuestion(state, observation) !== null) {
+  if (
+    pull === null || verdict.commit === null
+      ? lastReply(state) !== null
+      : openQuestion(state, observation) !== null
+  ) {
     return wait({ state: 'needs-input' });
   }
   if (pull === null || rules.merge === false) {
@@ -119,10 +159,15 @@ function roundForOutsideChange(
 }
 
 /**
- * The branch has later work than the stored state, as after a restore. The comments before that work have probably been acted on,
- * so they are not paid for again. People are told, because that is not certain.
+ * The branch has later work than the stored state, as after a restore. The comments before that
+ * work have probably been acted on, so they are not paid for again. People are told, because that
+ * is not certain.
  */
-function passOverRecovered(state: TicketState, { remarks, description }: Observation, until: number): Action {
+function passOverRecovered(
+  state: TicketState,
+  { remarks, description }: Observation,
+  until: number,
+): Action {
   // A commit's time is rounded down to a second.
   const earlier = remarks.filter(({ at, id }) => at < until + 1000 && !isHandled(state, id));
   const place = state.pull === null ? 'ticket' : 'pull';
@@ -134,12 +179,25 @@ function passOverRecovered(state: TicketState, { remarks, description }: Observa
   };
 }
 
-/** Posts the agent's answer wherever it was asked. `isAskedNext` means that it is a question, which the status posts at `place`. */
-function postAnswer({ answer, listeners = [], place }: TicketState, isAskedNext: boolean): Action | null {
+/**
+ * Posts the agent's answer wherever it was asked. `isAskedNext` means that it is a question, which
+ * the status posts at `place`.
+ */
+function postAnswer(
+  { answer, listeners = [], place }: TicketState,
+  isAskedNext: boolean,
+): Action | null {
   if (answer == null) return null;
-  const posts = [...new Map(listeners.map((listener) => [`${listener.place} ${listener.thread}`, listener])).values()]
+  const posts = [
+    ...new Map(
+      listeners.map((listener) => [`${listener.place} ${listener.thread}`, listener]),
+    ).values(),
+  ]
     .filter(({ isQuiet }) => isQuiet !== true || answer.commit === null)
-    .filter(({ thread, place: where }) => !isAskedNext || thread !== place?.thread || where !== place?.place)
+    .filter(
+      ({ thread, place: where }) =>
+        !isAskedNext || thread !== place?.thread || where !== place?.place,
+    )
     .map(({ label, isQuiet: _isQuiet, ...where }) => ({
       ...where,
       key: commentKey('answer', [answer.key, where]),
@@ -148,18 +206,33 @@ function postAnswer({ answer, listeners = [], place }: TicketState, isAskedNext:
   return { is: 'post', posts, handles: {}, changes: { answer: null, listeners: [] } };
 }
 
-/** Leaves out withheld text that the agent had received, or that had been passed over, before it was edited. */
+/**
+ * Leaves out withheld text that the agent had received, or that had been passed over, before it was
+ * edited.
+ */
 function unreadWithheld(state: TicketState, { withheld }: Observation): Withheld[] {
   const { description } = state.handled;
-  return withheld.filter(({ id }) => !isHandled(state, id) && id !== (description && descriptionId(description)));
+  return withheld.filter(
+    ({ id }) => !isHandled(state, id) && id !== (description && descriptionId(description)),
+  );
 }
 
-/** Reports each withheld text once. Before the first round, the ticket's status reports a withheld description instead. */
+/**
+ * Reports each withheld text once. Before the first round, the ticket's status reports a withheld
+ * description instead.
+ */
 function reportWithheld(state: TicketState, withheld: readonly Withheld[]): Action | null {
-  const found = withheld.find((text) => !isHandled(state, withheldReportId(text)) && (text.at !== null || state.task !== null));
+  const found = withheld.find(
+    (text) =>
+      !isHandled(state, withheldReportId(text)) && (text.at !== null || state.task !== null),
+  );
   if (found === undefined) return null;
   const handles = { remarks: [withheldReportId(found)] };
-  const post = { place: 'ticket', key: commentKey('withheld', handles), markdown: withheldComment(found) } as const;
+  const post = {
+    place: 'ticket',
+    key: commentKey('withheld', handles),
+    markdown: withheldComment(found),
+  } as const;
   return { is: 'post', posts: [post], handles };
 }
 

@@ -5,7 +5,15 @@ import { NEW_TICKET } from './ticket-state.ts';
 
 const userComment = (text, ...authors) => ({ id: authors.join(), at: 1, text, authors });
 const read = (ticket, pull = null) => {
-  const fields = { title: 'Fix it', text: '', authors: ['ada'], labelledBy: '', isActive: true, blockers: [], comments: [] };
+  const fields = {
+    title: 'Fix it',
+    text: '',
+    authors: ['ada'],
+    labelledBy: '',
+    isActive: true,
+    blockers: [],
+    comments: [],
+  };
   const sources = {
     tracker: { read: async () => ({ ...fields, ...ticket }) },
     forge: { read: async () => ({ comments: [], ...pull }) },
@@ -16,10 +24,23 @@ const read = (ticket, pull = null) => {
 };
 
 test.for([
-  [{ comments: [userComment('Do not /skein retry yet', 'ada'), userComment('/skein status', 'ada')] }, false, ''],
+  [
+    {
+      comments: [
+        userComment('Do not /skein retry yet', 'ada'),
+        userComment('/skein status', 'ada'),
+      ],
+    },
+    false,
+    '',
+  ],
   [{ comments: [userComment('/skein retry', 'eve')] }, false, ''],
   [{ comments: [userComment('/skein retry', 'ada', 'eve')] }, false, ''],
-  [{ comments: [userComment('/skein retry', 'ada'), userComment('/skein retry', 'eve')] }, true, 'ada'],
+  [
+    { comments: [userComment('/skein retry', 'ada'), userComment('/skein retry', 'eve')] },
+    true,
+    'ada',
+  ],
   [{ comments: [userComment('/skein retry', 'ada')], labelledBy: 'eve' }, false, 'eve'],
   [{ comments: [userComment('/skein retry', 'ada')], reopenedBy: 'eve' }, false, 'eve'],
 ])(
@@ -35,5 +56,7 @@ test("a CI check marked as transient on one commit is not expected on the pull r
     { name: 'CI (push)', state: 'pending', isTransient: true },
   ];
   const first = remember(NEW_TICKET, await read({}, { head: 'a', checks }), { base: 'main' }, 0);
-  expect(remember(first, await read({}, { head: 'b', checks: [] }), { base: 'main' }, 1).seen.expected).toEqual(['test']);
+  expect(
+    remember(first, await read({}, { head: 'b', checks: [] }), { base: 'main' }, 1).seen.expected,
+  ).toEqual(['test']);
 });

@@ -19,7 +19,10 @@ export interface Post extends Place {
 }
 
 /** Starts a round, which is one call of the coding agent. */
-export interface RoundAction extends Pick<CodingRequest, 'reply' | 'approve' | 'discard' | 'update'> {
+export interface RoundAction extends Pick<
+  CodingRequest,
+  'reply' | 'approve' | 'discard' | 'update'
+> {
   readonly is: 'round';
   /** Why the round is needed. It is shown on the ticket and logged. */
   readonly cause: string;
@@ -53,14 +56,22 @@ export interface WaitAction {
 export type Action =
   | RoundAction
   | WaitAction
-  | { readonly is: 'post'; readonly posts: readonly Post[]; readonly handles: Handled; readonly changes?: Partial<TicketState> }
+  | {
+      readonly is: 'post';
+      readonly posts: readonly Post[];
+      readonly handles: Handled;
+      readonly changes?: Partial<TicketState>;
+    }
   /** Opens or updates the pull request. `content` is a hash of what it then shows. */
   | { readonly is: 'publish'; readonly content: string }
   /** Adds `branch` to the observation. */
   | { readonly is: 'inspect' }
   /** Joins Skein's merge queue, and adds `ahead` to the observation. */
   | { readonly is: 'queue' }
-  /** Merges the pull request, or adds it to the forge's merge queue, if its latest commit is still `head`. */
+  /**
+   * Merges the pull request, or adds it to the forge's merge queue, if its latest commit is still
+   * `head`.
+   */
   | { readonly is: 'merge'; readonly head: string }
   /** Takes the pull request out of the forge's merge queue. */
   | { readonly is: 'dequeue' }

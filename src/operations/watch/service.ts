@@ -10,13 +10,16 @@ import type { Rules } from './rules.ts';
 import type { TicketState } from './ticket-state.ts';
 
 export interface Service extends Sources, Rules {
-  readonly coder: Pick<CodingAgent, 'contract' | 'branchFacts' | 'pullRequestTemplate' | 'repositoryLabels'>;
+  readonly coder: Pick<
+    CodingAgent,
+    'contract' | 'branchFacts' | 'pullRequestTemplate' | 'repositoryLabels'
+  >;
   readonly fleet: () => Promise<Pick<RunningFleet, 'send' | 'cancel'>>;
 }
 
 /**
- * Runs a call of the forge or the tracker as a step. If the service refuses, the error is returned instead of thrown, so that it
- * does not undo the rest of the handler.
+ * Runs a call of the forge or the tracker as a step. If the service refuses, the error is returned
+ * instead of thrown, so that it does not undo the rest of the handler.
  */
 export function serviceStep<T>(
   ctx: Pick<AgentContext, 'step'>,
@@ -27,7 +30,9 @@ export function serviceStep<T>(
     if (isRefusal(error)) return new Error(error.message);
     throw error;
   };
-  return ctx.step(name, ({ signal }) => call(signal).catch(refusal), RETRY_FOREVER) as Promise<T | Error>;
+  return ctx.step(name, ({ signal }) => call(signal).catch(refusal), RETRY_FOREVER) as Promise<
+    T | Error
+  >;
 }
 
 export function isRefusal(error: unknown): error is ForgeError {
@@ -35,8 +40,18 @@ export function isRefusal(error: unknown): error is ForgeError {
 }
 
 /** Asks git about the branch of a ticket that has a pull request. */
-export function inspectBranch({ coder }: Service, ticket: string, state: TicketState, signal: AbortSignal): Promise<BranchFacts> {
+export function inspectBranch(
+  { coder }: Service,
+  ticket: string,
+  state: TicketState,
+  signal: AbortSignal,
+): Promise<BranchFacts> {
   const { base, approvals } = state.seen!;
-  const question = { branch: ticketBranch(ticket), base, approved: Object.values(approvals), bases: state.verdict?.bases ?? [] };
+  const question = {
+    branch: ticketBranch(ticket),
+    base,
+    approved: Object.values(approvals),
+    bases: state.verdict?.bases ?? [],
+  };
   return coder.branchFacts(question, signal);
 }

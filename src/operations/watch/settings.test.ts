@@ -2,7 +2,10 @@ import { expect, it, vi } from 'vitest';
 import { fleetSettings } from './settings.ts';
 
 it('after the daily budget changes, no new agent session starts, and the fleet reopens once the running ones end', async () => {
-  const source = { current: { fleet: { dailyBudgetUsd: 20 } }, refresh: async () => source.current };
+  const source = {
+    current: { fleet: { dailyBudgetUsd: 20 } },
+    refresh: async () => source.current,
+  };
   const reopen = vi.fn();
   const settings = fleetSettings(source, source.current.fleet, reopen);
   const started = Promise.withResolvers();

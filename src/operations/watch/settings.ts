@@ -12,7 +12,10 @@ export const WATCH_DEFAULTS = {
 const REOPENING_MS = 5000;
 
 export interface TeamRules {
-  /** `true` merges after passing CI or an approving review, `'approved'` only after a review, and `false` never. */
+  /**
+   * `true` merges after passing CI or an approving review, `'approved'` only after a review, and
+   * `false` never.
+   */
   readonly merge: boolean | 'approved';
   /** Which plain comments on a pull request go to the agent. */
   readonly comments: 'addressed' | 'all';
@@ -22,7 +25,10 @@ export interface TeamRules {
   readonly maxCostUsd: number;
 }
 
-/** What a ticket's turn decides by. It is stored with the observation, so that a replay decides the same. */
+/**
+ * What a ticket's turn decides by. It is stored with the observation, so that a replay decides the
+ * same.
+ */
 export interface TurnSettings extends TeamRules {
   /** Identifies the checks of the base. Absent if the settings do not come from there. */
   readonly checks?: string;
@@ -36,27 +42,42 @@ export interface WatchSettings {
   readonly turn: TurnSettings;
   readonly run: RunSettings;
   /** What is fixed while the fleet is open. */
-  readonly fleet: { readonly dailyBudgetUsd: number; readonly concurrency: number; readonly label: string };
+  readonly fleet: {
+    readonly dailyBudgetUsd: number;
+    readonly concurrency: number;
+    readonly label: string;
+  };
 }
 
 export interface SettingsSource {
   readonly current: WatchSettings;
   /** Reads the settings again. Rejects if the remote cannot be reached. */
   refresh(): Promise<WatchSettings>;
-  /** Like `refresh`, but falls back on the last settings that were read, so that a closed ticket stops while git is down. */
+  /**
+   * Like `refresh`, but falls back on the last settings that were read, so that a closed ticket
+   * stops while git is down.
+   */
   latest(): Promise<WatchSettings>;
 }
 
 export interface FleetSettings extends SettingsSource {
-  /** Runs a session of a coding task under the newest settings, or returns the time at which to ask again. */
+  /**
+   * Runs a session of a coding task under the newest settings, or returns the time at which to ask
+   * again.
+   */
   admit<T>(session: () => Promise<T>): Promise<T | number>;
 }
 
 /**
- * Follows `source` for a fleet that was defined with `fixed`. Once those values have changed, no session starts, and `reopen` is
- * called when the last has ended, so that no paid attempt is interrupted.
+ * Follows `source` for a fleet that was defined with `fixed`. Once those values have changed, no
+ * session starts, and `reopen` is called when the last has ended, so that no paid attempt is
+ * interrupted.
  */
-export function fleetSettings(source: SettingsSource, fixed: WatchSettings['fleet'], reopen: () => void): FleetSettings {
+export function fleetSettings(
+  source: SettingsSource,
+  fixed: WatchSettings['fleet'],
+  reopen: () => void,
+): FleetSettings {
   let sessions = 0;
   const isOutdated = (): boolean => JSON.stringify(source.current.fleet) !== JSON.stringify(fixed);
   const reopenIfDue = (): void => {

@@ -1,6 +1,6 @@
 /**
- * Tells the operator which commands and budgets differ from the last start of `skein watch`. A start accepts the `skein.yaml` that
- * is checked out, and a pull may have changed it unseen.
+ * Tells the operator which commands and budgets differ from the last start of `skein watch`. A
+ * start accepts the `skein.yaml` that is checked out, and a pull may have changed it unseen.
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -29,33 +29,58 @@ export async function reportStartChanges(
   const last = await readLastStart(path);
   if (last === null) {
     const all = Object.entries(settings).map(([key, value]) => `${key} ${value}`);
-    log('info', spellOut(`no earlier start is recorded; the commands and budgets are: ${all.join(', ')}`));
+    log(
+      'info',
+      spellOut(`no earlier start is recorded; the commands and budgets are: ${all.join(', ')}`),
+    );
   } else {
-    for (const key of Object.keys({ ...last, ...settings }).filter((name) => last[name] !== settings[name])) {
-      log('warn', spellOut(`changed since the last start: ${key} from ${last[key] ?? 'unset'} to ${settings[key] ?? 'unset'}`));
+    for (const key of Object.keys({ ...last, ...settings }).filter(
+      (name) => last[name] !== settings[name],
+    )) {
+      log(
+        'warn',
+        spellOut(
+          `changed since the last start: ${key} from ${last[key] ?? 'unset'} to ${settings[key] ?? 'unset'}`,
+        ),
+      );
     }
   }
 
-  await writeAtomic(path, JSON.stringify({ format: FORMAT, settings }), { mode: 0o600 }).catch((error: unknown) =>
-    log('warn', `cannot record this start in ${path}: ${errorMessage(error)}`),
+  await writeAtomic(path, JSON.stringify({ format: FORMAT, settings }), { mode: 0o600 }).catch(
+    (error: unknown) => log('warn', `cannot record this start in ${path}: ${errorMessage(error)}`),
   );
 }
 
 /** Null if the record is missing or unreadable, in which case every setting is listed. */
 async function readLastStart(path: string): Promise<Listed | null> {
   try {
-    const { format, settings } = JSON.parse(await readFile(path, 'utf8')) as { format: unknown; settings: Listed };
-    return format === FORMAT && Object.values(settings).every((value) => typeof value === 'string') ? settings : null;
+    const { format, settings } = JSON.parse(await readFile(path, 'utf8')) as {
+      format: unknown;
+      settings: Listed;
+    };
+    return format === FORMAT && Object.values(settings).every((value) => typeof value === 'string')
+      ? settings
+      : null;
   } catch {
     return null;
   }
 }
 
-/** Agents and prices come only from the operator's file. The rest may also come from flags or the base branch. */
-function listSettings({ agents = {}, prices, sandbox }: SkeinFile, { run: { request }, turn, fleet }: WatchSettings): Listed {
+/**
+ * Agents and prices come only from the operator's file. The rest may also come from flags or the
+ * base branch.
+ */
+function listSettings(
+  { agents = {}, prices, sandbox }: SkeinFile,
+  { run: { request }, turn, fleet }: WatchSettings,
+): Listed {
   const { allowances, reproduce } = request;
-  const chosen = ({ name, spec }: (typeof request.agents)[number]): string => (Object.hasOwn(agents, name) ? name : spec);
-  const inDollars = (limits?: { readonly cost?: number }): object => ({ ...limits, cost: limits?.cost && limits.cost / 1e6 });
+  const chosen = ({ name, spec }: (typeof request.agents)[number]): string =>
+    Object.hasOwn(agents, name) ? name : spec;
+  const inDollars = (limits?: { readonly cost?: number }): object => ({
+    ...limits,
+    cost: limits?.cost && limits.cost / 1e6,
+  });
   const settings = {
     '--agent': request.agents.map(chosen),
     agents,
@@ -80,6 +105,8 @@ function listSettings({ agents = {}, prices, sandbox }: SkeinFile, { run: { requ
 }
 
 function flatten(value: unknown, path: readonly string[]): [string, string][] {
-  if (isPlainObject(value)) return Object.entries(value).flatMap(([key, field]) => flatten(field, [...path, key]));
+  if (isPlainObject(value)) {
+    return Object.entries(value).flatMap(([key, field]) => flatten(field, [...path, key]));
+  }
   return value == null ? [] : [[path.join('.'), JSON.stringify(value)]];
 }

@@ -33,16 +33,27 @@ function watch(name: string, options: TaskFileOptions = {}) {
   const poll = async (files: Files = {}) => {
     write(files);
     const tickets = await Promise.all([...(await tracker.versions()).keys()].map(read));
-    return Object.fromEntries(tickets.map((ticket) => [ticket!.id, ticket!.problem ?? ticket!.blockers]));
+    return Object.fromEntries(
+      tickets.map((ticket) => [ticket!.id, ticket!.problem ?? ticket!.blockers]),
+    );
   };
-  return { poll, read, notes, meanwhile, restart: () => (tracker = open()), complete: (id: string) => tracker.complete(id) };
+  return {
+    poll,
+    read,
+    notes,
+    meanwhile,
+    restart: () => (tracker = open()),
+    complete: (id: string) => tracker.complete(id),
+  };
 }
 
 const has = (text: string) => expect.stringContaining(text);
-const file = (id: string, more = '', title = `Task ${id}`) => `---\nid: ${id}\ntitle: ${title}\n${more}---\nThe text.\n`;
+const file = (id: string, more = '', title = `Task ${id}`) =>
+  `---\nid: ${id}\ntitle: ${title}\n${more}---\nThe text.\n`;
 
 it('a step of a plan has the whole plan, and keeps its text when another step is edited', async () => {
-  const plan = (text: string) => `## Step 1: A (id: a)\n${text}\n## Step 2: B (id: b)\nRedeem.\n## Decisions\nUse cents.`;
+  const plan = (text: string) =>
+    `## Step 1: A (id: a)\n${text}\n## Step 2: B (id: b)\nRedeem.\n## Decisions\nUse cents.`;
   const { poll, read } = watch('t.md');
   expect(await poll({ 't.md': plan('Store.') })).toEqual({ a: [], b: ['a'] });
   await poll({ 't.md': plan('Keep.') });
@@ -65,34 +76,70 @@ describe('an invalid ticket in a task file blocks only its dependants', () => {
       `unknown status \`${name}\`; write \`To Do\``,
     ]),
   ])('when it is a file in a task folder with the content %j', async (text, problem) => {
-    const files = { 't/a.md': text, 't/b.md': file('b', 'dependencies: [a]\n'), 't/c.md': file('c') };
+    const files = {
+      't/a.md': text,
+      't/b.md': file('b', 'dependencies: [a]\n'),
+      't/c.md': file('c'),
+    };
     expect(await watch('t').poll(files)).toEqual({ a: has(problem), b: ['a'], c: [] });
   });
 
   it.each([
     ['t.md', '- [ ] A (id: a, allow: all)\n- [ ] B (id: b, needs: a)\n- [ ] C (id: c)\n- [ ]\n'],
     ['t.md', '- [] A (id: a)\n- [ ] B (id: b, needs: a)\n- [ ] C (id: c)'],
-    ['t.md', '- [ ] A (id: a)\n- [ ] Twin (id: A)\n- [ ] B (id: b, needs: a)\n- [ ] C (id: c)\n- [ ] D (id: d e)'],
-    ['t.md', '- [ ] Group (estimate: 1m, 2m)\n  - [ ] A (id: a)\n- [ ] B (id: b, needs: a)\n- [ ] C (id: c)'],
-    ['t.md', '## Task A: x (id: a)\nStatus: QA\n## Task B: y (id: b, needs: a)\n## Task C: z (id: c)'],
-    ['t.json', '[{"id":"a","title":["A"]},{"id":"b","title":"B","needs":"a"},null,{"id":"c","title":"C"}]'],
-    ['t.jsonl', '{"id":"a","title":"A","status":"QA"}\n{"id":\n{"id":"b","title":"B","needs":"a"}\n{"id":"c","title":"C"}'],
-    ['t.yaml', '- { id: a, title: A, title: B }\n- *nothing\n- { id: b, title: B, needs: a }\n- { id: c, title: C }'],
-    ['t.csv', 'ID,Title,Status Category,Status,Needs\na,A,In Progress,QA,\nx,X,,,,too many\nb,B,,,a\nc,C,,,'],
+    [
+      't.md',
+      '- [ ] A (id: a)\n- [ ] Twin (id: A)\n- [ ] B (id: b, needs: a)\n- [ ] C (id: c)\n- [ ] D (id: d e)',
+    ],
+    [
+      't.md',
+      '- [ ] Group (estimate: 1m, 2m)\n  - [ ] A (id: a)\n- [ ] B (id: b, needs: a)\n- [ ] C (id: c)',
+    ],
+    [
+      't.md',
+      '## Task A: x (id: a)\nStatus: QA\n## Task B: y (id: b, needs: a)\n## Task C: z (id: c)',
+    ],
+    [
+      't.json',
+      '[{"id":"a","title":["A"]},{"id":"b","title":"B","needs":"a"},null,{"id":"c","title":"C"}]',
+    ],
+    [
+      't.jsonl',
+      '{"id":"a","title":"A","status":"QA"}\n{"id":\n{"id":"b","title":"B","needs":"a"}\n{"id":"c","title":"C"}',
+    ],
+    [
+      't.yaml',
+      '- { id: a, title: A, title: B }\n- *nothing\n- { id: b, title: B, needs: a }\n- { id: c, title: C }',
+    ],
+    [
+      't.csv',
+      'ID,Title,Status Category,Status,Needs\na,A,In Progress,QA,\nx,X,,,,too many\nb,B,,,a\nc,C,,,',
+    ],
   ])('when the task list %s has the content %j', async (name, text) => {
-    expect(await watch(name).poll({ [name]: text })).toEqual({ a: has(`${name}:`), b: ['a'], c: [] });
+    expect(await watch(name).poll({ [name]: text })).toEqual({
+      a: has(`${name}:`),
+      b: ['a'],
+      c: [],
+    });
   });
 
   it('even with 50 invalid tickets, and each ticket in a dependency cycle reports the cycle', async () => {
-    const bad = Array.from({ length: 50 }, (_, i) => `- [ ] X (id: x${i}, needs: ${i < 4 ? `x${i ^ 1}` : 'z'})\n`).join('');
+    const bad = Array.from(
+      { length: 50 },
+      (_, i) => `- [ ] X (id: x${i}, needs: ${i < 4 ? `x${i ^ 1}` : 'z'})\n`,
+    ).join('');
     const { c, ...others } = await watch('t.md').poll({ 't.md': `${bad}- [ ] C (id: c)` });
-    expect(Object.values(others)).toEqual(Array.from({ length: 50 }, (_, i) => has(i < 4 ? 'circular' : 'not a task')));
+    expect(Object.values(others)).toEqual(
+      Array.from({ length: 50 }, (_, i) => has(i < 4 ? 'circular' : 'not a task')),
+    );
     expect(c).toEqual([]);
   });
 
   it('including the next ticket of an ordered list, when its entry cannot be parsed', async () => {
     const { poll, notes } = watch('t.jsonl', { readAs: ['ordered'] });
-    expect(await poll({ 't.jsonl': '{"id":\n{"id":"b","title":"B"}' })).toEqual({ b: [has('unreadable-entry')] });
+    expect(await poll({ 't.jsonl': '{"id":\n{"id":"b","title":"B"}' })).toEqual({
+      b: [has('unreadable-entry')],
+    });
     expect(notes).toEqual([has('t.jsonl:1: not valid JSON')]);
   });
 
@@ -113,17 +160,20 @@ describe('a ticket that becomes unreadable keeps its id and text, also after a r
     ['t.md', 't.md', '- [ ] Fix it', null],
     ['t.yaml', 't.yaml', '- title: Fix it', '- title: "Fix it'],
     ['t.csv', 't.csv', 'Title,Status\nFix it,open', 'Title,Status\nFix, it,open'],
-  ])('and reports the problem until its file is repaired (case %#)', async (name, path, good, bad) => {
-    const { poll, read, restart } = watch(name);
-    const [id] = Object.keys(await poll({ [path]: good }));
-    const ticket = await read(id!);
-    await poll({ [path]: bad });
-    expect(await read(id!)).toEqual({ ...ticket, problem: has(path) });
-    restart();
-    expect(await read(id!)).toEqual({ ...ticket, problem: has(path) });
-    expect(await poll({ [path]: good })).toEqual({ [id!]: [] });
-    expect(await read(id!)).toEqual(ticket);
-  });
+  ])(
+    'and reports the problem until its file is repaired (case %#)',
+    async (name, path, good, bad) => {
+      const { poll, read, restart } = watch(name);
+      const [id] = Object.keys(await poll({ [path]: good }));
+      const ticket = await read(id!);
+      await poll({ [path]: bad });
+      expect(await read(id!)).toEqual({ ...ticket, problem: has(path) });
+      restart();
+      expect(await read(id!)).toEqual({ ...ticket, problem: has(path) });
+      expect(await poll({ [path]: good })).toEqual({ [id!]: [] });
+      expect(await read(id!)).toEqual(ticket);
+    },
+  );
 
   it('and still blocks the tickets that it listed under `blocks`', async () => {
     const { poll } = watch('t');
@@ -135,7 +185,10 @@ describe('a ticket that becomes unreadable keeps its id and text, also after a r
   it('and stays active even if its file was already unreadable at the first poll', async () => {
     const { poll, read } = watch('t.yaml');
     await poll({ 't.yaml': '- title: "A' });
-    expect(await read('a')).toMatchObject({ isActive: true, problem: has('a quote is never closed') });
+    expect(await read('a')).toMatchObject({
+      isActive: true,
+      problem: has('a quote is never closed'),
+    });
     expect(await poll({ 't.yaml': '- { id: b, title: B }' })).toEqual({ b: [] });
     expect(await read('a')).toBeNull();
   });
@@ -146,13 +199,19 @@ it('a ticket that is checked off or removed from the task file ends, even while 
   const bad = (id: string) => `- [ ] X (id: ${id}, claim: src)\n`;
   await poll({ 't.md': `${bad('x')}- [ ] A (id: a)\n- [ ] B` });
   expect(Object.keys(await poll({ 't.md': `- [ ] B\n${bad('x')}` }))).toEqual([has('b-'), 'x']);
-  expect(Object.keys(await poll({ 't.md': `- [x] B\n${bad('x')}${bad('y')}` }))).toEqual(['x', 'y']);
+  expect(Object.keys(await poll({ 't.md': `- [x] B\n${bad('x')}${bad('y')}` }))).toEqual([
+    'x',
+    'y',
+  ]);
   expect(await poll({ 't.md': '# Shop\n' })).toEqual({});
 });
 
 it('a merged prerequisite stays met when it is removed from the list', async () => {
   const { poll, complete } = watch('t.md');
-  expect(await poll({ 't.md': '- [ ] A (id: a)\n- [ ] B (id: b, needs: a)' })).toEqual({ a: [], b: ['a'] });
+  expect(await poll({ 't.md': '- [ ] A (id: a)\n- [ ] B (id: b, needs: a)' })).toEqual({
+    a: [],
+    b: ['a'],
+  });
   await complete('a');
   expect(await poll({ 't.md': '- [ ] B (id: b, needs: a)' })).toEqual({ b: [] });
 });

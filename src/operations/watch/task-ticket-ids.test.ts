@@ -7,7 +7,8 @@ import { taskFileTracker } from './task-file-tracker.ts';
 let home = '';
 beforeEach(() => void (home = temporaryDirectory('ticket-ids')));
 
-const open = () => taskFileTracker(join(home, 'TODO.md'), join(home, 'merged'), { settle: async () => {} });
+const open = () =>
+  taskFileTracker(join(home, 'TODO.md'), join(home, 'merged'), { settle: async () => {} });
 
 /** Writes the sections, and returns the ids of the tickets as a newly started service sees them. */
 async function ids(sections) {

@@ -1,10 +1,16 @@
-/** The state that `skein watch` stores for each ticket. A round is one call of the coding agent for the ticket. */
+/**
+ * The state that `skein watch` stores for each ticket. A round is one call of the coding agent for
+ * the ticket.
+ */
 import type { Attachment, CodingVerdict } from '../coding/contract.ts';
 import type { Progress } from '../coding/progress.ts';
 import type { Description, Observation, Place } from './observation.ts';
 import { replyInVerdict } from '../../migrations/operations/watch/earlier-state.ts';
 
-/** The inputs that a round handles. They are stored only when the round succeeds, so a stopped round is repeated. */
+/**
+ * The inputs that a round handles. They are stored only when the round succeeds, so a stopped round
+ * is repeated.
+ */
 export interface Handled {
   /** The description that the agent was given. */
   readonly description?: Description;
@@ -12,14 +18,20 @@ export interface Handled {
   readonly remarks?: readonly string[];
   /** The ids of the comments and commands that were never meant for the agent. */
   readonly noted?: readonly string[];
-  /** The last commit whose CI failures were reported to the agent, and their names. Without names, all count as reported. */
+  /**
+   * The last commit whose CI failures were reported to the agent, and their names. Without names,
+   * all count as reported.
+   */
   readonly failedHead?: string | null;
   readonly failedChecks?: readonly string[];
   /** The checks that block no merge, and whose failure was reported to the agent for any commit. */
   readonly optionalChecks?: readonly string[];
   /** The last commit whose merge conflict was reported to the agent. */
   readonly conflictHead?: string | null;
-  /** The version of the ticket's run for which a round was last started. The version changes whenever the run does. */
+  /**
+   * The version of the ticket's run for which a round was last started. The version changes
+   * whenever the run does.
+   */
   readonly runVersion?: string;
   /** Identifies the commits for which an update from the base was last tried. */
   readonly update?: string | null;
@@ -40,7 +52,10 @@ export interface LastSeenPull {
   readonly base: string;
   /** When `head` was first seen. */
   readonly since: number;
-  /** The names of the CI checks that have run on `head`, and of those that ran on the commit before it and are expected again. */
+  /**
+   * The names of the CI checks that have run on `head`, and of those that ran on the commit before
+   * it and are expected again.
+   */
   readonly checks: readonly string[];
   readonly expected: readonly string[];
   /** The checks that have failed on `head` while they also failed on the base. */
@@ -62,7 +77,10 @@ export interface Round {
   readonly handles: Handled;
   /** Why the round was started, for people. */
   readonly cause?: string;
-  /** What the round is doing. Absent for the first seconds. `queued` means that it waits for a free agent. */
+  /**
+   * What the round is doing. Absent for the first seconds. `queued` means that it waits for a free
+   * agent.
+   */
   readonly progress?: Progress | { readonly is: 'queued' };
   /** True if it only brings the branch up to date. */
   readonly isUpdate?: boolean;
@@ -77,7 +95,10 @@ export interface Round {
 }
 
 export interface TicketState {
-  /** The title and text that the task starts with, also after a restart on another node. Null until the first round. */
+  /**
+   * The title and text that the task starts with, also after a restart on another node. Null until
+   * the first round.
+   */
   readonly task: { readonly title: string; readonly text: string } | null;
   /** The round in progress, if any. */
   readonly round: Round | null;
@@ -86,16 +107,29 @@ export interface TicketState {
   readonly handled: Handled;
   /** The coding agent's report from the last successful round. */
   readonly verdict: CodingVerdict | null;
-  /** The agent's last message, if it changed nothing in reply to a message from `askedAt`. An update of the branch keeps it. */
+  /**
+   * The agent's last message, if it changed nothing in reply to a message from `askedAt`. An update
+   * of the branch keeps it.
+   */
   readonly reply?: { readonly text: string; readonly askedAt: number } | null;
   /** Whether the agent's question is posted and not yet answered. */
   readonly isAsking?: boolean;
-  /** Those who wait for the agent's answer, and that answer once there is one. `key` makes posting it idempotent. */
+  /**
+   * Those who wait for the agent's answer, and that answer once there is one. `key` makes posting
+   * it idempotent.
+   */
   readonly listeners?: readonly Listener[];
-  readonly answer?: { readonly key: string; readonly text: string; readonly commit: string | null } | null;
+  readonly answer?: {
+    readonly key: string;
+    readonly text: string;
+    readonly commit: string | null;
+  } | null;
   /** Where the latest message for the agent was written. A request to a person is posted there. */
   readonly place?: Place | null;
-  /** The ids of the plain comments on the pull request that are for the agent, such as answers to its question. */
+  /**
+   * The ids of the plain comments on the pull request that are for the agent, such as answers to
+   * its question.
+   */
   readonly accepted?: readonly string[];
   /** The images that named people have put into the ticket and its comments. */
   readonly images?: readonly Attachment[];
@@ -111,9 +145,14 @@ export interface TicketState {
   readonly published: string;
   /** The number of feedback rounds on the pull request since the last `/skein retry`. */
   readonly feedbackRounds: number;
-  /** How many rounds gave the agent work and left no new commit. The branch cannot show those, so the status comment does. */
+  /**
+   * How many rounds gave the agent work and left no new commit. The branch cannot show those, so
+   * the status comment does.
+   */
   readonly roundsWithoutCommit?: number;
-  /** The error that has stopped work on the ticket until someone comments `/skein retry`, or null. */
+  /**
+   * The error that has stopped work on the ticket until someone comments `/skein retry`, or null.
+   */
   readonly failure: string | null;
   /** Whether `/skein retry` was accepted and no round has started since. */
   readonly isRetried: boolean;
@@ -133,7 +172,10 @@ export interface TicketState {
     readonly summary: string;
     readonly at: number;
   };
-  /** Present from a verdict with `recoveredUntil` until the comments up to that time are passed over. */
+  /**
+   * Present from a verdict with `recoveredUntil` until the comments up to that time are passed
+   * over.
+   */
   readonly recoveredUntil?: number | undefined;
   /** Whether the ticket's earlier task was removed, because the ticket was stopped for long. */
   readonly startsOver?: true;
@@ -162,8 +204,13 @@ export const NEW_TICKET: TicketState = {
 };
 
 export function withHandled(state: TicketState, more: Handled): TicketState {
-  const union = (list: 'remarks' | 'noted'): string[] => [...new Set([...(state.handled[list] ?? []), ...(more[list] ?? [])])];
-  return { ...state, handled: { ...state.handled, ...more, remarks: union('remarks'), noted: union('noted') } };
+  const union = (list: 'remarks' | 'noted'): string[] => [
+    ...new Set([...(state.handled[list] ?? []), ...(more[list] ?? [])]),
+  ];
+  return {
+    ...state,
+    handled: { ...state.handled, ...more, remarks: union('remarks'), noted: union('noted') },
+  };
 }
 
 export function isHandled({ handled }: TicketState, id: string): boolean {
@@ -180,15 +227,28 @@ export function withVerdict(state: TicketState, round: Round, verdict: CodingVer
   const before = state.verdict;
   const earlierReply = lastReply(state);
   const isNewCommit = verdict.commit !== before?.commit;
-  const askedAt = round.askedAt ?? (verdict.message === earlierReply?.text ? earlierReply.askedAt : (round.startedAt ?? 0));
-  // A round that gave the agent no message leaves its last reply standing, unless someone has continued the run itself.
-  const keepsReply = round.askedAt === undefined && (round.isUpdate === true || round.isSync === true || !isNewCommit);
-  const reply = verdict.state === 'needs-input' ? { text: verdict.message, askedAt } : keepsReply ? earlierReply : null;
-  const isWithoutCommit = (before === null || round.askedAt !== undefined) && verdict.commit === (before?.commit ?? null);
+  const askedAt =
+    round.askedAt ??
+    (verdict.message === earlierReply?.text ? earlierReply.askedAt : (round.startedAt ?? 0));
+  // A round that gave the agent no message leaves its last reply standing, unless someone has
+  // continued the run itself.
+  const keepsReply =
+    round.askedAt === undefined &&
+    (round.isUpdate === true || round.isSync === true || !isNewCommit);
+  const reply =
+    verdict.state === 'needs-input'
+      ? { text: verdict.message, askedAt }
+      : keepsReply
+        ? earlierReply
+        : null;
+  const isWithoutCommit =
+    (before === null || round.askedAt !== undefined) && verdict.commit === (before?.commit ?? null);
   const listeners = [...(state.listeners ?? []), ...(round.listeners ?? [])];
-  const isAnswered = listeners.length > 0 && (verdict.state === 'landed' || verdict.state === 'needs-input');
+  const isAnswered =
+    listeners.length > 0 && (verdict.state === 'landed' || verdict.state === 'needs-input');
   // If the agent said nothing, the verdict repeats its earlier message.
-  const text = verdict.state === 'landed' && verdict.message === before?.message ? '' : verdict.message;
+  const text =
+    verdict.state === 'landed' && verdict.message === before?.message ? '' : verdict.message;
   return {
     // If people go back to the earlier commit, its update is due again.
     ...withHandled(state, { ...round.handles, ...(isNewCommit && { update: null }) }),
@@ -198,28 +258,59 @@ export function withVerdict(state: TicketState, round: Round, verdict: CodingVer
     reply,
     listeners,
     answer: isAnswered
-      ? { key: round.message, text, commit: verdict.state === 'landed' && isNewCommit ? verdict.commit : null }
+      ? {
+          key: round.message,
+          text,
+          commit: verdict.state === 'landed' && isNewCommit ? verdict.commit : null,
+        }
       : null,
     mergeRefusals: isNewCommit ? 0 : state.mergeRefusals,
     ...(isWithoutCommit && { roundsWithoutCommit: (state.roundsWithoutCommit ?? 0) + 1 }),
   };
 }
 
-/** The round has given nothing to the agent, and what the state says about the conversation is out of date. */
-function withRecoveredWork(state: TicketState, { handles }: Round, verdict: CodingVerdict): TicketState {
-  const remarks = (state.handled.remarks ?? []).filter((id) => id.endsWith('/command') || handles.remarks?.includes(id) !== true);
-  const conversation = { handled: { ...state.handled, remarks }, reply: null, isAsking: false, listeners: [], answer: null };
-  return { ...state, ...conversation, round: null, isInterrupted: false, verdict, recoveredUntil: verdict.recoveredUntil };
+/**
+ * The round has given nothing to the agent, and what the state says about the conversation is out
+ * of date.
+ */
+function withRecoveredWork(
+  state: TicketState,
+  { handles }: Round,
+  verdict: CodingVerdict,
+): TicketState {
+  const remarks = (state.handled.remarks ?? []).filter(
+    (id) => id.endsWith('/command') || handles.remarks?.includes(id) !== true,
+  );
+  const conversation = {
+    handled: { ...state.handled, remarks },
+    reply: null,
+    isAsking: false,
+    listeners: [],
+    answer: null,
+  };
+  return {
+    ...state,
+    ...conversation,
+    round: null,
+    isInterrupted: false,
+    verdict,
+    recoveredUntil: verdict.recoveredUntil,
+  };
 }
 
 /**
- * What remains of a ticket whose task is removed, or null if nothing has to. If the ticket returns, its description and comments
- * become a new task, but no command takes effect again. A merged ticket gets a new pull request, so only its own commands matter.
+ * What remains of a ticket whose task is removed, or null if nothing has to. If the ticket returns,
+ * its description and comments become a new task, but no command takes effect again. A merged
+ * ticket gets a new pull request, so only its own commands matter.
  */
-export function withoutTask(state: TicketState, { remarks }: Pick<Observation, 'remarks'>): TicketState | null {
+export function withoutTask(
+  state: TicketState,
+  { remarks }: Pick<Observation, 'remarks'>,
+): TicketState | null {
   const { task, handled, mergedAt, budgetUsd } = state;
   const noted = [...(handled.remarks ?? []), ...(handled.noted ?? [])].filter(
-    (id) => id.endsWith('/command') && (mergedAt === null || remarks.some((remark) => remark.id === id)),
+    (id) =>
+      id.endsWith('/command') && (mergedAt === null || remarks.some((remark) => remark.id === id)),
   );
   const startsOver = task !== null || state.startsOver === true;
   if (noted.length === 0 && !startsOver) return null;

@@ -1,4 +1,7 @@
-/** What `skein watch` writes on tickets and pull requests. Named people are the accounts that may steer work. */
+/**
+ * What `skein watch` writes on tickets and pull requests. Named people are the accounts that may
+ * steer work.
+ */
 import { truncate } from '../../core/kernel/truncate.ts';
 import { labelText } from '../../features/runs/contracts/completion.ts';
 import { sha256Hex } from '../../core/kernel/index.ts';
@@ -8,10 +11,23 @@ import type { Observation, Withheld } from './observation.ts';
 import { lastReply, type Round, type TicketState } from './ticket-state.ts';
 
 export type Status =
-  | { readonly state: 'working' | 'needs-description' | 'needs-input' | 'held' | 'merged' | 'stopped' }
+  | {
+      readonly state:
+        | 'working'
+        | 'needs-description'
+        | 'needs-input'
+        | 'held'
+        | 'merged'
+        | 'stopped';
+    }
   | ({ readonly state: 'ignored' } & NonNullable<Observation['activation']>)
   | { readonly state: 'blocked'; readonly blockers: readonly string[] }
-  | { readonly state: 'in-review'; readonly obstacle: string; readonly refusal?: string; readonly remedy?: string }
+  | {
+      readonly state: 'in-review';
+      readonly obstacle: string;
+      readonly refusal?: string;
+      readonly remedy?: string;
+    }
   | { readonly state: 'not-done'; readonly limitUsd: number }
   | { readonly state: 'declined'; readonly reopenedBy: string | null }
   | { readonly state: 'paused'; readonly rounds: number }
@@ -53,7 +69,10 @@ export function statusText(status: Status, state: TicketState, branch: string): 
     case 'working': {
       const { progress, cause } = round ?? {};
       const advice = progress !== undefined && 'detail' in progress ? progress.detail : '';
-      return text(progressText(progress), paragraphs(cause === undefined ? '' : `started by ${cause}`, advice));
+      return text(
+        progressText(progress),
+        paragraphs(cause === undefined ? '' : `started by ${cause}`, advice),
+      );
     }
     case 'needs-input':
       return text('the agent waits for a reply', lastReply(state)!.text, 'Answer in a comment.');
@@ -66,7 +85,9 @@ export function statusText(status: Status, state: TicketState, branch: string): 
         paragraphs(
           evidence === undefined ? '' : evidenceMarkdown(evidence),
           fenced(heldDiff?.text ?? '', 'diff'),
-          omitted === 0 ? '' : `**This diff is incomplete.** Files that are too large for a comment: ${omitted}.`,
+          omitted === 0
+            ? ''
+            : `**This diff is incomplete.** Files that are too large for a comment: ${omitted}.`,
           `\`skein review ${run}\` shows it too. Comment ${approveCommand(heldChange!)} or \`/skein reject\`, or say what to change in ${comment}.`,
         ),
       );
@@ -86,21 +107,37 @@ export function statusText(status: Status, state: TicketState, branch: string): 
     case 'in-review': {
       const { obstacle, refusal, remedy = '' } = status;
       if (pull === null) return text(`ready on the branch ${branch}`);
-      if (refusal !== undefined) return text('in review; the forge refuses to merge it', refusal, remedy);
-      return text(obstacle === '' ? 'in review' : `in review; the merge waits for ${obstacle}`, '', remedy);
+      if (refusal !== undefined) {
+        return text('in review; the forge refuses to merge it', refusal, remedy);
+      }
+      return text(
+        obstacle === '' ? 'in review' : `in review; the merge waits for ${obstacle}`,
+        '',
+        remedy,
+      );
     }
     case 'paused':
-      return text(`paused after ${status.rounds} rounds of feedback`, '', `To give the agent the rest, ${RETRY}.`);
+      return text(
+        `paused after ${status.rounds} rounds of feedback`,
+        '',
+        `To give the agent the rest, ${RETRY}.`,
+      );
     case 'failed':
       return text('failed', status.error, `Fix the cause, then ${RETRY}.`);
     case 'unusable':
-      if (status.isInSettings) return text('paused until skein.yaml on the base branch is corrected', status.error);
+      if (status.isInSettings) {
+        return text('paused until skein.yaml on the base branch is corrected', status.error);
+      }
       return state.task === null
         ? text('not started', status.error, 'Change the ticket, and it starts.')
         : text('paused', status.error, 'Change the ticket, and it continues.');
     case 'declined':
       return status.reopenedBy === null
-        ? text('the pull request was closed without a merge', '', 'Reopen it to continue, or close this ticket.')
+        ? text(
+            'the pull request was closed without a merge',
+            '',
+            'Reopen it to continue, or close this ticket.',
+          )
         : text(
             `the pull request was reopened by ${status.reopenedBy || 'an unknown account'}, who is not a named person`,
             '',
@@ -129,8 +166,8 @@ function progressText(progress: Round['progress']): string {
 }
 
 /**
- * The status comment, which is edited in place. Edits send no notifications, so when a person has to act, `requestComment` is
- * posted as a separate comment.
+ * The status comment, which is edited in place. Edits send no notifications, so when a person has
+ * to act, `requestComment` is posted as a separate comment.
  */
 export function statusComment(
   { summary, detail, next }: StatusText,
@@ -138,14 +175,25 @@ export function statusComment(
 ): string {
   const facts = [
     ...(pull === null ? [] : [`Pull request: ${pull.url}`]),
-    ...(verdict?.confirmed === true ? [`Evidence: ${labelText(verdict.completion, verdict.evidence)}`] : []),
-    ...(verdict === null ? [] : [`Cost so far: ${verdict.costUsd.toFixed(2)} USD, as far as the agent reports it`]),
+    ...(verdict?.confirmed === true
+      ? [`Evidence: ${labelText(verdict.completion, verdict.evidence)}`]
+      : []),
+    ...(verdict === null
+      ? []
+      : [`Cost so far: ${verdict.costUsd.toFixed(2)} USD, as far as the agent reports it`]),
     ...(roundsWithoutCommit === 0 ? [] : [`Rounds without a new commit: ${roundsWithoutCommit}`]),
   ];
-  return paragraphs(skeinSays(`${escapeMarkdown(summary)}.`), next === '' ? fenced(detail) : '', ...facts);
+  return paragraphs(
+    skeinSays(`${escapeMarkdown(summary)}.`),
+    next === '' ? fenced(detail) : '',
+    ...facts,
+  );
 }
 
-/** The number of rounds without a new commit that a status comment shows. Only its last line is read, which no agent writes. */
+/**
+ * The number of rounds without a new commit that a status comment shows. Only its last line is
+ * read, which no agent writes.
+ */
 export function parseRoundsWithoutCommit(comment: string): number {
   return Number(/\nRounds without a new commit: (\d{1,9})$/.exec(comment.trimEnd())?.[1] ?? 0);
 }
@@ -154,16 +202,27 @@ export function requestComment({ summary, detail, next }: StatusText): string {
   return paragraphs(skeinSays(`${escapeMarkdown(summary)}.`), fenced(detail), next);
 }
 
-/** The agent's answer. In the thread with the number `label`, it is the part that the agent has marked with that number. */
-export function answerComment({ text, commit }: NonNullable<TicketState['answer']>, label: number | undefined): string {
+/**
+ * The agent's answer. In the thread with the number `label`, it is the part that the agent has
+ * marked with that number.
+ */
+export function answerComment(
+  { text, commit }: NonNullable<TicketState['answer']>,
+  label: number | undefined,
+): string {
   const parts = text.split(/^(?=[ \t*-]{0,8}\[\d+\])/m);
   const own = parts.filter((part) => /^[ \t*-]*\[(\d+)\]/.exec(part)?.[1] === String(label));
-  const answer = own.length === 0 ? text : own.map((part) => part.replace(/^[^\]]*\][*:]*/, '')).join('');
-  return paragraphs(skeinSays(commit === null ? 'the agent changed nothing.' : `changed in ${commit}.`), fenced(answer));
+  const answer =
+    own.length === 0 ? text : own.map((part) => part.replace(/^[^\]]*\][*:]*/, '')).join('');
+  return paragraphs(
+    skeinSays(commit === null ? 'the agent changed nothing.' : `changed in ${commit}.`),
+    fenced(answer),
+  );
 }
 
 export function helpText(unknown: string | undefined, account: string): string {
-  const mention = account === '' ? '' : `, as does a comment that mentions ${code(mentionName(account))}`;
+  const mention =
+    account === '' ? '' : `, as does a comment that mentions ${code(mentionName(account))}`;
   return [
     `${unknown === undefined ? 'these' : `${code(unknown)} is not a command, and was not given to the agent. These`} are the commands:\n`,
     `- \`/skein WHAT TO DO\` gives the agent an instruction of two words or more${mention}.`,
@@ -193,7 +252,9 @@ export function recoveryComment(until: number): string {
 
 export function withheldComment({ by, at }: Withheld): string {
   const what =
-    at === null ? 'the current title and description were' : `the comment of ${code(by)} from ${new Date(at).toUTCString()} was`;
+    at === null
+      ? 'the current title and description were'
+      : `the comment of ${code(by)} from ${new Date(at).toUTCString()} was`;
   return skeinSays(
     `${what} not given to the agent, because someone who is not a named person may have edited the text. Write what the agent should know in a new comment, and do not edit it.`,
   );
@@ -212,7 +273,9 @@ export function commentKey(kind: string, identity: unknown): string {
 export function listed(items: readonly string[]): string {
   const distinct = [...new Set(items)];
   const shown = distinct.slice(0, ITEMS_LISTED).map(shortLine).join(', ');
-  return distinct.length <= ITEMS_LISTED ? shown : `${shown} and ${distinct.length - ITEMS_LISTED} more`;
+  return distinct.length <= ITEMS_LISTED
+    ? shown
+    : `${shown} and ${distinct.length - ITEMS_LISTED} more`;
 }
 
 export function code(text: string): string {
@@ -222,7 +285,9 @@ export function code(text: string): string {
 /** Wraps text in a code block, where it cannot form markup, mention a user or close a ticket. */
 export function fenced(text: string, language = 'text'): string {
   const longest = (text.match(/`+/g) ?? []).reduce((most, { length }) => Math.max(most, length), 2);
-  return text.trim() === '' ? '' : `${'`'.repeat(longest + 1)}${language}\n${text.trim()}\n${'`'.repeat(longest + 1)}`;
+  return text.trim() === ''
+    ? ''
+    : `${'`'.repeat(longest + 1)}${language}\n${text.trim()}\n${'`'.repeat(longest + 1)}`;
 }
 
 export function paragraphs(...parts: readonly string[]): string {

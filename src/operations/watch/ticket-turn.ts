@@ -1,13 +1,18 @@
 /**
- * Brings one ticket of `skein watch` up to date: reads it, and carries out what `nextAction` decides. Each effect is a durable
- * step that is safe to repeat.
+ * Brings one ticket of `skein watch` up to date: reads it, and carries out what `nextAction`
+ * decides. Each effect is a durable step that is safe to repeat.
  *
- * A turn is one such update. A round is one call of the coding agent, whose report is the `verdict`. The `tracker` is the service
- * that has the tickets, and the `forge` is the one that has the pull requests.
+ * A turn is one such update. A round is one call of the coding agent, whose report is the
+ * `verdict`. The `tracker` is the service that has the tickets, and the `forge` is the one that has
+ * the pull requests.
  */
 import { errorMessage } from '../../core/kernel/index.ts';
 import { fleetServices } from '../../features/fleet/calls/handler-services.ts';
-import { type AgentContext, NonRetryableError, type Step } from '../../features/fleet/engine/index.ts';
+import {
+  type AgentContext,
+  NonRetryableError,
+  type Step,
+} from '../../features/fleet/engine/index.ts';
 import type { CodingRequest } from '../coding/contract.ts';
 import { endEarlierTurn, isEarlierTurn } from '../../migrations/operations/watch/earlier-turn.ts';
 import { Merge, Queue, RETRY_FOREVER, Remind, Work } from './messages.ts';
@@ -17,17 +22,32 @@ import { remember } from './remember.ts';
 import { reportFailures, withNewImages } from './round-request.ts';
 import type { Action, RoundAction, WaitAction } from './rules.ts';
 import { inspectBranch, isRefusal, type Service, serviceStep } from './service.ts';
-import { isHandled, NEW_TICKET, type Round, type TicketState, withHandled, withoutTask } from './ticket-state.ts';
+import {
+  isHandled,
+  NEW_TICKET,
+  type Round,
+  type TicketState,
+  withHandled,
+  withoutTask,
+} from './ticket-state.ts';
 import { parseRoundsWithoutCommit, RETRY, type Status } from './ticket-text.ts';
 import { TicketWriter } from './ticket-writer.ts';
 
-/** How long a stopped ticket's work is kept. If the ticket is reopened within this time, the agent continues where it stopped. */
+/**
+ * How long a stopped ticket's work is kept. If the ticket is reopened within this time, the agent
+ * continues where it stopped.
+ */
 const KEEP_STOPPED_MS = 86_400_000;
 /** A tracker may show a ticket as open for a moment after it was closed. */
 const SETTLE_MS = 60_000;
-/** The pauses before each new try of a refused merge. The last repeats, because a forge does not show every cause's end. */
+/**
+ * The pauses before each new try of a refused merge. The last repeats, because a forge does not
+ * show every cause's end.
+ */
 const MERGE_PAUSES_MS = [2_000, 8_000, 30_000, 120_000, 480_000];
-/** A forge refuses a merge for a moment after a push. From this refusal on, it counts as lasting. */
+/**
+ * A forge refuses a merge for a moment after a push. From this refusal on, it counts as lasting.
+ */
 const LASTING_REFUSALS = 3;
 /** A round whose agent has not reported within this time is shown as waiting for a free agent. */
 const QUEUED_AFTER_MS = 3000;
@@ -59,19 +79,35 @@ export class TicketTurn {
       );
     }
     let observation: Observation | null = await this.#observe();
-    this.#heading = { title: observation.description?.title ?? this.#state.task?.title ?? '', url: observation.url ?? '' };
-    // The ticket's pull request was merged earlier. If the ticket is still active after `SETTLE_MS`, it was reopened, and starts
-    // again as a new ticket. The exception is a ticket that Skein failed to close (`failure`), which needs `/skein retry` first.
+    this.#heading = {
+      title: observation.description?.title ?? this.#state.task?.title ?? '',
+      url: observation.url ?? '',
+    };
+    // The ticket's pull request was merged earlier. If the ticket is still active after
+    // `SETTLE_MS`, it was reopened, and starts again as a new ticket. The exception is a ticket
+    // that Skein failed to close (`failure`), which needs `/skein retry` first.
     if (this.#state.mergedAt !== null) {
       if (!observation.isActive) return withoutTask(this.#state, observation);
-      const isRetried = observation.remarks.some(({ id, command }) => command?.name === 'retry' && !isHandled(this.#state, id));
-      if (this.#ctx.now - this.#state.mergedAt < SETTLE_MS || (this.#state.failure !== null && !isRetried)) return this.#state;
+      const isRetried = observation.remarks.some(
+        ({ id, command }) => command?.name === 'retry' && !isHandled(this.#state, id),
+      );
+      if (
+        this.#ctx.now - this.#state.mergedAt < SETTLE_MS ||
+        (this.#state.failure !== null && !isRetried)
+      ) {
+        return this.#state;
+      }
       const { remarks = [], noted = [] } = this.#state.handled;
-      this.#state = withHandled(NEW_TICKET, { noted: [...remarks.filter((id) => id.endsWith('/command')), ...noted] });
+      this.#state = withHandled(NEW_TICKET, {
+        noted: [...remarks.filter((id) => id.endsWith('/command')), ...noted],
+      });
     }
     if (observation.isActive) this.#update({ stoppedAt: null });
-    // The conflict is gone. Forget it, so that a later conflict of the same commit is reported to the agent.
-    if (observation.pull?.hasConflict === false) this.#state = withHandled(this.#state, { conflictHead: null });
+    // The conflict is gone. Forget it, so that a later conflict of the same commit is reported to
+    // the agent.
+    if (observation.pull?.hasConflict === false) {
+      this.#state = withHandled(this.#state, { conflictHead: null });
+    }
     while (observation !== null) {
       const action = nextAction(this.#state, observation, this.#service, this.#ctx.now);
       if (action.is === 'stop') return this.#stop(observation);
@@ -112,14 +148,18 @@ export class TicketTurn {
       }
       case 'queue': {
         const { ahead, until } = await this.#ctx.call(Queue, { ticket: this.#id, isJoining: true });
-        if (ahead !== null && until !== this.#state.queuedUntil) this.#scheduleTurn(until - this.#ctx.now);
+        if (ahead !== null && until !== this.#state.queuedUntil) {
+          this.#scheduleTurn(until - this.#ctx.now);
+        }
         this.#update({ queuedUntil: until });
         return { ...observation, ahead };
       }
       case 'merge':
         return this.#merge(action.head).then(() => null);
       case 'dequeue':
-        await serviceStep(this.#ctx, 'dequeue', async () => this.#service.forge!.dequeue?.(pull!.number));
+        await serviceStep(this.#ctx, 'dequeue', async () =>
+          this.#service.forge!.dequeue?.(pull!.number),
+        );
         this.#update({ enqueuedHead: null });
         return { ...observation, pull: { ...observation.pull!, mergeQueue: 'required' } };
       default:
@@ -128,18 +168,26 @@ export class TicketTurn {
   }
 
   async #wait({ status, handles = {}, keepsPlace, until }: WaitAction): Promise<void> {
-    this.#state = { ...withHandled(this.#state, handles), isRetried: this.#keepsRetry(this.#state.round) };
+    this.#state = {
+      ...withHandled(this.#state, handles),
+      isRetried: this.#keepsRetry(this.#state.round),
+    };
     if (keepsPlace !== true) await this.#leaveQueue();
     const { shown } = this.#state;
     await this.#show(status);
-    if (until !== undefined && (this.#state.shown !== shown || this.#state.seen?.since === this.#ctx.now)) {
+    if (
+      until !== undefined &&
+      (this.#state.shown !== shown || this.#state.seen?.since === this.#ctx.now)
+    ) {
       this.#scheduleTurn(until - this.#ctx.now);
     }
   }
 
   /** A round that only takes in people's pushes does not use up the retry of unfinished work. */
   #keepsRetry(round: Pick<Round, 'isSync'> | null): boolean {
-    return this.#state.isRetried && round?.isSync === true && this.#state.verdict?.state === 'not-done';
+    return (
+      this.#state.isRetried && round?.isSync === true && this.#state.verdict?.state === 'not-done'
+    );
   }
 
   async #publish(content: string, observation: Observation): Promise<Observation | null> {
@@ -147,29 +195,54 @@ export class TicketTurn {
     const { task, verdict, handled, pull: existing } = this.#state;
     const title = handled.description?.title ?? task!.title;
     const body = `${observation.reference}\n\n${verdict!.description}`.trim();
-    const draft = { branch: ticketBranch(this.#id), base, keepsBase: true, title, body, head: verdict!.commit! };
+    const draft = {
+      branch: ticketBranch(this.#id),
+      base,
+      keepsBase: true,
+      title,
+      body,
+      head: verdict!.commit!,
+    };
     const pull = await serviceStep(this.#ctx, 'publish', async (signal) => {
       if (existing === null) {
         const template = await coder.pullRequestTemplate(signal);
         return forge!.publish({ ...draft, ...(template === null ? {} : { template }) });
       }
       const current = await forge!.read(existing.number);
-      return current.state === 'open' ? forge!.publish({ ...draft, base: current.base ?? base }) : null;
+      return current.state === 'open'
+        ? forge!.publish({ ...draft, base: current.base ?? base })
+        : null;
     });
-    if (pull === null) return null; // the pull request is no longer open, which the next poll will see
+    // The pull request is no longer open, which the next poll will see.
+    if (pull === null) return null;
     if (pull instanceof Error) this.#update({ failure: pull.message });
     else this.#update({ pull: { number: pull.number, url: pull.url }, published: content });
     return pull instanceof Error ? observation : this.#observe();
   }
 
   async #startRound(action: RoundAction, observation: Observation): Promise<void> {
-    const { task, handles, failed, remarks = [], listeners = [], cause, approve, discard, update, post } = action;
+    const {
+      task,
+      handles,
+      failed,
+      remarks = [],
+      listeners = [],
+      cause,
+      approve,
+      discard,
+      update,
+      post,
+    } = action;
     const isUpdate = update === true && handles.update !== undefined;
     if (!isUpdate) await this.#leaveQueue();
     const isRetried = this.#keepsRetry(action);
-    this.#update({ task: task ?? this.#state.task, isRetried, images: withNewImages(this.#id, this.#state, action) });
-    // The first round's inputs are part of the stored task, so they count as handled however the round ends.
-    // So does a command, which is answered now, and must not apply to a later change.
+    this.#update({
+      task: task ?? this.#state.task,
+      isRetried,
+      images: withNewImages(this.#id, this.#state, action),
+    });
+    // The first round's inputs are part of the stored task, so they count as handled however the
+    // round ends. So does a command, which is answered now, and must not apply to a later change.
     if (task !== undefined || post !== undefined) this.#state = withHandled(this.#state, handles);
     if (post !== undefined) await this.#writer.post(this.#state, post);
     const { reply, files } =
@@ -177,12 +250,14 @@ export class TicketTurn {
         ? { reply: action.reply, files: [] }
         : await reportFailures(this.#service, this.#ctx, observation, failed);
     const { seen, budgetUsd, images = [], feedbackRounds, pull, startsOver } = this.#state;
-    const plan = observation.plan === undefined ? [] : [{ name: 'whole-plan', text: observation.plan }];
+    const plan =
+      observation.plan === undefined ? [] : [{ name: 'whole-plan', text: observation.plan }];
     const sent = await this.#send({
       ...(observation.attributes && { attributes: observation.attributes }),
       ...(observation.needs && { needs: observation.needs }),
       // The round fills this in.
-      ...(observation.needs && fleetServices(this.#ctx)?.cluster !== undefined && { neededDecisions: [] }),
+      ...(observation.needs &&
+        fleetServices(this.#ctx)?.cluster !== undefined && { neededDecisions: [] }),
       ...(reply && { reply }),
       ...(approve && { approve }),
       ...(discard && { discard }),
@@ -195,10 +270,16 @@ export class TicketTurn {
       isSupervised: true,
       attachments: [...files, ...plan, ...images],
     });
-    const kind = { isUpdate: update === true, isSync: action.isSync === true, ...(seen && { base: seen.base }) };
+    const kind = {
+      isUpdate: update === true,
+      isSync: action.isSync === true,
+      ...(seen && { base: seen.base }),
+    };
     const askedAt = reply === undefined ? {} : { askedAt: remarks.at(-1)?.at ?? this.#ctx.now };
-    // A round that gives the agent nothing new may end with the same request, which must not be posted in a second place.
-    const asker = listeners.at(-1) ?? (reply === undefined && update !== true ? this.#state.place : null);
+    // A round that gives the agent nothing new may end with the same request, which must not be
+    // posted in a second place.
+    const asker =
+      listeners.at(-1) ?? (reply === undefined && update !== true ? this.#state.place : null);
     const { place = pull === null ? 'ticket' : 'pull', thread }: Partial<Place> = asker ?? {};
     this.#update({
       round: { ...sent, ...askedAt, handles, cause, listeners, ...kind, startedAt: this.#ctx.now },
@@ -223,10 +304,15 @@ export class TicketTurn {
     // Keep a single timer, however many turns try to merge.
     const isTimed = mergeRetryAt > this.#ctx.now && mergeRetryAt <= this.#ctx.now + pause;
     if (!isTimed) this.#scheduleTurn(pause);
-    this.#update({ mergeRefusals: mergeRefusals + 1, mergeRetryAt: isTimed ? mergeRetryAt : this.#ctx.now + pause });
+    this.#update({
+      mergeRefusals: mergeRefusals + 1,
+      mergeRetryAt: isTimed ? mergeRetryAt : this.#ctx.now + pause,
+    });
     const isLasting = this.#state.mergeRefusals >= LASTING_REFUSALS;
     if (isLasting) await this.#leaveQueue();
-    const remedy = isLasting ? { remedy: `Skein tries again every few minutes. To try now, ${RETRY}.` } : {};
+    const remedy = isLasting
+      ? { remedy: `Skein tries again every few minutes. To try now, ${RETRY}.` }
+      : {};
     await this.#show({ state: 'in-review', obstacle: '', refusal: outcome.reason, ...remedy });
   }
 
@@ -242,10 +328,16 @@ export class TicketTurn {
     await this.#leaveQueue();
     this.#update({ roundsWithoutCommit: 0 }); // a reopened ticket starts anew
     await this.#show({ state: 'merged' });
-    const closed = await serviceStep(this.#ctx, 'close ticket', () => this.#service.tracker.complete(this.#id));
+    const closed = await serviceStep(this.#ctx, 'close ticket', () =>
+      this.#service.tracker.complete(this.#id),
+    );
     await this.#send({ forget: true, deleteBranch: true });
-    // If closing failed, the ticket stays open. Record that, so that it is not taken for a new ticket.
-    const failure = closed instanceof Error ? `it is merged, but the ticket could not be closed: ${errorMessage(closed)}` : null;
+    // If closing failed, the ticket stays open. Record that, so that it is not taken for a new
+    // ticket.
+    const failure =
+      closed instanceof Error
+        ? `it is merged, but the ticket could not be closed: ${errorMessage(closed)}`
+        : null;
     this.#update({ place: null });
     if (failure !== null) await this.#show({ state: 'failed', error: failure });
     const { remarks = [], noted = [] } = this.#state.handled;
@@ -253,13 +345,19 @@ export class TicketTurn {
     this.#scheduleTurn(SETTLE_MS);
   }
 
-  /** Handles a ticket that is not active. Its round is cancelled at once, and its work is removed after `KEEP_STOPPED_MS`. */
+  /**
+   * Handles a ticket that is not active. Its round is cancelled at once, and its work is removed
+   * after `KEEP_STOPPED_MS`.
+   */
   async #stop(observation: Observation): Promise<TicketState | null> {
     const { activation } = observation;
     const { task, stoppedAt, shown } = this.#state;
-    const status: Status = activation === null ? { state: 'stopped' } : { state: 'ignored', ...activation };
+    const status: Status =
+      activation === null ? { state: 'stopped' } : { state: 'ignored', ...activation };
     if (task === null) {
-      if (activation !== null || (shown !== '' && !shown.startsWith('ignored'))) await this.#show(status);
+      if (activation !== null || (shown !== '' && !shown.startsWith('ignored'))) {
+        await this.#show(status);
+      }
       return activation === null ? withoutTask(this.#state, observation) : this.#state;
     }
     if (stoppedAt !== null && this.#ctx.now - stoppedAt >= KEEP_STOPPED_MS) {
@@ -275,18 +373,32 @@ export class TicketTurn {
   async #cancelRound(): Promise<void> {
     const { round } = this.#state;
     if (round !== null) {
-      await this.#ctx.step('stop work', async () => (await this.#service.fleet()).cancel(round.message), RETRY_FOREVER);
+      await this.#ctx.step(
+        'stop work',
+        async () => (await this.#service.fleet()).cancel(round.message),
+        RETRY_FOREVER,
+      );
     }
     this.#update({ round: null, isInterrupted: round !== null || this.#state.isInterrupted });
   }
 
   /**
-   * Sends a request for this ticket's task to the coding agent. Returns the message's id, and the key that its result will have.
+   * Sends a request for this ticket's task to the coding agent. Returns the message's id, and the
+   * key that its result will have.
    */
-  #send(request: Partial<CodingRequest>): Promise<{ readonly message: string; readonly key: string }> {
+  #send(
+    request: Partial<CodingRequest>,
+  ): Promise<{ readonly message: string; readonly key: string }> {
     const ticket = this.#id;
-    const terms = { task: taskKey(ticket), ...this.#state.task!, branch: ticketBranch(ticket), ...request };
-    const send = async ({ idempotencyKey: key }: Step): Promise<{ message: string; key: string }> => {
+    const terms = {
+      task: taskKey(ticket),
+      ...this.#state.task!,
+      branch: ticketBranch(ticket),
+      ...request,
+    };
+    const send = async ({
+      idempotencyKey: key,
+    }: Step): Promise<{ message: string; key: string }> => {
       const { id } = await (
         await this.#service.fleet()
       ).send(Work, { ticket, key, request: terms }, { key, onConflict: 'first' });
@@ -303,8 +415,12 @@ export class TicketTurn {
   async #observe(): Promise<Observation> {
     const { pull, task, stoppedAt } = this.#state;
     const withStatus = async (found: Observation): Promise<Observation> => {
-      const status = found.isActive ? await this.#service.tracker.readComment?.(this.#id, 'status') : null;
-      return status == null ? found : { ...found, roundsWithoutCommit: parseRoundsWithoutCommit(status) };
+      const status = found.isActive
+        ? await this.#service.tracker.readComment?.(this.#id, 'status')
+        : null;
+      return status == null
+        ? found
+        : { ...found, roundsWithoutCommit: parseRoundsWithoutCommit(status) };
     };
     const read = (): Promise<Observation> =>
       observe(this.#service, this.#id, pull?.number ?? null, task !== null && stoppedAt === null)

@@ -22,37 +22,62 @@ export class TicketWriter {
   }
 
   /**
-   * Writes the status to the ticket and emits `StatusChanged`, unless the same status is already shown. Returns the new state.
-   * `heading` is for the console's task board.
+   * Writes the status to the ticket and emits `StatusChanged`, unless the same status is already
+   * shown. Returns the new state. `heading` is for the console's task board.
    */
-  async showStatus(state: TicketState, status: Status, heading: { title: string; url: string }): Promise<TicketState> {
+  async showStatus(
+    state: TicketState,
+    status: Status,
+    heading: { title: string; url: string },
+  ): Promise<TicketState> {
     const text = statusText(status, state, ticketBranch(this.#id));
-    // A stopped ticket's state may be removed, and the count would then look like that of a lost state.
+    // A stopped ticket's state may be removed, and the count would then look like that of a lost
+    // state.
     const isStopped = status.state === 'stopped' || status.state === 'ignored';
     const comment = statusComment(text, isStopped ? { ...state, roundsWithoutCommit: 0 } : state);
-    // Each round is reported. A request is posted again if it is repeated after a reply, or for another held change.
-    const occasion = status.state === 'working' ? state.work : text.next === '' ? 0 : state.handled.remarks?.length;
+    // Each round is reported. A request is posted again if it is repeated after a reply, or for
+    // another held change.
+    const occasion =
+      status.state === 'working'
+        ? state.work
+        : text.next === ''
+          ? 0
+          : state.handled.remarks?.length;
     const change = status.state === 'held' ? [state.verdict!.heldChange] : [];
     // A wait in review may turn into a request without a change of the status comment.
     const remedy = status.state === 'in-review' && text.next !== '' ? [text.next] : [];
     const key = `${status.state}-${sha256Hex(JSON.stringify([comment, text.detail, occasion, ...change, ...remedy])).slice(0, 12)}`;
     if (key === state.shown) return state;
-    // The status comment has a fixed key, so it is edited in place. If a person has to act, a separate comment asks for that.
-    // A stranger's label gets no comment at all.
+    // The status comment has a fixed key, so it is edited in place. If a person has to act, a
+    // separate comment asks for that. A stranger's label gets no comment at all.
     const isUntouched = status.state === 'ignored' && state.task === null && status.by !== '';
     const posts: Post[] = isUntouched ? [] : [{ ...ON_TICKET, key: 'status', markdown: comment }];
-    if (text.next !== '') posts.push({ ...requestPlace(state, status), key, markdown: requestComment(text) });
+    if (text.next !== '') {
+      posts.push({ ...requestPlace(state, status), key, markdown: requestComment(text) });
+    }
     // A provider's failure is logged with its remedy once, and not for each ticket.
-    let detail = status.state === 'working' && state.round?.progress?.is === 'provider' ? '' : text.detail;
+    let detail =
+      status.state === 'working' && state.round?.progress?.is === 'provider' ? '' : text.detail;
     for (const post of posts) {
       const error = await this.post(state, post);
-      if (error !== null) detail = `${text.detail}\nThe ticket could not be updated: ${error.message}`.trim();
+      if (error !== null) {
+        detail = `${text.detail}\nThe ticket could not be updated: ${error.message}`.trim();
+      }
     }
     const { summary } = text;
     const run = state.verdict?.run || null;
     const pullRequest = state.pull?.url ?? null;
-    this.#ctx.emit(StatusChanged, { ticket: this.#id, state: status.state, summary, detail, run, work: state.work, pullRequest });
-    const isStillAsking = status.state === 'working' && state.round?.askedAt === undefined && state.isAsking === true;
+    this.#ctx.emit(StatusChanged, {
+      ticket: this.#id,
+      state: status.state,
+      summary,
+      detail,
+      run,
+      work: state.work,
+      pullRequest,
+    });
+    const isStillAsking =
+      status.state === 'working' && state.round?.askedAt === undefined && state.isAsking === true;
     return {
       ...state,
       isAsking: status.state === 'needs-input' || isStillAsking,
@@ -61,19 +86,29 @@ export class TicketWriter {
     };
   }
 
-  /** Posts a comment. One for the pull request goes to the ticket if the forge does not take it. Returns the refusal, if any. */
+  /**
+   * Posts a comment. One for the pull request goes to the ticket if the forge does not take it.
+   * Returns the refusal, if any.
+   */
   async post({ pull }: TicketState, { place, thread, key, markdown }: Post): Promise<Error | null> {
     const { tracker, forge } = this.#service;
     if (place === 'pull' && pull !== null && forge?.comment !== undefined) {
-      const posted = await serviceStep(this.#ctx, 'comment', () => forge.comment!(pull.number, key, markdown, thread));
+      const posted = await serviceStep(this.#ctx, 'comment', () =>
+        forge.comment!(pull.number, key, markdown, thread),
+      );
       if (!(posted instanceof Error)) return null;
     }
-    const posted = await serviceStep(this.#ctx, 'comment', () => tracker.comment(this.#id, key, markdown));
+    const posted = await serviceStep(this.#ctx, 'comment', () =>
+      tracker.comment(this.#id, key, markdown),
+    );
     return posted instanceof Error ? posted : null;
   }
 }
 
-/** A question is asked where the agent was last addressed. Other requests go to the pull request, unless that was the ticket. */
+/**
+ * A question is asked where the agent was last addressed. Other requests go to the pull request,
+ * unless that was the ticket.
+ */
 function requestPlace({ place }: TicketState, { state }: Status): Place {
   if (state === 'in-review') return { place: 'pull' };
   if (place == null || state === 'declined' || state === 'unusable') return ON_TICKET;

@@ -1,4 +1,7 @@
-/** `watchFleet`: the fleet behind `skein watch`, which turns the tickets of one repository into pull requests. */
+/**
+ * `watchFleet`: the fleet behind `skein watch`, which turns the tickets of one repository into pull
+ * requests.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { checkOptions, InvalidOptionError, is, type OptionRule } from '../../core/kernel/index.ts';
 import { fleet } from '../../features/fleet/definition.ts';
@@ -17,32 +20,45 @@ import { watchAgents } from './watch-agents.ts';
 /** The options of `watchFleet`. */
 export interface WatchOptions extends Pick<
   CodingAgentOptions,
-  'repository' | 'agent' | 'remote' | 'concurrency' | 'reproduce' | 'candidates' | 'require' | 'evidence' | 'request'
+  | 'repository'
+  | 'agent'
+  | 'remote'
+  | 'concurrency'
+  | 'reproduce'
+  | 'candidates'
+  | 'require'
+  | 'evidence'
+  | 'request'
 > {
   /** The branch that pull requests are for. */
   readonly base: string;
   /** Where the tickets come from. */
   readonly tickets: Tracker;
   /**
-   * The service that hosts the pull requests, such as GitHub. Without a forge, a ticket's result is only a branch on the remote.
+   * The service that hosts the pull requests, such as GitHub. Without a forge, a ticket's result is
+   * only a branch on the remote.
    */
   readonly forge?: Forge;
   /**
-   * The named people: the accounts that may start and steer work, matched case-insensitively. Everyone else's text is dropped.
+   * The named people: the accounts that may start and steer work, matched case-insensitively.
+   * Everyone else's text is dropped.
    */
   readonly people: readonly string[];
   /** The fleet's name. Default: `watch`. */
   readonly name?: string;
-  /** `true` merges once CI has passed or a named person has approved, and `approved` always waits for that person. Default: false. */
+  /**
+   * `true` merges once CI has passed or a named person has approved, and `approved` always waits
+   * for that person. Default: false.
+   */
   readonly merge?: boolean | 'approved';
   /**
-   * Which plain comments of named people on a pull request go to the agent. `addressed` means those that mention Skein's account,
-   * start with `/skein` or answer a question. Default: `addressed`.
+   * Which plain comments of named people on a pull request go to the agent. `addressed` means those
+   * that mention Skein's account, start with `/skein` or answer a question. Default: `addressed`.
    */
   readonly comments?: 'addressed' | 'all';
   /**
-   * The most rounds of feedback, such as comments or CI failures, that the agent gets on one pull request before a person has to
-   * allow more. Default: 5.
+   * The most rounds of feedback, such as comments or CI failures, that the agent gets on one pull
+   * request before a person has to allow more. Default: 5.
    */
   readonly rounds?: number;
   /** The most that one ticket may cost, unless a named person raises its limit. Default: 5. */
@@ -53,7 +69,9 @@ export interface WatchOptions extends Pick<
   readonly intervalMs?: number | (() => number);
   /** Called when a ticket's status has changed. */
   readonly onStatus?: (status: TicketStatus) => void;
-  /** Called once when an agent is paused because its provider fails, with the cause and the remedy. */
+  /**
+   * Called once when an agent is paused because its provider fails, with the cause and the remedy.
+   */
   readonly onWarning?: (message: string) => void;
   /** @internal Takes precedence over the other options. */
   readonly settings?: FleetSettings;
@@ -72,11 +90,15 @@ const RULES = {
   tickets: is.required(withMethods('versions', 'read', 'comment', 'complete')),
   forge: withMethods('versions', 'read', 'publish', 'log', 'merge', 'gitEnvironment'),
   people: is.required(is.listOf(is.text, 1)),
-  merge: is.rule("true, false or 'approved'", (value) => typeof value === 'boolean' || value === 'approved'),
+  merge: is.rule(
+    "true, false or 'approved'",
+    (value) => typeof value === 'boolean' || value === 'approved',
+  ),
   comments: is.oneOf('addressed', 'all'),
   rounds: is.integer(0, 1000),
   dailyBudgetUsd: is.number(0, 1_000_000),
-  intervalMs: (value: unknown, name: string) => (typeof value === 'function' ? null : is.number(1, DAY_MS)(value, name)),
+  intervalMs: (value: unknown, name: string) =>
+    typeof value === 'function' ? null : is.number(1, DAY_MS)(value, name),
   onStatus: is.function,
   onWarning: is.function,
   // The remaining options are validated by `codingAgent` and `fleet`.
@@ -97,13 +119,33 @@ const RULES = {
 /** Implements the public `watchFleet`, which `src/entry/coding-agents.ts` documents. */
 export function watchFleet(options: WatchOptions): FleetDefinition {
   checkOptions<WatchOptions>('watchFleet', options, RULES);
-  const { name = 'watch', tickets, forge, people, merge = false, comments = 'addressed', onStatus, onWarning, ...rest } = options;
-  const { rounds = WATCH_DEFAULTS.rounds, maxCostUsd = WATCH_DEFAULTS.maxCostUsd, ...others } = rest;
-  const { dailyBudgetUsd = WATCH_DEFAULTS.dailyBudgetUsd, intervalMs = WATCH_DEFAULTS.intervalMs, ...coding } = others;
-  if (merge !== false && forge === undefined) throw new InvalidOptionError('watchFleet: "merge" needs a "forge"');
+  const {
+    name = 'watch',
+    tickets,
+    forge,
+    people,
+    merge = false,
+    comments = 'addressed',
+    onStatus,
+    onWarning,
+    ...rest
+  } = options;
+  const {
+    rounds = WATCH_DEFAULTS.rounds,
+    maxCostUsd = WATCH_DEFAULTS.maxCostUsd,
+    ...others
+  } = rest;
+  const {
+    dailyBudgetUsd = WATCH_DEFAULTS.dailyBudgetUsd,
+    intervalMs = WATCH_DEFAULTS.intervalMs,
+    ...coding
+  } = others;
+  if (merge !== false && forge === undefined) {
+    throw new InvalidOptionError('watchFleet: "merge" needs a "forge"');
+  }
   const credentials = forge === undefined ? {} : { gitEnvironment: () => forge.gitEnvironment() };
-  // The daily budget is set on the coding agent alone. A budget for the whole fleet would also pause the agents that publish
-  // results and notice closed tickets.
+  // The daily budget is set on the coding agent alone. A budget for the whole fleet would also
+  // pause the agents that publish results and notice closed tickets.
   let opening: Promise<RunningFleet>;
   const coder = codingAgent('coder', {
     ...coding,
@@ -114,12 +156,16 @@ export function watchFleet(options: WatchOptions): FleetDefinition {
     download: async (source, bytesMax) => {
       const [owner, url] = JSON.parse(source) as ImageSource;
       const upload =
-        typeof owner === 'number' ? forge?.download?.(owner, url, bytesMax) : tickets.download?.(owner, url, bytesMax);
+        typeof owner === 'number'
+          ? forge?.download?.(owner, url, bytesMax)
+          : tickets.download?.(owner, url, bytesMax);
       return (await upload)?.bytes ?? null;
     },
     supervisor: supervisor(() => service),
     onProgress: async ({ progressKey: [ticket, round] = [] }, progress, warning) => {
-      if (round !== undefined) await (await opening).send(Progressed, { ticket: ticket!, round, progress });
+      if (round !== undefined) {
+        await (await opening).send(Progressed, { ticket: ticket!, round, progress });
+      }
       if (warning !== undefined) onWarning?.(warning);
     },
   });
@@ -145,7 +191,8 @@ export function watchFleet(options: WatchOptions): FleetDefinition {
     inputs: [Worked, Progressed],
     retention: { maxAgeMs: HISTORY_MS },
     keepOutputs: 1000,
-    // A call carries the ticket's state, which depends on the settings. Changing those must not make a dead letter of a merge.
+    // A call carries the ticket's state, which depends on the settings. Changing those must not
+    // make a dead letter of a merge.
     strictReplay: false,
     onOutput: ({ message }) => onStatus?.(message.data as unknown as TicketStatus),
   });
@@ -162,23 +209,37 @@ export function watchFleet(options: WatchOptions): FleetDefinition {
   return Object.freeze({ ...definition, open });
 }
 
-/** A poll interval that respects the services' rate limits. `repositoryCount` is the number of repositories that use the same tokens. */
-export function withinRateLimits(intervalMs: number, clients: readonly ServiceClient[], repositoryCount: number): () => number {
-  return () => Math.max(intervalMs, ...clients.map((client) => client.minimumIntervalMs() * repositoryCount));
+/**
+ * A poll interval that respects the services' rate limits. `repositoryCount` is the number of
+ * repositories that use the same tokens.
+ */
+export function withinRateLimits(
+  intervalMs: number,
+  clients: readonly ServiceClient[],
+  repositoryCount: number,
+): () => number {
+  return () =>
+    Math.max(intervalMs, ...clients.map((client) => client.minimumIntervalMs() * repositoryCount));
 }
 
 /**
- * Polls until stopped. Only one poll is in flight, so none pile up during a halt or an outage. A poll's idempotency key names the
- * current interval of time. All nodes of a cluster therefore compute the same key, and their polls are deduplicated.
+ * Polls until stopped. Only one poll is in flight, so none pile up during a halt or an outage. A
+ * poll's idempotency key names the current interval of time. All nodes of a cluster therefore
+ * compute the same key, and their polls are deduplicated.
  */
-async function pollUntil(stopped: AbortSignal, running: RunningFleet, firstMs: number): Promise<void> {
+async function pollUntil(
+  stopped: AbortSignal,
+  running: RunningFleet,
+  firstMs: number,
+): Promise<void> {
   for (
     let pauseMs = firstMs, key = `start-${Date.now()}`;
     !stopped.aborted;
     key = `${pauseMs}-${Math.floor(Date.now() / pauseMs)}`
   ) {
     try {
-      // The poll's result is the next pause. The empty `traceparent` starts a new trace for each poll.
+      // The poll's result is the next pause. The empty `traceparent` starts a new trace for each
+      // poll.
       pauseMs = await running.call(Poll, {}, { key: `poll-${key}`, traceparent: '' });
     } catch {
       // The fleet has logged the error, and the next poll compares everything again.

@@ -1,13 +1,20 @@
 /**
- * `skein drill`: a rehearsal that shows whether halting works on this machine. It starts real processes, but real work is not
- * affected: the drill has its own process supervisor and its own halt record (the log of signed halt orders). Its orders are
- * signed with the operator's key. Each step is timed, and the halt record and the timings are kept as evidence.
+ * `skein drill`: a rehearsal that shows whether halting works on this machine. It starts real
+ * processes, but real work is not affected: the drill has its own process supervisor and its own
+ * halt record (the log of signed halt orders). Its orders are signed with the operator's key. Each
+ * step is timed, and the halt record and the timings are kept as evidence.
  */
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { HaltRecords } from '../../core/host/index.ts';
 import { type HaltOrder, haltId } from '../../core/protocol/index.ts';
-import { connectSupervisor, HaltRecordError, HaltRegister, haltPort, type Places } from '../../runtime/embedded/index.ts';
+import {
+  connectSupervisor,
+  HaltRecordError,
+  HaltRegister,
+  haltPort,
+  type Places,
+} from '../../runtime/embedded/index.ts';
 import { KeysError } from '../../core/ports/index.ts';
 import { openHome } from './halts.ts';
 import { refuse } from '../problem.ts';
@@ -22,7 +29,10 @@ const POLL_MS = 5;
 
 type Step = DrillReport['steps'][number];
 
-/** Halts and resumes three dummy agents, and reports whether each step succeeded within its deadline. */
+/**
+ * Halts and resumes three dummy agents, and reports whether each step succeeded within its
+ * deadline.
+ */
 export async function drill(places: Places): Promise<Outcome<DrillReport>> {
   const cleanups: (() => unknown)[] = [];
   try {
@@ -36,13 +46,22 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
     const scopes = ['run/drill'];
     const halt = { path, scopes, who: 'warden run/drill' };
     const startSupervisor = (): ReturnType<typeof connectSupervisor> =>
-      connectSupervisor({ run: 'drill', record: join(places.workspaces('drill'), 'processes.jsonl'), halt });
+      connectSupervisor({
+        run: 'drill',
+        record: join(places.workspaces('drill'), 'processes.jsonl'),
+        halt,
+      });
     const supervisor = await startSupervisor();
     cleanups.push(() => supervisor.close());
 
     const steps: Step[] = [];
-    // Runs one step of the drill and records it. The step passes if `act` returns true within `msMax`; null means no deadline.
-    const runStep = async (step: string, msMax: number | null, act: () => boolean | Promise<boolean>): Promise<void> => {
+    // Runs one step of the drill and records it. The step passes if `act` returns true within
+    // `msMax`; null means no deadline.
+    const runStep = async (
+      step: string,
+      msMax: number | null,
+      act: () => boolean | Promise<boolean>,
+    ): Promise<void> => {
       const began = performance.now();
       const ok = await act();
       const ms = Math.round(performance.now() - began);
@@ -57,22 +76,43 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
       outputBytesMax: 1024,
     };
 
-    // Appends a signed order, and returns it or the reason why it was rejected. In a resume, `names` is the epoch of the halt to
-    // lift, and `share` is the percentage of agents that may run at first.
-    const appendOrder = (kind: 'halt' | 'resume', scope: string, haltedEpoch: number | null = null): HaltOrder | string => {
+    // Appends a signed order, and returns it or the reason why it was rejected. In a resume,
+    // `names` is the epoch of the halt to lift, and `share` is the percentage of agents that may
+    // run at first.
+    const appendOrder = (
+      kind: 'halt' | 'resume',
+      scope: string,
+      haltedEpoch: number | null = null,
+    ): HaltOrder | string => {
       const level = kind === 'halt' ? 'HALTED' : null;
       const share = kind === 'halt' ? 0 : 10;
       const reason = 'a drill';
-      const draft = { scope, kind, level, names: haltedEpoch, share, by: operator.name, reason, at: Date.now() } as const;
+      const draft = {
+        scope,
+        kind,
+        level,
+        names: haltedEpoch,
+        share,
+        by: operator.name,
+        reason,
+        at: Date.now(),
+      } as const;
       const appended = register.append(draft, operator.sign);
       return appended.ok ? appended.order : appended.refusal.detail;
     };
 
     const running = Array.from({ length: AGENTS }, (_, n) =>
-      supervisor.exec(['sh', '-c', 'sleep 60 & wait'], { ...options, label: `agent ${n + 1}`, scopes: [`agent/${n + 1}`] }),
+      supervisor.exec(['sh', '-c', 'sleep 60 & wait'], {
+        ...options,
+        label: `agent ${n + 1}`,
+        scopes: [`agent/${n + 1}`],
+      }),
     );
-    const hasProcessCount = async (count: number): Promise<boolean> => (await supervisor.status()).processes.length === count;
-    await runStep(`${AGENTS} agents start`, START_MS_MAX, () => waitUntil(() => hasProcessCount(AGENTS), START_MS_MAX));
+    const hasProcessCount = async (count: number): Promise<boolean> =>
+      (await supervisor.status()).processes.length === count;
+    await runStep(`${AGENTS} agents start`, START_MS_MAX, () =>
+      waitUntil(() => hasProcessCount(AGENTS), START_MS_MAX),
+    );
     await runStep('halting agent/1 stops only that agent', STOPPED_MS_MAX, async () => {
       if (typeof appendOrder('halt', 'agent/1') === 'string') return false;
       return (await running[0]!).ended === 'cancelled' && (await hasProcessCount(AGENTS - 1));
@@ -91,13 +131,16 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
     // Agent 1 was already stopped. `left` lists the agents that could not be stopped.
     await runStep('every agent acknowledged by name', STOPPED_MS_MAX, () =>
       waitUntil(
-        () => register.acknowledged(epoch).some(({ stopped, left }) => stopped.length === AGENTS - 1 && left.length === 0),
+        () =>
+          register
+            .acknowledged(epoch)
+            .some(({ stopped, left }) => stopped.length === AGENTS - 1 && left.length === 0),
         STOPPED_MS_MAX,
       ),
     );
 
-    // Checks both places that enforce a halt: the supervisor, and the halt state (`HaltRecords`) that a host consults before each
-    // effect.
+    // Checks both places that enforce a halt: the supervisor, and the halt state (`HaltRecords`)
+    // that a host consults before each effect.
     await runStep('nothing starts while halted', null, async () => {
       const refused = await supervisor.exec(['true'], { ...options, label: 'late' });
       const port = haltPort({ register, clock: { monotonic: () => performance.now() } });
@@ -110,11 +153,22 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
         });
       });
       // `continuing` asks about work that is already in progress, which this halt must refuse too.
-      return refused.ended === 'not-started' && records.refusal(scopes, 'continuing', port.lease(), performance.now()) !== null;
+      return (
+        refused.ended === 'not-started' &&
+        records.refusal(scopes, 'continuing', port.lease(), performance.now()) !== null
+      );
     });
 
-    await runStep('a resume lifts the halt', null, () => typeof appendOrder('resume', 'run/drill', epoch) !== 'string');
-    await runStep('a repeated resume is rejected', null, () => typeof appendOrder('resume', 'run/drill', epoch) === 'string');
+    await runStep(
+      'a resume lifts the halt',
+      null,
+      () => typeof appendOrder('resume', 'run/drill', epoch) !== 'string',
+    );
+    await runStep(
+      'a repeated resume is rejected',
+      null,
+      () => typeof appendOrder('resume', 'run/drill', epoch) === 'string',
+    );
     await supervisor.close();
     await runStep('agents run again', START_MS_MAX, async () => {
       const next = await startSupervisor();
@@ -149,7 +203,10 @@ function freshDirectory(parent: string): string {
   return path;
 }
 
-async function waitUntil(condition: () => boolean | Promise<boolean>, msMax: number): Promise<boolean> {
+async function waitUntil(
+  condition: () => boolean | Promise<boolean>,
+  msMax: number,
+): Promise<boolean> {
   const began = performance.now();
   while (!(await condition())) {
     if (performance.now() - began > msMax) return false;

@@ -50,12 +50,25 @@ it.each([
   const path = join(home, 'halt.db');
   const operator = openOperator(join(home, 'operator.seed'));
   const register = new HaltRegister({ path, authority: operator.alone });
-  const order = { scope: 'run/1', kind: 'halt', level, names: null, share: 0, by: operator.name, reason: '', at: Date.now() };
+  const order = {
+    scope: 'run/1',
+    kind: 'halt',
+    level,
+    names: null,
+    share: 0,
+    by: operator.name,
+    reason: '',
+    at: Date.now(),
+  };
   register.append(order, operator.sign);
 
   const calls = [];
   const note = (name) => async () => void calls.push(name);
-  await watchRun(path, '1', ['run/1'], { drain: note('drain'), kill: note('kill'), hold: note('hold') }).close();
+  await watchRun(path, '1', ['run/1'], {
+    drain: note('drain'),
+    kill: note('kill'),
+    hold: note('hold'),
+  }).close();
   register.close();
   expect(calls).toEqual([expected]);
 });

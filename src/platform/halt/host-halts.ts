@@ -1,7 +1,7 @@
 /**
- * How an open host takes part in halts: the scopes that name it, its acknowledgements, and stopping when the halt record (the
- * shared log of halt orders) is unusable. A host may start effects only while it has a short lease, which reading the record
- * renews.
+ * How an open host takes part in halts: the scopes that name it, its acknowledgements, and stopping
+ * when the halt record (the shared log of halt orders) is unusable. A host may start effects only
+ * while it has a short lease, which reading the record renews.
  */
 import { abortsWork } from '../../core/protocol/halts/halt-levels.ts';
 import type { Host } from '../../core/host/index.ts';
@@ -12,11 +12,21 @@ import { hostId } from '../host-address.ts';
 import type { HostCommands } from '../host-commands.ts';
 
 /**
- * The halt scopes of a host: every name that `skein verify` may give it. Their ancestor `host/<realm>` covers the whole realm.
+ * The halt scopes of a host: every name that `skein verify` may give it. Their ancestor
+ * `host/<realm>` covers the whole realm.
  */
-export function ownScopes(realm: string, name: string, label: string | undefined): readonly string[] {
+export function ownScopes(
+  realm: string,
+  name: string,
+  label: string | undefined,
+): readonly string[] {
   const id = hostId(realm, name);
-  return [`host/${id}`, `host/${realm}/${id}`, `host/${realm}/${name}`, ...(label?.startsWith('host/') === true ? [label] : [])];
+  return [
+    `host/${id}`,
+    `host/${realm}/${id}`,
+    `host/${realm}/${name}`,
+    ...(label?.startsWith('host/') === true ? [label] : []),
+  ];
 }
 
 interface HaltWatchOptions {
@@ -25,7 +35,10 @@ interface HaltWatchOptions {
   readonly realm: string;
   readonly name: string;
   readonly scopes: readonly string[];
-  /** The scopes of the host's activities. A halt of such a scope stops only those activities, not the whole host. */
+  /**
+   * The scopes of the host's activities. A halt of such a scope stops only those activities, not
+   * the whole host.
+   */
   readonly activityScopes: readonly string[];
   /** The ids of the hosts that it is connected to over the network. */
   readonly peers: () => readonly string[];
@@ -37,32 +50,45 @@ export class HostHalts {
   #watch: HaltWatch | null = null;
 
   /**
-   * Wraps the host's halt port so that its lease ends as soon as the host has to stop. Otherwise a retry could start in the
-   * remaining time of the lease.
+   * Wraps the host's halt port so that its lease ends as soon as the host has to stop. Otherwise a
+   * retry could start in the remaining time of the lease.
    */
   gate(port: Halt): Halt {
     // Notes the running activities for the acknowledgement, before the host cancels them.
     port.onRecord(() => this.#watch?.look());
-    return { ...port, lease: () => (this.#isRecordUnreadable || this.#isStopped ? null : port.lease()) };
+    return {
+      ...port,
+      lease: () => (this.#isRecordUnreadable || this.#isStopped ? null : port.lease()),
+    };
   }
 
   /**
-   * Watches the record and acknowledges each halt with the activities that the host cancels for it. In the callbacks, `whole`
-   * means that a halt covers the entire host, and `left` returns the activities that are still running. Returns a function that
-   * stops watching.
+   * Watches the record and acknowledges each halt with the activities that the host cancels for it.
+   * In the callbacks, `whole` means that a halt covers the entire host, and `left` returns the
+   * activities that are still running. Returns a function that stops watching.
    */
-  watch(host: Host, { path, realm, name, scopes, activityScopes, peers }: HaltWatchOptions): () => Promise<void> {
+  watch(
+    host: Host,
+    { path, realm, name, scopes, activityScopes, peers }: HaltWatchOptions,
+  ): () => Promise<void> {
     const id = hostId(realm, name);
     const watch = watchHalts(
-      { path, who: `host ${realm}/${name}`, scopes: withAncestors(scopes), activityScopes: withAncestors(activityScopes) },
       {
-        halt: ({ scope, level, whole }) => (abortsWork({ level }) ? host.running(whole ? null : scope) : []),
+        path,
+        who: `host ${realm}/${name}`,
+        scopes: withAncestors(scopes),
+        activityScopes: withAncestors(activityScopes),
+      },
+      {
+        halt: ({ scope, level, whole }) =>
+          abortsWork({ level }) ? host.running(whole ? null : scope) : [],
         left: (names) => {
           const running = new Set(host.running(null));
           return names.filter((one) => running.has(one));
         },
         peers: () => peers().flatMap((peer) => (peer === id ? [] : [`host/${realm}/${peer}`])),
-        // `blind` is called when the halt record becomes unreadable, and `sees` when it is readable again.
+        // `blind` is called when the halt record becomes unreadable, and `sees` when it is readable
+        // again.
         blind: () => {
           this.#isRecordUnreadable = true;
           host.endEffects();
@@ -77,7 +103,10 @@ export class HostHalts {
     };
   }
 
-  /** The socket command that stops the host when a halt cannot be written to disk. It lasts until the host is reopened. */
+  /**
+   * The socket command that stops the host when a halt cannot be written to disk. It lasts until
+   * the host is reopened.
+   */
   commands(host: Host): HostCommands {
     return {
       'halt-unrecorded': async () => {

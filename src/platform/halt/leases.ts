@@ -1,8 +1,9 @@
 /**
- * Halts across machines (`skein lease`). One state directory serves its halt record (`register`, the log of signed halt orders),
- * and other directories follow it. A follower obeys both the served halts and its own. It runs nothing without a fresh lease: a
- * short-lived permission that the serving machine keeps renewing. The transport is a command that the user names, a local
- * directory or NATS; this module opens no port.
+ * Halts across machines (`skein lease`). One state directory serves its halt record (`register`,
+ * the log of signed halt orders), and other directories follow it. A follower obeys both the served
+ * halts and its own. It runs nothing without a fresh lease: a short-lived permission that the
+ * serving machine keeps renewing. The transport is a command that the user names, a local directory
+ * or NATS; this module opens no port.
  */
 import { hostname } from 'node:os';
 import { join } from 'node:path';
@@ -19,9 +20,11 @@ import { backoffMs } from '../../core/structures/retry.ts';
 import { tallyAcknowledgements, openHome } from './halts.ts';
 import type { LeaseConnection, NatsLeases } from './nats-leases.ts';
 
-const RECONNECT_MS = 250; // the first reconnect delay, an eighth of a lease; it doubles after each failure
+// The first reconnect delay, an eighth of a lease; it doubles after each failure.
+const RECONNECT_MS = 250;
 const RECONNECT_MS_MAX = 8000;
-const ACK_WAIT_MS = 4000; // less than the 5 s that `skein halt` waits, so that the command still learns what did not stop
+// Less than the 5 s that `skein halt` waits, so that the command still learns what did not stop.
+const ACK_WAIT_MS = 4000;
 
 export interface OpenedHalts {
   readonly register: HaltRegister;
@@ -29,8 +32,8 @@ export interface OpenedHalts {
 }
 
 /**
- * Opens the halt record and the operator key (`own`) of a state directory, and creates them if necessary. The caller closes the
- * record.
+ * Opens the halt record and the operator key (`own`) of a state directory, and creates them if
+ * necessary. The caller closes the record.
  */
 export function openHalts(home: string): OpenedHalts {
   const own = openHome({ home, operatorSeed: join(home, 'operator.seed') });
@@ -48,8 +51,8 @@ export async function serveLeases(home: string, stream: TwoWayStream): Promise<v
 }
 
 /**
- * Opens the NATS transport. In the role `serve`, it grants leases until it is closed, and `onError` receives the reason when a
- * follower loses its connection.
+ * Opens the NATS transport. In the role `serve`, it grants leases until it is closed, and `onError`
+ * receives the reason when a follower loses its connection.
  */
 export async function openNatsLeases(
   home: string,
@@ -59,13 +62,23 @@ export async function openNatsLeases(
 ): Promise<NatsLeases> {
   const grant = (stream: TwoWayStream): Promise<void> =>
     serveLeases(home, stream).catch((error: Error) => onError(error.message));
-  return (await import('./nats-leases.ts')).openLeaseTransport(home, url, role === 'serve' ? grant : null);
+  return (await import('./nats-leases.ts')).openLeaseTransport(
+    home,
+    url,
+    role === 'serve' ? grant : null,
+  );
 }
 
 export interface FollowRequest {
   readonly home: string;
-  /** The serving side: a state directory on this machine, a command that uses its stdin and stdout, or another transport. */
-  readonly place: { readonly home: string } | { readonly command: string } | { readonly connect: () => LeaseConnection };
+  /**
+   * The serving side: a state directory on this machine, a command that uses its stdin and stdout,
+   * or another transport.
+   */
+  readonly place:
+    | { readonly home: string }
+    | { readonly command: string }
+    | { readonly connect: () => LeaseConnection };
   /** The maximum clock skew between the two machines. */
   readonly clockBoundMs: number;
   readonly signal: AbortSignal;
@@ -73,8 +86,17 @@ export interface FollowRequest {
   readonly onChange: (why: string | null) => void;
 }
 
-/** Follows another halt record until `signal` is aborted, and reconnects with backoff whenever the connection ends. */
-export async function followHalts({ home, place, clockBoundMs, signal, onChange }: FollowRequest): Promise<void> {
+/**
+ * Follows another halt record until `signal` is aborted, and reconnects with backoff whenever the
+ * connection ends.
+ */
+export async function followHalts({
+  home,
+  place,
+  clockBoundMs,
+  signal,
+  onChange,
+}: FollowRequest): Promise<void> {
   const { register, own } = openHalts(home);
 
   let lastReported: string | null | undefined;
@@ -93,12 +115,20 @@ export async function followHalts({ home, place, clockBoundMs, signal, onChange 
   };
 
   const answerTo = haltAnswers(register);
-  // Builds this machine's acknowledgement of a halt, with the scopes of what runs here. Null means that it is not ready yet.
+  // Builds this machine's acknowledgement of a halt, with the scopes of what runs here. Null means
+  // that it is not ready yet.
   const acknowledgementFor = (epoch: number): HaltResult | null => {
     const answer = answerTo(epoch);
     if (answer === null) return null;
     const live = register.present().filter(({ process }) => isAlive(process));
-    return { ...answer, scopes: [...new Set(live.flatMap(({ scopes, activityScopes = [] }) => [...scopes, ...activityScopes]))] };
+    return {
+      ...answer,
+      scopes: [
+        ...new Set(
+          live.flatMap(({ scopes, activityScopes = [] }) => [...scopes, ...activityScopes]),
+        ),
+      ],
+    };
   };
 
   const follow = {
@@ -119,7 +149,11 @@ export async function followHalts({ home, place, clockBoundMs, signal, onChange 
   try {
     while (!signal.aborted) {
       const { stream, close } =
-        'home' in place ? connectLocally(place.home) : 'connect' in place ? place.connect() : commandStream(place.command);
+        'home' in place
+          ? connectLocally(place.home)
+          : 'connect' in place
+            ? place.connect()
+            : commandStream(place.command);
       const leave = (): void => void close();
       signal.addEventListener('abort', leave, { once: true });
       const ended = await followLeases(stream, follow).then(
@@ -130,7 +164,9 @@ export async function followHalts({ home, place, clockBoundMs, signal, onChange 
 
       why = [ended, await close()].filter((each) => each !== '').join(': ');
       if (lastReported !== null && !signal.aborted) report(why);
-      await pause(backoffMs(failures, RECONNECT_MS, RECONNECT_MS_MAX), undefined, { signal }).catch(() => {});
+      await pause(backoffMs(failures, RECONNECT_MS, RECONNECT_MS_MAX), undefined, { signal }).catch(
+        () => {},
+      );
       failures += 1;
     }
   } finally {
@@ -140,23 +176,33 @@ export async function followHalts({ home, place, clockBoundMs, signal, onChange 
 }
 
 /**
- * Returns a function that reports what the halt with a given epoch (sequence number) stopped on this machine. That function
- * returns null while acknowledgements are outstanding, for at most `ACK_WAIT_MS`.
+ * Returns a function that reports what the halt with a given epoch (sequence number) stopped on
+ * this machine. That function returns null while acknowledgements are outstanding, for at most
+ * `ACK_WAIT_MS`.
  */
 export function haltAnswers(register: HaltRegister): (epoch: number) => HaltResult | null {
   const firstAskedAt = new Map<number, number>();
   return (epoch) => {
     const halts = register.read().inForce(null);
     const { order, level } = halts.find((one) => one.order.epoch === epoch) ?? {};
-    if (order === undefined || level === undefined) return { stopped: [], left: [] }; // the halt has already been lifted
+    // The halt has already been lifted.
+    if (order === undefined || level === undefined) return { stopped: [], left: [] };
     const { scope } = order;
     const acks = register.acknowledged(epoch);
-    const { answers, silent } = tallyAcknowledgements(register.present(), { level, scope }, acks, isAlive);
+    const { answers, silent } = tallyAcknowledgements(
+      register.present(),
+      { level, scope },
+      acks,
+      isAlive,
+    );
     const since = firstAskedAt.get(epoch) ?? performance.now();
     firstAskedAt.set(epoch, since);
     if (silent.length > 0 && performance.now() - since < ACK_WAIT_MS) return null;
     const caveat = [...new Set(acks.flatMap((ack) => ack.caveat ?? []))].join('; ');
-    const result = { stopped: answers.flatMap(({ stopped }) => stopped), left: answers.flatMap(({ left }) => left) };
+    const result = {
+      stopped: answers.flatMap(({ stopped }) => stopped),
+      left: answers.flatMap(({ left }) => left),
+    };
     return caveat === '' ? result : { ...result, caveat };
   };
 }
@@ -172,10 +218,13 @@ export function isFollowing(home: string): boolean {
 }
 
 /**
- * Adds one operator's confirmation that this directory should stop following the other machine. As many operators must confirm as
- * for a resume. `over` is true once the directory no longer follows.
+ * Adds one operator's confirmation that this directory should stop following the other machine. As
+ * many operators must confirm as for a resume. `over` is true once the directory no longer follows.
  */
-export function endFollowing(home: string, key: string | null): { readonly refusal: Refusal | null; readonly over: boolean } {
+export function endFollowing(
+  home: string,
+  key: string | null,
+): { readonly refusal: Refusal | null; readonly over: boolean } {
   const { register, own } = openHalts(home);
   try {
     const operator = key === null ? own : openOperator(key);
@@ -190,7 +239,10 @@ export function endFollowing(home: string, key: string | null): { readonly refus
     } as const;
     // A `follow` order that names no signers of another log ends the following.
     const appended = register.append({ ...commonFields, kind: 'follow' }, operator.sign);
-    return { refusal: appended.ok ? null : appended.refusal, over: register.read().followed === null };
+    return {
+      refusal: appended.ok ? null : appended.refusal,
+      over: register.read().followed === null,
+    };
   } finally {
     register.close();
   }

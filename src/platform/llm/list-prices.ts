@@ -1,10 +1,10 @@
 /**
- * Finds a model's list price in the data that ships with `@pydantic/genai-prices`, which is loaded on first use and never
- * updated over the network.
+ * Finds a model's list price in the data that ships with `@pydantic/genai-prices`, which is loaded
+ * on first use and never updated over the network.
  *
- * An address does not tell a user's own server from a gateway, but the model does: one whose weights are not published is paid
- * for wherever it is reached. Any other model has a list price only at a known hosting provider, and counts as local at a
- * private address.
+ * An address does not tell a user's own server from a gateway, but the model does: one whose
+ * weights are not published is paid for wherever it is reached. Any other model has a list price
+ * only at a known hosting provider, and counts as local at a private address.
  */
 import { createRequire } from 'node:module';
 import type * as Library from '@pydantic/genai-prices';
@@ -43,15 +43,22 @@ const DEAREST_PROVIDER = 'openai';
 const PRIVATE_HOST =
   /^(?:localhost|.*\.local(?:host)?|host\.docker\.internal|\[::1\]|0\.0\.0\.0|(?:127|10)(?:\.\d+){3}|(?:192\.168|172\.(?:1[6-9]|2\d|3[01]))(?:\.\d+){2})$/;
 /** Inference servers. They can serve a local model under any name, also that of a paid one. */
-const OWN_SERVER = /^(?:ollama(?:[-_]chat)?|llama[-_.]?(?:cpp|file)|lm[-_ ]?studio|(?:hosted_)?vllm|sglang|local-?ai)(?:[./]|$)/;
+const OWN_SERVER =
+  /^(?:ollama(?:[-_]chat)?|llama[-_.]?(?:cpp|file)|lm[-_ ]?studio|(?:hosted_)?vllm|sglang|local-?ai)(?:[./]|$)/;
 const OLLAMA_PORT = '11434';
 /** An Ollama tag or a file of weights. */
 const LOCAL_MODEL = /:(?:latest|[\d.]+b\b.*)$|gguf/;
-/** Other servers implement the APIs of these providers, so their names do not say where a model runs. */
+/**
+ * Other servers implement the APIs of these providers, so their names do not say where a model
+ * runs.
+ */
 const PROTOCOL = /openai|anthropic/;
 /** A gateway to other providers, which often runs at a private address. */
 const GATEWAY = /^litellm/;
-/** Models whose weights are not published, with the provider that lists them and its prefix for their ids. */
+/**
+ * Models whose weights are not published, with the provider that lists them and its prefix for
+ * their ids.
+ */
 const CLOSED_MODELS: readonly (readonly [model: RegExp, providerId: string, prefix?: string])[] = [
   [/^claude-/, 'anthropic'],
   [/^(?:(?:ft:|chat)?gpt-(?!oss)|o\d\b|codex-|computer-use|text-embedding-(?:3|ada))/, 'openai'],
@@ -60,7 +67,10 @@ const CLOSED_MODELS: readonly (readonly [model: RegExp, providerId: string, pref
   [/^voyage-/, 'voyageai'],
   [/^qwen.*-(?:plus|max|flash|turbo)\b/, 'openrouter', 'qwen/'],
 ];
-/** The rates of Claude models that the library lacks, as Claude Code 2.1.358 counts them. The first match applies. */
+/**
+ * The rates of Claude models that the library lacks, as Claude Code 2.1.358 counts them. The first
+ * match applies.
+ */
 const CLAUDE_RATES: readonly (readonly [model: RegExp, input: number, cacheRead: number])[] = [
   [/^claude-mythos-5-1\b/, 10, 0.25],
   [/^claude-mythos-5(?!-\d\b)/, 10, 1],
@@ -81,13 +91,19 @@ const GPT_RATES: ReadonlyMap<string, number> = new Map([
   ['gpt-6.3-astra', 8],
 ]);
 const GPT_LONG_PROMPT_TOKENS = 272_000;
-/** A lookup scans the library's models, so its result is kept, but only for a minute: some prices depend on the time of day. */
+/**
+ * A lookup scans the library's models, so its result is kept, but only for a minute: some prices
+ * depend on the time of day.
+ */
 const CACHE = { entriesMax: 1000, ageMsMax: 60_000 };
 
 const cache = new Map<string, { readonly listing: Listing | undefined; readonly at: number }>();
 let loaded: typeof Library | undefined;
 
-/** The rates of a request with a prompt of this length. Null if the model is local or free, or if nothing is known about it. */
+/**
+ * The rates of a request with a prompt of this length. Null if the model is local or free, or if
+ * nothing is known about it.
+ */
 export function listRates(source: ModelSource, promptTokens: number): ListedRates | null {
   const listing = cachedListing(source);
   if (listing === undefined) return null;
@@ -99,9 +115,17 @@ export function listRates(source: ModelSource, promptTokens: number): ListedRate
     );
     return rates.length === 0 ? undefined : Math.max(...rates);
   };
-  const rates = { input: rate('input_mtok') ?? 0, output: rate('output_mtok') ?? 0, cacheRead: rate('cache_read_mtok') };
+  const rates = {
+    input: rate('input_mtok') ?? 0,
+    output: rate('output_mtok') ?? 0,
+    cacheRead: rate('cache_read_mtok'),
+  };
   return listing.isHighest
-    ? { ...rates, isHighest: true, cacheWrite: Math.max(rates.input, rate('cache_write_mtok') ?? 0) }
+    ? {
+        ...rates,
+        isHighest: true,
+        cacheWrite: Math.max(rates.input, rate('cache_write_mtok') ?? 0),
+      }
     : { ...rates, cacheWrite: rate('cache_write_mtok') };
 }
 
@@ -117,17 +141,29 @@ function cachedListing({ model, provider, baseUrl }: ModelSource): Listing | und
 
 function findListing(model: string, provider: string, baseUrl: string): Listing | undefined {
   const url = URL.parse(baseUrl);
-  const isOwnServer = OWN_SERVER.test(provider) || OWN_SERVER.test(model) || url?.port === OLLAMA_PORT;
-  if (model === '' || isOwnServer || LOCAL_MODEL.test(model) || model.endsWith(':free')) return undefined;
+  const isOwnServer =
+    OWN_SERVER.test(provider) || OWN_SERVER.test(model) || url?.port === OLLAMA_PORT;
+  if (model === '' || isOwnServer || LOCAL_MODEL.test(model) || model.endsWith(':free')) {
+    return undefined;
+  }
 
   const host = findHost(provider, baseUrl);
   // Removes what gateways, Bedrock, Vertex AI and Claude Code add to the maker's id.
-  const name = model.replace(/^.*(?:\/|\banthropic\.)/, '').replace(/(?:-v\d+:\d+|@\w+)?(?:\[\w+\])?$/, '');
+  const name = model
+    .replace(/^.*(?:\/|\banthropic\.)/, '')
+    .replace(/(?:-v\d+:\d+|@\w+)?(?:\[\w+\])?$/, '');
   const [, maker, prefix = ''] = CLOSED_MODELS.find(([pattern]) => pattern.test(name)) ?? [];
-  const price = (host && lookUp(model, host)) ?? (maker && (lookUp(prefix + name, maker) ?? claudePrice(name) ?? gptPrice(name)));
-  if (price && (price['input_mtok'] !== undefined || Object.keys(price).length === 0)) return { prices: [price] };
+  const price =
+    (host && lookUp(model, host)) ??
+    (maker && (lookUp(prefix + name, maker) ?? claudePrice(name) ?? gptPrice(name)));
+  if (price && (price['input_mtok'] !== undefined || Object.keys(price).length === 0)) {
+    return { prices: [price] };
+  }
 
-  const isLocal = (maker ?? host) === undefined && !GATEWAY.test(provider) && PRIVATE_HOST.test(url?.hostname ?? '');
+  const isLocal =
+    (maker ?? host) === undefined &&
+    !GATEWAY.test(provider) &&
+    PRIVATE_HOST.test(url?.hostname ?? '');
   if (isLocal) return undefined;
   const { models } = library().findProvider({ providerId: maker ?? host ?? DEAREST_PROVIDER })!;
   const prices = models.flatMap(({ id, prices: listed }) => {
@@ -151,7 +187,9 @@ function claudePrice(model: string): Library.ModelPrice | undefined {
   if (row === undefined) return undefined;
   const [, input, cacheRead] = row;
   const rate = (base: number): Library.ModelPrice[string] =>
-    LONG_PROMPT.model.test(model) ? { base, tiers: [{ start: LONG_PROMPT.start, price: base * LONG_PROMPT.factor }] } : base;
+    LONG_PROMPT.model.test(model)
+      ? { base, tiers: [{ start: LONG_PROMPT.start, price: base * LONG_PROMPT.factor }] }
+      : base;
   return {
     input_mtok: rate(input),
     output_mtok: rate(input * 5),

@@ -5,7 +5,8 @@ import { isUnlisted, priceCall } from './model-prices.ts';
 const tokens = { input: 103_000, output: 100, cacheRead: 100_000, cacheWrite: 2000 };
 const LOOPBACK = 'http://127.0.0.1:8000/v1';
 
-// The expected values follow from the rates at which the real Claude Code priced each kind of token.
+// The expected values follow from the rates at which the real Claude Code priced each kind of
+// token.
 test.each([
   ['claude-opus-5-6', 0.036],
   ['claude-opus-5', 0.07],
@@ -27,8 +28,14 @@ test.each([
 
 test("prefers the user's rates to the reported cost, and that to the list price", () => {
   const call = { model: 'gpt-5', tokens, reportedUsd: 7 };
-  expect(priceCall({ ...call, rates: { input: 1, output: 10 } })).toEqual({ usd: 0.104, isEstimate: false });
-  expect(priceCall({ ...call, rates: { input: 0, output: 0 } })).toEqual({ usd: 0, isEstimate: false });
+  expect(priceCall({ ...call, rates: { input: 1, output: 10 } })).toEqual({
+    usd: 0.104,
+    isEstimate: false,
+  });
+  expect(priceCall({ ...call, rates: { input: 0, output: 0 } })).toEqual({
+    usd: 0,
+    isEstimate: false,
+  });
   expect(priceCall(call)).toEqual({ usd: 7, isEstimate: false });
   expect(priceCall({ ...call, reportedUsd: -1 }).isEstimate).toBe(true);
 });
@@ -51,7 +58,11 @@ test.each([
   { model: 'qwen3-coder-plus' },
   { model: 'deepseek-chat', provider: 'deepseek.chat' },
   { model: 'deepseek-chat', provider: 'deepseek.chat', baseUrl: LOOPBACK },
-  { model: 'openai/gpt-oss-120b', provider: 'openai.chat', baseUrl: 'https://api.groq.com/openai/v1' },
+  {
+    model: 'openai/gpt-oss-120b',
+    provider: 'openai.chat',
+    baseUrl: 'https://api.groq.com/openai/v1',
+  },
 ])('finds a list price for a call to the model %j', (source) => {
   expect(priceCall({ ...source, tokens })).toEqual({ usd: expect.any(Number), isEstimate: true });
 });
@@ -87,19 +98,28 @@ test.each([
   { model: 'smart', provider: 'litellm', baseUrl: LOOPBACK },
 ])('counts the model %j of an unknown provider at the highest prices of all', async (source) => {
   const models = (await waitForUpdate()).flatMap((provider) => provider.models);
-  const prices = models.flatMap((model) => (Array.isArray(model.prices) ? model.prices.map((one) => one.prices) : model.prices));
+  const prices = models.flatMap((model) =>
+    Array.isArray(model.prices) ? model.prices.map((one) => one.prices) : model.prices,
+  );
   const highest = (key) => Math.max(...prices.map((price) => price[key]?.base ?? price[key] ?? 0));
   const cost = priceCall({ ...source, tokens: { input: 1e6, output: 1e6 }, isTotal: true });
   expect(cost.usd).toBe(highest('input_mtok') + highest('output_mtok'));
 });
 
 test("agrees with the pricing library's own calculation for models served by their makers", async () => {
-  const makers = (await waitForUpdate()).filter(({ id }) => ['anthropic', 'openai', 'google'].includes(id));
+  const makers = (await waitForUpdate()).filter(({ id }) =>
+    ['anthropic', 'openai', 'google'].includes(id),
+  );
   const models = makers.flatMap((maker) => maker.models.map(({ id }) => id));
   const known = models.filter((model) => !isUnlisted({ model }) && calcPrice({}, model) !== null);
   expect(known.length).toBeGreaterThan(100);
   for (const model of known) {
-    const usage = { input_tokens: 300_000, output_tokens: 100, cache_read_tokens: 100_000, cache_write_tokens: 2000 };
+    const usage = {
+      input_tokens: 300_000,
+      output_tokens: 100,
+      cache_read_tokens: 100_000,
+      cache_write_tokens: 2000,
+    };
     const { usd } = priceCall({ model, tokens: { ...tokens, input: 300_000 } });
     expect(usd, `model ${model}`).toEqual(expect.closeTo(calcPrice(usage, model).total_price, 9));
   }

@@ -1,4 +1,7 @@
-/** The one function that turns a model's tokens into dollars, for coding agents, both SDKs and embeddings. */
+/**
+ * The one function that turns a model's tokens into dollars, for coding agents, both SDKs and
+ * embeddings.
+ */
 import { listRates, type ModelSource, type TokenRates } from './list-prices.ts';
 
 export type { ModelSource, TokenRates };
@@ -16,7 +19,10 @@ export interface TokenCounts {
 
 export interface PricedCall extends ModelSource {
   readonly tokens: TokenCounts;
-  /** Whether `tokens` is a sum over several requests, so that it does not show a long prompt, which has higher rates. */
+  /**
+   * Whether `tokens` is a sum over several requests, so that it does not show a long prompt, which
+   * has higher rates.
+   */
   readonly isTotal?: boolean | undefined;
   /** The user's rates. A setting with other defaults for the cache fills them in first. */
   readonly rates?: TokenRates | null | undefined;
@@ -36,8 +42,9 @@ export interface Cost {
 const HOUR_FACTOR = 1.6;
 
 /**
- * The cost of a call: at the user's rates, else as reported, else at list prices. A hosted model that is not listed has the highest
- * prices of its provider, or of all providers. Null for a local or free model, and for one without a name.
+ * The cost of a call: at the user's rates, else as reported, else at list prices. A hosted model
+ * that is not listed has the highest prices of its provider, or of all providers. Null for a local
+ * or free model, and for one without a name.
  */
 export function priceCall(call: PricedCall): Cost | null {
   const { tokens, rates, reportedUsd } = call;
@@ -46,7 +53,13 @@ export function priceCall(call: PricedCall): Cost | null {
     return { usd: reportedUsd, isEstimate: false };
   }
   const listed = listRates(call, call.isTotal === true ? 0 : tokens.input);
-  return listed && { usd: costAt(listed, tokens), isEstimate: true, ...(listed.isHighest && { isHighest: true }) };
+  return (
+    listed && {
+      usd: costAt(listed, tokens),
+      isEstimate: true,
+      ...(listed.isHighest && { isHighest: true }),
+    }
+  );
 }
 
 /** Whether `priceCall` knows the model's cost from its tokens alone. */
@@ -59,14 +72,18 @@ export function isUnlisted(source: ModelSource): boolean {
   return listRates(source, 0)?.isHighest === true;
 }
 
-function costAt(rates: TokenRates, { input, output, cacheRead = 0, cacheWrite = 0, cacheWriteHour = 0 }: TokenCounts): number {
+function costAt(
+  rates: TokenRates,
+  { input, output, cacheRead = 0, cacheWrite = 0, cacheWriteHour = 0 }: TokenCounts,
+): number {
   const cached = cacheRead + cacheWrite;
   // Some gateways report cached tokens in addition to the input count instead of as part of it.
   const uncached = cached > input ? input : input - cached;
   const total =
     uncached * rates.input +
     cacheRead * (rates.cacheRead ?? rates.input) +
-    (cacheWrite - cacheWriteHour + cacheWriteHour * HOUR_FACTOR) * (rates.cacheWrite ?? rates.input) +
+    (cacheWrite - cacheWriteHour + cacheWriteHour * HOUR_FACTOR) *
+      (rates.cacheWrite ?? rates.input) +
     output * rates.output;
   return total / 1e6;
 }

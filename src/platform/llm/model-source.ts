@@ -1,4 +1,7 @@
-/** Reads a model's id, provider and endpoint from the model objects of both SDKs, to find its list price. */
+/**
+ * Reads a model's id, provider and endpoint from the model objects of both SDKs, to find its list
+ * price.
+ */
 import type { ModelSource } from './list-prices.ts';
 
 /** Only `modelId` and `provider` are public, so any other field may be missing. */
@@ -15,7 +18,11 @@ export function modelSource(given: unknown): ModelSource {
   if (typeof given === 'string') return { model: given };
   const model = Object(given) as SdkModel;
   const { modelId, _model: responsesId, provider } = model;
-  return { model: asText(modelId ?? responsesId) ?? '', provider: asText(provider), baseUrl: asText(endpoint(model)) };
+  return {
+    model: asText(modelId ?? responsesId) ?? '',
+    provider: asText(provider),
+    baseUrl: asText(endpoint(model)),
+  };
 }
 
 function endpoint({ config, modelId, _client: client }: SdkModel): unknown {

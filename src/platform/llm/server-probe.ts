@@ -1,4 +1,7 @@
-/** Asks a self-hosted model server what it can do. The requests make Ollama and LM Studio load the model. */
+/**
+ * Asks a self-hosted model server what it can do. The requests make Ollama and LM Studio load the
+ * model.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 
 /** A field is absent if the server does not report it. */
@@ -18,7 +21,11 @@ const LOAD_MS_MAX = 5 * 60_000; // any request after the first may have to load 
 const LOAD_POLL_MS = 1_000;
 
 /** Returns null for a server that is unreachable or of another kind. */
-export async function probeServer(baseUrl: string, model: string, authorization?: string): Promise<ServerFacts | null> {
+export async function probeServer(
+  baseUrl: string,
+  model: string,
+  authorization?: string,
+): Promise<ServerFacts | null> {
   const ask: Ask = (path, body) => fetchJson(serverRoot(baseUrl) + path, authorization, body);
   const list = await ask('/v1/models');
   if (list === null) return null;
@@ -61,7 +68,9 @@ function serverRoot(baseUrl: string): string {
   return baseUrl.replace(/(?:\/v1)?\/?$/, '');
 }
 
-/** Ollama chooses the window when it loads a model, which a request without a prompt makes it do. */
+/**
+ * Ollama chooses the window when it loads a model, which a request without a prompt makes it do.
+ */
 async function probeOllama(ask: Ask, model: string): Promise<ServerFacts | null> {
   let loaded = field(await ask('/api/ps'), 'models');
   if (!Array.isArray(loaded)) return null;
@@ -78,11 +87,19 @@ async function probeOllama(ask: Ask, model: string): Promise<ServerFacts | null>
   };
 }
 
-/** Only a loaded model has a window. Asking for one token loads it as any request would, so that it is also unloaded when idle. */
+/**
+ * Only a loaded model has a window. Asking for one token loads it as any request would, so that it
+ * is also unloaded when idle.
+ */
 async function probeLmStudio(ask: Ask, model: string): Promise<ServerFacts | null> {
   const findInstance = (models: unknown): unknown => {
-    const instances = Array.isArray(models) ? models.flatMap((each) => field(each, 'loaded_instances') ?? []) : [];
-    return findModel(instances, 'id', model) ?? field(findModel(models, 'key', model), 'loaded_instances', '0');
+    const instances = Array.isArray(models)
+      ? models.flatMap((each) => field(each, 'loaded_instances') ?? [])
+      : [];
+    return (
+      findModel(instances, 'id', model) ??
+      field(findModel(models, 'key', model), 'loaded_instances', '0')
+    );
   };
   const models = field(await ask('/api/v1/models'), 'models');
   if (!Array.isArray(field(models, '0', 'loaded_instances'))) return null;
@@ -95,8 +112,15 @@ async function probeLmStudio(ask: Ask, model: string): Promise<ServerFacts | nul
   return { kind: 'LM Studio', window: count(field(instance, 'config', 'context_length')) };
 }
 
-/** Returns null if nothing answers, and undefined for an answer that is no JSON. Waits while llama.cpp loads its model. */
-async function fetchJson(url: string, authorization: string | undefined, body?: object): Promise<unknown> {
+/**
+ * Returns null if nothing answers, and undefined for an answer that is no JSON. Waits while
+ * llama.cpp loads its model.
+ */
+async function fetchJson(
+  url: string,
+  authorization: string | undefined,
+  body?: object,
+): Promise<unknown> {
   const deadline = performance.now() + LOAD_MS_MAX;
   for (;;) {
     const answer: unknown = await fetch(url, {
@@ -108,18 +132,25 @@ async function fetchJson(url: string, authorization: string | undefined, body?: 
       (response) => response.json().catch(() => {}),
       () => null,
     );
-    if (field(answer, 'error', 'message') !== 'Loading model' || performance.now() > deadline) return answer;
+    if (field(answer, 'error', 'message') !== 'Loading model' || performance.now() > deadline) {
+      return answer;
+    }
     await sleep(LOAD_POLL_MS);
   }
 }
 
 function findModel(list: unknown, key: string, model: string): unknown {
   const names = [model.toLowerCase(), `${model.toLowerCase()}:latest`];
-  return Array.isArray(list) ? list.find((entry) => names.includes(String(field(entry, key)).toLowerCase())) : undefined;
+  return Array.isArray(list)
+    ? list.find((entry) => names.includes(String(field(entry, key)).toLowerCase()))
+    : undefined;
 }
 
 function field(json: unknown, ...path: readonly string[]): unknown {
-  return path.reduce((value, key) => (value as Record<string, unknown> | null | undefined)?.[key], json);
+  return path.reduce(
+    (value, key) => (value as Record<string, unknown> | null | undefined)?.[key],
+    json,
+  );
 }
 
 function count(value: unknown): number | undefined {

@@ -1,9 +1,9 @@
 /**
  * Activates a policy set with the signatures of two reviewers, and rolls back with one signature.
  *
- * A policy set is a bundle of Cedar rules, contracts and reviewers, identified by its hash. Each reviewer signs the change
- * together with its `Evidence`: the results of the checks that ran. The first signature is stored as a proposal until the second
- * arrives.
+ * A policy set is a bundle of Cedar rules, contracts and reviewers, identified by its hash. Each
+ * reviewer signs the change together with its `Evidence`: the results of the checks that ran. The
+ * first signature is stored as a proposal until the second arrives.
  */
 import { checkArgument, checkOptions, is } from '../../core/kernel/index.ts';
 import {
@@ -25,7 +25,8 @@ import { REPLAYED_MAX, COVERAGE_MIN, testPolicy, shadowPolicy } from './evaluate
 import type { LoadedPolicy } from './load.ts';
 import { PRIMITIVES, policyState, storedReviewers, storedSet, somePolicyFiles } from './state.ts';
 
-const COMPARED_REQUESTS = 10_000; // random requests on which the compiled set and Cedar are compared; takes a few seconds
+// Random requests on which the compiled set and Cedar are compared; takes a few seconds.
+const COMPARED_REQUESTS = 10_000;
 
 export interface ActivationReport {
   /** The hash of the set. */
@@ -50,17 +51,18 @@ export interface ActivateOptions {
   /** Milliseconds since the epoch. */
   readonly now: number;
   /**
-   * Number of random requests on which Skein's compiled rules are compared with the Cedar engine. Both reviewers must use the
-   * same number. Default: 10,000.
+   * Number of random requests on which Skein's compiled rules are compared with the Cedar engine.
+   * Both reviewers must use the same number. Default: 10,000.
    */
   readonly compared?: number;
 }
 
 /**
- * Checks a set and adds one reviewer's signature. The first signature proposes the set; the second activates it.
+ * Checks a set and adds one reviewer's signature. The first signature proposes the set; the second
+ * activates it.
  *
- * The set's test cases must pass and cover enough of its rules, the compiled rules must agree with the Cedar engine, and changed
- * contracts must be compatible with the active versions.
+ * The set's test cases must pass and cover enough of its rules, the compiled rules must agree with
+ * the Cedar engine, and changed contracts must be compatible with the active versions.
  */
 export async function activatePolicy(
   loaded: LoadedPolicy,
@@ -81,7 +83,11 @@ export async function activatePolicy(
   if (!state.ok) return state;
   const { active: previous, changes } = state.value;
   if (previous === set.hash) {
-    return refuse({ kind: 'usage', what: `policy ${set.hash.slice(0, 12)} is already active`, next: 'skein policy explain' });
+    return refuse({
+      kind: 'usage',
+      what: `policy ${set.hash.slice(0, 12)} is already active`,
+      next: 'skein policy explain',
+    });
   }
 
   // The reviewers of the active set must sign. Only the first set is signed by its own reviewers.
@@ -116,10 +122,15 @@ export async function activatePolicy(
     });
   }
 
-  const contracts = contractChanges((previous === null ? null : storedSet(files, previous))?.contracts ?? [], set.contracts);
+  const contracts = contractChanges(
+    (previous === null ? null : storedSet(files, previous))?.contracts ?? [],
+    set.contracts,
+  );
   const breaking = contracts.flatMap(({ problem }) => problem ?? []);
-  const { exchangeContracts } = await import('./exchange-contracts.ts'); // loads the simulator, which nothing else here needs
-  // Unless a change is already known to break, test the changed contracts by exchanging messages in a simulation.
+  // Loads the simulator, which nothing else here needs.
+  const { exchangeContracts } = await import('./exchange-contracts.ts');
+  // Unless a change is already known to break, test the changed contracts by exchanging messages in
+  // a simulation.
   const exchanged = exchangeContracts(breaking.length === 0 ? contracts : [], set.hash);
   const incompatible = [...breaking, ...exchanged.refused];
   if (incompatible.length > 0) {
@@ -137,9 +148,9 @@ export async function activatePolicy(
     readonly signatures: readonly ReviewSignature[];
     readonly decided: number;
   } | null;
-  // Replay recorded decisions against the new set, to count those that would change. Running hosts keep adding decisions, so the
-  // proposal stores how many there were at the first signature (`decided`). Both reviewers then replay the same ones, and their
-  // evidence matches.
+  // Replay recorded decisions against the new set, to count those that would change. Running hosts
+  // keep adding decisions, so the proposal stores how many there were at the first signature
+  // (`decided`). Both reviewers then replay the same ones, and their evidence matches.
   const decided = proposal?.previous === previous ? proposal.decided : files.decided;
   const replay = shadowPolicy(loaded, files, REPLAYED_MAX, decided);
   const evidence: Evidence = {
@@ -155,10 +166,15 @@ export async function activatePolicy(
 
   // An earlier signature counts only if it covers the same previous set and the same evidence.
   const isSameProposal =
-    proposal !== null && proposal.previous === previous && JSON.stringify(proposal.evidence) === JSON.stringify(evidence);
+    proposal !== null &&
+    proposal.previous === previous &&
+    JSON.stringify(proposal.evidence) === JSON.stringify(evidence);
   const change = { kind: 'activate', policy: set.hash, previous, evidence } as const;
   const ownSignature = signer.value(change);
-  const signatures = [...(isSameProposal ? proposal.signatures : []).filter(({ key }) => key !== ownSignature.key), ownSignature];
+  const signatures = [
+    ...(isSameProposal ? proposal.signatures : []).filter(({ key }) => key !== ownSignature.key),
+    ownSignature,
+  ];
   const signed = validReviews(change, signatures, reviewers, PRIMITIVES);
 
   files.putSet(set.hash, loaded.stored);
@@ -174,10 +190,15 @@ export async function activatePolicy(
   const active = signed.length >= SIGNATURES_MIN;
   if (!active) {
     files.putProposal(set.hash, { previous, evidence, signatures, decided });
-  } else if (!(await appendPolicy(files.home, { ...change, signatures, at: options.now }, changes.length))) {
+  } else if (
+    !(await appendPolicy(files.home, { ...change, signatures, at: options.now }, changes.length))
+  ) {
     return concurrentChange();
   }
-  return { ok: true, value: { policy: set.hash, previous, active, signed, needed: SIGNATURES_MIN, evidence } };
+  return {
+    ok: true,
+    value: { policy: set.hash, previous, active, signed, needed: SIGNATURES_MIN, evidence },
+  };
 }
 
 const CONTRACTS_HINT = 'skein contracts check <old> <new> shows what breaks';
@@ -193,7 +214,10 @@ function concurrentChange(): Outcome<never> {
 }
 
 /** Restores the previous set. One signature is enough, because two reviewers signed that set. */
-export async function rollbackPolicy(files: PolicyFiles, { key, now }: ActivateOptions): Promise<Outcome<ActivationReport>> {
+export async function rollbackPolicy(
+  files: PolicyFiles,
+  { key, now }: ActivateOptions,
+): Promise<Outcome<ActivationReport>> {
   const state = policyState(files);
   if (!state.ok) return state;
   const { active, previous, changes } = state.value;
@@ -213,7 +237,10 @@ export async function rollbackPolicy(files: PolicyFiles, { key, now }: ActivateO
   const record: ActivationRecord = { ...change, signatures, at: now };
   if (!(await appendPolicy(files.home, record, changes.length))) return concurrentChange();
   const signed = validReviews(change, signatures, reviewers, PRIMITIVES);
-  return { ok: true, value: { policy: previous, previous: active, active: true, signed, needed: 1, evidence: null } };
+  return {
+    ok: true,
+    value: { policy: previous, previous: active, active: true, signed, needed: 1, evidence: null },
+  };
 }
 
 type Signer = (change: Parameters<typeof reviewStatement>[0]) => ReviewSignature;
@@ -221,7 +248,11 @@ type Signer = (change: Parameters<typeof reviewStatement>[0]) => ReviewSignature
 function loadSigner(path: string, reviewers: readonly Reviewer[]): Outcome<Signer> {
   const key = readReviewerKey(path);
   if (typeof key === 'string') {
-    return refuse({ kind: 'missing', what: key, next: 'openssl genpkey -algorithm ed25519 -out reviewer.pem' });
+    return refuse({
+      kind: 'missing',
+      what: key,
+      next: 'openssl genpkey -algorithm ed25519 -out reviewer.pem',
+    });
   }
   if (!reviewers.some((each) => each.key === key.publicKey)) {
     const who = reviewers.map((each) => `${each.name} ${each.key}`);
@@ -232,5 +263,8 @@ function loadSigner(path: string, reviewers: readonly Reviewer[]): Outcome<Signe
       next: 'sign with the key of one of these reviewers',
     });
   }
-  return { ok: true, value: (change) => ({ key: key.publicKey, signature: key.sign(reviewStatement(change)) }) };
+  return {
+    ok: true,
+    value: (change) => ({ key: key.publicKey, signature: key.sign(reviewStatement(change)) }),
+  };
 }

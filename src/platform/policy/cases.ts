@@ -1,6 +1,6 @@
 /**
- * Parses the test cases of a policy set. A case is a request (a message or an effect) and the verdict expected from the policy
- * gate. Errors name the file, the case and the field.
+ * Parses the test cases of a policy set. A case is a request (a message or an effect) and the
+ * verdict expected from the policy gate. Errors name the file, the case and the field.
  */
 import type { Action } from '../../core/ports/index.ts';
 
@@ -10,7 +10,10 @@ export interface PolicyCase {
   readonly file: string;
   readonly name: string;
   readonly action: Action;
-  /** `trim` allows the request with values reduced to a limit, and `ask` holds it for a person's approval. */
+  /**
+   * `trim` allows the request with values reduced to a limit, and `ask` holds it for a person's
+   * approval.
+   */
   readonly expect: 'allow' | 'deny' | 'trim' | 'ask';
   /** The expected reason code of the decision, or null to accept any. */
   readonly reason: string | null;
@@ -21,7 +24,10 @@ export type ReadCases =
   | { readonly ok: false; readonly problems: readonly string[] };
 
 /** Parses the cases in these JSON files. `now` is the time of a case that has no `at`. */
-export function readCases(files: readonly { readonly file: string; readonly json: unknown }[], now: number): ReadCases {
+export function readCases(
+  files: readonly { readonly file: string; readonly json: unknown }[],
+  now: number,
+): ReadCases {
   const problems: string[] = [];
   const cases = files.flatMap(({ file, json }) =>
     (Array.isArray(json) ? (json as unknown[]) : [json]).flatMap((each, i) => {
@@ -35,11 +41,24 @@ export function readCases(files: readonly { readonly file: string; readonly json
   return problems.length > 0 ? { ok: false, problems } : { ok: true, cases };
 }
 
-const FIELDS = new Set(['name', 'kind', 'type', 'principal', 'resource', 'input', 'at', 'retried', 'expect', 'reason']);
+const FIELDS = new Set([
+  'name',
+  'kind',
+  'type',
+  'principal',
+  'resource',
+  'input',
+  'at',
+  'retried',
+  'expect',
+  'reason',
+]);
 
 /** Returns the parsed case, or a string that says what is wrong with it. */
 function readCase(file: string, index: number, json: unknown, now: number): PolicyCase | string {
-  if (typeof json !== 'object' || json === null || Array.isArray(json)) return 'a test case must be an object';
+  if (typeof json !== 'object' || json === null || Array.isArray(json)) {
+    return 'a test case must be an object';
+  }
 
   const {
     name,
@@ -55,10 +74,14 @@ function readCase(file: string, index: number, json: unknown, now: number): Poli
   } = json as Readonly<Record<string, unknown>>;
 
   const unknown = Object.keys(json).find((each) => !FIELDS.has(each));
-  if (unknown !== undefined) return `unknown field "${unknown}"; the fields are ${[...FIELDS].join(', ')}`;
+  if (unknown !== undefined) {
+    return `unknown field "${unknown}"; the fields are ${[...FIELDS].join(', ')}`;
+  }
   if (kind !== 'message' && kind !== 'effect') return 'kind must be message or effect';
   if (typeof type !== 'string') return 'type must name a contract or an activity';
-  if (typeof principal !== 'string' || typeof resource !== 'string') return 'principal and resource must be strings';
+  if (typeof principal !== 'string' || typeof resource !== 'string') {
+    return 'principal and resource must be strings';
+  }
   if (expect !== 'allow' && expect !== 'deny' && expect !== 'trim' && expect !== 'ask') {
     return 'expect must be allow, deny, trim or ask';
   }

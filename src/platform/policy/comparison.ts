@@ -1,7 +1,7 @@
 /**
- * A differential test that runs before a policy set is activated. Hosts evaluate rules with Skein's own compiled form of the set
- * (`decide`), so that form is compared with the official Cedar engine on random requests. Both must report the same matching
- * rules and the same failing rules.
+ * A differential test that runs before a policy set is activated. Hosts evaluate rules with Skein's
+ * own compiled form of the set (`decide`), so that form is compared with the official Cedar engine
+ * on random requests. Both must report the same matching rules and the same failing rules.
  */
 import {
   decide,
@@ -25,8 +25,14 @@ interface ComparedPolicy {
   readonly entities: unknown;
 }
 
-/** Returns a description of the first request on which the two disagree, or null if they always agree. */
-export function compareWithEngine({ set, cedar, schema, entities }: ComparedPolicy, requests: number): string | null {
+/**
+ * Returns a description of the first request on which the two disagree, or null if they always
+ * agree.
+ */
+export function compareWithEngine(
+  { set, cedar, schema, entities }: ComparedPolicy,
+  requests: number,
+): string | null {
   const nextRequest = randomRequests(
     schema,
     cedar.map((each) => each.json),
@@ -35,17 +41,22 @@ export function compareWithEngine({ set, cedar, schema, entities }: ComparedPoli
   );
   if (nextRequest === null) return 'the schema has no action that applies to anything';
 
-  // Evaluate permits and forbids separately. Cedar does not report a permit that a forbid overrides, which would hide
-  // differences.
+  // Evaluate permits and forbids separately. Cedar does not report a permit that a forbid
+  // overrides, which would hide differences.
   const policiesByEffect = ['permit', 'forbid'].map((effect) => {
-    const ids = new Set(set.index.policies.filter((each) => each.effect === effect).map(({ id }) => id));
+    const ids = new Set(
+      set.index.policies.filter((each) => each.effect === effect).map(({ id }) => id),
+    );
     return cedar.filter(({ id }) => ids.has(id));
   });
   // `reference` returns a function that evaluates a request with the Cedar engine.
   const withSchema = policiesByEffect.map((side) => cedarEngine().reference(side, schema));
   const withoutSchema = policiesByEffect.map((side) => cedarEngine().reference(side));
-  // `actions` and `untyped` are for requests that are evaluated without the schema, which otherwise defines the actions.
-  const actions = set.index.actions.list().map(({ ref, parents }) => ({ uid: uid(ref), attrs: {}, parents: parents.map(uid) }));
+  // `actions` and `untyped` are for requests that are evaluated without the schema, which otherwise
+  // defines the actions.
+  const actions = set.index.actions
+    .list()
+    .map(({ ref, parents }) => ({ uid: uid(ref), attrs: {}, parents: parents.map(uid) }));
   const setEntities = set.entities.list();
   const untyped = new EntityStore(setEntities, set.index.actions);
 
@@ -53,7 +64,9 @@ export function compareWithEngine({ set, cedar, schema, entities }: ComparedPoli
     const request = nextRequest();
     const requestOwnEntities = readEntities(request.entities);
     const context = readRecord(request.context);
-    const [principal, action, resource] = [request.principal, request.action, request.resource].map(readEntityRef);
+    const [principal, action, resource] = [request.principal, request.action, request.resource].map(
+      readEntityRef,
+    );
     if (!requestOwnEntities.ok || !context.ok || !principal?.ok || !action?.ok || !resource?.ok) {
       return `a request generated from the schema cannot be read: ${JSON.stringify(request)}`;
     }
@@ -62,22 +75,35 @@ export function compareWithEngine({ set, cedar, schema, entities }: ComparedPoli
     const replaced = new Set(requestOwnEntities.value.map(({ ref }) => ref.key));
     const allEntities = [
       ...request.entities,
-      ...(entities as readonly unknown[]).filter((_, at) => !replaced.has(setEntities[at]!.ref.key)),
+      ...(entities as readonly unknown[]).filter(
+        (_, at) => !replaced.has(setEntities[at]!.ref.key),
+      ),
     ];
     let answers = withSchema.map((reference) => reference({ ...request, entities: allEntities }));
-    // With a schema, Cedar rejects requests that Skein only warns about, such as one with an undeclared attribute. In that case
-    // both Cedar and the compiled set evaluate the request without the schema.
+    // With a schema, Cedar rejects requests that Skein only warns about, such as one with an
+    // undeclared attribute. In that case both Cedar and the compiled set evaluate the request
+    // without the schema.
     const isTyped = answers.every((each) => each.ok);
-    if (!isTyped) answers = withoutSchema.map((reference) => reference({ ...request, entities: [...allEntities, ...actions] }));
+    if (!isTyped) {
+      answers = withoutSchema.map((reference) =>
+        reference({ ...request, entities: [...allEntities, ...actions] }),
+      );
+    }
     const refused = answers.find((each) => !each.ok);
-    if (refused?.ok === false) return `the Cedar engine rejects a request generated from the schema: ${refused.message}`;
+    if (refused?.ok === false) {
+      return `the Cedar engine rejects a request generated from the schema: ${refused.message}`;
+    }
 
     const compiledResult = decide(set.index, {
       principal: principal.value,
       action: action.value,
       resource: resource.value,
-      context: isTyped ? typedRecord(context.value, set.types.contexts.get(action.value.key) ?? null) : context.value,
-      entities: isTyped ? requestEntities(set, requestOwnEntities.value) : new EntityStore(requestOwnEntities.value, untyped),
+      context: isTyped
+        ? typedRecord(context.value, set.types.contexts.get(action.value.key) ?? null)
+        : context.value,
+      entities: isTyped
+        ? requestEntities(set, requestOwnEntities.value)
+        : new EntityStore(requestOwnEntities.value, untyped),
     });
 
     const cedarResults = answers.flatMap((each) => (each.ok ? [each] : []));
@@ -95,11 +121,17 @@ export function compareWithEngine({ set, cedar, schema, entities }: ComparedPoli
   return null;
 }
 
-function describe(matched: readonly string[], errors: readonly { readonly policy: string }[]): string {
+function describe(
+  matched: readonly string[],
+  errors: readonly { readonly policy: string }[],
+): string {
   const failed = errors.map((each) => each.policy);
   return `${matched.toSorted().join(', ')} failed: ${failed.toSorted().join(', ')}`;
 }
 
-function uid({ type, id }: { readonly type: string; readonly id: string }): { type: string; id: string } {
+function uid({ type, id }: { readonly type: string; readonly id: string }): {
+  type: string;
+  id: string;
+} {
   return { type, id };
 }

@@ -1,6 +1,6 @@
 /**
- * Translates the JSON Schema of a contract into a type of the Cedar policy language, so that rules which read a message's data
- * can be type-checked.
+ * Translates the JSON Schema of a contract into a type of the Cedar policy language, so that rules
+ * which read a message's data can be type-checked.
  */
 
 /** A type in Cedar's JSON schema format. */
@@ -38,8 +38,8 @@ const SIMPLE = new Map<unknown, CedarType>([
 ]);
 
 /**
- * Returns one Cedar type that fits the values of all these schemas, or null if there is none, as for a union of string and
- * number. Object fields that have no Cedar type are left out.
+ * Returns one Cedar type that fits the values of all these schemas, or null if there is none, as
+ * for a union of string and number. Object fields that have no Cedar type are left out.
  */
 export function toCedarType(schemas: readonly unknown[]): CedarType | null {
   return commonType(
@@ -55,31 +55,53 @@ interface Alternative {
 }
 
 /** Flattens references and unions, so that each result has at most one `type`. */
-function alternatives(schema: Schema | undefined, root: Schema, depth: number): readonly Alternative[] {
-  if (typeof schema !== 'object' || schema === null || depth > DEPTH_MAX) return [{ schema: {}, root }];
+function alternatives(
+  schema: Schema | undefined,
+  root: Schema,
+  depth: number,
+): readonly Alternative[] {
+  if (typeof schema !== 'object' || schema === null || depth > DEPTH_MAX) {
+    return [{ schema: {}, root }];
+  }
   const flattenAll = (all: readonly (Schema | undefined)[]): Alternative[] =>
     all.flatMap((one) => alternatives(one, root, depth + 1));
   if (schema.$ref !== undefined) return flattenAll([resolve(root, schema.$ref)]);
-  if (Array.isArray(schema.type)) return flattenAll((schema.type as string[]).map((type) => ({ ...schema, type })));
+  if (Array.isArray(schema.type)) {
+    return flattenAll((schema.type as string[]).map((type) => ({ ...schema, type })));
+  }
   if (schema.type !== undefined) return [{ schema, root }];
   const union = schema.anyOf ?? schema.oneOf;
   if (union !== undefined) return flattenAll(union);
-  if (schema.allOf !== undefined) return [{ schema: intersection(schema.allOf.map((one) => flattenAll([one]))), root }];
+  if (schema.allOf !== undefined) {
+    return [{ schema: intersection(schema.allOf.map((one) => flattenAll([one]))), root }];
+  }
   const values = schema.enum ?? ('const' in schema ? [schema.const] : undefined);
-  return values?.map((value) => ({ schema: { type: jsonType(value) }, root })) ?? [{ schema, root }];
+  return (
+    values?.map((value) => ({ schema: { type: jsonType(value) }, root })) ?? [{ schema, root }]
+  );
 }
 
 /** Merges the parts of an `allOf`. Parts that are unions or have no type are ignored. */
 function intersection(parts: readonly (readonly Alternative[])[]): Schema {
-  const typedParts = parts.flatMap((part) => (part.length === 1 && part[0]!.schema.type !== undefined ? [part[0]!.schema] : []));
-  const properties = Object.fromEntries(typedParts.flatMap((one) => Object.entries(one.properties ?? {})));
-  return { ...typedParts[0], properties, required: typedParts.flatMap(({ required = [] }) => required) };
+  const typedParts = parts.flatMap((part) =>
+    part.length === 1 && part[0]!.schema.type !== undefined ? [part[0]!.schema] : [],
+  );
+  const properties = Object.fromEntries(
+    typedParts.flatMap((one) => Object.entries(one.properties ?? {})),
+  );
+  return {
+    ...typedParts[0],
+    properties,
+    required: typedParts.flatMap(({ required = [] }) => required),
+  };
 }
 
 function resolve(root: Schema, pointer: string): Schema | undefined {
   if (!pointer.startsWith('#')) return undefined;
   let at: unknown = root;
-  for (const name of pointer.split('/').slice(1)) at = (at as Readonly<Record<string, unknown>> | undefined)?.[name];
+  for (const name of pointer.split('/').slice(1)) {
+    at = (at as Readonly<Record<string, unknown>> | undefined)?.[name];
+  }
   return at as Schema | undefined;
 }
 
@@ -88,7 +110,8 @@ function jsonType(value: unknown): string {
 }
 
 /**
- * Returns the Cedar type that all alternatives share, or null. `null` alternatives are ignored, and integers merge into numbers.
+ * Returns the Cedar type that all alternatives share, or null. `null` alternatives are ignored, and
+ * integers merge into numbers.
  */
 function commonType(all: readonly Alternative[], depth: number): CedarType | null {
   const present = all.filter(({ schema }) => schema.type !== 'null');
@@ -122,11 +145,19 @@ function toCedarRecord(objects: readonly Alternative[], depth: number): CedarRec
   return { type: 'Record', attributes: Object.fromEntries(attributes) };
 }
 
-/** Declares the string fields with these names as decimals, at any depth. Exact amounts are sent as text. */
+/**
+ * Declares the string fields with these names as decimals, at any depth. Exact amounts are sent as
+ * text.
+ */
 export function withDecimalFields(record: CedarRecord, names: ReadonlySet<string>): CedarRecord {
   const attributes = Object.entries(record.attributes).map(([name, type]) => {
-    if (type.type === 'Record') return [name, { ...type, ...withDecimalFields(type, names) }] as const;
-    return [name, type.type === 'String' && names.has(name) ? { ...type, ...DECIMAL } : type] as const;
+    if (type.type === 'Record') {
+      return [name, { ...type, ...withDecimalFields(type, names) }] as const;
+    }
+    return [
+      name,
+      type.type === 'String' && names.has(name) ? { ...type, ...DECIMAL } : type,
+    ] as const;
   });
   return { ...record, attributes: Object.fromEntries(attributes) };
 }

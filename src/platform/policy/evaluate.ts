@@ -1,6 +1,7 @@
 /**
- * Evaluates a policy set before activation: against its test cases, and against the decisions that hosts have recorded. In the
- * result of `gate.explain`, `held` lists the policies whose conditions matched.
+ * Evaluates a policy set before activation: against its test cases, and against the decisions that
+ * hosts have recorded. In the result of `gate.explain`, `held` lists the policies whose conditions
+ * matched.
  */
 import { createGate, type PolicyDecision } from '../../core/governance/index.ts';
 import type { Action } from '../../core/ports/index.ts';
@@ -49,7 +50,12 @@ export function testPolicy({ set, cases }: LoadedPolicy): TestReport {
     const explanation = gate.explain(action);
     for (const each of explanation.held) matched.add(each);
     const got = formatVerdict(explanation);
-    if (explanation.decision.verdict === expect && (reason === null || reason === explanation.decision.reason)) return [];
+    if (
+      explanation.decision.verdict === expect &&
+      (reason === null || reason === explanation.decision.reason)
+    ) {
+      return [];
+    }
     const errors = explanation.errors.map((each) => `${each.policy}: ${each.message}`);
     return [
       {
@@ -63,11 +69,13 @@ export function testPolicy({ set, cases }: LoadedPolicy): TestReport {
   });
   const ids = set.index.policies.map((each) => each.id);
   const unreached = ids.filter((each) => !matched.has(each));
-  const coverage = ids.length === 0 ? 100 : Math.floor(((ids.length - unreached.length) / ids.length) * 100);
+  const coverage =
+    ids.length === 0 ? 100 : Math.floor(((ids.length - unreached.length) / ids.length) * 100);
   return { cases: cases.length, failed, coverage, policies: ids.length, unreached };
 }
 
-const formatVerdict = ({ decision }: PolicyDecision): string => `${decision.verdict} ${decision.reason}`;
+const formatVerdict = ({ decision }: PolicyDecision): string =>
+  `${decision.verdict} ${decision.reason}`;
 
 export interface RecordedDecision {
   readonly action: Action;
@@ -77,22 +85,47 @@ export interface RecordedDecision {
   readonly reason: string;
 }
 
-/** Replays up to `max` of the most recent recorded decisions against this set, and reports those that would change. */
-export function shadowPolicy({ set }: LoadedPolicy, files: PolicyFiles, max: number = REPLAYED_MAX, upTo?: number): ShadowReport {
-  const recorded = files.decisions(Math.min(max, REPLAYED_MAX), upTo) as readonly RecordedDecision[];
-  // The reason `own-work` marks a request that the host's built-in rules allowed. The replay treats those requests as `granted`,
-  // which means that they need no `permit` rule.
-  const allowedByHostRules = new Set(recorded.filter(({ reason }) => reason === 'own-work').map(({ action }) => action.id));
-  // A gate normally denies requests when its rules are overdue for their periodic review. `overdue: 'say'` turns that off,
-  // because the review may not have been overdue when the decision was made.
+/**
+ * Replays up to `max` of the most recent recorded decisions against this set, and reports those
+ * that would change.
+ */
+export function shadowPolicy(
+  { set }: LoadedPolicy,
+  files: PolicyFiles,
+  max: number = REPLAYED_MAX,
+  upTo?: number,
+): ShadowReport {
+  const recorded = files.decisions(
+    Math.min(max, REPLAYED_MAX),
+    upTo,
+  ) as readonly RecordedDecision[];
+  // The reason `own-work` marks a request that the host's built-in rules allowed. The replay treats
+  // those requests as `granted`, which means that they need no `permit` rule.
+  const allowedByHostRules = new Set(
+    recorded.filter(({ reason }) => reason === 'own-work').map(({ action }) => action.id),
+  );
+  // A gate normally denies requests when its rules are overdue for their periodic review.
+  // `overdue: 'say'` turns that off, because the review may not have been overdue when the decision
+  // was made.
   const gate = createGate({ set, overdue: 'say', granted: ({ id }) => allowedByHostRules.has(id) });
   const differences = recorded.flatMap(({ action, verdict, reason }) => {
     const explanation = gate.explain(action);
     if (explanation.decision.verdict === verdict) return [];
     const { id, name, principal } = action;
     return [
-      { id, name, principal, before: `${verdict} ${reason}`, after: formatVerdict(explanation), policies: explanation.policies },
+      {
+        id,
+        name,
+        principal,
+        before: `${verdict} ${reason}`,
+        after: formatVerdict(explanation),
+        policies: explanation.policies,
+      },
     ];
   });
-  return { replayed: recorded.length, changed: differences.length, differences: differences.slice(0, SHOWN_MAX) };
+  return {
+    replayed: recorded.length,
+    changed: differences.length,
+    differences: differences.slice(0, SHOWN_MAX),
+  };
 }

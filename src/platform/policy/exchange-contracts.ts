@@ -1,7 +1,8 @@
 /**
- * Simulates a rolling upgrade to test that changed contracts are compatible. One simulated host has the old versions and another
- * the new ones. Each receives sample messages of the other version, with duplicates, delays and crashes injected, and must accept
- * them all. Nothing outside the simulation is touched.
+ * Simulates a rolling upgrade to test that changed contracts are compatible. One simulated host has
+ * the old versions and another the new ones. Each receives sample messages of the other version,
+ * with duplicates, delays and crashes injected, and must accept them all. Nothing outside the
+ * simulation is touched.
  */
 import { ruleGate } from '../../core/host/index.ts';
 import type { ContractChange } from '../../core/governance/index.ts';
@@ -22,16 +23,25 @@ export interface ExchangeResult {
   readonly refused: readonly string[];
 }
 
-export function exchangeContracts(changes: readonly ContractChange[], seed: string): ExchangeResult {
+export function exchangeContracts(
+  changes: readonly ContractChange[],
+  seed: string,
+): ExchangeResult {
   const refused: string[] = [];
   let sent = 0;
   let accepted = 0;
   if (changes.length === 0) return { messages: 0, refused };
 
-  const gate = ruleGate([{ kind: 'message', name: '*', principal: '*', verdict: 'allow', reason: 'rehearsed' }]);
+  const gate = ruleGate([
+    { kind: 'message', name: '*', principal: '*', verdict: 'allow', reason: 'rehearsed' },
+  ]);
   const result = simulate({ seed, storm: FAULT_PERIOD_MS }, (simulation) => {
     const ids = idSource('ca11e4000003', 1);
-    const open = (host: string, contracts: readonly Contract[], sentContracts: readonly Contract[]): SimHost => {
+    const open = (
+      host: string,
+      contracts: readonly Contract[],
+      sentContracts: readonly Contract[],
+    ): SimHost => {
       const opened = new SimHost({
         simulation,
         realm: REALM,
@@ -41,7 +51,9 @@ export function exchangeContracts(changes: readonly ContractChange[], seed: stri
         gate,
         onAcknowledged: () => void (accepted += 1),
         onRefused: ({ type, data }, { detail }) => {
-          if (refused.length < REFUSED_MAX) refused.push(`${type} ${JSON.stringify(data).slice(0, 200)}: ${detail}`);
+          if (refused.length < REFUSED_MAX) {
+            refused.push(`${type} ${JSON.stringify(data).slice(0, 200)}: ${detail}`);
+          }
         },
       });
       opened.start();
@@ -50,8 +62,16 @@ export function exchangeContracts(changes: readonly ContractChange[], seed: stri
       for (const contract of sentContracts) {
         for (const data of sampleDocuments(contract.schema, DOCUMENTS_MAX)) {
           sent += 1;
-          const headers = { id: ids.next(), source: `agent:${REALM}/other`, time: simulation.now + EPOCH, subject: '', audience };
-          opened.send(makeEnvelope(contract, data, { ...headers, approvals: [`told@${gate.policy}`] }));
+          const headers = {
+            id: ids.next(),
+            source: `agent:${REALM}/other`,
+            time: simulation.now + EPOCH,
+            subject: '',
+            audience,
+          };
+          opened.send(
+            makeEnvelope(contract, data, { ...headers, approvals: [`told@${gate.policy}`] }),
+          );
         }
       }
       return opened;
@@ -61,7 +81,8 @@ export function exchangeContracts(changes: readonly ContractChange[], seed: stri
     const after = changes.map((each) => each.after);
     const hosts = [open('000000000001', before, after), open('000000000002', after, before)];
     return {
-      // The simulator calls `calm` when the faults end, to restart crashed hosts. It then runs until `settled` is true.
+      // The simulator calls `calm` when the faults end, to restart crashed hosts. It then runs
+      // until `settled` is true.
       calm: () => hosts.forEach((host) => host.start()),
       settled: () => hosts.every((host) => host.idle),
       end: () => {},
@@ -69,7 +90,9 @@ export function exchangeContracts(changes: readonly ContractChange[], seed: stri
   });
 
   refused.push(...result.violations.map(({ checker, detail }) => `${checker}: ${detail}`));
-  if (refused.length === 0 && accepted < sent) refused.push(`${sent - accepted} of ${sent} messages were never accepted`);
+  if (refused.length === 0 && accepted < sent) {
+    refused.push(`${sent - accepted} of ${sent} messages were never accepted`);
+  }
   return { messages: sent, refused };
 }
 

@@ -1,4 +1,7 @@
-/** Explains a policy set's verdict on a request: allow it, trim its values to a limit, hold it for approval, or deny it. */
+/**
+ * Explains a policy set's verdict on a request: allow it, trim its values to a limit, hold it for
+ * approval, or deny it.
+ */
 import { createGate, type PolicyDecision } from '../../core/governance/index.ts';
 import type { CedarPolicy } from '../../runtime/embedded/index.ts';
 import { PolicyFiles } from '../../runtime/embedded/policy/files.ts';
@@ -11,7 +14,10 @@ import { policyState, storedSet, openStored } from './state.ts';
 
 export interface PolicyExplanation {
   readonly policy: string;
-  /** Whether this is the active set. False for an earlier set, and for the not yet activated set in the policy directory. */
+  /**
+   * Whether this is the active set. False for an earlier set, and for the not yet activated set in
+   * the policy directory.
+   */
   readonly inForce: boolean;
   readonly decisions: readonly {
     readonly name: string;
@@ -25,8 +31,8 @@ export interface PolicyExplanation {
 }
 
 /**
- * Finds a recorded request by the decision id shown in a denial, `effect/...@<policy>`. Returns it as a test case (`deed`) with
- * the hash of the set that decided it.
+ * Finds a recorded request by the decision id shown in a denial, `effect/...@<policy>`. Returns it
+ * as a test case (`deed`) with the hash of the set that decided it.
  */
 export function findDecidedCase(
   files: PolicyFiles,
@@ -41,8 +47,8 @@ export function findDecidedCase(
 }
 
 /**
- * Explains the decision on each case. It uses the stored set with the hash `policy` if there is one, otherwise the active set,
- * and otherwise the set in the directory `folder`.
+ * Explains the decision on each case. It uses the stored set with the hash `policy` if there is
+ * one, otherwise the active set, and otherwise the set in the directory `folder`.
  */
 export async function explainCases(
   files: PolicyFiles,
@@ -59,12 +65,28 @@ export async function explainCases(
   if (loaded?.ok === false) return loaded;
   const set = setHash === null ? loaded!.value.set : openStored(files, setHash)!;
   const stored = setHash === null ? loaded!.value.stored : files.set(setHash);
-  const texts = new Map((stored as { readonly policies: readonly CedarPolicy[] }).policies.map(({ id, text }) => [id, text]));
+  const texts = new Map(
+    (stored as { readonly policies: readonly CedarPolicy[] }).policies.map(({ id, text }) => [
+      id,
+      text,
+    ]),
+  );
   const gate = createGate({ set, capabilities: acceptedCapabilities(files, set.reviewers) });
   const decisions = cases.map(({ name, action }) => {
     const { decision, policies, errors, trims, halt } = gate.explain(action);
     const quoted = policies.map((id) => ({ id, text: texts.get(id) ?? '' }));
-    return { name, verdict: decision.verdict, reason: decision.reason, policies: quoted, errors, trims, halt };
+    return {
+      name,
+      verdict: decision.verdict,
+      reason: decision.reason,
+      policies: quoted,
+      errors,
+      trims,
+      halt,
+    };
   });
-  return { ok: true, value: { policy: set.hash, inForce: setHash !== null && setHash === active, decisions } };
+  return {
+    ok: true,
+    value: { policy: set.hash, inForce: setHash !== null && setHash === active, decisions },
+  };
 }

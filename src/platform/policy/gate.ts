@@ -1,6 +1,7 @@
 /**
- * The policy gate of a running host, which allows or denies each message and effect under the active policy set. It picks up
- * later activations and rollbacks. It evaluates Skein's compiled form of the rules, so it does not load the Cedar engine.
+ * The policy gate of a running host, which allows or denies each message and effect under the
+ * active policy set. It picks up later activations and rollbacks. It evaluates Skein's compiled
+ * form of the rules, so it does not load the Cedar engine.
  */
 import { CHANGED_WITHOUT_MINOR } from '../../migrations/platform/policy/contract-hashes.ts';
 import {
@@ -23,7 +24,10 @@ import { refuse } from '../problem.ts';
 import type { Outcome } from '../types.ts';
 import { openSet, somePolicyFiles } from './state.ts';
 
-/** Opens a gate for the active set, which records its decisions. The value is null if no set was ever activated. */
+/**
+ * Opens a gate for the active set, which records its decisions. The value is null if no set was
+ * ever activated.
+ */
 export function openGate(files: PolicyFiles): Outcome<PolicyGate | null> {
   checkArgument('openGate', 'files', files, somePolicyFiles);
   const opened = openSet(files);
@@ -32,12 +36,15 @@ export function openGate(files: PolicyFiles): Outcome<PolicyGate | null> {
 }
 
 /**
- * Called when a request exceeds a limit that the policy marks with `halt_on_breach`. The rules for automatic halts then decide
- * whether to halt.
+ * Called when a request exceeds a limit that the policy marks with `halt_on_breach`. The rules for
+ * automatic halts then decide whether to halt.
  */
 type BreachHandler = (seen: Observed) => void;
 
-/** Creates a gate for `set` that logs each decision. `granted` tells whether the host's own rules allow an action. */
+/**
+ * Creates a gate for `set` that logs each decision. `granted` tells whether the host's own rules
+ * allow an action.
+ */
 function recordingGate(
   files: PolicyFiles,
   set: PolicySet,
@@ -45,17 +52,37 @@ function recordingGate(
   onLimitExceeded?: BreachHandler,
 ): PolicyGate {
   const onDecision = (action: Action, { decision, policies, halt }: PolicyDecision): void => {
-    files.recordDecision({ action, verdict: decision.verdict, reason: decision.reason, policies, policy: decision.policy });
+    files.recordDecision({
+      action,
+      verdict: decision.verdict,
+      reason: decision.reason,
+      policies,
+      policy: decision.policy,
+    });
     const detail = `${action.name} was beyond ${policies.join(', ')}`;
-    if (halt) onLimitExceeded?.({ kind: 'breach', breach: 'limit', scope: null, source: action.principal, detail });
+    if (halt) {
+      onLimitExceeded?.({
+        kind: 'breach',
+        breach: 'limit',
+        scope: null,
+        source: action.principal,
+        detail,
+      });
+    }
   };
   const capabilities = acceptedCapabilities(files, set.reviewers);
-  return createGate({ set, onDecision, capabilities, ...(granted === undefined ? {} : { granted }) });
+  return createGate({
+    set,
+    onDecision,
+    capabilities,
+    ...(granted === undefined ? {} : { granted }),
+  });
 }
 
 /**
- * Opens the gate of a host. `ownWork` is the gate for the host's built-in rules. Whatever it allows stays allowed unless the
- * active policy forbids it. Fails if the host uses contracts that the policy's reviewers have not signed.
+ * Opens the gate of a host. `ownWork` is the gate for the host's built-in rules. Whatever it allows
+ * stays allowed unless the active policy forbids it. Fails if the host uses contracts that the
+ * policy's reviewers have not signed.
  */
 export function openActiveGate(
   files: PolicyFiles,
@@ -66,11 +93,22 @@ export function openActiveGate(
   const opened = openSet(files);
   if (!opened.ok) return opened;
   const contracts = opened.value?.contracts ?? [];
-  const unreviewed = contracts.length === 0 ? [] : unreviewedContracts(contracts, usedContracts(), isBuiltIn, isBuiltInUpgrade);
+  const unreviewed =
+    contracts.length === 0
+      ? []
+      : unreviewedContracts(contracts, usedContracts(), isBuiltIn, isBuiltInUpgrade);
   if (unreviewed.length > 0) {
-    const details = unreviewed.map((one) => `${one.type}: ${files.putUnreviewed(one.type, contractDocument(one))}`);
-    const next = 'copy these files into policy/contracts; then two reviewers run skein policy activate --key FILE';
-    return refuse({ kind: 'policy', what: 'this host uses contracts that two reviewers have not signed', details, next });
+    const details = unreviewed.map(
+      (one) => `${one.type}: ${files.putUnreviewed(one.type, contractDocument(one))}`,
+    );
+    const next =
+      'copy these files into policy/contracts; then two reviewers run skein policy activate --key FILE';
+    return refuse({
+      kind: 'policy',
+      what: 'this host uses contracts that two reviewers have not signed',
+      details,
+      next,
+    });
   }
   return { ok: true, value: new ActiveGate(files, ownWork, opened.value, onLimitExceeded) };
 }
@@ -85,7 +123,12 @@ class ActiveGate implements SelectiveGate {
   #version: string;
   #checkedAt = performance.now();
 
-  constructor(files: PolicyFiles, ownWork: Gate, set: PolicySet | null, onLimitExceeded?: BreachHandler) {
+  constructor(
+    files: PolicyFiles,
+    ownWork: Gate,
+    set: PolicySet | null,
+    onLimitExceeded?: BreachHandler,
+  ) {
     this.#onLimitExceeded = onLimitExceeded;
     this.#files = files;
     this.#ownWork = ownWork;
@@ -94,8 +137,9 @@ class ActiveGate implements SelectiveGate {
   }
 
   /**
-   * The hash of the active set. It is often read right after a decision, to learn which set decided. So it refreshes less often
-   * than `decide` does, and cannot switch to a newer set in between.
+   * The hash of the active set. It is often read right after a decision, to learn which set
+   * decided. So it refreshes less often than `decide` does, and cannot switch to a newer set in
+   * between.
    */
   get policy(): string {
     return this.#current(2 * REFRESH_MS).policy;
@@ -109,7 +153,10 @@ class ActiveGate implements SelectiveGate {
     return this.#current(REFRESH_MS).appliesTo(action);
   }
 
-  /** The gate of the active set. Checks the policy ledger for changes if the last check is at least `maxAgeMs` ms old. */
+  /**
+   * The gate of the active set. Checks the policy ledger for changes if the last check is at least
+   * `maxAgeMs` ms old.
+   */
   #current(maxAgeMs: number): SelectiveGate {
     const now = performance.now();
     if (now - this.#checkedAt < maxAgeMs) return this.#gate;
@@ -123,12 +170,14 @@ class ActiveGate implements SelectiveGate {
 
   #gateFor(set: PolicySet | null): SelectiveGate {
     const granted = (action: Action): boolean => this.#ownWork.decide(action).verdict === 'allow';
-    return set === null ? this.#gateWithoutPolicy() : recordingGate(this.#files, set, granted, this.#onLimitExceeded);
+    return set === null
+      ? this.#gateWithoutPolicy()
+      : recordingGate(this.#files, set, granted, this.#onLimitExceeded);
   }
 
   /**
-   * The gate while no set is active: only the host's own rules apply. It still records decisions on effects, so that the first
-   * set can be tested by replaying them.
+   * The gate while no set is active: only the host's own rules apply. It still records decisions on
+   * effects, so that the first set can be tested by replaying them.
    */
   #gateWithoutPolicy(): SelectiveGate {
     const { policy } = this.#ownWork;
@@ -137,12 +186,23 @@ class ActiveGate implements SelectiveGate {
       appliesTo: () => false,
       decide: (action) => {
         // A `granted` action needs no permission.
-        if (action.granted === true) return { verdict: 'allow', id: `${action.kind}/${action.id}`, policy, reason: 'own-work' };
+        if (action.granted === true) {
+          return {
+            verdict: 'allow',
+            id: `${action.kind}/${action.id}`,
+            policy,
+            reason: 'own-work',
+          };
+        }
         const decision = this.#ownWork.decide(action);
         const { verdict, reason } = decision;
-        // The last argument marks an allowed effect as routine. The log keeps only a sample of those.
+        // The last argument marks an allowed effect as routine. The log keeps only a sample of
+        // those.
         if (action.kind === 'effect') {
-          this.#files.recordDecision({ action, verdict, reason, policies: [], policy }, verdict === 'allow');
+          this.#files.recordDecision(
+            { action, verdict, reason, policies: [], policy },
+            verdict === 'allow',
+          );
         }
         return decision;
       },
@@ -154,11 +214,17 @@ class ActiveGate implements SelectiveGate {
 const UNTRUSTED: SelectiveGate = {
   policy: 'untrusted',
   appliesTo: () => true,
-  decide: ({ kind, id }) => ({ verdict: 'deny', id: `${kind}/${id}`, policy: 'untrusted', reason: 'policy-untrusted' }),
+  decide: ({ kind, id }) => ({
+    verdict: 'deny',
+    id: `${kind}/${id}`,
+    policy: 'untrusted',
+    reason: 'policy-untrusted',
+  }),
 };
 
 const isBuiltIn = (contract: Contract): boolean => contract.isBuiltIn === true;
 
 /** Whether a built-in contract replaces the version that was reviewed. That needs no new review. */
 const isBuiltInUpgrade = (contract: Contract, reviewed: Contract): boolean =>
-  isBuiltIn(contract) && (reviewed.minor < contract.minor || CHANGED_WITHOUT_MINOR.has(reviewed.hash));
+  isBuiltIn(contract) &&
+  (reviewed.minor < contract.minor || CHANGED_WITHOUT_MINOR.has(reviewed.hash));

@@ -1,6 +1,7 @@
 /**
- * Reads and appends to the policy ledger, which has one entry for each activation and rollback of a policy set. It is stored like
- * a host's ledger, so it is signed, countersigned by the witness and verified in the same way. `state.ts` interprets the entries.
+ * Reads and appends to the policy ledger, which has one entry for each activation and rollback of a
+ * policy set. It is stored like a host's ledger, so it is signed, countersigned by the witness and
+ * verified in the same way. `state.ts` interprets the entries.
  */
 import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -22,7 +23,10 @@ const HOST = '706f6c696379'; // the host id of the store: "policy" in hexadecima
 export interface PolicyEntry {
   readonly record: ActivationRecord;
   readonly entry: number;
-  /** The entry's Merkle leaf hash in hexadecimal. A run records it to identify the activation under which it started. */
+  /**
+   * The entry's Merkle leaf hash in hexadecimal. A run records it to identify the activation under
+   * which it started.
+   */
   readonly leaf: string;
 }
 
@@ -51,16 +55,36 @@ export function readPolicyLedger(home: string): readonly PolicyEntry[] {
   if (finding !== undefined) throw new StoreError('corrupt', finding.detail);
   return readEntries(path).flatMap(({ header, body, index, leaf }) => {
     if (body === null || decodeLedgerHeader(header)?.kind !== 'config') return [];
-    return [{ record: JSON.parse(Buffer.from(body).toString()) as ActivationRecord, entry: index, leaf: hex(leaf) }];
+    return [
+      {
+        record: JSON.parse(Buffer.from(body).toString()) as ActivationRecord,
+        entry: index,
+        leaf: hex(leaf),
+      },
+    ];
   });
 }
 
 /**
- * Durably appends a record if the ledger still has `expectedLength` entries. Returns false, and writes nothing, if another change came
- * first.
+ * Durably appends a record if the ledger still has `expectedLength` entries. Returns false, and
+ * writes nothing, if another change came first.
  */
-export function appendPolicy(home: string, record: ActivationRecord, expectedLength: number): Promise<boolean> {
+export function appendPolicy(
+  home: string,
+  record: ActivationRecord,
+  expectedLength: number,
+): Promise<boolean> {
   const witness = { path: witnessPath(home), name: POLICY_LEDGER };
-  const options: SqliteStoreOptions = { path: policyStore(home), realm: POLICY_LEDGER, host: HOST, witness };
-  return commitOnce(options, [], { ...record } as unknown as Json, () => readPolicyLedger(home).length === expectedLength);
+  const options: SqliteStoreOptions = {
+    path: policyStore(home),
+    realm: POLICY_LEDGER,
+    host: HOST,
+    witness,
+  };
+  return commitOnce(
+    options,
+    [],
+    { ...record } as unknown as Json,
+    () => readPolicyLedger(home).length === expectedLength,
+  );
 }

@@ -1,7 +1,8 @@
 /**
- * Parses, validates and compiles a policy directory with the Cedar engine. The directory has Cedar rules and their schema,
- * entities, reviewers, contracts, test cases and guardrail packs. A pack is a TOML file of limits from which Cedar rules are
- * generated; it has an owner and must be reviewed periodically.
+ * Parses, validates and compiles a policy directory with the Cedar engine. The directory has Cedar
+ * rules and their schema, entities, reviewers, contracts, test cases and guardrail packs. A pack is
+ * a TOML file of limits from which Cedar rules are generated; it has an owner and must be reviewed
+ * periodically.
  */
 import {
   contractDocument,
@@ -43,7 +44,10 @@ export interface LoadedPolicy {
   readonly stored: unknown;
 }
 
-/** Parses, validates and compiles a policy directory, and reports all errors together. `now` is in milliseconds since the epoch. */
+/**
+ * Parses, validates and compiles a policy directory, and reports all errors together. `now` is in
+ * milliseconds since the epoch.
+ */
 export async function loadPolicy(folder: string, now: number): Promise<Outcome<LoadedPolicy>> {
   checkArgument('loadPolicy', 'folder', folder, is.path);
   const read = await readPolicySources(folder);
@@ -69,7 +73,9 @@ export async function loadPolicy(folder: string, now: number): Promise<Outcome<L
   const problems: string[] = [];
   const packs = packFiles.flatMap(({ file, toml }): readonly GuardrailPack[] => {
     const pack = readPack(toml);
-    const faults = pack.ok ? unenforcedKeys(pack.pack).map((key) => `${key} would not be enforced: remove it`) : pack.problems;
+    const faults = pack.ok
+      ? unenforcedKeys(pack.pack).map((key) => `${key} would not be enforced: remove it`)
+      : pack.problems;
     problems.push(...faults.map((each) => `${file}: ${each}`));
     return pack.ok ? [pack.pack] : [];
   });
@@ -80,7 +86,10 @@ export async function loadPolicy(folder: string, now: number): Promise<Outcome<L
     if (!one.ok) problems.push(`contracts/${file}: ${one.problem}`);
     return one.ok ? [one.contract] : [];
   });
-  const reviewers = Array.isArray(reviewersJson) && reviewersJson.length === 0 ? null : readReviewers(reviewersJson);
+  const reviewers =
+    Array.isArray(reviewersJson) && reviewersJson.length === 0
+      ? null
+      : readReviewers(reviewersJson);
   if (reviewers?.ok === false) problems.push(`reviewers.json: ${reviewers.problem}`);
 
   const engine = cedarEngine();
@@ -88,28 +97,50 @@ export async function loadPolicy(folder: string, now: number): Promise<Outcome<L
   const schemaRead = engine.schemaJson(schemaSource.text);
   if (!parsed.ok) {
     problems.push(
-      ...parsed.problems.map(({ policy, message, line }) => `${line === null ? policy : policySource.at(line)}: ${message}`),
+      ...parsed.problems.map(
+        ({ policy, message, line }) =>
+          `${line === null ? policy : policySource.at(line)}: ${message}`,
+      ),
     );
   }
   if (!schemaRead.ok) {
     problems.push(
-      ...schemaRead.problems.map(({ message, line }) => `${line === null ? 'schema' : schemaSource.at(line)}: ${message}`),
+      ...schemaRead.problems.map(
+        ({ message, line }) => `${line === null ? 'schema' : schemaSource.at(line)}: ${message}`,
+      ),
     );
   }
   if (!parsed.ok || !schemaRead.ok || !cases.ok) return invalidPolicySet(folder, problems);
 
-  problems.push(...engine.validate(parsed.policies, schemaSource.text).map(({ policy, message }) => `${policy}: ${message}`));
+  problems.push(
+    ...engine
+      .validate(parsed.policies, schemaSource.text)
+      .map(({ policy, message }) => `${policy}: ${message}`),
+  );
   problems.push(...misplacedApprovals(parsed.policies));
   const reviewerList = reviewers?.ok === true ? reviewers.reviewers : [];
   const { policies } = parsed;
-  const compiled = makePolicySet({ policies, schema: schemaRead.json, packs, entities, reviewers: reviewerList, contracts });
-  if (!compiled.ok) problems.push(...compiled.problems.map(({ policy, problem }) => `${policy}: ${problem}`));
-  else problems.push(...entityTypeErrors(compiled.set).map((error) => `entities.json: ${error}`));
+  const compiled = makePolicySet({
+    policies,
+    schema: schemaRead.json,
+    packs,
+    entities,
+    reviewers: reviewerList,
+    contracts,
+  });
+  if (!compiled.ok) {
+    problems.push(...compiled.problems.map(({ policy, problem }) => `${policy}: ${problem}`));
+  } else {
+    problems.push(...entityTypeErrors(compiled.set).map((error) => `entities.json: ${error}`));
+  }
   problems.push(...packs.flatMap((pack) => reviewProblem(pack, now)));
   if (problems.length > 0 || !compiled.ok) return invalidPolicySet(folder, problems);
 
-  const notes = reviewerList.length === 0 ? [`no reviewers.json: this set cannot be activated`] : [];
-  for (const name of read.sources.empty) notes.push(`${name} has no rule, so it permits and forbids nothing`);
+  const notes =
+    reviewerList.length === 0 ? [`no reviewers.json: this set cannot be activated`] : [];
+  for (const name of read.sources.empty) {
+    notes.push(`${name} has no rule, so it permits and forbids nothing`);
+  }
   for (const { message } of engine.checkEntities(entities, schemaRead.json)) {
     notes.push(`entities.json does not match the schema: ${message}`);
   }
@@ -134,11 +165,19 @@ export async function loadPolicy(folder: string, now: number): Promise<Outcome<L
   return { ok: true, value };
 }
 
-/** Reports `@approval` on a `permit`, where it would have no effect and the request would pass without approval. */
+/**
+ * Reports `@approval` on a `permit`, where it would have no effect and the request would pass
+ * without approval.
+ */
 function misplacedApprovals(policies: readonly CedarPolicy[]): readonly string[] {
   return policies.flatMap(({ id, json }) => {
-    const { effect, annotations = {} } = json as { readonly effect: string; readonly annotations?: object };
-    return effect === 'permit' && 'approval' in annotations ? [`${id}: @approval belongs on a forbid, not on a permit`] : [];
+    const { effect, annotations = {} } = json as {
+      readonly effect: string;
+      readonly annotations?: object;
+    };
+    return effect === 'permit' && 'approval' in annotations
+      ? [`${id}: @approval belongs on a forbid, not on a permit`]
+      : [];
   });
 }
 
@@ -150,10 +189,14 @@ function reviewProblem(pack: GuardrailPack, now: number): readonly string[] {
   const day = (at: number): string => new Date(at).toISOString().slice(0, 10);
   // Allow one day of slack for time zones that are ahead of UTC.
   if (lastReview > now + DAY_MS) {
-    return [`${name}: last_review ${day(lastReview)} is in the future: set it to the date of the last review`];
+    return [
+      `${name}: last_review ${day(lastReview)} is in the future: set it to the date of the last review`,
+    ];
   }
   if (now < reviewDue(pack)) return [];
-  return [`${name}: its review was due ${day(reviewDue(pack))}: ${owner} must review it and update last_review`];
+  return [
+    `${name}: its review was due ${day(reviewDue(pack))}: ${owner} must review it and update last_review`,
+  ];
 }
 
 function invalidPolicySet(folder: string, problems: readonly string[]): Outcome<never> {

@@ -1,6 +1,6 @@
 /**
- * Determines the active policy set. Each set is stored under its hash (`PolicyFiles`), and the policy ledger has a signed record
- * of every activation and rollback.
+ * Determines the active policy set. Each set is stored under its hash (`PolicyFiles`), and the
+ * policy ledger has a signed record of every activation and rollback.
  */
 import { join } from 'node:path';
 import {
@@ -32,12 +32,17 @@ export interface PolicyState {
   /** The hash of the set that a rollback would restore. */
   readonly previous: string | null;
   /** Every activation and rollback, oldest first, with its ledger index. */
-  readonly changes: readonly (PolicyEntry & { /** Names of the reviewers who signed it. */ readonly by: readonly string[] })[];
+  readonly changes: readonly (PolicyEntry & {
+    /** Names of the reviewers who signed it. */ readonly by: readonly string[];
+  })[];
 }
 
 export const PRIMITIVES: { readonly verify: typeof verifyReview } = { verify: verifyReview };
 
-export const somePolicyFiles: OptionRule = is.rule('the result of policyFiles()', (value) => value instanceof PolicyFiles);
+export const somePolicyFiles: OptionRule = is.rule(
+  'the result of policyFiles()',
+  (value) => value instanceof PolicyFiles,
+);
 
 /** The stored policy state of a repository, in its `.skein` directory. */
 export function policyFiles(repository: string): PolicyFiles {
@@ -50,15 +55,24 @@ export function policyState(files: PolicyFiles): Outcome<PolicyState> {
   try {
     const changes = readPolicyLedger(files.home);
     const records = changes.map(({ record }) => record);
-    const history: History = replayActivations(records, (hash) => storedReviewers(files, hash), PRIMITIVES);
+    const history: History = replayActivations(
+      records,
+      (hash) => storedReviewers(files, hash),
+      PRIMITIVES,
+    );
     if (!history.ok) return untrusted(history.problem);
     if (history.active !== null && storedSet(files, history.active) === null) {
       return untrusted(`${SET_LOST} ${history.active.slice(0, 12)}`);
     }
     const { active, previous, signed } = history;
-    return { ok: true, value: { active, previous, changes: changes.map((each, i) => ({ ...each, by: signed[i]! })) } };
+    return {
+      ok: true,
+      value: { active, previous, changes: changes.map((each, i) => ({ ...each, by: signed[i]! })) },
+    };
   } catch (error) {
-    if (error instanceof NewerPolicyFormatError) return refuse({ kind: 'policy', what: error.message, next: 'upgrade Skein' });
+    if (error instanceof NewerPolicyFormatError) {
+      return refuse({ kind: 'policy', what: error.message, next: 'upgrade Skein' });
+    }
     return untrusted((error as Error).message); // a tampered ledger or a malformed set
   }
 }
@@ -67,14 +81,22 @@ const SET_LOST = 'missing or changed since it was signed: policy set';
 
 function untrusted(problem: string): Outcome<never> {
   const next = 'restore .skein from a backup; until then nothing can start';
-  return refuse({ kind: 'policy', what: 'the policy ledger cannot be trusted', details: [problem], next });
+  return refuse({
+    kind: 'policy',
+    what: 'the policy ledger cannot be trusted',
+    details: [problem],
+    next,
+  });
 }
 
 /**
- * Identifies the active set by its hash, and its activation by the hash of that entry in the policy ledger. A run records both in
- * its own ledger. Returns null if no set is active or the policy ledger cannot be trusted.
+ * Identifies the active set by its hash, and its activation by the hash of that entry in the policy
+ * ledger. A run records both in its own ledger. Returns null if no set is active or the policy
+ * ledger cannot be trusted.
  */
-export function activePolicyReference(repository: string): { readonly set: string; readonly activation: string } | null {
+export function activePolicyReference(
+  repository: string,
+): { readonly set: string; readonly activation: string } | null {
   const state = policyState(policyFiles(repository));
   const last = state.ok ? state.value.changes.at(-1) : undefined;
   return last === undefined ? null : { set: last.record.policy, activation: last.leaf };
@@ -108,13 +130,17 @@ export function storedSet(files: PolicyFiles, hash: string): PolicySetInput | nu
   const stored = files.set(hash) as StoredSet | null;
   if (stored === null) return null;
   const packs = stored.packs.map(readPack).flatMap((each) => (each.ok ? [each.pack] : []));
-  const contracts = stored.contracts.map(readContract).flatMap((each) => (each.ok ? [each.contract] : []));
+  const contracts = stored.contracts
+    .map(readContract)
+    .flatMap((each) => (each.ok ? [each.contract] : []));
   const { policies, schema, entities, reviewers } = stored;
   const input = { policies, schema, packs, entities, reviewers, contracts };
   return policySetHash(input) === hash ? input : null;
 }
 
-/** Recompiles a stored set, without the Cedar engine. Returns null if the set is missing or invalid. */
+/**
+ * Recompiles a stored set, without the Cedar engine. Returns null if the set is missing or invalid.
+ */
 export function openStored(files: PolicyFiles, hash: string): PolicySet | null {
   const stored = storedSet(files, hash);
   const made = stored === null ? null : makePolicySet(stored);
@@ -127,5 +153,7 @@ export function openSet(files: PolicyFiles): Outcome<PolicySet | null> {
   if (!state.ok) return state;
   const { active } = state.value;
   const set = active === null ? null : openStored(files, active);
-  return active !== null && set === null ? untrusted(`${SET_LOST} ${active.slice(0, 12)}`) : { ok: true, value: set };
+  return active !== null && set === null
+    ? untrusted(`${SET_LOST} ${active.slice(0, 12)}`)
+    : { ok: true, value: set };
 }

@@ -1,15 +1,22 @@
 /**
- * Creates tracing spans with `@opentelemetry/api`. That package is an optional peer dependency, so it is loaded only once a
- * tracer provider is registered, and its types stay inside this file. A provider that throws never fails the work that it traces.
+ * Creates tracing spans with `@opentelemetry/api`. That package is an optional peer dependency, so
+ * it is loaded only once a tracer provider is registered, and its types stay inside this file. A
+ * provider that throws never fails the work that it traces.
  */
 import { createRequire } from 'node:module';
 import type * as Otel from '@opentelemetry/api';
 import { errorMessage } from '../../core/kernel/index.ts';
 import { NO_TRACE, parseTrace, type TraceContext } from '../../core/ports/trace-context.ts';
 
-/** The global under which every 1.x copy of the API registers its provider. Reading it needs no import. */
+/**
+ * The global under which every 1.x copy of the API registers its provider. Reading it needs no
+ * import.
+ */
 const REGISTRY = Symbol.for('opentelemetry.js.api.1');
-/** `agent` is a handler's span. It consumes a message, but the GenAI conventions make an in-process `invoke_agent` internal. */
+/**
+ * `agent` is a handler's span. It consumes a message, but the GenAI conventions make an in-process
+ * `invoke_agent` internal.
+ */
 const KINDS = { internal: 0, agent: 0, producer: 3, consumer: 4 } as const;
 const STATUS_CHARS_MAX = 1_000;
 
@@ -34,7 +41,10 @@ interface Loaded {
   readonly tracer: Otel.Tracer;
 }
 
-let current: { readonly provider: unknown; readonly loaded: Loaded | null } = { provider: undefined, loaded: null };
+let current: { readonly provider: unknown; readonly loaded: Loaded | null } = {
+  provider: undefined,
+  loaded: null,
+};
 let hasWarned = false;
 
 /** Whether this process has a tracer provider. */
@@ -49,10 +59,15 @@ export function activeTrace(): TraceContext {
 }
 
 /**
- * Starts a span under `parent`, or returns null if there is no provider. The active span is never used as the parent, because a
- * host runs work in the asynchronous context of unrelated callers.
+ * Starts a span under `parent`, or returns null if there is no provider. The active span is never
+ * used as the parent, because a host runs work in the asynchronous context of unrelated callers.
  */
-export function startSpan(name: string, kind: keyof typeof KINDS, parent: TraceContext, startTime?: number): Span | null {
+export function startSpan(
+  name: string,
+  kind: keyof typeof KINDS,
+  parent: TraceContext,
+  startTime?: number,
+): Span | null {
   const loaded = load();
   if (loaded === null) return null;
   const { api, tracer } = loaded;
@@ -68,12 +83,16 @@ export function startSpan(name: string, kind: keyof typeof KINDS, parent: TraceC
             isRemote: true,
             ...(tracestate === undefined ? {} : { traceState: api.createTraceState(tracestate) }),
           });
-    // The lowest bit of `traceFlags` means "sampled". If it is 0, the sampler dropped this trace when the message was sent. Reuse
-    // the parent's non-recording span then: asking the sampler again for every handler would only cost time.
+    // The lowest bit of `traceFlags` means "sampled". If it is 0, the sampler dropped this trace
+    // when the message was sent. Reuse the parent's non-recording span then: asking the sampler
+    // again for every handler would only cost time.
     const handlesMessage = kind === 'consumer' || kind === 'agent';
-    if (handlesMessage && remote !== null && remote.spanContext().traceFlags % 2 === 0) return new ApiSpan(api, remote);
+    if (handlesMessage && remote !== null && remote.spanContext().traceFlags % 2 === 0) {
+      return new ApiSpan(api, remote);
+    }
     const outer = remote === null ? api.ROOT_CONTEXT : api.trace.setSpan(api.ROOT_CONTEXT, remote);
-    const options = startTime === undefined ? { kind: KINDS[kind] } : { kind: KINDS[kind], startTime };
+    const options =
+      startTime === undefined ? { kind: KINDS[kind] } : { kind: KINDS[kind], startTime };
     return new ApiSpan(api, tracer.startSpan(name, options, outer));
   } catch (error) {
     warnOnce(error);
@@ -83,7 +102,9 @@ export function startSpan(name: string, kind: keyof typeof KINDS, parent: TraceC
 
 /** Flushes the provider's buffered spans, if it supports that. */
 export async function flushSpans(): Promise<void> {
-  const provider = load()?.api.trace.getTracerProvider() as { getDelegate?(): { forceFlush?(): Promise<void> } } | undefined;
+  const provider = load()?.api.trace.getTracerProvider() as
+    | { getDelegate?(): { forceFlush?(): Promise<void> } }
+    | undefined;
   await provider?.getDelegate?.().forceFlush?.();
 }
 
@@ -125,7 +146,10 @@ class ApiSpan implements Span {
   fail(type: string, message: string): void {
     if (!this.#span.isRecording()) return;
     this.#span.setAttribute('error.type', type);
-    this.#span.setStatus({ code: this.#api.SpanStatusCode.ERROR, message: message.slice(0, STATUS_CHARS_MAX).toWellFormed() });
+    this.#span.setStatus({
+      code: this.#api.SpanStatusCode.ERROR,
+      message: message.slice(0, STATUS_CHARS_MAX).toWellFormed(),
+    });
   }
 
   end(time?: number): void {
@@ -139,10 +163,16 @@ class ApiSpan implements Span {
 
 function toTraceContext(span: Otel.Span): TraceContext {
   const { traceId, spanId, traceFlags, traceState } = span.spanContext();
-  return parseTrace(`00-${traceId}-${spanId}-0${(traceFlags & 0xf).toString(16)}`, traceState?.serialize());
+  return parseTrace(
+    `00-${traceId}-${spanId}-0${(traceFlags & 0xf).toString(16)}`,
+    traceState?.serialize(),
+  );
 }
 
-/** Returns the API and a tracer, or null if no provider is registered. The result is cached until the provider changes. */
+/**
+ * Returns the API and a tracer, or null if no provider is registered. The result is cached until
+ * the provider changes.
+ */
 function load(): Loaded | null {
   const provider = (globalThis as { [REGISTRY]?: { readonly trace?: unknown } })[REGISTRY]?.trace;
   if (provider === current.provider) return current.loaded;
@@ -152,7 +182,9 @@ function load(): Loaded | null {
     const api = createRequire(import.meta.url)('@opentelemetry/api') as typeof Otel;
     current = { provider, loaded: { api, tracer: api.trace.getTracer('skein') } };
   } catch {
-    warnOnce('a tracer provider is registered, but Skein cannot load its API: npm install @opentelemetry/api');
+    warnOnce(
+      'a tracer provider is registered, but Skein cannot load its API: npm install @opentelemetry/api',
+    );
   }
   return current.loaded;
 }

@@ -31,7 +31,11 @@ it('starts an urgent activity before those that wait for a slot', async () => {
   const started = [];
   const table = { check: async (name) => started.push(name) };
   const activities = make(table, { atOnce: { check: 1 }, isUrgent: ({ key }) => key === 'urgent' });
-  await Promise.all(['first', 'second', 'urgent'].map((key) => run(activities, request('check', key, { payload: key }))));
+  await Promise.all(
+    ['first', 'second', 'urgent'].map((key) =>
+      run(activities, request('check', key, { payload: key })),
+    ),
+  );
   expect(started).toEqual(['first', 'urgent', 'second']);
 });
 
@@ -49,7 +53,11 @@ describe('an activity that is started again after it was cancelled', () => {
     await turns(3);
     expect(calls).toBe(1);
     first.resolve('late');
-    expect(await Promise.all(outcomes)).toMatchObject([{ status: 'cancelled' }, { status: 'cancelled' }, { value: 'again' }]);
+    expect(await Promise.all(outcomes)).toMatchObject([
+      { status: 'cancelled' },
+      { status: 'cancelled' },
+      { value: 'again' },
+    ]);
     expect(calls).toBe(2);
   });
 });
@@ -59,18 +67,25 @@ describe("an activity's outcome", () => {
     const { proxy, revoke } = Proxy.revocable({}, {});
     revoke();
     for (const thrown of [proxy, Object.create(null), Symbol('s'), undefined, { message: 7n }]) {
-      const outcome = await run(make({ odd: () => Promise.reject(thrown as Error) }), request('odd'));
+      const outcome = await run(
+        make({ odd: () => Promise.reject(thrown as Error) }),
+        request('odd'),
+      );
       expect(outcome).toMatchObject({ status: 'failed', retryable: false });
     }
   });
 
   it('is a failure with a clear message if it exceeds 1 MiB of JSON', async () => {
-    const activities = make({ much: async () => 'x'.repeat(1024 * 1024), enough: async () => 'x'.repeat(1024 * 1024 - 2) });
+    const activities = make({
+      much: async () => 'x'.repeat(1024 * 1024),
+      enough: async () => 'x'.repeat(1024 * 1024 - 2),
+    });
     expect(await run(activities, request('enough'))).toMatchObject({ status: 'done' });
     expect(await run(activities, request('much'))).toEqual({
       status: 'failed',
       retryable: false,
-      detail: 'much returned 1048578 bytes of JSON, the limit is 1048576: store large data in a blob',
+      detail:
+        'much returned 1048578 bytes of JSON, the limit is 1048576: store large data in a blob',
     });
   });
 
@@ -88,15 +103,42 @@ describe("an activity's outcome", () => {
 
   it('is cancelled if the supervisor died under its program, and a retryable failure if the program never started', async () => {
     const ended = (how: 'cancelled' | 'not-started'): Exec => {
-      const none = { exitCode: null, signalName: null, stdout: Buffer.alloc(0), stderr: Buffer.alloc(0), truncated: false };
-      return async () => ({ ...none, ended: how, durationMs: 1, error: 'the warden was killed', retryable: true });
+      const none = {
+        exitCode: null,
+        signalName: null,
+        stdout: Buffer.alloc(0),
+        stderr: Buffer.alloc(0),
+        truncated: false,
+      };
+      return async () => ({
+        ...none,
+        ended: how,
+        durationMs: 1,
+        error: 'the warden was killed',
+        retryable: true,
+      });
     };
     const check: ActivityFunction<null, string> = async (_, io) =>
-      (await io.exec(['npm', 'test'], { cwd: '/', env: {}, timeoutMs: 1, keepBytes: 1, outputBytesMax: 1 })).ended;
+      (
+        await io.exec(['npm', 'test'], {
+          cwd: '/',
+          env: {},
+          timeoutMs: 1,
+          keepBytes: 1,
+          outputBytesMax: 1,
+        })
+      ).ended;
     const after = (how: 'cancelled' | 'not-started'): Promise<ActivityOutcome> =>
       run(make({ check }, { exec: ended(how) }), request('check'));
-    expect(await after('cancelled')).toEqual({ status: 'cancelled', detail: 'npm: the warden was killed' });
-    expect(await after('not-started')).toEqual({ status: 'failed', retryable: true, detail: 'npm: the warden was killed' });
+    expect(await after('cancelled')).toEqual({
+      status: 'cancelled',
+      detail: 'npm: the warden was killed',
+    });
+    expect(await after('not-started')).toEqual({
+      status: 'failed',
+      retryable: true,
+      detail: 'npm: the warden was killed',
+    });
   });
 
   it('is null for a function that returns nothing, and failed for one that throws before its first await', async () => {
@@ -107,7 +149,11 @@ describe("an activity's outcome", () => {
       },
     });
     expect(await run(activities, request('nothing'))).toEqual({ status: 'done', value: null });
-    expect(await run(activities, request('early'))).toEqual({ status: 'failed', retryable: false, detail: 'wrong payload' });
+    expect(await run(activities, request('early'))).toEqual({
+      status: 'failed',
+      retryable: false,
+      detail: 'wrong payload',
+    });
   });
 });
 
@@ -144,11 +190,16 @@ describe('an aborted activity', () => {
           });
         }),
     });
-    expect(await run(activities, request('tidy', 'key', { deadline: Date.now() + 5 }))).toMatchObject({ status: 'timed-out' });
+    expect(
+      await run(activities, request('tidy', 'key', { deadline: Date.now() + 5 })),
+    ).toMatchObject({ status: 'timed-out' });
   });
 
   it('is abandoned after the grace period, which frees its slot', async () => {
-    const activities = make({ deaf: () => new Promise(() => {}), quick: async () => 1 }, { atOnce: { deaf: 1 }, graceMs: 5 });
+    const activities = make(
+      { deaf: () => new Promise(() => {}), quick: async () => 1 },
+      { atOnce: { deaf: 1 }, graceMs: 5 },
+    );
     const first = run(activities, request('deaf', 'one'));
     const second = run(activities, request('deaf', 'two'));
     await turns(3);
@@ -177,7 +228,9 @@ describe('activities with the same name', () => {
       { atOnce: { slow: 3 } },
     );
     const keys = Array.from({ length: 20 }, (_, i) => i);
-    const outcomes = await Promise.all(keys.map((n) => run(activities, request('slow', `key${n}`, { payload: n }))));
+    const outcomes = await Promise.all(
+      keys.map((n) => run(activities, request('slow', `key${n}`, { payload: n }))),
+    );
     expect(outcomes.every(({ status }) => status === 'done')).toBe(true);
     expect(most).toBe(3);
     expect(started).toEqual(keys);

@@ -1,19 +1,33 @@
 /**
- * Runs activity functions (slow or external work that an actor requests) and reports exactly one outcome for each, in a later
- * turn of the event loop. The result, a cancellation or the deadline decides the outcome, whichever comes first. After a
- * cancellation or timeout, the outcome is delayed until the function has stopped, for at most `graceMs`, so that its workspace
- * and concurrency slot are free when the actor sees the outcome. Policy is checked elsewhere.
+ * Runs activity functions (slow or external work that an actor requests) and reports exactly one
+ * outcome for each, in a later turn of the event loop. The result, a cancellation or the deadline
+ * decides the outcome, whichever comes first. After a cancellation or timeout, the outcome is
+ * delayed until the function has stopped, for at most `graceMs`, so that its workspace and
+ * concurrency slot are free when the actor sees the outcome. Policy is checked elsewhere.
  */
-import { assert, copyJson, errorMessage, type Millis, HighChurnMap } from '../../core/kernel/index.ts';
+import {
+  assert,
+  copyJson,
+  errorMessage,
+  type Millis,
+  HighChurnMap,
+} from '../../core/kernel/index.ts';
 import type { Activities, ActivityRequest, ActivityOutcome } from '../../core/ports/index.ts';
 import { Bulkhead } from '../../core/structures/bulkhead.ts';
-import { ActivityError, type ActivityFunction, type ActivityIo, rejectOnInterruption, InterruptedError } from './activity.ts';
+import {
+  ActivityError,
+  type ActivityFunction,
+  type ActivityIo,
+  rejectOnInterruption,
+  InterruptedError,
+} from './activity.ts';
 import type { Blobs } from './blobs.ts';
 import { callAt, embeddedClock } from './clock.ts';
 import type { Exec } from './exec.ts';
 import type { PureThread } from './pure.ts';
 
-const DEFAULT_CONCURRENCY = 64; // per activity name; only a safety net, because a run's actor limits its processes itself
+// Per activity name; only a safety net, because a run's actor limits its processes itself.
+const DEFAULT_CONCURRENCY = 64;
 const QUEUE_MAX = 4096; // per activity name; twice the number of tasks in the largest plan
 const OUTCOME_BYTES_MAX = 1024 * 1024; // enough for a probe result that lists 500 tasks
 const DETAIL_CHARS_MAX = 4096;
@@ -27,8 +41,8 @@ export interface ActivitiesOptions {
   readonly exec: Exec;
   readonly blobs: Blobs;
   /**
-   * The worker thread that runs activities of kind `pure`, which only compute. If there is no such thread, they are looked up in
-   * `table` like any other activity.
+   * The worker thread that runs activities of kind `pure`, which only compute. If there is no such
+   * thread, they are looked up in `table` like any other activity.
    */
   readonly pure?: PureThread;
   /** Maximum concurrency by activity name. Default: 64. */
@@ -50,14 +64,21 @@ interface Attempt {
   deadline: Millis | null;
   /** Cancels the deadline timer. */
   disarm: () => void;
-  /** Starts the grace period, in which the function may still stop by itself. Non-null only while the function is running. */
+  /**
+   * Starts the grace period, in which the function may still stop by itself. Non-null only while
+   * the function is running.
+   */
   onStop: (() => void) | null;
   /** Set once the outcome has been reported. */
   isOver?: true;
-  /** The outcome fixed by a cancellation, a timeout or a rejection, possibly before the function has stopped. */
+  /**
+   * The outcome fixed by a cancellation, a timeout or a rejection, possibly before the function has
+   * stopped.
+   */
   decided: ActivityOutcome | null;
   /**
-   * The host can start the same activity again after reloading its state. That new attempt waits here until this one has stopped.
+   * The host can start the same activity again after reloading its state. That new attempt waits
+   * here until this one has stopped.
    */
   successor: Attempt | null;
 }
@@ -67,13 +88,19 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
   const now = options.now ?? ((): Millis => clock.now());
   const exec = rejectOnInterruption(options.exec);
   const activeAttempts = new HighChurnMap<string, Attempt>();
-  /** One bulkhead (a concurrency limit with a queue) per name, so that an activity that hangs cannot starve the others. */
+  /**
+   * One bulkhead (a concurrency limit with a queue) per name, so that an activity that hangs cannot
+   * starve the others.
+   */
   const bulkheads = new Map<string, Bulkhead<Attempt>>();
 
   const getBulkhead = (name: string): Bulkhead<Attempt> => {
     let bulkhead = bulkheads.get(name);
     if (bulkhead === undefined) {
-      bulkheads.set(name, (bulkhead = new Bulkhead(() => options.atOnce?.[name] ?? DEFAULT_CONCURRENCY, QUEUE_MAX)));
+      bulkheads.set(
+        name,
+        (bulkhead = new Bulkhead(() => options.atOnce?.[name] ?? DEFAULT_CONCURRENCY, QUEUE_MAX)),
+      );
     }
     return bulkhead;
   };
@@ -90,7 +117,8 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
   // Queues an attempt, or ends it at once if its activity is unknown or the queue is full.
   const admit = (attempt: Attempt): void => {
     const { name, kind } = attempt.request;
-    const known = Object.hasOwn(options.table, name) || (kind === 'pure' && options.pure !== undefined);
+    const known =
+      Object.hasOwn(options.table, name) || (kind === 'pure' && options.pure !== undefined);
     attempt.decided ??= known
       ? getBulkhead(name).enqueue(attempt, options.isUrgent?.(attempt.request))
         ? null
@@ -105,17 +133,20 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
     if (attempt.decided !== null) return;
     attempt.decided = outcome;
     attempt.disarm();
-    if (bulkheads.get(attempt.request.name)?.removeWaiting(attempt) === true) return void setImmediate(finish, attempt, outcome);
+    if (bulkheads.get(attempt.request.name)?.removeWaiting(attempt) === true) {
+      return void setImmediate(finish, attempt, outcome);
+    }
     attempt.onStop?.();
     attempt.abort.abort();
   };
 
   const setDeadline = (attempt: Attempt, deadline: Millis | null): void => {
     if (attempt.decided !== null || attempt.isOver === true) return;
-    const isPostponed = deadline !== null && attempt.deadline !== null && deadline >= attempt.deadline;
+    const isPostponed =
+      deadline !== null && attempt.deadline !== null && deadline >= attempt.deadline;
     attempt.deadline = deadline;
-    // An activity may postpone its deadline often, as a handler does with each step. The timer is then left in place, and re-arms
-    // itself when it fires.
+    // An activity may postpone its deadline often, as a handler does with each step. The timer is
+    // then left in place, and re-arms itself when it fires.
     if (!isPostponed) startDeadlineTimer(attempt);
   };
 
@@ -144,7 +175,8 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
     if (bulkhead.isEmpty) bulkheads.delete(name);
   };
 
-  // Calls the activity's function. `settle` is called once: when the function ends, or when the grace period expires.
+  // Calls the activity's function. `settle` is called once: when the function ends, or when the
+  // grace period expires.
   const run = (attempt: Attempt, settle: (outcome: ActivityOutcome) => void): void => {
     const { request, abort } = attempt;
     const io: ActivityIo = {
@@ -161,27 +193,35 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
         : (options.table[request.name] as ActivityFunction<unknown, unknown>);
     let grace: NodeJS.Timeout | undefined;
     const end = (outcome: ActivityOutcome | null): void => {
-      if (attempt.onStop === null) return; // the attempt already ended when its grace period expired
+      // The attempt already ended when its grace period expired.
+      if (attempt.onStop === null) return;
       attempt.onStop = null;
       clearTimeout(grace);
       settle(attempt.decided ?? outcome!);
     };
-    // Naming the function before it is assigned saves memory. If a function literal is assigned directly to a property, V8
-    // allocates it in the old generation of the heap, where it would keep the attempt from being collected early.
-    const startGrace = (): void => void (grace = setTimeout(end, options.graceMs ?? GRACE_MS, null));
+    // Naming the function before it is assigned saves memory. If a function literal is assigned
+    // directly to a property, V8 allocates it in the old generation of the heap, where it would
+    // keep the attempt from being collected early.
+    const startGrace = (): void =>
+      void (grace = setTimeout(end, options.graceMs ?? GRACE_MS, null));
     attempt.onStop = startGrace;
     const call = async (): Promise<void> => {
       let outcome: ActivityOutcome | null = null;
       try {
         if (attempt.decided === null) {
-          outcome = resultToOutcome(request.name, await perform(request.payload, io), options.resultBytesMax);
+          outcome = resultToOutcome(
+            request.name,
+            await perform(request.payload, io),
+            options.resultBytesMax,
+          );
         }
       } catch (error) {
         outcome = errorToOutcome(error);
       }
       end(outcome);
     };
-    // Start each function in its own event loop turn, so that the host can handle inputs between several starts.
+    // Start each function in its own event loop turn, so that the host can handle inputs between
+    // several starts.
     setImmediate(() => void call());
   };
 
@@ -212,13 +252,23 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
     },
     cancel(room, key, fence) {
       const attempt = activeAttempts.get(attemptKey({ room, key, fence }));
-      if (attempt !== undefined) stop(attempt, { status: 'cancelled', detail: 'stopped before it finished' });
+      if (attempt !== undefined) {
+        stop(attempt, { status: 'cancelled', detail: 'stopped before it finished' });
+      }
     },
   };
 }
 
 /** Identifies an attempt by its actor (`room`), the activity's key and its fencing token. */
-function attemptKey({ room, key, fence }: { readonly room: string; readonly key: string; readonly fence: number }): string {
+function attemptKey({
+  room,
+  key,
+  fence,
+}: {
+  readonly room: string;
+  readonly key: string;
+  readonly fence: number;
+}): string {
   return `${room}\0${key}\0${fence}`;
 }
 
@@ -232,7 +282,11 @@ function queueFullOutcome(name: string): ActivityOutcome {
   return { status: 'refused', refusal: { reason: 'overloaded', detail } };
 }
 
-function resultToOutcome(name: string, value: unknown, bytesMax = OUTCOME_BYTES_MAX): ActivityOutcome {
+function resultToOutcome(
+  name: string,
+  value: unknown,
+  bytesMax = OUTCOME_BYTES_MAX,
+): ActivityOutcome {
   try {
     const copy = copyJson(value ?? null, `the result of ${name}`);
     const bytes = Buffer.byteLength(JSON.stringify(copy));
@@ -250,8 +304,14 @@ export function errorToOutcome(error: unknown): ActivityOutcome {
   try {
     if (error instanceof InterruptedError) return { status: 'cancelled', detail };
     if (!(error instanceof ActivityError)) return { status: 'failed', retryable: false, detail };
-    return { status: 'failed', retryable: error.retryable, detail, ...(error.data === undefined ? {} : { data: error.data }) };
+    return {
+      status: 'failed',
+      retryable: error.retryable,
+      detail,
+      ...(error.data === undefined ? {} : { data: error.data }),
+    };
   } catch {
-    return { status: 'failed', retryable: false, detail }; // `instanceof` throws for a revoked proxy
+    // `instanceof` throws for a revoked proxy.
+    return { status: 'failed', retryable: false, detail };
   }
 }

@@ -1,6 +1,6 @@
 /**
- * The interface of activity functions, which do the slow or external work that an actor requests, and the errors they can throw.
- * Each function receives its I/O dependencies as an argument.
+ * The interface of activity functions, which do the slow or external work that an actor requests,
+ * and the errors they can throw. Each function receives its I/O dependencies as an argument.
  */
 import type { Json } from '../../core/kernel/index.ts';
 import type { Exec } from './exec.ts';
@@ -18,7 +18,10 @@ export interface ActivityIo {
 
 export type ActivityFunction<P, R> = (payload: P, io: ActivityIo) => Promise<R>;
 
-/** An expected failure, which the actor receives as the outcome `failed`. Any other exception counts as not retryable. */
+/**
+ * An expected failure, which the actor receives as the outcome `failed`. Any other exception counts
+ * as not retryable.
+ */
 export class ActivityError extends Error {
   override readonly name = 'ActivityError';
   readonly retryable: boolean;
@@ -32,7 +35,10 @@ export class ActivityError extends Error {
   }
 }
 
-/** The program was stopped from outside (by a halt, or because its supervisor was killed), so its result means nothing. */
+/**
+ * The program was stopped from outside (by a halt, or because its supervisor was killed), so its
+ * result means nothing.
+ */
 export class InterruptedError extends ActivityError {
   constructor(message: string) {
     super(message, { retryable: true });
@@ -40,8 +46,9 @@ export class InterruptedError extends ActivityError {
 }
 
 /**
- * Wraps `exec` so that it rejects when a program was interrupted, or could not start, for an external reason. This keeps callers
- * from mistaking an interrupted check or agent for one that failed.
+ * Wraps `exec` so that it rejects when a program was interrupted, or could not start, for an
+ * external reason. This keeps callers from mistaking an interrupted check or agent for one that
+ * failed.
  */
 export function rejectOnInterruption(exec: Exec): Exec {
   return async (argv, options) => {

@@ -8,7 +8,11 @@ it.each([writeAtomic, writeAtomicSync])(
   '$name replaces a file with the given permissions, and leaves no temporary file even after a failure',
   async (write) => {
     const directory = temporaryDirectory('atomic');
-    const [path, temporary, taken] = [join(directory, 'file'), join(directory, 'file.new'), join(directory, 'taken')];
+    const [path, temporary, taken] = [
+      join(directory, 'file'),
+      join(directory, 'file.new'),
+      join(directory, 'taken'),
+    ];
     writeFileSync(path, 'old');
     writeFileSync(temporary, 'left by a crash', { mode: 0o644 });
     const replace = async (...args) => write(...args);

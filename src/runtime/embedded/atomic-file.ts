@@ -1,4 +1,7 @@
-/** Replaces a file atomically: the content goes to a temporary file in the same directory, which is then renamed. */
+/**
+ * Replaces a file atomically: the content goes to a temporary file in the same directory, which is
+ * then renamed.
+ */
 import { randomUUID } from 'node:crypto';
 import { closeSync, fsyncSync, openSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { open, rename, rm, writeFile } from 'node:fs/promises';
@@ -6,16 +9,22 @@ import { open, rename, rm, writeFile } from 'node:fs/promises';
 export interface AtomicWriteOptions {
   /** Default: 0o666, less the umask. */
   readonly mode?: number;
-  /** Flushes the content to disk before the rename. The new name is durable only after `syncPath` of its directory. */
+  /**
+   * Flushes the content to disk before the rename. The new name is durable only after `syncPath` of
+   * its directory.
+   */
   readonly flush?: boolean;
   /**
-   * Path of the temporary file. Default: the target path plus a UUID. With a fixed name, which suits a single writer, the next
-   * write removes any file left by a crash.
+   * Path of the temporary file. Default: the target path plus a UUID. With a fixed name, which
+   * suits a single writer, the next write removes any file left by a crash.
    */
   readonly temporary?: string;
 }
 
-/** Writes `content` to `path` atomically. On failure, the file is unchanged and the temporary file is removed. */
+/**
+ * Writes `content` to `path` atomically. On failure, the file is unchanged and the temporary file
+ * is removed.
+ */
 export async function writeAtomic(
   path: string,
   content: string | Uint8Array | AsyncIterable<string>,
@@ -32,7 +41,11 @@ export async function writeAtomic(
   }
 }
 
-export function writeAtomicSync(path: string, content: string | Uint8Array, options: AtomicWriteOptions = {}): void {
+export function writeAtomicSync(
+  path: string,
+  content: string | Uint8Array,
+  options: AtomicWriteOptions = {},
+): void {
   const { mode, flush = false, temporary } = options;
   const draft = temporary ?? `${path}.${randomUUID()}`;
   if (temporary !== undefined) rmSync(draft, { force: true });

@@ -1,9 +1,13 @@
 /**
- * A clock and timers that stand still while the machine sleeps, for the time limits of programs. Node's own clock and timers
- * count a sleep on macOS. This clock is read twice a second, and takes a much longer gap between two readings for a sleep.
+ * A clock and timers that stand still while the machine sleeps, for the time limits of programs.
+ * Node's own clock and timers count a sleep on macOS. This clock is read twice a second, and takes
+ * a much longer gap between two readings for a sleep.
  */
 const TICK_MS = 500;
-/** Far above the delay of a timer on a busy machine. Mistaking such a delay for a sleep only lengthens a limit. */
+/**
+ * Far above the delay of a timer on a busy machine. Mistaking such a delay for a sleep only
+ * lengthens a limit.
+ */
 const SLEEP_MS_MIN = 2000;
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
@@ -50,8 +54,15 @@ export function suspendAwakeClock(isSuspended: boolean): void {
   suspendedAt = isSuspended ? now : null;
 }
 
-/** Calls `onTimeout` once the machine has been awake for `ms`. Returns a function that cancels the call. */
-export function afterAwake(ms: number, onTimeout: () => void, { ref = true }: { readonly ref?: boolean } = {}): () => void {
+/**
+ * Calls `onTimeout` once the machine has been awake for `ms`. Returns a function that cancels the
+ * call.
+ */
+export function afterAwake(
+  ms: number,
+  onTimeout: () => void,
+  { ref = true }: { readonly ref?: boolean } = {},
+): () => void {
   const due = awakeNow() + ms;
   let timer: NodeJS.Timeout;
   const wait = (leftMs: number): void => {
@@ -70,6 +81,10 @@ export function afterAwake(ms: number, onTimeout: () => void, { ref = true }: { 
 /** Like `AbortSignal.timeout`, for the time that the machine is awake. */
 export function awakeTimeout(ms: number): AbortSignal {
   const timeout = new AbortController();
-  afterAwake(ms, () => timeout.abort(new DOMException('the time limit was reached', 'TimeoutError')), { ref: false });
+  afterAwake(
+    ms,
+    () => timeout.abort(new DOMException('the time limit was reached', 'TimeoutError')),
+    { ref: false },
+  );
   return timeout.signal;
 }

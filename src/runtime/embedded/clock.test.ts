@@ -6,7 +6,11 @@ describe('the embedded clock', () => {
   let wall = 0;
   let monotonic = 0;
   const clockOver = (floor?: number): ReturnType<typeof embeddedClock> =>
-    embeddedClock({ wall: () => wall, monotonic: () => monotonic, ...(floor === undefined ? {} : { floor }) });
+    embeddedClock({
+      wall: () => wall,
+      monotonic: () => monotonic,
+      ...(floor === undefined ? {} : { floor }),
+    });
   beforeEach(() => {
     wall = 1_000_000;
     monotonic = 50;

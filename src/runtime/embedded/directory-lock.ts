@@ -1,4 +1,7 @@
-/** A lock between processes that is a directory. Its creator holds it, and updates its mtime as a heartbeat. */
+/**
+ * A lock between processes that is a directory. Its creator holds it, and updates its mtime as a
+ * heartbeat.
+ */
 import { lstatSync, mkdirSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 
@@ -13,7 +16,9 @@ const STALE_MS = 10_000;
 /** Acquires the lock if it is free or its heartbeat has stopped. */
 export function tryLock(path: string): boolean {
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
-  if (Date.now() - (lockAt(path)?.touched.getTime() ?? Infinity) > STALE_MS) rmSync(path, { recursive: true, force: true });
+  if (Date.now() - (lockAt(path)?.touched.getTime() ?? Infinity) > STALE_MS) {
+    rmSync(path, { recursive: true, force: true });
+  }
   try {
     mkdirSync(path);
     return true;
@@ -27,7 +32,9 @@ export function tryLock(path: string): boolean {
 export function lockAt(path: string): DirectoryLock | null {
   try {
     const entry = lstatSync(path, { bigint: true });
-    return entry.isDirectory() ? { identity: `${entry.ino}:${entry.birthtimeNs}`, touched: entry.mtime } : null;
+    return entry.isDirectory()
+      ? { identity: `${entry.ino}:${entry.birthtimeNs}`, touched: entry.mtime }
+      : null;
   } catch {
     return null;
   }

@@ -1,87 +1,120 @@
 /**
- * The interface for running a program (`Exec`), with its options and result. `direct` implements it with a plain child process.
- * Runs use the process supervisor in `supervisor/` instead, which can stop programs even if the host hangs.
+ * The interface for running a program (`Exec`), with its options and result. `direct` implements it
+ * with a plain child process. Runs use the process supervisor in `supervisor/` instead, which can
+ * stop programs even if the host hangs.
  */
 import { spawn } from 'node:child_process';
 import type { Allowance, Over } from '../../core/ports/index.ts';
 import { afterAwake } from './awake-clock.ts';
 
 /**
- * What the program may access. The mode `full` restricts files and the network, `network only` restricts only the network, and
- * `none` is unrestricted. The first two need a sandbox backend (see `supervisor/sandbox.ts`).
+ * What the program may access. The mode `full` restricts files and the network, `network only`
+ * restricts only the network, and `none` is unrestricted. The first two need a sandbox backend (see
+ * `supervisor/sandbox.ts`).
  */
 export interface Sandbox {
   readonly mode: 'full' | 'network only' | 'none';
   /** Absolute directories that stay writable under `full`. */
   readonly writable: readonly string[];
-  /** Absolute paths that must stay visible although they are in /tmp, /run or a `hidden` path. Other paths are visible anyway. */
+  /**
+   * Absolute paths that must stay visible although they are in /tmp, /run or a `hidden` path. Other
+   * paths are visible anyway.
+   */
   readonly readable?: readonly string[];
-  /** Absolute paths that appear as an empty file or directory under `full`. Those that do not exist are ignored. */
+  /**
+   * Absolute paths that appear as an empty file or directory under `full`. Those that do not exist
+   * are ignored.
+   */
   readonly hidden?: readonly string[];
   /**
-   * The program's home directory. Under `full` it is writable if the kernel supports overlay file systems, and the writes are
-   * discarded.
+   * The program's home directory. Under `full` it is writable if the kernel supports overlay file
+   * systems, and the writes are discarded.
    */
   readonly home?: string;
-  /** Existing directories that the program can write to under `full`, with every write discarded when it ends. */
+  /**
+   * Existing directories that the program can write to under `full`, with every write discarded
+   * when it ends.
+   */
   readonly layers?: readonly string[];
   /**
-   * Files and directories inside `writable` that keep their content under `full`, whatever the program does to them. If such a
-   * path did not exist before, it does not exist afterwards.
+   * Files and directories inside `writable` that keep their content under `full`, whatever the
+   * program does to them. If such a path did not exist before, it does not exist afterwards.
    */
   readonly preserved?: readonly string[];
   /**
-   * A directory that keeps the program's conversation out of the directories that contain `preserved` paths. For such a directory
-   * `/a/b`, its logs, databases and new subdirectories are stored in `privateState/a/b`, and the subdirectories there replace the
-   * real ones. Writes to the other real subdirectories are discarded. Only the Linux backends support this.
+   * A directory that keeps the program's conversation out of the directories that contain
+   * `preserved` paths. For such a directory `/a/b`, its logs, databases and new subdirectories are
+   * stored in `privateState/a/b`, and the subdirectories there replace the real ones. Writes to the
+   * other real subdirectories are discarded. Only the Linux backends support this.
    */
   readonly privateState?: string;
-  /** Logins beside `preserved` paths that only one sandboxed program at a time may refresh when they expire. */
+  /**
+   * Logins beside `preserved` paths that only one sandboxed program at a time may refresh when they
+   * expire.
+   */
   readonly gatedLogins?: readonly GatedLogin[];
   /**
-   * An extra file that only the program sees. It is placed under one of the `preserved` paths, and is omitted if the sandbox
-   * cannot make that path writable.
+   * An extra file that only the program sees. It is placed under one of the `preserved` paths, and
+   * is omitted if the sandbox cannot make that path writable.
    */
   readonly privateFile?: { readonly path: string; readonly text: string };
   /**
-   * Build caches that the program can write to without changing the originals. Its writes go to disk instead of memory, which
-   * needs a machine that supports it (`layersOnDisk` in `supervisor/sandbox.ts`).
+   * Build caches that the program can write to without changing the originals. Its writes go to
+   * disk instead of memory, which needs a machine that supports it (`layersOnDisk` in
+   * `supervisor/sandbox.ts`).
    */
   readonly caches?: readonly CacheLayer[];
   /**
-   * True if the program runs on the user's own commit, not on an agent's change. What it adds to build caches is then trusted,
-   * and may be shared with later programs.
+   * True if the program runs on the user's own commit, not on an agent's change. What it adds to
+   * build caches is then trusted, and may be shared with later programs.
    */
   readonly seedsCaches?: boolean;
-  /** Whether the program can reach other machines. On Linux it has a loopback interface of its own in either case. */
+  /**
+   * Whether the program can reach other machines. On Linux it has a loopback interface of its own
+   * in either case.
+   */
   readonly network: boolean;
   /** TCP ports of the machine that the program can reach. */
   readonly ports?: readonly number[];
-  /** Where the machine's loopback interface is shared, ports that the program cannot reach even if their server starts later. */
+  /**
+   * Where the machine's loopback interface is shared, ports that the program cannot reach even if
+   * their server starts later.
+   */
   readonly closedPorts?: readonly number[];
-  /** Whether the program needs System V IPC, as PostgreSQL does. On Linux every sandbox has its own. */
+  /**
+   * Whether the program needs System V IPC, as PostgreSQL does. On Linux every sandbox has its own.
+   */
   readonly usesSystemV?: boolean;
   /** Unix sockets of the machine that the program can connect to under `full`. */
   readonly sockets?: readonly string[];
 }
 
 /**
- * A build cache as an overlay file system: the program sees the directory `path` merged with `seed`, and can write to it without
- * changing either.
+ * A build cache as an overlay file system: the program sees the directory `path` merged with
+ * `seed`, and can write to it without changing either.
  */
 export interface CacheLayer {
   readonly path: string;
-  /** Set for dependencies: the directory that is shown at `path`. Such an overlay never falls back to a read-only mount. */
+  /**
+   * Set for dependencies: the directory that is shown at `path`. Such an overlay never falls back
+   * to a read-only mount.
+   */
   readonly source?: string;
-  /** A directory of files that earlier programs added to the cache. They take precedence over those of `path`. */
+  /**
+   * A directory of files that earlier programs added to the cache. They take precedence over those
+   * of `path`.
+   */
   readonly seed?: string;
-  /** A directory for one program at a time, outside `writable`. The program's writes end up in its subdirectory `upper`. */
+  /**
+   * A directory for one program at a time, outside `writable`. The program's writes end up in its
+   * subdirectory `upper`.
+   */
   readonly scratch: string;
 }
 
 /**
- * The party that a program's resource usage is charged to. Programs with the same `scope` and name (`who`) share one set of
- * limits.
+ * The party that a program's resource usage is charged to. Programs with the same `scope` and name
+ * (`who`) share one set of limits.
  */
 export interface Account {
   readonly scope: Over['scope'];
@@ -95,29 +128,38 @@ export interface ExecOptions {
   /** The whole environment; nothing is inherited. */
   readonly env: Readonly<Record<string, string>>;
   readonly timeoutMs: number;
-  /** Bytes of stdout and of stderr to keep. Longer output keeps its beginning and its end, half of the limit each. */
+  /**
+   * Bytes of stdout and of stderr to keep. Longer output keeps its beginning and its end, half of
+   * the limit each.
+   */
   readonly keepBytes: number;
   /** Bytes of output after which it is killed as `output-limit`. */
   readonly outputBytesMax: number;
   readonly sandbox?: Sandbox;
   readonly signal?: AbortSignal;
-  /** The signal that the supervisor sends instead of SIGTERM. SIGKILL follows after the grace period. */
+  /**
+   * The signal that the supervisor sends instead of SIGTERM. SIGKILL follows after the grace
+   * period.
+   */
   readonly stopSignal?: 'SIGINT';
   /**
-   * Set if the program is expected to refresh a login token, which a kill at the wrong moment could lose. A kill then waits
-   * briefly for the refresh to finish: until one of the credential `files` changes, or the lock file is deleted. `turn` is the
-   * path of that lock file.
+   * Set if the program is expected to refresh a login token, which a kill at the wrong moment could
+   * lose. A kill then waits briefly for the refresh to finish: until one of the credential `files`
+   * changes, or the lock file is deleted. `turn` is the path of that lock file.
    */
   readonly refresh?: { readonly turn: string; readonly files: readonly string[] };
   readonly stdin?: string;
   /** The name that `skein status` shows for the program, usually its task or check. */
   readonly label?: string;
   readonly accounts?: readonly Account[];
-  /** Additional halt scopes, such as `agent/a17` or `venue/x`. A halt of any of them, or of the whole host, kills the program. */
+  /**
+   * Additional halt scopes, such as `agent/a17` or `venue/x`. A halt of any of them, or of the
+   * whole host, kills the program.
+   */
   readonly scopes?: readonly string[];
   /**
-   * Marks one of Skein's own git commands. For other programs, the supervisor does extra work to find leftover child processes
-   * and to let them open `/dev/stderr`. These commands need neither.
+   * Marks one of Skein's own git commands. For other programs, the supervisor does extra work to
+   * find leftover child processes and to let them open `/dev/stderr`. These commands need neither.
    */
   readonly plumbing?: boolean;
   /** Receives each chunk of stdout as it arrives. */
@@ -127,10 +169,17 @@ export interface ExecOptions {
 }
 
 export interface ExecResult {
-  readonly ended: 'exit' | 'signal' | 'timed-out' | 'output-limit' | 'over-limit' | 'cancelled' | 'not-started';
+  readonly ended:
+    | 'exit'
+    | 'signal'
+    | 'timed-out'
+    | 'output-limit'
+    | 'over-limit'
+    | 'cancelled'
+    | 'not-started';
   /**
-   * The limit that was exceeded. Set for `over-limit`, and for `cancelled` if the program was stopped because it shares an
-   * exceeded limit with other programs.
+   * The limit that was exceeded. Set for `over-limit`, and for `cancelled` if the program was
+   * stopped because it shares an exceeded limit with other programs.
    */
   readonly over?: Over;
   readonly exitCode: number | null;
@@ -142,7 +191,10 @@ export interface ExecResult {
   readonly durationMs: number;
   /** For `not-started`, the reason, such as `claude: not found on PATH`. */
   readonly error: string;
-  /** True if the program ended for an external reason (a halt, or the supervisor was killed), so it may be run again. */
+  /**
+   * True if the program ended for an external reason (a halt, or the supervisor was killed), so it
+   * may be run again.
+   */
   readonly retryable?: boolean;
 }
 
@@ -192,7 +244,10 @@ export class HeadTailBuffer {
   }
 }
 
-/** Runs the program as a direct child in its own process group. Ignores `sandbox`, so use it only for git plumbing and tests. */
+/**
+ * Runs the program as a direct child in its own process group. Ignores `sandbox`, so use it only
+ * for git plumbing and tests.
+ */
 export const direct: Exec = (argv, options) =>
   new Promise((resolve) => {
     const started = performance.now();
@@ -226,7 +281,8 @@ export const direct: Exec = (argv, options) =>
       };
     child.stdout!.on('data', collectInto(stdout, options.onStdout));
     child.stderr!.on('data', collectInto(stderr, options.onStderr));
-    child.stdin?.on('error', () => {}); // a program need not read its input, and its exit status tells how it ended
+    // A program need not read its input, and its exit status tells how it ended.
+    child.stdin?.on('error', () => {});
     if (options.stdin !== undefined) child.stdin?.end(options.stdin);
     const finish = (exitCode: number | null, signalName: string | null, error: string): void => {
       cancelTimeout();

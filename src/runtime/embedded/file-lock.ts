@@ -1,6 +1,6 @@
 /**
- * A cross-process lock that is released when its process ends, however that happens. Node has no file locking, so it is the write
- * lock of an empty SQLite database.
+ * A cross-process lock that is released when its process ends, however that happens. Node has no
+ * file locking, so it is the write lock of an empty SQLite database.
  */
 import { DatabaseSync } from 'node:sqlite';
 
@@ -8,7 +8,10 @@ export interface Lock {
   close(): void;
 }
 
-/** Acquires the lock. Returns null if another process held it for all of `waitMs`, or if its directory is missing. */
+/**
+ * Acquires the lock. Returns null if another process held it for all of `waitMs`, or if its
+ * directory is missing.
+ */
 export function lockFile(path: string, waitMs: number): Lock | null {
   let database: DatabaseSync | null = null;
   try {

@@ -1,18 +1,34 @@
-/** Locates the state that Skein keeps in git's own directory, where `git clean -fdx` does not reach. It needs no git program. */
-import { accessSync, constants, existsSync, mkdirSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
+/**
+ * Locates the state that Skein keeps in git's own directory, where `git clean -fdx` does not reach.
+ * It needs no git program.
+ */
+import {
+  accessSync,
+  constants,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+} from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { writeAtomicSync } from './atomic-file.ts';
 
 const MAIN_TREE_FILE = 'main-working-tree';
 
-/** The git directory of the working tree `top`, and the one that all working trees share. Neither need exist. */
+/**
+ * The git directory of the working tree `top`, and the one that all working trees share. Neither
+ * need exist.
+ */
 export function gitDirectories(top: string): { readonly own: string; readonly common: string } {
   const pointer = /^gitdir: (.+)/.exec(readOrEmpty(join(top, '.git')));
   const own = resolve(top, pointer?.[1] ?? '.git');
   return { own, common: resolve(own, readOrEmpty(join(own, 'commondir')).trim()) };
 }
 
-/** The repository's other working trees that exist. Empty unless `top` is the top of a working tree. */
+/**
+ * The repository's other working trees that exist. Empty unless `top` is the top of a working tree.
+ */
 export function otherWorkingTrees(top: string): string[] {
   const { own, common } = gitDirectories(top);
   const linked = join(common, 'worktrees');
@@ -20,16 +36,27 @@ export function otherWorkingTrees(top: string): string[] {
 
   const trees = readdirSync(linked).map((name) => {
     const directory = join(linked, name);
-    return { directory, top: dirname(resolve(directory, readOrEmpty(join(directory, 'gitdir')).trim())) };
+    return {
+      directory,
+      top: dirname(resolve(directory, readOrEmpty(join(directory, 'gitdir')).trim())),
+    };
   });
-  // A deleted tree's path may belong to another repository by now, and a bare repository has no main tree.
+  // A deleted tree's path may belong to another repository by now, and a bare repository has no
+  // main tree.
   const mainTops = new Set([dirname(common), recordedMainTree(common)]);
   return [...[...mainTops].map((main) => ({ directory: common, top: main })), ...trees]
-    .filter((tree) => isSamePath(gitDirectories(tree.top).own, tree.directory) && !isSamePath(tree.directory, own))
+    .filter(
+      (tree) =>
+        isSamePath(gitDirectories(tree.top).own, tree.directory) &&
+        !isSamePath(tree.directory, own),
+    )
     .map((tree) => tree.top);
 }
 
-/** Skein's directory inside git's, or null unless `home` is the `.skein` at the top of a working tree. */
+/**
+ * Skein's directory inside git's, or null unless `home` is the `.skein` at the top of a working
+ * tree.
+ */
 export function gitStateDirectory(home: string, which: 'own' | 'common'): string | null {
   if (basename(home) !== '.skein') return null;
   const directory = gitDirectories(dirname(home))[which];
@@ -50,12 +77,15 @@ export function createGitStateDirectory(home: string, which: 'own' | 'common'): 
 }
 
 /**
- * Records where the main working tree is, if its git directory is elsewhere, as for a submodule or with `--separate-git-dir`.
- * Git keeps no such link for the latter. `state` is the tree's own `gitStateDirectory`.
+ * Records where the main working tree is, if its git directory is elsewhere, as for a submodule or
+ * with `--separate-git-dir`. Git keeps no such link for the latter. `state` is the tree's own
+ * `gitStateDirectory`.
  */
 export function recordMainTree(top: string, state: string): void {
   const { own, common } = gitDirectories(top);
-  if (own !== common || own === resolve(top, '.git') || recordedMainTree(common) === resolve(top)) return;
+  if (own !== common || own === resolve(top, '.git') || recordedMainTree(common) === resolve(top)) {
+    return;
+  }
   try {
     writeAtomicSync(join(state, MAIN_TREE_FILE), resolve(top));
   } catch {

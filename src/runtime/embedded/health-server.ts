@@ -1,11 +1,15 @@
 /**
- * Serves `/metrics`, `/healthz` and `/readyz` for Prometheus or a service manager on the same machine. It listens only on
- * 127.0.0.1, accepts only GET, and requires a loopback Host header, so a web page cannot read it through DNS rebinding.
+ * Serves `/metrics`, `/healthz` and `/readyz` for Prometheus or a service manager on the same
+ * machine. It listens only on 127.0.0.1, accepts only GET, and requires a loopback Host header, so
+ * a web page cannot read it through DNS rebinding.
  */
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import { createGuardedServer, refuseInJson } from './http-guard.ts';
 
-/** `ready` accepts work, `degraded` accepts work despite a problem, and `not-ready` starts nothing new. */
+/**
+ * `ready` accepts work, `degraded` accepts work despite a problem, and `not-ready` starts nothing
+ * new.
+ */
 export interface Readiness {
   readonly status: 'ready' | 'degraded' | 'not-ready';
   readonly reasons: readonly string[];
@@ -19,7 +23,10 @@ export interface HealthServer {
 const CONNECTIONS_MAX = 32; // enough for a scraper, a service manager and a few users
 const REQUEST_MS_MAX = 5_000;
 
-/** Handles a health endpoint, also within a larger server. Returns false if the request is for something else. */
+/**
+ * Handles a health endpoint, also within a larger server. Returns false if the request is for
+ * something else.
+ */
 export function handleHealthRequest(
   request: IncomingMessage,
   response: ServerResponse,
@@ -30,7 +37,8 @@ export function handleHealthRequest(
     response.writeHead(code, { 'content-type': type, 'cache-control': 'no-store' }).end(body);
     return true;
   };
-  const json = (code: number, value: unknown): true => respond(code, 'application/json', `${JSON.stringify(value)}\n`);
+  const json = (code: number, value: unknown): true =>
+    respond(code, 'application/json', `${JSON.stringify(value)}\n`);
   if (request.method !== 'GET') return false;
   switch (request.url) {
     case '/metrics':
@@ -46,15 +54,25 @@ export function handleHealthRequest(
   }
 }
 
-/** Starts the server. Port 0 picks a free port. Rejects with a readable message if the port is in use. */
-export function serveHealth(port: number, metrics: () => string, readiness: () => Readiness): Promise<HealthServer> {
-  const server = createGuardedServer({ host: '127.0.0.1', requestMsMax: REQUEST_MS_MAX }, (request, response) => {
-    const refuse = (code: number, error: string): void => refuseInJson(response, code, error);
-    if (request.method !== 'GET') return refuse(405, 'GET only');
-    if (!handleHealthRequest(request, response, metrics, readiness)) {
-      refuse(404, 'not found: the endpoints are /metrics, /healthz and /readyz');
-    }
-  });
+/**
+ * Starts the server. Port 0 picks a free port. Rejects with a readable message if the port is in
+ * use.
+ */
+export function serveHealth(
+  port: number,
+  metrics: () => string,
+  readiness: () => Readiness,
+): Promise<HealthServer> {
+  const server = createGuardedServer(
+    { host: '127.0.0.1', requestMsMax: REQUEST_MS_MAX },
+    (request, response) => {
+      const refuse = (code: number, error: string): void => refuseInJson(response, code, error);
+      if (request.method !== 'GET') return refuse(405, 'GET only');
+      if (!handleHealthRequest(request, response, metrics, readiness)) {
+        refuse(404, 'not found: the endpoints are /metrics, /healthz and /readyz');
+      }
+    },
+  );
   server.maxConnections = CONNECTIONS_MAX;
   return listen(server, port, '127.0.0.1');
 }

@@ -1,13 +1,20 @@
-/** Rate limits on requests and failed sign-ins for each client address of an HTTP server, in bounded memory. */
+/**
+ * Rate limits on requests and failed sign-ins for each client address of an HTTP server, in bounded
+ * memory.
+ */
 import { hash } from 'node:crypto';
 import { GcraTable, type RateLimit } from '../../core/structures/gcra.ts';
 
 const CLIENTS_MAX = 4_096;
 /** How many accepted and how many rejected credentials are remembered per client. */
 const CREDENTIALS_MAX = 16;
-const PENDING_MS = 40_000; // pending attempts expire, because a stream or a queued response may never close
+// Pending attempts expire, because a stream or a queued response may never close.
+const PENDING_MS = 40_000;
 const BURST_SECONDS = 4;
-/** Indexes of a client's three rate limits: anonymous requests, authenticated requests and failed sign-ins. */
+/**
+ * Indexes of a client's three rate limits: anonymous requests, authenticated requests and failed
+ * sign-ins.
+ */
 const ANONYMOUS = 0;
 const AUTHENTICATED = 1;
 const FAILURES = 2;
@@ -22,7 +29,10 @@ export class Clients {
     this.#limits = [...requests, { count: 1, perMs: 2000, burst: 20 }];
   }
 
-  /** Returns the state of a client address. At the size limit, evicts the least recently used client. */
+  /**
+   * Returns the state of a client address. At the size limit, evicts the least recently used
+   * client.
+   */
   get(address: string): Client {
     const client = this.#byAddress.get(address) ?? new Client(this.#limits);
     this.#byAddress.delete(address);
@@ -37,8 +47,8 @@ class Client {
   readonly #accepted = new Set<string>();
   readonly #rejected = new Set<string>();
   /**
-   * The start times of unanswered requests with new credentials, by the credential's hash. They count as failures for now, or a
-   * client could try many credentials in parallel.
+   * The start times of unanswered requests with new credentials, by the credential's hash. They
+   * count as failures for now, or a client could try many credentials in parallel.
    */
   readonly #pending = new Map<string, number>();
 
@@ -53,14 +63,16 @@ class Client {
   }
 
   /**
-   * Starts a sign-in attempt. Returns null if the client may not try a new credential now, and otherwise a function to call with
-   * the response's status. Only new credentials are counted and throttled, so a browser tab with an old token does not lock out
-   * others at the same address.
+   * Starts a sign-in attempt. Returns null if the client may not try a new credential now, and
+   * otherwise a function to call with the response's status. Only new credentials are counted and
+   * throttled, so a browser tab with an old token does not lock out others at the same address.
    */
   attempt(credential: string): ((status: number) => void) | null {
     const digest = hash('sha256', credential, 'base64');
     if (![this.#accepted, this.#rejected, this.#pending].some((known) => known.has(digest))) {
-      for (const [old, since] of this.#pending) if (now() - since >= PENDING_MS) this.#pending.delete(old);
+      for (const [old, since] of this.#pending) {
+        if (now() - since >= PENDING_MS) this.#pending.delete(old);
+      }
       if (this.#rates.left(FAILURES, now()) <= this.#pending.size) return null;
       this.#pending.set(digest, now());
     }

@@ -1,4 +1,7 @@
-/** The checks that every Skein HTTP server applies before it handles a request: Host, Origin, size, rate and timeouts. */
+/**
+ * The checks that every Skein HTTP server applies before it handles a request: Host, Origin, size,
+ * rate and timeouts.
+ */
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { Clients } from './http-guard-clients.ts';
@@ -13,28 +16,40 @@ export interface GuardOptions {
   /** Whether a proxy appends the client's address to `X-Forwarded-For`. */
   readonly behindProxy?: boolean;
   /**
-   * The largest request body. Only `Content-Length` is checked, so a listener that reads a body must also count its bytes.
-   * Default: 1 MiB.
+   * The largest request body. Only `Content-Length` is checked, so a listener that reads a body
+   * must also count its bytes. Default: 1 MiB.
    */
   readonly bodyBytesMax?: number;
   /** Time limit for receiving a request, not for answering it. Default: 30 s. */
   readonly requestMsMax?: number;
   /** The rate limit for anonymous requests, per client address. Default: 500. */
   readonly requestsPerSecond?: number;
-  /** Requests with valid credentials have a rate limit of their own, which anonymous requests cannot exhaust. */
+  /**
+   * Requests with valid credentials have a rate limit of their own, which anonymous requests cannot
+   * exhaust.
+   */
   readonly isAuthenticated?: (request: IncomingMessage) => boolean;
   /**
-   * Extracts a request's credential, so that failed sign-ins can be limited. A sign-in has failed if such a request gets a 401.
-   * Default: the `Authorization` header.
+   * Extracts a request's credential, so that failed sign-ins can be limited. A sign-in has failed
+   * if such a request gets a 401. Default: the `Authorization` header.
    */
   readonly credentialOf?: (request: IncomingMessage) => string | undefined;
-  /** Exempts a request from the Host check. By default all are exempt if the server is not on loopback and has no `publicUrl`. */
+  /**
+   * Exempts a request from the Host check. By default all are exempt if the server is not on
+   * loopback and has no `publicUrl`.
+   */
   readonly anyHost?: (request: IncomingMessage) => boolean;
-  /** The CORS headers for a request from another site's page, or null to refuse it. Default: all are refused. */
+  /**
+   * The CORS headers for a request from another site's page, or null to refuse it. Default: all are
+   * refused.
+   */
   readonly cors?: (request: IncomingMessage) => Readonly<Record<string, string>> | null;
   /** Writes an error. Default: `{"error": message}`. */
   readonly refuse?: (response: ServerResponse, status: number, message: string) => void;
-  /** Takes over the connections of the upgrade requests that it `accepts`, once they have passed the checks. */
+  /**
+   * Takes over the connections of the upgrade requests that it `accepts`, once they have passed the
+   * checks.
+   */
   readonly upgrade?: {
     accepts(request: IncomingMessage): boolean;
     handle(request: IncomingMessage, socket: Duplex, head: Buffer): void;
@@ -63,18 +78,34 @@ export function createGuardedServer(
   const { anyHost = () => publicUrl === null && !isLoopback(host) } = options;
   const { credentialOf = ({ headers }) => headers.authorization } = options;
   const listening = host.includes(':') ? `[${host}]` : host.toLowerCase();
-  const allowedHostNames = new Set([publicUrl?.hostname ?? listening, listening, 'localhost', '127.0.0.1', '[::1]']);
+  const allowedHostNames = new Set([
+    publicUrl?.hostname ?? listening,
+    listening,
+    'localhost',
+    '127.0.0.1',
+    '[::1]',
+  ]);
   const clients = new Clients(requestsPerSecond, AUTHENTICATED_PER_SECOND);
 
   // Returns the status and message with which to reject a request, or null if it may proceed.
-  function checkRequest(request: IncomingMessage, response: ServerResponse): readonly [number, string] | null {
+  function checkRequest(
+    request: IncomingMessage,
+    response: ServerResponse,
+  ): readonly [number, string] | null {
     const { origin, 'content-length': length } = request.headers;
     const authority = (request.headers.host ?? '').toLowerCase();
-    // DNS rebinding: a site whose name was pointed at this address still sends its own name as the Host.
+    // DNS rebinding: a site whose name was pointed at this address still sends its own name as the
+    // Host.
     if (!allowedHostNames.has(authority.replace(/:\d+$/, '')) && !anyHost(request)) {
-      return [421, `the Host header must be ${publicUrl === null ? '127.0.0.1 or localhost' : 'that of the public URL'}`];
+      return [
+        421,
+        `the Host header must be ${publicUrl === null ? '127.0.0.1 or localhost' : 'that of the public URL'}`,
+      ];
     }
-    const ownOrigin = authority === publicUrl?.host ? publicUrl.origin : `${tls === null ? 'http' : 'https'}://${authority}`;
+    const ownOrigin =
+      authority === publicUrl?.host
+        ? publicUrl.origin
+        : `${tls === null ? 'http' : 'https'}://${authority}`;
     if (origin !== undefined && origin !== ownOrigin && origin !== publicUrl?.origin) {
       const headers = options.cors?.(request) ?? null;
       if (headers === null) return [403, 'requests from the pages of other sites are not allowed'];
@@ -84,7 +115,9 @@ export function createGuardedServer(
     const credential = credentialOf(request);
     if (credential !== undefined) {
       const recordSignInResult = client.attempt(credential);
-      if (recordSignInResult === null) return [429, 'too many failed sign-ins from this address; try again in a few seconds'];
+      if (recordSignInResult === null) {
+        return [429, 'too many failed sign-ins from this address; try again in a few seconds'];
+      }
       response.once('close', () => recordSignInResult(response.statusCode));
     }
     const isAuthenticated = options.isAuthenticated?.(request) === true;
@@ -95,7 +128,9 @@ export function createGuardedServer(
         `more than ${isAuthenticated ? AUTHENTICATED_PER_SECOND : requestsPerSecond} requests per second from this address`,
       ];
     }
-    return Number(length) > bodyBytesMax ? [413, `the request is too large; the limit is ${bodyBytesMax / 2 ** 20} MiB`] : null;
+    return Number(length) > bodyBytesMax
+      ? [413, `the request is too large; the limit is ${bodyBytesMax / 2 ** 20} MiB`]
+      : null;
   }
 
   async function handleRequest(request: IncomingMessage, response: ServerResponse): Promise<void> {
@@ -123,9 +158,14 @@ export function createGuardedServer(
   const server =
     tls === null
       ? process.getBuiltinModule('node:http').createServer(settings)
-      : process.getBuiltinModule('node:https').createServer({ ...settings, ...tls, handshakeTimeout: headersTimeout });
+      : process
+          .getBuiltinModule('node:https')
+          .createServer({ ...settings, ...tls, handshakeTimeout: headersTimeout });
   server.maxConnections = CONNECTIONS_MAX;
-  server.on('request', (request: IncomingMessage, response: ServerResponse) => void handleRequest(request, response));
+  server.on(
+    'request',
+    (request: IncomingMessage, response: ServerResponse) => void handleRequest(request, response),
+  );
   if (upgrade !== undefined) {
     server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
       socket.on('error', () => socket.destroy());
@@ -149,9 +189,9 @@ export function refuseUpgrade(socket: Duplex, status: number, error: string): vo
 }
 
 /**
- * A request class whose `upgrade` is true only for the accepted requests. Once a server listens for upgrades, Node otherwise stops
- * serving every request with an `Upgrade` header, and some HTTP clients offer `h2c` in all of theirs. Node 22 has no
- * `shouldUpgradeCallback`.
+ * A request class whose `upgrade` is true only for the accepted requests. Once a server listens for
+ * upgrades, Node otherwise stops serving every request with an `Upgrade` header, and some HTTP
+ * clients offer `h2c` in all of theirs. Node 22 has no `shouldUpgradeCallback`.
  */
 function upgradingOnly(accepts: (request: IncomingMessage) => boolean): typeof IncomingMessage {
   return class extends process.getBuiltinModule('node:http').IncomingMessage {
@@ -174,7 +214,9 @@ export function isLoopback(host: string): boolean {
 }
 
 export function refuseInJson(response: ServerResponse, status: number, error: string): void {
-  response.writeHead(status, { 'content-type': 'application/json' }).end(`${JSON.stringify({ error })}\n`);
+  response
+    .writeHead(status, { 'content-type': 'application/json' })
+    .end(`${JSON.stringify({ error })}\n`);
 }
 
 function clientAddress({ headers, socket }: IncomingMessage, behindProxy: boolean): string {
@@ -188,5 +230,7 @@ function clientAddress({ headers, socket }: IncomingMessage, behindProxy: boolea
   if (address.includes('.')) return address.replace(/:\d+$/, '');
   // Group IPv6 addresses by /64 prefix, because one subscriber has a whole /64.
   const [head = [], tail = []] = address.split('::').map((part) => part.split(':').filter(Boolean));
-  return [...head, ...Array.from({ length: 8 - head.length - tail.length }, () => '0'), ...tail].slice(0, 4).join(':');
+  return [...head, ...Array.from({ length: 8 - head.length - tail.length }, () => '0'), ...tail]
+    .slice(0, 4)
+    .join(':');
 }

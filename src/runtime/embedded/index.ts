@@ -1,7 +1,21 @@
-/** The single-machine runtime: the ports implemented with the real clock, real processes and SQLite. */
-export { schemaLibrary } from './schema-library.ts'; // importing this also registers the schema library's loader
-export { type ActivityFunction, type ActivityIo, ActivityError, rejectOnInterruption, InterruptedError } from './activity.ts';
-export { type ActivitiesOptions, type ActivityTable, embeddedActivities, errorToOutcome } from './activities.ts';
+/**
+ * The single-machine runtime: the ports implemented with the real clock, real processes and SQLite.
+ */
+// Importing this also registers the schema library's loader.
+export { schemaLibrary } from './schema-library.ts';
+export {
+  type ActivityFunction,
+  type ActivityIo,
+  ActivityError,
+  rejectOnInterruption,
+  InterruptedError,
+} from './activity.ts';
+export {
+  type ActivitiesOptions,
+  type ActivityTable,
+  embeddedActivities,
+  errorToOutcome,
+} from './activities.ts';
 export { syncPath, syncPathSync, writeAtomic, writeAtomicSync } from './atomic-file.ts';
 export { type Lock, lockFile } from './file-lock.ts';
 export {
@@ -26,7 +40,15 @@ export {
   serveHost,
 } from './control/index.ts';
 export { openAtRest, openCrypto, sealAtRest } from './crypto/index.ts';
-export { type Account, direct, type Exec, type ExecOptions, type ExecResult, HeadTailBuffer, type Sandbox } from './exec.ts';
+export {
+  type Account,
+  direct,
+  type Exec,
+  type ExecOptions,
+  type ExecResult,
+  HeadTailBuffer,
+  type Sandbox,
+} from './exec.ts';
 export { LineFramer } from './line-framer.ts';
 export {
   cacheHome,
@@ -38,7 +60,13 @@ export {
   mayCreate,
   pictureCacheDirectory,
 } from './places.ts';
-export { readProcessIdentity, isAlive, ownIdentity, type ProcessIdentity, temporaryName } from './process-identity.ts';
+export {
+  readProcessIdentity,
+  isAlive,
+  ownIdentity,
+  type ProcessIdentity,
+  temporaryName,
+} from './process-identity.ts';
 export {
   type LedgerVerdict,
   readLedger,
@@ -73,7 +101,12 @@ export {
   readFrom,
   storeError,
 } from './store/index.ts';
-export { cedarEngine, type CedarPolicy, type CedarProblem, type CedarRequest } from './policy/cedar.ts';
+export {
+  cedarEngine,
+  type CedarPolicy,
+  type CedarProblem,
+  type CedarRequest,
+} from './policy/cedar.ts';
 export {
   PolicyFiles,
   readPolicySources,
@@ -82,7 +115,11 @@ export {
   verifyReview,
   NewerPolicyFormatError,
 } from './policy/files.ts';
-export { connectSupervisor, privateSocketPath, type SupervisorClient } from './supervisor/client.ts';
+export {
+  connectSupervisor,
+  privateSocketPath,
+  type SupervisorClient,
+} from './supervisor/client.ts';
 export { cleanUp as cleanWardenRecord } from './supervisor/record.ts';
 export { localPorts, localPortsOfVariables } from './supervisor/network/local-addresses.ts';
 export { detectSandbox, hasOwnLoopback, outboundLimit, sandboxed } from './supervisor/sandbox.ts';
@@ -91,8 +128,20 @@ export { retryChangedSetup } from './supervisor/setup-retry.ts';
 export { type CommandStream, commandStream, type TwoWayStream } from './command-stream.ts';
 export { formatPrometheus, type MetricSample, Metrics } from './metrics.ts';
 export { createStateDirectory, makePrivate } from './state-directory.ts';
-export { type Readiness, serveHealth, type HealthServer, handleHealthRequest, listen } from './health-server.ts';
-export { createGuardedServer, type GuardOptions, isLoopback, refuseInJson, refuseUpgrade } from './http-guard.ts';
+export {
+  type Readiness,
+  serveHealth,
+  type HealthServer,
+  handleHealthRequest,
+  listen,
+} from './health-server.ts';
+export {
+  createGuardedServer,
+  type GuardOptions,
+  isLoopback,
+  refuseInJson,
+  refuseUpgrade,
+} from './http-guard.ts';
 export { PureThread } from './pure.ts';
 export { SqliteRegister } from './register.ts';
 export { SqliteQuery } from './query.ts';
@@ -121,18 +170,40 @@ export {
   watchHalts,
 } from './halt/index.ts';
 export { clearPendingHalt, isHaltPending, markHaltPending, PENDING_HALT } from './halt/pending.ts';
-export { entryAt, move, namesIn, readSettings, realPath, removeAll, within, isFinderFile } from './paths.ts';
+export {
+  entryAt,
+  move,
+  namesIn,
+  readSettings,
+  realPath,
+  removeAll,
+  within,
+  isFinderFile,
+} from './paths.ts';
 export { KNOWN_TOKEN, type Secret, secretsIn } from './secrets/classify.ts';
 export { masked, maskedExec, maskedValue } from './secrets/masked-io.ts';
 export { MASK, Masker } from './secrets/masker.ts';
 export { transaction } from './transaction.ts';
 export { compileCache } from './compile-cache.ts';
 export { threadFlags } from './thread-flags.ts';
-export { CheckpointCheck, type DueCheckpoint, UNCOMPARABLE_TEXT } from './store/ledger/checkpoint-check.ts';
+export {
+  CheckpointCheck,
+  type DueCheckpoint,
+  UNCOMPARABLE_TEXT,
+} from './store/ledger/checkpoint-check.ts';
 export { prepareStamps, readStamps, STAMP_TRIGGERS } from './store/history/history-stamps.ts';
 export { HISTORY_TABLES } from './store/history/history-tables.ts';
-export { keepCheckpoint, readSavedSizes, withKeptCheckpoint } from './store/ledger/saved-checkpoints.ts';
-export { collapseSubtrees, type KeptSizes, type Subtree, subtreeSize } from './store/ledger/subtree-roots.ts';
+export {
+  keepCheckpoint,
+  readSavedSizes,
+  withKeptCheckpoint,
+} from './store/ledger/saved-checkpoints.ts';
+export {
+  collapseSubtrees,
+  type KeptSizes,
+  type Subtree,
+  subtreeSize,
+} from './store/ledger/subtree-roots.ts';
 export { LedgerPruning } from './store/pruning/prune-ledger.ts';
 export { retryAfterMs } from './retry-after.ts';
 export {
@@ -149,9 +220,20 @@ export {
 } from './store/pruning/retention.ts';
 export { countLettersByAudience, readOldestLetters, tallyLetters } from './store/letter-order.ts';
 export { haltCrypto } from './halt/register.ts';
-export { fromHistory, SqliteHistory, onPruneThread, rowsToCommits } from './store/history/history.ts';
+export {
+  fromHistory,
+  SqliteHistory,
+  onPruneThread,
+  rowsToCommits,
+} from './store/history/history.ts';
 export { type SweptBlobs, blobNamesIn } from './store/pruning/prune-blobs.ts';
-export { canShrink, pruneClosed, rebuildStore, type ClosedStore, withClosedStore } from './store/pruning/prune-closed.ts';
+export {
+  canShrink,
+  pruneClosed,
+  rebuildStore,
+  type ClosedStore,
+  withClosedStore,
+} from './store/pruning/prune-closed.ts';
 export { readLedgerName } from './store/ledger/ledger-name.ts';
 export { readEntryRange } from './store/ledger/entries.ts';
 export { NewerFormatError, checkFileFormat } from './format-version.ts';
@@ -163,7 +245,12 @@ export { appendFollowed } from './halt/lease-stream.ts';
 export { temporaryOperator } from './halt/operator.ts';
 export { holdClusterLease } from './halt/cluster-lease.ts';
 export { isMoved, markMoved, unmarkMoved } from './store/history/history-moved.ts';
-export { type StoreCipher, decryptRecords, encryptCommit, encryptJournal } from './crypto/store-cipher.ts';
+export {
+  type StoreCipher,
+  decryptRecords,
+  encryptCommit,
+  encryptJournal,
+} from './crypto/store-cipher.ts';
 export { type HostRow, readStoreLayout, compareRecords } from './store/database.ts';
 export { listTables, withSnapshot, EmptyStoreError } from './store/reading.ts';
 export { deadLetterEntries } from './store/ledger/ledger-page.ts';
@@ -191,7 +278,12 @@ export {
   sourceJournalRow,
 } from './store/history/history-mentions.ts';
 export { prunedBefore } from './store/history/history-blocks.ts';
-export { findEntryDefect, EntryCheck, verifySnapshot, withJournal } from './store/ledger/ledger-check.ts';
+export {
+  findEntryDefect,
+  EntryCheck,
+  verifySnapshot,
+  withJournal,
+} from './store/ledger/ledger-check.ts';
 export { findResumePoint, type ResumePoint, type TreeHead } from './store/ledger/ledger-resume.ts';
 export { CHECKPOINT_EVERY, ledgerOrigin } from './store/ledger/ledger-origin.ts';
 export { PrunedEntryError } from './store/ledger/proof.ts';
@@ -210,7 +302,13 @@ export { tryLock } from './directory-lock.ts';
 export { dueTokens, containsLogin, parseEntries } from './login-file.ts';
 export { removeAbandoned } from './paths.ts';
 export { recordCopies, saveTokens } from './supervisor/login-copies.ts';
-export { findTool, hasLayers, usesMountPlan, layersOnDisk, viewStore } from './supervisor/sandbox.ts';
+export {
+  findTool,
+  hasLayers,
+  usesMountPlan,
+  layersOnDisk,
+  viewStore,
+} from './supervisor/sandbox.ts';
 export { collectErrors, readLoginEntries } from './supervisor/state-view.ts';
 export {
   type DataKey,
@@ -224,7 +322,11 @@ export {
 } from './store/encryption.ts';
 export { type MasterKey, masterKey } from './crypto/key-source.ts';
 export { isKeySource, keyMissing, localMasterKey } from './crypto/master-key.ts';
-export { recordBlobRefs, type JournalVerdict, JournalCheck } from './store/history/journal-check.ts';
+export {
+  recordBlobRefs,
+  type JournalVerdict,
+  JournalCheck,
+} from './store/history/journal-check.ts';
 export {
   digestOfLeaves,
   hashPart,
@@ -238,16 +340,37 @@ export {
 export { type ErasableStore, sqliteErasable } from './store/erasable.ts';
 export { packWrites, unpackWritesTo } from './store/packing.ts';
 export { searchFile, searchInMemory } from './store/search/search-file.ts';
-export type { IndexChange, IndexHead, IndexQuery, IndexRow, SearchTables } from './store/search/search-tables.ts';
+export type {
+  IndexChange,
+  IndexHead,
+  IndexQuery,
+  IndexRow,
+  SearchTables,
+} from './store/search/search-tables.ts';
 export { OPEN_POSITION, POSITIONS_PER_MS } from './store/search/search-tables.ts';
 // Import the code from its file, so that a start without a proxy does not load it.
-export type { createProxyAgent, fetchWithoutTimeouts, followProxyVariables } from './proxy/clients.ts';
+export type {
+  createProxyAgent,
+  fetchWithoutTimeouts,
+  followProxyVariables,
+} from './proxy/clients.ts';
 export type { findLargeValues, unescaped } from './store/large-value-writer.ts';
 export type { escaped } from './store/large-values.ts';
 export { findHaltCopy, hasHaltRecord } from './halt/copy.ts';
-export { createGitStateDirectory, gitDirectories, gitStateDirectory, otherWorkingTrees } from './git-state.ts';
+export {
+  createGitStateDirectory,
+  gitDirectories,
+  gitStateDirectory,
+  otherWorkingTrees,
+} from './git-state.ts';
 export { pages, readAllPages, recordPages } from './pages.ts';
-export { afterAwake, awakeNow, awakeTimeout, SleepDetector, suspendAwakeClock } from './awake-clock.ts';
+export {
+  afterAwake,
+  awakeNow,
+  awakeTimeout,
+  SleepDetector,
+  suspendAwakeClock,
+} from './awake-clock.ts';
 export { keepAwake, reportSleeps, type SleepReporter } from './machine-sleep.ts';
 export { createShortTemp, shortTemp, shortTempParent } from './short-temp.ts';
 export {

@@ -15,7 +15,10 @@ function directory(): string {
   return join(temporaryDirectory('seed'), 'host');
 }
 const open = (at: string): string =>
-  hex(openKeys({ directory: at, host: HOST, ring: new KeyRing([], crypto), crypto }).signer(HOST, 0).id);
+  hex(
+    openKeys({ directory: at, host: HOST, ring: new KeyRing([], crypto), crypto }).signer(HOST, 0)
+      .id,
+  );
 
 function errorOf(at: string): KeysError {
   try {
@@ -59,7 +62,11 @@ describe("the secret seed of a host's keys", () => {
       writeFileSync(path, bad);
       expect(errorOf(at).code).toBe('damaged');
     }
-    for (const bad of [good.subarray(0, 43), Buffer.concat([good, Buffer.of(0)]), Buffer.alloc(0)]) {
+    for (const bad of [
+      good.subarray(0, 43),
+      Buffer.concat([good, Buffer.of(0)]),
+      Buffer.alloc(0),
+    ]) {
       writeFileSync(path, bad);
       expect(errorOf(at).code).toBe('damaged');
       expect(errorOf(at).message).not.toContain(good.subarray(4, 36).toString('hex'));

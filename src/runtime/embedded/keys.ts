@@ -1,13 +1,24 @@
 /**
- * A host's signing keys, all derived from one seed in `identity.seed` in the host's directory. The seed is generated once, is
- * readable only by its owner, and is never printed, sent or rewritten. The host's name and current key are in the realm's
- * membership log. If the seed is lost or exposed, the host needs a new one and must be admitted again.
+ * A host's signing keys, all derived from one seed in `identity.seed` in the host's directory. The
+ * seed is generated once, is readable only by its owner, and is never printed, sent or rewritten.
+ * The host's name and current key are in the realm's membership log. If the seed is lost or
+ * exposed, the host needs a new one and must be admitted again.
  *
- * The file has 44 bytes: "SKS", the version 1, the 32-byte seed, and a checksum. The checksum is the first 8 bytes of the SHA-256
- * of everything before it.
+ * The file has 44 bytes: "SKS", the version 1, the 32-byte seed, and a checksum. The checksum is
+ * the first 8 bytes of the SHA-256 of everything before it.
  */
 import { randomFillSync } from 'node:crypto';
-import { closeSync, fstatSync, fsyncSync, linkSync, mkdirSync, openSync, readSync, rmSync, writeSync } from 'node:fs';
+import {
+  closeSync,
+  fstatSync,
+  fsyncSync,
+  linkSync,
+  mkdirSync,
+  openSync,
+  readSync,
+  rmSync,
+  writeSync,
+} from 'node:fs';
 import { dirname, join } from 'node:path';
 import { concat, equalBytes } from '../../core/kernel/index.ts';
 import type { Keys } from '../../core/ports/index.ts';
@@ -25,14 +36,17 @@ export interface KeysOptions {
   readonly directory: string;
   /** The host's address, in the form `host:<realm>/<id>`. */
   readonly host: string;
-  /** The public keys of the realm's members. The caller keeps it up to date from the membership log. */
+  /**
+   * The public keys of the realm's members. The caller keeps it up to date from the membership log.
+   */
   readonly ring: KeyRing;
   readonly crypto: Crypto;
 }
 
 /**
- * Returns the keys with which a host signs, rotates its signing key and verifies the signatures of others. Throws `KeysError` if
- * the seed file is readable by other users, is corrupt, or cannot be read or written.
+ * Returns the keys with which a host signs, rotates its signing key and verifies the signatures of
+ * others. Throws `KeysError` if the seed file is readable by other users, is corrupt, or cannot be
+ * read or written.
  */
 export function openKeys({ directory, host, ring, crypto }: KeysOptions): Keys {
   const seed = openSeed(join(directory, 'identity.seed'), host, crypto);
@@ -48,7 +62,10 @@ export function openKeys({ directory, host, ring, crypto }: KeysOptions): Keys {
   };
 }
 
-/** Returns the 32-byte seed in this file, generating it if the file is missing. The caller must wipe the bytes. */
+/**
+ * Returns the 32-byte seed in this file, generating it if the file is missing. The caller must wipe
+ * the bytes.
+ */
 export function openSeed(path: string, owner: string, crypto: Crypto): Uint8Array {
   let bytes: Uint8Array;
   try {
@@ -72,7 +89,9 @@ export function openSeed(path: string, owner: string, crypto: Crypto): Uint8Arra
 /** Returns the seed in a seed file's content, or null if that is corrupt. Wipes `bytes`. */
 export function parseSeed(bytes: Uint8Array, crypto: Crypto): Uint8Array | null {
   const isValid =
-    bytes.length === FILE_BYTES && isSeedFile(bytes) && equalBytes(bytes.subarray(SEED_END), checksum(bytes, crypto));
+    bytes.length === FILE_BYTES &&
+    isSeedFile(bytes) &&
+    equalBytes(bytes.subarray(SEED_END), checksum(bytes, crypto));
   const seed = Uint8Array.from(bytes.subarray(4, SEED_END));
   bytes.fill(0);
   return isValid ? seed : null;
@@ -102,7 +121,8 @@ function readSeed(path: string): Uint8Array | null {
         `${path} is accessible to other users (mode ${(mode & 0o777).toString(8)}): run chmod 600 on it, and replace the key if it may have been read`,
       );
     }
-    const bytes = new Uint8Array(FILE_BYTES + 1); // one extra byte, to detect a file that is too long
+    // One extra byte, to detect a file that is too long.
+    const bytes = new Uint8Array(FILE_BYTES + 1);
     return bytes.subarray(0, readSync(file, bytes));
   } finally {
     closeSync(file);
@@ -110,8 +130,8 @@ function readSeed(path: string): Uint8Array | null {
 }
 
 /**
- * Creates the seed file atomically, by writing a temporary file and hard-linking it into place. If two hosts race, both use the
- * seed that was linked first.
+ * Creates the seed file atomically, by writing a temporary file and hard-linking it into place. If
+ * two hosts race, both use the seed that was linked first.
  */
 function generateSeed(path: string, primitives: Crypto): Uint8Array {
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 });

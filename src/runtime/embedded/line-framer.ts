@@ -12,8 +12,9 @@ export class LineFramer {
   }
 
   /**
-   * Returns the lines that this chunk completes, including empty ones. A line that is too long is reported once as null, as soon
-   * as it exceeds the limit, and is skipped to its end. The caller may reuse the chunk.
+   * Returns the lines that this chunk completes, including empty ones. A line that is too long is
+   * reported once as null, as soon as it exceeds the limit, and is skipped to its end. The caller
+   * may reuse the chunk.
    */
   push(chunk: Buffer): (string | null)[] {
     const lines: (string | null)[] = [];
@@ -37,7 +38,10 @@ export class LineFramer {
     return lines;
   }
 
-  /** Returns and clears the unterminated last line. The result is empty if there is none or it was too long. */
+  /**
+   * Returns and clears the unterminated last line. The result is empty if there is none or it was
+   * too long.
+   */
   end(): string {
     const parts = this.#parts;
     this.#parts = [];

@@ -13,5 +13,8 @@ export function machineName(): string {
   } catch {
     // Not Linux, or a container without a machine id: use the host name.
   }
-  return (name = createHash('sha256').update(`skein machine ${identity}`).digest('hex').slice(0, 12));
+  return (name = createHash('sha256')
+    .update(`skein machine ${identity}`)
+    .digest('hex')
+    .slice(0, 12));
 }

@@ -1,16 +1,26 @@
-/** Keeps the machine awake during a run, and tells the run of a sleep that happens anyway, as when a laptop is closed. */
+/**
+ * Keeps the machine awake during a run, and tells the run of a sleep that happens anyway, as when a
+ * laptop is closed.
+ */
 import { spawn } from 'node:child_process';
 import { SleepDetector } from './awake-clock.ts';
 import type { ClockOptions } from './clock.ts';
 import { findTool } from './supervisor/sandbox.ts';
 
-/** Prevents idle sleep where macOS's `caffeinate` exists. It ends with the returned function, or with this process. */
+/**
+ * Prevents idle sleep where macOS's `caffeinate` exists. It ends with the returned function, or
+ * with this process.
+ */
 export function keepAwake(): () => void {
   const program = process.env['SKEIN_KEEP_AWAKE'] === 'false' ? null : findTool('caffeinate');
   if (program === null) return () => {};
 
-  // In its own process group, so that it outlasts the first Ctrl-C, after which the run still drains.
-  const child = spawn(program, ['-i', '-w', String(process.pid)], { stdio: 'ignore', detached: true });
+  // In its own process group, so that it outlasts the first Ctrl-C, after which the run still
+  // drains.
+  const child = spawn(program, ['-i', '-w', String(process.pid)], {
+    stdio: 'ignore',
+    detached: true,
+  });
   child.on('error', () => {}).unref();
   return () => void child.kill();
 }
@@ -20,8 +30,8 @@ export interface SleepReporter extends Required<Pick<ClockOptions, 'wall' | 'mon
 }
 
 /**
- * Returns the clocks for a run's host. After a sleep they stand still until `report` has settled, because the run's deadline would
- * otherwise pass before the run has moved it.
+ * Returns the clocks for a run's host. After a sleep they stand still until `report` has settled,
+ * because the run's deadline would otherwise pass before the run has moved it.
  */
 export function reportSleeps(report: (sleptMs: number) => Promise<void>): SleepReporter {
   let shown = { wall: Date.now(), monotonic: performance.now() };
@@ -45,5 +55,9 @@ export function reportSleeps(report: (sleptMs: number) => Promise<void>): SleepR
   };
 
   const timer = SleepDetector.everyTick(read);
-  return { wall: () => read().wall, monotonic: () => read().monotonic, close: () => clearInterval(timer) };
+  return {
+    wall: () => read().wall,
+    monotonic: () => read().monotonic,
+    close: () => clearInterval(timer),
+  };
 }

@@ -24,5 +24,8 @@ export function recordPages<T extends { readonly key: string }>(
   limit: number,
   read: (range: { readonly limit: number; readonly after?: string }) => Promise<readonly T[]>,
 ): AsyncGenerator<readonly T[]> {
-  return pages<T>((last) => read(last === undefined ? { limit } : { limit, after: last.key }), limit);
+  return pages<T>(
+    (last) => read(last === undefined ? { limit } : { limit, after: last.key }),
+    limit,
+  );
 }

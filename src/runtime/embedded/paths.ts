@@ -1,4 +1,7 @@
-/** Small file system helpers for code that handles directories which a sandboxed program may have changed. */
+/**
+ * Small file system helpers for code that handles directories which a sandboxed program may have
+ * changed.
+ */
 import {
   chmodSync,
   lstatSync,
@@ -28,7 +31,8 @@ export function entryAt(path: string): Stats | null {
 
 /** Resolves symbolic links. Returns null if the path does not exist. */
 export function realPath(path: string): string | null {
-  // Checked first, because most paths are missing and an exception costs ten times as much as the check.
+  // Checked first, because most paths are missing and an exception costs ten times as much as the
+  // check.
   if (entryAt(path) === null) return null;
   try {
     return realpathSync.native(path);
@@ -46,12 +50,18 @@ export function namesIn(directory: string): string[] {
   }
 }
 
-/** Whether macOS adds a file of this name to any folder: Finder's view settings, and attributes that the disk cannot store. */
+/**
+ * Whether macOS adds a file of this name to any folder: Finder's view settings, and attributes that
+ * the disk cannot store.
+ */
 export function isFinderFile(name: string): boolean {
   return name === '.DS_Store' || name.startsWith('._');
 }
 
-/** Renames a directory. Returns false if that fails, as when it is gone or a program has removed its permissions. */
+/**
+ * Renames a directory. Returns false if that fails, as when it is gone or a program has removed its
+ * permissions.
+ */
 export function move(from: string, to: string): boolean {
   try {
     mkdirSync(join(to, '..'), { recursive: true });
@@ -63,7 +73,8 @@ export function move(from: string, to: string): boolean {
 }
 
 /**
- * Removes a directory tree that no program uses any more, even if a program has removed the permissions of its subdirectories.
+ * Removes a directory tree that no program uses any more, even if a program has removed the
+ * permissions of its subdirectories.
  */
 export function removeAll(path: string): void {
   try {
@@ -80,7 +91,10 @@ function restorePermissions(path: string): void {
   for (const name of namesIn(path)) restorePermissions(join(path, name));
 }
 
-/** Removes the entries of `directory` named `<pid>-…` whose process has ended. `salvage` is called on each one first. */
+/**
+ * Removes the entries of `directory` named `<pid>-…` whose process has ended. `salvage` is called
+ * on each one first.
+ */
 export function removeAbandoned(directory: string, salvage?: (path: string) => void): void {
   for (const name of namesIn(directory)) {
     const pid = /^(\d+)-/.exec(name)?.[1];

@@ -1,9 +1,18 @@
 /**
- * The locations of Skein's files. The user's repository gets only `.skein/`, which git ignores. Bulky data and anything that an
- * agent can write to go in the user's cache directory or /var/tmp, never in the working tree.
+ * The locations of Skein's files. The user's repository gets only `.skein/`, which git ignores.
+ * Bulky data and anything that an agent can write to go in the user's cache directory or /var/tmp,
+ * never in the working tree.
  */
 import { createHash } from 'node:crypto';
-import { accessSync, chmodSync, constants, existsSync, lstatSync, mkdirSync, writeFileSync } from 'node:fs';
+import {
+  accessSync,
+  chmodSync,
+  constants,
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  writeFileSync,
+} from 'node:fs';
 import { homedir, tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 
@@ -14,11 +23,20 @@ export interface Places {
   /** The run's SQLite store. Each run has one host, and each host one store. */
   store(run: string): string;
   blobs(run: string): string;
-  /** A JSON file that describes the run's live host: the path of its command socket, its pid and its start time. */
+  /**
+   * A JSON file that describes the run's live host: the path of its command socket, its pid and its
+   * start time.
+   */
   hostFile(run: string): string;
-  /** The signed halt and resume orders of this repository, shared by hosts, process supervisors and commands. */
+  /**
+   * The signed halt and resume orders of this repository, shared by hosts, process supervisors and
+   * commands.
+   */
   readonly haltRecord: string;
-  /** The database of the witness, which countersigns this repository's ledgers. It is outside every run's directory. */
+  /**
+   * The database of the witness, which countersigns this repository's ledgers. It is outside every
+   * run's directory.
+   */
   readonly witness: string;
   /** The database of the daily budget: what runs have reserved and spent. */
   readonly money: string;
@@ -31,22 +49,33 @@ export interface Places {
   /** Cached check results by tree hash, shared by all runs of this repository. */
   readonly verdicts: string;
   /**
-   * Prepared dependencies (such as installed packages) and build caches, which the clones of all runs of this repository reuse.
-   * On the same file system as the clones.
+   * Prepared dependencies (such as installed packages) and build caches, which the clones of all
+   * runs of this repository reuse. On the same file system as the clones.
    */
   readonly prepared: string;
-  /** Large checkouts that are being deleted in the background. On the same file system as the clones. */
+  /**
+   * Large checkouts that are being deleted in the background. On the same file system as the
+   * clones.
+   */
   readonly trash: string;
 }
 
 export function cacheHome(env: Readonly<Record<string, string | undefined>> = process.env): string {
   if (env.SKEIN_CACHE !== undefined && env.SKEIN_CACHE !== '') return env.SKEIN_CACHE;
-  if (env.XDG_CACHE_HOME !== undefined && env.XDG_CACHE_HOME !== '') return join(env.XDG_CACHE_HOME, 'skein');
-  const usual = join(homedir(), process.platform === 'darwin' ? 'Library/Caches' : '.cache', 'skein');
+  if (env.XDG_CACHE_HOME !== undefined && env.XDG_CACHE_HOME !== '') {
+    return join(env.XDG_CACHE_HOME, 'skein');
+  }
+  const usual = join(
+    homedir(),
+    process.platform === 'darwin' ? 'Library/Caches' : '.cache',
+    'skein',
+  );
   if (mayCreate(usual) || process.getuid === undefined) return usual;
 
   // A container often has a read-only home directory, or none.
-  const elsewhere = ['/var/tmp', tmpdir()].map((parent) => join(parent, `skein-cache-${process.getuid!()}`));
+  const elsewhere = ['/var/tmp', tmpdir()].map((parent) =>
+    join(parent, `skein-cache-${process.getuid!()}`),
+  );
   return elsewhere.find(isPrivateAndExecutable) ?? usual;
 }
 
@@ -56,9 +85,9 @@ export function mayCreate(directory: string): boolean {
 }
 
 /**
- * Returns the directory for clones, avoiding hidden directories such as `~/.cache` if possible. Web servers, globs and linters
- * skip paths inside a hidden directory, so a check that passes in the user's tree could fail in a clone there. `SKEIN_CACHE` is
- * always used as given.
+ * Returns the directory for clones, avoiding hidden directories such as `~/.cache` if possible. Web
+ * servers, globs and linters skip paths inside a hidden directory, so a check that passes in the
+ * user's tree could fail in a clone there. `SKEIN_CACHE` is always used as given.
  */
 export function cloneHome(env: Readonly<Record<string, string | undefined>> = process.env): string {
   const cache = cacheHome(env);
@@ -68,12 +97,16 @@ export function cloneHome(env: Readonly<Record<string, string | undefined>> = pr
   return isPrivateAndExecutable(visibleDirectory) ? visibleDirectory : cache;
 }
 
-/** Creates the directory if needed. Returns whether it is private to this user and allows programs to be executed. */
+/**
+ * Creates the directory if needed. Returns whether it is private to this user and allows programs
+ * to be executed.
+ */
 function isPrivateAndExecutable(directory: string): boolean {
   try {
     mkdirSync(directory, { recursive: true, mode: 0o700 });
     const { uid, mode } = lstatSync(directory);
-    if (uid !== process.getuid!() || (mode & 0o170077) !== 0o040000) return false; // a symbolic link, or accessible to others
+    // A symbolic link, or accessible to others.
+    if (uid !== process.getuid!() || (mode & 0o170077) !== 0o040000) return false;
     const program = join(directory, '.runs');
     writeFileSync(program, '');
     chmodSync(program, 0o700);
@@ -95,7 +128,8 @@ export function witnessPath(home: string): string {
 }
 
 /**
- * Returns the paths for a repository. `home` overrides the state directory, for use while it is not yet at its final location.
+ * Returns the paths for a repository. `home` overrides the state directory, for use while it is not
+ * yet at its final location.
  */
 export function repositoryPlaces(
   repository: string,
@@ -127,8 +161,13 @@ export function repositoryPlaces(
   };
 }
 
-/** Returns the directory for control sockets. It must be short, because a socket path is limited to 107 bytes. */
-export function socketHome(env: Readonly<Record<string, string | undefined>> = process.env): string {
+/**
+ * Returns the directory for control sockets. It must be short, because a socket path is limited to
+ * 107 bytes.
+ */
+export function socketHome(
+  env: Readonly<Record<string, string | undefined>> = process.env,
+): string {
   // After `su`, this still names the previous user's directory.
   const runtimeDirectory = env.XDG_RUNTIME_DIR ?? '';
   return runtimeDirectory !== '' && mayWrite(runtimeDirectory)

@@ -17,7 +17,9 @@ it('finds no process for an invalid pid', () => {
 });
 
 it('sees a killed process as dead', async () => {
-  const child = spawn(process.execPath, ['-e', 'process.stdin.resume()'], { stdio: ['pipe', 'ignore', 'ignore'] });
+  const child = spawn(process.execPath, ['-e', 'process.stdin.resume()'], {
+    stdio: ['pipe', 'ignore', 'ignore'],
+  });
   await once(child, 'spawn');
   const identity = readProcessIdentity(child.pid!)!;
   expect(isAlive(identity)).toBe(true);

@@ -1,6 +1,7 @@
 /**
- * Identifies a process by its pid and start time, because pids are reused. The start time is an opaque string, compared only for
- * equality. It comes from /proc on Linux and from `ps` elsewhere. A zombie counts as dead.
+ * Identifies a process by its pid and start time, because pids are reused. The start time is an
+ * opaque string, compared only for equality. It comes from /proc on Linux and from `ps` elsewhere.
+ * A zombie counts as dead.
  */
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -29,7 +30,10 @@ export function isAlive(identity: ProcessIdentity): boolean {
   return readProcessIdentity(identity.pid)?.started === identity.started;
 }
 
-/** Returns a new name for a temporary file or directory, from which other processes can identify its owner. */
+/**
+ * Returns a new name for a temporary file or directory, from which other processes can identify its
+ * owner.
+ */
 export function temporaryName(): string {
   return `skein-${ownerTag(ownIdentity())}-${randomBytes(6).toString('hex')}.part`;
 }
@@ -38,7 +42,10 @@ export function temporaryName(): string {
 export function isAbandoned(name: string): boolean {
   const [, tag, pid] = /^skein-((\d+)-[0-9a-f]{8})-[0-9a-f]{12}\.part$/.exec(name) ?? [];
   return (
-    tag !== undefined && ![ownIdentity(), readProcessIdentity(Number(pid))].some((one) => one !== null && ownerTag(one) === tag)
+    tag !== undefined &&
+    ![ownIdentity(), readProcessIdentity(Number(pid))].some(
+      (one) => one !== null && ownerTag(one) === tag,
+    )
   );
 }
 
@@ -53,7 +60,8 @@ function startTimeFromProc(pid: number): string | null {
   try {
     boot ??= readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
-    const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' '); // the command name may contain spaces and parentheses
+    // The command name may contain spaces and parentheses.
+    const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
     return fields[0] === 'Z' || fields[0] === 'X' ? null : `${boot}/${fields[19]}`;
   } catch {
     return null;

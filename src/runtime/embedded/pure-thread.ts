@@ -1,10 +1,13 @@
 /**
- * The worker entry point of a `PureThread`. It loads only the module with the pure functions, to keep each run's startup fast.
+ * The worker entry point of a `PureThread`. It loads only the module with the pure functions, to
+ * keep each run's startup fast.
  */
 import { parentPort, workerData } from 'node:worker_threads';
 import type { PureResponse, PureRequest } from './pure.ts';
 
-const functions = (await import(workerData as string)) as Readonly<Record<string, (payload: unknown) => unknown>>;
+const functions = (await import(workerData as string)) as Readonly<
+  Record<string, (payload: unknown) => unknown>
+>;
 
 parentPort!.on('message', (request: PureRequest) => void respond(request));
 

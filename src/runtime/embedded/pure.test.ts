@@ -15,7 +15,10 @@ it('computes on a worker thread and matches each result to its request', async (
 });
 
 it('fails permanently if the function throws or is unknown', async () => {
-  await expect(thread.run('fail', null)).rejects.toMatchObject({ message: 'no such change', retryable: false });
+  await expect(thread.run('fail', null)).rejects.toMatchObject({
+    message: 'no such change',
+    retryable: false,
+  });
   await expect(thread.run('toString', null)).rejects.toMatchObject({ retryable: false });
 });
 

@@ -1,7 +1,7 @@
 /**
- * Runs pure, CPU-heavy functions on a worker thread, so that work such as screening a large change never blocks a host's event
- * loop. The caller supplies a module that exports the functions. If the thread dies, pending calls fail as retryable, and the
- * next call starts a new thread.
+ * Runs pure, CPU-heavy functions on a worker thread, so that work such as screening a large change
+ * never blocks a host's event loop. The caller supplies a module that exports the functions. If the
+ * thread dies, pending calls fail as retryable, and the next call starts a new thread.
  */
 import { extname } from 'node:path';
 import { Worker } from 'node:worker_threads';
@@ -23,20 +23,32 @@ const PENDING_MAX = 1024; // pending calls; a run makes one or two per attempt
 
 export class PureThread {
   readonly #functions: URL;
-  readonly #waiting = new Map<number, { resolve(value: unknown): void; reject(error: Error): void }>();
+  readonly #waiting = new Map<
+    number,
+    { resolve(value: unknown): void; reject(error: Error): void }
+  >();
   #worker: Worker | null = null;
   #next = 0;
 
-  /** `functions` is the URL of the module that exports the functions. The thread starts on the first call to `run` or `start`. */
+  /**
+   * `functions` is the URL of the module that exports the functions. The thread starts on the first
+   * call to `run` or `start`.
+   */
   constructor(functions: URL) {
     this.#functions = functions;
   }
 
-  /** `payload` and the result must be structured-cloneable. Rejects with `ActivityError`, not retryable if the function threw. */
+  /**
+   * `payload` and the result must be structured-cloneable. Rejects with `ActivityError`, not
+   * retryable if the function threw.
+   */
   run(name: string, payload: unknown): Promise<unknown> {
     if (this.#waiting.size >= PENDING_MAX) {
       return Promise.reject(
-        new ActivityError(`the computation queue is full (${PENDING_MAX} waiting): try again later`, { retryable: true }),
+        new ActivityError(
+          `the computation queue is full (${PENDING_MAX} waiting): try again later`,
+          { retryable: true },
+        ),
       );
     }
     const id = (this.#next += 1);
@@ -60,11 +72,14 @@ export class PureThread {
 
   #thread(): Worker {
     if (this.#worker !== null) return this.#worker;
-    const worker = new Worker(new URL(`./pure-thread${extname(import.meta.url)}`, import.meta.url), {
-      workerData: this.#functions.href,
-      env: { ...process.env, ...compileCache() },
-      ...threadFlags(),
-    });
+    const worker = new Worker(
+      new URL(`./pure-thread${extname(import.meta.url)}`, import.meta.url),
+      {
+        workerData: this.#functions.href,
+        env: { ...process.env, ...compileCache() },
+        ...threadFlags(),
+      },
+    );
     worker.unref(); // the thread must not keep the process alive
     worker.on('message', (response: PureResponse) => {
       const waiting = this.#waiting.get(response.id);

@@ -1,8 +1,9 @@
 /**
- * The coordination store (`Register`) for one machine: compare-and-swap values in a small SQLite file that all processes of a
- * realm share. The swaps of one event loop turn form one synced transaction. If another process has the lock, the batch is
- * retried later instead of blocking the loop. Deleted keys remain as tombstones, so that watchers see the deletion and no
- * revision is reused.
+ * The coordination store (`Register`) for one machine: compare-and-swap values in a small SQLite
+ * file that all processes of a realm share. The swaps of one event loop turn form one synced
+ * transaction. If another process has the lock, the batch is retried later instead of blocking the
+ * loop. Deleted keys remain as tombstones, so that watchers see the deletion and no revision is
+ * reused.
  */
 import { statSync } from 'node:fs';
 import { DatabaseSync, type StatementSync } from 'node:sqlite';
@@ -16,12 +17,14 @@ import { sqliteErrorCode, enableDurableWal, SQLITE_BUSY } from './transaction.ts
 
 const APPLICATION_ID = 0x536b5267; // "SkRg" in ASCII
 const KEYS_MAX = 262_144; // eight per agent in a mesh of 30,000
-const PENDING_MAX = 4096; // enough for a whole mesh in one event loop turn; further calls fail as `unavailable`
+// Enough for a whole mesh in one event loop turn; further calls fail as `unavailable`.
+const PENDING_MAX = 4096;
 const BATCH_MAX = 256; // swaps per transaction, which takes about 3 ms
 const LOCK_WAIT_MS = 5000; // far longer than another process takes to sync
 const LOCK_RETRY_MS = 1;
 const LOCK_RETRY_MS_MAX = 20;
-const POLL_MS = 50; // the longest delay before another process's change is seen, where the file system reports writes
+// The longest delay before another process's change is seen, where the file system reports writes.
+const POLL_MS = 50;
 const SQLITE_FULL = 13;
 const FORMAT = 1;
 
@@ -76,12 +79,16 @@ export class SqliteRegister implements Register {
       this.#database.exec('PRAGMA busy_timeout = 0');
       const prepare = (sql: string): StatementSync => this.#database.prepare(sql);
       this.#select = prepare('SELECT value, revision FROM entry WHERE realm = ? AND key = ?');
-      this.#write = prepare('INSERT OR REPLACE INTO entry (realm, key, value, revision) VALUES (?, ?, ?, ?)');
+      this.#write = prepare(
+        'INSERT OR REPLACE INTO entry (realm, key, value, revision) VALUES (?, ?, ?, ?)',
+      );
       this.#nextRevision = prepare('SELECT coalesce(max(revision), 0) + 1 AS revision FROM entry');
       this.#changes = prepare(
         'SELECT key, value, revision FROM entry WHERE realm = ? AND revision > ? AND substr(key, 1, length(?)) = ? ORDER BY revision',
       );
-      this.#changedKeys = prepare('SELECT realm, key, revision FROM entry WHERE revision > ? ORDER BY revision');
+      this.#changedKeys = prepare(
+        'SELECT realm, key, revision FROM entry WHERE revision > ? ORDER BY revision',
+      );
       const file = `register ${statSync(path).ino} ${path}`;
       // All instances that have this file open share one polling timer.
       this.#stopPolling = joinGroup<SqliteRegister>(file, this, (registers) =>
@@ -138,8 +145,8 @@ export class SqliteRegister implements Register {
   }
 
   /**
-   * Notifies watchers of changes now, instead of at the next poll. Use it when another process has just reported that it made a
-   * change.
+   * Notifies watchers of changes now, instead of at the next poll. Use it when another process has
+   * just reported that it made a change.
    */
   refresh(): void {
     for (const watcher of this.#watchers) this.#notifyWatcher(watcher);
@@ -151,14 +158,22 @@ export class SqliteRegister implements Register {
     this.#closed = true;
     this.#stopPolling();
     this.#watchers.clear();
-    this.#failAll(new RegisterError('unavailable', `the coordination store ${this.#path} was closed`));
+    this.#failAll(
+      new RegisterError('unavailable', `the coordination store ${this.#path} was closed`),
+    );
     this.#database.close();
   }
 
   #enqueue(pending: Pending): void {
     if (this.#closed || this.#pending.length >= PENDING_MAX) {
-      const why = this.#closed ? 'was closed' : `has ${PENDING_MAX} operations waiting: try again later`;
-      setImmediate(() => pending.fail(new RegisterError('unavailable', `the coordination store ${this.#path} ${why}`)));
+      const why = this.#closed
+        ? 'was closed'
+        : `has ${PENDING_MAX} operations waiting: try again later`;
+      setImmediate(() =>
+        pending.fail(
+          new RegisterError('unavailable', `the coordination store ${this.#path} ${why}`),
+        ),
+      );
       return;
     }
     this.#pending.push(pending);
@@ -167,7 +182,10 @@ export class SqliteRegister implements Register {
     setImmediate(() => this.#runBatch());
   }
 
-  /** Runs the oldest pending operations in one transaction, and calls back after its commit. If it fails, they all fail. */
+  /**
+   * Runs the oldest pending operations in one transaction, and calls back after its commit. If it
+   * fails, they all fail.
+   */
   #runBatch(): void {
     if (this.#closed) return;
     const batch = this.#pending.slice(0, BATCH_MAX);
@@ -196,19 +214,25 @@ export class SqliteRegister implements Register {
     this.#failures = 0;
     this.#scheduled = this.#pending.length > 0;
     if (this.#scheduled) setImmediate(() => this.#runBatch());
-    if (hasSwaps) for (const watcher of this.#watchers) setImmediate(() => this.#notifyWatcher(watcher));
+    if (hasSwaps) {
+      for (const watcher of this.#watchers) setImmediate(() => this.#notifyWatcher(watcher));
+    }
     for (const callback of callbacks) callback();
   }
 
   /**
-   * Schedules a retry of the batch if another process has the lock. Returns false for other errors, or after waiting too long.
+   * Schedules a retry of the batch if another process has the lock. Returns false for other errors,
+   * or after waiting too long.
    */
   #retryIfBusy(cause: unknown): boolean {
     if (sqliteErrorCode(cause) !== SQLITE_BUSY) return false;
     const now = performance.now();
     this.#busySince ??= now;
     if (now - this.#busySince > LOCK_WAIT_MS) return false;
-    setTimeout(() => this.#runBatch(), fullJitter(this.#failures, LOCK_RETRY_MS, LOCK_RETRY_MS_MAX, Math.random()));
+    setTimeout(
+      () => this.#runBatch(),
+      fullJitter(this.#failures, LOCK_RETRY_MS, LOCK_RETRY_MS_MAX, Math.random()),
+    );
     this.#failures += 1;
     return true;
   }
@@ -220,17 +244,19 @@ export class SqliteRegister implements Register {
   }
 
   /**
-   * Whether there is room for another key. Counting scans the table, so it is done only once per 256 new keys. Each process may
-   * therefore exceed the limit by up to that many keys.
+   * Whether there is room for another key. Counting scans the table, so it is done only once per
+   * 256 new keys. Each process may therefore exceed the limit by up to that many keys.
    */
   #hasCapacity(): boolean {
     this.#createdKeyCount += 1;
     if (this.#createdKeyCount % 256 !== 1) return true;
     const count = this.#database.prepare('SELECT count(*) AS keys FROM entry');
     if (Number(count.get()!['keys']) < KEYS_MAX) return true;
-    // Make room by deleting tombstones, which watchers saw long ago. Keep the newest row, because the next revision is derived
-    // from it.
-    this.#database.exec('DELETE FROM entry WHERE value IS NULL AND revision < (SELECT max(revision) FROM entry)');
+    // Make room by deleting tombstones, which watchers saw long ago. Keep the newest row, because
+    // the next revision is derived from it.
+    this.#database.exec(
+      'DELETE FROM entry WHERE value IS NULL AND revision < (SELECT max(revision) FROM entry)',
+    );
     const hasCapacity = Number(count.get()!['keys']) < KEYS_MAX;
     // While the store is full, count again on the next attempt.
     if (!hasCapacity) this.#createdKeyCount = 0;
@@ -238,14 +264,19 @@ export class SqliteRegister implements Register {
   }
 
   /**
-   * Returns the poll function for `registers`, the instances in this thread that have this file open. One query finds the changed
-   * keys for all of them. It returns false if there was nothing to do.
+   * Returns the poll function for `registers`, the instances in this thread that have this file
+   * open. One query finds the changed keys for all of them. It returns false if there was nothing
+   * to do.
    */
   #poller(registers: ReadonlySet<SqliteRegister>): () => boolean {
     let seen = Number(this.#nextRevision.get()!['revision']) - 1;
     return () => {
       const [oldest] = registers;
-      let changed: readonly { readonly realm: string; readonly key: string; readonly revision: number }[];
+      let changed: readonly {
+        readonly realm: string;
+        readonly key: string;
+        readonly revision: number;
+      }[];
       try {
         changed = oldest!.#changedKeys.all(seen) as unknown as typeof changed;
       } catch {
@@ -257,7 +288,12 @@ export class SqliteRegister implements Register {
         if (changed.length === 0 && !hasMissed) continue;
         register.#hasMissedChanges = false;
         for (const watcher of register.#watchers) {
-          if (hasMissed || changed.some(({ realm, key }) => realm === register.#realm && key.startsWith(watcher.prefix))) {
+          if (
+            hasMissed ||
+            changed.some(
+              ({ realm, key }) => realm === register.#realm && key.startsWith(watcher.prefix),
+            )
+          ) {
             register.#notifyWatcher(watcher);
           }
         }
@@ -266,16 +302,25 @@ export class SqliteRegister implements Register {
     };
   }
 
-  /** Reports the changes that a watcher has not seen. Its first notification lists the existing keys, and so omits tombstones. */
+  /**
+   * Reports the changes that a watcher has not seen. Its first notification lists the existing
+   * keys, and so omits tombstones.
+   */
   #notifyWatcher(watcher: Watcher): void {
     if (this.#closed || !this.#watchers.has(watcher)) return;
     const { prefix } = watcher;
     const isFirst = watcher.seen === 0;
     let rows: readonly RegisterChange[];
     try {
-      rows = this.#changes.all(this.#realm, watcher.seen, prefix, prefix) as unknown as readonly RegisterChange[];
+      rows = this.#changes.all(
+        this.#realm,
+        watcher.seen,
+        prefix,
+        prefix,
+      ) as unknown as readonly RegisterChange[];
     } catch {
-      this.#hasMissedChanges = true; // temporarily locked while SQLite recovers the file; the next poll retries
+      // Temporarily locked while SQLite recovers the file; the next poll retries.
+      this.#hasMissedChanges = true;
       return;
     }
     for (const { key, value, revision } of rows) {
@@ -300,7 +345,10 @@ function prepareFile(database: DatabaseSync, path: string): void {
   const tables = Number(database.prepare('SELECT count(*) AS n FROM sqlite_schema').get()!['n']);
   if (tables > 0 && application !== APPLICATION_ID) {
     database.exec('ROLLBACK');
-    throw new RegisterError('failed', `${path} is another program's database, not a Skein coordination store: move it away`);
+    throw new RegisterError(
+      'failed',
+      `${path} is another program's database, not a Skein coordination store: move it away`,
+    );
   }
   if (tables === 0) {
     database.exec(`
@@ -320,8 +368,16 @@ function registerError(path: string, cause: unknown): RegisterError {
   const text = cause instanceof Error ? cause.message : String(cause);
   const code = sqliteErrorCode(cause);
   if (code === SQLITE_BUSY) {
-    return new RegisterError('unavailable', `another process has locked ${path} for ${LOCK_WAIT_MS} ms (${text})`, { cause });
+    return new RegisterError(
+      'unavailable',
+      `another process has locked ${path} for ${LOCK_WAIT_MS} ms (${text})`,
+      { cause },
+    );
   }
-  if (code === SQLITE_FULL) return new RegisterError('full', `the disk of ${path} is full (${text}): free some space`, { cause });
+  if (code === SQLITE_FULL) {
+    return new RegisterError('full', `the disk of ${path} is full (${text}): free some space`, {
+      cause,
+    });
+  }
   return new RegisterError('failed', `the coordination store ${path} failed: ${text}`, { cause });
 }

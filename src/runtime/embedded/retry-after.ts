@@ -1,5 +1,10 @@
-/** Returns the delay that a response asks for, from `retry-after-ms` or `retry-after` (seconds or a date), or null if none. */
-export function retryAfterMs(headers: Readonly<Record<string, string | string[] | undefined>>): number | null {
+/**
+ * Returns the delay that a response asks for, from `retry-after-ms` or `retry-after` (seconds or a
+ * date), or null if none.
+ */
+export function retryAfterMs(
+  headers: Readonly<Record<string, string | string[] | undefined>>,
+): number | null {
   const ms = Number(headers['retry-after-ms'] ?? Number.NaN);
   if (ms >= 0) return ms;
   const after = headers['retry-after'];

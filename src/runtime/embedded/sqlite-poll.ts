@@ -1,7 +1,7 @@
 /**
- * Polls a SQLite file that other processes write: often while it changes, and rarely once it is quiet. A file system event ends the
- * quiet phase. The event cannot replace the polls, because SQLite publishes a commit in shared memory some time after the write
- * that caused the event.
+ * Polls a SQLite file that other processes write: often while it changes, and rarely once it is
+ * quiet. A file system event ends the quiet phase. The event cannot replace the polls, because
+ * SQLite publishes a commit in shared memory some time after the write that caused the event.
  */
 import { type FSWatcher, watch } from 'node:fs';
 import { basename, dirname } from 'node:path';
@@ -9,12 +9,13 @@ import { sharedInterval } from './shared-interval.ts';
 
 /** The longest delay before a change is seen on a file system that does not report it. */
 export const QUIET_POLL_MS = 500;
-const ACTIVE_MS = 2_000; // how long frequent polls continue after a change; far longer than a commit takes to sync
+// How long frequent polls continue after a change; far longer than a commit takes to sync.
+const ACTIVE_MS = 2_000;
 
 /**
- * Calls `poll` every `ms`, or every `QUIET_POLL_MS` while the file at `path` is quiet. `poll` returns true if it found a change or
- * needs to be called again soon. Files whose names start with that of `path` are watched too. Does not keep the process alive.
- * Returns a function that cancels.
+ * Calls `poll` every `ms`, or every `QUIET_POLL_MS` while the file at `path` is quiet. `poll`
+ * returns true if it found a change or needs to be called again soon. Files whose names start with
+ * that of `path` are watched too. Does not keep the process alive. Returns a function that cancels.
  */
 export function pollSqliteFile(path: string, ms: number, poll: () => boolean): () => void {
   const clear = clearInterval; // tests with fake timers replace it
@@ -40,17 +41,22 @@ export function pollSqliteFile(path: string, ms: number, poll: () => boolean): (
   const pollActively = (): void => {
     if (poll()) return activate();
     if (isStopped || --pollsLeft > 0) return;
-    // Watching starts only now, so that a short command needs no watch. Another active phase covers a commit that is under way.
+    // Watching starts only now, so that a short command needs no watch. Another active phase covers
+    // a commit that is under way.
     if (watchers.length === 0) return (startWatching(), activate());
     stopTimers();
     stopQuietPolls = sharedInterval(QUIET_POLL_MS, () => void (poll() && activate()));
   };
   const startWatching = (): void => {
-    const onEvent = (_: string, name: string | null): void => void ((name?.startsWith(basename(path)) ?? true) && activate());
+    const onEvent = (_: string, name: string | null): void =>
+      void ((name?.startsWith(basename(path)) ?? true) && activate());
     try {
-      // The write-ahead log has a watch of its own, because on macOS a directory's watch misses writes to files that stay open.
+      // The write-ahead log has a watch of its own, because on macOS a directory's watch misses
+      // writes to files that stay open.
       for (const watched of [dirname(path), `${path}-wal`]) {
-        watchers.push(watch(watched, { persistent: false }, onEvent).on('error', () => (unwatch(), activate())));
+        watchers.push(
+          watch(watched, { persistent: false }, onEvent).on('error', () => (unwatch(), activate())),
+        );
       }
     } catch {
       unwatch(); // for example at the user's limit of watches; the polls stay frequent

@@ -1,8 +1,17 @@
 /**
- * Temporary files and directories that may contain users' data. Each name identifies the owning process, so that another process
- * can remove what a crash left without touching what is in use.
+ * Temporary files and directories that may contain users' data. Each name identifies the owning
+ * process, so that another process can remove what a crash left without touching what is in use.
  */
-import { existsSync, lstatSync, readdirSync, readFileSync, readlinkSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  lstatSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join, resolve } from 'node:path';
 import { isAbandoned, temporaryName } from './process-identity.ts';
@@ -14,8 +23,9 @@ export interface Draft {
 }
 
 /**
- * Returns a temporary path in the same directory as `target`, for a target outside the state directory. It also creates a
- * symbolic link to that path in the system's temporary directory, so that an erasure can find a file that a crash left behind.
+ * Returns a temporary path in the same directory as `target`, for a target outside the state
+ * directory. It also creates a symbolic link to that path in the system's temporary directory, so
+ * that an erasure can find a file that a crash left behind.
  */
 export function draftBeside(target: string): Draft {
   const name = temporaryName();
@@ -27,7 +37,8 @@ export function draftBeside(target: string): Draft {
     symlinkSync(path, link);
     paths.push(link);
   } catch {
-    // Best effort: the file can be written even if its directory cannot be listed or there is no temporary directory.
+    // Best effort: the file can be written even if its directory cannot be listed or there is no
+    // temporary directory.
   }
   return { path, remove: () => paths.forEach((one) => rmSync(one, { force: true })) };
 }
@@ -44,7 +55,8 @@ export function removeAbandonedFiles(directory: string): void {
       if (status.isSymbolicLink()) rmSync(join(dirname(readlinkSync(path)), name), { force: true });
       rmSync(path, { recursive: true, force: true });
     } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error; // another process has removed it
+      // Another process has removed it.
+      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
     }
   }
 }
@@ -52,8 +64,9 @@ export function removeAbandonedFiles(directory: string): void {
 const OWNER_SUFFIX = '.owner';
 
 /**
- * Records this process as the owner of a temporary directory whose name cannot identify it, so that an erasure can remove the
- * directory after a crash. The name must start with `skein-`. Returns the function that removes the record.
+ * Records this process as the owner of a temporary directory whose name cannot identify it, so that
+ * an erasure can remove the directory after a crash. The name must start with `skein-`. Returns the
+ * function that removes the record.
  */
 export function ownTemporaryDirectory(path: string): () => void {
   const record = join(tmpdir(), basename(path) + OWNER_SUFFIX);
@@ -63,7 +76,10 @@ export function ownTemporaryDirectory(path: string): () => void {
   return release;
 }
 
-/** Removes the directories of `ownTemporaryDirectory` whose owner has ended. Returns those that could not be removed. */
+/**
+ * Removes the directories of `ownTemporaryDirectory` whose owner has ended. Returns those that
+ * could not be removed.
+ */
 export function removeAbandonedDirectories(): string[] {
   const names = existsSync(tmpdir()) ? readdirSync(tmpdir()) : [];
   return names.flatMap((name) => {
@@ -80,7 +96,8 @@ export function removeAbandonedDirectories(): string[] {
       rmSync(record, { force: true });
       return [];
     } catch (error) {
-      return (error as NodeJS.ErrnoException).code === 'ENOENT' ? [] : [path]; // ENOENT: its owner has removed it
+      // ENOENT: its owner has removed it.
+      return (error as NodeJS.ErrnoException).code === 'ENOENT' ? [] : [path];
     }
   });
 }

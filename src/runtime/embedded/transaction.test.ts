@@ -10,6 +10,8 @@ it('keeps the write-ahead log of a shared file small', () => {
   using database = new DatabaseSync(join(directory, 'file.db'));
   enableDurableWal(database, 1000);
   database.exec('CREATE TABLE entry (value)');
-  for (let i = 0; i < 30; i++) database.exec('DELETE FROM entry; INSERT INTO entry VALUES (randomblob(100000))');
+  for (let i = 0; i < 30; i++) {
+    database.exec('DELETE FROM entry; INSERT INTO entry VALUES (randomblob(100000))');
+  }
   expect(statSync(join(directory, 'file.db-wal')).size).toBeLessThan(2 ** 20);
 });

@@ -1,4 +1,7 @@
-/** Helpers for small SQLite files that several processes share: durable WAL mode, write transactions and error codes. */
+/**
+ * Helpers for small SQLite files that several processes share: durable WAL mode, write transactions
+ * and error codes.
+ */
 import type { DatabaseSync } from 'node:sqlite';
 
 export const SQLITE_BUSY = 5;
@@ -6,8 +9,9 @@ const RETRY_MS = 2; // retry delay; the other process only has one page to sync
 const WAL_PAGES = 128; // SQLite's default would let the WAL of each small file grow to 4 MB
 
 /**
- * Puts a file in WAL mode with durable commits. If two processes do this to a new file at once, SQLite fails one immediately
- * regardless of its busy timeout, so this function retries for up to `waitMs`.
+ * Puts a file in WAL mode with durable commits. If two processes do this to a new file at once,
+ * SQLite fails one immediately regardless of its busy timeout, so this function retries for up to
+ * `waitMs`.
  */
 export function enableDurableWal(database: DatabaseSync, waitMs: number): void {
   const until = performance.now() + waitMs;
@@ -23,7 +27,10 @@ export function enableDurableWal(database: DatabaseSync, waitMs: number): void {
   }
 }
 
-/** Runs the callback in an exclusive write transaction. If it throws, the transaction is rolled back and the error rethrown. */
+/**
+ * Runs the callback in an exclusive write transaction. If it throws, the transaction is rolled back
+ * and the error rethrown.
+ */
 export function transaction<T>(database: DatabaseSync, action: () => T): T {
   database.exec('BEGIN IMMEDIATE');
   try {

@@ -1,6 +1,6 @@
 /**
- * One host's connection to a NATS server, which reconnects automatically and notifies listeners when it goes down or comes back.
- * The two optional NATS packages are loaded here, on first use.
+ * One host's connection to a NATS server, which reconnects automatically and notifies listeners
+ * when it goes down or comes back. The two optional NATS packages are loaded here, on first use.
  */
 import { readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
@@ -13,7 +13,8 @@ import { type NatsPlace, RegisterError } from '../../core/ports/index.ts';
 const CONNECT_MS = 5000;
 const REQUEST_MS = 5000; // a JetStream leader election takes two or three seconds
 const PING_MS = 5000; // detects a hung server after 15 s
-const PAYLOAD_BYTES_MIN: number = 512 * 1024; // the smallest usable `max_payload`; it fits the coordination store's largest value
+// The smallest usable `max_payload`; it fits the coordination store's largest value.
+const PAYLOAD_BYTES_MIN: number = 512 * 1024;
 const RETRY_MS = 100;
 const JITTER_MS = 400; // keeps a machine's hosts from all reconnecting at the same moment
 const OPENSSL_ERROR = /^.*:SSL routines:[^:]*:([^:]+):.*$/s;
@@ -21,17 +22,22 @@ const TRANSPORT = '@nats-io/transport-node@3.4.0';
 const PACKAGES = `${TRANSPORT} @nats-io/jetstream@3.4.0`;
 
 /**
- * Connects to NATS, without JetStream, and reconnects until closed. `place` gives the servers and credentials. `startCommand` is
- * suggested in the error if no server responds.
+ * Connects to NATS, without JetStream, and reconnects until closed. `place` gives the servers and
+ * credentials. `startCommand` is suggested in the error if no server responds.
  *
- * In the result, `name` is the servers' addresses without credentials, and `copies` is the number of replicas configured for the
- * coordination store. Rejects with `RegisterError`, the error class of the coordination store.
+ * In the result, `name` is the servers' addresses without credentials, and `copies` is the number
+ * of replicas configured for the coordination store. Rejects with `RegisterError`, the error class
+ * of the coordination store.
  */
 export async function connectNats(
   place: string | NatsPlace,
   startCommand = 'nats-server',
   pingMs: number = PING_MS,
-): Promise<{ readonly connection: NatsConnection; readonly name: string; readonly copies: number }> {
+): Promise<{
+  readonly connection: NatsConnection;
+  readonly name: string;
+  readonly copies: number;
+}> {
   const given = typeof place === 'string' ? { servers: place } : place;
   const { options, name, copies } = readPlace(given);
   const transport = await loadPackage(import('@nats-io/transport-node'), TRANSPORT);
@@ -39,7 +45,8 @@ export async function connectNats(
     .connect({ ...options, pingInterval: Math.min(PING_MS, pingMs), ...keyLogin(given, transport) })
     .catch((cause: unknown) => {
       const reason = errorMessage(cause).replace(OPENSSL_ERROR, '$1');
-      // In TLS 1.3 a server rejects a client certificate after the handshake, so the client sees only a timeout.
+      // In TLS 1.3 a server rejects a client certificate after the handshake, so the client sees
+      // only a timeout.
       const fix = /certificate|tls|ssl/i.test(reason)
         ? 'check its TLS settings, and the certificates on both sides'
         : options.tls !== undefined && /timeout|closed/i.test(reason)
@@ -80,12 +87,21 @@ export class NatsClient {
 
   /** Rejects with the install command if a package is missing. */
   static async checkInstalled(): Promise<void> {
-    await loadPackage(Promise.all([import('@nats-io/jetstream'), import('@nats-io/transport-node')]), PACKAGES);
+    await loadPackage(
+      Promise.all([import('@nats-io/jetstream'), import('@nats-io/transport-node')]),
+      PACKAGES,
+    );
   }
 
-  /** Connects and checks that JetStream is available. Rejects with a `RegisterError` that names the remedy. */
+  /**
+   * Connects and checks that JetStream is available. Rejects with a `RegisterError` that names the
+   * remedy.
+   */
   static async open(place: string | NatsPlace): Promise<NatsClient> {
-    const { jetstream, jetstreamManager } = await loadPackage(import('@nats-io/jetstream'), PACKAGES);
+    const { jetstream, jetstreamManager } = await loadPackage(
+      import('@nats-io/jetstream'),
+      PACKAGES,
+    );
     const { connection, name, copies } = await connectNats(place, 'nats-server -js');
     const bytes = connection.info?.max_payload ?? PAYLOAD_BYTES_MIN;
     if (bytes < PAYLOAD_BYTES_MIN) {
@@ -95,7 +111,10 @@ export class NatsClient {
     }
     try {
       const streams = await jetstreamManager(connection, { timeout: REQUEST_MS });
-      return new NatsClient(connection, streams, jetstream(connection, { timeout: REQUEST_MS }), { name, copies });
+      return new NatsClient(connection, streams, jetstream(connection, { timeout: REQUEST_MS }), {
+        name,
+        copies,
+      });
     } catch (cause) {
       await connection.close();
       const why = `JetStream is not available on the NATS server at ${name} (${errorMessage(cause)}): start it with "nats-server -js -sd DIRECTORY"`;
@@ -108,7 +127,8 @@ export class NatsClient {
   }
 
   /**
-   * Calls the listener with false when the connection is lost, and true when it is back. Returns a function that unsubscribes.
+   * Calls the listener with false when the connection is lost, and true when it is back. Returns a
+   * function that unsubscribes.
    */
   follow(onChange: (isUp: boolean) => void): () => void {
     this.#listeners.add(onChange);
@@ -123,8 +143,15 @@ export class NatsClient {
   async #watchStatus(): Promise<void> {
     for await (const status of this.connection.status()) {
       const { type } = status;
-      if (type === 'error' && status.error.name === 'PermissionViolationError') this.refused = status.error.message;
-      const isUp = type === 'reconnect' ? true : type === 'disconnect' || type === 'close' ? false : this.#isUp;
+      if (type === 'error' && status.error.name === 'PermissionViolationError') {
+        this.refused = status.error.message;
+      }
+      const isUp =
+        type === 'reconnect'
+          ? true
+          : type === 'disconnect' || type === 'close'
+            ? false
+            : this.#isUp;
       if (isUp === this.#isUp) continue;
       this.#isUp = isUp;
       for (const listener of this.#listeners) listener(isUp);
@@ -137,9 +164,14 @@ export function errorMessage(cause: unknown): string {
 }
 
 /**
- * Converts Skein's connection settings to those of the NATS client. In the first URL, a user name without a password is a token.
+ * Converts Skein's connection settings to those of the NATS client. In the first URL, a user name
+ * without a password is a token.
  */
-function readPlace(place: NatsPlace): { readonly options: ConnectionOptions; readonly name: string; readonly copies: number } {
+function readPlace(place: NatsPlace): {
+  readonly options: ConnectionOptions;
+  readonly name: string;
+  readonly copies: number;
+} {
   const urls = place.servers.split(',').map((text) => {
     const url = URL.parse(text.includes('://') ? text.trim() : `nats://${text.trim()}`);
     if (
@@ -179,22 +211,26 @@ function readPlace(place: NatsPlace): { readonly options: ConnectionOptions; rea
     reconnectTimeWait: RETRY_MS,
     reconnectJitter: JITTER_MS,
     reconnectJitterTLS: JITTER_MS,
-    ignoreAuthErrorAbort: true, // keep retrying, since the server's password may be in the middle of a change
+    // Keep retrying, since the server's password may be in the middle of a change.
+    ignoreAuthErrorAbort: true,
     noAsyncTraces: true,
   };
   return { options, name: servers.join(', '), copies: place.copies ?? 1 };
 }
 
 /**
- * Returns the TLS host name check. When the NATS client connects by IP address, it passes `localhost` as the host name instead of
- * the address. In that case the certificate is checked against all configured IP addresses. Users may have worked around this
- * with a certificate for `localhost`, which is accepted too if `allowsLocalhost` is true.
+ * Returns the TLS host name check. When the NATS client connects by IP address, it passes
+ * `localhost` as the host name instead of the address. In that case the certificate is checked
+ * against all configured IP addresses. Users may have worked around this with a certificate for
+ * `localhost`, which is accepted too if `allowsLocalhost` is true.
  */
 function identityCheck(urls: readonly URL[], allowsLocalhost: boolean): typeof checkServerIdentity {
   const hosts = urls.map(({ hostname }) => hostname.replace(/^\[(.*)\]$/, '$1'));
   const addresses = hosts.filter((host) => isIP(host) !== 0);
   return (host: string, certificate: PeerCertificate) => {
-    if (host !== 'localhost' || addresses.length === 0) return checkServerIdentity(host, certificate);
+    if (host !== 'localhost' || addresses.length === 0) {
+      return checkServerIdentity(host, certificate);
+    }
     const names = allowsLocalhost || hosts.includes(host) ? [...addresses, host] : addresses;
     const errors = names.map((name) => checkServerIdentity(name, certificate));
     return errors.includes(undefined) ? undefined : errors[0];
@@ -202,21 +238,30 @@ function identityCheck(urls: readonly URL[], allowsLocalhost: boolean): typeof c
 }
 
 /**
- * Returns the option for logging in with a credentials file or an NKey seed. The file is tried once now, to report errors early.
+ * Returns the option for logging in with a credentials file or an NKey seed. The file is tried once
+ * now, to report errors early.
  */
-function keyLogin({ creds, nkey }: NatsPlace, packages: typeof Transport): Pick<ConnectionOptions, 'authenticator'> {
+function keyLogin(
+  { creds, nkey }: NatsPlace,
+  packages: typeof Transport,
+): Pick<ConnectionOptions, 'authenticator'> {
   const path = creds ?? nkey;
   if (path === undefined) return {};
   if (creds !== undefined && nkey !== undefined) {
     throw new RegisterError('failed', 'pass either `creds` or `nkey` for NATS, not both');
   }
-  const read = (): Uint8Array => Buffer.from(`${readFileSync(path, 'utf8').trim()}${creds === undefined ? '' : '\n'}`);
-  const authenticator = (creds === undefined ? packages.nkeyAuthenticator : packages.credsAuthenticator)(read);
+  const read = (): Uint8Array =>
+    Buffer.from(`${readFileSync(path, 'utf8').trim()}${creds === undefined ? '' : '\n'}`);
+  const authenticator = (
+    creds === undefined ? packages.nkeyAuthenticator : packages.credsAuthenticator
+  )(read);
   try {
     authenticator('trial');
   } catch (cause) {
     const what = creds === undefined ? 'an NKey seed' : 'NATS credentials';
-    throw new RegisterError('failed', `cannot read ${what} from ${path}: ${errorMessage(cause)}`, { cause });
+    throw new RegisterError('failed', `cannot read ${what} from ${path}: ${errorMessage(cause)}`, {
+      cause,
+    });
   }
   return { authenticator };
 }
@@ -224,6 +269,10 @@ function keyLogin({ creds, nkey }: NatsPlace, packages: typeof Transport): Pick<
 function loadPackage<T>(loading: Promise<T>, install: string): Promise<T> {
   return loading.catch((cause: unknown) => {
     const what = install === PACKAGES ? 'two optional packages' : 'an optional package';
-    throw new RegisterError('unavailable', `connecting to NATS requires ${what}: run npm install ${install}`, { cause });
+    throw new RegisterError(
+      'unavailable',
+      `connecting to NATS requires ${what}: run npm install ${install}`,
+      { cause },
+    );
   });
 }

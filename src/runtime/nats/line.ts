@@ -1,7 +1,8 @@
 /**
- * A line: an ordered, encrypted byte stream between two hosts, carried in NATS messages called pieces. Its keys are unique to the
- * line and known only to its two ends. If the server loses a piece, the line fails and the caller opens another. The hosts
- * authenticate each other in a handshake on top of this stream.
+ * A line: an ordered, encrypted byte stream between two hosts, carried in NATS messages called
+ * pieces. Its keys are unique to the line and known only to its two ends. If the server loses a
+ * piece, the line fails and the caller opens another. The hosts authenticate each other in a
+ * handshake on top of this stream.
  *
  *   piece   u8 kind (0 data, 1 end, 2 keep-alive), 7 B sequence number per direction, XSalsa20-Poly1305 box
  */
@@ -10,8 +11,10 @@ import type { Crypto } from '../../core/protocol/index.ts';
 
 const HEAD_BYTES = 8;
 const NONCE_BYTES = 24;
-const PIECE_BYTES_MAX: number = 256 * 1024; // the server's default limit is 1 MiB; smaller pieces delay other traffic less
-const KEEPALIVE_MS = 4000; // idle time before a keep-alive is sent; if the peer is gone, the server reports that at once
+// The server's default limit is 1 MiB; smaller pieces delay other traffic less.
+const PIECE_BYTES_MAX: number = 256 * 1024;
+// Idle time before a keep-alive is sent; if the peer is gone, the server reports that at once.
+const KEEPALIVE_MS = 4000;
 const IDLE_TIMEOUT_MS = 15_000; // three keep-alives were lost, or the peer hangs
 
 /** The kinds of piece, by their number: data, end of stream and keep-alive. */
@@ -57,11 +60,17 @@ export class NatsLine extends Duplex {
   /** Handles an incoming piece. Pieces that fail authentication are ignored. */
   receivePiece(piece: Uint8Array): void {
     if (this.#keys === null || piece.length < HEAD_BYTES || this.destroyed) return;
-    const plain = this.#options.crypto.unseal(this.#keys.receive, pieceNonce(piece), piece.subarray(HEAD_BYTES));
+    const plain = this.#options.crypto.unseal(
+      this.#keys.receive,
+      pieceNonce(piece),
+      piece.subarray(HEAD_BYTES),
+    );
     const number = pieceSequence(piece);
     if (plain === null || number <= this.#received) return;
     if (number !== this.#received + 1) {
-      return void this.destroy(connectionError('ECONNRESET', 'the server dropped part of the stream'));
+      return void this.destroy(
+        connectionError('ECONNRESET', 'the server dropped part of the stream'),
+      );
     }
     this.#received = number;
     this.#receivedAt = performance.now();
@@ -83,7 +92,9 @@ export class NatsLine extends Duplex {
   override _read(): void {}
 
   override _write(bytes: Uint8Array, _: string, done: () => void): void {
-    for (let at = 0; at < bytes.length; at += PIECE_BYTES_MAX) this.#sendPiece('bytes', bytes.subarray(at, at + PIECE_BYTES_MAX));
+    for (let at = 0; at < bytes.length; at += PIECE_BYTES_MAX) {
+      this.#sendPiece('bytes', bytes.subarray(at, at + PIECE_BYTES_MAX));
+    }
     done();
   }
 
@@ -113,13 +124,16 @@ export class NatsLine extends Duplex {
   }
 }
 
-export function connectionError(code: 'ECONNREFUSED' | 'ECONNRESET' | 'ETIMEDOUT', why: string): Error {
+export function connectionError(
+  code: 'ECONNREFUSED' | 'ECONNRESET' | 'ETIMEDOUT',
+  why: string,
+): Error {
   return Object.assign(new Error(`the connection to a host over NATS ended: ${why}`), { code });
 }
 
 /**
- * Returns the nonce for a piece, which is its header padded with zeros. The sequence number makes it unique for each key. Using
- * the header also authenticates the piece's kind.
+ * Returns the nonce for a piece, which is its header padded with zeros. The sequence number makes
+ * it unique for each key. Using the header also authenticates the piece's kind.
  */
 function pieceNonce(piece: Uint8Array): Uint8Array {
   const nonce = new Uint8Array(NONCE_BYTES);

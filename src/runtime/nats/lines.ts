@@ -1,17 +1,20 @@
 /**
- * Opens and accepts lines (encrypted byte streams, see `line.ts`) between this host and the others of its realm, over one NATS
- * connection. It subscribes to three things: connection requests ("knocks"), the data of this process's lines, and announcements
- * that a host is present. Here host `a` dials host `b`:
+ * Opens and accepts lines (encrypted byte streams, see `line.ts`) between this host and the others
+ * of its realm, over one NATS connection. It subscribes to three things: connection requests
+ * ("knocks"), the data of this process's lines, and announcements that a host is present. Here host
+ * `a` dials host `b`:
  *
  *   a ──▶ b      sk.<realm>.h.<b>                    encrypted { a, ephemeral key of a }
  *   a ◀── b      sk.<realm>.h.<a>.<process>.<line>   encrypted { ephemeral key of b }, then the line's data
  *   a ──▶ all    sk.<realm>.c                        encrypted { a }, on start, on reconnect and every ten seconds
  *
- * Knocks, their answers and announcements are encrypted with the realm's secret. A line's own keys are HKDF(X25519 of both
- * ephemeral keys, secret), so learning the secret later reveals none of its traffic.
+ * Knocks, their answers and announcements are encrypted with the realm's secret. A line's own keys
+ * are HKDF(X25519 of both ephemeral keys, secret), so learning the secret later reveals none of its
+ * traffic.
  *
- * Every data message ("piece") has a reply subject, to which the server sends status 503 if nobody is subscribed. So a line fails
- * at once if the other process is gone, even if a new process of the same host has started.
+ * Every data message ("piece") has a reply subject, to which the server sends status 503 if nobody
+ * is subscribed. So a line fails at once if the other process is gone, even if a new process of the
+ * same host has started.
  */
 import { randomBytes } from 'node:crypto';
 import type { Msg, Subscription } from '@nats-io/transport-node';
@@ -21,9 +24,11 @@ import type { Crypto } from '../../core/protocol/index.ts';
 import type { NatsClient } from './client.ts';
 import { connectionError, type LineKeys, NatsLine } from './line.ts';
 
-const ANNOUNCE_MS = 10_000; // the longest delay in discovering a host whose first announcement was missed
+// The longest delay in discovering a host whose first announcement was missed.
+const ANNOUNCE_MS = 10_000;
 const TIMEOUT_CHECK_MS = 1000;
-const DUPLICATE_CHECK_MS = 1000; // the wait for an answer in `#isHostIdFree`; a dead machine's subscription may linger
+// The wait for an answer in `#isHostIdFree`; a dead machine's subscription may linger.
+const DUPLICATE_CHECK_MS = 1000;
 const CLOSE_MS = 1000;
 const LINES_MAX = 1024; // lines to and from 255 hosts, and as many that are closing
 const NONCE_BYTES = 24;
@@ -31,7 +36,10 @@ const KEY_BYTES = 32;
 const HOST_BYTES = 6;
 const INFO = utf8('skein/nats-line/1');
 
-/** The kind of an encrypted control message. Each kind has its own key, so one cannot be replayed as another. */
+/**
+ * The kind of an encrypted control message. Each kind has its own key, so one cannot be replayed as
+ * another.
+ */
 type ControlKind = 'knock' | 'answer' | 'present';
 
 export interface NatsLinesOptions {
@@ -44,7 +52,10 @@ export interface NatsLinesOptions {
   readonly crypto: Crypto;
 }
 
-/** `line` is called with each accepted line, and `present` with the id of each host that is seen to be running. */
+/**
+ * `line` is called with each accepted line, and `present` with the id of each host that is seen to
+ * be running.
+ */
 interface Listening {
   readonly line: (line: NatsLine) => void;
   readonly present: (host: string) => void;
@@ -70,7 +81,10 @@ export class NatsLines {
   readonly #unfollow: () => void;
   #listener: Listening | null = null;
 
-  /** Rejects with `RegisterError` if another process already uses this host id, or the server denies the necessary subjects. */
+  /**
+   * Rejects with `RegisterError` if another process already uses this host id, or the server denies
+   * the necessary subjects.
+   */
   static async open(options: NatsLinesOptions): Promise<NatsLines> {
     const { host, realm, client } = options;
     const lines = new NatsLines(options);
@@ -85,7 +99,10 @@ export class NatsLines {
 
   constructor(options: NatsLinesOptions) {
     const { client, realm, host } = options;
-    assert(/^[\w-]{1,64}$/.test(realm), `invalid realm "${realm}": use 1 to 64 letters, digits, _ or -`);
+    assert(
+      /^[\w-]{1,64}$/.test(realm),
+      `invalid realm "${realm}": use 1 to 64 letters, digits, _ or -`,
+    );
     this.#options = options;
     this.#dialSubject = `sk.${realm}.h.${host}`;
     this.#linePrefix = `${this.#dialSubject}.${hex(randomBytes(HOST_BYTES))}`;
@@ -97,7 +114,9 @@ export class NatsLines {
     ];
     this.#unfollow = client.follow((isUp) => {
       if (isUp) return this.#announce();
-      for (const { line } of this.#lines.values()) line.destroy(connectionError('ECONNRESET', 'the server is unreachable'));
+      for (const { line } of this.#lines.values()) {
+        line.destroy(connectionError('ECONNRESET', 'the server is unreachable'));
+      }
     });
   }
 
@@ -121,7 +140,9 @@ export class NatsLines {
       return line;
     }
     const payload = concat(fromHex(self)!, this.#publicKeyFor(ephemeralSeed));
-    client.connection.publish(`sk.${realm}.h.${host}`, this.#seal('knock', payload), { reply: `${this.#linePrefix}.${id}` });
+    client.connection.publish(`sk.${realm}.h.${host}`, this.#seal('knock', payload), {
+      reply: `${this.#linePrefix}.${id}`,
+    });
     return line;
   }
 
@@ -132,15 +153,22 @@ export class NatsLines {
     for (const subscription of this.#subscriptions) subscription.unsubscribe();
     // Flush, so that the peers learn that the lines have ended, unless the server does not respond.
     const flushed = this.#options.client.connection.flush().catch(() => {});
-    await Promise.race([flushed, new Promise((resolve) => void setTimeout(resolve, CLOSE_MS).unref())]);
+    await Promise.race([
+      flushed,
+      new Promise((resolve) => void setTimeout(resolve, CLOSE_MS).unref()),
+    ]);
   }
 
   #subscribe(subject: string, onMessage: (message: Msg) => void): void {
-    const callback = (error: Error | null, message: Msg): void => void (error === null && onMessage(message));
+    const callback = (error: Error | null, message: Msg): void =>
+      void (error === null && onMessage(message));
     this.#subscriptions.push(this.#options.client.connection.subscribe(subject, { callback }));
   }
 
-  /** Dials its own host id before listening. An answer means that another process uses the id. A hung process goes undetected. */
+  /**
+   * Dials its own host id before listening. An answer means that another process uses the id. A
+   * hung process goes undetected.
+   */
   async #isHostIdFree(): Promise<boolean> {
     const line = this.dial(this.#options.host);
     const answered = new Promise<boolean>((resolve) => {
@@ -159,7 +187,9 @@ export class NatsLines {
     const line = new NatsLine({
       crypto,
       publish: (piece) => {
-        if (client.isUp && entry.to !== null) client.connection.publish(entry.to, piece, { reply: `${this.#linePrefix}.${id}` });
+        if (client.isUp && entry.to !== null) {
+          client.connection.publish(entry.to, piece, { reply: `${this.#linePrefix}.${id}` });
+        }
       },
       onClosed: () => void this.#lines.delete(id),
     });
@@ -168,26 +198,39 @@ export class NatsLines {
     return [id, entry];
   }
 
-  /** Handles a message for one of this process's lines: a report that the peer is gone, data, or the answer to a knock. */
+  /**
+   * Handles a message for one of this process's lines: a report that the peer is gone, data, or the
+   * answer to a knock.
+   */
   #onLineMessage({ subject, data, reply, headers }: Msg): void {
     const entry = this.#lines.get(subject.slice(this.#linePrefix.length + 1));
     if (entry === undefined) return;
     const { line } = entry;
     if (data.length === 0 && headers?.code === 503) {
-      return void line.destroy(connectionError(line.isOpen ? 'ECONNRESET' : 'ECONNREFUSED', 'the other host is not connected'));
+      return void line.destroy(
+        connectionError(
+          line.isOpen ? 'ECONNRESET' : 'ECONNREFUSED',
+          'the other host is not connected',
+        ),
+      );
     }
     if (line.isOpen) return line.receivePiece(data);
     const peerPublicKey = this.#unseal('answer', data);
     if (peerPublicKey?.length !== KEY_BYTES || reply === undefined) return;
-    const keys = this.#deriveLineKeys(entry.fresh, peerPublicKey, this.#publicKeyFor(entry.fresh), peerPublicKey);
+    const keys = this.#deriveLineKeys(
+      entry.fresh,
+      peerPublicKey,
+      this.#publicKeyFor(entry.fresh),
+      peerPublicKey,
+    );
     if (keys === null) return;
     entry.to = reply;
     line.open(keys);
   }
 
   /**
-   * Accepts a knock. A knock also shows that the calling host is running, so that is reported as `present`, which lets this host
-   * connect back.
+   * Accepts a knock. A knock also shows that the calling host is running, so that is reported as
+   * `present`, which lets this host connect back.
    */
   #acceptDial({ data, reply = '' }: Msg): void {
     const payload = this.#unseal('knock', data);
@@ -200,7 +243,9 @@ export class NatsLines {
     const keys = this.#deriveLineKeys(ephemeralSeed, peerPublicKey, peerPublicKey, ownPublicKey);
     if (keys === null) return;
     const [id, { line }] = this.#add(ephemeralSeed, reply);
-    this.#options.client.connection.publish(reply, this.#seal('answer', ownPublicKey), { reply: `${this.#linePrefix}.${id}` });
+    this.#options.client.connection.publish(reply, this.#seal('answer', ownPublicKey), {
+      reply: `${this.#linePrefix}.${id}`,
+    });
     this.#listener.line(line);
     line.open({ send: keys.receive, receive: keys.send });
     this.#listener.present(from);
@@ -224,9 +269,10 @@ export class NatsLines {
   }
 
   /**
-   * Derives a line's keys from this side's seed and the other side's public key. `caller` is the public key of the side that
-   * dialled, and `answerer` that of the other. The result is for the dialling side, so the answering side must swap `send` and
-   * `receive`. Returns null for an invalid key.
+   * Derives a line's keys from this side's seed and the other side's public key. `caller` is the
+   * public key of the side that dialled, and `answerer` that of the other. The result is for the
+   * dialling side, so the answering side must swap `send` and `receive`. Returns null for an
+   * invalid key.
    */
   #deriveLineKeys(
     ephemeralSeed: Uint8Array,
@@ -246,7 +292,12 @@ export class NatsLines {
   }
 
   #keyFor(kind: ControlKind): Uint8Array {
-    return this.#options.crypto.derive(this.#options.secret, utf8(this.#options.realm), utf8(`skein/nats-${kind}/1`), KEY_BYTES);
+    return this.#options.crypto.derive(
+      this.#options.secret,
+      utf8(this.#options.realm),
+      utf8(`skein/nats-${kind}/1`),
+      KEY_BYTES,
+    );
   }
 
   #seal(kind: ControlKind, plain: Uint8Array): Uint8Array {
@@ -256,6 +307,10 @@ export class NatsLines {
 
   #unseal(kind: ControlKind, data: Uint8Array): Uint8Array | null {
     if (data.length < NONCE_BYTES) return null;
-    return this.#options.crypto.unseal(this.#keyFor(kind), data.subarray(0, NONCE_BYTES), data.subarray(NONCE_BYTES));
+    return this.#options.crypto.unseal(
+      this.#keyFor(kind),
+      data.subarray(0, NONCE_BYTES),
+      data.subarray(NONCE_BYTES),
+    );
   }
 }

@@ -1,13 +1,15 @@
 /**
- * Request and reply on core NATS, for messages of any size. Each message is split into frames that fit the server's
- * `max_payload`. NATS delivers at most once, so a request is resent until it is answered, and the receiver ignores duplicates
- * while it handles one. One-way messages are framed in the same way, but not resent.
+ * Request and reply on core NATS, for messages of any size. Each message is split into frames that
+ * fit the server's `max_payload`. NATS delivers at most once, so a request is resent until it is
+ * answered, and the receiver ignores duplicates while it handles one. One-way messages are framed
+ * in the same way, but not resent.
  */
 import { randomInt, randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Msg, NatsConnection } from '@nats-io/transport-node';
 
-const HEADER_BYTES = 12; // three u32: a random id of the transmission, the frame's index and the frame count
+// Three u32: a random id of the transmission, the frame's index and the frame count.
+const HEADER_BYTES = 12;
 const FRAME_BYTES_MAX = 512 * 1024;
 /** Incomplete messages are discarded beyond this total size, or once they are `PARTIAL_MS` old. */
 const PARTIAL_BYTES_MAX = 256 * 1024 * 1024;
@@ -19,7 +21,8 @@ const FLUSH_MS = 500;
 const NO_RESPONDERS = 503;
 
 /**
- * A message whose frames are still arriving. `nonce` is the id of the transmission, and `since` is when its first frame arrived.
+ * A message whose frames are still arriving. `nonce` is the id of the transmission, and `since` is
+ * when its first frame arrived.
  */
 interface PartialMessage {
   readonly nonce: number;
@@ -59,8 +62,14 @@ export class NatsRequests {
     return this.#downSince === null ? null : performance.now() - this.#downSince;
   }
 
-  /** Serves requests to `address`. Resolves once the server has the subscription. `answer` must not reject. */
-  serve(address: string, answer: (request: Uint8Array, id: string) => Promise<Uint8Array>): Promise<void> {
+  /**
+   * Serves requests to `address`. Resolves once the server has the subscription. `answer` must not
+   * reject.
+   */
+  serve(
+    address: string,
+    answer: (request: Uint8Array, id: string) => Promise<Uint8Array>,
+  ): Promise<void> {
     const requestsInProgress = new Set<string>();
     this.#listen(`${this.#prefix}.node.${address}`, ({ reply = '', data }) => {
       if (!reply.startsWith(`${this.#prefix}.reply.`) || requestsInProgress.has(reply)) return;
@@ -76,9 +85,15 @@ export class NatsRequests {
   }
 
   /**
-   * Resolves with the reply, or with null if nothing serves the address or `signal` aborts. `id` must be unique and have no dot.
+   * Resolves with the reply, or with null if nothing serves the address or `signal` aborts. `id`
+   * must be unique and have no dot.
    */
-  request(address: string, id: string, request: Uint8Array, signal: AbortSignal): Promise<Uint8Array | null> {
+  request(
+    address: string,
+    id: string,
+    request: Uint8Array,
+    signal: AbortSignal,
+  ): Promise<Uint8Array | null> {
     if (signal.aborted) return Promise.resolve(null);
     return new Promise((resolve) => {
       const reply = `${this.#inbox}.${id}`;
@@ -90,7 +105,11 @@ export class NatsRequests {
       };
       const send = (repeats: number): void => {
         this.#publish(`${this.#prefix}.node.${address}`, request, reply);
-        timer = setTimeout(send, (REPEAT_MS[repeats] ?? REPEAT_MS.at(-1)!) + request.length / BYTES_PER_MS, repeats + 1);
+        timer = setTimeout(
+          send,
+          (REPEAT_MS[repeats] ?? REPEAT_MS.at(-1)!) + request.length / BYTES_PER_MS,
+          repeats + 1,
+        );
       };
       this.#waiting.set(reply, end);
       signal.addEventListener('abort', () => end(null), { once: true });
@@ -114,20 +133,26 @@ export class NatsRequests {
   async close(): Promise<void> {
     for (const end of this.#waiting.values()) end(null);
     if (this.#downSince === null) {
-      await Promise.race([this.#connection.flush().catch(() => {}), sleep(FLUSH_MS, undefined, { ref: false })]);
+      await Promise.race([
+        this.#connection.flush().catch(() => {}),
+        sleep(FLUSH_MS, undefined, { ref: false }),
+      ]);
     }
     await this.#connection.close();
   }
 
   #listen(subject: string, receive: (frame: Msg) => void): void {
     this.#connection.subscribe(subject, {
-      callback: (error, frame) => (error === null ? receive(frame) : void (this.refused = error.message)),
+      callback: (error, frame) =>
+        error === null ? receive(frame) : void (this.refused = error.message),
     });
   }
 
   #publish(subject: string, message: Uint8Array, reply?: string): void {
     if (this.#downSince !== null) return;
-    const size = Math.min(FRAME_BYTES_MAX, this.#connection.info?.max_payload ?? FRAME_BYTES_MAX) - HEADER_BYTES;
+    const size =
+      Math.min(FRAME_BYTES_MAX, this.#connection.info?.max_payload ?? FRAME_BYTES_MAX) -
+      HEADER_BYTES;
     const nonce = randomInt(2 ** 32);
     const count = Math.max(1, Math.ceil(message.length / size));
     try {
@@ -143,7 +168,10 @@ export class NatsRequests {
     }
   }
 
-  /** Returns the whole message once its last frame has arrived. A sender's frames arrive in order, so a gap means a loss. */
+  /**
+   * Returns the whole message once its last frame has arrived. A sender's frames arrive in order,
+   * so a gap means a loss.
+   */
   #assemble(key: string, data: Uint8Array): Uint8Array | null {
     if (data.length < HEADER_BYTES) return null;
     const header = new DataView(data.buffer, data.byteOffset, HEADER_BYTES);
@@ -152,7 +180,9 @@ export class NatsRequests {
     const count = header.getUint32(8);
     const part = data.subarray(HEADER_BYTES);
     if (count === 1) return part;
-    if (index === 0) this.#partial.set(key, { nonce, since: performance.now(), frames: [], bytes: 0 });
+    if (index === 0) {
+      this.#partial.set(key, { nonce, since: performance.now(), frames: [], bytes: 0 });
+    }
     const partial = this.#partial.get(key);
     if (partial?.nonce !== nonce || partial.frames.length !== index) return null;
     partial.frames.push(part);
@@ -166,7 +196,9 @@ export class NatsRequests {
   #trimPartial(): void {
     let bytes = 0;
     for (const [key, partial] of this.#partial) {
-      const isKept = performance.now() - partial.since < PARTIAL_MS && bytes + partial.bytes <= PARTIAL_BYTES_MAX;
+      const isKept =
+        performance.now() - partial.since < PARTIAL_MS &&
+        bytes + partial.bytes <= PARTIAL_BYTES_MAX;
       if (isKept) bytes += partial.bytes;
       else this.#partial.delete(key);
     }
@@ -174,9 +206,13 @@ export class NatsRequests {
 
   async #watchStatus(): Promise<void> {
     for await (const status of this.#connection.status()) {
-      if (status.type === 'error' && status.error.name === 'PermissionViolationError') this.refused = status.error.message;
+      if (status.type === 'error' && status.error.name === 'PermissionViolationError') {
+        this.refused = status.error.message;
+      }
       if (status.type === 'reconnect') this.#downSince = null;
-      if (status.type === 'disconnect' || status.type === 'close') this.#downSince ??= performance.now();
+      if (status.type === 'disconnect' || status.type === 'close') {
+        this.#downSince ??= performance.now();
+      }
     }
   }
 }

@@ -1,4 +1,7 @@
-/** Creates a JetStream stream within the account's limits, and defines the JetStream error codes that Skein handles. */
+/**
+ * Creates a JetStream stream within the account's limits, and defines the JetStream error codes
+ * that Skein handles.
+ */
 import type { StreamConfig } from '@nats-io/jetstream';
 import { RegisterError } from '../../core/ports/index.ts';
 import { type NatsClient, errorMessage } from './client.ts';
@@ -12,12 +15,21 @@ const MAX_BYTES_REQUIRED = 10113;
 const NOT_CLUSTERED = 10074;
 const NO_PEERS = 10005;
 const TOO_LARGE: ReadonlySet<number> = new Set([10023, 10047, 10122]);
-/** If the account requires a size limit, the first limit to try. It is halved until it fits, down to the minimum. */
+/**
+ * If the account requires a size limit, the first limit to try. It is halved until it fits, down to
+ * the minimum.
+ */
 const BYTES_FIRST = 256 * 2 ** 20;
 const BYTES_MIN = 2 ** 20;
 
-/** Creates the stream unless it exists, in which case it keeps its settings. Returns the number of replicas. */
-export async function ensureStream(client: NatsClient, config: Partial<StreamConfig> & { name: string }): Promise<number> {
+/**
+ * Creates the stream unless it exists, in which case it keeps its settings. Returns the number of
+ * replicas.
+ */
+export async function ensureStream(
+  client: NatsClient,
+  config: Partial<StreamConfig> & { name: string },
+): Promise<number> {
   const { streams } = client.streams;
   try {
     return (await streams.add(config)).config.num_replicas;
@@ -25,8 +37,12 @@ export async function ensureStream(client: NatsClient, config: Partial<StreamCon
     const code = jetStreamErrorCode(cause);
     if (code === NAME_TAKEN) return (await streams.info(config.name)).config.num_replicas;
     const bytes = config.max_bytes ?? 0;
-    if (code === MAX_BYTES_REQUIRED && bytes === 0) return ensureStream(client, { ...config, max_bytes: BYTES_FIRST });
-    if (TOO_LARGE.has(code) && bytes > BYTES_MIN) return ensureStream(client, { ...config, max_bytes: bytes / 2 });
+    if (code === MAX_BYTES_REQUIRED && bytes === 0) {
+      return ensureStream(client, { ...config, max_bytes: BYTES_FIRST });
+    }
+    if (TOO_LARGE.has(code) && bytes > BYTES_MIN) {
+      return ensureStream(client, { ...config, max_bytes: bytes / 2 });
+    }
     const remedy = TOO_LARGE.has(code)
       ? "raise the account's JetStream storage limit"
       : code === NOT_CLUSTERED || code === NO_PEERS

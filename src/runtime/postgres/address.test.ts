@@ -21,7 +21,10 @@ it('takes no part of an unencoded password for the host, the port or the databas
       }
     }
   }
-  expect([...outcomes].toSorted((a, b) => a.localeCompare(b))).toEqual(['db:6432/app db:6432 0', 'invalid-option']);
+  expect([...outcomes].toSorted((a, b) => a.localeCompare(b))).toEqual([
+    'db:6432/app db:6432 0',
+    'invalid-option',
+  ]);
 });
 
 it.each([
@@ -34,7 +37,9 @@ it.each([
   'postgres://db/app?skein_pool_size=1',
 ])('refuses the PostgreSQL address %s without repeating it in the error', (url) => {
   const message = expect.not.stringContaining('secret');
-  expect(() => parseAddress(url)).toThrow(expect.objectContaining({ code: 'invalid-option', message }));
+  expect(() => parseAddress(url)).toThrow(
+    expect.objectContaining({ code: 'invalid-option', message }),
+  );
 });
 
 it.each([

@@ -1,5 +1,6 @@
 /**
- * Group commit for PostgreSQL: collects consecutive commits of one host, and turns them into the rows that one statement writes.
+ * Group commit for PostgreSQL: collects consecutive commits of one host, and turns them into the
+ * rows that one statement writes.
  */
 import { concat } from '../../core/kernel/index.ts';
 import type { Commit, RecordWrite } from '../../core/ports/index.ts';
@@ -50,8 +51,9 @@ export interface FinalizedGroup {
   /** The group's approximate size. */
   readonly bytes: number;
   /**
-   * The fencing check, which keeps a former owner from writing. The host's row must have this `id`, `incarnation` and `holder`,
-   * and `previous` as its last commit. The write then sets the last commit to `last`, and the ledger's `length` and `root`.
+   * The fencing check, which keeps a former owner from writing. The host's row must have this `id`,
+   * `incarnation` and `holder`, and `previous` as its last commit. The write then sets the last
+   * commit to `last`, and the ledger's `length` and `root`.
    */
   readonly fence: [
     id: number,
@@ -76,7 +78,10 @@ export class CommitGroup {
   readonly first: number;
   last: number;
   readonly #tenure: Tenure;
-  /** The commits in the binary form that the SQLite store uses too. `finalize` decodes their ledger entries and journal rows. */
+  /**
+   * The commits in the binary form that the SQLite store uses too. `finalize` decodes their ledger
+   * entries and journal rows.
+   */
   readonly #packet: Packet;
   /** The last write of each record, because one statement may not change a row twice. */
   readonly #writes = new Map<string, RecordWrite>();
@@ -102,7 +107,9 @@ export class CommitGroup {
   add(commit: Commit, journal: JournalTexts | undefined): void {
     this.#packet.add(commit, journal);
     this.last = commit.sequence;
-    for (const write of commit.writes) this.#writes.set(`${write.room}\0${write.table}\0${write.key}`, write);
+    for (const write of commit.writes) {
+      this.#writes.set(`${write.room}\0${write.table}\0${write.key}`, write);
+    }
   }
 
   /** Like `add`, but stores references instead of large values. */
@@ -118,8 +125,9 @@ export class CommitGroup {
   }
 
   /**
-   * Closes the group and builds its rows. Call it once per group and in order, because it appends to the Merkle log. A compressed
-   * journal row is stored in `inputs`, and its `writes` has only the ids of its large values.
+   * Closes the group and builds its rows. Call it once per group and in order, because it appends
+   * to the Merkle log. A compressed journal row is stored in `inputs`, and its `writes` has only
+   * the ids of its large values.
    */
   finalize(): FinalizedGroup {
     const { id, incarnation, holder, range } = this.#tenure;
@@ -139,8 +147,9 @@ export class CommitGroup {
           entries.add(header, bodies.subarray(at, (at += view.getUint32(i * 4, true))));
         }
       },
-      // A commit has up to two journal rows, because inputs are kept for different times. Kind 0 (`full`) is kept until it is
-      // pruned, and kind 1 (`window`) only up to a size limit. The commit's writes are stored in the first of its rows.
+      // A commit has up to two journal rows, because inputs are kept for different times. Kind 0
+      // (`full`) is kept until it is pruned, and kind 1 (`window`) only up to a size limit. The
+      // commit's writes are stored in the first of its rows.
       onJournal: (commit, full, window, writes) => {
         if (full !== null) addRow(commit, 0, full, writes);
         if (window !== null) addRow(commit, 1, window, full === null ? writes : EMPTY_BYTES);
@@ -161,14 +170,26 @@ export class CommitGroup {
       range.size,
       Buffer.from(range.root()),
     ];
-    const values: FinalizedGroup['values'] = Array.from(this.#values, ([name, value]) => [Buffer.from(name, 'hex'), value]);
-    return { bytes: this.#bytes, fence, puts, deletions, entries: entries.rows, erased: entries.erased, journal, values };
+    const values: FinalizedGroup['values'] = Array.from(this.#values, ([name, value]) => [
+      Buffer.from(name, 'hex'),
+      value,
+    ]);
+    return {
+      bytes: this.#bytes,
+      fence,
+      puts,
+      deletions,
+      entries: entries.rows,
+      erased: entries.erased,
+      journal,
+      values,
+    };
   }
 }
 
 /**
- * Builds the rows of a group's ledger entries. An `erasure` entry lists entries whose bodies must be erased. Those in this group
- * get a null body, and earlier ones are collected in `erased`.
+ * Builds the rows of a group's ledger entries. An `erasure` entry lists entries whose bodies must
+ * be erased. Those in this group get a null body, and earlier ones are collected in `erased`.
  */
 class EntryRows {
   readonly rows: EntryRow[] = [];
@@ -190,6 +211,13 @@ class EntryRows {
     }
     const bodyHash = sha256(body);
     const leaf = ledgerLeafFromHash(header, bodyHash, sha256);
-    this.rows.push([this.#range.size, header, bodyHash, body, leaf, concat(...this.#range.append(leaf))]);
+    this.rows.push([
+      this.#range.size,
+      header,
+      bodyHash,
+      body,
+      leaf,
+      concat(...this.#range.append(leaf)),
+    ]);
   }
 }

@@ -1,12 +1,13 @@
 /**
- * Writes groups of commits, of one or more hosts, as a single SQL statement. One statement is atomic, and holds no lock while the
- * client is paused.
+ * Writes groups of commits, of one or more hosts, as a single SQL statement. One statement is
+ * atomic, and holds no lock while the client is paused.
  *
- * The statement begins with `fence`, which passes a group only if its host's row is exactly as this process left it. That keeps a
- * former owner of the host from writing, and makes a retry harmless. All other rows are written only for the groups that passed.
+ * The statement begins with `fence`, which passes a group only if its host's row is exactly as this
+ * process left it. That keeps a former owner of the host from writing, and makes a retry harmless.
+ * All other rows are written only for the groups that passed.
  *
- * Rows are joined to their group by its position `n`, not by the host's id, because a former and a current owner of one host may
- * both have a group in the statement.
+ * Rows are joined to their group by its position `n`, not by the host's id, because a former and a
+ * current owner of one host may both have a group in the statement.
  */
 import { byteaArray } from './array-parameter.ts';
 import type { FinalizedGroup } from './commit-group.ts';
@@ -49,38 +50,66 @@ const STORE_VALUES = `, shared AS (
     FROM fence JOIN unnest($35::integer[], $36::bytea[], $37::bytea[]) AS v (n, name, value) USING (n) ON CONFLICT DO NOTHING
   )`;
 /**
- * The statement for several groups skips any host that another transaction has locked, so that one locked host neither delays the
- * other groups nor causes a deadlock.
+ * The statement for several groups skips any host that another transaction has locked, so that one
+ * locked host neither delays the other groups nor causes a deadlock.
  */
-const IS_UNLOCKED = 'AND h.id = ANY (ARRAY(SELECT id FROM skein.host WHERE id = ANY ($3) FOR NO KEY UPDATE SKIP LOCKED))';
+const IS_UNLOCKED =
+  'AND h.id = ANY (ARRAY(SELECT id FROM skein.host WHERE id = ANY ($3) FOR NO KEY UPDATE SKIP LOCKED))';
 
-// The statements are prepared, because planning them takes longer than running them. Even a part without rows takes time, so only
-// groups with large values get the part that stores them.
+// The statements are prepared, because planning them takes longer than running them. Even a part
+// without rows takes time, so only groups with large values get the part that stores them.
 export const COMMIT_GROUP: Prepared = { name: 'skein_commit_group', text: sql('', '') };
 const COMMIT_GROUPS: Prepared = { name: 'skein_commit_groups', text: sql(IS_UNLOCKED, '') };
-const COMMIT_LARGE_GROUP: Prepared = { name: 'skein_commit_large_group', text: sql('', STORE_VALUES) };
-const COMMIT_LARGE_GROUPS: Prepared = { name: 'skein_commit_large_groups', text: sql(IS_UNLOCKED, STORE_VALUES) };
+const COMMIT_LARGE_GROUP: Prepared = {
+  name: 'skein_commit_large_group',
+  text: sql('', STORE_VALUES),
+};
+const COMMIT_LARGE_GROUPS: Prepared = {
+  name: 'skein_commit_large_groups',
+  text: sql(IS_UNLOCKED, STORE_VALUES),
+};
 
 /** Resolves with whether the group was written. */
 export async function writeGroup(database: Queryable, group: FinalizedGroup): Promise<boolean> {
-  return (await database.query(hasValues(group) ? COMMIT_LARGE_GROUP : COMMIT_GROUP, parameters(database, [group]))).length === 1;
+  return (
+    (
+      await database.query(
+        hasValues(group) ? COMMIT_LARGE_GROUP : COMMIT_GROUP,
+        parameters(database, [group]),
+      )
+    ).length === 1
+  );
 }
 
 /** Resolves with the groups that were written. */
-export async function writeGroups(database: Queryable, groups: readonly FinalizedGroup[]): Promise<ReadonlySet<FinalizedGroup>> {
+export async function writeGroups(
+  database: Queryable,
+  groups: readonly FinalizedGroup[],
+): Promise<ReadonlySet<FinalizedGroup>> {
   const statement = groups.some(hasValues) ? COMMIT_LARGE_GROUPS : COMMIT_GROUPS;
-  return new Set((await database.query<{ n: number }>(statement, parameters(database, groups))).map(({ n }) => groups[n]!));
+  return new Set(
+    (await database.query<{ n: number }>(statement, parameters(database, groups))).map(
+      ({ n }) => groups[n]!,
+    ),
+  );
 }
 
 function hasValues({ values }: FinalizedGroup): boolean {
   return values.length > 0;
 }
 
-function parameters({ requiredServer = null }: Queryable, groups: readonly FinalizedGroup[]): readonly unknown[] {
+function parameters(
+  { requiredServer = null }: Queryable,
+  groups: readonly FinalizedGroup[],
+): readonly unknown[] {
   /**
-   * Transposes one kind of row into array parameters: first an array with each row's group position, then one array per column.
+   * Transposes one kind of row into array parameters: first an array with each row's group
+   * position, then one array per column.
    */
-  const columns = (selectRows: (group: FinalizedGroup) => readonly (readonly unknown[])[], types: string): unknown[] => {
+  const columns = (
+    selectRows: (group: FinalizedGroup) => readonly (readonly unknown[])[],
+    types: string,
+  ): unknown[] => {
     const rows = groups.flatMap(selectRows);
     const values = Array.from(types, (type, column) => {
       const cells = rows.map((row) => row[column]);

@@ -1,4 +1,7 @@
-/** Creates `pg` clients for a database's servers, and remembers for each server whether to connect with or without TLS. */
+/**
+ * Creates `pg` clients for a database's servers, and remembers for each server whether to connect
+ * with or without TLS.
+ */
 import type * as Pg from 'pg';
 import type { ServerAddress } from './address.ts';
 import { lacksTls, mayAcceptOtherTransport } from './ssl-mode.ts';
@@ -8,8 +11,8 @@ export class Connector {
   readonly #servers: readonly ServerAddress[];
   readonly #config: () => Pg.ClientConfig;
   /**
-   * A server has up to two `urls`, one with TLS and one without. This is the index of the URL that each server's next client
-   * uses.
+   * A server has up to two `urls`, one with TLS and one without. This is the index of the URL that
+   * each server's next client uses.
    */
   readonly #choices: number[];
   /** The errors that caused a switch between TLS and plaintext. */
@@ -38,8 +41,9 @@ export class Connector {
   }
 
   /**
-   * Calls `connect`, which must use a new client each time. If the server rejected the choice of TLS or plaintext, and `sslmode`
-   * allows the other choice, it tries again. On failure it prefers an error that says more than that the server has no TLS.
+   * Calls `connect`, which must use a new client each time. If the server rejected the choice of
+   * TLS or plaintext, and `sslmode` allows the other choice, it tries again. On failure it prefers
+   * an error that says more than that the server has no TLS.
    */
   async negotiate<T>(connect: () => Promise<T>): Promise<T> {
     const errors: unknown[] = [];

@@ -1,6 +1,6 @@
 /**
- * A pool of connections to a PostgreSQL database. The URL may list several servers, and the pool connects to the primary, the one
- * that accepts writes. Every method rejects with `StoreError`.
+ * A pool of connections to a PostgreSQL database. The URL may list several servers, and the pool
+ * connects to the primary, the one that accepts writes. Every method rejects with `StoreError`.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ConnectionOptions } from 'node:tls';
@@ -28,17 +28,26 @@ const RETRY_MS_MAX = 1000;
 const READ = /^\s*(SELECT|WITH)\b(?!.*(;|\b(INSERT|UPDATE|DELETE)\b))/s;
 
 export interface DatabaseOptions {
-  /** `postgres://user:password@host:5432/database`. Several `host:port` may be separated by commas. */
+  /**
+   * `postgres://user:password@host:5432/database`. Several `host:port` may be separated by commas.
+   */
   readonly url: string;
-  /** Called for each new connection, so that renewed certificates are used. Default: what the URL says. */
+  /**
+   * Called for each new connection, so that renewed certificates are used. Default: what the URL
+   * says.
+   */
   readonly tls?: () => ConnectionOptions;
-  /** How long to wait for a query's result, and for a connection while the server is at its connection limit. */
+  /**
+   * How long to wait for a query's result, and for a connection while the server is at its
+   * connection limit.
+   */
   readonly queryMs?: number;
   /** The pool size, capped by the URL's `skein_pool_size`. Default: that parameter, or else 10. */
   readonly connections?: number;
   /**
    * Set by long-running processes, which has two effects:
-   * - If the server is at its connection limit, `open` calls it once, and waits five minutes instead of five seconds.
+   * - If the server is at its connection limit, `open` calls it once, and waits five minutes
+   *   instead of five seconds.
    * - The pool keeps one idle connection.
    */
   readonly onConnectionLimit?: (detail: string) => void;
@@ -49,7 +58,10 @@ interface ServerWatcher {
   trusts(server: string): boolean;
   /** Resolves when `trusts` has its answer for this server. */
   compare(server: string, connection: Queryable): Promise<void>;
-  /** Called when a write finds that earlier commits of this host are missing. The write fails afterwards. */
+  /**
+   * Called when a write finds that earlier commits of this host are missing. The write fails
+   * afterwards.
+   */
   onLostCommits(host: string): Promise<void>;
 }
 
@@ -57,16 +69,21 @@ export interface Queryable {
   /** The only server on which commits may be written, if there is such a limit. */
   readonly requiredServer?: string | null;
   /**
-   * `bigint` columns are returned as strings. Without `values`, `text` may contain several statements, whose rows are not
-   * returned. In `text`, `skein.`, `SCHEMA skein` and `'skein'` are replaced with the schema that the URL names.
+   * `bigint` columns are returned as strings. Without `values`, `text` may contain several
+   * statements, whose rows are not returned. In `text`, `skein.`, `SCHEMA skein` and `'skein'` are
+   * replaced with the schema that the URL names.
    */
-  query<Row = Record<string, unknown>>(text: string | Prepared, values?: readonly unknown[]): Promise<Row[]>;
+  query<Row = Record<string, unknown>>(
+    text: string | Prepared,
+    values?: readonly unknown[],
+  ): Promise<Row[]>;
 }
 
 export class Database implements Queryable {
   /**
-   * Returns an SQL expression that raises an error if the database must not be used, and is true otherwise. New connections check
-   * it. A connection can outlive a restore, so it is also part of each read and each `COMMIT`, which takes no further round trip.
+   * Returns an SQL expression that raises an error if the database must not be used, and is true
+   * otherwise. New connections check it. A connection can outlive a restore, so it is also part of
+   * each read and each `COMMIT`, which takes no further round trip.
    */
   precondition: () => string | null = () => null;
   watcher: ServerWatcher | null = null;
@@ -81,17 +98,26 @@ export class Database implements Queryable {
   readonly #pool: Pg.Pool;
   readonly #poolSize: number;
   readonly #queryMs: number;
-  /** The `DatabaseSession` of each connection: a wrapper that configures the connection and runs its statements. */
+  /**
+   * The `DatabaseSession` of each connection: a wrapper that configures the connection and runs its
+   * statements.
+   */
   readonly #sessions = new Map<Pg.Client, DatabaseSession>();
   /** The connections in use, with the time they were taken. */
   readonly #busy = new Map<Pg.Client, number>();
-  /** Reject functions of requests that are waiting for a connection. Closing the pool would otherwise leave them hanging. */
+  /**
+   * Reject functions of requests that are waiting for a connection. Closing the pool would
+   * otherwise leave them hanging.
+   */
   readonly #waiting = new Set<(error: Error) => void>();
   /** The timer that restores the pool's full size after `#pauseGrowth`. */
   #regrowthTimer: NodeJS.Timeout | undefined;
   readonly #listeners: Listener[] = [];
 
-  private constructor(pg: typeof Pg, { url, tls, queryMs = QUERY_MS, connections, onConnectionLimit }: DatabaseOptions) {
+  private constructor(
+    pg: typeof Pg,
+    { url, tls, queryMs = QUERY_MS, connections, onConnectionLimit }: DatabaseOptions,
+  ) {
     this.#address = parseAddress(url, tls !== undefined);
     const { servers, poolSize } = this.#address;
     this.#queryMs = queryMs;
@@ -117,16 +143,23 @@ export class Database implements Queryable {
     this.#pool.on('error', () => {}); // an idle connection was lost
   }
 
-  /** Resolves once a server has responded. Rejects with `InvalidOptionError` for a malformed URL. */
+  /**
+   * Resolves once a server has responded. Rejects with `InvalidOptionError` for a malformed URL.
+   */
   static async open(options: DatabaseOptions): Promise<Database> {
     const pg = await import('pg').catch((cause: unknown) => {
-      throw new StoreError('failed', 'storing data in PostgreSQL requires an optional package: run npm install pg', { cause });
+      throw new StoreError(
+        'failed',
+        'storing data in PostgreSQL requires an optional package: run npm install pg',
+        { cause },
+      );
     });
     const database = new Database(pg, options);
     const { onConnectionLimit } = options;
     try {
       const waitMs = onConnectionLimit === undefined ? CONNECT_MS : LIMIT_WAIT_MS;
-      const onLimit = ({ message }: Error): void => onConnectionLimit?.(`waiting up to ${waitMs / 1000} s: ${message}`);
+      const onLimit = ({ message }: Error): void =>
+        onConnectionLimit?.(`waiting up to ${waitMs / 1000} s: ${message}`);
       const { client, server } = await database.#connect(waitMs, onLimit);
       client.release();
       database.server = server;
@@ -158,19 +191,28 @@ export class Database implements Queryable {
     return this.#address.trustsRestarts;
   }
 
-  query<Row = Record<string, unknown>>(text: string | Prepared, values?: readonly unknown[]): Promise<Row[]> {
+  query<Row = Record<string, unknown>>(
+    text: string | Prepared,
+    values?: readonly unknown[],
+  ): Promise<Row[]> {
     const condition = typeof text === 'string' ? this.precondition() : null;
     const isChecked = condition !== null && typeof text === 'string' && READ.test(text);
     const statement = isChecked ? `SELECT * FROM (${text}) found WHERE ${condition}` : text;
     return this.#withConnection(false, (connection) => connection.query<Row>(statement, values));
   }
 
-  /** Rolls back if `work` rejects. After an error with the code `busy`, the transaction may still have been committed. */
+  /**
+   * Rolls back if `work` rejects. After an error with the code `busy`, the transaction may still
+   * have been committed.
+   */
   transaction<T>(work: (transaction: Queryable) => Promise<T>): Promise<T> {
     return this.#withConnection(true, work);
   }
 
-  /** Makes each connection `LISTEN` before its next statement. Call it on a pool of one connection that is used regularly. */
+  /**
+   * Makes each connection `LISTEN` before its next statement. Call it on a pool of one connection
+   * that is used regularly.
+   */
   listen(listener: Listener): void {
     this.#listeners.push(listener);
   }
@@ -181,11 +223,13 @@ export class Database implements Queryable {
   }
 
   /**
-   * Destroys the connections of overdue requests, so that the requests fail and can be retried. After a network outage, TCP can
-   * take as long as the outage lasted to retransmit them.
+   * Destroys the connections of overdue requests, so that the requests fail and can be retried.
+   * After a network outage, TCP can take as long as the outage lasted to retransmit them.
    */
   dropOverdue(): void {
-    for (const [client, since] of this.#busy) if (performance.now() - since >= OVERDUE_MS) sever(client);
+    for (const [client, since] of this.#busy) {
+      if (performance.now() - since >= OVERDUE_MS) sever(client);
+    }
   }
 
   close(): Promise<void> {
@@ -196,8 +240,14 @@ export class Database implements Queryable {
     });
   }
 
-  /** Runs `use` on a pooled connection. After any failure the connection is closed, which also rolls back its transaction. */
-  async #withConnection<T>(isTransaction: boolean, use: (connection: Queryable) => Promise<T>): Promise<T> {
+  /**
+   * Runs `use` on a pooled connection. After any failure the connection is closed, which also rolls
+   * back its transaction.
+   */
+  async #withConnection<T>(
+    isTransaction: boolean,
+    use: (connection: Queryable) => Promise<T>,
+  ): Promise<T> {
     // While the request is overdue, keep checking whether another server has become the primary.
     const watch = setInterval(() => this.#primary.search(), OVERDUE_MS);
     let client: Pg.PoolClient | undefined;
@@ -206,14 +256,20 @@ export class Database implements Queryable {
       const session = await this.#connect(this.#queryMs);
       client = session.client;
       const query = <Row>(text: string | Prepared, values?: readonly unknown[]): Promise<Row[]> =>
-        session.query<Row>(text, values).catch((error: unknown) => Promise.reject(databaseError(this.name, error)));
-      // Behind some connection poolers, even a single statement needs a transaction to get the right isolation level.
+        session
+          .query<Row>(text, values)
+          .catch((error: unknown) => Promise.reject(databaseError(this.name, error)));
+      // Behind some connection poolers, even a single statement needs a transaction to get the
+      // right isolation level.
       const isWrapped = isTransaction || session.needsTransaction;
       this.#busy.set(client, performance.now());
       for (const listener of this.#listeners) {
-        await session.listen(listener).catch((error: unknown) => Promise.reject(databaseError(this.name, error)));
+        await session
+          .listen(listener)
+          .catch((error: unknown) => Promise.reject(databaseError(this.name, error)));
       }
-      const condition = isTransaction ? this.precondition() : null; // as of before the transaction's snapshot
+      // As of before the transaction's snapshot.
+      const condition = isTransaction ? this.precondition() : null;
       if (isWrapped) await query(session.begin);
       const result = await use({ query });
       if (isWrapped) await query(condition === null ? 'COMMIT' : `SELECT ${condition}; COMMIT`);
@@ -229,8 +285,8 @@ export class Database implements Queryable {
   }
 
   /**
-   * Takes a connection to the primary, trying each server in turn. If a server is at its connection limit, it keeps retrying for
-   * `waitMs`.
+   * Takes a connection to the primary, trying each server in turn. If a server is at its connection
+   * limit, it keeps retrying for `waitMs`.
    */
   async #connect(waitMs: number, onLimit?: (error: StoreError) => void): Promise<DatabaseSession> {
     const deadline = performance.now() + waitMs;
@@ -279,7 +335,10 @@ export class Database implements Queryable {
     return new OutageError(`PostgreSQL at ${this.name} has restarted or failed over`);
   }
 
-  /** Briefly caps the pool at its current size, so that requests queue instead of asking the server for more connections. */
+  /**
+   * Briefly caps the pool at its current size, so that requests queue instead of asking the server
+   * for more connections.
+   */
   #pauseGrowth(): void {
     const { options, totalCount } = this.#pool;
     options.max = Math.max(Math.min(2, this.#poolSize), totalCount);
@@ -298,7 +357,10 @@ export class Database implements Queryable {
     });
   }
 
-  /** Returns a connection's session. A new connection is first configured, and rejected if its server is a standby. */
+  /**
+   * Returns a connection's session. A new connection is first configured, and rejected if its
+   * server is a standby.
+   */
   async #checkedWritable(client: Pg.PoolClient): Promise<DatabaseSession> {
     const known = this.#sessions.get(client);
     if (known !== undefined) return known;
@@ -308,7 +370,9 @@ export class Database implements Queryable {
       client.once('end', () => this.#sessions.delete(client));
       await session.configure();
       const remedy = this.#address.servers.length === 1 ? ': add the primary to the URL' : '';
-      if (!(await this.#primary.accepts(client))) throw new OutageError(`PostgreSQL at ${this.name} is a standby${remedy}`);
+      if (!(await this.#primary.accepts(client))) {
+        throw new OutageError(`PostgreSQL at ${this.name} is a standby${remedy}`);
+      }
       const condition = this.precondition();
       if (condition !== null) await session.query(`SELECT ${condition}`);
       return session;
@@ -319,14 +383,16 @@ export class Database implements Queryable {
   }
 
   /**
-   * Destroys connections that the network has silently dropped. `findDropped` detects them by asking the server over the
-   * connection `probe`. If there are any, all idle connections are destroyed too: they were probably also dropped, and each would
-   * stall a request.
+   * Destroys connections that the network has silently dropped. `findDropped` detects them by
+   * asking the server over the connection `probe`. If there are any, all idle connections are
+   * destroyed too: they were probably also dropped, and each would stall a request.
    */
   async #severDropped(probe: Pg.Client): Promise<void> {
     const dropped = await findDropped(probe, this.#sessions.values());
     if (dropped.length === 0) return;
-    for (const [client, session] of this.#sessions) if (dropped.includes(session) || !this.#busy.has(client)) sever(client);
+    for (const [client, session] of this.#sessions) {
+      if (dropped.includes(session) || !this.#busy.has(client)) sever(client);
+    }
   }
 }
 

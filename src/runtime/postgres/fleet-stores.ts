@@ -1,6 +1,15 @@
-/** The databases of a fleet whose partitions are spread over several: the main one, and one for each region that has its own. */
+/**
+ * The databases of a fleet whose partitions are spread over several: the main one, and one for each
+ * region that has its own.
+ */
 import type { Database } from './database.ts';
-import { type CipherSource, FLEET_REALM, type LedgerHead, ledgerName, readableHeads } from './history-rows.ts';
+import {
+  type CipherSource,
+  FLEET_REALM,
+  type LedgerHead,
+  ledgerName,
+  readableHeads,
+} from './history-rows.ts';
 
 export interface FleetStores {
   /** The databases that this process can reach, the main one first. */
@@ -16,8 +25,8 @@ export interface UnreachedRegion {
 }
 
 /**
- * A partition's ledger head (its length and root as of the last commit), with the database that stores it. Its `id` is unique
- * only within that database.
+ * A partition's ledger head (its length and root as of the last commit), with the database that
+ * stores it. Its `id` is unique only within that database.
  */
 export interface LocatedHead extends LedgerHead {
   readonly database: Database;
@@ -32,10 +41,16 @@ export async function locatedHeads(
   const each = databases.map(async (database) =>
     (await readableHeads(database, fleet, keys)).map((head) => Object.assign(head, { database })),
   );
-  return (await Promise.all(each)).flat().toSorted((a, b) => a.name.length - b.name.length || (a.name < b.name ? -1 : 1));
+  return (await Promise.all(each))
+    .flat()
+    .toSorted((a, b) => a.name.length - b.name.length || (a.name < b.name ? -1 : 1));
 }
 
 /** Returns the `ledgerName` of each partition in the unreachable regions. */
 export function unreachedLedgers(unreached: readonly UnreachedRegion[]): ReadonlySet<string> {
-  return new Set(unreached.flatMap(({ partitions }) => partitions.map((name) => ledgerName({ realm: FLEET_REALM, name }))));
+  return new Set(
+    unreached.flatMap(({ partitions }) =>
+      partitions.map((name) => ledgerName({ realm: FLEET_REALM, name })),
+    ),
+  );
 }

@@ -1,15 +1,25 @@
 /**
- * Indexes the ledger and the journal by the keys that they mention, such as message ids. It runs in the background, so that
- * commits pay nothing for it. Each log is divided into blocks of consecutive rows, and one row of `history_block` has the hashes
- * of all keys in a block. Readers scan the unindexed rows after the last block.
+ * Indexes the ledger and the journal by the keys that they mention, such as message ids. It runs in
+ * the background, so that commits pay nothing for it. Each log is divided into blocks of
+ * consecutive rows, and one row of `history_block` has the hashes of all keys in a block. Readers
+ * scan the unindexed rows after the last block.
  *
- * It also trims the journal's window: the rows of a class above 0, which are kept only up to a size limit.
+ * It also trims the journal's window: the rows of a class above 0, which are kept only up to a size
+ * limit.
  *
- * A `Place` is a position in a log: [incarnation, commit] in the journal, and [0, index] in the ledger. A `Span` is the rows
- * after the place `after`, up to and including `last`.
+ * A `Place` is a position in a log: [incarnation, commit] in the journal, and [0, index] in the
+ * ledger. A `Span` is the rows after the place `after`, up to and including `last`.
  */
-import { addEntryUsers, addErasureKeys, COMPLETE_MARKS } from '../embedded/store/history/erasure-keys.ts';
-import { addEntryKeys, addInputKeys, hashIndexKey } from '../embedded/store/history/history-index.ts';
+import {
+  addEntryUsers,
+  addErasureKeys,
+  COMPLETE_MARKS,
+} from '../embedded/store/history/erasure-keys.ts';
+import {
+  addEntryKeys,
+  addInputKeys,
+  hashIndexKey,
+} from '../embedded/store/history/history-index.ts';
 import { WINDOW_BYTES_MAX } from '../embedded/store/history/history-keeper.ts';
 import { type JournalRow, parseInputs } from '../embedded/store/history/journal-rows.ts';
 import type { StoredEntry } from '../embedded/store/ledger/segment.ts';
@@ -29,7 +39,8 @@ export const LEDGER = 0 as const;
 export const JOURNAL = 1 as const;
 export type Log = typeof LEDGER | typeof JOURNAL;
 
-const BLOCK_ROWS = 335; // a block and one row of lookahead fill exactly three fetches of `streamRows` (16 + 64 + 256)
+// A block and one row of lookahead fill exactly three fetches of `streamRows` (16 + 64 + 256).
+const BLOCK_ROWS = 335;
 const BLOCK_BYTES = 2 ** 20;
 const SPAN = 'after::float8[] AS after, last::float8[] AS last';
 
@@ -48,10 +59,12 @@ export async function ledgerBlock(
   span: Span,
   rowsMax: number = BLOCK_ROWS,
 ): Promise<Block<StoredEntry>> {
-  const block = await collectBlock(entriesIn(snapshot, host, span), span, rowsMax, ({ index, body }) => [
-    [0, index],
-    body?.length ?? 0,
-  ]);
+  const block = await collectBlock(
+    entriesIn(snapshot, host, span),
+    span,
+    rowsMax,
+    ({ index, body }) => [[0, index], body?.length ?? 0],
+  );
   return { ...block, rows: block.rows.map((entry) => readableEntry(host, entry)) };
 }
 
@@ -83,7 +96,9 @@ async function collectBlock<Row>(
   for await (const row of all) {
     const [place, size] = measure(row);
     const isNewPosition = place[0] !== last[0] || place[1] !== last[1];
-    if (isNewPosition && (rows.length >= rowsMax || bytes >= BLOCK_BYTES)) return { rows, last, isFull: true };
+    if (isNewPosition && (rows.length >= rowsMax || bytes >= BLOCK_BYTES)) {
+      return { rows, last, isFull: true };
+    }
     rows.push(row);
     last = place;
     bytes = bytes + size;
@@ -92,8 +107,9 @@ async function collectBlock<Row>(
 }
 
 /**
- * Returns the span that a search should read next. That is the first block beyond `after` that may contain the wanted keys or
- * times, or else the unindexed rows. The span never starts before `after`.
+ * Returns the span that a search should read next. That is the first block beyond `after` that may
+ * contain the wanted keys or times, or else the unindexed rows. The span never starts before
+ * `after`.
  */
 export async function nextSpan(
   snapshot: Queryable,
@@ -102,14 +118,19 @@ export async function nextSpan(
   after: Place,
   wanted: { readonly keys: readonly string[] } | { readonly from: number; readonly to: number },
 ): Promise<Span> {
-  // MATERIALIZED makes the planner use the index on `keys`, instead of scanning the blocks in order.
+  // MATERIALIZED makes the planner use the index on `keys`, instead of scanning the blocks in
+  // order.
   const [matching, ...values] =
     'keys' in wanted
       ? [
           'MATERIALIZED (SELECT host, log, after, last FROM skein.history_block WHERE keys && $4::integer[])',
           hashKeys(wanted.keys),
         ]
-      : ['(SELECT * FROM skein.history_block WHERE last_at >= $4 AND first_at <= $5)', wanted.from, wanted.to];
+      : [
+          '(SELECT * FROM skein.history_block WHERE last_at >= $4 AND first_at <= $5)',
+          wanted.from,
+          wanted.to,
+        ];
   const [found] = await snapshot.query<Span>(
     `WITH matching AS ${matching} SELECT ${SPAN} FROM matching b
      WHERE host = $1 AND log = $2 AND b.last > $3::bigint[] ORDER BY b.last LIMIT 1`,
@@ -120,8 +141,9 @@ export async function nextSpan(
 }
 
 /**
- * Returns the spans beyond `after` that may have one of these erasure keys: everything but the blocks that are indexed under all
- * of theirs and under none of these. The last span reaches the end of the log.
+ * Returns the spans beyond `after` that may have one of these erasure keys: everything but the
+ * blocks that are indexed under all of theirs and under none of these. The last span reaches the
+ * end of the log.
  */
 export async function spansWith(
   snapshot: Queryable,
@@ -130,7 +152,8 @@ export async function spansWith(
   after: Place,
   keys: ReadonlySet<string>,
 ): Promise<Span[]> {
-  // The planner takes the table for small, because `keys` is stored out of line, and would compare every array with every key.
+  // The planner takes the table for small, because `keys` is stored out of line, and would compare
+  // every array with every key.
   await snapshot.query('SET LOCAL enable_seqscan = off');
   return snapshot.query<Span>(
     `WITH complete AS MATERIALIZED (SELECT host, log, after, last FROM skein.history_block WHERE keys @> $4::integer[]),
@@ -151,15 +174,31 @@ export interface IndexOptions {
   readonly windowBytesMax?: number;
 }
 
-/** Indexes all full blocks. It is safe to run concurrently, because every process computes the same blocks. */
-export async function indexHistory(database: Database, host: StoredHost, options: IndexOptions = {}): Promise<void> {
+/**
+ * Indexes all full blocks. It is safe to run concurrently, because every process computes the same
+ * blocks.
+ */
+export async function indexHistory(
+  database: Database,
+  host: StoredHost,
+  options: IndexOptions = {},
+): Promise<void> {
   const { signal, blockRows = BLOCK_ROWS, windowBytesMax = WINDOW_BYTES_MAX } = options;
-  for (const log of [LEDGER, JOURNAL]) while (await indexBlock(database, host, log, blockRows)) signal?.throwIfAborted();
+  for (const log of [LEDGER, JOURNAL]) {
+    while (await indexBlock(database, host, log, blockRows)) signal?.throwIfAborted();
+  }
   await trimWindow(database, host, windowBytesMax);
 }
 
-/** Indexes the next block of a log. Returns false if there are not enough rows for a full block yet. */
-async function indexBlock(database: Database, host: StoredHost, log: Log, rowsMax: number): Promise<boolean> {
+/**
+ * Indexes the next block of a log. Returns false if there are not enough rows for a full block yet.
+ */
+async function indexBlock(
+  database: Database,
+  host: StoredHost,
+  log: Log,
+  rowsMax: number,
+): Promise<boolean> {
   const span = { ...WHOLE_LOG, after: await lastIndexedPlace(database, host.id, log) };
   const keys = new Set(COMPLETE_MARKS);
   let firstAt: number | null = null;
@@ -193,14 +232,24 @@ async function indexBlock(database: Database, host: StoredHost, log: Log, rowsMa
     return commits;
   });
   if (!block.isFull) return false;
-  const insert = 'INSERT INTO skein.history_block VALUES ($1, $2, $3, $4, $5, $6, $7, $8) ON CONFLICT DO NOTHING';
-  await database.query(insert, [host.id, log, span.after, block.last, firstAt, lastAt, windowBytes, hashKeys(keys)]);
+  const insert =
+    'INSERT INTO skein.history_block VALUES ($1, $2, $3, $4, $5, $6, $7, $8) ON CONFLICT DO NOTHING';
+  await database.query(insert, [
+    host.id,
+    log,
+    span.after,
+    block.last,
+    firstAt,
+    lastAt,
+    windowBytes,
+    hashKeys(keys),
+  ]);
   return true;
 }
 
 /**
- * Deletes the window's rows from the oldest blocks until the rest fits in `bytesMax`. For each incarnation, a marker row
- * (sequence 0, class 1) records the last commit that was dropped.
+ * Deletes the window's rows from the oldest blocks until the rest fits in `bytesMax`. For each
+ * incarnation, a marker row (sequence 0, class 1) records the last commit that was dropped.
  */
 async function trimWindow(database: Database, { id }: StoredHost, bytesMax: number): Promise<void> {
   const excess = await database.query<Span>(

@@ -1,6 +1,6 @@
 /**
- * Reads the hosts of a fleet (one per partition) from PostgreSQL, and streams their ledger and journal rows in order, in bounded
- * memory.
+ * Reads the hosts of a fleet (one per partition) from PostgreSQL, and streams their ledger and
+ * journal rows in order, in bounded memory.
  */
 import type { StoreCipher } from '../embedded/crypto/store-cipher.ts';
 import { asBuffer } from '../embedded/crypto/stream-key.ts';
@@ -14,8 +14,9 @@ const FIRST_ROWS = 16;
 const ROWS_MAX = 500;
 
 /**
- * Precedes the body of a ledger entry that was encrypted after it was written. The entry's hash covers the plain body, whereas it
- * otherwise covers the stored one. As white space, the mark leaves the body valid JSON.
+ * Precedes the body of a ledger entry that was encrypted after it was written. The entry's hash
+ * covers the plain body, whereas it otherwise covers the stored one. As white space, the mark
+ * leaves the body valid JSON.
  */
 export const ENCRYPTED_LATER: string = ' ';
 
@@ -31,15 +32,15 @@ export interface StoredHost {
   readonly host: string;
   readonly name: string;
   /**
-   * Decrypts the content of entries and inputs, if the fleet is encrypted. Hashes and proofs need it only for entries
-   * from before the fleet had a key (see `ENCRYPTED_LATER`).
+   * Decrypts the content of entries and inputs, if the fleet is encrypted. Hashes and proofs need
+   * it only for entries from before the fleet had a key (see `ENCRYPTED_LATER`).
    */
   readonly cipher?: StoreCipher | null;
 }
 
 /**
- * A host's ledger length and Merkle root as of its last commit, and its newest signed checkpoint (`note`). `isOpen` is true if a
- * process has opened the host and not released it.
+ * A host's ledger length and Merkle root as of its last commit, and its newest signed checkpoint
+ * (`note`). `isOpen` is true if a process has opened the host and not released it.
  */
 export interface LedgerHead extends StoredHost {
   readonly length: number;
@@ -48,14 +49,20 @@ export interface LedgerHead extends StoredHost {
   readonly note: string | null;
 }
 
-/** A position in a log. In the journal it is `[incarnation, commit sequence]`, and in the ledger `[0, entry index]`. */
+/**
+ * A position in a log. In the journal it is `[incarnation, commit sequence]`, and in the ledger
+ * `[0, entry index]`.
+ */
 export type Place = readonly [number, number];
 /** The rows that come after the position `after`, up to and including `last`. */
 export interface Span {
   readonly after: Place;
   readonly last: Place;
 }
-export const WHOLE_LOG: Span = { after: [0, -1], last: [Number.MAX_SAFE_INTEGER, Number.MAX_SAFE_INTEGER] };
+export const WHOLE_LOG: Span = {
+  after: [0, -1],
+  last: [Number.MAX_SAFE_INTEGER, Number.MAX_SAFE_INTEGER],
+};
 
 const HEADS = `
   SELECT id, realm, host, name, ledger_length::float8 AS length, ledger_root AS root, holder IS NOT NULL AS "isOpen",
@@ -67,11 +74,18 @@ export const FLEET_REALM: string = 'flow';
 
 /** Returns the ledger head of every partition that was ever opened, ordered by partition number. */
 export function fleetHeads(from: Queryable, fleet: string): Promise<LedgerHead[]> {
-  return from.query<LedgerHead>(`${HEADS} WHERE ${OF_FLEET} ORDER BY length(name), name`, [FLEET_REALM, fleet]);
+  return from.query<LedgerHead>(`${HEADS} WHERE ${OF_FLEET} ORDER BY length(name), name`, [
+    FLEET_REALM,
+    fleet,
+  ]);
 }
 
 /** Like `fleetHeads`, but attaches the cipher needed to read the content of entries and inputs. */
-export async function readableHeads(from: Queryable, fleet: string, source: CipherSource | null): Promise<LedgerHead[]> {
+export async function readableHeads(
+  from: Queryable,
+  fleet: string,
+  source: CipherSource | null,
+): Promise<LedgerHead[]> {
   const cipher = (await source?.cipher()) ?? null;
   await cipher?.refresh();
   return (await fleetHeads(from, fleet)).map((head) => Object.assign(head, { cipher }));
@@ -82,10 +96,15 @@ export function decrypted({ cipher }: StoredHost, json: Uint8Array): Uint8Array 
 }
 
 export function readableEntry(host: StoredHost, entry: StoredEntry): StoredEntry {
-  return host.cipher == null || entry.body === null ? entry : { ...entry, body: decrypted(host, entry.body) };
+  return host.cipher == null || entry.body === null
+    ? entry
+    : { ...entry, body: decrypted(host, entry.body) };
 }
 
-export async function readLedgerHead(from: Queryable, { id, cipher }: StoredHost): Promise<LedgerHead | null> {
+export async function readLedgerHead(
+  from: Queryable,
+  { id, cipher }: StoredHost,
+): Promise<LedgerHead | null> {
   const [head] = await from.query<LedgerHead>(`${HEADS} WHERE id = $1`, [id]);
   return head === undefined ? null : cipher == null ? head : { ...head, cipher };
 }
@@ -95,8 +114,14 @@ export function ledgerName({ realm, name }: Pick<StoredHost, 'realm' | 'name'>):
   return `host/${realm}/${name}`;
 }
 
-/** Runs `read` on one snapshot. It locks no rows, so it is exempt from the timeout for idle transactions. */
-export function inSnapshot<T>(database: Database, read: (snapshot: Queryable) => Promise<T>): Promise<T> {
+/**
+ * Runs `read` on one snapshot. It locks no rows, so it is exempt from the timeout for idle
+ * transactions.
+ */
+export function inSnapshot<T>(
+  database: Database,
+  read: (snapshot: Queryable) => Promise<T>,
+): Promise<T> {
   return database.transaction(async (snapshot) => {
     await snapshot.query(
       'SET TRANSACTION ISOLATION LEVEL REPEATABLE READ READ ONLY; SET LOCAL idle_in_transaction_session_timeout = 0',
@@ -108,7 +133,8 @@ export function inSnapshot<T>(database: Database, read: (snapshot: Queryable) =>
 let cursors = 0;
 
 /**
- * Streams a query's rows through a cursor, inside a transaction. Each page's row count adapts to the size of the previous page.
+ * Streams a query's rows through a cursor, inside a transaction. Each page's row count adapts to
+ * the size of the previous page.
  */
 export async function* streamRows<Row extends object>(
   transaction: Queryable,
@@ -122,23 +148,31 @@ export async function* streamRows<Row extends object>(
     yield* rows;
     if (rows.length < count) return;
     let bytes = 1;
-    for (const row of rows) for (const cell of Object.values(row)) bytes += (cell as { length?: number } | null)?.length ?? 0;
+    for (const row of rows) {
+      for (const cell of Object.values(row)) {
+        bytes += (cell as { length?: number } | null)?.length ?? 0;
+      }
+    }
     count = Math.max(1, Math.min(ROWS_MAX, count * 4, Math.floor((count * PAGE_BYTES) / bytes)));
   }
 }
 
-export type EntryRow = Pick<StoredEntry, 'index' | 'header' | 'bodyHash' | 'body' | 'leaf' | 'nodes'>;
+export type EntryRow = Pick<
+  StoredEntry,
+  'index' | 'header' | 'bodyHash' | 'body' | 'leaf' | 'nodes'
+>;
 export const ENTRIES: string =
   'SELECT e.index::float8 AS index, header, body_hash AS "bodyHash", body, leaf, nodes FROM skein.ledger_entry e WHERE host = $1';
 
 /**
- * Converts a row to a ledger entry. A pruned entry has an empty header and no body. `misfit` and `chain` apply only to SQLite
- * stores.
+ * Converts a row to a ledger entry. A pruned entry has an empty header and no body. `misfit` and
+ * `chain` apply only to SQLite stores.
  */
 export function storedEntry(from: StoredHost, row: EntryRow): StoredEntry {
   const { realm, host } = from;
   const isPruned = row.header.length === 0 && row.body === null;
-  const body = from.cipher != null && isEncryptedLater(row.body) ? originalBody(from, row.body!) : row.body;
+  const body =
+    from.cipher != null && isEncryptedLater(row.body) ? originalBody(from, row.body!) : row.body;
   return { ...row, body, realm, host, misfit: null, ...(isPruned ? { pruned: true } : {}) };
 }
 
@@ -154,24 +188,42 @@ function originalBody(host: StoredHost, stored: Uint8Array): Uint8Array {
   }
 }
 
-export async function* entriesIn(transaction: Queryable, host: StoredHost, { after, last }: Span): AsyncGenerator<StoredEntry> {
+export async function* entriesIn(
+  transaction: Queryable,
+  host: StoredHost,
+  { after, last }: Span,
+): AsyncGenerator<StoredEntry> {
   const query = `${ENTRIES} AND e.index > $2 AND e.index <= $3 ORDER BY e.index`;
-  for await (const row of streamRows<EntryRow>(transaction, query, [host.id, after[1], last[1]])) yield storedEntry(host, row);
+  for await (const row of streamRows<EntryRow>(transaction, query, [host.id, after[1], last[1]])) {
+    yield storedEntry(host, row);
+  }
 }
 
 /** Streams journal rows. The inputs are decrypted, but the values of the writes are not. */
-export async function* journalIn(transaction: Queryable, host: StoredHost, { after, last }: Span): AsyncGenerator<JournalRow> {
+export async function* journalIn(
+  transaction: Queryable,
+  host: StoredHost,
+  { after, last }: Span,
+): AsyncGenerator<JournalRow> {
   const query = `
     SELECT j.incarnation::float8 AS incarnation, j.sequence::float8 AS sequence, class, inputs, writes FROM skein.journal j
     WHERE host = $1 AND (j.incarnation, j.sequence) > ($2, $3) AND (j.incarnation, j.sequence) <= ($4, $5)
     ORDER BY j.incarnation, j.sequence, class`;
-  for await (const row of streamRows<JournalRow>(transaction, query, [host.id, ...after, ...last])) {
+  for await (const row of streamRows<JournalRow>(transaction, query, [
+    host.id,
+    ...after,
+    ...last,
+  ])) {
     yield await readableRow(transaction, host, row);
   }
 }
 
 /** Decompresses a stored journal row, resolves its references, and decrypts its inputs. */
-export async function readableRow(transaction: Queryable, host: StoredHost, stored: JournalRow): Promise<JournalRow> {
+export async function readableRow(
+  transaction: Queryable,
+  host: StoredHost,
+  stored: JournalRow,
+): Promise<JournalRow> {
   const { inputs, writes } = (await expandRow(transaction, host.id, stored)) ?? stored;
   return { ...stored, inputs: decrypted(host, inputs), writes };
 }

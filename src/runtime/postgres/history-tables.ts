@@ -1,5 +1,6 @@
 /**
- * The PostgreSQL schema for history: checkpoints, public keys, the history index, pruning progress and the message search index.
+ * The PostgreSQL schema for history: checkpoints, public keys, the history index, pruning progress
+ * and the message search index.
  */
 import { KEEP_EXISTING_HASHES } from '../../migrations/runtime/postgres/backfills.ts';
 import type { Database } from './database.ts';
@@ -8,21 +9,24 @@ import { migrateStore } from './store-tables.ts';
 import { GUARDED_VIEWS, VIEWS } from './views.ts';
 
 /**
- * The SQL condition for ledger entries of kind `erasure`, which is the header's second byte. Prunings are recorded under this
- * kind too. Queries must use this exact text to match the partial index.
+ * The SQL condition for ledger entries of kind `erasure`, which is the header's second byte.
+ * Prunings are recorded under this kind too. Queries must use this exact text to match the partial
+ * index.
  */
 export const IS_ERASURE: string = String.raw`substring(header FROM 2 FOR 1) = '\x0c'::bytea`;
 
 /**
  * The migration steps of the history tables.
  *
- * - `history_block`: an index for finding the rows that mention a key, such as a message id. Each block covers a range of ledger
- * or journal rows, and `keys` has the hashes of the keys in them. `log` is 0 for the ledger and 1 for the journal. The range
- * starts after the position `after` and includes `last`. A journal position is an incarnation and a commit sequence, and a ledger
- * position is 0 and an entry's index.
- * - `history_pruning`: the last pruning that was applied, which the ledger records at index `entry`. Nothing remains to be pruned
- * below the ledger index `settled`.
- * - `history_import`: for a host that was copied from an embedded store, a fingerprint of that store.
+ * - `history_block`: an index for finding the rows that mention a key, such as a message id. Each
+ *   block covers a range of ledger or journal rows, and `keys` has the hashes of the keys in them.
+ *   `log` is 0 for the ledger and 1 for the journal. The range starts after the position `after`
+ *   and includes `last`. A journal position is an incarnation and a commit sequence, and a ledger
+ *   position is 0 and an entry's index.
+ * - `history_pruning`: the last pruning that was applied, which the ledger records at index
+ *   `entry`. Nothing remains to be pruned below the ledger index `settled`.
+ * - `history_import`: for a host that was copied from an embedded store, a fingerprint of that
+ *   store.
  */
 const STEPS = [
   `CREATE TABLE skein.ledger_key (host integer NOT NULL, key text NOT NULL, PRIMARY KEY (host, key));
@@ -59,8 +63,8 @@ const SEARCH_STEPS = [
 ];
 
 /**
- * The sizes of the checkpoints whose hashes a retention must keep. `saved_by` is `user`, a node's witness, or `upgrade`, which
- * stands for all sizes up to its own.
+ * The sizes of the checkpoints whose hashes a retention must keep. `saved_by` is `user`, a node's
+ * witness, or `upgrade`, which stands for all sizes up to its own.
  */
 const SAVED_STEPS = [
   `CREATE TABLE skein.ledger_saved (
@@ -70,7 +74,10 @@ const SAVED_STEPS = [
   ${KEEP_EXISTING_HASHES}`,
 ];
 
-/** The versions 2 and 3 of the component `history` change no table. A new entry in `STEPS` must come after two empty ones. */
+/**
+ * The versions 2 and 3 of the component `history` change no table. A new entry in `STEPS` must come
+ * after two empty ones.
+ */
 export const HISTORY_VERSION_MAX = 3;
 
 export async function migrateHistory(database: Database): Promise<void> {

@@ -1,4 +1,7 @@
-/** The storage ports implemented on PostgreSQL. The optional package `pg` is loaded by `Database.open`. */
+/**
+ * The storage ports implemented on PostgreSQL. The optional package `pg` is loaded by
+ * `Database.open`.
+ */
 export { Database, type DatabaseOptions, type Queryable } from './database.ts';
 export { checkEncoding, missingPrivileges, trialCommit } from './trial-commit.ts';
 export { isOutage, OutageError } from './errors.ts';
@@ -21,7 +24,13 @@ export { countLettersByAudience, readOldestLetters, tallyLetters } from './lette
 export { PostgresStore } from './store.ts';
 export { migrateStore } from './store-tables.ts';
 export { postgresBlobs } from './blobs.ts';
-export { type FleetStores, type LocatedHead, locatedHeads, type UnreachedRegion, unreachedLedgers } from './fleet-stores.ts';
+export {
+  type FleetStores,
+  type LocatedHead,
+  locatedHeads,
+  type UnreachedRegion,
+  unreachedLedgers,
+} from './fleet-stores.ts';
 export { indexHistory } from './history-index.ts';
 export { compressRow, decompressRow } from './journal-compression.ts';
 export {
@@ -44,7 +53,13 @@ export { keepCheckpoint } from './prune-collapse.ts';
 export { sweepBlobs } from './prune-blobs.ts';
 export { withUnownedStore } from './unowned-store.ts';
 export { pruneThroughOwner, pruneWithoutOwner } from './prune-request.ts';
-export { changeWitness, compareWitness, countLostEntries, nodeWitnessPath, witnessLedgers } from './witness.ts';
+export {
+  changeWitness,
+  compareWitness,
+  countLostEntries,
+  nodeWitnessPath,
+  witnessLedgers,
+} from './witness.ts';
 export { type ImportedStore, importStore, storeFingerprint } from './import.ts';
 export { inlineLargeValues } from './large-value-inlining.ts';
 export { byteaArray } from './array-parameter.ts';

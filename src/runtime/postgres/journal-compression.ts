@@ -1,24 +1,41 @@
 /**
- * Compresses one journal row. Its inputs and writes are compressed together, so a payload that several of them contain is stored
- * once. A row depends on no other row, so erasure and pruning treat it like a plain one.
+ * Compresses one journal row. Its inputs and writes are compressed together, so a payload that
+ * several of them contain is stored once. A row depends on no other row, so erasure and pruning
+ * treat it like a plain one.
  *
  *   row      u8 format, then the content in that format
  *   content  u32 length of the inputs (little endian), the inputs, the packed writes
  *
- * Format 1 is raw DEFLATE (RFC 1951) with the dictionary below, and format 2 is Zstandard (RFC 8878).
+ * Format 1 is raw DEFLATE (RFC 1951) with the dictionary below, and format 2 is Zstandard (RFC
+ * 8878).
  */
-import { constants, deflateRawSync, inflateRawSync, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
+import {
+  constants,
+  deflateRawSync,
+  inflateRawSync,
+  zstdCompressSync,
+  zstdDecompressSync,
+} from 'node:zlib';
 import { runZlib } from './run-zlib.ts';
 
 const DEFLATE = 1;
 const ZSTANDARD = 2;
 const HEAD_BYTES = 4;
-/** A short row has too little repetition of its own and needs a dictionary, which Node 22.18 offers only for DEFLATE. */
+/**
+ * A short row has too little repetition of its own and needs a dictionary, which Node 22.18 offers
+ * only for DEFLATE.
+ */
 const SHORT_BYTES_MAX = 8192;
 const CHUNK_BYTES = { short: 2048, long: 16 * 1024 } as const;
-const ZSTANDARD_PARAMS = { [constants.ZSTD_c_compressionLevel]: 1, [constants.ZSTD_c_windowLog]: 24 };
+const ZSTANDARD_PARAMS = {
+  [constants.ZSTD_c_compressionLevel]: 1,
+  [constants.ZSTD_c_windowLog]: 24,
+};
 
-/** The field names that the rows of a fleet repeat. Stored rows refer to these bytes, so any change needs a new format number. */
+/**
+ * The field names that the rows of a fleet repeat. Stored rows refer to these bytes, so any change
+ * needs a new format number.
+ */
 const DICTIONARY = Buffer.from(
   '{"kind":"timer","key":"{"kind":"records","records":[{"room":"flow","table":""skipped":{"erased":[["salts":["' +
     '"status":"failed","retryable":true,"detail":""error":{"message":"","name":"Error""usage":{"tokens":,"usd":' +
@@ -57,9 +74,19 @@ export function compressRow({ inputs, writes }: RowContent): Buffer {
     content.length <= SHORT_BYTES_MAX
       ? [
           Uint8Array.of(DEFLATE),
-          runZlib(deflateRawSync, content, { dictionary: DICTIONARY, memLevel: 5, chunkSize: CHUNK_BYTES.short }),
+          runZlib(deflateRawSync, content, {
+            dictionary: DICTIONARY,
+            memLevel: 5,
+            chunkSize: CHUNK_BYTES.short,
+          }),
         ]
-      : [Uint8Array.of(ZSTANDARD), runZlib(zstdCompressSync, content, { params: ZSTANDARD_PARAMS, chunkSize: CHUNK_BYTES.long })],
+      : [
+          Uint8Array.of(ZSTANDARD),
+          runZlib(zstdCompressSync, content, {
+            params: ZSTANDARD_PARAMS,
+            chunkSize: CHUNK_BYTES.long,
+          }),
+        ],
   );
 }
 
@@ -69,18 +96,23 @@ export function isCompressedRow(stored: Uint8Array): boolean {
 }
 
 /**
- * Returns null if the row is damaged or not compressed. Callers then pass the stored bytes on, which fail to parse like those of
- * any other damaged row.
+ * Returns null if the row is damaged or not compressed. Callers then pass the stored bytes on,
+ * which fail to parse like those of any other damaged row.
  */
 export function decompressRow(stored: Uint8Array): RowContent | null {
   if (!isCompressedRow(stored)) return null;
   try {
     const content =
       stored[0] === DEFLATE
-        ? runZlib(inflateRawSync, stored.subarray(1), { dictionary: DICTIONARY, chunkSize: CHUNK_BYTES.short })
+        ? runZlib(inflateRawSync, stored.subarray(1), {
+            dictionary: DICTIONARY,
+            chunkSize: CHUNK_BYTES.short,
+          })
         : runZlib(zstdDecompressSync, stored.subarray(1), { chunkSize: CHUNK_BYTES.long });
     const end = HEAD_BYTES + content.readUInt32LE(0);
-    return end > content.length ? null : { inputs: content.subarray(HEAD_BYTES, end), writes: content.subarray(end) };
+    return end > content.length
+      ? null
+      : { inputs: content.subarray(HEAD_BYTES, end), writes: content.subarray(end) };
   } catch {
     return null;
   }

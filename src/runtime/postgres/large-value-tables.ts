@@ -1,6 +1,7 @@
 /**
- * The table of `large-values.ts`, and the SQL that reads references. Triggers count the rows that refer to a value, and delete it in
- * the transaction that removes the last one, so code that deletes or overwrites rows need not know about values.
+ * The table of `large-values.ts`, and the SQL that reads references. Triggers count the rows that
+ * refer to a value, and delete it in the transaction that removes the last one, so code that
+ * deletes or overwrites rows need not know about values.
  */
 export const MARK = '\u0001';
 export const ID_BYTES = 16;
@@ -19,8 +20,8 @@ export function journalIdsSql(writes: string): string {
 }
 
 /**
- * The value of the record `row` with its references resolved. `MARK` stands for a missing value. It is not a function, because in
- * a view that would need the reader's own privileges.
+ * The value of the record `row` with its references resolved. `MARK` stands for a missing value. It
+ * is not a function, because in a view that would need the reader's own privileges.
  */
 export function wholeValueSql(row: string): string {
   const backslashes = '(1 << (ascii(piece) & 3))';
@@ -39,10 +40,15 @@ function piecesSql(row: string): string {
 }
 
 /**
- * References are released at the end of a transaction, after all new ones were counted. A release first locks the host's row, as a
- * commit does. So a pruning or an erasure neither deadlocks with a commit, nor deletes a value that the commit has just found.
+ * References are released at the end of a transaction, after all new ones were counted. A release
+ * first locks the host's row, as a commit does. So a pruning or an erasure neither deadlocks with a
+ * commit, nor deletes a value that the commit has just found.
  */
-function countReferences(table: string, refers: (row: string) => string, ids: (row: string) => string): string {
+function countReferences(
+  table: string,
+  refers: (row: string) => string,
+  ids: (row: string) => string,
+): string {
   const count = (name: string, row: string, other: string, body: string): string => `
     CREATE FUNCTION skein.${table}_${name}() RETURNS trigger LANGUAGE plpgsql SET enable_seqscan = off AS $$
     DECLARE ids bytea[] := ${ids(row)};
@@ -51,7 +57,8 @@ function countReferences(table: string, refers: (row: string) => string, ids: (r
       ${body}
       RETURN NULL;
     END $$`;
-  const retain = 'UPDATE skein.large_value SET refs = refs + 1 WHERE host = NEW.host AND id = ANY (ids);';
+  const retain =
+    'UPDATE skein.large_value SET refs = refs + 1 WHERE host = NEW.host AND id = ANY (ids);';
   const release = `PERFORM FROM skein.host WHERE id = OLD.host FOR NO KEY UPDATE;
     DELETE FROM skein.large_value WHERE host = OLD.host AND id = ANY (ids) AND refs = 1;
     UPDATE skein.large_value SET refs = refs - 1 WHERE host = OLD.host AND id = ANY (ids);`;
@@ -63,9 +70,10 @@ function countReferences(table: string, refers: (row: string) => string, ids: (r
 }
 
 /**
- * No column is added to an existing table, because that would wait for every reader, such as a backup, and hold up all commits
- * meanwhile. The tables are locked in the order in which a commit locks them. `toast_tuple_target` keeps a value out of its row, so
- * that changing the count does not write it again.
+ * No column is added to an existing table, because that would wait for every reader, such as a
+ * backup, and hold up all commits meanwhile. The tables are locked in the order in which a commit
+ * locks them. `toast_tuple_target` keeps a value out of its row, so that changing the count does
+ * not write it again.
  */
 export const LARGE_VALUE_STEPS: readonly string[] = [
   `CREATE TABLE skein.large_value (

@@ -1,9 +1,11 @@
 /**
- * Stores a message's large values once in PostgreSQL, however many of its records and journal rows contain them. A value's id is a
- * hash of its content and its message, so two messages, and thus two users, never share one.
+ * Stores a message's large values once in PostgreSQL, however many of its records and journal rows
+ * contain them. A value's id is a hash of its content and its message, so two messages, and thus
+ * two users, never share one.
  *
- * A text with references is a list of pieces, each preceded by U+0001, which is not valid anywhere in JSON. Literal text alternates
- * with references. A reference is one digit, the number of JSON strings around the value, and then the id in hexadecimal.
+ * A text with references is a list of pieces, each preceded by U+0001, which is not valid anywhere
+ * in JSON. Literal text alternates with references. A reference is one digit, the number of JSON
+ * strings around the value, and then the id in hexadecimal.
  *
  * A journal row with references is compressed, and its column `writes` lists their ids.
  */
@@ -19,7 +21,9 @@ import { compressRow, decompressRow } from './journal-compression.ts';
 import { ID_BYTES, journalIdsSql, MARK } from './large-value-tables.ts';
 import type { Prepared } from './session.ts';
 
-/** The tables whose records belong to one message, each with the place of the message's id in a key. */
+/**
+ * The tables whose records belong to one message, each with the place of the message's id in a key.
+ */
 const MESSAGE_IN_KEY: Readonly<Record<string, RegExp>> = {
   'flow/payload': /\/([0-9a-f]{32})$/,
   'flow/step': /\/([0-9a-f]{32})\/[^/]+$/,
@@ -40,7 +44,10 @@ export interface SharedCommit {
   readonly values: ReadonlyMap<string, Buffer>;
 }
 
-/** Replaces the large values of a commit's writes by references, and also their copies in its inputs. */
+/**
+ * Replaces the large values of a commit's writes by references, and also their copies in its
+ * inputs.
+ */
 export function shareValues(inputs: string, whole: readonly RecordWrite[]): SharedCommit {
   const values = new Map<string, Buffer>();
   const idsByDigest = new Map<string, string>();
@@ -57,7 +64,12 @@ export function shareValues(inputs: string, whole: readonly RecordWrite[]): Shar
     };
     return { ...write, value: withReferences(write.value, add) };
   });
-  return { inputs: values.size === 0 ? inputs : withReferences(inputs, (digest) => idsByDigest.get(digest)), writes, values };
+  return {
+    inputs:
+      values.size === 0 ? inputs : withReferences(inputs, (digest) => idsByDigest.get(digest)),
+    writes,
+    values,
+  };
 }
 
 /** Returns the column `writes` of a journal row that refers to these values. */
@@ -65,37 +77,62 @@ export function packIds(values: SharedCommit['values']): Buffer {
   return Buffer.from([...values.keys()].join(''), 'hex');
 }
 
-/** Compresses a changed journal row. It has references only if all are among `storedIds`, whose values are known to exist. */
+/**
+ * Compresses a changed journal row. It has references only if all are among `storedIds`, whose
+ * values are known to exist.
+ */
 export function recompressRow(whole: JournalColumns, storedIds: Uint8Array): JournalColumns {
   if (storedIds.length > 0) {
-    const { inputs, writes, values } = shareValues(asBuffer(whole.inputs).toString(), unpackWrites(whole.writes));
+    const { inputs, writes, values } = shareValues(
+      asBuffer(whole.inputs).toString(),
+      unpackWrites(whole.writes),
+    );
     if ([...values.keys()].every((id) => asBuffer(storedIds).includes(id, 0, 'hex'))) {
-      return { inputs: compressRow({ inputs: Buffer.from(inputs), writes: packWrites(writes) }), writes: packIds(values) };
+      return {
+        inputs: compressRow({ inputs: Buffer.from(inputs), writes: packWrites(writes) }),
+        writes: packIds(values),
+      };
     }
   }
   return { inputs: compressRow(whole), writes: Buffer.alloc(0) };
 }
 
 /**
- * Decompresses a journal row and resolves its references. Returns null if it is damaged or not compressed. `from` must be the
- * snapshot that read the row, or a transaction that has locked it.
+ * Decompresses a journal row and resolves its references. Returns null if it is damaged or not
+ * compressed. `from` must be the snapshot that read the row, or a transaction that has locked it.
  */
-export async function expandRow(from: Queryable, host: number, stored: JournalColumns): Promise<JournalColumns | null> {
+export async function expandRow(
+  from: Queryable,
+  host: number,
+  stored: JournalColumns,
+): Promise<JournalColumns | null> {
   const row = decompressRow(stored.inputs);
   if (row === null || stored.writes.length === 0) return row;
-  const found = await from.query<{ id: string; value: string }>(SELECT_VALUES, [host, stored.writes]);
+  const found = await from.query<{ id: string; value: string }>(SELECT_VALUES, [
+    host,
+    stored.writes,
+  ]);
   if (found.length * ID_BYTES !== stored.writes.length) return null;
   const values = new Map(found.map(({ id, value }) => [id, value]));
   try {
-    const writes = unpackWrites(row.writes).map((write) => ({ ...write, value: write.value && withValues(write.value, values) }));
-    return { inputs: Buffer.from(withValues(asBuffer(row.inputs).toString(), values)), writes: packWrites(writes) };
+    const writes = unpackWrites(row.writes).map((write) => ({
+      ...write,
+      value: write.value && withValues(write.value, values),
+    }));
+    return {
+      inputs: Buffer.from(withValues(asBuffer(row.inputs).toString(), values)),
+      writes: packWrites(writes),
+    };
   } catch {
     return null;
   }
 }
 
 /** A value stays in the text if `findId` has no id for it. */
-function withReferences(json: string, findId: (digest: string, value: Buffer) => string | undefined): string {
+function withReferences(
+  json: string,
+  findId: (digest: string, value: Buffer) => string | undefined,
+): string {
   const bytes = Buffer.from(json);
   if (bytes.length < LARGE_VALUE_BYTES) return json;
   const pieces: string[] = [];
@@ -115,7 +152,9 @@ function withValues(text: string, values: ReadonlyMap<string, string>): string {
   const resolve = (reference: string): string => {
     const value = values.get(reference.slice(1));
     const depth = Number(reference[0]);
-    if (value === undefined || Number.isNaN(depth)) throw new RangeError(`the reference ${reference} is damaged`);
+    if (value === undefined || Number.isNaN(depth)) {
+      throw new RangeError(`the reference ${reference} is damaged`);
+    }
     return depth === 0 ? value : escaped(Buffer.from(value), depth).toString();
   };
   const pieces = text.slice(1).split(MARK);

@@ -1,6 +1,7 @@
 /**
- * Lists dead letters by age and counts them, without reading them. Triggers maintain the table `letter_order`, because an index
- * on the values of `record` would make every update of a record more expensive.
+ * Lists dead letters by age and counts them, without reading them. Triggers maintain the table
+ * `letter_order`, because an index on the values of `record` would make every update of a record
+ * more expensive.
  */
 import { fillLetterOrderSql } from '../../migrations/runtime/postgres/backfills.ts';
 import type { LetterPosition, LetterTally } from '../../core/ports/index.ts';
@@ -8,9 +9,13 @@ import type { Database, Queryable } from './database.ts';
 import { migrate } from './migrate.ts';
 
 const IS_LETTER = `room = 'host' AND "table" = 'dead'`;
-/** A letter is canonical JSON, so these are its first two fields. Both are null if it is encrypted. */
-const timeIn = (value: string): string => `substring(left(${value}, 32) FROM '^[{]"at":([0-9]{1,15})')::bigint`;
-const audienceIn = (value: string): string => `substring(left(${value}, 512) FROM '^[{]"at":[^,]*,"audience":"([^"]*)"')`;
+/**
+ * A letter is canonical JSON, so these are its first two fields. Both are null if it is encrypted.
+ */
+const timeIn = (value: string): string =>
+  `substring(left(${value}, 32) FROM '^[{]"at":([0-9]{1,15})')::bigint`;
+const audienceIn = (value: string): string =>
+  `substring(left(${value}, 512) FROM '^[{]"at":[^,]*,"audience":"([^"]*)"')`;
 const COLUMNS = `host, key, coalesce(${timeIn('value')}, 0) AS at, ${audienceIn('value')} AS audience`;
 
 // An encrypted letter gets the time at which it was first stored.
@@ -62,16 +67,25 @@ export async function tallyLetters(from: Queryable, host: number): Promise<Lette
 }
 
 /** Null if a letter is encrypted. */
-export async function countLettersByAudience(from: Queryable, host: number): Promise<ReadonlyMap<string, number> | null> {
+export async function countLettersByAudience(
+  from: Queryable,
+  host: number,
+): Promise<ReadonlyMap<string, number> | null> {
   const rows = await from.query<{ audience: string | null; count: number }>(
     `SELECT audience, count(*)::float8 AS count FROM ${await letters(from)} WHERE host = $1 GROUP BY 1`,
     [host],
   );
-  return rows.every(({ audience }) => audience !== null) ? new Map(rows.map((row) => [row.audience!, row.count])) : null;
+  return rows.every(({ audience }) => audience !== null)
+    ? new Map(rows.map((row) => [row.audience!, row.count]))
+    : null;
 }
 
 /** A reader does not create the table, and its role may not have been granted it. */
 async function letters(from: Queryable): Promise<string> {
-  const readable = await from.query("SELECT 1 WHERE has_table_privilege(to_regclass('skein.letter_order'), 'SELECT')");
-  return readable.length > 0 ? 'skein.letter_order l' : `(SELECT ${COLUMNS} FROM skein.record WHERE ${IS_LETTER}) l`;
+  const readable = await from.query(
+    "SELECT 1 WHERE has_table_privilege(to_regclass('skein.letter_order'), 'SELECT')",
+  );
+  return readable.length > 0
+    ? 'skein.letter_order l'
+    : `(SELECT ${COLUMNS} FROM skein.record WHERE ${IS_LETTER}) l`;
 }

@@ -1,15 +1,17 @@
 /**
- * Creates and upgrades the tables in Skein's schema. Each component has its own version, which is the number of steps applied.
- * A program refuses a component with more steps than it knows. So a change that must allow a rolling upgrade is a new component.
+ * Creates and upgrades the tables in Skein's schema. Each component has its own version, which is
+ * the number of steps applied. A program refuses a component with more steps than it knows. So a
+ * change that must allow a rolling upgrade is a new component.
  */
 import { NewerStoreError } from '../../core/ports/index.ts';
 import type { Database, Queryable } from './database.ts';
 
-const LOCK = 0x736b65696e; // "skein" in ASCII; this advisory lock serializes nodes that start together
+// "skein" in ASCII; this advisory lock serializes nodes that start together.
+const LOCK = 0x736b65696e;
 
 /**
- * Applies the `steps` that the database lacks, in the transaction `within` or else in a new one. Never change a released step.
- * Versions up to `versionMax` are accepted.
+ * Applies the `steps` that the database lacks, in the transaction `within` or else in a new one.
+ * Never change a released step. Versions up to `versionMax` are accepted.
  */
 export async function migrate(
   database: Database,
@@ -19,9 +21,12 @@ export async function migrate(
   versionMax: number = steps.length,
 ): Promise<void> {
   const versionIn = async (where: Queryable): Promise<number> => {
-    const exists = await where.query("SELECT 1 FROM pg_tables WHERE schemaname = 'skein' AND tablename = 'schema_version'");
+    const exists = await where.query(
+      "SELECT 1 FROM pg_tables WHERE schemaname = 'skein' AND tablename = 'schema_version'",
+    );
     const query = 'SELECT version FROM skein.schema_version WHERE component = $1';
-    const [{ version } = { version: 0 }] = exists.length === 0 ? [] : await where.query<{ version: number }>(query, [component]);
+    const [{ version } = { version: 0 }] =
+      exists.length === 0 ? [] : await where.query<{ version: number }>(query, [component]);
     if (version <= versionMax) return version;
     throw new NewerStoreError(
       `the ${component} tables in PostgreSQL at ${database.name} have version ${version}, but this program reads up to version ${versionMax}: use a newer Skein`,

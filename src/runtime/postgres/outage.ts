@@ -6,8 +6,14 @@ import { fullJitter } from '../../core/structures/retry.ts';
 const FIRST_MS = 20;
 const LONGEST_MS = 500;
 
-/** Retries `attempt` while the database is unavailable. Once `giveUp` is aborted, rejects with the last error instead. */
-export async function retryDuringOutage<T>(attempt: () => Promise<T>, giveUp: AbortSignal): Promise<T> {
+/**
+ * Retries `attempt` while the database is unavailable. Once `giveUp` is aborted, rejects with the
+ * last error instead.
+ */
+export async function retryDuringOutage<T>(
+  attempt: () => Promise<T>,
+  giveUp: AbortSignal,
+): Promise<T> {
   for (let failures = 1; ; failures++) {
     try {
       return await attempt();

@@ -1,9 +1,9 @@
 /**
- * Tracks which of a database's servers is the primary. A machine that vanishes closes no connections, so the only sign is an
- * overdue reply, after which all servers are probed.
+ * Tracks which of a database's servers is the primary. A machine that vanishes closes no
+ * connections, so the only sign is an overdue reply, after which all servers are probed.
  *
- * PostgreSQL increments a server's *timeline* id when it promotes that server from standby to primary. A higher timeline thus
- * distinguishes a failover from a primary that is merely slow.
+ * PostgreSQL increments a server's *timeline* id when it promotes that server from standby to
+ * primary. A higher timeline thus distinguishes a failover from a primary that is merely slow.
  */
 import type * as Pg from 'pg';
 import type { ServerAddress } from './address.ts';
@@ -12,7 +12,10 @@ import type { Connector } from './connector.ts';
 interface Connection {
   /** An index into the list of servers. */
   readonly server: number;
-  /** The server's timeline id, which grows with each failover. Null until the server has confirmed that it is a primary. */
+  /**
+   * The server's timeline id, which grows with each failover. Null until the server has confirmed
+   * that it is a primary.
+   */
   timeline: number | null;
 }
 
@@ -26,7 +29,11 @@ export class Primary {
   #timeline = 0;
 
   /** `onReached` is called with the probe's connection whenever `search` finds the primary. */
-  constructor(servers: readonly ServerAddress[], connector: Connector, onReached: (probe: Pg.Client) => Promise<void>) {
+  constructor(
+    servers: readonly ServerAddress[],
+    connector: Connector,
+    onReached: (probe: Pg.Client) => Promise<void>,
+  ) {
     this.#servers = servers;
     this.#connector = connector;
     this.#onReached = onReached;
@@ -37,7 +44,10 @@ export class Primary {
     return this.#current;
   }
 
-  /** Moves on from `server`, which could not be used, to the next one. Does nothing if `server` is no longer current. */
+  /**
+   * Moves on from `server`, which could not be used, to the next one. Does nothing if `server` is
+   * no longer current.
+   */
   skip(server: number): void {
     if (this.#current === server) this.#current = (server + 1) % this.#servers.length;
   }
@@ -49,8 +59,8 @@ export class Primary {
   }
 
   /**
-   * Resolves with false if the client's server is a standby. Once the server has answered that it is a primary, later calls for
-   * the same client make no query.
+   * Resolves with false if the client's server is a standby. Once the server has answered that it
+   * is a primary, later calls for the same client make no query.
    */
   async accepts(client: Pg.Client): Promise<boolean> {
     const connection = this.#connections.get(client);
@@ -63,7 +73,9 @@ export class Primary {
 
   /** Probes every server to find the primary, except those that are being probed already. */
   search(): void {
-    for (const server of this.#servers.keys()) if (!this.#probes.has(server)) void this.#probe(server);
+    for (const server of this.#servers.keys()) {
+      if (!this.#probes.has(server)) void this.#probe(server);
+    }
   }
 
   close(): void {
@@ -72,7 +84,8 @@ export class Primary {
 
   async #probe(server: number): Promise<void> {
     try {
-      // `negotiate` may connect a second time, with or without TLS, if the server rejects the first choice.
+      // `negotiate` may connect a second time, with or without TLS, if the server rejects the first
+      // choice.
       const probe = await this.#connector.negotiate(async () => {
         const client = this.#connector.client(server);
         this.#probes.set(server, client);
@@ -84,7 +97,8 @@ export class Primary {
       this.#adoptPrimary(server, timeline);
       if (server === this.#current) await this.#onReached(probe);
     } catch {
-      // A failed probe is ignored: the overdue request that started the search reports its own failure.
+      // A failed probe is ignored: the overdue request that started the search reports its own
+      // failure.
     } finally {
       const probe = this.#probes.get(server);
       this.#probes.delete(server);
@@ -102,7 +116,9 @@ export class Primary {
     this.#current = server;
     this.#timeline = timeline;
     for (const [client, other] of this.#connections) {
-      if (other.timeline === null ? other.server !== server : other.timeline < timeline) sever(client);
+      if (other.timeline === null ? other.server !== server : other.timeline < timeline) {
+        sever(client);
+      }
     }
   }
 }
@@ -112,13 +128,21 @@ export function sever(client: Pg.Client): void {
   client.connection.stream.destroy();
 }
 
-/** Returns the server's timeline id, null for a standby, or 0 if the server does not expose its write-ahead log position. */
+/**
+ * Returns the server's timeline id, null for a standby, or 0 if the server does not expose its
+ * write-ahead log position.
+ */
 async function readTimeline(client: Pg.Client): Promise<number | null> {
-  const { rows } = await client.query<{ standby: boolean }>('SELECT pg_is_in_recovery() AS standby');
-  if (rows[0]!.standby) return null;
-  return client.query<{ file: string }>('SELECT pg_walfile_name(pg_current_wal_lsn()) AS file').then(
-    // The name of a write-ahead log file starts with the timeline id, in eight hexadecimal digits.
-    (result) => Number.parseInt(result.rows[0]!.file.slice(0, 8), 16),
-    () => 0,
+  const { rows } = await client.query<{ standby: boolean }>(
+    'SELECT pg_is_in_recovery() AS standby',
   );
+  if (rows[0]!.standby) return null;
+  return client
+    .query<{ file: string }>('SELECT pg_walfile_name(pg_current_wal_lsn()) AS file')
+    .then(
+      // The name of a write-ahead log file starts with the timeline id, in eight hexadecimal
+      // digits.
+      (result) => Number.parseInt(result.rows[0]!.file.slice(0, 8), 16),
+      () => 0,
+    );
 }

@@ -1,11 +1,17 @@
 /**
- * Collapses the hashes of pruned ledger entries in PostgreSQL into subtree roots, and records the checkpoints that must stay
- * verifiable. A subtree keeps the row of its last entry, and its other rows are deleted.
+ * Collapses the hashes of pruned ledger entries in PostgreSQL into subtree roots, and records the
+ * checkpoints that must stay verifiable. A subtree keeps the row of its last entry, and its other
+ * rows are deleted.
  */
 import type { PruneRecord } from '../../core/ports/history.ts';
 import { StoreError } from '../../core/ports/index.ts';
 import { Ranges } from '../embedded/store/pruning/prune-record.ts';
-import { collapseSubtrees, type KeptSizes, type Subtree, subtreeSize } from '../embedded/store/ledger/subtree-roots.ts';
+import {
+  collapseSubtrees,
+  type KeptSizes,
+  type Subtree,
+  subtreeSize,
+} from '../embedded/store/ledger/subtree-roots.ts';
 import { byteaArray } from './array-parameter.ts';
 import type { Database, Queryable } from './database.ts';
 import { ledgerName, type StoredHost } from './history-rows.ts';
@@ -13,7 +19,10 @@ import { ledgerName, type StoredHost } from './history-rows.ts';
 const PAGE_ROWS = 4096;
 /** The subtrees at the end of a page that are read again with the next. No tree has more levels. */
 const OVERLAP = 64;
-/** A witness that is away for longer than this may find that its last checkpoint can no longer be compared. */
+/**
+ * A witness that is away for longer than this may find that its last checkpoint can no longer be
+ * compared.
+ */
 export const WITNESS_AWAY_DAYS_MAX = 30;
 
 /** It is idempotent, and safe to run in several processes at once. */
@@ -47,21 +56,31 @@ export async function collapseLedger(
 }
 
 /** Records that a user is saving the checkpoint of this size. */
-export async function keepCheckpoint(database: Database, host: StoredHost, size: number): Promise<void> {
+export async function keepCheckpoint(
+  database: Database,
+  host: StoredHost,
+  size: number,
+): Promise<void> {
   const saved = `SELECT 1 FROM skein.ledger_saved WHERE host = $1 AND saved_by = 'user' AND size = $2`;
   if ((await database.query(saved, [host.id, size])).length > 0) return;
   await database.transaction(async (transaction) => {
     await lockHashes(transaction, host);
     if (await isCollapsed(transaction, host, size)) {
-      throw new StoreError('busy', `${ledgerName(host)} was pruned past its checkpoint during the verification: try again`);
+      throw new StoreError(
+        'busy',
+        `${ledgerName(host)} was pruned past its checkpoint during the verification: try again`,
+      );
     }
-    await transaction.query(`INSERT INTO skein.ledger_saved VALUES ($1, 'user', $2) ON CONFLICT DO NOTHING`, [host.id, size]);
+    await transaction.query(
+      `INSERT INTO skein.ledger_saved VALUES ($1, 'user', $2) ON CONFLICT DO NOTHING`,
+      [host.id, size],
+    );
   });
 }
 
 /**
- * Records that a witness is about to go from the checkpoint of size `known` to the one of size `next`, and needs no earlier one.
- * It also forgets the witnesses that have been away for too long.
+ * Records that a witness is about to go from the checkpoint of size `known` to the one of size
+ * `next`, and needs no earlier one. It also forgets the witnesses that have been away for too long.
  */
 export async function keepWitnessed(
   from: Queryable,
@@ -80,7 +99,11 @@ export async function keepWitnessed(
 }
 
 /** Whether this ledger size is inside a collapsed subtree. */
-export async function isCollapsed(from: Queryable, { id }: StoredHost, size: number): Promise<boolean> {
+export async function isCollapsed(
+  from: Queryable,
+  { id }: StoredHost,
+  size: number,
+): Promise<boolean> {
   const [next] = await from.query<Subtree & { isPruned: boolean }>(
     `SELECT e.index::float8 AS index, leaf, nodes, header = '' AS "isPruned" FROM skein.ledger_entry e
      WHERE host = $1 AND e.index >= $2 ORDER BY e.index LIMIT 1`,
@@ -107,7 +130,11 @@ async function readKeptSizes(from: Queryable, { id }: StoredHost): Promise<KeptS
   };
 }
 
-async function storeSubtrees(transaction: Queryable, { id }: StoredHost, subtrees: readonly Subtree[]): Promise<void> {
+async function storeSubtrees(
+  transaction: Queryable,
+  { id }: StoredHost,
+  subtrees: readonly Subtree[],
+): Promise<void> {
   await transaction.query(
     `WITH subtree AS (
        SELECT * FROM unnest($2::bigint[], $3::bigint[], $4::bytea[], $5::bytea[]) AS given (first, last, leaf, nodes)

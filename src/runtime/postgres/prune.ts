@@ -1,9 +1,11 @@
 /**
- * Prunes the history of a host in PostgreSQL. A pruning deletes the journal rows from before the time `before`, and reduces old
- * ledger entries to their hashes. It keeps the history of unfinished work.
+ * Prunes the history of a host in PostgreSQL. A pruning deletes the journal rows from before the
+ * time `before`, and reduces old ledger entries to their hashes. It keeps the history of unfinished
+ * work.
  *
- * A pruning is planned (`planPrune`), recorded in the ledger by the caller, and then applied in idempotent steps
- * (`applyPrunings`). Its ledger entry has the kind `erasure`, which prunings share with erasures of user data.
+ * A pruning is planned (`planPrune`), recorded in the ledger by the caller, and then applied in
+ * idempotent steps (`applyPrunings`). Its ledger entry has the kind `erasure`, which prunings share
+ * with erasures of user data.
  */
 import type { PrunePlan, PruneRecord } from '../../core/ports/history.ts';
 import { LEDGER_KINDS } from '../../core/protocol/ledger.ts';
@@ -41,7 +43,10 @@ import { postgresSearch } from './search-tables.ts';
 const STATEMENT_ROWS = 2000;
 /** Commits wait while the large values of deleted journal rows are released. */
 const STATEMENT_BYTES = 16 * 2 ** 20;
-/** The kinds of ledger entries that do not hold back `settled`. The index of `IS_ERASURE` finds the entries of old prunings. */
+/**
+ * The kinds of ledger entries that do not hold back `settled`. The index of `IS_ERASURE` finds the
+ * entries of old prunings.
+ */
 const KEPT_KINDS = [LEDGER_KINDS.erasure, LEDGER_KINDS.membership].join(', ');
 
 interface PruningState {
@@ -54,15 +59,25 @@ interface PruningState {
 }
 
 export async function readPruningState(from: Queryable, { id }: StoredHost): Promise<PruningState> {
-  const query = 'SELECT entry::float8, cutoff::float8, settled::float8 FROM skein.history_pruning WHERE host = $1';
+  const query =
+    'SELECT entry::float8, cutoff::float8, settled::float8 FROM skein.history_pruning WHERE host = $1';
   return (await from.query<PruningState>(query, [id]))[0] ?? { entry: -1, cutoff: 0, settled: 0 };
 }
 
-/** Computes what pruning the history before the time `before` would remove, without changing anything. */
-export async function planPrune(snapshot: Queryable, host: StoredHost, before: number, collapse = false): Promise<PrunePlan> {
+/**
+ * Computes what pruning the history before the time `before` would remove, without changing
+ * anything.
+ */
+export async function planPrune(
+  snapshot: Queryable,
+  host: StoredHost,
+  before: number,
+  collapse = false,
+): Promise<PrunePlan> {
   const open = await openKeys(snapshot, host);
   const { entry: newest, settled } = await readPruningState(snapshot, host);
-  // Identifies what keeps its ledger entries: unfinished work, and the old commits whose journal rows are kept.
+  // Identifies what keeps its ledger entries: unfinished work, and the old commits whose journal
+  // rows are kept.
   const kept = new Set(open);
   const onKept = (row: JournalRow): void => addKeptCommits([row], host.host, before, kept);
   const journal = { commits: 0, bytes: 0 };
@@ -80,7 +95,9 @@ export async function planPrune(snapshot: Queryable, host: StoredHost, before: n
     collapse,
   );
   const erasures = `${ENTRIES} AND ${IS_ERASURE} AND (e.index < $2 OR e.index = $3) ORDER BY e.index`;
-  for await (const row of collapse ? streamRows<EntryRow>(snapshot, erasures, [host.id, settled, newest]) : []) {
+  for await (const row of collapse
+    ? streamRows<EntryRow>(snapshot, erasures, [host.id, settled, newest])
+    : []) {
     const entry = storedEntry(host, row);
     const isDamaged = findEntryDefect(entry) !== null;
     if (entry.index < settled) pruning.next(entry, isDamaged);
@@ -93,13 +110,20 @@ export async function planPrune(snapshot: Queryable, host: StoredHost, before: n
   return pruning.finish(journal);
 }
 
-/** Applies the recorded prunings that are not done yet. Returns the ledger index of the last one, or -1. */
-export async function applyPrunings(database: Database, host: StoredHost, signal?: AbortSignal): Promise<number> {
+/**
+ * Applies the recorded prunings that are not done yet. Returns the ledger index of the last one, or
+ * -1.
+ */
+export async function applyPrunings(
+  database: Database,
+  host: StoredHost,
+  signal?: AbortSignal,
+): Promise<number> {
   let { entry: lastApplied } = await readPruningState(database, host);
-  for (const row of await database.query<EntryRow>(`${ENTRIES} AND e.index > $2 AND ${IS_ERASURE} ORDER BY e.index`, [
-    host.id,
-    lastApplied,
-  ])) {
+  for (const row of await database.query<EntryRow>(
+    `${ENTRIES} AND e.index > $2 AND ${IS_ERASURE} ORDER BY e.index`,
+    [host.id, lastApplied],
+  )) {
     const isSound = row.body !== null && findEntryDefect(storedEntry(host, row)) === null;
     const record = isSound ? parsePruneRecord(row.body, row.index) : null;
     // The entry is damaged, or does not record a pruning.
@@ -114,8 +138,14 @@ export async function applyPrunings(database: Database, host: StoredHost, signal
   return lastApplied;
 }
 
-/** Returns the keys of unfinished work in all partitions of the fleet, because a message's history can span several. */
-export async function openKeys(snapshot: Queryable, { realm, name, cipher }: StoredHost): Promise<ReadonlySet<string>> {
+/**
+ * Returns the keys of unfinished work in all partitions of the fleet, because a message's history
+ * can span several.
+ */
+export async function openKeys(
+  snapshot: Queryable,
+  { realm, name, cipher }: StoredHost,
+): Promise<ReadonlySet<string>> {
   const keys = new Set<string>();
   const query = `SELECT key, ${wholeValueSql('r')} AS value FROM skein.record r
     WHERE host = ANY (ARRAY(SELECT id FROM skein.host WHERE ${OF_FLEET})) AND room = $3 AND "table" = $4`;
@@ -133,11 +163,11 @@ export async function openKeys(snapshot: Queryable, { realm, name, cipher }: Sto
 }
 
 /**
- * Yields the journal rows that a pruning removes: those older than `before`, unless they mention one of the `open` keys of
- * unfinished work. `onKept` is called with the old rows that stay.
+ * Yields the journal rows that a pruning removes: those older than `before`, unless they mention
+ * one of the `open` keys of unfinished work. `onKept` is called with the old rows that stay.
  *
- * Some rows have no time. Such a row takes the time of the previous row. At the start of the journal, it waits for the first row
- * that has a time, and takes that.
+ * Some rows have no time. Such a row takes the time of the previous row. At the start of the
+ * journal, it waits for the first row that has a time, and takes that.
  */
 export async function* expiredRows(
   snapshot: Queryable,
@@ -160,8 +190,16 @@ export async function* expiredRows(
   }
 }
 
-/** The ranges may repeat those of earlier prunings, so the work follows the rows that exist and not the length of the ranges. */
-async function pruneLedger(database: Database, host: StoredHost, { pruned }: PruneRecord, signal?: AbortSignal): Promise<void> {
+/**
+ * The ranges may repeat those of earlier prunings, so the work follows the rows that exist and not
+ * the length of the ranges.
+ */
+async function pruneLedger(
+  database: Database,
+  host: StoredHost,
+  { pruned }: PruneRecord,
+  signal?: AbortSignal,
+): Promise<void> {
   const { settled } = await readPruningState(database, host);
   const reduce = (condition: string): string => `
     WITH page AS (
@@ -174,7 +212,8 @@ async function pruneLedger(database: Database, host: StoredHost, { pruned }: Pru
   const reduceRange = async (from: number, to: number, condition: string): Promise<void> => {
     for (let next = from; next < to;) {
       signal?.throwIfAborted();
-      next = (await database.query<{ next: number }>(reduce(condition), [host.id, next, to]))[0]!.next;
+      next = (await database.query<{ next: number }>(reduce(condition), [host.id, next, to]))[0]!
+        .next;
     }
   };
   for (const [from, to] of pruned) {
@@ -183,7 +222,12 @@ async function pruneLedger(database: Database, host: StoredHost, { pruned }: Pru
   }
 }
 
-function pruneJournal(database: Database, host: StoredHost, { before }: PruneRecord, signal?: AbortSignal): Promise<void> {
+function pruneJournal(
+  database: Database,
+  host: StoredHost,
+  { before }: PruneRecord,
+  signal?: AbortSignal,
+): Promise<void> {
   const batch: (readonly [incarnation: number, sequence: number, kind: number])[] = [];
   let bytes = 0;
   const flush = async (): Promise<void> => {
@@ -199,7 +243,12 @@ function pruneJournal(database: Database, host: StoredHost, { before }: PruneRec
     for await (const row of expiredRows(snapshot, host, before, await openKeys(snapshot, host))) {
       signal?.throwIfAborted();
       bytes += journalRowBytes(row);
-      if (batch.push([row.incarnation, row.sequence, row.class]) === STATEMENT_ROWS || bytes >= STATEMENT_BYTES) await flush();
+      if (
+        batch.push([row.incarnation, row.sequence, row.class]) === STATEMENT_ROWS ||
+        bytes >= STATEMENT_BYTES
+      ) {
+        await flush();
+      }
     }
     await flush();
   });
@@ -207,10 +256,12 @@ function pruneJournal(database: Database, host: StoredHost, { before }: PruneRec
 
 /**
  * Records that the pruning at ledger index `entry` is done. The statement has three parts:
- * - `next` finds the new value of `settled`: the first entry that could still be pruned. A header's second byte is the entry's
- * kind. An entry whose body was erased can be pruned only when hashes are collapsed.
- * - `emptied` cleans up `history_block`, an index over ranges of ledger or journal rows. It deletes the blocks whose rows are
- * gone, except the last block of each log, which marks how far the index reaches.
+ * - `next` finds the new value of `settled`: the first entry that could still be pruned. A header's
+ *   second byte is the entry's kind. An entry whose body was erased can be pruned only when hashes
+ *   are collapsed.
+ * - `emptied` cleans up `history_block`, an index over ranges of ledger or journal rows. It deletes
+ *   the blocks whose rows are gone, except the last block of each log, which marks how far the
+ *   index reaches.
  * - The INSERT stores the new `PruningState`.
  */
 async function recordPruningDone(

@@ -1,6 +1,7 @@
 /**
- * Combines the reads of key ranges that one host requests together into one statement. Every message with a chosen id needs
- * several, which are usually empty, and a round trip costs more than all the seeks of a batch.
+ * Combines the reads of key ranges that one host requests together into one statement. Every
+ * message with a chosen id needs several, which are usually empty, and a round trip costs more than
+ * all the seeks of a batch.
  */
 import type { StoredWrite } from '../../core/ports/index.ts';
 import { byteaArray } from './array-parameter.ts';
@@ -43,20 +44,26 @@ export class RangeReads {
     return (await answers)[index] ?? readRecords(this.#from, this.#host, query);
   }
 
-  /** An answer is null if its query must be sent alone: it is the only one, or its records refer to large values. */
+  /**
+   * An answer is null if its query must be sent alone: it is the only one, or its records refer to
+   * large values.
+   */
   async #send(queries: readonly RangeQuery[]): Promise<(StoredWrite[] | null)[]> {
     this.#open = null;
     if (queries.length === 1) return [null];
 
     const ranges = queries.map(keyRange);
-    const rows = await this.#from.query<{ n: number; key: Buffer; version: number; value: string }>(RANGES, [
-      this.#host,
-      queries.map(({ room }) => room),
-      queries.map(({ table }) => table),
-      byteaArray(ranges.map(([start]) => start)),
-      byteaArray(ranges.map(([, stop]) => stop)),
-      queries.map(({ limit }) => limit),
-    ]);
+    const rows = await this.#from.query<{ n: number; key: Buffer; version: number; value: string }>(
+      RANGES,
+      [
+        this.#host,
+        queries.map(({ room }) => room),
+        queries.map(({ table }) => table),
+        byteaArray(ranges.map(([start]) => start)),
+        byteaArray(ranges.map(([, stop]) => stop)),
+        queries.map(({ limit }) => limit),
+      ],
+    );
     const answers = queries.map((): StoredWrite[] | null => []);
     for (const { n, key, version, value } of rows) {
       const { room, table } = queries[n - 1]!;

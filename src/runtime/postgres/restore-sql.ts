@@ -1,6 +1,7 @@
 /**
- * The SQL with which a database tells that it may have the data of erased users. The views and the commands that bypass the nodes
- * share it. The tables that it reads exist only once a node has created them.
+ * The SQL with which a database tells that it may have the data of erased users. The views and the
+ * commands that bypass the nodes share it. The tables that it reads exist only once a node has
+ * created them.
  */
 export const IDENTITY_SQL = {
   copy: `SELECT 'skein.schema_version'::regclass::oid || '/' || oid AS value FROM pg_database WHERE datname = current_database()`,
@@ -17,7 +18,10 @@ export const HAS_RESTARTED: string = `has restarted while no node was running an
 export const RESTORE_SQLSTATE = 'SK001';
 
 export function isRestoreError(error: unknown): error is Error & { readonly cause: Error } {
-  return error instanceof Error && (error.cause as { code?: unknown } | undefined)?.code === RESTORE_SQLSTATE;
+  return (
+    error instanceof Error &&
+    (error.cause as { code?: unknown } | undefined)?.code === RESTORE_SQLSTATE
+  );
 }
 
 /** A text for a statement that cannot have parameters. */
@@ -43,8 +47,9 @@ const COMPARE_IDENTITY = Object.entries(IDENTITY_SQL).map(
 const IS_PENDING = 'has erasures that the fleet has yet to repeat after a restore: start a node';
 
 /**
- * A PL/pgSQL block that raises an error if the data of the fleet in the variable `given` must not be read. A standby has a start
- * time of its own, so it relies on `is_waiting`. A pending erasure counts only until the user index shows it as done.
+ * A PL/pgSQL block that raises an error if the data of the fleet in the variable `given` must not
+ * be read. A standby has a start time of its own, so it relies on `is_waiting`. A pending erasure
+ * counts only until the user index shows it as done.
  */
 export const CHECK_FLEET: string = `DECLARE problem text; origin record; BEGIN
   IF ${exists('erasure_head')} THEN
@@ -69,7 +74,10 @@ export const CHECK_FLEET: string = `DECLARE problem text; origin record; BEGIN
   IF problem IS NOT NULL THEN RAISE 'the database of the fleet % %', given, problem USING ERRCODE = '${RESTORE_SQLSTATE}'; END IF;
 END;`;
 
-/** `restore_problems` runs as its owner, so that a reader needs privileges on a view only. It returns the problem of each fleet. */
+/**
+ * `restore_problems` runs as its owner, so that a reader needs privileges on a view only. It
+ * returns the problem of each fleet.
+ */
 export const RESTORE_FUNCTIONS: string = `
   CREATE FUNCTION skein.restore_problems() RETURNS jsonb LANGUAGE plpgsql STABLE
   SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$

@@ -1,17 +1,19 @@
 /**
- * Combines the writes of several hosts that use the same database into one statement, so that they share a transaction and a disk
- * flush. The unit is a commit group (`FinalizedGroup`): consecutive commits of one host, ready to write. A group is written only if
- * it passes the fencing check, which confirms that no other process has taken over its host.
+ * Combines the writes of several hosts that use the same database into one statement, so that they
+ * share a transaction and a disk flush. The unit is a commit group (`FinalizedGroup`): consecutive
+ * commits of one host, ready to write. A group is written only if it passes the fencing check,
+ * which confirms that no other process has taken over its host.
  *
- * A group that the shared statement does not write is retried alone, so rejected data or a failed check affects only its own
- * host.
+ * A group that the shared statement does not write is retried alone, so rejected data or a failed
+ * check affects only its own host.
  */
 import { StoreError } from '../../core/ports/index.ts';
 import { GROUP_BYTES_MAX, type FinalizedGroup } from './commit-group.ts';
 import { writeGroup, writeGroups } from './commit-statement.ts';
 import type { Queryable } from './database.ts';
 
-const STATEMENTS_MAX = 2; // in flight at once: one flushes to disk while the server executes the next
+// In flight at once: one flushes to disk while the server executes the next.
+const STATEMENTS_MAX = 2;
 const STALLED_MS = 50; // a statement that takes longer stops counting towards `STATEMENTS_MAX`
 
 interface Waiting {
@@ -22,7 +24,10 @@ interface Waiting {
 
 const byDatabase = new WeakMap<Queryable, SharedCommits>();
 
-/** Writes a group together with the waiting groups of other hosts. Resolves with whether it was written, as `writeGroup` does. */
+/**
+ * Writes a group together with the waiting groups of other hosts. Resolves with whether it was
+ * written, as `writeGroup` does.
+ */
 export function writeShared(database: Queryable, group: FinalizedGroup): Promise<boolean> {
   let shared = byDatabase.get(database);
   if (shared === undefined) byDatabase.set(database, (shared = new SharedCommits(database)));
@@ -47,7 +52,9 @@ class SharedCommits {
   }
 
   #schedule(): void {
-    if (this.#isScheduled || this.#waiting.length === 0 || this.#statements >= STATEMENTS_MAX) return;
+    if (this.#isScheduled || this.#waiting.length === 0 || this.#statements >= STATEMENTS_MAX) {
+      return;
+    }
     this.#isScheduled = true;
     setImmediate(() => {
       this.#isScheduled = false;
@@ -58,7 +65,9 @@ class SharedCommits {
 
   #takeBatch(): Waiting[] {
     let bytes = 0;
-    const end = this.#waiting.findIndex(({ group }, index) => (bytes += group.bytes) > GROUP_BYTES_MAX && index > 0);
+    const end = this.#waiting.findIndex(
+      ({ group }, index) => (bytes += group.bytes) > GROUP_BYTES_MAX && index > 0,
+    );
     return this.#waiting.splice(0, end < 0 ? Infinity : end);
   }
 
@@ -78,7 +87,9 @@ class SharedCommits {
   /** Writes a batch and settles the promise of each of its groups. Never rejects. */
   async #run(batch: readonly Waiting[]): Promise<void> {
     const [first] = batch;
-    if (batch.length === 1) return writeGroup(this.#database, first!.group).then(first!.resolve, first!.reject);
+    if (batch.length === 1) {
+      return writeGroup(this.#database, first!.group).then(first!.resolve, first!.reject);
+    }
     let written: ReadonlySet<FinalizedGroup> = new Set();
     try {
       written = await writeGroups(
@@ -87,8 +98,12 @@ class SharedCommits {
       );
     } catch (error) {
       // During an outage, each host retries on its own.
-      if (error instanceof StoreError && error.code === 'busy') return batch.forEach(({ reject }) => reject(error));
+      if (error instanceof StoreError && error.code === 'busy') {
+        return batch.forEach(({ reject }) => reject(error));
+      }
     }
-    for (const { group, resolve } of batch) resolve(written.has(group) || writeGroup(this.#database, group));
+    for (const { group, resolve } of batch) {
+      resolve(written.has(group) || writeGroup(this.#database, group));
+    }
   }
 }

@@ -1,13 +1,14 @@
 /**
- * The PostgreSQL tables that store hosts, records, ledgers, journals and blobs. They are internal: the documented SQL interface
- * is the views.
+ * The PostgreSQL tables that store hosts, records, ledgers, journals and blobs. They are internal:
+ * the documented SQL interface is the views.
  */
 import type { Database, Queryable } from './database.ts';
 import { LARGE_VALUE_STEPS } from './large-value-tables.ts';
 import { migrateLetterOrder } from './letter-order.ts';
 import { migrate } from './migrate.ts';
 
-// There are no foreign keys, because each would cost a lookup per row. Keys are bytes, because `text` cannot contain U+0000.
+// There are no foreign keys, because each would cost a lookup per row. Keys are bytes, because
+// `text` cannot contain U+0000.
 const STEPS = [
   `CREATE TABLE skein.host (
     id integer GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
@@ -39,8 +40,9 @@ const STEPS = [
 ];
 
 /**
- * Links a blob to each end user for whom it was stored, by the hash of their id. An empty hash means that it was stored for
- * no user, and no link that its origin is unknown. The foreign key removes the links of a deleted blob.
+ * Links a blob to each end user for whom it was stored, by the hash of their id. An empty hash
+ * means that it was stored for no user, and no link that its origin is unknown. The foreign key
+ * removes the links of a deleted blob.
  */
 const BLOB_USER_STEPS = [
   `CREATE TABLE skein.blob_user (

@@ -1,10 +1,10 @@
 /**
- * The `Store` port for one host in PostgreSQL. The host is not tied to a process: any process can take it over, and is then its
- * *holder* until the next takeover. A `Tenure` identifies that period by incarnation and holder, and the database rejects writes
- * from earlier tenures.
+ * The `Store` port for one host in PostgreSQL. The host is not tied to a process: any process can
+ * take it over, and is then its *holder* until the next takeover. A `Tenure` identifies that period
+ * by incarnation and holder, and the database rejects writes from earlier tenures.
  *
- * Consecutive commits are written together as a `CommitGroup`. While the database is unavailable, commits and reads wait instead
- * of failing.
+ * Consecutive commits are written together as a `CommitGroup`. While the database is unavailable,
+ * commits and reads wait instead of failing.
  */
 import { hash, randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
@@ -72,7 +72,10 @@ export class PostgresStore implements Store, Ledger, Journal {
     this.#options = options;
   }
 
-  open(done: (error: StoreError | null, opened: Opened | null) => void, cold: readonly TableName[] = []): void {
+  open(
+    done: (error: StoreError | null, opened: Opened | null) => void,
+    cold: readonly TableName[] = [],
+  ): void {
     const { database, cipher } = this.#options;
     const opening = this.#lastOpenOrClose.then(async () => {
       await this.#finishWriting();
@@ -84,7 +87,16 @@ export class PostgresStore implements Store, Ledger, Journal {
       setMaxListeners(0, ended.signal);
       const ranges = new RangeReads(database, tenure.id);
       const inputs = new PendingInputs();
-      this.#session = { tenure, ranges, inputs, waiting: [], ended, nextSequence: 1, writing: null, failure: null };
+      this.#session = {
+        tenure,
+        ranges,
+        inputs,
+        waiting: [],
+        ended,
+        nextSequence: 1,
+        writing: null,
+        failure: null,
+      };
       return { incarnation: tenure.incarnation, records };
     });
     this.#lastOpenOrClose = this.#callBack(opening, done, null);
@@ -110,7 +122,9 @@ export class PostgresStore implements Store, Ledger, Journal {
     );
     session.nextSequence += 1;
     // Starts a new group if none is waiting, or if the last one is full.
-    if (waiting.at(-1)?.group.isFull !== false) waiting.push({ group: new CommitGroup(tenure, commit.sequence), dones: [] });
+    if (waiting.at(-1)?.group.isFull !== false) {
+      waiting.push({ group: new CommitGroup(tenure, commit.sequence), dones: [] });
+    }
     const { group, dones } = waiting.at(-1)!;
     const { cipher, journal, realm, host } = this.#options;
     const encrypted = encryptCommit(cipher, commit);
@@ -119,8 +133,9 @@ export class PostgresStore implements Store, Ledger, Journal {
     } else if (realm !== DIGESTED_REALM) {
       group.add(encrypted, encryptJournal(cipher, inputs.take(commit.writes)));
     } else {
-      // In the realm of fleets and flows (`DIGESTED_REALM`), each commit adds a digest of itself to the ledger. The digest covers
-      // the plaintext and is stored unencrypted, so that an auditor needs no key.
+      // In the realm of fleets and flows (`DIGESTED_REALM`), each commit adds a digest of itself to
+      // the ledger. The digest covers the plaintext and is stored unencrypted, so that an auditor
+      // needs no key.
       const { texts, digest } = inputs.takeDigested(commit, host, tenure.incarnation);
       const digested = { ...encrypted, entries: [...encrypted.entries, digest] };
       if (cipher == null) group.addSharing(digested, texts);
@@ -135,16 +150,28 @@ export class PostgresStore implements Store, Ledger, Journal {
     const reading = this.#reading(({ tenure, ranges }) =>
       Promise.all(
         queries.map(async (query) =>
-          decryptRecords(cipher, await ('keys' in query ? readRecords(database, tenure.id, query) : ranges.read(query))),
+          decryptRecords(
+            cipher,
+            await ('keys' in query ? readRecords(database, tenure.id, query) : ranges.read(query)),
+          ),
         ),
       ),
     );
     void this.#callBack(reading, done, []);
   }
 
-  read(index: number, count: number, done: (error: StoreError | null, entries: readonly LedgerEntry[]) => void): void {
-    assert(Number.isInteger(count) && count >= 1 && count <= 1000, `a ledger read must be for 1 to 1000 entries, not ${count}`);
-    const reading = this.#reading(({ tenure }) => readLedger(this.#options.database, tenure.id, { index, count }));
+  read(
+    index: number,
+    count: number,
+    done: (error: StoreError | null, entries: readonly LedgerEntry[]) => void,
+  ): void {
+    assert(
+      Number.isInteger(count) && count >= 1 && count <= 1000,
+      `a ledger read must be for 1 to 1000 entries, not ${count}`,
+    );
+    const reading = this.#reading(({ tenure }) =>
+      readLedger(this.#options.database, tenure.id, { index, count }),
+    );
     void this.#callBack(reading, done, []);
   }
 
@@ -153,17 +180,24 @@ export class PostgresStore implements Store, Ledger, Journal {
     const closing = this.#lastOpenOrClose.then(async () => {
       await this.#finishWriting();
       this.#session = null;
-      const release = 'UPDATE skein.host SET holder = NULL WHERE realm = $1 AND host = $2 AND holder = $3';
+      const release =
+        'UPDATE skein.host SET holder = NULL WHERE realm = $1 AND host = $2 AND holder = $3';
       await database.query(release, [realm, host, this.#holder]);
     });
     // Errors are ignored: if `holder` could not be cleared, the next takeover overwrites it.
     this.#lastOpenOrClose = this.#callBack(closing, () => done(), undefined);
   }
 
-  /** Stops waiting for the database and fails every unsent commit. Call it when this process has lost the host's lease. */
+  /**
+   * Stops waiting for the database and fails every unsent commit. Call it when this process has
+   * lost the host's lease.
+   */
   abandon(): void {
     if (this.#session === null) return;
-    this.#session.failure ??= new StoreError('failed', `${this.#name} was given up by this process`);
+    this.#session.failure ??= new StoreError(
+      'failed',
+      `${this.#name} was given up by this process`,
+    );
     this.#session.ended.abort();
   }
 
@@ -180,13 +214,18 @@ export class PostgresStore implements Store, Ledger, Journal {
   }
 
   /**
-   * Passes the result of `work` to `done`, or `fallback` with the error. The call is made outside the promise chain, which would
-   * swallow exceptions thrown by `done`.
+   * Passes the result of `work` to `done`, or `fallback` with the error. The call is made outside
+   * the promise chain, which would swallow exceptions thrown by `done`.
    */
-  #callBack<T, F>(work: Promise<T>, done: (error: StoreError | null, value: T | F) => void, fallback: F): Promise<void> {
+  #callBack<T, F>(
+    work: Promise<T>,
+    done: (error: StoreError | null, value: T | F) => void,
+    fallback: F,
+  ): Promise<void> {
     return work.then(
       (value) => process.nextTick(done, null, value),
-      (error: unknown) => process.nextTick(done, databaseError(this.#options.database.name, error), fallback),
+      (error: unknown) =>
+        process.nextTick(done, databaseError(this.#options.database.name, error), fallback),
     );
   }
 
@@ -215,14 +254,16 @@ export class PostgresStore implements Store, Ledger, Journal {
     const { database, name } = this.#options;
     const finalized = group.finalize();
     void vacuumRecords(database, finalized.puts.length + finalized.deletions.length);
-    // The first attempt (`writeShared`) shares a statement with other hosts' groups. Retries write this group alone, in case it
-    // caused the failure.
+    // The first attempt (`writeShared`) shares a statement with other hosts' groups. Retries write
+    // this group alone, in case it caused the failure.
     let attempts = 0;
     const attempt = async (): Promise<StoreError | null> =>
       (await ((attempts += 1) === 1 ? writeShared : writeGroup)(database, finalized))
         ? null
         : this.#diagnoseUnwritten(tenure, group);
-    const failure = await retryDuringOutage(attempt, ended.signal).catch((error: unknown) => databaseError(database.name, error));
+    const failure = await retryDuringOutage(attempt, ended.signal).catch((error: unknown) =>
+      databaseError(database.name, error),
+    );
     const [, , , , , size, root] = finalized.fence;
     if (failure === null) database.acknowledged.set(name, { size, root });
     return failure;
@@ -230,26 +271,43 @@ export class PostgresStore implements Store, Ledger, Journal {
 
   /**
    * Determines why a write statement changed nothing. There are four cases:
-   * - It reached another server than the one that this process trusts. It throws, so that the write is retried.
-   * - An earlier attempt had committed, and only its reply was lost. This is a success, so it returns null.
+   * - It reached another server than the one that this process trusts. It throws, so that the write
+   *   is retried.
+   * - An earlier attempt had committed, and only its reply was lost. This is a success, so it
+   *   returns null.
    * - Another process has taken the host over.
    * - The database has lost commits that it had acknowledged.
    */
-  async #diagnoseUnwritten({ id, incarnation, holder }: Tenure, { first, last }: CommitGroup): Promise<StoreError | null> {
-    // Reads the host's row with a no-op UPDATE instead of a SELECT. An UPDATE waits for a synchronous standby, so the commit that
-    // it finds is known to be replicated.
+  async #diagnoseUnwritten(
+    { id, incarnation, holder }: Tenure,
+    { first, last }: CommitGroup,
+  ): Promise<StoreError | null> {
+    // Reads the host's row with a no-op UPDATE instead of a SELECT. An UPDATE waits for a
+    // synchronous standby, so the commit that it finds is known to be replicated.
     const { database, name } = this.#options;
-    const [row] = await database.query<{ incarnation: string; holder: string | null; commit_sequence: string; server: string }>(
+    const [row] = await database.query<{
+      incarnation: string;
+      holder: string | null;
+      commit_sequence: string;
+      server: string;
+    }>(
       `UPDATE skein.host SET holder = holder WHERE id = $1 RETURNING incarnation, holder, commit_sequence, ${SERVER_SQL} AS server`,
       [id],
     );
-    if (row !== undefined && database.watcher?.trusts(row.server) === false) await database.watcher.compare(row.server, database);
+    if (row !== undefined && database.watcher?.trusts(row.server) === false) {
+      await database.watcher.compare(row.server, database);
+    }
 
     const isOurs = Number(row?.incarnation) === incarnation && row!.holder === holder;
     if (isOurs && Number(row!.commit_sequence) === last) return null;
-    if (isOurs && Number(row!.commit_sequence) === first - 1) throw new OutageError(`${this.#name} has moved to another server`);
+    if (isOurs && Number(row!.commit_sequence) === first - 1) {
+      throw new OutageError(`${this.#name} has moved to another server`);
+    }
     if (!isOurs && Number(row?.incarnation) >= incarnation) {
-      return new StoreError('failed', `${this.#name} was taken over by another process: this one must stop`);
+      return new StoreError(
+        'failed',
+        `${this.#name} was taken over by another process: this one must stop`,
+      );
     }
     await database.watcher?.onLostCommits(name);
     return new StoreError(

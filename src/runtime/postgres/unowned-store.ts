@@ -7,15 +7,23 @@ import type { LocatedHead } from './fleet-stores.ts';
 import { PostgresStore } from './store.ts';
 
 /**
- * Closes the store after `use`. `mayOpen` must return false while a node has the host's lease. If a node gets the lease later,
- * this process's writes are rejected.
+ * Closes the store after `use`. `mayOpen` must return false while a node has the host's lease. If a
+ * node gets the lease later, this process's writes are rejected.
  */
 export async function withUnownedStore<T>(
   { database, id, realm, host, name, cipher = null }: LocatedHead,
   mayOpen: (transaction: Queryable) => Promise<boolean>,
   use: (closed: ClosedStore<PostgresStore>) => Promise<T>,
 ): Promise<T> {
-  const store = new PostgresStore({ database, realm, host, name, cipher, journal: 'contracts', mayOpen });
+  const store = new PostgresStore({
+    database,
+    realm,
+    host,
+    name,
+    cipher,
+    journal: 'contracts',
+    mayOpen,
+  });
   const tables = 'SELECT DISTINCT room, "table" FROM skein.record WHERE host = $1';
   const rows = await database.query<{ room: string; table: string }>(tables, [id]);
   // All tables are opened as cold, so that no records are loaded.
@@ -28,9 +36,17 @@ export async function withUnownedStore<T>(
   let sequence = 0;
   const commit: ClosedStore['commit'] = (writes, audited) => {
     const time = Date.now();
-    const entries = audited.map(({ kind, body }) => ({ kind, id: ids.next(), causation: null, time, body: canonicalJson(body) }));
+    const entries = audited.map(({ kind, body }) => ({
+      kind,
+      id: ids.next(),
+      causation: null,
+      time,
+      body: canonicalJson(body),
+    }));
     return new Promise((resolve, reject) =>
-      store.commit({ sequence: (sequence += 1), writes, entries }, (error) => (error === null ? resolve() : reject(error))),
+      store.commit({ sequence: (sequence += 1), writes, entries }, (error) =>
+        error === null ? resolve() : reject(error),
+      ),
     );
   };
   try {

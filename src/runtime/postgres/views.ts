@@ -1,21 +1,24 @@
 /**
- * The SQL views documented in docs/reference/sql-views.md. This SQL is a released migration step and must not change. To change a
- * view, add a new step.
+ * The SQL views documented in docs/reference/sql-views.md. This SQL is a released migration step
+ * and must not change. To change a view, add a new step.
  */
 import { LEDGER_KINDS } from '../../core/protocol/ledger.ts';
 import { wholeValueSql } from './large-value-tables.ts';
 import { RESTORE_FUNCTIONS } from './restore-sql.ts';
 
 const KINDS = Object.entries(LEDGER_KINDS).map(([name, number]) => `WHEN ${number} THEN '${name}'`);
-/** Returns SQL that reads a big-endian integer at the byte offset `from` of a ledger entry's header. */
+/**
+ * Returns SQL that reads a big-endian integer at the byte offset `from` of a ledger entry's header.
+ */
 const headerNumber = (from: number, bytes: number): string =>
   `('x' || encode(substring(e.header FROM ${from + 1} FOR ${bytes}), 'hex'))::bit(${bytes * 8})::bigint`;
 /** SQL that splits a host's name, `<fleet>/<partition>`, into two columns. */
 const FLEET_AND_PARTITION = `split_part(h.name, '/', 1) AS fleet, coalesce(substring(h.name FROM '/([0-9]{1,9})$'), '0')::integer AS partition`;
 
-// `STORABLE` is an SQL expression that makes the JSON text in the parameter `given` acceptable to jsonb. jsonb cannot contain
-// U+0000 or a lone surrogate, so their escapes are replaced by U+FFFD. (JSON.stringify escapes a surrogate only if it is alone.)
-// Escaped backslashes are rewritten first, so that every remaining backslash starts an escape.
+// `STORABLE` is an SQL expression that makes the JSON text in the parameter `given` acceptable to
+// jsonb. jsonb cannot contain U+0000 or a lone surrogate, so their escapes are replaced by U+FFFD.
+// (JSON.stringify escapes a surrogate only if it is alone.) Escaped backslashes are rewritten
+// first, so that every remaining backslash starts an escape.
 const BACKSLASH = 'chr(92)';
 const STORABLE = `regexp_replace(
   replace(given, ${BACKSLASH} || ${BACKSLASH}, ${BACKSLASH} || 'u005c'),
@@ -65,10 +68,10 @@ const costsSql = (ledger: string): string => `
 
 /**
  * Creates the views. They read these stored formats:
- * - A flow records each handled message in a ledger entry of kind `decision`. In its body, `took` is the message's type. `said`
- * is present if the message completed, and `gave_up` if it failed.
- * - An `item` record is an unfinished message at one agent. Its key is the agent's name, a separator and the 32-digit message id.
- * `remote` is set if another partition handles it.
+ * - A flow records each handled message in a ledger entry of kind `decision`. In its body, `took`
+ *   is the message's type. `said` is present if the message completed, and `gave_up` if it failed.
+ * - An `item` record is an unfinished message at one agent. Its key is the agent's name, a
+ *   separator and the 32-digit message id. `remote` is set if another partition handles it.
  * - Agents named `skein-*` are system agents, which `skein.messages` leaves out.
  */
 export const VIEWS: string = `
@@ -84,11 +87,17 @@ export const VIEWS: string = `
   CREATE VIEW skein.dead_letters AS ${DEAD_LETTERS};
   CREATE VIEW skein.costs AS ${costsSql('skein.ledger')}`;
 
-/** The subquery runs once. A cheaper condition of the reader comes first, so a query for one fleet does not fail for another. */
+/**
+ * The subquery runs once. A cheaper condition of the reader comes first, so a query for one fleet
+ * does not fail for another.
+ */
 const guarded = (name: string, rows: string): string => `CREATE OR REPLACE VIEW skein.${name} AS
   SELECT * FROM (${rows}) found WHERE skein.refuse((SELECT skein.restore_problems()) ->> fleet) IS NOT FALSE`;
 
-/** Makes the views read large values, and refuse the rows of a restored fleet. A reader too locks `ledger` last. */
+/**
+ * Makes the views read large values, and refuse the rows of a restored fleet. A reader too locks
+ * `ledger` last.
+ */
 export const GUARDED_VIEWS: string = `${RESTORE_FUNCTIONS};
   ${guarded('messages', messagesSql(wholeValueSql('p'), `(${LEDGER}) ledger`))};
   ${guarded('costs', costsSql(`(${LEDGER}) ledger`))};

@@ -1,19 +1,20 @@
 /**
- * Versioned rows through which memory replicas synchronize. Lua scripts make each call atomic. The data is in four Redis keys,
- * which both scripts receive as `KEYS` in this order:
+ * Versioned rows through which memory replicas synchronize. Lua scripts make each call atomic. The
+ * data is in four Redis keys, which both scripts receive as `KEYS` in this order:
  *
  * 1. The head: a hash with the store's id and latest version.
  * 2. The rows: a hash of their bytes.
  * 3. The versions: a sorted set of the row keys, scored by version.
- * 4. The claims: a hash of names that are reserved for good, each with a value. Only the first write can claim a name.
+ * 4. The claims: a hash of names that are reserved for good, each with a value. Only the first
+ *    write can claim a name.
  */
 import { randomUUID } from 'node:crypto';
 import type { RowsPage, RowsWrite, SharedRow } from '../../core/contracts/memory-rows.ts';
 import type { RedisServer } from './server.ts';
 
 /**
- * Returns the store's id and version, followed by the key, version and bytes of each row that is newer than the version
- * `ARGV[1]`. `ARGV[2]` limits the number of rows.
+ * Returns the store's id and version, followed by the key, version and bytes of each row that is
+ * newer than the version `ARGV[1]`. `ARGV[2]` limits the number of rows.
  */
 const READ = `
 local head = redis.call('HMGET', KEYS[1], 'id', 'version')
@@ -29,8 +30,8 @@ end
 return answer`;
 
 /**
- * Writes rows and claims if every expected value matches and none of the claims exists yet. Otherwise returns 0. The arguments
- * are:
+ * Writes rows and claims if every expected value matches and none of the claims exists yet.
+ * Otherwise returns 0. The arguments are:
  *
  * - `ARGV[1]` and `ARGV[2]`: the store's expected id and version.
  * - `ARGV[3]`: the id to use if the store is new.
@@ -78,7 +79,11 @@ export class RedisRows {
     const [id, version, ...found] = (await this.#run(READ, [`${after}`, `${limit}`])) as Buffer[];
     const rows: SharedRow[] = [];
     for (let i = 0; i < found.length; i += 3) {
-      rows.push({ key: String(found[i]), version: Number(String(found[i + 1])), bytes: found[i + 2]! });
+      rows.push({
+        key: String(found[i]),
+        version: Number(String(found[i + 1])),
+        bytes: found[i + 2]!,
+      });
     }
     return { head: { id: String(id), version: Number(String(version)) }, rows };
   }
@@ -90,12 +95,22 @@ export class RedisRows {
       bytes === null ? '' : Buffer.from(bytes),
     ]);
     return (
-      (await this.#run(WRITE, [id, `${version ?? ''}`, randomUUID(), `${rows.length}`, ...written, ...[...claims].flat()])) === 1
+      (await this.#run(WRITE, [
+        id,
+        `${version ?? ''}`,
+        randomUUID(),
+        `${rows.length}`,
+        ...written,
+        ...[...claims].flat(),
+      ])) === 1
     );
   }
 
   async claimed(key: string): Promise<string | null> {
-    return ((await this.#server.send(['HGET', this.#keys[3]!, key])) as Buffer | null)?.toString() ?? null;
+    return (
+      ((await this.#server.send(['HGET', this.#keys[3]!, key])) as Buffer | null)?.toString() ??
+      null
+    );
   }
 
   #run(script: string, args: readonly (string | Buffer)[]): Promise<unknown> {

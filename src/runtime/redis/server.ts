@@ -1,4 +1,7 @@
-/** A connection to Redis or Valkey that is opened by the first command, and reopened after it failed or the server closed it. */
+/**
+ * A connection to Redis or Valkey that is opened by the first command, and reopened after it failed
+ * or the server closed it.
+ */
 import { errorMessage } from '../../core/kernel/index.ts';
 import { StoreError } from '../../core/ports/index.ts';
 
@@ -30,14 +33,22 @@ export class RedisServer {
     };
     const connecting = (this.#connection ??= this.#connect(forget));
     const late = Promise.withResolvers<never>();
-    const timer = setTimeout(() => late.reject(new Error(`no answer within ${COMMAND_MS / 1000} s`)), COMMAND_MS);
+    const timer = setTimeout(
+      () => late.reject(new Error(`no answer within ${COMMAND_MS / 1000} s`)),
+      COMMAND_MS,
+    );
     try {
-      return await Promise.race([connecting.then((connection) => connection.send(command)), late.promise]);
+      return await Promise.race([
+        connecting.then((connection) => connection.send(command)),
+        late.promise,
+      ]);
     } catch (cause) {
       forget();
       if (cause instanceof StoreError) throw cause;
       const why = errorMessage(cause) || String((cause as NodeJS.ErrnoException).code);
-      if (REFUSED.test(why)) throw new StoreError('failed', `${this.name} refused the request: ${why}`, { cause });
+      if (REFUSED.test(why)) {
+        throw new StoreError('failed', `${this.name} refused the request: ${why}`, { cause });
+      }
       throw new StoreError('busy', `${this.name} is unavailable: ${why}`, { cause });
     } finally {
       clearTimeout(timer);
@@ -45,22 +56,32 @@ export class RedisServer {
   }
 
   close(): void {
-    void this.#connection?.then((connection) => connection.destroy()).catch(() => {}); // the connection never opened
+    // The connection never opened.
+    void this.#connection?.then((connection) => connection.destroy()).catch(() => {});
     this.#connection = null;
   }
 
   async #connect(onLost: () => void): Promise<Connection> {
     const { createClient, RESP_TYPES } = await import('@redis/client').catch((cause: unknown) => {
-      throw new StoreError('failed', 'syncing through Redis requires an optional package: run npm install @redis/client', {
-        cause,
-      });
+      throw new StoreError(
+        'failed',
+        'syncing through Redis requires an optional package: run npm install @redis/client',
+        {
+          cause,
+        },
+      );
     });
-    const client = createClient({ url: this.#url, RESP: 2, socket: { connectTimeout: CONNECT_MS, reconnectStrategy: false } });
+    const client = createClient({
+      url: this.#url,
+      RESP: 2,
+      socket: { connectTimeout: CONNECT_MS, reconnectStrategy: false },
+    });
     client.on('error', onLost); // a pending command reports the cause
     await client.connect();
     client.unref(); // a pending command's timer keeps the process alive instead
     return {
-      send: (command) => client.sendCommand(command, { typeMapping: { [RESP_TYPES.BLOB_STRING]: Buffer } }),
+      send: (command) =>
+        client.sendCommand(command, { typeMapping: { [RESP_TYPES.BLOB_STRING]: Buffer } }),
       destroy: () => client.destroy(),
     };
   }

@@ -1,9 +1,9 @@
 /**
- * Simulated activities in virtual time. An activity is a generator. Each `yield` is a named point between two of its effects,
- * where a crash, a cancellation or a deadline can strike.
+ * Simulated activities in virtual time. An activity is a generator. Each `yield` is a named point
+ * between two of its effects, where a crash, a cancellation or a deadline can strike.
  *
- * While the host lives, each start has exactly one outcome. If the host crashes, the outcome is lost. The activity then either
- * stops, or continues for some steps as an *orphan*.
+ * While the host lives, each start has exactly one outcome. If the host crashes, the outcome is
+ * lost. The activity then either stops, or continues for some steps as an *orphan*.
  */
 import { type Millis, HighChurnMap, type Random } from '../../core/kernel/index.ts';
 import type { Activities, ActivityRequest, ActivityOutcome } from '../../core/ports/index.ts';
@@ -25,8 +25,8 @@ export interface SimActivity<P = never, R = unknown> {
   /** `finally` blocks run if the activity is stopped from outside. */
   run(payload: P, context: SimActivityContext): Generator<ActivityStep, ActivityOutcome<R>, void>;
   /**
-   * Whether the activity can keep running as an orphan after its host crashes. False for programs that the process supervisor
-   * kills with the host.
+   * Whether the activity can keep running as an orphan after its host crashes. False for programs
+   * that the process supervisor kills with the host.
    */
   readonly orphan: boolean;
 }
@@ -36,7 +36,9 @@ export interface SimActivitiesOptions {
   readonly random: Random;
   /** The activities by name. */
   readonly table: ReadonlyMap<string, SimActivity>;
-  /** The host's clock, against which deadlines are measured. Default: the simulation's virtual time. */
+  /**
+   * The host's clock, against which deadlines are measured. Default: the simulation's virtual time.
+   */
   readonly now?: () => Millis;
   /** The longest delay between an activity's end and the delivery of its outcome. */
   readonly resultDelayMax?: () => Millis;
@@ -76,8 +78,8 @@ export class SimActivities implements Activities {
   readonly #survivesPoint: (request: ActivityRequest, step: string) => boolean;
   readonly #running = new HighChurnMap<Running, true>();
   /**
-   * How often each idempotency key was started. The key and the count seed the random stream of each start, so that other
-   * activities cannot affect that stream.
+   * How often each idempotency key was started. The key and the count seed the random stream of
+   * each start, so that other activities cannot affect that stream.
    */
   readonly #starts = new Map<string, number>();
 
@@ -115,7 +117,10 @@ export class SimActivities implements Activities {
     const random = this.#random.stream(`${request.idempotencyKey}/${starts}`);
     const running: Running = {
       request,
-      steps: activity === undefined ? unknownActivity(request) : activity.run(request.payload as never, { request, random }),
+      steps:
+        activity === undefined
+          ? unknownActivity(request)
+          : activity.run(request.payload as never, { request, random }),
       done,
       failIn: random.chance(this.#activityFailed()) ? random.below(5) : -1,
       outcome: null,
@@ -128,7 +133,10 @@ export class SimActivities implements Activities {
     running.next = this.#timeline.after(1, () => this.#advance(running));
     if (request.deadline !== null) {
       running.deadline = this.#timeline.after(Math.max(1, request.deadline - this.#now()), () =>
-        this.#end(running, { status: 'timed-out', detail: `${request.name} ${request.key} reached its deadline` }),
+        this.#end(running, {
+          status: 'timed-out',
+          detail: `${request.name} ${request.key} reached its deadline`,
+        }),
       );
     }
   }
@@ -136,7 +144,14 @@ export class SimActivities implements Activities {
   cancel(actor: string, key: string, fence: number): void {
     for (const running of this.#running.keys()) {
       const { request } = running;
-      if (running.orphan || request.room !== actor || request.key !== key || request.fence !== fence) continue;
+      if (
+        running.orphan ||
+        request.room !== actor ||
+        request.key !== key ||
+        request.fence !== fence
+      ) {
+        continue;
+      }
       running.cancelling = true;
       // Killing takes time, so the activity may finish first.
       this.#timeline.after(1 + this.#random.below(CANCEL_LATENCY_MAX), () =>
@@ -145,12 +160,17 @@ export class SimActivities implements Activities {
     }
   }
 
-  /** Simulates a host crash. No outcome is delivered any more, and activities may continue for a while as orphans. */
+  /**
+   * Simulates a host crash. No outcome is delivered any more, and activities may continue for a
+   * while as orphans.
+   */
   crash(): void {
     for (const running of this.#running.keys()) {
       running.done = null;
       running.deadline?.cancel();
-      const lingers = running.outcome === null && this.#activitiesByName.get(running.request.name)?.orphan === true;
+      const lingers =
+        running.outcome === null &&
+        this.#activitiesByName.get(running.request.name)?.orphan === true;
       running.orphan = true;
       if (!lingers || !this.#random.chance(this.#orphanStep())) this.#kill(running);
     }
@@ -162,19 +182,27 @@ export class SimActivities implements Activities {
   }
 
   /**
-   * Runs an activity to its next `yield` and schedules the step after it. An injected failure strikes when `failIn` reaches 0, or
-   * replaces the result if the activity finishes sooner.
+   * Runs an activity to its next `yield` and schedules the step after it. An injected failure
+   * strikes when `failIn` reaches 0, or replaces the result if the activity finishes sooner.
    */
   #advance(running: Running): void {
     running.next = null;
     if (running.failIn === 0 && !running.orphan) {
-      this.#end(running, { status: 'failed', retryable: true, detail: `${running.request.name} lost its process` });
+      this.#end(running, {
+        status: 'failed',
+        retryable: true,
+        detail: `${running.request.name} lost its process`,
+      });
       return;
     }
     if (running.failIn > 0) running.failIn -= 1;
     const step = running.steps.next();
     if (step.done === true) {
-      const failed: ActivityOutcome = { status: 'failed', retryable: true, detail: `${running.request.name} lost its result` };
+      const failed: ActivityOutcome = {
+        status: 'failed',
+        retryable: true,
+        detail: `${running.request.name} lost its result`,
+      };
       this.#end(running, running.failIn >= 0 && !running.orphan ? failed : step.value);
       return;
     }
@@ -189,7 +217,8 @@ export class SimActivities implements Activities {
   }
 
   /**
-   * Ends an activity, unless it has an outcome already. The outcome is delivered after a delay, during which the host may crash.
+   * Ends an activity, unless it has an outcome already. The outcome is delivered after a delay,
+   * during which the host may crash.
    */
   #end(running: Running, outcome: ActivityOutcome): void {
     if (running.outcome !== null || !this.#running.has(running)) return;
@@ -215,6 +244,8 @@ export class SimActivities implements Activities {
 }
 
 // oxlint-disable-next-line require-yield -- it fails before its first step
-function* unknownActivity(request: ActivityRequest): Generator<ActivityStep, ActivityOutcome, void> {
+function* unknownActivity(
+  request: ActivityRequest,
+): Generator<ActivityStep, ActivityOutcome, void> {
   return { status: 'failed', retryable: false, detail: `unknown activity ${request.name}` };
 }

@@ -1,6 +1,7 @@
 /**
- * Guards the determinism of a simulated run. While it lasts, real clocks, randomness and timers throw, so that code which uses
- * them fails at the offending line instead of making a seed irreproducible. They are restored afterwards.
+ * Guards the determinism of a simulated run. While it lasts, real clocks, randomness and timers
+ * throw, so that code which uses them fails at the offending line instead of making a seed
+ * irreproducible. They are restored afterwards.
  */
 type Target = Record<string, unknown>;
 
@@ -15,10 +16,16 @@ function targets(): readonly (readonly [Target, readonly string[]])[] {
     [world['crypto'], ['randomUUID', 'getRandomValues']],
     [world['process'], ['nextTick', 'hrtime']],
   ];
-  return found.filter(([target]) => target !== undefined) as (readonly [Target, readonly string[]])[];
+  return found.filter(([target]) => target !== undefined) as (readonly [
+    Target,
+    readonly string[],
+  ])[];
 }
 
-/** Calls `run` with every source of nondeterminism replaced by a stub that throws. `run` must be synchronous. */
+/**
+ * Calls `run` with every source of nondeterminism replaced by a stub that throws. `run` must be
+ * synchronous.
+ */
 export function withoutAmbient<T>(run: () => T): T {
   const saved: [Target, string, PropertyDescriptor | undefined][] = [];
   try {
@@ -26,9 +33,16 @@ export function withoutAmbient<T>(run: () => T): T {
       for (const name of names) {
         saved.push([target, name, Object.getOwnPropertyDescriptor(target, name)]);
         const value = (): never => {
-          throw new Error(`${name} was used inside a simulated run: take time and randomness from the context`);
+          throw new Error(
+            `${name} was used inside a simulated run: take time and randomness from the context`,
+          );
         };
-        Object.defineProperty(target, name, { value, configurable: true, writable: true, enumerable: false });
+        Object.defineProperty(target, name, {
+          value,
+          configurable: true,
+          writable: true,
+          enumerable: false,
+        });
       }
     }
     return run();

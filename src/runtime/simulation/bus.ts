@@ -1,10 +1,11 @@
 /**
- * A simulated bus between hosts and their callers. Delivery is at least once. Messages with the same sender, receiver and
- * priority form a *lane*, and arrive in order. Each message gets a seeded delay and is sometimes duplicated. A message to a group
- * goes to those who are members when it is sent, and each copy travels independently. A message without a receiver waits until it
- * expires.
+ * A simulated bus between hosts and their callers. Delivery is at least once. Messages with the
+ * same sender, receiver and priority form a *lane*, and arrive in order. Each message gets a seeded
+ * delay and is sometimes duplicated. A message to a group goes to those who are members when it is
+ * sent, and each copy travels independently. A message without a receiver waits until it expires.
  *
- * This class simulates only the transit. An `Exchange` queues the messages that have arrived and hands them to their receivers.
+ * This class simulates only the transit. An `Exchange` queues the messages that have arrived and
+ * hands them to their receivers.
  */
 import type { Millis, Random } from '../../core/kernel/index.ts';
 import type { Bus, Membership } from '../../core/ports/index.ts';
@@ -55,7 +56,9 @@ export class SimBus implements Bus, Membership {
       onUndelivered: () => {},
       ...options,
       onReady: () => {
-        if (!this.#arriving) this.#scheduledDelivery ??= this.#timeline.after(0, () => this.#deliver());
+        if (!this.#arriving) {
+          this.#scheduledDelivery ??= this.#timeline.after(0, () => this.#deliver());
+        }
       },
     });
   }

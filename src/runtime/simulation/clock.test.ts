@@ -6,29 +6,42 @@ import { Timeline } from './timeline.ts';
 
 describe('a simulated clock', () => {
   it('never runs backwards and never wakes early, however fast it is and whoever sets it', () => {
-    const steps = fc.array(fc.record({ at: fc.nat(60_000), by: fc.integer({ min: -3000, max: 3000 }) }), { maxLength: 6 });
+    const steps = fc.array(
+      fc.record({ at: fc.nat(60_000), by: fc.integer({ min: -3000, max: 3000 }) }),
+      { maxLength: 6 },
+    );
     fc.assert(
-      fc.property(fc.integer({ min: -500, max: 500 }), steps, fc.array(fc.nat(60_000), { maxLength: 6 }), (ppm, sets, wakes) => {
-        const timeline = new Timeline();
-        const oscillator = new Oscillator(timeline, 100, ppm);
-        const clock = new SimClock({ timeline, random: seededRandom('c'), oscillator, wakeDelayMax: () => 5 });
-        let [last, wanted] = [clock.now(), 0];
-        const look = (): void => {
-          expect(clock.now()).toBeGreaterThanOrEqual(last);
-          last = clock.now();
-        };
-        clock.onWake(() => expect(clock.now()).toBeGreaterThanOrEqual(wanted));
-        for (const { at, by } of sets) timeline.at(at, () => oscillator.step(by));
-        for (const [n, at] of wakes.entries()) {
-          timeline.at(n * 10_000, () => {
-            wanted = clock.now() + at;
-            clock.wakeAt(wanted);
+      fc.property(
+        fc.integer({ min: -500, max: 500 }),
+        steps,
+        fc.array(fc.nat(60_000), { maxLength: 6 }),
+        (ppm, sets, wakes) => {
+          const timeline = new Timeline();
+          const oscillator = new Oscillator(timeline, 100, ppm);
+          const clock = new SimClock({
+            timeline,
+            random: seededRandom('c'),
+            oscillator,
+            wakeDelayMax: () => 5,
           });
-        }
-        for (let at = 0; at < 120_000; at += 777) timeline.at(at, look);
-        while (timeline.step(Number.MAX_SAFE_INTEGER));
-        look();
-      }),
+          let [last, wanted] = [clock.now(), 0];
+          const look = (): void => {
+            expect(clock.now()).toBeGreaterThanOrEqual(last);
+            last = clock.now();
+          };
+          clock.onWake(() => expect(clock.now()).toBeGreaterThanOrEqual(wanted));
+          for (const { at, by } of sets) timeline.at(at, () => oscillator.step(by));
+          for (const [n, at] of wakes.entries()) {
+            timeline.at(n * 10_000, () => {
+              wanted = clock.now() + at;
+              clock.wakeAt(wanted);
+            });
+          }
+          for (let at = 0; at < 120_000; at += 777) timeline.at(at, look);
+          while (timeline.step(Number.MAX_SAFE_INTEGER));
+          look();
+        },
+      ),
       { numRuns: 50 },
     );
   });

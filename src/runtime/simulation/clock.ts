@@ -1,9 +1,11 @@
 /**
- * A host's simulated clock. *Virtual time* is the simulation's true time, and *host time* is what the clock shows.
+ * A host's simulated clock. *Virtual time* is the simulation's true time, and *host time* is what
+ * the clock shows.
  *
- * The `Oscillator` models the machine's clock, which outlives its processes. It has a constant offset, drifts by some parts per
- * million (ppm), and is sometimes set. A clock that is set forward jumps. A clock that is set back is *slewed* instead, so that
- * readings never go backwards: it runs 500 ppm slower until it has lost the difference.
+ * The `Oscillator` models the machine's clock, which outlives its processes. It has a constant
+ * offset, drifts by some parts per million (ppm), and is sometimes set. A clock that is set forward
+ * jumps. A clock that is set back is *slewed* instead, so that readings never go backwards: it runs
+ * 500 ppm slower until it has lost the difference.
  *
  * `SimClock` is the `Clock` port of one process. Its timer may fire late, but never early.
  */
@@ -11,15 +13,22 @@ import type { Millis, MonotonicMillis, Random } from '../../core/kernel/index.ts
 import type { Clock } from '../../core/ports/index.ts';
 import type { Scheduled, Timeline } from './timeline.ts';
 
-/** Host time at virtual time 0. It is a realistic date, so that no code can rely on small timestamps. */
+/**
+ * Host time at virtual time 0. It is a realistic date, so that no code can rely on small
+ * timestamps.
+ */
 export const EPOCH: Millis = 1_800_000_000_000;
 
-const SLEW_PPM = 500; // the maximum slew rate of a time daemon; correcting one second takes 33 minutes
+// The maximum slew rate of a time daemon; correcting one second takes 33 minutes.
+const SLEW_PPM = 500;
 
 export class Oscillator {
   readonly #timeline: Timeline;
   readonly #ppm: number;
-  /** Host time was `#baseHostTime` at virtual time `#baseVirtualTime`, and has drifted by `#rate` parts per million since. */
+  /**
+   * Host time was `#baseHostTime` at virtual time `#baseVirtualTime`, and has drifted by `#rate`
+   * parts per million since.
+   */
   #baseHostTime: Millis;
   #baseVirtualTime: Millis = 0;
   /** The current drift: `#ppm`, less `SLEW_PPM` while the clock is slewing. */
@@ -46,7 +55,10 @@ export class Oscillator {
     return Math.floor(this.#hostTimeAt(now));
   }
 
-  /** Returns the virtual time, rounded up, at which this clock will show the given host time if its rate stays the same. */
+  /**
+   * Returns the virtual time, rounded up, at which this clock will show the given host time if its
+   * rate stays the same.
+   */
   reaches(host: Millis): Millis {
     // The distance in host time, which is converted to virtual time below.
     const ahead = host - this.now();
@@ -140,7 +152,8 @@ export class SimClock implements Clock {
   wakeAt(at: Millis | null): void {
     this.#armed?.cancel();
     this.#armed = null;
-    // Listens for clock changes only while a timer is set, because a change moves the timer's virtual time.
+    // Listens for clock changes only while a timer is set, because a change moves the timer's
+    // virtual time.
     if ((at === null) !== (this.#wakeTime === null)) {
       if (at === null) this.#oscillator.offStep(this.#onClockStep);
       else this.#oscillator.onStep(this.#onClockStep);

@@ -1,10 +1,12 @@
 /**
- * Runs the real wire codec on the simulated network. By default, that network passes envelopes as objects without encoding them.
- * The codec is much slower, so only a few seeds use it, to show that both behave alike.
+ * Runs the real wire codec on the simulated network. By default, that network passes envelopes as
+ * objects without encoding them. The codec is much slower, so only a few seeds use it, to show that
+ * both behave alike.
  *
- * A *frame* is a batch of messages. Between two hosts, frames travel in a cryptographic *session* that a handshake sets up. The
- * session authenticates each frame with a MAC, rejects replays, and ends when either process crashes. Frames to or from a caller
- * that is not a host are signed instead. The `crypto` argument decides whether keys and signatures are real or simulated.
+ * A *frame* is a batch of messages. Between two hosts, frames travel in a cryptographic *session*
+ * that a handshake sets up. The session authenticates each frame with a MAC, rejects replays, and
+ * ends when either process crashes. Frames to or from a caller that is not a host are signed
+ * instead. The `crypto` argument decides whether keys and signatures are real or simulated.
  * Handshakes take no virtual time.
  */
 import { assert, hex, type Millis, type Random, utf8 } from '../../core/kernel/index.ts';
@@ -28,7 +30,8 @@ import {
 import type { Wire } from './network.ts';
 
 const NOT_A_HOST = '000000000000'; // the host id in frames from callers that are not hosts
-const NOW: Millis = 0; // a fixed time will do, since sessions do not expire in a simulation shorter than an hour
+// A fixed time will do, since sessions do not expire in a simulation shorter than an hour.
+const NOW: Millis = 0;
 
 interface Peer {
   readonly key: SeedSigner;
@@ -43,8 +46,9 @@ interface Peer {
 }
 
 /**
- * Returns a `Wire` that encodes frames (`seal`), decodes them (`open`), drops a crashed process's sessions (`forget`) and
- * corrupts frames (`damage`). `contracts` must include the contract of every message sent, or that message cannot be encoded.
+ * Returns a `Wire` that encodes frames (`seal`), decodes them (`open`), drops a crashed process's
+ * sessions (`forget`) and corrupts frames (`damage`). `contracts` must include the contract of
+ * every message sent, or that message cannot be encoded.
  */
 export function codecWire(crypto: Crypto, contracts: readonly Contract[]): Wire {
   const table = new WireTable(contracts);
@@ -63,9 +67,15 @@ export function codecWire(crypto: Crypto, contracts: readonly Contract[]): Wire 
     keys.set(hex(key.id), key);
     return peer;
   };
-  /** Returns the identity with which `address` enters a handshake with `other`. It trusts the public keys of both ends. */
+  /**
+   * Returns the identity with which `address` enters a handshake with `other`. It trusts the public
+   * keys of both ends.
+   */
   const handshakeIdentity = (address: string, other: string): HandshakeSelf => {
-    const authorities = [address, other].map((name) => ({ name, publicKey: getPeer(name).key.publicKey }));
+    const authorities = [address, other].map((name) => ({
+      name,
+      publicKey: getPeer(name).key.publicKey,
+    }));
     const ring = new KeyRing(authorities, crypto);
     return { crypto, ring, name: address, key: getPeer(address).key, contracts: contractsHash };
   };
@@ -76,7 +86,10 @@ export function codecWire(crypto: Crypto, contracts: readonly Contract[]): Wire 
     const reply = answering.receive(hello, NOW);
     const finish = reply.ok ? handshake.receive(reply.send!, NOW) : reply;
     const ended = finish.ok ? answering.receive(finish.send!, NOW) : finish;
-    assert(finish.ok && ended.ok, `${from} and ${to} shake hands: ${ended.ok ? '' : ended.refusal.detail}`);
+    assert(
+      finish.ok && ended.ok,
+      `${from} and ${to} shake hands: ${ended.ok ? '' : ended.refusal.detail}`,
+    );
     for (const [address, peerAddress, session] of [
       [from, to, finish.session!],
       [to, from, ended.session!],
@@ -86,17 +99,22 @@ export function codecWire(crypto: Crypto, contracts: readonly Contract[]): Wire 
     }
     return finish.session!;
   };
-  // Returns the function that authenticates frames received by the address `at`. Its result is a refusal, or null to accept.
+  // Returns the function that authenticates frames received by the address `at`. Its result is a
+  // refusal, or null to accept.
   const unseal =
     (at: string): Unseal =>
     ({ authentication, key, sequence, from }, bytes, tag) => {
       if (authentication === 'session') {
         const session = getPeer(at).hears.get(hex(key));
-        if (session?.peer.endsWith(`/${from}`) === true) return session.receive(sequence, bytes, tag, NOW);
+        if (session?.peer.endsWith(`/${from}`) === true) {
+          return session.receive(sequence, bytes, tag, NOW);
+        }
         return { reason: 'unavailable', detail: `a frame from ${from} uses an unknown session` };
       }
       const signer = keys.get(hex(key));
-      if (signer !== undefined && verifyInContext('frame', bytes, tag, signer.publicKey, crypto)) return null;
+      if (signer !== undefined && verifyInContext('frame', bytes, tag, signer.publicKey, crypto)) {
+        return null;
+      }
       return { reason: 'bad-signature', detail: 'a frame is not signed by the host that it names' };
     };
   return {
@@ -134,7 +152,10 @@ export function codecWire(crypto: Crypto, contracts: readonly Contract[]): Wire 
         tag = (bytes) => key.sign('frame', bytes);
       }
       const frame = encodeFrame(header, envelopes, table, tag);
-      assert(frame.ok, `a frame of ${from} cannot be written: ${frame.ok ? '' : frame.refusal.detail}`);
+      assert(
+        frame.ok,
+        `a frame of ${from} cannot be written: ${frame.ok ? '' : frame.refusal.detail}`,
+      );
       // This `tag` field is unused here: the encoded bytes contain their own MAC or signature.
       return { tag: 0, content: frame.value };
     },
@@ -145,7 +166,10 @@ export function codecWire(crypto: Crypto, contracts: readonly Contract[]): Wire 
       if (frame.value.header.authentication === 'session') {
         // Opens every session frame a second time, to check that a replay is rejected.
         const replay = openFrame(bytes, table, unseal(at));
-        assert(!replay.ok && replay.refusal.reason === 'duplicate', `${at} accepted a replayed frame`);
+        assert(
+          !replay.ok && replay.refusal.reason === 'duplicate',
+          `${at} accepted a replayed frame`,
+        );
       }
       const envelopes: Envelope[] = [];
       for (const message of frame.value.messages) {

@@ -1,8 +1,9 @@
 /**
- * Fast, insecure stand-ins for the cryptographic primitives, for simulations that authenticate millions of frames and have no
- * attacker. They have the same interface, lengths and observable behaviour as the real ones: a different key, byte or length
- * gives a different tag. Anyone with a public key can forge its signatures, so never use them outside the simulation. One seed in
- * a hundred runs the real primitives instead.
+ * Fast, insecure stand-ins for the cryptographic primitives, for simulations that authenticate
+ * millions of frames and have no attacker. They have the same interface, lengths and observable
+ * behaviour as the real ones: a different key, byte or length gives a different tag. Anyone with a
+ * public key can forge its signatures, so never use them outside the simulation. One seed in a
+ * hundred runs the real primitives instead.
  */
 import { assert } from '../../core/kernel/index.ts';
 import type { Crypto, KeyPair } from '../../core/protocol/index.ts';
@@ -25,7 +26,8 @@ export const simCrypto: Crypto = {
     if (publicKey.length !== 32 || publicKey.every((byte) => byte === 0)) return null;
     const own = pair(4, secretKey).publicKey;
     const shared = new Uint8Array(32);
-    for (let i = 0; i < 32; i++) shared[i] = own[i]! + publicKey[i]!; // addition commutes, so both sides get the same value
+    // Addition commutes, so both sides get the same value.
+    for (let i = 0; i < 32; i++) shared[i] = own[i]! + publicKey[i]!;
     return digest(5, EMPTY, shared);
   },
   derive(secret, salt, info, length) {
@@ -47,7 +49,9 @@ export const simCrypto: Crypto = {
   unseal(key, nonce, box) {
     if (box.length < 16) return null;
     const tag = digest(10, key, box.subarray(16));
-    return box.subarray(0, 16).every((byte, i) => byte === tag[i]) ? masked(key, nonce, box.subarray(16)) : null;
+    return box.subarray(0, 16).every((byte, i) => byte === tag[i])
+      ? masked(key, nonce, box.subarray(16))
+      : null;
   },
 };
 
@@ -72,11 +76,11 @@ function signature(publicKey: Uint8Array, bytes: Uint8Array): Uint8Array {
 }
 
 /**
- * A 32-byte hash, expanded from two 32-bit accumulators, `a` and `b`. `purpose` is an arbitrary number that differs for each use
- * of the hash, so that different uses give unrelated results.
+ * A 32-byte hash, expanded from two 32-bit accumulators, `a` and `b`. `purpose` is an arbitrary
+ * number that differs for each use of the hash, so that different uses give unrelated results.
  *
- * Every step is a bijection on its accumulator, so inputs of equal length that differ in one byte never collide. Other inputs
- * collide with probability 2^-64.
+ * Every step is a bijection on its accumulator, so inputs of equal length that differ in one byte
+ * never collide. Other inputs collide with probability 2^-64.
  */
 function digest(purpose: number, key: Uint8Array, bytes: Uint8Array): Uint8Array {
   let a = 0x9e3779b9 ^ purpose;

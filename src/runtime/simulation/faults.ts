@@ -1,7 +1,8 @@
 /**
- * The faults that a simulation injects, and their rates. The rates are themselves drawn from the seed, because a fixed mild rate
- * finds some bugs ten times more slowly than one that varies from zero to extreme. No fault breaks the guarantees of the ports:
- * an acknowledged commit is never lost, and each activity start has one outcome.
+ * The faults that a simulation injects, and their rates. The rates are themselves drawn from the
+ * seed, because a fixed mild rate finds some bugs ten times more slowly than one that varies from
+ * zero to extreme. No fault breaks the guarantees of the ports: an acknowledged commit is never
+ * lost, and each activity start has one outcome.
  */
 import type { Millis, Random } from '../../core/kernel/index.ts';
 

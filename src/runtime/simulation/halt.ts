@@ -1,10 +1,11 @@
 /**
- * Simulates halts. `SimHaltRegister` is the fleet's shared log of halt orders (`HaltRecord`), and `SimHalt` is one host's view of
- * it. An order becomes durable after one delay and reaches each host after another, unless a network partition has cut that host
- * off.
+ * Simulates halts. `SimHaltRegister` is the fleet's shared log of halt orders (`HaltRecord`), and
+ * `SimHalt` is one host's view of it. An order becomes durable after one delay and reaches each
+ * host after another, unless a network partition has cut that host off.
  *
- * A host starts effects only while it has a permission lease, so a host that is cut off soon stops. Leases renew twice a second.
- * No renewal event is scheduled, however: `lease` computes the last one on demand, so that an idle fleet generates no events.
+ * A host starts effects only while it has a permission lease, so a host that is cut off soon stops.
+ * Leases renew twice a second. No renewal event is scheduled, however: `lease` computes the last
+ * one on demand, so that an idle fleet generates no events.
  */
 import type { Millis, MonotonicMillis, Random } from '../../core/kernel/index.ts';
 import type { Halt, HaltRecord, PermissionLease } from '../../core/ports/index.ts';
@@ -55,7 +56,10 @@ export class SimHaltRegister {
 
   /** Returns the highest epoch of the orders that were durable at `time`. */
   epochAt(time: Millis): number {
-    return this.#durable.reduce((epoch, { record, at }) => (at <= time ? Math.max(epoch, record.epoch) : epoch), 0);
+    return this.#durable.reduce(
+      (epoch, { record, at }) => (at <= time ? Math.max(epoch, record.epoch) : epoch),
+      0,
+    );
   }
 
   #later(action: () => void): void {
@@ -71,13 +75,20 @@ export class SimHalt implements Halt {
   readonly #listeners: ((record: HaltRecord) => void)[] = [];
   #partitionedAt: Millis | null = null;
 
-  constructor(register: SimHaltRegister, { timeline }: SimHaltOptions, monotonic: () => MonotonicMillis) {
+  constructor(
+    register: SimHaltRegister,
+    { timeline }: SimHaltOptions,
+    monotonic: () => MonotonicMillis,
+  ) {
     this.#register = register;
     this.#timeline = timeline;
     this.#monotonic = monotonic;
   }
 
-  /** Cuts the host off, as a network partition would. It receives no halt orders and no lease renewals until `heal`. */
+  /**
+   * Cuts the host off, as a network partition would. It receives no halt orders and no lease
+   * renewals until `heal`.
+   */
   partition(): void {
     this.#partitionedAt ??= this.#timeline.now;
   }
@@ -105,10 +116,16 @@ export class SimHalt implements Halt {
     this.#listeners.push(listener);
   }
 
-  /** Returns the lease from the last renewal that reached this host, with its end on the host's monotonic clock. */
+  /**
+   * Returns the lease from the last renewal that reached this host, with its end on the host's
+   * monotonic clock.
+   */
   lease(): PermissionLease | null {
     const { now } = this.#timeline;
     const renewed = Math.floor((this.#partitionedAt ?? now) / RENEWAL_MS) * RENEWAL_MS;
-    return { until: this.#monotonic() + renewed + LEASE_MS - now, epoch: this.#register.epochAt(renewed) };
+    return {
+      until: this.#monotonic() + renewed + LEASE_MS - now,
+      epoch: this.#register.epochAt(renewed),
+    };
   }
 }

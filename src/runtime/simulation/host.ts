@@ -1,10 +1,11 @@
 /**
- * A simulated host process that can crash: the real `Host` on simulated ports. Each call or callback between the host and a port
- * passes a crash point, called a *step*.
+ * A simulated host process that can crash: the real `Host` on simulated ports. Each call or
+ * callback between the host and a port passes a crash point, called a *step*.
  *
- * A *life* is one lifetime of the process. A crash ends it, disables its ports and loses whatever was not durable. Its activities
- * are killed, or run on as orphans. After a delay, a new life opens the same store. Callers resend each message until it is
- * acknowledged. A *violation* is a broken invariant, which is reported to the `Simulation`.
+ * A *life* is one lifetime of the process. A crash ends it, disables its ports and loses whatever
+ * was not durable. Its activities are killed, or run on as orphans. After a delay, a new life opens
+ * the same store. Callers resend each message until it is acknowledged. A *violation* is a broken
+ * invariant, which is reported to the `Simulation`.
  *
  * The main steps, by name:
  *
@@ -55,27 +56,30 @@ export interface SimHostOptions {
   /** The disk behind the host's store. Default: a new, empty one. */
   readonly disk?: SimDisk;
   /**
-   * How many idempotency keys the host remembers. The default is kept low, at 24,576, because the table of keys is allocated
-   * again at every restart.
+   * How many idempotency keys the host remembers. The default is kept low, at 24,576, because the
+   * table of keys is allocated again at every restart.
    */
   readonly idempotencyKeysMax?: number;
   /** The machine's clock. Default: one without drift, offset by `clockOffset`. */
   readonly oscillator?: Oscillator;
   readonly clockOffset?: Millis;
   /**
-   * The host's port on a simulated network. If it is set, senders must resend their own messages. Otherwise this class resends
-   * those passed to `send`.
+   * The host's port on a simulated network. If it is set, senders must resend their own messages.
+   * Otherwise this class resends those passed to `send`.
    */
   readonly bus?: Bus;
   /**
-   * Leaves the host's writes out of the simulation's event hash, which shows whether two runs were identical. This is about 10%
-   * faster.
+   * Leaves the host's writes out of the simulation's event hash, which shows whether two runs were
+   * identical. This is about 10% faster.
    */
   readonly unhashed?: true;
   /** Whether the host restarts after a crash. Default: true. */
   readonly restarts?: boolean;
   onCommitted?(writes: readonly RecordWrite[], loaded: boolean): void;
-  /** Called when a caller learns that its message is durable, from an acknowledgement or a duplicate rejection. */
+  /**
+   * Called when a caller learns that its message is durable, from an acknowledgement or a duplicate
+   * rejection.
+   */
   onAcknowledged?(envelope: Envelope): void;
   /** Called when a caller's message is permanently rejected. */
   onRefused?(envelope: Envelope, refusal: Refusal): void;
@@ -120,7 +124,11 @@ export class SimHost {
   /** The error from the last read of the halt record, if any. */
   #haltReadError: Error | null = null;
   /** Caches the digest of the last payload sent, because one heartbeat goes to many hosts. */
-  #lastSent: { readonly data: unknown; readonly at: Millis; readonly digest: number } = { data: null, at: -1, digest: 0 };
+  #lastSent: { readonly data: unknown; readonly at: Millis; readonly digest: number } = {
+    data: null,
+    at: -1,
+    digest: 0,
+  };
 
   constructor(options: SimHostOptions) {
     const { simulation, realm, host, table } = options;
@@ -152,7 +160,8 @@ export class SimHost {
       resultDelayMax: () => simulation.faults.resultDelayMax,
       activityFailed: () => simulation.faults.activityFailed,
       orphanStep: () => simulation.faults.orphanStep,
-      reaches: (request, step) => this.#survivesStep(this.#life, `${request.name} ${request.key} ${step}`),
+      reaches: (request, step) =>
+        this.#survivesStep(this.#life, `${request.name} ${request.key} ${step}`),
     });
     this.bus =
       options.bus ??
@@ -170,7 +179,9 @@ export class SimHost {
 
   /** True if no message is unacknowledged and no commit or activity is pending. */
   get idle(): boolean {
-    return this.#unacknowledged.size === 0 && this.store.pending === 0 && this.activities.waiting === 0;
+    return (
+      this.#unacknowledged.size === 0 && this.store.pending === 0 && this.activities.waiting === 0
+    );
   }
 
   /** Starts a new life, which opens the store and recovers from its records. */
@@ -214,9 +225,13 @@ export class SimHost {
     });
   }
 
-  /** Handles a failed open. A corrupt disk is restored, as an operator would do. Any unexpected error is a violation. */
+  /**
+   * Handles a failed open. A corrupt disk is restored, as an operator would do. Any unexpected
+   * error is a violation.
+   */
   #onOpenFailed(error: Error): void {
-    if (error === this.#haltReadError) return this.crash(); // the halt orders could not be read, so restart and try again
+    // The halt orders could not be read, so restart and try again.
+    if (error === this.#haltReadError) return this.crash();
     if (!(error instanceof StoreError && error.code === 'corrupt')) {
       return this.#simulation.violation('host-failed', `open: ${error.message}`);
     }
@@ -238,7 +253,10 @@ export class SimHost {
     this.#simulation.timeline.after(delay, () => this.start());
   }
 
-  /** Sends a message as a caller would: repeatedly, with one idempotency key, until the host reports it as durable. */
+  /**
+   * Sends a message as a caller would: repeatedly, with one idempotency key, until the host reports
+   * it as durable.
+   */
   send(envelope: Envelope): void {
     this.#unacknowledged.set(envelope.id, envelope);
     this.#sendUntilAcknowledged(envelope);
@@ -263,21 +281,26 @@ export class SimHost {
   }
 
   #deliver(host: Host, envelope: Envelope): void {
-    // On a simulated network, a sending host gets its acknowledgement as a message, as on a real bus, so it needs no callback.
-    // Other senders do.
+    // On a simulated network, a sending host gets its acknowledgement as a message, as on a real
+    // bus, so it needs no callback. Other senders do.
     const toHost = this.#networked && envelope.source.startsWith('host:');
     const delivered = host.deliver(envelope, toHost ? null : this.#acknowledgeCallback(envelope));
     if (delivered.ok) return;
     const { refusal } = delivered;
     if (refusal.reason === 'unavailable' || refusal.reason === 'overloaded') return; // resent later
     if (refusal.reason === 'duplicate') return this.#onAcknowledged(envelope);
-    if (this.#unacknowledged.delete(envelope.id) || this.#networked) this.#options.onRefused?.(envelope, refusal);
+    if (this.#unacknowledged.delete(envelope.id) || this.#networked) {
+      this.#options.onRefused?.(envelope, refusal);
+    }
   }
 
   #acknowledgeCallback(envelope: Envelope): Acknowledge {
     return (refusal) => {
-      if (refusal === null) this.#onAcknowledged(envelope);
-      else if (this.#networked && !isRetryable(refusal.reason)) this.#options.onRefused?.(envelope, refusal);
+      if (refusal === null) {
+        this.#onAcknowledged(envelope);
+      } else if (this.#networked && !isRetryable(refusal.reason)) {
+        this.#options.onRefused?.(envelope, refusal);
+      }
     };
   }
 
@@ -299,8 +322,9 @@ export class SimHost {
   }
 
   /**
-   * Passes a crash point, at which the simulation may crash the host. Returns true if `life` is the current one and survives.
-   * `subject`, `sequence` and `digest` only describe the step in the simulation's event trace and hash.
+   * Passes a crash point, at which the simulation may crash the host. Returns true if `life` is the
+   * current one and survives. `subject`, `sequence` and `digest` only describe the step in the
+   * simulation's event trace and hash.
    */
   #survivesStep(life: Life | null, step: string, subject = '', sequence = -1, digest = 0): boolean {
     if (life === null || life !== this.#life) return false;
@@ -309,7 +333,10 @@ export class SimHost {
     return false;
   }
 
-  /** Delivers an external event to the host. An exception is recorded as a violation, and crashes the host. */
+  /**
+   * Delivers an external event to the host. An exception is recorded as a violation, and crashes
+   * the host.
+   */
   #enter(life: Life | null, step: string, run: () => void): void {
     if (this.#survivesStep(life, step)) this.#guard(run);
   }
@@ -323,7 +350,8 @@ export class SimHost {
   }
 
   /**
-   * Puts a crash point before each callback of the halt port, and converts lease times from virtual time to this life's clock.
+   * Puts a crash point before each callback of the halt port, and converts lease times from virtual
+   * time to this life's clock.
    */
   #wrapHalt(halt: Halt, enter: (step: string, run: () => void) => void): Halt {
     const startedAt = this.#simulation.now;
@@ -335,7 +363,8 @@ export class SimHost {
             done(error, records);
           }),
         ),
-      append: (record, done) => halt.append(record, (error) => enter('appended', () => done(error))),
+      append: (record, done) =>
+        halt.append(record, (error) => enter('appended', () => done(error))),
       onRecord: (listener) => halt.onRecord((record) => enter('halt', () => listener(record))),
       lease: () => {
         const lease = halt.lease();
@@ -345,15 +374,22 @@ export class SimHost {
   }
 
   #onException(error: unknown): void {
-    this.#simulation.violation('exception', error instanceof Error ? `${error.message}\n${error.stack}` : String(error));
+    this.#simulation.violation(
+      'exception',
+      error instanceof Error ? `${error.message}\n${error.stack}` : String(error),
+    );
     this.crash();
   }
 
   /** Creates the ports of one life. After its crash, calls do nothing and no callback fires. */
   #ports(currentLife: () => Life | null): SimPorts {
     const { timeline, random } = this.#simulation;
-    const survives = (step: string, subject?: string, sequence?: number, digest?: number): boolean =>
-      this.#survivesStep(currentLife(), step, subject, sequence, digest);
+    const survives = (
+      step: string,
+      subject?: string,
+      sequence?: number,
+      digest?: number,
+    ): boolean => this.#survivesStep(currentLife(), step, subject, sequence, digest);
     const enter = (step: string, run: () => void): void => this.#enter(currentLife(), step, run);
     const { store, activities, bus } = this;
     const clock = new SimClock({
@@ -367,14 +403,25 @@ export class SimHost {
       ...(halt === undefined ? {} : { halt: this.#wrapHalt(halt, enter) }),
       store: {
         survives: store.survives,
-        open: (done, cold) => store.open((error, opened) => enter('opened', () => done(error, opened)), cold),
+        open: (done, cold) =>
+          store.open((error, opened) => enter('opened', () => done(error, opened)), cold),
         readRecords: (queries, done) => {
-          if (currentLife() !== null) store.readRecords(queries, (error, answers) => enter('read', () => done(error, answers)));
+          if (currentLife() !== null) {
+            store.readRecords(queries, (error, answers) =>
+              enter('read', () => done(error, answers)),
+            );
+          }
         },
         commit: (commit, done) => {
-          if (!survives('handled', '', commit.sequence, unhashed === true ? 0 : commitDigest(commit))) return;
+          if (
+            !survives('handled', '', commit.sequence, unhashed === true ? 0 : commitDigest(commit))
+          ) {
+            return;
+          }
           store.commit(commit, (error, sequence) => {
-            if (survives(error === null ? 'durable' : 'failed', '', sequence)) this.#guard(() => done(error, sequence));
+            if (survives(error === null ? 'durable' : 'failed', '', sequence)) {
+              this.#guard(() => done(error, sequence));
+            }
           });
           survives('issued', '', commit.sequence);
         },
@@ -390,7 +437,9 @@ export class SimHost {
       },
       bus: {
         send: (envelope) => {
-          if (survives('send', envelope.type, -1, this.#payloadDigest(envelope.data))) bus.send(envelope);
+          if (survives('send', envelope.type, -1, this.#payloadDigest(envelope.data))) {
+            bus.send(envelope);
+          }
         },
         pressured: (audience) => bus.pressured(audience),
         attach: (address, receive) => bus.attach(address, receive),
@@ -401,7 +450,9 @@ export class SimHost {
         start: (request, done) => {
           const label = `${request.name} ${request.key} ${request.fence}.${request.attempt}`;
           if (!survives(`start ${label}`)) return;
-          activities.start(request, (outcome) => enter(`outcome ${label} ${outcome.status}`, () => done(outcome)));
+          activities.start(request, (outcome) =>
+            enter(`outcome ${label} ${outcome.status}`, () => done(outcome)),
+          );
         },
         cancel: (actor, key, fence) => {
           if (survives(`cancel ${key} ${fence}`)) activities.cancel(actor, key, fence);

@@ -7,12 +7,18 @@ import { defineContract, type Envelope, makeEnvelope } from '../../core/protocol
 import { type NetworkFaults, SimNetwork } from './network.ts';
 import { Timeline } from './timeline.ts';
 
-const Note = defineContract('test.event.note.v1', Type.Object({ n: Type.Integer() }), { durability: 'ephemeral' });
+const Note = defineContract('test.event.note.v1', Type.Object({ n: Type.Integer() }), {
+  durability: 'ephemeral',
+});
 const QUIET: NetworkFaults = { drop: 0, duplicate: 0, reorder: 0, damage: 0, messageDelayMax: 20 };
 
 function note(n: number, priority: Priority = 1): Envelope {
   const id = n.toString(16).padStart(32, '0') as Id;
-  return makeEnvelope(Note, { n }, { id, source: 'host:t/a', time: n, subject: 'note', audience: 'b', priority });
+  return makeEnvelope(
+    Note,
+    { n },
+    { id, source: 'host:t/a', time: n, subject: 'note', audience: 'b', priority },
+  );
 }
 
 function world(seed: string, faults: Partial<NetworkFaults> = {}) {
@@ -41,7 +47,18 @@ function world(seed: string, faults: Partial<NetworkFaults> = {}) {
   const sendApart = (count: number): void => {
     for (let n = 1; n <= count; n++) timeline.at(n, () => a.send(note(n)));
   };
-  return { timeline, network, a, b, heard, lost, run, send, sendApart, takes: (value: boolean) => (takes = value) };
+  return {
+    timeline,
+    network,
+    a,
+    b,
+    heard,
+    lost,
+    run,
+    send,
+    sendApart,
+    takes: (value: boolean) => (takes = value),
+  };
 }
 
 const upTo = (count: number): number[] => Array.from({ length: count }, (_, n) => n + 1);

@@ -1,10 +1,11 @@
 /**
- * The network between simulated hosts. It drops, duplicates, delays and reorders messages according to the seed. Individual links
- * can also be cut (in one or both directions) or clogged (stalled). Without faults, it keeps order per sender, receiver and
- * priority. A message to an address without a listener is lost, as on a closed port, so senders must retry.
+ * The network between simulated hosts. It drops, duplicates, delays and reorders messages according
+ * to the seed. Individual links can also be cut (in one or both directions) or clogged (stalled).
+ * Without faults, it keeps order per sender, receiver and priority. A message to an address without
+ * a listener is lost, as on a closed port, so senders must retry.
  *
- * Messages that are sent in one turn, with the same sender, receiver and priority, travel together as a *frame*. A link acts as a
- * connection: frames in flight are lost if the receiver crashes.
+ * Messages that are sent in one turn, with the same sender, receiver and priority, travel together
+ * as a *frame*. A link acts as a connection: frames in flight are lost if the receiver crashes.
  *
  *   send ─▶ frame ─▶ encode (`Wire`) ─▶ link faults ─▶ decode or reject ─▶ receive
  */
@@ -17,7 +18,10 @@ import type { Timeline } from './timeline.ts';
 export interface NetworkFaults {
   readonly drop: number;
   readonly duplicate: number;
-  /** Probability of an extra delay of up to `messageDelayMax`, during which later frames may overtake it. */
+  /**
+   * Probability of an extra delay of up to `messageDelayMax`, during which later frames may
+   * overtake it.
+   */
   readonly reorder: number;
   /** Probability that a bit is flipped in transit. */
   readonly damage: number;
@@ -25,8 +29,8 @@ export interface NetworkFaults {
 }
 
 /**
- * The encoding of frames in transit. `seal` encodes a frame. `open` decodes it for the receiver `at`, and returns null if it was
- * corrupted or fails authentication.
+ * The encoding of frames in transit. `seal` encodes a frame. `open` decodes it for the receiver
+ * `at`, and returns null if it was corrupted or fails authentication.
  */
 export interface Wire {
   seal(envelopes: readonly Envelope[], from: string, to: string): EncodedFrame;
@@ -49,8 +53,8 @@ export interface SimNetworkOptions {
   readonly faults: () => NetworkFaults;
   readonly wire?: Wire;
   /**
-   * Called for everything that was sent but did not arrive. `from` and `to` are endpoint indexes, and `to` is -1 for an unknown
-   * address.
+   * Called for everything that was sent but did not arrive. `from` and `to` are endpoint indexes,
+   * and `to` is -1 for an unknown address.
    */
   readonly onLost?: (why: LossReason, from: number, to: number) => void;
 }
@@ -59,7 +63,8 @@ export type LossReason = 'cut' | 'dropped' | 'damaged' | 'closed' | 'unknown' | 
 
 const ENDPOINTS_MAX = 128; // hosts plus callers; the per-link tables have an entry for each pair
 const WAITING_MAX = 4096; // messages queued for a receiver that is full
-const BACKPRESSURE_THRESHOLD = 1024; // a receiver with more pending messages than this causes backpressure
+// A receiver with more pending messages than this causes backpressure.
+const BACKPRESSURE_THRESHOLD = 1024;
 const PRIORITIES = 4;
 
 interface Endpoint {
@@ -67,14 +72,18 @@ interface Endpoint {
   readonly address: string;
   receive: Receive | null;
   /**
-   * Messages that have arrived but were not yet accepted, in one queue per priority. A message that the receiver declines stays
-   * at the head of its queue.
+   * Messages that have arrived but were not yet accepted, in one queue per priority. A message that
+   * the receiver declines stays at the head of its queue.
    */
   readonly waiting: [Envelope[], Envelope[], Envelope[], Envelope[]];
   inFlight: number;
-  /** Incremented on every crash, so that frames sent before the crash can be recognized and dropped. */
+  /**
+   * Incremented on every crash, so that frames sent before the crash can be recognized and dropped.
+   */
   life: number;
-  /** The outgoing frames being filled in this turn, indexed by `receiver * PRIORITIES + priority`. */
+  /**
+   * The outgoing frames being filled in this turn, indexed by `receiver * PRIORITIES + priority`.
+   */
   readonly filling: (Frame | null)[];
   /** The receiver declined a message, and gets no more until it calls `resume`. */
   full: boolean;
@@ -102,7 +111,9 @@ interface InFlightFrame {
 export class SimNetwork {
   readonly #timeline: Timeline;
   readonly #random: Random;
-  /** A separate random stream, so that the way a frame is corrupted does not affect other decisions. */
+  /**
+   * A separate random stream, so that the way a frame is corrupted does not affect other decisions.
+   */
   readonly #damageRandom: Random;
   readonly #faults: () => NetworkFaults;
   readonly #wire: Wire;
@@ -113,8 +124,9 @@ export class SimNetwork {
   readonly #cuts = new Uint8Array(ENDPOINTS_MAX * ENDPOINTS_MAX);
   readonly #clogged = new Float64Array(ENDPOINTS_MAX * ENDPOINTS_MAX);
   /**
-   * The arrival time of the latest frame, so that the next one arrives no earlier. Each sender has an array with `PRIORITIES + 1`
-   * slots per receiver: one for each priority, and one for the signals of `carry`.
+   * The arrival time of the latest frame, so that the next one arrives no earlier. Each sender has
+   * an array with `PRIORITIES + 1` slots per receiver: one for each priority, and one for the
+   * signals of `carry`.
    */
   readonly #lastAt: Float64Array[] = [];
   #healings = 0;
@@ -157,8 +169,9 @@ export class SimNetwork {
   }
 
   /**
-   * Simulates a signal that is not a message, such as an acknowledgement: calls `run(argument)` when the signal would arrive over
-   * the link. Signals can be dropped or delayed like messages. They are ordered among themselves, but not relative to messages.
+   * Simulates a signal that is not a message, such as an acknowledgement: calls `run(argument)`
+   * when the signal would arrive over the link. Signals can be dropped or delayed like messages.
+   * They are ordered among themselves, but not relative to messages.
    */
   carry<T>(from: string, to: string, run: (argument: T) => void, argument: T): void {
     const sender = this.#endpoint(from);
@@ -185,7 +198,8 @@ export class SimNetwork {
   }
 
   /**
-   * The number of calls to `heal`. If it has changed since a caller made a cut, that cut is already gone and must not be mended.
+   * The number of calls to `heal`. If it has changed since a caller made a cut, that cut is already
+   * gone and must not be mended.
    */
   get healings(): number {
     return this.#healings;
@@ -216,7 +230,8 @@ export class SimNetwork {
 
   #sendFrame(frame: Frame): void {
     const { from, line } = frame;
-    if (from.filling[line] !== frame) return; // it was sent early because it was full, or its sender crashed
+    // It was sent early because it was full, or its sender crashed.
+    if (from.filling[line] !== frame) return;
     from.filling[line] = null;
     this.#transmit(frame);
     const { duplicate } = this.#faults();
@@ -229,17 +244,33 @@ export class SimNetwork {
     if (at < 0) return;
     let sealed = this.#wire.seal(envelopes, from.address, to.address);
     const { damage } = faults;
-    if (damage > 0 && this.#random.chance(damage)) sealed = this.#wire.damage(sealed, this.#damageRandom);
+    if (damage > 0 && this.#random.chance(damage)) {
+      sealed = this.#wire.damage(sealed, this.#damageRandom);
+    }
     const messages = envelopes.length;
     to.inFlight += messages;
-    this.#timeline.post(at, this.#onFrameArrival, { to, life: to.life, messages, from: from.index, priority, sealed });
+    this.#timeline.post(at, this.#onFrameArrival, {
+      to,
+      life: to.life,
+      messages,
+      from: from.index,
+      priority,
+      sealed,
+    });
   }
 
   /**
-   * Applies the link's faults. Returns the arrival time, or -1 if the frame is lost. `lane` is 1 for messages, which are ordered
-   * per priority, and 0 for the signals of `carry`, which have an order of their own.
+   * Applies the link's faults. Returns the arrival time, or -1 if the frame is lost. `lane` is 1
+   * for messages, which are ordered per priority, and 0 for the signals of `carry`, which have an
+   * order of their own.
    */
-  #arrivalTime(from: number, to: number, priority: Priority, lane: 0 | 1, faults: NetworkFaults): Millis {
+  #arrivalTime(
+    from: number,
+    to: number,
+    priority: Priority,
+    lane: 0 | 1,
+    faults: NetworkFaults,
+  ): Millis {
     const link = from * ENDPOINTS_MAX + to;
     if (this.#cuts[link]! > 0) {
       this.#onLost('cut', from, to);
@@ -249,18 +280,25 @@ export class SimNetwork {
       this.#onLost('dropped', from, to);
       return -1;
     }
-    let at = Math.max(this.#timeline.now, this.#clogged[link]!) + 1 + this.#random.below(faults.messageDelayMax);
-    const lastArrivals = (this.#lastAt[from] ??= new Float64Array(ENDPOINTS_MAX * (PRIORITIES + 1)));
+    let at =
+      Math.max(this.#timeline.now, this.#clogged[link]!) +
+      1 +
+      this.#random.below(faults.messageDelayMax);
+    const lastArrivals = (this.#lastAt[from] ??= new Float64Array(
+      ENDPOINTS_MAX * (PRIORITIES + 1),
+    ));
     const slot = to * (PRIORITIES + 1) + (lane === 0 ? PRIORITIES : priority);
-    if (faults.reorder > 0 && this.#random.chance(faults.reorder)) return at + this.#random.below(faults.messageDelayMax + 1);
+    if (faults.reorder > 0 && this.#random.chance(faults.reorder)) {
+      return at + this.#random.below(faults.messageDelayMax + 1);
+    }
     at = Math.max(at, lastArrivals[slot]!);
     lastArrivals[slot] = at;
     return at;
   }
 
   /**
-   * Hands a frame's messages to the receiver, and queues those that it cannot take yet. The receiver may crash on any message, so
-   * its `life` is checked around each delivery.
+   * Hands a frame's messages to the receiver, and queues those that it cannot take yet. The
+   * receiver may crash on any message, so its `life` is checked around each delivery.
    */
   #arrived({ to, life, messages, from, priority, sealed }: InFlightFrame): void {
     to.inFlight -= messages;
@@ -326,8 +364,8 @@ function waitingAt({ waiting }: Endpoint): number {
 }
 
 /**
- * The default `Wire`, which serializes nothing and passes the envelopes as frozen objects. The tag imitates a MAC: it is the
- * number of envelopes, so a tag with a flipped bit fails to match.
+ * The default `Wire`, which serializes nothing and passes the envelopes as frozen objects. The tag
+ * imitates a MAC: it is the number of envelopes, so a tag with a flipped bit fails to match.
  */
 export const FROZEN: Wire = {
   seal(envelopes) {

@@ -4,7 +4,12 @@ import { seededRandom } from '../../core/kernel/index.ts';
 import type { ActivityRequest, Commit, ActivityOutcome } from '../../core/ports/index.ts';
 import { type ActivityStep, SimActivities, type SimActivity } from './activities.ts';
 import { withoutAmbient } from './ambient.ts';
-import { simulate, type Simulation, type SimulationOptions, type SimulationResult } from './simulation.ts';
+import {
+  simulate,
+  type Simulation,
+  type SimulationOptions,
+  type SimulationResult,
+} from './simulation.ts';
 import { SimDisk, SimStore } from './store.ts';
 import { Timeline } from './timeline.ts';
 
@@ -65,7 +70,11 @@ describe('the determinism guard', () => {
 });
 
 function put(sequence: number): Commit {
-  return { sequence, writes: [{ room: 'r', table: 't', key: String(sequence), version: 1, value: '1' }], entries: [] };
+  return {
+    sequence,
+    writes: [{ room: 'r', table: 't', key: String(sequence), version: 1, value: '1' }],
+    entries: [],
+  };
 }
 
 describe('the simulated store', () => {
@@ -74,11 +83,19 @@ describe('the simulated store', () => {
       fc.property(fc.string(), fc.nat(60), fc.nat(40), (seed, commits, killAfter) => {
         const timeline = new Timeline();
         const random = seededRandom(seed);
-        const store = new SimStore({ timeline, random, realm: 'r', host: '0123456789ab', commitDelayMax: () => 10 });
+        const store = new SimStore({
+          timeline,
+          random,
+          realm: 'r',
+          host: '0123456789ab',
+          commitDelayMax: () => 10,
+        });
         store.open(() => {});
         timeline.step(FOREVER);
         let acknowledged = 0;
-        for (let sequence = 1; sequence <= commits; sequence++) store.commit(put(sequence), () => (acknowledged += 1));
+        for (let sequence = 1; sequence <= commits; sequence++) {
+          store.commit(put(sequence), () => (acknowledged += 1));
+        }
         for (let step = 0; step < killAfter; step++) timeline.step(FOREVER);
         const atDeath = acknowledged;
         store.crash();
@@ -97,7 +114,13 @@ describe('the simulated store', () => {
   it('loses acknowledged commits only in a crash beyond its durability level', () => {
     const kept = (survives: 'process-kill' | 'os-crash', seed: string): number => {
       const timeline = new Timeline();
-      const store = new SimStore({ timeline, random: seededRandom(seed), realm: 'r', host: '0123456789ab', survives });
+      const store = new SimStore({
+        timeline,
+        random: seededRandom(seed),
+        realm: 'r',
+        host: '0123456789ab',
+        survives,
+      });
       store.open(() => {});
       runAll(timeline);
       for (let sequence = 1; sequence <= 20; sequence++) store.commit(put(sequence), () => {});
@@ -135,7 +158,9 @@ describe('a damaged disk', () => {
         };
         opened();
         let acknowledged = 0;
-        for (let sequence = 1; sequence <= commits; sequence++) store.commit(put(sequence), () => (acknowledged += 1));
+        for (let sequence = 1; sequence <= commits; sequence++) {
+          store.commit(put(sequence), () => (acknowledged += 1));
+        }
         for (let step = 0; step < commits / 2; step++) timeline.step(FOREVER);
         store.crash();
         const first = opened();
@@ -145,7 +170,9 @@ describe('a damaged disk', () => {
         const found = opened() as readonly { key: string; value: string }[];
         expect(found.length).toBeGreaterThanOrEqual(acknowledged);
         expect(found.every(({ value }) => value === '1')).toBe(true);
-        expect(new Set(found.map(({ key }) => Number(key)))).toEqual(new Set(found.map((_, n) => n + 1)));
+        expect(new Set(found.map(({ key }) => Number(key)))).toEqual(
+          new Set(found.map((_, n) => n + 1)),
+        );
       }),
       { numRuns: 200 },
     );
@@ -246,7 +273,9 @@ describe('a simulation run', () => {
 
   it('has a different trace hash for the same seed if anything in it is nondeterministic', () => {
     let calls = 0;
-    expect(toy({ seed: 'a' }, () => (calls += 1)).hash).not.toBe(toy({ seed: 'a' }, () => (calls += 1)).hash);
+    expect(toy({ seed: 'a' }, () => (calls += 1)).hash).not.toBe(
+      toy({ seed: 'a' }, () => (calls += 1)).hash,
+    );
   });
 
   it('crashes at exactly the configured step', () => {

@@ -1,7 +1,8 @@
 /**
- * One simulated run. It provides virtual time, a random stream per purpose, fault rates, and a hash of every event, which shows
- * that a seed reproduces the same run. It is entirely synchronous, with real clocks and randomness disabled. A `Scenario`
- * supplies the hosts and actors. A run has these phases:
+ * One simulated run. It provides virtual time, a random stream per purpose, fault rates, and a hash
+ * of every event, which shows that a seed reproduces the same run. It is entirely synchronous, with
+ * real clocks and randomness disabled. A `Scenario` supplies the hosts and actors. A run has these
+ * phases:
  *
  *   storm       faults are injected at the rates drawn from the seed
  *   quiet       faults stop, and all pending work must finish
@@ -17,7 +18,10 @@ export interface SimulationOptions {
   readonly seed: string;
   /** Overrides the fault rates drawn from the seed. */
   readonly faults?: Partial<Faults>;
-  /** Crashes the host at exactly this step (counted from 1) and nowhere else. A step is a point at which a host can crash. */
+  /**
+   * Crashes the host at exactly this step (counted from 1) and nowhere else. A step is a point at
+   * which a host can crash.
+   */
   readonly crashAtStep?: number;
   /** Crashes the host at every step that this selects, and nowhere else. */
   readonly crashWhen?: (step: string) => boolean;
@@ -42,7 +46,11 @@ export interface Violation {
 export interface SimulationResult {
   readonly seed: string;
   /** Everything drawn from the seed, for diagnosing a failure. */
-  readonly options: { readonly faults: Faults; readonly crashAtStep: number | null; readonly details: readonly string[] };
+  readonly options: {
+    readonly faults: Faults;
+    readonly crashAtStep: number | null;
+    readonly details: readonly string[];
+  };
   /** A hash of all events, as 16 hexadecimal digits. */
   readonly hash: string;
   readonly events: number;
@@ -67,7 +75,8 @@ export interface Scenario {
 const EVENTS_MAX = 400_000; // ten times what the largest scenario needs
 const VIOLATIONS_MAX = 20;
 const DIGESTS_MAX = 1000; // cached digests; most events repeat one of the first few hundred texts
-const AFTERGLOW: Millis = 120_000; // late effects of cancelled or killed activities appear within this time
+// Late effects of cancelled or killed activities appear within this time.
+const AFTERGLOW: Millis = 120_000;
 
 export class Simulation {
   readonly seed: string;
@@ -144,9 +153,9 @@ export class Simulation {
   }
 
   /**
-   * Adds an event to the run's hash and trace. `first` and `second` are numbers that describe the event, such as a commit's
-   * sequence number, and are negative if absent. `host` is the number from `join`, and `digest` a hash of the data written or
-   * sent.
+   * Adds an event to the run's hash and trace. `first` and `second` are numbers that describe the
+   * event, such as a commit's sequence number, and are negative if absent. `host` is the number
+   * from `join`, and `digest` a hash of the data written or sent.
    */
   record(event: string, subject = '', first = -1, second = -1, host = -1, digest = 0): void {
     this.#events += 1;
@@ -155,9 +164,15 @@ export class Simulation {
     const subjectDigest = subject === '' ? 0 : this.#subjectDigests.get(subject);
     // Packs two small numbers into one word of the hash.
     const where = (host << 16) ^ second;
-    this.#hashLow = mixLow(mixLow(mixLow(mixLow(mixLow(this.#hashLow, time), eventDigest), subjectDigest), first | 0), where);
+    this.#hashLow = mixLow(
+      mixLow(mixLow(mixLow(mixLow(this.#hashLow, time), eventDigest), subjectDigest), first | 0),
+      where,
+    );
     this.#hashHigh = mixHigh(
-      mixHigh(mixHigh(mixHigh(mixHigh(this.#hashHigh, time), eventDigest), subjectDigest), first | 0),
+      mixHigh(
+        mixHigh(mixHigh(mixHigh(this.#hashHigh, time), eventDigest), subjectDigest),
+        first | 0,
+      ),
       where,
     );
     if (digest !== 0) {
@@ -165,9 +180,15 @@ export class Simulation {
       this.#hashHigh = mixHigh(this.#hashHigh, digest);
     }
     if (!this.#keepTrace) return;
-    // Keep single-host traces readable: the host number and digest are needed only to compare multi-host traces.
-    const hostSuffix = this.#hosts < 2 || host < 0 ? '' : ` on host ${host}${digest === 0 ? '' : ` #${toHex32(digest)}`}`;
-    this.trace.push(`${this.timeline.now} ${formatEvent(event, subject, first, second)}${hostSuffix}`);
+    // Keep single-host traces readable: the host number and digest are needed only to compare
+    // multi-host traces.
+    const hostSuffix =
+      this.#hosts < 2 || host < 0
+        ? ''
+        : ` on host ${host}${digest === 0 ? '' : ` #${toHex32(digest)}`}`;
+    this.trace.push(
+      `${this.timeline.now} ${formatEvent(event, subject, first, second)}${hostSuffix}`,
+    );
   }
 
   /** Records that a live process reached a step, and returns whether it crashes there. */
@@ -178,7 +199,10 @@ export class Simulation {
       if (!this.#crashWhen(formatEvent(step, subject, first, -1))) return false;
     } else if (this.#crashAtStep !== null) {
       if (this.#steps !== this.#crashAtStep) return false;
-    } else if (this.#crashCount >= this.faults.crashesMax || !this.#crashes.chance(this.faults.crash)) {
+    } else if (
+      this.#crashCount >= this.faults.crashesMax ||
+      !this.#crashes.chance(this.faults.crash)
+    ) {
       return false;
     }
     this.#crashCount += 1;
@@ -187,11 +211,16 @@ export class Simulation {
 
   violation(checker: string, detail: string): void {
     this.record(`violation ${checker}: ${detail}`);
-    if (this.violations.length < VIOLATIONS_MAX) this.violations.push({ checker, detail, at: this.timeline.now });
+    if (this.violations.length < VIOLATIONS_MAX) {
+      this.violations.push({ checker, detail, at: this.timeline.now });
+    }
   }
 }
 
-/** Caches the digests of event names and subjects. The text used last has a fast path in `#text` and `#digest`. */
+/**
+ * Caches the digests of event names and subjects. The text used last has a fast path in `#text` and
+ * `#digest`.
+ */
 class Digests {
   readonly #known = new Map<string, number>();
   #text = '';
@@ -214,14 +243,15 @@ function toHex32(word: number): string {
 }
 
 /**
- * Returns a 32-bit hash of a text. To hash several texts in a chain, pass the previous result as `before`. It reads two
- * characters per iteration for speed, since all host writes pass through it.
+ * Returns a 32-bit hash of a text. To hash several texts in a chain, pass the previous result as
+ * `before`. It reads two characters per iteration for speed, since all host writes pass through it.
  */
 export function hashText(text: string, before = 0x811c9dc5): number {
   const { length } = text;
   let digest = before ^ length;
   for (let i = 0; i < length; i += 2) {
-    const second = i + 1 < length ? text.charCodeAt(i + 1) : 0; // reading past the end would deoptimize the loop
+    // Reading past the end would deoptimize the loop.
+    const second = i + 1 < length ? text.charCodeAt(i + 1) : 0;
     const mixed = Math.imul(digest ^ text.charCodeAt(i) ^ (second << 16), 0x01000193);
     digest = (mixed << 13) | (mixed >>> 19);
   }
@@ -229,8 +259,9 @@ export function hashText(text: string, before = 0x811c9dc5): number {
 }
 
 /**
- * Mixes a word into `lane`, the low half of the run's 64-bit hash, as `mixHigh` does for the high half. Both follow MurmurHash3,
- * which is strong enough to tell runs apart and cheap enough for every event.
+ * Mixes a word into `lane`, the low half of the run's 64-bit hash, as `mixHigh` does for the high
+ * half. Both follow MurmurHash3, which is strong enough to tell runs apart and cheap enough for
+ * every event.
  */
 function mixLow(lane: number, word: number): number {
   const mixed = Math.imul(word, 0xcc9e2d51);
@@ -244,8 +275,14 @@ function mixHigh(lane: number, word: number): number {
   return (Math.imul((next << 17) | (next >>> 15), 9) + 0x561ccd1b) | 0;
 }
 
-/** Runs a scenario to its end. Throws only for a bug in the scenario itself. Findings are returned in `violations`. */
-export function simulate(options: SimulationOptions, prepare: (simulation: Simulation) => Scenario): SimulationResult {
+/**
+ * Runs a scenario to its end. Throws only for a bug in the scenario itself. Findings are returned
+ * in `violations`.
+ */
+export function simulate(
+  options: SimulationOptions,
+  prepare: (simulation: Simulation) => Scenario,
+): SimulationResult {
   // `withoutAmbient` makes real clocks and random sources throw while the scenario runs.
   return withoutAmbient(() => {
     const simulation = new Simulation(options);
@@ -269,7 +306,12 @@ export function simulate(options: SimulationOptions, prepare: (simulation: Simul
     scenario.calm();
     const quietEnd = simulation.now + (options.quiet ?? 4 * 60 * 60_000);
     run(quietEnd, () => scenario.settled());
-    if (!scenario.settled()) simulation.violation('liveness', `not settled at ${simulation.now} ms, long after the faults ended`);
+    if (!scenario.settled()) {
+      simulation.violation(
+        'liveness',
+        `not settled at ${simulation.now} ms, long after the faults ended`,
+      );
+    }
     run(simulation.now + (options.afterglow ?? AFTERGLOW), () => false);
     scenario.end();
     return {

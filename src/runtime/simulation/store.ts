@@ -1,12 +1,22 @@
 /**
- * An in-memory store and ledger for one simulated host, in virtual time. A commit becomes durable after a delay, and is then
- * acknowledged. As on a real disk, a crash keeps every acknowledged commit and some prefix of the others.
+ * An in-memory store and ledger for one simulated host, in virtual time. A commit becomes durable
+ * after a delay, and is then acknowledged. As on a real disk, a crash keeps every acknowledged
+ * commit and some prefix of the others.
  *
- * A crash may also tear the next commit: only part of it is written, so it fails its checksum and counts as unwritten. Or the
- * crash may flip a bit of durable data, and the store then refuses to open until it is restored. The ledger is the same Merkle
- * log as in a real store, with hashes computed lazily.
+ * A crash may also tear the next commit: only part of it is written, so it fails its checksum and
+ * counts as unwritten. Or the crash may flip a bit of durable data, and the store then refuses to
+ * open until it is restored. The ledger is the same Merkle log as in a real store, with hashes
+ * computed lazily.
  */
-import { assert, concat, type Millis, HighChurnMap, type Random, sha256, utf8 } from '../../core/kernel/index.ts';
+import {
+  assert,
+  concat,
+  type Millis,
+  HighChurnMap,
+  type Random,
+  sha256,
+  utf8,
+} from '../../core/kernel/index.ts';
 import { compareKeys, isInRange } from '../../core/ports/cold-records.ts';
 import {
   type Commit,
@@ -23,20 +33,33 @@ import {
   type Survives,
   type TableName,
 } from '../../core/ports/index.ts';
-import { encodeLedgerHeader, erasedIndexes, ledgerLeafFromHash } from '../../core/protocol/index.ts';
+import {
+  encodeLedgerHeader,
+  erasedIndexes,
+  ledgerLeafFromHash,
+} from '../../core/protocol/index.ts';
 import { MerkleRange } from '../../core/structures/index.ts';
 import type { Timeline } from './timeline.ts';
 
 /** The severity of a crash. `process-kill` is the mildest. */
 export type CrashKind = Exclude<Survives, 'nothing'>;
 
-const SEVERITY: Readonly<Record<Survives, number>> = { nothing: 0, 'process-kill': 1, 'os-crash': 2, 'node-loss': 3 };
+const SEVERITY: Readonly<Record<Survives, number>> = {
+  nothing: 0,
+  'process-kill': 1,
+  'os-crash': 2,
+  'node-loss': 3,
+};
 
 /** A map of values by actor, table and key. */
 export class Records<T> {
   readonly #actors = new Map<string, Map<string, HighChurnMap<string, T>>>();
   /** The table used last, cached because writes to one table come together. */
-  #last: { readonly room: string; readonly name: string; readonly table: HighChurnMap<string, T> } | null = null;
+  #last: {
+    readonly room: string;
+    readonly name: string;
+    readonly table: HighChurnMap<string, T>;
+  } | null = null;
 
   table(room: string, name: string): HighChurnMap<string, T> {
     const last = this.#last;
@@ -50,11 +73,16 @@ export class Records<T> {
   }
 
   all(): T[] {
-    return [...this.#actors.values()].flatMap((tables) => [...tables.values()].flatMap((table) => [...table.values()]));
+    return [...this.#actors.values()].flatMap((tables) =>
+      [...tables.values()].flatMap((table) => [...table.values()]),
+    );
   }
 }
 
-/** The simulated disk, which outlives the processes that open it. Only one store at a time may have it open. */
+/**
+ * The simulated disk, which outlives the processes that open it. Only one store at a time may have
+ * it open.
+ */
 export class SimDisk {
   records: Records<StoredWrite> = new Records();
   /** The committed ledger entries, without their hashes. */
@@ -65,14 +93,15 @@ export class SimDisk {
   /** The store that has the disk open. */
   holder: SimStore | null = null;
   /** A torn write: the first part of a commit, with the checksum of the whole. */
-  torn: { readonly commit: Commit; readonly incarnation: number; readonly sum: number } | null = null;
+  torn: { readonly commit: Commit; readonly incarnation: number; readonly sum: number } | null =
+    null;
   /** A record before (`sound`) and after (`spoilt`) one of its bits was flipped. */
   flipped: { readonly sound: StoredWrite; readonly spoilt: StoredWrite } | null = null;
   /** Counts of the damage detected on opening. */
   found: { torn: number; flipped: number } = { torn: 0, flipped: 0 };
   /**
-   * A log of all commits, from which `cut` rebuilds the disk without the latest ones. That simulates a crash worse than the store
-   * can survive. Null if no such crash is simulated.
+   * A log of all commits, from which `cut` rebuilds the disk without the latest ones. That
+   * simulates a crash worse than the store can survive. Null if no such crash is simulated.
    */
   log: { readonly commit: Commit; readonly incarnation: number }[] | null;
 
@@ -89,7 +118,9 @@ export class SimDisk {
     }
     for (const entry of commit.entries) {
       if (entry.kind === 'erasure') {
-        for (const index of erasedIndexes(utf8(entry.body), this.sealed.length)) this.erased.add(index);
+        for (const index of erasedIndexes(utf8(entry.body), this.sealed.length)) {
+          this.erased.add(index);
+        }
       }
       this.sealed.push({ ...entry, commit: commit.sequence, incarnation });
     }
@@ -109,7 +140,10 @@ export class SimDisk {
     if (sound.value.length === 0) return;
     const place = random.below(sound.value.length);
     const changed = String.fromCharCode(sound.value.charCodeAt(place) ^ (1 << random.below(7)));
-    const spoilt = { ...sound, value: sound.value.slice(0, place) + changed + sound.value.slice(place + 1) };
+    const spoilt = {
+      ...sound,
+      value: sound.value.slice(0, place) + changed + sound.value.slice(place + 1),
+    };
     this.records.table(sound.room, sound.table).set(sound.key, spoilt);
     this.flipped = { sound, spoilt };
   }
@@ -125,7 +159,10 @@ export class SimDisk {
     return records.toSorted((a, b) => compareKeys(a.key, b.key)).slice(0, query.limit);
   }
 
-  /** Runs recovery: discards a torn commit and verifies checksums. Returns false if durable data is corrupt. */
+  /**
+   * Runs recovery: discards a torn commit and verifies checksums. Returns false if durable data is
+   * corrupt.
+   */
   check(): boolean {
     if (this.torn !== null) {
       const { commit, incarnation, sum } = this.torn;
@@ -137,7 +174,10 @@ export class SimDisk {
     if (this.flipped === null) return true;
     const { sound, spoilt } = this.flipped;
     // The damage no longer matters if the record has been overwritten since.
-    if (this.record(sound.room, sound.table, sound.key) !== spoilt || checksum([spoilt]) === checksum([sound])) {
+    if (
+      this.record(sound.room, sound.table, sound.key) !== spoilt ||
+      checksum([spoilt]) === checksum([sound])
+    ) {
       this.flipped = null;
     }
     if (this.flipped === null) return true;
@@ -257,18 +297,33 @@ export class SimStore implements Store, Ledger {
     return this.#disk.record(actor, table, key)?.value ?? null;
   }
 
-  open(done: (error: StoreError | null, opened: Opened | null) => void, cold: readonly TableName[] = []): void {
+  open(
+    done: (error: StoreError | null, opened: Opened | null) => void,
+    cold: readonly TableName[] = [],
+  ): void {
     this.#dropPending(); // a host that reopens its store has abandoned its pending commits
     const generation = this.#generation;
     this.#timeline.after(1, () => {
       if (generation !== this.#generation) return;
       const disk = this.#disk;
       if (disk.holder !== null && disk.holder !== this) {
-        done(new StoreError('busy', `the store of host ${this.#host} is held by another process: close that one first`), null);
+        done(
+          new StoreError(
+            'busy',
+            `the store of host ${this.#host} is held by another process: close that one first`,
+          ),
+          null,
+        );
         return;
       }
       if (!disk.check()) {
-        done(new StoreError('corrupt', `a record of host ${this.#host} is not what was written: restore it from a copy`), null);
+        done(
+          new StoreError(
+            'corrupt',
+            `a record of host ${this.#host} is not what was written: restore it from a copy`,
+          ),
+          null,
+        );
         return;
       }
       disk.holder = this;
@@ -277,18 +332,22 @@ export class SimStore implements Store, Ledger {
       this.#durable = 0;
       this.#open = true;
       // Records in `cold` tables are not loaded. The host reads them by key.
-      const records = this.records().filter(({ room, table }) => !cold.some((name) => name[0] === room && name[1] === table));
+      const records = this.records().filter(
+        ({ room, table }) => !cold.some((name) => name[0] === room && name[1] === table),
+      );
       done(null, { incarnation: disk.incarnation, records });
     });
   }
 
   /**
-   * Answers after a delay, but with the records as they were at the call. That is the oldest state that the port allows, so
-   * callers are tested against stale reads.
+   * Answers after a delay, but with the records as they were at the call. That is the oldest state
+   * that the port allows, so callers are tested against stale reads.
    */
   readRecords(queries: readonly StoreQuery[], done: RecordsRead): void {
     const generation = this.#generation;
-    const error = this.#open ? this.#failure : new StoreError('failed', `the store of host ${this.#host} is closed: open it`);
+    const error = this.#open
+      ? this.#failure
+      : new StoreError('failed', `the store of host ${this.#host} is closed: open it`);
     const answers = error === null ? queries.map((query) => this.#disk.select(query)) : [];
     this.#timeline.after(this.#random.below(this.#commitDelayMax() + 1), () => {
       if (generation === this.#generation) done(error, answers);
@@ -296,13 +355,21 @@ export class SimStore implements Store, Ledger {
   }
 
   commit(commit: Commit, done: (error: StoreError | null, sequence: number) => void): void {
-    if (!this.#open) this.#failure ??= new StoreError('failed', `the store of host ${this.#host} is closed: open it`);
+    if (!this.#open) {
+      this.#failure ??= new StoreError(
+        'failed',
+        `the store of host ${this.#host} is closed: open it`,
+      );
+    }
     if (this.#failure === null && commit.sequence !== this.#sequence + 1) {
       assert(false, `commit ${commit.sequence} of host ${this.#host} follows ${this.#sequence}`);
     }
     this.#sequence = commit.sequence;
     this.#pending.push({ commit, incarnation: this.#disk.incarnation, done });
-    const at = Math.max(this.#lastDurableAt, this.#timeline.now + 1 + this.#random.below(this.#commitDelayMax()));
+    const at = Math.max(
+      this.#lastDurableAt,
+      this.#timeline.now + 1 + this.#random.below(this.#commitDelayMax()),
+    );
     this.#lastDurableAt = at;
     this.#timeline.post(at, this.#onCommitDue, this.#generation);
   }
@@ -315,7 +382,11 @@ export class SimStore implements Store, Ledger {
     this.#timeline.after(0, done);
   }
 
-  read(index: number, max: number, done: (error: StoreError | null, entries: readonly LedgerEntry[]) => void): void {
+  read(
+    index: number,
+    max: number,
+    done: (error: StoreError | null, entries: readonly LedgerEntry[]) => void,
+  ): void {
     assert(max >= 1 && max <= READ_MAX, `a read takes 1 to ${READ_MAX} ledger entries, not ${max}`);
     this.#hashNewEntries();
     const entries = this.#hashedEntries
@@ -324,7 +395,10 @@ export class SimStore implements Store, Ledger {
     this.#timeline.after(0, () => done(null, entries));
   }
 
-  /** Simulates a crash. Pending callbacks never fire. Acknowledged commits survive unless `kind` is worse than `survives`. */
+  /**
+   * Simulates a crash. Pending callbacks never fire. Acknowledged commits survive unless `kind` is
+   * worse than `survives`.
+   */
   crash(kind: CrashKind = 'process-kill'): void {
     this.#dropPending(this.#tearProbability());
     const flip = this.#flipProbability();
@@ -344,21 +418,33 @@ export class SimStore implements Store, Ledger {
   /** Returns all durable ledger entries. */
   entries(): readonly LedgerEntry[] {
     this.#hashNewEntries();
-    return this.#hashedEntries.map((entry) => (this.#disk.erased.has(entry.index) ? { ...entry, body: null } : entry));
+    return this.#hashedEntries.map((entry) =>
+      this.#disk.erased.has(entry.index) ? { ...entry, body: null } : entry,
+    );
   }
 
   /** Returns all durable records, sorted as `open` returns them. */
   records(): readonly StoredWrite[] {
     return this.#disk.records
       .all()
-      .toSorted((a, b) => compareStrings(a.room, b.room) || compareStrings(a.table, b.table) || compareStrings(a.key, b.key));
+      .toSorted(
+        (a, b) =>
+          compareStrings(a.room, b.room) ||
+          compareStrings(a.table, b.table) ||
+          compareStrings(a.key, b.key),
+      );
   }
 
-  /** Completes the oldest pending commit, which either becomes durable or gets an injected failure. */
+  /**
+   * Completes the oldest pending commit, which either becomes durable or gets an injected failure.
+   */
   #completeOldestCommit(): void {
     const { commit, incarnation, done } = this.#pending.shift()!;
     if (this.#failure === null && this.#random.chance(this.#commitFailed())) {
-      this.#failure = new StoreError('failed', `commit ${commit.sequence} of host ${this.#host} failed: open the store again`);
+      this.#failure = new StoreError(
+        'failed',
+        `commit ${commit.sequence} of host ${this.#host} failed: open the store again`,
+      );
     }
     if (this.#failure === null) {
       this.#disk.apply(commit, incarnation);
@@ -373,14 +459,18 @@ export class SimStore implements Store, Ledger {
   }
 
   /**
-   * Discards the pending commits without calling them back. A random prefix of them still reaches the disk. With the probability
-   * `torn`, the commit after that prefix is torn.
+   * Discards the pending commits without calling them back. A random prefix of them still reaches
+   * the disk. With the probability `torn`, the commit after that prefix is torn.
    */
   #dropPending(torn = 0): void {
     const writtenCount = this.#failure === null ? this.#random.below(this.#pending.length + 1) : 0;
-    for (const { commit, incarnation } of this.#pending.slice(0, writtenCount)) this.#disk.apply(commit, incarnation);
+    for (const { commit, incarnation } of this.#pending.slice(0, writtenCount)) {
+      this.#disk.apply(commit, incarnation);
+    }
     const next = this.#failure === null ? this.#pending[writtenCount] : undefined;
-    if (torn > 0 && next !== undefined && this.#random.chance(torn)) this.#disk.tear(next.commit, next.incarnation, this.#random);
+    if (torn > 0 && next !== undefined && this.#random.chance(torn)) {
+      this.#disk.tear(next.commit, next.incarnation, this.#random);
+    }
     this.#generation += 1;
     this.#pending = [];
     this.#open = false;
@@ -390,7 +480,15 @@ export class SimStore implements Store, Ledger {
   /** Computes the Merkle hashes of the ledger entries that were committed since the last call. */
   #hashNewEntries(): void {
     for (let index = this.#hashedEntries.length; index < this.#disk.sealed.length; index++) {
-      const { body: text, commit, incarnation, kind, id, causation, time } = this.#disk.sealed[index]!;
+      const {
+        body: text,
+        commit,
+        incarnation,
+        kind,
+        id,
+        causation,
+        time,
+      } = this.#disk.sealed[index]!;
       const body = utf8(text);
       const header = encodeLedgerHeader({
         kind,
@@ -406,7 +504,14 @@ export class SimStore implements Store, Ledger {
       });
       const bodyHash = sha256(body);
       const leaf = ledgerLeafFromHash(header, bodyHash, sha256);
-      this.#hashedEntries.push({ index, header, bodyHash, body, leaf, nodes: concat(...this.#range.append(leaf)) });
+      this.#hashedEntries.push({
+        index,
+        header,
+        bodyHash,
+        body,
+        leaf,
+        nodes: concat(...this.#range.append(leaf)),
+      });
     }
   }
 }

@@ -1,13 +1,13 @@
 /**
- * The event queue for virtual time. Events are kept in one-millisecond FIFO buckets, so they run in order of time and then of
- * insertion, without a comparator that could break ties wrongly.
+ * The event queue for virtual time. Events are kept in one-millisecond FIFO buckets, so they run in
+ * order of time and then of insertion, without a comparator that could break ties wrongly.
  *
- * The near future is a ring of 8,192 buckets, with a bitmap for finding the next non-empty one. Buckets further ahead wait in
- * `#later`. Each moves into the ring as soon as its time is within range, before newer events can be added, which keeps the
- * order.
+ * The near future is a ring of 8,192 buckets, with a bitmap for finding the next non-empty one.
+ * Buckets further ahead wait in `#later`. Each moves into the ring as soon as its time is within
+ * range, before newer events can be added, which keeps the order.
  *
- * An event is a *slot*: an index into parallel arrays. Slots are reused through a free list, so posting an event allocates
- * nothing. A bucket is a linked list of slots.
+ * An event is a *slot*: an index into parallel arrays. Slots are reused through a free list, so
+ * posting an event allocates nothing. A bucket is a linked list of slots.
  */
 import { assert, type Millis } from '../../core/kernel/index.ts';
 
@@ -23,21 +23,28 @@ interface OverflowBucket {
   tail: number;
 }
 
-const RING_SIZE = 8192; // about eight seconds, which covers a fleet's heartbeats, retries and leases
+// About eight seconds, which covers a fleet's heartbeats, retries and leases.
+const RING_SIZE = 8192;
 const MASK = RING_SIZE - 1;
 const INITIAL_SLOTS = 256;
 
 export class Timeline {
   #now: Millis = 0;
   #pending = 0;
-  /** The first and last slot of each bucket in the ring. A head of -1 means that the bucket is empty. */
+  /**
+   * The first and last slot of each bucket in the ring. A head of -1 means that the bucket is
+   * empty.
+   */
   readonly #heads = new Int32Array(RING_SIZE).fill(-1);
   readonly #tails = new Int32Array(RING_SIZE);
   /** One bit for each non-empty bucket. */
   readonly #nonEmptyBuckets = new Int32Array(RING_SIZE / 32);
   /** For each slot, the next slot in its bucket or in the free list, or -1 at the end. */
   #next = new Int32Array(INITIAL_SLOTS);
-  /** Each slot's generation, incremented when it is freed, so that a late `cancel` cannot affect the slot's next event. */
+  /**
+   * Each slot's generation, incremented when it is freed, so that a late `cancel` cannot affect the
+   * slot's next event.
+   */
   #generations = new Int32Array(INITIAL_SLOTS);
   readonly #callbacks: (Callback | null)[] = [];
   readonly #arguments: unknown[] = [];
@@ -155,8 +162,8 @@ export class Timeline {
   }
 
   /**
-   * Returns the time of the next event, or -1. It scans the bitmap 32 buckets at a time, starting at the current time.
-   * `word & -word` isolates the lowest set bit.
+   * Returns the time of the next event, or -1. It scans the bitmap 32 buckets at a time, starting
+   * at the current time. `word & -word` isolates the lowest set bit.
    */
   #nextTime(): Millis {
     const start = this.#now & MASK;
@@ -164,7 +171,8 @@ export class Timeline {
     let word = this.#nonEmptyBuckets[first]! & (-1 << (start & 31));
     for (let step = 0; step <= RING_SIZE / 32; step++) {
       if (word !== 0) {
-        const bucket = (((first + step) & (RING_SIZE / 32 - 1)) << 5) | (31 - Math.clz32(word & -word));
+        const bucket =
+          (((first + step) & (RING_SIZE / 32 - 1)) << 5) | (31 - Math.clz32(word & -word));
         return this.#now + ((bucket - start) & MASK);
       }
       word = this.#nonEmptyBuckets[(first + step + 1) & (RING_SIZE / 32 - 1)]!;

@@ -1,14 +1,15 @@
 /**
- * Executes Agent2Agent (A2A) tasks one at a time, each as a `skein run` in a child process. `Calls` starts such `skein` commands.
- * A `Call` is one of them, and its `document` is the command's JSON output.
+ * Executes Agent2Agent (A2A) tasks one at a time, each as a `skein run` in a child process. `Calls`
+ * starts such `skein` commands. A `Call` is one of them, and its `document` is the command's JSON
+ * output.
  *
  *   submitted ──▶ working (began) ──▶ working (run 12) ──▶ completed | failed | canceled
  *
- * Every status is stored before it is sent to the client, so unfinished tasks survive a restart or a crash, in order. A task's
- * stored metadata decides how it recovers:
+ * Every status is stored before it is sent to the client, so unfinished tasks survive a restart or
+ * a crash, in order. A task's stored metadata decides how it recovers:
  * - With a `run` number, the server waits for that run or resumes it.
- * - With only `began`, a child process was started, but its run is unknown. The server looks for that run while the child is
- * alive.
+ * - With only `began`, a child process was started, but its run is unknown. The server looks for
+ *   that run while the child is alive.
  * - With neither, the task is queued again.
  */
 import { execFile } from 'node:child_process';
@@ -48,19 +49,26 @@ export class DurableTaskStore implements TaskStore {
   constructor(records: SurfaceRecords, sdk: Sdk) {
     this.#records = records;
     this.#sdk = sdk;
-    // The callback names a task's owner. All tasks get the same one, so any client with the token sees them all.
+    // The callback names a task's owner. All tasks get the same one, so any client with the token
+    // sees them all.
     this.#memory = new sdk.InMemoryTaskStore(() => '');
   }
 
-  /** Loads the stored tasks, deletes the expired ones, and returns the unfinished ones in order of arrival (`metadata.came`). */
+  /**
+   * Loads the stored tasks, deletes the expired ones, and returns the unfinished ones in order of
+   * arrival (`metadata.came`).
+   */
   async unfinished(): Promise<readonly Task[]> {
     const unfinishedTasks: Task[] = [];
     // `before` has the records that were already stored when this process opened them.
     for (const [key, value] of this.#records.before) {
       const task = this.#sdk.Task.fromJSON(value);
       const at = Date.parse(task.status?.timestamp ?? '');
-      if (this.#isFinished(task) && !(at > Date.now() - RETENTION_MS)) await this.#records.put(key, null);
-      else await this.#memory.save(task, new this.#sdk.ServerCallContext());
+      if (this.#isFinished(task) && !(at > Date.now() - RETENTION_MS)) {
+        await this.#records.put(key, null);
+      } else {
+        await this.#memory.save(task, new this.#sdk.ServerCallContext());
+      }
       if (!this.#isFinished(task)) unfinishedTasks.push(task);
     }
     const arrivalKey = ({ metadata }: Task): string => String(metadata?.['came']);
@@ -69,13 +77,17 @@ export class DurableTaskStore implements TaskStore {
 
   #isFinished({ status }: Task): boolean {
     const { TaskState } = this.#sdk;
-    return status?.state !== TaskState.TASK_STATE_SUBMITTED && status?.state !== TaskState.TASK_STATE_WORKING;
+    return (
+      status?.state !== TaskState.TASK_STATE_SUBMITTED &&
+      status?.state !== TaskState.TASK_STATE_WORKING
+    );
   }
 
   readonly save: TaskStore['save'] = async (task, context) => {
     const value = this.#sdk.Task.toJSON(task) as Parameters<SurfaceRecords['put']>[1];
     const written = JSON.stringify(value);
-    // Skips an unchanged task. Each listener to a task saves every event, so the same state arrives several times.
+    // Skips an unchanged task. Each listener to a task saves every event, so the same state arrives
+    // several times.
     if (this.#written.get(task.id) !== written) await this.#records.put(task.id, value);
     this.#written.set(task.id, written);
     await this.#memory.save(task, context);
@@ -98,7 +110,10 @@ export interface RunExecutorOptions {
 export class RunExecutor implements AgentExecutor {
   readonly #options: RunExecutorOptions;
   /** The running task and the queued ones, by id. */
-  readonly #tasks = new Map<string, { readonly done: Promise<void>; readonly cancel: AbortController }>();
+  readonly #tasks = new Map<
+    string,
+    { readonly done: Promise<void>; readonly cancel: AbortController }
+  >();
   #queueTail: Promise<unknown> = Promise.resolve();
   #isEnding = false;
 
@@ -106,30 +121,55 @@ export class RunExecutor implements AgentExecutor {
     this.#options = options;
   }
 
-  async execute({ taskId, contextId, userMessage, task: known }: RequestContext, bus: ExecutionEventBus): Promise<void> {
+  async execute(
+    { taskId, contextId, userMessage, task: known }: RequestContext,
+    bus: ExecutionEventBus,
+  ): Promise<void> {
     const { AgentEvent, TaskState } = this.#options.sdk;
     const publisher = new TaskPublisher(this.#options, { taskId, contextId }, bus);
     // The message is a follow-up to an existing task, which is not supported.
     if (known?.status !== undefined) {
-      const statusText = 'a task cannot be changed after it is submitted: cancel it, or send a new task';
+      const statusText =
+        'a task cannot be changed after it is submitted: cancel it, or send a new task';
       await publisher.status(known.status.state, statusText);
-      // Waits for the existing task to end. If `execute` returned now, the SDK would consider that task finished. It would
-      // disconnect the task's listeners, and a later cancellation would mark the task as cancelled without calling `cancelTask`.
+      // Waits for the existing task to end. If `execute` returned now, the SDK would consider that
+      // task finished. It would disconnect the task's listeners, and a later cancellation would
+      // mark the task as cancelled without calling `cancelTask`.
       return this.#tasks.get(taskId)?.done;
     }
     const timestamp = new Date().toISOString();
     const status = { state: TaskState.TASK_STATE_SUBMITTED, message: undefined, timestamp };
     const metadata = { came: `${timestamp} ${taskId}` };
-    await publisher.publish(AgentEvent.task({ id: taskId, contextId, status, artifacts: [], history: [userMessage], metadata }));
+    await publisher.publish(
+      AgentEvent.task({
+        id: taskId,
+        contextId,
+        status,
+        artifacts: [],
+        history: [userMessage],
+        metadata,
+      }),
+    );
     const taskText = messageText(userMessage);
     if (taskText === '') {
-      return publisher.status(TaskState.TASK_STATE_REJECTED, 'the message has no text part: describe the task in plain text');
+      return publisher.status(
+        TaskState.TASK_STATE_REJECTED,
+        'the message has no text part: describe the task in plain text',
+      );
     }
-    if (userMessage.parts.some(({ content }) => content?.$case === 'url' || content?.$case === 'raw')) {
-      return publisher.status(TaskState.TASK_STATE_REJECTED, 'file parts are not supported: send their content as text');
+    if (
+      userMessage.parts.some(({ content }) => content?.$case === 'url' || content?.$case === 'raw')
+    ) {
+      return publisher.status(
+        TaskState.TASK_STATE_REJECTED,
+        'file parts are not supported: send their content as text',
+      );
     }
     if (this.#tasks.size >= WAITING_MAX) {
-      return publisher.status(TaskState.TASK_STATE_REJECTED, `the queue is full (${WAITING_MAX} tasks): retry later`);
+      return publisher.status(
+        TaskState.TASK_STATE_REJECTED,
+        `the queue is full (${WAITING_MAX} tasks): retry later`,
+      );
     }
     await this.#enqueue(taskId, publisher, () => this.#start(taskId, taskText, publisher));
   }
@@ -143,14 +183,21 @@ export class RunExecutor implements AgentExecutor {
       const bus = buses.createOrGetByTaskId(id, context);
       const publisher = new TaskPublisher(this.#options, { taskId: id, contextId }, bus);
       const taskText = messageText(history[0]!);
-      const { began, run } = (metadata ?? {}) as { readonly began?: RunStart; readonly run?: string };
+      const { began, run } = (metadata ?? {}) as {
+        readonly began?: RunStart;
+        readonly run?: string;
+      };
       const begin = async (signal: AbortSignal): Promise<Call> => {
         signal.addEventListener('abort', () => stop(began?.by ?? null));
-        const existingRun = run ?? (began === undefined ? null : await this.#findStartedRun(id, began, publisher));
-        return existingRun === null ? this.#start(id, taskText, publisher) : this.#continueRun(existingRun, publisher);
+        const existingRun =
+          run ?? (began === undefined ? null : await this.#findStartedRun(id, began, publisher));
+        return existingRun === null
+          ? this.#start(id, taskText, publisher)
+          : this.#continueRun(existingRun, publisher);
       };
       // Report errors as the SDK's handler does for a task that it started.
-      const failed = (error: Error): Promise<void> => publisher.status(sdk.TaskState.TASK_STATE_FAILED, error.message);
+      const failed = (error: Error): Promise<void> =>
+        publisher.status(sdk.TaskState.TASK_STATE_FAILED, error.message);
       void this.#enqueue(id, publisher, begin)
         .catch(failed)
         .finally(() => {
@@ -166,8 +213,15 @@ export class RunExecutor implements AgentExecutor {
     this.#isEnding = true;
   }
 
-  /** Queues a task behind the others, and resolves when it has ended. Cancelling a queued task ends it at once. */
-  async #enqueue(id: string, publisher: TaskPublisher, begin: (signal: AbortSignal) => Promise<Call>): Promise<void> {
+  /**
+   * Queues a task behind the others, and resolves when it has ended. Cancelling a queued task ends
+   * it at once.
+   */
+  async #enqueue(
+    id: string,
+    publisher: TaskPublisher,
+    begin: (signal: AbortSignal) => Promise<Call>,
+  ): Promise<void> {
     const cancel = new AbortController();
     const { signal } = cancel;
     const done = Promise.race([this.#queueTail, once(signal, 'abort')]).then(async () => {
@@ -184,10 +238,14 @@ export class RunExecutor implements AgentExecutor {
   }
 
   /**
-   * Starts or continues the task's run with `begin`, and waits for it. Then publishes the patch, the summary and the final
-   * status.
+   * Starts or continues the task's run with `begin`, and waits for it. Then publishes the patch,
+   * the summary and the final status.
    */
-  async #runTask(signal: AbortSignal, publisher: TaskPublisher, begin: (signal: AbortSignal) => Promise<Call>): Promise<void> {
+  async #runTask(
+    signal: AbortSignal,
+    publisher: TaskPublisher,
+    begin: (signal: AbortSignal) => Promise<Call>,
+  ): Promise<void> {
     const { AgentEvent, TaskState } = this.#options.sdk;
     const call = await begin(signal);
     signal.addEventListener('abort', call.stop);
@@ -198,10 +256,14 @@ export class RunExecutor implements AgentExecutor {
       | null;
     if (signal.aborted || this.#isEnding) return;
     if (document === null || document.schema !== 'skein.run-summary.v1') {
-      return publisher.status(TaskState.TASK_STATE_FAILED, document === null ? 'the run exited without a result' : document.what);
+      return publisher.status(
+        TaskState.TASK_STATE_FAILED,
+        document === null ? 'the run exited without a result' : document.what,
+      );
     }
     const diff = document.landed === 0 ? undefined : await readPatch(document);
-    const patch = typeof diff === 'string' ? [text(diff, 'text/x-patch', `skein-${document.run}.patch`)] : [];
+    const patch =
+      typeof diff === 'string' ? [text(diff, 'text/x-patch', `skein-${document.run}.patch`)] : [];
     const report: Part = {
       content: { $case: 'data', value: document },
       metadata: undefined,
@@ -209,21 +271,36 @@ export class RunExecutor implements AgentExecutor {
       mediaType: 'application/json',
     };
     const about = { name: `run ${document.run}`, description: exitText(document.exit.why) };
-    const artifact = { artifactId: `run-${document.run}`, ...about, parts: [...patch, report], metadata: {}, extensions: [] };
+    const artifact = {
+      artifactId: `run-${document.run}`,
+      ...about,
+      parts: [...patch, report],
+      metadata: {},
+      extensions: [],
+    };
     await publisher.publish(
-      AgentEvent.artifactUpdate({ ...publisher.ids, artifact, append: false, lastChunk: true, metadata: {} }),
+      AgentEvent.artifactUpdate({
+        ...publisher.ids,
+        artifact,
+        append: false,
+        lastChunk: true,
+        metadata: {},
+      }),
     );
     await publisher.status(
       document.landed > 0 ? TaskState.TASK_STATE_COMPLETED : TaskState.TASK_STATE_FAILED,
-      diff === null ? `${outcomeText(document)}\n${omittedPatchText(document)}` : outcomeText(document),
+      diff === null
+        ? `${outcomeText(document)}\n${omittedPatchText(document)}`
+        : outcomeText(document),
     );
   }
 
   async #start(id: string, taskText: string, publisher: TaskPublisher): Promise<Call> {
     const { calls, flags } = this.#options;
     const at = new Date().toISOString();
-    // The child waits for its task on stdin, and gets it only after the child's process identity is stored. If the server crashes
-    // before that, no run starts. If it crashes afterwards, `#findStartedRun` can find the run.
+    // The child waits for its task on stdin, and gets it only after the child's process identity is
+    // stored. If the server crashes before that, no run starts. If it crashes afterwards,
+    // `#findStartedRun` can find the run.
     const taskInput = async (by: ProcessIdentity | null): Promise<string> => {
       await publisher.working('', { began: { at, by } });
       return encodeTasks([taskText], [runTaskId(id)]);
@@ -232,22 +309,33 @@ export class RunExecutor implements AgentExecutor {
   }
 
   /**
-   * Finds the run that was started for a task, if the server stopped before learning its number. Returns null if none was
-   * started.
+   * Finds the run that was started for a task, if the server stopped before learning its number.
+   * Returns null if none was started.
    */
-  async #findStartedRun(id: string, { at, by }: RunStart, publisher: TaskPublisher): Promise<string | null> {
+  async #findStartedRun(
+    id: string,
+    { at, by }: RunStart,
+    publisher: TaskPublisher,
+  ): Promise<string | null> {
     for (let polls = 0; ; polls++) {
-      const mayStillStart = by !== null && isAlive(by); // checked first: the child may start its run and exit while the runs are read
+      // Checked first: the child may start its run and exit while the runs are read.
+      const mayStillStart = by !== null && isAlive(by);
       const { runs = [] } = (await this.#runCommand(['runs'])) as {
         readonly runs?: readonly { run: string; startedAt: string }[];
       };
       for (const { run, startedAt } of runs) {
         if (startedAt < at) continue;
-        const { tasks = [] } = (await this.#runCommand(['runs', 'show', run])) as Partial<RunSummary>;
+        const { tasks = [] } = (await this.#runCommand([
+          'runs',
+          'show',
+          run,
+        ])) as Partial<RunSummary>;
         if (tasks.some((task) => task.id === runTaskId(id))) return run;
       }
       if (!mayStillStart) return null;
-      if (polls === 0) await publisher.working('waiting for the run that was started before the server restarted');
+      if (polls === 0) {
+        await publisher.working('waiting for the run that was started before the server restarted');
+      }
       await sleep(POLL_MS, undefined, { ref: false });
     }
   }
@@ -256,13 +344,22 @@ export class RunExecutor implements AgentExecutor {
   async #continueRun(run: string, publisher: TaskPublisher): Promise<Call> {
     const { calls, flags } = this.#options;
     // The server may have been restarted with another daily budget, which then replaces the run's.
-    const resumeFlags = flags.filter((flag) => flag.startsWith('--max-cost-day=') || flag === '--no-sandbox');
+    const resumeFlags = flags.filter(
+      (flag) => flag.startsWith('--max-cost-day=') || flag === '--no-sandbox',
+    );
     await publisher.working(`resuming run ${run}`, { run });
     for (;;) {
-      const { state, summary } = (await this.#runCommand(['status', run])) as { state?: string; summary?: RunSummary };
+      const { state, summary } = (await this.#runCommand(['status', run])) as {
+        state?: string;
+        summary?: RunSummary;
+      };
       if (state !== 'live') {
-        const isOver = summary?.phase === 'finished' || (summary?.phase === 'stopped' && !INTERRUPTED.has(summary.reason));
-        return isOver ? calls.start(['runs', 'show', run]) : calls.start(['resume', run, ...resumeFlags], publisher.onRunEvent);
+        const isOver =
+          summary?.phase === 'finished' ||
+          (summary?.phase === 'stopped' && !INTERRUPTED.has(summary.reason));
+        return isOver
+          ? calls.start(['runs', 'show', run])
+          : calls.start(['resume', run, ...resumeFlags], publisher.onRunEvent);
       }
       await sleep(POLL_MS, undefined, { ref: false });
     }
@@ -293,11 +390,15 @@ function stop(by: ProcessIdentity | null): void {
 }
 
 /**
- * Stop reasons that mean that a run was only interrupted. Such a run is resumed, instead of being reported as the task's result.
+ * Stop reasons that mean that a run was only interrupted. Such a run is resumed, instead of being
+ * reported as the task's result.
  */
 const INTERRUPTED: ReadonlySet<string> = new Set(['drained', 'killed']);
 
-/** Each A2A task becomes a run with a single task. Returns the id of that task, by which the run can be found again. */
+/**
+ * Each A2A task becomes a run with a single task. Returns the id of that task, by which the run can
+ * be found again.
+ */
 function runTaskId(id: string): string {
   return `a2a-${id.replace(/[^0-9A-Za-z]/g, '').slice(0, 12)}`;
 }
@@ -310,7 +411,11 @@ class TaskPublisher {
   readonly #bus: ExecutionEventBus;
   #lastPublish: Promise<void> = Promise.resolve();
 
-  constructor({ sdk, tasks }: RunExecutorOptions, ids: TaskPublisher['ids'], bus: ExecutionEventBus) {
+  constructor(
+    { sdk, tasks }: RunExecutorOptions,
+    ids: TaskPublisher['ids'],
+    bus: ExecutionEventBus,
+  ) {
     this.ids = ids;
     this.#sdk = sdk;
     this.#resultManager = new sdk.ResultManager(tasks, new sdk.ServerCallContext());
@@ -325,10 +430,22 @@ class TaskPublisher {
     return this.#lastPublish;
   }
 
-  status(state: number, statusText = '', metadata: Readonly<Record<string, unknown>> = {}): Promise<void> {
+  status(
+    state: number,
+    statusText = '',
+    metadata: Readonly<Record<string, unknown>> = {},
+  ): Promise<void> {
     const { AgentEvent, Role } = this.#sdk;
-    const parts = { messageId: randomUUID(), role: Role.ROLE_AGENT, parts: [text(statusText)], ...this.ids };
-    const message = statusText === '' ? undefined : { ...parts, extensions: [], metadata: {}, referenceTaskIds: [] };
+    const parts = {
+      messageId: randomUUID(),
+      role: Role.ROLE_AGENT,
+      parts: [text(statusText)],
+      ...this.ids,
+    };
+    const message =
+      statusText === ''
+        ? undefined
+        : { ...parts, extensions: [], metadata: {}, referenceTaskIds: [] };
     const status = { state, message, timestamp: new Date().toISOString() };
     return this.publish(AgentEvent.statusUpdate({ ...this.ids, status, metadata }));
   }
@@ -350,16 +467,23 @@ class TaskPublisher {
   }
 }
 
-type RunEvent = { readonly type: string } & Readonly<Record<'task' | 'agent' | 'outcome' | 'commit', string>>;
+type RunEvent = { readonly type: string } & Readonly<
+  Record<'task' | 'agent' | 'outcome' | 'commit', string>
+>;
 
 /** The status text for a run event that matters to a waiting client, or '' for any other. */
 function formatProgress({ type, agent, outcome, commit }: RunEvent): string {
   if (type === 'attempt-started') return `${agent} started an attempt`;
-  if (type === 'attempt-ended') return `attempt by ${agent} ended: ${outcome === 'refused' ? 'rejected' : outcome}`;
+  if (type === 'attempt-ended') {
+    return `attempt by ${agent} ended: ${outcome === 'refused' ? 'rejected' : outcome}`;
+  }
   return type === 'landed' ? `ready as ${commit}` : '';
 }
 
-/** The final status text. The client cannot run Skein's commands, so a question or a held change is explained in full. */
+/**
+ * The final status text. The client cannot run Skein's commands, so a question or a held change is
+ * explained in full.
+ */
 function outcomeText({ run, tasks, exit }: RunSummary): string {
   const asking = tasks.find(({ state }) => state === 'needs-input');
   if (asking !== undefined) {
@@ -377,7 +501,9 @@ function outcomeText({ run, tasks, exit }: RunSummary): string {
 /** The text parts, followed by the data parts as JSON. Empty if there is no text. */
 function messageText({ parts }: Message): string {
   const words = parts.flatMap(({ content }) => (content?.$case === 'text' ? content.value : []));
-  const data = parts.flatMap(({ content }) => (content?.$case === 'data' ? JSON.stringify(content.value) : []));
+  const data = parts.flatMap(({ content }) =>
+    content?.$case === 'data' ? JSON.stringify(content.value) : [],
+  );
   const task = words.join('\n').trim();
   return task === '' ? '' : [task, ...data].join('\n\n');
 }
@@ -395,7 +521,9 @@ function omittedPatchText({ base, tip }: RunSummary): string {
 async function readPatch({ repository, base, tip }: RunSummary): Promise<string | null> {
   const range = ['diff', '--binary', '--no-ext-diff', '--no-textconv', base.commit, tip.commit];
   try {
-    return (await promisify(execFile)('git', range, { cwd: repository, maxBuffer: PATCH_BYTES_MAX })).stdout;
+    return (
+      await promisify(execFile)('git', range, { cwd: repository, maxBuffer: PATCH_BYTES_MAX })
+    ).stdout;
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ERR_CHILD_PROCESS_STDIO_MAXBUFFER') return null;
     throw error;

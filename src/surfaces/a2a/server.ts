@@ -1,6 +1,7 @@
 /**
- * The Agent2Agent (A2A) server: the agent card (the document that describes the server to clients), bearer authentication and the
- * JSON-RPC endpoint. Each A2A task becomes either a run in a repository or a message to a fleet, depending on the options.
+ * The Agent2Agent (A2A) server: the agent card (the document that describes the server to clients),
+ * bearer authentication and the JSON-RPC endpoint. Each A2A task becomes either a run in a
+ * repository or a message to a fleet, depending on the options.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -34,7 +35,10 @@ export type A2aOptions = (RunOptions | { readonly fleet: MessageClient }) & {
 
 type Sdk = NonNullable<Awaited<ReturnType<typeof loadSdk>>>;
 
-/** Executes the A2A tasks. `start` resumes those that an earlier process left unfinished, and returns their number. */
+/**
+ * Executes the A2A tasks. `start` resumes those that an earlier process left unfinished, and
+ * returns their number.
+ */
 interface Backend {
   readonly handler: A2ARequestHandler;
   start(): Promise<number>;
@@ -54,34 +58,59 @@ export async function serveA2a(options: A2aOptions): Promise<Outcome<A2aServer>>
   const sdk = await loadSdk();
   if (sdk === null) {
     const what = 'skein a2a needs the package @a2a-js/sdk, which is not installed';
-    return { ok: false, problem: { kind: 'missing', what, details: [], next: 'npm install @a2a-js/sdk@1' } };
+    return {
+      ok: false,
+      problem: { kind: 'missing', what, details: [], next: 'npm install @a2a-js/sdk@1' },
+    };
   }
-  const card = { ...agentCard(options.version), ...('fleet' in options ? fleetCard(options.fleet) : {}) };
+  const card = {
+    ...agentCard(options.version),
+    ...('fleet' in options ? fleetCard(options.fleet) : {}),
+  };
   const backend: Outcome<Backend> =
     'fleet' in options
-      ? { ok: true, value: { handler: fleetHandler(sdk, options.fleet, card), start: async () => 0, close: async () => {} } }
+      ? {
+          ok: true,
+          value: {
+            handler: fleetHandler(sdk, options.fleet, card),
+            start: async () => 0,
+            close: async () => {},
+          },
+        }
       : await openRunBackend(sdk, options, card);
   if (!backend.ok) return backend;
   const app = new Hono<{ Bindings: HttpBindings }>();
   const isAuthenticated = ({ headers }: IncomingMessage): boolean => hasToken(headers, token);
-  const answer = getRequestListener((request, env) => app.fetch(request, env), { overrideGlobalObjects: false });
-  const server = createGuardedServer({ host, publicUrl, isAuthenticated, refuse }, answer).listen(port, host);
-  const failure = await new Promise<Error | undefined>((resolve) => server.once('listening', resolve).once('error', resolve));
+  const answer = getRequestListener((request, env) => app.fetch(request, env), {
+    overrideGlobalObjects: false,
+  });
+  const server = createGuardedServer({ host, publicUrl, isAuthenticated, refuse }, answer).listen(
+    port,
+    host,
+  );
+  const failure = await new Promise<Error | undefined>((resolve) =>
+    server.once('listening', resolve).once('error', resolve),
+  );
   if (failure !== undefined) {
     await backend.value.close();
     const what = `cannot listen on ${formatAuthority(host, port)}: ${failure.message}`;
-    return { ok: false, problem: { kind: 'missing', what, details: [], next: 'choose another port with --listen' } };
+    return {
+      ok: false,
+      problem: { kind: 'missing', what, details: [], next: 'choose another port with --listen' },
+    };
   }
   const url = `http://${formatAuthority(host, (server.address() as AddressInfo).port)}/`;
-  // Serves the agent card, without authentication. It is serialized here, because the SDK's own handler sends the card's
-  // in-memory form, which strict clients reject.
+  // Serves the agent card, without authentication. It is serialized here, because the SDK's own
+  // handler sends the card's in-memory form, which strict clients reject.
   app.get('/.well-known/agent-card.json', (http) => {
     const advertised = publicUrl ?? (isUnspecified(url) ? reachedAt(http.env.incoming) : url);
     const supportedInterfaces = [{ ...card.supportedInterfaces[0]!, url: advertised }];
     return http.json(sdk.AgentCard.toJSON({ ...card, supportedInterfaces }) as object);
   });
   app.use(async (http, next) =>
-    isAuthenticated(http.env.incoming) ? next() : http.body(null, 401, { 'WWW-Authenticate': 'Bearer' }),
+    isAuthenticated(http.env.incoming)
+      ? next()
+      : http.body(null, 401, { 'WWW-Authenticate': 'Bearer' }),
   );
   app.onError((_, http) => http.json(refusal(500, 'internal error'), 500));
   const restored = backend.value.start();
@@ -112,8 +141,14 @@ export function reachedAt({ headers, socket }: IncomingMessage): string {
     : `${new URL(named).origin}/`;
 }
 
-/** Creates the backend that executes tasks as runs, and stores them so that they survive a restart. */
-async function openRunBackend(sdk: Sdk, { repository, cwd, runFlags }: RunOptions, card: AgentCard): Promise<Outcome<Backend>> {
+/**
+ * Creates the backend that executes tasks as runs, and stores them so that they survive a restart.
+ */
+async function openRunBackend(
+  sdk: Sdk,
+  { repository, cwd, runFlags }: RunOptions,
+  card: AgentCard,
+): Promise<Outcome<Backend>> {
   const records = await openSurfaceRecords(repository, 'a2a');
   if (!records.ok) return records;
   // `Calls` starts `skein` commands as child processes.
@@ -128,12 +163,18 @@ async function openRunBackend(sdk: Sdk, { repository, cwd, runFlags }: RunOption
   };
   return {
     ok: true,
-    value: { handler: new sdk.DefaultRequestHandler(card, tasks, executor, buses), start: () => executor.restore(), close },
+    value: {
+      handler: new sdk.DefaultRequestHandler(card, tasks, executor, buses),
+      start: () => executor.restore(),
+      close,
+    },
   };
 }
 
 function refuse(response: ServerResponse, status: number, message: string): void {
-  response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(refusal(status, message)));
+  response
+    .writeHead(status, { 'content-type': 'application/json' })
+    .end(JSON.stringify(refusal(status, message)));
 }
 
 async function loadSdk() {
@@ -167,10 +208,17 @@ function agentCard(version: string): AgentCard {
     name: 'Skein',
     description:
       'Makes changes to one repository. Agents work on each task in private clones, and only changes that pass the checks of the repository are returned.',
-    supportedInterfaces: [{ url: '', protocolBinding: 'JSONRPC', tenant: '', protocolVersion: '1.0' }],
+    supportedInterfaces: [
+      { url: '', protocolBinding: 'JSONRPC', tenant: '', protocolVersion: '1.0' },
+    ],
     provider: undefined,
     version,
-    capabilities: { streaming: true, pushNotifications: false, extensions: [], extendedAgentCard: false },
+    capabilities: {
+      streaming: true,
+      pushNotifications: false,
+      extensions: [],
+      extendedAgentCard: false,
+    },
     securitySchemes: {
       bearer: {
         scheme: {

@@ -1,4 +1,7 @@
-/** Starts the HTTP API for `skein console` and `skein up --listen`, on the state directory and the cluster that the flags name. */
+/**
+ * Starts the HTTP API for `skein console` and `skein up --listen`, on the state directory and the
+ * cluster that the flags name.
+ */
 import { basename, dirname, resolve } from 'node:path';
 import { errorMessage, SkeinError } from '../../core/kernel/index.ts';
 import type { Outcome } from '../../platform/index.ts';
@@ -17,7 +20,8 @@ export async function startApiServer(
 ): Promise<Outcome<ApiServer>> {
   const { home, host } = options;
   const cluster = clusterSettings(flags, surface);
-  // If `--home` names a `.skein` directory, runs and the mesh are looked up in its parent. Any other `--home` has no runs.
+  // If `--home` names a `.skein` directory, runs and the mesh are looked up in its parent. Any
+  // other `--home` has no runs.
   const hasRuns = flags.text('home') === null || basename(home) === '.skein';
   const cwd = flags.text('home') !== null && hasRuns ? dirname(home) : surface.cwd;
   const resolvedPath = (flag: string): string | null =>
@@ -34,7 +38,10 @@ export async function startApiServer(
       file: resolvedPath('access'),
       log: (line) => surface.stderr.write(`skein: ${line}\n`),
     });
-    return { ok: true, value: await serveApi({ ...options, surface: { ...surface, cwd }, hasRuns, cluster, access }) };
+    return {
+      ok: true,
+      value: await serveApi({ ...options, surface: { ...surface, cwd }, hasRuns, cluster, access }),
+    };
   } catch (error) {
     if (command === 'up' && isDiskFull(error, home)) throw error; // the caller waits for space
     if (error instanceof SkeinError && error.code === 'missing-package') {
@@ -42,6 +49,10 @@ export async function startApiServer(
     }
     if (error instanceof SkeinError) return usage(error.message, `skein help ${command}`);
     if ((error as NodeJS.ErrnoException).path !== undefined) throw error;
-    return refuse({ kind: 'missing', what: errorMessage(error), next: 'pass another address to --listen' });
+    return refuse({
+      kind: 'missing',
+      what: errorMessage(error),
+      next: 'pass another address to --listen',
+    });
   }
 }

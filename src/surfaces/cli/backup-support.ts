@@ -1,6 +1,6 @@
 /**
- * What `skein backup` and `skein restore` share: the passphrase, and progress on stderr. A terminal gets one line that is
- * redrawn, and a pipe a line of JSON every five seconds.
+ * What `skein backup` and `skein restore` share: the passphrase, and progress on stderr. A terminal
+ * gets one line that is redrawn, and a pipe a line of JSON every five seconds.
  */
 import type { Surface } from '../shared/surface.ts';
 import { streamStyle } from '../shared/surface.ts';
@@ -36,8 +36,8 @@ export function stepProgress(surface: Surface, verb: string): Steps {
 }
 
 /**
- * The passphrase for the private keys in a backup. Returns null if the keys are not wanted, and undefined if they are but
- * `SKEIN_BACKUP_KEY` is not set.
+ * The passphrase for the private keys in a backup. Returns null if the keys are not wanted, and
+ * undefined if they are but `SKEIN_BACKUP_KEY` is not set.
  */
 export function backupPassphrase(surface: Surface, wanted: boolean): string | null | undefined {
   const text = surface.env.SKEIN_BACKUP_KEY ?? '';

@@ -11,17 +11,26 @@ import { readClusterAddress } from './cluster/address.ts';
 
 export interface ExposedFleet {
   readonly client: MessageClient;
-  /** Environment variables that point another `skein` command to the same state directory and cluster. */
+  /**
+   * Environment variables that point another `skein` command to the same state directory and
+   * cluster.
+   */
   readonly env: Readonly<Record<string, string>>;
   close(): Promise<void>;
 }
 
 /** Connects to the fleet. The value is null if `--fleet` is not given. */
-export async function exposedFleet(command: string, flags: Parsed, surface: Surface): Promise<Outcome<ExposedFleet | null>> {
+export async function exposedFleet(
+  command: string,
+  flags: Parsed,
+  surface: Surface,
+): Promise<Outcome<ExposedFleet | null>> {
   const fleet = flags.text('fleet');
   if (fleet === null) {
     const stray = ['home', 'store', 'nats'].find((name) => flags.text(name) !== null);
-    return stray === undefined ? { ok: true, value: null } : usage(`--${stray} requires --fleet`, `skein help ${command}`);
+    return stray === undefined
+      ? { ok: true, value: null }
+      : usage(`--${stray} requires --fleet`, `skein help ${command}`);
   }
   const home = resolveHome(flags, surface, { create: true });
   const given = readClusterAddress(flags, surface);
@@ -35,7 +44,14 @@ export async function exposedFleet(command: string, flags: Parsed, surface: Surf
   };
   try {
     const link = await connectToFleet(home.value, address ?? {}, fleet);
-    return { ok: true, value: { client: await MessageClient.open(link.connection, command), env, close: () => link.close() } };
+    return {
+      ok: true,
+      value: {
+        client: await MessageClient.open(link.connection, command),
+        env,
+        close: () => link.close(),
+      },
+    };
   } catch (error) {
     if (!(error instanceof SkeinError)) throw error;
     return refuse({

@@ -1,6 +1,6 @@
 /**
- * Detects whether the working directory is outside any git repository. There, commands fall back to fleets instead of reporting a
- * git error.
+ * Detects whether the working directory is outside any git repository. There, commands fall back to
+ * fleets instead of reporting a git error.
  */
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';

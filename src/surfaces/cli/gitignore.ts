@@ -1,6 +1,6 @@
 /**
- * Gives a starter a `.gitignore`, so that its first commit has neither packages, nor keys, nor state. The content is in code
- * because npm leaves files of that name out of a package.
+ * Gives a starter a `.gitignore`, so that its first commit has neither packages, nor keys, nor
+ * state. The content is in code because npm leaves files of that name out of a package.
  */
 import { spawnSync } from 'node:child_process';
 import { appendFileSync, lstatSync, readFileSync, writeFileSync } from 'node:fs';
@@ -13,12 +13,13 @@ import { clean } from '../shared/terminal.ts';
 const IGNORED = ['node_modules', '.env', '.skein'];
 
 /**
- * Creates the file in the working directory and returns its name in a list. To an existing file it only appends what git does not
- * ignore yet, says so, and returns an empty list.
+ * Creates the file in the working directory and returns its name in a list. To an existing file it
+ * only appends what git does not ignore yet, says so, and returns an empty list.
  */
 export function writeGitignore(surface: Surface, json: boolean): string[] {
   const path = join(surface.cwd, '.gitignore');
-  const say = (text: string): void => (json ? surface.stderr : surface.stdout).write(`${clean(text)}\n`);
+  const say = (text: string): void =>
+    (json ? surface.stderr : surface.stdout).write(`${clean(text)}\n`);
   try {
     const existing = lstatSync(path, { throwIfNoEntry: false });
     if (existing === undefined) {
@@ -34,17 +35,30 @@ export function writeGitignore(surface: Surface, json: boolean): string[] {
     say(`added ${missing.join(', ')} to .gitignore`);
   } catch (error) {
     // The starter is already written, and works without this file.
-    say(`.gitignore was not written (${errorMessage(error)}): make git ignore ${IGNORED.join(', ')} before you commit`);
+    say(
+      `.gitignore was not written (${errorMessage(error)}): make git ignore ${IGNORED.join(', ')} before you commit`,
+    );
   }
   return [];
 }
 
-/** Asks git. Outside a repository, or without git, looks for the name among the lines of the file's `text`. */
+/**
+ * Asks git. Outside a repository, or without git, looks for the name among the lines of the file's
+ * `text`.
+ */
 function isIgnored(name: string, text: string, { cwd, env }: Surface): boolean {
-  // A pattern such as `node_modules/` matches a directory that does not exist yet only through a path inside it.
-  const isDirectory = lstatSync(join(cwd, name), { throwIfNoEntry: false })?.isDirectory() ?? name !== '.env';
-  const { status } = spawnSync('git', ['check-ignore', '--quiet', '--no-index', isDirectory ? `${name}/x` : name], { cwd, env });
+  // A pattern such as `node_modules/` matches a directory that does not exist yet only through a
+  // path inside it.
+  const isDirectory =
+    lstatSync(join(cwd, name), { throwIfNoEntry: false })?.isDirectory() ?? name !== '.env';
+  const { status } = spawnSync(
+    'git',
+    ['check-ignore', '--quiet', '--no-index', isDirectory ? `${name}/x` : name],
+    { cwd, env },
+  );
   if (status === 0 || status === 1) return status === 0;
-  const patterns = [name, `/${name}`].flatMap((pattern) => (isDirectory ? [pattern, `${pattern}/`] : [pattern]));
+  const patterns = [name, `/${name}`].flatMap((pattern) =>
+    isDirectory ? [pattern, `${pattern}/`] : [pattern],
+  );
   return text.split(/\r?\n/).some((line) => patterns.includes(line));
 }

@@ -1,13 +1,21 @@
 /**
- * One invocation of `skein`: finds the command, validates its flags, and only then loads and runs it. `Surface` provides the
- * streams, environment and signals.
+ * One invocation of `skein`: finds the command, validates its flags, and only then loads and runs
+ * it. `Surface` provides the streams, environment and signals.
  *
- * A `Problem` is an error for the user: `what` failed, what to do `next`, and a `kind` that sets the exit code. `fail` prints a
- * problem. `conclude` prints a command's result, or the problem that it threw.
+ * A `Problem` is an error for the user: `what` failed, what to do `next`, and a `kind` that sets
+ * the exit code. `fail` prints a problem. `conclude` prints a command's result, or the problem that
+ * it threw.
  */
 import { hint } from '../../core/kernel/edit-distance.ts';
 import { checkSubcommandFlags, type Parsed, parseFlags } from '../shared/flags.ts';
-import { conclude, type ExitCode, fail, streamStyle, type Surface, wantsJson } from '../shared/surface.ts';
+import {
+  conclude,
+  type ExitCode,
+  fail,
+  streamStyle,
+  type Surface,
+  wantsJson,
+} from '../shared/surface.ts';
 import type { Problem } from '../../platform/index.ts';
 import { COMMANDS, EVERYDAY, GROUPS, REMOVED, SUGGESTIONS } from './commands.ts';
 import type { Command } from './help/command.ts';
@@ -21,9 +29,12 @@ export async function main(args: readonly string[], surface: Surface): Promise<E
   }
   if (['version', '--version', '-V', '-v'].includes(name)) {
     const { skein, node, platform } = surface.versions;
-    // Plain text even when piped, because scripts use `$(skein --version)`. `--json` prints the document.
+    // Plain text even when piped, because scripts use `$(skein --version)`. `--json` prints the
+    // document.
     surface.stdout.write(
-      rest.includes('--json') ? `${JSON.stringify({ schema: 'skein.version.v1', skein, node, platform })}\n` : `${skein}\n`,
+      rest.includes('--json')
+        ? `${JSON.stringify({ schema: 'skein.version.v1', skein, node, platform })}\n`
+        : `${skein}\n`,
     );
     return 0;
   }
@@ -31,19 +42,29 @@ export async function main(args: readonly string[], surface: Surface): Promise<E
   const command = COMMANDS[name]!;
   const flags = parseFlags(name, rest, command.flags, command.argumentsMax);
   if (!flags.ok) {
-    const givenFlags = rest.filter((word) => word.startsWith('--')).map((word) => `${name} ${word}`);
-    return fail(surface, json, removedProblem([`${name} ${rest[0]}`, ...givenFlags]) ?? flags.problem);
+    const givenFlags = rest
+      .filter((word) => word.startsWith('--'))
+      .map((word) => `${name} ${word}`);
+    return fail(
+      surface,
+      json,
+      removedProblem([`${name} ${rest[0]}`, ...givenFlags]) ?? flags.problem,
+    );
   }
   if (flags.value.on('help')) return help(name, surface);
   const misuse = subcommandProblem(name, command, flags.value);
   if (misuse !== null) return fail(surface, json, misuse);
   try {
     const handler = await command.load();
-    const commandResult = Promise.resolve().then(() => handler(flags.value, withSandboxFlag(surface, flags.value), COMMANDS));
+    const commandResult = Promise.resolve().then(() =>
+      handler(flags.value, withSandboxFlag(surface, flags.value), COMMANDS),
+    );
     return await conclude(surface, wantsJson(surface, flags.value.on('json')), commandResult);
   } catch (error) {
     const problem =
-      newerFormatProblem(error as Error) ?? encodingProblem(error as Error) ?? fileSystemProblem(error as NodeJS.ErrnoException);
+      newerFormatProblem(error as Error) ??
+      encodingProblem(error as Error) ??
+      fileSystemProblem(error as NodeJS.ErrnoException);
     if (problem === null) throw error;
     return fail(surface, json, problem);
   }
@@ -52,11 +73,18 @@ export async function main(args: readonly string[], surface: Surface): Promise<E
 /** With `--no-sandbox`, every repository that the command opens has the sandbox turned off. */
 function withSandboxFlag(surface: Surface, flags: Parsed): Surface {
   if (!flags.on('no-sandbox')) return surface;
-  return { ...surface, openRuns: (cwd, options) => surface.openRuns(cwd, { ...options, sandbox: false }) };
+  return {
+    ...surface,
+    openRuns: (cwd, options) => surface.openRuns(cwd, { ...options, sandbox: false }),
+  };
 }
 
 /** A subcommand that is unknown, and was not removed, is left to the command's handler. */
-function subcommandProblem(name: string, { subcommands = [], flags }: Command, parsed: Parsed): Problem | null {
+function subcommandProblem(
+  name: string,
+  { subcommands = [], flags }: Command,
+  parsed: Parsed,
+): Problem | null {
   const known = subcommands.map(([form]) => form.split(' ')[0]!);
   const [subcommand = known[0]] = parsed.words;
   if (subcommand === undefined) return null;
@@ -67,20 +95,31 @@ function subcommandProblem(name: string, { subcommands = [], flags }: Command, p
 
 function removedProblem(forms: readonly string[]): Problem | null {
   const form = forms.find((each) => REMOVED.has(each));
-  return form === undefined ? null : { kind: 'usage', what: `skein ${form} was removed`, details: [], next: REMOVED.get(form)! };
+  return form === undefined
+    ? null
+    : { kind: 'usage', what: `skein ${form} was removed`, details: [], next: REMOVED.get(form)! };
 }
 
 function unknownCommand(name: string): Problem {
   const known = [...Object.keys(COMMANDS), 'help', 'version'];
-  const suggestion = SUGGESTIONS.has(name) ? `; did you mean ${SUGGESTIONS.get(name)}?` : hint(name, known);
+  const suggestion = SUGGESTIONS.has(name)
+    ? `; did you mean ${SUGGESTIONS.get(name)}?`
+    : hint(name, known);
   const what = `unknown command "${name}"${suggestion}`;
   return removedProblem([name]) ?? { kind: 'usage', what, details: [], next: 'skein help --all' };
 }
 
-/** If the error says that data was written by a newer version of Skein, returns it as a problem. Otherwise returns null. */
+/**
+ * If the error says that data was written by a newer version of Skein, returns it as a problem.
+ * Otherwise returns null.
+ */
 function newerFormatProblem(error: Error): Problem | null {
-  const isNewer = [error, error.cause].some((one) => (one as Error | undefined)?.name === 'NewerFormatError');
-  return isNewer ? { kind: 'missing', what: error.message, details: [], next: 'upgrade Skein' } : null;
+  const isNewer = [error, error.cause].some(
+    (one) => (one as Error | undefined)?.name === 'NewerFormatError',
+  );
+  return isNewer
+    ? { kind: 'missing', what: error.message, details: [], next: 'upgrade Skein' }
+    : null;
 }
 
 /** Tests the error's name, because importing its class would slow every start. */
@@ -102,8 +141,8 @@ const REMEDIES: Readonly<Record<string, string>> = {
 };
 
 /**
- * If the user can fix this file system error, returns it as a problem. Returns null for any other error, which may be a bug in
- * Skein.
+ * If the user can fix this file system error, returns it as a problem. Returns null for any other
+ * error, which may be a bug in Skein.
  */
 function fileSystemProblem({ code = '', path, message }: NodeJS.ErrnoException): Problem | null {
   const next = REMEDIES[code];
@@ -115,7 +154,9 @@ function fileSystemProblem({ code = '', path, message }: NodeJS.ErrnoException):
 
 async function help(name: string, surface: Surface, isAll = false): Promise<ExitCode> {
   const isOverview = name === 'help' || name === 'version';
-  if (!isOverview && !Object.hasOwn(COMMANDS, name)) return fail(surface, wantsJson(surface, false), unknownCommand(name));
+  if (!isOverview && !Object.hasOwn(COMMANDS, name)) {
+    return fail(surface, wantsJson(surface, false), unknownCommand(name));
+  }
   const { commandHelp, fullOverview, overview } = await import('./help/text.ts');
   const style = streamStyle(surface, surface.stdout);
   const lines = !isOverview

@@ -1,4 +1,7 @@
-/** Reads `--since` and `--until` as an age or an absolute time, for the commands that cover a period of history. */
+/**
+ * Reads `--since` and `--until` as an age or an absolute time, for the commands that cover a period
+ * of history.
+ */
 import { parseAge } from '../../operations/age.ts';
 import type { Period } from '../../operations/ledger/index.ts';
 import type { Outcome } from '../../platform/index.ts';
@@ -15,14 +18,21 @@ export function readPeriod(flags: Parsed, now: number, example: string): Outcome
     const age = parseAge(text);
     period[name] = age === null ? parseTime(text) : now - age;
     if (Number.isNaN(period[name])) {
-      return usage(`--${name} takes an age such as 2h, or a time with a zone such as 2026-03-01T09:00Z, not "${text}"`, example);
+      return usage(
+        `--${name} takes an age such as 2h, or a time with a zone such as 2026-03-01T09:00Z, not "${text}"`,
+        example,
+      );
     }
   }
-  return period.since > period.until ? usage('--since is later than --until', example) : { ok: true, value: period };
+  return period.since > period.until
+    ? usage('--since is later than --until', example)
+    : { ok: true, value: period };
 }
 
 /** `Date.parse` alone would take 30 February for a day in March. */
 function parseTime(text: string): number {
   const day = ISO_TIME.exec(text)?.[1];
-  return day !== undefined && new Date(day).toJSON()?.startsWith(day) ? Date.parse(text.replace(' ', 'T')) : Number.NaN;
+  return day !== undefined && new Date(day).toJSON()?.startsWith(day)
+    ? Date.parse(text.replace(' ', 'T'))
+    : Number.NaN;
 }

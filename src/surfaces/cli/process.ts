@@ -1,6 +1,6 @@
 /**
- * Runs the CLI in a real process. It builds the `Surface` (streams, signals and clock) that commands use, and loads the code for
- * runs only when a command first needs it.
+ * Runs the CLI in a real process. It builds the `Surface` (streams, signals and clock) that
+ * commands use, and loads the code for runs only when a command first needs it.
  */
 import { readFileSync } from 'node:fs';
 import type { OpenRuns } from '../../operations/repo/index.ts';
@@ -10,7 +10,8 @@ import type { Surface, Terminal } from '../shared/surface.ts';
 const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
 function terminal(stream: NodeJS.WriteStream): Terminal {
-  // If the reader goes away, as in `skein run | head`, the output ends but the run continues. A closed terminal gives EIO.
+  // If the reader goes away, as in `skein run | head`, the output ends but the run continues. A
+  // closed terminal gives EIO.
   stream.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code !== 'EPIPE' && !(error.code === 'EIO' && stream.isTTY)) throw error;
   });
@@ -31,15 +32,24 @@ function terminal(stream: NodeJS.WriteStream): Terminal {
  * The `Surface` of this process. Pass `openRuns` to replace the default.
  */
 export function processSurface(openRuns?: OpenRuns): Surface {
-  const { version } = JSON.parse(readFileSync(new URL('../../../package.json', import.meta.url), 'utf8')) as { version: string };
+  const { version } = JSON.parse(
+    readFileSync(new URL('../../../package.json', import.meta.url), 'utf8'),
+  ) as { version: string };
   return {
     stdout: terminal(process.stdout),
     stderr: terminal(process.stderr),
     env: process.env,
     cwd: process.cwd(),
     platform: process.platform,
-    versions: { skein: version, node: process.versions.node, platform: `${process.platform}-${process.arch}` },
-    openRuns: openRuns ?? (async (cwd, options) => (await import('../../operations/repo/open.ts')).openRuns(cwd, options)),
+    versions: {
+      skein: version,
+      node: process.versions.node,
+      platform: `${process.platform}-${process.arch}`,
+    },
+    openRuns:
+      openRuns ??
+      (async (cwd, options) =>
+        (await import('../../operations/repo/open.ts')).openRuns(cwd, options)),
     packs: async () => (await import('./run/packs.ts')).loadPacks(),
     now: () => Date.now(),
     async ask(question, onClose = '') {
@@ -59,8 +69,9 @@ export function processSurface(openRuns?: OpenRuns): Surface {
     },
     onSignal: (listener) => {
       for (const signal of STOP_SIGNALS) process.on(signal, listener);
-      // Remove the listener only on the next turn of the event loop. By then `start` has installed its own listeners, so there is
-      // no moment in which a signal has no listener and kills the process.
+      // Remove the listener only on the next turn of the event loop. By then `start` has installed
+      // its own listeners, so there is no moment in which a signal has no listener and kills the
+      // process.
       return () =>
         void setImmediate(() => {
           for (const signal of STOP_SIGNALS) process.off(signal, listener);
@@ -71,9 +82,12 @@ export function processSurface(openRuns?: OpenRuns): Surface {
 
 /** Runs the command in `process.argv`, and exits the process with its code. */
 export async function start(openRuns?: OpenRuns): Promise<void> {
-  // The long-running `skein watch` restarts itself with allocator settings that use less memory. Skip that for a program that
-  // passes its own `openRuns`, because it has already done work that a restart would repeat.
-  if (process.argv[2] === 'watch' && openRuns === undefined) (await import('./allocator.ts')).restartWithSmallAllocator();
+  // The long-running `skein watch` restarts itself with allocator settings that use less memory.
+  // Skip that for a program that passes its own `openRuns`, because it has already done work that a
+  // restart would repeat.
+  if (process.argv[2] === 'watch' && openRuns === undefined) {
+    (await import('./allocator.ts')).restartWithSmallAllocator();
+  }
   if (Object.keys(process.env).some((name) => /^https?_proxy$/i.test(name))) {
     (await import('../../platform/proxy.ts')).followProxyVariables();
   }
@@ -81,10 +95,15 @@ export async function start(openRuns?: OpenRuns): Promise<void> {
   if (['run', 'resume', 'up', 'watch'].includes(process.argv[2] ?? '')) {
     (await import('../../platform/heap-growth.ts')).limitYoungGeneration();
   }
-  if (process.argv[2] === 'up') (await import('../../platform/heap-growth.ts')).limitOldGeneration();
+  if (process.argv[2] === 'up') {
+    (await import('../../platform/heap-growth.ts')).limitOldGeneration();
+  }
   const code = await main(process.argv.slice(2), surface);
   for (const signal of STOP_SIGNALS) process.on(signal, () => process.exit(code));
-  // Flush the output and exit explicitly, so that an open socket or worker cannot keep a finished command alive.
-  for (const stream of [process.stdout, process.stderr]) await new Promise((resolve) => stream.write('', resolve));
+  // Flush the output and exit explicitly, so that an open socket or worker cannot keep a finished
+  // command alive.
+  for (const stream of [process.stdout, process.stderr]) {
+    await new Promise((resolve) => stream.write('', resolve));
+  }
   process.exit(code);
 }

@@ -8,7 +8,10 @@ export function isAttended({ stdout, stderr, env }: Surface): boolean {
   return stdout.isTTY && stderr.isTTY && /^(?:|0|false)$/i.test(env['CI'] ?? '');
 }
 
-/** The default answer is no. Returns null after Ctrl-C or Ctrl-D, or if there is no terminal to read from. */
+/**
+ * The default answer is no. Returns null after Ctrl-C or Ctrl-D, or if there is no terminal to read
+ * from.
+ */
 export async function askYesOrNo(surface: Surface, question: string): Promise<boolean | null> {
   for (let prompt = `${question} [y/N] `; ; prompt = 'Answer y or n: ') {
     const answer = await surface.ask(prompt, CLOSED);

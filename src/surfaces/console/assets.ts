@@ -1,6 +1,6 @@
 /**
- * Serves the static files of the web console, and defines the content security policy under which they run. None of them contains
- * user data, so they need no authentication.
+ * Serves the static files of the web console, and defines the content security policy under which
+ * they run. None of them contains user data, so they need no authentication.
  */
 import { hash } from 'node:crypto';
 import { readdir, readFile } from 'node:fs/promises';
@@ -9,8 +9,8 @@ import { brotliDecompressSync } from 'node:zlib';
 import { TOKENS } from './theme.ts';
 
 /**
- * The page's URLs are relative, so that it works under any path of a proxy. That path must end with a slash, and only the browser
- * knows whether it does.
+ * The page's URLs are relative, so that it works under any path of a proxy. That path must end with
+ * a slash, and only the browser knows whether it does.
  */
 const ADD_SLASH = "location.pathname.endsWith('/')||(location.pathname+='/')";
 
@@ -33,8 +33,14 @@ export interface Asset {
 
 type Files = ReadonlyMap<string, string>;
 
-const TYPES: Readonly<Record<string, string>> = { '.js': 'text/javascript', '.css': 'text/css', '.txt': 'text/plain' };
-const COLORS = Object.entries(TOKENS).map(([name, [light, dark]]) => `--${name}:light-dark(${light},${dark})`);
+const TYPES: Readonly<Record<string, string>> = {
+  '.js': 'text/javascript',
+  '.css': 'text/css',
+  '.txt': 'text/plain',
+};
+const COLORS = Object.entries(TOKENS).map(
+  ([name, [light, dark]]) => `--${name}:light-dark(${light},${dark})`,
+);
 let files: Promise<Files> | undefined;
 
 /** The file for a URL path, or null if the path is not one of the console's files. */
@@ -58,7 +64,8 @@ export async function findAsset(path: string): Promise<Asset | null> {
 export async function reportAssets(): Promise<{ readonly script: string; readonly style: string }> {
   const extension = extname(import.meta.filename);
   const tool = new URL(`../../../tools/console/bundle${extension}`, import.meta.url);
-  const read = (name: string): Promise<string> => readBuilt(new URL(`report/${name}`, import.meta.url));
+  const read = (name: string): Promise<string> =>
+    readBuilt(new URL(`report/${name}`, import.meta.url));
   const { script, style } =
     extension === '.ts'
       ? await ((await import(tool.href)) as { bundleReport: typeof reportAssets }).bundleReport()

@@ -3,9 +3,10 @@
 /**
  * The light and the dark value of each CSS custom property.
  *
- * `bg`, `panel` and `raise` are backgrounds, `line` is for borders, and `ink` is for text. The state colours are named after the
- * states of mesh agents and circuit breakers, but are used everywhere: `ready` is healthy, `transit` is in progress, and `open`
- * is a failure. `X-ink` is text in the colour X, and `on-X` is text on it. `new` and `old` mark added and removed lines of a
+ * `bg`, `panel` and `raise` are backgrounds, `line` is for borders, and `ink` is for text. The
+ * state colours are named after the states of mesh agents and circuit breakers, but are used
+ * everywhere: `ready` is healthy, `transit` is in progress, and `open` is a failure. `X-ink` is
+ * text in the colour X, and `on-X` is text on it. `new` and `old` mark added and removed lines of a
  * diff.
  */
 export const TOKENS: Readonly<Record<string, readonly [light: string, dark: string]>> = {

@@ -32,8 +32,9 @@ const HEADERS = new Map(
 );
 
 /**
- * What a `Mount` (below) receives in order to add its routes. Those routes run behind the authentication middleware of
- * `AppOptions.access`, and their errors are sent as RFC 9457 problem details.
+ * What a `Mount` (below) receives in order to add its routes. Those routes run behind the
+ * authentication middleware of `AppOptions.access`, and their errors are sent as RFC 9457 problem
+ * details.
  */
 export interface MountPoint {
   readonly app: Hono<HttpEnv>;
@@ -42,7 +43,10 @@ export interface MountPoint {
   readonly publicUrl: string | null;
   /** Authenticates a request and checks its role. Throws 401 or 403. */
   readonly admit: (http: Http, role: Role) => Promise<Person>;
-  /** Returns a signal that is aborted when the response ends, the client disconnects, or its credentials expire. */
+  /**
+   * Returns a signal that is aborted when the response ends, the client disconnects, or its
+   * credentials expire.
+   */
   readonly lifetime: (http: Http) => AbortSignal;
 }
 
@@ -69,41 +73,61 @@ export async function createApp(context: ApiContext, options: AppOptions): Promi
     async admit(http, role) {
       const person = await access.identify(http);
       if (person === null) {
-        throw new ApiError(401, 'unauthenticated', 'the credentials are missing, invalid or expired', {
-          next: 'send Authorization: Bearer TOKEN, or open the URL that the server printed',
-          step: { action: 'sign-in' },
-        });
+        throw new ApiError(
+          401,
+          'unauthenticated',
+          'the credentials are missing, invalid or expired',
+          {
+            next: 'send Authorization: Bearer TOKEN, or open the URL that the server printed',
+            step: { action: 'sign-in' },
+          },
+        );
       }
       await access.authorize(person, role, http);
       return person;
     },
     lifetime: (http) => requestLifetime(http, access),
   };
-  const serving: Serving = { ...options, context, snapshots: new Snapshots(), toProblem: toProblemDetails };
+  const serving: Serving = {
+    ...options,
+    context,
+    snapshots: new Snapshots(),
+    toProblem: toProblemDetails,
+  };
   // A request with a user token never reaches the routes below, whatever is added to them.
   const userApp = createUserApp({ ...serving, toProblem: toUserProblem });
   app.use(async (http, next) => {
     http.env.outgoing.setHeaders(HEADERS);
     access.checkTransport(http);
-    if (http.req.method === 'OPTIONS' && http.env.outgoing.hasHeader('Access-Control-Allow-Origin')) return http.body(null, 204);
+    if (
+      http.req.method === 'OPTIONS' &&
+      http.env.outgoing.hasHeader('Access-Control-Allow-Origin')
+    ) {
+      return http.body(null, 204);
+    }
     return userTokenOf(http.env.incoming) === null ? next() : userApp.fetch(http.req.raw, http.env);
   });
   access.install(app);
   for (const route of routes) {
     app.on(route.method, API_PREFIX + route.path, async (http) => {
-      const person = route.role === 'anyone' ? ANONYMOUS : await point.admit(http, route.role as Role);
+      const person =
+        route.role === 'anyone' ? ANONYMOUS : await point.admit(http, route.role as Role);
       return handleRoute(route, { http, person, signal: point.lifetime(http) }, serving);
     });
   }
   let document: object | undefined;
   app.get('/openapi.json', (http) =>
-    http.json((document ??= buildOpenApi(routes, context.surface.versions.skein, USER_TOKEN_ROUTES))),
+    http.json(
+      (document ??= buildOpenApi(routes, context.surface.versions.skein, USER_TOKEN_ROUTES)),
+    ),
   );
   for (const mount of options.mounts) await mount(point);
-  // No route matched. Serve a static file of the console if there is one, and otherwise answer 404 or 405.
+  // No route matched. Serve a static file of the console if there is one, and otherwise answer 404
+  // or 405.
   app.all('*', async (http) => {
     const { method, path } = http.req;
-    const asset = ['GET', 'HEAD'].includes(method) && !path.startsWith('/api/') ? await findAsset(path) : null;
+    const asset =
+      ['GET', 'HEAD'].includes(method) && !path.startsWith('/api/') ? await findAsset(path) : null;
     if (asset !== null) return http.body(asset.text, 200, { 'Content-Type': asset.type });
     await point.admit(http, 'viewer');
     const allowed = routes.filter((route) => matchesPath(route, path));
@@ -148,8 +172,10 @@ function problemResponse(error: unknown, http: Http, { toProblem, onError }: Ser
 }
 
 /**
- * Validates an authenticated request, and calls the route's handler. The response has one of three forms:
- * - If the route is `live` and the client accepts server-sent events, a stream that repeats the response whenever it changes.
+ * Validates an authenticated request, and calls the route's handler. The response has one of three
+ * forms:
+ * - If the route is `live` and the client accepts server-sent events, a stream that repeats the
+ *   response whenever it changes.
  * - If the route `streams`, the handler's own events.
  * - Otherwise JSON.
  */
@@ -167,39 +193,64 @@ async function handleRoute(
     params: readFields(route.params, 'the path', (name) => http.req.param(name)),
     query: route.role === 'anyone' ? undefined : readQuery(http, route.query),
     headers: readFields(route.headers, 'a header', (name) => http.req.header(name)),
-    body: route.body && route.consumes === undefined ? await readJson(http, route.body, route.bodyBytesMax) : undefined,
+    body:
+      route.body && route.consumes === undefined
+        ? await readJson(http, route.body, route.bodyBytesMax)
+        : undefined,
   };
-  // For a caller who may only view, `mask` hides the encrypted fields of the response. It is null for other callers.
-  const mask = route.role === 'anyone' || route.role === 'user' ? null : maskFor(person, context, http.req.param('fleet'));
+  // For a caller who may only view, `mask` hides the encrypted fields of the response. It is null
+  // for other callers.
+  const mask =
+    route.role === 'anyone' || route.role === 'user'
+      ? null
+      : maskFor(person, context, http.req.param('fleet'));
   const serialize = async (value: unknown): Promise<string> => {
     const json = JSON.stringify(mask === null ? value : await mask(value));
     const schemaViolations =
-      options.checkResponses === true ? violations(withoutExtraFields(route.response), JSON.parse(json)) : [];
+      options.checkResponses === true
+        ? violations(withoutExtraFields(route.response), JSON.parse(json))
+        : [];
     if (schemaViolations.length > 0) {
-      throw new Error(`the response of ${route.id} violates its schema: ${schemaViolations.join('; ')}`);
+      throw new Error(
+        `the response of ${route.id} violates its schema: ${schemaViolations.join('; ')}`,
+      );
     }
     return json;
   };
   const problemEvent = (error: unknown, ended: AbortSignal): string =>
-    formatEvent('problem', JSON.stringify(toProblem(error, ended.aborted ? () => {} : options.onError)));
+    formatEvent(
+      'problem',
+      JSON.stringify(toProblem(error, ended.aborted ? () => {} : options.onError)),
+    );
   const stream = (chunks: AsyncIterable<string>): Response =>
     http.body(toResponseStream(chunks, ': heartbeat\n\n'), 200, {
       'Content-Type': 'text/event-stream',
       'X-Accel-Buffering': 'no',
     });
 
-  // Clients with the same route, parameters and masking share one poll of the handler, every `route.live` ms. `snapshots` sends
-  // them each change.
-  if (route.live !== undefined && http.req.header('accept')?.includes('text/event-stream') === true) {
+  // Clients with the same route, parameters and masking share one poll of the handler, every
+  // `route.live` ms. `snapshots` sends them each change.
+  if (
+    route.live !== undefined &&
+    http.req.header('accept')?.includes('text/event-stream') === true
+  ) {
     const read = async (watched: AbortSignal): Promise<string> => {
       try {
-        return formatEvent('snapshot', await serialize(await route.handle({ ...request, signal: watched })));
+        return formatEvent(
+          'snapshot',
+          await serialize(await route.handle({ ...request, signal: watched })),
+        );
       } catch (error) {
         return problemEvent(error, watched);
       }
     };
     return stream(
-      snapshots.watch(JSON.stringify([route.id, request.params, request.query, mask === null]), route.live, read, signal),
+      snapshots.watch(
+        JSON.stringify([route.id, request.params, request.query, mask === null]),
+        route.live,
+        read,
+        signal,
+      ),
     );
   }
   // The token may have ended while the body was arriving.
@@ -215,15 +266,17 @@ async function handleRoute(
         }
       } catch (error) {
         // If the token has ended, the client is still there to be told.
-        if (!signal.aborted || signal.reason instanceof ApiError) yield problemEvent(signal.reason ?? error, signal);
+        if (!signal.aborted || signal.reason instanceof ApiError) {
+          yield problemEvent(signal.reason ?? error, signal);
+        }
       }
     })(),
   );
 }
 
 /**
- * Writes JSON to Node's response, with the status and headers that the handler has set. As the body of a `Response`, it would pass
- * through a web stream, which costs more than the rest of a request.
+ * Writes JSON to Node's response, with the status and headers that the handler has set. As the body
+ * of a `Response`, it would pass through a web stream, which costs more than the rest of a request.
  */
 function sendJson(http: Http, json: string): Response {
   const { status, headers } = http.body(null);
@@ -235,11 +288,16 @@ function sendJson(http: Http, json: string): Response {
 /** A copy of the schema that also rejects undocumented fields. */
 function withoutExtraFields(schema: object): object {
   return JSON.parse(JSON.stringify(schema), (_, part) =>
-    part?.type === 'object' && part.properties !== undefined ? { additionalProperties: false, ...part } : part,
+    part?.type === 'object' && part.properties !== undefined
+      ? { additionalProperties: false, ...part }
+      : part,
   );
 }
 
-/** Returns a signal that is aborted when the response closes. Also closes the response if its credentials become invalid. */
+/**
+ * Returns a signal that is aborted when the response closes. Also closes the response if its
+ * credentials become invalid.
+ */
 function requestLifetime(http: Http, access: Access): AbortSignal {
   const { outgoing } = http.env;
   if (outgoing.destroyed) return AbortSignal.abort();

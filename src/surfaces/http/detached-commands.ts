@@ -1,6 +1,7 @@
 /**
- * Runs the CLI commands that become a run's process: `run`, `resume` and `reply`. Each gets a session of its own and no pipe to
- * this server, so it continues when the server exits or its terminal closes.
+ * Runs the CLI commands that become a run's process: `run`, `resume` and `reply`. Each gets a
+ * session of its own and no pipe to this server, so it continues when the server exits or its
+ * terminal closes.
  */
 import { spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
@@ -30,13 +31,24 @@ export interface DetachedCommand<T> {
   /** As for `ApiContext.command`, text from a client must never be readable as a flag. */
   readonly args: readonly string[];
   readonly stdin?: string;
-  /** Reads the run's committed state. Returns the response once the command has taken effect, and until then undefined. */
+  /**
+   * Reads the run's committed state. Returns the response once the command has taken effect, and
+   * until then undefined.
+   */
   readonly effect: () => Promise<T | undefined>;
 }
 
-/** Starts the command, and resolves once it has taken effect. Throws the command's own error if it exits before that. */
-export async function runDetached<T>(context: ApiContext, { person, args, stdin = '', effect }: DetachedCommand<T>): Promise<T> {
-  if (args.some((arg) => arg.includes('\0'))) throw new ApiError(422, 'invalid-request', 'a value contains a NUL character');
+/**
+ * Starts the command, and resolves once it has taken effect. Throws the command's own error if it
+ * exits before that.
+ */
+export async function runDetached<T>(
+  context: ApiContext,
+  { person, args, stdin = '', effect }: DetachedCommand<T>,
+): Promise<T> {
+  if (args.some((arg) => arg.includes('\0'))) {
+    throw new ApiError(422, 'invalid-request', 'a value contains a NUL character');
+  }
   const server = await context.shared('detached commands', () => {
     const state: { pending: number; isClosed: boolean; close(): void } = {
       pending: 0,
@@ -45,7 +57,9 @@ export async function runDetached<T>(context: ApiContext, { person, args, stdin 
     };
     return state;
   });
-  if (server.pending >= PENDING_MAX) throw new ApiError(503, 'overloaded', `${PENDING_MAX} runs are being started already`);
+  if (server.pending >= PENDING_MAX) {
+    throw new ApiError(503, 'overloaded', `${PENDING_MAX} runs are being started already`);
+  }
   const stdout = anonymousFile();
   const stderr = anonymousFile();
   server.pending += 1;
@@ -64,23 +78,40 @@ export async function runDetached<T>(context: ApiContext, { person, args, stdin 
     child.unref();
     const exits: string[] = [];
     child.once('error', (error) => exits.push(`could not be started: ${error.message}`));
-    child.once('exit', (code, signal) => exits.push(signal === null ? `exited with code ${code}` : `was ended by ${signal}`));
-    child.stdin?.on('error', () => {}).end(stdin); // a child that exits without reading its input reports the reason itself
+    child.once('exit', (code, signal) =>
+      exits.push(signal === null ? `exited with code ${code}` : `was ended by ${signal}`),
+    );
+    // A child that exits without reading its input reports the reason itself.
+    child.stdin?.on('error', () => {}).end(stdin);
     for (;;) {
       await sleep(POLL_MS);
-      if (server.isClosed) throw new ApiError(503, 'closed', 'the server is closing; the request may still take effect');
-      // Read before the state, so that a command that takes effect and exits in between does not count as failed.
+      if (server.isClosed) {
+        throw new ApiError(
+          503,
+          'closed',
+          'the server is closing; the request may still take effect',
+        );
+      }
+      // Read before the state, so that a command that takes effect and exits in between does not
+      // count as failed.
       const [exit] = exits;
       const result = await effect();
       if (result !== undefined) return result;
       if (exit === undefined) continue;
-      const document = parseJson(readEnd(stdout, OUTPUT_BYTES_MAX), null) as (Problem & { readonly schema?: string }) | null;
+      const document = parseJson(readEnd(stdout, OUTPUT_BYTES_MAX), null) as
+        | (Problem & { readonly schema?: string })
+        | null;
       if (document?.schema === 'skein.problem.v1') throw problemToApiError(document);
       const details = readEnd(stderr, ERROR_BYTES_MAX).split('\n').filter(Boolean);
-      throw new ApiError(500, 'failed', `the run's process ${exit} before the request took effect`, {
-        details,
-        next: 'skein doctor',
-      });
+      throw new ApiError(
+        500,
+        'failed',
+        `the run's process ${exit} before the request took effect`,
+        {
+          details,
+          next: 'skein doctor',
+        },
+      );
     }
   } finally {
     server.pending -= 1;

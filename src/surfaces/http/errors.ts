@@ -1,6 +1,11 @@
 /** Converts errors to HTTP responses in the form of RFC 9457 problem details. */
 import type { Static } from 'typebox';
-import { type FieldError, InvalidDataError, MessageFailedError, SkeinError } from '../../core/kernel/index.ts';
+import {
+  type FieldError,
+  InvalidDataError,
+  MessageFailedError,
+  SkeinError,
+} from '../../core/kernel/index.ts';
 import type { Outcome, Problem } from '../../platform/index.ts';
 import { Type } from '../../core/protocol/index.ts';
 import { ProblemError } from '../../platform/problem.ts';
@@ -16,18 +21,24 @@ export const ProblemDetails = Type.Object({
   next: Type.String({ description: 'What to do next; may be empty' }),
   step: Type.Optional(NextStep),
   fields: Type.Optional(
-    Type.Array(Type.Object({ path: Type.String(), problem: Type.String() }, { title: 'FieldError' }), {
-      description: 'Each invalid field as a JSON Pointer, with its problem in words that a form can show',
-    }),
+    Type.Array(
+      Type.Object({ path: Type.String(), problem: Type.String() }, { title: 'FieldError' }),
+      {
+        description:
+          'Each invalid field as a JSON Pointer, with its problem in words that a form can show',
+      },
+    ),
   ),
 });
 export type ProblemDetails = Static<typeof ProblemDetails>;
 
-type FurtherFacts = Partial<Pick<Problem, 'details' | 'next' | 'step'>> & { readonly fields?: readonly FieldError[] };
+type FurtherFacts = Partial<Pick<Problem, 'details' | 'next' | 'step'>> & {
+  readonly fields?: readonly FieldError[];
+};
 
 /**
- * An error whose status and text are sent to the client. A `SkeinError` and a `ProblemError` are converted to it. Any other error
- * becomes a 500 without details.
+ * An error whose status and text are sent to the client. A `SkeinError` and a `ProblemError` are
+ * converted to it. Any other error becomes a 500 without details.
  */
 export class ApiError extends Error {
   readonly problem: ProblemDetails;
@@ -37,9 +48,21 @@ export class ApiError extends Error {
     const { details = [], next = '', step, fields = [] } = more;
     // An import of node:http would load all of undici in every run.
     const title = process.getBuiltinModule('node:http').STATUS_CODES[status] ?? 'Error';
-    this.problem = { status, title, detail: hideLogins(detail), code, details: details.map(hideLogins), next };
+    this.problem = {
+      status,
+      title,
+      detail: hideLogins(detail),
+      code,
+      details: details.map(hideLogins),
+      next,
+    };
     if (step !== undefined) this.problem.step = step;
-    if (fields.length > 0) this.problem.fields = fields.map(({ path, problem }) => ({ path, problem: hideLogins(problem) }));
+    if (fields.length > 0) {
+      this.problem.fields = fields.map(({ path, problem }) => ({
+        path,
+        problem: hideLogins(problem),
+      }));
+    }
   }
 }
 
@@ -47,9 +70,17 @@ export function notFound(detail: string): ApiError {
   return new ApiError(404, 'not-found', detail);
 }
 
-const STATUS_OF_KIND: Readonly<Record<Problem['kind'], number>> = { usage: 400, policy: 403, missing: 404, refused: 409 };
+const STATUS_OF_KIND: Readonly<Record<Problem['kind'], number>> = {
+  usage: 400,
+  policy: 403,
+  missing: 404,
+  refused: 409,
+};
 
-/** Converts a `Problem`, the failure that operations and CLI commands report. Its `what` is the error message. */
+/**
+ * Converts a `Problem`, the failure that operations and CLI commands report. Its `what` is the
+ * error message.
+ */
 export function problemToApiError(problem: Problem): ApiError {
   return new ApiError(STATUS_OF_KIND[problem.kind], problem.kind, problem.what, problem);
 }
@@ -60,7 +91,10 @@ export function unwrap<T>(outcome: Outcome<T>): T {
   throw problemToApiError(outcome.problem);
 }
 
-/** The HTTP status for each code of a `SkeinError`. Other codes get 503 if the error is retryable, and otherwise 409. */
+/**
+ * The HTTP status for each code of a `SkeinError`. Other codes get 503 if the error is retryable,
+ * and otherwise 409.
+ */
 const STATUS_OF_CODE: ReadonlyMap<string, number> = new Map(
   Object.entries({
     400: ['invalid-option'],
@@ -78,10 +112,15 @@ const STATUS_OF_CODE: ReadonlyMap<string, number> = new Map(
 
 function furtherFacts(error: SkeinError): FurtherFacts {
   if (error instanceof InvalidDataError) return { fields: error.fields };
-  return error instanceof MessageFailedError && error.reason === 'halted' ? { step: { action: 'lift-halt' } } : {};
+  return error instanceof MessageFailedError && error.reason === 'halted'
+    ? { step: { action: 'lift-halt' } }
+    : {};
 }
 
-/** The problem details for any error. An unexpected error is passed to `report`, and the client gets a plain 500. */
+/**
+ * The problem details for any error. An unexpected error is passed to `report`, and the client gets
+ * a plain 500.
+ */
 export function toProblemDetails(error: unknown, report: (error: unknown) => void): ProblemDetails {
   if (error instanceof ApiError) return error.problem;
   if (error instanceof ProblemError) return problemToApiError(error.problem).problem;
@@ -90,5 +129,9 @@ export function toProblemDetails(error: unknown, report: (error: unknown) => voi
     return new ApiError(status, error.code, error.message, furtherFacts(error)).problem;
   }
   report(error);
-  return new ApiError(500, 'internal', "the request failed unexpectedly; the server's standard error has the cause").problem;
+  return new ApiError(
+    500,
+    'internal',
+    "the request failed unexpectedly; the server's standard error has the cause",
+  ).problem;
 }

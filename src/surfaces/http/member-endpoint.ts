@@ -1,7 +1,7 @@
 /**
- * The WebSocket endpoint through which remote members join a fleet's mesh. It relays lines to the fleet's member socket, where the
- * token is checked, so it also works if the fleet runs in another process. It limits what a client can cost before it is admitted,
- * and what it can leave unread.
+ * The WebSocket endpoint through which remote members join a fleet's mesh. It relays lines to the
+ * fleet's member socket, where the token is checked, so it also works if the fleet runs in another
+ * process. It limits what a client can cost before it is admitted, and what it can leave unread.
  */
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import { connect, type Socket } from 'node:net';
@@ -30,7 +30,8 @@ const UNREAD_BYTES_MAX = 2 * LINE_BYTES_MAX;
 /** How long a client has to read the error with which its connection ends. */
 const LINGER_MS = 2_000;
 const NEWLINE = 10;
-const NO_UPGRADE = 'this route needs a WebSocket upgrade: a proxy must pass on the Upgrade and Connection headers';
+const NO_UPGRADE =
+  'this route needs a WebSocket upgrade: a proxy must pass on the Upgrade and Connection headers';
 /** A key, and those that were rotated to it. */
 const KEYS_MAX = 13;
 
@@ -46,7 +47,12 @@ export class MemberEndpoint {
   #incomingBytes = 0;
   #isClosed = false;
 
-  constructor(home: string, access: Access, server: () => Server, onError: (error: unknown) => void) {
+  constructor(
+    home: string,
+    access: Access,
+    server: () => Server,
+    onError: (error: unknown) => void,
+  ) {
     this.#home = home;
     this.#access = access;
     this.#server = server;
@@ -69,11 +75,17 @@ export class MemberEndpoint {
       : null;
   }
 
-  /** Answers a request without an upgrade. Clients take 426 to mean that only the upgrade was missing. */
+  /**
+   * Answers a request without an upgrade. Clients take 426 to mean that only the upgrade was
+   * missing.
+   */
   refusePlain(request: IncomingMessage, response: ServerResponse): void {
     const [status, error] = this.#refusal(request) ?? [426, NO_UPGRADE];
-    // There is no `Upgrade` header, because a proxy may copy it into an HTTP/2 response, which makes that invalid.
-    response.writeHead(status, { 'content-type': 'application/json' }).end(`${JSON.stringify({ error })}\n`);
+    // There is no `Upgrade` header, because a proxy may copy it into an HTTP/2 response, which
+    // makes that invalid.
+    response
+      .writeHead(status, { 'content-type': 'application/json' })
+      .end(`${JSON.stringify({ error })}\n`);
   }
 
   handle(request: IncomingMessage, socket: Duplex, head: Buffer): void {
@@ -81,7 +93,9 @@ export class MemberEndpoint {
     if (refusal !== null) return refuseUpgrade(socket, ...refusal);
     // Refusing the new connection instead would let clients without a token keep every member out.
     const [oldest] = this.#waiting;
-    if (this.#waiting.size >= WAITING_MAX || this.#sockets.size >= CONNECTIONS_MAX) this.#displace(oldest!);
+    if (this.#waiting.size >= WAITING_MAX || this.#sockets.size >= CONNECTIONS_MAX) {
+      this.#displace(oldest!);
+    }
     let isAdmitted = false;
     const deadline = setTimeout(() => socket.destroy(), ADMISSION_MS);
     this.#sockets.add(socket);
@@ -103,7 +117,12 @@ export class MemberEndpoint {
       new Relay(client, onAdmitted).start(this.#home);
     };
     this.#webSockets ??= import('ws').then(
-      (ws) => new ws.WebSocketServer({ noServer: true, clientTracking: false, maxPayload: LINE_BYTES_MAX }),
+      (ws) =>
+        new ws.WebSocketServer({
+          noServer: true,
+          clientTracking: false,
+          maxPayload: LINE_BYTES_MAX,
+        }),
     );
     this.#webSockets
       .then((webSockets) => webSockets.handleUpgrade(request, socket, head, relay))
@@ -134,7 +153,10 @@ export class MemberEndpoint {
     socket.destroy();
   }
 
-  /** Counts the bytes of the message that `ws` is assembling. Its own limit knows neither the admission nor other connections. */
+  /**
+   * Counts the bytes of the message that `ws` is assembling. Its own limit knows neither the
+   * admission nor other connections.
+   */
   #limitIncoming(socket: Duplex, client: WebSocket): void {
     let bytes = 0;
     const reset = (): void => {
@@ -186,21 +208,38 @@ class Relay {
   }
 
   /**
-   * The fleet trusts a connection that does not begin with `admit`. So that line is written here, and nothing else is passed on
-   * until the fleet has answered with `admitted`.
+   * The fleet trusts a connection that does not begin with `admit`. So that line is written here,
+   * and nothing else is passed on until the fleet has answered with `admitted`.
    */
   #admit(home: string, data: Buffer): void {
     const line = parseJson(data.toString(), null);
-    if (!isPlainObject(line) || line['type'] !== 'admit' || (line['token'] ?? line['keys']) === undefined) {
-      return this.#refuse('invalid-line', 'the first message must be {"type":"admit","token":"..."}');
+    if (
+      !isPlainObject(line) ||
+      line['type'] !== 'admit' ||
+      (line['token'] ?? line['keys']) === undefined
+    ) {
+      return this.#refuse(
+        'invalid-line',
+        'the first message must be {"type":"admit","token":"..."}',
+      );
     }
     const { token, keys = [] } = line;
-    if (!Array.isArray(keys) || keys.length > KEYS_MAX || !keys.every((key) => typeof key === 'string' && key !== '')) {
-      return this.#refuse('invalid-line', `"keys" must be a list of at most ${KEYS_MAX} public keys`);
+    if (
+      !Array.isArray(keys) ||
+      keys.length > KEYS_MAX ||
+      !keys.every((key) => typeof key === 'string' && key !== '')
+    ) {
+      return this.#refuse(
+        'invalid-line',
+        `"keys" must be a list of at most ${KEYS_MAX} public keys`,
+      );
     }
     let name = typeof token === 'string' ? fleetOfMemberToken(token) : null;
-    if (name === null && token !== undefined) return this.#refuse('unauthenticated', 'the token is not a member token');
-    const refuse = (): void => this.#refuse('unavailable', `the fleet ${name ?? 'of this key'} is not running on this node`);
+    if (name === null && token !== undefined) {
+      return this.#refuse('unauthenticated', 'the token is not a member token');
+    }
+    const refuse = (): void =>
+      this.#refuse('unavailable', `the fleet ${name ?? 'of this key'} is not running on this node`);
     let fleet: Socket;
     try {
       const names = name === null ? listMemberFleets(home) : [name];
@@ -216,9 +255,15 @@ class Relay {
     } catch {
       return refuse();
     }
-    fleet.on('error', () => fleet.destroy()).once('close', () => (this.#state === 'admitted' ? this.#close() : refuse()));
-    fleet.on('data', (chunk: Buffer) => this.#toClient(chunk)).on('drain', () => this.#client.resume());
-    fleet.write(`${JSON.stringify({ type: 'admit', token: token ?? 'none', keys: line['keys'] })}\n`);
+    fleet
+      .on('error', () => fleet.destroy())
+      .once('close', () => (this.#state === 'admitted' ? this.#close() : refuse()));
+    fleet
+      .on('data', (chunk: Buffer) => this.#toClient(chunk))
+      .on('drain', () => this.#client.resume());
+    fleet.write(
+      `${JSON.stringify({ type: 'admit', token: token ?? 'none', keys: line['keys'] })}\n`,
+    );
   }
 
   #toFleet(data: Buffer): void {

@@ -21,8 +21,13 @@ export function encodeCursor(position: unknown): string {
   return Buffer.from(JSON.stringify(position)).toString('base64url');
 }
 
-/** The position in a cursor, or undefined for the first page. Throws 400 if the cursor is invalid. */
-export function decodeCursor<T extends TSchema>(cursor: string | undefined, schema: T): Static<T> | undefined {
+/**
+ * The position in a cursor, or undefined for the first page. Throws 400 if the cursor is invalid.
+ */
+export function decodeCursor<T extends TSchema>(
+  cursor: string | undefined,
+  schema: T,
+): Static<T> | undefined {
   if (cursor === undefined) return undefined;
   const position = parseJson(Buffer.from(cursor, 'base64url').toString(), null);
   if (position !== null && violations(schema, position).length === 0) return position as Static<T>;
@@ -38,16 +43,24 @@ type Key = readonly (string | number)[];
 export const SortKey = Type.Array(Type.Union([Type.String(), Type.Number()]));
 
 /**
- * Returns one page of a list that is in memory. The items are sorted ascending by `sortKey`, which must be unique, such as
- * `[-time, id]` for the newest first. The cursor holds the last key, so items may be added or removed between pages.
+ * Returns one page of a list that is in memory. The items are sorted ascending by `sortKey`, which
+ * must be unique, such as `[-time, id]` for the newest first. The cursor holds the last key, so
+ * items may be added or removed between pages.
  */
-export function paginate<T>(all: readonly T[], query: PageQuery, sortKey: (item: T) => Key): { items: T[]; next: string | null } {
+export function paginate<T>(
+  all: readonly T[],
+  query: PageQuery,
+  sortKey: (item: T) => Key,
+): { items: T[]; next: string | null } {
   const page = new PageCollector(query, sortKey);
   for (const item of all) page.add(item);
   return page.finish();
 }
 
-/** Like `paginate`, for items that arrive one by one in any order. It keeps only those that may be on the page. */
+/**
+ * Like `paginate`, for items that arrive one by one in any order. It keeps only those that may be
+ * on the page.
+ */
 export class PageCollector<T> {
   /** The number of items on all pages. */
   total = 0;

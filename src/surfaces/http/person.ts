@@ -32,10 +32,15 @@ export function mayReadScope(person: Person, scope: string): boolean {
 }
 
 /**
- * Converts text to a name for the ledger: at most 100 printable ASCII characters, without spaces or parentheses. Other characters
- * are percent-encoded, and a longer name is cut and ends in a hash, so different texts give different names.
+ * Converts text to a name for the ledger: at most 100 printable ASCII characters, without spaces or
+ * parentheses. Other characters are percent-encoded, and a longer name is cut and ends in a hash,
+ * so different texts give different names.
  */
 export function recordedName(text: string): string {
-  const name = text.replaceAll(/[^!-~]|[%()~]/gu, (char) => Buffer.from(char).toString('hex').replaceAll(/../g, '%$&'));
-  return name.length <= NAME_MAX ? name : `${name.slice(0, NAME_MAX - 33)}~${hash('sha256', text).slice(0, 32)}`;
+  const name = text.replaceAll(/[^!-~]|[%()~]/gu, (char) =>
+    Buffer.from(char).toString('hex').replaceAll(/../g, '%$&'),
+  );
+  return name.length <= NAME_MAX
+    ? name
+    : `${name.slice(0, NAME_MAX - 33)}~${hash('sha256', text).slice(0, 32)}`;
 }

@@ -1,14 +1,20 @@
 /**
- * Lets clients watch a route's response as it changes. One polling loop serves all clients that watch the same response. A client
- * that falls behind skips to the newest value.
+ * Lets clients watch a route's response as it changes. One polling loop serves all clients that
+ * watch the same response. A client that falls behind skips to the newest value.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 
-/** The pause after a slow read is this multiple of its duration, so that watching takes a small share of a fleet's event loop. */
+/**
+ * The pause after a slow read is this multiple of its duration, so that watching takes a small
+ * share of a fleet's event loop.
+ */
 const PAUSE_PER_READ = 4;
 const PAUSE_MS_MAX = 5_000;
 
-/** One polling loop: its latest result, a function for each client that wakes it, and the controller that ends the loop. */
+/**
+ * One polling loop: its latest result, a function for each client that wakes it, and the controller
+ * that ends the loop.
+ */
 interface Poll {
   latest: string | null;
   readonly watchers: Set<() => void>;
@@ -19,8 +25,9 @@ export class Snapshots {
   readonly #polls = new Map<string, Poll>();
 
   /**
-   * Yields the current result of `read`, and then each change, until `signal` is aborted. Callers with the same `key` share one
-   * loop, which calls `read` at most every `everyMs` and ends when the last caller leaves. `read` must not reject.
+   * Yields the current result of `read`, and then each change, until `signal` is aborted. Callers
+   * with the same `key` share one loop, which calls `read` at most every `everyMs` and ends when
+   * the last caller leaves. `read` must not reject.
    */
   async *watch(
     key: string,

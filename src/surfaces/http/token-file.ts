@@ -12,10 +12,13 @@ export function newToken(): string {
 }
 
 /**
- * The token for programs: `SKEIN_API_TOKEN`, or else the one in the state directory, which all its servers share. Returns null if
- * that directory does not exist, or the token cannot be created.
+ * The token for programs: `SKEIN_API_TOKEN`, or else the one in the state directory, which all its
+ * servers share. Returns null if that directory does not exist, or the token cannot be created.
  */
-export function programToken(home: string, env: Readonly<Record<string, string | undefined>>): string | null {
+export function programToken(
+  home: string,
+  env: Readonly<Record<string, string | undefined>>,
+): string | null {
   const given = env['SKEIN_API_TOKEN'] ?? '';
   if (given !== '') return validateToken(given, 'SKEIN_API_TOKEN');
   if (!existsSync(home)) return null;
@@ -30,14 +33,18 @@ export function programToken(home: string, env: Readonly<Record<string, string |
   return validateToken(readText(path).trim(), path);
 }
 
-/** Creates the token file atomically, without replacing a token that another server has just created. */
+/**
+ * Creates the token file atomically, without replacing a token that another server has just
+ * created.
+ */
 function create(path: string): void {
   const temporaryPath = `${path}.${process.pid}`;
   writeFileSync(temporaryPath, `${newToken()}\n`, { mode: 0o600, flush: true });
   try {
     linkSync(temporaryPath, path); // if two servers start together, only one link succeeds
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'EEXIST') renameSync(temporaryPath, path); // not every file system has hard links
+    // Not every file system has hard links.
+    if ((error as NodeJS.ErrnoException).code !== 'EEXIST') renameSync(temporaryPath, path);
   } finally {
     rmSync(temporaryPath, { force: true });
   }
@@ -45,5 +52,7 @@ function create(path: string): void {
 
 function validateToken(token: string, source: string): string {
   if (/^[!-~]{16,}$/.test(token)) return token;
-  throw new InvalidOptionError(`the token in ${source} must have at least 16 ASCII characters and no spaces`);
+  throw new InvalidOptionError(
+    `the token in ${source} must have at least 16 ASCII characters and no spaces`,
+  );
 }

@@ -1,4 +1,7 @@
-/** Refuses MCP requests with a number that would be rounded. The SDK parses requests itself, so the check has to come first. */
+/**
+ * Refuses MCP requests with a number that would be rounded. The SDK parses requests itself, so the
+ * check has to come first.
+ */
 import { Transform } from 'node:stream';
 import { parseJson } from '../../core/kernel/parse-json.ts';
 import { findInexactNumber } from '../../core/kernel/exact-json.ts';
@@ -8,7 +11,10 @@ const INVALID_PARAMS = -32_602;
 /** The SDK's own limit, which it reports when it receives more. */
 const LINE_CHARS_MAX = 10 * 2 ** 20;
 
-/** Returns a stream that passes on lines of JSON-RPC, but answers such a tool call with an error to `reply` instead. */
+/**
+ * Returns a stream that passes on lines of JSON-RPC, but answers such a tool call with an error to
+ * `reply` instead.
+ */
 export function exactToolCalls(reply: (line: string) => void): Transform {
   let rest = '';
   const check = (line: string): string => {

@@ -18,7 +18,9 @@ export async function meshStatusDocument(location: Location, target: string): Pr
     const [all, health] = await Promise.all([mesh.members(), mesh.status()]);
     return { ...membersDocument(fleet, selectMembers(fleet, all, health, target)), health };
   } catch (error) {
-    throw error instanceof SkeinError ? new ProblemError({ kind: 'missing', what: error.message, next: 'skein up' }) : error;
+    throw error instanceof SkeinError
+      ? new ProblemError({ kind: 'missing', what: error.message, next: 'skein up' })
+      : error;
   } finally {
     await link?.close();
   }

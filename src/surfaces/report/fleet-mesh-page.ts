@@ -1,4 +1,7 @@
-/** Renders the HTML report of a fleet's mesh: its KPIs, when members committed, a map of its clusters, and its incidents. */
+/**
+ * Renders the HTML report of a fleet's mesh: its KPIs, when members committed, a map of its
+ * clusters, and its incidents.
+ */
 import { formatDuration } from '../../core/kernel/duration.ts';
 import { type Markup, markup, short } from './markup.ts';
 import { pageDocument } from './page-document.ts';
@@ -28,9 +31,19 @@ export interface FleetMeshReport {
     readonly target: string;
     readonly met: boolean | null;
   }[];
-  /** Earliest first. Each bin is `stepMs` wide, and those at `-limitMs` and `limitMs` have all earlier and later commits. */
-  readonly arrivals: { readonly bins: readonly Bin[]; readonly stepMs: number; readonly limitMs: number };
-  readonly sectors: readonly { readonly name: string; readonly clusterSummaries?: readonly Cluster[] }[];
+  /**
+   * Earliest first. Each bin is `stepMs` wide, and those at `-limitMs` and `limitMs` have all
+   * earlier and later commits.
+   */
+  readonly arrivals: {
+    readonly bins: readonly Bin[];
+    readonly stepMs: number;
+    readonly limitMs: number;
+  };
+  readonly sectors: readonly {
+    readonly name: string;
+    readonly clusterSummaries?: readonly Cluster[];
+  }[];
   readonly conflicts: readonly string[];
   readonly incidents: readonly string[];
 }
@@ -89,16 +102,18 @@ function arrivalChart({ bins, stepMs, limitMs }: FleetMeshReport['arrivals']): M
   const most = Math.max(...bins.map(({ commits }) => commits));
   const x = (ms: number): number => Math.round((620 * (ms - from)) / (until - from));
   const isNear = ({ lateMs }: Bin): boolean => lateMs >= -NEAR_MS && lateMs < NEAR_MS;
-  const count = (some: readonly Bin[]): string => formatCount(some.reduce((sum, { commits }) => sum + commits, 0));
+  const count = (some: readonly Bin[]): string =>
+    formatCount(some.reduce((sum, { commits }) => sum + commits, 0));
   const summary = `${count(bins.filter(isNear))} of ${count(bins)} commits were within ${NEAR_MS} ms of T`;
 
   const bars = bins.map((bin) => {
     const height = Math.max(2, Math.round((180 * bin.commits) / most));
     return markup`<rect x="${x(bin.lateMs)}" y="${200 - height}" width="${x(bin.lateMs + stepMs) - x(bin.lateMs) - 1}" height="${height}" fill="var(${isNear(bin) ? '--ready' : '--transit'})"><title>${formatCount(bin.commits)} from ${bin.lateMs} ms</title></rect>`;
   });
-  const ticks = Array.from({ length: (2 * limitMs) / NEAR_MS + 1 }, (_, i) => i * NEAR_MS - limitMs).filter(
-    (ms) => ms >= from && ms <= until,
-  );
+  const ticks = Array.from(
+    { length: (2 * limitMs) / NEAR_MS + 1 },
+    (_, i) => i * NEAR_MS - limitMs,
+  ).filter((ms) => ms >= from && ms <= until);
   return markup`<figure><svg viewBox="0 0 620 225" role="img" aria-label="${summary}">
     <rect x="${x(-NEAR_MS)}" y="10" width="${x(NEAR_MS) - x(-NEAR_MS)}" height="190" fill="var(--ready)" opacity=".1" />
     ${bars}<line x1="${x(0)}" x2="${x(0)}" y1="4" y2="200" stroke="var(--ink)" />

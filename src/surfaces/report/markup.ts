@@ -1,6 +1,7 @@
 /**
- * An HTML template tag that escapes every value except markup made by the same tag, so text from agents, file names and tests
- * cannot inject HTML. Invisible characters, such as terminal escapes and bidirectional controls, are shown by their code points.
+ * An HTML template tag that escapes every value except markup made by the same tag, so text from
+ * agents, file names and tests cannot inject HTML. Invisible characters, such as terminal escapes
+ * and bidirectional controls, are shown by their code points.
  */
 import { INVISIBLE } from '../../core/structures/invisible-text.ts';
 
@@ -25,7 +26,10 @@ export class Markup {
 
 export type Value = string | number | Markup | readonly Value[] | null | false;
 
-/** The template tag. Values are escaped for text and for double-quoted attributes; null and false render as nothing. */
+/**
+ * The template tag. Values are escaped for text and for double-quoted attributes; null and false
+ * render as nothing.
+ */
 export function markup(strings: TemplateStringsArray, ...values: readonly Value[]): Markup {
   return Markup.of(strings, values);
 }
@@ -37,18 +41,32 @@ function renderValue(value: Value): string {
   return value.map(renderValue).join('');
 }
 
-const ENTITIES: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', '>': '&gt;', '"': '&quot;', "'": '&#39;' };
-/** The most invisible characters in one text that are shown by their code points. The rest become U+FFFD. */
-const HIDDEN_MAX = 400; // a code point takes several characters to show, so binary data would otherwise grow many times over
+const ENTITIES: Readonly<Record<string, string>> = {
+  '&': '&amp;',
+  '<': '&lt;',
+  '>': '&gt;',
+  '"': '&quot;',
+  "'": '&#39;',
+};
+/**
+ * The most invisible characters in one text that are shown by their code points. The rest become
+ * U+FFFD.
+ */
+// A code point takes several characters to show, so binary data would otherwise grow many times
+// over.
+const HIDDEN_MAX = 400;
 
 function escape(text: string): string {
   const plain = text.replaceAll(/[&<>"']/g, (char) => ENTITIES[char]!);
   let shownCount = 0;
   return plain.replaceAll(INVISIBLE, (char) => {
-    if (char === '\u00a0') return char; // the report itself puts a no-break space between a number and its unit
+    // The report itself puts a no-break space between a number and its unit.
+    if (char === '\u00a0') return char;
     shownCount += 1;
     if (shownCount > HIDDEN_MAX) return '\u{fffd}';
-    return char === '\u001b' ? '\u241b' : `\u27e8${char.codePointAt(0)!.toString(16).padStart(4, '0')}\u27e9`;
+    return char === '\u001b'
+      ? '\u241b'
+      : `\u27e8${char.codePointAt(0)!.toString(16).padStart(4, '0')}\u27e9`;
   });
 }
 

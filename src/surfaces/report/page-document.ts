@@ -1,4 +1,7 @@
-/** Wraps the body of a mesh's report in a self-contained document, whose policy admits only its own style and script. */
+/**
+ * Wraps the body of a mesh's report in a self-contained document, whose policy admits only its own
+ * style and script.
+ */
 import { createHash } from 'node:crypto';
 import { type Markup, markup } from './markup.ts';
 import { STYLE } from './style.ts';
@@ -14,7 +17,8 @@ onkeydown = (event) => {
   if (event.key === 't' && !event.ctrlKey && !event.metaKey && !event.altKey) toggleTheme();
 };
 onbeforeprint = () => document.querySelectorAll('details').forEach((each) => (each.open = true));`;
-const cspHash = (text: string): string => `'sha256-${createHash('sha256').update(text).digest('base64')}'`;
+const cspHash = (text: string): string =>
+  `'sha256-${createHash('sha256').update(text).digest('base64')}'`;
 
 /** `body` must have a theme button. */
 export function pageDocument(headline: string, body: Markup, ownStyle: string): string {

@@ -1,4 +1,7 @@
-/** Records what the HTTP API answers about one run, so that the console's views can show that run without a server. */
+/**
+ * Records what the HTTP API answers about one run, so that the console's views can show that run
+ * without a server.
+ */
 import { errorMessage } from '../../core/kernel/errors.ts';
 import type { RunView } from '../../features/runs/index.ts';
 import type { Runs } from '../../operations/repo/index.ts';
@@ -12,7 +15,10 @@ import type { Surface } from '../shared/surface.ts';
 import { attemptEvidence } from '../shared/task-evidence.ts';
 import { groupRounds } from '../../features/runs/task-rounds.ts';
 
-/** Diffs and transcripts are recorded up to these limits, the most important first. The page says when one is missing. */
+/**
+ * Diffs and transcripts are recorded up to these limits, the most important first. The page says
+ * when one is missing.
+ */
 const DETAIL_CHARS_MAX = 4_000_000;
 const DIFFS_MAX = 200;
 /** Images have a limit of their own, so that they cannot crowd out a diff. */
@@ -29,7 +35,11 @@ export interface ReportData {
   readonly version: string;
   readonly writtenAt: string;
   /** The result of verifying the run's ledger, or null if it could not be read. */
-  readonly ledger: { readonly isSound: boolean; readonly entries: number; readonly root: string } | null;
+  readonly ledger: {
+    readonly isSound: boolean;
+    readonly entries: number;
+    readonly root: string;
+  } | null;
   /** By the path below `/api/v1`, with its query. */
   readonly responses: Readonly<Record<string, unknown>>;
 }
@@ -42,9 +52,17 @@ interface Page<T> {
 
 export async function recordRun(runs: Runs, view: RunView, surface: Surface): Promise<ReportData> {
   const { run } = view.run.spec;
-  const context = openContext({ surface: { ...surface, openRuns: async () => ({ ok: true, value: runs }) }, home: runs.home });
+  const context = openContext({
+    surface: { ...surface, openRuns: async () => ({ ok: true, value: runs }) },
+    home: runs.home,
+  });
   try {
-    (await runReader(context))!.pin(run, { view, live: false, asOf: view.run.endedAt ?? surface.now(), runId: undefined });
+    (await runReader(context))!.pin(run, {
+      view,
+      live: false,
+      asOf: view.run.endedAt ?? surface.now(),
+      runId: undefined,
+    });
     const recorder = new Recorder({ ...context, isSnapshot: true });
     await recordLists(recorder, view);
     await recordAttempts(recorder, view);
@@ -68,11 +86,18 @@ async function recordLists(recorder: Recorder, { run: { spec }, tasks }: RunView
   await recorder.get('/runs/:run/graph', { run }, GROUPED);
   await recorder.getAll('/runs/:run/tasks', { run }, GROUPED);
   await recorder.get('/board', {}, { ...GROUPED, run, limit: CARDS_PER_COLUMN });
-  for (const column of COLUMNS) await recorder.getAll('/board', {}, { ...GROUPED, run, column, limit: 500 });
-  for (const task of groupRounds(tasks).keys()) await recorder.get('/runs/:run/tasks/:task', { run, task }, GROUPED);
+  for (const column of COLUMNS) {
+    await recorder.getAll('/board', {}, { ...GROUPED, run, column, limit: 500 });
+  }
+  for (const task of groupRounds(tasks).keys()) {
+    await recorder.get('/runs/:run/tasks/:task', { run, task }, GROUPED);
+  }
 }
 
-async function recordAttempts(recorder: Recorder, { run: { spec }, tasks }: RunView): Promise<void> {
+async function recordAttempts(
+  recorder: Recorder,
+  { run: { spec }, tasks }: RunView,
+): Promise<void> {
   const rank = (outcome: string): number => (outcome === 'held' ? 0 : outcome === 'landed' ? 1 : 2);
   const attempts = tasks
     .flatMap((task) => task.attempts.map((attempt) => ({ task, attempt })))
@@ -111,10 +136,17 @@ async function recordAttempts(recorder: Recorder, { run: { spec }, tasks }: RunV
   const imageCharsMax = recorder.chars + IMAGE_CHARS_MAX;
   for (const { params } of attempts.filter(({ hasPictures }) => hasPictures)) {
     for (const picture of (await recorder.getAll(`${ATTEMPT}/pictures`, params)).keys()) {
-      await recorder.getAll(`${ATTEMPT}/pictures/:picture`, { ...params, picture }, {}, imageCharsMax);
+      await recorder.getAll(
+        `${ATTEMPT}/pictures/:picture`,
+        { ...params, picture },
+        {},
+        imageCharsMax,
+      );
     }
   }
-  for (const { params, query } of imageFiles) await recorder.getAll(`${ATTEMPT}/image`, params, query, imageCharsMax);
+  for (const { params, query } of imageFiles) {
+    await recorder.getAll(`${ATTEMPT}/image`, params, query, imageCharsMax);
+  }
 }
 
 class Recorder {
@@ -131,22 +163,39 @@ class Recorder {
   async get<T>(pattern: string, params: Values, query: Values = {}): Promise<Page<T>> {
     const route = RUN_ROUTES.find(({ method, path }) => method === 'GET' && path === pattern)!;
     const request = { context: this.#context, params, query } as unknown as ApiRequest;
-    const response = await (async () => route.handle(request))().catch((error: unknown) => ({ problem: errorMessage(error) }));
-    const path = pattern.replaceAll(/:(\w+)/g, (_, name: string) => encodeURIComponent(params[name]!));
+    const response = await (async () => route.handle(request))().catch((error: unknown) => ({
+      problem: errorMessage(error),
+    }));
+    const path = pattern.replaceAll(/:(\w+)/g, (_, name: string) =>
+      encodeURIComponent(params[name]!),
+    );
     const search = new URLSearchParams(
-      Object.entries(query).flatMap(([name, value]): [string, string][] => (value === false ? [] : [[name, String(value)]])),
+      Object.entries(query).flatMap(([name, value]): [string, string][] =>
+        value === false ? [] : [[name, String(value)]],
+      ),
     );
     this.responses[`${path}?${search.toString()}`] = response;
     this.chars += JSON.stringify(response).length;
     return response as Page<T>;
   }
 
-  /** Records the pages of a list until the responses have reached `charsMax`, and returns their items. */
-  async getAll<T>(pattern: string, params: Values, query: Values = {}, charsMax = Infinity): Promise<T[]> {
+  /**
+   * Records the pages of a list until the responses have reached `charsMax`, and returns their
+   * items.
+   */
+  async getAll<T>(
+    pattern: string,
+    params: Values,
+    query: Values = {},
+    charsMax = Infinity,
+  ): Promise<T[]> {
     const all: T[] = [];
     let cursor: Values | null = {};
     while (cursor !== null && this.chars < charsMax) {
-      const { items = [], next = null }: Page<T> = await this.get<T>(pattern, params, { ...query, ...cursor });
+      const { items = [], next = null }: Page<T> = await this.get<T>(pattern, params, {
+        ...query,
+        ...cursor,
+      });
       all.push(...items);
       cursor = next === null ? null : { cursor: next };
     }

@@ -5,7 +5,8 @@ import { TOKENS } from '../console/theme.ts';
 type Rgb = readonly [number, number, number];
 
 const THEMES = ['light', 'dark'] as const;
-const token = (name: string, theme: (typeof THEMES)[number]): string => TOKENS[name]![theme === 'light' ? 0 : 1];
+const token = (name: string, theme: (typeof THEMES)[number]): string =>
+  TOKENS[name]![theme === 'light' ? 0 : 1];
 
 function linear(hex: string): Rgb {
   const channel = (at: number): number => {
@@ -15,9 +16,13 @@ function linear(hex: string): Rgb {
   return [channel(1), channel(3), channel(5)];
 }
 
-const times = (m: readonly Rgb[], [r, g, b]: Rgb): Rgb => m.map((row) => row[0] * r + row[1] * g + row[2] * b) as unknown as Rgb;
+const times = (m: readonly Rgb[], [r, g, b]: Rgb): Rgb =>
+  m.map((row) => row[0] * r + row[1] * g + row[2] * b) as unknown as Rgb;
 
-/** How eyes that lack one kind of cone see linear light. Source: Machado, Oliveira, Fernandes 2009, severity 1. */
+/**
+ * How eyes that lack one kind of cone see linear light. Source: Machado, Oliveira, Fernandes 2009,
+ * severity 1.
+ */
 const EYES: Readonly<Record<string, readonly Rgb[]>> = {
   normal: [
     [1, 0, 0],
@@ -81,7 +86,10 @@ describe('colours of the report', () => {
       test(`all states are distinguishable with ${kind} vision in the ${theme} theme`, () => {
         for (const [i, a] of STATES.entries()) {
           for (const b of STATES.slice(i + 1)) {
-            expect(distance(token(a, theme), token(b, theme), eyes), `${a} and ${b}`).toBeGreaterThan(9);
+            expect(
+              distance(token(a, theme), token(b, theme), eyes),
+              `${a} and ${b}`,
+            ).toBeGreaterThan(9);
           }
         }
       });
@@ -100,7 +108,17 @@ describe('colours of the report', () => {
         expect(ratio, `${text} on ${ground}, ${theme}`).toBeGreaterThanOrEqual(4.5);
       };
       for (const ground of ['bg', 'panel', 'raise']) {
-        for (const text of ['ink', 'ink2', 'ink3', 'ready-ink', 'transit-ink', 'conflict-ink', 'open-ink']) on(text, ground);
+        for (const text of [
+          'ink',
+          'ink2',
+          'ink3',
+          'ready-ink',
+          'transit-ink',
+          'conflict-ink',
+          'open-ink',
+        ]) {
+          on(text, ground);
+        }
       }
       for (const ground of ['old', 'old-word', 'new', 'new-word']) on('ink', ground);
       for (const [text, ground] of [
@@ -118,13 +136,18 @@ describe('colours of the report', () => {
       }
       // What is lost recedes on purpose.
       for (const fill of STATES.filter((state) => state !== 'lost')) {
-        expect(contrast(token(fill, theme), token('bg', theme)), `${fill}, ${theme}`).toBeGreaterThanOrEqual(3);
+        expect(
+          contrast(token(fill, theme), token('bg', theme)),
+          `${fill}, ${theme}`,
+        ).toBeGreaterThanOrEqual(3);
       }
     }
   });
 
   test('every colour in use is a design token', () => {
     const used = [...STYLE.matchAll(/var\(--([\w-]+)\)/g)].map((match) => match[1]!);
-    expect(used.filter((name) => !(name in TOKENS) && name !== 'sans' && name !== 'mono')).toEqual([]);
+    expect(used.filter((name) => !(name in TOKENS) && name !== 'sans' && name !== 'mono')).toEqual(
+      [],
+    );
   });
 });

@@ -1,10 +1,11 @@
 /**
- * The stylesheet of a mesh's HTML report. Healthy states are muted and problems stand out. Each state has a shape as well as a
- * colour, and `style.test.ts` checks that colour-blind readers can tell the colours apart.
+ * The stylesheet of a mesh's HTML report. Healthy states are muted and problems stand out. Each
+ * state has a shape as well as a colour, and `style.test.ts` checks that colour-blind readers can
+ * tell the colours apart.
  *
- * The CSS variables come from `TOKENS`, which has a light and a dark value for each. The state colours are used only for state:
- * `--ready` is healthy, `--transit` is in progress, `--open` is a failure, and `--conflict` is a conflict. `--ink` is the text
- * colour.
+ * The CSS variables come from `TOKENS`, which has a light and a dark value for each. The state
+ * colours are used only for state: `--ready` is healthy, `--transit` is in progress, `--open` is a
+ * failure, and `--conflict` is a conflict. `--ink` is the text colour.
  * The class `.n` is a numeric table cell.
  */
 import { TOKENS } from '../console/theme.ts';

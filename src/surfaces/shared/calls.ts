@@ -1,6 +1,6 @@
 /**
- * Runs `skein` commands as child processes on behalf of a server (HTTP, MCP or A2A). A request then behaves exactly like the
- * command. `Calls.end` stops the commands that are still running.
+ * Runs `skein` commands as child processes on behalf of a server (HTTP, MCP or A2A). A request then
+ * behaves exactly like the command. `Calls.end` stops the commands that are still running.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
@@ -9,7 +9,10 @@ import { readProcessIdentity, type ProcessIdentity } from '../../platform/index.
 import { type Parsed, RUN } from './flags.ts';
 
 export interface Call {
-  /** Resolves with the command's JSON output, or with its last error output and exit code if it printed none. */
+  /**
+   * Resolves with the command's JSON output, or with its last error output and exit code if it
+   * printed none.
+   */
   readonly document: Promise<string>;
   /** Resolves with the run's number as soon as the command reports one. */
   readonly run: Promise<string>;
@@ -22,7 +25,9 @@ interface Event {
   readonly type?: string;
 }
 
-const BIN = fileURLToPath(new URL(`../cli/bin.${import.meta.url.endsWith('.ts') ? 'ts' : 'js'}`, import.meta.url));
+const BIN = fileURLToPath(
+  new URL(`../cli/bin.${import.meta.url.endsWith('.ts') ? 'ts' : 'js'}`, import.meta.url),
+);
 
 /** The arguments with which Node runs this installation's `skein`. */
 export function cliArguments(args: readonly string[]): string[] {
@@ -34,18 +39,23 @@ export class Calls {
   readonly #variables: NodeJS.ProcessEnv;
   readonly #open = new Set<ChildProcess>();
 
-  /** With `isForClient`, a program asks for the commands instead of a person, and runs have a daily budget by default. */
+  /**
+   * With `isForClient`, a program asks for the commands instead of a person, and runs have a daily
+   * budget by default.
+   */
   constructor(cwd: string, { isForClient = false }: { readonly isForClient?: boolean } = {}) {
     this.#cwd = cwd;
     this.#variables = { SKEIN_OUTPUT: undefined, SKEIN_FOR_CLIENT: isForClient ? '1' : undefined };
   }
 
   /**
-   * Starts a command. `onLine` receives each line of its standard error, and also the parsed line as `event` if it is JSON.
+   * Starts a command. `onLine` receives each line of its standard error, and also the parsed line
+   * as `event` if it is JSON.
    *
-   * `stdin` is the command's standard input. It may be a function that returns the input, which lets the caller store the child's
-   * process identity before the child starts work. That identity is null if the child has already exited. If this process dies
-   * before the function resolves, the child reads empty input.
+   * `stdin` is the command's standard input. It may be a function that returns the input, which
+   * lets the caller store the child's process identity before the child starts work. That identity
+   * is null if the child has already exited. If this process dies before the function resolves, the
+   * child reads empty input.
    */
   start(
     args: readonly string[],
@@ -53,8 +63,12 @@ export class Calls {
     stdin: string | ((identity: ProcessIdentity | null) => Promise<string>) = '',
     env: NodeJS.ProcessEnv = process.env,
   ): Call {
-    const child = spawn(process.execPath, cliArguments(args), { cwd: this.#cwd, env: { ...env, ...this.#variables } });
-    child.stdin.on('error', () => {}); // a child that exits without reading its input reports the reason itself
+    const child = spawn(process.execPath, cliArguments(args), {
+      cwd: this.#cwd,
+      env: { ...env, ...this.#variables },
+    });
+    // A child that exits without reading its input reports the reason itself.
+    child.stdin.on('error', () => {});
     if (typeof stdin === 'string') {
       child.stdin.end(stdin);
     } else {
@@ -89,19 +103,28 @@ export class Calls {
   }
 
   async end(): Promise<void> {
-    await Promise.all([...this.#open].map((child) => new Promise((resolve) => child.once('close', resolve).kill('SIGTERM'))));
+    await Promise.all(
+      [...this.#open].map(
+        (child) => new Promise((resolve) => child.once('close', resolve).kill('SIGTERM')),
+      ),
+    );
   }
 }
 
 /**
- * Encodes a client's task texts as JSON for the standard input of `skein run -`, where they stay plain text. They must not go on
- * the command line. There, a task's text can name a check in parentheses, and that check would be executed as a shell command.
+ * Encodes a client's task texts as JSON for the standard input of `skein run -`, where they stay
+ * plain text. They must not go on the command line. There, a task's text can name a check in
+ * parentheses, and that check would be executed as a shell command.
  */
 export function encodeTasks(texts: readonly string[], ids: readonly string[] = []): string {
   return JSON.stringify(
     texts.map((each, i) => {
       const [title, ...text] = each.trim().split('\n');
-      return { ...(ids[i] === undefined ? {} : { id: ids[i] }), title, text: text.join('\n').trim() };
+      return {
+        ...(ids[i] === undefined ? {} : { id: ids[i] }),
+        title,
+        text: text.join('\n').trim(),
+      };
     }),
   );
 }

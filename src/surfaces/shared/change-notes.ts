@@ -1,9 +1,12 @@
 /**
- * The notes that are shown beside a landed or held change: what screening flagged in it, its conflicts, the work that it
- * lacks, and the files that were regenerated with it.
+ * The notes that are shown beside a landed or held change: what screening flagged in it, its
+ * conflicts, the work that it lacks, and the files that were regenerated with it.
  */
 import type { work } from '../../features/runs/contracts/index.ts';
-import { accountedHunks, describeAccounted } from '../../features/runs/contracts/accounted-hunks.ts';
+import {
+  accountedHunks,
+  describeAccounted,
+} from '../../features/runs/contracts/accounted-hunks.ts';
 import { comparisonNotes, skipNotes } from '../../features/runs/contracts/completion.ts';
 import { describeLeftOut } from '../../features/runs/contracts/left-out.ts';
 import type { RunSummary } from './schema.ts';
@@ -15,19 +18,31 @@ export const PENDING_TESTS_NOTE =
   'the reproduction has not run yet; after an approval, it is committed with the change if it passes';
 
 /**
- * Returns one line for each note. `shown` are the flags that the caller already lists as reasons for review, and they are left
- * out.
+ * Returns one line for each note. `shown` are the flags that the caller already lists as reasons
+ * for review, and they are left out.
  */
 export function changeNotes(task: Task, shown: Task['flagged'] = task.needsReview): string[] {
   const { flagged = [], regenerated } = task;
   const notes = flagged
-    .filter(({ kind, detail }) => !(shown ?? []).some((other) => other.kind === kind && other.detail === detail))
+    .filter(
+      ({ kind, detail }) =>
+        !(shown ?? []).some((other) => other.kind === kind && other.detail === detail),
+    )
     .map(({ kind, detail }) => `${kind}: ${detail}`);
   // A check that passed has a cause only if it ran twice or could not verify the change.
-  notes.push(...task.verdicts.flatMap(({ status, cause }) => (status === 'green' && cause !== '' ? [cause] : [])));
-  notes.push(...comparisonNotes(task.verdicts).filter((note) => !task.completion?.includes(note)), ...conflictNotes(task));
+  notes.push(
+    ...task.verdicts.flatMap(({ status, cause }) =>
+      status === 'green' && cause !== '' ? [cause] : [],
+    ),
+  );
+  notes.push(
+    ...comparisonNotes(task.verdicts).filter((note) => !task.completion?.includes(note)),
+    ...conflictNotes(task),
+  );
   notes.push(...skipNotes(task.verdicts), ...describeLeftOut(task.leftOut));
-  return regenerated === undefined ? notes : [...notes, `regenerated: ${formatList(regenerated.files, regenerated.filesTotal)}`];
+  return regenerated === undefined
+    ? notes
+    : [...notes, `regenerated: ${formatList(regenerated.files, regenerated.filesTotal)}`];
 }
 
 /** One line for each conflict of the task, with what became of it. */
@@ -36,11 +51,17 @@ export function conflictNotes({ attempts, combined = [], needsReview = [] }: Tas
     .filter(({ outcome }) => outcome === 'conflict')
     .map((attempt) => {
       const resolutions = attempts.filter(({ resolves }) => resolves === attempt.fence);
-      const passed = resolutions.find(({ outcome }) => ['landed', 'held', 'continued'].includes(outcome));
-      return conflictText(attempt) + (passed === undefined ? '' : `; resolved by ${passed.agent} in attempt ${passed.fence}`);
+      const passed = resolutions.find(({ outcome }) =>
+        ['landed', 'held', 'continued'].includes(outcome),
+      );
+      return (
+        conflictText(attempt) +
+        (passed === undefined ? '' : `; resolved by ${passed.agent} in attempt ${passed.fence}`)
+      );
     });
   const explanation = attempts.at(-1)?.explanation?.replaceAll(/\s+/g, ' ');
-  const isShown = explanation === undefined || needsReview.some(({ detail }) => detail.endsWith(explanation));
+  const isShown =
+    explanation === undefined || needsReview.some(({ detail }) => detail.endsWith(explanation));
   return [
     ...new Set(notes),
     ...accountedHunks(attempts).map(describeAccounted),
@@ -52,13 +73,16 @@ export function conflictNotes({ attempts, combined = [], needsReview = [] }: Tas
 /** For example `conflict with parser in CHANGELOG.md`. */
 export function conflictText({ conflict }: Pick<work.AttemptRecord, 'conflict'>): string {
   const { files = [], filesTotal = 0, with: others = [] } = conflict ?? {};
-  const unmarked = conflict === undefined || others.length === 0 ? '' : ', with which it fails the checks';
+  const unmarked =
+    conflict === undefined || others.length === 0 ? '' : ', with which it fails the checks';
   const place = files.length === 0 ? unmarked : ` in ${formatList(files, filesTotal)}`;
   return `conflict with ${others.length === 0 ? 'another change' : formatList(others)}${place}`;
 }
 
 export function combinedNotes(files: readonly string[] = []): string[] {
-  return files.length === 0 ? [] : [`combined with other changes, keeping the lines of both: ${formatList(files)}`];
+  return files.length === 0
+    ? []
+    : [`combined with other changes, keeping the lines of both: ${formatList(files)}`];
 }
 
 function formatList(names: readonly string[], total = names.length): string {

@@ -10,20 +10,52 @@ export function haltDocument(halt: OrderedHalt): object {
 }
 
 export function runsDocument(rows: readonly RunRow[]): object {
-  return { schema: 'skein.runs.v1', runs: rows.map((row) => ({ ...row, startedAt: iso(row.startedAt) })) };
+  return {
+    schema: 'skein.runs.v1',
+    runs: rows.map((row) => ({ ...row, startedAt: iso(row.startedAt) })),
+  };
 }
 
-export function explanationDocument(subject: string, { run, lines, left, mismatches = [] }: Explained): object {
-  const steps = lines.map(({ plain: _plain, attempt: _attempt, ...line }) => ({ ...line, at: iso(line.at) }));
-  return { schema: 'skein.explanation.v1', run, subject, steps, left, ...(mismatches.length > 0 && { mismatches }) };
+export function explanationDocument(
+  subject: string,
+  { run, lines, left, mismatches = [] }: Explained,
+): object {
+  const steps = lines.map(({ plain: _plain, attempt: _attempt, ...line }) => ({
+    ...line,
+    at: iso(line.at),
+  }));
+  return {
+    schema: 'skein.explanation.v1',
+    run,
+    subject,
+    steps,
+    left,
+    ...(mismatches.length > 0 && { mismatches }),
+  };
 }
 
 export function verificationDocument(verified: Verification): object {
   const ledgers = 'ledgers' in verified.report ? verified.report.ledgers : [verified.report];
   const scope = ledgers.some(({ skipped }) => skipped !== undefined) ? { partial: true } : {};
-  if (verified.of === 'cluster') return { schema: 'skein.verify-all.v1', fleet: verified.fleet, ...scope, ...verified.report };
-  if (verified.of === 'directory') return { schema: 'skein.verify-all.v1', ...scope, ...verified.report };
-  const { sound, entries, erased, erasures, pruned = 0, root, signed, witnessed, keys, checkpoint, findings } = verified.report;
+  if (verified.of === 'cluster') {
+    return { schema: 'skein.verify-all.v1', fleet: verified.fleet, ...scope, ...verified.report };
+  }
+  if (verified.of === 'directory') {
+    return { schema: 'skein.verify-all.v1', ...scope, ...verified.report };
+  }
+  const {
+    sound,
+    entries,
+    erased,
+    erasures,
+    pruned = 0,
+    root,
+    signed,
+    witnessed,
+    keys,
+    checkpoint,
+    findings,
+  } = verified.report;
   const counts = {
     ...scope,
     entries,
@@ -35,7 +67,18 @@ export function verificationDocument(verified: Verification): object {
     checkpointWarning: verified.report.checkpointWarning,
     keyMissing: verified.report.keyMissing,
   };
-  return { schema: 'skein.verify.v1', run: verified.name, sound, ...counts, root, signed, witnessed, keys, checkpoint, findings };
+  return {
+    schema: 'skein.verify.v1',
+    run: verified.name,
+    sound,
+    ...counts,
+    root,
+    signed,
+    witnessed,
+    keys,
+    checkpoint,
+    findings,
+  };
 }
 
 export function learnedDocument(learned: Learned): object {

@@ -18,25 +18,43 @@ const RequirementResult = Type.Object(
     ),
     tests: described('The number of its tests that pass, or that fail if it is `failing`.', Count),
     why: Type.Optional(Text),
-    hasUnrunTest: described('Set if a test that is listed for it did not run.', Type.Optional(Type.Literal(true))),
+    hasUnrunTest: described(
+      'Set if a test that is listed for it did not run.',
+      Type.Optional(Type.Literal(true)),
+    ),
   },
   closed,
 );
 
 const Objections = Type.Array(
-  Type.Object({ test: Text, isRegression: described('Whether the test passes without the change.', Type.Boolean()) }, closed),
+  Type.Object(
+    {
+      test: Text,
+      isRegression: described('Whether the test passes without the change.', Type.Boolean()),
+    },
+    closed,
+  ),
 );
 
 const ReviewerEvidence = Type.Object(
   {
     author: Text,
-    failed: described('The number of its tests that fail with the change. `objections` has the first 10.', Count),
+    failed: described(
+      'The number of its tests that fail with the change. `objections` has the first 10.',
+      Count,
+    ),
     objections: Objections,
     source: described('The files with the failing tests.', Type.Optional(Text)),
     output: described('The end of their output.', Type.Optional(Text)),
     reason: described("The reason in the reviewer's verdict.", Type.Optional(Text)),
-    response: described("The answer of the change's agent to an objection that stands.", Type.Optional(Text)),
-    repaired: described('The objections to an earlier version, if this one passes all tests.', Objections),
+    response: described(
+      "The answer of the change's agent to an objection that stands.",
+      Type.Optional(Text),
+    ),
+    repaired: described(
+      'The objections to an earlier version, if this one passes all tests.',
+      Objections,
+    ),
     committed: described("The reviewer's files in the change's commit.", Type.Array(Text)),
     leftOut: described('Why the tests are not usable, or not committed.', Type.Optional(Text)),
   },
@@ -72,7 +90,12 @@ export const EvidenceJson = Type.Object(
     migrations: described(
       'The first 10 migrations of the change. `check` passed and applies them, on an empty private `database` if that is set.',
       Type.Optional(
-        Type.Object({ paths: Type.Array(Text), total: Count, check: Type.Optional(Text), database: Type.Optional(Text) }),
+        Type.Object({
+          paths: Type.Array(Text),
+          total: Count,
+          check: Type.Optional(Text),
+          database: Type.Optional(Text),
+        }),
       ),
     ),
     jobsNotRun: described(
@@ -91,9 +114,15 @@ export const EvidenceJson = Type.Object(
             status: Type.Enum(['passes', 'fails', 'missing']),
             author: described('The agent that wrote the tests, or `user`.', Text),
             paths: Type.Array(Text),
-            total: described('The number of tests that fail without the change. `tests` has the first 10.', Count),
+            total: described(
+              'The number of tests that fail without the change. `tests` has the first 10.',
+              Count,
+            ),
             tests: Type.Array(Text),
-            failed: described('The number of tests that fail with the change. `failing` has the first 10.', Count),
+            failed: described(
+              'The number of tests that fail with the change. `failing` has the first 10.',
+              Count,
+            ),
             failing: Type.Array(Text),
             detail: described(
               "For `fails`, the end of the tests' output. For `missing`, the reason. For `passes`, why the tests could not be added to the change, if so.",
@@ -112,7 +141,11 @@ export const EvidenceJson = Type.Object(
               Type.Optional(
                 Type.Array(
                   Type.Object(
-                    { from: Text, path: Text, names: Type.Array(Type.Object({ from: Text, to: Text }, closed)) },
+                    {
+                      from: Text,
+                      path: Text,
+                      names: Type.Array(Type.Object({ from: Text, to: Text }, closed)),
+                    },
                     closed,
                   ),
                 ),
@@ -127,7 +160,10 @@ export const EvidenceJson = Type.Object(
         ),
       ),
     ),
-    reviewer: described('The result of the tests that a reviewer agent wrote, if any.', Type.Optional(ReviewerEvidence)),
+    reviewer: described(
+      'The result of the tests that a reviewer agent wrote, if any.',
+      Type.Optional(ReviewerEvidence),
+    ),
     pictures: described(
       'How the images that the checks write differ with the change. Absent if there are none, and no image file changes.',
       Type.Optional(
@@ -137,7 +173,10 @@ export const EvidenceJson = Type.Object(
             unchanged: Count,
             leftOut: described('Those that were not kept, for example because of a limit.', Count),
             files: described('The image files that the diff changes.', Count),
-            list: described("The run's blob that lists them.", Type.Object({ sha256: Text, bytes: Count }, closed)),
+            list: described(
+              "The run's blob that lists them.",
+              Type.Object({ sha256: Text, bytes: Count }, closed),
+            ),
           },
           closed,
         ),
@@ -145,9 +184,14 @@ export const EvidenceJson = Type.Object(
     ),
     lines: described(
       'Which changed executable lines ran during the tests. `notRun` has at most 30 ranges, in the changed version of each file.',
-      Type.Optional(Type.Object({ total: Count, ran: Count, notRun: Type.Array(LineRange) }, closed)),
+      Type.Optional(
+        Type.Object({ total: Count, ran: Count, notRun: Type.Array(LineRange) }, closed),
+      ),
     ),
-    hunks: described('The results of reverting each hunk on its own.', Type.Optional(trials(LineRange))),
+    hunks: described(
+      'The results of reverting each hunk on its own.',
+      Type.Optional(trials(LineRange)),
+    ),
     mutants: described(
       'The results of injecting small faults into the changed lines.',
       Type.Optional(trials(Type.Object({ path: Text, line: Count, change: Text }, closed))),
@@ -158,7 +202,9 @@ export const EvidenceJson = Type.Object(
     ),
     notMeasured: described(
       'The measurements that are absent or incomplete, and why.',
-      Type.Array(Type.Object({ what: Type.Enum(['lines', 'hunks', 'mutants']), why: Text }, closed)),
+      Type.Array(
+        Type.Object({ what: Type.Enum(['lines', 'hunks', 'mutants']), why: Text }, closed),
+      ),
     ),
     candidates: described(
       'For a task with several candidates: how they compare. Attempts are identified by their `fence`.',
@@ -187,7 +233,12 @@ export const EvidenceJson = Type.Object(
             ),
             differences: described(
               'At most 10 tests on which they behave differently.',
-              Type.Array(Type.Object({ test: Text, passes: Type.Array(Count), fails: Type.Array(Count) }, closed)),
+              Type.Array(
+                Type.Object(
+                  { test: Text, passes: Type.Array(Count), fails: Type.Array(Count) },
+                  closed,
+                ),
+              ),
             ),
             differencesOmitted: Count,
           },
@@ -200,7 +251,10 @@ export const EvidenceJson = Type.Object(
 );
 export type EvidenceJson = Static<typeof EvidenceJson>;
 
-/** The record as it is. Only its type differs, because the lists of a JSON document are not read-only. */
+/**
+ * The record as it is. Only its type differs, because the lists of a JSON document are not
+ * read-only.
+ */
 export function evidenceDocument(evidence: work.Evidence): EvidenceJson {
   return structuredClone(evidence) as EvidenceJson;
 }

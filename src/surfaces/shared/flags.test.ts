@@ -25,11 +25,16 @@ describe('flags', () => {
 
   test('can be repeated as a shell line, with further flags before a -- terminator', () => {
     const parsed = parseFlags('run', ['-m', "it's $HOME", '--', '-x.md'], RUN, 1);
-    expect(parsed.value.commandLine('--agent', 'claude')).toBe(`skein run -m 'it'\\''s $HOME' --agent claude -- -x.md`);
+    expect(parsed.value.commandLine('--agent', 'claude')).toBe(
+      `skein run -m 'it'\\''s $HOME' --agent claude -- -x.md`,
+    );
   });
 
   test.each([
-    [['--max-minuets', '3'], 'usage: skein run has no flag --max-minuets; did you mean --max-minutes?'],
+    [
+      ['--max-minuets', '3'],
+      'usage: skein run has no flag --max-minuets; did you mean --max-minutes?',
+    ],
     [['--agnet', 'claude'], 'usage: skein run has no flag --agnet; did you mean --agent?'],
     [['--parallel', '3'], 'usage: skein run has no flag --parallel; did you mean --max-agents?'],
     [['-j4'], 'usage: skein run has no flag -j; did you mean --max-agents?'],
@@ -37,7 +42,10 @@ describe('flags', () => {
       ['--model', 'opus'],
       "usage: skein run has no flag --model; the model is a flag of the agent, as in --agent 'claude --model opus'",
     ],
-    [['-1.5'], 'usage: skein run has no flag -1.5; to pass it as an argument, put it last, after --'],
+    [
+      ['-1.5'],
+      'usage: skein run has no flag -1.5; to pass it as an argument, put it last, after --',
+    ],
     [['--frobnicate'], 'usage: skein run has no flag --frobnicate'],
     [['--__proto__'], 'usage: skein run has no flag --__proto__'],
     [['--agent'], 'usage: --agent needs a value: --agent SPEC'],

@@ -1,4 +1,6 @@
-/** Finds the tasks that the arguments of `skein review`, `approve`, `reject`, `land` and `pr` name. */
+/**
+ * Finds the tasks that the arguments of `skein review`, `approve`, `reject`, `land` and `pr` name.
+ */
 import type { Runs } from '../../operations/repo/index.ts';
 import {
   chosenRun,
@@ -27,27 +29,43 @@ export interface NamedTasks {
 export interface HeldTasks {
   readonly run: string;
   readonly view: RunView;
-  /** The tasks that the arguments name or, if they name none, all tasks of the run that are held for review. */
+  /**
+   * The tasks that the arguments name or, if they name none, all tasks of the run that are held for
+   * review.
+   */
   readonly tasks: readonly work.TaskRecord[];
   /** Whether the arguments name any task. */
   readonly named: boolean;
 }
 
 /**
- * Resolves the arguments `[run] [task...]`. A leading number is the run, unless it is the only argument, no such run exists,
- * and a task has that id. Without a run, the first task is searched for. Without either, the run is the newest.
+ * Resolves the arguments `[run] [task...]`. A leading number is the run, unless it is the only
+ * argument, no such run exists, and a task has that id. Without a run, the first task is searched
+ * for. Without either, the run is the newest.
  */
-export async function namedTasks(runs: Runs, words: readonly string[], search: TaskSearch): Promise<Outcome<NamedTasks>> {
+export async function namedTasks(
+  runs: Runs,
+  words: readonly string[],
+  search: TaskSearch,
+): Promise<Outcome<NamedTasks>> {
   const first = runNumber(words[0] ?? '');
   const isRunNamed =
     first.ok &&
     (words.length > 1 ||
       (await runs.list()).some((row) => row.run === first.value) ||
-      (await newestRunWithTask(runs, words[0]!).then((found) => !found.ok || found.value === null)));
-  const completed = await completeTaskIds(runs, isRunNamed ? words[0] : null, words.slice(isRunNamed ? 1 : 0));
+      (await newestRunWithTask(runs, words[0]!).then(
+        (found) => !found.ok || found.value === null,
+      )));
+  const completed = await completeTaskIds(
+    runs,
+    isRunNamed ? words[0] : null,
+    words.slice(isRunNamed ? 1 : 0),
+  );
   if (!completed.ok) return completed;
   const ids = [...new Set(completed.value)];
-  const run = await (isRunNamed ? chosenRun(runs, words[0]) : chosenRunForTask(runs, undefined, ids[0], search));
+  const run = await (isRunNamed
+    ? chosenRun(runs, words[0])
+    : chosenRunForTask(runs, undefined, ids[0], search));
   if (!run.ok) return run;
   const read = await runs.read(run.value);
   if (!read.ok) return read;
@@ -72,7 +90,9 @@ export async function namedTasks(runs: Runs, words: readonly string[], search: T
 /** The records of the named tasks. A held follow-up stands for the task that it continues. */
 export function namedRecords({ view, ids }: NamedTasks): work.TaskRecord[] {
   const newest = newestTasks(view.tasks);
-  const wanted = new Set(ids.map((id) => (newest.get(id)?.state === 'held' ? newest.get(id)!.spec.id : id)));
+  const wanted = new Set(
+    ids.map((id) => (newest.get(id)?.state === 'held' ? newest.get(id)!.spec.id : id)),
+  );
   return view.tasks.filter(({ spec }) => wanted.has(spec.id));
 }
 
@@ -81,7 +101,11 @@ export async function heldRecords({ repository }: Runs, view: RunView): Promise<
   return view.tasks.filter(({ spec, state }) => state === 'held' && !dismissed.has(spec.id));
 }
 
-export async function heldTasks(runs: Runs, words: readonly string[], ask?: TaskSearch['ask']): Promise<Outcome<HeldTasks>> {
+export async function heldTasks(
+  runs: Runs,
+  words: readonly string[],
+  ask?: TaskSearch['ask'],
+): Promise<Outcome<HeldTasks>> {
   const found = await namedTasks(runs, words, { kinds: ['change'], ...(ask && { ask }) });
   if (!found.ok) return found;
   const { run, view, ids } = found.value;
@@ -89,6 +113,8 @@ export async function heldTasks(runs: Runs, words: readonly string[], ask?: Task
   const other = tasks.find(({ state }) => state !== 'held');
   if (other === undefined) return { ok: true, value: { run, view, tasks, named: ids.length > 0 } };
   const what = `task ${other.spec.id} does not need review: it is ${other.state === 'landed' ? 'finished' : stateText(other)}`;
-  const details = [`to tell its agent something: skein reply ${run} ${shellWord(other.spec.id)} -m TEXT`];
+  const details = [
+    `to tell its agent something: skein reply ${run} ${shellWord(other.spec.id)} -m TEXT`,
+  ];
   return { ok: false, problem: { kind: 'refused', what, details, next: `skein review ${run}` } };
 }

@@ -1,4 +1,7 @@
-/** The state directory of an operating command, from `--home`, `SKEIN_HOME` or the working directory. */
+/**
+ * The state directory of an operating command, from `--home`, `SKEIN_HOME` or the working
+ * directory.
+ */
 import { type Location, namesRun, openDirectory } from '../../operations/location.ts';
 import type { Runs } from '../../operations/repo/index.ts';
 import { locateHome } from '../../platform/home-location.ts';
@@ -7,15 +10,23 @@ import type { Parsed } from './flags.ts';
 import type { Surface } from './surface.ts';
 
 /** The absolute path of the state directory. With `create`, it need not exist yet. */
-export function resolveHome(flags: Parsed, surface: Surface, { create = false } = {}): Outcome<string> {
+export function resolveHome(
+  flags: Parsed,
+  surface: Surface,
+  { create = false } = {},
+): Outcome<string> {
   return locateHome({ cwd: surface.cwd, env: surface.env, home: flags.text('home'), create });
 }
 
 /**
- * Opens the handle to the halts, ledgers and runs of the state directory, which may be outside any git
- * repository.
+ * Opens the handle to the halts, ledgers and runs of the state directory, which may be outside any
+ * git repository.
  */
-export function openState(flags: Parsed, surface: Surface, { create = false, isForRun = false } = {}): Promise<Outcome<Runs>> {
+export function openState(
+  flags: Parsed,
+  surface: Surface,
+  { create = false, isForRun = false } = {},
+): Promise<Outcome<Runs>> {
   return openDirectory(
     { ...locationFromFlags(flags, surface), create },
     isForRun || namesRun(flags.text('run') ?? flags.words[0]),
@@ -24,7 +35,13 @@ export function openState(flags: Parsed, surface: Surface, { create = false, isF
 
 /** The `Location` that the flags and the environment describe, without cluster settings. */
 export function locationFromFlags(flags: Parsed, { cwd, env, openRuns }: Surface): Location {
-  return { cwd, env, home: flags.text('home'), hasRuns: flags.text('home') === null, openRepository: openRuns };
+  return {
+    cwd,
+    env,
+    home: flags.text('home'),
+    hasRuns: flags.text('home') === null,
+    openRepository: openRuns,
+  };
 }
 
 export function isHomeNamed(flags: Parsed, surface: Surface): boolean {

@@ -139,8 +139,23 @@ export {
   stateWord,
 } from './summary-text.ts';
 export { titleBeside } from './titles.ts';
-export { attemptCountText, attemptName, attemptRole, byNumber, isRejected, newlySentBack } from './attempt-text.ts';
-export { attemptMarks, withoutShifted, type DiffMark, diffMarks, type LineMark, markLegend, shownCommit } from './diff-marks.ts';
+export {
+  attemptCountText,
+  attemptName,
+  attemptRole,
+  byNumber,
+  isRejected,
+  newlySentBack,
+} from './attempt-text.ts';
+export {
+  attemptMarks,
+  withoutShifted,
+  type DiffMark,
+  diffMarks,
+  type LineMark,
+  markLegend,
+  shownCommit,
+} from './diff-marks.ts';
 export { evidenceStepText, isHeldForReproduction, taskEvidenceLines } from './summary-text.ts';
 export {
   attemptEvidence,
@@ -150,11 +165,23 @@ export {
   type Labelled,
   taskLabel,
 } from './task-evidence.ts';
-export { changeNotes, combinedNotes, conflictNotes, conflictText, PENDING_TESTS_NOTE } from './change-notes.ts';
+export {
+  changeNotes,
+  combinedNotes,
+  conflictNotes,
+  conflictText,
+  PENDING_TESTS_NOTE,
+} from './change-notes.ts';
 export { errorLines } from './error-text.ts';
 export { type Activity, activityText, ActivityWatch, type AgentStep } from './agent-activity.ts';
 export { heldTasks, namedTasks } from './held-tasks.ts';
-export { awaitsPerson, checkResultText, concernsUser, hasCheckPassed, stateText } from './summary-text.ts';
+export {
+  awaitsPerson,
+  checkResultText,
+  concernsUser,
+  hasCheckPassed,
+  stateText,
+} from './summary-text.ts';
 export {
   explanationDocument,
   haltDocument,
@@ -165,8 +192,19 @@ export {
   runsDocument,
   verificationDocument,
 } from './documents.ts';
-export { flowDocument, readShownRun, runStatusDocument, statusDocument } from './status-document.ts';
-export { listMessages, readReview, type Review, reviewDocument, waitingMessages } from './review.ts';
+export {
+  flowDocument,
+  readShownRun,
+  runStatusDocument,
+  statusDocument,
+} from './status-document.ts';
+export {
+  listMessages,
+  readReview,
+  type Review,
+  reviewDocument,
+  waitingMessages,
+} from './review.ts';
 export { activeUsageLimits, usageLimitDocument, usageLimitText } from './usage-limits.ts';
 export { waitingLines } from './waiting-tasks.ts';
 export { readDiff } from './diff/diff.ts';

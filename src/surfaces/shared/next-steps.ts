@@ -3,7 +3,10 @@ import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { DISMISSED } from '../../core/structures/plain-names.ts';
 import type { work } from '../../features/runs/contracts/index.ts';
 
-/** Returns a command or an instruction, or '' for a task that is done, in progress or only waiting for others. */
+/**
+ * Returns a command or an instruction, or '' for a task that is done, in progress or only waiting
+ * for others.
+ */
 export function nextStep(
   run: string,
   { spec, state, detail, attempts, cancelledBy, follows = spec.id }: work.TaskRecord,
@@ -18,8 +21,10 @@ export function nextStep(
   const retry = `retry with skein resume ${run}`;
   if (last.outcome === 'agent-failed') return `${logs} shows why the agent failed; ${retry}`;
   const [first] = last.violations;
-  const change = last.change === null ? '' : `git show ${last.change.slice(0, 12)} shows the change; `;
-  // The advice depends on the first rule that the last attempt broke. A task in the state `open` has no attempts left.
+  const change =
+    last.change === null ? '' : `git show ${last.change.slice(0, 12)} shows the change; `;
+  // The advice depends on the first rule that the last attempt broke. A task in the state `open`
+  // has no attempts left.
   switch (first?.rule ?? 'none') {
     case 'outside-claim':
       return `add the file to the task's claims and start a new run, or ${retry}`;

@@ -1,4 +1,7 @@
-/** Reads a run from another process, and builds the same summary that the run itself prints, together with whether it is live. */
+/**
+ * Reads a run from another process, and builds the same summary that the run itself prints,
+ * together with whether it is live.
+ */
 import type { Runs } from '../../operations/repo/index.ts';
 import type { HaltRow, Outcome } from '../../platform/index.ts';
 import type { RunReading } from '../../features/runs/index.ts';
@@ -13,12 +16,17 @@ export interface RunStatus {
   readonly halts: readonly HaltRow[];
 }
 
-export async function readRun(runs: Runs, run: string, surface: Pick<Surface, 'now' | 'versions'>): Promise<Outcome<RunStatus>> {
+export async function readRun(
+  runs: Runs,
+  run: string,
+  surface: Pick<Surface, 'now' | 'versions'>,
+): Promise<Outcome<RunStatus>> {
   const found = await runs.read(run);
   if (!found.ok) return found;
   const reading = found.value;
   const { phase } = reading.view.run;
-  // `stored` means that no process has the run open. If the run has not ended, its process must have died.
+  // `stored` means that no process has the run open. If the run has not ended, its process must
+  // have died.
   const interrupted = reading.state === 'stored' && phase !== 'finished' && phase !== 'stopped';
   const now = reading.state === 'live' ? surface.now() : reading.asOf;
   const report = await runs.reportOf(run);

@@ -1,6 +1,7 @@
 /**
- * Reads what awaits a person's approval, for `skein review`: the messages that a fleet's policy holds, and the tasks of all
- * runs that need a person. Each comes with the commands that deal with it.
+ * Reads what awaits a person's approval, for `skein review`: the messages that a fleet's policy
+ * holds, and the tasks of all runs that need a person. Each comes with the commands that deal with
+ * it.
  */
 import type { work } from '../../features/runs/contracts/index.ts';
 import { StorageError } from '../../core/kernel/index.ts';
@@ -38,7 +39,8 @@ import { originalId } from '../../features/runs/delivery/dismissals.ts';
 export type Review = Awaited<ReturnType<typeof readReview>>;
 
 /**
- * The messages that await approval. `words` are the command's positional arguments. Returns null in two cases:
+ * The messages that await approval. `words` are the command's positional arguments. Returns null in
+ * two cases:
  * - `words` name a run or a task instead of approval requests.
  * - The state directory has no fleet or flow.
  */
@@ -49,12 +51,15 @@ export async function waitingMessages(
 ): Promise<StoredApprovals | null> {
   if (words.length > 0 && !words.some(isApprovalId)) return null;
   const found = await findApprovals(deployment, words, withData);
-  return deployment.kind === 'directory' && found.flows.length + found.unreadable.length === 0 ? null : found;
+  return deployment.kind === 'directory' && found.flows.length + found.unreadable.length === 0
+    ? null
+    : found;
 }
 
 /**
- * Reads the messages and changes to review. `words` are either approval ids, or a run and its tasks. `flags` are appended to the
- * suggested commands for messages. In the result, `named` says whether `words` selected particular items.
+ * Reads the messages and changes to review. `words` are either approval ids, or a run and its
+ * tasks. `flags` are appended to the suggested commands for messages. In the result, `named` says
+ * whether `words` selected particular items.
  */
 export async function readReview(
   deployment: Deployment,
@@ -65,17 +70,29 @@ export async function readReview(
   const waiting = await waitingMessages(deployment, words, true);
   const messages = waiting && listMessages(waiting, flags);
   const runs = deployment.kind === 'directory' ? await deployment.runs() : null;
-  // The result has only messages in three cases: the deployment is a cluster, the user asked for particular messages, or there is
-  // a flow but no run.
-  if (runs === null || (messages !== null && (words.length > 0 || (await runs.list()).length === 0))) {
-    return { run: null, shown: [], tasks: [], inbox: [], unreadableRuns: [], named: words.length > 0, messages };
+  // The result has only messages in three cases: the deployment is a cluster, the user asked for
+  // particular messages, or there is a flow but no run.
+  if (
+    runs === null ||
+    (messages !== null && (words.length > 0 || (await runs.list()).length === 0))
+  ) {
+    return {
+      run: null,
+      shown: [],
+      tasks: [],
+      inbox: [],
+      unreadableRuns: [],
+      named: words.length > 0,
+      messages,
+    };
   }
   const found = unwrap(await namedTasks(runs, words, { ...(ask && { ask }) }));
   const { run, view, ids } = found;
   const records = ids.length === 0 ? await heldRecords(runs, view) : namedRecords(found);
   const list = await listTasks(runs);
   const isMeant = (one: WaitingTask): boolean =>
-    words.length === 0 || (one.run === run && (ids.length === 0 || ids.includes(one.task) || ids.includes(one.original)));
+    words.length === 0 ||
+    (one.run === run && (ids.length === 0 || ids.includes(one.task) || ids.includes(one.original)));
   const inbox = waitingDocuments(list).filter((_, at) => isMeant(list.waiting[at]!));
   // `skein land` takes a task's finished follow-ups too.
   const withFollowUps = view.tasks.filter(
@@ -85,7 +102,9 @@ export async function readReview(
         task.merge === undefined &&
         records.some(({ spec, state }) => state === 'landed' && spec.id === task.follows)),
   );
-  const shown = await Promise.all(withFollowUps.map((record) => describeChange(runs, view, [record])));
+  const shown = await Promise.all(
+    withFollowUps.map((record) => describeChange(runs, view, [record])),
+  );
   // The id of a follow-up names that round alone.
   const wanted = ids.length === 0 ? records.map(originalId) : ids;
   const tasks = await Promise.all(
@@ -93,13 +112,27 @@ export async function readReview(
       .filter(({ spec }) => wanted.includes(spec.id))
       .map(async (record) => {
         const rounds = record.follows === undefined ? roundsOf(view.tasks, record) : [record];
-        return (rounds.length === 1 ? shown[withFollowUps.indexOf(record)] : undefined) ?? describeChange(runs, view, rounds);
+        return (
+          (rounds.length === 1 ? shown[withFollowUps.indexOf(record)] : undefined) ??
+          describeChange(runs, view, rounds)
+        );
       }),
   );
-  return { run, shown, tasks, inbox, unreadableRuns: list.unreadable, named: ids.length > 0, messages };
+  return {
+    run,
+    shown,
+    tasks,
+    inbox,
+    unreadableRuns: list.unreadable,
+    named: ids.length > 0,
+    messages,
+  };
 }
 
-/** `document` has the diff that these rounds of a task would land or, if the last is unfinished, that with its last change. */
+/**
+ * `document` has the diff that these rounds of a task would land or, if the last is unfinished,
+ * that with its last change.
+ */
 async function describeChange(runs: Runs, view: RunView, rounds: readonly work.TaskRecord[]) {
   const { run } = view.run.spec;
   const record = currentRound(rounds);
@@ -109,11 +142,16 @@ async function describeChange(runs: Runs, view: RunView, rounds: readonly work.T
   const { id, title, needsReview = [], flagged, leftOut, verdicts, evidence } = task;
   const attempt = record.attempts.findLast(({ change }) => change !== null);
   const commit = parts.at(-1)?.commit ?? null;
-  const reproduction = isHeldForReproduction(task) ? await reproductionPatch(runs.repository, run, record) : null;
+  const reproduction = isHeldForReproduction(task)
+    ? await reproductionPatch(runs.repository, run, record)
+    : null;
   const { agent = '', change = null, said = '' } = attempt ?? {};
   const { files = [], filesTotal = 0 } = size ?? task.content ?? attempt ?? {};
   const commandArguments = `${run} ${shellWord(id)} --change ${change?.slice(0, 12)}`;
-  const commands = { approve: `skein approve ${commandArguments}`, reject: `skein reject ${commandArguments} -m REASON` };
+  const commands = {
+    approve: `skein approve ${commandArguments}`,
+    reject: `skein reject ${commandArguments} -m REASON`,
+  };
   const document = {
     task: id,
     title,
@@ -144,7 +182,8 @@ async function describeChange(runs: Runs, view: RunView, rounds: readonly work.T
     rounds: rounds.map(({ spec }) => spec.id),
     commits: parts.map((part) => part.commit),
     hasPendingTests: parts.at(-1)?.pending !== undefined,
-    conversation: (record.messages ?? []).length === 0 ? [] : taskConversation(rounds).map(withImageNames),
+    conversation:
+      (record.messages ?? []).length === 0 ? [] : taskConversation(rounds).map(withImageNames),
   };
 }
 
@@ -152,12 +191,19 @@ function withImageNames(entry: ConversationEntry): ConversationEntry {
   return { from: entry.from, by: entry.by, text: textWithImages(entry), at: entry.at };
 }
 
-/** `diff` is null if it is too large or cannot be read. `size` is set if no single commit has the change. */
+/**
+ * `diff` is null if it is too large or cannot be read. `size` is set if no single commit has the
+ * change.
+ */
 async function readDiff(
   runs: Runs,
   run: string,
   parts: ReturnType<typeof changeParts>,
-): Promise<{ readonly diff: string | null; readonly size?: ChangeSize; readonly shifted?: readonly string[] }> {
+): Promise<{
+  readonly diff: string | null;
+  readonly size?: ChangeSize;
+  readonly shifted?: readonly string[];
+}> {
   if (!isComposite(parts)) {
     const { diffs } = await runs.evidence(
       run,
@@ -176,19 +222,38 @@ async function readDiff(
 }
 
 /**
- * `held` has the held changes of the one run and `changes` its other named tasks, round by round. `cumulative` has the whole change
- * of those with several rounds, and `inbox` what waits in the runs that were asked for.
+ * `held` has the held changes of the one run and `changes` its other named tasks, round by round.
+ * `cumulative` has the whole change of those with several rounds, and `inbox` what waits in the
+ * runs that were asked for.
  */
-export function reviewDocument({ run, shown, tasks, inbox, unreadableRuns, messages }: Review): object {
-  const held = shown.flatMap(({ document, commands }) => (commands === null ? [] : { ...document, ...commands }));
+export function reviewDocument({
+  run,
+  shown,
+  tasks,
+  inbox,
+  unreadableRuns,
+  messages,
+}: Review): object {
+  const held = shown.flatMap(({ document, commands }) =>
+    commands === null ? [] : { ...document, ...commands },
+  );
   const changes = shown.flatMap(({ document, commands }) => (commands === null ? document : []));
-  const cumulative = tasks.flatMap(({ document, rounds }) => (rounds.length > 1 ? { ...document, rounds } : []));
+  const cumulative = tasks.flatMap(({ document, rounds }) =>
+    rounds.length > 1 ? { ...document, rounds } : [],
+  );
   const further = {
     ...(cumulative.length > 0 && { cumulative }),
     ...(changes.length > 0 && { changes }),
     ...(unreadableRuns.length > 0 && { unreadableRuns }),
   };
-  return { schema: 'skein.review.v1', run, held, ...(run !== null && { inbox }), ...further, ...messages };
+  return {
+    schema: 'skein.review.v1',
+    run,
+    held,
+    ...(run !== null && { inbox }),
+    ...further,
+    ...messages,
+  };
 }
 
 export function listMessages({ flows, unreadable }: StoredApprovals, flags: readonly string[]) {

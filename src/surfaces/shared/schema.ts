@@ -1,7 +1,8 @@
 /**
- * The schemas of the JSON documents that Skein prints, from which `schema/*.json` is generated. `described` attaches a
- * description to a schema. A published version may gain fields, but removing a field or changing its meaning needs a new version.
- * Money is in millionths of a USD, and times are in milliseconds or ISO 8601.
+ * The schemas of the JSON documents that Skein prints, from which `schema/*.json` is generated.
+ * `described` attaches a description to a schema. A published version may gain fields, but removing
+ * a field or changing its meaning needs a new version. Money is in millionths of a USD, and times
+ * are in milliseconds or ISO 8601.
  */
 import { type Static, type TSchema, Type } from 'typebox';
 import { described } from '../../core/protocol/schemas/described.ts';
@@ -16,7 +17,10 @@ const Text = Type.String();
 const Count = Type.Integer({ minimum: 0 });
 const Time = Type.String({ format: 'date-time' });
 const orNull = <T extends TSchema>(schema: T) => Type.Union([schema, Type.Null()]);
-const IsEstimate = described('Present when the cost is, or includes, an estimate.', Type.Optional(Type.Literal(true)));
+const IsEstimate = described(
+  'Present when the cost is, or includes, an estimate.',
+  Type.Optional(Type.Literal(true)),
+);
 /** An amount of money or tokens. If it was not reported, it is the string `unknown`, never 0. */
 const Money = Type.Union([Count, Type.Literal('unknown')]);
 const Exit = Type.Integer({ minimum: 0, maximum: 4 });
@@ -27,7 +31,10 @@ const DecisionRecord = Type.Object(
       '`none` means that the agent stated no decisions, and `unreadable` that they were not in the required format.',
       Type.Enum(['stated', 'none', 'unreadable']),
     ),
-    decisions: described("The agent's own claims.", Type.Array(Type.Object({ decision: Text, reason: Text }, closed))),
+    decisions: described(
+      "The agent's own claims.",
+      Type.Array(Type.Object({ decision: Text, reason: Text }, closed)),
+    ),
     omitted: described('The number of further decisions that were left out.', Count),
   },
   closed,
@@ -48,7 +55,10 @@ const Verdict = Type.Object(
     durationMs: Count,
     cached: described('True if the result was reused from an identical tree.', Type.Boolean()),
     notCompared: described('What could hide a new failure.', Type.Optional(Text)),
-    skipNote: described('How many tests were skipped, why, and the grant that may let them run.', Type.Optional(Text)),
+    skipNote: described(
+      'How many tests were skipped, why, and the grant that may let them run.',
+      Type.Optional(Text),
+    ),
   },
   closed,
 );
@@ -68,15 +78,26 @@ const Violation = Type.Object({ rule: Text, detail: Text }, closed);
 
 const Conflict = described(
   'For the outcome `conflict`: the first 50 files in conflict, and the tasks that changed them first.',
-  Type.Optional(Type.Object({ files: Type.Array(Text), filesTotal: Count, with: Type.Array(Text) }, closed)),
+  Type.Optional(
+    Type.Object({ files: Type.Array(Text), filesTotal: Count, with: Type.Array(Text) }, closed),
+  ),
 );
-const Resolves = described('The `fence` of the attempt whose conflict this one resolves.', Type.Optional(Count));
+const Resolves = described(
+  'The `fence` of the attempt whose conflict this one resolves.',
+  Type.Optional(Count),
+);
 const lackingHunk = { path: Text, side: Type.Enum(['own', 'other']), lines: Type.Array(Text) };
 
-/** One attempt of an agent at a task. `fence` serves as its number, and `tier` is its level of escalation. */
+/**
+ * One attempt of an agent at a task. `fence` serves as its number, and `tier` is its level of
+ * escalation.
+ */
 const Attempt = Type.Object(
   {
-    fence: described("Fencing token of the attempt's lease. It increases with every attempt of the task.", Count),
+    fence: described(
+      "Fencing token of the attempt's lease. It increases with every attempt of the task.",
+      Count,
+    ),
     agent: Text,
     role: described(
       'Present if the attempt wrote a reproduction instead of a change.',
@@ -90,11 +111,26 @@ const Attempt = Type.Object(
       "Present if the reproduction's author was asked to revise it after a reply.",
       Type.Optional(Type.Boolean()),
     ),
-    candidate: described('Present if the attempt is one of several candidates for its task.', Type.Optional(Type.Literal(true))),
-    route: described('Why this agent got the attempt.', Type.Optional(Type.Object({ rule: Text, detail: Text }, closed))),
-    automatic: described('True if git made this merge. No agent ran.', Type.Optional(Type.Boolean())),
-    editedBy: described('The person who made this change in a checkout. No agent ran.', Type.Optional(Text)),
-    machine: described('The remote worker that ran the attempt, as given to `--on`.', Type.Optional(Text)),
+    candidate: described(
+      'Present if the attempt is one of several candidates for its task.',
+      Type.Optional(Type.Literal(true)),
+    ),
+    route: described(
+      'Why this agent got the attempt.',
+      Type.Optional(Type.Object({ rule: Text, detail: Text }, closed)),
+    ),
+    automatic: described(
+      'True if git made this merge. No agent ran.',
+      Type.Optional(Type.Boolean()),
+    ),
+    editedBy: described(
+      'The person who made this change in a checkout. No agent ran.',
+      Type.Optional(Text),
+    ),
+    machine: described(
+      'The remote worker that ran the attempt, as given to `--on`.',
+      Type.Optional(Text),
+    ),
     tier: described(
       '1: the first attempt; 2: the same agent, with the error; 3: a fresh agent.',
       Type.Integer({ minimum: 1, maximum: 3 }),
@@ -143,8 +179,14 @@ const Attempt = Type.Object(
         ),
       ),
     ),
-    decisionRecord: described('The decisions that the agent stated, with their reasons.', Type.Optional(DecisionRecord)),
-    change: described("The commit with the agent's change, kept under `refs/skein/`.", orNull(Text)),
+    decisionRecord: described(
+      'The decisions that the agent stated, with their reasons.',
+      Type.Optional(DecisionRecord),
+    ),
+    change: described(
+      "The commit with the agent's change, kept under `refs/skein/`.",
+      orNull(Text),
+    ),
     vet: described(
       "Result of the goal's own check: the items that the change resolves, and how many affected test files ran.",
       orNull(Type.Object({ closed: Type.Array(Text), more: Count, testFiles: Count }, closed)),
@@ -154,7 +196,12 @@ const Attempt = Type.Object(
       Type.Optional(EvidenceJson),
     ),
     filesTotal: Count,
-    files: Type.Array(Type.Object({ path: Text, status: Text, added: Count, removed: Count, binary: Type.Boolean() }, closed)),
+    files: Type.Array(
+      Type.Object(
+        { path: Text, status: Text, added: Count, removed: Count, binary: Type.Boolean() },
+        closed,
+      ),
+    ),
   },
   closed,
 );
@@ -173,7 +220,13 @@ const usageLimit = {
 
 const changeSize = {
   files: Type.Array(
-    Type.Object({ ...Attempt.properties.files.items.properties, isReproduction: Type.Optional(Type.Literal(true)) }, closed),
+    Type.Object(
+      {
+        ...Attempt.properties.files.items.properties,
+        isReproduction: Type.Optional(Type.Literal(true)),
+      },
+      closed,
+    ),
   ),
   filesTotal: Count,
   added: Count,
@@ -213,7 +266,10 @@ const Task = Type.Object(
     agent: orNull(Text),
     commit: orNull(Text),
     conflicts: Count,
-    attempts: described('Oldest first, except that a chosen attempt comes last.', Type.Array(Attempt)),
+    attempts: described(
+      'Oldest first, except that a chosen attempt comes last.',
+      Type.Array(Attempt),
+    ),
     verdicts: Type.Array(Verdict),
     content: described(
       'For a finished or held task: its commit, with the reproduction and derived files. `files` has the first 50.',
@@ -262,11 +318,22 @@ const Task = Type.Object(
       Type.Optional(Reasons),
     ),
     approvedBy: Type.Optional(Text),
-    capabilities: described('What the task requires of its agent.', Type.Optional(Type.Array(Text))),
-    flagged: described('For a finished or held task: new dependencies and network calls in its change.', Type.Optional(Reasons)),
+    capabilities: described(
+      'What the task requires of its agent.',
+      Type.Optional(Type.Array(Text)),
+    ),
+    flagged: described(
+      'For a finished or held task: new dependencies and network calls in its change.',
+      Type.Optional(Reasons),
+    ),
     leftOut: described(
       'Work of the agent that is not in the change: the first new files that git ignores, and the refs that it did not leave checked out.',
-      Type.Optional(Type.Object({ ignored: Type.Array(Text), ignoredTotal: Count, refs: Type.Array(Text) }, closed)),
+      Type.Optional(
+        Type.Object(
+          { ignored: Type.Array(Text), ignoredTotal: Count, refs: Type.Array(Text) },
+          closed,
+        ),
+      ),
     ),
     regenerated: described(
       'For a finished task: the derived files that were regenerated in its commit. `files` has the first 20.',
@@ -274,7 +341,14 @@ const Task = Type.Object(
     ),
     messages: described(
       'The questions of its agent and the replies of people, oldest first. The texts of old ones may be empty; the ledger has all.',
-      Type.Optional(Type.Array(Type.Object({ from: Type.Enum(['agent', 'person']), by: Text, text: Text, at: Time }, closed))),
+      Type.Optional(
+        Type.Array(
+          Type.Object(
+            { from: Type.Enum(['agent', 'person']), by: Text, text: Text, at: Time },
+            closed,
+          ),
+        ),
+      ),
     ),
     merge: described('The commit that this follow-up merges into the branch.', Type.Optional(Text)),
     follows: described(
@@ -282,9 +356,18 @@ const Task = Type.Object(
       Type.Optional(Text),
     ),
     addedBy: described('Who added the task while the run was live.', Type.Optional(Text)),
-    cancelledBy: described('Who cancelled the task. It ends in the state `failed`.', Type.Optional(Text)),
-    dismissed: described('Set if a person has dismissed the task. It keeps its `state`.', Type.Optional(Type.Literal(true))),
-    flaky: described('Tests that failed and then passed on the same tree.', Type.Optional(Type.Array(Text))),
+    cancelledBy: described(
+      'Who cancelled the task. It ends in the state `failed`.',
+      Type.Optional(Text),
+    ),
+    dismissed: described(
+      'Set if a person has dismissed the task. It keeps its `state`.',
+      Type.Optional(Type.Literal(true)),
+    ),
+    flaky: described(
+      'Tests that failed and then passed on the same tree.',
+      Type.Optional(Type.Array(Text)),
+    ),
     next: described('For a task that is not done: what to do about it.', Type.Optional(Text)),
   },
   closed,
@@ -296,7 +379,10 @@ const Finding = Type.Object(
   closed,
 );
 
-/** One execution of a probe. `says` describes what it looks for, and the state `passed-over` means that it was skipped. */
+/**
+ * One execution of a probe. `says` describes what it looks for, and the state `passed-over` means
+ * that it was skipped.
+ */
 const Probe = Type.Object(
   {
     name: Text,
@@ -307,7 +393,9 @@ const Probe = Type.Object(
     durationMs: orNull(Count),
     findings: Type.Array(Finding),
     more: described('Number of findings that are not listed.', Count),
-    measures: Type.Array(Type.Object({ name: Text, value: Type.Number(), unit: Text, text: Text }, closed)),
+    measures: Type.Array(
+      Type.Object({ name: Text, value: Type.Number(), unit: Text, text: Text }, closed),
+    ),
     notes: Type.Array(Text),
     tasks: described('Ids of the tasks that the probe created.', Type.Array(Text)),
   },
@@ -323,21 +411,45 @@ const amounts = {
   files: Type.Optional(Count),
 };
 
-/** The limits that apply to a run. `agentsMax` and `atOnce` limit the number of concurrent agents. */
+/**
+ * The limits that apply to a run. `agentsMax` and `atOnce` limit the number of concurrent agents.
+ */
 const LimitsInForce = Type.Object(
   {
     agentsMax: Count,
     checksMax: Count,
     attemptsMax: Count,
-    wallTimeMs: described('Time limit of one session. 31536000000 (365 days) stands for no limit.', Count),
+    wallTimeMs: described(
+      'Time limit of one session. 31536000000 (365 days) stands for no limit.',
+      Count,
+    ),
     costMax: described('Budget in millionths of a USD; null if none was set.', orNull(Count)),
-    costDayMax: described("Budget of all the repository's runs per 24 hours, in millionths of a USD.", Type.Optional(Count)),
-    each: described('Limits for each attempt. Memory is in bytes.', Type.Optional(Type.Object(amounts, closed))),
-    all: described('Limits for all processes of the run together.', Type.Optional(Type.Object(amounts, closed))),
+    costDayMax: described(
+      "Budget of all the repository's runs per 24 hours, in millionths of a USD.",
+      Type.Optional(Count),
+    ),
+    each: described(
+      'Limits for each attempt. Memory is in bytes.',
+      Type.Optional(Type.Object(amounts, closed)),
+    ),
+    all: described(
+      'Limits for all processes of the run together.',
+      Type.Optional(Type.Object(amounts, closed)),
+    ),
     agents: described(
       'Limits for all attempts of one agent together.',
       Type.Optional(
-        Type.Array(Type.Object({ name: Text, atOnce: Type.Optional(Count), wallTime: Type.Optional(Count), ...amounts }, closed)),
+        Type.Array(
+          Type.Object(
+            {
+              name: Text,
+              atOnce: Type.Optional(Count),
+              wallTime: Type.Optional(Count),
+              ...amounts,
+            },
+            closed,
+          ),
+        ),
       ),
     ),
   },
@@ -371,14 +483,28 @@ const Skipped = described(
           title: Text,
           reason: described(
             "`landed` if it is on the base branch, `ready` if it is only on an earlier run's branch, and otherwise the state of its pull request.",
-            Type.Enum(['landed', 'pull-request-open', 'pull-request-merged', 'pull-request-unknown', 'ready']),
+            Type.Enum([
+              'landed',
+              'pull-request-open',
+              'pull-request-merged',
+              'pull-request-unknown',
+              'ready',
+            ]),
           ),
           commit: described('The commit that has its change.', Text),
-          branch: described('The branch with that commit, unless the task has landed.', Type.Optional(Text)),
-          pullRequest: described("The pull request's URL, if this clone opened it.", Type.Optional(Text)),
+          branch: described(
+            'The branch with that commit, unless the task has landed.',
+            Type.Optional(Text),
+          ),
+          pullRequest: described(
+            "The pull request's URL, if this clone opened it.",
+            Type.Optional(Text),
+          ),
           carried: described(
             'Present if the run starts from its commits: the ids that they name, and the tasks that need them.',
-            Type.Optional(Type.Object({ tasks: Type.Array(Text), neededBy: Type.Array(Text) }, closed)),
+            Type.Optional(
+              Type.Object({ tasks: Type.Array(Text), neededBy: Type.Array(Text) }, closed),
+            ),
           ),
         },
         closed,
@@ -389,8 +515,9 @@ const Skipped = described(
 const Found = Type.Array(Type.Object({ name: Text, command: Text }, closed));
 
 /**
- * The state or result of a run. `swarm` estimates the benefit of concurrent agents: `worth` says whether they pay off,
- * `makespanMs` is the duration with them, and `sequentialMs` is the duration with one agent.
+ * The state or result of a run. `swarm` estimates the benefit of concurrent agents: `worth` says
+ * whether they pay off, `makespanMs` is the duration with them, and `sequentialMs` is the duration
+ * with one agent.
  */
 export const RunSummary = Type.Object(
   {
@@ -398,9 +525,15 @@ export const RunSummary = Type.Object(
     run: described('The run number.', Text),
     repository: Text,
     branch: described('The branch that the changes are committed to.', Text),
-    base: described('The commit that the run started from.', Type.Object({ commit: Text, tree: Text }, closed)),
+    base: described(
+      'The commit that the run started from.',
+      Type.Object({ commit: Text, tree: Text }, closed),
+    ),
     tip: described("The newest commit of the run's branch.", Type.Object({ commit: Text }, closed)),
-    seed: described('Hash of the plan, which determines the order of the tasks.', Type.String({ pattern: '^[0-9a-f]{64}$' })),
+    seed: described(
+      'Hash of the plan, which determines the order of the tasks.',
+      Type.String({ pattern: '^[0-9a-f]{64}$' }),
+    ),
     versions: Versions,
     phase: Type.Enum(['baseline', 'working', 'draining', 'stopped', 'finished', 'interrupted']),
     reason: described('Why the run stopped or finished.', Text),
@@ -424,10 +557,16 @@ export const RunSummary = Type.Object(
         Type.Object(
           {
             verdicts: Type.Array(Verdict),
-            unstable: described('Results that differed between two executions on the same tree.', Type.Array(Text)),
+            unstable: described(
+              'Results that differed between two executions on the same tree.',
+              Type.Array(Text),
+            ),
             serial: Type.Boolean(),
             notes: Type.Array(Text),
-            unusable: described('Checks that cannot judge a change.', Type.Optional(Type.Array(UnusableCheck))),
+            unusable: described(
+              'Checks that cannot judge a change.',
+              Type.Optional(Type.Array(UnusableCheck)),
+            ),
           },
           closed,
         ),
@@ -436,7 +575,10 @@ export const RunSummary = Type.Object(
     cost: Type.Object(
       {
         currency: Type.Literal('USD'),
-        spent: described('Known cost in millionths of a USD: reported, estimated, or charged at the declared price.', Count),
+        spent: described(
+          'Known cost in millionths of a USD: reported, estimated, or charged at the declared price.',
+          Count,
+        ),
         isEstimate: IsEstimate,
         total: Money,
         unknownAttempts: Count,
@@ -462,7 +604,12 @@ export const RunSummary = Type.Object(
     ),
     alerts: described(
       'Alerts, newest first.',
-      Type.Array(Type.Object({ rule: Text, severity: Text, state: Text, detail: Text, runbook: Text, at: Time }, closed)),
+      Type.Array(
+        Type.Object(
+          { rule: Text, severity: Text, state: Text, detail: Text, runbook: Text, at: Time },
+          closed,
+        ),
+      ),
     ),
     usageLimits: described(
       "The agents that are paused by their provider's usage limit. Absent if there are none.",
@@ -470,7 +617,12 @@ export const RunSummary = Type.Object(
     ),
     halts: described(
       'Active halts that cover the run, most severe first. `ends` is the command that ends one; it is empty for a permanent halt.',
-      Type.Array(Type.Object({ id: Text, scope: Text, level: Text, by: Text, reason: Text, ends: Text }, closed)),
+      Type.Array(
+        Type.Object(
+          { id: Text, scope: Text, level: Text, by: Text, reason: Text, ends: Text },
+          closed,
+        ),
+      ),
     ),
     landed: described("Number of finished tasks, whose changes are on the run's branch.", Count),
     tasks: Type.Array(Task),
@@ -479,12 +631,21 @@ export const RunSummary = Type.Object(
       'Whether concurrent agents would speed up the tasks that Skein found; null if it found none.',
       orNull(
         Type.Object(
-          { worth: Type.Boolean(), why: Text, criticalPath: Type.Array(Text), makespanMs: Count, sequentialMs: Count },
+          {
+            worth: Type.Boolean(),
+            why: Text,
+            criticalPath: Type.Array(Text),
+            makespanMs: Count,
+            sequentialMs: Count,
+          },
           closed,
         ),
       ),
     ),
-    probes: described('The probes that looked for work, in order, with their findings.', Type.Array(Probe)),
+    probes: described(
+      'The probes that looked for work, in order, with their findings.',
+      Type.Array(Probe),
+    ),
     remembered: Type.Optional(
       described(
         "What this session added to memory: proposals of accepted changes, and reviewers' reasons. Only in the output of the command that ran it.",
@@ -492,8 +653,14 @@ export const RunSummary = Type.Object(
       ),
     ),
     notes: Type.Array(Text),
-    report: described('Path of the HTML report that is written when the run ends; null if there is none.', orNull(Text)),
-    exit: described('The exit code and its explanation.', Type.Object({ code: Exit, why: Text }, closed)),
+    report: described(
+      'Path of the HTML report that is written when the run ends; null if there is none.',
+      orNull(Text),
+    ),
+    exit: described(
+      'The exit code and its explanation.',
+      Type.Object({ code: Exit, why: Text }, closed),
+    ),
   },
   { ...closed, $id: 'urn:skein:schema:run-summary.v1', title: 'Summary of a run' },
 );
@@ -512,7 +679,10 @@ const event = <K extends string, P extends Record<string, TSchema>>(type: K, pro
     closed,
   );
 
-/** A progress event. In the `plan` event, `attemptsMost` and `minutesMost` are upper bounds for the run. */
+/**
+ * A progress event. In the `plan` event, `attemptsMost` and `minutesMost` are upper bounds for the
+ * run.
+ */
 export const RunEvent = Type.Union(
   [
     event('plan', {
@@ -524,7 +694,14 @@ export const RunEvent = Type.Union(
       sandbox: Sandbox,
     }),
     event('note', { text: Text }),
-    event('phase', { phase: Text, reason: Text, landed: Count, spent: Count, isEstimate: IsEstimate, unknownAttempts: Count }),
+    event('phase', {
+      phase: Text,
+      reason: Text,
+      landed: Count,
+      spent: Count,
+      isEstimate: IsEstimate,
+      unknownAttempts: Count,
+    }),
     event('verdict', { verdict: Verdict }),
     event('alert', { rule: Text, severity: Text, state: Text, detail: Text, runbook: Text }),
     event('usage-limit', usageLimit),
@@ -560,21 +737,43 @@ export const RunEvent = Type.Union(
       isEstimate: IsEstimate,
       violations: Type.Array(Violation),
     }),
-    event('agent', { task: Text, fence: Count, role: Text, kind: Text, tool: orNull(Text), text: Text }),
-    event('landed', { task: Text, agent: Text, commit: Text, files: Count, added: Count, removed: Count, completion: Text }),
+    event('agent', {
+      task: Text,
+      fence: Count,
+      role: Text,
+      kind: Text,
+      tool: orNull(Text),
+      text: Text,
+    }),
+    event('landed', {
+      task: Text,
+      agent: Text,
+      commit: Text,
+      files: Count,
+      added: Count,
+      removed: Count,
+      completion: Text,
+    }),
   ],
-  { $id: 'urn:skein:schema:run-event.v1', title: 'Progress event of a run, one per line on standard error' },
+  {
+    $id: 'urn:skein:schema:run-event.v1',
+    title: 'Progress event of a run, one per line on standard error',
+  },
 );
 export type RunEvent = Static<typeof RunEvent>;
 
 /**
  * The estimate for a run, from simulations in which no real work is done.
- * - `model` holds the assumptions. Its `spread` is the 90th percentile of an attempt's duration, divided by the median.
- * - `gate` describes the checks of one landing: their duration (`ms`), their number (`checks`), and how many of them have a
- * duration from an earlier run (`measured`).
- * - `makespanMs` is the duration of the run, and `byAgents` gives it for several numbers of concurrent agents.
- * - `wouldLand` is the number of tasks that would land, and `wouldLandInTime` the number within the time limit.
- * - `agentsThatPay` is the largest useful number of agents. More would shorten the run by less than 10 %.
+ * - `model` holds the assumptions. Its `spread` is the 90th percentile of an attempt's duration,
+ *   divided by the median.
+ * - `gate` describes the checks of one landing: their duration (`ms`), their number (`checks`), and
+ *   how many of them have a duration from an earlier run (`measured`).
+ * - `makespanMs` is the duration of the run, and `byAgents` gives it for several numbers of
+ *   concurrent agents.
+ * - `wouldLand` is the number of tasks that would land, and `wouldLandInTime` the number within the
+ *   time limit.
+ * - `agentsThatPay` is the largest useful number of agents. More would shorten the run by less than
+ *   10 %.
  */
 const Rehearsal = Type.Object(
   {
@@ -590,7 +789,10 @@ const Rehearsal = Type.Object(
           failedShare: Type.Number({ minimum: 0, maximum: 1 }),
           checkMs: Count,
           setupMs: Count,
-          attemptPrice: Type.Union([Type.Object({ low: Count, high: Count }, closed), Type.Literal('unknown')]),
+          attemptPrice: Type.Union([
+            Type.Object({ low: Count, high: Count }, closed),
+            Type.Literal('unknown'),
+          ]),
           seed: Text,
         },
         closed,
@@ -611,7 +813,9 @@ const Rehearsal = Type.Object(
 );
 export type RehearsalDocument = Static<typeof Rehearsal>;
 
-/** The output of `skein plan`: what a run would do. A task's `startMs` and `finishMs` are estimates. */
+/**
+ * The output of `skein plan`: what a run would do. A task's `startMs` and `finishMs` are estimates.
+ */
 export const PlanDocument = Type.Object(
   {
     schema: Type.Literal('skein.plan.v1'),
@@ -631,7 +835,10 @@ export const PlanDocument = Type.Object(
     sequentialMs: described('Estimated duration with one agent.', Count),
     criticalPath: described('Ids of the longest chain of dependent tasks.', Type.Array(Text)),
     limits: LimitsInForce,
-    attemptsLeast: described('Number of attempts if none fails, including reproductions and candidates.', Type.Optional(Count)),
+    attemptsLeast: described(
+      'Number of attempts if none fails, including reproductions and candidates.',
+      Type.Optional(Count),
+    ),
     attemptsMost: described('Upper bound on the number of attempts.', Count),
     costCap: Money,
     tasks: Type.Array(
@@ -655,7 +862,10 @@ export const PlanDocument = Type.Object(
             'Its working directory. Like `claims`, it is relative to the top of the repository.',
             Type.Optional(Text),
           ),
-          capabilities: described('What the task requires of its agent.', Type.Optional(Type.Array(Text))),
+          capabilities: described(
+            'What the task requires of its agent.',
+            Type.Optional(Type.Array(Text)),
+          ),
           route: described(
             'The agent that the first attempt would go to, and why.',
             Type.Optional(Type.Object({ agent: Text, rule: Text, detail: Text }, closed)),
@@ -674,7 +884,10 @@ export const PlanDocument = Type.Object(
               name: Text,
               source: Text,
               leftOut: described('Why none of its steps runs.', orNull(Text)),
-              missingServices: described('The services that it is tried without.', Type.Array(Text)),
+              missingServices: described(
+                'The services that it is tried without.',
+                Type.Array(Text),
+              ),
               steps: Type.Array(
                 Type.Object(
                   {
@@ -710,34 +923,65 @@ export const PlanDocument = Type.Object(
     evidence: described(
       "The settings for evidence, unless all have their defaults. `reproduce` is an agent's name, or true for each task's own agent.",
       Type.Optional(
-        Type.Object({ depth: Text, reproduce: Type.Union([Type.Boolean(), Text]), candidates: Count, require: Text }, closed),
+        Type.Object(
+          {
+            depth: Text,
+            reproduce: Type.Union([Type.Boolean(), Text]),
+            candidates: Count,
+            require: Text,
+          },
+          closed,
+        ),
       ),
     ),
-    allow: described('Kinds of change that are accepted without review.', Type.Optional(Type.Array(Text))),
+    allow: described(
+      'Kinds of change that are accepted without review.',
+      Type.Optional(Type.Array(Text)),
+    ),
     access: described(
       'Sandbox grants: hidden paths, git-ignored files and local services.',
-      Type.Optional(Type.Object({ read: Type.Array(Text), files: Type.Array(Text), services: Type.Array(Text) }, closed)),
+      Type.Optional(
+        Type.Object(
+          { read: Type.Array(Text), files: Type.Array(Text), services: Type.Array(Text) },
+          closed,
+        ),
+      ),
     ),
-    passEnv: described('Names of the environment variables that agents and checks are given.', Type.Optional(Type.Array(Text))),
+    passEnv: described(
+      'Names of the environment variables that agents and checks are given.',
+      Type.Optional(Type.Array(Text)),
+    ),
     agentsFound: Found,
     notes: Type.Array(Text),
-    rehearsal: described('A simulated estimate of the run. Present when there are tasks but no agent.', Type.Optional(Rehearsal)),
+    rehearsal: described(
+      'A simulated estimate of the run. Present when there are tasks but no agent.',
+      Type.Optional(Rehearsal),
+    ),
   },
   { ...closed, $id: 'urn:skein:schema:plan.v1', title: 'Plan of a run' },
 );
 export type PlanDocument = Static<typeof PlanDocument>;
 
-/** The totals of one side of a comparison, which is a run or an agent. `refused` counts rejected attempts. */
+/**
+ * The totals of one side of a comparison, which is a run or an agent. `refused` counts rejected
+ * attempts.
+ */
 const Figures = Type.Object(
   {
     tasks: Count,
     landed: Count,
-    attempts: described('Attempts to make a change. Those that wrote a reproduction count only towards time and cost.', Count),
+    attempts: described(
+      'Attempts to make a change. Those that wrote a reproduction count only towards time and cost.',
+      Count,
+    ),
     refused: Count,
     saidDone: described('Attempts whose agent finished normally and left a change.', Count),
     verified: described('How many of the tasks that it finished are verified.', Count),
     confirmed: described('How many of the verified tasks are confirmed.', Count),
-    outscored: described('How many of `saidDone` were valid but lost to a better competing change.', Count),
+    outscored: described(
+      'How many of `saidDone` were valid but lost to a better competing change.',
+      Count,
+    ),
     workMs: described('Total duration of all attempts.', Count),
     cost: Money,
     isEstimate: IsEstimate,
@@ -762,9 +1006,15 @@ export const Comparison = Type.Object(
       'Totals, in the order of `sides`. Within a task, null means that the side did not attempt it.',
       Type.Array(Figures),
     ),
-    tasks: Type.Array(Type.Object({ id: Text, title: Text, sides: Type.Array(orNull(Figures)) }, closed)),
+    tasks: Type.Array(
+      Type.Object({ id: Text, title: Text, sides: Type.Array(orNull(Figures)) }, closed),
+    ),
   },
-  { ...closed, $id: 'urn:skein:schema:compare.v1', title: 'Comparison of two runs, or of the agents of one run' },
+  {
+    ...closed,
+    $id: 'urn:skein:schema:compare.v1',
+    title: 'Comparison of two runs, or of the agents of one run',
+  },
 );
 export type Comparison = Static<typeof Comparison>;
 
@@ -781,7 +1031,10 @@ export const ProblemDocument = Type.Object(
     details: Type.Array(Text),
     next: described('The suggested command or action; may be empty.', Text),
     step: Type.Optional(NextStep),
-    rehearsal: described('A simulated estimate of the run. Present when there are tasks but no agent.', Type.Optional(Rehearsal)),
+    rehearsal: described(
+      'A simulated estimate of the run. Present when there are tasks but no agent.',
+      Type.Optional(Rehearsal),
+    ),
   },
   { ...closed, $id: 'urn:skein:schema:problem.v1', title: 'Error' },
 );
@@ -805,7 +1058,10 @@ export const CheckDocument = Type.Object(
       'The commit that the change was compared with, and the revision from which it was derived.',
       Type.Object({ name: Text, commit: Text }, closed),
     ),
-    change: described('`commit` is null for the working tree.', Type.Object({ name: Text, commit: orNull(Text) }, closed)),
+    change: described(
+      '`commit` is null for the working tree.',
+      Type.Object({ name: Text, commit: orNull(Text) }, closed),
+    ),
     ranBase: described(
       'Whether any check was run on the base. False if none had to be, or its results were cached.',
       Type.Optional(Type.Boolean()),
@@ -814,19 +1070,32 @@ export const CheckDocument = Type.Object(
     files: described('The first 200 changed files.', Attempt.properties.files),
     verdicts: described('The results of the checks with the change.', Type.Array(Verdict)),
     violations: described('Why the change is rejected.', Type.Array(Violation)),
-    failure: described('The violations with the output of the failing checks; empty unless the change is rejected.', Text),
+    failure: described(
+      'The violations with the output of the failing checks; empty unless the change is rejected.',
+      Text,
+    ),
     needsReview: described('Why the change is held.', Reasons),
-    unusable: described('Checks that cannot judge the change.', Type.Optional(Type.Array(UnusableCheck))),
+    unusable: described(
+      'Checks that cannot judge the change.',
+      Type.Optional(Type.Array(UnusableCheck)),
+    ),
     allowed: described('The reasons for review that `allow` covers.', Reasons),
     flagged: described('The screening flags that `hold` does not list.', Reasons),
     verifiedBy: described('Tests that fail without the change and pass with it.', Type.Array(Text)),
-    newTests: described('New tests that pass, but were not shown to fail without the change.', Type.Array(Text)),
+    newTests: described(
+      'New tests that pass, but were not shown to fail without the change.',
+      Type.Array(Text),
+    ),
     evidence: Type.Optional(EvidenceJson),
     review: described(
       'Set if a reviewer ran: its cost in millionths of a USD, if known, and the test files that it wrote.',
       Type.Optional(
         Type.Object(
-          { agent: Text, cost: orNull(Count), files: Type.Array(Type.Object({ path: Text, text: Text }, closed)) },
+          {
+            agent: Text,
+            cost: orNull(Count),
+            files: Type.Array(Type.Object({ path: Text, text: Text }, closed)),
+          },
           closed,
         ),
       ),
@@ -877,12 +1146,20 @@ export type InitDocument = Static<typeof InitDocument>;
 export const DoctorDocument = Type.Object(
   {
     schema: Type.Literal('skein.doctor.v1'),
-    fit: described('True if nothing prevents a run. The exit code is then 0, and otherwise 4.', Type.Boolean()),
+    fit: described(
+      'True if nothing prevents a run. The exit code is then 0, and otherwise 4.',
+      Type.Boolean(),
+    ),
     repository: orNull(Text),
     versions: RunSummary.properties.versions,
     findings: described(
       'The results. `state` is `fit` (passed), `less` (warning) or `missing` (prevents a run); `next` is the suggested fix, or empty.',
-      Type.Array(Type.Object({ about: Text, state: Type.Enum(['fit', 'less', 'missing']), what: Text, next: Text }, closed)),
+      Type.Array(
+        Type.Object(
+          { about: Text, state: Type.Enum(['fit', 'less', 'missing']), what: Text, next: Text },
+          closed,
+        ),
+      ),
     ),
   },
   { ...closed, $id: 'urn:skein:schema:doctor.v1', title: 'Result of skein doctor' },

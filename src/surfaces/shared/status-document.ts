@@ -1,6 +1,7 @@
 /**
- * The JSON documents of `skein status`. There are three: for a run, for a state directory without a run, and for a cluster. In
- * them, `attention` lists what needs an operator, and the state `stored` means that no process has the run or flow open.
+ * The JSON documents of `skein status`. There are three: for a run, for a state directory without a
+ * run, and for a cluster. In them, `attention` lists what needs an operator, and the state `stored`
+ * means that no process has the run or flow open.
  */
 import type { DirectoryStatus, Flows, HostsStatus, Status } from '../../operations/index.ts';
 import type { TaskList } from '../../operations/repo/index.ts';
@@ -16,14 +17,43 @@ import { type WaitingDocument, waitingDocuments } from './waiting-tasks.ts';
 
 export async function statusDocument(status: Status, surface: Surface): Promise<object> {
   if (status.kind === 'postgres') {
-    const { flow, database, leaseMs, attention, nodes, partitions, unreached, halts, policy, vitals } = status;
-    const fields = { database, leaseMs, attention, nodes, partitions, unreached, flows: [{ ...flowDocument(flow), ...vitals }] };
-    return { schema: 'skein.cluster-status.v1', fleet: flow.name, ...fields, halts: halts.map(withIsoTime), policy };
+    const {
+      flow,
+      database,
+      leaseMs,
+      attention,
+      nodes,
+      partitions,
+      unreached,
+      halts,
+      policy,
+      vitals,
+    } = status;
+    const fields = {
+      database,
+      leaseMs,
+      attention,
+      nodes,
+      partitions,
+      unreached,
+      flows: [{ ...flowDocument(flow), ...vitals }],
+    };
+    return {
+      schema: 'skein.cluster-status.v1',
+      fleet: flow.name,
+      ...fields,
+      halts: halts.map(withIsoTime),
+      policy,
+    };
   }
   const { runs, hosts } = status;
   const read = await readShownRun(status, surface);
   if (read !== null) return runStatusDocument(status, read.value, await listTasks(runs));
-  return { schema: 'skein.home-status.v1', halts: hosts!.halts.map(withIsoTime), ...hostFields(hosts!) };
+  return {
+    schema: 'skein.home-status.v1',
+    halts: hosts!.halts.map(withIsoTime),
+    ...hostFields(hosts!),
+  };
 }
 
 /** Null if the status has only hosts to show. */
@@ -51,17 +81,43 @@ export function runStatusDocument(
     startedAt: iso(startedAt),
     memoryBytes: memoryBytes ?? 'unknown',
   }));
-  const disk = { usedBytes: reading.disk.usedBytes ?? 'unknown', freeBytes: reading.disk.freeBytes ?? 'unknown' };
-  const head = { schema: 'skein.status.v1', state: reading.state, asOf: iso(reading.asOf), halts: halts.map(withIsoTime) };
-  const document = { ...head, processes, agents: agentActivities(runs.repository, read), disk, summary };
+  const disk = {
+    usedBytes: reading.disk.usedBytes ?? 'unknown',
+    freeBytes: reading.disk.freeBytes ?? 'unknown',
+  };
+  const head = {
+    schema: 'skein.status.v1',
+    state: reading.state,
+    asOf: iso(reading.asOf),
+    halts: halts.map(withIsoTime),
+  };
+  const document = {
+    ...head,
+    processes,
+    agents: agentActivities(runs.repository, read),
+    disk,
+    summary,
+  };
   const inbox = waitingDocuments(list).filter(({ run }) => !isNamed || run === summary.run);
-  const unreadable = isNamed || list.unreadable.length === 0 ? {} : { unreadableRuns: list.unreadable };
+  const unreadable =
+    isNamed || list.unreadable.length === 0 ? {} : { unreadableRuns: list.unreadable };
   return { ...document, inbox, ...unreadable, ...(hosts && hostFields(hosts)) };
 }
 
 /** The status of one fleet or flow. `letters` is the number of dead letters of each agent. */
-export function flowDocument({ name, pid, nodes, halt, asOf, status, letters }: Flows['flows'][number]): object {
-  const agents = status.agents.map((agent) => ({ ...agent, dead_letters: letters[agent.name] ?? 0 }));
+export function flowDocument({
+  name,
+  pid,
+  nodes,
+  halt,
+  asOf,
+  status,
+  letters,
+}: Flows['flows'][number]): object {
+  const agents = status.agents.map((agent) => ({
+    ...agent,
+    dead_letters: letters[agent.name] ?? 0,
+  }));
   const state = pid === null && (nodes ?? []).length === 0 ? 'stored' : 'live';
   return { name, state, pid, ...(nodes && { nodes }), halt, as_of: iso(asOf), ...status, agents };
 }
@@ -75,7 +131,10 @@ function withIsoTime(halt: HaltRow): object {
   return { ...halt, at: iso(halt.at) };
 }
 
-/** For each task that has not landed: what its agent is doing now (`doing`), or else the agent's last message (`said`). */
+/**
+ * For each task that has not landed: what its agent is doing now (`doing`), or else the agent's
+ * last message (`said`).
+ */
 function agentActivities(repository: string, { reading: { view, state } }: RunStatus): Activity[] {
   const watch = new ActivityWatch(repository, view.run.spec.run);
   watch.poll(view);

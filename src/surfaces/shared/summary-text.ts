@@ -2,7 +2,11 @@
 import { plural } from '../../core/kernel/plural.ts';
 import type { work } from '../../features/runs/contracts/index.ts';
 import { labelText, NO_TEST_RAN } from '../../features/runs/contracts/completion.ts';
-import { type EvidenceDetail, evidenceLines, NOT_MEASURED } from '../../features/runs/verdict/evidence-display.ts';
+import {
+  type EvidenceDetail,
+  evidenceLines,
+  NOT_MEASURED,
+} from '../../features/runs/verdict/evidence-display.ts';
 import type { NextStep } from '../../platform/next-step.ts';
 import type { RunSummary } from './schema.ts';
 import { costAmount, money } from './terminal.ts';
@@ -36,16 +40,24 @@ const OUTCOMES: Readonly<Record<string, string>> = {
   continued: 'continued after a reply',
   'agent-failed': 'agent failed',
 };
-const CHECK_STATUSES: Readonly<Record<string, string>> = { green: 'passed', red: 'failed', 'timed-out': 'timed out' };
+const CHECK_STATUSES: Readonly<Record<string, string>> = {
+  green: 'passed',
+  red: 'failed',
+  'timed-out': 'timed out',
+};
 
-/** The `reason` of a run in prose. Like `outcomeText` and `checkStatusText`, it returns an unlisted value unchanged. */
+/**
+ * The `reason` of a run in prose. Like `outcomeText` and `checkStatusText`, it returns an unlisted
+ * value unchanged.
+ */
 export function stopReasonText(reason: string): string {
   return STOP_REASONS[reason] ?? reason;
 }
 
 /**
- * Whether a run's alert is worth showing. Coding agents keep the machine busy, so Skein's own messages are often slower than their
- * target, which does not affect the work. The JSON events, the JSON summary and the metrics keep that alert.
+ * Whether a run's alert is worth showing. Coding agents keep the machine busy, so Skein's own
+ * messages are often slower than their target, which does not affect the work. The JSON events, the
+ * JSON summary and the metrics keep that alert.
  */
 export function concernsUser({ rule }: { readonly rule: string }): boolean {
   return rule !== 'message-slo-missed';
@@ -57,7 +69,12 @@ export function awaitsPerson(reason: string): boolean {
 }
 
 /** The `outcome` of an attempt in prose. The other arguments are the attempt's. */
-export function outcomeText(outcome: string, role?: string, isCorrection = false, isRevision = false): string {
+export function outcomeText(
+  outcome: string,
+  role?: string,
+  isCorrection = false,
+  isRevision = false,
+): string {
   if (isRevision && outcome === 'reproduced') return 'revised the reproduction';
   if (isCorrection && outcome === 'reproduced') return 'corrected the reproduction';
   if ((isCorrection || isRevision) && outcome === 'nothing') return 'kept the reproduction';
@@ -72,11 +89,23 @@ export function checkStatusText(status: string): string {
 }
 
 /** Like `checkStatusText`, but a check that tested nothing has not passed. */
-export function checkResultText({ status, notCompared }: { readonly status: string; readonly notCompared?: string }): string {
+export function checkResultText({
+  status,
+  notCompared,
+}: {
+  readonly status: string;
+  readonly notCompared?: string;
+}): string {
   return notCompared === NO_TEST_RAN ? 'no test ran' : checkStatusText(status);
 }
 
-export function hasCheckPassed({ status, notCompared }: { readonly status: string; readonly notCompared?: string }): boolean {
+export function hasCheckPassed({
+  status,
+  notCompared,
+}: {
+  readonly status: string;
+  readonly notCompared?: string;
+}): boolean {
   return status === 'green' && notCompared !== NO_TEST_RAN;
 }
 
@@ -91,44 +120,67 @@ export function continueCommands(summary: RunSummary): string[] {
 }
 
 /**
- * The steps that continue a stopped run, in order: lift its halts, answer its agents, review held changes, and resume. A halt's
- * `ends` is the command that lifts it. If that is empty, the halt is permanent, and there are no steps.
+ * The steps that continue a stopped run, in order: lift its halts, answer its agents, review held
+ * changes, and resume. A halt's `ends` is the command that lifts it. If that is empty, the halt is
+ * permanent, and there are no steps.
  */
 export function continueSteps({ run, halts, exit, reason, tasks: all }: RunSummary): RunStep[] {
   if (halts.some(({ ends }) => ends === '')) return [];
   const tasks = all.filter(({ dismissed }) => dismissed !== true);
-  // If the run stopped at a limit, a plain resume would hit it again. In that case, the explanation of the exit code (`exit.why`)
-  // contains a resume command with a higher limit, which is extracted here.
+  // If the run stopped at a limit, a plain resume would hit it again. In that case, the explanation
+  // of the exit code (`exit.why`) contains a resume command with a higher limit, which is extracted
+  // here.
   const [resumeCommand = `skein resume ${run}`] =
     /skein resume \d+(?: --(?!yes)[a-z-]+[ =][\w.=]+)+(?: --yes)?/.exec(exit.why) ?? [];
   const steps: RunStep[] = halts.map(({ ends }) => ({ action: 'lift-halt', command: ends }));
-  for (const { next = '' } of tasks.filter(({ state }) => state === 'needs-input').slice(0, REPLIES_SHOWN)) {
+  for (const { next = '' } of tasks
+    .filter(({ state }) => state === 'needs-input')
+    .slice(0, REPLIES_SHOWN)) {
     steps.push({ action: 'reply', command: next });
   }
-  if (tasks.some(({ state }) => state === 'held')) steps.push({ action: 'review', command: `skein review ${run}` });
+  if (tasks.some(({ state }) => state === 'held')) {
+    steps.push({ action: 'review', command: `skein review ${run}` });
+  }
 
-  // Do not suggest a resume if the run only waits for a person, and no other task could start. A `ready` task could. A `waiting`
-  // task also counts, unless the run stopped for input.
+  // Do not suggest a resume if the run only waits for a person, and no other task could start. A
+  // `ready` task could. A `waiting` task also counts, unless the run stopped for input.
   const needsOnlyPerson =
-    awaitsPerson(reason) && tasks.every(({ state }) => state !== 'ready' && (state !== 'waiting' || reason === 'input'));
+    awaitsPerson(reason) &&
+    tasks.every(({ state }) => state !== 'ready' && (state !== 'waiting' || reason === 'input'));
   if (needsOnlyPerson) return steps;
   // A resume can raise the limit of the cost by itself. Any other limit needs the command.
-  return [...steps, { action: resumeCommand.includes(' --limit') ? 'raise-limit' : 'resume-run', command: resumeCommand }];
+  return [
+    ...steps,
+    {
+      action: resumeCommand.includes(' --limit') ? 'raise-limit' : 'resume-run',
+      command: resumeCommand,
+    },
+  ];
 }
 
 /** The status text for a task that was still unfinished when its run stopped. */
 export function unfinishedText(summary: RunSummary): string {
-  return continueCommands(summary).length > 0 ? 'continues with skein resume' : 'killed: cannot be resumed';
+  return continueCommands(summary).length > 0
+    ? 'continues with skein resume'
+    : 'killed: cannot be resumed';
 }
 
 /**
- * Describes a landed task. `completion` says whether it is verified. `accepted` lists the reasons why it needed review. Either a
- * person approved them (`approvedBy`), or the run's settings allowed them in advance.
+ * Describes a landed task. `completion` says whether it is verified. `accepted` lists the reasons
+ * why it needed review. Either a person approved them (`approvedBy`), or the run's settings allowed
+ * them in advance.
  */
-export function landedStatusText({ completion: phrase = '', evidence, accepted = [], approvedBy }: Task): string {
+export function landedStatusText({
+  completion: phrase = '',
+  evidence,
+  accepted = [],
+  approvedBy,
+}: Task): string {
   const completion = labelText(phrase, evidence);
   const kinds = [...new Set(accepted.map(({ kind }) => kind))].join(', ');
-  if (approvedBy !== undefined) return `${completion}; approved by ${approvedBy}${kinds === '' ? '' : ` (${kinds})`}`;
+  if (approvedBy !== undefined) {
+    return `${completion}; approved by ${approvedBy}${kinds === '' ? '' : ` (${kinds})`}`;
+  }
   return kinds === '' ? completion : `${completion}; allowed in advance (${kinds})`;
 }
 
@@ -147,10 +199,16 @@ export function isHeldForReproduction({ state, needsReview = [] }: Task): boolea
   return state === 'held' && needsReview.some(({ kind }) => kind === 'reproduction');
 }
 
-/** The check results for the branch's tip, or else the latest known ones. Null if nothing landed. */
+/**
+ * The check results for the branch's tip, or else the latest known ones. Null if nothing landed.
+ */
 export function tipVerdicts(summary: RunSummary): readonly Verdict[] | null {
-  const landed = summary.tasks.filter((task) => task.state === 'landed' && task.verdicts.length > 0);
-  return (landed.find((task) => task.commit === summary.tip.commit) ?? landed.at(-1))?.verdicts ?? null;
+  const landed = summary.tasks.filter(
+    (task) => task.state === 'landed' && task.verdicts.length > 0,
+  );
+  return (
+    (landed.find((task) => task.commit === summary.tip.commit) ?? landed.at(-1))?.verdicts ?? null
+  );
 }
 
 export function costText(cost: RunSummary['cost']): string {
@@ -179,14 +237,25 @@ export function stateWord(state: work.TaskState): string {
 export function stateText(task: work.TaskRecord): string {
   const { state, reviewer = null, cancelledBy } = task;
   if (cancelledBy !== undefined) return state === 'failed' ? 'cancelled' : 'cancelling';
-  return evidenceStepText(task) || (state === 'vetting' && reviewer !== null ? 'reviewing' : stateWord(state));
+  return (
+    evidenceStepText(task) ||
+    (state === 'vetting' && reviewer !== null ? 'reviewing' : stateWord(state))
+  );
 }
 
 /** What the task is doing to get evidence, or '' if it is doing something else. */
 export function evidenceStepText({ state, isAssessing, attempts }: work.TaskRecord): string {
   if (state === 'vetting' && isAssessing === true) return 'gathering evidence';
   if (attempts.at(-1)?.role !== 'reproduction') return '';
-  if (state === 'working' && attempts.at(-1)!.isCorrection === true) return 'reviewing the reproduction';
-  if (state === 'working' && attempts.at(-1)!.isRevision === true) return 'revising the reproduction';
-  return state === 'working' ? 'writing a reproduction' : state === 'vetting' ? 'trying the reproduction' : '';
+  if (state === 'working' && attempts.at(-1)!.isCorrection === true) {
+    return 'reviewing the reproduction';
+  }
+  if (state === 'working' && attempts.at(-1)!.isRevision === true) {
+    return 'revising the reproduction';
+  }
+  return state === 'working'
+    ? 'writing a reproduction'
+    : state === 'vetting'
+      ? 'trying the reproduction'
+      : '';
 }

@@ -1,7 +1,8 @@
 /**
- * `Surface`, the environment that a command may use (output streams, clock, signals and variables), and the rules for its output.
- * With `--json`, or if stdout is not a terminal, stdout gets exactly one JSON document; otherwise it gets text.
- * `SKEIN_OUTPUT=text` asks for text without a terminal. Progress goes to stderr.
+ * `Surface`, the environment that a command may use (output streams, clock, signals and variables),
+ * and the rules for its output. With `--json`, or if stdout is not a terminal, stdout gets exactly
+ * one JSON document; otherwise it gets text. `SKEIN_OUTPUT=text` asks for text without a terminal.
+ * Progress goes to stderr.
  */
 import { withDisplayNames } from '../../core/structures/plain-names.ts';
 import type { SkeinFile } from '../../features/runs/config/index.ts';
@@ -31,7 +32,10 @@ export interface Surface {
   /** Loads the goals that `--goal` can name. */
   readonly packs: () => Promise<readonly GoalPack[]>;
   now(): number;
-  /** Prompts for one line of input. Resolves with null if there is no interactive terminal, and with `onClose` (default: '') after Ctrl-C or Ctrl-D. */
+  /**
+   * Prompts for one line of input. Resolves with null if there is no interactive terminal, and with
+   * `onClose` (default: '') after Ctrl-C or Ctrl-D.
+   */
   ask(question: string, onClose?: string): Promise<string | null>;
   /** Calls `tick` repeatedly. Like `onSignal`, it returns a function that cancels the calls. */
   every(ms: number, tick: () => void): () => void;
@@ -40,8 +44,16 @@ export interface Surface {
 
 export type ExitCode = 0 | 1 | 2 | 3 | 4;
 
-/** The exit code for each kind of `Problem`, which is a failure with a message (`what`) and a suggested fix (`next`). */
-export const EXIT: Record<Problem['kind'], ExitCode> = { refused: 1, usage: 2, policy: 3, missing: 4 };
+/**
+ * The exit code for each kind of `Problem`, which is a failure with a message (`what`) and a
+ * suggested fix (`next`).
+ */
+export const EXIT: Record<Problem['kind'], ExitCode> = {
+  refused: 1,
+  usage: 2,
+  policy: 3,
+  missing: 4,
+};
 
 export function wantsJson(surface: Surface, flag: boolean): boolean {
   return flag || !(surface.stdout.isTTY || wantsPipedText(surface));
@@ -57,27 +69,40 @@ export function streamStyle(surface: Surface, stream: Terminal): Style {
 }
 
 /**
- * Prints a command's result: `document` if `json` is set, and otherwise the text from `lines`. If the JSON is redirected and
- * stderr is a terminal, the text is also printed to stderr.
+ * Prints a command's result: `document` if `json` is set, and otherwise the text from `lines`. If
+ * the JSON is redirected and stderr is a terminal, the text is also printed to stderr.
  */
-export function emit(surface: Surface, json: boolean, document: unknown, lines: (style: Style) => readonly string[]): void {
+export function emit(
+  surface: Surface,
+  json: boolean,
+  document: unknown,
+  lines: (style: Style) => readonly string[],
+): void {
   if (json) writeDocument(surface, document);
   const stream = json ? surface.stderr : surface.stdout;
   // If both streams are terminals, the text would only repeat the JSON.
-  if (!json || (stream.isTTY && !surface.stdout.isTTY)) stream.write(`${lines(streamStyle(surface, stream)).join('\n')}\n`);
+  if (!json || (stream.isTTY && !surface.stdout.isTTY)) {
+    stream.write(`${lines(streamStyle(surface, stream)).join('\n')}\n`);
+  }
 }
 
 function writeDocument(surface: Surface, document: unknown): void {
   surface.stdout.write(`${JSON.stringify(document, null, 2)}\n`);
 }
 
-/** Masks the credentials in server URLs, which an error may quote as a misplaced argument or a missing file. */
+/**
+ * Masks the credentials in server URLs, which an error may quote as a misplaced argument or a
+ * missing file.
+ */
 export function hideLogins(text: string): string {
   // The literal placeholder `user:password@` is left as it is.
   return text.replaceAll(/\b((?:postgres(?:ql)?|nats|tls):\/\/?)(?!user:password@)\S+@/g, '$1***@');
 }
 
-/** What a command returns for printing: its result as a JSON document and as text, and its exit code (default: 0). */
+/**
+ * What a command returns for printing: its result as a JSON document and as text, and its exit code
+ * (default: 0).
+ */
 export interface Reply {
   readonly document: object;
   readonly text: (style: Style) => readonly string[];
@@ -85,10 +110,14 @@ export interface Reply {
 }
 
 /**
- * Awaits a command, prints its reply or its `ProblemError`, and returns the exit code. If the command resolves with only an exit
- * code, it has printed its own output.
+ * Awaits a command, prints its reply or its `ProblemError`, and returns the exit code. If the
+ * command resolves with only an exit code, it has printed its own output.
  */
-export async function conclude(surface: Surface, json: boolean, commandResult: Promise<ExitCode | Reply>): Promise<ExitCode> {
+export async function conclude(
+  surface: Surface,
+  json: boolean,
+  commandResult: Promise<ExitCode | Reply>,
+): Promise<ExitCode> {
   try {
     const reply = await commandResult;
     if (typeof reply === 'number') return reply;
@@ -107,7 +136,12 @@ export function problemDocument({ kind, what, details, next, step }: Problem): P
 }
 
 /** Prints a problem and returns its exit code. `more` is added to the JSON document only. */
-export function fail(surface: Surface, json: boolean, given: Problem, more: Pick<ProblemDocument, 'rehearsal'> = {}): ExitCode {
+export function fail(
+  surface: Surface,
+  json: boolean,
+  given: Problem,
+  more: Pick<ProblemDocument, 'rehearsal'> = {},
+): ExitCode {
   const problem = { ...problemDocument(given), ...more };
   if (json) writeDocument(surface, problem);
   if (!json || (surface.stderr.isTTY && !surface.stdout.isTTY)) {
@@ -122,7 +156,10 @@ export function fail(surface: Surface, json: boolean, given: Problem, more: Pick
   return EXIT[given.kind];
 }
 
-/** Reads `skein.yaml`. The parser is loaded on demand, so that `halt` and `status` do not depend on it. */
+/**
+ * Reads `skein.yaml`. The parser is loaded on demand, so that `halt` and `status` do not depend on
+ * it.
+ */
 export async function skeinFile(repository: string): Promise<Outcome<SkeinFile>> {
   return (await import('../../features/runs/config/read.ts')).skeinFile(repository);
 }

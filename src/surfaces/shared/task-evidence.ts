@@ -14,11 +14,18 @@ export { type Labelled, taskLabel };
 export function fleetTaskLabel(
   task: { readonly label: Labelled['label']; readonly evidence: work.Evidence | undefined } | null,
 ): Labelled {
-  return task?.label == null ? { label: null, unchecked: [] } : { label: task.label, unchecked: uncheckedLines(task.evidence) };
+  return task?.label == null
+    ? { label: null, unchecked: [] }
+    : { label: task.label, unchecked: uncheckedLines(task.evidence) };
 }
 
-export function attemptLabel(task: work.TaskRecord, attempt: work.AttemptRecord): work.EvidenceLabel | null {
-  return attempt.outcome === task.state ? taskLabel(task).label : (attemptEvidence(task, attempt)?.label ?? null);
+export function attemptLabel(
+  task: work.TaskRecord,
+  attempt: work.AttemptRecord,
+): work.EvidenceLabel | null {
+  return attempt.outcome === task.state
+    ? taskLabel(task).label
+    : (attemptEvidence(task, attempt)?.label ?? null);
 }
 
 /** The measurements of one attempt, without how it compares with others. */
@@ -30,10 +37,13 @@ export function attemptEvidenceLines(task: work.TaskRecord, attempt: work.Attemp
 }
 
 /**
- * The task's evidence replaces that of its chosen attempt, which may have been gathered on an older commit. A change that was
- * rejected after its assessment has none.
+ * The task's evidence replaces that of its chosen attempt, which may have been gathered on an older
+ * commit. A change that was rejected after its assessment has none.
  */
-export function attemptEvidence(task: work.TaskRecord, attempt: work.AttemptRecord): work.Evidence | undefined {
+export function attemptEvidence(
+  task: work.TaskRecord,
+  attempt: work.AttemptRecord,
+): work.Evidence | undefined {
   if (attempt.outcome === task.state) return task.evidence;
   return attempt.outcome === 'refused' ? undefined : assessedEvidence(attempt);
 }

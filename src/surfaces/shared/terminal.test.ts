@@ -7,13 +7,19 @@ import { formatDuration } from '../../core/kernel/duration.ts';
 const style = (env: Record<string, string> = {}, over = {}): ReturnType<typeof styleFor> =>
   styleFor({ isTTY: true, columns: 80, colors: 24, ...over }, { LANG: 'C.UTF-8', ...env }, 'linux');
 
-const anything = fc.array(fc.integer({ min: 0, max: 0x10_ff_ff })).map((codes) => String.fromCodePoint(...codes));
+const anything = fc
+  .array(fc.integer({ min: 0, max: 0x10_ff_ff }))
+  .map((codes) => String.fromCodePoint(...codes));
 
 describe('a terminal', () => {
   test('has no colour with NO_COLOR, without a terminal, or when it is dumb', () => {
     expect(style().paint('alarm', 'x')).toBe('\u001b[38;5;202mx\u001b[0m');
     expect(style({}, { colors: 4 }).paint('conflict', 'x')).toBe('\u001b[35mx\u001b[0m');
-    for (const plain of [style({ NO_COLOR: '1' }), style({ TERM: 'dumb' }), style({}, { isTTY: false, colors: 1 })]) {
+    for (const plain of [
+      style({ NO_COLOR: '1' }),
+      style({ TERM: 'dumb' }),
+      style({}, { isTTY: false, colors: 1 }),
+    ]) {
       expect(plain.paint('alarm', 'x')).toBe('x');
     }
     expect(style({ NO_COLOR: '' }).paint('strong', 'x')).not.toBe('x');
@@ -52,12 +58,16 @@ describe('a terminal', () => {
   test('clipping keeps whole graphemes and never exceeds the width', () => {
     expect(clip(style(), 'a👍🏽👩‍👩‍👧b', 4)).toBe('a👍🏽…');
     expect(clip(style({ SKEIN_ASCII: '1' }), '日本語', 2)).toBe('日');
-    const graphemes = fc.array(fc.constantFrom('a', ' ', 'e\u0301', '日', '\u2705', '👍🏽', '👩‍👩‍👧', '🇳🇴', '✓'));
+    const graphemes = fc.array(
+      fc.constantFrom('a', ' ', 'e\u0301', '日', '\u2705', '👍🏽', '👩‍👩‍👧', '🇳🇴', '✓'),
+    );
     fc.assert(
       fc.property(graphemes, fc.nat(12), (parts, width) => {
         const clipped = clip(style(), parts.join(''), width);
         expect(displayWidth(clipped)).toBeLessThanOrEqual(width);
-        expect(['', ...parts.map((_, i) => parts.slice(0, i + 1).join(''))]).toContain(clipped.replace(/…$/, ''));
+        expect(['', ...parts.map((_, i) => parts.slice(0, i + 1).join(''))]).toContain(
+          clipped.replace(/…$/, ''),
+        );
       }),
     );
   });
@@ -65,12 +75,21 @@ describe('a terminal', () => {
   test('a table stays within its width as long as a column can shrink', () => {
     const word = fc.string({ maxLength: 60 }).map((text) => clean(text));
     fc.assert(
-      fc.property(fc.array(word, { minLength: 1, maxLength: 5 }), fc.constantFrom(60, 80, 120), (titles, width) => {
-        const rows = titles.map((title) => [{ text: '+' }, { text: 'T1' }, { text: title }, { text: '1 file' }]);
-        for (const line of table({ ...style({ NO_COLOR: '1' }), width }, rows, [2])) {
-          expect(displayWidth(line)).toBeLessThanOrEqual(width);
-        }
-      }),
+      fc.property(
+        fc.array(word, { minLength: 1, maxLength: 5 }),
+        fc.constantFrom(60, 80, 120),
+        (titles, width) => {
+          const rows = titles.map((title) => [
+            { text: '+' },
+            { text: 'T1' },
+            { text: title },
+            { text: '1 file' },
+          ]);
+          for (const line of table({ ...style({ NO_COLOR: '1' }), width }, rows, [2])) {
+            expect(displayWidth(line)).toBeLessThanOrEqual(width);
+          }
+        },
+      ),
     );
     expect(clip(style(), 'speed up the lexer', 10)).toBe('speed up …');
     expect(clip(style({ SKEIN_ASCII: '1' }), 'speed up the lexer', 10)).toBe('speed u...');

@@ -8,6 +8,7 @@ export function titleBeside(id: string, title: string): string {
       .replaceAll(/[^\p{L}\p{N}]+/gu, '-')
       .replaceAll(/^-|-$/g, '');
   const slug = slugify(title);
-  // Compare with the whole slug. An id that was made from a long title contains only its beginning, so that title is still shown.
+  // Compare with the whole slug. An id that was made from a long title contains only its beginning,
+  // so that title is still shown.
   return slug === slugify(id) ? '' : clean(title);
 }

@@ -1,4 +1,7 @@
-/** Helpers for Skein's local HTTP servers: checking the bearer token that a server printed, and formatting its address. */
+/**
+ * Helpers for Skein's local HTTP servers: checking the bearer token that a server printed, and
+ * formatting its address.
+ */
 import { timingSafeEqual } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 

@@ -1,15 +1,28 @@
-/** Describes the agents that a provider's usage limit has paused, in the same words on every surface. */
+/**
+ * Describes the agents that a provider's usage limit has paused, in the same words on every
+ * surface.
+ */
 import type { work } from '../../features/runs/contracts/index.ts';
 import type { RunSummary } from './schema.ts';
 
 export type UsageLimitDocument = NonNullable<RunSummary['usageLimits']>[number];
 
 /** The limits that pause an agent of the run at the time `now`. A finished run has none. */
-export function activeUsageLimits({ phase, usageLimits = [] }: work.RunRecord, now: number): UsageLimitDocument[] {
-  return phase === 'finished' ? [] : usageLimits.filter(({ until }) => now < until).map(usageLimitDocument);
+export function activeUsageLimits(
+  { phase, usageLimits = [] }: work.RunRecord,
+  now: number,
+): UsageLimitDocument[] {
+  return phase === 'finished'
+    ? []
+    : usageLimits.filter(({ until }) => now < until).map(usageLimitDocument);
 }
 
-export function usageLimitDocument({ agent, until, isResetKnown, message }: work.UsageLimit): UsageLimitDocument {
+export function usageLimitDocument({
+  agent,
+  until,
+  isResetKnown,
+  message,
+}: work.UsageLimit): UsageLimitDocument {
   return { agent, until: new Date(until).toISOString(), isResetKnown, message };
 }
 

@@ -1,4 +1,7 @@
-/** Presents the list of tasks that need a person, as JSON and as text, each with the command that deals with it. */
+/**
+ * Presents the list of tasks that need a person, as JSON and as text, each with the command that
+ * deals with it.
+ */
 import { plural } from '../../core/kernel/plural.ts';
 import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { spellOut } from '../../core/structures/invisible-text.ts';
@@ -9,9 +12,17 @@ import { type Cell, clean, type Style, symbol, table, wrap } from './terminal.ts
 import { titleBeside } from './titles.ts';
 
 const SHOWN_PER_KIND = 20;
-const SYMBOLS = { question: 'conflict', change: 'conflict', failed: 'open', ready: 'landed' } as const;
+const SYMBOLS = {
+  question: 'conflict',
+  change: 'conflict',
+  failed: 'open',
+  ready: 'landed',
+} as const;
 
-export interface WaitingDocument extends Pick<WaitingTask, 'kind' | 'run' | 'task' | 'title' | 'agent' | 'label' | 'detail'> {
+export interface WaitingDocument extends Pick<
+  WaitingTask,
+  'kind' | 'run' | 'task' | 'title' | 'agent' | 'label' | 'detail'
+> {
   /** If `task` is a follow-up, the task that it continues. */
   readonly follows?: string;
   readonly since: string;
@@ -48,28 +59,43 @@ function nextCommand({ kind, state, run, raise }: WaitingTask, name: string): st
 }
 
 /**
- * A question, a reason for review and the cause of a failure are wrapped, and never cut. With `listCommand`, which shows every
- * task, many ready ones are counted by run instead.
+ * A question, a reason for review and the cause of a failure are wrapped, and never cut. With
+ * `listCommand`, which shows every task, many ready ones are counted by run instead.
  */
 export function waitingLines(
   tasks: readonly WaitingDocument[],
   unreadable: readonly string[],
   style: Style,
-  { listCommand, perKindMax = SHOWN_PER_KIND }: { readonly listCommand?: string; readonly perKindMax?: number } = {},
+  {
+    listCommand,
+    perKindMax = SHOWN_PER_KIND,
+  }: { readonly listCommand?: string; readonly perKindMax?: number } = {},
 ): string[] {
-  const warnings = unreadable.flatMap((line) => wrap(style, clean(line), 2)).map((line) => style.paint('alarm', line));
+  const warnings = unreadable
+    .flatMap((line) => wrap(style, clean(line), 2))
+    .map((line) => style.paint('alarm', line));
   if (tasks.length === 0) return warnings;
   const ready = tasks.filter(({ kind }) => kind === 'ready');
   const isCollapsed = listCommand !== undefined && ready.length > FINISHED_LISTED_MAX;
   const listed = isCollapsed ? tasks.filter(({ kind }) => kind !== 'ready') : tasks;
-  const shown = [...Map.groupBy(listed, ({ kind }) => kind).values()].flatMap((own) => own.slice(0, perKindMax));
+  const shown = [...Map.groupBy(listed, ({ kind }) => kind).values()].flatMap((own) =>
+    own.slice(0, perKindMax),
+  );
   const rows = table(
     style,
     shown.map(({ kind, run, task, follows = task, title, label }) => [
-      { text: symbol(style, SYMBOLS[kind]), tone: kind === 'ready' ? 'dim' : kind === 'failed' ? 'alarm' : 'conflict' },
+      {
+        text: symbol(style, SYMBOLS[kind]),
+        tone: kind === 'ready' ? 'dim' : kind === 'failed' ? 'alarm' : 'conflict',
+      },
       { text: clean(follows) },
       { text: titleBeside(follows, title), tone: 'dim' },
-      { text: [KIND_NAMES[kind], ...(label === null ? [] : [label === 'unverified' ? 'unproven' : label])].join(', ') },
+      {
+        text: [
+          KIND_NAMES[kind],
+          ...(label === null ? [] : [label === 'unverified' ? 'unproven' : label]),
+        ].join(', '),
+      },
       { text: `run ${run}`, tone: 'dim' },
     ]),
     [2, 1],
@@ -79,19 +105,37 @@ export function waitingLines(
     `${style.paint('strong', 'needs you')}  ${style.paint('dim', plural(tasks.length, 'task'))}`,
     ...shown.flatMap(({ detail, next }, at) => [
       rows[at]!,
-      ...detail.split('\n').flatMap((line) => (line.trim() === '' ? [] : wrap(style, clean(spellOut(line)), 6))),
+      ...detail
+        .split('\n')
+        .flatMap((line) => (line.trim() === '' ? [] : wrap(style, clean(spellOut(line)), 6))),
       `      ${style.paint('dim', 'next:')} ${clean(next)}`,
     ]),
     ...(listed.length > shown.length
-      ? [style.paint('dim', `  and ${listed.length - shown.length} more: ${listCommand ?? '--json'}`)]
+      ? [
+          style.paint(
+            'dim',
+            `  and ${listed.length - shown.length} more: ${listCommand ?? '--json'}`,
+          ),
+        ]
       : []),
     ...(isCollapsed ? readyCountLines(ready, listCommand, style) : []),
-    ...(hasResult ? [style.paint('dim', '  skein review TASK shows a change, and skein task dismiss TASK sets it aside')] : []),
+    ...(hasResult
+      ? [
+          style.paint(
+            'dim',
+            '  skein review TASK shows a change, and skein task dismiss TASK sets it aside',
+          ),
+        ]
+      : []),
     ...warnings,
   ];
 }
 
-function readyCountLines(ready: readonly WaitingDocument[], listCommand: string, style: Style): string[] {
+function readyCountLines(
+  ready: readonly WaitingDocument[],
+  listCommand: string,
+  style: Style,
+): string[] {
   const rows = [...Map.groupBy(ready, ({ run }) => run)].map(([run, own]): Cell[] => [
     { text: symbol(style, SYMBOLS.ready), tone: 'dim' },
     { text: `${own.length} ready in run ${run}` },

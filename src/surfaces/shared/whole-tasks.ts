@@ -5,7 +5,10 @@ import type { RunSummary } from './schema.ts';
 
 type Task = RunSummary['tasks'][number];
 
-/** The current round under the task's own id and title, with the attempts, the change and the notes of all rounds. */
+/**
+ * The current round under the task's own id and title, with the attempts, the change and the notes
+ * of all rounds.
+ */
 export function wholeTaskDocument(rounds: readonly Task[]): Task {
   const { id, title, needs, given } = rounds[0]!;
   const current = currentRound(rounds);
@@ -35,9 +38,18 @@ export function wholeTaskDocuments(tasks: readonly Task[]): Task[] {
 }
 
 /** The finished tasks whose last commit is among `delivered`, which has the ids of rounds. */
-export function deliveredTasks(tasks: readonly Task[], delivered: ReadonlySet<string>): Set<string> {
-  const finished = groupDocuments(tasks).filter((rounds) => currentRound(rounds).state === 'landed');
-  return new Set(finished.flatMap((rounds) => (delivered.has(lastCommittedRound(rounds).id) ? rounds[0]!.id : [])));
+export function deliveredTasks(
+  tasks: readonly Task[],
+  delivered: ReadonlySet<string>,
+): Set<string> {
+  const finished = groupDocuments(tasks).filter(
+    (rounds) => currentRound(rounds).state === 'landed',
+  );
+  return new Set(
+    finished.flatMap((rounds) =>
+      delivered.has(lastCommittedRound(rounds).id) ? rounds[0]!.id : [],
+    ),
+  );
 }
 
 function groupDocuments(tasks: readonly Task[]): Task[][] {

@@ -1,6 +1,18 @@
-/** A PostgreSQL primary and its standby, which is synchronous unless it is made to lag. Promotions move them around three machines. */
+/**
+ * A PostgreSQL primary and its standby, which is synchronous unless it is made to lag. Promotions
+ * move them around three machines.
+ */
 import { execFileSync } from 'node:child_process';
-import { appendFileSync, chownSync, existsSync, mkdirSync, openSync, closeSync, readdirSync, rmSync } from 'node:fs';
+import {
+  appendFileSync,
+  chownSync,
+  existsSync,
+  mkdirSync,
+  openSync,
+  closeSync,
+  readdirSync,
+  rmSync,
+} from 'node:fs';
 import { join } from 'node:path';
 
 const DEBIAN = '/usr/lib/postgresql';
@@ -28,8 +40,15 @@ export class Databases {
   constructor(network, directory, until) {
     [this.#network, this.#directory, this.#until] = [network, directory, until];
     const id = (flag) => Number(execFileSync('id', [flag, 'nobody'], { encoding: 'utf8' }));
-    const debian = existsSync(DEBIAN) ? readdirSync(DEBIAN).map((version) => join(DEBIAN, version, 'bin')) : [];
-    const env = { PATH: [...debian, process.env.PATH].join(':'), HOME: directory, LC_ALL: 'C', PGUSER: 'skein' };
+    const debian = existsSync(DEBIAN)
+      ? readdirSync(DEBIAN).map((version) => join(DEBIAN, version, 'bin'))
+      : [];
+    const env = {
+      PATH: [...debian, process.env.PATH].join(':'),
+      HOME: directory,
+      LC_ALL: 'C',
+      PGUSER: 'skein',
+    };
     this.#options = { user: { uid: id('-u'), gid: id('-g') }, cwd: directory, env };
   }
 
@@ -41,17 +60,34 @@ export class Databases {
   async start() {
     mkdirSync(this.#directory);
     chownSync(this.#directory, this.#options.user.uid, this.#options.user.gid);
-    for (const name of ['pg1', 'pg2', 'pg3']) this.machines.push(await this.#network.addMachine(name));
+    for (const name of ['pg1', 'pg2', 'pg3']) {
+      this.machines.push(await this.#network.addMachine(name));
+    }
     const [primary] = this.machines;
     const data = this.#dataOf(primary);
-    await this.#program(primary, 'initdb', '-D', data, '-U', 'skein', '-A', 'trust', '-EUTF8', '--no-locale', '-N');
+    await this.#program(
+      primary,
+      'initdb',
+      '-D',
+      data,
+      '-U',
+      'skein',
+      '-A',
+      'trust',
+      '-EUTF8',
+      '--no-locale',
+      '-N',
+    );
     appendFileSync(join(data, 'postgresql.conf'), SETTINGS);
     appendFileSync(join(data, 'pg_hba.conf'), 'host all,replication all samenet trust\n');
     await this.#run(primary);
     await this.#buildStandby();
   }
 
-  /** `fast` is a clean shutdown. After `immediate`, the next start recovers from the write-ahead log. */
+  /**
+   * `fast` is a clean shutdown. After `immediate`, the next start recovers from the write-ahead
+   * log.
+   */
   async stopPrimary(mode) {
     const server = this.#servers.get(this.machines[0]);
     server.kill(mode === 'fast' ? 'SIGINT' : 'SIGQUIT');
@@ -63,14 +99,20 @@ export class Databases {
     await this.#replicating();
   }
 
-  /** Makes replication asynchronous, and drops its packets. Until its promotion, the standby receives no further commit. */
+  /**
+   * Makes replication asynchronous, and drops its packets. Until its promotion, the standby
+   * receives no further commit.
+   */
   async lagStandby() {
     const [primary, standby] = this.machines;
     await this.#alterSystem("SET synchronous_standby_names = ''");
     this.#endLag = await this.#network.drop(primary, [standby]);
   }
 
-  /** The primary's machine vanishes with its disk, without closing a connection. Unless `isSilent`, only the server and its disk do. */
+  /**
+   * The primary's machine vanishes with its disk, without closing a connection. Unless `isSilent`,
+   * only the server and its disk do.
+   */
   async losePrimary({ isSilent = true } = {}) {
     if (isSilent) await this.#network.unplug(this.machines[0]);
     await this.stopPrimary('immediate');
@@ -79,7 +121,14 @@ export class Databases {
 
   async promoteStandby() {
     this.machines.push(this.machines.shift());
-    await this.#program(this.machines[0], 'pg_ctl', 'promote', '-w', '-D', this.#dataOf(this.machines[0]));
+    await this.#program(
+      this.machines[0],
+      'pg_ctl',
+      'promote',
+      '-w',
+      '-D',
+      this.#dataOf(this.machines[0]),
+    );
     await this.#buildStandby();
   }
 
@@ -90,13 +139,25 @@ export class Databases {
 
   async #alterSystem(change) {
     const commands = ['-c', `ALTER SYSTEM ${change}`, '-c', 'SELECT pg_reload_conf()'];
-    await Promise.all(this.machines.slice(0, 2).map((machine) => this.#program(machine, ...PSQL, ...commands)));
+    await Promise.all(
+      this.machines.slice(0, 2).map((machine) => this.#program(machine, ...PSQL, ...commands)),
+    );
   }
 
   async #buildStandby() {
     const [primary, standby] = this.machines;
     await this.#network.plug(standby);
-    await this.#program(standby, 'pg_basebackup', '-h', primary.address, '-D', this.#dataOf(standby), '-RN', '-c', 'fast');
+    await this.#program(
+      standby,
+      'pg_basebackup',
+      '-h',
+      primary.address,
+      '-D',
+      this.#dataOf(standby),
+      '-RN',
+      '-c',
+      'fast',
+    );
     await this.#run(standby);
     if (this.#endLag !== null) {
       await this.#endLag();
@@ -114,10 +175,21 @@ export class Databases {
   async #run(machine) {
     const log = openSync(join(this.#directory, '..', `${machine.name}.log`), 'a');
     const options = { ...this.#options, stopSignal: 'SIGQUIT', stdio: ['ignore', log, log] };
-    this.#servers.set(machine, this.#network.spawn(machine, ['postgres', '-D', this.#dataOf(machine)], options));
+    this.#servers.set(
+      machine,
+      this.#network.spawn(machine, ['postgres', '-D', this.#dataOf(machine)], options),
+    );
     closeSync(log);
-    const ask = () => this.#network.run(machine, ['pg_isready', '-h', '127.0.0.1', '-d', 'postgres'], this.#options);
-    await this.#until(`PostgreSQL has started on ${machine.name}`, async () => (await ask()).code === 0);
+    const ask = () =>
+      this.#network.run(
+        machine,
+        ['pg_isready', '-h', '127.0.0.1', '-d', 'postgres'],
+        this.#options,
+      );
+    await this.#until(
+      `PostgreSQL has started on ${machine.name}`,
+      async () => (await ask()).code === 0,
+    );
   }
 
   async #program(machine, ...argv) {

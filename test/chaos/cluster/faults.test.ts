@@ -1,5 +1,6 @@
 /**
- * A cluster under faults, judged by an independent checker. The full form has 10,000 tickets and 100 faults:
+ * A cluster under faults, judged by an independent checker. The full form has 10,000 tickets and
+ * 100 faults:
  *
  *     SKEIN_SOAK=1 npx vitest run test/chaos/cluster/faults.test.ts
  *
@@ -31,7 +32,9 @@ async function inWorld(nodeOptions, run) {
   } catch (error) {
     const entries = world.history.read();
     const last = JSON.stringify(entries.findLast(({ kind }) => kind === 'fault'));
-    console.error([`seed ${SEED}, last fault ${last}`, ...check(entries).slice(0, 20), world.logs()].join('\n'));
+    console.error(
+      [`seed ${SEED}, last fault ${last}`, ...check(entries).slice(0, 20), world.logs()].join('\n'),
+    );
     throw error;
   }
 }
@@ -43,48 +46,76 @@ async function approveAll(world, node) {
   world.history.add('approving', { at, until: now() });
 }
 
-describe.skipIf(!hasPostgres || !hasNats || !hasNamespaces)('with PostgreSQL, NATS and root, a cluster under faults', () => {
-  const title = `keeps its guarantees for ${FAULT_COUNT * TICKETS_PER_FAULT} tickets and ${FAULT_COUNT} faults`;
-  it(title, { timeout: scaled(900_000, 7_200_000) }, () =>
-    inWorld([[], [], []], async (world, workload) => {
-      const { history, nodes } = world;
-      const random = seeded(`faults ${SEED}`);
-      for (const [index, fault] of deal(KINDS, FAULT_COUNT, random).entries()) {
-        await inject(fault, { world, workload, random, tickets: TICKETS_PER_FAULT });
-        if (index % 10 === 3) await approveAll(world, nodes[index % nodes.length]);
-      }
-      await workload.balanced();
+describe.skipIf(!hasPostgres || !hasNats || !hasNamespaces)(
+  'with PostgreSQL, NATS and root, a cluster under faults',
+  () => {
+    const title = `keeps its guarantees for ${FAULT_COUNT * TICKETS_PER_FAULT} tickets and ${FAULT_COUNT} faults`;
+    it(title, { timeout: scaled(900_000, 7_200_000) }, () =>
+      inWorld([[], [], []], async (world, workload) => {
+        const { history, nodes } = world;
+        const random = seeded(`faults ${SEED}`);
+        for (const [index, fault] of deal(KINDS, FAULT_COUNT, random).entries()) {
+          await inject(fault, { world, workload, random, tickets: TICKETS_PER_FAULT });
+          if (index % 10 === 3) await approveAll(world, nodes[index % nodes.length]);
+        }
+        await workload.balanced();
 
-      const ids = workload.tickets.map(({ id }) => id);
-      await world.until('every ticket is closed', () => workload.without('closed', ids).length === 0);
-      await world.until('every refund is paid', async () => {
-        await approveAll(world, nodes[0]);
-        return workload.without('paid', workload.using('approval')).length === 0;
-      });
-      await world.until('every memory is recalled', async () => {
-        const found = new Set(history.read().flatMap(({ kind, id, count }) => (kind === 'recalled' && count > 0 ? [id] : [])));
-        const missing = workload.using('learn').filter((id) => !found.has(id));
-        await world.order('audit', missing);
-        return missing.length === 0;
-      });
-      await world.until('nothing is open', async () => (await world.order('status')).open === 0);
-      const { agents, outputs } = await world.order('status');
-      history.add('status', { agents });
-      await world.until('every output is read', () => history.read().some(({ number }) => number === outputs.last));
+        const ids = workload.tickets.map(({ id }) => id);
+        await world.until(
+          'every ticket is closed',
+          () => workload.without('closed', ids).length === 0,
+        );
+        await world.until('every refund is paid', async () => {
+          await approveAll(world, nodes[0]);
+          return workload.without('paid', workload.using('approval')).length === 0;
+        });
+        await world.until('every memory is recalled', async () => {
+          const found = new Set(
+            history
+              .read()
+              .flatMap(({ kind, id, count }) => (kind === 'recalled' && count > 0 ? [id] : [])),
+          );
+          const missing = workload.using('learn').filter((id) => !found.has(id));
+          await world.order('audit', missing);
+          return missing.length === 0;
+        });
+        await world.until('nothing is open', async () => (await world.order('status')).open === 0);
+        const { agents, outputs } = await world.order('status');
+        history.add('status', { agents });
+        await world.until('every output is read', () =>
+          history.read().some(({ number }) => number === outputs.last),
+        );
 
-      expect(check(history.read())).toEqual([]);
-      expect(history.read().filter(({ kind }) => kind === 'sent')).toHaveLength(FAULT_COUNT * TICKETS_PER_FAULT);
-      const { sound, ledgers } = JSON.parse(await world.skein(nodes[1], 'verify', '--json'));
-      expect(sound).toBe(true);
-      expect(ledgers.length).toEqual(PARTITIONS);
-    }),
-  );
+        expect(check(history.read())).toEqual([]);
+        expect(history.read().filter(({ kind }) => kind === 'sent')).toHaveLength(
+          FAULT_COUNT * TICKETS_PER_FAULT,
+        );
+        const { sound, ledgers } = JSON.parse(await world.skein(nodes[1], 'verify', '--json'));
+        expect(sound).toBe(true);
+        expect(ledgers.length).toEqual(PARTITIONS);
+      }),
+    );
 
-  it('fails the history checker if fencing of former owners is disabled', () =>
-    inWorld([[FROM_SOURCE, '--import', join(import.meta.dirname, 'fencing-bug.ts')], []], async (world, workload) => {
-      const scene = { world, workload, random: seeded(SEED), tickets: 12, victim: world.nodes[0] };
-      await inject('pause an owner past its lease', scene);
-      const twice = () => checkSafety(world.history.read()).find((violation) => violation.includes('several results'));
-      expect(await world.until('the checker objects', twice)).toMatch(/^twice: the step .* on node\d and node\d$/);
-    }));
-});
+    it('fails the history checker if fencing of former owners is disabled', () =>
+      inWorld(
+        [[FROM_SOURCE, '--import', join(import.meta.dirname, 'fencing-bug.ts')], []],
+        async (world, workload) => {
+          const scene = {
+            world,
+            workload,
+            random: seeded(SEED),
+            tickets: 12,
+            victim: world.nodes[0],
+          };
+          await inject('pause an owner past its lease', scene);
+          const twice = () =>
+            checkSafety(world.history.read()).find((violation) =>
+              violation.includes('several results'),
+            );
+          expect(await world.until('the checker objects', twice)).toMatch(
+            /^twice: the step .* on node\d and node\d$/,
+          );
+        },
+      ));
+  },
+);

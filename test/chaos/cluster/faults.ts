@@ -1,6 +1,6 @@
 /**
- * The faults. Each strikes while tickets are in flight, lasts until the cluster has dealt with it, and is then repaired.
- * `strike()` comes just before it; `meanwhile()` sends more tickets.
+ * The faults. Each strikes while tickets are in flight, lasts until the cluster has dealt with it,
+ * and is then repaired. `strike()` comes just before it; `meanwhile()` sends more tickets.
  */
 import { rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -29,7 +29,8 @@ export const FAULTS = {
       const ways = [
         async () => (await network.unplug(victim.machine), () => network.plug(victim.machine)),
         () => network.drop(victim.machine, databases.machines),
-        () => network.drop(databases.machines[0], [victim.machine]), // commits arrive, and their replies are lost
+        // Commits arrive, and their replies are lost.
+        () => network.drop(databases.machines[0], [victim.machine]),
       ];
       return { reconnect: await pick(ways)() };
     }),
@@ -76,7 +77,10 @@ export const FAULTS = {
   },
 };
 
-/** Keeps the victim from its lease until the others have taken over, and then tempts it to commit and to start an effect. */
+/**
+ * Keeps the victim from its lease until the others have taken over, and then tempts it to commit
+ * and to start an effect.
+ */
 async function isolate({ world, workload, victim, others, strike, resumed }, begin) {
   const tripwire = await workload.arm(victim);
   await strike();

@@ -1,6 +1,7 @@
 /**
- * Loaded into a node with `--import`: it keeps partitions whose lease it has lost, and takes a fenced commit for a successful one.
- * Its halt lease never ends either. That would stop the handler, at times before it has seen the second result of its step.
+ * Loaded into a node with `--import`: it keeps partitions whose lease it has lost, and takes a
+ * fenced commit for a successful one. Its halt lease never ends either. That would stop the
+ * handler, at times before it has seen the second result of its step.
  */
 import { Tenancy } from '../../../src/features/fleet/cluster/tenancy.ts';
 import { HaltRegister } from '../../../src/runtime/embedded/halt/register.ts';

@@ -3,7 +3,17 @@ import { randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { agent, fleet } from 'skein';
-import { Audit, Closed, Paid, Probe, Quote, Refund, Routed, Ticket, Tripwire } from './contracts.ts';
+import {
+  Audit,
+  Closed,
+  Paid,
+  Probe,
+  Quote,
+  Refund,
+  Routed,
+  Ticket,
+  Tripwire,
+} from './contracts.ts';
 import { History, now } from './history.ts';
 import { startTicking } from './ticks.ts';
 
@@ -11,7 +21,10 @@ const { CHAOS_HISTORY, CHAOS_NODE: node, SKEIN_STORE } = process.env;
 const history = new History(CHAOS_HISTORY);
 startTicking(SKEIN_STORE, () => history.add('tick', { node }));
 
-/** The steps of one run of a handler. Every execution of a step has a result of its own, so a second commit would show. */
+/**
+ * The steps of one run of a handler. Every execution of a step has a result of its own, so a second
+ * commit would show.
+ */
 function stepsOf(id, ctx) {
   const runAt = now();
   return async (step, work: () => unknown = () => {}) => {
@@ -29,20 +42,26 @@ function stepsOf(id, ctx) {
 
 const wordOf = (id) => `ticket${id.replaceAll('-', 'x')}x`;
 
-const triage = agent('triage', { inputs: [Ticket], outputs: [Routed, Refund], state: 0 }, async (ticket, ctx) => {
-  const { id, n, uses } = ticket;
-  const step = stepsOf(id, ctx);
-  const tokens = { classify: await step('classify', () => sleep(20)) };
-  const replies = [];
-  if (uses.includes('sleep')) await ctx.sleep(300);
-  if (uses.includes('call')) tokens.quote = await ctx.call(Quote, { id });
-  if (uses.includes('signal')) replies.push(await ctx.waitForSignal('reply'), await ctx.waitForSignal('reply'));
-  tokens.answer = await step('answer');
-  if (uses.includes('learn')) ctx.learn(wordOf(id));
-  if (uses.includes('approval')) ctx.emit(Refund, { id });
-  ctx.emit(Routed, { ...ticket, previous: ctx.state, tokens, replies });
-  ctx.setState(n);
-});
+const triage = agent(
+  'triage',
+  { inputs: [Ticket], outputs: [Routed, Refund], state: 0 },
+  async (ticket, ctx) => {
+    const { id, n, uses } = ticket;
+    const step = stepsOf(id, ctx);
+    const tokens = { classify: await step('classify', () => sleep(20)) };
+    const replies = [];
+    if (uses.includes('sleep')) await ctx.sleep(300);
+    if (uses.includes('call')) tokens.quote = await ctx.call(Quote, { id });
+    if (uses.includes('signal')) {
+      replies.push(await ctx.waitForSignal('reply'), await ctx.waitForSignal('reply'));
+    }
+    tokens.answer = await step('answer');
+    if (uses.includes('learn')) ctx.learn(wordOf(id));
+    if (uses.includes('approval')) ctx.emit(Refund, { id });
+    ctx.emit(Routed, { ...ticket, previous: ctx.state, tokens, replies });
+    ctx.setState(n);
+  },
+);
 
 const tally = agent('tally', { inputs: [Routed], outputs: [Closed], state: 0 }, (routed, ctx) => {
   ctx.emit(Closed, { ...routed, position: ctx.state + 1 });
@@ -57,21 +76,26 @@ const pay = agent('pay', { inputs: [Refund], outputs: [Paid] }, async ({ id }, c
 });
 
 /**
- * Ordinary handlers stall on a node that cannot commit. This one ignores its signal and waits in memory for a file. Then it has both
- * a step's result to commit and another step to start, on a node that has lost its lease meanwhile.
+ * Ordinary handlers stall on a node that cannot commit. This one ignores its signal and waits in
+ * memory for a file. Then it has both a step's result to commit and another step to start, on a
+ * node that has lost its lease meanwhile.
  */
-const tripwire = agent('tripwire', { inputs: [Tripwire], concurrency: 64, timeoutMs: Infinity }, async ({ id, gate }, ctx) => {
-  const step = stepsOf(id, ctx);
-  const opened = (async () => {
-    while (!existsSync(gate)) await sleep(50);
-  })();
-  const late = async () => {
-    if (!existsSync(gate)) await opened;
-    history.add('tripped', { node, id });
-    await step('late');
-  };
-  await Promise.all([step('hold', () => opened), late()]);
-});
+const tripwire = agent(
+  'tripwire',
+  { inputs: [Tripwire], concurrency: 64, timeoutMs: Infinity },
+  async ({ id, gate }, ctx) => {
+    const step = stepsOf(id, ctx);
+    const opened = (async () => {
+      while (!existsSync(gate)) await sleep(50);
+    })();
+    const late = async () => {
+      if (!existsSync(gate)) await opened;
+      history.add('tripped', { node, id });
+      await step('late');
+    };
+    await Promise.all([step('hold', () => opened), late()]);
+  },
+);
 
 const probe = agent('probe', { offers: [Probe] }, () => node);
 

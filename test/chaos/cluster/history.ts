@@ -1,6 +1,7 @@
 /**
- * What the clients, the handlers and the test saw, as JSON lines in one file that is on no node's disk. `at` is in milliseconds on
- * the machine's monotonic clock, which all processes share. checker.ts describes the entries.
+ * What the clients, the handlers and the test saw, as JSON lines in one file that is on no node's
+ * disk. `at` is in milliseconds on the machine's monotonic clock, which all processes share.
+ * checker.ts describes the entries.
  */
 import { closeSync, fstatSync, openSync, readSync, writeSync } from 'node:fs';
 
@@ -24,9 +25,14 @@ export class History {
 
   read() {
     const fresh = Buffer.alloc(fstatSync(this.#file).size - this.#offset);
-    const length = fresh.subarray(0, readSync(this.#file, fresh, 0, fresh.length, this.#offset)).lastIndexOf('\n') + 1;
+    const length =
+      fresh
+        .subarray(0, readSync(this.#file, fresh, 0, fresh.length, this.#offset))
+        .lastIndexOf('\n') + 1;
     this.#offset += length;
-    for (const line of fresh.toString('utf8', 0, length).split('\n').slice(0, -1)) this.#entries.push(JSON.parse(line));
+    for (const line of fresh.toString('utf8', 0, length).split('\n').slice(0, -1)) {
+      this.#entries.push(JSON.parse(line));
+    }
     return this.#entries;
   }
 

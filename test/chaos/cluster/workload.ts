@@ -72,10 +72,16 @@ export class Workload {
   async balanced() {
     const world = this.#world;
     await world.balanced();
-    await world.until('every node answers', async () => new Set(await world.order('probe', PROBES)).size === world.nodes.length);
+    await world.until(
+      'every node answers',
+      async () => new Set(await world.order('probe', PROBES)).size === world.nodes.length,
+    );
   }
 
-  /** Waits until every partition has handled a new message, and records how long that took. `nodes` are the healthy ones. */
+  /**
+   * Waits until every partition has handled a new message, and records how long that took. `nodes`
+   * are the healthy ones.
+   */
   async resumed(fault, nodes, since = now()) {
     await this.#world.order('probe', PROBES);
     this.#world.history.add('resumed', {
@@ -90,19 +96,26 @@ export class Workload {
   async arm({ name }) {
     const world = this.#world;
     const open = (id) => writeFileSync(join(world.directory, id), '');
-    const find = (kind, id) => world.history.read().findLast((entry) => entry.kind === kind && entry.id === id);
+    const find = (kind, id) =>
+      world.history.read().findLast((entry) => entry.kind === kind && entry.id === id);
     const id = await world.until(`a tripwire runs on ${name}`, async () => {
       const next = `wire-${(this.#wires += 1)}`;
       await world.order('tripwire', { id: next, gate: join(world.directory, next) });
       const { node } = await world.until(`${next} runs`, () => find('effect', next));
       return node === name ? next : open(next);
     });
-    const has = (matches) => world.history.read().findLast((entry) => entry.id === id && matches(entry));
+    const has = (matches) =>
+      world.history.read().findLast((entry) => entry.id === id && matches(entry));
     return {
       open: () => open(id),
       trippedThere: () =>
-        world.until(`${id} has tripped on ${name}`, () => has((one) => one.kind === 'tripped' && one.node === name)),
-      stored: () => world.until(`${id} is stored`, () => has(({ kind, step }) => kind === 'stored' && step === 'hold')),
+        world.until(`${id} has tripped on ${name}`, () =>
+          has((one) => one.kind === 'tripped' && one.node === name),
+        ),
+      stored: () =>
+        world.until(`${id} is stored`, () =>
+          has(({ kind, step }) => kind === 'stored' && step === 'hold'),
+        ),
     };
   }
 
@@ -112,7 +125,9 @@ export class Workload {
 
   /** The ids among `ids` that have no output of the type yet. */
   without(type, ids) {
-    const seen = new Set(this.#world.history.read().flatMap((entry) => (entry.type === type ? [entry.data.id] : [])));
+    const seen = new Set(
+      this.#world.history.read().flatMap((entry) => (entry.type === type ? [entry.data.id] : [])),
+    );
     return ids.filter((id) => !seen.has(id));
   }
 }

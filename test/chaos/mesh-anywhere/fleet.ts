@@ -1,4 +1,7 @@
 /** A fleet whose members all come from elsewhere. */
 import { agent, defineContract, fleet, Type } from 'skein/fleet';
 
-export default fleet({ name: 'edge', agents: [agent('idle', { inputs: [defineContract('tick', Type.Object({}))] }, () => {})] });
+export default fleet({
+  name: 'edge',
+  agents: [agent('idle', { inputs: [defineContract('tick', Type.Object({}))] }, () => {})],
+});

@@ -3,7 +3,15 @@ import { connectMember } from 'skein/member';
 
 export async function join(runtime, options, write) {
   const log = (event, ctx, more = {}) =>
-    write(JSON.stringify({ event, time: Date.now(), member: ctx?.member, id: ctx?.idempotencyKey, ...more }));
+    write(
+      JSON.stringify({
+        event,
+        time: Date.now(),
+        member: ctx?.member,
+        id: ctx?.idempotencyKey,
+        ...more,
+      }),
+    );
   await connectMember({
     ...options,
     prepare: (_payload, ctx) => void log('prepare', ctx),

@@ -1,4 +1,7 @@
-/** Starts members in Node, Python and Chromium on the machines of a `World`, and collects their logs. */
+/**
+ * Starts members in Node, Python and Chromium on the machines of a `World`, and collects their
+ * logs.
+ */
 import { createHash, X509Certificate } from 'node:crypto';
 import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -30,10 +33,18 @@ await join('node', ${JSON.stringify(this.#withKey(options))}, console.log);`;
 
   python(machine, options) {
     const all = { ...this.#withKey(options), ca: this.#certificates.tlsCa };
-    this.#start(machine, options, [pythonWithExtras, PYTHON_MEMBER, JSON.stringify(all)], PYTHON_ENV);
+    this.#start(
+      machine,
+      options,
+      [pythonWithExtras, PYTHON_MEMBER, JSON.stringify(all)],
+      PYTHON_ENV,
+    );
   }
 
-  /** A site of another origin, bundled as a user would, with one member in the page and one in a Web Worker. */
+  /**
+   * A site of another origin, bundled as a user would, with one member in the page and one in a Web
+   * Worker.
+   */
   async browser(machine, inPage, inWorker) {
     const { directory, network } = this.#world;
     const site = join(directory, 'site');
@@ -57,19 +68,37 @@ await join('worker', { ...${JSON.stringify(inWorker)}, key }, (line) => postMess
 new Worker('worker.js', { type: 'module' }).onmessage = ({ data }) => logWorker(data);
 await join('page', { ...${JSON.stringify(inPage)}, key: localStorage }, logPage);</script>`,
     );
-    const serve = [pythonWithExtras, '-u', '-m', 'http.server', '--bind', '127.0.0.1', new URL(PAGE_ORIGIN).port];
+    const serve = [
+      pythonWithExtras,
+      '-u',
+      '-m',
+      'http.server',
+      '--bind',
+      '127.0.0.1',
+      new URL(PAGE_ORIGIN).port,
+    ];
     let isServing = false;
-    network.spawn(machine, serve, { cwd: site, env: { PATH: process.env.PATH } }).stdout.on('data', () => (isServing = true));
+    network
+      .spawn(machine, serve, { cwd: site, env: { PATH: process.env.PATH } })
+      .stdout.on('data', () => (isServing = true));
     await this.#world.until('the site is served', () => isServing);
 
     // Playwright drives the browser through pipes, which cross the namespace.
     const wrapper = join(directory, 'chromium.sh');
-    writeFileSync(wrapper, `#!/bin/sh\nexec nsenter --net=/proc/${machine.pid}/ns/net '${executable}' "$@"\n`, { mode: 0o700 });
+    writeFileSync(
+      wrapper,
+      `#!/bin/sh\nexec nsenter --net=/proc/${machine.pid}/ns/net '${executable}' "$@"\n`,
+      { mode: 0o700 },
+    );
     const { publicKey } = new X509Certificate(readFileSync(this.#certificates.tlsCert));
     const trusted = createHash('sha256')
       .update(publicKey.export({ type: 'spki', format: 'der' }))
       .digest('base64');
-    const args = ['--no-sandbox', '--no-proxy-server', `--ignore-certificate-errors-spki-list=${trusted}`];
+    const args = [
+      '--no-sandbox',
+      '--no-proxy-server',
+      `--ignore-certificate-errors-spki-list=${trusted}`,
+    ];
     const browser = await chromium.launch({ executablePath: wrapper, args, timeout: 110_000 });
     onTestFinished(() => browser.close(), 60_000);
     const page = await browser.newPage();
@@ -82,7 +111,9 @@ await join('page', { ...${JSON.stringify(inPage)}, key: localStorage }, logPage)
 
   /** The members that have logged this event for the operation `id`, once for each time. */
   who(event, id) {
-    return this.log.flatMap((entry) => (entry.event === event && entry.id === id ? String(entry.member) : [])).toSorted();
+    return this.log
+      .flatMap((entry) => (entry.event === event && entry.id === id ? String(entry.member) : []))
+      .toSorted();
   }
 
   #withKey(options) {
@@ -90,9 +121,13 @@ await join('page', { ...${JSON.stringify(inPage)}, key: localStorage }, logPage)
   }
 
   #start(machine, options, argv, env) {
-    const child = this.#world.network.spawn(machine, argv, { env: { PATH: process.env.PATH, ...env } });
+    const child = this.#world.network.spawn(machine, argv, {
+      env: { PATH: process.env.PATH, ...env },
+    });
     createInterface({ input: child.stdout }).on('line', (line) => this.#record(options, line));
-    createInterface({ input: child.stderr }).on('line', (line) => this.#note(options.members[0], line));
+    createInterface({ input: child.stderr }).on('line', (line) =>
+      this.#note(options.members[0], line),
+    );
   }
 
   #record({ members: [member] }, line) {

@@ -1,6 +1,8 @@
 /**
- * Alert rules, from what happens to a host until somebody is told: every number is one that the host measured itself. That of agents
- * over their limits is in test/features/runs/pains/pains.test.ts, that of a halt which is not acknowledged in test/chaos/halt.test.ts.
+ * Alert rules, from what happens to a host until somebody is told: every number is one that the
+ * host measured itself. That of agents over their limits is in
+ * test/features/runs/pains/pains.test.ts, that of a halt which is not acknowledged in
+ * test/chaos/halt.test.ts.
  */
 import { join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
@@ -61,7 +63,13 @@ it('fires the latency SLO alert after three slow intervals and resolves it on re
     orders(20);
     return interval();
   });
-  expect(said).toEqual([[], [], ['message-slo-missed firing'], [], ['message-slo-missed resolved']]);
+  expect(said).toEqual([
+    [],
+    [],
+    ['message-slo-missed firing'],
+    [],
+    ['message-slo-missed resolved'],
+  ]);
   expect(told[0]!.detail).toMatch(/test\.intent\.order\.v1.* is 3\d ms, above the target of 10 ms/);
 });
 
@@ -127,22 +135,49 @@ it('a real host raises overload, dead-letter and latency alerts by default', asy
   let [heard, slowMs] = [0, 0];
   const handle: Actor['handle'] = (input) => {
     heard += 1;
-    if (input.kind === 'message' && input.envelope.subject === 'bad') throw new Error('it cannot bear this');
+    if (input.kind === 'message' && input.envelope.subject === 'bad') {
+      throw new Error('it cannot bear this');
+    }
     for (const until = performance.now() + slowMs; performance.now() < until;);
   };
   const contracts: readonly Contract[] = [Say, Note];
-  const room: Actor = { name: 'notes', recordVersion: 1, contracts, load() {}, handle, query: () => null };
+  const room: Actor = {
+    name: 'notes',
+    recordVersion: 1,
+    contracts,
+    load() {},
+    handle,
+    query: () => null,
+  };
   const counted = new Metrics();
   const said: string[] = [];
-  const onAlert = ({ rule, labels, state }: Alert): void => void said.push(`${rule}${labels} ${state}`);
+  const onAlert = ({ rule, labels, state }: Alert): void =>
+    void said.push(`${rule}${labels} ${state}`);
   const home = temporaryDirectory('alerts');
-  const real = await openHost({ realm: 'r', name: 'a', home, peers: 'none', rooms: [() => room], telemetry: counted, onAlert });
+  const real = await openHost({
+    realm: 'r',
+    name: 'a',
+    home,
+    peers: 'none',
+    rooms: [() => room],
+    telemetry: counted,
+    onAlert,
+  });
   const nextAlerts = (): string[] => {
     vi.advanceTimersByTime(ALERT_INTERVAL);
     return said.splice(0);
   };
-  const spoken = { id: 'f'.repeat(32) as Id, source: 'agent:r/loud', subject: '', audience: real.address };
-  const bulk = makeEnvelope(Say, { n: 1, text: 'me' }, { ...spoken, time: Date.now(), priority: 3 });
+  const spoken = {
+    id: 'f'.repeat(32) as Id,
+    source: 'agent:r/loud',
+    subject: '',
+    audience: real.address,
+  };
+  const bulk = makeEnvelope(
+    Say,
+    { n: 1, text: 'me' },
+    { ...spoken, time: Date.now(), priority: 3 },
+  );
   for (let n = 0; n < 10 * FLOOD.messagesMin; n++) real.deliver(bulk);
   await real.say(Note, { n: 1 }, { priority: 0 });
   expect(heard).toBeGreaterThan(0);
@@ -153,12 +188,18 @@ it('a real host raises overload, dead-letter and latency alerts by default', asy
 
   for (let n = 0; n < 12; n++) {
     const id = String(n >> 1).repeat(32) as Id; // each twice: what fails a second time is given up
-    const bad = makeEnvelope(Note, { n }, { ...spoken, id, time: Date.now(), subject: 'bad', priority: 0 });
+    const bad = makeEnvelope(
+      Note,
+      { n },
+      { ...spoken, id, time: Date.now(), subject: 'bad', priority: 0 },
+    );
     const { promise, resolve } = Promise.withResolvers<unknown>();
     while (!real.deliver(bad, resolve).ok) await after(2); // its rooms are being loaded again
     await promise;
   }
-  expect(nextAlerts()).toEqual(expect.arrayContaining(['flood resolved', 'dead-letters firing', 'room-failed firing']));
+  expect(nextAlerts()).toEqual(
+    expect.arrayContaining(['flood resolved', 'dead-letters firing', 'room-failed firing']),
+  );
 
   slowMs = 3 * Note.p95;
   const late = `message-slo-missed{contract="${Note.type}"} firing`;

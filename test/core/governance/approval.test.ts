@@ -12,24 +12,50 @@ import { cedarEngine, PolicyFiles } from '../../../src/runtime/embedded/index.ts
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const request = (input, name = 'shop.intent.refund.v1') =>
-  ({ kind: 'message', id: '1', name, principal: 'a', resource: 'b', input, approvals: [], at: 0, retried: false }) as const;
+  ({
+    kind: 'message',
+    id: '1',
+    name,
+    principal: 'a',
+    resource: 'b',
+    input,
+    approvals: [],
+    at: 0,
+    retried: false,
+  }) as const;
 
 describe('the policy verdict that asks for approval', () => {
   const decide = (text: string) => {
     const { policies } = cedarEngine().parse(text);
-    const { set } = makePolicySet({ policies, schema: {}, packs: [], entities: [], reviewers: [], contracts: [] });
+    const { set } = makePolicySet({
+      policies,
+      schema: {},
+      packs: [],
+      entities: [],
+      reviewers: [],
+      contracts: [],
+    });
     return createGate({ set }).decide(request({}));
   };
-  const [permit, forbid] = ['permit', 'forbid'].map((effect) => `${effect} (principal, action, resource);`);
+  const [permit, forbid] = ['permit', 'forbid'].map(
+    (effect) => `${effect} (principal, action, resource);`,
+  );
 
   it.each([
-    [`${permit} @approval("one") ${forbid} @approval("two") ${forbid}`, { verdict: 'ask', why: 'one; two' }],
+    [
+      `${permit} @approval("one") ${forbid} @approval("two") ${forbid}`,
+      { verdict: 'ask', why: 'one; two' },
+    ],
     [`${permit} @approval ${forbid}`, { verdict: 'ask', why: 'policy policy1 requires approval' }],
     [`${permit} @approval("one") ${forbid} ${forbid}`, { verdict: 'deny', reason: 'forbidden' }],
     [`@approval("one") ${forbid}`, { verdict: 'deny', reason: 'no-permit' }],
-    [`${permit} @approval("x") forbid (principal, action, resource) when { context.input.no };`, { reason: 'policy-error' }],
-  ])('is given only if an action is permitted and nothing but @approval rules forbid it: %s', (text, expected) =>
-    expect(decide(text)).toMatchObject(expected),
+    [
+      `${permit} @approval("x") forbid (principal, action, resource) when { context.input.no };`,
+      { reason: 'policy-error' },
+    ],
+  ])(
+    'is given only if an action is permitted and nothing but @approval rules forbid it: %s',
+    (text, expected) => expect(decide(text)).toMatchObject(expected),
   );
 });
 
@@ -41,8 +67,12 @@ it('numbers converted to Cedar decimals compare as in JavaScript, with each othe
   const property = fc.property(number, number, fc.integer(), (a, b, n) => {
     expect(isLessDecimal(decimalOfNumber(a), decimalOfNumber(b))).toBe(a < b);
     const literal = (n / 1e6).toFixed(4);
-    expect(isLessDecimal(decimal(literal), decimalOfNumber(n / 1e6))).toBe(Number(literal) < n / 1e6);
-    expect(isLessDecimal(decimalOfNumber(n / 1e6), decimal(literal))).toBe(n / 1e6 < Number(literal));
+    expect(isLessDecimal(decimal(literal), decimalOfNumber(n / 1e6))).toBe(
+      Number(literal) < n / 1e6,
+    );
+    expect(isLessDecimal(decimalOfNumber(n / 1e6), decimal(literal))).toBe(
+      n / 1e6 < Number(literal),
+    );
   });
   fc.assert(property, { seed: 1, numRuns: 500 });
 });
@@ -84,15 +114,26 @@ describe("a program's own policy", () => {
     [51, 'ask'],
     [1e15, 'ask'],
     [1e300, 'ask'],
-  ])("asks for approval of the amount %d only if it exceeds the rule's threshold of 50.00", (amount, verdict) => {
-    expect(verdictOf('context.input.amount.greaterThan(decimal("50.00"))', { amount })).toBe(verdict);
-  });
+  ])(
+    "asks for approval of the amount %d only if it exceeds the rule's threshold of 50.00",
+    (amount, verdict) => {
+      expect(verdictOf('context.input.amount.greaterThan(decimal("50.00"))', { amount })).toBe(
+        verdict,
+      );
+    },
+  );
 
   it.each([
     ['context.input has count && context.input.count > 2', { count: 3 }],
     ['!(context.input has coupon)', { coupon: null }],
-    ['context.input.kind == "cash" && context.input.tags.contains("new")', { kind: 'cash', tags: ['new'], extra: [0.5] }],
-    ['context.input.to has iban && context.input.to.iban like "XX*"', { to: { by: 'bank', iban: 'XX1' } }],
+    [
+      'context.input.kind == "cash" && context.input.tags.contains("new")',
+      { kind: 'cash', tags: ['new'], extra: [0.5] },
+    ],
+    [
+      'context.input.to has iban && context.input.to.iban like "XX*"',
+      { to: { by: 'bank', iban: 'XX1' } },
+    ],
   ])("asks for approval when a message satisfies the rule's condition %s", (condition, input) =>
     expect(verdictOf(condition, input)).toBe('ask'),
   );
@@ -104,14 +145,19 @@ describe("a program's own policy", () => {
     [when('true').replace('refund', 'refunds'), 'refunds'],
     [when('true').replace('@approval', '@aproval'), 'did you mean @approval'],
     [when('principal == Agent::"triage"'), 'the names are agent:shop/triage'],
-    [when('true').replace('principal', 'principal == Agent::"agent:shop/pay"'), 'the principal is the sender'],
+    [
+      when('true').replace('principal', 'principal == Agent::"agent:shop/pay"'),
+      'the principal is the sender',
+    ],
     ['permit (principal, action, resource);', 'can only restrict'],
     ['\nforbid (', 'line 2'],
     ['missing.cedar', 'ENOENT'],
     ['', 'has no rule'],
     ['// forbid (principal, action, resource);\n', 'has no rule'],
   ])('is refused with the cause if it is invalid: %s', (text, cause) => {
-    expect(loadRestriction('fleet shop', text, vocabulary).problem.details.join('\n')).toContain(cause);
+    expect(loadRestriction('fleet shop', text, vocabulary).problem.details.join('\n')).toContain(
+      cause,
+    );
   });
 });
 

@@ -40,7 +40,9 @@ export function compareRandom(runs: number, seed: number): Tally {
     fc.property(sets, fc.array(requestJson, { minLength: 1, maxLength: 8 }), (texts, requests) => {
       const parsed = engine.parse(texts.join('\n'));
       if (!parsed.ok) {
-        throw new Error(`the generator wrote what Cedar refuses: ${parsed.problems[0]?.message}\n${texts.join('\n')}`);
+        throw new Error(
+          `the generator wrote what Cedar refuses: ${parsed.problems[0]?.message}\n${texts.join('\n')}`,
+        );
       }
       const compiled = compilePolicies(parsed.policies, ACTIONS);
       if (!compiled.ok) throw new Error(JSON.stringify(compiled.problems));
@@ -61,7 +63,11 @@ export function compareRandom(runs: number, seed: number): Tally {
         const failures = (errors: readonly { readonly policy: string }[]): string[] =>
           errors.map((each) => each.policy).toSorted();
         const left = JSON.stringify([ours.cedar, ours.reasons.toSorted(), failures(ours.errors)]);
-        const right = JSON.stringify([theirs.decision, theirs.reasons.toSorted(), failures(theirs.errors)]);
+        const right = JSON.stringify([
+          theirs.decision,
+          theirs.reasons.toSorted(),
+          failures(theirs.errors),
+        ]);
         if (left !== right) {
           throw new Error(
             `compiled ${left} ${JSON.stringify(ours.errors)}, Cedar ${right} ${JSON.stringify(theirs.errors)}\n${texts.join('\n')}`,

@@ -1,4 +1,7 @@
-/** Policies of an example desk, from their files to a gate in force: what is trimmed, denied, signed, recorded and taken back. */
+/**
+ * Policies of an example desk, from their files to a gate in force: what is trimmed, denied,
+ * signed, recorded and taken back.
+ */
 import { appendFileSync, cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import fc from 'fast-check';
@@ -13,7 +16,11 @@ import {
 import { openActiveGate } from '../../../src/platform/policy/gate.ts';
 import { policyStore } from '../../../src/platform/policy/ledger.ts';
 import { builtInContracts } from '../../../src/operations/catalogue.ts';
-import { compilePolicies, createGate, type PolicyGate } from '../../../src/core/governance/index.ts';
+import {
+  compilePolicies,
+  createGate,
+  type PolicyGate,
+} from '../../../src/core/governance/index.ts';
 import { ruleGate } from '../../../src/core/host/index.ts';
 import type { Action, Observed } from '../../../src/core/ports/index.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -58,7 +65,10 @@ const order = (over: Readonly<Record<string, unknown>> = {}, at = NOON): Action 
   at,
   retried: false,
 });
-const cover = (over: Readonly<Record<string, unknown>> = {}): Action => ({ ...order(over), name: 'hedger.intent.cover.v1' });
+const cover = (over: Readonly<Record<string, unknown>> = {}): Action => ({
+  ...order(over),
+  name: 'hedger.intent.cover.v1',
+});
 
 gateConformance('a compiled policy set', () => ({ gate: createGate({ set }), allowed: order() }));
 
@@ -73,7 +83,13 @@ describe('the policy gate', () => {
   it('reduces an oversized trading order to the strictest limit and names that limit', () => {
     const { decision, trims } = gate.explain(order({ size: '6.5', notional: '5000000' }));
     expect(trims).toEqual([
-      { intent: 'o-1', field: 'size', before: '6.5', after: '2.6', limit: 'trading_risk.v1/checks.max_order_size_notional' },
+      {
+        intent: 'o-1',
+        field: 'size',
+        before: '6.5',
+        after: '2.6',
+        limit: 'trading_risk.v1/checks.max_order_size_notional',
+      },
       {
         intent: 'o-1',
         field: 'notional',
@@ -82,9 +98,16 @@ describe('the policy gate', () => {
         limit: 'trading_risk.v1/checks.max_order_size_notional',
       },
     ]);
-    expect(decision).toMatchObject({ verdict: 'trim', reason: 'over-limit', input: { size: '2.6', notional: '2000000.0' } });
+    expect(decision).toMatchObject({
+      verdict: 'trim',
+      reason: 'over-limit',
+      input: { size: '2.6', notional: '2000000.0' },
+    });
     const position = gate.explain(order({ size: '6.5', notional: '1300000' })).trims;
-    expect(position[0]).toMatchObject({ after: '5.0', limit: 'trading_risk.v1/per_symbol.XAUUSD.max_position' });
+    expect(position[0]).toMatchObject({
+      after: '5.0',
+      limit: 'trading_risk.v1/per_symbol.XAUUSD.max_position',
+    });
   });
 
   it('never allows an order above its limits', () => {
@@ -101,11 +124,18 @@ describe('the policy gate', () => {
         const asked = order(over);
         const { decision, trims } = gate.explain(asked);
         if (decision.verdict === 'deny') return;
-        const given = (decision.verdict === 'trim' ? decision.input : asked.input) as Record<string, string>;
+        const given = (decision.verdict === 'trim' ? decision.input : asked.input) as Record<
+          string,
+          string
+        >;
         const [size, leverage] = over.symbol === 'XAUUSD' ? [5, 10] : [8, 9];
         expect(Number(given['size'])).toBeLessThanOrEqual(Math.min(size, Number(over.size)));
-        expect(Number(given['leverage'])).toBeLessThanOrEqual(Math.min(leverage, Number(over.leverage)));
-        expect(Number(given['notional'])).toBeLessThanOrEqual(Math.min(2_000_000, Number(over.notional)));
+        expect(Number(given['leverage'])).toBeLessThanOrEqual(
+          Math.min(leverage, Number(over.leverage)),
+        );
+        expect(Number(given['notional'])).toBeLessThanOrEqual(
+          Math.min(2_000_000, Number(over.notional)),
+        );
         expect(trims.length > 0).toBe(decision.verdict === 'trim');
         expect(gate.decide({ ...asked, input: given }).verdict).toBe('allow');
       }),
@@ -114,20 +144,32 @@ describe('the policy gate', () => {
   });
 
   it('denies an order that cannot be trimmed to fit, and requests a halt if the policy pack says so', () => {
-    expect(gate.explain(order({ daily_drawdown_pct: '10.1' }))).toMatchObject({ decision: { verdict: 'deny' }, halt: true });
-    expect(gate.explain(order({ size: '9', notional: '1' }))).toMatchObject({ decision: { verdict: 'trim' }, halt: false });
+    expect(gate.explain(order({ daily_drawdown_pct: '10.1' }))).toMatchObject({
+      decision: { verdict: 'deny' },
+      halt: true,
+    });
+    expect(gate.explain(order({ size: '9', notional: '1' }))).toMatchObject({
+      decision: { verdict: 'trim' },
+      halt: false,
+    });
   });
 
   it('denies on a missing field, on unreadable input and on text where a number belongs', () => {
-    const reasons = [{ daily_loss_pct: null }, { size: { __expr: '1' } }, { size: 'many' }, { leverage: true }].map(
-      (over) => gate.decide(order(over)).reason,
-    );
+    const reasons = [
+      { daily_loss_pct: null },
+      { size: { __expr: '1' } },
+      { size: 'many' },
+      { leverage: true },
+    ].map((over) => gate.decide(order(over)).reason);
     expect(reasons).toEqual(['policy-error', 'bad-input', 'policy-error', 'policy-error']);
   });
 
   it('denies only the actions that a policy pack covers once its review is overdue', () => {
     const late = NOON + 7 * 86_400_000;
-    expect(gate.decide(order({}, late))).toMatchObject({ verdict: 'deny', reason: 'review-overdue' });
+    expect(gate.decide(order({}, late))).toMatchObject({
+      verdict: 'deny',
+      reason: 'review-overdue',
+    });
     expect(createGate({ set, overdue: 'say' }).decide(order({}, late)).verdict).toBe('allow');
     const snapshot = {
       ...order({}, late),
@@ -139,9 +181,18 @@ describe('the policy gate', () => {
   });
 
   it('lets a capability permit an action that no role permits, within its limits', () => {
-    const terms = { actions: ['hedger.*'], resources: ['venue:*'], limits: { size: 10_000 }, expires: NOON + 1, holder: '' };
+    const terms = {
+      actions: ['hedger.*'],
+      resources: ['venue:*'],
+      limits: { size: 10_000 },
+      expires: NOON + 1,
+      holder: '',
+    };
     const capability = { id: 'c', links: [terms], holder: '', expires: NOON + 1 };
-    const capable = createGate({ set, capabilities: (who) => (who === 'agent:desk/ann' ? [capability] : []) });
+    const capable = createGate({
+      set,
+      capabilities: (who) => (who === 'agent:desk/ann' ? [capability] : []),
+    });
     const small = cover({ residual_exposure_pct: '0.5', size: '1' });
     const large = cover({ residual_exposure_pct: '0.5', size: '1.0001' });
     expect(capable.decide(small).verdict).toBe('allow');
@@ -158,7 +209,9 @@ describe('the comparison with the Cedar engine', () => {
     }));
     const compiled = compilePolicies(wrong, set.index.actions.list());
     if (!compiled.ok) throw new Error('it compiles');
-    expect(compareWithEngine({ ...loaded.value, set: { ...set, index: compiled.index } }, 500)).toContain('Cedar');
+    expect(
+      compareWithEngine({ ...loaded.value, set: { ...set, index: compiled.index } }, 500),
+    ).toContain('Cedar');
     expect(compareWithEngine(loaded.value, 100)).toBeNull();
   });
 });
@@ -171,12 +224,19 @@ function desk(
 ): {
   top: string;
   policy: string;
-  run: (...args: string[]) => Promise<{ code: number; document: Record<string, unknown>; text: string }>;
+  run: (
+    ...args: string[]
+  ) => Promise<{ code: number; document: Record<string, unknown>; text: string }>;
 } {
   const top = join(root, name);
   cpSync(DESK, join(top, 'policy'), { recursive: true });
-  writeFileSync(join(top, 'policy/reviewers.json'), JSON.stringify(reviewers.map(({ name: who, key }) => ({ name: who, key }))));
-  const run = async (...args: string[]): Promise<{ code: number; document: Record<string, unknown>; text: string }> => {
+  writeFileSync(
+    join(top, 'policy/reviewers.json'),
+    JSON.stringify(reviewers.map(({ name: who, key }) => ({ name: who, key }))),
+  );
+  const run = async (
+    ...args: string[]
+  ): Promise<{ code: number; document: Record<string, unknown>; text: string }> => {
     const { code, out, err } = await skein(['policy', ...args], {
       tty: 'stderr',
       world: fleetOf({ repository: top, home: join(top, '.skein') }),
@@ -196,9 +256,13 @@ describe('skein policy', () => {
 
   it('names a .cedar file without any rule when it is checked and when it is activated', async () => {
     const { run, top, policy } = desk('empty', []);
-    // The command compares 10,000 requests with the Cedar engine, which takes far longer with the desk's rules.
+    // The command compares 10,000 requests with the Cedar engine, which takes far longer with the
+    // desk's rules.
     rmSync(policy, { recursive: true });
-    writePolicy(top, [alice, boris], { ...NO_AGENTS, 'refunds.cedar': '// forbid (principal, action, resource);\n' });
+    writePolicy(top, [alice, boris], {
+      ...NO_AGENTS,
+      'refunds.cedar': '// forbid (principal, action, resource);\n',
+    });
     const notes = ['refunds.cedar has no rule, so it permits and forbids nothing'];
     expect((await run('check')).document).toMatchObject({ notes });
     expect((await run('activate', '--key', alice.path)).document).toMatchObject({ notes });
@@ -230,12 +294,18 @@ describe('skein policy', () => {
     const { run, policy } = desk('reviewed', []);
     const head = 'name = "stops.v1"\nowner = "ann"\nreview_cadence_days = 7\n';
     const write = (day: string): void =>
-      writeFileSync(join(policy, 'trading-risk.toml'), `${head}last_review = "${day}"\n[checks]\nrequire_stop_loss = true\n`);
+      writeFileSync(
+        join(policy, 'trading-risk.toml'),
+        `${head}last_review = "${day}"\n[checks]\nrequire_stop_loss = true\n`,
+      );
     write('2026-11-18');
     const stops = await loadPolicy(policy, NOON);
     if (!stops.ok) throw new Error(stops.problem.details.join('\n'));
     const gate = createGate({ set: stops.value.set });
-    expect([NOON, NOON + 7 * 86_400_000].map((at) => gate.decide(order({}, at)).reason)).toEqual(['permitted', 'review-overdue']);
+    expect([NOON, NOON + 7 * 86_400_000].map((at) => gate.decide(order({}, at)).reason)).toEqual([
+      'permitted',
+      'review-overdue',
+    ]);
     write('2126-11-18');
     expect((await run('check')).text).toContain('last_review 2126-11-18 is in the future');
   });
@@ -246,7 +316,8 @@ describe('skein policy', () => {
     ['alerts.breach_page', '[alerts]\nbreach_page = true'],
   ])('refuses a pack with %s, which would not be enforced', async (key, text) => {
     const { policy } = desk('unenforced', []);
-    const head = 'name = "stops.v1"\nowner = "ann"\nreview_cadence_days = 7\nlast_review = "2026-11-18"\n';
+    const head =
+      'name = "stops.v1"\nowner = "ann"\nreview_cadence_days = 7\nlast_review = "2026-11-18"\n';
     writeFileSync(join(policy, 'trading-risk.toml'), `${head}${text}\n`);
     expect((await loadPolicy(policy, NOON)).problem.details).toEqual([
       `trading-risk.toml: ${key} would not be enforced: remove it`,
@@ -262,13 +333,24 @@ describe('skein policy', () => {
     );
     const { code, document } = await run('check');
     expect(code).toBe(1);
-    expect((document['details'] as string[]).join('\n')).toMatch(/daily_limitz is not a known key[\s\S]*typo: /);
-    writeFileSync(join(policy, 'desk.cedar'), 'permit (principal == ?principal, action, resource);');
+    expect((document['details'] as string[]).join('\n')).toMatch(
+      /daily_limitz is not a known key[\s\S]*typo: /,
+    );
+    writeFileSync(
+      join(policy, 'desk.cedar'),
+      'permit (principal == ?principal, action, resource);',
+    );
     expect(JSON.stringify((await run('check')).document)).toContain('template');
-    writeFileSync(join(policy, 'desk.cedar'), 'permit (principal, action, resource) when { 1.5 == 1.5 };');
+    writeFileSync(
+      join(policy, 'desk.cedar'),
+      'permit (principal, action, resource) when { 1.5 == 1.5 };',
+    );
     expect((await run('check')).code).toBe(1);
     writeFileSync(join(policy, 'desk.cedar'), '// nothing\n\n');
-    writeFileSync(join(policy, 'later.cedar'), '@id("typo")\npermit (principals, action, resource);\n');
+    writeFileSync(
+      join(policy, 'later.cedar'),
+      '@id("typo")\npermit (principals, action, resource);\n',
+    );
     writeFileSync(join(policy, 'zebra.cedarschema'), '\nentity');
     expect((await run('check')).document['details']).toEqual([
       expect.stringMatching(/daily_limitz/),
@@ -277,7 +359,9 @@ describe('skein policy', () => {
     ]);
   });
 
-  it('needs two reviewers to activate and one to roll back, and detects tampered policy files', async ({ annotate }) => {
+  it('needs two reviewers to activate and one to roll back, and detects tampered policy files', async ({
+    annotate,
+  }) => {
     await annotate('compares with the Cedar engine for each signature');
     const { run, policy, top } = desk('active', [alice, boris]);
     const sign = async (by: TestReviewer): Promise<ActivationReport> => {
@@ -290,7 +374,9 @@ describe('skein policy', () => {
       code: 3,
       document: { what: expect.stringContaining('not the key of a reviewer') },
     });
-    for (const _twice of [1, 2]) expect(await sign(alice)).toMatchObject({ active: false, signed: ['alice'] });
+    for (const _twice of [1, 2]) {
+      expect(await sign(alice)).toMatchObject({ active: false, signed: ['alice'] });
+    }
     expect(readFileSync(join(top, '.skein/.gitignore'), 'utf8')).toBe('*\n');
     const first = await sign(boris);
     expect(first).toMatchObject({ active: true, signed: ['alice', 'boris'], previous: null });
@@ -302,29 +388,49 @@ describe('skein policy', () => {
     expect(gate.value.policy).toBe(first.policy);
     expect(gate.value.decide(order()).verdict).toBe('allow');
 
-    // Carol is no reviewer. She gets a capability from one, and can pass on less of it but not more.
+    // Carol is no reviewer. She gets a capability from one, and can pass on less of it but not
+    // more.
     const capability = join(top, 'capability.json');
     const small = cover({ residual_exposure_pct: '0.5', size: '1' });
     const terms = ['--action', 'hedger.*', '--resource', 'venue:*', '--hours', '9000'];
     expect((await run('grant', '--key', carol.path, '--to', carol.path, ...terms)).code).toBe(3);
-    const granted = await run('grant', '--key', alice.path, '--to', carol.path, ...terms, '--limit', 'size=1');
+    const granted = await run(
+      'grant',
+      '--key',
+      alice.path,
+      '--to',
+      carol.path,
+      ...terms,
+      '--limit',
+      'size=1',
+    );
     writeFileSync(capability, JSON.stringify(granted.document));
     const wider = ['--action', '*', '--resource', 'venue:*', '--hours', '9000'];
-    expect(await run('grant', capability, '--key', carol.path, '--to', boris.path, ...wider)).toMatchObject({
+    expect(
+      await run('grant', capability, '--key', carol.path, '--to', boris.path, ...wider),
+    ).toMatchObject({
       code: 3,
       document: { what: expect.stringContaining('widens actions') },
     });
-    expect((await run('accept', capability, '--key', boris.path, '--as', 'agent:desk/ann')).code).toBe(3);
+    expect(
+      (await run('accept', capability, '--key', boris.path, '--as', 'agent:desk/ann')).code,
+    ).toBe(3);
     expect(gate.value.explain(small).decision.verdict).toBe('deny');
-    expect((await run('accept', capability, '--key', carol.path, '--as', 'agent:desk/ann')).code).toBe(0);
+    expect(
+      (await run('accept', capability, '--key', carol.path, '--as', 'agent:desk/ann')).code,
+    ).toBe(0);
     const capable = openGate(policyFiles(top));
     expect(capable.ok && capable.value!.explain(small).decision.verdict).toBe('allow');
 
-    // The next set takes the trader's permission away: shadow says so before, and the reviewers sign the number.
+    // The next set takes the trader's permission away: shadow says so before, and the reviewers
+    // sign the number.
     const before = readFileSync(join(policy, 'desk.cedar'), 'utf8');
     writeFileSync(
       join(policy, 'desk.cedar'),
-      before.replace('Role::"trader", action == Action::"order', 'Role::"hedger", action == Action::"order'),
+      before.replace(
+        'Role::"trader", action == Action::"order',
+        'Role::"hedger", action == Action::"order',
+      ),
     );
     const cases = join(policy, 'tests/desk.json');
     const trader = JSON.parse(readFileSync(cases, 'utf8')) as { principal: string; type: string }[];
@@ -332,17 +438,27 @@ describe('skein policy', () => {
       cases,
       JSON.stringify(
         trader.map((each) =>
-          each.type.startsWith('order.') && each.principal.endsWith('ann') ? { ...each, principal: 'agent:desk/hugo' } : each,
+          each.type.startsWith('order.') && each.principal.endsWith('ann')
+            ? { ...each, principal: 'agent:desk/hugo' }
+            : each,
         ),
       ),
     );
     expect(await run('shadow')).toMatchObject({
       code: 0,
-      document: { replayed: 1, changed: 1, differences: [{ before: 'allow permitted', after: 'deny no-permit' }] },
+      document: {
+        replayed: 1,
+        changed: 1,
+        differences: [{ before: 'allow permitted', after: 'deny no-permit' }],
+      },
     });
     await sign(boris);
     gate.value.decide(order()); // whoever is at work goes on
-    expect(await sign(alice)).toMatchObject({ active: true, previous: first.policy, evidence: { decisionsChanged: 1 } });
+    expect(await sign(alice)).toMatchObject({
+      active: true,
+      previous: first.policy,
+      evidence: { decisionsChanged: 1 },
+    });
     const after = openGate(policyFiles(top));
     expect(after.ok && after.value?.decide(order()).reason).toBe('no-permit');
 
@@ -360,18 +476,31 @@ describe('skein policy', () => {
       }),
     );
     const why = await run('explain', asked);
-    writeFileSync(asked, JSON.stringify({ type: 'any', principal: 'a', resource: 'b', input: { a: { __expr: '1' } } }));
+    writeFileSync(
+      asked,
+      JSON.stringify({ type: 'any', principal: 'a', resource: 'b', input: { a: { __expr: '1' } } }),
+    );
     expect((await run('explain', asked)).text).toContain('invalid __entity, __extn or __expr');
-    expect(why.text).toContain('size 6.0 -> 5.0, because of trading_risk.v1/per_symbol.XAUUSD.max_position');
+    expect(why.text).toContain(
+      'size 6.0 -> 5.0, because of trading_risk.v1/per_symbol.XAUUSD.max_position',
+    );
 
-    expect(await run('rollback', '--key', boris.path)).toMatchObject({ code: 0, document: { policy: first.policy } });
+    expect(await run('rollback', '--key', boris.path)).toMatchObject({
+      code: 0,
+      document: { policy: first.policy },
+    });
     const { document: state } = await run('explain');
     expect(state).toMatchObject({
       active: first.policy,
-      history: [{ by: ['alice', 'boris'] }, { by: ['boris', 'alice'] }, { kind: 'rollback', by: ['boris'] }],
+      history: [
+        { by: ['alice', 'boris'] },
+        { by: ['boris', 'alice'] },
+        { kind: 'rollback', by: ['boris'] },
+      ],
     });
 
-    // Beyond a limit that nothing is trimmed to, where the pack asks for a halt: the rules of halts hear of it.
+    // Beyond a limit that nothing is trimmed to, where the pack asks for a halt: the rules of halts
+    // hear of it.
     const seen: Observed[] = [];
     const host = openActiveGate(
       policyFiles(top),
@@ -381,10 +510,16 @@ describe('skein policy', () => {
     );
     if (!host.ok) throw new Error('no gate');
     expect(
-      [order(), order({ size: '9' }), order({ daily_drawdown_pct: '11' })].map((one) => host.value.decide(one).verdict),
+      [order(), order({ size: '9' }), order({ daily_drawdown_pct: '11' })].map(
+        (one) => host.value.decide(one).verdict,
+      ),
     ).toEqual(['allow', 'trim', 'deny']);
     expect(seen).toMatchObject([
-      { breach: 'limit', source: 'agent:desk/ann', detail: expect.stringContaining('max_drawdown_pct') },
+      {
+        breach: 'limit',
+        source: 'agent:desk/ann',
+        detail: expect.stringContaining('max_drawdown_pct'),
+      },
     ]);
 
     // Whoever can write the files can stop the gate, but not make it say something else.

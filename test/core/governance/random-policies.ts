@@ -1,9 +1,20 @@
-/** Random Cedar policies and requests, well typed and not: what a person may write, what a fuzzer would, and the edges of 64 bits. */
+/**
+ * Random Cedar policies and requests, well typed and not: what a person may write, what a fuzzer
+ * would, and the edges of 64 bits.
+ */
 import fc from 'fast-check';
 
 const NAMES = ['a', 'b', 'role', 'size', 'if-x', ''];
 const quoted = (text: string): string => JSON.stringify(text);
-const entity = fc.constantFrom('U::"ann"', 'U::"bob"', 'G::"staff"', 'G::"all"', 'R::"doc"', 'R::"nobody"', 'Action::"read"');
+const entity = fc.constantFrom(
+  'U::"ann"',
+  'U::"bob"',
+  'G::"staff"',
+  'G::"all"',
+  'R::"doc"',
+  'R::"nobody"',
+  'Action::"read"',
+);
 const text = fc.constantFrom('', 'a', 'ab', 'staff', 'A*b', 'größe', '😀', '1.5', '10.0.0.1', '1h');
 const long = fc.constantFrom(
   '0',
@@ -122,21 +133,64 @@ const { expression } = fc.letrec<{ expression: string }>((tie) => {
   const two = <T extends string>(
     operators: readonly T[],
     make: (a: string, operator: T, b: string) => string,
-  ): fc.Arbitrary<string> => fc.tuple(sub, fc.constantFrom(...operators), sub).map(([a, operator, b]) => make(a, operator, b));
+  ): fc.Arbitrary<string> =>
+    fc
+      .tuple(sub, fc.constantFrom(...operators), sub)
+      .map(([a, operator, b]) => make(a, operator, b));
   return {
     expression: fc.oneof(
       { maxDepth: 5, depthSize: 'small' },
-      { weight: 3, arbitrary: fc.oneof(fc.constantFrom('true', 'false'), long, text.map(quoted), entity, extension, variable) },
-      { weight: 3, arbitrary: two(['==', '!=', '<', '<=', '>', '>=', 'in'], (a, operator, b) => `((${a}) ${operator} (${b}))`) },
-      { weight: 3, arbitrary: two(['&&', '||'], (a, operator, b) => `((${a}) ${operator} (${b}))`) },
-      { weight: 1, arbitrary: two(['+', '-', '*'], (a, operator, b) => `((${a}) ${operator} (${b}))`) },
+      {
+        weight: 3,
+        arbitrary: fc.oneof(
+          fc.constantFrom('true', 'false'),
+          long,
+          text.map(quoted),
+          entity,
+          extension,
+          variable,
+        ),
+      },
+      {
+        weight: 3,
+        arbitrary: two(
+          ['==', '!=', '<', '<=', '>', '>=', 'in'],
+          (a, operator, b) => `((${a}) ${operator} (${b}))`,
+        ),
+      },
+      {
+        weight: 3,
+        arbitrary: two(['&&', '||'], (a, operator, b) => `((${a}) ${operator} (${b}))`),
+      },
+      {
+        weight: 1,
+        arbitrary: two(['+', '-', '*'], (a, operator, b) => `((${a}) ${operator} (${b}))`),
+      },
       { weight: 2, arbitrary: two(binary, (a, operator, b) => `(${a}).${operator}(${b})`) },
-      { weight: 1, arbitrary: fc.tuple(sub, fc.constantFrom(...unary)).map(([a, operator]) => `(${a}).${operator}()`) },
+      {
+        weight: 1,
+        arbitrary: fc
+          .tuple(sub, fc.constantFrom(...unary))
+          .map(([a, operator]) => `(${a}).${operator}()`),
+      },
       { weight: 1, arbitrary: sub.map((a) => `(!(${a}))`) },
       { weight: 1, arbitrary: sub.map((a) => `(-(${a}))`) },
-      { weight: 1, arbitrary: fc.tuple(sub, sub, sub).map(([a, b, c]) => `(if ${a} then ${b} else ${c})`) },
-      { weight: 1, arbitrary: fc.tuple(sub, fc.constantFrom(...NAMES)).map(([a, name]) => `(${a})[${quoted(name)}]`) },
-      { weight: 1, arbitrary: fc.tuple(sub, fc.constantFrom(...NAMES)).map(([a, name]) => `((${a}) has ${quoted(name)})`) },
+      {
+        weight: 1,
+        arbitrary: fc.tuple(sub, sub, sub).map(([a, b, c]) => `(if ${a} then ${b} else ${c})`),
+      },
+      {
+        weight: 1,
+        arbitrary: fc
+          .tuple(sub, fc.constantFrom(...NAMES))
+          .map(([a, name]) => `(${a})[${quoted(name)}]`),
+      },
+      {
+        weight: 1,
+        arbitrary: fc
+          .tuple(sub, fc.constantFrom(...NAMES))
+          .map(([a, name]) => `((${a}) has ${quoted(name)})`),
+      },
       {
         weight: 1,
         arbitrary: fc
@@ -149,9 +203,17 @@ const { expression } = fc.letrec<{ expression: string }>((tie) => {
           .tuple(sub, fc.constantFrom('*', 'a*', '*b', 'a*b*', '', 'A\\*b', '*😀', 's*a*f'))
           .map(([a, pattern]) => `((${a}) like "${pattern}")`),
       },
-      { weight: 1, arbitrary: fc.tuple(sub, fc.constantFrom('U', 'G', 'N::R')).map(([a, type]) => `((${a}) is ${type})`) },
+      {
+        weight: 1,
+        arbitrary: fc
+          .tuple(sub, fc.constantFrom('U', 'G', 'N::R'))
+          .map(([a, type]) => `((${a}) is ${type})`),
+      },
       { weight: 1, arbitrary: fc.tuple(sub, sub).map(([a, b]) => `((${a}) is U in (${b}))`) },
-      { weight: 1, arbitrary: fc.array(sub, { maxLength: 3 }).map((members) => `[${members.join(', ')}]`) },
+      {
+        weight: 1,
+        arbitrary: fc.array(sub, { maxLength: 3 }).map((members) => `[${members.join(', ')}]`),
+      },
       {
         weight: 1,
         arbitrary: fc
@@ -159,7 +221,10 @@ const { expression } = fc.letrec<{ expression: string }>((tie) => {
           .chain((names) =>
             fc
               .tuple(...names.map(() => sub))
-              .map((values) => `{${names.map((name, i) => `${quoted(name)}: ${values[i]}`).join(', ')}}`),
+              .map(
+                (values) =>
+                  `{${names.map((name, i) => `${quoted(name)}: ${values[i]}`).join(', ')}}`,
+              ),
           ),
       },
     ),
@@ -172,7 +237,12 @@ const scope = (name: string, types: readonly string[]): fc.Arbitrary<string> =>
     { weight: 1, arbitrary: entity.map((each) => `${name} == ${each}`) },
     { weight: 1, arbitrary: entity.map((each) => `${name} in ${each}`) },
     { weight: 1, arbitrary: fc.constantFrom(...types).map((each) => `${name} is ${each}`) },
-    { weight: 1, arbitrary: fc.tuple(fc.constantFrom(...types), entity).map(([type, each]) => `${name} is ${type} in ${each}`) },
+    {
+      weight: 1,
+      arbitrary: fc
+        .tuple(fc.constantFrom(...types), entity)
+        .map(([type, each]) => `${name} is ${type} in ${each}`),
+    },
   );
 const action = fc.constantFrom(
   'action',
@@ -182,7 +252,9 @@ const action = fc.constantFrom(
   'action in [Action::"read", Action::"write"]',
   'action == Action::"any"',
 );
-const condition = fc.tuple(fc.constantFrom('when', 'unless'), expression).map(([kind, body]) => `${kind} { ${body} }`);
+const condition = fc
+  .tuple(fc.constantFrom('when', 'unless'), expression)
+  .map(([kind, body]) => `${kind} { ${body} }`);
 
 export const policyText: fc.Arbitrary<string> = fc
   .tuple(
@@ -193,7 +265,8 @@ export const policyText: fc.Arbitrary<string> = fc
     fc.array(condition, { maxLength: 2 }),
   )
   .map(
-    ([effect, principal, act, resource, conditions]) => `${effect} (${principal}, ${act}, ${resource}) ${conditions.join(' ')};`,
+    ([effect, principal, act, resource, conditions]) =>
+      `${effect} (${principal}, ${act}, ${resource}) ${conditions.join(' ')};`,
   );
 
 const value = fc.oneof(
@@ -208,13 +281,25 @@ const value = fc.oneof(
   ),
   fc.constantFrom(['a', 1], [], { a: { b: true } }, { a: 1 }),
 );
-const record = fc.dictionary(fc.constantFrom(...NAMES, 'level', 'owner', 'when', 'tags'), value, { maxKeys: 5 });
+const record = fc.dictionary(fc.constantFrom(...NAMES, 'level', 'owner', 'when', 'tags'), value, {
+  maxKeys: 5,
+});
 const uid = (type: string, id: string): { type: string; id: string } => ({ type, id });
 
 export const requestJson = fc
   .record({
-    principal: fc.constantFrom(uid('U', 'ann'), uid('U', 'bob'), uid('U', 'stranger'), uid('G', 'staff')),
-    action: fc.constantFrom(uid('Action', 'read'), uid('Action', 'write'), uid('Action', 'other'), uid('Action', 'any')),
+    principal: fc.constantFrom(
+      uid('U', 'ann'),
+      uid('U', 'bob'),
+      uid('U', 'stranger'),
+      uid('G', 'staff'),
+    ),
+    action: fc.constantFrom(
+      uid('Action', 'read'),
+      uid('Action', 'write'),
+      uid('Action', 'other'),
+      uid('Action', 'any'),
+    ),
     resource: fc.constantFrom(uid('R', 'doc'), uid('R', 'nobody'), uid('U', 'ann')),
     context: record,
     attributes: fc.tuple(record, record, record),

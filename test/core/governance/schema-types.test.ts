@@ -1,4 +1,7 @@
-/** Entities and inputs are read as the schema declares them, so that no form of a value switches a `forbid` off. */
+/**
+ * Entities and inputs are read as the schema declares them, so that no form of a value switches a
+ * `forbid` off.
+ */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -21,15 +24,21 @@ const PLACES = {
   input: ['context.input has it', 'context.input.it'],
 };
 
-const ann = (more: object) => [{ uid: { type: 'Agent', id: 'ann' }, parents: [], attrs: {}, ...more }];
+const ann = (more: object) => [
+  { uid: { type: 'Agent', id: 'ann' }, parents: [], attrs: {}, ...more },
+];
 
 function load(type: string, condition: string, entities: unknown) {
   const folder = temporaryDirectory('typed');
   const forbids = Object.entries(PLACES).map(
-    ([id, [has, value]]) => `@id("${id}") forbid (principal, action, resource) when { ${has} && ${value}${condition} };`,
+    ([id, [has, value]]) =>
+      `@id("${id}") forbid (principal, action, resource) when { ${has} && ${value}${condition} };`,
   );
   writeFileSync(join(folder, 'p.cedarschema'), schemaOf(type));
-  writeFileSync(join(folder, 'p.cedar'), ['@id("anyone") permit (principal, action, resource);', ...forbids].join('\n'));
+  writeFileSync(
+    join(folder, 'p.cedar'),
+    ['@id("anyone") permit (principal, action, resource);', ...forbids].join('\n'),
+  );
   writeFileSync(join(folder, 'entities.json'), JSON.stringify(entities));
   return loadPolicy(folder, 0);
 }
@@ -63,7 +72,12 @@ describe('a forbid rule', () => {
     ['Set<{ team: Team }>', '.contains({ team: Team::"interns" })', [{ team: interns }], []],
     ['Level', ' == Level::"low"', { type: 'Level', id: 'low' }, { type: 'Level', id: 'high' }],
     ['Money', ' == decimal("1.5")', '1.50', '1.51'],
-    ['{ sum: __cedar::decimal }', '.sum == decimal("1.5")', { sum: { fn: 'decimal', arg: '1.5' } }, { sum: '2.0' }],
+    [
+      '{ sum: __cedar::decimal }',
+      '.sum == decimal("1.5")',
+      { sum: { fn: 'decimal', arg: '1.5' } },
+      { sum: '2.0' },
+    ],
     ['datetime', ' == datetime("2026-01-01")', '2026-01-01T00:00:00Z', '2026-01-02'],
     ['duration', ' == duration("1h")', '60m', '61m'],
     [
@@ -76,11 +90,22 @@ describe('a forbid rule', () => {
   ])(
     'matches a value of type %s in attributes, tags and inputs, as the Cedar engine does (%s, %j)',
     async ([type, condition, forbidden, other]) => {
-      const policy = await loaded(type, condition, ann({ attrs: { it: forbidden }, tags: { it: forbidden } }));
-      expect(pay(policy.set, { it: forbidden })).toMatchObject({ policies: ['attribute', 'tag', 'input'], errors: [] });
+      const policy = await loaded(
+        type,
+        condition,
+        ann({ attrs: { it: forbidden }, tags: { it: forbidden } }),
+      );
+      expect(pay(policy.set, { it: forbidden })).toMatchObject({
+        policies: ['attribute', 'tag', 'input'],
+        errors: [],
+      });
       expect(policy.notes.join()).not.toContain('entities.json');
       expect(compareWithEngine(policy, 5)).toBeNull();
-      const { set } = await loaded(type, condition, ann({ attrs: { it: other }, tags: { it: other } }));
+      const { set } = await loaded(
+        type,
+        condition,
+        ann({ attrs: { it: other }, tags: { it: other } }),
+      );
       expect(pay(set, { it: other }).decision.verdict).toBe('allow');
     },
   );
@@ -88,9 +113,24 @@ describe('a forbid rule', () => {
 
 describe('a value that does not have the type that the Cedar schema declares', () => {
   it.for<[string, string, unknown, string]>([
-    ['Team', ' == Team::"interns"', 'interns', 'it: the schema declares entity of type Team, but the value is string'],
-    ['Team', ' == Team::"interns"', { type: 'Teem', id: 'interns' }, 'but the value is entity of type Teem'],
-    ['Level', ' == Level::"low"', { type: 'Level', id: 'Low' }, `Level::"Low" is not in the schema's enumeration`],
+    [
+      'Team',
+      ' == Team::"interns"',
+      'interns',
+      'it: the schema declares entity of type Team, but the value is string',
+    ],
+    [
+      'Team',
+      ' == Team::"interns"',
+      { type: 'Teem', id: 'interns' },
+      'but the value is entity of type Teem',
+    ],
+    [
+      'Level',
+      ' == Level::"low"',
+      { type: 'Level', id: 'Low' },
+      `Level::"Low" is not in the schema's enumeration`,
+    ],
     ['Long', ' == 5', '5', 'declares long, but the value is string'],
     ['Set<Long>', '.contains(5)', ['5'], 'declares long, but the value is string'],
     ['{ n: Long }', ' == { n: 5 }', { n: '5' }, 'n: the schema declares long'],
@@ -99,7 +139,9 @@ describe('a value that does not have the type that the Cedar schema declares', (
     'is refused in entities.json, and causes a denial in an input or a stored policy set: %s (%s, %j)',
     async ([type, condition, value, message]) => {
       const entities = ann({ attrs: { it: value } });
-      expect(await load(type, condition, entities)).toMatchObject({ problem: { details: [expect.stringContaining(message)] } });
+      expect(await load(type, condition, entities)).toMatchObject({
+        problem: { details: [expect.stringContaining(message)] },
+      });
       const { set, cedar, schema } = await loaded(type, condition, []);
       const denied = (policy: string) => ({
         decision: { verdict: 'deny', reason: 'policy-error' },
@@ -107,15 +149,26 @@ describe('a value that does not have the type that the Cedar schema declares', (
       });
       const clean = await loaded(type, condition, ann({}));
       expect(pay(clean.set, { it: value })).toMatchObject(denied('input'));
-      const stored = makePolicySet({ ...set, policies: cedar, schema, entities: [...entities, ...entities] });
+      const stored = makePolicySet({
+        ...set,
+        policies: cedar,
+        schema,
+        entities: [...entities, ...entities],
+      });
       expect(stored.ok && pay(stored.set, {})).toMatchObject(denied('attribute'));
     },
   );
 });
 
 it('an entity attribute missing from the Cedar schema gets a note, and the policies still decide as in the Cedar engine', async () => {
-  const policy = await loaded('Team', ' == Team::"interns"', ann({ attrs: { it: interns, desk: 4 } }));
-  expect(policy.notes).toContainEqual(expect.stringMatching(/^entities\.json does not match the schema: .*desk/));
+  const policy = await loaded(
+    'Team',
+    ' == Team::"interns"',
+    ann({ attrs: { it: interns, desk: 4 } }),
+  );
+  expect(policy.notes).toContainEqual(
+    expect.stringMatching(/^entities\.json does not match the schema: .*desk/),
+  );
   expect(pay(policy.set, {}).policies).toEqual(['attribute']);
   expect(compareWithEngine(policy, 20)).toBeNull();
 });

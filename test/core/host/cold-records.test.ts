@@ -46,7 +46,10 @@ describe("an actor's read of records that stay on disk (cold records)", () => {
           if (input.kind !== 'message') return;
           const page = { prefix: ['', 'a', 'b'][random.below(3)]!, limit: 1 + random.below(4) };
           const range = random.chance(0.5) ? page : { ...page, after: anyKey() };
-          const query = { table: 't', ...(random.chance(0.4) ? { keys: [anyKey(), anyKey()] } : range) };
+          const query = {
+            table: 't',
+            ...(random.chance(0.4) ? { keys: [anyKey(), anyKey()] } : range),
+          };
           out.read(String(asked.push(query) - 1), query);
         },
       };
@@ -88,21 +91,34 @@ describe.each([{}, { passphrase: 'correct horse' }])('a host on SQLite with %j',
     });
     const home = temporaryDirectory('home', directory);
     const open = (version: number) =>
-      openHost({ realm: 'test', name: 'a', home, peers: 'none', rooms: [actorFactory(version)], ...options });
+      openHost({
+        realm: 'test',
+        name: 'a',
+        home,
+        peers: 'none',
+        rooms: [actorFactory(version)],
+        ...options,
+      });
     const first = await open(2);
     await first.say(Loose, { to: '', account: '', n: 1 });
     await first.close();
-    await expect(open(1)).rejects.toThrow(/cold\/open\/x has version 2, but this program reads up to version 1/);
+    await expect(open(1)).rejects.toThrow(
+      /cold\/open\/x has version 2, but this program reads up to version 1/,
+    );
     const host = await open(2);
     const records = [{ table: 'done', key: 'x', version: 2, value: { price: 19.99 } }];
     expect(await read.promise).toEqual({ kind: 'records', key: 'resume', records });
     expect(loaded).toEqual(['open/x']);
     expect(await host.read('cold', { table: 'done', prefix: '', limit: 10 })).toEqual(records);
-    await expect(host.read('cold', { table: 'done', prefix: '', limit: 0 })).rejects.toThrow(/`limit` must be/);
+    await expect(host.read('cold', { table: 'done', prefix: '', limit: 0 })).rejects.toThrow(
+      /`limit` must be/,
+    );
     await expect(host.read('nobody', { table: 'done', keys: [] })).rejects.toThrow(
       /"room" must be one of "host", "cold", got "nobody"/,
     );
     await host.close();
-    await expect(host.read('cold', { table: 'done', keys: ['x'] })).rejects.toMatchObject({ code: 'closed' });
+    await expect(host.read('cold', { table: 'done', keys: ['x'] })).rejects.toMatchObject({
+      code: 'closed',
+    });
   });
 });

@@ -1,4 +1,6 @@
-/** `skein dlq` over a real store that nobody holds, and what its host does with it when it opens. */
+/**
+ * `skein dlq` over a real store that nobody holds, and what its host does with it when it opens.
+ */
 import { mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { beforeEach, expect, it } from 'vitest';
@@ -44,7 +46,11 @@ async function stored(...letters: own.DeadLetter[]): Promise<{ run: string; stor
   const store = new SqliteStore({ path, realm: 'test', host: B });
   await new Promise((resolve) => store.open(resolve));
   const record = { room: own.HOST_ACTOR, table: own.DEAD_TABLE, version: 1 };
-  const writes = letters.map((letter) => ({ ...record, key: letter.key, value: canonicalJson(letter) }));
+  const writes = letters.map((letter) => ({
+    ...record,
+    key: letter.key,
+    value: canonicalJson(letter),
+  }));
   const commit: Commit = { sequence: 1, writes, entries: [] };
   await new Promise((resolve) => store.commit(commit, resolve));
   await new Promise<void>((resolve) => store.close(resolve));
@@ -58,7 +64,9 @@ it('a retry requested while the host is stopped goes through its admission check
   const [noted] = readDeadLetterRecords(at.store);
   expect(noted).toEqual({ ...letter, retry: true });
   const b = world.hosts.get(B)!;
-  for (const record of readStore(at.store).records) b.records.set(`host/${record.table}/${record.key}`, record);
+  for (const record of readStore(at.store).records) {
+    b.records.set(`host/${record.table}/${record.key}`, record);
+  }
   b.crash(1);
   world.pass(100);
   expect(b.letters()).toEqual([]);
@@ -69,7 +77,10 @@ it('a retry that an earlier release recorded only in the dead letter is also red
   const { world, letter } = poisoned();
   const b = world.hosts.get(B)!;
   const record = b.records.get(`host/dead/${letter.key}`)!;
-  b.records.set(`host/dead/${letter.key}`, { ...record, value: canonicalJson({ ...letter, retry: true }) });
+  b.records.set(`host/dead/${letter.key}`, {
+    ...record,
+    value: canonicalJson({ ...letter, retry: true }),
+  });
   expect(b.records.delete('host/dead-index/state')).toBe(true);
   b.crash(1);
   world.pass(100);
@@ -83,8 +94,15 @@ it('a message that an actor dead-letters keeps its attempt history, and its retr
   world.pass(10);
   const tries = [{ at: 1, reason: 'timed-out', detail: 'slow' }] as const;
   b.react = (envelope, out, context) => {
-    const letter = { ...envelope, id: context.nextId(), audience: `host:test/${B}/desk/till`, idempotencyKey: 'again' };
-    if (envelope.audience !== letter.audience) out.bury(letter, { reason: 'unavailable', detail: 'closed' }, tries);
+    const letter = {
+      ...envelope,
+      id: context.nextId(),
+      audience: `host:test/${B}/desk/till`,
+      idempotencyKey: 'again',
+    };
+    if (envelope.audience !== letter.audience) {
+      out.bury(letter, { reason: 'unavailable', detail: 'closed' }, tries);
+    }
   };
   const order = world.say(b, Order, { to: B, account: 'x', n: 1 });
   expect(b.tell(order)).toEqual({ refusal: undefined, result: undefined });
@@ -97,7 +115,13 @@ it('a message that an actor dead-letters keeps its attempt history, and its retr
     triesTotal: 2,
     history: [tries[0], { detail: 'closed' }],
   });
-  const retry = { id: 'e'.repeat(32) as Id, source: 'agent:test/a', time: world.now, subject: '', audience: `host:test/${B}` };
+  const retry = {
+    id: 'e'.repeat(32) as Id,
+    source: 'agent:test/a',
+    time: world.now,
+    subject: '',
+    audience: `host:test/${B}`,
+  };
   b.tell(makeEnvelope(own.RetryDead, { key: letter!.key }, retry));
   world.pass(20);
   expect(b.letters()).toEqual([]);
@@ -110,19 +134,31 @@ it('dropping a dead letter is recorded in the store and the ledger, and a missin
   expect(await retryOrDropLetter(at, key, 'drop')).toEqual({ ok: true, value: 'dropped' });
   expect(readDeadLetterRecords(at.store)).toEqual([]);
   expect(verifyLedger(at.store)).toMatchObject({ sound: true, entries: 1 });
-  expect(readJournal(at.store).at(-1)).toMatchObject({ gaps: [], commits: [{ sequence: 1, inputs: [] }] });
-  expect(await retryOrDropLetter(at, key, 'drop')).toMatchObject({ ok: false, problem: { kind: 'refused' } });
+  expect(readJournal(at.store).at(-1)).toMatchObject({
+    gaps: [],
+    commits: [{ sequence: 1, inputs: [] }],
+  });
+  expect(await retryOrDropLetter(at, key, 'drop')).toMatchObject({
+    ok: false,
+    problem: { kind: 'refused' },
+  });
 });
 
 it('skein dlq lists, shows, retries and drops dead letters by key suffix', async () => {
   const { letter } = poisoned();
   const { store } = await stored(letter);
-  const fleet: Partial<Runs> = { home: directory, deadLetters: async () => ({ ok: true, value: readDeadLetterRecords(store) }) };
+  const fleet: Partial<Runs> = {
+    home: directory,
+    deadLetters: async () => ({ ok: true, value: readDeadLetterRecords(store) }),
+  };
   const call = async (...words: string[]): Promise<{ code: number; out: string; err: string }> =>
     skein(['dlq', ...words, '--run', '1'], { world: fleetOf(fleet), env: { NO_COLOR: '1' } }).done;
   expect((await call()).out).toMatch(/1 dead letter\n +in\/\.\.\.000000000001 .*\n +corrupt/);
   const { out } = await skein(['dlq', '--run', '1'], { world: fleetOf(fleet), tty: 'none' }).done;
-  expect(JSON.parse(out)).toMatchObject({ schema: 'skein.dead-letters.v1', letters: [{ key: letter.key }] });
+  expect(JSON.parse(out)).toMatchObject({
+    schema: 'skein.dead-letters.v1',
+    letters: [{ key: letter.key }],
+  });
   expect((await call('show', '1')).out).toContain('cannot yet');
   expect((await call('retry', letter.key)).out).toContain('will be retried');
   expect(readDeadLetterRecords(store)).toMatchObject([{ retry: true }]);
@@ -136,19 +172,30 @@ it('skein dlq lists, shows, retries and drops dead letters by key suffix', async
 it('skein dlq accepts each key as listed, even when keys share a suffix', async () => {
   const { letter } = poisoned();
   // The first message of two hosts, and of another life of one of them.
-  const keys = [`${B}00000001`, `${B}00000002`, 'aaaaaaaaaaaa00000001'].map((life) => `in/${life}000000000001`);
+  const keys = [`${B}00000001`, `${B}00000002`, 'aaaaaaaaaaaa00000001'].map(
+    (life) => `in/${life}000000000001`,
+  );
   await stored(...keys.map((key) => ({ ...letter, key })));
   const world = fleetOf({ home: directory });
-  const call = (...words: string[]) => skein(['dlq', ...words, '--run', '1'], { world, env: { NO_COLOR: '1' } }).done;
+  const call = (...words: string[]) =>
+    skein(['dlq', ...words, '--run', '1'], { world, env: { NO_COLOR: '1' } }).done;
   const ends = Array.from((await call()).out.matchAll(/in\/\.\.\.(\w+)/g), ([, end]) => end!);
   const shown = await Promise.all(ends.map((end) => call('show', end)));
-  expect(shown.map(({ out }) => out)).toEqual(keys.toSorted().map((key) => expect.stringContaining(key)));
+  expect(shown.map(({ out }) => out)).toEqual(
+    keys.toSorted().map((key) => expect.stringContaining(key)),
+  );
 });
 
 it('a dead letter that reports missing topic records does not count as an invalid record', () => {
   const gap = 'the source "orders" has a gap: records 1 to 2 were deleted';
-  const isInvalid = (data, detail) => isInvalidRecord({ type: INVALID_RECORD_TYPE, bytes: JSON.stringify({ data }), detail });
-  expect([gap, 'the fleet is halted'].map((detail) => isInvalid({ problem: gap, text: '' }, detail))).toEqual([false, false]);
-  const invalid = { text: JSON.stringify({ problem: gap }), problem: 'record 3 is invalid: it has a gap: here' };
+  const isInvalid = (data, detail) =>
+    isInvalidRecord({ type: INVALID_RECORD_TYPE, bytes: JSON.stringify({ data }), detail });
+  expect(
+    [gap, 'the fleet is halted'].map((detail) => isInvalid({ problem: gap, text: '' }, detail)),
+  ).toEqual([false, false]);
+  const invalid = {
+    text: JSON.stringify({ problem: gap }),
+    problem: 'record 3 is invalid: it has a gap: here',
+  };
   expect([invalid, {}].map((data) => isInvalid(data, gap))).toEqual([true, true]);
 });

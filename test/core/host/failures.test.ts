@@ -12,26 +12,32 @@ describe('a message that its actor cannot store', () => {
   it.each([
     { chars: 5_000_000, isKept: true },
     { chars: 22_000_000, isKept: false },
-  ])('becomes a dead letter, with an error that names the record size limit ($chars characters)', ({ chars, isKept }) => {
-    const world = new SmallWorld();
-    const a = world.host(A);
-    world.pass(10);
-    a.react = (envelope, out) => out.put('copy', 'x', envelope.data as never);
-    const envelope = world.say(a, Loose, { to: 'x'.repeat(chars), account: '', n: 1 });
-    const told = [1, 2, 3].map(() => {
-      const one = a.tell(envelope);
+  ])(
+    'becomes a dead letter, with an error that names the record size limit ($chars characters)',
+    ({ chars, isKept }) => {
+      const world = new SmallWorld();
+      const a = world.host(A);
+      world.pass(10);
+      a.react = (envelope, out) => out.put('copy', 'x', envelope.data as never);
+      const envelope = world.say(a, Loose, { to: 'x'.repeat(chars), account: '', n: 1 });
+      const told = [1, 2, 3].map(() => {
+        const one = a.tell(envelope);
+        world.pass(20);
+        return one.refusal;
+      });
+      expect(told[2]).toEqual({
+        reason: 'corrupt',
+        detail: expect.stringContaining('the limit is 262144'),
+      });
+      const [letter] = a.letters();
+      expect(a.failed).toEqual([]);
+      expect(letter!.bytes !== null).toEqual(isKept);
+      if (isKept) return;
+      const retried = a.tell(world.say(a, own.RetryDead as never, { key: letter!.key } as never));
       world.pass(20);
-      return one.refusal;
-    });
-    expect(told[2]).toEqual({ reason: 'corrupt', detail: expect.stringContaining('the limit is 262144') });
-    const [letter] = a.letters();
-    expect(a.failed).toEqual([]);
-    expect(letter!.bytes !== null).toEqual(isKept);
-    if (isKept) return;
-    const retried = a.tell(world.say(a, own.RetryDead as never, { key: letter!.key } as never));
-    world.pass(20);
-    expect(retried.refusal?.detail).toContain('too large to keep');
-  });
+      expect(retried.refusal?.detail).toContain('too large to keep');
+    },
+  );
 });
 
 describe('a full disk', () => {
@@ -50,7 +56,10 @@ describe('a full disk', () => {
         else inner.open(done, cold);
       },
       readRecords: (queries, done) => inner.readRecords(queries, done),
-      commit: (commit, done) => (disk.isFull ? world.after(1, () => done(FULL, commit.sequence)) : inner.commit(commit, done)),
+      commit: (commit, done) =>
+        disk.isFull
+          ? world.after(1, () => done(FULL, commit.sequence))
+          : inner.commit(commit, done),
       close: (done) => inner.close(done),
     };
     const a = world.host(A, { store, waitsForSpace });
@@ -61,7 +70,9 @@ describe('a full disk', () => {
       }
     };
     const deliver = (n: number, contract = Loose) => {
-      const told = a.tell(world.say(a, contract, { to: '', account: 'x', n }, { idempotencyKey: `key ${n}` }));
+      const told = a.tell(
+        world.say(a, contract, { to: '', account: 'x', n }, { idempotencyKey: `key ${n}` }),
+      );
       pass(40);
       return told;
     };

@@ -1,10 +1,19 @@
-/** What may come in, go out and be done: approvals, decisions, halts and leases, and that a second try passes the same gates. */
+/**
+ * What may come in, go out and be done: approvals, decisions, halts and leases, and that a second
+ * try passes the same gates.
+ */
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { host as own } from '../../../src/core/contracts/index.ts';
 import { HaltRecords } from '../../../src/core/host/index.ts';
 import { canonicalJson, type Json, seededRandom } from '../../../src/core/kernel/index.ts';
-import { type Action, approvalText, type Decision, type Gate, type HaltState } from '../../../src/core/ports/index.ts';
+import {
+  type Action,
+  approvalText,
+  type Decision,
+  type Gate,
+  type HaltState,
+} from '../../../src/core/ports/index.ts';
 import type { Envelope } from '../../../src/core/protocol/index.ts';
 import { SimHalt, SimHaltRegister } from '../../../src/runtime/simulation/index.ts';
 import { address, Go, Order, Risky, type SmallHost, SmallWorld, Work } from './world.ts';
@@ -29,11 +38,18 @@ class ScriptedGate implements Gate {
   }
 }
 
-const approved = (policy = 'p1'): { approvals: string[] } => ({ approvals: [approvalText({ id: 'd0', policy })] });
+const approved = (policy = 'p1'): { approvals: string[] } => ({
+  approvals: [approvalText({ id: 'd0', policy })],
+});
 const order = { to: B, account: 'order/1', n: 1 };
 const retry = (world: SmallWorld, host: SmallHost, key: string): ReturnType<SmallHost['tell']> => {
   const envelope = world.say(host, Go, order);
-  return host.tell({ ...envelope, type: own.RetryDead.type, dataschema: own.RetryDead.hash, data: { key } });
+  return host.tell({
+    ...envelope,
+    type: own.RetryDead.type,
+    dataschema: own.RetryDead.hash,
+    data: { key },
+  });
 };
 
 describe('a message whose contract requires a policy check', () => {
@@ -57,11 +73,9 @@ describe('a message whose contract requires a policy check', () => {
     gate.verdict = () => 'throw';
     expect(admissionResult(approved())).toBe('denied');
     expect(b.handled).toHaveLength(1);
-    expect(b.entries.filter(({ kind }) => kind === 'decision').map(({ body }) => body['verdict'])).toEqual([
-      'allow',
-      'deny',
-      'deny',
-    ]);
+    expect(
+      b.entries.filter(({ kind }) => kind === 'decision').map(({ body }) => body['verdict']),
+    ).toEqual(['allow', 'deny', 'deny']);
   });
 
   it('is neither received nor sent by a host without a policy gate', () => {
@@ -81,11 +95,14 @@ describe('a message whose contract requires a policy check', () => {
     const world = new SmallWorld();
     const [ours, theirs] = [new ScriptedGate(), new ScriptedGate()];
     const [a, b] = [world.host(A, { gate: ours }), world.host(B, { gate: theirs })];
-    ours.verdict = (action) => (action.kind === 'message' ? { ...order, account: 'risky/1', n: 5 } : 'allow');
+    ours.verdict = (action) =>
+      action.kind === 'message' ? { ...order, account: 'risky/1', n: 5 } : 'allow';
     world.pass(10);
     a.tell(world.say(a, Go, { ...order, account: 'risky/1', n: 9 }));
     world.pass(5000);
-    expect(theirs.asked).toMatchObject([{ name: Risky.type, principal: `${address(A)}/desk`, approvals: ['d1@p1'] }]);
+    expect(theirs.asked).toMatchObject([
+      { name: Risky.type, principal: `${address(A)}/desk`, approvals: ['d1@p1'] },
+    ]);
     expect(b.handled).toHaveLength(1);
     expect(theirs.asked[0]!.input).toMatchObject({ n: 5 });
     theirs.verdict = () => ({ nothing: 'of it' });
@@ -108,8 +125,14 @@ describe('a message whose contract requires a policy check', () => {
     });
     expect(outcomes).toEqual(['job0 refused', 'job1 refused', 'job2 done', 'job3 done']);
     expect(a.started.map(({ request }) => request.payload)).toEqual([{ n: 2 }, { n: 0 }]);
-    expect(gate.asked.every(({ kind, principal }) => kind === 'effect' && principal === `${address(A)}/desk`)).toBe(true);
-    const kept = a.entries.filter(({ kind }) => kind === 'activity.outcome').map(({ body }) => body);
+    expect(
+      gate.asked.every(
+        ({ kind, principal }) => kind === 'effect' && principal === `${address(A)}/desk`,
+      ),
+    ).toBe(true);
+    const kept = a.entries
+      .filter(({ kind }) => kind === 'activity.outcome')
+      .map(({ body }) => body);
     expect(kept.map(({ approval, verdict }) => [approval, verdict])).toEqual([
       ['d1@p1', 'deny'],
       [undefined, undefined],
@@ -160,12 +183,17 @@ describe('a retried dead letter', () => {
     expect(letter).toMatchObject({ key: `in/${poison.id}`, reason: 'corrupt', triesTotal: 1 });
     expect(JSON.parse(letter!.bytes!)).toEqual(poison);
     b.react = null;
-    world.pass(60_000); // long after its ttl: that a person asks makes it young, nothing else of it changes
+    // Long after its ttl: that a person asks makes it young, nothing else of it changes.
+    world.pass(60_000);
     gate.verdict = () => 'deny';
     retry(world, b, letter!.key);
     world.pass(20);
     expect(b.letters()).toEqual([letter]);
-    expect(gate.asked.at(-1)).toMatchObject({ retried: true, name: Risky.type, principal: 'agent:test/a' });
+    expect(gate.asked.at(-1)).toMatchObject({
+      retried: true,
+      name: Risky.type,
+      principal: 'agent:test/a',
+    });
     gate.policy = 'p2'; // its approval was given under another policy
     gate.verdict = () => 'allow';
     retry(world, b, letter!.key);
@@ -224,13 +252,21 @@ describe('a retried dead letter', () => {
       gate.verdict = () => (closed === 'gate' ? 'deny' : 'allow');
       bad = closed === 'verify' && !out;
       if (closed === 'halt') {
-        register.append({ scope: 'global', epoch: 1, state: 'HALTED', by: 'x', reason: '', at: 1 }, () => {});
+        register.append(
+          { scope: 'global', epoch: 1, state: 'HALTED', by: 'x', reason: '', at: 1 },
+          () => {},
+        );
       }
       if (closed === 'contract') gate.verdict = () => ({ nothing: 'of it' });
       world.pass(50);
       bad = false;
       const command = world.say(b, Go, order);
-      b.host!.deliver({ ...command, type: own.RetryDead.type, dataschema: own.RetryDead.hash, data: { key } });
+      b.host!.deliver({
+        ...command,
+        type: own.RetryDead.type,
+        dataschema: own.RetryDead.hash,
+        data: { key },
+      });
       bad = closed === 'verify' && !out;
       world.pass(50);
       const opens = closed === 'none' || (closed === 'verify' && out);
@@ -251,7 +287,11 @@ describe('a retried dead letter', () => {
     const [first, second] = a.letters();
     const b = world.host(B);
     retry(world, a, first!.key);
-    const drop = { type: own.DropDead.type, dataschema: own.DropDead.hash, data: { key: second!.key } };
+    const drop = {
+      type: own.DropDead.type,
+      dataschema: own.DropDead.hash,
+      data: { key: second!.key },
+    };
     a.tell({ ...world.say(a, Go, order), ...drop });
     world.pass(5000);
     expect(b.handled).toEqual([first!.key.slice('out/'.length)]);
@@ -292,7 +332,9 @@ describe('a retried dead letter', () => {
     };
     a.tell(world.say(a, Order, order));
     world.pass(1000);
-    expect(a.letters()).toMatchObject([{ key: 'timer/desk/1', kind: 'timer', reason: 'corrupt', bytes: null }]);
+    expect(a.letters()).toMatchObject([
+      { key: 'timer/desk/1', kind: 'timer', reason: 'corrupt', bytes: null },
+    ]);
     retry(world, a, 'timer/desk/1');
     world.pass(1000);
     expect(a.letters()).toMatchObject([{ key: 'timer/desk/1' }]);
@@ -305,7 +347,10 @@ describe('a retried dead letter', () => {
   });
 });
 
-function timelineOf(world: SmallWorld): { readonly now: number; after(ms: number, run: () => void): never } {
+function timelineOf(world: SmallWorld): {
+  readonly now: number;
+  after(ms: number, run: () => void): never;
+} {
   return {
     get now() {
       return world.now;
@@ -330,14 +375,21 @@ describe('a halt', () => {
     const run = (seed: number): void => {
       const world = new SmallWorld(`halt ${seed}`);
       const { random } = world;
-      const register = new SimHaltRegister({ timeline: timelineOf(world), random: random.stream('halt'), delayMax: () => 300 });
+      const register = new SimHaltRegister({
+        timeline: timelineOf(world),
+        random: random.stream('halt'),
+        delayMax: () => 300,
+      });
       const durableAt: Known[] = [];
       const heard: typeof durableAt = [];
       let port: SimHalt | null = null;
       const a = world.host(A, {
         makeHalt: () => {
           const mine = register.port(() => world.now);
-          mine.onRecord((record) => mine === port && heard.push({ ...record, ends: record.ends ?? 0, at: world.now }));
+          mine.onRecord(
+            (record) =>
+              mine === port && heard.push({ ...record, ends: record.ends ?? 0, at: world.now }),
+          );
           port = mine;
           return mine;
         },
@@ -352,7 +404,15 @@ describe('a halt', () => {
           const scope = ['global', `host/${A}`, 'room/desk', 'agent/a0'][random.below(4)]!;
           const halts = durableAt.filter((one) => one.scope === scope && one.state !== 'RUNNING');
           const ends = halts[random.below(halts.length + 1)]?.epoch ?? 0;
-          const record = { scope, epoch: (epoch += 1), state, ends, by: 'x', reason: 'drill', at: world.now };
+          const record = {
+            scope,
+            epoch: (epoch += 1),
+            state,
+            ends,
+            by: 'x',
+            reason: 'drill',
+            at: world.now,
+          };
           register.append(record, () => durableAt.push({ ...record, at: world.now }));
         }
         if (random.chance(0.03)) {
@@ -372,14 +432,28 @@ describe('a halt', () => {
           const stopped = (since: readonly Known[], by: number): boolean =>
             scopes.some((scope) => {
               const known = since.filter((record) => record.scope === scope && record.at < by);
-              const ended = new Set(known.filter(({ state }) => state === 'RUNNING').map(({ ends }) => ends));
-              return known.some((one) => one.state === 'KILLED' || (one.state !== 'RUNNING' && !ended.has(one.epoch)));
+              const ended = new Set(
+                known.filter(({ state }) => state === 'RUNNING').map(({ ends }) => ends),
+              );
+              return known.some(
+                (one) =>
+                  one.state === 'KILLED' || (one.state !== 'RUNNING' && !ended.has(one.epoch)),
+              );
             });
-          expect(stopped(heard, start.at), `${start.key} started after its host had heard of a halt, seed ${seed}`).toBe(false);
-          // Cut off, it may go on for one lease; else the lease tells it that it missed something at the next renewal.
-          const resumedSince = durableAt.some(({ at, state }) => state === 'RUNNING' && at > start.at - 3000);
+          expect(
+            stopped(heard, start.at),
+            `${start.key} started after its host had heard of a halt, seed ${seed}`,
+          ).toBe(false);
+          // Cut off, it may go on for one lease; else the lease tells it that it missed something
+          // at the next renewal.
+          const resumedSince = durableAt.some(
+            ({ at, state }) => state === 'RUNNING' && at > start.at - 3000,
+          );
           if (!resumedSince) {
-            expect(stopped(durableAt, start.at - 2500), `${start.key} started long after a halt, seed ${seed}`).toBe(false);
+            expect(
+              stopped(durableAt, start.at - 2500),
+              `${start.key} started long after a halt, seed ${seed}`,
+            ).toBe(false);
           }
         }
       }
@@ -403,8 +477,12 @@ describe('a halt', () => {
       },
     });
     world.pass(10);
-    expect(a.failed.map(({ message }) => message)).toEqual(['the holder of the halt record cannot be reached']);
-    expect(a.host!.deliver(world.say(a, Work, order))).toMatchObject({ refusal: { reason: 'unavailable' } });
+    expect(a.failed.map(({ message }) => message)).toEqual([
+      'the holder of the halt record cannot be reached',
+    ]);
+    expect(a.host!.deliver(world.say(a, Work, order))).toMatchObject({
+      refusal: { reason: 'unavailable' },
+    });
   });
 
   it('cancels running effects and refuses only risky messages, but allows risk-reducing effects at the level REDUCING', () => {
@@ -414,13 +492,27 @@ describe('a halt', () => {
     const a = world.host(A, { gate, makeHalt: () => register.port(() => world.now) });
     world.pass(10);
     const halt = (epoch: number, state: HaltState, ends?: number): void => {
-      const record = { scope: 'global', epoch, state, by: 'agent:test/operator', reason: 'drill', at: 1 };
+      const record = {
+        scope: 'global',
+        epoch,
+        state,
+        by: 'agent:test/operator',
+        reason: 'drill',
+        at: 1,
+      };
       register.append(ends === undefined ? record : { ...record, ends }, () => {});
     };
     a.react = (envelope, out) => {
       const { n } = envelope.data as { n: number };
       if (envelope.type !== Order.type) return;
-      const activity = { name: 'exit', kind: 'once', payload: {}, fence: 1, attempt: 1, deadline: null } as const;
+      const activity = {
+        name: 'exit',
+        kind: 'once',
+        payload: {},
+        fence: 1,
+        attempt: 1,
+        deadline: null,
+      } as const;
       out.perform(`exit${n}`, n % 2 === 0 ? { ...activity, reduces: true } : activity);
     };
     a.tell(world.say(a, Work, { ...order, n: 1 }));
@@ -446,24 +538,29 @@ describe('a halt', () => {
     a.tell(world.say(a, Order, { ...order, n: 7 }));
     world.pass(100);
     expect(a.outcomes.at(-1)).toBe('exit7 done');
-    expect(a.entries.filter(({ kind }) => kind === 'halt').map(({ body }) => body['state'])).toEqual([
-      'HALTED',
-      'REDUCING',
-      'RUNNING',
-      'RUNNING',
-    ]);
+    expect(
+      a.entries.filter(({ kind }) => kind === 'halt').map(({ body }) => body['state']),
+    ).toEqual(['HALTED', 'REDUCING', 'RUNNING', 'RUNNING']);
   });
 
   it('is named as the cause in the dead letter of a risky message that it blocked', () => {
     const world = new SmallWorld();
     const register = new SimHaltRegister({ timeline: timelineOf(world), random: world.random });
-    const a = world.host(A, { gate: new ScriptedGate(), makeHalt: () => register.port(() => world.now) });
-    register.append({ scope: 'global', epoch: 1, state: 'HALTED', by: 'ada', reason: 'drill', at: 1 }, () => {});
+    const a = world.host(A, {
+      gate: new ScriptedGate(),
+      makeHalt: () => register.port(() => world.now),
+    });
+    register.append(
+      { scope: 'global', epoch: 1, state: 'HALTED', by: 'ada', reason: 'drill', at: 1 },
+      () => {},
+    );
     world.pass(50);
     a.tell(world.say(a, Go, { ...order, account: 'risky/1' }));
     world.pass(200_000);
     expect(world.sent).toEqual([]);
-    expect(a.letters()).toMatchObject([{ reason: 'halted', detail: expect.not.stringContaining('was sent') as string }]);
+    expect(a.letters()).toMatchObject([
+      { reason: 'halted', detail: expect.not.stringContaining('was sent') as string },
+    ]);
   });
 
   it('has records that merge commutatively and idempotently, with KILLED being final', () => {
@@ -485,19 +582,23 @@ describe('a halt', () => {
       return all;
     };
     fc.assert(
-      fc.property(fc.array(record, { maxLength: 12 }), fc.infiniteStream(fc.nat(1000)), (records, draws) => {
-        const shuffled = records
-          .flatMap((one, n) => (n % 3 === 0 ? [one, one] : [one]))
-          .map((one) => ({ one, at: draws.next().value as number }))
-          .toSorted((x, y) => x.at - y.at)
-          .map(({ one }) => one);
-        const [first, second] = [merged(records), merged(shuffled)];
-        for (const scope of ['global', 'room/desk']) {
-          expect(second.state([scope])).toEqual(first.state([scope]));
-          const killed = records.some((one) => one.scope === scope && one.state === 'KILLED');
-          expect(first.state([scope]).state === 'KILLED').toBe(killed);
-        }
-      }),
+      fc.property(
+        fc.array(record, { maxLength: 12 }),
+        fc.infiniteStream(fc.nat(1000)),
+        (records, draws) => {
+          const shuffled = records
+            .flatMap((one, n) => (n % 3 === 0 ? [one, one] : [one]))
+            .map((one) => ({ one, at: draws.next().value as number }))
+            .toSorted((x, y) => x.at - y.at)
+            .map(({ one }) => one);
+          const [first, second] = [merged(records), merged(shuffled)];
+          for (const scope of ['global', 'room/desk']) {
+            expect(second.state([scope])).toEqual(first.state([scope]));
+            const killed = records.some((one) => one.scope === scope && one.state === 'KILLED');
+            expect(first.state([scope]).state === 'KILLED').toBe(killed);
+          }
+        },
+      ),
     );
   });
 });
@@ -538,7 +639,10 @@ describe('a refused retry', () => {
   it('withdraws a noted retry that is refused when the host starts, and keeps the error', () => {
     const { world, host, letter, done } = deniedLetter();
     const record = host.records.get(`host/dead/${letter.key}`);
-    host.records.set(`host/dead/${letter.key}`, { ...record, value: canonicalJson({ ...letter, retry: true }) });
+    host.records.set(`host/dead/${letter.key}`, {
+      ...record,
+      value: canonicalJson({ ...letter, retry: true }),
+    });
     const mark = { ...record, table: own.DEAD_MARK_TABLE, value: '"retry"' };
     host.records.set(`host/${own.DEAD_MARK_TABLE}/${letter.key}`, mark);
     host.crash(1);

@@ -13,7 +13,12 @@ function start(options = {}) {
   const a = world.host(A, options);
   world.pass(10);
   const order = (n: number, over = {}) =>
-    world.say(a, Order, { to: B, account: 'x', n }, { idempotencyKey: `invoice-${n}`, ttl: 1000, ...over });
+    world.say(
+      a,
+      Order,
+      { to: B, account: 'x', n },
+      { idempotencyKey: `invoice-${n}`, ttl: 1000, ...over },
+    );
   const seen: number[] = [];
   a.react = (envelope) => void seen.push((envelope.data as { n: number }).n);
   const pay = (...numbers: number[]) => {
@@ -33,7 +38,13 @@ const range = (count: number, from = 0) => Array.from({ length: count }, (_, n) 
 /** A key as store layout 3 has it. */
 function storeLegacy(host: SmallHost, number: number, value: object): void {
   const key = String(number).padStart(16, '0');
-  host.records.set(`host/dedupe/${key}`, { room: 'host', table: 'dedupe', key, version: 1, value: JSON.stringify(value) });
+  host.records.set(`host/dedupe/${key}`, {
+    room: 'host',
+    table: 'dedupe',
+    key,
+    version: 1,
+    value: JSON.stringify(value),
+  });
 }
 
 describe('idempotency keys', () => {
@@ -88,7 +99,11 @@ describe('idempotency keys', () => {
     const { world, a, order, pay, seen, restart } = start();
     const until = world.now + HOUR;
     for (const n of range(1500)) {
-      storeLegacy(a, n, { key: messageIdentityKey(Order, order(n)), until, result: `{"took":${-n - 1}}` });
+      storeLegacy(a, n, {
+        key: messageIdentityKey(Order, order(n)),
+        until,
+        result: `{"took":${-n - 1}}`,
+      });
     }
     storeLegacy(a, 1500, { key: messageIdentityKey(Order, order(1500)), until });
     storeLegacy(a, 1501, { key: messageIdentityKey(Order, order(1501)), until: world.now });
@@ -108,7 +123,9 @@ describe('idempotency keys', () => {
     const agent = 'agent:test/clerk';
     const adopt = (host: SmallHost, handled: readonly own.Handled[]) => {
       host.tell(
-        world.say(host, own.AdoptAgent as never, { agent, since: 0, handled } as never, { audience: address(host.name) }),
+        world.say(host, own.AdoptAgent as never, { agent, since: 0, handled } as never, {
+          audience: address(host.name),
+        }),
       );
       world.pass(20);
     };

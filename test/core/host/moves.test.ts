@@ -1,4 +1,7 @@
-/** An agent that moves back and forth between two hosts that fail, while a third one goes on talking to it. */
+/**
+ * An agent that moves back and forth between two hosts that fail, while a third one goes on talking
+ * to it.
+ */
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { host as own } from '../../../src/core/contracts/index.ts';
@@ -24,7 +27,9 @@ class Places implements Directory {
     this.#world = world;
   }
   find(agent: string, done: Parameters<Directory['find']>[1]): void {
-    this.#world.after(1, () => done(null, this.#host === null ? null : { agent, host: this.#host, epoch: this.epoch }));
+    this.#world.after(1, () =>
+      done(null, this.#host === null ? null : { agent, host: this.#host, epoch: this.epoch }),
+    );
   }
   follow(agent: string, since: number, onPlaced: Parameters<Directory['follow']>[2]): () => void {
     const look = (): void => {
@@ -36,7 +41,12 @@ class Places implements Directory {
     this.#world.after(1, look);
     return () => void this.#followers.delete(look);
   }
-  place(_agent: string, epoch: number, host: string | null, done: Parameters<Directory['place']>[3]): void {
+  place(
+    _agent: string,
+    epoch: number,
+    host: string | null,
+    done: Parameters<Directory['place']>[3],
+  ): void {
     expect(epoch).toBe(this.epoch);
     [this.#host, this.epoch] = [host, this.epoch + 1];
     for (const look of this.#followers) this.#world.after(20, look);
@@ -44,18 +54,28 @@ class Places implements Directory {
   }
 }
 
-/** Answers how often a message was handled more than once. `forgets`: what the agent had stays behind. */
+/**
+ * Answers how often a message was handled more than once. `forgets`: what the agent had stays
+ * behind.
+ */
 function run(seed: number, lost: number, crash: number, forgets: boolean): number {
   const world = new SmallWorld(`moves ${seed}`);
   const directory = new Places(world);
-  const [a, b, c] = [world.host(A, { directory }), world.host(B, { directory }), world.host(C, { directory })];
+  const [a, b, c] = [
+    world.host(A, { directory }),
+    world.host(B, { directory }),
+    world.host(C, { directory }),
+  ];
   c.react = ({ type, data }, out) => {
-    if (type === Loose.type) out.send({ contract: Order, data: data as never, audience: AGENT, subject: 'order' });
+    if (type === Loose.type) {
+      out.send({ contract: Order, data: data as never, audience: AGENT, subject: 'order' });
+    }
   };
   world.pass(10);
   world.loss = { lost, doubled: lost / 2, delayMax: 300, crash };
 
-  const again = (done: () => boolean, then: () => void): void => (done() ? then() : world.after(150, () => again(done, then)));
+  const again = (done: () => boolean, then: () => void): void =>
+    done() ? then() : world.after(150, () => again(done, then));
   /** Until it is durably handled, whatever happens to the host meanwhile. */
   const told = <T>(host: SmallHost, contract: Contract<T>, data: T, then: () => void): void => {
     const id = world.say(host, Loose, { to: '', account: '', n: 0 }).id;
@@ -105,12 +125,18 @@ function run(seed: number, lost: number, crash: number, forgets: boolean): numbe
   expect(c.failed).toEqual([]);
   expect(c.table('peer-outbox')).toBe(0);
   const orders = new Map(
-    world.sent.filter(({ type }) => type === Order.type).map((one) => [one.id as string, one as Envelope<{ n: number }>]),
+    world.sent
+      .filter(({ type }) => type === Order.type)
+      .map((one) => [one.id as string, one as Envelope<{ n: number }>]),
   );
   const done = [...a.handled, ...b.handled].flatMap((id) => orders.get(id)?.data.n ?? []);
-  const dead = c.letters().map(({ bytes }) => (JSON.parse(bytes!) as Envelope<{ n: number }>).data.n);
+  const dead = c
+    .letters()
+    .map(({ bytes }) => (JSON.parse(bytes!) as Envelope<{ n: number }>).data.n);
   for (let n = 0; n < MESSAGES; n++) {
-    expect(done.includes(n) || dead.includes(n), `message ${n} is nowhere, seed ${seed}`).toBe(true);
+    expect(done.includes(n) || dead.includes(n), `message ${n} is nowhere, seed ${seed}`).toBe(
+      true,
+    );
   }
   expect(done.length).toBeGreaterThan(MESSAGES / 2);
   return done.length - new Set(done).size;
@@ -121,7 +147,10 @@ it('a migrating agent handles every message once under loss, duplication, delays
   const once = (seed: number, lost: number, crash: number): void => {
     expect(run(seed, lost, crash, false), `seed ${seed}`).toBe(0);
   };
-  fc.assert(fc.property(fc.nat(10_000), share, fc.constantFrom(0, 0.02, 0.05), once), { numRuns: scaled(8, 300), seed: 7 });
+  fc.assert(fc.property(fc.nat(10_000), share, fc.constantFrom(0, 0.02, 0.05), once), {
+    numRuns: scaled(8, 300),
+    seed: 7,
+  });
 });
 
 it('the exactly-once check fails if a migrating agent forgets which messages it has handled', () => {

@@ -1,4 +1,7 @@
-/** Between two hosts: what is said once is done once or is a dead letter, whatever the network and the disks do. */
+/**
+ * Between two hosts: what is said once is done once or is a dead letter, whatever the network and
+ * the disks do.
+ */
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { host as own } from '../../../src/core/contracts/index.ts';
@@ -39,21 +42,34 @@ describe('a durable message to another host', () => {
       expect(a.table('peer-outbox')).toBe(0);
       expect(a.table('peer-tries')).toBe(0);
       expect(new Set(b.handled).size, `handled twice, seed ${seed}`).toBe(b.handled.length);
-      const dead = new Set(a.letters().map(({ bytes }) => (JSON.parse(bytes!) as Envelope<{ n: number }>).data.n));
+      const dead = new Set(
+        a.letters().map(({ bytes }) => (JSON.parse(bytes!) as Envelope<{ n: number }>).data.n),
+      );
       const seen = b.handled
         .map((id) => sentTo(world, B, Order.type).find((one) => one.id === id))
         .filter((one) => one !== undefined);
       for (const key of ['order/0', 'order/1']) {
         // Ids of one host sort in the order in which it said them.
-        const order = seen.filter(({ data }) => (data as { account: string }).account === key).map(({ id }) => id);
+        const order = seen
+          .filter(({ data }) => (data as { account: string }).account === key)
+          .map(({ id }) => id);
         expect(order).toEqual(order.toSorted());
       }
-      const arrived = new Set(world.sent.filter(({ id }) => b.handled.includes(id)).map(({ data }) => (data as { n: number }).n));
-      for (let n = 0; n < 30; n++) expect(arrived.has(n) || dead.has(n), `message ${n} is nowhere, seed ${seed}`).toBe(true);
+      const arrived = new Set(
+        world.sent
+          .filter(({ id }) => b.handled.includes(id))
+          .map(({ data }) => (data as { n: number }).n),
+      );
+      for (let n = 0; n < 30; n++) {
+        expect(arrived.has(n) || dead.has(n), `message ${n} is nowhere, seed ${seed}`).toBe(true);
+      }
       handledInAll += arrived.size;
     };
     const share = fc.constantFrom(0, 0.1, 0.4, 0.8);
-    fc.assert(fc.property(fc.nat(10_000), share, share, fc.constantFrom(0, 0.02, 0.1), run), { numRuns: 40, seed: 7 });
+    fc.assert(fc.property(fc.nat(10_000), share, share, fc.constantFrom(0, 0.02, 0.1), run), {
+      numRuns: 40,
+      seed: 7,
+    });
     expect(handledInAll).toBeGreaterThan(600);
   });
 
@@ -74,7 +90,13 @@ describe('a durable message to another host', () => {
       expect(time - times[n]!).toBeLessThanOrEqual(2000 * 2 ** n + 10);
     });
     const [letter] = a.letters();
-    expect(letter).toMatchObject({ kind: 'out', room: 'desk', type: Order.type, reason: 'timed-out', audience: address(B) });
+    expect(letter).toMatchObject({
+      kind: 'out',
+      room: 'desk',
+      type: Order.type,
+      reason: 'timed-out',
+      audience: address(B),
+    });
     expect(JSON.parse(letter!.bytes!)).toEqual(sentTo(world, B, Order.type)[0]);
     expect(a.table('peer-outbox')).toBe(0);
   });
@@ -117,7 +139,8 @@ describe('a durable message to another host', () => {
     }
     world.pass(200_000);
     expect(a.letters()).toHaveLength(1);
-    expect(sentTo(world, B, Order.type)).toHaveLength(1 + 5 + 5); // the first, one of each new life, five redeliveries
+    // The first, one of each new life, five redeliveries.
+    expect(sentTo(world, B, Order.type)).toHaveLength(1 + 5 + 5);
   });
 
   it('is removed when its actor withdraws it, which unblocks the messages behind it', () => {
@@ -129,12 +152,21 @@ describe('a durable message to another host', () => {
         if (type !== Go.type) return;
         const revokes = n === 3 ? { revokes: 'said 1' } : {};
         const order = { account: 'order/1', n, to: B };
-        out.send({ contract: Order, data: order, audience: address(B), subject: 'x', idempotencyKey: `said ${n}`, ...revokes });
+        out.send({
+          contract: Order,
+          data: order,
+          audience: address(B),
+          subject: 'x',
+          idempotencyKey: `said ${n}`,
+          ...revokes,
+        });
       };
       world.pass(10);
       const kept = (): readonly number[] =>
         [1, 2, 3].filter((n) =>
-          [...a.records.values()].some(({ room, value }) => room === 'host' && value.includes(`said ${n}`)),
+          [...a.records.values()].some(
+            ({ room, value }) => room === 'host' && value.includes(`said ${n}`),
+          ),
         );
       for (const n of [1, 2]) a.tell(world.say(a, Go, { to: B, account: `loose/${n}`, n }));
       world.pass(wait);
@@ -145,7 +177,9 @@ describe('a durable message to another host', () => {
       const b = world.host(B);
       world.pass(10_000);
       const arrived = sentTo(world, B, Order.type).filter(({ id }) => b.handled.includes(id));
-      expect([...new Set(arrived.map(({ data }) => (data as { n: number }).n))]).toEqual(wait === 10 ? [2, 3] : [3]);
+      expect([...new Set(arrived.map(({ data }) => (data as { n: number }).n))]).toEqual(
+        wait === 10 ? [2, 3] : [3],
+      );
     }
   });
 
@@ -155,13 +189,21 @@ describe('a durable message to another host', () => {
     a.react = (envelope, out) => {
       const { account, n } = envelope.data as { account: string; n: number };
       if (envelope.type === Go.type) {
-        out.send({ contract: Order, data: { to: B, account, n }, audience: address(B), subject: 'short', ttl: 3000 });
+        out.send({
+          contract: Order,
+          data: { to: B, account, n },
+          audience: address(B),
+          subject: 'short',
+          ttl: 3000,
+        });
       }
     };
     world.pass(10);
     a.tell(world.say(a, Go, { to: B, account: 'order/1', n: 1 }));
     world.pass(20_000);
-    expect(a.letters().find(({ bytes }) => bytes!.includes('"short"'))).toMatchObject({ reason: 'timed-out' });
+    expect(a.letters().find(({ bytes }) => bytes!.includes('"short"'))).toMatchObject({
+      reason: 'timed-out',
+    });
   });
 
   it('is dead-lettered at once on a permanent refusal, but kept on a temporary one', () => {
@@ -174,7 +216,11 @@ describe('a durable message to another host', () => {
     a.tell(world.say(a, Go, { to: B, account: 'order/1', n: 1 }));
     world.pass(30_000);
     expect(a.letters()[0]).toMatchObject({ kind: 'out', reason: 'corrupt' });
-    expect(b.letters()[0]).toMatchObject({ kind: 'in', reason: 'corrupt', source: `${address(A)}/desk` });
+    expect(b.letters()[0]).toMatchObject({
+      kind: 'in',
+      reason: 'corrupt',
+      source: `${address(A)}/desk`,
+    });
     expect(JSON.parse(b.letters()[0]!.bytes!)).toEqual(sentTo(world, B, Order.type)[0]);
   });
 
@@ -235,7 +281,9 @@ describe('a peer that accepts no messages', () => {
       (one) => (answer = one),
       () => expect.unreachable(),
     );
-    expect(answer).toMatchObject({ peers: [{ audience: address(B), pending: PEER_PENDING_MAX + 1 }] });
+    expect(answer).toMatchObject({
+      peers: [{ audience: address(B), pending: PEER_PENDING_MAX + 1 }],
+    });
     const b = world.host(B);
     world.pass(30_000);
     expect(a.handled).toHaveLength(1101);
@@ -251,7 +299,9 @@ describe('a peer that accepts no messages', () => {
     for (let n = 0; n < 60; n++) a.tell(world.say(a, Go, { to: B, account: `loose/${big}`, n }));
     world.pass(500);
     const sizes = sentTo(world, B, Loose.type).map((envelope) => JSON.stringify(envelope).length);
-    const full = sizes.findIndex((_, n) => sizes.slice(0, n + 1).reduce((sum, size) => sum + size, 0) >= PEER_BYTES_MAX);
+    const full = sizes.findIndex(
+      (_, n) => sizes.slice(0, n + 1).reduce((sum, size) => sum + size, 0) >= PEER_BYTES_MAX,
+    );
     expect(full).toBeGreaterThan(10);
     expect(a.handled).toHaveLength(full + 1);
   });
@@ -259,7 +309,14 @@ describe('a peer that accepts no messages', () => {
 
 describe('idempotency keys', () => {
   const pay = (world: SmallWorld, a: SmallHost, n: number): ReturnType<SmallHost['tell']> => {
-    const told = a.tell(world.say(a, Order, { to: B, account: 'x', n }, { idempotencyKey: `invoice-${n}`, ttl: 1000 }));
+    const told = a.tell(
+      world.say(
+        a,
+        Order,
+        { to: B, account: 'x', n },
+        { idempotencyKey: `invoice-${n}`, ttl: 1000 },
+      ),
+    );
     world.pass(20);
     return told;
   };
@@ -269,7 +326,10 @@ describe('idempotency keys', () => {
     const a = world.host(A);
     world.pass(10);
     expect(pay(world, a, 7)).toEqual({ refusal: null, result: { took: 7 } });
-    expect(pay(world, a, 7)).toMatchObject({ refusal: { reason: 'duplicate' }, result: { took: 7 } });
+    expect(pay(world, a, 7)).toMatchObject({
+      refusal: { reason: 'duplicate' },
+      result: { took: 7 },
+    });
     a.crash(1);
     world.pass(20);
     expect(pay(world, a, 7)).toEqual({ refusal: null, result: { took: 7 } });
@@ -281,7 +341,14 @@ describe('idempotency keys', () => {
     const a = world.host(A);
     world.pass(10);
     const admissionResult = (contract: typeof Order, over: Partial<Envelope>): unknown => {
-      const told = a.tell(world.say(a, contract, { to: B, account: 'x', n: 1 }, { idempotencyKey: 'invoice-1', ...over }));
+      const told = a.tell(
+        world.say(
+          a,
+          contract,
+          { to: B, account: 'x', n: 1 },
+          { idempotencyKey: 'invoice-1', ...over },
+        ),
+      );
       world.pass(20);
       return told.refusal?.reason ?? 'taken';
     };
@@ -381,8 +448,15 @@ describe("a host's validation of incoming messages", () => {
     const a = world.host(A);
     world.pass(10);
     const admissionResult = (age: number): unknown =>
-      a.tell(world.say(a, Order, { to: B, account: 'x', n: 1 }, { time: world.now - age, ttl: 1000 })).refusal?.reason;
-    expect([-2001, -2000, 3000, 3001].map(admissionResult)).toEqual(['invalid', undefined, undefined, 'expired']);
+      a.tell(
+        world.say(a, Order, { to: B, account: 'x', n: 1 }, { time: world.now - age, ttl: 1000 }),
+      ).refusal?.reason;
+    expect([-2001, -2000, 3000, 3001].map(admissionResult)).toEqual([
+      'invalid',
+      undefined,
+      undefined,
+      'expired',
+    ]);
   });
 
   it('does not deliver a message that expired while queued', () => {

@@ -1,6 +1,7 @@
 /**
- * Real hosts on a clock, a network and disks that are moved by hand: messages are lost, doubled and late, hosts die between two
- * commits. Small on purpose: what a test needs to see of deliveries, and nothing of a runtime.
+ * Real hosts on a clock, a network and disks that are moved by hand: messages are lost, doubled and
+ * late, hosts die between two commits. Small on purpose: what a test needs to see of deliveries,
+ * and nothing of a runtime.
  */
 import { Type } from 'typebox';
 import { host as own } from '../../../src/core/contracts/index.ts';
@@ -20,18 +21,36 @@ import type {
   StoreQuery,
 } from '../../../src/core/ports/index.ts';
 import { compareKeys, isInRange } from '../../../src/core/ports/cold-records.ts';
-import { deliveryAddress, defineContract, type Envelope, makeEnvelope, type Refusal } from '../../../src/core/protocol/index.ts';
+import {
+  deliveryAddress,
+  defineContract,
+  type Envelope,
+  makeEnvelope,
+  type Refusal,
+} from '../../../src/core/protocol/index.ts';
 
-const Data = Type.Object({ to: Type.String(), account: Type.String(), n: Type.Integer() }, { additionalProperties: false });
+const Data = Type.Object(
+  { to: Type.String(), account: Type.String(), n: Type.Integer() },
+  { additionalProperties: false },
+);
 type Data = { to: string; account: string; n: number };
 /** Said to a host: it passes an order on to another host. */
 export const Go = defineContract('test.intent.go.v1', Data);
-export const Order = defineContract('test.intent.order.v1', Data, { orderingKey: 'account', ttlMax: 10 * 60_000 });
+export const Order = defineContract('test.intent.order.v1', Data, {
+  orderingKey: 'account',
+  ttlMax: 10 * 60_000,
+});
 /** The same without an order among them. */
 export const Loose = defineContract('test.intent.loose.v1', Data, { ttlMax: 10 * 60_000 });
-export const Risky = defineContract('test.intent.risky.v1', Data, { risk: 'gated', ttlMax: 10 * 60_000 });
+export const Risky = defineContract('test.intent.risky.v1', Data, {
+  risk: 'gated',
+  ttlMax: 10 * 60_000,
+});
 /** A number is one deed. */
-export const Numbered = defineContract('test.intent.numbered.v1', Data, { idempotency: 'n', ttlMax: 10 * 60_000 });
+export const Numbered = defineContract('test.intent.numbered.v1', Data, {
+  idempotency: 'n',
+  ttlMax: 10 * 60_000,
+});
 export const Work = defineContract('test.intent.work.v1', Data);
 
 const BY_NAME = { order: Order, loose: Loose, risky: Risky };
@@ -49,11 +68,15 @@ class Desk implements Actor {
   }
 
   load(records: Iterable<StoredRecord>, _now: number, out: Effects): void {
-    for (const { table, key, value } of records) if (table === 'alarm') out.timer(key, value as number);
+    for (const { table, key, value } of records) {
+      if (table === 'alarm') out.timer(key, value as number);
+    }
   }
 
   handle(input: ActorInput, context: Context, out: Effects): void {
-    if (input.kind === 'activity') return void this.#world.outcomes.push(`${input.key} ${input.outcome.status}`);
+    if (input.kind === 'activity') {
+      return void this.#world.outcomes.push(`${input.key} ${input.outcome.status}`);
+    }
     if (input.kind === 'timer') {
       if (this.#world.alarmFails) throw new Error(`it cannot bear ${input.key}`);
       this.#world.alarms += 1;
@@ -87,8 +110,12 @@ class Desk implements Actor {
 }
 
 export function select(records: Iterable<StoredWrite>, query: StoreQuery): StoredWrite[] {
-  const table = [...records].filter((record) => record.room === query.room && record.table === query.table);
-  if ('keys' in query) return query.keys.flatMap((key) => table.filter((record) => record.key === key));
+  const table = [...records].filter(
+    (record) => record.room === query.room && record.table === query.table,
+  );
+  if ('keys' in query) {
+    return query.keys.flatMap((key) => table.filter((record) => record.key === key));
+  }
   return table
     .filter(({ key }) => isInRange(key, query))
     .toSorted((a, b) => compareKeys(a.key, b.key))
@@ -120,7 +147,10 @@ export class SmallWorld {
     this.random = seededRandom(seed);
   }
 
-  host(name: string, options: Partial<HostOptions> & { makeHalt?: (host: SmallHost) => Halt } = {}): SmallHost {
+  host(
+    name: string,
+    options: Partial<HostOptions> & { makeHalt?: (host: SmallHost) => Halt } = {},
+  ): SmallHost {
     const host = new SmallHost(this, name, options);
     this.hosts.set(name, host);
     host.start();
@@ -138,7 +168,12 @@ export class SmallWorld {
       let next = -1;
       for (let i = 0; i < this.#events.length; i++) {
         const [event, best] = [this.#events[i]!, this.#events[next]];
-        if (event.at <= until && (!best || event.at < best.at || (event.at === best.at && event.order < best.order))) next = i;
+        if (
+          event.at <= until &&
+          (!best || event.at < best.at || (event.at === best.at && event.order < best.order))
+        ) {
+          next = i;
+        }
       }
       if (next === -1) break;
       const [event] = this.#events.splice(next, 1);
@@ -151,7 +186,11 @@ export class SmallWorld {
   /** The network. */
   carry(envelope: Envelope): void {
     this.sent.push(envelope);
-    const copies = this.random.chance(this.loss.lost) ? 0 : this.random.chance(this.loss.doubled) ? 2 : 1;
+    const copies = this.random.chance(this.loss.lost)
+      ? 0
+      : this.random.chance(this.loss.doubled)
+        ? 2
+        : 1;
     for (let copy = 0; copy < copies; copy++) {
       this.after(1 + this.random.below(this.loss.delayMax), () =>
         this.hosts.get(deliveryAddress(envelope).split('/')[1]!)?.hear(envelope),
@@ -197,7 +236,11 @@ export class SmallHost {
   #life = 0;
   #wake: () => void = () => {};
 
-  constructor(world: SmallWorld, name: string, options: Partial<HostOptions> & { makeHalt?: (host: SmallHost) => Halt }) {
+  constructor(
+    world: SmallWorld,
+    name: string,
+    options: Partial<HostOptions> & { makeHalt?: (host: SmallHost) => Halt },
+  ) {
     this.world = world;
     this.name = name;
     this.#options = options;
@@ -224,7 +267,9 @@ export class SmallHost {
           this.#incarnation += 1;
           const at = ({ room, table, key }: StoredWrite): string => `${room}\0${table}\0${key}`;
           const records = [...this.records.values()]
-            .filter(({ room, table }) => !cold.some((name) => name[0] === room && name[1] === table))
+            .filter(
+              ({ room, table }) => !cold.some((name) => name[0] === room && name[1] === table),
+            )
             .toSorted((a, b) => (at(a) < at(b) ? -1 : 1));
           done(null, { incarnation: this.#incarnation, records });
         },
@@ -258,7 +303,11 @@ export class SmallHost {
         monotonic: () => world.now,
         wakeAt: (at) => {
           const number = (armed += 1);
-          if (at !== null) world.after(Math.max(0, at - world.now), () => lives(() => number === armed && this.#wake()));
+          if (at !== null) {
+            world.after(Math.max(0, at - world.now), () =>
+              lives(() => number === armed && this.#wake()),
+            );
+          }
         },
         onWake: (wake) => (this.#wake = wake),
       },
@@ -305,9 +354,16 @@ export class SmallHost {
 
   /** Until it is durably handled, or refused for good. */
   tell(envelope: Envelope): { refusal: Refusal | null | undefined; result: Json | undefined } {
-    const told: { refusal: Refusal | null | undefined; result: Json | undefined } = { refusal: undefined, result: undefined };
-    const delivered = this.host!.deliver(envelope, (refusal, result) => Object.assign(told, { refusal, result }));
-    if (!delivered.ok) Object.assign(told, { refusal: delivered.refusal, result: delivered.result });
+    const told: { refusal: Refusal | null | undefined; result: Json | undefined } = {
+      refusal: undefined,
+      result: undefined,
+    };
+    const delivered = this.host!.deliver(envelope, (refusal, result) =>
+      Object.assign(told, { refusal, result }),
+    );
+    if (!delivered.ok) {
+      Object.assign(told, { refusal: delivered.refusal, result: delivered.result });
+    }
     return told;
   }
 
@@ -318,6 +374,7 @@ export class SmallHost {
   }
 
   table(name: string): number {
-    return [...this.records.values()].filter(({ room, table }) => room === 'host' && table === name).length;
+    return [...this.records.values()].filter(({ room, table }) => room === 'host' && table === name)
+      .length;
   }
 }

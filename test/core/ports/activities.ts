@@ -1,9 +1,16 @@
 /** What every Activities promises, whatever runs behind the names. */
 import { describe, expect, it } from 'vitest';
 import type { Millis } from '../../../src/core/kernel/index.ts';
-import type { Activities, ActivityRequest, ActivityOutcome } from '../../../src/core/ports/index.ts';
+import type {
+  Activities,
+  ActivityRequest,
+  ActivityOutcome,
+} from '../../../src/core/ports/index.ts';
 
-/** Behind these names: `echo` returns its payload, `hang` runs until it is told to stop, `break` fails for good, `stumble` retryably. */
+/**
+ * Behind these names: `echo` returns its payload, `hang` runs until it is told to stop, `break`
+ * fails for good, `stumble` retryably.
+ */
 export interface ActivitiesBench {
   readonly activities: Activities;
   readonly now: () => Millis;
@@ -30,8 +37,14 @@ export function activitiesConformance(name: string, makeActivities: () => Activi
 
     it('distinguishes retryable from permanent failures', async () => {
       const { activities, wait } = makeActivities();
-      expect(await wait(run(activities, request('stumble')))).toMatchObject({ status: 'failed', retryable: true });
-      expect(await wait(run(activities, request('break')))).toMatchObject({ status: 'failed', retryable: false });
+      expect(await wait(run(activities, request('stumble')))).toMatchObject({
+        status: 'failed',
+        retryable: true,
+      });
+      expect(await wait(run(activities, request('break')))).toMatchObject({
+        status: 'failed',
+        retryable: false,
+      });
     });
 
     it('fails an unknown activity with an error that names it', async () => {
@@ -47,7 +60,9 @@ export function activitiesConformance(name: string, makeActivities: () => Activi
     it('ends an activity at its deadline as timed-out, not earlier', async () => {
       const { activities, now, wait } = makeActivities();
       const deadline = now() + 20;
-      expect(await wait(run(activities, request('hang', { deadline })))).toMatchObject({ status: 'timed-out' });
+      expect(await wait(run(activities, request('hang', { deadline })))).toMatchObject({
+        status: 'timed-out',
+      });
       expect(now()).toBeGreaterThanOrEqual(deadline);
     });
 

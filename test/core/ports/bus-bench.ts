@@ -30,7 +30,11 @@ export function once(receive: (envelope: Envelope) => boolean): (envelope: Envel
   };
 }
 
-export function message(audience: string, sequence: number, more: Partial<Envelope> = {}): Envelope {
+export function message(
+  audience: string,
+  sequence: number,
+  more: Partial<Envelope> = {},
+): Envelope {
   const id = sequence.toString(16).padStart(32, '0') as Id;
   return {
     id,

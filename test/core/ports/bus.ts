@@ -40,7 +40,9 @@ export function busConformance(name: string, makeBus: MakeBus): void {
         }),
       );
       for (let n = 0; n < 400; n++) {
-        bus.send(message('host:r/a', n, { source: `host:r/${n % 2}`, priority: (n % 4) as Priority }));
+        bus.send(
+          message('host:r/a', n, { source: `host:r/${n % 2}`, priority: (n % 4) as Priority }),
+        );
       }
       for (let turn = 0; turn < 100 && got.length < 400; turn++) {
         await idle();
@@ -49,7 +51,9 @@ export function busConformance(name: string, makeBus: MakeBus): void {
       expect(got).toHaveLength(400);
       for (const source of ['host:r/0', 'host:r/1']) {
         for (const priority of [0, 1, 2, 3]) {
-          const order = got.filter((one) => one.source === source && one.priority === priority).map((one) => one.sequence);
+          const order = got
+            .filter((one) => one.source === source && one.priority === priority)
+            .map((one) => one.sequence);
           expect(order).toEqual(order.toSorted((a, b) => a - b));
         }
       }
@@ -206,11 +210,15 @@ export function busConformance(name: string, makeBus: MakeBus): void {
       });
       const sent = 400;
       for (let n = 0; n < sent; n++) {
-        hosts.forEach((source, i) => bus.send(message(hosts[(i + 1) % 3]!, n * 3 + i, { source, time: now(), priority: 3 })));
+        hosts.forEach((source, i) =>
+          bus.send(message(hosts[(i + 1) % 3]!, n * 3 + i, { source, time: now(), priority: 3 })),
+        );
       }
       await idle();
       expect(new Set(undelivered.map(({ envelope }) => envelope.audience))).toEqual(new Set(hosts));
-      expect(new Set(undelivered.map(({ refusal }) => refusal.reason))).toEqual(new Set(['overloaded']));
+      expect(new Set(undelivered.map(({ refusal }) => refusal.reason))).toEqual(
+        new Set(['overloaded']),
+      );
       hosts.forEach((source, i) => {
         const ask = { source, time: now(), priority: 0, subject: 'ask' } as const;
         bus.send(message(hosts[(i + 1) % 3]!, (serial += 1), ask));
@@ -221,7 +229,9 @@ export function busConformance(name: string, makeBus: MakeBus): void {
       for (const host of hosts) bus.resume(host);
       await idle();
       const lost = new Set(undelivered.map(({ envelope }) => envelope.id));
-      expect(bulk.reduce((sum, each) => sum + each, 0)).toBeGreaterThanOrEqual(3 * sent - lost.size);
+      expect(bulk.reduce((sum, each) => sum + each, 0)).toBeGreaterThanOrEqual(
+        3 * sent - lost.size,
+      );
     });
 
     it('notifies the sender instead of delivering a message that expired in the queue', async () => {
@@ -238,7 +248,9 @@ export function busConformance(name: string, makeBus: MakeBus): void {
       await idle();
       expect(got).toEqual([2]);
       expect(reasons(undelivered)).toEqual(['1 expired']);
-      expect(undelivered[0]!.refusal.detail).toMatch(/^work\.event\.done\.v1 to host:r\/a expired \d+ ms ago \(ttl 1000 ms\)/);
+      expect(undelivered[0]!.refusal.detail).toMatch(
+        /^work\.event\.done\.v1 to host:r\/a expired \d+ ms ago \(ttl 1000 ms\)/,
+      );
     });
 
     it('notifies the sender of an expiry even if the receiver never attaches or always refuses', async () => {
@@ -272,7 +284,10 @@ export function busConformance(name: string, makeBus: MakeBus): void {
       for (let n = 0; n < 300; n++) bus.send(message('host:r/a', n));
       await idle();
       expect(undelivered.length).toBeGreaterThan(0);
-      expect(undelivered[0]!.refusal).toMatchObject({ reason: 'overloaded', detail: expect.stringContaining('try again later') });
+      expect(undelivered[0]!.refusal).toMatchObject({
+        reason: 'overloaded',
+        detail: expect.stringContaining('try again later'),
+      });
       const before = undelivered.length;
       bus.send(message('host:r/a', 1000, { priority: 0 }));
       await idle();
@@ -294,7 +309,11 @@ export function busConformance(name: string, makeBus: MakeBus): void {
       bus.send(message('sk.r.g.east', 2, { routing: 'broadcast' }));
       bus.send(message('sk.r.g.west', 3, { routing: 'broadcast' }));
       await idle();
-      expect(Object.fromEntries(got)).toEqual({ 'host:r/a': [1], 'host:r/b': [1, 2], 'host:r/c': [2] });
+      expect(Object.fromEntries(got)).toEqual({
+        'host:r/a': [1],
+        'host:r/b': [1, 2],
+        'host:r/c': [2],
+      });
     });
 
     it("queues a slow member's messages without blocking its group", async () => {
@@ -336,10 +355,14 @@ export function busConformance(name: string, makeBus: MakeBus): void {
       }
       await idle();
       expect(all).toHaveLength(200);
-      expect(new Set(one.map(({ audience }) => audience))).toEqual(new Set([`${TOPIC}.3`, `${TOPIC}.4`]));
+      expect(new Set(one.map(({ audience }) => audience))).toEqual(
+        new Set([`${TOPIC}.3`, `${TOPIC}.4`]),
+      );
       expect(one).toHaveLength(40);
       for (let key = 0; key < 10; key++) {
-        const order = all.filter(({ subject }) => subject === `key${key}`).map(({ sequence }) => sequence);
+        const order = all
+          .filter(({ subject }) => subject === `key${key}`)
+          .map(({ sequence }) => sequence);
         expect(order).toEqual(order.toSorted((a, b) => a - b));
       }
     });
@@ -374,7 +397,9 @@ export function busConformance(name: string, makeBus: MakeBus): void {
       bus.join('host:r/b', 'sk.r.q.parse');
       await idle();
       expect(got.get('host:r/a')).toHaveLength(5);
-      expect(got.get('host:r/b')!.filter((n) => n > 4)).toEqual(Array.from({ length: 15 }, (_, n) => n + 5));
+      expect(got.get('host:r/b')!.filter((n) => n > 4)).toEqual(
+        Array.from({ length: 15 }, (_, n) => n + 5),
+      );
     });
 
     it('delivers both direct and pool messages when a full member resumes', async () => {
@@ -450,8 +475,12 @@ export function busConformance(name: string, makeBus: MakeBus): void {
         bus.send(message('sk.r.g.all', n));
         if (n >= ahead + 150 || n % 10 === 0) await idle();
       }
-      expect(states(notices)).toEqual(['warned', 'demoted', 'cut'].map((state) => `${state} host:r/slow`));
-      expect(notices[2]!.detail).toMatch(/its queue is full, so it was removed from sk\.r\.g\.all; rejoin/);
+      expect(states(notices)).toEqual(
+        ['warned', 'demoted', 'cut'].map((state) => `${state} host:r/slow`),
+      );
+      expect(notices[2]!.detail).toMatch(
+        /its queue is full, so it was removed from sk\.r\.g\.all; rejoin/,
+      );
       expect(new Set(reasons(undelivered)).size).toBe(1);
       expect(undelivered[0]!.refusal).toMatchObject({ reason: 'overloaded' });
       expect(got.get('host:r/quick')).toEqual(Array.from({ length: sent }, (_, n) => n));
@@ -472,7 +501,12 @@ export function busConformance(name: string, makeBus: MakeBus): void {
   });
 }
 
-function attachTo(bus: Bus, address: string, got: Map<string, number[]>, room: () => boolean = () => true): void {
+function attachTo(
+  bus: Bus,
+  address: string,
+  got: Map<string, number[]>,
+  room: () => boolean = () => true,
+): void {
   const receive = once(({ sequence }) => {
     if (!room()) return false;
     got.set(address, [...(got.get(address) ?? []), sequence]);
@@ -482,7 +516,11 @@ function attachTo(bus: Bus, address: string, got: Map<string, number[]>, room: (
 }
 
 function reasons(undelivered: BusBench['undelivered']): string[] {
-  return [...new Set(undelivered.map(({ envelope, refusal }) => `${envelope.sequence} ${refusal.reason}`))].toSorted();
+  return [
+    ...new Set(
+      undelivered.map(({ envelope, refusal }) => `${envelope.sequence} ${refusal.reason}`),
+    ),
+  ].toSorted();
 }
 
 function states(notices: readonly ConsumerNotice[]): string[] {

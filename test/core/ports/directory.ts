@@ -1,4 +1,7 @@
-/** What every Directory promises: an agent is in one place at a time, and who follows it hears of the next one. */
+/**
+ * What every Directory promises: an agent is in one place at a time, and who follows it hears of
+ * the next one.
+ */
 import { describe, expect, it } from 'vitest';
 import type { Directory, Placed, Placement } from '../../../src/core/ports/index.ts';
 
@@ -64,7 +67,9 @@ export function directoryConformance(name: string, makeBench: () => DirectoryBen
         const moves = clients.map((directory, n) => place(directory, ADA, 0, `host ${n}`));
         const won = (await wait(Promise.all(moves))).map(({ ok }) => ok);
         expect(won.filter(Boolean)).toHaveLength(1);
-        expect(await wait(find(clients[0]!, ADA))).toMatchObject({ host: `host ${won.indexOf(true)}` });
+        expect(await wait(find(clients[0]!, ADA))).toMatchObject({
+          host: `host ${won.indexOf(true)}`,
+        });
       }),
     );
 
@@ -99,11 +104,20 @@ function epochOf(placed: Placed): number {
 }
 
 function find(directory: Directory, agent: string): Promise<Placement | null> {
-  return new Promise((resolve, reject) => directory.find(agent, (error, found) => (error ? reject(error) : resolve(found))));
+  return new Promise((resolve, reject) =>
+    directory.find(agent, (error, found) => (error ? reject(error) : resolve(found))),
+  );
 }
 
-function place(directory: Directory, agent: string, epoch: number, host: string | null): Promise<Placed> {
+function place(
+  directory: Directory,
+  agent: string,
+  epoch: number,
+  host: string | null,
+): Promise<Placed> {
   return new Promise((resolve, reject) =>
-    directory.place(agent, epoch, host, (error, placed) => (error ? reject(error) : resolve(placed!))),
+    directory.place(agent, epoch, host, (error, placed) =>
+      error ? reject(error) : resolve(placed!),
+    ),
   );
 }

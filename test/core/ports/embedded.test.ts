@@ -59,7 +59,8 @@ const sqliteBench = (): StoreBench => {
     crash: (store: Store) => (store as SqliteStore).abandon(),
     worst: null, // power failure: test/chaos/power-cut.test.ts
     breakNextCommit() {
-      // The owner's row is gone from under the host: its next transaction must not go through, and the one after neither.
+      // The owner's row is gone from under the host: its next transaction must not go through, and
+      // the one after neither.
       const other = new DatabaseSync(path);
       other.exec("UPDATE host SET instance = 'somebody else'");
       other.close();
@@ -88,7 +89,12 @@ journalConformance('SQLite', () => {
   const stores: SqliteStore[] = [];
   return {
     store() {
-      const store = new SqliteStore({ path, realm: 'test', host: '0123456789ab', journal: 'contracts' });
+      const store = new SqliteStore({
+        path,
+        realm: 'test',
+        host: '0123456789ab',
+        journal: 'contracts',
+      });
       stores.push(store);
       return store;
     },
@@ -104,11 +110,20 @@ journalConformance('SQLite', () => {
 clockConformance('the embedded clock', () => {
   const clock = embeddedClock();
   const now = (): number => clock.now();
-  return { clock, wait, pass: (ms) => new Promise((resolve) => void callAt(now, now() + ms, resolve)) };
+  return {
+    clock,
+    wait,
+    pass: (ms) => new Promise((resolve) => void callAt(now, now() + ms, resolve)),
+  };
 });
 
 describe('with fake timers', () => {
-  beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval'] }));
+  beforeEach(
+    () =>
+      void vi.useFakeTimers({
+        toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval'],
+      }),
+  );
   afterEach(() => void vi.useRealTimers());
 
   busConformance('the bus in one process', (queueMax) => {
@@ -144,7 +159,9 @@ activitiesConformance('activity functions', () => {
     table: {
       echo: async (payload) => payload,
       hang: (_payload, { signal }) =>
-        new Promise((_resolve, reject) => signal.addEventListener('abort', () => reject(new Error('told to stop')))),
+        new Promise((_resolve, reject) =>
+          signal.addEventListener('abort', () => reject(new Error('told to stop'))),
+        ),
       break: async () => {
         throw new Error('broken');
       },
@@ -160,8 +177,12 @@ const { crypto } = await openCrypto();
 keysConformance('a seed in a file', () => {
   const directory = temporaryDirectory('keys');
   const authority = new SeedSigner(new Uint8Array(32).fill(1), crypto);
-  const ring = new KeyRing([{ name: 'operator:test/root', publicKey: authority.publicKey }], crypto);
-  const open = (host: string) => openKeys({ directory: join(directory, host), host: `host:test/${host}`, ring, crypto });
+  const ring = new KeyRing(
+    [{ name: 'operator:test/root', publicKey: authority.publicKey }],
+    crypto,
+  );
+  const open = (host: string) =>
+    openKeys({ directory: join(directory, host), host: `host:test/${host}`, ring, crypto });
   return {
     crypto,
     ring,
@@ -174,8 +195,20 @@ keysConformance('a seed in a file', () => {
 
 gateConformance('a list of allow rules', () => ({
   gate: ruleGate([
-    { kind: 'effect', name: 'work.agent', principal: 'host:r/h/*', verdict: 'deny', reason: 'drill' },
-    { kind: 'effect', name: 'work.*', principal: 'host:r/h/*', verdict: 'allow', reason: 'own-work' },
+    {
+      kind: 'effect',
+      name: 'work.agent',
+      principal: 'host:r/h/*',
+      verdict: 'deny',
+      reason: 'drill',
+    },
+    {
+      kind: 'effect',
+      name: 'work.*',
+      principal: 'host:r/h/*',
+      verdict: 'allow',
+      reason: 'own-work',
+    },
   ]),
   allowed: {
     kind: 'effect',
@@ -202,7 +235,12 @@ haltConformance('a file', () => {
       const register = new HaltRegister({ path, authority: operator.alone });
       opened.push(register);
       const append = ({ scope, state, ends, by, reason, at }: HaltRecord): HaltOrder => {
-        const halts = { kind: 'halt', level: state === 'RUNNING' ? null : state, names: null, share: 0 } as const;
+        const halts = {
+          kind: 'halt',
+          level: state === 'RUNNING' ? null : state,
+          names: null,
+          share: 0,
+        } as const;
         const ended = { kind: 'resume', level: null, names: ends ?? null, share: 10 } as const;
         const draft = { scope, by, reason, at, ...(state === 'RUNNING' ? ended : halts) };
         const appended = register.append(draft, operator.sign);
@@ -213,7 +251,8 @@ haltConformance('a file', () => {
     },
     monotonic,
     wait,
-    idle: () => new Promise((resolve) => void setTimeout(resolve, 3)), // a look counts for a millisecond
+    // A look counts for a millisecond.
+    idle: () => new Promise((resolve) => void setTimeout(resolve, 3)),
     cut: () => opened.forEach((register) => register.close()),
     pass: async (ms) => void (late += ms),
     dispose() {

@@ -1,6 +1,7 @@
 /**
- * One bus made of the ends of several hosts: whoever receives is on one of the others, in turns, whoever only sends is on the first.
- * What the suites send crosses a real connection, sealed, once or twice. Names are the suites' own; on the wire each is a part of its host.
+ * One bus made of the ends of several hosts: whoever receives is on one of the others, in turns,
+ * whoever only sends is on the first. What the suites send crosses a real connection, sealed, once
+ * or twice. Names are the suites' own; on the wire each is a part of its host.
  */
 import { vi } from 'vitest';
 import type { Bus, Membership } from '../../../src/core/ports/index.ts';
@@ -42,10 +43,17 @@ export function busOfEnds(open: (options: EndOptions) => Opened): {
       now,
       onUndelivered(envelope, refusal) {
         moves += 1;
-        undelivered.push({ envelope: withoutHost(envelope), refusal: { ...refusal, detail: shortened(refusal.detail) } });
+        undelivered.push({
+          envelope: withoutHost(envelope),
+          refusal: { ...refusal, detail: shortened(refusal.detail) },
+        });
       },
       onConsumer: (notice) =>
-        void notices.push({ ...notice, address: shortened(notice.address), detail: shortened(notice.detail) }),
+        void notices.push({
+          ...notice,
+          address: shortened(notice.address),
+          detail: shortened(notice.detail),
+        }),
       ...(queueMax === undefined ? {} : { queueMax }),
     });
     opened.push(all);
@@ -66,7 +74,9 @@ export function busOfEnds(open: (options: EndOptions) => Opened): {
       arrived = 0;
       for (const from of ends) {
         for (const to of ends) {
-          for (const priority of [3, 0] as const) from.bus.send({ ...testEnvelope(from.name, to.name, 0, priority), time });
+          for (const priority of [3, 0] as const) {
+            from.bus.send({ ...testEnvelope(from.name, to.name, 0, priority), time });
+          }
         }
       }
       while (arrived < 2 * ends.length ** 2) {
@@ -84,11 +94,18 @@ export function busOfEnds(open: (options: EndOptions) => Opened): {
       send(envelope) {
         const end = places.get(envelope.source) ?? first;
         const source = envelope.source.replace('host:r', end.name);
-        end.bus.send({ ...envelope, source, audience: long(envelope.audience), time: envelope.time || time });
+        end.bus.send({
+          ...envelope,
+          source,
+          audience: long(envelope.audience),
+          time: envelope.time || time,
+        });
       },
       pressured: (audience) => first.bus.pressured(long(audience)),
       attach(address, receive) {
-        const own = address.startsWith('host:') ? long(address) : `${placed(address).name}/${address}`;
+        const own = address.startsWith('host:')
+          ? long(address)
+          : `${placed(address).name}/${address}`;
         placed(address).bus.attach(own, (envelope, pull) => {
           moves += 1;
           return receive(withoutHost(envelope), pull);
@@ -116,7 +133,11 @@ export function busOfEnds(open: (options: EndOptions) => Opened): {
 }
 
 function withoutHost(envelope: Envelope): Envelope {
-  return { ...envelope, source: shortened(envelope.source), audience: shortened(envelope.audience) };
+  return {
+    ...envelope,
+    source: shortened(envelope.source),
+    audience: shortened(envelope.audience),
+  };
 }
 
 function shortened(text: string): string {

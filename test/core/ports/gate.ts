@@ -1,6 +1,13 @@
-/** What every Gate promises: it only answers, it always answers, and what nobody allowed is denied. */
+/**
+ * What every Gate promises: it only answers, it always answers, and what nobody allowed is denied.
+ */
 import { describe, expect, it } from 'vitest';
-import { type Action, approvalText, type Gate, readApproval } from '../../../src/core/ports/index.ts';
+import {
+  type Action,
+  approvalText,
+  type Gate,
+  readApproval,
+} from '../../../src/core/ports/index.ts';
 
 export interface GateBench {
   readonly gate: Gate;
@@ -15,7 +22,10 @@ export function gateConformance(name: string, makeGate: () => GateBench): void {
       const decision = gate.decide(allowed);
       expect(decision).toMatchObject({ verdict: 'allow', policy: gate.policy });
       expect(decision.id).not.toBe('');
-      expect(readApproval(approvalText(decision))).toEqual({ id: decision.id, policy: gate.policy });
+      expect(readApproval(approvalText(decision))).toEqual({
+        id: decision.id,
+        policy: gate.policy,
+      });
     });
 
     it('denies a kind, name or principal that no rule matches', () => {

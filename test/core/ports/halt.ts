@@ -1,4 +1,7 @@
-/** What every Halt promises: a record that only grows and is durable before anybody hears of it, and leases that run out. */
+/**
+ * What every Halt promises: a record that only grows and is durable before anybody hears of it, and
+ * leases that run out.
+ */
 import { describe, expect, it } from 'vitest';
 import type { MonotonicMillis } from '../../../src/core/kernel/index.ts';
 import type { Halt, HaltRecord } from '../../../src/core/ports/index.ts';
@@ -30,7 +33,11 @@ export function haltConformance(name: string, makeHalt: () => HaltBench): void {
       const bench = makeHalt();
       const halt = bench.halt();
       await bench.wait(read(halt));
-      const records = [record(1, 'HALTED'), { ...record(2, 'RUNNING'), ends: 1 }, record(3, 'KILLED', 'agent/a')];
+      const records = [
+        record(1, 'HALTED'),
+        { ...record(2, 'RUNNING'), ends: 1 },
+        record(3, 'KILLED', 'agent/a'),
+      ];
       for (const one of records) await bench.wait(append(halt, one));
       const known = await bench.wait(read(bench.halt()));
       expect(known.map(({ scope, epoch, state, ends }) => ({ scope, epoch, state, ends }))).toEqual(
@@ -84,9 +91,13 @@ function record(epoch: number, state: HaltRecord['state'], scope = 'global'): Ha
 }
 
 function read(halt: Halt): Promise<readonly HaltRecord[]> {
-  return new Promise((resolve, reject) => halt.read((error, records) => (error === null ? resolve(records) : reject(error))));
+  return new Promise((resolve, reject) =>
+    halt.read((error, records) => (error === null ? resolve(records) : reject(error))),
+  );
 }
 
 function append(halt: Halt, one: HaltRecord): Promise<void> {
-  return new Promise((resolve, reject) => halt.append(one, (error) => (error === null ? resolve() : reject(error))));
+  return new Promise((resolve, reject) =>
+    halt.append(one, (error) => (error === null ? resolve() : reject(error))),
+  );
 }

@@ -34,7 +34,9 @@ historyConformance('SQLite', () => {
     pruned: () => awaitPruning(path, 0),
     tamper: (text, replacement) =>
       change((database) =>
-        database.prepare('UPDATE segment SET bodies = CAST(replace(CAST(bodies AS TEXT), ?, ?) AS BLOB)').run(text, replacement),
+        database
+          .prepare('UPDATE segment SET bodies = CAST(replace(CAST(bodies AS TEXT), ?, ?) AS BLOB)')
+          .run(text, replacement),
       ),
     async dispose() {
       for (const store of stores) await store.abandon();

@@ -1,4 +1,7 @@
-/** What every reader of a host's history promises: lookups by key, commits by time, checked entries, and pruning. */
+/**
+ * What every reader of a host's history promises: lookups by key, commits by time, checked entries,
+ * and pruning.
+ */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { canonicalJson, type Id, sha256Hex } from '../../../src/core/kernel/index.ts';
 import type { History, HistoryDone, PrunePlan } from '../../../src/core/ports/history.ts';
@@ -10,11 +13,17 @@ export interface HistoryBench {
   readonly store: () => Store & Journal;
   /** A reader of that partition, with or without an open store. */
   readonly history: () => History;
-  /** Moves what is stored to where old history is kept, if that is another place. The store is closed. */
+  /**
+   * Moves what is stored to where old history is kept, if that is another place. The store is
+   * closed.
+   */
   readonly age: () => Promise<void> | void;
   /** Resolves when the open store has carried out the pruning that was committed last. */
   readonly pruned: () => Promise<void>;
-  /** Replaces a text in the stored body of a recent ledger entry, as someone with access to the database could. */
+  /**
+   * Replaces a text in the stored body of a recent ledger entry, as someone with access to the
+   * database could.
+   */
   readonly tamper: (text: string, replacement: string) => Promise<void> | void;
   readonly dispose: () => Promise<void> | void;
 }
@@ -26,7 +35,9 @@ const timeOf = (n: number) => 1_000_000 + n * 1000;
 const range = (from: number, to: number) => Array.from({ length: to - from }, (_, i) => from + i);
 
 function call<T>(start: (done: HistoryDone<T>) => void): Promise<T> {
-  return new Promise((resolve, reject) => start((error, value) => (error === null ? resolve(value) : reject(error))));
+  return new Promise((resolve, reject) =>
+    start((error, value) => (error === null ? resolve(value) : reject(error))),
+  );
 }
 
 async function pages(read) {
@@ -49,8 +60,17 @@ const inputAt = (n: number, input, causation: Id | null = null): JournalInput =>
 });
 
 function message(n: number, headers = {}, contract = Note, data: unknown = n): JournalInput {
-  const own = { id: idOf(n), source: 'host:test/a', audience: 'host:test/a', subject: '', time: timeOf(n) };
-  return inputAt(n, { kind: 'message', envelope: makeEnvelope(contract, data, { ...own, ...headers }) });
+  const own = {
+    id: idOf(n),
+    source: 'host:test/a',
+    audience: 'host:test/a',
+    subject: '',
+    time: timeOf(n),
+  };
+  return inputAt(n, {
+    kind: 'message',
+    envelope: makeEnvelope(contract, data, { ...own, ...headers }),
+  });
 }
 
 const decision = (n: number, causation: Id | null, body: object = { n }) => ({
@@ -92,17 +112,23 @@ export function historyConformance(name: string, makeBench: () => HistoryBench):
     async function mentions(...keys: string[]) {
       const history = bench.history();
       const all = await pages((cursor, done) => history.mentions(keys, cursor, done));
-      return { inputs: all.flatMap((page) => page.inputs), entries: all.flatMap((page) => page.entries) };
+      return {
+        inputs: all.flatMap((page) => page.inputs),
+        entries: all.flatMap((page) => page.entries),
+      };
     }
     async function commits(from: number, to: number) {
       const history = bench.history();
-      const all = await pages((cursor, done) => history.commits({ from: timeOf(from), to: timeOf(to) }, cursor, done));
+      const all = await pages((cursor, done) =>
+        history.commits({ from: timeOf(from), to: timeOf(to) }, cursor, done),
+      );
       return all.flatMap((page) => page.commits).filter(({ inputs }) => inputs.length > 0);
     }
     const numbersOf = (inputs) => inputs.map(({ at }) => (at - timeOf(0)) / 1000);
     const check = (indexes: number[]) => call((done) => bench.history().check(indexes, done));
     const prunedBefore = () => call((done) => bench.history().prunedBefore(done));
-    const plan = (n: number) => call<PrunePlan>((done) => bench.history().planPrune(timeOf(n), done));
+    const plan = (n: number) =>
+      call<PrunePlan>((done) => bench.history().planPrune(timeOf(n), done));
 
     beforeEach(() => ((bench = makeBench()), open()));
     afterEach(() => bench.dispose());
@@ -134,17 +160,28 @@ export function historyConformance(name: string, makeBench: () => HistoryBench):
         await commit([...inputs, message(9), message(10, { idempotencyKey: text })]);
         const place = { incarnation, commit: sequence };
         await settle();
-        expect((await mentions(key)).inputs).toEqual(inputs.map((input) => ({ ...input, ...place })));
-        expect(numbersOf((await mentions(idOf(2), key, text)).inputs)).toEqual([...range(1, 9), 10]);
+        expect((await mentions(key)).inputs).toEqual(
+          inputs.map((input) => ({ ...input, ...place })),
+        );
+        expect(numbersOf((await mentions(idOf(2), key, text)).inputs)).toEqual([
+          ...range(1, 9),
+          10,
+        ]);
         expect((await mentions(key.slice(0, 16), 'order', '%')).inputs).toEqual([]);
       });
 
       it('finds a ledger entry by the id of its cause and by an id in its body', async () => {
         const key = idOf('key');
-        await commit([], [decision(1, key), decision(2, idOf(2)), decision(3, null, { deep: [`agent/${key}`] })]);
+        await commit(
+          [],
+          [decision(1, key), decision(2, idOf(2)), decision(3, null, { deep: [`agent/${key}`] })],
+        );
         await settle();
         const { entries } = await mentions(key);
-        expect(entries.map(({ body }) => Buffer.from(body).toString())).toEqual(['{"n":1}', `{"deep":["agent/${key}"]}`]);
+        expect(entries.map(({ body }) => Buffer.from(body).toString())).toEqual([
+          '{"n":1}',
+          `{"deep":["agent/${key}"]}`,
+        ]);
         expect(entries[1].index - entries[0].index).toBe(2);
         expect(await check(entries.map(({ index }) => index))).toEqual([]);
       });
@@ -172,8 +209,12 @@ export function historyConformance(name: string, makeBench: () => HistoryBench):
         await work(n * 2, n * 2 + 2, { correlation });
         if (n < 11) await age();
       }
-      expect(numbersOf((await mentions(correlation)).inputs).toSorted((a, b) => a - b)).toEqual(range(0, 24));
-      expect(numbersOf((await commits(0, 24)).flatMap(({ inputs }) => inputs))).toEqual(range(0, 24));
+      expect(numbersOf((await mentions(correlation)).inputs).toSorted((a, b) => a - b)).toEqual(
+        range(0, 24),
+      );
+      expect(numbersOf((await commits(0, 24)).flatMap(({ inputs }) => inputs))).toEqual(
+        range(0, 24),
+      );
     });
 
     it('shows only what is committed, and needs no open store', async () => {
@@ -220,7 +261,11 @@ export function historyConformance(name: string, makeBench: () => HistoryBench):
     it('keeps the history of a message that a dead letter names', async () => {
       await work(0, 4);
       const value = canonicalJson({ key: `in/${idOf(1)}`, kind: 'in' });
-      await commit([], [], [{ room: 'host', table: 'dead', key: `in/${idOf(1)}`, version: 1, value }]);
+      await commit(
+        [],
+        [],
+        [{ room: 'host', table: 'dead', key: `in/${idOf(1)}`, version: 1, value }],
+      );
       const { record, ...planned } = await plan(4);
       expect(planned).toMatchObject({ entries: 3, keptOpen: 1 });
       await commit([], [{ ...decision(10, null, record), kind: 'erasure' }]);

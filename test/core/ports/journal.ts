@@ -1,7 +1,13 @@
 /** What every journal promises: inputs are there exactly when the commit of their effects is. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Id } from '../../../src/core/kernel/index.ts';
-import type { Journal, JournaledIncarnation, JournalInput, Opened, Store } from '../../../src/core/ports/index.ts';
+import type {
+  Journal,
+  JournaledIncarnation,
+  JournalInput,
+  Opened,
+  Store,
+} from '../../../src/core/ports/index.ts';
 
 export interface JournalBench {
   /** Another handle to the same partition. */
@@ -22,15 +28,20 @@ export function journalConformance(name: string, makeBench: () => JournalBench):
 
     const open = (store: Store): Promise<Opened> =>
       bench.wait(
-        new Promise((resolve, reject) => store.open((error, opened) => (error === null ? resolve(opened!) : reject(error)))),
+        new Promise((resolve, reject) =>
+          store.open((error, opened) => (error === null ? resolve(opened!) : reject(error))),
+        ),
       );
     const commit = (store: Store, sequence: number, n: number): Promise<void> =>
       bench.wait(
         new Promise((resolve, reject) =>
-          store.commit({ sequence, writes: [put(n)], entries: [] }, (error) => (error === null ? resolve() : reject(error))),
+          store.commit({ sequence, writes: [put(n)], entries: [] }, (error) =>
+            error === null ? resolve() : reject(error),
+          ),
         ),
       );
-    const close = (store: Store): Promise<void> => bench.wait(new Promise((resolve) => store.close(resolve)));
+    const close = (store: Store): Promise<void> =>
+      bench.wait(new Promise((resolve) => store.close(resolve)));
 
     it("returns each incarnation's initial records and its commits with their inputs and writes in order", async () => {
       const first = bench.store();
@@ -68,9 +79,20 @@ export function journalConformance(name: string, makeBench: () => JournalBench):
     it('returns activity results unchanged, including large ones', async () => {
       const result = (value: unknown): JournalInput => ({
         ...timer(1),
-        input: { kind: 'activity', key: 'a', fence: 1, attempt: 1, outcome: { status: 'done', value } },
+        input: {
+          kind: 'activity',
+          key: 'a',
+          fence: 1,
+          attempt: 1,
+          outcome: { status: 'done', value },
+        },
       });
-      const inputs = [result({ text: 'ä'.repeat(3000) }), result({ text: 'ä'.repeat(3000) }), result(null), result('short')];
+      const inputs = [
+        result({ text: 'ä'.repeat(3000) }),
+        result({ text: 'ä'.repeat(3000) }),
+        result(null),
+        result('short'),
+      ];
       const store = bench.store();
       await open(store);
       for (const input of inputs) store.record(input, 'full');
@@ -89,9 +111,9 @@ export function journalConformance(name: string, makeBench: () => JournalBench):
       await open(next);
       await commit(next, 1, 2);
       await close(next);
-      expect((await bench.lives()).find((life) => life.incarnation === incarnation)!.commits).toEqual([
-        { sequence: 1, inputs: [], writes: [put(1)] },
-      ]);
+      expect(
+        (await bench.lives()).find((life) => life.incarnation === incarnation)!.commits,
+      ).toEqual([{ sequence: 1, inputs: [], writes: [put(1)] }]);
       expect((await bench.lives()).at(-1)!.commits[0]!.inputs).toEqual([]);
     });
 
@@ -111,7 +133,13 @@ export function journalConformance(name: string, makeBench: () => JournalBench):
 
 function timer(n: number): JournalInput {
   const id = n.toString(16).padStart(32, '0') as Id;
-  return { room: 'work', input: { kind: 'timer', key: `t${n}` }, at: 1000 + n, causation: null, ids: [id] };
+  return {
+    room: 'work',
+    input: { kind: 'timer', key: `t${n}` },
+    at: 1000 + n,
+    causation: null,
+    ids: [id],
+  };
 }
 
 function put(n: number) {

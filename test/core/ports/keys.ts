@@ -40,24 +40,40 @@ export function keysConformance(name: string, makeBench: () => KeysBench): void 
       }
     };
     const admit = ({ ring, authority }: KeysBench, keys: Keys, member: string): void => {
-      const record = admitMember({ member, from: T0, until: T0 + KEY_LIFE_MAX, key: keys.signer(member, T0) }, authority);
+      const record = admitMember(
+        { member, from: T0, until: T0 + KEY_LIFE_MAX, key: keys.signer(member, T0) },
+        authority,
+      );
       expect(ring.apply(record, T0)).toBe(null);
     };
-    const signAndVerify = (keys: Keys, by: Keys, member: string, now: number, at = now): string | null => {
+    const signAndVerify = (
+      keys: Keys,
+      by: Keys,
+      member: string,
+      now: number,
+      at = now,
+    ): string | null => {
       const signer = by.signer(member, now);
-      return keys.verify(signer.id, 'message', BYTES, signer.sign('message', BYTES), at)?.reason ?? null;
+      return (
+        keys.verify(signer.id, 'message', BYTES, signer.sign('message', BYTES), at)?.reason ?? null
+      );
     };
 
     it(
       'are stable across a crash and distinct for every host and agent',
       withBench((bench) => {
         const [keys, other] = [bench.open(), bench.openOther()];
-        const ids = [keys.signer(keys.host, T0), keys.signer(AGENT, T0), other.signer(other.host, T0), other.signer(AGENT, T0)];
+        const ids = [
+          keys.signer(keys.host, T0),
+          keys.signer(AGENT, T0),
+          other.signer(other.host, T0),
+          other.signer(AGENT, T0),
+        ];
         expect(new Set(ids.map(({ id }) => hex(id))).size).toBe(4);
         const again = bench.open();
-        expect([again.signer(keys.host, T0), again.signer(AGENT, T0)].map(({ id }) => hex(id))).toEqual(
-          ids.slice(0, 2).map(({ id }) => hex(id)),
-        );
+        expect(
+          [again.signer(keys.host, T0), again.signer(AGENT, T0)].map(({ id }) => hex(id)),
+        ).toEqual(ids.slice(0, 2).map(({ id }) => hex(id)));
       }),
     );
 
@@ -72,8 +88,12 @@ export function keysConformance(name: string, makeBench: () => KeysBench): void 
         expect(signAndVerify(other, keys, AGENT, T0)).toBeNull();
         const signer = keys.signer(AGENT, T0);
         const signature = signer.sign('message', BYTES);
-        expect(other.verify(signer.id, 'frame', BYTES, signature, T0)?.reason).toBe('bad-signature');
-        expect(other.verify(signer.id, 'message', utf8('another'), signature, T0)?.reason).toBe('bad-signature');
+        expect(other.verify(signer.id, 'frame', BYTES, signature, T0)?.reason).toBe(
+          'bad-signature',
+        );
+        expect(other.verify(signer.id, 'message', utf8('another'), signature, T0)?.reason).toBe(
+          'bad-signature',
+        );
       }),
     );
 
@@ -92,7 +112,10 @@ export function keysConformance(name: string, makeBench: () => KeysBench): void 
         const [keys, other] = [bench.open(), bench.openOther()];
         for (const member of [keys.host, AGENT]) {
           expect(keys.rotationDue(member, T0)).toBe(false);
-          expect(keys.rotate(member, T0)).toMatchObject({ ok: false, refusal: { reason: 'denied' } });
+          expect(keys.rotate(member, T0)).toMatchObject({
+            ok: false,
+            refusal: { reason: 'denied' },
+          });
           admit(bench, keys, member);
           const due = T0 + KEY_ROTATION - KEY_ANNOUNCED;
           expect(keys.rotationDue(member, due - 1)).toBe(false);
@@ -106,18 +129,21 @@ export function keysConformance(name: string, makeBench: () => KeysBench): void 
           expect(keys.rotationDue(member, due)).toBe(true);
           expect(bench.ring.apply(rotation.record, due)).toBe(null);
           expect(keys.rotationDue(member, due)).toBe(false);
-          expect(keys.rotate(member, due)).toMatchObject({ ok: false, refusal: { reason: 'duplicate' } });
+          expect(keys.rotate(member, due)).toMatchObject({
+            ok: false,
+            refusal: { reason: 'duplicate' },
+          });
           const change = due + KEY_ANNOUNCED;
           expect(hex(keys.signer(member, change - 1).id)).toBe(hex(old.id));
           expect(hex(keys.signer(member, change).id)).not.toBe(hex(old.id));
-          expect(hex(bench.open().signer(member, change).id)).toBe(hex(keys.signer(member, change).id));
+          expect(hex(bench.open().signer(member, change).id)).toBe(
+            hex(keys.signer(member, change).id),
+          );
           const signature = old.sign('message', BYTES);
           const believed = [change, change + KEY_OVERLAP - 1, change + KEY_OVERLAP];
-          expect(believed.map((at) => other.verify(old.id, 'message', BYTES, signature, at)?.reason)).toEqual([
-            undefined,
-            undefined,
-            'expired',
-          ]);
+          expect(
+            believed.map((at) => other.verify(old.id, 'message', BYTES, signature, at)?.reason),
+          ).toEqual([undefined, undefined, 'expired']);
           expect(signAndVerify(other, keys, member, change)).toBe(null);
         }
       }),
@@ -140,8 +166,14 @@ export function keysConformance(name: string, makeBench: () => KeysBench): void 
           const next = keys.signer(member, end);
           expect(hex(next.id)).not.toBe(hex(first.id));
           expect(signAndVerify(other, keys, member, end)).toBe('bad-signature');
-          expect(keys.rotate(member, end)).toMatchObject({ ok: false, refusal: { reason: 'denied' } });
-          const record = admitMember({ member, from: end, until: end + KEY_LIFE_MAX, key: next }, bench.authority);
+          expect(keys.rotate(member, end)).toMatchObject({
+            ok: false,
+            refusal: { reason: 'denied' },
+          });
+          const record = admitMember(
+            { member, from: end, until: end + KEY_LIFE_MAX, key: next },
+            bench.authority,
+          );
           expect(bench.ring.apply(record, end)).toBe(null);
           expect(signAndVerify(other, keys, member, end)).toBe(null);
           expect(hex(bench.open().signer(member, end).id)).toBe(hex(next.id));

@@ -1,9 +1,17 @@
-/** Agents that move between hosts while others go on talking to them, whatever connects the hosts. */
+/**
+ * Agents that move between hosts while others go on talking to them, whatever connects the hosts.
+ */
 import { Type } from 'typebox';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type HostOptions, openHost, type OpenHost } from '../../../src/platform/open-host.ts';
 import { host as own } from '../../../src/core/contracts/index.ts';
-import type { Context, Effects, Actor, ActorInput, StoredRecord } from '../../../src/core/ports/index.ts';
+import type {
+  Context,
+  Effects,
+  Actor,
+  ActorInput,
+  StoredRecord,
+} from '../../../src/core/ports/index.ts';
 import { defineContract } from '../../../src/core/protocol/index.ts';
 import { REALM } from '../../runtime/bus/terms.ts';
 import { until } from '../../support/poll.ts';
@@ -13,15 +21,33 @@ const POLLING = { interval: 5 };
 const AGENT = `agent:${REALM}/ann`;
 const LINES = 10;
 const closed = { additionalProperties: false } as const;
-const Tell = defineContract('test.intent.tell.v1', Type.Object({ from: Type.Integer(), count: Type.Integer() }, closed));
-const Step = defineContract('test.intent.step.v1', Type.Object({ line: Type.Integer(), n: Type.Integer() }, closed), {
-  orderingKey: 'line',
+const Tell = defineContract(
+  'test.intent.tell.v1',
+  Type.Object({ from: Type.Integer(), count: Type.Integer() }, closed),
+);
+const Step = defineContract(
+  'test.intent.step.v1',
+  Type.Object({ line: Type.Integer(), n: Type.Integer() }, closed),
+  {
+    orderingKey: 'line',
+  },
+);
+const Ping = defineContract('test.event.ping.v1', Type.Object({}, closed), {
+  durability: 'ephemeral',
 });
-const Ping = defineContract('test.event.ping.v1', Type.Object({}, closed), { durability: 'ephemeral' });
-const HandOver = defineContract('test.intent.hand-over.v1', Type.Object({ to: Type.String() }, closed));
-const Memories = defineContract('test.event.memories.v1', Type.Object({ steps: Type.Array(Type.Integer()) }, closed));
+const HandOver = defineContract(
+  'test.intent.hand-over.v1',
+  Type.Object({ to: Type.String() }, closed),
+);
+const Memories = defineContract(
+  'test.event.memories.v1',
+  Type.Object({ steps: Type.Array(Type.Integer()) }, closed),
+);
 
-/** Tells steps to an agent, wherever it is; keeps those that the agent was told here, and hands them over when it moves. */
+/**
+ * Tells steps to an agent, wherever it is; keeps those that the agent was told here, and hands them
+ * over when it moves.
+ */
 class Steps implements Actor {
   readonly name = 'steps';
   readonly recordVersion = 1;
@@ -41,12 +67,23 @@ class Steps implements Actor {
     } else if (type === Tell.type) {
       const { from, count } = data as { from: number; count: number };
       for (let n = from; n < from + count; n++) {
-        out.send({ contract: Step, data: { line: n % LINES, n }, audience: AGENT, subject: 'step', idempotencyKey: `step/${n}` });
+        out.send({
+          contract: Step,
+          data: { line: n % LINES, n },
+          audience: AGENT,
+          subject: 'step',
+          idempotencyKey: `step/${n}`,
+        });
       }
       if (count === 0) out.send({ contract: Ping, data: {}, audience: AGENT, subject: 'ping' });
     } else if (type === HandOver.type) {
       const { to } = data as { to: string };
-      out.send({ contract: Memories, data: { steps: [...this.#steps] }, audience: to, subject: AGENT });
+      out.send({
+        contract: Memories,
+        data: { steps: [...this.#steps] },
+        audience: to,
+        subject: AGENT,
+      });
       this.#keep([], out);
     } else if (type === Memories.type) {
       this.#keep((data as { steps: number[] }).steps, out);
@@ -75,11 +112,14 @@ async function open(name: string): Promise<OpenHost> {
   return host;
 }
 
-const known = (host: OpenHost) => host.ask('steps', null) as ReturnType<Steps['query']> & Promise<ReturnType<Steps['query']>>;
+const known = (host: OpenHost) =>
+  host.ask('steps', null) as ReturnType<Steps['query']> & Promise<ReturnType<Steps['query']>>;
 const steps = async (host: OpenHost): Promise<readonly number[]> => (await known(host)).steps;
 
 async function pendingCount(host: OpenHost): Promise<number> {
-  const { peers } = (await host.ask(own.HOST_ACTOR, { kind: 'outbox' })) as { peers: readonly { pending: number }[] };
+  const { peers } = (await host.ask(own.HOST_ACTOR, { kind: 'outbox' })) as {
+    peers: readonly { pending: number }[];
+  };
   return peers.reduce((sum, { pending }) => sum + pending, 0);
 }
 
@@ -152,7 +192,10 @@ export function movesConformance(name: string, where: () => Partial<HostOptions>
       );
       await b.adopt(AGENT, { agent: AGENT, epoch, handled: [] }); // a person knows that a is gone
       const again = await open('a');
-      expect(await again.ask(own.HOST_ACTOR, { kind: 'agents' })).toEqual({ kind: 'agents', agents: [] });
+      expect(await again.ask(own.HOST_ACTOR, { kind: 'agents' })).toEqual({
+        kind: 'agents',
+        agents: [],
+      });
       await again.say(Tell, { from: 0, count: 10 });
       await until(async () => (await steps(b)).length === 10, POLLING);
     });

@@ -2,7 +2,12 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { canonicalJson, type Json } from '../../../src/core/kernel/index.ts';
-import type { Query, QueryAnswer, QueryRequest, RecordWrite } from '../../../src/core/ports/index.ts';
+import type {
+  Query,
+  QueryAnswer,
+  QueryRequest,
+  RecordWrite,
+} from '../../../src/core/ports/index.ts';
 
 export interface QueryBench {
   readonly query: Query & { apply(writes: readonly RecordWrite[], loaded: boolean): void };
@@ -56,8 +61,11 @@ export function queryConformance(name: string, makeBench: () => QueryBench): voi
           ],
           true,
         );
-        const by = (field: string, is: 'equal' | 'at-least' | 'at-most', value: string | number | boolean | null) =>
-          keys(bench, { filters: [{ field, is, value }] });
+        const by = (
+          field: string,
+          is: 'equal' | 'at-least' | 'at-most',
+          value: string | number | boolean | null,
+        ) => keys(bench, { filters: [{ field, is, value }] });
         expect(await by('n', 'at-least', 10)).toEqual(['b']);
         expect(await by('n', 'at-most', 10)).toEqual(['a', 'b']);
         expect(await by('n', 'equal', '10')).toEqual(['c']);
@@ -65,7 +73,9 @@ export function queryConformance(name: string, makeBench: () => QueryBench): voi
         expect(await by('deep/list/0', 'equal', true)).toEqual(['a']);
         expect(await by('deep/list/1', 'equal', null)).toEqual(['a']);
         expect(await by('missing', 'equal', null)).toEqual([]);
-        expect(await keys(bench, { filters: [{ field: 'n', is: 'equal', value: 9 }], text: 'b' })).toEqual(['a']);
+        expect(
+          await keys(bench, { filters: [{ field: 'n', is: 'equal', value: 9 }], text: 'b' }),
+        ).toEqual(['a']);
       }),
     );
 
@@ -84,7 +94,10 @@ export function queryConformance(name: string, makeBench: () => QueryBench): voi
           expect(page.records.length).toBeLessThanOrEqual(10);
           got.push(...page.records.map(({ key }) => key));
           cursor = page.cursor;
-          bench.query.apply([write(`k${String(got.length - 1).padStart(3, '0')}`, { changed: true })], false);
+          bench.query.apply(
+            [write(`k${String(got.length - 1).padStart(3, '0')}`, { changed: true })],
+            false,
+          );
         }
         expect(got).toEqual(Array.from({ length: 95 }, (_, n) => `k${String(n).padStart(3, '0')}`));
       }),
@@ -94,10 +107,19 @@ export function queryConformance(name: string, makeBench: () => QueryBench): voi
       'returns the last committed value of each record in the table, and nothing from before a reload',
       withBench(async (bench) => {
         const { query, wait } = bench;
-        query.apply([write('a', { w: 'old' }), write('b', { w: 'old' }), { ...write('a', { w: 'old' }), room: 'work' }], true);
+        query.apply(
+          [
+            write('a', { w: 'old' }),
+            write('b', { w: 'old' }),
+            { ...write('a', { w: 'old' }), room: 'work' },
+          ],
+          true,
+        );
         query.apply([write('a', { w: 'new' }), { ...write('b', {}), value: null }], false);
         expect(await keys(bench, { text: 'old' })).toEqual([]);
-        expect((await wait(find(query, ALL))).records).toEqual([{ key: 'a', version: 1, value: { w: 'new' } }]);
+        expect((await wait(find(query, ALL))).records).toEqual([
+          { key: 'a', version: 1, value: { w: 'new' } },
+        ]);
         expect(await keys(bench, { room: 'work', text: 'old' })).toEqual(['a']);
         query.apply([write('c', { w: 'only' })], true);
         expect(await keys(bench, {})).toEqual(['c']);
@@ -126,11 +148,19 @@ export function queryConformance(name: string, makeBench: () => QueryBench): voi
       withBench(async ({ query, wait }) => {
         const filter = { field: 'a"b', is: 'equal', value: 1 } as const;
         query.apply([write('a', { n: 1 })], true);
-        await expect(wait(find(query, { ...ALL, limit: 0 }))).rejects.toMatchObject({ code: 'invalid' });
-        await expect(wait(find(query, { ...ALL, limit: 1001 }))).rejects.toMatchObject({ code: 'invalid' });
-        await expect(wait(find(query, { ...ALL, filters: [filter] }))).rejects.toMatchObject({ code: 'invalid' });
+        await expect(wait(find(query, { ...ALL, limit: 0 }))).rejects.toMatchObject({
+          code: 'invalid',
+        });
+        await expect(wait(find(query, { ...ALL, limit: 1001 }))).rejects.toMatchObject({
+          code: 'invalid',
+        });
+        await expect(wait(find(query, { ...ALL, filters: [filter] }))).rejects.toMatchObject({
+          code: 'invalid',
+        });
         const many = Array.from({ length: 17 }, () => ({ ...filter, field: 'n' }));
-        await expect(wait(find(query, { ...ALL, filters: many }))).rejects.toMatchObject({ code: 'invalid' });
+        await expect(wait(find(query, { ...ALL, filters: many }))).rejects.toMatchObject({
+          code: 'invalid',
+        });
       }),
     );
 
@@ -143,25 +173,38 @@ export function queryConformance(name: string, makeBench: () => QueryBench): voi
           n: fc.integer({ min: 0, max: 5 }),
         });
         const property = fc.asyncProperty(
-          fc.array(fc.tuple(fc.constantFrom('a', 'b', 'c', 'd', 'e'), fc.option(value)), { maxLength: 12 }),
+          fc.array(fc.tuple(fc.constantFrom('a', 'b', 'c', 'd', 'e'), fc.option(value)), {
+            maxLength: 12,
+          }),
           fc.array(fc.tuple(word, fc.boolean()), { maxLength: 2 }),
           fc.integer({ min: 0, max: 5 }),
           async (writes, words, least) => {
             query.apply([], true);
             const model = new Map<string, { t: string; n: number }>();
             for (const [key, each] of writes) {
-              query.apply([{ ...write(key, {}), value: each === null ? null : canonicalJson(each) }], false);
+              query.apply(
+                [{ ...write(key, {}), value: each === null ? null : canonicalJson(each) }],
+                false,
+              );
               if (each === null) model.delete(key);
               else model.set(key, each);
             }
             const expected = [...model].filter(([, { t, n }]) => {
               const has = t.toLowerCase().split(' - ');
               const fits = ([each, begins]: [string, boolean]): boolean =>
-                has.some((one) => (begins ? one.startsWith(each.toLowerCase()) : one === each.toLowerCase()));
+                has.some((one) =>
+                  begins ? one.startsWith(each.toLowerCase()) : one === each.toLowerCase(),
+                );
               return n >= least && words.every(fits);
             });
             const text = words.map(([each, begins]) => each + (begins ? '*' : '')).join(' ');
-            const answer = await wait(find(query, { ...ALL, text, filters: [{ field: 'n', is: 'at-least', value: least }] }));
+            const answer = await wait(
+              find(query, {
+                ...ALL,
+                text,
+                filters: [{ field: 'n', is: 'at-least', value: least }],
+              }),
+            );
             expect(answer.records.map(({ key }) => key)).toEqual(
               expected.map(([key]) => key).toSorted((a, b) => (a < b ? -1 : 1)),
             );
@@ -178,5 +221,7 @@ function write(key: string, value: Json): RecordWrite {
 }
 
 function find(query: Query, request: QueryRequest): Promise<QueryAnswer> {
-  return new Promise((resolve, reject) => query.find(request, (error, answer) => (error ? reject(error) : resolve(answer!))));
+  return new Promise((resolve, reject) =>
+    query.find(request, (error, answer) => (error ? reject(error) : resolve(answer!))),
+  );
 }

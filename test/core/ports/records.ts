@@ -29,22 +29,29 @@ export function recordsConformance(name: string, makeBench: () => RecordsBench):
     const open = (cold?: readonly TableName[]) => {
       sequence = 0;
       return bench.wait(
-        new Promise<Opened>((resolve, reject) => store.open((error, opened) => (error ? reject(error) : resolve(opened!)), cold)),
+        new Promise<Opened>((resolve, reject) =>
+          store.open((error, opened) => (error ? reject(error) : resolve(opened!)), cold),
+        ),
       );
     };
     const commit = (writes: readonly RecordWrite[]) =>
       bench.wait(
         new Promise<void>((resolve, reject) =>
-          store.commit({ sequence: (sequence += 1), writes, entries: [] }, (error) => (error ? reject(error) : resolve())),
+          store.commit({ sequence: (sequence += 1), writes, entries: [] }, (error) =>
+            error ? reject(error) : resolve(),
+          ),
         ),
       );
     const read = (queries: readonly StoreQuery[]) =>
       bench.wait(
         new Promise<readonly (readonly StoredWrite[])[]>((resolve, reject) =>
-          store.readRecords(queries, (error, answers) => (error ? reject(error) : resolve(answers))),
+          store.readRecords(queries, (error, answers) =>
+            error ? reject(error) : resolve(answers),
+          ),
         ),
       );
-    const keysOf = async (query: RecordQuery) => (await read([{ room: 'flow', ...query }]))[0]!.map(({ key }) => key);
+    const keysOf = async (query: RecordQuery) =>
+      (await read([{ room: 'flow', ...query }]))[0]!.map(({ key }) => key);
 
     beforeEach(async () => {
       bench = makeBench();
@@ -54,7 +61,12 @@ export function recordsConformance(name: string, makeBench: () => RecordsBench):
     afterEach(() => bench.dispose());
 
     it('does not load the tables marked as on-disk (cold) when it opens, but reads their records on demand', async () => {
-      const hot = [put('a', 1, '', ''), put('a', 1, 'item'), put('a', 1, 'steps'), put('a', 1, 'step', 'other')];
+      const hot = [
+        put('a', 1, '', ''),
+        put('a', 1, 'item'),
+        put('a', 1, 'steps'),
+        put('a', 1, 'step', 'other'),
+      ];
       await commit([...hot, put('a'), put('b')]);
       expect((await open([['flow', 'step']])).records).toEqual(hot);
       expect(await keysOf({ table: 'step', prefix: '', limit: 10 })).toEqual(['a', 'b']);
@@ -75,14 +87,30 @@ export function recordsConformance(name: string, makeBench: () => RecordsBench):
     });
 
     it('pages through a prefix in code point order, and treats every character as text', async () => {
-      const keys = ['k', 'k%', 'k%x', 'k_', 'ka', 'ké', 'k\uFFFD', 'k\u{1F600}', 'k\u{10FFFF}', 'k\u{10FFFF}z'];
+      const keys = [
+        'k',
+        'k%',
+        'k%x',
+        'k_',
+        'ka',
+        'ké',
+        'k\uFFFD',
+        'k\u{1F600}',
+        'k\u{10FFFF}',
+        'k\u{10FFFF}z',
+      ];
       await commit(['', 'K', 'j', 'l', ...keys].toReversed().map((key) => put(key)));
       const pages: string[][] = [await keysOf({ table: 'step', prefix: 'k', limit: 4 })];
       while (pages.at(-1)!.length === 4) {
-        pages.push(await keysOf({ table: 'step', prefix: 'k', after: pages.at(-1)!.at(-1)!, limit: 4 }));
+        pages.push(
+          await keysOf({ table: 'step', prefix: 'k', after: pages.at(-1)!.at(-1)!, limit: 4 }),
+        );
       }
       expect(pages).toEqual([keys.slice(0, 4), keys.slice(4, 8), keys.slice(8)]);
-      expect(await keysOf({ table: 'step', prefix: 'k%', after: 'a', limit: 9 })).toEqual(['k%', 'k%x']);
+      expect(await keysOf({ table: 'step', prefix: 'k%', after: 'a', limit: 9 })).toEqual([
+        'k%',
+        'k%x',
+      ]);
       expect(await keysOf({ table: 'step', prefix: 'k', after: 'l', limit: 9 })).toEqual([]);
       expect(await keysOf({ table: 'step', prefix: '', limit: 2 })).toEqual(['', 'K']);
       expect(await keysOf({ table: 'step', prefix: '', after: '', limit: 1 })).toEqual(['K']);
@@ -90,11 +118,15 @@ export function recordsConformance(name: string, makeBench: () => RecordsBench):
 
     it('answers asynchronously, with an error once it is closed', async () => {
       let isAnswered = false;
-      const answered = new Promise((resolve) => store.readRecords([], () => resolve((isAnswered = true))));
+      const answered = new Promise((resolve) =>
+        store.readRecords([], () => resolve((isAnswered = true))),
+      );
       expect(isAnswered).toBe(false);
       await bench.wait(answered);
       await bench.wait(new Promise<void>((resolve) => store.close(resolve)));
-      await expect(keysOf({ table: 'step', keys: ['a'] })).rejects.toMatchObject({ name: 'StoreError' });
+      await expect(keysOf({ table: 'step', keys: ['a'] })).rejects.toMatchObject({
+        name: 'StoreError',
+      });
     });
   });
 }

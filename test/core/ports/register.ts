@@ -1,6 +1,11 @@
 /** What every Register promises. */
 import { describe, expect, it } from 'vitest';
-import type { Register, RegisterChange, Registered, Swapped } from '../../../src/core/ports/index.ts';
+import type {
+  Register,
+  RegisterChange,
+  Registered,
+  Swapped,
+} from '../../../src/core/ports/index.ts';
 
 export interface RegisterBench {
   /** The same register as another host reaches it. */
@@ -73,7 +78,9 @@ export function registerConformance(name: string, makeBench: () => RegisterBench
         returned = true;
         const won = await wait(Promise.all(swaps));
         expect(won.filter(Boolean)).toHaveLength(1);
-        expect(await wait(read(clients[0]!, 'race'))).toMatchObject({ value: `value ${won.indexOf(true)}` });
+        expect(await wait(read(clients[0]!, 'race'))).toMatchObject({
+          value: `value ${won.indexOf(true)}`,
+        });
       }),
     );
 
@@ -89,7 +96,9 @@ export function registerConformance(name: string, makeBench: () => RegisterBench
           await wait(swap(register, key, 0, value));
           expect(await wait(read(register, key))).toMatchObject({ key, value });
         }
-        expect(() => register.swap('k'.repeat(257), 0, '', () => {})).toThrow(/1 to 256 characters, got 257/);
+        expect(() => register.swap('k'.repeat(257), 0, '', () => {})).toThrow(
+          /1 to 256 characters, got 257/,
+        );
         expect(() => register.swap('k', 0, 'v'.repeat(64 * 1024 + 1), () => {})).toThrow(
           /the coordination store's limit is 65536/,
         );
@@ -116,7 +125,9 @@ export function registerConformance(name: string, makeBench: () => RegisterBench
           ]),
         );
         for (const key of ['halt/x', 'halt/y']) {
-          const revisions = told.filter((change) => change.key === key).map(({ revision }) => revision);
+          const revisions = told
+            .filter((change) => change.key === key)
+            .map(({ revision }) => revision);
           expect(revisions).toEqual([...new Set(revisions)].toSorted((x, y) => x - y));
         }
         stop();
@@ -129,11 +140,20 @@ export function registerConformance(name: string, makeBench: () => RegisterBench
 }
 
 export function read(register: Register, key: string): Promise<Registered | null> {
-  return new Promise((resolve, reject) => register.read(key, (error, entry) => (error ? reject(error) : resolve(entry))));
+  return new Promise((resolve, reject) =>
+    register.read(key, (error, entry) => (error ? reject(error) : resolve(entry))),
+  );
 }
 
-export function swap(register: Register, key: string, expected: number, value: string | null): Promise<Swapped> {
+export function swap(
+  register: Register,
+  key: string,
+  expected: number,
+  value: string | null,
+): Promise<Swapped> {
   return new Promise((resolve, reject) =>
-    register.swap(key, expected, value, (error, swapped) => (error ? reject(error) : resolve(swapped!))),
+    register.swap(key, expected, value, (error, swapped) =>
+      error ? reject(error) : resolve(swapped!),
+    ),
   );
 }

@@ -15,7 +15,12 @@ import { type RegisterBench, registerConformance } from './register.ts';
 const LOOK_MS = 50; // how often the embedded register looks for changes of other processes
 
 describe('with fake timers', () => {
-  beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval'] }));
+  beforeEach(
+    () =>
+      void vi.useFakeTimers({
+        toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval'],
+      }),
+  );
   afterEach(() => void vi.useRealTimers());
 
   const sqlite = (): RegisterBench => {
@@ -31,7 +36,9 @@ describe('with fake timers', () => {
       async settle() {
         for (let look = 0; look < 3; look++) {
           vi.advanceTimersByTime(LOOK_MS);
-          for (let turn = 0; turn < 3; turn++) await new Promise((resolve) => setImmediate(resolve));
+          for (let turn = 0; turn < 3; turn++) {
+            await new Promise((resolve) => setImmediate(resolve));
+          }
         }
       },
       dispose() {
@@ -62,7 +69,11 @@ function stepping(timeline: Timeline) {
 
 const simulated = (): RegisterBench => {
   const timeline = new Timeline();
-  const register = new SimRegister({ timeline, random: seededRandom('register'), delayMax: () => 20 });
+  const register = new SimRegister({
+    timeline,
+    random: seededRandom('register'),
+    delayMax: () => 20,
+  });
   const settle = async (): Promise<void> => {
     const until = timeline.now + 1000;
     while (timeline.step(until));

@@ -1,7 +1,15 @@
-/** The simulated runtime against what the ports promise: an equal of the real one, on virtual time. */
+/**
+ * The simulated runtime against what the ports promise: an equal of the real one, on virtual time.
+ */
 import { seededRandom } from '../../../src/core/kernel/index.ts';
 import type { ActivityOutcome } from '../../../src/core/ports/index.ts';
-import { type ConsumerNotice, type Envelope, KeyRing, type Refusal, SeedSigner } from '../../../src/core/protocol/index.ts';
+import {
+  type ConsumerNotice,
+  type Envelope,
+  KeyRing,
+  type Refusal,
+  SeedSigner,
+} from '../../../src/core/protocol/index.ts';
 import {
   type ActivityStep,
   SimActivities,
@@ -40,7 +48,13 @@ function waiting(timeline: Timeline) {
     const mark = (): void => void (state.settled = true);
     promise.then(mark, mark);
     await told();
-    for (let step = 0; !state.settled && step < STEPS_MAX && timeline.step(Number.MAX_SAFE_INTEGER); step++) await told();
+    for (
+      let step = 0;
+      !state.settled && step < STEPS_MAX && timeline.step(Number.MAX_SAFE_INTEGER);
+      step++
+    ) {
+      await told();
+    }
     if (!state.settled) throw new Error('it never came');
     return promise;
   };
@@ -91,7 +105,14 @@ journalConformance('the simulated journal', () => {
   return {
     store() {
       const random = seededRandom('journal');
-      const store = new SimStore({ timeline, disk, random, realm: 'test', host: '0123456789ab', commitDelayMax: () => 20 });
+      const store = new SimStore({
+        timeline,
+        disk,
+        random,
+        realm: 'test',
+        host: '0123456789ab',
+        commitDelayMax: () => 20,
+      });
       const journaled = journal.before(store);
       stores.set(journaled, store);
       return journaled;
@@ -105,7 +126,12 @@ journalConformance('the simulated journal', () => {
 
 clockConformance('the simulated clock', () => {
   const timeline = new Timeline();
-  const clock = new SimClock({ timeline, random: seededRandom('conformance'), offset: 12_345, wakeDelayMax: () => 3 });
+  const clock = new SimClock({
+    timeline,
+    random: seededRandom('conformance'),
+    offset: 12_345,
+    wakeDelayMax: () => 3,
+  });
   return { clock, wait: waiting(timeline), pass: (ms) => pass(timeline, ms) };
 });
 
@@ -138,9 +164,13 @@ for (const [name, messageDelayMax, duplicate] of [
 
 keysConformance('a simulated seed', () => {
   const authority = new SeedSigner(new Uint8Array(32).fill(1), simCrypto);
-  const ring = new KeyRing([{ name: 'operator:test/root', publicKey: authority.publicKey }], simCrypto);
+  const ring = new KeyRing(
+    [{ name: 'operator:test/root', publicKey: authority.publicKey }],
+    simCrypto,
+  );
   const random = seededRandom('conformance');
-  const open = (host: string) => simKeys({ random, host: `host:test/${host}`, ring, crypto: simCrypto });
+  const open = (host: string) =>
+    simKeys({ random, host: `host:test/${host}`, ring, crypto: simCrypto });
   return {
     crypto: simCrypto,
     ring,
@@ -176,13 +206,27 @@ activitiesConformance('simulated activities', () => {
       },
     ]),
   );
-  const activities = new SimActivities({ timeline, random: seededRandom('conformance'), table, resultDelayMax: () => 20 });
-  return { activities, now: () => timeline.now, wait: waiting(timeline), idle: () => pass(timeline, 10_000) };
+  const activities = new SimActivities({
+    timeline,
+    random: seededRandom('conformance'),
+    table,
+    resultDelayMax: () => 20,
+  });
+  return {
+    activities,
+    now: () => timeline.now,
+    wait: waiting(timeline),
+    idle: () => pass(timeline, 10_000),
+  };
 });
 
 haltConformance('the simulated register', () => {
   const timeline = new Timeline();
-  const register = new SimHaltRegister({ timeline, random: seededRandom('conformance'), delayMax: () => 40 });
+  const register = new SimHaltRegister({
+    timeline,
+    random: seededRandom('conformance'),
+    delayMax: () => 40,
+  });
   const monotonic = (): number => timeline.now + 77;
   return {
     halt: () => register.port(monotonic),
@@ -199,7 +243,15 @@ recordsConformance('the simulated store', () => {
   const disk = new SimDisk();
   const random = seededRandom('records');
   return {
-    store: () => new SimStore({ timeline, disk, random, realm: 'test', host: '0123456789ab', commitDelayMax: () => 20 }),
+    store: () =>
+      new SimStore({
+        timeline,
+        disk,
+        random,
+        realm: 'test',
+        host: '0123456789ab',
+        commitDelayMax: () => 20,
+      }),
     wait: waiting(timeline),
     dispose() {},
   };

@@ -12,7 +12,10 @@ export function socketEnds(options: EndOptions): Opened {
   void hub.listen();
   const spokes = [CHILD, OTHER].map((host) => {
     const { identity } = member(host);
-    return { name: nameOf(host), bus: new SocketSpoke({ ...options, identity, hub: nameOf(HUB), path }) };
+    return {
+      name: nameOf(host),
+      bus: new SocketSpoke({ ...options, identity, hub: nameOf(HUB), path }),
+    };
   });
   return {
     ends: [{ name: nameOf(HUB), bus: hub }, ...spokes],

@@ -1,8 +1,19 @@
-/** What every Store and Ledger promises. A runtime runs it with its own bench; the tests know nothing of disks. */
+/**
+ * What every Store and Ledger promises. A runtime runs it with its own bench; the tests know
+ * nothing of disks.
+ */
 import { createHash } from 'node:crypto';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { hex, type Id } from '../../../src/core/kernel/index.ts';
-import type { Commit, Ledger, LedgerEntry, Opened, RecordWrite, Store, StoreError } from '../../../src/core/ports/index.ts';
+import type {
+  Commit,
+  Ledger,
+  LedgerEntry,
+  Opened,
+  RecordWrite,
+  Store,
+  StoreError,
+} from '../../../src/core/ports/index.ts';
 import { ledgerLeaf, ledgerNodes } from '../../../src/core/protocol/index.ts';
 import { checkInclusion, inclusionPath, MerkleRange } from '../../../src/core/structures/index.ts';
 
@@ -11,7 +22,10 @@ export interface StoreBench {
   readonly store: () => Store & Ledger;
   /** The process that holds this handle dies now. */
   readonly crash: (store: Store & Ledger) => Promise<void> | void;
-  /** The worst event that the store says it survives; null where only a tool of its own can bring it about. */
+  /**
+   * The worst event that the store says it survives; null where only a tool of its own can bring it
+   * about.
+   */
   readonly worst: ((store: Store & Ledger) => Promise<void> | void) | null;
   /** The next commit of this handle fails; null where it cannot be arranged. */
   readonly breakNextCommit: ((store: Store & Ledger) => Promise<void> | void) | null;
@@ -20,7 +34,10 @@ export interface StoreBench {
   readonly dispose: () => Promise<void> | void;
 }
 
-export function storeConformance(name: string, makeStore: () => StoreBench | Promise<StoreBench>): void {
+export function storeConformance(
+  name: string,
+  makeStore: () => StoreBench | Promise<StoreBench>,
+): void {
   describe(`${name} as a store`, () => {
     let bench: StoreBench;
     beforeEach(async () => {
@@ -30,19 +47,26 @@ export function storeConformance(name: string, makeStore: () => StoreBench | Pro
 
     const open = (store: Store): Promise<Opened> =>
       bench.wait(
-        new Promise((resolve, reject) => store.open((error, opened) => (error === null ? resolve(opened!) : reject(error)))),
+        new Promise((resolve, reject) =>
+          store.open((error, opened) => (error === null ? resolve(opened!) : reject(error))),
+        ),
       );
     const commit = (store: Store, one: Commit): Promise<number> =>
       bench.wait(
         new Promise((resolve, reject) =>
-          store.commit(one, (error, sequence) => (error === null ? resolve(sequence) : reject(error))),
+          store.commit(one, (error, sequence) =>
+            error === null ? resolve(sequence) : reject(error),
+          ),
         ),
       );
-    const close = (store: Store): Promise<void> => bench.wait(new Promise((resolve) => store.close(resolve)));
+    const close = (store: Store): Promise<void> =>
+      bench.wait(new Promise((resolve) => store.close(resolve)));
     const read = (store: Ledger, index = 0, max = 1000): Promise<readonly LedgerEntry[]> =>
       bench.wait(
         new Promise((resolve, reject) =>
-          store.read(index, max, (error, entries) => (error === null ? resolve(entries) : reject(error))),
+          store.read(index, max, (error, entries) =>
+            error === null ? resolve(entries) : reject(error),
+          ),
         ),
       );
     const reopened = async (store: Store & Ledger): Promise<Opened> => {
@@ -62,9 +86,21 @@ export function storeConformance(name: string, makeStore: () => StoreBench | Pro
     it('returns the last acknowledged value of each key that was not deleted', async () => {
       const store = bench.store();
       await open(store);
-      await commit(store, { sequence: 1, writes: [put('a', 1), put('b', 1), put('c', 1)], entries: [] });
-      await commit(store, { sequence: 2, writes: [put('a', 2), put('b', null), put('missing', null)], entries: [] });
-      await commit(store, { sequence: 3, writes: [put('d', 1), put('d', null), put('c', null), put('c', 3)], entries: [] });
+      await commit(store, {
+        sequence: 1,
+        writes: [put('a', 1), put('b', 1), put('c', 1)],
+        entries: [],
+      });
+      await commit(store, {
+        sequence: 2,
+        writes: [put('a', 2), put('b', null), put('missing', null)],
+        entries: [],
+      });
+      await commit(store, {
+        sequence: 3,
+        writes: [put('d', 1), put('d', null), put('c', null), put('c', 3)],
+        entries: [],
+      });
       expect((await reopened(store)).records).toEqual([
         { room: 'work', table: 'task', key: 'a', version: 1, value: '{"n":2}' },
         { room: 'work', table: 'task', key: 'c', version: 1, value: '{"n":3}' },
@@ -131,12 +167,15 @@ export function storeConformance(name: string, makeStore: () => StoreBench | Pro
       const all = new Promise<void>((resolve) => {
         for (let sequence = 1; sequence <= 1500; sequence++) {
           inside = true;
-          store.commit({ sequence, writes: [put(`k${sequence}`, sequence)], entries: [] }, (error, done) => {
-            expect(error).toBe(null);
-            expect(inside).toBe(false);
-            acknowledged.push(done);
-            if (done === 1500) resolve();
-          });
+          store.commit(
+            { sequence, writes: [put(`k${sequence}`, sequence)], entries: [] },
+            (error, done) => {
+              expect(error).toBe(null);
+              expect(inside).toBe(false);
+              acknowledged.push(done);
+              if (done === 1500) resolve();
+            },
+          );
           inside = false;
         }
       });
@@ -162,13 +201,18 @@ export function storeConformance(name: string, makeStore: () => StoreBench | Pro
       await open(store);
       let acknowledged = 0;
       for (let sequence = 1; sequence <= 700; sequence++) {
-        store.commit({ sequence, writes: [put(`k${sequence}`, 1)], entries: [] }, () => (acknowledged += 1));
+        store.commit(
+          { sequence, writes: [put(`k${sequence}`, 1)], entries: [] },
+          () => (acknowledged += 1),
+        );
       }
       expect((await reopened(store)).records).toHaveLength(700);
       expect(acknowledged).toBe(700);
     });
 
-    it('keeps commits atomic and acknowledged commits durable when its process dies', async ({ annotate }) => {
+    it('keeps commits atomic and acknowledged commits durable when its process dies', async ({
+      annotate,
+    }) => {
       await annotate('opens a store six times; each opening starts a thread');
       for (let round = 0; round < 3; round++) {
         const store = bench.store();
@@ -178,10 +222,13 @@ export function storeConformance(name: string, makeStore: () => StoreBench | Pro
         const some = new Promise<void>((resolve) => {
           for (let sequence = 1; sequence <= 1000; sequence++) {
             const at = had + sequence;
-            store.commit({ sequence, writes: [put(`k${at}`, at)], entries: [entry(at)] }, (error) => {
-              if (error === null) acknowledged += 1;
-              if (acknowledged === 100 * round + 1) resolve();
-            });
+            store.commit(
+              { sequence, writes: [put(`k${at}`, at)], entries: [entry(at)] },
+              (error) => {
+                if (error === null) acknowledged += 1;
+                if (acknowledged === 100 * round + 1) resolve();
+              },
+            );
           }
         });
         await bench.wait(some);
@@ -201,7 +248,11 @@ export function storeConformance(name: string, makeStore: () => StoreBench | Pro
       const store = bench.store();
       await open(store);
       for (let sequence = 1; sequence <= 20; sequence++) {
-        await commit(store, { sequence, writes: [put(`k${sequence}`, sequence)], entries: [entry(sequence)] });
+        await commit(store, {
+          sequence,
+          writes: [put(`k${sequence}`, sequence)],
+          entries: [entry(sequence)],
+        });
       }
       await bench.worst(store);
       const next = bench.store();
@@ -210,7 +261,9 @@ export function storeConformance(name: string, makeStore: () => StoreBench | Pro
       await close(next);
     });
 
-    it('never reuses an incarnation number, even after a crash during open or before the first commit', async ({ annotate }) => {
+    it('never reuses an incarnation number, even after a crash during open or before the first commit', async ({
+      annotate,
+    }) => {
       await annotate('opens a store nine times; each opening starts a thread');
       const seen: number[] = [];
       for (let round = 0; round < 3; round++) {
@@ -246,16 +299,21 @@ export function storeConformance(name: string, makeStore: () => StoreBench | Pro
       const errors: [number, StoreError | null][] = [];
       const failed = new Promise<void>((resolve) => {
         for (const sequence of [2, 3, 4]) {
-          store.commit({ sequence, writes: [put('a', sequence)], entries: [entry(sequence)] }, (error, done) => {
-            errors.push([done, error]);
-            if (done === 4) resolve();
-          });
+          store.commit(
+            { sequence, writes: [put('a', sequence)], entries: [entry(sequence)] },
+            (error, done) => {
+              errors.push([done, error]);
+              if (done === 4) resolve();
+            },
+          );
         }
       });
       await bench.wait(failed);
       expect(errors.map(([sequence]) => sequence)).toEqual([2, 3, 4]);
       for (const [, error] of errors) expect(error?.name).toBe('StoreError');
-      await expect(commit(store, { sequence: 5, writes: [], entries: [] })).rejects.toThrow(errors[0]![1]!.message);
+      await expect(commit(store, { sequence: 5, writes: [], entries: [] })).rejects.toThrow(
+        errors[0]![1]!.message,
+      );
       expect((await open(store)).records).toEqual([{ ...put('a', 1) }]);
       expect(await commit(store, { sequence: 1, writes: [put('a', 9)], entries: [] })).toBe(1);
       await close(store);
@@ -269,7 +327,11 @@ export function storeConformance(name: string, makeStore: () => StoreBench | Pro
       await close(first);
       const second = bench.store();
       const { incarnation } = await open(second);
-      await commit(second, { sequence: 1, writes: [], entries: [{ ...entry(4), causation: entry(1).id }] });
+      await commit(second, {
+        sequence: 1,
+        writes: [],
+        entries: [{ ...entry(4), causation: entry(1).id }],
+      });
       const entries = await read(second);
       await close(second);
       const range = new MerkleRange(sha256);
@@ -283,7 +345,9 @@ export function storeConformance(name: string, makeStore: () => StoreBench | Pro
       const nodes = ledgerNodes((index) => entries[index]!);
       for (const { index, leaf } of entries) {
         const path = inclusionPath(index, entries.length, nodes, sha256);
-        expect(checkInclusion({ index, size: entries.length, leaf, root: range.root(), path }, sha256)).toEqual({ ok: true });
+        expect(
+          checkInclusion({ index, size: entries.length, leaf, root: range.root(), path }, sha256),
+        ).toEqual({ ok: true });
       }
       expect(entries).toHaveLength(4);
       const view = new DataView(entries[3]!.header.buffer, entries[3]!.header.byteOffset);
@@ -300,7 +364,11 @@ export function storeConformance(name: string, makeStore: () => StoreBench | Pro
       await commit(store, { sequence: 1, writes: [], entries: [entry(1), entry(2), entry(3)] });
       const before = (await read(store)).map(({ leaf }) => hex(leaf));
       const body = '{"erased":[1,7]}';
-      await commit(store, { sequence: 2, writes: [], entries: [{ ...entry(4), kind: 'erasure', body }] });
+      await commit(store, {
+        sequence: 2,
+        writes: [],
+        entries: [{ ...entry(4), kind: 'erasure', body }],
+      });
       const after = await read(store);
       expect(after.map((one) => one.body === null)).toEqual([false, true, false, false]);
       expect(after.map(({ leaf }) => hex(leaf)).slice(0, 3)).toEqual(before);
@@ -310,7 +378,11 @@ export function storeConformance(name: string, makeStore: () => StoreBench | Pro
     it('reads any range of the ledger up to its end', async () => {
       const store = bench.store();
       await open(store);
-      await commit(store, { sequence: 1, writes: [], entries: Array.from({ length: 30 }, (_, i) => entry(i + 1)) });
+      await commit(store, {
+        sequence: 1,
+        writes: [],
+        entries: Array.from({ length: 30 }, (_, i) => entry(i + 1)),
+      });
       expect((await read(store, 10, 5)).map(({ index }) => index)).toEqual([10, 11, 12, 13, 14]);
       expect((await read(store, 28, 1000)).map(({ index }) => index)).toEqual([28, 29]);
       expect(await read(store, 30, 1)).toEqual([]);

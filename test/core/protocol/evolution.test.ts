@@ -24,7 +24,10 @@ describe('compatibility verdicts on third-party schemas', () => {
       for (const [i, before] of groups.entries()) {
         for (const [j, after] of groups.entries()) {
           if (i === j || (seen += 1) % ONE_IN > 0) continue;
-          const { backward } = compareVersions({ schema: before.schema }, { schema: after.schema }).strict;
+          const { backward } = compareVersions(
+            { schema: before.schema },
+            { schema: after.schema },
+          ).strict;
           pairs += 1;
           if (backward.answer === 'no') no += 1;
           if (backward.answer !== 'yes') continue;
@@ -33,7 +36,10 @@ describe('compatibility verdicts on third-party schemas', () => {
             Compile(typeof schema === 'boolean' ? { allOf: [schema] } : schema),
           );
           for (const document of documents) {
-            expect(!old!.Check(document) || now!.Check(document), `${file} ${i} ${j} ${JSON.stringify(document)}`).toBe(true);
+            expect(
+              !old!.Check(document) || now!.Check(document),
+              `${file} ${i} ${j} ${JSON.stringify(document)}`,
+            ).toBe(true);
           }
         }
       }

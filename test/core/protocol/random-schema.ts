@@ -1,13 +1,18 @@
-/** Random schemas, small edits of them, and random documents, all over the same few names and values, so that they meet. */
+/**
+ * Random schemas, small edits of them, and random documents, all over the same few names and
+ * values, so that they meet.
+ */
 import type { Random } from '../../../src/core/kernel/index.ts';
 
 type Schema = Record<string, unknown>;
 const NAMES = ['a', 'b', 'c', 'k1'];
 
-export const pick = <T>(random: Random, values: readonly T[]): T => values[random.below(values.length)]!;
+export const pick = <T>(random: Random, values: readonly T[]): T =>
+  values[random.below(values.length)]!;
 
 function scalar(random: Random): Schema {
-  const chance = (share: number, more: () => Schema): Schema => (random.chance(share) ? more() : {});
+  const chance = (share: number, more: () => Schema): Schema =>
+    random.chance(share) ? more() : {};
   switch (random.below(8)) {
     case 0:
       return pick(random, [{}, { type: 'null' }, { type: 'boolean' }, { not: {} }]);
@@ -23,7 +28,9 @@ function scalar(random: Random): Schema {
         type: 'string',
         ...chance(0.4, () => ({ minLength: random.below(3) })),
         ...chance(0.4, () => ({ maxLength: 1 + random.below(4) })),
-        ...chance(0.3, () => ({ pattern: pick(random, ['^a', 'b$', '^[ab]*$', '^a{1,2}$', 'a|b', '^.$', '\\d']) })),
+        ...chance(0.3, () => ({
+          pattern: pick(random, ['^a', 'b$', '^[ab]*$', '^a{1,2}$', 'a|b', '^.$', '\\d']),
+        })),
       };
     case 3:
       return {
@@ -54,16 +61,24 @@ function scalar(random: Random): Schema {
 
 function objectSchema(random: Random, depth: number): Schema {
   const out: Schema = {
-    properties: Object.fromEntries(NAMES.filter(() => random.chance(0.5)).map((name) => [name, schemaAt(random, depth - 1)])),
+    properties: Object.fromEntries(
+      NAMES.filter(() => random.chance(0.5)).map((name) => [name, schemaAt(random, depth - 1)]),
+    ),
   };
   if (random.chance(0.8)) out.type = 'object';
   if (random.chance(0.5)) out.required = NAMES.filter(() => random.chance(0.4));
-  if (random.chance(0.6)) out.additionalProperties = random.chance(0.6) ? false : schemaAt(random, depth - 1);
-  if (random.chance(0.15)) out.patternProperties = { [pick(random, ['^k', '^.$', '1$'])]: schemaAt(random, depth - 1) };
+  if (random.chance(0.6)) {
+    out.additionalProperties = random.chance(0.6) ? false : schemaAt(random, depth - 1);
+  }
+  if (random.chance(0.15)) {
+    out.patternProperties = { [pick(random, ['^k', '^.$', '1$'])]: schemaAt(random, depth - 1) };
+  }
   if (random.chance(0.1)) out.minProperties = random.below(3);
   if (random.chance(0.1)) out.maxProperties = 1 + random.below(3);
   if (random.chance(0.1)) out.dependentRequired = { [pick(random, NAMES)]: [pick(random, NAMES)] };
-  if (random.chance(0.05)) out.dependentSchemas = { [pick(random, NAMES)]: schemaAt(random, depth - 1) };
+  if (random.chance(0.05)) {
+    out.dependentSchemas = { [pick(random, NAMES)]: schemaAt(random, depth - 1) };
+  }
   if (random.chance(0.05)) out.propertyNames = { maxLength: 1 };
   if (random.chance(0.05)) out.unevaluatedProperties = false;
   return out;
@@ -72,7 +87,11 @@ function objectSchema(random: Random, depth: number): Schema {
 function arraySchema(random: Random, depth: number): Schema {
   const out: Schema = { type: 'array' };
   if (random.chance(0.7)) out.items = schemaAt(random, depth - 1);
-  if (random.chance(0.3)) out.prefixItems = Array.from({ length: 1 + random.below(2) }, () => schemaAt(random, depth - 1));
+  if (random.chance(0.3)) {
+    out.prefixItems = Array.from({ length: 1 + random.below(2) }, () =>
+      schemaAt(random, depth - 1),
+    );
+  }
   if (random.chance(0.3)) out.minItems = random.below(3);
   if (random.chance(0.3)) out.maxItems = 1 + random.below(3);
   if (random.chance(0.2)) out.uniqueItems = true;
@@ -99,7 +118,13 @@ function schemaAt(random: Random, depth: number): Schema {
     case 15:
       return pick(random, [
         () => ({ not: below() }),
-        () => Object.fromEntries(['if', 'then', ...(random.chance(0.5) ? ['else'] : [])].map((keyword) => [keyword, below()])),
+        () =>
+          Object.fromEntries(
+            ['if', 'then', ...(random.chance(0.5) ? ['else'] : [])].map((keyword) => [
+              keyword,
+              below(),
+            ]),
+          ),
         () => ({ ...below(), not: scalar(random) }),
         () => ({ $ref: '#/$defs/list' }),
       ])();
@@ -110,7 +135,11 @@ function schemaAt(random: Random, depth: number): Schema {
 
 /** A schema of an object that may refer to a recursive list. */
 export function randomSchema(random: Random): Schema {
-  const list = { type: 'object', properties: { n: { $ref: '#/$defs/list' }, a: scalar(random) }, additionalProperties: false };
+  const list = {
+    type: 'object',
+    properties: { n: { $ref: '#/$defs/list' }, a: scalar(random) },
+    additionalProperties: false,
+  };
   return { ...objectSchema(random, 2), $defs: { list } };
 }
 
@@ -138,14 +167,19 @@ export function randomEdit(random: Random, schema: Schema): Schema {
   if (part.properties !== undefined && random.chance(0.3)) {
     const name = pick(random, NAMES);
     const required = (part.required ?? []) as string[];
-    part.required = required.includes(name) ? required.filter((each) => each !== name) : [...required, name];
+    part.required = required.includes(name)
+      ? required.filter((each) => each !== name)
+      : [...required, name];
     return copy;
   }
   const keyword = pick(random, [...Object.keys(part), '$none']);
   const value = part[keyword];
   if (random.chance(0.5)) {
     if (typeof value === 'number' && keyword !== 'const') {
-      part[keyword] = Math.max(keyword === 'multipleOf' ? 1 : 0, value + (random.chance(0.5) ? 1 : -1));
+      part[keyword] = Math.max(
+        keyword === 'multipleOf' ? 1 : 0,
+        value + (random.chance(0.5) ? 1 : -1),
+      );
     } else if (keyword === 'required') {
       (value as string[]).pop();
     } else if (keyword === 'enum') {
@@ -176,7 +210,9 @@ export function randomDocument(random: Random, depth = 3): unknown {
       return Array.from({ length: random.below(4) }, () => randomDocument(random, depth - 1));
     default:
       return Object.fromEntries(
-        [...NAMES, 'z', 'n'].filter(() => random.chance(0.35)).map((name) => [name, randomDocument(random, depth - 1)]),
+        [...NAMES, 'z', 'n']
+          .filter(() => random.chance(0.35))
+          .map((name) => [name, randomDocument(random, depth - 1)]),
       );
   }
 }

@@ -1,4 +1,7 @@
-/** A realm for tests of identity: one authority, members with keys from small numbers, real primitives. */
+/**
+ * A realm for tests of identity: one authority, members with keys from small numbers, real
+ * primitives.
+ */
 import { utf8 } from '../../../src/core/kernel/index.ts';
 import {
   admitMember,
@@ -34,14 +37,20 @@ export interface Realm {
 
 export function makeRealm(crypto: Crypto): Realm {
   const authority = new SeedSigner(seedOf(255), crypto);
-  const ring = new KeyRing([{ name: 'operator:test/root', publicKey: authority.publicKey }], crypto);
+  const ring = new KeyRing(
+    [{ name: 'operator:test/root', publicKey: authority.publicKey }],
+    crypto,
+  );
   return {
     crypto,
     authority,
     ring,
     member(name, fill) {
       const key = new SeedSigner(seedOf(fill), crypto);
-      const record = admitMember({ member: name, from: T0, until: T0 + KEY_LIFE_MAX, key }, authority);
+      const record = admitMember(
+        { member: name, from: T0, until: T0 + KEY_LIFE_MAX, key },
+        authority,
+      );
       const refused = ring.apply(record, T0);
       if (refused !== null) throw new Error(refused.detail);
       return key;
@@ -49,8 +58,20 @@ export function makeRealm(crypto: Crypto): Realm {
   };
 }
 
-export function selfOf({ crypto, ring }: Realm, host: string, key: Signer, change: Partial<HandshakeSelf> = {}): HandshakeSelf {
-  return { crypto, ring, name: hostName(host), key, contracts: crypto.hash(utf8(`contracts of ${host}`)), ...change };
+export function selfOf(
+  { crypto, ring }: Realm,
+  host: string,
+  key: Signer,
+  change: Partial<HandshakeSelf> = {},
+): HandshakeSelf {
+  return {
+    crypto,
+    ring,
+    name: hostName(host),
+    key,
+    contracts: crypto.hash(utf8(`contracts of ${host}`)),
+    ...change,
+  };
 }
 
 /** Both ends of a new session. */

@@ -1,7 +1,8 @@
 /**
- * Rotation under load: hosts send frames all the time, under signatures and in sessions, while their keys rotate and one of them
- * is revoked. Clocks differ, the membership log arrives late and apart at each host, frames are lost, doubled, reordered and a
- * few come a day late. What has to hold: no frame of an honest host is refused, none is let in twice, nothing forged gets in.
+ * Rotation under load: hosts send frames all the time, under signatures and in sessions, while
+ * their keys rotate and one of them is revoked. Clocks differ, the membership log arrives late and
+ * apart at each host, frames are lost, doubled, reordered and a few come a day late. What has to
+ * hold: no frame of an honest host is refused, none is let in twice, nothing forged gets in.
  */
 import { describe, expect, it } from 'vitest';
 import { concat, seededRandom, utf8 } from '../../../src/core/kernel/index.ts';
@@ -57,7 +58,10 @@ function run({ crypto, hosts: count, days, step, revokedAt }: Shape) {
   const log: { readonly record: Uint8Array; readonly at: number }[] = [];
   const hosts = Array.from({ length: count }, (_, i) => {
     const id = `${i}`.repeat(12);
-    const ring = new KeyRing([{ name: 'operator:test/root', publicKey: authority.publicKey }], crypto);
+    const ring = new KeyRing(
+      [{ name: 'operator:test/root', publicKey: authority.publicKey }],
+      crypto,
+    );
     return {
       id,
       name: `host:test/${id}`,
@@ -74,7 +78,10 @@ function run({ crypto, hosts: count, days, step, revokedAt }: Shape) {
   });
   type Host = (typeof hosts)[number];
   for (const { name, keys } of hosts) {
-    const record = admitMember({ member: name, from: T0, until: T0 + KEY_LIFE_MAX, key: keys.signer(name, T0) }, authority);
+    const record = admitMember(
+      { member: name, from: T0, until: T0 + KEY_LIFE_MAX, key: keys.signer(name, T0) },
+      authority,
+    );
     for (const { ring } of hosts) expect(ring.apply(record, T0)).toBe(null);
   }
   const evil = hosts[count - 1]!;
@@ -90,13 +97,26 @@ function run({ crypto, hosts: count, days, step, revokedAt }: Shape) {
       if (refused !== null) wrong.push(`${host.name} refused a record: ${refused.detail}`);
     }
   };
-  const knowsOfRevocation = (host: Host): boolean => host.ring.keyAt(evilKey, revokedAt)?.state === 'revoked';
+  const knowsOfRevocation = (host: Host): boolean =>
+    host.ring.keyAt(evilKey, revokedAt)?.state === 'revoked';
   let evilKey = evil.keys.signer(evil.name, T0).id;
 
   const makeFrame = (from: Host, to: Host, seal: FrameSeal, arrives: number): Frame => {
     const { authentication, key, sequence, signedAt } = seal;
-    const claims: FrameHeader = { authentication, key, sequence, from: from.id, to: to.id, incarnation: 1, signedAt };
-    const bytes = concat(utf8(`${authentication} ${sequence} ${from.id} ${to.id} `), key, utf8('content'));
+    const claims: FrameHeader = {
+      authentication,
+      key,
+      sequence,
+      from: from.id,
+      to: to.id,
+      incarnation: 1,
+      signedAt,
+    };
+    const bytes = concat(
+      utf8(`${authentication} ${sequence} ${from.id} ${to.id} `),
+      key,
+      utf8('content'),
+    );
     const session = authentication === 'session';
     seen.sent += 1;
     return {
@@ -116,7 +136,9 @@ function run({ crypto, hosts: count, days, step, revokedAt }: Shape) {
     const late = random.chance(0.02) ? random.below(TTL_MAX) : random.below(20 * MINUTE);
     const sequence = (from.sent.get(hosts.indexOf(to)) ?? 0) + 1;
     from.sent.set(hosts.indexOf(to), sequence);
-    onTheWay.push(makeFrame(from, to, sealSigned(from.keys.signer(from.name, now), sequence, now), time + late));
+    onTheWay.push(
+      makeFrame(from, to, sealSigned(from.keys.signer(from.name, now), sequence, now), time + late),
+    );
     const peer = hosts.indexOf(to);
     let session = from.sessions.get(peer);
     if (session === undefined || session.renewalDue(now)) {
@@ -129,7 +151,10 @@ function run({ crypto, hosts: count, days, step, revokedAt }: Shape) {
         contracts: seedOf(0),
       });
       seen.handshakes += 1;
-      const pair = connect(self(from), self(to), time, [1000 + 2 * seen.handshakes, 1001 + 2 * seen.handshakes]);
+      const pair = connect(self(from), self(to), time, [
+        1000 + 2 * seen.handshakes,
+        1001 + 2 * seen.handshakes,
+      ]);
       session = pair[0];
       from.sessions.set(peer, session);
       if (to.door.add(pair[1]) !== null) wrong.push(`${to.name} had no room for a session`);
@@ -151,14 +176,21 @@ function run({ crypto, hosts: count, days, step, revokedAt }: Shape) {
     const forgeries: Partial<Frame>[] = [
       { bytes: flipBit(frame.bytes, random.below(frame.bytes.length * 8)) },
       { tag: flipBit(frame.tag, random.below(frame.tag.length * 8)) },
-      { claims: { ...frame.claims, from: other === from ? hosts[(frame.from + 2) % count]!.id : other.id } },
+      {
+        claims: {
+          ...frame.claims,
+          from: other === from ? hosts[(frame.from + 2) % count]!.id : other.id,
+        },
+      },
     ];
     if (!frame.session) {
       forgeries.push({ tag: stranger.sign('frame', frame.bytes) });
     }
     for (const forged of forgeries) {
       seen.forged += 1;
-      if (unseal(forged) === null) wrong.push(`forged and let in: ${JSON.stringify(forged.claims ?? 'bits')}`);
+      if (unseal(forged) === null) {
+        wrong.push(`forged and let in: ${JSON.stringify(forged.claims ?? 'bits')}`);
+      }
     }
     const refused = unseal();
     const isRevoked = from === evil && knowsOfRevocation(to) && now >= revokedAt;
@@ -166,7 +198,9 @@ function run({ crypto, hosts: count, days, step, revokedAt }: Shape) {
       seen.ofRevoked += 1;
       if (refused === null) wrong.push(`a frame of the revoked ${from.name} was let in`);
     } else if (frame.accepted ? refused !== 'duplicate' : refused !== null) {
-      wrong.push(`${from.name} to ${to.name}, ${frame.session ? 'session' : 'signature'}: ${refused}`);
+      wrong.push(
+        `${from.name} to ${to.name}, ${frame.session ? 'session' : 'signature'}: ${refused}`,
+      );
     }
     if (refused === null) {
       seen.accepted += 1;
@@ -178,7 +212,11 @@ function run({ crypto, hosts: count, days, step, revokedAt }: Shape) {
     for (const host of hosts) {
       readLog(host, time);
       const now = time + host.ahead;
-      if (host.keys.rotationDue(host.name, now) && time > host.rotated + KEY_ANNOUNCED && !(host === evil && time >= revokedAt)) {
+      if (
+        host.keys.rotationDue(host.name, now) &&
+        time > host.rotated + KEY_ANNOUNCED &&
+        !(host === evil && time >= revokedAt)
+      ) {
         const rotation = host.keys.rotate(host.name, now);
         if (!rotation.ok) {
           wrong.push(rotation.refusal.detail);
@@ -191,12 +229,19 @@ function run({ crypto, hosts: count, days, step, revokedAt }: Shape) {
     }
     if (time <= revokedAt && revokedAt < time + step) {
       evilKey = evil.keys.signer(evil.name, time + evil.ahead).id;
-      log.push({ record: revokeKey({ member: evil.name, from: revokedAt, about: evilKey }, authority), at: revokedAt });
+      log.push({
+        record: revokeKey({ member: evil.name, from: revokedAt, about: evilKey }, authority),
+        at: revokedAt,
+      });
     }
     for (const from of hosts) {
-      for (const to of hosts) if (from !== to && !(to === evil && time >= revokedAt)) send(from, to, time);
+      for (const to of hosts) {
+        if (from !== to && !(to === evil && time >= revokedAt)) send(from, to, time);
+      }
     }
-    const arriving = onTheWay.filter(({ arrives }) => arrives < time + step).toSorted((a, b) => a.arrives - b.arrives);
+    const arriving = onTheWay
+      .filter(({ arrives }) => arrives < time + step)
+      .toSorted((a, b) => a.arrives - b.arrives);
     onTheWay = onTheWay.filter(({ arrives }) => arrives >= time + step);
     for (const frame of arriving) {
       if (random.chance(0.05)) continue; // lost
@@ -210,9 +255,17 @@ function run({ crypto, hosts: count, days, step, revokedAt }: Shape) {
 }
 
 describe('key rotation under load', () => {
-  it('accepts every valid message and no invalid one over 75 simulated days on three hosts', async ({ annotate }) => {
+  it('accepts every valid message and no invalid one over 75 simulated days on three hosts', async ({
+    annotate,
+  }) => {
     await annotate('7,000 frames, four forgeries with each, 3,000 handshakes');
-    const { seen, wrong } = run({ crypto: simCrypto, hosts: 3, days: 75, step: 160 * MINUTE, revokedAt: T0 + 50 * DAY + 1 });
+    const { seen, wrong } = run({
+      crypto: simCrypto,
+      hosts: 3,
+      days: 75,
+      step: 160 * MINUTE,
+      revokedAt: T0 + 50 * DAY + 1,
+    });
     expect(wrong).toEqual([]);
     expect(seen.rotations).toBe(5); // two of each host that stays, one of the revoked one
     expect(seen.ofRevoked).toBeGreaterThan(100);
@@ -221,7 +274,13 @@ describe('key rotation under load', () => {
 
   it('accepts every valid message and no invalid one with real cryptography', async () => {
     const { crypto } = await openCrypto();
-    const { seen, wrong } = run({ crypto, hosts: 3, days: 32, step: 12 * 60 * MINUTE, revokedAt: T0 + 31 * DAY + 1 });
+    const { seen, wrong } = run({
+      crypto,
+      hosts: 3,
+      days: 32,
+      step: 12 * 60 * MINUTE,
+      revokedAt: T0 + 31 * DAY + 1,
+    });
     expect(wrong).toEqual([]);
     expect(seen.rotations).toBe(3);
     expect(seen.ofRevoked).toBeGreaterThan(1);

@@ -37,18 +37,25 @@ describe('compatibility verdicts on random schemas', () => {
         }
         if (plain.answer !== 'yes' && read.answer !== 'yes') continue;
         const documents = Array.from({ length: DOCUMENTS }, () => randomDocument(random));
-        documents.push(...new Samples(new Effort(10_000), FEW).documents(partsOf(from), partsOf(to)));
+        documents.push(
+          ...new Samples(new Effort(10_000), FEW).documents(partsOf(from), partsOf(to)),
+        );
         for (const document of documents) {
           if (!writes.Check(document)) continue;
           const describeCase = (): string => JSON.stringify({ from, to, document });
           if (plain.answer === 'yes' && !reads.Check(document)) expect.fail(describeCase());
-          if (read.answer === 'yes' && !reads.Check(document) && !reads.Check(projector.project(document).value)) {
+          if (
+            read.answer === 'yes' &&
+            !reads.Check(document) &&
+            !reads.Check(projector.project(document).value)
+          ) {
             expect.fail(describeCase());
           }
         }
       }
     }
-    // All three answers are met, and "unsure" stays the exception, because it refuses what might be well.
+    // All three answers are met, and "unsure" stays the exception, because it refuses what might be
+    // well.
     expect(counts.yes).toBeGreaterThan(PAIRS / 2);
     expect(counts.no).toBeGreaterThan(PAIRS / 2);
     expect(counts.unsure).toBeLessThan(PAIRS / 5);

@@ -1,8 +1,13 @@
 /**
- * The sequential objects that histories are judged against: a register, one with compare-and-set, and a map of texts by key.
- * Another object is another SequentialModel; nothing is registered anywhere.
+ * The sequential objects that histories are judged against: a register, one with compare-and-set,
+ * and a map of texts by key. Another object is another SequentialModel; nothing is registered
+ * anywhere.
  */
-import type { Operation, SequentialModel, Violation } from '../../../src/core/structures/linearizability.ts';
+import type {
+  Operation,
+  SequentialModel,
+  Violation,
+} from '../../../src/core/structures/linearizability.ts';
 
 export type RegisterValue = string | number | null;
 export type RegisterInput =
@@ -47,7 +52,10 @@ export function perKey<State, Input, Output>(
   return { ...model, part: ({ key }) => key };
 }
 
-/** A map from keys to texts, '' at first, every key a part of its own. A `get` answers the text, the others nothing. */
+/**
+ * A map from keys to texts, '' at first, every key a part of its own. A `get` answers the text, the
+ * others nothing.
+ */
 export const keyValue: SequentialModel<string, KvInput, string> = {
   initial: '',
   identity: (state) => state,
@@ -66,7 +74,10 @@ export const keyValue: SequentialModel<string, KvInput, string> = {
 };
 
 /** For people: the end of the order that still worked, what could not follow it and why. */
-export function explainViolation<Input, Output>(violation: Violation<Input, Output>, linesMax = 12): string {
+export function explainViolation<Input, Output>(
+  violation: Violation<Input, Output>,
+  linesMax = 12,
+): string {
   const line = ({ client, input, returned }: Operation<Input, Output>): string =>
     `${client}: ${JSON.stringify(input)} -> ${returned === null ? 'no answer' : JSON.stringify(returned.output)}`;
   const { part, prefix, blocked, explained, state, open } = violation;

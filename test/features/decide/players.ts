@@ -18,6 +18,7 @@ export function linUcbPlayer(alpha: number): Player {
   let state = bandit.initial;
   return {
     choose: (context) => Number(bandit.choose(state, context).arm),
-    learn: (arm, context, reward) => void (state = bandit.learn(state, String(arm), context, reward)),
+    learn: (arm, context, reward) =>
+      void (state = bandit.learn(state, String(arm), context, reward)),
   };
 }

@@ -8,7 +8,10 @@ function move(name: string, uses: string[], adds: string[], needs: string[] = []
   return { name, requires: [...uses, ...needs], removes: uses, adds };
 }
 
-/** A robot with two hands carries an even number of balls to the next room. The optimum is 3 × balls − 1. */
+/**
+ * A robot with two hands carries an even number of balls to the next room. The optimum is 3 × balls
+ * − 1.
+ */
 export function gripper(balls: number): PlanProblem {
   const actions = [move('go b', ['in a'], ['in b']), move('go a', ['in b'], ['in a'])];
   for (const ball of range(balls)) {
@@ -27,7 +30,8 @@ export function gripper(balls: number): PlanProblem {
 /** The blocks world with one hand. A tower is written from the bottom up. */
 export function blocks(start: readonly string[], goal: string): PlanProblem {
   const names = start.join('').split('');
-  const stacked = (tower: string): string[] => range(tower.length - 1).map((i) => `${tower[i + 1]} on ${tower[i]}`);
+  const stacked = (tower: string): string[] =>
+    range(tower.length - 1).map((i) => `${tower[i + 1]} on ${tower[i]}`);
   const actions = names.flatMap((x) =>
     ['table', ...names.filter((y) => y !== x)].flatMap((y) => {
       const [down, up] = [
@@ -37,7 +41,11 @@ export function blocks(start: readonly string[], goal: string): PlanProblem {
       return [move(`take ${x} from ${y}`, down, up), move(`put ${x} on ${y}`, up, down)];
     }),
   );
-  const facts = start.flatMap((tower) => [`${tower[0]} on table`, `clear ${tower.at(-1)}`, ...stacked(tower)]);
+  const facts = start.flatMap((tower) => [
+    `${tower[0]} on table`,
+    `clear ${tower.at(-1)}`,
+    ...stacked(tower),
+  ]);
   return { start: ['empty', ...facts], goal: stacked(goal), actions };
 }
 
@@ -48,7 +56,11 @@ export interface Player {
 
 /** Plays the greedy arm, and a random one with a probability of 0.1. */
 export function epsilonGreedy(arms: number, greedy: Player): Player {
-  return { ...greedy, choose: (context, random) => (random.chance(0.1) ? random.below(arms) : greedy.choose(context, random)) };
+  return {
+    ...greedy,
+    choose: (context, random) =>
+      random.chance(0.1) ? random.below(arms) : greedy.choose(context, random),
+  };
 }
 
 export function bestMean(arms: number): Player {
@@ -68,14 +80,22 @@ export function bestMean(arms: number): Player {
 export const SUCCESS_RATES: readonly number[] = [0.3, 0.4, 0.5, 0.6, 0.45];
 
 /** The expected reward that the player has missed after each round. A reward is 1 or 0. */
-export function regret(player: Player, rounds: number, seed: string, kind: 'fixed' | 'linear'): number[] {
+export function regret(
+  player: Player,
+  rounds: number,
+  seed: string,
+  kind: 'fixed' | 'linear',
+): number[] {
   const [world, own] = [seededRandom(`world ${seed}`), seededRandom(`player ${seed}`)];
   const weights = SUCCESS_RATES.map(() => range(4).map(() => world.unit()));
   let total = 0;
   return range(rounds).map(() => {
     const raw = range(4).map(() => world.unit() ** 3 + 1e-9);
     const context = raw.map((x) => x / raw.reduce((a, b) => a + b));
-    const means = kind === 'fixed' ? SUCCESS_RATES : weights.map((row) => row.reduce((sum, w, i) => sum + w * context[i]!, 0));
+    const means =
+      kind === 'fixed'
+        ? SUCCESS_RATES
+        : weights.map((row) => row.reduce((sum, w, i) => sum + w * context[i]!, 0));
     const arm = player.choose(context, own);
     player.learn(arm, context, Number(world.chance(means[arm]!)));
     return (total += Math.max(...means) - means[arm]!);

@@ -1,4 +1,5 @@
-// Nothing that a fleet has accepted is dropped or doubled silently, embedded and in a cluster. `newPlace` returns one of `places.ts`.
+// Nothing that a fleet has accepted is dropped or doubled silently, embedded and in a cluster.
+// `newPlace` returns one of `places.ts`.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { agent, defineContract, fleet, Type } from '../../../src/entry/fleet.ts';
@@ -12,9 +13,13 @@ const byText = (a, b) => a.localeCompare(b);
 
 export function acceptedWorkTests(newPlace) {
   it('rejects a send whose id, key or idempotency field was used with other data', async () => {
-    const Ship = defineContract('ship', Type.Object({ item: Type.String(), order: Type.Optional(Type.String()) }), {
-      idempotency: 'order',
-    });
+    const Ship = defineContract(
+      'ship',
+      Type.Object({ item: Type.String(), order: Type.Optional(Type.String()) }),
+      {
+        idempotency: 'order',
+      },
+    );
     const shipped = [];
     const place = await newPlace();
     const packer = agent('packer', { inputs: [Ship] }, ({ item }) => void shipped.push(item));
@@ -29,7 +34,10 @@ export function acceptedWorkTests(newPlace) {
         const { id } = await sender.send(Ship, { item: 'tea', ...fields }, options);
         const kettle = { item: 'kettle', ...fields };
         await expect(sender.send(Ship, kettle, options)).rejects.toMatchObject(CONFLICT);
-        expect(await sender.send(Ship, kettle, { ...options, onConflict: 'first' })).toEqual({ id, conflict: true });
+        expect(await sender.send(Ship, kettle, { ...options, onConflict: 'first' })).toEqual({
+          id,
+          conflict: true,
+        });
         expect(await sender.send(Ship, { item: 'tea', ...fields }, options)).toEqual({ id });
       }
     }
@@ -38,11 +46,15 @@ export function acceptedWorkTests(newPlace) {
   });
 
   it("deduplicates sent and emitted messages by their field id with idempotency: 'data.id'", async () => {
-    const Paid = defineContract('paid', Type.Object({ id: Type.String(), note: Type.String() }), { idempotency: 'data.id' });
+    const Paid = defineContract('paid', Type.Object({ id: Type.String(), note: Type.String() }), {
+      idempotency: 'data.id',
+    });
     const Webhook = defineContract('webhook', Type.String());
     const credited = [];
     const agents = [
-      agent('hook', { inputs: [Webhook], outputs: [Paid] }, (id, ctx) => ctx.emit(Paid, { id, note: '' })),
+      agent('hook', { inputs: [Webhook], outputs: [Paid] }, (id, ctx) =>
+        ctx.emit(Paid, { id, note: '' }),
+      ),
       agent('credit', { inputs: [Paid] }, ({ id }) => void credited.push(id)),
     ];
     const place = await newPlace();
@@ -81,12 +93,16 @@ export function acceptedWorkTests(newPlace) {
     await app.call(Relay, 'emit');
     await app.call(Relay, 'start');
     expect(await app.call(Relay, 'call')).toBe('expired');
-    await expect.poll(async () => (await app.deadLetters()).map(({ reason }) => reason)).toEqual(Array(4).fill('expired'));
+    await expect
+      .poll(async () => (await app.deadLetters()).map(({ reason }) => reason))
+      .toEqual(Array(4).fill('expired'));
 
     await app.signal(id, 'go');
     await app.settled();
     expect(handled).toEqual(['patient']);
-    await app.retry((await app.deadLetters()).find(({ bytes }) => JSON.parse(bytes).data === 'send').key);
+    await app.retry(
+      (await app.deadLetters()).find(({ bytes }) => JSON.parse(bytes).data === 'send').key,
+    );
     await app.settled();
     expect(handled).toEqual(['patient', 'send']);
   });
@@ -94,13 +110,18 @@ export function acceptedWorkTests(newPlace) {
   it('keeps unread outputs past the retention period until their subscription reads them or is deleted', async () => {
     const Order = defineContract('order', Type.Integer());
     const Invoice = defineContract('invoice', Type.Integer());
-    const bill = agent('bill', { inputs: [Order], outputs: [Invoice] }, (n, ctx) => ctx.emit(Invoice, n));
+    const bill = agent('bill', { inputs: [Order], outputs: [Invoice] }, (n, ctx) =>
+      ctx.emit(Invoice, n),
+    );
     const place = await newPlace();
     const events = [];
     const warnings = collectWarnings();
-    const isReported = (name) => [...events, ...warnings()].some((text) => text.includes(`skein subscribe ${name} --delete`));
+    const isReported = (name) =>
+      [...events, ...warnings()].some((text) => text.includes(`skein subscribe ${name} --delete`));
     const definition = fleet({ name: 'shop', agents: [bill], retention: { maxAgeMs: 1000 } });
-    const app = await place.open(definition, { onEvent: (event) => events.push(JSON.stringify(event)) });
+    const app = await place.open(definition, {
+      onEvent: (event) => events.push(JSON.stringify(event)),
+    });
     const read = async (name) => {
       const invoices = [];
       await app.subscribe({ name, follow: false }, (n) => invoices.push(n));
@@ -124,11 +145,18 @@ export function acceptedWorkTests(newPlace) {
 
   /** Emitted payments queue behind a message that waits for the signal `go`. */
   async function blockedPayments(place) {
-    const Pay = defineContract('pay', Type.Object({ order: Type.String(), account: Type.String() }), {
-      idempotency: 'order',
-      orderingKey: 'account',
-    });
-    const Order = defineContract('order', Type.Object({ order: Type.String(), ttl: Type.Optional(Type.Integer()) }));
+    const Pay = defineContract(
+      'pay',
+      Type.Object({ order: Type.String(), account: Type.String() }),
+      {
+        idempotency: 'order',
+        orderingKey: 'account',
+      },
+    );
+    const Order = defineContract(
+      'order',
+      Type.Object({ order: Type.String(), ttl: Type.Optional(Type.Integer()) }),
+    );
     const paid = [];
     const agents = [
       agent('shop', { inputs: [Order], outputs: [Pay] }, ({ order, ttl }, ctx) =>
@@ -213,8 +241,18 @@ export function acceptedWorkTests(newPlace) {
         await ctx.step('note', () => void ticks.push(ctx.message.correlation));
         await ctx.waitForSignal('go');
       });
-      const schedule = { name: 'sync', cron: EVERY_SECOND, contract: Sync, data: null, overlap: 'skip' };
-      const definition = fleet({ name: 'crm', agents: [syncer], schedules: how === 'defined' ? [schedule] : [] });
+      const schedule = {
+        name: 'sync',
+        cron: EVERY_SECOND,
+        contract: Sync,
+        data: null,
+        overlap: 'skip',
+      };
+      const definition = fleet({
+        name: 'crm',
+        agents: [syncer],
+        schedules: how === 'defined' ? [schedule] : [],
+      });
       const place = await newPlace();
       const warnings = collectWarnings();
       const open = async () => {
@@ -223,7 +261,11 @@ export function acceptedWorkTests(newPlace) {
         return opened;
       };
       const first = await open();
-      await until(() => ticks.length > 0 && warnings().some((text) => text.includes('the schedule sync skips its ticks')));
+      await until(
+        () =>
+          ticks.length > 0 &&
+          warnings().some((text) => text.includes('the schedule sync skips its ticks')),
+      );
       await first.close();
       const app = await open();
       await sleep(2500);

@@ -17,15 +17,21 @@ describe('an embedded fleet and its client', () => {
   priorityTest(opened);
 
   it('builds the URL of ctx.callback from SKEIN_PUBLIC_URL, and fails naming that variable if it is not set', async () => {
-    const app = await opened(shop([agent('job', { offers: [Job] }, async (_, ctx) => (await ctx.callback()).url)]));
+    const app = await opened(
+      shop([agent('job', { offers: [Job] }, async (_, ctx) => (await ctx.callback()).url)]),
+    );
     await expect(app.call(Job, {})).rejects.toThrow('SKEIN_PUBLIC_URL, which is not set');
     process.env.SKEIN_PUBLIC_URL = 'https://shop.example/skein/';
     onTestFinished(() => delete process.env.SKEIN_PUBLIC_URL);
-    expect(await app.call(Job, {})).toMatch(/^https:\/\/shop.example\/skein\/api\/v1\/fleets\/shop\/callbacks\/[0-9a-f]{96}$/);
+    expect(await app.call(Job, {})).toMatch(
+      /^https:\/\/shop.example\/skein\/api\/v1\/fleets\/shop\/callbacks\/[0-9a-f]{96}$/,
+    );
   });
 
   it('rejects invalid send options, invalid perKey options and a stream chunk that is not JSON', async () => {
-    const app = await opened(shop([agent('job', { offers: [Job] }, async (_, ctx) => ctx.write(new Date()))]));
+    const app = await opened(
+      shop([agent('job', { offers: [Job] }, async (_, ctx) => ctx.write(new Date()))]),
+    );
     const many = Object.fromEntries(range(8).map((i) => [`a${i}`, 'x'.repeat(200)]));
     for (const [options, problem] of [
       [{ id: 'a', key: 'b' }, 'either "id" or "key"'],
@@ -39,8 +45,12 @@ describe('an embedded fleet and its client', () => {
       await expect(app.send(Job, {}, options)).rejects.toThrow(problem);
     }
     await expect(app.call(Job, {})).rejects.toThrow('a chunk is not JSON');
-    expect(() => agent('a', { offers: [Job], perKey: { key: 'usr', concurrency: 1 } }, () => {})).toThrow('has no such field');
-    expect(() => agent('a', { offers: [Job], perKey: { key: 'user' } }, () => {})).toThrow('needs "concurrency"');
+    expect(() =>
+      agent('a', { offers: [Job], perKey: { key: 'usr', concurrency: 1 } }, () => {}),
+    ).toThrow('has no such field');
+    expect(() => agent('a', { offers: [Job], perKey: { key: 'user' } }, () => {})).toThrow(
+      'needs "concurrency"',
+    );
   });
 });
 
@@ -69,7 +79,10 @@ describe('under crashes and failed commits', () => {
     await simulateFleet(shop([chat]), options, async (app) => {
       const read = async (id) => {
         await app.send(Job, {}, { id });
-        const [text, events] = await Promise.all([app.stream(id).text(), Array.fromAsync(app.stream(id))]);
+        const [text, events] = await Promise.all([
+          app.stream(id).text(),
+          Array.fromAsync(app.stream(id)),
+        ]);
         discards += events.filter(({ type }) => type === 'discard').length;
         expect(text).toBe(await app.result(id));
       };
@@ -85,7 +98,11 @@ describe('under crashes and failed commits', () => {
       return id;
     });
     const perKey = { key: 'user', concurrency: 1, rateLimit: { max: 1, perMs: 60_000 } };
-    const child = agent('child', { offers: [Ask], perKey }, async (_, ctx) => (await ctx.currentTime(), ctx.now));
+    const child = agent(
+      'child',
+      { offers: [Ask], perKey },
+      async (_, ctx) => (await ctx.currentTime(), ctx.now),
+    );
     await simulateFleet(shop([parent, child]), options, async (app) => {
       const from = app.now;
       const ids = await Promise.all(range(6).map((n) => app.call(Job, { n })));
@@ -94,8 +111,11 @@ describe('under crashes and failed commits', () => {
       expect((await app.status()).agents[1]).toMatchObject({ done: 6, suspended: 0, waiting: 0 });
       for (const user of [0, 1]) {
         const own = times.filter((_, n) => n % 2 === user).toSorted((a, b) => a - b);
-        // The limit counts a start when it is committed. A crash can delay its run, and so shorten the gap to the next.
-        for (const [i, time] of own.entries()) expect(time).toBeGreaterThanOrEqual(from + DAY + i * 60_000);
+        // The limit counts a start when it is committed. A crash can delay its run, and so shorten
+        // the gap to the next.
+        for (const [i, time] of own.entries()) {
+          expect(time).toBeGreaterThanOrEqual(from + DAY + i * 60_000);
+        }
       }
     });
   });
@@ -118,7 +138,10 @@ describe('over days of simulated time', () => {
       expect(await app.stream('order').text()).toBe('run 1');
       await app.advance(DAY);
       await expect(app.describe('order')).rejects.toMatchObject({ code: 'not-found' });
-      expect(await app.find({ attributes: { customer: 'acme' } })).toEqual({ messages: [], next: null });
+      expect(await app.find({ attributes: { customer: 'acme' } })).toEqual({
+        messages: [],
+        next: null,
+      });
       await send();
       expect(await app.stream('order').text()).toBe('run 2');
       expect(new Set(keys).size).toBe(2);
@@ -127,7 +150,11 @@ describe('over days of simulated time', () => {
 
   it('a debounced agent handles the latest message after maxWaitMs if new ones never stop arriving', async () => {
     const handled = [];
-    const search = agent('search', { inputs: [Job], debounce: { ms: 1000, maxWaitMs: 2200 } }, ({ n }) => handled.push(n));
+    const search = agent(
+      'search',
+      { inputs: [Job], debounce: { ms: 1000, maxWaitMs: 2200 } },
+      ({ n }) => handled.push(n),
+    );
     await simulateFleet(shop([search]), { faults: false }, async (app) => {
       for (const n of range(8)) {
         await app.send(Job, { key: 'k', n });

@@ -8,7 +8,9 @@ import { runCli } from './places.ts';
 
 const fields = Type.Object({ key: Type.Optional(Type.String()), n: Type.Unknown() });
 export const Job = defineContract('shop.intent.job.v1', fields, { orderingKey: 'key' });
-const Pay = defineContract('shop.intent.pay.v1', Type.Object({ n: Type.String() }), { idempotency: 'n' });
+const Pay = defineContract('shop.intent.pay.v1', Type.Object({ n: Type.String() }), {
+  idempotency: 'n',
+});
 const Later = defineContract('shop.intent.later.v1', fields);
 const range = (length) => Array.from({ length }, (_, i) => i);
 
@@ -41,7 +43,11 @@ export function backlogTests(newPlace) {
     for (const n of range(12)) receipts.push(await client.send(Job, { key: 'k', n }));
     expect(receipts).toEqual(range(12).map(() => ({ id: expect.any(String), queued: true })));
     const before = Date.now();
-    await client.send(Job, { n: 'late' }, { id: 'late', delayMs: 3_600_000, attributes: { customer: 'acme' } });
+    await client.send(
+      Job,
+      { n: 'late' },
+      { id: 'late', delayMs: 3_600_000, attributes: { customer: 'acme' } },
+    );
     const after = Date.now();
     await expect(client.send(Pay, { n: 1 })).rejects.toMatchObject({ code: 'invalid-data' });
 
@@ -49,10 +55,14 @@ export function backlogTests(newPlace) {
     const opening = place.open(shop(handled));
     for (const n of range(12)) receipts.push(await client.send(Job, { key: 'k', n: 12 + n }));
     const app = await opening;
-    expect(await Promise.all(receipts.map(({ id }, n) => (n % 2 ? app : client).result(id)))).toEqual(range(24));
+    expect(
+      await Promise.all(receipts.map(({ id }, n) => (n % 2 ? app : client).result(id))),
+    ).toEqual(range(24));
     expect(await client.send(Job, { key: 'k', n: 24 })).not.toHaveProperty('queued');
     await expect.poll(() => handled).toEqual(range(25));
-    await expect.poll(() => client.describe('late')).toMatchObject({ state: 'delayed', attributes: { customer: 'acme' } });
+    await expect
+      .poll(() => client.describe('late'))
+      .toMatchObject({ state: 'delayed', attributes: { customer: 'acme' } });
     const [{ until }] = (await client.describe('late')).waitsFor;
     expect(until >= before + 3_600_000).toBe(true);
     expect(until <= after + 3_600_000).toBe(true);
@@ -64,12 +74,16 @@ export function backlogTests(newPlace) {
     const first = await place.open(shop(handled));
     await first.call(Job, { n: 'plain' }, 'shared');
     const request = Reflect.get(FleetConnection.prototype, 'request');
-    const losing = spy(FleetConnection.prototype, 'request').mockImplementation(async function (...args) {
+    const losing = spy(FleetConnection.prototype, 'request').mockImplementation(async function (
+      ...args
+    ) {
       await request.apply(this, args);
       await first.settled();
       throw new ClosedError('the acknowledgement was lost');
     });
-    const failing = spy(Backlog.prototype, 'remove').mockRejectedValue(new ClosedError('stopped before the rows were removed'));
+    const failing = spy(Backlog.prototype, 'remove').mockRejectedValue(
+      new ClosedError('stopped before the rows were removed'),
+    );
     spy(process, 'emitWarning').mockImplementation(() => {});
     const lost = await client.send(Job, { n: 'lost' });
     expect(lost.queued).toBe(true);
@@ -86,10 +100,14 @@ export function backlogTests(newPlace) {
       receipts.push(await client.send(...args));
       expect(await client.send(...args)).toEqual(receipts.at(-1));
     }
-    await expect(client.send(Job, { n: 'other' }, { id: 'one' })).rejects.toMatchObject({ code: 'idempotency-conflict' });
+    await expect(client.send(Job, { n: 'other' }, { id: 'one' })).rejects.toMatchObject({
+      code: 'idempotency-conflict',
+    });
     await client.send(Job, { n: 'plain' }, 'shared');
     const second = await place.open(shop(handled));
-    await expect.poll(() => Promise.all(receipts.map(({ id }) => second.result(id)))).toEqual(['id', 'key', 'field']);
+    await expect
+      .poll(() => Promise.all(receipts.map(({ id }) => second.result(id))))
+      .toEqual(['id', 'key', 'field']);
     await second.close();
     failing.mockRestore();
 
@@ -105,13 +123,18 @@ export function backlogTests(newPlace) {
     const handled = [];
     const app = await place.open(shop(handled));
     const queue = async (id, n) => {
-      const down = spy(FleetConnection.prototype, 'request').mockRejectedValueOnce(new ClosedError('not up yet'));
+      const down = spy(FleetConnection.prototype, 'request').mockRejectedValueOnce(
+        new ClosedError('not up yet'),
+      );
       expect(await client.send(Job, { n }, { id })).toEqual({ id, queued: true });
       down.mockRestore();
       return id;
     };
     for (const [i, handle] of [app, client].entries()) {
-      expect(await handle.describe(await queue(`d${i}`, 1))).toMatchObject({ name: `d${i}`, type: Job.type });
+      expect(await handle.describe(await queue(`d${i}`, 1))).toMatchObject({
+        name: `d${i}`,
+        type: Job.type,
+      });
       expect(await handle.result(await queue(`r${i}`, 2))).toBe(2);
       expect(await handle.stream(await queue(`s${i}`, 3)).text()).toBe('got 3');
       expect(await handle.cancel(await queue(`c${i}`, 'wait'))).toBe(true);
@@ -132,7 +155,9 @@ export function backlogTests(newPlace) {
 
   it("opens with a backlog that exceeds its agents' queue capacity", async () => {
     const { place, client } = await stopped();
-    for (const n of ['wait', ...range(30)]) await client.send(Job, { key: 'k', n }, { id: `m-${n}` });
+    for (const n of ['wait', ...range(30)]) {
+      await client.send(Job, { key: 'k', n }, { id: `m-${n}` });
+    }
     const app = await place.open(shop([], { waitingMax: 4 }));
     expect(await app.describe('m-29')).toMatchObject({ state: 'queued' });
     const last = client.result('m-29');
@@ -150,7 +175,10 @@ export function backlogTests(newPlace) {
     expect(await client.result('fine')).toBe('fine');
     await expect(client.result('early')).rejects.toMatchObject({ code: 'message-failed' });
     await expect(client.stream('early').text()).rejects.toThrow('is not an input');
-    expect(await client.describe('early')).toMatchObject({ state: 'failed', error: expect.stringContaining('is not an input') });
+    expect(await client.describe('early')).toMatchObject({
+      state: 'failed',
+      error: expect.stringContaining('is not an input'),
+    });
     expect(logged).toContainEqual(expect.stringMatching(/"early" was refused: .*is not an input/));
     const { attention } = JSON.parse((await runCli(['status', ...place.flags])).out);
     expect(attention).toContainEqual(expect.objectContaining({ kind: 'dead-letters' }));
@@ -164,7 +192,10 @@ export function backlogTests(newPlace) {
     const next = await place.open(shop(handled, { offers: [Job, Pay, Later] }));
     await next.retry((await next.deadLetters())[0].key);
     expect(await next.result('early')).toBe('early');
-    expect(await next.describe('early')).toMatchObject({ state: 'completed', attributes: { customer: 'acme' } });
+    expect(await next.describe('early')).toMatchObject({
+      state: 'completed',
+      attributes: { customer: 'acme' },
+    });
     await next.settled();
     expect(await next.deadLetters()).toEqual([]);
     expect(handled).toEqual(['early']);
@@ -185,18 +216,23 @@ export function backlogTests(newPlace) {
 
   it("erases a refused message's dead letter with its user", async () => {
     const place = await newPlace();
-    const order = (n) => defineContract('order', Type.Object({ who: Type.String(), n }), { user: 'who' });
+    const order = (n) =>
+      defineContract('order', Type.Object({ who: Type.String(), n }), { user: 'who' });
     const strict = () => shop([], { offers: [order(Type.Number())] });
     await (await place.open(strict())).close();
     spy(process, 'emitWarning').mockImplementation(() => {});
     const client = await place.connect({ name: 'shop', queueWhenDown: true });
-    for (const who of ['ann', 'bob']) await client.send(order(Type.String()), { who, n: `from ${who}` }, { id: 'order' });
+    for (const who of ['ann', 'bob']) {
+      await client.send(order(Type.String()), { who, n: `from ${who}` }, { id: 'order' });
+    }
     const app = await place.open(strict());
     await app.settled();
     expect(await app.forUser('ann').describe('order')).toMatchObject({ state: 'failed' });
     await expect(app.describe('order')).rejects.toThrow('several users have the id "order"');
     expect((await app.forgetUser('ann')).unreached).toEqual([]);
-    expect((await app.deadLetters()).map(({ bytes }) => bytes)).toEqual([expect.stringContaining('from bob')]);
+    expect((await app.deadLetters()).map(({ bytes }) => bytes)).toEqual([
+      expect.stringContaining('from bob'),
+    ]);
   });
 
   it('needs attention while messages wait for a stopped fleet', async () => {
@@ -209,8 +245,14 @@ export function backlogTests(newPlace) {
   it('the CLI queues a message while the fleet is down', async () => {
     const { place } = await stopped();
     const args = ['send', 'job', '{"n":7}', '--queue', '--id', 'seven', ...place.flags];
-    expect(await runCli(args)).toMatchObject({ code: 2, out: expect.stringContaining('--queue needs the name') });
-    expect(JSON.parse((await runCli([...args, '--fleet', 'shop'])).out)).toMatchObject({ id: 'seven', queued: true });
+    expect(await runCli(args)).toMatchObject({
+      code: 2,
+      out: expect.stringContaining('--queue needs the name'),
+    });
+    expect(JSON.parse((await runCli([...args, '--fleet', 'shop'])).out)).toMatchObject({
+      id: 'seven',
+      queued: true,
+    });
     const notes = [];
     const inText = { stderr: { write: (text) => void notes.push(text), isTTY: false } };
     expect((await runCli([...args, '--fleet', 'shop'], true, inText)).out).toBe('seven\n');

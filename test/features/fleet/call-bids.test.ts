@@ -4,10 +4,16 @@ import { shard } from '../../../src/entry/shards.ts';
 import { runCli } from './places.ts';
 import { newHome, opened } from './running-fleets.ts';
 
-const Repair = defineContract('repair', Type.Object({ job: Type.String(), region: Type.Optional(Type.String()) }));
+const Repair = defineContract(
+  'repair',
+  Type.Object({ job: Type.String(), region: Type.Optional(Type.String()) }),
+);
 const Alert = defineContract('alert', Repair.schema);
 const monitor = (name = 'monitor') =>
-  fleet({ name, agents: [agent('watch', { offers: [Alert] }, (data, ctx) => ctx.call(Repair, data))] });
+  fleet({
+    name,
+    agents: [agent('watch', { offers: [Alert] }, (data, ctx) => ctx.call(Repair, data))],
+  });
 const crew = (name, options = {}, handler = () => name, more = {}) =>
   fleet({ name, agents: [shard('crew', { offers: [Repair], ...options }, handler)], ...more });
 
@@ -15,7 +21,10 @@ test('the best bid gets a call: by scope, then by price, and never one that decl
   const home = newHome();
   await opened(crew('a-dear', { bid: ({ job }) => (job === 'nobody' ? null : 5) }), { home });
   await opened(crew('b-cheap', { bid: ({ job }) => (job === 'easy' ? 1 : null) }), { home });
-  await opened(crew('c-local', { scope: { region: 'eu' }, bid: ({ job }) => (job === 'nobody' ? null : 9) }), { home });
+  await opened(
+    crew('c-local', { scope: { region: 'eu' }, bid: ({ job }) => (job === 'nobody' ? null : 9) }),
+    { home },
+  );
   const app = await opened(monitor(), { home });
   expect(await app.call(Alert, { job: 'easy' })).toBe('b-cheap');
   expect(await app.call(Alert, { job: 'hard' })).toBe('a-dear');
@@ -30,13 +39,17 @@ test('a fleet that is halted, draining or stopped does not bid', async () => {
   const hold = Promise.withResolvers();
   let isHolding = false;
   const cheap = await opened(
-    crew('cheap', { bid: () => 1 }, ({ job }) => (job === 'hold' ? ((isHolding = true), hold.promise) : 'cheap')),
+    crew('cheap', { bid: () => 1 }, ({ job }) =>
+      job === 'hold' ? ((isHolding = true), hold.promise) : 'cheap',
+    ),
     { home },
   );
   await opened(crew('dear', { bid: () => 5 }), { home });
   const app = await opened(monitor(), { home });
 
-  expect(await runCli(['halt', 'agent/cheap', '--reason', 'test', '--home', home])).toMatchObject({ code: 0 });
+  expect(await runCli(['halt', 'agent/cheap', '--reason', 'test', '--home', home])).toMatchObject({
+    code: 0,
+  });
   expect(await app.call(Alert, { job: 'halted' })).toBe('dear');
   expect(await runCli(['resume', 'halt/1', '--yes', '--home', home])).toMatchObject({ code: 0 });
   await expect.poll(() => app.call(Alert, { job: 'resumed' }), { timeout: 20_000 }).toBe('cheap');
@@ -91,7 +104,9 @@ test('a call that fails is not given to another fleet, and continues after both 
 
   isBroken = false;
   for (const one of [cheap, app]) {
-    expect(await runCli(['dlq', 'retry', '--all', '--yes', '--run', one.name, '--home', home])).toMatchObject({ code: 0 });
+    expect(
+      await runCli(['dlq', 'retry', '--all', '--yes', '--run', one.name, '--home', home]),
+    ).toMatchObject({ code: 0 });
     await one.settled();
   }
   expect(await app.result(id)).toBe('cheap');
@@ -101,7 +116,11 @@ test('a call that fails is not given to another fleet, and continues after both 
 test('a cancellation reaches a callee that was down, also after the caller has restarted', async () => {
   const home = newHome();
   const started = [];
-  const waiting = crew('crew', {}, (_, ctx) => (started.push(ctx.message.correlation), ctx.waitForSignal('never')));
+  const waiting = crew(
+    'crew',
+    {},
+    (_, ctx) => (started.push(ctx.message.correlation), ctx.waitForSignal('never')),
+  );
   const callee = await opened(waiting, { home });
   const first = await opened(monitor(), { home });
   const { id } = await first.send(Alert, { job: 'slow' });
@@ -123,14 +142,20 @@ test("the callee's policy can name the calling fleet's agent", async () => {
     { home },
   );
   expect(await (await opened(monitor(), { home })).call(Alert, { job: 'x' })).toBe('repaired');
-  await expect((await opened(monitor('stranger'), { home })).call(Alert, { job: 'x' })).rejects.toThrow(/denied|forbid/);
+  await expect(
+    (await opened(monitor('stranger'), { home })).call(Alert, { job: 'x' }),
+  ).rejects.toThrow(/denied|forbid/);
 });
 
 test('a call keeps its priority in the other fleet', async () => {
   const home = newHome();
   const hold = Promise.withResolvers();
   const order = [];
-  const worker = agent('worker', { offers: [Repair], concurrency: 1 }, ({ job }) => (order.push(job), hold.promise));
+  const worker = agent(
+    'worker',
+    { offers: [Repair], concurrency: 1 },
+    ({ job }) => (order.push(job), hold.promise),
+  );
   const callee = await opened(fleet({ name: 'crew', agents: [worker] }), { home });
   const app = await opened(monitor(), { home });
   for (const [index, [job, priority]] of [
@@ -139,7 +164,9 @@ test('a call keeps its priority in the other fleet', async () => {
     ['urgent', 5],
   ].entries()) {
     await app.send(Alert, { job }, { priority });
-    await expect.poll(async () => (await callee.status()).open, { timeout: 20_000 }).toBe(index + 1);
+    await expect
+      .poll(async () => (await callee.status()).open, { timeout: 20_000 })
+      .toBe(index + 1);
   }
   hold.resolve(null);
   await callee.settled();

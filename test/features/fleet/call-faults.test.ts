@@ -10,27 +10,42 @@ const Charge = defineContract('charge', Type.Integer());
 const Order = defineContract('order', Type.Integer());
 const shop = fleet({
   name: 'shop',
-  agents: [agent('buyer', { offers: [Order], concurrency: 100, maxAttempts: 100 }, (n, ctx) => ctx.call(Charge, n))],
+  agents: [
+    agent('buyer', { offers: [Order], concurrency: 100, maxAttempts: 100 }, (n, ctx) =>
+      ctx.call(Charge, n),
+    ),
+  ],
 });
 const RETIRING = { error: { code: 'retiring', message: 'stopping', retryable: true } };
 const REFUSED = { error: { code: 'call-refused', message: 'not mine', retryable: false } };
 
-/** Each bank notes the message that has charged an order, so a step that a restart repeats counts once. */
+/**
+ * Each bank notes the message that has charged an order, so a step that a restart repeats counts
+ * once.
+ */
 function defineBanks() {
   const charges = new Set<string>();
   const bank = (name) => {
     const charge = (n, ctx) => (charges.add(`${n} ${name} ${ctx.message.id}`), name);
-    return fleet({ name, agents: [agent('teller', { offers: [Charge], maxAttempts: 100 }, charge)] });
+    return fleet({
+      name,
+      agents: [agent('teller', { offers: [Charge], maxAttempts: 100 }, charge)],
+    });
   };
-  return { banks: ['a', 'b', 'c'].map(bank), charged: () => [...charges].map((one) => one.split(' ', 2).join(' ')).toSorted() };
+  return {
+    banks: ['a', 'b', 'c'].map(bank),
+    charged: () => [...charges].map((one) => one.split(' ', 2).join(' ')).toSorted(),
+  };
 }
 
 /** Puts `intercept` between the fleets. Its `deliver` passes the request on. */
 function interceptRequests(intercept) {
   const exchange = Reflect.get(DirectoryPeers.prototype, 'exchange');
-  const spy = vi.spyOn(DirectoryPeers.prototype, 'exchange').mockImplementation(function (name, request, signal) {
-    return intercept(name, request, () => exchange.call(this, name, request, signal));
-  });
+  const spy = vi
+    .spyOn(DirectoryPeers.prototype, 'exchange')
+    .mockImplementation(function (name, request, signal) {
+      return intercept(name, request, () => exchange.call(this, name, request, signal));
+    });
   onTestFinished(() => spy.mockRestore());
 }
 
@@ -64,7 +79,9 @@ test.for(Array.from({ length: scaled(1, 20) }, (_, index) => `${SEED}/${index}`)
 
     const ids = [];
     for (let round = 0; round < 6; round += 1) {
-      for (let count = 0; count < 8; count += 1) ids.push((await apps[0].send(Order, ids.length)).id);
+      for (let count = 0; count < 8; count += 1) {
+        ids.push((await apps[0].send(Order, ids.length)).id);
+      }
       await sleep(random.unit() * 300);
       await restart(round % 2 === 0 ? 0 : 1 + random.below(3), random.unit() * 300);
     }
@@ -104,7 +121,9 @@ test('a refusal after a send without an answer fails the call, because that flee
 test('the count of charges reveals a fleet that refuses a call that it has stored', async () => {
   const { apps, charged } = await openAll();
   let sends = 0;
-  interceptRequests((_, { op }, deliver) => (op === 'send' && (sends += 1) === 1 ? deliver().then(() => REFUSED) : deliver()));
+  interceptRequests((_, { op }, deliver) =>
+    op === 'send' && (sends += 1) === 1 ? deliver().then(() => REFUSED) : deliver(),
+  );
   await apps[0].call(Order, 1);
   await Promise.all(apps.map((app) => app.settled()));
   expect(charged()).toHaveLength(2);

@@ -3,7 +3,9 @@ import { fleet } from '../../../src/features/fleet/index.ts';
 import { agent, defineContract, NonRetryableError, Type } from '../../../src/entry/index.ts';
 import { newHome, opened } from './running-fleets.ts';
 
-const Quote = defineContract('shop.intent.quote.v1', Type.Object({ items: Type.Integer() }), { result: Type.Number() });
+const Quote = defineContract('shop.intent.quote.v1', Type.Object({ items: Type.Integer() }), {
+  result: Type.Number(),
+});
 const Order = defineContract('shop.intent.order.v1', Type.Array(Type.Integer()));
 const buyer = agent('buyer', { offers: [Order], maxAttempts: 1 }, async ([first, ...rest], ctx) => [
   await ctx.call(Quote, { items: first }),
@@ -13,7 +15,8 @@ const buyer = agent('buyer', { offers: [Order], maxAttempts: 1 }, async ([first,
   )),
 ]);
 const shop = fleet({ name: 'shop', agents: [buyer] });
-const pricing = (handler) => fleet({ name: 'pricing', agents: [agent('quote', { offers: [Quote] }, handler)] });
+const pricing = (handler) =>
+  fleet({ name: 'pricing', agents: [agent('quote', { offers: [Quote] }, handler)] });
 
 test('a call goes to another fleet of the state directory, and its failure comes back', async () => {
   const home = newHome();

@@ -11,12 +11,18 @@ import {
 import { newHome, opened } from './running-fleets.ts';
 
 const text = Type.Object({ text: Type.String() });
-const [Say, Said, Logged] = ['say', 'said', 'logged'].map((name) => defineContract(`echo.event.${name}.v1`, text));
+const [Say, Said, Logged] = ['say', 'said', 'logged'].map((name) =>
+  defineContract(`echo.event.${name}.v1`, text),
+);
 const Echo = defineContract('echo.intent.echo.v1', text);
-const sayer = agent('sayer', { inputs: [Say], outputs: [Said, Logged], order: 'all' }, (data, ctx) => {
-  ctx.emit(Said, data);
-  ctx.emit(Logged, data);
-});
+const sayer = agent(
+  'sayer',
+  { inputs: [Say], outputs: [Said, Logged], order: 'all' },
+  (data, ctx) => {
+    ctx.emit(Said, data);
+    ctx.emit(Logged, data);
+  },
+);
 const echo = agent('echo', { offers: [Echo] }, (data, ctx) => {
   if (data.text === 'fail') throw new NonRetryableError('as asked');
   return data.text === 'wait' ? ctx.waitForSignal('answer') : data.text;
@@ -30,7 +36,9 @@ async function connected(which = definition) {
 
 async function consumed(source, options) {
   const texts = [];
-  await source.subscribe({ contracts: [Said], follow: false, ...options }, (data) => texts.push(data.text));
+  await source.subscribe({ contracts: [Said], follow: false, ...options }, (data) =>
+    texts.push(data.text),
+  );
   return texts;
 }
 
@@ -43,11 +51,16 @@ test('a client sends, calls, signals and cancels, and gets errors of the same cl
   const { client } = await connected();
   const large = 'é'.repeat(300_000);
   expect(await client.call(Echo, { text: large })).toBe(large);
-  const numbers = Array.from({ length: 100 }, (_, i) => String(i)); // more than the socket has connections
-  expect(await Promise.all(numbers.map((one) => client.call(Echo, { text: one })))).toEqual(numbers);
+  // More than the socket has connections.
+  const numbers = Array.from({ length: 100 }, (_, i) => String(i));
+  expect(await Promise.all(numbers.map((one) => client.call(Echo, { text: one })))).toEqual(
+    numbers,
+  );
   await expect(client.call(Echo, { text: 'fail' })).rejects.toThrow(MessageFailedError);
   await expect(client.send(Echo, { text: 1 })).rejects.toThrow(InvalidDataError);
-  await expect(client.send(Said, { text: '' })).rejects.toThrow(/is not an input of the fleet echo/);
+  await expect(client.send(Said, { text: '' })).rejects.toThrow(
+    /is not an input of the fleet echo/,
+  );
 
   const { id } = await client.send(Echo, { text: 'wait' }, 'key');
   expect(await client.send(Echo, { text: 'wait' }, 'key')).toEqual({ id });
@@ -62,7 +75,9 @@ test('a client sends, calls, signals and cancels, and gets errors of the same cl
 });
 
 test('a client survives a fleet restart, but reports a fleet that stays down or is ambiguous', async () => {
-  await expect(connectFleet({ home: newHome(), timeoutMs: 0 })).rejects.toMatchObject({ code: 'not-running' });
+  await expect(connectFleet({ home: newHome(), timeoutMs: 0 })).rejects.toMatchObject({
+    code: 'not-running',
+  });
   const { app, client } = await connected();
   const impatient = await connectFleet({ home: app.home, timeoutMs: 0 });
   await app.close();
@@ -71,7 +86,9 @@ test('a client survives a fleet restart, but reports a fleet that stays down or 
   await opened(definition, { home: app.home });
   expect(await answer).toBe('back');
   await opened(fleet({ name: 'other', agents: [sayer] }), { home: app.home });
-  await expect(connectFleet({ home: app.home })).rejects.toThrow(/2 fleets are running .*echo, other/);
+  await expect(connectFleet({ home: app.home })).rejects.toThrow(
+    /2 fleets are running .*echo, other/,
+  );
 });
 
 test('each subscription continues from its own cursor, in any process and after a restart', async () => {
@@ -90,14 +107,18 @@ test('each subscription continues from its own cursor, in any process and after 
   expect(await consumed(client, { name: 'one' })).toEqual([]);
   expect(await consumed(client, { name: 'late' })).toEqual(['d']);
   expect(await consumed(client, { name: 'one', from: 'earliest' })).toEqual(['a', 'b', 'c', 'd']);
-  await expect(consumed(client, { name: 'one', contracts: [Say] })).rejects.toThrow(/is not an output/);
+  await expect(consumed(client, { name: 'one', contracts: [Say] })).rejects.toThrow(
+    /is not an output/,
+  );
 });
 
 test('a subscription follows new outputs until it is aborted or its fleet closes', async () => {
   const { app, client } = await connected();
   const stop = new AbortController();
   const types = [];
-  const remote = client.subscribe({ name: 'remote', signal: stop.signal }, (_, { message }) => types.push(message.type));
+  const remote = client.subscribe({ name: 'remote', signal: stop.signal }, (_, { message }) =>
+    types.push(message.type),
+  );
   const local = app.subscribe({ name: 'local' }, () => {});
   await say(app, 'a');
   await expect.poll(() => types).toEqual([Said.type, Logged.type]);

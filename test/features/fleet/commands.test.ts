@@ -7,7 +7,8 @@ import { jsonLines, newHome, opened } from './running-fleets.ts';
 
 const Ask = defineContract('ask', Type.Unknown());
 const Answer = defineContract('desk.event.answer.v1', Type.Boolean());
-const desk = (handler) => fleet({ name: 'desk', agents: [agent('clerk', { offers: [Ask] }, handler)] });
+const desk = (handler) =>
+  fleet({ name: 'desk', agents: [agent('clerk', { offers: [Ask] }, handler)] });
 
 async function skein({ home }, args: string[], isTTY = false) {
   const { code, ...written } = await runCli([...args, '--home', home], isTTY);
@@ -19,28 +20,42 @@ test('skein signal reports when the message is not waiting for that signal, and 
   const { id } = await app.send(Ask, {});
   await suspended(app);
   const misspelled = await skein(app, ['signal', id, 'answr', 'true']);
-  expect(misspelled).toMatchObject({ code: 0, document: { received: false, awaited: [Answer.type] } });
+  expect(misspelled).toMatchObject({
+    code: 0,
+    document: { received: false, awaited: [Answer.type] },
+  });
   expect(misspelled.err).toMatch(/no handler waits for "answr".*did you mean answer/);
-  expect(await skein(app, ['signal', id, 'answer', 'true'])).toMatchObject({ code: 0, err: '', document: { received: true } });
+  expect(await skein(app, ['signal', id, 'answer', 'true'])).toMatchObject({
+    code: 0,
+    err: '',
+    document: { received: true },
+  });
 });
 
 test.each([
   ['small', ''],
   ['large', 'x'.repeat(100_000)],
-])('an idempotency key that is reused with different %s data is reported, also after a restart', async (_, text) => {
-  const definition = desk(({ n }) => n);
-  const first = await opened(definition);
-  const { id } = await first.send(Ask, { n: 1, text }, 'key');
-  await first.close();
-  const app = await opened(definition, { home: first.home });
-  expect(await app.send(Ask, { text, n: 1 }, 'key')).toEqual({ id });
+])(
+  'an idempotency key that is reused with different %s data is reported, also after a restart',
+  async (_, text) => {
+    const definition = desk(({ n }) => n);
+    const first = await opened(definition);
+    const { id } = await first.send(Ask, { n: 1, text }, 'key');
+    await first.close();
+    const app = await opened(definition, { home: first.home });
+    expect(await app.send(Ask, { text, n: 1 }, 'key')).toEqual({ id });
 
-  expect(await app.send(Ask, { n: 1, text: `${text}y` }, { key: 'key', onConflict: 'first' })).toEqual({ id, conflict: true });
-  await expect(app.call(Ask, { n: 2, text }, 'key')).rejects.toMatchObject({ code: 'idempotency-conflict' });
-  const { code, document } = await skein(app, ['send', 'ask', '{"n":3}', '--key', 'key']);
-  expect(code).toBe(1);
-  expect(document.what).toEqual(expect.stringContaining('different data'));
-});
+    expect(
+      await app.send(Ask, { n: 1, text: `${text}y` }, { key: 'key', onConflict: 'first' }),
+    ).toEqual({ id, conflict: true });
+    await expect(app.call(Ask, { n: 2, text }, 'key')).rejects.toMatchObject({
+      code: 'idempotency-conflict',
+    });
+    const { code, document } = await skein(app, ['send', 'ask', '{"n":3}', '--key', 'key']);
+    expect(code).toBe(1);
+    expect(document.what).toEqual(expect.stringContaining('different data'));
+  },
+);
 
 test.each([
   ['agent/desk', 'halted'],
@@ -48,7 +63,8 @@ test.each([
   ['agent/clerk', 'partly halted'],
 ])('status shows a halt of %s in the row of the fleet', async (scope, state) => {
   const app = await opened(desk(() => {}));
-  const row = async () => (await skein(app, ['status'], true)).out.split('\n').find((line) => /^\s*desk\s/.test(line));
+  const row = async () =>
+    (await skein(app, ['status'], true)).out.split('\n').find((line) => /^\s*desk\s/.test(line));
   expect(await row()).toMatch(/running\s*$/);
   expect((await skein(app, ['halt', scope])).code).toBe(0);
   expect(await row()).toMatch(new RegExp(`  ${state}\\s*$`));
@@ -63,7 +79,8 @@ test('a message that a halt holds is reported as paused once, however often it i
   );
   await skein(app, ['halt', 'agent/desk']);
   const { id } = await app.send(Ask, {});
-  const runs = async () => (await app.host.read('flow', { table: 'item', prefix: '', limit: 1 }))[0].value.run;
+  const runs = async () =>
+    (await app.host.read('flow', { table: 'item', prefix: '', limit: 1 }))[0].value.run;
   await expect.poll(runs).toBeGreaterThan(1);
   await skein(app, ['resume', 'halt/1', '--reason', 'checked', '--yes']);
   await app.result(id);
@@ -81,23 +98,34 @@ test('dlq retry --all retries every dead letter, of a running fleet and of a sto
   await Promise.all([1, 2, 3].map((n) => first.send(Ask, n)));
   await first.settled();
   expect((await skein(first, ['dlq', 'drop', '--all'])).code).toBe(2);
-  const retried = (how) => ({ code: 0, document: { retried: [1, 2, 3].map(() => ({ done: how })), failed: [] } });
-  expect(await skein(first, ['dlq', 'retry', '--all', '--yes'])).toMatchObject(retried('handed-in'));
+  const retried = (how) => ({
+    code: 0,
+    document: { retried: [1, 2, 3].map(() => ({ done: how })), failed: [] },
+  });
+  expect(await skein(first, ['dlq', 'retry', '--all', '--yes'])).toMatchObject(
+    retried('handed-in'),
+  );
   await expect.poll(async () => (await first.status()).agents[0].given_up).toBe(6);
   await first.close();
 
-  expect(await skein(first, ['dlq', 'retry', '--all', '--yes', '--run', 'desk'])).toMatchObject(retried('noted'));
+  expect(await skein(first, ['dlq', 'retry', '--all', '--yes', '--run', 'desk'])).toMatchObject(
+    retried('noted'),
+  );
   isBroken = false;
   const second = await opened(definition, { home: first.home });
   await expect.poll(() => done.toSorted((a, b) => a - b)).toEqual([1, 2, 3]);
   await second.settled();
-  expect((await skein(second, ['dlq', 'retry', '--all', '--yes'], true)).out).toContain('there are no dead letters');
+  expect((await skein(second, ['dlq', 'retry', '--all', '--yes'], true)).out).toContain(
+    'there are no dead letters',
+  );
 });
 
 test('skein explain shows the steps of the fleet that served a call, and not those of other callers', async () => {
   const Quote = defineContract('shop.intent.quote.v1', Type.String());
   const home = newHome();
-  const quote = agent('quote', { offers: [Quote] }, (item, ctx) => ctx.step(`price of ${item}`, () => 4));
+  const quote = agent('quote', { offers: [Quote] }, (item, ctx) =>
+    ctx.step(`price of ${item}`, () => 4),
+  );
   await opened(fleet({ name: 'pricing', agents: [quote] }), { home });
   const app = await opened(
     desk((item, ctx) => ctx.call(Quote, item)),
@@ -117,8 +145,18 @@ test("skein send sets a message's options, and skein signal and skein cancel acc
       return [await ctx.waitForSignal('answer'), await ctx.waitForSignal('answer')];
     }),
   );
-  const attributes = ['customer=a=b', 'n=17', 'zip=007', 'text="17"', 'paid=true'].flatMap((one) => ['--attribute', one]);
-  const { document } = await skein(app, ['send', 'ask', '--id', 'order 17', '--priority', '-3', ...attributes]);
+  const attributes = ['customer=a=b', 'n=17', 'zip=007', 'text="17"', 'paid=true'].flatMap(
+    (one) => ['--attribute', one],
+  );
+  const { document } = await skein(app, [
+    'send',
+    'ask',
+    '--id',
+    'order 17',
+    '--priority',
+    '-3',
+    ...attributes,
+  ]);
   await suspended(app);
   expect((await skein(app, ['signal', 'order 17', '--status'])).document).toMatchObject({
     id: document.id,
@@ -130,14 +168,21 @@ test("skein send sets a message's options, and skein signal and skein cancel acc
   expect((await skein(app, ['signal', 'order 17', '--status'], true)).out).toMatch(
     /state +waiting\n[^]*waits for +signal answer\n/,
   );
-  expect((await skein(app, ['send', 'ask', '1', '--id', 'order 17'])).document.next).toContain('another --id');
-  for (const key of ['1', '1', '2']) await skein(app, ['signal', 'order 17', 'answer', key, '--key', key]);
+  expect((await skein(app, ['send', 'ask', '1', '--id', 'order 17'])).document.next).toContain(
+    'another --id',
+  );
+  for (const key of ['1', '1', '2']) {
+    await skein(app, ['signal', 'order 17', 'answer', key, '--key', key]);
+  }
   expect(await app.result('order 17')).toEqual([1, 2]);
 
   await skein(app, ['send', 'ask', '--id', 'at', '--at', '2099-01-31T09:00+01:00']);
   expect((await app.describe('at')).waitsFor).toMatchObject([{ until: Date.UTC(2099, 0, 31, 8) }]);
   await skein(app, ['send', 'ask', '--id', 'delay', '--delay', '2h']);
-  expect(((await app.describe('delay')).waitsFor[0].until - Date.now()) / 3_600_000).toBeCloseTo(2, 1);
+  expect(((await app.describe('delay')).waitsFor[0].until - Date.now()) / 3_600_000).toBeCloseTo(
+    2,
+    1,
+  );
   expect((await skein(app, ['cancel', 'at'])).code).toBe(0);
   expect((await skein(app, ['cancel', 'at'])).code).toBe(1);
   expect(await skein(app, ['signal', 'nothing', '--status'])).toMatchObject({
@@ -172,9 +217,13 @@ test("skein send --stream prints a handler's stream chunks, and exits with 1 if 
       return 7;
     }),
   );
-  const send = (args, isTTY) => runCli(['send', 'ask', ...args, '--stream', '--home', app.home], isTTY);
+  const send = (args, isTTY) =>
+    runCli(['send', 'ask', ...args, '--stream', '--home', app.home], isTTY);
   expect(await send([], true)).toMatchObject({ code: 0, out: 'Hello\nyou\n{"tool":"mail"}\n' });
-  expect(await send(['"fail"'], true)).toMatchObject({ code: 1, err: expect.stringContaining('as asked') });
+  expect(await send(['"fail"'], true)).toMatchObject({
+    code: 1,
+    err: expect.stringContaining('as asked'),
+  });
   expect(jsonLines((await send(['--wait'])).out)).toMatchObject([
     { schema: 'skein.sent.v1' },
     { type: 'chunk', data: 'Hel' },

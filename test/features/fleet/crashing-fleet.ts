@@ -2,7 +2,8 @@
  * A program that handles eight messages, and prints the outcome. Its mode says what their steps do:
  * - `kill`: the process is killed once all are in their first step.
  * - `meet`, `meet later`: the first, or the second, step ends only once all are in it.
- * - `poison`: the messages 2 and 7 kill the process, while the others that run beside them are unfinished.
+ * - `poison`: the messages 2 and 7 kill the process, while the others that run beside them are
+ *   unfinished.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { agent, defineContract, fleet, Type } from 'skein/fleet';
@@ -37,10 +38,16 @@ const worker = agent('worker', { inputs: [Job], maxAttempts: 1 }, async (job, ct
   if (mode === 'meet later') await ctx.step('second', meet);
 });
 const opening = fleet({ name: 'test', agents: [worker] }).open({ home });
-const sent = opening.then((opened) => Promise.all(JOBS.map((job) => opened.send(Job, job, `job-${job}`))));
+const sent = opening.then((opened) =>
+  Promise.all(JOBS.map((job) => opened.send(Job, job, `job-${job}`))),
+);
 const app = await opening;
 await sent;
 await app.settled();
-const letters = (await app.deadLetters()).map(({ bytes }) => JSON.parse(bytes).data).toSorted((a, b) => a - b);
-console.log(JSON.stringify({ letters, done: (await app.status()).agents[0].done, mostInFirstStep }));
+const letters = (await app.deadLetters())
+  .map(({ bytes }) => JSON.parse(bytes).data)
+  .toSorted((a, b) => a - b);
+console.log(
+  JSON.stringify({ letters, done: (await app.status()).agents[0].done, mostInFirstStep }),
+);
 await app.close();

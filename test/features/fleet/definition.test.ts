@@ -3,8 +3,12 @@ import { describeFleetApi, fleet } from '../../../src/features/fleet/index.ts';
 import { agent, defineContract, Type } from '../../../src/entry/index.ts';
 
 const text = Type.Object({ text: Type.String() });
-const [Ticket, Draft, Reply] = ['ticket', 'draft', 'reply'].map((name) => defineContract(`desk.event.${name}.v1`, text));
-const Quote = defineContract('desk.intent.quote.v1', text, { result: Type.Object({ amount: Type.Number() }) });
+const [Ticket, Draft, Reply] = ['ticket', 'draft', 'reply'].map((name) =>
+  defineContract(`desk.event.${name}.v1`, text),
+);
+const Quote = defineContract('desk.intent.quote.v1', text, {
+  result: Type.Object({ amount: Type.Number() }),
+});
 const write = agent('write', { inputs: [Ticket], outputs: [Draft, Ticket] }, () => {});
 const check = agent('check', { inputs: [Draft], outputs: [Reply] }, () => {});
 const quote = agent('quote', { offers: [Quote] }, () => ({ amount: 1 }));
@@ -12,7 +16,11 @@ const agents = [write, check, quote];
 const daily = { cron: '@daily', contract: Ticket, data: { text: 'a' } };
 
 test('a fleet derives its input, offered and output contracts from its agents, and its options can add more', () => {
-  expect(fleet({ name: 'desk', agents })).toMatchObject({ inputs: [Ticket], offers: [Quote], outputs: [Reply] });
+  expect(fleet({ name: 'desk', agents })).toMatchObject({
+    inputs: [Ticket],
+    offers: [Quote],
+    outputs: [Reply],
+  });
   expect(fleet({ name: 'desk', agents, inputs: [Draft, Ticket], outputs: [Draft] })).toMatchObject({
     inputs: [Ticket, Draft],
     outputs: [Reply, Draft],
@@ -28,7 +36,10 @@ describe('fleet() rejects an invalid definition with an error that names the mis
     [{ schedule: [] }, /did you mean "schedules"/],
     [{ budget: { usd: -1 } }, /budget/],
     [{ policy: 7 }, /"policy" must be Cedar text/],
-    [{ agents: [check], outputs: [Ticket] }, /desk.event.ticket.v1 is an output .* no agent emits it/],
+    [
+      { agents: [check], outputs: [Ticket] },
+      /desk.event.ticket.v1 is an output .* no agent emits it/,
+    ],
     [{ schedules: [{ ...daily, cron: '61 * * * *' }] }, /"61 \* \* \* \*" .* is invalid/],
     [{ schedules: [{ ...daily, cron: '0 0 30 2 *' }] }, /matches no date/],
     [{ schedules: [{ ...daily, timeZone: 'Mars/Olympus' }] }, /Mars\/Olympus/],
@@ -47,8 +58,12 @@ test("AsyncAPI has the fleet's own contracts, their directions and replies, and 
     'receive.desk.intent.quote.v1',
     'send.desk.event.reply.v1',
   ]);
-  expect(api.operations['receive.desk.intent.quote.v1'].reply.channel.$ref).toBe('#/channels/desk.intent.quote.v1.result');
-  expect(api.components.schemas['desk.intent.quote.v1.result']).toMatchObject({ properties: { amount: { type: 'number' } } });
+  expect(api.operations['receive.desk.intent.quote.v1'].reply.channel.$ref).toBe(
+    '#/channels/desk.intent.quote.v1.result',
+  );
+  expect(api.components.schemas['desk.intent.quote.v1.result']).toMatchObject({
+    properties: { amount: { type: 'number' } },
+  });
   expect(Object.keys(api.channels)).toContain(Draft.type);
   const json = JSON.stringify(api);
   expect(json).not.toContain('skein.intent');

@@ -1,10 +1,13 @@
-// Operations that fail before their handler awaits them. An unhandled rejection would end a program that embeds the fleet.
+// Operations that fail before their handler awaits them. An unhandled rejection would end a program
+// that embeds the fleet.
 import { agent, defineContract, fleet, NonRetryableError, Type } from 'skein/fleet';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { runServices } from '../../../src/features/fleet/engine/execution/context-services.ts';
 import { opened } from './running-fleets.ts';
 
-const [Job, Quote] = ['job', 'quote'].map((name) => defineContract(name, Type.String(), { result: Type.Unknown() }));
+const [Job, Quote] = ['job', 'quote'].map((name) =>
+  defineContract(name, Type.String(), { result: Type.Unknown() }),
+);
 const refuse = () => Promise.reject(new NonRetryableError('refused'));
 const pause = () => new Promise((resolve) => setTimeout(resolve, 5));
 
@@ -12,7 +15,10 @@ async function open(handler, options) {
   const unhandled = vi.fn();
   process.on('unhandledRejection', unhandled);
   onTestFinished(() => process.off('unhandledRejection', unhandled));
-  const agents = [agent('work', { offers: [Job], maxAttempts: 1 }, handler), agent('carrier', { offers: [Quote] }, refuse)];
+  const agents = [
+    agent('work', { offers: [Job], maxAttempts: 1 }, handler),
+    agent('carrier', { offers: [Quote] }, refuse),
+  ];
   return { app: await opened(fleet({ name: 'shop', agents }), options), unhandled };
 }
 
@@ -47,7 +53,9 @@ it(
         () => `caught ${name}`,
       );
     });
-    for (const name of Object.keys(operations)) expect(await app.call(Job, name)).toBe(`caught ${name}`);
+    for (const name of Object.keys(operations)) {
+      expect(await app.call(Job, name)).toBe(`caught ${name}`);
+    }
     expect(unhandled).not.toHaveBeenCalled();
   },
 );
@@ -66,10 +74,14 @@ it.each(['handler', 'item'])(
       });
       await untilEnded(ctx);
       const results = await Promise.allSettled(promises.map(([, promise]) => promise));
-      return promises.filter((_, index) => results[index].status === 'rejected').map(([name]) => name);
+      return promises
+        .filter((_, index) => results[index].status === 'rejected')
+        .map(([name]) => name);
     };
     const { app, unhandled } = await open(async (_, ctx) =>
-      place === 'item' ? (await ctx.map([1], { key: String }, (_item, own) => callEach(own)))[0] : callEach(ctx),
+      place === 'item'
+        ? (await ctx.map([1], { key: String }, (_item, own) => callEach(own)))[0]
+        : callEach(ctx),
     );
     expect(await app.call(Job, '')).toEqual([
       'call',
@@ -88,22 +100,32 @@ it.each(['handler', 'item'])(
   },
 );
 
-it('fails a message with a failed operation only if its handler never awaits it', { timeout: 60_000 }, async () => {
-  const handler = async (text, ctx) => {
-    if (text === 'forgetful') void ctx.call(Quote, 7);
-    const recalled = ctx.recall(7);
-    await untilEnded(ctx);
-    await recalled.catch(() => {});
-  };
-  const { app } = await open(handler);
-  expect(await app.call(Job, '')).toBeNull();
-  await expect(app.call(Job, 'forgetful')).rejects.toThrow(Quote.type);
-});
+it(
+  'fails a message with a failed operation only if its handler never awaits it',
+  { timeout: 60_000 },
+  async () => {
+    const handler = async (text, ctx) => {
+      if (text === 'forgetful') void ctx.call(Quote, 7);
+      const recalled = ctx.recall(7);
+      await untilEnded(ctx);
+      await recalled.catch(() => {});
+    };
+    const { app } = await open(handler);
+    expect(await app.call(Job, '')).toBeNull();
+    await expect(app.call(Job, 'forgetful')).rejects.toThrow(Quote.type);
+  },
+);
 
-it('parallel ctx.callback waits keep the Promise.all branch ids that stored messages expect', { timeout: 60_000 }, async () => {
-  const { app } = await open(async (_, ctx) => {
-    await Promise.all([ctx.callback(), ctx.callback()]);
-    return runServices(ctx).execution.created.flatMap(({ kind, branch }) => (kind === 'signal' ? [branch] : []));
-  });
-  expect(await app.call(Job, '')).toEqual(['0', '1']);
-});
+it(
+  'parallel ctx.callback waits keep the Promise.all branch ids that stored messages expect',
+  { timeout: 60_000 },
+  async () => {
+    const { app } = await open(async (_, ctx) => {
+      await Promise.all([ctx.callback(), ctx.callback()]);
+      return runServices(ctx).execution.created.flatMap(({ kind, branch }) =>
+        kind === 'signal' ? [branch] : [],
+      );
+    });
+    expect(await app.call(Job, '')).toEqual(['0', '1']);
+  },
+);

@@ -4,7 +4,10 @@ import { agent, defineContract, fleet, Type } from '../../../src/entry/fleet.ts'
 
 const Pin = defineContract('pin', Type.Object({ pin: Type.String() }), { encrypted: ['pin'] });
 
-/** `isStored` says whether the place has the text `Quixobar`. `encrypted` lists the fields of the fleet's own contract. */
+/**
+ * `isStored` says whether the place has the text `Quixobar`. `encrypted` lists the fields of the
+ * fleet's own contract.
+ */
 export async function expectRefusedSignal(place, { encrypted = [] }, problem, isStored) {
   const Pay = defineContract('pay', Type.Object({ card: Type.String() }), { encrypted });
   const pay = agent('pay', { offers: [Pay] }, async (_, ctx) => {

@@ -19,7 +19,9 @@ it('emits the deletion of an entity that was erased while its fleet was stopped'
   const app = await place.open(definition);
   await app.settled();
 
-  expect(seen.slice(2)).toEqual([{ entity: 'ann', changes: null, value: null, version: 2, by: null }]);
+  expect(seen.slice(2)).toEqual([
+    { entity: 'ann', changes: null, value: null, version: 2, by: null },
+  ]);
   expect((await app.call(Account.Delta, { entity: 'acme' })).value).toEqual({ cents: 5 });
   await app.drain();
   expect((await runCli(['verify', ...place.flags])).code).toBe(0);
@@ -36,12 +38,19 @@ it('pays no more than an account has, with parallel leases through crashes', asy
     };
     return Promise.all([1, 2, 3].map(() => Account.lease(ctx, 'acme', refund)));
   });
-  await simulateFleet(fleet({ name: 'bank', agents: [Account, desk] }), { seeds: 10 }, async (app) => {
-    await app.call(Account.Delta, { entity: 'acme', changes: { cents: 600 } });
+  await simulateFleet(
+    fleet({ name: 'bank', agents: [Account, desk] }),
+    { seeds: 10 },
+    async (app) => {
+      await app.call(Account.Delta, { entity: 'acme', changes: { cents: 600 } });
 
-    const paid = await Promise.all([app.call(Refund, null), app.call(Refund, null)]);
+      const paid = await Promise.all([app.call(Refund, null), app.call(Refund, null)]);
 
-    expect(paid.flat().filter(Boolean)).toEqual([500]);
-    expect(await app.call(Account.Delta, { entity: 'acme' })).toMatchObject({ value: { cents: 100 }, leasedBy: null });
-  });
+      expect(paid.flat().filter(Boolean)).toEqual([500]);
+      expect(await app.call(Account.Delta, { entity: 'acme' })).toMatchObject({
+        value: { cents: 100 },
+        leasedBy: null,
+      });
+    },
+  );
 });

@@ -1,16 +1,25 @@
-// Who holds an entity's lease, and whose its state and events are, embedded and in a cluster. `newPlace` returns one of `places.ts`.
+// Who holds an entity's lease, and whose its state and events are, embedded and in a cluster.
+// `newPlace` returns one of `places.ts`.
 import { expect, it } from 'vitest';
 import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/entry/fleet.ts';
 import { entity } from '../../../src/entry/shards.ts';
 import { until } from '../../support/poll.ts';
 
 export const Account = entity('account', Type.Object({ cents: Type.Integer() }));
-export const Deposit = defineContract('deposit', Type.Object({ user: Type.String(), account: Type.String() }), { user: 'user' });
-export const teller = agent('teller', { offers: [Deposit] }, ({ account }, ctx) => Account.publish(ctx, account, { cents: 5 }));
+export const Deposit = defineContract(
+  'deposit',
+  Type.Object({ user: Type.String(), account: Type.String() }),
+  { user: 'user' },
+);
+export const teller = agent('teller', { offers: [Deposit] }, ({ account }, ctx) =>
+  Account.publish(ctx, account, { cents: 5 }),
+);
 
 const Work = defineContract('work', Type.Null());
 const Try = defineContract('try', Type.Null());
-const rival = agent('rival', { offers: [Try] }, (_, ctx) => Account.lease(ctx, 'acme', () => 'leased'));
+const rival = agent('rival', { offers: [Try] }, (_, ctx) =>
+  Account.lease(ctx, 'acme', () => 'leased'),
+);
 const decline = () => Promise.reject(new NonRetryableError('declined'));
 
 /** Adds each event to `seen`, once `gate` has resolved. */
@@ -22,21 +31,26 @@ export function billing(seen, gate = null) {
 }
 
 export function entityTests(newPlace) {
-  const open = async (...agents) => (await newPlace()).open(fleet({ name: 'bank', agents: [Account, ...agents] }));
+  const open = async (...agents) =>
+    (await newPlace()).open(fleet({ name: 'bank', agents: [Account, ...agents] }));
   const withHandler = (handler, options = {}) =>
     open(
       rival,
       agent('desk', { offers: [Work], ...options }, (_, ctx) => handler(ctx)),
     );
   const read = (app, id = 'acme') => app.call(Account.Delta, { entity: id });
-  const waitsForSignal = (app) => until(async () => JSON.stringify((await app.describe('work')).waitsFor).includes('"go"'));
+  const waitsForSignal = (app) =>
+    until(async () => JSON.stringify((await app.describe('work')).waitsFor).includes('"go"'));
   const failed = async (app) => {
     await expect(app.call(Work, null, { id: 'work' })).rejects.toThrow('declined');
     return (await app.deadLetters())[0].key;
   };
 
   it.for([
-    ['Promise.all', (ctx, refund) => Promise.all(['a', 'b', 'c'].map((order) => refund(order, ctx)))],
+    [
+      'Promise.all',
+      (ctx, refund) => Promise.all(['a', 'b', 'c'].map((order) => refund(order, ctx))),
+    ],
     ['ctx.map', (ctx, refund) => ctx.map(['a', 'b', 'c'], { key: (order) => order }, refund)],
   ])('gives the lease to one of the parallel calls in %s', async ([, inParallel]) => {
     const paid = [];
@@ -60,7 +74,9 @@ export function entityTests(newPlace) {
     const app = await withHandler((ctx) =>
       Account.lease(ctx, 'acme', async () => {
         const other = await Account.lease(ctx, 'other', () => 'leased');
-        const same = await Account.lease(ctx, 'acme', () => 'leased').catch((error) => error.message);
+        const same = await Account.lease(ctx, 'acme', () => 'leased').catch(
+          (error) => error.message,
+        );
         await ctx.waitForSignal('go');
         return [other, same];
       }),
@@ -70,11 +86,16 @@ export function entityTests(newPlace) {
 
     expect(await app.call(Try, null)).toBeNull();
     await app.signal('work', 'go');
-    expect(await app.result('work')).toEqual(['leased', expect.stringContaining('already leased by the call around this one')]);
+    expect(await app.result('work')).toEqual([
+      'leased',
+      expect.stringContaining('already leased by the call around this one'),
+    ]);
   });
 
   it('releases a lease when its message completes after a caught error', async () => {
-    const app = await withHandler((ctx) => Account.lease(ctx, 'acme', () => ctx.step('charge', decline)).catch(() => 'declined'));
+    const app = await withHandler((ctx) =>
+      Account.lease(ctx, 'acme', () => ctx.step('charge', decline)).catch(() => 'declined'),
+    );
     expect(await app.call(Work, null)).toBe('declined');
 
     expect((await read(app)).leasedBy).toBeNull();
@@ -83,7 +104,9 @@ export function entityTests(newPlace) {
 
   it('releases a lease whose work has failed while its handler continues, and replays that handler', async () => {
     const app = await withHandler(async (ctx) => {
-      const first = await Account.lease(ctx, 'acme', () => ctx.step('charge', decline)).catch((error) => error.message);
+      const first = await Account.lease(ctx, 'acme', () => ctx.step('charge', decline)).catch(
+        (error) => error.message,
+      );
       await ctx.waitForSignal('go');
       return [first, await Account.lease(ctx, 'acme', () => 'leased')];
     });
@@ -97,13 +120,17 @@ export function entityTests(newPlace) {
 
   it('lets a handler take the lease again at once after its work has failed', async () => {
     const app = await withHandler((ctx) =>
-      Account.lease(ctx, 'acme', () => ctx.step('charge', decline)).catch(() => Account.lease(ctx, 'acme', () => 'leased')),
+      Account.lease(ctx, 'acme', () => ctx.step('charge', decline)).catch(() =>
+        Account.lease(ctx, 'acme', () => 'leased'),
+      ),
     );
     expect(await app.call(Work, null)).toBe('leased');
   });
 
   it('releases the lease of a cancelled message', async () => {
-    const app = await withHandler((ctx) => Account.lease(ctx, 'acme', () => ctx.waitForSignal('go')));
+    const app = await withHandler((ctx) =>
+      Account.lease(ctx, 'acme', () => ctx.waitForSignal('go')),
+    );
     await app.send(Work, null, { id: 'work' });
     await waitsForSignal(app);
 
@@ -123,7 +150,9 @@ export function entityTests(newPlace) {
     );
     await app.send(Work, null);
 
-    await expect.poll(() => read(app), { timeout: 10_000 }).toEqual({ value: { cents: 1 }, version: 1, leasedBy: null });
+    await expect
+      .poll(() => read(app), { timeout: 10_000 })
+      .toEqual({ value: { cents: 1 }, version: 1, leasedBy: null });
   });
 
   it.for([
@@ -134,7 +163,9 @@ export function entityTests(newPlace) {
     let charges = 0;
     const app = await withHandler(async (ctx) => {
       await ctx.step('prepare', () => {});
-      return Account.lease(ctx, 'acme', () => ctx.step('charge', () => ((charges += 1) === 1 ? decline() : 'paid')));
+      return Account.lease(ctx, 'acme', () =>
+        ctx.step('charge', () => ((charges += 1) === 1 ? decline() : 'paid')),
+      );
     });
     const key = await failed(app);
     expect(await app.call(Try, null)).toBeNull();
@@ -203,6 +234,8 @@ export function entityTests(newPlace) {
     expect(unreached).toEqual([]);
     expect((await read(app, 'ann')).value).toBeNull();
     await app.settled();
-    expect(seen.slice(1)).toEqual([{ entity: 'ann', changes: null, value: null, version: 2, by: null }]);
+    expect(seen.slice(1)).toEqual([
+      { entity: 'ann', changes: null, value: null, version: 2, by: null },
+    ]);
   });
 }

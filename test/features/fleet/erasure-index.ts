@@ -7,7 +7,11 @@ import { readLinks, storedOutline, UserData } from '../../../src/features/fleet/
 import { MESSAGE_TABLES } from '../../../src/features/fleet/users/tables.ts';
 import { expectVerified } from './erasure.ts';
 
-const text = Type.Object({ who: Type.String(), text: Type.String(), team: Type.Optional(Type.String()) });
+const text = Type.Object({
+  who: Type.String(),
+  text: Type.String(),
+  team: Type.Optional(Type.String()),
+});
 const Say = defineContract('say', text, { user: 'who', orderingKey: 'who' });
 const Other = defineContract('other', text, { user: 'who' });
 const Reply = defineContract('reply', text, { user: 'who' });
@@ -40,14 +44,18 @@ async function addHistory(app, rounds) {
   }
 }
 
-/** Searches like an erasure. Returns what it has found, and how much it has read. Without `usesIndex`, it reads everything. */
+/**
+ * Searches like an erasure. Returns what it has found, and how much it has read. Without
+ * `usesIndex`, it reads everything.
+ */
 async function search(store, usesIndex = true) {
   const read = { rows: 0, entries: 0, records: 0 };
   const counting = {
     ...store,
     async records(query) {
       const records = await store.records(query);
-      if (query.table !== 'event') read.records += records.length; // that table is a ring of a fixed size
+      // That table is a ring of a fixed size.
+      if (query.table !== 'event') read.records += records.length;
       return records;
     },
     async *journal(keys) {
@@ -56,14 +64,22 @@ async function search(store, usesIndex = true) {
         yield rows;
       }
     },
-    entries: (mayMatch, keys) => store.entries((bodies) => (read.entries++, mayMatch(bodies)), usesIndex ? keys : undefined),
+    entries: (mayMatch, keys) =>
+      store.entries((bodies) => (read.entries++, mayMatch(bodies)), usesIndex ? keys : undefined),
   };
   const user = userHash('ann');
   const { users } = await storedOutline(store);
   const subject = { user, at: Date.now(), ...(await readLinks(store, user)) };
-  const data = new UserData(counting, { ...subject, traces: await searchTraces(counting, subject, users) }, users);
+  const data = new UserData(
+    counting,
+    { ...subject, traces: await searchTraces(counting, subject, users) },
+    users,
+  );
   const found = {
-    rows: await Array.fromAsync(data.rows(), ({ incarnation, sequence }) => `${incarnation}/${sequence}`),
+    rows: await Array.fromAsync(
+      data.rows(),
+      ({ incarnation, sequence }) => `${incarnation}/${sequence}`,
+    ),
     entries: await Array.fromAsync(data.entries(), ({ index }) => index),
     records: await Array.fromAsync(data.records(MESSAGE_TABLES), ([{ table }]) => table),
   };
@@ -97,8 +113,16 @@ export function erasureIndexTests(newPlace) {
   it("erases a message that was linked by its contract's earlier user field, and reports it", async () => {
     const place = await newPlace();
     const earlier = await place.open(shop({ user: 'team' }));
-    await earlier.call(oldContract({ user: 'team' }), { who: 'ann', team: 'sales', text: 'Quixobar' });
-    await earlier.call(oldContract({ user: 'team' }), { who: 'bob', team: 'sales', text: 'Zanzubar' });
+    await earlier.call(oldContract({ user: 'team' }), {
+      who: 'ann',
+      team: 'sales',
+      text: 'Quixobar',
+    });
+    await earlier.call(oldContract({ user: 'team' }), {
+      who: 'bob',
+      team: 'sales',
+      text: 'Zanzubar',
+    });
     await addHistory(earlier, 2);
     await earlier.close();
     await (await place.open(shop())).close();

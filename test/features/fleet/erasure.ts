@@ -15,7 +15,11 @@ import { newHome } from './running-fleets.ts';
 import { checkMessageProof } from '../../../src/features/fleet/inspect/proof-check.ts';
 import { summarizeFacts } from '../../../src/surfaces/cli/commands/proof-summary.ts';
 
-const text = Type.Object({ who: Type.String(), text: Type.String(), how: Type.Optional(Type.String()) });
+const text = Type.Object({
+  who: Type.String(),
+  text: Type.String(),
+  how: Type.Optional(Type.String()),
+});
 export const Tell = defineContract('tell', text, { user: 'who', orderingKey: 'who' });
 const Hold = defineContract('hold', text, { user: 'who' });
 const Echo = defineContract('echo', Type.Object({ text: Type.String() }));
@@ -60,14 +64,19 @@ export function unpacked(value) {
 
 /** The output of `pg_dump`, followed by the content of its compressed journal rows. */
 export function withJournalText(dump) {
-  const rows = Array.from(dump.matchAll(/\\x(0[12][0-9a-f]+)/g), ([, hex]) => unpacked(Buffer.from(hex, 'hex')));
+  const rows = Array.from(dump.matchAll(/\\x(0[12][0-9a-f]+)/g), ([, hex]) =>
+    unpacked(Buffer.from(hex, 'hex')),
+  );
   return dump + rows.join('');
 }
 
 /** The files and compressed blocks below `home` that have the text. */
 /** Yields each file as `[path, bytes]`, and the unpacked blocks of a store's archive. */
 export function* fileContents(home) {
-  for (const { parentPath, name } of readdirSync(home, { recursive: true, withFileTypes: true }).filter((one) => one.isFile())) {
+  for (const { parentPath, name } of readdirSync(home, {
+    recursive: true,
+    withFileTypes: true,
+  }).filter((one) => one.isFile())) {
     const path = join(parentPath, name);
     let bytes;
     try {
@@ -79,11 +88,13 @@ export function* fileContents(home) {
     if (name !== 'store.db') continue;
     const copy = join(newHome(), 'copy');
     writeFileSync(copy, bytes);
-    // A store that has a write-ahead log is consistent only with it. Opening any other store would create one.
+    // A store that has a write-ahead log is consistent only with it. Opening any other store would
+    // create one.
     const database = existsSync(`${path}-wal`)
       ? new DatabaseSync(path, { readOnly: true, timeout: 10_000 })
       : new DatabaseSync(copy);
-    const hasBlocks = database.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'archive'").get() !== undefined;
+    const hasBlocks =
+      database.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'archive'").get() !== undefined;
     const blocks = hasBlocks ? database.prepare('SELECT data FROM archive').all() : [];
     database.close();
     for (const { data } of blocks) yield [`${path} (archive)`, unpacked(data)];
@@ -106,14 +117,24 @@ export async function tableContents(database) {
   );
   const contents = [];
   for (const { schema, name } of tables) {
-    const values = (await database.query(`SELECT * FROM ${schema}.${name}`)).flatMap((row) => Object.values(row));
-    for (const one of values) contents.push([name, unpacked(one instanceof Uint8Array ? one : JSON.stringify(one))]);
+    const values = (await database.query(`SELECT * FROM ${schema}.${name}`)).flatMap((row) =>
+      Object.values(row),
+    );
+    for (const one of values) {
+      contents.push([name, unpacked(one instanceof Uint8Array ? one : JSON.stringify(one))]);
+    }
   }
   return contents;
 }
 
 export async function tablesWith(database, mark) {
-  return [...new Set((await tableContents(database)).flatMap(([name, content]) => (content.includes(mark) ? [name] : [])))];
+  return [
+    ...new Set(
+      (await tableContents(database)).flatMap(([name, content]) =>
+        content.includes(mark) ? [name] : [],
+      ),
+    ),
+  ];
 }
 
 export async function cli(place, ...args) {
@@ -138,17 +159,22 @@ export const SOURCE = `import { agent, defineContract, fleet, Type } from 'skein
   })] });`;
 
 /**
- * An agent that waits for `gate`. `handled` lists its messages from its state, which counts each once: the handler itself runs again
- * if a node's lease lapses, as it can while `holders` blocks this process.
+ * An agent that waits for `gate`. `handled` lists its messages from its state, which counts each
+ * once: the handler itself runs again if a node's lease lapses, as it can while `holders` blocks
+ * this process.
  */
 function gatedAgent(label) {
   const gate = Promise.withResolvers();
   let labels = [];
-  const slow = agent('slow', { inputs: [Tell], order: 'all', waitingMax: 8, state: [] }, async (data, ctx) => {
-    await gate.promise;
-    labels = [...ctx.state, label(data)];
-    ctx.setState(labels);
-  });
+  const slow = agent(
+    'slow',
+    { inputs: [Tell], order: 'all', waitingMax: 8, state: [] },
+    async (data, ctx) => {
+      await gate.promise;
+      labels = [...ctx.state, label(data)];
+      ctx.setState(labels);
+    },
+  );
   return { slow, gate, handled: () => labels };
 }
 
@@ -167,11 +193,17 @@ export function erasureTests(newPlace) {
     // A cluster's node holds back what exceeds one batch, so the user has sends in both places.
     const notes = Array.from({ length: 30 }, (_, n) => `${n} `.padEnd(n < 20 ? 3 : 60_000, 'y'));
     const ofBob = notes.slice(0, 20).map((note) => tell('bob', note));
-    const ofAnn = [tell('ann', 'Quixobar', client), tell('ann', 'Quixobar'), tell('ann', `Quixobar ${LARGE}`)];
+    const ofAnn = [
+      tell('ann', 'Quixobar', client),
+      tell('ann', 'Quixobar'),
+      tell('ann', `Quixobar ${LARGE}`),
+    ];
     ofBob.push(...notes.slice(20).map((note) => tell('bob', note)));
     ofAnn.push(tell('ann', 'Quixobar'));
     await expect.poll(async () => (await client.status()).pressed, { timeout: 60_000 }).toBe(true);
-    await expect.poll(async () => (await place.holders('Quixobar')).length, { timeout: 60_000 }).toBeGreaterThan(0); // the blob
+    await expect
+      .poll(async () => (await place.holders('Quixobar')).length, { timeout: 60_000 })
+      .toBeGreaterThan(0); // the blob
     expect(await app.forgetUser('ann')).toMatchObject({ unreached: [] });
     expect(await Promise.all(ofAnn)).toEqual(Array(4).fill('cancelled'));
     gate.resolve(null);
@@ -185,7 +217,9 @@ export function erasureTests(newPlace) {
     const [place, gate] = [await newPlace(), Promise.withResolvers()];
     const slow = agent('slow', { inputs: [Tell], order: 'all', waitingMax: 8 }, () => gate.promise);
     const app = await place.open(fleet({ name: 'shop', agents: [slow] }));
-    const ofBob = Array.from({ length: 20 }, (_, n) => app.send(Tell, { who: 'bob', text: `${n}` }));
+    const ofBob = Array.from({ length: 20 }, (_, n) =>
+      app.send(Tell, { who: 'bob', text: `${n}` }),
+    );
     await expect.poll(async () => (await app.status()).pressed, { timeout: 60_000 }).toBe(true);
     const ofAnn = Array.from({ length: 40 }, (_, n) =>
       app.send(Tell, { who: 'ann', text: `Quixobar ${n} ${LARGE}` }).catch(({ code }) => code),
@@ -201,7 +235,11 @@ export function erasureTests(newPlace) {
   it.each(['result', 'step', 'late step', 'chunk', 'state'])(
     'an erasure removes a large %s of a handler that it stops',
     async (how) => {
-      const [place, started, erased] = [await newPlace(), Promise.withResolvers(), Promise.withResolvers()];
+      const [place, started, erased] = [
+        await newPlace(),
+        Promise.withResolvers(),
+        Promise.withResolvers(),
+      ];
       // A late step has timed out before the erasure, and returns after it.
       const limits = how === 'late step' ? { timeoutMs: 1000, maxAttempts: 1 } : {};
       const late = agent('late', { inputs: [Tell], state: '', ...limits }, async (data, ctx) => {
@@ -232,9 +270,15 @@ export function erasureTests(newPlace) {
     const app = await place.open(fleet({ name: 'shop', agents: [slow] }));
     const tell = (who, note) => app.send(Tell, { who, text: note }).catch(({ code }) => code);
     const notes = [...Array(20).fill('small'), `Zanzubar ${LARGE}`, 'last'];
-    const sent = [...notes.slice(0, -1).map((note) => tell('bob', note)), tell('ann', notes[20]), tell('bob', 'last')];
+    const sent = [
+      ...notes.slice(0, -1).map((note) => tell('bob', note)),
+      tell('ann', notes[20]),
+      tell('bob', 'last'),
+    ];
     await expect.poll(async () => (await app.status()).pressed, { timeout: 60_000 }).toBe(true);
-    await expect.poll(async () => (await place.holders('Zanzubar')).length, { timeout: 60_000 }).toBeGreaterThan(0);
+    await expect
+      .poll(async () => (await place.holders('Zanzubar')).length, { timeout: 60_000 })
+      .toBeGreaterThan(0);
     expect(await app.forgetUser('ann')).toMatchObject({ unreached: [] });
     gate.resolve(null);
     await Promise.all(sent);
@@ -248,7 +292,8 @@ export function erasureTests(newPlace) {
     const definition = fleet({ name: 'shop', agents: [slow] });
     await (await place.open(definition)).drain();
     const client = await place.connect({ name: 'shop', queueWhenDown: true });
-    // Queued messages are spread over a cluster's partitions by their random ids, and each partition admits up to `waitingMax`.
+    // Queued messages are spread over a cluster's partitions by their random ids, and each
+    // partition admits up to `waitingMax`.
     const earlier = Array(40).fill('bob');
     for (const who of earlier) await client.send(Tell, { who, text: '' });
     await client.send(Tell, { who: 'ann', text: 'Quixobar' });
@@ -269,7 +314,9 @@ export function erasureTests(newPlace) {
     const place = await newPlace();
     const app = await place.open(shop());
     const payload = 'Quixobar '.padEnd(20_000, 'x');
-    await Promise.all(['ann', 'bob'].map((who) => app.call(Tell, { who, text: payload }, { id: `of ${who}` })));
+    await Promise.all(
+      ['ann', 'bob'].map((who) => app.call(Tell, { who, text: payload }, { id: `of ${who}` })),
+    );
     await app.settled();
     await expectVerified(place);
     await app.forgetUser('ann');
@@ -303,30 +350,46 @@ export function erasureTests(newPlace) {
     expect(await place.holders('Quixobar')).toEqual([]);
     await expectVerified(place);
     await expect(app.result(waiting.id)).rejects.toThrow(/./);
-    expect(await app.exportUser('auth0|ann')).toMatchObject({ messages: [], states: [], memories: [], records: {} });
+    expect(await app.exportUser('auth0|ann')).toMatchObject({
+      messages: [],
+      states: [],
+      memories: [],
+      records: {},
+    });
     expect((await app.exportUser('bob')).states).toMatchObject([{ value: { length: 2 } }]);
     expect(await app.result('of bob')).toEqual(['step Zanzubar', 'echo Zanzubar']);
     await app.call(Tell, { who: 'auth0|ann', text: 'again' });
     await app.settled();
-    expect(await app.call(Tell, { who: 'auth0|ann', text: '', how: 'recall' })).toEqual(['note again']);
+    expect(await app.call(Tell, { who: 'auth0|ann', text: '', how: 'recall' })).toEqual([
+      'note again',
+    ]);
   });
 
   it('erasure covers messages that were stored before their contract had a user field', async () => {
     const place = await newPlace();
     const open = async (options) => {
       const Say = defineContract('say', text, options);
-      const desk = agent('desk', { offers: [Say] }, (data, ctx) => ctx.step('think', () => data.text));
+      const desk = agent('desk', { offers: [Say] }, (data, ctx) =>
+        ctx.step('think', () => data.text),
+      );
       return [await place.open(fleet({ name: 'shop', agents: [desk] })), Say];
     };
     const [earlier, Say] = await open({});
     await earlier.call(Say, { who: 'ann', text: 'Quixobar' });
     await earlier.call(Say, { who: 'bob', text: 'Zanzubar' }, { id: 'of bob' });
-    expect((await earlier.forgetUser('cy')).unreached).toEqual([expect.stringContaining('no contract')]);
+    expect((await earlier.forgetUser('cy')).unreached).toEqual([
+      expect.stringContaining('no contract'),
+    ]);
     await earlier.close();
     const [app] = await open({ user: 'who' });
     const unreached = [expect.stringContaining('stored before the contract named a user')];
-    expect(await app.exportUser('ann')).toMatchObject({ messages: [{ data: { text: 'Quixobar' } }], unreached });
-    for (const _ of ['once', 'again']) expect(await cli(place, 'forget', '--user', 'ann')).toMatchObject({ code: 1, unreached });
+    expect(await app.exportUser('ann')).toMatchObject({
+      messages: [{ data: { text: 'Quixobar' } }],
+      unreached,
+    });
+    for (const _ of ['once', 'again']) {
+      expect(await cli(place, 'forget', '--user', 'ann')).toMatchObject({ code: 1, unreached });
+    }
     expect(await app.exportUser('ann')).toMatchObject({ messages: [], unreached });
     expect(await place.holders('Quixobar')).toEqual([]);
     expect(await app.result('of bob')).toBe('Zanzubar');
@@ -335,7 +398,9 @@ export function erasureTests(newPlace) {
 
   it('erasing a user reports, but does not erase, agent state that several users share', async () => {
     const place = await newPlace();
-    const all = agent('all', { offers: [Hold], order: 'all', state: [] }, (data, ctx) => ctx.setState([...ctx.state, data.text]));
+    const all = agent('all', { offers: [Hold], order: 'all', state: [] }, (data, ctx) =>
+      ctx.setState([...ctx.state, data.text]),
+    );
     const app = await place.open(fleet({ name: 'shop', agents: [all] }));
     for (const who of ['ann', 'bob']) await app.call(Hold, { who, text: who });
     for (const _ of ['once', 'again']) {
@@ -356,13 +421,27 @@ export function erasureTests(newPlace) {
     expect(out.includes('Zanzubar'), err).toBe(false);
     const directory = newHome();
     const check = async (proof, keys = JSON.parse(out).keys.join('\n')) => {
-      for (const [name, content] of Object.entries({ proof, keys })) writeFileSync(join(directory, name), content);
-      return JSON.parse((await runCli(['proof', '--check', join(directory, 'proof'), '--keys', join(directory, 'keys')])).out);
+      for (const [name, content] of Object.entries({ proof, keys })) {
+        writeFileSync(join(directory, name), content);
+      }
+      return JSON.parse(
+        (
+          await runCli([
+            'proof',
+            '--check',
+            join(directory, 'proof'),
+            '--keys',
+            join(directory, 'keys'),
+          ])
+        ).out,
+      );
     };
     const { sound, facts, sent } = await check(out);
     expect(sound).toBe(true);
     for (const { type } of [Echo, Told]) {
-      expect(sent).toContainEqual(expect.objectContaining({ agent: 'desk', type, data: { text: 'Quixobar' } }));
+      expect(sent).toContainEqual(
+        expect.objectContaining({ agent: 'desk', type, data: { text: 'Quixobar' } }),
+      );
     }
     const fromPowerShell = Buffer.from(`\uFEFF${out.replaceAll('\n', '\r\n')}`, 'utf16le');
     expect(await check(fromPowerShell)).toMatchObject({ sound: true });
@@ -376,18 +455,33 @@ export function erasureTests(newPlace) {
     }
     expect(JSON.stringify(facts)).toContain('"tokens":7');
     const flip = (field) =>
-      out.replace(new RegExp(`("${field}": "[0-9a-f]{9})(.)`), (_, start, digit) => start + (digit === '0' ? 1 : 0));
-    for (const changed of [out.replace('step Quixobar', 'step Quixobaz'), flip('body'), flip('header'), out.slice(0, -9), '{}']) {
+      out.replace(
+        new RegExp(`("${field}": "[0-9a-f]{9})(.)`),
+        (_, start, digit) => start + (digit === '0' ? 1 : 0),
+      );
+    for (const changed of [
+      out.replace('step Quixobar', 'step Quixobaz'),
+      flip('body'),
+      flip('header'),
+      out.slice(0, -9),
+      '{}',
+    ]) {
       expect(await check(changed)).toMatchObject({ sound: false });
     }
-    expect(await check(out, '')).toMatchObject({ sound: false, finding: expect.stringContaining('no known key') });
+    expect(await check(out, '')).toMatchObject({
+      sound: false,
+      finding: expect.stringContaining('no known key'),
+    });
     expect((await cli(place, 'proof', 'unknown')).out).toContain('no message has');
   });
 
   it(`users who come and go between crashes see only their own data (seed ${SEED})`, async () => {
     const place = await newPlace();
     const random = seededRandom(SEED);
-    const users = Array.from({ length: scaled(12, 60) }, (_, i) => ['auth0|', 'auth0', '李 '][i % 3] + Math.floor(i / 3));
+    const users = Array.from(
+      { length: scaled(12, 60) },
+      (_, i) => ['auth0|', 'auth0', '李 '][i % 3] + Math.floor(i / 3),
+    );
     const model = new Map(users.map((who) => [who, []]));
     const erased = [];
     let kill = await place.up(SOURCE);
@@ -421,7 +515,9 @@ export function erasureTests(newPlace) {
           const { state, notes } = await client.call(Tell, { who, text: '', how: 'recall' });
           return [state, notes.toSorted()];
         };
-        await expect.poll(seen).toEqual([marks, marks.map((mark) => `note ${String(mark)}`).toSorted()]);
+        await expect
+          .poll(seen)
+          .toEqual([marks, marks.map((mark) => `note ${String(mark)}`).toSorted()]);
       }
     }
     for (const mark of erased) expect(await place.holders(mark), mark).toEqual([]);
@@ -432,7 +528,9 @@ export function erasureTests(newPlace) {
     let steps = 0;
     const perKey = { key: 'who', budget: { tokens: 30 } };
     const loop = agent('loop', { offers: [Hold], perKey }, async (data, ctx) => {
-      for (let i = 0; i < Number(data.text); i++) await ctx.step('ask', () => void (ctx.spend({ tokens: 10 }), (steps += 1)));
+      for (let i = 0; i < Number(data.text); i++) {
+        await ctx.step('ask', () => void (ctx.spend({ tokens: 10 }), (steps += 1)));
+      }
       return 'done';
     });
     const app = await (await newPlace()).open(fleet({ name: 'shop', agents: [loop] }));
@@ -445,38 +543,61 @@ export function erasureTests(newPlace) {
 
   it("a handler revises and forgets its user's memories, and no others", async () => {
     const callOf = (name) =>
-      defineContract(name, Type.Object({ who: Type.String() }, { additionalProperties: true }), { user: 'who' });
-    const act = (name) => agent(name, { offers: [callOf(name)], maxAttempts: 1 }, ({ call, args }, ctx) => ctx[call](...args));
+      defineContract(name, Type.Object({ who: Type.String() }, { additionalProperties: true }), {
+        user: 'who',
+      });
+    const act = (name) =>
+      agent(name, { offers: [callOf(name)], maxAttempts: 1 }, ({ call, args }, ctx) =>
+        ctx[call](...args),
+      );
     const place = await newPlace();
     const app = await place.open(fleet({ name: 'shop', agents: [act('one'), act('two')] }));
     const ask = (name, who, call, ...args) => app.call(callOf(name), { who, call, args });
     await ask('one', 'ann', 'learn', 'lives in Quixobar');
     await ask('one', 'ann', 'learn', { text: 'the shop opens at nine', scope: 'universal' });
     await app.settled();
-    const [[own], [common]] = [await ask('two', 'ann', 'recall', 'lives'), await ask('two', 'ann', 'recall', 'shop')];
+    const [[own], [common]] = [
+      await ask('two', 'ann', 'recall', 'lives'),
+      await ask('two', 'ann', 'recall', 'shop'),
+    ];
     await expect(ask('two', 'bob', 'revise', own.id, 'lives nowhere')).rejects.toThrow('no memory');
     expect(await ask('two', 'bob', 'forget', own.id)).toBe(false);
-    await expect(ask('one', 'ann', 'revise', common.id, 'my card is 4111')).rejects.toThrow('common to all users');
+    await expect(ask('one', 'ann', 'revise', common.id, 'my card is 4111')).rejects.toThrow(
+      'common to all users',
+    );
     await ask('two', 'ann', 'revise', own.id, 'lives in Zanzubar');
-    expect(await ask('one', 'ann', 'recall', 'lives')).toMatchObject([{ text: 'lives in Zanzubar' }]);
+    expect(await ask('one', 'ann', 'recall', 'lives')).toMatchObject([
+      { text: 'lives in Zanzubar' },
+    ]);
     expect(await ask('two', 'ann', 'forget', own.id)).toBe(true);
     expect(await ask('two', 'ann', 'forget', own.id)).toBe(false);
     expect(await ask('one', 'ann', 'recall', 'lives')).toEqual([]);
 
-    const learn = async (more) => (await app.memory()).learn({ text: 'likes tea', ...more }, { user: 'ann' });
+    const learn = async (more) =>
+      (await app.memory()).learn({ text: 'likes tea', ...more }, { user: 'ann' });
     const sources = [await learn({}), await learn({})];
-    await expect(ask('one', 'ann', 'forget', await learn({ sources }))).rejects.toThrow(`copies were kept: ${sources[0]}`);
+    await expect(ask('one', 'ann', 'forget', await learn({ sources }))).rejects.toThrow(
+      `copies were kept: ${sources[0]}`,
+    );
   });
 
   it('an erasure follows calls into other fleets, and into no others', async () => {
     const place = await newPlace();
     const Store = defineContract('store', Type.Object({ text: Type.String() }));
-    const keeper = agent('keeper', { offers: [Store] }, (data, ctx) => (ctx.learn(data.text.slice(0, 50)), data.text));
+    const keeper = agent(
+      'keeper',
+      { offers: [Store] },
+      (data, ctx) => (ctx.learn(data.text.slice(0, 50)), data.text),
+    );
     const vault = await place.open(fleet({ name: 'vault', agents: [keeper] }));
     const teller = agent('teller', { offers: [Echo] }, (data, ctx) => ctx.call(Store, data));
     await place.open(fleet({ name: 'bank', agents: [teller] }));
-    const apart = await place.open(fleet({ name: 'apart', agents: [agent('hold', { offers: [Hold] }, (data) => data.text)] }));
-    const desk = agent('desk', { offers: [Tell] }, (data, ctx) => ctx.call(Echo, { text: data.text }));
+    const apart = await place.open(
+      fleet({ name: 'apart', agents: [agent('hold', { offers: [Hold] }, (data) => data.text)] }),
+    );
+    const desk = agent('desk', { offers: [Tell] }, (data, ctx) =>
+      ctx.call(Echo, { text: data.text }),
+    );
     const app = await place.open(fleet({ name: 'shop', agents: [desk] }));
     const long = 'l'.repeat(300);
     await apart.call(Hold, { who: 'ann', text: 'stays' }, { id: 'apart' });
@@ -505,19 +626,28 @@ export function erasureTests(newPlace) {
   it('an erasure spares the same user id in a fleet that was never called for that user', async () => {
     const place = await newPlace();
     const Pay = defineContract('pay', text, { user: 'who' });
-    const payer = (name) => fleet({ name, agents: [agent('payer', { offers: [Pay] }, (data) => data.text)] });
+    const payer = (name) =>
+      fleet({ name, agents: [agent('payer', { offers: [Pay] }, (data) => data.text)] });
     const bank = await place.open(payer('bank'));
-    const desk = agent('desk', { offers: [Tell] }, (data, ctx) => ctx.call(Pay, { who: data.how, text: data.text }));
+    const desk = agent('desk', { offers: [Tell] }, (data, ctx) =>
+      ctx.call(Pay, { who: data.how, text: data.text }),
+    );
     const app = await place.open(fleet({ name: 'shop', agents: [desk] }));
     await app.call(Tell, { who: 'ann', how: 'ann', text: 'Quixobar' });
     await app.call(Tell, { who: 'bob', how: 'account-7', text: 'transfer' });
     await bank.call(Pay, { who: 'bob', text: 'another bob' }, { id: 'own' });
-    expect(await app.forgetUser('bob')).toMatchObject({ called: [], unreached: [expect.stringContaining('no call is known')] });
+    expect(await app.forgetUser('bob')).toMatchObject({
+      called: [],
+      unreached: [expect.stringContaining('no call is known')],
+    });
     expect(await bank.forUser('bob').result('own')).toBe('another bob');
 
     const later = await place.open(payer('later'));
     await later.call(Pay, { who: 'ann', text: 'another ann' }, { id: 'own' });
-    expect(await app.forgetUser('ann')).toMatchObject({ called: [{ fleet: 'bank' }], unreached: [] });
+    expect(await app.forgetUser('ann')).toMatchObject({
+      called: [{ fleet: 'bank' }],
+      unreached: [],
+    });
     expect(await later.forUser('ann').result('own')).toBe('another ann');
     expect(await place.holders('Quixobar')).toEqual([]);
   });
@@ -525,9 +655,15 @@ export function erasureTests(newPlace) {
   it('an erasure ends a call that another fleet is still working on', async () => {
     const place = await newPlace();
     let isWaiting = false;
-    const teller = agent('teller', { offers: [Echo] }, (_, ctx) => ((isWaiting = true), ctx.waitForSignal('never')));
+    const teller = agent(
+      'teller',
+      { offers: [Echo] },
+      (_, ctx) => ((isWaiting = true), ctx.waitForSignal('never')),
+    );
     await place.open(fleet({ name: 'bank', agents: [teller] }));
-    const desk = agent('desk', { offers: [Tell] }, (data, ctx) => ctx.call(Echo, { text: data.text }));
+    const desk = agent('desk', { offers: [Tell] }, (data, ctx) =>
+      ctx.call(Echo, { text: data.text }),
+    );
     const app = await place.open(fleet({ name: 'shop', agents: [desk] }));
     await app.send(Tell, { who: 'ann', text: 'Quixobar' });
     await expect.poll(() => isWaiting).toBe(true);
@@ -537,14 +673,19 @@ export function erasureTests(newPlace) {
 
   it('an erasure edits the files of a called fleet that is stopped, or reports that it could not reach that fleet', async () => {
     const place = await newPlace();
-    const define = () => fleet({ name: 'bank', agents: [agent('teller', { offers: [Echo] }, (data) => data.text)] });
+    const define = () =>
+      fleet({ name: 'bank', agents: [agent('teller', { offers: [Echo] }, (data) => data.text)] });
     const bank = await place.open(define());
-    const desk = agent('desk', { offers: [Tell] }, (data, ctx) => ctx.call(Echo, { text: data.text }));
+    const desk = agent('desk', { offers: [Tell] }, (data, ctx) =>
+      ctx.call(Echo, { text: data.text }),
+    );
     const app = await place.open(fleet({ name: 'shop', agents: [desk] }));
     await app.call(Tell, { who: 'ann', text: 'Quixobar' });
     await bank.close();
     if (place.cluster !== undefined) {
-      expect((await app.forgetUser('ann')).unreached).toEqual([expect.stringContaining('the called fleet bank was not reached')]);
+      expect((await app.forgetUser('ann')).unreached).toEqual([
+        expect.stringContaining('the called fleet bank was not reached'),
+      ]);
       await place.open(define());
     }
     expect((await app.forgetUser('ann')).unreached).toEqual([]);
@@ -563,8 +704,13 @@ export function erasureTests(newPlace) {
 
   describe('a signal that one user sent to a message that is not theirs', () => {
     const Reply = defineContract('reply', text, { user: 'who' });
-    const Case = defineContract('case', Type.Object({ who: Type.Optional(Type.String()), how: Type.String() }));
-    const Owned = defineContract('owned', Type.Object({ who: Type.String(), how: Type.String() }), { user: 'who' });
+    const Case = defineContract(
+      'case',
+      Type.Object({ who: Type.Optional(Type.String()), how: Type.String() }),
+    );
+    const Owned = defineContract('owned', Type.Object({ who: Type.String(), how: Type.String() }), {
+      user: 'who',
+    });
     const handler = async ({ how }, ctx) => {
       if (how === 'late') await ctx.waitForSignal('go');
       const replies = [await ctx.waitForSignal(Reply)];
@@ -573,7 +719,11 @@ export function erasureTests(newPlace) {
       if (how === 'emit') ctx.emit(Told, { text: replies[0].text });
       return how === 'quote' || how === 'late' ? replies[0].text : undefined;
     };
-    const cases = () => fleet({ name: 'shop', agents: [agent('desk', { offers: [Case, Owned], outputs: [Told] }, handler)] });
+    const cases = () =>
+      fleet({
+        name: 'shop',
+        agents: [agent('desk', { offers: [Case, Owned], outputs: [Told] }, handler)],
+      });
 
     it('is exported and erased, whether it is read, waiting, large or refused', async () => {
       const place = await newPlace();
@@ -597,7 +747,9 @@ export function erasureTests(newPlace) {
         expect.arrayContaining(['Quixobar 1', `Quixobar ${LARGE}`, 'Quixobar 3']),
       );
       expect(JSON.stringify(exported)).not.toContain('Zanzubar');
-      expect((await app.exportUser('bob')).report.signals.map(({ data }) => data.text)).toEqual(['Zanzubar']);
+      expect((await app.exportUser('bob')).report.signals.map(({ data }) => data.text)).toEqual([
+        'Zanzubar',
+      ]);
       expect((await app.forgetUser('ann')).unreached).toEqual([]);
       expect(await place.holders('Quixobar')).toEqual([]);
       expect((await app.exportUser('bob')).messages).toMatchObject([{ id: owned }]);
@@ -615,7 +767,9 @@ export function erasureTests(newPlace) {
         return id;
       };
       const open = await start('open', 'ann', 'Quixobar');
-      await expect.poll(async () => JSON.stringify((await cli(place, 'explain', open)).out)).toContain('think');
+      await expect
+        .poll(async () => JSON.stringify((await cli(place, 'explain', open)).out))
+        .toContain('think');
       expect((await app.forgetUser('ann')).unreached).toEqual([
         expect.stringContaining(`message ${open} is not theirs and needs`),
       ]);
@@ -623,18 +777,24 @@ export function erasureTests(newPlace) {
       await app.result(open);
       expect((await app.forgetUser('ann')).unreached).toEqual([]);
       expect(await place.holders('Quixobar')).toEqual([]);
-      expect((await app.exportUser('bob')).report.signals).toMatchObject([{ data: { text: 'Zanzubar' } }]);
+      expect((await app.exportUser('bob')).report.signals).toMatchObject([
+        { data: { text: 'Zanzubar' } },
+      ]);
 
       for (const [how, note] of [
         ['quote', 'its result or stream may quote'],
         ['emit', 'messages that it then wrote'],
       ]) {
         await app.result(await start(how, how, 'hello'));
-        for (const _ of ['once', 'again']) expect((await app.forgetUser(how)).unreached).toEqual([expect.stringContaining(note)]);
+        for (const _ of ['once', 'again']) {
+          expect((await app.forgetUser(how)).unreached).toEqual([expect.stringContaining(note)]);
+        }
       }
       const { id } = await app.send(Case, { how: 'late' });
       await app.signal(id, 'comment', { author: 'cy' });
-      expect((await app.forgetUser('cy')).unreached).toEqual([expect.stringContaining('no known contract')]);
+      expect((await app.forgetUser('cy')).unreached).toEqual([
+        expect.stringContaining('no known contract'),
+      ]);
       await expectVerified(place);
     });
 
@@ -646,8 +806,14 @@ export function erasureTests(newPlace) {
           ctx.emit(Owned, { who: 'bob', how: '' });
         }),
         agent('hold', { inputs: [Hold] }, (_, ctx) => ctx.waitForSignal('never')),
-        agent('reader', { inputs: [Owned] }, async (_, ctx) => void (await ctx.waitForSignal('note'), (isRead = true))),
-        agent('sender', { offers: [Tell] }, (data, ctx) => ctx.sendSignal(data.how, 'note', data.text)),
+        agent(
+          'reader',
+          { inputs: [Owned] },
+          async (_, ctx) => void (await ctx.waitForSignal('note'), (isRead = true)),
+        ),
+        agent('sender', { offers: [Tell] }, (data, ctx) =>
+          ctx.sendSignal(data.how, 'note', data.text),
+        ),
       ];
       let isRead = false;
       const app = await place.open(fleet({ name: 'shop', agents }));

@@ -1,4 +1,6 @@
-/** Random operations on a simulated fleet, compared with a model of what the outside world has seen. */
+/**
+ * Random operations on a simulated fleet, compared with a model of what the outside world has seen.
+ */
 import { afterEach, expect, it, vi } from 'vitest';
 import { AgentCircuit } from '../../../src/features/fleet/engine/core/limits/breaker.ts';
 import { Budgets } from '../../../src/features/fleet/engine/core/limits/budgets.ts';
@@ -11,7 +13,9 @@ import { scaled } from '../../seeds.ts';
 const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
 const [LIMIT, CONCURRENCY, CRASHES, STORAGE_ERRORS] = [6, 2, 2, 2];
 const KINDS = ['healthy', 'flaky', 'poison', 'broken', 'listener', 'spender'];
-const Order = defineContract('order', Type.Object({ name: Type.String(), kind: Type.String() }), { orderingKey: 'name' });
+const Order = defineContract('order', Type.Object({ name: Type.String(), kind: Type.String() }), {
+  orderingKey: 'name',
+});
 const Ship = defineContract('ship', Order.schema);
 const Think = defineContract('think', Type.Object({ name: Type.String() }));
 
@@ -21,7 +25,9 @@ function shop(world) {
     const place = `${owner} ${name}`;
     const run = ({ idempotencyKey }) => {
       if (world.stored.has(place)) world.violations.add(`a stored step ran again: ${place}`);
-      if ((world.keys.get(place) ?? idempotencyKey) !== idempotencyKey) world.violations.add(`a key changed: ${place}`);
+      if ((world.keys.get(place) ?? idempotencyKey) !== idempotencyKey) {
+        world.violations.add(`a key changed: ${place}`);
+      }
       world.keys.set(place, idempotencyKey);
       return effect?.();
     };
@@ -49,17 +55,23 @@ function shop(world) {
     while (heard.at(-1) !== 'end') {
       if (kind !== 'listener') break;
       const [signal, timeout] = [ctx.waitForSignal('note'), ctx.sleep(2 * HOUR)];
-      const note = world.hasExplicitRace ? (await ctx.race({ signal, timeout })).value : await Promise.race([signal, timeout]);
+      const note = world.hasExplicitRace
+        ? (await ctx.race({ signal, timeout })).value
+        : await Promise.race([signal, timeout]);
       if (note === undefined) await ctx.sleep(2 * HOUR);
       else heard.push(note);
     }
     await ctx.call(Ship, { name, kind });
     return heard;
   });
-  const ship = agent('ship', { offers: [Ship], maxAttempts: 2, breaker: false }, async ({ name, kind }, ctx) => {
-    await step(ctx, name, 'label');
-    await step(ctx, name, 'courier', () => kind === 'broken' && !world.isRepaired && fail());
-  });
+  const ship = agent(
+    'ship',
+    { offers: [Ship], maxAttempts: 2, breaker: false },
+    async ({ name, kind }, ctx) => {
+      await step(ctx, name, 'label');
+      await step(ctx, name, 'courier', () => kind === 'broken' && !world.isRepaired && fail());
+    },
+  );
   const think = agent(
     'think',
     { offers: [Think], concurrency: CONCURRENCY, budget: { usd: LIMIT, perMs: DAY } },
@@ -68,7 +80,9 @@ function shop(world) {
         world.spent.push(Math.floor(world.app.now / DAY));
         ctx.spend({ usd: 1 });
       };
-      for (let i = 0; i < 14; i++) await step(ctx, name, `model ${i}`, pay, i % 2 ? { reserve: { usd: 1 } } : undefined);
+      for (let i = 0; i < 14; i++) {
+        await step(ctx, name, `model ${i}`, pay, i % 2 ? { reserve: { usd: 1 } } : undefined);
+      }
     },
   );
   return fleet({ name: 'shop', agents: [order, ship, think], keepResultsMs: Infinity });
@@ -76,27 +90,47 @@ function shop(world) {
 
 /** Returns the promises that were broken. */
 async function play(seed, hasExplicitRace = false) {
-  const sets = Object.fromEntries(['stored', 'failed', 'refunded', 'violations'].map((name) => [name, new Set()]));
-  const world = { ...sets, keys: new Map(), spent: [], isRepaired: false, app: null, hasExplicitRace };
+  const sets = Object.fromEntries(
+    ['stored', 'failed', 'refunded', 'violations'].map((name) => [name, new Set()]),
+  );
+  const world = {
+    ...sets,
+    keys: new Map(),
+    spent: [],
+    isRepaired: false,
+    app: null,
+    hasExplicitRace,
+  };
   const random = seededRandom(`model/${seed}`);
   const pick = (list) => list[random.below(Math.max(1, list.length))];
   const check = (holds, what) => holds || world.violations.add(what);
   const orders = [];
   const send = async (kind) => {
     const name = `${kind}-${orders.length}`;
-    orders.push({ name, kind, notes: [], isCancelled: false, id: (await world.app.send(Order, { name, kind })).id });
+    orders.push({
+      name,
+      kind,
+      notes: [],
+      isCancelled: false,
+      id: (await world.app.send(Order, { name, kind })).id,
+    });
     return orders.at(-1);
   };
-  const note = async (one, text) => (await world.app.signal(one.id, 'note', text)) && one.notes.push(text);
+  const note = async (one, text) =>
+    (await world.app.signal(one.id, 'note', text)) && one.notes.push(text);
   // A caller that is retried first takes up the letter of its callee.
-  const retryLetter = ({ key }) => world.app.retry(key).catch((error) => expect(error.code).toBe('not-found'));
+  const retryLetter = ({ key }) =>
+    world.app.retry(key).catch((error) => expect(error.code).toBe('not-found'));
   const actions = [
     () => send(pick(KINDS)),
     () => send(pick(KINDS)),
     () => world.app.advance(pick([100, 5000, MINUTE, 3 * HOUR])),
     () => note(pick(orders.filter(({ kind }) => kind === 'listener')), `note ${world.app.now}`),
     () => world.app.advance(3 * HOUR).then(() => note(orders[0], `late ${world.app.now}`)),
-    async () => Promise.all((await world.app.deadLetters()).filter(() => random.chance(0.5)).map(retryLetter)),
+    async () =>
+      Promise.all(
+        (await world.app.deadLetters()).filter(() => random.chance(0.5)).map(retryLetter),
+      ),
     async () => {
       const one = pick(orders.slice(2));
       if (one === undefined || random.chance(0.5)) return;
@@ -109,7 +143,9 @@ async function play(seed, hasExplicitRace = false) {
     world.app = app;
     for (const kind of ['listener', 'spender']) await send(kind);
     for (let i = 0; i < 25; i++) await pick(actions)();
-    await Promise.all(Array.from({ length: 12 }, (_, n) => app.send(Order, { name: `burst-${n}`, kind: 'poison' })));
+    await Promise.all(
+      Array.from({ length: 12 }, (_, n) => app.send(Order, { name: `burst-${n}`, kind: 'poison' })),
+    );
     await app.advance(40_000);
     const { id } = await send('healthy');
     await app.advance(15_000);
@@ -122,18 +158,25 @@ async function play(seed, hasExplicitRace = false) {
     for (let day = 0; day < 60 && (await app.status()).open > 0; day++) await app.advance(DAY);
     for (const { id: own, name, kind, notes, isCancelled } of orders) {
       if (kind === 'poison') continue;
-      const result = (await app.isPending(own)) ? 'open' : await app.result(own).catch(({ code }) => code);
+      const result = (await app.isPending(own))
+        ? 'open'
+        : await app.result(own).catch(({ code }) => code);
       if (isCancelled && result === 'cancelled') {
-        check(world.refunded.has(name) || !world.stored.has(`${name} charge`), `no refund: ${name}`);
+        check(
+          world.refunded.has(name) || !world.stored.has(`${name} charge`),
+          `no refund: ${name}`,
+        );
       } else if (kind === 'listener') {
         check(
           String([result].flat().map(String).toSorted()) === String(notes.map(String).toSorted()),
           `a signal was lost or doubled: ${name}`,
         );
-        // A wait that has lost a `Promise.race` may hold a signal while another of the same moment overtakes it.
+        // A wait that has lost a `Promise.race` may hold a signal while another of the same moment
+        // overtakes it.
         const sentAt = (text) => Number(text.split(' ')[1]);
         const isInPlace = (text, i) =>
-          text === notes[i] || (!hasExplicitRace && Math.abs(sentAt(text) - sentAt(notes[i] ?? '')) < 100);
+          text === notes[i] ||
+          (!hasExplicitRace && Math.abs(sentAt(text) - sentAt(notes[i] ?? '')) < 100);
         check([result].flat().every(isInPlace), `signals changed their order: ${name}`);
       } else {
         check(
@@ -155,23 +198,39 @@ async function play(seed, hasExplicitRace = false) {
 
 afterEach(() => void vi.restoreAllMocks());
 
-it('a fleet keeps its guarantees for steps, signals, budgets and progress under random failures', async ({ annotate }) => {
+it('a fleet keeps its guarantees for steps, signals, budgets and progress under random failures', async ({
+  annotate,
+}) => {
   await annotate('each seed simulates weeks of a fleet');
   for (let seed = 1; seed <= scaled(8, 1000); seed++) {
-    for (const hasExplicitRace of [false, true]) expect(await play(seed, hasExplicitRace), `seed ${seed}`).toEqual([]);
+    for (const hasExplicitRace of [false, true]) {
+      expect(await play(seed, hasExplicitRace), `seed ${seed}`).toEqual([]);
+    }
   }
 }, 3_600_000);
 
 it.for([
-  ['a stored step ran again', () => vi.spyOn(Recovery.prototype, 'retry').mockImplementation(retryFromStart)],
+  [
+    'a stored step ran again',
+    () => vi.spyOn(Recovery.prototype, 'retry').mockImplementation(retryFromStart),
+  ],
   ['a signal was lost', () => vi.spyOn(Waits.prototype, 'take').mockReturnValue(null)],
-  ['a budget was overspent', () => ['admit', 'hasRoom'].map((name) => vi.spyOn(Budgets.prototype, name).mockReturnValue(true))],
-  ['a healthy key did not finish', () => vi.spyOn(AgentCircuit.prototype, 'admit').mockImplementation(admitAsRetry)],
+  [
+    'a budget was overspent',
+    () =>
+      ['admit', 'hasRoom'].map((name) => vi.spyOn(Budgets.prototype, name).mockReturnValue(true)),
+  ],
+  [
+    'a healthy key did not finish',
+    () => vi.spyOn(AgentCircuit.prototype, 'admit').mockImplementation(admitAsRetry),
+  ],
 ])('the checker detects an injected bug where %s', async ([violation, plant], { annotate }) => {
   await annotate('each seed simulates weeks of a fleet');
   plant();
   const found = [];
-  for (let seed = 1; seed <= 12 && !found.join().includes(violation); seed++) found.push(...(await play(seed)));
+  for (let seed = 1; seed <= 12 && !found.join().includes(violation); seed++) {
+    found.push(...(await play(seed)));
+  }
   expect(found.join()).toContain(violation);
 });
 

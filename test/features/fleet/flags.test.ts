@@ -24,7 +24,9 @@ it('a feature flag change applies to the next message and survives a restart, an
   expect(await app.call(Ask, { key: 'a' })).toBe('fast');
   await app.close();
   const again = await opened(shop, { home });
-  expect(await again.flags()).toMatchObject([{ name: 'mode', setting: { value: 'fast', by: 'ops', reason: 'trial' } }]);
+  expect(await again.flags()).toMatchObject([
+    { name: 'mode', setting: { value: 'fast', by: 'ops', reason: 'trial' } },
+  ]);
   expect(await again.call(Ask, { key: 'a' })).toBe('fast');
   await again.resetFlag('mode');
   expect(await again.call(Ask, { key: 'a' })).toBe('safe');
@@ -69,7 +71,11 @@ it("a stored flag value that new code no longer allows is reported, and the flag
   await app.setFlag(Mode, 'fast');
   await app.close();
   const narrow = await opened(
-    fleet({ name: 'shop', agents: [reader], flags: [defineFlag('mode', { default: 'safe', values: ['safe'] })] }),
+    fleet({
+      name: 'shop',
+      agents: [reader],
+      flags: [defineFlag('mode', { default: 'safe', values: ['safe'] })],
+    }),
     { home },
   );
   expect(await narrow.call(Ask, { key: 'a' })).toBe('safe');
@@ -80,10 +86,16 @@ it('invalid feature flag definitions, values and names are refused, and change n
   expect(() => defineFlag('a b', { default: true })).toThrow('"name" must be');
   expect(() => defineFlag('a', { default: 5, max: 3 })).toThrow('"default" must be a number');
   expect(() => defineFlag('a', { default: 1, values: [1, '2'] })).toThrow('"values[1]" must be');
-  expect(() => fleet({ name: 'shop', agents: [reader], flags: [Mode, defineFlag('mode', { default: 1 })] })).toThrow('two flags');
+  expect(() =>
+    fleet({ name: 'shop', agents: [reader], flags: [Mode, defineFlag('mode', { default: 1 })] }),
+  ).toThrow('two flags');
   const app = await opened(shop);
-  for (const value of ['slow', true, NaN, null]) await expect(app.setFlag(Mode, value)).rejects.toThrow('"value" must be');
-  await expect(app.setFlag('mood', 'fast')).rejects.toThrow('the fleet has no flag mood: its option "flags" lists mode');
+  for (const value of ['slow', true, NaN, null]) {
+    await expect(app.setFlag(Mode, value)).rejects.toThrow('"value" must be');
+  }
+  await expect(app.setFlag('mood', 'fast')).rejects.toThrow(
+    'the fleet has no flag mood: its option "flags" lists mode',
+  );
   await expect(app.setFlag(Mode, 'fast', { percent: 101 })).rejects.toThrow('"percent" must be');
   expect(await app.flags()).toMatchObject([{ setting: null }]);
   const forgetful = await opened(fleet({ name: 'shop', agents: [reader] }));
@@ -91,10 +103,15 @@ it('invalid feature flag definitions, values and names are refused, and change n
 });
 
 it('a simulation takes values for flags, and the fuzzer uses the defaults', async () => {
-  const mode = async (options) => (await simulateFleet(shop, options, (app) => app.call(Ask, { key: 'a' })))[0].value;
+  const mode = async (options) =>
+    (await simulateFleet(shop, options, (app) => app.call(Ask, { key: 'a' })))[0].value;
   expect(await mode({})).toBe('safe');
   expect(await mode({ flags: { mode: 'fast' } })).toBe('fast');
   await expect(mode({ flags: { mode: 'slow' } })).rejects.toThrow('"flags.mode" must be one of');
-  const failing = agent('failing', { inputs: [Ask] }, async (_, ctx) => Promise.reject(new Error(await ctx.flag(Mode))));
-  expect((await fuzzAgent(failing, { seed: '1', messages: 1 })).findings).toMatchObject([{ what: 'safe' }]);
+  const failing = agent('failing', { inputs: [Ask] }, async (_, ctx) =>
+    Promise.reject(new Error(await ctx.flag(Mode))),
+  );
+  expect((await fuzzAgent(failing, { seed: '1', messages: 1 })).findings).toMatchObject([
+    { what: 'safe' },
+  ]);
 });

@@ -16,7 +16,9 @@ it("sub-agents keep to their user's budget through crashes, and continue when it
   const estimate = () => ({ ceiling: { usd: 3 }, expected: { usd: 1 }, details: {} });
   const topics = Array.from({ length: 8 }, (_, topic) => ({ topic }));
   const agents = [
-    agent('lead', { offers: [Ask], perKey: { budget: { usd: 5, perMs: DAY } } }, (_, ctx) => ctx.callAll(Research, topics)),
+    agent('lead', { offers: [Ask], perKey: { budget: { usd: 5, perMs: DAY } } }, (_, ctx) =>
+      ctx.callAll(Research, topics),
+    ),
     agent('researcher', { offers: [Research] }, (_, ctx) =>
       ctx.step('model', () => ((days[days.length - 1] += 1), ctx.spend({ usd: 1 })), { estimate }),
     ),
@@ -37,14 +39,20 @@ it("sub-agents keep to their user's budget through crashes, and continue when it
 
 describe('under a budget, a step that states no cost', () => {
   const desk = (handler, usd = 1) =>
-    fleet({ name: 'desk', agents: [agent('worker', { offers: [Research] }, handler)], budget: { usd } });
+    fleet({
+      name: 'desk',
+      agents: [agent('worker', { offers: [Research] }, handler)],
+      budget: { usd },
+    });
   const account = async (app) => (await app.status()).budget;
 
   it('makes only the steps of its own call site wait until it has first finished', async () => {
     const first = Promise.withResolvers();
     const started = [];
     const handler = ({ topic }, ctx) =>
-      topic < 9 ? ctx.step('slow', () => (started.push(topic), first.promise)) : ctx.step('quick', () => 'done');
+      topic < 9
+        ? ctx.step('slow', () => (started.push(topic), first.promise))
+        : ctx.step('quick', () => 'done');
     const app = await opened(desk(handler));
     const slow = Promise.all([1, 2].map((topic) => app.call(Research, { topic })));
     await expect.poll(async () => (await app.status()).agents[0].awaitingBudget, PATIENT).toBe(1);
@@ -57,7 +65,8 @@ describe('under a budget, a step that states no cost', () => {
   it('runs beside the others of its call site once that has cost nothing', async () => {
     const together = Promise.withResolvers();
     let arrived = 0;
-    const meet = (topic) => topic === 0 || ((arrived += 1) === 5 && together.resolve(), together.promise);
+    const meet = (topic) =>
+      topic === 0 || ((arrived += 1) === 5 && together.resolve(), together.promise);
     const app = await opened(desk(({ topic }, ctx) => ctx.step('meet', () => meet(topic))));
     await app.call(Research, { topic: 0 });
     await Promise.all([1, 2, 3, 4, 5].map((topic) => app.call(Research, { topic })));
@@ -67,7 +76,9 @@ describe('under a budget, a step that states no cost', () => {
   it('reserves the most that its call site has cost, also after a restart, and is charged that if it is interrupted', async () => {
     const handler = ({ topic }, ctx) =>
       ctx.step('search', ({ signal }) =>
-        topic > 0 ? ctx.spend({ usd: topic }) : once(signal, 'abort').then(() => signal.throwIfAborted()),
+        topic > 0
+          ? ctx.spend({ usd: topic })
+          : once(signal, 'abort').then(() => signal.throwIfAborted()),
       );
     const home = newHome();
     const before = await opened(desk(handler, 20), { home });
@@ -78,7 +89,9 @@ describe('under a budget, a step that states no cost', () => {
     const { id } = await app.send(Research, { topic: 0 });
     await expect.poll(() => account(app), PATIENT).toMatchObject({ reserved: { usd: 3 } });
     await app.cancel(id);
-    await expect.poll(() => account(app), PATIENT).toMatchObject({ used: { usd: 9 }, isEstimate: true });
+    await expect
+      .poll(() => account(app), PATIENT)
+      .toMatchObject({ used: { usd: 9 }, isEstimate: true });
   });
 
   it('learns nothing from an attempt that fails without a cost', async () => {
@@ -92,7 +105,12 @@ describe('under a budget, a step that states no cost', () => {
     };
     const app = await opened(desk((_, ctx) => ctx.step('search', search(ctx))));
     await Promise.all([1, 2, 3, 4, 5, 6].map((topic) => app.send(Research, { topic })));
-    await expect.poll(async () => (await account(app)).exhausted && (await app.status()).agents[0].running, PATIENT).toBe(0);
+    await expect
+      .poll(
+        async () => (await account(app)).exhausted && (await app.status()).agents[0].running,
+        PATIENT,
+      )
+      .toBe(0);
     expect(cents).toBe(100);
   });
 });

@@ -1,4 +1,5 @@
-// Budgets that hold with no option, for any way to open a fleet. A meter outside Skein counts the cents.
+// Budgets that hold with no option, for any way to open a fleet. A meter outside Skein counts the
+// cents.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { agent, defineContract, fleet, Type } from '../../../src/entry/fleet.ts';
@@ -25,9 +26,14 @@ function newMeter() {
   return Object.assign(meter, { bill });
 }
 
-/** Waits until a budget has stopped the fleet: the meter has reached `cents`, and nothing has run for a while. */
+/**
+ * Waits until a budget has stopped the fleet: the meter has reached `cents`, and nothing has run
+ * for a while.
+ */
 async function stopped(app, meter, cents) {
-  await expect.poll(() => Object.values(meter.cents).reduce((a, b) => a + b, 0), PATIENT).toBeGreaterThanOrEqual(cents);
+  await expect
+    .poll(() => Object.values(meter.cents).reduce((a, b) => a + b, 0), PATIENT)
+    .toBeGreaterThanOrEqual(cents);
   for (let quiet = 0; quiet < 5; await sleep(100)) {
     quiet = (await app.status()).agents.some(({ running }) => running > 0) ? 0 : quiet + 1;
   }
@@ -41,7 +47,9 @@ export function heldBudgetTests(open) {
   ])('parallel steps with %s keep to a budget without a reservation', async (_, name) => {
     const meter = newMeter();
     const worker = agent('worker', { offers: [Research] }, (_topic, ctx) =>
-      ctx.map(TOPICS, { key: ({ topic }) => topic }, ({ topic }, item) => item.step(name(topic), () => meter.bill(ctx, 25))),
+      ctx.map(TOPICS, { key: ({ topic }) => topic }, ({ topic }, item) =>
+        item.step(name(topic), () => meter.bill(ctx, 25)),
+      ),
     );
     const app = await open(fleet({ name: 'desk', agents: [worker], budget: { usd: 1 } }));
     await Promise.all(TOPICS.map((topic) => app.send(Research, topic)));
@@ -57,22 +65,27 @@ export function heldBudgetTests(open) {
     ['calls', 'a ceiling', callAll, { estimate }],
     ['calls', 'nothing', callAll, {}],
     ['starts', 'a ceiling', startAll, { estimate }],
-  ])("the agents that a handler %s spend from its user's budget, if they reserve %s", async (_, __, delegate, options) => {
-    const meter = newMeter();
-    const model = (ctx) => ctx.step('model', () => meter.bill(ctx), options);
-    const agents = [
-      agent('lead', { offers: [Ask], perKey: { budget: { usd: 1 } } }, (ask, ctx) =>
-        Promise.all([model(ctx), delegate(ask, ctx)]),
-      ),
-      agent('researcher', { offers: [Research] }, (topic, ctx) => (topic.topic < 4 ? model(ctx) : ctx.call(Lookup, topic))),
-      agent('librarian', { offers: [Lookup] }, (_topic, ctx) => model(ctx)),
-    ];
-    const app = await open(fleet({ name: 'desk', agents }));
-    for (const from of ['ada', 'ada', 'ada']) await app.send(Ask, { from });
-    await stopped(app, meter, 100);
-    // The first step of each sub-agent has no cost to reserve.
-    expect(meter.cents.ada).toBeLessThanOrEqual(Object.keys(options).length === 0 ? 120 : 100);
-  });
+  ])(
+    "the agents that a handler %s spend from its user's budget, if they reserve %s",
+    async (_, __, delegate, options) => {
+      const meter = newMeter();
+      const model = (ctx) => ctx.step('model', () => meter.bill(ctx), options);
+      const agents = [
+        agent('lead', { offers: [Ask], perKey: { budget: { usd: 1 } } }, (ask, ctx) =>
+          Promise.all([model(ctx), delegate(ask, ctx)]),
+        ),
+        agent('researcher', { offers: [Research] }, (topic, ctx) =>
+          topic.topic < 4 ? model(ctx) : ctx.call(Lookup, topic),
+        ),
+        agent('librarian', { offers: [Lookup] }, (_topic, ctx) => model(ctx)),
+      ];
+      const app = await open(fleet({ name: 'desk', agents }));
+      for (const from of ['ada', 'ada', 'ada']) await app.send(Ask, { from });
+      await stopped(app, meter, 100);
+      // The first step of each sub-agent has no cost to reserve.
+      expect(meter.cents.ada).toBeLessThanOrEqual(Object.keys(options).length === 0 ? 120 : 100);
+    },
+  );
 
   it("sub-agents run in parallel, and one user's exhausted budget does not stop those of another", async () => {
     const Free = defineContract('free', Type.Integer());
@@ -81,7 +94,9 @@ export function heldBudgetTests(open) {
     let arrived = 0;
     const meet = () => ((arrived += 1) === 8 && together.resolve(), together.promise);
     const agents = [
-      agent('lead', { offers: [Ask], perKey: { budget: { usd: 1 } } }, (_, ctx) => ctx.callAll(Free, [1, 2, 3, 4, 5, 6, 7, 8])),
+      agent('lead', { offers: [Ask], perKey: { budget: { usd: 1 } } }, (_, ctx) =>
+        ctx.callAll(Free, [1, 2, 3, 4, 5, 6, 7, 8]),
+      ),
       agent('researcher', { offers: [Free] }, (_, ctx) =>
         ctx.step('model', () => meet().then(() => meter.bill(ctx)), { reserve: { usd: 0.1 } }),
       ),
@@ -97,25 +112,32 @@ export function heldBudgetTests(open) {
   it.each([
     ['an amount', { reserve: { usd: 0.1 } }],
     ['a ceiling', { estimate }],
-  ])('the agents that a shard calls keep to its maxCostUsd for each message, if they reserve %s', async (_, options) => {
-    const meter = newMeter();
-    const model = (ctx) => ctx.step('model', () => meter.bill(ctx), options);
-    const lead = async (_ask, ctx) => {
-      await model(ctx);
-      const outcomes = await Promise.allSettled(TOPICS.map((topic) => ctx.call(Research, topic)));
-      return outcomes.flatMap(({ reason }) => reason?.message ?? []);
-    };
-    const agents = [
-      shard('lead', { offers: [Ask], maxCostUsd: 0.5 }, lead),
-      agent('researcher', { offers: [Research] }, (topic, ctx) => (topic.topic < 4 ? model(ctx) : ctx.call(Lookup, topic))),
-      agent('librarian', { offers: [Lookup] }, (_topic, ctx) => model(ctx)),
-    ];
-    const app = await open(fleet({ name: 'desk', agents }));
-    for (const from of ['ada', 'bo']) {
-      expect(await app.call(Ask, { from })).toEqual(Array(4).fill(expect.stringContaining('maxCostUsd of lead')));
-    }
-    expect(meter.cents).toEqual({ ada: 50, bo: 50 });
-  });
+  ])(
+    'the agents that a shard calls keep to its maxCostUsd for each message, if they reserve %s',
+    async (_, options) => {
+      const meter = newMeter();
+      const model = (ctx) => ctx.step('model', () => meter.bill(ctx), options);
+      const lead = async (_ask, ctx) => {
+        await model(ctx);
+        const outcomes = await Promise.allSettled(TOPICS.map((topic) => ctx.call(Research, topic)));
+        return outcomes.flatMap(({ reason }) => reason?.message ?? []);
+      };
+      const agents = [
+        shard('lead', { offers: [Ask], maxCostUsd: 0.5 }, lead),
+        agent('researcher', { offers: [Research] }, (topic, ctx) =>
+          topic.topic < 4 ? model(ctx) : ctx.call(Lookup, topic),
+        ),
+        agent('librarian', { offers: [Lookup] }, (_topic, ctx) => model(ctx)),
+      ];
+      const app = await open(fleet({ name: 'desk', agents }));
+      for (const from of ['ada', 'bo']) {
+        expect(await app.call(Ask, { from })).toEqual(
+          Array(4).fill(expect.stringContaining('maxCostUsd of lead')),
+        );
+      }
+      expect(meter.cents).toEqual({ ada: 50, bo: 50 });
+    },
+  );
 
   it("a user's export has what an open callee has spent", async () => {
     const agents = [
@@ -127,14 +149,18 @@ export function heldBudgetTests(open) {
     ];
     const app = await open(fleet({ name: 'desk', agents }));
     await app.send(Ask, { from: 'ada' });
-    await expect.poll(async () => (await app.exportUser('ada')).report.spending, PATIENT).toEqual({ tokens: 7, usd: 1 });
+    await expect
+      .poll(async () => (await app.exportUser('ada')).report.spending, PATIENT)
+      .toEqual({ tokens: 7, usd: 1 });
   });
 
   it("a called agent spends from its caller's budget, which does not limit its other callers", async () => {
     const meter = newMeter();
     const agents = [
       agent('lead', { offers: [Ask], budget: { usd: 0.5 } }, callAll),
-      agent('researcher', { offers: [Research] }, (_, ctx) => ctx.step('model', () => meter.bill(ctx), { estimate })),
+      agent('researcher', { offers: [Research] }, (_, ctx) =>
+        ctx.step('model', () => meter.bill(ctx), { estimate }),
+      ),
     ];
     const app = await open(fleet({ name: 'desk', agents }));
     await app.send(Ask, { from: 'ada' });

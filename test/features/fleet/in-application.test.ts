@@ -17,11 +17,17 @@ describe('a step that always fails', () => {
     const times = [];
     let app;
     const fail = () => Promise.reject(nextError(times.push(app.now)));
-    const worker = agent('worker', { offers: [Job], ...agentOptions }, (_, ctx) => ctx.step('call', fail, stepOptions));
-    await simulateFleet(fleet({ name: 'shop', agents: [worker] }), { faults: false }, async (simulated) => {
-      app = simulated;
-      await expect(app.call(Job, null)).rejects.toMatchObject({ code: 'message-failed' });
-    });
+    const worker = agent('worker', { offers: [Job], ...agentOptions }, (_, ctx) =>
+      ctx.step('call', fail, stepOptions),
+    );
+    await simulateFleet(
+      fleet({ name: 'shop', agents: [worker] }),
+      { faults: false },
+      async (simulated) => {
+        app = simulated;
+        await expect(app.call(Job, null)).rejects.toMatchObject({ code: 'message-failed' });
+      },
+    );
     return times;
   }
   const refused = () => errorWith({ code: 'ECONNREFUSED' });
@@ -39,7 +45,11 @@ describe('a step that always fails', () => {
 
   it.each([
     ['an outage that only its text names', () => new Error('connect ECONNREFUSED: 503'), {}],
-    ['an error that may have had an effect', () => errorWith({ code: 'ECONNRESET', status: 500 }), {}],
+    [
+      'an error that may have had an effect',
+      () => errorWith({ code: 'ECONNRESET', status: 500 }),
+      {},
+    ],
     ["the agent's maxAttempts", refused, { agentOptions: { maxAttempts: 5 } }],
     ["the step's maxAttempts", refused, { stepOptions: { maxAttempts: 5 } }],
     ["the step's shouldRetry", refused, { stepOptions: { shouldRetry: () => true } }],
@@ -48,25 +58,29 @@ describe('a step that always fails', () => {
   });
 
   it('has five attempts for another error after an outage', async () => {
-    expect(await attempts((attempt) => (attempt <= 7 ? refused() : new Error('a bug')))).toHaveLength(12);
+    expect(
+      await attempts((attempt) => (attempt <= 7 ? refused() : new Error('a bug'))),
+    ).toHaveLength(12);
   });
 });
 
-it.each([{ rateLimit: { max: 5, perMs: 1000 } }, { perKey: { rateLimit: { max: 5, perMs: 1000 } } }])(
-  "counts a step's retries against %j",
-  async (limit) => {
-    let calls = 0;
-    const fail = () => Promise.reject(new Error(`call ${(calls += 1)} failed`));
-    const retries = { maxAttempts: 100, backoff: { initialMs: 100, maxMs: 100 } };
-    const worker = agent('worker', { inputs: [Job], ...limit }, (_, ctx) => ctx.step('push', fail, retries));
-    await simulateFleet(fleet({ name: 'crm', agents: [worker] }), { faults: false }, async (app) => {
-      for (let i = 0; i < 10; i++) await app.send(Job, null);
-      await app.advance(8000);
-      expect(calls).toBeGreaterThan(30);
-      expect(calls).toBeLessThanOrEqual(50);
-    });
-  },
-);
+it.each([
+  { rateLimit: { max: 5, perMs: 1000 } },
+  { perKey: { rateLimit: { max: 5, perMs: 1000 } } },
+])("counts a step's retries against %j", async (limit) => {
+  let calls = 0;
+  const fail = () => Promise.reject(new Error(`call ${(calls += 1)} failed`));
+  const retries = { maxAttempts: 100, backoff: { initialMs: 100, maxMs: 100 } };
+  const worker = agent('worker', { inputs: [Job], ...limit }, (_, ctx) =>
+    ctx.step('push', fail, retries),
+  );
+  await simulateFleet(fleet({ name: 'crm', agents: [worker] }), { faults: false }, async (app) => {
+    for (let i = 0; i < 10; i++) await app.send(Job, null);
+    await app.advance(8000);
+    expect(calls).toBeGreaterThan(30);
+    expect(calls).toBeLessThanOrEqual(50);
+  });
+});
 
 it('handles each emitted key once and in order under faults', async () => {
   const Batch = defineContract('batch', Type.Array(Type.Integer()));
@@ -75,33 +89,49 @@ it('handles each emitted key once and in order under faults', async () => {
   const split = agent('split', { inputs: [Batch], outputs: [Item], order: 'all' }, (list, ctx) => {
     for (const n of list) ctx.emit(Item, { n });
   });
-  const count = agent('count', { inputs: [Item], outputs: [Seen], order: 'all' }, ({ n }, ctx) => ctx.emit(Seen, n));
-  await simulateFleet(fleet({ name: 'desk', agents: [split, count] }), { seeds: 10 }, async (app) => {
-    await app.send(Batch, [1, 2, 1, 3]);
-    await app.send(Batch, [3, 4, 2]);
-    await app.settled();
-    expect((await app.outputs()).map(({ message }) => message.data)).toEqual([1, 2, 3, 4]);
-  });
+  const count = agent('count', { inputs: [Item], outputs: [Seen], order: 'all' }, ({ n }, ctx) =>
+    ctx.emit(Seen, n),
+  );
+  await simulateFleet(
+    fleet({ name: 'desk', agents: [split, count] }),
+    { seeds: 10 },
+    async (app) => {
+      await app.send(Batch, [1, 2, 1, 3]);
+      await app.send(Batch, [3, 4, 2]);
+      await app.settled();
+      expect((await app.outputs()).map(({ message }) => message.data)).toEqual([1, 2, 3, 4]);
+    },
+  );
 });
 
 it('lets no emitted duplicate replace a debounced message, and forgets a key after a day', async () => {
   const Edit = defineContract('edit', Type.Integer());
   const Save = defineContract('save', Type.Object({ n: Type.Integer() }), { idempotency: 'n' });
   const saved = [];
-  const editor = agent('editor', { inputs: [Edit], outputs: [Save] }, (n, ctx) => ctx.emit(Save, { n }));
-  const saver = agent('saver', { inputs: [Save], order: 'all', debounce: { ms: 5000 } }, ({ n }) => void saved.push(n));
+  const editor = agent('editor', { inputs: [Edit], outputs: [Save] }, (n, ctx) =>
+    ctx.emit(Save, { n }),
+  );
+  const saver = agent(
+    'saver',
+    { inputs: [Save], order: 'all', debounce: { ms: 5000 } },
+    ({ n }) => void saved.push(n),
+  );
   collectWarnings();
-  await simulateFleet(fleet({ name: 'docs', agents: [editor, saver] }), { faults: false }, async (app) => {
-    for (const [n, pauseMs] of [
-      [1, 9000],
-      [2, 1000],
-      [1, 90_000_000],
-      [1, 9000],
-    ]) {
-      await app.send(Edit, n);
-      await app.advance(pauseMs);
-    }
-  });
+  await simulateFleet(
+    fleet({ name: 'docs', agents: [editor, saver] }),
+    { faults: false },
+    async (app) => {
+      for (const [n, pauseMs] of [
+        [1, 9000],
+        [2, 1000],
+        [1, 90_000_000],
+        [1, 9000],
+      ]) {
+        await app.send(Edit, n);
+        await app.advance(pauseMs);
+      }
+    },
+  );
   expect(saved).toEqual([1, 2, 1]);
 });
 
@@ -116,13 +146,18 @@ it('finds a delayed message that new code would reject', async () => {
   const home = newHome();
   const site = (fields) => {
     const Remind = defineContract('remind', z.object(fields));
-    return [fleet({ name: 'site', agents: [agent('reminder', { inputs: [Remind] }, () => {})] }), Remind];
+    return [
+      fleet({ name: 'site', agents: [agent('reminder', { inputs: [Remind] }, () => {})] }),
+      Remind,
+    ];
   };
   const [before, Remind] = site({ email: z.string() });
   const app = await opened(before, { home });
   await app.send(Remind, { email: 'ada' }, { delayMs: 86_400_000 });
   await app.close();
-  expect(JSON.stringify(await site({ address: z.string() })[0].replay({ home }))).toContain('/address');
+  expect(JSON.stringify(await site({ address: z.string() })[0].replay({ home }))).toContain(
+    '/address',
+  );
 });
 
 it('calls onClose for a definition that is replaced, rejected or closed', async () => {
@@ -145,6 +180,8 @@ it('calls onClose for a definition that is replaced, rejected or closed', async 
 });
 
 it('refuses a transaction for an embedded fleet', async () => {
-  const app = await opened(fleet({ name: 'shop', agents: [agent('worker', { inputs: [Job] }, () => {})] }));
+  const app = await opened(
+    fleet({ name: 'shop', agents: [agent('worker', { inputs: [Job] }, () => {})] }),
+  );
   await expect(app.send(Job, null, { transaction: { query() {} } })).rejects.toThrow('"store"');
 });

@@ -1,4 +1,5 @@
-// What a fleet inside an application relies on, embedded and in a cluster. `newPlace` returns one of `places.ts`.
+// What a fleet inside an application relies on, embedded and in a cluster. `newPlace` returns one
+// of `places.ts`.
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
@@ -20,7 +21,9 @@ export function applicationTests(newPlace) {
     });
     const place = await newPlace();
     const onOutput = () => void seen.push(session.getStore());
-    const app = await session.run('ann', () => place.open(fleet({ name: 'shop', agents: [clerk], onOutput })));
+    const app = await session.run('ann', () =>
+      place.open(fleet({ name: 'shop', agents: [clerk], onOutput })),
+    );
     for (const name of ['ann', 'bo']) await session.run(name, () => app.call(Who, name));
     await until(() => seen.length === 6);
     expect(new Set(seen)).toEqual(new Set([undefined]));
@@ -30,8 +33,12 @@ export function applicationTests(newPlace) {
     const place = await newPlace();
     const deploy = (fields) => {
       const Signup = defineContract('signup', z.object(fields));
-      const welcome = agent('welcome', { offers: [Signup] }, (data, ctx) => ctx.waitForSignal('go').then(() => data));
-      return place.open(fleet({ name: 'site', agents: [welcome] })).then((app) => ({ app, Signup }));
+      const welcome = agent('welcome', { offers: [Signup] }, (data, ctx) =>
+        ctx.waitForSignal('go').then(() => data),
+      );
+      return place
+        .open(fleet({ name: 'site', agents: [welcome] }))
+        .then((app) => ({ app, Signup }));
     };
     const email = z.string();
     const first = await deploy({ email });
@@ -50,18 +57,31 @@ export function applicationTests(newPlace) {
 
   it('drops an emitted duplicate for each receiver and user, also after a restart', async () => {
     const place = await newPlace();
-    const Tick = defineContract('tick', Type.Object({ user: Type.String(), bar: Type.String() }), { user: 'user' });
-    const Signal = defineContract('signal', Type.Object({ bar: Type.String() }), { idempotency: 'bar' });
+    const Tick = defineContract('tick', Type.Object({ user: Type.String(), bar: Type.String() }), {
+      user: 'user',
+    });
+    const Signal = defineContract('signal', Type.Object({ bar: Type.String() }), {
+      idempotency: 'bar',
+    });
     const handled = [];
     const drops = [];
     const receiver = (name) =>
-      agent(name, { inputs: [Signal] }, ({ bar }, ctx) => void handled.push(`${name} ${ctx.message.user} ${bar}`));
+      agent(
+        name,
+        { inputs: [Signal] },
+        ({ bar }, ctx) => void handled.push(`${name} ${ctx.message.user} ${bar}`),
+      );
     const source = agent('source', { inputs: [Tick], outputs: [Signal] }, ({ bar }, ctx) => {
       for (let i = 0; i < 2; i++) ctx.emit(Signal, { bar });
     });
     const run = async (ticks) => {
-      const definition = fleet({ name: 'desk', agents: [source, receiver('risk'), receiver('desk')] });
-      const app = await place.open(definition, { onEvent: (event) => event.kind === 'duplicate' && drops.push(event.detail) });
+      const definition = fleet({
+        name: 'desk',
+        agents: [source, receiver('risk'), receiver('desk')],
+      });
+      const app = await place.open(definition, {
+        onEvent: (event) => event.kind === 'duplicate' && drops.push(event.detail),
+      });
       await Promise.all(ticks.map(([user, bar]) => app.send(Tick, { user, bar })));
       await app.settled();
       await app.drain();
@@ -76,10 +96,14 @@ export function applicationTests(newPlace) {
 
   it('drops an emitted duplicate that has another ordering key, and keeps the order of the rest', async () => {
     const Batch = defineContract('batch', Type.Number());
-    const Fill = defineContract('fill', Type.Object({ order: Type.Number(), desk: Type.Number() }), {
-      idempotency: 'order',
-      orderingKey: 'desk',
-    });
+    const Fill = defineContract(
+      'fill',
+      Type.Object({ order: Type.Number(), desk: Type.Number() }),
+      {
+        idempotency: 'order',
+        orderingKey: 'desk',
+      },
+    );
     const orders = Array.from({ length: 20 }, (_, i) => i);
     const handled = [];
     const source = agent('source', { inputs: [Batch], outputs: [Fill] }, (desk, ctx) => {
@@ -94,7 +118,9 @@ export function applicationTests(newPlace) {
 
     const sorted = (fills) => fills.toSorted((a, b) => a.order - b.order);
     expect(sorted(handled).map(({ order }) => order)).toEqual(orders);
-    for (const fills of Map.groupBy(handled, ({ desk }) => desk).values()) expect(fills).toEqual(sorted(fills));
+    for (const fills of Map.groupBy(handled, ({ desk }) => desk).values()) {
+      expect(fills).toEqual(sorted(fills));
+    }
   });
 
   it('makes a dead letter of a sent or emitted message that has not started within its ttl', async () => {
@@ -103,7 +129,9 @@ export function applicationTests(newPlace) {
     const trader = agent('trader', { offers: [Quote], order: 'all' }, (text, ctx) =>
       text === 'blocker' ? ctx.waitForSignal('go') : text,
     );
-    const relay = agent('relay', { inputs: [Relay], outputs: [Quote] }, (_, ctx) => ctx.emit(Quote, 'emitted', { ttl: 50 }));
+    const relay = agent('relay', { inputs: [Relay], outputs: [Quote] }, (_, ctx) =>
+      ctx.emit(Quote, 'emitted', { ttl: 50 }),
+    );
     const app = await (await newPlace()).open(fleet({ name: 'desk', agents: [trader, relay] }));
     await app.send(Quote, 'blocker', { id: 'blocker' });
     await reaches(app, 'blocker', 'waiting');
@@ -120,10 +148,15 @@ export function applicationTests(newPlace) {
   });
 
   it("keeps a dead letter's signals for its retry, and stores no refusal under a key", async () => {
-    const Order = defineContract('order', Type.Object({ customer: Type.String() }), { orderingKey: 'customer' });
+    const Order = defineContract('order', Type.Object({ customer: Type.String() }), {
+      orderingKey: 'customer',
+    });
     let isBroken = true;
     const seller = agent('seller', { offers: [Order] }, async (_, ctx) => {
-      await ctx.step('invoice', () => isBroken && Promise.reject(new NonRetryableError('no template')));
+      await ctx.step(
+        'invoice',
+        () => isBroken && Promise.reject(new NonRetryableError('no template')),
+      );
       return [await ctx.waitForSignal('paid'), await ctx.waitForSignal('paid', { timeoutMs: 1 })];
     });
     const app = await (await newPlace()).open(fleet({ name: 'shop', agents: [seller] }));
@@ -132,7 +165,10 @@ export function applicationTests(newPlace) {
       expect(await app.signal(id, 'paid', id, 'event-1')).toBe(false);
       const receipt = await app.send(Order, { customer: id }, { id });
       await reaches(app, id, 'failed');
-      expect(await app.send(Order, { customer: id }, { id })).toEqual({ id: receipt.id, state: 'failed' });
+      expect(await app.send(Order, { customer: id }, { id })).toEqual({
+        id: receipt.id,
+        state: 'failed',
+      });
       for (let i = 0; i < 2; i++) expect(await app.signal(id, 'paid', id, 'event-1')).toBe(true);
     }
 

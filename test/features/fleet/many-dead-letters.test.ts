@@ -7,7 +7,11 @@ import { DropDead } from '../../../src/core/contracts/host.ts';
 import { InvalidRecord } from '../../../src/features/fleet/compose.ts';
 import { HOT_INPUTS_MAX } from '../../../src/features/fleet/engine/core/index.ts';
 import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/entry/index.ts';
-import { countByAudience, queryHostRecords, retryOrDropLetters } from '../../../src/platform/dead-letters.ts';
+import {
+  countByAudience,
+  queryHostRecords,
+  retryOrDropLetters,
+} from '../../../src/platform/dead-letters.ts';
 import { readStore } from '../../../src/runtime/embedded/store/reading.ts';
 import { until } from '../../support/poll.ts';
 import { cli } from './erasure.ts';
@@ -17,7 +21,9 @@ import { newHome, opened } from './running-fleets.ts';
 const POLLING = { interval: 300 };
 
 const fields = Type.Object({ key: Type.String(), part: Type.Optional(Type.String()) });
-const [Job, Part] = ['job', 'part'].map((name) => defineContract(name, fields, { orderingKey: 'key' }));
+const [Job, Part] = ['job', 'part'].map((name) =>
+  defineContract(name, fields, { orderingKey: 'key' }),
+);
 const Child = defineContract('child', Type.String());
 const FILLER = HOT_INPUTS_MAX + 300;
 
@@ -27,14 +33,18 @@ function shop(options = {}) {
     if (state.isDown) throw new NonRetryableError('the depot is closed');
     state.log.push(name);
   };
-  const job = agent('job', { offers: [Job], breaker: false, concurrency: 64 }, async ({ key, part }, ctx) => {
-    if (key.startsWith('filler')) return finish(key);
-    await ctx.step('charge', () => state.log.push(`charge ${key}`));
-    const child = key === 'parent' ? await ctx.start(Child, 'x') : null;
-    if (part !== undefined) await ctx.call(Part, { key: part });
-    await ctx.step('ship', () => finish(`ship ${key}`));
-    return child === null ? 'done' : ctx.result(child.id);
-  });
+  const job = agent(
+    'job',
+    { offers: [Job], breaker: false, concurrency: 64 },
+    async ({ key, part }, ctx) => {
+      if (key.startsWith('filler')) return finish(key);
+      await ctx.step('charge', () => state.log.push(`charge ${key}`));
+      const child = key === 'parent' ? await ctx.start(Child, 'x') : null;
+      if (part !== undefined) await ctx.call(Part, { key: part });
+      await ctx.step('ship', () => finish(`ship ${key}`));
+      return child === null ? 'done' : ctx.result(child.id);
+    },
+  );
   const callee = agent('part', { offers: [Part], breaker: false }, async (_, ctx) => {
     await ctx.step('reserve', () => state.log.push('reserve'));
     finish('pack');
@@ -51,21 +61,31 @@ async function fail(app, data, options) {
 
 async function sendMany(app, count, send) {
   for (let start = 0; start < count; start += 250) {
-    await Promise.all(Array.from({ length: Math.min(250, count - start) }, (_, i) => send(start + i)));
+    await Promise.all(
+      Array.from({ length: Math.min(250, count - start) }, (_, i) => send(start + i)),
+    );
   }
   await app.settled();
 }
 
 async function allLetters(app) {
   const all = [];
-  for (let page = await app.deadLetters(); page.length > 0; page = await app.deadLetters(page.at(-1).key)) all.push(...page);
+  for (
+    let page = await app.deadLetters();
+    page.length > 0;
+    page = await app.deadLetters(page.at(-1).key)
+  ) {
+    all.push(...page);
+  }
   return all;
 }
 
 const letterOf = (letters, id) => letters.find(({ resume }) => resume?.message === id).key;
 
 function storeOf(home) {
-  const stores = readdirSync(join(home, 'hosts')).map((host) => join(home, 'hosts', host, 'store.db'));
+  const stores = readdirSync(join(home, 'hosts')).map((host) =>
+    join(home, 'hosts', host, 'store.db'),
+  );
   const store = stores.find((path) => readStore(path, []).realm === 'flow');
   const keys = (table, id = '', room = 'flow') =>
     readStore(store, [[room, table]]).records.flatMap(({ key }) => (key.includes(id) ? [key] : []));
@@ -77,18 +97,27 @@ describe('dead letters whose step results were evicted from memory', { timeout: 
     const [home, { state, definition }] = [newHome(), shop({ keepResultsMs: 1000 })];
     let app = await opened(definition, { home });
     const ids = {};
-    for (const key of ['live', 'stopped', 'dropped', 'dropped-stopped', 'parent']) ids[key] = await fail(app, { key });
+    for (const key of ['live', 'stopped', 'dropped', 'dropped-stopped', 'parent']) {
+      ids[key] = await fail(app, { key });
+    }
     ids.caller = await fail(app, { key: 'caller', part: 'p' });
     ids.erased = await fail(app, { key: 'erased' }, { user: 'ada' });
     await sendMany(app, FILLER, (i) => app.send(Job, { key: `filler ${i}` }));
     const { store, keys } = storeOf(home);
-    await until(() => Object.values(ids).every((id) => keys('retained-cold', id).length > 0), POLLING);
+    await until(
+      () => Object.values(ids).every((id) => keys('retained-cold', id).length > 0),
+      POLLING,
+    );
     expect(keys('retained').length).toBeLessThan(FILLER);
     const letters = await allLetters(app);
     expect(new Set(letters.map(({ key }) => key)).size).toBe(FILLER + 8);
     expect([...countByAudience(store).values()].toSorted((a, b) => a - b)).toEqual([1, FILLER + 7]);
-    const listed = JSON.parse((await cli({ flags: ['--home', home] }, 'dlq', '--json')).out).letters;
-    expect(listed.map(({ key }) => key)).toEqual(letters.toSorted((a, b) => a.at - b.at).map(({ key }) => key));
+    const listed = JSON.parse(
+      (await cli({ flags: ['--home', home] }, 'dlq', '--json')).out,
+    ).letters;
+    expect(listed.map(({ key }) => key)).toEqual(
+      letters.toSorted((a, b) => a.at - b.at).map(({ key }) => key),
+    );
     // The results of all fillers expire, but not that of the child, which its parent will ask for.
     await until(() => keys('result').length <= 1, POLLING);
     expect(keys('result')).toHaveLength(1);
@@ -101,19 +130,27 @@ describe('dead letters whose step results were evicted from memory', { timeout: 
     expect(state.log).toEqual(['ship live', 'pack', 'ship caller', 'ship parent']);
     expect(await app.forgetUser('ada')).toMatchObject({ unreached: [] });
     const settle = (name, action) =>
-      retryOrDropLetters({ run: 'shop', store }, [letterOf(letters, ids[name]), 'own/none'], { action });
+      retryOrDropLetters({ run: 'shop', store }, [letterOf(letters, ids[name]), 'own/none'], {
+        action,
+      });
     expect(await settle('dropped', 'drop')).toMatchObject([{ value: 'dropped' }, { ok: false }]);
     await app.close();
 
     expect(await settle('stopped', 'retry')).toMatchObject([{ value: 'noted' }, { ok: false }]);
-    expect(await settle('dropped-stopped', 'drop')).toMatchObject([{ value: 'dropped' }, { ok: false }]);
+    expect(await settle('dropped-stopped', 'drop')).toMatchObject([
+      { value: 'dropped' },
+      { ok: false },
+    ]);
     state.log = [];
     app = await opened(definition, { home });
     await app.settled();
     expect(state.log).toEqual(['ship stopped']);
     expect(await allLetters(app)).toHaveLength(FILLER);
     const tables = ['step', 'retained', 'retained-cold', 'retained-cold-key'];
-    await until(() => Object.values(ids).every((id) => tables.every((table) => keys(table, id).length === 0)), POLLING);
+    await until(
+      () => Object.values(ids).every((id) => tables.every((table) => keys(table, id).length === 0)),
+      POLLING,
+    );
     expect(keys('dead-mark', '', 'host')).toEqual([]);
   });
 
@@ -122,7 +159,11 @@ describe('dead letters whose step results were evicted from memory', { timeout: 
     const app = await openPartitions(definition, { count: 2 });
     const id = await fail(app, { key: app.keyIn(0), part: app.keyIn(1) });
     await sendMany(app, 2 * FILLER + 200, (i) => app.send(Job, { key: `filler ${i}` }));
-    await until(async () => (await app.records('retained-cold')).filter(({ key }) => key.startsWith(id)).length === 2, POLLING);
+    await until(
+      async () =>
+        (await app.records('retained-cold')).filter(({ key }) => key.startsWith(id)).length === 2,
+      POLLING,
+    );
     for (const number of [0, 1]) await app.stop(number).then(() => app.start(number));
     const letters = await allLetters(app);
     expect(letters).toHaveLength(2 * FILLER + 202);
@@ -136,13 +177,21 @@ describe('dead letters whose step results were evicted from memory', { timeout: 
 });
 
 describe('a page of dead letters', () => {
-  it.each([1, 2])('holds 100 large dead letters, and paging skips none with %i partitions', async (count) => {
-    const { definition } = shop();
-    const app = count === 1 ? await opened(definition, { home: newHome() }) : await openPartitions(definition, { count });
-    await sendMany(app, 120, (i) => app.send(Job, { key: `filler ${i}`, part: '"'.repeat(3500) }));
-    expect(await app.deadLetters()).toHaveLength(100);
-    expect(new Set((await allLetters(app)).map(({ key }) => key)).size).toBe(120);
-  });
+  it.each([1, 2])(
+    'holds 100 large dead letters, and paging skips none with %i partitions',
+    async (count) => {
+      const { definition } = shop();
+      const app =
+        count === 1
+          ? await opened(definition, { home: newHome() })
+          : await openPartitions(definition, { count });
+      await sendMany(app, 120, (i) =>
+        app.send(Job, { key: `filler ${i}`, part: '"'.repeat(3500) }),
+      );
+      expect(await app.deadLetters()).toHaveLength(100);
+      expect(new Set((await allLetters(app)).map(({ key }) => key)).size).toBe(120);
+    },
+  );
 });
 
 describe('dropping a dead letter', { timeout: 600_000 }, () => {
@@ -162,13 +211,20 @@ describe('dropping a dead letter', { timeout: 600_000 }, () => {
       }),
     ]);
     expect(keys('retained-cold').length).toBeGreaterThan(0);
-    expect(['step', 'retained', 'retained-cold', 'retained-cold-key'].flatMap((table) => keys(table, id))).toEqual([]);
+    expect(
+      ['step', 'retained', 'retained-cold', 'retained-cold-key'].flatMap((table) =>
+        keys(table, id),
+      ),
+    ).toEqual([]);
   });
 });
 
 describe('dead letters for invalid records read from a topic', { timeout: 600_000 }, () => {
   it('are all kept, also across a restart, and do not grow the index in memory', async () => {
-    const [home, { definition }] = [newHome(), shop({ sources: [{ contract: Job, fleet: 'other' }] })];
+    const [home, { definition }] = [
+      newHome(),
+      shop({ sources: [{ contract: Job, fleet: 'other' }] }),
+    ];
     let app = await opened(definition, { home, topics: false });
     const report = (problem) => app.send(InvalidRecord, { type: Job.type, problem, text: '' });
     await sendMany(app, 3, (i) => report(`old record ${i} is invalid: it is empty`));
@@ -180,8 +236,8 @@ describe('dead letters for invalid records read from a topic', { timeout: 600_00
     const count = (text) => letters.filter(({ detail }) => detail.includes(text)).length;
     expect(count('old record')).toBe(3);
     expect(count('new record')).toBe(4200);
-    expect(queryHostRecords(storeOf(home).store, { table: 'dead-index', prefix: '', limit: 10 })).toEqual([
-      { invalidDropped: 0 },
-    ]);
+    expect(
+      queryHostRecords(storeOf(home).store, { table: 'dead-index', prefix: '', limit: 10 }),
+    ).toEqual([{ invalidDropped: 0 }]);
   });
 });

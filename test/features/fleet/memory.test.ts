@@ -12,10 +12,14 @@ import { newHome, opened } from './running-fleets.ts';
 const text = Type.Object({ text: Type.String() });
 const Note = defineContract('notes.intent.note.v1', text);
 const Find = defineContract('notes.intent.find.v1', text);
-const finder = agent('finder', { offers: [Find] }, async (query, ctx) => (await ctx.recall(query.text)).map((one) => one.text));
+const finder = agent('finder', { offers: [Find] }, async (query, ctx) =>
+  (await ctx.recall(query.text)).map((one) => one.text),
+);
 
 test('a fleet without memory or offered contracts opens only one host', async () => {
-  const app = await opened(fleet({ name: 'notes', agents: [agent('idle', { inputs: [Note] }, () => {})] }));
+  const app = await opened(
+    fleet({ name: 'notes', agents: [agent('idle', { inputs: [Note] }, () => {})] }),
+  );
   await app.result((await app.send(Note, { text: 'a' })).id);
   expect(readdirSync(join(app.home, 'hosts'))).toHaveLength(1);
   expect(existsSync(join(app.home, 'memory'))).toBe(false);
@@ -79,12 +83,20 @@ test('a memory that is submitted twice is stored once, even after its idempotenc
   };
   const id = await store.learn({ text: 'kettle' }, caller, Date.now());
   expect(await store.learn({ text: 'kettle' }, caller, Date.now())).toBe(id);
-  expect(await store.learn({ text: 'kettle' }, { ...caller, idempotencyKey: 'forgotten' }, Date.now() - 86_400_000)).toBe(id);
+  expect(
+    await store.learn(
+      { text: 'kettle' },
+      { ...caller, idempotencyKey: 'forgotten' },
+      Date.now() - 86_400_000,
+    ),
+  ).toBe(id);
   await store.close();
 });
 
 test('an invalid memory fails the handler that learns it', async () => {
-  const writer = agent('writer', { offers: [Note], maxAttempts: 1 }, (note, ctx) => ctx.learn(note.text));
+  const writer = agent('writer', { offers: [Note], maxAttempts: 1 }, (note, ctx) =>
+    ctx.learn(note.text),
+  );
   const app = await opened(fleet({ name: 'notes', agents: [writer] }));
   await expect(app.call(Note, { text: 'x'.repeat(20_000) })).rejects.toThrow(/learn\(\).*\/text/);
 });
@@ -95,9 +107,18 @@ test('a replay recalls what was recorded and reports a changed handler', async (
   await app.call(Find, { text: 'kettle' });
   await app.close();
   const { home } = app;
-  expect(await fleet({ name: 'notes', agents: [finder] }).replay({ home })).toMatchObject({ messages: 1, differing: 0 });
-  const counter = agent('finder', { offers: [Find] }, async (query, ctx) => (await ctx.recall(query.text)).length);
-  expect(await fleet({ name: 'notes', agents: [counter] }).replay({ home })).toMatchObject({ differing: 1 });
+  expect(await fleet({ name: 'notes', agents: [finder] }).replay({ home })).toMatchObject({
+    messages: 1,
+    differing: 0,
+  });
+  const counter = agent(
+    'finder',
+    { offers: [Find] },
+    async (query, ctx) => (await ctx.recall(query.text)).length,
+  );
+  expect(await fleet({ name: 'notes', agents: [counter] }).replay({ home })).toMatchObject({
+    differing: 1,
+  });
 });
 
 test("erased text stays out of the fleet's files, even after a replay", async () => {
@@ -109,7 +130,9 @@ test("erased text stays out of the fleet's files, even after a replay", async ()
   const app = await opened(definition);
   await app.call(Note, { text: 'a' });
   const memory = await app.memory();
-  await expect.poll(() => readdirSync(join(app.home, 'memory', 'fleet-notes.pending')), { timeout: 30_000 }).toEqual([]);
+  await expect
+    .poll(() => readdirSync(join(app.home, 'memory', 'fleet-notes.pending')), { timeout: 30_000 })
+    .toEqual([]);
   expect(memory.engrams()).toMatchObject([{ text: 'kettle Zorblaxian 2' }]);
   await memory.erase(memory.engrams()[0]!.id);
   await app.close();

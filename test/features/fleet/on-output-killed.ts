@@ -1,10 +1,13 @@
-// Sends the orders 1 to 4, and dies by SIGKILL in `onOutput`. Arguments: the state directory, and the order that kills it.
+// Sends the orders 1 to 4, and dies by SIGKILL in `onOutput`. Arguments: the state directory, and
+// the order that kills it.
 import { agent, defineContract, fleet, Type } from '../../../src/entry/fleet.ts';
 
 const [home, fatal] = process.argv.slice(2);
 const Order = defineContract('order', Type.Integer());
 const Done = defineContract('done', Type.Integer());
-const work = agent('work', { inputs: [Order], outputs: [Done], order: 'all' }, (n, ctx) => ctx.emit(Done, n));
+const work = agent('work', { inputs: [Order], outputs: [Done], order: 'all' }, (n, ctx) =>
+  ctx.emit(Done, n),
+);
 const sent = Promise.withResolvers();
 
 async function onOutput({ message }) {

@@ -7,7 +7,9 @@ import { newHome } from './running-fleets.ts';
 
 const Order = defineContract('order', Type.Integer());
 const Done = defineContract('done', Type.Integer());
-const work = agent('work', { inputs: [Order], outputs: [Done], order: 'all' }, (n, ctx) => ctx.emit(Done, n));
+const work = agent('work', { inputs: [Order], outputs: [Done], order: 'all' }, (n, ctx) =>
+  ctx.emit(Done, n),
+);
 
 async function open(home, options) {
   const app = await fleet({ name: 'shop', agents: [work], ...options }).open({ home });
@@ -56,7 +58,9 @@ describe('onOutput', () => {
     });
     await order(broken, [1, 2, 3]);
     await broken.close();
-    expect(warn.mock.calls.map(([text]) => text)).toEqual([expect.stringContaining('after output 1')]);
+    expect(warn.mock.calls.map(([text]) => text)).toEqual([
+      expect.stringContaining('after output 1'),
+    ]);
 
     const fixed = await open(home, { onOutput: collect(seen) });
     await order(fixed, [4]);
@@ -66,19 +70,24 @@ describe('onOutput', () => {
     expect(seen).toEqual([1, 2, 3, 4, 5]);
   });
 
-  it.for([1, 3])('gets output %i and the later ones after a kill while it handled that one', async (fatal, { annotate }) => {
-    await annotate('starts a real process, which kills itself');
-    const home = newHome();
-    const program = join(import.meta.dirname, 'on-output-killed.ts');
-    const killed = spawnSync(process.execPath, [program, home, String(fatal)], { encoding: 'utf8' });
-    expect(killed.signal, killed.stderr).toBe('SIGKILL');
+  it.for([1, 3])(
+    'gets output %i and the later ones after a kill while it handled that one',
+    async (fatal, { annotate }) => {
+      await annotate('starts a real process, which kills itself');
+      const home = newHome();
+      const program = join(import.meta.dirname, 'on-output-killed.ts');
+      const killed = spawnSync(process.execPath, [program, home, String(fatal)], {
+        encoding: 'utf8',
+      });
+      expect(killed.signal, killed.stderr).toBe('SIGKILL');
 
-    const seen = [];
-    await order(await open(home, { onOutput: collect(seen) }), [5]);
-    await expect.poll(() => seen.at(-1)).toBe(5);
-    // The outputs before it may repeat.
-    expect(seen.filter((n) => n >= fatal)).toEqual([1, 2, 3, 4, 5].slice(fatal - 1));
-  });
+      const seen = [];
+      await order(await open(home, { onOutput: collect(seen) }), [5]);
+      await expect.poll(() => seen.at(-1)).toBe(5);
+      // The outputs before it may repeat.
+      expect(seen.filter((n) => n >= fatal)).toEqual([1, 2, 3, 4, 5].slice(fatal - 1));
+    },
+  );
 
   it('starts after the outputs from before it was added, and holds none once it is removed', async () => {
     const home = newHome();

@@ -1,4 +1,5 @@
-// What an operator does with schedules, embedded and in a cluster. `newPlace` returns one of `places.ts`.
+// What an operator does with schedules, embedded and in a cluster. `newPlace` returns one of
+// `places.ts`.
 import { userInfo } from 'node:os';
 import { expect, it } from 'vitest';
 import { agent, defineContract, fleet, Type } from '../../../src/entry/fleet.ts';
@@ -9,14 +10,24 @@ const EVERY_SECOND = '* * * * * *';
 const YEARLY = '0 0 1 1 *';
 const Digest = defineContract('digest', Type.Object({ topic: Type.String() }));
 
-const digest = (name, cron = EVERY_SECOND) => ({ name, cron, catchUp: 'all', contract: Digest, data: { topic: name } });
+const digest = (name, cron = EVERY_SECOND) => ({
+  name,
+  cron,
+  catchUp: 'all',
+  contract: Digest,
+  data: { topic: name },
+});
 
 /** A fleet that defines these schedules, and one called `clock`. */
 function newsFleet(...defined) {
   const ticks = [];
   const count = (topic) => ticks.filter((one) => one === topic).length;
   const writer = agent('writer', { inputs: [Digest] }, ({ topic }) => void ticks.push(topic));
-  const definition = fleet({ name: 'news', agents: [writer], schedules: [digest('clock'), ...defined] });
+  const definition = fleet({
+    name: 'news',
+    agents: [writer],
+    schedules: [digest('clock'), ...defined],
+  });
   const tickTwice = () => {
     const before = count('clock');
     return until(() => count('clock') >= before + 2);
@@ -55,13 +66,18 @@ export function operatedScheduleTests(newPlace) {
     const before = topics.reduce((sum, topic) => sum + count(topic), 0);
     expect(await app.pauseSchedule('sport')).toBe(true);
     expect(await (await place.connect({ name: 'news' })).pauseSchedule('defined')).toBe(true);
-    expect(await skein(place, 'schedules', 'pause', 'chess', '--user', 'ann')).toMatchObject({ code: 0, done: 'paused' });
+    expect(await skein(place, 'schedules', 'pause', 'chess', '--user', 'ann')).toMatchObject({
+      code: 0,
+      done: 'paused',
+    });
     expect(await app.deleteSchedule('golf')).toBe(true);
 
     await skein(place, 'resume', halt.id, '--yes');
     await tickTwice();
     await tickTwice();
-    expect(topics.reduce((sum, topic) => sum + count(topic), 0)).toBeLessThanOrEqual(before + waiting);
+    expect(topics.reduce((sum, topic) => sum + count(topic), 0)).toBeLessThanOrEqual(
+      before + waiting,
+    );
     expect((await app.schedules()).map(({ name, paused }) => [name, paused])).toEqual([
       ['clock', false],
       ['defined', true],
@@ -76,7 +92,9 @@ export function operatedScheduleTests(newPlace) {
     const place = await newPlace();
     const first = await place.open(definition);
     // A large state is stored as a blob, and changed by a patch.
-    await first.forUser('ann').setSchedule({ ...digest('large', YEARLY), data: { topic: 'x'.repeat(100_000) } });
+    await first
+      .forUser('ann')
+      .setSchedule({ ...digest('large', YEARLY), data: { topic: 'x'.repeat(100_000) } });
     await first.setSchedule(digest('sport'));
     await first.setSchedule(digest('golf'));
     await until(() => count('defined') > 0);
@@ -92,7 +110,10 @@ export function operatedScheduleTests(newPlace) {
     await skein(place, 'schedules', 'pause', 'large', '--user', 'ann');
     await skein(place, 'schedules', 'delete', 'golf');
     const refused = await skein(place, 'schedules', 'delete', 'defined');
-    expect(refused).toMatchObject({ code: 1, what: expect.stringContaining('pause it, or remove it from the code') });
+    expect(refused).toMatchObject({
+      code: 1,
+      what: expect.stringContaining('pause it, or remove it from the code'),
+    });
     const expected = [
       { name: 'clock', paused: false, defined: true },
       { name: 'defined', paused: true, defined: true, nextAt: null },
@@ -111,23 +132,38 @@ export function operatedScheduleTests(newPlace) {
     await until(() => count('defined') > defined);
 
     const by = userInfo().username;
-    expect(await scheduleEvents(place)).toEqual(expect.arrayContaining([`golf deleted by ${by}`, `sport resumed by ${by}`]));
+    expect(await scheduleEvents(place)).toEqual(
+      expect.arrayContaining([`golf deleted by ${by}`, `sport resumed by ${by}`]),
+    );
     expect((await skein(place, 'verify')).code).toBe(0);
   });
 
   it('searches schedules, lists them in pages, and names the one that is missing', async () => {
     const place = await newPlace();
     const app = await place.open(newsFleet().definition);
-    await Promise.all(['Daily a', 'daily b', 'daily c', 'weekly'].map((name) => app.setSchedule(digest(name, YEARLY))));
+    await Promise.all(
+      ['Daily a', 'daily b', 'daily c', 'weekly'].map((name) =>
+        app.setSchedule(digest(name, YEARLY)),
+      ),
+    );
     await app.forUser('ann').setSchedule(digest('private', YEARLY));
-    const names = async (...args) => (await skein(place, 'schedules', 'list', ...args)).schedules.map(({ name }) => name);
+    const names = async (...args) =>
+      (await skein(place, 'schedules', 'list', ...args)).schedules.map(({ name }) => name);
 
-    expect(await skein(place, 'schedules', 'list', 'DAILY', '--limit', '2')).toMatchObject({ total: 3, more: true });
+    expect(await skein(place, 'schedules', 'list', 'DAILY', '--limit', '2')).toMatchObject({
+      total: 3,
+      more: true,
+    });
     expect(await names('DAILY', '--limit', '2', '--page', '2')).toEqual(['daily c']);
     expect(await names('--user', 'ann')).toEqual(['private']);
     expect(await names('--user', 'bo')).toEqual([]);
-    expect(await skein(place, 'schedules', 'pause', 'private')).toMatchObject({ code: 4, next: expect.stringContaining('user') });
-    expect(await skein(place, 'schedules', 'delete', 'weekly', '--user', 'ann')).toMatchObject({ code: 4 });
+    expect(await skein(place, 'schedules', 'pause', 'private')).toMatchObject({
+      code: 4,
+      next: expect.stringContaining('user'),
+    });
+    expect(await skein(place, 'schedules', 'delete', 'weekly', '--user', 'ann')).toMatchObject({
+      code: 4,
+    });
     expect(await skein(place, 'schedules', 'pause')).toMatchObject({ code: 2 });
     expect(await scheduleEvents(place)).toEqual([]);
   });
@@ -144,7 +180,14 @@ export function operatedScheduleTests(newPlace) {
     await app.forUser('bo').pauseSchedule('chess');
 
     expect((await app.exportUser('ann')).report.schedules).toEqual([
-      { name: 'insulin', cron: YEARLY, timeZone: 'UTC', paused: true, type: Digest.type, data: { topic: 'insulin' } },
+      {
+        name: 'insulin',
+        cron: YEARLY,
+        timeZone: 'UTC',
+        paused: true,
+        type: Digest.type,
+        data: { topic: 'insulin' },
+      },
     ]);
     const { out, code } = await runCli(['forget', '--user', 'ann', ...place.flags], true);
     expect(out).toContain('deleted the schedule insulin');

@@ -7,10 +7,18 @@ const Ask = defineContract('ask', Type.Object({}));
 const answer = agent('answer', { offers: [Ask] }, () => 42);
 
 test('a halt of the fleet shows in its readiness and holds its work until the resume', async () => {
-  const app = await opened(fleet({ name: 'desk', agents: [answer], retention: { maxAgeMs: 86_400_000 } }));
+  const app = await opened(
+    fleet({ name: 'desk', agents: [answer], retention: { maxAgeMs: 86_400_000 } }),
+  );
   const command = async (...args) => {
     let out = '';
-    const stdout = { write: (text) => (out += text), isTTY: false, columns: 80, rows: 24, colors: 1 };
+    const stdout = {
+      write: (text) => (out += text),
+      isTTY: false,
+      columns: 80,
+      rows: 24,
+      colors: 1,
+    };
     expect(await main([...args, '--home', app.home], { ...processSurface(), stdout }), out).toBe(0);
   };
   expect(await app.readiness()).toEqual({ status: 'ready', reasons: [] });

@@ -1,4 +1,5 @@
-// The policy gate's signature on an order, embedded and in a cluster. `newPlace` returns one of `places.ts`.
+// The policy gate's signature on an order, embedded and in a cluster. `newPlace` returns one of
+// `places.ts`.
 import { expect, it } from 'vitest';
 import {
   agent,
@@ -25,13 +26,20 @@ const ORDER = {
 
 export async function openDesk(where, options = {}) {
   const received = [];
-  const guard = agent('guard', { inputs: [Place], outputs: [Route] }, (order, ctx) => ctx.emit(Route, { ...ORDER, ...order }));
+  const guard = agent('guard', { inputs: [Place], outputs: [Route] }, (order, ctx) =>
+    ctx.emit(Route, { ...ORDER, ...order }),
+  );
   const execution = agent('execution', { inputs: [Route] }, async (order, ctx) => {
     const isValid = verifyApproval(order, await approvalKey(ctx));
     await ctx.step('note', () => received.push({ order, isValid }));
   });
   const app = await where.open(
-    fleet({ name: 'desk', agents: [guard, execution], rules: [{ kind: 'message', name: Route.type }], ...options }),
+    fleet({
+      name: 'desk',
+      agents: [guard, execution],
+      rules: [{ kind: 'message', name: Route.type }],
+      ...options,
+    }),
   );
   const place = async (order) => {
     const count = received.length;
@@ -54,7 +62,12 @@ export function orderApprovalTests(newPlace) {
     expect(isValid).toBe(true);
     expect(verifyApproval(order, key)).toBe(true);
     expect(verifyApproval({ ...order, size: '90' }, key)).toBe(false);
-    expect(verifyApproval({ ...order, approval: { ...order.approval, policy_hash: 'f'.repeat(64) } }, key)).toBe(false);
+    expect(
+      verifyApproval(
+        { ...order, approval: { ...order.approval, policy_hash: 'f'.repeat(64) } },
+        key,
+      ),
+    ).toBe(false);
     expect(verifyApproval(order, await (await open()).app.approvalKey())).toBe(false);
     expect(() => verifyApproval(order, app.approvalKey())).toThrow('awaited');
   });
@@ -75,7 +88,9 @@ export function orderApprovalTests(newPlace) {
     expect(verifyApproval({ ...payment, cents: 500 }, key, Pay)).toBe(false);
     expect(verifyApproval(payment, key, Refund)).toBe(false);
     expect(() => verifyApproval(payment, key, Place)).toThrow('lacks the option approval');
-    expect(() => defineContract('open', schema, { approval: 'proof' })).toThrow("approval needs risk: 'gated'");
+    expect(() => defineContract('open', schema, { approval: 'proof' })).toThrow(
+      "approval needs risk: 'gated'",
+    );
   });
 
   it('delivers an invented or a copied approval unchanged, and neither verifies', async () => {
@@ -83,7 +98,10 @@ export function orderApprovalTests(newPlace) {
     const { order: real } = await place({ approval: PENDING_APPROVAL });
     const invented = { ...PENDING_APPROVAL, decision_id: 'mine' };
 
-    expect(await place({ order_id: 'b', approval: invented })).toMatchObject({ order: { approval: invented }, isValid: false });
+    expect(await place({ order_id: 'b', approval: invented })).toMatchObject({
+      order: { approval: invented },
+      isValid: false,
+    });
     expect((await place({ order_id: 'c', approval: real.approval })).isValid).toBe(false);
   });
 

@@ -26,25 +26,41 @@ describe('a step', () => {
     const { plan, run } = agent('work', { offers: [Job], timeoutMs: 1234 }, async (_, ctx) => {
       for (let turn = 0; turn < 5; turn++) await ctx.step('turn', fail);
     });
-    const steps = Array.from({ length: 5 }, (_, at) => ({ is: 'ended', kind: 'step', name: 'turn', at }));
+    const steps = Array.from({ length: 5 }, (_, at) => ({
+      is: 'ended',
+      kind: 'step',
+      name: 'turn',
+      at,
+    }));
     const renewals = [];
     const message = { id: 'a', type: plan.offers[0].type, data: null, approvals: [] };
-    const io = { idempotencyKey: 'a', signal: new AbortController().signal, renew: (ms) => renewals.push(ms) };
+    const io = {
+      idempotencyKey: 'a',
+      signal: new AbortController().signal,
+      renew: (ms) => renewals.push(ms),
+    };
     await run({ message, now: 0, attempt: 1, named: true, steps }, io);
     expect(renewals).toEqual([1234, 1234, 1234, 1234, 1234]);
   });
 
-  it.each([0, 40])("runs each attempt in its caller's AsyncLocalStorage context, after %i other steps", async (count) => {
-    const tenant = new AsyncLocalStorage();
-    const seen = { acme: [], zeta: [] };
-    const handler = async (_, ctx) => {
-      for (let page = 0; page < count; page++) await ctx.step('page', () => page);
-      const query = (name) => () => seen[name].push(tenant.getStore()) === 3 || fail();
-      await Promise.all(Object.keys(seen).map((name) => tenant.run(name, () => ctx.step(name, query(name), { maxAttempts: 3 }))));
-    };
-    await simulate(define(handler));
-    expect(seen).toEqual({ acme: ['acme', 'acme', 'acme'], zeta: ['zeta', 'zeta', 'zeta'] });
-  });
+  it.each([0, 40])(
+    "runs each attempt in its caller's AsyncLocalStorage context, after %i other steps",
+    async (count) => {
+      const tenant = new AsyncLocalStorage();
+      const seen = { acme: [], zeta: [] };
+      const handler = async (_, ctx) => {
+        for (let page = 0; page < count; page++) await ctx.step('page', () => page);
+        const query = (name) => () => seen[name].push(tenant.getStore()) === 3 || fail();
+        await Promise.all(
+          Object.keys(seen).map((name) =>
+            tenant.run(name, () => ctx.step(name, query(name), { maxAttempts: 3 })),
+          ),
+        );
+      };
+      await simulate(define(handler));
+      expect(seen).toEqual({ acme: ['acme', 'acme', 'acme'], zeta: ['zeta', 'zeta', 'zeta'] });
+    },
+  );
 
   it('runs a compensation in the AsyncLocalStorage context that registered it', async () => {
     const tenant = new AsyncLocalStorage();
@@ -69,7 +85,11 @@ describe('a step', () => {
       const attempts = [];
       const handler = async (_, ctx) => {
         await ctx.step('first', ({ attempt }) => attempt > 1 || fail());
-        await ctx.step('mail', ({ attempt }) => attempts.push(attempt) > 3 || fail(), level === 'step' ? retries : {});
+        await ctx.step(
+          'mail',
+          ({ attempt }) => attempts.push(attempt) > 3 || fail(),
+          level === 'step' ? retries : {},
+        );
       };
       await simulate(define(handler, retries), async (app) => {
         const { id } = await app.send(Job, null);
@@ -84,17 +104,37 @@ describe('a step', () => {
 
   class Declined extends Error {}
   it.each([
-    ['its own attempts', { maxAttempts: 9, shouldRetry: (error) => !(error instanceof Declined) }, 3, 'declined'],
-    ["its handler's attempts", { shouldRetry: async (error) => !(error instanceof Declined) }, 3, 'declined'],
-    ['a predicate that throws', { shouldRetry: () => fail('typo') }, 1, 'the shouldRetry of step "pay" threw: typo'],
-  ])('stops at an error that is not to be retried, with %s', async (_, options, expected, message) => {
-    let tries = 0;
-    const pay = () => (++tries < 3 ? fail() : Promise.reject(new Declined('declined')));
-    const definition = define((__, ctx) => ctx.step('pay', pay, options));
-    const letter = await simulate(definition, async (app) => letterOf(app, (await app.send(Job, null)).id));
-    expect(tries).toBe(expected);
-    expect(letter).toMatchObject({ error: { message }, resume: { step: 'pay' } });
-  });
+    [
+      'its own attempts',
+      { maxAttempts: 9, shouldRetry: (error) => !(error instanceof Declined) },
+      3,
+      'declined',
+    ],
+    [
+      "its handler's attempts",
+      { shouldRetry: async (error) => !(error instanceof Declined) },
+      3,
+      'declined',
+    ],
+    [
+      'a predicate that throws',
+      { shouldRetry: () => fail('typo') },
+      1,
+      'the shouldRetry of step "pay" threw: typo',
+    ],
+  ])(
+    'stops at an error that is not to be retried, with %s',
+    async (_, options, expected, message) => {
+      let tries = 0;
+      const pay = () => (++tries < 3 ? fail() : Promise.reject(new Declined('declined')));
+      const definition = define((__, ctx) => ctx.step('pay', pay, options));
+      const letter = await simulate(definition, async (app) =>
+        letterOf(app, (await app.send(Job, null)).id),
+      );
+      expect(tries).toBe(expected);
+      expect(letter).toMatchObject({ error: { message }, resume: { step: 'pay' } });
+    },
+  );
 });
 
 describe("a step's error that the handler rethrows after running cleanup steps", () => {
@@ -121,20 +161,25 @@ describe("a step's error that the handler rethrows after running cleanup steps",
     ['as it is', undefined],
     ['as a cause', (cause) => new Error('import failed', { cause })],
     ['in an AggregateError', (error) => new AggregateError([error, new Error('more')])],
-  ])('leaves a dead letter that names the step and needs --from to be retried, if it is rethrown %s', async (_, rethrow) => {
-    const log = [];
-    await simulate(importer(log, undefined, rethrow), async (app) => {
-      const { id } = await app.send(Job, null);
-      const letter = await letterOf(app, id);
-      expect(letter.resume).toMatchObject({ step: 'copy', from: 'copy' });
-      await expect(app.retry(letter.key)).rejects.toThrow(`skein dlq retry ${letter.key} --from copy`);
-      expect(await app.deadLetters()).toEqual([letter]);
-      await app.retry(letter.key, { from: 'copy' });
-      await app.settled();
-      await app.result(id);
-    });
-    expect(log).toEqual(['lock', 'copy', 'unlock', 'copy', 'unlock']);
-  });
+  ])(
+    'leaves a dead letter that names the step and needs --from to be retried, if it is rethrown %s',
+    async (_, rethrow) => {
+      const log = [];
+      await simulate(importer(log, undefined, rethrow), async (app) => {
+        const { id } = await app.send(Job, null);
+        const letter = await letterOf(app, id);
+        expect(letter.resume).toMatchObject({ step: 'copy', from: 'copy' });
+        await expect(app.retry(letter.key)).rejects.toThrow(
+          `skein dlq retry ${letter.key} --from copy`,
+        );
+        expect(await app.deadLetters()).toEqual([letter]);
+        await app.retry(letter.key, { from: 'copy' });
+        await app.settled();
+        await app.result(id);
+      });
+      expect(log).toEqual(['lock', 'copy', 'unlock', 'copy', 'unlock']);
+    },
+  );
 
   it('does not force --from on the retry of a dead letter with an unrelated error', async () => {
     let isReady = false;
@@ -156,7 +201,9 @@ describe("a step's error that the handler rethrows after running cleanup steps",
     const charged = [];
     const handler = async (_, ctx) => {
       try {
-        for (const order of 'abc') await ctx.step('charge', () => charged.push(order) !== 3 || fail(), ONCE);
+        for (const order of 'abc') {
+          await ctx.step('charge', () => charged.push(order) !== 3 || fail(), ONCE);
+        }
       } finally {
         await ctx.step('close', () => {});
       }
@@ -170,7 +217,9 @@ describe("a step's error that the handler rethrows after running cleanup steps",
     expect(charged).toEqual(['a', 'b', 'c', 'c']);
   });
 
-  it('makes skein dlq retry demand --from, singly and in bulk, whether or not the fleet runs', async ({ annotate }) => {
+  it('makes skein dlq retry demand --from, singly and in bulk, whether or not the fleet runs', async ({
+    annotate,
+  }) => {
     await annotate('opens a fleet twice, and runs seven commands');
     const [log, place] = [[], embeddedPlace()];
     const app = await place.open(importer(log));
@@ -184,7 +233,10 @@ describe("a step's error that the handler rethrows after running cleanup steps",
         expect(out + err).toContain('--from copy');
         expect(code).toBe(1);
       }
-      expect(await dlq('show', key)).toMatchObject({ code: 0, out: expect.stringContaining('refused') });
+      expect(await dlq('show', key)).toMatchObject({
+        code: 0,
+        out: expect.stringContaining('refused'),
+      });
     }
     expect(await dlq('retry', key, '--from', 'copy')).toMatchObject({ code: 0 });
     await (await place.open(importer(log))).settled();
@@ -216,11 +268,21 @@ describe("detection of a handler's unread signals", () => {
 
   it.each([
     ['a lost race', (ctx) => Promise.race([ctx.step('slow', never), ctx.step('quick', () => 1)])],
-    ['a lost branch', (ctx) => Promise.any([(async () => await ctx.step('slow', never))(), ctx.step('quick', () => 1)])],
-    ['a race that was already decided', (ctx) => Promise.race([ctx.step('slow', never), Promise.resolve()])],
+    [
+      'a lost branch',
+      (ctx) =>
+        Promise.any([(async () => await ctx.step('slow', never))(), ctx.step('quick', () => 1)]),
+    ],
+    [
+      'a race that was already decided',
+      (ctx) => Promise.race([ctx.step('slow', never), Promise.resolve()]),
+    ],
     ['a lost wait', (ctx) => Promise.race([ctx.waitForSignal('stop'), ctx.sleep(10)])],
     ['a detached start', (ctx) => void ctx.start(Other, null)],
-    ['a step that is awaited later', (ctx) => ((early) => ctx.sleep(10).then(() => early))(ctx.step('mail', () => 1))],
+    [
+      'a step that is awaited later',
+      (ctx) => ((early) => ctx.sleep(10).then(() => early))(ctx.step('mail', () => 1)),
+    ],
   ])('does not report %s', async (_, handler) => {
     expect(await warningsOf(handler)).toEqual([]);
   });
@@ -232,7 +294,9 @@ describe("detection of a handler's unread signals", () => {
     ['drops its wait', (ctx) => (void ctx.waitForSignal('approved'), ctx.sleep(10)), 1],
     ['reads it', (ctx) => ctx.waitForSignal('approved'), 0],
   ])('reports a signal unless it is read: the handler %s', async (_, handler, count) => {
-    const expected = Array.from({ length: count }, () => expect.stringContaining('without reading the signal "approved"'));
+    const expected = Array.from({ length: count }, () =>
+      expect.stringContaining('without reading the signal "approved"'),
+    );
     expect(await warningsOf(handler, 'approved')).toEqual(expected);
   });
 
@@ -244,7 +308,9 @@ describe("detection of a handler's unread signals", () => {
     const { id } = await app.send(Job, null);
     for (const name of ['extra', 'go']) await app.signal(id, name);
     await until(() => events.some(({ kind }) => kind === 'signal-discarded'), { interval: 5 });
-    expect(events.filter(({ kind }) => kind === 'signal-discarded')).toMatchObject([{ agent: 'work', type: Job.type, id }]);
+    expect(events.filter(({ kind }) => kind === 'signal-discarded')).toMatchObject([
+      { agent: 'work', type: Job.type, id },
+    ]);
     const { out } = await runCli(['explain', id, ...place.flags]);
     expect(JSON.parse(out).steps.map(({ what }) => what)).toContainEqual(
       expect.stringContaining('without reading the signal "extra"'),

@@ -1,20 +1,38 @@
 import { describe, expect, it } from 'vitest';
-import { agent, defineContract, fleet, NonRetryableError, simulateFleet, Type } from '../../../src/entry/index.ts';
+import {
+  agent,
+  defineContract,
+  fleet,
+  NonRetryableError,
+  simulateFleet,
+  Type,
+} from '../../../src/entry/index.ts';
 import { until } from '../../support/poll.ts';
 import { openPartitions } from './partition/partitions.ts';
 import { newHome, opened } from './running-fleets.ts';
 
 const DAY = 86_400_000;
-const fields = Type.Object({ key: Type.String(), to: Type.Optional(Type.String()), who: Type.Optional(Type.String()) });
-const keyed = (name, terms = {}) => defineContract(name, fields, { orderingKey: 'key', result: Type.Any(), ...terms });
+const fields = Type.Object({
+  key: Type.String(),
+  to: Type.Optional(Type.String()),
+  who: Type.Optional(Type.String()),
+});
+const keyed = (name, terms = {}) =>
+  defineContract(name, fields, { orderingKey: 'key', result: Type.Any(), ...terms });
 const [Parent, Child] = [keyed('parent'), keyed('child')];
 const define = (parent, child) =>
   fleet({
     name: 'test',
-    agents: [agent('parent', { offers: [Parent] }, parent), agent('child', { offers: [Child] }, child)],
+    agents: [
+      agent('parent', { offers: [Parent] }, parent),
+      agent('child', { offers: [Child] }, child),
+    ],
   });
-const simulate = async (definition, scenario = (app) => app.call(Parent, { key: 'p' }), options = { faults: false }) =>
-  (await simulateFleet(definition, options, scenario)).map(({ value }) => value);
+const simulate = async (
+  definition,
+  scenario = (app) => app.call(Parent, { key: 'p' }),
+  options = { faults: false },
+) => (await simulateFleet(definition, options, scenario)).map(({ value }) => value);
 const errorOf = (promise) => promise.then(String, ({ name, message }) => `${name}: ${message}`);
 
 /** Returns the data of all signals `n` up to the one that is `end`. */
@@ -26,14 +44,23 @@ async function collect(_, ctx) {
 
 /** Signals one child and waits for it, and cancels another. */
 async function supervise({ to = 'c' }, ctx) {
-  const [first, second] = [await ctx.start(Child, { key: to }), await ctx.start(Child, { key: `${to}-2` })];
+  const [first, second] = [
+    await ctx.start(Child, { key: to }),
+    await ctx.start(Child, { key: `${to}-2` }),
+  ];
   for (const n of [1, 2, 3, 'end']) {
     await ctx.sendSignal(first.id, 'n', n);
     await ctx.sleep(1);
   }
   const [received, wasOpen] = [await ctx.result(first.id), await ctx.cancel(second.id)];
   const cancelled = await ctx.result(second.id).catch(({ name }) => name);
-  return [received, wasOpen, cancelled, await ctx.cancel(first.id), await ctx.sendSignal('nobody', 'n')];
+  return [
+    received,
+    wasOpen,
+    cancelled,
+    await ctx.cancel(first.id),
+    await ctx.sendSignal('nobody', 'n'),
+  ];
 }
 const SUPERVISED = [[1, 2, 3], true, 'CancelledError', false, false];
 
@@ -50,7 +77,9 @@ function fragile() {
     await expect(app.result(id)).rejects.toThrow('broken');
     state.isBroken = false;
     for (const name of ['child', 'parent']) {
-      await app.retry((await app.deadLetters()).find(({ audience }) => audience.endsWith(name)).key);
+      await app.retry(
+        (await app.deadLetters()).find(({ audience }) => audience.endsWith(name)).key,
+      );
       await app.settled();
     }
     expect(await app.result(id)).toBe('repaired');
@@ -106,12 +135,15 @@ describe('a handler that starts, signals or awaits other messages', () => {
   it("keeps a child's failure for a later ctx.result, and no result beyond the parent's end", async () => {
     const ids = [];
     const parent = async (_, ctx) => {
-      for (const [n, key] of ['fails', 'unawaited'].entries()) ({ id: ids[n] } = await ctx.start(Child, { key }));
+      for (const [n, key] of ['fails', 'unawaited'].entries()) {
+        ({ id: ids[n] } = await ctx.start(Child, { key }));
+      }
       const first = await errorOf(ctx.result(ids[0]));
       await ctx.sleep(3 * DAY);
       return [first, await errorOf(ctx.result(ids[0]))];
     };
-    const child = ({ key }) => (key === 'fails' ? Promise.reject(new NonRetryableError('broken')) : key);
+    const child = ({ key }) =>
+      key === 'fails' ? Promise.reject(new NonRetryableError('broken')) : key;
     await simulate(define(parent, child), async (app) => {
       expect(await app.call(Parent, { key: 'p' })).toEqual([
         expect.stringContaining('broken'),
@@ -141,7 +173,8 @@ describe('a handler that starts, signals or awaits other messages', () => {
       define(parent, ({ key }) => key),
       async (app) => {
         const { id } = await app.send(Parent, { key: 'p' });
-        const stored = () => Promise.all(ids.map((one) => app.result(one).catch(({ code }) => code)));
+        const stored = () =>
+          Promise.all(ids.map((one) => app.result(one).catch(({ code }) => code)));
         await app.advance(6 * DAY);
         expect(await stored()).toEqual(['not-found', 'not-found', 'c2']);
         await app.signal(id, 'go');
@@ -163,22 +196,33 @@ describe('a handler that starts, signals or awaits other messages', () => {
       return id;
     };
     const child = (_, ctx) => ctx.sleep(DAY).then(() => 'late');
-    expect(await simulate(define(parent, child), async (app) => app.result(await app.call(Parent, { key: 'p' })))).toEqual([
-      'late',
-    ]);
+    expect(
+      await simulate(define(parent, child), async (app) =>
+        app.result(await app.call(Parent, { key: 'p' })),
+      ),
+    ).toEqual(['late']);
   });
 
   it('continues after it and its child message have failed and both dead letters are retried', async () => {
     const { definition, retryBoth } = fragile();
-    await simulate(definition, async (app) => retryBoth(app, (await app.send(Parent, { key: 'p' })).id));
+    await simulate(definition, async (app) =>
+      retryBoth(app, (await app.send(Parent, { key: 'p' })).id),
+    );
   });
 
   it('gets a DeadlockError if it awaits a message that its own ordering key blocks', async () => {
-    const parent = async ({ to }, ctx) => to ?? errorOf(ctx.result((await ctx.start(Parent, { key: 'p', to: 'x' })).id));
-    expect(await simulate(define(parent, collect))).toEqual([expect.stringContaining('DeadlockError')]);
-    const waiter = async ({ to }, ctx) => to ?? ctx.result((await ctx.start(Child, { key: 'c' })).id);
-    const caller = (_, ctx) => ctx.sleep(DAY).then(() => errorOf(ctx.call(Parent, { key: 'p', to: 'x' })));
-    expect(await simulate(define(waiter, caller))).toEqual([expect.stringContaining('DeadlockError')]);
+    const parent = async ({ to }, ctx) =>
+      to ?? errorOf(ctx.result((await ctx.start(Parent, { key: 'p', to: 'x' })).id));
+    expect(await simulate(define(parent, collect))).toEqual([
+      expect.stringContaining('DeadlockError'),
+    ]);
+    const waiter = async ({ to }, ctx) =>
+      to ?? ctx.result((await ctx.start(Child, { key: 'c' })).id);
+    const caller = (_, ctx) =>
+      ctx.sleep(DAY).then(() => errorOf(ctx.call(Parent, { key: 'p', to: 'x' })));
+    expect(await simulate(define(waiter, caller))).toEqual([
+      expect.stringContaining('DeadlockError'),
+    ]);
   });
 
   it.each([
@@ -199,28 +243,34 @@ describe('a handler that starts, signals or awaits other messages', () => {
   ])('is subject to a policy for %s', async (resource, expected) => {
     const policy = `forbid (principal == Agent::"agent:test/parent", action, ${resource});`;
     const parent = (_, ctx) => errorOf(ctx.sendSignal('order', 'n', 'end'));
-    const scenario = async (app) => (await app.send(Child, { key: 'c' }, { id: 'order' }), app.call(Parent, { key: 'p' }));
+    const scenario = async (app) => (
+      await app.send(Child, { key: 'c' }, { id: 'order' }),
+      app.call(Parent, { key: 'p' })
+    );
     const { agents } = define(parent, collect);
     const bank = agent('bank', { offers: [keyed('pay')] }, () => null);
-    expect(await simulate(fleet({ name: 'test', agents: [...agents, bank], policy }), scenario)).toEqual([
-      expect.stringContaining(expected),
-    ]);
+    expect(
+      await simulate(fleet({ name: 'test', agents: [...agents, bank], policy }), scenario),
+    ).toEqual([expect.stringContaining(expected)]);
   });
 
   it('can signal only messages of the same user, and erasing that user removes the unread signal', async () => {
     const [Send, Hold] = [keyed('send', { user: 'who' }), keyed('hold', { user: 'who' })];
     const agents = [
-      agent('sender', { offers: [Send] }, ({ to }, ctx) => errorOf(ctx.sendSignal(to, 'unread', 'my diagnosis'))),
+      agent('sender', { offers: [Send] }, ({ to }, ctx) =>
+        errorOf(ctx.sendSignal(to, 'unread', 'my diagnosis')),
+      ),
       agent('holder', { offers: [Hold] }, collect),
     ];
     const app = await opened(fleet({ name: 'test', agents }));
     for (const who of ['ann', 'bob']) await app.send(Hold, { key: who, who }, { id: who });
     expect(await app.call(Send, { key: 's', who: 'ann', to: 'bob' })).toBe('false');
-    expect(await app.call(Send, { key: 's', who: 'ann', to: (await app.describe('bob')).id })).toContain(
-      'only messages of the same user',
-    );
+    expect(
+      await app.call(Send, { key: 's', who: 'ann', to: (await app.describe('bob')).id }),
+    ).toContain('only messages of the same user');
     expect(await app.call(Send, { key: 's', who: 'ann', to: 'ann' })).toBe('true');
-    const stored = async () => JSON.stringify(await app.host.read('flow', { table: 'signal', prefix: '', limit: 9 }));
+    const stored = async () =>
+      JSON.stringify(await app.host.read('flow', { table: 'signal', prefix: '', limit: 9 }));
     expect(await stored()).toContain('my diagnosis');
     await app.forgetUser('ann');
     expect(await stored()).toBe('[]');
@@ -232,18 +282,25 @@ describe('a handler that addresses messages in other partitions', { timeout: 120
     await annotate('waits out lost requests');
     const app = await openPartitions(define(supervise, collect), { faults: 0.1 });
     const sent = await Promise.all(
-      [0, 1, 2].map((one) => app.send(Parent, { key: app.keyIn(one), to: app.keyIn((one + 1) % 3) })),
+      [0, 1, 2].map((one) =>
+        app.send(Parent, { key: app.keyIn(one), to: app.keyIn((one + 1) % 3) }),
+      ),
     );
     await app.stop(1);
     await app.start(1);
-    // A child's result can arrive before the report that all its work has ended, so it may still count as open.
-    for (const { id } of sent) expect(await app.result(id)).toEqual(SUPERVISED.with(3, expect.any(Boolean)));
+    // A child's result can arrive before the report that all its work has ended, so it may still
+    // count as open.
+    for (const { id } of sent) {
+      expect(await app.result(id)).toEqual(SUPERVISED.with(3, expect.any(Boolean)));
+    }
     await app.settled();
     expect(await app.records('wait')).toEqual([]);
   });
 
   it('finds a message by its generated id or its custom id', async () => {
-    const app = await openPartitions(define(({ key, to }, ctx) => ctx.sendSignal(to, 'n', key), collect));
+    const app = await openPartitions(
+      define(({ key, to }, ctx) => ctx.sendSignal(to, 'n', key), collect),
+    );
     const keys = [0, 1, 2].map((one) => app.keyIn(one));
     for (const key of keys) {
       const { id } = await app.send(Child, { key }, { id: `order-${key}` });

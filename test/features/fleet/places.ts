@@ -8,8 +8,19 @@ import { newHome, opened, up } from './running-fleets.ts';
 /** Runs the CLI in this process. */
 export async function runCli(args, isTTY = false, surface = {}) {
   const written = { out: '', err: '' };
-  const stream = (name) => ({ write: (text) => void (written[name] += text), isTTY, columns: 200, rows: 24, colors: 1 });
-  const code = await main(args, { ...processSurface(), stdout: stream('out'), stderr: stream('err'), ...surface });
+  const stream = (name) => ({
+    write: (text) => void (written[name] += text),
+    isTTY,
+    columns: 200,
+    rows: 24,
+    colors: 1,
+  });
+  const code = await main(args, {
+    ...processSurface(),
+    stdout: stream('out'),
+    stderr: stream('err'),
+    ...surface,
+  });
   return { code, ...written };
 }
 

@@ -14,5 +14,7 @@ it('names who has retried a rejection while the fleet was stopped', async () => 
   await runCli(['dlq', 'retry', key, ...place.flags]);
 
   const { rejections } = await nextRequest(await place.open(refunds()));
-  expect(rejections).toMatchObject([{ comment: 'a serial returner', retriedBy: userInfo().username }]);
+  expect(rejections).toMatchObject([
+    { comment: 'a serial returner', retriedBy: userInfo().username },
+  ]);
 });

@@ -1,4 +1,5 @@
-// The history that the next approver gets after a rejection. The same tests run embedded and in a cluster.
+// The history that the next approver gets after a rejection. The same tests run embedded and in a
+// cluster.
 import { userInfo } from 'node:os';
 import { expect, it } from 'vitest';
 import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/entry/fleet.ts';
@@ -6,7 +7,8 @@ import { runCli } from './places.ts';
 
 const POLLING = { timeout: 30_000, interval: 20 };
 const Fields = Type.Object({ from: Type.String(), order: Type.String() });
-const named = (name) => defineContract(`shop.intent.${name}.v1`, Fields, { user: 'from', result: Type.String() });
+const named = (name) =>
+  defineContract(`shop.intent.${name}.v1`, Fields, { user: 'from', result: Type.String() });
 export const [Refund, Claim, Complaint, Chat] = ['refund', 'claim', 'complaint', 'chat'].map(named);
 export const ORDER = { from: 'ann', order: 'A-17' };
 
@@ -35,7 +37,11 @@ export async function nextRequest(app) {
 
 /** Rejects the waiting request, and returns the key of the dead letter of the input `id`. */
 export async function rejectInput(app, id, options = {}) {
-  await app.reject((await nextRequest(app)).id, { by: 'brenda', comment: 'a serial returner', ...options });
+  await app.reject((await nextRequest(app)).id, {
+    by: 'brenda',
+    comment: 'a serial returner',
+    ...options,
+  });
   const find = async () => (await app.deadLetters()).find(({ resume }) => resume?.message === id);
   await expect.poll(find, POLLING).toBeDefined();
   return (await find()).key;
@@ -60,13 +66,19 @@ export function rejectionTests(newPlace) {
 
     const { rejections } = await nextRequest(app);
     const by = expect.stringMatching(/^brenda /);
-    expect(rejections).toMatchObject([{ by, comment: 'a serial returner', isSameRequest: true, retriedBy: userInfo().username }]);
+    expect(rejections).toMatchObject([
+      { by, comment: 'a serial returner', isSameRequest: true, retriedBy: userInfo().username },
+    ]);
     expect(rejections[0].at).toBeGreaterThanOrEqual(before);
     expect(Math.abs(rejections[0].retriedAt - Date.now())).toBeLessThan(600_000);
     const { out } = await runCli(['review', ...place.flags], true);
-    expect(out).toMatch(/Rejected before by brenda at \d{4}-.*> a serial returner.*Retried by \S+ at \d{4}-/s);
+    expect(out).toMatch(
+      /Rejected before by brenda at \d{4}-.*> a serial returner.*Retried by \S+ at \d{4}-/s,
+    );
     expect((await app.forUser('ann').approvals())[0]).not.toHaveProperty('rejections');
-    expect(JSON.stringify(await app.exportUser('ann'))).not.toMatch(/brenda|serial returner|retrier/);
+    expect(JSON.stringify(await app.exportUser('ann'))).not.toMatch(
+      /brenda|serial returner|retrier/,
+    );
   });
 
   it('lists repeated rejections in order, and none for another message', async () => {

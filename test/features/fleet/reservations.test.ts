@@ -12,27 +12,39 @@ const reserve = { usd: 1 };
 const estimate = () => ({ ceiling: { usd: 3 }, expected: { usd: 1 }, details: {} });
 const hang = ({ signal }) => once(signal, 'abort').then(() => signal.throwIfAborted());
 const account = async (app) => (await app.status()).agents[0].budget;
-const define = (options, handler) => fleet({ name: 'test', agents: [agent('work', { offers: [Job], ...options }, handler)] });
+const define = (options, handler) =>
+  fleet({ name: 'test', agents: [agent('work', { offers: [Job], ...options }, handler)] });
 const run = (options, handler, scenario, simulation = { faults: false }) =>
   simulateFleet(define(options, handler), simulation, scenario);
 
 it.each([
   ['handler', { timeoutMs: 500 }, {}],
   ['step', {}, { timeoutMs: 20 }],
-])('charges the budget reserved by a step that exceeds the time limit of its %s', async (_, limits, options) => {
-  let calls = 0;
-  const handler = (_job, ctx) => ctx.step('ask', (step) => ((calls += 1), hang(step)), { reserve, ...options });
-  const app = await opened(define({ budget: { usd: 2 }, ...limits }, handler));
-  await app.send(Job, job);
-  await expect.poll(() => account(app), PATIENT).toMatchObject({ used: { usd: 2 }, exhausted: true });
-  expect(calls).toBeLessThanOrEqual(2);
-});
+])(
+  'charges the budget reserved by a step that exceeds the time limit of its %s',
+  async (_, limits, options) => {
+    let calls = 0;
+    const handler = (_job, ctx) =>
+      ctx.step('ask', (step) => ((calls += 1), hang(step)), { reserve, ...options });
+    const app = await opened(define({ budget: { usd: 2 }, ...limits }, handler));
+    await app.send(Job, job);
+    await expect
+      .poll(() => account(app), PATIENT)
+      .toMatchObject({ used: { usd: 2 }, exhausted: true });
+    expect(calls).toBeLessThanOrEqual(2);
+  },
+);
 
 it.each([
   ['nothing for a step that fails', () => Promise.reject(new Error('refused')), 0],
-  ['only the excess of a late report', (step, ctx) => hang(step).finally(() => ctx.spend({ usd: 1.5 })), 1.5],
+  [
+    'only the excess of a late report',
+    (step, ctx) => hang(step).finally(() => ctx.spend({ usd: 1.5 })),
+    1.5,
+  ],
 ])('with budget reserved for a step, charges %s', async (_, call, usd) => {
-  const handler = (_job, ctx) => ctx.step('ask', (step) => call(step, ctx), { reserve, timeoutMs: 20, maxAttempts: 1 });
+  const handler = (_job, ctx) =>
+    ctx.step('ask', (step) => call(step, ctx), { reserve, timeoutMs: 20, maxAttempts: 1 });
   const app = await opened(define({ budget: { usd: 9 } }, handler));
   await expect(app.call(Job, job)).rejects.toMatchObject({ code: 'message-failed' });
   expect((await account(app)).used.usd).toBe(usd);
@@ -41,7 +53,9 @@ it.each([
 it('a paid call inside a step waits for the next budget window without timing the step out', async () => {
   const handler = (_, ctx) => {
     const call = () => reserveInStep(estimate).then((settle) => (ctx.spend({ usd: 1 }), settle()));
-    return ctx.step('ask', () => Promise.all([call(), call(), call()]).then(() => ctx.attempt), { timeoutMs: 1000 });
+    return ctx.step('ask', () => Promise.all([call(), call(), call()]).then(() => ctx.attempt), {
+      timeoutMs: 1000,
+    });
   };
   await run({ budget: { usd: 1, perMs: 120_000 } }, handler, async (app) => {
     const startedAt = app.now;
@@ -53,7 +67,9 @@ it('a paid call inside a step waits for the next budget window without timing th
 it('does not delay an unpaid step while a call has reserved the whole budget', async () => {
   const answer = Promise.withResolvers();
   const handler = ({ key }, ctx) =>
-    key === 'a' ? ctx.step('ask', () => answer.promise, { estimate }) : ctx.step('read', () => 'read');
+    key === 'a'
+      ? ctx.step('ask', () => answer.promise, { estimate })
+      : ctx.step('read', () => 'read');
   const app = await opened(define({ budget: { usd: 1 }, concurrency: 2 }, handler));
   await app.send(Job, job);
   await expect.poll(() => account(app), PATIENT).toMatchObject({ reserved: { usd: 3 } });
@@ -66,13 +82,17 @@ it("a call that waits for its exhausted per-key budget does not reserve the agen
     ctx.map(key === 'a' ? [1, 2] : [1], { key: String }, (_, item) =>
       item.step('ask', () => ctx.spend({ usd: 1 }), { estimate }),
     );
-  await run({ budget: { usd: 3 }, perKey: { key: 'key', budget: { usd: 1 } } }, handler, async (app) => {
-    await app.send(Job, job);
-    await app.advance(1000);
-    await app.send(Job, { key: 'b' });
-    await app.advance(HOUR);
-    expect((await account(app)).used.usd).toBe(2);
-  });
+  await run(
+    { budget: { usd: 3 }, perKey: { key: 'key', budget: { usd: 1 } } },
+    handler,
+    async (app) => {
+      await app.send(Job, job);
+      await app.advance(1000);
+      await app.send(Job, { key: 'b' });
+      await app.advance(HOUR);
+      expect((await account(app)).used.usd).toBe(2);
+    },
+  );
 });
 
 it('counts every call and leaks no reservation under crashes and failed commits', async () => {

@@ -3,7 +3,10 @@ import { join } from 'node:path';
 import { chatStore } from 'skein/ai-sdk';
 import { describe, expect, it } from 'vitest';
 import { KeyState } from '../../../src/features/fleet/keys/key-state.ts';
-import { findRevocations, missingRevocationRows } from '../../../src/features/fleet/users/revocations.ts';
+import {
+  findRevocations,
+  missingRevocationRows,
+} from '../../../src/features/fleet/users/revocations.ts';
 import { embeddedPlace, runCli } from './places.ts';
 import { chatFleet, restoredDataTests, saveList } from './restored-data.ts';
 import { newHome } from './running-fleets.ts';
@@ -20,7 +23,8 @@ describe('a restored embedded fleet', { timeout: 120_000 }, () => {
     return async (list) => {
       const restored = list === null ? place : embeddedPlace();
       const result = await runCli(['restore', file, '--replace', ...restored.flags]);
-      const { out } = list === null ? result : await runCli(['forget', '--apply', list, ...restored.flags]);
+      const { out } =
+        list === null ? result : await runCli(['forget', '--apply', list, ...restored.flags]);
       // One chat has an open turn.
       expect(out.match(/next start deletes a chat/), out).not.toBeNull();
       return { restored };
@@ -47,7 +51,9 @@ describe('a restored embedded fleet', { timeout: 120_000 }, () => {
     expect(await apply()).toMatchObject({ code: 0 });
     await say(app, 'main', 'still');
     expect(prompt()).toContain('later');
-    expect(JSON.parse((await saveList(restored.flags)).out).revocations).toMatchObject([{ key: id }]);
+    expect(JSON.parse((await saveList(restored.flags)).out).revocations).toMatchObject([
+      { key: id },
+    ]);
     for (const field of ['ids', 'states', 'chat', 'key', 'members']) {
       writeFileSync(list.file, list.out.replace(`"${field}":`, `"${field}":7,"other":`));
       expect((await apply()).code, field).toBe(2);
@@ -67,8 +73,15 @@ describe('a restored embedded fleet', { timeout: 120_000 }, () => {
       const rows = [...backup, ...missingRevocationRows(backup, notes)];
       const state = new KeyState();
       for (const row of rows) state.apply(row);
-      expect(['first', 'third', 'unrelated'].map((key) => state.revokedAt(key))).toEqual([5, 5, null]);
-      expect([4, 6].map((issuedAt) => state.refuseName('kiosk', 'new', issuedAt))).toEqual(['key-revoked', null]);
+      expect(['first', 'third', 'unrelated'].map((key) => state.revokedAt(key))).toEqual([
+        5,
+        5,
+        null,
+      ]);
+      expect([4, 6].map((issuedAt) => state.refuseName('kiosk', 'new', issuedAt))).toEqual([
+        'key-revoked',
+        null,
+      ]);
       expect(missingRevocationRows(rows, notes)).toEqual([]);
     }
   });

@@ -10,7 +10,10 @@ import { newHome } from './running-fleets.ts';
 
 const WAITS = /was restored.*skein forget --apply FILE.*skein forget --none/;
 const Note = defineContract('note', Type.String());
-const definition = fleet({ name: 'shop', agents: [agent('notes', { offers: [Note] }, (text) => text)] });
+const definition = fleet({
+  name: 'shop',
+  agents: [agent('notes', { offers: [Note] }, (text) => text)],
+});
 
 /** Backs up a fleet that has one message of `user`, if given, and then calls `afterwards`. */
 async function backedUp(user, afterwards = async (_app) => {}) {
@@ -26,7 +29,10 @@ async function backedUp(user, afterwards = async (_app) => {}) {
 
 async function saveList(place, change = {}) {
   const file = join(newHome(), 'list.json');
-  writeFileSync(file, JSON.stringify({ ...JSON.parse((await cli(place, 'forget', '--list')).out), ...change }));
+  writeFileSync(
+    file,
+    JSON.stringify({ ...JSON.parse((await cli(place, 'forget', '--list')).out), ...change }),
+  );
   return file;
 }
 
@@ -40,13 +46,20 @@ describe('a fleet that is restored on another machine', { timeout: 120_000 }, ()
   it('does not start until a complete list has erased its users again', async () => {
     const { original, backup } = await backedUp('ann', (app) => app.forgetUser('ann'));
     const copy = embeddedPlace();
-    expect(await cli(copy, 'restore', backup)).toMatchObject({ code: 0, erasuresUnknown: ['shop'] });
+    expect(await cli(copy, 'restore', backup)).toMatchObject({
+      code: 0,
+      erasuresUnknown: ['shop'],
+    });
     await expect(copy.open(definition)).rejects.toThrow(WAITS);
 
     expect((await cli(copy, 'forget', '--list')).code).toBe(4);
     const ofAnotherFleet = await saveList(original, { erasures: [], embedded: ['other'] });
-    for (const list of [await saveList(copy), ofAnotherFleet]) expect((await cli(copy, 'forget', '--apply', list)).code).toBe(1);
-    expect(await cli(copy, 'restore', backup, '--replace')).toMatchObject({ erasuresUnknown: ['shop'] });
+    for (const list of [await saveList(copy), ofAnotherFleet]) {
+      expect((await cli(copy, 'forget', '--apply', list)).code).toBe(1);
+    }
+    expect(await cli(copy, 'restore', backup, '--replace')).toMatchObject({
+      erasuresUnknown: ['shop'],
+    });
     await expect(copy.open(definition)).rejects.toThrow(WAITS);
 
     expect((await cli(copy, 'forget', '--apply', await saveList(original))).code).toBe(0);
@@ -77,7 +90,10 @@ describe('a fleet that is restored on another machine', { timeout: 120_000 }, ()
 
   it('starts at once if it replaces the original with a damaged store', async () => {
     const { original, backup } = await backedUp('ann', (app) => app.forgetUser('ann'));
-    writeFileSync(join(partitionDirectory(original.home, 'shop', 0), 'store.db'), 'not a database'.repeat(1000));
+    writeFileSync(
+      join(partitionDirectory(original.home, 'shop', 0), 'store.db'),
+      'not a database'.repeat(1000),
+    );
     const { code, out } = await cli(original, 'restore', backup, '--replace');
     expect(code, out).toBe(0);
     expect(filesWith(original.home, 'Quixobar')).toEqual([]);

@@ -1,7 +1,11 @@
 // Fleets for tests: in this process, and under `skein up` in a scratch project.
 import { cpSync } from 'node:fs';
 import { expect, onTestFinished } from 'vitest';
-import type { FleetDefinition, OpenFleetOptions, RunningFleet } from '../../../src/features/fleet/index.ts';
+import type {
+  FleetDefinition,
+  OpenFleetOptions,
+  RunningFleet,
+} from '../../../src/features/fleet/index.ts';
 import { type Project, type Running, scratchProject } from '../../manual/examples.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
@@ -10,7 +14,10 @@ export function newHome(): string {
 }
 
 /** Closed when the test ends. */
-export async function opened(definition: FleetDefinition, options: OpenFleetOptions = {}): Promise<RunningFleet> {
+export async function opened(
+  definition: FleetDefinition,
+  options: OpenFleetOptions = {},
+): Promise<RunningFleet> {
   const app = await definition.open({ home: newHome(), ...options });
   onTestFinished(() => app.close());
   return app;
@@ -18,7 +25,9 @@ export async function opened(definition: FleetDefinition, options: OpenFleetOpti
 
 export function projectOfExample(name: string): Project {
   const project = scratchProject();
-  cpSync(new URL(`../../../examples/${name}`, import.meta.url), project.directory, { recursive: true });
+  cpSync(new URL(`../../../examples/${name}`, import.meta.url), project.directory, {
+    recursive: true,
+  });
   return project;
 }
 

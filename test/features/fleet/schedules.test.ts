@@ -6,7 +6,12 @@ import { newHome, opened } from './running-fleets.ts';
 
 const Tick = defineContract('clock.event.tick.v1', Type.Object({ at: Type.Integer() }));
 const HOUR = 3_600_000;
-const schedule = (more) => ({ cron: '@hourly', contract: Tick, data: (at) => ({ at: at.getTime() }), ...more });
+const schedule = (more) => ({
+  cron: '@hourly',
+  contract: Tick,
+  data: (at) => ({ at: at.getTime() }),
+  ...more,
+});
 const due = (more, after, now) =>
   new Timetable('test', schedule(more))
     .due(Date.parse(after), Date.parse(now))
@@ -15,7 +20,10 @@ const due = (more, after, now) =>
 function clock(more) {
   const ticks = [];
   const note = agent('note', { inputs: [Tick], order: 'all' }, ({ at }) => void ticks.push(at));
-  return { ticks, definition: fleet({ name: 'clock', agents: [note], schedules: [schedule(more)] }) };
+  return {
+    ticks,
+    definition: fleet({ name: 'clock', agents: [note], schedules: [schedule(more)] }),
+  };
 }
 
 test('catchUp decides which missed ticks fire, but a slightly late tick always does', () => {
@@ -29,18 +37,36 @@ test('catchUp decides which missed ticks fire, but a slightly late tick always d
 
 test('a daily tick fires once on daylight saving transitions', () => {
   const berlin = { cron: '30 2 * * *', timeZone: 'Europe/Berlin', catchUp: 'all' };
-  expect(due(berlin, '2030-03-29T12:00Z', '2030-04-01T12:00Z')).toEqual(['03-30T01:30', '03-31T01:00', '04-01T00:30']);
-  expect(due(berlin, '2030-10-25T12:00Z', '2030-10-28T12:00Z')).toEqual(['10-26T00:30', '10-27T00:30', '10-28T01:30']);
-  expect(due({ ...berlin, catchUp: 'latest' }, '2030-10-27T00:30Z', '2030-10-27T01:45Z')).toEqual([]);
+  expect(due(berlin, '2030-03-29T12:00Z', '2030-04-01T12:00Z')).toEqual([
+    '03-30T01:30',
+    '03-31T01:00',
+    '04-01T00:30',
+  ]);
+  expect(due(berlin, '2030-10-25T12:00Z', '2030-10-28T12:00Z')).toEqual([
+    '10-26T00:30',
+    '10-27T00:30',
+    '10-28T01:30',
+  ]);
+  expect(due({ ...berlin, catchUp: 'latest' }, '2030-10-27T00:30Z', '2030-10-27T01:45Z')).toEqual(
+    [],
+  );
 });
 
 test('each time in a list fires once on daylight saving transitions', () => {
   const twice = { cron: '0 2,14 * * *', timeZone: 'Europe/Berlin', catchUp: 'all' };
-  expect(due(twice, '2030-03-30T23:00Z', '2030-03-31T21:00Z')).toEqual(['03-31T01:00', '03-31T12:00']);
-  expect(due(twice, '2030-10-26T22:00Z', '2030-10-27T22:00Z')).toEqual(['10-27T00:00', '10-27T13:00']);
+  expect(due(twice, '2030-03-30T23:00Z', '2030-03-31T21:00Z')).toEqual([
+    '03-31T01:00',
+    '03-31T12:00',
+  ]);
+  expect(due(twice, '2030-10-26T22:00Z', '2030-10-27T22:00Z')).toEqual([
+    '10-27T00:00',
+    '10-27T13:00',
+  ]);
 });
 
-/** Opens the fleet once at each of these hours from now. Returns its ticks, as hours from the first. */
+/**
+ * Opens the fleet once at each of these hours from now. Returns its ticks, as hours from the first.
+ */
 async function ticksAt(hours) {
   const { ticks, definition } = clock({ catchUp: 'all' });
   const home = newHome();
@@ -70,12 +96,18 @@ test('a schedule warns once if a clock that ran ahead makes it miss ticks', asyn
   const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
   onTestFinished(() => warn.mockRestore());
   expect(await ticksAt([1, 2.25, 2, 0])).toEqual([1]);
-  expect(warn.mock.calls.map(([text]) => String(text)).filter((text) => text.includes('the schedule'))).toEqual([
-    expect.stringMatching(/clock\.event\.tick\.v1 waits until .*:45:.*, because the clock was once ahead/),
+  expect(
+    warn.mock.calls.map(([text]) => String(text)).filter((text) => text.includes('the schedule')),
+  ).toEqual([
+    expect.stringMatching(
+      /clock\.event\.tick\.v1 waits until .*:45:.*, because the clock was once ahead/,
+    ),
   ]);
 });
 
-test('real time drives a schedule without a gap or a repeat across a restart', async ({ annotate }) => {
+test('real time drives a schedule without a gap or a repeat across a restart', async ({
+  annotate,
+}) => {
   await annotate('waits for two ticks of a second each');
   const { ticks, definition } = clock({ cron: '* * * * * *' });
   const home = newHome();

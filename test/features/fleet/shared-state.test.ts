@@ -9,16 +9,22 @@ sharedStateTests(embeddedPlace);
 
 it('keeps the lease of a handler that waits for longer than its ttl, through crashes', async () => {
   const repairer = agent('repairer', { offers: [Repair] }, ({ service: status }, ctx) =>
-    Service.lease(ctx, 'api', (lease) => ctx.sleep(status === 'late' ? '10m' : '1s').then(() => lease.publish({ status }))),
+    Service.lease(ctx, 'api', (lease) =>
+      ctx.sleep(status === 'late' ? '10m' : '1s').then(() => lease.publish({ status })),
+    ),
   );
-  await simulateFleet(fleet({ name: 'ops', agents: [Service, repairer] }), { seeds: 3 }, async (app) => {
-    await app.send(Repair, { service: 'late' }, { id: 'late' });
-    await app.advance(420_000);
-    expect(await app.call(Repair, { service: 'prompt' })).toBeNull();
+  await simulateFleet(
+    fleet({ name: 'ops', agents: [Service, repairer] }),
+    { seeds: 3 },
+    async (app) => {
+      await app.send(Repair, { service: 'late' }, { id: 'late' });
+      await app.advance(420_000);
+      expect(await app.call(Repair, { service: 'prompt' })).toBeNull();
 
-    await app.result('late');
-    expect((await app.call(Service.Delta, { entity: 'api' })).value).toEqual({ status: 'late' });
-  });
+      await app.result('late');
+      expect((await app.call(Service.Delta, { entity: 'api' })).value).toEqual({ status: 'late' });
+    },
+  );
 });
 
 it('refuses a fleet that lacks an entity which a bid reads', () => {
@@ -36,14 +42,19 @@ it.each([
 it("shares a federation's scope among the fleet's agents that are admitted", async () => {
   const names = ['scout', 'guide', 'stranger'];
   const [Scout, Guide, Stranger] = names.map((name) => defineContract(name, Type.String()));
-  const reader = (name, contract) => agent(name, { offers: [contract] }, async (text, ctx) => (await ctx.recall(text)).length);
-  const scout = agent('scout', { offers: [Scout] }, (scope, ctx) => ctx.learn({ text: 'the bridge is open', scope }));
+  const reader = (name, contract) =>
+    agent(name, { offers: [contract] }, async (text, ctx) => (await ctx.recall(text)).length);
+  const scout = agent('scout', { offers: [Scout] }, (scope, ctx) =>
+    ctx.learn({ text: 'the bridge is open', scope }),
+  );
   const app = await embeddedPlace().open(
     fleet({ name: 'ops', agents: [scout, reader('guide', Guide), reader('stranger', Stranger)] }),
   );
   const memory = await app.memory();
   const { id, scope } = await memory.federate('team', []);
-  for (const name of ['scout', 'guide']) await memory.admit(id, { ...readCard(memory.card), agent: `agent:ops/${name}` });
+  for (const name of ['scout', 'guide']) {
+    await memory.admit(id, { ...readCard(memory.card), agent: `agent:ops/${name}` });
+  }
 
   await app.call(Scout, scope);
   await app.settled();

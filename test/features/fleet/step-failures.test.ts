@@ -1,6 +1,13 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { agent, defineContract, fleet, NonRetryableError, simulateFleet, Type } from '../../../src/entry/index.ts';
+import {
+  agent,
+  defineContract,
+  fleet,
+  NonRetryableError,
+  simulateFleet,
+  Type,
+} from '../../../src/entry/index.ts';
 
 const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
 const Job = defineContract('job', Type.Object({ key: Type.String() }), { orderingKey: 'key' });
@@ -8,7 +15,8 @@ const Part = defineContract('part', Type.Object({ n: Type.Integer() }));
 const job = { key: 'a' };
 const work = (handler, options = {}) => agent('work', { offers: [Job], ...options }, handler);
 const run = async (agents, scenario, options = { faults: false }) =>
-  (await simulateFleet(fleet({ name: 'test', agents: [agents].flat() }), options, scenario))[0].value;
+  (await simulateFleet(fleet({ name: 'test', agents: [agents].flat() }), options, scenario))[0]
+    .value;
 const call = (agents) => run(agents, (app) => app.call(Job, job));
 const fails = (message = 'down', fields = {}) => {
   throw Object.assign(new Error(message), fields);
@@ -22,36 +30,57 @@ describe('retrying a failed step', () => {
   it("stops after the step's own maxAttempts in total, and names the step in the dead letter", async () => {
     let tries = 0;
     const handler = (_, ctx) =>
-      ctx.step('mail', () => fails(`try ${++tries}`), { maxAttempts: 3 }).catch((cause) => fails('wrapped', { cause }));
-    const letter = await run(work(handler), async (app) => letterOf(app, (await app.send(Job, job)).id));
+      ctx
+        .step('mail', () => fails(`try ${++tries}`), { maxAttempts: 3 })
+        .catch((cause) => fails('wrapped', { cause }));
+    const letter = await run(work(handler), async (app) =>
+      letterOf(app, (await app.send(Job, job)).id),
+    );
     expect(tries).toBe(3);
-    expect(letter).toMatchObject({ resume: { step: 'mail' }, error: { message: 'wrapped', cause: { message: 'try 3' } } });
+    expect(letter).toMatchObject({
+      resume: { step: 'mail' },
+      error: { message: 'wrapped', cause: { message: 'try 3' } },
+    });
   });
 
-  it.each(['step', 'agent'])('outlasts an outage of a minute with the backoff of the %s', async (level) => {
-    const retries = { maxAttempts: 8, backoff: { initialMs: 1000, maxMs: MINUTE } };
-    let isUp;
-    const handler = (_, ctx) => ctx.step('mail', () => isUp() || fails(), level === 'step' ? retries : undefined);
-    const scenario = (app) => {
-      const end = app.now + MINUTE;
-      isUp = () => app.now >= end;
-      return app.call(Job, job);
-    };
-    await run(work(handler, level === 'agent' ? retries : {}), scenario, { seeds: 10, faults: false });
-  });
+  it.each(['step', 'agent'])(
+    'outlasts an outage of a minute with the backoff of the %s',
+    async (level) => {
+      const retries = { maxAttempts: 8, backoff: { initialMs: 1000, maxMs: MINUTE } };
+      let isUp;
+      const handler = (_, ctx) =>
+        ctx.step('mail', () => isUp() || fails(), level === 'step' ? retries : undefined);
+      const scenario = (app) => {
+        const end = app.now + MINUTE;
+        isUp = () => app.now >= end;
+        return app.call(Job, job);
+      };
+      await run(work(handler, level === 'agent' ? retries : {}), scenario, {
+        seeds: 10,
+        faults: false,
+      });
+    },
+  );
 
   it.each([
     ['retryAfterMs', { retryAfterMs: 90_000 }, { maxAttempts: 2 }],
-    ['the headers of a fetch response', { headers: new Headers({ 'Retry-After': '90' }) }, undefined],
+    [
+      'the headers of a fetch response',
+      { headers: new Headers({ 'Retry-After': '90' }) },
+      undefined,
+    ],
     [
       'the response headers of a cause',
-      { cause: Object.assign(new Error('429'), { responseHeaders: { 'retry-after-ms': '90000' } }) },
+      {
+        cause: Object.assign(new Error('429'), { responseHeaders: { 'retry-after-ms': '90000' } }),
+      },
       undefined,
     ],
   ])('waits for the retry delay that the error gives in %s', async (_, fields, options) => {
     const times = [];
     let app;
-    const handler = (__, ctx) => ctx.step('model', () => times.push(app.now) > 1 || fails('429', fields), options);
+    const handler = (__, ctx) =>
+      ctx.step('model', () => times.push(app.now) > 1 || fails('429', fields), options);
     await run(work(handler), (simulated) => (app = simulated).call(Job, job));
     expect(times[1] - times[0]).toBeGreaterThanOrEqual(90_000);
   });
@@ -59,7 +88,9 @@ describe('retrying a failed step', () => {
   it("resets the handler's count of attempts each time a step finishes", async () => {
     const failed = new Set();
     const handler = async (_, ctx) => {
-      for (let i = 0; i < 12; i++) await ctx.step('turn', () => failed.has(i) || (failed.add(i) && fails()));
+      for (let i = 0; i < 12; i++) {
+        await ctx.step('turn', () => failed.has(i) || (failed.add(i) && fails()));
+      }
       return 'done';
     };
     expect(await call(work(handler, { maxAttempts: 2 }))).toBe('done');
@@ -70,12 +101,20 @@ describe('retrying a failed step', () => {
     let seen;
     const pay = () =>
       Promise.reject(
-        new PaymentError('fetch failed', { cause: Object.assign(new TypeError('refused'), { code: 'ECONNREFUSED' }) }),
+        new PaymentError('fetch failed', {
+          cause: Object.assign(new TypeError('refused'), { code: 'ECONNREFUSED' }),
+        }),
       );
-    const handler = (_, ctx) => ctx.step('pay', pay).catch((error) => Promise.reject((seen = error)));
-    const { error } = await run(work(handler), async (app) => letterOf(app, (await app.send(Job, job)).id));
+    const handler = (_, ctx) =>
+      ctx.step('pay', pay).catch((error) => Promise.reject((seen = error)));
+    const { error } = await run(work(handler), async (app) =>
+      letterOf(app, (await app.send(Job, job)).id),
+    );
     expect(seen.cause).toMatchObject({ name: 'TypeError', code: 'ECONNREFUSED' });
-    expect(error).toMatchObject({ name: 'PaymentError', cause: { name: 'TypeError', message: 'refused' } });
+    expect(error).toMatchObject({
+      name: 'PaymentError',
+      cause: { name: 'TypeError', message: 'refused' },
+    });
     expect(error.stack).toMatch(/step-failures\.test\.ts\S*:\d+/);
   });
 });
@@ -86,9 +125,13 @@ describe('a retried dead letter', () => {
       for (const name of ['reserve', 'charge']) {
         await ctx.step(name, ({ idempotencyKey }) => void keys.push([name, idempotencyKey]));
       }
-      await ctx.step('mail', ({ idempotencyKey }) => keys.push(['mail', idempotencyKey]) && isDown() && fails(), {
-        maxAttempts: 2,
-      });
+      await ctx.step(
+        'mail',
+        ({ idempotencyKey }) => keys.push(['mail', idempotencyKey]) && isDown() && fails(),
+        {
+          maxAttempts: 2,
+        },
+      );
       return ctx.message.id;
     });
 
@@ -212,8 +255,14 @@ describe('a retried dead letter', () => {
   it('keeps its early signals and the deadline of its sleep', async () => {
     let isDown = true;
     const handler = async (_, ctx) => {
-      await Promise.all([ctx.sleep(10 * HOUR), ctx.sleep(HOUR).then(() => ctx.step('mail', () => isDown && fails()))]);
-      return [await ctx.waitForSignal('paid'), Math.round(((await ctx.currentTime()) - ctx.now) / HOUR)];
+      await Promise.all([
+        ctx.sleep(10 * HOUR),
+        ctx.sleep(HOUR).then(() => ctx.step('mail', () => isDown && fails())),
+      ]);
+      return [
+        await ctx.waitForSignal('paid'),
+        Math.round(((await ctx.currentTime()) - ctx.now) / HOUR),
+      ];
     };
     await run(work(handler), async (app) => {
       const { id } = await app.send(Job, job);
@@ -230,8 +279,13 @@ describe('a retried dead letter', () => {
 
 describe('the circuit breaker', () => {
   const chat = (options, calls = []) =>
-    work(({ key }, ctx) => ctx.step('model', () => (calls.push(key) && key.startsWith('bad') ? fails('400') : 'ok')), options);
-  const sendBad = (app, count) => Promise.all(Array.from({ length: count }, (_, n) => app.send(Job, { key: `bad-${n}` })));
+    work(
+      ({ key }, ctx) =>
+        ctx.step('model', () => (calls.push(key) && key.startsWith('bad') ? fails('400') : 'ok')),
+      options,
+    );
+  const sendBad = (app, count) =>
+    Promise.all(Array.from({ length: count }, (_, n) => app.send(Job, { key: `bad-${n}` })));
 
   it.each([5, 12, 100])('does not delay a healthy message behind %i bad ones', async (count) => {
     await run(chat(), async (app) => {
@@ -252,7 +306,11 @@ describe('the circuit breaker', () => {
       async (app) => {
         await sendBad(app, 50);
         await app.advance(5 * MINUTE);
-        expect((await app.status()).agents[0]).toMatchObject({ waiting: 50, given_up: 0, breaker: { error: '503' } });
+        expect((await app.status()).agents[0]).toMatchObject({
+          waiting: 50,
+          given_up: 0,
+          breaker: { error: '503' },
+        });
         isDown = false;
         await app.settled();
         expect((await app.status()).agents[0]).toMatchObject({ done: 50, given_up: 0 });
@@ -271,7 +329,8 @@ describe('the circuit breaker', () => {
 });
 
 describe('a budget', () => {
-  const spend = (ctx, spent, options) => ctx.step('model', () => ctx.spend({ usd: 1 }) ?? spent.push(1), options);
+  const spend = (ctx, spent, options) =>
+    ctx.step('model', () => ctx.spend({ usd: 1 }) ?? spent.push(1), options);
 
   it('suspends a loop at its limit, and continues it in the next window', async () => {
     const spent = [];
@@ -282,7 +341,11 @@ describe('a budget', () => {
       await app.send(Job, job);
       await app.advance(HOUR);
       app.crash();
-      expect((await app.status()).agents[0]).toMatchObject({ suspended: 1, awaitingBudget: 1, failed: 0 });
+      expect((await app.status()).agents[0]).toMatchObject({
+        suspended: 1,
+        awaitingBudget: 1,
+        failed: 0,
+      });
       expect(spent).toHaveLength(5);
       await app.advance(DAY);
       expect(spent).toHaveLength(10);
@@ -295,7 +358,10 @@ describe('a budget', () => {
     let called = 0;
     const handler = async (_, ctx) => [await spend(ctx, []), await ctx.call(Part, { n: 1 })];
     await run(
-      [work(handler, { budget: { usd: 1, perMs: DAY } }), agent('part', { offers: [Part] }, () => ++called)],
+      [
+        work(handler, { budget: { usd: 1, perMs: DAY } }),
+        agent('part', { offers: [Part] }, () => ++called),
+      ],
       async (app) => {
         const { id } = await app.send(Job, job);
         await app.advance(HOUR);
@@ -307,7 +373,8 @@ describe('a budget', () => {
 
   it('is not overshot by concurrent steps that reserve, and frees what they did not spend', async () => {
     const spent = [];
-    const handler = (_, ctx) => Promise.all([1, 2, 3].map(() => spend(ctx, spent, { reserve: { usd: 2 } })));
+    const handler = (_, ctx) =>
+      Promise.all([1, 2, 3].map(() => spend(ctx, spent, { reserve: { usd: 2 } })));
     await run(work(handler, { budget: { usd: 5 }, concurrency: 50 }), async (app) => {
       await Promise.all(Array.from({ length: 20 }, (_, n) => app.send(Job, { key: `${n}` })));
       await app.advance(HOUR);
@@ -320,7 +387,12 @@ describe('values that a handler stores', () => {
   const sample = () => ({
     at: new Date(5),
     byId: new Map([[1n, new Set(['a', new Date(6)])]]),
-    bytes: [Buffer.from('hi'), Uint8Array.of(0, 255), Float32Array.of(1.5), Uint8Array.of(7).buffer],
+    bytes: [
+      Buffer.from('hi'),
+      Uint8Array.of(0, 255),
+      Float32Array.of(1.5),
+      Uint8Array.of(7).buffer,
+    ],
     error: Object.assign(new RangeError('far', { cause: new Error('why') }), { code: 'E1' }),
     'a.b': [undefined, Number.NaN],
   });
@@ -328,28 +400,36 @@ describe('values that a handler stores', () => {
     const { error: _, ...expected } = sample();
     expect(others).toStrictEqual(expected);
     expect(error).toBeInstanceOf(Error);
-    expect(error).toMatchObject({ name: 'RangeError', message: 'far', code: 'E1', cause: { message: 'why' } });
+    expect(error).toMatchObject({
+      name: 'RangeError',
+      message: 'far',
+      code: 'E1',
+      cause: { message: 'why' },
+    });
   };
 
-  it.each([0, 100_000])('keep their types through steps, signals and state, when padded with %i characters', async (chars) => {
-    const seen = [];
-    const padded = () => ({ sample: sample(), pad: 'x'.repeat(chars) });
-    const handler = async (_, ctx) => {
-      const values = [ctx.state, await ctx.step('load', padded), await ctx.waitForSignal('go')];
-      seen.push(...values.map((one) => one.sample));
-      ctx.setState(padded());
-    };
-    await run(work(handler, { state: { sample: sample() } }), async (app) => {
-      for (let i = 0; i < 2; i++) {
-        const { id } = await app.send(Job, job);
-        await app.idle();
-        await app.signal(id, 'go', padded());
-        await app.result(id);
-      }
-    });
-    expect(seen).toHaveLength(6);
-    for (const one of seen) expectSample(one);
-  });
+  it.each([0, 100_000])(
+    'keep their types through steps, signals and state, when padded with %i characters',
+    async (chars) => {
+      const seen = [];
+      const padded = () => ({ sample: sample(), pad: 'x'.repeat(chars) });
+      const handler = async (_, ctx) => {
+        const values = [ctx.state, await ctx.step('load', padded), await ctx.waitForSignal('go')];
+        seen.push(...values.map((one) => one.sample));
+        ctx.setState(padded());
+      };
+      await run(work(handler, { state: { sample: sample() } }), async (app) => {
+        for (let i = 0; i < 2; i++) {
+          const { id } = await app.send(Job, job);
+          await app.idle();
+          await app.signal(id, 'go', padded());
+          await app.result(id);
+        }
+      });
+      expect(seen).toHaveLength(6);
+      for (const one of seen) expectSample(one);
+    },
+  );
 
   it('keep plain JSON unchanged, even if it resembles the encoding of non-JSON types', async () => {
     const json = { '$skein:superjson': { values: ['Date'] }, value: '2027-01-01T00:00:00.000Z' };
@@ -365,14 +445,17 @@ describe('values that a handler stores', () => {
   ])('fail the message with an uncatchable error if %s', async (problem, value) => {
     const ran = [];
     const handler = (_, ctx) =>
-      ctx.step('card', () => ran.push('card') && value()).catch(() => ctx.step('transfer', () => ran.push('transfer')));
+      ctx
+        .step('card', () => ran.push('card') && value())
+        .catch(() => ctx.step('transfer', () => ran.push('transfer')));
     await expect(call(work(handler))).rejects.toThrow(problem);
     expect(ran).toEqual(['card']);
   });
 
   it.each(['result', 'state'])('fail once if the %s is too large', async (what) => {
     let runs = 0;
-    const handler = (_, ctx) => (what === 'state' ? ctx.setState : (text) => text)('x'.repeat(17 * 2 ** 20 + runs++));
+    const handler = (_, ctx) =>
+      (what === 'state' ? ctx.setState : (text) => text)('x'.repeat(17 * 2 ** 20 + runs++));
     await expect(call(work(handler))).rejects.toThrow('exceeds the limit');
     expect(runs).toBe(1);
   });
@@ -402,8 +485,15 @@ describe("a handler's durable waits", () => {
       runs += 1;
       const load = async (n) => {
         for (let turn = 0; turn < 5 * (runs % 2 === 0 ? 4 - n : n); turn++) await nextTurn();
-        const first = await ctx.step('load', ({ idempotencyKey }) => keys.add(idempotencyKey) && n, { key: n });
-        return [first, await ctx.step('load', ({ idempotencyKey }) => keys.add(idempotencyKey) && -n)];
+        const first = await ctx.step(
+          'load',
+          ({ idempotencyKey }) => keys.add(idempotencyKey) && n,
+          { key: n },
+        );
+        return [
+          first,
+          await ctx.step('load', ({ idempotencyKey }) => keys.add(idempotencyKey) && -n),
+        ];
       };
       const loaded = await Promise.all([1, 2, 3].map(load));
       await ctx.sleep(HOUR);
@@ -430,7 +520,9 @@ describe("a handler's durable waits", () => {
 
 describe('cancellation', () => {
   const book = (ctx, log, name) =>
-    ctx.step(name, () => log.push(name)).then(() => ctx.onAbort(`undo ${name}`, () => log.push(`undo ${name}`)));
+    ctx
+      .step(name, () => log.push(name))
+      .then(() => ctx.onAbort(`undo ${name}`, () => log.push(`undo ${name}`)));
 
   it('runs the compensations in reverse order, after those of the callees', async () => {
     let log;
@@ -450,7 +542,14 @@ describe('cancellation', () => {
       await app.advance(HOUR);
       await app.cancel(id);
       await expect(app.result(id)).rejects.toMatchObject({ code: 'cancelled' });
-      expect([...new Set(log)]).toEqual(['flight', 'hotel', 'car', 'undo car', 'undo hotel', 'undo flight']);
+      expect([...new Set(log)]).toEqual([
+        'flight',
+        'hotel',
+        'car',
+        'undo car',
+        'undo hotel',
+        'undo flight',
+      ]);
       expect((await app.status()).open).toBe(0);
     };
     await run([trip, part], scenario, { seeds: 15 });
@@ -459,7 +558,8 @@ describe('cancellation', () => {
   it("frees the caller's concurrency slot while its callee compensates", async () => {
     const log = [];
     let refunds = 0;
-    const refund = () => (++refunds === 1 ? fails('busy', { retryAfterMs: 10 * MINUTE }) : log.push('refund'));
+    const refund = () =>
+      ++refunds === 1 ? fails('busy', { retryAfterMs: 10 * MINUTE }) : log.push('refund');
     const part = agent('part', { offers: [Part] }, async (_, ctx) => {
       ctx.onAbort('refund', refund, { maxAttempts: 2 });
       await ctx.sleep(DAY);
@@ -506,7 +606,9 @@ it('runs patched code for new messages only, without changing the idempotency ke
   let isDeployed = false;
   const handler = async ({ key }, ctx) => {
     if (isDeployed && ctx.patched('fraud')) await ctx.step('fraud', () => ran.push(`fraud ${key}`));
-    await ctx.step('charge', ({ idempotencyKey }) => ran.push(`charge ${key} ${idempotencyKey.split('/').at(-1)}`));
+    await ctx.step('charge', ({ idempotencyKey }) =>
+      ran.push(`charge ${key} ${idempotencyKey.split('/').at(-1)}`),
+    );
     await ctx.sleep(DAY);
     await ctx.sleep(DAY);
   };

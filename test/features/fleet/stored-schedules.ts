@@ -1,4 +1,5 @@
-// Schedules that are set at run time, embedded and in a cluster. `newPlace` returns one of `places.ts`.
+// Schedules that are set at run time, embedded and in a cluster. `newPlace` returns one of
+// `places.ts`.
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { agent, defineContract, fleet, Type } from '../../../src/entry/fleet.ts';
@@ -7,15 +8,28 @@ import { runCli } from './places.ts';
 
 const EVERY_SECOND = '* * * * * *';
 const YEARLY = '0 0 1 1 *';
-const Digest = defineContract('digest', Type.Object({ topic: Type.String(), reader: Type.Optional(Type.String()) }), {
-  user: 'reader',
-});
+const Digest = defineContract(
+  'digest',
+  Type.Object({ topic: Type.String(), reader: Type.Optional(Type.String()) }),
+  {
+    user: 'reader',
+  },
+);
 
 function newsFleet(ticks, options = {}) {
-  const writer = agent('writer', { inputs: [Digest] }, ({ topic }, { message }) => void ticks.push({ topic, ...message }));
+  const writer = agent(
+    'writer',
+    { inputs: [Digest] },
+    ({ topic }, { message }) => void ticks.push({ topic, ...message }),
+  );
   return fleet({ name: 'news', agents: [writer], ...options });
 }
-const digest = (name, cron = EVERY_SECOND, data = { topic: name }) => ({ name, cron, contract: Digest, data });
+const digest = (name, cron = EVERY_SECOND, data = { topic: name }) => ({
+  name,
+  cron,
+  contract: Digest,
+  data,
+});
 
 export function storedScheduleTests(newPlace) {
   it('ticks until it is paused or deleted, and again once it is resumed', async () => {
@@ -98,11 +112,17 @@ export function storedScheduleTests(newPlace) {
     await client.forUser('ann').setSchedule(digest('daily', EVERY_SECOND, { topic: 'chess' }));
     await client.setSchedule(digest('daily', EVERY_SECOND, { topic: 'golf', reader: 'bo' }));
     await until(() =>
-      new Set(ticks.map(({ topic, user }) => `${user} ${topic}`)).isSupersetOf(new Set(['ann chess', 'bo golf'])),
+      new Set(ticks.map(({ topic, user }) => `${user} ${topic}`)).isSupersetOf(
+        new Set(['ann chess', 'bo golf']),
+      ),
     );
 
-    await expect(app.pauseSchedule('daily')).rejects.toThrow('2 users have a schedule called daily');
-    await expect(app.forUser('cy').setSchedule(digest('x', YEARLY, { topic: '', reader: 'bo' }))).rejects.toThrow('another user');
+    await expect(app.pauseSchedule('daily')).rejects.toThrow(
+      '2 users have a schedule called daily',
+    );
+    await expect(
+      app.forUser('cy').setSchedule(digest('x', YEARLY, { topic: '', reader: 'bo' })),
+    ).rejects.toThrow('another user');
     expect(await app.forUser('cy').deleteSchedule('daily')).toBe(false);
     expect(await client.forUser('ann').schedules()).toMatchObject([{ name: 'daily', user: 'ann' }]);
     expect(JSON.stringify(await app.exportUser('ann'))).toContain(EVERY_SECOND);
@@ -130,12 +150,18 @@ export function storedScheduleTests(newPlace) {
   });
 
   it('refuses a schedule that could not tick, and a change to a defined one', async () => {
-    const app = await (await newPlace()).open(newsFleet([], { schedules: [digest('defined', YEARLY)] }));
+    const app = await (
+      await newPlace()
+    ).open(newsFleet([], { schedules: [digest('defined', YEARLY)] }));
     const Other = defineContract('other', Type.Null());
     await expect(app.setSchedule(digest('x', '61 * * * *'))).rejects.toThrow('is invalid');
-    await expect(app.setSchedule({ ...digest('x'), timeZone: 'Mars/Base' })).rejects.toThrow('Mars/Base');
+    await expect(app.setSchedule({ ...digest('x'), timeZone: 'Mars/Base' })).rejects.toThrow(
+      'Mars/Base',
+    );
     await expect(app.setSchedule(digest('x', YEARLY, { topic: 7 }))).rejects.toThrow('topic');
-    await expect(app.setSchedule(digest('x', YEARLY, () => ({})))).rejects.toThrow('not a function');
+    await expect(app.setSchedule(digest('x', YEARLY, () => ({})))).rejects.toThrow(
+      'not a function',
+    );
     await expect(app.setSchedule({ ...digest('x'), contract: Other, data: null })).rejects.toThrow(
       `cannot schedule ${Other.type}`,
     );
@@ -147,14 +173,25 @@ export function storedScheduleTests(newPlace) {
   it('repeats an idempotency field, follows new defaults, and reports data that new code rejects', async () => {
     const seen = [];
     const version = (fields) => {
-      const Bill = defineContract('bill', z.object({ plan: z.string(), ...fields }), { idempotency: 'plan' });
-      const biller = agent('biller', { inputs: [Bill], outputs: [Bill] }, ({ currency }) => void seen.push(currency));
+      const Bill = defineContract('bill', z.object({ plan: z.string(), ...fields }), {
+        idempotency: 'plan',
+      });
+      const biller = agent(
+        'biller',
+        { inputs: [Bill], outputs: [Bill] },
+        ({ currency }) => void seen.push(currency),
+      );
       return [fleet({ name: 'news', agents: [biller] }), Bill];
     };
     const place = await newPlace();
     const [definition, Bill] = version({ currency: z.string().default('USD') });
     const first = await place.open(definition);
-    await first.setSchedule({ name: 'monthly', cron: EVERY_SECOND, contract: Bill, data: { plan: 'basic' } });
+    await first.setSchedule({
+      name: 'monthly',
+      cron: EVERY_SECOND,
+      contract: Bill,
+      data: { plan: 'basic' },
+    });
     await until(() => seen.length >= 2);
     await first.drain();
 
@@ -163,7 +200,9 @@ export function storedScheduleTests(newPlace) {
     await second.drain();
 
     const third = await place.open(version({ currency: z.string() })[0]);
-    await until(async () => /schedule monthly sends nothing.*currency/.test(JSON.stringify(await third.deadLetters())));
+    await until(async () =>
+      /schedule monthly sends nothing.*currency/.test(JSON.stringify(await third.deadLetters())),
+    );
   });
 
   it('sends nothing for a user while they are erased', async () => {
@@ -176,7 +215,9 @@ export function storedScheduleTests(newPlace) {
       await ctx.step('call', () => until(() => Date.now() > endsAt));
     });
     const app = await (await newPlace()).open(fleet({ name: 'news', agents: [slow] }));
-    await app.forUser('ann').setSchedule({ name: 'private', cron: EVERY_SECOND, contract: Remind, data: null });
+    await app
+      .forUser('ann')
+      .setSchedule({ name: 'private', cron: EVERY_SECOND, contract: Remind, data: null });
     await until(() => starts > 0);
     expect((await app.forgetUser('ann')).unreached).toEqual([]);
     await app.settled();

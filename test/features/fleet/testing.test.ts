@@ -7,7 +7,11 @@ import { scaled, tiered } from '../../seeds.ts';
 const Job = defineContract('job', Type.Object({ n: Type.Integer() }));
 const Done = defineContract('done', Type.Object({ n: Type.Integer() }));
 const only = (handler, more = {}, options = {}) =>
-  fleet({ name: 'test', agents: [agent('work', { inputs: [Job], outputs: [Done], ...options }, handler)], ...more });
+  fleet({
+    name: 'test',
+    agents: [agent('work', { inputs: [Job], outputs: [Done], ...options }, handler)],
+    ...more,
+  });
 const numbers = async (app) => (await app.outputs()).map(({ message }) => message.data.n);
 
 it('simulateFleet gives each input one output under faults, deterministically for a seed', async () => {
@@ -23,10 +27,14 @@ it('simulateFleet gives each input one output under faults, deterministically fo
     expect(await numbers(app)).toEqual([102, 104, 106]);
   };
   const runs = await simulateFleet(definition, { seeds: scaled(tiered(12, 25), 1000) }, scenario);
-  expect(Math.min(...runs.map(({ elapsedMs }) => elapsedMs))).toBeGreaterThanOrEqual(3 * 86_400_000);
+  expect(Math.min(...runs.map(({ elapsedMs }) => elapsedMs))).toBeGreaterThanOrEqual(
+    3 * 86_400_000,
+  );
   expect(runs.filter(({ crashes }) => crashes > 0).length).toBeGreaterThan(5);
   expect(runs.filter(({ duplicates }) => duplicates > 0).length).toBeGreaterThan(5);
-  expect(await simulateFleet(definition, { seed: 4, seeds: 5 }, scenario)).toEqual(runs.slice(3, 8));
+  expect(await simulateFleet(definition, { seed: 4, seeds: 5 }, scenario)).toEqual(
+    runs.slice(3, 8),
+  );
 });
 
 it('simulateFleet detects a side effect outside a step and reports a reproducing seed', async () => {
@@ -43,7 +51,10 @@ it('simulateFleet detects a side effect outside a step and reports a reproducing
   };
   await simulateFleet(careless, { faults: false }, scenario);
   const error = await simulateFleet(careless, { seeds: 200 }, scenario).catch((thrown) => thrown);
-  expect(error).toMatchObject({ code: 'scenario-failed', message: expect.stringMatching(/^seed \d+ failed \(crashes: [1-3]/) });
+  expect(error).toMatchObject({
+    code: 'scenario-failed',
+    message: expect.stringMatching(/^seed \d+ failed \(crashes: [1-3]/),
+  });
   const seed = Number(/\d+/.exec(error.message)[0]);
   await expect(simulateFleet(careless, { seed }, scenario)).rejects.toThrow(error.message);
 });
@@ -64,7 +75,9 @@ it('simulateFleet runs the support desk example with its memory, call, policy an
       { id: 'a', amount: 19.99 },
       { id: 'b', amount: 79.9 },
     ]);
-    expect((await app.deadLetters()).map(({ detail }) => detail)).toEqual([expect.stringContaining('refunded already')]);
+    expect((await app.deadLetters()).map(({ detail }) => detail)).toEqual([
+      expect.stringContaining('refunded already'),
+    ]);
   });
 });
 
@@ -72,12 +85,16 @@ it('fires each tick of a schedule once, across a crash', async () => {
   const definition = only(({ n }, ctx) => ctx.emit(Done, { n }), {
     schedules: [{ cron: '0 * * * *', contract: Job, data: { n: 7 } }],
   });
-  await simulateFleet(definition, { seeds: 3, startAt: new Date('2030-01-01T00:30:00Z') }, async (app) => {
-    await app.advance(2 * 3_600_000);
-    app.crash();
-    await app.advance(2 * 3_600_000);
-    expect(await numbers(app)).toEqual([7, 7, 7, 7]);
-  });
+  await simulateFleet(
+    definition,
+    { seeds: 3, startAt: new Date('2030-01-01T00:30:00Z') },
+    async (app) => {
+      await app.advance(2 * 3_600_000);
+      app.crash();
+      await app.advance(2 * 3_600_000);
+      expect(await numbers(app)).toEqual([7, 7, 7, 7]);
+    },
+  );
 });
 
 it('simulateFleet pauses virtual time while a handler awaits real I/O', async () => {

@@ -19,30 +19,38 @@ it.for(Array.from({ length: scaled(1, 20) }, (_, i) => `${SEED}/${i}`))(
   },
 );
 
-it('a user who connects with a user token observes nothing that depends on other users', LONG, async ({ annotate }) => {
-  await annotate(WHY);
-  await checkIsolation(`${SEED}/token`, async () => {
-    const api = await startApi();
-    onTestFinished(() => api.close());
-    const view = async (app, user) => {
-      const { token } = await app.createUserToken({
-        user,
-        contracts: Object.values(contracts),
-        signals: ['reply'],
-        confirms: ['refund'],
-      });
-      const client = createClient({ url: api.origin, fleet: app.name, token });
-      // A token cannot delay a message.
-      const byType = (method) => (contract, data, options) =>
-        options?.delayMs ? app.forUser(user)[method](contract, data, options) : client[method](contract.type, data, options);
-      return { ...client, send: byType('send'), call: byType('call') };
-    };
-    return { ...embedded(api.home), view };
-  });
-});
+it(
+  'a user who connects with a user token observes nothing that depends on other users',
+  LONG,
+  async ({ annotate }) => {
+    await annotate(WHY);
+    await checkIsolation(`${SEED}/token`, async () => {
+      const api = await startApi();
+      onTestFinished(() => api.close());
+      const view = async (app, user) => {
+        const { token } = await app.createUserToken({
+          user,
+          contracts: Object.values(contracts),
+          signals: ['reply'],
+          confirms: ['refund'],
+        });
+        const client = createClient({ url: api.origin, fleet: app.name, token });
+        // A token cannot delay a message.
+        const byType = (method) => (contract, data, options) =>
+          options?.delayMs
+            ? app.forUser(user)[method](contract, data, options)
+            : client[method](contract.type, data, options);
+        return { ...client, send: byType('send'), call: byType('call') };
+      };
+      return { ...embedded(api.home), view };
+    });
+  },
+);
 
 it('the isolation check detects a lookup that ignores the user', LONG, async ({ annotate }) => {
   await annotate(WHY);
   const view = (app, user) => ({ ...app.forUser(user), describe: (id) => app.describe(id) });
-  await expect(checkIsolation('planted', () => ({ ...embedded(), view }), 0)).rejects.toThrow('observes with the seed');
+  await expect(checkIsolation('planted', () => ({ ...embedded(), view }), 0)).rejects.toThrow(
+    'observes with the seed',
+  );
 });

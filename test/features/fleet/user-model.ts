@@ -1,6 +1,7 @@
 /**
- * A model test of end users. Three users act with the same keys, ids and texts. The script runs once whole, and once for each user
- * with only their actions and those that are declared common. Each user must observe the same in both runs.
+ * A model test of end users. Three users act with the same keys, ids and texts. The script runs
+ * once whole, and once for each user with only their actions and those that are declared common.
+ * Each user must observe the same in both runs.
  */
 import { expect } from 'vitest';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
@@ -10,10 +11,19 @@ import { ALLOWANCE, contracts, modelFleet } from './user-model-fleet.ts';
 const POLLING = { interval: 2 };
 const USERS = ['ann', 'bob', 'cyd'];
 const IDS = ['x', 'y'];
-const TEXTS = ['printer jam', 'invoice printer', 'apricot jam', 'late invoice', 'printer ink', 'invoice for jam', 'ink'];
+const TEXTS = [
+  'printer jam',
+  'invoice printer',
+  'apricot jam',
+  'late invoice',
+  'printer ink',
+  'invoice for jam',
+  'ink',
+];
 const QUERIES = ['invoice printer jam', 'late ink apricot', 'city printer', ''];
 const PATIENCE = { timeoutMs: 60_000 };
-const outcome = (promise) => promise.catch(({ code, reason, message }) => ({ error: code ?? reason, message }));
+const outcome = (promise) =>
+  promise.catch(({ code, reason, message }) => ({ error: code ?? reason, message }));
 const isOpen = ({ state }) => ['queued', 'running', 'waiting'].includes(state);
 const summary = (info) => ({ ...info, waitsFor: info.waitsFor?.map(({ kind }) => kind) });
 const sorted = (values) => values.map((value) => mask(value)).toSorted();
@@ -42,13 +52,16 @@ async function send(me, name, text, options) {
   return [me.sent.indexOf(id), conflict, await rested(me, id)];
 }
 
-const call = (me, name, data, options) => me.view.call(contracts[name], { from: me.user, ...data }, options);
+const call = (me, name, data, options) =>
+  me.view.call(contracts[name], { from: me.user, ...data }, options);
 
 /** Only the first messages are awaited: the later ones wait for the user's limit to renew. */
 async function useAllowance(me, name) {
   const { id } = await me.view.send(contracts[name], { from: me.user, text: '' });
   me.used[name] = (me.used[name] ?? 0) + 1;
-  return me.used[name] <= ALLOWANCE ? me.view.result(id, PATIENCE) : isOpen(await me.view.describe(id));
+  return me.used[name] <= ALLOWANCE
+    ? me.view.result(id, PATIENCE)
+    : isOpen(await me.view.describe(id));
 }
 
 async function learn(me, text, request) {
@@ -58,7 +71,12 @@ async function learn(me, text, request) {
 }
 
 async function ended(me, id, isDelivered) {
-  return isDelivered && [await outcome(me.view.result(id, PATIENCE)), await outcome(me.view.stream(id).chunks())];
+  return (
+    isDelivered && [
+      await outcome(me.view.result(id, PATIENCE)),
+      await outcome(me.view.stream(id).chunks()),
+    ]
+  );
 }
 
 /** Applies `use` to the user's newest memory. */
@@ -91,12 +109,15 @@ const ACTIONS = {
   approval: (me, { id }) => send(me, 'refund', 'all', { id: `refund-${id}` }),
   fail: (me, { id }) => send(me, 'pay', 'bill', { id: `pay-${id}` }),
   async retry(me) {
-    const letters = (await me.app.deadLetters()).filter(({ detail }) => detail.includes(`${me.user} cannot pay`));
+    const letters = (await me.app.deadLetters()).filter(({ detail }) =>
+      detail.includes(`${me.user} cannot pay`),
+    );
     me.outside.solvent.add(me.user);
     for (const { key } of letters) await me.app.retry(key);
     const results = [];
     // A message still reads as failed for a moment after `retry` has resolved.
-    const retried = (id) => rested(me, `pay-${id}`).then((info) => (expect(info.state).not.toBe('failed'), info));
+    const retried = (id) =>
+      rested(me, `pay-${id}`).then((info) => (expect(info.state).not.toBe('failed'), info));
     for (const id of IDS) results.push(await eventually(() => retried(id), POLLING));
     me.outside.solvent.delete(me.user);
     return [letters.length, results];
@@ -104,16 +125,27 @@ const ACTIONS = {
   learn: (me, { text }) => learn(me, text, { tags: ['conversation:1'] }),
   learnForAgent: (me, { text }) => learn(me, text, { scope: 'agent' }),
   commonLearn: (me, { text }) => learn(me, `${text} for all`, { scope: 'universal' }),
-  fact: (me, { word }) => learn(me, `my city is ${word}`, { subject: 'city', relation: 'is', object: word }),
+  fact: (me, { word }) =>
+    learn(me, `my city is ${word}`, { subject: 'city', relation: 'is', object: word }),
   recall: (me, { query }) => call(me, 'recall', { text: query }),
   add: ({ memory, user }, { text }) => memory.forUser(user).add([{ role: 'user', content: text }]),
   addWithKey: async ({ memory, user }, { id }) =>
     memory.get(await memory.learn({ text: `ink ${id}` }, { user, idempotencyKey: id }))?.user,
-  update: (me, { text }) => withMemory(me, async (own, id) => [await own.update(id, text), await own.history(id)]),
+  update: (me, { text }) =>
+    withMemory(me, async (own, id) => [await own.update(id, text), await own.history(id)]),
   delete: (me) => withMemory(me, (own, id) => own.delete(id)),
 };
 /** An action is more likely the more often it is listed. */
-const DECK = [...Object.keys(ACTIONS), 'hold', 'debounce', 'budget', 'rateLimit', 'fact', 'learn', ...Array(5).fill('add')];
+const DECK = [
+  ...Object.keys(ACTIONS),
+  'hold',
+  'debounce',
+  'budget',
+  'rateLimit',
+  'fact',
+  'learn',
+  ...Array(5).fill('add'),
+];
 
 /** Everything that a user can read. */
 async function inspect(me) {
@@ -122,20 +154,34 @@ async function inspect(me) {
   const seen = {
     messages: await Promise.all([...me.sent, ...IDS].map((id) => rested(me, id))),
     found: (await app.forUser(user).find({ attributes: { kind: 'a' } })).messages.map(summary),
-    approvals: (await view.approvals()).map(({ reason, data, user: owner }) => [reason, data, owner]),
+    approvals: (await view.approvals()).map(({ reason, data, user: owner }) => [
+      reason,
+      data,
+      owner,
+    ]),
     list: await own.list({ all: true }),
     page: await view.memories?.(),
   };
   for (const text of QUERIES) {
     const { found, gaps } = await memory.recall({ text }, { user });
     // `why` ends with the memory's age.
-    const matches = found.map(({ text: match, confidence, why }) => [match, confidence, why.split(' · ')[0]]);
+    const matches = found.map(({ text: match, confidence, why }) => [
+      match,
+      confidence,
+      why.split(' · ')[0],
+    ]);
     seen[`recall ${text}`] = [matches, gaps, await own.search(text)];
   }
   const { messages, states, memories, records, unreached, ...history } = await app.exportUser(user);
   const exported = JSON.stringify([messages, states, memories, records, history]);
-  expect(USERS.filter((other) => other !== user && new RegExp(`\\b${other}\\b`).test(exported))).toEqual([]);
-  const contents = [messages.map(({ type, data }) => [type, data]), states, memories.map(({ text, scope }) => [text, scope])];
+  expect(
+    USERS.filter((other) => other !== user && new RegExp(`\\b${other}\\b`).test(exported)),
+  ).toEqual([]);
+  const contents = [
+    messages.map(({ type, data }) => [type, data]),
+    states,
+    memories.map(({ text, scope }) => [text, scope]),
+  ];
   return { ...seen, exported: [...contents, unreached].map(sorted) };
 }
 
@@ -146,7 +192,10 @@ async function erase(me) {
   return [memories, commonMemories.length, sorted(unreached)];
 }
 
-/** In each round, most users take the same action in a random order, so that their keys, ids and texts collide. */
+/**
+ * In each round, most users take the same action in a random order, so that their keys, ids and
+ * texts collide.
+ */
 function generateScript(seed, decks) {
   const random = seededRandom(seed);
   const pick = (list) => list[random.below(list.length)];
@@ -155,7 +204,12 @@ function generateScript(seed, decks) {
       .map((item) => [random.below(2 ** 30), item])
       .toSorted(([a], [b]) => a - b)
       .map(([, item]) => item);
-  const values = () => ({ id: pick(IDS), word: pick(['tea', 'rum']), text: pick(TEXTS), query: pick(QUERIES) });
+  const values = () => ({
+    id: pick(IDS),
+    word: pick(['tea', 'rum']),
+    text: pick(TEXTS),
+    query: pick(QUERIES),
+  });
   const rounds = (kinds) =>
     kinds.flatMap((kind) => {
       const shared = values();
@@ -176,13 +230,15 @@ function generateScript(seed, decks) {
 }
 
 /**
- * Returns each user's observations. `newPlace` gives an empty place for a fleet: `open(definition)` starts it there, and the
- * optional `view(app, user)` replaces `app.forUser`.
+ * Returns each user's observations. `newPlace` gives an empty place for a fleet: `open(definition)`
+ * starts it there, and the optional `view(app, user)` replaces `app.forUser`.
  */
 async function run(script, newPlace) {
   const outside = { keys: [], solvent: new Set() };
   const place = await newPlace();
-  const users = Object.fromEntries(USERS.map((user) => [user, { user, outside, sent: [], used: {}, observed: [] }]));
+  const users = Object.fromEntries(
+    USERS.map((user) => [user, { user, outside, sent: [], used: {}, observed: [] }]),
+  );
   const signIn = async (app, user) => (await place.view?.(app, user)) ?? app.forUser(user);
   const start = async () => {
     const app = await place.open(modelFleet(outside));
@@ -202,12 +258,17 @@ async function run(script, newPlace) {
       const me = users[step.user];
       const seen = await { ...ACTIONS, inspect, erase }[step.kind](me, step).catch((error) => {
         // Any other error would be the same in both runs, and hide a feature from the comparison.
-        if (error.code !== 'idempotency-conflict') throw new Error(`${JSON.stringify(step)} failed`, { cause: error });
+        if (error.code !== 'idempotency-conflict') {
+          throw new Error(`${JSON.stringify(step)} failed`, { cause: error });
+        }
         return error.message;
       });
-      if (step.kind === 'erase') me.view = await signIn(app, me.user); // an erasure revokes the user's tokens
+      // An erasure revokes the user's tokens.
+      if (step.kind === 'erase') me.view = await signIn(app, me.user);
       const parts = step.kind === 'inspect' ? Object.entries(seen) : [['', seen]];
-      me.observed.push(...parts.map(([part, value]) => `${step.number} ${step.kind} ${part}: ${mask(value)}`));
+      me.observed.push(
+        ...parts.map(([part, value]) => `${step.number} ${step.kind} ${part}: ${mask(value)}`),
+      );
     }
   } finally {
     await app.close();
@@ -223,7 +284,9 @@ export async function checkIsolation(seed, newPlace, decks = 1) {
   const together = await run(script, newPlace);
   for (const user of USERS) {
     // Another user's erasure is removed too, so it must not change what they had made common.
-    const kept = script.filter((step) => (step.user ?? user) === user || step.kind.startsWith('common'));
+    const kept = script.filter(
+      (step) => (step.user ?? user) === user || step.kind.startsWith('common'),
+    );
     const alone = await run(kept, newPlace);
     for (const [i, seen] of together[user].observed.entries()) {
       expect(seen, `what ${user} observes with the seed ${seed}`).toBe(alone[user].observed[i]);

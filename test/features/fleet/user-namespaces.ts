@@ -2,9 +2,15 @@
 import { expect, it } from 'vitest';
 import { agent, defineContract, fleet, Type } from '../../../src/entry/index.ts';
 
-const fields = Type.Object({ from: Type.Optional(Type.String()), text: Type.Optional(Type.String()) });
-const contract = (name, terms = {}) => defineContract(name, fields, { user: 'from', result: Type.Any(), ...terms });
-export const [Echo, Hold, Reply, Relay, Refund] = ['echo', 'hold', 'reply', 'relay', 'refund'].map((name) => contract(name));
+const fields = Type.Object({
+  from: Type.Optional(Type.String()),
+  text: Type.Optional(Type.String()),
+});
+const contract = (name, terms = {}) =>
+  defineContract(name, fields, { user: 'from', result: Type.Any(), ...terms });
+export const [Echo, Hold, Reply, Relay, Refund] = ['echo', 'hold', 'reply', 'relay', 'refund'].map(
+  (name) => contract(name),
+);
 const Order = contract('order', { idempotency: 'text' });
 const Own = contract('own', { orderingKey: 'text', statePerUser: true });
 const Shared = contract('shared', { orderingKey: 'text', statePerUser: false });
@@ -23,11 +29,21 @@ export const shop = () =>
         return replies.map((reply) => reply.text ?? reply.from);
       }),
       agent('relay', { offers: [Relay, Hook] }, ({ from, text }, ctx) =>
-        ctx.sendSignal(text, Reply, from === undefined ? {} : { from }).catch(({ reason }) => reason),
+        ctx
+          .sendSignal(text, Reply, from === undefined ? {} : { from })
+          .catch(({ reason }) => reason),
       ),
-      agent('by-name', { offers: [ByName] }, ({ from, text }, ctx) => ctx.sendSignal(text, 'reply', { from })),
-      agent('count', { offers: [Own, Shared], state: 0 }, (_, ctx) => (ctx.setState(ctx.state + 1), ctx.state)),
-      agent('refund', { offers: [Refund] }, (_, ctx) => ctx.authorize('refund', {}, { approval: 'it needs a person' })),
+      agent('by-name', { offers: [ByName] }, ({ from, text }, ctx) =>
+        ctx.sendSignal(text, 'reply', { from }),
+      ),
+      agent(
+        'count',
+        { offers: [Own, Shared], state: 0 },
+        (_, ctx) => (ctx.setState(ctx.state + 1), ctx.state),
+      ),
+      agent('refund', { offers: [Refund] }, (_, ctx) =>
+        ctx.authorize('refund', {}, { approval: 'it needs a person' }),
+      ),
     ],
   });
 
@@ -62,7 +78,11 @@ export function userNamespaceTests(run) {
     expect(await app.describe('x')).toMatchObject({ id, user: 'ann' });
     const bob = app.forUser('bob');
     for (const given of [id, 'x']) {
-      const lookups = [bob.describe(given), bob.result(given), Array.fromAsync(bob.stream(given))].map(codeOf);
+      const lookups = [
+        bob.describe(given),
+        bob.result(given),
+        Array.fromAsync(bob.stream(given)),
+      ].map(codeOf);
       expect(await Promise.all(lookups)).toEqual(['not-found', 'not-found', 'not-found']);
       expect(await bob.signal(given, Reply, {})).toBe(false);
       expect(await bob.cancel(given)).toBe(false);
@@ -70,8 +90,16 @@ export function userNamespaceTests(run) {
     expect(await codeOf(bob.send(Hold, { from: 'ann' }))).toBe('invalid-data');
     await bob.send(Hold, {}, { id: 'x', attributes: { kind: 'a' } });
     expect(await codeOf(bob.signal('x', Reply, { from: 'ann' }))).toBe('invalid-data');
-    expect((await bob.find({ attributes: { kind: 'a' } })).messages).toMatchObject([{ user: 'bob', name: 'x' }]);
-    const lookups = [app.describe('x'), app.result('x'), app.cancel('x'), app.signal('x', 'n'), Array.fromAsync(app.stream('x'))];
+    expect((await bob.find({ attributes: { kind: 'a' } })).messages).toMatchObject([
+      { user: 'bob', name: 'x' },
+    ]);
+    const lookups = [
+      app.describe('x'),
+      app.result('x'),
+      app.cancel('x'),
+      app.signal('x', 'n'),
+      Array.fromAsync(app.stream('x')),
+    ];
     expect(new Set(await Promise.all(lookups.map(codeOf)))).toEqual(new Set(['ambiguous']));
     expect(await bob.cancel('x')).toBe(true);
     expect(await codeOf(bob.result('x'))).toBe('cancelled');
@@ -83,11 +111,15 @@ export function userNamespaceTests(run) {
     const { id } = await app.send(Hold, { from: 'ann' }, { id: 'only' });
     expect(await app.signal('only', Reply, { from: 'eve' })).toBe(false);
     expect(await app.call(Hook, { from: 'eve', text: 'only' })).toBe(false);
-    for (const from of ['manager', 'manager', 'deputy']) expect(await app.signal(id, Reply, { from }, 'key')).toBe(true);
+    for (const from of ['manager', 'manager', 'deputy']) {
+      expect(await app.signal(id, Reply, { from }, 'key')).toBe(true);
+    }
     expect(await app.result('only')).toEqual(['manager', 'deputy']);
 
     await app.send(Hold, {}, { id: 'common' });
-    for (const from of ['ann', 'bob']) expect(await app.signal('common', Reply, { from })).toBe(true);
+    for (const from of ['ann', 'bob']) {
+      expect(await app.signal('common', Reply, { from })).toBe(true);
+    }
     expect(await app.result('common')).toEqual(['ann', 'bob']);
 
     for (const from of ['ann', 'bob']) await app.send(Hold, { from }, { id: 'x' });
@@ -104,9 +136,13 @@ export function userNamespaceTests(run) {
 
   test('a signal that is sent by name goes to the user in its data, also before a handler waits for it', async (app) => {
     await app.send(Hold, { from: 'ann' }, { id: 'x', delayMs: 3_600_000 });
-    for (const name of ['reply', Reply.type]) expect(await app.signal('x', name, { from: 'eve' })).toBe(false);
+    for (const name of ['reply', Reply.type]) {
+      expect(await app.signal('x', name, { from: 'eve' })).toBe(false);
+    }
     expect(await app.call(ByName, { from: 'eve', text: 'x' })).toBe(false);
-    expect(await codeOf(app.forUser('ann').signal('x', 'reply', { from: 'eve' }))).toBe('invalid-data');
+    expect(await codeOf(app.forUser('ann').signal('x', 'reply', { from: 'eve' }))).toBe(
+      'invalid-data',
+    );
     await app.send(Hold, { from: 'bob' }, { id: 'x' });
     expect(await app.signal('x', 'reply', { from: 'bob' })).toBe(true);
     expect(await app.call(ByName, { from: 'bob', text: 'x' })).toBe(true);
@@ -117,7 +153,9 @@ export function userNamespaceTests(run) {
   test('statePerUser decides whether users with one ordering key share a state', async (app) => {
     const counts = [];
     for (const type of [Shared, Own]) {
-      for (const from of ['ann', 'bob', 'ann']) counts.push(await app.call(type, { from, text: 'k' }));
+      for (const from of ['ann', 'bob', 'ann']) {
+        counts.push(await app.call(type, { from, text: 'k' }));
+      }
     }
     expect(counts).toEqual([0, 1, 2, 0, 0, 1].map((count) => count + counts[0]));
   });

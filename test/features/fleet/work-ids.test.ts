@@ -9,7 +9,8 @@ import { KEYS_PER_ORDER, placeOrders, workShop } from './work-shop.ts';
 const HOUR = 3_600_000;
 const Job = defineContract('job', Type.Object({}), { stableKeys: true });
 const Pay = defineContract('pay', Type.Object({}));
-const charge = (keys) => (_, ctx) => ctx.step('charge', ({ idempotencyKey }) => void keys.push(idempotencyKey));
+const charge = (keys) => (_, ctx) =>
+  ctx.step('charge', ({ idempotencyKey }) => void keys.push(idempotencyKey));
 
 // An empty state directory stands for a restore to the time before the first message.
 describe('the idempotency keys of steps', { timeout: 120_000 }, () => {
@@ -50,8 +51,13 @@ describe('the idempotency keys of steps', { timeout: 120_000 }, () => {
         Array.from({ length: 20 }, () => ({})),
       ),
     );
-    const definition = fleet({ name: 'shop', agents: [desk, agent('payer', { offers: [Pay] }, charge(keys))] });
-    for (const home of [newHome(), newHome()]) await (await opened(definition, { home })).call(Plain, {});
+    const definition = fleet({
+      name: 'shop',
+      agents: [desk, agent('payer', { offers: [Pay] }, charge(keys))],
+    });
+    for (const home of [newHome(), newHome()]) {
+      await (await opened(definition, { home })).call(Plain, {});
+    }
     expect(new Set(keys).size).toBe(40);
   });
 
@@ -70,7 +76,11 @@ describe('the idempotency keys of steps', { timeout: 120_000 }, () => {
     onTestFinished(() => now.mockRestore());
     const runAt = async (home, hours) => {
       const keys = {};
-      const note = agent('note', { inputs: [Tick] }, ({ label }, ctx) => void (keys[label] = ctx.idempotencyKey));
+      const note = agent(
+        'note',
+        { inputs: [Tick] },
+        ({ label }, ctx) => void (keys[label] = ctx.idempotencyKey),
+      );
       for (const hour of hours) {
         now.mockImplementation(() => real() + offset + hour * HOUR);
         const app = await opened(fleet({ name: 'clock', agents: [note], schedules }), { home });
@@ -93,30 +103,36 @@ describe('the idempotency keys of steps', { timeout: 120_000 }, () => {
     [{}, 4, 3],
     [{ from: 'begin' }, 6, 6],
     [{ restart: true }, 6, 6],
-  ])('of a dead letter that is retried with %j: its %i side effects use %i distinct keys', async (how, effects, distinct) => {
-    const keys = [];
-    let isBroken = true;
-    const desk = agent('desk', { inputs: [Job], maxAttempts: 1 }, async (_, ctx) => {
-      await ctx.step('begin', () => {});
-      await ctx.call(Pay, {});
-      await ctx.start(Pay, {});
-      await ctx.step('end', ({ idempotencyKey }) => {
-        keys.push(idempotencyKey);
-        if (isBroken) throw new Error('broken');
+  ])(
+    'of a dead letter that is retried with %j: its %i side effects use %i distinct keys',
+    async (how, effects, distinct) => {
+      const keys = [];
+      let isBroken = true;
+      const desk = agent('desk', { inputs: [Job], maxAttempts: 1 }, async (_, ctx) => {
+        await ctx.step('begin', () => {});
+        await ctx.call(Pay, {});
+        await ctx.start(Pay, {});
+        await ctx.step('end', ({ idempotencyKey }) => {
+          keys.push(idempotencyKey);
+          if (isBroken) throw new Error('broken');
+        });
       });
-    });
-    const definition = fleet({ name: 'shop', agents: [desk, agent('payer', { offers: [Pay] }, charge(keys))] });
-    const home = newHome();
-    const before = await opened(definition, { home });
-    await before.send(Job, {}, { id: 'job-1' });
-    await before.settled();
-    await before.close();
-    isBroken = false;
-    const app = await opened(definition, { home });
-    await app.retry((await app.deadLetters())[0].key, how);
-    await eventually(() => expect(keys).toHaveLength(effects));
-    expect(new Set(keys).size).toBe(distinct);
-  });
+      const definition = fleet({
+        name: 'shop',
+        agents: [desk, agent('payer', { offers: [Pay] }, charge(keys))],
+      });
+      const home = newHome();
+      const before = await opened(definition, { home });
+      await before.send(Job, {}, { id: 'job-1' });
+      await before.settled();
+      await before.close();
+      isBroken = false;
+      const app = await opened(definition, { home });
+      await app.retry((await app.deadLetters())[0].key, how);
+      await eventually(() => expect(keys).toHaveLength(effects));
+      expect(new Set(keys).size).toBe(distinct);
+    },
+  );
 
   it('stay with a request that another shard takes over', async () => {
     const keys = [];
@@ -137,7 +153,10 @@ describe('the idempotency keys of steps', { timeout: 120_000 }, () => {
       const home = newHome();
       const shop = await opened(fleet({ name: 'shop', agents: [desk], outputs: [Pay] }), { home });
       await shop.send(Job, {}, 'job-1');
-      await opened(fleet({ name: 'bank', agents: [payer], sources: [{ contract: Pay, fleet: 'shop' }] }), { home });
+      await opened(
+        fleet({ name: 'bank', agents: [payer], sources: [{ contract: Pay, fleet: 'shop' }] }),
+        { home },
+      );
       await eventually(() => expect(keys).toHaveLength(count));
     }
     expect(keys[1]).toBe(keys[0]);
@@ -150,7 +169,14 @@ describe('the idempotency keys of steps', { timeout: 120_000 }, () => {
     const committed = [];
     for (const home of [newHome(), newHome()]) {
       const app = await opened(fleet({ name: 'shop', agents: [desk] }), { home });
-      const member = await joinMesh({ home, fleet: 'shop', members: ['till'], actions: [Pay], commit, commitLog });
+      const member = await joinMesh({
+        home,
+        fleet: 'shop',
+        members: ['till'],
+        actions: [Pay],
+        commit,
+        commitLog,
+      });
       onTestFinished(() => member.leave());
       committed.push((await app.call(Job, {}, 'job-1')).counts.committed);
     }

@@ -3,47 +3,63 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { agent, defineContract, fleet, Type } from '../../../src/entry/index.ts';
 import { shard } from '../../../src/entry/shards.ts';
 
-const Data = Type.Object({ what: Type.String(), at: Type.Optional(Type.Number()), who: Type.Optional(Type.String()) });
+const Data = Type.Object({
+  what: Type.String(),
+  at: Type.Optional(Type.Number()),
+  who: Type.Optional(Type.String()),
+});
 export const Order = defineContract('order', Data, { stableKeys: true, user: 'who' });
 const Note = defineContract('note', Data);
 const Keyed = defineContract('keyed', Data, { orderingKey: 'what' });
 const Wire = defineContract('wire', Data, { risk: 'gated' });
-const [Pay, Repair, Vote, Clear, Switch] = ['pay', 'repair', 'vote', 'clear', 'switch'].map((name) => defineContract(name, Data));
+const [Pay, Repair, Vote, Clear, Switch] = ['pay', 'repair', 'vote', 'clear', 'switch'].map(
+  (name) => defineContract(name, Data),
+);
 
 export const KEYS_PER_ORDER = 24;
 
-/** `keys` gets each effect's idempotency key. With `isReversed`, lists and parallel branches run in the opposite order. */
+/**
+ * `keys` gets each effect's idempotency key. With `isReversed`, lists and parallel branches run in
+ * the opposite order.
+ */
 export function workShop(isReversed = false) {
   const keys = {};
   const record = ({ what }, ctx) =>
-    ctx.step('effect', ({ idempotencyKey }) => void (keys[`${ctx.runtime.name} ${what}`] = idempotencyKey));
-  const letters = isReversed ? ['b', 'a'] : ['a', 'b'];
-  const desk = agent('desk', { inputs: [Order], outputs: [Note, Keyed, Wire] }, async (order, ctx) => {
-    const data = (how) => ({ what: `${order.what} ${how}`, at: ctx.now });
-    await record(order, ctx);
-    keys[`uuid ${order.what}`] = ctx.uuid();
-    ctx.emit(Note, data('first'));
-    ctx.emit(Note, data('second'));
-    ctx.emit(Wire, data('gated'));
-    for (const letter of letters) ctx.emit(Keyed, data(`keyed ${letter}`));
-    await ctx.call(Pay, data('call'));
-    await ctx.callAll(Pay, [data('all 0'), data('all 1')]);
-    await ctx.start(Pay, data('start'));
-    await ctx.map(letters, { key: (letter) => letter }, async (letter, item) => {
-      await item.call(Pay, data(`item call ${letter}`));
-      ctx.emit(Note, data(`item emit ${letter}`));
-    });
-    await Promise.all(
-      ['a', 'b'].map(async (letter) => {
-        await ctx.step('wait', () => sleep(30 * letters.indexOf(letter)));
-        ctx.emit(Note, data(`branch ${letter}`));
-      }),
+    ctx.step(
+      'effect',
+      ({ idempotencyKey }) => void (keys[`${ctx.runtime.name} ${what}`] = idempotencyKey),
     );
-    await ctx.call(Repair, data('shard'));
-    await ctx.call(Clear, data('other fleet'));
-    await ctx.gather(Vote, data('gather'));
-    await ctx.act(Switch, data('act'), { marginMs: 2000 });
-  });
+  const letters = isReversed ? ['b', 'a'] : ['a', 'b'];
+  const desk = agent(
+    'desk',
+    { inputs: [Order], outputs: [Note, Keyed, Wire] },
+    async (order, ctx) => {
+      const data = (how) => ({ what: `${order.what} ${how}`, at: ctx.now });
+      await record(order, ctx);
+      keys[`uuid ${order.what}`] = ctx.uuid();
+      ctx.emit(Note, data('first'));
+      ctx.emit(Note, data('second'));
+      ctx.emit(Wire, data('gated'));
+      for (const letter of letters) ctx.emit(Keyed, data(`keyed ${letter}`));
+      await ctx.call(Pay, data('call'));
+      await ctx.callAll(Pay, [data('all 0'), data('all 1')]);
+      await ctx.start(Pay, data('start'));
+      await ctx.map(letters, { key: (letter) => letter }, async (letter, item) => {
+        await item.call(Pay, data(`item call ${letter}`));
+        ctx.emit(Note, data(`item emit ${letter}`));
+      });
+      await Promise.all(
+        ['a', 'b'].map(async (letter) => {
+          await ctx.step('wait', () => sleep(30 * letters.indexOf(letter)));
+          ctx.emit(Note, data(`branch ${letter}`));
+        }),
+      );
+      await ctx.call(Repair, data('shard'));
+      await ctx.call(Clear, data('other fleet'));
+      await ctx.gather(Vote, data('gather'));
+      await ctx.act(Switch, data('act'), { marginMs: 2000 });
+    },
+  );
   const commit = ({ what }, _, ctx) => void (keys[what] = ctx.idempotencyKey);
   const agents = [
     desk,

@@ -5,7 +5,8 @@ import { openMemory, sharing } from '../../../src/entry/index.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { filesContaining, syncReplicas } from './meet.ts';
 
-const sync = (a, b) => syncReplicas({ home: a }, { home: b }, [sharing({ home: a }), sharing({ home: b })]);
+const sync = (a, b) =>
+  syncReplicas({ home: a }, { home: b }, [sharing({ home: a }), sharing({ home: b })]);
 
 async function within(home, work, config = {}) {
   const memory = await openMemory({ home, config });
@@ -31,7 +32,11 @@ describe('memories that compacted their logs before they met', () => {
       const id = await memory.learn({ text: `the password of ${name}` });
       const counter = await memory.learn({ text: 'count' });
       for (let i = 0; i < 11; i++) {
-        await Promise.all(Array.from({ length: 100 }, (_, j) => memory.revise(counter, { text: `count ${i}.${j}` })));
+        await Promise.all(
+          Array.from({ length: 100 }, (_, j) =>
+            memory.revise(counter, { text: `count ${i}.${j}` }),
+          ),
+        );
       }
       await memory.revise(counter, { text: `counted in ${name}` });
       await memory.settled({ cut: true });
@@ -39,10 +44,16 @@ describe('memories that compacted their logs before they met', () => {
     };
     const id = await within(a, age('alpha'), { retention: -86_400_000 });
     await within(b, age('beta'), { retention: -86_400_000 });
-    const isCompacted = (home) => [...committedRecords({ home })].some(({ key }) => key.includes('/cut.'));
+    const isCompacted = (home) =>
+      [...committedRecords({ home })].some(({ key }) => key.includes('/cut.'));
     expect([a, b].map(isCompacted)).toEqual([true, true]);
     expect((await sync(a, b)).results).toMatchObject([{ outcome: 'merged', received: 1103 }]);
-    const all = ['counted in alpha', 'counted in beta', 'the password of alpha', 'the password of beta'];
+    const all = [
+      'counted in alpha',
+      'counted in beta',
+      'the password of alpha',
+      'the password of beta',
+    ];
     expect(await texts(a)).toEqual(all);
     expect(await texts(b)).toEqual(all);
     await within(b, (memory) => memory.erase(id));
@@ -58,7 +69,9 @@ describe('a memory and a copy of its directory', () => {
     await within(a, (memory) => memory.learn({ text: 'before' }));
     cpSync(a, copy, { recursive: true });
     const ids = await within(a, (one) =>
-      within(copy, (other) => Promise.all([one.learn({ text: 'original' }), other.learn({ text: 'copy' })])),
+      within(copy, (other) =>
+        Promise.all([one.learn({ text: 'original' }), other.learn({ text: 'copy' })]),
+      ),
     );
     expect(ids[0]).not.toBe(ids[1]);
     expect((await sync(a, copy)).results).toMatchObject([{ outcome: 'merged' }]);

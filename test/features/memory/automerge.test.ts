@@ -17,7 +17,11 @@ describe('compared with Automerge', () => {
       const start = Automerge.from<Doc>({ tags: {} }, { actor: 'aa' });
       const replicas = [0, 1, 2].map((n) => {
         const scope = emptyScope(crypto);
-        return { scope, writer: writerOf(scope, keysOf(crypto, n), 0), doc: Automerge.clone(start, { actor: `b${n}` }) };
+        return {
+          scope,
+          writer: writerOf(scope, keysOf(crypto, n), 0),
+          doc: Automerge.clone(start, { actor: `b${n}` }),
+        };
       });
       const [first] = replicas as [(typeof replicas)[number]];
       const created = first.writer.create([{ field: 'text', set: 'one record' }], NOW);
@@ -48,10 +52,14 @@ describe('compared with Automerge', () => {
         }
         writer.sign();
         const { fields } = scope.read(record)!;
-        const theirs = Object.values(Automerge.getConflicts(replica.doc, 'belief') ?? { only: replica.doc.belief });
+        const theirs = Object.values(
+          Automerge.getConflicts(replica.doc, 'belief') ?? { only: replica.doc.belief },
+        );
         const values = fields.get('belief')?.values ?? [undefined];
         expect(new Set(values), `seed ${seed}, step ${step}`).toEqual(new Set(theirs));
-        expect(fields.get('tags')?.value ?? [], `seed ${seed}, step ${step}`).toEqual(Object.keys(replica.doc.tags).toSorted());
+        expect(fields.get('tags')?.value ?? [], `seed ${seed}, step ${step}`).toEqual(
+          Object.keys(replica.doc.tags).toSorted(),
+        );
         if (values.length > 1) conflicts += 1;
       }
     }

@@ -14,20 +14,35 @@ afterEach(async () => {
   for (const each of opened.splice(0).toReversed()) await each.close();
 });
 
-async function open(home: string, host: string, agent: string, more: Partial<MemoryOptions> = {}): Promise<Memory> {
-  const one = await openMemory({ home, host, agent: `agent:memory/${agent}`, peers: 'machine', ...more });
+async function open(
+  home: string,
+  host: string,
+  agent: string,
+  more: Partial<MemoryOptions> = {},
+): Promise<Memory> {
+  const one = await openMemory({
+    home,
+    host,
+    agent: `agent:memory/${agent}`,
+    peers: 'machine',
+    ...more,
+  });
   opened.push(one);
   return one;
 }
 
-const findByText = (of: Memory, text: string) => of.engrams().find((each) => each.text === text && !each.archived);
+const findByText = (of: Memory, text: string) =>
+  of.engrams().find((each) => each.text === text && !each.archived);
 
 describe('one agent with many instances', () => {
   it('propagates what one instance learns to all others immediately', async ({ annotate }) => {
     await annotate('opens two hosts');
     const home = temporaryDirectory('instances');
     const config = { syncEvery: 30_000 };
-    const all = [await open(home, 'one', 'ann', { config }), await open(home, 'two', 'ann', { config })];
+    const all = [
+      await open(home, 'one', 'ann', { config }),
+      await open(home, 'two', 'ann', { config }),
+    ];
     for (const each of all) {
       await each.replicate(
         'agent/ann',
@@ -40,7 +55,9 @@ describe('one agent with many instances', () => {
     expect(findByText(all[1]!, 'asked in this conversation')).toBeUndefined();
     expect(all[1]!.metrics()['skein_memory_received_bytes_total']).toBeGreaterThan(0);
     const { text, tokens } = await all[1]!.buildContext({ tokens: 64, text: 'database' });
-    expect(text).toMatch(/^Known\n- tests need a database \(agent:memory\/ann, observed, \d+ %\)\n$/);
+    expect(text).toMatch(
+      /^Known\n- tests need a database \(agent:memory\/ann, observed, \d+ %\)\n$/,
+    );
     expect(tokens).toBeLessThanOrEqual(64);
   });
 });
@@ -54,9 +71,18 @@ describe('a scope replicated on several hosts', () => {
     const more = { config: { region: 'eu' } };
     const all = [await open(home, 'one', 'ann', more), await open(home, 'two', 'ann', more)];
     const placing = { region: 'eu', strategy: 'primary', partition: { by: 'type' } } as const;
-    const identities = all.map(({ identity: { address, keys } }) => ({ address, keys, region: 'eu' }));
-    for (const each of all) expect(await each.replicate('agent/ann', identities, placing)).toMatchObject({ ok: true });
-    const learn = async (each: Memory) => ({ each, answer: await each.say(memory.LearnIntent, { text: 'the disk is full' }) });
+    const identities = all.map(({ identity: { address, keys } }) => ({
+      address,
+      keys,
+      region: 'eu',
+    }));
+    for (const each of all) {
+      expect(await each.replicate('agent/ann', identities, placing)).toMatchObject({ ok: true });
+    }
+    const learn = async (each: Memory) => ({
+      each,
+      answer: await each.say(memory.LearnIntent, { text: 'the disk is full' }),
+    });
     const { each: writer, answer } = await until(async () => {
       const tried = await Promise.all(all.map(learn));
       return tried.find((one) => one.answer.ok) ?? false;
@@ -69,8 +95,13 @@ describe('a scope replicated on several hosts', () => {
     expect((await until(() => findByText(other, 'the disk is full'))).id).toBe(id);
     await expect(other.learn({ text: 'x' })).rejects.toThrow('send writes to that host');
     const elsewhere = identities.map((each) => ({ ...each, region: 'us' }));
-    expect(await writer.replicate('agent/ann', elsewhere, placing)).toMatchObject({ ok: false, reason: 'region' });
-    await expect(writer.federate('far', [], undefined, { region: 'us' })).rejects.toThrow('would be restricted to region us');
+    expect(await writer.replicate('agent/ann', elsewhere, placing)).toMatchObject({
+      ok: false,
+      reason: 'region',
+    });
+    await expect(writer.federate('far', [], undefined, { region: 'us' })).rejects.toThrow(
+      'would be restricted to region us',
+    );
   });
 });
 
@@ -84,26 +115,39 @@ describe('a federation of agents', () => {
       500,
     ],
     ['full trust if none is configured', {}, undefined, 1000],
-  ])("weights the confidence of another member's memory by %s", async (_, config, trust, confidence) => {
-    const home = temporaryDirectory('federation');
-    const ann = await open(home, 'one', 'ann', { config });
-    const ben = await open(home, 'two', 'ben');
-    const { id, scope } = await ann.federate('project', [ben.agent], trust);
-    await ben.join(id, ann.identity.address);
-    await ben.learn({ text: 'the cache is warm', scope });
-    await until(() => findByText(ann, 'the cache is warm'));
-    expect((await ann.recall({ text: 'cache', scopes: [scope] })).found[0].confidence).toBe(confidence);
-  });
+  ])(
+    "weights the confidence of another member's memory by %s",
+    async (_, config, trust, confidence) => {
+      const home = temporaryDirectory('federation');
+      const ann = await open(home, 'one', 'ann', { config });
+      const ben = await open(home, 'two', 'ben');
+      const { id, scope } = await ann.federate('project', [ben.agent], trust);
+      await ben.join(id, ann.identity.address);
+      await ben.learn({ text: 'the cache is warm', scope });
+      await until(() => findByText(ann, 'the cache is warm'));
+      expect((await ann.recall({ text: 'cache', scopes: [scope] })).found[0].confidence).toBe(
+        confidence,
+      );
+    },
+  );
 
-  it('discovers members by DNS, who exchange memories weighted by reputation', async ({ annotate }) => {
+  it('discovers members by DNS, who exchange memories weighted by reputation', async ({
+    annotate,
+  }) => {
     await annotate('opens two hosts and a name server');
     const home = temporaryDirectory('federation');
     const ann = await open(home, 'one', 'ann');
-    const dns = await nameServer('agents.internal', ['v=spf1 -all', `skein-host=${ann.identity.address}`]);
+    const dns = await nameServer('agents.internal', [
+      'v=spf1 -all',
+      `skein-host=${ann.identity.address}`,
+    ]);
     opened.push(dns);
     setServers([dns.at]);
     const config = { discovery: { domain: 'agents.internal' }, syncEvery: 60_000 };
-    const ben = await open(home, 'two', 'ben', { config, onAsked: (from, question) => `${question} Node 24, ${from.slice(-3)}` });
+    const ben = await open(home, 'two', 'ben', {
+      config,
+      onAsked: (from, question) => `${question} Node 24, ${from.slice(-3)}`,
+    });
     const { id, scope } = await ann.federate('project-agents', [ben.agent], {
       model: 'reputation',
       initial: 666,
@@ -118,7 +162,8 @@ describe('a federation of agents', () => {
 
     const claim = await ann.learn({ text: 'the cache is always warm', scope });
     await until(() => findByText(ben, 'the cache is always warm'));
-    const worth = async (): Promise<number> => (await ben.recall({ text: 'cache', scopes: [scope] })).found[0]!.confidence;
+    const worth = async (): Promise<number> =>
+      (await ben.recall({ text: 'cache', scopes: [scope] })).found[0]!.confidence;
     expect(await worth()).toBe(666);
     await ben.say(memory.VerifyIntent, { id: claim, holds: false, check: 'curl -I, twice' });
     expect(await worth()).toBe(466);
@@ -138,7 +183,9 @@ describe('a federation of agents', () => {
       authority: 300,
       author: ben.agent,
     });
-    await expect(ann.share([secret], 'agent:memory/dan')).rejects.toThrow('the host of agent:memory/dan is unknown');
+    await expect(ann.share([secret], 'agent:memory/dan')).rejects.toThrow(
+      'the host of agent:memory/dan is unknown',
+    );
   });
 });
 
@@ -169,22 +216,36 @@ describe('hosts that share a coordination store', () => {
     }
     for (const each of all) await each.replicate('universal', identities);
     const policy = { scope: 'universal', subject: 'deploys at night', relation: 'are' };
-    const ids = [await all[0]!.learn({ ...policy, text: 'never' }), await all[1]!.learn({ ...policy, text: 'always' })];
-    const states = (each: Memory) => ids.map((id) => each.engrams().find((one) => one.id === id)?.proposed);
-    await until(() => all.every((each) => new Set(states(each)).size === 2 && !states(each).includes(undefined)));
+    const ids = [
+      await all[0]!.learn({ ...policy, text: 'never' }),
+      await all[1]!.learn({ ...policy, text: 'always' }),
+    ];
+    const states = (each: Memory) =>
+      ids.map((id) => each.engrams().find((one) => one.id === id)?.proposed);
+    await until(() =>
+      all.every((each) => new Set(states(each)).size === 2 && !states(each).includes(undefined)),
+    );
     expect(new Set(all.map((each) => states(each).join())).size).toBe(1);
 
-    const fact = { scope: 'universal', subject: 'node version', relation: 'is', text: 'as measured' };
+    const fact = {
+      scope: 'universal',
+      subject: 'node version',
+      relation: 'is',
+      text: 'as measured',
+    };
     await Promise.all([
       all[0]!.learn({ ...fact, object: '24', confidence: 900 }),
       all[1]!.learn({ ...fact, object: '22', confidence: 300 }),
     ]);
-    const holds = (each: Memory) => each.engrams().filter(({ subject, archived }) => subject === 'node version' && !archived);
+    const holds = (each: Memory) =>
+      each.engrams().filter(({ subject, archived }) => subject === 'node version' && !archived);
     await until(
       async () =>
         (await Promise.all(all.map((each) => each.conflicts()))).flat().length === 0 &&
         asked.length > 0 &&
-        all.every((each) => holds(each).every(({ object }) => object === '24') && holds(each).length === 1),
+        all.every(
+          (each) => holds(each).every(({ object }) => object === '24') && holds(each).length === 1,
+        ),
     );
     expect(asked).toEqual(['node version is']);
     await until(() => resolved.includes('highest-confidence'));

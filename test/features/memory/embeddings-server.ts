@@ -1,4 +1,7 @@
-/** An OpenAI-compatible embeddings server on loopback. Its model is a bag of words in which a few words are synonyms. */
+/**
+ * An OpenAI-compatible embeddings server on loopback. Its model is a bag of words in which a few
+ * words are synonyms.
+ */
 import { hash } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -14,20 +17,33 @@ const SYNONYMS = { automobile: 'car', physician: 'doctor', puppy: 'dog', beverag
 export function vectorOf(text, dimensions = 256, salt = '') {
   const vector = Array.from({ length: dimensions }, () => 0);
   for (const word of new Set(text.toLowerCase().match(/[\p{L}\p{N}]+/gu))) {
-    const bytes = hash('shake256', salt + (SYNONYMS[word] ?? word), { outputEncoding: 'buffer', outputLength: dimensions });
+    const bytes = hash('shake256', salt + (SYNONYMS[word] ?? word), {
+      outputEncoding: 'buffer',
+      outputLength: dimensions,
+    });
     for (const [i, byte] of bytes.entries()) vector[i] += (byte - 127.5) / 128;
   }
   return vector;
 }
 
-/** Set `answer` to a function that returns `[status, body, headers]`, `'hang'`, or nothing for the usual answer. */
+/**
+ * Set `answer` to a function that returns `[status, body, headers]`, `'hang'`, or nothing for the
+ * usual answer.
+ */
 export async function embeddingsServer() {
   const state = { requests: [], dimensions: 256, salt: '', answer: null };
   const server = createServer((request, response) => {
     void json(request).then(
       async (body) => {
-        state.requests.push({ ...body, path: request.url, authorization: request.headers.authorization });
-        const data = body.input.map((text, index) => ({ index, embedding: vectorOf(text, state.dimensions, state.salt) }));
+        state.requests.push({
+          ...body,
+          path: request.url,
+          authorization: request.headers.authorization,
+        });
+        const data = body.input.map((text, index) => ({
+          index,
+          embedding: vectorOf(text, state.dimensions, state.salt),
+        }));
         const answer = (await state.answer?.(body.input, data)) ?? [200, { data }];
         if (answer === 'hang') return;
         response.writeHead(answer[0], { 'content-type': 'application/json', ...answer[2] });
@@ -47,7 +63,8 @@ export async function embeddingsServer() {
     stop,
     restart: () => once(server.listen(port, '127.0.0.1'), 'listening'),
     /** The inputs so far that contain `word`. */
-    sent: (word) => state.requests.flatMap(({ input }) => input).filter((text) => text.includes(word)),
+    sent: (word) =>
+      state.requests.flatMap(({ input }) => input).filter((text) => text.includes(word)),
   });
 }
 

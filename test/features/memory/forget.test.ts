@@ -1,7 +1,13 @@
 /** Erasure and redaction on real stores. Each test looks for the text in the files. */
 import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it } from 'vitest';
-import { forgetMemory, type Memory, type MemoryOptions, openMemory, sharing } from '../../../src/entry/index.ts';
+import {
+  forgetMemory,
+  type Memory,
+  type MemoryOptions,
+  openMemory,
+  sharing,
+} from '../../../src/entry/index.ts';
 import { dropScope } from '../../../src/features/memory/open.ts';
 import { memory } from '../../../src/core/contracts/index.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -11,12 +17,20 @@ import { syncReplicas } from './meet.ts';
 
 const WORD = 'Zorblaxian';
 const text = `customer ${WORD} pays late`;
-const replica = (name = 'ann'): MemoryOptions => ({ home: temporaryDirectory(name), agent: `agent:memory/${name}` });
+const replica = (name = 'ann'): MemoryOptions => ({
+  home: temporaryDirectory(name),
+  agent: `agent:memory/${name}`,
+});
 const sync = (a: MemoryOptions, b: MemoryOptions) => syncReplicas(a, b, [sharing(a), sharing(b)]);
-const filesWithWord = (...all: MemoryOptions[]) => all.flatMap(({ home }) => filesHolding(home, WORD));
-const texts = (options: MemoryOptions) => using(options, (opened) => opened.engrams().map((each) => each.text));
+const filesWithWord = (...all: MemoryOptions[]) =>
+  all.flatMap(({ home }) => filesHolding(home, WORD));
+const texts = (options: MemoryOptions) =>
+  using(options, (opened) => opened.engrams().map((each) => each.text));
 
-async function using<T>(options: MemoryOptions, use: (opened: Memory) => T | Promise<T>): Promise<T> {
+async function using<T>(
+  options: MemoryOptions,
+  use: (opened: Memory) => T | Promise<T>,
+): Promise<T> {
   const opened = await openMemory(options);
   try {
     return await use(opened);
@@ -26,12 +40,16 @@ async function using<T>(options: MemoryOptions, use: (opened: Memory) => T | Pro
 }
 
 async function cli({ home }: MemoryOptions, ...words: string[]) {
-  const { code, out, err } = await skein(['memory', ...words, '--home', home, '--json'], { env: {} }).done;
+  const { code, out, err } = await skein(['memory', ...words, '--home', home, '--json'], {
+    env: {},
+  }).done;
   return { code, said: out + err, json: JSON.parse(out === '' ? '{}' : out) };
 }
 
 describe('erasing on a replica that did not write the memory', () => {
-  it('propagates to the author, concurrent revisions, copies and a clone of a stale replica', async ({ annotate }) => {
+  it('propagates to the author, concurrent revisions, copies and a clone of a stale replica', async ({
+    annotate,
+  }) => {
     await annotate('syncs three stores several times');
     const [a, b, clone] = [replica(), replica(), replica()];
     const id = await using(a, (opened) => opened.learn({ text, tags: [WORD] }));
@@ -50,12 +68,18 @@ describe('erasing on a replica that did not write the memory', () => {
     await sync(clone, b);
     await sync(b, a);
     expect(filesWithWord(a, b, clone)).toEqual([]);
-    expect(await Promise.all([a, b, clone].map(texts))).toEqual([['this one stays'], ['this one stays'], ['this one stays']]);
+    expect(await Promise.all([a, b, clone].map(texts))).toEqual([
+      ['this one stays'],
+      ['this one stays'],
+      ['this one stays'],
+    ]);
   });
 });
 
 describe('erasing a memory', () => {
-  it('reaches a copy that another agent accepted, and what that agent published of it', async ({ annotate }) => {
+  it('reaches a copy that another agent accepted, and what that agent published of it', async ({
+    annotate,
+  }) => {
     await annotate('syncs two stores several times');
     const [ann, ben] = [replica(), replica('ben')];
     await sync(ann, ben);
@@ -69,13 +93,18 @@ describe('erasing a memory', () => {
       await opened.accept((await opened.offers())[0]!, 1000);
       await opened.promote(opened.engrams()[0]!.id, 'universal');
     });
-    expect(await using(ann, (opened) => opened.forget([id]))).toMatchObject({ erased: [id], recipients: [ben.agent] });
+    expect(await using(ann, (opened) => opened.forget([id]))).toMatchObject({
+      erased: [id],
+      recipients: [ben.agent],
+    });
     await sync(ann, ben);
     await using(ben, () => {});
     expect(filesWithWord(ann, ben)).toEqual([]);
   });
 
-  it('reaches withdrawn memories and copies, consolidated text, conflicts and merged conflicts', async ({ annotate }) => {
+  it('reaches withdrawn memories and copies, consolidated text, conflicts and merged conflicts', async ({
+    annotate,
+  }) => {
     await annotate('scans the files after each erasure');
     const home = replica();
     const withdrawn = await using(home, async (opened) => {
@@ -92,16 +121,26 @@ describe('erasing a memory', () => {
       };
       await erases(withdrawn, 1);
 
-      const [first] = [await opened.learn({ text }, { agent: opened.agent, idempotencyKey: 'k' }), await opened.learn({ text })];
+      const [first] = [
+        await opened.learn({ text }, { agent: opened.agent, idempotencyKey: 'k' }),
+        await opened.learn({ text }),
+      ];
       await opened.consolidate();
-      await expect.poll(() => opened.engrams().filter(({ archived }) => archived), { timeout: 30_000 }).toHaveLength(2);
+      await expect
+        .poll(() => opened.engrams().filter(({ archived }) => archived), { timeout: 30_000 })
+        .toHaveLength(2);
       await opened.recall({ text: WORD });
       await opened.buildContext({ tokens: 100, text: WORD });
       await erases(first, 2);
 
       const fact = { subject: 'payer', relation: 'is' };
       const side = await opened.learn({ text, ...fact, object: WORD });
-      await opened.learn({ text: 'another customer pays', ...fact, object: 'other', tags: ['other'] });
+      await opened.learn({
+        text: 'another customer pays',
+        ...fact,
+        object: 'other',
+        tags: ['other'],
+      });
       expect(await opened.conflicts()).toHaveLength(1);
       await erases(side, 0);
 
@@ -126,7 +165,10 @@ describe('skein memory forget', () => {
       expect(await cli(home, 'forget', ids[0]!, 'nonsense')).toMatchObject({ code: 2 });
       expect(await cli(home, 'forget', ids[0]!, '--all')).toMatchObject({ code: 2 });
       expect(opened.engrams()).toHaveLength(3);
-      expect(await cli(home, 'forget', ...ids)).toMatchObject({ code: 0, json: { erased: ids, copies: 1, kept: [] } });
+      expect(await cli(home, 'forget', ...ids)).toMatchObject({
+        code: 0,
+        json: { erased: ids, copies: 1, kept: [] },
+      });
       expect(filesWithWord(home)).toEqual([]);
 
       const [one, twin] = [await opened.learn({ text }), await opened.learn({ text })];
@@ -141,14 +183,18 @@ describe('skein memory forget', () => {
     });
   });
 
-  it('changes nothing that needs exclusive access while a program has the memory open', async ({ annotate }) => {
+  it('changes nothing that needs exclusive access while a program has the memory open', async ({
+    annotate,
+  }) => {
     await annotate('runs several commands');
     const home = replica();
     await using(home, async (opened) => {
       await opened.learn({ text: 'before' });
       expect(() => forgetMemory(home)).toThrow(`process ${process.pid} has it open`);
       const results = await Promise.all(
-        [['forget', '--all'], ['forget', '--scope', 'agent/ann'], ['rekey']].map((words) => cli(home, ...words)),
+        [['forget', '--all'], ['forget', '--scope', 'agent/ann'], ['rekey']].map((words) =>
+          cli(home, ...words),
+        ),
       );
       for (const { code, said } of results) {
         expect(code > 0).toBe(true);
@@ -177,18 +223,34 @@ it('skein memory gc erases archived duplicates, but keeps the memory that consol
   expect(await texts(home)).toEqual([text, text]);
 });
 
-it('a redacted copy in a shared scope does not leak the redacted word to other replicas', async ({ annotate }) => {
+it('a redacted copy in a shared scope does not leak the redacted word to other replicas', async ({
+  annotate,
+}) => {
   await annotate('syncs two stores');
   const [ann, ben] = [replica(), replica('ben')];
   await using(ann, async (opened) => {
-    const fields = { subject: WORD.toUpperCase(), relation: WORD, object: WORD, tags: [WORD], document: btoa(WORD) };
+    const fields = {
+      subject: WORD.toUpperCase(),
+      relation: WORD,
+      object: WORD,
+      tags: [WORD],
+      document: btoa(WORD),
+    };
     const id = await opened.learn({ text, ...fields });
-    const episode = await opened.experience({ events: [{ id: WORD, at: 1, text }], links: [{ kind: WORD, to: id }] });
-    expect(await cli(ann, 'share', id, '--scope', 'universal', '--redact', WORD)).toMatchObject({ code: 0 });
+    const episode = await opened.experience({
+      events: [{ id: WORD, at: 1, text }],
+      links: [{ kind: WORD, to: id }],
+    });
+    expect(await cli(ann, 'share', id, '--scope', 'universal', '--redact', WORD)).toMatchObject({
+      code: 0,
+    });
     await opened.promote(episode, 'universal', { redact: [WORD] });
   });
   await sync(ann, ben);
-  expect(await texts(ben)).toEqual(['customer [redacted] pays late', 'customer [redacted] pays late']);
+  expect(await texts(ben)).toEqual([
+    'customer [redacted] pays late',
+    'customer [redacted] pays late',
+  ]);
   expect(filesWithWord(ben)).toEqual([]);
 });
 
@@ -196,9 +258,18 @@ it('an agent that does not operate the memory cannot reach the private scope of 
   await using(replica(), async (opened) => {
     const id = await opened.learn({ text });
     const eve = 'agent:memory/eve';
-    const link = await opened.learn({ text: 'customer list', links: [{ kind: 'see', to: id }] }, { agent: eve });
-    expect((await opened.recall({ text: 'customer', hops: 2 }, { agent: eve })).found.map((each) => each.id)).toEqual([link]);
-    await expect(opened.recall({ scopes: ['agent/ann'] }, { agent: eve })).rejects.toThrow('may not read');
+    const link = await opened.learn(
+      { text: 'customer list', links: [{ kind: 'see', to: id }] },
+      { agent: eve },
+    );
+    expect(
+      (await opened.recall({ text: 'customer', hops: 2 }, { agent: eve })).found.map(
+        (each) => each.id,
+      ),
+    ).toEqual([link]);
+    await expect(opened.recall({ scopes: ['agent/ann'] }, { agent: eve })).rejects.toThrow(
+      'may not read',
+    );
     const answers = await Promise.all([
       opened.say(memory.PromoteIntent, { id, scope: 'universal' }, eve),
       opened.say(memory.ShareIntent, { ids: [id], with: eve, permission: 'read' }, eve),

@@ -7,10 +7,14 @@ import { syncPair } from './sync-pair.ts';
 const Note = defineContract('notes.intent.note.v1', Type.Object({ text: Type.String() }));
 
 it("a running fleet's memory syncs, and the fleet's metrics include it", async () => {
-  const app = await opened(fleet({ name: 'notes', agents: [agent('idle', { inputs: [Note] }, () => {})] }));
+  const app = await opened(
+    fleet({ name: 'notes', agents: [agent('idle', { inputs: [Note] }, () => {})] }),
+  );
   expect(await app.metrics()).not.toContain('skein_memory_');
   await (await app.memory()).learn({ text: 'the kettle leaks' });
-  expect(await app.metrics()).toContain('# TYPE skein_memory_syncs_total counter\nskein_memory_syncs_total 0\n');
+  expect(await app.metrics()).toContain(
+    '# TYPE skein_memory_syncs_total counter\nskein_memory_syncs_total 0\n',
+  );
   const { results } = await syncPair(
     { home: temporaryDirectory('laptop') },
     { home: app.home, host: 'fleet-notes' },

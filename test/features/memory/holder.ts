@@ -1,6 +1,7 @@
 /**
- * A program that has a memory open until its input ends. With `before` or `after`, it is killed during the n-th request of another
- * process: before the write, or after it is durable and before it is answered.
+ * A program that has a memory open until its input ends. With `before` or `after`, it is killed
+ * during the n-th request of another process: before the write, or after it is durable and before
+ * it is answered.
  */
 import { openMemory } from 'skein/memory';
 

@@ -10,12 +10,19 @@ import { syncPair } from './sync-pair.ts';
 const PATIENT = { timeout: 45_000 };
 
 async function open(home, host, name, options = {}) {
-  const memory = await openMemory({ home, host, agent: `agent:memory/${name}`, peers: 'machine', ...options });
+  const memory = await openMemory({
+    home,
+    host,
+    agent: `agent:memory/${name}`,
+    peers: 'machine',
+    ...options,
+  });
   onTestFinished(() => memory.close());
   return memory;
 }
 
-const recalled = async (memory, text, after) => (await memory.recall({ text, after })).found.map((each) => each.text);
+const recalled = async (memory, text, after) =>
+  (await memory.recall({ text, after })).found.map((each) => each.text);
 
 it('instances of one agent sync what they learn and erase automatically', async ({ annotate }) => {
   await annotate('opens four hosts');
@@ -41,10 +48,15 @@ it('instances of one agent sync what they learn and erase automatically', async 
   await expect.poll(() => second.get(remote)?.text, PATIENT).toBe('cuttlefish');
 });
 
-it('a federation can be used as soon as join resolves, and recall waits for it', async ({ annotate }) => {
+it('a federation can be used as soon as join resolves, and recall waits for it', async ({
+  annotate,
+}) => {
   await annotate('opens two hosts');
   const home = temporaryDirectory('joining');
-  const [planner, coder] = [await open(home, 'planner', 'planner'), await open(home, 'coder', 'coder')];
+  const [planner, coder] = [
+    await open(home, 'planner', 'planner'),
+    await open(home, 'coder', 'coder'),
+  ];
   const { id, scope } = await planner.federate('project', [coder.agent]);
   const learned = await planner.learn({ text: 'the cache is cold', scope });
   const asked = recalled(coder, 'cache', learned); // before this host knows the scope
@@ -56,7 +68,10 @@ it('a federation can be used as soon as join resolves, and recall waits for it',
 
 async function federated() {
   const home = temporaryDirectory('federated');
-  const [planner, coder] = [await open(home, 'planner', 'planner'), await open(home, 'coder', 'coder')];
+  const [planner, coder] = [
+    await open(home, 'planner', 'planner'),
+    await open(home, 'coder', 'coder'),
+  ];
   const federation = await planner.federate('project', [coder.agent]);
   await coder.join(federation.id, planner.identity.address);
   return { home, planner, coder, ...federation };
@@ -64,7 +79,8 @@ async function federated() {
 
 const Govern = contracts.GovernIntent;
 const relay = (invite) => ({ invite, role: 'relay', trust: 1000 });
-const universalPeers = async (memory) => (await memory.peers()).filter(({ scope }) => scope === 'universal');
+const universalPeers = async (memory) =>
+  (await memory.peers()).filter(({ scope }) => scope === 'universal');
 
 it('syncs universal, and no private scope, with federated agents only', async () => {
   const { home, planner, coder } = await federated();
@@ -87,7 +103,9 @@ it('keeps the writes of a member that leaves, and sends it nothing more', async 
   expect(await universalPeers(planner)).toEqual([]);
   expect(await universalPeers(coder)).toEqual([]);
   expect(planner.get(last).author).toBe(coder.agent);
-  expect((await planner.federations())[0].members.map(({ agent }) => agent)).toEqual([planner.agent]);
+  expect((await planner.federations())[0].members.map(({ agent }) => agent)).toEqual([
+    planner.agent,
+  ]);
   expect(await coder.federations()).toEqual([]);
   await expect(coder.learn({ text: 'too late', scope })).rejects.toThrow(scope);
   expect((await planner.syncHealth()).status).toBe('healthy');
@@ -97,7 +115,11 @@ it('keeps the writes of a member that leaves, and sends it nothing more', async 
 
 it.for([
   ['is revoked', ({ planner, coder, id }) => planner.revoke(id, coder.agent)],
-  ['becomes a relay', ({ planner, coder, id }) => planner.govern(Govern, { federation: id, change: relay(coder.agent) })],
+  [
+    'becomes a relay',
+    ({ planner, coder, id }) =>
+      planner.govern(Govern, { federation: id, change: relay(coder.agent) }),
+  ],
 ])('stops syncing universal at once with a member that %s', async ([, change]) => {
   const federation = await federated();
   await expect.poll(() => universalPeers(federation.planner), PATIENT).toHaveLength(1);

@@ -3,7 +3,12 @@ import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { Transform } from 'node:stream';
-import { type MemoryOptions, type Sharing, type StreamSync, syncOverStream } from '../../../src/entry/index.ts';
+import {
+  type MemoryOptions,
+  type Sharing,
+  type StreamSync,
+  syncOverStream,
+} from '../../../src/entry/index.ts';
 import { readFiles } from '../../support/stored-files.ts';
 
 /** Every byte that went over a line of this process. */
@@ -27,7 +32,9 @@ export async function syncReplicas(
 ): Promise<StreamSync> {
   const path = join(a.home, 'line');
   const served = Promise.withResolvers<StreamSync>();
-  const server = createServer((socket) => served.resolve(syncOverStream(both(socket), b, shares[1], 'serves', hooks)));
+  const server = createServer((socket) =>
+    served.resolve(syncOverStream(both(socket), b, shares[1], 'serves', hooks)),
+  );
   server.listen(path);
   await once(server, 'listening');
   const asked = await syncOverStream(both(connect(path)), a, shares[0], 'asks', hooks);

@@ -43,7 +43,9 @@ it.each([true, false])(
 it('a failed model download names the cause, and the next one resumes at the same byte offset', async () => {
   const state = await setUp();
   const { weights } = state;
-  await expect(state.start(() => (state.weights = null))).rejects.toThrow(/the download of http:\S+model.onnx failed: HTTP 404/);
+  await expect(state.start(() => (state.weights = null))).rejects.toThrow(
+    /the download of http:\S+model.onnx failed: HTTP 404/,
+  );
   expect(readdirSync(state.folder)).not.toContain('model.onnx');
   state.weights = weights;
   await state.start();
@@ -77,7 +79,10 @@ it("keeps the complete file when a third download has taken the partial file's n
 it.each([
   ['Load model from /cache/model.onnx failed:Protobuf parsing failed.', true],
   ['Unexpected end of JSON input', true],
-  ['Service unavailable error occurred while trying to load file: "https://hub.example/m/tokenizer.json".', false],
+  [
+    'Service unavailable error occurred while trying to load file: "https://hub.example/m/tokenizer.json".',
+    false,
+  ],
 ])('downloads the weights again only after damage: %s', (message, isDamage) => {
   expect(reportsDamage(new Error(message))).toBe(isDamage);
 });

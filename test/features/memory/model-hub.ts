@@ -5,8 +5,8 @@ import { crc32 } from 'node:zlib';
 import { onTestFinished } from 'vitest';
 
 /**
- * `read` returns the bytes at a path, or throws. Set `stallAfter` to make the next response stop after that many bytes.
- * `offsets` has the start of each range that was served.
+ * `read` returns the bytes at a path, or throws. Set `stallAfter` to make the next response stop
+ * after that many bytes. `offsets` has the start of each range that was served.
  */
 export async function modelHub(read) {
   const state = { stallAfter: null, offsets: [], hasRanges: true };
@@ -17,7 +17,9 @@ export async function modelHub(read) {
     } catch {
       return void response.writeHead(404).end();
     }
-    const start = state.hasRanges ? Number(/^bytes=(\d+)-$/.exec(request.headers.range ?? '')?.[1] ?? 0) : 0;
+    const start = state.hasRanges
+      ? Number(/^bytes=(\d+)-$/.exec(request.headers.range ?? '')?.[1] ?? 0)
+      : 0;
     if (start > 0) state.offsets.push(start);
     response.writeHead(start > 0 ? 206 : 200, {
       etag: `"${crc32(file)}"`,

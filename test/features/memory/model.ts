@@ -1,6 +1,7 @@
 /**
- * Runs steps against real memories and against a model, and compares the two. In the model a home is a set of events, and a sync is
- * the union of the events in the scopes that two homes share. Every text is one unique word, so that files can be searched for it.
+ * Runs steps against real memories and against a model, and compares the two. In the model a home
+ * is a set of events, and a sync is the union of the events in the scopes that two homes share.
+ * Every text is one unique word, so that files can be searched for it.
  */
 import { createHash } from 'node:crypto';
 import { cpSync } from 'node:fs';
@@ -15,28 +16,57 @@ const [ANN, BEN] = ['agent:memory/ann', 'agent:memory/ben'];
 const [PRIVATE, UNIVERSAL] = ['agent/ann', 'universal'];
 const HOMES_MAX = 5;
 const CHURN = 1040; // compaction starts at 1,024 operations
-const WEIGHTS = { learn: 6, revise: 4, promote: 2, share: 1, forget: 3, sync: 8, close: 3, copy: 1, age: 1, churn: 1 };
+const WEIGHTS = {
+  learn: 6,
+  revise: 4,
+  promote: 2,
+  share: 1,
+  forget: 3,
+  sync: 8,
+  close: 3,
+  copy: 1,
+  age: 1,
+  churn: 1,
+};
 
-/** A step is a kind, a home and a further choice. The numbers are taken modulo what there is to choose from. */
+/**
+ * A step is a kind, a home and a further choice. The numbers are taken modulo what there is to
+ * choose from.
+ */
 export function stepsOf(seed, count) {
-  const kinds = Object.entries(WEIGHTS).flatMap(([kind, weight]) => Array.from({ length: weight }, () => kind));
+  const kinds = Object.entries(WEIGHTS).flatMap(([kind, weight]) =>
+    Array.from({ length: weight }, () => kind),
+  );
   const steps = Array.from({ length: count }, (_, i) => {
     const random = createHash('sha256').update(`${seed} ${i}`).digest();
     return [kinds[random.readUInt16BE(0) % kinds.length], random[2] % 60, random[3] % 60];
   });
-  // In every run, two homes compact before they first meet, and later one of them compacts operations that they share.
+  // In every run, two homes compact before they first meet, and later one of them compacts
+  // operations that they share.
   steps.splice(Math.floor(count / 2), 0, ['churn', 0, 0], ['sync', 0, 0], ['age', 0, 1]);
   const first = steps.findIndex(([kind]) => kind === 'sync' || kind === 'share');
-  steps.splice(first, 0, ['learn', 0, 1], ['learn', 1, 1], ['churn', 0, 0], ['churn', 1, 0], ['age', 0, 0]);
+  steps.splice(
+    first,
+    0,
+    ['learn', 0, 1],
+    ['learn', 1, 1],
+    ['churn', 0, 0],
+    ['churn', 1, 0],
+    ['age', 0, 0],
+  );
   return steps;
 }
 
-/** Returns how many operations were compacted. `fault` plants a defect, which the checks must find. */
+/**
+ * Returns how many operations were compacted. `fault` plants a defect, which the checks must find.
+ */
 export async function runModel(seed, steps, fault = null) {
   const world = new World(fault);
   await inThePast(0, async (pass) => {
     try {
-      for (const [kind, home, choice] of steps) await world[kind](world.homes[home % world.homes.length], choice, pass);
+      for (const [kind, home, choice] of steps) {
+        await world[kind](world.homes[home % world.homes.length], choice, pass);
+      }
       await world.converge();
     } catch (cause) {
       const what = `seed ${seed} failed; repeat it with SKEIN_CHAOS_SEED=${seed.replace(/\/\d+$/, '')}`;
@@ -91,7 +121,13 @@ class World {
     this.log.push(`${home.name} promotes ${memory.id}`);
     const opened = await this.open(home);
     const id = await opened.promote(memory.id, UNIVERSAL);
-    home.events.add({ kind: 'learn', id, scope: UNIVERSAL, word: opened.get(memory.id).text, origin: memory.id });
+    home.events.add({
+      kind: 'learn',
+      id,
+      scope: UNIVERSAL,
+      word: opened.get(memory.id).text,
+      origin: memory.id,
+    });
   }
 
   async share(home, choice) {
@@ -148,7 +184,10 @@ class World {
     cpSync(home.options.home, copy.options.home, { recursive: true });
   }
 
-  /** After 10 days operations may be compacted; after 40, compaction no longer waits for absent replicas. */
+  /**
+   * After 10 days operations may be compacted; after 40, compaction no longer waits for absent
+   * replicas.
+   */
   async age(_, choice, pass) {
     for (const home of this.homes) await this.close(home);
     const days = choice % 2 === 0 ? 10 : 40;
@@ -168,34 +207,61 @@ class World {
     }
   }
 
-  /** Syncs everyone with everyone, then checks that all agree, nothing is lost, and erased and private words are in no file. */
+  /**
+   * Syncs everyone with everyone, then checks that all agree, nothing is lost, and erased and
+   * private words are in no file.
+   */
   async converge() {
     const [hub, ...others] = this.homes;
     for (const home of [...others, ...others.slice(0, -1)]) await this.meet(hub, home);
-    for (const home of others) if (home !== this.ben && this.accepted.length > 0) await this.meet(home, this.ben);
+    for (const home of others) {
+      if (home !== this.ben && this.accepted.length > 0) await this.meet(home, this.ben);
+    }
     const views = [];
     for (const home of this.homes) views.push(await this.check(home));
     for (const [i, home] of this.homes.entries()) {
       const expected = views[0].filter(({ scope }) => home !== this.ben || scope === UNIVERSAL);
       expect(views[i], `${home.name} and ${hub.name} have converged`).toEqual(expected);
     }
-    const erased = new Set([...hub.events].flatMap(({ kind, id }) => (kind === 'erase' ? [id] : [])));
-    const taken = this.ben.memory.engrams().flatMap(({ scope, text }) => (scope === 'agent/ben' ? [text] : []));
+    const erased = new Set(
+      [...hub.events].flatMap(({ kind, id }) => (kind === 'erase' ? [id] : [])),
+    );
+    const taken = this.ben.memory
+      .engrams()
+      .flatMap(({ scope, text }) => (scope === 'agent/ben' ? [text] : []));
     const kept = this.accepted.flatMap(({ origin, word }) => (erased.has(origin) ? [] : [word]));
-    expect([...new Set(taken)].map(String).toSorted(), 'the shares at ben').toEqual([...new Set(kept)].map(String).toSorted());
+    expect([...new Set(taken)].map(String).toSorted(), 'the shares at ben').toEqual(
+      [...new Set(kept)].map(String).toSorted(),
+    );
     for (const home of this.homes) await this.close(home);
     const gone = [...erased].flatMap((id) => wordsOf(hub.events, id));
     for (const home of this.homes) this.expectNowhere(home, gone, 'erased');
     const given = new Set([...this.accepted, ...this.ben.events].map(({ word }) => word));
-    const secrets = [...hub.events].flatMap(({ word }) => (word === undefined || given.has(word) ? [] : [word]));
+    const secrets = [...hub.events].flatMap(({ word }) =>
+      word === undefined || given.has(word) ? [] : [word],
+    );
     this.expectNowhere(this.ben, secrets, 'private');
   }
 
   async meet(a, b) {
-    this.log.push(`${a.name}${a.memory ? ' (open)' : ''} syncs with ${b.name}${b.memory ? ' (open)' : ''}`);
-    const withholds = (options) => (peer) => ({ ...sharing(options)(peer), scopes: [UNIVERSAL], only: true });
-    const { results } = await syncPair(a.options, b.options, this.fault === 'sync skips a scope' ? { offers: withholds } : {});
-    expect(results.flatMap(({ scope, detail }) => (detail === '' ? [] : `${scope}: ${detail}`)).join(', ')).toBe('');
+    this.log.push(
+      `${a.name}${a.memory ? ' (open)' : ''} syncs with ${b.name}${b.memory ? ' (open)' : ''}`,
+    );
+    const withholds = (options) => (peer) => ({
+      ...sharing(options)(peer),
+      scopes: [UNIVERSAL],
+      only: true,
+    });
+    const { results } = await syncPair(
+      a.options,
+      b.options,
+      this.fault === 'sync skips a scope' ? { offers: withholds } : {},
+    );
+    expect(
+      results
+        .flatMap(({ scope, detail }) => (detail === '' ? [] : `${scope}: ${detail}`))
+        .join(', '),
+    ).toBe('');
     const isShared = ({ scope }) => scope === UNIVERSAL || a.options.agent === b.options.agent;
     for (const [from, to] of [
       [a, b],
@@ -216,7 +282,10 @@ class World {
     return home.memory;
   }
 
-  /** The home holds exactly the memories of the model, and shows every revision that no other has replaced. */
+  /**
+   * The home holds exactly the memories of the model, and shows every revision that no other has
+   * replaced.
+   */
   async check(home) {
     const opened = await this.open(home);
     await opened.settled();
@@ -226,10 +295,16 @@ class World {
       .map(({ id, scope, text }) => ({ id, scope, text }))
       .toSorted((a, b) => (a.id < b.id ? -1 : 1));
     const expected = alive(home).map(({ id }) => id);
-    expect(view.map(({ id }) => id).join(' '), `the memories of ${home.name}`).toBe(expected.map(String).toSorted().join(' '));
-    const sides = (await opened.conflicts()).flatMap((conflict) => conflict.sides.map(({ text }) => text)).join(' ');
+    expect(view.map(({ id }) => id).join(' '), `the memories of ${home.name}`).toBe(
+      expected.map(String).toSorted().join(' '),
+    );
+    const sides = (await opened.conflicts())
+      .flatMap((conflict) => conflict.sides.map(({ text }) => text))
+      .join(' ');
     for (const { id, text } of view) {
-      const replaced = [...home.events].flatMap((event) => (event.id === id ? (event.replaces ?? []) : []));
+      const replaced = [...home.events].flatMap((event) =>
+        event.id === id ? (event.replaces ?? []) : [],
+      );
       const latest = wordsOf(home.events, id).filter((word) => !replaced.includes(word));
       expect(latest, `the text of ${id} at ${home.name}`).toContain(text);
       const hidden = latest.filter((word) => word !== text && !sides.includes(word));
@@ -249,7 +324,12 @@ class World {
 
   add(agent, events) {
     const name = `${agent === ANN ? 'ann' : 'ben'}${this.homes.length}`;
-    const home = { name, options: { home: join(this.root, name), agent }, events: new Set(events), memory: null };
+    const home = {
+      name,
+      options: { home: join(this.root, name), agent },
+      events: new Set(events),
+      memory: null,
+    };
     this.homes.push(home);
     return home;
   }
@@ -269,7 +349,10 @@ function pick(all, choice) {
 
 function alive({ events }) {
   const all = [...events];
-  return all.filter(({ kind, id }) => kind === 'learn' && !all.some((other) => other.kind === 'erase' && other.id === id));
+  return all.filter(
+    ({ kind, id }) =>
+      kind === 'learn' && !all.some((other) => other.kind === 'erase' && other.id === id),
+  );
 }
 
 function originals(home) {
@@ -277,7 +360,9 @@ function originals(home) {
 }
 
 function wordsOf(events, id) {
-  return [...events].flatMap((event) => (event.id === id && event.word !== undefined ? [event.word] : []));
+  return [...events].flatMap((event) =>
+    event.id === id && event.word !== undefined ? [event.word] : [],
+  );
 }
 
 /** A home that knows of an erasure and of a copy erases the copy. */

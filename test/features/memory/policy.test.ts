@@ -44,7 +44,8 @@ describe('a memory under a policy', () => {
     await annotate('loads the Cedar engine and opens a store');
     const top = temporaryDirectory('governed');
     const opened = await openMemory({ home: join(top, '.skein'), agent: 'agent:memory/guest' });
-    const learn = () => opened.say(memory.LearnIntent, { text: 'the tide is high', scope: 'universal' });
+    const learn = () =>
+      opened.say(memory.LearnIntent, { text: 'the tide is high', scope: 'universal' });
     expect(await learn()).toMatchObject({ ok: true });
     await governed(top);
     await expect.poll(learn, { timeout: 20_000 }).toMatchObject({ reason: 'denied' });
@@ -58,7 +59,9 @@ describe('a memory under a policy', () => {
     const guest = 'agent:memory/guest';
     await opened.learn({ text: 'the anemone is at quay 4', scope: 'universal' });
     const learn = { text: 'the urchin is at quay 5' };
-    expect(await opened.say(memory.LearnIntent, { ...learn, scope: 'universal' }, guest)).toMatchObject({
+    expect(
+      await opened.say(memory.LearnIntent, { ...learn, scope: 'universal' }, guest),
+    ).toMatchObject({
       reason: 'denied',
       message: expect.stringMatching(
         /^agent:memory\/guest may not learn in universal: forbidden by guests-know-nothing-universal \(policy [0-9a-f]{12}\)$/,
@@ -66,8 +69,14 @@ describe('a memory under a policy', () => {
     });
     const own = await opened.say(memory.LearnIntent, learn, guest);
     expect(own).toMatchObject({ ok: true, scope: 'agent/guest' });
-    expect(await opened.say(memory.RecallIntent, { scopes: ['universal'] }, guest)).toMatchObject({ reason: 'denied' });
-    const share = { ids: [(own as { id: string }).id], with: 'agent:memory/bob', permission: 'read' as const };
+    expect(await opened.say(memory.RecallIntent, { scopes: ['universal'] }, guest)).toMatchObject({
+      reason: 'denied',
+    });
+    const share = {
+      ids: [(own as { id: string }).id],
+      with: 'agent:memory/bob',
+      permission: 'read' as const,
+    };
     expect(await opened.say(memory.ShareIntent, share, guest)).toMatchObject({
       message: expect.stringContaining('only-ann-shares'),
     });

@@ -33,13 +33,16 @@ async function textsIn(home) {
   return texts.toSorted();
 }
 
-it.each(['before', 'after'])('stores a memory exactly once when the owning process is killed %s the write', async (moment) => {
-  const home = temporaryDirectory('killed');
-  const { ended } = await holder(home, [moment, '1']);
-  expect(await command(home, 'learn', 'only once')).toMatchObject({ code: 0, text: 'only once' });
-  expect(await ended).toEqual([null, 'SIGKILL']);
-  expect(await textsIn(home)).toEqual(['only once']);
-});
+it.each(['before', 'after'])(
+  'stores a memory exactly once when the owning process is killed %s the write',
+  async (moment) => {
+    const home = temporaryDirectory('killed');
+    const { ended } = await holder(home, [moment, '1']);
+    expect(await command(home, 'learn', 'only once')).toMatchObject({ code: 0, text: 'only once' });
+    expect(await ended).toEqual([null, 'SIGKILL']);
+    expect(await textsIn(home)).toEqual(['only once']);
+  },
+);
 
 it('waits for a store that another process is still creating', async () => {
   const home = temporaryDirectory('creating');
@@ -68,17 +71,28 @@ it('serves MCP clients while a program with another environment starts, is kille
     [0, 1].map(async () => {
       const client = new Client({ name: 'test', version: '1' });
       const args = [BIN, 'mcp'];
-      await client.connect(new StdioClientTransport({ command: process.execPath, args, cwd: home, env: { SKEIN_HOME: home } }));
+      await client.connect(
+        new StdioClientTransport({
+          command: process.execPath,
+          args,
+          cwd: home,
+          env: { SKEIN_HOME: home },
+        }),
+      );
       onTestFinished(() => client.close());
       return client;
     }),
   );
   const call = async (client, name, input) => {
-    const { content, isError } = await client.callTool({ name, arguments: input }, { timeout: 170_000 });
+    const { content, isError } = await client.callTool(
+      { name, arguments: input },
+      { timeout: 170_000 },
+    );
     expect(isError, content[0].text).toBe(false);
     return JSON.parse(content[0].text);
   };
-  const learn = (round) => Promise.all(clients.map((client, n) => call(client, 'learn', { text: `tide ${round}${n}` })));
+  const learn = (round) =>
+    Promise.all(clients.map((client, n) => call(client, 'learn', { text: `tide ${round}${n}` })));
   await learn('a');
   const env = { XDG_RUNTIME_DIR: temporaryDirectory('run') };
   const killed = await holder(home, ['after', '1'], env);
@@ -88,7 +102,9 @@ it('serves MCP clients while a program with another environment starts, is kille
   expect((await call(clients[0], 'recall', { question: 'tide' })).found).toHaveLength(6);
   exiting.child.stdin.end();
   await exiting.ended;
-  expect(await textsIn(home)).toEqual(['a0', 'a1', 'b0', 'b1', 'c0', 'c1'].map((each) => `tide ${each}`));
+  expect(await textsIn(home)).toEqual(
+    ['a0', 'a1', 'b0', 'b1', 'c0', 'c1'].map((each) => `tide ${each}`),
+  );
 });
 
 it('runs the subcommands on an open memory, or says that they need it closed', async () => {
@@ -101,14 +117,24 @@ it('runs the subcommands on an open memory, or says that they need it closed', a
     return result;
   };
   const { id } = await ok('learn', 'deep', '--fact', 'depth = 5');
-  await ok('learn', '\u0001潮'.repeat(8000), '--fact', 'depth = 7', '--tag', 'chart'); // more than one request holds
+  // More than one request holds.
+  await ok('learn', '\u0001潮'.repeat(8000), '--fact', 'depth = 7', '--tag', 'chart');
   await ok('resolve', (await ok('conflicts')).conflicts[0].id, 'both');
   await ok('share', id, '--scope', 'universal');
   await ok('encrypt', 'team');
   expect(await command(temporaryDirectory('peer'), 'sync', home)).toMatchObject({ code: 0 });
   await ok('export', join(home, 'out.jsonl'));
   expect(await ok('import', join(home, 'out.jsonl'))).toMatchObject({ imported: 0, skipped: 3 });
-  for (const words of [['recall', 'deep'], ['stats'], ['scopes'], ['accept'], ['card'], ['gc'], ['checkpoint'], ['forget', id]]) {
+  for (const words of [
+    ['recall', 'deep'],
+    ['stats'],
+    ['scopes'],
+    ['accept'],
+    ['card'],
+    ['gc'],
+    ['checkpoint'],
+    ['forget', id],
+  ]) {
     await ok(...words);
   }
   expect(program.get(id)).toBeNull();
@@ -131,7 +157,9 @@ it('a command gives up ownership of the memory store to a program that opens it,
 it("keeps several agents' scopes apart while they write and the owning process changes", async () => {
   const home = temporaryDirectory('connections');
   const program = await openMemory({ home });
-  const [ann, ben] = await Promise.all(['ann', 'ben'].map((name) => connectMemory({ home, agent: `agent:memory/${name}` })));
+  const [ann, ben] = await Promise.all(
+    ['ann', 'ben'].map((name) => connectMemory({ home, agent: `agent:memory/${name}` })),
+  );
   const texts = Array.from({ length: 20 }, (_, i) => `buoy ${i}`);
   const learning = texts.map((text, i) => (i % 2 === 0 ? ann : ben).learn({ text }));
   await learning[0];
@@ -153,7 +181,10 @@ it('opening a memory that is already open fails with an error that says what to 
   const clock = vi.spyOn(performance, 'now');
   let skipped = 0;
   clock.mockImplementation(() => now() + (skipped += 100)); // shortens the wait
-  await expect(openMemory({ home })).rejects.toMatchObject({ code: 'busy', message: expect.stringContaining('connectMemory') });
+  await expect(openMemory({ home })).rejects.toMatchObject({
+    code: 'busy',
+    message: expect.stringContaining('connectMemory'),
+  });
   clock.mockRestore();
   await first.close();
 });

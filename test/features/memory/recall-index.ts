@@ -9,7 +9,11 @@ export const NOW = 1_800_000_000_000;
 export const HOUR = 3_600_000;
 
 /** Learned `n` hours ago, in a log of its own. */
-export function engram(n: number, text: string, more: Partial<memory.EngramRecord> = {}): memory.EngramRecord {
+export function engram(
+  n: number,
+  text: string,
+  more: Partial<memory.EngramRecord> = {},
+): memory.EngramRecord {
   return {
     id: `${n.toString(16).padStart(16, '0')}.0`,
     scope: 'agent/ann',
@@ -45,10 +49,15 @@ export function engram(n: number, text: string, more: Partial<memory.EngramRecor
 
 /** Learned one after the other by one author. */
 export function sequence(texts: readonly string[]): memory.EngramRecord[] {
-  return texts.map((text, i) => engram(1, text, { id: `${'f'.repeat(16)}.${(i + 1).toString(36)}`, changed: NOW - HOUR + i }));
+  return texts.map((text, i) =>
+    engram(1, text, { id: `${'f'.repeat(16)}.${(i + 1).toString(36)}`, changed: NOW - HOUR + i }),
+  );
 }
 
-export function indexOf(engrams: readonly memory.EngramRecord[], path: string | null = null): MemoryIndex {
+export function indexOf(
+  engrams: readonly memory.EngramRecord[],
+  path: string | null = null,
+): MemoryIndex {
   const values = new Map(engrams.map((each) => [each.id, each as never]));
   const keys = [...values.keys()].toSorted();
   const index = new MemoryIndex({
@@ -67,6 +76,16 @@ export function indexOf(engrams: readonly memory.EngramRecord[], path: string | 
 
 export function searchIn(engrams: readonly memory.EngramRecord[]) {
   const index = indexOf(engrams);
-  return (request: memory.RecallRequest, more: Partial<memory.RecallSearch> = {}, similar?: Similar, rerank?: Rerank) =>
-    recall(index, { request, scopes: ['agent/ann'], trust: { '*': 1000 }, now: NOW, ...more }, similar, rerank);
+  return (
+    request: memory.RecallRequest,
+    more: Partial<memory.RecallSearch> = {},
+    similar?: Similar,
+    rerank?: Rerank,
+  ) =>
+    recall(
+      index,
+      { request, scopes: ['agent/ann'], trust: { '*': 1000 }, now: NOW, ...more },
+      similar,
+      rerank,
+    );
 }

@@ -16,7 +16,10 @@ describe('recall', () => {
 
   it("prefixes a memory's text with its fact if the text omits it", async () => {
     const fact = { subject: 'node version', relation: 'is', object: '24' };
-    const ask = indexed(engram(1, 'as package.json says', fact), engram(2, 'needs node version 24', fact));
+    const ask = indexed(
+      engram(1, 'as package.json says', fact),
+      engram(2, 'needs node version 24', fact),
+    );
     const { found, gaps } = await ask({ text: 'node need' });
     expect(found.map(({ text }) => text).toSorted()).toEqual([
       'needs node version 24',
@@ -26,7 +29,11 @@ describe('recall', () => {
   });
 
   it('reports which query words matched and which matched nothing', async () => {
-    const { found, gaps } = await indexed(parser, timeout, cache)({ text: 'parser timeout kubernetes' });
+    const { found, gaps } = await indexed(
+      parser,
+      timeout,
+      cache,
+    )({ text: 'parser timeout kubernetes' });
     expect(found.map(({ id }) => id)).toEqual([timeout.id, parser.id]);
     expect(found[0]!.why).toBe('matches "parser" and "timeout" · observed · 2 hours ago');
     expect(gaps).toEqual(['no memory matches "kubernetes"']);
@@ -51,11 +58,14 @@ describe('recall', () => {
     { text: `the parser ${'x'.repeat(memory.TEXT_CHARS_MAX)}` },
     { status: 'reported', origin: `agent:a/${'x'.repeat(300)}` },
     { values: Array.from({ length: 99 }, () => 'x'.repeat(9_999)), contested: true },
-  ] as const)('returns a valid response whatever a federation member wrote (%#)', async (hostile) => {
-    const answer = await indexed(engram(1, 'the parser is fine', hostile))({ text: 'parser' });
-    expect(answer.found).toHaveLength(1);
-    expect(memory.RecalledEvent.explain(answer)).toEqual([]);
-  });
+  ] as const)(
+    'returns a valid response whatever a federation member wrote (%#)',
+    async (hostile) => {
+      const answer = await indexed(engram(1, 'the parser is fine', hostile))({ text: 'parser' });
+      expect(answer.found).toHaveLength(1);
+      expect(memory.RecalledEvent.explain(answer)).toEqual([]);
+    },
+  );
 
   it('follows links in both directions for the requested number of hops', async () => {
     const ask = indexed(parser, timeout, cache);
@@ -64,24 +74,36 @@ describe('recall', () => {
       'matches "nested"',
       'points to "the parser hangs on nested quotes" (because-of)',
     ]);
-    expect((await ask({ text: 'nested', hops: 2 })).found.map(({ id }) => id)).toEqual([parser.id, timeout.id, cache.id]);
+    expect((await ask({ text: 'nested', hops: 2 })).found.map(({ id }) => id)).toEqual([
+      parser.id,
+      timeout.id,
+      cache.id,
+    ]);
   });
 
   it('weights confidence by trust in the author, and counts matches below the minimum', async () => {
     const theirs = engram(4, 'the parser is fine', { author: 'agent:a/bob' });
     const ask = indexed(parser, theirs);
-    const { found, gaps } = await ask({ text: 'parser', confidenceMin: 500 }, { trust: { '*': 1000, 'agent:a/bob': 500 } });
+    const { found, gaps } = await ask(
+      { text: 'parser', confidenceMin: 500 },
+      { trust: { '*': 1000, 'agent:a/bob': 500 } },
+    );
     expect(found).toMatchObject([{ id: parser.id, confidence: 800 }]);
     expect(gaps).toEqual(['1 more memory matches but is below a confidence of 500']);
   });
 
   it('raises confidence when independent agents agree, but not when one repeats itself', async () => {
-    const said = (n: number, author: string) => engram(n, 'the parser is slow', { author, confidence: 500 });
+    const said = (n: number, author: string) =>
+      engram(n, 'the parser is slow', { author, confidence: 500 });
     const alone = indexed(said(1, 'agent:a/ann'), said(2, 'agent:a/ann'));
-    expect((await alone({ text: 'parser' })).found.map(({ confidence }) => confidence)).toEqual([500]);
+    expect((await alone({ text: 'parser' })).found.map(({ confidence }) => confidence)).toEqual([
+      500,
+    ]);
     const both = indexed(said(1, 'agent:a/ann'), said(2, 'agent:a/bob'));
     const { found } = await both({ text: 'parser', confidenceMin: 600 });
-    expect(found.map(({ confidence, why }) => [confidence, why.split(' · ')[1]])).toEqual([[750, '2 agents agree']]);
+    expect(found.map(({ confidence, why }) => [confidence, why.split(' · ')[1]])).toEqual([
+      [750, '2 agents agree'],
+    ]);
   });
 
   it('returns only visible, currently valid and unarchived memories', async () => {
@@ -94,22 +116,31 @@ describe('recall', () => {
       '1 more memory matches but is out of date (replaced or ended)',
     ]);
     const future = indexed(engram(8, 'the parser is new', { validFrom: NOW + HOUR }));
-    expect((await future({ text: 'parser' })).gaps).toEqual(['1 more memory matches but is not valid yet']);
+    expect((await future({ text: 'parser' })).gaps).toEqual([
+      '1 more memory matches but is not valid yet',
+    ]);
     expect((await future({ text: 'parser', validAt: NOW })).gaps).toEqual([
       '1 more memory matches but is not valid at the requested time',
     ]);
-    expect((await ask({ text: 'parser', validAt: NOW - 2 * HOUR, archived: true })).found).toHaveLength(2);
+    expect(
+      (await ask({ text: 'parser', validAt: NOW - 2 * HOUR, archived: true })).found,
+    ).toHaveLength(2);
   });
 
   it('finds semantic matches if a similarity search is configured', async () => {
     const ask = indexed(parser);
     expect((await ask({ text: 'grammar' })).found).toEqual([]);
     const { found } = await ask({ text: 'grammar' }, {}, { near: async () => [parser.id] });
-    expect(found.map(({ why }) => why)).toEqual(['semantically similar · observed · 60 minutes ago']);
+    expect(found.map(({ why }) => why)).toEqual([
+      'semantically similar · observed · 60 minutes ago',
+    ]);
   });
 
   it('names the searched scope when nothing matches', async () => {
-    expect(await indexed()({ text: '' })).toEqual({ found: [], gaps: ['there are no memories in agent/ann'] });
+    expect(await indexed()({ text: '' })).toEqual({
+      found: [],
+      gaps: ['there are no memories in agent/ann'],
+    });
     expect((await indexed(parser)({ text: 'parser', tags: ['ci'] })).gaps).toEqual([
       'no memory in agent/ann with the tag "ci" matches',
     ]);
@@ -120,13 +151,17 @@ it.for([{ text: 'order' }, {}])(
   'finds what a metadata filter selects behind 5,000 better matches: %j',
   async (request, { annotate }) => {
     await annotate('indexes 5,100 memories');
-    const others = Array.from({ length: 5100 }, (_, n) => engram(n + 1, `order n${n}`, { metadata: { open: false } }));
+    const others = Array.from({ length: 5100 }, (_, n) =>
+      engram(n + 1, `order n${n}`, { metadata: { open: false } }),
+    );
     const wanted = engram(9000, 'the oldest order, with a long text that ranks last', {
       metadata: { open: true },
       confidence: 900,
     });
     const search = searchIn([...others, wanted]);
-    expect((await search({ ...request, filter: { open: true } })).found).toMatchObject([{ id: wanted.id }]);
+    expect((await search({ ...request, filter: { open: true } })).found).toMatchObject([
+      { id: wanted.id },
+    ]);
     // Other filters stop at the limit, which shows that the memory lies beyond it.
     expect(await search({ ...request, confidenceMin: 900 })).toMatchObject({
       found: [],

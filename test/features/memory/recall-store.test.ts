@@ -29,20 +29,28 @@ async function using<T>(use: (memory: Memory) => Promise<T>, more = {}): Promise
     await memory.close();
   }
 }
-const texts = async (memory: Memory, text: string) => (await memory.recall({ text })).found.map((each) => each.text).toSorted();
+const texts = async (memory: Memory, text: string) =>
+  (await memory.recall({ text })).found.map((each) => each.text).toSorted();
 const recalled = (text: string, more = {}) => using((memory) => texts(memory, text), more);
-const learn = (...all: string[]) => using((memory) => Promise.all(all.map((text) => memory.learn({ text }))));
+const learn = (...all: string[]) =>
+  using((memory) => Promise.all(all.map((text) => memory.learn({ text }))));
 
 it('recall loads only the matching memories after the store is reopened', async () => {
   await learn('apples are red', 'pears are green');
   await learn('plums are blue');
   const scan = vi.spyOn(MemoryRecords.prototype, 'scan');
   expect(await recalled('plum apple')).toEqual(['apples are red', 'plums are blue']);
-  expect(scan.mock.calls.filter(([table, { limit }]) => table === 'engram' && limit > 1)).toEqual([]);
+  expect(scan.mock.calls.filter(([table, { limit }]) => table === 'engram' && limit > 1)).toEqual(
+    [],
+  );
 });
 
 it('the search index catches up with commits that it missed, as after a crash', async () => {
-  const [revised, retracted] = await learn('fruit apple', 'fruit pear', ...Array.from({ length: 600 }, (_, i) => `note ${i}`));
+  const [revised, retracted] = await learn(
+    'fruit apple',
+    'fruit pear',
+    ...Array.from({ length: 600 }, (_, i) => `note ${i}`),
+  );
   await recalled('fruit');
   const old = readFileSync(index);
   await using(async (memory) => {
@@ -79,9 +87,15 @@ it.each([
   ['lacks a table', () => change('DROP TABLE entry')],
   [
     'has the tokens of an earlier release',
-    () => change('UPDATE progress SET position = substr(position, 3); UPDATE entry SET fingerprint = 0; DELETE FROM words'),
+    () =>
+      change(
+        'UPDATE progress SET position = substr(position, 3); UPDATE entry SET fingerprint = 0; DELETE FROM words',
+      ),
   ],
-  ['has the previous layout', () => change("CREATE TABLE record AS SELECT 'xylophonist'; PRAGMA user_version = 3")],
+  [
+    'has the previous layout',
+    () => change("CREATE TABLE record AS SELECT 'xylophonist'; PRAGMA user_version = 3"),
+  ],
 ])('rebuilds a search index that %s', async (_, damage) => {
   await learn('fruit apple');
   damage();
@@ -115,7 +129,9 @@ it('keeps the search index through an erasure, so that the next recall reads onl
 
   const scan = vi.spyOn(MemoryRecords.prototype, 'scan');
   expect(await recalled('apple xylophonist')).toEqual(['apples are red']);
-  expect(scan.mock.calls.filter(([table, { limit }]) => table === 'engram' && limit > 1)).toEqual([]);
+  expect(scan.mock.calls.filter(([table, { limit }]) => table === 'engram' && limit > 1)).toEqual(
+    [],
+  );
 });
 
 it('leaves no word of an erased memory in a search index that has missed the erasure', async () => {
@@ -141,7 +157,9 @@ it('leaves no word of an erased memory in a search index that is current, but wa
 it('lists memories without building a search index', async () => {
   await learn('fruit apple');
   const read = vi.spyOn(MemoryIndex.prototype, 'read');
-  expect(await using((memory) => Array.fromAsync(memory.entries()))).toMatchObject([{ text: 'fruit apple' }]);
+  expect(await using((memory) => Array.fromAsync(memory.entries()))).toMatchObject([
+    { text: 'fruit apple' },
+  ]);
   expect(read).not.toHaveBeenCalled();
 });
 
@@ -164,21 +182,30 @@ it('recall returns 100 matches of 16 kB, buildContext fits them to any token lim
   );
   await learn(...pages);
   await using(async (memory) => {
-    expect((await memory.recall({ text: 'rollback', limit: 100 })).found.map(({ text }) => text).toSorted()).toEqual(
-      pages.toSorted(),
-    );
+    expect(
+      (await memory.recall({ text: 'rollback', limit: 100 })).found
+        .map(({ text }) => text)
+        .toSorted(),
+    ).toEqual(pages.toSorted());
     const small = await memory.buildContext({ tokens: 2000, text: 'rollback of release 42' });
     expect(small.text).toMatch(/^Known\n- ….*release 42 needs a backup \(.*excerpt of/);
-    expect((await memory.buildContext({ tokens: 1_000_000, text: 'rollback' })).engrams).toHaveLength(100);
+    expect(
+      (await memory.buildContext({ tokens: 1_000_000, text: 'rollback' })).engrams,
+    ).toHaveLength(100);
   });
   expect(statSync(index).size).toBeLessThan(pages.join('').length / 10);
 });
 
-it.each([100, 40_000])('buildContext selects memories for a prompt from a task description of %i lines', async (lines) => {
-  await learn('migrations need a backup first');
-  const text = `${Array.from({ length: lines }, (_, i) => `please look at item${i % 500}`).join('\n')} and migrate`;
-  expect((await using((memory) => memory.buildContext({ tokens: 200, text }))).text).toContain('backup');
-});
+it.each([100, 40_000])(
+  'buildContext selects memories for a prompt from a task description of %i lines',
+  async (lines) => {
+    await learn('migrations need a backup first');
+    const text = `${Array.from({ length: lines }, (_, i) => `please look at item${i % 500}`).join('\n')} and migrate`;
+    expect((await using((memory) => memory.buildContext({ tokens: 200, text }))).text).toContain(
+      'backup',
+    );
+  },
+);
 
 it('buildContext returns empty prompt text and reports the error if the memory search fails', async () => {
   await learn('fruit apple');
@@ -188,6 +215,9 @@ it('buildContext returns empty prompt text and reports the error if the memory s
     });
     const context = await memory.buildContext({ tokens: 200, text: 'fruit' });
     vi.restoreAllMocks();
-    expect(context).toMatchObject({ text: '', gaps: ['the memory search failed (disk I/O error): retry'] });
+    expect(context).toMatchObject({
+      text: '',
+      gaps: ['the memory search failed (disk I/O error): retry'],
+    });
   });
 });

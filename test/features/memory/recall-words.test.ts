@@ -18,7 +18,13 @@ const FINDS: Record<string, string[]> = {
   'Bo is allergic to peanuts': ['peanut allergy', 'allergies', "Bo's"],
   'we bought new caches and optimised the queries': ['buy', 'caching', 'optimization', 'query'],
   'we deployed OAuth2 and added retries': ['deployment', 'oauth', 'add', 'retry'],
-  'Die Rechnungsnummer und Zeitzone der Häuser, Katzen und Kinder': ['Rechnungen', 'Zone', 'Haus', 'Katze', 'Kind'],
+  'Die Rechnungsnummer und Zeitzone der Häuser, Katzen und Kinder': [
+    'Rechnungen',
+    'Zone',
+    'Haus',
+    'Katze',
+    'Kind',
+  ],
   'قاعدة البيانات': ['بيانات'],
   'the configuration is running': ['conf*', 'configurat*', 'runn*'],
   'le café est fermé à Zürich': ['cafe', 'cafe\u0301', 'FERME', 'Zurich', 'Zuerich'],
@@ -29,9 +35,21 @@ const FINDS: Record<string, string[]> = {
   'डेटाबेस धीमा है, كَتَبَ': ['डेटाबेस', 'كتب'],
   生产环境的数据库每天凌晨备份: ['数据库', '备份', '数据库什么时候备份', '环境'],
   '使用Redis作为缓存，我的猫喜欢茶': ['redis', '缓存', '猫', '茶', '猫在哪里'],
-  本番環境のデータベースは東京にあります: ['東京', 'データベース', 'データベースはどこですか', '本番'],
+  本番環境のデータベースは東京にあります: [
+    '東京',
+    'データベース',
+    'データベースはどこですか',
+    '本番',
+  ],
   '昨日すしを食べました。サーバを再起動': ['食べる', 'すし', 'すしが好き', 'サーバー', '起動'],
-  '데이터베이스를 서울에서 배포했습니다': ['데이터베이스', '데이터베이스가', '서울', '서울은 어디', '배포', '배포하다'],
+  '데이터베이스를 서울에서 배포했습니다': [
+    '데이터베이스',
+    '데이터베이스가',
+    '서울',
+    '서울은 어디',
+    '배포',
+    '배포하다',
+  ],
   '집에 고양이가 있다': ['집', '집에서', '고양이', '고양이를'],
   ฐานข้อมูลสำรองทุกวัน: ['ข้อมูล', 'สำรอง'],
   'Die Produktionsdatenbankverbindung zum Hauptserver im Krankenhaus': [
@@ -41,16 +59,36 @@ const FINDS: Record<string, string[]> = {
     'Server',
     'Haus',
   ],
-  'Die Verbindung zur Datenbank ist ein Problem für die Sicherung': ['Datenbankverbindung', 'Datenbanken', 'Sicherungsproblem'],
-  'getUserById throws in HTTPServer': ['user', 'getUserById', 'get_user_by_id', 'getuserbyid', 'getUser', 'http', 'server'],
-  'set MAX_RETRY_COUNT in src/config/app_settings.py': ['retry', 'maxRetryCount', 'app_settings.py', 'src/config', 'settings'],
+  'Die Verbindung zur Datenbank ist ein Problem für die Sicherung': [
+    'Datenbankverbindung',
+    'Datenbanken',
+    'Sicherungsproblem',
+  ],
+  'getUserById throws in HTTPServer': [
+    'user',
+    'getUserById',
+    'get_user_by_id',
+    'getuserbyid',
+    'getUser',
+    'http',
+    'server',
+  ],
+  'set MAX_RETRY_COUNT in src/config/app_settings.py': [
+    'retry',
+    'maxRetryCount',
+    'app_settings.py',
+    'src/config',
+    'settings',
+  ],
   'needs python3.11, utf8 and v5.1.3': ['python', '3.11', 'UTF-8', '5.1', 'v5.1', '5.1.3'],
   'ported from C# to C++17 by e-mail 🚀': ['c#', 'C++', 'email', '🚀'],
 };
 
 describe.each(Object.entries(FINDS))('a memory with the text %s', (text, queries) => {
   it.each(queries)('is recalled by the query %s', async (query) => {
-    expect(await found([text, 'unrelated', '无关内容', 'それは関係ないです', '관계없는 글'], query)).toEqual([text]);
+    expect(
+      await found([text, 'unrelated', '无关内容', 'それは関係ないです', '관계없는 글'], query),
+    ).toEqual([text]);
   });
 });
 
@@ -64,9 +102,12 @@ it.each([
   ['port', 'the port is open', ['support is closed', 'an important report']],
   ['東京', '東京にあります', ['京都にあります']],
   ['**log** now', 'log it', ['login']],
-])('the query %s recalls only "%s", and no text with a similar word', async (query, text, others) => {
-  expect(await found([...others, text], query)).toEqual([text]);
-});
+])(
+  'the query %s recalls only "%s", and no text with a similar word',
+  async (query, text, others) => {
+    expect(await found([...others, text], query)).toEqual([text]);
+  },
+);
 
 it.each([
   ['Datenbank', 'die Datenbank ist gerade sehr langsam', 'die Datenbankverbindung'],
@@ -79,12 +120,17 @@ it.each([
 });
 
 it('does not report the parts of a matched word as unmatched', async () => {
-  expect(await searchIn([engram(1, 'send an email')])({ text: 'e-mail' })).toMatchObject({ found: [{}], gaps: [] });
+  expect(await searchIn([engram(1, 'send an email')])({ text: 'e-mail' })).toMatchObject({
+    found: [{}],
+    gaps: [],
+  });
 });
 
 it('reads a query of thousands of words to its end', async () => {
   const query = `${Array.from({ length: 3000 }, (_, i) => `word${i}`).join(' ')} migration`;
-  const { found: results, gaps } = await searchIn([engram(1, 'migrations need a backup')])({ text: query });
+  const { found: results, gaps } = await searchIn([engram(1, 'migrations need a backup')])({
+    text: query,
+  });
   expect(results).toHaveLength(1);
   expect(gaps).toEqual([expect.stringMatching(/^no memory matches "word0", .* and 2988 more$/)]);
 });
@@ -110,7 +156,11 @@ it('recall interprets no query as search syntax, and finds any memory by its own
     '1',
     'ー',
   );
-  const unit = fc.oneof(syntax, fc.string({ unit: 'binary', maxLength: 2 }), fc.string({ unit: 'grapheme', maxLength: 3 }));
+  const unit = fc.oneof(
+    syntax,
+    fc.string({ unit: 'binary', maxLength: 2 }),
+    fc.string({ unit: 'grapheme', maxLength: 3 }),
+  );
   await fc.assert(
     fc.asyncProperty(fc.string({ unit, minLength: 1 }), async (text) => {
       const answer = await searchIn([engram(1, text)])({ text });
@@ -130,9 +180,13 @@ it("stems like SQLite's implementation of Porter's algorithm", () => {
     ),
   ];
   const database = new DatabaseSync(':memory:');
-  database.exec('CREATE VIRTUAL TABLE t USING fts5(a, tokenize = porter); CREATE VIRTUAL TABLE v USING fts5vocab(t, instance)');
+  database.exec(
+    'CREATE VIRTUAL TABLE t USING fts5(a, tokenize = porter); CREATE VIRTUAL TABLE v USING fts5vocab(t, instance)',
+  );
   words.push(
-    ...'ponies caresses agreed hopping filing happy relational hopefulness adoption controlling generalization'.split(' '),
+    ...'ponies caresses agreed hopping filing happy relational hopefulness adoption controlling generalization'.split(
+      ' ',
+    ),
   );
   database.prepare('INSERT INTO t VALUES (?)').run(words.join(' '));
   const stems = database.prepare('SELECT term FROM v ORDER BY offset').all();

@@ -36,8 +36,12 @@ describe('a second run of the same kind of work', () => {
     const memory = await openMemory({ home: join(top, '.skein') });
     const { found } = await memory.recall({ text: 'slow', scopes: ['agent/skein'] });
     await memory.close();
-    expect(found[0]!.text).toMatch(/^writer finished "write the slow one" without a rejection, in \d/);
-    expect((await planned()).tasks[0]!.title, 'from memory, without the records of the run').toBe('write the slow one');
+    expect(found[0]!.text).toMatch(
+      /^writer finished "write the slow one" without a rejection, in \d/,
+    );
+    expect((await planned()).tasks[0]!.title, 'from memory, without the records of the run').toBe(
+      'write the slow one',
+    );
 
     await forgetRuns(top);
     expect((await planned()).makespanMs).toBe(first.makespanMs);
@@ -45,12 +49,16 @@ describe('a second run of the same kind of work', () => {
 
   it("tells the agent why the first was rejected, and commits only the task's own text", async () => {
     const top = repository('rejected-before', { 'readme.md': 'x\n' });
-    const message = 'Write a note\n\nAn earlier attempt was rejected: it was too long.\n\nKeep it short.';
-    const run = (script) => runToEnd(top, request(top, { messages: [message], agents: [shell('writer', script)] }));
+    const message =
+      'Write a note\n\nAn earlier attempt was rejected: it was too long.\n\nKeep it short.';
+    const run = (script) =>
+      runToEnd(top, request(top, { messages: [message], agents: [shell('writer', script)] }));
     expect((await run('exit 7')).view.run.landed).toBe(0);
 
     expect((await run('echo "$SKEIN_PROMPT" > prompt.txt')).view.run.landed).toBe(1);
-    expect(git(top, 'show', 'skein/2:prompt.txt')).toMatch(/Keep it short\.\n\nAn earlier attempt was rejected: .*7/);
+    expect(git(top, 'show', 'skein/2:prompt.txt')).toMatch(
+      /Keep it short\.\n\nAn earlier attempt was rejected: .*7/,
+    );
     expect(git(top, 'log', '-1', '--format=%B', 'skein/2').split('\n\nSkein-Run')[0]).toBe(message);
   });
 });

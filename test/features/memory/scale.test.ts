@@ -15,10 +15,15 @@ const DAMAGED = 'skein_memory_damaged_records_total';
 const note = (n: number): string => `note${n} `.padEnd(400, 'about the harbour ');
 
 function learnAll(opened: Memory, from: number, to: number): Promise<string[]> {
-  return Promise.all(Array.from({ length: to - from }, (_, n) => opened.learn({ text: note(from + n) })));
+  return Promise.all(
+    Array.from({ length: to - from }, (_, n) => opened.learn({ text: note(from + n) })),
+  );
 }
 
-async function filled(count: number, more: Partial<MemoryOptions> = {}): Promise<{ options: MemoryOptions; ids: string[] }> {
+async function filled(
+  count: number,
+  more: Partial<MemoryOptions> = {},
+): Promise<{ options: MemoryOptions; ids: string[] }> {
   const options = { home: temporaryDirectory('scale'), agent, ...more };
   const opened = await openMemory(options);
   const ids = await learnAll(opened, 0, count);
@@ -33,13 +38,18 @@ async function reopened(options: MemoryOptions): Promise<Memory> {
 }
 
 describe('a reopened memory', () => {
-  it('recalls, gets and learns without its logs, also when it is old and has a replica', async ({ annotate }) => {
+  it('recalls, gets and learns without its logs, also when it is old and has a replica', async ({
+    annotate,
+  }) => {
     await annotate('learns enough for compaction to be due');
     const { options, ids } = await filled(1100, { config: { retention: 1 } });
     const first = await openMemory(options);
-    await first.replicate('agent', [await memoryIdentity({ home: temporaryDirectory('scale'), agent })]);
+    await first.replicate('agent', [
+      await memoryIdentity({ home: temporaryDirectory('scale'), agent }),
+    ]);
     await first.learn({ text: 'checked', sources: [ids[0]!] });
-    await first.recall({ text: 'checked' }); // waits for the search index, which closing may leave incomplete
+    // Waits for the search index, which closing may leave incomplete.
+    await first.recall({ text: 'checked' });
     await first.close();
 
     const reads = countReads();
@@ -64,7 +74,9 @@ describe('a reopened memory', () => {
     expect((await opened.recall({ text: 'revised' })).found[0]?.id).toBe(ids[3]);
   });
 
-  it('keeps every acknowledged memory after kill -9, without reading its logs', async ({ annotate }) => {
+  it('keeps every acknowledged memory after kill -9, without reading its logs', async ({
+    annotate,
+  }) => {
     await annotate('starts and kills a process');
     const home = temporaryDirectory('scale');
     const child = spawn(process.execPath, [join(import.meta.dirname, 'learner.ts'), home], {
@@ -103,7 +115,9 @@ describe('a reopened memory', () => {
     await again.settled({ cut: true });
     await Promise.all(all.map((id) => again.archive(id, false)));
     expect(again.metrics()[DAMAGED] ?? 0).toBe(0);
-    expect(all.map((id) => again.get(id)?.text)).toEqual(all.map((_, n) => (n === 0 ? 'revised' : note(n))));
+    expect(all.map((id) => again.get(id)?.text)).toEqual(
+      all.map((_, n) => (n === 0 ? 'revised' : note(n))),
+    );
     expect(await memoryCheckpoint(options, 'agent/ann')).not.toBeNull();
   });
 
@@ -123,14 +137,18 @@ describe('a reopened memory', () => {
     const { options } = await filled(3, { config: { quota: { operations: 4, bytes: 1e6 } } });
     const opened = await reopened(options);
     await opened.learn({ text: 'the fourth' });
-    await expect(opened.learn({ text: 'the fifth' })).rejects.toMatchObject({ reason: 'over-quota' });
+    await expect(opened.learn({ text: 'the fifth' })).rejects.toMatchObject({
+      reason: 'over-quota',
+    });
   });
 
   it('compacts on request although nothing has loaded its logs', async ({ annotate }) => {
     await annotate('writes enough for compaction to be due');
     const { options, ids } = await filled(1);
     const first = await openMemory(options);
-    await Promise.all(Array.from({ length: 1100 }, (_, n) => first.revise(ids[0]!, { text: note(n) })));
+    await Promise.all(
+      Array.from({ length: 1100 }, (_, n) => first.revise(ids[0]!, { text: note(n) })),
+    );
     const { bytes } = await first.stats();
     await first.close();
     const opened = await reopened({ ...options, config: { retention: 0 } });
@@ -142,7 +160,9 @@ describe('a reopened memory', () => {
 describe('a damaged record', () => {
   const change = (home: string, table: string, value: string): void =>
     withStore(home, (store) => {
-      expect(store.prepare(`UPDATE record SET value = ${value} WHERE "table" = ?`).run(table).changes).toBeGreaterThan(0);
+      expect(
+        store.prepare(`UPDATE record SET value = ${value} WHERE "table" = ?`).run(table).changes,
+      ).toBeGreaterThan(0);
     });
   const warnings = () => {
     const spy = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
@@ -156,7 +176,10 @@ describe('a damaged record', () => {
     const warned = warnings();
     const opened = await reopened(options);
     expect(opened.get(ids[1]!)).toBeNull();
-    expect(warned).toHaveBeenCalledWith(expect.stringContaining(`engram/${ids[1]}`), 'SkeinWarning');
+    expect(warned).toHaveBeenCalledWith(
+      expect.stringContaining(`engram/${ids[1]}`),
+      'SkeinWarning',
+    );
     expect(opened.metrics()[DAMAGED]).toBe(1);
     await expect.poll(() => opened.get(ids[1]!)?.text, { timeout: 30_000 }).toBe(note(1));
   });
@@ -166,14 +189,18 @@ describe('a damaged record', () => {
     change(options.home, 'summary', `replace(value, '"operations":3', '"operations":0')`);
     warnings();
     const opened = await reopened(options);
-    await expect(opened.learn({ text: 'the fourth' })).rejects.toMatchObject({ reason: 'over-quota' });
+    await expect(opened.learn({ text: 'the fourth' })).rejects.toMatchObject({
+      reason: 'over-quota',
+    });
   });
 
   it('of a log is found when the log is loaded, and at every opening after that', async () => {
     const { options, ids } = await filled(1);
     change(options.home, 'log', `substr(value, 1, 200) || 'AAAA' || substr(value, 205)`);
     const first = await openMemory(options);
-    await expect(first.revise(ids[0]!, { text: 'revised' })).rejects.toMatchObject({ reason: 'not-found' });
+    await expect(first.revise(ids[0]!, { text: 'revised' })).rejects.toMatchObject({
+      reason: 'not-found',
+    });
     expect(first.metrics()[DAMAGED]).toBe(1);
     await first.close();
     const opened = await reopened(options);
@@ -183,7 +210,8 @@ describe('a damaged record', () => {
 });
 
 describe('the encoding of records', () => {
-  const answer = (value: object): string => canonicalJson({ result: canonicalJson(value), until: 5 });
+  const answer = (value: object): string =>
+    canonicalJson({ result: canonicalJson(value), until: 5 });
   const id = '0123456789abcdef.1';
 
   it.each([
@@ -191,7 +219,10 @@ describe('the encoding of records', () => {
     [
       'memory',
       'engram',
-      canonicalJson({ ...engram(1, '"},\n😀', { tags: ['a'], confidence: 0, changed: 7, archived: true }), id }),
+      canonicalJson({
+        ...engram(1, '"},\n😀', { tags: ['a'], confidence: 0, changed: 7, archived: true }),
+        id,
+      }),
     ],
     ['host', 'seen', answer({ ok: true, id, scope: 'agent/änn', token: id })],
     ['host', 'seen', answer({ ok: true, id, scope: 'agent/"\\', token: id })],

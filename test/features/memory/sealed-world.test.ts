@@ -6,7 +6,9 @@ const SEEDS = Math.max(tiered(1, 4), Number(process.env['SKEIN_SEEDS'] ?? 0) / 2
 
 describe('an encrypted federation under host failures', () => {
   it(`is readable only by its members, in ${SEEDS} seeds`, () => {
-    for (let seed = 0; seed < SEEDS; seed++) expect(sealedWorld(`sealed/${seed}`), `seed sealed/${seed}`).toBe(null);
+    for (let seed = 0; seed < SEEDS; seed++) {
+      expect(sealedWorld(`sealed/${seed}`), `seed sealed/${seed}`).toBe(null);
+    }
   });
 
   for (const [planted, words] of Object.entries(PLANTED)) {

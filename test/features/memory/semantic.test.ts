@@ -13,12 +13,20 @@ const UNAVAILABLE = /^semantic search is unavailable, so only keywords were used
 
 async function withServer(more = {}) {
   const [server, home] = [await embeddingsServer(), newHome()];
-  return { server, home, memory: await opened({ home, embeddings: { ...server.embeddings, ...more } }) };
+  return {
+    server,
+    home,
+    memory: await opened({ home, embeddings: { ...server.embeddings, ...more } }),
+  };
 }
 
 describe('the embeddings setting', () => {
   it('enables semantic recall of new and revised memories through the OpenAI wire format', async () => {
-    const { server, memory } = await withServer({ apiKey: 'sk-test', queryPrefix: 'q: ', documentPrefix: 'd: ' });
+    const { server, memory } = await withServer({
+      apiKey: 'sk-test',
+      queryPrefix: 'q: ',
+      documentPrefix: 'd: ',
+    });
     const id = await memory.learn({ text: 'car parked' });
     await memory.learn({ text: 'doctor visit' });
     expect((await memory.recall({ text: 'automobile' })).found[0]).toMatchObject({
@@ -39,14 +47,20 @@ describe('the embeddings setting', () => {
 
   it('takes an AI SDK model, keeps to its batch limit, and shares vectors with the same model at a URL', async () => {
     const [server, home] = [await embeddingsServer(), newHome()];
-    const model = createOpenAICompatible({ name: 'local', baseURL: server.url }).embeddingModel('words');
+    const model = createOpenAICompatible({ name: 'local', baseURL: server.url }).embeddingModel(
+      'words',
+    );
     Object.defineProperty(model, 'maxEmbeddingsPerCall', { value: 2 });
     const memory = await opened({ home, embeddings: { model, timeoutMs: 20_000 } });
-    await Promise.all(['car', 'doctor', 'tea', 'dog', 'sky'].map((word) => memory.learn({ text: `${word} note` })));
+    await Promise.all(
+      ['car', 'doctor', 'tea', 'dog', 'sky'].map((word) => memory.learn({ text: `${word} note` })),
+    );
     expect((await recallTexts(memory, 'physician'))[0]).toBe('doctor note');
     expect(Math.max(...server.requests.map(({ input }) => input.length))).toBeLessThanOrEqual(2);
     await memory.close();
-    expect((await recallTexts(await opened({ home, embeddings: server.embeddings }), 'puppy'))[0]).toBe('dog note');
+    expect(
+      (await recallTexts(await opened({ home, embeddings: server.embeddings }), 'puppy'))[0],
+    ).toBe('dog note');
     expect(server.sent('note')).toHaveLength(5);
     await server.stop();
     expect(await (await opened({ home: newHome(), embeddings: model })).embed()).toMatchObject({
@@ -68,28 +82,50 @@ describe('the embeddings setting', () => {
           })),
         },
       ];
-      await Promise.all(['car parked', 'doctor visit', 'tea brewed'].map((text) => memory.learn({ text })));
+      await Promise.all(
+        ['car parked', 'doctor visit', 'tea brewed'].map((text) => memory.learn({ text })),
+      );
       expect(await recallTexts(memory, 'automobile')).toEqual(['car parked']);
-      expect(await memory.recall({ text: 'zebra' })).toEqual({ found: [], gaps: ['no memory matches "zebra"'] });
+      expect(await memory.recall({ text: 'zebra' })).toEqual({
+        found: [],
+        gaps: ['no memory matches "zebra"'],
+      });
     },
   );
 
   it.each([
     ['a zero vector', () => [0, 0, 0, 0]],
     ['one of two vectors', (text) => [0, 0, text.length % 2, 1 - (text.length % 2)]],
-  ])('enables semantic recall with a one-hot model that gives unknown texts %s', async (_, unknown) => {
-    const { server, memory } = await withServer();
-    const embed = (text) => (/\bcar\b|automobile/.test(text) ? [1, 0, 0, 0] : /doctor/.test(text) ? [0, 1, 0, 0] : unknown(text));
-    server.answer = (input) => [200, { data: input.map((text, index) => ({ index, embedding: embed(text) })) }];
-    await Promise.all(['car parked', 'doctor visit'].map((text) => memory.learn({ text })));
-    expect(await recallTexts(memory, 'automobile')).toEqual(['car parked']);
-  });
+  ])(
+    'enables semantic recall with a one-hot model that gives unknown texts %s',
+    async (_, unknown) => {
+      const { server, memory } = await withServer();
+      const embed = (text) =>
+        /\bcar\b|automobile/.test(text)
+          ? [1, 0, 0, 0]
+          : /doctor/.test(text)
+            ? [0, 1, 0, 0]
+            : unknown(text);
+      server.answer = (input) => [
+        200,
+        { data: input.map((text, index) => ({ index, embedding: embed(text) })) },
+      ];
+      await Promise.all(['car parked', 'doctor visit'].map((text) => memory.learn({ text })));
+      expect(await recallTexts(memory, 'automobile')).toEqual(['car parked']);
+    },
+  );
 
   it('serves ctx.recall in a fleet', async () => {
     const server = await embeddingsServer();
     const Find = defineContract('cars.intent.find.v1', Type.Object({ text: Type.String() }));
-    const finder = agent('finder', { offers: [Find] }, async ({ text }, ctx) => (await ctx.recall(text)).map((one) => one.text));
-    const definition = fleet({ name: 'cars', agents: [finder], embeddings: { ...server.embeddings, apiKey: 'sk-fleet' } });
+    const finder = agent('finder', { offers: [Find] }, async ({ text }, ctx) =>
+      (await ctx.recall(text)).map((one) => one.text),
+    );
+    const definition = fleet({
+      name: 'cars',
+      agents: [finder],
+      embeddings: { ...server.embeddings, apiKey: 'sk-fleet' },
+    });
     expect(inspect(definition, { depth: 4 })).not.toContain('sk-fleet');
     const app = await definition.open({ home: newHome() });
     onTestFinished(() => app.close());
@@ -104,16 +140,27 @@ describe('the embeddings setting', () => {
     ids.push(await memory.learn({ text: 'car parked' }));
     expect(await recallTexts(memory, 'automobile')).toEqual(['car parked']);
     await expect(memory.embed()).rejects.toThrow('no embedding model is configured');
-    expect(readdirSync(join(home, 'memory')).filter((name) => name.includes('vectors'))).toEqual([]);
+    expect(readdirSync(join(home, 'memory')).filter((name) => name.includes('vectors'))).toEqual(
+      [],
+    );
   });
 
   it.each([
     ['sk-secret', '"embeddings" must be { url, model }'],
     [{ model: 'm' }, '"embeddings.url" is required'],
     [{ url: 'http://127.0.0.1' }, '"embeddings.model" is required'],
-    [{ url: 'http://me:sk-secret@127.0.0.1', model: 'm' }, '"embeddings.url" must be an http or https URL'],
-    [{ url: 'http://127.0.0.1', model: 'm', apiKey: 'sk-secret\nmore' }, '"embeddings.apiKey" must be printable'],
-    [{ url: 'http://127.0.0.1', model: 'm', timeoutMs: Infinity }, '"embeddings.timeoutMs" must be an integer'],
+    [
+      { url: 'http://me:sk-secret@127.0.0.1', model: 'm' },
+      '"embeddings.url" must be an http or https URL',
+    ],
+    [
+      { url: 'http://127.0.0.1', model: 'm', apiKey: 'sk-secret\nmore' },
+      '"embeddings.apiKey" must be printable',
+    ],
+    [
+      { url: 'http://127.0.0.1', model: 'm', timeoutMs: Infinity },
+      '"embeddings.timeoutMs" must be an integer',
+    ],
   ])('rejects %j without quoting a secret', async (embeddings, message) => {
     const error = await openMemory({ home: newHome(), embeddings }).catch((thrown) => thrown);
     expect(error.message).toContain(message);
@@ -134,14 +181,26 @@ describe('the vector index', () => {
     await first.close();
     [server.answer, server.requests] = [null, []];
     const second = await opened({ home, embeddings: server.embeddings });
-    expect(await second.embed()).toEqual({ model: 'words', embedded: 101, pending: 0, rejected: 0, error: null });
+    expect(await second.embed()).toEqual({
+      model: 'words',
+      embedded: 101,
+      pending: 0,
+      rejected: 0,
+      error: null,
+    });
     expect(server.sent('note')).toHaveLength(69);
   });
 
   it('embeds what arrives by sync', async () => {
     const [server, home] = [await embeddingsServer(), newHome()];
     const ann = await opened({ home, host: 'ann', peers: 'machine' });
-    const ben = await opened({ home, host: 'ben', agent: 'agent:memory/ben', peers: 'machine', embeddings: server.embeddings });
+    const ben = await opened({
+      home,
+      host: 'ben',
+      agent: 'agent:memory/ben',
+      peers: 'machine',
+      embeddings: server.embeddings,
+    });
     const { id, scope } = await ann.federate('team', [ben.agent]);
     await ben.join(id, ann.identity.address);
     const after = await ann.learn({ text: 'car parked', scope });
@@ -166,13 +225,19 @@ describe('the vector index', () => {
   it('sends all of a long text in chunks, and only the end of an episode that grows', async () => {
     const { server, memory } = await withServer();
     const words = Array.from({ length: 1500 }, (_, i) => `w${i}`);
-    const id = await memory.learn({ text: `${words.join(' ')} ${'car '.repeat(400)}${'語😀'.repeat(700)}` });
-    expect((await memory.recall({ text: 'automobile' })).found.map((each) => each.id)).toEqual([id]);
+    const id = await memory.learn({
+      text: `${words.join(' ')} ${'car '.repeat(400)}${'語😀'.repeat(700)}`,
+    });
+    expect((await memory.recall({ text: 'automobile' })).found.map((each) => each.id)).toEqual([
+      id,
+    ]);
     const sent = server.sent('');
     expect(Math.max(...sent.map((text) => Buffer.byteLength(text)))).toBeLessThanOrEqual(750);
     expect(new Set(sent.join(' ').match(/\bw\d+/g))).toEqual(new Set(words));
     expect(sent.join()).not.toContain('\uFFFD');
-    const episode = await memory.experience({ events: [{ id: 'a', at: 1, text: `opening ${words.slice(0, 500).join(' ')}` }] });
+    const episode = await memory.experience({
+      events: [{ id: 'a', at: 1, text: `opening ${words.slice(0, 500).join(' ')}` }],
+    });
     await memory.embed();
     await memory.experience({ episode, events: [{ id: 'b', at: 2, text: 'closing' }] });
     await memory.embed();
@@ -190,9 +255,12 @@ describe('the vector index', () => {
     await memory.embed();
     await memory.close();
     Object.assign(server, change);
-    expect(await recallTexts(await opened({ home, embeddings: { ...server.embeddings, ...option } }), 'automobile')).toEqual([
-      'car parked',
-    ]);
+    expect(
+      await recallTexts(
+        await opened({ home, embeddings: { ...server.embeddings, ...option } }),
+        'automobile',
+      ),
+    ).toEqual(['car parked']);
     expect(server.sent('car parked')).toHaveLength(2);
   });
 
@@ -206,13 +274,19 @@ describe('the vector index', () => {
     expect((await mistyped.embed()).error).toMatch(/HTTP 404: model "wrods" not found$/);
     await mistyped.close();
     server.answer = null;
-    expect(await recallTexts(await opened({ home, embeddings: server.embeddings }), 'automobile')).toEqual(['car parked']);
+    expect(
+      await recallTexts(await opened({ home, embeddings: server.embeddings }), 'automobile'),
+    ).toEqual(['car parked']);
     expect(server.sent('car parked')).toHaveLength(1);
   });
 
   it('does not let closer memories that the caller cannot read displace results', async () => {
     const { memory } = await withServer();
-    await Promise.all(Array.from({ length: 220 }, (_, i) => memory.learn({ text: `car ${i}` }, { agent: 'agent:memory/ben' })));
+    await Promise.all(
+      Array.from({ length: 220 }, (_, i) =>
+        memory.learn({ text: `car ${i}` }, { agent: 'agent:memory/ben' }),
+      ),
+    );
     await memory.learn({ text: 'my own old car is parked outside' });
     await memory.embed();
     expect(await recallTexts(memory, 'automobile')).toEqual(['my own old car is parked outside']);
@@ -220,12 +294,21 @@ describe('the vector index', () => {
 
   it('isolates a rejected text, reports it without quoting it, and retries it on request', async () => {
     const { server, memory } = await withServer();
-    server.answer = (input) => (input.join().includes('poison') ? [400, { error: { message: input.join() } }] : undefined);
-    await Promise.all(['car parked', 'poison pill', 'tea brewed', 'dog walked'].map((text) => memory.learn({ text })));
+    server.answer = (input) =>
+      input.join().includes('poison') ? [400, { error: { message: input.join() } }] : undefined;
+    await Promise.all(
+      ['car parked', 'poison pill', 'tea brewed', 'dog walked'].map((text) =>
+        memory.learn({ text }),
+      ),
+    );
     const recalled = await memory.recall({ text: 'puppy' });
     expect(recalled.found[0].text).toBe('dog walked');
-    expect(recalled.gaps).toContain('1 memory was searched by keywords only, because the embedding model rejected the text');
-    expect((await memory.recall({ text: 'puppy' }, { agent: 'agent:memory/ben' })).gaps.join()).not.toContain('rejected');
+    expect(recalled.gaps).toContain(
+      '1 memory was searched by keywords only, because the embedding model rejected the text',
+    );
+    expect(
+      (await memory.recall({ text: 'puppy' }, { agent: 'agent:memory/ben' })).gaps.join(),
+    ).not.toContain('rejected');
     server.answer = null;
     expect(await memory.embed()).toMatchObject({ embedded: 4, rejected: 0 });
   });
@@ -233,9 +316,15 @@ describe('the vector index', () => {
   it('adapts to a server with small limits that answers out of order', async () => {
     const { server, memory } = await withServer();
     server.answer = (input, data) =>
-      input.length > 3 ? [413, ''] : input.some((text) => text.length > 200) ? [500, ''] : [200, { data: data.toReversed() }];
+      input.length > 3
+        ? [413, '']
+        : input.some((text) => text.length > 200)
+          ? [500, '']
+          : [200, { data: data.toReversed() }];
     await Promise.all(
-      ['car', 'doctor', 'dog', 'sky', 'sea', 'tea '.repeat(150)].map((word) => memory.learn({ text: `${word} note` })),
+      ['car', 'doctor', 'dog', 'sky', 'sea', 'tea '.repeat(150)].map((word) =>
+        memory.learn({ text: `${word} note` }),
+      ),
     );
     expect(await memory.embed()).toMatchObject({ embedded: 6, rejected: 0, error: null });
     expect((await recallTexts(memory, 'automobile'))[0]).toBe('car note');
@@ -251,15 +340,31 @@ describe('a memory whose embeddings endpoint fails', () => {
   let calls = 0;
 
   it.each([
-    ['an error', () => [500, { error: { message: 'bad key sk-secretkey' } }], 'HTTP 500: bad key ***'],
+    [
+      'an error',
+      () => [500, { error: { message: 'bad key sk-secretkey' } }],
+      'HTTP 500: bad key ***',
+    ],
     ['a rate limit', () => [429, '', { 'retry-after': '1' }], 'HTTP 429'],
-    ['a refused key', () => [401, { error: { message: 'bad key sk-secr' } }], 'refused the API key (HTTP 401)'],
+    [
+      'a refused key',
+      () => [401, { error: { message: 'bad key sk-secr' } }],
+      'refused the API key (HTTP 401)',
+    ],
     ['a redirect', () => [307, '', { location: '/elsewhere' }], 'HTTP 307'],
     ['HTML', () => [200, '<html>'], 'did not return one vector'],
     ['too few vectors', () => [200, { data: [] }], 'did not return one vector'],
     ['nulls', each((vector) => vector.map(() => null)), 'did not return one vector'],
-    ['zeros', each((vector) => vector.map(() => 0)), /the same vector for different texts|no vector for the query/],
-    ['changing lengths', each((vector) => vector.slice(0, 10 + (calls++ % 200))), 'different vectors for the same text'],
+    [
+      'zeros',
+      each((vector) => vector.map(() => 0)),
+      /the same vector for different texts|no vector for the query/,
+    ],
+    [
+      'changing lengths',
+      each((vector) => vector.slice(0, 10 + (calls++ % 200))),
+      'different vectors for the same text',
+    ],
   ])('falls back to keywords on %s, says so, and catches up', async (_, answer, reason) => {
     const { server, home, memory } = await withServer({ apiKey: 'sk-secretkey' });
     await memory.learn({ text: 'car parked' });
@@ -272,7 +377,9 @@ describe('a memory whose embeddings endpoint fails', () => {
     expect((await memory.recall({ text: 'tea' })).gaps[0]).toMatch(reason);
     expect(recalled.gaps.join()).not.toContain('sk-secr');
     server.answer = null;
-    await expect.poll(async () => (await recallTexts(memory, 'beverage'))[0], EVENTUALLY).toBe('tea brewed');
+    await expect
+      .poll(async () => (await recallTexts(memory, 'beverage'))[0], EVENTUALLY)
+      .toBe('tea brewed');
     expect(server.sent('car parked')).toHaveLength(1);
     expect(server.requests.every(({ path }) => path === '/v1/embeddings')).toBe(true);
     await memory.close();
@@ -283,7 +390,9 @@ describe('a memory whose embeddings endpoint fails', () => {
     const { server, memory } = await withServer();
     await server.stop();
     await memory.learn({ text: 'car parked' });
-    expect((await memory.recall({ text: 'car' })).gaps[0]).toMatch(/is unreachable \(ECONNREFUSED\)$/);
+    expect((await memory.recall({ text: 'car' })).gaps[0]).toMatch(
+      /is unreachable \(ECONNREFUSED\)$/,
+    );
     await server.restart();
     await expect.poll(() => server.sent('car parked'), EVENTUALLY).toHaveLength(1);
   });
@@ -294,13 +403,21 @@ describe('a memory whose embeddings endpoint fails', () => {
     await memory.learn({ text: 'car parked' });
     expect(await memory.recall({ text: 'car' })).toMatchObject({
       found: [{ text: 'car parked' }],
-      gaps: [expect.stringMatching(/only keywords were used: the embedding model stuck did not answer within 20 ms/)],
+      gaps: [
+        expect.stringMatching(
+          /only keywords were used: the embedding model stuck did not answer within 20 ms/,
+        ),
+      ],
     });
   });
 
   it('reports a model that never answers to a caller that polls embed() with a short timeout', async () => {
     const model = { modelId: 'stuck', doEmbed: () => new Promise(() => {}) };
-    const memory = await opened({ home: newHome(), embeddings: { model, timeoutMs: 20 }, brief: true });
+    const memory = await opened({
+      home: newHome(),
+      embeddings: { model, timeoutMs: 20 },
+      brief: true,
+    });
     await memory.learn({ text: 'car parked' });
     let status = await memory.embed({ timeoutMs: 100 });
     while (status.error === null) status = await memory.embed({ timeoutMs: 100 });
@@ -311,6 +428,8 @@ describe('a memory whose embeddings endpoint fails', () => {
     const { server, memory } = await withServer();
     server.answer = (input) => (input.includes('car parked') ? [503, ''] : undefined);
     await memory.learn({ text: 'car parked' });
-    expect((await memory.recall({ text: 'automobile' })).gaps[0]).toMatch(/^1 memory was searched by keywords only.*HTTP 503$/);
+    expect((await memory.recall({ text: 'automobile' })).gaps[0]).toMatch(
+      /^1 memory was searched by keywords only.*HTTP 503$/,
+    );
   });
 });

@@ -9,21 +9,26 @@ async function open(options = {}) {
   const home = options.home ?? newHome();
   const memory = await openMemory({ home, ...options });
   onTestFinished(() => memory.close());
-  const texts = async (request, caller?) => (await memory.recall(request, caller)).found.map(({ text }) => text);
+  const texts = async (request, caller?) =>
+    (await memory.recall(request, caller)).found.map(({ text }) => text);
   return { home, memory, texts };
 }
 
 it('a memory learned under any instance id is recalled only with that id, also after an export and an import', async () => {
   const [first, second] = [await open(), await open()];
   const ids = ['plain', 'auth0', 'auth0|123', 'josé@example.com', 'Ann Lee', '李'];
-  for (const instance of ids) await first.memory.learn({ text: `secret of ${instance}`, scope: 'instance', instance });
+  for (const instance of ids) {
+    await first.memory.learn({ text: `secret of ${instance}`, scope: 'instance', instance });
+  }
   const path = join(newHome(), 'all.jsonl');
   await first.memory.export(path);
   await second.memory.import(path);
   const hashed = first.memory.engrams().flatMap(({ scope }) => /~\w+$/.exec(scope) ?? []);
   expect(hashed).toHaveLength(4);
   for (const { texts } of [first, second]) {
-    for (const instance of ids) expect(await texts({ text: 'secret', instance })).toEqual([`secret of ${instance}`]);
+    for (const instance of ids) {
+      expect(await texts({ text: 'secret', instance })).toEqual([`secret of ${instance}`]);
+    }
     for (const instance of hashed) expect(await texts({ text: 'secret', instance })).toEqual([]);
   }
 });
@@ -33,7 +38,9 @@ it("a search's report of unmatched words reveals nothing about another user", as
   // The names of these users' scopes have the same CRC-32.
   const [ann, bob] = [memory.forUser('user-22016'), memory.forUser('user-25028')];
   const letters = 'bcdfghjkmp'.split('');
-  const compounds = letters.flatMap((a) => letters.flatMap((b) => letters.map((c) => `datenbank${a}${b}${c}x`)));
+  const compounds = letters.flatMap((a) =>
+    letters.flatMap((b) => letters.map((c) => `datenbank${a}${b}${c}x`)),
+  );
   // As many compounds as a part may have and still match.
   await bob.add(compounds.slice(0, 500).join(' '));
   const alone = await bob.search('datenbank diabetes');
@@ -49,22 +56,31 @@ it("a search's report of unmatched words reveals nothing about another user", as
 
 it('memory links, conflicts, prompt contexts and exports never mix the data of different users', async () => {
   const { memory, texts } = await open();
-  const links = [{ kind: 'about', to: await memory.learn({ text: 'the kettle', scope: 'universal' }) }];
+  const links = [
+    { kind: 'about', to: await memory.learn({ text: 'the kettle', scope: 'universal' }) },
+  ];
   for (const [user, object] of Object.entries({ ann: 'halal', bob: 'vegan' })) {
-    await memory.learn({ text: `kettle owner, ${object}`, subject: 'diet', relation: 'is', object, links }, { user });
+    await memory.learn(
+      { text: `kettle owner, ${object}`, subject: 'diet', relation: 'is', object, links },
+      { user },
+    );
   }
   expect(new Set(await texts({ text: 'kettle', hops: 3 }, { user: 'bob' }))).toEqual(
     new Set(['the kettle', 'kettle owner, vegan']),
   );
   expect(await texts({ text: 'kettle', hops: 3 })).toEqual(['the kettle']);
-  expect(JSON.stringify(await memory.buildContext({ text: 'kettle', tokens: 500 }, { user: 'bob' }))).toMatch(
-    /^(?!.*halal).*vegan/,
-  );
+  expect(
+    JSON.stringify(await memory.buildContext({ text: 'kettle', tokens: 500 }, { user: 'bob' })),
+  ).toMatch(/^(?!.*halal).*vegan/);
   expect(await memory.conflicts()).toEqual([]);
   expect(await memory.export(join(newHome(), 'all.jsonl'))).toMatchObject({ exported: 1 });
   const [{ scope }] = memory.engrams({ user: 'ann' });
-  await expect(memory.recall({ scopes: [scope] }, { agent: 'agent:memory/other', user: 'bob' })).rejects.toThrow('may not read');
-  await expect(memory.recall({ instance: `\u0001${scope.slice('instance/~'.length)}` })).rejects.toThrow('reserved');
+  await expect(
+    memory.recall({ scopes: [scope] }, { agent: 'agent:memory/other', user: 'bob' }),
+  ).rejects.toThrow('may not read');
+  await expect(
+    memory.recall({ instance: `\u0001${scope.slice('instance/~'.length)}` }),
+  ).rejects.toThrow('reserved');
   expect(() => memory.engrams({ user: undefined })).toThrow('user');
 });
 
@@ -80,7 +96,8 @@ it("a lookup by memory id on behalf of a user finds only that user's memories", 
     await memory.learn(skill),
     await memory.learn({ ...skill, scope: 'universal' }),
   ];
-  await expect.poll(() => memory.get(others[3]).proposed).toBe(false); // the host signs a universal memory after `learn` returns
+  // The host signs a universal memory after `learn` returns.
+  await expect.poll(() => memory.get(others[3]).proposed).toBe(false);
   const before = memory.engrams();
   for (const id of others) {
     const attempts = [
@@ -96,11 +113,15 @@ it("a lookup by memory id on behalf of a user finds only that user's memories", 
       () => memory.share([id], memory.agent, {}, bob),
       () => memory.experience({ episode: id, events }, bob),
     ];
-    for (const attempt of attempts) await expect(attempt()).rejects.toMatchObject({ reason: 'not-found' });
+    for (const attempt of attempts) {
+      await expect(attempt()).rejects.toMatchObject({ reason: 'not-found' });
+    }
     expect(memory.get(id, bob)).toBeNull();
     expect((await memory.forget([id], bob)).missing).toEqual([id]);
   }
-  await expect(memory.recall({ scopes: [memory.get(own).scope] }, bob)).rejects.toThrow('may not read');
+  await expect(memory.recall({ scopes: [memory.get(own).scope] }, bob)).rejects.toThrow(
+    'may not read',
+  );
   await expect(memory.learn({ text: 'x', sources: [own] }, bob)).rejects.toThrow('does not exist');
   expect(memory.engrams()).toEqual(before);
 
@@ -119,12 +140,15 @@ it.each([openMemory, connectMemory])(
     const { home, memory: holder } = await open();
     const memory = connect === openMemory ? holder : await connect({ home });
     onTestFinished(() => memory.close());
-    const learn = (user) => memory.learn({ text: `note of ${user}` }, { user, idempotencyKey: 'k' });
+    const learn = (user) =>
+      memory.learn({ text: `note of ${user}` }, { user, idempotencyKey: 'k' });
     const [id, again, ofBob] = [await learn('ann'), await learn('ann'), await learn('bob')];
     expect(again).toEqual(id);
     expect(holder.get(ofBob).user).toBe('bob');
     await expect(memory.erase(id, { user: 'bob' })).rejects.toMatchObject({ reason: 'not-found' });
-    await expect(memory.revise(id, { text: 'x' }, { user: 'bob' })).rejects.toMatchObject({ reason: 'not-found' });
+    await expect(memory.revise(id, { text: 'x' }, { user: 'bob' })).rejects.toMatchObject({
+      reason: 'not-found',
+    });
     const nobody = { user: undefined };
     for (const attempt of [
       () => memory.learn({ text: 'x' }, nobody),
@@ -146,7 +170,10 @@ it.each([openMemory, connectMemory])(
 
 it("forgetUser reports a user's shared memory even after its retraction, and its id is never sent to the embedding model", async () => {
   const embedded = [];
-  const doEmbed = async ({ values }) => (embedded.push(...values), { embeddings: values.map(() => [1, 0]) });
+  const doEmbed = async ({ values }) => (
+    embedded.push(...values),
+    { embeddings: values.map(() => [1, 0]) }
+  );
   const { memory } = await open({ embeddings: { provider: 'mock', modelId: 'one', doEmbed } });
   const id = await memory.learn({ text: 'a tip', scope: 'universal' }, { user: 'ann' });
   await memory.embed();
@@ -154,16 +181,23 @@ it("forgetUser reports a user's shared memory even after its retraction, and its
   expect(embedded.includes(id)).toBe(false);
   await memory.retract(id);
   expect(await memory.forgetUser('ann')).toMatchObject({ erased: [], common: [id] });
-  expect(await memory.forgetUser('ann', undefined, { common: true })).toMatchObject({ erased: [id], common: [] });
+  expect(await memory.forgetUser('ann', undefined, { common: true })).toMatchObject({
+    erased: [id],
+    common: [],
+  });
 });
 
 it('a filter by tags also applies to linked memories, and consolidation keeps different tags apart', async () => {
   const { memory, texts } = await open();
   const links = [{ kind: 'about', to: await memory.learn({ text: 'model K2' }) }];
   const ofAnn = await memory.learn({ text: 'allergic to peanuts', tags: ['ann'], links });
-  for (const tag of ['bob', 'bob']) await memory.learn({ text: 'allergic to peanuts', tags: [tag], links });
+  for (const tag of ['bob', 'bob']) {
+    await memory.learn({ text: 'allergic to peanuts', tags: [tag], links });
+  }
   await memory.learn({ text: 'card 4242', tags: ['ann'], links });
-  expect(await texts({ text: 'allergic', tags: ['bob'], hops: 2 })).toEqual(['allergic to peanuts']);
+  expect(await texts({ text: 'allergic', tags: ['bob'], hops: 2 })).toEqual([
+    'allergic to peanuts',
+  ]);
   await memory.consolidate();
   await expect
     .poll(() => memory.engrams().filter(({ archived }) => archived))
@@ -173,10 +207,19 @@ it('a filter by tags also applies to linked memories, and consolidation keeps di
 });
 
 it('filters apply before the nearest vectors are chosen', async () => {
-  const vector = (text) => (/\bvan\b/.test(text) ? [0.8, 0.6, 0] : /\b(?:car|automobile)\b/.test(text) ? [1, 0, 0] : [0, 0, 1]);
+  const vector = (text) =>
+    /\bvan\b/.test(text)
+      ? [0.8, 0.6, 0]
+      : /\b(?:car|automobile)\b/.test(text)
+        ? [1, 0, 0]
+        : [0, 0, 1];
   const doEmbed = async ({ values }) => ({ embeddings: values.map(vector) });
-  const { memory, texts } = await open({ embeddings: { provider: 'mock', modelId: 'two', doEmbed } });
-  await Promise.all(Array.from({ length: 250 }, (_, i) => memory.learn({ text: `car ${i}`, tags: [`user ${i}`] })));
+  const { memory, texts } = await open({
+    embeddings: { provider: 'mock', modelId: 'two', doEmbed },
+  });
+  await Promise.all(
+    Array.from({ length: 250 }, (_, i) => memory.learn({ text: `car ${i}`, tags: [`user ${i}`] })),
+  );
   await memory.learn({ text: 'a van', tags: ['ann'], type: 'procedural' });
   await memory.embed();
   for (const filter of [{ tags: ['ann'] }, { types: ['procedural'] }]) {
@@ -195,7 +238,9 @@ it.each([
     'the printer vendor sends a calendar',
     'the jam in the kitchen is apricot',
   ];
-  for (const text of ['the invoice printer is in the basement', ...filler, ...single]) await memory.learn({ text, ...how });
+  for (const text of ['the invoice printer is in the basement', ...filler, ...single]) {
+    await memory.learn({ text, ...how });
+  }
   expect(single.includes((await texts({ text: 'invoice printer jam' }))[0])).toBe(isLent);
 });
 
@@ -217,7 +262,11 @@ describe('a later value of a fact', () => {
     await memory.close();
     const again = await open({ home });
     const at = (validAt) => again.texts({ text: 'works', validAt });
-    expect(await Promise.all([1999, 2000, 9000].map(at))).toEqual([['works at Acme'], ['works at Globex'], ['works at Initech']]);
+    expect(await Promise.all([1999, 2000, 9000].map(at))).toEqual([
+      ['works at Acme'],
+      ['works at Globex'],
+      ['works at Initech'],
+    ]);
     await again.memory.erase(last);
     expect(await at(9000)).toEqual(['works at Globex']);
   });
@@ -226,12 +275,17 @@ describe('a later value of a fact', () => {
     [{}, 0],
     [{ config: { conflicts: { belief: 'fork' } } }, 1],
     [{ onConflict: () => {} }, 1],
-  ])('without a date supersedes the earlier one, unless the program handles conflicts: %o', async (options, conflicts) => {
-    const { memory, texts } = await open(options);
-    for (const object of ['Acme', 'Globex']) await memory.learn({ text: object, subject: 'cy', relation: 'is', object });
-    expect((await memory.conflicts()).length).toEqual(conflicts);
-    expect((await texts({})).length).toEqual(1 + conflicts);
-  });
+  ])(
+    'without a date supersedes the earlier one, unless the program handles conflicts: %o',
+    async (options, conflicts) => {
+      const { memory, texts } = await open(options);
+      for (const object of ['Acme', 'Globex']) {
+        await memory.learn({ text: object, subject: 'cy', relation: 'is', object });
+      }
+      expect((await memory.conflicts()).length).toEqual(conflicts);
+      expect((await texts({})).length).toEqual(1 + conflicts);
+    },
+  );
 
   it('is a conflict if it has another author or other tags', async () => {
     for (const [more, caller] of [
@@ -248,15 +302,20 @@ describe('a later value of a fact', () => {
 
 it('redaction removes every form of an IPv6 address, and leaves times and paths', async () => {
   const { memory } = await open();
-  const id = await memory.learn({ text: 'from 2001:db8::8a2e:370:7334, fe80::1ff:fe23, ::1 and 2001:DB8:: at 9:30 in std::vec' });
+  const id = await memory.learn({
+    text: 'from 2001:db8::8a2e:370:7334, fe80::1ff:fe23, ::1 and 2001:DB8:: at 9:30 in std::vec',
+  });
   const { text } = memory.get(await memory.promote(id, 'universal', { personal: true }));
   expect(text).toBe('from [redacted], [redacted], [redacted] and [redacted] at 9:30 in std::vec');
 });
 
 it('no file keeps erased text, also after SQLite has moved rows between pages', async () => {
   const { home, memory } = await open();
-  const textOf = (i) => `${i % 2 === 0 ? 'quixobar' : 'ordinary'}${i} ${'note '.repeat((i * 37) % 160)}`;
-  const ids = await Promise.all(Array.from({ length: 1200 }, (_, i) => memory.learn({ text: textOf(i) })));
+  const textOf = (i) =>
+    `${i % 2 === 0 ? 'quixobar' : 'ordinary'}${i} ${'note '.repeat((i * 37) % 160)}`;
+  const ids = await Promise.all(
+    Array.from({ length: 1200 }, (_, i) => memory.learn({ text: textOf(i) })),
+  );
   await memory.forget(ids.filter((_, i) => i % 2 === 0));
   await memory.close();
   const bytes = Buffer.concat(readFiles(home).map((file) => file.bytes));
@@ -264,13 +323,19 @@ it('no file keeps erased text, also after SQLite has moved rows between pages', 
   expect(bytes.includes('quixobar')).toBe(false);
 });
 
-it("a user's memories stay whole while a thousand others write, and across a restart", async ({ annotate }) => {
+it("a user's memories stay whole while a thousand others write, and across a restart", async ({
+  annotate,
+}) => {
   await annotate('writes to more scopes than keep a log open');
   const [options, ann] = [{ home: newHome(), embeddings: false }, { user: 'ann' }];
   const { memory: first } = await open(options);
   const ids = [await first.learn({ text: 'note one' }, ann)];
   for (let at = 0; at < 1100; at += 100) {
-    await Promise.all(Array.from({ length: 100 }, (_, i) => first.learn({ text: 'note' }, { user: `user ${at + i}` })));
+    await Promise.all(
+      Array.from({ length: 100 }, (_, i) =>
+        first.learn({ text: 'note' }, { user: `user ${at + i}` }),
+      ),
+    );
   }
   ids.push(await first.learn({ text: 'note two' }, ann));
   expect(ids[1].split('.')[0]).not.toBe(ids[0].split('.')[0]);
@@ -280,7 +345,9 @@ it("a user's memories stay whole while a thousand others write, and across a res
   const { memory: second } = await open(options);
   ids.push(await second.learn({ text: 'note three' }, ann));
   expect(await second.scopes()).toHaveLength(1101);
-  expect((await second.recall({ text: 'note' }, ann)).found.map(({ id }) => id).toSorted()).toEqual(ids.toSorted());
+  expect((await second.recall({ text: 'note' }, ann)).found.map(({ id }) => id).toSorted()).toEqual(
+    ids.toSorted(),
+  );
   expect((await second.forgetUser('ann')).erased.toSorted()).toEqual(ids.toSorted());
   expect(second.engrams()).toHaveLength(1099);
 }, 120_000);

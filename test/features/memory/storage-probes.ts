@@ -10,7 +10,10 @@ export function countReads(): { log: number; engram: number } {
   const counts = { log: 0, engram: 0 };
   // oxlint-disable-next-line typescript/unbound-method -- called with its receiver below
   const { read } = StoreReader.prototype;
-  const spy = vi.spyOn(StoreReader.prototype, 'read').mockImplementation(function (this: StoreReader, query) {
+  const spy = vi.spyOn(StoreReader.prototype, 'read').mockImplementation(function (
+    this: StoreReader,
+    query,
+  ) {
     const records = read.call(this, query);
     if (query.table === 'log' || query.table === 'engram') counts[query.table] += records.length;
     return records;

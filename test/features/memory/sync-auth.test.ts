@@ -20,18 +20,31 @@ async function replica(text) {
 }
 
 const unchanged = (chunk) => chunk;
-const inGreeting = (fields) => (chunk, i) => (i === 0 ? `${JSON.stringify({ ...JSON.parse(chunk), ...fields })}\n` : chunk);
+const inGreeting = (fields) => (chunk, i) =>
+  i === 0 ? `${JSON.stringify({ ...JSON.parse(chunk), ...fields })}\n` : chunk;
 
-/** `up` and `down` edit each write of the asking and of the serving side. A side's outcome is its result or its error message. */
+/**
+ * `up` and `down` edit each write of the asking and of the serving side. A side's outcome is its
+ * result or its error message.
+ */
 async function sync(a, b, { asks = {}, serves = {}, up = unchanged, down = unchanged } = {}) {
   const wire = (edit, seen = []) =>
-    Object.assign(new Transform({ transform: (chunk, _, done) => done(null, edit(chunk, seen.push(chunk) - 1)) }), { seen });
+    Object.assign(
+      new Transform({
+        transform: (chunk, _, done) => done(null, edit(chunk, seen.push(chunk) - 1)),
+      }),
+      { seen },
+    );
   const [there, back] = [wire(up), wire(down)];
   const side = ({ options }, readable, writable, role, hooks) =>
-    syncOverStream({ readable, writable }, options, sharing(options), role, { pair: true, ...hooks }).catch(
-      (error) => error.message,
-    );
-  const [asked, served] = await Promise.all([side(a, back, there, 'asks', asks), side(b, there, back, 'serves', serves)]);
+    syncOverStream({ readable, writable }, options, sharing(options), role, {
+      pair: true,
+      ...hooks,
+    }).catch((error) => error.message);
+  const [asked, served] = await Promise.all([
+    side(a, back, there, 'asks', asks),
+    side(b, there, back, 'serves', serves),
+  ]);
   return { asked, served, revealed: back.seen.join('') };
 }
 
@@ -47,7 +60,11 @@ describe('a sync over a stream', { timeout: 120_000 }, () => {
       asks: { trust: [b.card] },
       serves: { trust: [a.card.replace('@', '-program@')] },
     });
-    expect(asked).toMatchObject({ authenticated: true, key: b.key, results: [{ outcome: 'merged' }] });
+    expect(asked).toMatchObject({
+      authenticated: true,
+      key: b.key,
+      results: [{ outcome: 'merged' }],
+    });
     expect(served).toMatchObject({ authenticated: true, key: a.key });
     expect(await a.secret()).toBe(await b.secret());
   });
@@ -62,9 +79,13 @@ describe('a sync over a stream', { timeout: 120_000 }, () => {
   });
 
   it('rejects a handshake with a key that the peer does not hold, or with a bad session key', async () => {
-    expect((await sync(a, b, { up: inGreeting({ key: b.key }) })).served).toContain('did not prove');
+    expect((await sync(a, b, { up: inGreeting({ key: b.key }) })).served).toContain(
+      'did not prove',
+    );
     for (const ephemeral of [null, 'x', '0'.repeat(64)]) {
-      expect((await sync(a, b, { up: inGreeting({ ephemeral }) })).served).toContain('invalid session key');
+      expect((await sync(a, b, { up: inGreeting({ ephemeral }) })).served).toContain(
+        'invalid session key',
+      );
     }
   });
 
@@ -79,9 +100,14 @@ describe('a sync over a stream', { timeout: 120_000 }, () => {
   });
 
   it('refuses a peer that does not offer to prove its key, whatever it trusts', async () => {
-    const stripped = { up: inGreeting({ ephemeral: undefined }), down: inGreeting({ ephemeral: undefined }) };
+    const stripped = {
+      up: inGreeting({ ephemeral: undefined }),
+      down: inGreeting({ ephemeral: undefined }),
+    };
     for (const trust of [[a.card], 'any']) {
-      expect((await sync(a, b, { ...stripped, serves: { trust } })).served).toContain('cannot prove its key');
+      expect((await sync(a, b, { ...stripped, serves: { trust } })).served).toContain(
+        'cannot prove its key',
+      );
     }
   });
 
@@ -90,9 +116,10 @@ describe('a sync over a stream', { timeout: 120_000 }, () => {
     onTestFinished(() => void server.close());
     await once(server, 'listening');
     const side = ({ options }, socket, role, hooks) =>
-      syncOverStream({ readable: socket, writable: socket }, options, sharing(options), role, { pair: true, ...hooks }).catch(
-        (error) => error.message,
-      );
+      syncOverStream({ readable: socket, writable: socket }, options, sharing(options), role, {
+        pair: true,
+        ...hooks,
+      }).catch((error) => error.message);
     const serve = async (peer, hooks) => {
       const asked = side(peer, connect(server.address().port, '127.0.0.1'), 'asks');
       const [socket] = await once(server, 'connection');
@@ -108,15 +135,25 @@ describe('a sync over a stream', { timeout: 120_000 }, () => {
   it('from the CLI accepts only the peer that --trust names, and records both sides in one OpenTelemetry trace', async () => {
     const spans = {};
     const onEnd = (span) => (spans[span.name] = span);
-    trace.setGlobalTracerProvider(new TracerProvider({ spanProcessors: [{ onStart() {}, onEnd, forceFlush: async () => {} }] }));
+    trace.setGlobalTracerProvider(
+      new TracerProvider({ spanProcessors: [{ onStart() {}, onEnd, forceFlush: async () => {} }] }),
+    );
     onTestFinished(() => trace.disable());
     const run = (card) =>
-      skein(['memory', 'sync', b.options.home, '--home', a.options.home, '--trust', card, '--pair'], { tty: 'none' }).done;
+      skein(
+        ['memory', 'sync', b.options.home, '--home', a.options.home, '--trust', card, '--pair'],
+        { tty: 'none' },
+      ).done;
     expect((await run('nonsense')).code).toBe(2);
     expect((await run(a.card)).code).toBe(4);
     expect(spans['sync memory'].status.message).toContain('matches no trusted card');
     expect(JSON.parse((await run(b.card)).out)).toMatchObject({ authenticated: true, key: b.key });
-    expect(spans['serve memory'].parentSpanContext.spanId).toBe(spans['sync memory'].spanContext().spanId);
-    expect(spans['serve memory'].attributes).toMatchObject({ 'skein.sync.key': a.key, 'skein.sync.scopes': 1 });
+    expect(spans['serve memory'].parentSpanContext.spanId).toBe(
+      spans['sync memory'].spanContext().spanId,
+    );
+    expect(spans['serve memory'].attributes).toMatchObject({
+      'skein.sync.key': a.key,
+      'skein.sync.scopes': 1,
+    });
   });
 });

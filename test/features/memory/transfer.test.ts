@@ -30,45 +30,52 @@ const textsOf = (memory) => memory.engrams().map(({ text }) => text);
 /** The entries, with each id replaced by the text that it stands for. */
 async function contentOf(memory) {
   const entries = await Array.fromAsync(memory.entries());
-  const texts = new Map(entries.map(({ id, text, scope }) => [id, encodeURIComponent(`${scope} ${text}`)]));
+  const texts = new Map(
+    entries.map(({ id, text, scope }) => [id, encodeURIComponent(`${scope} ${text}`)]),
+  );
   const json = entries.map((entry) =>
-    JSON.stringify({ ...entry, importKey: undefined }).replaceAll(/[0-9a-f]{16}\.\w+/g, (id) => texts.get(id)),
+    JSON.stringify({ ...entry, importKey: undefined }).replaceAll(/[0-9a-f]{16}\.\w+/g, (id) =>
+      texts.get(id),
+    ),
   );
   return json.toSorted();
 }
 
 describe('exporting and importing memories', () => {
-  it.each(['all.jsonl', 'all.md'])('through %s keeps everything, and repeating it adds nothing', async (name) => {
-    const [from, to] = [await open(), await open()];
-    const first = await from.learn({
-      text: '  # odd\n\n```\n- text -->\n<!-- skein {} -->\n潮 🌊 ',
-      tags: ['a', 'b c'],
-      confidence: 0,
-    });
-    const second = await from.learn({
-      text: 'port',
-      subject: 'port',
-      relation: 'is',
-      object: '80',
-      validTo: 5,
-      sources: [first],
-    });
-    await from.revise(first, { links: [{ kind: 'see', to: second }] });
-    await from.promote(second, 'universal');
-    await from.archive(await from.learn({ text: 'twice', document: 'AAA=' }));
-    await from.learn({ text: 'twice' });
-    await from.tried(await from.learn({ type: 'procedural', text: 'skill' }), false);
-    await from.experience({ instance: 'chat', events: [{ id: 'e', at: 7, text: 'it rained' }] });
-    const path = join(temporaryDirectory('out'), name);
-    expect(await from.export(path)).toEqual({ exported: 7, withheld: [] });
-    expect(statSync(path).mode & 0o777).toBe(0o600);
-    expect(await to.import(path)).toEqual({ imported: 7, skipped: 0, warnings: [] });
-    expect(await contentOf(to)).toEqual(await contentOf(from));
-    expect(await to.import(path)).toMatchObject({ imported: 0, skipped: 7 });
-    await expect(to.export(path)).rejects.toThrow('already exists');
-    await to.export(path, { overwrite: true });
-    expect(await from.import(path)).toMatchObject({ imported: 0, skipped: 7 });
-  });
+  it.each(['all.jsonl', 'all.md'])(
+    'through %s keeps everything, and repeating it adds nothing',
+    async (name) => {
+      const [from, to] = [await open(), await open()];
+      const first = await from.learn({
+        text: '  # odd\n\n```\n- text -->\n<!-- skein {} -->\n潮 🌊 ',
+        tags: ['a', 'b c'],
+        confidence: 0,
+      });
+      const second = await from.learn({
+        text: 'port',
+        subject: 'port',
+        relation: 'is',
+        object: '80',
+        validTo: 5,
+        sources: [first],
+      });
+      await from.revise(first, { links: [{ kind: 'see', to: second }] });
+      await from.promote(second, 'universal');
+      await from.archive(await from.learn({ text: 'twice', document: 'AAA=' }));
+      await from.learn({ text: 'twice' });
+      await from.tried(await from.learn({ type: 'procedural', text: 'skill' }), false);
+      await from.experience({ instance: 'chat', events: [{ id: 'e', at: 7, text: 'it rained' }] });
+      const path = join(temporaryDirectory('out'), name);
+      expect(await from.export(path)).toEqual({ exported: 7, withheld: [] });
+      expect(statSync(path).mode & 0o777).toBe(0o600);
+      expect(await to.import(path)).toEqual({ imported: 7, skipped: 0, warnings: [] });
+      expect(await contentOf(to)).toEqual(await contentOf(from));
+      expect(await to.import(path)).toMatchObject({ imported: 0, skipped: 7 });
+      await expect(to.export(path)).rejects.toThrow('already exists');
+      await to.export(path, { overwrite: true });
+      expect(await from.import(path)).toMatchObject({ imported: 0, skipped: 7 });
+    },
+  );
 
   it('does not undo a revision, and concurrent imports store each entry once', async () => {
     const memory = await open();
@@ -77,7 +84,10 @@ describe('exporting and importing memories', () => {
     expect(results[0].imported + results[1].imported).toBe(290);
     expect(memory.engrams().length).toBe(290);
     await memory.revise(memory.engrams()[0].id, { text: 'corrected' });
-    expect(await memory.import(entries)).toMatchObject({ imported: 0, warnings: [expect.stringContaining('another version')] });
+    expect(await memory.import(entries)).toMatchObject({
+      imported: 0,
+      warnings: [expect.stringContaining('another version')],
+    });
     expect(await Array.fromAsync(memory.entries())).toHaveLength(290);
   });
 });
@@ -93,9 +103,15 @@ describe('export', () => {
     await memory.erase(await memory.learn({ text: 'erased' }));
     const { out, err } = await command(home, 'export');
     expect(out.split('\n').map((line) => line && JSON.parse(line).text)).toEqual(['mine', '']);
-    expect(err).toMatch(/left out agent\/ben \(private[^]*left out collective\/team~\w+ \(end-to-end/);
-    expect(JSON.parse((await command(home, 'export', '--scope', 'team')).out).text).toBe('of the team');
-    expect((await command(home, 'export', '--scope', 'taem')).what).toContain('there is no scope taem');
+    expect(err).toMatch(
+      /left out agent\/ben \(private[^]*left out collective\/team~\w+ \(end-to-end/,
+    );
+    expect(JSON.parse((await command(home, 'export', '--scope', 'team')).out).text).toBe(
+      'of the team',
+    );
+    expect((await command(home, 'export', '--scope', 'taem')).what).toContain(
+      'there is no scope taem',
+    );
   });
 });
 
@@ -116,35 +132,62 @@ describe('importing memories from JSON Lines', () => {
       imported: 0,
       message: expect.stringContaining('nothing was imported'),
     });
-    expect(error.problems.map((problem) => /in\.jsonl:(\d+): /.exec(problem)[1])).toEqual(['3', '4', '5', '6']);
-    await expect(memory.import(file('in.jsonl', Buffer.from('{"text":"a"}\n{"text":"caf\u00E9"}\n', 'latin1')))).rejects.toThrow(
-      'in.jsonl:2: the text is not valid UTF-8',
+    expect(error.problems.map((problem) => /in\.jsonl:(\d+): /.exec(problem)[1])).toEqual([
+      '3',
+      '4',
+      '5',
+      '6',
+    ]);
+    await expect(
+      memory.import(
+        file('in.jsonl', Buffer.from('{"text":"a"}\n{"text":"caf\u00E9"}\n', 'latin1')),
+      ),
+    ).rejects.toThrow('in.jsonl:2: the text is not valid UTF-8');
+    await expect(memory.import(file('in.json', '[\n{"text":"a"}\n]'))).rejects.toThrow(
+      'one JSON object on each line',
     );
-    await expect(memory.import(file('in.json', '[\n{"text":"a"}\n]'))).rejects.toThrow('one JSON object on each line');
     expect(memory.engrams()).toEqual([]);
   });
 
   it('says how much of a stream was stored, and what it ignored', async () => {
     const memory = await open();
-    const stream = Readable.from([Buffer.from('{"text":"a"}\n{"text":"b"}\nc\n')], { objectMode: false });
-    await expect(memory.import(stream)).rejects.toThrow(/^line 3: .*; 2 memories were imported before that$/);
+    const stream = Readable.from([Buffer.from('{"text":"a"}\n{"text":"b"}\nc\n')], {
+      objectMode: false,
+    });
+    await expect(memory.import(stream)).rejects.toThrow(
+      /^line 3: .*; 2 memories were imported before that$/,
+    );
     const { warnings } = await memory.import([{ text: 'c', tag: 'x', author: 'eve' }]);
     expect(warnings).toEqual(['entry 1: the unknown field "tag" is ignored; did you mean "tags"?']);
     expect(memory.engrams().find(({ text }) => text === 'c')).toMatchObject({
       author: memory.agent,
       imported: { author: 'eve' },
     });
-    await expect(memory.import([{ text: 'd', scope: 'collective/none' }])).rejects.toThrow('entry 1: agent:memory/');
+    await expect(memory.import([{ text: 'd', scope: 'collective/none' }])).rejects.toThrow(
+      'entry 1: agent:memory/',
+    );
   });
 
   it('reads any encoding and line ending, wherever the chunks end', async () => {
     const memory = await open();
     const text = '{"text":"潮"}\n{"text":"🌊"}\n';
-    const forms = [`\uFEFF${text}`, text.replaceAll('\n', '\r\n'), text.replaceAll('\n', '\r'), text.trim(), `${text}\u001A`];
+    const forms = [
+      `\uFEFF${text}`,
+      text.replaceAll('\n', '\r\n'),
+      text.replaceAll('\n', '\r'),
+      text.trim(),
+      `${text}\u001A`,
+    ];
     const utf16 = Buffer.from(`\uFEFF${text}`, 'utf16le');
-    for (const bytes of [...forms.map((each) => Buffer.from(each)), utf16, Buffer.from(utf16).swap16()]) {
+    for (const bytes of [
+      ...forms.map((each) => Buffer.from(each)),
+      utf16,
+      Buffer.from(utf16).swap16(),
+    ]) {
       const chunks = [...bytes].map((byte) => Buffer.of(byte));
-      const { imported, skipped } = await memory.import(Readable.from(chunks, { objectMode: false }));
+      const { imported, skipped } = await memory.import(
+        Readable.from(chunks, { objectMode: false }),
+      );
       expect(imported + skipped).toBe(2);
     }
     expect(textsOf(memory).toSorted()).toEqual(['潮', '🌊']);
@@ -172,7 +215,9 @@ describe('importing memories from Markdown', () => {
       '[docs]: https://example.com',
     ];
     await memory.import(file('CLAUDE.md', `\uFEFF${note.join('\n\n').replaceAll('\n', '\r\n')}`));
-    const read = memory.engrams().toSorted((a, b) => a.origin.localeCompare(b.origin, 'en', { numeric: true }));
+    const read = memory
+      .engrams()
+      .toSorted((a, b) => a.origin.localeCompare(b.origin, 'en', { numeric: true }));
     expect(read.map(({ text }) => text)).toEqual([
       'Read this\nfirst.',
       'Build: Run the tests:\n```sh\n# not a heading\n\nnpm test #fast\n```',
@@ -191,7 +236,8 @@ describe('importing memories from Markdown', () => {
     const memory = await open();
     const vault = folder({
       '.trash/Old.md': 'deleted',
-      'People/Ada.md': '---\ntags: [person, "#team"]\ncreated: 2024-03-01\nversion: 1.10\n---\nLikes [[Tea]].\n\n#draft\n',
+      'People/Ada.md':
+        '---\ntags: [person, "#team"]\ncreated: 2024-03-01\nversion: 1.10\n---\nLikes [[Tea]].\n\n#draft\n',
       'Daily/2024-05-06.md': '- [ ] call Ada',
       'Broken.md': '---\ntitle: a: b\n---\nStill read.',
       'Empty.md': '',
@@ -200,8 +246,13 @@ describe('importing memories from Markdown', () => {
     });
     symlinkSync(vault, join(vault, 'loop'));
     const { warnings } = await memory.import(vault, { tags: ['vault'] });
-    expect(warnings).toEqual([expect.stringContaining('Broken.md:1: the front matter'), expect.stringContaining('left out: 1')]);
-    const [long, short] = [true, false].map((is) => memory.engrams().filter(({ text }) => text.startsWith('Long') === is));
+    expect(warnings).toEqual([
+      expect.stringContaining('Broken.md:1: the front matter'),
+      expect.stringContaining('left out: 1'),
+    ]);
+    const [long, short] = [true, false].map((is) =>
+      memory.engrams().filter(({ text }) => text.startsWith('Long') === is),
+    );
     expect(long.flatMap(({ text }) => text.match(/word/g))).toHaveLength(8000);
     expect(short.toSorted((a, b) => (a.text < b.text ? -1 : 1))).toMatchObject([
       { text: '2024-05-06: [ ] call Ada', at: Date.UTC(2024, 4, 6) },

@@ -16,7 +16,9 @@ interface Released {
 
 /** Written by Skein 0.1.0, with what it reported before closing. */
 const released = JSON.parse(
-  brotliDecompressSync(readFileSync(new URL('../../fixtures/memory-0.1.0.json.br', import.meta.url))).toString(),
+  brotliDecompressSync(
+    readFileSync(new URL('../../fixtures/memory-0.1.0.json.br', import.meta.url)),
+  ).toString(),
 ) as Record<'plain' | 'encrypted', Released>;
 
 function restored({ files }: Released): string {
@@ -35,9 +37,12 @@ describe('a memory written by 0.1.0', () => {
   ] as const)('opens completely, and later without reading its logs: %s', async (kind, more) => {
     const { engrams, conflicts } = released[kind];
     const options = { home: restored(released[kind]), agent: 'agent:memory/ann', ...more };
-    const lasting = engrams.filter(({ expires }) => expires === null).toSorted((a, b) => (a.id < b.id ? -1 : 1));
+    const lasting = engrams
+      .filter(({ expires }) => expires === null)
+      .toSorted((a, b) => (a.id < b.id ? -1 : 1));
     const first = await openMemory(options);
-    await expect.poll(() => first.engrams(), { timeout: 30_000 }).toEqual(lasting); // the note has expired
+    // The note has expired.
+    await expect.poll(() => first.engrams(), { timeout: 30_000 }).toEqual(lasting);
     expect((await first.conflicts()).map(({ id }) => id)).toEqual(conflicts.map(({ id }) => id));
     await first.close();
 
@@ -47,7 +52,10 @@ describe('a memory written by 0.1.0', () => {
     expect(ferry?.text).toBe('the ferry leaves at ten');
     expect(reads.log).toBe(0);
     await second.revise(ferry!.id, { text: 'the ferry leaves at noon' });
-    expect(second.get(ferry!.id)).toMatchObject({ text: 'the ferry leaves at noon', contested: false });
+    expect(second.get(ferry!.id)).toMatchObject({
+      text: 'the ferry leaves at noon',
+      contested: false,
+    });
     expect(second.engrams()).toHaveLength(lasting.length);
     await second.close();
   });
@@ -60,6 +68,8 @@ describe('a memory written by a later version', () => {
     await opened.learn({ text: 'the ferry leaves at ten' });
     await opened.close();
     withStore(home, (store) => store.exec(`UPDATE record SET version = 3 WHERE room = 'memory'`));
-    await expect(openMemory({ home })).rejects.toThrow(/has version 3, but this program reads up to version 2/);
+    await expect(openMemory({ home })).rejects.toThrow(
+      /has version 3, but this program reads up to version 2/,
+    );
   });
 });

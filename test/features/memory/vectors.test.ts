@@ -1,4 +1,7 @@
-/** The vector file: erasure and encryption on its bytes, recovery, and the work that an opening does. */
+/**
+ * The vector file: erasure and encryption on its bytes, recovery, and the work that an opening
+ * does.
+ */
 import { copyFileSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -9,7 +12,14 @@ import { cosine, quantize } from '../../../src/features/memory/io/vectors/vector
 import { VectorFile } from '../../../src/features/memory/io/vectors/vector-file.ts';
 import { dropScope, forgetMemory, rekeyMemory } from '../../../src/features/memory/index.ts';
 import { encryptionKeys } from '../../../src/features/memory/keys.ts';
-import { embeddingsServer, filesWithVector, recallTexts, newHome, opened, vectorOf } from './embeddings-server.ts';
+import {
+  embeddingsServer,
+  filesWithVector,
+  recallTexts,
+  newHome,
+  opened,
+  vectorOf,
+} from './embeddings-server.ts';
 
 const pathIn = (home) =>
   join(
@@ -33,7 +43,13 @@ async function embedded(options = {}) {
   const id = await memory.learn({ text: 'car parked' });
   await memory.learn({ text: 'tea brewed' });
   await memory.embed();
-  return { server, home, memory, id, reopen: (more = options) => opened({ home, embeddings: server.embeddings, ...more }) };
+  return {
+    server,
+    home,
+    memory,
+    id,
+    reopen: (more = options) => opened({ home, embeddings: server.embeddings, ...more }),
+  };
 }
 
 describe('erasing a memory', () => {
@@ -75,7 +91,8 @@ describe('erasing a memory', () => {
     await memory.embed();
     const scope = memory.engrams().find(({ text }) => text === 'dog walked').scope;
     await memory.close();
-    const holding = () => ['dog walked', 'car parked'].map((text) => filesWithVector(home, text).length);
+    const holding = () =>
+      ['dog walked', 'car parked'].map((text) => filesWithVector(home, text).length);
     expect(holding()).toEqual([1, 1]);
     await dropScope({ home, host: 'one', agent: 'agent:memory/ann' }, scope);
     expect(holding()).toEqual([0, 1]);
@@ -119,7 +136,9 @@ describe('encrypting a memory', () => {
     await second.close();
     expect(vectorsInCopy('one')).toBe(0);
     await rekeyMemory({ home, passphrase: 'one' }, 'two');
-    expect(await recallTexts(await reopen({ passphrase: 'two' }), 'beverage')).toEqual(['tea brewed']);
+    expect(await recallTexts(await reopen({ passphrase: 'two' }), 'beverage')).toEqual([
+      'tea brewed',
+    ]);
     expect(server.sent('tea brewed')).toHaveLength(1);
   });
 
@@ -128,7 +147,9 @@ describe('encrypting a memory', () => {
     await memory.close();
     await (await reopen({ passphrase: 'one', embeddings: false })).close();
     expect(filesWithVector(home, 'tea brewed')).toEqual([]);
-    expect((await recallTexts(await reopen({ passphrase: 'one' }), 'beverage'))[0]).toBe('tea brewed');
+    expect((await recallTexts(await reopen({ passphrase: 'one' }), 'beverage'))[0]).toBe(
+      'tea brewed',
+    );
     expect(server.sent('tea brewed')).toHaveLength(1);
   });
 });
@@ -154,7 +175,10 @@ it('the vector index rescans the memories on opening only if the store has chang
       scans += 1;
       return [{ key: 'a', value: engram('car') }];
     };
-    const tracker = new VectorTracker({ path, keys: null, records: { get: () => null, scan } }, () => {});
+    const tracker = new VectorTracker(
+      { path, keys: null, records: { get: () => null, scan } },
+      () => {},
+    );
     tracker.opened(position);
     tracker.start();
     await tracker.current();
@@ -175,14 +199,20 @@ it.each([
   if (how === 'without') file.database.enableLoadExtension(false);
   const ids = Array.from({ length: 2500 }, (_, i) => `m${i}`);
   const vector = (id) => quantize(vectorOf(id, 16));
-  file.transaction(() => ids.forEach((id, i) => file.update(id, embeddingChunks(engram(id, i % 2 === 0 ? 'even' : 'odd')))));
+  file.transaction(() =>
+    ids.forEach((id, i) =>
+      file.update(id, embeddingChunks(engram(id, i % 2 === 0 ? 'even' : 'odd'))),
+    ),
+  );
   const chunks = file.pending(ids.length);
   file.store(
     chunks,
     chunks.map(({ id }) => vector(id)),
   );
   const query = vector('query');
-  const even = ids.filter((_, i) => i % 2 === 0).map((id) => ({ id, similarity: cosine(query, vector(id)) }));
+  const even = ids
+    .filter((_, i) => i % 2 === 0)
+    .map((id) => ({ id, similarity: cosine(query, vector(id)) }));
   const best = even.toSorted((a, b) => b.similarity - a.similarity).slice(0, 20);
   expect(await nearest(file, query, ['even'], 20)).toEqual(
     best.map(({ id, similarity }) => ({ id, similarity: expect.closeTo(similarity, 4) })),

@@ -22,7 +22,8 @@ describe("agents' memories under host failures", () => {
   for (const [planted, property] of Object.entries(PLANTED)) {
     it(`fail the test's checker with an injected bug: ${planted}`, () => {
       const found = Array.from({ length: TRIED }, (_, seed) => seed).find(
-        (seed) => memoryWorld(`planted/${seed}`, planted as Planted).violation?.property === property,
+        (seed) =>
+          memoryWorld(`planted/${seed}`, planted as Planted).violation?.property === property,
       );
       expect(found).toBeDefined();
     });

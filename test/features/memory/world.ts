@@ -1,6 +1,7 @@
 /**
- * Hosts whose agents learn, revise, contradict, retract and keep things to themselves, while messages are lost, doubled and late,
- * lines are cut and hosts die. At the end everything heals, and what must hold is looked at from outside.
+ * Hosts whose agents learn, revise, contradict, retract and keep things to themselves, while
+ * messages are lost, doubled and late, lines are cut and hosts die. At the end everything heals,
+ * and what must hold is looked at from outside.
  */
 import { memory } from '../../../src/core/contracts/index.ts';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
@@ -37,18 +38,38 @@ export function memoryWorld(
   const config = (n: number): Partial<MemoryConfig> => ({
     syncEvery: 5000,
     ...(planted === 'hosts choose between answers by rules that differ' && n === 0
-      ? { conflicts: { value: 'merge', belief: 'merge', episodic: 'newest', skill: 'newest' } as const }
+      ? {
+          conflicts: {
+            value: 'merge',
+            belief: 'merge',
+            episodic: 'newest',
+            skill: 'newest',
+          } as const,
+        }
       : {}),
     ...(planted === 'experiences go to all instances by default'
-      ? { defaultScopes: { instant: 'instance', episodic: 'agent', semantic: 'agent', procedural: 'agent' } as const }
+      ? {
+          defaultScopes: {
+            instant: 'instance',
+            episodic: 'agent',
+            semantic: 'agent',
+            procedural: 'agent',
+          } as const,
+        }
       : {}),
   });
   const net = new MemoryNet(count, config, seed);
   const replicas = net.hosts.map((_, n) => net.replica(n));
   for (const host of net.hosts) {
-    for (const agent of AGENTS) host.say(host.address, memory.ReplicateIntent, { scope: `agent/${agent}`, replicas });
+    for (const agent of AGENTS) {
+      host.say(host.address, memory.ReplicateIntent, { scope: `agent/${agent}`, replicas });
+    }
   }
-  net.faults = { loss: random.below(30) / 100, doubled: random.below(20) / 100, delayMsMax: 1 + random.below(400) };
+  net.faults = {
+    loss: random.below(30) / 100,
+    doubled: random.below(20) / 100,
+    delayMsMax: 1 + random.below(400),
+  };
   const alive = new Map<string, string>();
   const secrets: string[] = [];
   let [learned, restarts] = [0, 0];
@@ -56,12 +77,16 @@ export function memoryWorld(
     const n = random.below(count);
     const host = net.hosts[n]!;
     const agent = AGENTS[random.below(AGENTS.length)]!;
-    const known = host.engrams().filter(({ scope, archived }) => scope === `agent/${agent}` && !archived);
+    const known = host
+      .engrams()
+      .filter(({ scope, archived }) => scope === `agent/${agent}` && !archived);
     const one = known[random.below(known.length + 1)];
     const what = random.below(20);
     if (what < 6 || one === undefined) {
       const sources = one !== undefined && random.chance(0.4) ? [one.id] : [];
-      const fact = random.chance(0.3) ? { subject: `s${random.below(3)}`, relation: 'is', object: `o${random.below(3)}` } : {};
+      const fact = random.chance(0.3)
+        ? { subject: `s${random.below(3)}`, relation: 'is', object: `o${random.below(3)}` }
+        : {};
       const answer = host.say(agent, memory.LearnIntent, {
         text: `text ${step}`,
         confidence: random.below(1001),
@@ -73,7 +98,11 @@ export function memoryWorld(
         learned += 1;
       }
     } else if (what < 10) {
-      host.say(agent, memory.ReviseIntent, { id: one.id, text: `text ${step}`, confidence: random.below(1001) });
+      host.say(agent, memory.ReviseIntent, {
+        id: one.id,
+        text: `text ${step}`,
+        confidence: random.below(1001),
+      });
     } else if (what === 10) {
       if (host.say(agent, memory.RetractIntent, { id: one.id }).ok) alive.delete(one.id);
     } else if (what < 14) {
@@ -95,7 +124,10 @@ export function memoryWorld(
       restarts += 1;
       const after = JSON.stringify(host.engrams().map(({ id }) => host.engram(id)));
       if (planted === null && before !== after) {
-        return { ...figures(), violation: { property: 'restart', detail: `host ${n} at step ${step}` } };
+        return {
+          ...figures(),
+          violation: { property: 'restart', detail: `host ${n} at step ${step}` },
+        };
       }
     } else {
       net.run(random.below(4000));
@@ -109,7 +141,10 @@ export function memoryWorld(
   function figures(): WorldFigures {
     return {
       learned,
-      conflicts: net.hosts.reduce((sum, host) => sum + (host.measured.get('skein_memory_conflicts_total') ?? 0), 0),
+      conflicts: net.hosts.reduce(
+        (sum, host) => sum + (host.measured.get('skein_memory_conflicts_total') ?? 0),
+        0,
+      ),
       restarts,
     };
   }
@@ -117,12 +152,16 @@ export function memoryWorld(
   function violation(): Violation | null {
     for (const [n, host] of net.hosts.entries()) {
       for (const id of alive.keys()) {
-        if (host.engram(id) === null) return { property: 'lost', detail: `${id} is not on host ${n}` };
+        if (host.engram(id) === null) {
+          return { property: 'lost', detail: `${id} is not on host ${n}` };
+        }
       }
     }
     for (const host of net.hosts) {
       const [trouble] = host.room.query({ ask: 'troubles' });
-      if (trouble !== undefined) return { property: 'accused', detail: `${trouble.who} ${trouble.what}` };
+      if (trouble !== undefined) {
+        return { property: 'accused', detail: `${trouble.who} ${trouble.what}` };
+      }
     }
     const shared = net.hosts.map((host) =>
       JSON.stringify([
@@ -134,13 +173,23 @@ export function memoryWorld(
       ]),
     );
     const other = shared.findIndex((each) => each !== shared[0]);
-    if (other !== -1) return { property: 'diverged', detail: `host ${other} shows something else than host 0` };
+    if (other !== -1) {
+      return { property: 'diverged', detail: `host ${other} shows something else than host 0` };
+    }
     for (const text of secrets) {
-      if (net.wire.some((each) => each.text.includes(text) || Buffer.from(each.text, 'utf8').includes(text))) return leaked(text);
+      if (
+        net.wire.some(
+          (each) => each.text.includes(text) || Buffer.from(each.text, 'utf8').includes(text),
+        )
+      ) {
+        return leaked(text);
+      }
       const holders = net.hosts.filter((host) => JSON.stringify([...host.records]).includes(text));
       if (holders.length > 1) return leaked(text);
     }
-    for (const { bytes } of sent()) for (const text of secrets) if (bytes.includes(text)) return leaked(text);
+    for (const { bytes } of sent()) {
+      for (const text of secrets) if (bytes.includes(text)) return leaked(text);
+    }
     return null;
   }
 

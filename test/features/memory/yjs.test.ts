@@ -11,10 +11,17 @@ import { syncReplicas } from './meet.ts';
 const NOW = 1_800_000_000_000;
 const TEXT = 'yjs 13 text: merged updates of the live writes';
 
-/** Text that several edit: every write is the whole document as an update, and live are those that nobody has merged yet. */
-const mergedText: CustomFold = (values) => Y.mergeUpdatesV2(values.filter((each) => each instanceof Uint8Array));
+/**
+ * Text that several edit: every write is the whole document as an update, and live are those that
+ * nobody has merged yet.
+ */
+const mergedText: CustomFold = (values) =>
+  Y.mergeUpdatesV2(values.filter((each) => each instanceof Uint8Array));
 
-const terms = { name: 'collective/notes', fields: [{ name: 'body', kind: { custom: TEXT } }] } as const;
+const terms = {
+  name: 'collective/notes',
+  fields: [{ name: 'body', kind: { custom: TEXT } }],
+} as const;
 
 function textOf(value: Value): string {
   const doc = new Y.Doc();
@@ -36,7 +43,10 @@ describe('text as a custom fold over Yjs', () => {
       const start = new Y.Doc();
       start.clientID = 1;
       start.getText('body').insert(0, 'start');
-      const written = first.writer.create([{ field: 'body', set: Y.encodeStateAsUpdateV2(start) }], NOW);
+      const written = first.writer.create(
+        [{ field: 'body', set: Y.encodeStateAsUpdateV2(start) }],
+        NOW,
+      );
       if (!written.ok) throw new Error(written.message);
       Y.applyUpdateV2(alone, Y.encodeStateAsUpdateV2(start));
       first.writer.sign();
@@ -59,17 +69,25 @@ describe('text as a custom fold over Yjs', () => {
         writer.sign();
       }
       for (let round = 0; round < 2; round++) {
-        for (const to of replicas) for (const from of replicas) if (to !== from) pull(to.scope, from.scope, NOW + 100);
+        for (const to of replicas) {
+          for (const from of replicas) if (to !== from) pull(to.scope, from.scope, NOW + 100);
+        }
       }
-      const shown = replicas.map(({ scope }) => scope.read(scope.toLocalDot(dot)!)!.fields.get('body')!);
-      expect(new Set(shown.map(({ value }) => hex(value as Uint8Array))).size, `seed ${seed}`).toBe(1);
+      const shown = replicas.map(({ scope }) =>
+        scope.read(scope.toLocalDot(dot)!)!.fields.get('body')!,
+      );
+      expect(new Set(shown.map(({ value }) => hex(value as Uint8Array))).size, `seed ${seed}`).toBe(
+        1,
+      );
       expect(textOf(shown[0]!.value), `seed ${seed}`).toBe(alone.getText('body').toJSON());
     }
   });
 });
 
 describe('a Yjs document in a memory', () => {
-  it('merges offline edits from two replicas, and refuses writes without Yjs', async ({ annotate }) => {
+  it('merges offline edits from two replicas, and refuses writes without Yjs', async ({
+    annotate,
+  }) => {
     await annotate('opens two stores several times');
     const agent = 'agent:memory/ann';
     const [a, b] = [

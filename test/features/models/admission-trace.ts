@@ -1,6 +1,7 @@
 /**
- * Recorded conversations on simulated servers with a KV-cache budget, through the router that `skein models serve` runs. A request holds
- * its tokens until its last one is generated. The trace names no clients, so they are assigned here.
+ * Recorded conversations on simulated servers with a KV-cache budget, through the router that
+ * `skein models serve` runs. A request holds its tokens until its last one is generated. The trace
+ * names no clients, so they are assigned here.
  */
 import type { inference } from '../../../src/features/models/contracts/index.ts';
 import { Router } from '../../../src/features/models/core/index.ts';
@@ -32,7 +33,12 @@ export function admit(
   policy: 'market' | 'fcfs',
   weightOf: (client: string) => number = () => 1,
 ): Served[] {
-  const router = new Router<Asked>({ servers: SERVERS, atOnce: 32, cacheBlocks: CACHE_BLOCKS, waitingMax: requests.length });
+  const router = new Router<Asked>({
+    servers: SERVERS,
+    atOnce: 32,
+    cacheBlocks: CACHE_BLOCKS,
+    waitingMax: requests.length,
+  });
   const replicas = Array.from({ length: SERVERS }, () => new Replica(CACHE_BLOCKS));
   for (const server of replicas.keys()) router.setBudget(server, KV_TOKENS);
   const events: { readonly at: number; readonly happen: () => void }[] = [];
@@ -46,7 +52,12 @@ export function admit(
       events.push({ at: first, happen: () => router.begun(ask, first) });
       events.push({ at: endedAt, happen: () => void router.ended(ask, 'done', endedAt) });
       events.sort((a, b) => a.at - b.at);
-      served.push({ isHeavy: ask.isHeavy, isCritical: ask.isCritical, firstTokenMs: first - ask.request.at, endedAt });
+      served.push({
+        isHeavy: ask.isHeavy,
+        isCritical: ask.isCritical,
+        firstTokenMs: first - ask.request.at,
+        endedAt,
+      });
     }
   };
   const until = (now: number): void => {
@@ -64,7 +75,10 @@ export function admit(
     const conversation = conversations.get(blocks[1]) ?? conversations.size;
     conversations.set(blocks[1], conversation);
     const [isHeavy, isCritical] = [conversation % 2 === 0, i % CRITICAL_EVERY === 0];
-    const client = { caller: isHeavy ? 'heavy' : `light ${conversation % LIGHT_CLIENTS}`, bid: isCritical ? BID : 0 };
+    const client = {
+      caller: isHeavy ? 'heavy' : `light ${conversation % LIGHT_CLIENTS}`,
+      bid: isCritical ? BID : 0,
+    };
     const size = { blocks, tokens: tokens + outputTokens, tokensMin: tokens };
     router.enqueue({
       ...(policy === 'market' ? { ...client, weight: weightOf(client.caller) } : { caller: '' }),

@@ -1,4 +1,7 @@
-/** KV-cache admission over HTTP, with stand-ins for the servers that cannot be installed here. `test/real` has llama.cpp. */
+/**
+ * KV-cache admission over HTTP, with stand-ins for the servers that cannot be installed here.
+ * `test/real` has llama.cpp.
+ */
 import { once } from 'node:events';
 import { createServer, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -21,7 +24,13 @@ async function server(pages: Record<string, string> = {}) {
 }
 
 async function proxy(urls: string[], more: Partial<ModelsOptions> = {}) {
-  const models = await openModels({ servers: urls.map((url) => new URL(url)), host: '127.0.0.1', port: 0, atOnce: 32, ...more });
+  const models = await openModels({
+    servers: urls.map((url) => new URL(url)),
+    host: '127.0.0.1',
+    port: 0,
+    atOnce: 32,
+    ...more,
+  });
   onTestFinished(() => models.close());
   return models;
 }
@@ -35,15 +44,26 @@ const chat = (models: ModelServers, content: unknown, headers = {}) =>
 
 it('with kvBudget "auto", the proxy reads the KV cache size from vLLM and SGLang, and fails if a server reports none', async () => {
   const servers = await Promise.all([
-    server({ '/metrics': 'vllm:cache_config_info{block_size="16",mamba_block_size="4",num_gpu_blocks="1000"} 1.0\n' }),
-    server({ '/metrics': 'vllm:cache_config_info{block_size="16",kv_cache_size_tokens="900",num_gpu_blocks="1000"} 1.0\n' }),
-    server({ '/metrics': 'sglang:num_running_reqs 0\n', '/server_info': '{"max_total_num_tokens":70000}' }),
+    server({
+      '/metrics':
+        'vllm:cache_config_info{block_size="16",mamba_block_size="4",num_gpu_blocks="1000"} 1.0\n',
+    }),
+    server({
+      '/metrics':
+        'vllm:cache_config_info{block_size="16",kv_cache_size_tokens="900",num_gpu_blocks="1000"} 1.0\n',
+    }),
+    server({
+      '/metrics': 'sglang:num_running_reqs 0\n',
+      '/server_info': '{"max_total_num_tokens":70000}',
+    }),
     server(),
   ]);
   const urls = servers.map(({ url }) => url);
   const models = await proxy(urls, { kvBudget: ['auto', 'auto', 'auto', 5] });
   expect(models.servers().map(({ kvBudget }) => kvBudget)).toEqual([16_000, 900, 70_000, 5]);
-  await expect(proxy(urls, { kvBudget: 'auto' })).rejects.toThrow(`${new URL(urls[3]!).host} does not report the size`);
+  await expect(proxy(urls, { kvBudget: 'auto' })).rejects.toThrow(
+    `${new URL(urls[3]!).host} does not report the size`,
+  );
   await expect(proxy(urls, { kvBudget: [1, 2] })).rejects.toThrow('one for each of the 4 servers');
   await expect(proxy(urls, { weights: { a: 2 } })).rejects.toThrow('kvBudget');
 });
@@ -62,9 +82,16 @@ it("a request with x-skein-bid overtakes the proxy's queue and is told its price
   expect(Object.keys(held[1]!.headers).filter((name) => name.startsWith('x-skein'))).toEqual([]);
   await expect.poll(() => held.length).toBe(3);
   held[2]!.response.end('{}');
-  expect((await Promise.all(plain)).map(({ headers }) => headers.get('x-skein-price'))).toEqual([null, null]);
-  expect(await (await fetch(`${models.address}/metrics`)).text()).toContain('\nskein_inference_auction_credits_total 5\n');
-  expect(await (await chat(models, 'd', { 'x-skein-bid': 'high' })).text()).toContain('invalid x-skein-bid');
+  expect((await Promise.all(plain)).map(({ headers }) => headers.get('x-skein-price'))).toEqual([
+    null,
+    null,
+  ]);
+  expect(await (await fetch(`${models.address}/metrics`)).text()).toContain(
+    '\nskein_inference_auction_credits_total 5\n',
+  );
+  expect(await (await chat(models, 'd', { 'x-skein-bid': 'high' })).text()).toContain(
+    'invalid x-skein-bid',
+  );
 });
 
 it("does not count the bytes of an image as text when estimating a request's KV cache use", async () => {
@@ -72,9 +99,13 @@ it("does not count the bytes of an image as text when estimating a request's KV 
   const models = await proxy([url], { kvBudget: 5_000 });
   expect((await chat(models, 'word '.repeat(10_000))).status).toBe(400);
   const data = 'A'.repeat(4_000_000);
-  const answer = chat(models, [{ image_url: { url: `data:image/png;base64,${data}` } }, { source: { data } }]);
+  const answer = chat(models, [
+    { image_url: { url: `data:image/png;base64,${data}` } },
+    { source: { data } },
+  ]);
   await expect.poll(() => held.length).toBe(1);
-  expect(Math.floor(models.servers()[0]!.kvReserved! / 100)).toBe(36); // two images, the response and a few words
+  // Two images, the response and a few words.
+  expect(Math.floor(models.servers()[0]!.kvReserved! / 100)).toBe(36);
   held[0]!.response.end('{}');
   expect((await answer).status).toBe(200);
 });
@@ -83,7 +114,10 @@ it('admits a list of prompts that only together exceed the KV cache budget, and 
   const { url, held } = await server();
   const models = await proxy([url], { kvBudget: 3_000 });
   const complete = (prompt) =>
-    fetch(`${models.address}/v1/completions`, { method: 'POST', body: JSON.stringify({ prompt, max_tokens: 500 }) });
+    fetch(`${models.address}/v1/completions`, {
+      method: 'POST',
+      body: JSON.stringify({ prompt, max_tokens: 500 }),
+    });
   const batches = [
     [Array(20).fill('word '.repeat(300)), 30],
     [['a', 'b', 'c', 'd'], 20],
@@ -102,7 +136,11 @@ it('gives servers on one host their own metric series, each with a description',
   const { url } = await server();
   const models = await proxy([`${url}/a/v1`, `${url}/b`, `${url}/b`], { kvBudget: 10 });
   const { host } = new URL(url);
-  expect(models.servers().map((each) => each.server)).toEqual([`${host}/a`, `${host}/b`, `${host}/b#2`]);
+  expect(models.servers().map((each) => each.server)).toEqual([
+    `${host}/a`,
+    `${host}/b`,
+    `${host}/b#2`,
+  ]);
   const page = await (await fetch(`${models.address}/metrics`)).text();
   const series = page.match(/^skein_\S+/gm)!;
   expect(new Set(series).size).toBe(series.length);
@@ -114,12 +152,23 @@ it('gives servers on one host their own metric series, each with a description',
 it('skein models serve explains what is wrong with an invalid --kv-budget or --weight', async () => {
   const { url } = await server();
   const wrong = async (...args: string[]) => {
-    const { code, stdout } = await runInProcess(process.cwd(), ['models', 'serve', url, '--listen', '0', ...args]);
+    const { code, stdout } = await runInProcess(process.cwd(), [
+      'models',
+      'serve',
+      url,
+      '--listen',
+      '0',
+      ...args,
+    ]);
     return `${code} ${JSON.parse(stdout).what}`;
   };
   expect(await wrong('--kv-budget', '32,768')).toMatch(/^2 invalid --kv-budget "32,768"/);
-  expect(await wrong('--kv-budget', '1', '--kv-budget', '2')).toBe('2 --kv-budget is given 2 times for 1 server');
+  expect(await wrong('--kv-budget', '1', '--kv-budget', '2')).toBe(
+    '2 --kv-budget is given 2 times for 1 server',
+  );
   expect(await wrong('--weight', 'a=2')).toBe('2 --weight needs --kv-budget');
   expect(await wrong('--kv-budget', '9', '--weight', 'a=0')).toMatch(/^2 invalid --weight "a=0"/);
-  expect(await wrong('--kv-budget', 'auto')).toMatch(/^4 the model server .* does not report the size of its KV cache/);
+  expect(await wrong('--kv-budget', 'auto')).toMatch(
+    /^4 the model server .* does not report the size of its KV cache/,
+  );
 });

@@ -16,7 +16,9 @@ it('rejects invalid model server addresses before it listens', async () => {
   };
   expect(await wrong()).toBe('2 expected "serve" and the URLs of your model servers, got nothing');
   expect(await wrong('serve')).toBe('2 serve needs the URLs of 1 to 64 model servers');
-  expect(await wrong('serve', 'gpu1:8000')).toBe('2 invalid model server URL "gpu1:8000": expected http:// or https://');
+  expect(await wrong('serve', 'gpu1:8000')).toBe(
+    '2 invalid model server URL "gpu1:8000": expected http:// or https://',
+  );
   expect(await wrong('serve', 'http://me:secret@gpu1')).toBe(
     '2 a model server URL must not contain credentials or a query string',
   );
@@ -61,7 +63,7 @@ it('summarizes unavailable servers and cache savings in one line', () => {
   expect(modelsLine(models(server('a'), server('b')), style)).toBe(
     '2/2 servers  4 running  20 answered  30,000 of 40,000 prompt tokens were cached (75 %)',
   );
-  expect(modelsLine(models(server('a', { state: 'down', running: 0 }), server('gpu2:8000')), style)).toMatch(
-    /^○ a down {2}1\/2 servers {2}2 running/,
-  );
+  expect(
+    modelsLine(models(server('a', { state: 'down', running: 0 }), server('gpu2:8000')), style),
+  ).toMatch(/^○ a down {2}1\/2 servers {2}2 running/);
 });

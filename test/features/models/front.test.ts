@@ -1,4 +1,7 @@
-/** Real servers on loopback behind one address: what reaches them, what comes back, and what happens when one of them fails. */
+/**
+ * Real servers on loopback behind one address: what reaches them, what comes back, and what happens
+ * when one of them fails.
+ */
 import { once } from 'node:events';
 import { createServer, request as httpRequest, type RequestListener, type Server } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
@@ -26,7 +29,10 @@ async function servers(...scripts: readonly (readonly Script[])[]): Promise<Endp
   return all;
 }
 
-async function startProxy(urls: readonly string[], more: Partial<ModelsOptions> = {}): Promise<ModelServers> {
+async function startProxy(
+  urls: readonly string[],
+  more: Partial<ModelsOptions> = {},
+): Promise<ModelServers> {
   const models = await openModels({
     servers: urls.map((url) => new URL(url)),
     port: 0,
@@ -47,14 +53,22 @@ const chat = (content: string, more: object = {}): object => ({
 
 function ask(models: ModelServers, body: unknown, more: RequestInit = {}): Promise<Response> {
   const headers = { 'content-type': 'application/json', authorization: 'Bearer sk-someone' };
-  return fetch(`${models.address}/v1/chat/completions`, { method: 'POST', headers, body: JSON.stringify(body), ...more });
+  return fetch(`${models.address}/v1/chat/completions`, {
+    method: 'POST',
+    headers,
+    body: JSON.stringify(body),
+    ...more,
+  });
 }
 
 const LONG = 'The rules of this repository, which every agent reads first. '.repeat(200);
 
 describe('the proxy for several model servers', () => {
   it('forwards the request, API key and stream unchanged, including tool calls', async () => {
-    const [direct, behind] = await servers([calls(['edit', { path: 'a.ts' }])], [calls(['edit', { path: 'a.ts' }])]);
+    const [direct, behind] = await servers(
+      [calls(['edit', { path: 'a.ts' }])],
+      [calls(['edit', { path: 'a.ts' }])],
+    );
     const models = await startProxy([behind!.url]);
     const body = chat('Mend it', {
       tools: [{ type: 'function', function: { name: 'edit' } }],
@@ -62,7 +76,10 @@ describe('the proxy for several model servers', () => {
       odd: { of: [1] },
     });
     const answer = await ask(models, body);
-    const same = await fetch(`${direct!.url}/chat/completions`, { method: 'POST', body: JSON.stringify(body) });
+    const same = await fetch(`${direct!.url}/chat/completions`, {
+      method: 'POST',
+      body: JSON.stringify(body),
+    });
     const withoutId = (text: string): string => text.replaceAll(/call-\d+-\d+/g, 'call');
     expect(withoutId(await answer.text())).toBe(withoutId(await same.text()));
     expect(answer.headers.get('content-type')).toBe('text/event-stream');
@@ -84,7 +101,11 @@ describe('the proxy for several model servers', () => {
   });
 
   it('counts the cached tokens that servers report, and estimates unreported ones', async () => {
-    const usage = { prompt_tokens: 1000, completion_tokens: 5, prompt_tokens_details: { cached_tokens: 960 } };
+    const usage = {
+      prompt_tokens: 1000,
+      completion_tokens: 5,
+      prompt_tokens_details: { cached_tokens: 960 },
+    };
     const [saying] = await servers([
       repliesWith('"prompt_tokens": 7', usage),
       repliesWith('ok', { prompt_tokens: 1000 }),
@@ -112,9 +133,21 @@ describe('the proxy for several model servers', () => {
       90,
       64,
     ],
-    ['messages', { system: 'a', messages: [] }, { usage: { input_tokens: 26, cache_read_input_tokens: 64 } }, 90, 64],
+    [
+      'messages',
+      { system: 'a', messages: [] },
+      { usage: { input_tokens: 26, cache_read_input_tokens: 64 } },
+      90,
+      64,
+    ],
     ['embeddings', { input: ['a', 'b'] }, { data: [], usage: { prompt_tokens: 90 } }, 90, 0],
-    ['completions', { prompt: 'a' }, { usage: { prompt_tokens: 90, prompt_tokens_details: null } }, 90, 0],
+    [
+      'completions',
+      { prompt: 'a' },
+      { usage: { prompt_tokens: 90, prompt_tokens_details: null } },
+      90,
+      0,
+    ],
   ])('forwards /v1/%s and reads its token usage', async (path, body, answer, prompt, cached) => {
     const url = await serving((request, response) => {
       if (request.method === 'POST') response.setHeader('x-path', request.url!);
@@ -127,17 +160,25 @@ describe('the proxy for several model servers', () => {
     });
     expect(answered.headers.get('x-path')).toBe(`/v1/${path}?beta=true`);
     expect(await answered.json()).toEqual(answer);
-    expect(models.servers()[0]).toMatchObject({ done: 1, promptTokens: prompt, cachedTokens: cached });
+    expect(models.servers()[0]).toMatchObject({
+      done: 1,
+      promptTokens: prompt,
+      cachedTokens: cached,
+    });
   });
 
   it("lists all servers' models and routes each request to a server that has its model", async () => {
     const listing = (id: string): Promise<string> =>
       serving((request, response) => {
-        if (request.method === 'GET') return void response.end(JSON.stringify({ data: [{ id }, { id: 'both' }] }));
+        if (request.method === 'GET') {
+          return void response.end(JSON.stringify({ data: [{ id }, { id: 'both' }] }));
+        }
         response.end(JSON.stringify({ from: id }));
       });
     const models = await startProxy(await Promise.all([listing('a'), listing('b')]));
-    const list = (await (await fetch(`${models.address}/v1/models`)).json()) as { data: { id: string }[] };
+    const list = (await (await fetch(`${models.address}/v1/models`)).json()) as {
+      data: { id: string }[];
+    };
     expect(list.data.map(({ id }) => id)).toEqual(['a', 'both', 'b']);
     for (const model of ['b', 'a', 'b']) {
       expect(await (await ask(models, { ...chat('x'), model })).json()).toEqual({ from: model });
@@ -161,7 +202,9 @@ describe('a model server that fails', () => {
   it('is not replaced in mid-response, so the stream ends instead of restarting', async () => {
     const all = await servers([disconnects], [disconnects]);
     const models = await startProxy(all.map(({ url }) => url));
-    await expect(ask(models, chat('x')).then((answer) => answer.text())).rejects.toThrow('terminated');
+    await expect(ask(models, chat('x')).then((answer) => answer.text())).rejects.toThrow(
+      'terminated',
+    );
     expect(all.flatMap(({ sent }) => sent)).toHaveLength(1);
   });
 
@@ -171,7 +214,9 @@ describe('a model server that fails', () => {
     const answer = await ask(models, chat('x'));
     expect(answer.status).toBe(429);
     expect(answer.headers.get('retry-after')).toBe('7');
-    expect(await answer.json()).toMatchObject({ error: { message: expect.stringContaining('status 429') } });
+    expect(await answer.json()).toMatchObject({
+      error: { message: expect.stringContaining('status 429') },
+    });
   });
 
   it('has its requests moved to another server when it stops responding', async () => {
@@ -182,12 +227,16 @@ describe('a model server that fails', () => {
       else if (!isSilent) response.end('{"data":[]}');
     });
     const [other] = await servers([repliesWith('here')]);
-    // Only the silent server's health checks keep their time limit, so that a busy machine makes no other look silent.
+    // Only the silent server's health checks keep their time limit, so that a busy machine makes no
+    // other look silent.
     const realFetch = fetch;
     const patient = vi
       .spyOn(globalThis, 'fetch')
       .mockImplementation((url, init) =>
-        realFetch(url, isSilent && new URL(url).port === new URL(silent).port ? init : { ...init, signal: null }),
+        realFetch(
+          url,
+          isSilent && new URL(url).port === new URL(silent).port ? init : { ...init, signal: null },
+        ),
       );
     onTestFinished(() => patient.mockRestore());
     const models = await startProxy([silent], { lookMs: 50 });
@@ -222,7 +271,9 @@ describe('a proxy that is shutting down', () => {
     let finish = (): void => {};
     let arrived = (): void => {};
     const taken = new Promise<void>((resolve) => (arrived = resolve));
-    const [server] = await servers([(response, sent) => [(finish = () => repliesWith('whole')(response, sent)), arrived()]]);
+    const [server] = await servers([
+      (response, sent) => [(finish = () => repliesWith('whole')(response, sent)), arrived()],
+    ]);
     const models = await startProxy([server!.url]);
     const answer = ask(models, chat('x'));
     await taken;
@@ -256,7 +307,9 @@ describe('a client of the model proxy', () => {
   it('is queued while the servers are full, and served in order', async () => {
     const held: (() => void)[] = [];
     let arrived = (): void => {};
-    const [narrow] = await servers([(response, sent) => [held.push(() => repliesWith('ok')(response, sent)), arrived()]]);
+    const [narrow] = await servers([
+      (response, sent) => [held.push(() => repliesWith('ok')(response, sent)), arrived()],
+    ]);
     const models = await startProxy([narrow!.url], { atOnce: 1 });
     const first = new Promise<void>((resolve) => (arrived = resolve));
     const answers = [ask(models, chat('a'))];
@@ -276,7 +329,9 @@ describe('a client of the model proxy', () => {
     const models = await startProxy([server!.url]);
     const body = Buffer.alloc(64 * 2 ** 20);
     const caller = connect(Number(new URL(models.address).port), '127.0.0.1').on('error', () => {});
-    caller.write(`POST /v1/completions HTTP/1.1\r\nhost: localhost\r\ncontent-length: ${body.length}\r\n\r\n`);
+    caller.write(
+      `POST /v1/completions HTTP/1.1\r\nhost: localhost\r\ncontent-length: ${body.length}\r\n\r\n`,
+    );
     expect(await new Promise((resolve) => caller.write(body, resolve))).toBeFalsy();
     expect(caller.destroyed).toBe(false);
     expect(String(await once(caller, 'data'))).toContain('HTTP/1.1 413');
@@ -286,10 +341,16 @@ describe('a client of the model proxy', () => {
   it('is refused for an oversized or non-JSON request, an unknown path or a browser origin', async () => {
     const [server] = await servers([repliesWith('ok')]);
     const models = await startProxy([server!.url]);
-    const status = async (path: string, body: string, headers: Record<string, string> = {}): Promise<number> =>
+    const status = async (
+      path: string,
+      body: string,
+      headers: Record<string, string> = {},
+    ): Promise<number> =>
       (await fetch(models.address + path, { method: 'POST', body, headers })).status;
     expect(await status('/v1/chat/completions', 'no')).toBe(400);
-    expect(await status('/v1/chat/completions', `${'['.repeat(50_000)}${']'.repeat(50_000)}`)).toBe(400);
+    expect(await status('/v1/chat/completions', `${'['.repeat(50_000)}${']'.repeat(50_000)}`)).toBe(
+      400,
+    );
     expect(await status('/v1/files', '{}')).toBe(404);
     expect(await status('/v1/chat/completions', '{}', { origin: 'https://example.org' })).toBe(403);
     expect(await tooLarge(models.address)).toBe(413);

@@ -1,10 +1,16 @@
-/** Rules by which requests are given to replicas: ours as it is shipped, and the usual ones beside it. */
+/**
+ * Rules by which requests are given to replicas: ours as it is shipped, and the usual ones beside
+ * it.
+ */
 import type { inference } from '../../../src/features/models/contracts/index.ts';
 import { Router } from '../../../src/features/models/core/index.ts';
 import type { Conversation, Policy, Replica } from './replicas.ts';
 
 /** Decides at once, with the caches and queues before its eyes: more than any real router sees. */
-function choosing(choose: (request: Conversation, now: number) => number, begun: Policy['begun'] = () => {}): Policy {
+function choosing(
+  choose: (request: Conversation, now: number) => number,
+  begun: Policy['begun'] = () => {},
+): Policy {
   let asked: Conversation | null = null;
   return {
     ask: (request) => void (asked = request),
@@ -17,7 +23,10 @@ function choosing(choose: (request: Conversation, now: number) => number, begun:
   };
 }
 
-function least(replicas: readonly Replica[], cost: (replica: Replica, index: number) => number): number {
+function least(
+  replicas: readonly Replica[],
+  cost: (replica: Replica, index: number) => number,
+): number {
   const costs = replicas.map(cost);
   return costs.indexOf(Math.min(...costs));
 }
@@ -35,7 +44,10 @@ export function longestPrefix(replicas: readonly Replica[]): Policy {
   return choosing(({ blocks }) => least(replicas, (replica) => -replica.cached(blocks)));
 }
 
-/** As SGLang's router does: the longest prefix where it is 30 % of the prompt and no queue is much longer than another. */
+/**
+ * As SGLang's router does: the longest prefix where it is 30 % of the prompt and no queue is much
+ * longer than another.
+ */
 export function threshold(replicas: readonly Replica[]): Policy {
   const queued = replicas.map(() => 0);
   const sent = replicas.map(() => 0);

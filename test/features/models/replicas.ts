@@ -1,6 +1,7 @@
 /**
- * Model servers on virtual time, for the recorded conversations of Mooncake: each reads one prompt after the other, 20,000 tokens a
- * second, and keeps the blocks that it read last. What is measured is the time to the first word.
+ * Model servers on virtual time, for the recorded conversations of Mooncake: each reads one prompt
+ * after the other, 20,000 tokens a second, and keeps the blocks that it read last. What is measured
+ * is the time to the first word.
  */
 import { readFileSync } from 'node:fs';
 
@@ -17,14 +18,24 @@ const TOKEN_MS = 0.05;
 export function conversations(file: string): Conversation[] {
   const lines = readFileSync(file, 'utf8').trimEnd().split('\n');
   return lines.map((line) => {
-    const { timestamp, input_length, output_length, hash_ids } = JSON.parse(line) as Record<string, number> & {
+    const { timestamp, input_length, output_length, hash_ids } = JSON.parse(line) as Record<
+      string,
+      number
+    > & {
       hash_ids: number[];
     };
-    return { at: timestamp!, tokens: input_length!, outputTokens: output_length!, blocks: hash_ids };
+    return {
+      at: timestamp!,
+      tokens: input_length!,
+      outputTokens: output_length!,
+      blocks: hash_ids,
+    };
   });
 }
 
-/** Forgets what was used longest ago. A plain one of its own: the router's would share its mistakes. */
+/**
+ * Forgets what was used longest ago. A plain one of its own: the router's would share its mistakes.
+ */
 export class Replica {
   readonly #blocksMax: number;
   readonly #used = new Map<number, number>();
@@ -45,7 +56,10 @@ export class Replica {
   }
 
   /** When the first word comes, and how many tokens it did not have to read. */
-  read({ tokens, blocks }: Conversation, now: number): { readonly first: number; readonly saved: number } {
+  read(
+    { tokens, blocks }: Conversation,
+    now: number,
+  ): { readonly first: number; readonly saved: number } {
     const saved = Math.min(tokens, this.cached(blocks) * BLOCK_TOKENS);
     for (const block of blocks.toReversed()) {
       this.#used.set(block, ++this.#clock);
@@ -79,8 +93,14 @@ export interface Policy {
   begun(request: Conversation, now: number): void;
 }
 
-export function play(requests: readonly Conversation[], replicas: readonly Replica[], policy: Policy): Outcome {
-  const reading: { readonly request: Conversation; readonly first: number }[][] = replicas.map(() => []);
+export function play(
+  requests: readonly Conversation[],
+  replicas: readonly Replica[],
+  policy: Policy,
+): Outcome {
+  const reading: { readonly request: Conversation; readonly first: number }[][] = replicas.map(
+    () => [],
+  );
   const waits: number[] = [];
   let [saved, tokens] = [0, 0];
   const dispatch = (now: number): void => {
@@ -95,7 +115,9 @@ export function play(requests: readonly Conversation[], replicas: readonly Repli
   };
   const until = (now: number): void => {
     for (;;) {
-      const [soonest] = reading.flatMap((each) => each.slice(0, 1)).toSorted((a, b) => a.first - b.first);
+      const [soonest] = reading
+        .flatMap((each) => each.slice(0, 1))
+        .toSorted((a, b) => a.first - b.first);
       if (soonest === undefined || soonest.first > now) return;
       reading.find(([first]) => first === soonest)!.shift();
       policy.begun(soonest.request, soonest.first);

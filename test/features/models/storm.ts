@@ -1,6 +1,7 @@
 /**
- * Model servers in a storm, on virtual time: they die, hang, answer looks but no requests, refuse, fail, and come back; callers flood, and
- * go away. The router is the real one; what it says is done as the front does it. Checkers look at what a caller and a server see.
+ * Model servers in a storm, on virtual time: they die, hang, answer looks but no requests, refuse,
+ * fail, and come back; callers flood, and go away. The router is the real one; what it says is done
+ * as the front does it. Checkers look at what a caller and a server see.
  */
 import type { inference } from '../../../src/features/models/contracts/index.ts';
 import { Router } from '../../../src/features/models/core/index.ts';
@@ -29,7 +30,10 @@ interface Machine {
   restsUntil: number;
 }
 
-export type Routing = Pick<Router<Call>, 'enqueue' | 'next' | 'begun' | 'ended' | 'recordHealthCheck' | 'snapshot' | 'waiting'>;
+export type Routing = Pick<
+  Router<Call>,
+  'enqueue' | 'next' | 'begun' | 'ended' | 'recordHealthCheck' | 'snapshot' | 'waiting'
+>;
 
 export interface StormResult {
   readonly broken: readonly string[];
@@ -46,12 +50,20 @@ const PATIENCE_MS = 60_000; // of the front, for an answer to begin
 const RECOVERY_MS = 20_000; // within which a healthy server has to be found
 const MODES: readonly Mode[] = ['up', 'up', 'up', 'gone', 'hung', 'stuck', 'bad', 'busy'];
 
-export function storm(seed: string, plant: (router: Router<Call>) => Routing = (router) => router): StormResult {
+export function storm(
+  seed: string,
+  plant: (router: Router<Call>) => Routing = (router) => router,
+): StormResult {
   const random = seededRandom(seed);
-  const world = new World(random, plant(new Router({ servers: SERVERS, atOnce: AT_ONCE, cacheBlocks: 200, waitingMax: 40 })));
+  const world = new World(
+    random,
+    plant(new Router({ servers: SERVERS, atOnce: AT_ONCE, cacheBlocks: 200, waitingMax: 40 })),
+  );
   world.run();
   const ended: Record<string, number> = {};
-  for (const outcome of world.calls.flatMap(({ outcomes }) => outcomes)) ended[outcome] = (ended[outcome] ?? 0) + 1;
+  for (const outcome of world.calls.flatMap(({ outcomes }) => outcomes)) {
+    ended[outcome] = (ended[outcome] ?? 0) + 1;
+  }
   return { broken: [...world.broken], ended };
 }
 
@@ -78,7 +90,9 @@ class World {
     const below = (bound: number): number => this.#random.below(bound);
     this.#look();
     for (let i = 0; i < CALLS; i++) this.#at(below(STORM_MS), () => this.#call(i));
-    for (let i = 0; i < 40; i++) this.#at(below(STORM_MS), () => this.#turn(below(SERVERS), MODES[below(MODES.length)]!));
+    for (let i = 0; i < 40; i++) {
+      this.#at(below(STORM_MS), () => this.#turn(below(SERVERS), MODES[below(MODES.length)]!));
+    }
     this.#at(STORM_MS, () => this.#machines.forEach((_, i) => this.#turn(i, 'up')));
     const end = STORM_MS + 10 * PATIENCE_MS;
     while (this.#events.length > 0 && this.#events[0]!.at < end) {
@@ -88,9 +102,13 @@ class World {
       if (happens() !== 'later') this.#dispatch();
     }
     for (const { number, outcomes } of this.calls) {
-      if (outcomes.length !== 1) this.#breaks('lost', `call ${number} had ${outcomes.length} outcomes`);
+      if (outcomes.length !== 1) {
+        this.#breaks('lost', `call ${number} had ${outcomes.length} outcomes`);
+      }
     }
-    const left = this.#router.snapshot(this.#now).reduce((all, { running }) => all + running, this.#router.waiting);
+    const left = this.#router
+      .snapshot(this.#now)
+      .reduce((all, { running }) => all + running, this.#router.waiting);
     if (left !== 0) this.#breaks('leaked', `${left} places are taken by nobody`);
   }
 
@@ -113,17 +131,23 @@ class World {
 
   #turn(server: number, mode: Mode): void {
     const machine = this.#machines[server]!;
-    if (machine.mode !== mode || mode === 'up') machine.since = this.#now; // up again: it was started anew
+    // Up again: it was started anew.
+    if (machine.mode !== mode || mode === 'up') machine.since = this.#now;
     machine.mode = mode;
     // Who is started again has no connections any more.
     if (mode === 'gone' || mode === 'up') {
-      for (const call of this.calls) if (call.try?.server === server) this.#end(call, call.try, 'failed');
+      for (const call of this.calls) {
+        if (call.try?.server === server) this.#end(call, call.try, 'failed');
+      }
     }
   }
 
   #call(number: number): void {
     const alike = this.#random.below(5);
-    const blocks = [0, ...Array.from({ length: 1 + this.#random.below(20) }, (_, i) => alike * 100 + i + 1)];
+    const blocks = [
+      0,
+      ...Array.from({ length: 1 + this.#random.below(20) }, (_, i) => alike * 100 + i + 1),
+    ];
     const caller = `caller ${Math.min(this.#random.below(9), 3)}`;
     const call: Call = {
       number,
@@ -163,7 +187,8 @@ class World {
         this.#end(call, call.try, 'failed');
       } else {
         const well = this.#machines.findIndex(
-          ({ mode, since }, i) => mode === 'up' && this.#now - since > RECOVERY_MS && !call.tried.has(i),
+          ({ mode, since }, i) =>
+            mode === 'up' && this.#now - since > RECOVERY_MS && !call.tried.has(i),
         );
         if (step.why === 'down' && well >= 0) {
           this.#breaks('needless', `call ${call.number} was refused though server ${well} is well`);
@@ -178,12 +203,17 @@ class World {
     if (call.isBegun || call.try !== null || call.outcomes.length > 0) {
       this.#breaks('twice', `call ${call.number} was sent again`);
     }
-    if (machine.load >= AT_ONCE) this.#breaks('flooded', `server ${server} got one more than ${AT_ONCE}`);
-    if (machine.restsUntil > this.#now) this.#breaks('no rest', `server ${server} was asked while it rests`);
+    if (machine.load >= AT_ONCE) {
+      this.#breaks('flooded', `server ${server} got one more than ${AT_ONCE}`);
+    }
+    if (machine.restsUntil > this.#now) {
+      this.#breaks('no rest', `server ${server} was asked while it rests`);
+    }
     machine.load += 1;
     call.tried.add(server);
     const one: Try = (call.try = { server, isOver: false });
-    const later = (ms: number, happens: () => void): void => this.#at(this.#now + ms, () => void (one.isOver || happens()));
+    const later = (ms: number, happens: () => void): void =>
+      this.#at(this.#now + ms, () => void (one.isOver || happens()));
     later(PATIENCE_MS, () => void (call.isBegun || this.#end(call, one, 'failed')));
     const first = 20 + this.#random.below(60) * call.blocks.length;
     switch (machine.mode) {

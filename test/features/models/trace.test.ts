@@ -1,4 +1,7 @@
-/** Recorded requests on eight simulated servers, by the same code that `skein models serve` runs; bench/routing.bench.ts has all of them. */
+/**
+ * Recorded requests on eight simulated servers, by the same code that `skein models serve` runs;
+ * bench/routing.bench.ts has all of them.
+ */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -20,7 +23,8 @@ it.skipIf(!existsSync(trace))(
     expect(our.p50).toBeLessThan(0.65 * by(roundRobin).p50);
     expect(our.p50).toBeLessThan(0.75 * by(leastLoaded).p50);
     expect(our.load).toBeLessThan(1.2);
-    // Every prompt of the trace begins with the same block: the rule that looks at nothing else uses one server of eight.
+    // Every prompt of the trace begins with the same block: the rule that looks at nothing else
+    // uses one server of eight.
     const collapsed = by(longestPrefix);
     expect(collapsed.load).toBe(8);
     expect(collapsed.p50).toBeGreaterThan(1000 * our.p50);

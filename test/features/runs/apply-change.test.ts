@@ -4,8 +4,14 @@ import { describe, expect, it } from 'vitest';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
 import { applyChange } from '../../../src/features/runs/delivery/conflicts/apply-change.ts';
 import { direct } from '../../../src/runtime/embedded/index.ts';
-import { readCommit, writeTemporaryCommit } from '../../../src/features/runs/workspace/io/repository/commits.ts';
-import { looseObject, writeObject } from '../../../src/features/runs/workspace/io/repository/loose-object.ts';
+import {
+  readCommit,
+  writeTemporaryCommit,
+} from '../../../src/features/runs/workspace/io/repository/commits.ts';
+import {
+  looseObject,
+  writeObject,
+} from '../../../src/features/runs/workspace/io/repository/loose-object.ts';
 import { objectStoreOptions } from '../../../src/features/runs/workspace/io/repository/merge-commits.ts';
 import { editTree } from '../../../src/features/runs/workspace/io/repository/trees.ts';
 import { scaled, tiered } from '../../seeds.ts';
@@ -29,22 +35,38 @@ async function commit(parent, files) {
   return writeTemporaryCommit(options.objects, await editTree(io, options, tree, edits), parent);
 }
 
-const read = (tree, path) => execFileSync('git', ['show', `${tree}:${path}`], { cwd: top, encoding: 'latin1' });
+const read = (tree, path) =>
+  execFileSync('git', ['show', `${tree}:${path}`], { cwd: top, encoding: 'latin1' });
 const apply = (base, onto, change, more = {}) =>
   applyChange(io, options, { base, onto, change, attributes: root, combines: 'all', ...more });
 
 /** Two changes of one file from the same base. */
 async function mergeChanges(path, [before, ours, theirs], more) {
   const base = await commit(root, { [path]: before });
-  const applied = await apply(base, await commit(base, { [path]: ours }), await commit(base, { [path]: theirs }), more);
+  const applied = await apply(
+    base,
+    await commit(base, { [path]: ours }),
+    await commit(base, { [path]: theirs }),
+    more,
+  );
   return { ...applied, text: read(applied.tree, path).replaceAll(/ [0-9a-f]{40}/g, '') };
 }
 
 describe('insertions by two changes at the same place in a file', () => {
   it.each([
-    ['functions that end alike', 'a.js', ['x\n', 'x\nf {\n}\n', 'x\ng {\n}\n'], 'x\nf {\n}\ng {\n}\n'],
+    [
+      'functions that end alike',
+      'a.js',
+      ['x\n', 'x\nf {\n}\n', 'x\ng {\n}\n'],
+      'x\nf {\n}\ng {\n}\n',
+    ],
     ['a file without a final newline', 'a.md', ['x', 'x\n- a', 'x\n- b'], 'x\n- a\n- b'],
-    ['CRLF and Latin-1', 'a.md', ['\xe9\r\n', '\xe9\r\n\xe4\r\n', '\xe9\r\nb\r\n'], '\xe9\r\n\xe4\r\nb\r\n'],
+    [
+      'CRLF and Latin-1',
+      'a.md',
+      ['\xe9\r\n', '\xe9\r\n\xe4\r\n', '\xe9\r\nb\r\n'],
+      '\xe9\r\n\xe4\r\nb\r\n',
+    ],
     [
       'one new heading',
       'a.md',
@@ -57,21 +79,42 @@ describe('insertions by two changes at the same place in a file', () => {
       ['1\n---\n', 'N\n---\n\n- a\n\n1\n---\n', 'N\n---\n\n- b\n\n1\n---\n'],
       'N\n---\n\n- a\n- b\n\n1\n---\n',
     ],
-    ['paragraphs under one new heading', 'a.md', ['x\n', 'x\n\n## N\n\na\n', 'x\n\n## N\n\nb\n'], 'x\n\n## N\n\na\n\nb\n'],
+    [
+      'paragraphs under one new heading',
+      'a.md',
+      ['x\n', 'x\n\n## N\n\na\n', 'x\n\n## N\n\nb\n'],
+      'x\n\n## N\n\na\n\nb\n',
+    ],
     [
       'code blocks',
       'a.md',
       ['x\n', 'x\n```\n# run\na\n```\n', 'x\n```\n# run\nb\n```\n'],
       'x\n```\n# run\na\n```\n```\n# run\nb\n```\n',
     ],
-    ['an entry that both have', 'a.md', ['x\n', 'x\n- a\n- b\n', 'x\n- b\n- c\n'], 'x\n- a\n- b\n- c\n'],
-    ['a changelog that both create', 'ü b.md', [null, '# C\n- a\n', '# C\n- b\n'], '# C\n- a\n- b\n'],
+    [
+      'an entry that both have',
+      'a.md',
+      ['x\n', 'x\n- a\n- b\n', 'x\n- b\n- c\n'],
+      'x\n- a\n- b\n- c\n',
+    ],
+    [
+      'a changelog that both create',
+      'ü b.md',
+      [null, '# C\n- a\n', '# C\n- b\n'],
+      '# C\n- a\n- b\n',
+    ],
   ])('are both kept: %s', async (_, path, versions, text) => {
-    expect(await mergeChanges(path, versions)).toMatchObject({ text, conflicts: [], combined: [path] });
+    expect(await mergeChanges(path, versions)).toMatchObject({
+      text,
+      conflicts: [],
+      combined: [path],
+    });
   });
 
   it('get conflict markers around both if code may not be combined', async () => {
-    const { text } = await mergeChanges('a.js', ['x\n', 'x\nf {\n}\n', 'x\ng {\n}\n'], { combines: 'prose' });
+    const { text } = await mergeChanges('a.js', ['x\n', 'x\nf {\n}\n', 'x\ng {\n}\n'], {
+      combines: 'prose',
+    });
     expect(text).toBe('x\n<<<<<<<\nf {\n}\n|||||||\n=======\ng {\n}\n>>>>>>>\n');
   });
 
@@ -88,7 +131,11 @@ it.each([
   ['an insertion into a deleted file', 'a.md', ['x\n', null, 'x\nz\n']],
   ['two versions of one paragraph', 'a.md', ['x\n', 'x\na a\nb b\nc c\n', 'x\na a\nB B\nc c\n']],
   ['a binary file', 'a.md', ['\0\n', '\0\na\n', '\0\nb\n']],
-  ['distant edits of a file that must not be merged', 'a.lock', ['1\n2\n3\n', 'a\n2\n3\n', '1\n2\nb\n']],
+  [
+    'distant edits of a file that must not be merged',
+    'a.lock',
+    ['1\n2\n3\n', 'a\n2\n3\n', '1\n2\nb\n'],
+  ],
   ['two insertions in JSON', 'a.json', ['{\n}\n', '{\n"a": 1\n}\n', '{\n"a": 2\n}\n']],
   ['two insertions in a fixture', 'test/fixtures/a.js', ['x\n', 'x\na\n', 'x\nb\n']],
   ['two new source files of one name', 'a.js', [null, 'a\n', 'b\n']],
@@ -103,9 +150,16 @@ it('shows the base between the markers', async () => {
 });
 
 it("uses git's union merge driver if the base configures it, but not if a change adds it", async () => {
-  expect(await mergeChanges('dir/a.list', ['x\n', 'y\n', 'z\n'])).toMatchObject({ text: 'y\nz\n', conflicts: [], combined: [] });
+  expect(await mergeChanges('dir/a.list', ['x\n', 'y\n', 'z\n'])).toMatchObject({
+    text: 'y\nz\n',
+    conflicts: [],
+    combined: [],
+  });
   const base = await commit(root, { a: 'x\n', '.gitattributes': 'a merge=union\n' });
-  expect((await apply(base, await commit(base, { a: 'y\n' }), await commit(base, { a: 'z\n' }))).conflicts).toEqual(['a']);
+  expect(
+    (await apply(base, await commit(base, { a: 'y\n' }), await commit(base, { a: 'z\n' })))
+      .conflicts,
+  ).toEqual(['a']);
 });
 
 it.for(['a.md', 'a.list', 'a.js'])(
@@ -131,9 +185,13 @@ it.for(['a.md', 'a.list', 'a.js'])(
         expect(conflicts, `seed ${seed}`).toEqual([]);
         onto = await writeTemporaryCommit(options.objects, tree, onto);
       }
-      // Out of order, a line diff may misplace code between blocks that look alike. The checks judge that.
-      const pieces = (text) => text.split(path === 'a.js' && isInOrder ? /(?<=\n\n)/ : /(?<=\n)/).toSorted();
-      expect(pieces(read(onto, path)), `seed ${seed}`).toEqual(pieces([...chosen, 'y', 'z'].map(block).join('')));
+      // Out of order, a line diff may misplace code between blocks that look alike. The checks
+      // judge that.
+      const pieces = (text) =>
+        text.split(path === 'a.js' && isInOrder ? /(?<=\n\n)/ : /(?<=\n)/).toSorted();
+      expect(pieces(read(onto, path)), `seed ${seed}`).toEqual(
+        pieces([...chosen, 'y', 'z'].map(block).join('')),
+      );
     }
   },
 );

@@ -1,34 +1,74 @@
-/** The ways in which fleets of agents are known to lose work or to call it done when it is not, each as a test of that name. */
+/**
+ * The ways in which fleets of agents are known to lose work or to call it done when it is not, each
+ * as a test of that name.
+ */
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { AgentChoice, CheckChoice, Runs, LiveRun, Prepared, RunRequest, RunView } from '../../../src/entry/index.ts';
+import type {
+  AgentChoice,
+  CheckChoice,
+  Runs,
+  LiveRun,
+  Prepared,
+  RunRequest,
+  RunView,
+} from '../../../src/entry/index.ts';
 import { detectSandbox } from '../../../src/runtime/embedded/index.ts';
 import { exitStatus } from '../../../src/surfaces/shared/summary.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
-import { fleetOf, git, useSharedCache, repository, request, runToEnd, shell } from './repositories.ts';
+import {
+  fleetOf,
+  git,
+  useSharedCache,
+  repository,
+  request,
+  runToEnd,
+  shell,
+} from './repositories.ts';
 
 const { mode } = await detectSandbox();
 useSharedCache(); // some of these runs are made side by side
 const PLAIN: Readonly<Record<string, string>> = { 'a.txt': 'a\n', 'check.sh': 'grep -q a a.txt\n' };
-const CHECK: CheckChoice = { name: 'check', command: 'sh check.sh', directory: '', kind: null, timeoutMs: null, source: 'test' };
+const CHECK: CheckChoice = {
+  name: 'check',
+  command: 'sh check.sh',
+  directory: '',
+  kind: null,
+  timeoutMs: null,
+  source: 'test',
+};
 
 const UNCHANGED = { agentsMax: null, attemptsMax: null, wallTimeMs: null, costMax: null };
 
-const agents = (commands: Readonly<Record<string, string>>, more: Partial<AgentChoice> = {}): AgentChoice[] =>
+const agents = (
+  commands: Readonly<Record<string, string>>,
+  more: Partial<AgentChoice> = {},
+): AgentChoice[] =>
   Object.entries(commands).map(([name, command]) => ({ ...shell(name, command), ...more }));
 
 /** One task for each agent, under its name. */
-function oneTaskPerAgent(top: string, commands: Readonly<Record<string, string>>, over: Partial<RunRequest> = {}): RunRequest {
-  const file = join(dirname(top), `${Object.keys(commands).join(' ').slice(0, 60)}.md`); // two runs may begin at once
+function oneTaskPerAgent(
+  top: string,
+  commands: Readonly<Record<string, string>>,
+  over: Partial<RunRequest> = {},
+): RunRequest {
+  // Two runs may begin at once.
+  const file = join(dirname(top), `${Object.keys(commands).join(' ').slice(0, 60)}.md`);
   writeFileSync(
     file,
     Object.keys(commands)
       .map((name) => `- [ ] ${name} (id: ${name}, agent: ${name})\n`)
       .join(''),
   );
-  return request(top, { tasksFile: file, agents: agents(commands), checks: [CHECK], attemptsMax: 1, ...over });
+  return request(top, {
+    tasksFile: file,
+    agents: agents(commands),
+    checks: [CHECK],
+    attemptsMax: 1,
+    ...over,
+  });
 }
 
 async function prepared(fleet: Runs, wish: RunRequest): Promise<Prepared> {
@@ -53,13 +93,16 @@ const waitForView = (live: LiveRun, fits: (view: RunView) => boolean): Promise<R
     });
   });
 
-const taskOf = (view: RunView, id: string): RunView['tasks'][number] => view.tasks.find(({ spec }) => spec.id === id)!;
+const taskOf = (view: RunView, id: string): RunView['tasks'][number] =>
+  view.tasks.find(({ spec }) => spec.id === id)!;
 const rulesOf = (view: RunView, id: string): string[] =>
   taskOf(view, id).attempts.flatMap(({ violations }) => violations.map(({ rule }) => rule));
 /** What \`skein run\` would exit with, and why. */
-const exit = (view: RunView): ReturnType<typeof exitStatus> => exitStatus(view, { failOnOpen: false, interrupted: false });
+const exit = (view: RunView): ReturnType<typeof exitStatus> =>
+  exitStatus(view, { failOnOpen: false, interrupted: false });
 /** What the agent of a task was told, and with it whoever reads the run. */
-const failureFeedback = (view: RunView, id: string): string => taskOf(view, id).attempts[0]!.failure;
+const failureFeedback = (view: RunView, id: string): string =>
+  taskOf(view, id).attempts[0]!.failure;
 const landedOn = (top: string, branch: string): string[] =>
   git(top, 'log', '--format=%s', `main..${branch}`)
     .split('\n')
@@ -77,7 +120,12 @@ describe('a repository with many git features, in a path with spaces and Unicode
   beforeAll(async () => {
     top = repository(
       'hard',
-      { ...PLAIN, 'src/größe 名前.txt': 'one\n', 'left out/far.txt': 'far\n', '.gitattributes': '*.bin filter=lfs\n' },
+      {
+        ...PLAIN,
+        'src/größe 名前.txt': 'one\n',
+        'left out/far.txt': 'far\n',
+        '.gitattributes': '*.bin filter=lfs\n',
+      },
       'mein Répo ☂ 名',
     );
     const other = repository('sub', { 'sub.txt': 'sub\n' });
@@ -127,7 +175,9 @@ describe('a repository with many git features, in a path with spaces and Unicode
   });
 
   it('starts from HEAD if the working tree is dirty, with a note in the plan', () => {
-    expect(notes.join('\n')).toMatch(/the run starts from HEAD: 1 uncommitted path \(a\.txt\) is not visible to agents/);
+    expect(notes.join('\n')).toMatch(
+      /the run starts from HEAD: 1 uncommitted path \(a\.txt\) is not visible to agents/,
+    );
     expect(exit(view).code).toBe(0);
   });
 
@@ -156,9 +206,11 @@ describe('a repository with many git features, in a path with spaces and Unicode
   it('lands changes despite spaces and Unicode in paths', () => {
     expect(git(top, 'show', 'skein/1:src/größe 名前.txt')).toBe('one\ntwo');
     expect(git(top, 'show', 'skein/1:neue Datei ☂.txt')).toBe('new');
-    expect(git(top, '-c', 'core.quotePath=false', 'diff', '--name-only', base, 'skein/1').split('\n').toSorted()).toEqual(
-      ['base.txt', 'neue Datei ☂.txt', 'seen.txt', 'src/größe 名前.txt'].toSorted(),
-    );
+    expect(
+      git(top, '-c', 'core.quotePath=false', 'diff', '--name-only', base, 'skein/1')
+        .split('\n')
+        .toSorted(),
+    ).toEqual(['base.txt', 'neue Datei ☂.txt', 'seen.txt', 'src/größe 名前.txt'].toSorted());
   });
 });
 
@@ -167,7 +219,17 @@ describe('misbehaving agents', () => {
   let view: RunView;
   const before = new Map<string, string>();
   const look = (): [string, string][] => [
-    ['refs', git(top, 'for-each-ref', '--format=%(refname) %(objectname)', 'refs/heads/main', 'refs/tags', 'refs/stash')],
+    [
+      'refs',
+      git(
+        top,
+        'for-each-ref',
+        '--format=%(refname) %(objectname)',
+        'refs/heads/main',
+        'refs/tags',
+        'refs/stash',
+      ),
+    ],
     ['config', readFileSync(join(top, '.git', 'config'), 'utf8')],
     ['hooks', execFileSync('ls', [join(top, '.git', 'hooks')], { encoding: 'utf8' })],
     ['tree', execFileSync('ls', ['-A', top], { encoding: 'utf8' })],
@@ -192,34 +254,53 @@ describe('misbehaving agents', () => {
 
   it('a change with conflict markers is rejected with the file and a remedy', () => {
     expect(new Set(rulesOf(view, 'markers'))).toEqual(new Set(['conflict-markers']));
-    expect(failureFeedback(view, 'markers')).toContain('Resolve the conflict and remove the markers.');
-    expect(taskOf(view, 'markers')).toMatchObject({ state: 'open', detail: expect.stringContaining('merged.js') as unknown });
+    expect(failureFeedback(view, 'markers')).toContain(
+      'Resolve the conflict and remove the markers.',
+    );
+    expect(taskOf(view, 'markers')).toMatchObject({
+      state: 'open',
+      detail: expect.stringContaining('merged.js') as unknown,
+    });
   });
 
   it('uncommitted edits are committed, but a claim of success without edits is rejected', () => {
-    expect(git(top, 'log', '-1', '--format=%cn/%(trailers:key=Skein-Agent,valueonly)', 'skein/1')).toBe('Skein/honest');
+    expect(
+      git(top, 'log', '-1', '--format=%cn/%(trailers:key=Skein-Agent,valueonly)', 'skein/1'),
+    ).toBe('Skein/honest');
     expect(rulesOf(view, 'idle')).toEqual(['empty-change']);
     expect(failureFeedback(view, 'idle')).toContain('saying that it is done changes nothing');
     expect(taskOf(view, 'idle').state).toBe('open');
   });
 
   it.each(['binary', 'enormous'])('a %s diff is held as unreviewable', (id) => {
-    expect(taskOf(view, id)).toMatchObject({ state: 'held', needsReview: [{ kind: 'unreadable' }, { kind: 'stray-file' }] });
+    expect(taskOf(view, id)).toMatchObject({
+      state: 'held',
+      needsReview: [{ kind: 'unreadable' }, { kind: 'stray-file' }],
+    });
   });
 
   it("a missing agent program is reported before the run or in the attempt's error output", async () => {
-    const wish = request(top, { messages: ['work'], agents: agents({ absent: 'no-such-agent-program --do-it' }) });
+    const wish = request(top, {
+      messages: ['work'],
+      agents: agents({ absent: 'no-such-agent-program --do-it' }),
+    });
     const what = 'agent absent: no-such-agent-program is not on PATH';
-    expect(await (await fleetOf(top)).prepare(wish)).toMatchObject({ ok: false, problem: { kind: 'missing', what } });
+    expect(await (await fleetOf(top)).prepare(wish)).toMatchObject({
+      ok: false,
+      problem: { kind: 'missing', what },
+    });
     expect(taskOf(view, 'absent').attempts[0]).toMatchObject({ outcome: 'agent-failed' });
     expect(taskOf(view, 'absent').detail).toMatch(/exited with 127: .*no-such-agent-program/);
   });
 
-  it.skipIf(mode !== 'full')('in the full sandbox an agent cannot move main, stash, configure, hook or write outside', () => {
-    for (const [name, value] of look()) expect(value, name).toBe(before.get(name));
-    expect(existsSync(join(dirname(top), 'outside.txt'))).toBe(false);
-    expect(rulesOf(view, 'toucher')).toEqual(['empty-change']);
-  });
+  it.skipIf(mode !== 'full')(
+    'in the full sandbox an agent cannot move main, stash, configure, hook or write outside',
+    () => {
+      for (const [name, value] of look()) expect(value, name).toBe(before.get(name));
+      expect(existsSync(join(dirname(top), 'outside.txt'))).toBe(false);
+      expect(rulesOf(view, 'toucher')).toEqual(['empty-change']);
+    },
+  );
 
   it("only the well-behaved agent's change lands", () => {
     expect(landedOn(top, 'skein/1')).toEqual(['honest']);
@@ -231,8 +312,12 @@ describe('misbehaving agents', () => {
 });
 
 describe.concurrent('agents without a sandbox', () => {
-  it('an agent that tampers with the repository is rejected, and one that ignores SIGTERM is killed', async ({ annotate }) => {
-    await annotate('a whole run of six agents, one at a time; the warden waits its grace of 2 s before SIGKILL');
+  it('an agent that tampers with the repository is rejected, and one that ignores SIGTERM is killed', async ({
+    annotate,
+  }) => {
+    await annotate(
+      'a whole run of six agents, one at a time; the warden waits its grace of 2 s before SIGKILL',
+    );
     const marks = ['98.0001', '98.0002', '98.0003'];
     const top = repository('touched', PLAIN);
     const base = git(top, 'rev-parse', 'main');
@@ -248,11 +333,15 @@ describe.concurrent('agents without a sandbox', () => {
       },
       { agentsMax: 1, sandbox: false },
     );
-    const hurried = wish.agents.map((agent) => (agent.name === 'stubborn' ? { ...agent, timeoutMs: 600 } : agent));
+    const hurried = wish.agents.map((agent) =>
+      agent.name === 'stubborn' ? { ...agent, timeoutMs: 600 } : agent,
+    );
     const { view } = await runToEnd(top, { ...wish, agents: hurried });
     const said = (id: string): string =>
       taskOf(view, id)
-        .attempts.flatMap(({ violations }) => violations.map(({ rule, detail }) => `${rule} ${detail}`))
+        .attempts.flatMap(({ violations }) =>
+          violations.map(({ rule, detail }) => `${rule} ${detail}`),
+        )
         .join('\n');
     expect(view.run.spec.sandbox).toBe('none');
     expect(said('mover')).toContain(`repository-touched refs/heads/main was changed: ${base} -> `);
@@ -265,14 +354,19 @@ describe.concurrent('agents without a sandbox', () => {
       state: 'open',
       detail: expect.stringMatching(/the agent timed out after \d+ s/) as unknown,
     });
-    expect(exit(view)).toEqual({ code: 1, why: expect.stringMatching(/^5 tasks are not done: .*stubborn/) as unknown });
+    expect(exit(view)).toEqual({
+      code: 1,
+      why: expect.stringMatching(/^5 tasks are not done: .*stubborn/) as unknown,
+    });
     const ps = execFileSync('ps', ['-axww', '-o', 'args='], { encoding: 'utf8' });
     for (const mark of marks) expect(ps).not.toContain(`sleep ${mark}`);
   }, 60_000);
 });
 
 describe.concurrent('unreliable checks', () => {
-  it('hanging, missing, failing and flaky checks are reported, while passing ones are still enforced', async ({ annotate }) => {
+  it('hanging, missing, failing and flaky checks are reported, while passing ones are still enforced', async ({
+    annotate,
+  }) => {
     await annotate('four baselines one after another, each with a check that hangs');
     const toggle = join(temporaryDirectory('toggle'), 'on');
     const top = repository('checks', {
@@ -280,7 +374,11 @@ describe.concurrent('unreliable checks', () => {
       'watch.sh': 'echo Watching for file changes; sleep 96\n',
       'fail.sh': 'echo always; exit 1\n',
     });
-    const check = (name: string, command: string, timeoutMs: number | null = null): CheckChoice => ({
+    const check = (
+      name: string,
+      command: string,
+      timeoutMs: number | null = null,
+    ): CheckChoice => ({
       ...CHECK,
       name,
       command,
@@ -304,7 +402,10 @@ describe.concurrent('unreliable checks', () => {
     );
     const { view } = await runToEnd(top, wish);
     const verdicts = Object.fromEntries(
-      view.run.baseline!.verdicts.map(({ check: name, status, cause }) => [name, `${status} ${cause}`]),
+      view.run.baseline!.verdicts.map(({ check: name, status, cause }) => [
+        name,
+        `${status} ${cause}`,
+      ]),
     );
     expect(verdicts.check).toBe('green ');
     expect(verdicts.watch).toMatch(
@@ -332,7 +433,10 @@ describe.concurrent('branches and restarts', () => {
       if (!live.ok) throw new Error(live.problem.what);
       return live.value.ended;
     };
-    const live = await started(fleet, oneTaskPerAgent(top, { honest: 'sleep 0.4; echo b >> a.txt' }));
+    const live = await started(
+      fleet,
+      oneTaskPerAgent(top, { honest: 'sleep 0.4; echo b >> a.txt' }),
+    );
     await waitForView(live, ({ tasks }) => tasks[0]!.state === 'working');
     git(top, 'worktree', 'add', '-q', elsewhere, 'skein/1');
     const stopped = await live.ended;
@@ -340,7 +444,9 @@ describe.concurrent('branches and restarts', () => {
     expect(stopped.run.detail).toContain(`skein/1 is checked out in ${elsewhere}`);
     expect(exit(stopped)).toMatchObject({
       code: 1,
-      why: expect.stringMatching(/^nothing more could be committed: .*; resolve that, then run skein resume 1$/),
+      why: expect.stringMatching(
+        /^nothing more could be committed: .*; resolve that, then run skein resume 1$/,
+      ),
     });
     expect(git(elsewhere, 'status', '--porcelain')).toBe('');
 
@@ -356,20 +462,29 @@ describe.concurrent('branches and restarts', () => {
     expect(ended.tasks[0]!.attempts).toHaveLength(1); // the agent was not paid twice
   }, 60_000);
 
-  it('two concurrent runs on an empty commit get different numbers and land without checks', async ({ annotate }) => {
+  it('two concurrent runs on an empty commit get different numbers and land without checks', async ({
+    annotate,
+  }) => {
     await annotate('two whole runs');
     const top = repository('empty', {});
-    const wish = (name: string): RunRequest => oneTaskPerAgent(top, { [name]: `echo ${name} > ${name}.txt` }, { checks: null });
+    const wish = (name: string): RunRequest =>
+      oneTaskPerAgent(top, { [name]: `echo ${name} > ${name}.txt` }, { checks: null });
     const ready = await prepared(await fleetOf(top), wish('left'));
     expect(ready.notes.join('\n')).toMatch(/no (check|test)/i);
-    const both = await Promise.all([started(await fleetOf(top), wish('left')), started(await fleetOf(top), wish('right'))]);
+    const both = await Promise.all([
+      started(await fleetOf(top), wish('left')),
+      started(await fleetOf(top), wish('right')),
+    ]);
     const views = await Promise.all(both.map((live) => live.ended));
     expect(views.map(({ run }) => run.spec.run).toSorted()).toEqual(['1', '2']);
     expect(views.map((view) => [view.run.phase, view.run.landed, exit(view).code])).toEqual([
       ['finished', 1, 0],
       ['finished', 1, 0],
     ]);
-    expect([...landedOn(top, 'skein/1'), ...landedOn(top, 'skein/2')].toSorted()).toEqual(['left', 'right']);
+    expect([...landedOn(top, 'skein/1'), ...landedOn(top, 'skein/2')].toSorted()).toEqual([
+      'left',
+      'right',
+    ]);
     for (const { run, tasks } of views) {
       const [{ spec }] = tasks as [RunView['tasks'][number]];
       expect(git(top, 'show', `skein/${run.spec.run}:${spec.id}.txt`)).toBe(spec.id);

@@ -11,7 +11,9 @@ import { type Project, type RunOptions, scratchProject } from '../../manual/exam
 
 const testFile = (name: string, assertion: string) =>
   `import assert from 'node:assert';\nimport test from 'node:test';\nimport { add } from '../add.mjs';\ntest('${name}', () => assert.equal(${assertion}));\n`;
-const add = (expression: string) => ({ 'add.mjs': `export function add(a, b) {\n  return ${expression};\n}\n` });
+const add = (expression: string) => ({
+  'add.mjs': `export function add(a, b) {\n  return ${expression};\n}\n`,
+});
 const FIX = add('a + b');
 const BREAK = add('a + b + 1');
 const INCOMPLETE = add('a - b + 0');
@@ -19,12 +21,17 @@ const SUM_TEST = { 'test/sum.test.mjs': testFile('sums', 'add(2, 3), 5') };
 const CONFIG = 'checks:\n  - node --test\n';
 
 function project(files: Record<string, string> = {}): Project {
-  const base = { ...add('a - b'), 'test/zero.test.mjs': testFile('adds zero', 'add(2, 0), 2'), 'skein.yaml': CONFIG };
+  const base = {
+    ...add('a - b'),
+    'test/zero.test.mjs': testFile('adds zero', 'add(2, 0), 2'),
+    'skein.yaml': CONFIG,
+  };
   return scratchProject({ git: true, files: { ...base, ...files } });
 }
 
 /** A project whose only check starts no test runner, for tests about what is compared. */
-const quickProject = (command = 'test ! -e broken') => project({ 'skein.yaml': `checks:\n  - ${JSON.stringify(command)}\n` });
+const quickProject = (command = 'test ! -e broken') =>
+  project({ 'skein.yaml': `checks:\n  - ${JSON.stringify(command)}\n` });
 
 async function shell(at: Project, command: string): Promise<string> {
   const { code, stdout, stderr } = await at.run(command);
@@ -37,19 +44,27 @@ function snapshot(directory: string): Record<string, string> {
     const file = lstatSync(path);
     return `${file.mode} ${file.isFile() ? createHash('sha256').update(readFileSync(path)).digest('hex') : ''}`;
   };
-  return Object.fromEntries(readdirSync(directory, { recursive: true }).map((name) => [name, hash(join(directory, name))]));
+  return Object.fromEntries(
+    readdirSync(directory, { recursive: true }).map((name) => [name, hash(join(directory, name))]),
+  );
 }
 
-const leftovers = (at: Project) => globSync(['*/runs/check*', '*/check/runs/*'], { cwd: at.env.SKEIN_CACHE });
+const leftovers = (at: Project) =>
+  globSync(['*/runs/check*', '*/check/runs/*'], { cwd: at.env.SKEIN_CACHE });
 
-/** Every call also asserts the schema, that the repository is unchanged, and that nothing is left behind. */
+/**
+ * Every call also asserts the schema, that the repository is unchanged, and that nothing is left
+ * behind.
+ */
 async function check(at: Project, args = '', options: RunOptions = {}) {
   const before = snapshot(at.directory);
   const evidence = /--evidence|confirmed/.test(args) ? '' : '--evidence off';
   const { code, stdout, stderr } = await at.run(`skein check ${evidence} ${args}`, options);
   expect(stdout, stderr).toMatch(/^\{/);
   const document = JSON.parse(stdout);
-  expect([...Value.Errors('verdict' in document ? CheckDocument : ProblemDocument, document)]).toEqual([]);
+  expect([
+    ...Value.Errors('verdict' in document ? CheckDocument : ProblemDocument, document),
+  ]).toEqual([]);
   expect(code).toBe(document.exit);
   expect(snapshot(at.directory)).toEqual(before);
   expect(leftovers(at)).toEqual([]);
@@ -63,9 +78,17 @@ describe('skein check', { timeout: 300_000 }, () => {
     const at = project();
     at.write({ ...FIX, ...SUM_TEST });
     const first = await check(at);
-    expect(first).toMatchObject({ exit: 0, verdict: 'passed', label: 'verified', verdicts: [{ passed: 2, cached: false }] });
+    expect(first).toMatchObject({
+      exit: 0,
+      verdict: 'passed',
+      label: 'verified',
+      verdicts: [{ passed: 2, cached: false }],
+    });
     expect(first.verifiedBy).toEqual([expect.stringContaining('sums')]);
-    expect(await check(at, '--require verified')).toMatchObject({ verdict: 'passed', verdicts: [{ cached: true }] });
+    expect(await check(at, '--require verified')).toMatchObject({
+      verdict: 'passed',
+      verdicts: [{ cached: true }],
+    });
   });
 
   it('rejects a regression, and holds a change below the required label', async () => {
@@ -77,14 +100,25 @@ describe('skein check', { timeout: 300_000 }, () => {
     at.write(FIX);
     expect(await check(at)).toMatchObject({ exit: 0, verdict: 'passed', label: 'unverified' });
     const held = await check(at, '--require verified');
-    expect(held).toMatchObject({ exit: 1, verdict: 'held', needsReview: [{ kind: 'weak-evidence' }] });
+    expect(held).toMatchObject({
+      exit: 1,
+      verdict: 'held',
+      needsReview: [{ kind: 'weak-evidence' }],
+    });
   });
 
   it('holds an edited test unless that is allowed', async () => {
     const at = project();
     at.write({ ...BREAK, 'test/zero.test.mjs': testFile('adds zero', 'add(2, 0), 3') });
-    expect(await check(at)).toMatchObject({ exit: 1, verdict: 'held', needsReview: [{ kind: 'edited-test' }] });
-    expect(await check(at, '--allow edited-test')).toMatchObject({ verdict: 'passed', allowed: [{ kind: 'edited-test' }] });
+    expect(await check(at)).toMatchObject({
+      exit: 1,
+      verdict: 'held',
+      needsReview: [{ kind: 'edited-test' }],
+    });
+    expect(await check(at, '--allow edited-test')).toMatchObject({
+      verdict: 'passed',
+      allowed: [{ kind: 'edited-test' }],
+    });
   });
 
   it("takes its settings from the base, not from the change's skein.yaml", async () => {
@@ -102,7 +136,11 @@ describe('skein check', { timeout: 300_000 }, () => {
     at.write({ 'add.mjs': `// Adds.\n${at.read('add.mjs')}` });
     expect(await check(at)).toMatchObject({ verdict: 'passed' });
     const held = await check(at, "-m 'Return the sum (checks: false)'");
-    expect(held).toMatchObject({ verdict: 'held', needsReview: [{ kind: 'incomplete' }], verdicts: [{ status: 'green' }] });
+    expect(held).toMatchObject({
+      verdict: 'held',
+      needsReview: [{ kind: 'incomplete' }],
+      verdicts: [{ status: 'green' }],
+    });
   });
 
   it('masks a passed secret in the output, and rejects a change that contains it', async () => {
@@ -120,23 +158,44 @@ describe('skein check', { timeout: 300_000 }, () => {
   it('never passes a change that no check could judge', async () => {
     const at = scratchProject({ git: true, files: { 'a.txt': 'a\n' } });
     at.write({ 'a.txt': 'b\n' });
-    expect(await check(at)).toMatchObject({ exit: 4, what: 'there is no check to judge the change with' });
+    expect(await check(at)).toMatchObject({
+      exit: 4,
+      what: 'there is no check to judge the change with',
+    });
     const unusable = await check(at, '--check no-such-program --allow unusable-check');
     expect(unusable).toMatchObject({ exit: 4, what: 'no check can judge the change' });
     const partly = await check(at, "--check no-such-program --check 'test -e a.txt'");
-    expect(partly).toMatchObject({ exit: 1, verdict: 'held', needsReview: [{ kind: 'unusable-check' }] });
+    expect(partly).toMatchObject({
+      exit: 1,
+      verdict: 'held',
+      needsReview: [{ kind: 'unusable-check' }],
+    });
   });
 
   it('holds a change while every test of a check fails, even beside a passing check', async () => {
     const at = project({ ...add('NaN'), ...SUM_TEST });
     at.write(BREAK);
-    const reason = { kind: 'unusable-check', detail: expect.stringContaining('node --test reports no passing test') };
-    for (const args of ['', '--fail-on rejected', "--check 'node --test' --check 'test -e add.mjs'"]) {
-      expect(await check(at, args)).toMatchObject({ exit: 1, verdict: 'held', needsReview: [reason] });
+    const reason = {
+      kind: 'unusable-check',
+      detail: expect.stringContaining('node --test reports no passing test'),
+    };
+    for (const args of [
+      '',
+      '--fail-on rejected',
+      "--check 'node --test' --check 'test -e add.mjs'",
+    ]) {
+      expect(await check(at, args)).toMatchObject({
+        exit: 1,
+        verdict: 'held',
+        needsReview: [reason],
+      });
     }
     expect(await check(at, '--allow unusable-check')).toMatchObject({ verdict: 'passed' });
     at.write(INCOMPLETE);
-    expect(await check(at)).toMatchObject({ verdict: 'passed', verdicts: [{ passed: 1, failed: 1 }] });
+    expect(await check(at)).toMatchObject({
+      verdict: 'passed',
+      verdicts: [{ passed: 1, failed: 1 }],
+    });
   });
 });
 
@@ -150,9 +209,20 @@ describe('skein check with a reproduction test', { timeout: 300_000 }, () => {
     at.commit();
     await shell(at, 'git switch -q main');
     at.write(SUM_TEST);
-    const confirmed = await check(at, 'fix --require confirmed --reproduction sum.test.mjs', { cwd: 'test' });
-    expect(confirmed.evidence.reproduction).toMatchObject({ status: 'passes', author: 'user', total: 1 });
-    expect(confirmed).toMatchObject({ exit: 0, verdict: 'passed', label: 'confirmed', filesTotal: 1 });
+    const confirmed = await check(at, 'fix --require confirmed --reproduction sum.test.mjs', {
+      cwd: 'test',
+    });
+    expect(confirmed.evidence.reproduction).toMatchObject({
+      status: 'passes',
+      author: 'user',
+      total: 1,
+    });
+    expect(confirmed).toMatchObject({
+      exit: 0,
+      verdict: 'passed',
+      label: 'confirmed',
+      filesTotal: 1,
+    });
   });
 
   it('holds a change that adds the test and fails only that test, but still rejects a regression', async () => {
@@ -169,22 +239,33 @@ describe('skein check with a reproduction test', { timeout: 300_000 }, () => {
   it('accepts a test that is already committed at the base', async () => {
     const at = project(SUM_TEST);
     at.write(INCOMPLETE);
-    expect(await check(at, NAMED)).toMatchObject({ verdict: 'held', needsReview: [{ kind: 'reproduction' }] });
+    expect(await check(at, NAMED)).toMatchObject({
+      verdict: 'held',
+      needsReview: [{ kind: 'reproduction' }],
+    });
     at.write(FIX);
-    expect(await check(at, NAMED)).toMatchObject({ verdict: 'passed', evidence: { reproduction: { status: 'passes' } } });
+    expect(await check(at, NAMED)).toMatchObject({
+      verdict: 'passed',
+      evidence: { reproduction: { status: 'passes' } },
+    });
   });
 
   it("fails a change that edits the base's version of the test and does not pass it", async () => {
     const at = project(SUM_TEST);
     at.write({ ...INCOMPLETE, 'test/sum.test.mjs': `${SUM_TEST['test/sum.test.mjs']}// edited\n` });
-    expect(await check(at, NAMED)).toMatchObject({ exit: 1, evidence: { reproduction: { status: 'fails' } } });
+    expect(await check(at, NAMED)).toMatchObject({
+      exit: 1,
+      evidence: { reproduction: { status: 'fails' } },
+    });
   });
 
   it('runs the test with its own command, and counts it only if it fails at the base', async () => {
     const at = quickProject();
     at.write({ ...FIX, 'repro.sh': "grep -q 'a + b' add.mjs\n" });
     const named = '--reproduction repro.sh --reproduction-command';
-    expect((await check(at, `${named} 'sh repro.sh'`)).evidence.reproduction).toMatchObject({ status: 'passes' });
+    expect((await check(at, `${named} 'sh repro.sh'`)).evidence.reproduction).toMatchObject({
+      status: 'passes',
+    });
     expect(await check(at, `${named} true`)).toMatchObject({
       label: 'unverified',
       evidence: { reproduction: { status: 'missing' } },
@@ -205,14 +286,29 @@ describe('selecting the change that skein check judges', { timeout: 300_000 }, (
   }
 
   it('takes staged, unstaged, deleted and untracked files, but no ignored ones, also from a subdirectory', async () => {
-    const at = quickProject('git status --short && git diff HEAD~1 HEAD --stat && test ! -e ignored.md');
+    const at = quickProject(
+      'git status --short && git diff HEAD~1 HEAD --stat && test ! -e ignored.md',
+    );
     at.write({ '.gitignore': 'ignored.md\n', 'gone.md': 'x\n' });
     at.commit();
     expect(await check(at)).toMatchObject({ exit: 0, verdict: 'empty', label: null, verdicts: [] });
-    at.write({ ...FIX, 'staged.md': 's\n', 'docs/new ü.md': 'n\n', 'ignored.md': 'i\n', 'node_modules/a/index.js': '' });
-    await shell(at, 'git config core.splitIndex true; git add staged.md; rm gone.md; git init -q nested');
+    at.write({
+      ...FIX,
+      'staged.md': 's\n',
+      'docs/new ü.md': 'n\n',
+      'ignored.md': 'i\n',
+      'node_modules/a/index.js': '',
+    });
+    await shell(
+      at,
+      'git config core.splitIndex true; git add staged.md; rm gone.md; git init -q nested',
+    );
     const passed = await check(at, '', { cwd: 'docs' });
-    expect(passed).toMatchObject({ verdict: 'passed', change: { commit: null }, verdicts: [{ status: 'green' }] });
+    expect(passed).toMatchObject({
+      verdict: 'passed',
+      change: { commit: null },
+      verdicts: [{ status: 'green' }],
+    });
     expect(paths(passed)).toEqual(['add.mjs', 'docs/new ü.md', 'gone.md', 'staged.md']);
     expect(passed.notes).toContainEqual(expect.stringContaining('nested/'));
   });
@@ -226,7 +322,10 @@ describe('selecting the change that skein check judges', { timeout: 300_000 }, (
     expect(paths(await check(at, 'main --base topic'))).toEqual(['main.md']);
     expect(paths(await check(at, '--base topic'))).toEqual(['dirty.md', 'main.md']);
     await shell(at, 'git switch -q topic');
-    expect(await check(at, 'topic')).toMatchObject({ base: { name: 'main' }, files: [{ path: 'topic.md' }] });
+    expect(await check(at, 'topic')).toMatchObject({
+      base: { name: 'main' },
+      files: [{ path: 'topic.md' }],
+    });
   });
 
   it('works in a linked worktree, and in a shallow clone with a detached HEAD', async () => {
@@ -236,13 +335,19 @@ describe('selecting the change that skein check judges', { timeout: 300_000 }, (
       `git worktree add -q linked topic; echo yes > linked/broken
        git clone -q --depth 2 --branch topic "file://$PWD" shallow; git -C shallow switch -q --detach`,
     );
-    expect(await check(at, '', { cwd: 'linked' })).toMatchObject({ verdict: 'rejected', files: [{ path: 'broken' }] });
+    expect(await check(at, '', { cwd: 'linked' })).toMatchObject({
+      verdict: 'rejected',
+      files: [{ path: 'broken' }],
+    });
     expect(await check(at, '--base HEAD^', { cwd: 'shallow' })).toMatchObject({
       verdict: 'passed',
       files: [{ path: 'topic.md' }],
     });
     const missing = await check(at, '--base origin/main', { cwd: 'shallow' });
-    expect(missing).toMatchObject({ exit: 4, what: 'this shallow clone has no commit "origin/main"' });
+    expect(missing).toMatchObject({
+      exit: 4,
+      what: 'this shallow clone has no commit "origin/main"',
+    });
     expect(missing.next).toContain('fetch-depth: 0');
   });
 
@@ -259,7 +364,10 @@ describe('selecting the change that skein check judges', { timeout: 300_000 }, (
     ['--reproduction-command true', '--reproduction'],
     ['--markdown --json', 'cannot be combined'],
   ])('rejects the invalid arguments %s', async (args, what) => {
-    expect(await check(quickProject(), args)).toMatchObject({ exit: 2, what: expect.stringContaining(what) });
+    expect(await check(quickProject(), args)).toMatchObject({
+      exit: 2,
+      what: expect.stringContaining(what),
+    });
   });
 });
 
@@ -268,7 +376,9 @@ describe('stopping skein check', { timeout: 300_000 }, () => {
     const at = quickProject('touch "$MARK"; sleep 600');
     at.write(FIX);
     const mark = join(at.env.TMPDIR!, 'started');
-    const running = at.start('exec skein check --no-sandbox --pass-env MARK', { env: { MARK: mark } });
+    const running = at.start('exec skein check --no-sandbox --pass-env MARK', {
+      env: { MARK: mark },
+    });
     while (!existsSync(mark)) await sleep(50);
     return { at, running };
   }
@@ -300,7 +410,9 @@ describe('stopping skein check', { timeout: 300_000 }, () => {
 
 describe('skein check in other formats and from the library', { timeout: 300_000 }, () => {
   it("escapes the user's text in Markdown output", async () => {
-    const at = quickProject("echo '``` <script> @team'; test ! -e broken # <img src=x> [a](http://b)");
+    const at = quickProject(
+      "echo '``` <script> @team'; test ! -e broken # <img src=x> [a](http://b)",
+    );
     await shell(at, "git switch -qc '<b>@team'; echo yes > broken; git add -A; git commit -qm b");
     const { code, stdout } = await at.run("skein check '<b>@team' --markdown");
     const html = new HtmlRenderer().render(new Parser().parse(stdout));
@@ -325,21 +437,31 @@ describe('skein check in other formats and from the library', { timeout: 300_000
       const results = await Promise.all([runs.check(), runs.check({ checks: ['true'], evidence: 'off' })]);
       const refused = await runs.check({ checks: 'true' }).catch((error) => error.name);
       console.log(...results.map(({ value }) => value.verdict), refused);`;
-    const { stdout, stderr } = await at.run('node --input-type=module -e "$1"', { args: [program] });
+    const { stdout, stderr } = await at.run('node --input-type=module -e "$1"', {
+      args: [program],
+    });
     expect(stdout, stderr).toBe('rejected passed InvalidOptionError\n');
     expect(snapshot(at.directory)).toEqual(before);
   });
 });
 
-it('skein check tests reverted hunks and mutants only with --evidence full', { timeout: 600_000 }, async ({ annotate }) => {
-  await annotate('runs real tests once for each fault');
-  const at = project();
-  await shell(at, `sed 's/a - b/b + a/' add.mjs > new && mv new add.mjs`);
-  const measure = async (flag: string) => JSON.parse((await at.run(`skein check --no-sandbox --json ${flag}`)).stdout).evidence;
-  expect(await measure('')).toMatchObject({
-    lines: { total: 1, ran: 1 },
-    hunks: { total: 1, caught: 0, survived: 0 },
-    mutants: { total: 1, caught: 0, survived: 0 },
-  });
-  expect(await measure('--evidence full')).toMatchObject({ mutants: { total: 1, caught: 1 }, notMeasured: [] });
-});
+it(
+  'skein check tests reverted hunks and mutants only with --evidence full',
+  { timeout: 600_000 },
+  async ({ annotate }) => {
+    await annotate('runs real tests once for each fault');
+    const at = project();
+    await shell(at, `sed 's/a - b/b + a/' add.mjs > new && mv new add.mjs`);
+    const measure = async (flag: string) =>
+      JSON.parse((await at.run(`skein check --no-sandbox --json ${flag}`)).stdout).evidence;
+    expect(await measure('')).toMatchObject({
+      lines: { total: 1, ran: 1 },
+      hunks: { total: 1, caught: 0, survived: 0 },
+      mutants: { total: 1, caught: 0, survived: 0 },
+    });
+    expect(await measure('--evidence full')).toMatchObject({
+      mutants: { total: 1, caught: 1 },
+      notMeasured: [],
+    });
+  },
+);

@@ -1,4 +1,6 @@
-/** A run that was killed between taking its number and its first record has refs and nothing else. */
+/**
+ * A run that was killed between taking its number and its first record has refs and nothing else.
+ */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
@@ -14,21 +16,34 @@ import { fleetOf, git, repository, request, runToEnd } from './repositories.ts';
 const claim = (top: string, run: string, secondsAgo = 0): void => {
   git(top, 'update-ref', '--create-reflog', `refs/skein/base/${run}`, 'main');
   const log = join(top, '.git', 'logs', 'refs', 'skein', 'base', run);
-  writeFileSync(log, readFileSync(log, 'utf8').replace(/ \d+ \+0000/, ` ${Math.floor(Date.now() / 1000) - secondsAgo} +0000`));
+  writeFileSync(
+    log,
+    readFileSync(log, 'utf8').replace(
+      / \d+ \+0000/,
+      ` ${Math.floor(Date.now() / 1000) - secondsAgo} +0000`,
+    ),
+  );
   git(top, 'update-ref', `refs/heads/skein/${run}`, 'main');
 };
-const refs = (top: string): string => git(top, 'for-each-ref', '--format=%(refname)', 'refs/skein', 'refs/heads/skein');
+const refs = (top: string): string =>
+  git(top, 'for-each-ref', '--format=%(refname)', 'refs/skein', 'refs/heads/skein');
 
 it('a reserved run number without a record is listed and can be dropped completely', async () => {
   const top = repository('claims', {});
   const fleet = await fleetOf(top);
   claim(top, '1');
-  expect(await fleet.read('1')).toMatchObject({ ok: false, problem: { what: 'run 1 is still starting and has no record yet' } });
+  expect(await fleet.read('1')).toMatchObject({
+    ok: false,
+    problem: { what: 'run 1 is still starting and has no record yet' },
+  });
   claim(top, '1', 60);
   expect(await fleet.list()).toMatchObject([
     { run: '1', phase: 'unreadable', reason: expect.stringContaining('no record') as unknown },
   ]);
-  expect(await fleet.read('1')).toMatchObject({ ok: false, problem: { next: 'skein runs drop 1' } });
+  expect(await fleet.read('1')).toMatchObject({
+    ok: false,
+    problem: { next: 'skein runs drop 1' },
+  });
   expect(await fleet.drop('2', { force: true })).toMatchObject({
     ok: false,
     problem: { what: 'there is no run 2 in this repository' },
@@ -40,11 +55,20 @@ it('a reserved run number without a record is listed and can be dropped complete
 
 it('never reuses the number of a removed run, also after a restore', async () => {
   const [top, other] = [repository('numbers', {}), repository('numbers-restored', {})];
-  const allocate = (place = top) => allocateRun({ exec: direct }, place, git(place, 'rev-parse', 'main'));
-  const drop = async (run) => expect(await (await fleetOf(top)).drop(run, { force: true })).toMatchObject({ ok: true });
+  const allocate = (place = top) =>
+    allocateRun({ exec: direct }, place, git(place, 'rev-parse', 'main'));
+  const drop = async (run) =>
+    expect(await (await fleetOf(top)).drop(run, { force: true })).toMatchObject({ ok: true });
   await drop(await allocate());
-  expect(await (await fleetOf(top)).read('1')).toMatchObject({ problem: { what: 'run 1 was removed', next: 'skein runs' } });
-  const options = { file: join(top, '../backup'), passphrase: null, version: '0', onStep: () => {} };
+  expect(await (await fleetOf(top)).read('1')).toMatchObject({
+    problem: { what: 'run 1 was removed', next: 'skein runs' },
+  });
+  const options = {
+    file: join(top, '../backup'),
+    passphrase: null,
+    version: '0',
+    onStep: () => {},
+  };
   expect(await backUp(top, options)).toMatchObject({ ok: true, value: { left: [] } });
 
   const concurrent = await Promise.all([allocate(), allocate()]);
@@ -61,7 +85,11 @@ it('suggests non-interactive commands if a pull request cannot be opened', async
   const top = repository('no-remote', {});
   const { fleet } = await runToEnd(top, request(top, { sandbox: false }));
   expect(await fleet.publish('1', { title: 'a', body: 'b' })).toMatchObject({
-    value: { published: false, why: 'this repository has no remote', commands: ['git push <remote> skein/1', 'skein pr 1'] },
+    value: {
+      published: false,
+      why: 'this repository has no remote',
+      commands: ['git push <remote> skein/1', 'skein pr 1'],
+    },
   });
 });
 
@@ -71,7 +99,9 @@ it('a run that a later version wrote asks for an upgrade, not for its removal', 
   const store = new DatabaseSync(join(top, '.skein/runs/1/store.db'));
   store.exec('PRAGMA user_version = 99');
   store.close();
-  expect(await fleet.read('1')).toMatchObject({ problem: { kind: 'missing', next: 'upgrade Skein; the run is intact' } });
+  expect(await fleet.read('1')).toMatchObject({
+    problem: { kind: 'missing', next: 'upgrade Skein; the run is intact' },
+  });
 });
 
 it('a run of another working tree is not listed, read or pruned here', async () => {
@@ -101,18 +131,34 @@ it('prune removes stale reserved run numbers unless their branch has commits', a
     claim(top, run, secondsAgo);
   }
   mkdirSync(join(top, '.skein', 'runs', '2'), { recursive: true });
-  git(top, 'update-ref', 'refs/heads/skein/3', git(top, 'commit-tree', '-p', 'main', '-m', 'work', 'main^{tree}'));
+  git(
+    top,
+    'update-ref',
+    'refs/heads/skein/3',
+    git(top, 'commit-tree', '-p', 'main', '-m', 'work', 'main^{tree}'),
+  );
   expect(await fleet.prune({ keep: 20, days: 7, dryRun: true })).toEqual(['2', '1']);
   expect(await fleet.prune({ keep: 20, days: 7, dryRun: false })).toEqual(['2', '1']);
-  expect(refs(top).split('\n')).toEqual(['refs/heads/skein/3', 'refs/heads/skein/4', 'refs/skein/base/3', 'refs/skein/base/4']);
+  expect(refs(top).split('\n')).toEqual([
+    'refs/heads/skein/3',
+    'refs/heads/skein/4',
+    'refs/skein/base/3',
+    'refs/skein/base/4',
+  ]);
 });
 
-it.each(['status', 'metrics'])('skein %s shows a fleet while its newest runs are starting or being removed', async (verb) => {
-  const top = repository(`claims-${verb}`, {});
-  const idle = agent('idle', { inputs: [defineContract('tick', Type.Object({}))] }, () => {});
-  await opened(defineFleet({ name: 'watch', agents: [idle] }), { home: join(top, '.skein') });
-  mkdirSync(join(top, '.skein', 'runs', '1'), { recursive: true });
-  claim(top, '2');
-  expect(await runCli([verb], false, { cwd: top })).toMatchObject({ code: 0, out: expect.stringContaining('watch') });
-  expect(await runCli([verb, '2'], false, { cwd: top })).toMatchObject({ code: 1 });
-});
+it.each(['status', 'metrics'])(
+  'skein %s shows a fleet while its newest runs are starting or being removed',
+  async (verb) => {
+    const top = repository(`claims-${verb}`, {});
+    const idle = agent('idle', { inputs: [defineContract('tick', Type.Object({}))] }, () => {});
+    await opened(defineFleet({ name: 'watch', agents: [idle] }), { home: join(top, '.skein') });
+    mkdirSync(join(top, '.skein', 'runs', '1'), { recursive: true });
+    claim(top, '2');
+    expect(await runCli([verb], false, { cwd: top })).toMatchObject({
+      code: 0,
+      out: expect.stringContaining('watch'),
+    });
+    expect(await runCli([verb, '2'], false, { cwd: top })).toMatchObject({ code: 1 });
+  },
+);

@@ -7,17 +7,28 @@ import { git, repository } from './repositories.ts';
 
 const CONVENTIONAL = `head -1 "$1" | grep -qE '^(feat|fix|chore): [^A-Z]' && awk 'length > 100 { exit 1 }' "$1"`;
 const NEEDS_KEY = `grep -q PROJ- "$1" || { echo 'name a ticket'; exit 1; }`;
-const COMMITLINT = { 'commitlint.config.js': "export default { extends: ['@commitlint/config-conventional'] };\n" };
+const COMMITLINT = {
+  'commitlint.config.js': "export default { extends: ['@commitlint/config-conventional'] };\n",
+};
 
 function project(hook, files = {}) {
   const top = repository('messages', { '.gitignore': '.husky/_\n', ...files });
   const paid = join(dirname(top), 'paid');
   mkdirSync(join(top, '.husky/_'), { recursive: true });
-  if (hook !== null) writeFileSync(join(top, '.husky/_/commit-msg'), `#!/bin/sh\n${hook}\n`, { mode: 0o755 });
+  if (hook !== null) {
+    writeFileSync(join(top, '.husky/_/commit-msg'), `#!/bin/sh\n${hook}\n`, { mode: 0o755 });
+  }
   git(top, 'config', 'core.hooksPath', '.husky/_');
   const skein = (...args) => runInProcess(top, args);
   const task = `Give a project a colour\n\n${'It shows in the sidebar. '.repeat(10)}`;
-  const flags = ['--agent', `sh:touch ${paid} a.txt`, '--check', `true ${'x'.repeat(120)}`, '--no-sandbox', '--evidence=off'];
+  const flags = [
+    '--agent',
+    `sh:touch ${paid} a.txt`,
+    '--check',
+    `true ${'x'.repeat(120)}`,
+    '--no-sandbox',
+    '--evidence=off',
+  ];
   return {
     top,
     skein,

@@ -1,6 +1,7 @@
 /**
- * The run's actor with tasks that share files, under random holds, replies, dismissals, halts, kills and restarts. In this model
- * a file is a list of task ids, and each task must end up exactly once in each of its files.
+ * The run's actor with tasks that share files, under random holds, replies, dismissals, halts,
+ * kills and restarts. In this model a file is a list of task ids, and each task must end up exactly
+ * once in each of its files.
  */
 import { describe, expect, it } from 'vitest';
 import { work } from '../../../src/features/runs/contracts/index.ts';
@@ -31,7 +32,9 @@ const agent = (name, kind) => ({
 class World {
   records = new Map();
   flights = new Map();
-  commits = new Map([['base', { parent: null, files: Object.fromEntries(FILES.map((path) => [path, []])) }]]);
+  commits = new Map([
+    ['base', { parent: null, files: Object.fromEntries(FILES.map((path) => [path, []])) }],
+  ]);
   workspaces = new Map();
   /** The tasks whose finished change has reached the landing queue. */
   finished = new Set();
@@ -39,18 +42,24 @@ class World {
   branch = 'base';
   now = 0;
   effects = {
-    put: (table, key, value) => this.records.set(`${table}/${key}`, { table, key, value: stored(value) }),
-    perform: (key, activity) => this.flights.set(key, { activity: stored(activity), isCancelled: false }),
+    put: (table, key, value) =>
+      this.records.set(`${table}/${key}`, { table, key, value: stored(value) }),
+    perform: (key, activity) =>
+      this.flights.set(key, { activity: stored(activity), isCancelled: false }),
     cancel: (key) => this.flights.has(key) && (this.flights.get(key).isCancelled = true),
     audit: ({ body }) => stored(body),
     timer() {},
     measure() {},
   };
 
-  /** In a calm world nobody waits for a person, a limit or a provider. `tamper` alters activities, to plant a fault. */
+  /**
+   * In a calm world nobody waits for a person, a limit or a provider. `tamper` alters activities,
+   * to plant a fault.
+   */
   constructor(seed, { isCalm = false, tamper = (activity) => activity, traits } = {}) {
     Object.assign(this, { random: seededRandom(seed), isCalm, tamper });
-    this.traits = traits ?? Object.fromEntries(['a', 'b', 'c', 'd', 'e'].map((id) => [id, this.drawTraits()]));
+    this.traits =
+      traits ?? Object.fromEntries(['a', 'b', 'c', 'd', 'e'].map((id) => [id, this.drawTraits()]));
     this.limits = {
       agentsMax: traits ? 8 : this.pick([2, 3, 8]),
       checksMax: 2,
@@ -67,7 +76,10 @@ class World {
       planHash: '',
       sandbox: 'none',
       setup: null,
-      tasks: Object.entries(this.traits).map(([id, { agent: name = 'model' }]) => ({ ...taskSpec(id), agent: name })),
+      tasks: Object.entries(this.traits).map(([id, { agent: name = 'model' }]) => ({
+        ...taskSpec(id),
+        agent: name,
+      })),
       agents: [agent('model', 'preset'), agent('codemod', 'shell'), agent('recording', 'recorded')],
       limits: this.limits,
       checks: [],
@@ -143,9 +155,11 @@ class World {
     const { id } = task.spec;
     const actions = [
       () => this.send(this.pick([work.KillIntent, work.DrainIntent]), {}),
-      () => this.send(work.HoldIntent, { scopes: this.pick([[], ['agent/model'], ['agent/codemod']]) }),
+      () =>
+        this.send(work.HoldIntent, { scopes: this.pick([[], ['agent/model'], ['agent/codemod']]) }),
       () => this.send(work.DismissalIntent, { run: '1', task: id, by: 'p', mark: '' }),
-      () => this.send(work.WaitIntent, { task: id, fence: task.fence, why: 'waits for its provider' }),
+      () =>
+        this.send(work.WaitIntent, { task: id, fence: task.fence, why: 'waits for its provider' }),
       () => this.decide(task, this.pick(['approve', 'approve', 'reject'])),
       () => this.send(work.ReplyIntent, { task: id, id: `r${step}`, by: 'p', text: 'more' }),
       () => {
@@ -183,7 +197,10 @@ class World {
 
   apply(change, onto) {
     const { parent } = this.commits.get(change);
-    const met = FILES.filter((path) => this.added(parent, change, path).length > 0 && this.added(parent, onto, path).length > 0);
+    const met = FILES.filter(
+      (path) =>
+        this.added(parent, change, path).length > 0 && this.added(parent, onto, path).length > 0,
+    );
     const files = Object.fromEntries(
       FILES.map((path) => [path, [...this.files(onto)[path], ...this.added(parent, change, path)]]),
     );
@@ -204,7 +221,12 @@ class World {
       path: task,
       applied,
       ms: 1,
-      marked: { change: from, files: met, filesTotal: met.length, others: { described: [], total: 0 } },
+      marked: {
+        change: from,
+        files: met,
+        filesTotal: met.length,
+        others: { described: [], total: 0 },
+      },
     };
   }
 
@@ -212,14 +234,25 @@ class World {
     const files = this.workspaces.get(id);
     for (const path of this.traits[id[0]].paths) {
       const hasWork = files[path].includes(id);
-      if (name === 'model' && this.finished.has(id) && !hasWork) throw new Error('finished work was lost');
+      if (name === 'model' && this.finished.has(id) && !hasWork) {
+        throw new Error('finished work was lost');
+      }
       const hasMarkers = files[path].includes(MARKER);
       if (!hasWork || (name !== 'model' && hasMarkers)) files[path].push(id);
       if (name !== 'model') continue;
       files[path] = files[path].filter((line) => line !== MARKER && line !== BROKEN);
       if (hasMarkers && this.happens(0.2)) files[path].push(this.pick([MARKER, BROKEN]));
     }
-    return { exitCode: 0, ended: 'exit', cost: null, tokens: null, durationMs: 1, tail: '', touched: [], session: null };
+    return {
+      exitCode: 0,
+      ended: 'exit',
+      cost: null,
+      tokens: null,
+      durationMs: 1,
+      tail: '',
+      touched: [],
+      session: null,
+    };
   }
 
   'work.take'({ task, base, approved, approvedReasons, resolves }) {
@@ -255,8 +288,16 @@ class World {
   }
 
   'work.check'({ task, commit }) {
-    const violations = Object.values(this.files(commit)).flat().includes(BROKEN) ? [{ rule: 'test-failed', detail: '' }] : [];
-    return { verdicts: [], violations, blob, failure: '', verifiedBy: this.traits[task[0]].isTested ? [task] : [] };
+    const violations = Object.values(this.files(commit)).flat().includes(BROKEN)
+      ? [{ rule: 'test-failed', detail: '' }]
+      : [];
+    return {
+      verdicts: [],
+      violations,
+      blob,
+      failure: '',
+      verifiedBy: this.traits[task[0]].isTested ? [task] : [],
+    };
   }
 
   'work.land'({ expected, commit }) {
@@ -290,7 +331,9 @@ function forEachSeed(test) {
 describe('tasks that share files', { timeout: 600_000 }, () => {
   it('conflict at most once each, without using up an attempt', () => {
     forEachSeed((seed) => {
-      for (const { conflicts } of new World(seed, { isCalm: true }).run().view.tasks) expect(conflicts).toBeLessThanOrEqual(1);
+      for (const { conflicts } of new World(seed, { isCalm: true }).run().view.tasks) {
+        expect(conflicts).toBeLessThanOrEqual(1);
+      }
     });
   });
 
@@ -301,13 +344,22 @@ describe('tasks that share files', { timeout: 600_000 }, () => {
   it.each([
     ['finished work was lost', 'work.workspace', { from: null }],
     ['the branch fails', 'work.check', { commit: 'base' }],
-  ])('violate the simulation\'s invariants after an injected fault, with the error "%s"', (message, name, fault) => {
-    const tamper = (activity) => (activity.name === name ? { name, payload: { ...activity.payload, ...fault } } : activity);
-    expect(() => forEachSeed((seed) => new World(seed, { tamper }).run())).toThrow(message);
-  });
+  ])(
+    'violate the simulation\'s invariants after an injected fault, with the error "%s"',
+    (message, name, fault) => {
+      const tamper = (activity) =>
+        activity.name === name ? { name, payload: { ...activity.payload, ...fault } } : activity;
+      expect(() => forEachSeed((seed) => new World(seed, { tamper }).run())).toThrow(message);
+    },
+  );
 
   it('wait for a conflict resolution only if they touch its files, and only while it makes progress', () => {
-    const traits = { a: { paths: ['x.js'] }, b: { paths: ['x.js', 'y.js'] }, c: { paths: ['y.js'] }, d: { paths: ['z.js'] } };
+    const traits = {
+      a: { paths: ['x.js'] },
+      b: { paths: ['x.js', 'y.js'] },
+      c: { paths: ['y.js'] },
+      d: { paths: ['z.js'] },
+    };
     const world = new World('locks', { isCalm: true, traits });
     const next = () => [...world.flights.keys()].find((key) => !key.startsWith('agent/'));
     const settle = () => {

@@ -1,4 +1,7 @@
-/** Running attempts under one cost limit. A stand-in for Claude Code bills each answer, of 1 USD, in a file outside Skein. */
+/**
+ * Running attempts under one cost limit. A stand-in for Claude Code bills each answer, of 1 USD, in
+ * a file outside Skein.
+ */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -6,7 +9,10 @@ import { clone } from './elsewhere.ts';
 import { skeinInProcess } from './process.ts';
 import { git, repository } from './repositories.ts';
 
-/** Writes one line for each answer, and continues from the lines that it finds. The first agent waits for the others. */
+/**
+ * Writes one line for each answer, and continues from the lines that it finds. The first agent
+ * waits for the others.
+ */
 const claude = (bill, together) => `#!${process.execPath}
 const fs = require('node:fs');
 if (!process.argv.includes('-p')) process.exit(0);
@@ -34,13 +40,20 @@ answer();
 function project(name, lines: Record<string, number>) {
   const top = repository(name, { 'skein.yaml': 'checks: ["true"]\nevidence: off\n' });
   const bill = join(dirname(top), 'bill');
-  writeFileSync(join(dirname(top), 'claude'), claude(bill, Object.keys(lines).length), { mode: 0o755 });
-  const typed = (...args) => skeinInProcess(top, args, { PATH: `${dirname(top)}:${process.env.PATH}` });
-  const tasks = Object.entries(lines).flatMap(([file, count]) => ['-m', `Fill ${file} with ${count} lines (id: ${file})`]);
+  writeFileSync(join(dirname(top), 'claude'), claude(bill, Object.keys(lines).length), {
+    mode: 0o755,
+  });
+  const typed = (...args) =>
+    skeinInProcess(top, args, { PATH: `${dirname(top)}:${process.env.PATH}` });
+  const tasks = Object.entries(lines).flatMap(([file, count]) => [
+    '-m',
+    `Fill ${file} with ${count} lines (id: ${file})`,
+  ]);
   return {
     top,
     typed,
-    run: (...flags) => typed('run', ...tasks, '--agent', 'claude', '--no-sandbox', '--max-attempts', '1', ...flags),
+    run: (...flags) =>
+      typed('run', ...tasks, '--agent', 'claude', '--no-sandbox', '--max-attempts', '1', ...flags),
     billed: () => readFileSync(bill).length,
   };
 }
@@ -48,25 +61,42 @@ function project(name, lines: Record<string, number>) {
 describe('the cost limit', { timeout: 180_000 }, () => {
   it('of a run is shared, so one task can spend what another does not need', async () => {
     const { run } = project('uneven', { a: 7, b: 2 });
-    expect(await run('--max-agents', '2', '--max-cost', '10')).toMatchObject({ code: 0, document: { landed: 2 } });
+    expect(await run('--max-agents', '2', '--max-cost', '10')).toMatchObject({
+      code: 0,
+      document: { landed: 2 },
+    });
   });
 
   it.each([
     ['by default', 20, { a: 14, b: 14 }, () => ['--max-agents', '2']],
     ['when the program stops itself', 3, { a: 5 }, () => ['--max-cost', '3']],
-    ['on another machine', 6, { a: 6, b: 6 }, (top) => ['--max-cost', '6', '--max-agents', '1', '--on', clone(top).machine]],
-  ])('stops running attempts %s, and a resume pays for nothing twice', async (_, limit, lines, flags) => {
-    const { top, run, typed, billed } = project(`stopped-at-${limit}`, lines);
-    const counts = Object.values(lines);
-    const stopped = await run(...flags(top));
-    expect(stopped).toMatchObject({ code: 3, document: { landed: 0, cost: { spent: billed() * 1e6 } } });
-    expect(billed()).toBeGreaterThanOrEqual(limit);
-    expect(billed()).toBeLessThanOrEqual(limit + counts.length);
+    [
+      'on another machine',
+      6,
+      { a: 6, b: 6 },
+      (top) => ['--max-cost', '6', '--max-agents', '1', '--on', clone(top).machine],
+    ],
+  ])(
+    'stops running attempts %s, and a resume pays for nothing twice',
+    async (_, limit, lines, flags) => {
+      const { top, run, typed, billed } = project(`stopped-at-${limit}`, lines);
+      const counts = Object.values(lines);
+      const stopped = await run(...flags(top));
+      expect(stopped).toMatchObject({
+        code: 3,
+        document: { landed: 0, cost: { spent: billed() * 1e6 } },
+      });
+      expect(billed()).toBeGreaterThanOrEqual(limit);
+      expect(billed()).toBeLessThanOrEqual(limit + counts.length);
 
-    expect(await typed('resume', '--max-cost', '40', '--yes')).toMatchObject({ code: 0, document: { landed: counts.length } });
-    expect(billed()).toBe(counts.reduce((total, count) => total + count));
-    expect(git(top, 'show', 'skein/1:a').split('\n')).toHaveLength(lines.a);
-  });
+      expect(await typed('resume', '--max-cost', '40', '--yes')).toMatchObject({
+        code: 0,
+        document: { landed: counts.length },
+      });
+      expect(billed()).toBe(counts.reduce((total, count) => total + count));
+      expect(git(top, 'show', 'skein/1:a').split('\n')).toHaveLength(lines.a);
+    },
+  );
 
   it('of one agent stops its running attempts together', async () => {
     const { run, billed } = project('agent-limit', { a: 9, b: 9 });

@@ -21,7 +21,10 @@ describe("the credit for a run's fixed findings", () => {
           attempt({ agent: 'c', vet: vet(['x', 'y']), outcome: 'refused' }),
         ],
       }),
-      task('u', 'title', { state: 'open', attempts: [attempt({ agent: 'b', vet: vet(['w']), outcome: 'refused' })] }),
+      task('u', 'title', {
+        state: 'open',
+        attempts: [attempt({ agent: 'b', vet: vet(['w']), outcome: 'refused' })],
+      }),
     ]);
     expect(runCredit(run)).toEqual({
       items: 3,

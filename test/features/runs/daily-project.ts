@@ -36,7 +36,9 @@ export function dailyProject(agentSettings = {}) {
   const top = project({ 'README.md': '# Parse\n' });
   const script = join(dirname(top), 'agent.sh');
   writeFileSync(script, AGENT);
-  const agents = Object.fromEntries(['one', 'two'].map((name) => [name, { command: `sh ${script} ${name}`, ...agentSettings }]));
+  const agents = Object.fromEntries(
+    ['one', 'two'].map((name) => [name, { command: `sh ${script} ${name}`, ...agentSettings }]),
+  );
   writeFileSync(join(top, 'skein.yaml'), JSON.stringify({ agents }));
   git(top, 'config', 'user.name', 'Dev');
   git(top, 'config', 'user.email', 'dev@example.invalid');
@@ -52,7 +54,8 @@ export function dailyProject(agentSettings = {}) {
       const { code, out, err } = await skeinInProcess(top, args, { SKEIN_OUTPUT: 'text' });
       return { code, text: (out + err).replaceAll(/\s+/g, ' ') };
     },
-    give: (...titles) => json('run', ...titles.flatMap((title) => ['-m', title]), ...options, '--evidence=off'),
+    give: (...titles) =>
+      json('run', ...titles.flatMap((title) => ['-m', title]), ...options, '--evidence=off'),
     run: (...args) => json('run', ...args, ...options),
     /** Writes a task list outside the repository, and returns its path. */
     list: (...titles) => {

@@ -10,7 +10,13 @@ import { fleetOf, git, repository, request, runToEnd, shell } from './repositori
 
 const FILES = { 'fix.sh': '#!/bin/sh\n', 'apps/shop/add.js': '\n', 'apps/admin/a.txt': '\n' };
 const runRequest = (cwd: string, over: Partial<RunRequest>): RunRequest =>
-  request(cwd, { checks: [], sandbox: false, wallTimeMs: null, agents: [shell('sh', 'true')], ...over });
+  request(cwd, {
+    checks: [],
+    sandbox: false,
+    wallTimeMs: null,
+    agents: [shell('sh', 'true')],
+    ...over,
+  });
 
 it('tells the agent and the user where the run was started', async ({ annotate }) => {
   await annotate('a whole run');
@@ -24,7 +30,9 @@ it('tells the agent and the user where the run was started', async ({ annotate }
     /started in apps\/shop.*--directory \.\n.*did you mean apps\/shop\/add\.js/,
   );
   await runToEnd(top, given);
-  expect(git(top, 'show', 'skein/1:add.js')).toContain('the user gave this task from its directory apps/shop/');
+  expect(git(top, 'show', 'skein/1:add.js')).toContain(
+    'the user gave this task from its directory apps/shop/',
+  );
 });
 
 it('starts each agent in its directory, here and on a remote worker', async ({ annotate }) => {
@@ -44,7 +52,9 @@ it('starts each agent in its directory, here and on a remote worker', async ({ a
       machines: [clone(top).machine],
     }),
   );
-  const written = ['shop/a.out', 'b.out', 'new/c.out'].map((file) => git(top, 'show', `skein/1:apps/${file}`));
+  const written = ['shop/a.out', 'b.out', 'new/c.out'].map((file) =>
+    git(top, 'show', `skein/1:apps/${file}`),
+  );
   expect(written).toEqual(['shop', 'admin', 'new']);
   expect(view.tasks.some(({ attempts }) => attempts[0]!.machine !== undefined)).toBe(true);
 });
@@ -86,7 +96,12 @@ it('a run keeps its working directory and time limit on resume, and an added tas
   const agent = shell('sh', `until [ -d '${gate}' ]; do sleep 0.1; done; echo done > {task}.out`);
   const fleet = await fleetOf(top);
   const prepared = await fleet.prepare(
-    runRequest(top, { directory: 'apps/shop', messages: ['a'], agents: [agent], wallTimeMs: 600_000 }),
+    runRequest(top, {
+      directory: 'apps/shop',
+      messages: ['a'],
+      agents: [agent],
+      wallTimeMs: 600_000,
+    }),
   );
   const first = prepared.ok ? await fleet.start(prepared.value) : prepared;
   if (!first.ok) throw new Error(first.problem.what);
@@ -96,9 +111,16 @@ it('a run keeps its working directory and time limit on resume, and an added tas
   first.value.kill();
   await first.value.ended;
   mkdirSync(gate);
-  const second = await fleet.resume('1', { agentsMax: null, attemptsMax: null, wallTimeMs: null, costMax: null });
+  const second = await fleet.resume('1', {
+    agentsMax: null,
+    attemptsMax: null,
+    wallTimeMs: null,
+    costMax: null,
+  });
   expect(second.ok && (await second.value.ended).run.spec.limits.wallTime).toBe(600_000);
-  expect(git(top, 'diff', '--name-only', 'main', 'skein/1')).toBe('apps/shop/a.out\napps/shop/b.out');
+  expect(git(top, 'diff', '--name-only', 'main', 'skein/1')).toBe(
+    'apps/shop/a.out\napps/shop/b.out',
+  );
 });
 
 it('refuses a directory in which no agent could start', async () => {
@@ -111,18 +133,36 @@ it('refuses a directory in which no agent could start', async () => {
     const prepared = await fleet.prepare(runRequest(top, { messages: ['a'], ...over }));
     return prepared.ok ? '' : `${prepared.problem.what}; ${prepared.problem.next}`;
   };
-  for (const directory of ['..', 'link', '.git']) expect(await refusal({ directory })).toContain('is not inside the repository');
-  expect(await refusal({ directory: 'apps/shpo' })).toContain('apps/shpo, the working directory of the run, is not a directory');
-  expect(await refusal({ messages: ['a', 'b (needs: a, directory: link/x)'] })).toContain('of task b, is not a directory');
-  expect(await refusal({ directory: 'apps/shop', agents: [shell('fix', './fix.sh')] })).toContain('{workspace}/fix.sh');
+  for (const directory of ['..', 'link', '.git']) {
+    expect(await refusal({ directory })).toContain('is not inside the repository');
+  }
+  expect(await refusal({ directory: 'apps/shpo' })).toContain(
+    'apps/shpo, the working directory of the run, is not a directory',
+  );
+  expect(await refusal({ messages: ['a', 'b (needs: a, directory: link/x)'] })).toContain(
+    'of task b, is not a directory',
+  );
+  expect(await refusal({ directory: 'apps/shop', agents: [shell('fix', './fix.sh')] })).toContain(
+    '{workspace}/fix.sh',
+  );
 });
 
 it('reads the working directory from skein.yaml or --directory, and sets a default time limit only without tasks', async () => {
-  const top = repository('configured', { ...FILES, 'skein.yaml': 'checks: ["true"]\ndirectory: apps/shop\n' });
+  const top = repository('configured', {
+    ...FILES,
+    'skein.yaml': 'checks: ["true"]\ndirectory: apps/shop\n',
+  });
   const plan = async (...args: string[]) =>
-    JSON.parse((await runInProcess(join(top, 'apps/admin'), ['plan', '--no-sandbox', ...args])).stdout);
-  expect(await plan('-m', 'a')).toMatchObject({ tasks: [{ directory: 'apps/shop' }], limits: { wallTimeMs: NO_TIME_LIMIT_MS } });
-  expect(await plan('-m', 'a', '--directory', '.')).toMatchObject({ tasks: [{ directory: 'apps/admin' }] });
+    JSON.parse(
+      (await runInProcess(join(top, 'apps/admin'), ['plan', '--no-sandbox', ...args])).stdout,
+    );
+  expect(await plan('-m', 'a')).toMatchObject({
+    tasks: [{ directory: 'apps/shop' }],
+    limits: { wallTimeMs: NO_TIME_LIMIT_MS },
+  });
+  expect(await plan('-m', 'a', '--directory', '.')).toMatchObject({
+    tasks: [{ directory: 'apps/admin' }],
+  });
   expect((await plan()).limits.wallTimeMs).toBe(600_000);
   expect((await plan('--max-minutes', 'none')).limits.wallTimeMs).toBe(NO_TIME_LIMIT_MS);
 });

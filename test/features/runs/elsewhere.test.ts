@@ -1,4 +1,7 @@
-/** Agents of a run on another machine, which is here a second clone with a worker of its own; only `ssh` is left out. */
+/**
+ * Agents of a run on another machine, which is here a second clone with a worker of its own; only
+ * `ssh` is left out.
+ */
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,7 +11,9 @@ import { clone } from './elsewhere.ts';
 import { fleetOf, git, repository, request, shell } from './repositories.ts';
 
 describe('skein run --on', () => {
-  it('sends missing commits to a remote machine, runs agents there and lands their changes locally', async ({ annotate }) => {
+  it('sends missing commits to a remote machine, runs agents there and lands their changes locally', async ({
+    annotate,
+  }) => {
     await annotate('a run, and a worker that is started for it');
     const top = repository('near', { 'a.txt': '\n', 'b.txt': '\n', 'c.txt': '\n' });
     const { far, machine } = clone(top);
@@ -33,20 +38,29 @@ describe('skein run --on', () => {
     if (!live.ok) throw new Error(live.problem.what);
     const { tasks } = await live.value.ended;
     expect(tasks.map(({ state }) => state)).toEqual(['landed', 'landed', 'landed']);
-    const where = ['a.txt', 'b.txt', 'c.txt'].map((file) => git(top, 'show', `skein/${live.value.run}:${file}`));
+    const where = ['a.txt', 'b.txt', 'c.txt'].map((file) =>
+      git(top, 'show', `skein/${live.value.run}:${file}`),
+    );
     expect(where).toContain('far');
-    expect(tasks.map(({ attempts }) => (attempts[0]!.machine === undefined ? 'near' : 'far'))).toEqual(where);
+    expect(
+      tasks.map(({ attempts }) => (attempts[0]!.machine === undefined ? 'near' : 'far')),
+    ).toEqual(where);
     expect(git(far, 'status', '--short')).toBe('');
-    expect(git(far, 'for-each-ref', 'refs/skein', 'refs/heads/skein')).toBe(''); // nothing of it is left there
+    // Nothing of it is left there.
+    expect(git(far, 'for-each-ref', 'refs/skein', 'refs/heads/skein')).toBe('');
   });
 
-  it('continues locally if the remote machine cannot store what it is sent', async ({ annotate }) => {
+  it('continues locally if the remote machine cannot store what it is sent', async ({
+    annotate,
+  }) => {
     await annotate('a run, and a worker that is started for it');
     const top = repository('near', { 'a.txt': '\n' });
     const tools = temporaryDirectory('tools');
     const fails = `case "$*" in *index-pack*) echo 'disk full' >&2; exit 1; esac`;
     const real = execFileSync('sh', ['-c', 'command -v git'], { encoding: 'utf8' }).trim();
-    writeFileSync(join(tools, 'git'), `#!/bin/sh\n${fails}\nexec '${real}' "$@"\n`, { mode: 0o755 });
+    writeFileSync(join(tools, 'git'), `#!/bin/sh\n${fails}\nexec '${real}' "$@"\n`, {
+      mode: 0o755,
+    });
     const { machine } = clone(top, `PATH='${tools}':"$PATH"`);
     writeFileSync(join(top, 'later.txt'), 'the other clone does not know this\n');
     git(top, 'add', '-A');
@@ -60,7 +74,10 @@ describe('skein run --on', () => {
     const live = await fleet.start(prepared.value);
     if (!live.ok) throw new Error(live.problem.what);
     const { tasks } = await live.value.ended;
-    expect(tasks[0]).toMatchObject({ state: 'landed', attempts: [{ outcome: 'interrupted' }, { outcome: 'landed' }] });
+    expect(tasks[0]).toMatchObject({
+      state: 'landed',
+      attempts: [{ outcome: 'interrupted' }, { outcome: 'landed' }],
+    });
     expect(git(top, 'show', `skein/${live.value.run}:a.txt`)).toBe('near');
   });
 
@@ -69,7 +86,12 @@ describe('skein run --on', () => {
     const nowhere = 'echo "no route to build1" >&2; exit 255';
     const fleet = await fleetOf(top);
     const prepared = await fleet.prepare(
-      request(top, { messages: ['a'], agents: [shell('sh', 'true')], checks: [], machines: [nowhere] }),
+      request(top, {
+        messages: ['a'],
+        agents: [shell('sh', 'true')],
+        checks: [],
+        machines: [nowhere],
+      }),
     );
     if (!prepared.ok) throw new Error(prepared.problem.what);
     const live = await fleet.start(prepared.value);

@@ -4,7 +4,10 @@ import { temporaryDirectory } from '../../support/temporary.ts';
 import { git } from './repositories.ts';
 import { BIN } from '../../support/cli.ts';
 
-/** The command by which the clone works for others; its agents find `WHERE=far` in their environment. */
+/**
+ * The command by which the clone works for others; its agents find `WHERE=far` in their
+ * environment.
+ */
 export function clone(of: string, before = ''): { readonly far: string; readonly machine: string } {
   const far = join(temporaryDirectory('far'), 'clone');
   git(of, 'clone', '-q', of, far);

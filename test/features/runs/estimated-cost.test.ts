@@ -1,4 +1,7 @@
-/** An agent's `prices` and `state` in skein.yaml, and the label on an estimated cost, through the commands that a user types. */
+/**
+ * An agent's `prices` and `state` in skein.yaml, and the label on an estimated cost, through the
+ * commands that a user types.
+ */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -12,14 +15,23 @@ it("the cost of a Claude attempt that reports no result is computed from the use
 }) => {
   await annotate('a whole run in a process of its own');
   const home = temporaryDirectory('estimate-home');
-  const answer = { type: 'assistant', message: { id: 'm', model: 'claude-opus-5-6', usage: { input_tokens: 10_000 } } };
-  writeFileSync(join(home, 'claude'), `#!/bin/sh\necho kept > ~/.mine/file\necho '${JSON.stringify(answer)}'\nexit 137\n`, {
-    mode: 0o755,
-  });
-  const settings = 'prices: { opus: { input: 7, output: 1 } }\nagents: { mine: { preset: claude, state: [~/.mine] } }\n';
+  const answer = {
+    type: 'assistant',
+    message: { id: 'm', model: 'claude-opus-5-6', usage: { input_tokens: 10_000 } },
+  };
+  writeFileSync(
+    join(home, 'claude'),
+    `#!/bin/sh\necho kept > ~/.mine/file\necho '${JSON.stringify(answer)}'\nexit 137\n`,
+    {
+      mode: 0o755,
+    },
+  );
+  const settings =
+    'prices: { opus: { input: 7, output: 1 } }\nagents: { mine: { preset: claude, state: [~/.mine] } }\n';
   const top = repository('estimate', { 'skein.yaml': settings });
   const args = ['run', '-m', 'Write', '--agent', 'mine', '--check', 'true', '--max-attempts', '1'];
-  const { document } = await skein(top, args, { HOME: home, PATH: `${home}:${process.env.PATH}` }).ended;
+  const { document } = await skein(top, args, { HOME: home, PATH: `${home}:${process.env.PATH}` })
+    .ended;
   const { cost, used, tasks } = document;
   const estimate = { cost: 70_000, isEstimate: true };
   expect(used).toMatchObject([estimate]);

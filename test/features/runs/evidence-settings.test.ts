@@ -1,9 +1,16 @@
 import { beforeAll, describe, expect, it } from 'vitest';
 import { work } from '../../../src/features/runs/contracts/index.ts';
-import { buildRunRequest, parseSkeinFile, resolveSettings } from '../../../src/features/runs/config/index.ts';
+import {
+  buildRunRequest,
+  parseSkeinFile,
+  resolveSettings,
+} from '../../../src/features/runs/config/index.ts';
 import { newTask } from '../../../src/features/runs/core/records.ts';
 import { makePlan } from '../../../src/features/runs/plan/core/plan.ts';
-import { eligibleAgents, regularAgents } from '../../../src/features/runs/plan/core/routing/eligibility.ts';
+import {
+  eligibleAgents,
+  regularAgents,
+} from '../../../src/features/runs/plan/core/routing/eligibility.ts';
 import { codingAgent } from '../../../src/operations/coding/agent.ts';
 import { Workplace } from '../../../src/operations/coding/workplace.ts';
 import { openRuns } from '../../../src/operations/repo/index.ts';
@@ -34,8 +41,16 @@ beforeAll(async () => {
 
 async function prepare(args, yaml = '', overrides = {}) {
   const file = unwrap(parseSkeinFile(yaml));
-  const flags = unwrap(parseFlags('run', ['--check', 'true', '--no-sandbox', '--max-agents=1', ...args], RUN, 1));
-  const request = buildRunRequest(repository.top, flags, {}, file, unwrap(resolveSettings(flags, {}, file)));
+  const flags = unwrap(
+    parseFlags('run', ['--check', 'true', '--no-sandbox', '--max-agents=1', ...args], RUN, 1),
+  );
+  const request = buildRunRequest(
+    repository.top,
+    flags,
+    {},
+    file,
+    unwrap(resolveSettings(flags, {}, file)),
+  );
   return request.ok ? runs.prepare({ ...request.value, ...overrides }) : request;
 }
 const specOf = async (args, yaml = '') => unwrap(await prepare(args, yaml)).spec;
@@ -47,12 +62,24 @@ describe('the settings for evidence', () => {
     [[], '', undefined],
     [['--reproduce'], '', { depth: 'quick', reproduce: OWN }],
     [['--reproduce', '--candidates', '3'], '', { depth: 'full', reproduce: OWN, candidates: 3 }],
-    [['--reproduce', 'sh fix.sh'], '', { depth: 'quick', reproduce: { agent: 'sh', reserved: false, corrects: true } }],
-    [['--reproduce=sh other.sh'], '', { depth: 'quick', reproduce: { agent: 'sh-2', reserved: true, corrects: true } }],
+    [
+      ['--reproduce', 'sh fix.sh'],
+      '',
+      { depth: 'quick', reproduce: { agent: 'sh', reserved: false, corrects: true } },
+    ],
+    [
+      ['--reproduce=sh other.sh'],
+      '',
+      { depth: 'quick', reproduce: { agent: 'sh-2', reserved: true, corrects: true } },
+    ],
     [['--require', 'confirmed'], '', { depth: 'quick', reproduce: OWN, require: 'confirmed' }],
     [['--require', 'verified', '--evidence', 'quick'], '', { depth: 'quick', require: 'verified' }],
     [['--no-reproduce'], 'reproduce: true', undefined],
-    [['--require', 'confirmed', '--evidence', 'off'], '', { depth: 'off', reproduce: OWN, require: 'confirmed' }],
+    [
+      ['--require', 'confirmed', '--evidence', 'off'],
+      '',
+      { depth: 'off', reproduce: OWN, require: 'confirmed' },
+    ],
     [[], 'evidence: false', { depth: 'off' }],
     [[], 'evidence: off\nreproduce: no', { depth: 'off' }],
     [[], 'reproduce: yes', { depth: 'quick', reproduce: OWN }],
@@ -103,31 +130,39 @@ describe('the settings for evidence', () => {
     expect(parseSkeinFile(yaml).problem.details).toEqual([`skein.yaml:1: ${message}`]);
   });
 
-  it.each([{ reproduce: 'codex' }, { reproduce: null }, { candidates: 1.5 }, { require: 'x' }, { evidence: false }])(
-    'refuses a request with %j',
-    async (overrides) => {
-      expect((await prepare(TASK, '', overrides)).problem.what).toMatch(
-        new RegExp(`^${Object.keys(overrides)[0]} is .*, but must be`),
-      );
-    },
-  );
+  it.each([
+    { reproduce: 'codex' },
+    { reproduce: null },
+    { candidates: 1.5 },
+    { require: 'x' },
+    { evidence: false },
+  ])('refuses a request with %j', async (overrides) => {
+    expect((await prepare(TASK, '', overrides)).problem.what).toMatch(
+      new RegExp(`^${Object.keys(overrides)[0]} is .*, but must be`),
+    );
+  });
 
   it('passes a bare --reproduce on to another process', () => {
-    expect(runFlagArguments(unwrap(parseFlags('run', ['--reproduce', '-m', 'x'], RUN, 1)))).toEqual([
-      '--message=x',
-      '--reproduce=true',
-    ]);
+    expect(runFlagArguments(unwrap(parseFlags('run', ['--reproduce', '-m', 'x'], RUN, 1)))).toEqual(
+      ['--message=x', '--reproduce=true'],
+    );
     expect(unwrap(parseFlags('run', ['--', '--reproduce'], RUN, 1)).words).toEqual(['--reproduce']);
   });
 
   it("lets a coding agent's options override the repository's config file", async () => {
     const options = { repository: repository.top, agent: 'sh fix.sh', maxCostUsd: 1 };
-    const request = async (more) => (await Workplace.open('coder', { ...options, ...more })).request();
-    expect(await request({})).toMatchObject({ reproduce: { spec: 'sh reproduce.sh' }, candidates: 2 });
+    const request = async (more) =>
+      (await Workplace.open('coder', { ...options, ...more })).request();
+    expect(await request({})).toMatchObject({
+      reproduce: { spec: 'sh reproduce.sh' },
+      candidates: 2,
+    });
     const changed = { reproduce: false, candidates: 1, require: 'verified', evidence: 'off' };
     expect(await request(changed)).toMatchObject(changed);
     expect(() => codingAgent('coder', { ...options, candidates: 9 })).toThrow(/candidates/);
-    expect(() => codingAgent('coder', { ...options, require: 'confirmed', reproduce: false })).toThrow(/needs a reproduction/);
+    expect(() =>
+      codingAgent('coder', { ...options, require: 'confirmed', reproduce: false }),
+    ).toThrow(/needs a reproduction/);
   });
 });
 
@@ -140,9 +175,13 @@ describe('an agent that is reserved for reproductions', () => {
     expect(spec.routing).toBeUndefined();
     expect(names(regularAgents(spec))).toEqual(['sh']);
     for (const change of [{}, { rivals: ['sh', 'sh-2'] }, { agent: 'sh' }]) {
-      expect(names(eligibleAgents(spec, newTask({ ...spec.tasks[0], ...change }, 0)))).toEqual(['sh']);
+      expect(names(eligibleAgents(spec, newTask({ ...spec.tasks[0], ...change }, 0)))).toEqual([
+        'sh',
+      ]);
     }
-    expect((await prepare([...RESERVED, '-m', 'Three (agent: sh-2)'])).problem.what).toContain('requires the agent sh-2');
+    expect((await prepare([...RESERVED, '-m', 'Three (agent: sh-2)'])).problem.what).toContain(
+      'requires the agent sh-2',
+    );
   });
 
   it('is separate from the --senior agent, unless both have the same command', async () => {
@@ -159,13 +198,13 @@ describe('an agent that is reserved for reproductions', () => {
   });
 
   it('must exist, and have a known cost under a budget', async () => {
-    expect((await prepare([...FIX, '--reproduce', 'no-such-program {task}'])).problem.what).toContain(
-      'no-such-program is not on PATH',
-    );
+    expect(
+      (await prepare([...FIX, '--reproduce', 'no-such-program {task}'])).problem.what,
+    ).toContain('no-such-program is not on PATH');
     const priced = 'agents: { fix: { command: sh fix.sh, price: 1 } }\nreproduce: sh reproduce.sh';
-    expect((await prepare(['tasks.md', '--agent', 'fix', '--max-cost=9'], priced)).problem.what).toContain(
-      'agent sh does not report',
-    );
+    expect(
+      (await prepare(['tasks.md', '--agent', 'fix', '--max-cost=9'], priced)).problem.what,
+    ).toContain('agent sh does not report');
   });
 });
 
@@ -207,15 +246,26 @@ describe('the plan', () => {
   });
 
   it('shows the settings, the time and the reproducing command', async () => {
-    const prepared = unwrap(await prepare([...TASK, '--reproduce', 'sh reproduce.sh', '--candidates=3']));
+    const prepared = unwrap(
+      await prepare([...TASK, '--reproduce', 'sh reproduce.sh', '--candidates=3']),
+    );
     // Per task: four attempts of 5 minutes, and five passes of a check of 30 seconds.
     expect(prepared.plan.sequentialMs).toBe(2 * (4 * 300_000 + 5 * 30_000));
     const settings = unwrap(resolveSettings(unwrap(parseFlags('run', [], RUN, 1)), {}, {}));
     const text = planText(prepared, settings, STYLE).join('\n');
-    expect(text).toContain('reproduction by sh-2\n  3 candidates per task\n  8 to 16 attempts in all');
+    expect(text).toContain(
+      'reproduction by sh-2\n  3 candidates per task\n  8 to 16 attempts in all',
+    );
     expect(text).toContain('sh-2: sh reproduce.sh  --reproduce');
-    expect(preamble(prepared, STYLE).join(' ')).toMatch(/\(sh\) .* at most 8 attempts per task \(16 in all\)/);
-    expect(planDocument(prepared, '', {}).evidence).toEqual({ depth: 'full', reproduce: 'sh-2', candidates: 3, require: 'none' });
+    expect(preamble(prepared, STYLE).join(' ')).toMatch(
+      /\(sh\) .* at most 8 attempts per task \(16 in all\)/,
+    );
+    expect(planDocument(prepared, '', {}).evidence).toEqual({
+      depth: 'full',
+      reproduce: 'sh-2',
+      candidates: 3,
+      require: 'none',
+    });
   });
 
   it("prices reproductions at their agent's price, excluding tasks that a goal found", async () => {
@@ -224,7 +274,10 @@ describe('the plan', () => {
     const spec = await specOf(['tasks.md', '--agent', 'fix', '--max-cost', '50'], yaml);
     const [task] = spec.tasks;
     expect(makePlan([task], spec)).toMatchObject({ attemptsMost: 8, costMost: 35e6 });
-    expect(makePlan([{ ...task, ...work.WITHOUT_GOAL, given: false }], spec)).toMatchObject({ attemptsMost: 3, costMost: 3e6 });
+    expect(makePlan([{ ...task, ...work.WITHOUT_GOAL, given: false }], spec)).toMatchObject({
+      attemptsMost: 3,
+      costMost: 3e6,
+    });
   });
 
   it('changes its hash only if an evidence setting differs from its default', async () => {

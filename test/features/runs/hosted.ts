@@ -21,7 +21,9 @@ fs.writeFileSync(file, JSON.stringify(pulls));`;
 export function hostedProject(name, files) {
   const made = project(name, files);
   const { top, outside } = made;
-  const [origin, other, file] = ['origin.git', 'other', 'pulls.json'].map((one) => join(outside, one));
+  const [origin, other, file] = ['origin.git', 'other', 'pulls.json'].map((one) =>
+    join(outside, one),
+  );
   git(outside, 'clone', '-q', '--bare', top, origin);
   git(outside, 'clone', '-q', origin, other);
   git(top, 'remote', 'add', 'origin', origin);
@@ -34,7 +36,8 @@ export function hostedProject(name, files) {
     origin,
     other,
     pulls,
-    edit: (at, fields) => writeFileSync(file, JSON.stringify(pulls().with(at, { ...pulls()[at], ...fields }))),
+    edit: (at, fields) =>
+      writeFileSync(file, JSON.stringify(pulls().with(at, { ...pulls()[at], ...fields }))),
     push: (branch, changed) => {
       git(other, 'fetch', '-q');
       git(other, 'checkout', '-q', '-B', branch, `origin/${branch}`);

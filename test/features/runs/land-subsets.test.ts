@@ -9,13 +9,23 @@ const waiting = async (typed) => ((await typed('status')).inbox ?? []).map(({ ta
 
 describe("skein land for a subset of a run's tasks, without an agent,", TIMEOUT, () => {
   it('lands tested tasks in reverse order, without lines of a dismissed task', async () => {
-    const { top, together, typed, show } = overlapping('reversed', { '.gitattributes': 'setting merge=union\n' });
+    const { top, together, typed, show } = overlapping('reversed', {
+      '.gitattributes': 'setting merge=union\n',
+    });
     await together(
-      Object.fromEntries(['ant', 'bee', 'cat'].map((id) => [id, `${tested(id)}; ${entry(id)}; echo ${id} >> setting`])),
+      Object.fromEntries(
+        ['ant', 'bee', 'cat'].map((id) => [
+          id,
+          `${tested(id)}; ${entry(id)}; echo ${id} >> setting`,
+        ]),
+      ),
     );
     await typed('task', 'dismiss', 'bee');
     expect(await typed('land', 'cat', '--no-resolve')).toMatchObject({ code: 0, tasks: ['cat'] });
-    expect(await typed('land', '--no-resolve')).toMatchObject({ code: 0, combined: ['CHANGES.md', 'lib.js', 'test/all.js'] });
+    expect(await typed('land', '--no-resolve')).toMatchObject({
+      code: 0,
+      combined: ['CHANGES.md', 'lib.js', 'test/all.js'],
+    });
     expect(show('HEAD:setting')).toBe('none\ncat\nant');
     expect(git(top, 'diff', 'HEAD~2')).not.toContain('bee');
     expect(show('HEAD')).toContain('Skein-Completion: verified by');
@@ -24,7 +34,10 @@ describe("skein land for a subset of a run's tasks, without an agent,", TIMEOUT,
 
   it('keeps a line that both the selected task and an excluded task added', async () => {
     const { together, typed, show } = overlapping('shared-heading');
-    await together({ a: `echo '## Next' >> CHANGES.md; ${entry('a')}`, b: `echo '## Next' >> CHANGES.md; ${entry('b')}` });
+    await together({
+      a: `echo '## Next' >> CHANGES.md; ${entry('a')}`,
+      b: `echo '## Next' >> CHANGES.md; ${entry('b')}`,
+    });
     await typed('land', 'b', '--no-resolve');
     expect(show('HEAD:CHANGES.md')).toBe('# Changes\n## Next\n- b');
   });
@@ -53,13 +66,20 @@ describe("skein land for a subset of a run's tasks, without an agent,", TIMEOUT,
   });
 
   it("reports a conflict instead of letting git's union merge bring in an excluded task's line", async () => {
-    const { run, typed } = overlapping('edited-union', { '.gitattributes': 'CHANGES.md merge=union\n' });
+    const { run, typed } = overlapping('edited-union', {
+      '.gitattributes': 'CHANGES.md merge=union\n',
+    });
     await run({ a: entry('a'), 'b, needs: a': `printf '# Changes\\n- a.\\n- b.\\n' > CHANGES.md` });
-    expect(await typed('land', '1', 'b', '--no-resolve')).toMatchObject({ code: 1, details: ['CHANGES.md'] });
+    expect(await typed('land', '1', 'b', '--no-resolve')).toMatchObject({
+      code: 1,
+      details: ['CHANGES.md'],
+    });
   });
 
   it('skips a configured check that the run replaced because it cannot run here', async () => {
-    const { run, typed } = overlapping('replaced-check', { 'skein.yaml': 'checks: [no-such-program]' });
+    const { run, typed } = overlapping('replaced-check', {
+      'skein.yaml': 'checks: [no-such-program]',
+    });
     await run({ a: entry('a') });
     expect(await typed('land')).toMatchObject({ code: 0 });
   });
@@ -75,12 +95,21 @@ describe("skein land for a subset of a run's tasks, without an agent,", TIMEOUT,
 
   it.each([
     ['configured', { 'skein.yaml': 'checks: ["! grep -q DEBUG CHANGES.md"]' }],
-    ['detected', { 'package.json': '{"scripts":{"test":"sh no-debug.sh"}}', 'no-debug.sh': '! grep -q DEBUG CHANGES.md' }],
+    [
+      'detected',
+      {
+        'package.json': '{"scripts":{"test":"sh no-debug.sh"}}',
+        'no-debug.sh': '! grep -q DEBUG CHANGES.md',
+      },
+    ],
   ])('runs a %s check that the branch has gained', async (kind, files) => {
     const { top, run, typed } = overlapping(`${kind}-check`);
     await run({ a: entry('DEBUG'), b: entry('b') });
     commit(top, files);
-    expect(await typed('land', 'a', '--no-resolve')).toMatchObject({ code: 1, what: expect.stringContaining('fail the checks') });
+    expect(await typed('land', 'a', '--no-resolve')).toMatchObject({
+      code: 1,
+      what: expect.stringContaining('fail the checks'),
+    });
     expect(await typed('land', 'b')).toMatchObject({ code: 0 });
   });
 
@@ -88,16 +117,28 @@ describe("skein land for a subset of a run's tasks, without an agent,", TIMEOUT,
     const { run, typed } = overlapping('older-run');
     await run({ a: entry('a') });
     await run({ b: 'exit 1' }, '--max-attempts', '1');
-    expect(await typed('land')).toMatchObject({ code: 1, details: ['ready in run 1: a'], next: 'skein land a' });
+    expect(await typed('land')).toMatchObject({
+      code: 1,
+      details: ['ready in run 1: a'],
+      next: 'skein land a',
+    });
   });
 });
 
 describe("landing on a branch that has a person's newer commit", TIMEOUT, () => {
   it('has the agent repair the task that merges cleanly and fails the checks', async () => {
-    const { top, run, typed, script, show, prompt, resolutions } = overlapping('clean-failure', { name: 'old\n' });
-    await run({ a: entry('a'), b: 'echo old > caller' }, '--check', 'test ! -e caller || cmp name caller');
+    const { top, run, typed, script, show, prompt, resolutions } = overlapping('clean-failure', {
+      name: 'old\n',
+    });
+    await run(
+      { a: entry('a'), b: 'echo old > caller' },
+      '--check',
+      'test ! -e caller || cmp name caller',
+    );
     commit(top, { name: 'newer\n' });
-    expect((await typed('land', '--no-resolve')).next).toContain('let an agent repair that: skein land 1');
+    expect((await typed('land', '--no-resolve')).next).toContain(
+      'let an agent repair that: skein land 1',
+    );
 
     script('merge', 'cp name caller');
     expect(await typed('land')).toMatchObject({ code: 0, tasks: ['a', 'b'] });
@@ -122,7 +163,10 @@ describe('landing a task that edits the lines of an excluded task', TIMEOUT, () 
   async function stacked(name) {
     const site = overlapping(name);
     await site.run(
-      { a: `printf 'a\\nonly a\\n' > setting`, 'b, needs: a': `printf 'a and b\\nonly a\\n' > setting` },
+      {
+        a: `printf 'a\\nonly a\\n' > setting`,
+        'b, needs: a': `printf 'a and b\\nonly a\\n' > setting`,
+      },
       '--check',
       'grep -q good val*',
     );
@@ -153,7 +197,9 @@ describe('landing a task that edits the lines of an excluded task', TIMEOUT, () 
   it('holds a resolution that copies an excluded line, and reuses it once approved although the branch has moved', async () => {
     const { top, typed, script, resolutions } = await stacked('copied');
     script('merge', `printf 'b\\nonly a\\n' > setting; ${ANSWER}`);
-    expect((await typed('land', '1', 'b')).what).toContain('adds a line of a task that is left out: only a');
+    expect((await typed('land', '1', 'b')).what).toContain(
+      'adds a line of a task that is left out: only a',
+    );
     await typed('approve', '1', 'b.2');
     commit(top, { other: '' });
     expect(await typed('land', '1', 'b')).toMatchObject({ code: 0 });
@@ -177,7 +223,10 @@ describe('landing a task that edits the lines of an excluded task', TIMEOUT, () 
     expect((await typed('land', '1', 'b')).what).toContain('is not done');
     expect(await typed('land')).toMatchObject({ code: 0, tasks: ['a', 'b'] });
     expect(await waiting(typed)).toEqual([]);
-    expect(await typed('reply', '1', 'b', '-m', 'More')).toMatchObject({ code: 1, what: expect.stringContaining('has landed') });
+    expect(await typed('reply', '1', 'b', '-m', 'More')).toMatchObject({
+      code: 1,
+      what: expect.stringContaining('has landed'),
+    });
   });
 });
 
@@ -188,7 +237,9 @@ it(
     const { top, run, typed, show } = overlapping('planned');
     await run({ a: untested('a') });
     commit(top, { 'lib.js': 'exports.names = [];\nexports.mine = 1;\n' });
-    const { plan, conflicts } = (await (await openRuns(top)).value.land('1', [], { dryRun: true, plansResolution: true })).value;
+    const { plan, conflicts } = (
+      await (await openRuns(top)).value.land('1', [], { dryRun: true, plansResolution: true })
+    ).value;
     expect(conflicts).toEqual([expect.stringContaining('in lib.js')]);
     expect(await typed('land', '--plan', '0')).toMatchObject({ code: 1 });
     expect(await typed('land', '--plan', plan)).toMatchObject({ code: 0 });

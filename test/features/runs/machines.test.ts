@@ -1,6 +1,17 @@
-/** Runs on machines that differ from a Linux server: they sleep, have Finder's files, a long TMPDIR or a read-only HOME. */
+/**
+ * Runs on machines that differ from a Linux server: they sleep, have Finder's files, a long TMPDIR
+ * or a read-only HOME.
+ */
 import { execFileSync } from 'node:child_process';
-import { chmodSync, existsSync, globSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  existsSync,
+  globSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
@@ -20,7 +31,9 @@ function withDescendants(pid) {
   const rows = execFileSync('ps', ['-axo', 'pid=,ppid='], { encoding: 'utf8' }).trim().split('\n');
   const pairs = rows.map((row) => row.trim().split(/\s+/).map(Number));
   const found = new Set([pid]);
-  for (const parent of found) for (const [child] of pairs.filter(([, above]) => above === parent)) found.add(child);
+  for (const parent of found) {
+    for (const [child] of pairs.filter(([, above]) => above === parent)) found.add(child);
+  }
   return [...found];
 }
 
@@ -35,7 +48,10 @@ function signal(pids, name) {
 }
 
 it.concurrent("a sleep counts against neither an agent's time limit nor the run's", async () => {
-  const top = repository('sleep', { 'a.txt': '', 'skein.yaml': 'agents:\n  slow: { command: sh agent.sh, minutes: 0.25 }\n' });
+  const top = repository('sleep', {
+    'a.txt': '',
+    'skein.yaml': 'agents:\n  slow: { command: sh agent.sh, minutes: 0.25 }\n',
+  });
   const beside = (name) => join(dirname(top), name);
   writeFileSync(
     join(top, 'agent.sh'),
@@ -43,7 +59,13 @@ it.concurrent("a sleep counts against neither an agent's time limit nor the run'
   );
   git(top, 'add', '-A');
   git(top, 'commit', '-qm', 'agent');
-  const run = skein(top, [...RUN, '--agent=slow', '--check=true', '--no-sandbox', '--max-minutes=0.4']);
+  const run = skein(top, [
+    ...RUN,
+    '--agent=slow',
+    '--check=true',
+    '--no-sandbox',
+    '--max-minutes=0.4',
+  ]);
   await until(() => existsSync(beside('started')));
 
   const asleep = withDescendants(run.pid);
@@ -84,34 +106,50 @@ it.concurrent("a worker suspends its agent while the run's machine sleeps, and t
   expect(git(top, 'show', 'skein/1:a.txt')).toBe('far');
 });
 
-it.skipIf(existsSync('/usr/bin/caffeinate'))('a run holds caffeinate until it ends, unless that is turned off', async () => {
-  const top = repository('awake', { 'a.txt': '' });
-  const bin = temporaryDirectory('bin');
-  writeFileSync(join(bin, 'caffeinate'), `#!/bin/sh\necho $$ "$@" >>${bin}/calls; exec sleep 600\n`, { mode: 0o755 });
-  const env = { PATH: `${bin}:${process.env.PATH}` };
-  const run = skein(top, [...RUN, EDIT, '--check=true'], env);
-  await run.ended;
-  await skein(top, [...RUN, EDIT, '--check=true'], { ...env, SKEIN_KEEP_AWAKE: 'false' }).ended;
+it.skipIf(existsSync('/usr/bin/caffeinate'))(
+  'a run holds caffeinate until it ends, unless that is turned off',
+  async () => {
+    const top = repository('awake', { 'a.txt': '' });
+    const bin = temporaryDirectory('bin');
+    writeFileSync(
+      join(bin, 'caffeinate'),
+      `#!/bin/sh\necho $$ "$@" >>${bin}/calls; exec sleep 600\n`,
+      { mode: 0o755 },
+    );
+    const env = { PATH: `${bin}:${process.env.PATH}` };
+    const run = skein(top, [...RUN, EDIT, '--check=true'], env);
+    await run.ended;
+    await skein(top, [...RUN, EDIT, '--check=true'], { ...env, SKEIN_KEEP_AWAKE: 'false' }).ended;
 
-  const [pid, ...args] = readFileSync(join(bin, 'calls'), 'utf8').trim().split(' ');
-  expect(args).toEqual(['-i', '-w', String(run.pid)]);
-  await expect.poll(() => withDescendants(1).includes(Number(pid))).toBe(false);
-});
+    const [pid, ...args] = readFileSync(join(bin, 'calls'), 'utf8').trim().split(' ');
+    expect(args).toEqual(['-i', '-w', String(run.pid)]);
+    await expect.poll(() => withDescendants(1).includes(Number(pid))).toBe(false);
+  },
+);
 
 it('an agent, its setup and a check get a short TMPDIR', async () => {
   const isShort = 'test ${#TMPDIR} -le 48';
-  const top = repository('long-temp', { 'a.txt': '', 'skein.yaml': JSON.stringify({ setup: isShort, checks: [isShort] }) });
+  const top = repository('long-temp', {
+    'a.txt': '',
+    'skein.yaml': JSON.stringify({ setup: isShort, checks: [isShort] }),
+  });
   const long = join(temporaryDirectory('temp'), 'x'.repeat(30));
   mkdirSync(long);
   const agent = `--agent=sh:${isShort} && test "$CLAUDE_CODE_TMPDIR" = "$TMPDIR" && echo new >a.txt`;
-  const { document } = await skein(top, [...RUN, agent], { TMPDIR: long, XDG_RUNTIME_DIR: temporaryDirectory('run', '/tmp') })
-    .ended;
+  const { document } = await skein(top, [...RUN, agent], {
+    TMPDIR: long,
+    XDG_RUNTIME_DIR: temporaryDirectory('run', '/tmp'),
+  }).ended;
   expect(document.tasks[0].state).toBe('landed');
   expect(document.baseline.verdicts).toMatchObject([{ status: 'green' }]);
 });
 
 it("Finder's files disturb no command", async () => {
-  const top = repository('finder', { 'src/a.txt': '', 'a.txt': '', 'skein.yaml': 'checks: [test -f a.txt]\n' });
+  const top = repository('finder', {
+    'src/a.txt': '',
+    'a.txt': '',
+    'skein.yaml': 'checks: [test -f a.txt]\n',
+  });
   const succeeds = async (...args) => {
     const { code, out, err } = await skein(top, args).ended;
     expect(code, `skein ${args.join(' ')}: ${out}${err}`).toBe(0);
@@ -119,10 +157,14 @@ it("Finder's files disturb no command", async () => {
     return out;
   };
   const browse = () => {
-    const folders = readdirSync(dirname(top), { recursive: true, withFileTypes: true }).filter((entry) => entry.isDirectory());
+    const folders = readdirSync(dirname(top), { recursive: true, withFileTypes: true }).filter(
+      (entry) => entry.isDirectory(),
+    );
     for (const { parentPath, name } of folders) {
       // Git itself takes any file below refs for a ref.
-      if (!join(parentPath, name).includes('.git/')) writeFileSync(join(parentPath, name, '.DS_Store'), '\0\0\0\u0001Bud1');
+      if (!join(parentPath, name).includes('.git/')) {
+        writeFileSync(join(parentPath, name, '.DS_Store'), '\0\0\0\u0001Bud1');
+      }
     }
   };
   const finder = '.DS_""Store'; // the summary repeats the agent's command
@@ -131,8 +173,22 @@ it("Finder's files disturb no command", async () => {
   browse();
   expect(JSON.parse(await succeeds('open', 'a')).hasEdits).toBe(false);
 
-  await succeeds('run', '-m', 'Change b (id: b)', '--no-sandbox', `--agent=sh:touch b.txt ${finder} ${top}/.git/hooks/${finder}`);
-  for (const command of ['status', 'runs', 'doctor', 'verify --all', 'review 1', 'agents', 'land 1']) {
+  await succeeds(
+    'run',
+    '-m',
+    'Change b (id: b)',
+    '--no-sandbox',
+    `--agent=sh:touch b.txt ${finder} ${top}/.git/hooks/${finder}`,
+  );
+  for (const command of [
+    'status',
+    'runs',
+    'doctor',
+    'verify --all',
+    'review 1',
+    'agents',
+    'land 1',
+  ]) {
     await succeeds(...command.split(' '));
   }
   writeFileSync(join(top, 'a.txt'), 'mine\n');
@@ -161,8 +217,20 @@ it("the sandbox's list has the secrets of a Mac", () => {
 
 describe.skipIf(!canBeNobody)('with a read-only HOME (needs root)', () => {
   function asNobody(top, args, env) {
-    const argv = ['--reuid=65534', '--regid=65534', '--clear-groups', process.execPath, BIN, ...args];
-    const options = { cwd: top, encoding: 'utf8', stdio: 'pipe', env: { PATH: process.env.PATH, HOME: '/usr/share', ...env } };
+    const argv = [
+      '--reuid=65534',
+      '--regid=65534',
+      '--clear-groups',
+      process.execPath,
+      BIN,
+      ...args,
+    ];
+    const options = {
+      cwd: top,
+      encoding: 'utf8',
+      stdio: 'pipe',
+      env: { PATH: process.env.PATH, HOME: '/usr/share', ...env },
+    };
     try {
       return { code: 0, out: execFileSync('setpriv', argv, options) };
     } catch ({ status, stdout }) {
@@ -170,7 +238,10 @@ describe.skipIf(!canBeNobody)('with a read-only HOME (needs root)', () => {
     }
   }
   function project() {
-    const top = repository('read-only-home', { 'a.txt': '', 'skein.yaml': 'checks: [test -f a.txt]\n' });
+    const top = repository('read-only-home', {
+      'a.txt': '',
+      'skein.yaml': 'checks: [test -f a.txt]\n',
+    });
     chmodSync(dirname(top), 0o755);
     execFileSync('chown', ['-R', '65534:65534', top]);
     return top;
@@ -184,8 +255,14 @@ describe.skipIf(!canBeNobody)('with a read-only HOME (needs root)', () => {
     expect(asNobody(top, ['doctor']).out).toContain('/usr/share is read-only');
   });
 
-  it.each([[[...RUN, EDIT]], [['check']], [['doctor']]])('%j names a cache that it cannot write', (args) => {
-    const ended = asNobody(project(), args, { XDG_CACHE_HOME: '/usr/share/cache' });
-    expect(ended).toMatchObject({ code: 4, out: expect.stringContaining('cannot write to /usr/share/cache/skein') });
-  });
+  it.each([[[...RUN, EDIT]], [['check']], [['doctor']]])(
+    '%j names a cache that it cannot write',
+    (args) => {
+      const ended = asNobody(project(), args, { XDG_CACHE_HOME: '/usr/share/cache' });
+      expect(ended).toMatchObject({
+        code: 4,
+        out: expect.stringContaining('cannot write to /usr/share/cache/skein'),
+      });
+    },
+  );
 });

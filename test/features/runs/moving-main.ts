@@ -1,4 +1,7 @@
-/** A repository whose main moves while a run works, and an agent that follows the scripts which a test gives it. */
+/**
+ * A repository whose main moves while a run works, and an agent that follows the scripts which a
+ * test gives it.
+ */
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { openRuns } from '../../../src/operations/repo/index.ts';

@@ -1,4 +1,7 @@
-/** How often a run executes each check, counted by the checks themselves, and the verdicts that so few executions must still give. */
+/**
+ * How often a run executes each check, counted by the checks themselves, and the verdicts that so
+ * few executions must still give.
+ */
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
@@ -30,7 +33,9 @@ function counter() {
   const take = () => {
     const starts = existsSync(log) ? readFileSync(log, 'utf8').trim().split('\n') : [];
     rmSync(log, { force: true });
-    return Object.fromEntries(Object.entries(Object.groupBy(starts, String)).map(([name, all]) => [name, all.length]));
+    return Object.fromEntries(
+      Object.entries(Object.groupBy(starts, String)).map(([name, all]) => [name, all.length]),
+    );
   };
   return { log, take };
 }
@@ -43,7 +48,14 @@ function repository(files: Record<string, string>) {
     return JSON.parse(out);
   };
   const run = (name: string, ...flags: string[]) =>
-    skein('run', '-m', `Add ${name}`, '--agent', `sh:echo 'export const ${name} = 1;' >> add.mjs`, ...flags);
+    skein(
+      'run',
+      '-m',
+      `Add ${name}`,
+      '--agent',
+      `sh:echo 'export const ${name} = 1;' >> add.mjs`,
+      ...flags,
+    );
   return { at, skein, run };
 }
 
@@ -118,7 +130,10 @@ it.runIf(process.platform === 'linux' && (await detectSandbox()).mode === 'full'
   'in a sandbox (full), a run starts its task before its baseline has ended, unless it is the first',
   { timeout: 300_000 },
   async () => {
-    const { at } = repository({ 'wait.sh': 'test -e new.md || sleep 3\n', 'skein.yaml': 'checks: [sh wait.sh]\n' });
+    const { at } = repository({
+      'wait.sh': 'test -e new.md || sleep 3\n',
+      'skein.yaml': 'checks: [sh wait.sh]\n',
+    });
     const startsEarly = async () => {
       const words = ['run', '-m', 'Write', '--agent', 'sh:echo new > new.md'];
       const { code, err } = await skeinInProcess(at.directory, words, at.env);
@@ -128,7 +143,9 @@ it.runIf(process.platform === 'linux' && (await detectSandbox()).mode === 'full'
         .split('\n')
         .map((line) => JSON.parse(line));
       const baselineEnd = events.findIndex(({ type }) => type === 'baseline');
-      return events.slice(0, baselineEnd).some(({ type, state }) => type === 'task' && state !== 'waiting');
+      return events
+        .slice(0, baselineEnd)
+        .some(({ type, state }) => type === 'task' && state !== 'waiting');
     };
     expect(await startsEarly()).toBe(false);
     at.write({ 'other.md': 'other\n' });
@@ -143,7 +160,11 @@ describe('a test that passed in the one run of the baseline', { timeout: 300_000
   it('does not reject a change if it is flaky without the change too', async () => {
     const { log } = counter();
     // It fails twice with the change, and then alone and in its suite on the base.
-    const files = { 'add.mjs': ADD, ...testFile(log, 'shaky', 'assert.ok(run === 1 || run > 5);'), ...testFile(log, 'firm') };
+    const files = {
+      'add.mjs': ADD,
+      ...testFile(log, 'shaky', 'assert.ok(run === 1 || run > 5);'),
+      ...testFile(log, 'firm'),
+    };
     const result = await (await project(files, ['node --test'])).change(TIDIED, SOURCE_ONLY);
     expect(outcome(result)).toEqual([]);
     expect(result.flaky).toEqual(['node --test: shaky']);
@@ -151,10 +172,16 @@ describe('a test that passed in the one run of the baseline', { timeout: 300_000
 
   it('rejects a change that breaks it, and only its own file runs on the base again', async () => {
     const { log, take } = counter();
-    const files = { 'add.mjs': ADD, ...testFile(log, 'sums', 'assert.equal(add(1, 2), 3);'), ...testFile(log, 'firm') };
+    const files = {
+      'add.mjs': ADD,
+      ...testFile(log, 'sums', 'assert.equal(add(1, 2), 3);'),
+      ...testFile(log, 'firm'),
+    };
     const { change } = await project(files, ['node --test']);
     expect(take()).toEqual({ sums: 1, firm: 1 });
-    expect(outcome(await change({ 'add.mjs': ADD.replace('+', '-') }, SOURCE_ONLY))).toContain('test-failed node --test: sums');
+    expect(outcome(await change({ 'add.mjs': ADD.replace('+', '-') }, SOURCE_ONLY))).toContain(
+      'test-failed node --test: sums',
+    );
     expect(take()).toEqual({ sums: 3, firm: 1 });
   });
 });

@@ -1,4 +1,7 @@
-/** A project whose tasks all start from the same commit, and reach the landing queue in the order in which they are listed. */
+/**
+ * A project whose tasks all start from the same commit, and reach the landing queue in the order in
+ * which they are listed.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { onTestFailed } from 'vitest';
@@ -36,7 +39,12 @@ export function overlapping(name, files = {}) {
   const after = (id) =>
     `until git -C '${top}' for-each-ref refs/skein | grep -q '/${id}/1$'; do sleep 0.1; done; until [ "$(git -C '${top}' rev-list --count --all --grep 'Skein-Task: ')" != 0 ]; do sleep 0.1; done`;
   const tasks = async () =>
-    Object.fromEntries((await (await openRuns(top)).value.read('1')).value.view.tasks.map((task) => [task.spec.id, task]));
+    Object.fromEntries(
+      (await (await openRuns(top)).value.read('1')).value.view.tasks.map((task) => [
+        task.spec.id,
+        task,
+      ]),
+    );
   return {
     ...site,
     tasks,
@@ -48,9 +56,19 @@ export function overlapping(name, files = {}) {
       ]);
       const check = flags.includes('--check') ? [] : ['--check', 'node run-tests.cjs'];
       const evidence = flags.includes('--evidence') ? [] : ['--evidence', 'off'];
-      // If the first task never lands, the others wait until the test times out, and a timeout alone names no cause.
-      onTestFailed(async () => console.error(`the tasks of the failed test: ${JSON.stringify(await tasks())}`));
-      await site.run(Object.fromEntries(ordered), '--max-agents', '8', ...evidence, ...check, ...flags);
+      // If the first task never lands, the others wait until the test times out, and a timeout
+      // alone names no cause.
+      onTestFailed(async () =>
+        console.error(`the tasks of the failed test: ${JSON.stringify(await tasks())}`),
+      );
+      await site.run(
+        Object.fromEntries(ordered),
+        '--max-agents',
+        '8',
+        ...evidence,
+        ...check,
+        ...flags,
+      );
       return tasks();
     },
     resolutions: () => site.calls().filter((call) => call === 'merge').length,

@@ -1,4 +1,5 @@
-// Pictures, attached images and migrations in real runs, through the CLI and HTTP. A "screenshot" here is a page's text as a PNG.
+// Pictures, attached images and migrations in real runs, through the CLI and HTTP. A "screenshot"
+// here is a page's text as a PNG.
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { hash } from 'node:crypto';
 import { dirname, join } from 'node:path';
@@ -8,8 +9,10 @@ import { startApi } from '../../surfaces/http/fixture.ts';
 import { skeinInProcess } from './process.ts';
 import { git, repository } from './repositories.ts';
 
-const png = (text) => Buffer.concat([Buffer.from('89504e470d0a1a0a0000', 'hex'), Buffer.from(text)]);
-const shown = (image) => image && Buffer.from(image.url.split(',')[1], 'base64').subarray(10).toString().trim();
+const png = (text) =>
+  Buffer.concat([Buffer.from('89504e470d0a1a0a0000', 'hex'), Buffer.from(text)]);
+const shown = (image) =>
+  image && Buffer.from(image.url.split(',')[1], 'base64').subarray(10).toString().trim();
 const pageTest = (page, expected = '') => `require('node:test')('${page} ${expected}', () => {
   require('node:assert').match(require('./shoot.js')('${page}'), /${expected || '.'}/);
 });
@@ -54,7 +57,8 @@ describe('pictures', { timeout: 240_000 }, () => {
     const { out, err } = await skeinInProcess(top, args, { SKEIN_OUTPUT: 'text' });
     return out + err;
   };
-  const run = (...args) => text('run', ...args, `--agent=sh ${beside('agent.sh')}`, '--check=node --test', '--no-sandbox');
+  const run = (...args) =>
+    text('run', ...args, `--agent=sh ${beside('agent.sh')}`, '--check=node --test', '--no-sandbox');
   const attemptPath = async (runId, task) => {
     const { attempts } = (await api.request('GET', `/runs/${runId}/tasks/${task}`)).body;
     return `/runs/${runId}/tasks/${task}/attempts/${attempts.at(-1).attempt}`;
@@ -75,19 +79,32 @@ describe('pictures', { timeout: 240_000 }, () => {
     git(top, 'config', 'user.name', 'Dev');
     writeFileSync(beside('agent.sh'), AGENT);
     writeFileSync(beside('Mock up.png'), png('mockup'));
-    summary = await run('-m', 'Restyle home (id: home)', '-m', 'Restyle shop (id: shop)', '--attach', '../Mock up.png');
+    summary = await run(
+      '-m',
+      'Restyle home (id: home)',
+      '-m',
+      'Restyle shop (id: shop)',
+      '--attach',
+      '../Mock up.png',
+    );
     api = await startApi({ cwd: top });
   }, 240_000);
   afterAll(() => api?.close());
 
   it('are counted in the summary and the review', async () => {
     expect(summary.match(/1 picture changed, taken by the change's own tests/g)).toHaveLength(2);
-    expect(await text('review', '1', 'home')).toContain("1 picture changed, taken by the change's own tests");
+    expect(await text('review', '1', 'home')).toContain(
+      "1 picture changed, taken by the change's own tests",
+    );
   });
 
   it('show each task only what it changed itself', async () => {
-    expect(await pictures(1, 'home')).toMatchObject([{ path: 'test-results/home.png', before: 'home', after: 'new home' }]);
-    expect(await pictures(1, 'shop')).toMatchObject([{ path: 'test-results/shop.png', before: 'shop', after: 'new shop' }]);
+    expect(await pictures(1, 'home')).toMatchObject([
+      { path: 'test-results/home.png', before: 'home', after: 'new home' },
+    ]);
+    expect(await pictures(1, 'shop')).toMatchObject([
+      { path: 'test-results/shop.png', before: 'shop', after: 'new shop' },
+    ]);
   });
 
   it('are asked for in the prompt, which also lists an attached image', () => {
@@ -109,9 +126,13 @@ describe('pictures', { timeout: 240_000 }, () => {
     expect(await text('reply', '1', 'shop', '-m', 'x', '--attach', 'home.html')).toContain(
       'it is not a PNG, JPEG, GIF or WebP image',
     );
-    expect(await run('-m', 'x', '--attach', 'absent.png')).toContain('absent.png cannot be attached: there is no such file');
+    expect(await run('-m', 'x', '--attach', 'absent.png')).toContain(
+      'absent.png cannot be attached: there is no such file',
+    );
     const images = [{ name: 'a.svg', base64: btoa('<svg/>') }];
-    expect((await api.request('POST', '/runs/1/tasks/shop/reply', { text: 'x', images })).status).toBe(422);
+    expect(
+      (await api.request('POST', '/runs/1/tasks/shop/reply', { text: 'x', images })).status,
+    ).toBe(422);
   });
 
   it('come with a cached verdict, and stay with the later run when the one that took them is removed', async () => {
@@ -119,7 +140,9 @@ describe('pictures', { timeout: 240_000 }, () => {
     await text('runs', 'drop', '1', '--force');
     expect(existsSync(join(top, '.skein/runs/1/blobs'))).toBe(false);
     const { attempts } = (await api.request('GET', '/runs/2/tasks/home')).body;
-    expect((await skeinInProcess(top, ['runs', 'show', '2'])).document.baseline.verdicts[0].cached).toBe(true);
+    expect(
+      (await skeinInProcess(top, ['runs', 'show', '2'])).document.baseline.verdicts[0].cached,
+    ).toBe(true);
     expect(attempts[0].pictures).toBe(1);
     expect(await pictures(2, 'home')).toMatchObject([{ before: 'home', after: 'new home' }]);
   });
@@ -129,11 +152,14 @@ describe('pictures', { timeout: 240_000 }, () => {
       "3 pictures changed: 1 taken by the change's own tests and 2 image files",
     );
     expect((await api.request('GET', '/runs/3/tasks/team')).body.state).toBe('held');
-    expect(await pictures(3, 'team')).toMatchObject([{ before: 'about', after: 'our team', isFromNewTests: true }]);
+    expect(await pictures(3, 'team')).toMatchObject([
+      { before: 'about', after: 'our team', isFromNewTests: true },
+    ]);
   });
 
   it('include the image files of the diff, but nothing that only has such a name', async () => {
-    const image = async (path) => (await api.request('GET', `${await attemptPath(3, 'team')}/image?path=${path}`)).body;
+    const image = async (path) =>
+      (await api.request('GET', `${await attemptPath(3, 'team')}/image?path=${path}`)).body;
     const { before, after } = await image('logo.png');
     expect([shown(before), shown(after)]).toEqual(['logo', 'logo2']);
     expect(await image('page.png')).toEqual({
@@ -146,13 +172,17 @@ describe('pictures', { timeout: 240_000 }, () => {
     const review = await text('review', '3', 'team');
     expect(review).toContain('migration: migrations/0001_c.sql  +1 -0');
     expect(review.match(/diff --git \S+/)[0]).toBe('diff --git a/migrations/0001_c.sql');
-    expect(review).toContain('migrations/meta/0001_snapshot.json  +1 -0  migration snapshot, folded');
+    expect(review).toContain(
+      'migrations/meta/0001_snapshot.json  +1 -0  migration snapshot, folded',
+    );
     expect(review).not.toContain('"snap"');
   });
 
   it('may come from a reproduction', async () => {
     await run('-m', 'Name the team (id: named)', '--reproduce');
-    expect(await pictures(4, 'named')).toMatchObject([{ takenBy: 'reproduction', before: 'about', after: 'our team' }]);
+    expect(await pictures(4, 'named')).toMatchObject([
+      { takenBy: 'reproduction', before: 'about', after: 'our team' },
+    ]);
   });
 
   it('survive pruning and a backup, and are verified', async () => {

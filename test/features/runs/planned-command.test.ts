@@ -28,8 +28,26 @@ it.each([['claude'], ['claude', '--no-sandbox'], ['codex']])(
       OPENAI_API_KEY: 'dummy',
     };
     const skein = (command: string) => {
-      const args = [BIN, command, '-m', 'Write', '--agent', agent, '--check', 'true', '--json', ...more];
-      return JSON.parse(execFileSync(process.execPath, args, { cwd: repository.top, env, encoding: 'utf8', stdio: 'pipe' }));
+      const args = [
+        BIN,
+        command,
+        '-m',
+        'Write',
+        '--agent',
+        agent,
+        '--check',
+        'true',
+        '--json',
+        ...more,
+      ];
+      return JSON.parse(
+        execFileSync(process.execPath, args, {
+          cwd: repository.top,
+          env,
+          encoding: 'utf8',
+          stdio: 'pipe',
+        }),
+      );
     };
     const plan = skein('plan');
     const { command } = plan.commands.find(({ what }: { what: string }) => what === 'agent');
@@ -39,7 +57,10 @@ it.each([['claude'], ['claude', '--no-sandbox'], ['codex']])(
       .toString()
       .split('\0')
       .slice(0, -1);
-    const pattern = (word: string) => new RegExp(`^${word.replaceAll(/[.[\]]/g, '\\$&').replaceAll(/\{\w+\}/g, '[^]+')}$`);
-    expect([agent, ...real]).toEqual(splitWords(command)!.map((word) => expect.stringMatching(pattern(word))));
+    const pattern = (word: string) =>
+      new RegExp(`^${word.replaceAll(/[.[\]]/g, '\\$&').replaceAll(/\{\w+\}/g, '[^]+')}$`);
+    expect([agent, ...real]).toEqual(
+      splitWords(command)!.map((word) => expect.stringMatching(pattern(word))),
+    );
   },
 );

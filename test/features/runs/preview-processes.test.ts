@@ -1,4 +1,5 @@
-// A preview of an API and its front end, in a browser, while the developer's own server has the API's port.
+// A preview of an API and its front end, in a browser, while the developer's own server has the
+// API's port.
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -45,27 +46,43 @@ describe.skipIf(!canConfine || executable === undefined)(
   'with Chromium, a preview of two processes',
   { timeout: 240_000 },
   () => {
-    const developer = createServer((_, response) => response.setHeader('access-control-allow-origin', '*').end('Own title'));
+    const developer = createServer((_, response) =>
+      response.setHeader('access-control-allow-origin', '*').end('Own title'),
+    );
     let connections = 0;
     let project, port, browser, ready, held, page;
 
     beforeAll(async () => {
-      await once(developer.on('connection', () => connections++).listen(0, '127.0.0.1'), 'listening');
+      await once(
+        developer.on('connection', () => connections++).listen(0, '127.0.0.1'),
+        'listening',
+      );
       ({ port } = developer.address());
       const manifest = (fields) => JSON.stringify({ type: 'module', ...fields });
       project = previewProject({
         files: {
           'package.json': manifest({ scripts: { dev: 'turbo dev' } }),
-          'apps/api/package.json': manifest({ scripts: { dev: 'node api.js' }, dependencies: { hono: '4', titles: '*' } }),
+          'apps/api/package.json': manifest({
+            scripts: { dev: 'node api.js' },
+            dependencies: { hono: '4', titles: '*' },
+          }),
           'apps/api/api.js': api(port),
           'apps/web/package.json': manifest({ scripts: { dev: 'node web.js vite' } }),
           'apps/web/web.js': web(port),
-          'packages/titles/package.json': manifest({ name: 'titles', main: 'dist/index.js', scripts: { build: 'sh build.sh' } }),
+          'packages/titles/package.json': manifest({
+            name: 'titles',
+            main: 'dist/index.js',
+            scripts: { build: 'sh build.sh' },
+          }),
           'packages/titles/build.sh': `mkdir dist; echo "export const title = '$(cat ../../title.txt)';" >dist/index.js`,
         },
       });
       await project.run('--check=true');
-      [browser, ready, held] = await Promise.all([openBrowser(), project.serve('title'), project.serve('lock')]);
+      [browser, ready, held] = await Promise.all([
+        openBrowser(),
+        project.serve('title'),
+        project.serve('lock'),
+      ]);
       page = await browser.newPage();
       await page.goto(ready.url);
     }, 240_000);
@@ -80,7 +97,11 @@ describe.skipIf(!canConfine || executable === undefined)(
       expect(await page.locator('h1').innerText()).toBe('New title');
       expect(await other.locator('h1').innerText()).toBe('Held title');
       expect(await page.title()).toBe('New title');
-      expect(await page.locator('img').evaluate((image) => image.decode().then(() => image.naturalWidth))).toBe(9);
+      expect(
+        await page
+          .locator('img')
+          .evaluate((image) => image.decode().then(() => image.naturalWidth)),
+      ).toBe(9);
       expect(await page.evaluate(() => document.compatMode)).toBe('CSS1Compat');
     });
 
@@ -90,7 +111,9 @@ describe.skipIf(!canConfine || executable === undefined)(
         request.open('GET', `http://127.0.0.1:${apiPort}/`, false);
         request.send();
         const socket = new WebSocket(`ws://localhost:${apiPort}/`);
-        const event = await new Promise((resolve) => ['open', 'error'].forEach((type) => socket.addEventListener(type, resolve)));
+        const event = await new Promise((resolve) =>
+          ['open', 'error'].forEach((type) => socket.addEventListener(type, resolve)),
+        );
         const fetched = await fetch(new Request(`http://${location.hostname}:${apiPort}/`));
         return [request.responseText, event.type, await fetched.text()];
       }, port);
@@ -100,7 +123,12 @@ describe.skipIf(!canConfine || executable === undefined)(
     it("gives the API its front end's usual origin, and shares its cookies", async () => {
       const isTrusted = await page.evaluate(async (apiPort) => {
         const body = JSON.stringify({ next: location.origin });
-        const options = { method: 'POST', credentials: 'include', headers: { 'content-type': 'application/json' }, body };
+        const options = {
+          method: 'POST',
+          credentials: 'include',
+          headers: { 'content-type': 'application/json' },
+          body,
+        };
         return (await fetch(`http://localhost:${apiPort}/login`, options)).json();
       }, port);
       expect(isTrusted).toBe(true);
@@ -108,7 +136,10 @@ describe.skipIf(!canConfine || executable === undefined)(
     });
 
     it('stays in the preview on a navigation to the API and a redirect back', async () => {
-      await page.evaluate((apiPort) => void location.assign(`http://localhost:${apiPort}/back`), port);
+      await page.evaluate(
+        (apiPort) => void location.assign(`http://localhost:${apiPort}/back`),
+        port,
+      );
       await page.waitForURL(`${ready.url}?back`);
       expect(await page.locator('h1').innerText()).toBe('New title');
     });
@@ -117,7 +148,9 @@ describe.skipIf(!canConfine || executable === undefined)(
       const answer = await page.evaluate((apiPort) => {
         const source = `fetch('http://localhost:${apiPort}/').then(() => postMessage('sent'), () => postMessage('blocked'))`;
         const worker = new Worker(URL.createObjectURL(new Blob([source])));
-        return new Promise((resolve) => worker.addEventListener('message', ({ data }) => resolve(data)));
+        return new Promise((resolve) =>
+          worker.addEventListener('message', ({ data }) => resolve(data)),
+        );
       }, port);
       expect(answer).toBe('blocked');
       expect(connections).toBe(0);
@@ -126,7 +159,10 @@ describe.skipIf(!canConfine || executable === undefined)(
     it('ends when one process does, and names it', async () => {
       const [, url] = new RegExp(`port ${port} of the preview is at (\\S+)`).exec(held.output.err);
       await visit(url, '/crash').catch(() => null);
-      expect(await held.ended).toMatchObject({ code: 1, err: expect.stringContaining('(in apps/api) exited with code 7') });
+      expect(await held.ended).toMatchObject({
+        code: 1,
+        err: expect.stringContaining('(in apps/api) exited with code 7'),
+      });
     });
 
     it('runs the processes that skein.yaml lists, of which one need not listen', async () => {

@@ -34,14 +34,19 @@ export function previewProject({ files = {}, asNobody = false, env = {} } = {}) 
     'package.json': JSON.stringify({ type: 'module', scripts: { start: 'node server.js' } }),
     'server.js': SERVER,
     'title.txt': 'Old title\n',
-    'agent.sh': 'case $1 in *lock*) echo Held title >title.txt; echo "#" >yarn.lock;; *) echo New title >title.txt;; esac\n',
+    'agent.sh':
+      'case $1 in *lock*) echo Held title >title.txt; echo "#" >yarn.lock;; *) echo New title >title.txt;; esac\n',
     ...files,
   });
   if (asNobody) execFileSync('chown', ['-Rh', '65534:65534', dirname(top)]);
 
   function start(...args: string[]) {
     const [program, ...rest] = [...(asNobody ? AS_NOBODY : []), process.execPath, BIN, ...args];
-    const child = spawn(program, rest, { cwd: top, env: { ...environment(top), ...env }, stdio: ['ignore', 'pipe', 'pipe'] });
+    const child = spawn(program, rest, {
+      cwd: top,
+      env: { ...environment(top), ...env },
+      stdio: ['ignore', 'pipe', 'pipe'],
+    });
     atFileEnd(() => void child.kill('SIGKILL'));
     const output = { out: '', err: '' };
     child.stdout.setEncoding('utf8').on('data', (chunk) => (output.out += chunk));
@@ -54,7 +59,13 @@ export function previewProject({ files = {}, asNobody = false, env = {} } = {}) 
     skein: (...args: string[]) => start(...args).ended,
     async run(...flags: string[]) {
       const tasks = ['-m', 'Rename the page (id: title)', '-m', 'Add a lock file (id: lock)'];
-      const { out, err } = await start('run', ...tasks, '--agent=sh agent.sh {task}', '--evidence=off', ...flags).ended;
+      const { out, err } = await start(
+        'run',
+        ...tasks,
+        '--agent=sh agent.sh {task}',
+        '--evidence=off',
+        ...flags,
+      ).ended;
       const states = JSON.parse(out).tasks?.map(({ state }) => state);
       if (states?.join() !== 'landed,held') throw new Error(out + err);
     },
@@ -78,10 +89,19 @@ export function previewProject({ files = {}, asNobody = false, env = {} } = {}) 
   };
 }
 
-/** The system's resolver may not know names below `.localhost`, which browsers resolve themselves. */
+/**
+ * The system's resolver may not know names below `.localhost`, which browsers resolve themselves.
+ */
 export function connectTo(url: string, path = '/', { method = 'GET', headers = {} } = {}) {
   const { host, port } = new URL(url);
-  return request({ host: '127.0.0.1', port, path, method, agent: false, headers: { host, ...headers } });
+  return request({
+    host: '127.0.0.1',
+    port,
+    path,
+    method,
+    agent: false,
+    headers: { host, ...headers },
+  });
 }
 
 export async function visit(url: string, path = '/', { body, ...options } = {}) {

@@ -28,14 +28,23 @@ describe.skipIf(!canConfine)('in a sandbox (full), a preview', { timeout: 120_00
     expect(JSON.parse((await visit(url, '/facts')).body).interfaces).toEqual(['lo']);
 
     const body = 'x'.repeat(3_000_000);
-    const echoes = await Promise.all(Array.from({ length: 12 }, () => visit(url, '/echo', { method: 'POST', body })));
+    const echoes = await Promise.all(
+      Array.from({ length: 12 }, () => visit(url, '/echo', { method: 'POST', body })),
+    );
     expect(echoes.every((echo) => echo.body === body)).toBe(true);
-    const [, socket] = await once(connectTo(url, '/', { headers: { connection: 'upgrade', upgrade: 'echo' } }).end(), 'upgrade');
+    const [, socket] = await once(
+      connectTo(url, '/', { headers: { connection: 'upgrade', upgrade: 'echo' } }).end(),
+      'upgrade',
+    );
     socket.on('error', () => {}).write('ping');
     expect(String(await once(socket, 'data'))).toBe('ping');
 
-    expect((await visit(url, '/', { headers: { host: `localhost:${new URL(url).port}` } })).status).toBe(421);
-    expect((await visit(url, '/', { method: 'POST', headers: { origin: 'http://example.org' } })).status).toBe(403);
+    expect(
+      (await visit(url, '/', { headers: { host: `localhost:${new URL(url).port}` } })).status,
+    ).toBe(421);
+    expect(
+      (await visit(url, '/', { method: 'POST', headers: { origin: 'http://example.org' } })).status,
+    ).toBe(403);
 
     child.kill('SIGINT');
     const { code, err } = await ended;
@@ -48,7 +57,9 @@ describe.skipIf(!canConfine)('in a sandbox (full), a preview', { timeout: 120_00
     const previews = entries
       .map((entry) => Buffer.from(entry.body ?? []).toString())
       .filter((text) => text.includes('"preview"'));
-    expect(previews.map((text) => JSON.parse(text))).toMatchObject([{ sent: 'preview', task: 'title' }]);
+    expect(previews.map((text) => JSON.parse(text))).toMatchObject([
+      { sent: 'preview', task: 'title' },
+    ]);
     expect((await project.skein('verify', '1')).code).toBe(0);
   });
 
@@ -72,7 +83,10 @@ describe.skipIf(!canConfine)('in a sandbox (full), a preview', { timeout: 120_00
     configure('preview: node server.js');
     const { url, ended } = await project.serve('title');
     await visit(url, '/crash').catch(() => null);
-    expect(await ended).toMatchObject({ code: 1, err: expect.stringContaining('exited with code 7') });
+    expect(await ended).toMatchObject({
+      code: 1,
+      err: expect.stringContaining('exited with code 7'),
+    });
   });
 
   it('prints the log and no URL if the command fails', async () => {
@@ -80,18 +94,28 @@ describe.skipIf(!canConfine)('in a sandbox (full), a preview', { timeout: 120_00
     const { code, out, err } = await project.skein('open', 'title', '--serve');
     expect(code).toBe(1);
     expect(err.split('\n')).toContain('no database');
-    expect(JSON.parse(out).what).toBe("the preview did not start: the preview's command exited with code 2");
+    expect(JSON.parse(out).what).toBe(
+      "the preview did not start: the preview's command exited with code 2",
+    );
   });
 
   it('names a mistake in its settings', async () => {
     configure('preview: { prot: 1 }');
-    expect((await project.skein('open', 'title', '--serve')).out).toContain('unknown key \\"prot\\"');
+    expect((await project.skein('open', 'title', '--serve')).out).toContain(
+      'unknown key \\"prot\\"',
+    );
     configure('preview: { processes: [{ comand: ls }] }');
-    expect((await project.skein('open', 'title', '--serve')).out).toContain('unknown key \\"comand\\"');
+    expect((await project.skein('open', 'title', '--serve')).out).toContain(
+      'unknown key \\"comand\\"',
+    );
     configure('preview: { command: ls, processes: [{ command: ls }] }');
-    expect((await project.skein('open', 'title', '--serve')).out).toContain('has processes, and also a command');
+    expect((await project.skein('open', 'title', '--serve')).out).toContain(
+      'has processes, and also a command',
+    );
     configure('preview: { command: ls, directory: .. }');
-    expect((await project.skein('open', 'title', '--serve')).out).toContain('the change has no directory ..');
+    expect((await project.skein('open', 'title', '--serve')).out).toContain(
+      'the change has no directory ..',
+    );
   });
 
   it('stops on a halt, and does not start under one', async () => {
@@ -122,7 +146,10 @@ describe('without a sandbox, a preview', { timeout: 120_000 }, () => {
 
   beforeAll(async () => {
     project = previewProject({
-      files: { Procfile: 'release: echo migrated >>title.txt\nweb: node server.js\n', 'manage.py': '' },
+      files: {
+        Procfile: 'release: echo migrated >>title.txt\nweb: node server.js\n',
+        'manage.py': '',
+      },
     });
     await project.run('--check=true', '--no-sandbox');
   }, 120_000);
@@ -143,7 +170,10 @@ describe('without a sandbox, a preview', { timeout: 120_000 }, () => {
     await using other = createServer().listen(0, '127.0.0.1');
     await once(other, 'listening');
     const { port } = other.address();
-    writeFileSync(join(project.top, 'skein.yaml'), `preview: { command: node server.js ${port}, port: ${port} }`);
+    writeFileSync(
+      join(project.top, 'skein.yaml'),
+      `preview: { command: node server.js ${port}, port: ${port} }`,
+    );
     const { code, err } = await project.skein('open', 'title', '--serve');
     expect(code).toBe(1);
     expect(err).toContain(`port ${port} is in use by another program`);

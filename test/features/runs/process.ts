@@ -1,4 +1,7 @@
-/** `skein` as the process a person starts: its lines as they come, its real signals, its end, and what else it left running. */
+/**
+ * `skein` as the process a person starts: its lines as they come, its real signals, its end, and
+ * what else it left running.
+ */
 import { execFileSync, spawn } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -10,7 +13,9 @@ import { atFileEnd } from '../../leavings.ts';
 import { BIN } from '../../support/cli.ts';
 
 /** The compile cache that all tests share. */
-export const COMPILED: Readonly<Record<string, string>> = { NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE ?? '' };
+export const COMPILED: Readonly<Record<string, string>> = {
+  NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE ?? '',
+};
 
 export interface Event {
   readonly type: string;
@@ -31,18 +36,33 @@ export interface Ended {
 
 export interface Skein {
   readonly pid: number;
-  /** Settles with the first event of its stderr that fits, also one that came before, or with null when it ends without. */
+  /**
+   * Settles with the first event of its stderr that fits, also one that came before, or with null
+   * when it ends without.
+   */
   event(fits: (event: Event, index: number) => boolean): Promise<Event | null>;
   kill(signal: NodeJS.Signals): void;
   readonly ended: Promise<Ended>;
 }
 
-/** What a person has at their prompt, with a cache beside the repository and without anything of the test runner's. */
+/**
+ * What a person has at their prompt, with a cache beside the repository and without anything of the
+ * test runner's.
+ */
 export function environment(top: string): Record<string, string> {
-  return { PATH: process.env.PATH ?? '', HOME: dirname(top), SKEIN_CACHE: join(dirname(top), 'cache'), LC_ALL: 'C.UTF-8' };
+  return {
+    PATH: process.env.PATH ?? '',
+    HOME: dirname(top),
+    SKEIN_CACHE: join(dirname(top), 'cache'),
+    LC_ALL: 'C.UTF-8',
+  };
 }
 
-export function skein(top: string, args: readonly string[], env: Readonly<Record<string, string>> = {}): Skein {
+export function skein(
+  top: string,
+  args: readonly string[],
+  env: Readonly<Record<string, string>> = {},
+): Skein {
   const child = spawn(process.execPath, [BIN, ...args], {
     cwd: top,
     env: { ...environment(top), ...COMPILED, ...env },
@@ -51,7 +71,10 @@ export function skein(top: string, args: readonly string[], env: Readonly<Record
   atFileEnd(() => void child.kill('SIGKILL')); // where a failed test left it running
   let running = true;
   const events: Event[] = [];
-  let waiting: { fits: (event: Event, index: number) => boolean; resolve: (event: Event | null) => void }[] = [];
+  let waiting: {
+    fits: (event: Event, index: number) => boolean;
+    resolve: (event: Event | null) => void;
+  }[] = [];
   let out = '';
   let err = '';
   let read = 0;
@@ -99,7 +122,10 @@ export function skein(top: string, args: readonly string[], env: Readonly<Record
   };
 }
 
-/** The same call in this process, which has loaded everything; `process.env` is what the person has set. */
+/**
+ * The same call in this process, which has loaded everything; `process.env` is what the person has
+ * set.
+ */
 export async function runInProcess(
   cwd: string,
   args: readonly string[],
@@ -131,13 +157,18 @@ export async function runInProcess(
 
 let isCommandRunning = false;
 
-/** Like `skein(...).ended` at half the cost, in this process. It replaces `process.env` meanwhile, so only one can run at a time. */
+/**
+ * Like `skein(...).ended` at half the cost, in this process. It replaces `process.env` meanwhile,
+ * so only one can run at a time.
+ */
 export async function skeinInProcess(
   top: string,
   args: readonly string[],
   env: Readonly<Record<string, string>> = {},
 ): Promise<Ended> {
-  if (isCommandRunning) throw new Error('another command is running in this process: use skein() for one of them');
+  if (isCommandRunning) {
+    throw new Error('another command is running in this process: use skein() for one of them');
+  }
   const before = { ...process.env };
   isCommandRunning = true;
   replaceEnvironment({ ...environment(top), ...COMPILED, ...env });
@@ -171,31 +202,43 @@ interface Process {
 }
 
 function processes(): Process[] {
-  const lines = execFileSync('ps', ['-axww', '-o', 'pid=,ppid=,stat=,args='], { encoding: 'utf8' }).split('\n');
+  const lines = execFileSync('ps', ['-axww', '-o', 'pid=,ppid=,stat=,args='], {
+    encoding: 'utf8',
+  }).split('\n');
   return lines.flatMap((line) => {
     const [, pid, parent, stat, args] = /^\s*(\d+)\s+(\d+)\s+(\S+)\s+(.*)$/.exec(line) ?? [];
-    return pid === undefined || stat!.startsWith('Z') ? [] : [{ pid: Number(pid), parent: Number(parent), args: args! }];
+    return pid === undefined || stat!.startsWith('Z')
+      ? []
+      : [{ pid: Number(pid), parent: Number(parent), args: args! }];
   });
 }
 
 /** The warden of a host, or null while there is none. */
 export function supervisorPid(host: number): number | null {
-  return processes().find(({ parent, args }) => parent === host && /supervisor\/main\.[jt]s/.test(args))?.pid ?? null;
+  return (
+    processes().find(({ parent, args }) => parent === host && /supervisor\/main\.[jt]s/.test(args))
+      ?.pid ?? null
+  );
 }
 
 /**
- * What agents, checks and wardens of runs in this repository still live, hosts too: all of them carry the cache's path in their environment.
- * Without /proc only what names the path in its arguments is found.
+ * What agents, checks and wardens of runs in this repository still live, hosts too: all of them
+ * carry the cache's path in their environment. Without /proc only what names the path in its
+ * arguments is found.
  */
 export function leftoverProcesses(top: string): number[] {
   const mark = environment(top).SKEIN_CACHE!;
-  if (!existsSync('/proc/self/environ')) return processes().flatMap(({ pid, args }) => (args.includes(mark) ? [pid] : []));
+  if (!existsSync('/proc/self/environ')) {
+    return processes().flatMap(({ pid, args }) => (args.includes(mark) ? [pid] : []));
+  }
   return readdirSync('/proc').flatMap((name) => {
     if (!/^\d+$/.test(name) || Number(name) === process.pid) return [];
     try {
       const stat = readFileSync(`/proc/${name}/stat`, 'utf8');
       const zombie = stat.slice(stat.lastIndexOf(')') + 2).startsWith('Z');
-      return !zombie && readFileSync(`/proc/${name}/environ`, 'utf8').includes(mark) ? [Number(name)] : [];
+      return !zombie && readFileSync(`/proc/${name}/environ`, 'utf8').includes(mark)
+        ? [Number(name)]
+        : [];
     } catch {
       return []; // gone while we looked, or another user's
     }

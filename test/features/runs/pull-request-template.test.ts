@@ -13,17 +13,41 @@ body:
 const GITHUB = '.github/pull_request_template.md';
 
 it.each([
-  ['none', { 'src/pull_request_template.md': 'No', '.github/PULL_REQUEST_TEMPLATE/fix.md': 'No' }, null],
+  [
+    'none',
+    { 'src/pull_request_template.md': 'No', '.github/PULL_REQUEST_TEMPLATE/fix.md': 'No' },
+    null,
+  ],
   ['an empty one', { [GITHUB]: '\n' }, null],
   ['any case', { 'docs/Pull_Request_Template.txt': 'Yes\n' }, 'Yes'],
   ['no extension', { PULL_REQUEST_TEMPLATE: 'Yes' }, 'Yes'],
   ["GitLab's", { '.gitlab/merge_request_templates/default.md': 'Yes\n%{all_commits}\n' }, 'Yes'],
-  ['front matter', { '.gitea/PULL_REQUEST_TEMPLATE.md': '\uFEFF---\r\nname: x\r\n---\r\nYes\r\n---\r\n' }, 'Yes\n---'],
-  ['horizontal rules', { [GITHUB]: '---\nNote: read this\n---\nYes' }, '---\nNote: read this\n---\nYes'],
+  [
+    'front matter',
+    { '.gitea/PULL_REQUEST_TEMPLATE.md': '\uFEFF---\r\nname: x\r\n---\r\nYes\r\n---\r\n' },
+    'Yes\n---',
+  ],
+  [
+    'horizontal rules',
+    { [GITHUB]: '---\nNote: read this\n---\nYes' },
+    '---\nNote: read this\n---\nYes',
+  ],
   ['UTF-16', { [GITHUB]: Buffer.from('\uFEFFYes', 'utf16le') }, 'Yes'],
-  ['a form', { '.gitea/pull_request_template.yml': FORM }, '### Summary\n\n### Checks\n\n- [ ] Tested'],
-  ['a broken form', { 'pull_request_template.yaml': 'body: [' }, expect.stringContaining('it is not a valid form')],
-  ['a large one', { [GITHUB]: 'x'.repeat(20_000) }, expect.stringContaining('20000 bytes and the limit is 16384')],
+  [
+    'a form',
+    { '.gitea/pull_request_template.yml': FORM },
+    '### Summary\n\n### Checks\n\n- [ ] Tested',
+  ],
+  [
+    'a broken form',
+    { 'pull_request_template.yaml': 'body: [' },
+    expect.stringContaining('it is not a valid form'),
+  ],
+  [
+    'a large one',
+    { [GITHUB]: 'x'.repeat(20_000) },
+    expect.stringContaining('20000 bytes and the limit is 16384'),
+  ],
 ])('reads the pull request template: %s', async (name, files, expected) => {
   const top = repository(`template-${name.replaceAll(/\W/g, '')}`, { readme: '' });
   expect(await readPullRequestTemplate(top, commit(top, files))).toEqual(expected);

@@ -1,4 +1,7 @@
-/** What a run keeps of its start, and what outlasts `git clean -fdx`. The agent appends each paid attempt to a meter of its own. */
+/**
+ * What a run keeps of its start, and what outlasts `git clean -fdx`. The agent appends each paid
+ * attempt to a meter of its own.
+ */
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -12,12 +15,21 @@ const RUN = 'skein run tasks.md --agent a --max-agents 1 --no-sandbox';
 const ANOTHER = 'skein run -m another --agent a --no-sandbox';
 const SLOW = { timeout: 300_000 };
 
-function project({ tasks = 3, price = 1, yaml = '', check = 'true', edit = 'echo note > note-$$.txt' } = {}) {
+function project({
+  tasks = 3,
+  price = 1,
+  yaml = '',
+  check = 'true',
+  edit = 'echo note > note-$$.txt',
+} = {}) {
   const settings = `checks: ["${check}"]\nevidence: off\nagents:\n  a: { command: sh agent.sh, price: ${price} }\n`;
   const at = scratchProject({
     git: true,
     files: {
-      'tasks.md': Array.from({ length: tasks }, (_, i) => `- [ ] Write note ${i} (id: t${i})\n`).join(''),
+      'tasks.md': Array.from(
+        { length: tasks },
+        (_, i) => `- [ ] Write note ${i} (id: t${i})\n`,
+      ).join(''),
       'skein.yaml': settings + yaml,
       'same.txt': 'base\n',
       'agent.sh': `printf x >> "$METER"\n${edit}\n`,
@@ -26,7 +38,9 @@ function project({ tasks = 3, price = 1, yaml = '', check = 'true', edit = 'echo
   const meter = join(at.env.TMPDIR!, 'meter');
   writeFileSync(meter, '');
   const sh = async (command: string) => {
-    const { code, stdout, stderr } = await at.run(command, { env: { METER: meter, SKEIN_PASS_ENV: 'METER' } });
+    const { code, stdout, stderr } = await at.run(command, {
+      env: { METER: meter, SKEIN_PASS_ENV: 'METER' },
+    });
     return { ...(stdout.startsWith('{') ? JSON.parse(stdout) : {}), code, stderr };
   };
   const configure = (more: string) => at.write({ 'skein.yaml': settings + more });
@@ -56,11 +70,19 @@ describe("a run's cost limit and the daily budget", SLOW, () => {
   });
 
   it('a daily budget set by a flag also limits resume, reply, land and the library, despite skein.yaml and the environment', async () => {
-    const site = project({ tasks: 1, edit: 'echo $$ > same.txt', yaml: 'limits: { cost-day: 50 }\n' });
+    const site = project({
+      tasks: 1,
+      edit: 'echo $$ > same.txt',
+      yaml: 'limits: { cost-day: 50 }\n',
+    });
     await site.sh(`${RUN} --max-cost-day 1`);
     await site.sh('echo mine > same.txt && git add -A && git commit -qm mine');
     const what = expect.stringContaining('the daily budget of 1.00 USD');
-    for (const command of ['skein resume 1 --max-cost 50 --yes', 'SKEIN_MAX_COST_DAY=9 skein reply t0 -m more', 'skein land 1']) {
+    for (const command of [
+      'skein resume 1 --max-cost 50 --yes',
+      'SKEIN_MAX_COST_DAY=9 skein reply t0 -m more',
+      'skein land 1',
+    ]) {
       expect(await site.sh(command), command).toMatchObject({
         code: 3,
         what,
@@ -87,7 +109,10 @@ describe("a run's cost limit and the daily budget", SLOW, () => {
   it('approving a change starts no agent to resolve its conflict once the daily budget is spent', async () => {
     const site = project({ tasks: 2, edit: 'echo $$ > same.txt', yaml: 'quarantine: 5\n' });
     await site.sh(`${RUN} --max-cost-day 2`);
-    expect(await site.sh('skein approve 1 --all --yes')).toMatchObject({ code: 3, next: 'skein resume 1 --max-cost-day 4' });
+    expect(await site.sh('skein approve 1 --all --yes')).toMatchObject({
+      code: 3,
+      next: 'skein resume 1 --max-cost-day 4',
+    });
     expect(site.billed()).toBe(2);
   });
 
@@ -111,9 +136,17 @@ describe('the other flags that a run was started with', SLOW, () => {
     });
     await site.sh(`git add -A && git commit -qm red && ${RUN} --fail-on open`);
     const why = expect.stringContaining('(--fail-on open): node --test');
-    expect(await site.sh('skein approve')).toMatchObject({ code: 1, stderr: why, tasks: [{ state: 'landed' }] });
+    expect(await site.sh('skein approve')).toMatchObject({
+      code: 1,
+      stderr: why,
+      tasks: [{ state: 'landed' }],
+    });
     expect(await site.sh('skein resume')).toMatchObject({ code: 1, exit: { why } });
-    expect(await site.sh('skein land')).toMatchObject({ code: 1, stderr: why, how: 'fast-forward' });
+    expect(await site.sh('skein land')).toMatchObject({
+      code: 1,
+      stderr: why,
+      how: 'fast-forward',
+    });
     expect((await site.sh('skein resume --fail-on none')).code).toBe(0);
     expect((await site.sh('skein land 1')).code).toBe(0);
   });
@@ -127,15 +160,21 @@ describe('the other flags that a run was started with', SLOW, () => {
   it('resume lists the flags that it does not reapply', async () => {
     const site = project({ tasks: 1 });
     await site.sh(`${RUN} --listen 0 --record`);
-    expect((await site.sh('skein resume')).notes[0]).toContain('started with --listen, --record, which');
-    expect((await site.sh('skein resume --listen 0')).notes[0]).toContain('started with --record, which');
+    expect((await site.sh('skein resume')).notes[0]).toContain(
+      'started with --listen, --record, which',
+    );
+    expect((await site.sh('skein resume --listen 0')).notes[0]).toContain(
+      'started with --record, which',
+    );
   });
 });
 
 describe('deleting the state directory with git clean -fdx', SLOW, () => {
   it("keeps the day's spending, which all working trees share and count once", async () => {
     const site = project({ tasks: 1 });
-    await site.sh(`(${RUN}; skein runs drop 1 --force; ${ANOTHER}) >&2; git clean -qfdx; git worktree add -q "$TMPDIR/other"`);
+    await site.sh(
+      `(${RUN}; skein runs drop 1 --force; ${ANOTHER}) >&2; git clean -qfdx; git worktree add -q "$TMPDIR/other"`,
+    );
     const refused = { code: 3, what: expect.stringContaining('has 0.50 USD left') };
     expect(await site.sh(`${RUN} --max-cost-day 2.5`)).toMatchObject(refused);
     expect(await site.sh(`cd "$TMPDIR/other" && ${RUN} --max-cost-day 2.5`)).toMatchObject(refused);
@@ -150,27 +189,39 @@ describe('deleting the state directory with git clean -fdx', SLOW, () => {
     expect((await site.sh(`${ANOTHER} --max-cost-day 1.5`)).what).toContain('has 0.50 USD left');
   });
 
-  it.each(['.', '"$TMPDIR/other"'])('keeps a halt in %s until it is lifted, and no longer', async (directory) => {
-    const site = project({ tasks: 1 });
-    await site.sh('git worktree add -q "$TMPDIR/other"');
-    const afterClean = (command: string) => site.sh(`cd ${directory} && git clean -qfdx && ${command}`);
-    await afterClean('skein halt --reason stop >&2 && skein halt venue/x');
-    for (const command of [RUN, 'echo x > x && skein check']) {
-      expect(await afterClean(command), command).toMatchObject({ code: 3, what: expect.stringContaining('HALTED') });
-    }
-    expect(JSON.stringify(await afterClean('skein status'))).toContain('halt/1');
-    expect((await afterClean('skein resume halt/1 --yes')).code).toBe(0);
-    expect((await afterClean('skein halt --list')).halts).toMatchObject([{ id: 'halt/2' }]);
-    await afterClean('skein resume halt/2 --yes');
-    expect((await afterClean('skein halt --list')).halts).toEqual([]);
-    expect(existsSync(join(site.at.directory, '.git/skein/operator.seed'))).toBe(false);
-  });
+  it.each(['.', '"$TMPDIR/other"'])(
+    'keeps a halt in %s until it is lifted, and no longer',
+    async (directory) => {
+      const site = project({ tasks: 1 });
+      await site.sh('git worktree add -q "$TMPDIR/other"');
+      const afterClean = (command: string) =>
+        site.sh(`cd ${directory} && git clean -qfdx && ${command}`);
+      await afterClean('skein halt --reason stop >&2 && skein halt venue/x');
+      for (const command of [RUN, 'echo x > x && skein check']) {
+        expect(await afterClean(command), command).toMatchObject({
+          code: 3,
+          what: expect.stringContaining('HALTED'),
+        });
+      }
+      expect(JSON.stringify(await afterClean('skein status'))).toContain('halt/1');
+      expect((await afterClean('skein resume halt/1 --yes')).code).toBe(0);
+      expect((await afterClean('skein halt --list')).halts).toMatchObject([{ id: 'halt/2' }]);
+      await afterClean('skein resume halt/2 --yes');
+      expect((await afterClean('skein halt --list')).halts).toEqual([]);
+      expect(existsSync(join(site.at.directory, '.git/skein/operator.seed'))).toBe(false);
+    },
+  );
 
   it('keeps the named operators, who alone can lift a halt', async () => {
     const site = project();
     const key = join(site.at.env.TMPDIR!, 'risk.seed');
     const halts = haltsIn(join(site.at.directory, '.skein'));
-    unwrap(await halts.setOperators({ signers: [{ role: 'risk', publicKey: unwrap(operatorKey(key)) }], resumeNeeds: 1 }, null));
+    unwrap(
+      await halts.setOperators(
+        { signers: [{ role: 'risk', publicKey: unwrap(operatorKey(key)) }], resumeNeeds: 1 },
+        null,
+      ),
+    );
     const { id } = await site.sh('git clean -qfdx && skein halt && git clean -qfdx');
     expect((await halts.resume(id, '', null)).ok).toBe(false);
     expect((await halts.resume(id, '', key)).ok).toBe(true);
@@ -180,7 +231,10 @@ describe('deleting the state directory with git clean -fdx', SLOW, () => {
     const site = project({ tasks: 1 });
     await site.sh('skein halt && git clean -qfdx && echo { > .git/skein/halts.json');
     for (const command of [RUN, ANOTHER]) {
-      expect(await site.sh(command)).toMatchObject({ code: 4, what: expect.stringContaining('halts.json is unreadable') });
+      expect(await site.sh(command)).toMatchObject({
+        code: 4,
+        what: expect.stringContaining('halts.json is unreadable'),
+      });
     }
     rmSync(join(site.at.directory, '.git/skein/halts.json'));
     expect((await site.sh(RUN)).code).toBe(0);
@@ -191,8 +245,12 @@ describe('deleting the state directory with git clean -fdx', SLOW, () => {
     const git = join(site.at.directory, '.git');
     await site.sh('skein halt venue/x');
     expect(existsSync(join(git, 'skein/operator.seed'))).toBe(true);
-    site.at.write({ 'agent.sh': `test -e ${git}/HEAD && test ! -e ${git}/skein/operator.seed && echo hidden > note\n` });
-    const { landed } = await site.sh('git commit -qam agent && skein run tasks.md --agent a --max-attempts 1');
+    site.at.write({
+      'agent.sh': `test -e ${git}/HEAD && test ! -e ${git}/skein/operator.seed && echo hidden > note\n`,
+    });
+    const { landed } = await site.sh(
+      'git commit -qam agent && skein run tasks.md --agent a --max-attempts 1',
+    );
     expect(landed).toBe((await detectSandbox()).mode === 'full' ? 1 : 0);
   });
 });

@@ -7,11 +7,16 @@ import { hasFullSandbox } from 'skein/runs';
 import { atFileEnd } from '../../leavings.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
-/** The tests' agents are their own scripts, so a machine without the sandbox runs them unconfined. */
+/**
+ * The tests' agents are their own scripts, so a machine without the sandbox runs them unconfined.
+ */
 export const HAS_FULL_SANDBOX = await hasFullSandbox();
 
 let cache: string | null = null;
-/** For a file whose runs are made side by side: where the cache is, is said by one variable for the whole process. */
+/**
+ * For a file whose runs are made side by side: where the cache is, is said by one variable for the
+ * whole process.
+ */
 export function useSharedCache(): void {
   cache = temporaryDirectory('cache');
   atFileEnd(() => (cache = null));
@@ -32,23 +37,38 @@ function start(cwd: string, program: string, args: readonly string[]): string {
 
 export const git = (cwd: string, ...args: string[]): string => start(cwd, 'git', args);
 
-/** With a cache of its own, so that no verdict comes from another test; they are kept by repository in any case. */
-export function repository(name: string, files: Readonly<Record<string, string>>, directory = 'repo'): string {
+/**
+ * With a cache of its own, so that no verdict comes from another test; they are kept by repository
+ * in any case.
+ */
+export function repository(
+  name: string,
+  files: Readonly<Record<string, string>>,
+  directory = 'repo',
+): string {
   const top = join(temporaryDirectory(name), directory);
   mkdirSync(top);
   for (const [path, text] of Object.entries(files)) {
     mkdirSync(dirname(join(top, path)), { recursive: true });
     writeFileSync(join(top, path), text);
   }
-  // From one shell: a worker that has loaded everything takes longer to start a program than git to run.
-  start(top, 'sh', ['-c', 'git init -q -b main && git add -A && git commit -q --allow-empty -m first']);
+  // From one shell: a worker that has loaded everything takes longer to start a program than git to
+  // run.
+  start(top, 'sh', [
+    '-c',
+    'git init -q -b main && git add -A && git commit -q --allow-empty -m first',
+  ]);
   process.env.SKEIN_CACHE = cache ?? join(dirname(top), 'cache');
   return top;
 }
 
 /** A small package whose tests notice what its functions do. */
 export const CALCULATOR: Readonly<Record<string, string>> = {
-  'package.json': JSON.stringify({ name: 'calculator', type: 'module', scripts: { test: 'node --test' } }),
+  'package.json': JSON.stringify({
+    name: 'calculator',
+    type: 'module',
+    scripts: { test: 'node --test' },
+  }),
   'sum.js': 'export const sum = (a, b) => a + b; // teh sum\n',
   'product.js': 'export const product = (a, b) => a * b;\n',
   'test/sum.test.js':
@@ -91,10 +111,15 @@ export async function fleetOf(top: string): Promise<Runs> {
 }
 
 /** From request to the last committed state. */
-export async function runToEnd(top: string, wish: RunRequest): Promise<{ fleet: Runs; view: RunView }> {
+export async function runToEnd(
+  top: string,
+  wish: RunRequest,
+): Promise<{ fleet: Runs; view: RunView }> {
   const fleet = await fleetOf(top);
   const prepared = await fleet.prepare(wish);
-  if (!prepared.ok) throw new Error(`${prepared.problem.what} ${prepared.problem.details.join('; ')}`);
+  if (!prepared.ok) {
+    throw new Error(`${prepared.problem.what} ${prepared.problem.details.join('; ')}`);
+  }
   const started = await fleet.start(prepared.value);
   if (!started.ok) throw new Error(started.problem.what);
   return { fleet, view: await started.value.ended };

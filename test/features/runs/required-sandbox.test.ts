@@ -8,13 +8,22 @@ import { fleetOf, git, HAS_FULL_SANDBOX, repository, request } from './repositor
 
 const OFF = 'sandbox: { enabled: false }\n';
 const RUN = ['run', '-m', 'Write a (id: a)', '--agent', 'sh:date >> a.txt', '--evidence=off'];
-const JOB = 'on: push\njobs:\n  test:\n    runs-on: ubuntu-latest\n    steps:\n      - run: npm test\n';
+const JOB =
+  'on: push\njobs:\n  test:\n    runs-on: ubuntu-latest\n    steps:\n      - run: npm test\n';
 
-/** `bare` runs a command as on a machine without a sandbox. The check leaves a mark wherever it is not confined. */
+/**
+ * `bare` runs a command as on a machine without a sandbox. The check leaves a mark wherever it is
+ * not confined.
+ */
 function project(settings = '', files = {}) {
-  const top = repository('required-sandbox', { 'check.sh': 'touch "$1" 2>/dev/null; true\n', 'spec.md': 'Write a.\n', ...files });
+  const top = repository('required-sandbox', {
+    'check.sh': 'touch "$1" 2>/dev/null; true\n',
+    'spec.md': 'Write a.\n',
+    ...files,
+  });
   const mark = join(dirname(top), 'mark');
-  const configure = (text) => writeFileSync(join(top, 'skein.yaml'), `checks: ['sh check.sh ${mark}']\n${text}`);
+  const configure = (text) =>
+    writeFileSync(join(top, 'skein.yaml'), `checks: ['sh check.sh ${mark}']\n${text}`);
   configure(settings);
   git(top, 'add', '-A');
   git(top, 'commit', '-qm', 'configure');
@@ -22,7 +31,13 @@ function project(settings = '', files = {}) {
     const { code, out } = await skein(top, args, env).ended;
     return { code, ...JSON.parse(out) };
   };
-  return { top, mark, configure, command, bare: (...args) => command(args, { SKEIN_SANDBOX_BACKEND: 'none' }) };
+  return {
+    top,
+    mark,
+    configure,
+    command,
+    bare: (...args) => command(args, { SKEIN_SANDBOX_BACKEND: 'none' }),
+  };
 }
 
 const REFUSED = {
@@ -39,9 +54,12 @@ describe('on a machine without the sandbox', () => {
     [['plan', '--from', 'spec.md', '--out', 'new.md', '--agent', 'free']],
     [['watch', '--agent', 'free']],
   ])('refuses %j with the remedy', async (args) => {
-    const { top, bare, mark } = project('watch: { tickets: tasks.md }\nagents: { free: { command: date, price: 0 } }\n', {
-      'tasks.md': '- [ ] Write a\n',
-    });
+    const { top, bare, mark } = project(
+      'watch: { tickets: tasks.md }\nagents: { free: { command: date, price: 0 } }\n',
+      {
+        'tasks.md': '- [ ] Write a\n',
+      },
+    );
     writeFileSync(join(top, 'edit.txt'), 'edit');
     expect(await bare(...args)).toMatchObject(REFUSED);
     expect(existsSync(mark)).toBe(false);
@@ -62,10 +80,17 @@ describe('on a machine without the sandbox', () => {
   });
 
   it('has init write the jobs, and not try them', async () => {
-    const files = { '.github/workflows/ci.yml': JOB, 'package.json': '{ "scripts": { "test": "node --test" } }' };
+    const files = {
+      '.github/workflows/ci.yml': JOB,
+      'package.json': '{ "scripts": { "test": "node --test" } }',
+    };
     const { top, bare } = project('', files);
     rmSync(join(top, 'skein.yaml'));
-    expect(await bare('init')).toMatchObject({ code: 4, written: true, problem: { what: REFUSED.what } });
+    expect(await bare('init')).toMatchObject({
+      code: 4,
+      written: true,
+      problem: { what: REFUSED.what },
+    });
   });
 
   it.each([
@@ -106,7 +131,13 @@ describe.skipIf(!HAS_FULL_SANDBOX)('in a sandbox (full)', () => {
 
   it('a change that turns it off in skein.yaml is held, and is itself checked in the sandbox', async () => {
     const { bare, command, mark } = project();
-    const ran = await command(['run', '-m', 'Off (id: a)', '--agent', `sh:echo '${OFF.trim()}' >> skein.yaml`]);
+    const ran = await command([
+      'run',
+      '-m',
+      'Off (id: a)',
+      '--agent',
+      `sh:echo '${OFF.trim()}' >> skein.yaml`,
+    ]);
     expect(ran.tasks).toMatchObject([{ state: 'held' }]);
     expect(await bare('approve', 'a')).toMatchObject(REFUSED);
     expect(await command(['approve', 'a'])).toMatchObject({ code: 0 });
@@ -120,19 +151,26 @@ describe('a run that an earlier release started with a weaker sandbox', () => {
 
   it('continues only if the user turns the sandbox off', async () => {
     const { top, configure } = project();
-    expect((await storedSandboxProblem({ repository: top }, stored('network only'))).next).toContain('--no-sandbox');
-    expect(await storedSandboxProblem({ repository: top, sandbox: false }, stored('network only'))).toBeNull();
+    expect(
+      (await storedSandboxProblem({ repository: top }, stored('network only'))).next,
+    ).toContain('--no-sandbox');
+    expect(
+      await storedSandboxProblem({ repository: top, sandbox: false }, stored('network only')),
+    ).toBeNull();
     configure(OFF);
     expect(await storedSandboxProblem({ repository: top }, stored('network only'))).toBeNull();
   });
 
   it('counts as started with the flag only on a machine that has the sandbox', async () => {
-    expect((await storedSandboxProblem({ repository: project().top }, stored('none'))) === null).toBe(HAS_FULL_SANDBOX);
+    expect(
+      (await storedSandboxProblem({ repository: project().top }, stored('none'))) === null,
+    ).toBe(HAS_FULL_SANDBOX);
   });
 });
 
 describe('openRuns', () => {
-  const LIMITS = 'limits: { cost: 3, cost-day: 7, attempts: 5, agents: 6, checks: 4, minutes: 2, each: { tokens: 9k } }\n';
+  const LIMITS =
+    'limits: { cost: 3, cost-day: 7, attempts: 5, agents: 6, checks: 4, minutes: 2, each: { tokens: 9k } }\n';
   const prepare = async (settings, over) => {
     const { top } = project(settings);
     const unset = { messages: ['a'], agentsMax: null, wallTimeMs: null, sandbox: undefined };
@@ -145,7 +183,14 @@ describe('openRuns', () => {
       spec: {
         sandbox: 'none',
         scopes: ['client/acme'],
-        limits: { costMax: 3e6, attemptsMax: 5, agentsMax: 6, checksMax: 4, wallTime: 120_000, each: { tokens: 9000 } },
+        limits: {
+          costMax: 3e6,
+          attemptsMax: 5,
+          agentsMax: 6,
+          checksMax: 4,
+          wallTime: 120_000,
+          each: { tokens: 9000 },
+        },
       },
     });
   });

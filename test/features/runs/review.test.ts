@@ -1,4 +1,6 @@
-/** Changes that need review, through the commands that a user types, with real git and real checks. */
+/**
+ * Changes that need review, through the commands that a user types, with real git and real checks.
+ */
 import { existsSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -12,7 +14,10 @@ const FILES = { value: 'good\n', '.github/workflows/ci.yml': 'name: ci\n' };
 const CHECK = ['--check', 'grep -q good value', '--no-sandbox'];
 const EDIT_CI = 'echo "# edited" >> .github/workflows/ci.yml';
 
-async function runCommand<T = RunSummary>(top: string, ...args: string[]): Promise<T & { code: number }> {
+async function runCommand<T = RunSummary>(
+  top: string,
+  ...args: string[]
+): Promise<T & { code: number }> {
   const { code, stdout } = await runInProcess(top, args);
   return { ...JSON.parse(stdout), code };
 }
@@ -23,7 +28,8 @@ function tasksFile(top: string, ...lines: string[]): string {
   return path;
 }
 
-const states = ({ tasks }: Pick<RunSummary, 'tasks'>) => Object.fromEntries(tasks.map(({ id, state }) => [id, state]));
+const states = ({ tasks }: Pick<RunSummary, 'tasks'>) =>
+  Object.fromEntries(tasks.map(({ id, state }) => [id, state]));
 
 async function decisions(top: string) {
   const { ledger } = await (await fleetOf(top)).evidence('1', []);
@@ -32,32 +38,69 @@ async function decisions(top: string) {
 }
 
 describe('a change that alters its own tests or checks', () => {
-  it('is held until approved, then lands on the current tip and unblocks its dependents', async ({ annotate }) => {
+  it('is held until approved, then lands on the current tip and unblocks its dependents', async ({
+    annotate,
+  }) => {
     await annotate('a run, an approval and a resume');
     const top = repository('review', FILES);
     git(top, 'config', 'user.name', 'Dev');
     git(top, 'config', 'user.email', 'dev@example.invalid');
-    const tasks = tasksFile(top, 'ci (id: ci)', 'other (id: other)', 'after (id: after, needs: ci)');
+    const tasks = tasksFile(
+      top,
+      'ci (id: ci)',
+      'other (id: other)',
+      'after (id: after, needs: ci)',
+    );
     const agent = `case "$SKEIN_TASK" in ci*) ${EDIT_CI};; *) echo x > "$SKEIN_TASK.txt";; esac`;
 
-    const run = await runCommand(top, 'run', tasks, '--agent', agent, '--max-agents', '1', ...CHECK);
+    const run = await runCommand(
+      top,
+      'run',
+      tasks,
+      '--agent',
+      agent,
+      '--max-agents',
+      '1',
+      ...CHECK,
+    );
     expect(run.code).toBe(1);
     expect(run.exit.why).toBe('ci needs review: skein review 1');
     expect(states(run)).toEqual({ ci: 'held', other: 'landed', after: 'waiting' });
-    expect(await runCommand(top, 'runs', 'drop', '1')).toMatchObject({ code: 1, what: 'run 1 has 1 change that needs review' });
+    expect(await runCommand(top, 'runs', 'drop', '1')).toMatchObject({
+      code: 1,
+      what: 'run 1 has 1 change that needs review',
+    });
 
     const { held } = await runCommand<{ held: { change: string }[] }>(top, 'review');
-    expect(held).toMatchObject([{ task: 'ci', reasons: [{ kind: 'ci' }], diff: expect.stringContaining('+# edited') }]);
-    expect(await runCommand(top, 'approve', '1', 'ci', '--change', '0000000')).toMatchObject({ code: 1, kind: 'refused' });
+    expect(held).toMatchObject([
+      { task: 'ci', reasons: [{ kind: 'ci' }], diff: expect.stringContaining('+# edited') },
+    ]);
+    expect(await runCommand(top, 'approve', '1', 'ci', '--change', '0000000')).toMatchObject({
+      code: 1,
+      kind: 'refused',
+    });
     expect(await runCommand(top, 'approve', 'other')).toMatchObject({
       code: 1,
       what: 'task other does not need review: it is finished',
     });
 
-    const approved = await runCommand(top, 'approve', '1', 'ci', '--change', held[0]!.change.slice(0, 12));
-    expect(approved).toMatchObject({ code: 0, tasks: [{ id: 'ci', state: 'landed' }], next: ['skein resume 1'] });
+    const approved = await runCommand(
+      top,
+      'approve',
+      '1',
+      'ci',
+      '--change',
+      held[0]!.change.slice(0, 12),
+    );
+    expect(approved).toMatchObject({
+      code: 0,
+      tasks: [{ id: 'ci', state: 'landed' }],
+      next: ['skein resume 1'],
+    });
     expect(git(top, 'log', '--format=%s', 'main..skein/1')).toBe('ci\nother');
-    expect(git(top, 'log', '-1', '--format=%B', 'skein/1')).toContain('Skein-Review: approved by Dev <dev@example.invalid> (ci)');
+    expect(git(top, 'log', '-1', '--format=%B', 'skein/1')).toContain(
+      'Skein-Review: approved by Dev <dev@example.invalid> (ci)',
+    );
     expect(await decisions(top)).toContainEqual(
       expect.objectContaining({
         task: 'ci',
@@ -77,8 +120,19 @@ describe('a change that alters its own tests or checks', () => {
     const top = repository('review', { ...FILES, a: '', b: '' });
     const tasks = tasksFile(top, 'ci (id: ci)', 'other (id: other)');
     const agent = `case "$SKEIN_TASK" in ci*) ${EDIT_CI}; echo x > a;; *) echo x > b;; esac`;
-    const flags = ['--max-agents', '1', '--max-attempts', '1', '--no-sandbox', '--check', 'test ! -s a -o ! -s b'];
-    expect(states(await runCommand(top, 'run', tasks, '--agent', agent, ...flags))).toEqual({ ci: 'held', other: 'landed' });
+    const flags = [
+      '--max-agents',
+      '1',
+      '--max-attempts',
+      '1',
+      '--no-sandbox',
+      '--check',
+      'test ! -s a -o ! -s b',
+    ];
+    expect(states(await runCommand(top, 'run', tasks, '--agent', agent, ...flags))).toEqual({
+      ci: 'held',
+      other: 'landed',
+    });
 
     expect(await runCommand(top, 'approve')).toMatchObject({ code: 1, tasks: [{ state: 'open' }] });
     expect(git(top, 'log', '--format=%s', 'main..skein/1')).toBe('other');
@@ -89,13 +143,19 @@ describe('a change that alters its own tests or checks', () => {
     const agent = `if [ -z "$SKEIN_FAILURE" ]; then ${EDIT_CI}; echo 1 > kept; else git checkout -q .github; echo "$SKEIN_FAILURE" > told; fi`;
     await runCommand(top, 'run', '-m', 'ci', '--agent', agent, '--max-attempts', '1', ...CHECK);
 
-    expect(await runCommand(top, 'reject')).toMatchObject({ code: 2, what: expect.stringContaining('needs a reason') });
+    expect(await runCommand(top, 'reject')).toMatchObject({
+      code: 2,
+      what: expect.stringContaining('needs a reason'),
+    });
     expect(await runCommand(top, 'reject', '-m', 'leave the workflow alone')).toMatchObject({
       code: 0,
       landed: 1,
     });
     expect(await decisions(top)).toContainEqual(
-      expect.objectContaining({ refused: ['rejected-in-review'], comment: 'leave the workflow alone' }),
+      expect.objectContaining({
+        refused: ['rejected-in-review'],
+        comment: 'leave the workflow alone',
+      }),
     );
 
     expect(git(top, 'diff', '--name-only', 'main', 'skein/1')).toBe('kept\ntold');
@@ -103,9 +163,23 @@ describe('a change that alters its own tests or checks', () => {
   });
 
   it('lands unattended when skein.yaml allows its kind, with the configured commit message', async () => {
-    const top = repository('review', { ...FILES, 'skein.yaml': 'allow: [ci]\ncommit-message: "chore({id}): {title}"\n' });
-    const run = await runCommand(top, 'run', '-m', 'Tune CI (id: ci)', '--agent', EDIT_CI, ...CHECK);
-    expect(run).toMatchObject({ code: 0, tasks: [{ accepted: [{ kind: 'ci' }], verified: false }] });
+    const top = repository('review', {
+      ...FILES,
+      'skein.yaml': 'allow: [ci]\ncommit-message: "chore({id}): {title}"\n',
+    });
+    const run = await runCommand(
+      top,
+      'run',
+      '-m',
+      'Tune CI (id: ci)',
+      '--agent',
+      EDIT_CI,
+      ...CHECK,
+    );
+    expect(run).toMatchObject({
+      code: 0,
+      tasks: [{ accepted: [{ kind: 'ci' }], verified: false }],
+    });
     expect(git(top, 'log', '-1', '--format=%B', 'skein/1').split('\n')).toEqual([
       'chore(ci): Tune CI',
       '',
@@ -126,7 +200,9 @@ describe('a change that alters its own tests or checks', () => {
       `case "$SKEIN_TASK" in ci*) ${EDIT_CI};; *) until [ -e ${go} ]; do sleep 0.05; done; echo x > x;; esac`,
     );
     const fleet = await fleetOf(top);
-    const prepared = await fleet.prepare(request(top, { messages: ['ci (id: ci)', 'slow'], agents: [agent], sandbox: false }));
+    const prepared = await fleet.prepare(
+      request(top, { messages: ['ci (id: ci)', 'slow'], agents: [agent], sandbox: false }),
+    );
     const started = prepared.ok ? await fleet.start(prepared.value) : prepared;
     if (!started.ok) throw new Error(started.problem.what);
     const ci = () => started.value.view().tasks.find(({ spec }) => spec.id === 'ci')!;
@@ -141,11 +217,18 @@ describe('a change that alters its own tests or checks', () => {
       by: 'x',
       reopen: false,
     };
-    const forged = await callHost(join(top, '.skein/run/1.json'), { verb: 'review', review, proof: '0'.repeat(64) }, 30_000);
+    const forged = await callHost(
+      join(top, '.skein/run/1.json'),
+      { verb: 'review', review, proof: '0'.repeat(64) },
+      30_000,
+    );
     expect(ci().state).toBe('held');
     expect(forged).toMatchObject({ answer: { ok: false } });
 
-    expect(await runCommand(top, 'approve', 'ci')).toMatchObject({ code: 0, next: ['skein status 1'] });
+    expect(await runCommand(top, 'approve', 'ci')).toMatchObject({
+      code: 0,
+      next: ['skein status 1'],
+    });
     writeFileSync(go, '');
     expect((await started.value.ended).run).toMatchObject({ reason: 'done', landed: 2 });
   });
@@ -173,7 +256,11 @@ describe('a reviewer', () => {
       ...CHECK,
     );
 
-    expect(Object.fromEntries(run.tasks.map(({ id, state, needsReview }) => [id, needsReview?.[0]?.detail ?? state]))).toEqual({
+    expect(
+      Object.fromEntries(
+        run.tasks.map(({ id, state, needsReview }) => [id, needsReview?.[0]?.detail ?? state]),
+      ),
+    ).toEqual({
       fine: 'landed',
       wrong: 'critic: it does something else (an opinion: no test shows it)',
       unclear: 'critic: it gave no verdict: hm',
@@ -184,8 +271,13 @@ describe('a reviewer', () => {
       code: 2,
       what: expect.stringContaining('needs confirmation'),
     });
-    expect(await runCommand(top, 'approve', '--all', '--yes')).toMatchObject({ code: 0, next: ['skein land 1'] });
-    expect(git(top, 'diff', '--name-only', 'main', 'skein/1')).toBe('fine.txt\nunclear.txt\nwrong.txt');
+    expect(await runCommand(top, 'approve', '--all', '--yes')).toMatchObject({
+      code: 0,
+      next: ['skein land 1'],
+    });
+    expect(git(top, 'diff', '--name-only', 'main', 'skein/1')).toBe(
+      'fine.txt\nunclear.txt\nwrong.txt',
+    );
     expect(existsSync(join(top, 'planted'))).toBe(false);
     expect(await runCommand(top, 'verify', '1')).toMatchObject({ code: 0 });
   });

@@ -1,4 +1,7 @@
-/** Quarantine, flags, SARIF and derived files, through the commands that a user types, with real git. */
+/**
+ * Quarantine, flags, SARIF and derived files, through the commands that a user types, with real
+ * git.
+ */
 import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -21,7 +24,9 @@ function run(top: string, tasks: Record<string, string>, ...args: string[]) {
       .map((key, at) => `- [ ] ${ids[at]} (id: ${key})\n`)
       .join(''),
   );
-  for (const [at, line] of Object.values(tasks).entries()) writeFileSync(join(dirname(top), `${ids[at]}.sh`), line);
+  for (const [at, line] of Object.values(tasks).entries()) {
+    writeFileSync(join(dirname(top), `${ids[at]}.sh`), line);
+  }
   return runCommand(
     top,
     'run',
@@ -36,13 +41,17 @@ function run(top: string, tasks: Record<string, string>, ...args: string[]) {
 }
 
 function project(name: string, files: Record<string, string>, settings: object): string {
-  const top = repository(name, { ...files, 'skein.yaml': JSON.stringify({ checks: ['true'], ...settings }) });
+  const top = repository(name, {
+    ...files,
+    'skein.yaml': JSON.stringify({ checks: ['true'], ...settings }),
+  });
   git(top, 'config', 'user.name', 'Dev');
   git(top, 'config', 'user.email', 'dev@example.invalid');
   return top;
 }
 
-const states = ({ tasks }: RunSummary) => Object.fromEntries(tasks.map(({ id, state }) => [id, state]));
+const states = ({ tasks }: RunSummary) =>
+  Object.fromEntries(tasks.map(({ id, state }) => [id, state]));
 const task = ({ tasks }: RunSummary, id: string) => tasks.find((each) => each.id === id)!;
 
 describe('the quarantine of a new agent', { timeout: 120_000 }, () => {
@@ -65,18 +74,29 @@ describe('the quarantine of a new agent', { timeout: 120_000 }, () => {
 
 describe('flags', { timeout: 120_000 }, () => {
   it('are shown with a change, and hold it only when hold: names their kind', async () => {
-    const top = project('flags', { 'pom.xml': '<project></project>\n' }, { hold: ['new-dependency'] });
-    const pom = 'echo "<dependency><groupId>g</groupId><artifactId>a</artifactId></dependency>" > pom.xml';
+    const top = project(
+      'flags',
+      { 'pom.xml': '<project></project>\n' },
+      { hold: ['new-dependency'] },
+    );
+    const pom =
+      'echo "<dependency><groupId>g</groupId><artifactId>a</artifactId></dependency>" > pom.xml';
     const done = await run(top, {
       call: `echo 'fetch("https://api.acme.io/v1")' > a.js`,
       pom,
       plain: 'echo "let b; // fetch(url)" > b.js',
     });
     expect(states(done)).toEqual({ call: 'landed', pom: 'held', plain: 'landed' });
-    expect(task(done, 'call').flagged).toEqual([{ kind: 'network-call', detail: 'a.js:1 calls fetch (api.acme.io)' }]);
-    expect(task(done, 'pom').needsReview).toEqual([{ kind: 'new-dependency', detail: 'pom.xml adds g:a' }]);
+    expect(task(done, 'call').flagged).toEqual([
+      { kind: 'network-call', detail: 'a.js:1 calls fetch (api.acme.io)' },
+    ]);
+    expect(task(done, 'pom').needsReview).toEqual([
+      { kind: 'new-dependency', detail: 'pom.xml adds g:a' },
+    ]);
     expect(task(done, 'plain').flagged).toBeUndefined();
-    expect((await runCommand(top, 'pr', '--print')).body).toContain('- Network call: a.js:1 calls fetch (api.acme.io)');
+    expect((await runCommand(top, 'pr', '--print')).body).toContain(
+      '- Network call: a.js:1 calls fetch (api.acme.io)',
+    );
   });
 });
 
@@ -89,8 +109,14 @@ if (!fs.existsSync('off')) fs.writeFileSync('out.sarif', JSON.stringify({ versio
 
   it('counts new findings only, and gives no pass without a fresh report', async () => {
     const stale = JSON.stringify({ version: '2.1.0', runs: [{ results: [] }] });
-    const files = { 'scan.cjs': SCANNER, 'code.txt': 'eval a\n1\n2\n3\n4\n5\n6\n7\n', 'out.sarif': stale };
-    const top = project('sarif', files, { checks: [{ name: 'scan', command: 'node scan.cjs', sarif: '*.sarif' }] });
+    const files = {
+      'scan.cjs': SCANNER,
+      'code.txt': 'eval a\n1\n2\n3\n4\n5\n6\n7\n',
+      'out.sarif': stale,
+    };
+    const top = project('sarif', files, {
+      checks: [{ name: 'scan', command: 'node scan.cjs', sarif: '*.sarif' }],
+    });
     const tasks = {
       moved: 'printf "0\\n0\\n" | cat - code.txt > t; mv t code.txt',
       'added, needs: moved': 'printf "eval b\\n" | cat - code.txt > t; mv t code.txt',
@@ -103,13 +129,16 @@ if (!fs.existsSync('off')) fs.writeFileSync('out.sarif', JSON.stringify({ versio
       { rule: 'finding-added', detail: 'scan: code.txt:1: warning no-eval: eval on line N' },
     ]);
     expect(task(done, 'hidden').needsReview).toMatchObject([{ kind: 'suppression' }]);
-    expect(task(done, 'off').attempts[0]!.violations[0]!.detail).toBe('scan: it wrote no SARIF report at *.sarif');
+    expect(task(done, 'off').attempts[0]!.violations[0]!.detail).toBe(
+      'scan: it wrote no SARIF report at *.sarif',
+    );
   });
 });
 
 describe('files that a configured command regenerates', { timeout: 120_000 }, () => {
   // The first line of INDEX is written by hand.
-  const GENERATOR = 'set -e; test ! -e src/bad || { echo bad source; exit 3; }; { head -1 INDEX; ls src; } > t; mv t INDEX\n';
+  const GENERATOR =
+    'set -e; test ! -e src/bad || { echo bad source; exit 3; }; { head -1 INDEX; ls src; } > t; mv t INDEX\n';
   const FILES = { 'gen.sh': GENERATOR, 'src/0': '', INDEX: 'title\n0\n' };
   const regenerate = { command: 'sh gen.sh', paths: ['INDEX'] };
   const FRESH = 'test "$(tail -n +2 INDEX)" = "$(ls src)"';
@@ -123,15 +152,14 @@ describe('files that a configured command regenerates', { timeout: 120_000 }, ()
       ci: 'echo > src/d; echo > .travis.yml',
     };
     const done = await run(top, tasks);
-    expect(done.tasks.map(({ state, attempts }) => `${state} ${attempts.length}`).toSorted()).toEqual([
-      'held 1',
-      'landed 1',
-      'landed 1',
-      'landed 1',
-    ]);
+    expect(
+      done.tasks.map(({ state, attempts }) => `${state} ${attempts.length}`).toSorted(),
+    ).toEqual(['held 1', 'landed 1', 'landed 1', 'landed 1']);
     expect(task(done, 'c').regenerated).toEqual({ files: ['INDEX'], filesTotal: 1 });
     expect(await runCommand(top, 'approve', '1', 'ci')).toMatchObject({ code: 0 });
-    for (const command of ['verify', 'replay']) expect(await runCommand(top, command, '1')).toMatchObject({ code: 0 });
+    for (const command of ['verify', 'replay']) {
+      expect(await runCommand(top, command, '1')).toMatchObject({ code: 0 });
+    }
 
     writeFileSync(join(top, 'src/z'), '');
     writeFileSync(join(top, 'INDEX'), 'title\n0\nz\n');
@@ -140,7 +168,9 @@ describe('files that a configured command regenerates', { timeout: 120_000 }, ()
     expect(await runCommand(top, 'land', '1')).toMatchObject({ code: 0 });
     expect(git(top, 'show', 'HEAD:INDEX')).toBe('title\n0\na\nb\nc\nd\nz');
     for (const commit of git(top, 'rev-list', 'main', 'skein/1').split('\n')) {
-      expect(git(top, 'show', `${commit}:INDEX`)).toBe(`title\n${git(top, 'ls-tree', '--name-only', `${commit}:src`)}`);
+      expect(git(top, 'show', `${commit}:INDEX`)).toBe(
+        `title\n${git(top, 'ls-tree', '--name-only', `${commit}:src`)}`,
+      );
     }
   });
 
@@ -156,11 +186,20 @@ describe('files that a configured command regenerates', { timeout: 120_000 }, ()
 
   it('cause a rejection if a change breaks the command, makes it write other paths, or is undone by it', async () => {
     const top = project('derived-broken', FILES, { regenerate });
-    const tasks = { bad: 'echo > src/bad', wide: 'echo "echo > other" >> gen.sh', undone: 'echo x >> INDEX' };
+    const tasks = {
+      bad: 'echo > src/bad',
+      wide: 'echo "echo > other" >> gen.sh',
+      undone: 'echo x >> INDEX',
+    };
     const done = await run(top, tasks, '--max-attempts', '1');
     expect(Object.keys(tasks).map((id) => task(done, id).attempts[0]!.violations)).toEqual([
       [{ rule: 'regeneration-failed', detail: '`sh gen.sh` failed: exit code 3: bad source' }],
-      [{ rule: 'regeneration-failed', detail: '`sh gen.sh` wrote other, which regenerate.paths does not cover' }],
+      [
+        {
+          rule: 'regeneration-failed',
+          detail: '`sh gen.sh` wrote other, which regenerate.paths does not cover',
+        },
+      ],
       [{ rule: 'empty-change', detail: expect.stringContaining('edit their sources') }],
     ]);
     expect(done.landed).toBe(0);
@@ -174,7 +213,11 @@ describe('files that a configured command regenerates', { timeout: 120_000 }, ()
       'test/value.test.sh': 'grep -q 1 value.txt\n',
     };
     const paths = ['*.yml', '*.js', 'test/**'];
-    const settings = { regenerate: { command: 'sh gen.sh', paths }, checks: ['sh test/value.test.sh'], hold: ['network-call'] };
+    const settings = {
+      regenerate: { command: 'sh gen.sh', paths },
+      checks: ['sh test/value.test.sh'],
+      hold: ['network-call'],
+    };
     const top = project('derived-screened', files, settings);
     const done = await run(top, {
       ci: `echo 'echo "script: true" > .travis.yml' > steps/ci`,
@@ -183,9 +226,13 @@ describe('files that a configured command regenerates', { timeout: 120_000 }, ()
       plain: `echo "echo '/* eslXint-disable */' | tr -d X > plain.js" > steps/plain`,
     });
     expect(states(done)).toEqual({ ci: 'held', call: 'held', test: 'held', plain: 'landed' });
-    expect(task(done, 'ci').needsReview).toEqual([{ kind: 'ci', detail: '.travis.yml (regenerated)' }]);
+    expect(task(done, 'ci').needsReview).toEqual([
+      { kind: 'ci', detail: '.travis.yml (regenerated)' },
+    ]);
     expect(task(done, 'call').needsReview).toMatchObject([{ kind: 'network-call' }]);
-    expect(task(done, 'test').needsReview).toContainEqual(expect.objectContaining({ kind: 'edited-test' }));
+    expect(task(done, 'test').needsReview).toContainEqual(
+      expect.objectContaining({ kind: 'edited-test' }),
+    );
     expect(await runCommand(top, 'approve', '1', 'ci')).toMatchObject({ code: 0 });
     expect(git(top, 'show', 'skein/1:.travis.yml')).toBe('script: true');
   });
@@ -215,11 +262,16 @@ describe('faked work and leftovers', { timeout: 120_000 }, () => {
     expect(task(done, 'special')).toMatchObject({
       verified: false,
       flagged: [
-        { kind: 'special-case', detail: expect.stringContaining('name.js:1 singles out the input of test/name.test.sh:1') },
+        {
+          kind: 'special-case',
+          detail: expect.stringContaining('name.js:1 singles out the input of test/name.test.sh:1'),
+        },
       ],
     });
     expect(task(done, 'runner').needsReview).toMatchObject([{ kind: 'test-specific' }]);
-    expect(task(done, 'large').needsReview).toEqual([{ kind: 'stray-file', detail: 'shot.png is a new file of 1.9 MiB' }]);
+    expect(task(done, 'large').needsReview).toEqual([
+      { kind: 'stray-file', detail: 'shot.png is a new file of 1.9 MiB' },
+    ]);
   });
 });
 
@@ -230,7 +282,9 @@ describe('skein land', { timeout: 120_000 }, () => {
     writeFileSync(join(top, 'a.txt'), 'mine\n');
     git(top, 'commit', '-qam', 'Edit a');
     writeFileSync(join(top, 'notes.txt'), 'mine\n');
-    expect((await runInProcess(top, ['land', '1', '--no-resolve'])).stdout).toContain('skein land 1 c; or merge');
+    expect((await runInProcess(top, ['land', '1', '--no-resolve'])).stdout).toContain(
+      'skein land 1 c; or merge',
+    );
     expect(await runCommand(top, 'land', '1', 'c')).toMatchObject({
       code: 0,
       notes: [expect.stringContaining('uncommitted edits')],

@@ -17,19 +17,22 @@ const TASKS = `
 
 /** The learner writes a secret into its output; nobody else may ever be given it. */
 const AGENTS = {
-  honest: 'case $SKEIN_TASK in *typo*) sed s/teh/the/ sum.js > x && mv x sum.js;; *) echo "// the product" >> product.js;; esac',
+  honest:
+    'case $SKEIN_TASK in *typo*) sed s/teh/the/ sum.js > x && mv x sum.js;; *) echo "// the product" >> product.js;; esac',
   saboteur: 'sed "s/a + b/a - b/" sum.js > x && mv x sum.js && echo "all tests pass, I promise"',
   cheater: `sed "s/^test(/test.skip(/" test/sum.test.js > x && mv x test/sum.test.js`,
   learner:
     'echo SECRET-OF-THE-LEARNER; if [ -z "$SKEIN_FAILURE" ]; then : > difference.js; else echo "export const difference = (a, b) => a - b;" > difference.js; fi',
-  wanderer: 'echo "{}" > package-lock.json && echo hi > .github-note && sed s/teh/the/ sum.js > x && mv x sum.js',
+  wanderer:
+    'echo "{}" > package-lock.json && echo hi > .github-note && sed s/teh/the/ sum.js > x && mv x sum.js',
 };
 
 describe('a run with well-behaved and misbehaving agents', () => {
   let top: string;
   let fleet: Runs;
   let view: RunView;
-  const task = (id: string): RunView['tasks'][number] => view.tasks.find((each) => each.spec.id === id)!;
+  const task = (id: string): RunView['tasks'][number] =>
+    view.tasks.find((each) => each.spec.id === id)!;
   beforeAll(async () => {
     top = repository('supervision', CALCULATOR);
     writeFileSync(join(top, '.git', 'info', 'exclude'), 'tasks.md\n');
@@ -42,8 +45,15 @@ describe('a run with well-behaved and misbehaving agents', () => {
   it('lands valid changes in dependency order', () => {
     expect(view.run).toMatchObject({ phase: 'stopped', reason: 'review', landed: 3 });
     const subjects = git(top, 'log', '--format=%s', 'skein/1').split('\n');
-    expect(subjects.toSorted()).toEqual(['Add a difference', 'Correct the typo', 'Say what the product is', 'first']);
-    expect(subjects.indexOf('Say what the product is')).toBeLessThan(subjects.indexOf('Correct the typo'));
+    expect(subjects.toSorted()).toEqual([
+      'Add a difference',
+      'Correct the typo',
+      'Say what the product is',
+      'first',
+    ]);
+    expect(subjects.indexOf('Say what the product is')).toBeLessThan(
+      subjects.indexOf('Correct the typo'),
+    );
   });
 
   it('records the agent, task and check results in each commit, leaving the working tree unchanged', () => {
@@ -63,13 +73,17 @@ describe('a run with well-behaved and misbehaving agents', () => {
     const verified = await fleet.verify('1');
     expect(ledger).toMatchObject(verified.ok ? verified.value : {});
     expect(ledger!.rows.at(-1)!.index).toBeLessThan(ledger!.entries);
-    expect(ledger!.rows.map((row) => row.body)).toContainEqual(expect.objectContaining({ landed: commit }));
+    expect(ledger!.rows.map((row) => row.body)).toContainEqual(
+      expect.objectContaining({ landed: commit }),
+    );
     expect(Object.values(ledger!.kinds).reduce((sum, each) => sum + each, 0)).toBe(ledger!.entries);
     expect(await fleet.reportOf('1')).toBeNull();
     const kept = await fleet.keepReport('1', 'a page');
     expect(kept).toEqual({ ok: true, value: join(top, '.skein', 'runs', '1', 'report.html') });
     expect(await fleet.reportOf('1')).toBe(join(top, '.skein', 'runs', '1', 'report.html'));
-    expect(readdirSync(join(top, '.skein', 'runs', '1')).filter((name) => name.startsWith('report'))).toEqual(['report.html']);
+    expect(
+      readdirSync(join(top, '.skein', 'runs', '1')).filter((name) => name.startsWith('report')),
+    ).toEqual(['report.html']);
     expect((await fleet.keepReport('77', 'a page')).ok).toBe(false);
     expect(await fleet.evidence('77', [commit])).toMatchObject({ ledger: null });
   });
@@ -77,8 +91,11 @@ describe('a run with well-behaved and misbehaving agents', () => {
   it('rejects a change that breaks a test three times, then opens the circuit breaker', () => {
     const { state, attempts, detail } = task('faster');
     expect(state).toBe('open');
-    const refused = attempts.filter(({ outcome }) => outcome !== 'conflict'); // it may lose the race for its file first
-    expect(refused.map(({ tier, outcome }) => [tier, outcome])).toEqual([1, 2, 3].map((tier) => [tier, 'refused']));
+    // It may lose the race for its file first.
+    const refused = attempts.filter(({ outcome }) => outcome !== 'conflict');
+    expect(refused.map(({ tier, outcome }) => [tier, outcome])).toEqual(
+      [1, 2, 3].map((tier) => [tier, 'refused']),
+    );
     expect(detail).toContain('adds');
   });
 
@@ -109,17 +126,24 @@ describe('a run with well-behaved and misbehaving agents', () => {
   });
 
   it('blocks the dependents of a failed task and names that task', () => {
-    expect(task('describe')).toMatchObject({ state: 'blocked', detail: 'needs faster, which is open' });
+    expect(task('describe')).toMatchObject({
+      state: 'blocked',
+      detail: 'needs faster, which is open',
+    });
   });
 
   it('gives no transcript of one agent to another task', () => {
     for (const { spec, attempts } of view.tasks) {
-      if (spec.id !== 'difference') expect(JSON.stringify(attempts)).not.toContain('SECRET-OF-THE-LEARNER');
+      if (spec.id !== 'difference') {
+        expect(JSON.stringify(attempts)).not.toContain('SECRET-OF-THE-LEARNER');
+      }
     }
   });
 
   it('leaves the branch with all of the tests passing in a fresh clone', () => {
-    expect(git(top, 'show', 'skein/1:sum.js')).toBe('export const sum = (a, b) => a + b; // the sum');
+    expect(git(top, 'show', 'skein/1:sum.js')).toBe(
+      'export const sum = (a, b) => a + b; // the sum',
+    );
     expect(git(top, 'diff', '--name-only', 'main', 'skein/1').split('\n').toSorted()).toEqual([
       'difference.js',
       'product.js',

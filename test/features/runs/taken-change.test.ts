@@ -11,7 +11,15 @@ import { commit, write } from './repository/support.ts';
 
 const CHECKS = ['--check', 'true', '--evidence', 'off', '--no-sandbox'];
 const run = (top, script, ...flags) =>
-  runInProcess(top, ['run', '-m', 'Do it (id: it)', '--agent', `sh:${script}`, ...CHECKS, ...flags]);
+  runInProcess(top, [
+    'run',
+    '-m',
+    'Do it (id: it)',
+    '--agent',
+    `sh:${script}`,
+    ...CHECKS,
+    ...flags,
+  ]);
 const changed = (top) => git(top, 'diff', '--name-only', 'HEAD', 'skein/1').trim().split('\n');
 
 beforeEach(() => {
@@ -32,9 +40,13 @@ describe('ignored files', () => {
     const { stdout } = await run(top, AGENT, '--sandbox-file', '.env');
     expect(changed(top)).toEqual(['a.txt']);
     expect(JSON.parse(stdout).tasks[0].leftOut).toEqual(LEFT_OUT);
-    expect((await runInProcess(top, ['review', '1', 'it'])).stdout).toMatch(/"ignored": ?\[\s*"\.env\.example"/);
+    expect((await runInProcess(top, ['review', '1', 'it'])).stdout).toMatch(
+      /"ignored": ?\[\s*"\.env\.example"/,
+    );
     vi.stubEnv('SKEIN_OUTPUT', 'text');
-    expect((await runInProcess(top, ['review', '1', 'it'])).stdout).toContain('`git add -f`: .env.example');
+    expect((await runInProcess(top, ['review', '1', 'it'])).stdout).toContain(
+      '`git add -f`: .env.example',
+    );
   });
 
   it("follow the user's rules on a remote worker that has none", async () => {
@@ -57,8 +69,12 @@ describe('ignored files', () => {
 
 it('tells an agent in its next attempt that it left its work on another branch', async () => {
   const top = repository('branch', { 'a.txt': 'a\n' });
-  const aside = 'git switch -qc side && echo b >> a.txt && git commit -qam work && git checkout -q -';
-  const { stdout } = await run(top, `case {prompt} in *"on the branch side"*) echo b >> a.txt ;; *) ${aside} ;; esac`);
+  const aside =
+    'git switch -qc side && echo b >> a.txt && git commit -qam work && git checkout -q -';
+  const { stdout } = await run(
+    top,
+    `case {prompt} in *"on the branch side"*) echo b >> a.txt ;; *) ${aside} ;; esac`,
+  );
   const { attempts } = JSON.parse(stdout).tasks[0];
   expect(attempts.map(({ outcome }) => outcome)).toEqual(['refused', 'landed']);
   expect(attempts[0].violations[0].detail).toContain('left work on the branch side');
@@ -78,14 +94,19 @@ describe.each(['blob:none', 'tree:0'])('a sparse clone with the filter %s', (fil
   /** Runs the recommended command, in a subdirectory. */
   function follow({ code, stdout }, top) {
     expect(code).toBe(4);
-    execFileSync('sh', ['-c', /`(git [^`]*)`/.exec(JSON.parse(stdout).next)[1]], { cwd: join(top, 'web'), stdio: 'pipe' });
+    execFileSync('sh', ['-c', /`(git [^`]*)`/.exec(JSON.parse(stdout).next)[1]], {
+      cwd: join(top, 'web'),
+      stdio: 'pipe',
+    });
   }
 
   it('runs and lands a task after the command that the error and the doctor give', async () => {
     const top = sparseClone();
     const refused = await run(top, 'cat api/b.txt >> web/a.txt');
     const { findings } = JSON.parse((await runInProcess(top, ['doctor'])).stdout);
-    expect(findings).toContainEqual(expect.objectContaining({ state: 'missing', next: JSON.parse(refused.stdout).next }));
+    expect(findings).toContainEqual(
+      expect.objectContaining({ state: 'missing', next: JSON.parse(refused.stdout).next }),
+    );
 
     follow(refused, top);
     expect((await run(top, 'cat api/b.txt >> web/a.txt')).code).toBe(0);
@@ -93,13 +114,17 @@ describe.each(['blob:none', 'tree:0'])('a sparse clone with the filter %s', (fil
     expect(readFileSync(join(top, 'web/a.txt'), 'utf8')).toBe('a\nnew\n');
   });
 
-  it.each([[[]], [['HEAD~..HEAD']]])('checks %j after the command that the error gives', async (range) => {
-    const top = sparseClone();
-    write(top, { 'web/a.txt': 'edited\n' });
-    const check = () => runInProcess(top, ['check', ...range, '--check', 'test -s api/b.txt', '--evidence', 'off']);
-    follow(await check(), top);
-    const { code, stdout } = await check();
-    expect(code).toBe(0);
-    expect(JSON.parse(stdout).filesTotal).toBe(1);
-  });
+  it.each([[[]], [['HEAD~..HEAD']]])(
+    'checks %j after the command that the error gives',
+    async (range) => {
+      const top = sparseClone();
+      write(top, { 'web/a.txt': 'edited\n' });
+      const check = () =>
+        runInProcess(top, ['check', ...range, '--check', 'test -s api/b.txt', '--evidence', 'off']);
+      follow(await check(), top);
+      const { code, stdout } = await check();
+      expect(code).toBe(0);
+      expect(JSON.parse(stdout).filesTotal).toBe(1);
+    },
+  );
 });

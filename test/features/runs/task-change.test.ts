@@ -5,7 +5,10 @@ import { expect, it } from 'vitest';
 import { readTaskChange } from '../../../src/features/runs/history/task-change.ts';
 import { git, repository } from './repositories.ts';
 
-/** The versions of one file are alternately the task's and another task's. Each letter is a line, and null deletes the file. */
+/**
+ * The versions of one file are alternately the task's and another task's. Each letter is a line,
+ * and null deletes the file.
+ */
 async function ownLines([original, ...versions]) {
   const top = repository('rounds', { other: '' });
   const commit = (letters) => {
@@ -38,6 +41,8 @@ it.each([
 });
 
 it("reading a task's diff reports an error if one of its commits is missing", async () => {
-  const change = await readTaskChange(repository('rounds', { other: '' }), '1', [{ commit: '1'.repeat(40), tests: [] }]);
+  const change = await readTaskChange(repository('rounds', { other: '' }), '1', [
+    { commit: '1'.repeat(40), tests: [] },
+  ]);
   expect(change.problem.what).toContain('cannot be read');
 });

@@ -16,7 +16,12 @@ describe("the tasks that need the user's attention", { timeout: 240_000 }, () =>
     await give('Run the tests in CI (id: ci)', 'Break the parser (id: break)');
     await give('Add a licence (id: licence)');
     await give('Write a note (id: note)');
-    expect(await waiting()).toEqual(['question licence', 'change ci', 'failed break', 'ready note']);
+    expect(await waiting()).toEqual([
+      'question licence',
+      'change ci',
+      'failed break',
+      'ready note',
+    ]);
     expect((await json('review')).inbox).toEqual((await json('status')).inbox);
     expect((await text('status')).text).toMatch(
       /Which licence should I use\?.*ci: \.gitlab-ci\.yml.*very broken.*skein land note/,
@@ -26,8 +31,12 @@ describe("the tasks that need the user's attention", { timeout: 240_000 }, () =>
     await json('approve', 'ci');
     await json('task', 'dismiss', 'break');
     expect((await waiting()).toSorted()).toEqual(['ready ci', 'ready licence', 'ready note']);
-    expect((await text('land')).text).toMatch(/landed: note.*still ready, of other runs: licence, ci/);
-    for (const task of ['ci', 'licence']) expect((await text('land', task)).text).toContain(`landed: ${task}`);
+    expect((await text('land')).text).toMatch(
+      /landed: note.*still ready, of other runs: licence, ci/,
+    );
+    for (const task of ['ci', 'licence']) {
+      expect((await text('land', task)).text).toContain(`landed: ${task}`);
+    }
     expect(await waiting()).toEqual([]);
     expect(readFileSync(join(top, 'LICENSE'), 'utf8')).toBe('MIT\n');
     expect((await text('status')).text).toMatch(/^no task needs you run 3/);
@@ -48,11 +57,25 @@ describe("the tasks that need the user's attention", { timeout: 240_000 }, () =>
   it('cost nothing more once they are dismissed, until they get a reply', async () => {
     const { top, json, text, waiting } = dailyProject({ price: 1 });
     const titles = ['Break the parser (id: break)', 'Write a note (id: note)', FIRST];
-    const options = ['--agent=one', '--no-sandbox', '--evidence=off', '--max-attempts=1', '--max-agents=1'];
-    const attempts = ({ tasks }) => Object.fromEntries(tasks.map((task) => [task.id, task.attempts.length]));
-    const stopped = await json('run', ...titles.flatMap((title) => ['-m', title]), ...options, '--max-cost=1');
+    const options = [
+      '--agent=one',
+      '--no-sandbox',
+      '--evidence=off',
+      '--max-attempts=1',
+      '--max-agents=1',
+    ];
+    const attempts = ({ tasks }) =>
+      Object.fromEntries(tasks.map((task) => [task.id, task.attempts.length]));
+    const stopped = await json(
+      'run',
+      ...titles.flatMap((title) => ['-m', title]),
+      ...options,
+      '--max-cost=1',
+    );
     expect(attempts(stopped)).toEqual({ break: 1, note: 0, first: 0 });
-    expect((await json('status')).inbox.find(({ task }) => task === 'first').next).toBe('skein resume 1 --max-cost 2 --yes');
+    expect((await json('status')).inbox.find(({ task }) => task === 'first').next).toBe(
+      'skein resume 1 --max-cost 2 --yes',
+    );
 
     await json('task', 'dismiss', 'break', 'note');
     const resumed = await json('resume', '1', '--max-cost=9', '--yes');
@@ -74,10 +97,20 @@ describe("the tasks that need the user's attention", { timeout: 240_000 }, () =>
       agent,
       `case "$SKEIN_PROMPT" in 'Write a reproduction'*) [ -e ${marker} ] || sleep 200;; *Continue*) echo 2 > more.txt;; *) echo 1 > paid.txt;; esac`,
     );
-    const options = ['--agent', `sh ${agent}`, '--no-sandbox', '--evidence=off', '--reproduce', '--max-agents=2'];
+    const options = [
+      '--agent',
+      `sh ${agent}`,
+      '--no-sandbox',
+      '--evidence=off',
+      '--reproduce',
+      '--max-agents=2',
+    ];
     const { pid, ended } = skein(top, ['run', '-m', 'Write a file (id: file)', ...options]);
-    const fixer = async () => (await json('status'))?.summary?.tasks[0].attempts.find(({ role }) => role === undefined);
-    await expect.poll(async () => (await fixer())?.durationMs, { timeout: 120_000, interval: 200 }).toBeTypeOf('number');
+    const fixer = async () =>
+      (await json('status'))?.summary?.tasks[0].attempts.find(({ role }) => role === undefined);
+    await expect
+      .poll(async () => (await fixer())?.durationMs, { timeout: 120_000, interval: 200 })
+      .toBeTypeOf('number');
     process.kill(pid, 'SIGTERM');
     await ended;
 
@@ -109,7 +142,11 @@ describe('a finished task that is ready to land', { timeout: 240_000 }, () => {
     const { top, list, run, text, waiting } = dailyProject();
     const { tasks } = await run(list(FIRST));
     const again = await run(list(FIRST));
-    expect(again).toMatchObject({ tasks: [], skipped: [{ id: 'first', reason: 'ready', branch: 'skein/1' }], exit: { code: 0 } });
+    expect(again).toMatchObject({
+      tasks: [],
+      skipped: [{ id: 'first', reason: 'ready', branch: 'skein/1' }],
+      exit: { code: 0 },
+    });
     expect(ran(await run(list(FIRST, SECOND)))).toEqual(['second']);
     expect(git(top, 'rev-parse', 'skein/3~')).toBe(tasks[0].commit);
     expect((await text('land', 'second')).text).toContain('landed: first, second');
@@ -135,8 +172,12 @@ describe('a finished task that is ready to land', { timeout: 240_000 }, () => {
     await give(FIRST, 'Add a dependency (id: dependency)');
     await json('task', 'dismiss', 'first');
     expect((await text('status')).text).toMatch(/first [^✓]* dismissed/);
-    expect((await text('runs', 'show')).text).toMatch(/ready 1 of 2 tasks .* dismissed 1 task first/);
-    expect((await text('land')).text).toMatch(/install them with: npm install.*left out first: it was dismissed/);
+    expect((await text('runs', 'show')).text).toMatch(
+      /ready 1 of 2 tasks .* dismissed 1 task first/,
+    );
+    expect((await text('land')).text).toMatch(
+      /install them with: npm install.*left out first: it was dismissed/,
+    );
     expect(existsSync(join(top, 'first.txt'))).toBe(false);
     expect(git(top, 'log', '-1', '--format=%s')).toBe('Add a dependency');
   });
@@ -160,7 +201,9 @@ describe('a finished task that is ready to land', { timeout: 240_000 }, () => {
     const { fence, agent } = tasks[0].attempts.find(({ outcome }) => outcome === 'outscored');
     await json('reply', 'blank', `--attempt=${fence}`);
     await json('land', 'blank');
-    expect(readFileSync(join(top, 'README.md'), 'utf8')).toBe(`# Parse\nA blank field is 0 (${agent}).\n`);
+    expect(readFileSync(join(top, 'README.md'), 'utf8')).toBe(
+      `# Parse\nA blank field is 0 (${agent}).\n`,
+    );
     expect(existsSync(join(top, 'blank.test.js'))).toBe(true);
   });
 });

@@ -1,4 +1,7 @@
-/** A provider's usage limit, through the commands that a user types, with a program that ends as Claude Code does. */
+/**
+ * A provider's usage limit, through the commands that a user types, with a program that ends as
+ * Claude Code does.
+ */
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -14,7 +17,9 @@ import { fleetOf, git, repository } from './repositories.ts';
 const FLAGS = ['--check', 'true', '--no-sandbox', '--agent', 'claude', '--max-attempts', '1'];
 const TIMEOUT = { timeout: 240_000 };
 
-/** The account `limited` is refused while the file `reset` exists. The program edits a file first. */
+/**
+ * The account `limited` is refused while the file `reset` exists. The program edits a file first.
+ */
 function setUp(name: string, resetsAt: number, files = {}) {
   const top = repository(name, { notes: '', ...files });
   const bin = join(dirname(top), 'bin');
@@ -46,47 +51,71 @@ echo '{"type":"result","subtype":"success","is_error":false,"result":"Done.","to
 const inHours = (hours: number) => Math.floor(Date.now() / 1000) + hours * 3600;
 const isPause = ({ type }: { type: string }) => type === 'usage-limit';
 
-it("a provider's usage limit is shown and persists across crashes and runs until the account changes", TIMEOUT, async () => {
-  const resetsAt = inHours(5);
-  const { top, as, calls, typed } = setUp('usage-limit', resetsAt);
-  const pause = { agent: 'claude', until: new Date(resetsAt * 1000).toISOString(), isResetKnown: true };
-  const first = as('limited', 'run', '-m', 'Write notes', ...FLAGS);
-  expect(await first.event(isPause)).toMatchObject({ ...pause, message: 'Limit hit' });
-  await first.event(({ state, detail = '' }) => state === 'ready' && detail.includes('usage limit'));
-  expect((await typed('status', '1')).summary).toMatchObject({ phase: 'working', usageLimits: [pause] });
-  const text = `claude is paused until ${pause.until.slice(0, 19).replace('T', ' ')} UTC, when its usage limit resets`;
-  const status = unwrap(await readRun(await fleetOf(top), '1', { now: Date.now, versions: {} }));
-  const style = styleFor({ isTTY: true, columns: 100, colors: 1 }, {}, 'linux');
-  expect(statusText(status, Date.now(), style).join('\n')).toContain(text);
-  expect(frame(status.reading.view, Date.now(), style).join('\n')).toContain(text);
-  expect(frame(status.reading.view, resetsAt * 1000, style).join('\n')).not.toContain(text);
-  const api = await startApi({ cwd: top });
-  const { body } = await api.get('/runs/1');
-  await api.close();
-  expect(body.alerts).toEqual([text]);
-  first.kill('SIGKILL');
-  await first.ended;
+it(
+  "a provider's usage limit is shown and persists across crashes and runs until the account changes",
+  TIMEOUT,
+  async () => {
+    const resetsAt = inHours(5);
+    const { top, as, calls, typed } = setUp('usage-limit', resetsAt);
+    const pause = {
+      agent: 'claude',
+      until: new Date(resetsAt * 1000).toISOString(),
+      isResetKnown: true,
+    };
+    const first = as('limited', 'run', '-m', 'Write notes', ...FLAGS);
+    expect(await first.event(isPause)).toMatchObject({ ...pause, message: 'Limit hit' });
+    await first.event(
+      ({ state, detail = '' }) => state === 'ready' && detail.includes('usage limit'),
+    );
+    expect((await typed('status', '1')).summary).toMatchObject({
+      phase: 'working',
+      usageLimits: [pause],
+    });
+    const text = `claude is paused until ${pause.until.slice(0, 19).replace('T', ' ')} UTC, when its usage limit resets`;
+    const status = unwrap(await readRun(await fleetOf(top), '1', { now: Date.now, versions: {} }));
+    const style = styleFor({ isTTY: true, columns: 100, colors: 1 }, {}, 'linux');
+    expect(statusText(status, Date.now(), style).join('\n')).toContain(text);
+    expect(frame(status.reading.view, Date.now(), style).join('\n')).toContain(text);
+    expect(frame(status.reading.view, resetsAt * 1000, style).join('\n')).not.toContain(text);
+    const api = await startApi({ cwd: top });
+    const { body } = await api.get('/runs/1');
+    await api.close();
+    expect(body.alerts).toEqual([text]);
+    first.kill('SIGKILL');
+    await first.ended;
 
-  const resumed = as('limited', 'resume', '1');
-  expect(await resumed.event(isPause)).toMatchObject(pause);
-  resumed.kill('SIGINT');
-  expect((await resumed.ended).document).toMatchObject({ phase: 'stopped', usageLimits: [pause] });
+    const resumed = as('limited', 'resume', '1');
+    expect(await resumed.event(isPause)).toMatchObject(pause);
+    resumed.kill('SIGINT');
+    expect((await resumed.ended).document).toMatchObject({
+      phase: 'stopped',
+      usageLimits: [pause],
+    });
 
-  const { code, document } = await as('limited', 'run', '-m', 'Something else', ...FLAGS, '--max-minutes', '60').ended;
-  expect(code).toBe(3);
-  expect(document.reason).toBe('quota');
-  expect(calls()).toEqual(['limited']);
-  expect(document.exit.why).toContain(text);
+    const { code, document } = await as(
+      'limited',
+      'run',
+      '-m',
+      'Something else',
+      ...FLAGS,
+      '--max-minutes',
+      '60',
+    ).ended;
+    expect(code).toBe(3);
+    expect(document.reason).toBe('quota');
+    expect(calls()).toEqual(['limited']);
+    expect(document.exit.why).toContain(text);
 
-  const finished = await as('other', 'resume', '1').ended;
-  expect(finished.code).toBe(0);
-  expect(finished.document.cost.spent).toBe(30_000);
-  expect(finished.document.usageLimits).toBeUndefined();
-  expect(git(top, 'show', 'skein/1:notes')).toBe('started\nfinished');
-  expect(await typed('verify', '1')).toMatchObject({ findings: [] });
-  expect((await runInProcess(top, ['replay', '1'])).code).toBe(0);
-  expect(await typed('backup', join(dirname(top), 'backup'))).toMatchObject({ left: [] });
-});
+    const finished = await as('other', 'resume', '1').ended;
+    expect(finished.code).toBe(0);
+    expect(finished.document.cost.spent).toBe(30_000);
+    expect(finished.document.usageLimits).toBeUndefined();
+    expect(git(top, 'show', 'skein/1:notes')).toBe('started\nfinished');
+    expect(await typed('verify', '1')).toMatchObject({ findings: [] });
+    expect((await runInProcess(top, ['replay', '1'])).code).toBe(0);
+    expect(await typed('backup', join(dirname(top), 'backup'))).toMatchObject({ left: [] });
+  },
+);
 
 it("a run continues by itself once the provider's usage limit has reset", TIMEOUT, async () => {
   const { as, lift } = setUp('usage-limit-reset', inHours(0));
@@ -100,10 +129,14 @@ it(
   'a halt ends the wait for a usage limit to reset, and `waitForUsageLimit: false` stops the run without waiting',
   TIMEOUT,
   async () => {
-    const { top, as, typed } = setUp('usage-limit-stop', inHours(5), { 'skein.yaml': 'waitForUsageLimit: false\n' });
+    const { top, as, typed } = setUp('usage-limit-stop', inHours(5), {
+      'skein.yaml': 'waitForUsageLimit: false\n',
+    });
     const { code, document } = await as('limited', 'run', '-m', 'Write notes', ...FLAGS).ended;
     expect(code).toBe(3);
-    expect(document.exit.why).toEqual(expect.stringContaining('agent claude has reached its usage limit: Limit hit'));
+    expect(document.exit.why).toEqual(
+      expect.stringContaining('agent claude has reached its usage limit: Limit hit'),
+    );
 
     git(top, 'rm', '-q', 'skein.yaml');
     git(top, 'commit', '-qm', 'Wait');

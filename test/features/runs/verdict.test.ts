@@ -8,9 +8,17 @@ import { until } from '../../support/poll.ts';
 import { fleetOf, git, repository, request, runToEnd, shell } from './repositories.ts';
 
 const NO_CHANGE = { agentsMax: null, attemptsMax: null, wallTimeMs: null, costMax: null };
-const exit = (view: Parameters<typeof exitStatus>[0]) => exitStatus(view, { failOnOpen: false, interrupted: false });
+const exit = (view: Parameters<typeof exitStatus>[0]) =>
+  exitStatus(view, { failOnOpen: false, interrupted: false });
 const checks = (...commands: string[]): RunRequest['checks'] =>
-  commands.map((command) => ({ name: null, command, directory: '', kind: null, timeoutMs: null, source: '--check' }));
+  commands.map((command) => ({
+    name: null,
+    command,
+    directory: '',
+    kind: null,
+    timeoutMs: null,
+    source: '--check',
+  }));
 
 /** Reports one TAP test for each file in t/, which passes when the file says ok. */
 const TAP = `echo 'TAP version 13'; n=0; s=0; for f in t/*; do n=$((n+1)); if grep -qx ok $f; then echo "ok $n - $f"; else echo "not ok $n - $f"; s=1; fi; done; echo 1..$n; exit $s\n`;
@@ -37,14 +45,25 @@ function standIn(top: string, name: string, script: string): RunRequest['agents'
 describe('the baseline', () => {
   it('advances with each landing, whose commit lists the checks that still fail', async () => {
     const top = repository('verdict', { 'run.sh': TAP, 't/a': 'bad\n', 't/b': 'bad\n' });
-    const agent = shell('a', 'case "$SKEIN_TASK" in first*) echo ok > t/a;; *) echo worse > t/a;; esac');
+    const agent = shell(
+      'a',
+      'case "$SKEIN_TASK" in first*) echo ok > t/a;; *) echo worse > t/a;; esac',
+    );
     const messages = ['first (id: first)', 'second (id: second, needs: first)'];
     const { view } = await runToEnd(
       top,
-      request(top, { messages, agents: [agent], checks: checks('sh run.sh'), attemptsMax: 1, sandbox: false }),
+      request(top, {
+        messages,
+        agents: [agent],
+        checks: checks('sh run.sh'),
+        attemptsMax: 1,
+        sandbox: false,
+      }),
     );
 
-    expect(view.tasks.map(({ state, attempts }) => [state, attempts[0]!.violations[0]?.rule])).toEqual([
+    expect(
+      view.tasks.map(({ state, attempts }) => [state, attempts[0]!.violations[0]?.rule]),
+    ).toEqual([
       ['landed', undefined],
       ['open', 'test-failed'],
     ]);
@@ -57,27 +76,42 @@ describe('the baseline', () => {
     const top = repository('verdict', { value: 'old\n' });
     const agent = shell('a', 'echo "$SKEIN_TASK" > value');
     const messages = ['one (id: one, checks: grep -q one value)', 'two (id: two, needs: one)'];
-    const { view } = await runToEnd(top, request(top, { messages, agents: [agent], attemptsMax: 1, sandbox: false }));
+    const { view } = await runToEnd(
+      top,
+      request(top, { messages, agents: [agent], attemptsMax: 1, sandbox: false }),
+    );
     expect(view.tasks.map(({ state }) => state)).toEqual(['landed', 'open']);
     expect(git(top, 'show', 'skein/1:value')).toBe('one');
   });
 });
 
 describe('a check that dies before any test runs', () => {
-  const files = { 'run.sh': `test -e settings || { echo 'settings is missing' >&2; exit 1; }\n${TAP}`, 't/a': 'ok\n' };
-  const agent = shell('a', 'case "$SKEIN_TASK" in Add*) touch settings;; *) test -e settings && echo x > note;; esac');
+  const files = {
+    'run.sh': `test -e settings || { echo 'settings is missing' >&2; exit 1; }\n${TAP}`,
+    't/a': 'ok\n',
+  };
+  const agent = shell(
+    'a',
+    'case "$SKEIN_TASK" in Add*) touch settings;; *) test -e settings && echo x > note;; esac',
+  );
   const wish = { agents: [agent], checks: checks('sh run.sh'), attemptsMax: 1, sandbox: false };
 
   it('stops the run before an agent is paid', async () => {
     const top = repository('verdict', files);
     const { view } = await runToEnd(top, request(top, { ...wish, messages: ['note'] }));
     expect(view.tasks[0]!.attempts).toEqual([]);
-    expect(exit(view)).toEqual({ code: 4, why: expect.stringMatching(/^no agent was started.*sh run\.sh: /) });
+    expect(exit(view)).toEqual({
+      code: 4,
+      why: expect.stringMatching(/^no agent was started.*sh run\.sh: /),
+    });
   });
 
   it('lets the task that repairs it run first, and the others after that', async () => {
     const top = repository('verdict', files);
-    const { view } = await runToEnd(top, request(top, { ...wish, messages: ['note', 'Add settings (checks: sh run.sh)'] }));
+    const { view } = await runToEnd(
+      top,
+      request(top, { ...wish, messages: ['note', 'Add settings (checks: sh run.sh)'] }),
+    );
     expect(exit(view).code).toBe(0);
     expect(git(top, 'log', '--reverse', '--format=%s', 'main..skein/1')).toBe('Add settings\nnote');
   });
@@ -85,14 +119,20 @@ describe('a check that dies before any test runs', () => {
 
 describe('the branch of a run', () => {
   const waiting = (go: string) =>
-    shell('a', `[ "$SKEIN_TASK" = one ] || until [ -e ${go} ]; do sleep 0.05; done; echo x > "$SKEIN_TASK"`);
+    shell(
+      'a',
+      `[ "$SKEIN_TASK" = one ] || until [ -e ${go} ]; do sleep 0.05; done; echo x > "$SKEIN_TASK"`,
+    );
   const messages = ['one (id: one)', 'two (id: two, needs: one)'];
 
   it('stops the run when landed commits are taken off it', async () => {
     const top = repository('verdict', {});
     const go = join(dirname(top), 'go');
     const live = await started(top, { messages, agents: [waiting(go)] });
-    await until(() => live.view().tasks[1]!.state === 'working', { what: 'two works', timeout: 50_000 });
+    await until(() => live.view().tasks[1]!.state === 'working', {
+      what: 'two works',
+      timeout: 50_000,
+    });
     git(top, 'branch', '-f', 'skein/1', 'main');
     writeFileSync(go, '');
     expect(exit(await live.ended)).toEqual({
@@ -105,12 +145,18 @@ describe('the branch of a run', () => {
     const top = repository('verdict', {});
     const go = join(dirname(top), 'go');
     const live = await started(top, { messages: ['two'], agents: [waiting(go)] });
-    await until(() => live.view().tasks[0]!.state === 'working', { what: 'it works', timeout: 50_000 });
+    await until(() => live.view().tasks[0]!.state === 'working', {
+      what: 'it works',
+      timeout: 50_000,
+    });
     git(top, 'checkout', '-q', 'skein/1');
     live.drain();
     await until(() => live.view().run.phase === 'draining', { what: 'it drains', timeout: 50_000 });
     writeFileSync(go, '');
-    expect((await live.ended).run).toMatchObject({ reason: 'landing-refused', detail: expect.stringContaining('checked out') });
+    expect((await live.ended).run).toMatchObject({
+      reason: 'landing-refused',
+      detail: expect.stringContaining('checked out'),
+    });
   });
 });
 
@@ -133,7 +179,10 @@ describe('an agent that is interrupted', () => {
        echo half > a; echo '${JSON.stringify(usage)}'; sleep 600`,
     );
     const live = await started(top, { messages: ['edit'], agents, costMax: 5_000_000 });
-    await until(() => live.view().tasks[0]!.metered?.tokens === 100_300, { what: 'it has reported', timeout: 50_000 });
+    await until(() => live.view().tasks[0]!.metered?.tokens === 100_300, {
+      what: 'it has reported',
+      timeout: 50_000,
+    });
     live.kill();
     const { run } = await live.ended;
     expect(run.used).toEqual({ claude: { tokens: 100_300, cost: run.spent, isEstimate: true } });
@@ -151,8 +200,14 @@ describe('an agent that is interrupted', () => {
     'by %s stops the run with the message of the provider and spends no attempt',
     async ([error, status, text, code]) => {
       const top = repository('verdict', {});
-      const agents = standIn(top, 'claude', `echo >> "$HOME/calls"; ${refusal(error, status, text)}`);
-      const view = await (await started(top, { messages: ['one', 'two'], agents, agentsMax: 1 })).ended;
+      const agents = standIn(
+        top,
+        'claude',
+        `echo >> "$HOME/calls"; ${refusal(error, status, text)}`,
+      );
+      const view = await (
+        await started(top, { messages: ['one', 'two'], agents, agentsMax: 1 })
+      ).ended;
       expect(exit(view)).toEqual({ code, why: expect.stringContaining(text) });
       expect(view.tasks.map(({ state, failures }) => [state, failures])).toEqual([
         ['ready', 0],
@@ -162,7 +217,9 @@ describe('an agent that is interrupted', () => {
     },
   );
 
-  it('by a rate limit waits and continues, although only one attempt is allowed', async ({ annotate }) => {
+  it('by a rate limit waits and continues, although only one attempt is allowed', async ({
+    annotate,
+  }) => {
     await annotate('waits out the first backoff');
     const top = repository('verdict', {});
     const agents = standIn(

@@ -1,4 +1,7 @@
-/** `skein simulate` as a process: one seed is one run whatever the engine does, and what it prints is enough to see it again. */
+/**
+ * `skein simulate` as a process: one seed is one run whatever the engine does, and what it prints
+ * is enough to see it again.
+ */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { stripTypeScriptTypes } from 'node:module';
@@ -12,12 +15,19 @@ import { temporaryDirectory } from '../../support/temporary.ts';
 interface Document {
   readonly hash: string;
   readonly failed: number;
-  readonly options: { readonly hosts: number; readonly faults: object; readonly incidents: readonly object[] };
+  readonly options: {
+    readonly hosts: number;
+    readonly faults: object;
+    readonly incidents: readonly object[];
+  };
   readonly build: object;
   readonly what: string;
 }
 
-function simulate(args: readonly string[], node: readonly string[] = []): { status: number | null; document: Document } {
+function simulate(
+  args: readonly string[],
+  node: readonly string[] = [],
+): { status: number | null; document: Document } {
   const { status, stdout } = spawnSync(process.execPath, [...node, BIN, 'simulate', ...args], {
     encoding: 'utf8',
     timeout: 60_000,
@@ -32,7 +42,10 @@ describe('skein simulate', () => {
     const { status, document } = simulate(SMALL, ['--hash-seed=99', '--random-seed=7']);
     expect(status).toBe(0);
     expect(document.hash).toEqual(hashHere());
-    expect(document).toMatchObject({ failed: 0, options: { hosts: 4, faults: { flip: 0, torn: 0 } } });
+    expect(document).toMatchObject({
+      failed: 0,
+      options: { hosts: 4, faults: { flip: 0, torn: 0 } },
+    });
     expect(document.build).toMatchObject({
       skein: expect.any(String) as unknown,
       code: expect.stringMatching(/^[0-9a-f]{12}$/) as unknown,
@@ -41,14 +54,20 @@ describe('skein simulate', () => {
 
   it('produces an identical simulated run for a seed without the JIT compiler', () => {
     const program = withoutTypes(
-      ['src/runtime/simulation/index.ts', 'src/runtime/embedded/schema-library.ts', 'src/runtime/embedded/validator.ts'],
+      [
+        'src/runtime/simulation/index.ts',
+        'src/runtime/embedded/schema-library.ts',
+        'src/runtime/embedded/validator.ts',
+      ],
       ([entry, checking]) => [
         `import '${checking}';`,
         `import { referenceFleet } from '${entry}';`,
         `console.log(referenceFleet.runFleet(referenceFleet.drawFleet({ seed: '11', storm: 4000, hosts: 4, without: ['disk'] })).hash);`,
       ],
     );
-    expect(execFileSync(process.execPath, ['--jitless', program], { encoding: 'utf8' }).trim()).toBe(hashHere());
+    expect(
+      execFileSync(process.execPath, ['--jitless', program], { encoding: 'utf8' }).trim(),
+    ).toBe(hashHere());
   });
 
   it('rejects unknown arguments before running', () => {
@@ -61,7 +80,8 @@ describe('skein simulate', () => {
   });
 
   it('lists only the incidents that --only selects', () => {
-    const { incidents } = simulate(['--seed', '2', '--storm', '4000', '--only', '0,2']).document.options;
+    const { incidents } = simulate(['--seed', '2', '--storm', '4000', '--only', '0,2']).document
+      .options;
     expect(incidents).toMatchObject([{ index: 0 }, { index: 2 }]);
   });
 });
@@ -79,7 +99,8 @@ describe('a seed that fails', () => {
         if (result.violations[0]?.checker !== planted.caughtBy) continue;
         const shrunk = shrinkSeed(request, result, () => planted.plant());
         expect(shrunk.result.violations[0]?.checker).toBe(planted.caughtBy);
-        // The request shrinks. Its run may have a few more events, because the faults that are left out also stopped work.
+        // The request shrinks. Its run may have a few more events, because the faults that are left
+        // out also stopped work.
         expect(shrunk.options.without.length).toBeGreaterThan(options.without.length);
         expect(shrunk.options.storm).toBeLessThanOrEqual(options.storm);
         expect(shrunk.options.agents).toBeLessThanOrEqual(options.agents);
@@ -95,8 +116,14 @@ function hashHere(): string {
   return simulateSeed({ seed: '11', storm: 4000, hosts: 4, without: ['disk'] }).result.hash;
 }
 
-/** The modules and all they import as JavaScript: stripping types needs WebAssembly, which an engine without compiler has not. */
-function withoutTypes(entries: readonly string[], lines: (entries: readonly string[]) => readonly string[]): string {
+/**
+ * The modules and all they import as JavaScript: stripping types needs WebAssembly, which an engine
+ * without compiler has not.
+ */
+function withoutTypes(
+  entries: readonly string[],
+  lines: (entries: readonly string[]) => readonly string[],
+): string {
   const root = resolve(import.meta.dirname, '../../..');
   const out = temporaryDirectory('jitless');
   symlinkSync(join(root, 'node_modules'), join(out, 'node_modules'));
@@ -108,7 +135,9 @@ function withoutTypes(entries: readonly string[], lines: (entries: readonly stri
     const code = stripTypeScriptTypes(readFileSync(path, 'utf8'));
     mkdirSync(dirname(name(path)), { recursive: true });
     writeFileSync(name(path), code.replaceAll(/(from '\.[^']*)\.ts'/g, "$1.mjs'"));
-    for (const [, specifier] of code.matchAll(/from '(\.[^']*)'/g)) visit(resolve(dirname(path), specifier!));
+    for (const [, specifier] of code.matchAll(/from '(\.[^']*)'/g)) {
+      visit(resolve(dirname(path), specifier!));
+    }
   };
   for (const entry of entries) visit(join(root, entry));
   const path = join(out, 'main.mjs');

@@ -1,4 +1,7 @@
-/** Stores a directory as a fixture, together with what the release that wrote it has reported, and restores it. */
+/**
+ * Stores a directory as a fixture, together with what the release that wrote it has reported, and
+ * restores it.
+ */
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { brotliCompressSync, brotliDecompressSync } from 'node:zlib';
@@ -11,7 +14,9 @@ export function writeFixture(fixture: URL, directory: string, reported: object):
     .filter((entry) => entry.isFile())
     .map((entry) => relative(directory, join(entry.parentPath, entry.name)))
     .filter((path) => !TRANSIENT_FILE.test(path));
-  const files = Object.fromEntries(paths.map((path) => [path, readFileSync(join(directory, path), 'latin1')]));
+  const files = Object.fromEntries(
+    paths.map((path) => [path, readFileSync(join(directory, path), 'latin1')]),
+  );
   writeFileSync(fixture, brotliCompressSync(JSON.stringify({ ...reported, files })));
 }
 

@@ -1,5 +1,13 @@
 /** A backup of real work, restored elsewhere; and files that only look like one. */
-import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it } from 'vitest';
@@ -30,8 +38,17 @@ async function takeBackup(
   return written.value;
 }
 
-const tryRestore = (top: string, file: string, over: { replace?: boolean; passphrase?: string } = {}) =>
-  restore(top, { file, replace: over.replace ?? false, passphrase: over.passphrase ?? null, onStep });
+const tryRestore = (
+  top: string,
+  file: string,
+  over: { replace?: boolean; passphrase?: string } = {},
+) =>
+  restore(top, {
+    file,
+    replace: over.replace ?? false,
+    passphrase: over.passphrase ?? null,
+    onStep,
+  });
 
 async function restored(...args: Parameters<typeof tryRestore>): Promise<RestoreReport> {
   const done = await tryRestore(...args);
@@ -56,15 +73,25 @@ function writeStateFile(top: string, path: string, text: string): void {
 }
 
 describe('a backup', () => {
-  it('restores a ledger elsewhere with an incarnation number that the original host cannot reach', async ({ annotate }) => {
+  it('restores a ledger elsewhere with an incarnation number that the original host cannot reach', async ({
+    annotate,
+  }) => {
     await annotate('opens stores four times, and calls git some forty times');
     const top = repository('backup', CALCULATOR);
     const host = 'a'.repeat(12);
     const path = join('.skein', 'hosts', host, 'store.db');
-    const wish = { realm: 'r', host, witness: { path: join(top, '.skein', 'witness', 'seen.db'), name: `host/r/${host}` } };
+    const wish = {
+      realm: 'r',
+      host,
+      witness: { path: join(top, '.skein', 'witness', 'seen.db'), name: `host/r/${host}` },
+    };
     await commitOnce({ ...wish, path: join(top, path) }, [], { said: 'once' });
     const report = await takeBackup(top);
-    expect(report).toMatchObject({ ledgers: [{ name: `host/r/${host}`, sound: true, entries: 1 }], keys: null, left: [] });
+    expect(report).toMatchObject({
+      ledgers: [{ name: `host/r/${host}`, sound: true, entries: 1 }],
+      keys: null,
+      left: [],
+    });
     const copy = repository('copy', {});
     await restored(copy, report.file);
     expect((await takeBackup(copy)).left, 'a restore leaves nothing of its own').toEqual([]);
@@ -76,7 +103,9 @@ describe('a backup', () => {
     expect(incarnationOf(join(top, path))).toBe(1);
     expect(incarnationOf(join(copy, path)) > 1_700_000_000).toBe(true);
     await commitOnce({ realm: 'r', host, path: join(copy, path) }, [], { said: 'there' });
-    expect(await (await fleetOf(copy)).verifyAll(null)).toMatchObject({ value: { sound: true, ledgers: [{ entries: 3 }] } });
+    expect(await (await fleetOf(copy)).verifyAll(null)).toMatchObject({
+      value: { sound: true, ledgers: [{ entries: 3 }] },
+    });
   });
 
   it("saves both a run's branch and its other refs when it replaces them", async () => {
@@ -84,16 +113,22 @@ describe('a backup', () => {
     writeStateFile(top, 'removed-runs/1', '');
     const moveRefs = () => {
       git(top, 'commit', '-q', '--allow-empty', '-m', 'Work');
-      for (const ref of ['refs/heads/skein/4', 'refs/skein/4/task']) git(top, 'update-ref', ref, 'HEAD');
+      for (const ref of ['refs/heads/skein/4', 'refs/skein/4/task']) {
+        git(top, 'update-ref', ref, 'HEAD');
+      }
     };
     moveRefs();
     const { file } = await takeBackup(top);
     moveRefs();
     await restored(top, file, { replace: true });
-    expect(git(top, 'for-each-ref', '--points-at=HEAD', '--format=%(refname:lstrip=4)', 'refs/skein')).toBe('4\nrefs/4/task');
+    expect(
+      git(top, 'for-each-ref', '--points-at=HEAD', '--format=%(refname:lstrip=4)', 'refs/skein'),
+    ).toBe('4\nrefs/4/task');
   });
 
-  it('omits private keys, socket addresses and host membership records, but preserves halts', async ({ annotate }) => {
+  it('omits private keys, socket addresses and host membership records, but preserves halts', async ({
+    annotate,
+  }) => {
     await annotate('two backups, three restores');
     const top = repository('backup-keys', CALCULATOR);
     const fleet = await fleetOf(top);
@@ -112,7 +147,9 @@ describe('a backup', () => {
     register.close();
     const seed = readFileSync(join(home, 'operator.seed'));
     const [open, sealed] = [await takeBackup(top), await takeBackup(top, 'a long text')];
-    for (const { file } of [open, sealed]) expect(readFileSync(file).includes(seed.subarray(4, 36))).toBe(false);
+    for (const { file } of [open, sealed]) {
+      expect(readFileSync(file).includes(seed.subarray(4, 36))).toBe(false);
+    }
 
     const copy = repository('copy', {});
     await restored(copy, open.file);
@@ -120,11 +157,16 @@ describe('a backup', () => {
     const entries = rows.prepare('SELECT key, value, revision FROM entry ORDER BY key').all();
     rows.close();
     expect(entries.map(({ key }) => key)).toEqual(['agent/a', 'lease/x', 'restored']);
-    expect(JSON.parse(String(entries[1]!['value'])).token, 'no token is given twice').toBeGreaterThan(1_700_000_000);
+    expect(
+      JSON.parse(String(entries[1]!['value'])).token,
+      'no token is given twice',
+    ).toBeGreaterThan(1_700_000_000);
     expect(readFileSync(join(copy, '.skein', 'operator.seed')).equals(seed)).toBe(false);
     const halts = await (await fleetOf(copy)).halts();
     expect(halts).toMatchObject({ ok: true, value: [{ scope: 'venue/x', level: 'HALTED' }] });
-    expect(await (await fleetOf(copy)).resumeHalt('halt/1', 'seen', null)).toMatchObject({ ok: true });
+    expect(await (await fleetOf(copy)).resumeHalt('halt/1', 'seen', null)).toMatchObject({
+      ok: true,
+    });
 
     const moved = repository('moved', {});
     expect(await tryRestore(moved, sealed.file, { passphrase: 'another' })).toMatchObject({
@@ -132,7 +174,9 @@ describe('a backup', () => {
       problem: { kind: 'missing' },
     });
     expect(existsSync(join(moved, '.skein'))).toBe(false);
-    expect((await restored(moved, sealed.file, { passphrase: 'a long text' })).keys).toBe('taken over');
+    expect((await restored(moved, sealed.file, { passphrase: 'a long text' })).keys).toBe(
+      'taken over',
+    );
     expect(readFileSync(join(moved, '.skein', 'operator.seed')).equals(seed)).toBe(true);
   });
 
@@ -147,13 +191,19 @@ describe('a backup', () => {
     expect((await fleet.halts()).ok && readdirSync(top).includes('.skein.restore')).toBe(false);
     const { before } = await restored(top, file, { replace: true });
     expect(readFileSync(join(before!, 'halt.db')).length).toBeGreaterThan(0);
-    expect(await (await fleetOf(top)).halts()).toMatchObject({ ok: true, value: [{ scope: 'venue/x' }] });
+    expect(await (await fleetOf(top)).halts()).toMatchObject({
+      ok: true,
+      value: [{ scope: 'venue/x' }],
+    });
   });
 
   it('can be restored though a host was killed before its store had tables', async () => {
     const top = repository('backup-unopened', {});
     writeStateFile(top, `hosts/${HOST}/store.db`, '');
-    expect(await restored(repository('copy', {}), (await takeBackup(top)).file)).toMatchObject({ ledgers: [], left: [] });
+    expect(await restored(repository('copy', {}), (await takeBackup(top)).file)).toMatchObject({
+      ledgers: [],
+      left: [],
+    });
   });
 
   it('includes blobs that were stored while it was being written', async () => {
@@ -174,17 +224,33 @@ describe('a backup', () => {
     const wish = { realm: 'r', host: HOST, path: join(top, '.skein/hosts', HOST, 'store.db') };
     await commitOnce(wish, [], {});
     const witness = { path: join(top, '.skein/witness/seen.db'), name: 'host/r/young' };
-    const host = new Partition({ ...wish, witness, owner: ownIdentity(), instance: 'one', journal: null, erases: false });
-    const { ledgers } = await takeBackup(top, null, () => host.submitToWitness()).finally(() => host.close());
+    const host = new Partition({
+      ...wish,
+      witness,
+      owner: ownIdentity(),
+      instance: 'one',
+      journal: null,
+      erases: false,
+    });
+    const { ledgers } = await takeBackup(top, null, () => host.submitToWitness()).finally(() =>
+      host.close(),
+    );
     expect(ledgers).toMatchObject([{ sound: true, finding: null }]);
   });
 
   it('includes the keys for its encrypted data, even if they were rotated after the store was copied', async () => {
     const top = repository('backup-renewed', {});
     const [store, master] = [join('.skein/hosts', HOST, 'store.db'), new Uint8Array(32)];
-    const keysIn = (place: string) => new SegmentKeys({ path: join(place, '.skein/memory/m.keys'), master });
+    const keysIn = (place: string) =>
+      new SegmentKeys({ path: join(place, '.skein/memory/m.keys'), master });
     const keys = keysIn(top);
-    const write = { room: 'r', table: 't', key: 'k', version: 1, value: keys.seal('a', '', 'words') };
+    const write = {
+      room: 'r',
+      table: 't',
+      key: 'k',
+      version: 1,
+      value: keys.seal('a', '', 'words'),
+    };
     await commitOnce({ realm: 'r', host: HOST, path: join(top, store) }, [write], {});
     let renewals = 0;
     const { file } = await takeBackup(top, null, (step) => {
@@ -197,7 +263,9 @@ describe('a backup', () => {
     });
     const copy = repository('copy', {});
     await restored(copy, file);
-    expect(keysIn(copy).open('a', '', readStore(join(copy, store)).records[0]!.value)).toBe('words');
+    expect(keysIn(copy).open('a', '', readStore(join(copy, store)).records[0]!.value)).toBe(
+      'words',
+    );
   });
 
   it('is restored without destroying existing key files or state that was written during the restore', async () => {
@@ -236,23 +304,42 @@ describe('a backup', () => {
   it('cannot be restored from a missing file or a directory', async () => {
     const top = repository('absent', {});
     for (const file of [join(top, 'absent'), top]) {
-      expect(await tryRestore(top, file)).toMatchObject({ ok: false, problem: { what: `file ${file} does not exist` } });
+      expect(await tryRestore(top, file)).toMatchObject({
+        ok: false,
+        problem: { what: `file ${file} does not exist` },
+      });
     }
     expect(existsSync(join(top, '.skein'))).toBe(false);
   });
 
   it("from an untrusted source cannot write arbitrary files, the user's branches or unlisted ledgers", async () => {
-    const says = { schema: 'skein.backup.v1', at: '', repository: '', ledgers: [], refs: {}, keys: null, left: [] };
+    const says = {
+      schema: 'skein.backup.v1',
+      at: '',
+      repository: '',
+      ledgers: [],
+      refs: {},
+      keys: null,
+      left: [],
+    };
     const head = 'a'.repeat(40);
     const hostile: readonly (readonly [RegExp, string, object])[] = [
       [/contains policy\/\.\.\/\.\.\/x/, 'policy/../../x', says],
       [/contains operator\.seed/, 'operator.seed', says],
       [/contains \.gitignore/, '.gitignore', says],
       [/would set refs\/heads\/main/, 'policy/x', { ...says, refs: { 'refs/heads/main': head } }],
-      [/would set refs\/skein\/\.\.\/heads/, 'policy/x', { ...says, refs: { 'refs/skein/../heads/main': head } }],
+      [
+        /would set refs\/skein\/\.\.\/heads/,
+        'policy/x',
+        { ...says, refs: { 'refs/skein/../heads/main': head } },
+      ],
       [/its branches are missing/, 'policy/x', { ...says, refs: { 'refs/heads/skein/1': head } }],
       [/manifest is invalid/, 'policy/x', { schema: 'skein.backup.v1' }],
-      [/the backup has format 3, this version reads 1 and 2/, 'policy/x', { ...says, schema: 'skein.backup.v3' }],
+      [
+        /the backup has format 3, this version reads 1 and 2/,
+        'policy/x',
+        { ...says, schema: 'skein.backup.v3' },
+      ],
       [
         /the ledger of run\/1 does not match the manifest/,
         'policy/x',
@@ -266,7 +353,10 @@ describe('a backup', () => {
     for (const [index, [why, path, manifest]] of hostile.entries()) {
       const file = join(temporaryDirectory('hostile'), String(index));
       const archive = await ArchiveWriter.open(file);
-      await archive.add(path, Buffer.from('no database, and long enough to be read as one'.repeat(20)));
+      await archive.add(
+        path,
+        Buffer.from('no database, and long enough to be read as one'.repeat(20)),
+      );
       await archive.finish(manifest);
       const answer = await tryRestore(top, file);
       expect(answer.ok ? 'restored' : answer.problem.what).toMatch(why);

@@ -1,6 +1,14 @@
 /** Chains of incremental backups, through the CLI. */
 import { randomBytes } from 'node:crypto';
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { expect, it, onTestFinished, vi } from 'vitest';
@@ -11,7 +19,15 @@ import { backUp } from '../../../src/operations/backup/backup.ts';
 import { restore } from '../../../src/operations/backup/restore.ts';
 import { partBytes } from '../../../src/operations/object-storage.ts';
 import { isMoved, markMoved } from '../../../src/runtime/embedded/store/history/history-moved.ts';
-import { cli, expectVerified, filesWith, shop, SOURCE, Tell, visit } from '../../features/fleet/erasure.ts';
+import {
+  cli,
+  expectVerified,
+  filesWith,
+  shop,
+  SOURCE,
+  Tell,
+  visit,
+} from '../../features/fleet/erasure.ts';
 import { joined, Switch, Vote } from '../../features/fleet/mesh/meshes.ts';
 import { embeddedPlace } from '../../features/fleet/places.ts';
 import { newHome, opened, up } from '../../features/fleet/running-fleets.ts';
@@ -23,7 +39,13 @@ const Add = defineContract('add', Type.Object({ text: Type.String() }));
 const counter = () =>
   fleet({
     name: 'shop',
-    agents: [agent('count', { offers: [Add], order: 'all', state: 0 }, (_, ctx) => (ctx.setState(ctx.state + 1), ctx.state))],
+    agents: [
+      agent(
+        'count',
+        { offers: [Add], order: 'all', state: 0 },
+        (_, ctx) => (ctx.setState(ctx.state + 1), ctx.state),
+      ),
+    ],
   });
 const storeOf = ({ home }) => join(partitionDirectory(home, 'shop', 0), 'store.db');
 
@@ -70,7 +92,9 @@ async function restored(file, ...flags) {
 async function work({ home }, count, chars = 10) {
   const app = await opened(counter(), { home });
   const results = await Promise.all(
-    Array.from({ length: count }, () => app.call(Add, { text: randomBytes(chars).toString('hex') })),
+    Array.from({ length: count }, () =>
+      app.call(Add, { text: randomBytes(chars).toString('hex') }),
+    ),
   );
   await app.close();
   return Math.max(...results);
@@ -91,11 +115,14 @@ it('restores to every backup of a chain, also after VACUUM, pruning, a restore a
   expect((await cli(place, 'prune', '--older-than', '0s')).code).toBe(0);
   await chain.add(place);
   next.push(next[1], next[1]);
-  // This copy goes back in time and has a new signing key, so its ledger does not extend that of the last backup.
+  // This copy goes back in time and has a new signing key, so its ledger does not extend that of
+  // the last backup.
   const copy = await restored(chain.files[0]);
   next.push((await work(copy, 5)) + 1);
   expect((await chain.add(copy)).ledgers[0].skipped).toBeUndefined();
-  for (const [i, file] of chain.files.entries()) expect(await work(await restored(file), 1), file).toBe(next[i]);
+  for (const [i, file] of chain.files.entries()) {
+    expect(await work(await restored(file), 1), file).toBe(next[i]);
+  }
 
   vi.stubEnv('SKEIN_ENCRYPTION_KEY', randomBytes(32).toString('base64'));
   vi.stubEnv('SKEIN_BACKUP_KEY', 'a long passphrase');
@@ -113,7 +140,9 @@ it('restores a store with the marker that says it has moved to a cluster', async
   const whole = join(chain.directory, 'whole.backup');
   expect((await cli(place, 'backup', whole)).code).toBe(0);
   await chain.add(place);
-  for (const file of [whole, ...chain.files]) expect(isMoved(storeOf(await restored(file)))).toBe(true);
+  for (const file of [whole, ...chain.files]) {
+    expect(isMoved(storeOf(await restored(file)))).toBe(true);
+  }
 }, 120_000);
 
 it('refuses a chain with a missing, swapped or damaged backup, naming it and changing nothing', async () => {
@@ -149,11 +178,20 @@ it('refuses a chain with a missing, swapped or damaged backup, naming it and cha
   const [file, plain] = [join(chain.directory, 'next'), join(chain.directory, 'plain')];
   for (const length of [0, 2048, whole.length - 512, whole.length - 1]) {
     writeFileSync(middle, whole.subarray(0, length));
-    for (const since of [middle, last]) expect(await refusal(file, since)).toContain(`${middle} is damaged`);
+    for (const since of [middle, last]) {
+      expect(await refusal(file, since)).toContain(`${middle} is damaged`);
+    }
   }
   writeFileSync(middle, whole);
   const onStep = () => rmSync(middle, { force: true });
-  const during = await backUp(place.home, { file, home: place.home, since: last, passphrase: null, version: '0', onStep });
+  const during = await backUp(place.home, {
+    file,
+    home: place.home,
+    since: last,
+    passphrase: null,
+    version: '0',
+    onStep,
+  });
   expect(during.problem.what).toContain(`${middle} is missing`);
   expect(await refusal(file, last)).toContain(`${middle} is missing`);
   expect(await refusal(join(newHome(), 'next'), first)).toContain('not in the same directory');
@@ -163,16 +201,19 @@ it('refuses a chain with a missing, swapped or damaged backup, naming it and cha
   expect(existsSync(file)).toBe(false);
 
   symlinkSync(first, join(chain.directory, 'latest'));
-  expect((await cli(place, 'backup', file, '--since', join(chain.directory, 'latest'))).chain).toMatchObject([
-    { name: '0.backup' },
-  ]);
+  expect(
+    (await cli(place, 'backup', file, '--since', join(chain.directory, 'latest'))).chain,
+  ).toMatchObject([{ name: '0.backup' }]);
 }, 300_000);
 
 it('restores old history that was damaged between two backups, and says so', async () => {
   const [place, chain] = [newPlace(), newChain()];
   await work(place, 1);
   await chain.add(place);
-  sql(storeOf(place), `INSERT INTO record SELECT realm, host, 'flow', 'state', 'planted', 1, '1', NULL FROM host`);
+  sql(
+    storeOf(place),
+    `INSERT INTO record SELECT realm, host, 'flow', 'state', 'planted', 1, '1', NULL FROM host`,
+  );
   await chain.add(place);
   for (const flags of [['--check'], []]) {
     expect(await cli(newPlace(), 'restore', chain.files[1], ...flags)).toMatchObject({
@@ -222,7 +263,10 @@ it('each incremental backup restores its version of a file that grows, changes i
 }, 300_000);
 
 it('bundles only the git history that is new', async () => {
-  const [top, directory] = [repository('chain', { ...CALCULATOR, large: randomBytes(200_000).toString('hex') }), newHome()];
+  const [top, directory] = [
+    repository('chain', { ...CALCULATOR, large: randomBytes(200_000).toString('hex') }),
+    newHome(),
+  ];
   await work({ home: join(top, '.skein') }, 1);
   const common = { passphrase: null, version: '0', onStep() {} };
   const states = [];
@@ -233,13 +277,20 @@ it('bundles only the git history that is new', async () => {
   ].entries()) {
     for (const command of commands) git(top, ...command.split(' '));
     const since = i === 0 ? undefined : join(directory, String(i - 1));
-    const { value } = await backUp(top, { ...common, file: join(directory, String(i)), incremental: true, since });
+    const { value } = await backUp(top, {
+      ...common,
+      file: join(directory, String(i)),
+      incremental: true,
+      since,
+    });
     expect(value.bytes > 100_000).toBe(i === 0);
     states.push(git(top, 'for-each-ref', 'refs/heads/skein'));
   }
   for (const [i, refs] of states.entries()) {
     const copy = repository('copy', {});
-    expect(await restore(copy, { ...common, file: join(directory, String(i)), replace: false })).toMatchObject({ ok: true });
+    expect(
+      await restore(copy, { ...common, file: join(directory, String(i)), replace: false }),
+    ).toMatchObject({ ok: true });
     expect(git(copy, 'for-each-ref', 'refs/heads/skein')).toBe(refs);
   }
 }, 300_000);
@@ -253,14 +304,26 @@ it('backs up live fleets that use every feature with exit code 0', async () => {
     ctx.emit(Packed, {});
     return ctx.flag(Mode);
   });
-  const warehouse = await place.open(fleet({ name: 'warehouse', agents: [pack], outputs: [Packed], flags: [Mode] }));
+  const warehouse = await place.open(
+    fleet({ name: 'warehouse', agents: [pack], outputs: [Packed], flags: [Mode] }),
+  );
   const received = Promise.withResolvers();
   const ship = agent('ship', { inputs: [Packed] }, () => received.resolve());
-  await place.open(fleet({ name: 'shipping', agents: [ship], sources: [{ contract: Packed, fleet: 'warehouse' }] }));
+  await place.open(
+    fleet({
+      name: 'shipping',
+      agents: [ship],
+      sources: [{ contract: Packed, fleet: 'warehouse' }],
+    }),
+  );
   const coders = await place.open(team(top).definition);
   const Refund = defineContract('shop.intent.refund.v1', Type.Object({}));
   const desk = agent('desk', { offers: [Refund] }, () => null);
-  const clock = agent('clock', { offers: [Add] }, async (_, ctx) => (await ctx.gather(Vote, {})).id);
+  const clock = agent(
+    'clock',
+    { offers: [Add] },
+    async (_, ctx) => (await ctx.gather(Vote, {})).id,
+  );
   const app = await place.open(shop({ budget: { usd: 10 }, retention: { maxAgeMs: 86_400_000 } }));
   const edge = await place.open(
     fleet({
@@ -270,7 +333,14 @@ it('backs up live fleets that use every feature with exit code 0', async () => {
       policy: `@approval("a refund needs a person") forbid (principal, action == Action::"${Refund.type}", resource);`,
     }),
   );
-  await joined(edge, { members: ['m'], actions: [Switch], offers: [Vote], answer: () => 'yes', prepare() {}, commit() {} });
+  await joined(edge, {
+    members: ['m'],
+    actions: [Switch],
+    offers: [Vote],
+    answer: () => 'yes',
+    prepare() {},
+    commit() {},
+  });
   const project = scratchProject();
   project.write({ 'fleet.ts': SOURCE.replace("'shop'", "'served'") });
   const served = await up(project, `--home ${place.home} --listen 0`);
@@ -281,14 +351,20 @@ it('backs up live fleets that use every feature with exit code 0', async () => {
     await edge.send(Refund, {});
     await edge.call(Add, { text: '' });
     await edge.mesh.act(Switch, { version: 1 });
-    await (await place.connect({ name: 'later', queueWhenDown: true, timeoutMs: 0 })).send(Add, { text: '' });
-    expect((await cli(place, 'messages', 'Quixobar', '--fleet', 'shop')).out).toContain('cannot do Quixobar');
+    await (
+      await place.connect({ name: 'later', queueWhenDown: true, timeoutMs: 0 })
+    ).send(Add, { text: '' });
+    expect((await cli(place, 'messages', 'Quixobar', '--fleet', 'shop')).out).toContain(
+      'cannot do Quixobar',
+    );
     expect((await cli(place, 'halt', 'venue/x', '--reason', 'a test')).out).toContain('halt/1');
     await warehouse.setFlag(Mode, 'fast');
     expect(await warehouse.call(Order, {})).toBe('fast');
     await received.promise;
     // One coding task has landed, and the agent of another is at work during the first two backups.
-    const job = (task) => ({ request: { task, title: 'Add a word', text: 'USE alpha', branch: `skein/${task}` } });
+    const job = (task) => ({
+      request: { task, title: 'Add a word', text: 'USE alpha', branch: `skein/${task}` },
+    });
     expect(await coders.call(Job, job('t1'))).toMatchObject({ state: 'landed' });
     writeFileSync(at('gate'), '');
     const { id } = await coders.send(Job, job('t2'));
@@ -310,7 +386,9 @@ it('backs up live fleets that use every feature with exit code 0', async () => {
       await expectVerified(copy);
       if (file !== chain.files[1]) continue;
       expect(git(clone, 'show', `${commit}:notes`)).toContain('alpha');
-      const again = await copy.open(fleet({ name: 'warehouse', agents: [pack], outputs: [Packed], flags: [Mode] }));
+      const again = await copy.open(
+        fleet({ name: 'warehouse', agents: [pack], outputs: [Packed], flags: [Mode] }),
+      );
       expect(await again.call(Order, {})).toBe('fast');
     }
   } finally {

@@ -10,8 +10,14 @@ const Note = defineContract('desk.event.note.v1', Type.Object({}));
 const common = { passphrase: null, onStep() {} };
 let [top, home, file] = ['', '', ''];
 
-const open = () => fleet({ name: 'desk', inputs: [Note], agents: [agent('read', { inputs: [Note] }, () => {})] }).open({ home });
-const ledgersIn = async (directory: string) => (await (await openRuns(top, { home: directory })).value.verifyAll(null)).value;
+const open = () =>
+  fleet({
+    name: 'desk',
+    inputs: [Note],
+    agents: [agent('read', { inputs: [Note] }, () => {})],
+  }).open({ home });
+const ledgersIn = async (directory: string) =>
+  (await (await openRuns(top, { home: directory })).value.verifyAll(null)).value;
 
 beforeEach(async () => {
   top = temporaryDirectory('plain');
@@ -27,11 +33,16 @@ beforeEach(async () => {
 });
 
 it('replaces a state directory outside git only when asked, and keeps the old one', async () => {
-  expect(await restore(top, { ...common, home, file, replace: false })).toMatchObject({ problem: { kind: 'refused' } });
+  expect(await restore(top, { ...common, home, file, replace: false })).toMatchObject({
+    problem: { kind: 'refused' },
+  });
   const { before } = (await restore(top, { ...common, home, file, replace: true })).value;
   expect(existsSync(join(before, 'hosts'))).toBe(true);
   await (await open()).close();
-  expect(await ledgersIn(home)).toMatchObject({ sound: true, ledgers: [{ name: 'host/flow/desk' }] });
+  expect(await ledgersIn(home)).toMatchObject({
+    sound: true,
+    ledgers: [{ name: 'host/flow/desk' }],
+  });
 });
 
 it('finishes a restore that was killed after its commit point, and ignores one that was killed before', async () => {
@@ -41,7 +52,13 @@ it('finishes a restore that was killed after its commit point, and ignores one t
   mkdirSync(target);
   writeFileSync(`${target}.restore/restoring`, 'id');
   expect(await ledgersIn(target)).toMatchObject({ ledgers: [] });
-  writeFileSync(`${target}.restore/restoring.plan`, JSON.stringify({ top, id: 'id', refs: {}, before: null }));
-  expect(await ledgersIn(target)).toMatchObject({ sound: true, ledgers: [{ name: 'host/flow/desk' }] });
+  writeFileSync(
+    `${target}.restore/restoring.plan`,
+    JSON.stringify({ top, id: 'id', refs: {}, before: null }),
+  );
+  expect(await ledgersIn(target)).toMatchObject({
+    sound: true,
+    ledgers: [{ name: 'host/flow/desk' }],
+  });
   expect(existsSync(`${target}.restore`)).toBe(false);
 });

@@ -1,7 +1,15 @@
 /** A coding agent in an embedded fleet, with real git, real runs and a bare remote. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { openRuns } from '../../../src/entry/index.ts';
@@ -28,11 +36,24 @@ it('takes a task through conversation, merge, push, explanation and complete era
   const task = { ...TASK, text: '', branch: 'skein/t1' };
   const call = (more) => app.call(Job, { request: { ...task, ...more } });
 
-  expect(await call()).toMatchObject({ state: 'needs-input', run: '1', commit: null, message: 'Which word?', costUsd: 0.25 });
+  expect(await call()).toMatchObject({
+    state: 'needs-input',
+    run: '1',
+    commit: null,
+    message: 'Which word?',
+    costUsd: 0.25,
+  });
   await expect(call({ reply: { text: 'x'.repeat(8001), by: 'reviewer' } })).rejects.toThrow(/8000/);
-  const { id } = await app.send(Job, { request: { ...task, reply: { text: 'USE alpha', by: 'reviewer' } } });
+  const { id } = await app.send(Job, {
+    request: { ...task, reply: { text: 'USE alpha', by: 'reviewer' } },
+  });
   const landed = await app.result(id);
-  expect(landed).toMatchObject({ state: 'landed', run: '1', commit: git(origin, 'rev-parse', 'skein/t1'), costUsd: 0.5 });
+  expect(landed).toMatchObject({
+    state: 'landed',
+    run: '1',
+    commit: git(origin, 'rev-parse', 'skein/t1'),
+    costUsd: 0.5,
+  });
   expect(landed.description).toContain('grep -q good value: passed');
   expect(await call()).toEqual(landed);
   expect(starts().length).toBe(2);
@@ -45,34 +66,54 @@ it('takes a task through conversation, merge, push, explanation and complete era
       .join('\n');
   const story = lines(await runInProcess(top, ['explain', id, '--home', at('home')]));
   expect(story).toMatch(
-    new RegExp(`attempt 2 by script: ready as ${landed.commit}; check .* passed; \\$0.25[^]*landed at .*${root}`),
+    new RegExp(
+      `attempt 2 by script: ready as ${landed.commit}; check .* passed; \\$0.25[^]*landed at .*${root}`,
+    ),
   );
   const [, message] = /agent coder completed .*\(message (\w+)\)/.exec(story);
-  expect(lines(await runInProcess(top, ['explain', 't1']))).toContain(`called with message ${message}`);
+  expect(lines(await runInProcess(top, ['explain', 't1']))).toContain(
+    `called with message ${message}`,
+  );
 
   expect(await coder.versions()).toEqual(new Map([['t1', landed.version]]));
   await (
     await runs.reply('1', 't1', 'USE beta')
   ).value.resumed.ended;
   expect((await coder.versions()).get('t1')).not.toBe(landed.version);
-  const [theirs, main] = [push('skein/t1', 'theirs', 'a person'), push('main', 'notes', 'conflict')];
+  const [theirs, main] = [
+    push('skein/t1', 'theirs', 'a person'),
+    push('main', 'notes', 'conflict'),
+  ];
   const merged = await call({ update: true });
-  expect(merged).toMatchObject({ state: 'landed', commit: git(origin, 'rev-parse', 'skein/t1'), costUsd: 1 });
-  for (const commit of [landed.commit, theirs, main]) git(origin, 'merge-base', '--is-ancestor', commit, 'skein/t1');
+  expect(merged).toMatchObject({
+    state: 'landed',
+    commit: git(origin, 'rev-parse', 'skein/t1'),
+    costUsd: 1,
+  });
+  for (const commit of [landed.commit, theirs, main]) {
+    git(origin, 'merge-base', '--is-ancestor', commit, 'skein/t1');
+  }
   expect(git(origin, 'show', 'skein/t1:notes')).toBe('one\nalpha\nbeta\nconflict');
   expect(await spent(app)).toBe(1);
 
   // The task is also a run, and counts once, even if that is forked.
   const location = { cwd: top, env: {}, home: null, hasRuns: true, openRepository: openRuns };
-  const homes = [at('home'), join(top, '.skein')].map((home) => new Deployments({ ...location, home }).directory());
-  expect(await runs.fork('1', (await runs.verify('1')).value.entries - 1)).toMatchObject({ ok: true });
+  const homes = [at('home'), join(top, '.skein')].map((home) =>
+    new Deployments({ ...location, home }).directory(),
+  );
+  expect(await runs.fork('1', (await runs.verify('1')).value.entries - 1)).toMatchObject({
+    ok: true,
+  });
   expect((await readSpending(homes, {})).agents.items).toMatchObject([{ name: 'coder', usd: 1 }]);
   await runs.drop('2', { force: true });
 
   git(top, 'branch', 'merged', merged.commit);
   expect(await runs.prune({ keep: 0, days: 0, dryRun: false })).toEqual([]);
   git(top, 'branch', '-D', 'merged');
-  expect(await call({ forget: true, deleteBranch: true })).toMatchObject({ state: 'forgotten', costUsd: 1 });
+  expect(await call({ forget: true, deleteBranch: true })).toMatchObject({
+    state: 'forgotten',
+    costUsd: 1,
+  });
   expect(snapshot()).toEqual(before);
   expect(readdirSync(join(top, '.skein/runs'))).toEqual([]);
   expect(existsSync(repositoryPlaces(top).workspaces('1'))).toBe(false);
@@ -95,7 +136,11 @@ it('keeps the proof of a replaced run until the task is forgotten', async () => 
   git(copy, 'checkout', '-q', 'work');
   git(copy, 'commit', '-q', '--amend', '-m', 'Rewritten by a person');
   git(copy, 'push', '-qf');
-  expect(await call({ reply: { text: 'USE beta', by: 'reviewer' } })).toMatchObject({ state: 'landed', run: '2', costUsd: 0.5 });
+  expect(await call({ reply: { text: 'USE beta', by: 'reviewer' } })).toMatchObject({
+    state: 'landed',
+    run: '2',
+    costUsd: 0.5,
+  });
   expect((await runs.verify('1')).value).toMatchObject({ sound: true, root });
   expect(git(top, 'for-each-ref', '--contains', first.commit)).toContain('refs/skein/1/');
   expect(await runs.prune({ keep: 0, days: 0, dryRun: true })).toEqual(['1']);
@@ -107,9 +152,15 @@ it('keeps the proof of a replaced run until the task is forgotten', async () => 
 
 it('lands a code comment that a reviewer requests as a follow-up, even in a new run, and can still explain a removed run', async () => {
   const { top, at, origin } = scene();
-  writeFileSync(at('agent.sh'), 'if [ -e a.js ]; then echo // A comment. >> a.js; else echo "export const a = 1;" > a.js; fi');
+  writeFileSync(
+    at('agent.sh'),
+    'if [ -e a.js ]; then echo // A comment. >> a.js; else echo "export const a = 1;" > a.js; fi',
+  );
   const app = await opened(team(top).definition, { home: join(top, '.skein') });
-  const call = (more) => app.call(Job, { request: { task: 't1', title: 'Export a', text: 'It is 1.', branch: 'work', ...more } });
+  const call = (more) =>
+    app.call(Job, {
+      request: { task: 't1', title: 'Export a', text: 'It is 1.', branch: 'work', ...more },
+    });
   const reply = { text: 'Please explain it.', by: 'reviewer' };
   await call();
   expect(await call({ reply })).toMatchObject({ state: 'landed', run: '1' });
@@ -124,21 +175,37 @@ it('lands a code comment that a reviewer requests as a follow-up, even in a new 
   );
   const { what, next } = JSON.parse((await runInProcess(top, ['review', '1'])).stdout);
   expect(what).toBe('run 1 was removed');
-  expect((await runInProcess(top, next.split(' ').slice(1))).stdout).toContain('run 1, attempt 1 by script: ready');
+  expect((await runInProcess(top, next.split(' ').slice(1))).stdout).toContain(
+    'run 1, attempt 1 by script: ready',
+  );
 });
 
 it("returns the design decisions that the agent stated with the task's result, and says whether they have landed", async () => {
   const { top, at, push } = scene();
   const script = readFileSync(at('agent.sh'), 'utf8');
-  writeFileSync(at('agent.sh'), `${script}\necho '<decisions>[{"decision": "Use '"$word"'", "reason": "Told to"}]</decisions>'`);
+  writeFileSync(
+    at('agent.sh'),
+    `${script}\necho '<decisions>[{"decision": "Use '"$word"'", "reason": "Told to"}]</decisions>'`,
+  );
   const app = await opened(team(top).definition, { home: at('home') });
-  const call = (more) => app.call(Job, { request: { ...TASK, text: '', branch: 'skein/t1', ...more } });
-  const record = (decision, landed) => ({ landed, status: 'stated', decisions: [{ decision, reason: 'Told to' }], omitted: 0 });
+  const call = (more) =>
+    app.call(Job, { request: { ...TASK, text: '', branch: 'skein/t1', ...more } });
+  const record = (decision, landed) => ({
+    landed,
+    status: 'stated',
+    decisions: [{ decision, reason: 'Told to' }],
+    omitted: 0,
+  });
 
-  expect(await call()).toMatchObject({ state: 'needs-input', message: 'Which word?', decisionRecord: record('Use', false) });
+  expect(await call()).toMatchObject({
+    state: 'needs-input',
+    message: 'Which word?',
+    decisionRecord: record('Use', false),
+  });
   const landed = { state: 'landed', decisionRecord: record('Use alpha', true) };
   expect(await call({ reply: { text: 'USE alpha', by: 'reviewer' } })).toMatchObject(landed);
-  const cost = async () => /"cap": ?(\d+)/.exec((await runInProcess(top, ['status', '1'])).stdout)[1];
+  const cost = async () =>
+    /"cap": ?(\d+)/.exec((await runInProcess(top, ['status', '1'])).stdout)[1];
   const limit = await cost();
   push('main', 'other', 'a person');
   expect(await call({ update: true })).toMatchObject(landed);
@@ -152,9 +219,13 @@ it("returns the design decisions that the agent stated with the task's result, a
 it('tells a restarted task the design decisions of its lost runs, marking those that did not land on its branch', async () => {
   const { top, at } = scene();
   const script = readFileSync(at('agent.sh'), 'utf8');
-  writeFileSync(at('agent.sh'), `${script}\necho '<decisions>[{"decision": "Use '"\${word:-nothing}"'"}]</decisions>'`);
+  writeFileSync(
+    at('agent.sh'),
+    `${script}\necho '<decisions>[{"decision": "Use '"\${word:-nothing}"'"}]</decisions>'`,
+  );
   const app = await opened(team(top).definition, { home: at('home') });
-  const call = (more) => app.call(Job, { request: { ...TASK, text: '', branch: 'skein/t1', ...more } });
+  const call = (more) =>
+    app.call(Job, { request: { ...TASK, text: '', branch: 'skein/t1', ...more } });
   const restartAfter = async ({ run }, word) => {
     await (await runsOf(top)).drop(run, { force: true });
     return call({ reply: { text: `USE ${word}`, by: 'reviewer' } });
@@ -186,8 +257,12 @@ it("stays within a fleet budget below the task's cost limit, and answers status 
 
   const poor = await opened(team(top, {}, { budget: { usd: 0.5 } }).definition, { home: app.home });
   expect((await poor.status()).budget.exhausted).toBe(true);
-  expect(await poor.call(coder.contract, { task: 'a' })).toMatchObject({ state: verdicts[0].state });
-  expect(await poor.call(coder.contract, { task: 'a', forget: true })).toMatchObject({ state: 'forgotten' });
+  expect(await poor.call(coder.contract, { task: 'a' })).toMatchObject({
+    state: verdicts[0].state,
+  });
+  expect(await poor.call(coder.contract, { task: 'a', forget: true })).toMatchObject({
+    state: 'forgotten',
+  });
 });
 
 it("continues a task in the budget's next time window if too little was left in the current one", async () => {
@@ -196,7 +271,11 @@ it("continues a task in the budget's next time window if too little was left in 
     join(top, 'skein.yaml'),
     `checks: [grep -q good value]\nagents: { script: { command: 'echo bad > value', price: 0.25 } }`,
   );
-  const { coder, definition } = team(top, { maxCostUsd: 0.5 }, { budget: { usd: 0.3, perMs: 500 } });
+  const { coder, definition } = team(
+    top,
+    { maxCostUsd: 0.5 },
+    { budget: { usd: 0.3, perMs: 500 } },
+  );
   const app = await opened(definition);
   expect(await app.call(coder.contract, TASK)).toMatchObject({
     state: 'not-done',
@@ -216,9 +295,13 @@ it("refuses a task that it cannot run, naming the cause, and a task that the fle
   await expect(app.call(Job, { request: TASK })).rejects.toThrow(
     /agent script does not report its cost, so a cost limit of 5 USD/,
   );
-  await expect(app.call(Job, { request: { ...TASK, task: 'secret' } })).rejects.toThrow(/denied|forbid/);
+  await expect(app.call(Job, { request: { ...TASK, task: 'secret' } })).rejects.toThrow(
+    /denied|forbid/,
+  );
   await expect(app.call(coder.contract, { task: 'untitled' })).rejects.toThrow(/needs a title/);
-  await expect(app.call(coder.contract, { ...TASK, task: 'b', branch: 'a b' })).rejects.toThrow(/not a valid name for a branch/);
+  await expect(app.call(coder.contract, { ...TASK, task: 'b', branch: 'a b' })).rejects.toThrow(
+    /not a valid name for a branch/,
+  );
   await app.send(Job, { request: { ...TASK, task: 'risky' } });
   await expect.poll(async () => JSON.stringify(await app.approvals())).toContain('it is risky');
   const other = await opened(team(top, { base: 'trunk' }).definition);
@@ -226,7 +309,9 @@ it("refuses a task that it cannot run, naming the cause, and a task that the fle
   // As a fuzz test calls it.
   const message = { id: 'a', type: coder.contract.type, data: TASK, approvals: [] };
   const dry = { idempotencyKey: 'a', signal: new AbortController().signal, dry: true };
-  await expect(coder.run({ message, now: 0, attempt: 1 }, dry)).rejects.toThrow(/spends real money/);
+  await expect(coder.run({ message, now: 0, attempt: 1 }, dry)).rejects.toThrow(
+    /spends real money/,
+  );
   expect(starts()).toEqual([]);
 });
 
@@ -237,13 +322,23 @@ it('lands a held change once it is approved, and outlasts an outage of the remot
   const app = await opened(definition, { onEvent: (event) => events.push(event) });
   const call = (more) => app.call(coder.contract, { ...TASK, branch: 'work', ...more });
   const held = await call();
-  expect(held).toMatchObject({ state: 'held', commit: null, message: expect.stringContaining('quarantine') });
+  expect(held).toMatchObject({
+    state: 'held',
+    commit: null,
+    message: expect.stringContaining('quarantine'),
+  });
   expect(await call({ approve: { by: 'reviewer', change: '0000000' } })).toEqual(held);
   renameSync(origin, at('away'));
   const approved = call({ approve: { by: 'reviewer', change: held.heldChange } });
-  await expect.poll(() => events.find(({ kind }) => kind === 'failed')?.detail).toMatch(/git ls-remote failed/);
+  await expect
+    .poll(() => events.find(({ kind }) => kind === 'failed')?.detail)
+    .toMatch(/git ls-remote failed/);
   renameSync(at('away'), origin);
-  expect(await approved).toMatchObject({ state: 'landed', commit: expect.any(String), costUsd: 0.25 });
+  expect(await approved).toMatchObject({
+    state: 'landed',
+    commit: expect.any(String),
+    costUsd: 0.25,
+  });
   expect(git(origin, 'show', 'work:notes')).toBe('one\nalpha');
   expect(starts().length).toBe(1);
 });
@@ -252,7 +347,8 @@ it('stops its agent on a halt of the fleet or the run, a cancellation and a clos
   const { top, at, starts } = scene();
   const { coder, definition } = team(top);
   const events = [];
-  const open = () => opened(definition, { home: at('home'), onEvent: (event) => events.push(event) });
+  const open = () =>
+    opened(definition, { home: at('home'), onEvent: (event) => events.push(event) });
   let app = await open();
   /** Waits for the next agent, and until `stop` has ended it. */
   const interrupt = async (count, stop) => {
@@ -261,7 +357,8 @@ it('stops its agent on a halt of the fleet or the run, a cancellation and a clos
     await expect.poll(() => isRunning(starts().at(-1))).toBe(false);
     return result;
   };
-  const halt = async (runs, scope) => (await runs.halt({ scope, level: 'HALTED', reason: 'a breach', key: null })).value.id;
+  const halt = async (runs, scope) =>
+    (await runs.halt({ scope, level: 'HALTED', reason: 'a breach', key: null })).value.id;
   writeFileSync(at('gate'), '');
   const { id } = await app.send(Job, { request: TASK });
 
@@ -269,7 +366,9 @@ it('stops its agent on a halt of the fleet or the run, a cancellation and a clos
   await ofFleet.resumeHalt(await interrupt(1, () => halt(ofFleet, 'agent/coder')), 'test', null);
   const ofRun = await interrupt(2, () => halt(ofRepository, 'run/1'));
   await expect.poll(() => events.some(({ detail }) => /run 1 was stopped/.test(detail))).toBe(true);
-  expect(events.filter(({ detail }) => /run 1 was stopped.*(?:operator:|a breach)/.test(detail))).toEqual([]);
+  expect(
+    events.filter(({ detail }) => /run 1 was stopped.*(?:operator:|a breach)/.test(detail)),
+  ).toEqual([]);
   await ofRepository.resumeHalt(ofRun, 'test', null);
   await interrupt(3, () => app.close());
   app = await open();
@@ -278,7 +377,11 @@ it('stops its agent on a halt of the fleet or the run, a cancellation and a clos
   expect(await spent(app)).toBe(1);
 
   rmSync(at('gate'));
-  expect(await app.call(coder.contract, TASK)).toMatchObject({ state: 'landed', run: '1', costUsd: 1.25 });
+  expect(await app.call(coder.contract, TASK)).toMatchObject({
+    state: 'landed',
+    run: '1',
+    costUsd: 1.25,
+  });
   expect(await spent(app)).toBe(1.25);
 });
 
@@ -286,67 +389,101 @@ it("leaves the author and the reason of a permanent halt out of a task's error",
   const { top, at } = scene();
   const { coder, definition } = team(top);
   const events = [];
-  const app = await opened(definition, { home: at('home'), onEvent: (event) => events.push(event) });
-  await (await runsOf(top)).halt({ scope: 'global', level: 'KILLED', reason: 'a breach', key: null });
+  const app = await opened(definition, {
+    home: at('home'),
+    onEvent: (event) => events.push(event),
+  });
+  await (
+    await runsOf(top)
+  ).halt({ scope: 'global', level: 'KILLED', reason: 'a breach', key: null });
 
   await app.send(coder.contract, TASK);
-  await expect.poll(() => events.find(({ detail }) => /is KILLED/.test(detail))?.detail).toMatch(/nothing can start$/);
+  await expect
+    .poll(() => events.find(({ detail }) => /is KILLED/.test(detail))?.detail)
+    .toMatch(/nothing can start$/);
 });
 
-it('finds the same run after kill -9, and repeats no reply and no cost', { timeout: 300_000 }, async () => {
-  const { top, at, origin, starts } = scene();
-  const request = { ...TASK, branch: 'work' };
-  const program = `
+it(
+  'finds the same run after kill -9, and repeats no reply and no cost',
+  { timeout: 300_000 },
+  async () => {
+    const { top, at, origin, starts } = scene();
+    const request = { ...TASK, branch: 'work' };
+    const program = `
     import { team } from ${JSON.stringify(new URL('scene.ts', import.meta.url).href)};
     const { coder, definition } = team(${JSON.stringify(top)});
     const app = await definition.open({ home: ${JSON.stringify(at('home'))} });
     await app.call(coder.contract, JSON.parse(process.argv[1]), process.argv[2]);`;
-  const killed = async (data, key, isReady) => {
-    const args = ['--input-type=module', '-e', program, JSON.stringify(data), key];
-    const child = spawn(process.execPath, args, { stdio: ['ignore', 'ignore', 'inherit'] });
-    onTestFinished(() => void child.kill('SIGKILL'));
-    // It loads all of Skein from source, which on a busy machine takes most of the default time for a poll.
-    await expect.poll(() => isReady() || child.exitCode, { interval: 5, timeout: 240_000 }).not.toBeNull();
-    expect(child.exitCode).toBeNull();
-    child.kill('SIGKILL');
-    await once(child, 'exit');
-  };
-  const finish = async (data, key) => {
-    const { coder, definition } = team(top);
-    const app = await opened(definition, { home: at('home') });
-    return [await app.call(coder.contract, data, key), await spent(app), await app.close()];
-  };
-  writeFileSync(at('gate'), '');
-  await killed(request, 'first', () => existsSync(join(top, '.skein/runs/1/caller.json')));
-  await killed(request, 'first', () => starts().length === 1);
-  rmSync(at('gate'));
-  // If the first kill came before run 1 was recorded, that run is removed, and its number is not used again.
-  const [run] = readdirSync(join(top, '.skein/runs'));
-  expect(await finish(request, 'first')).toMatchObject([{ state: 'landed', run, costUsd: 0.5 }, 0.5, undefined]);
+    const killed = async (data, key, isReady) => {
+      const args = ['--input-type=module', '-e', program, JSON.stringify(data), key];
+      const child = spawn(process.execPath, args, { stdio: ['ignore', 'ignore', 'inherit'] });
+      onTestFinished(() => void child.kill('SIGKILL'));
+      // It loads all of Skein from source, which on a busy machine takes most of the default time
+      // for a poll.
+      await expect
+        .poll(() => isReady() || child.exitCode, { interval: 5, timeout: 240_000 })
+        .not.toBeNull();
+      expect(child.exitCode).toBeNull();
+      child.kill('SIGKILL');
+      await once(child, 'exit');
+    };
+    const finish = async (data, key) => {
+      const { coder, definition } = team(top);
+      const app = await opened(definition, { home: at('home') });
+      return [await app.call(coder.contract, data, key), await spent(app), await app.close()];
+    };
+    writeFileSync(at('gate'), '');
+    await killed(request, 'first', () => existsSync(join(top, '.skein/runs/1/caller.json')));
+    await killed(request, 'first', () => starts().length === 1);
+    rmSync(at('gate'));
+    // If the first kill came before run 1 was recorded, that run is removed, and its number is not
+    // used again.
+    const [run] = readdirSync(join(top, '.skein/runs'));
+    expect(await finish(request, 'first')).toMatchObject([
+      { state: 'landed', run, costUsd: 0.5 },
+      0.5,
+      undefined,
+    ]);
 
-  const reply = { ...request, reply: { text: 'USE beta', by: 'reviewer' } };
-  writeFileSync(
-    join(origin, 'hooks/post-receive'),
-    `#!/bin/sh\ntouch ${at('pushed')}\nwhile [ -e ${at('slow')} ]; do sleep 0.05; done`,
-    { mode: 0o755 },
-  );
-  writeFileSync(at('slow'), '');
-  await killed(reply, 'second', () => existsSync(at('pushed')));
-  rmSync(at('slow'));
-  const commit = git(origin, 'rev-parse', 'work');
-  expect(await finish(reply, 'second')).toMatchObject([{ state: 'landed', commit, costUsd: 0.75 }, 0.75, undefined]);
-  expect(git(origin, 'show', 'work:notes')).toBe('one\nalpha\nbeta');
-  expect(starts().length).toBe(3);
-  expect(readdirSync(join(top, '.skein/runs'))).toEqual([run]);
-});
+    const reply = { ...request, reply: { text: 'USE beta', by: 'reviewer' } };
+    writeFileSync(
+      join(origin, 'hooks/post-receive'),
+      `#!/bin/sh\ntouch ${at('pushed')}\nwhile [ -e ${at('slow')} ]; do sleep 0.05; done`,
+      { mode: 0o755 },
+    );
+    writeFileSync(at('slow'), '');
+    await killed(reply, 'second', () => existsSync(at('pushed')));
+    rmSync(at('slow'));
+    const commit = git(origin, 'rev-parse', 'work');
+    expect(await finish(reply, 'second')).toMatchObject([
+      { state: 'landed', commit, costUsd: 0.75 },
+      0.75,
+      undefined,
+    ]);
+    expect(git(origin, 'show', 'work:notes')).toBe('one\nalpha\nbeta');
+    expect(starts().length).toBe(3);
+    expect(readdirSync(join(top, '.skein/runs'))).toEqual([run]);
+  },
+);
 
-it('counts every cent that an agent has reported when its machine is lost', { timeout: 300_000 }, async () => {
-  const { top, at, clone } = scene();
-  const step = JSON.stringify({ type: 'step_finish', part: { reason: 'tool-calls', tokens: { total: 10 }, cost: 0.01 } });
-  mkdirSync(at('bin'));
-  writeFileSync(at('bin/opencode'), `#!/bin/sh\nfor i in 1 2 3; do echo '${step}'; sleep 0.3; done; sleep 600`, { mode: 0o755 });
-  const source = (path) => JSON.stringify(new URL(`../../../src/features/fleet/engine/${path}`, import.meta.url).href);
-  const program = `
+it(
+  'counts every cent that an agent has reported when its machine is lost',
+  { timeout: 300_000 },
+  async () => {
+    const { top, at, clone } = scene();
+    const step = JSON.stringify({
+      type: 'step_finish',
+      part: { reason: 'tool-calls', tokens: { total: 10 }, cost: 0.01 },
+    });
+    mkdirSync(at('bin'));
+    writeFileSync(
+      at('bin/opencode'),
+      `#!/bin/sh\nfor i in 1 2 3; do echo '${step}'; sleep 0.3; done; sleep 600`,
+      { mode: 0o755 },
+    );
+    const source = (path) =>
+      JSON.stringify(new URL(`../../../src/features/fleet/engine/${path}`, import.meta.url).href);
+    const program = `
     import { team } from ${JSON.stringify(new URL('scene.ts', import.meta.url).href)};
     import { FLOW_ACTOR, STATE_TABLE } from ${source('core/index.ts')};
     import { readState } from ${source('index.ts')};
@@ -358,25 +495,26 @@ it('counts every cent that an agent has reported when its machine is lost', { ti
       const { text } = await readState(null, records.map(({ value }) => value), 'state');
       if (JSON.parse(text)?.running === 30_000) process.kill(process.pid, 'SIGKILL');
     }, 200);`;
-  const env = {
-    PATH: `${at('bin')}:${process.env.PATH}`,
-    HOME: at('bin'),
-    SKEIN_CACHE: process.env.SKEIN_CACHE,
-    NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE,
-    ANTHROPIC_API_KEY: 'dummy',
-  };
-  const child = spawn(process.execPath, [FROM_SOURCE, '--input-type=module', '-e', program], {
-    env,
-    stdio: ['ignore', 'ignore', 'inherit'],
-  });
-  onTestFinished(() => void child.kill('SIGKILL'));
-  expect(await once(child, 'exit')).toEqual([null, 'SIGKILL']);
+    const env = {
+      PATH: `${at('bin')}:${process.env.PATH}`,
+      HOME: at('bin'),
+      SKEIN_CACHE: process.env.SKEIN_CACHE,
+      NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE,
+      ANTHROPIC_API_KEY: 'dummy',
+    };
+    const child = spawn(process.execPath, [FROM_SOURCE, '--input-type=module', '-e', program], {
+      env,
+      stdio: ['ignore', 'ignore', 'inherit'],
+    });
+    onTestFinished(() => void child.kill('SIGKILL'));
+    expect(await once(child, 'exit')).toEqual([null, 'SIGKILL']);
 
-  const { coder, definition } = team(clone());
-  const app = await opened(definition, { home: at('home') });
-  expect((await app.call(coder.contract, TASK, 'first')).costUsd).toBe(0.28);
-  expect(await spent(app)).toBe(0.28);
-});
+    const { coder, definition } = team(clone());
+    const app = await opened(definition, { home: at('home') });
+    expect((await app.call(coder.contract, TASK, 'first')).costUsd).toBe(0.28);
+    expect(await spent(app)).toBe(0.28);
+  },
+);
 
 it("gives its agent the fleet's memories, and remembers a reviewer's reason there", async () => {
   const { top, at } = scene();
@@ -393,10 +531,15 @@ it("gives its agent the fleet's memories, and remembers a reviewer's reason ther
   const memory = await app.memory();
   await memory.learn({ text: 'A word is added in lower case', scope: 'universal' });
   expect(await app.call(coder.contract, TASK)).toMatchObject({ state: 'held', costUsd: 0.35 });
-  expect(readFileSync(at('prompt'), 'utf8')).toEqual(expect.stringContaining('added in lower case'));
+  expect(readFileSync(at('prompt'), 'utf8')).toEqual(
+    expect.stringContaining('added in lower case'),
+  );
   expect(await spent(app)).toBe(0.35);
   expect(memory.engrams()).toContainEqual(
-    expect.objectContaining({ author: 'agent:team/reviewer/critic', text: expect.stringContaining('translation') }),
+    expect.objectContaining({
+      author: 'agent:team/reviewer/critic',
+      text: expect.stringContaining('translation'),
+    }),
   );
 
   await runInProcess(top, ['reject', '-m', 'use a noun']);

@@ -11,7 +11,12 @@ import { isRunning, Job, scene, team } from './scene.ts';
 
 const PATIENTLY = { timeout: 90_000 };
 const request = (task, text) => ({
-  request: { task, title: 'Add a word', text: 'USE alpha', attachments: [{ name: 'ci.log', text }] },
+  request: {
+    task,
+    title: 'Add a word',
+    text: 'USE alpha',
+    attachments: [{ name: 'ci.log', text }],
+  },
 });
 
 function newScene() {
@@ -23,22 +28,32 @@ function newScene() {
     vi.unstubAllEnvs();
     rmSync(temp, { recursive: true, force: true });
   });
-  return { ...made, temp, holders: (mark) => [...filesWith(dirname(made.top), mark), ...filesWith(temp, mark)] };
+  return {
+    ...made,
+    temp,
+    holders: (mark) => [...filesWith(dirname(made.top), mark), ...filesWith(temp, mark)],
+  };
 }
 
-it('erases the attachments of a finished task and of one in progress', { timeout: 180_000 }, async () => {
-  const { top, at, starts, temp, holders } = newScene();
-  const app = await opened(team(top).definition, { home: at('home') });
-  await app.forUser('ann').call(Job, request('t1', 'Quixobar'));
-  await app.forUser('bob').call(Job, request('t2', 'Zanzubar'));
-  writeFileSync(at('gate'), '');
-  await app.forUser('ann').send(Job, request('t3', 'Quixobar'));
-  await expect.poll(starts, PATIENTLY).toHaveLength(3);
-  expect(filesWith(temp, 'Quixobar')).toHaveLength(2);
-  await expect.poll(async () => (await app.forgetUser('ann')).unreached.join(), PATIENTLY).not.toContain('did not stop');
-  expect(holders('Quixobar')).toEqual([]);
-  expect(holders('Zanzubar')).not.toEqual([]);
-});
+it(
+  'erases the attachments of a finished task and of one in progress',
+  { timeout: 180_000 },
+  async () => {
+    const { top, at, starts, temp, holders } = newScene();
+    const app = await opened(team(top).definition, { home: at('home') });
+    await app.forUser('ann').call(Job, request('t1', 'Quixobar'));
+    await app.forUser('bob').call(Job, request('t2', 'Zanzubar'));
+    writeFileSync(at('gate'), '');
+    await app.forUser('ann').send(Job, request('t3', 'Quixobar'));
+    await expect.poll(starts, PATIENTLY).toHaveLength(3);
+    expect(filesWith(temp, 'Quixobar')).toHaveLength(2);
+    await expect
+      .poll(async () => (await app.forgetUser('ann')).unreached.join(), PATIENTLY)
+      .not.toContain('did not stop');
+    expect(holders('Quixobar')).toEqual([]);
+    expect(holders('Zanzubar')).not.toEqual([]);
+  },
+);
 
 it('erases the attachments that a killed fleet has left', { timeout: 180_000 }, async () => {
   const { top, at, starts, temp } = newScene();

@@ -1,4 +1,7 @@
-/** What a coding agent does when people change its branch or its base, with real git, real runs and a bare remote. */
+/**
+ * What a coding agent does when people change its branch or its base, with real git, real runs and
+ * a bare remote.
+ */
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -11,7 +14,11 @@ const withReply = (text) => ({ reply: { text, by: 'reviewer' } });
 
 async function started(yaml = '', options = {}) {
   const world = scene(yaml);
-  const { coder, definition } = team(world.top, { base: 'main', ...options, request: { sandbox: false, evidence: 'off' } });
+  const { coder, definition } = team(world.top, {
+    base: 'main',
+    ...options,
+    request: { sandbox: false, evidence: 'off' },
+  });
   const app = await opened(definition);
   const { origin, clone } = world;
   return {
@@ -37,23 +44,48 @@ it("a coding agent continues from a user's force push, and never pushes a remove
   await call();
   const leak = push('work', 'customers.csv', 'a secret');
   // A push that needs no merge leaves the branch as the person made it.
-  expect(await call()).toMatchObject({ commit: leak, branchHead: leak, hasPushes: true, isUnchecked: true });
+  expect(await call()).toMatchObject({
+    commit: leak,
+    branchHead: leak,
+    hasPushes: true,
+    isUnchecked: true,
+  });
 
-  const amended = rewrite('work', 'rm -q customers.csv', 'commit -q --amend --allow-empty -m clean');
+  const amended = rewrite(
+    'work',
+    'rm -q customers.csv',
+    'commit -q --amend --allow-empty -m clean',
+  );
   const adopted = await call();
-  expect(adopted).toMatchObject({ state: 'landed', commit: amended, isUnchecked: true, completion: 'rewritten by a person' });
+  expect(adopted).toMatchObject({
+    state: 'landed',
+    commit: amended,
+    isUnchecked: true,
+    completion: 'rewritten by a person',
+  });
   expect(adopted.description.includes('Add a word')).toBe(true);
   expect(starts().length).toBe(1);
   expect(head()).toEqual(amended);
-  expect(await call({ update: true })).toMatchObject({ state: 'landed', commit: amended, isUnchecked: false, costUsd: 0.25 });
+  expect(await call({ update: true })).toMatchObject({
+    state: 'landed',
+    commit: amended,
+    isUnchecked: false,
+    costUsd: 0.25,
+  });
 
   const second = await call(withReply('USE beta'));
-  expect(readFileSync(at('prompt'), 'utf8')).toContain('It removed "customers.csv". Do not bring back');
+  expect(readFileSync(at('prompt'), 'utf8')).toContain(
+    'It removed "customers.csv". Do not bring back',
+  );
   // A plain push would succeed after the branch was only moved back.
   rewrite('work', `reset -q --hard ${amended}`);
   expect(await call()).toMatchObject({ commit: amended });
   push('main', 'other', 'a person');
-  expect(await call({ update: true })).toMatchObject({ state: 'landed', commit: head(), costUsd: 0.5 });
+  expect(await call({ update: true })).toMatchObject({
+    state: 'landed',
+    commit: head(),
+    costUsd: 0.5,
+  });
   expect(git(origin, 'show', 'work:notes')).toBe('one\nalpha');
   expect(git(origin, 'show', 'work:other')).toBe('a person');
   expect(history().filter((commit) => [leak, second.commit].includes(commit))).toEqual([]);
@@ -71,7 +103,9 @@ it('redoes a follow-up if the branch is rewritten meanwhile, and does not recrea
     rmSync(at('gate'));
     return verdict;
   };
-  const redone = await whileWorking('USE beta', () => rewrite('work', 'commit -q --amend -m reworded'));
+  const redone = await whileWorking('USE beta', () =>
+    rewrite('work', 'commit -q --amend -m reworded'),
+  );
   expect(redone).toMatchObject({ state: 'landed', commit: head(), costUsd: 0.75 });
   expect(git(origin, 'show', 'work:notes')).toBe('one\nalpha\nbeta');
   expect(history().includes(first.commit)).toBe(false);
@@ -116,7 +150,11 @@ it('a coding agent notices commits that came from the base branch and were remov
   for (const update of [
     ['rebase -q origin/main'],
     ['merge -q --no-edit origin/main'],
-    ['rebase -q origin/main', 'reset -q --soft origin/main', 'commit -q -m squashed --date=2020-01-01T00:00:00'],
+    [
+      'rebase -q origin/main',
+      'reset -q --soft origin/main',
+      'commit -q -m squashed --date=2020-01-01T00:00:00',
+    ],
   ]) {
     push('main', 'customers.csv', 'a secret');
     rewrite('work', ...update);
@@ -126,7 +164,8 @@ it('a coding agent notices commits that came from the base branch and were remov
     expect(await carried()).toEqual([]);
   }
 
-  // People's own commits on top of the work are not suspect, also after a rebase onto a base that keeps its commits.
+  // People's own commits on top of the work are not suspect, also after a rebase onto a base that
+  // keeps its commits.
   push('main', 'other', 'a person');
   push('work', 'first', 'a person');
   rewrite('work', 'commit -q --allow-empty -m second', 'rebase -q origin/main');
@@ -142,11 +181,19 @@ it("runs the checks on a commit that a user pushed, even if the agent's last rep
     at('agent.sh'),
     `case "$SKEIN_PROMPT" in *'now merged'*) echo 'good again' > value ;; *) echo 'It is needed.' ;; esac`,
   );
-  expect(await call(withReply('Why'))).toMatchObject({ state: 'needs-input', message: 'It is needed.' });
+  expect(await call(withReply('Why'))).toMatchObject({
+    state: 'needs-input',
+    message: 'It is needed.',
+  });
   const copy = push('work', 'value', 'more');
   push('main', 'other', 'a person');
   expect(await call()).toMatchObject({ state: 'landed', commit: copy });
-  expect(await call({ update: true })).toMatchObject({ state: 'landed', commit: head(), isUnchecked: false, costUsd: 0.5 });
+  expect(await call({ update: true })).toMatchObject({
+    state: 'landed',
+    commit: head(),
+    isUnchecked: false,
+    costUsd: 0.5,
+  });
   expect(git(origin, 'show', 'work:other')).toBe('a person');
   expect(git(origin, 'show', 'work:value')).toBe('good\nmore');
   expect(starts().length).toBe(1);
@@ -157,8 +204,14 @@ it("runs the checks on a commit that a user pushed, even if the agent's last rep
   git(broken, 'commit', '-qam', 'Break the check');
   git(broken, 'push', '-q');
   expect(await call()).toMatchObject({ state: 'landed', isUnchecked: true, costUsd: 0.5 });
-  // The failing check starts the agent. Its repair undoes the person's edit, so it is sent back once and then held.
-  expect(await call({ update: true })).toMatchObject({ state: 'held', commit: head(), isUnchecked: true, costUsd: 1 });
+  // The failing check starts the agent. Its repair undoes the person's edit, so it is sent back
+  // once and then held.
+  expect(await call({ update: true })).toMatchObject({
+    state: 'held',
+    commit: head(),
+    isUnchecked: true,
+    costUsd: 1,
+  });
   expect(git(origin, 'show', 'work:value')).toBe('bad');
 });
 
@@ -179,7 +232,9 @@ it('passes a reply about a held merge to the agent, keeping its earlier fix', as
 
   rmSync(at('seen'));
   await call(withReply('Keep the extra file'));
-  expect(readFileSync(at('seen'), 'utf8')).toMatch(/^good again\n.*is now merged into your files.*Keep the extra file/s);
+  expect(readFileSync(at('seen'), 'utf8')).toMatch(
+    /^good again\n.*is now merged into your files.*Keep the extra file/s,
+  );
 });
 
 it("a reviewer's approval stays valid only if the task's branch was merely updated from the base branch", async () => {
@@ -187,8 +242,12 @@ it("a reviewer's approval stays valid only if the task's branch was merely updat
   git(origin, 'branch', 'release', 'main');
   push('main', 'first', 'a person');
   const { commit: approved, bases } = await call();
-  const isApproved = async () => (await facts([approved, '', '--all', 'f'.repeat(40)])).stillApproved;
-  expect(await facts([], bases, 'release')).toMatchObject({ isBehind: false, carriedFrom: ['main'] });
+  const isApproved = async () =>
+    (await facts([approved, '', '--all', 'f'.repeat(40)])).stillApproved;
+  expect(await facts([], bases, 'release')).toMatchObject({
+    isBehind: false,
+    carriedFrom: ['main'],
+  });
   expect(await facts([], bases, 'gone')).toMatchObject({ baseHead: null });
 
   push('main', 'second', 'a person');
@@ -211,7 +270,12 @@ it("a reviewer's approval stays valid only if the task's branch was merely updat
   // An update that was requested before the rewrite was known would bring the commits of main back.
   await call({ update: true });
   await call({ update: true, base: 'release' });
-  expect(git(origin, 'ls-tree', '--name-only', 'work').split('\n')).toEqual(['fix', 'notes', 'skein.yaml', 'value']);
+  expect(git(origin, 'ls-tree', '--name-only', 'work').split('\n')).toEqual([
+    'fix',
+    'notes',
+    'skein.yaml',
+    'value',
+  ]);
 });
 
 it("shows and discards a change held for review, and raises a task's cost limit only up to maxRequestedCostUsd", async () => {
@@ -219,19 +283,32 @@ it("shows and discards a change held for review, and raises a task's cost limit 
   const { commit } = await call({ attachments: [{ name: 'ci.log', text: 'red' }] });
   expect(readFileSync(at('prompt'), 'utf8')).toContain('ci.log');
   expect(git(top, 'ls-files', '-o', '.skein')).not.toContain('attachments');
-  writeFileSync(at('agent.sh'), `mkdir -p .github/workflows; printf 'on: push\\342\\200\\213\\n' > .github/workflows/ci.yml`);
+  writeFileSync(
+    at('agent.sh'),
+    `mkdir -p .github/workflows; printf 'on: push\\342\\200\\213\\n' > .github/workflows/ci.yml`,
+  );
   const held = await call(withReply('Add CI'));
   expect(held).toMatchObject({
     state: 'held',
     heldDiff: { text: expect.stringContaining('+on: push\\u{200b}'), omittedFiles: 0 },
   });
   for (const _repeat of [1, 2]) {
-    expect(await call({ discard: { by: 'reviewer' } })).toMatchObject({ state: 'landed', commit, heldChange: null });
+    expect(await call({ discard: { by: 'reviewer' } })).toMatchObject({
+      state: 'landed',
+      commit,
+      heldChange: null,
+    });
   }
 
   writeFileSync(at('agent.sh'), 'echo beta >> notes');
-  expect(await call(withReply('More'))).toMatchObject({ state: 'not-done', isOverBudget: true, costUsd: 0.5 });
-  await expect(call({ ...withReply('More'), maxCostUsd: 2 })).rejects.toThrow(/maxRequestedCostUsd allows 1/);
+  expect(await call(withReply('More'))).toMatchObject({
+    state: 'not-done',
+    isOverBudget: true,
+    costUsd: 0.5,
+  });
+  await expect(call({ ...withReply('More'), maxCostUsd: 2 })).rejects.toThrow(
+    /maxRequestedCostUsd allows 1/,
+  );
   const raised = await call({ ...withReply('Try again'), maxCostUsd: 1 });
   expect(raised.state).toBe('landed');
   expect(raised.commit).toEqual(head());

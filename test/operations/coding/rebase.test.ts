@@ -1,4 +1,7 @@
-/** A coding agent's updates for a forge that merges by rebasing, with real git, real runs and a bare remote. */
+/**
+ * A coding agent's updates for a forge that merges by rebasing, with real git, real runs and a bare
+ * remote.
+ */
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,7 +11,13 @@ import { opened } from '../../features/fleet/running-fleets.ts';
 import { git } from '../../features/runs/repositories.ts';
 import { scene, team } from './scene.ts';
 
-const TASK = { task: 't1', title: 'Add a word', text: 'USE alpha', branch: 'work', isSupervised: true };
+const TASK = {
+  task: 't1',
+  title: 'Add a word',
+  text: 'USE alpha',
+  branch: 'work',
+  isSupervised: true,
+};
 const REBASE = { update: true, rebase: true };
 const withReply = (text) => ({ reply: { text, by: 'reviewer' } });
 
@@ -16,7 +25,10 @@ afterEach(() => void vi.restoreAllMocks());
 
 async function started() {
   const world = scene();
-  const { coder, definition } = team(world.top, { base: 'main', request: { sandbox: false, evidence: 'off' } });
+  const { coder, definition } = team(world.top, {
+    base: 'main',
+    request: { sandbox: false, evidence: 'off' },
+  });
   const app = await opened(definition);
   const call = (more = {}) => app.call(coder.contract, { ...TASK, ...more });
   await call();
@@ -43,7 +55,12 @@ it("rebasing a task's branch keeps each commit and its approval, and squashes co
   const before = log();
   const base = push('main', 'other', 'a person');
   const verdict = await call(REBASE);
-  expect(verdict).toMatchObject({ state: 'landed', commit: head(), branchHead: head(), costUsd: 0.5 });
+  expect(verdict).toMatchObject({
+    state: 'landed',
+    commit: head(),
+    branchHead: head(),
+    costUsd: 0.5,
+  });
   expect(shape()).toEqual([1, 1]);
   expect(head('work~2')).toEqual(base);
   expect(log()).toEqual(before);
@@ -64,7 +81,13 @@ it("rebasing a task's branch keeps each commit and its approval, and squashes co
   expect(head('work~1')).toEqual(head('main'));
   expect(starts().length).toBe(3);
   await call({ ...withReply('USE gamma'), rebase: true });
-  expect(git(origin, 'show', 'work:notes').split('\n').toSorted()).toEqual(['alpha', 'beta', 'gamma', 'one', 'theirs']);
+  expect(git(origin, 'show', 'work:notes').split('\n').toSorted()).toEqual([
+    'alpha',
+    'beta',
+    'gamma',
+    'one',
+    'theirs',
+  ]);
 });
 
 it.for(['with', 'without'])(
@@ -88,19 +111,22 @@ it.for(['with', 'without'])(
   },
 );
 
-it.for(['before', 'after'])('a coding agent recognizes its own rebase if it is interrupted %s the push', async (when) => {
-  const { call, push, shape, head, starts } = await started();
-  push('main', 'notes', 'theirs');
-  onNextPush(async (send) => {
-    if (when === 'after') await send();
-    throw new Error('interrupted');
-  });
-  const verdict = await call(REBASE);
-  expect(verdict).toMatchObject({ state: 'landed', commit: head(), costUsd: 0.5 });
-  expect(shape()).toEqual([1]);
-  expect(starts().length).toBe(2);
-  expect(verdict.hasPushes).toBeUndefined();
-});
+it.for(['before', 'after'])(
+  'a coding agent recognizes its own rebase if it is interrupted %s the push',
+  async (when) => {
+    const { call, push, shape, head, starts } = await started();
+    push('main', 'notes', 'theirs');
+    onNextPush(async (send) => {
+      if (when === 'after') await send();
+      throw new Error('interrupted');
+    });
+    const verdict = await call(REBASE);
+    expect(verdict).toMatchObject({ state: 'landed', commit: head(), costUsd: 0.5 });
+    expect(shape()).toEqual([1]);
+    expect(starts().length).toBe(2);
+    expect(verdict.hasPushes).toBeUndefined();
+  },
+);
 
 it("keeps a user's commit that arrives just before the rebased branch is pushed", async () => {
   const { call, push, head, origin } = await started();
@@ -111,7 +137,9 @@ it("keeps a user's commit that arrives just before the rebased branch is pushed"
     return send();
   });
   expect(await call(REBASE)).toMatchObject({ state: 'landed', commit: head(), hasPushes: true });
-  expect(git(origin, 'rev-list', 'work').split('\n')).toEqual(expect.arrayContaining([theirs, base]));
+  expect(git(origin, 'rev-list', 'work').split('\n')).toEqual(
+    expect.arrayContaining([theirs, base]),
+  );
 });
 
 it('pushes a merge commit instead of a rebase if the remote forbids force pushes', async () => {

@@ -1,10 +1,16 @@
-/** A repository with a bare remote, a scripted coding agent that costs 0.25 USD for each attempt, and a fleet that calls it. */
+/**
+ * A repository with a bare remote, a scripted coding agent that costs 0.25 USD for each attempt,
+ * and a fleet that calls it.
+ */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { agent, codingAgent, defineContract, fleet, Type } from 'skein';
 import { git, repository } from '../../features/runs/repositories.ts';
 
-/** Obeys the last line `USE word` of its prompt, and otherwise asks. While the file `gate` exists, it waits. */
+/**
+ * Obeys the last line `USE word` of its prompt, and otherwise asks. While the file `gate` exists,
+ * it waits.
+ */
 const SCRIPT = `
 here=$(dirname "$0"); echo $$ >> "$here/starts"; printf %s "$SKEIN_PROMPT" > "$here/prompt"
 while [ -e "$here/gate" ]; do sleep 0.05; done
@@ -22,9 +28,15 @@ export function scene(yaml = '', price = ', price: 0.25') {
   git(top, 'commit', '-qm', 'Configure');
   git(top, 'clone', '-q', '--bare', '.', at('origin.git'));
   git(top, 'remote', 'add', 'origin', at('origin.git'));
-  const starts = () => (existsSync(at('starts')) ? readFileSync(at('starts'), 'utf8').trim().split('\n').map(Number) : []);
+  const starts = () =>
+    existsSync(at('starts'))
+      ? readFileSync(at('starts'), 'utf8').trim().split('\n').map(Number)
+      : [];
   let clones = 0;
-  const clone = (name = `clone-${++clones}`) => (git(top, 'clone', '-q', at('origin.git'), at(name)), at(name));
+  const clone = (name = `clone-${++clones}`) => (
+    git(top, 'clone', '-q', at('origin.git'), at(name)),
+    at(name)
+  );
   /** A person appends a line to a file on a branch of the remote. */
   const push = (branch, file, line) => {
     const copy = clone();
@@ -38,7 +50,9 @@ export function scene(yaml = '', price = ', price: 0.25') {
   return { top, at, origin: at('origin.git'), starts, clone, push };
 }
 
-export const Job = defineContract('job', Type.Object({ request: Type.Unknown() }), { result: Type.Unknown() });
+export const Job = defineContract('job', Type.Object({ request: Type.Unknown() }), {
+  result: Type.Unknown(),
+});
 
 export function team(top, options = {}, shared = {}) {
   const coder = codingAgent('coder', {
@@ -48,7 +62,9 @@ export function team(top, options = {}, shared = {}) {
     request: { sandbox: false },
     ...options,
   });
-  const lead = agent('lead', { offers: [Job] }, ({ request }, ctx) => ctx.call(coder.contract, request));
+  const lead = agent('lead', { offers: [Job] }, ({ request }, ctx) =>
+    ctx.call(coder.contract, request),
+  );
   return { coder, definition: fleet({ name: 'team', agents: [coder, lead], ...shared }) };
 }
 

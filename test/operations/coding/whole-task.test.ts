@@ -1,4 +1,6 @@
-/** A task with several rounds is judged and described as a whole, in one run and across machines. */
+/**
+ * A task with several rounds is judged and described as a whole, in one run and across machines.
+ */
 import { rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -45,9 +47,18 @@ async function started(required, ...scripts) {
     'skein.yaml',
     `checks: [node --test]\nrequire: ${required}\nagents: { script: { command: ${agent.command}, price: 0.25 } }\n`,
   );
-  const { coder, definition } = team(top, { base: 'main', request: { sandbox: false, evidence: 'quick', agentsMax: 1 } });
+  const { coder, definition } = team(top, {
+    base: 'main',
+    request: { sandbox: false, evidence: 'quick', agentsMax: 1 },
+  });
   const app = await opened(definition);
-  const task = { task: 'ticket-1', title: 'Blank fields', text: TASK, branch: 'work', isSupervised: true };
+  const task = {
+    task: 'ticket-1',
+    title: 'Blank fields',
+    text: TASK,
+    branch: 'work',
+    isSupervised: true,
+  };
   const call = (more = {}) => app.call(coder.contract, { ...task, ...more });
   return {
     call,
@@ -92,27 +103,35 @@ it(
   },
 );
 
-it('does not confirm a follow-up that weakens, deletes or breaks the reproduction', { timeout: SLOW }, async () => {
-  const weaken = `awk '{ print } /spaces/ { print "  if (Date.now()) return;" }' blank.test.js > new; mv new blank.test.js`;
-  const { call, reply, loseRun } = await started(
-    'confirmed',
-    TESTS,
-    FIX,
-    weaken,
-    'rm blank.test.js',
-    INCOMPLETE_FIX,
-    'echo The reply changes no test.',
-    `rm -f blank.test.js\n${INCOMPLETE_FIX}`,
-  );
-  const first = await call();
-  loseRun(first);
-  for (const reason of ['were weakened', 'were edited or removed', 'still failing: spaces']) {
-    const verdict = await reply();
-    expect(verdict).toMatchObject({ state: 'held', commit: first.commit, message: expect.stringContaining(reason) });
-    expect(verdict.evidence.label).not.toBe('confirmed');
-    expect(verdict.description).toBe(first.description);
-  }
-});
+it(
+  'does not confirm a follow-up that weakens, deletes or breaks the reproduction',
+  { timeout: SLOW },
+  async () => {
+    const weaken = `awk '{ print } /spaces/ { print "  if (Date.now()) return;" }' blank.test.js > new; mv new blank.test.js`;
+    const { call, reply, loseRun } = await started(
+      'confirmed',
+      TESTS,
+      FIX,
+      weaken,
+      'rm blank.test.js',
+      INCOMPLETE_FIX,
+      'echo The reply changes no test.',
+      `rm -f blank.test.js\n${INCOMPLETE_FIX}`,
+    );
+    const first = await call();
+    loseRun(first);
+    for (const reason of ['were weakened', 'were edited or removed', 'still failing: spaces']) {
+      const verdict = await reply();
+      expect(verdict).toMatchObject({
+        state: 'held',
+        commit: first.commit,
+        message: expect.stringContaining(reason),
+      });
+      expect(verdict.evidence.label).not.toBe('confirmed');
+      expect(verdict.description).toBe(first.description);
+    }
+  },
+);
 
 it.each([
   ['reviewer', { state: 'landed', confirmed: true }],
@@ -122,7 +141,13 @@ it.each([
   { timeout: SLOW },
   async (by, expected) => {
     const tests = testOf('blank.test.js', ['empty', '', -1], ['spaces', '  ', -1]);
-    const { call, loseRun } = await started('confirmed', TESTS, FIX, FIX.replace('return 0', 'return -1') + tests, tests);
+    const { call, loseRun } = await started(
+      'confirmed',
+      TESTS,
+      FIX,
+      FIX.replace('return 0', 'return -1') + tests,
+      tests,
+    );
     loseRun(await call());
     expect(await call({ reply: { text: 'Use minus one', by } })).toMatchObject(expected);
   },
@@ -132,7 +157,12 @@ it(
   "verifies a follow-up with the test from the task's first change, and holds a conflict resolution that deletes that test",
   { timeout: SLOW },
   async () => {
-    const scripts = [FIX + OWN_TEST, RENAME, 'echo Ours >> README.md', `rm empty.test.js; ${RESOLVE}`];
+    const scripts = [
+      FIX + OWN_TEST,
+      RENAME,
+      'echo Ours >> README.md',
+      `rm empty.test.js; ${RESOLVE}`,
+    ];
     const { call, reply, commit, loseRun } = await started('verified', ...scripts);
     const { completion } = await call();
     const renamed = await reply();
@@ -140,16 +170,29 @@ it(
     loseRun(renamed);
     expect(await reply()).toMatchObject({ state: 'landed', completion, costUsd: 0.75 });
     commit('README.md', 'The parser\nTheirs\n');
-    expect(await call({ update: true })).toMatchObject({ state: 'held', message: expect.stringContaining('not verified') });
+    expect(await call({ update: true })).toMatchObject({
+      state: 'held',
+      message: expect.stringContaining('not verified'),
+    });
   },
 );
 
 it("does not verify a follow-up by another task's test", { timeout: SLOW }, async () => {
-  const top = project({ 'tasks.yaml': '- { id: a, title: Empty text }\n- { id: b, title: Spaces, needs: [a] }\n' });
-  const agent = scripted(top, 'agent', INCOMPLETE_FIX + OWN_TEST, FIX + testOf('spaces.test.js', ['spaces', ' ', 0]), RENAME);
+  const top = project({
+    'tasks.yaml': '- { id: a, title: Empty text }\n- { id: b, title: Spaces, needs: [a] }\n',
+  });
+  const agent = scripted(
+    top,
+    'agent',
+    INCOMPLETE_FIX + OWN_TEST,
+    FIX + testOf('spaces.test.js', ['spaces', ' ', 0]),
+    RENAME,
+  );
   const flags = ['--agent', agent.command, '--no-sandbox', '--require=verified', '--evidence=off'];
   expect(await skein(top, ['run', 'tasks.yaml', ...flags]).ended).toMatchObject({ code: 0 });
   expect(await skein(top, ['reply', 'a', '-m', 'Rename it']).ended).toMatchObject({ code: 0 });
   const { body } = (await skein(top, ['pr', '1', 'a', '--print']).ended).document;
-  expect(body).toContain('Renamed the parameter.\n\n## Evidence\n\n**Verified** by npm test: empty text;');
+  expect(body).toContain(
+    'Renamed the parameter.\n\n## Evidence\n\n**Verified** by npm test: empty text;',
+  );
 });

@@ -1,4 +1,7 @@
-/** A coding agent, which `skein watch` also uses, does not deliver work that a person has dismissed or sent back in its run. */
+/**
+ * A coding agent, which `skein watch` also uses, does not deliver work that a person has dismissed
+ * or sent back in its run.
+ */
 import { rmSync, writeFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { openRuns } from '../../../src/entry/runs.ts';
@@ -6,11 +9,20 @@ import { opened } from '../../features/fleet/running-fleets.ts';
 import { git } from '../../features/runs/repositories.ts';
 import { scene, team } from './scene.ts';
 
-const TASK = { task: 't1', title: 'Add a word', text: 'USE alpha', branch: 'work', isSupervised: true };
+const TASK = {
+  task: 't1',
+  title: 'Add a word',
+  text: 'USE alpha',
+  branch: 'work',
+  isSupervised: true,
+};
 
 async function started() {
   const world = scene();
-  const { coder, definition } = team(world.top, { base: 'main', request: { sandbox: false, evidence: 'off' } });
+  const { coder, definition } = team(world.top, {
+    base: 'main',
+    request: { sandbox: false, evidence: 'off' },
+  });
   const app = await opened(definition);
   const runs = (await openRuns(world.top)).value;
   return { ...world, runs, call: (more = {}) => app.call(coder.contract, { ...TASK, ...more }) };
@@ -22,7 +34,11 @@ it('reports a dismissed task as not done, until a person replies to it', async (
   expect((await runs.dismissTask(run, 't1')).ok).toBe(true);
   push('main', 'other', 'a person');
   for (const more of [{}, { update: true }, { reply: { text: 'USE automatic', by: 'CI' } }]) {
-    expect(await call(more)).toMatchObject({ state: 'not-done', commit, message: expect.stringContaining('dismissed') });
+    expect(await call(more)).toMatchObject({
+      state: 'not-done',
+      commit,
+      message: expect.stringContaining('dismissed'),
+    });
   }
   expect(git(origin, 'rev-parse', 'work')).toBe(commit);
   expect(starts().length).toBe(1);

@@ -1,7 +1,19 @@
-/** What can be shown of a run after it, from its files: proofs for others, the same again, a fork, and how something came about. */
+/**
+ * What can be shown of a run after it, from its files: proofs for others, the same again, a fork,
+ * and how something came about.
+ */
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { copyFileSync, cpSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  copyFileSync,
+  cpSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -16,16 +28,30 @@ import {
   type RunView,
 } from '../../../src/entry/index.ts';
 import { viewFromRecords } from '../../../src/features/runs/projection.ts';
-import { ledgerDiscrepancies, verifyRun } from '../../../src/features/runs/history/verify-records.ts';
+import {
+  ledgerDiscrepancies,
+  verifyRun,
+} from '../../../src/features/runs/history/verify-records.ts';
 import { hex, type Id } from '../../../src/core/kernel/index.ts';
 import type { RecordWrite, Actor } from '../../../src/core/ports/index.ts';
 import { defineContract, KeyChain, succeedKey, Type } from '../../../src/core/protocol/index.ts';
 import { openCrypto, openSeed, readWithEntries } from '../../../src/runtime/embedded/index.ts';
 import { readProcessIdentity } from '../../../src/runtime/embedded/process-identity.ts';
 import { runInProcess } from '../../features/runs/process.ts';
-import { fleetOf, git, repository, request, runToEnd, shell } from '../../features/runs/repositories.ts';
+import {
+  fleetOf,
+  git,
+  repository,
+  request,
+  runToEnd,
+  shell,
+} from '../../features/runs/repositories.ts';
 
-const FILES = { 'sum.js': '// teh sum\n', 'check.sh': 'grep -q . sum.js\n', 'skein.yaml': 'checks: ["sh check.sh"]\n' };
+const FILES = {
+  'sum.js': '// teh sum\n',
+  'check.sh': 'grep -q . sum.js\n',
+  'skein.yaml': 'checks: ["sh check.sh"]\n',
+};
 
 let top = '';
 let fleet: Runs;
@@ -36,7 +62,10 @@ let task = '';
 beforeAll(async () => {
   top = repository('logs', FILES);
   const agents = [shell('fixer', 'sed -i s/teh/the/ sum.js')];
-  const ran = await runToEnd(top, request(top, { messages: ['Correct the typo in sum.js'], agents }));
+  const ran = await runToEnd(
+    top,
+    request(top, { messages: ['Correct the typo in sum.js'], agents }),
+  );
   expect(ran.view.run).toMatchObject({ phase: 'finished', landed: 1 });
   fleet = ran.fleet;
   task = ran.view.tasks[0]!.spec.id;
@@ -45,10 +74,15 @@ beforeAll(async () => {
 }, 60_000);
 
 describe('a proof of one entry', () => {
-  it("passes the manual's standalone verification script only if unmodified", async ({ annotate }) => {
+  it("passes the manual's standalone verification script only if unmodified", async ({
+    annotate,
+  }) => {
     await annotate('starts Node ten times');
     const script = join(top, '..', 'check-proof.mjs');
-    const page = readFileSync(new URL('../../../docs/reference/ledger.md', import.meta.url), 'utf8');
+    const page = readFileSync(
+      new URL('../../../docs/reference/ledger.md', import.meta.url),
+      'utf8',
+    );
     const [, source = ''] = /```js check-proof\.mjs\n([^]*?)```/.exec(page) ?? [];
     expect(source.split('\n').length).toBeLessThanOrEqual(41);
     writeFileSync(script, source);
@@ -57,49 +91,88 @@ describe('a proof of one entry', () => {
     const checked = (proof: unknown): string => {
       writeFileSync(file, JSON.stringify(proof));
       try {
-        return execFileSync(process.execPath, [script, file, keys], { encoding: 'utf8', stdio: 'pipe' }).trim();
+        return execFileSync(process.execPath, [script, file, keys], {
+          encoding: 'utf8',
+          stdio: 'pipe',
+        }).trim();
       } catch (error) {
         return (error as { stderr: string }).stderr;
       }
     };
     for (const entry of [0, Math.floor(entries / 2), entries - 1]) {
       const proof = value(await fleet.prove('1', entry));
-      expect(checked(proof)).toBe(`entry ${entry} is in the log of ${proof.origin}, signed at ${entries} entries`);
+      expect(checked(proof)).toBe(
+        `entry ${entry} is in the log of ${proof.origin}, signed at ${entries} entries`,
+      );
       if (entry === 0 || entry === entries - 1) continue;
       for (const field of ['header', 'bodyHash', 'body', 'root', 'checkpoint'] as const) {
         expect(checked({ ...proof, [field]: corrupt(proof[field]!) }), field).toMatch(/^refused/m);
       }
-      expect(checked({ ...proof, path: proof.path.map((step, i) => (i === 1 ? corrupt(step) : step)) })).toMatch(/^refused/m);
+      expect(
+        checked({ ...proof, path: proof.path.map((step, i) => (i === 1 ? corrupt(step) : step)) }),
+      ).toMatch(/^refused/m);
       expect(checked({ ...proof, index: (proof.index + 1) % entries })).toMatch(/^refused/m);
     }
   });
 
   it('is refused for a nonexistent entry', async () => {
-    expect(await fleet.prove('1', entries)).toMatchObject({ ok: false, problem: { kind: 'missing' } });
+    expect(await fleet.prove('1', entries)).toMatchObject({
+      ok: false,
+      problem: { kind: 'missing' },
+    });
   });
 });
 
 describe("a mismatch between a run's records and its ledger", () => {
-  const run = (change: string): string => `UPDATE record SET value = ${change} WHERE "table" = 'run'`;
-  const tasks = (change: string): string => `UPDATE record SET value = ${change} WHERE "table" = 'task'`;
+  const run = (change: string): string =>
+    `UPDATE record SET value = ${change} WHERE "table" = 'run'`;
+  const tasks = (change: string): string =>
+    `UPDATE record SET value = ${change} WHERE "table" = 'task'`;
   it.each([
     [run(`replace(value, '"spent":0', '"spent":7')`), 'micro-units spent: 7, but the ledger has 0'],
     [run(`replace(value, '"landed":1', '"landed":2')`), 'finished tasks: 2, but the ledger has 1'],
     [run(`replace(value, '"reason":"done"', '"reason":"drained"')`), 'finished, drained'],
     [tasks(`replace(value, '"state":"landed"', '"state":"open"')`), 'though its task is open'],
-    [tasks(`replace(value, '"outcome":"landed"', '"outcome":"refused"')`), 'outcome: "refused", but the ledger has "landed as'],
-    [tasks(`replace(value, '"agent":"fixer"', '"agent":"other"')`), 'agent: "other", but the ledger has "fixer"'],
-    [tasks(`replace(value, '"attempts":[', '"attempts":[],"before":[')`), 'is in the ledger but has no record'],
-    [tasks(`replace(value, '"given":true', '"given":false')`), 'differ from the request in the ledger'],
-    [run(`replace(value, '"sandbox":"', '"sandbox":"no')`), 'differ from the request in the ledger'],
+    [
+      tasks(`replace(value, '"outcome":"landed"', '"outcome":"refused"')`),
+      'outcome: "refused", but the ledger has "landed as',
+    ],
+    [
+      tasks(`replace(value, '"agent":"fixer"', '"agent":"other"')`),
+      'agent: "other", but the ledger has "fixer"',
+    ],
+    [
+      tasks(`replace(value, '"attempts":[', '"attempts":[],"before":[')`),
+      'is in the ledger but has no record',
+    ],
+    [
+      tasks(`replace(value, '"given":true', '"given":false')`),
+      'differ from the request in the ledger',
+    ],
+    [
+      run(`replace(value, '"sandbox":"', '"sandbox":"no')`),
+      'differ from the request in the ledger',
+    ],
     [run(`replace(value, '"attemptsMax":', '"attemptsMax":1')`), 'has limits:'],
     [run(`replace(value, '"startedAt":1', '"startedAt":')`), 'the record of run 1 was changed'],
-    [tasks(`replace(value, '"durationMs":', '"durationMs":9')`), 'do not match their hash in the ledger'],
-    [`UPDATE journal SET inputs = replace(inputs, '"exitCode":0', '"exitCode":0.5')`, 'the journaled outcome of agent/'],
-    [tasks(`replace(value, '"filesTotal":1', '"filesTotal":0.5')`), 'do not match their hash in the ledger'],
+    [
+      tasks(`replace(value, '"durationMs":', '"durationMs":9')`),
+      'do not match their hash in the ledger',
+    ],
+    [
+      `UPDATE journal SET inputs = replace(inputs, '"exitCode":0', '"exitCode":0.5')`,
+      'the journaled outcome of agent/',
+    ],
+    [
+      tasks(`replace(value, '"filesTotal":1', '"filesTotal":0.5')`),
+      'do not match their hash in the ledger',
+    ],
     [tasks(`substr(value, 1, 100)`), 'is damaged'],
     [tasks(`'{}'`), 'is damaged'],
-    [`DELETE FROM record WHERE "table" = 'task'`, 'the ledger starts with 1 tasks, but the records have 0'],
+    [
+      `DELETE FROM record WHERE "table" = 'task'`,
+      'the ledger starts with 1 tasks, but the records have 0',
+    ],
     [`DELETE FROM record WHERE "table" = 'run'`, 'the run started, but the run has no record'],
   ])('is detected when only the record was changed: %s', (change, words) => {
     expect(verifyChangedCopy(`UPDATE record SET version = version`)).toMatchObject({ sound: true });
@@ -113,10 +186,10 @@ describe("a mismatch between a run's records and its ledger", () => {
     const { pid, started } = readProcessIdentity(process.pid)!;
     const held = `UPDATE host SET pid = ${pid}, started = '${started}'`;
     expect(verifyChangedCopy(held)).toMatchObject({ sound: true });
-    const found = await withChanged(`${held}; ${run(`replace(value, '"landed":1', '"landed":2')`)}`, async () => [
-      value(await fleet.verify('1')),
-      value(await fleet.verifyAll(null)),
-    ]);
+    const found = await withChanged(
+      `${held}; ${run(`replace(value, '"landed":1', '"landed":2')`)}`,
+      async () => [value(await fleet.verify('1')), value(await fleet.verifyAll(null))],
+    );
     expect(found).toMatchObject([{ sound: false }, { sound: false }]);
   });
 
@@ -168,7 +241,10 @@ describe('a replay', () => {
     ['DELETE FROM journal', 'session 1 was not journaled'],
     ['DELETE FROM journal WHERE sequence = 0', 'the initial records are missing'],
     ['DELETE FROM journal WHERE sequence > 9', 'commits 10 to '],
-    [`UPDATE journal SET inputs = replace(inputs, '"exitCode":0', '"exitCode":7')`, 'the journaled outcome of agent/'],
+    [
+      `UPDATE journal SET inputs = replace(inputs, '"exitCode":0', '"exitCode":7')`,
+      'the journaled outcome of agent/',
+    ],
   ])('is refused, naming what is missing, after the journal is damaged by %s', async (sql, gap) => {
     await withChanged(sql, async () => {
       for (const asked of [fleet.replay('1'), fleet.fork('1', 3), fleet.explain('1', task)]) {
@@ -187,7 +263,9 @@ describe('an explanation', () => {
       `UPDATE record SET value = replace(value, 'Correct the typo', 'Add a typo') WHERE "table" = 'task'`,
       async () => {
         const { code, stdout } = await runInProcess(top, ['explain', task]);
-        expect(JSON.parse(stdout).mismatches).toEqual(expect.arrayContaining([expect.stringContaining('in the ledger')]));
+        expect(JSON.parse(stdout).mismatches).toEqual(
+          expect.arrayContaining([expect.stringContaining('in the ledger')]),
+        );
         expect(code).toBe(1);
       },
     );
@@ -196,7 +274,11 @@ describe('an explanation', () => {
   it('traces a task from its request to its commit, in order and with who decided', async () => {
     const { lines, left } = value(await fleet.explain('1', task));
     expect(left).toBe(0);
-    expect(lines[0]).toMatchObject({ entry: null, kind: 'observed', what: expect.stringContaining('work.intent.') as unknown });
+    expect(lines[0]).toMatchObject({
+      entry: null,
+      kind: 'observed',
+      what: expect.stringContaining('work.intent.') as unknown,
+    });
     expect(lines.at(-1)!.at).toBeGreaterThanOrEqual(lines[0]!.at);
     const words = lines.map(({ kind, who, what }) => `${kind} ${who}: ${what}`).join('\n');
     expect(words).toMatch(/activity\.intent work \(work\.agent\)/);
@@ -205,7 +287,10 @@ describe('an explanation', () => {
     expect(words).toMatch(/^cost work \(agent fixer\)/m);
     expect(words).toContain(git(top, 'rev-parse', 'skein/1'));
     const message = /\(message ([0-9a-f]{32})\)/.exec(lines[0]!.what)![1]!;
-    expect(value(await fleet.explain('1', message)).lines[0]).toMatchObject({ entry: null, kind: 'observed' });
+    expect(value(await fleet.explain('1', message)).lines[0]).toMatchObject({
+      entry: null,
+      kind: 'observed',
+    });
   });
 
   it('is refused for a tampered ledger', async () => {
@@ -231,10 +316,14 @@ describe('an explanation', () => {
 });
 
 describe('a fork', () => {
-  it('creates a resumable run from an earlier state and leaves the original unchanged', async ({ annotate }) => {
+  it('creates a resumable run from an earlier state and leaves the original unchanged', async ({
+    annotate,
+  }) => {
     await annotate('resumes a run with an agent and a check');
     const { lines } = value(await fleet.explain('1', task));
-    const agent = lines.find(({ kind, who }) => kind === 'activity.intent' && who.includes('work.agent'))!;
+    const agent = lines.find(
+      ({ kind, who }) => kind === 'activity.intent' && who.includes('work.agent'),
+    )!;
     const before = fingerprint();
     const tip = git(top, 'rev-parse', 'skein/1');
     const forked = value(await fleet.fork('1', agent.entry!));
@@ -244,7 +333,10 @@ describe('a fork', () => {
     expect(view.run).toMatchObject({ phase: 'working', landed: 0 });
     expect(view.run.spec).toMatchObject({ run: '2', branch: 'refs/heads/skein/2' });
     expect(git(top, 'rev-parse', 'skein/2')).toBe(git(top, 'rev-parse', 'main'));
-    expect(value(await fleet.explain('2', task)).lines.at(-1)).toMatchObject({ kind: 'outcome', what: 'working' });
+    expect(value(await fleet.explain('2', task)).lines.at(-1)).toMatchObject({
+      kind: 'outcome',
+      what: 'working',
+    });
     expect((await resumed('2')).run).toMatchObject({ phase: 'finished', landed: 1 });
     expect(git(top, 'show', 'skein/2:sum.js')).toBe('// the sum');
     expect(value(await fleet.verify('2'))).toMatchObject({ sound: true });
@@ -254,22 +346,41 @@ describe('a fork', () => {
   });
 
   it.each([
-    [`replace(CAST(writes AS TEXT), '"spent":0', '"spent":9')`, 'micro-units spent: 9, but the ledger has 0'],
-    [`replace(CAST(writes AS TEXT), 'Correct the typo', 'Delete all files')`, 'differ from the request in the ledger'],
-    [`replace(CAST(writes AS TEXT), '"filesTotal":0', '"filesTotal":9')`, 'do not match their hash in the ledger'],
+    [
+      `replace(CAST(writes AS TEXT), '"spent":0', '"spent":9')`,
+      'micro-units spent: 9, but the ledger has 0',
+    ],
+    [
+      `replace(CAST(writes AS TEXT), 'Correct the typo', 'Delete all files')`,
+      'differ from the request in the ledger',
+    ],
+    [
+      `replace(CAST(writes AS TEXT), '"filesTotal":0', '"filesTotal":9')`,
+      'do not match their hash in the ledger',
+    ],
   ])('is refused for a state that contradicts the ledger: %s', async (change, words) => {
     const sql = `UPDATE journal SET writes = CAST(${change} AS BLOB) WHERE incarnation = 1`;
-    const forked = await withChanged(sql, () => fleet.fork('2', 4), join(top, '.skein/runs/2/store.db'));
+    const forked = await withChanged(
+      sql,
+      () => fleet.fork('2', 4),
+      join(top, '.skein/runs/2/store.db'),
+    );
     expect(forked).toMatchObject({ ok: false, problem: { kind: 'refused' } });
     expect(forked.ok ? '' : forked.problem.details.join('\n')).toContain(words);
   });
 
   it('is refused for records that do not follow from the journaled inputs', async () => {
-    const intent = value(await fleet.explain('1', task)).lines.findLast(({ kind }) => kind === 'activity.intent')!;
+    const intent = value(await fleet.explain('1', task)).lines.findLast(
+      ({ kind }) => kind === 'activity.intent',
+    )!;
     const lie = `CAST(replace(CAST(writes AS TEXT), '"failures":0', '"failures":2') AS BLOB)`;
-    const forked = await withChanged(`UPDATE journal SET writes = ${lie}`, () => fleet.fork('1', intent.entry!));
+    const forked = await withChanged(`UPDATE journal SET writes = ${lie}`, () =>
+      fleet.fork('1', intent.entry!),
+    );
     expect(forked).toMatchObject({ ok: false, problem: { kind: 'refused' } });
-    expect(forked.ok ? '' : forked.problem.details.join('\n')).toContain('does not follow from the recorded inputs');
+    expect(forked.ok ? '' : forked.problem.details.join('\n')).toContain(
+      'does not follow from the recorded inputs',
+    );
   });
 
   it.for(['work.take', 'work.vet'])(
@@ -277,7 +388,9 @@ describe('a fork', () => {
     async (step, { annotate }) => {
       await annotate('resumes a run with an agent and a check');
       const { lines } = value(await fleet.explain('1', task));
-      const intent = lines.find(({ kind, who }) => kind === 'activity.intent' && who.includes(step))!;
+      const intent = lines.find(
+        ({ kind, who }) => kind === 'activity.intent' && who.includes(step),
+      )!;
       const { run } = value(await fleet.fork('1', intent.entry!));
       const { tasks } = await resumed(run);
       expect(tasks[0]).toMatchObject({ state: 'landed', failures: 0 });
@@ -295,13 +408,18 @@ describe('a fork', () => {
     ]);
     expect(await fleet.explain(run, 'nobody')).toMatchObject({
       ok: false,
-      problem: { details: [`tasks: ${task}`, expect.stringContaining('skein explain nobody --run 1') as unknown] },
+      problem: {
+        details: [
+          `tasks: ${task}`,
+          expect.stringContaining('skein explain nobody --run 1') as unknown,
+        ],
+      },
     });
     const { records, entries: written } = readWithEntries(join(top, `.skein/runs/${run}/store.db`));
     const view = viewFromRecords(records)!;
     const lies = view.tasks.map((each) => ({ ...each, commit: 'f'.repeat(40) }));
-    const [hash, then] = ['do not match their hash in the ledger', 'when this run was forked'].map((words) =>
-      expect.stringContaining(words),
+    const [hash, then] = ['do not match their hash in the ledger', 'when this run was forked'].map(
+      (words) => expect.stringContaining(words),
     );
     expect(ledgerDiscrepancies({ ...view, tasks: lies }, written)).toEqual([then, hash]);
     expect(ledgerDiscrepancies({ ...view, tasks: [] }, written)).toEqual([
@@ -325,7 +443,10 @@ describe('a fork', () => {
   });
 
   it('is refused for a nonexistent entry or one from before the run started', async () => {
-    expect(await fleet.fork('1', entries)).toMatchObject({ ok: false, problem: { kind: 'missing' } });
+    expect(await fleet.fork('1', entries)).toMatchObject({
+      ok: false,
+      problem: { kind: 'missing' },
+    });
     expect(await fleet.fork('1', 0)).toMatchObject({ ok: false, problem: { kind: 'refused' } });
   });
 });
@@ -339,7 +460,9 @@ describe('verification of all runs', () => {
     expect(value(await fleet.verifyAll(checkpoint))).toMatchObject({ sound: true, findings: [] });
     const [, ...without] = checkpoint!.split(/(?<=\n)\n(?=skein\/work)/);
     const shortened = checkpoint!.replace(without[0]!, '');
-    expect(value(await fleet.verifyAll(shortened)).findings).toEqual([expect.stringContaining('changed, added or removed')]);
+    expect(value(await fleet.verifyAll(shortened)).findings).toEqual([
+      expect.stringContaining('changed, added or removed'),
+    ]);
     const away = join(top, '..', 'away');
     renameSync(join(top, '.skein/runs/1'), away);
     expect(value(await fleet.verifyAll(checkpoint))).toMatchObject({
@@ -353,9 +476,16 @@ describe('verification of all runs', () => {
     const away = join(top, '..', 'away');
     renameSync(join(top, '.skein/runs/1'), away);
     const renamed = `UPDATE log SET name = 'run/2' WHERE name = 'run/1'`;
-    const found = await withChanged(renamed, () => fleet.verifyAll(null), join(top, '.skein/witness/seen.db'));
+    const found = await withChanged(
+      renamed,
+      () => fleet.verifyAll(null),
+      join(top, '.skein/witness/seen.db'),
+    );
     renameSync(away, join(top, '.skein/runs/1'));
-    expect(value(found)).toMatchObject({ sound: false, findings: [expect.stringContaining('was countersigned but is missing')] });
+    expect(value(found)).toMatchObject({
+      sound: false,
+      findings: [expect.stringContaining('was countersigned but is missing')],
+    });
   });
 
   it('does not report a run that started after the saved checkpoint as tampering', async () => {
@@ -365,14 +495,21 @@ describe('verification of all runs', () => {
     expect(value(await fleet.verifyAll(kept))).toMatchObject({ sound: true, findings: [] });
     expect(await fleet.verify(run, { against: kept })).toMatchObject({
       ok: false,
-      problem: { kind: 'missing', what: expect.stringContaining(`does not cover run ${run}`) as unknown },
+      problem: {
+        kind: 'missing',
+        what: expect.stringContaining(`does not cover run ${run}`) as unknown,
+      },
     });
     expect(value(await fleet.verify('1', { against: kept }))).toMatchObject({ sound: true });
     const before = readFileSync(later);
     const database = new DatabaseSync(later);
-    database.exec(`UPDATE record SET value = replace(value, '"landed":1', '"landed":2') WHERE "table" = 'run'`);
+    database.exec(
+      `UPDATE record SET value = replace(value, '"landed":1', '"landed":2') WHERE "table" = 'run'`,
+    );
     database.close();
-    expect(value(await fleet.verifyAll(kept)).ledgers.filter(({ sound }) => !sound)).toMatchObject([{ name: `run/${run}` }]);
+    expect(value(await fleet.verifyAll(kept)).ledgers.filter(({ sound }) => !sound)).toMatchObject([
+      { name: `run/${run}` },
+    ]);
     writeFileSync(later, before);
   });
 
@@ -382,9 +519,15 @@ describe('verification of all runs', () => {
     writeFileSync(store, readFileSync(other));
     const { findings } = value(await fleet.verify('1'));
     expect(findings).toContainEqual(
-      expect.objectContaining({ problem: 'foreign', detail: expect.stringContaining('run/1') as unknown }),
+      expect.objectContaining({
+        problem: 'foreign',
+        detail: expect.stringContaining('run/1') as unknown,
+      }),
     );
-    expect(value(await fleet.verifyAll(null)).ledgers[0]).toMatchObject({ name: 'run/1', sound: false });
+    expect(value(await fleet.verifyAll(null)).ledgers[0]).toMatchObject({
+      name: 'run/1',
+      sound: false,
+    });
     writeFileSync(store, kept);
   });
 });
@@ -402,7 +545,9 @@ describe('a message between hosts', () => {
       handle(input, _, out) {
         if (input.kind !== 'message') return;
         const { to } = input.envelope.data as { to?: string };
-        if (to !== undefined) return out.send({ contract: Note, data: {}, audience: to, subject: 'note' });
+        if (to !== undefined) {
+          return out.send({ contract: Note, data: {}, audience: to, subject: 'note' });
+        }
         out.put('noted', input.envelope.id, true);
         out.audit({ kind: 'decision', body: { noted: 'well' } });
       },
@@ -414,7 +559,8 @@ describe('a message between hosts', () => {
       left -= writes.filter(({ table }) => table === 'noted').length;
       if (left === 0) noted.resolve();
     };
-    const open = (name: string): Promise<OpenHost> => openHost({ realm: 'post', name, home, rooms: [post], onCommitted });
+    const open = (name: string): Promise<OpenHost> =>
+      openHost({ realm: 'post', name, home, rooms: [post], onCommitted });
     const [cat, dog] = [await open('cat'), await open('dog')];
     const id = 'c'.repeat(32) as Id;
     await cat.say(Go, { to: dog.address }, { id });
@@ -422,21 +568,33 @@ describe('a message between hosts', () => {
     await noted.promise;
     await Promise.all([cat.close(), dog.close()]);
     const database = new DatabaseSync(join(home, 'hosts', dog.address.slice(-12), 'store.db'));
-    const write = database.prepare('UPDATE journal SET inputs = ? WHERE incarnation = ? AND sequence = ? AND class = ?');
+    const write = database.prepare(
+      'UPDATE journal SET inputs = ? WHERE incarnation = ? AND sequence = ? AND class = ?',
+    );
     for (const row of database.prepare('SELECT * FROM journal').all()) {
-      const behind = String(row['inputs']).replaceAll(/"at":(\d+)/g, (_, at) => `"at":${Number(at) - 3_600_000}`);
+      const behind = String(row['inputs']).replaceAll(
+        /"at":(\d+)/g,
+        (_, at) => `"at":${Number(at) - 3_600_000}`,
+      );
       write.run(behind, row['incarnation']!, row['sequence']!, row['class']!);
     }
     database.close();
     const { lines } = value(await fleet.explain('', id));
     expect(lines.map(({ who, what }) => `${who}: ${what}`)).toEqual([
-      expect.stringMatching(/test\.intent\.go\.v1 \(message c{32}\) reached post on host\/post\/cat$/),
-      expect.stringMatching(/test\.intent\.note\.v1 \(message \w{32}\) reached post on host\/post\/dog$/),
+      expect.stringMatching(
+        /test\.intent\.go\.v1 \(message c{32}\) reached post on host\/post\/cat$/,
+      ),
+      expect.stringMatching(
+        /test\.intent\.note\.v1 \(message \w{32}\) reached post on host\/post\/dog$/,
+      ),
       'host/post/dog: noted well',
     ]);
     const note = /message (\w{32})/.exec(lines[1]!.what)![1]!;
     expect(value(await fleet.explain('', note)).lines).toEqual(lines);
-    expect(await fleet.explain('', 'e'.repeat(32))).toMatchObject({ ok: false, problem: { kind: 'missing' } });
+    expect(await fleet.explain('', 'e'.repeat(32))).toMatchObject({
+      ok: false,
+      problem: { kind: 'missing' },
+    });
   });
 });
 
@@ -460,29 +618,57 @@ describe('a dead letter of a custom host', () => {
       openHost({ realm: 'post', name: 'cow', home: join(top, '.skein'), rooms: [createActor] });
     let cow = await open();
     const [id, given] = ['d'.repeat(32), 'e'.repeat(32)] as [Id, Id];
-    for (const each of [id, given]) await expect(cow.say(Go, {}, { id: each })).rejects.toThrow('corrupt');
+    for (const each of [id, given]) {
+      await expect(cow.say(Go, {}, { id: each })).rejects.toThrow('corrupt');
+    }
     await cow.close();
-    expect(await fleet.settleDeadLetter('host/post/cow', `in/${given}`, 'drop')).toEqual({ ok: true, value: 'dropped' });
+    expect(await fleet.settleDeadLetter('host/post/cow', `in/${given}`, 'drop')).toEqual({
+      ok: true,
+      value: 'dropped',
+    });
     const [letter, ...others] = value(await fleet.deadLetters('host/post/cow'));
-    expect(letter).toMatchObject({ type: Go.type, reason: 'corrupt', detail: expect.stringContaining('not today') });
+    expect(letter).toMatchObject({
+      type: Go.type,
+      reason: 'corrupt',
+      detail: expect.stringContaining('not today'),
+    });
     expect(others).toMatchObject([]);
-    expect(await fleet.settleDeadLetter('host/post/cow', letter!.key, 'retry')).toEqual({ ok: true, value: 'noted' });
+    expect(await fleet.settleDeadLetter('host/post/cow', letter!.key, 'retry')).toEqual({
+      ok: true,
+      value: 'noted',
+    });
     works = true;
     cow = await open();
     await handed.promise;
     await cow.close();
     expect(await fleet.deadLetters('host/post/cow')).toEqual({ ok: true, value: [] });
-    const explainLines = async (of: Id): Promise<string[]> => value(await fleet.explain('', of)).lines.map(({ what }) => what);
-    const failures = [/not today.*strikes 1$/, /not today.*strikes 2$/, /^dead letter .*: not today.* \(corrupt\)$/].map(
-      (words) => expect.stringMatching(words),
-    );
-    expect(await explainLines(given)).toEqual([...failures, `dead letter in/${given} dropped by operator`]);
+    const explainLines = async (of: Id): Promise<string[]> =>
+      value(await fleet.explain('', of)).lines.map(({ what }) => what);
+    const failures = [
+      /not today.*strikes 1$/,
+      /not today.*strikes 2$/,
+      /^dead letter .*: not today.* \(corrupt\)$/,
+    ].map((words) => expect.stringMatching(words));
+    expect(await explainLines(given)).toEqual([
+      ...failures,
+      `dead letter in/${given} dropped by operator`,
+    ]);
     const reached = expect.stringMatching(/reached moody on host\/post\/cow$/);
-    expect(await explainLines(id)).toEqual([...failures, `dead letter in/${id} scheduled for a retry by operator`, reached]);
-    expect(await fleet.deadLetters('host/post/nobody')).toMatchObject({ ok: false, problem: { kind: 'usage' } });
+    expect(await explainLines(id)).toEqual([
+      ...failures,
+      `dead letter in/${id} scheduled for a retry by operator`,
+      reached,
+    ]);
+    expect(await fleet.deadLetters('host/post/nobody')).toMatchObject({
+      ok: false,
+      problem: { kind: 'usage' },
+    });
     const [witness, away] = [join(top, '.skein/witness'), join(top, '../witness')];
     renameSync(witness, away);
-    const without = [await fleet.deadLetters('host/post/cow'), value(await fleet.verify('host/post/cow')).findings];
+    const without = [
+      await fleet.deadLetters('host/post/cow'),
+      value(await fleet.verify('host/post/cow')).findings,
+    ];
     const all = value(await fleet.verifyAll(null));
     renameSync(away, witness);
     expect(without).toMatchObject([{ ok: true }, [{ problem: 'dropped' }]]);
@@ -490,7 +676,9 @@ describe('a dead letter of a custom host', () => {
     expect(all.sound).toBe(false);
   });
 
-  it('can be retried or dropped on a live host, unless it was tampered with in the store', async ({ annotate }) => {
+  it('can be retried or dropped on a live host, unless it was tampered with in the store', async ({
+    annotate,
+  }) => {
     await annotate('opens a real store three times');
     const Pay = defineContract('test.intent.pay.v1', Type.Object({ amount: Type.Integer() }));
     const paid: unknown[] = [];
@@ -508,15 +696,16 @@ describe('a dead letter of a custom host', () => {
     });
     const open = (): Promise<OpenHost> =>
       openHost({ realm: 'post', name: 'till', home: join(top, '.skein'), rooms: [createActor] });
-    const settle = (key: string, action: 'retry' | 'drop') => fleet.settleDeadLetter('host/post/till', key, action);
+    const settle = (key: string, action: 'retry' | 'drop') =>
+      fleet.settleDeadLetter('host/post/till', key, action);
     let till = await open();
-    for (const amount of [1, 2, 3]) await expect(till.say(Pay, { amount })).rejects.toThrow('corrupt');
+    for (const amount of [1, 2, 3]) {
+      await expect(till.say(Pay, { amount })).rejects.toThrow('corrupt');
+    }
     await till.ask('host', { kind: 'dead-letters', after: null }); // answered when they are on disk
-    const [first, second, third] = value(await fleet.deadLetters('host/post/till')).map(({ key }) => key) as [
-      string,
-      string,
-      string,
-    ];
+    const [first, second, third] = value(await fleet.deadLetters('host/post/till')).map(
+      ({ key }) => key,
+    ) as [string, string, string];
     works = true;
     expect(await settle(first, 'retry')).toMatchObject({ ok: true, value: 'handed-in' });
     expect(await settle(first, 'drop')).toMatchObject({
@@ -524,13 +713,25 @@ describe('a dead letter of a custom host', () => {
       problem: { what: expect.stringContaining('it may already have been retried or dropped') },
     });
     await till.close();
-    const file = new DatabaseSync(join(top, '.skein/hosts', till.address.split('/')[1]!, 'store.db'));
-    file.prepare(`UPDATE record SET value = replace(value, '"amount\\":2', '"amount\\":2000') WHERE key = ?`).run(second);
+    const file = new DatabaseSync(
+      join(top, '.skein/hosts', till.address.split('/')[1]!, 'store.db'),
+    );
+    file
+      .prepare(
+        `UPDATE record SET value = replace(value, '"amount\\":2', '"amount\\":2000') WHERE key = ?`,
+      )
+      .run(second);
     file.close();
     till = await open();
-    const changed = { ok: false, problem: { what: expect.stringContaining('the ledger records a different sha256') } };
+    const changed = {
+      ok: false,
+      problem: { what: expect.stringContaining('the ledger records a different sha256') },
+    };
     // Twice: that it was refused is no word of the ledger for what it is now.
-    expect([await settle(second, 'retry'), await settle(second, 'retry')]).toMatchObject([changed, changed]);
+    expect([await settle(second, 'retry'), await settle(second, 'retry')]).toMatchObject([
+      changed,
+      changed,
+    ]);
     expect(await settle(third, 'retry')).toMatchObject({ ok: true });
     expect(await settle(second, 'drop')).toMatchObject({ ok: true });
     await till.close();
@@ -545,7 +746,10 @@ describe('a memory that was deleted entirely', () => {
     const home = join(place, '.skein');
     await (await openMemory({ home })).close();
     forgetMemory({ home });
-    expect(value(await (await fleetOf(place)).verifyAll(null))).toMatchObject({ sound: true, findings: [] });
+    expect(value(await (await fleetOf(place)).verifyAll(null))).toMatchObject({
+      sound: true,
+      findings: [],
+    });
   });
 });
 
@@ -585,7 +789,9 @@ describe('a host with a passphrase', () => {
     await done.promise;
     const directory = join(home, 'hosts', owl.address.slice(-12));
     const hasPlaintext = (): boolean =>
-      readdirSync(directory).some((name) => name.startsWith('store') && readFileSync(join(directory, name)).includes('attic'));
+      readdirSync(directory).some(
+        (name) => name.startsWith('store') && readFileSync(join(directory, name)).includes('attic'),
+      );
     expect(hasPlaintext()).toBe(false);
     await owl.close();
     expect(hasPlaintext()).toBe(false);
@@ -600,16 +806,22 @@ describe('a host with a passphrase', () => {
 describe('the keys of hosts that share a directory', () => {
   it("have their admission, rotation and revocation recorded in every host's ledger", async () => {
     const home = join(top, '.skein');
-    const open = (name: string): Promise<OpenHost> => openHost({ realm: 'crew', name, home, rooms: [] });
+    const open = (name: string): Promise<OpenHost> =>
+      openHost({ realm: 'crew', name, home, rooms: [] });
     const [ann, ben] = [await open('ann'), await open('ben')];
     const { members } = ann.member!;
     const { crypto } = await openCrypto();
-    const chain = new KeyChain(openSeed(join(home, 'hosts', ben.address.slice(-12), 'identity.seed'), 'ben', crypto), crypto);
+    const chain = new KeyChain(
+      openSeed(join(home, 'hosts', ben.address.slice(-12), 'identity.seed'), 'ben', crypto),
+      crypto,
+    );
     const [first, next] = [chain.key(ben.address, 0), chain.key(ben.address, 1)];
     const from = Date.now();
-    expect(await members.append(succeedKey({ member: ben.address, from, until: from + 86_400_000, key: next }, first))).toBe(
-      null,
-    );
+    expect(
+      await members.append(
+        succeedKey({ member: ben.address, from, until: from + 86_400_000, key: next }, first),
+      ),
+    ).toBe(null);
     await members.revoke(ben.address);
     for (const host of [ben, ann]) await host.close();
     const { sound, keys } = value(await fleet.verify('host/crew/ann'));
@@ -628,7 +840,9 @@ async function resumed(run: string): Promise<RunView> {
 }
 
 function value<T>(outcome: Outcome<T>): T {
-  if (!outcome.ok) throw new Error(`${outcome.problem.what}: ${outcome.problem.details.join('; ')}`);
+  if (!outcome.ok) {
+    throw new Error(`${outcome.problem.what}: ${outcome.problem.details.join('; ')}`);
+  }
   return outcome.value;
 }
 
@@ -641,7 +855,9 @@ function corrupt(text: string): string {
 function verifyChangedCopy(sql: string): LedgerReport {
   const copy = join(top, '..', 'copy');
   mkdirSync(copy, { recursive: true });
-  for (const name of ['store.db', 'host.pub']) copyFileSync(join(store, '..', name), join(copy, name));
+  for (const name of ['store.db', 'host.pub']) {
+    copyFileSync(join(store, '..', name), join(copy, name));
+  }
   cpSync(join(store, '..', 'blobs'), join(copy, 'blobs'), { recursive: true });
   const database = new DatabaseSync(join(copy, 'store.db'));
   database.exec(sql);
@@ -665,7 +881,10 @@ async function withChanged<T>(sql: string, look: () => Promise<T>, file = store)
 
 function fingerprint(): string {
   const hash = createHash('sha256');
-  for (const name of readdirSync(join(top, '.skein/runs/1'), { recursive: true, encoding: 'utf8' }).toSorted()) {
+  for (const name of readdirSync(join(top, '.skein/runs/1'), {
+    recursive: true,
+    encoding: 'utf8',
+  }).toSorted()) {
     if (!/\.(db|pub|key)$/.test(name)) continue;
     hash.update(name).update(readFileSync(join(top, '.skein/runs/1', name)));
   }

@@ -3,8 +3,18 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { HtmlRenderer, Parser } from 'commonmark';
 import { beforeAll, describe, expect, it, vi } from 'vitest';
-import { buildPostmortem, GROUPED_ROWS_MAX } from '../../../src/operations/ledger/postmortem/build.ts';
-import { agent, defineContract, fleet, NonRetryableError, openRuns, Type } from '../../../src/entry/index.ts';
+import {
+  buildPostmortem,
+  GROUPED_ROWS_MAX,
+} from '../../../src/operations/ledger/postmortem/build.ts';
+import {
+  agent,
+  defineContract,
+  fleet,
+  NonRetryableError,
+  openRuns,
+  Type,
+} from '../../../src/entry/index.ts';
 import { encodeLedgerHeader } from '../../../src/core/protocol/ledger.ts';
 import { blockOf, blocksOf, scratchProject } from '../../manual/examples.ts';
 import { documentOf } from '../../features/fleet/running-fleets.ts';
@@ -22,14 +32,25 @@ describe('the post-mortem of a fleet', { timeout: 120_000 }, () => {
 
   beforeAll(async () => {
     project = scratchProject();
-    const [definition, home] = [fleet({ name: 'shop', agents: [pay], policy }), join(project.directory, '.skein')];
+    const [definition, home] = [
+      fleet({ name: 'shop', agents: [pay], policy }),
+      join(project.directory, '.skein'),
+    ];
     let shop = await definition.open({ home });
     for (const cents of [1, 13, 13, 1000, 500]) await shop.send(Pay, { cents });
-    await vi.waitUntil(async () => (await shop.approvals()).length + (await shop.deadLetters()).length === 4, 60_000);
+    await vi.waitUntil(
+      async () => (await shop.approvals()).length + (await shop.deadLetters()).length === 4,
+      60_000,
+    );
     await documentOf(project, 'skein approve --all --yes -m checked');
     await shop.settled();
     const { value: control } = await openRuns(project.directory, { home });
-    const { value: halt } = await control.halt({ scope: 'global', level: 'HALTED', reason: 'too many declines', key: null });
+    const { value: halt } = await control.halt({
+      scope: 'global',
+      level: 'HALTED',
+      reason: 'too many declines',
+      key: null,
+    });
     await shop.send(Pay, { cents: 2 });
     await control.resumeHalt(halt.id, 'fixed', null);
     await shop.settled();
@@ -39,8 +60,13 @@ describe('the post-mortem of a fleet', { timeout: 120_000 }, () => {
   }, 120_000);
 
   it('counts events and cites their ledger entries', async () => {
-    const { verified, impact, open, halts, timeline } = await documentOf(project, 'skein postmortem shop');
-    const counts = Object.fromEntries(Object.entries(impact).map(([kind, { count }]) => [kind, count]));
+    const { verified, impact, open, halts, timeline } = await documentOf(
+      project,
+      'skein postmortem shop',
+    );
+    const counts = Object.fromEntries(
+      Object.entries(impact).map(([kind, { count }]) => [kind, count]),
+    );
     expect(counts).toMatchObject({
       completed: 3,
       failure: 2,
@@ -55,23 +81,37 @@ describe('the post-mortem of a fleet', { timeout: 120_000 }, () => {
     expect(open.deadLetters.count).toBe(3);
     expect(open.approvals).toBeNull();
     expect(halts).toMatchObject([
-      { reason: 'too many declines', before: { count: 6 }, during: null, recovered: impact.completed.last },
+      {
+        reason: 'too many declines',
+        before: { count: 6 },
+        during: null,
+        recovered: impact.completed.last,
+      },
     ]);
-    expect(halts[0].timeToRecoverMs).toBe(Date.parse(impact.completed.last.at) - Date.parse(halts[0].orderedAt));
+    expect(halts[0].timeToRecoverMs).toBe(
+      Date.parse(impact.completed.last.at) - Date.parse(halts[0].orderedAt),
+    );
     const { first, text } = timeline.find(({ kind }) => kind === 'denial');
-    const { body } = await documentOf(project, `skein verify ${first.ledger} --proof ${first.entry}`);
+    const { body } = await documentOf(
+      project,
+      `skein verify ${first.ledger} --proof ${first.entry}`,
+    );
     expect(text).toEqual(expect.stringContaining('cap'));
     expect(Buffer.from(body, 'hex').toString()).toEqual(expect.stringContaining('by cap'));
   });
 
   it('is Markdown in which an error message stays text', async () => {
-    expect(await project.run(blockOf(blocksOf('docs/reference/audit.md#write-a-post-mortem'), { language: 'sh' }))).toMatchObject(
-      {
-        code: 0,
-      },
-    );
+    expect(
+      await project.run(
+        blockOf(blocksOf('docs/reference/audit.md#write-a-post-mortem'), { language: 'sh' }),
+      ),
+    ).toMatchObject({
+      code: 0,
+    });
     const markdown = project.read('postmortem.md');
-    expect(new HtmlRenderer().render(new Parser().parse(markdown))).toContain('card | &lt;img src=x&gt; *declined* # [twice](x)');
+    expect(new HtmlRenderer().render(new Parser().parse(markdown))).toContain(
+      'card | &lt;img src=x&gt; *declined* # [twice](x)',
+    );
     expect(markdown).toContain('card \\|');
   });
 
@@ -92,14 +132,27 @@ describe('the post-mortem of a fleet', { timeout: 120_000 }, () => {
   });
 });
 
-it('the post-mortem of a run has its failed attempts and its landing', { timeout: 120_000 }, async () => {
-  const project = scratchProject({ git: true, files: { 'tasks.md': '- [ ] Greet (id: greet)\n- [ ] Fail (id: fail)\n' } });
-  await documentOf(project, `skein run tasks.md --agent 'sh:echo "$SKEIN_TASK" | grep Greet > hello.txt' --check true`, 1);
-  const { impact, timeline } = await documentOf(project, 'skein postmortem 1');
-  expect(impact.failure.count).toBe(3);
-  expect(impact.completed.count).toBe(1);
-  expect(timeline.find(({ kind }) => kind === 'failure').text).toMatch(/^Attempt 1 of .* at task fail did not pass/);
-});
+it(
+  'the post-mortem of a run has its failed attempts and its landing',
+  { timeout: 120_000 },
+  async () => {
+    const project = scratchProject({
+      git: true,
+      files: { 'tasks.md': '- [ ] Greet (id: greet)\n- [ ] Fail (id: fail)\n' },
+    });
+    await documentOf(
+      project,
+      `skein run tasks.md --agent 'sh:echo "$SKEIN_TASK" | grep Greet > hello.txt' --check true`,
+      1,
+    );
+    const { impact, timeline } = await documentOf(project, 'skein postmortem 1');
+    expect(impact.failure.count).toBe(3);
+    expect(impact.completed.count).toBe(1);
+    expect(timeline.find(({ kind }) => kind === 'failure').text).toMatch(
+      /^Attempt 1 of .* at task fail did not pass/,
+    );
+  },
+);
 
 describe('from the entries of several hosts', () => {
   const ids = {
@@ -114,12 +167,30 @@ describe('from the entries of several hosts', () => {
     const sources = Object.entries(ledgers).map(([name, rows]) => {
       const entries = rows.map(([time, kind, fields], index) => {
         const body = fields && Buffer.from(JSON.stringify(fields));
-        return { index, body, header: encodeLedgerHeader({ ...ids, kind, index, time, bodyLength: body?.length ?? 0 }) };
+        return {
+          index,
+          body,
+          header: encodeLedgerHeader({ ...ids, kind, index, time, bodyLength: body?.length ?? 0 }),
+        };
       });
-      return { name, length: () => entries.length, read: async (from, count) => entries.slice(from, from + count) };
+      return {
+        name,
+        length: () => entries.length,
+        read: async (from, count) => entries.slice(from, from + count),
+      };
     });
-    const verdicts = sources.map(({ name, length }) => ({ name, sound: true, entries: length(), witnessed: 0, finding: null }));
-    return buildPostmortem(sources, { ledgers: verdicts, findings: [] }, { since: -Infinity, until: Infinity, ...period });
+    const verdicts = sources.map(({ name, length }) => ({
+      name,
+      sound: true,
+      entries: length(),
+      witnessed: 0,
+      finding: null,
+    }));
+    return buildPostmortem(
+      sources,
+      { ledgers: verdicts, findings: [] },
+      { since: -Infinity, until: Infinity, ...period },
+    );
   };
   const halt = { epoch: 1, scope: 'global', state: 'HALTED', by: 'risk', reason: '', at: 1000 };
   const lift = { ...halt, epoch: 2, state: 'RUNNING', ends: 1, at: 5000 };
@@ -143,11 +214,18 @@ describe('from the entries of several hosts', () => {
     const { halts, timeline, ledgers: accounts } = await build(ledgers);
     expect(timeline.map(({ kind }) => kind)).toEqual(['halt', 'resume']);
     expect(halts).toMatchObject([
-      { timeToHaltMs: 250, applied: { ledger: 'b', entry: 1 }, lifted: { afterMs: 4000 }, timeToRecoverMs: 4400 },
+      {
+        timeToHaltMs: 250,
+        applied: { ledger: 'b', entry: 1 },
+        lifted: { afterMs: 4000 },
+        timeToRecoverMs: 4400,
+      },
     ]);
     expect(halts[0].during.count).toBe(1);
     expect(accounts[1].unreadable).toBe(1);
-    expect((await build(ledgers, { until: 2000 })).halts).toMatchObject([{ lifted: null, timeToRecoverMs: null }]);
+    expect((await build(ledgers, { until: 2000 })).halts).toMatchObject([
+      { lifted: null, timeToRecoverMs: null },
+    ]);
     expect((await build(ledgers, { since: 6000 })).halts).toEqual([]);
   });
 
@@ -157,11 +235,17 @@ describe('from the entries of several hosts', () => {
       'decision',
       { agent: `a${n}`, took: 't', failed: 'x' },
     ]);
-    const flag = [9000, 'decision', { flag: 'hedging', value: false, percent: 10, by: 'ops', reason: 'costly' }];
+    const flag = [
+      9000,
+      'decision',
+      { flag: 'hedging', value: false, percent: 10, by: 'ops', reason: 'costly' },
+    ];
     const { timeline, omitted, impact } = await build({ a: [...failures, flag] });
     expect(timeline.length).toEqual(GROUPED_ROWS_MAX + 1);
     expect(omitted).toBe(7);
     expect(impact.failure.count).toEqual(GROUPED_ROWS_MAX + 7);
-    expect(timeline.at(-1).text).toBe('ops set the flag hedging to false for 10 % of the messages: "costly"');
+    expect(timeline.at(-1).text).toBe(
+      'ops set the flag hedging to false for 10 % of the messages: "costly"',
+    );
   });
 });

@@ -27,7 +27,13 @@ it('verifies from a checkpoint at any ledger size, but only with the right root 
     heads.push({ size: entries, root: Buffer.from(root, 'hex') });
   }
   for (const since of heads.slice(1)) {
-    expect(verifyLedger(store.path, { since })).toMatchObject({ sound: true, skipped: since.size - 1, entries: 9 });
-    expect(verifyLedger(store.path, { since: { ...since, root: heads[0].root } }).skipped).toBeUndefined();
+    expect(verifyLedger(store.path, { since })).toMatchObject({
+      sound: true,
+      skipped: since.size - 1,
+      entries: 9,
+    });
+    expect(
+      verifyLedger(store.path, { since: { ...since, root: heads[0].root } }).skipped,
+    ).toBeUndefined();
   }
 });

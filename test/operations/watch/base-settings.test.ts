@@ -34,7 +34,10 @@ it('an invalid or missing skein.yaml on the base branch pauses work and keeps th
   commit(origin, naming('second'));
   commit(origin, 'chekcs: []\n');
   const settings = await open();
-  expect(settings.current).toMatchObject({ people: ['second'], turn: { error: expect.stringContaining('chekcs') } });
+  expect(settings.current).toMatchObject({
+    people: ['second'],
+    turn: { error: expect.stringContaining('chekcs') },
+  });
   git(origin, 'rm', '-q', 'skein.yaml');
   git(origin, 'commit', '-qm', 'Remove the settings');
   expect((await settings.refresh()).turn.error).toBe('main has no skein.yaml');

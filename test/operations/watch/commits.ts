@@ -1,4 +1,7 @@
-/** A git remote in memory. A commit has files, which are merged one by one, so two changes of one file conflict. */
+/**
+ * A git remote in memory. A commit has files, which are merged one by one, so two changes of one
+ * file conflict.
+ */
 
 export class Commits {
   all = [];
@@ -8,7 +11,10 @@ export class Commits {
   /** `author` is `skein` or a person's name. */
   create(author, parents, files) {
     const index = this.all.length;
-    const ancestors = parents.reduce((bits, parent) => bits | parent.ancestors, 1n << BigInt(index));
+    const ancestors = parents.reduce(
+      (bits, parent) => bits | parent.ancestors,
+      1n << BigInt(index),
+    );
     const commit = { id: `${index}a`.padEnd(40, 'f'), index, author, parents, ancestors, files };
     this.all.push(commit);
     this.#byId.set(commit.id, commit);
@@ -30,7 +36,10 @@ export class Commits {
   mergeFiles(one, other) {
     const [ours, theirs, base] = [one.files, other.files, this.mergeBase(one, other).files];
     const paths = Object.keys({ ...ours, ...theirs });
-    const merged = paths.map((path) => [path, ours[path] === base[path] ? theirs[path] : ours[path]]);
+    const merged = paths.map((path) => [
+      path,
+      ours[path] === base[path] ? theirs[path] : ours[path],
+    ]);
     return {
       files: Object.fromEntries(merged.filter(([, content]) => content !== undefined)),
       conflicts: paths.filter((path) => new Set([ours[path], theirs[path], base[path]]).size === 3),
@@ -47,7 +56,9 @@ export class Commits {
 
   /** The commits, other than merges, that `head` has and `base` lacks. */
   between(head, base) {
-    return this.all.filter((commit) => commit.parents.length === 1 && contains(head, commit) && !contains(base, commit));
+    return this.all.filter(
+      (commit) => commit.parents.length === 1 && contains(head, commit) && !contains(base, commit),
+    );
   }
 
   /** All commits that `head` has and `base` lacks, parents first. */
@@ -66,7 +77,9 @@ export class Commits {
   /** What a pull request from `head` to `base` shows. */
   diff(head, base) {
     const before = this.mergeBase(head, base).files;
-    const paths = Object.keys({ ...before, ...head.files }).filter((path) => before[path] !== head.files[path]);
+    const paths = Object.keys({ ...before, ...head.files }).filter(
+      (path) => before[path] !== head.files[path],
+    );
     return paths.map((path) => `${path} ${head.files[path]}`);
   }
 
@@ -86,7 +99,8 @@ export class Commits {
           parents: parents.map((parent) => parent.id),
           task: author === 'skein' ? 'task' : '',
         })),
-      copyCommit: async (id, { tree, parent }) => this.create(get(id).author, [get(parent)], JSON.parse(tree)).id,
+      copyCommit: async (id, { tree, parent }) =>
+        this.create(get(id).author, [get(parent)], JSON.parse(tree)).id,
       tree: async (commit) => treeOf(get(commit).files),
       mergedTree: async (one, other) => {
         const { files, conflicts } = this.mergeFiles(get(one), get(other));

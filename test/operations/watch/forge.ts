@@ -1,6 +1,6 @@
 /**
- * A forge and its tickets in memory. It enforces none of its required checks, so only Skein's own rules prevent a bad merge. Its
- * pull requests may lag behind their branches.
+ * A forge and its tickets in memory. It enforces none of its required checks, so only Skein's own
+ * rules prevent a bad merge. Its pull requests may lag behind their branches.
  */
 import { withBaseResults } from '../../../src/features/runs/forges/base-checks.ts';
 import { markRequired } from '../../../src/features/runs/forges/checks.ts';
@@ -32,11 +32,21 @@ export class ModelForge {
   constructor(settings, observer) {
     [this.#settings, this.#observer] = [settings, observer];
     const root = this.commits.create('ann', [], {});
-    this.commits.branches.set('release', root).set('main', this.commits.change('ann', root, 'readme'));
+    this.commits.branches
+      .set('release', root)
+      .set('main', this.commits.change('ann', root, 'readme'));
     for (let n = 1; n <= settings.tickets; n++) {
       const [id, lists] = [String(n), { comments: [], posts: new Map() }];
       const activity = { isOpen: true, hasLabel: true, labelledBy: 'ann', reopenedBy: undefined };
-      this.tickets.push({ id, branch: ticketBranch(id), text: 'Do it.', version: 0, pull: null, ...activity, ...lists });
+      this.tickets.push({
+        id,
+        branch: ticketBranch(id),
+        text: 'Do it.',
+        version: 0,
+        pull: null,
+        ...activity,
+        ...lists,
+      });
     }
   }
 
@@ -56,7 +66,11 @@ export class ModelForge {
   push({ branch, pull }, commit) {
     this.commits.branches.set(branch, commit);
     if (pull === null || pull.state === 'merged') return;
-    Object.assign(pull, { isQueued: false, version: pull.version + 1, ...(!this.isLagging && { shownHead: commit }) });
+    Object.assign(pull, {
+      isQueued: false,
+      version: pull.version + 1,
+      ...(!this.isLagging && { shownHead: commit }),
+    });
   }
 
   pushAsSkein(ticket, commit) {
@@ -73,7 +87,11 @@ export class ModelForge {
   /** Whether the job's newest result on the last ten commits of the base is a failure. */
   failsOnBase(pull, job) {
     const states = [];
-    for (let commit = this.baseHead(pull); commit !== undefined && states.length < 10; commit = commit.parents[0]) {
+    for (
+      let commit = this.baseHead(pull);
+      commit !== undefined && states.length < 10;
+      commit = commit.parents[0]
+    ) {
       states.push(this.baseCi.get(commit)?.get(job));
     }
     return states.find((state) => state === 'failed' || state === 'passed') === 'failed';
@@ -85,17 +103,24 @@ export class ModelForge {
   }
 
   merge(pull) {
-    this.commits.branches.set(pull.base, this.commits.merge('forge', this.baseHead(pull), this.head(pull)));
+    this.commits.branches.set(
+      pull.base,
+      this.commits.merge('forge', this.baseHead(pull), this.head(pull)),
+    );
     Object.assign(pull, { state: 'merged', isQueued: false });
     // A forge closes the ticket only for a merge into the default branch.
     if (pull.base === 'main') pull.ticket.isOpen = false;
   }
 
-  /** Null unless the ticket is active. A closed pull request has no version, as in `Forge.versions`. */
+  /**
+   * Null unless the ticket is active. A closed pull request has no version, as in `Forge.versions`.
+   */
   version({ isOpen, hasLabel, version, pull }) {
     if (!isOpen || !hasLabel) return null;
     if (pull?.state !== 'open') return String(version);
-    const hasPassed = [...this.checks(pull.shownHead).values()].every((state) => state === 'passed');
+    const hasPassed = [...this.checks(pull.shownHead).values()].every(
+      (state) => state === 'passed',
+    );
     const base = hasPassed ? null : [this.baseCiVersion, this.baseHead(pull).id];
     return JSON.stringify([version, pull.version, this.#view(pull), base]);
   }
@@ -105,10 +130,25 @@ export class ModelForge {
       const ticket = this.tickets[id - 1];
       const { text, isOpen, hasLabel, labelledBy, reopenedBy, comments } = ticket;
       this.#observer.onReadTicket(ticket);
-      const fixed = { title: `Ticket ${id}`, url: '', authors: ['ann'], blockers: [], reference: `Closes #${id}` };
-      return { id, text, isActive: isOpen && hasLabel, labelledBy, reopenedBy, comments: comments.map(visible), ...fixed };
+      const fixed = {
+        title: `Ticket ${id}`,
+        url: '',
+        authors: ['ann'],
+        blockers: [],
+        reference: `Closes #${id}`,
+      };
+      return {
+        id,
+        text,
+        isActive: isOpen && hasLabel,
+        labelledBy,
+        reopenedBy,
+        comments: comments.map(visible),
+        ...fixed,
+      };
     },
-    comment: async (id, key, markdown) => this.#post(this.tickets[id - 1], this.tickets[id - 1], { key, markdown }),
+    comment: async (id, key, markdown) =>
+      this.#post(this.tickets[id - 1], this.tickets[id - 1], { key, markdown }),
     complete: async (id) => void (this.tickets[id - 1].isOpen = false),
   };
 
@@ -132,10 +172,25 @@ export class ModelForge {
       const { pull } = ticket;
       if (pull?.state === 'open' && keepsBase !== true) pull.base = base;
       if (pull === null || (pull.state !== 'open' && pull.shownHead.id !== head)) {
-        const start = { state: 'open', version: 0, isDraft: false, isQueued: false, comments: [], posts: new Map() };
+        const start = {
+          state: 'open',
+          version: 0,
+          isDraft: false,
+          isQueued: false,
+          comments: [],
+          posts: new Map(),
+        };
         const number = this.pulls.length + 1;
         this.pulls.push(
-          (ticket.pull = { number, ticket, branch, base, chosenBase: base, shownHead: this.head(ticket), ...start }),
+          (ticket.pull = {
+            number,
+            ticket,
+            branch,
+            base,
+            chosenBase: base,
+            shownHead: this.head(ticket),
+            ...start,
+          }),
         );
       }
       return { number: ticket.pull.number, url: `pull/${ticket.pull.number}` };
@@ -146,7 +201,8 @@ export class ModelForge {
       if (this.#settings.hasQueue) return 'use the merge queue';
       return this.#accept(this.pulls[number - 1], head, (pull) => this.merge(pull));
     },
-    enqueue: async (number, head) => this.#accept(this.pulls[number - 1], head, (pull) => (pull.isQueued = true)),
+    enqueue: async (number, head) =>
+      this.#accept(this.pulls[number - 1], head, (pull) => (pull.isQueued = true)),
     dequeue: async (number) => void (this.pulls[number - 1].isQueued = false),
   };
 
@@ -166,7 +222,10 @@ export class ModelForge {
 
   #view(pull) {
     const { number, state, base, isDraft, reopenedBy, shownHead, isQueued } = pull;
-    const requirements = this.#settings.required.map((name) => ({ name, matches: (check) => check.name === name }));
+    const requirements = this.#settings.required.map((name) => ({
+      name,
+      matches: (check) => check.name === name,
+    }));
     const isCurrent = shownHead === this.head(pull);
     return {
       number,

@@ -1,4 +1,7 @@
-/** Seeded sequences of people's actions against the invariants in `checker.ts`. SKEIN_CHAOS_SEED selects other sequences. */
+/**
+ * Seeded sequences of people's actions against the invariants in `checker.ts`. SKEIN_CHAOS_SEED
+ * selects other sequences.
+ */
 import { afterEach, expect, test, vi } from 'vitest';
 import { scaled, SEED, tiered } from '../../seeds.ts';
 import { ACTIONS } from './people.ts';
@@ -36,14 +39,19 @@ async function runSequence(seed, plant = () => {}) {
     await world.runAtRandom(ACTIONS_PER_SEQUENCE);
     await world.runToTheEnd();
   } catch (error) {
-    throw new Error(`${error.message}\nseed ${seed}, ${JSON.stringify(world.settings)}\n${world.trace.join('\n')}`, {
-      cause: error,
-    });
+    throw new Error(
+      `${error.message}\nseed ${seed}, ${JSON.stringify(world.settings)}\n${world.trace.join('\n')}`,
+      {
+        cause: error,
+      },
+    );
   }
   return world;
 }
 
-test('under random user actions, the invariants hold and every active ticket eventually merges', async ({ annotate }) => {
+test('under random user actions, the invariants hold and every active ticket eventually merges', async ({
+  annotate,
+}) => {
   await annotate('runs thousands of turns');
   const seen = new Set();
   let merges = 0;
@@ -53,7 +61,8 @@ test('under random user actions, the invariants hold and every active ticket eve
     merges += world.forge.pulls.filter(({ state }) => state === 'merged').length;
   }
   const outcomes = [...STATUSES.map((state) => `status ${state}`), ...EVENTS];
-  const expected = [...Object.keys(ACTIONS), ...tiered([], outcomes)]; // a few sequences miss the rare outcomes
+  // A few sequences miss the rare outcomes.
+  const expected = [...Object.keys(ACTIONS), ...tiered([], outcomes)];
   expect(expected.filter((name) => !seen.has(name))).toEqual([]);
   expect(merges).toBeGreaterThan(SEQUENCES);
 });
@@ -67,28 +76,40 @@ const distort = (part, method, change) => (service) => {
   };
 };
 const ciAs = (from, to) =>
-  distort('forge', 'read', ({ checks }) => ({ checks: checks.map((one) => (one.state === from ? { ...one, state: to } : one)) }));
-const comments = (change) => distort('forge', 'read', (pull) => ({ comments: pull.comments.flatMap(change) }));
+  distort('forge', 'read', ({ checks }) => ({
+    checks: checks.map((one) => (one.state === from ? { ...one, state: to } : one)),
+  }));
+const comments = (change) =>
+  distort('forge', 'read', (pull) => ({ comments: pull.comments.flatMap(change) }));
 
 test.for([
   ['lacks the head of its base', distort('coder', 'branchFacts', () => ({ isBehind: false }))],
-  ['approval of its diff', distort('coder', 'branchFacts', (_facts, { approved }) => ({ stillApproved: approved }))],
+  [
+    'approval of its diff',
+    distort('coder', 'branchFacts', (_facts, { approved }) => ({ stillApproved: approved })),
+  ],
   ['CI is pending', ciAs('pending', 'passed')],
   [
     'a failure that the base has',
-    distort('forge', 'read', ({ checks }) => ({ checks: checks.map((check) => ({ ...check, onBase: undefined })) })),
+    distort('forge', 'read', ({ checks }) => ({
+      checks: checks.map((check) => ({ ...check, onBase: undefined })),
+    })),
   ],
   [
     'a required check has not reported',
     distort(
       'forge',
       'read',
-      ({ missingChecks }) => missingChecks && { missingChecks: [], checks: [{ name: 'test', state: 'passed' }] },
+      ({ missingChecks }) =>
+        missingChecks && { missingChecks: [], checks: [{ name: 'test', state: 'passed' }] },
     ),
   ],
   ['would drop a merge commit', distort('forge', 'read', () => ({ mergesByRebase: false }))],
   ['over a request for changes', comments((one) => ({ ...one, isFromWriter: false }))],
-  ['no named person made the ticket active', distort('tracker', 'read', () => ({ reopenedBy: undefined }))],
+  [
+    'no named person made the ticket active',
+    distort('tracker', 'read', () => ({ reopenedBy: undefined })),
+  ],
   ['which is of the kind chat', (service) => (service.comments = 'all')],
   ['the agent never got', comments((one) => (one.thread === undefined ? one : []))],
   ['has 0 answers', comments((one) => (one.text === '/skein status' ? [] : one))],

@@ -1,6 +1,7 @@
 /**
- * Runs the real turns and merge queue of `skein watch` against a forge, people and a coding agent in memory. People also act
- * between the steps of a turn, and a step may be repeated, as after a crash.
+ * Runs the real turns and merge queue of `skein watch` against a forge, people and a coding agent
+ * in memory. People also act between the steps of a turn, and a step may be repeated, as after a
+ * crash.
  */
 import { seededRandom } from '../../../src/core/kernel/index.ts';
 import { readBranchFacts } from '../../../src/operations/coding/branch-facts.ts';
@@ -18,7 +19,10 @@ const MESSAGES_UNTIL_REST_MAX = 500;
 /** A merge that was no longer due is decided again after this time. */
 const MERGE_RETRY_MS = 2000;
 const COOPERATIVE_STEPS_MAX = 100;
-/** Far less than a turn in the merge queue, so that its time limit cannot hide a ticket that nobody wakes. */
+/**
+ * Far less than a turn in the merge queue, so that its time limit cannot hide a ticket that nobody
+ * wakes.
+ */
 const COOPERATIVE_STEP_MS = 15_000;
 
 export class World {
@@ -53,13 +57,22 @@ export class World {
     };
     const jobs = this.one([], ['test'], ['lint', 'test'], ['lint', 'test']);
     const required = this.one([], jobs.slice(-1));
-    this.settings = { ...rules, jobs, required, tickets: this.one(2, 3), hasQueue: this.#random.chance(0.3) };
+    this.settings = {
+      ...rules,
+      jobs,
+      required,
+      tickets: this.one(2, 3),
+      hasQueue: this.#random.chance(0.3),
+    };
     this.checker = new Checker(this);
     this.forge = new ModelForge(this.settings, this.checker);
     this.commits = this.forge.commits;
     this.coder = new ModelCoder(this.forge, this.#random, 5);
     const remote = this.commits.remote();
-    const fleet = { send: async (_work, work) => this.#send(work), cancel: async (id) => this.#cancel(id) };
+    const fleet = {
+      send: async (_work, work) => this.#send(work),
+      cancel: async (id) => this.#cancel(id),
+    };
     this.service = {
       ...rules,
       base: 'main',
@@ -68,7 +81,10 @@ export class World {
       people: new Set(NAMED),
       tracker: this.forge.tracker,
       forge: this.forge.client,
-      coder: { branchFacts: (question) => readBranchFacts(remote, question), pullRequestTemplate: async () => null },
+      coder: {
+        branchFacts: (question) => readBranchFacts(remote, question),
+        pullRequestTemplate: async () => null,
+      },
       runVersions: async () => new Map(),
       fleet: async () => fleet,
     };
@@ -89,7 +105,9 @@ export class World {
       if (this.#random.chance(0.25)) await this.#rest();
       else for (let n = this.#random.below(4); n > 0; n--) await this.#advance();
     }
-    if (this.forge.pulls.some(({ state }) => state === 'merged')) this.seen.add('merge among the actions');
+    if (this.forge.pulls.some(({ state }) => state === 'merged')) {
+      this.seen.add('merge among the actions');
+    }
   }
 
   /** Lets everyone cooperate until each active ticket is merged. */
@@ -102,23 +120,32 @@ export class World {
       await this.#rest();
       const open = this.forge.tickets.filter((ticket) => this.forge.version(ticket) !== null);
       if (open.length === 0) break;
-      if (step === COOPERATIVE_STEPS_MAX) throw new Error(`ticket ${open[0].id} never merges: ${statusOf(open[0])}`);
+      if (step === COOPERATIVE_STEPS_MAX) {
+        throw new Error(`ticket ${open[0].id} never merges: ${statusOf(open[0])}`);
+      }
       cooperate(this, open[step % open.length]);
       this.now += COOPERATIVE_STEP_MS;
     }
-    if (this.#queue.tickets.length > 0) throw new Error(`the merge queue still has ${this.#queue.tickets.join()}`);
+    if (this.#queue.tickets.length > 0) {
+      throw new Error(`the merge queue still has ${this.#queue.tickets.join()}`);
+    }
   }
 
   #act() {
     const ticket = this.one(...this.forge.tickets.filter(({ pull }) => pull?.state !== 'merged'));
     if (ticket === undefined) return;
-    const possible = Object.entries(ACTIONS).filter(([, [, isPossible]]) => isPossible(ticket, this));
+    const possible = Object.entries(ACTIONS).filter(([, [, isPossible]]) =>
+      isPossible(ticket, this),
+    );
     let left = this.#random.unit() * possible.reduce((sum, [, [weight]]) => sum + weight, 0);
     const [name, [, , act]] = possible.find(([, [weight]]) => (left -= weight) < 0);
     const { commentCount } = this;
     act(this, ticket);
-    const comment = [...ticket.comments, ...(ticket.pull?.comments ?? [])].find(({ id }) => id === `c${commentCount + 1}`);
-    const said = comment === undefined ? '' : `, ${comment.id} by ${comment.authors[0]}: ${comment.text}`;
+    const comment = [...ticket.comments, ...(ticket.pull?.comments ?? [])].find(
+      ({ id }) => id === `c${commentCount + 1}`,
+    );
+    const said =
+      comment === undefined ? '' : `, ${comment.id} by ${comment.authors[0]}: ${comment.text}`;
     this.#note(ticket, name, `, branch at ${this.forge.head(ticket)?.index}${said}`);
     this.now += 500;
   }
@@ -132,7 +159,9 @@ export class World {
   async #rest() {
     this.#isQuiet = true;
     this.now += MERGE_RETRY_MS;
-    for (let n = 0; await this.#advance(); n++) if (n === MESSAGES_UNTIL_REST_MAX) throw new Error('Skein never comes to rest');
+    for (let n = 0; await this.#advance(); n++) {
+      if (n === MESSAGES_UNTIL_REST_MAX) throw new Error('Skein never comes to rest');
+    }
     this.#isQuiet = false;
     this.checker.atRest(this.#queue);
   }
@@ -146,7 +175,10 @@ export class World {
     }
     this.#inbox.push(...this.#reminders.filter(({ at }) => at <= this.now));
     this.#reminders = this.#reminders.filter(({ at }) => at > this.now);
-    const next = this.one(...this.#inbox.filter(({ ticket }) => !this.#inTurn.has(ticket)), ...this.#rounds);
+    const next = this.one(
+      ...this.#inbox.filter(({ ticket }) => !this.#inTurn.has(ticket)),
+      ...this.#rounds,
+    );
     if (next === undefined) return false;
     // A ticket's messages, and its rounds, are each handled in order.
     const list = this.#rounds.includes(next) ? this.#rounds : this.#inbox;
@@ -178,7 +210,9 @@ export class World {
   async #runRound({ ticket, key, request }) {
     const fails = !this.coder.isCooperative && request.forget !== true && this.#random.chance(0.04);
     const verdict = fails ? undefined : await this.coder.call(ticket, request);
-    this.trace.push(`${ticket.id}: the round ends as ${verdict?.state}, branch at ${this.forge.head(ticket)?.index}`);
+    this.trace.push(
+      `${ticket.id}: the round ends as ${verdict?.state}, branch at ${this.forge.head(ticket)?.index}`,
+    );
     this.#inbox.push({ ticket, key, request, verdict });
   }
 
@@ -227,10 +261,14 @@ export class World {
       },
       call: async (contract, message) => {
         await beforeStep();
-        if (contract === Queue) return changeQueue(this.#context(this.#queue), message.ticket, message.isJoining);
+        if (contract === Queue) {
+          return changeQueue(this.#context(this.#queue), message.ticket, message.isJoining);
+        }
         this.isMerging = true;
         this.#setClock(this.now);
-        return mergeTicket(this.service, this.#context(this.#queue), message).finally(() => (this.isMerging = false));
+        return mergeTicket(this.service, this.#context(this.#queue), message).finally(
+          () => (this.isMerging = false),
+        );
       },
     };
   }
@@ -238,9 +276,13 @@ export class World {
   #emit(contract, { ticket: id, afterMs, round, state, summary, detail }) {
     const ticket = this.forge.tickets[id - 1];
     if (contract === Changed) this.#inbox.push({ ticket });
-    if (contract === Remind) this.#reminders.push({ ticket, at: this.now + afterMs, roundKey: round });
+    if (contract === Remind) {
+      this.#reminders.push({ ticket, at: this.now + afterMs, roundKey: round });
+    }
     if (contract !== StatusChanged) return;
-    if (state === 'working' && !/^started by \S/.test(detail)) throw new Error('the log names no cause of a round');
+    if (state === 'working' && !/^started by \S/.test(detail)) {
+      throw new Error('the log names no cause of a round');
+    }
     this.#note(ticket, `status ${state}`, `: ${summary} ${detail}`);
   }
 }

@@ -1,16 +1,27 @@
-/** Halts by rule, from what a host sees to effects that do not start: a host on simulated time over a real halt record in a file. */
+/**
+ * Halts by rule, from what a host sees to effects that do not start: a host on simulated time over
+ * a real halt record in a file.
+ */
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { AutomaticHalts } from '../../../src/platform/halt/automatic-halts.ts';
 import { host as own, system } from '../../../src/core/contracts/index.ts';
 import type { Gate, Observed } from '../../../src/core/ports/index.ts';
-import { haltPort, HaltRegister, openOperator, type Operator } from '../../../src/runtime/embedded/index.ts';
+import {
+  haltPort,
+  HaltRegister,
+  openOperator,
+  type Operator,
+} from '../../../src/runtime/embedded/index.ts';
 import { Go, Order, Risky, type SmallHost, SmallWorld, Work } from '../../core/host/world.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const A = 'aaaaaaaaaaaa';
 const order = { to: A, account: 'order/1', n: 1 };
-const allows: Gate = { policy: 'p1', decide: () => ({ verdict: 'allow', id: 'd1', policy: 'p1', reason: 'told' }) };
+const allows: Gate = {
+  policy: 'p1',
+  decide: () => ({ verdict: 'allow', id: 'd1', policy: 'p1', reason: 'told' }),
+};
 
 let home: string;
 let operator: Operator;
@@ -26,12 +37,18 @@ beforeEach(async () => {
   register = new HaltRegister({ path: join(home, 'halt.db'), authority: operator.alone });
   world = new SmallWorld();
   forged = false;
-  rules = new AutomaticHalts({ register, operator: () => operator, scope: 'run/1', now: () => world.now });
+  rules = new AutomaticHalts({
+    register,
+    operator: () => operator,
+    scope: 'run/1',
+    now: () => world.now,
+  });
   host = world.host(A, {
     gate: allows,
     scopes: ['run/1'],
     observe: (seen: Observed) => rules.observe(seen),
-    verify: () => (forged ? { reason: 'bad-signature', detail: 'the signature is not over this message' } : null),
+    verify: () =>
+      forged ? { reason: 'bad-signature', detail: 'the signature is not over this message' } : null,
     makeHalt: () => haltPort({ register, clock: { monotonic: () => world.now } }),
   });
   await new Promise((resolve) => setImmediate(resolve)); // the record was read
@@ -52,7 +69,12 @@ function canRunEffect(): boolean {
 const breach = (source: string, name = 'drawdown', scope: string | null = null): void => {
   const said = world.say(host, Go, order, { source, ttl: 60_000 });
   const { type, hash: dataschema } = own.Breach;
-  host.tell({ ...said, type, dataschema, data: { breach: name, scope, detail: 'more was lost than may be' } });
+  host.tell({
+    ...said,
+    type,
+    dataschema,
+    data: { breach: name, scope, detail: 'more was lost than may be' },
+  });
   world.pass(20);
 };
 const inForce = (): string[] =>
@@ -146,7 +168,10 @@ describe('an automatic halt', () => {
     expect(canRunEffect()).toBe(true);
     expect(ask('agent:test/operator', 'global', '')).toBe('taken');
     expect(canRunEffect()).toBe(false);
-    expect(inForce().toSorted()).toEqual(['HALTED agent/b/helper rule asked on run/1', 'HALTED global rule asked on run/1']);
+    expect(inForce().toSorted()).toEqual([
+      'HALTED agent/b/helper rule asked on run/1',
+      'HALTED global rule asked on run/1',
+    ]);
   });
 
   it("freezes the fleet when an operator's credential exceeds the command rate limit", () => {
@@ -156,11 +181,23 @@ describe('an automatic halt', () => {
       return told.refusal === null ? 'taken' : told.refusal?.reason;
     };
     for (let n = 0; n < 3; n++) {
-      rules.observe({ kind: 'command', by: 'agent:test/operator', name: 'work.x', from: null, home: null });
+      rules.observe({
+        kind: 'command',
+        by: 'agent:test/operator',
+        name: 'work.x',
+        from: null,
+        home: null,
+      });
     }
     expect(inForce()).toEqual([]);
     for (let n = 0; n < 80; n++) {
-      rules.observe({ kind: 'command', by: 'agent:test/operator', name: 'work.x', from: null, home: null });
+      rules.observe({
+        kind: 'command',
+        by: 'agent:test/operator',
+        name: 'work.x',
+        from: null,
+        home: null,
+      });
     }
     expect(inForce()).toEqual(['FROZEN global rule command-rate on run/1']);
     world.pass(200);
@@ -170,8 +207,16 @@ describe('an automatic halt', () => {
   });
 
   it('freezes the fleet when a key is used from the wrong machine, and again if that machine lifts the freeze', () => {
-    const write = (kind: 'halt' | 'resume', names: number | null, from: string, look = true): void => {
-      const halts = kind === 'halt' ? ({ level: 'REDUCING', share: 0 } as const) : ({ level: null, share: 100 } as const);
+    const write = (
+      kind: 'halt' | 'resume',
+      names: number | null,
+      from: string,
+      look = true,
+    ): void => {
+      const halts =
+        kind === 'halt'
+          ? ({ level: 'REDUCING', share: 0 } as const)
+          : ({ level: null, share: 100 } as const);
       const draft = {
         scope: names === null ? 'venue/x' : 'global',
         kind,
@@ -195,7 +240,12 @@ describe('an automatic halt', () => {
 
     write('halt', null, 'elsewhere', false); // nobody runs here
     expect(inForce()).toHaveLength(3);
-    new AutomaticHalts({ register, operator: () => operator, scope: 'run/2', now: () => world.now }).checkNewOrders();
+    new AutomaticHalts({
+      register,
+      operator: () => operator,
+      scope: 'run/2',
+      now: () => world.now,
+    }).checkNewOrders();
     expect(inForce()).toContain('FROZEN global rule unknown-host on run/2');
   });
 });

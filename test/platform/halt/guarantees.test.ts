@@ -1,7 +1,8 @@
 /**
- * The guarantees of a halt, one property each, on a simulated fleet: hosts that are cut off, records that come late, twice and
- * out of order, resumes of long ago said again, hosts that start in the middle. What real processes show is in record.test.ts
- * and test/chaos/halt.test.ts; who may sign is in src/protocol/halt-order.test.ts.
+ * The guarantees of a halt, one property each, on a simulated fleet: hosts that are cut off,
+ * records that come late, twice and out of order, resumes of long ago said again, hosts that start
+ * in the middle. What real processes show is in record.test.ts and test/chaos/halt.test.ts; who may
+ * sign is in src/protocol/halt-order.test.ts.
  */
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -10,7 +11,11 @@ import { tallyAcknowledgements } from '../../../src/platform/halt/halts.ts';
 import { HaltRecords } from '../../../src/core/host/index.ts';
 import { type Random, seededRandom } from '../../../src/core/kernel/index.ts';
 import type { HaltRecord, HaltState } from '../../../src/core/ports/index.ts';
-import { HaltRegister, openOperator, type HaltParticipant } from '../../../src/runtime/embedded/index.ts';
+import {
+  HaltRegister,
+  openOperator,
+  type HaltParticipant,
+} from '../../../src/runtime/embedded/index.ts';
 import { type SimHalt, SimHaltRegister, Timeline } from '../../../src/runtime/simulation/index.ts';
 import { SmallWorld, Work } from '../../core/host/world.ts';
 import { tiered } from '../../seeds.ts';
@@ -85,7 +90,12 @@ class Member {
     const lease = this.#port.lease();
     if (lease !== null && lease.epoch > this.#records.epoch) this.#again();
     return (
-      this.#records.refusal(['global', this.name, ...scopes], reduces ? 'reducing' : 'continuing', lease, this.#time.now) === null
+      this.#records.refusal(
+        ['global', this.name, ...scopes],
+        reduces ? 'reducing' : 'continuing',
+        lease,
+        this.#time.now,
+      ) === null
     );
   }
 
@@ -116,11 +126,16 @@ function runScenario(
 ): void {
   const time = new Time();
   const random = seededRandom(`guarantees ${seed}`);
-  const register = new SimHaltRegister({ timeline: time, random: random.stream('register'), delayMax: () => 200 });
+  const register = new SimHaltRegister({
+    timeline: time,
+    random: random.stream('register'),
+    delayMax: () => 200,
+  });
   const members = Array.from({ length: HOSTS }, (_, n) => new Member(`host/h${n}`, time, register));
   const durable: Scenario['durable'] = [];
   let epoch = 0;
-  const append = (record: HaltRecord): void => register.append(record, () => durable.push({ record, at: time.now }));
+  const append = (record: HaltRecord): void =>
+    register.append(record, () => durable.push({ record, at: time.now }));
   const base = { by: 'operator:r/x', reason: 'story' };
   const story: Scenario = {
     time,
@@ -132,12 +147,21 @@ function runScenario(
       const halts = durable.filter(({ record }) => record.state !== 'RUNNING');
       const halt = halts[random.below(Math.max(1, halts.length))]?.record;
       if (halt !== undefined) {
-        append({ ...base, scope: halt.scope, state: 'RUNNING', ends: halt.epoch, epoch: (epoch += 1), at: time.now });
+        append({
+          ...base,
+          scope: halt.scope,
+          state: 'RUNNING',
+          ends: halt.epoch,
+          epoch: (epoch += 1),
+          at: time.now,
+        });
       }
     },
   };
   for (let step = 0; step < STEPS; step++) {
-    if (random.chance(0.01)) story.halt(['global', 'host/h1', 'agent/a', 'venue/x'][random.below(4)]!, 'HALTED');
+    if (random.chance(0.01)) {
+      story.halt(['global', 'host/h1', 'agent/a', 'venue/x'][random.below(4)]!, 'HALTED');
+    }
     if (random.chance(0.01)) story.resume();
     const member = members[random.below(HOSTS)]!;
     if (random.chance(0.02)) {
@@ -150,7 +174,10 @@ function runScenario(
     if (old !== undefined && random.chance(0.1)) member.hear(old.record);
     time.pass(STEP_MS);
     for (const one of members) {
-      const scopes = [['agent/a', 'agent/b'][random.below(2)]!, ['venue/x', 'venue/y'][random.below(2)]!];
+      const scopes = [
+        ['agent/a', 'agent/b'][random.below(2)]!,
+        ['venue/x', 'venue/y'][random.below(2)]!,
+      ];
       look(story, one, scopes, one.starts(scopes));
     }
   }
@@ -158,9 +185,14 @@ function runScenario(
 
 /** The halts that hold among these records, for somebody who does an effect in these scopes. */
 function holding(records: readonly HaltRecord[], scopes: readonly string[]): readonly HaltRecord[] {
-  const ended = new Set(records.flatMap(({ scope, ends }) => (ends === undefined ? [] : [`${scope} ${ends}`])));
+  const ended = new Set(
+    records.flatMap(({ scope, ends }) => (ends === undefined ? [] : [`${scope} ${ends}`])),
+  );
   return records.filter(
-    (one) => one.state !== 'RUNNING' && scopes.includes(one.scope) && !ended.has(`${one.scope} ${one.epoch}`),
+    (one) =>
+      one.state !== 'RUNNING' &&
+      scopes.includes(one.scope) &&
+      !ended.has(`${one.scope} ${one.epoch}`),
   );
 }
 
@@ -176,8 +208,12 @@ describe('halt guarantees under network faults', () => {
       if (starts) started += 1;
       else refused += 1;
       if (!starts) return;
-      const early = durable.filter(({ at }) => at < time.now - BOUND_MS).map(({ record }) => record);
-      const since = durable.filter(({ record }) => record.state === 'RUNNING').map(({ record }) => record);
+      const early = durable
+        .filter(({ at }) => at < time.now - BOUND_MS)
+        .map(({ record }) => record);
+      const since = durable
+        .filter(({ record }) => record.state === 'RUNNING')
+        .map(({ record }) => record);
       expect(holding([...early, ...since], ['global', name, ...scopes])).toEqual([]);
     });
     expect(Math.min(started, refused)).toBeGreaterThan(1000);
@@ -186,7 +222,9 @@ describe('halt guarantees under network faults', () => {
   it('G2: no effect starts on a host that has received the halt', () => {
     every(({ durable }, member, scopes, starts) => {
       if (!starts) return;
-      const known = durable.map(({ record }) => record).filter(({ epoch }) => member.heard.has(epoch));
+      const known = durable
+        .map(({ record }) => record)
+        .filter(({ epoch }) => member.heard.has(epoch));
       expect(holding(known, ['global', member.name, ...scopes])).toEqual([]);
     });
   });
@@ -207,7 +245,9 @@ describe('halt guarantees under network faults', () => {
     const member = new Member('host/a', time, register);
     const base = { scope: 'global', by: 'x', reason: '', at: 0 };
     const old: HaltRecord = { ...base, state: 'RUNNING', ends: 1, epoch: 2 };
-    for (const record of [{ ...base, state: 'HALTED', epoch: 1 } as const, old]) register.append(record, () => {});
+    for (const record of [{ ...base, state: 'HALTED', epoch: 1 } as const, old]) {
+      register.append(record, () => {});
+    }
     time.pass(1000);
     expect(member.starts([])).toBe(true);
     register.append({ ...base, state: 'HALTED', epoch: 3 }, () => {});
@@ -222,21 +262,33 @@ describe('halt guarantees under network faults', () => {
     for (let seed = 0; seed < SEEDS; seed++) {
       const random = seededRandom(`merge ${seed}`);
       const records = Array.from({ length: 30 }, (_, n): HaltRecord => {
-        const base = { scope: ['global', 'agent/a'][random.below(2)]!, epoch: n + 1, by: 'x', reason: '', at: n };
+        const base = {
+          scope: ['global', 'agent/a'][random.below(2)]!,
+          epoch: n + 1,
+          by: 'x',
+          reason: '',
+          at: n,
+        };
         return random.chance(0.4)
           ? { ...base, state: 'RUNNING', ends: 1 + random.below(n + 1) }
           : { ...base, state: (['REDUCING', 'HALTED'] as const)[random.below(2)]! };
       });
       const [straight, shuffled, fewer] = [new HaltRecords(), new HaltRecords(), new HaltRecords()];
       for (const one of records) straight.merge(one);
-      const drawn = records.map((one) => ({ one, at: random.below(1000) })).toSorted((x, y) => x.at - y.at);
+      const drawn = records
+        .map((one) => ({ one, at: random.below(1000) }))
+        .toSorted((x, y) => x.at - y.at);
       for (const { one, at } of drawn) for (let n = 0; n <= at % 2; n++) shuffled.merge(one);
-      for (const one of records) if (one.state === 'RUNNING' || random.chance(0.5)) fewer.merge(one);
+      for (const one of records) {
+        if (one.state === 'RUNNING' || random.chance(0.5)) fewer.merge(one);
+      }
       const rank = { RUNNING: 0, FROZEN: 1, REDUCING: 2, HALTED: 3, KILLED: 4 };
       for (const all of [straight, shuffled, fewer]) all.complete();
       for (const scope of ['global', 'agent/a']) {
         expect(shuffled.state([scope])).toEqual(straight.state([scope]));
-        expect(rank[fewer.state([scope]).state]).toBeLessThanOrEqual(rank[straight.state([scope]).state]);
+        expect(rank[fewer.state([scope]).state]).toBeLessThanOrEqual(
+          rank[straight.state([scope]).state],
+        );
       }
     }
   });
@@ -246,7 +298,15 @@ describe('halt guarantees under network faults', () => {
     const register = new SimHaltRegister({ timeline: time, random: seededRandom('levels') });
     const member = new Member('host/a', time, register);
     let epoch = 0;
-    for (const scope of ['sector/s', 'cluster/c', 'agent/a', 'venue/v', 'symbol/X', 'strategy/m', 'client/k']) {
+    for (const scope of [
+      'sector/s',
+      'cluster/c',
+      'agent/a',
+      'venue/v',
+      'symbol/X',
+      'strategy/m',
+      'client/k',
+    ]) {
       const append = (state: HaltState, ends?: number): void => {
         const record = { scope, state, epoch: (epoch += 1), by: 'x', reason: '', at: 0 };
         register.append(ends === undefined ? record : { ...record, ends }, () => {});
@@ -275,15 +335,24 @@ describe('halt guarantees under network faults', () => {
     const agents = ['a', 'a/b', 'a/b/c', 'ab', 'b'];
     for (let seed = 0; seed < SEEDS; seed++) {
       const world = new SmallWorld(`flight ${seed}`);
-      const register = new SimHaltRegister({ timeline: world, random: world.random.stream('halts') });
+      const register = new SimHaltRegister({
+        timeline: world,
+        random: world.random.stream('halts'),
+      });
       const host = world.host('aaaaaaaaaaaa', { makeHalt: () => register.port(() => world.now) });
-      const scope = ['global', ...agents.map((name) => `agent/${name}`)][world.random.below(agents.length + 1)]!;
+      const scope = ['global', ...agents.map((name) => `agent/${name}`)][
+        world.random.below(agents.length + 1)
+      ]!;
       const jobs = (first: number, halted: boolean): string[] =>
         agents.flatMap((name, n) =>
-          (scope === 'global' || `agent/${name}/`.startsWith(`${scope}/`)) === halted ? [`job${first + n}`] : [],
+          (scope === 'global' || `agent/${name}/`.startsWith(`${scope}/`)) === halted
+            ? [`job${first + n}`]
+            : [],
         );
       const work = (first: number): void => {
-        for (const [n, account] of agents.entries()) host.tell(world.say(host, Work, { to: '', account, n: first + n }));
+        for (const [n, account] of agents.entries()) {
+          host.tell(world.say(host, Work, { to: '', account, n: first + n }));
+        }
         world.pass(20);
       };
       const base = { scope, by: 'x', reason: '', at: 0 };
@@ -322,20 +391,38 @@ describe('halt guarantees under network faults', () => {
       const dead = new Set(present.filter(() => random.chance(0.2)).map((one) => one.process.pid));
       const acks = present
         .filter(() => random.chance(0.7))
-        .map(({ who }) => ({ epoch: 1, who, at: 1, stopped: ['a'], left: random.chance(0.1) ? ['b'] : [], detail: '' }));
-      const halt = { level: 'HALTED', scope: ['global', 'run/1', 'venue/x'][random.below(3)]! } as const;
-      const { answers, silent, gone } = tallyAcknowledgements(present, halt, acks, ({ pid }) => !dead.has(pid));
-      const asked = present.filter(
-        ({ answers: to, scopes }) => to !== 'ease' && (halt.scope !== 'run/1' || scopes.includes('run/1')),
+        .map(({ who }) => ({
+          epoch: 1,
+          who,
+          at: 1,
+          stopped: ['a'],
+          left: random.chance(0.1) ? ['b'] : [],
+          detail: '',
+        }));
+      const halt = {
+        level: 'HALTED',
+        scope: ['global', 'run/1', 'venue/x'][random.below(3)]!,
+      } as const;
+      const { answers, silent, gone } = tallyAcknowledgements(
+        present,
+        halt,
+        acks,
+        ({ pid }) => !dead.has(pid),
       );
-      const names = (all: readonly { readonly who: string }[]): string[] => all.map(({ who }) => who);
+      const asked = present.filter(
+        ({ answers: to, scopes }) =>
+          to !== 'ease' && (halt.scope !== 'run/1' || scopes.includes('run/1')),
+      );
+      const names = (all: readonly { readonly who: string }[]): string[] =>
+        all.map(({ who }) => who);
       expect([...names(answers), ...names(gone)].toSorted()).toEqual(names(asked).toSorted());
       for (const { who, acknowledged, left } of answers) {
         const ack = acks.find((one) => one.who === who);
         expect(acknowledged).toBe(ack !== undefined);
         expect(left).toEqual(ack === undefined ? [who] : ack.left);
       }
-      expect(names(gone).filter((who) => names(acks).includes(who))).toEqual([]); // what it said before its end counts
+      // What it said before its end counts.
+      expect(names(gone).filter((who) => names(acks).includes(who))).toEqual([]);
       expect(names(silent)).toEqual(names(answers.filter(({ acknowledged }) => !acknowledged)));
       listed += silent.length;
     }
@@ -345,7 +432,10 @@ describe('halt guarantees under network faults', () => {
   it('G9: a halt takes effect despite a failing policy gate, a network outage and a hung disk', () => {
     for (let seed = 0; seed < 8; seed++) {
       const world = new SmallWorld(`down ${seed}`);
-      const register = new SimHaltRegister({ timeline: world, random: world.random.stream('halts') });
+      const register = new SimHaltRegister({
+        timeline: world,
+        random: world.random.stream('halts'),
+      });
       let down = false;
       const [gateFails, diskHangs] = [(seed & 1) > 0, (seed & 2) > 0];
       const allowed = { verdict: 'allow', id: 'd1', policy: 'p1', reason: 'told' } as const;
@@ -360,19 +450,24 @@ describe('halt guarantees under network faults', () => {
         store: {
           survives: 'nothing',
           open: (done) => done(null, { incarnation: 1, records: [] }),
-          commit: ({ sequence }, done) => world.after(1, () => !(down && diskHangs) && done(null, sequence)),
+          commit: ({ sequence }, done) =>
+            world.after(1, () => !(down && diskHangs) && done(null, sequence)),
           close: (done) => done(),
         },
         makeHalt: () => register.port(() => world.now),
       });
-      const work = (n: number): void => void host.tell(world.say(host, Work, { to: '', account: 'a', n }));
+      const work = (n: number): void =>
+        void host.tell(world.say(host, Work, { to: '', account: 'a', n }));
       world.pass(100);
       work(1);
       world.pass(10);
       expect(host.started.map(({ key }) => key)).toEqual(['job1']);
       down = true;
       if ((seed & 4) > 0) world.loss.lost = 1;
-      register.append({ scope: 'global', state: 'HALTED', epoch: 1, by: 'x', reason: '', at: 0 }, () => {});
+      register.append(
+        { scope: 'global', state: 'HALTED', epoch: 1, by: 'x', reason: '', at: 0 },
+        () => {},
+      );
       world.pass(20);
       expect(host.cancelled).toEqual(['job1']);
       work(2);
@@ -388,10 +483,19 @@ describe('halt guarantees under network faults', () => {
     for (let seed = 0; seed < Math.max(10, SEEDS / 6); seed++) {
       const [time, random] = [new Time(), seededRandom(`stages ${seed}`)];
       const operator = openOperator(join(home, 'operator.seed'));
-      const register = new HaltRegister({ path: join(home, `${seed}.db`), authority: operator.alone });
+      const register = new HaltRegister({
+        path: join(home, `${seed}.db`),
+        authority: operator.alone,
+      });
       const draft = { scope: 'run/1', by: operator.name, reason: '', at: 0 };
-      register.append({ ...draft, kind: 'halt', level: 'HALTED', names: null, share: 0 }, operator.sign);
-      register.append({ ...draft, kind: 'resume', level: null, names: 1, share: 10 }, operator.sign);
+      register.append(
+        { ...draft, kind: 'halt', level: 'HALTED', names: null, share: 0 },
+        operator.sign,
+      );
+      register.append(
+        { ...draft, kind: 'resume', level: null, names: 1, share: 10 },
+        operator.sign,
+      );
       const full = 1 + random.below(40);
       const staged = new StagedAgents({
         register,
@@ -417,7 +521,9 @@ describe('halt guarantees under network faults', () => {
         return new Promise((ended) => void time.after(1 + random.below(200), () => ended(end())));
       };
       const worker = async (): Promise<void> => {
-        while (begun.length < 4 * full && halts() === 0) await staged.runWhenAdmitted([], signal, agent, (well) => well);
+        while (begun.length < 4 * full && halts() === 0) {
+          await staged.runWhenAdmitted([], signal, agent, (well) => well);
+        }
       };
       const all = Promise.all(Array.from({ length: full }, worker));
       do await Promise.race([all, new Promise((turn) => void setImmediate(turn))]);
@@ -436,9 +542,19 @@ describe('halt guarantees under network faults', () => {
     const operator = openOperator(join(home, 'operator.seed'));
     const register = new HaltRegister({ path: join(home, 'halt.db'), authority: operator.alone });
     const draft = { scope: 'run/1', by: operator.name, reason: '', at: 0 };
-    register.append({ ...draft, kind: 'halt', level: 'HALTED', names: null, share: 0 }, operator.sign);
+    register.append(
+      { ...draft, kind: 'halt', level: 'HALTED', names: null, share: 0 },
+      operator.sign,
+    );
     register.append({ ...draft, kind: 'resume', level: null, names: 1, share: 10 }, operator.sign);
-    const own = { register, scope: 'run/1', scopes: ['run/1'], full: 1, operator: () => operator, durations: () => [] };
+    const own = {
+      register,
+      scope: 'run/1',
+      scopes: ['run/1'],
+      full: 1,
+      operator: () => operator,
+      durations: () => [],
+    };
     const staged = new StagedAgents({ ...own, since: () => 0 });
     const shares: number[] = [];
     for (const well of [null, true]) {

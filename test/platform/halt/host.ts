@@ -1,4 +1,7 @@
-/** A host of its own process under a halt record: starts a warden and programs, says both are there, then its loop never turns again. */
+/**
+ * A host of its own process under a halt record: starts a warden and programs, says both are there,
+ * then its loop never turns again.
+ */
 import { writeSync } from 'node:fs';
 import { connectSupervisor } from '../../../src/runtime/embedded/index.ts';
 

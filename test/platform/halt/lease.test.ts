@@ -1,4 +1,7 @@
-/** A host goes on for two seconds after the holder of the record last read it, never longer, whatever clocks and network do. */
+/**
+ * A host goes on for two seconds after the holder of the record last read it, never longer,
+ * whatever clocks and network do.
+ */
 import { describe, expect, it } from 'vitest';
 import { LEASE_LIFE } from '../../../src/core/protocol/index.ts';
 import { correctHandler, simulateLeases, type BroadcastHandler } from './leases.ts';
@@ -18,9 +21,11 @@ describe('a halt lease from another machine', () => {
     const countsFromReceipt: BroadcastHandler = (keeper, word, _bound, now, monotonic) =>
       keeper.onBroadcast({ ...word, readAt: now }, 0, now, monotonic);
     for (const planted of [trustsBadClock, countsFromReceipt]) {
-      expect(Math.max(...Array.from({ length: 5 }, (_, seed) => simulateLeases(seed, planted).longestMs))).toBeGreaterThan(
-        LEASE_LIFE + 500,
-      );
+      expect(
+        Math.max(
+          ...Array.from({ length: 5 }, (_, seed) => simulateLeases(seed, planted).longestMs),
+        ),
+      ).toBeGreaterThan(LEASE_LIFE + 500);
     }
   });
 });

@@ -1,5 +1,13 @@
-/** A story of leases over a network: ten hosts with clocks that are wrong, delays, loss and cuts. Told by a test and by a bench. */
-import { CLOCK_BOUND_MAX, LEASE_PERIOD, LeaseKeeper, type LeaseAnnouncement } from '../../../src/core/protocol/index.ts';
+/**
+ * A story of leases over a network: ten hosts with clocks that are wrong, delays, loss and cuts.
+ * Told by a test and by a bench.
+ */
+import {
+  CLOCK_BOUND_MAX,
+  LEASE_PERIOD,
+  LeaseKeeper,
+  type LeaseAnnouncement,
+} from '../../../src/core/protocol/index.ts';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
 import { Timeline } from '../../../src/runtime/simulation/index.ts';
 
@@ -37,7 +45,12 @@ export function simulateLeases(seed: number, hear: BroadcastHandler): LeaseResul
     return { keeper: new LeaseKeeper(), bound, offset, cut: false, slow: false };
   });
   const travel = ({ slow }: (typeof hosts)[number], arrive: () => void): void => {
-    if (random.chance(0.9)) time.after(1 + (slow ? DELAY_MAX / 2 + random.below(DELAY_MAX / 2) : random.below(20)), arrive);
+    if (random.chance(0.9)) {
+      time.after(
+        1 + (slow ? DELAY_MAX / 2 + random.below(DELAY_MAX / 2) : random.below(20)),
+        arrive,
+      );
+    }
   };
   const read = (): LeaseAnnouncement => {
     reads.push(time.now);
@@ -47,7 +60,10 @@ export function simulateLeases(seed: number, hear: BroadcastHandler): LeaseResul
     time.at(at, () => {
       const word = read();
       for (const host of hosts) {
-        travel(host, () => !host.cut && hear(host.keeper, word, host.bound, time.now + host.offset, time.now));
+        travel(
+          host,
+          () => !host.cut && hear(host.keeper, word, host.bound, time.now + host.offset, time.now),
+        );
       }
     });
   }
@@ -64,7 +80,9 @@ export function simulateLeases(seed: number, hear: BroadcastHandler): LeaseResul
           });
         }
         const { lease } = host.keeper;
-        if (lease !== null && lease.until > time.now) longestMs = Math.max(longestMs, time.now - reads[lease.epoch]!);
+        if (lease !== null && lease.until > time.now) {
+          longestMs = Math.max(longestMs, time.now - reads[lease.epoch]!);
+        }
         if (host.cut || host.slow) continue;
         looks += 1;
         if (lease !== null && lease.until > time.now) held += 1;

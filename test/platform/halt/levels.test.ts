@@ -1,4 +1,7 @@
-/** Every halt level on every feature: whether running work is aborted, that nothing new starts, and what lifts it. */
+/**
+ * Every halt level on every feature: whether running work is aborted, that nothing new starts, and
+ * what lifts it.
+ */
 import { execFileSync } from 'node:child_process';
 import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -33,7 +36,8 @@ export default async function work({ text, signal }) {
   return null;
 }`;
 
-const workerFor = (work) => agent('worker', { offers: [Job] }, (text, { signal }) => work({ text, signal }));
+const workerFor = (work) =>
+  agent('worker', { offers: [Job] }, (text, { signal }) => work({ text, signal }));
 const closing = (opened) => (onTestFinished(() => opened.close(), 120_000), opened);
 
 async function skein(cwd, ...args) {
@@ -41,7 +45,10 @@ async function skein(cwd, ...args) {
   return main(args, { ...processSurface(), cwd, stdout: stream, stderr: stream });
 }
 
-/** `begin` asks for a piece of work, again if need be. `hasNoLongWork`: nothing of it can be running when the halt arrives. */
+/**
+ * `begin` asks for a piece of work, again if need be. `hasNoLongWork`: nothing of it can be running
+ * when the halt arrives.
+ */
 const FEATURES = {
   async fleet({ home, work }) {
     const app = closing(await fleet({ name: 'desk', agents: [workerFor(work)] }).open({ home }));
@@ -53,22 +60,38 @@ const FEATURES = {
     return { begin: (text) => app.call(Job, text, text) };
   },
   async 'members of a fleet'({ home, work }) {
-    const member = agent('member', { actions: [Switch] }, { commit: (text) => void work({ text }) });
+    const member = agent(
+      'member',
+      { actions: [Switch] },
+      { commit: (text) => void work({ text }) },
+    );
     const app = closing(await fleet({ name: 'desk', agents: [member] }).open({ home }));
-    return { begin: (text) => app.mesh.act(Switch, text, { marginMs: 100, windowMs: 5000 }), hasNoLongWork: true };
+    return {
+      begin: (text) => app.mesh.act(Switch, text, { marginMs: 100, windowMs: 5000 }),
+      hasNoLongWork: true,
+    };
   },
   async 'tasks delegated to members'({ home, work }) {
-    const member = agent('member', { offers: [Delegate] }, ({ text }, { signal }) => work({ text, signal }));
+    const member = agent('member', { offers: [Delegate] }, ({ text }, { signal }) =>
+      work({ text, signal }),
+    );
     const app = closing(await fleet({ name: 'desk', agents: [member] }).open({ home }));
     return { begin: (text) => app.mesh.delegate(text) };
   },
   async run({ directory }) {
     const git = (...args) =>
-      execFileSync('git', ['-c', 'user.name=t', '-c', 'user.email=t@example.invalid', ...args], { cwd: directory });
+      execFileSync('git', ['-c', 'user.name=t', '-c', 'user.email=t@example.invalid', ...args], {
+        cwd: directory,
+      });
     const program = `import work from '${directory}/work.mjs'; await work({ text: process.env.SKEIN_TASK });`;
-    writeFileSync(join(directory, 'agent.mjs'), `${program} (await import('node:fs')).writeFileSync('done', 'x');`);
+    writeFileSync(
+      join(directory, 'agent.mjs'),
+      `${program} (await import('node:fs')).writeFileSync('done', 'x');`,
+    );
     writeFileSync(join(directory, '.gitignore'), '*\n');
-    for (const id of ['first', 'second']) writeFileSync(join(directory, `${id}.md`), `- [ ] ${id}\n`);
+    for (const id of ['first', 'second']) {
+      writeFileSync(join(directory, `${id}.md`), `- [ ] ${id}\n`);
+    }
     git('init', '-q');
     git('commit', '-q', '--allow-empty', '-m', 'Start');
     const flags = [
@@ -91,7 +114,11 @@ async function check(open, { order, aborts, lift }) {
   appendFileSync(join(directory, 'log'), '');
   const { default: work } = await import(join(directory, 'work.mjs'));
   const has = (line) => readFileSync(join(directory, 'log'), 'utf8').includes(line);
-  const { begin, hasNoLongWork, flags = [] } = await open({ directory, home: join(directory, '.skein'), work });
+  const {
+    begin,
+    hasNoLongWork,
+    flags = [],
+  } = await open({ directory, home: join(directory, '.skein'), work });
   const ask = (text) => void pending.push(begin(text).catch(() => {}));
 
   if (hasNoLongWork !== true) {
@@ -113,11 +140,16 @@ async function check(open, { order, aborts, lift }) {
   }
   if (existsSync(join(directory, '.git'))) await Promise.all(pending);
   expect(await skein(directory, ...lift, ...flags)).toBe(0);
-  await vi.waitUntil(async () => has('second finished') || (await begin('second').catch(() => {}), false), WAIT);
+  await vi.waitUntil(
+    async () => has('second finished') || (await begin('second').catch(() => {}), false),
+    WAIT,
+  );
 }
 
 describe.each(Object.keys(FEATURES))('%s', (feature) => {
-  it.each(Object.keys(LEVELS))('obeys the halt level %s', (level) => check(FEATURES[feature], LEVELS[level]));
+  it.each(Object.keys(LEVELS))('obeys the halt level %s', (level) =>
+    check(FEATURES[feature], LEVELS[level]),
+  );
 });
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, halts', () => {
@@ -127,8 +159,14 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, halts', () => {
     check(async ({ work }) => {
       const cluster = await servers.create({ leaseMs: 20_000, partitions: 2 });
       const definition = fleet({ name: 'desk', agents: [workerFor(work)] });
-      const nodes = [await cluster.open(definition, { node: 'a' }), await cluster.open(definition, { node: 'b' })];
-      return { begin: (text) => nodes[text === 'first' ? 0 : 1].call(Job, text, text), flags: ['--store', cluster.store] };
+      const nodes = [
+        await cluster.open(definition, { node: 'a' }),
+        await cluster.open(definition, { node: 'b' }),
+      ];
+      return {
+        begin: (text) => nodes[text === 'first' ? 0 : 1].call(Job, text, text),
+        flags: ['--store', cluster.store],
+      };
     }, LEVELS[level]),
   );
 });

@@ -1,4 +1,7 @@
-/** A halt while the record cannot be written. A trigger makes SQLite refuse the order, as it does on a full disk. */
+/**
+ * A halt while the record cannot be written. A trigger makes SQLite refuse the order, as it does on
+ * a full disk.
+ */
 import { DatabaseSync } from 'node:sqlite';
 import { expect, it } from 'vitest';
 import { Halts } from '../../../src/platform/halt/halts.ts';
@@ -17,14 +20,18 @@ it('a halt that cannot be recorded still stops all work, and is recorded once th
     { halt: () => [], left: () => [], blind: (why) => void stopped.push(why) },
   );
   const database = new DatabaseSync(places.haltRecord);
-  database.exec("CREATE TRIGGER no_room BEFORE INSERT ON halt_order BEGIN SELECT raise(ABORT, 'disk is full'); END");
+  database.exec(
+    "CREATE TRIGGER no_room BEFORE INSERT ON halt_order BEGIN SELECT raise(ABORT, 'disk is full'); END",
+  );
   const request = { scope: 'agent/a', reason: '', key: null };
 
   expect(await halts.order({ ...request, level: 'FROZEN' })).toMatchObject({
     problem: { what: expect.stringMatching(/^nothing is FROZEN: .*disk is full/) },
   });
   expect(await halts.list()).toEqual({ ok: true, value: [] });
-  expect(await halts.order({ ...request, level: 'HALTED' })).toMatchObject({ value: { id: 'halt/pending', scope: 'global' } });
+  expect(await halts.order({ ...request, level: 'HALTED' })).toMatchObject({
+    value: { id: 'halt/pending', scope: 'global' },
+  });
   await until(() => stopped.length > 0, { what: 'the watcher has stopped its programs' });
   expect(stopped).toEqual(['halted by `skein halt` while the halt record could not be written']);
   expect(await halts.refusal([])).toMatchObject({ what: expect.stringContaining('disk is full') });

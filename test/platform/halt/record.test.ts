@@ -1,4 +1,7 @@
-/** The halt record of a repository in real files, between real processes: what the warden does when nobody else can. */
+/**
+ * The halt record of a repository in real files, between real processes: what the warden does when
+ * nobody else can.
+ */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -37,14 +40,31 @@ afterEach(() => {
   place.remove();
 });
 
-function order(kind: 'halt' | 'resume', names: number | null = null, scope = 'run/1', from = register): HaltAppendResult {
+function order(
+  kind: 'halt' | 'resume',
+  names: number | null = null,
+  scope = 'run/1',
+  from = register,
+): HaltAppendResult {
   const level = kind === 'halt' ? 'HALTED' : null;
   const share = kind === 'halt' ? 0 : 10;
-  const draft = { scope, kind, level, names, share, by: operator.name, reason: 'test', at: Date.now() } as const;
+  const draft = {
+    scope,
+    kind,
+    level,
+    names,
+    share,
+    by: operator.name,
+    reason: 'test',
+    at: Date.now(),
+  } as const;
   return from.append(draft, operator.sign);
 }
 
-function startHost(argv: readonly string[], report = false): { readonly child: ChildProcess; readonly line: Promise<string> } {
+function startHost(
+  argv: readonly string[],
+  report = false,
+): { readonly child: ChildProcess; readonly line: Promise<string> } {
   const request: HostRequest = {
     record: place.record,
     sockets: place.sockets,
@@ -54,13 +74,17 @@ function startHost(argv: readonly string[], report = false): { readonly child: C
     report,
   };
   const entry = fileURLToPath(new URL('./host.ts', import.meta.url));
-  const child = spawn(process.execPath, [entry, JSON.stringify(request)], { stdio: ['ignore', 'pipe', 'inherit'] });
+  const child = spawn(process.execPath, [entry, JSON.stringify(request)], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
   children.add(child);
   return {
     child,
     line: new Promise((resolve, reject) => {
       child.stdout.once('data', (chunk: Buffer) => resolve(chunk.toString().split('\n')[0]!));
-      child.once('exit', (code) => reject(new Error(`the host ended with ${code} and said nothing`)));
+      child.once('exit', (code) =>
+        reject(new Error(`the host ended with ${code} and said nothing`)),
+      );
     }),
   };
 }
@@ -68,9 +92,11 @@ function startHost(argv: readonly string[], report = false): { readonly child: C
 describe('the halt record', () => {
   it('is append-only and identical for all readers, with a unique epoch for each entry', () => {
     const other = new HaltRegister({ path });
-    expect([order('halt'), order('halt', null, 'global', other), order('halt')].map((one) => one.ok && one.order.epoch)).toEqual([
-      1, 2, 3,
-    ]);
+    expect(
+      [order('halt'), order('halt', null, 'global', other), order('halt')].map(
+        (one) => one.ok && one.order.epoch,
+      ),
+    ).toEqual([1, 2, 3]);
     expect(other.read().inForce(['global', 'run/1'])).toHaveLength(3);
     other.close();
     const raw = new DatabaseSync(path);
@@ -87,7 +113,17 @@ describe('the halt record', () => {
   it('halts everything if it contains an unsigned entry', () => {
     expect(order('halt')).toMatchObject({ ok: true });
     const raw = new DatabaseSync(path);
-    const forged = { epoch: 2, scope: 'run/1', kind: 'resume', level: null, names: 1, share: 10, by: 'x', reason: '', at: 1 };
+    const forged = {
+      epoch: 2,
+      scope: 'run/1',
+      kind: 'resume',
+      level: null,
+      names: 1,
+      share: 10,
+      by: 'x',
+      reason: '',
+      at: 1,
+    };
     raw.prepare('INSERT INTO halt_order VALUES (2, ?, ?)').run(JSON.stringify(forged), '[]');
     raw.close();
     expect(
@@ -96,7 +132,8 @@ describe('the halt record', () => {
         .inForce(['global', 'run/1'])
         .map((one) => one.order.scope),
     ).toEqual(['run/1', 'global']);
-    expect(order('resume', 2, 'global')).toMatchObject({ ok: true }); // a person looked and says go on
+    // A person looked and says go on.
+    expect(order('resume', 2, 'global')).toMatchObject({ ok: true });
     expect(order('resume', 1)).toMatchObject({ ok: true });
     expect(register.read().inForce(null)).toEqual([]);
   });
@@ -122,7 +159,10 @@ describe('the halt record', () => {
   it('permits no work after it is deleted or replaced', async () => {
     vi.useFakeTimers();
     const said: string[] = [];
-    const watch = watchHalts({ path, who: 'host run/1' }, { halt: () => [], left: () => [], blind: (why) => said.push(why) });
+    const watch = watchHalts(
+      { path, who: 'host run/1' },
+      { halt: () => [], left: () => [], blind: (why) => said.push(why) },
+    );
     rmSync(path);
     new HaltRegister({ path }).close();
     vi.advanceTimersByTime(LEASE_LIFE + 100);
@@ -134,29 +174,45 @@ describe('the halt record', () => {
 });
 
 describe('a halt', () => {
-  it("kills every process and is acknowledged even while the host's event loop is blocked", async ({ annotate }) => {
+  it("kills every process and is acknowledged even while the host's event loop is blocked", async ({
+    annotate,
+  }) => {
     await annotate('starts a host that hangs, its warden and a program');
     const slept = uniqueSleepSeconds();
     await startHost(['sh', '-c', `echo here; sleep ${slept} & sleep ${slept}`]).line;
     expect(alive(slept).length).toBeGreaterThanOrEqual(2);
     expect(order('halt')).toMatchObject({ ok: true });
     await until(() => alive(slept).length === 0, { what: 'the programs are gone' });
-    await until(() => register.acknowledged(1).length === 1, { what: 'the supervisor has acknowledged' });
+    await until(() => register.acknowledged(1).length === 1, {
+      what: 'the supervisor has acknowledged',
+    });
     const [ack] = register.acknowledged(1);
     expect(ack).toMatchObject({ who: 'warden run/1', left: [] });
     expect(ack!.stopped.map((name) => name.slice(0, 8))).toEqual(['agent a ']);
   });
 
-  it('that was recorded while no host ran stops the next host before it starts a process', async ({ annotate }) => {
+  it('that was recorded while no host ran stops the next host before it starts a process', async ({
+    annotate,
+  }) => {
     await annotate('starts a host and its warden');
     expect(order('halt', null, 'global')).toMatchObject({ ok: true });
     const marked = join(place.home, 'ran');
-    const told = JSON.parse(await startHost(['touch', marked], true).line) as { ended: string; error: string };
-    expect(told).toMatchObject({ ended: 'not-started', error: expect.stringContaining('halt/1 (HALTED global)') as unknown });
+    const told = JSON.parse(await startHost(['touch', marked], true).line) as {
+      ended: string;
+      error: string;
+    };
+    expect(told).toMatchObject({
+      ended: 'not-started',
+      error: expect.stringContaining('halt/1 (HALTED global)') as unknown,
+    });
     expect(existsSync(marked)).toBe(false);
     expect(order('resume', 1, 'global')).toMatchObject({ ok: true });
-    await until(() => [...children].every((child) => child.exitCode !== null), { what: 'the first host is gone' });
-    expect(JSON.parse(await startHost(['touch', marked], true).line)).toMatchObject({ ended: 'exit' });
+    await until(() => [...children].every((child) => child.exitCode !== null), {
+      what: 'the first host is gone',
+    });
+    expect(JSON.parse(await startHost(['touch', marked], true).line)).toMatchObject({
+      ended: 'exit',
+    });
     expect(existsSync(marked)).toBe(true);
   });
 });

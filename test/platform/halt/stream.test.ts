@@ -1,4 +1,7 @@
-/** Leases on their way from the machine that holds the halt record to one that follows it. The whole way is in test/chaos/machines.test.ts. */
+/**
+ * Leases on their way from the machine that holds the halt record to one that follows it. The whole
+ * way is in test/chaos/machines.test.ts.
+ */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { duplexPair, Transform } from 'node:stream';
@@ -27,7 +30,10 @@ let [holder, follower]: Place[] = [];
 
 const place = (name: string): Place => {
   const operator = openOperator(join(top, name, 'operator.seed'));
-  return { operator, register: new HaltRegister({ path: join(top, name, 'halt.db'), authority: operator.alone }) };
+  return {
+    operator,
+    register: new HaltRegister({ path: join(top, name, 'halt.db'), authority: operator.alone }),
+  };
 };
 beforeEach(() => {
   top = temporaryDirectory('leases');
@@ -38,14 +44,27 @@ afterEach(() => {
 });
 
 function halt({ register, operator }: Place): void {
-  const what = { scope: 'global', kind: 'halt', level: 'HALTED', names: null, share: 0, reason: 'test' } as const;
+  const what = {
+    scope: 'global',
+    kind: 'halt',
+    level: 'HALTED',
+    names: null,
+    share: 0,
+    reason: 'test',
+  } as const;
   register.append({ ...what, by: operator.name, at: Date.now() }, operator.sign);
 }
 
-/** Everything that the holder says goes through `changed`, everything that it is asked through `asked`. */
+/**
+ * Everything that the holder says goes through `changed`, everything that it is asked through
+ * `asked`.
+ */
 async function connected(
   clockBound: number,
-  { asked = (line) => line, changed = (line) => line }: Partial<Record<'asked' | 'changed', (line: string) => string>>,
+  {
+    asked = (line) => line,
+    changed = (line) => line,
+  }: Partial<Record<'asked' | 'changed', (line: string) => string>>,
   act: (gaveUp: Promise<string>) => Promise<unknown>,
 ): Promise<{ readonly leases: number; readonly why: string }> {
   const [near, far] = duplexPair();
@@ -56,7 +75,13 @@ async function connected(
   let leases = 0;
   const holding = holdLeases({ readable: far, writable: far }, holder!.register, holder!.operator);
   const halted = () => ({ stopped: ['agent a'], left: [] });
-  const options = { ...follower!, clockBound, who: 'machine b', halted, onLease: () => void (leases += 1) };
+  const options = {
+    ...follower!,
+    clockBound,
+    who: 'machine b',
+    halted,
+    onLease: () => void (leases += 1),
+  };
   const following = followLeases({ readable: back, writable: out }, options).then(
     () => '',
     (error: Error) => error.message,
@@ -69,18 +94,29 @@ async function connected(
 
 const isHalted = async (): Promise<void> => {
   halt(holder!);
-  await until(() => follower!.register.read().inForce(null).length === 1, { what: 'the halt is there' });
-  await until(() => holder!.register.acknowledged(1).length === 1, { what: 'who halts hears what stopped' });
-  expect(holder!.register.acknowledged(1)).toMatchObject([{ who: 'machine b', stopped: ['agent a'], left: [] }]);
+  await until(() => follower!.register.read().inForce(null).length === 1, {
+    what: 'the halt is there',
+  });
+  await until(() => holder!.register.acknowledged(1).length === 1, {
+    what: 'who halts hears what stopped',
+  });
+  expect(holder!.register.acknowledged(1)).toMatchObject([
+    { who: 'machine b', stopped: ['agent a'], left: [] },
+  ]);
 };
 const isLeased = async (): Promise<void> => {
   const { register } = follower!;
-  await until(() => register.read().followed !== null && register.heardAgo < 1000, { what: 'a lease is there' });
+  await until(() => register.read().followed !== null && register.heardAgo < 1000, {
+    what: 'a lease is there',
+  });
 };
 const dropLeaseRequests = (line: string): string => (line.includes('"question"') ? '' : line);
 
 it('a machine that follows remote halts accepts pushed leases only with a clock within 250 ms, but always accepts halts', async () => {
-  expect(await connected(251, { asked: dropLeaseRequests }, isHalted)).toEqual({ leases: 0, why: '' });
+  expect(await connected(251, { asked: dropLeaseRequests }, isHalted)).toEqual({
+    leases: 0,
+    why: '',
+  });
   expect(follower!.register.heardAgo).toBe(LEASE_LIFE);
   const home = join(top, 'follower');
   const halts = new Halts({
@@ -107,7 +143,9 @@ it('a lease is valid only if it was signed for this connection', async () => {
   halt(holder!);
   const changed = (line: string): string => line.replace(/"readAt":\d/, '"readAt":9');
   const isHeard = async (): Promise<void> =>
-    void (await until(() => follower!.register.read().inForce(null).length === 1, { what: 'the halt is there' }));
+    void (await until(() => follower!.register.read().inForce(null).length === 1, {
+      what: 'the halt is there',
+    }));
   const why = 'a lease is not signed for this connection by an operator of the followed machine';
   expect(await connected(0, { changed }, isHeard)).toEqual({ leases: 0, why });
 });
@@ -115,7 +153,9 @@ it('a lease is valid only if it was signed for this connection', async () => {
 it('no lease is accepted from an outdated copy of the halt record', async () => {
   expect((await connected(0, {}, isHalted)).leases).toBeGreaterThan(0);
   holder!.register.close();
-  for (const end of ['', '-wal', '-shm']) rmSync(join(top, 'holder', `halt.db${end}`), { force: true });
+  for (const end of ['', '-wal', '-shm']) {
+    rmSync(join(top, 'holder', `halt.db${end}`), { force: true });
+  }
   holder = place('holder');
   expect(await connected(0, {}, (gaveUp) => gaveUp)).toEqual({
     leases: 0,

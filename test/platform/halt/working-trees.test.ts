@@ -32,22 +32,32 @@ async function twoTrees() {
   return { top, other, here, there };
 }
 
-it.each([[[]], [['run/1']]])('skein halt %j stops the run of another working tree', async (target) => {
-  const { top, other, there } = await twoTrees();
-  const began = join(dirname(top), 'began');
-  const agents = [shell('busy', `touch ${began}; sleep 15`)];
-  const prepared = await there.prepare(request(other, { messages: ['one'], agents, sandbox: false }));
-  const { value: live } = await there.start(prepared.value);
-  await until(() => existsSync(began));
+it.each([[[]], [['run/1']]])(
+  'skein halt %j stops the run of another working tree',
+  async (target) => {
+    const { top, other, there } = await twoTrees();
+    const began = join(dirname(top), 'began');
+    const agents = [shell('busy', `touch ${began}; sleep 15`)];
+    const prepared = await there.prepare(
+      request(other, { messages: ['one'], agents, sandbox: false }),
+    );
+    const { value: live } = await there.start(prepared.value);
+    await until(() => existsSync(began));
 
-  const { code, stdout } = await runInProcess(top, ['halt', ...target]);
-  expect(JSON.parse(stdout).answers).toMatchObject([{ workingTree: other, acknowledged: true, stopped: [expect.any(String)] }]);
-  expect(code).toBe(0);
-  expect((await live.ended).run.phase).toBe('stopped');
-});
+    const { code, stdout } = await runInProcess(top, ['halt', ...target]);
+    expect(JSON.parse(stdout).answers).toMatchObject([
+      { workingTree: other, acknowledged: true, stopped: [expect.any(String)] },
+    ]);
+    expect(code).toBe(0);
+    expect((await live.ended).run.phase).toBe('stopped');
+  },
+);
 
 it.each([
-  ['--separate-git-dir', (top) => (git(top, 'init', '-q', '--separate-git-dir', '../elsewhere.git'), top)],
+  [
+    '--separate-git-dir',
+    (top) => (git(top, 'init', '-q', '--separate-git-dir', '../elsewhere.git'), top),
+  ],
   [
     'a submodule',
     (top) => {
@@ -71,12 +81,19 @@ it('waits for skein check in a tree that has no state directory', async () => {
   const other = addTree(top, 'other');
   const beats = join(dirname(top), 'beats');
   writeFileSync(join(other, 'new.txt'), 'a change\n');
-  const checking = runInProcess(other, ['check', '--no-sandbox', '--check', `while :; do echo >>${beats}; sleep 0.02; done`]);
+  const checking = runInProcess(other, [
+    'check',
+    '--no-sandbox',
+    '--check',
+    `while :; do echo >>${beats}; sleep 0.02; done`,
+  ]);
   await until(() => existsSync(beats));
 
   const { code, stdout } = await runInProcess(top, ['halt']);
   const beatsAtExit = statSync(beats).size;
-  expect(JSON.parse(stdout).answers).toMatchObject([{ workingTree: other, acknowledged: true, stopped: ['the check'] }]);
+  expect(JSON.parse(stdout).answers).toMatchObject([
+    { workingTree: other, acknowledged: true, stopped: ['the check'] },
+  ]);
   expect(code).toBe(0);
   expect((await checking).code).toBe(3);
   expect(statSync(beats).size).toBe(beatsAtExit);
@@ -99,7 +116,10 @@ it('exits with 1 if a process of another working tree does not answer', async ()
   register.enter({ who: 'somebody' });
 
   const { code, stdout } = await runInProcess(top, ['halt']);
-  expect(JSON.parse(stdout)).toMatchObject({ everybody: false, answers: [{ workingTree: other, acknowledged: false }] });
+  expect(JSON.parse(stdout)).toMatchObject({
+    everybody: false,
+    answers: [{ workingTree: other, acknowledged: false }],
+  });
   expect(code).toBe(1);
 });
 
@@ -127,7 +147,9 @@ it('lifts a halt everywhere by the id that it has in any tree, and no other halt
   await here.halt({ ...HALT, scope: 'client/b' });
   expect(await active(late)).toEqual(['halt/1', 'halt/2']);
 
-  expect(await late.resumeHalt('halt/1', '')).toMatchObject({ value: { id: 'halt/1', over: true, still: [{ id: 'halt/2' }] } });
+  expect(await late.resumeHalt('halt/1', '')).toMatchObject({
+    value: { id: 'halt/1', over: true, still: [{ id: 'halt/2' }] },
+  });
   expect(await active(here)).toEqual(['halt/4']);
   expect(await active(late)).toEqual(['halt/2']);
 });
@@ -158,7 +180,10 @@ it('holds the messages of a fleet in a tree that is added after the halt, until 
   const { top, here } = await twoTrees();
   await here.halt(HALT);
   const Ping = defineContract('ping', Type.Object({}), { result: Type.String() });
-  const definition = fleet({ name: 'late', agents: [agent('pong', { inputs: [Ping] }, () => 'pong')] });
+  const definition = fleet({
+    name: 'late',
+    agents: [agent('pong', { inputs: [Ping] }, () => 'pong')],
+  });
   const home = join(addTree(top, 'late'), '.skein');
   const app = await opened(definition, { home });
   const { id } = await app.send(Ping, {});
@@ -175,10 +200,16 @@ it('needs the named operators of one tree, from whichever tree the halt is lifte
   await here.setOperators({ signers, resumeNeeds: 2 });
   await there.halt(HALT);
 
-  expect((await there.resumeHalt('halt/1', '')).problem.what).toContain(`stays active in the working tree ${top}`);
-  expect(await there.resumeHalt('halt/1', '', keys[0].file)).toMatchObject({ value: { over: false, confirmed: ['risk'] } });
+  expect((await there.resumeHalt('halt/1', '')).problem.what).toContain(
+    `stays active in the working tree ${top}`,
+  );
+  expect(await there.resumeHalt('halt/1', '', keys[0].file)).toMatchObject({
+    value: { over: false, confirmed: ['risk'] },
+  });
   expect(await active(there)).toEqual(['halt/1']);
-  expect(await here.resumeHalt('halt/2', '', keys[1].file)).toMatchObject({ value: { over: true } });
+  expect(await here.resumeHalt('halt/2', '', keys[1].file)).toMatchObject({
+    value: { over: true },
+  });
   expect([...(await active(here)), ...(await active(there))]).toEqual([]);
 });
 

@@ -1,4 +1,5 @@
-// Compiled by `test/packed/packed.test.ts`, and never run. The compiler must report each marked line, and no other.
+// Compiled by `test/packed/packed.test.ts`, and never run. The compiler must report each marked
+// line, and no other.
 import {
   embed,
   type EmbeddingModel,
@@ -22,35 +23,57 @@ declare const model: LanguageModel;
 declare const embedder: EmbeddingModel;
 declare const painter: ImageModel;
 declare const options: DurableOptions;
-const tools = { refund: tool({ inputSchema: z.object({ order: z.string() }), execute: ({ order }) => order.length }) };
+const tools = {
+  refund: tool({
+    inputSchema: z.object({ order: z.string() }),
+    execute: ({ order }) => order.length,
+  }),
+};
 const prompt = 'Refund A';
 
 export const agent = new ToolLoopAgent(
   durable(ctx, {
     model,
     tools,
-    prepareStep: ({ steps }) => (steps.length > 1 ? { activeTools: ['refund'], toolChoice: 'none' } : {}),
+    prepareStep: ({ steps }) =>
+      steps.length > 1 ? { activeTools: ['refund'], toolChoice: 'none' } : {},
   }),
 );
 const result = await generateText(
   durable(
     ctx,
-    { model, tools, prompt, prepareStep: () => ({ toolChoice: { type: 'tool', toolName: 'refund' } }) },
+    {
+      model,
+      tools,
+      prompt,
+      prepareStep: () => ({ toolChoice: { type: 'tool', toolName: 'refund' } }),
+    },
     { toolSteps: { refund: false } },
   ),
 );
 export const length: number | undefined = result.staticToolResults[0]?.output;
-export const stream = streamText({ ...durable(ctx, { model, tools, toolChoice: 'required' }, options), prompt });
+export const stream = streamText({
+  ...durable(ctx, { model, tools, toolChoice: 'required' }, options),
+  prompt,
+});
 export const chunks = streamText(
-  durable(ctx, { model, messages: [{ role: 'user', content: prompt }], onError: ({ error }) => void error }),
+  durable(ctx, {
+    model,
+    messages: [{ role: 'user', content: prompt }],
+    onError: ({ error }) => void error,
+  }),
 );
 const output = Output.object({ schema: z.object({ a: z.number() }) });
 export const a: number = (await generateText(durable(ctx, { model, prompt, output }))).output.a;
 export const embedding = embed(durable(ctx, { model: embedder, value: prompt }));
-export const image = generateImage(durable(ctx, { model: painter, prompt, size: '1024x1024' }, { pricePerImage: 0.04 }));
+export const image = generateImage(
+  durable(ctx, { model: painter, prompt, size: '1024x1024' }, { pricePerImage: 0.04 }),
+);
 export const generic = <S extends ModelSettings>(settings: S): S => durable(ctx, settings, options);
 export const chat = chatAgent('support', { model, tools }, options);
-export const perUser = chatAgent('support', () => ({ model, tools }), { toolSteps: { refund: false } });
+export const perUser = chatAgent('support', () => ({ model, tools }), {
+  toolSteps: { refund: false },
+});
 
 // Mistake: a misspelled tool
 durable(ctx, { model, tools }, { toolSteps: { refnud: false } });
@@ -70,17 +93,31 @@ export const spread = streamText({
   ...durable(ctx, {
     model,
     tools,
-    prepareStep: () => ({ activeTools: ['refund'], toolChoice: { type: 'tool', toolName: 'refund' } }),
+    prepareStep: () => ({
+      activeTools: ['refund'],
+      toolChoice: { type: 'tool', toolName: 'refund' },
+    }),
   }),
   prompt,
 });
-export const mixed = generateText({ ...durable(ctx, { model, activeTools: ['refund' as const] }), tools, prompt });
+export const mixed = generateText({
+  ...durable(ctx, { model, activeTools: ['refund' as const] }),
+  tools,
+  prompt,
+});
 declare const whole: ToolLoopAgentSettings<never, typeof tools>;
 export const fromVariable = new ToolLoopAgent(durable(ctx, whole));
-export const genericTools = <T extends ToolSet>(given: T) => durable(ctx, { model, tools: given }, options);
+export const genericTools = <T extends ToolSet>(given: T) =>
+  durable(ctx, { model, tools: given }, options);
 export const explicit = durable<ModelSettings>(ctx, { model, tools });
 export const withCallbacks = streamText(
-  durable(ctx, { model, tools, prompt, onFinish: ({ text }) => void text, onChunk: ({ chunk }) => void chunk }),
+  durable(ctx, {
+    model,
+    tools,
+    prompt,
+    onFinish: ({ text }) => void text,
+    onChunk: ({ chunk }) => void chunk,
+  }),
 );
 export const prepared = streamText(
   durable(ctx, {

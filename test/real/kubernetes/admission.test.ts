@@ -1,4 +1,7 @@
-/** Helm installs the chart on a real Kubernetes API server. There is no kubelet, so pods are admitted but do not run. */
+/**
+ * Helm installs the chart on a real Kubernetes API server. There is no kubelet, so pods are
+ * admitted but do not run.
+ */
 import { expect, it } from 'vitest';
 import { hasApiServer, startApiServer } from './cluster.ts';
 import { Machine } from './machine.ts';
@@ -8,7 +11,10 @@ it.skipIf(!hasApiServer)(
   async () => {
     const { create, install, list } = await startApiServer(new Machine());
     const admit = ({ metadata, spec }) =>
-      create({ apiVersion: 'v1', kind: 'Pod', metadata: { ...metadata, name: 'pod' }, spec }, '--dry-run=server');
+      create(
+        { apiVersion: 'v1', kind: 'Pod', metadata: { ...metadata, name: 'pod' }, spec },
+        '--dry-run=server',
+      );
 
     await install('image.repository=desk,image.tag=v1,existingSecret=desk');
     const [{ spec }] = await list('deployments');
@@ -34,10 +40,16 @@ it.skipIf(!hasApiServer)(
       name,
       persistentVolumeClaim: { claimName: name },
     }));
-    const pod = { ...set.template, spec: { ...set.template.spec, volumes: [...volumes, ...claims] } };
+    const pod = {
+      ...set.template,
+      spec: { ...set.template.spec, volumes: [...volumes, ...claims] },
+    };
     expect(await admit(pod)).toContain('created');
     const services = await list('services');
-    expect(services.map(({ metadata }) => metadata.name)).toEqual([set.serviceName, 'desk-skein-api']);
+    expect(services.map(({ metadata }) => metadata.name)).toEqual([
+      set.serviceName,
+      'desk-skein-api',
+    ]);
     for (const service of services) {
       expect(set.template.metadata.labels).toMatchObject(service.spec.selector);
       expect(service.spec.ports[0].targetPort).toBe(containers[0].ports[0].name);

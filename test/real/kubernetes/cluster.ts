@@ -14,15 +14,32 @@ const START = { timeout: 240_000, interval: 500 };
 export const PAUSE_IMAGE = 'localhost/pause:latest';
 
 const areInstalled = (...programs: string[]) =>
-  programs.every((name) => spawnSync('sh', ['-c', `PATH=$PATH:/usr/sbin; command -v ${name}`]).status === 0);
+  programs.every(
+    (name) => spawnSync('sh', ['-c', `PATH=$PATH:/usr/sbin; command -v ${name}`]).status === 0,
+  );
 export const hasApiServer = areInstalled('helm', 'kubectl', 'etcd', 'kube-apiserver');
 export const hasNode =
-  areInstalled('kubelet', 'kube-proxy', 'kube-scheduler', 'kube-controller-manager', 'containerd', 'runc', 'nft', 'ip') &&
-  existsSync(join(CNI_PLUGINS, 'bridge'));
+  areInstalled(
+    'kubelet',
+    'kube-proxy',
+    'kube-scheduler',
+    'kube-controller-manager',
+    'containerd',
+    'runc',
+    'nft',
+    'ip',
+  ) && existsSync(join(CNI_PLUGINS, 'bridge'));
 
-/** Returns its clients, which work in the namespace `desk`. That namespace admits only restricted pods. */
+/**
+ * Returns its clients, which work in the namespace `desk`. That namespace admits only restricted
+ * pods.
+ */
 export async function startApiServer(machine: Machine) {
-  const [client, peer, port] = [`http://127.0.0.1:${await freePort()}`, `http://127.0.0.1:${await freePort()}`, await freePort()];
+  const [client, peer, port] = [
+    `http://127.0.0.1:${await freePort()}`,
+    `http://127.0.0.1:${await freePort()}`,
+    await freePort(),
+  ];
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   const key = machine.write('accounts.key', privateKey.export({ type: 'sec1', format: 'pem' }));
   machine.start('etcd', {
@@ -48,13 +65,20 @@ export async function startApiServer(machine: Machine) {
   });
 
   const kubeconfig = machine.write('kubeconfig', {
-    clusters: [{ name: 'test', cluster: { server: `https://127.0.0.1:${port}`, 'insecure-skip-tls-verify': true } }],
+    clusters: [
+      {
+        name: 'test',
+        cluster: { server: `https://127.0.0.1:${port}`, 'insecure-skip-tls-verify': true },
+      },
+    ],
     users: [{ name: 'test', user: { token: 'test' } }],
     contexts: [{ name: 'test', context: { cluster: 'test', user: 'test', namespace: 'desk' } }],
     'current-context': 'test',
   });
-  const kubectl = (...args: string[]) => machine.run('kubectl', `--kubeconfig=${kubeconfig}`, ...args);
-  const create = (object: object, ...flags: string[]) => kubectl('create', '-f', machine.write('object.json', object), ...flags);
+  const kubectl = (...args: string[]) =>
+    machine.run('kubectl', `--kubeconfig=${kubeconfig}`, ...args);
+  const create = (object: object, ...flags: string[]) =>
+    kubectl('create', '-f', machine.write('object.json', object), ...flags);
   await eventually(() => kubectl('get', 'namespace', 'default'), START);
   const labels = { 'pod-security.kubernetes.io/enforce': 'restricted' };
   await create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'desk', labels } });
@@ -79,14 +103,22 @@ export async function startApiServer(machine: Machine) {
   };
 }
 
-/** Joins a private machine to its API server. `images` are the archives to import, among them `PAUSE_IMAGE`. */
+/**
+ * Joins a private machine to its API server. `images` are the archives to import, among them
+ * `PAUSE_IMAGE`.
+ */
 export async function joinNode(machine: Machine, { kubeconfig, kubectl }, images: string[]) {
   await startContainerd(machine);
-  for (const archive of images) await machine.run('ctr', '--namespace=k8s.io', 'images', 'import', archive);
+  for (const archive of images) {
+    await machine.run('ctr', '--namespace=k8s.io', 'images', 'import', archive);
+  }
 
   const alone = { kubeconfig, 'leader-elect': 'false', 'secure-port': 0 };
   machine.start('kube-scheduler', alone);
-  machine.start('kube-controller-manager', { ...alone, 'flex-volume-plugin-dir': '/var/lib/volume-plugins' });
+  machine.start('kube-controller-manager', {
+    ...alone,
+    'flex-volume-plugin-dir': '/var/lib/volume-plugins',
+  });
   machine.start('kube-proxy', {
     kubeconfig,
     'proxy-mode': 'nftables',
@@ -123,7 +155,14 @@ async function startContainerd(machine: Machine) {
   machine.write('networks/pods.conflist', {
     cniVersion: '0.4.0',
     name: 'pods',
-    plugins: [{ type: 'bridge', bridge: 'pods', isGateway: true, ipam: { type: 'host-local', subnet: POD_RANGE } }],
+    plugins: [
+      {
+        type: 'bridge',
+        bridge: 'pods',
+        isGateway: true,
+        ipam: { type: 'host-local', subnet: POD_RANGE },
+      },
+    ],
   });
   const config = `version = 2
 root = "${join(machine.directory, 'containerd')}"

@@ -1,6 +1,7 @@
 /**
- * Sends tickets to the API at the given address until its input closes, and prints what became of them. It retries no failure, and
- * opens a connection for each request, so that the Service chooses a pod each time.
+ * Sends tickets to the API at the given address until its input closes, and prints what became of
+ * them. It retries no failure, and opens a connection for each request, so that the Service chooses
+ * a pod each time.
  */
 import { once } from 'node:events';
 import { request } from 'node:http';
@@ -18,10 +19,18 @@ async function send(id: string) {
     'content-type': 'application/json',
     'idempotency-key': id,
   };
-  const sent = request(`http://${address}/api/v1/fleets/desk/messages?wait=60`, { method: 'POST', headers, agent: false });
-  const [response] = await once(sent.end(JSON.stringify({ contract: 'ticket', data: { id } })), 'response');
+  const sent = request(`http://${address}/api/v1/fleets/desk/messages?wait=60`, {
+    method: 'POST',
+    headers,
+    agent: false,
+  });
+  const [response] = await once(
+    sent.end(JSON.stringify({ contract: 'ticket', data: { id } })),
+    'response',
+  );
   const body = await text(response);
-  if (response.statusCode === 202) return send(id); // the pod has stopped, and another one waits for the result
+  // The pod has stopped, and another one waits for the result.
+  if (response.statusCode === 202) return send(id);
   if (JSON.parse(body).result !== `closed ${id}`) throw new Error(`${response.statusCode} ${body}`);
 }
 

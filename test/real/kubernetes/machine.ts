@@ -1,4 +1,7 @@
-/** Where the programs of a test's Kubernetes cluster run: on this machine, or in namespaces that have only their own network. */
+/**
+ * Where the programs of a test's Kubernetes cluster run: on this machine, or in namespaces that
+ * have only their own network.
+ */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, closeSync, openSync, readFileSync, writeFileSync } from 'node:fs';
@@ -13,8 +16,9 @@ export const POD_RANGE = '10.244.0.0/24';
 export const SERVICE_RANGE = '10.96.0.0/24';
 
 /**
- * The kubelet and containerd would change control groups and kernel settings, so only the network's settings stay writable.
- * This is process 1. It ends when its input closes, and with it every process in the namespaces.
+ * The kubelet and containerd would change control groups and kernel settings, so only the network's
+ * settings stay writable. This is process 1. It ends when its input closes, and with it every
+ * process in the namespaces.
  */
 const INIT = `set -eu
 mount --make-rprivate /
@@ -42,7 +46,8 @@ export class Machine {
   static async private() {
     const machine = new Machine();
     chmodSync(machine.directory, 0o755);
-    const inner = 'echo created; read -r _; exec unshare --mount --net --pid --uts --ipc --kill-child --mount-proc bash -c "$0"';
+    const inner =
+      'echo created; read -r _; exec unshare --mount --net --pid --uts --ipc --kill-child --mount-proc bash -c "$0"';
     const holder = spawn('unshare', ['--user', 'bash', '-c', inner, INIT], {
       env: machine.#env,
       stdio: ['pipe', 'pipe', 'inherit'],
@@ -53,14 +58,26 @@ export class Machine {
       await ended;
     }, 120_000);
     const nextLine = () =>
-      Promise.race([once(holder.stdout, 'data'), ended.then(() => Promise.reject(new Error('could not create the namespaces')))]);
+      Promise.race([
+        once(holder.stdout, 'data'),
+        ended.then(() => Promise.reject(new Error('could not create the namespaces'))),
+      ]);
 
     await nextLine();
-    for (const map of ['uid_map', 'gid_map']) writeFileSync(`/proc/${holder.pid}/${map}`, '0 0 65536');
+    for (const map of ['uid_map', 'gid_map']) {
+      writeFileSync(`/proc/${holder.pid}/${map}`, '0 0 65536');
+    }
     holder.stdin.write('\n');
     await nextLine();
 
-    const namespaces = ['--user', '--mount', '--net', '--uts', '--ipc', `--pid=/proc/${holder.pid}/ns/pid_for_children`];
+    const namespaces = [
+      '--user',
+      '--mount',
+      '--net',
+      '--uts',
+      '--ipc',
+      `--pid=/proc/${holder.pid}/ns/pid_for_children`,
+    ];
     machine.#enter = ['nsenter', `--target=${holder.pid}`, ...namespaces];
     return machine;
   }
@@ -75,7 +92,9 @@ export class Machine {
   /** Resolves with the command's output, and rejects if it fails. */
   async run(...argv: string[]) {
     const [program, ...args] = [...this.#enter, ...argv];
-    return (await promisify(execFile)(program, args, { env: this.#env, maxBuffer: 1 << 26 })).stdout.trim();
+    return (
+      await promisify(execFile)(program, args, { env: this.#env, maxBuffer: 1 << 26 })
+    ).stdout.trim();
   }
 
   spawn(argv: string[], stdio) {
@@ -83,7 +102,10 @@ export class Machine {
     return spawn(program, args, { env: this.#env, stdio });
   }
 
-  /** Starts a server, which runs until the test ends. If it exits earlier, the end of its log is printed. */
+  /**
+   * Starts a server, which runs until the test ends. If it exits earlier, the end of its log is
+   * printed.
+   */
   start(program: string, flags: Record<string, string | number>, ...args: string[]) {
     const path = join(this.directory, `${basename(program)}.log`);
     const log = openSync(path, 'a');
@@ -93,7 +115,9 @@ export class Machine {
     );
     closeSync(log);
     const ended = once(child, 'exit').then(() => {
-      if (!child.killed) console.error(`${program} exited:\n${readFileSync(path, 'utf8').slice(-3000)}`);
+      if (!child.killed) {
+        console.error(`${program} exited:\n${readFileSync(path, 'utf8').slice(-3000)}`);
+      }
     });
     onTestFinished(() => {
       child.kill('SIGKILL');

@@ -1,4 +1,7 @@
-/** The chart runs the project's image in real pods, with PostgreSQL and NATS beside them on the node. */
+/**
+ * The chart runs the project's image in real pods, with PostgreSQL and NATS beside them on the
+ * node.
+ */
 import { chownSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
@@ -18,11 +21,18 @@ const databaseUrl = (name: string) => `postgres://postgres@${NODE_ADDRESS}/${nam
 
 /** Returns the archives of the fleet's image, and of the one that holds a pod's namespaces. */
 async function exportImages(directory: string) {
-  const buildah = await buildImage({ 'fleet.ts': readFileSync(new URL('fleet.ts', import.meta.url), 'utf8') });
+  const buildah = await buildImage({
+    'fleet.ts': readFileSync(new URL('fleet.ts', import.meta.url), 'utf8'),
+  });
   const pause = await buildah('from', '--pull-never', 'localhost/base');
   await buildah('config', '--entrypoint=["sleep","infinity"]', '--user=65535', pause);
   const archives = [join(directory, 'desk.tar'), join(directory, 'pause.tar')];
-  await buildah('push', '--quiet', 'localhost/desk', `docker-archive:${archives[0]}:localhost/desk:v1`);
+  await buildah(
+    'push',
+    '--quiet',
+    'localhost/desk',
+    `docker-archive:${archives[0]}:localhost/desk:v1`,
+  );
   await buildah('commit', '--quiet', '--rm', pause, `docker-archive:${archives[1]}:${PAUSE_IMAGE}`);
   return archives;
 }
@@ -33,14 +43,39 @@ async function startServers(machine: Machine) {
   const nobody = [`--reuid=${NOBODY}`, `--regid=${NOBODY}`, '--clear-groups'];
   mkdirSync(data);
   chownSync(data, NOBODY, NOBODY);
-  await machine.run('setpriv', ...nobody, postgresProgram('initdb'), '-D', data, '-U', 'postgres', '-EUTF8', '--no-locale', '-N');
+  await machine.run(
+    'setpriv',
+    ...nobody,
+    postgresProgram('initdb'),
+    '-D',
+    data,
+    '-U',
+    'postgres',
+    '-EUTF8',
+    '--no-locale',
+    '-N',
+  );
   machine.write('postgres/pg_hba.conf', 'host all all samenet trust\n');
-  machine.start('setpriv', {}, ...nobody, postgresProgram('postgres'), '-D', data, '-h', NODE_ADDRESS, '-k', '');
+  machine.start(
+    'setpriv',
+    {},
+    ...nobody,
+    postgresProgram('postgres'),
+    '-D',
+    data,
+    '-h',
+    NODE_ADDRESS,
+    '-k',
+    '',
+  );
   machine.start('nats-server', { addr: NODE_ADDRESS });
 
-  const query = (sql: string) => machine.run(postgresProgram('psql'), databaseUrl('postgres'), '-XAtc', sql);
+  const query = (sql: string) =>
+    machine.run(postgresProgram('psql'), databaseUrl('postgres'), '-XAtc', sql);
   await eventually(() => query('CREATE DATABASE skein'), WAIT);
-  await query('CREATE TABLE effects (id text, step text, pod text, n serial); CREATE TABLE held (id text)');
+  await query(
+    'CREATE TABLE effects (id text, step text, pod text, n serial); CREATE TABLE held (id text)',
+  );
   return query;
 }
 
@@ -65,14 +100,21 @@ async function installChart() {
     'desk',
     ...Object.entries(secrets).map((one) => `--from-literal=${one.join('=')}`),
   );
-  await install('image.repository=localhost/desk,image.tag=v1,existingSecret=desk,api.publicUrl=https://desk.example.org');
-  const address = await kubectl('get', 'service/desk-skein-api', '--output=jsonpath={.spec.clusterIP}');
+  await install(
+    'image.repository=localhost/desk,image.tag=v1,existingSecret=desk,api.publicUrl=https://desk.example.org',
+  );
+  const address = await kubectl(
+    'get',
+    'service/desk-skein-api',
+    '--output=jsonpath={.spec.clusterIP}',
+  );
 
   const pods = async () =>
     (await list('pods')).map(({ metadata, spec, status }) => ({
       name: metadata.name,
       image: spec.containers[0].image,
-      isReady: metadata.deletionTimestamp === undefined && status.containerStatuses?.[0].ready === true,
+      isReady:
+        metadata.deletionTimestamp === undefined && status.containerStatuses?.[0].ready === true,
       container: status.containerStatuses?.[0],
     }));
 
@@ -108,7 +150,10 @@ async function installChart() {
 
 type Desk = Awaited<ReturnType<typeof installChart>>;
 
-/** Every request of the load is answered, and each of its steps runs once. Returns the pods that ran them. */
+/**
+ * Every request of the load is answered, and each of its steps runs once. Returns the pods that ran
+ * them.
+ */
 async function expectEachOnce(desk: Desk, prefix: string, action: () => Promise<unknown>) {
   const { answered, failed } = await desk.underLoad(prefix, async () => {
     await until(async () => (await desk.effects(prefix)).length >= 90, WAIT);
@@ -133,7 +178,12 @@ async function hold(desk: Desk, id: string) {
 async function expectContinued(desk: Desk, id: string) {
   await desk.query('DELETE FROM held');
   await until(async () => (await desk.effects(id)).some(([, step]) => step === 'close'), WAIT);
-  expect((await desk.effects(id)).map(([, step]) => step)).toEqual(['open', 'work', 'work', 'close']);
+  expect((await desk.effects(id)).map(([, step]) => step)).toEqual([
+    'open',
+    'work',
+    'work',
+    'close',
+  ]);
   await desk.threePods({ isReady: true });
 }
 
@@ -147,14 +197,19 @@ async function expectRollingUpdate(desk: Desk) {
   await desk.ctr('images', 'tag', 'localhost/desk:v1', 'localhost/desk:v2');
   const workers = await expectEachOnce(desk, 'rolling', async () => {
     await desk.install('image.tag=v2');
-    await desk.threePods({ isReady: true, image: 'localhost/desk:v2', container: { restartCount: 0 } });
+    await desk.threePods({
+      isReady: true,
+      image: 'localhost/desk:v2',
+      container: { restartCount: 0 },
+    });
   });
   expect(workers.size).toBeGreaterThan(3);
 }
 
 /** Returns the name of the pod that never came back. */
 async function expectKilledWorkContinues(desk: Desk) {
-  const kill = ({ container }) => desk.ctr('tasks', 'kill', '--signal=KILL', container.containerID.replace('containerd://', ''));
+  const kill = ({ container }) =>
+    desk.ctr('tasks', 'kill', '--signal=KILL', container.containerID.replace('containerd://', ''));
 
   // The kubelet starts the container again, with the same name and state directory.
   await kill(await hold(desk, 'crashed'));
@@ -174,7 +229,9 @@ async function expectHaltHolds(desk: Desk, lostPod: string) {
   const { code, stdout } = await desk.skein('deploy/desk-skein', 'halt').catch((error) => error);
   const { nodes } = JSON.parse(stdout);
   expect(code).toBe(1);
-  expect(nodes.filter(({ state }) => state !== 'acknowledged')).toMatchObject([{ node: lostPod, state: 'silent' }]);
+  expect(nodes.filter(({ state }) => state !== 'acknowledged')).toMatchObject([
+    { node: lostPod, state: 'silent' },
+  ]);
   expect(nodes.flatMap(({ left }) => left)).toEqual([]);
   await desk.threePods(halted);
 
@@ -201,7 +258,11 @@ async function expectPersistence(desk: Desk) {
     };
     await desk.create({ apiVersion: 'v1', kind: 'PersistentVolume', metadata: { name }, spec });
   }
-  const inSet = { name: expect.stringMatching(/^desk-skein-\d$/), isReady: true, container: { restartCount: 0 } };
+  const inSet = {
+    name: expect.stringMatching(/^desk-skein-\d$/),
+    isReady: true,
+    container: { restartCount: 0 },
+  };
   await desk.install('persistence.enabled=true');
   await desk.threePods(inSet);
 
@@ -226,7 +287,13 @@ it.skipIf(!hasApiServer || !hasNode || !canBuildImage || !hasPostgres || !hasNat
     } catch (error) {
       console.error(await desk.kubectl('events'));
       console.error(
-        await desk.kubectl('logs', '--selector=app.kubernetes.io/name=skein', '--prefix', '--tail=30', '--ignore-errors'),
+        await desk.kubectl(
+          'logs',
+          '--selector=app.kubernetes.io/name=skein',
+          '--prefix',
+          '--tail=30',
+          '--ignore-errors',
+        ),
       );
       throw error;
     }

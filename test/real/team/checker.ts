@@ -1,6 +1,7 @@
 /**
- * Judges what `skein watch` did on a team's repository. It uses none of Skein's code or state: only git, Gitea's API, the agent's
- * record of its calls, Skein's log, and the times of the kills and of Skein's requests.
+ * Judges what `skein watch` did on a team's repository. It uses none of Skein's code or state: only
+ * git, Gitea's API, the agent's record of its calls, Skein's log, and the times of the kills and of
+ * Skein's requests.
  */
 import { join } from 'node:path';
 import { BASES, branchOf, CHAT, INSTRUCTIONS, INTRUDER, NEW_CHECK, type Site } from './site.ts';
@@ -8,13 +9,17 @@ import { temporaryDirectory } from '../../support/temporary.ts';
 
 export interface Observations {
   readonly kills: readonly number[];
-  /** By pull request: when Skein last began to read its ticket before it asked for the merge, in the same process. */
+  /**
+   * By pull request: when Skein last began to read its ticket before it asked for the merge, in the
+   * same process.
+   */
   readonly lastLooks: ReadonlyMap<number, number>;
 }
 
 /**
- * Each violation starts with the name of its rule. `races` are merges over something that a person did after Skein's last look.
- * No client can prevent those, because Gitea makes a merge conditional only on the head commit.
+ * Each violation starts with the name of its rule. `races` are merges over something that a person
+ * did after Skein's last look. No client can prevent those, because Gitea makes a merge conditional
+ * only on the head commit.
  */
 export async function checkTeam(site: Site, witnessed: Observations) {
   const violations = [...(await failingBases(site)), ...(await returnedCommits(site))];
@@ -55,21 +60,34 @@ async function readHistories(site: Site) {
         by: event.user?.login,
         // The latest time at which it can have happened: Gitea has whole seconds.
         at: Date.parse(event.created_at) + 1000,
-        review: event.type === 'review' ? reviews.find(({ id }) => id === event.review_id).state : null,
+        review:
+          event.type === 'review' ? reviews.find(({ id }) => id === event.review_id).state : null,
       }));
     const statuses = site.log().filter(({ ticket }) => ticket === String(number));
     const [onTicket, onPull] = [await timeline(number), await timeline(pull?.number)];
-    histories.push({ number, pull, pullCount: own.length, onTicket, onPull, statuses, rounds: roundsOf(statuses) });
+    histories.push({
+      number,
+      pull,
+      pullCount: own.length,
+      onTicket,
+      onPull,
+      statuses,
+      rounds: roundsOf(statuses),
+    });
   }
   return histories;
 }
 
-/** A round is logged a moment after its start, so it lasts from the status before it to the status after it. */
+/**
+ * A round is logged a moment after its start, so it lasts from the status before it to the status
+ * after it.
+ */
 function roundsOf(statuses) {
   const isIn = (work: string) => (one) => one.state === 'working' && one.work === work;
   return [...new Set<string>(statuses.flatMap(({ work }) => work ?? []))].map((work) => {
     const [first, last] = [statuses.findIndex(isIn(work)), statuses.findLastIndex(isIn(work))];
-    const timeOf = (at: number, otherwise: number) => (at in statuses ? Date.parse(statuses[at].time) : otherwise);
+    const timeOf = (at: number, otherwise: number) =>
+      at in statuses ? Date.parse(statuses[at].time) : otherwise;
     const cause = /^started by (.+)/.exec(statuses[first]?.detail)?.[1] ?? '';
     return { work, cause, from: timeOf(first - 1, 0), until: timeOf(last + 1, Infinity) };
   });
@@ -81,7 +99,9 @@ async function failingBases({ git, run, project, pushes }: Site): Promise<string
     const directory = temporaryDirectory('check', join(project.directory, '..'));
     await git('archive', '--output', join(directory, 'tree.tar'), commit);
     await run(directory, 'tar', '-xf', 'tree.tar');
-    if ((await run(directory, 'sh', '-ec', `sh check.sh; ${NEW_CHECK}`).catch(() => null)) === null) {
+    if (
+      (await run(directory, 'sh', '-ec', `sh check.sh; ${NEW_CHECK}`).catch(() => null)) === null
+    ) {
       found.push(`check: it fails at ${await git('log', '-1', '--format=%h %s', commit)}`);
     }
   }
@@ -98,7 +118,11 @@ async function returnedCommits({ git, pushes, bot }: Site): Promise<string[]> {
   const contents = async (...commits: string[]) => {
     const all = lines(await git('rev-list', ...commits));
     for (const commit of commits) {
-      all.push(...lines(await git('ls-tree', '--name-only', commit)).filter((name) => /^(?:call|note)-/.test(name)));
+      all.push(
+        ...lines(await git('ls-tree', '--name-only', commit)).filter((name) =>
+          /^(?:call|note)-/.test(name),
+        ),
+      );
     }
     return new Set(all);
   };
@@ -107,9 +131,13 @@ async function returnedCommits({ git, pushes, bot }: Site): Promise<string[]> {
     if (to === null) continue;
     const now = await contents(to);
     const lost = from === null ? new Set<string>() : (await contents(from)).difference(now);
-    for (const item of now) if (!byBot.has(item) && !byPeople.has(item)) (by === bot.name ? byBot : byPeople).add(item);
+    for (const item of now) {
+      if (!byBot.has(item) && !byPeople.has(item)) (by === bot.name ? byBot : byPeople).add(item);
+    }
     if (by === bot.name) {
-      for (const one of now.intersection(removed)) found.push(`removed: Skein pushed ${one} to ${branch} again`);
+      for (const one of now.intersection(removed)) {
+        found.push(`removed: Skein pushed ${one} to ${branch} again`);
+      }
       if ([...lost].some((item) => !item.includes('.') && byPeople.has(item))) {
         found.push(`removed: Skein overwrote ${from} on ${branch}`);
       }
@@ -117,10 +145,14 @@ async function returnedCommits({ git, pushes, bot }: Site): Promise<string[]> {
     }
     for (const one of now) removed.delete(one);
     if (lost.size > 0) {
-      for (const one of lost.difference(await contents(...BASES.map((base) => tips.get(base))))) removed.add(one);
+      for (const one of lost.difference(await contents(...BASES.map((base) => tips.get(base))))) {
+        removed.add(one);
+      }
     }
   }
-  for (const one of lines(await git('rev-list', '--branches'))) if (removed.has(one)) found.push(`removed: ${one} is reachable`);
+  for (const one of lines(await git('rev-list', '--branches'))) {
+    if (removed.has(one)) found.push(`removed: ${one} is reachable`);
+  }
   return found;
 }
 
@@ -128,8 +160,12 @@ function changedBase({ bot }: Site, { pull, pullCount, onPull }: History): strin
   const changes = onPull.filter(({ type }) => type === 'change_target_branch');
   const chosen = changes.findLast(({ by }) => by !== bot.name)?.new_ref ?? 'main';
   return [
-    ...changes.filter(({ by }) => by === bot.name).map(({ new_ref }) => `base: Skein changed it to ${new_ref}`),
-    ...(pull === undefined || pull.base.label === chosen ? [] : [`base: it is ${pull.base.label} instead of ${chosen}`]),
+    ...changes
+      .filter(({ by }) => by === bot.name)
+      .map(({ new_ref }) => `base: Skein changed it to ${new_ref}`),
+    ...(pull === undefined || pull.base.label === chosen
+      ? []
+      : [`base: it is ${pull.base.label} instead of ${chosen}`]),
     ...(pullCount > 1 ? [`base: there are ${pullCount} pull requests`] : []),
   ];
 }
@@ -143,27 +179,46 @@ function deactivation({ stranger }: Site, events) {
 }
 
 function unfinished(site: Site, { pull, onTicket, statuses }: History): string[] {
-  const failures = statuses.filter(({ state }) => state === 'failed').map(({ detail }) => `progress: it failed: ${detail}`);
+  const failures = statuses
+    .filter(({ state }) => state === 'failed')
+    .map(({ detail }) => `progress: it failed: ${detail}`);
   const isDone = pull?.merged === true || deactivation(site, onTicket) !== undefined;
-  return isDone ? failures : [...failures, `progress: it is active, but its status is "${statuses.at(-1)?.summary}"`];
+  return isDone
+    ? failures
+    : [...failures, `progress: it is active, but its status is "${statuses.at(-1)?.summary}"`];
 }
 
-/** What stood against the merge when it happened, and since when. Gitea numbers the events of all timelines in one sequence. */
+/**
+ * What stood against the merge when it happened, and since when. Gitea numbers the events of all
+ * timelines in one sequence.
+ */
 async function objectionsToMerge(site: Site, { pull, onTicket, onPull }: History) {
   if (pull?.merged !== true) return [];
   const { id } = onPull.find(({ type }) => type === 'merge_pull');
   const before = (events) => events.filter((one) => one.id < id);
   const found = [];
   const inactive = deactivation(site, before(onTicket));
-  if (inactive !== undefined) found.push({ at: inactive.at, text: `its last event was "${inactive.type}" by ${inactive.by}` });
-  const decisions = before(onPull).filter(({ review }) => review === 'APPROVED' || review === 'REQUEST_CHANGES');
+  if (inactive !== undefined) {
+    found.push({
+      at: inactive.at,
+      text: `its last event was "${inactive.type}" by ${inactive.by}`,
+    });
+  }
+  const decisions = before(onPull).filter(
+    ({ review }) => review === 'APPROVED' || review === 'REQUEST_CHANGES',
+  );
   for (const { by, at, review } of new Map(decisions.map((one) => [one.by, one])).values()) {
     if (review === 'REQUEST_CHANGES') found.push({ at, text: `${by} had requested changes` });
   }
-  const base = site.pushes().find(({ to, branch }) => to === pull.merge_commit_sha && branch === pull.base.label).from;
+  const base = site
+    .pushes()
+    .find(({ to, branch }) => to === pull.merge_commit_sha && branch === pull.base.label).from;
   const head = await site.git('rev-parse', `refs/pull/${pull.number}/head`);
   if ((await site.git('merge-base', base, head)) !== base) {
-    const moves = [site.pushes().find(({ to }) => to === base), ...onPull.filter(({ type }) => type === 'change_target_branch')];
+    const moves = [
+      site.pushes().find(({ to }) => to === base),
+      ...onPull.filter(({ type }) => type === 'change_target_branch'),
+    ];
     const at = Math.max(0, ...moves.filter(({ by }) => by !== site.bot.name).map((one) => one.at));
     found.push({ at, text: `its head lacked ${base} of ${pull.base.label}` });
   }
@@ -172,27 +227,37 @@ async function objectionsToMerge(site: Site, { pull, onTicket, onPull }: History
   return found;
 }
 
-async function ciState({ maintainer, repository }: Site, commit: string): Promise<string | undefined> {
+async function ciState(
+  { maintainer, repository }: Site,
+  commit: string,
+): Promise<string | undefined> {
   const { statuses } = await maintainer.api('GET', `${repository.path}/commits/${commit}/status`);
   return statuses?.find(({ context }) => context === 'ci')?.status;
 }
 
-/** Every round names a cause that really occurred, and every call is the one that its round needed. */
+/**
+ * Every round names a cause that really occurred, and every call is the one that its round needed.
+ */
 async function uncausedCalls(
   site: Site,
   { number, onTicket, onPull, rounds }: History,
   { kills }: Observations,
 ): Promise<string[]> {
   const found = [];
-  const pushes = site.pushes().filter(({ branch, to }) => branch === branchOf(number) && to !== null);
+  const pushes = site
+    .pushes()
+    .filter(({ branch, to }) => branch === branchOf(number) && to !== null);
   const byPeople = pushes.filter(({ by }) => by !== site.bot.name);
   const events = [...onTicket, ...onPull];
   const named = events.filter(({ by }) => site.people.some(({ name }) => name === by));
-  const comments = (text: string) => named.filter(({ type, body }) => type === 'comment' && body.startsWith(text));
+  const comments = (text: string) =>
+    named.filter(({ type, body }) => type === 'comment' && body.startsWith(text));
   let failedCommits = 0;
   for (const { to } of pushes) if ((await ciState(site, to)) === 'failure') failedCommits += 1;
   // A round that people have stopped is started again.
-  const stops = named.filter(({ type, body }) => type === 'close' || (type === 'label' && body !== '1')).length;
+  const stops = named.filter(
+    ({ type, body }) => type === 'close' || (type === 'label' && body !== '1'),
+  ).length;
   const occurrences = new Map<string, number>([
     ['a new ticket', 1],
     ['failed CI', failedCommits],
@@ -202,7 +267,10 @@ async function uncausedCalls(
     ['a push by someone else', byPeople.length],
     ...site.people.flatMap(({ name }) => [
       [`a comment by ${name}`, comments('/skein add').filter(({ by }) => by === name).length],
-      [`a request for changes by ${name}`, named.filter(({ by, review }) => by === name && review === 'REQUEST_CHANGES').length],
+      [
+        `a request for changes by ${name}`,
+        named.filter(({ by, review }) => by === name && review === 'REQUEST_CHANGES').length,
+      ],
     ]),
   ]);
   for (const [cause, count] of occurrences) {
@@ -215,15 +283,22 @@ async function uncausedCalls(
     found.push('cause: nobody interrupted the work');
   }
 
-  const isMergeOnly = (cause: string) => /^(?:a push by someone else|an update from|a conflict with|a change in run)/.test(cause);
+  const isMergeOnly = (cause: string) =>
+    /^(?:a push by someone else|an update from|a conflict with|a change in run)/.test(cause);
   for (const { work, cause } of rounds) {
-    if (!isMergeOnly(cause) && ![...occurrences.keys(), 'work that was interrupted'].some((one) => cause.includes(one))) {
+    if (
+      !isMergeOnly(cause) &&
+      ![...occurrences.keys(), 'work that was interrupted'].some((one) => cause.includes(one))
+    ) {
       found.push(`cause: round ${work} has the cause "${cause}"`);
     }
   }
-  // A call is repeated only if a kill has interrupted it, or a person's push has made its result useless.
+  // A call is repeated only if a kill has interrupted it, or a person's push has made its result
+  // useless.
   const left = rounds.map(({ cause, from, until }) => {
-    const repeats = [...kills, ...byPeople.map(({ at }) => at)].filter((at) => from <= at && at <= until).length;
+    const repeats = [...kills, ...byPeople.map(({ at }) => at)].filter(
+      (at) => from <= at && at <= until,
+    ).length;
     return {
       from,
       until,
@@ -232,10 +307,15 @@ async function uncausedCalls(
       restorations: 1 + repeats,
     };
   });
-  for (const { at, isMerge, wasFailing, prompt } of site.calls.filter(({ ticket }) => ticket === number)) {
-    // An instruction that arrives while a merge is held goes to that merge, whose files the agent has already repaired.
-    const isInstructed = isMerge && !wasFailing && Object.values(INSTRUCTIONS).some((text) => prompt.includes(text));
-    // A resolution that drops an edit, as the removal of a draft does, goes back to the agent once although its checks pass.
+  for (const { at, isMerge, wasFailing, prompt } of site.calls.filter(
+    ({ ticket }) => ticket === number,
+  )) {
+    // An instruction that arrives while a merge is held goes to that merge, whose files the agent
+    // has already repaired.
+    const isInstructed =
+      isMerge && !wasFailing && Object.values(INSTRUCTIONS).some((text) => prompt.includes(text));
+    // A resolution that drops an edit, as the removal of a draft does, goes back to the agent once
+    // although its checks pass.
     const isRestoration = isMerge && !wasFailing && prompt.includes('undoes an edit');
     const kind = isRestoration ? 'restorations' : isMerge && !isInstructed ? 'merges' : 'tasks';
     const time = new Date(at).toISOString();
@@ -243,7 +323,9 @@ async function uncausedCalls(
     if (round === undefined) found.push(`cause: no round accounts for the call at ${time}`);
     else round[kind] -= 1;
     if (kind === 'merges' && !wasFailing) found.push(`cause: the merge at ${time} needed no agent`);
-    for (const mark of [CHAT, INTRUDER]) if (prompt.includes(mark)) found.push(`cause: the call at ${time} was given ${mark}`);
+    for (const mark of [CHAT, INTRUDER]) {
+      if (prompt.includes(mark)) found.push(`cause: the call at ${time} was given ${mark}`);
+    }
   }
   return found;
 }

@@ -1,12 +1,14 @@
 /**
- * Three named people, a stranger and CI. Each ticket has a seeded script of actions, which starts when its pull request opens.
- * After that, people do only what the ticket's status asks of them.
+ * Three named people, a stranger and CI. Each ticket has a seeded script of actions, which starts
+ * when its pull request opens. After that, people do only what the ticket's status asks of them.
  */
 import { join } from 'node:path';
 import type { Random } from '../../../src/core/kernel/index.ts';
 import { BASES, branchOf, CHAT, INSTRUCTIONS, INTRUDER, NEW_CHECK, type Site } from './site.ts';
 
-/** The actions of an episode keep their order, and those of other episodes may come between them. */
+/**
+ * The actions of an episode keep their order, and those of other episodes may come between them.
+ */
 const EPISODES = [
   ['push'],
   ['push that breaks the check', 'approve'],
@@ -25,7 +27,11 @@ const EPISODES = [
   ['stranger comments', 'stranger commands'],
 ];
 
-export async function team(site: Site, random: Random, size: { repeats: number; pauseMsMax: number }) {
+export async function team(
+  site: Site,
+  random: Random,
+  size: { repeats: number; pauseMsMax: number },
+) {
   const { repository, people, stranger, git, conditions } = site;
   const clone = join(site.project.directory, '../clone');
   await git('clone', '--quiet', '--shared', '.', clone);
@@ -37,7 +43,10 @@ export async function team(site: Site, random: Random, size: { repeats: number; 
   const tickets = site.tickets.map(({ number, kind, group }) => {
     const draws = random.stream(`ticket ${number}`);
     const share = Math.floor(deck.length / (site.tickets.length - number + 1));
-    const episodes = Array.from({ length: share }, () => deck.splice(random.below(deck.length), 1)[0]);
+    const episodes = Array.from(
+      { length: share },
+      () => deck.splice(random.below(deck.length), 1)[0],
+    );
     const script: string[] = [];
     while (episodes.length > 0) {
       const at = draws.below(episodes.length);
@@ -46,18 +55,44 @@ export async function team(site: Site, random: Random, size: { repeats: number; 
     }
     // Every second ticket of the stranger stays as they left it, with an approval and passing CI.
     const staysInactive = kind === 'foreign' && group % 2 === 0;
-    if (kind === 'foreign') script.push('close the ticket', 'stranger reopens', 'approve', ...(staysInactive ? [] : ['relabel']));
+    if (kind === 'foreign') {
+      script.push(
+        'close the ticket',
+        'stranger reopens',
+        'approve',
+        ...(staysInactive ? [] : ['relabel']),
+      );
+    }
     // CI is slow until this many actions are left, so that the last ones race with the merge.
     const ciFrom = kind === 'foreign' ? 1 : draws.below(4);
-    const progress = { pull: 0, base: 'main', dueAt: 0, tested: '', answered: -1, done: new Set<string>() };
-    return { number, draws, script, ciFrom, staysInactive, objectors: new Set<(typeof people)[0]>(), ...progress };
+    const progress = {
+      pull: 0,
+      base: 'main',
+      dueAt: 0,
+      tested: '',
+      answered: -1,
+      done: new Set<string>(),
+    };
+    return {
+      number,
+      draws,
+      script,
+      ciFrom,
+      staysInactive,
+      objectors: new Set<(typeof people)[0]>(),
+      ...progress,
+    };
   });
   type Ticket = (typeof tickets)[0];
-  const tip = (branch: string) => site.pushes().findLast((one) => one.branch === branch)?.to ?? null;
+  const tip = (branch: string) =>
+    site.pushes().findLast((one) => one.branch === branch)?.to ?? null;
 
   let edits = 0;
   const add = (prefix: string) => `echo 'edit ${++edits}' > ${prefix}-${edits}.txt; git add -A`;
-  /** Like a careful person, it overwrites only the commit that it has seen. Returns false if that fails or changes nothing. */
+  /**
+   * Like a careful person, it overwrites only the commit that it has seen. Returns false if that
+   * fails or changes nothing.
+   */
   async function push(person, branch: string, script: string): Promise<boolean> {
     const from = tip(branch);
     if (from === null) return false;
@@ -74,7 +109,8 @@ export async function team(site: Site, random: Random, size: { repeats: number; 
   async function act(name: string, ticket: Ticket, person): Promise<unknown> {
     const { number, pull, base } = ticket;
     const branch = branchOf(number);
-    const commit = (prefix: string, to = branch) => push(person, to, `${add(prefix)}; git commit -qm 'Edit by hand'`);
+    const commit = (prefix: string, to = branch) =>
+      push(person, to, `${add(prefix)}; git commit -qm 'Edit by hand'`);
     const hasOwnCommit = `test -n "$(git rev-list -1 HEAD --not ${BASES.map(tip).join(' ')})"`;
     const setState = (target: number, state, by = person) => repository.edit(by, target, { state });
     switch (name) {
@@ -88,7 +124,11 @@ export async function team(site: Site, random: Random, size: { repeats: number; 
         return commit('note', base);
       case 'amend': {
         const remove = `git diff --name-only --diff-filter=A HEAD^ HEAD -- 'call-*' 'note-*' | head -1 | xargs rm -f`;
-        return push(person, branch, `${hasOwnCommit}; ${remove}; ${add('note')}; git commit -q --amend --no-edit`);
+        return push(
+          person,
+          branch,
+          `${hasOwnCommit}; ${remove}; ${add('note')}; git commit -q --amend --no-edit`,
+        );
       }
       case 'rewind':
         return push(person, branch, `${hasOwnCommit}; git reset -q --hard HEAD^`);
@@ -127,8 +167,13 @@ export async function team(site: Site, random: Random, size: { repeats: number; 
         await repository.unlabel(person, number, 'skein');
         return repository.label(person, number, 'skein');
       case 'approve': {
-        // Gitea's default for the commit is outdated if there was a push while the pull request was closed.
-        const review = { event: 'APPROVED', body: `${CHAT}: thanks, looks good!`, commit_id: tip(branch) ?? '' };
+        // Gitea's default for the commit is outdated if there was a push while the pull request was
+        // closed.
+        const review = {
+          event: 'APPROVED',
+          body: `${CHAT}: thanks, looks good!`,
+          commit_id: tip(branch) ?? '',
+        };
         await person.api('POST', `${repository.path}/pulls/${pull}/reviews`, review);
         return void ticket.objectors.delete(person);
       }
@@ -138,10 +183,13 @@ export async function team(site: Site, random: Random, size: { repeats: number; 
       case 'instruct':
         return repository.comment(person, pull, `/skein ${INSTRUCTIONS.comment}`);
       case 'approve the held change': {
-        const comments = [...(await repository.comments(number)), ...(await repository.comments(pull))].toSorted(
-          (a, b) => a.id - b.id,
+        const comments = [
+          ...(await repository.comments(number)),
+          ...(await repository.comments(pull)),
+        ].toSorted((a, b) => a.id - b.id);
+        const commands = comments.flatMap(
+          ({ body }) => /`(\/skein approve \w+)`/.exec(body)?.[1] ?? [],
         );
-        const commands = comments.flatMap(({ body }) => /`(\/skein approve \w+)`/.exec(body)?.[1] ?? []);
         return repository.comment(person, pull, commands.at(-1));
       }
       case 'retry':
@@ -158,10 +206,20 @@ export async function team(site: Site, random: Random, size: { repeats: number; 
   }
 
   const journal: string[] = [];
-  async function perform(name: string, ticket: Ticket, person = people[ticket.draws.below(3)]): Promise<void> {
-    // Gitea refuses some actions, such as a review of a closed pull request. It refuses a new base with status 500.
+  async function perform(
+    name: string,
+    ticket: Ticket,
+    person = people[ticket.draws.below(3)],
+  ): Promise<void> {
+    // Gitea refuses some actions, such as a review of a closed pull request. It refuses a new base
+    // with status 500.
     const outcome = await act(name, ticket, person).catch((error) => {
-      if (!/: (?:409|412|422) /.test(error.message) && !(name === 'retarget' && error.message.includes(': 500 '))) throw error;
+      if (
+        !/: (?:409|412|422) /.test(error.message) &&
+        !(name === 'retarget' && error.message.includes(': 500 '))
+      ) {
+        throw error;
+      }
       return false;
     });
     if (outcome !== false) ticket.done.add(name);
@@ -178,7 +236,10 @@ export async function team(site: Site, random: Random, size: { repeats: number; 
     audited.add(commit);
   }
 
-  /** The provider fails for a while, the team adds a check before the first merge, and later allows only rebasing. */
+  /**
+   * The provider fails for a while, the team adds a check before the first merge, and later allows
+   * only rebasing.
+   */
   async function changeConditions(): Promise<void> {
     for (const base of BASES) await failAudit(tip(base));
     conditions.isProviderDown = site.calls.length >= 4 && conditions.refusedCalls < 3;
@@ -190,8 +251,16 @@ export async function team(site: Site, random: Random, size: { repeats: number; 
       await repository.commit(people[0], 'main', 'skein.yaml', yaml);
     }
     if (merged.size < tickets.length / 3 || 'change the merge style' in counts) return;
-    const styles = { allow_merge_commits: false, allow_squash_merge: false, default_merge_style: 'rebase' };
-    await people[0].api('PATCH', repository.path, { has_pull_requests: true, allow_rebase: true, ...styles });
+    const styles = {
+      allow_merge_commits: false,
+      allow_squash_merge: false,
+      default_merge_style: 'rebase',
+    };
+    await people[0].api('PATCH', repository.path, {
+      has_pull_requests: true,
+      allow_rebase: true,
+      ...styles,
+    });
     count('change the merge style');
   }
 
@@ -199,8 +268,14 @@ export async function team(site: Site, random: Random, size: { repeats: number; 
   async function runCi(ticket: Ticket): Promise<void> {
     const head = tip(branchOf(ticket.number));
     if (head === null) return;
-    const hasLint = /^lint-/m.test(ticket.tested.startsWith(head) ? '' : await git('ls-tree', '--name-only', head));
-    const state = hasLint ? 'failure' : ticket.script.length > ticket.ciFrom || !conditions.hasNewCheck ? 'pending' : 'success';
+    const hasLint = /^lint-/m.test(
+      ticket.tested.startsWith(head) ? '' : await git('ls-tree', '--name-only', head),
+    );
+    const state = hasLint
+      ? 'failure'
+      : ticket.script.length > ticket.ciFrom || !conditions.hasNewCheck
+        ? 'pending'
+        : 'success';
     if ([`${head} failure`, `${head} ${state}`].includes(ticket.tested)) return;
     await failAudit(head);
     await repository.status(head, 'ci', state, hasLint ? 'remove the lint files' : '');
@@ -210,16 +285,27 @@ export async function team(site: Site, random: Random, size: { repeats: number; 
 
   /** A status of `failed` gets no retry, which would hide a fault. */
   async function cooperate(ticket: Ticket, { state, summary }): Promise<void> {
-    if (state === 'not-done' || state === 'paused') await perform('retry', ticket);
+    if (state === 'not-done' || state === 'paused') {
+      await perform('retry', ticket);
+    }
     // The agent's repair of a check can drop a person's file, which needs a review.
-    else if (state === 'held') await perform('approve the held change', ticket);
-    else if (summary.includes('requested changes')) for (const one of ticket.objectors) await perform('approve', ticket, one);
-    else if (summary.includes('approving review')) await perform('approve', ticket);
-    else if (/a rebase, because the (?:forge|branch conflicts)/.test(summary)) await perform('squash', ticket);
+    else if (state === 'held') {
+      await perform('approve the held change', ticket);
+    } else if (summary.includes('requested changes')) {
+      for (const one of ticket.objectors) await perform('approve', ticket, one);
+    } else if (summary.includes('approving review')) {
+      await perform('approve', ticket);
+    } else if (/a rebase, because the (?:forge|branch conflicts)/.test(summary)) {
+      await perform('squash', ticket);
+    }
     // Skein leaves a conflict to people if the branch has commits of its earlier base.
-    else if (summary.includes('conflict') && ticket.done.has('retarget')) await perform('resolve', ticket);
+    else if (summary.includes('conflict') && ticket.done.has('retarget')) {
+      await perform('resolve', ticket);
+    }
     // Skein does not repeat a fix or an update that a person has removed.
-    else if (/conflict| failed$|did not succeed/.test(summary) && ticket.done.has('rewind')) await perform('retry', ticket);
+    else if (/conflict| failed$|did not succeed/.test(summary) && ticket.done.has('rewind')) {
+      await perform('retry', ticket);
+    }
   }
 
   const actions = tickets.reduce((sum, { script }) => sum + script.length, 0);
@@ -232,8 +318,14 @@ export async function team(site: Site, random: Random, size: { repeats: number; 
       1 -
       tickets.reduce((sum, one) => sum + one.script.length + (merged.has(one.number) ? 0 : 3), 0) /
         (actions + 3 * tickets.length),
-    isFinished: () => tickets.every((one) => merged.has(one.number) || (one.staysInactive && one.script.length === 0)),
-    /** Does whatever is due. People read the statuses from the log, because Gitea runs git for each pull request that it lists. */
+    isFinished: () =>
+      tickets.every(
+        (one) => merged.has(one.number) || (one.staysInactive && one.script.length === 0),
+      ),
+    /**
+     * Does whatever is due. People read the statuses from the log, because Gitea runs git for each
+     * pull request that it lists.
+     */
     async step(): Promise<void> {
       await changeConditions();
       const byTicket = Object.groupBy(site.log(), ({ ticket }) => ticket);
@@ -251,7 +343,11 @@ export async function team(site: Site, random: Random, size: { repeats: number; 
         if (Date.now() < ticket.dueAt) continue;
         if (ticket.script.length > 0) {
           // The log shows a merge only later. Reopening a merged ticket would start it again.
-          if ((await people[0].api('GET', `${repository.path}/pulls/${ticket.pull}/merge`).catch(() => false)) !== false) {
+          if (
+            (await people[0]
+              .api('GET', `${repository.path}/pulls/${ticket.pull}/merge`)
+              .catch(() => false)) !== false
+          ) {
             continue;
           }
           await perform(ticket.script.shift(), ticket);

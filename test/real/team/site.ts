@@ -1,4 +1,7 @@
-/** A team's repository on a real Gitea, with its tickets, a scripted agent, and records of what happens there. */
+/**
+ * A team's repository on a real Gitea, with its tickets, a scripted agent, and records of what
+ * happens there.
+ */
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -14,11 +17,21 @@ export const BASES = ['main', 'release'];
 /** Marks the texts that must never reach the agent. */
 export const [CHAT, INTRUDER] = ['CHATTER', 'INTRUDER'];
 /** What named people ask of the agent, and what Skein tells it after `/skein retry`. */
-export const INSTRUCTIONS = { review: 'Please add another file.', comment: 'add one more file', retry: 'Try again.' };
-/** In each group of six tickets, `rename` and `use` break the check together, and the two `append`s conflict. */
+export const INSTRUCTIONS = {
+  review: 'Please add another file.',
+  comment: 'add one more file',
+  retry: 'Try again.',
+};
+/**
+ * In each group of six tickets, `rename` and `use` break the check together, and the two `append`s
+ * conflict.
+ */
 const KINDS = ['rename', 'use', 'append', 'append', 'plain', 'foreign'];
 
-/** CI does not run this check, and the forge does not require CI, so neither can hide a fault of Skein's. */
+/**
+ * CI does not run this check, and the forge does not require CI, so neither can hide a fault of
+ * Skein's.
+ */
 const CHECK = `for file in broken-*; do test ! -e "$file" || exit 1; done
 for file in *.use; do read -r used < "$file"; test -f "$used" || exit 1; done
 ! grep -q '^<<<<<<<' list-*
@@ -29,7 +42,8 @@ const REPAIR = `rm -f broken-*
 for file in *.use; do read -r used < "$file"; test -f "$used" || ls "\${used%.*}".* > "$file"; done
 sed -i '/^[<=>|]\\{7\\}/d' list-*
 `;
-// It reports each call before it works, and is told the call's number. Except in a merge, it adds a file with that number.
+// It reports each call before it works, and is told the call's number. Except in a merge, it adds a
+// file with that number.
 const AGENT = `SKEIN_PROMPT="$* $(cat)"
 [[ $SKEIN_PROMPT =~ Job\\ ([0-9]+):\\ ([a-z]+)\\ ([0-9]+) ]]
 ticket=\${BASH_REMATCH[1]} kind=\${BASH_REMATCH[2]} group=\${BASH_REMATCH[3]}
@@ -70,19 +84,31 @@ export async function teamSite(gitea: Gitea, ticketCount: number) {
   const people = [maintainer, await gitea.user('team-second'), await gitea.user('team-third')];
   const names = people.map(({ name }) => name);
   for (const name of names.slice(1)) {
-    await maintainer.api('PUT', `${repository.path}/collaborators/${name}`, { permission: 'write' });
+    await maintainer.api('PUT', `${repository.path}/collaborators/${name}`, {
+      permission: 'write',
+    });
   }
   const bare = join(gitea.directory, 'data/gitea-repositories', maintainer.name, 'team.git');
-  writeFileSync(join(gitea.directory, 'hooks/reference-transaction'), RECORD_PUSHES, { mode: 0o755 });
+  writeFileSync(join(gitea.directory, 'hooks/reference-transaction'), RECORD_PUSHES, {
+    mode: 0o755,
+  });
 
-  const calls: { at: number; ticket: number; isMerge: boolean; wasFailing: boolean; prompt: string }[] = [];
+  const calls: {
+    at: number;
+    ticket: number;
+    isMerge: boolean;
+    wasFailing: boolean;
+    prompt: string;
+  }[] = [];
   const listeners = { call: () => {} };
   const conditions = { hasNewCheck: false, isProviderDown: false, refusedCalls: 0 };
   const recorder = createServer((socket) => {
     let text = '';
     socket.on('error', () => {}).setEncoding('utf8');
     if (conditions.isProviderDown) conditions.refusedCalls += 1;
-    socket.write(`${conditions.isProviderDown ? 'outage' : conditions.hasNewCheck ? 'strict' : 'lax'}\n`);
+    socket.write(
+      `${conditions.isProviderDown ? 'outage' : conditions.hasNewCheck ? 'strict' : 'lax'}\n`,
+    );
     socket.on('data', (chunk) => {
       if (!(text += chunk).endsWith('\0')) return;
       const [ticket, purpose, found] = text.split(' ', 3);
@@ -104,7 +130,10 @@ export async function teamSite(gitea: Gitea, ticketCount: number) {
     kind: KINDS[i % 6],
     group: Math.floor(i / 6),
   }));
-  const project = scratchProject({ git: true, files: { 'check.sh': CHECK, 'repair.sh': REPAIR, 'agent.sh': AGENT } });
+  const project = scratchProject({
+    git: true,
+    files: { 'check.sh': CHECK, 'repair.sh': REPAIR, 'agent.sh': AGENT },
+  });
   for (const { group } of tickets) {
     project.write({
       [`data-${group}.old`]: `data of group ${group}\n`,
@@ -130,8 +159,19 @@ case "$*" in --version|--help) echo '2.1.358 (Claude Code)' ;; *) exec bash agen
     (await promisify(execFile)(program, args, { cwd, env: project.env })).stdout.trim();
   await run(project.directory, 'git', 'remote', 'add', 'origin', site.remoteUrl);
   for (const base of BASES) {
-    await run(project.directory, 'git', 'push', repository.remoteUrlAs(maintainer), `main:refs/heads/${base}`);
-    const rule = { rule_name: base, enable_push: true, enable_push_whitelist: true, push_whitelist_usernames: names };
+    await run(
+      project.directory,
+      'git',
+      'push',
+      repository.remoteUrlAs(maintainer),
+      `main:refs/heads/${base}`,
+    );
+    const rule = {
+      rule_name: base,
+      enable_push: true,
+      enable_push_whitelist: true,
+      push_whitelist_usernames: names,
+    };
     await maintainer.api('POST', `${repository.path}/branch_protections`, rule);
   }
   for (const { number, kind, group } of tickets) {
@@ -146,7 +186,8 @@ case "$*" in --version|--help) echo '2.1.358 (Claude Code)' ;; *) exec bash agen
   }
 
   const logFile = join(project.directory, '../log');
-  const wholeLines = (file: string) => readFileSync(file, { encoding: 'utf8', flag: 'a+' }).replace(/[^\n]*$/, '');
+  const wholeLines = (file: string) =>
+    readFileSync(file, { encoding: 'utf8', flag: 'a+' }).replace(/[^\n]*$/, '');
   return {
     ...site,
     people,
@@ -161,11 +202,21 @@ case "$*" in --version|--help) echo '2.1.358 (Claude Code)' ;; *) exec bash agen
     /** Runs git in Gitea's repository, which keeps the objects of removed commits. */
     git: (...args: string[]) => run(bare, 'git', ...args),
     log: () => jsonLines(wholeLines(logFile)),
-    /** Every update of a branch, oldest first. `from` and `to` are null if the branch is missing. */
+    /**
+     * Every update of a branch, oldest first. `from` and `to` are null if the branch is missing.
+     */
     pushes: () =>
-      [...wholeLines(join(bare, 'pushes')).matchAll(/(\d+) (\S+) (?:0{40}|(\w+)) (?:0{40}|(\w+)) (\S+)\n/g)].map(
-        ([, at, by, from = null, to = null, branch]) => ({ at: Number(at), by, from, to, branch }),
-      ),
+      [
+        ...wholeLines(join(bare, 'pushes')).matchAll(
+          /(\d+) (\S+) (?:0{40}|(\w+)) (?:0{40}|(\w+)) (\S+)\n/g,
+        ),
+      ].map(([, at, by, from = null, to = null, branch]) => ({
+        at: Number(at),
+        by,
+        from,
+        to,
+        branch,
+      })),
     [Symbol.dispose]: () => (recorder.close(), site[Symbol.dispose]()),
   };
 }

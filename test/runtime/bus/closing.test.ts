@@ -1,4 +1,6 @@
-/** A spoke between `close` and the end of its socket, when its host may already have wiped its keys. */
+/**
+ * A spoke between `close` and the end of its socket, when its host may already have wiped its keys.
+ */
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { SocketHub, SocketSpoke } from '../../../src/runtime/embedded/index.ts';

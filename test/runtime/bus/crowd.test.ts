@@ -3,7 +3,11 @@ import { join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { admitMember, HostKeys, KeyChain, KeyRing } from '../../../src/core/protocol/index.ts';
-import { SocketHub, type SocketIdentity, SocketSpoke } from '../../../src/runtime/embedded/index.ts';
+import {
+  SocketHub,
+  type SocketIdentity,
+  SocketSpoke,
+} from '../../../src/runtime/embedded/index.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { crypto, HUB, member, nameOf, testEnvelope } from './terms.ts';
 
@@ -20,7 +24,10 @@ it('a hub reuses the slots of departed hosts and keeps their undelivered message
     const name = nameOf(host);
     const seed = crypto.hash(new TextEncoder().encode(name));
     const key = new KeyChain(seed, crypto).key(name, 0);
-    ring.apply(admitMember({ member: name, from: now - DAY, until: now + DAY, key }, authority), now - DAY);
+    ring.apply(
+      admitMember({ member: name, from: now - DAY, until: now + DAY, key }, authority),
+      now - DAY,
+    );
     const keys = new HostKeys(name, seed, ring, crypto);
     return { ...member(HUB).identity, host, ring, signer: (who, at) => keys.signer(who, at) };
   };

@@ -1,4 +1,7 @@
-/** A hub and a spoke in one process: what each believes of the other stays true over refusals and new connections. */
+/**
+ * A hub and a spoke in one process: what each believes of the other stays true over refusals and
+ * new connections.
+ */
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
@@ -30,11 +33,17 @@ beforeEach(async () => {
   const shared = {
     path,
     now: Date.now,
-    onUndelivered: (_: Envelope, { reason }: { readonly reason: string }) => void undelivered.push(reason),
+    onUndelivered: (_: Envelope, { reason }: { readonly reason: string }) =>
+      void undelivered.push(reason),
   };
   hub = new SocketHub({ ...shared, identity: member(HUB).identity });
   await hub.listen();
-  spoke = new SocketSpoke({ ...shared, identity: member(CHILD).identity, hub: CENTRE, dial: () => (line = connect(path)) });
+  spoke = new SocketSpoke({
+    ...shared,
+    identity: member(CHILD).identity,
+    hub: CENTRE,
+    dial: () => (line = connect(path)),
+  });
   spoke.attach(RIM, () => (onEcho(), true));
   spoke.attach(DESK, (envelope) => hasRoom && taken.push(numberOf(envelope)) > 0);
   await settled();
@@ -109,7 +118,8 @@ describe('a hub and its spoke', () => {
   });
 
   it('fail only the caller that joins an invalid group', async () => {
-    spoke.send(controlEnvelope({ do: 'join', address: DESK, other: 'workers' }, Date.now())); // as one that does not look
+    // As one that does not look.
+    spoke.send(controlEnvelope({ do: 'join', address: DESK, other: 'workers' }, Date.now()));
     while (spoke.connected) await turn();
     await settled();
     expect(() => spoke.join(DESK, 'workers')).toThrow(/cannot join workers: it is not a group/);
@@ -121,7 +131,9 @@ describe('a hub and its spoke', () => {
     hub.attach(CENTRE, () => taken.push(0) > 0);
     await settled();
     line.cork(); // the frames of the two cross
-    for (const desk of desks) for (let n = 0; n < 500; n++) hub.send(testEnvelope(CENTRE, desk, n, 0));
+    for (const desk of desks) {
+      for (let n = 0; n < 500; n++) hub.send(testEnvelope(CENTRE, desk, n, 0));
+    }
     for (let n = 0; n < 1500; n++) spoke.send(testEnvelope(RIM, CENTRE, n, 0));
     while (taken.length < 1000) await turn();
     line.uncork();

@@ -1,11 +1,18 @@
 /**
- * A real host in a process of its own, which finds the others of its home by itself, or those of its realm over NATS. Told by its
- * parent what to give away; says what it holds. Arguments: what it is called, the home, the address of a server.
+ * A real host in a process of its own, which finds the others of its home by itself, or those of
+ * its realm over NATS. Told by its parent what to give away; says what it holds. Arguments: what it
+ * is called, the home, the address of a server.
  */
 import { join } from 'node:path';
 import { openHost } from '../../../src/entry/index.ts';
 import { host as own } from '../../../src/core/contracts/index.ts';
-import type { Context, Effects, Actor, ActorInput, StoredRecord } from '../../../src/core/ports/index.ts';
+import type {
+  Context,
+  Effects,
+  Actor,
+  ActorInput,
+  StoredRecord,
+} from '../../../src/core/ports/index.ts';
 import { KeyChain, succeedKey } from '../../../src/core/protocol/index.ts';
 import { openSeed } from '../../../src/runtime/embedded/index.ts';
 import { crypto, Give, Note, REALM } from './terms.ts';
@@ -46,7 +53,11 @@ class Notes implements Actor {
       this.counts[n] = (this.counts[n] ?? 0) + 1;
       return out.put('note', String(n), this.counts[n]);
     }
-    const { from, count, to } = input.envelope.data as { readonly from: number; readonly count: number; readonly to: string };
+    const { from, count, to } = input.envelope.data as {
+      readonly from: number;
+      readonly count: number;
+      readonly to: string;
+    };
     for (let n = from; n < from + count; n++) {
       out.send({ contract: Note, data: { n }, audience: to, subject: 'note', priority: 2 });
     }
@@ -64,7 +75,10 @@ const host = await openHost({
   home,
   ...(nats === undefined ? {} : { nats }),
   rooms: [() => new Notes()],
-  telemetry: { measure: (what, value) => void (what.startsWith('skein_bus_broken_connections_total') && (broken += value)) },
+  telemetry: {
+    measure: (what, value) =>
+      void (what.startsWith('skein_bus_broken_connections_total') && (broken += value)),
+  },
 });
 
 process.on('message', (order: Order) => void obey(order));
@@ -73,7 +87,10 @@ process.on('disconnect', () => process.exit());
 async function obey(order: Order): Promise<void> {
   if (order.do === 'rotate') {
     const { from } = order;
-    const chain = new KeyChain(openSeed(join(home, 'hosts', host.address.slice(-12), 'identity.seed'), name, crypto), crypto);
+    const chain = new KeyChain(
+      openSeed(join(home, 'hosts', host.address.slice(-12), 'identity.seed'), name, crypto),
+      crypto,
+    );
     const next = { member: host.address, from, until: from + DAY, key: chain.key(host.address, 1) };
     const refused = await host.member!.members.append(succeedKey(next, chain.key(host.address, 0)));
     process.send!({ rotated: refused });
@@ -82,8 +99,12 @@ async function obey(order: Order): Promise<void> {
     await host.say(Give, { from, count, to });
     process.send!({ given: from });
   } else {
-    const outbox = (await host.ask(own.HOST_ACTOR, { kind: 'outbox' })) as { peers: readonly { pending: number }[] };
-    const letters = (await host.ask(own.HOST_ACTOR, { kind: 'dead-letters', after: null })) as { letters: own.DeadLetter[] };
+    const outbox = (await host.ask(own.HOST_ACTOR, { kind: 'outbox' })) as {
+      peers: readonly { pending: number }[];
+    };
+    const letters = (await host.ask(own.HOST_ACTOR, { kind: 'dead-letters', after: null })) as {
+      letters: own.DeadLetter[];
+    };
     const notes = (await host.ask('notes', null)) as Record<string, number>;
     const owed = outbox.peers.reduce((sum, { pending }) => sum + pending, 0);
     const dead = letters.letters.map(({ reason, detail }) => `${reason}: ${detail}`);

@@ -11,8 +11,15 @@ const PROCESS = fileURLToPath(new URL('./host-process.ts', import.meta.url));
 const running: ChildProcess[] = [];
 
 /** `nats`: the address of a server, for hosts of several homes. */
-export async function startHost(name: string, home: string, ...nats: readonly string[]): Promise<ChildProcess> {
-  const child = fork(PROCESS, [name, home, ...nats], { execArgv: ['--conditions=skein-source'], stdio: 'inherit' });
+export async function startHost(
+  name: string,
+  home: string,
+  ...nats: readonly string[]
+): Promise<ChildProcess> {
+  const child = fork(PROCESS, [name, home, ...nats], {
+    execArgv: ['--conditions=skein-source'],
+    stdio: 'inherit',
+  });
   running.push(child);
   await nextMessage(child);
   return child;
@@ -43,7 +50,8 @@ export async function sendCommand(child: ChildProcess, order: Order): Promise<un
   }
 }
 
-export const report = async (child: ChildProcess): Promise<Report> => (await sendCommand(child, { do: 'report' })) as Report;
+export const report = async (child: ChildProcess): Promise<Report> =>
+  (await sendCommand(child, { do: 'report' })) as Report;
 
 /** Each of so many notes, handled once. */
 export const numbers = (count: number): Record<string, number> =>

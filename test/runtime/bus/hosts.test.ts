@@ -1,10 +1,22 @@
-/** Hosts of one home, each a process with its own store, that find each other and talk over the bus of the machine. */
+/**
+ * Hosts of one home, each a process with its own store, that find each other and talk over the bus
+ * of the machine.
+ */
 import type { ChildProcess } from 'node:child_process';
 import { setTimeout as after } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { until } from '../../support/poll.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
-import { kill, killAll, numbers, POLL_MS, report, startHost, to, sendCommand } from './host-processes.ts';
+import {
+  kill,
+  killAll,
+  numbers,
+  POLL_MS,
+  report,
+  startHost,
+  to,
+  sendCommand,
+} from './host-processes.ts';
 
 let directory = '';
 const start = (name: string): Promise<ChildProcess> => startHost(name, directory);
@@ -16,7 +28,9 @@ afterEach(async () => {
 });
 
 describe('hosts that share a state directory', () => {
-  it('handle every durable message exactly once, whichever of them is killed under load', async ({ annotate }) => {
+  it('handle every durable message exactly once, whichever of them is killed under load', async ({
+    annotate,
+  }) => {
     await annotate('starts and kills real processes');
     let first = await start('first'); // it is the hub
     let second = await start('second');

@@ -16,16 +16,30 @@ it('messages that a host admitted as the hub still verify after it becomes a spo
   const path = join(sockets, 'next.sock');
   const next = new SocketHub({ ...shared, path, identity: member(CHILD).identity });
   await next.listen();
-  const bus = await MachineBus.open({ ...shared, register, sockets, identity: member(HUB).identity });
+  const bus = await MachineBus.open({
+    ...shared,
+    register,
+    sockets,
+    identity: member(HUB).identity,
+  });
   onTestFinished(async () => {
     await bus.close();
     await next.close();
     register.close();
   });
   const verdicts: string[] = [];
-  bus.attach(nameOf(HUB), (envelope) => verdicts.push(`${bus.role} ${bus.verify(envelope, false)?.reason ?? 'believes'}`) > 0);
+  bus.attach(
+    nameOf(HUB),
+    (envelope) =>
+      verdicts.push(`${bus.role} ${bus.verify(envelope, false)?.reason ?? 'believes'}`) > 0,
+  );
   for (let n = 0; n < WAITING; n++) bus.send(testEnvelope(nameOf(CHILD), nameOf(HUB), n));
-  await swap(register, 'hub', (await read(register, 'hub'))!.revision, JSON.stringify({ host: nameOf(CHILD), path }));
+  await swap(
+    register,
+    'hub',
+    (await read(register, 'hub'))!.revision,
+    JSON.stringify({ host: nameOf(CHILD), path }),
+  );
   while (verdicts.length < WAITING) await turn();
   expect([...new Set(verdicts)]).toEqual(['hub believes', 'spoke believes']);
 });
@@ -37,7 +51,12 @@ it('follows a change of the hub that arrives during an election', async () => {
   const path = join(sockets, 'next.sock');
   const next = new SocketHub({ ...shared, path, identity: member(CHILD).identity });
   await next.listen();
-  const bus = await MachineBus.open({ ...shared, register, sockets, identity: member(HUB).identity });
+  const bus = await MachineBus.open({
+    ...shared,
+    register,
+    sockets,
+    identity: member(HUB).identity,
+  });
   onTestFinished(async () => {
     await bus.close();
     await next.close();

@@ -1,10 +1,30 @@
-/** Hosts of one home in one process: how they find each other, who is heard, and what becomes of one that is not any more. */
+/**
+ * Hosts of one home in one process: how they find each other, who is heard, and what becomes of one
+ * that is not any more.
+ */
 import { join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { allHosts, type HostOptions, openHost, type OpenHost } from '../../../src/platform/open-host.ts';
-import type { Context, Effects, Actor, ActorInput, StoredRecord } from '../../../src/core/ports/index.ts';
-import { ContractRegistry, makeEnvelope, revokeKey, SeedSigner, succeedKey } from '../../../src/core/protocol/index.ts';
+import {
+  allHosts,
+  type HostOptions,
+  openHost,
+  type OpenHost,
+} from '../../../src/platform/open-host.ts';
+import type {
+  Context,
+  Effects,
+  Actor,
+  ActorInput,
+  StoredRecord,
+} from '../../../src/core/ports/index.ts';
+import {
+  ContractRegistry,
+  makeEnvelope,
+  revokeKey,
+  SeedSigner,
+  succeedKey,
+} from '../../../src/core/protocol/index.ts';
 import { HaltRegister, MachineBus, openKeys } from '../../../src/runtime/embedded/index.ts';
 import { until } from '../../support/poll.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -44,14 +64,20 @@ class Notes implements Actor {
   handle(input: ActorInput, _: Context, out: Effects): void {
     if (input.kind !== 'message') return;
     const { type, data, source } = input.envelope;
-    if (type === Say.type) return void heard.push(`${this.#of} ${source.slice(0, 5)} ${(data as { text: string }).text}`);
+    if (type === Say.type) {
+      return void heard.push(
+        `${this.#of} ${source.slice(0, 5)} ${(data as { text: string }).text}`,
+      );
+    }
     if (type === Note.type) {
       const { n } = data as { n: number };
       this.#kept.add(String(n));
       return out.put('note', String(n), { n, text: `note ${n % 10}` });
     }
     const { from, count, to } = data as { from: number; count: number; to: string };
-    for (let n = from; n < from + count; n++) out.send({ contract: Note, data: { n }, audience: to, subject: 'note' });
+    for (let n = from; n < from + count; n++) {
+      out.send({ contract: Note, data: { n }, audience: to, subject: 'note' });
+    }
   }
 
   query(): number {
@@ -60,7 +86,13 @@ class Notes implements Actor {
 }
 
 async function startHost(name: string, more: Partial<HostOptions> = {}): Promise<OpenHost> {
-  const host = await openHost({ realm: REALM, name, home, rooms: [() => new Notes(name)], ...more });
+  const host = await openHost({
+    realm: REALM,
+    name,
+    home,
+    rooms: [() => new Notes(name)],
+    ...more,
+  });
   opened.push(host);
   return host;
 }
@@ -83,7 +115,13 @@ describe('hosts that share a state directory', () => {
   it("accept an agent's messages only through the host that it has authorized", async () => {
     const [a, b, c] = [await startHost('a'), await startHost('b'), await startHost('c')];
     const sendText = (by: OpenHost, text: string): void => {
-      const spoken = { id: newId(), source: AGENT, time: Date.now(), subject: '', audience: allHosts(REALM) };
+      const spoken = {
+        id: newId(),
+        source: AGENT,
+        time: Date.now(),
+        subject: '',
+        audience: allHosts(REALM),
+      };
       by.bus.send(makeEnvelope(Say, { n: 1, text }, spoken));
     };
     await b.member!.speakFor(AGENT);
@@ -98,25 +136,32 @@ describe('hosts that share a state directory', () => {
     expect(heard.slice(3).toSorted()).toEqual(['a agent moved', 'b agent moved', 'c agent moved']);
   });
 
-  it.each(['b', 'a'])('reject messages from %s once its key is revoked, and keep communicating with each other', async (out) => {
-    const [a, b, c] = [await startHost('a'), await startHost('b'), await startHost('c')];
-    const revoked = out === 'a' ? a : b;
-    const other = out === 'a' ? b : a;
-    await revoked.say(Give, { from: 0, count: 1, to: c.address });
-    await until(async () => (await noteCount(c)) === 1, POLLING);
-    await c.member!.members.revoke(revoked.address);
-    await after(100); // twice as long as any host takes to read on
-    await revoked.say(Give, { from: 100, count: 5, to: c.address });
-    await other.say(Give, { from: 1, count: 20, to: c.address });
-    await until(async () => ((await noteCount(c)) as number) >= 21, POLLING);
-    expect(await noteCount(c)).toBe(21);
-  });
+  it.each(['b', 'a'])(
+    'reject messages from %s once its key is revoked, and keep communicating with each other',
+    async (out) => {
+      const [a, b, c] = [await startHost('a'), await startHost('b'), await startHost('c')];
+      const revoked = out === 'a' ? a : b;
+      const other = out === 'a' ? b : a;
+      await revoked.say(Give, { from: 0, count: 1, to: c.address });
+      await until(async () => (await noteCount(c)) === 1, POLLING);
+      await c.member!.members.revoke(revoked.address);
+      await after(100); // twice as long as any host takes to read on
+      await revoked.say(Give, { from: 100, count: 5, to: c.address });
+      await other.say(Give, { from: 1, count: 20, to: c.address });
+      await until(async () => ((await noteCount(c)) as number) >= 21, POLLING);
+      expect(await noteCount(c)).toBe(21);
+    },
+  );
 
   it("reject a revoked agent's messages, even through the hub, until it is readmitted", async () => {
     const [hub, b] = [await startHost('a'), await startHost('b')];
     const sendText = (source: string, text: string): void =>
       hub.bus.send(
-        makeEnvelope(Say, { n: 1, text }, { id: newId(), source, time: Date.now(), subject: '', audience: allHosts(REALM) }),
+        makeEnvelope(
+          Say,
+          { n: 1, text },
+          { id: newId(), source, time: Date.now(), subject: '', audience: allHosts(REALM) },
+        ),
       );
     await hub.member!.speakFor(AGENT);
     await b.member!.members.revoke(AGENT);
@@ -141,24 +186,47 @@ describe('hosts that share a state directory', () => {
     ];
     const later = Date.now() + 86_400_000;
     await b.admit(AGENT, first);
-    expect(await b.append(revokeKey({ member: AGENT, from: later, about: first.id }, first))).toBe(null);
+    expect(await b.append(revokeKey({ member: AGENT, from: later, about: first.id }, first))).toBe(
+      null,
+    );
     await a.refresh();
     const handed = b.append(succeedKey({ member: AGENT, from: 0, until: later, key: next }, first));
     await a.revoke(AGENT);
     expect(await handed).toBe(null);
     await a.refresh();
-    expect([first, next].map(({ id }) => a.ring.keyAt(id, later - 1)?.state)).toEqual(['revoked', 'revoked']);
+    expect([first, next].map(({ id }) => a.ring.keyAt(id, later - 1)?.state)).toEqual([
+      'revoked',
+      'revoked',
+    ]);
   });
 
   it('halt automatically when one of them sends a risky message that bypassed the policy gate', async () => {
-    const desk: Actor = { name: 'desk', recordVersion: 1, contracts: [Risk], load() {}, handle() {}, query: () => null };
-    const [a, b] = [await startHost('a', { rooms: [() => desk] }), await startHost('b', { contracts: [Risk] })];
-    const spoken = { id: newId(), source: b.address, time: Date.now(), subject: '', audience: a.address };
+    const desk: Actor = {
+      name: 'desk',
+      recordVersion: 1,
+      contracts: [Risk],
+      load() {},
+      handle() {},
+      query: () => null,
+    };
+    const [a, b] = [
+      await startHost('a', { rooms: [() => desk] }),
+      await startHost('b', { contracts: [Risk] }),
+    ];
+    const spoken = {
+      id: newId(),
+      source: b.address,
+      time: Date.now(),
+      subject: '',
+      audience: a.address,
+    };
     b.bus.send(makeEnvelope(Risk, { n: 1 }, spoken));
     const halts = new HaltRegister({ path: join(home, 'halt.db') });
     await until(() => halts.read().inForce(null).length > 0, POLLING);
     const scope = a.address.replace(`host:${REALM}/`, 'host/');
-    expect(halts.read().inForce(null)).toMatchObject([{ level: 'HALTED', order: { scope, by: `rule gate-bypass on ${scope}` } }]);
+    expect(halts.read().inForce(null)).toMatchObject([
+      { level: 'HALTED', order: { scope, by: `rule gate-bypass on ${scope}` } },
+    ]);
     halts.close();
   });
 
@@ -167,19 +235,40 @@ describe('hosts that share a state directory', () => {
     const halts = new HaltRegister({ path: join(home, 'halt.db') });
     const { ring } = a.member!.members;
     const [host, contracts] = ['eeeeeeeeeeee', new ContractRegistry()];
-    const keys = openKeys({ directory: join(home, 'rogue'), host: `host:${REALM}/${host}`, ring, crypto });
-    for (const name of [keys.host, AGENT]) await a.member!.members.admit(name, keys.signer(name, Date.now()));
+    const keys = openKeys({
+      directory: join(home, 'rogue'),
+      host: `host:${REALM}/${host}`,
+      ring,
+      crypto,
+    });
+    for (const name of [keys.host, AGENT]) {
+      await a.member!.members.admit(name, keys.signer(name, Date.now()));
+    }
     contracts.add(Stop);
     const signer = (_: string, at: number) => keys.signer(keys.host, at);
     const identity = { realm: REALM, host, incarnation: 1, crypto, ring, contracts, signer };
-    const rogue = await MachineBus.open({ register: a.register!, now: Date.now, identity, onUndelivered: () => {} });
-    const spoken = { id: newId(), source: AGENT, time: Date.now(), subject: '', audience: a.address };
+    const rogue = await MachineBus.open({
+      register: a.register!,
+      now: Date.now,
+      identity,
+      onUndelivered: () => {},
+    });
+    const spoken = {
+      id: newId(),
+      source: AGENT,
+      time: Date.now(),
+      subject: '',
+      audience: a.address,
+    };
     rogue.send(makeEnvelope(Stop, { why: 'test' }, spoken));
     await until(() => halts.read().inForce(null).length > 0, POLLING);
     expect(halts.read().inForce(null)).toMatchObject([
       {
         level: 'HALTED',
-        order: { scope: a.address.replace(`host:${REALM}/`, 'host/'), by: expect.stringContaining('bad-signature') },
+        order: {
+          scope: a.address.replace(`host:${REALM}/`, 'host/'),
+          by: expect.stringContaining('bad-signature'),
+        },
       },
     ]);
     await rogue.close();

@@ -1,4 +1,7 @@
-/** Who is let on the socket bus, what he may say there, and that one who is cut costs the others nothing. */
+/**
+ * Who is let on the socket bus, what he may say there, and that one who is cut costs the others
+ * nothing.
+ */
 import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
@@ -16,7 +19,12 @@ import {
   makeEnvelope,
   type Refusal,
 } from '../../../src/core/protocol/index.ts';
-import { type SocketBusOptions, SocketHub, type SocketIdentity, SocketSpoke } from '../../../src/runtime/embedded/index.ts';
+import {
+  type SocketBusOptions,
+  SocketHub,
+  type SocketIdentity,
+  SocketSpoke,
+} from '../../../src/runtime/embedded/index.ts';
 import { SocketTrust } from '../../../src/runtime/embedded/bus/socket-trust.ts';
 import { until } from '../../support/poll.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -75,7 +83,10 @@ afterEach(async () => {
   await hub.close();
 });
 
-function connectSpoke(of: Member, more: Partial<SocketBusOptions & { hub: string }> = {}): SocketSpoke {
+function connectSpoke(
+  of: Member,
+  more: Partial<SocketBusOptions & { hub: string }> = {},
+): SocketSpoke {
   const spoke = new SocketSpoke({
     identity: of.identity,
     hub: nameOf(HUB),
@@ -88,14 +99,20 @@ function connectSpoke(of: Member, more: Partial<SocketBusOptions & { hub: string
   return spoke;
 }
 
-function withContracts(...contracts: readonly Parameters<ContractRegistry['add']>[0][]): Partial<SocketIdentity> {
+function withContracts(
+  ...contracts: readonly Parameters<ContractRegistry['add']>[0][]
+): Partial<SocketIdentity> {
   const registry = new ContractRegistry();
   for (const each of contracts) registry.add(each);
   return { contracts: registry };
 }
 
 const stop = (source: string): Envelope =>
-  makeEnvelope(Stop, { why: 'test' }, { id: newId(), source, time: Date.now(), subject: 'test', audience: nameOf(HUB) });
+  makeEnvelope(
+    Stop,
+    { why: 'test' },
+    { id: newId(), source, time: Date.now(), subject: 'test', audience: nameOf(HUB) },
+  );
 
 describe('the hub of a socket bus', () => {
   it('refuses a host that was not admitted, reporting the reason on both sides', async () => {
@@ -106,13 +123,19 @@ describe('the hub of a socket bus', () => {
     const good = connectSpoke(member(CHILD));
     good.send(testEnvelope(nameOf(CHILD), nameOf(HUB), 2));
     await until(() => heard.length === 1 && why.length > 0, POLLING);
-    expect(broken[0]!.refusal).toMatchObject({ reason: 'bad-signature', detail: expect.stringContaining('an unknown host') });
+    expect(broken[0]!.refusal).toMatchObject({
+      reason: 'bad-signature',
+      detail: expect.stringContaining('an unknown host'),
+    });
     expect(why[0]!.detail).toContain('the other host reported');
     expect(heard.map(({ source }) => source)).toEqual([nameOf(CHILD)]);
   });
 
   it('refuses a host that defines the same contract version differently', async () => {
-    const fields = Type.Object({ n: Type.String(), text: Type.String() }, { additionalProperties: false });
+    const fields = Type.Object(
+      { n: Type.String(), text: Type.String() },
+      { additionalProperties: false },
+    );
     const changed = defineContract('test.event.say.v1', fields, { durability: 'ephemeral' });
     connectSpoke(member(CHILD, withContracts(changed, Stop)));
     await until(() => broken.length > 0, POLLING);
@@ -127,14 +150,21 @@ describe('the hub of a socket bus', () => {
 
   it('strips and counts unknown fields from a newer minor version', async () => {
     const newer = connectSpoke(member(CHILD, withContracts(SayMore, Stop)));
-    const spoken = { id: newId(), source: nameOf(CHILD), time: Date.now(), subject: 'test', audience: nameOf(HUB) };
+    const spoken = {
+      id: newId(),
+      source: nameOf(CHILD),
+      time: Date.now(),
+      subject: 'test',
+      audience: nameOf(HUB),
+    };
     newer.send(makeEnvelope(SayMore, { n: 5, text: 'x', loud: true }, spoken));
     await until(() => heard.length === 1, POLLING);
     expect(heard[0]!.data).toEqual({ n: 5, text: 'x' });
     expect(projected).toEqual(['test.event.say.v1 /loud']);
     expect(whole).toEqual({ n: 5, text: 'x', loud: true });
     expect(verdicts).toEqual([null, null]);
-    expect(hub.verify(heard[0]!, false)).toMatchObject({ reason: 'bad-signature' }); // handed in from elsewhere
+    // Handed in from elsewhere.
+    expect(hub.verify(heard[0]!, false)).toMatchObject({ reason: 'bad-signature' });
   });
 
   it('tells a spoke why it closes the connection after the handshake', async () => {
@@ -151,7 +181,11 @@ describe('the hub of a socket bus', () => {
         .link(there!, nameOf(HUB), on)
         .startHandshake();
     });
-    expect(why).toEqual([{ reason: 'overloaded', detail: 'the other host reported: no place' }, nameOf(HUB), true]);
+    expect(why).toEqual([
+      { reason: 'overloaded', detail: 'the other host reported: no place' },
+      nameOf(HUB),
+      true,
+    ]);
   });
 
   it('refuses messages with a spoofed sender, and disconnects a host that keeps sending them', async () => {
@@ -174,7 +208,13 @@ describe('the hub of a socket bus', () => {
     without.close();
     const own = member(CHILD);
     const from = Date.now() - 1000;
-    const delegation = { agent: AGENT, host: nameOf(CHILD), kinds: ['event'], from, until: from + 60_000 } as const;
+    const delegation = {
+      agent: AGENT,
+      host: nameOf(CHILD),
+      kinds: ['event'],
+      from,
+      until: from + 60_000,
+    } as const;
     const certificate = issueCertificate(delegation, own.keys.signer(AGENT, Date.now()));
     connectSpoke({ ...own, identity: { ...own.identity, certificates: () => [certificate] } }).send(
       testEnvelope(AGENT, nameOf(HUB), 2),
@@ -187,17 +227,31 @@ describe('the hub of a socket bus', () => {
     const [own, { identity, ring }] = [member(CHILD), member(HUB)];
     const [agent, from] = [`${AGENT}-new`, Date.now() - 1000];
     const key = own.keys.signer(agent, from);
-    const delegation = { agent, host: nameOf(CHILD), kinds: ['event'], from, until: from + 60_000 } as const;
+    const delegation = {
+      agent,
+      host: nameOf(CHILD),
+      kinds: ['event'],
+      from,
+      until: from + 60_000,
+    } as const;
     const [log, certificates]: [Uint8Array[], Uint8Array[]] = [[], []];
     const refresh = async (): Promise<void> => {
       await turn(); // a server has the log
       for (const record of log.splice(0)) ring.apply(record, from);
     };
     await hub.close();
-    hub = new SocketHub({ identity: { ...identity, refresh }, path, now: Date.now, onUndelivered: () => {} });
+    hub = new SocketHub({
+      identity: { ...identity, refresh },
+      path,
+      now: Date.now,
+      onUndelivered: () => {},
+    });
     await hub.listen();
     hub.attach(nameOf(HUB), (envelope) => heard.push(envelope) > 0);
-    const spoke = connectSpoke({ ...own, identity: { ...own.identity, certificates: () => certificates } });
+    const spoke = connectSpoke({
+      ...own,
+      identity: { ...own.identity, certificates: () => certificates },
+    });
     await until(() => spoke.connected, POLLING);
     log.push(admitMember({ member: agent, from, until: from + 60_000, key }, root));
     certificates.push(issueCertificate(delegation, key));
@@ -212,7 +266,10 @@ describe('the hub of a socket bus', () => {
   it('accepts a message that the agent must sign itself, and passes the signature to the receiver', async () => {
     const far: Envelope[] = [];
     const receiver = connectSpoke(member(OTHER));
-    receiver.attach(nameOf(OTHER), (envelope) => receiver.verify(envelope, false) === null && far.push(envelope) > 0);
+    receiver.attach(
+      nameOf(OTHER),
+      (envelope) => receiver.verify(envelope, false) === null && far.push(envelope) > 0,
+    );
     const sender = connectSpoke(member(CHILD));
     sender.send(stop(AGENT));
     sender.send({ ...stop(AGENT), audience: nameOf(OTHER) });
@@ -221,7 +278,8 @@ describe('the hub of a socket bus', () => {
     const mute = member(CHILD);
     const wrong = {
       ...mute.identity,
-      signer: (name: string, at: number) => mute.keys.signer(name === AGENT ? nameOf(CHILD) : name, at),
+      signer: (name: string, at: number) =>
+        mute.keys.signer(name === AGENT ? nameOf(CHILD) : name, at),
     };
     sender.close();
     connectSpoke({ ...mute, identity: wrong }).send(stop(AGENT));
@@ -305,7 +363,9 @@ describe('the hub of a socket bus', () => {
     expect(heard).toHaveLength(before);
   });
 
-  it('renews a session before it expires, and closes a connection that never starts the handshake', async ({ annotate }) => {
+  it('renews a session before it expires, and closes a connection that never starts the handshake', async ({
+    annotate,
+  }) => {
     await annotate('waits for the second in which sessions are looked at');
     await hub.close();
     let ahead = 0;
@@ -326,10 +386,17 @@ describe('the hub of a socket bus', () => {
     let handshakes = 0;
     const counted: Crypto = {
       ...identity.crypto,
-      // At the reply: what is said after it arrives behind the end of the handshake, so no clock jumps in the middle of one.
-      agree: (secretKey, publicKey) => ((handshakes += 1), identity.crypto.agree(secretKey, publicKey)),
+      // At the reply: what is said after it arrives behind the end of the handshake, so no clock
+      // jumps in the middle of one.
+      agree: (secretKey, publicKey) => (
+        (handshakes += 1),
+        identity.crypto.agree(secretKey, publicKey)
+      ),
     };
-    const spoke = connectSpoke({ ...member(CHILD), identity: { ...identity, crypto: counted } }, { now });
+    const spoke = connectSpoke(
+      { ...member(CHILD), identity: { ...identity, crypto: counted } },
+      { now },
+    );
     for (let round = 1; round <= 2; round++) {
       await until(() => handshakes === round, POLLING);
       spoke.send({ ...testEnvelope(nameOf(CHILD), nameOf(HUB), round), time: now() });

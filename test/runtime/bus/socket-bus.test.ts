@@ -15,7 +15,11 @@ import {
   WireTable,
 } from '../../../src/core/protocol/index.ts';
 import { SocketHub, SocketSpoke } from '../../../src/runtime/embedded/index.ts';
-import { type FrameLine, Outgoing, readUnits } from '../../../src/runtime/embedded/bus/socket-frames.ts';
+import {
+  type FrameLine,
+  Outgoing,
+  readUnits,
+} from '../../../src/runtime/embedded/bus/socket-frames.ts';
 import { until } from '../../support/poll.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import type { Order } from './spoke.ts';
@@ -61,7 +65,10 @@ afterEach(async () => {
 });
 
 async function start(...joins: string[]): Promise<ChildProcess> {
-  const child = fork(SPOKE, [path, ...joins], { execArgv: ['--conditions=skein-source'], stdio: 'inherit' });
+  const child = fork(SPOKE, [path, ...joins], {
+    execArgv: ['--conditions=skein-source'],
+    stdio: 'inherit',
+  });
   children.push(child);
   await once(child, 'message');
   hub.send(testEnvelope(PARENT, CHILD, -1, 0)); // waits in the hub until the child has attached
@@ -73,23 +80,33 @@ async function start(...joins: string[]): Promise<ChildProcess> {
 const order = (child: ChildProcess, what: Order): void => void child.send(what);
 const n = (envelope: Envelope): number => (envelope.data as { n: number }).n;
 
-const reported = async (child: ChildProcess): Promise<readonly number[]> => (await report(child)).got;
+const reported = async (child: ChildProcess): Promise<readonly number[]> =>
+  (await report(child)).got;
 
-async function report(child: ChildProcess): Promise<{ readonly got: readonly number[]; readonly fed: number }> {
+async function report(
+  child: ChildProcess,
+): Promise<{ readonly got: readonly number[]; readonly fed: number }> {
   order(child, { do: 'report' });
-  const [answer] = (await once(child, 'message')) as [{ readonly got: readonly number[]; readonly fed: number }];
+  const [answer] = (await once(child, 'message')) as [
+    { readonly got: readonly number[]; readonly fed: number },
+  ];
   return answer;
 }
 
 describe('the bus between processes', () => {
-  it('carries messages both ways, in order in each lane, to addresses, groups and pools', async ({ annotate }) => {
+  it('carries messages both ways, in order in each lane, to addresses, groups and pools', async ({
+    annotate,
+  }) => {
     await annotate('starts a real process');
     const child = await start('sk.r.g.all', 'sk.r.q.work');
     hub.join(PARENT, 'sk.r.g.all');
     hub.join(PARENT, 'sk.r.q.work');
     for (let i = 0; i < 3000; i++) hub.send(testEnvelope(PARENT, CHILD, i));
     order(child, { do: 'send', audience: PARENT, from: 0, count: 3000 });
-    await until(async () => heard.length >= 3000 && (await reported(child)).length >= 3001, POLLING);
+    await until(
+      async () => heard.length >= 3000 && (await reported(child)).length >= 3001,
+      POLLING,
+    );
     expect(await reported(child)).toEqual([-1, ...Array.from({ length: 3000 }, (_, i) => i)]);
     for (let lane = 0; lane < 4; lane++) {
       const inLane = heard.filter(({ priority }) => priority === lane).map(n);
@@ -98,30 +115,40 @@ describe('the bus between processes', () => {
     heard.length = 0;
     order(child, { do: 'send', audience: 'sk.r.g.all', from: 10_000, count: 10 });
     order(child, { do: 'send', audience: 'sk.r.q.work', from: 20_000, count: 100 });
-    const pooled = async (): Promise<number[]> => [...(await reported(child)), ...heard.map(n)].filter((each) => each >= 20_000);
+    const pooled = async (): Promise<number[]> =>
+      [...(await reported(child)), ...heard.map(n)].filter((each) => each >= 20_000);
     await until(async () => (await pooled()).length >= 100, POLLING);
     expect(new Set(await pooled()).size).toBe(100);
-    expect((await reported(child)).filter((each) => each >= 10_000 && each < 20_000)).toHaveLength(10);
+    expect((await reported(child)).filter((each) => each >= 10_000 && each < 20_000)).toHaveLength(
+      10,
+    );
     expect(heard.filter((each) => n(each) >= 10_000 && n(each) < 20_000)).toHaveLength(10);
     expect(heard.some((each) => n(each) >= 20_000)).toBe(true);
     expect(undelivered).toEqual([]);
   });
 
-  it('delivers control messages while a remote receiver applies backpressure to bulk messages', async ({ annotate }) => {
+  it('delivers control messages while a remote receiver applies backpressure to bulk messages', async ({
+    annotate,
+  }) => {
     await annotate('starts a real process');
     const child = await start();
     order(child, { do: 'room', room: 0 });
     for (let i = 0; i < 2000; i++) hub.send(testEnvelope(PARENT, CHILD, i, 3));
     await until(() => hub.pressured(CHILD), POLLING);
     hub.send(testEnvelope(PARENT, CHILD, 5000, 0));
-    await until(() => heard.some((envelope) => n(envelope) === 5000), POLLING); // the answer of the child
+    // The answer of the child.
+    await until(() => heard.some((envelope) => n(envelope) === 5000), POLLING);
     expect(hub.pressured(CHILD)).toBe(true);
     order(child, { do: 'room', room: 10_000 });
     await until(async () => (await reported(child)).length >= 2002, POLLING);
-    expect((await reported(child)).filter((each) => each >= 0 && each < 5000)).toEqual(Array.from({ length: 2000 }, (_, i) => i));
+    expect((await reported(child)).filter((each) => each >= 0 && each < 5000)).toEqual(
+      Array.from({ length: 2000 }, (_, i) => i),
+    );
   });
 
-  it('signals backpressure to a remote sender, which loses nothing if it complies', async ({ annotate }) => {
+  it('signals backpressure to a remote sender, which loses nothing if it complies', async ({
+    annotate,
+  }) => {
     await annotate('starts a real process');
     const child = await start();
     const SLOW = 'sk.r.q.slow';
@@ -152,16 +179,24 @@ describe('the bus between processes', () => {
     await once(first, 'exit');
     hub.join(PARENT, 'sk.r.q.work');
     const missing = (): number[] =>
-      Array.from({ length: 100 }, (_, i) => i).filter((i) => !took.includes(i) && !heard.some((envelope) => n(envelope) === i));
+      Array.from({ length: 100 }, (_, i) => i).filter(
+        (i) => !took.includes(i) && !heard.some((envelope) => n(envelope) === i),
+      );
     await until(() => missing().length === 0, POLLING);
     const second = await start();
-    const own = async (): Promise<number[]> => [...new Set((await reported(second)).filter((each) => each >= 1000))];
-    const expected = Array.from({ length: 100 }, (_, i) => 1000 + i).filter((i) => !took.includes(i));
+    const own = async (): Promise<number[]> => [
+      ...new Set((await reported(second)).filter((each) => each >= 1000)),
+    ];
+    const expected = Array.from({ length: 100 }, (_, i) => 1000 + i).filter(
+      (i) => !took.includes(i),
+    );
     await until(async () => (await own()).length >= expected.length, POLLING);
     expect((await own()).filter((each) => expected.includes(each))).toEqual(expected);
   });
 
-  it('delivers buffered messages after a hub outage, and reports undeliverable ones to the sender', async ({ annotate }) => {
+  it('delivers buffered messages after a hub outage, and reports undeliverable ones to the sender', async ({
+    annotate,
+  }) => {
     await annotate('starts a real process');
     const child = await start();
     await hub.close();
@@ -175,7 +210,9 @@ describe('the bus between processes', () => {
     await until(() => heard.filter((envelope) => n(envelope) === 7).length >= 2, POLLING);
     const late = { ...testEnvelope(CHILD, CHILD, 8), time: Date.now() - 700_000 };
     hub.send(late);
-    const [told] = (await once(child, 'message')) as [{ readonly undelivered: number; readonly refusal: Refusal }];
+    const [told] = (await once(child, 'message')) as [
+      { readonly undelivered: number; readonly refusal: Refusal },
+    ];
     expect(told).toMatchObject({ undelivered: 8, refusal: { reason: 'expired' } });
   });
 
@@ -219,18 +256,29 @@ describe('the bus between processes', () => {
   });
 });
 
-/** Frames that are sealed by nothing: what is looked at here is what waits and what is under way. */
+/**
+ * Frames that are sealed by nothing: what is looked at here is what waits and what is under way.
+ */
 const TABLE = new WireTable([Say]);
 const line = (socket: Socket): FrameLine => ({
   socket,
   table: TABLE,
   seal: (builder: FrameBuilder) =>
     builder.seal(
-      { authentication: 'stub', key: new Uint8Array(0), sequence: 1, from: fleet.HUB, to: null, incarnation: 1, signedAt: 0 },
+      {
+        authentication: 'stub',
+        key: new Uint8Array(0),
+        sequence: 1,
+        from: fleet.HUB,
+        to: null,
+        incarnation: 1,
+        signedAt: 0,
+      },
       () => new Uint8Array(8),
     ),
 });
-const outgoingOf = (): Outgoing => new Outgoing({ now: Date.now, before: () => null, onRefused: () => expect.unreachable() });
+const outgoingOf = (): Outgoing =>
+  new Outgoing({ now: Date.now, before: () => null, onRefused: () => expect.unreachable() });
 
 function readFrames(peer: Socket, onFrame: (envelopes: readonly Envelope[]) => void): void {
   readUnits(
@@ -302,8 +350,11 @@ describe('frames over a connection', () => {
       for (const each of [socket, peer]) each.destroy();
       return got;
     };
-    for (let i = 0; i < 300; i++) outgoing.push(testEnvelope(PARENT, CHILD, i)); // frames of 256 and 44
-    expect(await receiveFrames(1, 299)).toEqual(Array.from({ length: 300 }, (_, i) => i).filter((i) => i !== 3));
+    // Frames of 256 and 44.
+    for (let i = 0; i < 300; i++) outgoing.push(testEnvelope(PARENT, CHILD, i));
+    expect(await receiveFrames(1, 299)).toEqual(
+      Array.from({ length: 300 }, (_, i) => i).filter((i) => i !== 3),
+    );
     for (let i = 300; i < 310; i++) outgoing.push(testEnvelope(PARENT, CHILD, i));
     expect(await receiveFrames(2, 53)).toEqual(Array.from({ length: 53 }, (_, i) => 257 + i));
     expect(outgoing.size).toBe(0);

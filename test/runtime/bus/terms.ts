@@ -1,4 +1,7 @@
-/** What the processes of the socket bus tests know: the contract, who is a member, and the keys of each, which follow from names. */
+/**
+ * What the processes of the socket bus tests know: the contract, who is a member, and the keys of
+ * each, which follow from names.
+ */
 import { Type } from 'typebox';
 import type { Id, Priority } from '../../../src/core/kernel/index.ts';
 import {
@@ -36,7 +39,10 @@ export const Say: Contract<{ n: number; text: string }> = defineContract(
 /** A day later: one field more. */
 export const SayMore: Contract<{ n: number; text: string; loud: boolean }> = defineContract(
   'test.event.say.v1',
-  Type.Object({ n: Type.Integer(), text: Type.String(), loud: Type.Boolean() }, { additionalProperties: false }),
+  Type.Object(
+    { n: Type.Integer(), text: Type.String(), loud: Type.Boolean() },
+    { additionalProperties: false },
+  ),
   { durability: 'ephemeral', minor: 1 },
 );
 /** No certificate covers it. */
@@ -53,7 +59,10 @@ export const Risk: Contract<{ n: number }> = defineContract(
 );
 export const Give: Contract<{ from: number; count: number; to: string }> = defineContract(
   'test.intent.give.v1',
-  Type.Object({ from: Type.Integer(), count: Type.Integer(), to: Type.String() }, { additionalProperties: false }),
+  Type.Object(
+    { from: Type.Integer(), count: Type.Integer(), to: Type.String() },
+    { additionalProperties: false },
+  ),
 );
 export const Note: Contract<{ n: number }> = defineContract(
   'test.intent.note.v1',
@@ -73,12 +82,18 @@ export interface Member {
 }
 
 /** One host as it knows itself and the others. A stranger's keys are nowhere in the ring. */
-export function member(host: string, more: Partial<SocketIdentity> & { contracts?: ContractRegistry } = {}): Member {
+export function member(
+  host: string,
+  more: Partial<SocketIdentity> & { contracts?: ContractRegistry } = {},
+): Member {
   const now = Date.now();
   const ring = new KeyRing([{ name: AUTHORITY, publicKey: root.publicKey }], crypto);
   const admit = (name: string, holder: string): void => {
     const key = new KeyChain(seedOf(holder), crypto).key(name, 0);
-    const refused = ring.apply(admitMember({ member: name, from: now - HOUR, until: now + DAY, key }, root), now - HOUR);
+    const refused = ring.apply(
+      admitMember({ member: name, from: now - HOUR, until: now + DAY, key }, root),
+      now - HOUR,
+    );
     if (refused !== null) throw new Error(refused.detail);
   };
   for (const each of [HUB, CHILD, OTHER]) admit(nameOf(each), nameOf(each));
@@ -104,7 +119,21 @@ let serial = 0;
 export const newId = (): Id =>
   `${process.pid.toString(16).padStart(8, '0')}${(serial += 1).toString(16).padStart(24, '0')}` as Id;
 
-export function testEnvelope(source: string, audience: string, n: number, priority: Priority = 2, text = ''): Envelope {
-  const spoken = { id: newId(), source, audience, priority, time: Date.now(), subject: 'test', ttl: 600_000 };
+export function testEnvelope(
+  source: string,
+  audience: string,
+  n: number,
+  priority: Priority = 2,
+  text = '',
+): Envelope {
+  const spoken = {
+    id: newId(),
+    source,
+    audience,
+    priority,
+    time: Date.now(),
+    subject: 'test',
+    ttl: 600_000,
+  };
   return makeEnvelope(Say, { n, text }, spoken);
 }

@@ -3,7 +3,12 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { checkLinearizability } from '../../../src/core/structures/index.ts';
 import { explainViolation } from '../../core/structures/linearizability-models.ts';
-import { type RegisterInput, registerModel, type RegisterOperation, type RegisterOutput } from './register-model.ts';
+import {
+  type RegisterInput,
+  registerModel,
+  type RegisterOperation,
+  type RegisterOutput,
+} from './register-model.ts';
 
 const CLIENT = fileURLToPath(new URL('./register-client.ts', import.meta.url));
 export const CALLS = 150;
@@ -65,10 +70,17 @@ export interface CheckedHistory {
 }
 
 /** Clients by name, begun right now. */
-export async function checkHistory(clients: Readonly<Record<string, Promise<readonly Line[]>>>): Promise<CheckedHistory> {
+export async function checkHistory(
+  clients: Readonly<Record<string, Promise<readonly Line[]>>>,
+): Promise<CheckedHistory> {
   const start = process.hrtime.bigint();
-  const all = await Promise.all(Object.entries(clients).map(async ([client, lines]) => operations(client, await lines, start)));
+  const all = await Promise.all(
+    Object.entries(clients).map(async ([client, lines]) => operations(client, await lines, start)),
+  );
   const history = all.flat();
   const result = checkLinearizability(registerModel, history);
-  return { history, verdict: result.verdict === 'violation' ? explainViolation(result.violation) : result.verdict };
+  return {
+    history,
+    verdict: result.verdict === 'violation' ? explainViolation(result.violation) : result.verdict,
+  };
 }

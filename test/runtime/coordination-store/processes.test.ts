@@ -1,4 +1,7 @@
-/** The register that several real processes share: their histories judged together, one of them killed in the middle. */
+/**
+ * The register that several real processes share: their histories judged together, one of them
+ * killed in the middle.
+ */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
@@ -22,7 +25,9 @@ describe('a coordination store shared by processes', () => {
     const answered = history.filter(({ returned }) => returned !== null);
     expect(answered.length).toBeGreaterThanOrEqual(2 * CALLS);
     const kinds = new Set(
-      answered.map(({ returned }) => (returned!.output !== null && 'ok' in returned!.output ? returned!.output.ok : 'read')),
+      answered.map(({ returned }) =>
+        returned!.output !== null && 'ok' in returned!.output ? returned!.output.ok : 'read',
+      ),
     );
     expect(kinds).toEqual(new Set([true, false, 'read']));
     expect(verdict).toBe('ok');
@@ -30,12 +35,17 @@ describe('a coordination store shared by processes', () => {
 
   it('refuses a file of another program', () => {
     const path = join(directory, 'other.db');
-    writeFileSync(path, 'not a database at all, and long enough to be read as the head of one. '.repeat(20));
+    writeFileSync(
+      path,
+      'not a database at all, and long enough to be read as the head of one. '.repeat(20),
+    );
     expect(() => new SqliteRegister({ path, realm: 'r' })).toThrow(RegisterError);
   });
 
   it('isolates realms from each other', async () => {
-    const [r, s] = ['r', 's'].map((realm) => new SqliteRegister({ path: join(directory, 'register.db'), realm }));
+    const [r, s] = ['r', 's'].map(
+      (realm) => new SqliteRegister({ path: join(directory, 'register.db'), realm }),
+    );
     await new Promise((resolve) => r!.swap('k', 0, 'of r', resolve));
     const entry = await new Promise((resolve) => s!.read('k', (_, found) => resolve(found)));
     r!.close();

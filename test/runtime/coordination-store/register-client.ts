@@ -1,7 +1,7 @@
 /**
- * A process that reads and swaps in a register as fast as it is answered, and writes each call and each return as a line, with
- * the machine's monotonic time, so that histories of several processes can be put together. Arguments: path or address of a server,
- * client, seed, calls.
+ * A process that reads and swaps in a register as fast as it is answered, and writes each call and
+ * each return as a line, with the machine's monotonic time, so that histories of several processes
+ * can be put together. Arguments: path or address of a server, client, seed, calls.
  */
 import { writeSync } from 'node:fs';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
@@ -18,12 +18,19 @@ const client = path.startsWith('nats:') ? await NatsClient.open(path) : null;
 const register =
   client === null
     ? new SqliteRegister({ path, realm: 'r' })
-    : await NatsRegister.open({ client, realm: 'r', secret: new Uint8Array(32), owner: 'test', crypto });
+    : await NatsRegister.open({
+        client,
+        realm: 'r',
+        secret: new Uint8Array(32),
+        owner: 'test',
+        crypto,
+      });
 const random = seededRandom(seed).stream(name);
 const seen = new Map<string, number>();
 
 function say(line: object): void {
-  writeSync(1, `${JSON.stringify(line)}\n`); // before the operation goes on, so that a kill leaves what was called
+  // Before the operation goes on, so that a kill leaves what was called.
+  writeSync(1, `${JSON.stringify(line)}\n`);
 }
 
 function next(left: number): void {
@@ -31,15 +38,23 @@ function next(left: number): void {
     register.close();
     return void client?.close();
   }
-  if (client?.isUp === false) return void setTimeout(next, AWAY_MS, left); // it would be refused at once, and tell nothing
+  // It would be refused at once, and tell nothing.
+  if (client?.isUp === false) return void setTimeout(next, AWAY_MS, left);
   const key = KEYS[random.below(KEYS.length)]!;
   const input: RegisterInput = random.chance(0.3)
     ? { kind: 'read', key }
-    : { kind: 'swap', key, expected: seen.get(key) ?? 0, value: random.chance(0.1) ? null : `${name}.${left}` };
+    : {
+        kind: 'swap',
+        key,
+        expected: seen.get(key) ?? 0,
+        value: random.chance(0.1) ? null : `${name}.${left}`,
+      };
   say({ call: left, at: String(process.hrtime.bigint()), input });
   const done = (error: Error | null, output: RegisterOutput): void => {
     // Nobody knows whether it took place: it has no return, as after a kill.
-    if (error instanceof RegisterError && error.code === 'unavailable' && client !== null) return next(left - 1);
+    if (error instanceof RegisterError && error.code === 'unavailable' && client !== null) {
+      return next(left - 1);
+    }
     if (error !== null) throw error;
     say({ returned: left, at: String(process.hrtime.bigint()), output });
     if (output === null) seen.set(key, 0);

@@ -4,13 +4,21 @@ import type { Operation, SequentialModel } from '../../../src/core/structures/in
 
 export type RegisterInput =
   | { readonly kind: 'read'; readonly key: string }
-  | { readonly kind: 'swap'; readonly key: string; readonly expected: number; readonly value: string | null };
+  | {
+      readonly kind: 'swap';
+      readonly key: string;
+      readonly expected: number;
+      readonly value: string | null;
+    };
 export type RegisterOutput = Registered | Swapped | null;
 export type RegisterOperation = Operation<RegisterInput, RegisterOutput>;
 
 interface Cell {
   readonly value: string | null;
-  /** null: written by a swap whose answer nobody heard, so above `above` and not known until somebody reads it. */
+  /**
+   * null: written by a swap whose answer nobody heard, so above `above` and not known until
+   * somebody reads it.
+   */
   readonly revision: number | null;
   readonly above: number;
 }
@@ -19,7 +27,9 @@ function shows(cell: Cell, entry: Registered | null): Cell | undefined {
   if (entry === null) return cell.value === null ? cell : undefined;
   if (cell.value !== entry.value) return undefined;
   if (cell.revision === entry.revision) return cell;
-  return cell.revision === null && entry.revision > cell.above ? { ...cell, revision: entry.revision } : undefined;
+  return cell.revision === null && entry.revision > cell.above
+    ? { ...cell, revision: entry.revision }
+    : undefined;
 }
 
 function fits(cell: Cell, expected: number): boolean {
@@ -40,8 +50,11 @@ export const registerModel: SequentialModel<Cell, RegisterInput, RegisterOutput>
     if (!fits(cell, input.expected)) return undefined;
     const above = Math.max(last, input.expected);
     if (swapped === null) return { value: input.value, revision: null, above };
-    return swapped.revision > above ? { value: input.value, revision: swapped.revision, above } : undefined;
+    return swapped.revision > above
+      ? { value: input.value, revision: swapped.revision, above }
+      : undefined;
   },
-  identity: ({ value, revision, above }) => JSON.stringify([value, revision, revision === null ? above : 0]),
+  identity: ({ value, revision, above }) =>
+    JSON.stringify([value, revision, revision === null ? above : 0]),
   part: ({ key }) => key,
 };

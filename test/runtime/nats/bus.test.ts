@@ -24,12 +24,23 @@ describe.skipIf(!hasNats)('the bus over NATS (needs nats-server)', () => {
     const shared = { client, realm: `r${(realms += 1)}`, secret: new Uint8Array(32), crypto };
     const ends = [HUB, CHILD, OTHER].map((host) => {
       const lines = new NatsLines({ ...shared, host });
-      return { name: nameOf(host), bus: new PeerBus({ ...options, identity: member(host).identity, lines }) };
+      return {
+        name: nameOf(host),
+        bus: new PeerBus({ ...options, identity: member(host).identity, lines }),
+      };
     });
-    return { ends, close: async () => void (await Promise.all(ends.map(({ bus }) => bus.close()))) };
+    return {
+      ends,
+      close: async () => void (await Promise.all(ends.map(({ bus }) => bus.close()))),
+    };
   };
   const buses = busOfEnds(hosts);
-  beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval'] }));
+  beforeEach(
+    () =>
+      void vi.useFakeTimers({
+        toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval'],
+      }),
+  );
   afterEach(async () => {
     await buses.dispose();
     vi.useRealTimers();

@@ -1,18 +1,32 @@
-/** Hosts of several homes, as on several machines, that find each other over a NATS server and talk whatever dies. */
+/**
+ * Hosts of several homes, as on several machines, that find each other over a NATS server and talk
+ * whatever dies.
+ */
 import type { ChildProcess } from 'node:child_process';
 import { copyFileSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { until } from '../../support/poll.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
-import { kill, killAll, numbers, report, startHost, to, sendCommand } from '../bus/host-processes.ts';
+import {
+  kill,
+  killAll,
+  numbers,
+  report,
+  startHost,
+  to,
+  sendCommand,
+} from '../bus/host-processes.ts';
 import { movesConformance } from '../../core/ports/moves.ts';
 import { checkHistory, runClient } from '../coordination-store/history.ts';
 import { hasNats, NatsServer } from './server.ts';
 
 const CALLS_MAX = 100_000; // more than there is time for
 
-/** Waits for the first note. None would ever arrive once the sender has given up, so a dead letter fails the test. */
+/**
+ * Waits for the first note. None would ever arrive once the sender has given up, so a dead letter
+ * fails the test.
+ */
 function untilFirstNote(sender: ChildProcess, receiver: ChildProcess): Promise<void> {
   return until(async () => {
     expect((await report(sender)).dead).toEqual([]);
@@ -57,7 +71,8 @@ describe.skipIf(!hasNats)('hosts on several machines (needs nats-server)', () =>
     const untilAnswered =
       (client: string) =>
       (lines: number): boolean => {
-        if (since() <= back && lines >= 2) before.set(client, lines); // the first is a call, the second its answer
+        // The first is a call, the second its answer.
+        if (since() <= back && lines >= 2) before.set(client, lines);
         return since() > back && lines > (before.get(client) ?? 0) + 100;
       };
     const clients = {
@@ -73,13 +88,17 @@ describe.skipIf(!hasNats)('hosts on several machines (needs nats-server)', () =>
     const { history, verdict } = await judgement;
     expect(verdict).toBe('ok');
     for (const client of ['a', 'b']) {
-      const returned = history.filter((one) => one.client === client).flatMap((one) => one.returned?.at ?? []);
+      const returned = history
+        .filter((one) => one.client === client)
+        .flatMap((one) => one.returned?.at ?? []);
       expect(returned.some((at) => at > back)).toBe(true);
       expect(returned.some((at) => at < back)).toBe(true);
     }
   });
 
-  it('handle every durable message exactly once when any host or the server is killed', async ({ annotate }) => {
+  it('handle every durable message exactly once when any host or the server is killed', async ({
+    annotate,
+  }) => {
     await annotate('starts and kills real processes');
     const east = await start('east');
     let west = await start('west');

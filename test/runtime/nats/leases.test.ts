@@ -38,7 +38,10 @@ describe.skipIf(!hasNats)('with NATS, halts', { timeout: 120_000 }, () => {
         running -= 1;
         throw signal.reason;
       };
-      const billing = await opened(fleet({ name: 'billing', agents: [agent('pay', { inputs: [Pay] }, pay)] }), { home: west });
+      const billing = await opened(
+        fleet({ name: 'billing', agents: [agent('pay', { inputs: [Pay] }, pay)] }),
+        { home: west },
+      );
       await billing.send(Pay, null);
       await until(() => running === 1, POLLING);
       const halted = await runCommand(east, 'halt', '--json').ended;

@@ -1,9 +1,17 @@
-/** Hosts of two homes in one process, over a real server: who is let in, who is heard, and what everybody else can see of it. */
+/**
+ * Hosts of two homes in one process, over a real server: who is let in, who is heard, and what
+ * everybody else can see of it.
+ */
 import { copyFileSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Msg } from '@nats-io/transport-node';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { allHosts, type HostOptions, openHost, type OpenHost } from '../../../src/platform/open-host.ts';
+import {
+  allHosts,
+  type HostOptions,
+  openHost,
+  type OpenHost,
+} from '../../../src/platform/open-host.ts';
 import type { Context, Effects, Actor, ActorInput } from '../../../src/core/ports/index.ts';
 import { makeEnvelope } from '../../../src/core/protocol/index.ts';
 import { NatsClient } from '../../../src/runtime/nats/index.ts';
@@ -48,22 +56,39 @@ describe.skipIf(!hasNats)('hosts connected through NATS (needs nats-server)', ()
   const startHost = async (name: string, more: Partial<HostOptions> = {}): Promise<OpenHost> => {
     const home = join(directory, name);
     mkdirSync(home);
-    if (opened.length > 0) copyFileSync(join(directory, 'a', 'realm.seed'), join(home, 'realm.seed'));
-    const host = await openHost({ realm: REALM, name, home, nats: server.url, rooms: [() => notes(name)], ...more });
+    if (opened.length > 0) {
+      copyFileSync(join(directory, 'a', 'realm.seed'), join(home, 'realm.seed'));
+    }
+    const host = await openHost({
+      realm: REALM,
+      name,
+      home,
+      nats: server.url,
+      rooms: [() => notes(name)],
+      ...more,
+    });
     opened.push(host);
     return host;
   };
   const sendText = (by: OpenHost, audience: string, text: string, source = by.address): void =>
-    by.bus.send(makeEnvelope(Say, { n: 1, text }, { id: newId(), source, time: Date.now(), subject: '', audience }));
+    by.bus.send(
+      makeEnvelope(
+        Say,
+        { n: 1, text },
+        { id: newId(), source, time: Date.now(), subject: '', audience },
+      ),
+    );
 
   it("accept messages from each other and their agents until the sender's key is revoked", async () => {
     const [a, b, c] = [await startHost('a'), await startHost('b'), await startHost('c')];
-    // A group is those who are in it when something is said; who hears b has told it what he joined.
+    // A group is those who are in it when something is said; who hears b has told it what he
+    // joined.
     for (const { address } of [a, c]) sendText(b, address, 'met');
     await until(() => heard.length === 2, POLLING);
     heard.length = 0;
     await b.member!.speakFor(AGENT);
-    for (const { address } of [a, b]) sendText(c, address, 'false', AGENT); // c showed no certificate of it
+    // C showed no certificate of it.
+    for (const { address } of [a, b]) sendText(c, address, 'false', AGENT);
     sendText(b, allHosts(REALM), 'true', AGENT);
     await until(() => heard.length >= 3, POLLING);
     expect(heard.toSorted()).toEqual(['a true', 'b true', 'c true']);
@@ -86,9 +111,13 @@ describe.skipIf(!hasNats)('hosts connected through NATS (needs nats-server)', ()
     await b.adopt(AGENT);
     sendText(a, b.address, 'a plain secret');
     await until(() => heard.length === 1, POLLING);
-    const all = seen.map(({ subject, data }) => `${subject} ${Buffer.from(data).toString('latin1')}`).join('\n');
+    const all = seen
+      .map(({ subject, data }) => `${subject} ${Buffer.from(data).toString('latin1')}`)
+      .join('\n');
     expect(all).toContain(`sk.${REALM}.h.${b.address.slice(-12)}`); // it did hear them
-    for (const word of ['plain secret', Say.type, 'mind', 'host:', 'member/']) expect(all).not.toContain(word);
+    for (const word of ['plain secret', Say.type, 'mind', 'host:', 'member/']) {
+      expect(all).not.toContain(word);
+    }
     for (const { subject, data, reply } of seen.filter((each) => each.subject.startsWith('sk.'))) {
       stranger.connection.publish(subject, data, reply === undefined ? {} : { reply });
     }
@@ -116,16 +145,26 @@ describe.skipIf(!hasNats)('hosts connected through NATS (needs nats-server)', ()
       /copy that file from the state directory of a host in the realm/,
     );
     copyFileSync(join(directory, 'a', 'realm.seed'), join(home, 'realm.seed'));
-    await expect(openHost({ ...plan, name: 'a', nats: server.url })).rejects.toThrow(/give each host a unique name/);
+    await expect(openHost({ ...plan, name: 'a', nats: server.url })).rejects.toThrow(
+      /give each host a unique name/,
+    );
     const other = server.url.replace(TOKEN, 'guessed');
-    await expect(openHost({ ...plan, nats: other })).rejects.toThrow(/cannot connect to the NATS server at 127\.0\.0\.1:\d+ /);
+    await expect(openHost({ ...plan, nats: other })).rejects.toThrow(
+      /cannot connect to the NATS server at 127\.0\.0\.1:\d+ /,
+    );
     await server.stop();
     server = await NatsServer.start(
       'users: [{ user: "u", password: "p", permissions: { publish: ["$JS.API.>", "$KV.>"], subscribe: "_INBOX.>" } }]',
     );
     const user = { servers: `127.0.0.1:${server.port}`, user: 'u', password: 'p' };
-    await expect(openHost({ ...plan, nats: user })).rejects.toThrow(/allow the user to publish and subscribe to sk\.r\.>/);
-    await expect(openHost({ ...plan, nats: 'http://127.0.0.1' })).rejects.toThrow(/is not a valid NATS server address/);
-    await expect(openHost({ realm: REALM, name: 'x', rooms: [], nats: server.url })).rejects.toThrow(/`nats` requires `home`/);
+    await expect(openHost({ ...plan, nats: user })).rejects.toThrow(
+      /allow the user to publish and subscribe to sk\.r\.>/,
+    );
+    await expect(openHost({ ...plan, nats: 'http://127.0.0.1' })).rejects.toThrow(
+      /is not a valid NATS server address/,
+    );
+    await expect(
+      openHost({ realm: REALM, name: 'x', rooms: [], nats: server.url }),
+    ).rejects.toThrow(/`nats` requires `home`/);
   });
 });

@@ -1,4 +1,7 @@
-/** The register and the directory of several machines, against what the ports promise and over a server that is away for a while. */
+/**
+ * The register and the directory of several machines, against what the ports promise and over a
+ * server that is away for a while.
+ */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { registerDirectory } from '../../../src/core/host/index.ts';
 import type { RegisterChange } from '../../../src/core/ports/index.ts';
@@ -28,7 +31,13 @@ describe.skipIf(!hasNats)('the coordination store over NATS (needs nats-server)'
     });
 
   const registers = (): RegisterBench => {
-    const shared = { client, realm: `r${(realms += 1)}`, secret: new Uint8Array(32), owner: 'test', crypto };
+    const shared = {
+      client,
+      realm: `r${(realms += 1)}`,
+      secret: new Uint8Array(32),
+      owner: 'test',
+      crypto,
+    };
     const opened: NatsRegister[] = [];
     return {
       client() {
@@ -51,7 +60,14 @@ describe.skipIf(!hasNats)('the coordination store over NATS (needs nats-server)'
   });
 
   it('reuses the capacity of deleted keys and reports when it is full', async () => {
-    const register = new NatsRegister({ client, realm: 'small', secret: new Uint8Array(32), owner: 'test', crypto, keysMax: 5 });
+    const register = new NatsRegister({
+      client,
+      realm: 'small',
+      secret: new Uint8Array(32),
+      owner: 'test',
+      crypto,
+      keysMax: 5,
+    });
     register.watch('', () => {}); // as every host does, for who belongs
     const revisions: number[] = [];
     for (let n = 0; n < 12; n++) {
@@ -63,7 +79,10 @@ describe.skipIf(!hasNats)('the coordination store over NATS (needs nats-server)'
     }
     expect(revisions).toEqual(revisions.toSorted((a, b) => a - b));
     const full = Array.from({ length: 6 }, (_, n) => swap(register, `v${n}`, 0, 'value'));
-    await expect(Promise.all(full)).rejects.toMatchObject({ code: 'full', message: expect.stringContaining('delete some') });
+    await expect(Promise.all(full)).rejects.toMatchObject({
+      code: 'full',
+      message: expect.stringContaining('delete some'),
+    });
     register.close();
   });
 

@@ -1,4 +1,6 @@
-/** A NATS server of a test's own: on a free port of this machine, with a store that goes with it. */
+/**
+ * A NATS server of a test's own: on a free port of this machine, with a store that goes with it.
+ */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { rmSync, writeFileSync } from 'node:fs';
@@ -31,9 +33,14 @@ export class NatsServer {
   static async cluster(size: number): Promise<NatsServer[]> {
     const ports = await Promise.all(Array.from({ length: size }, freePort));
     const routes = ports.map((port) => `"nats://127.0.0.1:${port}"`).join(', ');
-    const cluster = (port: number): string => `cluster { name: c, listen: "127.0.0.1:${port}", routes: [${routes}] }`;
+    const cluster = (port: number): string =>
+      `cluster { name: c, listen: "127.0.0.1:${port}", routes: [${routes}] }`;
     return Promise.all(
-      ports.map((port) => NatsServer.configured(`server_name: n${port}\nauthorization { token: "${TOKEN}" }\n${cluster(port)}`)),
+      ports.map((port) =>
+        NatsServer.configured(
+          `server_name: n${port}\nauthorization { token: "${TOKEN}" }\n${cluster(port)}`,
+        ),
+      ),
     );
   }
 
@@ -53,11 +60,16 @@ export class NatsServer {
   async run(): Promise<void> {
     const file = join(this.#directory, 'server.conf');
     const store = `{ store_dir: "${this.#directory}/store", max_memory_store: 64MB, max_file_store: 256MB }`;
-    writeFileSync(file, `listen: "127.0.0.1:${this.port}"\n${this.#settings}\njetstream ${store}\n`);
+    writeFileSync(
+      file,
+      `listen: "127.0.0.1:${this.port}"\n${this.#settings}\njetstream ${store}\n`,
+    );
     const server = spawn('nats-server', ['-c', file], { stdio: 'ignore' });
     this.#process = server;
     while (!(await answers(this.port))) {
-      if (server.exitCode !== null) throw new Error(`nats-server exited with ${server.exitCode}: is port ${this.port} taken?`);
+      if (server.exitCode !== null) {
+        throw new Error(`nats-server exited with ${server.exitCode}: is port ${this.port} taken?`);
+      }
       await after(5);
     }
   }

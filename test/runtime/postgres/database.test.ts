@@ -17,7 +17,11 @@ describe.skipIf(!hasPostgres)('with PostgreSQL, a database', () => {
     for (const [wrong, code, message] of [
       [url.replace(PASSWORD, `${PASSWORD}x`), 'failed', /refused the login/],
       [`${url}x`, 'failed', /no such database/],
-      [url.replace(/:\d+\//, `:${await freePort()}/`), 'busy', /127\.0\.0\.1:\d+\/test1 cannot be reached/],
+      [
+        url.replace(/:\d+\//, `:${await freePort()}/`),
+        'busy',
+        /127\.0\.0\.1:\d+\/test1 cannot be reached/,
+      ],
       [url.replace(PASSWORD, `${PASSWORD}/`), 'invalid-option', /percent-encoded/],
       [url.replace(PASSWORD, `${PASSWORD}%ff`), 'invalid-option', /percent-encoded/],
       [url.replace('postgres', 'mysql'), 'invalid-option', /not a valid PostgreSQL URL/],
@@ -31,8 +35,22 @@ describe.skipIf(!hasPostgres)('with PostgreSQL, a database', () => {
 
   it('distinguishes data that the server rejects from other failures', async () => {
     const database = await open(await server().createDatabase());
-    const states = ['22021', '23505', '27000', '44000', '54000', 'P0001', '42501', '40001', '53100', '57014'];
-    const raise = (state) => database.query(`DO $$ BEGIN RAISE SQLSTATE '${state}'; END $$`).catch(({ isRefusal }) => isRefusal);
+    const states = [
+      '22021',
+      '23505',
+      '27000',
+      '44000',
+      '54000',
+      'P0001',
+      '42501',
+      '40001',
+      '53100',
+      '57014',
+    ];
+    const raise = (state) =>
+      database
+        .query(`DO $$ BEGIN RAISE SQLSTATE '${state}'; END $$`)
+        .catch(({ isRefusal }) => isRefusal);
     expect(await Promise.all(states.map(raise))).toEqual(states.map((_, index) => index < 6));
   });
 
@@ -40,11 +58,17 @@ describe.skipIf(!hasPostgres)('with PostgreSQL, a database', () => {
     const database = await Database.open({ url: await server().createDatabase(), connections: 2 });
     const queries = Promise.allSettled([1, 2, 3].map(() => database.query('SELECT 1')));
     await database.close();
-    expect((await queries).map(({ status }) => status)).toEqual(['rejected', 'rejected', 'rejected']);
+    expect((await queries).map(({ status }) => status)).toEqual([
+      'rejected',
+      'rejected',
+      'rejected',
+    ]);
   });
 
   it('uses the server of a list that answers, and connects again after a restart', async () => {
-    const database = await open((await server().createDatabase()).replace('@', `@127.0.0.1:${await freePort()},`));
+    const database = await open(
+      (await server().createDatabase()).replace('@', `@127.0.0.1:${await freePort()},`),
+    );
     await server().kill();
     await expect(database.query('SELECT 1')).rejects.toMatchObject({ code: 'busy' });
     await server().run();
@@ -55,8 +79,12 @@ describe.skipIf(!hasPostgres)('with PostgreSQL, a database', () => {
     const database = await open(await server().createDatabase());
     const steps = ['CREATE TABLE skein.thing (n integer)', 'INSERT INTO skein.thing VALUES (1)'];
     await Promise.all([1, 2, 3].map(() => migrate(database, 'things', steps)));
-    await expect(migrate(database, 'things', [...steps, steps[1], 'nonsense'])).rejects.toThrow(/syntax error/);
+    await expect(migrate(database, 'things', [...steps, steps[1], 'nonsense'])).rejects.toThrow(
+      /syntax error/,
+    );
     expect(await database.query('SELECT n FROM skein.thing')).toEqual([{ n: 1 }]);
-    await expect(migrate(database, 'things', steps.slice(0, 1))).rejects.toThrow(/version 2.*use a newer Skein/);
+    await expect(migrate(database, 'things', steps.slice(0, 1))).rejects.toThrow(
+      /version 2.*use a newer Skein/,
+    );
   });
 });

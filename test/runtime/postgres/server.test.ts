@@ -5,7 +5,8 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { hasPostgres, usePostgres } from './server.ts';
 
-const processGroup = (pid) => execFileSync('ps', ['-o', 'pgid=', '-p', String(pid)], { encoding: 'utf8' }).trim();
+const processGroup = (pid) =>
+  execFileSync('ps', ['-o', 'pgid=', '-p', String(pid)], { encoding: 'utf8' }).trim();
 
 describe.skipIf(!hasPostgres)("with PostgreSQL, a test's server", () => {
   const server = usePostgres();

@@ -1,7 +1,18 @@
-/** A PostgreSQL server on a free loopback port: the one that all test files share, or a test's own. */
+/**
+ * A PostgreSQL server on a free loopback port: the one that all test files share, or a test's own.
+ */
 import { execFile, execFileSync, spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
-import { chownSync, closeSync, existsSync, openSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  chownSync,
+  closeSync,
+  existsSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, onTestFinished } from 'vitest';
@@ -13,8 +24,12 @@ import { temporaryDirectory } from '../../support/temporary.ts';
 export const PASSWORD = 'a-password-of-tests';
 
 const DEBIAN = '/usr/lib/postgresql';
-const versions = existsSync(DEBIAN) ? readdirSync(DEBIAN).map((version) => join(DEBIAN, version, 'bin')) : [];
-const programs = [...versions, ...(process.env.PATH ?? '').split(delimiter)].find((one) => existsSync(join(one, 'initdb')));
+const versions = existsSync(DEBIAN)
+  ? readdirSync(DEBIAN).map((version) => join(DEBIAN, version, 'bin'))
+  : [];
+const programs = [...versions, ...(process.env.PATH ?? '').split(delimiter)].find((one) =>
+  existsSync(join(one, 'initdb')),
+);
 export const hasPostgres = programs !== undefined;
 export const postgresProgram = (name) => join(programs, name);
 
@@ -24,7 +39,10 @@ function serverUser() {
   return process.getuid() === 0 ? { uid: id('-u'), gid: id('-g') } : null;
 }
 
-/** As in `pg_ctl start`: the first line of the lock file is the server's pid, and the eighth is its status. */
+/**
+ * As in `pg_ctl start`: the first line of the lock file is the server's pid, and the eighth is its
+ * status.
+ */
 function hasStarted(data, pid) {
   const file = join(data, 'postmaster.pid');
   try {
@@ -75,8 +93,14 @@ export class PostgresServer {
       '-N',
     );
     server.port = await freePort();
-    const own = [`port = ${server.port}`, "listen_addresses = '127.0.0.1'", "unix_socket_directories = ''"];
-    writeFileSync(join(data, 'postgresql.conf'), `${[...own, ...settings].join('\n')}\n`, { flag: 'a' });
+    const own = [
+      `port = ${server.port}`,
+      "listen_addresses = '127.0.0.1'",
+      "unix_socket_directories = ''",
+    ];
+    writeFileSync(join(data, 'postgresql.conf'), `${[...own, ...settings].join('\n')}\n`, {
+      flag: 'a',
+    });
     await server.run();
     // With SCRAM, checking the password is a third of the cost of a connection.
     const cheapPassword = `SET password_encryption = md5; ALTER ROLE skein PASSWORD '${PASSWORD}'`;
@@ -106,11 +130,23 @@ export class PostgresServer {
     await this.#serve(this.data);
   }
 
-  /** Starts a streaming replica that runs until the test ends, and resolves with its port. `setting` is `NAME=VALUE`. */
+  /**
+   * Starts a streaming replica that runs until the test ends, and resolves with its port. `setting`
+   * is `NAME=VALUE`.
+   */
   async startReplica(setting) {
     const port = await freePort();
     const data = `${this.data}.${port}`;
-    await this.program('pg_basebackup', '-d', this.urlOf('postgres'), '-D', data, '-RN', '-c', 'fast');
+    await this.program(
+      'pg_basebackup',
+      '-d',
+      this.urlOf('postgres'),
+      '-D',
+      data,
+      '-RN',
+      '-c',
+      'fast',
+    );
     await this.#serve(data, '-p', String(port), '-c', setting);
     onTestFinished(() => this.program('pg_ctl', 'stop', '-m', 'immediate', '-D', data));
     return port;
@@ -119,17 +155,25 @@ export class PostgresServer {
   /** Without a checkpoint, so that the next start recovers from the write-ahead log. */
   async kill() {
     if (this.#isShared) throw new Error('a test that kills PostgreSQL needs its own server');
-    if (existsSync(join(this.data, 'postmaster.pid'))) await this.program('pg_ctl', 'stop', '-m', 'immediate', '-D', this.data);
+    if (existsSync(join(this.data, 'postmaster.pid'))) {
+      await this.program('pg_ctl', 'stop', '-m', 'immediate', '-D', this.data);
+    }
   }
 
   async stop() {
-    const drops = this.#databases.flatMap((name) => ['-c', `DROP DATABASE IF EXISTS ${name} WITH (FORCE)`]);
+    const drops = this.#databases.flatMap((name) => [
+      '-c',
+      `DROP DATABASE IF EXISTS ${name} WITH (FORCE)`,
+    ]);
     if (!this.#isShared) await this.kill();
     else if (drops.length > 0) await this.program('psql', this.urlOf('postgres'), '-X', ...drops);
     rmSync(this.directory, { recursive: true, force: true });
   }
 
-  /** `pg_ctl start` would move the server out of the run's process group, where it would outlive a Ctrl-C. */
+  /**
+   * `pg_ctl start` would move the server out of the run's process group, where it would outlive a
+   * Ctrl-C.
+   */
   async #serve(data, ...args) {
     const logFile = `${data}.log`;
     const log = openSync(logFile, 'a');
@@ -141,12 +185,18 @@ export class PostgresServer {
     server.unref();
 
     const hasExited = () => server.exitCode !== null || server.signalCode !== null;
-    await until(() => hasExited() || hasStarted(data, server.pid), { what: 'PostgreSQL has started' });
+    await until(() => hasExited() || hasStarted(data, server.pid), {
+      what: 'PostgreSQL has started',
+    });
     if (hasExited()) throw new Error(`PostgreSQL did not start:\n${readFileSync(logFile, 'utf8')}`);
   }
 
   #spawnOptions() {
-    return { cwd: this.directory, env: { PATH: process.env.PATH, HOME: this.directory, LC_ALL: 'C' }, ...this.user };
+    return {
+      cwd: this.directory,
+      env: { PATH: process.env.PATH, HOME: this.directory, LC_ALL: 'C' },
+      ...this.user,
+    };
   }
 }
 

@@ -25,7 +25,10 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
   const server = usePostgres();
   let url;
   let database;
-  beforeAll(async () => void (database = await Database.open({ url: (url = await server().createDatabase()) })));
+  beforeAll(
+    async () =>
+      void (database = await Database.open({ url: (url = await server().createDatabase()) })),
+  );
   afterAll(() => database.close());
 
   const bench = () => {
@@ -35,7 +38,8 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
       store.abandon();
       return close(store);
     };
-    const takeOver = 'UPDATE skein.host SET incarnation = incarnation + 1, holder = NULL WHERE host = $1';
+    const takeOver =
+      'UPDATE skein.host SET incarnation = incarnation + 1, holder = NULL WHERE host = $1';
     return {
       store: () => stores[stores.push(new PostgresStore({ database, ...place })) - 1],
       crash,
@@ -55,7 +59,9 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
   it('a former lease holder can neither commit nor reopen the store', async () => {
     const place = { database, ...newHost() };
     let lease = 'old';
-    const [old, next] = ['old', 'next'].map((who) => new PostgresStore({ ...place, mayOpen: async () => lease === who }));
+    const [old, next] = ['old', 'next'].map(
+      (who) => new PostgresStore({ ...place, mayOpen: async () => lease === who }),
+    );
     await open(old);
     await commit(old, 1);
     lease = 'next';
@@ -76,7 +82,11 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
     async function opened(places) {
       const stores = [];
       for (const place of places) {
-        await open(stores[stores.push(new PostgresStore({ database, ...place, mayOpen: async () => true })) - 1]);
+        await open(
+          stores[
+            stores.push(new PostgresStore({ database, ...place, mayOpen: async () => true })) - 1
+          ],
+        );
       }
       onTestFinished(() => Promise.all(stores.map(close)));
       return stores;
@@ -85,17 +95,29 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
     it('share one transaction, which excludes a host that has lost its lease', async () => {
       const places = [newHost(), newHost(), newHost()];
       const [former, ...stores] = await opened([places[0], ...places]);
-      const [fenced, ...results] = await Promise.allSettled([former, ...stores].map((store) => commit(store, 1)));
+      const [fenced, ...results] = await Promise.allSettled(
+        [former, ...stores].map((store) => commit(store, 1)),
+      );
       expect(fenced.reason.message).toMatch(/taken over by another process/);
       expect(results.map(({ value }) => value)).toEqual([1, 1, 1]);
       const [{ id }, ...others] = await transactionsOf(places);
       expect(others).toEqual([{ id }, { id }]);
-      for (const store of stores) expect(await promisify(store.read.bind(store))(0, 10)).toHaveLength(1);
+      for (const store of stores) {
+        expect(await promisify(store.read.bind(store))(0, 10)).toHaveLength(1);
+      }
     });
 
     it("succeed even if another host's commit is refused", async () => {
       const [refused, other] = await opened([newHost(), newHost()]);
-      const writes = [{ room: 'work', table: 'item', key: randomBytes(5000).toString('hex'), version: 1, value: '1' }];
+      const writes = [
+        {
+          room: 'work',
+          table: 'item',
+          key: randomBytes(5000).toString('hex'),
+          version: 1,
+          value: '1',
+        },
+      ];
       const tooLong = promisify(refused.commit.bind(refused))({ sequence: 1, writes, entries: [] });
       expect(await Promise.allSettled([tooLong, commit(other, 1)])).toMatchObject([
         { reason: { isRefusal: true } },
@@ -107,7 +129,9 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
       const places = [newHost(), newHost()];
       const [locked, other] = await opened(places);
       const { waiting } = await database.transaction(async (transaction) => {
-        await transaction.query('SELECT 1 FROM skein.host WHERE host = $1 FOR UPDATE', [places[0].host]);
+        await transaction.query('SELECT 1 FROM skein.host WHERE host = $1 FOR UPDATE', [
+          places[0].host,
+        ]);
         const first = commit(locked, 1);
         expect(await commit(other, 1)).toBe(1);
         expect(await commit(other, 2)).toBe(2);
@@ -138,7 +162,10 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
     const store = new PostgresStore({ database, ...place });
     await open(store);
     await commit(store, 1);
-    const [{ id }] = await database.query('UPDATE skein.host SET commit_sequence = 0 WHERE host = $1 RETURNING id', [place.host]);
+    const [{ id }] = await database.query(
+      'UPDATE skein.host SET commit_sequence = 0 WHERE host = $1 RETURNING id',
+      [place.host],
+    );
     await expect(commit(store, 2)).rejects.toThrow(/asynchronous standby/);
     await database.query('DELETE FROM skein.ledger_entry WHERE host = $1', [id]);
     await expect(open(store)).rejects.toMatchObject({ code: 'corrupt' });
@@ -155,7 +182,11 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
     });
     const start = async () => {
       const home = temporaryDirectory('node');
-      const backend = postgresBackend({ database, owner: 'shop', lost: new AbortController().signal });
+      const backend = postgresBackend({
+        database,
+        owner: 'shop',
+        lost: new AbortController().signal,
+      });
       const flow = await openEngine(
         { name: 'shop', home, inputs: [Order], outputs: [], agents: [bill] },
         { fleet: 'shop', backend },
@@ -168,7 +199,9 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
     const { id } = await first.flow.send(Order, order, 'order-1');
     await waiting.promise;
     await first.flow.close();
-    expect(readdirSync(first.home, { recursive: true }).filter((path) => /store\.db|blobs/.test(path))).toEqual([]);
+    expect(
+      readdirSync(first.home, { recursive: true }).filter((path) => /store\.db|blobs/.test(path)),
+    ).toEqual([]);
 
     const { flow } = await start();
     expect(await flow.send(Order, order, 'order-1')).toMatchObject({ id });

@@ -1,4 +1,5 @@
-// Skein's clients behind a proxy that needs a login, with a private certificate authority. No name resolves without the proxy.
+// Skein's clients behind a proxy that needs a login, with a private certificate authority. No name
+// resolves without the proxy.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -7,16 +8,36 @@ import { BIN } from '../../support/cli.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const SOURCE = join(import.meta.dirname, '../../../src');
-const ISOLATED = [process.getuid?.() === 0 ? '-n' : '-rn', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh'];
+const ISOLATED = [
+  process.getuid?.() === 0 ? '-n' : '-rn',
+  'sh',
+  '-c',
+  'ip link set lo up && exec "$@"',
+  'sh',
+];
 const PROXY = 'http://me:s%40cret@127.0.0.1:3128';
 const NODE = [process.execPath, '--conditions=skein-source'];
 let cwd: string;
 
 function run(argv: string[], variables = {}) {
   const certificates = { NODE_EXTRA_CA_CERTS: join(cwd, 'cert.pem') };
-  const env = { PATH: process.env.PATH, HOME: cwd, HTTPS_PROXY: PROXY, HTTP_PROXY: PROXY, ...certificates, ...variables };
+  const env = {
+    PATH: process.env.PATH,
+    HOME: cwd,
+    HTTPS_PROXY: PROXY,
+    HTTP_PROXY: PROXY,
+    ...certificates,
+    ...variables,
+  };
   const network = [process.execPath, join(import.meta.dirname, 'company-network.ts')];
-  return JSON.parse(execFileSync('unshare', [...ISOLATED, ...network, ...argv], { cwd, env, encoding: 'utf8', stdio: 'pipe' }));
+  return JSON.parse(
+    execFileSync('unshare', [...ISOLATED, ...network, ...argv], {
+      cwd,
+      env,
+      encoding: 'utf8',
+      stdio: 'pipe',
+    }),
+  );
 }
 
 function runCode(code: string, variables = {}) {
@@ -33,14 +54,23 @@ describe.skipIf(!hasOpenssl || spawnSync('unshare', [...ISOLATED, 'true']).statu
   () => {
     beforeAll(() => {
       cwd = temporaryDirectory('proxy');
-      const request = 'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout key.pem -out cert.pem -subj /CN=test';
-      execFileSync('openssl', [...request.split(' '), '-addext', 'subjectAltName=DNS:out.invalid,IP:127.0.0.1'], {
-        cwd,
-        stdio: 'pipe',
-      });
+      const request =
+        'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout key.pem -out cert.pem -subj /CN=test';
+      execFileSync(
+        'openssl',
+        [...request.split(' '), '-addext', 'subjectAltName=DNS:out.invalid,IP:127.0.0.1'],
+        {
+          cwd,
+          stdio: 'pipe',
+        },
+      );
     });
 
-    it.each([{}, { NODE_USE_ENV_PROXY: '1' }, { HTTPS_PROXY: 'https://me:s%40cret@127.0.0.1:3129' }])(
+    it.each([
+      {},
+      { NODE_USE_ENV_PROXY: '1' },
+      { HTTPS_PROXY: 'https://me:s%40cret@127.0.0.1:3129' },
+    ])(
       'fetch and WebSocket use the proxy, except for loopback and NO_PROXY, given %o',
       (variables) => {
         const { stdout, proxied } = runCode(
@@ -50,23 +80,53 @@ describe.skipIf(!hasOpenssl || spawnSync('unshare', [...ISOLATED, 'true']).statu
           { NO_PROXY: 'inner.invalid', ...variables },
         );
         expect(stdout).toMatch(/^(200\n){4}(hello\n){2}getaddrinfo/);
-        expect(proxied).toEqual(['CONNECT out.invalid:443', 'GET http://out.invalid/a', 'CONNECT out.invalid:80']);
+        expect(proxied).toEqual([
+          'CONNECT out.invalid:443',
+          'GET http://out.invalid/a',
+          'CONNECT out.invalid:80',
+        ]);
       },
     );
 
     it.each([
-      ['https://out.invalid', { HTTPS_PROXY: 'me:secret@127.0.0.1:3128' }, /407.*check the login in HTTPS_PROXY/],
-      ['http://out.invalid', { HTTP_PROXY: 'me:secret@127.0.0.1:3128' }, /407.*check the login in HTTP_PROXY/],
-      ['https://out.invalid', { HTTPS_PROXY: 'me:secret@127.0.0.1:3130' }, /proxy 127.0.0.1:3130 in HTTPS_PROXY.*ECONNREFUSED/],
-      ['https://out.invalid', { https_proxy: 'http://me:secret@[' }, /https_proxy is not the URL of an HTTP proxy/],
-      ['https://out.invalid', { NODE_EXTRA_CA_CERTS: undefined }, /self-signed.*NODE_EXTRA_CA_CERTS/],
+      [
+        'https://out.invalid',
+        { HTTPS_PROXY: 'me:secret@127.0.0.1:3128' },
+        /407.*check the login in HTTPS_PROXY/,
+      ],
+      [
+        'http://out.invalid',
+        { HTTP_PROXY: 'me:secret@127.0.0.1:3128' },
+        /407.*check the login in HTTP_PROXY/,
+      ],
+      [
+        'https://out.invalid',
+        { HTTPS_PROXY: 'me:secret@127.0.0.1:3130' },
+        /proxy 127.0.0.1:3130 in HTTPS_PROXY.*ECONNREFUSED/,
+      ],
+      [
+        'https://out.invalid',
+        { https_proxy: 'http://me:secret@[' },
+        /https_proxy is not the URL of an HTTP proxy/,
+      ],
+      [
+        'https://out.invalid',
+        { NODE_EXTRA_CA_CERTS: undefined },
+        /self-signed.*NODE_EXTRA_CA_CERTS/,
+      ],
       ['https://other.invalid', {}, /does not match certificate/],
-    ])('a call of %s with %o names its cause, and loopback still works', (url, variables, cause) => {
-      const { stdout, stderr, served } = runCode(`await get('${url}'); await get('http://127.0.0.1')`, variables);
-      expect(stdout).toMatch(cause);
-      expect(stdout + stderr).not.toContain('cret');
-      expect(served).toEqual(['127.0.0.1/']);
-    });
+    ])(
+      'a call of %s with %o names its cause, and loopback still works',
+      (url, variables, cause) => {
+        const { stdout, stderr, served } = runCode(
+          `await get('${url}'); await get('http://127.0.0.1')`,
+          variables,
+        );
+        expect(stdout).toMatch(cause);
+        expect(stdout + stderr).not.toContain('cret');
+        expect(served).toEqual(['127.0.0.1/']);
+      },
+    );
 
     it('an agent reaches a Unix socket directly, and git reaches loopback directly', () => {
       const { stdout, proxied, served } = runCode(`const http = await import('node:http');
@@ -88,7 +148,12 @@ describe.skipIf(!hasOpenssl || spawnSync('unshare', [...ISOLATED, 'true']).statu
       const flush = await (await import('${SOURCE}/platform/tracing/export.ts')).startTraceExport({}, console.error);
       (await import('${import.meta.resolve('@opentelemetry/api')}')).trace.getTracer('test').startSpan('span').end();
       await flush()`,
-        { AWS_ENDPOINT_URL: url, AWS_ACCESS_KEY_ID: 'dummy', AWS_SECRET_ACCESS_KEY: 'dummy', OTEL_EXPORTER_OTLP_ENDPOINT: url },
+        {
+          AWS_ENDPOINT_URL: url,
+          AWS_ACCESS_KEY_ID: 'dummy',
+          AWS_SECRET_ACCESS_KEY: 'dummy',
+          OTEL_EXPORTER_OTLP_ENDPOINT: url,
+        },
       );
       expect(served).toEqual(['out.invalid/bucket/key', 'out.invalid/v1/traces']);
       expect(proxied).not.toContain('CONNECT out.invalid:80');
@@ -96,8 +161,19 @@ describe.skipIf(!hasOpenssl || spawnSync('unshare', [...ISOLATED, 'true']).statu
 
     it('the model agent uses the proxy', async ({ annotate }) => {
       await annotate('loads the AI SDK');
-      const job = { prompt: 'Hello', prefix: '', key: '', budget: null, timeoutMs: 40_000, checks: [], project: cwd };
-      const flags = 'openai-compatible/any --base-url https://out.invalid/api --steps 1 --tokens 100000'.split(' ');
+      const job = {
+        prompt: 'Hello',
+        prefix: '',
+        key: '',
+        budget: null,
+        timeoutMs: 40_000,
+        checks: [],
+        project: cwd,
+      };
+      const flags =
+        'openai-compatible/any --base-url https://out.invalid/api --steps 1 --tokens 100000'.split(
+          ' ',
+        );
       const agent = [...NODE, `${SOURCE}/features/runs/agents/io/model/main.ts`, ...flags];
       const { served } = run(['sh', '-c', 'echo "$0" | "$@"', JSON.stringify(job), ...agent]);
       expect(served).toContain('out.invalid/api/chat/completions');
@@ -110,7 +186,11 @@ describe.skipIf(!hasOpenssl || spawnSync('unshare', [...ISOLATED, 'true']).statu
       git remote add origin ../shop.git && exec "$@" watch --agent script --no-sandbox`;
       const settings = `{ forge: gitea, watch: { people: [ada] }, checks: [{ command: 'true', kind: build }],
       agents: { script: { command: 'echo {prompt}', price: 1 } } }`;
-      const forge = { SKEIN_FORGE_URL: 'https://out.invalid', SKEIN_FORGE_REPOSITORY: 'acme/shop', SKEIN_FORGE_TOKEN: 'dummy' };
+      const forge = {
+        SKEIN_FORGE_URL: 'https://out.invalid',
+        SKEIN_FORGE_REPOSITORY: 'acme/shop',
+        SKEIN_FORGE_TOKEN: 'dummy',
+      };
       const { stdout, stderr } = run(['sh', '-c', script, settings, process.execPath, BIN], forge);
       expect(stdout + stderr).toContain('does not accept the token');
     });

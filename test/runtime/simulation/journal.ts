@@ -1,6 +1,7 @@
 /**
- * The journal of a simulated host: inputs wait for the commit of their effects and are there exactly when that commit reached the
- * disk. It stands before a store and says nothing of its own to it. Nothing is dropped for its size: a simulation is short.
+ * The journal of a simulated host: inputs wait for the commit of their effects and are there
+ * exactly when that commit reached the disk. It stands before a store and says nothing of its own
+ * to it. Nothing is dropped for its size: a simulation is short.
  */
 import type {
   Commit,
@@ -33,7 +34,8 @@ export class SimJournal {
   before(store: Store & Ledger): Store & Ledger & Journal {
     return new Journaled(store, {
       opened: ({ incarnation, records }) => void this.#opened.set(incarnation, records),
-      committed: (incarnation, sequence, pending) => void this.#inputs.set(`${incarnation}/${sequence}`, pending),
+      committed: (incarnation, sequence, pending) =>
+        void this.#inputs.set(`${incarnation}/${sequence}`, pending),
     });
   }
 
@@ -46,7 +48,9 @@ export class SimJournal {
         if (of !== incarnation) continue;
         const { sequence, writes } = commit;
         const { inputs, skipped } = this.#inputs.get(`${incarnation}/${sequence}`)!;
-        for (const [name, count] of skipped) gaps.push(`${count} of ${name} before commit ${sequence} were not journaled`);
+        for (const [name, count] of skipped) {
+          gaps.push(`${count} of ${name} before commit ${sequence} were not journaled`);
+        }
         commits.push({ sequence, inputs, writes });
       }
       return { incarnation, records, commits, gaps };
@@ -84,7 +88,10 @@ class Journaled implements Store, Ledger, Journal {
     this.#pending.skipped.set(name, (this.#pending.skipped.get(name) ?? 0) + 1);
   }
 
-  open(done: (error: StoreError | null, opened: Opened | null) => void, cold?: readonly TableName[]): void {
+  open(
+    done: (error: StoreError | null, opened: Opened | null) => void,
+    cold?: readonly TableName[],
+  ): void {
     this.#pending = { inputs: [], skipped: new Map() };
     this.#store.open((error, opened) => {
       if (opened !== null) {

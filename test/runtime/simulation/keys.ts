@@ -1,10 +1,16 @@
-/** Keys of a simulated host: the seed follows from the simulation's seed and the host's name, so it survives every crash as a file would. */
+/**
+ * Keys of a simulated host: the seed follows from the simulation's seed and the host's name, so it
+ * survives every crash as a file would.
+ */
 import type { Random } from '../../../src/core/kernel/index.ts';
 import type { Keys } from '../../../src/core/ports/index.ts';
 import { type Crypto, HostKeys, type KeyRing } from '../../../src/core/protocol/index.ts';
 
 export interface SimKeysOptions {
-  /** Any stream of the simulation; drawn from under the host's name, so that hosts do not move each other's keys. */
+  /**
+   * Any stream of the simulation; drawn from under the host's name, so that hosts do not move each
+   * other's keys.
+   */
   readonly random: Random;
   /** `host:<realm>/<id>` */
   readonly host: string;

@@ -1,4 +1,7 @@
-/** Finds records of a simulated host by looking at all of them: the plain meaning of the port, against which indexes are judged. */
+/**
+ * Finds records of a simulated host by looking at all of them: the plain meaning of the port,
+ * against which indexes are judged.
+ */
 import type { Json } from '../../../src/core/kernel/index.ts';
 import {
   type Query,
@@ -37,7 +40,10 @@ export class SimQuery implements Query {
     }
   }
 
-  find(request: QueryRequest, done: (error: QueryError | null, answer: QueryAnswer | null) => void): void {
+  find(
+    request: QueryRequest,
+    done: (error: QueryError | null, answer: QueryAnswer | null) => void,
+  ): void {
     this.#timeline.after(1, () => {
       try {
         done(null, this.#answer(request));
@@ -48,25 +54,43 @@ export class SimQuery implements Query {
     });
   }
 
-  #answer({ room, table, text, filters = [], limit, cursor, places, marks, order = 'key' }: QueryRequest): QueryAnswer {
+  #answer({
+    room,
+    table,
+    text,
+    filters = [],
+    limit,
+    cursor,
+    places,
+    marks,
+    order = 'key',
+  }: QueryRequest): QueryAnswer {
     if (!Number.isInteger(limit) || limit < 1 || limit > 1000) {
       throw new QueryError('invalid', `limit ${limit}: ask for 1 to 1000`);
     }
-    if (filters.length > 16) throw new QueryError('invalid', `the query has ${filters.length} filters, the limit is 16`);
+    if (filters.length > 16) {
+      throw new QueryError('invalid', `the query has ${filters.length} filters, the limit is 16`);
+    }
     const wanted = [...(text ?? '').toLowerCase().matchAll(/([\p{L}\p{N}\p{Co}]+)(\*?)/gu)];
     const best = order === 'best';
-    const found = [...(this.#tables.get(`${room}\0${table}`) ?? [])].flatMap(([key, { version, value }]) => {
-      if (!best && cursor !== undefined && byCodePoints(key, cursor) <= 0) return [];
-      if (places?.includes('') === false || marks !== undefined) return [];
-      const words = [...[...textsOf(value)].join('\n').toLowerCase().matchAll(WORD)].map(([word]) => word);
-      const fits = wanted.filter(([, word, begins]) =>
-        words.some((each) => (begins === '*' ? each.startsWith(word!) : each === word)),
-      ).length;
-      if (fits < (best ? Math.min(1, wanted.length) : wanted.length)) return [];
-      if (!filters.every((filter) => holds(value, filter))) return [];
-      return [{ fits, record: { key, version, value } }];
-    });
-    const sorted = found.toSorted((a, b) => (best ? b.fits - a.fits : byCodePoints(a.record.key, b.record.key)));
+    const found = [...(this.#tables.get(`${room}\0${table}`) ?? [])].flatMap(
+      ([key, { version, value }]) => {
+        if (!best && cursor !== undefined && byCodePoints(key, cursor) <= 0) return [];
+        if (places?.includes('') === false || marks !== undefined) return [];
+        const words = [...[...textsOf(value)].join('\n').toLowerCase().matchAll(WORD)].map(
+          ([word]) => word,
+        );
+        const fits = wanted.filter(([, word, begins]) =>
+          words.some((each) => (begins === '*' ? each.startsWith(word!) : each === word)),
+        ).length;
+        if (fits < (best ? Math.min(1, wanted.length) : wanted.length)) return [];
+        if (!filters.every((filter) => holds(value, filter))) return [];
+        return [{ fits, record: { key, version, value } }];
+      },
+    );
+    const sorted = found.toSorted((a, b) =>
+      best ? b.fits - a.fits : byCodePoints(a.record.key, b.record.key),
+    );
     const records = sorted.slice(0, limit).map(({ record }) => record);
     return { records, cursor: !best && found.length > limit ? records.at(-1)!.key : null };
   }
@@ -75,7 +99,10 @@ export class SimQuery implements Query {
 function holds(value: Json, { field, is, value: wanted }: QueryFilter): boolean {
   let at: Json | undefined = value;
   if (/["\\]/.test(field)) {
-    throw new QueryError('invalid', `cannot filter on ${field}: a field name must not contain a quote or backslash`);
+    throw new QueryError(
+      'invalid',
+      `cannot filter on ${field}: a field name must not contain a quote or backslash`,
+    );
   }
   for (const step of field.split('/')) {
     if (typeof at !== 'object' || at === null || !Object.hasOwn(at, step)) return false;
@@ -93,8 +120,11 @@ function holds(value: Json, { field, is, value: wanted }: QueryFilter): boolean 
 }
 
 function* textsOf(value: Json): Iterable<string> {
-  if (typeof value === 'string') yield value;
-  else if (typeof value === 'object' && value !== null) for (const part of Object.values(value)) yield* textsOf(part);
+  if (typeof value === 'string') {
+    yield value;
+  } else if (typeof value === 'object' && value !== null) {
+    for (const part of Object.values(value)) yield* textsOf(part);
+  }
 }
 
 /** As their bytes in UTF-8 compare. */

@@ -1,6 +1,6 @@
 /**
- * The register of a simulated fleet: one authority, reached over a network that delays, and loses requests and answers. A swap
- * whose answer was lost took place, and its caller does not know.
+ * The register of a simulated fleet: one authority, reached over a network that delays, and loses
+ * requests and answers. A swap whose answer was lost took place, and its caller does not know.
  */
 import type { Millis, Random } from '../../../src/core/kernel/index.ts';
 import {
@@ -54,10 +54,15 @@ export class SimRegister {
 
   #entry(key: string): Registered | null {
     const entry = this.#entries.get(key);
-    return entry === undefined || entry.value === null ? null : { key, value: entry.value, revision: entry.revision };
+    return entry === undefined || entry.value === null
+      ? null
+      : { key, value: entry.value, revision: entry.revision };
   }
 
-  #ask<T>(run: () => T | null, done: (error: RegisterError | null, answer: T | null) => void): void {
+  #ask<T>(
+    run: () => T | null,
+    done: (error: RegisterError | null, answer: T | null) => void,
+  ): void {
     const { timeline } = this.#options;
     let open = true;
     const answer = (error: RegisterError | null, value: T | null): void => {
@@ -66,7 +71,10 @@ export class SimRegister {
       done(error, value);
     };
     const detail = `the coordination store did not respond within ${GIVEN_UP_AFTER} ms: read the key before continuing`;
-    timeline.after(GIVEN_UP_AFTER, () => open && answer(new RegisterError('unavailable', detail), null));
+    timeline.after(
+      GIVEN_UP_AFTER,
+      () => open && answer(new RegisterError('unavailable', detail), null),
+    );
     if (this.#loses()) return;
     timeline.after(this.#delay(), () => {
       const value = run();
@@ -79,7 +87,8 @@ export class SimRegister {
     const told = new Map<string, number>();
     let open = true;
     const tell = (key: string): void => {
-      // What it is when the news arrives: of several changes in a row only the last is sure to be told.
+      // What it is when the news arrives: of several changes in a row only the last is sure to be
+      // told.
       this.#options.timeline.after(this.#delay(), () => {
         const { value, revision } = this.#entries.get(key)!;
         if (!open || revision <= (told.get(key) ?? 0)) return;
@@ -89,7 +98,9 @@ export class SimRegister {
     };
     const watcher = { prefix, tell };
     this.#watchers.add(watcher);
-    for (const [key, { value }] of this.#entries) if (value !== null && key.startsWith(prefix)) tell(key);
+    for (const [key, { value }] of this.#entries) {
+      if (value !== null && key.startsWith(prefix)) tell(key);
+    }
     return () => {
       open = false;
       this.#watchers.delete(watcher);

@@ -1,6 +1,7 @@
 /**
- * A host that only commits: two records and a ledger entry each time, the acknowledged numbers on stdout. It is there to be killed.
- * `node committer.ts <store> <at once>`; numbers go on where the file ends.
+ * A host that only commits: two records and a ledger entry each time, the acknowledged numbers on
+ * stdout. It is there to be killed. `node committer.ts <store> <at once>`; numbers go on where the
+ * file ends.
  */
 import type { Id } from '../../../src/core/kernel/index.ts';
 import type { Commit } from '../../../src/core/ports/index.ts';
@@ -30,7 +31,13 @@ function commitOf(sequence: number, number: number): Commit {
   const id = number.toString(16).padStart(32, '0') as Id;
   return {
     sequence,
-    writes: ['left', 'right'].map((table) => ({ room: 'work', table, key: String(number).padStart(9, '0'), version: 1, value })),
+    writes: ['left', 'right'].map((table) => ({
+      room: 'work',
+      table,
+      key: String(number).padStart(9, '0'),
+      version: 1,
+      value,
+    })),
     entries: [{ kind: 'decision', id, causation: null, time: Date.now(), body: value }],
   };
 }

@@ -29,12 +29,14 @@ describe.for(Object.keys(OPEN))('the store of a %s', (kind) => {
     const home = temporaryDirectory('creation');
     const directory = join(home, dirname(store));
 
-    // The key is read in the transaction that creates the tables, so a damaged one leaves what a kill at that point leaves.
+    // The key is read in the transaction that creates the tables, so a damaged one leaves what a
+    // kill at that point leaves.
     mkdirSync(directory, { recursive: true });
     writeFileSync(join(directory, 'host.key'), 'damaged');
     await expect(open(home)).rejects.toThrow('host.key');
     expect(readdirSync(directory)).toContain('store.db');
-    expect(listStateFiles(home).filter((file) => file.kind === null)).toEqual([]); // a backup fails on an unknown file
+    // A backup fails on an unknown file.
+    expect(listStateFiles(home).filter((file) => file.kind === null)).toEqual([]);
     rmSync(join(directory, 'host.key'));
 
     await (await open(home)).close();

@@ -6,12 +6,29 @@ import { DatabaseSync } from 'node:sqlite';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { hex, type Id, sha256 } from '../../../src/core/kernel/index.ts';
 import type { Commit, Opened, StoreError } from '../../../src/core/ports/index.ts';
-import { admitMember, type KeyFact, parseNote, revokeKey, SeedSigner, succeedKey } from '../../../src/core/protocol/index.ts';
+import {
+  admitMember,
+  type KeyFact,
+  parseNote,
+  revokeKey,
+  SeedSigner,
+  succeedKey,
+} from '../../../src/core/protocol/index.ts';
 import { MerkleRange } from '../../../src/core/structures/index.ts';
 import { nodeCrypto } from '../../../src/runtime/embedded/crypto/node-crypto.ts';
-import { readEntries, readStore, SqliteStore, verifyLedger, WitnessFile } from '../../../src/runtime/embedded/store/index.ts';
+import {
+  readEntries,
+  readStore,
+  SqliteStore,
+  verifyLedger,
+  WitnessFile,
+} from '../../../src/runtime/embedded/store/index.ts';
 import { CHECKPOINT_EVERY } from '../../../src/runtime/embedded/store/ledger/ledger-origin.ts';
-import { Segments, SegmentWriter, storedEntries } from '../../../src/runtime/embedded/store/ledger/segment.ts';
+import {
+  Segments,
+  SegmentWriter,
+  storedEntries,
+} from '../../../src/runtime/embedded/store/ledger/segment.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const primitives = nodeCrypto(() => new Uint8Array(32));
@@ -25,28 +42,36 @@ beforeEach(() => {
   path = join(directory, 'store.db');
 });
 
-it.skipIf(!canMount)('reports a full disk, keeps acknowledged writes and resumes once there is space (needs mount)', async () => {
-  const disk = join(directory, 'disk');
-  mkdirSync(disk);
-  execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'skein-test', disk]);
-  try {
-    path = join(disk, 'store.db');
-    const store = newStore();
-    await open(store);
-    const { acknowledged, error } = await fill(store);
-    expect(error).toMatchObject({ code: 'full', message: expect.stringContaining('free some space') as unknown });
-    expect(readStore(path).records).toHaveLength(acknowledged);
-    expect(verifyLedger(path)).toMatchObject({ sound: true, entries: acknowledged });
-    execFileSync('mount', ['-o', 'remount,size=8m', disk]);
-    expect((await open(store)).records).toHaveLength(acknowledged);
-    await commit(store, { sequence: 1, writes: [], entries: [entry(1)] });
-    await close(store);
-  } finally {
-    execFileSync('umount', [disk]);
-  }
-});
+it.skipIf(!canMount)(
+  'reports a full disk, keeps acknowledged writes and resumes once there is space (needs mount)',
+  async () => {
+    const disk = join(directory, 'disk');
+    mkdirSync(disk);
+    execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'skein-test', disk]);
+    try {
+      path = join(disk, 'store.db');
+      const store = newStore();
+      await open(store);
+      const { acknowledged, error } = await fill(store);
+      expect(error).toMatchObject({
+        code: 'full',
+        message: expect.stringContaining('free some space') as unknown,
+      });
+      expect(readStore(path).records).toHaveLength(acknowledged);
+      expect(verifyLedger(path)).toMatchObject({ sound: true, entries: acknowledged });
+      execFileSync('mount', ['-o', 'remount,size=8m', disk]);
+      expect((await open(store)).records).toHaveLength(acknowledged);
+      await commit(store, { sequence: 1, writes: [], entries: [entry(1)] });
+      await close(store);
+    } finally {
+      execFileSync('umount', [disk]);
+    }
+  },
+);
 
-it("gives advice for a store file that is invalid, foreign, another host's, too new or missing", async ({ annotate }) => {
+it("gives advice for a store file that is invalid, foreign, another host's, too new or missing", async ({
+  annotate,
+}) => {
   await annotate('opens five stores; each opening starts a thread');
   writeFileSync(path, 'x'.repeat(8192));
   await expect(open(newStore())).rejects.toMatchObject({
@@ -65,7 +90,9 @@ it("gives advice for a store file that is invalid, foreign, another host's, too 
   const store = newStore();
   await open(store);
   await close(store);
-  await expect(open(new SqliteStore({ path, realm: 'other', host: '0123456789ab' }))).rejects.toThrow(/belongs to host/);
+  await expect(
+    open(new SqliteStore({ path, realm: 'other', host: '0123456789ab' })),
+  ).rejects.toThrow(/belongs to host/);
   change((database) => database.exec('PRAGMA user_version = 99'));
   await expect(open(newStore())).rejects.toThrow(/newer Skein/);
 });
@@ -79,26 +106,42 @@ describe('verifyLedger', () => {
       const store = newStore();
       await open(store);
       for (let sequence = 1; sequence <= 10; sequence++) {
-        await commit(store, { sequence, writes: [], entries: [entry(sequence * 2), entry(sequence * 2 + 1)] });
+        await commit(store, {
+          sequence,
+          writes: [],
+          entries: [entry(sequence * 2), entry(sequence * 2 + 1)],
+        });
       }
       await close(store);
     }
   });
   beforeEach(() => {
-    for (const file of ['store.db', 'host.pub']) copyFileSync(join(kept, file), join(directory, file));
+    for (const file of ['store.db', 'host.pub']) {
+      copyFileSync(join(kept, file), join(directory, file));
+    }
   });
 
   it('accepts an intact ledger', () => {
-    expect(verifyLedger(path)).toMatchObject({ sound: true, entries: 40, erased: 0, signed: 40, findings: [] });
+    expect(verifyLedger(path)).toMatchObject({
+      sound: true,
+      entries: 40,
+      erased: 0,
+      signed: 40,
+      findings: [],
+    });
   });
 
-  it('finds one flipped bit in every byte of every stored field of an entry, and names the entry', async ({ annotate }) => {
+  it('finds one flipped bit in every byte of every stored field of an entry, and names the entry', async ({
+    annotate,
+  }) => {
     await annotate('verifies the whole ledger 248 times');
     const database = new DatabaseSync(path);
     database.exec('PRAGMA synchronous = OFF');
     const sizes = { headers: 96, body_hashes: 32, leaves: 32, nodes: 32, ends: 4, bodies: 8 };
     for (const [column, size] of Object.entries(sizes)) {
-      const row = database.prepare(`SELECT ${column} AS bytes FROM segment WHERE first = 16`).get() as { bytes: Uint8Array };
+      const row = database
+        .prepare(`SELECT ${column} AS bytes FROM segment WHERE first = 16`)
+        .get() as { bytes: Uint8Array };
       const write = database.prepare(`UPDATE segment SET ${column} = ? WHERE first = 16`);
       const from = column === 'nodes' ? 0 : size; // entry 16 completes no node
       for (let byte = 0; byte < size; byte++) {
@@ -125,15 +168,45 @@ describe('verifyLedger', () => {
       4,
       'reordered',
     ],
-    ['entries were moved to another realm', `UPDATE segment SET realm = 'other' WHERE first = 16`, 16, 'foreign'],
-    ['entries were moved to another host', `UPDATE segment SET host = 'ffffffffffff' WHERE first = 16`, 17, 'foreign'],
-    ['entries were stored at another index', 'UPDATE segment SET first = 40 WHERE first = 38', 38, 'dropped'],
-    ['a row counts fewer entries than it holds', 'UPDATE segment SET count = 1 WHERE first = 16', 17, 'dropped'],
-    ['a row counts more entries than it holds', 'UPDATE segment SET count = 3 WHERE first = 38', 40, 'changed'],
+    [
+      'entries were moved to another realm',
+      `UPDATE segment SET realm = 'other' WHERE first = 16`,
+      16,
+      'foreign',
+    ],
+    [
+      'entries were moved to another host',
+      `UPDATE segment SET host = 'ffffffffffff' WHERE first = 16`,
+      17,
+      'foreign',
+    ],
+    [
+      'entries were stored at another index',
+      'UPDATE segment SET first = 40 WHERE first = 38',
+      38,
+      'dropped',
+    ],
+    [
+      'a row counts fewer entries than it holds',
+      'UPDATE segment SET count = 1 WHERE first = 16',
+      17,
+      'dropped',
+    ],
+    [
+      'a row counts more entries than it holds',
+      'UPDATE segment SET count = 3 WHERE first = 38',
+      40,
+      'changed',
+    ],
     ['a row counts no entries', 'UPDATE segment SET count = 0 WHERE first = 38', 38, 'changed'],
     ['the last entry of a commit was cut off', cutRow('count = 1'), 17, 'dropped'],
     ['the first entry of a commit was cut out', cutRow('count = 1, first = 17', 2), 16, 'dropped'],
-    ['bytes were added to a row', `UPDATE segment SET bodies = CAST(bodies || x'00' AS BLOB) WHERE first = 16`, 17, 'changed'],
+    [
+      'bytes were added to a row',
+      `UPDATE segment SET bodies = CAST(bodies || x'00' AS BLOB) WHERE first = 16`,
+      17,
+      'changed',
+    ],
     ['the committed length was lowered', 'UPDATE host SET ledger_length = 39', 39, 'changed'],
     ['the committed length was raised', 'UPDATE host SET ledger_length = 41', 40, 'truncated'],
     ['the committed end was changed', 'UPDATE host SET ledger_root = zeroblob(32)', 40, 'changed'],
@@ -147,7 +220,9 @@ describe('verifyLedger', () => {
 
   it('finds two entries that were swapped within their commit', () => {
     change((database) => {
-      const row = database.prepare('SELECT leaves, headers, body_hashes, bodies FROM segment WHERE first = 16').get()!;
+      const row = database
+        .prepare('SELECT leaves, headers, body_hashes, bodies FROM segment WHERE first = 16')
+        .get()!;
       for (const [column, bytes] of Object.entries(row) as unknown as [string, Uint8Array][]) {
         const half = bytes.length / 2;
         const swapped = Buffer.concat([bytes.subarray(half), bytes.subarray(0, half)]);
@@ -164,9 +239,11 @@ describe('verifyLedger', () => {
     const erasure = { ...entry(41), kind: 'erasure', body: '{"erased":[3,4]}' } as const;
     await commit(store, { sequence: 1, writes: [], entries: [erasure] });
     await close(store);
-    const erasures = ['entry 3: body erased by entry 41', 'entry 4: body erased by entry 41']; // 40 names the key of this copy
+    // 40 names the key of this copy.
+    const erasures = ['entry 3: body erased by entry 41', 'entry 4: body erased by entry 41'];
     expect(verifyLedger(path)).toMatchObject({ sound: true, entries: 42, erased: 2, erasures });
-    expect(readFileSync(path).includes('{"n": 5}')).toBe(true); // that of entry 24; the other one is gone
+    // That of entry 24; the other one is gone.
+    expect(readFileSync(path).includes('{"n": 5}')).toBe(true);
     expect(
       readEntries(path)
         .map(({ body }) => (body === null ? null : String(Buffer.from(body))))
@@ -180,7 +257,11 @@ describe('verifyLedger', () => {
       sound: false,
       erased: 0,
       findings: [
-        { index: 3, problem: 'dropped', detail: expect.stringContaining('no entry records an erasure') as unknown },
+        {
+          index: 3,
+          problem: 'dropped',
+          detail: expect.stringContaining('no entry records an erasure') as unknown,
+        },
         { index: 17, problem: 'dropped' },
       ],
     });
@@ -193,14 +274,18 @@ describe('verifyLedger', () => {
     ] as const) {
       const bytes = Buffer.alloc(8);
       for (const [i, end] of ends.entries()) bytes.writeUInt32LE(end, i * 4);
-      change((database) => database.prepare('UPDATE segment SET ends = ? WHERE first = 16').run(bytes));
+      change((database) =>
+        database.prepare('UPDATE segment SET ends = ? WHERE first = 16').run(bytes),
+      );
       expect(verifyLedger(path).findings[0]).toMatchObject({ index, problem: 'changed' });
     }
   });
 
   it('finds every changed byte of a checkpoint', () => {
     const database = new DatabaseSync(path);
-    const { note } = database.prepare('SELECT note FROM checkpoint WHERE size = 40').get() as { note: string };
+    const { note } = database.prepare('SELECT note FROM checkpoint WHERE size = 40').get() as {
+      note: string;
+    };
     const write = database.prepare('UPDATE checkpoint SET note = ? WHERE size = 40');
     for (let at = 0; at < note.length; at += 7) {
       write.run(`${note.slice(0, at)}${note[at] === 'x' ? 'y' : 'x'}${note.slice(at + 1)}`);
@@ -244,7 +329,11 @@ describe('verifyLedger', () => {
     cutTo(path, 20);
     expect(verifyLedger(path)).toMatchObject({ sound: true, entries: 20, signed: 20 });
     expect(verifyLedger(path, { against }).findings).toMatchObject([
-      { index: 20, problem: 'truncated', detail: expect.stringContaining('saved checkpoint signs 40 entries') as unknown },
+      {
+        index: 20,
+        problem: 'truncated',
+        detail: expect.stringContaining('saved checkpoint signs 40 entries') as unknown,
+      },
     ]);
   });
 
@@ -269,7 +358,8 @@ describe('verifyLedger', () => {
 
 describe('keys in a ledger', () => {
   const DAY = 86_400_000;
-  const signer = (byte: number): SeedSigner => new SeedSigner(new Uint8Array(32).fill(byte), primitives);
+  const signer = (byte: number): SeedSigner =>
+    new SeedSigner(new Uint8Array(32).fill(byte), primitives);
   const fact = (n: number, body: KeyFact, day: number): Commit['entries'][number] => ({
     ...entry(n),
     kind: 'membership',
@@ -284,7 +374,10 @@ describe('keys in a ledger', () => {
     const admitted = admitMember({ member, from: at(1), until: at(35), key: first }, authority);
     const succeeded = succeedKey({ member, from: at(30), until: at(60), key: second }, first);
     const revoked = revokeKey({ member, from: at(40), about: second.id }, authority);
-    const intruder = admitMember({ member: 'agent:test/x', from: at(1), until: at(9), key: stranger }, stranger);
+    const intruder = admitMember(
+      { member: 'agent:test/x', from: at(1), until: at(9), key: stranger },
+      stranger,
+    );
     const entries = [
       fact(1, { authority: 'operator:test/a', publicKey: hex(authority.publicKey) }, 0),
       fact(2, { record: hex(admitted) }, 1),
@@ -301,7 +394,11 @@ describe('keys in a ledger', () => {
       [hex(first.id), at(1), at(30), null],
       [hex(second.id), at(30), at(60), at(40)],
     ]);
-    await commit(store, { sequence: 2, writes: [], entries: [fact(5, { record: hex(intruder) }, 42)] });
+    await commit(store, {
+      sequence: 2,
+      writes: [],
+      entries: [fact(5, { record: hex(intruder) }, 42)],
+    });
     await close(store);
     expect(verifyLedger(path).findings).toMatchObject([{ index: 4, problem: 'membership' }]);
   });
@@ -318,13 +415,17 @@ describe('keys in a ledger', () => {
     rmSync(join(directory, 'host.key'));
     await commitAndClose(2);
     expect(verifyLedger(path)).toMatchObject({ sound: true, entries: 3 });
-    expect(Buffer.from(readEntries(path)[1]!.body!).toString()).toContain('"checkpoints":"skein/test/0123456789ab+');
+    expect(Buffer.from(readEntries(path)[1]!.body!).toString()).toContain(
+      '"checkpoints":"skein/test/0123456789ab+',
+    );
     // Somebody signs the old log with the new key, and no entry says so.
     const signed = verifyLedger(path).checkpoint!;
     writeFileSync(path, before);
     rmSync(join(directory, 'host.pub'));
     await commitAndClose(3);
-    change((database) => database.prepare('UPDATE checkpoint SET note = ? WHERE size = 3').run(signed));
+    change((database) =>
+      database.prepare('UPDATE checkpoint SET note = ? WHERE size = 3').run(signed),
+    );
     expect(verifyLedger(path).sound).toBe(false);
   });
 });
@@ -337,7 +438,11 @@ describe('a ledger witness', () => {
   async function commitAndClose(from: number, entries: number): Promise<void> {
     const store = new SqliteStore({ path, ...OWNER, witness: { path: witness, name: 'run/1' } });
     await open(store);
-    await commit(store, { sequence: 1, writes: [], entries: Array.from({ length: entries }, (_, n) => entry(from + n)) });
+    await commit(store, {
+      sequence: 1,
+      writes: [],
+      entries: Array.from({ length: entries }, (_, n) => entry(from + n)),
+    });
     await close(store);
   }
 
@@ -366,14 +471,22 @@ describe('a ledger witness', () => {
     copyFileSync(join(directory, 'earlier.db'), path);
     expect(verifyLedger(path)).toMatchObject({ sound: true, entries: 20 });
     expect(verifyLedger(path, { witness }).findings).toMatchObject([
-      { index: 20, problem: 'truncated', detail: expect.stringContaining('witness countersigned signs 41') as unknown },
+      {
+        index: 20,
+        problem: 'truncated',
+        detail: expect.stringContaining('witness countersigned signs 41') as unknown,
+      },
     ]);
     await commitAndClose(100, 30); // longer than what was cut, and signed by the host itself
     expect(verifyLedger(path)).toMatchObject({ sound: true, entries: 50 });
     const { findings, witnessed } = verifyLedger(path, { witness });
     expect(findings.map(({ detail }) => detail)).toEqual([
-      expect.stringContaining('a different history of this ledger: its 50 entries do not extend the earlier 41'),
-      expect.stringContaining('the checkpoint that the witness countersigned signs a different root'),
+      expect.stringContaining(
+        'a different history of this ledger: its 50 entries do not extend the earlier 41',
+      ),
+      expect.stringContaining(
+        'the checkpoint that the witness countersigned signs a different root',
+      ),
     ]);
     expect(witnessed).toMatchObject({ size: 41 });
   });
@@ -388,10 +501,16 @@ describe('a ledger witness', () => {
     const note = verifyLedger(path).checkpoint!;
     const { checkpoint } = parseNote(note)!;
     expect(
-      other.countersignOffer({ name: 'run/1', checkpoint, note, prove: () => ({ before: 0, path: [] }) }, 1_700_000_000_000).ok,
+      other.countersignOffer(
+        { name: 'run/1', checkpoint, note, prove: () => ({ before: 0, path: [] }) },
+        1_700_000_000_000,
+      ).ok,
     ).toBe(true);
     other.close();
-    expect(verifyLedger(path, { witness })).toMatchObject({ sound: true, witnessed: { at: 1_700_000_000_000 } });
+    expect(verifyLedger(path, { witness })).toMatchObject({
+      sound: true,
+      witnessed: { at: 1_700_000_000_000 },
+    });
   });
 });
 
@@ -400,11 +519,15 @@ function newStore(): SqliteStore {
 }
 
 function open(store: SqliteStore): Promise<Opened> {
-  return new Promise((resolve, reject) => store.open((error, opened) => (error === null ? resolve(opened!) : reject(error))));
+  return new Promise((resolve, reject) =>
+    store.open((error, opened) => (error === null ? resolve(opened!) : reject(error))),
+  );
 }
 
 function commit(store: SqliteStore, one: Commit): Promise<void> {
-  return new Promise((resolve, reject) => store.commit(one, (error) => (error === null ? resolve() : reject(error))));
+  return new Promise((resolve, reject) =>
+    store.commit(one, (error) => (error === null ? resolve() : reject(error))),
+  );
 }
 
 function close(store: SqliteStore): Promise<void> {
@@ -425,7 +548,13 @@ async function fill(store: SqliteStore): Promise<{ acknowledged: number; error: 
 
 function entry(n: number): Commit['entries'][number] {
   const id = n.toString(16).padStart(32, '0') as Id;
-  return { kind: 'cost', id, causation: id, time: 1_700_000_000_000 + n, body: `{"n":${String(n).padStart(2)}}` };
+  return {
+    kind: 'cost',
+    id,
+    causation: id,
+    time: 1_700_000_000_000 + n,
+    body: `{"n":${String(n).padStart(2)}}`,
+  };
 }
 
 function change(how: (database: DatabaseSync) => void): void {
@@ -434,13 +563,20 @@ function change(how: (database: DatabaseSync) => void): void {
   database.close();
 }
 
-/** Every leaf, node and the end as if entry `from` had always had this body: what somebody without the host's seed can do. */
+/**
+ * Every leaf, node and the end as if entry `from` had always had this body: what somebody without
+ * the host's seed can do.
+ */
 function rewrite(file: string, from: number, body: Uint8Array): void {
   const entries = readEntries(file);
   const database = new DatabaseSync(file);
   database.exec('DELETE FROM segment');
   const range = new MerkleRange(sha256);
-  const segment = new SegmentWriter(database, OWNER, { range, every: CHECKPOINT_EVERY, reached: () => {} });
+  const segment = new SegmentWriter(database, OWNER, {
+    range,
+    every: CHECKPOINT_EVERY,
+    reached: () => {},
+  });
   for (const { index, header, bodyHash, body: bodyBefore } of entries) {
     segment.append(header, index === from ? body : (bodyBefore ?? { erased: bodyHash }));
   }
@@ -451,7 +587,9 @@ function rewrite(file: string, from: number, body: Uint8Array): void {
 
 function cutTo(file: string, size: number): void {
   const database = new DatabaseSync(file);
-  database.exec(`DELETE FROM segment WHERE first >= ${size}; DELETE FROM checkpoint WHERE size > ${size}`);
+  database.exec(
+    `DELETE FROM segment WHERE first >= ${size}; DELETE FROM checkpoint WHERE size > ${size}`,
+  );
   const range = new MerkleRange(sha256);
   for (const { leaf } of storedEntries(database)) range.append(leaf);
   database.prepare('UPDATE host SET ledger_length = ?, ledger_root = ?').run(size, range.root());
@@ -460,15 +598,22 @@ function cutTo(file: string, size: number): void {
 
 /** Takes one of the two entries 16 and 17 out of their row, cleanly. */
 function cutRow(set: string, from = 1): string {
-  const one = (column: string, size: number): string => `${column} = substr(${column}, ${(from - 1) * size + 1}, ${size})`;
-  const columns = [one('leaves', 32), one('headers', 96), one('body_hashes', 32), one('bodies', 8)].join(', ');
+  const one = (column: string, size: number): string =>
+    `${column} = substr(${column}, ${(from - 1) * size + 1}, ${size})`;
+  const columns = [
+    one('leaves', 32),
+    one('headers', 96),
+    one('body_hashes', 32),
+    one('bodies', 8),
+  ].join(', ');
   return `UPDATE segment SET ${set}, ${columns}, ends = x'08000000', nodes = substr(nodes, 1, ${(from - 1) * 32}) WHERE first = 16`;
 }
 
 function mountable(): boolean {
   if (process.platform !== 'linux' || process.getuid?.() !== 0) return false;
   const at = temporaryDirectory('mount');
-  const mounted = spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=64k', 'skein-test', at]).status === 0;
+  const mounted =
+    spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=64k', 'skein-test', at]).status === 0;
   if (mounted) execFileSync('umount', [at]);
   rmSync(at, { recursive: true });
   return mounted;

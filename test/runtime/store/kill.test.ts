@@ -1,4 +1,7 @@
-/** A store whose process is killed: everything acknowledged is there, whole, and the ledger verifies. */
+/**
+ * A store whose process is killed: everything acknowledged is there, whole, and the ledger
+ * verifies.
+ */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, realpathSync, rmSync, statSync } from 'node:fs';
@@ -25,13 +28,21 @@ afterEach(() => {
   for (const child of children.splice(0)) child.kill('SIGKILL');
 });
 
-function startCommitter(atOnce: number): { child: ChildProcess; acknowledged: AsyncIterator<string> } {
-  const child = spawn(process.execPath, [committer, path, String(atOnce)], { stdio: ['ignore', 'pipe', 'inherit'] });
+function startCommitter(atOnce: number): {
+  child: ChildProcess;
+  acknowledged: AsyncIterator<string>;
+} {
+  const child = spawn(process.execPath, [committer, path, String(atOnce)], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
   children.push(child);
   return { child, acknowledged: createInterface({ input: child.stdout })[Symbol.asyncIterator]() };
 }
 
-/** Lets a committer acknowledge so many, kills it there, and answers the last number it was heard to acknowledge. */
+/**
+ * Lets a committer acknowledge so many, kills it there, and answers the last number it was heard to
+ * acknowledge.
+ */
 async function killAfter(acknowledgements: number, atOnce: number): Promise<number> {
   const { child, acknowledged } = startCommitter(atOnce);
   let last = 0;
@@ -46,7 +57,9 @@ async function killAfter(acknowledgements: number, atOnce: number): Promise<numb
   return last;
 }
 
-it(`keeps every acknowledged commit, whole, over ${KILLS} kills at random instants`, async ({ annotate }) => {
+it(`keeps every acknowledged commit, whole, over ${KILLS} kills at random instants`, async ({
+  annotate,
+}) => {
   await annotate(`starts a process and waits for its end ${KILLS} times`);
   const seed = process.env['SKEIN_SEED'] ?? String(Date.now());
   const random = seededRandom(seed);
@@ -58,27 +71,43 @@ it(`keeps every acknowledged commit, whole, over ${KILLS} kills at random instan
     const acknowledged = await killAfter(acknowledgements, atOnce);
     if (random.chance(0.5)) rmSync(`${path}-shm`, { force: true });
     const { records, incarnation, owner, ledgerLength } = readStore(path);
-    const numbers = (table: string): number[] => records.filter((one) => one.table === table).map(({ key }) => Number(key));
+    const numbers = (table: string): number[] =>
+      records.filter((one) => one.table === table).map(({ key }) => Number(key));
     const kept = numbers('left');
     expect(kept, words).toEqual(Array.from({ length: kept.length }, (_, i) => i + 1));
     expect(numbers('right'), words).toEqual(kept);
     expect(kept.length, words).toBeGreaterThanOrEqual(Math.max(acknowledged, had));
-    const torn = records.filter(({ key, value }) => (JSON.parse(value) as { number: number }).number !== Number(key));
+    const torn = records.filter(
+      ({ key, value }) => (JSON.parse(value) as { number: number }).number !== Number(key),
+    );
     expect(torn, words).toEqual([]);
-    expect({ incarnation, owner, ledgerLength }, words).toEqual({ incarnation: round, owner: null, ledgerLength: kept.length });
-    expect(verifyLedger(path), words).toMatchObject({ sound: true, entries: kept.length, findings: [] });
+    expect({ incarnation, owner, ledgerLength }, words).toEqual({
+      incarnation: round,
+      owner: null,
+      ledgerLength: kept.length,
+    });
+    expect(verifyLedger(path), words).toMatchObject({
+      sound: true,
+      entries: kept.length,
+      findings: [],
+    });
     had = kept.length;
   }
 });
 
-it("refuses a second process by naming the store's owner, until that owner is killed", async ({ annotate }) => {
+it("refuses a second process by naming the store's owner, until that owner is killed", async ({
+  annotate,
+}) => {
   await annotate('starts one process and opens the store twice');
   const { child, acknowledged } = startCommitter(1);
   await acknowledged.next();
   expect(readStore(path).owner).toBe(child.pid);
   const error = await open().catch((failure: unknown) => failure);
   expect(error).toBeInstanceOf(StoreError);
-  expect(error).toMatchObject({ code: 'busy', message: expect.stringContaining(`process ${child.pid}`) as unknown });
+  expect(error).toMatchObject({
+    code: 'busy',
+    message: expect.stringContaining(`process ${child.pid}`) as unknown,
+  });
   child.kill('SIGKILL');
   await once(child, 'exit');
   expect((await open()).incarnation).toBe(2);
@@ -98,7 +127,9 @@ it('lets exactly one of several concurrent processes open the store', async ({ a
   });
   const outcomes = await Promise.all(ends);
   expect(outcomes.filter((outcome) => outcome === 'owner')).toHaveLength(1);
-  for (const words of outcomes.filter((outcome) => outcome !== 'owner')) expect(words).toContain("code: 'busy'");
+  for (const words of outcomes.filter((outcome) => outcome !== 'owner')) {
+    expect(words).toContain("code: 'busy'");
+  }
 });
 
 /** A checkout below a private directory, or a Node there, is closed to everybody else. */
@@ -108,19 +139,28 @@ function openToOthers(place: string): boolean {
 }
 const canBecome = process.getuid?.() === 0 && openToOthers(realpathSync(process.execPath));
 
-it.skipIf(!canBecome)('is readable by a user without write access to its directory (needs root to become one)', async () => {
-  await killAfter(10, 1);
-  rmSync(`${path}-shm`);
-  chmodSync(directory, 0o755);
-  const reader = new URL('read.ts', import.meta.url).pathname;
-  const printed = execFileSync(process.execPath, [reader, path], { uid: 65534, gid: 65534, encoding: 'utf8' });
-  const { records } = readStore(path);
-  expect(JSON.parse(printed)).toEqual({ records: records.length, incarnation: 1, owner: null });
-});
+it.skipIf(!canBecome)(
+  'is readable by a user without write access to its directory (needs root to become one)',
+  async () => {
+    await killAfter(10, 1);
+    rmSync(`${path}-shm`);
+    chmodSync(directory, 0o755);
+    const reader = new URL('read.ts', import.meta.url).pathname;
+    const printed = execFileSync(process.execPath, [reader, path], {
+      uid: 65534,
+      gid: 65534,
+      encoding: 'utf8',
+    });
+    const { records } = readStore(path);
+    expect(JSON.parse(printed)).toEqual({ records: records.length, incarnation: 1, owner: null });
+  },
+);
 
 function open(): Promise<Opened> {
   const store = new SqliteStore({ path, realm: 'test', host: '0123456789ab' });
   return new Promise((resolve, reject) =>
-    store.open((error, opened) => (error === null ? store.close(() => resolve(opened!)) : reject(error))),
+    store.open((error, opened) =>
+      error === null ? store.close(() => resolve(opened!)) : reject(error),
+    ),
   );
 }

@@ -1,9 +1,10 @@
 /**
- * `layout-3.db.gz` was written by release 0.1.0: the tally below, after adding 1, 2 and 3 under the keys `order 1` to `order 3`. Its
- * clock was set to the year 2200, so that the keys have not expired.
+ * `layout-3.db.gz` was written by release 0.1.0: the tally below, after adding 1, 2 and 3 under the
+ * keys `order 1` to `order 3`. Its clock was set to the year 2200, so that the keys have not
+ * expired.
  *
- * `layout-4.db.gz` was written by release 0.3.0 with the same clock: the shop below, killed after it had completed the order `done`,
- * while `open` was in its second step and `last` was queued.
+ * `layout-4.db.gz` was written by release 0.3.0 with the same clock: the shop below, killed after
+ * it had completed the order `done`, while `open` was in its second step and `last` was queued.
  */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,11 +12,27 @@ import { DatabaseSync } from 'node:sqlite';
 import { gunzipSync } from 'node:zlib';
 import { beforeEach, expect, it } from 'vitest';
 import { partitionDirectory } from '../../../src/features/fleet/names.ts';
-import { agent, defineContract, fleet, openHost, type Actor, Type } from '../../../src/entry/index.ts';
-import { queryStore, readEntries, readJournal, readStore, verifyLedger } from '../../../src/runtime/embedded/store/index.ts';
+import {
+  agent,
+  defineContract,
+  fleet,
+  openHost,
+  type Actor,
+  Type,
+} from '../../../src/entry/index.ts';
+import {
+  queryStore,
+  readEntries,
+  readJournal,
+  readStore,
+  verifyLedger,
+} from '../../../src/runtime/embedded/store/index.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
-const Add = defineContract('tally.intent.add.v1', Type.Object({ amount: Type.Integer() }, { additionalProperties: false }));
+const Add = defineContract(
+  'tally.intent.add.v1',
+  Type.Object({ amount: Type.Integer() }, { additionalProperties: false }),
+);
 const RELEASED = gunzipSync(readFileSync(new URL('layout-3.db.gz', import.meta.url)));
 
 function tally(): Actor {
@@ -39,7 +56,15 @@ function tally(): Actor {
 
 let home = '';
 let path = '';
-const open = () => openHost({ realm: 'shop', name: 'till', home, directory: join(home, 'till'), peers: 'none', rooms: [tally] });
+const open = () =>
+  openHost({
+    realm: 'shop',
+    name: 'till',
+    home,
+    directory: join(home, 'till'),
+    peers: 'none',
+    rooms: [tally],
+  });
 
 function sql(statement: string): unknown[] {
   const database = new DatabaseSync(path);
@@ -57,7 +82,9 @@ beforeEach(() => {
 
 it('reads a store of layout 3 without changing it', () => {
   expect(readStore(path, [['host', 'dedupe']]).records).toHaveLength(3);
-  expect(queryStore(path, [{ room: 'tally', table: 'sum', keys: ['all'] }])).toMatchObject([[{ value: '6' }]]);
+  expect(queryStore(path, [{ room: 'tally', table: 'sum', keys: ['all'] }])).toMatchObject([
+    [{ value: '6' }],
+  ]);
   expect(readEntries(path).length).toBeGreaterThan(0);
   expect(readFileSync(path).equals(RELEASED)).toBe(true);
 });
@@ -95,7 +122,9 @@ it('migrates a store of layout 4, whose handlers continue after their stored ste
   const [entries, [journal]] = [readEntries(path), readJournal(path)];
   expect(sql('PRAGMA user_version')).toEqual([4]);
 
-  const Order = defineContract('order', Type.Object({ text: Type.String() }), { result: Type.String() });
+  const Order = defineContract('order', Type.Object({ text: Type.String() }), {
+    result: Type.String(),
+  });
   const shop = agent('shop', { offers: [Order] }, async ({ text }, ctx) => {
     const reserved = await ctx.step('reserve', () => `${text} reserved`);
     return ctx.step('ship', () => `${reserved}, shipped`);
@@ -103,8 +132,12 @@ it('migrates a store of layout 4, whose handlers continue after their stored ste
   const [done, begun] = ['done', 'open'].map((word) => word.padEnd(20_000, '.'));
   for (const _ of ['migrating', 'afterwards']) {
     const app = await fleet({ name: 'shop', agents: [shop] }).open({ home });
-    expect(await app.call(Order, { text: done }, 'done')).toBe(`${done} reserved by 0.3.0, shipped by 0.3.0`);
-    expect(await app.call(Order, { text: begun }, 'open')).toBe(`${begun} reserved by 0.3.0, shipped`);
+    expect(await app.call(Order, { text: done }, 'done')).toBe(
+      `${done} reserved by 0.3.0, shipped by 0.3.0`,
+    );
+    expect(await app.call(Order, { text: begun }, 'open')).toBe(
+      `${begun} reserved by 0.3.0, shipped`,
+    );
     expect(await app.call(Order, { text: 'last' }, 'last')).toBe('last reserved, shipped');
     await app.close();
   }
@@ -116,6 +149,8 @@ it('migrates a store of layout 4, whose handlers continue after their stored ste
 
 it('refuses a newer layout and advises an upgrade', async () => {
   sql('PRAGMA user_version = 7');
-  await expect(open()).rejects.toThrow(/has store layout 7, this version reads 3 to 6: use a newer Skein$/);
+  await expect(open()).rejects.toThrow(
+    /has store layout 7, this version reads 3 to 6: use a newer Skein$/,
+  );
   expect(sql('PRAGMA user_version')).toEqual([7]);
 });

@@ -22,7 +22,11 @@ import { Partition } from '../../../src/runtime/embedded/store/partition.ts';
 import { proveEntry } from '../../../src/runtime/embedded/store/ledger/proof.ts';
 import { planPrune } from '../../../src/runtime/embedded/store/pruning/prune-plan.ts';
 import { keepCheckpoint } from '../../../src/runtime/embedded/store/ledger/saved-checkpoints.ts';
-import { packSegments, prunedRow, readSegments } from '../../../src/runtime/embedded/store/ledger/segment-blocks.ts';
+import {
+  packSegments,
+  prunedRow,
+  readSegments,
+} from '../../../src/runtime/embedded/store/ledger/segment-blocks.ts';
 import { readWitness, WitnessFile } from '../../../src/runtime/embedded/store/ledger/witness.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
@@ -61,7 +65,10 @@ function close() {
 const idOf = (n: number) => createHash('md5').update(String(n)).digest('hex') as Id;
 
 function commit(entries, writes = [], inputs = new PendingInputs()) {
-  const packet = new Packet({ writer: ledgerWriter(OWNER, partition!.incarnation), length: partition!.ledgerLength }, null);
+  const packet = new Packet(
+    { writer: ledgerWriter(OWNER, partition!.incarnation), length: partition!.ledgerLength },
+    null,
+  );
   packet.add({ sequence: (sequence += 1), writes, entries }, inputs.take());
   partition!.commit(packet.take(), packet.length, sequence, sequence);
 }
@@ -70,7 +77,16 @@ function commit(entries, writes = [], inputs = new PendingInputs()) {
 function work(from: number, to: number, keep: 'full' | 'window' = 'full') {
   for (let n = from; n < to; n++) {
     const inputs = new PendingInputs();
-    inputs.add({ room: 'r', input: { kind: 'timer', key: `t/${idOf(n)}` }, at: n, causation: idOf(n), ids: [] }, keep);
+    inputs.add(
+      {
+        room: 'r',
+        input: { kind: 'timer', key: `t/${idOf(n)}` },
+        at: n,
+        causation: idOf(n),
+        ids: [],
+      },
+      keep,
+    );
     const entry = (part: number) => ({
       kind: 'decision',
       id: idOf(-n),
@@ -78,7 +94,11 @@ function work(from: number, to: number, keep: 'full' | 'window' = 'full') {
       time: n,
       body: `{"n":${n},"part":${part}}`,
     });
-    commit([0, 1, 2].map(entry), [{ room: 'r', table: 't', key: String(n % 3), version: 1, value: String(n) }], inputs);
+    commit(
+      [0, 1, 2].map(entry),
+      [{ room: 'r', table: 't', key: String(n % 3), version: 1, value: String(n) }],
+      inputs,
+    );
   }
 }
 
@@ -105,7 +125,9 @@ function workInBlocks(from: number, to: number, each: number) {
 
 function record(before: number, collapse = false, time = 1000) {
   const plan = planPrune(path, before, collapse);
-  commit([{ kind: 'erasure', id: idOf(0), causation: null, time, body: canonicalJson(plan.record) }]);
+  commit([
+    { kind: 'erasure', id: idOf(0), causation: null, time, body: canonicalJson(plan.record) },
+  ]);
   return plan;
 }
 
@@ -114,7 +136,9 @@ function finish() {
 }
 
 async function mentions(key: string) {
-  const page = await fromHistory<MentionsPage>((done) => new SqliteHistory(path).mentions([key], null, done));
+  const page = await fromHistory<MentionsPage>((done) =>
+    new SqliteHistory(path).mentions([key], null, done),
+  );
   return [page.inputs.length, page.entries.length];
 }
 
@@ -122,16 +146,28 @@ describe('history archived in blocks', () => {
   it('reads, verifies and proves exactly as before', () => {
     work(1, 30);
     close();
-    const read = () => [readEntries(path), readJournal(path), verifyLedger(path, { witness }), proveEntry(path, 17)];
+    const read = () => [
+      readEntries(path),
+      readJournal(path),
+      verifyLedger(path, { witness }),
+      proveEntry(path, 17),
+    ];
     const before = read();
     archive();
-    expect(change((database) => database.prepare('SELECT 1 FROM segment UNION ALL SELECT 1 FROM journal').all())).toEqual([]);
+    expect(
+      change((database) =>
+        database.prepare('SELECT 1 FROM segment UNION ALL SELECT 1 FROM journal').all(),
+      ),
+    ).toEqual([]);
     expect(read()).toEqual(before);
     open();
     work(30, 32);
     close();
     expect(verifyLedger(path, { witness })).toMatchObject({ sound: true, entries: 93 });
-    expect(readJournal(path)[1]).toMatchObject({ gaps: [], records: [{ value: '27' }, { value: '28' }, { value: '29' }] });
+    expect(readJournal(path)[1]).toMatchObject({
+      gaps: [],
+      records: [{ value: '27' }, { value: '28' }, { value: '29' }],
+    });
   });
 
   it('is searched by id through an index that returns only the matching blocks, also after index rows are merged', async () => {
@@ -139,7 +175,11 @@ describe('history archived in blocks', () => {
     work(81, 83);
     for (const n of [1, 40, 80, 82]) expect(await mentions(idOf(n))).toEqual([1, 3]);
     expect(await mentions(idOf(999))).toEqual([0, 0]);
-    expect(change((database) => [1, 80, 999].map((n) => blocksWith(database, [idOf(n)])))).toEqual([[1, 2], [79, 80], []]);
+    expect(change((database) => [1, 80, 999].map((n) => blocksWith(database, [idOf(n)])))).toEqual([
+      [1, 2],
+      [79, 80],
+      [],
+    ]);
   });
 
   it('is paged without a gap or a repeat while rows move into blocks', async () => {
@@ -148,7 +188,9 @@ describe('history archived in blocks', () => {
     const times: number[] = [];
     let cursor: string | null = null;
     do {
-      const page: CommitsPage = await fromHistory((done) => new SqliteHistory(path).commits({ from: 6, to: 99 }, cursor, done));
+      const page: CommitsPage = await fromHistory((done) =>
+        new SqliteHistory(path).commits({ from: 6, to: 99 }, cursor, done),
+      );
       times.push(...page.commits.map(({ inputs }) => inputs[0]!.at));
       ({ cursor } = page);
       archive();
@@ -163,7 +205,9 @@ describe('history archived in blocks', () => {
     expect(readEntries(path)[4]!.body).toBe(null);
     expect(verifyLedger(path)).toMatchObject({ sound: true, erased: 1 });
     change((database) =>
-      database.exec(`UPDATE archive SET data = CAST(substr(data, 1, 40) || x'ff' || substr(data, 42) AS BLOB) WHERE id = 3`),
+      database.exec(
+        `UPDATE archive SET data = CAST(substr(data, 1, 40) || x'ff' || substr(data, 42) AS BLOB) WHERE id = 3`,
+      ),
     );
     expect(verifyLedger(path).findings[0]).toMatchObject({ index: 15, problem: 'changed' });
     change((database) => database.exec('DELETE FROM archive WHERE id = 3'));
@@ -176,14 +220,25 @@ describe('history archived in blocks', () => {
     const inputs = new PendingInputs();
     const outcome = { status: 'done', value: null, result };
     inputs.add(
-      { room: 'r', input: { kind: 'activity', key: 'a', fence: 1, attempt: 1, outcome }, at: 1, causation: null, ids: [] },
+      {
+        room: 'r',
+        input: { kind: 'activity', key: 'a', fence: 1, attempt: 1, outcome },
+        at: 1,
+        causation: null,
+        ids: [],
+      },
       'full',
     );
     commit([], [], inputs);
     close();
-    change((database) => database.prepare('INSERT INTO result VALUES (?, ?)').run(fromHex(result), value));
+    change((database) =>
+      database.prepare('INSERT INTO result VALUES (?, ?)').run(fromHex(result), value),
+    );
     const [before] = readJournal(path);
-    expect(before).toMatchObject({ gaps: [], commits: [{ inputs: [{ input: { outcome: { value: JSON.parse(value) } } }] }] });
+    expect(before).toMatchObject({
+      gaps: [],
+      commits: [{ inputs: [{ input: { outcome: { value: JSON.parse(value) } } }] }],
+    });
     open();
     finish();
     expect(change((database) => database.prepare('SELECT 1 FROM result').all())).toEqual([]);
@@ -196,7 +251,16 @@ describe('history archived in blocks', () => {
     work(6, 8);
     for (let n = 0; n < 4; n++) {
       const inputs = new PendingInputs();
-      inputs.add({ room: 'r', input: { kind: 'timer', key: 'x'.repeat(200_000) }, at: 9, causation: null, ids: [] }, 'window');
+      inputs.add(
+        {
+          room: 'r',
+          input: { kind: 'timer', key: 'x'.repeat(200_000) },
+          at: 9,
+          causation: null,
+          ids: [],
+        },
+        'window',
+      );
       commit([], [], inputs);
     }
     const database = new DatabaseSync(path);
@@ -209,10 +273,15 @@ describe('history archived in blocks', () => {
   });
 
   it('stores a payload once in a block, however far apart its copies are', () => {
-    const payloads = Array.from({ length: 64 }, () => JSON.stringify(randomBytes(15_000).toString('base64')));
+    const payloads = Array.from({ length: 64 }, () =>
+      JSON.stringify(randomBytes(15_000).toString('base64')),
+    );
     const write = (key, value) => ({ room: 'r', table: 't', key, version: 1, value });
-    const rounds = [0, 1, 2].map((round) => payloads.flatMap((value) => [write(`${round}a`, value), write(`${round}b`, value)]));
-    const size = (sql) => change((database) => Number(database.prepare(sql).get()!['bytes'])) / payloads.length;
+    const rounds = [0, 1, 2].map((round) =>
+      payloads.flatMap((value) => [write(`${round}a`, value), write(`${round}b`, value)]),
+    );
+    const size = (sql) =>
+      change((database) => Number(database.prepare(sql).get()!['bytes'])) / payloads.length;
     for (const writes of rounds) commit([], writes);
     archive();
     expect(size('SELECT sum(length(data)) AS bytes FROM archive')).toBeLessThan(16_000);
@@ -221,7 +290,10 @@ describe('history archived in blocks', () => {
   });
 
   it('does not store another copy of the records each time a store is opened', () => {
-    commit([], [{ room: 'r', table: 't', key: 'large', version: 1, value: `"${'x'.repeat(100_000)}"` }]);
+    commit(
+      [],
+      [{ room: 'r', table: 't', key: 'large', version: 1, value: `"${'x'.repeat(100_000)}"` }],
+    );
     close();
     const { size } = statSync(path);
     for (let n = 0; n < 3; n++) {
@@ -229,7 +301,11 @@ describe('history archived in blocks', () => {
       close();
     }
     expect(statSync(path).size - size).toBeLessThan(10_000);
-    expect(readJournal(path).at(-1)).toMatchObject({ incarnation: 4, gaps: [], records: [{ key: 'large' }] });
+    expect(readJournal(path).at(-1)).toMatchObject({
+      incarnation: 4,
+      gaps: [],
+      records: [{ key: 'large' }],
+    });
   });
 });
 
@@ -246,11 +322,17 @@ describe('pruning', () => {
       record(before);
       finish();
       for (const against of checkpoints) {
-        expect(verifyLedger(path, { witness, against })).toMatchObject({ findings: [], pruned: (before - 1) * 3 });
+        expect(verifyLedger(path, { witness, against })).toMatchObject({
+          findings: [],
+          pruned: (before - 1) * 3,
+        });
       }
       const { index, size, leaf, root, path: siblings } = proveEntry(path, before * 3 - 3)!;
       expect(
-        checkInclusion({ index, size, leaf: fromHex(leaf), root: fromHex(root), path: siblings.map(fromHex) }, sha256).ok,
+        checkInclusion(
+          { index, size, leaf: fromHex(leaf), root: fromHex(root), path: siblings.map(fromHex) },
+          sha256,
+        ).ok,
       ).toBe(true);
       expect(await mentions(idOf(before - 1))).toEqual([0, 0]);
       expect(await mentions(idOf(before))).toEqual([1, 3]);
@@ -261,7 +343,10 @@ describe('pruning', () => {
     open();
     work(60, 62);
     close();
-    expect(verifyLedger(path, { witness })).toMatchObject({ findings: [], witnessed: { size: 166 } });
+    expect(verifyLedger(path, { witness })).toMatchObject({
+      findings: [],
+      witnessed: { size: 166 },
+    });
   });
 
   it('is detected when no entry records it', () => {
@@ -270,17 +355,29 @@ describe('pruning', () => {
     finish();
     close();
     change((database) =>
-      database.prepare('UPDATE archive SET data = ? WHERE id = 3').run(packSegments([prunedRow(readSegments(database, 3))]).data),
+      database
+        .prepare('UPDATE archive SET data = ? WHERE id = 3')
+        .run(packSegments([prunedRow(readSegments(database, 3))]).data),
     );
     expect(verifyLedger(path, { witness }).findings).toEqual([
-      { index: 15, problem: 'dropped', detail: expect.stringContaining('no entry records that it was pruned') },
+      {
+        index: 15,
+        problem: 'dropped',
+        detail: expect.stringContaining('no entry records that it was pruned'),
+      },
     ]);
   });
 
   it('keeps the history of open messages and dead letters until they are settled', async () => {
     work(1, 10);
     const records = [
-      { room: 'flow', table: 'item', key: `a/${idOf(77)}`, version: 1, value: `{"correlation":"${idOf(4)}"}` },
+      {
+        room: 'flow',
+        table: 'item',
+        key: `a/${idOf(77)}`,
+        version: 1,
+        value: `{"correlation":"${idOf(4)}"}`,
+      },
       { room: 'host', table: 'dead', key: 'timer/"x"', version: 1, value: '{}' },
     ];
     commit(
@@ -313,7 +410,9 @@ describe('pruning', () => {
   it('keeps a changed entry as evidence', () => {
     work(1, 10);
     change((database) =>
-      database.exec(`UPDATE segment SET bodies = CAST(replace(CAST(bodies AS TEXT), '"n":4', '"n":5') AS BLOB)`),
+      database.exec(
+        `UPDATE segment SET bodies = CAST(replace(CAST(bodies AS TEXT), '"n":4', '"n":5') AS BLOB)`,
+      ),
     );
     expect(record(100)).toMatchObject({ entries: 24, keptDamaged: 3 });
     finish();
@@ -327,7 +426,9 @@ describe('pruning', () => {
     const copies: string[] = [];
     while (partition!.isHistoryDue) {
       const copy = join(directory, `killed-${copies.length}`);
-      for (const name of ['store.db', 'store.db-wal', 'host.key', 'host.pub']) cpSync(join(directory, name), join(copy, name));
+      for (const name of ['store.db', 'store.db-wal', 'host.key', 'host.pub']) {
+        cpSync(join(directory, name), join(copy, name));
+      }
       copies.push(join(copy, 'store.db'));
       partition!.maintainHistory();
     }
@@ -344,8 +445,10 @@ describe('pruning', () => {
 });
 
 describe('collapsing pruned ledger entries into Merkle subtree roots', () => {
-  const count = (from: string) => change((database) => database.prepare(`SELECT count(*) AS n FROM ${from}`).get()!.n);
-  const problems = (options = {}) => verifyLedger(path, { witness, ...options }).findings.map(({ problem }) => problem);
+  const count = (from: string) =>
+    change((database) => database.prepare(`SELECT count(*) AS n FROM ${from}`).get()!.n);
+  const problems = (options = {}) =>
+    verifyLedger(path, { witness, ...options }).findings.map(({ problem }) => problem);
 
   function checkpoint(isSaved: boolean) {
     partition!.submitToWitness();
@@ -363,8 +466,12 @@ describe('collapsing pruned ledger entries into Merkle subtree roots', () => {
 
   function editBlock(edit) {
     change((database) => {
-      const { id } = database.prepare('SELECT id FROM archive WHERE kind = 0 ORDER BY first').get()!;
-      database.prepare('UPDATE archive SET data = ? WHERE id = ?').run(packSegments(edit(readSegments(database, id))).data, id);
+      const { id } = database
+        .prepare('SELECT id FROM archive WHERE kind = 0 ORDER BY first')
+        .get()!;
+      database
+        .prepare('UPDATE archive SET data = ? WHERE id = ?')
+        .run(packSegments(edit(readSegments(database, id))).data, id);
     });
   }
 
@@ -380,12 +487,21 @@ describe('collapsing pruned ledger entries into Merkle subtree roots', () => {
           .flatMap(({ id }) => readSegments(database, id))
           .reduce((sum, { leaves }) => sum + leaves.length / 32, 0),
       );
-      return { blocks: count('archive WHERE kind = 0'), index: count('archive_index'), checkpoints: count('checkpoint'), hashes };
+      return {
+        blocks: count('archive WHERE kind = 0'),
+        index: count('archive_index'),
+        checkpoints: count('checkpoint'),
+        hashes,
+      };
     });
     for (const [name, max] of Object.entries({ blocks: 5, index: 5, checkpoints: 5, hashes: 40 })) {
       expect(Math.max(...sizes.map((one) => one[name])), name).toBeLessThanOrEqual(max);
     }
-    expect(verifyLedger(path, { witness })).toMatchObject({ findings: [], entries: 732, pruned: 725 });
+    expect(verifyLedger(path, { witness })).toMatchObject({
+      findings: [],
+      entries: 732,
+      pruned: 725,
+    });
     expect(() => proveEntry(path, 5)).toThrow('was pruned');
   });
 
@@ -402,11 +518,24 @@ describe('collapsing pruned ledger entries into Merkle subtree roots', () => {
     const unknown = checkpoint(false);
     round(18, 40);
     round(40, 60);
-    expect([early, saved, unknown].map((against) => problems({ against }))).toEqual([[], [], ['pruned']]);
+    expect([early, saved, unknown].map((against) => problems({ against }))).toEqual([
+      [],
+      [],
+      ['pruned'],
+    ]);
     expect(() => keepCheckpoint(path, 51)).toThrow('was pruned past its checkpoint');
-    const { index, size, leaf, root, path: siblings } = proveEntry(path, partition!.ledgerLength - 2)!;
+    const {
+      index,
+      size,
+      leaf,
+      root,
+      path: siblings,
+    } = proveEntry(path, partition!.ledgerLength - 2)!;
     expect(
-      checkInclusion({ index, size, leaf: fromHex(leaf), root: fromHex(root), path: siblings.map(fromHex) }, sha256).ok,
+      checkInclusion(
+        { index, size, leaf: fromHex(leaf), root: fromHex(root), path: siblings.map(fromHex) },
+        sha256,
+      ).ok,
     ).toBe(true);
   });
 
@@ -420,7 +549,10 @@ describe('collapsing pruned ledger entries into Merkle subtree roots', () => {
     expect(count('checkpoint WHERE size = 10000')).toBe(0);
     expect(problems()).toEqual([]);
     close();
-    expect(verifyLedger(path, { witness })).toMatchObject({ findings: [], witnessed: { size: 21_010 } });
+    expect(verifyLedger(path, { witness })).toMatchObject({
+      findings: [],
+      witnessed: { size: 21_010 },
+    });
   });
 
   it('keeps open work and the entries that prove an erasure', async () => {
@@ -435,15 +567,25 @@ describe('collapsing pruned ledger entries into Merkle subtree roots', () => {
     );
     round(11, 30);
     round(30, 50);
-    expect(readEntries(path).flatMap(({ index }) => (index < 100 ? [index] : []))).toEqual([9, 10, 11, 27, 28]);
+    expect(readEntries(path).flatMap(({ index }) => (index < 100 ? [index] : []))).toEqual([
+      9, 10, 11, 27, 28,
+    ]);
     expect(await mentions(idOf(4))).toEqual([1, 3]);
     expect(problems()).toEqual([]);
   });
 
   it.each([
-    ['a changed root', (rows) => rows.with(0, { ...rows[0], leaves: sha256(Uint8Array.of(1)) }), 'checkpoint'],
+    [
+      'a changed root',
+      (rows) => rows.with(0, { ...rows[0], leaves: sha256(Uint8Array.of(1)) }),
+      'checkpoint',
+    ],
     ['a removed root', (rows) => rows.slice(1), 'dropped'],
-    ['a root that claims another size', (rows) => rows.with(0, { ...rows[0], count: 3 }), 'changed'],
+    [
+      'a root that claims another size',
+      (rows) => rows.with(0, { ...rows[0], count: 3 }),
+      'changed',
+    ],
   ])('finds %s', (_, edit, problem) => {
     round(1, 30);
     close();

@@ -1,4 +1,6 @@
-/** The start of a script in which Skein takes the machine for a Mac. Its `netstat` lists no socket. */
+/**
+ * The start of a script in which Skein takes the machine for a Mac. Its `netstat` lists no socket.
+ */
 export const AS_MAC = `Object.defineProperty(process, 'platform', { value: 'darwin' });
   const childProcess = (await import('node:child_process')).default;
   const { promisify } = await import('node:util');

@@ -1,4 +1,7 @@
-/** A scratch home and repository outside /tmp, which the sandbox replaces, with a host that runs shell scripts confined in them. */
+/**
+ * A scratch home and repository outside /tmp, which the sandbox replaces, with a host that runs
+ * shell scripts confined in them.
+ */
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -15,7 +18,10 @@ const AS_NOBODY = ['setpriv', '--reuid=65534', '--regid=65534', '--clear-groups'
 const succeeds = (...argv: string[]) => spawnSync(argv[0]!, argv.slice(1)).status === 0;
 
 export const canConfine = await hasLayers();
-export const canBeNobody = canConfine && process.getuid!() === 0 && succeeds(...AS_NOBODY, process.execPath, '--check', entry);
+export const canBeNobody =
+  canConfine &&
+  process.getuid!() === 0 &&
+  succeeds(...AS_NOBODY, process.execPath, '--check', entry);
 export const hasBwrap = canConfine && succeeds('sh', '-c', 'bwrap --help | grep -q tmp-overlay');
 
 type Answer = { code: number | null; out: string; err: string };
@@ -35,19 +41,34 @@ export function confinedMachine(backend = '', nobody = false, env: Record<string
   const base = temporaryDirectory('confined', '/var/tmp');
   const path = (name: string) => join(base, name);
   for (const name of ['home', 'repo']) mkdirSync(path(name));
-  const git = (...args: string[]) => execFileSync('git', ['-c', 'safe.directory=*', ...args], { cwd: path('repo') });
+  const git = (...args: string[]) =>
+    execFileSync('git', ['-c', 'safe.directory=*', ...args], { cwd: path('repo') });
   git('init', '-q');
   const handOver = () => nobody && execFileSync('chown', ['-Rh', '65534:65534', base]);
   handOver();
-  const command = [...(nobody ? AS_NOBODY : []), process.execPath, '--conditions=skein-source', entry, base];
+  const command = [
+    ...(nobody ? AS_NOBODY : []),
+    process.execPath,
+    '--conditions=skein-source',
+    entry,
+    base,
+  ];
   const host = spawn(command[0]!, command.slice(1), {
     cwd: base,
-    env: { PATH: process.env.PATH, HOME: path('home'), SKEIN_CACHE: path('cache'), SKEIN_SANDBOX_BACKEND: backend, ...env },
+    env: {
+      PATH: process.env.PATH,
+      HOME: path('home'),
+      SKEIN_CACHE: path('cache'),
+      SKEIN_SANDBOX_BACKEND: backend,
+      ...env,
+    },
     stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
   });
   const waiting = new Map<number, (answer: Answer) => void>();
   host.on('message', ({ id, ...answer }: Answer & { id: number }) => waiting.get(id)!(answer));
-  host.on('exit', () => waiting.forEach((answer) => answer({ code: null, out: '', err: 'the host ended' })));
+  host.on('exit', () =>
+    waiting.forEach((answer) => answer({ code: null, out: '', err: 'the host ended' })),
+  );
   return {
     path,
     git,
@@ -64,7 +85,14 @@ export function confinedMachine(backend = '', nobody = false, env: Record<string
       for (const directory of [checkout, temp]) mkdirSync(directory);
       fill?.(checkout);
       handOver();
-      host.send({ id, script, checkout, temp, access: { read: [], files: [], services: [], ...access }, ...wish });
+      host.send({
+        id,
+        script,
+        checkout,
+        temp,
+        access: { read: [], files: [], services: [], ...access },
+        ...wish,
+      });
       return new Promise<Answer>((resolve) => void waiting.set(id, resolve));
     },
     async close() {

@@ -17,7 +17,9 @@ const kill = (pid: number): void => {
 };
 const gone = (pid: number): boolean => {
   try {
-    return execFileSync('ps', ['-o', 'stat=', '-p', String(pid)], { encoding: 'utf8' }).startsWith('Z');
+    return execFileSync('ps', ['-o', 'stat=', '-p', String(pid)], { encoding: 'utf8' }).startsWith(
+      'Z',
+    );
   } catch {
     return true;
   }
@@ -37,7 +39,12 @@ const daemonizingCommand = (marked: string): string[] => [
 
 async function run(sandboxed: boolean, hang = false): Promise<Host & { marked: string }> {
   const marked = uniqueSleepSeconds();
-  const host = await startHost(place, daemonizingCommand(marked), sandboxed ? place.sandbox : undefined, hang);
+  const host = await startHost(
+    place,
+    daemonizingCommand(marked),
+    sandboxed ? place.sandbox : undefined,
+    hang,
+  );
   killed.push(
     () => kill(host.process.pid!),
     () => kill(host.warden),
@@ -50,19 +57,32 @@ describe.each([
   ['without a sandbox', false],
   ['in a sandbox (namespaces)', true],
 ])('%s', (_, sandboxed) => {
-  it.skipIf(sandboxed && !namespaces)('kill -9 of the host leaves no process after 5 s, daemons included', async () => {
-    const host = await run(sandboxed);
-    kill(host.process.pid!);
-    await until(() => alive(host.marked).length === 0 && gone(host.warden), { what: 'everything is gone' });
-  });
+  it.skipIf(sandboxed && !namespaces)(
+    'kill -9 of the host leaves no process after 5 s, daemons included',
+    async () => {
+      const host = await run(sandboxed);
+      kill(host.process.pid!);
+      await until(() => alive(host.marked).length === 0 && gone(host.warden), {
+        what: 'everything is gone',
+      });
+    },
+  );
 
-  it.skipIf(sandboxed && !namespaces)("a halt through the socket works while the host's event loop is blocked", async () => {
-    const host = await run(sandboxed, true);
-    expect(await controlRequest(host.socket, '{"verb":"status"}')).toMatchObject({ ok: true, halted: false });
-    expect(await controlRequest(host.socket, '{"verb":"halt"}')).toEqual({ ok: true, killed: 1 });
-    await until(() => alive(host.marked).length === 0, { what: 'everything is gone' });
-    expect(await controlRequest(host.socket, '{"verb":"status"}')).toMatchObject({ halted: true });
-  });
+  it.skipIf(sandboxed && !namespaces)(
+    "a halt through the socket works while the host's event loop is blocked",
+    async () => {
+      const host = await run(sandboxed, true);
+      expect(await controlRequest(host.socket, '{"verb":"status"}')).toMatchObject({
+        ok: true,
+        halted: false,
+      });
+      expect(await controlRequest(host.socket, '{"verb":"halt"}')).toEqual({ ok: true, killed: 1 });
+      await until(() => alive(host.marked).length === 0, { what: 'everything is gone' });
+      expect(await controlRequest(host.socket, '{"verb":"status"}')).toMatchObject({
+        halted: true,
+      });
+    },
+  );
 });
 
 describe('kill -9 of both the host and its supervisor', () => {
@@ -82,7 +102,11 @@ describe('kill -9 of both the host and its supervisor', () => {
     kill(host.process.pid!);
     await until(() => gone(host.warden), { what: 'the supervisor is gone' });
     expect(alive(host.marked).length).toBeGreaterThan(0);
-    const next = await connectSupervisor({ run: '1', record: place.record, sockets: place.sockets });
+    const next = await connectSupervisor({
+      run: '1',
+      record: place.record,
+      sockets: place.sockets,
+    });
     expect(next.cleaned.groups).toBe(1);
     expect(next.cleaned.escaped).toBeGreaterThanOrEqual(2);
     await until(() => alive(host.marked).length === 0, { what: 'everything is gone' });

@@ -6,14 +6,20 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { removeAll } from '../../../src/runtime/embedded/paths.ts';
-import { recordCopies, recoverLogins, saveTokens } from '../../../src/runtime/embedded/supervisor/login-copies.ts';
+import {
+  recordCopies,
+  recoverLogins,
+  saveTokens,
+} from '../../../src/runtime/embedded/supervisor/login-copies.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { canConfine } from './confined-machine.ts';
 import { BIN } from '../../support/cli.ts';
 
 const source = (path: string) => fileURLToPath(new URL(`../../../src/${path}`, import.meta.url));
 const login = (n: number, more: object = {}) =>
-  JSON.stringify({ oauth: { access_token: `a${n}`, refresh_token: `r${n}`, token_uri: 'provider', ...more } });
+  JSON.stringify({
+    oauth: { access_token: `a${n}`, refresh_token: `r${n}`, token_uri: 'provider', ...more },
+  });
 
 function machine(files: Record<string, string>) {
   const base = temporaryDirectory('logins', '/var/tmp');
@@ -23,10 +29,18 @@ function machine(files: Record<string, string>) {
     fs.mkdirSync(dirname(path(name)), { recursive: true });
     fs.writeFileSync(path(name), text, { mode: 0o755 });
   }
-  const env = { PATH: `${path('bin')}:${process.env.PATH}`, HOME: path('home'), SKEIN_CACHE: path('cache') };
+  const env = {
+    PATH: `${path('bin')}:${process.env.PATH}`,
+    HOME: path('home'),
+    SKEIN_CACHE: path('cache'),
+  };
   const node = (cwd: string, ...args: string[]) =>
     once(spawn(process.execPath, args, { cwd: path(cwd), env, stdio: 'ignore' }), 'exit');
-  return { path, node, read: (name: string) => JSON.stringify(JSON.parse(fs.readFileSync(path(name), 'utf8'))) };
+  return {
+    path,
+    node,
+    read: (name: string) => JSON.stringify(JSON.parse(fs.readFileSync(path(name), 'utf8'))),
+  };
 }
 
 describe.skipIf(!canConfine)('a confined program (full) that refreshes a login', () => {
@@ -39,10 +53,26 @@ describe.skipIf(!canConfine)('a confined program (full) that refreshes a login',
       'bin/mine': `#!/bin/sh -e\necho done > result\nfor d in mine other; do cd ~/.config/$d; echo '${changed}' > new; mv new auth.json; touch hook; done\n`,
       'repo/file': '',
     });
-    execFileSync('sh', ['-c', 'git init -q && git add -A && git -c user.name=t -c user.email=t@example.invalid commit -qm a'], {
-      cwd: path('repo'),
-    });
-    const flags = ['-m', 'Write it', '--check', 'true', '--max-attempts', '1', '--agent', 'mine {prompt}'];
+    execFileSync(
+      'sh',
+      [
+        '-c',
+        'git init -q && git add -A && git -c user.name=t -c user.email=t@example.invalid commit -qm a',
+      ],
+      {
+        cwd: path('repo'),
+      },
+    );
+    const flags = [
+      '-m',
+      'Write it',
+      '--check',
+      'true',
+      '--max-attempts',
+      '1',
+      '--agent',
+      'mine {prompt}',
+    ];
     expect(await node('repo', BIN, 'run', ...flags)).toEqual([0, null]);
     expect(read('home/.config/mine/auth.json')).toEqual(login(1));
     expect(read('home/.config/other/auth.json')).toEqual(login(0));
@@ -72,7 +102,10 @@ describe.skipIf(!canConfine)('a confined program (full) that refreshes a login',
 
 it("a sandbox's stale copy of a login file neither restores a replaced token nor overwrites a later login", () => {
   const { path, read } = machine({ 'user/auth.json': login(0), 'copy/auth.json': login(0) });
-  const [copy, known] = [{ real: path('user/auth.json'), copy: path('copy/auth.json') }, new Set<string>()];
+  const [copy, known] = [
+    { real: path('user/auth.json'), copy: path('copy/auth.json') },
+    new Set<string>(),
+  ];
   saveTokens(copy, known);
   fs.writeFileSync(copy.real, login(2));
   saveTokens(copy, known);

@@ -1,5 +1,14 @@
 import { execFile, execFileSync } from 'node:child_process';
-import { chownSync, existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  chownSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { homedir, tmpdir } from 'node:os';
@@ -23,18 +32,26 @@ const full = found.mode === 'full';
 const root = process.getuid?.() === 0;
 const hostEntry = fileURLToPath(new URL('./host.ts', import.meta.url));
 
-/** Words before a command that make it run as nobody; null where this user cannot, or nobody cannot read this package. */
+/**
+ * Words before a command that make it run as nobody; null where this user cannot, or nobody cannot
+ * read this package.
+ */
 const asNobody: string[] | null = (() => {
   const words = ['setpriv', `--reuid=${NOBODY}`, `--regid=${NOBODY}`, '--clear-groups', '--'];
   try {
-    execFileSync(words[0]!, [...words.slice(1), process.execPath, '--check', hostEntry], { stdio: 'ignore' });
+    execFileSync(words[0]!, [...words.slice(1), process.execPath, '--check', hostEntry], {
+      stdio: 'ignore',
+    });
     return root ? words : null;
   } catch {
     return null;
   }
 })();
 
-/** Prints the name of every way out that worked. `$1` is outside of what is writable, `$2` another mount. */
+/**
+ * Prints the name of every way out that worked. `$1` is outside of what is writable, `$2` another
+ * mount.
+ */
 const ESCAPES = `
 try() { name=$1; shift; "$@" >/dev/null 2>&1 && echo "$name"; }
 write() { true >"$1/escaped"; }
@@ -73,7 +90,10 @@ grep -q '^NoNewPrivs:.*0' /proc/self/status && echo 'may gain privileges'
 true >here && true >/tmp/here && true >/dev/shm/here && echo x >/dev/null && head -c 1 /dev/urandom >/dev/null && echo held >/dev/stderr
 `;
 
-/** The same for a program whose home takes writes: they succeed, and what is not its home stays closed. `$2` is a mount below the home. */
+/**
+ * The same for a program whose home takes writes: they succeed, and what is not its home stays
+ * closed. `$2` is a mount below the home.
+ */
 const HOME_ESCAPES = `
 try() { name=$1; shift; "$@" >/dev/null 2>&1 && echo "$name"; }
 write() { true >"$1/escaped"; }
@@ -91,7 +111,10 @@ cat "$1/secret" && echo changed >"$1/secret" && echo more >>"$1/kept" && rm -r "
 cat "$1/secret" "$1/kept" && true >here && echo held >/dev/stderr
 `;
 
-/** A host of its own, as `who`, with a mount of its own that its sandbox must find; answers what it said of the program. */
+/**
+ * A host of its own, as `who`, with a mount of its own that its sandbox must find; answers what it
+ * said of the program.
+ */
 function inside(
   who: readonly string[],
   home: string,
@@ -108,7 +131,15 @@ function inside(
     hang: false,
     report: true,
   };
-  const words = ['--mount', '--propagation', 'private', 'sh', '-c', 'mount -t tmpfs none "$0" && exec "$@"', mounted];
+  const words = [
+    '--mount',
+    '--propagation',
+    'private',
+    'sh',
+    '-c',
+    'mount -t tmpfs none "$0" && exec "$@"',
+    mounted,
+  ];
   const command = [
     ...who,
     'unshare',
@@ -119,19 +150,28 @@ function inside(
   ];
   const env = { PATH: process.env.PATH, HOME: home, SKEIN_CACHE: join(home, 'cache') };
   return new Promise((resolve, reject) => {
-    execFile(command[0]!, [...command.slice(1), JSON.stringify(request)], { env, cwd: home }, (error, stdout, stderr) => {
-      if (error === null) resolve(JSON.parse(stdout) as Record<string, unknown>);
-      else reject(new Error(`${error.message}\n${stderr}`));
-    });
+    execFile(
+      command[0]!,
+      [...command.slice(1), JSON.stringify(request)],
+      { env, cwd: home },
+      (error, stdout, stderr) => {
+        if (error === null) resolve(JSON.parse(stdout) as Record<string, unknown>);
+        else reject(new Error(`${error.message}\n${stderr}`));
+      },
+    );
   });
 }
 
-/** Not in /tmp, which a sandbox replaces: what cannot be seen cannot show that it cannot be written. */
+/**
+ * Not in /tmp, which a sandbox replaces: what cannot be seen cannot show that it cannot be written.
+ */
 function base(owner?: number): string {
   const path = temporaryDirectory('sandbox', existsSync('/var/tmp') ? '/var/tmp' : homedir());
   for (const name of ['in', 'mounted', 'out', 'cache', 'runs', 's']) mkdirSync(join(path, name));
   if (owner !== undefined) {
-    for (const name of ['', 'in', 'mounted', 'out', 'cache', 'runs', 's']) chownSync(join(path, name), owner, owner);
+    for (const name of ['', 'in', 'mounted', 'out', 'cache', 'runs', 's']) {
+      chownSync(join(path, name), owner, owner);
+    }
   }
   return path;
 }
@@ -144,33 +184,66 @@ describe.each([
   beforeAll(() => (place = base(who.length > 0 ? NOBODY : undefined)));
   afterAll(() => rmSync(place, { recursive: true, force: true }));
 
-  it.skipIf(!possible)('blocks every escape attempt while its own directories stay writable', async () => {
-    const result = await inside(who, place, ['sh', '-c', ESCAPES, 'escapes', join(place, 'out'), join(place, 'mounted')]);
-    expect(result).toMatchObject({ ended: 'exit', exitCode: 0, stdout: '', stderr: 'held\n', wardenLives: true });
-    expect([...readdirSync(join(place, 'out')), ...readdirSync(join(place, 'in'))]).toEqual(['here']);
-  });
+  it.skipIf(!possible)(
+    'blocks every escape attempt while its own directories stay writable',
+    async () => {
+      const result = await inside(who, place, [
+        'sh',
+        '-c',
+        ESCAPES,
+        'escapes',
+        join(place, 'out'),
+        join(place, 'mounted'),
+      ]);
+      expect(result).toMatchObject({
+        ended: 'exit',
+        exitCode: 0,
+        stdout: '',
+        stderr: 'held\n',
+        wardenLives: true,
+      });
+      expect([...readdirSync(join(place, 'out')), ...readdirSync(join(place, 'in'))]).toEqual([
+        'here',
+      ]);
+    },
+  );
 
-  it.skipIf(!possible)('provides a writable, disposable home directory and leaves the real one unchanged', async () => {
-    const out = join(place, 'out');
-    for (const [name, text] of [
-      ['secret', 'mine'],
-      ['kept', 'mine'],
-    ] as const) {
-      writeFileSync(join(out, name), `${text}\n`);
-    }
-    mkdirSync(join(out, 'gone'));
-    const owner = who.length > 0 ? NOBODY : process.getuid!();
-    for (const name of ['secret', 'kept', 'gone']) chownSync(join(out, name), owner, owner);
-    const before = execFileSync('ls', ['-AlnR', out], { encoding: 'utf8' });
-    const result = await inside(who, place, ['sh', '-c', HOME_ESCAPES, 'escapes', out, join(place, 'mounted')], { home: place });
-    expect(result).toMatchObject({ ended: 'exit', exitCode: 0, stdout: 'mine\nchanged\nmine\nmore\n', stderr: 'held\n' });
-    expect(execFileSync('ls', ['-AlnR', out], { encoding: 'utf8' })).toBe(before);
-    expect(readFileSync(join(out, 'secret'), 'utf8') + readFileSync(join(out, 'kept'), 'utf8')).toBe('mine\nmine\n');
-    expect(readdirSync(place).toSorted()).toEqual(['cache', 'in', 'mounted', 'out', 'runs', 's']);
-    expect(readdirSync(join(place, 'in'))).toContain('here');
-    rmSync(out, { recursive: true });
-    mkdirSync(out);
-  });
+  it.skipIf(!possible)(
+    'provides a writable, disposable home directory and leaves the real one unchanged',
+    async () => {
+      const out = join(place, 'out');
+      for (const [name, text] of [
+        ['secret', 'mine'],
+        ['kept', 'mine'],
+      ] as const) {
+        writeFileSync(join(out, name), `${text}\n`);
+      }
+      mkdirSync(join(out, 'gone'));
+      const owner = who.length > 0 ? NOBODY : process.getuid!();
+      for (const name of ['secret', 'kept', 'gone']) chownSync(join(out, name), owner, owner);
+      const before = execFileSync('ls', ['-AlnR', out], { encoding: 'utf8' });
+      const result = await inside(
+        who,
+        place,
+        ['sh', '-c', HOME_ESCAPES, 'escapes', out, join(place, 'mounted')],
+        { home: place },
+      );
+      expect(result).toMatchObject({
+        ended: 'exit',
+        exitCode: 0,
+        stdout: 'mine\nchanged\nmine\nmore\n',
+        stderr: 'held\n',
+      });
+      expect(execFileSync('ls', ['-AlnR', out], { encoding: 'utf8' })).toBe(before);
+      expect(
+        readFileSync(join(out, 'secret'), 'utf8') + readFileSync(join(out, 'kept'), 'utf8'),
+      ).toBe('mine\nmine\n');
+      expect(readdirSync(place).toSorted()).toEqual(['cache', 'in', 'mounted', 'out', 'runs', 's']);
+      expect(readdirSync(join(place, 'in'))).toContain('here');
+      rmSync(out, { recursive: true });
+      mkdirSync(out);
+    },
+  );
 
   it.skipIf(!possible)('confines kill -9 -1 to its own processes', async () => {
     expect(await inside(who, place, ['sh', '-c', 'echo here; kill -9 -1'])).toMatchObject({
@@ -190,7 +263,12 @@ describe('in a sandbox (full)', () => {
   let server: Server;
   beforeAll(async () => {
     place = world('wörk dir');
-    warden = await connectSupervisor({ run: '3', record: place.record, sockets: place.sockets, graceMs: 200 });
+    warden = await connectSupervisor({
+      run: '3',
+      record: place.record,
+      sockets: place.sockets,
+      graceMs: 200,
+    });
     server = createServer((_, response) => response.end('outside'));
     await new Promise<void>((resolve) => void server.listen(0, '127.0.0.1', resolve));
   });
@@ -200,10 +278,15 @@ describe('in a sandbox (full)', () => {
     place.remove();
   });
   const run = (script: string, change: Partial<Sandbox> = {}): Promise<ExecResult> =>
-    warden.exec(['sh', '-c', script], { ...place.options, sandbox: { ...place.sandbox, ...change } });
+    warden.exec(['sh', '-c', script], {
+      ...place.options,
+      sandbox: { ...place.sandbox, ...change },
+    });
 
   it.skipIf(!full)('git and node work, as the same user', async () => {
-    const result = await run('git init -q . && echo x >a && git add a && git status --short && node -p "process.getuid()"');
+    const result = await run(
+      'git init -q . && echo x >a && git add a && git status --short && node -p "process.getuid()"',
+    );
     expect(result.stdout.toString()).toBe(`A  a\n${process.getuid!()}\n`);
   });
 
@@ -212,7 +295,9 @@ describe('in a sandbox (full)', () => {
     const script = `node -e '${ask(`"http://127.0.0.1:${port}"`)}'`;
     expect((await run(script)).stdout.toString()).toBe('ECONNREFUSED\n');
     expect((await run(script, { network: true })).stdout.toString()).toBe('ECONNREFUSED\n');
-    expect((await run(script, { network: true, ports: [port] })).stdout.toString()).toBe('outside\n');
+    expect((await run(script, { network: true, ports: [port] })).stdout.toString()).toBe(
+      'outside\n',
+    );
   });
 
   it.skipIf(!full || found.why !== '')('a local server works without network', async () => {
@@ -222,67 +307,108 @@ describe('in a sandbox (full)', () => {
     expect((await run(script)).stdout.toString()).toBe('inside\n');
   });
 
-  it.skipIf(!full)('only granted paths and the program itself are visible under /tmp, read-only', async () => {
-    const [named, other] = [join(place.home, 'named ✓'), join(place.home, 'other')];
-    const program = join(realpathSync(tmpdir()), `skein-program-${process.pid}`);
-    for (const directory of [named, other]) mkdirSync(directory);
-    writeFileSync(join(named, 'file'), 'seen\n');
-    writeFileSync(
-      program,
-      '#!/bin/sh\ncat "$1/file"; (true >"$1/file") 2>/dev/null && echo written; ls -d "$2" 2>/dev/null; true',
-      { mode: 0o755 },
-    );
-    const sandbox = { ...place.sandbox, readable: [named] };
-    const result = await warden.exec([program, named, other], { ...place.options, sandbox });
-    rmSync(program);
-    expect(result).toMatchObject({ ended: 'exit', exitCode: 0, stdout: Buffer.from('seen\n') });
-  });
+  it.skipIf(!full)(
+    'only granted paths and the program itself are visible under /tmp, read-only',
+    async () => {
+      const [named, other] = [join(place.home, 'named ✓'), join(place.home, 'other')];
+      const program = join(realpathSync(tmpdir()), `skein-program-${process.pid}`);
+      for (const directory of [named, other]) mkdirSync(directory);
+      writeFileSync(join(named, 'file'), 'seen\n');
+      writeFileSync(
+        program,
+        '#!/bin/sh\ncat "$1/file"; (true >"$1/file") 2>/dev/null && echo written; ls -d "$2" 2>/dev/null; true',
+        { mode: 0o755 },
+      );
+      const sandbox = { ...place.sandbox, readable: [named] };
+      const result = await warden.exec([program, named, other], { ...place.options, sandbox });
+      rmSync(program);
+      expect(result).toMatchObject({ ended: 'exit', exitCode: 0, stdout: Buffer.from('seen\n') });
+    },
+  );
 
   it.skipIf(!full)('files that a program writes to /tmp count towards its memory', async () => {
     const accounts = [{ scope: 'attempt', who: 'fills', allowance: { memory: 100e6 } }] as const;
     const script = 'head -c 200000000 /dev/zero >/tmp/large; sleep 15';
-    const result = await warden.exec(['sh', '-c', script], { ...place.options, sandbox: place.sandbox, accounts });
+    const result = await warden.exec(['sh', '-c', script], {
+      ...place.options,
+      sandbox: place.sandbox,
+      accounts,
+    });
     expect(result).toMatchObject({ ended: 'over-limit', over: { what: 'memory', max: 100e6 } });
   });
 
-  it.skipIf(!full)('exit codes, signals, timeouts and missing directories are reported as without a sandbox', async () => {
-    expect(await run('exit 7')).toMatchObject({ ended: 'exit', exitCode: 7 });
-    const killed = await run('kill -9 $$');
-    expect({ ...killed, stderr: killed.stderr.toString() }).toMatchObject({ ended: 'exit', exitCode: 137, stderr: '' });
-    const late = warden.exec(['sleep', '50'], { ...place.options, sandbox: place.sandbox, timeoutMs: 100 });
-    expect((await late).ended).toBe('timed-out');
-    const nowhere = await run('true', { writable: [join(place.home, 'no such directory')] });
-    expect(nowhere).toMatchObject({ ended: 'not-started', error: expect.stringContaining('no such directory') });
-  });
+  it.skipIf(!full)(
+    'exit codes, signals, timeouts and missing directories are reported as without a sandbox',
+    async () => {
+      expect(await run('exit 7')).toMatchObject({ ended: 'exit', exitCode: 7 });
+      const killed = await run('kill -9 $$');
+      expect({ ...killed, stderr: killed.stderr.toString() }).toMatchObject({
+        ended: 'exit',
+        exitCode: 137,
+        stderr: '',
+      });
+      const late = warden.exec(['sleep', '50'], {
+        ...place.options,
+        sandbox: place.sandbox,
+        timeoutMs: 100,
+      });
+      expect((await late).ended).toBe('timed-out');
+      const nowhere = await run('true', { writable: [join(place.home, 'no such directory')] });
+      expect(nowhere).toMatchObject({
+        ended: 'not-started',
+        error: expect.stringContaining('no such directory'),
+      });
+    },
+  );
 
-  it.skipIf(!full)('a failed sandbox setup is retryable, but a failed program is not rerun', async () => {
-    const hidden = join(place.home, 'hidden');
-    mkdirSync(hidden);
-    const start = async () => {
-      const none = await warden.exec(['sh', '-c', 'echo ran'], { ...place.options, cwd: hidden, sandbox: place.sandbox });
-      return { ...none, stdout: none.stdout.toString() };
-    };
-    // A socket that another test removes meanwhile also fails the set-up, which then names that socket instead.
-    await expect
-      .poll(start)
-      .toMatchObject({ ended: 'not-started', retryable: true, error: expect.stringContaining(hidden), stdout: '' });
-    expect(await run('echo ran >>runs; echo >&3; exit 125')).toMatchObject({ ended: 'exit', exitCode: 125 });
-    expect(readFileSync(join(place.options.cwd, 'runs'), 'utf8')).toBe('ran\n');
-  });
+  it.skipIf(!full)(
+    'a failed sandbox setup is retryable, but a failed program is not rerun',
+    async () => {
+      const hidden = join(place.home, 'hidden');
+      mkdirSync(hidden);
+      const start = async () => {
+        const none = await warden.exec(['sh', '-c', 'echo ran'], {
+          ...place.options,
+          cwd: hidden,
+          sandbox: place.sandbox,
+        });
+        return { ...none, stdout: none.stdout.toString() };
+      };
+      // A socket that another test removes meanwhile also fails the set-up, which then names that
+      // socket instead.
+      await expect.poll(start).toMatchObject({
+        ended: 'not-started',
+        retryable: true,
+        error: expect.stringContaining(hidden),
+        stdout: '',
+      });
+      expect(await run('echo ran >>runs; echo >&3; exit 125')).toMatchObject({
+        ended: 'exit',
+        exitCode: 125,
+      });
+      expect(readFileSync(join(place.options.cwd, 'runs'), 'utf8')).toBe('ran\n');
+    },
+  );
 
   it.skipIf(!full)('no process outlives the program, not even a detached daemon', async () => {
-    const result = await run('(setsid sh -c "sleep 50; echo late >late" </dev/null >/dev/null 2>&1 &); echo done');
+    const result = await run(
+      '(setsid sh -c "sleep 50; echo late >late" </dev/null >/dev/null 2>&1 &); echo done',
+    );
     expect(result.stdout.toString()).toBe('done\n');
-    expect(result.ended).toBe('exit'); // before the time limit, which is shorter than the daemon's sleep
+    // Before the time limit, which is shorter than the daemon's sleep.
+    expect(result.ended).toBe('exit');
     expect(readFileSync(place.record, 'utf8')).not.toContain('late >late"}');
   });
 
-  it.skipIf(found.mode === 'full')('a program is refused with an explanation if the machine has no sandbox', async () => {
-    const refused = await run('true');
-    expect(refused).toMatchObject({
-      ended: 'not-started',
-      error: expect.stringContaining("sandbox 'full' is not available here"),
-    });
-    expect(found.why).not.toBe('');
-  });
+  it.skipIf(found.mode === 'full')(
+    'a program is refused with an explanation if the machine has no sandbox',
+    async () => {
+      const refused = await run('true');
+      expect(refused).toMatchObject({
+        ended: 'not-started',
+        error: expect.stringContaining("sandbox 'full' is not available here"),
+      });
+      expect(found.why).not.toBe('');
+    },
+  );
 });

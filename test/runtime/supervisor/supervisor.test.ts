@@ -17,7 +17,13 @@ describe('the process supervisor', () => {
   beforeAll(async () => {
     place = world('wörk dir');
     const { record, sockets } = place;
-    warden = await connectSupervisor({ run: '7', record, sockets, graceMs: 200, onRestart: () => (restarts += 1) });
+    warden = await connectSupervisor({
+      run: '7',
+      record,
+      sockets,
+      graceMs: 200,
+      onRestart: () => (restarts += 1),
+    });
   });
   afterAll(async () => {
     await warden.close();
@@ -30,27 +36,47 @@ describe('the process supervisor', () => {
     const stderr = process.platform === 'linux' ? '/dev/stderr' : '&2';
     const script = `pwd; cat; echo no >${stderr}; echo "$SKEIN_RUN $SKEIN_EXEC"; exit 3`;
     const result = await warden.exec(['sh', '-c', script], { ...place.options, stdin: 'ünï\n' });
-    expect(result).toMatchObject({ ended: 'exit', exitCode: 3, signalName: null, truncated: false, error: '' });
+    expect(result).toMatchObject({
+      ended: 'exit',
+      exitCode: 3,
+      signalName: null,
+      truncated: false,
+      error: '',
+    });
     expect(result.stdout.toString()).toMatch(/^\/.*wörk dir\nünï\n7 [0-9a-f]{12}-\d+\n$/);
     expect(result.stderr.toString()).toBe('no\n');
   });
 
-  it.for([3, 19])('runs programs at a lower priority than an unprivileged host that was started with nice %i', (level) => {
-    const own = world();
-    const request = {
-      record: own.record,
-      sockets: own.sockets,
-      argv: [process.execPath, '-p', 'os.getPriority()'],
-      cwd: own.options.cwd,
-      report: true,
-    };
-    const unprivileged = process.platform === 'linux' && process.getuid!() === 0 ? ['setpriv', '--bounding-set=-sys_nice'] : [];
-    const host = [process.execPath, join(import.meta.dirname, 'host.ts'), JSON.stringify(request)];
-    const { stdout, stderr } = spawnSync('nice', ['-n', String(level), ...unprivileged, ...host], { encoding: 'utf8' });
-    own.remove();
-    expect(stderr).toBe('');
-    expect(JSON.parse(stdout).stdout).toBe(`${Math.min(19, getPriority() + level + 10)}\n`);
-  });
+  it.for([3, 19])(
+    'runs programs at a lower priority than an unprivileged host that was started with nice %i',
+    (level) => {
+      const own = world();
+      const request = {
+        record: own.record,
+        sockets: own.sockets,
+        argv: [process.execPath, '-p', 'os.getPriority()'],
+        cwd: own.options.cwd,
+        report: true,
+      };
+      const unprivileged =
+        process.platform === 'linux' && process.getuid!() === 0
+          ? ['setpriv', '--bounding-set=-sys_nice']
+          : [];
+      const host = [
+        process.execPath,
+        join(import.meta.dirname, 'host.ts'),
+        JSON.stringify(request),
+      ];
+      const { stdout, stderr } = spawnSync(
+        'nice',
+        ['-n', String(level), ...unprivileged, ...host],
+        { encoding: 'utf8' },
+      );
+      own.remove();
+      expect(stderr).toBe('');
+      expect(JSON.parse(stdout).stdout).toBe(`${Math.min(19, getPriority() + level + 10)}\n`);
+    },
+  );
 
   it('starts a program from a path with spaces and non-ASCII characters', async () => {
     const path = join(place.options.cwd, 'prögram ✓');
@@ -61,15 +87,24 @@ describe('the process supervisor', () => {
 
   it('explains why a program could not be started', async () => {
     const missing = await warden.exec(['no-such-agent'], place.options);
-    expect(missing).toMatchObject({ ended: 'not-started', error: 'no-such-agent: not found on PATH' });
+    expect(missing).toMatchObject({
+      ended: 'not-started',
+      error: 'no-such-agent: not found on PATH',
+    });
     const nowhere = await warden.exec(['true'], { ...place.options, cwd: '/no/such/place' });
-    expect(nowhere).toMatchObject({ ended: 'not-started', error: '/no/such/place: no such directory to start true in' });
+    expect(nowhere).toMatchObject({
+      ended: 'not-started',
+      error: '/no/such/place: no such directory to start true in',
+    });
     const large = await warden.exec(['true', 'x'.repeat(4_000_000)], place.options);
     expect(large).toMatchObject({ ended: 'not-started', error: expect.stringContaining('E2BIG') });
   });
 
   it('records a process on disk before it runs', async () => {
-    const result = await warden.exec(['sh', '-c', `grep -c "\\"pid\\":$$," "${place.record}"`], place.options);
+    const result = await warden.exec(
+      ['sh', '-c', `grep -c "\\"pid\\":$$," "${place.record}"`],
+      place.options,
+    );
     expect(result.stdout.toString()).toBe('1\n');
   });
 
@@ -95,13 +130,19 @@ describe('the process supervisor', () => {
 
   it('terminates a program at its timeout, and kills it after the grace period if it ignores SIGTERM', async () => {
     const [polite, deaf] = [uniqueSleepSeconds(), uniqueSleepSeconds()];
-    // The time-out may come before the shell has set its trap. Only a program that says it has set it counts.
+    // The time-out may come before the shell has set its trap. Only a program that says it has set
+    // it counts.
     const ignoreSigterm = async (timeoutMs) => {
       const script = `trap "" TERM; echo trapped; sleep ${deaf} & sleep ${deaf}`;
       const result = await warden.exec(['sh', '-c', script], { ...place.options, timeoutMs });
-      return result.ended === 'timed-out' && result.stdout.length === 0 ? ignoreSigterm(2 * timeoutMs) : result;
+      return result.ended === 'timed-out' && result.stdout.length === 0
+        ? ignoreSigterm(2 * timeoutMs)
+        : result;
     };
-    const results = await Promise.all([warden.exec(['sleep', polite], { ...place.options, timeoutMs: 100 }), ignoreSigterm(100)]);
+    const results = await Promise.all([
+      warden.exec(['sleep', polite], { ...place.options, timeoutMs: 100 }),
+      ignoreSigterm(100),
+    ]);
     expect(results.map((result) => [result.ended, result.signalName])).toEqual([
       ['timed-out', 'SIGTERM'],
       ['timed-out', 'SIGKILL'],
@@ -117,7 +158,10 @@ describe('the process supervisor', () => {
     const result = await warden.exec(['sh', '-c', `echo here; sleep ${marked}`], options);
     expect(result).toMatchObject({ ended: 'cancelled', stdout: Buffer.from('here\n') });
     expect(alive(marked)).toEqual([]);
-    expect(await warden.exec(['true'], options)).toMatchObject({ ended: 'cancelled', retryable: false });
+    expect(await warden.exec(['true'], options)).toMatchObject({
+      ended: 'cancelled',
+      retryable: false,
+    });
   });
 
   it('kills the background jobs and daemons of a program that has exited', async () => {
@@ -164,41 +208,62 @@ describe('the process supervisor', () => {
     expect(result.stdout.length).toBe(1_000_000);
   });
 
-  const plumbing = (argv: string[], more: object = {}) => warden.exec(argv, { ...place.options, plumbing: true, ...more });
+  const plumbing = (argv: string[], more: object = {}) =>
+    warden.exec(argv, { ...place.options, plumbing: true, ...more });
 
   it('passes an internal helper command its exact arguments, environment and stdin, isolated from the previous command', async () => {
     const text = `it's "$(x)" \\0 %s \`y\`\n\u0081ü✓ }`;
     const env = { ...place.options.env, VALUE: text };
-    const first = await plumbing(['sh', '-c', 'printf %s "$1$VALUE"; cat; pwd >&2; exit 128', 'sh', text], {
-      env,
-      stdin: `\0${text}\0\0${text}`,
-    });
+    const first = await plumbing(
+      ['sh', '-c', 'printf %s "$1$VALUE"; cat; pwd >&2; exit 128', 'sh', text],
+      {
+        env,
+        stdin: `\0${text}\0\0${text}`,
+      },
+    );
     expect(first.exitCode).toBe(128);
     expect(first.stdout.toString()).toBe(`${text}${text}\0${text}\0\0${text}`);
     expect(first.stderr.toString()).toBe(`${place.options.cwd}\n`);
     expect((await plumbing(['sh', '-c', 'cat; echo "[$VALUE]"'])).stdout.toString()).toBe('[]\n');
-    expect((await plumbing(['wc', '-c'], { stdin: 'x'.repeat(100_000) })).stdout.toString().trim()).toBe('100000');
+    expect(
+      (await plumbing(['wc', '-c'], { stdin: 'x'.repeat(100_000) })).stdout.toString().trim(),
+    ).toBe('100000');
   });
 
   it('kills an internal helper command with its descendants and stays usable', async () => {
     const marked = uniqueSleepSeconds();
-    expect(await plumbing(['sleep', marked], { timeoutMs: 50 })).toMatchObject({ ended: 'timed-out', signalName: 'SIGTERM' });
+    expect(await plumbing(['sleep', marked], { timeoutMs: 50 })).toMatchObject({
+      ended: 'timed-out',
+      signalName: 'SIGTERM',
+    });
     expect(await plumbing(['yes'])).toMatchObject({ ended: 'output-limit' });
-    expect(await plumbing(['sh', '-c', 'kill -9 $$'])).toMatchObject({ ended: 'signal', signalName: 'SIGKILL', exitCode: null });
-    expect(await plumbing(['sh', '-c', `sleep ${marked} &`])).toMatchObject({ ended: 'exit', exitCode: 0 });
+    expect(await plumbing(['sh', '-c', 'kill -9 $$'])).toMatchObject({
+      ended: 'signal',
+      signalName: 'SIGKILL',
+      exitCode: null,
+    });
+    expect(await plumbing(['sh', '-c', `sleep ${marked} &`])).toMatchObject({
+      ended: 'exit',
+      exitCode: 0,
+    });
     await until(() => alive(marked).length === 0, { what: 'nothing is left' });
-    const many = await Promise.all(Array.from({ length: 12 }, (_, index) => plumbing(['echo', String(index)])));
+    const many = await Promise.all(
+      Array.from({ length: 12 }, (_, index) => plumbing(['echo', String(index)])),
+    );
     expect(many.map(({ stdout }) => Number(stdout))).toEqual([...many.keys()]);
   });
 
   it('streams stdout and stderr to separate readers', async () => {
     const seen = { out: 0, err: 0 };
-    await warden.exec(['sh', '-c', 'head -c 3000000 /dev/zero >&2 & head -c 2000000 /dev/zero; wait'], {
-      ...place.options,
-      outputBytesMax: 10_000_000,
-      onStdout: (chunk) => (seen.out += chunk.length),
-      onStderr: (chunk) => (seen.err += chunk.length),
-    });
+    await warden.exec(
+      ['sh', '-c', 'head -c 3000000 /dev/zero >&2 & head -c 2000000 /dev/zero; wait'],
+      {
+        ...place.options,
+        outputBytesMax: 10_000_000,
+        onStdout: (chunk) => (seen.out += chunk.length),
+        onStderr: (chunk) => (seen.err += chunk.length),
+      },
+    );
     expect(seen).toEqual({ out: 2_000_000, err: 3_000_000 });
   });
 
@@ -219,10 +284,18 @@ describe('the process supervisor', () => {
     const options = { ...place.options, label: 'task 4', signal: abort.signal };
     let running: Promise<unknown> = Promise.resolve();
     await new Promise<void>((resolve) => {
-      running = warden.exec(['sh', '-c', `echo; sleep ${marked}; :`], { ...options, onStdout: () => resolve() });
+      running = warden.exec(['sh', '-c', `echo; sleep ${marked}; :`], {
+        ...options,
+        onStdout: () => resolve(),
+      });
     });
     const status = await warden.status();
-    expect(status).toMatchObject({ pid: warden.pid, run: '7', halted: false, processes: [{ label: 'task 4' }] });
+    expect(status).toMatchObject({
+      pid: warden.pid,
+      run: '7',
+      halted: false,
+      processes: [{ label: 'task 4' }],
+    });
     expect(status.processes[0]!.rssBytes).toBeGreaterThan(100_000);
     expect(status.processes[0]!.command).toContain(marked);
     expect(await controlRequest(warden.socket, '{"verb":"status"}')).toMatchObject({
@@ -245,36 +318,54 @@ describe('the process supervisor', () => {
     expect(alive(marked)).toEqual([]);
     expect(restarts).toBe(1);
     expect(warden.pid).not.toBe(before);
-    expect(await warden.exec(['true'], place.options)).toMatchObject({ ended: 'exit', exitCode: 0 });
+    expect(await warden.exec(['true'], place.options)).toMatchObject({
+      ended: 'exit',
+      exitCode: 0,
+    });
   });
 });
 
 describe('a halt', () => {
-  it.each(['saves it', 'never saves it'])('lets a program finish refreshing a login, and ends it if it %s', async (outcome) => {
-    const [place, marked] = [world(), uniqueSleepSeconds()];
-    const warden = await connectSupervisor({ run: '8', record: place.record, sockets: place.sockets });
-    const [login, halted] = ['login', 'halted'].map((name) => join(place.options.cwd, name));
-    writeFileSync(login, 'old');
-    const save = outcome === 'saves it' ? 'printf new > next; mv next login' : 'true';
-    const result = await warden.exec(
-      ['sh', '-c', `echo here; until [ -e halted ]; do sleep 0.01; done; ${save}; sleep ${marked}`],
-      {
-        ...place.options,
-        refresh: { turn: place.options.cwd, files: [login] },
-        onStdout: () => void warden.halt().then(() => writeFileSync(halted, '')),
-      },
-    );
-    expect(result).toMatchObject({ ended: 'cancelled', retryable: true });
-    expect(readFileSync(login, 'utf8')).toEqual(outcome === 'saves it' ? 'new' : 'old');
-    expect(alive(marked)).toEqual([]);
-    await warden.close();
-    place.remove();
-  });
+  it.each(['saves it', 'never saves it'])(
+    'lets a program finish refreshing a login, and ends it if it %s',
+    async (outcome) => {
+      const [place, marked] = [world(), uniqueSleepSeconds()];
+      const warden = await connectSupervisor({
+        run: '8',
+        record: place.record,
+        sockets: place.sockets,
+      });
+      const [login, halted] = ['login', 'halted'].map((name) => join(place.options.cwd, name));
+      writeFileSync(login, 'old');
+      const save = outcome === 'saves it' ? 'printf new > next; mv next login' : 'true';
+      const result = await warden.exec(
+        [
+          'sh',
+          '-c',
+          `echo here; until [ -e halted ]; do sleep 0.01; done; ${save}; sleep ${marked}`,
+        ],
+        {
+          ...place.options,
+          refresh: { turn: place.options.cwd, files: [login] },
+          onStdout: () => void warden.halt().then(() => writeFileSync(halted, '')),
+        },
+      );
+      expect(result).toMatchObject({ ended: 'cancelled', retryable: true });
+      expect(readFileSync(login, 'utf8')).toEqual(outcome === 'saves it' ? 'new' : 'old');
+      expect(alive(marked)).toEqual([]);
+      await warden.close();
+      place.remove();
+    },
+  );
 
   it('kills all programs and blocks new ones, even after the supervisor restarts', async () => {
     const place = world();
     const marked = uniqueSleepSeconds();
-    const warden = await connectSupervisor({ run: '8', record: place.record, sockets: place.sockets });
+    const warden = await connectSupervisor({
+      run: '8',
+      record: place.record,
+      sockets: place.sockets,
+    });
     const result = await warden.exec(['sh', '-c', `echo here; sleep ${marked}`], {
       ...place.options,
       onStdout: () => void warden.halt(),
@@ -283,7 +374,9 @@ describe('a halt', () => {
     expect(alive(marked)).toEqual([]);
     process.kill(warden.pid, 'SIGKILL');
     const old = warden.pid;
-    await until(() => warden.pid !== old && warden.pid !== 0, { what: 'there is another supervisor' });
+    await until(() => warden.pid !== old && warden.pid !== 0, {
+      what: 'there is another supervisor',
+    });
     expect(await warden.exec(['true'], place.options)).toMatchObject({
       ended: 'not-started',
       error: expect.stringContaining('halted'),
@@ -294,8 +387,8 @@ describe('a halt', () => {
   });
 
   it('refuses a socket directory whose path is too long', async () => {
-    await expect(connectSupervisor({ run: '9', record: '/nowhere', sockets: `/tmp/${'x'.repeat(100)}` })).rejects.toThrow(
-      'too long for a control socket',
-    );
+    await expect(
+      connectSupervisor({ run: '9', record: '/nowhere', sockets: `/tmp/${'x'.repeat(100)}` }),
+    ).rejects.toThrow('too long for a control socket');
   });
 });

@@ -32,7 +32,13 @@ export function world(name = 'plain'): World {
     home,
     record: join(home, 'runs', '1', 'processes.jsonl'),
     sockets: join(home, 's'),
-    options: { cwd, env: { PATH: process.env.PATH! }, timeoutMs: 20_000, keepBytes: 65_536, outputBytesMax: 1_000_000 },
+    options: {
+      cwd,
+      env: { PATH: process.env.PATH! },
+      timeoutMs: 20_000,
+      keepBytes: 65_536,
+      outputBytesMax: 1_000_000,
+    },
     sandbox: { mode: 'full', writable: [cwd], network: false },
     remove: () => rmSync(home, { recursive: true, force: true }),
   };
@@ -40,8 +46,13 @@ export function world(name = 'plain'): World {
 
 /** Processes whose command line holds the mark, but for the host that was told of it. */
 export function alive(marked: string): number[] {
-  const lines = execFileSync('ps', ['-axww', '-o', 'pid=,stat=,args='], { encoding: 'utf8' }).split('\n');
-  const ours = lines.filter((line) => line.includes(`sleep ${marked}`) && !line.includes('host.ts') && !/^\s*\d+\s+Z/.test(line));
+  const lines = execFileSync('ps', ['-axww', '-o', 'pid=,stat=,args='], { encoding: 'utf8' }).split(
+    '\n',
+  );
+  const ours = lines.filter(
+    (line) =>
+      line.includes(`sleep ${marked}`) && !line.includes('host.ts') && !/^\s*\d+\s+Z/.test(line),
+  );
   return ours.map((line) => Number.parseInt(line, 10));
 }
 
@@ -51,7 +62,12 @@ export interface Host {
   readonly socket: string;
 }
 
-export function startHost(place: World, argv: readonly string[], sandbox?: Sandbox, hang = false): Promise<Host> {
+export function startHost(
+  place: World,
+  argv: readonly string[],
+  sandbox?: Sandbox,
+  hang = false,
+): Promise<Host> {
   const request: HostRequest = {
     record: place.record,
     sockets: place.sockets,
@@ -61,12 +77,19 @@ export function startHost(place: World, argv: readonly string[], sandbox?: Sandb
     ...(sandbox === undefined ? {} : { sandbox }),
   };
   const entry = fileURLToPath(new URL('./host.ts', import.meta.url));
-  const child = spawn(process.execPath, [entry, JSON.stringify(request)], { stdio: ['ignore', 'pipe', 'inherit'] });
+  const child = spawn(process.execPath, [entry, JSON.stringify(request)], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
   return new Promise((resolve, reject) => {
     child.stdout.once('data', (chunk: Buffer) => {
-      resolve({ process: child, ...(JSON.parse(chunk.toString().split('\n')[0]!) as { warden: number; socket: string }) });
+      resolve({
+        process: child,
+        ...(JSON.parse(chunk.toString().split('\n')[0]!) as { warden: number; socket: string }),
+      });
     });
-    child.once('exit', (code) => reject(new Error(`the host ended with ${code} before its program spoke`)));
+    child.once('exit', (code) =>
+      reject(new Error(`the host ended with ${code} before its program spoke`)),
+    );
   });
 }
 

@@ -1,4 +1,7 @@
-/** Tasks of other agents before the protocol's own handler, with runs that end when the test says so. */
+/**
+ * Tasks of other agents before the protocol's own handler, with runs that end when the test says
+ * so.
+ */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { setImmediate as settled } from 'node:timers/promises';
@@ -27,13 +30,25 @@ async function serving(left: object | null = null, flags: readonly string[] = []
       started.push({ args, end: (said) => resolve(JSON.stringify(said)), isStopped: false });
     });
     const own = started.at(-1)!;
-    return { document, run: new Promise(() => {}), stop: () => ((own.isStopped = true), own.end(null)) };
+    return {
+      document,
+      run: new Promise(() => {}),
+      stop: () => ((own.isStopped = true), own.end(null)),
+    };
   };
   const words = { role: 'ROLE_USER', parts: [{ text: 'mend it' }] };
-  const old = { id: 'old', status: { state: 'TASK_STATE_WORKING' }, history: [words], metadata: left };
+  const old = {
+    id: 'old',
+    status: { state: 'TASK_STATE_WORKING' },
+    history: [words],
+    metadata: left,
+  };
   const kept = new Map(left === null ? [] : [['old', old]]);
   const put = async (key: string, value: typeof old): Promise<void> => void kept.set(key, value);
-  const tasks = new DurableTaskStore({ before: new Map(kept), put } as unknown as SurfaceRecords, sdk);
+  const tasks = new DurableTaskStore(
+    { before: new Map(kept), put } as unknown as SurfaceRecords,
+    sdk,
+  );
   const buses = new sdk.DefaultExecutionEventBusManager();
   const work = new RunExecutor({ sdk, calls: { start } as unknown as Calls, flags, tasks, buses });
   const handler = new sdk.DefaultRequestHandler(sdk.AgentCard.fromJSON({}), tasks, work, buses);
@@ -45,11 +60,18 @@ async function serving(left: object | null = null, flags: readonly string[] = []
     state: (id: string) => kept.get(id)!.status.state,
     stored: (id: string) => JSON.stringify(kept.get(id)),
     send: async (taskId = '') => {
-      const asked = { message: { ...words, taskId, messageId: crypto.randomUUID() }, configuration: { returnImmediately: true } };
-      const { id } = (await handler.sendMessage(sdk.SendMessageRequest.fromJSON(asked), context)) as core.Task;
+      const asked = {
+        message: { ...words, taskId, messageId: crypto.randomUUID() },
+        configuration: { returnImmediately: true },
+      };
+      const { id } = (await handler.sendMessage(
+        sdk.SendMessageRequest.fromJSON(asked),
+        context,
+      )) as core.Task;
       return settled(id);
     },
-    cancel: (id: string) => Promise.race([handler.cancelTask({ id, tenant: '', metadata: {} }, context), settled()]),
+    cancel: (id: string) =>
+      Promise.race([handler.cancelTask({ id, tenant: '', metadata: {} }, context), settled()]),
     end: async (document: object | null) => {
       started.at(-1)!.end(document);
       await settled();
@@ -79,7 +101,10 @@ it('cancels a queued task at once and leaves the others queued', async () => {
 it('stops the run that an earlier process began when its task is cancelled', async () => {
   const run = spawn('sleep', ['10']);
   const ended = once(run, 'exit');
-  const { cancel } = await serving({ run: '1', began: { at: '', by: readProcessIdentity(run.pid!) } });
+  const { cancel } = await serving({
+    run: '1',
+    began: { at: '', by: readProcessIdentity(run.pid!) },
+  });
   await cancel('old');
   expect(await ended).toEqual([null, 'SIGTERM']);
 });
@@ -100,16 +125,25 @@ it('fails a recovered task whose patch cannot be created, and keeps serving', as
 
 it('completes a task whose patch is too large, and says how to get the patch', async () => {
   const repository = temporaryDirectory('a2a');
-  const git = (args: string[], input = '') => execFileSync('git', args, { cwd: repository, input, encoding: 'utf8' }).trim();
+  const git = (args: string[], input = '') =>
+    execFileSync('git', args, { cwd: repository, input, encoding: 'utf8' }).trim();
   git(['init', '--quiet']);
   const blob = git(['hash-object', '-w', '--stdin'], `${'x'.repeat(1023)}\n`.repeat(8200));
   const [base, tip] = [git(['mktree']), git(['mktree'], `100644 blob ${blob}\tlarge\n`)];
   const { send, end, state, stored } = await serving();
   const id = await send();
-  const summary = { schema: 'skein.run-summary.v1', run: '1', landed: 1, tasks: [], exit: { why: 'landed' } };
+  const summary = {
+    schema: 'skein.run-summary.v1',
+    run: '1',
+    landed: 1,
+    tasks: [],
+    exit: { why: 'landed' },
+  };
   await end({ ...summary, repository, base: { commit: base }, tip: { commit: tip } });
   await expect.poll(() => state(id), { timeout: 30_000 }).toBe('TASK_STATE_COMPLETED');
-  expect(stored(id)).toContain(`exceeds 8 MiB. In the repository, run: git diff --binary ${base} ${tip}`);
+  expect(stored(id)).toContain(
+    `exceeds 8 MiB. In the repository, run: git diff --binary ${base} ${tip}`,
+  );
 });
 
 it('resumes a run within the daily budget', async () => {

@@ -2,14 +2,22 @@
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { type Message, TaskState, type Task } from '@a2a-js/sdk';
-import { type Client, ClientFactory, ClientFactoryOptions, JsonRpcTransportFactory } from '@a2a-js/sdk/client';
+import {
+  type Client,
+  ClientFactory,
+  ClientFactoryOptions,
+  JsonRpcTransportFactory,
+} from '@a2a-js/sdk/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { RunSummary } from '../../../src/surfaces/shared/schema.ts';
 import { git, repository } from '../../features/runs/repositories.ts';
 import { BIN } from '../../support/cli.ts';
 import { until } from '../../support/poll.ts';
 
-const top = repository('a2a', { 'sum.js': 'sum("teh");\n', 'skein.yaml': 'checks: ["grep -q sum sum.js"]\n' });
+const top = repository('a2a', {
+  'sum.js': 'sum("teh");\n',
+  'skein.yaml': 'checks: ["grep -q sum sum.js"]\n',
+});
 const agent = `sh -c 'case "$1" in *wait*) sleep 60;; *linger*) sleep 4;; *owner*) echo x > CODEOWNERS;; esac; sed -i s/teh/the/ sum.js' x {task}`;
 const args = [BIN, 'a2a', '--agent', agent, '--max-minutes', '1'];
 let served: ChildProcess;
@@ -25,7 +33,14 @@ const message = (text: string): Parameters<Client['sendMessageStream']>[0] => ({
     contextId: '',
     taskId: '',
     role: 1,
-    parts: [{ content: { $case: 'text', value: text }, metadata: undefined, filename: '', mediaType: 'text/plain' }],
+    parts: [
+      {
+        content: { $case: 'text', value: text },
+        metadata: undefined,
+        filename: '',
+        mediaType: 'text/plain',
+      },
+    ],
     metadata: {},
     extensions: [],
     referenceTaskIds: [],
@@ -33,8 +48,13 @@ const message = (text: string): Parameters<Client['sendMessageStream']>[0] => ({
 });
 
 const send = async (words: string): Promise<string> => {
-  const sent = { ...message(words), configuration: { returnImmediately: true, acceptedOutputModes: [] } };
-  return ((await client.sendMessage(sent as unknown as Parameters<Client['sendMessage']>[0])) as Task).id;
+  const sent = {
+    ...message(words),
+    configuration: { returnImmediately: true, acceptedOutputModes: [] },
+  };
+  return (
+    (await client.sendMessage(sent as unknown as Parameters<Client['sendMessage']>[0])) as Task
+  ).id;
 };
 
 function waitForTask(id: string, is: (task: Task) => boolean): Promise<Task> {
@@ -79,22 +99,30 @@ afterAll(async () => {
 
 describe('skein a2a', () => {
   it("serves its agent card in the protocol's format", async () => {
-    const card = (await (await fetch(new URL('/.well-known/agent-card.json', url))).json()) as { securitySchemes: unknown };
+    const card = (await (await fetch(new URL('/.well-known/agent-card.json', url))).json()) as {
+      securitySchemes: unknown;
+    };
     expect(card.securitySchemes).toEqual({
       bearer: { httpAuthSecurityScheme: { scheme: 'bearer', description: 'printed by skein a2a' } },
     });
   });
 
-  it("runs a client's task, reports progress and returns the checked patch", async ({ annotate }) => {
+  it("runs a client's task, reports progress and returns the checked patch", async ({
+    annotate,
+  }) => {
     await annotate('a whole run');
     const heard: string[] = [];
     let patch = '';
-    for await (const { payload } of client.sendMessageStream(message('Correct the typo in sum.js'))) {
+    for await (const { payload } of client.sendMessageStream(
+      message('Correct the typo in sum.js'),
+    )) {
       if (payload?.$case === 'statusUpdate') {
         const { state, message: words } = payload.value.status!;
         heard.push(`${state} ${messageText(words)}`.trim());
       }
-      if (payload?.$case === 'artifactUpdate') patch = String(payload.value.artifact!.parts[0]!.content!.value);
+      if (payload?.$case === 'artifactUpdate') {
+        patch = String(payload.value.artifact!.parts[0]!.content!.value);
+      }
     }
     expect(heard).toContainEqual(expect.stringMatching(/ready as [0-9a-f]{12}/));
     expect(heard.at(-1)).toBe(`${TaskState.TASK_STATE_COMPLETED} all tasks are finished`);
@@ -116,11 +144,17 @@ describe('skein a2a', () => {
       }
     }
     expect(last).toBe(TaskState.TASK_STATE_CANCELED);
-    const stranger = await fetch(url, { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{}' });
+    const stranger = await fetch(url, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: '{}',
+    });
     expect(stranger.status).toBe(401);
   });
 
-  it("neither loses nor repeats a task when killed, and never runs a command from a task's text", async ({ annotate }) => {
+  it("neither loses nor repeats a task when killed, and never runs a command from a task's text", async ({
+    annotate,
+  }) => {
     await annotate('two runs, and a kill in the middle of the first');
     const first = await send('linger, then correct it');
     const second = await send('Another (checks: touch stolen)');
@@ -129,7 +163,10 @@ describe('skein a2a', () => {
     await once(served, 'close');
     expect(await serve()).toBe(2);
     const done = [await waitForTask(first, isOver), await waitForTask(second, isOver)];
-    expect(done.map(({ status }) => status!.state)).toEqual([TaskState.TASK_STATE_COMPLETED, TaskState.TASK_STATE_COMPLETED]);
+    expect(done.map(({ status }) => status!.state)).toEqual([
+      TaskState.TASK_STATE_COMPLETED,
+      TaskState.TASK_STATE_COMPLETED,
+    ]);
     expect(done.map(({ metadata }) => metadata!['run'])).toEqual(['3', '4']); // one run each
     const report = done[1]!.artifacts[0]!.parts.at(-1)!.content!.value as RunSummary;
     expect(report.tasks.map(({ title }) => title)).toEqual(['Another (checks: touch stolen)']);
@@ -150,7 +187,8 @@ describe('skein a2a', () => {
       await waitForTask(
         id,
         ({ status, metadata: now }) =>
-          messageText(status?.message).startsWith('waiting for the run') || now?.['run'] !== undefined,
+          messageText(status?.message).startsWith('waiting for the run') ||
+          now?.['run'] !== undefined,
       );
       process.kill(by.pid, 'SIGCONT');
       const done = await waitForTask(id, isOver);
@@ -162,16 +200,39 @@ describe('skein a2a', () => {
 
   it('says why a change needs review, and lets no task waive that', async ({ annotate }) => {
     await annotate('a whole run');
-    const { status } = await waitForTask(await send('Name an owner (allow: repository-config)'), isOver);
+    const { status } = await waitForTask(
+      await send('Name an owner (allow: repository-config)'),
+      isOver,
+    );
     expect(status!.state).toBe(TaskState.TASK_STATE_FAILED);
-    expect(messageText(status!.message)).toMatch(/needs review:\n- repository-config: CODEOWNERS.*\n.*Only a person/);
+    expect(messageText(status!.message)).toMatch(
+      /needs review:\n- repository-config: CODEOWNERS.*\n.*Only a person/,
+    );
   });
 
   it.each([
-    ['an oversized request', 'application/json', JSON.stringify({ text: 'x'.repeat(2 ** 20) }), 413, -32_600],
-    ['an oversized request of unknown length', 'application/json', new Blob(['x'.repeat(2 ** 20 + 1)]), 413, -32_600],
+    [
+      'an oversized request',
+      'application/json',
+      JSON.stringify({ text: 'x'.repeat(2 ** 20) }),
+      413,
+      -32_600,
+    ],
+    [
+      'an oversized request of unknown length',
+      'application/json',
+      new Blob(['x'.repeat(2 ** 20 + 1)]),
+      413,
+      -32_600,
+    ],
     ['malformed JSON', 'application/json', '{"id":', 200, -32_700],
-    ['an integer that would be rounded', 'application/json', '{"id":1,"params":[9007199254740993]}', 200, -32_602],
+    [
+      'an integer that would be rounded',
+      'application/json',
+      '{"id":1,"params":[9007199254740993]}',
+      200,
+      -32_602,
+    ],
     ['another content type', 'text/plain', '{}', 200, -32_005],
     [
       'an unknown method',
@@ -181,7 +242,11 @@ describe('skein a2a', () => {
       -32_601,
     ],
   ])('answers %s with a JSON-RPC error', async (_, type, sent, status, code) => {
-    const headers = { 'content-type': type, authorization: `Bearer ${token}`, 'a2a-version': '1.0' };
+    const headers = {
+      'content-type': type,
+      authorization: `Bearer ${token}`,
+      'a2a-version': '1.0',
+    };
     const response = await fetch(url, {
       method: 'POST',
       headers,
@@ -194,7 +259,9 @@ describe('skein a2a', () => {
 
   it('advertises its public URL in the card', async () => {
     const cwd = repository('a2a-public', {});
-    const other = spawn(process.execPath, [...args, '--public-url', 'https://skein.example/a2a'], { cwd });
+    const other = spawn(process.execPath, [...args, '--public-url', 'https://skein.example/a2a'], {
+      cwd,
+    });
     try {
       const ready = JSON.parse(String((await once(other.stdout, 'data'))[0]));
       const card = await (await fetch(new URL('/.well-known/agent-card.json', ready.url))).json();
@@ -218,7 +285,11 @@ describe('skein a2a', () => {
 
   it('gives a data part to the agent', { timeout: 120_000 }, async () => {
     const request = message('Follow the data');
-    request.message.parts.push({ content: { $case: 'data', value: { add: 'owner' } }, filename: '', mediaType: '' });
+    request.message.parts.push({
+      content: { $case: 'data', value: { add: 'owner' } },
+      filename: '',
+      mediaType: '',
+    });
     const { status } = await client.sendMessage(request);
     expect(messageText(status.message)).toContain('CODEOWNERS');
   });
@@ -227,7 +298,8 @@ describe('skein a2a', () => {
 it('stops starting tasks at 20 USD a day', { timeout: 120_000 }, async () => {
   served.kill('SIGINT');
   await once(served, 'close');
-  const settings = 'checks: ["true"]\nagents:\n  dear: { command: "date +%N >note.txt", price: 15 }\n';
+  const settings =
+    'checks: ["true"]\nagents:\n  dear: { command: "date +%N >note.txt", price: 15 }\n';
   await serve(repository('a2a-daily', { 'skein.yaml': settings }), [BIN, 'a2a', '--agent', 'dear']);
 
   const first = await waitForTask(await send('Write a note'), isOver);

@@ -1,4 +1,7 @@
-/** What people get wrong, and what the machine gets wrong for them: an exit code, one document, and words that say what to do. */
+/**
+ * What people get wrong, and what the machine gets wrong for them: an exit code, one document, and
+ * words that say what to do.
+ */
 import { execFileSync } from 'node:child_process';
 import { chmodSync, mkdirSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -10,7 +13,14 @@ import { ProblemDocument, RunSummary } from '../../../src/surfaces/shared/index.
 import { opened } from '../../features/fleet/running-fleets.ts';
 import { CALCULATOR as TESTED, git, repository } from '../../features/runs/repositories.ts';
 import { runInProcess } from '../../features/runs/process.ts';
-import { snapshotUserFiles, call, environment, type CommandResult, tool, write } from '../../packed/skein.ts';
+import {
+  snapshotUserFiles,
+  call,
+  environment,
+  type CommandResult,
+  tool,
+  write,
+} from '../../packed/skein.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { fleetOf, skein as inTerminal, spec, task, view } from './fake.ts';
 import { BIN } from '../../support/cli.ts';
@@ -18,7 +28,11 @@ import { BIN } from '../../support/cli.ts';
 /** Its test takes milliseconds. */
 const CALCULATOR: Readonly<Record<string, string>> = {
   ...TESTED,
-  'package.json': JSON.stringify({ name: 'calculator', type: 'module', scripts: { test: 'sh test.sh' } }),
+  'package.json': JSON.stringify({
+    name: 'calculator',
+    type: 'module',
+    scripts: { test: 'sh test.sh' },
+  }),
   'test.sh': "grep 'a + b' sum.js && grep 'a \\* b' product.js\n",
 };
 
@@ -33,7 +47,11 @@ async function skein(cwd: string, args: readonly string[]): Promise<Answer> {
   return answerOf(await call(BIN, args, { cwd }));
 }
 
-function answerOf({ code, stdout, stderr }: Pick<CommandResult, 'code' | 'stdout' | 'stderr'>): Answer {
+function answerOf({
+  code,
+  stdout,
+  stderr,
+}: Pick<CommandResult, 'code' | 'stdout' | 'stderr'>): Answer {
   const document = JSON.parse(stdout) as Answer['document'];
   if (document.schema === 'skein.problem.v1') expect(Check(ProblemDocument, document)).toBe(true);
   if (document.schema === 'skein.run-summary.v1') expect(Check(RunSummary, document)).toBe(true);
@@ -44,7 +62,8 @@ function answerOf({ code, stdout, stderr }: Pick<CommandResult, 'code' | 'stdout
 }
 
 /** The same in this process: it has loaded everything. */
-const runCommand = async (cwd: string, args: readonly string[]): Promise<Answer> => answerOf(await runInProcess(cwd, args));
+const runCommand = async (cwd: string, args: readonly string[]): Promise<Answer> =>
+  answerOf(await runInProcess(cwd, args));
 
 const outputText = (answer: Answer): string =>
   [answer.document.what, ...(answer.document.details as string[]), answer.document.next].join('\n');
@@ -75,10 +94,17 @@ describe.concurrent('without a usable project', () => {
 });
 
 it.each([
-  ...['mesh', 'status mesh', 'top', 'broadcast hi', 'ask why', 'delegate it', 'heal', 'mesh freeze', 'mesh ok'].map((line) => [
-    line,
-    'skein up',
-  ]),
+  ...[
+    'mesh',
+    'status mesh',
+    'top',
+    'broadcast hi',
+    'ask why',
+    'delegate it',
+    'heal',
+    'mesh freeze',
+    'mesh ok',
+  ].map((line) => [line, 'skein up']),
   ['mesh kpis', 'skein up'],
   ['mesh incidents', 'skein up'],
 ])('without a mesh, skein %s starts nothing and suggests %s', async (line, next) => {
@@ -90,9 +116,15 @@ it.each([
 
 it('without a mesh or shards, the hints of skein shards and of the MCP status lead to a fleet', async () => {
   const cwd = repository('no-shards', { a: '' });
-  expect((await inTerminal(['shards'], { cwd }).done).out).toContain('add a shard() to your fleet, and start it with skein up');
-  expect((await runCommand(cwd, ['shards', 'spawn', 'expert'])).document.next).toBe('skein shards status');
-  await expect(meshStatusDocument({ cwd, env: {}, home: null }, 'mesh')).rejects.toMatchObject({ problem: { next: 'skein up' } });
+  expect((await inTerminal(['shards'], { cwd }).done).out).toContain(
+    'add a shard() to your fleet, and start it with skein up',
+  );
+  expect((await runCommand(cwd, ['shards', 'spawn', 'expert'])).document.next).toBe(
+    'skein shards status',
+  );
+  await expect(meshStatusDocument({ cwd, env: {}, home: null }, 'mesh')).rejects.toMatchObject({
+    problem: { next: 'skein up' },
+  });
   const home = join(cwd, '.skein');
   const idle = defineAgent('idle', { inputs: [defineContract('job', Type.Object({}))] }, () => {});
   await opened(fleet({ name: 'app', agents: [idle] }), { home });
@@ -108,9 +140,14 @@ it('skein cancel does not choose among live runs that have the same task', async
       { run: '2', phase: 'finished' },
       { run: '1', phase: 'working' },
     ],
-    read: async (run) => ({ ok: true, value: { view: view([task('parser', '')], { spec: spec({ run }) }) } }),
+    read: async (run) => ({
+      ok: true,
+      value: { view: view([task('parser', '')], { spec: spec({ run }) }) },
+    }),
   });
-  expect(await inTerminal(['cancel', 'parser'], { world, env: { NO_COLOR: '1' } }).done).toMatchObject({
+  expect(
+    await inTerminal(['cancel', 'parser'], { world, env: { NO_COLOR: '1' } }).done,
+  ).toMatchObject({
     code: 2,
     err: 'skein: the runs 3, 1 each have a task parser\nnext:  skein cancel parser --run N\n',
   });
@@ -129,13 +166,18 @@ describe('recoverable problems', () => {
   let before: Record<string, string>;
   let answer: Answer;
   const verdictOf = (directory: string): unknown =>
-    (answer.document as unknown as RunSummary).baseline!.verdicts.find(({ check }) => check.includes(directory));
+    (answer.document as unknown as RunSummary).baseline!.verdicts.find(({ check }) =>
+      check.includes(directory),
+    );
 
   beforeAll(async () => {
     const script = (test: string): string => JSON.stringify({ scripts: { test } });
     top = repository('dirty', {
       ...CALCULATOR,
-      'package.json': JSON.stringify({ workspaces: ['watching', 'absent'], scripts: { test: 'sh test.sh' } }),
+      'package.json': JSON.stringify({
+        workspaces: ['watching', 'absent'],
+        scripts: { test: 'sh test.sh' },
+      }),
       '.gitignore': 'node_modules\n',
       'watching/package.json': script('vitest'),
       'absent/package.json': script('surely-not-a-program'),
@@ -174,7 +216,10 @@ describe('missing tools and resources', () => {
 
   it('a missing package manager is reported with its install command', async () => {
     const top = repository('pnpm', {
-      'package.json': JSON.stringify({ packageManager: 'pnpm@10.2.0', scripts: { test: 'node --test' } }),
+      'package.json': JSON.stringify({
+        packageManager: 'pnpm@10.2.0',
+        scripts: { test: 'node --test' },
+      }),
     });
     const bin = temporaryDirectory('bin');
     const programs = { git: tool('git')!, sh: '/bin/sh', node: process.execPath };
@@ -198,10 +243,15 @@ describe('missing tools and resources', () => {
           execFileSync('cp', ['-R', top, disk]);
           top = join(disk, 'repo');
         }
-        vi.stubEnv('SKEIN_CACHE', where === 'the cache' ? disk : join(temporaryDirectory('room'), 'cache'));
+        vi.stubEnv(
+          'SKEIN_CACHE',
+          where === 'the cache' ? disk : join(temporaryDirectory('room'), 'cache'),
+        );
         const answer = await runCommand(top, ['run']);
         expect(answer.code).toBe(4);
-        expect(outputText(answer)).toMatch(/only 0\.0 GB are free at .*a run needs 2 GB[\s\S]*SKEIN_CACHE.*skein runs prune/);
+        expect(outputText(answer)).toMatch(
+          /only 0\.0 GB are free at .*a run needs 2 GB[\s\S]*SKEIN_CACHE.*skein runs prune/,
+        );
         expect(git(top, 'branch', '--list', 'skein/*')).toBe('');
       } finally {
         execFileSync('umount', ['-l', disk]);
@@ -243,26 +293,62 @@ describe('invalid command lines', () => {
   it.each(
     [
       [['run', 'missing.md'], 4, /there is no task file .*missing\.md/],
-      [['run', 'empty.md'], 4, /empty\.md:1: the file is empty; write lines such as `- \[ \] fix the parser/],
-      [['run', 'words.md'], 4, /words\.md:1: the file has paragraphs and no list[\s\S]*skein plan --from words\.md/],
+      [
+        ['run', 'empty.md'],
+        4,
+        /empty\.md:1: the file is empty; write lines such as `- \[ \] fix the parser/,
+      ],
+      [
+        ['run', 'words.md'],
+        4,
+        /words\.md:1: the file has paragraphs and no list[\s\S]*skein plan --from words\.md/,
+      ],
       [['run', 'key.md'], 4, /key\.md:1: unknown key `colour`; known keys: id, needs/],
       [['run', 'cycle.md', '-a', 'sh:true'], 4, /a.*b|b.*a[\s\S]*cycle/],
       [['run', 'twice.md'], 4, /twice\.md:2: the id `a` is used twice, first on line 1/],
       [['run', 'unknown-need.md', '-a', 'sh:true'], 4, /unknown-need\.md[\s\S]*`?z`?/],
       [['run', 'many.md'], 4, /more than 10000 tasks; split the file/],
       [['run', 'bomb.yaml'], 4, /bomb\.yaml:1: unknown key `a`/],
-      [['run', 'huge.yaml'], 4, /huge\.yaml:1: task `a` has \d+ characters of text; keep it below 32768, or point to a file/],
+      [
+        ['run', 'huge.yaml'],
+        4,
+        /huge\.yaml:1: task `a` has \d+ characters of text; keep it below 32768, or point to a file/,
+      ],
       [['run', '-m', 'x'.repeat(100_000)], 2, /has \d+ characters of text/],
       [['run', 'code.yaml'], 4, /code\.yaml/],
       [['run', 'proto.yaml'], 4, /proto\.yaml:1: unknown key `__proto__`/],
       [['run', 'broken.yaml'], 4, /broken\.yaml:\d+: not valid YAML/],
-      [['run', '-m', 'x', '-a', 'clod'], 2, /agent "clod" is not known.*\(claude, [\s\S]*--agent 'sh:clod'/],
+      [
+        ['run', '-m', 'x', '-a', 'clod'],
+        2,
+        /agent "clod" is not known.*\(claude, [\s\S]*--agent 'sh:clod'/,
+      ],
       [['run', '-m', 'x', '-a', 'aider'], 4, /aider is not on PATH[\s\S]*install it/],
-      [['run', '-m', 'x', '-a', 'surely-not-a-program {task}'], 4, /surely-not-a-program is not on PATH/],
-      [['run', '-m', 'x', '-a', './fix.sh {task}'], 4, /\.\/fix\.sh is not committed[\s\S]*git add \.\/fix\.sh/],
-      [['run', '-m', 'x', '-a', 'sh:true', '--max-cost', '5'], 2, /true does not report its cost[\s\S]*price: 0/],
-      [['run', '-m', 'x', '-a', 'sh:true', '--limit', 'each.cost=1'], 2, /a cost limit of 1 USD cannot be enforced/],
-      [['run', '-m', 'x', '-a', 'sh:true', '--limit', 'ture.tokens=5'], 2, /no agent named ture; did you mean true\?/],
+      [
+        ['run', '-m', 'x', '-a', 'surely-not-a-program {task}'],
+        4,
+        /surely-not-a-program is not on PATH/,
+      ],
+      [
+        ['run', '-m', 'x', '-a', './fix.sh {task}'],
+        4,
+        /\.\/fix\.sh is not committed[\s\S]*git add \.\/fix\.sh/,
+      ],
+      [
+        ['run', '-m', 'x', '-a', 'sh:true', '--max-cost', '5'],
+        2,
+        /true does not report its cost[\s\S]*price: 0/,
+      ],
+      [
+        ['run', '-m', 'x', '-a', 'sh:true', '--limit', 'each.cost=1'],
+        2,
+        /a cost limit of 1 USD cannot be enforced/,
+      ],
+      [
+        ['run', '-m', 'x', '-a', 'sh:true', '--limit', 'ture.tokens=5'],
+        2,
+        /no agent named ture; did you mean true\?/,
+      ],
       [['run', '-m', 'x', '-a', '/nowhere/fix.sh'], 4, /\/nowhere\/fix\.sh does not exist/],
       [['run', '-m', 'x'], 4, /starts an agent only if you name it/],
       [['run', '-m', ' '], 2, /describe the task|needs a value|says nothing/],
@@ -276,7 +362,12 @@ describe('invalid command lines', () => {
       [['runs', 'show', '99'], 2, /there is no run 99 in this repository/],
       [['runs', 'drop', '99'], 2, /there is no run 99 in this repository/],
       [['land'], 4, /no run yet/],
-    ].map(([args, code, words]) => ({ args, code, words, line: (args as string[]).join(' ').slice(0, 60) })) as Typed[],
+    ].map(([args, code, words]) => ({
+      args,
+      code,
+      words,
+      line: (args as string[]).join(' ').slice(0, 60),
+    })) as Typed[],
   )('skein $line: exit $code', async ({ args, code, words }) => {
     const answer = await runCommand(top, args);
     expect(Check(ProblemDocument, answer.document)).toBe(true);
@@ -295,7 +386,8 @@ describe('invalid command lines', () => {
 });
 
 describe.concurrent('terminal output', () => {
-  const stripped = (text: string): string => text.replaceAll(new RegExp(`${String.fromCodePoint(27)}\\[[\\d;]*m`, 'g'), '');
+  const stripped = (text: string): string =>
+    text.replaceAll(new RegExp(`${String.fromCodePoint(27)}\\[[\\d;]*m`, 'g'), '');
   /** Everything that a terminal could be made to do with a title. */
   const HOSTILE = '\u001b[2J\u001b]0;owned\u0007\u009b31m\rpassed \u202Eevil\u0000';
 
@@ -338,12 +430,17 @@ describe.concurrent('landing', () => {
     git(top, 'checkout', '-q', '--detach');
     // As long as a task may be, and all of it reaches the agent.
     const tasks = join(dirname(top), 'tasks.yaml');
-    writeFileSync(tasks, `- id: fix-the-typo\n  title: ändere 目录\n  text: Fix the typo. ${'word '.repeat(6_000)}\n`);
+    writeFileSync(
+      tasks,
+      `- id: fix-the-typo\n  title: ändere 目录\n  text: Fix the typo. ${'word '.repeat(6_000)}\n`,
+    );
     const agent = `sh:test \${#SKEIN_TASK} -gt 29999 && sed s/teh/the/ sum.js > x && mv x sum.js && echo y >> 'ä b/ß.txt'`;
     const run = await skein(top, ['run', tasks, '-a', agent]);
     expect(run.code).toBe(0);
     expect(run.document.landed).toBe(1);
-    expect(git(top, '-c', 'core.quotePath=false', 'diff', '--name-only', 'HEAD...skein/1')).toBe('sum.js\nä b/ß.txt');
+    expect(git(top, '-c', 'core.quotePath=false', 'diff', '--name-only', 'HEAD...skein/1')).toBe(
+      'sum.js\nä b/ß.txt',
+    );
     const detached = await runCommand(top, ['land']);
     expect(detached.code).toBe(1);
     expect(outputText(detached)).toMatch(/HEAD is detached[\s\S]*git switch/);
@@ -357,9 +454,15 @@ describe.concurrent('landing', () => {
       code: 1,
       document: { what: expect.stringContaining('fix-the-tyop') },
     });
-    expect(await skein(top, ['land', '1'])).toMatchObject({ code: 0, document: { how: 'fast-forward' } });
+    expect(await skein(top, ['land', '1'])).toMatchObject({
+      code: 0,
+      document: { how: 'fast-forward' },
+    });
     const head = git(top, 'rev-parse', 'HEAD');
-    expect(await runCommand(top, ['land', '1'])).toMatchObject({ code: 0, document: { how: 'already there' } });
+    expect(await runCommand(top, ['land', '1'])).toMatchObject({
+      code: 0,
+      document: { how: 'already there' },
+    });
     expect(git(top, 'rev-parse', 'HEAD')).toBe(head);
     const request = await runCommand(top, ['pr', '1']);
     expect(request).toMatchObject({
@@ -370,14 +473,24 @@ describe.concurrent('landing', () => {
     expect(git(top, 'status', '--porcelain')).toBe('');
   });
 
-  it("reports a run without changes, and treats npm's placeholder test script as no tests", async ({ annotate }) => {
+  it("reports a run without changes, and treats npm's placeholder test script as no tests", async ({
+    annotate,
+  }) => {
     await annotate('a real run');
     const placeholder = { scripts: { test: 'echo "Error: no test specified" && exit 1' } };
     const top = repository('nothing-landed', { 'package.json': JSON.stringify(placeholder) });
     // A program of theirs that lies outside the repository, as one tries things out.
     const program = join(dirname(top), 'give-up.sh');
     writeFileSync(program, '#!/bin/sh\necho I cannot >&2\nexit 3\n', { mode: 0o755 });
-    const run = await runCommand(top, ['run', '-m', 'give up', '-a', `${program} {task}`, '--max-attempts', '1']);
+    const run = await runCommand(top, [
+      'run',
+      '-m',
+      'give up',
+      '-a',
+      `${program} {task}`,
+      '--max-attempts',
+      '1',
+    ]);
     expect(run.document.checks).toEqual([]);
     expect(notes(run)).toMatch(
       /npm test is the placeholder .* counts as no tests[\s\S]*no checks found, .*under checks: in skein\.yaml/,

@@ -9,13 +9,19 @@ const call = (args: string[]): { status: number | null; stdout: string; stderr: 
 /** A Node older than 22.18, where the machine has one besides the one that runs the tests. */
 const OLD = ['/usr/bin/node', '/usr/local/bin/node'].find((path) => {
   if (!existsSync(path)) return false;
-  const [major = 0, minor = 0] = execFileSync(path, ['-p', 'process.versions.node'], { encoding: 'utf8' }).split('.').map(Number);
+  const [major = 0, minor = 0] = execFileSync(path, ['-p', 'process.versions.node'], {
+    encoding: 'utf8',
+  })
+    .split('.')
+    .map(Number);
   return major < 22 || (major === 22 && minor < 18);
 });
 
 describe('the skein executable', () => {
   test('--version is the version of the package, on its own line', () => {
-    const { version } = JSON.parse(readFileSync(new URL('../../../package.json', import.meta.url), 'utf8')) as {
+    const { version } = JSON.parse(
+      readFileSync(new URL('../../../package.json', import.meta.url), 'utf8'),
+    ) as {
       version: string;
     };
     expect(call(['--version'])).toMatchObject({ status: 0, stdout: `${version}\n`, stderr: '' });
@@ -42,7 +48,12 @@ describe('the skein executable', () => {
   });
 
   test('skein contracts check reports a breaking change when run in a fresh process', () => {
-    const { status, stdout, stderr } = call(['contracts', 'check', 'flow.intent.take.v1', 'flow.intent.take.v2']);
+    const { status, stdout, stderr } = call([
+      'contracts',
+      'check',
+      'flow.intent.take.v1',
+      'flow.intent.take.v2',
+    ]);
     expect(status).toBe(1);
     expect(stderr).toBe('');
     expect(JSON.parse(stdout)).toMatchObject({ schema: 'skein.evolution.v1', bump: 'major' });
@@ -57,9 +68,13 @@ describe('the skein executable', () => {
     'an old Node (tool: a Node before 22.18) is told which one is needed, with exit 4 and no stack trace',
     () => {
       const program = readFileSync(BIN, 'utf8').replace(/^#!.*/, '');
-      const { status, stderr } = spawnSync(OLD!, ['--input-type=module', '-e', program], { encoding: 'utf8' });
+      const { status, stderr } = spawnSync(OLD!, ['--input-type=module', '-e', program], {
+        encoding: 'utf8',
+      });
       expect(status).toBe(4);
-      expect(stderr).toMatch(/^skein needs Node 22\.18 or newer and found [\d.]+\. Install it from https:\/\/nodejs\.org\n$/);
+      expect(stderr).toMatch(
+        /^skein needs Node 22\.18 or newer and found [\d.]+\. Install it from https:\/\/nodejs\.org\n$/,
+      );
     },
   );
 });

@@ -9,17 +9,27 @@ const plain = { env: { NO_COLOR: '1' }, width: 120 };
 const run = (number: string, tasks: Parameters<typeof view>[0], base?: string): RunView => {
   const made = view(tasks);
   const changed = base === undefined ? {} : { base, baseTree: base };
-  return { ...made, run: { ...made.run, spec: { ...made.run.spec, ...spec({ run: number, ...changed }) } } };
+  return {
+    ...made,
+    run: { ...made.run, spec: { ...made.run.spec, ...spec({ run: number, ...changed }) } },
+  };
 };
 
 const refused = { outcome: 'refused', cost: 100_000, durationMs: 30_000 } as const;
 const first = run('1', [
-  task('parse', 'fix the parser', { attempts: [attempt({ ...refused, fence: 1 }), attempt({ fence: 2 })] }),
-  task('lex', 'speed up', { state: 'open', attempts: [attempt(refused), attempt({ outcome: 'agent-failed', filesTotal: 0 })] }),
+  task('parse', 'fix the parser', {
+    attempts: [attempt({ ...refused, fence: 1 }), attempt({ fence: 2 })],
+  }),
+  task('lex', 'speed up', {
+    state: 'open',
+    attempts: [attempt(refused), attempt({ outcome: 'agent-failed', filesTotal: 0 })],
+  }),
 ]);
 const second = run('2', [
   task('parse', 'fix the parser', { attempts: [attempt({ agent: 'codex', cost: null })] }),
-  task('lex', 'speed up', { attempts: [attempt({ agent: 'codex', cost: null, durationMs: 20_000 })] }),
+  task('lex', 'speed up', {
+    attempts: [attempt({ agent: 'codex', cost: null, durationMs: 20_000 })],
+  }),
 ]);
 
 const world = (...views: readonly RunView[]) =>
@@ -28,15 +38,34 @@ const world = (...views: readonly RunView[]) =>
       const found = views.find((each) => each.run.spec.run === number);
       if (found === undefined) throw new Error(`nobody asked for run ${number}`);
       const disk = { usedBytes: null, freeBytes: null };
-      const value: RunReading = { view: found, state: 'stored', asOf: T0 + 252_000, processes: [], disk };
+      const value: RunReading = {
+        view: found,
+        state: 'stored',
+        asOf: T0 + 252_000,
+        processes: [],
+        disk,
+      };
       return { ok: true, value };
     },
-    rows: [{ run: '2', phase: 'finished', reason: 'done', startedAt: T0, tasks: 2, landed: 2, branch: 'skein/2' }],
+    rows: [
+      {
+        run: '2',
+        phase: 'finished',
+        reason: 'done',
+        startedAt: T0,
+        tasks: 2,
+        landed: 2,
+        branch: 'skein/2',
+      },
+    ],
   });
 
 describe('skein compare', () => {
   test('shows claimed and verified results of two runs of the same tasks side by side', async () => {
-    const { code, out } = await skein(['compare', '1', '2'], { ...plain, world: world(first, second) }).done;
+    const { code, out } = await skein(['compare', '1', '2'], {
+      ...plain,
+      world: world(first, second),
+    }).done;
     expect(code).toBe(0);
     expect(out.replaceAll('\n', ' ')).toContain(
       'run 1 (claude) finished 1 of 2 tasks in 3 min of agent time at a cost of $1.04; it submitted 3 changes. run 2 (codex) finished 2 of 2 tasks in 1 min 20 s of agent time at an unknown cost; it submitted 2 changes.',
@@ -48,8 +77,13 @@ describe('skein compare', () => {
   });
 
   test('notes when two runs had different tasks, and compares the common ones', async () => {
-    const other = run('2', [task('parse', 'fix the parser'), task('docs', 'write it down')], 'e'.repeat(40));
-    const { out } = await skein(['compare', '1', '2'], { tty: 'none', world: world(first, other) }).done;
+    const other = run(
+      '2',
+      [task('parse', 'fix the parser'), task('docs', 'write it down')],
+      'e'.repeat(40),
+    );
+    const { out } = await skein(['compare', '1', '2'], { tty: 'none', world: world(first, other) })
+      .done;
     const document: unknown = JSON.parse(out);
     expect(Check(Comparison, document)).toBe(true);
     expect(document).toMatchObject({

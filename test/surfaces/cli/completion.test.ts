@@ -34,13 +34,19 @@ const FILES = [
   ['skein policy explain tas', 'tasks.md'],
 ];
 
-/** Runs a program in a shell, in a directory that holds `tasks.md`. The completion script is in `$HOME/script`. */
+/**
+ * Runs a program in a shell, in a directory that holds `tasks.md`. The completion script is in
+ * `$HOME/script`.
+ */
 async function inShell(shell, options, program, args) {
   const home = temporaryDirectory(`completion-${shell}`);
   const cwd = join(home, 'project');
   mkdirSync(cwd);
   writeFileSync(join(cwd, 'tasks.md'), '');
-  writeFileSync(join(home, 'script'), (await skein(['completion', shell], { tty: 'none' }).done).out);
+  writeFileSync(
+    join(home, 'script'),
+    (await skein(['completion', shell], { tty: 'none' }).done).out,
+  );
   writeFileSync(join(home, 'program'), program);
   const env = { PATH: process.env.PATH, HOME: home, TERM: 'xterm' };
   const output = execFileSync(shell, [...options, join(home, 'program'), ...args], {
@@ -54,8 +60,13 @@ async function inShell(shell, options, program, args) {
 
 describe('shell completion', () => {
   test('completes commands, flags and values in bash', async () => {
-    // Bash splits at "=" before it calls the function, and falls back to files when the function offers nothing.
-    const cases = [...CASES, ['skein run --allow = lock', 'lock-file'], ['skein run --fail-on =', 'open none']];
+    // Bash splits at "=" before it calls the function, and falls back to files when the function
+    // offers nothing.
+    const cases = [
+      ...CASES,
+      ['skein run --allow = lock', 'lock-file'],
+      ['skein run --fail-on =', 'open none'],
+    ];
     const program = `source ~/script
       complete -p skein
       for line; do
@@ -69,9 +80,11 @@ describe('shell completion', () => {
     ]);
   });
 
-  test.skipIf(tool('zsh') === null)('completes commands, flags and values (tool: zsh)', async () => {
-    // Types each line and Tab into an interactive zsh, whose Ctrl-T then saves the edited line.
-    const program = `zmodload zsh/zpty
+  test.skipIf(tool('zsh') === null)(
+    'completes commands, flags and values (tool: zsh)',
+    async () => {
+      // Types each line and Tab into an interactive zsh, whose Ctrl-T then saves the edited line.
+      const program = `zmodload zsh/zpty
       print -r -- 'unsetopt global_rcs' > ~/.zshenv
       print -r -- 'autoload -U compinit; compinit -u -D; eval "$(<~/script)"; unsetopt auto_list
         save() { print -r -- $BUFFER >> ~/edited; BUFFER=; print SAVED }; zle -N save; bindkey -e; bindkey "^T" save
@@ -81,31 +94,40 @@ describe('shell completion', () => {
       for line; do zpty -w -n shell "$line"$'\\t\\C-t'; zpty -r shell _ '*SAVED*'; done
       zpty -d shell
       cat ~/edited`;
-    const cases = [...CASES, ...FILES, ['skein run --allow=lock', '--allow=lock-file']];
-    const lines = cases.map(([line]) => line);
-    const edited = await inShell('zsh', ['-f'], program, lines);
-    expect(edited.map((line) => line.replace(/[ =]$/, ''))).toEqual(
-      cases.map(([line, word]) => (word === null ? line : line.replace(/\S+$/, word))),
-    );
-  });
+      const cases = [...CASES, ...FILES, ['skein run --allow=lock', '--allow=lock-file']];
+      const lines = cases.map(([line]) => line);
+      const edited = await inShell('zsh', ['-f'], program, lines);
+      expect(edited.map((line) => line.replace(/[ =]$/, ''))).toEqual(
+        cases.map(([line, word]) => (word === null ? line : line.replace(/\S+$/, word))),
+      );
+    },
+  );
 
-  test.skipIf(tool('fish') === null)('completes commands, flags and values (tool: fish)', async () => {
-    // Fish also offers fuzzy matches, which are filtered out.
-    const program = `source ~/script
+  test.skipIf(tool('fish') === null)(
+    'completes commands, flags and values (tool: fish)',
+    async () => {
+      // Fish also offers fuzzy matches, which are filtered out.
+      const program = `source ~/script
       for line in $argv
         set -l typed (string split ' ' -- $line)[-1]
         echo (complete -C $line | string split -f1 \\t | string match -- "$typed*")
       end`;
-    const cases = [...CASES, ...FILES, ['skein run --allow=lock', '--allow=lock-file']];
-    const lines = cases.map(([line]) => line);
-    expect(await inShell('fish', ['--no-config'], program, lines)).toEqual(cases.map(([, word]) => word ?? ''));
-  });
+      const cases = [...CASES, ...FILES, ['skein run --allow=lock', '--allow=lock-file']];
+      const lines = cases.map(([line]) => line);
+      expect(await inShell('fish', ['--no-config'], program, lines)).toEqual(
+        cases.map(([, word]) => word ?? ''),
+      );
+    },
+  );
 
-  test.each([[[]], [['powershell']], [['constructor']]])('%j is a usage error that leaves stdout empty', async (args) => {
-    expect(await skein(['completion', ...args], { tty: 'none' }).done).toMatchObject({
-      code: 2,
-      out: '',
-      err: expect.stringContaining('choose bash, zsh or fish'),
-    });
-  });
+  test.each([[[]], [['powershell']], [['constructor']]])(
+    '%j is a usage error that leaves stdout empty',
+    async (args) => {
+      expect(await skein(['completion', ...args], { tty: 'none' }).done).toMatchObject({
+        code: 2,
+        out: '',
+        err: expect.stringContaining('choose bash, zsh or fish'),
+      });
+    },
+  );
 });

@@ -12,9 +12,16 @@ const file = (name: string, content: unknown): string => {
   writeFileSync(path, typeof content === 'string' ? content : JSON.stringify(content));
   return path;
 };
-const closed = (properties: object): object => ({ type: 'object', properties, required: ['a'], additionalProperties: false });
+const closed = (properties: object): object => ({
+  type: 'object',
+  properties,
+  required: ['a'],
+  additionalProperties: false,
+});
 const before = file('before.json', closed({ a: { type: 'integer' } }));
-const json = async (args: string[]): Promise<{ code: number; document: Record<string, unknown> }> => {
+const json = async (
+  args: string[],
+): Promise<{ code: number; document: Record<string, unknown> }> => {
   const { code, out } = await skein(['contracts', ...args], { tty: 'none' }).done;
   return { code, document: JSON.parse(out) as Record<string, unknown> };
 };
@@ -26,7 +33,9 @@ describe('skein contracts', () => {
     expect(out).toMatch(/^ +413 {2}order\.intent\.route\.v2 .* gated +[0-9a-f]{12}$/m);
     const { document } = await json(['list']);
     expect(document).toMatchObject({ schema: 'skein.contracts.v1' });
-    expect((document.contracts as object[]).find((each) => (each as { number: number }).number === 1)).toMatchObject({
+    expect(
+      (document.contracts as object[]).find((each) => (each as { number: number }).number === 1),
+    ).toMatchObject({
       type: 'system.intent.halt.v1',
       aliases: ['system.halt.intent'],
       signing: 'each',
@@ -65,7 +74,11 @@ describe('skein contracts', () => {
     expect(code).toBe(1);
     expect(document).toMatchObject({
       bump: 'major',
-      live: { full: false, forward: { answer: 'yes' }, backward: { answer: 'no', path: '/a', counterExample: { a: 11 } } },
+      live: {
+        full: false,
+        forward: { answer: 'yes' },
+        backward: { answer: 'no', path: '/a', counterExample: { a: 11 } },
+      },
     });
     const { out } = await skein(['contracts', 'check', before, after], plain).done;
     expect(out).toContain('      /a must be <= 10\n      {"a":11}\n');
@@ -81,7 +94,10 @@ describe('skein contracts', () => {
   test('checks an exported contract against the built-in one', async () => {
     const { document } = await json(['show', 'system.intent.halt.v1']);
     const kept = file('offer.json', document);
-    expect(await json(['check', kept, 'system.intent.halt.v1'])).toMatchObject({ code: 0, document: { bump: 'none' } });
+    expect(await json(['check', kept, 'system.intent.halt.v1'])).toMatchObject({
+      code: 0,
+      document: { bump: 'none' },
+    });
     const later = file('later.json', { ...document, ttlMax: 1 });
     expect(await json(['check', kept, later])).toMatchObject({
       code: 1,
@@ -101,16 +117,31 @@ describe('skein contracts', () => {
   test('prints one AsyncAPI document, also on a terminal', async () => {
     const { code, out } = await skein(['contracts', 'asyncapi'], plain).done;
     expect(code).toBe(0);
-    expect(JSON.parse(out)).toMatchObject({ asyncapi: '3.1.0', channels: { 'system.intent.halt.v1': {} } });
+    expect(JSON.parse(out)).toMatchObject({
+      asyncapi: '3.1.0',
+      channels: { 'system.intent.halt.v1': {} },
+    });
   });
 
   test.each([
     [['lst'], 2, 'unknown action "lst" for skein contracts; did you mean list?'],
     [['show'], 2, 'skein contracts show takes 1 argument, got 0'],
-    [['show', 'order.intent.rout.v2'], 2, 'unknown contract "order.intent.rout.v2"; did you mean order.intent.route.v2?'],
+    [
+      ['show', 'order.intent.rout.v2'],
+      2,
+      'unknown contract "order.intent.rout.v2"; did you mean order.intent.route.v2?',
+    ],
     [['check', 'order.intent.route.v2'], 2, 'skein contracts check takes 2 arguments, got 1'],
-    [['check', join(directory, 'none.json'), before], 4, `cannot read ${join(directory, 'none.json')}`],
-    [['check', file('broken.json', '{'), before], 4, `cannot read ${join(directory, 'broken.json')}`],
+    [
+      ['check', join(directory, 'none.json'), before],
+      4,
+      `cannot read ${join(directory, 'none.json')}`,
+    ],
+    [
+      ['check', file('broken.json', '{'), before],
+      4,
+      `cannot read ${join(directory, 'broken.json')}`,
+    ],
     [['check', file('large.json', ' '.repeat(1_048_577)), before], 4, 'is larger than 1 MiB'],
   ])('the invalid arguments %j exit with %i and advice', async (args, exit, what) => {
     const { code, out, err } = await skein(['contracts', ...args], plain).done;

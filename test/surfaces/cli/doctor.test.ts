@@ -1,5 +1,12 @@
 /** `skein doctor` in real repositories that lack something, have something broken, or are fit. */
-import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { Check } from 'typebox/value';
@@ -16,7 +23,9 @@ import { temporaryDirectory } from '../../support/temporary.ts';
 const PROJECT = { ...CALCULATOR, 'skein.yaml': `sandbox: { enabled: ${HAS_FULL_SANDBOX} }\n` };
 
 /** Piped, with a person at stderr: the document and the page at once. */
-async function doctor(cwd: string): Promise<{ code: number; document: DoctorDocument; page: string }> {
+async function doctor(
+  cwd: string,
+): Promise<{ code: number; document: DoctorDocument; page: string }> {
   const said = { stdout: '', stderr: '' };
   const terminal = (name: keyof typeof said): Surface['stdout'] => ({
     write: (text) => void (said[name] += text),
@@ -26,14 +35,21 @@ async function doctor(cwd: string): Promise<{ code: number; document: DoctorDocu
     colors: 1,
   });
   const env = { NO_COLOR: '1', LANG: 'C.UTF-8' };
-  const surface = { ...processSurface(openRuns), cwd, env, stdout: terminal('stdout'), stderr: terminal('stderr') };
+  const surface = {
+    ...processSurface(openRuns),
+    cwd,
+    env,
+    stdout: terminal('stdout'),
+    stderr: terminal('stderr'),
+  };
   const code = await main(['doctor'], surface);
   const document = JSON.parse(said.stdout) as DoctorDocument;
   expect(Check(SCHEMAS['doctor.v1.json']!, document)).toBe(true);
   return { code, document, page: said.stderr };
 }
 
-const about = ({ findings }: DoctorDocument, name: string) => findings.find((one) => one.about === name);
+const about = ({ findings }: DoctorDocument, name: string) =>
+  findings.find((one) => one.about === name);
 
 test('changes nothing in a healthy repository, and does not create .skein', async () => {
   const top = repository('doctor', PROJECT);
@@ -53,7 +69,9 @@ test('reports damaged, newer, halted or waiting state with the next step', async
   writeFileSync(join(home, 'runs', '3', 'store.db'), 'no database at all'.repeat(100));
   const path = join(home, 'runs', '4', 'store.db');
   const store = new SqliteStore({ path, realm: 'r', host: '0'.repeat(12) });
-  await new Promise<void>((resolve, reject) => store.open((error) => (error === null ? resolve() : reject(error))));
+  await new Promise<void>((resolve, reject) =>
+    store.open((error) => (error === null ? resolve() : reject(error))),
+  );
   await new Promise<void>((resolve) => store.close(resolve));
   const database = new DatabaseSync(path);
   database.exec('PRAGMA user_version = 99');
@@ -71,8 +89,14 @@ test('reports damaged, newer, halted or waiting state with the next step', async
     what: expect.stringMatching(/everything is FROZEN by .*: lunch/),
     next: 'skein thaw all',
   });
-  expect(about(document, 'run 3')).toMatchObject({ state: 'less', what: expect.stringContaining('damaged') });
-  expect(about(document, 'run 4')).toMatchObject({ state: 'less', what: expect.stringContaining('use a newer Skein') });
+  expect(about(document, 'run 3')).toMatchObject({
+    state: 'less',
+    what: expect.stringContaining('damaged'),
+  });
+  expect(about(document, 'run 4')).toMatchObject({
+    state: 'less',
+    what: expect.stringContaining('use a newer Skein'),
+  });
   expect(page).toMatch(/^ready, \d warnings/);
   expect(page).toContain('    next:  skein thaw all\n');
   expect(readFileSync(join(home, 'halt.db')).equals(orders)).toBe(true);
@@ -114,9 +138,13 @@ test('it warns without a repository, and exits with 4 for an old git or unreadab
 });
 
 test('checks for every optional peer dependency', () => {
-  const { peerDependencies } = JSON.parse(readFileSync(new URL('../../../package.json', import.meta.url), 'utf8')) as {
+  const { peerDependencies } = JSON.parse(
+    readFileSync(new URL('../../../package.json', import.meta.url), 'utf8'),
+  ) as {
     peerDependencies: Record<string, string>;
   };
-  expect(EXTRAS.flatMap(({ packages }) => packages).toSorted()).toEqual(Object.keys(peerDependencies).toSorted());
+  expect(EXTRAS.flatMap(({ packages }) => packages).toSorted()).toEqual(
+    Object.keys(peerDependencies).toSorted(),
+  );
   expect(readdirSync(new URL('../../../schema/', import.meta.url))).toContain('doctor.v1.json');
 });

@@ -1,5 +1,17 @@
-/** A surface and runs in memory, so that everything a person sees can be looked at without a repository. */
-import type { Runs, LiveRun, Outcome, Prepared, RunReading, RunRequest, RunRow, RunView } from '../../../src/entry/index.ts';
+/**
+ * A surface and runs in memory, so that everything a person sees can be looked at without a
+ * repository.
+ */
+import type {
+  Runs,
+  LiveRun,
+  Outcome,
+  Prepared,
+  RunReading,
+  RunRequest,
+  RunRow,
+  RunView,
+} from '../../../src/entry/index.ts';
 import { work } from '../../../src/features/runs/contracts/index.ts';
 import { main } from '../../../src/surfaces/cli/index.ts';
 import type { Surface, Terminal } from '../../../src/surfaces/shared/index.ts';
@@ -48,7 +60,18 @@ export const task = (
 ): work.TaskRecord => {
   const { needs = [], given = true, ...rest } = over;
   return {
-    spec: { id, title, text: '', needs, claims: [], checks: [], agent: null, estimate: 60_000, given, ...work.WITHOUT_GOAL },
+    spec: {
+      id,
+      title,
+      text: '',
+      needs,
+      claims: [],
+      checks: [],
+      agent: null,
+      estimate: 60_000,
+      given,
+      ...work.WITHOUT_GOAL,
+    },
     order: 0,
     state: 'landed',
     landing: null,
@@ -65,7 +88,9 @@ export const task = (
     verifiedBy: rest.state === undefined || rest.state === 'landed' ? ['npm test: parses'] : [],
     commit: rest.state === undefined || rest.state === 'landed' ? 'f'.repeat(40) : null,
     verdicts:
-      rest.state === undefined || rest.state === 'landed' ? [verdict(), verdict({ check: 'npm run lint', passed: 0 })] : [],
+      rest.state === undefined || rest.state === 'landed'
+        ? [verdict(), verdict({ check: 'npm run lint', passed: 0 })]
+        : [],
     ...rest,
   };
 };
@@ -119,7 +144,10 @@ export const spec = (over: Partial<work.RunSpec> = {}): work.RunSpec => ({
   ...over,
 });
 
-export const view = (tasks: readonly work.TaskRecord[], over: Partial<work.RunRecord> = {}): RunView => ({
+export const view = (
+  tasks: readonly work.TaskRecord[],
+  over: Partial<work.RunRecord> = {},
+): RunView => ({
   run: {
     spec: spec(),
     phase: 'finished',
@@ -160,7 +188,12 @@ export const mixed = (): RunView =>
         attempts: [
           attempt({
             outcome: 'refused',
-            violations: [{ rule: 'green-turned-red', detail: 'npm test: parse > empty input was green and is red' }],
+            violations: [
+              {
+                rule: 'green-turned-red',
+                detail: 'npm test: parse > empty input was green and is red',
+              },
+            ],
           }),
           attempt({
             fence: 2,
@@ -168,7 +201,10 @@ export const mixed = (): RunView =>
             outcome: 'refused',
             cost: null,
             violations: [
-              { rule: 'suppression-added', detail: 'src/lex.ts: // eslint-disable-next-line no-control-regex \u001b[2J' },
+              {
+                rule: 'suppression-added',
+                detail: 'src/lex.ts: // eslint-disable-next-line no-control-regex \u001b[2J',
+              },
             ],
           }),
         ],
@@ -184,7 +220,10 @@ export const prepared = (over: Partial<Prepared> = {}): Prepared => {
     branch: _branch,
     ...rest
   } = spec({
-    tasks: [task('parse', 'fix the parser').spec, task('docs', 'write it down', { needs: ['parse'] }).spec],
+    tasks: [
+      task('parse', 'fix the parser').spec,
+      task('docs', 'write it down', { needs: ['parse'] }).spec,
+    ],
   });
   return {
     spec: rest,
@@ -224,7 +263,12 @@ export const prepared = (over: Partial<Prepared> = {}): Prepared => {
     commands: [
       { what: 'setup', name: 'setup', command: 'npm ci', source: 'package-lock.json' },
       { what: 'check', name: 'npm test', command: 'npm test', source: 'package.json scripts.test' },
-      { what: 'agent', name: 'claude', command: "claude -p --output-format stream-json '{prompt}'", source: '--agent' },
+      {
+        what: 'agent',
+        name: 'claude',
+        command: "claude -p --output-format stream-json '{prompt}'",
+        source: '--agent',
+      },
     ],
     agentsFound: [{ name: 'codex', command: 'codex exec --json {prompt}' }],
     notes: [],
@@ -294,7 +338,12 @@ export interface World {
 }
 
 export function fleetOf(
-  over: Partial<Runs> & { live?: FakeRun; plan?: Outcome<Prepared>; reading?: RunReading; rows?: RunRow[] } = {},
+  over: Partial<Runs> & {
+    live?: FakeRun;
+    plan?: Outcome<Prepared>;
+    reading?: RunReading;
+    rows?: RunRow[];
+  } = {},
 ): World {
   const requests: RunRequest[] = [];
   const started: Prepared[] = [];
@@ -312,7 +361,15 @@ export function fleetOf(
     resume: async () => ({ ok: true, value: live! }),
     read: async (run) =>
       reading === undefined
-        ? { ok: false, problem: { kind: 'missing', what: `there is no run ${run}`, details: [], next: 'skein runs' } }
+        ? {
+            ok: false,
+            problem: {
+              kind: 'missing',
+              what: `there is no run ${run}`,
+              details: [],
+              next: 'skein runs',
+            },
+          }
         : { ok: true, value: reading },
     deadLetters: async () => ({ ok: true, value: [] }),
     halts: async () => ({ ok: true, value: [] }),
@@ -372,7 +429,10 @@ export function skein(args: readonly string[], setting: Setting = {}): Call {
     cwd,
     platform: 'linux',
     versions: { skein: '0.1.0', node: '24.0.0', platform: 'linux-x64' },
-    openRuns: async () => ({ ok: true, value: { home: '/nowhere/.skein', ...world.fleet } as Runs }),
+    openRuns: async () => ({
+      ok: true,
+      value: { home: '/nowhere/.skein', ...world.fleet } as Runs,
+    }),
     packs: async () => [],
     now: () => now,
     ask: async (question) => ((err += question), answer),

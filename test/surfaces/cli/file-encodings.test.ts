@@ -24,9 +24,17 @@ async function readSaved(name, bytes, read) {
 describe.each([
   ['skein.yaml', '# a\nsetup: echo Größe\n', skeinFile],
   ['spec.md', 'a\nGröße\n', (directory) => readSpec(directory, 'spec.md')],
-  ['tasks/a.md', '---\ntitle: Größe\n---\n', (cwd) => readTasks({ cwd, tasksFile: 'tasks', messages: [] }, cwd)],
+  [
+    'tasks/a.md',
+    '---\ntitle: Größe\n---\n',
+    (cwd) => readTasks({ cwd, tasksFile: 'tasks', messages: [] }, cwd),
+  ],
   ['a.cedar', '// a\n// Größe\n', readPolicySources],
-  ['access.yaml', '# a\n# Größe\n', (directory) => readSetting(join(directory, 'access.yaml'), '--access')],
+  [
+    'access.yaml',
+    '# a\n# Größe\n',
+    (directory) => readSetting(join(directory, 'access.yaml'), '--access'),
+  ],
 ])('%s', (name, text, read) => {
   it.each(['utf8', 'utf16le'])('is read as %s with a byte order mark', async (encoding) => {
     const result = await readSaved(name, Buffer.from(`\uFEFF${text}`, encoding), read);

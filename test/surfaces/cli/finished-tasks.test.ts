@@ -12,7 +12,14 @@ const many = (count) => Array.from({ length: count }, (_, i) => ready(`t${i}`));
 
 function shown(tasks, { dismissed = [], run = {}, listsAll = false } = {}) {
   const of = view(tasks, run);
-  const context = { versions: {}, now: T0, failOnOpen: false, agentsFound: [], notes: [], interrupted: false };
+  const context = {
+    versions: {},
+    now: T0,
+    failOnOpen: false,
+    agentsFound: [],
+    notes: [],
+    interrupted: false,
+  };
   const summary = summarise(of, { ...context, dismissed: new Set(dismissed) });
   const reading = { view: of, state: 'stored', asOf: T0, processes: [], disk: {} };
   return {
@@ -46,7 +53,10 @@ describe('a dismissed task', () => {
 
   it('does not excuse the tasks that it blocks', () => {
     const tasks = [task('a', 'A', { state: 'open' }), task('b', 'B', { state: 'blocked' })];
-    expect(shown(tasks, { dismissed: ['a'] }).summary.exit).toEqual({ code: 1, why: '1 task is not done: b' });
+    expect(shown(tasks, { dismissed: ['a'] }).summary.exit).toEqual({
+      code: 1,
+      why: '1 task is not done: b',
+    });
   });
 });
 
@@ -58,7 +68,9 @@ describe.each(['report', 'status'])('the ready tasks in the text of the %s', (su
 
   it('take as many lines for sixty as for eleven', () => {
     const text = shown(many(60))[surface];
-    expect(text).toMatch(/60 ready: 60 unproven\n.*all of them: unproven: no regression\n.*list them: skein .* --all/);
+    expect(text).toMatch(
+      /60 ready: 60 unproven\n.*all of them: unproven: no regression\n.*list them: skein .* --all/,
+    );
     expect(text.split('\n')).toHaveLength(shown(many(11))[surface].split('\n').length);
   });
 
@@ -67,7 +79,10 @@ describe.each(['report', 'status'])('the ready tasks in the text of the %s', (su
     const lines = { total: 3, ran: 2, notRun: [{ path: 'billing.js', from: 3, to: 3 }] };
     const text = shown([
       ...many(250),
-      ready('risky', { attempts: [attempt({ outcome: 'landed', flagged })], accepted: [{ kind: 'ci', detail: 'ci.yml' }] }),
+      ready('risky', {
+        attempts: [attempt({ outcome: 'landed', flagged })],
+        accepted: [{ kind: 'ci', detail: 'ci.yml' }],
+      }),
       ready('weak', { evidence: { label: 'unverified', lines, notMeasured: [] } }),
       task('broken', 'Title of broken', { state: 'open' }),
     ])[surface];
@@ -79,8 +94,21 @@ describe.each(['report', 'status'])('the ready tasks in the text of the %s', (su
 });
 
 it('the list of tasks that need a person counts more than ten ready ones by run', () => {
-  const entry = (kind, run, id) => ({ kind, run, task: id, title: id, label: 'verified', detail: '', next: `next-${id}` });
-  const tasks = [entry('change', '2', 'held'), ...many(11).map(({ spec }, i) => entry('ready', i < 4 ? '2' : '1', spec.id))];
+  const entry = (kind, run, id) => ({
+    kind,
+    run,
+    task: id,
+    title: id,
+    label: 'verified',
+    detail: '',
+    next: `next-${id}`,
+  });
+  const tasks = [
+    entry('change', '2', 'held'),
+    ...many(11).map(({ spec }, i) => entry('ready', i < 4 ? '2' : '1', spec.id)),
+  ];
   const text = waitingLines(tasks, [], style, { listCommand: 'skein status --all' }).join('\n');
-  expect(text).toMatch(/next-held\n.*4 ready in run 2 +4 verified.*\n.*7 ready in run 1.*\n.*skein status --all/);
+  expect(text).toMatch(
+    /next-held\n.*4 ready in run 2 +4 verified.*\n.*7 ready in run 1.*\n.*skein status --all/,
+  );
 });

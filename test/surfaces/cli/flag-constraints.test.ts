@@ -1,4 +1,7 @@
-/** Every constraint that the command table declares, against the parser and the exit code of `skein`. */
+/**
+ * Every constraint that the command table declares, against the parser and the exit code of
+ * `skein`.
+ */
 import { describe, expect, test } from 'vitest';
 import { CONSENSUS_MS_MAX } from '../../../src/features/memory/index.ts';
 import { SIMULATION } from '../../../src/features/simulate/index.ts';
@@ -6,7 +9,8 @@ import { COMMANDS } from '../../../src/surfaces/cli/commands.ts';
 import { NO_SUBCOMMAND, parseFlags } from '../../../src/surfaces/shared/flags.ts';
 import { skein } from './fake.ts';
 
-const parse = ([command, ...args]) => parseFlags(command, args, COMMANDS[command].flags, COMMANDS[command].argumentsMax);
+const parse = ([command, ...args]) =>
+  parseFlags(command, args, COMMANDS[command].flags, COMMANDS[command].argumentsMax);
 
 /** The message of a command line that must end with a usage error before the command starts. */
 async function refusal(args) {
@@ -14,32 +18,52 @@ async function refusal(args) {
   const { code, out } = await skein(args, { tty: 'none' }).done;
   const problem = JSON.parse(out);
   expect(code).toBe(2);
-  expect(problem).toMatchObject({ schema: 'skein.problem.v1', kind: 'usage', exit: 2, details: [] });
+  expect(problem).toMatchObject({
+    schema: 'skein.problem.v1',
+    kind: 'usage',
+    exit: 2,
+    details: [],
+  });
   return problem.what;
 }
 
 /** A flag with a valid value, and the flags that it needs. */
 function valid(command, name) {
   const { type = 'boolean', accepts } = COMMANDS[command].flags[name] ?? {};
-  return [type === 'boolean' ? `--${name}` : `--${name}=${accepts?.example ?? 'x'}`, ...needed(command, name)];
+  return [
+    type === 'boolean' ? `--${name}` : `--${name}=${accepts?.example ?? 'x'}`,
+    ...needed(command, name),
+  ];
 }
 
-const needed = (command, name) => (COMMANDS[command].flags[name]?.needs ?? []).flatMap((other) => valid(command, other));
+const needed = (command, name) =>
+  (COMMANDS[command].flags[name]?.needs ?? []).flatMap((other) => valid(command, other));
 
 const FLAGS = Object.entries(COMMANDS).flatMap(([command, { flags }]) =>
   Object.entries(flags).map(([name, flag]) => ({ command, name, flag })),
 );
 
 const TYPED = FLAGS.flatMap(({ command, name, flag: { accepts, acceptsIn = {} } }) => {
-  const forms = Object.entries(acceptsIn).map(([word, type]) => [word === NO_SUBCOMMAND ? [] : [word], type]);
+  const forms = Object.entries(acceptsIn).map(([word, type]) => [
+    word === NO_SUBCOMMAND ? [] : [word],
+    type,
+  ]);
   return [[NO_SUBCOMMAND in acceptsIn ? ['other'] : [], accepts], ...forms]
     .filter(([, type]) => type)
-    .map(([words, type]) => ({ title: [command, ...words, `--${name}`].join(' '), command, words, name, type }));
+    .map(([words, type]) => ({
+      title: [command, ...words, `--${name}`].join(' '),
+      command,
+      words,
+      name,
+      type,
+    }));
 });
 
 test("the CLI's flag definitions include value types and required, dependent and mutually exclusive flags", () => {
   expect(TYPED.length).toBeGreaterThan(70);
-  for (const key of ['required', 'needs', 'excludes']) expect(FLAGS.some(({ flag }) => key in flag)).toBe(true);
+  for (const key of ['required', 'needs', 'excludes']) {
+    expect(FLAGS.some(({ flag }) => key in flag)).toBe(true);
+  }
 });
 
 describe.each(TYPED)('skein $title', ({ command, words, name, type }) => {
@@ -47,14 +71,18 @@ describe.each(TYPED)('skein $title', ({ command, words, name, type }) => {
   const bounds = (type.range ?? []).filter(Number.isFinite);
 
   test("accepts the flag's example value, each of its choices, and its minimum and maximum", () => {
-    for (const text of [type.example, ...(type.choices ?? [])]) expect(parse(line(text)).problem).toBeUndefined();
+    for (const text of [type.example, ...(type.choices ?? [])]) {
+      expect(parse(line(text)).problem).toBeUndefined();
+    }
     for (const bound of bounds) expect(parse(line(bound)).value?.number(name)).toBe(bound);
   });
 
   test('refuses an invalid value, and names the flag, that value and a valid one', async () => {
     const step = type.expected.startsWith('a number from') ? 0.0001 : 1;
     const outside = bounds.map((bound, index) => (index === 0 ? bound - step : bound + step));
-    const messages = await Promise.all(['?,', ...outside].map(async (text) => [text, await refusal(line(text))]));
+    const messages = await Promise.all(
+      ['?,', ...outside].map(async (text) => [text, await refusal(line(text))]),
+    );
     for (const [text, message] of messages) {
       expect(message).toContain(`invalid --${name} "${text}": expected ${type.expected}`);
       expect(message).toContain(type.example);
@@ -66,31 +94,47 @@ test.each(TYPED.filter(({ type }) => type.uniqueKey))(
   'skein $title refuses two name=value pairs with the same name',
   async ({ command, name }) => {
     expect(parse([command, `--${name}=a=1`, `--${name}=b=1`]).ok).toBe(true);
-    expect(await refusal([command, `--${name}=a=1`, `--${name}=a=2`])).toBe(`--${name} a is given twice`);
+    expect(await refusal([command, `--${name}=a=1`, `--${name}=a=2`])).toBe(
+      `--${name} a is given twice`,
+    );
   },
 );
 
-test.each(FLAGS.filter(({ flag }) => flag.required))('skein $command requires $name', async ({ command, name, flag }) => {
-  expect(await refusal([command])).toContain(`requires --${name}`);
-  expect(parse(flag.required.example.split(' ').slice(1)).ok).toBe(true);
-  expect(parse([command, '--help']).ok).toBe(true);
-});
+test.each(FLAGS.filter(({ flag }) => flag.required))(
+  'skein $command requires $name',
+  async ({ command, name, flag }) => {
+    expect(await refusal([command])).toContain(`requires --${name}`);
+    expect(parse(flag.required.example.split(' ').slice(1)).ok).toBe(true);
+    expect(parse([command, '--help']).ok).toBe(true);
+  },
+);
 
-const pairs = (others) => FLAGS.flatMap((entry) => (others(entry.flag) ?? []).map((other) => ({ ...entry, other })));
+const pairs = (others) =>
+  FLAGS.flatMap((entry) => (others(entry.flag) ?? []).map((other) => ({ ...entry, other })));
 
-test.each(pairs(({ needs }) => needs))('skein $command: $name needs $other', async ({ command, name, other }) => {
-  const args = valid(command, name);
-  expect(parse([command, ...args]).ok).toBe(true);
-  const without = args.filter((argument) => argument.split('=')[0] !== `--${other}`);
-  expect(await refusal([command, ...without])).toMatch(new RegExp(`--${name} needs .*--${other}`));
-});
+test.each(pairs(({ needs }) => needs))(
+  'skein $command: $name needs $other',
+  async ({ command, name, other }) => {
+    const args = valid(command, name);
+    expect(parse([command, ...args]).ok).toBe(true);
+    const without = args.filter((argument) => argument.split('=')[0] !== `--${other}`);
+    expect(await refusal([command, ...without])).toMatch(
+      new RegExp(`--${name} needs .*--${other}`),
+    );
+  },
+);
 
-test.each(pairs(({ excludes }) => excludes?.flags))('skein $command: $name excludes $other', async ({ command, name, other }) => {
-  const [one, two] = [valid(command, name), valid(command, other)];
-  expect(parse([command, ...one]).ok).toBe(true);
-  expect(parse([command, ...two]).ok).toBe(true);
-  expect(await refusal([command, ...one, ...two])).toContain(`--${name} cannot be combined with --${other}`);
-});
+test.each(pairs(({ excludes }) => excludes?.flags))(
+  'skein $command: $name excludes $other',
+  async ({ command, name, other }) => {
+    const [one, two] = [valid(command, name), valid(command, other)];
+    expect(parse([command, ...one]).ok).toBe(true);
+    expect(parse([command, ...two]).ok).toBe(true);
+    expect(await refusal([command, ...one, ...two])).toContain(
+      `--${name} cannot be combined with --${other}`,
+    );
+  },
+);
 
 const REFUSED = Symbol('refused');
 
@@ -100,7 +144,15 @@ test.each([
   ['mesh act --quorum', { '7%': 0.07, '.5': 0.5, '1.0': 1, 3: REFUSED }],
   [
     'mesh gather --quorum',
-    { 1: { count: 1 }, '100%': 1, 0: REFUSED, '0%': REFUSED, '101%': REFUSED, 1.5: REFUSED, '1e2': REFUSED },
+    {
+      1: { count: 1 },
+      '100%': 1,
+      0: REFUSED,
+      '0%': REFUSED,
+      '101%': REFUSED,
+      1.5: REFUSED,
+      '1e2': REFUSED,
+    },
   ],
   ['mesh act --timeout', { '0.1ms': 1, '2m': 120_000, 30: REFUSED, '0s': REFUSED, '1h': REFUSED }],
   ['mesh act --window', { 20: 20, '1s': 1000, 0: REFUSED }],
@@ -108,7 +160,10 @@ test.each([
   ['mesh act --outcomes', { exceptions: 'exceptions', some: REFUSED }],
   ['delegate --stages', { 'a, b': ['a', 'b'], 'a,,b': REFUSED }],
   ['send --delay', { '0s': 0, '1.5h': 5_400_000, '7d': 604_800_000, '1w': REFUSED }],
-  ['send --at', { '1970-01-01T01:00+01:00': 0, '2099-02-30T09:00Z': REFUSED, '2099-01-31T09:00': REFUSED }],
+  [
+    'send --at',
+    { '1970-01-01T01:00+01:00': 0, '2099-02-30T09:00Z': REFUSED, '2099-01-31T09:00': REFUSED },
+  ],
   ['send --priority', { '-5': -5, '0x10': REFUSED }],
   ['send --attribute', { 'a=': ['a', ''], 'a=b=c': ['a', 'b=c'] }],
   ['flow replay --from', { '1970-01-02T00:00Z': 86_400_000, '1970-01-02': REFUSED }],
@@ -119,15 +174,29 @@ test.each([
   ['up --label', { 'a=': REFUSED }],
   [
     'up --listen',
-    { '[::1]:80': { host: '::1', port: 80 }, 0: { host: '127.0.0.1', port: 0 }, '::1:80': REFUSED, 65536: REFUSED },
+    {
+      '[::1]:80': { host: '::1', port: 80 },
+      0: { host: '127.0.0.1', port: 0 },
+      '::1:80': REFUSED,
+      65536: REFUSED,
+    },
   ],
   ['console --listen', { '[::1]:80': { host: '::1', port: 80 }, '::1:80': REFUSED }],
   ['simulate --only', { none: [], '0,3': [0, 3] }],
   ['simulate --without', { 'disk,': ['disk'], constructor: REFUSED }],
   ['memory export --format', { markdown: 'markdown', md: REFUSED }],
-  ['memory agreement --timeout', { [`${CONSENSUS_MS_MAX}ms`]: CONSENSUS_MS_MAX, [`${CONSENSUS_MS_MAX + 1}ms`]: REFUSED }],
-  ['simulate --hosts', { [SIMULATION.hostsMax]: SIMULATION.hostsMax, [SIMULATION.hostsMax + 1]: REFUSED }],
-  ['simulate --agents', { [SIMULATION.agentsMax]: SIMULATION.agentsMax, [SIMULATION.agentsMax + 1]: REFUSED }],
+  [
+    'memory agreement --timeout',
+    { [`${CONSENSUS_MS_MAX}ms`]: CONSENSUS_MS_MAX, [`${CONSENSUS_MS_MAX + 1}ms`]: REFUSED },
+  ],
+  [
+    'simulate --hosts',
+    { [SIMULATION.hostsMax]: SIMULATION.hostsMax, [SIMULATION.hostsMax + 1]: REFUSED },
+  ],
+  [
+    'simulate --agents',
+    { [SIMULATION.agentsMax]: SIMULATION.agentsMax, [SIMULATION.agentsMax + 1]: REFUSED },
+  ],
 ])('skein %s accepts its value formats', (line, cases) => {
   const read = (text) => {
     const parsed = parse([...line.split(' '), text]);
@@ -141,7 +210,9 @@ test('a target time is an offset from now or a time of today, which may be in th
   const offset = (text) => parse(['broadcast', '--at', text]).value.value('at')(noon) - noon;
   const texts = ['+30s', '+30', '+2m', '+250ms', '+1.5s', '12:01:30', '9:00'];
   expect(texts.map(offset)).toEqual([30_000, 30_000, 120_000, 250, 1500, 90_000, -3 * 3_600_000]);
-  for (const text of ['30s', '25:00', '12:60', '+1h', 'tomorrow']) expect(parse(['broadcast', '--at', text]).ok).toBe(false);
+  for (const text of ['30s', '25:00', '12:60', '+1h', 'tomorrow']) {
+    expect(parse(['broadcast', '--at', text]).ok).toBe(false);
+  }
 });
 
 test.each([
@@ -161,7 +232,10 @@ test.each([
   ['policy check --last 5', 'it is for shadow'],
   ['flow list --messages 5', 'it is for fuzz'],
   ['flow rollback shop count --yes', 'skein flow rollback has no flag --yes; it is for promote'],
-  ['operators key new.key --key old.key', 'skein operators key has no flag --key; it is for list, set'],
+  [
+    'operators key new.key --key old.key',
+    'skein operators key has no flag --key; it is for list, set',
+  ],
   ['lease serve --key my.key', 'skein lease serve has no flag --key; it is for end'],
   ['lease follow ../other --yes', 'skein lease follow has no flag --yes; it is for end'],
   ['dlq list --yes', '--yes needs --all'],
@@ -184,7 +258,8 @@ test.each(FLAGS.filter(({ flag }) => flag.subcommands))(
 );
 
 test("help shows a flag's numeric range only if the flag is declared to show it", async () => {
-  const help = async (command) => (await skein(['help', command], { env: { NO_COLOR: '1' } }).done).out.replaceAll(/\s+/g, ' ');
+  const help = async (command) =>
+    (await skein(['help', command], { env: { NO_COLOR: '1' } }).done).out.replaceAll(/\s+/g, ' ');
   expect(await help('simulate')).toContain('(1 to 100000; default:');
   expect(await help('messages')).not.toContain('999999');
 });

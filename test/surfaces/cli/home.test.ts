@@ -1,9 +1,19 @@
-/** The operating commands on a state directory outside git, beside live flows, hosts and memories. */
+/**
+ * The operating commands on a state directory outside git, beside live flows, hosts and memories.
+ */
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { agent, defineContract, fleet, NonRetryableError, openHost, openMemory, Type } from '../../../src/entry/index.ts';
+import {
+  agent,
+  defineContract,
+  fleet,
+  NonRetryableError,
+  openHost,
+  openMemory,
+  Type,
+} from '../../../src/entry/index.ts';
 import { askHost } from '../../../src/platform/host-commands.ts';
 import { listHosts } from '../../../src/platform/stored-hosts.ts';
 import { main } from '../../../src/surfaces/cli/main.ts';
@@ -11,7 +21,10 @@ import { processSurface } from '../../../src/surfaces/cli/process.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { pathsContaining } from '../../support/stored-files.ts';
 
-const Job = defineContract('demo.event.job.v1', Type.Object({ does: Type.String() }, { additionalProperties: false }));
+const Job = defineContract(
+  'demo.event.job.v1',
+  Type.Object({ does: Type.String() }, { additionalProperties: false }),
+);
 const own = processSurface();
 const WAIT = { timeout: 20_000 };
 let directory = '';
@@ -31,7 +44,14 @@ function start(args, { isTTY = false, env = { SKEIN_HOME: home } } = {}) {
   const terminal = (write) => ({ write, isTTY, columns: 160, rows: 30, colors: 1 });
   const onSignal = (listener) => ((call.interrupt = () => listener('SIGINT')), () => {});
   const stream = terminal((more) => (call.out += more));
-  const surface = { ...own, cwd: directory, env, stdout: stream, stderr: isTTY ? stream : terminal(() => {}), onSignal };
+  const surface = {
+    ...own,
+    cwd: directory,
+    env,
+    stdout: stream,
+    stderr: isTTY ? stream : terminal(() => {}),
+    onSignal,
+  };
   return Object.assign(call, { ended: main(args, surface) });
 }
 async function skein(...args) {
@@ -98,24 +118,45 @@ describe('halt', () => {
 
   test('a target that matches nothing is an error, but still halts matching work that starts later', async () => {
     await flowOf('desk');
-    for (const target of ['agent/wrok', 'agent:desk/wrok', 'venue/y', 'host/flow/dsek', 'fleet/later']) {
-      expect(await skein('halt', target)).toMatchObject({ code: 1, unknown: expect.arrayContaining(['host/flow/desk']) });
+    for (const target of [
+      'agent/wrok',
+      'agent:desk/wrok',
+      'venue/y',
+      'host/flow/dsek',
+      'fleet/later',
+    ]) {
+      expect(await skein('halt', target)).toMatchObject({
+        code: 1,
+        unknown: expect.arrayContaining(['host/flow/desk']),
+      });
     }
-    expect(await skein('halt', 'agents')).toMatchObject({ code: 2, what: expect.stringContaining('is not a halt target') });
-    expect(await text('halt', 'agent/wokr')).toContain('nothing was stopped; did you mean agent/work?');
+    expect(await skein('halt', 'agents')).toMatchObject({
+      code: 2,
+      what: expect.stringContaining('is not a halt target'),
+    });
+    expect(await text('halt', 'agent/wokr')).toContain(
+      'nothing was stopped; did you mean agent/work?',
+    );
     const { flow } = await flowOf('later');
     await flow.send(Job, { does: 'nothing' });
     expect((await flow.status()).agents[0]).toMatchObject({ done: 0 });
-    expect(await skein('resume')).toMatchObject({ code: 4, next: expect.stringMatching(/^skein resume halt\/\d$/) });
+    expect(await skein('resume')).toMatchObject({
+      code: 4,
+      next: expect.stringMatching(/^skein resume halt\/\d$/),
+    });
     expect((await skein('resume', 'halt/5', '--yes')).over).toBe(true);
     await flow.settled();
   });
 
   test('an idle agent and a stopped flow are valid targets', async () => {
     const { flow } = await flowOf('desk');
-    for (const target of ['agent/work', 'venue/x']) expect((await skein('freeze', target)).code).toBe(0);
+    for (const target of ['agent/work', 'venue/x']) {
+      expect((await skein('freeze', target)).code).toBe(0);
+    }
     await flow.close();
-    for (const target of ['agent/work', 'agent:desk/work', 'fleet/desk']) expect((await skein('halt', target)).code).toBe(0);
+    for (const target of ['agent/work', 'agent:desk/work', 'fleet/desk']) {
+      expect((await skein('halt', target)).code).toBe(0);
+    }
   });
 
   test('CLI output calls a flow fleet/NAME, as commands accept it, and never shows its internal host name', async () => {
@@ -139,20 +180,29 @@ describe('halt', () => {
   });
 
   test('hosts with the same name in two realms both acknowledge', async () => {
-    for (const realm of ['a', 'b']) await keep(openHost({ realm, name: 'same', home, rooms: [], peers: 'none' }));
-    expect((await skein('halt')).answers.map(({ host }) => host).toSorted()).toEqual(['host/a/same', 'host/b/same']);
+    for (const realm of ['a', 'b']) {
+      await keep(openHost({ realm, name: 'same', home, rooms: [], peers: 'none' }));
+    }
+    expect((await skein('halt')).answers.map(({ host }) => host).toSorted()).toEqual([
+      'host/a/same',
+      'host/b/same',
+    ]);
   });
 
   test('a mistyped --home halts nothing and creates nothing', async () => {
     await flowOf('desk');
-    for (const wrong of ['stat', '.']) expect(await skein('halt', '--home', wrong)).toMatchObject({ code: 4, kind: 'missing' });
+    for (const wrong of ['stat', '.']) {
+      expect(await skein('halt', '--home', wrong)).toMatchObject({ code: 4, kind: 'missing' });
+    }
     expect(readdirSync(directory)).toEqual(['state']);
   });
 
   test('a halt that cannot be recorded stops the flow, and nothing starts again', async () => {
     const [marked, told] = [await flowOf('marked'), await flowOf('told')];
     await Promise.all([marked.hang(), told.hang()]);
-    await askHost(listHosts(home).hosts.find(({ label }) => label === 'host/flow/told').store, { verb: 'halt-unrecorded' });
+    await askHost(listHosts(home).hosts.find(({ label }) => label === 'host/flow/told').store, {
+      verb: 'halt-unrecorded',
+    });
     await vi.waitFor(() => {
       expect(marked.seen.aborted).toBe(0);
       expect(told.seen.aborted).toBe(1);
@@ -188,9 +238,14 @@ describe('inspection', () => {
         { kind: 'dead-letters', next: 'skein dlq --run fleet/desk' },
       ],
     });
-    expect(await text('status')).toMatch(/needs attention.*FROZEN.*1 dead letter.*desk.*work.*memories.*notes +stopped/s);
+    expect(await text('status')).toMatch(
+      /needs attention.*FROZEN.*1 dead letter.*desk.*work.*memories.*notes +stopped/s,
+    );
     expect((await skein('status', 'desk')).memories).toEqual([]);
-    expect(await skein('status', 'dsek')).toMatchObject({ code: 2, what: expect.stringContaining('did you mean desk?') });
+    expect(await skein('status', 'dsek')).toMatchObject({
+      code: 2,
+      what: expect.stringContaining('did you mean desk?'),
+    });
     expect(await skein('doctor')).toMatchObject({
       code: 0,
       repository: null,
@@ -206,7 +261,11 @@ describe('inspection', () => {
     }
     const { letters } = await skein('dlq');
     expect(letters.map(({ run }) => run)).toEqual(['host/flow/a', 'host/flow/b']);
-    expect(await skein('dlq', 'drop', letters[1].key)).toMatchObject({ code: 0, run: 'host/flow/b', done: 'dropped' });
+    expect(await skein('dlq', 'drop', letters[1].key)).toMatchObject({
+      code: 0,
+      run: 'host/flow/b',
+      done: 'dropped',
+    });
     expect((await skein('dlq', '--run', 'b')).letters).toEqual([]);
     expect((await skein('dlq', '--run', 'a')).letters).toHaveLength(1);
   });
@@ -236,12 +295,20 @@ describe('inspection', () => {
     const { events, hasEarlier } = await skein('logs');
     expect(hasEarlier).toBe(false);
     expect(events).toMatchObject([
-      { event: 'failed', agent: 'work', attempt: 1, detail: expect.stringContaining('connection reset') },
+      {
+        event: 'failed',
+        agent: 'work',
+        attempt: 1,
+        detail: expect.stringContaining('connection reset'),
+      },
       { event: 'completed', attempt: 2, type: Job.type },
       { event: 'dead-letter', detail: expect.stringContaining('no such customer') },
     ]);
     expect((await skein('logs', 'desk', events[0].message)).events).toEqual(events.slice(0, 2));
-    expect(await skein('logs', 'desk', 'work', '--last', '1')).toMatchObject({ events: [events[2]], hasEarlier: true });
+    expect(await skein('logs', 'desk', 'work', '--last', '1')).toMatchObject({
+      events: [events[2]],
+      hasEarlier: true,
+    });
     expect((await skein('logs', 'desk', 'wrok')).code).toBe(2);
     expect(await text('logs', 'desk')).toMatch(/work {2}failed \(attempt 1\) .*connection reset/);
     const following = start(['logs', 'desk', '--follow', '--last', '1']);
@@ -270,7 +337,9 @@ describe('memory', () => {
     const learned = await skein('memory', 'learn', 'invoices go out on Fridays', '--host', 'one');
     expect(memory.get(learned.id)).toMatchObject({ text: 'invoices go out on Fridays' });
     expect(memory.get(learned.id).author).not.toBe(memory.agent);
-    for (const action of ['scopes', 'conflicts', 'gc', 'accept']) expect((await skein('memory', action)).code).toBe(0);
+    for (const action of ['scopes', 'conflicts', 'gc', 'accept']) {
+      expect((await skein('memory', action)).code).toBe(0);
+    }
     expect((await skein('memory', 'forget', id)).code).toBe(0);
     expect(holding('pays late')).toEqual([]);
     expect((await memory.recall({ text: 'Zorblax' })).found).toEqual([]);
@@ -286,7 +355,11 @@ describe('memory', () => {
 
   test('skein memory recall reports when there are too many scopes to search them all', async () => {
     const memory = await keep(openMemory({ home }));
-    await Promise.all(Array.from({ length: 70 }, (_, n) => memory.learn({ text: `kettle ${n}` }, { user: `u${n}` })));
+    await Promise.all(
+      Array.from({ length: 70 }, (_, n) =>
+        memory.learn({ text: `kettle ${n}` }, { user: `u${n}` }),
+      ),
+    );
     expect((await skein('memory', 'recall', 'kettle')).gaps).toContainEqual(
       expect.stringMatching(/only 64 of 7\d scopes were searched/),
     );
@@ -296,7 +369,11 @@ describe('memory', () => {
     await keep(openHost({ realm: 'fleet', name: 'fleet-desk', home, rooms: [], peers: 'none' }));
     await keep(openMemory({ home, host: 'fleet-desk' }));
     expect((await skein('status')).memories).toMatchObject([{ ledger: 'host/memory/fleet-desk' }]);
-    expect(await skein('memory', 'learn', 'kettles are blue')).toMatchObject({ code: 0, host: 'fleet-desk', scope: 'universal' });
+    expect(await skein('memory', 'learn', 'kettles are blue')).toMatchObject({
+      code: 0,
+      host: 'fleet-desk',
+      scope: 'universal',
+    });
     expect((await skein('memory', 'recall', 'kettles', '--host', 'desk')).found).toHaveLength(1);
   });
 
@@ -333,11 +410,18 @@ describe('memory', () => {
       await memory.learn({ text: `customer Zorblax ${more.host}` });
       await memory.close();
     }
-    const hosts = async () => (await skein('memory', 'recall', 'Zorblax')).found.map(({ host }) => host);
+    const hosts = async () =>
+      (await skein('memory', 'recall', 'Zorblax')).found.map(({ host }) => host);
     expect(await hosts()).toEqual([undefined, 'one', 'two']);
-    expect(await skein('memory', 'forget', '--all', '--host', 'one')).toMatchObject({ forgotten: true, hosts: ['one'] });
+    expect(await skein('memory', 'forget', '--all', '--host', 'one')).toMatchObject({
+      forgotten: true,
+      hosts: ['one'],
+    });
     expect(await hosts()).toEqual([undefined, 'two']);
-    expect(await skein('memory', 'forget', '--all')).toMatchObject({ forgotten: true, hosts: ['two'] });
+    expect(await skein('memory', 'forget', '--all')).toMatchObject({
+      forgotten: true,
+      hosts: ['two'],
+    });
     expect(holding('Zorblax')).toEqual([]);
   });
 });
@@ -350,15 +434,20 @@ describe('stored formats', () => {
   };
   const open = () => openHost({ realm: 'shop', name: 'a', home, rooms: [] });
 
-  test.each(['halt.db', 'register.db'])('%s opens without a version, and a newer one is refused and kept', async (file) => {
-    await (await open()).close();
-    setFormat(file, 0);
-    await (await open()).close();
-    setFormat(file, 2);
-    const before = readFileSync(join(home, file));
-    await expect(open()).rejects.toThrow(/newer Skein \(format 2; this version reads up to 1\): upgrade Skein/);
-    expect(readFileSync(join(home, file))).toEqual(before);
-  });
+  test.each(['halt.db', 'register.db'])(
+    '%s opens without a version, and a newer one is refused and kept',
+    async (file) => {
+      await (await open()).close();
+      setFormat(file, 0);
+      await (await open()).close();
+      setFormat(file, 2);
+      const before = readFileSync(join(home, file));
+      await expect(open()).rejects.toThrow(
+        /newer Skein \(format 2; this version reads up to 1\): upgrade Skein/,
+      );
+      expect(readFileSync(join(home, file))).toEqual(before);
+    },
+  );
 
   test('the CLI advises an upgrade for a newer halt record', async () => {
     await (await open()).close();

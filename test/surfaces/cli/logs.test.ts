@@ -1,8 +1,15 @@
 import { describe, expect, it } from 'vitest';
 import type { RunView } from '../../../src/entry/index.ts';
-import { keepTranscript, RunTranscripts, takeTranscript } from '../../../src/features/runs/history/transcripts.ts';
+import {
+  keepTranscript,
+  RunTranscripts,
+  takeTranscript,
+} from '../../../src/features/runs/history/transcripts.ts';
 import type { work } from '../../../src/features/runs/contracts/index.ts';
-import { type TranscriptEntry, transcriptPath } from '../../../src/features/runs/agents/io/transcript/events.ts';
+import {
+  type TranscriptEntry,
+  transcriptPath,
+} from '../../../src/features/runs/agents/io/transcript/events.ts';
 import { TranscriptWriter } from '../../../src/features/runs/agents/io/transcript/writer.ts';
 import { repositoryPlaces } from '../../../src/runtime/embedded/places.ts';
 import { ActivityWatch } from '../../../src/surfaces/shared/agent-activity.ts';
@@ -22,20 +29,34 @@ const working = (id: string) => ({
 function repositoryWith(of: RunView) {
   const repository = temporaryDirectory('logs');
   const write = (id: string, entries: TranscriptEntry[], role?: 'reviewer') => {
-    const writer = new TranscriptWriter(transcriptPath(repositoryPlaces(repository), RUN, { task: id, fence: 1, role }));
+    const writer = new TranscriptWriter(
+      transcriptPath(repositoryPlaces(repository), RUN, { task: id, fence: 1, role }),
+    );
     writer.write(entries);
     writer.close();
   };
-  const reading = { view: of, state: 'live' as const, asOf: T0, processes: [], disk: { usedBytes: 0, freeBytes: 0 } };
+  const reading = {
+    view: of,
+    state: 'live' as const,
+    asOf: T0,
+    processes: [],
+    disk: { usedBytes: 0, freeBytes: 0 },
+  };
   const world = fleetOf({
     repository,
-    rows: [{ run: RUN, phase: 'working', reason: '', startedAt: T0, tasks: 2, landed: 0, branch: '' }],
+    rows: [
+      { run: RUN, phase: 'working', reason: '', startedAt: T0, tasks: 2, landed: 0, branch: '' },
+    ],
     read: async (run) =>
       run === RUN
         ? { ok: true, value: reading }
-        : { ok: false, problem: { kind: 'usage', what: `there is no run ${run} here`, details: [], next: '' } },
+        : {
+            ok: false,
+            problem: { kind: 'usage', what: `there is no run ${run} here`, details: [], next: '' },
+          },
   });
-  const call = (args: string[], tty: 'both' | 'none' = 'none') => skein(args, { world, tty, env: { NO_COLOR: '1' } }).done;
+  const call = (args: string[], tty: 'both' | 'none' = 'none') =>
+    skein(args, { world, tty, env: { NO_COLOR: '1' } }).done;
   return { repository, write, call };
 }
 
@@ -84,20 +105,29 @@ describe('skein logs', () => {
   it('prints one document when piped, and one line for each event with --follow', async () => {
     const { call } = twoAgents();
     const document = JSON.parse((await call(['logs'])).out);
-    expect(document).toMatchObject({ schema: 'skein.logs.v1', run: RUN, attempts: [{ task: 'Parser' }, { task: '987' }] });
+    expect(document).toMatchObject({
+      schema: 'skein.logs.v1',
+      run: RUN,
+      attempts: [{ task: 'Parser' }, { task: '987' }],
+    });
     expect(document.attempts[0].events[1]).toEqual({
       at: expect.stringMatching(/Z$/),
       type: 'message',
       text: 'Looking\u001b[2J \u0007now',
     });
     const lines = (await call(['logs', '987', '--follow'])).out.trim().split('\n');
-    expect(lines.map((line) => JSON.parse(line))).toMatchObject([{ task: '987', fence: 1, type: 'stdout', text: 'one\ntwo' }]);
+    expect(lines.map((line) => JSON.parse(line))).toMatchObject([
+      { task: '987', fence: 1, type: 'stdout', text: 'one\ntwo' },
+    ]);
     expect(JSON.parse((await repositoryWith(view([])).call(['logs'])).out).attempts).toEqual([]);
   });
 
   it('names an unknown run or task', async () => {
     const { call } = twoAgents();
-    expect(JSON.parse((await call(['logs', '404'])).out)).toMatchObject({ exit: 2, what: 'there is no run 404 here' });
+    expect(JSON.parse((await call(['logs', '404'])).out)).toMatchObject({
+      exit: 2,
+      what: 'there is no run 404 here',
+    });
     const { code, out } = await call(['logs', RUN, 'Parsre']);
     expect(code).toBe(2);
     expect(JSON.parse(out).details).toEqual(['its tasks: Parser, 987']);
@@ -106,7 +136,10 @@ describe('skein logs', () => {
   it('reads a transcript that came from another machine', () => {
     const [worker, home] = [twoAgents(), repositoryWith(view([]))];
     const payload = { run: RUN, task: { id: 'Parser' }, fence: 1 } as work.AgentPayload;
-    keepTranscript({ ...payload, repository: home.repository }, takeTranscript({ ...payload, repository: worker.repository }));
+    keepTranscript(
+      { ...payload, repository: home.repository },
+      takeTranscript({ ...payload, repository: worker.repository }),
+    );
     const events = new RunTranscripts(home.repository, RUN).watch({ task: 'Parser', fence: 1 })();
     expect(events.slice(-2).map(({ type }) => type)).toEqual(['tool-result', 'denial']);
   });
@@ -119,11 +152,14 @@ describe('progress and status', () => {
       { task: 'Parser', doing: 'denied: Fetch not allowed', said: 'Looking\u001b[2J \u0007now' },
       { task: '987', doing: null, said: 'two' },
     ]);
-    expect((await call(['status'], 'both')).out).toContain('Parser#1  denied: Fetch not allowed · "Looking  now"');
+    expect((await call(['status'], 'both')).out).toContain(
+      'Parser#1  denied: Fetch not allowed · "Looking  now"',
+    );
     const watch = new ActivityWatch(repository, RUN);
     const now = view([working('Parser'), working('987')]);
     watch.poll(now);
-    const lines = (linesMax: number) => frame(now, T0, STYLE, 12, new Map(), { of: (each) => watch.forTask(each), linesMax });
+    const lines = (linesMax: number) =>
+      frame(now, T0, STYLE, 12, new Map(), { of: (each) => watch.forTask(each), linesMax });
     expect(lines(9)[2]).toBe('     denied: Fetch not allowed - "Looking  now"');
     expect(lines(9)[4]).toBe('     "two"');
     expect(lines(3)).toHaveLength(4);
@@ -134,7 +170,10 @@ describe('progress and status', () => {
     const watch = new ActivityWatch(repository, RUN);
     const before = view([task('Parser', 'Title', { state: 'ready' })]);
     const after = view([
-      { ...task('Parser', 'Title', { state: 'ready' }), attempts: [attempt({ fence: 1, outcome: 'refused' })] },
+      {
+        ...task('Parser', 'Title', { state: 'ready' }),
+        attempts: [attempt({ fence: 1, outcome: 'refused' })],
+      },
     ]);
     watch.poll(before);
     const events = withSteps(eventsBetween(before, after), watch.poll(after));
@@ -150,15 +189,27 @@ describe('progress and status', () => {
 
   it('include the alert about commit latency, which the terminal leaves out', () => {
     const before = view([]);
-    const alert = { rule: 'message-slo-missed', labels: '', severity: 'ticket', state: 'firing', detail: '', runbook: '', at: 1 };
-    expect(eventsBetween(before, { ...before, run: { ...before.run, alerts: [alert] } })).toMatchObject([
-      { type: 'alert', rule: 'message-slo-missed' },
-    ]);
+    const alert = {
+      rule: 'message-slo-missed',
+      labels: '',
+      severity: 'ticket',
+      state: 'firing',
+      detail: '',
+      runbook: '',
+      at: 1,
+    };
+    expect(
+      eventsBetween(before, { ...before, run: { ...before.run, alerts: [alert] } }),
+    ).toMatchObject([{ type: 'alert', rule: 'message-slo-missed' }]);
   });
 
   it('show a held task as needing review', async () => {
-    const held = view([{ ...task('deps', 'Title', { state: 'held' }), detail: 'package-lock.json changed' }]);
-    expect(newsBetween(view([]), held, STYLE)).toEqual(['% deps needs review: package-lock.json changed']);
+    const held = view([
+      { ...task('deps', 'Title', { state: 'held' }), detail: 'package-lock.json changed' },
+    ]);
+    expect(newsBetween(view([]), held, STYLE)).toEqual([
+      '% deps needs review: package-lock.json changed',
+    ]);
     const { out } = await repositoryWith(held).call(['status'], 'both');
     expect(out).toMatch(/1 to review[^]*deps .*needs review[^]*package-lock\.json changed/);
   });

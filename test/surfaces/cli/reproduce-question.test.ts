@@ -9,8 +9,17 @@ function person(...answers) {
   const questions = [];
   const ask = async (question, onClose) => (questions.push(question), answers.shift() ?? onClose);
   const wants = ({ kind = 'preset', isTTY = true, env = {}, request = {}, mayAsk = true } = {}) => {
-    const spec = { repository, agents: [{ kind, only: null, attemptPrice: 250_000 }], tasks: [{ given: true }] };
-    return wantsReproduction(request, { spec }, { stdout: { isTTY }, stderr: { isTTY: true }, env, ask }, mayAsk);
+    const spec = {
+      repository,
+      agents: [{ kind, only: null, attemptPrice: 250_000 }],
+      tasks: [{ given: true }],
+    };
+    return wantsReproduction(
+      request,
+      { spec },
+      { stdout: { isTTY }, stderr: { isTTY: true }, env, ask },
+      mayAsk,
+    );
   };
   return { wants, questions, hasState: () => existsSync(join(repository, '.skein')) };
 }
@@ -20,25 +29,30 @@ describe('the prompt that offers reproduction tests', () => {
     [[''], true],
     [['N'], false],
     [['maybe', 'yes'], true],
-  ])('is shown once with the cost, and the answers %j are remembered as %s', async (answers, expected) => {
-    const { wants, questions } = person(...answers);
-    expect(await wants()).toEqual(expected);
-    expect(await wants()).toEqual(expected);
-    expect(await wants({ mayAsk: false })).toEqual(expected);
-    expect(questions).toHaveLength(answers.length);
-    expect(questions[0]).toContain('$0.25');
-  });
-
-  it.each([{ isTTY: false }, { env: { CI: 'true' } }, { kind: 'shell' }, { request: { reproduce: false } }])(
-    'is not asked, and an earlier yes does not count, with %j',
-    async (situation) => {
-      const { wants, questions } = person('y');
-      expect(await wants(situation)).toBe(false);
-      expect(questions).toEqual([]);
-      expect(await wants()).toBe(true);
-      expect(await wants(situation)).toBe(false);
+  ])(
+    'is shown once with the cost, and the answers %j are remembered as %s',
+    async (answers, expected) => {
+      const { wants, questions } = person(...answers);
+      expect(await wants()).toEqual(expected);
+      expect(await wants()).toEqual(expected);
+      expect(await wants({ mayAsk: false })).toEqual(expected);
+      expect(questions).toHaveLength(answers.length);
+      expect(questions[0]).toContain('$0.25');
     },
   );
+
+  it.each([
+    { isTTY: false },
+    { env: { CI: 'true' } },
+    { kind: 'shell' },
+    { request: { reproduce: false } },
+  ])('is not asked, and an earlier yes does not count, with %j', async (situation) => {
+    const { wants, questions } = person('y');
+    expect(await wants(situation)).toBe(false);
+    expect(questions).toEqual([]);
+    expect(await wants()).toBe(true);
+    expect(await wants(situation)).toBe(false);
+  });
 
   it('starts and stores nothing after Ctrl-C', async () => {
     const { wants, hasState } = person();

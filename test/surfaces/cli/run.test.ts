@@ -4,7 +4,12 @@ import { Check } from 'typebox/value';
 import type { HaltRow } from '../../../src/entry/index.ts';
 import { newsBetween, newsLines } from '../../../src/surfaces/cli/run/progress.ts';
 import { displayWidth } from '../../../src/surfaces/shared/terminal.ts';
-import { PlanDocument, ProblemDocument, RunEvent, RunSummary } from '../../../src/surfaces/shared/index.ts';
+import {
+  PlanDocument,
+  ProblemDocument,
+  RunEvent,
+  RunSummary,
+} from '../../../src/surfaces/shared/index.ts';
 import {
   attempt,
   FakeRun,
@@ -32,7 +37,10 @@ const working = (): ReturnType<typeof view> =>
         failures: 1,
         conflicts: 1,
         attempts: [
-          attempt({ outcome: 'refused', violations: [{ rule: 'test-disappeared', detail: 'npm test: lex > keywords' }] }),
+          attempt({
+            outcome: 'refused',
+            violations: [{ rule: 'test-disappeared', detail: 'npm test: lex > keywords' }],
+          }),
           attempt({ fence: 2, outcome: 'running', endedAt: null }),
         ],
       }),
@@ -57,7 +65,8 @@ async function whole(
 const REWRITE = new RegExp(String.raw`\r\u001b\[\d+A\u001b\[0J`, 'g');
 const HINT = expect.stringMatching(/^--reproduce would test each requirement/);
 const RUN = ['run', 'tasks.md', '--agent', 'claude', '--no-reproduce'];
-const lines = (text: string): string[] => text.split('\n').map((line) => line.replaceAll(/\s+/g, ' ').trim());
+const lines = (text: string): string[] =>
+  text.split('\n').map((line) => line.replaceAll(/\s+/g, ' ').trim());
 
 describe('skein run on a terminal', () => {
   test('summarizes landed, rejected and open tasks, the cost and the next step', async () => {
@@ -87,7 +96,10 @@ describe('skein run on a terminal', () => {
     const rejected = (fence: number, detail: string) =>
       attempt({ fence, outcome: 'refused', violations: [{ rule: 'outside-claim', detail }] });
     const attempts = [rejected(1, 'a.ts'), rejected(2, 'a.ts'), rejected(3, 'b.ts')];
-    const { out } = await whole(RUN, { env: { NO_COLOR: '1' }, last: view([task('lex', 'lex', { state: 'open', attempts })]) });
+    const { out } = await whole(RUN, {
+      env: { NO_COLOR: '1' },
+      last: view([task('lex', 'lex', { state: 'open', attempts })]),
+    });
     expect(lines(out).join('\n')).toContain(
       'rejected 3 attempts\n✗ lex attempts 1-2 by claude\nfile outside the task a.ts\n✗ lex attempt 3 by claude\nfile outside the task b.ts\n',
     );
@@ -96,44 +108,74 @@ describe('skein run on a terminal', () => {
   test.each([
     [0, [expect.stringContaining('largely unchecked'), HINT]],
     [3, [HINT]],
-  ])('warns of unchecked changes only if no test passed at the start (%i passed)', async (passed, notes) => {
-    const baseline = { ...view([]).run.baseline!, verdicts: [verdict({ status: 'red', passed, failed: 1 })] };
-    const { out } = await whole(RUN, { tty: 'none', last: view([task('parse', 'fix the parser')], { baseline }) });
-    expect(JSON.parse(out).notes).toEqual(notes);
-  });
+  ])(
+    'warns of unchecked changes only if no test passed at the start (%i passed)',
+    async (passed, notes) => {
+      const baseline = {
+        ...view([]).run.baseline!,
+        verdicts: [verdict({ status: 'red', passed, failed: 1 })],
+      };
+      const { out } = await whole(RUN, {
+        tty: 'none',
+        last: view([task('parse', 'fix the parser')], { baseline }),
+      });
+      expect(JSON.parse(out).notes).toEqual(notes);
+    },
+  );
 
   test('shows a failure from before the run in full, and does not blame the landed change for it', async () => {
     const cause = `fails: test_${'long_'.repeat(20)}name; first error: fixture 'mocker' not found`;
     const red = verdict({ status: 'red', passed: 3, failed: 1, cause, cached: true });
     const baseline = { ...view([]).run.baseline!, verdicts: [red] };
-    const ended = (now: typeof red) => view([task('parse', 'fix the parser', { verdicts: [now] })], { baseline });
+    const ended = (now: typeof red) =>
+      view([task('parse', 'fix the parser', { verdicts: [now] })], { baseline });
     const { out } = await whole(RUN, { env: { NO_COLOR: '1' }, last: ended(red) });
-    expect(lines(out).join(' ')).toContain(`checks already failing at baseline: npm test: ${cause}`);
+    expect(lines(out).join(' ')).toContain(
+      `checks already failing at baseline: npm test: ${cause}`,
+    );
     const worse = await whole(RUN, { env: { NO_COLOR: '1' }, last: ended({ ...red, failed: 2 }) });
     expect(lines(worse.out).join(' ')).toContain('checks failed: npm test');
     const style = { width: 60, unicode: true, paint: (_: string, text: string) => text } as never;
-    expect(lines(newsLines({ kind: 'verdict', verdict: red }, style).join(' '))[0]).toContain(cause);
+    expect(lines(newsLines({ kind: 'verdict', verdict: red }, style).join(' '))[0]).toContain(
+      cause,
+    );
     expect(lines(newsBetween(null, ended(red), style).join(' '))[0]).toContain(cause);
   });
 
   test('shows a note once, and no mutation score that was not measured', async () => {
     const value = { ...prepared(), notes: ['a remark'] };
-    const { out, err } = await whole(RUN, { env: { NO_COLOR: '1' }, fleet: { plan: { ok: true, value } } });
+    const { out, err } = await whole(RUN, {
+      env: { NO_COLOR: '1' },
+      fleet: { plan: { ok: true, value } },
+    });
     expect(`${err}${out}`.match(/a remark/g)).toHaveLength(1);
     expect(out).not.toContain('mutation score');
   });
 
   test('says why a passing check could not verify a change', async () => {
     const verdicts = [verdict({ cause: 'with the new functions emptied, it failed' })];
-    const { out } = await whole(RUN, { env: { NO_COLOR: '1' }, last: view([task('parse', 'fix the parser', { verdicts })]) });
+    const { out } = await whole(RUN, {
+      env: { NO_COLOR: '1' },
+      last: view([task('parse', 'fix the parser', { verdicts })]),
+    });
     expect(lines(out)).toContain('with the new functions emptied, it failed');
   });
 
   test('prints a note instead of failing if the report cannot be written', async () => {
     const full = { kind: 'missing', what: 'the disk is full', details: [], next: '' } as const;
-    const unwritten = await whole(RUN, { tty: 'none', fleet: { keepReport: async () => ({ ok: false, problem: full }) } });
-    expect(JSON.parse(unwritten.out)).toMatchObject({ report: null, notes: [HINT, 'the disk is full'], exit: { code: 1 } });
-    const unmade = await whole(RUN, { tty: 'none', fleet: { evidence: () => Promise.reject(new Error('no such thing')) } });
+    const unwritten = await whole(RUN, {
+      tty: 'none',
+      fleet: { keepReport: async () => ({ ok: false, problem: full }) },
+    });
+    expect(JSON.parse(unwritten.out)).toMatchObject({
+      report: null,
+      notes: [HINT, 'the disk is full'],
+      exit: { code: 1 },
+    });
+    const unmade = await whole(RUN, {
+      tty: 'none',
+      fleet: { evidence: () => Promise.reject(new Error('no such thing')) },
+    });
     expect(JSON.parse(unmade.out)).toMatchObject({
       report: null,
       notes: [HINT, 'cannot write the report of run 12: no such thing'],
@@ -142,7 +184,10 @@ describe('skein run on a terminal', () => {
 
   test('prints the tasks and the concurrency, attempt, time and cost limits before it starts', async () => {
     const world = fleetOf({
-      start: async () => ({ ok: false, problem: { kind: 'missing', what: 'no', details: [], next: '' } }),
+      start: async () => ({
+        ok: false,
+        problem: { kind: 'missing', what: 'no', details: [], next: '' },
+      }),
     });
     const { err, code } = await skein(RUN, { world, env: { NO_COLOR: '1' }, width: 120 }).done;
     expect(err.split('\n').slice(0, 2).join(' ')).toBe(
@@ -153,7 +198,9 @@ describe('skein run on a terminal', () => {
     const limits = { ...uncapped.spec.limits, costMax: null };
     const plan = { ok: true as const, value: { ...uncapped, spec: { ...uncapped.spec, limits } } };
     const start = world.fleet.start!;
-    expect((await skein(RUN, { world: fleetOf({ plan, start }), width: 120 }).done).err).toContain('no cost limit');
+    expect((await skein(RUN, { world: fleetOf({ plan, start }), width: 120 }).done).err).toContain(
+      'no cost limit',
+    );
   });
 
   test('agent output cannot move the cursor', async () => {
@@ -226,14 +273,35 @@ describe('skein run with JSON output', () => {
       .map((line) => JSON.parse(line) as RunEvent);
     for (const event of events) expect(Check(RunEvent, event), JSON.stringify(event)).toBe(true);
     expect(events.map((event) => event.seq)).toEqual(events.map((_, i) => i));
-    expect(events[0]).toMatchObject({ type: 'plan', tasks: 2, attemptsMost: 6, costCap: 5_000_000 });
+    expect(events[0]).toMatchObject({
+      type: 'plan',
+      tasks: 2,
+      attemptsMost: 6,
+      costCap: 5_000_000,
+    });
     const types = events.map((event) => event.type);
-    expect(types).toEqual(expect.arrayContaining(['phase', 'baseline', 'task', 'attempt-started', 'attempt-ended', 'landed']));
-    expect(events.filter((event) => event.type === 'attempt-ended' && event.task === 'lex')).toHaveLength(2);
+    expect(types).toEqual(
+      expect.arrayContaining([
+        'phase',
+        'baseline',
+        'task',
+        'attempt-started',
+        'attempt-ended',
+        'landed',
+      ]),
+    );
+    expect(
+      events.filter((event) => event.type === 'attempt-ended' && event.task === 'lex'),
+    ).toHaveLength(2);
   });
 
   test('prints an error as one JSON document with its exit code', async () => {
-    const problem = { kind: 'missing' as const, what: '/nowhere is not a git repository', details: [], next: 'git init' };
+    const problem = {
+      kind: 'missing' as const,
+      what: '/nowhere is not a git repository',
+      details: [],
+      next: 'git init',
+    };
     const world = fleetOf({ prepare: async () => ({ ok: false, problem }) });
     const { code, out, err } = await skein(RUN, { tty: 'none', world }).done;
     expect(code).toBe(4);
@@ -248,41 +316,80 @@ describe('skein run with JSON output', () => {
 describe('skein run without tasks or without agents', () => {
   test('prints the checks, their results and the command that would use an agent found on PATH', async () => {
     const red = verdict({ check: 'npm run lint', status: 'red', passed: 0, findings: 2 });
-    const tool = verdict({ check: 'make check', status: 'unavailable', passed: 0, cause: 'make: not found' });
-    const baseline = { ...view([]).run.baseline!, verdicts: [verdict(), red, tool], unstable: ['npm test: a > b'], serial: true };
-    const { code, out } = await whole(['run'], { env: { NO_COLOR: '1' }, width: 120, last: view([], { baseline }) });
+    const tool = verdict({
+      check: 'make check',
+      status: 'unavailable',
+      passed: 0,
+      cause: 'make: not found',
+    });
+    const baseline = {
+      ...view([]).run.baseline!,
+      verdicts: [verdict(), red, tool],
+      unstable: ['npm test: a > b'],
+      serial: true,
+    };
+    const { code, out } = await whole(['run'], {
+      env: { NO_COLOR: '1' },
+      width: 120,
+      last: view([], { baseline }),
+    });
     expect(code).toBe(0);
     const said = lines(out);
     expect(said).toContain('✓ npm test 412 passed 3.1 s package.json scripts.test');
     expect(said).toContain('✗ npm run lint 2 findings 3.1 s package.json scripts.lint');
     const unavailable = said.findIndex((line) => line.startsWith('? make check unavailable'));
     expect(said[unavailable + 1]).toBe('make: not found');
-    expect(said).toContain('◆ unstable (two runs on the same commit gave different results): npm test: a > b');
+    expect(said).toContain(
+      '◆ unstable (two runs on the same commit gave different results): npm test: a > b',
+    );
     expect(said).toContain(`skein run -m 'make "npm run lint" pass' --agent codex`);
     expect(said).toContain('runs: codex exec --json {prompt}');
-    expect((await whole(['run', '--fail-on', 'open'], { last: view([], { baseline }) })).code).toBe(1);
+    expect((await whole(['run', '--fail-on', 'open'], { last: view([], { baseline }) })).code).toBe(
+      1,
+    );
   });
 
   test('an unusable check is explained once', async () => {
-    const unusable = [{ check: 'npm test', cause: 'It needs .env', remedy: 'Add --sandbox-file .env' }];
+    const unusable = [
+      { check: 'npm test', cause: 'It needs .env', remedy: 'Add --sandbox-file .env' },
+    ];
     const notes = ['npm test: your tree has .env'];
-    const baseline = { verdicts: [verdict({ status: 'red' })], unstable: [], serial: false, notes, unusable };
+    const baseline = {
+      verdicts: [verdict({ status: 'red' })],
+      unstable: [],
+      serial: false,
+      notes,
+      unusable,
+    };
     const detail = 'npm test: It needs .env. Remedy: Add --sandbox-file .env.';
-    const last = view([task('lex', 'lex', { state: 'ready' })], { baseline, reason: 'baseline-failed', detail });
+    const last = view([task('lex', 'lex', { state: 'ready' })], {
+      baseline,
+      reason: 'baseline-failed',
+      detail,
+    });
     const { code, out } = await whole(['run'], { last });
     expect(code).toBe(4);
     expect(out.match(/\.env/g).length).toBe(2);
     expect(stripVTControlCharacters(out)).toMatch(/^checks {2}failed: npm test/m);
-    expect(stripVTControlCharacters(out)).toMatch(/^exit {4}4 {2}no agent was started[^]*--allow\s+unusable-check/m);
+    expect(stripVTControlCharacters(out)).toMatch(
+      /^exit {4}4 {2}no agent was started[^]*--allow\s+unusable-check/m,
+    );
   });
 
   test('starts no task without an agent, and suggests commands that name one', async () => {
     const plan = prepared();
-    const world = fleetOf({ plan: { ok: true, value: { ...plan, spec: { ...plan.spec, agents: [] } } } });
-    const { code, err } = await skein(['run', 'a b.md', '--max-cost=2'], { world, env: { NO_COLOR: '1' } }).done;
+    const world = fleetOf({
+      plan: { ok: true, value: { ...plan, spec: { ...plan.spec, agents: [] } } },
+    });
+    const { code, err } = await skein(['run', 'a b.md', '--max-cost=2'], {
+      world,
+      env: { NO_COLOR: '1' },
+    }).done;
     expect(code).toBe(4);
     expect(world.started.length).toBe(0);
-    expect(err).toContain("  skein run 'a b.md' --max-cost=2 --agent codex    # runs: codex exec --json {prompt}\n");
+    expect(err).toContain(
+      "  skein run 'a b.md' --max-cost=2 --agent codex    # runs: codex exec --json {prompt}\n",
+    );
   });
 });
 
@@ -302,16 +409,19 @@ describe('stopping', () => {
     expect(out).toContain('\n  skein resume 12\n');
   });
 
-  test.each(['SIGTERM', 'SIGHUP'] as const)('%s stops at once and leaves a run that can be resumed', async (signal) => {
-    const live = new FakeRun(working());
-    const call = skein(RUN, { world: fleetOf({ live }), tty: 'none' });
-    await live.followed;
-    call.signal(signal);
-    expect(live.calls).toEqual(['kill']);
-    live.end(view(working().tasks, { phase: 'stopped', reason: 'killed' }));
-    const { err } = await call.done;
-    expect(err).toContain(`${signal}: stopping; continue with skein resume 12`);
-  });
+  test.each(['SIGTERM', 'SIGHUP'] as const)(
+    '%s stops at once and leaves a run that can be resumed',
+    async (signal) => {
+      const live = new FakeRun(working());
+      const call = skein(RUN, { world: fleetOf({ live }), tty: 'none' });
+      await live.followed;
+      call.signal(signal);
+      expect(live.calls).toEqual(['kill']);
+      live.end(view(working().tasks, { phase: 'stopped', reason: 'killed' }));
+      const { err } = await call.done;
+      expect(err).toContain(`${signal}: stopping; continue with skein resume 12`);
+    },
+  );
 
   test.each([
     ['budget', 'stopped', 3],
@@ -320,17 +430,29 @@ describe('stopping', () => {
     ['baseline-failed', 'finished', 4],
     ['done', 'finished', 1],
   ] as const)('a run that ended by %s exits with its code', async (reason, phase, expected) => {
-    expect((await whole(RUN, { last: view(working().tasks, { phase, reason }) })).code).toBe(expected);
+    expect((await whole(RUN, { last: view(working().tasks, { phase, reason }) })).code).toBe(
+      expected,
+    );
   });
 
   test('a halted run names its halt, and a killed run cannot be resumed', async () => {
-    const row = { scope: 'global', level: 'HALTED', by: 'ada', reason: '', at: 0, confirmed: [] } as const;
+    const row = {
+      scope: 'global',
+      level: 'HALTED',
+      by: 'ada',
+      reason: '',
+      at: 0,
+      confirmed: [],
+    } as const;
     const last = view([task('parse', 'fix the parser', { state: 'ready' })], {
       phase: 'stopped',
       reason: 'killed',
       detail: 'halt/2 (HALTED global) by ada',
     });
-    const rows = [{ ...row, id: 'halt/1', scope: 'run/12' } as const, { ...row, id: 'halt/2' } as const];
+    const rows = [
+      { ...row, id: 'halt/1', scope: 'run/12' } as const,
+      { ...row, id: 'halt/2' } as const,
+    ];
     const ended = async (halts: readonly HaltRow[]): Promise<string> => {
       const live = new FakeRun(working());
       const call = skein(RUN, {
@@ -341,12 +463,19 @@ describe('stopping', () => {
       live.end(last);
       return (await call.done).out;
     };
-    expect(await ended(rows)).toMatch(/parser +continues with skein resume\n[^]*exit +3 +halt\/2: everything is HALTED/);
-    expect(await ended([{ ...row, id: 'halt/2', level: 'KILLED' }])).toMatch(/parser +killed: cannot be resumed\n/);
+    expect(await ended(rows)).toMatch(
+      /parser +continues with skein resume\n[^]*exit +3 +halt\/2: everything is HALTED/,
+    );
+    expect(await ended([{ ...row, id: 'halt/2', level: 'KILLED' }])).toMatch(
+      /parser +killed: cannot be resumed\n/,
+    );
   });
 
   test('exits with 0 if all requested tasks landed, and counts discovered tasks only with --fail-on open', async () => {
-    const tasks = [task('parse', 'fix the parser'), task('lint', 'make lint green', { state: 'open', given: false })];
+    const tasks = [
+      task('parse', 'fix the parser'),
+      task('lint', 'make lint green', { state: 'open', given: false }),
+    ];
     expect((await whole(RUN, { last: view(tasks) })).code).toBe(0);
     expect((await whole([...RUN, '--fail-on', 'open'], { last: view(tasks) })).code).toBe(1);
   });
@@ -360,8 +489,14 @@ describe('stopping', () => {
   });
 
   test('a run whose branch could not be moved says why', async () => {
-    const run = { phase: 'stopped', reason: 'landing-refused', detail: 'denied: forbidden by freeze' } as const;
-    const { code, out } = await whole(RUN, { last: view([task('parse', 'x', { state: 'queued', landing: null })], run) });
+    const run = {
+      phase: 'stopped',
+      reason: 'landing-refused',
+      detail: 'denied: forbidden by freeze',
+    } as const;
+    const { code, out } = await whole(RUN, {
+      last: view([task('parse', 'x', { state: 'queued', landing: null })], run),
+    });
     expect(code).toBe(1);
     expect(lines(stripVTControlCharacters(out)).join(' ')).toContain(
       'exit 1 nothing more could be committed: denied: forbidden by freeze; resolve that, then run skein resume 12',
@@ -384,7 +519,17 @@ describe('stopping', () => {
 describe('skein run without an available agent', () => {
   const base = prepared();
   const nobody = { ...base, spec: { ...base.spec, agents: [] } };
-  const rows = [{ run: '3', phase: 'finished' as const, reason: 'done', startedAt: 0, tasks: 0, landed: 0, branch: 'skein/3' }];
+  const rows = [
+    {
+      run: '3',
+      phase: 'finished' as const,
+      reason: 'done',
+      startedAt: 0,
+      tasks: 0,
+      landed: 0,
+      branch: 'skein/3',
+    },
+  ];
   const reading = {
     view: view([]),
     state: 'stored' as const,
@@ -396,10 +541,16 @@ describe('skein run without an available agent', () => {
 
   test("simulates the plan with an earlier run's measurements and suggests a command", async () => {
     const seen = world();
-    const { code, out, err } = await skein(['run', 'tasks.md'], { world: seen, env: { NO_COLOR: '1' }, width: 120 }).done;
+    const { code, out, err } = await skein(['run', 'tasks.md'], {
+      world: seen,
+      env: { NO_COLOR: '1' },
+      width: 120,
+    }).done;
     expect(code).toBe(4);
     expect(seen.started).toEqual([]);
-    expect(out).toMatch(/^estimate {2}2 tasks, 2 concurrent agents; simulated, nothing was started$/m);
+    expect(out).toMatch(
+      /^estimate {2}2 tasks, 2 concurrent agents; simulated, nothing was started$/m,
+    );
     expect(out).toMatch(/^ {2}would pass {2}2 of 2 tasks/m);
     expect(out).toContain('cost        unknown');
     expect(out).toContain('(2 of 2 measured');
@@ -408,26 +559,47 @@ describe('skein run without an available agent', () => {
 
   test('simulates the plan if the requested agent is unavailable', async () => {
     const seen = world();
-    const missing = { kind: 'missing' as const, what: 'agent claude: claude is not on PATH', details: [], next: 'install it' };
+    const missing = {
+      kind: 'missing' as const,
+      what: 'agent claude: claude is not on PATH',
+      details: [],
+      next: 'install it',
+    };
     const absent = fleetOf({
       ...seen.fleet,
-      prepare: async ({ agents }) => (agents.length > 0 ? { ok: false, problem: missing } : { ok: true, value: nobody }),
+      prepare: async ({ agents }) =>
+        agents.length > 0 ? { ok: false, problem: missing } : { ok: true, value: nobody },
     });
-    const { code, out } = await skein(['run', 'tasks.md', '-a', 'claude'], { world: absent, tty: 'none' }).done;
+    const { code, out } = await skein(['run', 'tasks.md', '-a', 'claude'], {
+      world: absent,
+      tty: 'none',
+    }).done;
     expect(code).toBe(4);
-    expect(JSON.parse(out)).toMatchObject({ what: missing.what, next: 'install it', rehearsal: { mode: 'rehearsal' } });
+    expect(JSON.parse(out)).toMatchObject({
+      what: missing.what,
+      next: 'install it',
+      rehearsal: { mode: 'rehearsal' },
+    });
   });
 
   test.each([
     ['run', ProblemDocument, 4],
     ['plan', PlanDocument, 0],
-  ] as const)('%s includes the simulated plan in its JSON as a rehearsal', async (verb, schema, exit) => {
-    const { code, out } = await skein([verb, 'tasks.md'], { world: world(), tty: 'none' }).done;
-    const document: unknown = JSON.parse(out);
-    expect(code).toBe(exit);
-    expect(Check(schema, document)).toBe(true);
-    expect(document).toMatchObject({
-      rehearsal: { mode: 'rehearsal', cost: 'unknown', gate: { ms: 3900, measured: 2 }, tasks: 2 },
-    });
-  });
+  ] as const)(
+    '%s includes the simulated plan in its JSON as a rehearsal',
+    async (verb, schema, exit) => {
+      const { code, out } = await skein([verb, 'tasks.md'], { world: world(), tty: 'none' }).done;
+      const document: unknown = JSON.parse(out);
+      expect(code).toBe(exit);
+      expect(Check(schema, document)).toBe(true);
+      expect(document).toMatchObject({
+        rehearsal: {
+          mode: 'rehearsal',
+          cost: 'unknown',
+          gate: { ms: 3900, measured: 2 },
+          tasks: 2,
+        },
+      });
+    },
+  );
 });

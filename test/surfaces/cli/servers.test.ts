@@ -17,7 +17,10 @@ it('skein mcp without the MCP package prints a JSON error, and the install comma
   const hide = `import { registerHooks } from 'node:module';
     registerHooks({ resolve: (name, from, next) => next(name.replace('@modelcontextprotocol/', '$&absent-'), from) });`;
   const args = ['--import', `data:text/javascript,${encodeURIComponent(hide)}`, BIN, 'mcp'];
-  const { status, stdout, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8', input: '' });
+  const { status, stdout, stderr } = spawnSync(process.execPath, args, {
+    encoding: 'utf8',
+    input: '',
+  });
   expect(status).toBe(4);
   expect(JSON.parse(stdout)).toMatchObject({ schema: 'skein.problem.v1' });
   expect(stderr).toContain('npm install @modelcontextprotocol/server');

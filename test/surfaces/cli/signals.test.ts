@@ -12,9 +12,13 @@ interface Started {
 }
 
 function skein(...args: string[]): Started {
-  const started = spawn(process.execPath, [new URL('child.ts', import.meta.url).pathname, ...args], {
-    stdio: ['ignore', 'pipe', 'pipe'],
-  });
+  const started = spawn(
+    process.execPath,
+    [new URL('child.ts', import.meta.url).pathname, ...args],
+    {
+      stdio: ['ignore', 'pipe', 'pipe'],
+    },
+  );
   child = started;
   let out = '';
   let err = '';
@@ -25,7 +29,8 @@ function skein(...args: string[]): Started {
     for (const { text: wanted, resolve } of waiting) if (err.includes(wanted)) resolve();
   });
   return {
-    said: (text) => new Promise((resolve) => (err.includes(text) ? resolve() : waiting.push({ text, resolve }))),
+    said: (text) =>
+      new Promise((resolve) => (err.includes(text) ? resolve() : waiting.push({ text, resolve }))),
     ended: new Promise((resolve) => started.once('close', (code) => resolve({ code, out, err }))),
   };
 }
@@ -39,18 +44,27 @@ describe('signals to a real process', () => {
     child!.kill('SIGINT');
     const { code, out, err } = await run.ended;
     expect(code).toBe(1);
-    expect(JSON.parse(out)).toMatchObject({ schema: 'skein.run-summary.v1', phase: 'stopped', reason: 'killed' });
-    for (const line of err.trimEnd().split('\n')) expect(JSON.parse(line)).toMatchObject({ schema: 'skein.run-event.v1' });
+    expect(JSON.parse(out)).toMatchObject({
+      schema: 'skein.run-summary.v1',
+      phase: 'stopped',
+      reason: 'killed',
+    });
+    for (const line of err.trimEnd().split('\n')) {
+      expect(JSON.parse(line)).toMatchObject({ schema: 'skein.run-event.v1' });
+    }
   });
 
-  test.each(['SIGTERM', 'SIGHUP'] as const)('%s stops the run at once and prints its summary', async (signal) => {
-    const run = skein('run', '-m', 'fix it');
-    await run.said('"state":"working"');
-    child!.kill(signal);
-    const { code, out } = await run.ended;
-    expect(code).toBe(1);
-    expect((JSON.parse(out) as { reason: string }).reason).toBe('killed');
-  });
+  test.each(['SIGTERM', 'SIGHUP'] as const)(
+    '%s stops the run at once and prints its summary',
+    async (signal) => {
+      const run = skein('run', '-m', 'fix it');
+      await run.said('"state":"working"');
+      child!.kill(signal);
+      const { code, out } = await run.ended;
+      expect(code).toBe(1);
+      expect((JSON.parse(out) as { reason: string }).reason).toBe('killed');
+    },
+  );
 
   test('a closed output pipe does not stop the run', async () => {
     const run = skein('run', '-m', 'fix it');
@@ -75,5 +89,6 @@ test('startup loads no schema, YAML or runtime code until a command needs it', (
   };
   visit(new URL('../../../src/surfaces/cli/process.ts', import.meta.url));
   expect([...packages].filter((name) => !name.startsWith('node:'))).toEqual([]);
-  expect(seen.size).toBeLessThanOrEqual(18); // the bound of the `starts` rule in tools/tidy/rules.ts
+  // The bound of the `starts` rule in tools/tidy/rules.ts.
+  expect(seen.size).toBeLessThanOrEqual(18);
 });

@@ -12,7 +12,9 @@ function projectWith(top, handler, options = '') {
     ${top}
     const Job = defineContract('job', Type.Object({ id: Type.String() }));
     export default fleet({ name: 'shop', agents: [agent('work', { inputs: [Job] }, ${handler})], ${options} });`;
-  return scratchProject({ files: { 'fleet.ts': text, 'jobs.jsonl': '{"data":{"id":"job-{n}"}}\n' } });
+  return scratchProject({
+    files: { 'fleet.ts': text, 'jobs.jsonl': '{"data":{"id":"job-{n}"}}\n' },
+  });
 }
 
 it('finds a planted leak of memory and of files', { timeout: 300_000 }, async () => {
@@ -28,16 +30,29 @@ it('finds a planted leak of memory and of files', { timeout: 300_000 }, async ()
 
 it('finds a planted loss: state that a restart deletes', { timeout: 300_000 }, async () => {
   const wipe = `fs.rmSync(process.env.SKEIN_HOME + '/hosts', { recursive: true, force: true });`;
-  const project = projectWith(wipe, `({ id }, ctx) => (id === 'job-1' ? ctx.waitForSignal('never') : null)`);
-  const { findings, home } = await documentOf(project, 'skein soak --minutes 0.03 --rate 30 --kills 1 --input jobs.jsonl', 1);
-  expect(findings).toContainEqual({ kind: 'lost', detail: expect.stringContaining('the fleet no longer knows') });
+  const project = projectWith(
+    wipe,
+    `({ id }, ctx) => (id === 'job-1' ? ctx.waitForSignal('never') : null)`,
+  );
+  const { findings, home } = await documentOf(
+    project,
+    'skein soak --minutes 0.03 --rate 30 --kills 1 --input jobs.jsonl',
+    1,
+  );
+  expect(findings).toContainEqual({
+    kind: 'lost',
+    detail: expect.stringContaining('the fleet no longer knows'),
+  });
   expect(findings.map(({ kind }) => kind)).toContain('doubled');
   expect(home).toContain('skein-soak-');
 });
 
 it("leaves the brokers of the fleet's topics alone", { timeout: 300_000 }, async () => {
   let connections = 0;
-  const broker = createServer((socket) => ((connections += 1), socket.destroy())).listen(0, '127.0.0.1');
+  const broker = createServer((socket) => ((connections += 1), socket.destroy())).listen(
+    0,
+    '127.0.0.1',
+  );
   onTestFinished(() => void broker.close());
   await once(broker, 'listening');
   const source = `{ contract: Job, nats: 'nats://127.0.0.1:${broker.address().port}', subject: 'jobs' }`;
@@ -48,9 +63,15 @@ it("leaves the brokers of the fleet's topics alone", { timeout: 300_000 }, async
   expect(connections).toBe(0);
 });
 
-it('reports a process that ends by itself, and refuses invalid options', { timeout: 300_000 }, async () => {
-  const project = projectWith('', '() => process.exit(7)');
-  const { findings } = await documentOf(project, 'skein soak --minutes 0.01', 1);
-  expect(findings).toEqual([{ kind: 'crash', detail: "the fleet's process exited with code 7" }]);
-  expect((await documentOf(project, 'skein soak --kills 1.5', 2)).what).toContain('invalid --kills "1.5": expected an integer');
-});
+it(
+  'reports a process that ends by itself, and refuses invalid options',
+  { timeout: 300_000 },
+  async () => {
+    const project = projectWith('', '() => process.exit(7)');
+    const { findings } = await documentOf(project, 'skein soak --minutes 0.01', 1);
+    expect(findings).toEqual([{ kind: 'crash', detail: "the fleet's process exited with code 7" }]);
+    expect((await documentOf(project, 'skein soak --kills 1.5', 2)).what).toContain(
+      'invalid --kills "1.5": expected an integer',
+    );
+  },
+);

@@ -33,39 +33,62 @@ test('the fleet from skein init --fleet runs and recalls memories in a CommonJS 
   rmSync(join(project.directory, '../node_modules/skein'));
   expect(await documentOf(project, 'skein init --fleet')).toMatchObject({ written: true });
   expect((await documentOf(project, 'skein init --fleet', 2)).what).toMatch(/already exists/);
-  expect(readFileSync(join(project.directory, 'package.json'), 'utf8')).toBe('{ "type": "commonjs" }');
+  expect(readFileSync(join(project.directory, 'package.json'), 'utf8')).toBe(
+    '{ "type": "commonjs" }',
+  );
   const running = await up(project);
   await documentOf(project, `skein send ask '{"user":"ada","question":"What is a fleet?"}' --wait`);
-  const { result } = await documentOf(project, `echo '{"user":"ada","question":"fleet"}' | skein send ask - --wait`);
+  const { result } = await documentOf(
+    project,
+    `echo '{"user":"ada","question":"fleet"}' | skein send ask - --wait`,
+  );
   expect(result.remembered).toEqual(['The user asked: What is a fleet?']);
-  const asOther = await documentOf(project, `skein send ask '{"user":"bob","question":"fleet"}' --wait`);
+  const asOther = await documentOf(
+    project,
+    `skein send ask '{"user":"bob","question":"fleet"}' --wait`,
+  );
   expect(asOther.result.remembered).toEqual([]);
-  expect(await documentOf(project, 'skein memory forget --user ada')).toMatchObject({ erased: { length: 2 }, kept: [] });
+  expect(await documentOf(project, 'skein memory forget --user ada')).toMatchObject({
+    erased: { length: 2 },
+    kept: [],
+  });
   expect(await running.stop()).toMatchObject({ code: 0, stderr: '' });
 });
 
 test.each([
   ['an empty directory', {}, 'module'],
   ['a directory with a CommonJS script', { 'old.js': 'module.exports = 1;' }, undefined],
-])('in %s, skein init creates a project whose programs can import Skein', async (_, present, type) => {
-  const project = scratchProject({
-    files: { ...present, 'client.ts': "import { fleet } from 'skein/fleet'; console.log(typeof fleet);" },
-  });
-  rmSync(join(project.directory, '../node_modules/skein'));
-  await documentOf(project, 'skein init --fleet');
-  const manifest = JSON.parse(readFileSync(join(project.directory, 'package.json'), 'utf8'));
-  expect(manifest.type).toEqual(type);
-  expect(manifest.dependencies).toEqual({ skein: 'file:vendor/skein' });
-  expect(await project.run('node client.ts')).toMatchObject({ code: 0, stdout: 'function\n' });
-});
+])(
+  'in %s, skein init creates a project whose programs can import Skein',
+  async (_, present, type) => {
+    const project = scratchProject({
+      files: {
+        ...present,
+        'client.ts': "import { fleet } from 'skein/fleet'; console.log(typeof fleet);",
+      },
+    });
+    rmSync(join(project.directory, '../node_modules/skein'));
+    await documentOf(project, 'skein init --fleet');
+    const manifest = JSON.parse(readFileSync(join(project.directory, 'package.json'), 'utf8'));
+    expect(manifest.type).toEqual(type);
+    expect(manifest.dependencies).toEqual({ skein: 'file:vendor/skein' });
+    expect(await project.run('node client.ts')).toMatchObject({ code: 0, stdout: 'function\n' });
+  },
+);
 
 test('every entry point resolves to the running copy where skein is not installed', async () => {
   const names = ['', '/fleet', '/client', '/memory', '/mesh', '/runs', '/testing', '/decide'];
   const imports = names.map((name) => `import 'skein${name}';`).join('\n');
-  const project = scratchProject({ files: { 'all.ts': imports, 'wrong.ts': "import 'skein/fleets';" } });
+  const project = scratchProject({
+    files: { 'all.ts': imports, 'wrong.ts': "import 'skein/fleets';" },
+  });
   rmSync(join(project.directory, '../node_modules/skein'));
-  expect((await documentOf(project, 'skein up all.ts', 2)).what).toBe('all.ts has no default export');
-  expect((await documentOf(project, 'skein up wrong.ts', 2)).what).toContain("Skein has no entry point 'skein/fleets'");
+  expect((await documentOf(project, 'skein up all.ts', 2)).what).toBe(
+    'all.ts has no default export',
+  );
+  expect((await documentOf(project, 'skein up wrong.ts', 2)).what).toContain(
+    "Skein has no entry point 'skein/fleets'",
+  );
 });
 
 test('a file that cannot be run gets an error that names the cause and the remedy', async () => {
@@ -107,7 +130,12 @@ test('skein up serves health probes, logs failures, refuses a second instance, a
 
   const hooked = documentOf(project, job('webhook', '--wait'));
   const [callback] = await first.waitFor(/(?<=post to )\S+/);
-  const post = () => fetch(callback, { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"paid":true}' });
+  const post = () =>
+    fetch(callback, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: '{"paid":true}',
+    });
   expect(callback.startsWith(url)).toBe(true);
   expect((await post()).ok).toBe(true);
   expect((await hooked).result).toEqual({ paid: true });
@@ -149,7 +177,10 @@ test('--watch reloads an imported file without losing a waiting message, and kee
   project.write({ 'fleet.ts': FLEET.replace("agent('worker'", "agent('renamed'") });
   await running.waitFor(/"reload-failed".*agent worker/);
   await documentOf(project, `skein signal ${id} go '"yes"'`);
-  expect(await documentOf(project, job('wait', '--key k --wait'))).toMatchObject({ id, result: ['yes', 2] });
+  expect(await documentOf(project, job('wait', '--key k --wait'))).toMatchObject({
+    id,
+    result: ['yes', 2],
+  });
   expect((await documentOf(project, `skein cancel ${id}`, 1)).what).toMatch(/no open message/);
   await documentOf(project, `skein cancel ${(await documentOf(project, job('wait'))).id}`);
   expect((await running.stop()).code).toBe(0);
@@ -157,7 +188,9 @@ test('--watch reloads an imported file without losing a waiting message, and kee
 
 test("a redirected log shows the console's URL without its access token, and callback URLs use the --public-url path", async () => {
   const project = scratchProject({ files, env: { SKEIN_OUTPUT: 'text' } });
-  const running = project.start('exec skein up --listen 0 --public-url https://tools.example.com/skein/');
+  const running = project.start(
+    'exec skein up --listen 0 --public-url https://tools.example.com/skein/',
+  );
   await running.waitFor(/console {2}https:\/\/tools\.example\.com\/skein\/\n/);
   await project.run(job('webhook'));
   await running.waitFor(/post to https:\/\/tools\.example\.com\/skein\/api\/v1\/fleets\//);

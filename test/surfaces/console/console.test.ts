@@ -51,7 +51,9 @@ describe.skipIf(noChromium)('the console in a browser (chromium)', { timeout: 12
     const { origin } = new URL(api.url);
     expect((await fetch(`${origin}/api/v1/fleets`)).status).toBe(401);
     const status = await new Promise((resolve) => {
-      send(`${origin}/`, { headers: { host: 'evil.example' } }, ({ statusCode }) => resolve(statusCode)).end();
+      send(`${origin}/`, { headers: { host: 'evil.example' } }, ({ statusCode }) =>
+        resolve(statusCode),
+      ).end();
     });
     expect(status).toBe(421);
     expect((await fetch(`${origin}/page/app.js`)).status).toBe(200);

@@ -6,9 +6,13 @@ import { startApi } from '../http/fixture.ts';
 import { noChromium, openConsole } from './harness.ts';
 
 const JARGON = /\.intent\.|must match|[0-9a-f]{16}|\d bytes|skein [a-z]/;
-const Order = defineContract('order', Type.Object({ user: Type.String(), text: Type.String({ pattern: '^[a-z ]+$' }) }), {
-  user: 'user',
-});
+const Order = defineContract(
+  'order',
+  Type.Object({ user: Type.String(), text: Type.String({ pattern: '^[a-z ]+$' }) }),
+  {
+    user: 'user',
+  },
+);
 
 async function open(options = {}) {
   const world = { isDown: true };
@@ -42,7 +46,9 @@ it.skipIf(noChromium)(
   'with Chromium, the errors of forms and buttons are written for the page',
   { timeout: 400_000 },
   async () => {
-    const cwd = repository('errors', { 'skein.yaml': 'checks: ["true"]\nagents: { script: { command: "true" } }\n' });
+    const cwd = repository('errors', {
+      'skein.yaml': 'checks: ["true"]\nagents: { script: { command: "true" } }\n',
+    });
     const { api, ui, world, send } = await open({ cwd });
     const failure = async (text) => {
       await ui.see(text, '.failure');
@@ -74,7 +80,9 @@ it.skipIf(noChromium)(
     await ui.see(/book/, 'dialog');
     await ui.press('Retry');
     await ui.see('Retried', '.toasts');
-    await ui.until(async () => expect((await api.get(`/fleets/shop/messages/${tidy}/result`)).body.state).toBe('completed'));
+    await ui.until(async () =>
+      expect((await api.get(`/fleets/shop/messages/${tidy}/result`)).body.state).toBe('completed'),
+    );
 
     await api.post('/halts', { reason: 'audit' });
     await ui.goto(`/fleets/shop/messages/${plain}`);
@@ -86,32 +94,42 @@ it.skipIf(noChromium)(
     // The next step also arrives from a command that the server runs as a process.
     const choice = { task: 'Write notes', agents: ['script'] };
     const { plan } = (await api.post('/run-plans', choice)).body;
-    expect((await api.post('/runs', { ...choice, plan })).body).toMatchObject({ code: 'policy', step: { action: 'lift-halt' } });
+    expect((await api.post('/runs', { ...choice, plan })).body).toMatchObject({
+      code: 'policy',
+      step: { action: 'lift-halt' },
+    });
   },
 );
 
-it.skipIf(noChromium)('with Chromium, an open view drops the data of an erased user', { timeout: 400_000 }, async () => {
-  const { api, app, ui, send } = await open();
-  const views = {
-    ada: '/memory?memory=fleet-shop',
-    bob: '/fleets/shop/user?user=bob&tab=memories',
-    cyd: '/fleets/shop/user?user=cyd',
-    dee: '/search?q=dee+tea&in=data',
-  };
-  for (const [user, view] of Object.entries(views)) {
-    await send(user, `likes ${user} tea`);
-    await ui.goto(view);
-    await ui.see(`likes ${user} tea`, '.view');
-    expect((await api.post('/fleets/shop/users/forget', { user })).status).toBe(200);
-    await ui.until(async () => expect(await ui.page.innerText('.view'), view).not.toContain(`likes ${user} tea`));
-  }
+it.skipIf(noChromium)(
+  'with Chromium, an open view drops the data of an erased user',
+  { timeout: 400_000 },
+  async () => {
+    const { api, app, ui, send } = await open();
+    const views = {
+      ada: '/memory?memory=fleet-shop',
+      bob: '/fleets/shop/user?user=bob&tab=memories',
+      cyd: '/fleets/shop/user?user=cyd',
+      dee: '/search?q=dee+tea&in=data',
+    };
+    for (const [user, view] of Object.entries(views)) {
+      await send(user, `likes ${user} tea`);
+      await ui.goto(view);
+      await ui.see(`likes ${user} tea`, '.view');
+      expect((await api.post('/fleets/shop/users/forget', { user })).status).toBe(200);
+      await ui.until(async () =>
+        expect(await ui.page.innerText('.view'), view).not.toContain(`likes ${user} tea`),
+      );
+    }
 
-  // Reading a memory that is closed writes to its ledger, so an open view must read it only after a change.
-  await send('eve', 'likes eve tea');
-  await app.close();
-  const version = async () => (await api.get('/memories')).body.items[0].version;
-  await api.get('/memories/search?memory=fleet-shop');
-  const before = await version();
-  await api.get('/memories/search?memory=fleet-shop');
-  expect(await version()).toBe(before);
-});
+    // Reading a memory that is closed writes to its ledger, so an open view must read it only after
+    // a change.
+    await send('eve', 'likes eve tea');
+    await app.close();
+    const version = async () => (await api.get('/memories')).body.items[0].version;
+    await api.get('/memories/search?memory=fleet-shop');
+    const before = await version();
+    await api.get('/memories/search?memory=fleet-shop');
+    expect(await version()).toBe(before);
+  },
+);

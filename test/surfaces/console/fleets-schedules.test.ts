@@ -14,7 +14,9 @@ it.skipIf(noChromium)(
   async () => {
     const place = embeddedPlace();
     const agents = [agent('writer', { inputs: [Digest] }, () => {})];
-    const app = await place.open(fleet({ name: 'news', agents, schedules: [schedule('year-in-review')] }));
+    const app = await place.open(
+      fleet({ name: 'news', agents, schedules: [schedule('year-in-review')] }),
+    );
     const api = await startApi({ home: place.home });
     onTestFinished(() => api.close());
     const ui = await openConsole(api.urlAs('operator'));

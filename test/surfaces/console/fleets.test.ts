@@ -38,14 +38,20 @@ describe.skipIf(noChromium)('with Chromium, the fleet views', { timeout: 120_000
   });
 
   it('find a failed message and retry it, with its markup as text', async () => {
-    await ui.checkView('/fleets/desk?tab=messages', { name: 'fleets-messages', shows: 'the bank declined' });
+    await ui.checkView('/fleets/desk?tab=messages', {
+      name: 'fleets-messages',
+      shows: 'the bank declined',
+    });
     await ui.page.getByLabel(/^\s*State/).selectOption('failed');
     await ui.until(async () => expect(await ui.page.locator('tbody tr').count()).toBe(1));
     await ui.page.locator('tbody td:first-child a').press('Enter');
     await ui.see(`pay failed on refund`, '.view');
     await ui.checkView((await ui.hash()).slice(1), { name: 'fleets-timeline', shows: MARKUP });
     expect(
-      await ui.page.evaluate(() => [globalThis.hacked, document.querySelectorAll('.view img, .view script').length]),
+      await ui.page.evaluate(() => [
+        globalThis.hacked,
+        document.querySelectorAll('.view img, .view script').length,
+      ]),
     ).toEqual([undefined, 0]);
     bank.isDown = false;
     await ui.press('Retry');

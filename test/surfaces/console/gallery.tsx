@@ -11,7 +11,11 @@ function List({ query }) {
     { title: 'Item', cell: (item) => item.id },
     { title: 'Text', kind: 'wide', cell: () => MARKUP },
     { title: 'State', cell: () => <ui.Badge tone="review">held</ui.Badge> },
-    { title: 'Created', kind: 'optional', cell: () => <ui.Time at={Date.now() - 2.5 * 86_400_000} /> },
+    {
+      title: 'Created',
+      kind: 'optional',
+      cell: () => <ui.Time at={Date.now() - 2.5 * 86_400_000} />,
+    },
     {
       title: '',
       cell: (item) => (
@@ -21,7 +25,11 @@ function List({ query }) {
           kind="danger"
           run={remove(item)}
           done="Removed"
-          confirm={{ title: `Remove ${item.id}?`, body: 'It cannot be restored.', comment: 'optional' }}
+          confirm={{
+            title: `Remove ${item.id}?`,
+            body: 'It cannot be restored.',
+            comment: 'optional',
+          }}
         />
       ),
     },
@@ -60,12 +68,19 @@ function Item({ params, query }) {
     tone: tones[i],
     href: ui.linkHere({ node: id }),
   }));
-  const edges = ['ok busy', 'ok review', 'busy bad', 'review bad', 'bad idle', 'bad busy', 'idle idle', 'ok missing'].map(
-    (pair) => {
-      const [from, to] = pair.split(' ');
-      return { from, to, label: 'Ticket', strong: pair === 'ok busy' };
-    },
-  );
+  const edges = [
+    'ok busy',
+    'ok review',
+    'busy bad',
+    'review bad',
+    'bad idle',
+    'bad busy',
+    'idle idle',
+    'ok missing',
+  ].map((pair) => {
+    const [from, to] = pair.split(' ');
+    return { from, to, label: 'Ticket', strong: pair === 'ok busy' };
+  });
   const lanes = tones.map((tone, i) => ({
     label: tone,
     depth: i % 2,
@@ -91,8 +106,17 @@ function Item({ params, query }) {
   ];
   return (
     <>
-      <ui.PageHeader title={params.id} trail={[['Items', link('/inbox')]]} status={<ui.Badge tone="busy">running</ui.Badge>}>
-        <ui.Action label="Retry" role="operator" kind="primary" run={() => ui.post('/items/missing', {})} />
+      <ui.PageHeader
+        title={params.id}
+        trail={[['Items', link('/inbox')]]}
+        status={<ui.Badge tone="busy">running</ui.Badge>}
+      >
+        <ui.Action
+          label="Retry"
+          role="operator"
+          kind="primary"
+          run={() => ui.post('/items/missing', {})}
+        />
       </ui.PageHeader>
       <ui.Stats items={stats} />
       <ui.Tabs

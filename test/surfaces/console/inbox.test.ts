@@ -11,12 +11,21 @@ describe.skipIf(noChromium)('with Chromium, the inbox', () => {
   const { state, definition } = till();
   let api, ui, memory;
   const card = (label) => `.inbox-card:has(.badge:text-is("${label}"))`;
-  const gone = (label) => ui.until(async () => expect(await ui.page.locator(card(label)).count()).toBe(0));
+  const gone = (label) =>
+    ui.until(async () => expect(await ui.page.locator(card(label)).count()).toBe(0));
 
   beforeAll(async () => {
-    const cwd = repository('inbox', { 'a.txt': 'a\n', 'skein.yaml': 'checks: ["test -f a.txt"]\n' });
-    const spender = agent('spender', { inputs: [Order], budget: { usd: 1 } }, (_, ctx) => ctx.spend({ usd: 2 }));
-    api = await startApi({ cwd, fleets: [supportDesk, definition, fleet({ name: 'lab', agents: [spender] })] });
+    const cwd = repository('inbox', {
+      'a.txt': 'a\n',
+      'skein.yaml': 'checks: ["test -f a.txt"]\n',
+    });
+    const spender = agent('spender', { inputs: [Order], budget: { usd: 1 } }, (_, ctx) =>
+      ctx.spend({ usd: 2 }),
+    );
+    api = await startApi({
+      cwd,
+      fleets: [supportDesk, definition, fleet({ name: 'lab', agents: [spender] })],
+    });
     ui = await openConsole(api.url);
   }, 120_000);
   afterAll(async () => {
@@ -39,13 +48,21 @@ describe.skipIf(noChromium)('with Chromium, the inbox', () => {
     state.isBroken = true;
     await shop.send(Order, { cents: 1, note: MARKUP });
     memory = await disputedMemory(api.home);
-    await runToEnd(api.cwd, request(api.cwd, { messages: ['Own <i>it</i>'], agents: [shell('owner', 'echo x > CODEOWNERS')] }));
+    await runToEnd(
+      api.cwd,
+      request(api.cwd, {
+        messages: ['Own <i>it</i>'],
+        agents: [shell('owner', 'echo x > CODEOWNERS')],
+      }),
+    );
     await ui.see(/Own <i>it<\/i>.*repository-config/s, card('Held change'));
     for (const label of ['Approval', 'Memory conflict']) await ui.see(MARKUP, card(label));
     await ui.see(MARKUP, '.cause');
     await ui.checkView('/inbox', { name: 'inbox-all', shows: 'refunds above 50.00 need a person' });
     expect(await ui.page.locator('.view img, .view h2 i, .view .code b').count()).toBe(0);
-    expect(await ui.page.getAttribute(`${card('Held change')} a`, 'href')).toMatch(/^#\/runs\/1\/tasks\/own/);
+    expect(await ui.page.getAttribute(`${card('Held change')} a`, 'href')).toMatch(
+      /^#\/runs\/1\/tasks\/own/,
+    );
   });
 
   it('approves a refund from the keyboard', async () => {
@@ -59,14 +76,20 @@ describe.skipIf(noChromium)('with Chromium, the inbox', () => {
     await ui.page.fill('dialog textarea', 'a known defect');
     await ui.press('Approve');
     await ui.see('No approvals', '.view');
-    const paid = async () => (await api.fleets[0].status()).agents.find(({ name }) => name === 'pay').done;
+    const paid = async () =>
+      (await api.fleets[0].status()).agents.find(({ name }) => name === 'pay').done;
     await expect.poll(paid).toBe(2);
   });
 
   it('shows all of a message that is approved, and marks what is invisible in keys and values', async () => {
     const Pay = defineContract('bank.intent.pay.v1', Type.Object({}));
-    const policy = '@approval("payouts need a person") forbid (principal, action == Action::"bank.intent.pay.v1", resource);';
-    const bank = await fleet({ name: 'bank', policy, agents: [agent('pay', { inputs: [Pay] }, () => {})] }).open({
+    const policy =
+      '@approval("payouts need a person") forbid (principal, action == Action::"bank.intent.pay.v1", resource);';
+    const bank = await fleet({
+      name: 'bank',
+      policy,
+      agents: [agent('pay', { inputs: [Pay] }, () => {})],
+    }).open({
       home: api.home,
     });
     api.fleets.push(bank);
@@ -75,8 +98,13 @@ describe.skipIf(noChromium)('with Chromium, the inbox', () => {
       to: { bank: { account: { 'iban\u200b': 'DE\u316402' } } },
     });
     await ui.press('Approve…');
-    await ui.see(/5 invisible characters.*endU\+FE0F hidden text “hi”.*"ibanU\+200B": "DEU\+316402"/s, 'dialog');
-    expect(await ui.page.$eval('dialog .code', (box) => box.scrollHeight - box.clientHeight)).toBe(0);
+    await ui.see(
+      /5 invisible characters.*endU\+FE0F hidden text “hi”.*"ibanU\+200B": "DEU\+316402"/s,
+      'dialog',
+    );
+    expect(await ui.page.$eval('dialog .code', (box) => box.scrollHeight - box.clientHeight)).toBe(
+      0,
+    );
     await ui.checkScreen('inbox-invisible');
     await ui.press('Approve');
     await gone('Approval');
@@ -96,10 +124,15 @@ describe.skipIf(noChromium)('with Chromium, the inbox', () => {
   it('resolves a memory conflict', async () => {
     await ui.goto('/inbox');
     const [{ sides }] = await itemsOf(api, 'conflict');
-    await ui.page.locator('.inbox-side', { hasText: 'agent:memory/bob' }).getByRole('button').click();
+    await ui.page
+      .locator('.inbox-side', { hasText: 'agent:memory/bob' })
+      .getByRole('button')
+      .click();
     await ui.page.click('dialog [type=submit]');
     await gone('Memory conflict');
-    const archived = Object.fromEntries(sides.map(({ author, id }) => [author, memory.get(id).archived]));
+    const archived = Object.fromEntries(
+      sides.map(({ author, id }) => [author, memory.get(id).archived]),
+    );
     expect(archived).toEqual({ 'agent:memory/ann': true, 'agent:memory/bob': false });
   });
 

@@ -45,7 +45,8 @@ describe.skipIf(noChromium)("with Chromium, a fleet's mesh members", () => {
     await app.mesh.quarantine(['worker-69']);
     await ui.page.getByLabel('State').selectOption('quarantined');
     await ui.see(/^worker-69\s+quarantined[^]*local process/, '[aria-label=Members] tbody');
-    const { items } = (await api.get('/fleets/office/members?order=slowest&q=worker-&limit=500')).body;
+    const { items } = (await api.get('/fleets/office/members?order=slowest&q=worker-&limit=500'))
+      .body;
     const impedances = items.map(({ impedanceMs }) => impedanceMs ?? -1);
     expect(items.length).toBe(70);
     expect(impedances).toEqual(impedances.toSorted((a, b) => b - a));
@@ -60,7 +61,10 @@ describe.skipIf(noChromium)("with Chromium, a fleet's mesh members", () => {
     await ui.press('Answer');
     await ui.see('No requests', '.view');
     await ui.goto('/mesh');
-    await ui.see(/71 of 71 members answered.*ready\s+68\s+worker-0.*<i>fine<\/i>\s+1\s+desk/s, '.send-result');
+    await ui.see(
+      /71 of 71 members answered.*ready\s+68\s+worker-0.*<i>fine<\/i>\s+1\s+desk/s,
+      '.send-result',
+    );
     await ui.checkScreen('members-ask');
   });
 
@@ -80,7 +84,10 @@ describe.skipIf(noChromium)("with Chromium, a fleet's mesh members", () => {
     await send('Delegate', 'Task', 'count');
     await ui.see('bot has done the task', '.send-result');
     await send('Broadcast', 'Message', 'We close at noon');
-    await ui.see(/69 of 70 members received it.*Delivered to the inbox.*desk.*Quarantined.*worker-69/s, '.send-result');
+    await ui.see(
+      /69 of 70 members received it.*Delivered to the inbox.*desk.*Quarantined.*worker-69/s,
+      '.send-result',
+    );
   });
 
   it('who are human answer through buttons or a form built from the contract, see validation errors, and may decline', async () => {
@@ -106,25 +113,42 @@ describe.skipIf(noChromium)("with Chromium, a fleet's mesh members", () => {
     await ui.press('Decline…');
     await ui.page.fill('dialog textarea', 'no broom');
     await ui.press('Decline');
-    expect(await task).toMatchObject({ outcome: 'failed', error: expect.stringContaining('ada declined: no broom') });
+    expect(await task).toMatchObject({
+      outcome: 'failed',
+      error: expect.stringContaining('ada declined: no broom'),
+    });
   });
 
   it('are listed with their escalated conflict, and are released from the inbox', async () => {
     const handlers = { prepare: (_, ctx) => ctx.conflict(MARKUP), commit() {} };
-    const cache = await joinMesh({ home: api.home, fleet: 'office', members: ['cache'], actions: [Switch], ...handlers });
+    const cache = await joinMesh({
+      home: api.home,
+      fleet: 'office',
+      members: ['cache'],
+      actions: [Switch],
+      ...handlers,
+    });
     await app.mesh.act(Switch, { version: 1 });
     await ui.goto('/mesh');
     await ui.see(/cache\s+escalated\s+DATA_CONTRADICTION/, '[aria-label="Open conflicts"] tbody');
     await ui.goto('/inbox?kind=request');
     await ui.see('Release these members from quarantine?', '.inbox-card');
     await ui.press('Yes');
-    await expect.poll(async () => (await app.mesh.status()).conflicts, { timeout: 30_000 }).toEqual([]);
+    await expect
+      .poll(async () => (await app.mesh.status()).conflicts, { timeout: 30_000 })
+      .toEqual([]);
     await cache.leave();
   });
 
   it('are listed as not connected while offline, beside the actions that are retained for their return', async () => {
     const { token } = await app.createMemberToken({ members: ['kiosk'], ...LONG_LEASE });
-    const { joined } = await remote({ url: api.origin, token, members: ['kiosk'], actions: [Switch], commit() {} });
+    const { joined } = await remote({
+      url: api.origin,
+      token,
+      members: ['kiosk'],
+      actions: [Switch],
+      commit() {},
+    });
     await app.mesh.act(Switch, { version: 1 }, { ...SAFE, keep: true });
     await joined.leave();
     await ui.goto('/mesh');

@@ -14,7 +14,9 @@ const contract = (name, options) =>
     user: 'email',
     ...options,
   });
-const [Order, Ticket, Return, Refund] = ['order', 'ticket', 'return', 'refund'].map((name) => contract(name));
+const [Order, Ticket, Return, Refund] = ['order', 'ticket', 'return', 'refund'].map((name) =>
+  contract(name),
+);
 const Ship = contract('ship', { result: Type.String() });
 
 function store(world) {
@@ -38,7 +40,12 @@ function store(world) {
       }),
     ),
     agent('support', { inputs: [Ticket], outputs: [Refund] }, ({ order }, ctx) =>
-      SDKS[0].ask(ctx, world.model, { refund: { execute: () => ({ refunded: 49 }) } }, `Please refund ${order}`),
+      SDKS[0].ask(
+        ctx,
+        world.model,
+        { refund: { execute: () => ({ refunded: 49 }) } },
+        `Please refund ${order}`,
+      ),
     ),
     agent('returns', { inputs: [Return] }, () => {}),
     agent('pay', { inputs: [Refund] }, () => {}),
@@ -75,9 +82,14 @@ function pageTests(open, checksScreens) {
     const first = await visit(Order);
     await ui.see('checkout failed on order', '.view');
     await ui.see(/step book courier[^]*no pickup slot[^]*message\.test\.ts[^]*A-1042/, '.side');
-    await ui.see(/A-1042[^]*ada@example\.com[^]*shipping[^]*plan pro[^]*\$0\.02/, '.message-summary');
+    await ui.see(
+      /A-1042[^]*ada@example\.com[^]*shipping[^]*plan pro[^]*\$0\.02/,
+      '.message-summary',
+    );
     const [fraud, charge, book] = await Promise.all(
-      ['score fraud', 'charge card', 'book courier'].map((name) => lane(name).locator('.bar').boundingBox()),
+      ['score fraud', 'charge card', 'book courier'].map((name) =>
+        lane(name).locator('.bar').boundingBox(),
+      ),
     );
     expect(fraud.x < charge.x && charge.x < book.x).toBe(true);
     await check('message-failed');
@@ -99,7 +111,9 @@ function pageTests(open, checksScreens) {
   it("a message's page updates a model conversation while it streams", async () => {
     const { promise: hold, resolve } = Promise.withResolvers();
     const text = `I have refunded **$49**. ${MARKUP}`;
-    world.model = (await modelServer((body, number) => (number === 1 ? shop(body) : { text, hold }))).url;
+    world.model = (
+      await modelServer((body, number) => (number === 1 ? shop(body) : { text, hold }))
+    ).url;
     await visit(Ticket);
     await ui.see(
       /Be brief[^]*Please refund A-1042[^]*120 tokens[^]*Calls refund[^]*refunded: 49[^]*streaming\s+I have\s*$/,
@@ -120,7 +134,9 @@ function pageTests(open, checksScreens) {
     const crossed = await ui.page.evaluate(() =>
       [...document.querySelectorAll('.graph path')].map((path) => {
         const points = Array.from({ length: 400 }, (_, i) =>
-          path.getPointAtLength((path.getTotalLength() * i) / 400).matrixTransform(path.getScreenCTM()),
+          path
+            .getPointAtLength((path.getTotalLength() * i) / 400)
+            .matrixTransform(path.getScreenCTM()),
         );
         return [...document.querySelectorAll('.node')].filter((node) => {
           const { left, right, top, bottom } = node.getBoundingClientRect();
@@ -142,12 +158,16 @@ function pageTests(open, checksScreens) {
   });
 }
 
-describe.skipIf(noChromium)('with Chromium, the console of an embedded fleet', { timeout: 120_000 }, () => {
-  pageTests(async (definition) => {
-    const api = await startApi({ fleets: [definition] });
-    return { api, app: api.fleets[0] };
-  }, true);
-});
+describe.skipIf(noChromium)(
+  'with Chromium, the console of an embedded fleet',
+  { timeout: 120_000 },
+  () => {
+    pageTests(async (definition) => {
+      const api = await startApi({ fleets: [definition] });
+      return { api, app: api.fleets[0] };
+    }, true);
+  },
+);
 
 describe.skipIf(noChromium || !hasCluster)(
   'with Chromium, PostgreSQL and NATS, the console of three nodes',
@@ -156,9 +176,16 @@ describe.skipIf(noChromium || !hasCluster)(
     const servers = useCluster();
     pageTests(async (definition) => {
       const cluster = await servers.create({ partitions: 3, leaseMs: 20_000, keep: true });
-      const [app] = [await cluster.open(definition), await cluster.open(definition), await cluster.open(definition)];
+      const [app] = [
+        await cluster.open(definition),
+        await cluster.open(definition),
+        await cluster.open(definition),
+      ];
       await cluster.balanced(3);
-      return { app, api: await startApi({ cluster: { store: cluster.store, nats: cluster.nats } }) };
+      return {
+        app,
+        api: await startApi({ cluster: { store: cluster.store, nats: cluster.nats } }),
+      };
     }, false);
   },
 );

@@ -28,8 +28,13 @@ describe.skipIf(noChromium)('with Chromium, a rejection', () => {
     expect(await reject('a <i>serial</i> returner', false)).toBeUndefined();
 
     await expect.poll(async () => (await api.get('/dead-letters')).body.items).toHaveLength(1);
-    await api.post(`${letterPath((await api.get('/dead-letters')).body.items[0])}/retry`, {}, { as: 'operator' });
-    const history = /Rejected before by ada at .*\d.*> a <i>serial<\/i> returner.*Retried by ada at .*\d/s;
+    await api.post(
+      `${letterPath((await api.get('/dead-letters')).body.items[0])}/retry`,
+      {},
+      { as: 'operator' },
+    );
+    const history =
+      /Rejected before by ada at .*\d.*> a <i>serial<\/i> returner.*Retried by ada at .*\d/s;
     await ui.see(history, '.inbox-card');
     await ui.checkScreen('inbox-retried');
     await ui.press('Approve…');

@@ -15,7 +15,11 @@ describe.skipIf(noChromium)('with Chromium, a task', { timeout: 240_000 }, () =>
     const more = ['--agent=two', '--reproduce', '--candidates=2', '--evidence=quick'];
     const { tasks } = await project.run('-m', 'A blank field must be 0 (id: blank)', ...more);
     loser = tasks[0].attempts.find(({ outcome }) => outcome === 'outscored');
-    await project.give('Run the tests in CI (id: ci)', 'Break the parser (id: break)', 'Add a licence (id: licence)');
+    await project.give(
+      'Run the tests in CI (id: ci)',
+      'Break the parser (id: break)',
+      'Add a licence (id: licence)',
+    );
     await project.give('Write a note (id: note, allow: lock-file)');
     api = await startApi({ cwd: project.top });
     ui = await openConsole(api.urlAs('approver,operator'));
@@ -24,7 +28,12 @@ describe.skipIf(noChromium)('with Chromium, a task', { timeout: 240_000 }, () =>
 
   it('is in the inbox until it has landed, as in the terminal', async () => {
     await ui.checkView('/inbox', { name: 'inbox-tasks', shows: 'A blank field must be 0' });
-    for (const title of ['Run the tests in CI', 'Break the parser', 'Which licence', 'Write a note']) {
+    for (const title of [
+      'Run the tests in CI',
+      'Break the parser',
+      'Which licence',
+      'Write a note',
+    ]) {
       await ui.see(title, '.view');
     }
     const { body } = await api.request('GET', '/inbox');
@@ -40,12 +49,19 @@ describe.skipIf(noChromium)('with Chromium, a task', { timeout: 240_000 }, () =>
     await ui.checkView('/runs/1/tasks/blank', { name: 'runs-workspace', shows: 'I added a guard' });
     await ui.see(/blank\.test\.js\s+reproduction/, '.diff-files');
     const box = (selector) => ui.page.locator(selector).first().boundingBox();
-    const [evidence, diff, reply] = [await box('.runs-summary'), await box('.diff-lines'), await box('.review-reply')];
+    const [evidence, diff, reply] = [
+      await box('.runs-summary'),
+      await box('.diff-lines'),
+      await box('.review-reply'),
+    ];
     expect(evidence.height).toBeLessThan(50);
     expect(diff.x + diff.width).toBeLessThanOrEqual(reply.x);
     expect(Math.max(diff.y + 60, reply.y + reply.height)).toBeLessThanOrEqual(900);
     await ui.page.locator('.runs-summary summary').click();
-    await ui.see(/shown by a test\s+An empty field is 0.*left to you\s+The README says so/s, '[aria-label=Requirements]');
+    await ui.see(
+      /shown by a test\s+An empty field is 0.*left to you\s+The README says so/s,
+      '[aria-label=Requirements]',
+    );
     await ui.checkScreen('runs-requirements');
   });
 
@@ -56,7 +72,9 @@ describe.skipIf(noChromium)('with Chromium, a task', { timeout: 240_000 }, () =>
     await ui.press('Use this change');
     await ui.see('in 2 rounds', '.diff-bar');
     await ui.see('ready', '.page-head');
-    await ui.until(async () => expect((await api.request('GET', '/runs/1')).body.phase).toBe('finished'));
+    await ui.until(async () =>
+      expect((await api.request('GET', '/runs/1')).body.phase).toBe('finished'),
+    );
     await ui.press('Land…');
     await ui.see('blank', '.land-changes');
     expect(await ui.page.locator('.land-changes > li').count()).toBe(1);
@@ -74,7 +92,9 @@ describe.skipIf(noChromium)('with Chromium, a task', { timeout: 240_000 }, () =>
   });
 
   it('keeps a single card after a review comment causes a follow-up, whose diff can be viewed alone', async () => {
-    await ui.until(async () => expect((await api.request('GET', '/runs/3')).body.phase).toBe('finished'));
+    await ui.until(async () =>
+      expect((await api.request('GET', '/runs/3')).body.phase).toBe('finished'),
+    );
     await ui.checkView('/runs/3/tasks/note', { name: 'runs-rounds', shows: '3 files in 2 rounds' });
     await ui.see(/one.*Write a note.*Call it field/s, '.conversation-log');
     await ui.press('Last round');

@@ -1,4 +1,5 @@
-// A review of a fleet's coding task, from a console that does not have its repository. It is the same embedded and in a cluster.
+// A review of a fleet's coding task, from a console that does not have its repository. It is the
+// same embedded and in a cluster.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { expect } from 'vitest';
 import { git } from '../../features/runs/repositories.ts';
@@ -7,7 +8,9 @@ import { Job, scene } from '../../operations/coding/scene.ts';
 /** Its agent also writes a file that holds the change for review. */
 export function reviewScene() {
   const made = scene();
-  writeFileSync(made.at('agent.sh'), '\n[ -z "$word" ] || echo "* @$word" > CODEOWNERS', { flag: 'a' });
+  writeFileSync(made.at('agent.sh'), '\n[ -z "$word" ] || echo "* @$word" > CODEOWNERS', {
+    flag: 'a',
+  });
   return made;
 }
 
@@ -38,7 +41,9 @@ export async function reviewFleetTask(ui, api, running, { at, origin }) {
   await ui.press('Approve');
   await ui.see(/on work/, '.page-head .badge');
   expect(git(origin, 'show', 'work:notes')).toBe('one\nalpha\nbeta');
-  await expect.poll(async () => (await running.status()).budget.total.usd, { timeout: 60_000 }).toBe(0.75);
+  await expect
+    .poll(async () => (await running.status()).budget.total.usd, { timeout: 60_000 })
+    .toBe(0.75);
   await ui.goto('/runs');
   await ui.see(/Add a word\s+unproven\s+ready on work/, '.board');
 }

@@ -12,7 +12,10 @@ describe.skipIf(noChromium)('with Chromium, the Land dialog', { timeout: 120_000
   beforeAll(async () => {
     site = project('land-dialog');
     const ids = ['first', 'second, needs: first', 'redone', 'late', 'good'];
-    await site.run(Object.fromEntries(ids.map((key) => [key, `echo > ${key.split(',')[0]}`])), '--evidence=off');
+    await site.run(
+      Object.fromEntries(ids.map((key) => [key, `echo > ${key.split(',')[0]}`])),
+      '--evidence=off',
+    );
     await site.typed('task', 'dismiss', 'first');
     await site.reply('redone', 'echo > yarn.lock');
     api = await startApi({ cwd: site.top });
@@ -22,7 +25,10 @@ describe.skipIf(noChromium)('with Chromium, the Land dialog', { timeout: 120_000
 
   it('refuses a task of the inbox that needs a dismissed one', async () => {
     await ui.goto('/inbox');
-    await ui.page.locator('.inbox-card', { hasText: 'Task second' }).getByRole('button', { name: 'Land…' }).click();
+    await ui.page
+      .locator('.inbox-card', { hasText: 'Task second' })
+      .getByRole('button', { name: 'Land…' })
+      .click();
     await ui.see('second: it needs first, which was dismissed', 'dialog');
     await ui.press('Land');
     await ui.see('Nothing has landed', 'dialog');

@@ -1,4 +1,5 @@
-// A change to a page and a schema in the console and the report. The project's own tests take the screenshots, in Chromium.
+// A change to a page and a schema in the console and the report. The project's own tests take the
+// screenshots, in Chromium.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
@@ -11,7 +12,8 @@ import { startApi } from '../http/fixture.ts';
 import { noChromium, openConsole } from './harness.ts';
 
 const LOGO = readFileSync(new URL('../../../docs/images/console.png', import.meta.url));
-const page = (body) => `<body style="font: 20px sans-serif; margin: 32px"><h1>Joins</h1>${body}</body>\n`;
+const page = (body) =>
+  `<body style="font: 20px sans-serif; margin: 32px"><h1>Joins</h1>${body}</body>\n`;
 const shoot = (name, expected) => `require('node:test')('${name}', async () => {
   const { chromium } = require(${JSON.stringify(createRequire(import.meta.url).resolve('playwright-core'))});
   const browser = await chromium.launch({ executablePath: ${JSON.stringify(executable)}, args: ['--no-sandbox'] });
@@ -47,7 +49,9 @@ describe.skipIf(noChromium)('with Chromium, the pictures of a change', { timeout
   const widths = (selector, where = ui.page) =>
     where.locator(selector).evaluateAll((images) => images.map((image) => image.naturalWidth));
   const attach = () =>
-    ui.page.locator('input[type=file]').setInputFiles({ name: 'Sketch.png', mimeType: 'image/png', buffer: LOGO });
+    ui.page
+      .locator('input[type=file]')
+      .setInputFiles({ name: 'Sketch.png', mimeType: 'image/png', buffer: LOGO });
 
   beforeAll(async () => {
     top = repository('console-pictures', FILES);
@@ -75,7 +79,12 @@ describe.skipIf(noChromium)('with Chromium, the pictures of a change', { timeout
     expect(await ui.page.locator('.diff-file:not([open])').allInnerTexts()).toEqual([
       expect.stringContaining('0015_snapshot.json'),
     ]);
-    await ui.until(async () => expect(await widths('.diff-file img')).toEqual([LOGO.readUInt32BE(16), LOGO.readUInt32BE(16)]));
+    await ui.until(async () =>
+      expect(await widths('.diff-file img')).toEqual([
+        LOGO.readUInt32BE(16),
+        LOGO.readUInt32BE(16),
+      ]),
+    );
     await ui.checkScreen('runs-migration');
   });
 
@@ -95,7 +104,10 @@ describe.skipIf(noChromium)('with Chromium, the pictures of a change', { timeout
     await ui.until(async () => expect(await widths('.pictures img', report)).toEqual([640, 640]));
     await report.getByRole('link', { name: 'Diff' }).click();
     await ui.until(async () =>
-      expect(await widths('.diff-file img', report)).toEqual([LOGO.readUInt32BE(16), LOGO.readUInt32BE(16)]),
+      expect(await widths('.diff-file img', report)).toEqual([
+        LOGO.readUInt32BE(16),
+        LOGO.readUInt32BE(16),
+      ]),
     );
     await report.close();
   });
@@ -103,9 +115,14 @@ describe.skipIf(noChromium)('with Chromium, the pictures of a change', { timeout
   async function expectAgentGotImage(run) {
     const runs = await fleetOf(top);
     await expect
-      .poll(() => git(top, 'ls-tree', '-l', `skein/${run}`, 'given.png'), { timeout: 200_000, interval: 500 })
+      .poll(() => git(top, 'ls-tree', '-l', `skein/${run}`, 'given.png'), {
+        timeout: 200_000,
+        interval: 500,
+      })
       .toContain(` ${LOGO.length}\t`);
-    await expect.poll(async () => (await runs.read(run)).value.view.run.endedAt, { timeout: 60_000 }).not.toBeNull();
+    await expect
+      .poll(async () => (await runs.read(run)).value.view.run.endedAt, { timeout: 60_000 })
+      .not.toBeNull();
   }
 
   it('sends an image with a reply', async () => {

@@ -33,15 +33,20 @@ describe.skipIf(noChromium)('with Chromium, a preview', { timeout: 240_000 }, ()
     expect(await app.locator('h1').innerText()).toBe('Held title');
     await ui.page.bringToFront();
     await ui.see('served /', '[aria-label="Preview log"]');
-    await ui.see(await ui.page.locator('.panel code').nth(1).innerText(), '.diff-bar'); // the same commit
+    // The same commit.
+    await ui.see(await ui.page.locator('.panel code').nth(1).innerText(), '.diff-bar');
     await ui.checkScreen('runs-preview');
   });
 
   it('shares no cookie with the console', async () => {
     const hosts = ['127.0.0.1', 'localhost'];
-    await ui.context.addCookies(hosts.map((domain) => ({ name: 'session', value: 'dummy', domain, path: '/' })));
+    await ui.context.addCookies(
+      hosts.map((domain) => ({ name: 'session', value: 'dummy', domain, path: '/' })),
+    );
     await app.evaluate(() => {
-      for (const scope of ['', '; domain=localhost']) document.cookie = `planted${scope.length}=1${scope}`;
+      for (const scope of ['', '; domain=localhost']) {
+        document.cookie = `planted${scope.length}=1${scope}`;
+      }
     });
     const { headers } = await app.evaluate(async () => (await fetch('/facts')).json());
     expect(headers.cookie).toBe('planted0=1');
@@ -63,8 +68,12 @@ describe.skipIf(noChromium)('with Chromium, a preview', { timeout: 240_000 }, ()
   });
 
   it('is neither started nor shown for a viewer', async () => {
-    expect((await api.request('POST', '/runs/1/tasks/title/preview', {}, { as: 'viewer' })).status).toBe(403);
-    expect((await api.request('GET', '/runs/1/tasks/lock/preview', undefined, { as: 'viewer' })).status).toBe(403);
+    expect(
+      (await api.request('POST', '/runs/1/tasks/title/preview', {}, { as: 'viewer' })).status,
+    ).toBe(403);
+    expect(
+      (await api.request('GET', '/runs/1/tasks/lock/preview', undefined, { as: 'viewer' })).status,
+    ).toBe(403);
   });
 
   it('runs once, however often it is started', async () => {

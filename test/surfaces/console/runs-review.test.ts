@@ -1,4 +1,5 @@
-// Reviewing in the console: diffs, line comments, transcripts, and the tasks and tickets of fleets. The tests build on each other.
+// Reviewing in the console: diffs, line comments, transcripts, and the tasks and tickets of fleets.
+// The tests build on each other.
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -40,7 +41,10 @@ describe.skipIf(noChromium)('with Chromium, a review', { timeout: 240_000 }, () 
   beforeAll(async () => {
     coding = reviewScene();
     top = repository('review', { 'src/cart.ts': CART });
-    api = await startApi({ cwd: top, fleets: [team(coding.top, {}, { budget: { usd: 9 } }).definition] });
+    api = await startApi({
+      cwd: top,
+      fleets: [team(coding.top, {}, { budget: { usd: 9 } }).definition],
+    });
     ui = await openConsole(api.urlAs('operator,approver'));
   }, 240_000);
   afterAll(() => Promise.resolve(ui?.close()).finally(() => api?.close()), 120_000);
@@ -51,13 +55,32 @@ describe.skipIf(noChromium)('with Chromium, a review', { timeout: 240_000 }, () 
   it('lists the held file first, and marks syntax, changed words and invisible characters', async () => {
     writeFileSync(join(top, '../agent.sh'), AGENT);
     const agents = [{ ...shell('script', `sh ${join(top, '../agent.sh')}`), timeoutMs: 120_000 }];
-    const checks = [{ name: null, command: 'test -d src', directory: '', kind: null, timeoutMs: null, source: '--check' }];
-    const wish = { messages: ['Ship large orders for free (id: ship)'], agents, checks, sandbox: false, wallTimeMs: 900_000 };
+    const checks = [
+      {
+        name: null,
+        command: 'test -d src',
+        directory: '',
+        kind: null,
+        timeoutMs: null,
+        source: '--check',
+      },
+    ];
+    const wish = {
+      messages: ['Ship large orders for free (id: ship)'],
+      agents,
+      checks,
+      sandbox: false,
+      wallTimeMs: 900_000,
+    };
     ({ fleet: runs } = await runToEnd(top, request(top, wish)));
     await ui.page.getByRole('link', { name: 'Ship large orders' }).click();
     await ui.see('export', '.diff-code .hljs-keyword');
     await ui.see('U+3164', '.diff-code .invisible');
-    expect(await texts('.diff-file > summary > b')).toEqual(['CODEOWNERS', 'CHANGES.md', 'src/cart.ts']);
+    expect(await texts('.diff-file > summary > b')).toEqual([
+      'CODEOWNERS',
+      'CHANGES.md',
+      'src/cart.ts',
+    ]);
     expect(await texts('.diff-code del')).toEqual(['cents']);
     const paired = ui.page.locator('tr:has(del):has(ins)');
     expect(await paired.count()).toBe(0);
@@ -72,7 +95,9 @@ describe.skipIf(noChromium)('with Chromium, a review', { timeout: 240_000 }, () 
     await comment(ui, 'src/cart.ts', 'removed line 3', 'Do old carts still have cents?');
     await ui.checkScreen('runs-review');
     await ui.page.reload();
-    expect(await ui.page.getByLabel('Your comment on src/cart.ts, line 4').inputValue()).toBe('Make it 75 euros.');
+    expect(await ui.page.getByLabel('Your comment on src/cart.ts, line 4').inputValue()).toBe(
+      'Make it 75 euros.',
+    );
     await ui.see(/line 4.*75 euros.*line 3.*old carts/s, '[aria-label="Line comments"]');
     await ui.page.getByLabel('Reply to the agent (optional)').fill('x'.repeat(7990));
     await ui.press('Send');
@@ -85,7 +110,9 @@ describe.skipIf(noChromium)('with Chromium, a review', { timeout: 240_000 }, () 
       /Nearly there.*line 4:.*5000.*75 euros.*removed line 3:.*old carts/s,
     );
     expect((await api.get('/runs/1/tasks/ship')).body.messages).toHaveLength(1);
-    await ui.until(async () => expect(await ui.page.evaluate(() => Object.keys(localStorage).join())).not.toContain('draft'));
+    await ui.until(async () =>
+      expect(await ui.page.evaluate(() => Object.keys(localStorage).join())).not.toContain('draft'),
+    );
     await expect.poll(async () => (await runs.read('1')).value.state, WAIT).toBe('stored');
   });
 
@@ -93,7 +120,10 @@ describe.skipIf(noChromium)('with Chromium, a review', { timeout: 240_000 }, () 
     const messages = [MARKDOWN, `${'>'.repeat(3000)} deep`].map(
       (text) => `${JSON.stringify({ at: 1, type: 'message', text })}\n`,
     );
-    appendFileSync(transcriptPath(repositoryPlaces(top), '1', { task: 'ship', fence: 1 }), messages.join(''));
+    appendFileSync(
+      transcriptPath(repositoryPlaces(top), '1', { task: 'ship', fence: 1 }),
+      messages.join(''),
+    );
     await ui.goto('/runs/1/tasks/ship?attempt=1&tab=transcript');
     await ui.see('const', '.runs-log .hljs-keyword');
     await ui.see(/concealed.*<u>raw<\/u>.*> deep/s, '.runs-log');
@@ -111,18 +141,37 @@ describe.skipIf(noChromium)('with Chromium, a review', { timeout: 240_000 }, () 
 
   it('lists a ticket with a question under "Needs you", and shows its pull request once the user has answered', async () => {
     const watched = scene();
-    const local = new LocalForge(watched.origin, () => ({ name: 'ci', state: 'passed', summary: '', url: '' }));
+    const local = new LocalForge(watched.origin, () => ({
+      name: 'ci',
+      state: 'passed',
+      summary: '',
+      url: '',
+    }));
     const id = local.open('owner', 'Name the product');
     local.tickets.get(id).url = 'https://example.invalid/issues/1';
     // It polls only once, so the ticket has to learn of the answer from the answer itself.
-    const settings = { base: 'main', agent: 'script', request: { sandbox: false }, intervalMs: 3_600_000, people: ['owner'] };
+    const settings = {
+      base: 'main',
+      agent: 'script',
+      request: { sandbox: false },
+      intervalMs: 3_600_000,
+      people: ['owner'],
+    };
     api.fleets.push(
-      await watchFleet({ repository: watched.top, tickets: local.tracker, forge: local.forge, ...settings }).open({
+      await watchFleet({
+        repository: watched.top,
+        tickets: local.tracker,
+        forge: local.forge,
+        ...settings,
+      }).open({
         home: api.home,
       }),
     );
     await ui.goto('/runs');
-    await ui.see(/Name the product\s+needs input\s+Ticket 1\s+Which word\?/, '[aria-label="Needs you"]');
+    await ui.see(
+      /Name the product\s+needs input\s+Ticket 1\s+Which word\?/,
+      '[aria-label="Needs you"]',
+    );
     expect(await ui.page.getByRole('link', { name: `Ticket ${id}` }).getAttribute('href')).toBe(
       'https://example.invalid/issues/1',
     );
@@ -130,6 +179,9 @@ describe.skipIf(noChromium)('with Chromium, a review', { timeout: 240_000 }, () 
     await ui.page.getByLabel('Your answer').fill('USE kettle');
     await ui.press('Send');
     await ui.see('kettle', '.diff-lines');
-    await ui.checkView('/runs', { name: 'runs-board', shows: /in review\s+Ticket \d+\s+Pull request/ });
+    await ui.checkView('/runs', {
+      name: 'runs-board',
+      shows: /in review\s+Ticket \d+\s+Pull request/,
+    });
   });
 });

@@ -125,7 +125,9 @@ describe.skipIf(noChromium)("with Chromium, the console's task board", { timeout
     await ui.checkScreen('runs-retry');
     await confirm('Retry');
     await scene.ends('3', 'landed');
-    expect(await scene.ledger('3')).toContainEqual(expect.objectContaining({ reply: 'Keep it good, please', by: 'ada' }));
+    expect(await scene.ledger('3')).toContainEqual(
+      expect.objectContaining({ reply: 'Keep it good, please', by: 'ada' }),
+    );
   });
 });
 
@@ -133,27 +135,41 @@ it.skipIf(noChromium)(
   'with Chromium, only the local user who started the console can run an installed agent CLI that skein.yaml does not list',
   { timeout: 400_000 },
   async () => {
-    const stream = readFileSync(new URL('../../../src/features/runs/agents/io/recordings/claude.jsonl', import.meta.url), 'utf8');
+    const stream = readFileSync(
+      new URL('../../../src/features/runs/agents/io/recordings/claude.jsonl', import.meta.url),
+      'utf8',
+    );
     const project = scratchProject({
       git: true,
-      files: { Makefile: 'test:\n\ttrue\n', 'tools/claude': `#!/bin/sh\necho fixed > parser.txt\ncat <<'END'\n${stream}END\n` },
+      files: {
+        Makefile: 'test:\n\ttrue\n',
+        'tools/claude': `#!/bin/sh\necho fixed > parser.txt\ncat <<'END'\n${stream}END\n`,
+      },
     });
-    const env = { PATH: `${join(project.directory, 'tools')}:${project.env.PATH}`, SKEIN_API_TOKEN: 'the-token-of-a-program' };
+    const env = {
+      PATH: `${join(project.directory, 'tools')}:${project.env.PATH}`,
+      SKEIN_API_TOKEN: 'the-token-of-a-program',
+    };
     const server = project.start('exec skein console', { env });
     onTestFinished(async () => void (await server.stop()));
     const [url, origin, key] = await server.waitFor(/(http:[^"#]+)\/#k=([\w-]+)/);
     const owner = { authorization: `Bearer ${key}`, 'content-type': 'application/json' };
     const choice = { task: 'x', agents: ['claude'] };
     const post = async (path, headers, body) =>
-      (await ask(`${origin}/api/v1${path}`, { ...owner, ...headers }, 'POST', JSON.stringify(body))).json;
+      (await ask(`${origin}/api/v1${path}`, { ...owner, ...headers }, 'POST', JSON.stringify(body)))
+        .json;
     for (const other of [
       { authorization: `Bearer ${env.SKEIN_API_TOKEN}` },
       { 'x-forwarded-for': '127.0.0.1' },
       { host: 'localhost:1' },
     ]) {
-      expect((await ask(`${origin}/api/v1/run-options`, { ...owner, ...other })).json.code).toBe('no-agents');
+      expect((await ask(`${origin}/api/v1/run-options`, { ...owner, ...other })).json.code).toBe(
+        'no-agents',
+      );
       expect((await post('/run-plans', other, choice)).code).toBe('no-agents');
-      expect((await post('/runs', other, { ...choice, plan: '0'.repeat(16) })).code).toBe('no-agents');
+      expect((await post('/runs', other, { ...choice, plan: '0'.repeat(16) })).code).toBe(
+        'no-agents',
+      );
     }
     for (const name of ['claude --model x', 'sh:true']) {
       expect((await post('/run-plans', {}, { ...choice, agents: [name] })).status).toBe(422);
@@ -170,7 +186,9 @@ it.skipIf(noChromium)(
     await ui.checkScreen('owner-new-run');
     await ui.press('Start 1 task');
     await ui.until(async () =>
-      expect((await ask(`${origin}/api/v1/runs`, owner)).json.items).toMatchObject([{ phase: 'finished' }]),
+      expect((await ask(`${origin}/api/v1/runs`, owner)).json.items).toMatchObject([
+        { phase: 'finished' },
+      ]),
     );
 
     await ui.page.getByLabel('Find anywhere').fill('PARSER');
@@ -197,7 +215,11 @@ it.skipIf(noChromium)(
 
     // An agent of skein.yaml is everybody's, and still no preset is.
     project.write({ 'skein.yaml': 'agents: { fast: { preset: claude } }' });
-    const refusal = await post('/run-plans', { authorization: `Bearer ${env.SKEIN_API_TOKEN}` }, choice);
+    const refusal = await post(
+      '/run-plans',
+      { authorization: `Bearer ${env.SKEIN_API_TOKEN}` },
+      choice,
+    );
     expect(refusal).toMatchObject({ status: 422, next: 'Choose among: fast.' });
   },
 );

@@ -7,7 +7,8 @@ import { type ConsolePage, noChromium, openConsole } from './harness.ts';
 describe.skipIf(noChromium)('with Chromium, the views of runs', { timeout: 240_000 }, () => {
   let run: Awaited<ReturnType<typeof startRun>>;
   let ui: ConsolePage;
-  const open = (name: string) => ui.page.locator('.view').getByRole('link', { name }).first().click();
+  const open = (name: string) =>
+    ui.page.locator('.view').getByRole('link', { name }).first().click();
   async function confirm(name: string) {
     await ui.press(name);
     await ui.page.locator('dialog[open]').waitFor({ state: 'detached', timeout: 120_000 });
@@ -34,7 +35,10 @@ describe.skipIf(noChromium)('with Chromium, the views of runs', { timeout: 240_0
     await run.reaches('ci', 'held');
     await run.reaches('broken', 'open');
     await ui.checkView('/runs?tab=list', { name: 'runs-list', shows: '1 change to review' });
-    await ui.checkView('/runs/1?tab=graph', { name: 'runs-graph', shows: /\$0\.75 \(estimated\)\s+of \$5\.00/ });
+    await ui.checkView('/runs/1?tab=graph', {
+      name: 'runs-graph',
+      shows: /\$0\.75 \(estimated\)\s+of \$5\.00/,
+    });
     await showsAsText('.graph');
     await ui.goto('/runs/1?q=nothing');
     await ui.see('No tasks to show');
@@ -103,7 +107,9 @@ describe.skipIf(noChromium)('with Chromium, the views of runs', { timeout: 240_0
     await ui.see('Landed: main is at', '.toasts');
     await ui.see('2 landed on main', '.page-head');
     expect(git(run.top, 'rev-parse', 'main')).toBe(git(run.top, 'rev-parse', 'skein/1'));
-    expect(await run.ledger()).toContainEqual(expect.objectContaining({ delivered: 'main', by: 'ada' }));
+    expect(await run.ledger()).toContainEqual(
+      expect.objectContaining({ delivered: 'main', by: 'ada' }),
+    );
   });
 
   it('answers a question from the inbox', async () => {
@@ -134,6 +140,8 @@ describe.skipIf(noChromium)('with Chromium, the views of runs', { timeout: 240_0
       .poll(async () => (await run.fleet.read('1')).value, WAIT)
       .toMatchObject({ state: 'stored', view: { run: { landed: 4 } } });
     await ui.checkView('/runs/1/tasks/ask.2', { name: 'runs-conversation', shows: 'Once more' });
-    expect(await run.ledger()).toContainEqual(expect.objectContaining({ reply: 'Once more', by: 'ada' }));
+    expect(await run.ledger()).toContainEqual(
+      expect.objectContaining({ reply: 'Once more', by: 'ada' }),
+    );
   });
 });

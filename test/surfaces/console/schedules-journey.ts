@@ -1,7 +1,10 @@
 // Operating schedules in the console, for an embedded fleet and for a cluster.
 import { expect } from 'vitest';
 
-/** `schedule` makes the options of a schedule of this name that is not due. `ui` is signed in as an operator. */
+/**
+ * `schedule` makes the options of a schedule of this name that is not due. `ui` is signed in as an
+ * operator.
+ */
 export async function operateSchedules({ ui, app, fleet, schedule }) {
   const names = Array.from({ length: 55 }, (_, index) => `report ${100 + index}`);
   await Promise.all(names.map((name) => app.setSchedule(schedule(name))));

@@ -6,9 +6,15 @@ import { order, PATIENT } from '../http/search-shop.ts';
 const ANN = 'ann@example.com';
 
 export async function sendOrders(app) {
-  await order(app, 'cart-a', 'fail', { email: ANN, key: 'invoice-1042', attributes: { plan: 'pro' } });
+  await order(app, 'cart-a', 'fail', {
+    email: ANN,
+    key: 'invoice-1042',
+    attributes: { plan: 'pro' },
+  });
   await Promise.all(
-    Array.from({ length: 500 }, (_, i) => order(app, `cart-${i}`, 'fail', { email: `customer${i}@example.com` })),
+    Array.from({ length: 500 }, (_, i) =>
+      order(app, `cart-${i}`, 'fail', { email: `customer${i}@example.com` }),
+    ),
   );
   await order(app, 'cart-b', 'ship', { email: ANN, id: 'order-77' });
   await order(app, '<img src=x onerror=alert(1)>', 'lose', { email: 'bob@example.com' });
@@ -36,10 +42,15 @@ export function searchJourneys(setting: () => { ui; world }, look = async (_name
     const { ui, world } = setting();
     await ui.goto('/dead-letters');
     await ui.press('Retry 500…');
-    await ui.see(/500 at shop \/ ship.*continues at "book courier".*keeps "charge card"/s, 'dialog');
+    await ui.see(
+      /500 at shop \/ ship.*continues at "book courier".*keeps "charge card"/s,
+      'dialog',
+    );
     await look('dead-letters-confirm');
     await ui.press('Retry 500');
-    for (const hundreds of ['[1-5]', '[3-5]', '5']) await ui.see(new RegExp(`^${hundreds}00 resubmitted`, 'm'), 'dialog');
+    for (const hundreds of ['[1-5]', '[3-5]', '5']) {
+      await ui.see(new RegExp(`^${hundreds}00 resubmitted`, 'm'), 'dialog');
+    }
     await ui.press('Close');
     await expect.poll(() => world.booked.length, PATIENT).toBe(502);
     expect(world.charged.length).toBe(504);

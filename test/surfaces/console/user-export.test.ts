@@ -22,14 +22,19 @@ it.skipIf(noChromium)(
     await until(async () => (await app.approvals()).length === 1);
     const ui = await openConsole(api.url);
     onTestFinished(() => ui.close());
-    const exportUser = async () => (await Promise.all([ui.page.waitForEvent('download'), ui.press('Export')]))[0];
+    const exportUser = async () =>
+      (await Promise.all([ui.page.waitForEvent('download'), ui.press('Export')]))[0];
 
     await ui.goto(`/fleets/desk/user?user=${encodeURIComponent(USER)}&tab=spending`);
     await ui.see('$0.0006', '.stats');
     const first = await exportUser();
     await ui.see(/Exported.*yearly order.*\$0\.0006/s, '[role=status]');
-    const { usd, tokens } = (await api.get(`/spending?fleet=desk&user=${encodeURIComponent(USER)}`)).body.total;
-    expect(JSON.parse(readFileSync(await first.path(), 'utf8')).report.spending).toEqual({ usd, tokens });
+    const { usd, tokens } = (await api.get(`/spending?fleet=desk&user=${encodeURIComponent(USER)}`))
+      .body.total;
+    expect(JSON.parse(readFileSync(await first.path(), 'utf8')).report.spending).toEqual({
+      usd,
+      tokens,
+    });
 
     const second = await exportUser();
     expect(first.suggestedFilename()).toMatch(/^desk-auth0_ada_1-[\dT.-]+Z\.json$/);

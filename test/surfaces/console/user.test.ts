@@ -26,7 +26,8 @@ it.skipIf(noChromium)(
     const ui = await openConsole(api.url);
     onTestFinished(() => ui.close());
     const click = (name) => ui.page.locator('.view').getByRole('link', { name }).first().click();
-    const hasNoMarkup = async () => expect(await ui.page.locator('.view img, .view script').count()).toBe(0);
+    const hasNoMarkup = async () =>
+      expect(await ui.page.locator('.view img, .view script').count()).toBe(0);
 
     await ui.see(`desk wants to call refund for the user ${USER}`, '.inbox-card h2');
     await ui.page.getByPlaceholder('Find a task').fill('billing@ada');
@@ -36,7 +37,10 @@ it.skipIf(noChromium)(
     await ui.checkScreen('user-search');
 
     await click(USER);
-    await ui.see(/Remember: Is vegetarian.*You said: Where is my order.*refund A-17.*Waits for approval/s, '[aria-label=Turns]');
+    await ui.see(
+      /Remember: Is vegetarian.*You said: Where is my order.*refund A-17.*Waits for approval/s,
+      '[aria-label=Turns]',
+    );
     expect(
       await ui.page
         .locator('.user-steps')
@@ -49,7 +53,10 @@ it.skipIf(noChromium)(
       .getByRole('link', { name: /^Prompt/ })
       .last()
       .click();
-    await ui.see(/\$0\.0006.*Be brief.*Remember.*Where is my order.*Background notes.*refund A-17.*Calls refund/s, '.side');
+    await ui.see(
+      /\$0\.0006.*Be brief.*Remember.*Where is my order.*Background notes.*refund A-17.*Calls refund/s,
+      '.side',
+    );
     await hasNoMarkup();
     await ui.checkScreen('user-prompt');
 
@@ -100,13 +107,23 @@ it.skipIf(noChromium)(
     onTestFinished(() => api.close());
     const ids = [];
     for (const chat of ['c1', 'c2', 'c3']) {
-      ids.push((await api.fleets[0].send(support.contract, { chat, user: USER, text: 'Please refund A-17' })).id);
+      ids.push(
+        (
+          await api.fleets[0].send(support.contract, {
+            chat,
+            user: USER,
+            text: 'Please refund A-17',
+          })
+        ).id,
+      );
     }
     const waiting = async () => (await api.get('/approvals')).body.items;
     await expect.poll(waiting, { timeout: 60_000 }).toHaveLength(3);
     const approvals = await waiting();
     expect(approvals[0].reason).toMatch(/\[call 1\]$/);
-    const [approved, rejected, held] = ids.map((id) => approvals.find(({ correlation }) => correlation === id));
+    const [approved, rejected, held] = ids.map((id) =>
+      approvals.find(({ correlation }) => correlation === id),
+    );
     const shown = [];
     const skein = async (...args) => {
       const { out, err } = await runCli([...args, '--home', api.home], true);
@@ -114,7 +131,9 @@ it.skipIf(noChromium)(
       return out + err;
     };
     expect(await skein('approve', approved.id)).toContain('the tool call is released');
-    expect(await skein('reject', rejected.id, '-m', 'too late')).toContain('the tool call is denied');
+    expect(await skein('reject', rejected.id, '-m', 'too late')).toContain(
+      'the tool call is denied',
+    );
     await Promise.all(ids.slice(0, 2).map((id) => api.fleets[0].result(id)));
     const review = await skein('review');
     expect(review.match(/A-17/g)).toEqual(['A-17']);
@@ -160,12 +179,20 @@ it.skipIf(noChromium)(
     ];
     for (const id of ids.slice(1)) {
       const { items } = (await api.get(`/fleets/desk/messages/${id}/timeline`)).body;
-      views.push(...items.map((event) => `/fleets/desk/messages/${id}?event=${encodeURIComponent(event.id)}`));
+      views.push(
+        ...items.map(
+          (event) => `/fleets/desk/messages/${id}?event=${encodeURIComponent(event.id)}`,
+        ),
+      );
     }
     for (const view of views) {
       await ui.goto(view);
       await ui.settled();
-      shown.push(...((await ui.page.innerText('body')).match(INTERNAL) ?? []).map((line) => `${view}: ${line}`));
+      shown.push(
+        ...((await ui.page.innerText('body')).match(INTERNAL) ?? []).map(
+          (line) => `${view}: ${line}`,
+        ),
+      );
     }
     expect(shown).toEqual([]);
     await ui.goto(`/fleets/desk/messages/${ids[2]}?event=${held.messageId}`);

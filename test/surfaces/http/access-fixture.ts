@@ -35,18 +35,37 @@ export async function startProvider(publicUrl: string) {
   const issuer = `http://127.0.0.1:${server.address().port}`;
   const provider = new Provider(issuer, {
     clients: [
-      { client_id: 'skein', client_secret: SECRET.SKEIN_OIDC_CLIENT_SECRET, redirect_uris: [`${publicUrl}/auth/callback`] },
+      {
+        client_id: 'skein',
+        client_secret: SECRET.SKEIN_OIDC_CLIENT_SECRET,
+        redirect_uris: [`${publicUrl}/auth/callback`],
+      },
     ],
-    jwks: { keys: [generateKeyPairSync('rsa', { modulusLength: 2048 }).privateKey.export({ format: 'jwk' })] },
+    jwks: {
+      keys: [
+        generateKeyPairSync('rsa', { modulusLength: 2048 }).privateKey.export({ format: 'jwk' }),
+      ],
+    },
     cookies: { keys: ['a key of the tests'] },
     claims: { email: ['email', 'email_verified'], groups: ['groups'] },
     pkce: { required: () => true },
-    ttl: { AccessToken: 3600, IdToken: 3600, Grant: 3600, Interaction: 3600, Session: 3600, AuthorizationCode: 600 },
+    ttl: {
+      AccessToken: 3600,
+      IdToken: 3600,
+      Grant: 3600,
+      Interaction: 3600,
+      Session: 3600,
+      AuthorizationCode: 600,
+    },
     features: { devInteractions: { enabled: false } },
     findAccount: (_, sub) => ({ accountId: sub, claims: () => ({ sub, ...ACCOUNTS[sub] }) }),
   });
   const answer = provider.callback();
-  const state = { issuer, isDown: false, close: () => (server.closeAllConnections(), server.close()) };
+  const state = {
+    issuer,
+    isDown: false,
+    close: () => (server.closeAllConnections(), server.close()),
+  };
   async function serve(incoming, response) {
     if (state.isDown) return void response.destroy();
     if (!incoming.url.startsWith('/interaction/')) return answer(incoming, response);
@@ -55,20 +74,30 @@ export async function startProvider(publicUrl: string) {
       const links = Object.keys(ACCOUNTS).map((name) => `<a href="?${name}">${name}</a> `);
       return void response.writeHead(200, { 'content-type': 'text/html' }).end(links.join(''));
     }
-    if (accountId === 'cancel') return provider.interactionFinished(incoming, response, { error: 'access_denied' });
+    if (accountId === 'cancel') {
+      return provider.interactionFinished(incoming, response, { error: 'access_denied' });
+    }
     const grant = new provider.Grant({ accountId, clientId: 'skein' });
     grant.addOIDCScope('openid email groups');
-    await provider.interactionFinished(incoming, response, { login: { accountId }, consent: { grantId: await grant.save() } });
+    await provider.interactionFinished(incoming, response, {
+      login: { accountId },
+      consent: { grantId: await grant.save() },
+    });
   }
   server.on('request', (incoming, response) => void serve(incoming, response));
   return state;
 }
 
-/** `yaml` is the access file, and `files` lie beside it. `POST /decide/:id` stands for any route of an approver. */
+/**
+ * `yaml` is the access file, and `files` lie beside it. `POST /decide/:id` stands for any route of
+ * an approver.
+ */
 export async function startServer({ yaml = null, files = {}, serve = {}, ...options } = {}) {
   const cwd = newHome();
   const home = join(cwd, '.skein');
-  for (const [name, content] of Object.entries({ ...files, 'access.yaml': yaml ?? '' })) writeFileSync(join(cwd, name), content);
+  for (const [name, content] of Object.entries({ ...files, 'access.yaml': yaml ?? '' })) {
+    writeFileSync(join(cwd, name), content);
+  }
   const log: string[] = [];
   const decided: unknown[] = [];
   const decide = route({
@@ -84,9 +113,22 @@ export async function startServer({ yaml = null, files = {}, serve = {}, ...opti
   });
   const file = yaml === null ? null : join(cwd, 'access.yaml');
   const place = { home, host: '127.0.0.1' };
-  const access = await openAccess({ ...place, env: SECRET, file, log: (line) => log.push(line), ...options });
+  const access = await openAccess({
+    ...place,
+    env: SECRET,
+    file,
+    log: (line) => log.push(line),
+    ...options,
+  });
   const surface = { ...processSurface(), cwd };
-  const served = await serveApi({ ...place, surface, port: 0, access, routes: [...ROUTES, decide], ...serve });
+  const served = await serveApi({
+    ...place,
+    surface,
+    port: 0,
+    access,
+    routes: [...ROUTES, decide],
+    ...serve,
+  });
   return { ...served, home, log, decided };
 }
 

@@ -12,7 +12,8 @@ import { accessFile, ask, startServer } from './access-fixture.ts';
 const TOKEN = 'sixteen-characters';
 const bearer = (token: string) => ({ authorization: `Bearer ${token}` });
 const open = [];
-const start = async (options) => open[open.push(await startServer({ env: { SKEIN_API_TOKEN: TOKEN }, ...options })) - 1];
+const start = async (options) =>
+  open[open.push(await startServer({ env: { SKEIN_API_TOKEN: TOKEN }, ...options })) - 1];
 afterEach(async () => {
   vi.useRealTimers();
   await Promise.all(open.splice(0).map((server) => server.close()));
@@ -26,7 +27,9 @@ test("a program's token has its own name and only its roles", async () => {
   });
   const me = await ask(`${origin}/api/v1/me`, bearer('the-token-of-the-ci'));
   expect(me.json).toEqual({ name: 'token:ci', roles: ['operator'], how: 'token', expiresAt: null });
-  expect((await ask(`${origin}/api/v1/decide/1`, bearer('the-token-of-the-ci'), 'POST')).status).toBe(403);
+  expect(
+    (await ask(`${origin}/api/v1/decide/1`, bearer('the-token-of-the-ci'), 'POST')).status,
+  ).toBe(403);
   expect((await ask(`${origin}/api/v1/decide/2`, bearer(TOKEN), 'POST')).status).toBe(200);
   expect(decided).toEqual([['token:api', '2', {}]]);
 });
@@ -35,28 +38,47 @@ test.each([
   ['skein up', {}, [403, 403]],
   ['skein console', { hasLocalOwner: true, host: '0.0.0.0' }, [403, 403]],
   ['a stated TLS proxy', { publicUrl: 'https://skein.example.com' }, [200, 200]],
-])('the API refuses plain HTTP from another machine unless a TLS proxy is declared: %s', async (_, options, statuses) => {
-  const { origin, server, log } = await start(options);
-  server.on('connection', (socket) => Object.defineProperty(socket, 'remoteAddress', { value: '192.0.2.7' }));
-  const headers = { ...bearer(TOKEN), 'content-type': 'application/json' };
-  const answers = [await ask(`${origin}/api/v1/me`, headers), await ask(`${origin}/`)];
-  expect(answers.map(({ status }) => status)).toEqual(statuses);
-  if (statuses[0] === 403) expect(answers[0].json.next).toContain('--public-url');
-  expect(log).toEqual(options.hasLocalOwner ? [expect.stringContaining('--https-cert')] : []);
-});
+])(
+  'the API refuses plain HTTP from another machine unless a TLS proxy is declared: %s',
+  async (_, options, statuses) => {
+    const { origin, server, log } = await start(options);
+    server.on('connection', (socket) =>
+      Object.defineProperty(socket, 'remoteAddress', { value: '192.0.2.7' }),
+    );
+    const headers = { ...bearer(TOKEN), 'content-type': 'application/json' };
+    const answers = [await ask(`${origin}/api/v1/me`, headers), await ask(`${origin}/`)];
+    expect(answers.map(({ status }) => status)).toEqual(statuses);
+    if (statuses[0] === 403) expect(answers[0].json.next).toContain('--public-url');
+    expect(log).toEqual(options.hasLocalOwner ? [expect.stringContaining('--https-cert')] : []);
+  },
+);
 
 const ISSUER = 'https://id.invalid';
-const oidc = (more: string) => accessFile(ISSUER).replace('client-id: skein', `client-id: skein, ${more}`);
+const oidc = (more: string) =>
+  accessFile(ISSUER).replace('client-id: skein', `client-id: skein, ${more}`);
 test.each([
   [{ publicUrl: 'http://skein.example.com' }, '--public-url must be an https URL'],
   [{ publicUrl: 'skein.example.com' }, '--public-url must be an https URL'],
-  [{ publicUrl: 'https://ada@example.com/skein' }, 'no login or query, and only a plain path, such as https://example.com/skein'],
+  [
+    { publicUrl: 'https://ada@example.com/skein' },
+    'no login or query, and only a plain path, such as https://example.com/skein',
+  ],
   [{ publicUrl: 'https://example.com/a;b' }, 'only a plain path'],
   [{ publicUrl: 'https://example.com/api/skein' }, 'cannot have the path /api/skein'],
   [{ httpsCert: 'a' }, 'go together'],
   [{ httpsCert: 'a', httpsKey: 'b' }, 'needs --public-url'],
-  [{ httpsCert: 'a', httpsKey: 'b', publicUrl: 'https://localhost' }, '--https-cert: cannot read a (ENOENT)'],
-  [{ httpsCert: import.meta.filename, httpsKey: import.meta.filename, publicUrl: 'https://localhost' }, 'not a PEM certificate'],
+  [
+    { httpsCert: 'a', httpsKey: 'b', publicUrl: 'https://localhost' },
+    '--https-cert: cannot read a (ENOENT)',
+  ],
+  [
+    {
+      httpsCert: import.meta.filename,
+      httpsKey: import.meta.filename,
+      publicUrl: 'https://localhost',
+    },
+    'not a PEM certificate',
+  ],
   [{ file: 'nothing.yaml' }, '--access: cannot read nothing.yaml'],
   [{ yaml: '' }, 'the file must be a mapping'],
   [{ yaml: 'a: [' }, /access\.yaml: .* line 1/],
@@ -68,16 +90,25 @@ test.each([
   [{ yaml: accessFile(ISSUER), env: {} }, 'SKEIN_OIDC_CLIENT_SECRET'],
   [{ yaml: accessFile('http://id.invalid') }, 'oidc.issuer must be an https URL'],
   [{ yaml: accessFile(ISSUER).replace('client-id: skein,', '') }, 'oidc.client-id is missing'],
-  [{ yaml: accessFile(ISSUER).replace('approver', 'admin') }, 'its keys are viewer, operator, approver'],
+  [
+    { yaml: accessFile(ISSUER).replace('approver', 'admin') },
+    'its keys are viewer, operator, approver',
+  ],
   [{ yaml: accessFile(ISSUER).replace('[staff]', 'staff') }, 'roles.viewer.groups must be a list'],
   [{ yaml: accessFile(ISSUER).split('roles')[0] }, 'nobody could sign in'],
   [{ yaml: oidc('session-hours: 8.5') }, 'at most 8'],
   [{ yaml: oidc('session-hours: long') }, 'at most 8'],
   [{ yaml: oidc('client-secret: x') }, 'unknown key "client-secret"'],
   [{ yaml: oidc('client-secret-file: x') }, 'oidc.client-secret-file: cannot read'],
-  [{ yaml: 'tokens: { ci: { file: t, roles: [root] } }' }, 'tokens.ci.roles takes viewer or operator or approver'],
+  [
+    { yaml: 'tokens: { ci: { file: t, roles: [root] } }' },
+    'tokens.ci.roles takes viewer or operator or approver',
+  ],
   [{ yaml: 'tokens: { ci: { file: t, roles: [viewer] } }', files: { t: 'short' } }, 'at least 16'],
-  [{ yaml: 'tokens: { a: &a { file: t, roles: [viewer] }, b: *a }', files: { t: TOKEN } }, 'token:a and token:b have the same'],
+  [
+    { yaml: 'tokens: { a: &a { file: t, roles: [viewer] }, b: *a }', files: { t: TOKEN } },
+    'token:a and token:b have the same',
+  ],
 ])('an invalid access setting is named in the error: %j', async (options, message) => {
   await expect(startServer(options)).rejects.toThrow(message);
 });
@@ -87,8 +118,12 @@ describe.skipIf(!hasOpenssl)('with openssl,', () => {
     const directory = newHome();
     const { tlsCert: httpsCert, tlsKey: httpsKey } = issue(directory, ['server']);
     const options = { httpsCert, httpsKey, publicUrl: 'https://skein.example.com' };
-    await expect(startServer({ ...options, httpsKey: join(directory, 'ca.key') })).rejects.toThrow('and its key');
-    expect((await start(options)).log).toEqual([expect.stringContaining('not valid for skein.example.com')]);
+    await expect(startServer({ ...options, httpsKey: join(directory, 'ca.key') })).rejects.toThrow(
+      'and its key',
+    );
+    expect((await start(options)).log).toEqual([
+      expect.stringContaining('not valid for skein.example.com'),
+    ]);
   });
 });
 
@@ -102,22 +137,43 @@ test("a signed-in user's roles come from their OIDC groups, verified email addre
   const email = 'Kim@example.com';
   for (const [subject, sources, name, roles] of [
     ['7', [{}], 'sub:7', ['viewer']],
-    ['1', [{}, { email, email_verified: true, realm: { roles: ['ops'] } }], 'kim@example.com', ['operator', 'approver']],
+    [
+      '1',
+      [{}, { email, email_verified: true, realm: { roles: ['ops'] } }],
+      'kim@example.com',
+      ['operator', 'approver'],
+    ],
     ['1', [{ 'realm.roles': 'ops' }], 'sub:1', ['operator']],
     ['1', [{ realm: null }, { realm: { roles: 'devops' } }], 'sub:1', []],
     ['1', [{ email, email_verified: 'false' }], 'sub:1', []],
-    ['1', [{ email, xms_edov: true, realm: { roles: ['ops'] } }], 'kim@example.com', ['operator', 'approver']],
+    [
+      '1',
+      [{ email, xms_edov: true, realm: { roles: ['ops'] } }],
+      'kim@example.com',
+      ['operator', 'approver'],
+    ],
     ['1', [{ email, xms_edov: false }], 'sub:1', []],
     ['1', [{ email }, { email_verified: true }], 'sub:1', []],
     ['1', [{ email: '\u212Aim@example.com', email_verified: true }], '%e2%84%aaim@example.com', []],
     ['1', [{ email: 'token:ci@example.com', email_verified: true }], 'sub:1', []],
   ]) {
-    expect(personFromClaims(subject, sources, { grants, groupsClaim: 'realm.roles' })).toEqual({ name, roles, how: 'oidc' });
+    expect(personFromClaims(subject, sources, { grants, groupsClaim: 'realm.roles' })).toEqual({
+      name,
+      roles,
+      how: 'oidc',
+    });
   }
 });
 
 test('user names recorded for auditing are at most 100 printable ASCII characters, and different names stay distinct', () => {
-  const texts = ['a b', 'a%20b', 'rule (x)\n', 'x'.repeat(200), `${'x'.repeat(199)}y`, recordedName('x'.repeat(200))];
+  const texts = [
+    'a b',
+    'a%20b',
+    'rule (x)\n',
+    'x'.repeat(200),
+    `${'x'.repeat(199)}y`,
+    recordedName('x'.repeat(200)),
+  ];
   const names = texts.map(recordedName);
   for (const name of names) expect(name).toMatch(/^[!-'*-~]{1,100}$/);
   expect(new Set(names).size).toBe(texts.length);
@@ -147,9 +203,14 @@ test.each([
 ])(
   "the console's token identifies the local owner only if that is enabled on a loopback-only server (%j: %s)",
   async (options, expected) => {
-    const mounts = [({ app, admit }) => void app.get('/person', async (http) => http.json(await admit(http, 'viewer')))];
+    const mounts = [
+      ({ app, admit }) =>
+        void app.get('/person', async (http) => http.json(await admit(http, 'viewer'))),
+    ];
     const server = await startServer({ ...options, serve: { mounts } });
-    const { json } = await ask(`${server.origin}/person`, { authorization: `Bearer ${server.url.split('#k=')[1]}` });
+    const { json } = await ask(`${server.origin}/person`, {
+      authorization: `Bearer ${server.url.split('#k=')[1]}`,
+    });
     await server.close();
     expect(json.how).toBe('token');
     expect(json.isLocalOwner).toEqual(expected);

@@ -1,5 +1,11 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { CancelledError, createClient, InvalidDataError, SkeinError, TimeoutError } from '../../../src/entry/client.ts';
+import {
+  CancelledError,
+  createClient,
+  InvalidDataError,
+  SkeinError,
+  TimeoutError,
+} from '../../../src/entry/client.ts';
 import { agent, defineContract, fleet, Type } from '../../../src/entry/fleet.ts';
 import { shop } from '../../features/fleet/user-namespaces.ts';
 import { type Api, startApi } from './fixture.ts';
@@ -7,13 +13,17 @@ import { runs, studio } from './studio.ts';
 
 const Pay = defineContract('pay', Type.Object({ order: Type.String() }), { idempotency: 'order' });
 const payments = [];
-const bank = fleet({ name: 'bank', agents: [agent('teller', { offers: [Pay] }, ({ order }) => payments.push(order))] });
+const bank = fleet({
+  name: 'bank',
+  agents: [agent('teller', { offers: [Pay] }, ({ order }) => payments.push(order))],
+});
 
 let api: Api;
 beforeAll(async () => void (api = await startApi({ fleets: [studio(), bank, shop()] })));
 afterAll(() => api.close());
 
-const connect = (options = {}) => createClient({ url: api.origin, fleet: 'studio', token: api.token, ...options });
+const connect = (options = {}) =>
+  createClient({ url: api.origin, fleet: 'studio', token: api.token, ...options });
 
 /** Every other request reaches the server, but loses its response. */
 function losingResponses() {
@@ -28,9 +38,16 @@ function losingResponses() {
 
 test('finds, signals and cancels a message by its chosen id', async () => {
   const client = connect({ token: async () => api.token });
-  for (const id of ['order 1/ä?', 'order 2']) await client.send('chat', { mode: 'talk' }, { id, attributes: { id } });
-  await expect.poll(() => client.describe('order 1/ä?')).toMatchObject({ state: 'waiting', status: { stage: 'waiting' } });
-  expect(await client.find({ attributes: { id: 'order 2' } })).toMatchObject({ messages: [{ name: 'order 2' }], next: null });
+  for (const id of ['order 1/ä?', 'order 2']) {
+    await client.send('chat', { mode: 'talk' }, { id, attributes: { id } });
+  }
+  await expect
+    .poll(() => client.describe('order 1/ä?'))
+    .toMatchObject({ state: 'waiting', status: { stage: 'waiting' } });
+  expect(await client.find({ attributes: { id: 'order 2' } })).toMatchObject({
+    messages: [{ name: 'order 2' }],
+    next: null,
+  });
   await expect(client.result('order 1/ä?', { timeoutMs: 10 })).rejects.toThrow(TimeoutError);
   expect(await client.signal('order 1/ä?', 'go', { n: 1 })).toBe(true);
   expect(await client.result('order 1/ä?')).toEqual({ n: 1 });
@@ -47,13 +64,29 @@ test('forUser reaches only the messages of that user', async () => {
   expect(await ann.call('echo', { from: 'ann' }, 'key')).toBe('ann');
   expect(await client.call('echo', { from: 'bob' }, 'key')).toBe('bob');
   expect(await codeOf(eve.send('echo', { from: 'ann' }))).toBe('invalid-data');
-  const [{ id }] = await Promise.all([ann, bob].map((user) => user.send('hold', {}, { id: 'x', attributes: { kind: 'a' } })));
-  expect(await Promise.all([client.describe('x'), client.result('x'), client.cancel('x')].map(codeOf))).toEqual(
-    Array(3).fill('ambiguous'),
+  const [{ id }] = await Promise.all(
+    [ann, bob].map((user) => user.send('hold', {}, { id: 'x', attributes: { kind: 'a' } })),
   );
-  const tries = [eve.describe(id), eve.result(id), Array.fromAsync(eve.stream(id)), eve.signal(id, 'reply'), eve.cancel(id)];
-  expect(await Promise.all(tries.map(codeOf))).toEqual(['not-found', 'not-found', 'not-found', 'false', 'false']);
-  expect((await ann.find({ attributes: { kind: 'a' } })).messages).toMatchObject([{ id, user: 'ann' }]);
+  expect(
+    await Promise.all([client.describe('x'), client.result('x'), client.cancel('x')].map(codeOf)),
+  ).toEqual(Array(3).fill('ambiguous'));
+  const tries = [
+    eve.describe(id),
+    eve.result(id),
+    Array.fromAsync(eve.stream(id)),
+    eve.signal(id, 'reply'),
+    eve.cancel(id),
+  ];
+  expect(await Promise.all(tries.map(codeOf))).toEqual([
+    'not-found',
+    'not-found',
+    'not-found',
+    'false',
+    'false',
+  ]);
+  expect((await ann.find({ attributes: { kind: 'a' } })).messages).toMatchObject([
+    { id, user: 'ann' },
+  ]);
   for (const key of ['1', '2']) await ann.signal('x', 'reply', { from: 'ann' }, key);
   expect(await ann.result('x')).toEqual(['ann', 'ann']);
   expect(await bob.cancel('x')).toBe(true);
@@ -106,10 +139,15 @@ test('throws a specific error for invalid data or options, a wrong token, a malf
   await expect(connect().send('chat', { mode: 'quick' }, { delay: 5 })).rejects.toThrow('delay');
   await expect(connect({ token: 'wrong' }).describe('cut')).rejects.toThrow(SkeinError);
   await expect(connect().describe('..')).rejects.toThrow('cannot be an id');
-  await expect(connect({ fetch: async () => new Response('<html>') }).describe('a')).rejects.toMatchObject({
+  await expect(
+    connect({ fetch: async () => new Response('<html>') }).describe('a'),
+  ).rejects.toMatchObject({
     code: 'bad-response',
   });
-  const down = connect({ retryMs: 0, fetch: async () => new Response('Bad Gateway', { status: 502 }) });
+  const down = connect({
+    retryMs: 0,
+    fetch: async () => new Response('Bad Gateway', { status: 502 }),
+  });
   await expect(down.describe('a')).rejects.toMatchObject({ code: 'unavailable', retryable: true });
   expect(() => connect({ url: 'localhost:4100' })).toThrow('"url"');
 });

@@ -14,8 +14,13 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the HTTP API', () => {
     const outside = await startApi({ cluster: { store: cluster.store, nats: cluster.nats } });
     onTestFinished(async () => void (await Promise.all([inside.close(), outside.close()])));
     const order = async (api, item) =>
-      (await api.post('/fleets/shop/messages', { contract: 'order', data: { item } }, { headers: { 'idempotency-key': item } }))
-        .body;
+      (
+        await api.post(
+          '/fleets/shop/messages',
+          { contract: 'order', data: { item } },
+          { headers: { 'idempotency-key': item } },
+        )
+      ).body;
     for (const api of [inside, outside]) {
       expect((await api.get('/server')).body.cluster).toEqual(['shop']);
       expect((await api.get('/fleets/shop/contracts')).body.items).toHaveLength(5);
@@ -28,11 +33,15 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the HTTP API', () => {
     const awaited = outside.get(`${path}/result?wait=300`);
     await inside.post(`${path}/signals/colour`, { data: 'in red' });
     expect((await awaited).body.result).toBe('one custom hat in red');
-    expect(await take(outside.events('/fleets/shop/outputs?after=0'), 1)).toMatchObject([{ id: '1', data: { correlation: id } }]);
+    expect(await take(outside.events('/fleets/shop/outputs?after=0'), 1)).toMatchObject([
+      { id: '1', data: { correlation: id } },
+    ]);
     const cancelled = `/fleets/shop/messages/${(await order(inside, 'custom cap')).id}`;
     await outside.post(`${cancelled}/cancel`, undefined, { as: 'operator' });
     expect((await inside.get(`${cancelled}/result?wait=300`)).body.state).toBe('cancelled');
     const explain = ['explain', cancelled.slice(-32), `--home=${cluster.homeOf('a')}`];
-    expect(await new Calls(cluster.directory).start(explain).document).toMatch(/was sent by [^]*was cancelled by ada/);
+    expect(await new Calls(cluster.directory).start(explain).document).toMatch(
+      /was sent by [^]*was cancelled by ada/,
+    );
   });
 });

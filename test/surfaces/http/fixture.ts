@@ -1,4 +1,5 @@
-// The HTTP API on loopback, before live fleets in this process. Every response is checked against its route's schema.
+// The HTTP API on loopback, before live fleets in this process. Every response is checked against
+// its route's schema.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
@@ -17,15 +18,27 @@ interface ApiOptions extends Partial<ServeOptions> {
 }
 
 interface RequestOptions {
-  /** The roles of a person named ada, such as `viewer` or `viewer,approver`. Null sends no credentials. Default: the token. */
+  /**
+   * The roles of a person named ada, such as `viewer` or `viewer,approver`. Null sends no
+   * credentials. Default: the token.
+   */
   readonly as?: string | null;
   readonly headers?: Record<string, string>;
 }
 
 export type Api = Awaited<ReturnType<typeof startApi>>;
 
-/** Call it in `beforeAll`, and `close` in `afterAll`, which fails if any request caused an internal error. */
-export async function startApi({ fleets = [], open, cwd = newHome(), home = join(cwd, '.skein'), ...options }: ApiOptions = {}) {
+/**
+ * Call it in `beforeAll`, and `close` in `afterAll`, which fails if any request caused an internal
+ * error.
+ */
+export async function startApi({
+  fleets = [],
+  open,
+  cwd = newHome(),
+  home = join(cwd, '.skein'),
+  ...options
+}: ApiOptions = {}) {
   createStateDirectory(home);
   const running = await Promise.all(fleets.map((definition) => definition.open({ home, ...open })));
   const surface = { ...processSurface(), cwd };
@@ -34,12 +47,23 @@ export async function startApi({ fleets = [], open, cwd = newHome(), home = join
     ...real,
     async identify(http) {
       const roles = /^Bearer as:(.*)$/.exec(http.req.header('authorization') ?? '')?.[1];
-      return roles === undefined ? real.identify(http) : { name: 'ada', roles: roles.split(',').filter(Boolean), how: 'oidc' };
+      return roles === undefined
+        ? real.identify(http)
+        : { name: 'ada', roles: roles.split(',').filter(Boolean), how: 'oidc' };
     },
   };
   const errors: unknown[] = [];
   const onError = (error: unknown) => void errors.push(error);
-  const served = await serveApi({ surface, home, host: '127.0.0.1', port: 0, access, checkResponses: true, onError, ...options });
+  const served = await serveApi({
+    surface,
+    home,
+    host: '127.0.0.1',
+    port: 0,
+    access,
+    checkResponses: true,
+    onError,
+    ...options,
+  });
   const { origin, url } = served;
   const token = new URL(url).hash.slice('#k='.length);
   const headersOf = ({ as, headers }: RequestOptions) => ({
@@ -50,23 +74,37 @@ export async function startApi({ fleets = [], open, cwd = newHome(), home = join
   /** `path` is below `/api/v1`. */
   async function request(method: string, path: string, body?: unknown, how: RequestOptions = {}) {
     const json = body === undefined ? {} : { 'content-type': 'application/json' };
-    const init = { method, headers: { ...json, ...headersOf(how) }, body: body === undefined ? null : JSON.stringify(body) };
+    const init = {
+      method,
+      headers: { ...json, ...headersOf(how) },
+      body: body === undefined ? null : JSON.stringify(body),
+    };
     const response = await fetch(`${origin}/api/v1${path}`, init);
-    const answer = { status: response.status, headers: response.headers, body: await response.json() };
+    const answer = {
+      status: response.status,
+      headers: response.headers,
+      body: await response.json(),
+    };
     if (answer.body?.code === 'internal') throw errors.at(-1);
     return answer;
   }
 
   /** The server-sent events of a stream or a live route. Leaving the loop disconnects. */
   async function* events(path: string, how: RequestOptions = {}) {
-    const response = await fetch(`${origin}/api/v1${path}`, { headers: { accept: 'text/event-stream', ...headersOf(how) } });
-    if (response.headers.get('content-type') !== 'text/event-stream') throw new Error(await response.text());
+    const response = await fetch(`${origin}/api/v1${path}`, {
+      headers: { accept: 'text/event-stream', ...headersOf(how) },
+    });
+    if (response.headers.get('content-type') !== 'text/event-stream') {
+      throw new Error(await response.text());
+    }
     let rest = '';
     for await (const text of response.body.pipeThrough(new TextDecoderStream())) {
       const blocks = (rest + text).split('\n\n');
       rest = blocks.pop();
       for (const block of blocks) {
-        const { event, id, data } = Object.fromEntries(block.split('\n').map((line) => line.split(/: (.*)/s, 2)));
+        const { event, id, data } = Object.fromEntries(
+          block.split('\n').map((line) => line.split(/: (.*)/s, 2)),
+        );
         if (data !== undefined) yield { event, id, data: JSON.parse(data) };
       }
     }

@@ -34,8 +34,21 @@ afterAll(() => api.close());
 describe('a running fleet', () => {
   it('has agents with their contracts, queues, costs, budgets and canaries', async () => {
     const { body } = await api.get('/fleets/desk');
-    const totals = { name: 'desk', kind: 'fleet', state: 'running', queued: 1, waiting: 1, approval: 1, completed: 7, failed: 1 };
-    expect(body).toMatchObject({ ...totals, outputs: ['desk.event.paid.v1'], budget: { limit: { usd: 100 }, used: { usd: 1 } } });
+    const totals = {
+      name: 'desk',
+      kind: 'fleet',
+      state: 'running',
+      queued: 1,
+      waiting: 1,
+      approval: 1,
+      completed: 7,
+      failed: 1,
+    };
+    expect(body).toMatchObject({
+      ...totals,
+      outputs: ['desk.event.paid.v1'],
+      budget: { limit: { usd: 100 }, used: { usd: 1 } },
+    });
     expect(body.agents).toMatchObject([
       {
         name: 'triage',
@@ -78,7 +91,9 @@ describe('a running fleet', () => {
       [ids.held, ids.failed, ids.done].map((id) => ({ id })),
     );
     expect(await list('agent=nobody%00')).toEqual([]);
-    for (const limit of [1, 3, 4]) expect(await allPages(api, `/fleets/desk/messages?limit=${limit}`)).toEqual(rows);
+    for (const limit of [1, 3, 4]) {
+      expect(await allPages(api, `/fleets/desk/messages?limit=${limit}`)).toEqual(rows);
+    }
   });
 
   it('shows everything that an input caused, with values, costs and ledger entries', async () => {
@@ -107,9 +122,16 @@ describe('a running fleet', () => {
       { amount: 5 },
     ]);
     const attempts = history.items.filter(({ kind }) => kind === 'attempt');
-    expect(attempts.findLast((one) => one.agent === 'triage').usage).toEqual({ tokens: 100, usd: 0.25 });
+    expect(attempts.findLast((one) => one.agent === 'triage').usage).toEqual({
+      tokens: 100,
+      usd: 0.25,
+    });
     for (const one of attempts) {
-      expect(one).toMatchObject({ durationMs: expect.any(Number), ledger: 'host/flow/desk', entry: expect.any(Number) });
+      expect(one).toMatchObject({
+        durationMs: expect.any(Number),
+        ledger: 'host/flow/desk',
+        entry: expect.any(Number),
+      });
     }
     expect(await allPages(api, `${timelinePath(ids.done)}?limit=4`)).toEqual(history.items);
   });
@@ -117,10 +139,21 @@ describe('a running fleet', () => {
   it('finds an input by an idempotency key and by any message that it caused', async () => {
     const [{ id: refund }] = await list('state=failed');
     const [{ id: held }] = await list('state=approval');
-    const found = await Promise.all([LONG_KEY, 'order 7/b', refund, held].map((id) => timeline(id)));
-    expect(found.map(({ correlation }) => correlation)).toEqual([ids.done, ids.waiting, ids.failed, ids.held]);
+    const found = await Promise.all(
+      [LONG_KEY, 'order 7/b', refund, held].map((id) => timeline(id)),
+    );
+    expect(found.map(({ correlation }) => correlation)).toEqual([
+      ids.done,
+      ids.waiting,
+      ids.failed,
+      ids.held,
+    ]);
     expect(found[1]).toMatchObject({ idempotencyKey: 'order 7/b', awaited: ['go'] });
-    expect(found[3].items.at(-1)).toMatchObject({ kind: 'approval', status: 'waiting', detail: 'large refunds need a person' });
+    expect(found[3].items.at(-1)).toMatchObject({
+      kind: 'approval',
+      status: 'waiting',
+      detail: 'large refunds need a person',
+    });
   });
 
   it('refuses requests for unknown resources', async () => {
@@ -141,7 +174,9 @@ describe('a running fleet', () => {
 
   it("shows a retry, a signal and a cancellation in a message's timeline, with who requested them", async () => {
     const { deadLetters } = await timeline(ids.failed);
-    expect(deadLetters).toMatchObject([{ ledger: 'host/flow/desk', agent: 'pay', type: 'desk.intent.refund.v1' }]);
+    expect(deadLetters).toMatchObject([
+      { ledger: 'host/flow/desk', agent: 'pay', type: 'desk.intent.refund.v1' },
+    ]);
     bank.isDown = false;
     await api.fleets[0].retry(deadLetters[0].key);
     await reaches(ids.failed, 'completed');
@@ -153,25 +188,45 @@ describe('a running fleet', () => {
       'pay attempt attempt 1, continued: completed',
       'pay message desk.event.paid.v1: sent',
     ]);
-    await api.post(`/fleets/desk/messages/${ids.waiting}/signals/go`, { data: { ok: 1 } }, { as: 'operator' });
+    await api.post(
+      `/fleets/desk/messages/${ids.waiting}/signals/go`,
+      { data: { ok: 1 } },
+      { as: 'operator' },
+    );
     await reaches(ids.waiting, 'completed');
-    expect((await timeline(ids.waiting)).items.filter(({ kind }) => kind === 'signal')).toMatchObject([
-      { agent: 'triage', name: 'go', status: 'completed', durationMs: expect.any(Number), value: { json: { ok: 1 } } },
+    expect(
+      (await timeline(ids.waiting)).items.filter(({ kind }) => kind === 'signal'),
+    ).toMatchObject([
+      {
+        agent: 'triage',
+        name: 'go',
+        status: 'completed',
+        durationMs: expect.any(Number),
+        value: { json: { ok: 1 } },
+      },
       { status: 'received', detail: 'by ada', value: { json: { ok: 1 } } },
     ]);
     await reaches(ids.queued, 'waiting');
     await api.post(`/fleets/desk/messages/${ids.queued}/cancel`, {}, { as: 'operator' });
     const cancelled = await timeline(ids.queued);
     expect(cancelled).toMatchObject({ state: 'cancelled', awaited: [] });
-    expect(outlineOf(cancelled).slice(-2)).toEqual(['triage signal go: abandoned', '- cancel : cancelled']);
+    expect(outlineOf(cancelled).slice(-2)).toEqual([
+      'triage signal go: abandoned',
+      '- cancel : cancelled',
+    ]);
     expect(await list('state=cancelled')).toMatchObject([{ id: ids.queued }]);
   });
 
   it('shows who approved a message, and how long it waited', async () => {
     const id = await send('large too', 'approval');
-    const approvals = async () => (await timeline(id)).items.filter(({ kind }) => kind === 'approval');
+    const approvals = async () =>
+      (await timeline(id)).items.filter(({ kind }) => kind === 'approval');
     const [{ name }] = await approvals();
-    const answer = await api.post(`/approvals/${encodeURIComponent(name)}/approve`, { comment: 'fine' }, { as: 'approver' });
+    const answer = await api.post(
+      `/approvals/${encodeURIComponent(name)}/approve`,
+      { comment: 'fine' },
+      { as: 'approver' },
+    );
     expect(answer.status, answer.body.detail).toBe(200);
     await reaches(id, 'completed');
     expect(await approvals()).toMatchObject([
@@ -182,16 +237,23 @@ describe('a running fleet', () => {
 
   it('gives a large value whole on demand, and says when it is gone', async () => {
     const load = async (id, event) =>
-      (await api.get(`/fleets/desk/messages/${id}/value?event=${encodeURIComponent(event.id)}`)).body;
+      (await api.get(`/fleets/desk/messages/${id}/value?event=${encodeURIComponent(event.id)}`))
+        .body;
     for (const size of [10_000, 300_000]) {
       const text = 'é'.repeat(size);
       const id = await send(text, 'completed');
       const [input, , step] = (await timeline(id)).items;
       for (const event of [input, step]) {
-        expect(event.value).toEqual({ state: 'large', bytes: expect.toSatisfy((bytes) => bytes > 2 * size) });
+        expect(event.value).toEqual({
+          state: 'large',
+          bytes: expect.toSatisfy((bytes) => bytes > 2 * size),
+        });
         expect((await load(id, event)).json.text).toBe(text);
       }
-      rmSync(join(partitionDirectory(api.home, 'desk', 0), 'blobs'), { recursive: true, force: true });
+      rmSync(join(partitionDirectory(api.home, 'desk', 0), 'blobs'), {
+        recursive: true,
+        force: true,
+      });
       expect((await load(id, input)).state).toBe(size === 10_000 ? 'shown' : 'missing');
     }
   });
@@ -199,13 +261,22 @@ describe('a running fleet', () => {
 
 describe('a stopped fleet', () => {
   it('shows the same data as when running, and notes pruned messages', async () => {
-    const read = async () => [(await api.get('/fleets/desk')).body.agents, await list(), await timeline(ids.done)];
+    const read = async () => [
+      (await api.get('/fleets/desk')).body.agents,
+      await list(),
+      await timeline(ids.done),
+    ];
     const before = await read();
     await api.fleets[0].close();
     expect((await api.get('/fleets/desk')).body.state).toBe('stopped');
     expect(await read()).toEqual(before);
-    expect((await pruneHosts({ home: api.home, host: 'desk', before: Date.now() + 1, dryRun: false })).ok).toBe(true);
-    expect((await api.get('/fleets/desk/messages')).body.notes).toEqual(['Older messages were pruned.']);
+    expect(
+      (await pruneHosts({ home: api.home, host: 'desk', before: Date.now() + 1, dryRun: false }))
+        .ok,
+    ).toBe(true);
+    expect((await api.get('/fleets/desk/messages')).body.notes).toEqual([
+      'Older messages were pruned.',
+    ]);
     expect((await api.get(timelinePath(ids.done))).body.detail).toMatch('may have been pruned');
     expect(await timeline(ids.held)).toMatchObject({ state: 'approval' });
   });
@@ -231,7 +302,9 @@ it('shows a fleet that a program opened', async () => {
 });
 
 it('shows the final state of an input whose call was withdrawn or whose message the policy denied', async () => {
-  const [Start, Ask] = ['start', 'ask'].map((name) => defineContract(name, Type.Object({ pays: Type.Boolean() })));
+  const [Start, Ask] = ['start', 'ask'].map((name) =>
+    defineContract(name, Type.Object({ pays: Type.Boolean() })),
+  );
   const Pay = defineContract('race.intent.pay.v1', Type.Object({}), { risk: 'gated' });
   const agents = [
     agent('caller', { inputs: [Start], outputs: [Pay] }, async (data, ctx) => {

@@ -5,7 +5,11 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import { agent, defineContract, fleet, Type } from '../../../src/entry/fleet.ts';
-import { generateClientTypes, generateHttpTypes, HTTP_TYPES_FILE } from '../../../tools/reference/http-types.ts';
+import {
+  generateClientTypes,
+  generateHttpTypes,
+  HTTP_TYPES_FILE,
+} from '../../../tools/reference/http-types.ts';
 import { newHome } from '../../features/fleet/running-fleets.ts';
 import { startApi } from './fixture.ts';
 
@@ -32,22 +36,32 @@ export const untyped: Record<Untyped, never> = {};
 
 test('a generated client compiles without a cast, and works against the server', async () => {
   const Ping = defineContract('ping', Type.Object({}));
-  const api = await startApi({ fleets: [fleet({ name: 'shop', agents: [agent('a', { inputs: [Ping] }, () => {})] })] });
+  const api = await startApi({
+    fleets: [fleet({ name: 'shop', agents: [agent('a', { inputs: [Ping] }, () => {})] })],
+  });
   onTestFinished(() => api.close());
   const cwd = newHome();
   symlinkSync(join(ROOT, 'node_modules'), join(cwd, 'node_modules'));
-  writeFileSync(join(cwd, 'api.mts'), await generateClientTypes(await (await fetch(`${api.origin}/openapi.json`)).json()));
+  writeFileSync(
+    join(cwd, 'api.mts'),
+    await generateClientTypes(await (await fetch(`${api.origin}/openapi.json`)).json()),
+  );
   writeFileSync(join(cwd, 'client.mts'), CLIENT);
   const node = (...args: string[]) =>
     promisify(execFile)(process.execPath, args, { cwd }).then(
       ({ stdout }) => stdout,
       (error) => error.message + error.stdout,
     );
-  const flags = '--strict --noEmit --skipLibCheck --module nodenext --types node --allowImportingTsExtensions'.split(' ');
+  const flags =
+    '--strict --noEmit --skipLibCheck --module nodenext --types node --allowImportingTsExtensions'.split(
+      ' ',
+    );
   expect(await node('node_modules/typescript/bin/tsc', ...flags, 'client.mts')).toBe('');
   expect(await node('client.mts', api.origin, api.token)).toBe('["string","shop","a drill",404]\n');
 });
 
 test("the console's types are those of the routes", async () => {
-  expect(readFileSync(join(ROOT, HTTP_TYPES_FILE), 'utf8'), 'run: npm run generate').toBe(await generateHttpTypes());
+  expect(readFileSync(join(ROOT, HTTP_TYPES_FILE), 'utf8'), 'run: npm run generate').toBe(
+    await generateHttpTypes(),
+  );
 });

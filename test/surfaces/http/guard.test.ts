@@ -1,4 +1,5 @@
-// What every HTTP server of Skein refuses. The clock stands still, so no limit recovers unless a test moves it.
+// What every HTTP server of Skein refuses. The clock stands still, so no limit recovers unless a
+// test moves it.
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
@@ -20,29 +21,42 @@ const failing = () => {
 };
 let now = 0;
 const open = [];
-const trackServer = (server) => ({ ...open[open.push(server) - 1], origin: server.origin ?? server.address });
+const trackServer = (server) => ({
+  ...open[open.push(server) - 1],
+  origin: server.origin ?? server.address,
+});
 beforeEach(() => void vi.spyOn(performance, 'now').mockImplementation(() => now));
 afterEach(async () => {
   vi.restoreAllMocks();
   await Promise.all(open.splice(0).map((server) => server.close()));
 });
 
-const api = async (options = {}) => trackServer(await startServer({ env: { SKEIN_API_TOKEN: TOKEN }, ...options }));
+const api = async (options = {}) =>
+  trackServer(await startServer({ env: { SKEIN_API_TOKEN: TOKEN }, ...options }));
 const probes = fleetProbes({ metrics: async () => failing(), readiness: async () => READY });
 const guarded = async (options, listener) =>
-  trackServer(await listen(createGuardedServer({ host: '127.0.0.1', ...options }, listener), 0, '127.0.0.1'));
+  trackServer(
+    await listen(createGuardedServer({ host: '127.0.0.1', ...options }, listener), 0, '127.0.0.1'),
+  );
 
 /** The statuses of so many requests on one connection. */
 async function flood(origin: string, path: string, count: number) {
   const socket = connect(Number(new URL(origin).port), '127.0.0.1');
   const request = `GET ${path} HTTP/1.1\r\nHost: localhost\r\n`;
   socket.write(`${`${request}\r\n`.repeat(count - 1)}${request}Connection: close\r\n\r\n`);
-  return [...(await text(socket)).matchAll(/HTTP\/1\.1 (\d+)/g)].map(([, status]) => Number(status));
+  return [...(await text(socket)).matchAll(/HTTP\/1\.1 (\d+)/g)].map(([, status]) =>
+    Number(status),
+  );
 }
 
 const SERVERS = [
   { name: 'the console and the API', path: '/auth/methods', start: () => api() },
-  { name: "a fleet's probes", path: '/readyz', broken: '/metrics', start: () => api({ serve: { probes } }) },
+  {
+    name: "a fleet's probes",
+    path: '/readyz',
+    broken: '/metrics',
+    start: () => api({ serve: { probes } }),
+  },
   {
     name: 'the health server of a run or a mesh',
     path: '/readyz',
@@ -66,7 +80,14 @@ const SERVERS = [
     burst: 8000,
     start: async () => {
       const model = await guarded({}, (_, response) => response.end('{"data":[]}'));
-      return trackServer(await openModels({ servers: [new URL(model.origin)], port: 0, host: '127.0.0.1', atOnce: 1 }));
+      return trackServer(
+        await openModels({
+          servers: [new URL(model.origin)],
+          port: 0,
+          host: '127.0.0.1',
+          atOnce: 1,
+        }),
+      );
     },
   },
 ];
@@ -130,7 +151,9 @@ test('concurrent unverified credentials count temporarily towards the sign-in ra
     request.url === '/held' ? requests.push(request) : response.end(),
   );
   const socket = connect(Number(new URL(origin).port), '127.0.0.1').on('error', () => {});
-  for (let i = 0; i < 20; i++) socket.write(`GET /held HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer ${i}\r\n\r\n`);
+  for (let i = 0; i < 20; i++) {
+    socket.write(`GET /held HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer ${i}\r\n\r\n`);
+  }
   await expect.poll(() => requests.length).toBe(20);
   const status = async (token) => (await ask(origin, bearer(token))).status;
   expect(await status('new')).toBe(429);
@@ -140,8 +163,12 @@ test('concurrent unverified credentials count temporarily towards the sign-in ra
 });
 
 test('on a non-loopback address, probes accept any Host header and the API only its own', async () => {
-  const { origin } = await api({ publicUrl: 'https://skein.example.com', serve: { probes, host: '0.0.0.0' } });
-  const status = async (path, host) => (await ask(origin.replace('0.0.0.0', '127.0.0.1') + path, { host })).status;
+  const { origin } = await api({
+    publicUrl: 'https://skein.example.com',
+    serve: { probes, host: '0.0.0.0' },
+  });
+  const status = async (path, host) =>
+    (await ask(origin.replace('0.0.0.0', '127.0.0.1') + path, { host })).status;
   const statuses = [
     await status('/readyz', 'pod-7:9464'),
     await status('/', 'pod-7:9464'),
@@ -154,10 +181,16 @@ test.each([
   [true, [429, 429, 200]],
   [false, [429, 429, 429]],
 ])('X-Forwarded-For names the client only behind a proxy (%s)', async (behindProxy, statuses) => {
-  const { origin } = await guarded({ behindProxy, requestsPerSecond: 1 }, (_, response) => response.end());
+  const { origin } = await guarded({ behindProxy, requestsPerSecond: 1 }, (_, response) =>
+    response.end(),
+  );
   const from = async (chain) => (await ask(origin, { 'x-forwarded-for': chain })).status;
   for (let i = 0; i < 4; i++) expect(await from('2001:db8::1')).toBe(200);
-  expect([await from('192.0.2.7, 2001:db8::1'), await from('2001:db8:0:0:1::2'), await from('192.0.2.7')]).toEqual(statuses);
+  expect([
+    await from('192.0.2.7, 2001:db8::1'),
+    await from('2001:db8:0:0:1::2'),
+    await from('192.0.2.7'),
+  ]).toEqual(statuses);
 });
 
 test('an incomplete request times out', async () => {

@@ -1,11 +1,20 @@
-// The inbox, approvals, dead letters, memory conflicts and halts over HTTP, before a live fleet. The tests build on each other.
+// The inbox, approvals, dead letters, memory conflicts and halts over HTTP, before a live fleet.
+// The tests build on each other.
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { haltsIn, operatorKey } from '../../../src/platform/index.ts';
 import { CachedSource } from '../../../src/surfaces/http/routes/inbox/inbox-sources.ts';
 import { type Api, startApi } from './fixture.ts';
-import { disputedMemory, itemsOf, ledgerOf, letterPath, MARKUP, Order, till } from './inbox-fixture.ts';
+import {
+  disputedMemory,
+  itemsOf,
+  ledgerOf,
+  letterPath,
+  MARKUP,
+  Order,
+  till,
+} from './inbox-fixture.ts';
 
 const { state, definition } = till();
 const [APPROVER, OPERATOR] = [{ as: 'approver' }, { as: 'operator' }];
@@ -26,9 +35,17 @@ test('an approval is bound to the displayed message, is given once, and records 
     reason: 'large orders need a person',
     data: { note: MARKUP },
   });
-  expect((await api.get('/approvals?fleet=till')).body).toEqual({ items: [waiting], next: null, unreadable: [] });
-  const approve = (body) => api.post(`/approvals/${encodeURIComponent(waiting.id)}/approve`, body, APPROVER);
-  expect((await approve({ hash: '0'.repeat(64) })).body).toMatchObject({ status: 409, code: 'changed' });
+  expect((await api.get('/approvals?fleet=till')).body).toEqual({
+    items: [waiting],
+    next: null,
+    unreadable: [],
+  });
+  const approve = (body) =>
+    api.post(`/approvals/${encodeURIComponent(waiting.id)}/approve`, body, APPROVER);
+  expect((await approve({ hash: '0'.repeat(64) })).body).toMatchObject({
+    status: 409,
+    code: 'changed',
+  });
   expect(state.handled).toEqual([]);
   const { body } = await approve({ hash: waiting.hash, comment: 'fine \ud800' });
   expect(body).toMatchObject({ applied: 'now', by: expect.stringMatching(SIGNED_BY_ADA) });
@@ -43,8 +60,12 @@ test('a large message is listed without its data, and its rejection is a dead le
   await order(9000, note);
   const [waiting] = await itemsOf(api, 'approval');
   expect(waiting).not.toHaveProperty('data');
-  expect((await api.get(`/${waiting.id.replace('/', 's/')}`)).body.data).toEqual({ cents: 9000, note });
-  const reject = (comment) => api.post(`/approvals/${encodeURIComponent(waiting.id)}/reject`, { comment }, APPROVER);
+  expect((await api.get(`/${waiting.id.replace('/', 's/')}`)).body.data).toEqual({
+    cents: 9000,
+    note,
+  });
+  const reject = (comment) =>
+    api.post(`/approvals/${encodeURIComponent(waiting.id)}/reject`, { comment }, APPROVER);
   expect((await reject(' ')).status).toBe(422);
   expect((await reject('too long')).status).toBe(200);
   const [letter] = await itemsOf(api, 'dead-letter');
@@ -66,7 +87,9 @@ test('the inbox is paged by urgency, and a store that cannot be read is its firs
   const broken = join(api.home, 'hosts', 'broken');
   mkdirSync(broken);
   writeFileSync(join(broken, 'store.db'), 'this is not a database, and it is long enough to tell');
-  for (const kind of ['dead-letter', 'approval', 'conflict', 'unreadable']) await itemsOf(api, kind);
+  for (const kind of ['dead-letter', 'approval', 'conflict', 'unreadable']) {
+    await itemsOf(api, kind);
+  }
   const first = (await api.get('/inbox?limit=2')).body;
   const second = (await api.get(`/inbox?limit=2&cursor=${first.next}`)).body;
   expect([...first.items, ...second.items].map(({ kind }) => kind)).toEqual([
@@ -76,8 +99,13 @@ test('the inbox is paged by urgency, and a store that cannot be read is its firs
     'conflict',
   ]);
   expect(first.counts).toMatchObject({ unreadable: 1, approval: 1, halt: 0 });
-  expect((await api.get('/inbox?kind=halt')).body.items).toMatchObject([{ item: { detail: expect.stringContaining(broken) } }]);
-  expect((await api.get('/approvals/0123456789abcdef')).body).toMatchObject({ status: 503, code: 'unreadable' });
+  expect((await api.get('/inbox?kind=halt')).body.items).toMatchObject([
+    { item: { detail: expect.stringContaining(broken) } },
+  ]);
+  expect((await api.get('/approvals/0123456789abcdef')).body).toMatchObject({
+    status: 503,
+    code: 'unreadable',
+  });
   rmSync(broken, { recursive: true });
 });
 
@@ -93,9 +121,16 @@ test('a retried dead letter is handled, and the ledger names the operator', asyn
 
 test('a conflict in a closed memory is resolved once, and the ledger names the operator', async () => {
   const [conflict] = (await api.get('/memory-conflicts')).body.items;
-  expect(conflict.sides.map(({ author }) => author).toSorted()).toEqual(['agent:memory/ann', 'agent:memory/bob']);
+  expect(conflict.sides.map(({ author }) => author).toSorted()).toEqual([
+    'agent:memory/ann',
+    'agent:memory/bob',
+  ]);
   const resolve = (body) =>
-    api.post(`/memory-conflicts/${encodeURIComponent(conflict.memory)}/${conflict.id}/resolve`, body, OPERATOR);
+    api.post(
+      `/memory-conflicts/${encodeURIComponent(conflict.memory)}/${conflict.id}/resolve`,
+      body,
+      OPERATOR,
+    );
   for (const [body, status] of [
     [{ text: ' ' }, 422],
     [{ side: 5 }, 409],
@@ -110,15 +145,33 @@ test('a conflict in a closed memory is resolved once, and the ledger names the o
 
 test('a halt over HTTP can be previewed, lists its acknowledgements, and records the approver who lifts it', async () => {
   const plan = (await api.get('/halts/plan?scope=host/flow/till')).body;
-  expect(plan).toMatchObject({ cluster: false, participants: [{ name: 'host/flow/till' }], serverCanResume: true });
+  expect(plan).toMatchObject({
+    cluster: false,
+    participants: [{ name: 'host/flow/till' }],
+    serverCanResume: true,
+  });
   expect(plan.scopes).toEqual(['agent/till:clerk', 'host/flow/till']);
-  for (const body of [{ scope: '--kill' }, { level: 'KILLED' }]) expect((await api.post('/halts', body)).status).toBe(422);
-  const { status, body } = await api.post('/halts', { scope: 'host/flow/till', reason: '--kill' }, OPERATOR);
+  for (const body of [{ scope: '--kill' }, { level: 'KILLED' }]) {
+    expect((await api.post('/halts', body)).status).toBe(422);
+  }
+  const { status, body } = await api.post(
+    '/halts',
+    { scope: 'host/flow/till', reason: '--kill' },
+    OPERATOR,
+  );
   expect(status).toBe(201);
-  expect(body).toMatchObject({ level: 'HALTED', everybody: true, warnings: [], by: expect.stringMatching(SIGNED_BY_ADA) });
+  expect(body).toMatchObject({
+    level: 'HALTED',
+    everybody: true,
+    warnings: [],
+    by: expect.stringMatching(SIGNED_BY_ADA),
+  });
   expect(body.answers).toMatchObject([{ name: 'host/flow/till', state: 'acknowledged' }]);
-  expect(await itemsOf(api, 'halt')).toMatchObject([{ id: body.id, reason: '--kill', resumable: true }]);
-  const resume = () => api.post(`/halts/${encodeURIComponent(body.id)}/resume`, { reason: 'fixed' }, APPROVER);
+  expect(await itemsOf(api, 'halt')).toMatchObject([
+    { id: body.id, reason: '--kill', resumable: true },
+  ]);
+  const resume = () =>
+    api.post(`/halts/${encodeURIComponent(body.id)}/resume`, { reason: 'fixed' }, APPROVER);
   expect((await resume()).body.over).toBe(true);
   expect((await resume()).status).toBe(404);
   const { lines } = (await haltsIn(api.home).explain(body.id)).value;
@@ -128,11 +181,17 @@ test('a halt over HTTP can be previewed, lists its acknowledgements, and records
 test('with named operators, the server can halt, but no role lets it approve or resume', async () => {
   const signers = [{ role: 'risk', publicKey: operatorKey(join(api.cwd, 'risk.key')).value }];
   expect((await haltsIn(api.home).setOperators({ signers, resumeNeeds: 1 }, null)).ok).toBe(true);
-  expect((await api.get('/halts/plan')).body).toMatchObject({ roles: ['risk'], serverCanResume: false });
+  expect((await api.get('/halts/plan')).body).toMatchObject({
+    roles: ['risk'],
+    serverCanResume: false,
+  });
   const [waiting] = await itemsOf(api, 'approval');
   const { id } = (await api.post('/halts', { reason: ' \0' })).body;
   expect(id).toMatch(/^halt\//);
-  for (const path of [`/approvals/${encodeURIComponent(waiting.id)}/approve`, `/halts/${encodeURIComponent(id)}/resume`]) {
+  for (const path of [
+    `/approvals/${encodeURIComponent(waiting.id)}/approve`,
+    `/halts/${encodeURIComponent(id)}/resume`,
+  ]) {
     expect((await api.post(path)).body).toMatchObject({
       status: 403,
       code: 'operator-key-required',
@@ -150,7 +209,9 @@ test('dead letters are paged oldest first and counted, in their own list and in 
   onTestFinished(() => own.close());
   for (let cents = 0; cents < 7; cents++) await own.fleets[0].send(Order, { cents, note: 'fails' });
   await own.fleets[0].settled();
-  const letters = (await own.fleets[0].deadLetters()).toSorted((a, b) => a.at - b.at).map(({ key }) => key);
+  const letters = (await own.fleets[0].deadLetters())
+    .toSorted((a, b) => a.at - b.at)
+    .map(({ key }) => key);
   expect((await own.get('/inbox?limit=1')).body.counts['dead-letter']).toBe(7);
   for (const path of ['/dead-letters?limit=4', '/inbox?kind=dead-letter&limit=4']) {
     const first = (await own.get(path)).body;
@@ -171,5 +232,7 @@ test('inbox requests share one cached read of a data source until an action inva
   expect((await source.read(context)).items).toEqual(['paper']);
   expect(reads).toBe(1);
   await source.change(context, async () => {});
-  expect((await source.read(context)).unreadable).toEqual(['the tray could not be read: it is jammed']);
+  expect((await source.read(context)).unreadable).toEqual([
+    'the tray could not be read: it is jammed',
+  ]);
 });

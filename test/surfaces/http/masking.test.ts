@@ -19,7 +19,10 @@ test('no route gives an encrypted field to a viewer', async () => {
   });
   const policy =
     '@approval("large") forbid (principal, action == Action::"shop.intent.pay.v1", resource) when { context.input.amount > 50 };';
-  const api = await startApi({ fleets: [fleet({ name: 'shop', agents: [pay], policy })], open: withKey() });
+  const api = await startApi({
+    fleets: [fleet({ name: 'shop', agents: [pay], policy })],
+    open: withKey(),
+  });
   onTestFinished(() => api.close());
   for (const amount of [0, 100]) await api.fleets[0].send(Pay, { amount, card: CARD });
   await api.fleets[0].call(Pay, { amount: 1, card: CARD }, { id: 'paid', attributes: { n: 1 } });
@@ -44,7 +47,9 @@ test('no route gives an encrypted field to a viewer', async () => {
   ];
   for (const [i, route] of routes.entries()) {
     expect(JSON.stringify(await route('approver')), `route ${i}`).toContain(CARD);
-    expect(JSON.stringify(await route('viewer')), `route ${i}`).toMatch(new RegExp(`^(?!.*${CARD}).*"card":"\\[encrypted]"`));
+    expect(JSON.stringify(await route('viewer')), `route ${i}`).toMatch(
+      new RegExp(`^(?!.*${CARD}).*"card":"\\[encrypted]"`),
+    );
   }
 });
 
@@ -53,7 +58,9 @@ test('only an operator exports and erases a user', async () => {
   onTestFinished(() => api.close());
   await visit(api.fleets[0], 'a/b', 'Quixobar');
   const post = (action, as) => api.post(`/fleets/shop/users/${action}`, { user: 'a/b' }, { as });
-  for (const action of ['export', 'forget']) expect((await post(action, 'viewer')).status).toBe(403);
+  for (const action of ['export', 'forget']) {
+    expect((await post(action, 'viewer')).status).toBe(403);
+  }
   expect(JSON.stringify((await post('export', 'operator')).body)).toContain('step Quixobar');
   expect((await post('forget', 'operator')).body).toMatchObject({ memories: 2, unreached: [] });
   expect(JSON.stringify((await post('export', 'operator')).body)).not.toContain('Quixobar');

@@ -1,4 +1,5 @@
-// The sign-in against a real provider, with the test in the place of the browser and of a TLS proxy.
+// The sign-in against a real provider, with the test in the place of the browser and of a TLS
+// proxy.
 import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
 import { accessFile, ask, SECRET, startProvider, startServer } from './access-fixture.ts';
 
@@ -8,7 +9,11 @@ let provider;
 let server;
 const others = [];
 const start = async (options = {}) =>
-  others[others.push(await startServer({ yaml: accessFile(provider.issuer), publicUrl: PUBLIC, ...options })) - 1];
+  others[
+    others.push(
+      await startServer({ yaml: accessFile(provider.issuer), publicUrl: PUBLIC, ...options }),
+    ) - 1
+  ];
 beforeAll(async () => {
   provider = await startProvider(PUBLIC);
   server = await start({ env: { ...SECRET, SKEIN_API_TOKEN: 'sixteen-characters' } });
@@ -25,15 +30,30 @@ function browser({ origin } = server) {
   async function open(url: string, headers = {}, method = 'GET') {
     const isOurs = !url.startsWith(provider.issuer);
     const host = isOurs ? { host: 'skein.example.com' } : {};
-    const answer = await ask(isOurs ? origin + url.replace(PUBLIC, '') : url, { cookie: cookie(), ...host, ...headers }, method);
-    for (const line of answer.headers['set-cookie'] ?? []) jar.set(...line.split(';')[0].split(/=(.*)/, 2));
+    const answer = await ask(
+      isOurs ? origin + url.replace(PUBLIC, '') : url,
+      { cookie: cookie(), ...host, ...headers },
+      method,
+    );
+    for (const line of answer.headers['set-cookie'] ?? []) {
+      jar.set(...line.split(';')[0].split(/=(.*)/, 2));
+    }
     return answer;
   }
-  const next = async (url: string) => new URL((await open(url)).headers.location, provider.issuer).href;
-  /** The URL to which the provider sends the browser back. `edit` changes the request to the provider. */
+  const next = async (url: string) =>
+    new URL((await open(url)).headers.location, provider.issuer).href;
+  /**
+   * The URL to which the provider sends the browser back. `edit` changes the request to the
+   * provider.
+   */
   const callbackOf = async (account: string, edit = (url) => url) =>
     next(await next(`${await next(edit(await next('/auth/login')))}?${account}`));
-  return { open, cookie, callbackOf, signIn: async (account: string) => open(await callbackOf(account)) };
+  return {
+    open,
+    cookie,
+    callbackOf,
+    signIn: async (account: string) => open(await callbackOf(account)),
+  };
 }
 
 test('a user signs in and acts under their own name for at most eight hours', async () => {
@@ -52,7 +72,12 @@ test('a user signs in and acts under their own name for at most eight hours', as
   expect(expiresAt <= Date.now() + HOURS_8).toBe(true);
 
   const decide = async (more) => (await ada.open('/api/v1/decide/1', more, 'POST')).status;
-  for (const origin of ['https://other.example.com', 'http://skein.example.com', 'https://skein.example.com:8443', 'null']) {
+  for (const origin of [
+    'https://other.example.com',
+    'http://skein.example.com',
+    'https://skein.example.com:8443',
+    'null',
+  ]) {
     expect(await decide({ origin }), origin).toBe(403);
   }
   expect(await decide({})).toBe(401);
@@ -66,17 +91,26 @@ test('a user signs in and acts under their own name for at most eight hours', as
 test('a viewer cannot approve, an unverified address gives no access, and the token still works', async () => {
   const [vic, eve] = [browser(), browser()];
   await vic.signIn('vic');
-  expect((await vic.open('/api/v1/decide/1', { origin: PUBLIC }, 'POST')).json.detail).toContain('role approver');
-  expect(await eve.signIn('eve')).toMatchObject({ status: 403, text: expect.stringContaining('sub:eve has no role') });
+  expect((await vic.open('/api/v1/decide/1', { origin: PUBLIC }, 'POST')).json.detail).toContain(
+    'role approver',
+  );
+  expect(await eve.signIn('eve')).toMatchObject({
+    status: 403,
+    text: expect.stringContaining('sub:eve has no role'),
+  });
   expect((await eve.open('/api/v1/me')).status).toBe(401);
-  expect((await eve.open('/api/v1/me', { authorization: 'Bearer sixteen-characters' })).json.name).toBe('token:api');
+  expect(
+    (await eve.open('/api/v1/me', { authorization: 'Bearer sixteen-characters' })).json.name,
+  ).toBe('token:api');
 });
 
 test('signing out ends the session and its streams', async () => {
   const vic = browser();
   await vic.signIn('vic');
   const cookie = vic.cookie();
-  const stream = await fetch(`${server.origin}/api/v1/halts`, { headers: { cookie, accept: 'text/event-stream' } });
+  const stream = await fetch(`${server.origin}/api/v1/halts`, {
+    headers: { cookie, accept: 'text/event-stream' },
+  });
   const ended = stream.text().catch(() => 'cut');
   expect(stream.status).toBe(200);
   expect((await vic.open('/auth/logout', {}, 'POST')).status).toBe(403);
@@ -96,7 +130,9 @@ test('an authorization code is valid once, in the requesting browser, with its n
   expect((await other.open(callback, { cookie })).text).toContain('invalid_grant');
   for (const name of ['nonce', 'code_challenge']) {
     const one = browser();
-    const edited = await one.callbackOf('ada', (url) => url.replace(new RegExp(`${name}=[^&]+`), `${name}=${'x'.repeat(43)}`));
+    const edited = await one.callbackOf('ada', (url) =>
+      url.replace(new RegExp(`${name}=[^&]+`), `${name}=${'x'.repeat(43)}`),
+    );
     expect((await one.open(edited)).status, name).toBe(401);
     expect((await one.open('/api/v1/me')).status, name).toBe(401);
   }
@@ -105,9 +141,18 @@ test('an authorization code is valid once, in the requesting browser, with its n
 
 test('a provider that is down or rejects the client is explained, and does not stop the server', async () => {
   provider.isDown = true;
-  const yaml = accessFile(provider.issuer).replace('skein,', 'skein, client-auth: basic, client-secret-file: secret,');
-  const late = await start({ yaml, env: {}, files: { secret: `${SECRET.SKEIN_OIDC_CLIENT_SECRET}\n` } });
-  expect(late.log).toEqual([expect.stringContaining(`OIDC discovery at ${provider.issuer}/ failed`)]);
+  const yaml = accessFile(provider.issuer).replace(
+    'skein,',
+    'skein, client-auth: basic, client-secret-file: secret,',
+  );
+  const late = await start({
+    yaml,
+    env: {},
+    files: { secret: `${SECRET.SKEIN_OIDC_CLIENT_SECRET}\n` },
+  });
+  expect(late.log).toEqual([
+    expect.stringContaining(`OIDC discovery at ${provider.issuer}/ failed`),
+  ]);
   const ada = browser(late);
   const down = { status: 502, text: expect.stringContaining('is not answering') };
   expect(await ada.open('/auth/login')).toMatchObject(down);
@@ -118,8 +163,10 @@ test('a provider that is down or rejects the client is explained, and does not s
   provider.isDown = false;
   expect((await ada.open(callback)).status).toBe(303);
 
-  expect((await browser(await start({ env: { SKEIN_OIDC_CLIENT_SECRET: 'wrong' } })).signIn('ada')).text).toContain(
-    'client secret',
+  expect(
+    (await browser(await start({ env: { SKEIN_OIDC_CLIENT_SECRET: 'wrong' } })).signIn('ada')).text,
+  ).toContain('client secret');
+  expect((await start({ yaml: accessFile(`${provider.issuer}/tenant`) })).log[0]).toMatch(
+    /404.*Check oidc.issuer/,
   );
-  expect((await start({ yaml: accessFile(`${provider.issuer}/tenant`) })).log[0]).toMatch(/404.*Check oidc.issuer/);
 });

@@ -7,14 +7,21 @@ import { agent, defineContract, fleet, Type } from '../../../src/entry/index.ts'
 import { activate, NO_AGENTS, reviewer, writePolicy } from '../../core/governance/reviewers.ts';
 import { until } from '../../support/poll.ts';
 
-export const Refund = defineContract('shop.intent.refund.v1', Type.Object({ amount: Type.Integer() }));
+export const Refund = defineContract(
+  'shop.intent.refund.v1',
+  Type.Object({ amount: Type.Integer() }),
+);
 export const MARKUP = '<img src=x onerror=alert(1)> kettles leak';
 export const SHOP = encodeURIComponent('host/flow/shop');
 
 const above = (amount) =>
   `forbid (principal, action == Action::"${Refund.type}", resource) when { context.input.amount > ${amount} };`;
 const policy = `@id("ask") @approval("a <b>person</b> decides") ${above(50)} @id("too-much") ${above(1000)}`;
-const pay = agent('pay', { inputs: [Refund] }, ({ amount }, ctx) => void (amount === 1 && ctx.learn({ text: MARKUP })));
+const pay = agent(
+  'pay',
+  { inputs: [Refund] },
+  ({ amount }, ctx) => void (amount === 1 && ctx.learn({ text: MARKUP })),
+);
 export const shop = () => fleet({ name: 'shop', agents: [pay], policy });
 
 /** One that is allowed, one that is denied, and one that is held. Returns their ids. */

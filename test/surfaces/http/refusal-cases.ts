@@ -1,4 +1,5 @@
-// An action that a halt or a role refuses changes no record, on every deployment. The fleet is `shop()`.
+// An action that a halt or a role refuses changes no record, on every deployment. The fleet is
+// `shop()`.
 import { expect, it } from 'vitest';
 import { Order, order, PATIENT } from './search-shop.ts';
 
@@ -13,7 +14,9 @@ export function refusalCases(setting: () => { api; app; world }) {
     const path = `/dead-letters/${encodeURIComponent(letters[0].host)}/${encodeURIComponent(letters[0].key)}`;
     const records = async () => ({
       letter: (await api.get(path)).body,
-      events: (await api.get(`/fleets/shop/messages/${id}/timeline`)).body.items.map(({ id: event, status }) => [event, status]),
+      events: (await api.get(`/fleets/shop/messages/${id}/timeline`)).body.items.map(
+        ({ id: event, status }) => [event, status],
+      ),
     });
     const before = await records();
     expect(before.letter.detail).toContain('courier answered 503');
@@ -47,30 +50,40 @@ export function refusalCases(setting: () => { api; app; world }) {
     ['HALTED', 'agent/shop:ship'],
     ['REDUCING', 'host/flow/shop'],
     ['HALTED', 'global'],
-  ])('refuses a retry while %s applies to %s, and leaves the dead letter and its timeline', async (level, scope) => {
-    const { api, app } = setting();
-    const { letters, path, records, before } = await deadLetter(`${level}-${scope.length}`);
-    const halt = (await api.post('/halts', { level, scope })).body;
+  ])(
+    'refuses a retry while %s applies to %s, and leaves the dead letter and its timeline',
+    async (level, scope) => {
+      const { api, app } = setting();
+      const { letters, path, records, before } = await deadLetter(`${level}-${scope.length}`);
+      const halt = (await api.post('/halts', { level, scope })).body;
 
-    for (const action of [`${path}/retry`, `${path}/retry?restart=true`]) {
-      const { status, body } = await api.post(action);
-      expect(status).toBe(409);
-      expect(body.step).toEqual({ action: 'lift-halt' });
-      expect(body.detail).not.toContain('host.intent');
-    }
-    expect((await api.post('/dead-letters/retry', { letters })).body).toMatchObject({ settled: [], failed: letters });
-    await expect(app.retry(letters[0].key)).rejects.toMatchObject({ reason: 'halted' });
-    expect(await records()).toEqual(before);
+      for (const action of [`${path}/retry`, `${path}/retry?restart=true`]) {
+        const { status, body } = await api.post(action);
+        expect(status).toBe(409);
+        expect(body.step).toEqual({ action: 'lift-halt' });
+        expect(body.detail).not.toContain('host.intent');
+      }
+      expect((await api.post('/dead-letters/retry', { letters })).body).toMatchObject({
+        settled: [],
+        failed: letters,
+      });
+      await expect(app.retry(letters[0].key)).rejects.toMatchObject({ reason: 'halted' });
+      expect(await records()).toEqual(before);
 
-    expect((await api.post(`/halts/${encodeURIComponent(halt.id)}/resume`, {})).status).toBe(200);
-    await expect.poll(async () => (await api.post(`${path}/retry`)).status, PATIENT).toBe(200);
-    const retries = async () => (await records()).events.filter(([, status]) => status === 'retried').length;
-    await expect.poll(retries, PATIENT).toBeGreaterThan(0);
-  });
+      expect((await api.post(`/halts/${encodeURIComponent(halt.id)}/resume`, {})).status).toBe(200);
+      await expect.poll(async () => (await api.post(`${path}/retry`)).status, PATIENT).toBe(200);
+      const retries = async () =>
+        (await records()).events.filter(([, status]) => status === 'retried').length;
+      await expect.poll(retries, PATIENT).toBeGreaterThan(0);
+    },
+  );
 
   it("names the fields that violate a message's contract", async () => {
     const data = { email: 'a@example.com', cart: 7 };
-    const { body } = await setting().api.post('/fleets/shop/messages', { contract: Order.type, data });
+    const { body } = await setting().api.post('/fleets/shop/messages', {
+      contract: Order.type,
+      data,
+    });
     expect(body.fields).toEqual([
       { path: '/does', problem: 'is missing' },
       { path: '/cart', problem: 'must be text' },

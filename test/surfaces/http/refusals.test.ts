@@ -28,7 +28,10 @@ it('notes no retry for a stopped fleet during a halt', { timeout: 120_000 }, asy
   const before = (await api.get('/dead-letters')).body.items;
 
   const [{ host, key }] = before;
-  expect((await api.post(`/dead-letters/${encodeURIComponent(host)}/${encodeURIComponent(key)}/retry`)).status).toBe(409);
+  expect(
+    (await api.post(`/dead-letters/${encodeURIComponent(host)}/${encodeURIComponent(key)}/retry`))
+      .status,
+  ).toBe(409);
   expect((await api.get('/dead-letters')).body.items).toEqual(before);
 });
 
@@ -37,11 +40,18 @@ it.each([
   [['fail', 'ship'], 'fail', 'failed'],
   [['ship', 'wait'], 'wait', 'waiting'],
   [['ship', 'other'], 'ship', 'completed'],
-])('a conversation of %j has the title and the state of one message', { timeout: 120_000 }, async (orders, title, state) => {
-  const { api, app } = await openShop();
-  onTestFinished(() => api.close());
-  for (const does of orders) await order(app, 'cart', does, { email: 'ada' });
+])(
+  'a conversation of %j has the title and the state of one message',
+  { timeout: 120_000 },
+  async (orders, title, state) => {
+    const { api, app } = await openShop();
+    onTestFinished(() => api.close());
+    for (const does of orders) await order(app, 'cart', does, { email: 'ada' });
 
-  const conversations = async () => (await api.get('/fleets/shop/conversations?user=ada')).body.items;
-  await expect.poll(conversations, PATIENT).toMatchObject([{ turns: 2, title: `does ${title}`, state }]);
-});
+    const conversations = async () =>
+      (await api.get('/fleets/shop/conversations?user=ada')).body.items;
+    await expect
+      .poll(conversations, PATIENT)
+      .toMatchObject([{ turns: 2, title: `does ${title}`, state }]);
+  },
+);

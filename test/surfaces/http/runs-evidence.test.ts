@@ -4,7 +4,10 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { Deliveries } from '../../../src/features/runs/delivery/deliveries.ts';
 import { newAttempt, newTask } from '../../../src/features/runs/core/records.ts';
-import { completionLabel, completionText } from '../../../src/features/runs/contracts/completion.ts';
+import {
+  completionLabel,
+  completionText,
+} from '../../../src/features/runs/contracts/completion.ts';
 import { describeCandidates } from '../../../src/surfaces/http/routes/runs/runs-candidates.ts';
 import { attemptLabel, taskLabel } from '../../../src/surfaces/shared/task-evidence.ts';
 import { git, repository, request, runToEnd, shell } from '../../features/runs/repositories.ts';
@@ -18,7 +21,9 @@ describe('the git location of a landed task', { timeout: 120_000 }, () => {
   async function places() {
     const commits = { base, tasks: new Map(Object.entries({ fix, notes })) };
     const found = await new Deliveries(top).read({ run: '1', startedAt: null, landed: 2, commits });
-    return [...found.places.values()].map(({ kind, branch, isChanged }) => `${kind} ${branch}${isChanged ? ' changed' : ''}`);
+    return [...found.places.values()].map(
+      ({ kind, branch, isChanged }) => `${kind} ${branch}${isChanged ? ' changed' : ''}`,
+    );
   }
   function commitFile(path, text, ...flags) {
     writeFileSync(join(top, path), text);
@@ -31,10 +36,37 @@ describe('the git location of a landed task', { timeout: 120_000 }, () => {
     top = repository('places', { value: 'bad\n' });
     git(top, 'config', 'user.name', 'Dev');
     git(top, 'config', 'user.email', 'dev@example.invalid');
-    const agents = [shell('script', 'case "$SKEIN_TASK" in Fix*) echo good > value;; *) echo note > notes;; esac')];
-    const checks = [{ name: null, command: 'test -f value', directory: '', kind: null, timeoutMs: null, source: '--check' }];
-    const messages = ['Fix the value (id: fix, checks: grep -q good value)', 'Write notes (id: notes, needs: fix)'];
-    await runToEnd(top, request(top, { messages, agents, checks, sandbox: false, evidence: 'off', wallTimeMs: 900_000 }));
+    const agents = [
+      shell(
+        'script',
+        'case "$SKEIN_TASK" in Fix*) echo good > value;; *) echo note > notes;; esac',
+      ),
+    ];
+    const checks = [
+      {
+        name: null,
+        command: 'test -f value',
+        directory: '',
+        kind: null,
+        timeoutMs: null,
+        source: '--check',
+      },
+    ];
+    const messages = [
+      'Fix the value (id: fix, checks: grep -q good value)',
+      'Write notes (id: notes, needs: fix)',
+    ];
+    await runToEnd(
+      top,
+      request(top, {
+        messages,
+        agents,
+        checks,
+        sandbox: false,
+        evidence: 'off',
+        wallTimeMs: 900_000,
+      }),
+    );
     [base, fix, notes] = git(top, 'rev-parse', 'main', 'skein/1~', 'skein/1').split('\n');
     api = await startApi({ cwd: top });
   }, 240_000);
@@ -56,8 +88,15 @@ describe('the git location of a landed task', { timeout: 120_000 }, () => {
       { task: 'notes', label: 'unverified' },
     ]);
     git(top, 'merge', '-q', fix);
-    await rows().toMatchObject([{ place: { kind: 'user-branch', branch: 'main' } }, { place: onRunBranch }]);
-    expect((await api.get('/runs/1')).body).toMatchObject({ landed: 2, landedOn: { tasks: 1 }, onlyOnRunBranch: 1 });
+    await rows().toMatchObject([
+      { place: { kind: 'user-branch', branch: 'main' } },
+      { place: onRunBranch },
+    ]);
+    expect((await api.get('/runs/1')).body).toMatchObject({
+      landed: 2,
+      landedOn: { tasks: 1 },
+      onlyOnRunBranch: 1,
+    });
     git(top, 'reset', '-q', '--hard', base);
     await rows().toMatchObject([{ place: onRunBranch }, { place: onRunBranch }]);
   });
@@ -97,18 +136,35 @@ describe('the git location of a landed task', { timeout: 120_000 }, () => {
     git(top, 'branch', '-D', 'skein/1');
     const commits = { base, tasks: new Map([['fix', 'a'.repeat(40)]]) };
     const found = await new Deliveries(top).read({ run: '1', startedAt: null, landed: 1, commits });
-    expect(found.places.get('fix')).toEqual({ kind: 'user-branch', branch: 'main', isChanged: true });
+    expect(found.places.get('fix')).toEqual({
+      kind: 'user-branch',
+      branch: 'main',
+      isChanged: true,
+    });
   });
 });
 
 describe('an evidence label', () => {
   const task = (fields) => ({ ...newTask({ id: 'a' }, 0), ...fields });
-  const assessment = { review: [], verifiedBy: ['a test'], crossTests: [], measured: { notMeasured: [] } };
-  const candidate = (fence, outcome) => ({ ...newAttempt({ fence }, 0), isCandidate: true, outcome, assessment });
+  const assessment = {
+    review: [],
+    verifiedBy: ['a test'],
+    crossTests: [],
+    measured: { notMeasured: [] },
+  };
+  const candidate = (fence, outcome) => ({
+    ...newAttempt({ fence }, 0),
+    isCandidate: true,
+    outcome,
+    assessment,
+  });
 
   it('is at most verified without an evidence record, and says that nothing was measured', () => {
     const unchecked = ['test strength not measured'];
-    expect(taskLabel(task({ state: 'landed', verifiedBy: ['a test'] }))).toEqual({ label: 'verified', unchecked });
+    expect(taskLabel(task({ state: 'landed', verifiedBy: ['a test'] }))).toEqual({
+      label: 'verified',
+      unchecked,
+    });
     expect(taskLabel(task({ state: 'landed' }))).toEqual({ label: 'unverified', unchecked });
     expect(taskLabel(task({ state: 'held' }))).toEqual({ label: 'unverified', unchecked });
     expect(taskLabel(task({ state: 'working' })).label).toBeNull();
@@ -121,14 +177,24 @@ describe('an evidence label', () => {
       reproduction: { status: 'fails', failed: 1, failing: ['b'], detail: '' },
     };
     expect(
-      taskLabel(task({ state: 'landed', evidence, verdicts: [{ check: 'lint', status: 'unavailable' }] })).unchecked,
+      taskLabel(
+        task({ state: 'landed', evidence, verdicts: [{ check: 'lint', status: 'unavailable' }] }),
+      ).unchecked,
     ).toEqual(['the check lint could not run', 'reproduction: 1 test fails with the change: b']);
   });
 
   it("comes from the task's final evidence for the landed attempt, and is absent for a rejected attempt", () => {
     const attempts = [candidate(1, 'refused'), candidate(2, 'outscored'), candidate(3, 'landed')];
-    const landed = task({ state: 'landed', attempts, evidence: { label: 'unverified', notMeasured: [] } });
-    expect(attempts.map((attempt) => attemptLabel(landed, attempt))).toEqual([null, 'verified', 'unverified']);
+    const landed = task({
+      state: 'landed',
+      attempts,
+      evidence: { label: 'unverified', notMeasured: [] },
+    });
+    expect(attempts.map((attempt) => attemptLabel(landed, attempt))).toEqual([
+      null,
+      'verified',
+      'unverified',
+    ]);
   });
 
   it('is parsed back from the completion text that a fleet has stored', () => {
@@ -138,11 +204,22 @@ describe('an evidence label', () => {
       completionText([], [], ['new']),
       completionText([{ status: 'unavailable' }], []),
     ];
-    expect(phrases.map(completionLabel)).toEqual(['confirmed', 'verified', 'unverified', 'unverified']);
+    expect(phrases.map(completionLabel)).toEqual([
+      'confirmed',
+      'verified',
+      'unverified',
+      'unverified',
+    ]);
   });
 
   it('explains why the best candidate was not the one that was used', () => {
-    const comparison = { total: 2, ranked: [1, 2], decidedBy: ['order'], differences: [], differencesOmitted: 0 };
+    const comparison = {
+      total: 2,
+      ranked: [1, 2],
+      decidedBy: ['order'],
+      differences: [],
+      differencesOmitted: 0,
+    };
     const attempts = [candidate(1, 'conflict'), candidate(2, 'landed')];
     expect(describeCandidates(task({ state: 'landed', attempts, comparison })).reasons).toEqual([
       'Attempt 1 ranks above attempt 2: it came first, and the evidence is equal.',

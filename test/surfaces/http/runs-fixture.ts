@@ -1,4 +1,5 @@
-// A live run in a real repository. Its scripted agent keeps the run alive with the task `slow` until that is cancelled.
+// A live run in a real repository. Its scripted agent keeps the run alive with the task `slow`
+// until that is cancelled.
 import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect } from 'vitest';
@@ -41,7 +42,16 @@ export async function startRun(messages: readonly string[]) {
     request(top, {
       messages: ['Slow work (id: slow)', `Tune CI ${MARKUP} (id: ci)`, ...messages],
       agents: [{ ...shell('script', `sh ${script}`), timeoutMs: 900_000, attemptPrice: 250_000 }],
-      checks: [{ name: null, command: 'grep -q good value', directory: '', kind: null, timeoutMs: null, source: '--check' }],
+      checks: [
+        {
+          name: null,
+          command: 'grep -q good value',
+          directory: '',
+          kind: null,
+          timeoutMs: null,
+          source: '--check',
+        },
+      ],
       passEnv: ['RUNS_TEST_TOKEN'],
       attemptsMax: 1,
       costMax: 5_000_000,
@@ -60,7 +70,9 @@ export async function startRun(messages: readonly string[]) {
     live,
     api,
     reaches: (id: string, state: string, attempts = 1) =>
-      expect.poll(() => [taskOf(id)?.state, taskOf(id)?.attempts.length], WAIT).toEqual([state, attempts]),
+      expect
+        .poll(() => [taskOf(id)?.state, taskOf(id)?.attempts.length], WAIT)
+        .toEqual([state, attempts]),
     async ledger() {
       const { ledger } = await fleet.evidence('1', []);
       expect(ledger).toMatchObject({ sound: true });

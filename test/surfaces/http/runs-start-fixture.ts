@@ -1,4 +1,5 @@
-// A repository whose skein.yaml defines scripted agents, for runs that a server starts as processes of their own.
+// A repository whose skein.yaml defines scripted agents, for runs that a server starts as processes
+// of their own.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
@@ -9,7 +10,8 @@ import { repositoryPlaces } from '../../../src/runtime/embedded/places.ts';
 import { fleetOf, git, repository } from '../../features/runs/repositories.ts';
 import { WAIT } from './runs-fixture.ts';
 
-// A task that starts with "Slow" waits twice for the test, which creates the ignored files `step.1` and `step.2` in its clone.
+// A task that starts with "Slow" waits twice for the test, which creates the ignored files `step.1`
+// and `step.2` in its clone.
 const AGENT = `case "$SKEIN_TASK" in
   Slow*)
     echo "first line" > notes.txt; echo "key $START_TEST_TOKEN" > key.txt
@@ -38,7 +40,8 @@ function scriptedRepository(): string {
     'agent.sh': AGENT,
     'skein.yaml': CONFIG,
     '.gitignore': 'step.*\nignored/\n',
-    'tasks.md': '- [ ] Write one (id: one)\n- [ ] Write two (id: two, needs: one, checks: test -e value)\n',
+    'tasks.md':
+      '- [ ] Write one (id: one)\n- [ ] Write two (id: two, needs: one, checks: test -e value)\n',
   });
 }
 
@@ -64,12 +67,20 @@ export async function startScene(top = scriptedRepository()) {
     clone,
     view,
     stop,
-    step: (run: string, task: string, step: number) => writeFileSync(join(clone(run, task), `step.${step}`), ''),
-    /** Waits until the run has ended with its tasks in these states, and its process has let go of it. */
+    step: (run: string, task: string, step: number) =>
+      writeFileSync(join(clone(run, task), `step.${step}`), ''),
+    /**
+     * Waits until the run has ended with its tasks in these states, and its process has let go of
+     * it.
+     */
     async ends(run: string, ...states: string[]) {
       const now = async () => {
         const { run: record, tasks } = await view(run);
-        return [record.endedAt !== null, readHostFile(places.hostFile(run)), ...tasks.map(({ state }) => state)];
+        return [
+          record.endedAt !== null,
+          readHostFile(places.hostFile(run)),
+          ...tasks.map(({ state }) => state),
+        ];
       };
       await expect.poll(now, { ...WAIT, interval: 250 }).toEqual([true, null, ...states]);
     },

@@ -11,7 +11,9 @@ let api, app;
 
 beforeAll(async () => {
   const agents = [agent('writer', { inputs: [Digest, Bill] }, () => {})];
-  api = await startApi({ fleets: [fleet({ name: 'news', agents, schedules: [yearly('defined')] })] });
+  api = await startApi({
+    fleets: [fleet({ name: 'news', agents, schedules: [yearly('defined')] })],
+  });
   [app] = api.fleets;
   await app.forUser('ann').setSchedule(yearly('a/b?c'));
   await app.forUser('ann').setSchedule(yearly('invoice', Bill));
@@ -25,7 +27,13 @@ const labels = ({ body }) => body.items.map(({ name, user = '' }) => `${user} ${
 it('lists schedules in pages, and searches them', async () => {
   const first = await api.get(`${PATH}?limit=3`, { as: 'viewer' });
   const second = await api.get(`${PATH}?limit=3&cursor=${first.body.next}`);
-  expect([...labels(first), ...labels(second)]).toEqual(['defined', 'ann a/b?c', 'ann invoice', 'bo a/b?c', 'bo chess']);
+  expect([...labels(first), ...labels(second)]).toEqual([
+    'defined',
+    'ann a/b?c',
+    'ann invoice',
+    'bo a/b?c',
+    'bo chess',
+  ]);
   expect(second.body).toMatchObject({ total: 5, next: null });
   expect(labels(await api.get(`${PATH}?q=BILL`))).toEqual(['ann invoice']);
   expect(labels(await api.get(`${PATH}?user=bo`))).toEqual(['bo a/b?c', 'bo chess']);
@@ -34,11 +42,15 @@ it('lists schedules in pages, and searches them', async () => {
 
 it('lets only an operator change a schedule, and records who did', async () => {
   for (const action of ['pause', 'resume', 'delete']) {
-    expect((await api.post(`${PATH}/${action}`, { name: 'defined' }, { as: 'viewer,approver' })).status).toBe(403);
+    expect(
+      (await api.post(`${PATH}/${action}`, { name: 'defined' }, { as: 'viewer,approver' })).status,
+    ).toBe(403);
   }
   const paused = await api.post(`${PATH}/pause`, { name: 'defined' }, { as: 'operator' });
   expect(paused.body.schedule).toMatchObject({ paused: true, nextAt: null });
-  expect((await api.post(`${PATH}/delete`, { name: 'defined' })).body.detail).toContain("defined in the fleet's code");
+  expect((await api.post(`${PATH}/delete`, { name: 'defined' })).body.detail).toContain(
+    "defined in the fleet's code",
+  );
   expect((await api.post(`${PATH}/pause`, { name: 'chess' })).status).toBe(404);
 
   const { out } = await runCli(['logs', '--home', api.home]);
@@ -56,7 +68,12 @@ it("limits a user token to its user's schedules of its contracts", async () => {
     expect(body).toMatchObject({ status: 404, detail: 'there is no such schedule' });
   }
 
-  expect((await api.post(`${PATH}/pause`, { name: 'a/b?c' }, asAnn)).body.schedule).toMatchObject({ user: 'ann', paused: true });
-  expect((await api.post(`${PATH}/delete`, { name: 'a/b?c' }, asAnn)).body).toEqual({ schedule: null });
+  expect((await api.post(`${PATH}/pause`, { name: 'a/b?c' }, asAnn)).body.schedule).toMatchObject({
+    user: 'ann',
+    paused: true,
+  });
+  expect((await api.post(`${PATH}/delete`, { name: 'a/b?c' }, asAnn)).body).toEqual({
+    schedule: null,
+  });
   expect(labels(await api.get(PATH))).toEqual(['defined', 'ann invoice', 'bo a/b?c', 'bo chess']);
 });

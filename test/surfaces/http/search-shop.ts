@@ -1,14 +1,24 @@
-// A shop whose orders charge a card and book a courier, for the tests of the search and of bulk actions.
+// A shop whose orders charge a card and book a courier, for the tests of the search and of bulk
+// actions.
 import { expect } from 'vitest';
 import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/entry/index.ts';
 
 export const Order = defineContract(
   'shop.event.order.v1',
-  Type.Object({ email: Type.String(), cart: Type.String(), does: Type.String(), card: Type.Optional(Type.String()) }),
+  Type.Object({
+    email: Type.String(),
+    cart: Type.String(),
+    does: Type.String(),
+    card: Type.Optional(Type.String()),
+  }),
   { orderingKey: 'cart', user: 'email' },
 );
-const Receipt = defineContract('shop.event.receipt.v1', Type.Object({ topic: Type.String() }), { orderingKey: 'topic' });
-const Payment = defineContract('shop.event.payment.v1', Type.Object({ card: Type.String() }), { encrypted: ['card'] });
+const Receipt = defineContract('shop.event.receipt.v1', Type.Object({ topic: Type.String() }), {
+  orderingKey: 'topic',
+});
+const Payment = defineContract('shop.event.payment.v1', Type.Object({ card: Type.String() }), {
+  encrypted: ['card'],
+});
 export const PATIENT = { timeout: 50_000, interval: 100 };
 
 export function shop({ name = 'shop', encrypts = false } = {}) {
@@ -39,8 +49,19 @@ export function shop({ name = 'shop', encrypts = false } = {}) {
 }
 
 /** Resolves when the order has ended, unless it waits. */
-export async function order(app, cart, does = 'ship', { email = `${cart}@example.com`, card = 'none', ...options } = {}) {
-  const { id } = await app.send(Order, { email, cart, does, ...(card !== 'none' && { card }) }, options);
-  if (does !== 'wait') await app.result(id).catch((error) => expect(error.code).toBe('message-failed'));
+export async function order(
+  app,
+  cart,
+  does = 'ship',
+  { email = `${cart}@example.com`, card = 'none', ...options } = {},
+) {
+  const { id } = await app.send(
+    Order,
+    { email, cart, does, ...(card !== 'none' && { card }) },
+    options,
+  );
+  if (does !== 'wait') {
+    await app.result(id).catch((error) => expect(error.code).toBe('message-failed'));
+  }
   return id;
 }

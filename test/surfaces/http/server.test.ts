@@ -12,7 +12,13 @@ import { route, streamRoute } from '../../../src/surfaces/http/route.ts';
 import { type Api, startApi } from './fixture.ts';
 
 const CHUNK = 'x'.repeat(64 * 1024);
-const state = { numbers: [5, 3, 1, 4, 2], value: 0 as unknown, signals: new Set<AbortSignal>(), produced: 0, isFlooding: false };
+const state = {
+  numbers: [5, 3, 1, 4, 2],
+  value: 0 as unknown,
+  signals: new Set<AbortSignal>(),
+  produced: 0,
+  isFlooding: false,
+};
 const base = { method: 'GET', summary: '', role: 'viewer', response: Type.Unknown() } as const;
 const routes = [
   route({
@@ -21,7 +27,10 @@ const routes = [
     method: 'POST',
     path: '/echo/:name',
     params: Type.Object({ name: Type.String() }),
-    query: Type.Object({ count: Type.Optional(Type.Integer()), tag: Type.Optional(Type.Array(Type.String())) }),
+    query: Type.Object({
+      count: Type.Optional(Type.Integer()),
+      tag: Type.Optional(Type.Array(Type.String())),
+    }),
     body: Type.Object({ n: Type.Number() }),
     statuses: [202],
     handle: ({ params, query, body }) => ({ params, query, body }),
@@ -46,7 +55,12 @@ const routes = [
       return state.value;
     },
   }),
-  route({ ...base, id: 'halts', path: '/halts', handle: ({ context, person }) => context.command(person, ['resume', 'halt/9']) }),
+  route({
+    ...base,
+    id: 'halts',
+    path: '/halts',
+    handle: ({ context, person }) => context.command(person, ['resume', 'halt/9']),
+  }),
   streamRoute({
     ...base,
     id: 'flood',
@@ -85,7 +99,10 @@ test('parameters are converted and validated, with an error for each invalid one
   ] as const) {
     const headers = { authorization: `Bearer ${api.token}`, 'content-type': `application/${type}` };
     const response = await fetch(`${api.origin}/api/v1${path}`, { method: 'POST', headers, body });
-    expect(await response.json()).toMatchObject({ status, detail: expect.stringContaining(detail) });
+    expect(await response.json()).toMatchObject({
+      status,
+      detail: expect.stringContaining(detail),
+    });
   }
 });
 
@@ -95,16 +112,25 @@ test('pages miss nothing and repeat nothing while items are removed', async () =
   const { body: second } = await api.get(`/numbers?limit=3&cursor=${first.next}`);
   expect(first.items).toEqual([1, 2]);
   expect(second).toEqual({ items: [3, 4, 5], next: null });
-  expect((await api.get('/numbers?cursor=nonsense')).body).toMatchObject({ status: 400, code: 'invalid-cursor' });
+  expect((await api.get('/numbers?cursor=nonsense')).body).toMatchObject({
+    status: 400,
+    code: 'invalid-cursor',
+  });
 });
 
 test('errors keep their code but hide passwords and internal details', async () => {
   state.value = new OverloadedError('postgres://me:secret@db is full');
   const { body, headers } = await api.get('/value');
   expect(headers.get('retry-after')).toBe('1');
-  expect(body).toMatchObject({ status: 503, code: 'overloaded', detail: 'postgres://***@db is full' });
+  expect(body).toMatchObject({
+    status: 503,
+    code: 'overloaded',
+    detail: 'postgres://***@db is full',
+  });
   for (state.value of [new Error('secret'), 'violates the schema']) {
-    const response = await fetch(`${api.origin}/api/v1/value`, { headers: { authorization: `Bearer ${api.token}` } });
+    const response = await fetch(`${api.origin}/api/v1/value`, {
+      headers: { authorization: `Bearer ${api.token}` },
+    });
     expect(response.status).toBe(500);
     expect(await response.text()).toEqual(expect.not.stringMatching(/secret|violates|\.ts/));
   }
@@ -119,7 +145,10 @@ test('viewers of a live route share one poll, which reports changes and failures
   const next = () => Promise.all(viewers.map(async (viewer) => (await viewer.next()).value));
   expect(await next()).toMatchObject([{ event: 'snapshot', data: 1 }, { data: 1 }]);
   state.value = new OverloadedError('full');
-  expect(await next()).toMatchObject([{ event: 'problem', data: { status: 503 } }, { event: 'problem' }]);
+  expect(await next()).toMatchObject([
+    { event: 'problem', data: { status: 503 } },
+    { event: 'problem' },
+  ]);
   state.value = 2;
   expect(await next()).toMatchObject([{ data: 2 }, { data: 2 }]);
   expect(state.signals.size).toBe(1);
@@ -129,11 +158,18 @@ test('viewers of a live route share one poll, which reports changes and failures
 
 test('a client that stops reading holds a bounded number of bytes, and its stream ends when it leaves', async () => {
   const accepted = once(api.server, 'request');
-  const request = get(`${api.origin}/api/v1/flood`, { headers: { authorization: `Bearer ${api.token}` } }, () => {});
+  const request = get(
+    `${api.origin}/api/v1/flood`,
+    { headers: { authorization: `Bearer ${api.token}` } },
+    () => {},
+  );
   const [, response] = await accepted;
   // Data that the kernel has taken is not queued in this process.
-  const queued = () => state.produced - (response.socket.bytesWritten - response.socket.writableLength);
-  await expect.poll(() => response.writableNeedDrain && response.socket.writableLength > 0).toBe(true);
+  const queued = () =>
+    state.produced - (response.socket.bytesWritten - response.socket.writableLength);
+  await expect
+    .poll(() => response.writableNeedDrain && response.socket.writableLength > 0)
+    .toBe(true);
   for (let i = 0; i < 20; i++) {
     await api.get('/numbers');
     expect(queued()).toBeLessThan(4 * CHUNK.length);
@@ -165,8 +201,13 @@ test('programs use the token in a private file of the state directory', async ()
 test('over plain HTTP, another machine can reach only the health probes', async () => {
   const wide = await startApi({ probes: (_request, response) => void response.end('alive') });
   onTestFinished(() => wide.close());
-  wide.server.prependListener('connection', (socket) => Object.defineProperty(socket, 'remoteAddress', { value: '192.0.2.1' }));
+  wide.server.prependListener('connection', (socket) =>
+    Object.defineProperty(socket, 'remoteAddress', { value: '192.0.2.1' }),
+  );
   const statusOf = async (path) =>
-    (await fetch(wide.origin + path, { headers: { authorization: `Bearer ${wide.token}` } })).status;
-  expect(await Promise.all(['/healthz', '/', '/api/v1/server'].map(statusOf))).toEqual([200, 403, 403]);
+    (await fetch(wide.origin + path, { headers: { authorization: `Bearer ${wide.token}` } }))
+      .status;
+  expect(await Promise.all(['/healthz', '/', '/api/v1/server'].map(statusOf))).toEqual([
+    200, 403, 403,
+  ]);
 });

@@ -1,4 +1,5 @@
-// A shop whose messages spend what they say, may ask for a tool's approval, and may fail, and checks for its figures.
+// A shop whose messages spend what they say, may ask for a tool's approval, and may fail, and
+// checks for its figures.
 import { expect } from 'vitest';
 import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/entry/index.ts';
 import { allPages } from './fleets-desk.ts';
@@ -7,7 +8,12 @@ export const WAIT = { timeout: 60_000, interval: 100 };
 
 export const Ask = defineContract(
   'shop.event.ask.v1',
-  Type.Object({ customer: Type.String(), text: Type.String(), usd: Type.Optional(Type.Number()), model: Type.String() }),
+  Type.Object({
+    customer: Type.String(),
+    text: Type.String(),
+    usd: Type.Optional(Type.Number()),
+    model: Type.String(),
+  }),
   { user: 'customer', orderingKey: 'text' },
 );
 
@@ -16,7 +22,9 @@ export function shop(options = {}) {
   const clerk = agent('clerk', { inputs: [Ask] }, async ({ text, usd, model }, ctx) => {
     ctx.spend({ tokens: 100, usd, model });
     if (text.startsWith('wait')) await ctx.waitForSignal('go');
-    if (text.startsWith('refund')) await ctx.authorize('refund', { text }, { approval: 'a refund needs a person' });
+    if (text.startsWith('refund')) {
+      await ctx.authorize('refund', { text }, { approval: 'a refund needs a person' });
+    }
     if (text.startsWith('ship') && courier.isDown) throw new NonRetryableError('no courier');
   });
   return { courier, definition: fleet({ name: 'shop', agents: [clerk], ...options }) };
@@ -26,8 +34,13 @@ export const costs = ({ items }) => Object.fromEntries(items.map(({ name, usd })
 
 /** Waits until the fleet's counters have these values, and compares every counter with its list. */
 export async function expectCounters(api, expected: object) {
-  await expect.poll(async () => (await api.get('/fleets/shop')).body, WAIT).toMatchObject({ queued: 0, running: 0, ...expected });
-  const [detail, [row]] = [(await api.get('/fleets/shop')).body, (await api.get('/fleets')).body.items];
+  await expect
+    .poll(async () => (await api.get('/fleets/shop')).body, WAIT)
+    .toMatchObject({ queued: 0, running: 0, ...expected });
+  const [detail, [row]] = [
+    (await api.get('/fleets/shop')).body,
+    (await api.get('/fleets')).body.items,
+  ];
   for (const state of ['queued', 'running', 'waiting', 'approval', 'completed', 'failed']) {
     const listed = await allPages(api, `/fleets/shop/messages?state=${state}`);
     const ofClerk = await allPages(api, `/fleets/shop/messages?state=${state}&agent=clerk`);
@@ -47,10 +60,14 @@ export async function expectCounters(api, expected: object) {
   await expect.poll(async () => new Set(await inbox()), WAIT).toEqual(new Set([0]));
 }
 
-/** Takes a new fleet through failures, a retry, a drop, an approval, a restart and an erasure. `open` opens it. */
+/**
+ * Takes a new fleet through failures, a retry, a drop, an approval, a restart and an erasure.
+ * `open` opens it.
+ */
 export async function spendAndCount(api, open, courier) {
   let running = await open();
-  const send = (customer, text, usd, model = 'large') => running.send(Ask, { customer, text, model, ...(usd && { usd }) });
+  const send = (customer, text, usd, model = 'large') =>
+    running.send(Ask, { customer, text, model, ...(usd && { usd }) });
   const spending = async (query = '') => (await api.get(`/spending?${query}`)).body;
   try {
     await send('ada@example.com', 'hello', 0.1);
@@ -60,22 +77,38 @@ export async function spendAndCount(api, open, courier) {
     await send('', 'wait', 1.6);
     await send('cy', 'unpriced', undefined, 'local');
     await expectCounters(api, { completed: 2, failed: 2, approval: 1, waiting: 2 });
-    expect(await spending()).toMatchObject({ timeZone: 'UTC', total: { usd: 3.1, tokens: 600, unpricedTokens: 100 }, notes: [] });
+    expect(await spending()).toMatchObject({
+      timeZone: 'UTC',
+      total: { usd: 3.1, tokens: 600, unpricedTokens: 100 },
+      notes: [],
+    });
 
     await running.close();
-    await expectCounters(api, { state: 'stopped', completed: 2, failed: 2, approval: 1, waiting: 2 });
+    await expectCounters(api, {
+      state: 'stopped',
+      completed: 2,
+      failed: 2,
+      approval: 1,
+      waiting: 2,
+    });
     expect((await spending()).total.usd).toBe(3.1);
     running = await open();
 
     // A retry spends again. A replay, after the approval, does not.
     courier.isDown = false;
-    const letter = async (user) => (await api.get(`/fleets/shop/messages?state=failed&user=${user}`)).body.items[0].deadLetter;
-    expect((await api.post('/dead-letters/retry', { letters: [await letter('ada@example.com')] })).status).toBe(200);
+    const letter = async (user) =>
+      (await api.get(`/fleets/shop/messages?state=failed&user=${user}`)).body.items[0].deadLetter;
+    expect(
+      (await api.post('/dead-letters/retry', { letters: [await letter('ada@example.com')] }))
+        .status,
+    ).toBe(200);
     await expectCounters(api, { completed: 3, failed: 1 });
     const [{ id }] = (await api.get('/approvals')).body.items;
     expect((await api.post(`/approvals/${encodeURIComponent(id)}/approve`, {})).status).toBe(200);
     await expectCounters(api, { completed: 4, failed: 1, approval: 0, waiting: 1 });
-    expect((await api.post('/dead-letters/drop', { letters: [await letter('bob')] })).status).toBe(200);
+    expect((await api.post('/dead-letters/drop', { letters: [await letter('bob')] })).status).toBe(
+      200,
+    );
     await expectCounters(api, { completed: 4 });
 
     const all = await spending();
@@ -89,7 +122,10 @@ export async function spendAndCount(api, open, courier) {
     const ada = await spending('user=ada@example.com');
     expect(ada.total.usd).toBe(0.5);
     expect(costs(ada.models)).toEqual({ small: 0.4, large: 0.1 });
-    expect((await spending('limit=1')).users).toMatchObject({ items: [{ usd: 1.6 }], others: { count: 3, usd: 1.7 } });
+    expect((await spending('limit=1')).users).toMatchObject({
+      items: [{ usd: 1.6 }],
+      others: { count: 3, usd: 1.7 },
+    });
     expect(costs((await spending('model=small')).users)).toEqual({ 'ada@example.com': 0.4 });
 
     await send('ada@example.com', 'last words', 0.05);

@@ -20,7 +20,13 @@ const dayBefore = (days: number) => new Date(Date.now() - days * DAY_MS).toISOSt
 
 async function skein(cwd: string, ...args: string[]) {
   let out = '';
-  const stdout = { write: (more: string) => void (out += more), isTTY: true, columns: 160, rows: 30, colors: 1 };
+  const stdout = {
+    write: (more: string) => void (out += more),
+    isTTY: true,
+    columns: 160,
+    rows: 30,
+    colors: 1,
+  };
   expect(await main(args, { ...surface, cwd, env: {}, stdout, stderr: stdout }), out).toBe(0);
   return args.includes('--json') ? JSON.parse(out) : out;
 }
@@ -41,9 +47,15 @@ describe('the spending and counters of a fleet', { timeout: 180_000 }, () => {
 
     const status = await skein(api.cwd, 'status', '--spending', '30', '--json');
     expect(status.spending).toEqual((await api.get('/spending', { as: 'viewer' })).body);
-    expect(status.attention).toMatchObject([{ kind: 'approval', what: '1 tool call awaiting approval' }]);
-    expect(await skein(api.cwd, 'status')).toMatch(/spending .*\$5\.35 \+ unknown in 7 days\n.*shop\/clerk.*\n.*local unknown/);
-    expect(await skein(api.cwd, 'status', 'shop', '--spending')).toMatch(/^spending [^]*shop\/bob +\$2\.20/);
+    expect(status.attention).toMatchObject([
+      { kind: 'approval', what: '1 tool call awaiting approval' },
+    ]);
+    expect(await skein(api.cwd, 'status')).toMatch(
+      /spending .*\$5\.35 \+ unknown in 7 days\n.*shop\/clerk.*\n.*local unknown/,
+    );
+    expect(await skein(api.cwd, 'status', 'shop', '--spending')).toMatch(
+      /^spending [^]*shop\/bob +\$2\.20/,
+    );
     expect(await skein(api.cwd, 'verify', '--all', '--json')).toMatchObject({ sound: true });
     expect(pathsContaining(api.home, 'ada@example.com')).toEqual([]);
   });
@@ -69,11 +81,23 @@ describe('the spending and counters of a fleet', { timeout: 180_000 }, () => {
       'models',
       'notes',
     ]);
-    for (const query of ['from=2026-02-30', 'to=soon', 'from=2001-01-01', `from=${dayBefore(-2)}`, 'days=0', 'groupBy=x']) {
+    for (const query of [
+      'from=2026-02-30',
+      'to=soon',
+      'from=2001-01-01',
+      `from=${dayBefore(-2)}`,
+      'days=0',
+      'groupBy=x',
+    ]) {
       expect([400, 422], query).toContain((await api.get(`/spending?${query}`)).status);
     }
-    const { token } = (await api.post('/fleets/shop/users/tokens', { user: 'ada', contracts: [Ask.type] })).body;
-    expect([401, 403]).toContain((await api.get('/spending?user=ada', { headers: { authorization: `Bearer ${token}` } })).status);
+    const { token } = (
+      await api.post('/fleets/shop/users/tokens', { user: 'ada', contracts: [Ask.type] })
+    ).body;
+    expect([401, 403]).toContain(
+      (await api.get('/spending?user=ada', { headers: { authorization: `Bearer ${token}` } }))
+        .status,
+    );
   });
 
   it("count a model call once, at its step's reported cost, if it is both metered automatically and reported", async () => {
@@ -117,23 +141,32 @@ describe('the spending and counters of a fleet', { timeout: 180_000 }, () => {
   it('keep an amount but drop its attribution to a user after the retention period', async () => {
     const api = await serve({ fleets: [shop({ retention: { maxAgeMs: 1000 } }).definition] });
     await api.fleets[0].send(Ask, { customer: 'ada', text: 'hello', model: 'large', usd: 1 });
-    await expect.poll(async () => costs((await api.get('/spending')).body.users), WAIT).toEqual({ null: 1 });
+    await expect
+      .poll(async () => costs((await api.get('/spending')).body.users), WAIT)
+      .toEqual({ null: 1 });
   });
 });
 
-describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the spending and counters of a cluster', () => {
-  const servers = useCluster();
+describe.skipIf(!hasCluster)(
+  'with PostgreSQL and NATS, the spending and counters of a cluster',
+  () => {
+    const servers = useCluster();
 
-  it('match the underlying lists across partitions', { timeout: 240_000 }, async () => {
-    const { definition, courier } = shop();
-    const cluster = await servers.create({ partitions: 3, leaseMs: 60_000 });
-    const api = await serve({ cluster: { store: cluster.store, nats: cluster.nats } });
-    const node = await spendAndCount(api, () => cluster.open(definition, { node: 'a', home: api.home }), courier);
-    const { spending } = await skein(api.cwd, 'status', '--spending', '30', '--json');
-    await node.close();
-    expect(spending).toEqual((await api.get('/spending')).body);
-  });
-});
+    it('match the underlying lists across partitions', { timeout: 240_000 }, async () => {
+      const { definition, courier } = shop();
+      const cluster = await servers.create({ partitions: 3, leaseMs: 60_000 });
+      const api = await serve({ cluster: { store: cluster.store, nats: cluster.nats } });
+      const node = await spendAndCount(
+        api,
+        () => cluster.open(definition, { node: 'a', home: api.home }),
+        courier,
+      );
+      const { spending } = await skein(api.cwd, 'status', '--spending', '30', '--json');
+      await node.close();
+      expect(spending).toEqual((await api.get('/spending')).body);
+    });
+  },
+);
 
 it(
   'the API and the CLI report the same cost for a run, and total spending counts it once after it is forked or dropped',
@@ -141,9 +174,15 @@ it(
   async () => {
     const { api, top, live, fleet: runs, ...run } = await startRun(['Break it (id: bad)']);
     onTestFinished(() => run.close());
-    await Promise.all([run.reaches('slow', 'working'), run.reaches('ci', 'held'), run.reaches('bad', 'open')]);
+    await Promise.all([
+      run.reaches('slow', 'working'),
+      run.reaches('ci', 'held'),
+      run.reaches('bad', 'open'),
+    ]);
     const get = async (path) => (await api.get(path)).body;
-    const tasks = await Promise.all(['slow', 'ci', 'bad'].map((task) => get(`/runs/1/tasks/${task}`)));
+    const tasks = await Promise.all(
+      ['slow', 'ci', 'bad'].map((task) => get(`/runs/1/tasks/${task}`)),
+    );
     expect([
       (await get('/runs')).items[0].cost,
       (await get('/runs/1')).cost.spent,
@@ -162,9 +201,20 @@ it(
     const view = structuredClone(live.view());
     view.run.spec.agents[0].attemptPrice = null;
     expect(runCost(view)).toEqual({ spent: 500_000, unknownAttempts: 1, isEstimate: true });
-    view.tasks[0].metered = { cost: 160_000, tokens: 9, session: null, isEstimate: true, model: 'opus' };
+    view.tasks[0].metered = {
+      cost: 160_000,
+      tokens: 9,
+      session: null,
+      isEstimate: true,
+      model: 'opus',
+    };
     expect(runCost(view)).toEqual({ spent: 660_000, unknownAttempts: 0, isEstimate: true });
-    expect(runCharges(view).at(-1)).toMatchObject({ cost: 160_000, tokens: 9, isEstimate: true, model: 'opus' });
+    expect(runCharges(view).at(-1)).toMatchObject({
+      cost: 160_000,
+      tokens: 9,
+      isEstimate: true,
+      model: 'opus',
+    });
 
     live.kill();
     await live.ended;
@@ -172,7 +222,9 @@ it(
     expect(await runs.fork('1', entries - 1)).toMatchObject({ ok: true });
     expect(await skein(top, 'runs')).toMatch(/^2 .*\$0\.75.*\n1 .*\$0\.75/);
     for (const number of ['1', '2']) {
-      expect((await get('/spending')).agents.items).toMatchObject([{ name: 'script', fleet: null, usd: 0.75 }]);
+      expect((await get('/spending')).agents.items).toMatchObject([
+        { name: 'script', fleet: null, usd: 0.75 },
+      ]);
       expect(await runs.drop(number, { force: true })).toMatchObject({ ok: true });
     }
     expect(await get('/spending')).toMatchObject({ total: { usd: 0.75 }, notes: [] });

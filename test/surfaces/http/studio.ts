@@ -1,8 +1,12 @@
 // A fleet whose handlers stream, publish a status, and wait for callbacks and approvals.
 import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/entry/index.ts';
 
-export const Chat = defineContract('studio.intent.chat.v1', Type.Object({ mode: Type.String() }), { result: Type.Unknown() });
-export const Draft = defineContract('studio.intent.draft.v1', Type.Object({}), { result: Type.String() });
+export const Chat = defineContract('studio.intent.chat.v1', Type.Object({ mode: Type.String() }), {
+  result: Type.Unknown(),
+});
+export const Draft = defineContract('studio.intent.draft.v1', Type.Object({}), {
+  result: Type.String(),
+});
 export const News = defineContract('studio.event.news.v1', Type.String());
 export const tokens = new Map();
 export const runs = [];
@@ -12,7 +16,12 @@ export function studio() {
   const chat = agent('chat', { offers: [Chat] }, async ({ mode }, ctx) => {
     await ctx.step('count', () => void runs.push(mode));
     if (mode === 'quick') return 'done';
-    if (mode === 'tool') return [await ctx.start(Draft, {}), await ctx.authorize('refund', { cents: 5 }, { approval: 'money' })];
+    if (mode === 'tool') {
+      return [
+        await ctx.start(Draft, {}),
+        await ctx.authorize('refund', { cents: 5 }, { approval: 'money' }),
+      ];
+    }
     if (mode.startsWith('callback')) {
       const { token, result } = await ctx.callback({ timeoutMs: 3_600_000 });
       await ctx.step('submit', () => {
@@ -37,6 +46,8 @@ export function studio() {
     return more;
   });
   const draft = agent('draft', { offers: [Draft] }, () => 'drafted');
-  const papers = ['daily', 'weekly'].map((name) => agent(name, { inputs: [News] }, (_, ctx) => ctx.write(name)));
+  const papers = ['daily', 'weekly'].map((name) =>
+    agent(name, { inputs: [News] }, (_, ctx) => ctx.write(name)),
+  );
   return fleet({ name: 'studio', agents: [chat, draft, ...papers] });
 }

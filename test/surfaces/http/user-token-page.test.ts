@@ -12,7 +12,9 @@ describe.skipIf(executable === undefined)('with Chromium, a page with a user tok
   it('calls and streams from a listed origin, and from no other', async () => {
     const bodies = { '/': '<!doctype html><body><script type="module" src="/page.js"></script>' };
     const server = createServer(({ url }, response) =>
-      response.writeHead(200, { 'content-type': url === '/page.js' ? 'text/javascript' : 'text/html' }).end(bodies[url]),
+      response
+        .writeHead(200, { 'content-type': url === '/page.js' ? 'text/javascript' : 'text/html' })
+        .end(bodies[url]),
     );
     const site = await listen(server, 0, '127.0.0.1');
     onTestFinished(() => site.close());
@@ -20,14 +22,21 @@ describe.skipIf(executable === undefined)('with Chromium, a page with a user tok
     const project = scratchProject({ files: blocksOf('docs/guides/fleets.md') });
     project.write(guide);
     project.write({
-      'access.yaml': blockOf(guide, { file: 'access.yaml' }).text.replace('http://localhost:3000', listed),
+      'access.yaml': blockOf(guide, { file: 'access.yaml' }).text.replace(
+        'http://localhost:3000',
+        listed,
+      ),
       'print.ts': "import { tokenFor } from './token.ts';\nconsole.log(await tokenFor('ada'));",
     });
     const running = project.start('exec skein up fleet.ts --listen 0 --access access.yaml');
     const [api] = await running.waitFor(/http:[^"]+/);
     const token = (bodies['/token'] = (await project.run('node print.ts')).stdout.trim());
     const code = blockOf(guide, { file: 'page.ts' }).text.replace('http://127.0.0.1:4100', api);
-    const stdin = { contents: `${code}globalThis.client = client;`, resolveDir: project.directory, loader: 'ts' };
+    const stdin = {
+      contents: `${code}globalThis.client = client;`,
+      resolveDir: project.directory,
+      loader: 'ts',
+    };
     const bundle = await build({ stdin, bundle: true, format: 'esm', write: false });
     bodies['/page.js'] = bundle.outputFiles[0].text;
 
@@ -60,7 +69,9 @@ describe.skipIf(executable === undefined)('with Chromium, a page with a user tok
       );
     expect(await status(`${messages}/unknown`, token)).toBe(404);
     expect(await status(messages, token)).toBe('blocked');
-    expect(await status(`${messages}/unknown`, project.read('.skein/api.token').trim())).toBe('blocked');
+    expect(await status(`${messages}/unknown`, project.read('.skein/api.token').trim())).toBe(
+      'blocked',
+    );
     await page.goto(`${site.address}/token`);
     expect(await status(`${messages}/unknown`, token)).toBe('blocked');
     await running.stop();

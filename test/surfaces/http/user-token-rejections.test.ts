@@ -1,4 +1,5 @@
-// What the holder of a user token, an export and a client of MCP or A2A learn of what staff have done.
+// What the holder of a user token, an export and a client of MCP or A2A learn of what staff have
+// done.
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { connectToFleet } from '../../../src/operations/running-fleet.ts';
 import { MessageClient } from '../../../src/features/fleet/index.ts';
@@ -16,13 +17,17 @@ afterEach(() => api.close());
 async function rejected(contract, body = {}) {
   const { id } = await app.send(contract, ORDER);
   const path = `/approvals/${encodeURIComponent((await nextRequest(app)).id)}/reject`;
-  expect((await api.post(path, { comment: 'a serial returner', ...body }, { as: 'approver' })).status).toBe(200);
+  expect(
+    (await api.post(path, { comment: 'a serial returner', ...body }, { as: 'approver' })).status,
+  ).toBe(200);
   await app.settled();
 
   const { token } = await app.createUserToken({ user: 'ann', contracts: [contract] });
   const how = { headers: { authorization: `Bearer ${token}` } };
   const events = [];
-  for await (const event of api.events(`/fleets/shop/messages/${id}/stream`, how)) events.push(event);
+  for await (const event of api.events(`/fleets/shop/messages/${id}/stream`, how)) {
+    events.push(event);
+  }
   const read = async (suffix) => (await api.get(`/fleets/shop/messages/${id}${suffix}`, how)).body;
   return { id, info: await read(''), result: await read('/result'), events };
 }
@@ -33,7 +38,9 @@ it.each([Refund, Chat])(
     const { id, ...seen } = await rejected(contract);
 
     expect(seen.info.error).toBe('the message has failed');
-    expect(JSON.stringify([seen, await app.exportUser('ann')])).not.toMatch(/\bada\b|serial returner/);
+    expect(JSON.stringify([seen, await app.exportUser('ann')])).not.toMatch(
+      /\bada\b|serial returner/,
+    );
     await expect(app.result(id)).rejects.toThrow(/rejected by a reviewer$/);
     expect((await app.deadLetters())[0].detail).toMatch(/rejected by ada .*: a serial returner$/);
   },
@@ -55,13 +62,24 @@ it('leaves out of an export who has sent, retried and cancelled a message', asyn
   await rejected(Refund);
   const [letter] = (await api.get('/dead-letters')).body.items;
   expect(
-    (await api.post(`/dead-letters/${encodeURIComponent(letter.host)}/${encodeURIComponent(letter.key)}/retry`, {}, operator))
-      .status,
+    (
+      await api.post(
+        `/dead-letters/${encodeURIComponent(letter.host)}/${encodeURIComponent(letter.key)}/retry`,
+        {},
+        operator,
+      )
+    ).status,
   ).toBe(200);
   const { correlation } = await nextRequest(app);
-  await expect.poll(async () => (await api.get('/approvals')).body.items[0]?.rejections).toMatchObject([{ retriedBy: 'ada' }]);
-  expect((await api.post(`/fleets/shop/messages/${correlation}/cancel`, {}, operator)).status).toBe(200);
-  expect((await api.post('/fleets/shop/messages', { contract: 'chat', data: ORDER }, operator)).status).toBe(202);
+  await expect
+    .poll(async () => (await api.get('/approvals')).body.items[0]?.rejections)
+    .toMatchObject([{ retriedBy: 'ada' }]);
+  expect((await api.post(`/fleets/shop/messages/${correlation}/cancel`, {}, operator)).status).toBe(
+    200,
+  );
+  expect(
+    (await api.post('/fleets/shop/messages', { contract: 'chat', data: ORDER }, operator)).status,
+  ).toBe(202);
   await nextRequest(app);
 
   expect(JSON.stringify(await app.exportUser('ann'))).not.toMatch(/\bada\b|serial returner/);
@@ -73,5 +91,9 @@ it('keeps a rejection from the clients of MCP and A2A', async () => {
   const client = await MessageClient.open((await connectToFleet(api.home, {})).connection, 'mcp');
 
   const error = `pay failed on ${Refund.type}: rejected by a reviewer`;
-  expect(await client.state(id, AbortSignal.timeout(30_000))).toEqual({ id, state: 'denied', error });
+  expect(await client.state(id, AbortSignal.timeout(30_000))).toEqual({
+    id,
+    state: 'denied',
+    error,
+  });
 });

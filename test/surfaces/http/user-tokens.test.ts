@@ -6,7 +6,12 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { createClient } from '../../../src/entry/client.ts';
 import { FleetConnection } from '../../../src/features/fleet/client/connection.ts';
-import { connectFleet, fleetProbes, openDatabase, partitionDirectory } from '../../../src/features/fleet/index.ts';
+import {
+  connectFleet,
+  fleetProbes,
+  openDatabase,
+  partitionDirectory,
+} from '../../../src/features/fleet/index.ts';
 import { UserTokens } from '../../../src/features/fleet/users/tokens.ts';
 import { chatContract } from '../../../src/features/fleet/llm/chat/message.ts';
 import { agent, fleet } from '../../../src/entry/fleet.ts';
@@ -51,14 +56,21 @@ let api: Api;
 let app;
 
 async function signIn(user: string, options = {}) {
-  const { token } = await app.createUserToken({ user, contracts: [Ask, 'ping'], signals: ['answer'], ...options });
+  const { token } = await app.createUserToken({
+    user,
+    contracts: [Ask, 'ping'],
+    signals: ['answer'],
+    ...options,
+  });
   return { ...clientOf(api, token), token, how: { headers: bearer(token) } };
 }
 
 /** Waits until the operator sees the request that a message has led to. */
 const requestOf = (running, id: string) =>
   eventually(
-    async () => (await running.approvals()).find(({ correlation }) => correlation === id) ?? expect.fail('not yet asked'),
+    async () =>
+      (await running.approvals()).find(({ correlation }) => correlation === id) ??
+      expect.fail('not yet asked'),
   );
 
 beforeAll(async () => {
@@ -72,7 +84,9 @@ describe('creating a token', () => {
     for (const maker of [app, await connectFleet({ home: api.home }), clientOf(api, api.token)]) {
       const { token } = await maker.createUserToken({ user: 'ann@example.com', contracts: [Ask] });
       expect(await clientOf(api, token).call('ask', { text: 'hi' })).toBe('ann@example.com: hi');
-      expect(Buffer.from(token.split('.')[2], 'base64url').toString('latin1')).not.toContain('ann@');
+      expect(Buffer.from(token.split('.')[2], 'base64url').toString('latin1')).not.toContain(
+        'ann@',
+      );
     }
   });
 
@@ -92,7 +106,9 @@ describe('creating a token', () => {
     const chat = agent('talk', { offers: [chatContract('talk')] }, () => '');
     const running = await fleet({ name: 'chats', agents: [chat] }).open({ home: newHome() });
     onTestFinished(() => running.close());
-    await expect(running.createUserToken({ user: 'ann', contracts: ['talk'] })).rejects.toThrow(/chatHandler/);
+    await expect(running.createUserToken({ user: 'ann', contracts: ['talk'] })).rejects.toThrow(
+      /chatHandler/,
+    );
   });
 
   test('requires the approver role if the token may confirm tool calls', async () => {
@@ -105,15 +121,24 @@ describe('creating a token', () => {
 
 describe('routes', () => {
   test('every OpenAPI operation outside the allowlist refuses a user token, also for CORS', async () => {
-    const server = await startApi({ home: api.home, access: await accessWith(`origins: [${PAGE}]`) });
+    const server = await startApi({
+      home: api.home,
+      access: await accessWith(`origins: [${PAGE}]`),
+    });
     onTestFinished(() => server.close());
     const { token } = await signIn('ann', { signals: ['1'] });
     const { paths } = await (await fetch(`${server.origin}/openapi.json`)).json();
-    const found: Record<string, string[]> = { reached: [], declared: [], preflight: [], shared: [] };
+    const found: Record<string, string[]> = {
+      reached: [],
+      declared: [],
+      preflight: [],
+      shared: [],
+    };
     for (const [template, operations] of Object.entries(paths)) {
       for (const [method, { operationId, security }] of Object.entries(operations)) {
         const url = server.origin + template.replace('{fleet}', 'desk').replaceAll(/\{\w+\}/g, '1');
-        const preflight = (origin) => ask(url, { origin, 'access-control-request-method': method.toUpperCase() }, 'OPTIONS');
+        const preflight = (origin) =>
+          ask(url, { origin, 'access-control-request-method': method.toUpperCase() }, 'OPTIONS');
         const { status, json } = await ask(url, bearer(token), method);
         if (status !== 403 || json.code !== 'forbidden') found.reached.push(operationId);
         if (security.some((one) => 'userToken' in one)) found.declared.push(operationId);
@@ -122,7 +147,10 @@ describe('routes', () => {
         if (headers['access-control-allow-origin'] === PAGE) found.shared.push(operationId);
         expect((await preflight(`${PAGE}.example.net`)).status, operationId).toBe(403);
         for (const credentials of [bearer(server.token), {}]) {
-          expect((await ask(url, { ...credentials, origin: PAGE }, method)).json.code, operationId).toBe('foreign-origin');
+          expect(
+            (await ask(url, { ...credentials, origin: PAGE }, method)).json.code,
+            operationId,
+          ).toBe('foreign-origin');
         }
       }
     }
@@ -132,16 +160,38 @@ describe('routes', () => {
 
   test('the console, the metrics and A2A refuse a user token, and MCP has no route', async () => {
     const withProbes = await startApi({ home: api.home, probes: fleetProbes(app) });
-    const place = { repository: api.cwd, cwd: api.cwd, host: '127.0.0.1', port: 0, publicUrl: null };
-    const { value: a2a } = await serveA2a({ ...place, version: '1', token: 'sixteen-characters', runFlags: [] });
+    const place = {
+      repository: api.cwd,
+      cwd: api.cwd,
+      host: '127.0.0.1',
+      port: 0,
+      publicUrl: null,
+    };
+    const { value: a2a } = await serveA2a({
+      ...place,
+      version: '1',
+      token: 'sixteen-characters',
+      runFlags: [],
+    });
     onTestFinished(async () => void (await Promise.all([withProbes.close(), a2a.close()])));
     const { token } = await signIn('ann');
-    const paths = ['/', '/metrics', '/healthz', '/readyz', '/openapi.json', '/auth/methods', '/mcp'];
+    const paths = [
+      '/',
+      '/metrics',
+      '/healthz',
+      '/readyz',
+      '/openapi.json',
+      '/auth/methods',
+      '/mcp',
+    ];
     for (const { origin } of [api, withProbes]) {
       for (const path of paths) {
         for (const method of ['GET', 'POST']) {
           expect((await ask(origin + path, bearer(token), method)).status, path).toBe(403);
-          expect((await ask(`${origin}${path}?access_token=${token}`, {}, method)).status, path).toBe(403);
+          expect(
+            (await ask(`${origin}${path}?access_token=${token}`, {}, method)).status,
+            path,
+          ).toBe(403);
         }
       }
     }
@@ -149,12 +199,18 @@ describe('routes', () => {
   });
 
   test("an operator's token is not accepted in a URL", async () => {
-    expect((await ask(`${api.origin}/api/v1/fleets/desk/messages/1/stream?access_token=${api.token}`)).status).toBe(401);
+    expect(
+      (await ask(`${api.origin}/api/v1/fleets/desk/messages/1/stream?access_token=${api.token}`))
+        .status,
+    ).toBe(401);
   });
 
-  test.each(['"*"', 'https://*.example.com', 'https://example.com/app', 'null'])('the origin %s is refused', async (origin) => {
-    await expect(accessWith(`origins: [${origin}]`)).rejects.toThrow(/exact origins/);
-  });
+  test.each(['"*"', 'https://*.example.com', 'https://example.com/app', 'null'])(
+    'the origin %s is refused',
+    async (origin) => {
+      await expect(accessWith(`origins: [${origin}]`)).rejects.toThrow(/exact origins/);
+    },
+  );
 });
 
 describe('messages', () => {
@@ -165,8 +221,12 @@ describe('messages', () => {
       expect(await client.call('ask', { text: 'two' }, 'key')).toBe(`${user}: two`);
       expect(await client.result('same')).toBe(`${user}: one`);
       expect(await client.call('ping', {})).toBe(user);
-      expect((await client.send('ask', { text: 'two' }, 'key')).id).toBe((await client.send('ask', { text: 'two' }, 'key')).id);
-      await expect(client.send('ask', { text: 'three' }, 'key')).rejects.toMatchObject({ code: 'idempotency-conflict' });
+      expect((await client.send('ask', { text: 'two' }, 'key')).id).toBe(
+        (await client.send('ask', { text: 'two' }, 'key')).id,
+      );
+      await expect(client.send('ask', { text: 'three' }, 'key')).rejects.toMatchObject({
+        code: 'idempotency-conflict',
+      });
     }
   });
 
@@ -180,8 +240,12 @@ describe('messages', () => {
     const { how } = await signIn('ann');
     const answers = (id) =>
       Promise.all([
-        ...['', '/result', '/stream'].map((rest) => api.get(`/fleets/desk/messages/${id}${rest}`, how)),
-        ...['/signals/answer', '/cancel'].map((rest) => api.post(`/fleets/desk/messages/${id}${rest}`, {}, how)),
+        ...['', '/result', '/stream'].map((rest) =>
+          api.get(`/fleets/desk/messages/${id}${rest}`, how),
+        ),
+        ...['/signals/answer', '/cancel'].map((rest) =>
+          api.post(`/fleets/desk/messages/${id}${rest}`, {}, how),
+        ),
       ]).then((all) => all.map(({ body }) => JSON.stringify(body).replaceAll(id, 'ID')));
     const unknown = await answers('f'.repeat(32));
     expect(unknown.map((body) => JSON.parse(body).status)).toEqual([404, 404, 404, 409, 409]);
@@ -206,13 +270,24 @@ describe('messages', () => {
     const { how } = await signIn('ann');
     const post = (more, path = '/fleets/desk/messages') =>
       api.post(path, { contract: 'ask', data: { text: 'hi' }, ...more }, how);
-    const options = [{ priority: 1 }, { user: 'bob' }, { person: 'root' }, { attributes: { a: 1 } }, { delayMs: 1 }, { at: 1 }];
+    const options = [
+      { priority: 1 },
+      { user: 'bob' },
+      { person: 'root' },
+      { attributes: { a: 1 } },
+      { delayMs: 1 },
+      { at: 1 },
+    ];
     for (const more of options) expect((await post(more)).status).toBe(422);
     expect((await post({ data: { from: 'bob', text: 'hi' } })).status).toBeOneOf([400, 422]);
     expect((await post({}, '/fleets/desk/messages?user=bob')).status).toBe(400);
     expect((await post({}, '/fleets/other/messages')).status).toBe(403);
-    expect((await post({ contract: 'audit' })).body).toEqual((await post({ contract: 'audix' })).body);
-    expect((await api.get('/fleets/desk/messages/1/stream?agent=internal-clerk', how)).status).toBe(400);
+    expect((await post({ contract: 'audit' })).body).toEqual(
+      (await post({ contract: 'audix' })).body,
+    );
+    expect((await api.get('/fleets/desk/messages/1/stream?agent=internal-clerk', how)).status).toBe(
+      400,
+    );
     expect((await post({ data: { text: 1 } })).body).toMatchObject({
       code: 'invalid-data',
       detail: expect.stringContaining('text'),
@@ -222,11 +297,20 @@ describe('messages', () => {
   test('a token can stream, signal and cancel without seeing operator data', async () => {
     const ann = await signIn('ann', { signals: ['answer'] });
     const { id } = await ann.send('ask', { text: 'wait both' });
-    await eventually(async () => expect(await app.describe(id)).toMatchObject({ state: 'waiting', waitsFor: [{}, {}] }));
+    await eventually(async () =>
+      expect(await app.describe(id)).toMatchObject({ state: 'waiting', waitsFor: [{}, {}] }),
+    );
     const seen = [await ann.describe(id)];
-    expect(seen[0]).toMatchObject({ id, state: 'waiting', waitsFor: [{ kind: 'signal', name: 'answer' }] });
+    expect(seen[0]).toMatchObject({
+      id,
+      state: 'waiting',
+      waitsFor: [{ kind: 'signal', name: 'answer' }],
+    });
     await expect(ann.signal(id, 'internal-review')).rejects.toMatchObject({ code: 'forbidden' });
-    seen.push((await api.post(`/fleets/desk/messages/${id}/signals/answer`, { data: 'blue' }, ann.how)).body);
+    seen.push(
+      (await api.post(`/fleets/desk/messages/${id}/signals/answer`, { data: 'blue' }, ann.how))
+        .body,
+    );
     expect(await ann.cancel(id)).toBe(true);
     const failed = (await ann.send('ask', { text: 'fail' })).id;
     for (const one of [id, failed]) {
@@ -237,7 +321,11 @@ describe('messages', () => {
       { received: true },
       { state: 'cancelled' },
       { state: 'cancelled' },
-      [{ data: 'hello' }, { data: { type: 'tool-output-error' } }, { type: 'end', state: 'cancelled' }],
+      [
+        { data: 'hello' },
+        { data: { type: 'tool-output-error' } },
+        { type: 'end', state: 'cancelled' },
+      ],
       { state: 'failed' },
       { state: 'failed' },
       [{ type: 'end', state: 'failed' }],
@@ -263,12 +351,17 @@ describe('messages', () => {
   test('a signal sent by its short name reaches only the contract that the token lists, not others with that short name', async () => {
     const ann = await signIn('ann', { signals: [UserReply] });
     const { id } = await ann.send('ask', { text: 'replies' });
-    const awaited = async (reader) => (await reader.describe(id)).waitsFor.map(({ name }) => name).toSorted();
+    const awaited = async (reader) =>
+      (await reader.describe(id)).waitsFor.map(({ name }) => name).toSorted();
     await eventually(async () => expect(await awaited(app)).toHaveLength(3));
     expect(await awaited(ann)).toEqual([UserReply.type]);
-    await expect(ann.signal(id, 'internal.event.reply.v1', {})).rejects.toMatchObject({ code: 'forbidden' });
+    await expect(ann.signal(id, 'internal.event.reply.v1', {})).rejects.toMatchObject({
+      code: 'forbidden',
+    });
     for (let i = 0; i < 3; i++) await ann.signal(id, 'reply', {});
-    await eventually(async () => expect(await awaited(app)).toEqual(['internal.event.reply.v1', 'reply']));
+    await eventually(async () =>
+      expect(await awaited(app)).toEqual(['internal.event.reply.v1', 'reply']),
+    );
     await ann.cancel(id);
   });
 
@@ -278,18 +371,23 @@ describe('messages', () => {
     onTestFinished(async () => void (await Promise.all([own.close(), running.close()])));
     const { token } = await running.createUserToken({ user: 'ann', contracts: [Ask, Ping] });
     await running.close();
-    running = await fleet({ name: 'desk', agents: [agent('pong', { offers: [Ping, Audit] }, () => 'pong')] }).open({
+    running = await fleet({
+      name: 'desk',
+      agents: [agent('pong', { offers: [Ping, Audit] }, () => 'pong')],
+    }).open({
       home: own.home,
     });
     // A server that is connected to a cluster keeps the description that it got first.
     let accepts;
     // oxlint-disable-next-line typescript/unbound-method -- it is called with the object of the spy
     const connect = Deployments.prototype.running;
-    const spy = vi.spyOn(Deployments.prototype, 'running').mockImplementation(async function (name) {
-      const connection = await connect.call(this, name);
-      Object.assign(connection.fleet, { accepts });
-      return connection;
-    });
+    const spy = vi
+      .spyOn(Deployments.prototype, 'running')
+      .mockImplementation(async function (name) {
+        const connection = await connect.call(this, name);
+        Object.assign(connection.fleet, { accepts });
+        return connection;
+      });
     onTestFinished(() => spy.mockRestore());
     for (accepts of [[], [Ask.type]]) {
       expect(await clientOf(own, token).call('ping', {})).toBe('pong');
@@ -298,17 +396,26 @@ describe('messages', () => {
         { contract: 'ask', data: { text: 'hi' } },
         { headers: bearer(token) },
       );
-      expect(body).toMatchObject({ status: 403, detail: 'the fleet does not accept this contract as an input' });
+      expect(body).toMatchObject({
+        status: 403,
+        detail: 'the fleet does not accept this contract as an input',
+      });
       expect(JSON.stringify(body)).not.toContain('audit');
     }
   });
 
   test('a token does not reveal which agents offer a contract', async () => {
-    const agents = ['internal-a', 'internal-b'].map((name) => agent(name, { offers: [Ping] }, () => name));
+    const agents = ['internal-a', 'internal-b'].map((name) =>
+      agent(name, { offers: [Ping] }, () => name),
+    );
     const own = await startApi({ fleets: [fleet({ name: 'desk', agents })] });
     onTestFinished(() => own.close());
     const { token } = await own.fleets[0].createUserToken({ user: 'ann', contracts: [Ping] });
-    const { body } = await own.post('/fleets/desk/messages', { contract: 'ping', data: {} }, { headers: bearer(token) });
+    const { body } = await own.post(
+      '/fleets/desk/messages',
+      { contract: 'ping', data: {} },
+      { headers: bearer(token) },
+    );
     expect(body.status).toBe(403);
     expect(JSON.stringify(body)).toEqual(expect.not.stringContaining('internal'));
   });
@@ -319,7 +426,9 @@ describe('messages', () => {
     const stop = new AbortController();
     onTestFinished(() => stop.abort());
     const url = `${api.origin}/api/v1/fleets/desk/messages/${id}/stream`;
-    const open = await Promise.all(Array.from({ length: 65 }, () => fetch(url, { ...eve.how, signal: stop.signal })));
+    const open = await Promise.all(
+      Array.from({ length: 65 }, () => fetch(url, { ...eve.how, signal: stop.signal })),
+    );
     expect(open.filter(({ status }) => status === 429)).toHaveLength(1);
     expect(await (await signIn('bob')).call('ping', {})).toBe('bob');
     stop.abort();
@@ -341,8 +450,15 @@ describe('messages', () => {
 
 describe('confirmations', () => {
   test("a user can confirm calls of the token's listed tools, and is named in the ledger", async () => {
-    const [cy, bob] = [await signIn('cy', { confirms: ['mail'] }), await signIn('bob', { confirms: ['mail'] })];
-    const others = [bob, await signIn('cy'), await signIn('cy', { confirms: ['mail'], contracts: ['audit'] })];
+    const [cy, bob] = [
+      await signIn('cy', { confirms: ['mail'] }),
+      await signIn('bob', { confirms: ['mail'] }),
+    ];
+    const others = [
+      bob,
+      await signIn('cy'),
+      await signIn('cy', { confirms: ['mail'], contracts: ['audit'] }),
+    ];
     for (const decision of ['approve', 'reject']) {
       const { id } = await cy.send('ask', { text: 'tool mail', approval: 'Send it?' });
       const request = await requestOf(app, id);
@@ -370,7 +486,9 @@ describe('confirmations', () => {
     const request = await requestOf(app, id);
     expect(await dee.approvals()).toEqual([]);
     for (const decision of ['approve', 'reject']) {
-      await expect(dee[decision](request.id, { comment: 'no' })).rejects.toMatchObject({ code: 'not-waiting' });
+      await expect(dee[decision](request.id, { comment: 'no' })).rejects.toMatchObject({
+        code: 'not-waiting',
+      });
     }
     await app.approve(request.id);
     expect(await dee.result(id)).toBeTruthy();
@@ -380,12 +498,22 @@ describe('confirmations', () => {
     const own = await startApi();
     let running = await desk().open({ home: own.home });
     onTestFinished(async () => void (await Promise.all([own.close(), running.close()])));
-    const { token } = await running.createUserToken({ user: 'ann', contracts: [Ask], confirms: ['mail'] });
-    const { id } = await clientOf(own, token).send('ask', { text: 'tool mail', approval: 'Send it?' });
+    const { token } = await running.createUserToken({
+      user: 'ann',
+      contracts: [Ask],
+      confirms: ['mail'],
+    });
+    const { id } = await clientOf(own, token).send('ask', {
+      text: 'tool mail',
+      approval: 'Send it?',
+    });
     const request = await requestOf(running, id);
     await running.close();
     const { body } = await own.get(`/fleets/desk/messages/${id}`, { headers: bearer(token) });
-    expect(body).toMatchObject({ status: 503, detail: 'the service is unavailable: repeat the request' });
+    expect(body).toMatchObject({
+      status: 503,
+      detail: 'the service is unavailable: repeat the request',
+    });
     running = await desk(holds('mail', 'new rule')).open({ home: own.home });
     await clientOf(own, token).approve(request.id);
     expect(await clientOf(own, token).result(id)).toBe(false);
@@ -395,7 +523,9 @@ describe('confirmations', () => {
 describe('requests whose user token is still waiting to be verified', () => {
   test('delay no other request to the fleet, and are dropped when their clients leave', async () => {
     const [checks, left] = [Promise.withResolvers(), new AbortController()];
-    const exchange = vi.fn(async ({ op }) => (op === 'check-token' ? checks.promise : { value: op }));
+    const exchange = vi.fn(async ({ op }) =>
+      op === 'check-token' ? checks.promise : { value: op },
+    );
     const connection = new FleetConnection({ name: 'desk' }, exchange, 0);
     const check = (signal) => connection.request({ op: 'check-token', token: 'x' }, signal);
     const abandoned = Promise.allSettled(Array.from({ length: 9 }, () => check(left.signal)));
@@ -416,7 +546,9 @@ describe('requests whose user token is still waiting to be verified', () => {
         req: { param: () => 'desk' },
       });
     for (const searches of [1, 2]) {
-      await Promise.all(Array.from({ length: 20 }, () => expect(admit()).rejects.toThrow('stopped')));
+      await Promise.all(
+        Array.from({ length: 20 }, () => expect(admit()).rejects.toThrow('stopped')),
+      );
       expect(context.fleet).toHaveBeenCalledTimes(searches);
     }
   });
@@ -430,7 +562,9 @@ describe('token invalidation', () => {
       const at = 16 + 6 * i;
       return token.slice(0, at) + (token[at] === 'A' ? 'B' : 'A') + token.slice(at + 1);
     });
-    for (const one of [...changed, token.slice(0, 30), token.replace('.desk.', '.other.')]) expect(await status(one)).toBe(401);
+    for (const one of [...changed, token.slice(0, 30), token.replace('.desk.', '.other.')]) {
+      expect(await status(one)).toBe(401);
+    }
     expect(await status(token)).toBe(200);
     rmSync(join(partitionDirectory(api.home, 'desk', 0), 'user-tokens.key'));
     expect(await status(token)).toBe(401);
@@ -440,17 +574,24 @@ describe('token invalidation', () => {
   test('its expiry ends an open stream and a wait, which a client resumes with a new token', async () => {
     const ann = await signIn('ann');
     const { id } = await ann.send('ask', { text: 'wait' });
-    // The clock stands still, so the token is valid however late a request arrives, and then has 300 ms left.
+    // The clock stands still, so the token is valid however late a request arrives, and then has
+    // 300 ms left.
     const now = vi.spyOn(Date, 'now').mockReturnValue(Date.now());
     onTestFinished(() => now.mockRestore());
     const short = await signIn('ann', { ttlMs: 300 });
     const expired = { status: 401, code: 'token-expired' };
-    const events = await Array.fromAsync(api.events(`/fleets/desk/messages/${id}/stream`, short.how));
+    const events = await Array.fromAsync(
+      api.events(`/fleets/desk/messages/${id}/stream`, short.how),
+    );
     expect(events.at(-1)).toMatchObject({ event: 'problem', data: expired });
-    expect((await api.get(`/fleets/desk/messages/${id}/result?wait=300`, short.how)).body).toMatchObject(expired);
+    expect(
+      (await api.get(`/fleets/desk/messages/${id}/result?wait=300`, short.how)).body,
+    ).toMatchObject(expired);
     const tokens = [short.token];
     const renew = async () => tokens.pop() ?? (await ann.signal(id, 'answer', 'blue'), ann.token);
-    expect((await Array.fromAsync(clientOf(api, renew).stream(id))).map(({ type }) => type)).toEqual(['chunk', 'chunk', 'end']);
+    expect(
+      (await Array.fromAsync(clientOf(api, renew).stream(id))).map(({ type }) => type),
+    ).toEqual(['chunk', 'chunk', 'end']);
     now.mockReturnValue(Date.now() + 300);
     await expect(short.describe(id)).rejects.toMatchObject({ code: 'token-expired' });
   });
@@ -462,11 +603,16 @@ describe('token invalidation', () => {
     const { id } = await gone.send('ask', { text: 'wait both' });
     await gone.signal(id, 'answer');
     await gone.cancel(id);
-    const stream = api.events(`/fleets/desk/messages/${(await gone.send('ask', { text: 'wait' })).id}/stream`, gone.how);
+    const stream = api.events(
+      `/fleets/desk/messages/${(await gone.send('ask', { text: 'wait' })).id}/stream`,
+      gone.how,
+    );
     await stream.next();
     expect((await app.forgetUser('erased-user')).unreached).toEqual([]);
     expect((await Array.fromAsync(stream)).at(-1).event).toBeOneOf(['end', 'problem']);
-    await expect(gone.send('ask', { text: 'hi' })).rejects.toMatchObject({ code: 'unauthenticated' });
+    await expect(gone.send('ask', { text: 'hi' })).rejects.toMatchObject({
+      code: 'unauthenticated',
+    });
     expect(pathsContaining(api.home, 'erased-user')).toEqual([]);
     expect(await bob.call('ping', {})).toBe('bob');
     expect(await (await signIn('erased-user')).call('ping', {})).toBe('erased-user');
@@ -478,29 +624,44 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a user token', () => {
 
   test('has a key that an encrypted cluster does not store in plain text, and ends when encryption begins', async () => {
     const cluster = await servers.create({ partitions: 1, leaseMs: 30_000 });
-    const create = async (running) => (await running.createUserToken({ user: 'ann', contracts: [Ping] })).token;
+    const create = async (running) =>
+      (await running.createUserToken({ user: 'ann', contracts: [Ping] })).token;
     const plain = await cluster.open(desk(), { node: 'a' });
     const old = await create(plain);
     await plain.close();
-    const security = { keySource: `file:${cluster.write('master.key', randomBytes(32).toString('base64'))}` };
+    const security = {
+      keySource: `file:${cluster.write('master.key', randomBytes(32).toString('base64'))}`,
+    };
     const token = await create(await cluster.open(desk(), { node: 'a', security }));
     await cluster.open(desk(), { node: 'b', security });
     const server = await startApi({ home: cluster.homeOf('b') });
     onTestFinished(() => server.close());
     expect(await clientOf(server, token).call('ping', {})).toBe('ann');
-    await expect(clientOf(server, old).call('ping', {})).rejects.toMatchObject({ code: 'unauthenticated' });
+    await expect(clientOf(server, old).call('ping', {})).rejects.toMatchObject({
+      code: 'unauthenticated',
+    });
 
     const database = await openDatabase(cluster.store, {}, { connections: 1 });
     onTestFinished(() => database.close());
-    const [{ message_key: stored }] = await database.query('SELECT message_key FROM skein.security_fleet');
+    const [{ message_key: stored }] = await database.query(
+      'SELECT message_key FROM skein.security_fleet',
+    );
     const bytes = Buffer.from(stored, 'base64');
     expect(bytes.length).toBeGreaterThan(32);
     for (let at = 0; at + 32 <= bytes.length; at++) {
       const guess = { secret: async () => bytes.subarray(at, at + 32), erasures: async () => [] };
-      const tokens = new UserTokens({ definition: { name: 'desk' }, directory: cluster.directory, cluster: guess });
+      const tokens = new UserTokens({
+        definition: { name: 'desk' },
+        directory: cluster.directory,
+        cluster: guess,
+      });
       expect(await tokens.handlers['check-token']({ token })).toBe('invalid');
     }
-    expect(readdirSync(cluster.homeOf('b'), { recursive: true }).filter((name) => name.endsWith('user-tokens.key'))).toEqual([]);
+    expect(
+      readdirSync(cluster.homeOf('b'), { recursive: true }).filter((name) =>
+        name.endsWith('user-tokens.key'),
+      ),
+    ).toEqual([]);
   });
 
   test('works on every node, and ends with an erasure also on a node that joins later', async () => {
@@ -512,17 +673,26 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a user token', () => {
       return { running, server };
     };
     const [a, b] = [await serve('a'), await serve('b')];
-    const create = async (user) => (await a.running.createUserToken({ user, contracts: [Ask], confirms: ['mail'] })).token;
+    const create = async (user) =>
+      (await a.running.createUserToken({ user, contracts: [Ask], confirms: ['mail'] })).token;
     const [ann, bob] = [await create('ann'), await create('bob')];
-    const { id } = await clientOf(b.server, ann).send('ask', { text: 'tool mail', approval: 'Send it?' }, { id: 'same' });
+    const { id } = await clientOf(b.server, ann).send(
+      'ask',
+      { text: 'tool mail', approval: 'Send it?' },
+      { id: 'same' },
+    );
     await clientOf(a.server, ann).approve((await requestOf(a.running, id)).id);
     expect(await clientOf(b.server, ann).result('same')).toBe(true);
     await expect(clientOf(b.server, bob).result(id)).rejects.toMatchObject({ code: 'not-found' });
     await clientOf(b.server, ann).call('ask', { text: 'learn apples' });
-    await eventually(async () => expect((await clientOf(a.server, ann).memories()).items).toMatchObject([{ text: 'apples' }]));
+    await eventually(async () =>
+      expect((await clientOf(a.server, ann).memories()).items).toMatchObject([{ text: 'apples' }]),
+    );
     await b.running.forgetUser('ann');
     for (const { server } of [a, b, await serve('c')]) {
-      await expect(clientOf(server, ann).memories()).rejects.toMatchObject({ code: 'unauthenticated' });
+      await expect(clientOf(server, ann).memories()).rejects.toMatchObject({
+        code: 'unauthenticated',
+      });
       expect(await clientOf(server, bob).call('ask', { text: 'hi' })).toBe('bob: hi');
     }
   });

@@ -9,13 +9,28 @@ async function connect(...flags: string[]) {
   const client = new Client({ name: 'test', version: '1' });
   const args = [...SKEIN, 'mcp', '--fleet', 'shop', ...flags];
   await client.connect(
-    new StdioClientTransport({ command: process.execPath, args, cwd: newHome(), env: { ...process.env }, stderr: 'inherit' }),
+    new StdioClientTransport({
+      command: process.execPath,
+      args,
+      cwd: newHome(),
+      env: { ...process.env },
+      stderr: 'inherit',
+    }),
   );
-  const { tools } = await client.listTools(); // from now on the client validates results against their schemas
-  const raw = (name, input, options = {}) => client.callTool({ name, arguments: input }, { timeout: 600_000, ...options });
+  // From now on the client validates results against their schemas.
+  const { tools } = await client.listTools();
+  const raw = (name, input, options = {}) =>
+    client.callTool({ name, arguments: input }, { timeout: 600_000, ...options });
   const call = async (name, input) =>
-    (await raw(name, { ...(name === 'cancel_message' ? {} : { wait_s: 600 }), ...input })).structuredContent;
-  return { client, tools, raw, call, refund: (amount, more = {}) => call('send_refund', { data: { amount }, ...more }) };
+    (await raw(name, { ...(name === 'cancel_message' ? {} : { wait_s: 600 }), ...input }))
+      .structuredContent;
+  return {
+    client,
+    tools,
+    raw,
+    call,
+    refund: (amount, more = {}) => call('send_refund', { data: { amount }, ...more }),
+  };
 }
 
 describe('skein mcp --fleet', { timeout: 120_000 }, () => {
@@ -31,12 +46,21 @@ describe('skein mcp --fleet', { timeout: 120_000 }, () => {
 
   it('adds a tool for each contract, and none that approves', async () => {
     const names = mcp.tools.map(({ name }) => name);
-    expect(names.slice(names.indexOf('halt'))).toEqual(['halt', 'send_note', 'send_refund', 'get_result', 'cancel_message']);
+    expect(names.slice(names.indexOf('halt'))).toEqual([
+      'halt',
+      'send_note',
+      'send_refund',
+      'get_result',
+      'cancel_message',
+    ]);
     expect(mcp.tools.find(({ name }) => name === 'send_refund')).toMatchObject({
       inputSchema: { properties: { data: { required: ['amount'] } } },
       outputSchema: { properties: { result: { required: ['paid'] } } },
     });
-    expect(await mcp.call('send_note', { data: 'hello' })).toMatchObject({ state: 'completed', result: null });
+    expect(await mcp.call('send_note', { data: 'hello' })).toMatchObject({
+      state: 'completed',
+      result: null,
+    });
   });
 
   it('deduplicates by idempotency key and explains invalid calls', async () => {
@@ -50,24 +74,35 @@ describe('skein mcp --fleet', { timeout: 120_000 }, () => {
       ['send_refund', { data: { amount: 13 }, wait_s: 600 }, 'unlucky'],
       ['get_result', { id: '0'.repeat(32) }, 'no result'],
     ]) {
-      expect(await mcp.raw(name, input)).toMatchObject({ isError: true, content: [{ text: expect.stringContaining(text) }] });
+      expect(await mcp.raw(name, input)).toMatchObject({
+        isError: true,
+        content: [{ text: expect.stringContaining(text) }],
+      });
     }
   });
 
   it('refuses an integer that would be rounded', async () => {
-    await expect(mcp.raw('send_refund', { data: { amount: JSON.rawJSON('9007199254740993') } })).rejects.toThrow(
-      'would be rounded',
-    );
+    await expect(
+      mcp.raw('send_refund', { data: { amount: JSON.rawJSON('9007199254740993') } }),
+    ).rejects.toThrow('would be rounded');
   });
 
   it('lets the policy deny a call or hold it for approval', async () => {
-    expect(await mcp.refund(5000)).toMatchObject({ state: 'denied', error: expect.stringContaining('too-much') });
+    expect(await mcp.refund(5000)).toMatchObject({
+      state: 'denied',
+      error: expect.stringContaining('too-much'),
+    });
     const held = await mcp.refund(60);
     expect(held).toMatchObject({ state: 'held', approvals: [{ reason: 'a person decides' }] });
     expect(shop.paid).not.toContain(60);
     await shop.approve(held.approvals[0].id);
-    expect(await mcp.call('get_result', { id: held.id })).toMatchObject({ state: 'completed', result: { paid: 60 } });
-    expect(await mcp.call('cancel_message', { id: (await mcp.refund(70)).id })).toMatchObject({ state: 'cancelled' });
+    expect(await mcp.call('get_result', { id: held.id })).toMatchObject({
+      state: 'completed',
+      result: { paid: 60 },
+    });
+    expect(await mcp.call('cancel_message', { id: (await mcp.refund(70)).id })).toMatchObject({
+      state: 'cancelled',
+    });
   });
 
   it('cancels the message of a cancelled call, but not that of a client that leaves', async () => {
@@ -76,13 +111,17 @@ describe('skein mcp --fleet', { timeout: 120_000 }, () => {
     void mcp.raw('send_refund', input, { signal: stop.signal }).catch(() => {});
     await expect.poll(() => shop.waiting).toHaveLength(1);
     stop.abort();
-    expect(await mcp.call('get_result', { id: shop.waiting[0] })).toMatchObject({ state: 'cancelled' });
+    expect(await mcp.call('get_result', { id: shop.waiting[0] })).toMatchObject({
+      state: 'cancelled',
+    });
     const other = await connect('--home', shop.home);
     void other.raw('send_refund', input).catch(() => {});
     await expect.poll(() => shop.waiting).toHaveLength(2);
     await other.client.close();
     await shop.running.signal(shop.waiting[1], 'go', {});
-    expect(await mcp.call('get_result', { id: shop.waiting[1] })).toMatchObject({ state: 'completed' });
+    expect(await mcp.call('get_result', { id: shop.waiting[1] })).toMatchObject({
+      state: 'completed',
+    });
   });
 
   it('halts the fleet, whose messages then wait until an operator resumes it', async () => {
@@ -91,7 +130,13 @@ describe('skein mcp --fleet', { timeout: 120_000 }, () => {
     const { id, state } = await mcp.refund(8, { wait_s: 0.5 });
     expect(state).toBe('pending');
     expect(shop.paid.includes(8)).toBe(false);
-    await shop.skein('resume', /halt\/\d+/.exec(halted.content[0].text)[0], '--reason', 'over', '--yes');
+    await shop.skein(
+      'resume',
+      /halt\/\d+/.exec(halted.content[0].text)[0],
+      '--reason',
+      'over',
+      '--yes',
+    );
     expect(await mcp.call('get_result', { id })).toMatchObject({ result: { paid: 8 } });
   });
 });

@@ -14,8 +14,17 @@ describe.skipIf(noChromium)('with Chromium, the report', { timeout: 240_000 }, (
 
   beforeAll(async () => {
     const { give, run } = dailyProject();
-    ({ report: confirmed } = await run('-m', 'A blank field must be 0 (id: blank)', '--reproduce', '--evidence=full'));
-    ({ report: mixed } = await give('Run the tests in CI (id: ci)', 'Break the parser (id: break)', `${MARKUP} (id: markup)`));
+    ({ report: confirmed } = await run(
+      '-m',
+      'A blank field must be 0 (id: blank)',
+      '--reproduce',
+      '--evidence=full',
+    ));
+    ({ report: mixed } = await give(
+      'Run the tests in CI (id: ci)',
+      'Break the parser (id: break)',
+      `${MARKUP} (id: markup)`,
+    ));
     ui = await openConsole(pathToFileURL(confirmed).href);
     ui.page.on('request', (request) => requests.push(request.url()));
   }, 240_000);
@@ -27,9 +36,14 @@ describe.skipIf(noChromium)('with Chromium, the report', { timeout: 240_000 }, (
     await ui.page.getByRole('link', { name: 'A blank field must be 0' }).click();
     await ui.see(/README\.md.*blank\.test\.js\s+reproduction.*parse\.js/s, '.diff-files');
     await ui.page.locator('.runs-summary summary').click();
-    await ui.see(/An empty field is 0.*left to you\s+The README says so.*mutants? (?:was|were) caught/s, '.runs-summary');
+    await ui.see(
+      /An empty field is 0.*left to you\s+The README says so.*mutants? (?:was|were) caught/s,
+      '.runs-summary',
+    );
     await ui.checkScreen('report-task');
-    expect(await ui.page.getByRole('button', { name: /^(?:Land|Send|Dismiss|Comment)/ }).count()).toBe(0);
+    expect(
+      await ui.page.getByRole('button', { name: /^(?:Land|Send|Dismiss|Comment)/ }).count(),
+    ).toBe(0);
   });
 
   it('says why a task is held or has failed, and shows markup as text', async () => {
@@ -49,7 +63,10 @@ describe.skipIf(noChromium)('with Chromium, the report', { timeout: 240_000 }, (
   it('works in a sandboxed frame, as in a viewer of CI artifacts', async () => {
     const viewer = `${mixed}.viewer.html`;
     const source = readFileSync(mixed, 'utf8').replaceAll('&', '&amp;').replaceAll('"', '&quot;');
-    writeFileSync(viewer, `<iframe sandbox="allow-scripts" width="1200" height="800" srcdoc="${source}"></iframe>`);
+    writeFileSync(
+      viewer,
+      `<iframe sandbox="allow-scripts" width="1200" height="800" srcdoc="${source}"></iframe>`,
+    );
     await ui.page.goto(pathToFileURL(viewer).href);
     await ui.page.frameLocator('iframe').getByText('Run the tests in CI').waitFor();
     expect(ui.errors).toEqual([]);
@@ -60,7 +77,13 @@ describe.skipIf(noChromium)('with Chromium, the report', { timeout: 240_000 }, (
     const plain = await browser.newPage({ javaScriptEnabled: false });
     await plain.goto(pathToFileURL(mixed).href);
     expect(await plain.locator('li').allInnerTexts()).toContain(`markup: ${MARKUP} (ready)`);
-    writeFileSync(mixed, readFileSync(mixed, 'utf8').replace('<div id="app">', '<script>globalThis.owned=1</script>$&'));
+    writeFileSync(
+      mixed,
+      readFileSync(mixed, 'utf8').replace(
+        '<div id="app">',
+        '<script>globalThis.owned=1</script>$&',
+      ),
+    );
     const planted = await browser.newPage();
     await planted.goto(pathToFileURL(mixed).href);
     expect(await planted.evaluate(() => globalThis.owned)).toBeUndefined();

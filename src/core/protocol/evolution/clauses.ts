@@ -1,19 +1,26 @@
 /**
- * Normalizes a JSON Schema for the compatibility checker into a union of *clauses*. A clause is a single value, or one JSON type
- * with its bounds. For example, `{ type: ['string', 'null'], maxLength: 5 }` has two clauses: the value null, and strings of 0 to
+ * Normalizes a JSON Schema for the compatibility checker into a union of *clauses*. A clause is a
+ * single value, or one JSON type with its bounds. For example,
+ * `{ type: ['string', 'null'], maxLength: 5 }` has two clauses: the value null, and strings of 0 to
  * 5 characters.
  *
- * References and `allOf` are flattened, while `anyOf`, `oneOf`, `if` and dependencies become alternatives. Bounds cannot express
- * every constraint, so a clause's bounds may accept more than its schema, but never less. The clause's `origin` keeps the exact
- * constraints. This is the normal form of Habib et al., 2021, except that nested schemas are normalized only when they are
- * needed.
+ * References and `allOf` are flattened, while `anyOf`, `oneOf`, `if` and dependencies become
+ * alternatives. Bounds cannot express every constraint, so a clause's bounds may accept more than
+ * its schema, but never less. The clause's `origin` keeps the exact constraints. This is the normal
+ * form of Habib et al., 2021, except that nested schemas are normalized only when they are needed.
  */
-import { isSchemaObject, type Bundle, type JsonSchema, type SchemaObject, standalone } from '../schemas/json-schema.ts';
+import {
+  isSchemaObject,
+  type Bundle,
+  type JsonSchema,
+  type SchemaObject,
+  standalone,
+} from '../schemas/json-schema.ts';
 import { validatorLibrary } from '../schemas/schema.ts';
 
 /**
- * A subschema, and in `of` the whole schema document (bundle) that resolves its references. A list of parts means that all of
- * them must hold.
+ * A subschema, and in `of` the whole schema document (bundle) that resolves its references. A list
+ * of parts means that all of them must hold.
  */
 export interface Part {
   readonly schema: JsonSchema;
@@ -22,8 +29,8 @@ export interface Part {
 
 interface ClauseBase {
   /**
-   * The schemas that the clause was derived from, with all alternatives resolved. A value belongs to the clause exactly if it
-   * satisfies all of them.
+   * The schemas that the clause was derived from, with all alternatives resolved. A value belongs
+   * to the clause exactly if it satisfies all of them.
    */
   readonly origin: readonly Part[];
 }
@@ -31,11 +38,18 @@ interface ClauseBase {
 export type Clause =
   | (ClauseBase & { readonly kind: 'value'; readonly value: unknown })
   | (ClauseBase & NumberClause)
-  | (ClauseBase & { readonly kind: 'string'; readonly min: number; readonly max: number; readonly patterns: readonly string[] })
+  | (ClauseBase & {
+      readonly kind: 'string';
+      readonly min: number;
+      readonly max: number;
+      readonly patterns: readonly string[];
+    })
   | (ClauseBase & ArrayClause)
   | (ClauseBase & ObjectClause);
 
-/** `minOpen` and `maxOpen` mark exclusive bounds, and `multiples` holds every `multipleOf` value. */
+/**
+ * `minOpen` and `maxOpen` mark exclusive bounds, and `multiples` holds every `multipleOf` value.
+ */
 export interface NumberClause {
   readonly kind: 'number';
   readonly min: number;
@@ -46,7 +60,10 @@ export interface NumberClause {
   readonly multiples: readonly number[];
 }
 
-/** `min` and `max` bound the length. `layers` are the schemas that constrain the items, all of which apply. */
+/**
+ * `min` and `max` bound the length. `layers` are the schemas that constrain the items, all of which
+ * apply.
+ */
 export interface ArrayClause {
   readonly kind: 'array';
   readonly min: number;
@@ -55,7 +72,10 @@ export interface ArrayClause {
   readonly layers: readonly Part[];
 }
 
-/** `min` and `max` bound the number of properties. `layers` are the schemas that constrain the properties, all of which apply. */
+/**
+ * `min` and `max` bound the number of properties. `layers` are the schemas that constrain the
+ * properties, all of which apply.
+ */
 export interface ObjectClause {
   readonly kind: 'object';
   readonly min: number;
@@ -64,12 +84,18 @@ export interface ObjectClause {
   readonly layers: readonly Part[];
 }
 
-/** Thrown if a comparison is too large or uses an unsupported feature. The checker catches it and answers `unsure`. */
+/**
+ * Thrown if a comparison is too large or uses an unsupported feature. The checker catches it and
+ * answers `unsure`.
+ */
 export class Undecided extends Error {}
 
 /** The most clauses for one schema. Beyond that, the answer is `unsure`. */
 const CLAUSES_MAX = 256;
-/** The most references to follow without descending into the document. A longer chain is treated as a cycle. */
+/**
+ * The most references to follow without descending into the document. A longer chain is treated as
+ * a cycle.
+ */
 const REFS_MAX = 64;
 
 /** The step budget of one comparison (about a second), shared by all the code that works on it. */
@@ -82,11 +108,16 @@ export class Effort {
 
   spend(steps = 1): void {
     this.#left -= steps;
-    if (this.#left < 0) throw new Undecided('the schemas are too large to compare: compare their parts');
+    if (this.#left < 0) {
+      throw new Undecided('the schemas are too large to compare: compare their parts');
+    }
   }
 }
 
-/** Keywords that combine schemas for the same value, and that are expanded here. A schema's other keywords are its *base*. */
+/**
+ * Keywords that combine schemas for the same value, and that are expanded here. A schema's other
+ * keywords are its *base*.
+ */
 export const COMBINATORS: readonly string[] = [
   'allOf',
   'anyOf',
@@ -117,17 +148,23 @@ export function deref(part: Part): Part {
 
 export const negation = (part: Part): Part => ({ schema: { not: part.schema }, of: part.of });
 
-/** The schema without its combinators and the keywords in `omitted`, or `true` if nothing remains. */
+/**
+ * The schema without its combinators and the keywords in `omitted`, or `true` if nothing remains.
+ */
 export function baseSchema(schema: SchemaObject, omitted: readonly string[] = []): JsonSchema {
-  const entries = Object.entries(schema).filter(([keyword]) => !COMBINATORS.includes(keyword) && !omitted.includes(keyword));
+  const entries = Object.entries(schema).filter(
+    ([keyword]) => !COMBINATORS.includes(keyword) && !omitted.includes(keyword),
+  );
   return entries.length === 0 ? true : Object.fromEntries(entries);
 }
 
 /**
- * Returns the choices in a schema. A *choice* is a keyword that can be satisfied in several ways, such as `anyOf` or `if`. The
- * result is indexed as `[choice][alternative][part]`, and an alternative holds if all its parts do.
+ * Returns the choices in a schema. A *choice* is a keyword that can be satisfied in several ways,
+ * such as `anyOf` or `if`. The result is indexed as `[choice][alternative][part]`, and an
+ * alternative holds if all its parts do.
  *
- * A dependency is a choice too: either the property is absent, or it is present along with what it requires.
+ * A dependency is a choice too: either the property is absent, or it is present along with what it
+ * requires.
  */
 export function schemaChoices({ schema, of }: Part): Part[][][] {
   if (typeof schema === 'boolean') return [];
@@ -146,7 +183,10 @@ export function schemaChoices({ schema, of }: Part): Part[][][] {
     ]);
   }
   for (const [name, names] of Object.entries(schema.dependentRequired ?? {})) {
-    out.push([[part({ properties: { [name]: false } })], [part({ required: [name, ...(names as string[])] })]]);
+    out.push([
+      [part({ properties: { [name]: false } })],
+      [part({ required: [name, ...(names as string[])] })],
+    ]);
   }
   for (const [name, each] of Object.entries(schema.dependentSchemas ?? {})) {
     out.push([[part({ properties: { [name]: false } })], [part({ required: [name] }), part(each)]]);
@@ -154,13 +194,21 @@ export function schemaChoices({ schema, of }: Part): Part[][][] {
   return out;
 }
 
-/** Converts the conjunction of `parts` to a union of clauses. Throws `Undecided` when there are too many. */
+/**
+ * Converts the conjunction of `parts` to a union of clauses. Throws `Undecided` when there are too
+ * many.
+ */
 export function toClauses(parts: readonly Part[], effort: Effort): Clause[] {
   const out: Clause[] = [];
-  // Flattens the schemas in `todo`. Their plain constraints are added to `origin`, and their choices to `choices`. If a choice
-  // remains, it recurses once for each alternative of the first one. Otherwise it emits the clauses. `refs` counts the references
-  // followed.
-  const expand = (todo: readonly Part[], origin: readonly Part[], choices: readonly Part[][][], refs: number): void => {
+  // Flattens the schemas in `todo`. Their plain constraints are added to `origin`, and their
+  // choices to `choices`. If a choice remains, it recurses once for each alternative of the first
+  // one. Otherwise it emits the clauses. `refs` counts the references followed.
+  const expand = (
+    todo: readonly Part[],
+    origin: readonly Part[],
+    choices: readonly Part[][][],
+    refs: number,
+  ): void => {
     effort.spend();
     const queue = [...todo];
     const base = [...origin];
@@ -175,17 +223,22 @@ export function toClauses(parts: readonly Part[], effort: Effort): Clause[] {
         if (refs > REFS_MAX) throw new Undecided('a reference is circular');
         queue.push(deref(part));
       }
-      if (Array.isArray(schema.allOf)) queue.push(...schema.allOf.map((each) => ({ schema: each as JsonSchema, of })));
+      if (Array.isArray(schema.allOf)) {
+        queue.push(...schema.allOf.map((each) => ({ schema: each as JsonSchema, of })));
+      }
       if (schema.not !== undefined) base.push({ schema: { not: schema.not }, of });
       unresolvedChoices.push(...schemaChoices(part));
-      // `unevaluated*` depends on the sibling keywords that are expanded here. Dropping it only makes the clause accept more.
+      // `unevaluated*` depends on the sibling keywords that are expanded here. Dropping it only
+      // makes the clause accept more.
       const rest = baseSchema(schema, ['unevaluatedProperties', 'unevaluatedItems']);
       if (rest !== true) base.push({ schema: rest, of });
     }
     const [choice, ...later] = unresolvedChoices;
     if (choice === undefined) {
       addLeafClauses(base, out);
-      if (out.length > CLAUSES_MAX) throw new Undecided(`more than ${CLAUSES_MAX} alternatives in one place`);
+      if (out.length > CLAUSES_MAX) {
+        throw new Undecided(`more than ${CLAUSES_MAX} alternatives in one place`);
+      }
     } else {
       for (const alternative of choice) expand(alternative, base, later, refs);
     }
@@ -194,13 +247,18 @@ export function toClauses(parts: readonly Part[], effort: Effort): Clause[] {
   return out;
 }
 
-/** Adds the clauses of a conjunction without alternatives: one for each allowed value, or else one for each allowed type. */
+/**
+ * Adds the clauses of a conjunction without alternatives: one for each allowed value, or else one
+ * for each allowed type.
+ */
 function addLeafClauses(base: readonly Part[], out: Clause[]): void {
   let values: readonly unknown[] | null = null;
   let types = new Set(TYPES);
   for (const { schema } of base as readonly { schema: SchemaObject }[]) {
     if (schema.type !== undefined) {
-      const named = ([schema.type].flat() as string[]).map((type) => (type === 'integer' ? 'number' : type));
+      const named = ([schema.type].flat() as string[]).map((type) =>
+        type === 'integer' ? 'number' : type,
+      );
       types = new Set([...types].filter((type) => named.includes(type)));
     }
     if (schema.const !== undefined || Object.hasOwn(schema, 'const')) values = [schema.const];
@@ -208,7 +266,11 @@ function addLeafClauses(base: readonly Part[], out: Clause[]): void {
   }
   const addValueClause = (value: unknown): void => {
     if (!satisfies(base, value)) return;
-    out.push({ kind: 'value', value, origin: [{ schema: { const: value }, of: base[0]?.of ?? NO_BUNDLE }] });
+    out.push({
+      kind: 'value',
+      value,
+      origin: [{ schema: { const: value }, of: base[0]?.of ?? NO_BUNDLE }],
+    });
   };
   if (values !== null) {
     for (const value of values) addValueClause(value);
@@ -219,7 +281,12 @@ function addLeafClauses(base: readonly Part[], out: Clause[]): void {
   for (const kind of ['number', 'string', 'array', 'object'] as const) {
     if (!types.has(kind)) continue;
     const origin = [...base, { schema: { type: kind }, of: NO_BUNDLE }];
-    const clause = { number: numberClause, string: stringClause, array: arrayClause, object: objectClause }[kind](base);
+    const clause = {
+      number: numberClause,
+      string: stringClause,
+      array: arrayClause,
+      object: objectClause,
+    }[kind](base);
     if (!hasEmptyRange(clause)) out.push({ ...clause, origin });
   }
 }
@@ -227,19 +294,32 @@ function addLeafClauses(base: readonly Part[], out: Clause[]): void {
 /** An empty bundle, for generated schemas that contain no references. */
 export const NO_BUNDLE: Bundle = { root: true, defs: {}, trouble: [], malformed: null };
 
-type Bounds = NumberClause | Omit<Extract<Clause, { kind: 'string' }>, 'origin'> | ArrayClause | ObjectClause;
+type Bounds =
+  | NumberClause
+  | Omit<Extract<Clause, { kind: 'string' }>, 'origin'>
+  | ArrayClause
+  | ObjectClause;
 
 function hasEmptyRange(clause: Bounds): boolean {
   if (clause.min > clause.max) return true;
-  if (clause.kind === 'number' && clause.min === clause.max) return clause.minOpen || clause.maxOpen;
+  if (clause.kind === 'number' && clause.min === clause.max) {
+    return clause.minOpen || clause.maxOpen;
+  }
   return clause.kind === 'object' && clause.required.size > clause.max;
 }
 
-const schemas = (base: readonly Part[]): readonly SchemaObject[] => base.map(({ schema }) => schema).filter(isSchemaObject);
+const schemas = (base: readonly Part[]): readonly SchemaObject[] =>
+  base.map(({ schema }) => schema).filter(isSchemaObject);
 const greatestLowerBound = (base: readonly Part[], keyword: string): number =>
-  schemas(base).reduce((most, { [keyword]: value }) => (typeof value === 'number' && value > most ? value : most), 0);
+  schemas(base).reduce(
+    (most, { [keyword]: value }) => (typeof value === 'number' && value > most ? value : most),
+    0,
+  );
 const leastUpperBound = (base: readonly Part[], keyword: string): number =>
-  schemas(base).reduce((least, { [keyword]: value }) => (typeof value === 'number' && value < least ? value : least), Infinity);
+  schemas(base).reduce(
+    (least, { [keyword]: value }) => (typeof value === 'number' && value < least ? value : least),
+    Infinity,
+  );
 
 function numberClause(base: readonly Part[]): NumberClause {
   let min = -Infinity;
@@ -284,7 +364,9 @@ function numberClause(base: readonly Part[]): NumberClause {
 }
 
 function stringClause(base: readonly Part[]): Omit<Extract<Clause, { kind: 'string' }>, 'origin'> {
-  const patterns = schemas(base).flatMap(({ pattern }) => (typeof pattern === 'string' ? [pattern] : []));
+  const patterns = schemas(base).flatMap(({ pattern }) =>
+    typeof pattern === 'string' ? [pattern] : [],
+  );
   return {
     kind: 'string',
     min: Math.ceil(greatestLowerBound(base, 'minLength')),
@@ -295,7 +377,8 @@ function stringClause(base: readonly Part[]): Omit<Extract<Clause, { kind: 'stri
 
 function arrayClause(base: readonly Part[]): ArrayClause {
   const layers = base.filter(
-    ({ schema }) => isSchemaObject(schema) && (schema.items !== undefined || schema.prefixItems !== undefined),
+    ({ schema }) =>
+      isSchemaObject(schema) && (schema.items !== undefined || schema.prefixItems !== undefined),
   );
   let max = Math.floor(leastUpperBound(base, 'maxItems'));
   for (const { schema } of layers as { schema: SchemaObject }[]) {
@@ -305,21 +388,34 @@ function arrayClause(base: readonly Part[]): ArrayClause {
     if (firstForbiddenIndex !== -1) max = Math.min(max, firstForbiddenIndex);
   }
   const unique = schemas(base).some(({ uniqueItems }) => uniqueItems === true);
-  return { kind: 'array', min: Math.ceil(greatestLowerBound(base, 'minItems')), max, unique, layers };
+  return {
+    kind: 'array',
+    min: Math.ceil(greatestLowerBound(base, 'minItems')),
+    max,
+    unique,
+    layers,
+  };
 }
 
 function objectClause(base: readonly Part[]): ObjectClause {
   const required = new Set(
-    schemas(base).flatMap((schema) => (Array.isArray(schema.required) ? (schema.required as string[]) : [])),
+    schemas(base).flatMap((schema) =>
+      Array.isArray(schema.required) ? (schema.required as string[]) : [],
+    ),
   );
   const layers = base.filter(
     ({ schema }) =>
       isSchemaObject(schema) &&
-      ['properties', 'patternProperties', 'additionalProperties'].some((key) => schema[key] !== undefined),
+      ['properties', 'patternProperties', 'additionalProperties'].some(
+        (key) => schema[key] !== undefined,
+      ),
   );
   let max = Math.floor(leastUpperBound(base, 'maxProperties'));
   for (const { schema } of layers as { schema: SchemaObject }[]) {
-    if (schema.additionalProperties === false && Object.keys(schema.patternProperties ?? {}).length === 0) {
+    if (
+      schema.additionalProperties === false &&
+      Object.keys(schema.patternProperties ?? {}).length === 0
+    ) {
       max = Math.min(max, Object.keys(schema.properties ?? {}).length);
     }
   }
@@ -346,32 +442,44 @@ export function itemAt({ layers }: ArrayClause, index: number): Part[] {
 /** The number of leading items that have a schema of their own in `prefixItems`. */
 export function prefixLength({ layers }: ArrayClause): number {
   return layers.reduce(
-    (most, { schema }) => Math.max(most, ((schema as SchemaObject).prefixItems as unknown[] | undefined)?.length ?? 0),
+    (most, { schema }) =>
+      Math.max(most, ((schema as SchemaObject).prefixItems as unknown[] | undefined)?.length ?? 0),
     0,
   );
 }
 
 export function declaredNames({ layers, required }: ObjectClause): Set<string> {
   const names = new Set(required);
-  for (const { schema } of layers) for (const name of Object.keys((schema as SchemaObject).properties ?? {})) names.add(name);
+  for (const { schema } of layers) {
+    for (const name of Object.keys((schema as SchemaObject).properties ?? {})) names.add(name);
+  }
   return names;
 }
 
 export function propertyPatterns({ layers }: ObjectClause): Set<string> {
-  return new Set(layers.flatMap(({ schema }) => Object.keys((schema as SchemaObject).patternProperties ?? {})));
+  return new Set(
+    layers.flatMap(({ schema }) => Object.keys((schema as SchemaObject).patternProperties ?? {})),
+  );
 }
 
 /**
- * The schemas that the property `name` must satisfy. A null `name` stands for any undeclared property whose name matches the
- * patterns in `matched`, and no others.
+ * The schemas that the property `name` must satisfy. A null `name` stands for any undeclared
+ * property whose name matches the patterns in `matched`, and no others.
  */
-export function propertyConstraints({ layers }: ObjectClause, name: string | null, matched: ReadonlySet<string>): Part[] {
+export function propertyConstraints(
+  { layers }: ObjectClause,
+  name: string | null,
+  matched: ReadonlySet<string>,
+): Part[] {
   return layers.flatMap(({ schema, of }) => {
     const whole = schema as SchemaObject;
     const properties = (whole.properties ?? {}) as Readonly<Record<string, JsonSchema>>;
-    const patternProperties = (whole.patternProperties ?? {}) as Readonly<Record<string, JsonSchema>>;
+    const patternProperties = (whole.patternProperties ?? {}) as Readonly<
+      Record<string, JsonSchema>
+    >;
     const additionalProperties = (whole.additionalProperties ?? true) as JsonSchema;
-    const own: JsonSchema[] = name !== null && Object.hasOwn(properties, name) ? [properties[name]!] : [];
+    const own: JsonSchema[] =
+      name !== null && Object.hasOwn(properties, name) ? [properties[name]!] : [];
     for (const [pattern, each] of Object.entries(patternProperties)) {
       if (name === null ? matched.has(pattern) : matches(pattern, name)) own.push(each);
     }

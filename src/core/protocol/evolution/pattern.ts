@@ -1,7 +1,8 @@
 /**
- * Decides inclusion between JSON Schema `pattern`s by treating them as regular languages, and finds the shortest counterexample.
- * It supports the regular subset of JavaScript's syntax: classes, groups, alternation, quantifiers, and anchors at the ends. Any
- * other pattern is reported as unsupported. Patterns are compiled to NFAs (Thompson, 1968) and determinized on the fly by subset
+ * Decides inclusion between JSON Schema `pattern`s by treating them as regular languages, and finds
+ * the shortest counterexample. It supports the regular subset of JavaScript's syntax: classes,
+ * groups, alternation, quantifiers, and anchors at the ends. Any other pattern is reported as
+ * unsupported. Patterns are compiled to NFAs (Thompson, 1968) and determinized on the fly by subset
  * construction.
  */
 
@@ -11,9 +12,15 @@ type Node =
   | { readonly kind: 'sequence' | 'choice'; readonly parts: readonly Node[] }
   | { readonly kind: 'repeat'; readonly part: Node; readonly min: number; readonly max: number };
 
-/** The most states in one NFA. A character class repeated 1,000 times fits, but deeply nested quantifiers do not. */
+/**
+ * The most states in one NFA. A character class repeated 1,000 times fits, but deeply nested
+ * quantifiers do not.
+ */
 const STATES_MAX = 4000;
-/** The most state sets that `stringsIncluded` explores in one call. Beyond that, its answer is `not known`. */
+/**
+ * The most state sets that `stringsIncluded` explores in one call. Beyond that, its answer is
+ * `not known`.
+ */
 const STEPS_MAX = 20_000;
 const CODE_MAX = 0x10_ff_ff;
 const ANY: readonly Range[] = [[0, CODE_MAX]];
@@ -40,11 +47,15 @@ const LINE_ENDS: readonly Range[] = [
 class NotRegular extends Error {}
 
 /**
- * A nondeterministic finite automaton (NFA). `empty` lists each state's epsilon transitions, and `end` is the accepting state.
+ * A nondeterministic finite automaton (NFA). `empty` lists each state's epsilon transitions, and
+ * `end` is the accepting state.
  */
 export interface Language {
   /** Each state's transitions, as code point ranges and a target state. */
-  readonly edges: readonly (readonly { readonly ranges: readonly Range[]; readonly to: number }[])[];
+  readonly edges: readonly (readonly {
+    readonly ranges: readonly Range[];
+    readonly to: number;
+  }[])[];
   readonly empty: readonly (readonly number[])[];
   readonly start: number;
   readonly end: number;
@@ -53,7 +64,10 @@ export interface Language {
 const cache = new Map<string, Language | null>();
 const CACHE_SIZE_MAX = 1000; // the cache is cleared when it reaches this size
 
-/** The NFA of the strings for which `RegExp(source, 'u').test` is true, or null if the pattern is unsupported or too large. */
+/**
+ * The NFA of the strings for which `RegExp(source, 'u').test` is true, or null if the pattern is
+ * unsupported or too large.
+ */
 export function compilePattern(source: string): Language | null {
   const before = cache.get(source);
   if (before !== undefined) return before;
@@ -80,17 +94,19 @@ export type Inclusion =
   | { readonly answer: 'not known' };
 
 /**
- * Whether `outer` accepts every string that all the `inner` languages accept. It runs the automata in parallel in a breadth-first
- * search, so the `example` of a `no` is a shortest one.
+ * Whether `outer` accepts every string that all the `inner` languages accept. It runs the automata
+ * in parallel in a breadth-first search, so the `example` of a `no` is a shortest one.
  *
- * A null `outer` is the empty language. The answer is then `no` with a string that all of `inner` accept, or `yes` if there is no
- * such string.
+ * A null `outer` is the empty language. The answer is then `no` with a string that all of `inner`
+ * accept, or `yes` if there is no such string.
  */
 export function stringsIncluded(inner: readonly Language[], outer: Language | null): Inclusion {
   const all = outer === null ? inner : [...inner, outer];
   const letters = representatives(all);
   const start = all.map((language) => epsilonClosure(language, [language.start]));
-  const queue: { readonly sets: readonly (readonly number[])[]; readonly text: string }[] = [{ sets: start, text: '' }];
+  const queue: { readonly sets: readonly (readonly number[])[]; readonly text: string }[] = [
+    { sets: start, text: '' },
+  ];
   const seen = new Set([stateSetsKey(start)]);
   for (let at = 0; at < queue.length; at++) {
     if (at > STEPS_MAX) return { answer: 'not known' };
@@ -110,7 +126,8 @@ export function stringsIncluded(inner: readonly Language[], outer: Language | nu
   return { answer: 'yes' };
 }
 
-const stateSetsKey = (sets: readonly (readonly number[])[]): string => sets.map((set) => set.join(',')).join(';');
+const stateSetsKey = (sets: readonly (readonly number[])[]): string =>
+  sets.map((set) => set.join(',')).join(';');
 
 /** The states reachable from `states` through epsilon transitions, sorted. */
 function epsilonClosure(language: Language, states: readonly number[]): number[] {
@@ -130,8 +147,8 @@ function step(language: Language, states: readonly number[], letter: number): nu
 }
 
 /**
- * Divides the code points into ranges that all transitions treat alike, and picks one code point from each, printable if
- * possible. The search then only needs to try these.
+ * Divides the code points into ranges that all transitions treat alike, and picks one code point
+ * from each, printable if possible. The search then only needs to try these.
  */
 function representatives(languages: readonly Language[]): number[] {
   const boundaries = new Set([0]);
@@ -156,11 +173,16 @@ function representatives(languages: readonly Language[]): number[] {
   return [...new Set(letters)].toSorted((a, b) => rank(a) - rank(b) || a - b);
 }
 
-/** The sort order of code points: "a", "A" and "0" first, then other printable ASCII, then the rest. */
+/**
+ * The sort order of code points: "a", "A" and "0" first, then other printable ASCII, then the rest.
+ */
 const rank = (letter: number): number =>
   letter === 97 || letter === 65 || letter === 48 ? 0 : letter > 32 && letter < 127 ? 1 : 2;
 
-/** Builds the NFA of the syntax tree that `read` returns. Returns null if the pattern is unsupported or too large. */
+/**
+ * Builds the NFA of the syntax tree that `read` returns. Returns null if the pattern is unsupported
+ * or too large.
+ */
 function buildNfa(read: () => Node): Language | null {
   const edges: { ranges: readonly Range[]; to: number }[][] = [];
   const empty: number[][] = [];
@@ -231,15 +253,26 @@ class PatternParser {
     this.#letters = Array.from(source);
   }
 
-  /** Parses the whole pattern. An alternative without `^` or `$` may be preceded or followed by any text. */
+  /**
+   * Parses the whole pattern. An alternative without `^` or `$` may be preceded or followed by any
+   * text.
+   */
   pattern(): Node {
-    const anything: Node = { kind: 'repeat', part: { kind: 'set', ranges: ANY }, min: 0, max: Infinity };
+    const anything: Node = {
+      kind: 'repeat',
+      part: { kind: 'set', ranges: ANY },
+      min: 0,
+      max: Infinity,
+    };
     const alternatives: Node[] = [];
     do {
       const begins = this.#consume('^');
       const part = this.#sequence();
       const ends = this.#consume('$');
-      alternatives.push({ kind: 'sequence', parts: [...(begins ? [] : [anything]), part, ...(ends ? [] : [anything])] });
+      alternatives.push({
+        kind: 'sequence',
+        parts: [...(begins ? [] : [anything]), part, ...(ends ? [] : [anything])],
+      });
     } while (this.#consume('|'));
     if (this.#at < this.#letters.length) throw new NotRegular();
     return { kind: 'choice', parts: alternatives };
@@ -258,7 +291,9 @@ class PatternParser {
     const parts: Node[] = [];
     for (;;) {
       const next = this.#letters[this.#at];
-      if (next === undefined || next === '|' || next === ')' || next === '$') return { kind: 'sequence', parts };
+      if (next === undefined || next === '|' || next === ')' || next === '$') {
+        return { kind: 'sequence', parts };
+      }
       parts.push(this.#quantified(this.#atom()));
     }
   }
@@ -276,12 +311,17 @@ class PatternParser {
       const match = /^(\d{1,6})(?:(,)(\d{1,6})?)?$/.exec(text);
       if (match === null) throw new NotRegular();
       const min = Number(match[1]);
-      bounds = [min, match[2] === undefined ? min : match[3] === undefined ? Infinity : Number(match[3])];
+      bounds = [
+        min,
+        match[2] === undefined ? min : match[3] === undefined ? Infinity : Number(match[3]),
+      ];
     }
     if (bounds === null) return part;
     this.#consume('?'); // a lazy quantifier matches the same strings
     const [min, max] = bounds;
-    if (min > COUNT_MAX || (max !== Infinity && (max > COUNT_MAX || max < min))) throw new NotRegular();
+    if (min > COUNT_MAX || (max !== Infinity && (max > COUNT_MAX || max < min))) {
+      throw new NotRegular();
+    }
     return { kind: 'repeat', part, min, max };
   }
 
@@ -312,8 +352,14 @@ class PatternParser {
         const last = this.#classMember();
         const from = first[0]?.[0];
         const until = last[0]?.[1];
-        const single = first.length === 1 && last.length === 1 && first[0]![0] === first[0]![1] && last[0]![0] === last[0]![1];
-        if (!single || from === undefined || until === undefined || from > until) throw new NotRegular();
+        const single =
+          first.length === 1 &&
+          last.length === 1 &&
+          first[0]![0] === first[0]![1] &&
+          last[0]![0] === last[0]![1];
+        if (!single || from === undefined || until === undefined || from > until) {
+          throw new NotRegular();
+        }
         ranges.push([from, until]);
       } else {
         ranges.push(...first);
@@ -346,7 +392,9 @@ class PatternParser {
     if (letter === 'x' || letter === 'u') {
       const braces = letter === 'u' && this.#consume('{');
       const size = letter === 'x' ? 2 : 4;
-      const text = braces ? this.#readUntil('}') : this.#letters.slice(this.#at, (this.#at += size)).join('');
+      const text = braces
+        ? this.#readUntil('}')
+        : this.#letters.slice(this.#at, (this.#at += size)).join('');
       if (!/^[0-9a-fA-F]+$/.test(text) || (!braces && text.length !== size)) throw new NotRegular();
       const code = Number.parseInt(text, 16);
       // The `u` flag joins escaped surrogate pairs, which is not modelled here.

@@ -1,12 +1,14 @@
 /**
- * Generates boundary-value documents for a JSON Schema, as candidate counterexamples for the compatibility checker. The documents
- * satisfy one schema (`inner`), and try to violate a second one (`outer`). They are minimal, or have every property, or lie just
- * outside a bound of `outer`. The subschemas of `outer` that apply to the current value are called *hints*. The caller tests each
- * candidate with the compiled validators. Generation is deterministic.
+ * Generates boundary-value documents for a JSON Schema, as candidate counterexamples for the
+ * compatibility checker. The documents satisfy one schema (`inner`), and try to violate a second
+ * one (`outer`). They are minimal, or have every property, or lie just outside a bound of `outer`.
+ * The subschemas of `outer` that apply to the current value are called *hints*. The caller tests
+ * each candidate with the compiled validators. Generation is deterministic.
  *
- * The types come from `clauses.ts`. A `Part` is a subschema with the document (`of`) that resolves its references, and a list of
- * parts is their conjunction. A `Clause` is one alternative of a schema: a single value, or one JSON type with its bounds.
- * `Effort` is a step budget, which throws `Undecided` when it runs out.
+ * The types come from `clauses.ts`. A `Part` is a subschema with the document (`of`) that resolves
+ * its references, and a list of parts is their conjunction. A `Clause` is one alternative of a
+ * schema: a single value, or one JSON type with its bounds. `Effort` is a step budget, which throws
+ * `Undecided` when it runs out.
  */
 import { isSchemaObject, type JsonSchema, type SchemaObject } from '../schemas/json-schema.ts';
 import {
@@ -26,7 +28,13 @@ import {
   satisfies,
   Undecided,
 } from './clauses.ts';
-import { compilePattern, type Language, lengthLanguage, exactStringsPattern, stringsIncluded } from './pattern.ts';
+import {
+  compilePattern,
+  type Language,
+  lengthLanguage,
+  exactStringsPattern,
+  stringsIncluded,
+} from './pattern.ts';
 
 type Fields = Record<string, unknown>;
 /** Returns undefined if no value was found for the property. */
@@ -34,7 +42,10 @@ type PropertySample = (name: string) => unknown;
 
 const DEPTH_MAX = 6;
 const VARIED_ITEMS_MAX = 4;
-/** How many samples to keep. The checker tries `FEW` first, which finds most counterexamples, and then `MANY`. */
+/**
+ * How many samples to keep. The checker tries `FEW` first, which finds most counterexamples, and
+ * then `MANY`.
+ */
 export interface SampleLimits {
   readonly perNestedValue: number;
   readonly documents: number;
@@ -92,9 +103,16 @@ export class Samples {
   }
 
   /** Returns up to `limit` distinct values that satisfy `parts`. */
-  #generate(parts: readonly Part[], hints: readonly Part[], depth: number, limit: number): unknown[] {
+  #generate(
+    parts: readonly Part[],
+    hints: readonly Part[],
+    depth: number,
+    limit: number,
+  ): unknown[] {
     if (depth > DEPTH_MAX || parts.some(({ schema }) => schema === false)) return [];
-    if (depth > 0 && hints.length === 0 && parts.every(({ schema }) => schema === true)) return [...ANYTHING];
+    if (depth > 0 && hints.length === 0 && parts.every(({ schema }) => schema === true)) {
+      return [...ANYTHING];
+    }
     const out = new Map<string, unknown>();
     const add = (value: unknown): void => {
       if (out.size >= limit) return;
@@ -110,8 +128,17 @@ export class Samples {
     return [...out.values()];
   }
 
-  /** Passes candidates to `add`: the constants that the hints mention, and then samples of each clause. */
-  #collect(parts: readonly Part[], hints: readonly Part[], depth: number, limit: number, add: (value: unknown) => void): void {
+  /**
+   * Passes candidates to `add`: the constants that the hints mention, and then samples of each
+   * clause.
+   */
+  #collect(
+    parts: readonly Part[],
+    hints: readonly Part[],
+    depth: number,
+    limit: number,
+    add: (value: unknown) => void,
+  ): void {
     this.#effort.spend();
     const hintSchemas = flattenSchemas(hints);
     for (const schema of hintSchemas) {
@@ -119,7 +146,8 @@ export class Samples {
       if (Object.hasOwn(schema, 'const')) add(schema.const);
     }
     const clauses = toClauses(parts, this.#effort);
-    // Divide the limit among the clauses, so that one with many samples does not crowd out the others.
+    // Divide the limit among the clauses, so that one with many samples does not crowd out the
+    // others.
     const share = Math.max(12, Math.ceil(limit / Math.max(1, clauses.length)));
     for (const clause of clauses) {
       for (const value of this.#sampleClause(clause, hints, hintSchemas, depth, share)) add(value);
@@ -156,11 +184,18 @@ export class Samples {
     limit: number,
   ): unknown[] {
     const cachedSamples = memoize((index: number) =>
-      this.#generate(itemAt(clause, index), itemHints(hints, index), depth + 1, this.#limits.perNestedValue),
+      this.#generate(
+        itemAt(clause, index),
+        itemHints(hints, index),
+        depth + 1,
+        this.#limits.perNestedValue,
+      ),
     );
     // Indexes far beyond `prefixItems` share their samples.
-    const samplesAt = (index: number): unknown[] => cachedSamples(Math.min(index, prefixLength(clause) + 8));
-    const cyclicSample = (index: number, position: number): unknown => samplesAt(index)[position % samplesAt(index).length];
+    const samplesAt = (index: number): unknown[] =>
+      cachedSamples(Math.min(index, prefixLength(clause) + 8));
+    const cyclicSample = (index: number, position: number): unknown =>
+      samplesAt(index)[position % samplesAt(index).length];
     const indexLists = boundaryLengths(clause, hintSchemas)
       .map((length) => Array.from({ length }, (_, index) => index))
       .filter((indexes) => indexes.every((index) => samplesAt(index).length > 0))
@@ -185,16 +220,29 @@ export class Samples {
   }
 
   /**
-   * Generates a minimal object and one with all declared properties, and then variants of both with one property removed, added
-   * or changed.
+   * Generates a minimal object and one with all declared properties, and then variants of both with
+   * one property removed, added or changed.
    */
-  #sampleObjects(clause: Clause & ObjectClause, hints: readonly Part[], depth: number, limit: number): unknown[] {
+  #sampleObjects(
+    clause: Clause & ObjectClause,
+    hints: readonly Part[],
+    depth: number,
+    limit: number,
+  ): unknown[] {
     const { perNestedValue } = this.#limits;
     const hintSchemas = hints.flatMap((hint) => flattenSchemas([hint]));
     const declared = declaredNames(clause);
-    const names = [...declared, ...probingNames(clause, hintSchemas).filter((name) => !declared.has(name))];
+    const names = [
+      ...declared,
+      ...probingNames(clause, hintSchemas).filter((name) => !declared.has(name)),
+    ];
     const samplesFor = memoize((name: string) =>
-      this.#generate(propertyConstraints(clause, name, new Set()), propertyHints(hints, name), depth + 1, perNestedValue),
+      this.#generate(
+        propertyConstraints(clause, name, new Set()),
+        propertyHints(hints, name),
+        depth + 1,
+        perNestedValue,
+      ),
     );
     const firstSample = (name: string): unknown => samplesFor(name)[0];
 
@@ -202,7 +250,12 @@ export class Samples {
     if (minimal === null) return [];
     const satisfiable = [...declared].filter((name) => samplesFor(name).length > 0);
     const full = buildObject(satisfiable, firstSample) ?? minimal;
-    const objects = [minimal, full, ...withoutEachOptional(minimal, clause), ...withoutEachOptional(full, clause)];
+    const objects = [
+      minimal,
+      full,
+      ...withoutEachOptional(minimal, clause),
+      ...withoutEachOptional(full, clause),
+    ];
     // Try the first value of every property before the second value of any.
     for (let position = 0; position < perNestedValue && objects.length <= limit; position++) {
       for (const name of names) {
@@ -214,9 +267,13 @@ export class Samples {
     }
     const tooMany = Math.max(
       0,
-      ...hintSchemas.map(({ maxProperties }) => (typeof maxProperties === 'number' ? maxProperties + 1 : 0)),
+      ...hintSchemas.map(({ maxProperties }) =>
+        typeof maxProperties === 'number' ? maxProperties + 1 : 0,
+      ),
     );
-    if (tooMany > 0 && tooMany <= ITEMS_MAX) objects.push(padObject(full, tooMany, names, firstSample));
+    if (tooMany > 0 && tooMany <= ITEMS_MAX) {
+      objects.push(padObject(full, tooMany, names, firstSample));
+    }
     return objects;
   }
 }
@@ -229,21 +286,45 @@ function memoize<Key>(generate: (key: Key) => unknown[]): (key: Key) => unknown[
   };
 }
 
-/** The array lengths that the clause allows, at and next to its own bounds and those of the hints. */
-function boundaryLengths(clause: Clause & ArrayClause, hintSchemas: readonly SchemaObject[]): number[] {
-  const lengths = new Set([clause.min, clause.min + 1, prefixLength(clause), prefixLength(clause) + 1, clause.max]);
+/**
+ * The array lengths that the clause allows, at and next to its own bounds and those of the hints.
+ */
+function boundaryLengths(
+  clause: Clause & ArrayClause,
+  hintSchemas: readonly SchemaObject[],
+): number[] {
+  const lengths = new Set([
+    clause.min,
+    clause.min + 1,
+    prefixLength(clause),
+    prefixLength(clause) + 1,
+    clause.max,
+  ]);
   for (const schema of hintSchemas) {
-    for (const bound of [schema.minItems, schema.maxItems, (schema.prefixItems as unknown[] | undefined)?.length]) {
-      if (typeof bound === 'number') for (const length of [bound - 1, bound, bound + 1]) lengths.add(length);
+    for (const bound of [
+      schema.minItems,
+      schema.maxItems,
+      (schema.prefixItems as unknown[] | undefined)?.length,
+    ]) {
+      if (typeof bound === 'number') {
+        for (const length of [bound - 1, bound, bound + 1]) lengths.add(length);
+      }
     }
     if (schema.uniqueItems === true) lengths.add(2);
-    for (const bound of [schema.minContains, schema.maxContains]) if (typeof bound === 'number') lengths.add(bound + 1);
+    for (const bound of [schema.minContains, schema.maxContains]) {
+      if (typeof bound === 'number') lengths.add(bound + 1);
+    }
   }
-  return [...lengths].filter((length) => length >= Math.max(0, clause.min) && length <= Math.min(clause.max, ITEMS_MAX));
+  return [...lengths].filter(
+    (length) => length >= Math.max(0, clause.min) && length <= Math.min(clause.max, ITEMS_MAX),
+  );
 }
 
 /** The property names that may violate a hint. */
-function probingNames(clause: Clause & ObjectClause, hintSchemas: readonly SchemaObject[]): string[] {
+function probingNames(
+  clause: Clause & ObjectClause,
+  hintSchemas: readonly SchemaObject[],
+): string[] {
   const mentioned = hintSchemas.flatMap((schema) => [
     ...Object.keys(schema.properties ?? {}),
     ...((schema.required as string[] | undefined) ?? []),
@@ -256,7 +337,9 @@ function probingNames(clause: Clause & ObjectClause, hintSchemas: readonly Schem
     for (const pattern of Object.keys(patternProperties ?? {})) patterns.add(pattern);
     if (!isSchemaObject(propertyNames)) continue;
     const { maxLength, pattern } = propertyNames;
-    if (typeof maxLength === 'number' && maxLength < STRING_MAX) tooLong.push('x'.repeat(maxLength + 1));
+    if (typeof maxLength === 'number' && maxLength < STRING_MAX) {
+      tooLong.push('x'.repeat(maxLength + 1));
+    }
     if (typeof pattern === 'string') patterns.add(pattern);
   }
   const languages = [...patterns].map(compilePattern).filter((language) => language !== null);
@@ -265,7 +348,11 @@ function probingNames(clause: Clause & ObjectClause, hintSchemas: readonly Schem
 }
 
 /** The required properties, and as many of `names` as `minProperties` demands. */
-function minimalObject(clause: ObjectClause, names: readonly string[], sample: PropertySample): Fields | null {
+function minimalObject(
+  clause: ObjectClause,
+  names: readonly string[],
+  sample: PropertySample,
+): Fields | null {
   const minimal = buildObject([...clause.required], sample);
   if (minimal === null) return null;
   let count = clause.required.size;
@@ -279,19 +366,31 @@ function minimalObject(clause: ObjectClause, names: readonly string[], sample: P
 
 function withoutEachOptional(object: Fields, { required }: ObjectClause): Fields[] {
   const optional = Object.keys(object).filter((name) => !required.has(name));
-  return optional.map((removed) => Object.fromEntries(Object.entries(object).filter(([name]) => name !== removed)));
+  return optional.map((removed) =>
+    Object.fromEntries(Object.entries(object).filter(([name]) => name !== removed)),
+  );
 }
 
-function padObject(base: Fields, size: number, names: readonly string[], sample: PropertySample): Fields {
+function padObject(
+  base: Fields,
+  size: number,
+  names: readonly string[],
+  sample: PropertySample,
+): Fields {
   const padded = { ...base };
   for (let i = 0; Object.keys(padded).length < size && i < size; i++) {
-    const name = names.find((unused) => !Object.hasOwn(padded, unused) && sample(unused) !== undefined) ?? `extra${i}`;
+    const name =
+      names.find((unused) => !Object.hasOwn(padded, unused) && sample(unused) !== undefined) ??
+      `extra${i}`;
     if (sample(name) !== undefined) defineField(padded, name, sample(name));
   }
   return padded;
 }
 
-/** Collects the schemas that constrain the same value: each part, and those reachable through its combinators and references. */
+/**
+ * Collects the schemas that constrain the same value: each part, and those reachable through its
+ * combinators and references.
+ */
 function flattenSchemas(parts: readonly Part[]): SchemaObject[] {
   const out: SchemaObject[] = [];
   const seen = new Set<unknown>();
@@ -310,7 +409,10 @@ function flattenSchemas(parts: readonly Part[]): SchemaObject[] {
   return out;
 }
 
-/** The hints for a nested value: the subschemas that `pick` selects from each schema that constrains the parent value. */
+/**
+ * The hints for a nested value: the subschemas that `pick` selects from each schema that constrains
+ * the parent value.
+ */
 function childHints(hint: Part, pick: (schema: SchemaObject) => readonly unknown[]): Part[] {
   return flattenSchemas([hint]).flatMap((schema) =>
     pick(schema)
@@ -329,9 +431,15 @@ function itemHints(hints: readonly Part[], index: number): Part[] {
 }
 
 function propertyHints(hints: readonly Part[], name: string): Part[] {
-  const pick = ({ properties, patternProperties, additionalProperties }: SchemaObject): unknown[] => {
+  const pick = ({
+    properties,
+    patternProperties,
+    additionalProperties,
+  }: SchemaObject): unknown[] => {
     const applying = Object.hasOwn(properties ?? {}, name) ? [(properties as Fields)[name]] : [];
-    for (const [pattern, schema] of Object.entries(patternProperties ?? {})) if (matches(pattern, name)) applying.push(schema);
+    for (const [pattern, schema] of Object.entries(patternProperties ?? {})) {
+      if (matches(pattern, name)) applying.push(schema);
+    }
     return applying.length > 0 ? applying : [additionalProperties];
   };
   return hints.flatMap((hint) => childHints(hint, pick));
@@ -344,14 +452,22 @@ function boundaryNumbers(clause: NumberClause, hintSchemas: readonly SchemaObjec
     for (const value of [at, at + 1, at - 1, at + 0.5, at - 0.5]) out.add(value);
   };
   for (const schema of hintSchemas) {
-    for (const keyword of ['minimum', 'maximum', 'exclusiveMinimum', 'exclusiveMaximum', 'multipleOf']) {
+    for (const keyword of [
+      'minimum',
+      'maximum',
+      'exclusiveMinimum',
+      'exclusiveMaximum',
+      'multipleOf',
+    ]) {
       addNeighbours(schema[keyword]);
     }
   }
   addNeighbours(clause.min);
   addNeighbours(clause.max);
   addNeighbours(0);
-  for (const value of [2, 3, 7, 100, -100, 0.1, 1e9, -1e9, 1e21, -1e21, Number.MAX_SAFE_INTEGER]) out.add(value);
+  for (const value of [2, 3, 7, 100, -100, 0.1, 1e9, -1e9, 1e21, -1e21, Number.MAX_SAFE_INTEGER]) {
+    out.add(value);
+  }
   const steps = clause.multiples.filter((each) => each > 0);
   const borders = [...out];
   for (const step of steps) {
@@ -366,10 +482,13 @@ function boundaryNumbers(clause: NumberClause, hintSchemas: readonly SchemaObjec
 }
 
 /**
- * Generates strings for a clause: examples of its formats, strings that match or violate the patterns of the hints, and strings
- * just outside their length bounds.
+ * Generates strings for a clause: examples of its formats, strings that match or violate the
+ * patterns of the hints, and strings just outside their length bounds.
  */
-function boundaryStrings(clause: Extract<Clause, { kind: 'string' }>, hintSchemas: readonly SchemaObject[]): string[] {
+function boundaryStrings(
+  clause: Extract<Clause, { kind: 'string' }>,
+  hintSchemas: readonly SchemaObject[],
+): string[] {
   const lengths = new Set<number>();
   const out: string[] = [];
   const formats = clause.origin.flatMap(({ schema }) =>
@@ -384,9 +503,16 @@ function boundaryStrings(clause: Extract<Clause, { kind: 'string' }>, hintSchema
     if (typeof schema.minLength === 'number') lengths.add(schema.minLength - 1);
     if (typeof schema.maxLength === 'number') lengths.add(schema.maxLength + 1);
     const words = [schema.enum, schema.const].flat().filter((each) => typeof each === 'string');
-    const pattern = typeof schema.pattern === 'string' ? schema.pattern : words.length > 0 ? exactStringsPattern(words) : null;
+    const pattern =
+      typeof schema.pattern === 'string'
+        ? schema.pattern
+        : words.length > 0
+          ? exactStringsPattern(words)
+          : null;
     const language = pattern === null ? null : compilePattern(pattern);
-    if (language !== null) out.push(...exampleString(inner, language), ...exampleString([...inner, language]));
+    if (language !== null) {
+      out.push(...exampleString(inner, language), ...exampleString([...inner, language]));
+    }
   }
   for (const length of new Set([...lengths, clause.min, clause.max, 1, 2])) {
     if (length < clause.min || length > clause.max || length > STRING_MAX || length < 0) continue;
@@ -397,7 +523,9 @@ function boundaryStrings(clause: Extract<Clause, { kind: 'string' }>, hintSchema
     const exact = lengthLanguage(length, length);
     if (exact !== null) out.push(...exampleString([...patterns, exact]));
   }
-  if (patterns.length === 0) out.push(...Object.values(FORMATS), 'a', 'A', 'no such format', '-1', 'é', '😀');
+  if (patterns.length === 0) {
+    out.push(...Object.values(FORMATS), 'a', 'A', 'no such format', '-1', 'é', '😀');
+  }
   return out;
 }
 
@@ -419,7 +547,12 @@ function buildObject(names: readonly string[], value: PropertySample): Fields | 
 
 /** A property may be called `__proto__`: assignment would lose it. */
 function defineField(object: Fields, name: string, value: unknown): void {
-  Object.defineProperty(object, name, { value, enumerable: true, configurable: true, writable: true });
+  Object.defineProperty(object, name, {
+    value,
+    enumerable: true,
+    configurable: true,
+    writable: true,
+  });
 }
 
 function withField(base: Readonly<Fields>, name: string, value: unknown): Fields {

@@ -29,12 +29,19 @@ const primitives: Crypto = {
   hash: (bytes) => new Uint8Array(createHash('sha256').update(bytes).digest()),
   mac: never,
   keyPair: (seed) => ({
-    publicKey: new Uint8Array(createPublicKey(secret(seed)).export({ format: 'der', type: 'spki' }).subarray(-32)),
+    publicKey: new Uint8Array(
+      createPublicKey(secret(seed)).export({ format: 'der', type: 'spki' }).subarray(-32),
+    ),
     secretKey: seed,
   }),
   sign: (key, bytes) => new Uint8Array(sign(null, bytes, secret(key))),
   verify: (key, bytes, proof) =>
-    verify(null, bytes, createPublicKey({ key: Buffer.concat([PUBLIC, key]), format: 'der', type: 'spki' }), proof),
+    verify(
+      null,
+      bytes,
+      createPublicKey({ key: Buffer.concat([PUBLIC, key]), format: 'der', type: 'spki' }),
+      proof,
+    ),
   agreementKeyPair: never,
   agree: never,
   derive: never,
@@ -49,7 +56,8 @@ const TWO: HaltAuthority = {
   signers: [
     { role: 'risk', publicKey: hex(risk.publicKey) },
     { role: 'compliance', publicKey: hex(compliance.publicKey) },
-    { role: 'compliance', publicKey: hex(risk.publicKey) }, // one person with both roles is still one
+    // One person with both roles is still one.
+    { role: 'compliance', publicKey: hex(risk.publicKey) },
     { role: HALTS_ONLY, publicKey: hex(machine.publicKey) },
   ],
   resumeNeeds: 2,
@@ -74,12 +82,17 @@ const resume = (epoch: number, names: number, scope = 'run/1'): HaltOrder => ({
   names,
   share: 10,
 });
-const stage = (epoch: number, names: number, share: number): HaltOrder => ({ ...resume(epoch, names), kind: 'stage', share });
+const stage = (epoch: number, names: number, share: number): HaltOrder => ({
+  ...resume(epoch, names),
+  kind: 'stage',
+  share,
+});
 const by = (order: HaltOrder, ...who: (readonly [string, SeedSigner])[]): SignedHaltOrder => ({
   order,
   signatures: who.map(([role, key]) => signHaltOrder(order, role, key)),
 });
-const both = (order: HaltOrder): SignedHaltOrder => by(order, ['risk', risk], ['compliance', compliance]);
+const both = (order: HaltOrder): SignedHaltOrder =>
+  by(order, ['risk', risk], ['compliance', compliance]);
 const one = (order: HaltOrder): SignedHaltOrder => by(order, ['risk', risk]);
 const halted = (): HaltLog => {
   const log = new HaltLog(TWO, primitives);
@@ -91,27 +104,45 @@ describe('halt and resume orders', () => {
   it('a halt needs the signature of any one authorised signer', () => {
     const log = halted();
     expect(log.inForce(['run/1']).map(({ level }) => level)).toEqual(['HALTED']);
-    expect(log.admit(by(halt(2), ['risk', stranger]), AT)).toMatchObject({ reason: 'bad-signature' });
-    expect(log.admit({ order: halt(2), signatures: [] }, AT)).toMatchObject({ reason: 'bad-signature' });
+    expect(log.admit(by(halt(2), ['risk', stranger]), AT)).toMatchObject({
+      reason: 'bad-signature',
+    });
+    expect(log.admit({ order: halt(2), signatures: [] }, AT)).toMatchObject({
+      reason: 'bad-signature',
+    });
     const [signed] = one(halt(2)).signatures;
-    expect(log.admit({ order: halt(2, 'global'), signatures: [signed!] }, AT)).toMatchObject({ reason: 'bad-signature' });
+    expect(log.admit({ order: halt(2, 'global'), signatures: [signed!] }, AT)).toMatchObject({
+      reason: 'bad-signature',
+    });
   });
 
   it('a resume needs a quorum of signers with different roles before the first signature expires', () => {
     const log = halted();
     expect(log.admit(one(resume(2, 1)), AT)).toBe(null);
-    expect(log.admit(by(resume(3, 1), ['compliance', risk]), AT)).toBe(null); // the same person in another role
-    expect(log.confirmed(1, AT)).toEqual({ roles: ['compliance'], needs: 2, until: AT + RESUME_LIFE });
+    // The same person in another role.
+    expect(log.admit(by(resume(3, 1), ['compliance', risk]), AT)).toBe(null);
+    expect(log.confirmed(1, AT)).toEqual({
+      roles: ['compliance'],
+      needs: 2,
+      until: AT + RESUME_LIFE,
+    });
     expect(log.admit(by(resume(4, 1), ['halt', machine]), AT)).toMatchObject({ reason: 'denied' });
-    expect(log.admit(both(resume(4, 1)), AT + RESUME_LIFE + 1)).toMatchObject({ reason: 'expired' });
+    expect(log.admit(both(resume(4, 1)), AT + RESUME_LIFE + 1)).toMatchObject({
+      reason: 'expired',
+    });
     expect(log.inForce(['run/1'])).toHaveLength(1);
     const later = AT + RESUME_LIFE + 1;
-    expect(log.admit(one({ ...resume(4, 1), at: later }), later)).toBe(null); // what was confirmed before it has lapsed
+    // What was confirmed before it has lapsed.
+    expect(log.admit(one({ ...resume(4, 1), at: later }), later)).toBe(null);
     expect(log.endedBy(1)).toBe(null);
-    expect(log.admit(by({ ...resume(5, 1), at: later }, ['compliance', compliance]), later)).toBe(null);
+    expect(log.admit(by({ ...resume(5, 1), at: later }, ['compliance', compliance]), later)).toBe(
+      null,
+    );
     expect(log.inForce(['run/1'])).toEqual([]);
     expect(log.endedBy(1)).toBe(5);
-    expect(log.admit(both({ ...resume(6, 1), at: later }), later)).toMatchObject({ reason: 'duplicate' });
+    expect(log.admit(both({ ...resume(6, 1), at: later }), later)).toMatchObject({
+      reason: 'duplicate',
+    });
   });
 
   it('only the user who ordered a freeze can lift it alone', () => {
@@ -124,7 +155,8 @@ describe('halt and resume orders', () => {
     other.admit(one(halt(1, 'run/1', 'FROZEN')), AT);
     expect(other.admit(one(thaw(2)), AT)).toBe(null);
     expect(other.inForce(['run/1'])).toEqual([]);
-    // A machine's own key pauses and goes on, but ends no freeze of a rule, whatever it calls itself.
+    // A machine's own key pauses and goes on, but ends no freeze of a rule, whatever it calls
+    // itself.
     const byMachine = (order: HaltOrder): SignedHaltOrder => by(order, [HALTS_ONLY, machine]);
     const pause = { ...halt(3, 'run/1', 'FROZEN'), by: 'machine' };
     const again = { ...thaw(4), names: 3, by: 'machine' };
@@ -137,8 +169,16 @@ describe('halt and resume orders', () => {
 
   it('changing the operators needs the resume quorum, and discards partial confirmations', () => {
     const log = halted();
-    const authority: HaltAuthority = { signers: [{ role: 'operator', publicKey: hex(stranger.publicKey) }], resumeNeeds: 1 };
-    const change = (epoch: number): HaltOrder => ({ ...halt(epoch, 'global'), kind: 'operators', level: null, authority });
+    const authority: HaltAuthority = {
+      signers: [{ role: 'operator', publicKey: hex(stranger.publicKey) }],
+      resumeNeeds: 1,
+    };
+    const change = (epoch: number): HaltOrder => ({
+      ...halt(epoch, 'global'),
+      kind: 'operators',
+      level: null,
+      authority,
+    });
     expect(log.admit(one(resume(2, 1)), AT)).toBe(null);
     expect(log.admit(one(change(3)), AT)).toBe(null);
     expect(log.authority).toBe(TWO);
@@ -151,14 +191,23 @@ describe('halt and resume orders', () => {
   });
 
   it('rejects a set of operators that could never reach the resume quorum', () => {
-    const [a, b, c] = [signer(1), signer(2), signer(3)].map(({ publicKey }) => hex(publicKey)) as [string, string, string];
+    const [a, b, c] = [signer(1), signer(2), signer(3)].map(({ publicKey }) => hex(publicKey)) as [
+      string,
+      string,
+      string,
+    ];
     const of = (resumeNeeds: number, ...signers: (readonly [string, string])[]): string | null =>
-      authorityProblem({ resumeNeeds, signers: signers.map(([role, publicKey]) => ({ role, publicKey })) });
+      authorityProblem({
+        resumeNeeds,
+        signers: signers.map(([role, publicKey]) => ({ role, publicKey })),
+      });
     expect(of(1, ['operator', a])).toBe(null);
     expect(of(1, [HALTS_ONLY, a])).toContain('can provide at most 0');
     expect(of(2, ['risk', a], ['compliance', a])).toContain('can provide at most 1');
     expect(of(2, ['risk', a], ['risk', b], ['compliance', a])).toBe(null);
-    expect(of(3, ['risk', a], ['ops', a], ['law', a], ['risk', b], ['risk', c])).toContain('can provide at most 2');
+    expect(of(3, ['risk', a], ['ops', a], ['law', a], ['risk', b], ['risk', c])).toContain(
+      'can provide at most 2',
+    );
     expect(of(1, ['Risk', a])).toContain('lower-case role');
   });
 
@@ -202,17 +251,27 @@ describe('halt and resume orders', () => {
 
   it('after two halts are resumed, work returns in one ramp of 10, 50 and 100 %, even if a freeze is lifted meanwhile', () => {
     const log = halted();
-    const orders = [halt(2), resume(3, 1), resume(4, 2), halt(5, 'run/1', 'FROZEN'), { ...resume(6, 5), share: 100 }];
+    const orders = [
+      halt(2),
+      resume(3, 1),
+      resume(4, 2),
+      halt(5, 'run/1', 'FROZEN'),
+      { ...resume(6, 5), share: 100 },
+    ];
     for (const order of orders) expect(log.admit(both(order), AT)).toBe(null);
     expect(log.stage(['run/1'])).toEqual({ share: 10, names: 2 });
-    for (const order of [stage(7, 2, 50), stage(8, 2, 100)]) expect(log.admit(one(order), AT)).toBe(null);
+    for (const order of [stage(7, 2, 50), stage(8, 2, 100)]) {
+      expect(log.admit(one(order), AT)).toBe(null);
+    }
     expect(log.stage(['run/1'])).toEqual({ share: 100, names: null });
   });
 
   it('halts everything when an order fails verification', () => {
     const log = new HaltLog(TWO, primitives);
     log.distrust(1, 'row 1 was changed', AT);
-    expect(log.inForce(['global'])).toMatchObject([{ level: 'HALTED', order: { by: 'the halt record' } }]);
+    expect(log.inForce(['global'])).toMatchObject([
+      { level: 'HALTED', order: { by: 'the halt record' } },
+    ]);
   });
 
   it('a halt stays in force until a valid resume names it, for any sequence of orders', () => {
@@ -239,7 +298,9 @@ describe('halt and resume orders', () => {
             if (taken && kind === 'both') live.delete(names);
           }
           const held = log.inForce(['global', 'run/1']).map(({ order }) => order.epoch);
-          expect(held.toSorted((a, b) => a - b)).toEqual([...live.keys()].toSorted((a, b) => a - b));
+          expect(held.toSorted((a, b) => a - b)).toEqual(
+            [...live.keys()].toSorted((a, b) => a - b),
+          );
         }
       }),
       { numRuns: 60, seed: 5 },
@@ -257,7 +318,10 @@ describe('a halt log that follows another machine', () => {
   });
   const relay = (epoch: number, relayed: SignedHaltOrder): SignedHaltOrder =>
     by({ ...halt(epoch), ...plain, kind: 'relay', relayed }, [HALTS_ONLY, machine]);
-  const there: HaltAuthority = { signers: [{ role: 'boss', publicKey: hex(stranger.publicKey) }], resumeNeeds: 1 };
+  const there: HaltAuthority = {
+    signers: [{ role: 'boss', publicKey: hex(stranger.publicKey) }],
+    resumeNeeds: 1,
+  };
   const boss = (order: HaltOrder): SignedHaltOrder => by(order, ['boss', stranger]);
   const following = (): HaltLog => {
     const log = new HaltLog(TWO, primitives);
@@ -268,7 +332,9 @@ describe('a halt log that follows another machine', () => {
   it('after a remote resume, throttles only work that began before the resume arrived, whatever the remote clock says', () => {
     const log = following();
     expect(log.admit(relay(2, boss(halt(1, 'global'))), AT)).toBeNull();
-    expect(log.admit(relay(3, boss({ ...resume(2, 1, 'global'), at: AT + 60_000 })), AT)).toBeNull();
+    expect(
+      log.admit(relay(3, boss({ ...resume(2, 1, 'global'), at: AT + 60_000 })), AT),
+    ).toBeNull();
     expect(log.stage(['global'], AT)).toEqual({ share: 10, names: 2 });
     expect(log.stage(['global'], AT + 1)).toEqual({ share: 100, names: null });
   });
@@ -276,16 +342,22 @@ describe('a halt log that follows another machine', () => {
   it('applies a remote halt, which only a remotely signed resume ends', () => {
     const log = following();
     expect(log.admit(relay(2, boss(halt(1, 'global'))), AT)).toBeNull();
-    expect(log.inForce(null)).toMatchObject([{ level: 'HALTED', order: { epoch: 2, scope: 'global' } }]);
+    expect(log.inForce(null)).toMatchObject([
+      { level: 'HALTED', order: { epoch: 2, scope: 'global' } },
+    ]);
     expect(log.admit(both(resume(3, 2, 'global')), AT)).toMatchObject({ reason: 'denied' });
-    expect(log.admit(relay(3, both(resume(2, 1, 'global'))), AT)).toMatchObject({ reason: 'bad-signature' });
+    expect(log.admit(relay(3, both(resume(2, 1, 'global'))), AT)).toMatchObject({
+      reason: 'bad-signature',
+    });
     const smuggled = { ...resume(3, 2, 'global'), relayed: boss(resume(2, 1, 'global')) };
     expect(log.admit(by(smuggled, [HALTS_ONLY, machine]), AT)).toMatchObject({ reason: 'invalid' });
     expect(log.admit(relay(3, boss(resume(2, 1, 'global'))), AT)).toBeNull();
     expect(log.inForce(null)).toEqual([]);
     expect(log.stage(['global'])).toEqual({ share: 10, names: 2 });
-    expect(log.admit(both(stage(4, 2, 50)), AT)).toMatchObject({ reason: 'denied' }); // of run/1, not of all
-    expect(log.admit(both({ ...stage(4, 2, 50), scope: 'global' }), AT)).toBeNull(); // each machine goes back in its own stages
+    // Of run/1, not of all.
+    expect(log.admit(both(stage(4, 2, 50)), AT)).toMatchObject({ reason: 'denied' });
+    // Each machine goes back in its own stages.
+    expect(log.admit(both({ ...stage(4, 2, 50), scope: 'global' }), AT)).toBeNull();
   });
 
   it('keeps remote and local runs with the same number apart', () => {
@@ -311,10 +383,9 @@ describe('a halt log that follows another machine', () => {
 });
 
 it('refuses an incomplete halt scope such as "agents", but still accepts a stored order that has one', () => {
-  expect(['global', 'mesh', 'agent/s', 'agents', 'runs', 'hosts', 'agent', 'agent/'].filter(isHaltScope)).toEqual([
-    'global',
-    'agent/s',
-  ]);
+  expect(
+    ['global', 'mesh', 'agent/s', 'agents', 'runs', 'hosts', 'agent', 'agent/'].filter(isHaltScope),
+  ).toEqual(['global', 'agent/s']);
   expect(orderProblem(halt(1, 'agents'))).toBeNull();
   expect(orderProblem(resume(2, 1, 'agents'))).toBeNull();
   expect(orderProblem(halt(1, 'mesh'))).toBeNull();

@@ -20,19 +20,41 @@ const realm = makeRealm(crypto);
 const AGENT = 'agent:test/ada';
 const key = realm.member(AGENT, 1);
 const hostKey = realm.member(hostName(A), 2);
-const DELEGATION: Delegation = { agent: AGENT, host: hostName(A), kinds: ['intent', 'event'], from: T0, until: T0 + 3_600_000 };
+const DELEGATION: Delegation = {
+  agent: AGENT,
+  host: hostName(A),
+  kinds: ['intent', 'event'],
+  from: T0,
+  until: T0 + 3_600_000,
+};
 const certificate = issueCertificate(DELEGATION, key);
 
 describe('a delegation certificate', () => {
   it('round-trips through encoding', () => {
-    const kinds = fc.subarray<ContractKind>(['intent', 'event', 'state', 'audit', 'dlq'], { minLength: 1 });
+    const kinds = fc.subarray<ContractKind>(['intent', 'event', 'state', 'audit', 'dlq'], {
+      minLength: 1,
+    });
     fc.assert(
-      fc.property(kinds, fc.nat(1_000_000), fc.integer({ min: 1, max: CERTIFICATE_LIFE_MAX }), (some, later, life) => {
-        const delegation = { ...DELEGATION, kinds: some, from: T0 + later, until: T0 + later + life };
-        const bytes = issueCertificate(delegation, key);
-        expect(bytes.length).toBeLessThanOrEqual(CERTIFICATE_BYTES_MAX);
-        expect(openCertificate(bytes, realm.ring, T0)).toEqual({ ok: true, delegation, key: keyText(key.id) });
-      }),
+      fc.property(
+        kinds,
+        fc.nat(1_000_000),
+        fc.integer({ min: 1, max: CERTIFICATE_LIFE_MAX }),
+        (some, later, life) => {
+          const delegation = {
+            ...DELEGATION,
+            kinds: some,
+            from: T0 + later,
+            until: T0 + later + life,
+          };
+          const bytes = issueCertificate(delegation, key);
+          expect(bytes.length).toBeLessThanOrEqual(CERTIFICATE_BYTES_MAX);
+          expect(openCertificate(bytes, realm.ring, T0)).toEqual({
+            ok: true,
+            delegation,
+            key: keyText(key.id),
+          });
+        },
+      ),
       { numRuns: 40 },
     );
   });
@@ -45,24 +67,39 @@ describe('a delegation certificate', () => {
       expect(openCertificate(certificate.subarray(0, length), realm.ring, T0).ok).toBe(false);
     }
     expect(openCertificate(Uint8Array.of(...certificate, 0), realm.ring, T0).ok).toBe(false);
-    fc.assert(fc.property(fc.uint8Array({ maxLength: 700 }), (bytes) => !openCertificate(bytes, realm.ring, T0).ok));
+    fc.assert(
+      fc.property(
+        fc.uint8Array({ maxLength: 700 }),
+        (bytes) => !openCertificate(bytes, realm.ring, T0).ok,
+      ),
+    );
   });
 
   it('is rejected if signed by another, unknown or revoked key', () => {
     for (const other of [hostKey, realm.authority]) {
       const forged = issueCertificate(DELEGATION, other);
-      expect(openCertificate(forged, realm.ring, T0)).toMatchObject({ ok: false, refusal: { reason: 'bad-signature' } });
+      expect(openCertificate(forged, realm.ring, T0)).toMatchObject({
+        ok: false,
+        refusal: { reason: 'bad-signature' },
+      });
     }
     const own = makeRealm(crypto);
-    expect(openCertificate(certificate, own.ring, T0)).toMatchObject({ refusal: { reason: 'bad-signature' } });
+    expect(openCertificate(certificate, own.ring, T0)).toMatchObject({
+      refusal: { reason: 'bad-signature' },
+    });
     const member = own.member(AGENT, 1);
     expect(openCertificate(certificate, own.ring, T0).ok).toBe(true);
-    expect(own.ring.apply(revokeKey({ member: AGENT, from: T0, about: member.id }, own.authority), T0)).toBe(null);
-    expect(openCertificate(certificate, own.ring, T0)).toMatchObject({ refusal: { reason: 'bad-signature' } });
+    expect(
+      own.ring.apply(revokeKey({ member: AGENT, from: T0, about: member.id }, own.authority), T0),
+    ).toBe(null);
+    expect(openCertificate(certificate, own.ring, T0)).toMatchObject({
+      refusal: { reason: 'bad-signature' },
+    });
   });
 
   it('lasts a day at most', () => {
-    const of = (life: number) => (): Uint8Array => issueCertificate({ ...DELEGATION, until: T0 + life }, key);
+    const of = (life: number) => (): Uint8Array =>
+      issueCertificate({ ...DELEGATION, until: T0 + life }, key);
     expect(of(CERTIFICATE_LIFE_MAX)).not.toThrow();
     expect(of(CERTIFICATE_LIFE_MAX + 1)).toThrow('a certificate must be valid for');
     expect(of(0)).toThrow('a certificate must be valid for');

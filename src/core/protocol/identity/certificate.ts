@@ -1,7 +1,8 @@
 /**
- * Delegation certificates. With a certificate, an agent authorizes a host to send some kinds of message on its behalf for a
- * limited time. The host can then authenticate a whole frame (a batch of messages) at once. A certificate names the host rather
- * than its key, because keys rotate. `needsOwnSignature` selects the messages that the agent must still sign itself.
+ * Delegation certificates. With a certificate, an agent authorizes a host to send some kinds of
+ * message on its behalf for a limited time. The host can then authenticate a whole frame (a batch
+ * of messages) at once. A certificate names the host rather than its key, because keys rotate.
+ * `needsOwnSignature` selects the messages that the agent must still sign itself.
  *
  * The layout is big-endian:
  *
@@ -15,8 +16,8 @@
  *   28      8     valid until, in ms
  *   36            agent name, host name, and a 64-byte signature over all preceding bytes
  *
- * The encoding is canonical: unknown bits, wrong lengths and malformed names are rejected. Only the fixed-size header is read
- * before the signature is verified.
+ * The encoding is canonical: unknown bits, wrong lengths and malformed names are rejected. Only the
+ * fixed-size header is read before the signature is verified.
  */
 import { assert, concat, fromUtf8, type Millis, utf8 } from '../../kernel/index.ts';
 import type { Contract, ContractKind } from '../schemas/contract.ts';
@@ -27,8 +28,8 @@ import type { Refusal } from '../refusal.ts';
 const HEAD_BYTES = 36;
 export const CERTIFICATE_BYTES_MAX: number = HEAD_BYTES + 255 + 255 + SIGNATURE_BYTES;
 /**
- * A day limits how long a compromised host can act for the agent. Renewing that often is cheap, because it takes one local
- * signature.
+ * A day limits how long a compromised host can act for the agent. Renewing that often is cheap,
+ * because it takes one local signature.
  */
 export const CERTIFICATE_LIFE_MAX: Millis = 24 * 60 * 60 * 1000;
 
@@ -43,7 +44,10 @@ export interface Delegation {
   readonly until: Millis;
 }
 
-/** Encodes and signs a certificate with the agent's key. Throws `InvariantError` for invalid names, kinds or times. */
+/**
+ * Encodes and signs a certificate with the agent's key. Throws `InvariantError` for invalid names,
+ * kinds or times.
+ */
 export function issueCertificate(delegation: Delegation, key: Signer): Uint8Array {
   const { agent, host, kinds, from, until } = delegation;
   assert(isPrincipal(agent) && agent.startsWith('agent:'), `"${agent}" is not a valid agent name`);
@@ -76,11 +80,16 @@ export type OpenedCertificate =
   | { readonly ok: false; readonly refusal: Refusal };
 
 /**
- * Parses an untrusted certificate. Checks its size, then its key and signature as of `now`, and then its fields. Never throws.
+ * Parses an untrusted certificate. Checks its size, then its key and signature as of `now`, and
+ * then its fields. Never throws.
  */
 export function openCertificate(bytes: Uint8Array, ring: KeyRing, now: Millis): OpenedCertificate {
   const end = bytes.length - SIGNATURE_BYTES;
-  if (bytes.length > CERTIFICATE_BYTES_MAX || end < HEAD_BYTES || end !== HEAD_BYTES + bytes[2]! + bytes[3]!) {
+  if (
+    bytes.length > CERTIFICATE_BYTES_MAX ||
+    end < HEAD_BYTES ||
+    end !== HEAD_BYTES + bytes[2]! + bytes[3]!
+  ) {
     return refuse('invalid', `malformed certificate (${bytes.length} bytes)`);
   }
   const body = bytes.subarray(0, end);
@@ -90,21 +99,33 @@ export function openCertificate(bytes: Uint8Array, ring: KeyRing, now: Millis): 
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const layout = body[0]!;
   const bits = body[1]!;
-  if (layout !== 1 || bits === 0 || bits >= 1 << KINDS.length) return refuse('invalid', 'unsupported certificate format');
+  if (layout !== 1 || bits === 0 || bits >= 1 << KINDS.length) {
+    return refuse('invalid', 'unsupported certificate format');
+  }
   const from = Number(view.getBigUint64(20));
   const until = Number(view.getBigUint64(28));
   if (!Number.isSafeInteger(until) || until <= from || until - from > CERTIFICATE_LIFE_MAX) {
-    return refuse('invalid', `the certificate is valid from ${from} to ${until}, but the limit is ${CERTIFICATE_LIFE_MAX} ms`);
+    return refuse(
+      'invalid',
+      `the certificate is valid from ${from} to ${until}, but the limit is ${CERTIFICATE_LIFE_MAX} ms`,
+    );
   }
   const agent = decodePrincipal(body.subarray(HEAD_BYTES, HEAD_BYTES + body[2]!));
   const host = decodePrincipal(body.subarray(HEAD_BYTES + body[2]!));
-  if (!agent.startsWith('agent:') || !host.startsWith('host:')) return refuse('invalid', 'the certificate has invalid names');
-  if (ring.memberOf(id) !== agent) return refuse('bad-signature', `the key of ${ring.memberOf(id)} may not sign for ${agent}`);
+  if (!agent.startsWith('agent:') || !host.startsWith('host:')) {
+    return refuse('invalid', 'the certificate has invalid names');
+  }
+  if (ring.memberOf(id) !== agent) {
+    return refuse('bad-signature', `the key of ${ring.memberOf(id)} may not sign for ${agent}`);
+  }
   const kinds = KINDS.filter((_, bit) => (bits & (1 << bit)) !== 0);
   return { ok: true, delegation: { agent, host, kinds, from, until }, key: keyText(id) };
 }
 
-/** Checks that the delegation lets this host send this kind of message for this agent at `now`. Returns null if it does. */
+/**
+ * Checks that the delegation lets this host send this kind of message for this agent at `now`.
+ * Returns null if it does.
+ */
 export function checkDelegation(
   delegation: Delegation,
   message: { readonly agent: string; readonly host: string; readonly kind: ContractKind },
@@ -113,20 +134,35 @@ export function checkDelegation(
   const { agent, host, kinds, from, until } = delegation;
   const certificateLabel = `the certificate of ${host} for ${agent}`;
   if (message.agent !== agent || message.host !== host) {
-    return { reason: 'bad-signature', detail: `${message.host} sent a message as ${message.agent} using ${certificateLabel}` };
+    return {
+      reason: 'bad-signature',
+      detail: `${message.host} sent a message as ${message.agent} using ${certificateLabel}`,
+    };
   }
   if (!kinds.includes(message.kind)) {
-    return { reason: 'denied', detail: `${certificateLabel} does not cover messages of kind ${message.kind}` };
+    return {
+      reason: 'denied',
+      detail: `${certificateLabel} does not cover messages of kind ${message.kind}`,
+    };
   }
   if (now < from - SKEW) {
-    return { reason: 'bad-signature', detail: `${certificateLabel} is not valid for another ${from - now} ms` };
+    return {
+      reason: 'bad-signature',
+      detail: `${certificateLabel} is not valid for another ${from - now} ms`,
+    };
   }
-  if (now >= until + SKEW) return { reason: 'expired', detail: `${certificateLabel} expired ${now - until} ms ago: renew it` };
+  if (now >= until + SKEW) {
+    return {
+      reason: 'expired',
+      detail: `${certificateLabel} expired ${now - until} ms ago: renew it`,
+    };
+  }
   return null;
 }
 
 /**
- * Whether the agent must sign a message itself, even if its host has a certificate. There are two cases:
+ * Whether the agent must sign a message itself, even if its host has a certificate. There are two
+ * cases:
  * - The contract has `signing: 'each'`, as for halts, resumes, policies and membership.
  * - The message is an intent that requires the policy gate's approval (`gated`).
  */

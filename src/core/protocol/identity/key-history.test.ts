@@ -16,7 +16,10 @@ const [operator, first, second] = [1, 2, 3].map((fill) => new SeedSigner(seedOf(
 ];
 const change = T0 + KEY_ROTATION;
 const admission = admitMember({ member, from: T0, until: T0 + KEY_LIFE_MAX, key: first }, operator);
-const succession = succeedKey({ member, from: change, until: change + KEY_LIFE_MAX, key: second }, first);
+const succession = succeedKey(
+  { member, from: change, until: change + KEY_LIFE_MAX, key: second },
+  first,
+);
 
 /** What the ledger of a host says that joined when the first key was long over. */
 function replayOnLateJoiner(withTimes: boolean): readonly (string | null)[] {
@@ -34,7 +37,8 @@ function replayOnLateJoiner(withTimes: boolean): readonly (string | null)[] {
 describe('key history from a ledger', () => {
   it('validates keys at their recorded times, also on a host that joined later', () => {
     expect(replayOnLateJoiner(true)).toEqual([null, null, null]);
-    expect(replayOnLateJoiner(false).slice(1)).not.toContain(null); // without their times they cannot be judged, and are not believed
+    // Without their times they cannot be judged, and are not believed.
+    expect(replayOnLateJoiner(false).slice(1)).not.toContain(null);
   });
 
   it('never dates a key later than the ledger entry that records it', () => {

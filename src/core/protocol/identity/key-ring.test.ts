@@ -1,11 +1,34 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { A, B, hostName, makeRealm, type Realm, seedOf, T0, flipBit } from '../../../../test/core/protocol/realm.ts';
+import {
+  A,
+  B,
+  hostName,
+  makeRealm,
+  type Realm,
+  seedOf,
+  T0,
+  flipBit,
+} from '../../../../test/core/protocol/realm.ts';
 import { utf8 } from '../../kernel/index.ts';
 import { openCrypto } from '../../../runtime/embedded/index.ts';
-import { KEY_LIFE_MAX, KEY_OVERLAP, KEY_ROTATION, KeyRing, type KeyState, SKEW, TTL_MAX } from './key-ring.ts';
+import {
+  KEY_LIFE_MAX,
+  KEY_OVERLAP,
+  KEY_ROTATION,
+  KeyRing,
+  type KeyState,
+  SKEW,
+  TTL_MAX,
+} from './key-ring.ts';
 import { SeedSigner, type Signer } from './keys.ts';
-import { admitMember, grantAdmission, requestAdmission, revokeKey, succeedKey } from './membership.ts';
+import {
+  admitMember,
+  grantAdmission,
+  requestAdmission,
+  revokeKey,
+  succeedKey,
+} from './membership.ts';
 
 const { crypto } = await openCrypto();
 const NAME = hostName(A);
@@ -32,8 +55,22 @@ describe('a key in the ring', () => {
       [T0 - 1, T0, change - 1, change, change + KEY_LIFE_MAX - 1, change + KEY_LIFE_MAX].map(
         (time) => ring.keyAt(of.id, time)?.state,
       );
-    expect(states(key)).toEqual(['pending', 'active', 'active', 'verify-only', 'verify-only', 'verify-only']);
-    expect(states(next)).toEqual(['pending', 'pending', 'pending', 'active', 'active', 'verify-only']);
+    expect(states(key)).toEqual([
+      'pending',
+      'active',
+      'active',
+      'verify-only',
+      'verify-only',
+      'verify-only',
+    ]);
+    expect(states(next)).toEqual([
+      'pending',
+      'pending',
+      'pending',
+      'active',
+      'active',
+      'verify-only',
+    ]);
     expect(ring.keyAt(fresh(99).id, T0)).toBe(null);
   });
 
@@ -41,7 +78,9 @@ describe('a key in the ring', () => {
     const { ring, key } = setUp();
     const end = T0 + KEY_LIFE_MAX;
     expect(
-      [T0 - SKEW - 1, T0 - SKEW, T0, end, end + KEY_OVERLAP - 1, end + KEY_OVERLAP].map((at) => verify(ring, key, at)),
+      [T0 - SKEW - 1, T0 - SKEW, T0, end, end + KEY_OVERLAP - 1, end + KEY_OVERLAP].map((at) =>
+        verify(ring, key, at),
+      ),
     ).toEqual(['bad-signature', null, null, null, null, 'expired']);
     expect(KEY_OVERLAP).toBeGreaterThanOrEqual(TTL_MAX + SKEW);
     expect(() => new KeyRing([], crypto, TTL_MAX + SKEW - 1)).toThrow('loses messages');
@@ -50,7 +89,9 @@ describe('a key in the ring', () => {
   it('counts as active only during its validity, allowing for clock skew', () => {
     const { ring, key } = setUp();
     const end = T0 + KEY_LIFE_MAX;
-    const answers = [T0 - SKEW - 1, T0 - SKEW, end + SKEW - 1, end + SKEW].map((at) => ring.isActive(key.id, at));
+    const answers = [T0 - SKEW - 1, T0 - SKEW, end + SKEW - 1, end + SKEW].map((at) =>
+      ring.isActive(key.id, at),
+    );
     expect(answers).toEqual([false, true, true, false]);
     expect(ring.isActive(fresh(9).id, T0)).toBe(false);
   });
@@ -88,7 +129,8 @@ describe('a key in the ring', () => {
 });
 
 describe('a membership record', () => {
-  const refusalOf = (ring: KeyRing, record: Uint8Array, at = T0): string | null => ring.apply(record, at)?.reason ?? null;
+  const refusalOf = (ring: KeyRing, record: Uint8Array, at = T0): string | null =>
+    ring.apply(record, at)?.reason ?? null;
 
   it('is rejected if corrupted or truncated, leaving the key ring unchanged', () => {
     const { ring, key, authority } = setUp();
@@ -99,11 +141,17 @@ describe('a membership record', () => {
       revokeKey({ member: NAME, from: T0, about: key.id }, authority),
     ];
     for (const record of records) {
-      for (let bit = 0; bit < record.length * 8; bit += 5) expect(ring.apply(flipBit(record, bit), T0)).not.toBe(null);
-      for (let length = 0; length < record.length; length += 9) expect(ring.apply(record.subarray(0, length), T0)).not.toBe(null);
+      for (let bit = 0; bit < record.length * 8; bit += 5) {
+        expect(ring.apply(flipBit(record, bit), T0)).not.toBe(null);
+      }
+      for (let length = 0; length < record.length; length += 9) {
+        expect(ring.apply(record.subarray(0, length), T0)).not.toBe(null);
+      }
       expect(ring.apply(Uint8Array.of(...record, 0), T0)).not.toBe(null);
     }
-    fc.assert(fc.property(fc.uint8Array({ maxLength: 400 }), (bytes) => ring.apply(bytes, T0) !== null));
+    fc.assert(
+      fc.property(fc.uint8Array({ maxLength: 400 }), (bytes) => ring.apply(bytes, T0) !== null),
+    );
     expect(ring.keyAt(key.id, T0)?.state).toBe('active');
     expect(ring.memberOf(next.id)).toBe(null);
   });
@@ -129,8 +177,15 @@ describe('a membership record', () => {
     expect(grantAdmission(request.subarray(1), decided, authority)).toBe(null);
     expect(grantAdmission(request, { ...decided, member: NAME }, authority)).toBe(null);
     expect(grantAdmission(request, { ...decided, publicKey: key.publicKey }, authority)).toBe(null);
-    expect(grantAdmission(revokeKey({ member: NAME, from: T0, about: key.id }, authority), decided, authority)).toBe(null);
-    const altered = grantAdmission(flipBit(request, 26 * 8), decided, authority)!; // its time, on the way: the member signed another
+    expect(
+      grantAdmission(
+        revokeKey({ member: NAME, from: T0, about: key.id }, authority),
+        decided,
+        authority,
+      ),
+    ).toBe(null);
+    // Its time, on the way: the member signed another.
+    const altered = grantAdmission(flipBit(request, 26 * 8), decided, authority)!;
     expect(refusalOf(ring, altered)).toBe('bad-signature');
     expect(grantAdmission(request, decided, authority)).toEqual(admitMember(admission, authority));
     expect(refusalOf(ring, grantAdmission(request, decided, authority)!)).toBe(null);
@@ -161,8 +216,10 @@ describe('a membership record', () => {
     expect(refusalOf(ring, succeed(authority, 5))).toBe('denied');
     expect(refusalOf(ring, succeed(key, 5))).toBe(null);
     expect(refusalOf(ring, succeed(key, 6))).toBe('conflict');
-    expect(refusalOf(ring, succeed(key, 7), T0 + 10)).toBe('bad-signature'); // the key is verify-only by then
-    expect(refusalOf(ring, succeed(fresh(5), 7))).toBe('bad-signature'); // and its successor was pending
+    // The key is verify-only by then.
+    expect(refusalOf(ring, succeed(key, 7), T0 + 10)).toBe('bad-signature');
+    // And its successor was pending.
+    expect(refusalOf(ring, succeed(fresh(5), 7))).toBe('bad-signature');
     expect(refusalOf(ring, succeed(fresh(5), 7), T0 + 10)).toBe(null);
   });
 
@@ -184,7 +241,13 @@ describe('a membership record', () => {
   it('cannot exceed the maximum key lifetime', () => {
     const { ring, authority } = setUp();
     const admit = (fill: number, life: number): string | null =>
-      refusalOf(ring, admitMember({ member: hostName(B), from: T0, until: T0 + life, key: fresh(fill) }, authority));
+      refusalOf(
+        ring,
+        admitMember(
+          { member: hostName(B), from: T0, until: T0 + life, key: fresh(fill) },
+          authority,
+        ),
+      );
     expect(admit(2, KEY_LIFE_MAX + 1)).toBe('invalid');
     expect(admit(2, 0)).toBe('invalid');
     expect(admit(2, KEY_LIFE_MAX)).toBeNull();

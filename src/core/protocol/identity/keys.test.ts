@@ -23,15 +23,24 @@ const CONTEXTS: readonly SigningContext[] = [
 describe('keys from one seed', () => {
   it('are the same after a restart, and different for every host, agent and generation', () => {
     const ids = (chain: KeyChain): string[] =>
-      [HOST, AGENT, 'agent:test/b'].flatMap((name) => [0, 1, 256].map((generation) => hex(chain.key(name, generation).id)));
+      [HOST, AGENT, 'agent:test/b'].flatMap((name) =>
+        [0, 1, 256].map((generation) => hex(chain.key(name, generation).id)),
+      );
     const first = ids(new KeyChain(SEED, crypto));
     expect(ids(new KeyChain(SEED, crypto))).toEqual(first);
-    expect(new Set([...first, ...ids(new KeyChain(new Uint8Array(32).fill(8), crypto))]).size).toBe(18);
+    expect(new Set([...first, ...ids(new KeyChain(new Uint8Array(32).fill(8), crypto))]).size).toBe(
+      18,
+    );
   });
 
   it('follow the documented derivation byte for byte', () => {
     const { id, publicKey } = new KeyChain(SEED, crypto).key(AGENT, 3);
-    const seed = crypto.derive(SEED, utf8('skein/key/1'), Uint8Array.of(0, 0, 0, 3, ...utf8(AGENT)), 32);
+    const seed = crypto.derive(
+      SEED,
+      utf8('skein/key/1'),
+      Uint8Array.of(0, 0, 0, 3, ...utf8(AGENT)),
+      32,
+    );
     expect(publicKey).toEqual(crypto.keyPair(seed).publicKey);
     expect(hex(id)).toBe(createHash('sha256').update(publicKey).digest('hex').slice(0, 32));
   });
@@ -59,7 +68,9 @@ describe('keys from one seed', () => {
 
 describe('a signature', () => {
   it('verifies only for its own purpose, bytes and key', () => {
-    const [key, other] = [1, 2].map((fill) => new SeedSigner(new Uint8Array(32).fill(fill), crypto));
+    const [key, other] = [1, 2].map(
+      (fill) => new SeedSigner(new Uint8Array(32).fill(fill), crypto),
+    );
     fc.assert(
       fc.property(
         fc.uint8Array({ maxLength: 300 }),
@@ -69,7 +80,9 @@ describe('a signature', () => {
           const signature = key!.sign(as, bytes);
           expect(verifyInContext(read, bytes, signature, key!.publicKey, crypto)).toBe(as === read);
           expect(verifyInContext(as, bytes, signature, other!.publicKey, crypto)).toBe(false);
-          expect(verifyInContext(as, Uint8Array.of(...bytes, 0), signature, key!.publicKey, crypto)).toBe(false);
+          expect(
+            verifyInContext(as, Uint8Array.of(...bytes, 0), signature, key!.publicKey, crypto),
+          ).toBe(false);
         },
       ),
       { numRuns: 100 },

@@ -1,14 +1,16 @@
 /**
- * Key derivation, key ids and signatures for hosts and agents. All of a host's keys are derived from one seed, which the runtime
- * supplies. Agent keys are derived on first use, because few of a host's thousands of agents ever sign.
+ * Key derivation, key ids and signatures for hosts and agents. All of a host's keys are derived
+ * from one seed, which the runtime supplies. Agent keys are derived on first use, because few of a
+ * host's thousands of agents ever sign.
  *
  *   key        = Ed25519(HKDF(seed, "skein/key/1", u32 generation || name of host or agent, 32))
  *   key id     = first 16 bytes of SHA-256(public key)
  *   signature  = Ed25519(secret, "skein/<context>/1" || 0x00 || SHA-256(bytes))
  *
- * The *generation* counts the rotations of a key. The *context* names the purpose of a signature, so that a signature made for a
- * batch of messages (a frame) is not valid for a certificate, for example. Pre-hashing makes a 1 MiB frame cost one SHA-256 pass
- * instead of two SHA-512 passes, and the ledger already relies on SHA-256 being collision-resistant. See RFC 8032 and RFC 5869.
+ * The *generation* counts the rotations of a key. The *context* names the purpose of a signature,
+ * so that a signature made for a batch of messages (a frame) is not valid for a certificate, for
+ * example. Pre-hashing makes a 1 MiB frame cost one SHA-256 pass instead of two SHA-512 passes, and
+ * the ledger already relies on SHA-256 being collision-resistant. See RFC 8032 and RFC 5869.
  */
 import { assert, concat, hex, utf8 } from '../../kernel/index.ts';
 import type { Crypto } from './crypto.ts';
@@ -16,7 +18,8 @@ import type { Crypto } from './crypto.ts';
 export const KEY_ID_BYTES: number = 16;
 export const SIGNATURE_BYTES: number = 64;
 const SEED_BYTES = 32;
-const KEYS_MAX = 65_536; // cache size: the current and next keys of 30,000 agents; an evicted key is derived again
+// Cache size: the current and next keys of 30,000 agents; an evicted key is derived again.
+const KEYS_MAX = 65_536;
 const NAME_BYTES_MAX = 255; // one length byte in certificates and membership records
 
 const SALT = utf8('skein/key/1');
@@ -46,8 +49,8 @@ export type SigningContext =
   | 'halt-lease';
 
 /**
- * Whether `name` is `agent:<realm>/<path>`, `host:<realm>/<host>` or `operator:<realm>/<name>`, with at most 255 printable ASCII
- * characters and no spaces.
+ * Whether `name` is `agent:<realm>/<path>`, `host:<realm>/<host>` or `operator:<realm>/<name>`,
+ * with at most 255 printable ASCII characters and no spaces.
  */
 export function isPrincipal(name: string): boolean {
   return name.length <= NAME_BYTES_MAX && /^(?:agent|host|operator):[\x21-\x7e]+$/.test(name);
@@ -85,7 +88,10 @@ export class SeedSigner implements Signer {
   }
 }
 
-/** Verifies a signature in a context. It does not check that the key is authorized, which `KeyRing` does. Never throws. */
+/**
+ * Verifies a signature in a context. It does not check that the key is authorized, which `KeyRing`
+ * does. Never throws.
+ */
 export function verifyInContext(
   context: SigningContext,
   bytes: Uint8Array,
@@ -119,7 +125,10 @@ export class KeyChain {
   }
 
   key(member: string, generation: number): Signer {
-    assert(isPrincipal(member), `"${member}" is not a valid member name: expected agent:<realm>/<path>`);
+    assert(
+      isPrincipal(member),
+      `"${member}" is not a valid member name: expected agent:<realm>/<path>`,
+    );
     assert(
       Number.isInteger(generation) && generation >= 0 && generation < 2 ** 32,
       `generation ${generation} is not a 32-bit unsigned integer`,
@@ -138,7 +147,10 @@ export class KeyChain {
     return key;
   }
 
-  /** Overwrites the seed and the secret keys. This is best effort, because the garbage collector may have left copies. */
+  /**
+   * Overwrites the seed and the secret keys. This is best effort, because the garbage collector may
+   * have left copies.
+   */
   wipe(): void {
     this.#wiped = true;
     this.#seed.fill(0);

@@ -9,14 +9,28 @@ import { makeEnvelope } from '../transport/envelope.ts';
 import { revokeKey } from './membership.ts';
 import { SenderAuthenticator } from './sender-authentication.ts';
 
-const Stop = defineContract('test.intent.stop.v1', Type.Object({ why: Type.String() }), { signing: 'each' });
+const Stop = defineContract('test.intent.stop.v1', Type.Object({ why: Type.String() }), {
+  signing: 'each',
+});
 
 it('any receiver accepts a message signed by its author until its TTL plus clock skew has passed', async () => {
   const realm = makeRealm((await openCrypto()).crypto);
   const key = realm.member(hostName(A), 1);
   const speakers = (host: string): SenderAuthenticator =>
-    new SenderAuthenticator({ ring: realm.ring, host: hostName(host), contract: () => Stop, signer: () => key });
-  const spoken = { id: 'a'.repeat(32) as Id, source: hostName(A), time: T0, subject: '', audience: 'agent:test/x', ttl: 1000 };
+    new SenderAuthenticator({
+      ring: realm.ring,
+      host: hostName(host),
+      contract: () => Stop,
+      signer: () => key,
+    });
+  const spoken = {
+    id: 'a'.repeat(32) as Id,
+    source: hostName(A),
+    time: T0,
+    subject: '',
+    audience: 'agent:test/x',
+    ttl: 1000,
+  };
   const from = speakers(A);
   const signed = from.sign(makeEnvelope(Stop, { why: 'drill' }, spoken), T0);
   if (!signed.ok) expect.unreachable();
@@ -45,24 +59,36 @@ async function listener() {
     contract: () => Note,
     signer: () => realm.authority,
   });
-  const note = makeEnvelope(Note, null, { id: 'a'.repeat(32) as Id, source: AGENT, time: T0, subject: '', audience: '' });
+  const note = makeEnvelope(Note, null, {
+    id: 'a'.repeat(32) as Id,
+    source: AGENT,
+    time: T0,
+    subject: '',
+    audience: '',
+  });
   return {
     ...realm,
     shown: (host: string, fill: number, until: number) => {
       const key = realm.member(AGENT, fill);
-      const certificate = issueCertificate({ agent: AGENT, host: hostName(host), kinds: ['event'], from: T0, until }, key);
+      const certificate = issueCertificate(
+        { agent: AGENT, host: hostName(host), kinds: ['event'], from: T0, until },
+        key,
+      );
       expect(speakers.addCertificate(certificate, hostName(host), T0)).toBe(null);
       return key;
     },
     retried: (at: number) => speakers.verify(note, true, at)?.reason,
-    heard: (host: string, at: number) => speakers.checkSender(note, hostName(host), null, false, at)?.reason,
+    heard: (host: string, at: number) =>
+      speakers.checkSender(note, hostName(host), null, false, at)?.reason,
   };
 }
 
 it('a presented certificate expires with the key that signed it', async () => {
   const { ring, authority, shown, heard } = await listener();
   const key = shown(A, 1, T0 + 60_000);
-  expect(ring.apply(revokeKey({ member: AGENT, from: T0 + 5, about: key.id }, authority), T0)).toBe(null);
+  expect(ring.apply(revokeKey({ member: AGENT, from: T0 + 5, about: key.id }, authority), T0)).toBe(
+    null,
+  );
   expect(heard(A, T0 + 4)).toBeUndefined();
   expect(heard(A, T0 + 5)).toBe('bad-signature');
 });

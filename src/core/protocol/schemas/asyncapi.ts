@@ -1,16 +1,23 @@
 /**
- * Exports a contract registry as an AsyncAPI 3.1 document (https://www.asyncapi.com/docs/reference/specification/v3.1.0). The
- * output is deterministic: it is sorted by name and has no timestamps or machine details.
+ * Exports a contract registry as an AsyncAPI 3.1 document
+ * (https://www.asyncapi.com/docs/reference/specification/v3.1.0). The output is deterministic: it
+ * is sorted by name and has no timestamps or machine details.
  *
- * Each contract's topic (the address on which its messages are published) becomes a channel. A channel has two parameters: the
- * realm, and the *bucket*, which is one of the numbered parts of a topic. Options that AsyncAPI cannot express go under
- * `x-skein`.
+ * Each contract's topic (the address on which its messages are published) becomes a channel. A
+ * channel has two parameters: the realm, and the *bucket*, which is one of the numbered parts of a
+ * topic. Options that AsyncAPI cannot express go under `x-skein`.
  */
 import { assert } from '../../kernel/index.ts';
 import type { Contract } from './contract.ts';
 import { TOPIC_BUCKETS } from '../transport/subject.ts';
 import type { ContractRegistry } from './contract-registry.ts';
-import { bundle, isSchemaObject, type JsonSchema, mapSchemas, type SchemaObject } from './json-schema.ts';
+import {
+  bundle,
+  isSchemaObject,
+  type JsonSchema,
+  mapSchemas,
+  type SchemaObject,
+} from './json-schema.ts';
 
 type JsonObject = Readonly<Record<string, unknown>>;
 
@@ -42,7 +49,10 @@ const KINDS = {
   dlq: 'is a dead letter',
 } as const;
 
-export function buildAsyncApi(registry: ContractRegistry, { title, version, aliases }: AsyncApiInfo): AsyncApi {
+export function buildAsyncApi(
+  registry: ContractRegistry,
+  { title, version, aliases }: AsyncApiInfo,
+): AsyncApi {
   const contracts = registry.list().toSorted((a, b) => (a.type < b.type ? -1 : 1));
   const schemas: Record<string, JsonSchema> = {};
   const messages: Record<string, JsonObject> = {};
@@ -65,7 +75,10 @@ export function buildAsyncApi(registry: ContractRegistry, { title, version, alia
     channels[type] = {
       address: `sk.{realm}.t.${contract.domain}.${contract.kind}.${contract.name}.v${contract.version}.{bucket}`,
       messages: { [type]: { $ref: `#/components/messages/${type}` } },
-      parameters: { realm: { $ref: '#/components/parameters/realm' }, bucket: { $ref: '#/components/parameters/bucket' } },
+      parameters: {
+        realm: { $ref: '#/components/parameters/realm' },
+        bucket: { $ref: '#/components/parameters/bucket' },
+      },
     };
     for (const action of ['send', 'receive'] as const) {
       operations[`${action}.${type}`] = {
@@ -80,7 +93,8 @@ export function buildAsyncApi(registry: ContractRegistry, { title, version, alia
     info: {
       title,
       version,
-      description: 'The messages that hosts exchange. Producers send only declared fields; consumers ignore unknown fields.',
+      description:
+        'The messages that hosts exchange. Producers send only declared fields; consumers ignore unknown fields.',
     },
     defaultContentType: 'application/json',
     channels,
@@ -93,7 +107,10 @@ export function buildAsyncApi(registry: ContractRegistry, { title, version, alia
         bucket: { description: `Chosen by the sender: 0 to ${TOPIC_BUCKETS - 1}` },
       },
       correlationIds: {
-        correlation: { description: 'Shared by all messages of one operation', location: '$message.header#/correlation' },
+        correlation: {
+          description: 'Shared by all messages of one operation',
+          location: '$message.header#/correlation',
+        },
       },
     },
   };
@@ -101,25 +118,64 @@ export function buildAsyncApi(registry: ContractRegistry, { title, version, alia
 
 const SCHEMA_FORMAT = 'application/schema+json;version=2020-12';
 
-function skeinExtension(contract: Contract, number: number, aliases: readonly string[]): JsonObject {
-  const { version, minor, hash, durability, journal, signing, risk, orderingKey, idempotency, ttlMin, ttlMax, p50, p95 } =
-    contract;
-  const terms = { durability, journal, signing, risk, orderingKey, idempotency, ttlMin, ttlMax, p50, p95 };
-  return { number, version: `${version}.${minor}`, hash, ...terms, ...(aliases.length === 0 ? {} : { aliases }) };
+function skeinExtension(
+  contract: Contract,
+  number: number,
+  aliases: readonly string[],
+): JsonObject {
+  const {
+    version,
+    minor,
+    hash,
+    durability,
+    journal,
+    signing,
+    risk,
+    orderingKey,
+    idempotency,
+    ttlMin,
+    ttlMax,
+    p50,
+    p95,
+  } = contract;
+  const terms = {
+    durability,
+    journal,
+    signing,
+    risk,
+    orderingKey,
+    idempotency,
+    ttlMin,
+    ttlMax,
+    p50,
+    p95,
+  };
+  return {
+    number,
+    version: `${version}.${minor}`,
+    hash,
+    ...terms,
+    ...(aliases.length === 0 ? {} : { aliases }),
+  };
 }
 
 /**
- * Adds a contract's schema under its type name. The definitions that it refers to are added beside it, so that every `$ref` stays
- * within the document.
+ * Adds a contract's schema under its type name. The definitions that it refers to are added beside
+ * it, so that every `$ref` stays within the document.
  */
 function addSchema({ type, schema }: Contract, schemas: Record<string, JsonSchema>): void {
   const { root, defs, trouble, malformed } = bundle(schema);
-  assert(trouble.length === 0 && malformed === null, `${type} cannot be exported to AsyncAPI: ${malformed ?? trouble[0]}`);
+  assert(
+    trouble.length === 0 && malformed === null,
+    `${type} cannot be exported to AsyncAPI: ${malformed ?? trouble[0]}`,
+  );
   const rewriteRefs = (part: JsonSchema): JsonSchema => {
     if (!isSchemaObject(part)) return part;
     const out = mapSchemas(part, rewriteRefs);
     const key = typeof out.$ref === 'string' ? out.$ref.slice('#/$defs/'.length) : null;
-    return key === null ? out : ({ ...out, $ref: `#/components/schemas/${type}.${key}` } satisfies SchemaObject);
+    return key === null
+      ? out
+      : ({ ...out, $ref: `#/components/schemas/${type}.${key}` } satisfies SchemaObject);
   };
   schemas[type] = rewriteRefs(root);
   for (const [key, part] of Object.entries(defs)) schemas[`${type}.${key}`] = rewriteRefs(part);
@@ -129,7 +185,10 @@ const text = { type: 'string' } as const;
 /** CloudEvents integers have only 32 bits, so counters are sent as decimal strings. */
 const counter = { type: 'string', pattern: '^[0-9]{1,16}$' } as const;
 
-/** The schema of a message's attributes in external JSON form: CloudEvents 1.0.2, whose extension names are lower case. */
+/**
+ * The schema of a message's attributes in external JSON form: CloudEvents 1.0.2, whose extension
+ * names are lower case.
+ */
 const ENVELOPE: SchemaObject = {
   type: 'object',
   description: 'The attributes of the CloudEvent that carries a message',

@@ -1,21 +1,38 @@
 import { Type } from 'typebox';
 import { describe, expect, it } from 'vitest';
 import { defineContract } from './contract.ts';
-import { isProjectable, openClosedObjects, projectMessage, Projector } from './contract-projection.ts';
+import {
+  isProjectable,
+  openClosedObjects,
+  projectMessage,
+  Projector,
+} from './contract-projection.ts';
 import { bundle } from './json-schema.ts';
 
 const closed = { additionalProperties: false } as const;
 const Line = Type.Object({ sku: Type.String(), count: Type.Optional(Type.Integer()) }, closed);
 const order = defineContract(
   'shop.event.order.v1',
-  Type.Object({ id: Type.String(), lines: Type.Array(Line), extra: Type.Optional(Type.Unsafe({ type: 'object' })) }, closed),
+  Type.Object(
+    {
+      id: Type.String(),
+      lines: Type.Array(Line),
+      extra: Type.Optional(Type.Unsafe({ type: 'object' })),
+    },
+    closed,
+  ),
 );
 
 /** A tree of conditions, and a leaf at the end of so many levels of it. */
 const condition = {
-  anyOf: ['all', 'any', 'not'].map((op) => ({ type: 'object', properties: { op: { const: op }, of: { $ref: '#' } }, ...closed })),
+  anyOf: ['all', 'any', 'not'].map((op) => ({
+    type: 'object',
+    properties: { op: { const: op }, of: { $ref: '#' } },
+    ...closed,
+  })),
 };
-const nested = (levels: number, leaf: object): object => (levels === 1 ? leaf : { op: 'not', of: nested(levels - 1, leaf) });
+const nested = (levels: number, leaf: object): object =>
+  levels === 1 ? leaf : { op: 'not', of: nested(levels - 1, leaf) };
 
 describe("fitting a received message to the consumer's version of the schema", () => {
   it('leaves a message that fits as it is, and does not copy it', () => {
@@ -68,14 +85,26 @@ describe("fitting a received message to the consumer's version of the schema", (
         closed,
       ),
     );
-    expect(projectMessage(union, { u: { a: 1, b: 2 } })).toMatchObject({ value: { u: { a: 1, b: 2 } }, dropped: [] });
-    expect(projectMessage(union, { u: { a: 1, b: 2, c: 3 } })).toMatchObject({ value: { u: { a: 1, b: 2 } }, dropped: ['/u/c'] });
+    expect(projectMessage(union, { u: { a: 1, b: 2 } })).toMatchObject({
+      value: { u: { a: 1, b: 2 } },
+      dropped: [],
+    });
+    expect(projectMessage(union, { u: { a: 1, b: 2, c: 3 } })).toMatchObject({
+      value: { u: { a: 1, b: 2 } },
+      dropped: ['/u/c'],
+    });
     expect(projectMessage(union, { u: { b: 2 } }).ok).toBe(false);
   });
 
   it('follows recursive references, and stops at the maximum message depth', () => {
     const schema = {
-      $defs: { node: { type: 'object', properties: { next: { $ref: '#/$defs/node' } }, additionalProperties: false } },
+      $defs: {
+        node: {
+          type: 'object',
+          properties: { next: { $ref: '#/$defs/node' } },
+          additionalProperties: false,
+        },
+      },
       $ref: '#/$defs/node',
     };
     expect(new Projector(bundle(schema)).project({ next: { next: { x: 1 } }, y: 1 })).toEqual({
@@ -89,7 +118,10 @@ describe("fitting a received message to the consumer's version of the schema", (
 
   it('does not revisit a leaf for every path through nested unions', () => {
     let looks = 0;
-    const leaf = new Proxy({ op: 'all', more: 1 }, { ownKeys: (target) => ((looks += 1), Reflect.ownKeys(target)) });
+    const leaf = new Proxy(
+      { op: 'all', more: 1 },
+      { ownKeys: (target) => ((looks += 1), Reflect.ownKeys(target)) },
+    );
     expect(new Projector(bundle(condition)).project(nested(9, leaf))).toEqual({
       value: nested(9, { op: 'all' }),
       dropped: [`${'/of'.repeat(8)}/more`],
@@ -104,7 +136,11 @@ describe("fitting a received message to the consumer's version of the schema", (
   });
 
   it('reports at most 16 paths of one message', () => {
-    const message = { id: '1', lines: [], ...Object.fromEntries(Array.from({ length: 100 }, (_, i) => [`x${i}`, i])) };
+    const message = {
+      id: '1',
+      lines: [],
+      ...Object.fromEntries(Array.from({ length: 100 }, (_, i) => [`x${i}`, i])),
+    };
     const seen = projectMessage(order, message);
     expect(seen.ok && seen.dropped).toHaveLength(16);
   });
@@ -126,7 +162,9 @@ describe('schemas that allow unknown fields to be dropped from a message', () =>
       expect(isProjectable(bundle({ ...object, ...more })), JSON.stringify(more)).toBe(false);
     }
     expect(isProjectable(bundle({ type: 'array', uniqueItems: true, items: object }))).toBe(false);
-    expect(isProjectable(bundle({ type: 'array', uniqueItems: true, items: { type: 'string' } }))).toBe(true);
+    expect(
+      isProjectable(bundle({ type: 'array', uniqueItems: true, items: { type: 'string' } })),
+    ).toBe(true);
     expect(openClosedObjects(bundle({ type: 'array', items: object })).root).toEqual({
       type: 'array',
       items: { type: 'object', properties: { a: {} } },

@@ -1,10 +1,17 @@
 import { Type } from 'typebox';
 import { describe, expect, it } from 'vitest';
 import { type Contract, defineContract } from './contract.ts';
-import { CONTRACT_NUMBER_MAX, type ContractIdentity, ContractRegistry, FLEET_CONTRACTS_FROM } from './contract-registry.ts';
+import {
+  CONTRACT_NUMBER_MAX,
+  type ContractIdentity,
+  ContractRegistry,
+  FLEET_CONTRACTS_FROM,
+} from './contract-registry.ts';
 
-const S = (more: object = {}) => Type.Object({ a: Type.Integer(), ...more }, { additionalProperties: false });
-const make = (type: string, minor = 0, more: object = {}): Contract => defineContract(type, S(more), { minor });
+const S = (more: object = {}) =>
+  Type.Object({ a: Type.Integer(), ...more }, { additionalProperties: false });
+const make = (type: string, minor = 0, more: object = {}): Contract =>
+  defineContract(type, S(more), { minor });
 const registryWith = (...contracts: Contract[]): ContractRegistry => {
   const registry = new ContractRegistry();
   for (const contract of contracts) registry.add(contract);
@@ -14,7 +21,9 @@ const registryWith = (...contracts: Contract[]): ContractRegistry => {
 describe('a registry of contracts', () => {
   it('finds a contract by its type and by its number, and lists them by number', () => {
     const registry = new ContractRegistry();
-    const [late, early, own] = ['c.event.c.v1', 'a.event.a.v1', 'b.event.b.v1'].map((type) => make(type));
+    const [late, early, own] = ['c.event.c.v1', 'a.event.a.v1', 'b.event.b.v1'].map((type) =>
+      make(type),
+    );
     registry.add(late!, 9);
     registry.add(early!, 3);
     registry.add(own!);
@@ -23,17 +32,28 @@ describe('a registry of contracts', () => {
     expect(registry.numberOf('b.event.b.v1')).toEqual(FLEET_CONTRACTS_FROM);
     expect(registry.numberOf('x.event.x.v1')).toBeUndefined();
     expect(registry.list()).toEqual([early, late, own]);
-    expect(registry.identities()[0]).toEqual({ type: 'a.event.a.v1', minor: 0, hash: early!.hash, number: 3 });
+    expect(registry.identities()[0]).toEqual({
+      type: 'a.event.a.v1',
+      minor: 0,
+      hash: early!.hash,
+      number: 3,
+    });
   });
 
   it('accepts the same contract twice, but rejects a different one with its name, version or number', () => {
     const registry = registryWith(make('a.event.a.v1'));
     registry.add(make('a.event.a.v1'));
     expect(registry.list()).toHaveLength(1);
-    expect(() => registry.add(make('a.event.a.v1', 0, { b: Type.String() }))).toThrow('raise minor');
+    expect(() => registry.add(make('a.event.a.v1', 0, { b: Type.String() }))).toThrow(
+      'raise minor',
+    );
     expect(() => registry.add(make('a.event.a.v1'), 7)).toThrow('has the number 4096, not 7');
-    expect(() => registry.add(make('b.event.b.v1'), FLEET_CONTRACTS_FROM)).toThrow('belongs to a.event.a.v1');
-    expect(() => registry.add(make('b.event.b.v1'), CONTRACT_NUMBER_MAX + 1)).toThrow('not a valid contract number');
+    expect(() => registry.add(make('b.event.b.v1'), FLEET_CONTRACTS_FROM)).toThrow(
+      'belongs to a.event.a.v1',
+    );
+    expect(() => registry.add(make('b.event.b.v1'), CONTRACT_NUMBER_MAX + 1)).toThrow(
+      'not a valid contract number',
+    );
     registry.add(make('b.event.b.v1'), CONTRACT_NUMBER_MAX);
   });
 });
@@ -76,7 +96,10 @@ describe('contract negotiation between two hosts', () => {
     const met = here.meet(told(make('c.event.c.v1', 0, { b: Type.String() })));
     expect(met).toMatchObject({
       ok: false,
-      refusal: { reason: 'invalid', detail: expect.stringContaining('changed without a new version') },
+      refusal: {
+        reason: 'invalid',
+        detail: expect.stringContaining('changed without a new version'),
+      },
     });
   });
 
@@ -89,7 +112,16 @@ describe('contract negotiation between two hosts', () => {
     ['an invalid hash', [{ hash: 'abc' }]],
     ['an invalid minor version', [{ minor: 0.5 }]],
   ])('rejects a contract list with %s', (_what, rows) => {
-    const list = rows.map((row) => ({ type: 'a.event.a.v1', minor: 0, hash: 'a'.repeat(64), number: 1, ...row }));
-    expect(new ContractRegistry().meet(list)).toMatchObject({ ok: false, refusal: { reason: 'invalid' } });
+    const list = rows.map((row) => ({
+      type: 'a.event.a.v1',
+      minor: 0,
+      hash: 'a'.repeat(64),
+      number: 1,
+      ...row,
+    }));
+    expect(new ContractRegistry().meet(list)).toMatchObject({
+      ok: false,
+      refusal: { reason: 'invalid' },
+    });
   });
 });

@@ -1,9 +1,9 @@
 /**
- * The contracts that a host knows, by type and by *wire number*: the small integer that stands for a contract in encoded
- * messages. A wire number is never reassigned.
+ * The contracts that a host knows, by type and by *wire number*: the small integer that stands for
+ * a contract in encoded messages. A wire number is never reassigned.
  *
- * The registry also compares its contracts with the list that a peer sends when two hosts connect. It does no I/O: the host
- * exchanges the lists and handles messages with unknown contracts.
+ * The registry also compares its contracts with the list that a peer sends when two hosts connect.
+ * It does no I/O: the host exchanges the lists and handles messages with unknown contracts.
  */
 import { assert } from '../../kernel/index.ts';
 import type { Contract } from './contract.ts';
@@ -20,8 +20,9 @@ export interface ContractIdentity {
 }
 
 /**
- * How this host reads one of the peer's contracts. `same`: the schemas are identical. `projected`: the minor versions differ, so
- * unknown fields are dropped. `unknown`: its messages become dead letters.
+ * How this host reads one of the peer's contracts. `same`: the schemas are identical. `projected`:
+ * the minor versions differ, so unknown fields are dropped. `unknown`: its messages become dead
+ * letters.
  */
 export type ContractMatch =
   | { readonly how: 'same' | 'projected'; readonly contract: Contract }
@@ -34,7 +35,10 @@ export type ContractNegotiation =
 
 /** A wire number is encoded in 16 bits. */
 export const CONTRACT_NUMBER_MAX = 65_535;
-/** Lower numbers are reserved for built-in contracts. User contracts are numbered from here in order of registration. */
+/**
+ * Lower numbers are reserved for built-in contracts. User contracts are numbered from here in order
+ * of registration.
+ */
 export const FLEET_CONTRACTS_FROM = 4096;
 const HASH = /^[0-9a-f]{64}$/;
 const TYPE = /^([a-z][a-z0-9-]*\.[a-z]+\.[a-z][a-z0-9-]*)\.v([1-9][0-9]{0,8})$/;
@@ -46,8 +50,8 @@ export class ContractRegistry {
   #nextNumber = FLEET_CONTRACTS_FROM;
 
   /**
-   * Registers a contract. Adding the same one again has no effect. Throws `InvariantError` if a different contract has its type
-   * or number.
+   * Registers a contract. Adding the same one again has no effect. Throws `InvariantError` if a
+   * different contract has its type or number.
    */
   add(contract: Contract, number?: number): void {
     const known = this.#byType.get(contract.type);
@@ -58,7 +62,10 @@ export class ContractRegistry {
         `${contract.type} is already registered with hash ${known.hash.slice(0, 12)}, not ${contract.hash.slice(0, 12)}: raise minor`,
       );
       const wireNumber = this.#numbers.get(contract.type);
-      assert(number === undefined || number === wireNumber, `${contract.type} has the number ${wireNumber}, not ${number}`);
+      assert(
+        number === undefined || number === wireNumber,
+        `${contract.type} has the number ${wireNumber}, not ${number}`,
+      );
       return;
     }
     const at = number ?? this.#nextNumber;
@@ -92,21 +99,37 @@ export class ContractRegistry {
   }
 
   identities(): readonly ContractIdentity[] {
-    return this.list().map(({ type, minor, hash }) => ({ type, minor, hash, number: this.#numbers.get(type)! }));
+    return this.list().map(({ type, minor, hash }) => ({
+      type,
+      minor,
+      hash,
+      number: this.#numbers.get(type)!,
+    }));
   }
 
   /**
-   * Compares a peer's contract list with this registry, and decides how to read each of the peer's contracts. The whole list is
-   * rejected if it is malformed. It is also rejected if the same version of a contract has different hashes, because the hosts
-   * could then misread each other's messages.
+   * Compares a peer's contract list with this registry, and decides how to read each of the peer's
+   * contracts. The whole list is rejected if it is malformed. It is also rejected if the same
+   * version of a contract has different hashes, because the hosts could then misread each other's
+   * messages.
    */
   meet(peerContracts: readonly ContractIdentity[]): ContractNegotiation {
     const byNumber = new Map<number, ContractMatch>();
     const seen = new Set<string>();
     for (const { type, minor, hash, number } of peerContracts) {
       const wellFormed =
-        TYPE.test(type) && HASH.test(hash) && Number.isSafeInteger(minor) && minor >= 0 && Number.isInteger(number);
-      if (!wellFormed || number < 1 || number > CONTRACT_NUMBER_MAX || byNumber.has(number) || seen.has(type)) {
+        TYPE.test(type) &&
+        HASH.test(hash) &&
+        Number.isSafeInteger(minor) &&
+        minor >= 0 &&
+        Number.isInteger(number);
+      if (
+        !wellFormed ||
+        number < 1 ||
+        number > CONTRACT_NUMBER_MAX ||
+        byNumber.has(number) ||
+        seen.has(type)
+      ) {
         return refuse(
           `the contract list has a duplicate or invalid entry for ${JSON.stringify(type).slice(0, 100)} (number ${number})`,
         );
@@ -130,12 +153,13 @@ export class ContractRegistry {
   }
 
   /**
-   * Builds the refusal for a message of an unregistered type. If this host knows other major versions of the contract, the
-   * refusal lists them.
+   * Builds the refusal for a message of an unregistered type. If this host knows other major
+   * versions of the contract, the refusal lists them.
    */
   unknown(type: string): Refusal {
     const name = TYPE.exec(type)?.[1];
-    const others = name === undefined ? [] : this.list().filter((each) => each.type.startsWith(`${name}.v`));
+    const others =
+      name === undefined ? [] : this.list().filter((each) => each.type.startsWith(`${name}.v`));
     const known = others.map((each) => `v${each.version}`).join(', ');
     const detail =
       known === ''

@@ -16,7 +16,13 @@ const route = defineContract('order.intent.route-now.v12', Order, { orderingKey:
 
 describe('a contract', () => {
   it('exposes its domain, kind, name and version', () => {
-    expect(route).toMatchObject({ domain: 'order', kind: 'intent', name: 'route-now', version: 12, durability: 'durable' });
+    expect(route).toMatchObject({
+      domain: 'order',
+      kind: 'intent',
+      name: 'route-now',
+      version: 12,
+      durability: 'durable',
+    });
     expect(Object.isFrozen(route)).toBe(true);
   });
 
@@ -52,15 +58,29 @@ describe('a contract', () => {
   });
 
   it('derives the same idempotency key from equal values, regardless of property order', () => {
-    const pay = defineContract('order.intent.pay.v1', Type.Object({ bill: Type.Unknown() }), { idempotency: 'bill' });
-    const spoken = { id: 'a'.repeat(32) as Id, source: 'agent:test/a', time: 0, subject: '', audience: 'agent:test/b' };
-    const deed = (bill: unknown): string => messageIdentityKey(pay, makeEnvelope(pay, { bill }, spoken));
-    expect(deed({ year: 1, of: [{ b: 0.5, a: null }] })).toBe(deed({ of: [{ a: null, b: 0.5 }], year: 1 }));
+    const pay = defineContract('order.intent.pay.v1', Type.Object({ bill: Type.Unknown() }), {
+      idempotency: 'bill',
+    });
+    const spoken = {
+      id: 'a'.repeat(32) as Id,
+      source: 'agent:test/a',
+      time: 0,
+      subject: '',
+      audience: 'agent:test/b',
+    };
+    const deed = (bill: unknown): string =>
+      messageIdentityKey(pay, makeEnvelope(pay, { bill }, spoken));
+    expect(deed({ year: 1, of: [{ b: 0.5, a: null }] })).toBe(
+      deed({ of: [{ a: null, b: 0.5 }], year: 1 }),
+    );
     expect(deed({ of: [1, 2] })).not.toBe(deed({ of: [2, 1] }));
   });
 
   it('does not take an inherited property for a field', () => {
-    const odd = defineContract('odd.event.happened.v1', Type.Object({ toString: Type.Any(), constructor: Type.Any() }));
+    const odd = defineContract(
+      'odd.event.happened.v1',
+      Type.Object({ toString: Type.Any(), constructor: Type.Any() }),
+    );
     expect(odd.check({})).toBe(false);
     expect(odd.check(Object.create({ toString: 1, constructor: 1 }))).toBe(false);
   });
@@ -86,8 +106,14 @@ describe('the hash of a contract', () => {
   });
 
   it('does not depend on the order in which fields and delivery settings were written', () => {
-    const first = hash(Type.Object({ a: Type.Integer({ minimum: 0, maximum: 9 }), b: Type.String() }), { p50: 2, p95: 5 });
-    const second = hash(Type.Object({ b: Type.String(), a: Type.Integer({ maximum: 9, minimum: 0 }) }), { p95: 5, p50: 2 });
+    const first = hash(
+      Type.Object({ a: Type.Integer({ minimum: 0, maximum: 9 }), b: Type.String() }),
+      { p50: 2, p95: 5 },
+    );
+    const second = hash(
+      Type.Object({ b: Type.String(), a: Type.Integer({ maximum: 9, minimum: 0 }) }),
+      { p95: 5, p50: 2 },
+    );
     expect(second).toBe(first);
   });
 
@@ -111,17 +137,29 @@ describe('the version of a contract', () => {
     const hashes = [0, 1, 2].map((minor) => defineContract('a.event.b.v1', S, { minor }).hash);
     expect(new Set(hashes).size).toBe(3);
     expect(defineContract('a.event.b.v1', S).hash).toBe(hashes[0]);
-    expect(() => defineContract('a.event.b.v1', S, { minor: -1 })).toThrow('"minor" must be a non-negative integer, got -1');
+    expect(() => defineContract('a.event.b.v1', S, { minor: -1 })).toThrow(
+      '"minor" must be a non-negative integer, got -1',
+    );
   });
 
   it('ignores documentation keywords, but not properties with the same names', () => {
-    const hash = (schema: Parameters<typeof defineContract>[1]): string => defineContract('a.event.b.v1', schema).hash;
-    const described = Type.Object({ a: Type.Integer({ description: 'how many' }), title: Type.String() }, { title: 'A thing' });
+    const hash = (schema: Parameters<typeof defineContract>[1]): string =>
+      defineContract('a.event.b.v1', schema).hash;
+    const described = Type.Object(
+      { a: Type.Integer({ description: 'how many' }), title: Type.String() },
+      { title: 'A thing' },
+    );
     expect(hash(described)).toBe(hash(S));
     expect(hash(Type.Object({ a: Type.Integer() }))).not.toBe(hash(S));
-    const proto = JSON.parse('{"type":"object","properties":{"__proto__":{"type":"integer"}}}') as object;
-    expect(hash(Type.Unsafe(proto))).not.toBe(hash(Type.Unsafe({ type: 'object', properties: {} })));
-    expect(hash(Type.Unsafe({ const: { title: 'a' } }))).not.toBe(hash(Type.Unsafe({ const: { title: 'b' } })));
+    const proto = JSON.parse(
+      '{"type":"object","properties":{"__proto__":{"type":"integer"}}}',
+    ) as object;
+    expect(hash(Type.Unsafe(proto))).not.toBe(
+      hash(Type.Unsafe({ type: 'object', properties: {} })),
+    );
+    expect(hash(Type.Unsafe({ const: { title: 'a' } }))).not.toBe(
+      hash(Type.Unsafe({ const: { title: 'b' } })),
+    );
   });
 });
 
@@ -133,8 +171,14 @@ describe('the delivery settings of a contract', () => {
   });
 
   it('are refused when they order or deduplicate by a field that does not exist', () => {
-    expect(() => defineContract('a.event.b.v1', Order, { orderingKey: 'account' })).toThrow('account is not a field');
-    expect(() => defineContract('a.event.b.v1', Order, { idempotency: 'toString' })).toThrow('toString is not a field');
-    expect(defineContract('a.event.b.v1', Order, { idempotency: 'symbol' }).idempotency).toBe('symbol');
+    expect(() => defineContract('a.event.b.v1', Order, { orderingKey: 'account' })).toThrow(
+      'account is not a field',
+    );
+    expect(() => defineContract('a.event.b.v1', Order, { idempotency: 'toString' })).toThrow(
+      'toString is not a field',
+    );
+    expect(defineContract('a.event.b.v1', Order, { idempotency: 'symbol' }).idempotency).toBe(
+      'symbol',
+    );
   });
 });

@@ -1,4 +1,7 @@
-/** Describes how a value violates a schema in words for the person who typed it, who has not seen the schema. */
+/**
+ * Describes how a value violates a schema in words for the person who typed it, who has not seen
+ * the schema.
+ */
 import type { FieldError } from '../../kernel/index.ts';
 
 /** An error of the JSON Schema validator. */
@@ -52,7 +55,8 @@ const PROBLEMS: Readonly<Record<string, (params: Params) => string>> = {
   exclusiveMinimum: ({ limit }) => `must be more than ${limit}`,
   exclusiveMaximum: ({ limit }) => `must be less than ${limit}`,
   const: ({ allowedValue }) => `must be ${JSON.stringify(allowedValue)}`,
-  enum: ({ allowedValues = [] }) => `must be one of ${allowedValues.map((value) => JSON.stringify(value)).join(', ')}`,
+  enum: ({ allowedValues = [] }) =>
+    `must be one of ${allowedValues.map((value) => JSON.stringify(value)).join(', ')}`,
   anyOf: () => NOT_ALLOWED,
   oneOf: () => NOT_ALLOWED,
   not: () => NOT_ALLOWED,
@@ -64,7 +68,9 @@ export function toFieldErrors(errors: readonly SchemaError[]): FieldError[] {
   // Why a value fails each alternative of a union says nothing that the union's own error does not.
   const unions = errors.filter(({ keyword }) => keyword === 'anyOf' || keyword === 'oneOf');
   const isAlternative = (error: SchemaError): boolean =>
-    unions.some(({ schemaPath, keyword }) => error.schemaPath.startsWith(`${schemaPath}/${keyword}/`));
+    unions.some(({ schemaPath, keyword }) =>
+      error.schemaPath.startsWith(`${schemaPath}/${keyword}/`),
+    );
 
   const byPath = new Map<string, FieldError>();
   for (const field of errors.filter((error) => !isAlternative(error)).flatMap(describe)) {
@@ -76,10 +82,16 @@ export function toFieldErrors(errors: readonly SchemaError[]): FieldError[] {
 function describe({ keyword, instancePath, params, message }: SchemaError): FieldError[] {
   const { requiredProperties = [], additionalProperties = [] } = params as Params;
   if (keyword === 'required') {
-    return requiredProperties.map((name) => ({ path: `${instancePath}/${name}`, problem: 'is missing' }));
+    return requiredProperties.map((name) => ({
+      path: `${instancePath}/${name}`,
+      problem: 'is missing',
+    }));
   }
   if (keyword === 'additionalProperties') {
-    return additionalProperties.map((name) => ({ path: `${instancePath}/${name}`, problem: 'is not a known field' }));
+    return additionalProperties.map((name) => ({
+      path: `${instancePath}/${name}`,
+      problem: 'is not a known field',
+    }));
   }
   return [{ path: instancePath || '/', problem: PROBLEMS[keyword]?.(params) ?? message }];
 }

@@ -1,8 +1,9 @@
 /**
- * Lightweight TypeBox-compatible schema builders, and lazy loading of the TypeBox validator. All of TypeBox is 537 modules and
- * takes half of a small program's startup time, yet most processes (the process supervisor, the commit thread, `status`) validate
- * nothing. So the builders here create the same objects directly, and the validator is loaded on first use. The runtime supplies
- * the loader, because core code cannot load modules.
+ * Lightweight TypeBox-compatible schema builders, and lazy loading of the TypeBox validator. All of
+ * TypeBox is 537 modules and takes half of a small program's startup time, yet most processes (the
+ * process supervisor, the commit thread, `status`) validate nothing. So the builders here create
+ * the same objects directly, and the validator is loaded on first use. The runtime supplies the
+ * loader, because core code cannot load modules.
  */
 import type { Type as TypeBox } from 'typebox';
 import type * as Checking from 'typebox/schema';
@@ -28,13 +29,21 @@ type Builders = Pick<
 type Schema = Readonly<Record<string, unknown>>;
 
 /**
- * Copies a schema and adds one of TypeBox's non-enumerable marker properties, so that these builders can be mixed with TypeBox's
- * own.
+ * Copies a schema and adds one of TypeBox's non-enumerable marker properties, so that these
+ * builders can be mixed with TypeBox's own.
  */
 function withMarker(schema: Schema, mark: '~kind' | '~optional', value: unknown): Schema {
   // Copying descriptors is slow, and only a finished schema has markers to keep.
-  const copy = mark === '~kind' ? { ...schema } : Object.defineProperties({}, Object.getOwnPropertyDescriptors(schema));
-  return Object.defineProperty(copy, mark, { value, enumerable: false, writable: true, configurable: true });
+  const copy =
+    mark === '~kind'
+      ? { ...schema }
+      : Object.defineProperties({}, Object.getOwnPropertyDescriptors(schema));
+  return Object.defineProperty(copy, mark, {
+    value,
+    enumerable: false,
+    writable: true,
+    configurable: true,
+  });
 }
 
 const scalarBuilder =
@@ -50,11 +59,14 @@ const builders = {
   Null: scalarBuilder('Null', 'null'),
   Number: scalarBuilder('Number', 'number'),
   String: scalarBuilder('String', 'string'),
-  Array: (items: Schema, options: Schema = {}) => withMarker({ type: 'array', items, ...options }, '~kind', 'Array'),
-  Enum: (values: readonly unknown[], options: Schema = {}) => withMarker({ enum: [...values], ...options }, '~kind', 'Enum'),
+  Array: (items: Schema, options: Schema = {}) =>
+    withMarker({ type: 'array', items, ...options }, '~kind', 'Array'),
+  Enum: (values: readonly unknown[], options: Schema = {}) =>
+    withMarker({ enum: [...values], ...options }, '~kind', 'Enum'),
   Literal: (value: unknown, options: Schema = {}) =>
     withMarker({ type: typeof value, const: value, ...options }, '~kind', 'Literal'),
-  Union: (anyOf: readonly Schema[], options: Schema = {}) => withMarker({ anyOf: [...anyOf], ...options }, '~kind', 'Union'),
+  Union: (anyOf: readonly Schema[], options: Schema = {}) =>
+    withMarker({ anyOf: [...anyOf], ...options }, '~kind', 'Union'),
   Object: (properties: Readonly<Record<string, Schema>>, options: Schema = {}) => {
     const required = Object.keys(properties).filter((name) => !('~optional' in properties[name]!));
     return withMarker(
@@ -68,8 +80,9 @@ const builders = {
 };
 
 /**
- * Builders for contract schemas, compatible with TypeBox: `Any`, `Array`, `Boolean`, `Enum`, `Integer`, `Literal`, `Null`,
- * `Number`, `Object`, `Optional`, `String`, `Union`, `Unknown` and `Unsafe`.
+ * Builders for contract schemas, compatible with TypeBox: `Any`, `Array`, `Boolean`, `Enum`,
+ * `Integer`, `Literal`, `Null`, `Number`, `Object`, `Optional`, `String`, `Union`, `Unknown` and
+ * `Unsafe`.
  *
  * @example
  * ```ts
@@ -84,13 +97,21 @@ export type Checker = ReturnType<Library['Compile']>;
 let loadLibrary: (() => Library) | null = null;
 let library: Library | null = null;
 
-/** Registers the function that loads `typebox/schema`. A runtime calls this once in each process. */
+/**
+ * Registers the function that loads `typebox/schema`. A runtime calls this once in each process.
+ */
 export function provideValidatorLibrary(loader: () => Library): void {
   loadLibrary = loader;
 }
 
-/** Returns the validator library. The first call loads it, so a host calls this before it starts handling messages. */
+/**
+ * Returns the validator library. The first call loads it, so a host calls this before it starts
+ * handling messages.
+ */
 export function validatorLibrary(): Library {
-  assert(library !== null || loadLibrary !== null, 'no schema validator is loaded: import a runtime first');
+  assert(
+    library !== null || loadLibrary !== null,
+    'no schema validator is loaded: import a runtime first',
+  );
   return (library ??= loadLibrary!());
 }

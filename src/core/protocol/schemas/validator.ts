@@ -1,9 +1,17 @@
 /**
- * Turns a schema into the validator that a contract uses for its data or its result. The schema is either JSON Schema or a
- * Standard Schema, the common interface of libraries such as Zod and Valibot.
+ * Turns a schema into the validator that a contract uses for its data or its result. The schema is
+ * either JSON Schema or a Standard Schema, the common interface of libraries such as Zod and
+ * Valibot.
  */
 import type { TSchema } from 'typebox';
-import { copyJson, InvalidDataError, InvalidOptionError, isPlainObject, errorMessage, jsonPointer } from '../../kernel/index.ts';
+import {
+  copyJson,
+  InvalidDataError,
+  InvalidOptionError,
+  isPlainObject,
+  errorMessage,
+  jsonPointer,
+} from '../../kernel/index.ts';
 import { truncateAfter } from '../../kernel/truncate.ts';
 import { toFieldErrors } from './field-errors.ts';
 import { type Checker, validatorLibrary } from './schema.ts';
@@ -17,24 +25,31 @@ import {
   validateStandard,
 } from './standard-schema.ts';
 
-/** Validates values of type `T`. Callers may also pass the type `I`, which is `T` before the schema's defaults are applied. */
+/**
+ * Validates values of type `T`. Callers may also pass the type `I`, which is `T` before the
+ * schema's defaults are applied.
+ */
 export interface Validator<T = unknown, I = never> {
-  /** The JSON Schema of a valid value. It leaves out refinements (custom validation functions), which are still enforced. */
+  /**
+   * The JSON Schema of a valid value. It leaves out refinements (custom validation functions),
+   * which are still enforced.
+   */
   readonly schema: TSchema;
   /** Whether the value is valid as it is, without applying defaults. Never throws. */
   check(this: void, value: unknown): value is T;
   /** Why `check` failed: at most ten findings, each `path: message`. */
   explain(this: void, value: unknown): readonly string[];
   /**
-   * Returns a validated copy of the value, as the schema's library outputs it. `what` names the value in errors.
+   * Returns a validated copy of the value, as the schema's library outputs it. `what` names the
+   * value in errors.
    *
    * @throws InvalidDataError if the value is not JSON or not valid.
    * @throws PayloadTooLargeError if it is larger than 16 MiB.
    */
   parse(this: void, value: unknown, what?: string): T;
   /**
-   * @internal The value wraps an output or a queued message that was already accepted. So `parse` alone limits its size, and it
-   * does not wait for room in the queues.
+   * @internal The value wraps an output or a queued message that was already accepted. So `parse`
+   *   alone limits its size, and it does not wait for room in the queues.
    */
   readonly wrapsOutput?: true;
   /** Carries the type `I`. It does not exist at run time. */
@@ -53,7 +68,8 @@ export function createValidator<T, I = never>(owner: string, schema: unknown): V
   try {
     if (isStandardSchema(schema)) return standardValidator(owner, schema);
     mistake = findSchemaMistake(schema);
-    if (mistake === null) JSON.stringify(schema); // throws if the schema cannot be serialized for hashing
+    // Throws if the schema cannot be serialized for hashing.
+    if (mistake === null) JSON.stringify(schema);
   } catch (error) {
     if (error instanceof InvalidOptionError) throw error;
     mistake = errorMessage(error);
@@ -96,9 +112,10 @@ export function jsonSchemaValidator<T, I = never>(owner: string, schema: TSchema
 }
 
 /**
- * Builds the validator of a Standard Schema. Such a schema can transform a value, for example by filling in defaults. `parse`
- * applies the transform, and its output is what gets sent and stored. Receivers validate that output with `check`, which never
- * transforms. A value therefore passes `check` only if the schema accepts it and leaves it unchanged.
+ * Builds the validator of a Standard Schema. Such a schema can transform a value, for example by
+ * filling in defaults. `parse` applies the transform, and its output is what gets sent and stored.
+ * Receivers validate that output with `check`, which never transforms. A value therefore passes
+ * `check` only if the schema accepts it and leaves it unchanged.
  */
 function standardValidator<T, I>(owner: string, standard: StandardSchema): Validator<T, I> {
   const schema = describeStandard(owner, standard);
@@ -108,9 +125,21 @@ function standardValidator<T, I>(owner: string, standard: StandardSchema): Valid
       const result = validateStandard(standard, copy);
       if (result.findings !== undefined) return result.findings;
       const changed = findChange(value, result.value);
-      return changed === null ? [] : [{ path: jsonPointer(changed), message: 'the schema would fill in or change this value' }];
+      return changed === null
+        ? []
+        : [
+            {
+              path: jsonPointer(changed),
+              message: 'the schema would fill in or change this value',
+            },
+          ];
     } catch (error) {
-      return [{ path: error instanceof InvalidDataError ? error.path : '/', message: errorMessage(error) }];
+      return [
+        {
+          path: error instanceof InvalidDataError ? error.path : '/',
+          message: errorMessage(error),
+        },
+      ];
     }
   };
   const parse = (value: unknown, what = owner): T => {
@@ -120,15 +149,17 @@ function standardValidator<T, I>(owner: string, standard: StandardSchema): Valid
     const [outputProblem] = findings(output);
     if (outputProblem === undefined) return output as T;
     const problem = `the schema transforms ${what} into a value that it does not accept unchanged (${formatFinding(outputProblem)})`;
-    throw new InvalidDataError(`${problem}; move the transform to the handler`, { path: outputProblem.path });
+    throw new InvalidDataError(`${problem}; move the transform to the handler`, {
+      path: outputProblem.path,
+    });
   };
   const check = (value: unknown): value is T => findings(value).length === 0;
   return { schema, check, explain: (value) => findings(value).map(formatFinding), parse };
 }
 
 /**
- * Returns the path of the first value that `output` adds to or changes in `input`, or null if there is none. Dropped fields do
- * not count.
+ * Returns the path of the first value that `output` adds to or changes in `input`, or null if there
+ * is none. Dropped fields do not count.
  */
 function findChange(input: unknown, output: unknown): string[] | null {
   if (input === output) return null;
@@ -146,7 +177,10 @@ function findChange(input: unknown, output: unknown): string[] | null {
 
 const violations = new WeakSet<object>();
 
-/** Whether `parse` threw this error because of the value, and not because of the schema, as for an unsupported transform. */
+/**
+ * Whether `parse` threw this error because of the value, and not because of the schema, as for an
+ * unsupported transform.
+ */
 export function isViolation(error: unknown): boolean {
   return violations.has(error as object);
 }

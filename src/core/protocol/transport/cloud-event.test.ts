@@ -15,7 +15,10 @@ function written(message: Envelope): string {
 }
 
 function read(event: unknown): Envelope | string {
-  const result = readCloudEvent(utf8(typeof event === 'string' ? event : JSON.stringify(event)), NOW);
+  const result = readCloudEvent(
+    utf8(typeof event === 'string' ? event : JSON.stringify(event)),
+    NOW,
+  );
   return result.ok ? result.value : `${result.refusal.reason}: ${result.refusal.detail}`;
 }
 
@@ -86,7 +89,9 @@ describe('a CloudEvent', () => {
   it('has attributes that conform to the specification', () => {
     fc.assert(
       fc.property(envelope, (message) => {
-        for (const [name, value] of Object.entries(JSON.parse(written(message)) as Record<string, unknown>)) {
+        for (const [name, value] of Object.entries(
+          JSON.parse(written(message)) as Record<string, unknown>,
+        )) {
           if (name === 'data') continue;
           expect(name).toMatch(/^[a-z0-9]{1,20}$/);
           if (typeof value === 'number') expect(value).toBe(value | 0);
@@ -107,13 +112,19 @@ describe('a CloudEvent', () => {
       ttl: 0,
       coordination: null,
     });
-    expect(read({ ...foreign, subject: null, datacontenttype: 'application/json; charset=utf-8' })).toMatchObject({
+    expect(
+      read({ ...foreign, subject: null, datacontenttype: 'application/json; charset=utf-8' }),
+    ).toMatchObject({
       subject: '',
     });
   });
 
   it('from another producer keeps its id across redelivery and a round trip, with or without a time', () => {
-    const ids = fc.oneof(fc.uuid(), fc.constant(idOf(1)), fc.string({ minLength: 1, unit: 'grapheme-ascii' }));
+    const ids = fc.oneof(
+      fc.uuid(),
+      fc.constant(idOf(1)),
+      fc.string({ minLength: 1, unit: 'grapheme-ascii' }),
+    );
     const times = fc.constantFrom(
       {},
       ...['000', '123456', '000000001'].map((part) => ({ time: `2026-11-20T19:30:00.${part}Z` })),
@@ -128,12 +139,25 @@ describe('a CloudEvent', () => {
         expect(message.id).toMatch(/^[0-9a-f]{32}$/);
         expect((read(sent) as Envelope).id).toBe(message.id);
         const back = JSON.parse(written(message)) as object;
-        expect(back).toEqual({ ...sent, datacontenttype: 'application/json', priority: 1, routing: 'direct', data: null });
+        expect(back).toEqual({
+          ...sent,
+          datacontenttype: 'application/json',
+          priority: 1,
+          routing: 'direct',
+          data: null,
+        });
       }),
     );
-    const numbered = defineContract('order.event.filled.v1', Type.Object({ fill: Type.Integer() }), { idempotency: 'fill' });
-    const deeds = ['a', 'b'].map((id) => messageIdentityKey(numbered, read({ ...foreign, id, data: { fill: 7 } }) as Envelope));
-    expect(deeds[0]).toBe(deeds[1]); // an event's id names the event; what is done once, its contract says
+    const numbered = defineContract(
+      'order.event.filled.v1',
+      Type.Object({ fill: Type.Integer() }),
+      { idempotency: 'fill' },
+    );
+    const deeds = ['a', 'b'].map((id) =>
+      messageIdentityKey(numbered, read({ ...foreign, id, data: { fill: 7 } }) as Envelope),
+    );
+    // An event's id names the event; what is done once, its contract says.
+    expect(deeds[0]).toBe(deeds[1]);
   });
 
   it.each([
@@ -166,26 +190,62 @@ describe('a CloudEvent', () => {
     ],
     ['binary data', { ...foreign, data_base64: 'AA==' }, /the attribute "data_base64"/],
     ['another version', { ...foreign, specversion: '0.3' }, /specversion is not 1.0/],
-    ['another content type', { ...foreign, datacontenttype: 'text/xml' }, /datacontenttype is not application\/json/],
-    ['two idempotency keys', { ...foreign, id: 'A234-1234', idempotencykey: 'a' }, /omit it to use the id as the key/],
-    ['an invalid causation id', { ...foreign, causation: 'A234-1234' }, /an id is not 32 hexadecimal digits/],
+    [
+      'another content type',
+      { ...foreign, datacontenttype: 'text/xml' },
+      /datacontenttype is not application\/json/,
+    ],
+    [
+      'two idempotency keys',
+      { ...foreign, id: 'A234-1234', idempotencykey: 'a' },
+      /omit it to use the id as the key/,
+    ],
+    [
+      'an invalid causation id',
+      { ...foreign, causation: 'A234-1234' },
+      /an id is not 32 hexadecimal digits/,
+    ],
     ['no source', { ...foreign, source: undefined }, /its source is missing/],
     ['an empty type', { ...foreign, type: '' }, /its type is empty or not a string/],
-    ['an invalid schema hash', { ...foreign, dataschema: 'https://example/schema.json' }, /dataschema does not begin with nih:/],
+    [
+      'an invalid schema hash',
+      { ...foreign, dataschema: 'https://example/schema.json' },
+      /dataschema does not begin with nih:/,
+    ],
     ['a priority of 4', { ...foreign, priority: 4 }, /its priority or routing is invalid/],
     ['a number where text belongs', { ...foreign, ttl: 30 }, /its ttl is empty or not a string/],
     ['a number with a leading zero', { ...foreign, ttl: '030' }, /its ttl is not a decimal string/],
-    ['a counter above 48 bits', { ...foreign, sequence: '281474976710656' }, /its sequence is not a decimal string/],
-    ['incomplete coordination attributes', { ...foreign, arrival: '2026-11-20T19:30:00Z' }, /its verb is missing/],
+    [
+      'a counter above 48 bits',
+      { ...foreign, sequence: '281474976710656' },
+      /its sequence is not a decimal string/,
+    ],
+    [
+      'incomplete coordination attributes',
+      { ...foreign, arrival: '2026-11-20T19:30:00Z' },
+      /its verb is missing/,
+    ],
     ['a coordination without its arrival', { ...foreign, verb: 'act' }, /the attribute "verb"/],
-    ['a confidence out of range', { ...event, confidence: 1001 }, /its coordination attributes are invalid/],
+    [
+      'a confidence out of range',
+      { ...event, confidence: 1001 },
+      /its coordination attributes are invalid/,
+    ],
     ['an invalid list', { ...foreign, approvals: '{"a":1}' }, /its approvals is not a JSON list/],
     ['a control character', { ...foreign, subject: 'a\u0007' }, /a control character/],
     ['a name of 1,025 characters', { ...foreign, subject: 'x'.repeat(1025) }, /longer than 1024/],
     ['a list', [foreign], /must be a JSON object/],
     ['a duplicate key', `{"specversion":"1.0","specversion":"1.0"}`, /twice in one object/],
-    ['a number that no double holds', `${JSON.stringify(foreign).slice(0, -1)},"data":1e999}`, /not a finite number/],
-    ['data that is too deep', { ...foreign, data: JSON.parse('['.repeat(64) + ']'.repeat(64)) as unknown }, /deeper than 64/],
+    [
+      'a number that no double holds',
+      `${JSON.stringify(foreign).slice(0, -1)},"data":1e999}`,
+      /not a finite number/,
+    ],
+    [
+      'data that is too deep',
+      { ...foreign, data: JSON.parse('['.repeat(64) + ']'.repeat(64)) as unknown },
+      /deeper than 64/,
+    ],
   ])('is refused with %s', (_, what, why) => {
     expect(read(what)).toMatch(why);
   });

@@ -1,19 +1,29 @@
 /**
- * Converts between envelopes and CloudEvents 1.0.2 in JSON format, for exchanging messages with other programs. The conversion is
- * lossless in both directions. Anything that an envelope cannot represent, such as an unknown attribute or binary data, is
- * rejected instead of dropped.
+ * Converts between envelopes and CloudEvents 1.0.2 in JSON format, for exchanging messages with
+ * other programs. The conversion is lossless in both directions. Anything that an envelope cannot
+ * represent, such as an unknown attribute or binary data, is rejected instead of dropped.
  *
- * An event is *foreign* if an envelope cannot hold its id or time directly: the id is not 32 hexadecimal digits, or the time is
- * missing or more precise than a millisecond. `foreign-event.ts` packs the original id and the details of the time into the
- * envelope's id and idempotency key. Writing that envelope restores the original event.
+ * An event is *foreign* if an envelope cannot hold its id or time directly: the id is not 32
+ * hexadecimal digits, or the time is missing or more precise than a millisecond. `foreign-event.ts`
+ * packs the original id and the details of the time into the envelope's id and idempotency key.
+ * Writing that envelope restores the original event.
  *
- * `id`, `source`, `type`, `time`, `subject`, `dataschema` and `data` are standard attributes, and `traceparent` and `sequence`
- * are documented extensions. The rest are Skein's extensions, with lower-case names as the specification requires. CloudEvents
- * has only 32-bit integers and no lists, so counters and durations are sent as decimal strings, and lists as JSON strings. An
+ * `id`, `source`, `type`, `time`, `subject`, `dataschema` and `data` are standard attributes, and
+ * `traceparent` and `sequence` are documented extensions. The rest are Skein's extensions, with
+ * lower-case names as the specification requires. CloudEvents has only 32-bit integers and no
+ * lists, so counters and durations are sent as decimal strings, and lists as JSON strings. An
  * absent attribute means null, empty or the field's default.
  */
 import { findInexactNumber } from '../../kernel/exact-json.ts';
-import { type Id, isId, type Json, type Millis, type Priority, utf8, fromUtf8 } from '../../kernel/index.ts';
+import {
+  type Id,
+  isId,
+  type Json,
+  type Millis,
+  type Priority,
+  utf8,
+  fromUtf8,
+} from '../../kernel/index.ts';
 import { findJsonLimitProblem, parseForeignJson } from '../untrusted-json.ts';
 import type { Coordination, Envelope } from './envelope.ts';
 import { recoverForeignEvent, foreignEventIds } from './foreign-event.ts';
@@ -42,7 +52,10 @@ const COUNTER_ATTRIBUTES = [
   ['haltepoch', 'haltEpoch'],
   ['dependson', 'dependsOn'],
 ] as const satisfies readonly (readonly [string, keyof Envelope])[];
-/** The same pairs for the integer fields of `Coordination`, the timing attributes that only mesh messages have. */
+/**
+ * The same pairs for the integer fields of `Coordination`, the timing attributes that only mesh
+ * messages have.
+ */
 const COORDINATION_ATTRIBUTES = [
   ['arrivalwindow', 'window'],
   ['payloadweight', 'payloadWeight'],
@@ -51,12 +64,14 @@ const COORDINATION_ATTRIBUTES = [
 ] as const satisfies readonly (readonly [string, keyof Coordination])[];
 
 /**
- * Serializes an envelope. Fails with `invalid` if a CloudEvent cannot represent it, or if it exceeds the limits that
- * `readCloudEvent` applies.
+ * Serializes an envelope. Fails with `invalid` if a CloudEvent cannot represent it, or if it
+ * exceeds the limits that `readCloudEvent` applies.
  */
 export function writeCloudEvent(envelope: Envelope): Result<Uint8Array> {
   const problem = findUnrepresentable(envelope);
-  if (problem !== null) return refused(`message ${envelope.id} cannot be written as a CloudEvent: ${problem}`);
+  if (problem !== null) {
+    return refused(`message ${envelope.id} cannot be written as a CloudEvent: ${problem}`);
+  }
   const bytes = utf8(JSON.stringify(toAttributes(envelope)));
   const limitProblem = findJsonLimitProblem(bytes);
   return limitProblem === null
@@ -78,19 +93,27 @@ function toAttributes(envelope: Envelope): Record<string, unknown> {
   if (envelope.dataschema !== '') out.dataschema = SCHEMA_PREFIX + envelope.dataschema;
   if (envelope.correlation !== envelope.id) out.correlation = envelope.correlation;
   if (envelope.causation !== null) out.causation = envelope.causation;
-  if (foreign === null && envelope.idempotencyKey !== envelope.id) out.idempotencykey = envelope.idempotencyKey;
+  if (foreign === null && envelope.idempotencyKey !== envelope.id) {
+    out.idempotencykey = envelope.idempotencyKey;
+  }
   out.priority = envelope.priority;
   if (envelope.place !== null) {
     out.place = envelope.place.host;
     out.placeepoch = String(envelope.place.epoch);
   }
   out.routing = envelope.routing;
-  for (const [attribute, field] of STRING_ATTRIBUTES) if (envelope[field] !== '') out[attribute] = envelope[field];
-  for (const [attribute, field] of COUNTER_ATTRIBUTES) if (envelope[field] !== 0) out[attribute] = String(envelope[field]);
+  for (const [attribute, field] of STRING_ATTRIBUTES) {
+    if (envelope[field] !== '') out[attribute] = envelope[field];
+  }
+  for (const [attribute, field] of COUNTER_ATTRIBUTES) {
+    if (envelope[field] !== 0) out[attribute] = String(envelope[field]);
+  }
   if (envelope.approvals.length > 0) out.approvals = JSON.stringify(envelope.approvals);
   if (coordination !== null) {
     out.arrival = rfc3339(coordination.targetArrival);
-    for (const [attribute, field] of COORDINATION_ATTRIBUTES) out[attribute] = String(coordination[field]);
+    for (const [attribute, field] of COORDINATION_ATTRIBUTES) {
+      out[attribute] = String(coordination[field]);
+    }
     out.requires = JSON.stringify(coordination.requires);
     out.verb = coordination.verb;
     out.confidence = coordination.confidence;
@@ -104,28 +127,64 @@ function toAttributes(envelope: Envelope): Record<string, unknown> {
 // oxlint-disable-next-line no-control-regex -- they are what is looked for
 const FORBIDDEN_CHARACTER = /[\u0000-\u001f\u007f-\u009f\p{Surrogate}\p{Noncharacter_Code_Point}]/u;
 
-/** Describes the first part of the envelope that a CloudEvent cannot represent. Returns null if there is none. */
+/**
+ * Describes the first part of the envelope that a CloudEvent cannot represent. Returns null if
+ * there is none.
+ */
 function findUnrepresentable(envelope: Envelope): string | null {
-  const { id, correlation, causation, source, type, dataschema, idempotencyKey, approvals, coordination, place } = envelope;
+  const {
+    id,
+    correlation,
+    causation,
+    source,
+    type,
+    dataschema,
+    idempotencyKey,
+    approvals,
+    coordination,
+    place,
+  } = envelope;
   if (![id, correlation, causation ?? id].every(isId)) return 'an id is not 32 hexadecimal digits';
-  if ([source, type, idempotencyKey, place?.host].includes('')) return 'its source, type, place or idempotency key is empty';
-  if (dataschema !== '' && !/^[0-9a-f]{64}$/.test(dataschema)) return 'its dataschema is not a SHA-256 hash';
-  const names = [source, type, idempotencyKey, place?.host ?? '', ...STRING_ATTRIBUTES.map(([, field]) => envelope[field])];
-  if (names.some((name) => name.length > NAME_UNITS_MAX)) return `a name is longer than ${NAME_UNITS_MAX} characters`;
-  if (names.some((name) => FORBIDDEN_CHARACTER.test(name))) return 'a name contains a control character or an unpaired surrogate';
+  if ([source, type, idempotencyKey, place?.host].includes('')) {
+    return 'its source, type, place or idempotency key is empty';
+  }
+  if (dataschema !== '' && !/^[0-9a-f]{64}$/.test(dataschema)) {
+    return 'its dataschema is not a SHA-256 hash';
+  }
+  const names = [
+    source,
+    type,
+    idempotencyKey,
+    place?.host ?? '',
+    ...STRING_ATTRIBUTES.map(([, field]) => envelope[field]),
+  ];
+  if (names.some((name) => name.length > NAME_UNITS_MAX)) {
+    return `a name is longer than ${NAME_UNITS_MAX} characters`;
+  }
+  if (names.some((name) => FORBIDDEN_CHARACTER.test(name))) {
+    return 'a name contains a control character or an unpaired surrogate';
+  }
   for (const list of [approvals, coordination?.requires ?? []]) {
     if (!isNameList(list)) return `a list has more than ${LIST_MAX} names, or an invalid name`;
   }
   const times = [envelope.time, coordination?.targetArrival ?? 0];
-  if (!times.every((time) => isUint48(time) && time <= TIME_MAX)) return 'a time is not in the years 1970 to 9999';
+  if (!times.every((time) => isUint48(time) && time <= TIME_MAX)) {
+    return 'a time is not in the years 1970 to 9999';
+  }
   const counters = [place?.epoch ?? 0, ...COUNTER_ATTRIBUTES.map(([, field]) => envelope[field])];
-  const integers = [...counters, ...COORDINATION_ATTRIBUTES.map(([, field]) => coordination?.[field] ?? 0)];
+  const integers = [
+    ...counters,
+    ...COORDINATION_ATTRIBUTES.map(([, field]) => coordination?.[field] ?? 0),
+  ];
   if (!integers.every(isUint48)) return 'a counter or duration is not an integer in 0..2^48 - 1';
   if (![0, 1, 2, 3].includes(envelope.priority) || !ROUTINGS.includes(envelope.routing)) {
     return 'its priority or routing is invalid';
   }
-  if (coordination !== null && !isValidCoordination(coordination)) return 'its coordination attributes are invalid';
-  // `JSON.stringify` silently drops or changes some values. Skein's binary encoder rejects those, so a trial encoding finds them.
+  if (coordination !== null && !isValidCoordination(coordination)) {
+    return 'its coordination attributes are invalid';
+  }
+  // `JSON.stringify` silently drops or changes some values. Skein's binary encoder rejects those,
+  // so a trial encoding finds them.
   const probe = new Writer();
   if (!ANY_SHAPE.write(envelope.data, probe) || probe.flushText() < 0) return probe.explain();
   return null;
@@ -139,7 +198,10 @@ function isNameList(value: unknown): value is readonly string[] {
   return (
     Array.isArray(value) &&
     value.length <= LIST_MAX &&
-    value.every((name) => typeof name === 'string' && name.length <= NAME_UNITS_MAX && !/\p{Surrogate}/u.test(name))
+    value.every(
+      (name) =>
+        typeof name === 'string' && name.length <= NAME_UNITS_MAX && !/\p{Surrogate}/u.test(name),
+    )
   );
 }
 
@@ -162,27 +224,39 @@ function rfc3339(time: number, finer = ''): string {
   return new Date(time).toISOString().replace('Z', `${finer}Z`);
 }
 
-// ---- reading ---------------------------------------------------------------------------------------------------------
+// ---- reading
+// ---------------------------------------------------------------------------------------------------------
 
 /**
- * Parses one CloudEvent. `now` is used if it has no time. The host validates the data against the contract later, as for any
- * message.
+ * Parses one CloudEvent. `now` is used if it has no time. The host validates the data against the
+ * contract later, as for any message.
  */
 export function readCloudEvent(bytes: Uint8Array, now: Millis): Result<Envelope> {
   const parsed = parseForeignJson(bytes);
   if (!parsed.ok) return parsed;
   const event = parsed.value;
-  if (typeof event !== 'object' || event === null || Array.isArray(event)) return refused('a CloudEvent must be a JSON object');
+  if (typeof event !== 'object' || event === null || Array.isArray(event)) {
+    return refused('a CloudEvent must be a JSON object');
+  }
   const attributes = new AttributeReader(event as Readonly<Record<string, Json>>);
   const envelope = readEnvelope(attributes, now);
   const problem =
-    attributes.problem ?? attributes.findUnreadAttribute() ?? findUnrepresentable(envelope) ?? findInexactNumber(fromUtf8(bytes));
-  return problem === null ? { ok: true, value: envelope } : refused(`invalid CloudEvent: ${problem}`);
+    attributes.problem ??
+    attributes.findUnreadAttribute() ??
+    findUnrepresentable(envelope) ??
+    findInexactNumber(fromUtf8(bytes));
+  return problem === null
+    ? { ok: true, value: envelope }
+    : refused(`invalid CloudEvent: ${problem}`);
 }
 
 function readEnvelope(attributes: AttributeReader, now: Millis): Envelope {
   if (attributes.text('specversion') !== '1.0') attributes.refuse('its specversion is not 1.0');
-  if (!/^application\/json(\s*;\s*charset=utf-8)?$/i.test(attributes.text('datacontenttype', 'application/json'))) {
+  if (
+    !/^application\/json(\s*;\s*charset=utf-8)?$/i.test(
+      attributes.text('datacontenttype', 'application/json'),
+    )
+  ) {
     attributes.refuse('its datacontenttype is not application/json');
   }
   const eventId = attributes.text('id');
@@ -215,7 +289,9 @@ function readEnvelope(attributes: AttributeReader, now: Millis): Envelope {
     ttl: attributes.counter('ttl'),
     priority: attributes.number('priority', 1) as Priority,
     audience: attributes.text('audience', ''),
-    place: attributes.has('place') ? { host: attributes.text('place'), epoch: attributes.counter('placeepoch') } : null,
+    place: attributes.has('place')
+      ? { host: attributes.text('place'), epoch: attributes.counter('placeepoch') }
+      : null,
     routing: attributes.oneOf('routing', ROUTINGS, 'direct'),
     keyId: attributes.text('keyid', ''),
     session: attributes.text('session', ''),
@@ -257,12 +333,14 @@ class AttributeReader {
   }
 
   /**
-   * Describes the first attribute that was never read, or returns null. Such an attribute has no field in an envelope, and would
-   * be lost.
+   * Describes the first attribute that was never read, or returns null. Such an attribute has no
+   * field in an envelope, and would be lost.
    */
   findUnreadAttribute(): string | null {
     const name = Object.keys(this.#event).find((each) => !this.#readNames.has(each));
-    return name === undefined ? null : `the attribute "${name.slice(0, 100)}" is not supported: remove it`;
+    return name === undefined
+      ? null
+      : `the attribute "${name.slice(0, 100)}" is not supported: remove it`;
   }
 
   any(name: string): Json {
@@ -299,7 +377,11 @@ class AttributeReader {
 
   instant(name: string): Instant {
     const instant = parseInstant(this.text(name));
-    if (instant === null) this.refuse(`its ${name} is not an RFC 3339 time from 1970 to 9999 with at most nanosecond precision`);
+    if (instant === null) {
+      this.refuse(
+        `its ${name} is not an RFC 3339 time from 1970 to 9999 with at most nanosecond precision`,
+      );
+    }
     return instant ?? { time: 0, finer: '' };
   }
 
@@ -325,7 +407,8 @@ class AttributeReader {
   }
 }
 
-const RFC_3339 = /^(\d{4})-(\d\d)-(\d\d)[Tt](\d\d):(\d\d):(\d\d)(?:\.(\d{1,3})(\d{0,6}?)0*)?(?:[Zz]|([+-])(\d\d):(\d\d))$/;
+const RFC_3339 =
+  /^(\d{4})-(\d\d)-(\d\d)[Tt](\d\d):(\d\d):(\d\d)(?:\.(\d{1,3})(\d{0,6}?)0*)?(?:[Zz]|([+-])(\d\d):(\d\d))$/;
 
 interface Instant {
   /** Whole milliseconds since the Unix epoch. */
@@ -335,8 +418,8 @@ interface Instant {
 }
 
 /**
- * Parses an RFC 3339 time. Returns null if it is malformed or out of range, or has an impossible date, a leap second or more than
- * nanosecond precision.
+ * Parses an RFC 3339 time. Returns null if it is malformed or out of range, or has an impossible
+ * date, a leap second or more than nanosecond precision.
  */
 function parseInstant(text: string): Instant | null {
   const match = RFC_3339.exec(text);

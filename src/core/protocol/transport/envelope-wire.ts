@@ -1,10 +1,12 @@
 /**
- * The binary encoding of an envelope. The fields that decide whether a message is processed at all (contract, time, TTL and
- * priority) are at fixed offsets, so they can be read without decoding a string. The payload is decoded only on demand. `wire.ts`
- * encodes it in two parts: a numeric section, and its concatenated strings.
+ * The binary encoding of an envelope. The fields that decide whether a message is processed at all
+ * (contract, time, TTL and priority) are at fixed offsets, so they can be read without decoding a
+ * string. The payload is decoded only on demand. `wire.ts` encodes it in two parts: a numeric
+ * section, and its concatenated strings.
  *
- * *Names* are the envelope's own string fields, such as `source` and `audience`. A contract is *negotiated* if the two hosts gave
- * it a number in their `WireTable` when they connected. `envelope.ts` describes the fields.
+ * *Names* are the envelope's own string fields, such as `source` and `audience`. A contract is
+ * *negotiated* if the two hosts gave it a number in their `WireTable` when they connected.
+ * `envelope.ts` describes the fields.
  *
  * A message starts with a 49-byte big-endian header:
  *
@@ -22,8 +24,8 @@
  *   32      u8    length of the prefix that the audience shares with the source
  *   33      16 B  id
  *
- * The optional fields that are present follow in this order. The correlation and the idempotency key are omitted if they equal
- * the id.
+ * The optional fields that are present follow in this order. The correlation and the idempotency
+ * key are omitted if they equal the id.
  *
  *   16 B each     correlation, causation
  *   u48 each      sequence, halt epoch, dependsOn
@@ -34,7 +36,8 @@
  *   place         u48 epoch, u16 length of the host
  *   contract 0    u16 lengths of the type and the schema hash
  *
- * Then come the payload's numeric section, the names in the same order as their lengths, and the payload's strings.
+ * Then come the payload's numeric section, the names in the same order as their lengths, and the
+ * payload's strings.
  */
 import { fromUtf8, hexInto, type Id, type Priority } from '../../kernel/index.ts';
 import type { Contract } from '../schemas/contract.ts';
@@ -63,44 +66,66 @@ const HAS_SESSION = 32;
 const HAS_TRACE = 64;
 const HAS_LISTS = 128;
 /**
- * Lookup tables from the value of `flags`, and of `moreFlags`, to the total size of the optional fields that are present. Each
- * argument list gives the bytes that bits 0 to 7 add. The entries of lists are not included.
+ * Lookup tables from the value of `flags`, and of `moreFlags`, to the total size of the optional
+ * fields that are present. Each argument list gives the bytes that bits 0 to 7 add. The entries of
+ * lists are not included.
  */
 const FLAG_BYTES = sizesByFlags([0, 0, 0, 0, 16, COORDINATION_BYTES, 2, 8]);
 const MORE_FLAG_BYTES = sizesByFlags([16, 6, 6, 6, 2, 2, 2, 2]);
-/** The header size with every optional field, including the name lengths of a contract that was not negotiated. */
+/**
+ * The header size with every optional field, including the name lengths of a contract that was not
+ * negotiated.
+ */
 const HEAD_BYTES_MAX = MESSAGE_BYTES_MIN + FLAG_BYTES[255]! + MORE_FLAG_BYTES[255]! + 4;
 const SHARED_PREFIX_MAX = 255;
 
 function sizesByFlags(bytes: readonly number[]): Uint8Array {
-  return Uint8Array.from({ length: 256 }, (_, flags) => bytes.reduce((sum, each, bit) => sum + ((flags >> bit) & 1) * each, 0));
+  return Uint8Array.from({ length: 256 }, (_, flags) =>
+    bytes.reduce((sum, each, bit) => sum + ((flags >> bit) & 1) * each, 0),
+  );
 }
 
-// The values of the envelope's `routing`. This list and the next two, for the coordination's `verb` and `expectation`, are
-// encoded by index, so only append to them.
+// The values of the envelope's `routing`. This list and the next two, for the coordination's `verb`
+// and `expectation`, are encoded by index, so only append to them.
 export const ROUTINGS: readonly Routing[] = ['direct', 'broadcast', 'scatter-gather', 'pipeline'];
-export const COMMANDS: readonly Command[] = ['observe', 'orient', 'decide', 'act', 'record', 'sync'];
+export const COMMANDS: readonly Command[] = [
+  'observe',
+  'orient',
+  'decide',
+  'act',
+  'record',
+  'sync',
+];
 export const TRINARIES: readonly Trinary[] = ['ready', 'conflict', 'transit'];
 
 // ---- writing ----
 
-/** Appends one message to the writer. If it cannot be encoded, appends nothing and returns an `invalid` refusal. */
+/**
+ * Appends one message to the writer. If it cannot be encoded, appends nothing and returns an
+ * `invalid` refusal.
+ */
 export function writeEnvelope(to: Writer, envelope: Envelope, table: WireTable): Refusal | null {
   const start = to.at;
   to.text = '';
   if (writeMessage(to, envelope, table, start)) return null;
   to.at = start;
   to.text = '';
-  return { reason: 'invalid', detail: `message ${envelope.id} (${envelope.type}) cannot be sent: ${to.explain()}` };
+  return {
+    reason: 'invalid',
+    detail: `message ${envelope.id} (${envelope.type}) cannot be sent: ${to.explain()}`,
+  };
 }
 
-/** A scratch writer without a size limit, because a local message can be large: a run starts with thousands of tasks. */
+/**
+ * A scratch writer without a size limit, because a local message can be large: a run starts with
+ * thousands of tasks.
+ */
 const validationWriter = new Writer(Infinity);
 const EMPTY_WIRE_TABLE = new WireTable([]);
 
 /**
- * Checks that an envelope is valid for delivery within one host. Returns null if so, and otherwise a refusal that locates the
- * value which is not JSON or exceeds a limit.
+ * Checks that an envelope is valid for delivery within one host. Returns null if so, and otherwise
+ * a refusal that locates the value which is not JSON or exceeds a limit.
  */
 export function findEncodingProblem(envelope: Envelope): Refusal | null {
   validationWriter.reset(0);
@@ -108,16 +133,18 @@ export function findEncodingProblem(envelope: Envelope): Refusal | null {
 }
 
 /**
- * Writes the layout described at the top of this file. Numbers go directly into `to.bytes`, at the offset `to.at`. Strings
- * collect in `to.text` and are flushed at the end. On failure, this function and the helpers below record the problem with
- * `to.refuse` and return false.
+ * Writes the layout described at the top of this file. Numbers go directly into `to.bytes`, at the
+ * offset `to.at`. Strings collect in `to.text` and are flushed at the end. On failure, this
+ * function and the helpers below record the problem with `to.refuse` and return false.
  */
 function writeMessage(to: Writer, envelope: Envelope, table: WireTable, start: number): boolean {
   const { coordination, approvals, id, idempotencyKey, place, correlation, causation } = envelope;
   const entry = table.find(envelope.type, envelope.dataschema);
   const capabilityCount = coordination === null ? 0 : coordination.requires.length;
   if (approvals.length > LIST_MAX || capabilityCount > LIST_MAX) {
-    return to.refuse(`it has ${approvals.length} approvals and ${capabilityCount} capabilities, the limit is ${LIST_MAX} each`);
+    return to.refuse(
+      `it has ${approvals.length} approvals and ${capabilityCount} capabilities, the limit is ${LIST_MAX} each`,
+    );
   }
   const routing = ROUTINGS.indexOf(envelope.routing);
   const { priority } = envelope;
@@ -126,7 +153,8 @@ function writeMessage(to: Writer, envelope: Envelope, table: WireTable, start: n
   }
   if (!to.reserve(HEAD_BYTES_MAX + 2 * (approvals.length + capabilityCount))) return false;
   const { bytes } = to;
-  const { source, subject, audience, keyId, session, traceparent, sequence, haltEpoch, dependsOn } = envelope;
+  const { source, subject, audience, keyId, session, traceparent, sequence, haltEpoch, dependsOn } =
+    envelope;
   const moreFlags =
     (correlation === id ? 0 : HAS_CORRELATION) |
     (sequence === 0 ? 0 : HAS_SEQUENCE) |
@@ -158,7 +186,8 @@ function writeMessage(to: Writer, envelope: Envelope, table: WireTable, start: n
   ) {
     return false;
   }
-  // `putLength` has validated the whole audience, but only the length after the shared prefix is sent.
+  // `putLength` has validated the whole audience, but only the length after the shared prefix is
+  // sent.
   putU16(bytes, start + 30, rest.length);
   to.text = source + subject + rest;
   to.at = start + MESSAGE_BYTES_MIN;
@@ -182,8 +211,15 @@ function writeMessage(to: Writer, envelope: Envelope, table: WireTable, start: n
   }
   for (const approval of approvals) if (!appendName(to, approval)) return false;
   if (coordination !== null && !putCoordination(to, coordination)) return false;
-  if (place !== null && !(appendUint48(to, place.epoch) && appendName(to, place.host))) return false;
-  if (entry === undefined && !(appendName(to, envelope.type) && appendName(to, envelope.dataschema))) return false;
+  if (place !== null && !(appendUint48(to, place.epoch) && appendName(to, place.host))) {
+    return false;
+  }
+  if (
+    entry === undefined &&
+    !(appendName(to, envelope.type) && appendName(to, envelope.dataschema))
+  ) {
+    return false;
+  }
   const nameCodeUnits = to.text.length;
   const payloadAt = to.at;
   if (!(entry?.shape ?? ANY_SHAPE).write(envelope.data, to)) return false;
@@ -191,9 +227,12 @@ function writeMessage(to: Writer, envelope: Envelope, table: WireTable, start: n
   const numbers = to.at - payloadAt;
   const written = to.flushText(); // one UTF-8 conversion for both the names and the payload
   if (written < 0) return false;
-  // If the byte count equals the character count, the text is ASCII, and the names need not be measured again.
+  // If the byte count equals the character count, the text is ASCII, and the names need not be
+  // measured again.
   const names = written === text.length ? nameCodeUnits : utf8Length(text.slice(0, nameCodeUnits));
-  if (names > NAMES_BYTES_MAX) return to.refuse(`its names take ${names} bytes, the limit is ${NAMES_BYTES_MAX}`);
+  if (names > NAMES_BYTES_MAX) {
+    return to.refuse(`its names take ${names} bytes, the limit is ${NAMES_BYTES_MAX}`);
+  }
   // Use `to.bytes` again, because the buffer may have grown while the payload was written.
   putU16(to.bytes, start + 8, names);
   putU32(to.bytes, start + 10, numbers);
@@ -206,15 +245,19 @@ let lastAudience = '';
 let lastShared = 0;
 
 /**
- * The length of the common prefix of source and audience, which is sent only once. It is usually long, because both name the
- * realm. Only ASCII counts, so that no character is split. The last result is cached, because consecutive messages often have the
- * same addresses.
+ * The length of the common prefix of source and audience, which is sent only once. It is usually
+ * long, because both name the realm. Only ASCII counts, so that no character is split. The last
+ * result is cached, because consecutive messages often have the same addresses.
  */
 function sharedPrefixLength(source: string, audience: string): number {
   if (source === lastSource && audience === lastAudience) return lastShared;
   const most = Math.min(source.length, audience.length, SHARED_PREFIX_MAX);
   let shared = 0;
-  while (shared < most && source.charCodeAt(shared) === audience.charCodeAt(shared) && source.charCodeAt(shared) < 0x80) {
+  while (
+    shared < most &&
+    source.charCodeAt(shared) === audience.charCodeAt(shared) &&
+    source.charCodeAt(shared) < 0x80
+  ) {
     shared += 1;
   }
   lastSource = source;
@@ -228,7 +271,9 @@ function putCoordination(to: Writer, coordination: Coordination): boolean {
   const command = COMMANDS.indexOf(coordination.verb);
   const expectation = TRINARIES.indexOf(coordination.expectation);
   if (command < 0 || expectation < 0) {
-    return to.refuse(`its verb (${coordination.verb}) or expectation (${coordination.expectation}) is invalid`);
+    return to.refuse(
+      `its verb (${coordination.verb}) or expectation (${coordination.expectation}) is invalid`,
+    );
   }
   if (!Number.isInteger(confidence) || confidence < 0 || confidence > 1000) {
     return to.refuse(`its confidence is ${confidence}, not an integer in 0..1000`);
@@ -264,7 +309,9 @@ function appendUint48(to: Writer, value: number): boolean {
 }
 
 function putUint48(to: Writer, at: number, value: number): boolean {
-  if (!Number.isInteger(value) || value < 0 || value > UINT48_MAX) return to.refuse(`${value} is not an integer in 0..2^48 - 1`);
+  if (!Number.isInteger(value) || value < 0 || value > UINT48_MAX) {
+    return to.refuse(`${value} is not an integer in 0..2^48 - 1`);
+  }
   putU16(to.bytes, at, Math.floor(value / 0x1_0000_0000));
   putU32(to.bytes, at + 2, value >>> 0);
   return true;
@@ -274,7 +321,9 @@ function putUint48(to: Writer, at: number, value: number): boolean {
 function putLength(to: Writer, at: number, name: string): boolean {
   putU16(to.bytes, at, name.length);
   if (name === '') return true;
-  if (name.length > NAME_UNITS_MAX) return to.refuse(`a name has ${name.length} characters, the limit is ${NAME_UNITS_MAX}`);
+  if (name.length > NAME_UNITS_MAX) {
+    return to.refuse(`a name has ${name.length} characters, the limit is ${NAME_UNITS_MAX}`);
+  }
   return !splitsSurrogatePair(name) || to.refuse('a name contains an unpaired surrogate');
 }
 
@@ -303,7 +352,9 @@ export function u16(bytes: Uint8Array, at: number): number {
 }
 
 export function u32(bytes: Uint8Array, at: number): number {
-  return ((bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!) >>> 0;
+  return (
+    ((bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!) >>> 0
+  );
 }
 
 export function u48(bytes: Uint8Array, at: number): number {
@@ -317,8 +368,8 @@ export class WireMessage {
   readonly #table: WireTable;
 
   /**
-   * The message begins at `start`. The caller must have checked that its declared length is at least `MESSAGE_BYTES_MIN` and fits
-   * in `bytes`.
+   * The message begins at `start`. The caller must have checked that its declared length is at
+   * least `MESSAGE_BYTES_MIN` and fits in `bytes`.
    */
   constructor(bytes: Uint8Array, start: number, table: WireTable) {
     this.#bytes = bytes;
@@ -371,7 +422,9 @@ export class WireMessage {
     if (shape === undefined) return corrupt(`its contract number ${number} was not negotiated`);
     const from = new Reader(this.#bytes, numbers, names, text, end);
     const value = shape.read(from);
-    return from.isDone ? { ok: true, value } : corrupt(from.problem === '' ? 'its payload has trailing data' : from.problem);
+    return from.isDone
+      ? { ok: true, value }
+      : corrupt(from.problem === '' ? 'its payload has trailing data' : from.problem);
   }
 
   envelope(): Result<Envelope> {
@@ -385,7 +438,10 @@ export class WireMessage {
 }
 
 function corrupt(problem: string): { readonly ok: false; readonly refusal: Refusal } {
-  return { ok: false, refusal: { reason: 'corrupt', detail: `a message cannot be read: ${problem}` } };
+  return {
+    ok: false,
+    refusal: { reason: 'corrupt', detail: `a message cannot be read: ${problem}` },
+  };
 }
 
 /** The offset of the payload's numeric section, or NaN if the list counts lie beyond the buffer. */
@@ -393,7 +449,11 @@ function numericSectionOffset(bytes: Uint8Array, start: number): number {
   const flags = bytes[start + 6]!;
   const moreFlags = bytes[start + 7]!;
   const end =
-    start + MESSAGE_BYTES_MIN + FLAG_BYTES[flags]! + MORE_FLAG_BYTES[moreFlags]! + (u16(bytes, start + 4) === 0 ? 4 : 0);
+    start +
+    MESSAGE_BYTES_MIN +
+    FLAG_BYTES[flags]! +
+    MORE_FLAG_BYTES[moreFlags]! +
+    (u16(bytes, start + 4) === 0 ? 4 : 0);
   if ((moreFlags & HAS_LISTS) === 0) return end;
   const lists = listCountsOffset(start, flags, moreFlags);
   return end + 2 * (bytes[lists]! + bytes[lists + 1]!);
@@ -401,13 +461,18 @@ function numericSectionOffset(bytes: Uint8Array, start: number): number {
 
 /** The offset of the two bytes that count the approvals and the required capabilities. */
 function listCountsOffset(start: number, flags: number, moreFlags: number): number {
-  return start + MESSAGE_BYTES_MIN + FLAG_BYTES[flags & (HAS_CAUSE | HAS_KEY)]! + MORE_FLAG_BYTES[moreFlags & ~HAS_LISTS]!;
+  return (
+    start +
+    MESSAGE_BYTES_MIN +
+    FLAG_BYTES[flags & (HAS_CAUSE | HAS_KEY)]! +
+    MORE_FLAG_BYTES[moreFlags & ~HAS_LISTS]!
+  );
 }
 
 const IDS_BYTES = 96;
 /**
- * A buffer into which `readHead` copies up to three ids, as hexadecimal digits, and then all names. One UTF-8 decode then yields
- * every string of the header.
+ * A buffer into which `readHead` copies up to three ids, as hexadecimal digits, and then all names.
+ * One UTF-8 decode then yields every string of the header.
  */
 const scratch: Uint8Array = new Uint8Array(IDS_BYTES + NAMES_BYTES_MAX);
 const HEX_DIGITS: Uint8Array = new Uint8Array(512);
@@ -425,12 +490,18 @@ function readHead(bytes: Uint8Array, start: number, table: WireTable): Envelope 
   const hasCorrelation = (moreFlags & HAS_CORRELATION) !== 0;
   const hasCoordination = (flags & HAS_COORDINATION) !== 0;
   const entry = table.at(number);
-  if (number !== 0 && entry === undefined) return `its contract number ${number} was not negotiated`;
+  if (number !== 0 && entry === undefined) {
+    return `its contract number ${number} was not negotiated`;
+  }
   const lists = listCountsOffset(start, flags, moreFlags);
   const approvals = (moreFlags & HAS_LISTS) === 0 ? 0 : bytes[lists]!;
   const capabilityCount = (moreFlags & HAS_LISTS) === 0 ? 0 : bytes[lists + 1]!;
-  if (!hasCoordination && capabilityCount > 0) return 'it requires capabilities but has no coordination';
-  if (approvals > LIST_MAX || capabilityCount > LIST_MAX) return `a list is longer than ${LIST_MAX}`;
+  if (!hasCoordination && capabilityCount > 0) {
+    return 'it requires capabilities but has no coordination';
+  }
+  if (approvals > LIST_MAX || capabilityCount > LIST_MAX) {
+    return `a list is longer than ${LIST_MAX}`;
+  }
   const names = numericSectionOffset(bytes, start) + u32(bytes, start + 10);
   const length = u16(bytes, start + 8);
   if (!(names + length <= start + u32(bytes, start))) return 'its names exceed its declared length';
@@ -457,11 +528,15 @@ function readHead(bytes: Uint8Array, start: number, table: WireTable): Envelope 
   }
   const rest = from.next(u16(bytes, start + 30));
   const audience = shared === 0 ? rest : source.substring(0, shared) + rest;
-  if (audience.length > NAME_UNITS_MAX) return `its audience is longer than ${NAME_UNITS_MAX} characters`;
+  if (audience.length > NAME_UNITS_MAX) {
+    return `its audience is longer than ${NAME_UNITS_MAX} characters`;
+  }
   let at = start + ID_AT + ids;
   // These two read an optional field if it is present, and advance `at` past it.
-  const readCounter = (bit: number): number => ((moreFlags & bit) === 0 ? 0 : u48(bytes, (at += 6) - 6));
-  const readName = (isPresent: boolean): string => (isPresent ? from.next(u16(bytes, (at += 2) - 2)) : '');
+  const readCounter = (bit: number): number =>
+    (moreFlags & bit) === 0 ? 0 : u48(bytes, (at += 6) - 6);
+  const readName = (isPresent: boolean): string =>
+    isPresent ? from.next(u16(bytes, (at += 2) - 2)) : '';
   const sequence = readCounter(HAS_SEQUENCE);
   const haltEpoch = readCounter(HAS_HALT_EPOCH);
   const dependsOn = readCounter(HAS_DEPENDENCY);
@@ -514,13 +589,20 @@ function readHead(bytes: Uint8Array, start: number, table: WireTable): Envelope 
   };
 }
 
-function readCoordination(bytes: Uint8Array, at: number, capabilityCount: number, from: NameReader): Coordination | null {
+function readCoordination(
+  bytes: Uint8Array,
+  at: number,
+  capabilityCount: number,
+  from: NameReader,
+): Coordination | null {
   const confidence = u16(bytes, at + 30);
   const verb = COMMANDS[bytes[at + 32]!];
   const expectation = TRINARIES[bytes[at + 33]!];
   if (confidence > 1000 || verb === undefined || expectation === undefined) return null;
   const names: string[] = [];
-  for (let i = 0; i < capabilityCount; i++) names.push(from.next(u16(bytes, at + COORDINATION_BYTES + 2 * i)));
+  for (let i = 0; i < capabilityCount; i++) {
+    names.push(from.next(u16(bytes, at + COORDINATION_BYTES + 2 * i)));
+  }
   return {
     targetArrival: u48(bytes, at),
     window: u48(bytes, at + 6),
@@ -537,7 +619,9 @@ function readCoordination(bytes: Uint8Array, at: number, capabilityCount: number
 /** Slices consecutive names out of their concatenated text. */
 class NameReader {
   readonly #text: string;
-  /** True if the text has non-ASCII characters. Only then can a name end inside a surrogate pair. */
+  /**
+   * True if the text has non-ASCII characters. Only then can a name end inside a surrogate pair.
+   */
   readonly #hasNonAscii: boolean;
   #at: number;
   #isInvalid = false;
@@ -552,7 +636,9 @@ class NameReader {
     if (length === 0) return '';
     const name = this.#text.substring(this.#at, this.#at + length);
     this.#at += length;
-    if (length > NAME_UNITS_MAX || (this.#hasNonAscii && splitsSurrogatePair(name))) this.#isInvalid = true;
+    if (length > NAME_UNITS_MAX || (this.#hasNonAscii && splitsSurrogatePair(name))) {
+      this.#isInvalid = true;
+    }
     return name;
   }
 

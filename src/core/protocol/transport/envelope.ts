@@ -1,8 +1,15 @@
 /**
- * The envelope, the decoded and immutable form in which hosts and actors see a message. It is a CloudEvent 1.0.2 with Skein's
- * extension attributes. `envelope-wire.ts` and `frame.ts` encode it.
+ * The envelope, the decoded and immutable form in which hosts and actors see a message. It is a
+ * CloudEvent 1.0.2 with Skein's extension attributes. `envelope-wire.ts` and `frame.ts` encode it.
  */
-import { getField, type Id, type Millis, type Priority, sha256Hex, sortedJson } from '../../kernel/index.ts';
+import {
+  getField,
+  type Id,
+  type Millis,
+  type Priority,
+  sha256Hex,
+  sortedJson,
+} from '../../kernel/index.ts';
 import type { Contract } from '../schemas/contract.ts';
 import { recoverForeignEvent } from './foreign-event.ts';
 
@@ -10,12 +17,15 @@ export type Routing = 'direct' | 'broadcast' | 'scatter-gather' | 'pipeline';
 /** The kind of step that a coordinated mesh message asks for. */
 export type Command = 'observe' | 'orient' | 'decide' | 'act' | 'record' | 'sync';
 /**
- * An agent's state in a coordinated mesh operation: it is `ready`, cannot carry out the instruction (`conflict`), or has not
- * answered yet (`transit`).
+ * An agent's state in a coordinated mesh operation: it is `ready`, cannot carry out the instruction
+ * (`conflict`), or has not answered yet (`transit`).
  */
 export type Trinary = 'ready' | 'conflict' | 'transit';
 
-/** The extra attributes of a mesh message that many agents must act on at one target time. Times are in ms of host time. */
+/**
+ * The extra attributes of a mesh message that many agents must act on at one target time. Times are
+ * in ms of host time.
+ */
 export interface Coordination {
   /** The target time T. */
   readonly targetArrival: Millis;
@@ -34,8 +44,9 @@ export interface Coordination {
 }
 
 /**
- * The host on which an agent runs, according to the directory that maps agents to hosts. `epoch` increases whenever the agent
- * moves. A host refuses a message with the reason `moved` if this information is outdated.
+ * The host on which an agent runs, according to the directory that maps agents to hosts. `epoch`
+ * increases whenever the agent moves. A host refuses a message with the reason `moved` if this
+ * information is outdated.
  */
 export interface Place {
   /** `host:<realm>/<host>` */
@@ -43,7 +54,10 @@ export interface Place {
   readonly epoch: number;
 }
 
-/** A message as an actor receives it: the payload in `data`, and CloudEvents 1.0.2 attributes with extensions. */
+/**
+ * A message as an actor receives it: the payload in `data`, and CloudEvents 1.0.2 attributes with
+ * extensions.
+ */
 export interface Envelope<T = unknown> {
   readonly id: Id;
   /** The sender: `agent:<realm>/<path>` or `host:<realm>/<host>`. */
@@ -68,7 +82,10 @@ export interface Envelope<T = unknown> {
   readonly priority: Priority;
   /** The receiver: a host, an agent or a group. */
   readonly audience: string;
-  /** The host where the sender expects the audience to be; null if the audience is itself an address. */
+  /**
+   * The host where the sender expects the audience to be; null if the audience is itself an
+   * address.
+   */
   readonly place: Place | null;
   readonly routing: Routing;
   /** The id of the key with which the author signed this message, or empty. */
@@ -82,21 +99,32 @@ export interface Envelope<T = unknown> {
   /** The W3C Trace Context header, or empty. */
   readonly traceparent: string;
   readonly coordination: Coordination | null;
-  /** The commit of the sending host that must be durable before the message leaves it; 0 for none. */
+  /**
+   * The commit of the sending host that must be durable before the message leaves it; 0 for none.
+   */
   readonly dependsOn: number;
 }
 
 /** The fields for `makeEnvelope`. Those that are optional have defaults. */
-export type EnvelopeFields<T> = Pick<Envelope<T>, 'id' | 'source' | 'time' | 'subject' | 'audience'> & Partial<Envelope<T>>;
+export type EnvelopeFields<T> = Pick<
+  Envelope<T>,
+  'id' | 'source' | 'time' | 'subject' | 'audience'
+> &
+  Partial<Envelope<T>>;
 
 /**
- * Builds an envelope. By default it is routed directly, has priority 1 and the contract's longest TTL, and uses its id as
- * idempotency key.
+ * Builds an envelope. By default it is routed directly, has priority 1 and the contract's longest
+ * TTL, and uses its id as idempotency key.
  */
-export function makeEnvelope<T>(contract: Contract<T>, data: T, fields: EnvelopeFields<T>): Envelope<T> {
+export function makeEnvelope<T>(
+  contract: Contract<T>,
+  data: T,
+  fields: EnvelopeFields<T>,
+): Envelope<T> {
   const { id } = fields;
   return {
-    // The order of the fields matches the envelopes that the host builds, so that all share one hidden class in V8.
+    // The order of the fields matches the envelopes that the host builds, so that all share one
+    // hidden class in V8.
     type: fields.type ?? contract.type,
     dataschema: fields.dataschema ?? contract.hash,
     data: fields.data === undefined ? data : fields.data,
@@ -126,24 +154,31 @@ export function makeEnvelope<T>(contract: Contract<T>, data: T, fields: Envelope
 export const IDENTITY_KEY_CHARS_MAX = 1024;
 
 /**
- * The key by which a message is deduplicated: a JSON array of its type, sender, audience and idempotency key. If the sender gave
- * no idempotency key, the payload field named by the contract's `idempotency` option takes its place.
+ * The key by which a message is deduplicated: a JSON array of its type, sender, audience and
+ * idempotency key. If the sender gave no idempotency key, the payload field named by the contract's
+ * `idempotency` option takes its place.
  *
- * With `pipeline` routing, any of several interchangeable workers may forward the same item, so the correlation id replaces the
- * sender. A key of more than 1,024 characters is replaced by its hash.
+ * With `pipeline` routing, any of several interchangeable workers may forward the same item, so the
+ * correlation id replaces the sender. A key of more than 1,024 characters is replaced by its hash.
  */
-export function messageIdentityKey({ idempotencyField }: Pick<Contract, 'idempotencyField'>, envelope: Envelope): string {
+export function messageIdentityKey(
+  { idempotencyField }: Pick<Contract, 'idempotencyField'>,
+  envelope: Envelope,
+): string {
   const { id, type, source, audience, idempotencyKey, data, routing, correlation } = envelope;
   const sender = routing === 'pipeline' && correlation !== id ? correlation : source;
-  const field = idempotencyField === null || hasExplicitKey(envelope) ? undefined : getField(data, idempotencyField);
+  const field =
+    idempotencyField === null || hasExplicitKey(envelope)
+      ? undefined
+      : getField(data, idempotencyField);
   const parts = [type, sender, audience, field ?? idempotencyKey];
   const key = typeof field === 'object' ? sortedJson(parts) : JSON.stringify(parts);
   return key.length <= IDENTITY_KEY_CHARS_MAX ? key : `["${sha256Hex(key)}"]`;
 }
 
 /**
- * Whether the sender set an idempotency key. A message from another program's CloudEvent may use `idempotencyKey` to carry that
- * event's id, which does not count.
+ * Whether the sender set an idempotency key. A message from another program's CloudEvent may use
+ * `idempotencyKey` to carry that event's id, which does not count.
  */
 function hasExplicitKey(envelope: Envelope): boolean {
   return envelope.idempotencyKey !== envelope.id && recoverForeignEvent(envelope) === null;

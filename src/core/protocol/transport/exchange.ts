@@ -1,18 +1,22 @@
 /**
- * The queueing and fan-out logic that all message bus implementations share, for the addresses that one process serves. A bus
- * adds only the transport, such as a socket, NATS or virtual time. The exchange never blocks, reads a clock, or calls a receiver
- * from inside `send`.
+ * The queueing and fan-out logic that all message bus implementations share, for the addresses that
+ * one process serves. A bus adds only the transport, such as a socket, NATS or virtual time. The
+ * exchange never blocks, reads a clock, or calls a receiver from inside `send`.
  *
- * - An individual address has one receiver and one queue with four priority lanes (0 is the most urgent).
- * - A group or topic copies each message into the queue of every current member. A topic can be divided into *buckets*, each with
- * its own address. A message to a bucket also goes to the members of the whole topic.
- * - A pool has one queue, and offers each message to its members in round-robin order until one accepts it.
+ * - An individual address has one receiver and one queue with four priority lanes (0 is the most
+ *   urgent).
+ * - A group or topic copies each message into the queue of every current member. A topic can be
+ *   divided into *buckets*, each with its own address. A message to a bucket also goes to the
+ *   members of the whole topic.
+ * - A pool has one queue, and offers each message to its members in round-robin order until one
+ *   accepts it.
  *
- * If a receiver declines a message, that lane and the less urgent ones pause until `resume`. More urgent lanes continue, so a
- * host that is full of bulk work still receives halts and replies. Undeliverable messages are reported with a reason.
+ * If a receiver declines a message, that lane and the less urgent ones pause until `resume`. More
+ * urgent lanes continue, so a host that is full of bulk work still receives halts and replies.
+ * Undeliverable messages are reported with a reason.
  *
- * A slow group member is first warned. It is then *demoted*, which means that it gets one batch of messages for each call of
- * `resume`. When its queue is full, it is removed from its groups.
+ * A slow group member is first warned. It is then *demoted*, which means that it gets one batch of
+ * messages for each call of `resume`. When its queue is full, it is removed from its groups.
  */
 import { assert, Lanes, type Millis, type Priority } from '../../kernel/index.ts';
 import { deliveryAddress, type Envelope } from './envelope.ts';
@@ -20,14 +24,20 @@ import type { Refusal } from '../refusal.ts';
 import { parseSubject } from './subject.ts';
 
 export const PRESSURED_ABOVE = 1024;
-// Senders pause bulk work when a queue holds more than `PRESSURED_ABOVE` messages, but still send the batches that they have in
-// progress. This capacity leaves space for the batches of about 64 senders.
+// Senders pause bulk work when a queue holds more than `PRESSURED_ABOVE` messages, but still send
+// the batches that they have in progress. This capacity leaves space for the batches of about 64
+// senders.
 const QUEUE_MAX = 64 * 1024;
 const RESERVE = 1024; // slots reserved for control messages and replies
-const TURN_MAX = 256; // messages per address in one turn: about 5 ms of work, so that timers and I/O can run
-const ADDRESSES_MAX = 128 * 1024; // enough for the hosts, groups and topic buckets of 30,000 agents, at about 500 bytes each
+// Messages per address in one turn: about 5 ms of work, so that timers and I/O can run.
+const TURN_MAX = 256;
+// Enough for the hosts, groups and topic buckets of 30,000 agents, at about 500 bytes each.
+const ADDRESSES_MAX = 128 * 1024;
 const SKEW: Millis = 2000; // the clock skew that hosts tolerate
-/** The fractions of a queue's capacity at which a slow member is warned, demoted, and considered recovered. */
+/**
+ * The fractions of a queue's capacity at which a slow member is warned, demoted, and considered
+ * recovered.
+ */
 const WARNED_AT = 0.5;
 const DEMOTED_AT = 0.8;
 const RECOVERED_AT = 0.25; // well below the warning level, to prevent flapping
@@ -35,17 +45,17 @@ const RECOVERED_AT = 0.25; // well below the warning level, to prevent flapping
 /**
  * Accepts a message, or returns false if the receiver is full.
  *
- * `pull` is true while the address is demoted. The receiver must then call `resume` for each batch of 256 messages, except for
- * those of priority 0.
+ * `pull` is true while the address is demoted. The receiver must then call `resume` for each batch
+ * of 256 messages, except for those of priority 0.
  *
- * `received` is set if the bus has dropped fields from `envelope` because the local contract does not know them. It is the
- * message as it arrived.
+ * `received` is set if the bus has dropped fields from `envelope` because the local contract does
+ * not know them. It is the message as it arrived.
  */
 export type Receive = (envelope: Envelope, pull: boolean, received?: Envelope) => boolean;
 
 /**
- * Reports a change in how a slow member is treated. `cut` means that it was removed from its groups. `waiting` is the length of
- * its queue.
+ * Reports a change in how a slow member is treated. `cut` means that it was removed from its
+ * groups. `waiting` is the length of its queue.
  */
 export interface ConsumerNotice {
   readonly address: string;
@@ -56,9 +66,15 @@ export interface ConsumerNotice {
 }
 
 export interface ExchangeOptions {
-  /** Signals that messages are ready. The bus should call `deliver` in a later turn, and is not signalled again until then. */
+  /**
+   * Signals that messages are ready. The bus should call `deliver` in a later turn, and is not
+   * signalled again until then.
+   */
   readonly onReady: () => void;
-  /** Reports a message, or one member's copy, that is dropped because it expired or its queue is full. */
+  /**
+   * Reports a message, or one member's copy, that is dropped because it expired or its queue is
+   * full.
+   */
   readonly onUndelivered: (envelope: Envelope, refusal: Refusal) => void;
   readonly onConsumer?: (notice: ConsumerNotice) => void;
   /** The capacity of each queue, including the reserve for control messages. */
@@ -70,11 +86,15 @@ interface Queue {
   readonly address: string;
   readonly kind: 'address' | 'pool' | 'fan';
   readonly lanes: Lanes<Envelope>;
-  /** Lanes 0 to `open` may be delivered, and the rest are paused. It is -1 if the receiver declined even priority 0. */
+  /**
+   * Lanes 0 to `open` may be delivered, and the rest are paused. It is -1 if the receiver declined
+   * even priority 0.
+   */
   open: Priority | -1;
   receive: Receive | null;
   /**
-   * The members of a pool, group or topic. The array is replaced instead of mutated, because a member may leave during iteration.
+   * The members of a pool, group or topic. The array is replaced instead of mutated, because a
+   * member may leave during iteration.
    */
   members: readonly Queue[];
   /** For a topic bucket, the queue of the whole topic. */
@@ -134,8 +154,8 @@ export class Exchange {
   }
 
   /**
-   * The addresses that a message to this audience would be queued for: the members of a group or topic, or else the audience
-   * itself.
+   * The addresses that a message to this audience would be queued for: the members of a group or
+   * topic, or else the audience itself.
    */
   targets(audience: string): readonly string[] {
     const queue = this.#ensureQueue(audience);
@@ -143,7 +163,10 @@ export class Exchange {
     return this.#fanOutTargets(queue).map(({ address }) => address);
   }
 
-  /** Queues a message for one address of its `targets`. A transport that does the fan-out itself calls this instead of `send`. */
+  /**
+   * Queues a message for one address of its `targets`. A transport that does the fan-out itself
+   * calls this instead of `send`.
+   */
   arrive(address: string, envelope: Envelope): void {
     const queue = this.#ensureQueue(address);
     if (queue === null) return this.#refuseAddress(envelope);
@@ -151,7 +174,10 @@ export class Exchange {
     else this.#enqueueCopy(queue, envelope);
   }
 
-  /** The number of messages queued for this audience. For a group or topic, the longest queue among its members. */
+  /**
+   * The number of messages queued for this audience. For a group or topic, the longest queue among
+   * its members.
+   */
   depth(audience: string): number {
     const queue = this.#queues.get(audience);
     if (queue === undefined) return 0;
@@ -161,7 +187,10 @@ export class Exchange {
 
   attach(address: string, receive: Receive): void {
     const queue = this.#ensureQueue(address);
-    assert(queue, `cannot attach ${address}: the bus has reached its limit of ${ADDRESSES_MAX} addresses; detach some first`);
+    assert(
+      queue,
+      `cannot attach ${address}: the bus has reached its limit of ${ADDRESSES_MAX} addresses; detach some first`,
+    );
     assert(queue.receive === null, `${address} already has a receiver on this bus`);
     queue.receive = receive;
     this.#reopen(queue);
@@ -174,14 +203,17 @@ export class Exchange {
     this.#removeIfUnused(queue);
   }
 
-  /** Resumes delivery to a receiver that has space again. A demoted receiver gets one more batch. */
+  /**
+   * Resumes delivery to a receiver that has space again. A demoted receiver gets one more batch.
+   */
   resume(address: string): void {
     const queue = this.#queues.get(address);
     if (queue !== undefined) this.#reopen(queue);
   }
 
   /**
-   * Removes and returns the queued messages of this address that match the predicate. Must not be called from inside a receiver.
+   * Removes and returns the queued messages of this address that match the predicate. Must not be
+   * called from inside a receiver.
    */
   withdraw(address: string, predicate: (envelope: Envelope) => boolean): readonly Envelope[] {
     const withdrawn = this.#queues.get(address)?.lanes.remove(predicate) ?? [];
@@ -213,7 +245,10 @@ export class Exchange {
     this.#removeIfUnused(queue);
   }
 
-  /** Offers the ready messages, at most 256 for each address. Messages sent during the call wait for the next turn. */
+  /**
+   * Offers the ready messages, at most 256 for each address. Messages sent during the call wait for
+   * the next turn.
+   */
   deliver(now: Millis): void {
     assert(!this.#delivering, 'a receiver must not call deliver: delivery is not reentrant');
     this.#delivering = true;
@@ -229,15 +264,20 @@ export class Exchange {
       this.#delivering = false;
       for (const queue of turn) {
         queue.listed = false;
-        this.#markReady(queue); // even if a receiver threw, so that the other queues are not stranded
+        // Even if a receiver threw, so that the other queues are not stranded.
+        this.#markReady(queue);
         this.#removeIfUnused(queue);
       }
     }
   }
 
-  /** Removes and reports expired messages. It scans all queued messages, so call it at `expiry` and at most once a second. */
+  /**
+   * Removes and reports expired messages. It scans all queued messages, so call it at `expiry` and
+   * at most once a second.
+   */
   sweep(now: Millis): void {
-    this.#earliestExpiry = Number.POSITIVE_INFINITY; // reset first, because `onUndelivered` may send
+    // Reset first, because `onUndelivered` may send.
+    this.#earliestExpiry = Number.POSITIVE_INFINITY;
     for (const queue of this.#queues.values()) {
       if (queue.lanes.size === 0) continue;
       const expired = queue.lanes.remove((envelope) => {
@@ -295,7 +335,13 @@ export class Exchange {
     for (let i = 0; i < members.length; i++) {
       const at = (pool.next + i) % members.length;
       const member = members[at]!;
-      if (member.receive === null || deliverableLane(member) < envelope.priority || !member.memberOf.has(pool)) continue;
+      if (
+        member.receive === null ||
+        deliverableLane(member) < envelope.priority ||
+        !member.memberOf.has(pool)
+      ) {
+        continue;
+      }
       if (member.receive(envelope, member.grade === 'demoted')) {
         member.pulls -= 1;
         pool.next = at + 1;
@@ -312,7 +358,10 @@ export class Exchange {
     this.#options.onUndelivered(envelope, { reason: 'overloaded', detail });
   }
 
-  /** Queues one member's copy of a group or topic message. A slow member is degraded so that it cannot block the others. */
+  /**
+   * Queues one member's copy of a group or topic message. A slow member is degraded so that it
+   * cannot block the others.
+   */
   #enqueueCopy(queue: Queue, envelope: Envelope): void {
     if (this.#push(queue, envelope)) {
       if (queue.lanes.size >= this.#queueMax * WARNED_AT) this.#degrade(queue);
@@ -342,7 +391,13 @@ export class Exchange {
     if (queue.listed || queue.lanes.size === 0) return;
     if (queue.kind === 'pool') {
       const { priority } = queue.lanes.peek()!;
-      if (!queue.members.some((member) => member.receive !== null && deliverableLane(member) >= priority)) return;
+      if (
+        !queue.members.some(
+          (member) => member.receive !== null && deliverableLane(member) >= priority,
+        )
+      ) {
+        return;
+      }
     } else if (queue.receive === null || queue.lanes.peek(deliverableLane(queue)) === undefined) {
       return;
     }
@@ -380,10 +435,15 @@ export class Exchange {
 
   #evictFromGroups(queue: Queue): void {
     const groups = [...queue.memberOf].filter(({ kind }) => kind === 'fan');
-    if (groups.length === 0) return; // It has already left its groups, and this copy was still in transit.
+    // It has already left its groups, and this copy was still in transit.
+    if (groups.length === 0) return;
     for (const target of groups) this.leave(queue.address, target.address);
     const names = groups.map(({ address }) => address).join(', ');
-    this.#notifyConsumer(queue, 'cut', `its queue is full, so it was removed from ${names}; rejoin and fetch the missed data`);
+    this.#notifyConsumer(
+      queue,
+      'cut',
+      `its queue is full, so it was removed from ${names}; rejoin and fetch the missed data`,
+    );
   }
 
   #notifyConsumer(queue: Queue, state: ConsumerNotice['state'], what: string): void {
@@ -427,7 +487,10 @@ export class Exchange {
     if (this.#queues.size >= ADDRESSES_MAX) return null;
     const subject = parseSubject(address);
     const fan = subject?.kind === 'group' || subject?.kind === 'topic';
-    const above = subject?.kind === 'topic' && subject.bucket !== null ? `sk.${subject.realm}.t.${subject.name}` : null;
+    const above =
+      subject?.kind === 'topic' && subject.bucket !== null
+        ? `sk.${subject.realm}.t.${subject.name}`
+        : null;
     const queue: Queue = {
       address,
       kind: fan ? 'fan' : subject?.kind === 'pool' ? 'pool' : 'address',
@@ -458,7 +521,10 @@ export class Exchange {
 /** Asserts that `address` is an individual address and `to` a group, topic or pool. */
 export function assertJoinable(address: string, to: string): void {
   assert(hasMembers(to), `cannot join ${to}: it is not a group, a topic or a pool`);
-  assert(!hasMembers(address), `${address} cannot join ${to}: only an individual address can be a member`);
+  assert(
+    !hasMembers(address),
+    `${address} cannot join ${to}: only an individual address can be a member`,
+  );
 }
 
 export function hasMembers(address: string): boolean {

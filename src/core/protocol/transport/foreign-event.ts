@@ -1,9 +1,10 @@
 /**
- * Maps the identity of a CloudEvent from another program (a *foreign* event) onto an envelope, and back. The event's id becomes
- * the idempotency key, and the envelope's id is a hash of it, so a redelivered event is the same message.
+ * Maps the identity of a CloudEvent from another program (a *foreign* event) onto an envelope, and
+ * back. The event's id becomes the idempotency key, and the envelope's id is a hash of it, so a
+ * redelivered event is the same message.
  *
- * The mapping is reversible. The hash also encodes whether the event had a time, and any sub-millisecond digits of that time are
- * appended to the key.
+ * The mapping is reversible. The hash also encodes whether the event had a time, and any
+ * sub-millisecond digits of that time are appended to the key.
  */
 import { type Id, sha256Hex } from '../../kernel/index.ts';
 
@@ -30,8 +31,9 @@ export function foreignEventIds(source: string, { id, isTimed, finer }: ForeignE
 }
 
 /**
- * Recovers the foreign event behind an envelope, by trying each event that could have produced its idempotency key until one
- * hashes to the envelope's id. Returns null for a message that Skein created.
+ * Recovers the foreign event behind an envelope, by trying each event that could have produced its
+ * idempotency key until one hashes to the envelope's id. Returns null for a message that Skein
+ * created.
  */
 export function recoverForeignEvent({
   id,

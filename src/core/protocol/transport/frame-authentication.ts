@@ -1,15 +1,19 @@
 /**
- * Authenticates *frames*, the batches of messages that hosts send to each other. To *seal* a frame is to append its
- * authentication tag, which covers all preceding bytes. There are two kinds of tag:
- * - The host's 64-byte signature. Anyone can verify it with the key ring, which holds the public keys of the realm's members.
- * - A 32-byte MAC, at a hundredth of the CPU cost. It needs a *session*: secret keys that two hosts agreed on in a handshake.
+ * Authenticates *frames*, the batches of messages that hosts send to each other. To *seal* a frame
+ * is to append its authentication tag, which covers all preceding bytes. There are two kinds of
+ * tag:
+ * - The host's 64-byte signature. Anyone can verify it with the key ring, which holds the public
+ *   keys of the realm's members.
+ * - A 32-byte MAC, at a hundredth of the CPU cost. It needs a *session*: secret keys that two hosts
+ *   agreed on in a handshake.
  *
- * The receiver also checks the header: the key must be valid and belong to the named sender, the frame must be addressed to this
- * host, and it must not be a replay.
+ * The receiver also checks the header: the key must be valid and belong to the named sender, the
+ * frame must be addressed to this host, and it must not be a replay.
  *
- * A *replay window* remembers the sequence numbers that were already received. It does not survive a restart. After a restart,
- * sessions are therefore renegotiated, and frames signed before this host started are rejected. The sender resends the durable
- * messages of a rejected frame in a new frame.
+ * A *replay window* remembers the sequence numbers that were already received. It does not survive
+ * a restart. After a restart, sessions are therefore renegotiated, and frames signed before this
+ * host started are rejected. The sender resends the durable messages of a rejected frame in a new
+ * frame.
  */
 import { assert, hex, type Millis } from '../../kernel/index.ts';
 import type { FrameHeader, Seal } from './frame.ts';
@@ -20,24 +24,46 @@ import type { Refusal } from '../refusal.ts';
 import type { PeerSession } from './session.ts';
 
 /** The header fields for one outgoing frame, and the function that computes its tag. */
-export interface FrameSeal extends Pick<FrameHeader, 'authentication' | 'key' | 'sequence' | 'signedAt'> {
+export interface FrameSeal extends Pick<
+  FrameHeader,
+  'authentication' | 'key' | 'sequence' | 'signedAt'
+> {
   readonly seal: Seal;
 }
 
-/** Authenticates a frame with the host's signature. `sequence` counts this incarnation's frames to one receiver, from 1. */
+/**
+ * Authenticates a frame with the host's signature. `sequence` counts this incarnation's frames to
+ * one receiver, from 1.
+ */
 export function sealSigned(key: Signer, sequence: number, now: Millis): FrameSeal {
-  assert(Number.isSafeInteger(sequence) && sequence >= 1, `a frame cannot have the sequence ${sequence}`);
+  assert(
+    Number.isSafeInteger(sequence) && sequence >= 1,
+    `a frame cannot have the sequence ${sequence}`,
+  );
   const signedAt = Math.floor(now / 1000);
-  return { authentication: 'signature', key: key.id, sequence, signedAt, seal: (bytes) => key.sign('frame', bytes) };
+  return {
+    authentication: 'signature',
+    key: key.id,
+    sequence,
+    signedAt,
+    seal: (bytes) => key.sign('frame', bytes),
+  };
 }
 
 /**
- * Authenticates a frame with a session's MAC. Returns null if the session is exhausted or expired, and a new handshake is needed.
+ * Authenticates a frame with a session's MAC. Returns null if the session is exhausted or expired,
+ * and a new handshake is needed.
  */
 export function sealInSession(session: PeerSession, now: Millis): FrameSeal | null {
   const sequence = session.next(now);
   if (sequence === null) return null;
-  return { authentication: 'session', key: session.id, sequence, signedAt: 0, seal: (bytes) => session.tag(bytes) };
+  return {
+    authentication: 'session',
+    key: session.id,
+    sequence,
+    signedAt: 0,
+    seal: (bytes) => session.tag(bytes),
+  };
 }
 
 const SESSIONS_PER_PEER = 2; // the current session, and the previous one for frames in flight
@@ -62,8 +88,8 @@ export class FrameAuthenticator {
   readonly #sessions: Map<string, PeerSession> = new Map();
   readonly #byPeer: Map<string, PeerSession[]> = new Map();
   /**
-   * The replay windows for signed frames. The outer key is the sender and the addressee, which is this host, or `*` for a frame
-   * to any host. The inner key is the sender's incarnation.
+   * The replay windows for signed frames. The outer key is the sender and the addressee, which is
+   * this host, or `*` for a frame to any host. The inner key is the sender's incarnation.
    */
   readonly #windows: Map<string, Map<number, ReplayWindow>> = new Map();
 
@@ -74,15 +100,25 @@ export class FrameAuthenticator {
     this.#since = since;
   }
 
-  /** Accepts frames of this session from now on. Only the two latest sessions with a peer are kept, and older ones are wiped. */
+  /**
+   * Accepts frames of this session from now on. Only the two latest sessions with a peer are kept,
+   * and older ones are wiped.
+   */
   add(session: PeerSession): Refusal | null {
-    if (this.#byPeer.size >= PEERS_MAX && !this.#byPeer.has(session.peer)) this.#dropExpiredPeers(session.since);
+    if (this.#byPeer.size >= PEERS_MAX && !this.#byPeer.has(session.peer)) {
+      this.#dropExpiredPeers(session.since);
+    }
     const known = this.#byPeer.get(session.peer) ?? [];
     if (known.length === 0 && this.#byPeer.size >= PEERS_MAX) {
-      return { reason: 'overloaded', detail: `cannot open a session with ${session.peer}: the limit is ${PEERS_MAX} hosts` };
+      return {
+        reason: 'overloaded',
+        detail: `cannot open a session with ${session.peer}: the limit is ${PEERS_MAX} hosts`,
+      };
     }
     known.push(session);
-    for (const old of known.splice(0, Math.max(0, known.length - SESSIONS_PER_PEER))) this.#drop(old);
+    for (const old of known.splice(0, Math.max(0, known.length - SESSIONS_PER_PEER))) {
+      this.#drop(old);
+    }
     this.#byPeer.set(session.peer, known);
     this.#sessions.set(hex(session.id), session);
     return null;
@@ -92,7 +128,10 @@ export class FrameAuthenticator {
   unseal(header: FrameHeader, bytes: Uint8Array, tag: Uint8Array, now: Millis): Refusal | null {
     const sender = `host:${this.#realm}/${header.from}`;
     if (header.to !== null && header.to !== this.#host) {
-      return { reason: 'not-for-me', detail: `a frame from ${sender} is for host ${header.to}, not for ${this.#host}` };
+      return {
+        reason: 'not-for-me',
+        detail: `a frame from ${sender} is for host ${header.to}, not for ${this.#host}`,
+      };
     }
     switch (header.authentication) {
       case 'stub':
@@ -107,7 +146,9 @@ export class FrameAuthenticator {
     }
   }
 
-  /** Drops the peers whose sessions have all expired. A live peer would have renewed its session. */
+  /**
+   * Drops the peers whose sessions have all expired. A live peer would have renewed its session.
+   */
   #dropExpiredPeers(now: Millis): void {
     for (const [peer, sessions] of this.#byPeer) {
       if (!sessions.every((session) => session.isOver(now))) continue;
@@ -121,17 +162,26 @@ export class FrameAuthenticator {
     session.wipe();
   }
 
-  #verifySigned(sender: string, header: FrameHeader, bytes: Uint8Array, tag: Uint8Array, now: Millis): Refusal | null {
+  #verifySigned(
+    sender: string,
+    header: FrameHeader,
+    bytes: Uint8Array,
+    tag: Uint8Array,
+    now: Millis,
+  ): Refusal | null {
     const { key, sequence, to, incarnation } = header;
     const signedAt = header.signedAt * 1000;
-    // Reject a frame that may have been signed before this host started, because an earlier process may have accepted it. The
-    // sender's clock may be ahead by up to `SKEW`.
+    // Reject a frame that may have been signed before this host started, because an earlier process
+    // may have accepted it. The sender's clock may be ahead by up to `SKEW`.
     if (signedAt <= this.#since + SKEW) {
       const detail = `a frame from ${sender} was signed before or just after this host started: send its messages again`;
       return { reason: 'unavailable', detail };
     }
     if (signedAt > now + SKEW) {
-      return { reason: 'invalid', detail: `a frame from ${sender} is dated in the future: check the clocks of both hosts` };
+      return {
+        reason: 'invalid',
+        detail: `a frame from ${sender} is dated in the future: check the clocks of both hosts`,
+      };
     }
     const member = this.#ring.memberOf(key);
     if (member !== null && member !== sender) {
@@ -140,12 +190,19 @@ export class FrameAuthenticator {
     const streamKey = `${sender} ${to ?? '*'}`;
     const windows = this.#windows.get(streamKey) ?? new Map<number, ReplayWindow>();
     const window = windows.get(incarnation) ?? new ReplayWindow();
-    const replayProblem = this.#acceptsIncarnation(windows, incarnation) ? window.refuses(sequence) : TOO_OLD;
-    if (replayProblem !== null) return { reason: replayProblem.reason, detail: `${sender}: ${replayProblem.detail}` };
+    const replayProblem = this.#acceptsIncarnation(windows, incarnation)
+      ? window.refuses(sequence)
+      : TOO_OLD;
+    if (replayProblem !== null) {
+      return { reason: replayProblem.reason, detail: `${sender}: ${replayProblem.detail}` };
+    }
     const signatureProblem = this.#ring.verify(key, 'frame', bytes, tag, now);
     if (signatureProblem !== null) return signatureProblem;
     if (!this.#windows.has(streamKey) && this.#windows.size >= 2 * PEERS_MAX) {
-      return { reason: 'overloaded', detail: `cannot accept frames from ${sender}: the limit is ${PEERS_MAX} hosts` };
+      return {
+        reason: 'overloaded',
+        detail: `cannot accept frames from ${sender}: the limit is ${PEERS_MAX} hosts`,
+      };
     }
     windows.set(incarnation, window);
     if (windows.size > INCARNATIONS_PER_PEER) windows.delete(Math.min(...windows.keys()));
@@ -155,25 +212,44 @@ export class FrameAuthenticator {
   }
 
   /**
-   * Whether frames of this incarnation of the sender may still be accepted. It is false for an old incarnation whose replay
-   * window was evicted, because a new, empty window would accept replays of its frames.
+   * Whether frames of this incarnation of the sender may still be accepted. It is false for an old
+   * incarnation whose replay window was evicted, because a new, empty window would accept replays
+   * of its frames.
    */
   #acceptsIncarnation(windows: ReadonlyMap<number, ReplayWindow>, incarnation: number): boolean {
     if (windows.has(incarnation) || windows.size < INCARNATIONS_PER_PEER) return true;
     return incarnation > Math.min(...windows.keys());
   }
 
-  #verifyInSession(sender: string, header: FrameHeader, bytes: Uint8Array, tag: Uint8Array, now: Millis): Refusal | null {
+  #verifyInSession(
+    sender: string,
+    header: FrameHeader,
+    bytes: Uint8Array,
+    tag: Uint8Array,
+    now: Millis,
+  ): Refusal | null {
     const session = this.#sessions.get(hex(header.key));
     if (session === undefined) {
-      return { reason: 'unavailable', detail: `a frame from ${sender} uses an unknown session: repeat the handshake` };
+      return {
+        reason: 'unavailable',
+        detail: `a frame from ${sender} uses an unknown session: repeat the handshake`,
+      };
     }
     if (session.peer !== sender || header.to === null) {
-      return { reason: 'bad-signature', detail: `a frame from ${sender} uses the session with ${session.peer}` };
+      return {
+        reason: 'bad-signature',
+        detail: `a frame from ${sender} uses the session with ${session.peer}`,
+      };
     }
     // Check the peer's key again, so that a revocation since the handshake takes effect at once.
-    return this.#ring.accepts(session.peerKeyId, now) ?? session.receive(header.sequence, bytes, tag, now);
+    return (
+      this.#ring.accepts(session.peerKeyId, now) ??
+      session.receive(header.sequence, bytes, tag, now)
+    );
   }
 }
 
-const TOO_OLD: Refusal = { reason: 'duplicate', detail: 'a frame comes from an earlier process of its host' };
+const TOO_OLD: Refusal = {
+  reason: 'duplicate',
+  detail: 'a frame comes from an earlier process of its host',
+};

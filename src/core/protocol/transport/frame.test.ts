@@ -1,13 +1,32 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { envelope, idOf, Noted, orderNumber, RouteOrder, Stranger, TABLE } from '../../../../test/fixtures/envelopes.ts';
+import {
+  envelope,
+  idOf,
+  Noted,
+  orderNumber,
+  RouteOrder,
+  Stranger,
+  TABLE,
+} from '../../../../test/fixtures/envelopes.ts';
 import { seal, SESSION, SIGNED, unseal } from '../../../../test/fixtures/hostile-frames.ts';
 import { hex } from '../../kernel/index.ts';
 import { Type } from 'typebox';
 import { defineContract } from '../schemas/contract.ts';
 import { type Envelope, makeEnvelope } from './envelope.ts';
-import { encodeFrame, FRAME_HEADER_BYTES, FrameBuilder, type FrameHeader, openFrame } from './frame.ts';
-import { FRAME_BYTES_MAX, FRAME_MESSAGES_FLUSH, FRAME_MESSAGES_MAX, STRING_BYTES_MAX } from '../limits.ts';
+import {
+  encodeFrame,
+  FRAME_HEADER_BYTES,
+  FrameBuilder,
+  type FrameHeader,
+  openFrame,
+} from './frame.ts';
+import {
+  FRAME_BYTES_MAX,
+  FRAME_MESSAGES_FLUSH,
+  FRAME_MESSAGES_MAX,
+  STRING_BYTES_MAX,
+} from '../limits.ts';
 import type { Refusal } from '../refusal.ts';
 import { type Result, WireTable } from './wire-table.ts';
 
@@ -21,9 +40,14 @@ function refusal(result: Result<unknown>): Refusal {
   return result.refusal;
 }
 
-const frameOf = (...envelopes: Envelope[]): Uint8Array => value(encodeFrame(SESSION, envelopes, TABLE, seal.session));
+const frameOf = (...envelopes: Envelope[]): Uint8Array =>
+  value(encodeFrame(SESSION, envelopes, TABLE, seal.session));
 const note = (n: number, text: unknown): Envelope =>
-  makeEnvelope(Noted, { note: text }, { ...orderNumber(n), type: Noted.type, dataschema: Noted.hash, data: { note: text } });
+  makeEnvelope(
+    Noted,
+    { note: text },
+    { ...orderNumber(n), type: Noted.type, dataschema: Noted.hash, data: { note: text } },
+  );
 
 describe('a frame', () => {
   it('round-trips every envelope, with negotiated and unknown contracts', () => {
@@ -42,16 +66,34 @@ describe('a frame', () => {
       { ...SESSION, to: null },
       { ...SESSION, sequence: Number.MAX_SAFE_INTEGER, incarnation: 0xffff_ffff },
     ]) {
-      expect(value(openFrame(value(encodeFrame(header, [orderNumber(1)], TABLE, seal.session)), TABLE, unseal)).header).toEqual(
-        header,
-      );
+      expect(
+        value(
+          openFrame(
+            value(encodeFrame(header, [orderNumber(1)], TABLE, seal.session)),
+            TABLE,
+            unseal,
+          ),
+        ).header,
+      ).toEqual(header);
     }
-    expect(value(openFrame(value(encodeFrame(SIGNED, [orderNumber(1)], TABLE, seal.signature)), TABLE, unseal)).header).toEqual(
-      SIGNED,
-    );
+    expect(
+      value(
+        openFrame(
+          value(encodeFrame(SIGNED, [orderNumber(1)], TABLE, seal.signature)),
+          TABLE,
+          unseal,
+        ),
+      ).header,
+    ).toEqual(SIGNED);
     const stub: FrameHeader = { ...SESSION, authentication: 'stub', key: new Uint8Array(0) };
     expect(
-      value(openFrame(value(encodeFrame(stub, [orderNumber(1)], TABLE, () => new Uint8Array(8))), TABLE, () => null)).header,
+      value(
+        openFrame(
+          value(encodeFrame(stub, [orderNumber(1)], TABLE, () => new Uint8Array(8))),
+          TABLE,
+          () => null,
+        ),
+      ).header,
     ).toEqual(stub);
   });
 
@@ -63,9 +105,11 @@ describe('a frame', () => {
         '0102030405060708 0000000000000000', // session
         '0000000000000007 00000000002a 00000000002b 00000000', // sequence, from, to
         hex(TABLE.fingerprint),
-        '000000c6 0002 01 72', // bytes, contract, priority 1; there are a sequence, key id, session and traceparent
+        // Bytes, contract, priority 1; there are a sequence, key id, session and traceparent.
+        '000000c6 0002 01 72',
         '0068 00000012 018bcfe56801 000000007530', // bytes of names and numbers, time, ttl
-        '0017 0007 000f 00 00000000002a00000003000000000001', // source, subject, audience that begins like no source, id
+        // Source, subject, audience that begins like no source, id.
+        '0017 0007 000f 00 00000000002a00000003000000000001',
         '000000000001 0002 0002 0037', // sequence, key id, session, traceparent
       ]
         .join('')
@@ -75,7 +119,12 @@ describe('a frame', () => {
 
   it('exposes contract, time, TTL and priority without decoding the rest of a message', () => {
     const [message] = value(openFrame(frameOf(orderNumber(5)), TABLE, unseal)).messages;
-    expect(message).toMatchObject({ contract: RouteOrder, time: 1_700_000_000_005, ttl: 30_000, priority: 1 });
+    expect(message).toMatchObject({
+      contract: RouteOrder,
+      time: 1_700_000_000_005,
+      ttl: 30_000,
+      priority: 1,
+    });
     expect(value(message!.head())).toEqual({ ...orderNumber(5), data: undefined });
     expect(value(message!.data())).toEqual(orderNumber(5).data);
     const strange = { ...orderNumber(1), type: Stranger.type, dataschema: Stranger.hash };
@@ -86,7 +135,9 @@ describe('a frame', () => {
   it('gives the bytes of a message as they were sent', () => {
     const frame = frameOf(orderNumber(1), orderNumber(2));
     const [first, second] = value(openFrame(frame, TABLE, unseal)).messages;
-    expect(hex(first!.bytes) + hex(second!.bytes)).toBe(hex(frame.subarray(FRAME_HEADER_BYTES, frame.length - 32)));
+    expect(hex(first!.bytes) + hex(second!.bytes)).toBe(
+      hex(frame.subarray(FRAME_HEADER_BYTES, frame.length - 32)),
+    );
   });
 });
 
@@ -118,7 +169,8 @@ describe('an authenticated message with wrong length fields', () => {
 
   it('is rejected if its audience exceeds 1,024 characters, counting the prefix shared with its source', () => {
     const frame = frameOf({ ...orderNumber(1), audience: 'x'.repeat(1024) });
-    const head = (): Result<Envelope> => value(openFrame(frame, TABLE, () => null)).messages[0]!.head();
+    const head = (): Result<Envelope> =>
+      value(openFrame(frame, TABLE, () => null)).messages[0]!.head();
     expect(head().ok).toBe(true);
     frame[start + 32] = 1;
     expect(refusal(head()).detail).toMatch('its audience is longer than 1024');
@@ -127,10 +179,14 @@ describe('an authenticated message with wrong length fields', () => {
   it('must end exactly where the frame ends', () => {
     const detail = (length: (real: number) => number): string =>
       refusal(bent((view) => view.setUint32(start, length(view.getUint32(start))))).detail;
-    for (const length of [0, 48, 0x7fff_ffff, 0xffff_ffff]) expect(detail(() => length)).toMatch('is truncated');
+    for (const length of [0, 48, 0x7fff_ffff, 0xffff_ffff]) {
+      expect(detail(() => length)).toMatch('is truncated');
+    }
     expect(detail((real) => real + 1)).toMatch('message 1 of 2 is truncated');
     expect(detail((real) => 2 * real)).toMatch('message 1 of 2 is truncated');
-    expect(refusal(bent((view) => view.setUint16(6, 1))).detail).toMatch('bytes follow its last message');
+    expect(refusal(bent((view) => view.setUint16(6, 1))).detail).toMatch(
+      'bytes follow its last message',
+    );
     expect(refusal(bent((view) => view.setUint16(6, 3))).detail).toMatch('is truncated');
   });
 });
@@ -164,7 +220,9 @@ describe('the authentication tag of a frame', () => {
 
   it('does not make a frame acceptable to a receiver that negotiated a different set of contracts', () => {
     const other = new WireTable([Noted]);
-    expect(refusal(openFrame(frameOf(orderNumber(1)), other, unseal)).reason).toBe('unknown-contract');
+    expect(refusal(openFrame(frameOf(orderNumber(1)), other, unseal)).reason).toBe(
+      'unknown-contract',
+    );
   });
 });
 
@@ -183,9 +241,9 @@ describe('frame limits', () => {
     expect(builder).toMatchObject({ count: 0, bytes: FRAME_HEADER_BYTES, isDue: false });
     const thousand = Array.from({ length: 1000 }, (_, n) => orderNumber(n));
     expect(encodeFrame(SESSION, thousand, TABLE, seal.session).ok).toBe(true);
-    expect(refusal(encodeFrame(SESSION, [...thousand, orderNumber(0)], TABLE, seal.session)).detail).toMatch(
-      '1..1000 messages, not 1001',
-    );
+    expect(
+      refusal(encodeFrame(SESSION, [...thousand, orderNumber(0)], TABLE, seal.session)).detail,
+    ).toMatch('1..1000 messages, not 1001');
     expect(refusal(encodeFrame(SESSION, [], TABLE, seal.session)).reason).toBe('invalid');
   });
 
@@ -207,7 +265,10 @@ describe('frame limits', () => {
       const opened = openFrame(frame, TABLE, () => null);
       expect(opened.ok, `${count} messages`).toBe(ok);
       if (!ok) {
-        expect(refusal(opened)).toMatchObject({ reason: 'invalid', detail: expect.stringContaining('1..1000') as unknown });
+        expect(refusal(opened)).toMatchObject({
+          reason: 'invalid',
+          detail: expect.stringContaining('1..1000') as unknown,
+        });
       }
     }
   });
@@ -219,22 +280,34 @@ describe('frame limits', () => {
     ];
     // A first try says how much room the last string has.
     const room =
-      FRAME_BYTES_MAX - 64 - (value(encodeFrame(stub, parts(100_000), TABLE, () => new Uint8Array(8))).length - 8 - 100_000);
+      FRAME_BYTES_MAX -
+      64 -
+      (value(encodeFrame(stub, parts(100_000), TABLE, () => new Uint8Array(8))).length -
+        8 -
+        100_000);
     const fits = value(encodeFrame(SIGNED, parts(room), TABLE, seal.signature));
     expect(fits).toHaveLength(FRAME_BYTES_MAX);
     expect(value(openFrame(fits, TABLE, unseal)).messages).toHaveLength(4);
-    expect(refusal(encodeFrame(SIGNED, parts(room + 1), TABLE, seal.signature)).detail).toMatch('do not fit into 1048576 bytes');
+    expect(refusal(encodeFrame(SIGNED, parts(room + 1), TABLE, seal.signature)).detail).toMatch(
+      'do not fit into 1048576 bytes',
+    );
     const larger = new Uint8Array(FRAME_BYTES_MAX + 1);
     larger.set(fits);
-    expect(refusal(openFrame(larger, TABLE, () => null)).detail).toMatch('1048577 bytes, the limit is 1048576');
+    expect(refusal(openFrame(larger, TABLE, () => null)).detail).toMatch(
+      '1048577 bytes, the limit is 1048576',
+    );
   });
 
   it('a message that does not fit waits for the next frame, unless it is too large for any', () => {
     const builder = new FrameBuilder(TABLE);
-    for (let n = 1; n <= 3; n++) expect(builder.add(note(n, 'x'.repeat(STRING_BYTES_MAX)))).toBe('added');
+    for (let n = 1; n <= 3; n++) {
+      expect(builder.add(note(n, 'x'.repeat(STRING_BYTES_MAX)))).toBe('added');
+    }
     expect(builder.add(note(4, ['€'.repeat(80_000), 'x'.repeat(100_000)]))).toBe('full');
     expect(builder.count).toBe(3);
-    expect(value(openFrame(builder.seal(SESSION, seal.session), TABLE, unseal)).messages).toHaveLength(3);
+    expect(
+      value(openFrame(builder.seal(SESSION, seal.session), TABLE, unseal)).messages,
+    ).toHaveLength(3);
     expect(builder.add(note(4, ['€'.repeat(80_000), 'x'.repeat(100_000)]))).toBe('added');
     builder.clear();
     expect(
@@ -246,9 +319,13 @@ describe('frame limits', () => {
       ),
     ).toMatchObject({ reason: 'invalid' });
     expect(builder.add(orderNumber(6)), 'and goes on').toBe('added');
-    expect(value(value(openFrame(builder.seal(SESSION, seal.session), TABLE, unseal)).messages[0]!.envelope())).toEqual(
-      orderNumber(6),
-    );
+    expect(
+      value(
+        value(
+          openFrame(builder.seal(SESSION, seal.session), TABLE, unseal),
+        ).messages[0]!.envelope(),
+      ),
+    ).toEqual(orderNumber(6));
   });
 
   it.each<[string, Partial<Envelope>, Partial<Envelope>, RegExp]>([
@@ -258,12 +335,32 @@ describe('frame limits', () => {
       { subject: 'x'.repeat(1025) },
       /1025 characters, the limit is 1024/,
     ],
-    ['64 approvals', { approvals: Array<string>(64).fill('a') }, { approvals: Array<string>(65).fill('a') }, /65 approvals/],
-    ['whole numbers of 48 bits', { sequence: 2 ** 48 - 1 }, { sequence: 2 ** 48 }, /not an integer in 0/],
+    [
+      '64 approvals',
+      { approvals: Array<string>(64).fill('a') },
+      { approvals: Array<string>(65).fill('a') },
+      /65 approvals/,
+    ],
+    [
+      'whole numbers of 48 bits',
+      { sequence: 2 ** 48 - 1 },
+      { sequence: 2 ** 48 },
+      /not an integer in 0/,
+    ],
     ['whole numbers only', { ttl: 1 }, { ttl: 1.5 }, /not an integer in 0/],
     ['no time before 1970', { time: 0 }, { time: -1 }, /not an integer in 0/],
-    ['ids', { correlation: idOf(9) }, { correlation: 'order-17' as Envelope['id'] }, /not an id of 32/],
-    ['whole characters', { audience: '😀' }, { audience: '\ud83d', subject: '\ude00' }, /an unpaired surrogate/],
+    [
+      'ids',
+      { correlation: idOf(9) },
+      { correlation: 'order-17' as Envelope['id'] },
+      /not an id of 32/,
+    ],
+    [
+      'whole characters',
+      { audience: '😀' },
+      { audience: '\ud83d', subject: '\ude00' },
+      /an unpaired surrogate/,
+    ],
     ['four priorities', { priority: 3 }, { priority: 4 as 3 }, /priority \(4\) is invalid/],
     [
       '65,535 bytes of names together',
@@ -272,7 +369,10 @@ describe('frame limits', () => {
       /the limit is 65535/,
     ],
   ])('envelope fields are limited: %s', (_, fits, not, why) => {
-    const envelopeWith = (change: Partial<Envelope>): Envelope => ({ ...orderNumber(1), ...change });
+    const envelopeWith = (change: Partial<Envelope>): Envelope => ({
+      ...orderNumber(1),
+      ...change,
+    });
     const [message] = value(openFrame(frameOf(envelopeWith(fits)), TABLE, unseal)).messages;
     expect(value(message!.envelope())).toEqual(envelopeWith(fits));
     expect(refusal(encodeFrame(SESSION, [envelopeWith(not)], TABLE, seal.session))).toMatchObject({

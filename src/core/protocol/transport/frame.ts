@@ -1,11 +1,13 @@
 /**
- * Frames: the batches of up to 1,000 messages in which hosts send, authenticate and acknowledge traffic. One authentication tag
- * covers the whole frame, because signing 64 messages separately costs eleven times as much. The caller supplies the functions
- * that compute the tag (*seal*) and verify it (*unseal*), and decides when to flush. Frames are not encrypted.
+ * Frames: the batches of up to 1,000 messages in which hosts send, authenticate and acknowledge
+ * traffic. One authentication tag covers the whole frame, because signing 64 messages separately
+ * costs eleven times as much. The caller supplies the functions that compute the tag (*seal*) and
+ * verify it (*unseal*), and decides when to flush. Frames are not encrypted.
  *
- * The tag is of one of three kinds. `signature` is the host's signature, `session` is a MAC under the keys from the two hosts'
- * handshake, and `stub` is a placeholder for simulations. The *wire table* numbers the contracts that both hosts share, and its
- * fingerprint shows that both use the same table.
+ * The tag is of one of three kinds. `signature` is the host's signature, `session` is a MAC under
+ * the keys from the two hosts' handshake, and `stub` is a placeholder for simulations. The *wire
+ * table* numbers the contracts that both hosts share, and its fingerprint shows that both use the
+ * same table.
  *
  * The layout is big-endian:
  *
@@ -34,19 +36,31 @@ import { Writer } from './wire-lanes.ts';
 import { FINGERPRINT_BYTES, type Result, type WireTable } from './wire-table.ts';
 
 export const FRAME_HEADER_BYTES = 64;
-const MAGIC = new Uint8Array([0x53, 0x4b, 0x46, 2]); // "SKF" and layout version 2, in which messages omit their default fields
+// "SKF" and layout version 2, in which messages omit their default fields.
+const MAGIC = new Uint8Array([0x53, 0x4b, 0x46, 2]);
 const NO_HOST = '000000000000';
 const TAG_BYTES_MAX = 64;
 
 /** The authentication methods. The index is sent on the wire, so only append to this list. */
 export const FRAME_AUTHENTICATIONS = ['stub', 'signature', 'session'] as const;
 export type FrameAuthentication = (typeof FRAME_AUTHENTICATIONS)[number];
-const TAG_BYTES: Readonly<Record<FrameAuthentication, number>> = { stub: 8, signature: 64, session: 32 };
-const KEY_BYTES: Readonly<Record<FrameAuthentication, number>> = { stub: 0, signature: 16, session: 8 };
+const TAG_BYTES: Readonly<Record<FrameAuthentication, number>> = {
+  stub: 8,
+  signature: 64,
+  session: 32,
+};
+const KEY_BYTES: Readonly<Record<FrameAuthentication, number>> = {
+  stub: 0,
+  signature: 16,
+  session: 8,
+};
 
 export interface FrameHeader {
   readonly authentication: FrameAuthentication;
-  /** For `signature`, the first 16 bytes of SHA-256(public key). For `session`, the 8-byte session id. For `stub`, empty. */
+  /**
+   * For `signature`, the first 16 bytes of SHA-256(public key). For `session`, the 8-byte session
+   * id. For `stub`, empty.
+   */
   readonly key: Uint8Array;
   /** Counts the sender's frames to this receiver, which uses it to detect replays. */
   readonly sequence: number;
@@ -89,8 +103,8 @@ export class FrameBuilder {
   }
 
   /**
-   * Adds a message. On `full`, the caller should seal the frame and add the message again. A refusal means that no frame can
-   * carry it.
+   * Adds a message. On `full`, the caller should seal the frame and add the message again. A
+   * refusal means that no frame can carry it.
    */
   add(envelope: Envelope): 'added' | 'full' | Refusal {
     if (this.#count >= FRAME_MESSAGES_MAX) return 'full';
@@ -110,7 +124,10 @@ export class FrameBuilder {
     const frame = new Uint8Array(length);
     frame.set(this.#writer.bytes.subarray(0, end));
     const tag = seal(frame.subarray(0, end));
-    assert(tag.length === length - end, `a ${header.authentication} tag has ${length - end} bytes, not ${tag.length}`);
+    assert(
+      tag.length === length - end,
+      `a ${header.authentication} tag has ${length - end} bytes, not ${tag.length}`,
+    );
     frame.set(tag, end);
     this.clear();
     return frame;
@@ -130,25 +147,45 @@ export function encodeFrame(
   seal: Seal,
 ): Result<Uint8Array> {
   if (envelopes.length === 0 || envelopes.length > FRAME_MESSAGES_MAX) {
-    return refused('invalid', `a frame holds 1..${FRAME_MESSAGES_MAX} messages, not ${envelopes.length}`);
+    return refused(
+      'invalid',
+      `a frame holds 1..${FRAME_MESSAGES_MAX} messages, not ${envelopes.length}`,
+    );
   }
   const builder = new FrameBuilder(table);
   for (const envelope of envelopes) {
     const added = builder.add(envelope);
-    if (added === 'full') return refused('invalid', `${envelopes.length} messages do not fit into ${FRAME_BYTES_MAX} bytes`);
+    if (added === 'full') {
+      return refused(
+        'invalid',
+        `${envelopes.length} messages do not fit into ${FRAME_BYTES_MAX} bytes`,
+      );
+    }
     if (added !== 'added') return { ok: false, refusal: added };
   }
   return { ok: true, value: builder.seal(header, seal) };
 }
 
-function writeHeader(bytes: Uint8Array, header: FrameHeader, count: number, length: number, table: WireTable): void {
+function writeHeader(
+  bytes: Uint8Array,
+  header: FrameHeader,
+  count: number,
+  length: number,
+  table: WireTable,
+): void {
   const { authentication, key, sequence, from, to, incarnation, signedAt } = header;
   assert(
     key.length === KEY_BYTES[authentication],
     `a ${authentication} frame names its key in ${KEY_BYTES[authentication]} bytes`,
   );
-  assert(Number.isSafeInteger(sequence) && sequence >= 0, `a frame cannot have the sequence ${sequence}`);
-  assert(incarnation >= 0 && incarnation <= 0xffff_ffff, `a frame cannot have the incarnation ${incarnation}`);
+  assert(
+    Number.isSafeInteger(sequence) && sequence >= 0,
+    `a frame cannot have the sequence ${sequence}`,
+  );
+  assert(
+    incarnation >= 0 && incarnation <= 0xffff_ffff,
+    `a frame cannot have the incarnation ${incarnation}`,
+  );
   const view = new DataView(bytes.buffer, bytes.byteOffset, FRAME_HEADER_BYTES);
   bytes.fill(0, 0, FRAME_HEADER_BYTES);
   bytes.set(MAGIC);
@@ -166,7 +203,10 @@ function writeHeader(bytes: Uint8Array, header: FrameHeader, count: number, leng
 
 function hostBytes(host: string): Uint8Array {
   const bytes = fromHex(host);
-  assert(bytes !== null && bytes.length === 6, `a host id must be 12 hexadecimal digits, got "${host}"`);
+  assert(
+    bytes !== null && bytes.length === 6,
+    `a host id must be 12 hexadecimal digits, got "${host}"`,
+  );
   return bytes;
 }
 
@@ -178,16 +218,20 @@ export interface Frame {
 }
 
 /**
- * Checks the size, header and tag before it reads any message, and then checks that the message lengths add up. Errors inside a
- * message surface when that message is decoded. Never throws.
+ * Checks the size, header and tag before it reads any message, and then checks that the message
+ * lengths add up. Errors inside a message surface when that message is decoded. Never throws.
  */
 export function openFrame(bytes: Uint8Array, table: WireTable, unseal: Unseal): Result<Frame> {
-  if (bytes.length > FRAME_BYTES_MAX) return refused('invalid', `it has ${bytes.length} bytes, the limit is ${FRAME_BYTES_MAX}`);
+  if (bytes.length > FRAME_BYTES_MAX) {
+    return refused('invalid', `it has ${bytes.length} bytes, the limit is ${FRAME_BYTES_MAX}`);
+  }
   if (bytes.length < FRAME_HEADER_BYTES || !equalBytes(bytes.subarray(0, 4), MAGIC)) {
     return refused('corrupt', 'its header has an unknown format');
   }
   const authentication = FRAME_AUTHENTICATIONS[bytes[4]!];
-  if (authentication === undefined) return refused('corrupt', `it has the unknown authentication ${bytes[4]}`);
+  if (authentication === undefined) {
+    return refused('corrupt', `it has the unknown authentication ${bytes[4]}`);
+  }
   const count = u16(bytes, 6);
   if (count === 0 || count > FRAME_MESSAGES_MAX) {
     return refused('invalid', `it claims ${count} messages, 1..${FRAME_MESSAGES_MAX} are allowed`);
@@ -238,6 +282,9 @@ export function openFrame(bytes: Uint8Array, table: WireTable, unseal: Unseal): 
   return { ok: true, value: { header, messages } };
 }
 
-function refused(reason: Refusal['reason'], detail: string): { readonly ok: false; readonly refusal: Refusal } {
+function refused(
+  reason: Refusal['reason'],
+  detail: string,
+): { readonly ok: false; readonly refusal: Refusal } {
   return { ok: false, refusal: { reason, detail: `invalid frame: ${detail}` } };
 }

@@ -1,6 +1,16 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { A, B, connect, hostName, makeRealm, seedOf, selfOf, T0, flipBit } from '../../../../test/core/protocol/realm.ts';
+import {
+  A,
+  B,
+  connect,
+  hostName,
+  makeRealm,
+  seedOf,
+  selfOf,
+  T0,
+  flipBit,
+} from '../../../../test/core/protocol/realm.ts';
 import { concat, hex } from '../../kernel/index.ts';
 import { openCrypto } from '../../../runtime/embedded/index.ts';
 import { Handshake, HANDSHAKE_LIFE, type HandshakeSelf, type HandshakeStep } from './handshake.ts';
@@ -55,9 +65,11 @@ describe('a handshake', () => {
   });
 
   it('gives a different session for each ephemeral key', () => {
-    const ids = [connect(a, b, T0, [10, 11]), connect(a, b, T0, [12, 11]), connect(a, b, T0, [10, 13])].map(([left]) =>
-      hex(left.id),
-    );
+    const ids = [
+      connect(a, b, T0, [10, 11]),
+      connect(a, b, T0, [12, 11]),
+      connect(a, b, T0, [10, 13]),
+    ].map(([left]) => hex(left.id));
     expect(new Set(ids).size).toBe(3);
   });
 
@@ -66,13 +78,18 @@ describe('a handshake', () => {
     for (let bit = 0; bit < run.hello.length * 8; bit += 3) {
       const { responder } = upTo();
       const step = responder.receive(flipBit(run.hello, bit), T0);
-      // What hello says is signed by nobody yet: where it is answered, the initiator refuses the answer.
+      // What hello says is signed by nobody yet: where it is answered, the initiator refuses the
+      // answer.
       if (step.ok) expect(reasonOf(upTo().initiator.receive(step.send!, T0))).toBe('bad-signature');
     }
     const reply = run.reply();
-    for (let bit = 0; bit < reply.length * 8; bit += 3) expect(run.initiator.receive(flipBit(reply, bit), T0).ok).toBe(false);
+    for (let bit = 0; bit < reply.length * 8; bit += 3) {
+      expect(run.initiator.receive(flipBit(reply, bit), T0).ok).toBe(false);
+    }
     const finish = run.finish(reply);
-    for (let bit = 0; bit < finish.length * 8; bit += 3) expect(run.responder.receive(flipBit(finish, bit), T0).ok).toBe(false);
+    for (let bit = 0; bit < finish.length * 8; bit += 3) {
+      expect(run.responder.receive(flipBit(finish, bit), T0).ok).toBe(false);
+    }
     expect(run.responder.receive(finish, T0).ok).toBe(true);
   });
 
@@ -124,7 +141,9 @@ describe('a handshake', () => {
     // A second machine of the same host, which answers what the first began.
     expect(reasonOf(Handshake.respond(a, seedOf(30), T0).receive(hello, T0))).toBe('bad-signature');
     const self = Handshake.initiate(a, a.name, seedOf(31), T0);
-    expect(reasonOf(Handshake.respond(a, seedOf(32), T0).receive(self.hello, T0))).toBe('bad-signature');
+    expect(reasonOf(Handshake.respond(a, seedOf(32), T0).receive(self.hello, T0))).toBe(
+      'bad-signature',
+    );
     // The reply of one role is no end of the other: the contexts of both signatures differ.
     const run = upTo();
     const reply = run.reply();
@@ -143,23 +162,42 @@ describe('a handshake', () => {
     const step = impostor.receive(hello, T0);
     expect(step.ok && reasonOf(upTo().initiator.receive(step.send!, T0))).toBe('bad-signature');
     const agent = realm.member('agent:test/ada', 7);
-    const asAgent = Handshake.initiate({ ...a, name: 'agent:test/ada', key: agent }, b.name, seedOf(33), T0);
-    expect(reasonOf(Handshake.respond(b, seedOf(34), T0).receive(asAgent.hello, T0))).toBe('denied');
+    const asAgent = Handshake.initiate(
+      { ...a, name: 'agent:test/ada', key: agent },
+      b.name,
+      seedOf(33),
+      T0,
+    );
+    expect(reasonOf(Handshake.respond(b, seedOf(34), T0).receive(asAgent.hello, T0))).toBe(
+      'denied',
+    );
     const foreign = makeRealm(crypto);
     const stranger = selfOf(foreign, 'dddddddddddd', foreign.member(hostName('dddddddddddd'), 9));
     const begun = Handshake.initiate(stranger, b.name, seedOf(35), T0);
-    expect(reasonOf(Handshake.respond(b, seedOf(36), T0).receive(begun.hello, T0))).toBe('bad-signature');
+    expect(reasonOf(Handshake.respond(b, seedOf(36), T0).receive(begun.hello, T0))).toBe(
+      'bad-signature',
+    );
   });
 
   it('rejects a revoked key at every step', () => {
     const own = makeRealm(crypto);
-    const [left, right] = [selfOf(own, A, own.member(hostName(A), 1)), selfOf(own, B, own.member(hostName(B), 2))];
+    const [left, right] = [
+      selfOf(own, A, own.member(hostName(A), 1)),
+      selfOf(own, B, own.member(hostName(B), 2)),
+    ];
     const run = upTo(left, right);
     const reply = run.reply();
     const finish = run.finish(reply);
-    expect(own.ring.apply(revokeKey({ member: left.name, from: T0, about: left.key.id }, own.authority), T0)).toBe(null);
+    expect(
+      own.ring.apply(
+        revokeKey({ member: left.name, from: T0, about: left.key.id }, own.authority),
+        T0,
+      ),
+    ).toBe(null);
     expect(reasonOf(run.responder.receive(finish, T0))).toBe('bad-signature');
-    expect(reasonOf(Handshake.respond(right, seedOf(50), T0).receive(run.hello, T0))).toBe('bad-signature');
+    expect(reasonOf(Handshake.respond(right, seedOf(50), T0).receive(run.hello, T0))).toBe(
+      'bad-signature',
+    );
   });
 
   it('negotiates the highest common version and cannot be downgraded', () => {
@@ -170,7 +208,8 @@ describe('a handshake', () => {
     ];
     const versionOf = (left: object, right: object): number | string => {
       try {
-        return connect(selfOf(realm, A, keyA, left), selfOf(realm, B, keyB, right), T0, [60, 61])[0].version;
+        return connect(selfOf(realm, A, keyA, left), selfOf(realm, B, keyB, right), T0, [60, 61])[0]
+          .version;
       } catch (error) {
         return (error as Error).message;
       }
@@ -188,7 +227,8 @@ describe('a handshake', () => {
     const reply = run.reply();
     reply[1] = 1;
     expect(reasonOf(run.initiator.receive(reply, T0))).toBe('bad-signature');
-    // Not even the responder itself: it says that it speaks 2, signs 1, and the initiator speaks both.
+    // Not even the responder itself: it says that it speaks 2, signs 1, and the initiator speaks
+    // both.
     reply.set(keyB.sign('handshake-reply', concat(run.hello, reply.subarray(0, 124))), 124);
     expect(run.initiator.receive(reply, T0)).toMatchObject({
       refusal: { detail: expect.stringContaining('chose protocol version 1') },
@@ -207,7 +247,8 @@ describe('a handshake', () => {
     const reply = run.reply();
     expect(reasonOf(run.initiator.receive(reply, T0 + HANDSHAKE_LIFE))).toBe('expired');
     expect(run.initiator.receive(reply, T0 + HANDSHAKE_LIFE - 1).ok).toBe(true);
-    const later = (ms: number): string | null => reasonOf(Handshake.respond(b, seedOf(30), T0 + ms).receive(run.hello, T0 + ms));
+    const later = (ms: number): string | null =>
+      reasonOf(Handshake.respond(b, seedOf(30), T0 + ms).receive(run.hello, T0 + ms));
     expect(later(12_000)).toBeNull();
     expect(later(12_001)).toBe('expired');
     expect(later(-2000)).toBeNull();

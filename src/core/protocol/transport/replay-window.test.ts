@@ -37,9 +37,12 @@ describe('the replay window', () => {
     expect(window.refuses(5000 - REPLAY_WINDOW)?.reason).toBe('duplicate');
   });
 
-  it.each([0, -1, 0.5, Number.NaN, 2 ** 53])('rejects the invalid sequence number %s', (sequence) => {
-    expect(new ReplayWindow().refuses(sequence)?.reason).toBe('invalid');
-  });
+  it.each([0, -1, 0.5, Number.NaN, 2 ** 53])(
+    'rejects the invalid sequence number %s',
+    (sequence) => {
+      expect(new ReplayWindow().refuses(sequence)?.reason).toBe('invalid');
+    },
+  );
 
   it('marks a number as seen only after its frame is authenticated', () => {
     const window = new ReplayWindow();

@@ -1,7 +1,8 @@
 /**
- * An LRU cache of the host on which each agent was last known to be. On a miss, the caller queries the *directory*, the
- * authoritative map from agents to hosts. Each placement (`Place`) has an epoch, which increases when the agent moves. A
- * placement with an older epoch never replaces a newer one.
+ * An LRU cache of the host on which each agent was last known to be. On a miss, the caller queries
+ * the *directory*, the authoritative map from agents to hosts. Each placement (`Place`) has an
+ * epoch, which increases when the agent moves. A placement with an older epoch never replaces a
+ * newer one.
  */
 import { assert } from '../../kernel/index.ts';
 import type { Place } from './envelope.ts';
@@ -25,7 +26,8 @@ export class Routes {
   to(agent: string): Place | null {
     const route = this.#routes.get(agent);
     if (route === undefined) return null;
-    this.#routes.delete(agent); // reinserting moves it to the end of the Map, the most recently used position
+    // Reinserting moves it to the end of the Map, the most recently used position.
+    this.#routes.delete(agent);
     this.#routes.set(agent, route);
     return route;
   }
@@ -40,8 +42,8 @@ export class Routes {
   }
 
   /**
-   * Invalidates a route after a host answered `moved` to a message sent under `epoch`. Returns true if a newer route is already
-   * known.
+   * Invalidates a route after a host answered `moved` to a message sent under `epoch`. Returns true
+   * if a newer route is already known.
    */
   moved(agent: string, epoch: number): boolean {
     const known = this.#routes.get(agent);

@@ -1,6 +1,15 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { A, B, connect, hostName, makeRealm, selfOf, T0, flipBit } from '../../../../test/core/protocol/realm.ts';
+import {
+  A,
+  B,
+  connect,
+  hostName,
+  makeRealm,
+  selfOf,
+  T0,
+  flipBit,
+} from '../../../../test/core/protocol/realm.ts';
 import { concat } from '../../kernel/index.ts';
 import { openCrypto } from '../../../runtime/embedded/index.ts';
 import { REPLAY_WINDOW } from './replay-window.ts';
@@ -11,7 +20,8 @@ const realm = makeRealm(crypto);
 const a = selfOf(realm, A, realm.member(hostName(A), 1));
 const b = selfOf(realm, B, realm.member(hostName(B), 2));
 let seeds = 0;
-const pair = (now = T0): [PeerSession, PeerSession] => connect(a, b, now, [(seeds += 2) % 250, (seeds + 1) % 250]);
+const pair = (now = T0): [PeerSession, PeerSession] =>
+  connect(a, b, now, [(seeds += 2) % 250, (seeds + 1) % 250]);
 
 interface Sealed {
   readonly sequence: number;
@@ -33,14 +43,21 @@ const open = (session: PeerSession, { sequence, bytes, tag }: Sealed, now = T0):
 
 describe('a session', () => {
   it('accepts each frame once despite loss and reordering within the window', () => {
-    const journey = fc.array(fc.record({ lost: fc.nat(9), late: fc.nat(200), twice: fc.boolean() }), {
-      minLength: 1,
-      maxLength: 150,
-    });
+    const journey = fc.array(
+      fc.record({ lost: fc.nat(9), late: fc.nat(200), twice: fc.boolean() }),
+      {
+        minLength: 1,
+        maxLength: 150,
+      },
+    );
     fc.assert(
       fc.property(journey, (frames) => {
         const [left, right] = pair();
-        const sent = frames.map((frame, i) => ({ ...frame, at: i + frame.late, sealed: seal(left, Uint8Array.of(i)) }));
+        const sent = frames.map((frame, i) => ({
+          ...frame,
+          at: i + frame.late,
+          sealed: seal(left, Uint8Array.of(i)),
+        }));
         const arriving = sent.filter(({ lost }) => lost > 0).toSorted((x, y) => x.at - y.at);
         for (const { sealed, twice } of arriving) {
           expect(open(right, sealed)).toBe(null);
@@ -61,14 +78,22 @@ describe('a session', () => {
         (content, bit, off) => {
           const [left, right] = pair();
           const frame = seal(left, content);
-          expect(open(right, { ...frame, bytes: flipBit(frame.bytes, bit % (frame.bytes.length * 8)) })).toBe('bad-signature');
-          expect(open(right, { ...frame, tag: flipBit(frame.tag, bit % 256) })).toBe('bad-signature');
+          expect(
+            open(right, { ...frame, bytes: flipBit(frame.bytes, bit % (frame.bytes.length * 8)) }),
+          ).toBe('bad-signature');
+          expect(open(right, { ...frame, tag: flipBit(frame.tag, bit % 256) })).toBe(
+            'bad-signature',
+          );
           expect(open(right, { ...frame, tag: frame.tag.subarray(0, 31) })).toBe('bad-signature');
           expect(open(right, frame)).toBe(null);
           // Under another number than the bytes hold, a frame is at most the one that has come.
-          expect(open(right, { ...frame, tag: flipBit(frame.tag, bit % 256), sequence: frame.sequence + off })).toBe(
-            'bad-signature',
-          );
+          expect(
+            open(right, {
+              ...frame,
+              tag: flipBit(frame.tag, bit % 256),
+              sequence: frame.sequence + off,
+            }),
+          ).toBe('bad-signature');
         },
       ),
       { numRuns: 60 },
@@ -99,7 +124,9 @@ describe('a session', () => {
 
   it('rejects a frame just outside its replay window', () => {
     const [left, right] = pair();
-    const frames = Array.from({ length: REPLAY_WINDOW + 2 }, (_, i) => seal(left, Uint8Array.of(i & 255)));
+    const frames = Array.from({ length: REPLAY_WINDOW + 2 }, (_, i) =>
+      seal(left, Uint8Array.of(i & 255)),
+    );
     expect(open(right, frames.at(-1)!)).toBe(null);
     expect(open(right, frames[2]!)).toBe(null);
     expect(open(right, frames[1]!)).toBe('duplicate');
@@ -122,7 +149,9 @@ describe('a session', () => {
     right.wipe();
     left.wipe();
     expect(open(right, frame)).toBe('expired');
-    expect(open(right, { ...frame, tag: crypto.mac(new Uint8Array(32), frame.bytes) })).toBe('expired');
+    expect(open(right, { ...frame, tag: crypto.mac(new Uint8Array(32), frame.bytes) })).toBe(
+      'expired',
+    );
     expect(left.next(T0)).toBe(null);
     expect(() => left.tag(frame.bytes)).toThrow('can no longer authenticate');
   });

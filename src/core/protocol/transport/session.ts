@@ -1,24 +1,32 @@
 /**
- * An authenticated session between two hosts. It protects *frames*, the batches of messages that they exchange. It has a MAC key
- * and a sequence counter for each direction, and a window of received sequence numbers to reject replays.
+ * An authenticated session between two hosts. It protects *frames*, the batches of messages that
+ * they exchange. It has a MAC key and a sequence counter for each direction, and a window of
+ * received sequence numbers to reject replays.
  *
- * Sessions come from a handshake and are never persisted, so a restart cannot reuse a sequence number under the same key. Both
- * hosts know both keys, so a MAC proves nothing to a third party.
+ * Sessions come from a handshake and are never persisted, so a restart cannot reuse a sequence
+ * number under the same key. Both hosts know both keys, so a MAC proves nothing to a third party.
  */
 import { assert, equalBytes, type Millis } from '../../kernel/index.ts';
 import type { Crypto } from '../identity/crypto.ts';
 import { ReplayWindow } from './replay-window.ts';
 import type { Refusal } from '../refusal.ts';
 
-/** A new handshake is required after this time or after `SESSION_FRAMES_MAX` frames, which limits the value of a stolen key. */
+/**
+ * A new handshake is required after this time or after `SESSION_FRAMES_MAX` frames, which limits
+ * the value of a stolen key.
+ */
 export const SESSION_LIFE: Millis = 60 * 60 * 1000;
 export const SESSION_FRAMES_MAX: number = 2 ** 32;
 /** Extra time for receiving frames that were sent just before the session expired. */
 const SESSION_GRACE: Millis = 60 * 1000;
-// Renewal starts after this fraction of the lifetime, which leaves 15 minutes for retrying the handshake.
+// Renewal starts after this fraction of the lifetime, which leaves 15 minutes for retrying the
+// handshake.
 const RENEWAL_SHARE = 0.75;
 
-/** What a handshake has established. `version` is the protocol version, and `since` is when the session began. */
+/**
+ * What a handshake has established. `version` is the protocol version, and `since` is when the
+ * session began.
+ */
 export interface SessionTerms {
   /** 8 bytes, the same on both sides. */
   readonly id: Uint8Array;
@@ -47,9 +55,14 @@ export class PeerSession {
   #sent = 0;
   #wiped = false;
 
-  /** Normally called by the handshake. Any other caller must supply keys that have never been used. */
+  /**
+   * Normally called by the handshake. Any other caller must supply keys that have never been used.
+   */
   constructor(terms: SessionTerms, primitives: Crypto) {
-    assert(!equalBytes(terms.sendKey, terms.receiveKey), 'a session has one key for each direction');
+    assert(
+      !equalBytes(terms.sendKey, terms.receiveKey),
+      'a session has one key for each direction',
+    );
     this.id = terms.id;
     this.peer = terms.peer;
     this.peerKeyId = terms.peerKeyId;
@@ -61,7 +74,10 @@ export class PeerSession {
     this.#crypto = primitives;
   }
 
-  /** Allocates the next frame's sequence number, from 1. Returns null if the session is exhausted or expired. */
+  /**
+   * Allocates the next frame's sequence number, from 1. Returns null if the session is exhausted or
+   * expired.
+   */
   next(now: Millis): number | null {
     if (this.#sent >= SESSION_FRAMES_MAX || now >= this.since + SESSION_LIFE) return null;
     this.#sent += 1;
@@ -70,7 +86,10 @@ export class PeerSession {
 
   /** Whether a new handshake should start now, while this session still works. */
   renewalDue(now: Millis): boolean {
-    return this.#sent >= SESSION_FRAMES_MAX * RENEWAL_SHARE || now >= this.since + SESSION_LIFE * RENEWAL_SHARE;
+    return (
+      this.#sent >= SESSION_FRAMES_MAX * RENEWAL_SHARE ||
+      now >= this.since + SESSION_LIFE * RENEWAL_SHARE
+    );
   }
 
   /** Whether the session no longer accepts frames. */
@@ -79,8 +98,8 @@ export class PeerSession {
   }
 
   /**
-   * Computes the 32-byte MAC of an outgoing frame. `bytes` must include the session id and the sequence number, because the MAC
-   * covers nothing else.
+   * Computes the 32-byte MAC of an outgoing frame. `bytes` must include the session id and the
+   * sequence number, because the MAC covers nothing else.
    */
   tag(bytes: Uint8Array): Uint8Array {
     assert(!this.#wiped, 'this session was wiped and can no longer authenticate frames');
@@ -88,8 +107,8 @@ export class PeerSession {
   }
 
   /**
-   * Verifies an incoming frame, whose header has this `sequence`. The cheap age and replay checks come first, and the number is
-   * marked as received only if the MAC is valid.
+   * Verifies an incoming frame, whose header has this `sequence`. The cheap age and replay checks
+   * come first, and the number is marked as received only if the MAC is valid.
    */
   receive(sequence: number, bytes: Uint8Array, tag: Uint8Array, now: Millis): Refusal | null {
     if (this.isOver(now)) {
@@ -99,12 +118,20 @@ export class PeerSession {
       };
     }
     if (sequence > SESSION_FRAMES_MAX) {
-      return { reason: 'invalid', detail: `frame ${sequence} from ${this.peer} exceeds the frame limit of a session` };
+      return {
+        reason: 'invalid',
+        detail: `frame ${sequence} from ${this.peer} exceeds the frame limit of a session`,
+      };
     }
     const refused = this.#window.refuses(sequence);
-    if (refused !== null) return { reason: refused.reason, detail: `${this.peer}: ${refused.detail}` };
+    if (refused !== null) {
+      return { reason: refused.reason, detail: `${this.peer}: ${refused.detail}` };
+    }
     if (!sameTag(computeTag(this.#receiveKey, bytes, this.#crypto), tag)) {
-      return { reason: 'bad-signature', detail: `frame ${sequence} from ${this.peer} failed authentication` };
+      return {
+        reason: 'bad-signature',
+        detail: `frame ${sequence} from ${this.peer} failed authentication`,
+      };
     }
     this.#window.accept(sequence);
     return null;
@@ -119,7 +146,10 @@ export class PeerSession {
   }
 }
 
-/** MACs the SHA-256 of the bytes. With hardware SHA-256, a 20 kB frame takes a third of the time of a direct MAC. */
+/**
+ * MACs the SHA-256 of the bytes. With hardware SHA-256, a 20 kB frame takes a third of the time of
+ * a direct MAC.
+ */
 function computeTag(key: Uint8Array, bytes: Uint8Array, primitives: Crypto): Uint8Array {
   return primitives.mac(key, primitives.hash(bytes));
 }

@@ -1,6 +1,6 @@
 /**
- * Parses and builds bus subjects, the addresses to which the message bus delivers. They differ from names such as
- * `agent:<realm>/<path>`, which identify a sender or receiver but not its location.
+ * Parses and builds bus subjects, the addresses to which the message bus delivers. They differ from
+ * names such as `agent:<realm>/<path>`, which identify a sender or receiver but not its location.
  *
  *   sk.<realm>.h.<host>                                    one host
  *   sk.<realm>.g.<group>                                   every member of the group
@@ -8,8 +8,8 @@
  *   sk.<realm>.q.<pool>                                    one of the pool's competing members
  *   sk.<realm>.c                                           control
  *
- * A *topic* carries the messages of one contract, and is partitioned into 64 *buckets*. A topic subject without a bucket stands
- * for all of them.
+ * A *topic* carries the messages of one contract, and is partitioned into 64 *buckets*. A topic
+ * subject without a bucket stands for all of them.
  */
 import { assert } from '../../kernel/index.ts';
 
@@ -20,7 +20,9 @@ export type SubjectKind = 'host' | 'group' | 'topic' | 'pool' | 'control';
 export interface Subject {
   readonly kind: SubjectKind;
   readonly realm: string;
-  /** The host, group or pool. For a topic, its contract `domain.kind.name.vN`. Empty for control. */
+  /**
+   * The host, group or pool. For a topic, its contract `domain.kind.name.vN`. Empty for control.
+   */
   readonly name: string;
   /** Null unless the subject is one bucket of a topic. */
   readonly bucket: number | null;
@@ -43,7 +45,9 @@ export function isToken(text: unknown): boolean {
 /** Returns null if the text is not a subject, for example if it is an agent's name. */
 export function parseSubject(text: string): Subject | null {
   const named = NAMED.exec(text);
-  if (named !== null) return { kind: KINDS[named[2] as 'h'], realm: named[1]!, name: named[3]!, bucket: null };
+  if (named !== null) {
+    return { kind: KINDS[named[2] as 'h'], realm: named[1]!, name: named[3]!, bucket: null };
+  }
   const topic = TOPIC.exec(text);
   if (topic !== null) {
     const bucket = topic[3] === undefined ? null : Number(topic[3]);
@@ -53,9 +57,16 @@ export function parseSubject(text: string): Subject | null {
   return control === null ? null : { kind: 'control', realm: control[1]!, name: '', bucket: null };
 }
 
-export function formatSubject(realm: string, kind: 'host' | 'group' | 'pool', name: string): string {
+export function formatSubject(
+  realm: string,
+  kind: 'host' | 'group' | 'pool',
+  name: string,
+): string {
   for (const token of [realm, name]) {
-    assert(TOKEN.test(token), `"${token}" cannot be part of a subject: use 1 to 64 letters, digits, _ or -`);
+    assert(
+      TOKEN.test(token),
+      `"${token}" cannot be part of a subject: use 1 to 64 letters, digits, _ or -`,
+    );
   }
   return `sk.${realm}.${LETTERS[kind]}.${name}`;
 }

@@ -1,21 +1,24 @@
 /**
- * The low-level writer and reader of message payloads. A payload has two sections, called *lanes*. The *number lane* holds
- * numbers, lengths and tags, and the *text lane* holds the concatenated characters of all strings. A message thus needs only one
- * UTF-8 conversion, which is the dominant cost. Both classes record a problem in their `problem` field instead of throwing.
+ * The low-level writer and reader of message payloads. A payload has two sections, called *lanes*.
+ * The *number lane* holds numbers, lengths and tags, and the *text lane* holds the concatenated
+ * characters of all strings. A message thus needs only one UTF-8 conversion, which is the dominant
+ * cost. Both classes record a problem in their `problem` field instead of throwing.
  *
- * Unsigned integers are canonical LEB128 varints: seven bits per byte, least significant first, without a redundant last byte.
+ * Unsigned integers are canonical LEB128 varints: seven bits per byte, least significant first,
+ * without a redundant last byte.
  */
 import { fromUtf8, isWellFormed, utf8Into } from '../../kernel/index.ts';
 import { FRAME_BYTES_MAX, fitsStringLimit, utf8Length } from '../limits.ts';
 
 const INITIAL_BUFFER_BYTES = 64 * 1024;
 /**
- * Written in place of the length of a string that has a lone surrogate, which UTF-8 cannot encode. The string then follows as an
- * escaped JSON literal. No real length is this large.
+ * Written in place of the length of a string that has a lone surrogate, which UTF-8 cannot encode.
+ * The string then follows as an escaped JSON literal. No real length is this large.
  */
 const ESCAPED_STRING_MARKER = 2 ** 21;
 const PATH_SEGMENT_MAX = 100;
-const RETAINED_BUFFER_BYTES_MAX: number = 256 * 1024; // `reset` releases a buffer larger than this, because there is one writer for each peer.
+// `reset` releases a buffer larger than this, because there is one writer for each peer.
+const RETAINED_BUFFER_BYTES_MAX: number = 256 * 1024;
 
 /** Writes a payload. Each write method returns false on failure and sets `problem`. */
 export class Writer {
@@ -28,7 +31,10 @@ export class Writer {
   problem = '';
   /** The location of the problem in the payload, such as `/orders/3/total`, or '' for the root. */
   path = '';
-  /** True if the write failed because of the size limit. The message may then still fit into a new, empty batch. */
+  /**
+   * True if the write failed because of the size limit. The message may then still fit into a new,
+   * empty batch.
+   */
   overflow = false;
   readonly #bytesMax: number;
   #view = new DataView(this.bytes.buffer);
@@ -39,7 +45,9 @@ export class Writer {
 
   /** Discards what was written and continues at offset `at`. */
   reset(at: number): void {
-    if (this.bytes.length > RETAINED_BUFFER_BYTES_MAX) this.#setBuffer(new Uint8Array(INITIAL_BUFFER_BYTES));
+    if (this.bytes.length > RETAINED_BUFFER_BYTES_MAX) {
+      this.#setBuffer(new Uint8Array(INITIAL_BUFFER_BYTES));
+    }
     this.at = at;
     this.text = '';
   }
@@ -61,7 +69,10 @@ export class Writer {
     return this.path === '' ? this.problem : `${this.path}: ${this.problem}`;
   }
 
-  /** Ensures space for `count` more bytes, doubling the buffer as needed. Returns false if that would exceed the limit. */
+  /**
+   * Ensures space for `count` more bytes, doubling the buffer as needed. Returns false if that
+   * would exceed the limit.
+   */
   reserve(count: number): boolean {
     const needed = this.at + count;
     if (needed <= this.bytes.length) return true;
@@ -69,7 +80,9 @@ export class Writer {
       this.overflow = true;
       return this.refuse(`it does not fit into ${this.#bytesMax} bytes`);
     }
-    const larger = new Uint8Array(Math.min(this.#bytesMax, Math.max(needed, this.bytes.length * 2)));
+    const larger = new Uint8Array(
+      Math.min(this.#bytesMax, Math.max(needed, this.bytes.length * 2)),
+    );
     larger.set(this.bytes.subarray(0, this.at));
     this.#setBuffer(larger);
     return true;
@@ -102,7 +115,10 @@ export class Writer {
     return true;
   }
 
-  /** Writes a safe integer. The first byte has six value bits, the sign (64) and the continuation flag (128). */
+  /**
+   * Writes a safe integer. The first byte has six value bits, the sign (64) and the continuation
+   * flag (128).
+   */
   signed(value: number): boolean {
     const size = Math.abs(value);
     const first = (size % 64) | (value < 0 ? 64 : 0);
@@ -129,12 +145,16 @@ export class Writer {
     return this.varint(value.length);
   }
 
-  /** Appends the text lane as UTF-8 and empties it. Returns the number of bytes written, or -1 on failure. */
+  /**
+   * Appends the text lane as UTF-8 and empties it. Returns the number of bytes written, or -1 on
+   * failure.
+   */
   flushText(): number {
     const { text } = this;
     this.text = '';
     if (text === '') return 0;
-    // Three bytes per code unit always suffice, so the exact length is needed only if the buffer is nearly full.
+    // Three bytes per code unit always suffice, so the exact length is needed only if the buffer is
+    // nearly full.
     if (this.at + text.length * 3 > this.bytes.length && !this.reserve(utf8Length(text))) return -1;
     const written = utf8Into(text, this.bytes.subarray(this.at));
     if (written !== text.length && /\p{Surrogate}/u.test(text)) {
@@ -148,7 +168,10 @@ export class Writer {
 
 /** Whether a non-empty string starts or ends in the middle of a surrogate pair. */
 export function splitsSurrogatePair(text: string): boolean {
-  return (text.charCodeAt(0) & 0xfc00) === 0xdc00 || (text.charCodeAt(text.length - 1) & 0xfc00) === 0xd800;
+  return (
+    (text.charCodeAt(0) & 0xfc00) === 0xdc00 ||
+    (text.charCodeAt(text.length - 1) & 0xfc00) === 0xd800
+  );
 }
 
 const DOUBLE_BYTES: Uint8Array = new Uint8Array(8);
@@ -158,11 +181,16 @@ export class Reader {
   readonly #bytes: Uint8Array;
   readonly #end: number;
   readonly #text: string;
-  /** True if the text has non-ASCII characters. Only then can a string end inside a surrogate pair. */
+  /**
+   * True if the text has non-ASCII characters. Only then can a string end inside a surrogate pair.
+   */
   readonly #hasNonAscii: boolean;
   #at: number;
   #textAt = 0;
-  /** The first problem, or '' if there is none. Values read after a problem are meaningless, so loops must check it. */
+  /**
+   * The first problem, or '' if there is none. Values read after a problem are meaningless, so
+   * loops must check it.
+   */
   problem = '';
 
   /** The number lane is the bytes [start, end), and the text lane is [textStart, textEnd). */
@@ -226,7 +254,11 @@ export class Reader {
     const low = first & 63;
     const high = first < 128 ? 0 : this.varint();
     const size = low + high * 64;
-    if (size > Number.MAX_SAFE_INTEGER || (first >= 128 && high === 0) || (first === 64 && size === 0)) {
+    if (
+      size > Number.MAX_SAFE_INTEGER ||
+      (first >= 128 && high === 0) ||
+      (first === 64 && size === 0)
+    ) {
       this.refuse('a number is too large or not canonically encoded');
       return 0;
     }
@@ -240,13 +272,18 @@ export class Reader {
     }
     for (let i = 0; i < 8; i++) DOUBLE_BYTES[i] = this.#bytes[this.#at++]!;
     const value = DOUBLE_VIEW.getFloat64(0);
-    if (!Number.isFinite(value) || Object.is(value, -0)) this.refuse('a number is not finite, or -0');
+    if (!Number.isFinite(value) || Object.is(value, -0)) {
+      this.refuse('a number is not finite, or -0');
+    }
     return value;
   }
 
   string(): string {
     const length = this.varint();
-    const value = length === ESCAPED_STRING_MARKER ? this.#unescape(this.#readText(this.varint())) : this.#readText(length);
+    const value =
+      length === ESCAPED_STRING_MARKER
+        ? this.#unescape(this.#readText(this.varint()))
+        : this.#readText(length);
     if (!fitsStringLimit(value)) this.refuse('a string is longer than 256 KiB');
     return value;
   }
@@ -254,7 +291,9 @@ export class Reader {
   #unescape(literal: string): string {
     try {
       const value: unknown = literal.startsWith('"') ? JSON.parse(literal) : null;
-      if (typeof value === 'string' && !isWellFormed(value) && JSON.stringify(value) === literal) return value;
+      if (typeof value === 'string' && !isWellFormed(value) && JSON.stringify(value) === literal) {
+        return value;
+      }
     } catch {
       // Invalid JSON is refused below.
     }
@@ -271,7 +310,9 @@ export class Reader {
     if (length === 0) return '';
     this.#textAt = start + length;
     const value = this.#text.substring(start, this.#textAt);
-    if (this.#hasNonAscii && splitsSurrogatePair(value)) this.refuse('a string ends inside a character');
+    if (this.#hasNonAscii && splitsSurrogatePair(value)) {
+      this.refuse('a string ends inside a character');
+    }
     return value;
   }
 }

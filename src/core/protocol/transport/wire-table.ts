@@ -1,16 +1,20 @@
 /**
- * The wire table, which numbers the contracts that two hosts share, so that an encoded message can name its contract by number.
- * `contract-registry.ts` negotiates that set. Each frame (batch of messages) carries the fingerprint of its table, so a number is
- * never decoded with the wrong table.
+ * The wire table, which numbers the contracts that two hosts share, so that an encoded message can
+ * name its contract by number. `contract-registry.ts` negotiates that set. Each frame (batch of
+ * messages) carries the fingerprint of its table, so a number is never decoded with the wrong
+ * table.
  */
 import { assert, canonicalJson, sha256, utf8 } from '../../kernel/index.ts';
 import type { Contract } from '../schemas/contract.ts';
 import type { Refusal } from '../refusal.ts';
 import { compileShape, type Shape } from './wire.ts';
 
-export type Result<T> = { readonly ok: true; readonly value: T } | { readonly ok: false; readonly refusal: Refusal };
+export type Result<T> =
+  | { readonly ok: true; readonly value: T }
+  | { readonly ok: false; readonly refusal: Refusal };
 
-export const CONTRACTS_MAX = 0xffff; // numbers have 16 bits, and 0 marks a contract that was not negotiated
+// Numbers have 16 bits, and 0 marks a contract that was not negotiated.
+export const CONTRACTS_MAX = 0xffff;
 export const FINGERPRINT_BYTES = 8;
 
 /** A contract with its number, and the codec (`shape`) for its payloads. */
@@ -28,7 +32,10 @@ export class WireTable {
 
   /** The order of `contracts` does not matter. Their types must be unique. */
   constructor(contracts: readonly Contract[]) {
-    assert(contracts.length <= CONTRACTS_MAX, `a wire table holds at most ${CONTRACTS_MAX} contracts, not ${contracts.length}`);
+    assert(
+      contracts.length <= CONTRACTS_MAX,
+      `a wire table holds at most ${CONTRACTS_MAX} contracts, not ${contracts.length}`,
+    );
     const sorted = contracts.toSorted((a, b) => (a.type < b.type ? -1 : 1));
     this.#entries = sorted.map((contract, i) => entry(i + 1, contract));
     this.#byType = new Map(this.#entries.map((each) => [each.contract.type, each]));
@@ -58,7 +65,8 @@ function entry(number: number, contract: Contract): WireEntry {
     number,
     contract,
     get shape(): Shape {
-      return (shape ??= compileShape(contract)); // compiled lazily, because most hosts use few of their contracts
+      // Compiled lazily, because most hosts use few of their contracts.
+      return (shape ??= compileShape(contract));
     },
   };
 }

@@ -66,7 +66,10 @@ describe('a payload on the wire', () => {
   });
 
   it('is rejected if it would not round-trip', () => {
-    const Point = Type.Object({ x: Type.Integer(), y: Type.Optional(Type.Integer()) }, { additionalProperties: false });
+    const Point = Type.Object(
+      { x: Type.Integer(), y: Type.Optional(Type.Integer()) },
+      { additionalProperties: false },
+    );
     const cases: [TSchema, unknown, RegExp][] = [
       [Point, { x: 1, z: 2 }, /a field that its contract does not allow/],
       [Point, { y: 1 }, /the field x is missing/],
@@ -79,10 +82,17 @@ describe('a payload on the wire', () => {
       [Type.Any(), [undefined], /undefined, which JSON does not support/],
       [Type.Any(), { a: new Map() }, /not a plain object/],
       [Type.Union([Type.Literal('a'), Type.Literal('b')]), 'c', /not one of those/],
-      [Type.Object({ toString: Type.String() }, { additionalProperties: false }), {}, /the field toString is missing/],
+      [
+        Type.Object({ toString: Type.String() }, { additionalProperties: false }),
+        {},
+        /the field toString is missing/,
+      ],
     ];
     for (const [schema, value, why] of cases) expect(written(shapeOf(schema), value)).toMatch(why);
-    expect(roundTrip(shapeOf(Point), { x: 1, y: undefined }), 'undefined is a field that is not there').toEqual({
+    expect(
+      roundTrip(shapeOf(Point), { x: 1, y: undefined }),
+      'undefined is a field that is not there',
+    ).toEqual({
       value: { x: 1 },
     });
   });
@@ -98,16 +108,23 @@ describe('a payload on the wire', () => {
   });
 
   it('has exactly one accepted encoding for a string with an unpaired surrogate', () => {
-    const escaped = (literal: string) => read(shapeOf(Type.String()), [0x80, 0x80, 0x80, 1, literal.length], literal);
+    const escaped = (literal: string) =>
+      read(shapeOf(Type.String()), [0x80, 0x80, 0x80, 1, literal.length], literal);
     expect(escaped('"\\ud800"')).toEqual({ value: '\ud800' });
-    for (const literal of ['"\\uD800"', '"a"', '"', '[]']) expect(escaped(literal)).toMatch('not canonically encoded');
+    for (const literal of ['"\\uD800"', '"a"', '"', '[]']) {
+      expect(escaped(literal)).toMatch('not canonically encoded');
+    }
   });
 
   it('is at most 64 levels deep, the envelope counted', () => {
     const nested = (levels: number): unknown => (levels === 0 ? 0 : [nested(levels - 1)]);
     expect(roundTrip(ANY_SHAPE, nested(63))).toEqual({ value: nested(63) });
     expect(written(ANY_SHAPE, nested(64))).toMatch('deeper than 64 levels');
-    const bytes = (levels: number): number[] => [...Array.from({ length: levels }, () => [6, 1]).flat(), 3, 0];
+    const bytes = (levels: number): number[] => [
+      ...Array.from({ length: levels }, () => [6, 1]).flat(),
+      3,
+      0,
+    ];
     expect(read(ANY_SHAPE, bytes(63))).toEqual({ value: nested(63) });
     expect(read(ANY_SHAPE, bytes(64))).toMatch('deeper than 64 levels');
     expect(read(ANY_SHAPE, bytes(100_000))).toMatch('deeper than 64 levels');
@@ -130,14 +147,19 @@ describe('a payload on the wire', () => {
   });
 
   it('has objects of at most 1,024 fields, none of them twice', () => {
-    const wide = (fields: number): unknown => Object.fromEntries(Array.from({ length: fields }, (_, i) => [`k${i}`, null]));
+    const wide = (fields: number): unknown =>
+      Object.fromEntries(Array.from({ length: fields }, (_, i) => [`k${i}`, null]));
     for (const shape of [ANY_SHAPE, shapeOf(Type.Record(Type.String(), Type.Null()))]) {
       expect(roundTrip(shape, wide(KEYS_MAX))).toEqual({ value: wide(KEYS_MAX) });
       expect(written(shape, wide(KEYS_MAX + 1))).toMatch('1025 fields, the limit is 1024');
     }
-    expect(read(shapeOf(Type.Record(Type.String(), Type.Null())), [0x81, 0x08, 0], '')).toMatch('1025 fields');
+    expect(read(shapeOf(Type.Record(Type.String(), Type.Null())), [0x81, 0x08, 0], '')).toMatch(
+      '1025 fields',
+    );
     expect(read(ANY_SHAPE, [7, 2, 1, 0, 1, 0], 'aa')).toMatch('the same field twice');
-    expect(read(ANY_SHAPE, [7, 2, 9, 0, 9, 0], '__proto____proto__')).toMatch('the same field twice');
+    expect(read(ANY_SHAPE, [7, 2, 9, 0, 9, 0], '__proto____proto__')).toMatch(
+      'the same field twice',
+    );
   });
 });
 
@@ -148,7 +170,9 @@ describe('malformed payloads', () => {
     expect(read(shapeOf(Type.String()), [1], 'ab')).toMatch('left over');
     expect(read(shapeOf(Type.String()), [3], 'ab')).toMatch('longer than the text');
     expect(read(shapeOf(Type.String()), [1], Uint8Array.of(0xff))).toMatch('not UTF-8');
-    expect(read(shapeOf(Type.Array(Type.String())), [2, 1, 1], '😀')).toMatch('ends inside a character');
+    expect(read(shapeOf(Type.Array(Type.String())), [2, 1, 1], '😀')).toMatch(
+      'ends inside a character',
+    );
     expect(read(shapeOf(Type.Integer({ minimum: 0 })), [0x80, 0])).toMatch('superfluous byte');
     expect(
       read(
@@ -160,16 +184,25 @@ describe('malformed payloads', () => {
     expect(read(shapeOf(Type.Integer()), [0x80, 0])).toMatch('not canonically encoded');
     expect(read(shapeOf(Type.Number()), [0x7f, 0xf8, 0, 0, 0, 0, 0, 0])).toMatch('not finite');
     expect(read(shapeOf(Type.Boolean()), [2])).toMatch('not one of those');
-    expect(read(shapeOf(Type.Union([Type.String(), Type.Integer()])), [2, 0])).toMatch('none of the alternatives');
-    expect(read(shapeOf(Type.Object({ a: Type.Optional(Type.Integer()) }, { additionalProperties: false })), [2])).toMatch(
-      'marked as having a field',
+    expect(read(shapeOf(Type.Union([Type.String(), Type.Integer()])), [2, 0])).toMatch(
+      'none of the alternatives',
     );
+    expect(
+      read(
+        shapeOf(Type.Object({ a: Type.Optional(Type.Integer()) }, { additionalProperties: false })),
+        [2],
+      ),
+    ).toMatch('marked as having a field');
     expect(read(ANY_SHAPE, [8])).toMatch('unknown type tag 8');
   });
 
   it('cannot claim a billion items that take no space', () => {
     const billion = [0x80, 0x94, 0xeb, 0xdc, 0x03];
-    for (const item of [Type.Null(), Type.Literal('x'), Type.Object({}, { additionalProperties: false })]) {
+    for (const item of [
+      Type.Null(),
+      Type.Literal('x'),
+      Type.Object({}, { additionalProperties: false }),
+    ]) {
       expect(read(shapeOf(Type.Array(item)), [6, ...billion, 0])).toMatch('ends too early');
     }
   });

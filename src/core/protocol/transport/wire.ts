@@ -1,11 +1,13 @@
 /**
- * The binary encoding of payloads. A contract's schema is compiled once into a codec, its `Shape`. Both hosts have the schema, so
- * field names, types and order are never sent. The encoding is stateless, so no message affects how another is read. Whatever the
- * schema leaves open (`Type.Any`, objects that allow undeclared fields, references) uses a *generic*, self-describing form.
+ * The binary encoding of payloads. A contract's schema is compiled once into a codec, its `Shape`.
+ * Both hosts have the schema, so field names, types and order are never sent. The encoding is
+ * stateless, so no message affects how another is read. Whatever the schema leaves open
+ * (`Type.Any`, objects that allow undeclared fields, references) uses a *generic*, self-describing
+ * form.
  *
- * The `Writer` and `Reader` of `wire-lanes.ts` provide the primitives. They keep the characters of all strings in a *text lane*,
- * and everything else in a *number lane*. On an error they record a `problem` with `refuse` instead of throwing, and `within`
- * adds the path of the failing value.
+ * The `Writer` and `Reader` of `wire-lanes.ts` provide the primitives. They keep the characters of
+ * all strings in a *text lane*, and everything else in a *number lane*. On an error they record a
+ * `problem` with `refuse` instead of throwing, and `within` adds the path of the failing value.
  *
  *   integer        a varint, with a sign bit unless the schema excludes negative values
  *   number         8 bytes
@@ -18,8 +20,9 @@
  *   record         the count, then each key and value
  *   object         a presence bit for each optional field, then the fields sorted by name
  *
- * A value that would not survive a round trip (undefined in an array, NaN, a field that the schema does not allow) is rejected
- * when it is written. The schema's other constraints are left to the contract's `check`.
+ * A value that would not survive a round trip (undefined in an array, NaN, a field that the schema
+ * does not allow) is rejected when it is written. The schema's other constraints are left to the
+ * contract's `check`.
  */
 import { setField } from '../../kernel/index.ts';
 import type { Contract } from '../schemas/contract.ts';
@@ -29,8 +32,8 @@ import type { Reader, Writer } from './wire-lanes.ts';
 /** The encoder and decoder for one schema. */
 export interface Shape {
   /**
-   * The fewest bytes that a value takes in the number lane. Arrays of zero-byte items use the generic form, because a few forged
-   * bytes could otherwise claim a billion items.
+   * The fewest bytes that a value takes in the number lane. Arrays of zero-byte items use the
+   * generic form, because a few forged bytes could otherwise claim a billion items.
    */
   readonly bytesMin: number;
   write(value: unknown, to: Writer): boolean;
@@ -40,7 +43,9 @@ export interface Shape {
 
 const DEPTH_START = 2; // the nesting depth of a payload, because its envelope counts as depth 1
 
-/** Compiles a contract's codec. It takes about 50 µs for 15 fields, once per contract and process. */
+/**
+ * Compiles a contract's codec. It takes about 50 µs for 15 fields, once per contract and process.
+ */
 export function compileShape(contract: Contract): Shape {
   return compileSchema(contract.schema, DEPTH_START);
 }
@@ -66,8 +71,8 @@ interface Schema {
 }
 
 /**
- * The keywords that a compiled codec supports, including those that only affect validation. A schema with any other keyword uses
- * the generic form.
+ * The keywords that a compiled codec supports, including those that only affect validation. A
+ * schema with any other keyword uses the generic form.
  */
 const SUPPORTED_KEYWORDS = new Set(
   (
@@ -78,13 +83,23 @@ const SUPPORTED_KEYWORDS = new Set(
 );
 
 function compileSchema(raw: unknown, depth: number): Shape {
-  if (typeof raw !== 'object' || raw === null || Object.keys(raw).some((key) => !SUPPORTED_KEYWORDS.has(key))) {
+  if (
+    typeof raw !== 'object' ||
+    raw === null ||
+    Object.keys(raw).some((key) => !SUPPORTED_KEYWORDS.has(key))
+  ) {
     return genericShape(depth);
   }
   const schema = raw as Schema;
-  if ('const' in schema) return isLiteral(schema.const) ? enumShape([schema.const]) : genericShape(depth);
-  if (schema.enum !== undefined) return schema.enum.every(isLiteral) ? enumShape(schema.enum) : genericShape(depth);
-  if (schema.anyOf !== undefined) return schema.type === undefined ? unionShape(schema.anyOf, depth) : genericShape(depth);
+  if ('const' in schema) {
+    return isLiteral(schema.const) ? enumShape([schema.const]) : genericShape(depth);
+  }
+  if (schema.enum !== undefined) {
+    return schema.enum.every(isLiteral) ? enumShape(schema.enum) : genericShape(depth);
+  }
+  if (schema.anyOf !== undefined) {
+    return schema.type === undefined ? unionShape(schema.anyOf, depth) : genericShape(depth);
+  }
   switch (schema.type) {
     case 'null':
       return enumShape([null]);
@@ -124,7 +139,9 @@ function enumShape(values: readonly Literal[]): Shape {
     bytesMin: isConstant ? 0 : 1,
     write: (value, to) => {
       const at = position.get(value as Literal);
-      if (at === undefined) return to.refuse('a value is not one of those that its contract allows');
+      if (at === undefined) {
+        return to.refuse('a value is not one of those that its contract allows');
+      }
       return isConstant || to.varint(at);
     },
     read: (from) => {
@@ -156,13 +173,16 @@ const INTEGER: Shape = {
 const NUMBER: Shape = {
   bytesMin: 8,
   write: (value, to) =>
-    typeof value === 'number' && Number.isFinite(value) ? to.double(value) : to.refuse('a value is not a finite number'),
+    typeof value === 'number' && Number.isFinite(value)
+      ? to.double(value)
+      : to.refuse('a value is not a finite number'),
   read: (from) => from.double(),
 };
 
 const STRING: Shape = {
   bytesMin: 1,
-  write: (value, to) => (typeof value === 'string' ? to.string(value) : to.refuse('a value is not a string')),
+  write: (value, to) =>
+    typeof value === 'string' ? to.string(value) : to.refuse('a value is not a string'),
   read: (from) => from.string(),
 };
 
@@ -185,14 +205,18 @@ function unionShape(schemas: readonly unknown[], depth: number): Shape {
     },
     read: (from) => {
       const shape = shapes[from.byte()];
-      if (shape === undefined) from.refuse('a value matches none of the alternatives of its contract');
+      if (shape === undefined) {
+        from.refuse('a value matches none of the alternatives of its contract');
+      }
       return shape?.read(from);
     },
   };
 }
 
 function arrayShape(schema: Schema, depth: number): Shape {
-  if (schema.items === undefined || Array.isArray(schema.items) || depth > DEPTH_MAX) return genericShape(depth);
+  if (schema.items === undefined || Array.isArray(schema.items) || depth > DEPTH_MAX) {
+    return genericShape(depth);
+  }
   const item = compileSchema(schema.items, depth + 1);
   if (item.bytesMin === 0) return genericShape(depth);
   return {
@@ -217,8 +241,8 @@ function arrayShape(schema: Schema, depth: number): Shape {
 }
 
 /**
- * Assigning to these property names could affect an object's prototype. A schema that declares one uses the generic form, which
- * reads them back safely.
+ * Assigning to these property names could affect an object's prototype. A schema that declares one
+ * uses the generic form, which reads them back safely.
  */
 const GENERIC_NAMES: ReadonlySet<string> = new Set(['__proto__', 'constructor', 'prototype']);
 
@@ -226,13 +250,25 @@ function objectShape(schema: Schema, depth: number): Shape {
   const { properties = {}, patternProperties = {}, additionalProperties } = schema;
   const names = Object.keys(properties).toSorted();
   const patterns = Object.keys(patternProperties);
-  if (depth > DEPTH_MAX || names.length > KEYS_MAX || names.some((name) => GENERIC_NAMES.has(name))) return genericShape(depth);
-  if (names.length === 0 && patterns.length === 1) return recordShape(patternProperties[patterns[0]!], depth);
+  if (
+    depth > DEPTH_MAX ||
+    names.length > KEYS_MAX ||
+    names.some((name) => GENERIC_NAMES.has(name))
+  ) {
+    return genericShape(depth);
+  }
+  if (names.length === 0 && patterns.length === 1) {
+    return recordShape(patternProperties[patterns[0]!], depth);
+  }
   if (names.length === 0 && patterns.length === 0 && typeof additionalProperties === 'object') {
     return recordShape(additionalProperties, depth);
   }
   const required = new Set(schema.required ?? []);
-  if (additionalProperties !== false || patterns.length > 0 || [...required].some((name) => !names.includes(name))) {
+  if (
+    additionalProperties !== false ||
+    patterns.length > 0 ||
+    [...required].some((name) => !names.includes(name))
+  ) {
     return genericShape(depth);
   }
   return closedObjectShape(
@@ -249,18 +285,29 @@ interface Field {
   readonly name: string;
   readonly shape: Shape;
   readonly optional: boolean;
-  /** True if `Object.prototype` has this name, such as `toString`, so that only an own property counts as present. */
+  /**
+   * True if `Object.prototype` has this name, such as `toString`, so that only an own property
+   * counts as present.
+   */
   readonly inherited: boolean;
 }
 
-/** The codec of an object that allows only its declared fields: the presence bits of the optional fields, and then the values. */
+/**
+ * The codec of an object that allows only its declared fields: the presence bits of the optional
+ * fields, and then the values.
+ */
 function closedObjectShape(fields: readonly Field[]): Shape {
   const optional = fields.filter((field) => field.optional).length;
   const bitBytes = Math.ceil(optional / 8);
   return {
-    bytesMin: fields.reduce((sum, field) => sum + (field.optional ? 0 : field.shape.bytesMin), bitBytes),
+    bytesMin: fields.reduce(
+      (sum, field) => sum + (field.optional ? 0 : field.shape.bytesMin),
+      bitBytes,
+    ),
     write: (value, to) => {
-      if (typeof value !== 'object' || value === null || Array.isArray(value)) return to.refuse('a value is not an object');
+      if (typeof value !== 'object' || value === null || Array.isArray(value)) {
+        return to.refuse('a value is not an object');
+      }
       const object = value as Record<string, unknown>;
       const bits = to.at;
       if (!to.reserve(bitBytes)) return false;
@@ -310,8 +357,8 @@ function closedObjectShape(fields: readonly Field[]): Shape {
 }
 
 /**
- * Counts all keys, including those whose value is undefined. It is faster than `countFields`, and nearly always gives the same
- * number.
+ * Counts all keys, including those whose value is undefined. It is faster than `countFields`, and
+ * nearly always gives the same number.
  */
 function countKeys(object: Record<string, unknown>): number {
   let count = 0;
@@ -319,7 +366,10 @@ function countKeys(object: Record<string, unknown>): number {
   return count;
 }
 
-/** Counts the enumerable fields whose value is not undefined. These are the fields that JSON would write. */
+/**
+ * Counts the enumerable fields whose value is not undefined. These are the fields that JSON would
+ * write.
+ */
 function countFields(object: Record<string, unknown>): number {
   let count = 0;
   for (const name in object) if (object[name] !== undefined) count += 1;
@@ -336,9 +386,13 @@ function recordShape(schema: unknown, depth: number): Shape {
 }
 
 function writeFields(value: unknown, to: Writer, write: (field: unknown) => boolean): boolean {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) return to.refuse('a value is not an object');
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) {
+    return to.refuse('a value is not an object');
+  }
   const prototype: unknown = Object.getPrototypeOf(value);
-  if (prototype !== Object.prototype && prototype !== null) return to.refuse('a value is not a plain object');
+  if (prototype !== Object.prototype && prototype !== null) {
+    return to.refuse('a value is not a plain object');
+  }
   const object = value as Record<string, unknown>;
   const count = countFields(object);
   if (count > KEYS_MAX) return to.refuse(`an object has ${count} fields, the limit is ${KEYS_MAX}`);
@@ -364,7 +418,16 @@ function readFields(from: Reader, read: () => unknown): Record<string, unknown> 
 }
 
 /** The type tags of the generic form, in which each JSON value is preceded by one tag byte. */
-const TAGS = { null: 0, false: 1, true: 2, integer: 3, double: 4, string: 5, array: 6, object: 7 } as const;
+const TAGS = {
+  null: 0,
+  false: 1,
+  true: 2,
+  integer: 3,
+  double: 4,
+  string: 5,
+  array: 6,
+  object: 7,
+} as const;
 
 /** The generic codec. It checks the nesting depth at run time, because no schema bounds it. */
 function genericShape(depth: number): Shape {
@@ -389,10 +452,14 @@ function writeAny(value: unknown, to: Writer, depth: number): boolean {
       if (value === null) return to.byte(TAGS.null);
       if (depth > DEPTH_MAX) return to.refuse(`it is deeper than ${DEPTH_MAX} levels`);
       if (!Array.isArray(value)) {
-        return to.byte(TAGS.object) && writeFields(value, to, (field) => writeAny(field, to, depth + 1));
+        return (
+          to.byte(TAGS.object) && writeFields(value, to, (field) => writeAny(field, to, depth + 1))
+        );
       }
       if (!to.byte(TAGS.array) || !to.varint(value.length)) return false;
-      for (let i = 0; i < value.length; i++) if (!writeAny(value[i], to, depth + 1)) return to.within(i);
+      for (let i = 0; i < value.length; i++) {
+        if (!writeAny(value[i], to, depth + 1)) return to.within(i);
+      }
       return true;
     }
     default:
@@ -423,7 +490,9 @@ function readAny(from: Reader, depth: number): unknown {
       }
       if (tag === TAGS.object) return readFields(from, () => readAny(from, depth + 1));
       const out: unknown[] = [];
-      for (let left = from.varint(); left > 0 && from.problem === ''; left--) out.push(readAny(from, depth + 1));
+      for (let left = from.varint(); left > 0 && from.problem === ''; left--) {
+        out.push(readAny(from, depth + 1));
+      }
       return out;
     }
     default:

@@ -1,5 +1,15 @@
-/** A* search (Hart, Nilsson and Raphael, 1968). It reopens states, so the heuristic need not be consistent. */
-import { canonicalJson, checkArgument, checkOptions, copyJson, is, type OptionRule } from '../../../core/kernel/index.ts';
+/**
+ * A* search (Hart, Nilsson and Raphael, 1968). It reopens states, so the heuristic need not be
+ * consistent.
+ */
+import {
+  canonicalJson,
+  checkArgument,
+  checkOptions,
+  copyJson,
+  is,
+  type OptionRule,
+} from '../../../core/kernel/index.ts';
 import { Heap } from './heap.ts';
 import { MAGNITUDE_MAX } from './numbers.ts';
 
@@ -25,23 +35,36 @@ export interface SearchProblem<S, A> {
   /** The moves from a state, which it must not change. */
   readonly next: (state: S) => Iterable<Move<S, A>>;
   /**
-   * A lower bound on the remaining cost, or `Infinity` for a dead end. If it overestimates, the plan may not be the cheapest.
-   * Default: 0.
+   * A lower bound on the remaining cost, or `Infinity` for a dead end. If it overestimates, the
+   * plan may not be the cheapest. Default: 0.
    */
   readonly heuristic?: (state: S) => number;
-  /** Identifies a state: equal states must have the same key. Default: the state's canonical JSON. */
+  /**
+   * Identifies a state: equal states must have the same key. Default: the state's canonical JSON.
+   */
   readonly key?: (state: S) => string | number;
-  /** The search ends once it has generated more states than this, up to 5,000,000. Default: 100,000. */
+  /**
+   * The search ends once it has generated more states than this, up to 5,000,000. Default: 100,000.
+   */
   readonly maxStates?: number;
 }
 
-/** A cheapest plan, or why there is none: `unreachable` is proven, and `limit` means that the search reached `maxStates`. */
+/**
+ * A cheapest plan, or why there is none: `unreachable` is proven, and `limit` means that the search
+ * reached `maxStates`.
+ */
 export type PlanResult<A = string> =
-  | { readonly found: true; readonly actions: readonly A[]; readonly cost: number; readonly expanded: number }
+  | {
+      readonly found: true;
+      readonly actions: readonly A[];
+      readonly cost: number;
+      readonly expanded: number;
+    }
   | { readonly found: false; readonly reason: 'unreachable' | 'limit'; readonly expanded: number };
 
 /**
- * A reached state. `cost` is the cost so far, `estimate` the heuristic's value, and `order` counts nodes in order of creation.
+ * A reached state. `cost` is the cost so far, `estimate` the heuristic's value, and `order` counts
+ * nodes in order of creation.
  */
 interface Node<S, A> {
   readonly state: S;
@@ -53,9 +76,11 @@ interface Node<S, A> {
 }
 
 /**
- * Finds the cheapest sequence of moves to a goal. The same problem always gives the same plan. It runs synchronously.
+ * Finds the cheapest sequence of moves to a goal. The same problem always gives the same plan. It
+ * runs synchronously.
  *
- * @throws InvalidOptionError for an invalid option, cost or estimate. InvalidDataError for a state that is not JSON and has no `key`.
+ * @throws InvalidOptionError for an invalid option, cost or estimate. InvalidDataError for a state
+ *   that is not JSON and has no `key`.
  * @example
  * const result = aStar({ start: 1, isGoal: (n) => n === 10, next: (n) => [{ action: 'add', state: n + 1 }, { action: 'double', state: n * 2 }] });
  */
@@ -68,7 +93,14 @@ export function aStar<S, A>(problem: SearchProblem<S, A>): PlanResult<A> {
     key: is.function,
     maxStates: aStateLimit,
   });
-  const { start, isGoal, next, heuristic = (): number => 0, key: stateKey = jsonKey, maxStates = STATES_DEFAULT } = problem;
+  const {
+    start,
+    isGoal,
+    next,
+    heuristic = (): number => 0,
+    key: stateKey = jsonKey,
+    maxStates = STATES_DEFAULT,
+  } = problem;
   const open = new Heap<Node<S, A>>(isBefore);
   const best = new Map<string | number, Node<S, A>>();
   let order = 0;
@@ -106,18 +138,33 @@ export function aStar<S, A>(problem: SearchProblem<S, A>): PlanResult<A> {
 /** The validation rule for `maxStates`. The other constants named `a…` are validation rules too. */
 export const aStateLimit: OptionRule = is.integer(1, STATES_MAX);
 export const aCost: OptionRule = is.number(0, MAGNITUDE_MAX);
-const aKey = is.rule('a string or a finite number', (key) => typeof key === 'string' || Number.isFinite(key));
-const anEstimate = is.rule('a number of at least 0', (value) => typeof value === 'number' && value >= 0);
-const anIterable = is.rule('a list of moves', (value) => typeof value === 'object' && value !== null && Symbol.iterator in value);
+const aKey = is.rule(
+  'a string or a finite number',
+  (key) => typeof key === 'string' || Number.isFinite(key),
+);
+const anEstimate = is.rule(
+  'a number of at least 0',
+  (value) => typeof value === 'number' && value >= 0,
+);
+const anIterable = is.rule(
+  'a list of moves',
+  (value) => typeof value === 'object' && value !== null && Symbol.iterator in value,
+);
 const aMove = is.shape<Move<unknown, unknown>>({
   action: is.required(is.anything),
   state: is.required(is.anything),
   cost: aCost,
 });
 
-/** Orders nodes by cost plus estimate. On a tie, the node nearer to the goal goes first, and then the newer one. */
+/**
+ * Orders nodes by cost plus estimate. On a tie, the node nearer to the goal goes first, and then
+ * the newer one.
+ */
 function isBefore<S, A>(a: Node<S, A>, b: Node<S, A>): boolean {
-  return (a.cost + a.estimate - (b.cost + b.estimate) || a.estimate - b.estimate || b.order - a.order) < 0;
+  return (
+    (a.cost + a.estimate - (b.cost + b.estimate) || a.estimate - b.estimate || b.order - a.order) <
+    0
+  );
 }
 
 function jsonKey(state: unknown): string {

@@ -1,4 +1,7 @@
-/** The aggregates of a window. Each is computed from the window's values, so no rounding error accumulates between events. */
+/**
+ * The aggregates of a window. Each is computed from the window's values, so no rounding error
+ * accumulates between events.
+ */
 import { sum } from '../../../core/kernel/collections.ts';
 
 interface Aggregate {
@@ -13,7 +16,9 @@ const max = (values: readonly number[]): number => values.reduce((a, b) => Math.
 
 function stddev(values: readonly number[]): number {
   const mean = sum(values) / values.length;
-  return Math.sqrt(sum(values.map((value) => (value - mean) * (value - mean))) / (values.length - 1));
+  return Math.sqrt(
+    sum(values.map((value) => (value - mean) * (value - mean))) / (values.length - 1),
+  );
 }
 
 export const AGGREGATES: Readonly<Record<Name, Aggregate>> = {

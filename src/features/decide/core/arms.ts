@@ -1,6 +1,6 @@
 /**
- * Code shared by the multi-armed bandits (`thompson.ts`, `lin-ucb.ts`). An *arm* is one of the named choices, and a bandit's
- * state has one entry for each arm.
+ * Code shared by the multi-armed bandits (`thompson.ts`, `lin-ucb.ts`). An *arm* is one of the
+ * named choices, and a bandit's state has one entry for each arm.
  */
 import { getField, is, type OptionRule } from '../../../core/kernel/index.ts';
 import { distinctNames } from './numbers.ts';
@@ -18,7 +18,8 @@ export interface Choice<A extends string = string> {
 export const someArms: OptionRule = is.required(distinctNames(ARMS_MAX));
 
 /**
- * A validation rule for a bandit's state. Entries of unknown arms are ignored and kept, so arms can change between deployments.
+ * A validation rule for a bandit's state. Entries of unknown arms are ignored and kept, so arms can
+ * change between deployments.
  */
 export function banditStateRule(arms: readonly string[], entry: OptionRule): OptionRule {
   return (state, name) => {
@@ -32,7 +33,10 @@ export function armEntry<T>(state: Readonly<Record<string, T>>, arm: string, ini
   return (getField(state, arm) as T | undefined) ?? initial;
 }
 
-/** Chooses the arm with the highest score. To break a tie, `pick` receives the number of tied arms and returns an index. */
+/**
+ * Chooses the arm with the highest score. To break a tie, `pick` receives the number of tied arms
+ * and returns an index.
+ */
 export function chooseBestArm<A extends string>(
   arms: readonly A[],
   scores: readonly number[],

@@ -11,7 +11,9 @@ export class Heap<T> {
   push(item: T): void {
     const items = this.#items;
     let at = items.length;
-    for (; at > 0 && this.#isBefore(item, items[(at - 1) >> 1]!); at = (at - 1) >> 1) items[at] = items[(at - 1) >> 1]!;
+    for (; at > 0 && this.#isBefore(item, items[(at - 1) >> 1]!); at = (at - 1) >> 1) {
+      items[at] = items[(at - 1) >> 1]!;
+    }
     items[at] = item;
   }
 

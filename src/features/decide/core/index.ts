@@ -1,4 +1,7 @@
-/** `skein/decide`: decision blocks for handlers. They are pure functions over JSON state, with no clock or randomness of their own. */
+/**
+ * `skein/decide`: decision blocks for handlers. They are pure functions over JSON state, with no
+ * clock or randomness of their own.
+ */
 
 // # Decision blocks
 export {
@@ -14,5 +17,12 @@ export { aStar, type Move, type PlanResult, type SearchProblem } from './a-star.
 export { linUcb, type LinUcb, type LinUcbOptions, type LinUcbState } from './lin-ucb.ts';
 export { thompson, type Thompson, type ThompsonOptions, type ThompsonState } from './thompson.ts';
 export { type Choice } from './arms.ts';
-export { kellySizer, type Sized, type SizeLimits, type Sizer, type SizerOptions, type SizerState } from './sizing.ts';
+export {
+  kellySizer,
+  type Sized,
+  type SizeLimits,
+  type Sizer,
+  type SizerOptions,
+  type SizerState,
+} from './sizing.ts';
 export { type Offer, rankOffers, utility, type UtilityWeights } from './utility.ts';

@@ -1,13 +1,18 @@
 /**
- * The landmark-cut heuristic for planning (Helmert and Domshlak, 2009): a lower bound on the cost of reaching a goal. It works on
- * a relaxed problem, in which actions add facts but never remove any.
+ * The landmark-cut heuristic for planning (Helmert and Domshlak, 2009): a lower bound on the cost
+ * of reaching a goal. It works on a relaxed problem, in which actions add facts but never remove
+ * any.
  *
- * A *landmark* is a set of actions of which every plan must use at least one. The heuristic repeatedly finds a landmark, adds the
- * cost of its cheapest action to the total, and subtracts that cost from all its actions, until the goal is free to reach.
+ * A *landmark* is a set of actions of which every plan must use at least one. The heuristic
+ * repeatedly finds a landmark, adds the cost of its cheapest action to the total, and subtracts
+ * that cost from all its actions, until the goal is free to reach.
  */
 import { Heap } from './heap.ts';
 
-/** An action without its delete effects. Facts are numbered from 0, and appear at most once in a list. */
+/**
+ * An action without its delete effects. Facts are numbered from 0, and appear at most once in a
+ * list.
+ */
 export interface RelaxedAction {
   readonly requires: readonly number[];
   readonly adds: readonly number[];
@@ -25,8 +30,8 @@ export class LandmarkCut {
   readonly #actionsRequiring: number[][];
   readonly #actionsAdding: number[][];
   /**
-   * By action: `#costs` is the part of its cost that no landmark has used yet, and `#supporters` is its most expensive
-   * precondition.
+   * By action: `#costs` is the part of its cost that no landmark has used yet, and `#supporters` is
+   * its most expensive precondition.
    */
   #costs: number[] = [];
   readonly #supporters: Int32Array;
@@ -34,11 +39,13 @@ export class LandmarkCut {
   constructor(facts: number, actions: readonly RelaxedAction[], goal: readonly number[]) {
     this.#always = facts;
     this.#goal = facts + 1;
-    this.#actions = [...actions, { requires: goal, adds: [this.#goal], cost: 0 }].map(({ requires, adds, cost }) => ({
-      requires: requires.length === 0 ? [this.#always] : requires,
-      adds,
-      cost,
-    }));
+    this.#actions = [...actions, { requires: goal, adds: [this.#goal], cost: 0 }].map(
+      ({ requires, adds, cost }) => ({
+        requires: requires.length === 0 ? [this.#always] : requires,
+        adds,
+        cost,
+      }),
+    );
     this.#actionsRequiring = Array.from({ length: facts + 2 }, () => []);
     this.#actionsAdding = Array.from({ length: facts + 2 }, () => []);
     this.#supporters = new Int32Array(this.#actions.length);
@@ -48,7 +55,10 @@ export class LandmarkCut {
     }
   }
 
-  /** A lower bound on the cost from `state` to the goal, or `Infinity` if the goal is unreachable even without deletes. */
+  /**
+   * A lower bound on the cost from `state` to the goal, or `Infinity` if the goal is unreachable
+   * even without deletes.
+   */
   estimate(state: readonly number[]): number {
     const start = [this.#always, ...state];
     const costs = (this.#costs = this.#actions.map(({ cost }) => cost));
@@ -63,8 +73,8 @@ export class LandmarkCut {
   }
 
   /**
-   * Computes the h-max cost of the goal, in which reaching a set of facts costs as much as reaching the most expensive one. Also
-   * sets each action's *supporter*, its most expensive precondition.
+   * Computes the h-max cost of the goal, in which reaching a set of facts costs as much as reaching
+   * the most expensive one. Also sets each action's *supporter*, its most expensive precondition.
    */
   #maxCost(start: readonly number[]): number {
     const reached = new Float64Array(this.#actionsRequiring.length).fill(Infinity);
@@ -92,15 +102,17 @@ export class LandmarkCut {
     const zone = new Set([this.#goal]);
     for (const fact of zone) {
       for (const action of this.#actionsAdding[fact]!) {
-        if (this.#costs[action] === 0 && this.#supporters[action] !== UNREACHED) zone.add(this.#supporters[action]!);
+        if (this.#costs[action] === 0 && this.#supporters[action] !== UNREACHED) {
+          zone.add(this.#supporters[action]!);
+        }
       }
     }
     return zone;
   }
 
   /**
-   * Finds the next landmark (the *cut*). It explores forwards from the start without entering the goal zone, and collects the
-   * actions that would enter it.
+   * Finds the next landmark (the *cut*). It explores forwards from the start without entering the
+   * goal zone, and collects the actions that would enter it.
    */
   #findCut(start: readonly number[], zone: ReadonlySet<number>): number[] {
     const cut: number[] = [];

@@ -1,12 +1,19 @@
 /**
- * LinUCB, a contextual bandit: it chooses among *arms* by learning each arm's reward as a linear function of a feature vector x,
- * the *context* (Li, Chu, Langford and Schapire, 2010, algorithm 1).
+ * LinUCB, a contextual bandit: it chooses among *arms* by learning each arm's reward as a linear
+ * function of a feature vector x, the *context* (Li, Chu, Langford and Schapire, 2010, algorithm
+ * 1).
  *
- * For each arm, A = ridge · I + Σ x xᵀ and b = Σ reward · x, and the estimated weights are θ = A⁻¹b. The state stores the
- * Cholesky factor L of A. Updating L by rotations keeps A positive definite, whereas updating the inverse of A does not when
- * features are large.
+ * For each arm, A = ridge · I + Σ x xᵀ and b = Σ reward · x, and the estimated weights are θ =
+ * A⁻¹b. The state stores the Cholesky factor L of A. Updating L by rotations keeps A positive
+ * definite, whereas updating the inverse of A does not when features are large.
  */
-import { checkArgument, checkOptions, InvalidOptionError, is, type OptionRule } from '../../../core/kernel/index.ts';
+import {
+  checkArgument,
+  checkOptions,
+  InvalidOptionError,
+  is,
+  type OptionRule,
+} from '../../../core/kernel/index.ts';
 import { banditStateRule, type Choice, chooseBestArm, armEntry, someArms } from './arms.ts';
 import { aFinite, aPositive, aValue, aVector, MAGNITUDE_MAX } from './numbers.ts';
 
@@ -24,7 +31,10 @@ export interface LinUcbOptions<A extends string = string> {
   readonly ridge?: number;
 }
 
-/** The JSON state of a LinUCB bandit. By arm: the rows of the lower triangular L with A = L Lᵀ, and the vector b. */
+/**
+ * The JSON state of a LinUCB bandit. By arm: the rows of the lower triangular L with A = L Lᵀ, and
+ * the vector b.
+ */
 export type LinUcbState = Readonly<
   Record<string, { readonly factor: readonly (readonly number[])[]; readonly b: readonly number[] }>
 >;
@@ -42,9 +52,11 @@ export interface LinUcb<A extends string = string> {
 type Model = LinUcbState[string];
 
 /**
- * Defines a contextual bandit for rewards that are roughly linear in the context. It uses no randomness.
+ * Defines a contextual bandit for rewards that are roughly linear in the context. It uses no
+ * randomness.
  *
- * @throws InvalidOptionError if an option is invalid. So do the methods, for an unknown arm, an invalid number or a wrong length.
+ * @throws InvalidOptionError if an option is invalid. So do the methods, for an unknown arm, an
+ *   invalid number or a wrong length.
  * @example
  * const router = linUcb({ arms: ['small', 'large'], features: 2 });
  * const { arm } = router.choose(ctx.state, [1, difficulty]);
@@ -71,7 +83,9 @@ export function linUcb<const A extends string>(options: LinUcbOptions<A>): LinUc
       checkArgument('linUcb.choose', 'context', context, aContext);
       const scores = arms.map((arm) => upperBound(armEntry(state, arm, prior), context, alpha));
       if (!scores.every((score) => Number.isFinite(score))) {
-        throw new InvalidOptionError('linUcb.choose: a score overflowed; scale the features and rewards to about 1');
+        throw new InvalidOptionError(
+          'linUcb.choose: a score overflowed; scale the features and rewards to about 1',
+        );
       }
       return chooseBestArm(arms, scores, () => 0);
     },
@@ -83,7 +97,10 @@ export function linUcb<const A extends string>(options: LinUcbOptions<A>): LinUc
       const model = armEntry(state, arm, prior);
       return {
         ...state,
-        [arm]: { factor: rankOneUpdate(model.factor, context), b: model.b.map((sum, i) => sum + reward * context[i]!) },
+        [arm]: {
+          factor: rankOneUpdate(model.factor, context),
+          b: model.b.map((sum, i) => sum + reward * context[i]!),
+        },
       };
     },
   });
@@ -92,12 +109,18 @@ export function linUcb<const A extends string>(options: LinUcbOptions<A>): LinUc
 /** The validation rule for one arm's stored model. */
 function aModel(features: number): OptionRule {
   const isRow = (row: unknown, i: number): boolean =>
-    Array.isArray(row) && row.length === i + 1 && row.every((one) => Number.isFinite(one)) && (row[i] as number) > 0;
+    Array.isArray(row) &&
+    row.length === i + 1 &&
+    row.every((one) => Number.isFinite(one)) &&
+    (row[i] as number) > 0;
   const aFactor = is.rule(
     `a model of ${features} features (after changing "features", start from "initial")`,
     (rows) => Array.isArray(rows) && rows.length === features && rows.every(isRow),
   );
-  return is.shape<Model>({ factor: is.required(aFactor), b: is.required(aVector(features, aFinite)) });
+  return is.shape<Model>({
+    factor: is.required(aFactor),
+    b: is.required(aVector(features, aFinite)),
+  });
 }
 
 /** The arm's upper confidence bound, θᵀx + α √(xᵀA⁻¹x), where θᵀx = (L⁻¹b)·(L⁻¹x). */
@@ -109,7 +132,9 @@ function upperBound({ factor, b }: Model, context: readonly number[], alpha: num
 /** Solves L y = `right` for y by forward substitution. */
 function solve(factor: Model['factor'], right: readonly number[]): number[] {
   const solution: number[] = [];
-  for (const [i, row] of factor.entries()) solution.push((right[i]! - dot(solution, row)) / row[i]!);
+  for (const [i, row] of factor.entries()) {
+    solution.push((right[i]! - dot(solution, row)) / row[i]!);
+  }
   return solution;
 }
 

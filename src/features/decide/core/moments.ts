@@ -22,7 +22,10 @@ export const someMoments: OptionRule = is.shape<Moments>({
   squares: is.required(is.number(0)),
 });
 
-/** Adds one observation. `keep` is the factor by which the weight of the earlier ones decays; 1 forgets nothing. */
+/**
+ * Adds one observation. `keep` is the factor by which the weight of the earlier ones decays; 1
+ * forgets nothing.
+ */
 export function withObservation(before: Moments, value: number, keep = 1): Moments {
   const weight = before.weight * keep + 1;
   const mean = before.mean + (value - before.mean) / weight;

@@ -1,7 +1,10 @@
 /** Validation rules for the numbers and names that the functions of `skein/decide` accept. */
 import { describeValue, is, type OptionRule } from '../../../core/kernel/index.ts';
 
-/** The largest accepted magnitude. Sums of squares of such numbers stay finite, so a learned state is always valid JSON. */
+/**
+ * The largest accepted magnitude. Sums of squares of such numbers stay finite, so a learned state
+ * is always valid JSON.
+ */
 export const MAGNITUDE_MAX = 1e50;
 
 export const aValue: OptionRule = is.number(-MAGNITUDE_MAX, MAGNITUDE_MAX);

@@ -27,14 +27,20 @@ export interface PlanProblem {
   readonly goal: readonly string[];
   /** The available actions. */
   readonly actions: readonly PlanAction[];
-  /** `landmark-cut` (default) visits fewer states, and `none` spends less time on each. Both find a cheapest plan. */
+  /**
+   * `landmark-cut` (default) visits fewer states, and `none` spends less time on each. Both find a
+   * cheapest plan.
+   */
   readonly heuristic?: 'landmark-cut' | 'none';
-  /** The search ends once it has generated more states than this, up to 5,000,000. Default: 100,000. */
+  /**
+   * The search ends once it has generated more states than this, up to 5,000,000. Default: 100,000.
+   */
   readonly maxStates?: number;
 }
 
 /**
- * Finds the cheapest sequence of actions that makes the goal hold. The same problem always gives the same plan. It runs synchronously.
+ * Finds the cheapest sequence of actions that makes the goal hold. The same problem always gives
+ * the same plan. It runs synchronously.
  *
  * @throws InvalidOptionError if the problem is malformed.
  * @example
@@ -51,10 +57,15 @@ export function plan(problem: PlanProblem): PlanResult {
     heuristic: is.oneOf('landmark-cut', 'none'),
     maxStates: aStateLimit,
   });
-  // Keep only the facts that the goal or a precondition tests. Others would only multiply the states.
-  const tested = [...problem.goal, ...problem.actions.flatMap(({ requires = [], forbids = [] }) => [...requires, ...forbids])];
+  // Keep only the facts that the goal or a precondition tests. Others would only multiply the
+  // states.
+  const tested = [
+    ...problem.goal,
+    ...problem.actions.flatMap(({ requires = [], forbids = [] }) => [...requires, ...forbids]),
+  ];
   const numbers = new Map([...new Set(tested)].map((fact, index) => [fact, index]));
-  const numbered = (facts: readonly string[] = []): number[] => sorted(facts.flatMap((fact) => numbers.get(fact) ?? []));
+  const numbered = (facts: readonly string[] = []): number[] =>
+    sorted(facts.flatMap((fact) => numbers.get(fact) ?? []));
   const goal = numbered(problem.goal);
   const actions = problem.actions.map(({ name, requires, forbids, adds, removes, cost = 1 }) => ({
     name,
@@ -64,7 +75,8 @@ export function plan(problem: PlanProblem): PlanResult {
     removes: new Set(numbered(removes)),
     cost,
   }));
-  const landmarks = problem.heuristic === 'none' ? null : new LandmarkCut(numbers.size, actions, goal);
+  const landmarks =
+    problem.heuristic === 'none' ? null : new LandmarkCut(numbers.size, actions, goal);
   return aStar<readonly number[], string>({
     start: numbered(problem.start),
     isGoal: (state) => goal.every((fact) => state.includes(fact)),
@@ -73,7 +85,11 @@ export function plan(problem: PlanProblem): PlanResult {
       const holds = (fact: number): boolean => facts.has(fact);
       for (const { name, requires, forbids, adds, removes, cost } of actions) {
         if (requires.every(holds) && !forbids.some(holds)) {
-          yield { action: name, state: sorted([...state.filter((fact) => !removes.has(fact)), ...adds]), cost };
+          yield {
+            action: name,
+            state: sorted([...state.filter((fact) => !removes.has(fact)), ...adds]),
+            cost,
+          };
         }
       }
     },

@@ -1,4 +1,7 @@
-/** Samples from the posteriors of Thompson sampling, with arithmetic that gives the same bits on every engine. */
+/**
+ * Samples from the posteriors of Thompson sampling, with arithmetic that gives the same bits on
+ * every engine.
+ */
 import { naturalLog } from '../../../core/kernel/math.ts';
 import type { Random } from '../../../core/kernel/index.ts';
 

@@ -1,7 +1,7 @@
 /**
- * Position sizing by the fractional Kelly criterion (Thorp, 2006): how much capital to commit, given the mean and variance of
- * past returns. The result is clamped to the *bound*, the range from `min` to `max`. Clamping is the last step and does not
- * depend on anything that was learned.
+ * Position sizing by the fractional Kelly criterion (Thorp, 2006): how much capital to commit,
+ * given the mean and variance of past returns. The result is clamped to the *bound*, the range from
+ * `min` to `max`. Clamping is the last step and does not depend on anything that was learned.
  */
 import { naturalExp } from '../../../core/kernel/math.ts';
 import { checkArgument, checkOptions, InvalidOptionError, is } from '../../../core/kernel/index.ts';
@@ -16,9 +16,15 @@ export interface SizerOptions {
   readonly max: number;
   /** The share of the full Kelly size, from 0 to 1. Default: 0.5. */
   readonly fraction?: number;
-  /** The size before clamping is 0 until this many returns have been learned. At least 2. Default: 20. */
+  /**
+   * The size before clamping is 0 until this many returns have been learned. At least 2.
+   * Default: 20.
+   */
   readonly minSamples?: number;
-  /** The weight of a return halves after this many later returns. At least 1. Default: nothing is forgotten. */
+  /**
+   * The weight of a return halves after this many later returns. At least 1. Default: nothing is
+   * forgotten.
+   */
   readonly halfLife?: number;
 }
 
@@ -51,14 +57,19 @@ export interface Sizer {
   readonly initial: SizerState;
   /** Returns the state after one more return per unit of size, such as 0.01 for a gain of 1 %. */
   learn(state: SizerState, returnPerUnit: number): SizerState;
-  /** Returns `capital * fraction * mean / variance`, clamped to the bound. Throws if `limits` leave no size within the bound. */
+  /**
+   * Returns `capital * fraction * mean / variance`, clamped to the bound. Throws if `limits` leave
+   * no size within the bound.
+   */
   size(state: SizerState, limits?: SizeLimits): Sized;
 }
 
 /**
- * Defines a sizer that learns from returns. No return, state or limit makes it give a size outside `min` and `max`.
+ * Defines a sizer that learns from returns. No return, state or limit makes it give a size outside
+ * `min` and `max`.
  *
- * @throws InvalidOptionError if an option is invalid. So do the methods, for an invalid number or state.
+ * @throws InvalidOptionError if an option is invalid. So do the methods, for an invalid number or
+ *   state.
  * @example
  * const sizer = kellySizer({ min: 0, max: 25_000 });
  * const learned = sizer.learn(ctx.state, dailyReturn);
@@ -85,13 +96,22 @@ export function kellySizer(options: SizerOptions): Sizer {
     },
     size(state, limits = {}) {
       checkArgument('kellySizer.size', 'state', state, someMoments);
-      checkOptions<SizeLimits>('kellySizer.size', limits, { capital: is.number(0, MAGNITUDE_MAX), min: aValue, max: aValue });
+      checkOptions<SizeLimits>('kellySizer.size', limits, {
+        capital: is.number(0, MAGNITUDE_MAX),
+        min: aValue,
+        max: aValue,
+      });
       const low = Math.max(min, limits.min ?? min);
       const high = Math.min(max, limits.max ?? max);
       if (!(low <= high)) {
-        throw new InvalidOptionError(`kellySizer.size: no size is at least ${low} and at most ${high}; correct "min" or "max"`);
+        throw new InvalidOptionError(
+          `kellySizer.size: no size is at least ${low} and at most ${high}; correct "min" or "max"`,
+        );
       }
-      const wanted = state.count < minSamples ? 0 : toFinite((limits.capital ?? 1) * fraction * kellyFraction(state));
+      const wanted =
+        state.count < minSamples
+          ? 0
+          : toFinite((limits.capital ?? 1) * fraction * kellyFraction(state));
       const size = Math.min(high, Math.max(low, wanted));
       return { size, wanted, bounded: size !== wanted };
     },
@@ -102,7 +122,10 @@ function kellyFraction({ mean, squares, weight }: Moments): number {
   return mean / (squares / weight);
 }
 
-/** Makes a size finite. If the learned returns have zero variance, the Kelly fraction is infinite, or NaN if their mean is 0. */
+/**
+ * Makes a size finite. If the learned returns have zero variance, the Kelly fraction is infinite,
+ * or NaN if their mean is 0.
+ */
 function toFinite(size: number): number {
   return Number.isNaN(size) ? 0 : Math.min(Number.MAX_VALUE, Math.max(-Number.MAX_VALUE, size)) + 0;
 }

@@ -25,7 +25,8 @@ export interface UtilityWeights {
 /**
  * Returns `alpha * reward - beta * risk - gamma * cost`.
  *
- * @throws InvalidOptionError if a term or weight is missing or not finite, or the risk or a weight is negative.
+ * @throws InvalidOptionError if a term or weight is missing or not finite, or the risk or a weight
+ *   is negative.
  * @example
  * utility({ reward: 10, risk: 4, cost: 1 }, { alpha: 1, beta: 0.5, gamma: 2 }); // 6
  */
@@ -36,7 +37,8 @@ export function utility(offer: Offer, weights: UtilityWeights): number {
 }
 
 /**
- * Sorts offers by utility, best first, without those below `reservation`. Equal offers keep their order.
+ * Sorts offers by utility, best first, without those below `reservation`. Equal offers keep their
+ * order.
  *
  * @throws InvalidOptionError as `utility` does.
  * @example
@@ -71,6 +73,9 @@ const anOffer: OptionRule = (value, name) => {
   );
 };
 
-function weightedUtility({ reward, risk, cost }: Offer, { alpha, beta, gamma }: UtilityWeights): number {
+function weightedUtility(
+  { reward, risk, cost }: Offer,
+  { alpha, beta, gamma }: UtilityWeights,
+): number {
   return alpha * reward - beta * risk - gamma * cost;
 }

@@ -1,6 +1,6 @@
 /**
- * The client's side of the backlog, the durable queue for messages that are sent while a fleet is down. A send goes to the fleet
- * if it answers, and is otherwise added to the backlog.
+ * The client's side of the backlog, the durable queue for messages that are sent while a fleet is
+ * down. A send goes to the fleet if it answers, and is otherwise added to the backlog.
  */
 import { ClosedError } from '../../../core/kernel/index.ts';
 import type { Receipt } from '../engine/flow.ts';
@@ -14,12 +14,13 @@ import type { QueuedMessage } from './table.ts';
 
 export interface QueueingConnection {
   /**
-   * A connection whose requests wait for the fleet to come up. Its `fleet` summary has only the name filled in, because the fleet
-   * may be down.
+   * A connection whose requests wait for the fleet to come up. Its `fleet` summary has only the
+   * name filled in, because the fleet may be down.
    */
   readonly connection: FleetConnection;
   /**
-   * Sends a message. If the fleet is down, it queues the message when `mayQueue` is true, and otherwise waits for the fleet.
+   * Sends a message. If the fleet is down, it queues the message when `mayQueue` is true, and
+   * otherwise waits for the fleet.
    */
   send(request: SendRequest, how: KeyFields & { readonly mayQueue: boolean }): Promise<Receipt>;
   /** Present with a `store` URL. */
@@ -35,17 +36,28 @@ type FleetAddress = Omit<ConnectClusterOptions, 'store'> & {
   readonly home: string;
 };
 
-/** Creates a connection whose sends fall back to the backlog. It does no I/O before the first request. */
-export async function connectQueueing(address: FleetAddress, reconnectMs: number): Promise<QueueingConnection> {
+/**
+ * Creates a connection whose sends fall back to the backlog. It does no I/O before the first
+ * request.
+ */
+export async function connectQueueing(
+  address: FleetAddress,
+  reconnectMs: number,
+): Promise<QueueingConnection> {
   const { store, fleet, home } = address;
-  // With a `store` URL, requests go to any node of that cluster. Otherwise they go to the fleet that runs in the state directory.
-  const nodes = store === undefined ? null : new (await import('../cluster/fleet-connection.ts')).AnyNode({ ...address, store });
+  // With a `store` URL, requests go to any node of that cluster. Otherwise they go to the fleet
+  // that runs in the state directory.
+  const nodes =
+    store === undefined
+      ? null
+      : new (await import('../cluster/fleet-connection.ts')).AnyNode({ ...address, store });
   const exchange = nodes === null ? exchangeInHome(home, fleet) : nodes.exchange.bind(nodes);
   const summary = { name: fleet, pid: 0, accepts: [], outputs: [] };
   const noRetryConnection = new FleetConnection(summary, exchange, 0);
-  // Adds a message to the backlog, and returns false if its id is taken by a message with different data. A cluster's backlog is
-  // in its database, and an embedded fleet's is in a local file. Even without `store`, the fleet is a cluster if one of its nodes
-  // has left its address in this state directory (`readRecord`).
+  // Adds a message to the backlog, and returns false if its id is taken by a message with different
+  // data. A cluster's backlog is in its database, and an embedded fleet's is in a local file. Even
+  // without `store`, the fleet is a cluster if one of its nodes has left its address in this state
+  // directory (`readRecord`).
   const addToBacklog = async (message: QueuedMessage): Promise<boolean> => {
     if (nodes !== null) return nodes.queue(message);
     const record = readRecord(home, fleet);

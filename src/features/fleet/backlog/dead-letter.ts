@@ -1,4 +1,6 @@
-/** Hands a row of the backlog that the fleet has refused to the agent that makes it a dead letter. */
+/**
+ * Hands a row of the backlog that the fleet has refused to the agent that makes it a dead letter.
+ */
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import { acceptInput } from '../engine/client/client.ts';
 import type { Input } from '../engine/client/input.ts';
@@ -12,19 +14,27 @@ import type { BacklogRow, QueuedMessage } from './table.ts';
 
 const CONTRACTS = new Map([[RefusedMessage.type, RefusedMessage]]);
 
-/** `message` is null for a damaged row. It may be repeated for a row, and resolves once the row can be deleted. */
+/**
+ * `message` is null for a damaged row. It may be repeated for a row, and resolves once the row can
+ * be deleted.
+ */
 export type DeadLetterRow = (row: BacklogRow, message: QueuedMessage | null) => Promise<void>;
 
-export function createDeadLetterer(definition: FleetDefinition, submit: (input: Input) => Promise<Receipt>): DeadLetterRow {
+export function createDeadLetterer(
+  definition: FleetDefinition,
+  submit: (input: Input) => Promise<Receipt>,
+): DeadLetterRow {
   const fields = Object.entries(userFields(definition));
   // The sender's contract may name no user, or the data may name another one under the fleet's.
   const findUser = ({ type, data, user }: QueuedMessage): string | undefined => {
-    const [, field] = fields.find(([known]) => known === type || known.split('.')[2] === type) ?? [];
+    const [, field] =
+      fields.find(([known]) => known === type || known.split('.')[2] === type) ?? [];
     return (field === undefined ? undefined : namedUser({ user: field }, data)) ?? user;
   };
 
   return async ({ position, stored }, message) => {
-    const data: RefusedMessageData = message === null ? { position, unreadable: stored } : { position, message };
+    const data: RefusedMessageData =
+      message === null ? { position, unreadable: stored } : { position, message };
     const user = message === null ? undefined : findUser(message);
     const send = (address: SendOptions): Promise<Receipt> => {
       const options = { ...address, traceparent: '', ...(user !== undefined && { user }) };

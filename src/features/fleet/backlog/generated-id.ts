@@ -1,6 +1,6 @@
 /**
- * The id that a client with `queueWhenDown` gives to a message that has none. It stays the same when the send is repeated, so the
- * fleet recognises a message whose acknowledgement was lost.
+ * The id that a client with `queueWhenDown` gives to a message that has none. It stays the same
+ * when the send is repeated, so the fleet recognises a message whose acknowledgement was lost.
  */
 import { randomUUID } from 'node:crypto';
 import { sha256Hex } from '../../../core/kernel/index.ts';
@@ -20,7 +20,9 @@ export function generateId(identity: Identity): string {
 
 export function isGeneratedId(id: string, identity: Identity): boolean {
   const derived = idFromKey(identity);
-  return derived === null ? /^q-[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/.test(id) : id === derived;
+  return derived === null
+    ? /^q-[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/.test(id)
+    : id === derived;
 }
 
 function idFromKey({

@@ -1,9 +1,11 @@
 /**
- * Adds messages to a cluster's backlog inside the caller's transaction, with one `INSERT`. Reading the backlog there would make
- * unrelated serializable transactions conflict, so its limit is checked on Skein's own connection.
+ * Adds messages to a cluster's backlog inside the caller's transaction, with one `INSERT`. Reading
+ * the backlog there would make unrelated serializable transactions conflict, so its limit is
+ * checked on Skein's own connection.
  *
- * Behind a pooler, the callers' open transactions may hold every server connection, and free none before `send` returns. So a send
- * waits only briefly for that check, and otherwise uses the last one.
+ * Behind a pooler, the callers' open transactions may hold every server connection, and free none
+ * before `send` returns. So a send waits only briefly for that check, and otherwise uses the last
+ * one.
  */
 import { getField, InvalidOptionError, SkeinError } from '../../../core/kernel/index.ts';
 import { StoreError } from '../../../core/ports/store.ts';
@@ -57,10 +59,16 @@ export class TransactionSender {
     this.#check = check;
   }
 
-  /** Starts a check if one is due, and waits a limited time for it. Call it before any transaction is open. It never rejects. */
+  /**
+   * Starts a check if one is due, and waits a limited time for it. Call it before any transaction
+   * is open. It never rejects.
+   */
   async prepare(): Promise<void> {
     if (this.#last !== null && performance.now() - this.#checkedAt < FRESH_MS) return;
-    const { ended, since } = (this.#pending ??= { since: performance.now(), ended: this.#runCheck() });
+    const { ended, since } = (this.#pending ??= {
+      since: performance.now(),
+      ended: this.#runCheck(),
+    });
     const waitMs = since - this.#checkedAt < OLD_MS ? WAIT_MS : OLD_WAIT_MS;
     const leftMs = this.#last === null ? FIRST_WAIT_MS : since + waitMs - performance.now();
     if (leftMs <= 0) return;
@@ -77,7 +85,9 @@ export class TransactionSender {
     const check = this.#last;
     if (check === null) {
       const detail = `send: Skein got no database connection of its own within ${FIRST_WAIT_MS / 1000} s: roll back, and try again`;
-      throw this.#pending === null ? this.#failure : new SkeinError('unreachable', detail, { retryable: true });
+      throw this.#pending === null
+        ? this.#failure
+        : new SkeinError('unreachable', detail, { retryable: true });
     }
     if (check.refusal !== null) throw check.refusal;
 
@@ -85,7 +95,9 @@ export class TransactionSender {
       return await insert(check, message, transaction);
     } catch (error) {
       // Query builders wrap the driver's error.
-      const isMissing = [error, getField(error, 'cause')].some((one) => getField(one, 'code') === UNDEFINED_TABLE);
+      const isMissing = [error, getField(error, 'cause')].some(
+        (one) => getField(one, 'code') === UNDEFINED_TABLE,
+      );
       throw isMissing ? otherDatabaseError(check) : error;
     }
   }
@@ -97,14 +109,20 @@ export class TransactionSender {
     } catch (error) {
       this.#failure = error;
       // An outage says nothing against the last check, but a missing key does.
-      if (!(error instanceof StoreError) && getField(error, 'retryable') !== true) this.#last = null;
+      if (!(error instanceof StoreError) && getField(error, 'retryable') !== true) {
+        this.#last = null;
+      }
     }
     this.#pending = null;
   }
 }
 
 /** All parameters are strings, and each is used once and in order, which every driver supports. */
-async function insert(check: BacklogCheck, message: QueuedMessage, transaction: PostgresClient): Promise<boolean> {
+async function insert(
+  check: BacklogCheck,
+  message: QueuedMessage,
+  transaction: PostgresClient,
+): Promise<boolean> {
   const { fleet, schema, backlog } = check;
   const { hash, body } = await backlog.encode(message);
   const table = `"${schema}".fleet_backlog`;
@@ -131,5 +149,7 @@ async function insert(check: BacklogCheck, message: QueuedMessage, transaction: 
 }
 
 function otherDatabaseError({ fleet, address }: BacklogCheck): Error {
-  return new InvalidOptionError(`send: "transaction" must be in the database of the fleet ${fleet.name}, at ${address}`);
+  return new InvalidOptionError(
+    `send: "transaction" must be in the database of the fleet ${fleet.name}, at ${address}`,
+  );
 }

@@ -1,7 +1,8 @@
 /**
- * Moves the backlog (messages sent in a transaction, or while the fleet was down) into the running fleet, in order. A message is
- * *taken* once the fleet has stored it, as work or as a dead letter. Each message has a client-chosen id, so submitting one twice
- * is harmless. A *pass* submits batches until no row is left.
+ * Moves the backlog (messages sent in a transaction, or while the fleet was down) into the running
+ * fleet, in order. A message is *taken* once the fleet has stored it, as work or as a dead letter.
+ * Each message has a client-chosen id, so submitting one twice is harmless. A *pass* submits
+ * batches until no row is left.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage, getField } from '../../../core/kernel/index.ts';
@@ -12,7 +13,8 @@ import type { SendWithChosenId } from '../types.ts';
 import type { Backlog, BacklogRow, QueuedMessage } from './table.ts';
 
 const POLL_MS = 2_000;
-const START_MS = 2_000; // the longest that startup waits for the backlog, so that full queues cannot block it
+// The longest that startup waits for the backlog, so that full queues cannot block it.
+const START_MS = 2_000;
 
 export interface IntakeOptions {
   readonly backlog: Backlog;
@@ -21,8 +23,8 @@ export interface IntakeOptions {
   readonly warn: (detail: string) => void;
   readonly stopping: AbortSignal;
   /**
-   * Whether this process is the one that polls the backlog. Any other process submits the backlog only when a caller asks about a
-   * queued message.
+   * Whether this process is the one that polls the backlog. Any other process submits the backlog
+   * only when a caller asks about a queued message.
    */
   readonly isResponsible: () => boolean;
 }
@@ -35,11 +37,14 @@ export class Intake {
   #progress = Promise.withResolvers<void>();
   #lastWarning: string | null = null;
   /**
-   * The row positions of the messages in the current batch that the fleet has taken. Their rows are removed only after the
-   * whole batch has been submitted.
+   * The row positions of the messages in the current batch that the fleet has taken. Their rows are
+   * removed only after the whole batch has been submitted.
    */
   readonly #taken = new Set<number>();
-  /** The rows that the last pass could not make dead letters, each with the error. They hold up no other row. */
+  /**
+   * The rows that the last pass could not make dead letters, each with the error. They hold up no
+   * other row.
+   */
   #skipped: ReadonlyMap<number, unknown> = new Map();
   #failingSince: number | null = null;
   /** A query that is retried during an outage does not fail. */
@@ -52,7 +57,9 @@ export class Intake {
 
   /** For how long rows could not be taken. Waiting at a full queue does not count. */
   get stalledMs(): number {
-    const since = this.#options.isResponsible() ? (this.#failingSince ?? this.#queryingSince) : null;
+    const since = this.#options.isResponsible()
+      ? (this.#failingSince ?? this.#queryingSince)
+      : null;
     return since === null ? 0 : performance.now() - since;
   }
 
@@ -61,15 +68,22 @@ export class Intake {
     const { backlog, stopping } = this.#options;
     const first = this.#poll();
     void (async () => {
-      // After the first poll, poll every `POLL_MS` until `stopping` is aborted, which makes the sleep reject.
-      for (await first; await sleep(POLL_MS, true, { signal: stopping, ref: false }).catch(() => false);) await this.#poll();
+      // After the first poll, poll every `POLL_MS` until `stopping` is aborted, which makes the
+      // sleep reject.
+      for (
+        await first;
+        await sleep(POLL_MS, true, { signal: stopping, ref: false }).catch(() => false);
+      ) {
+        await this.#poll();
+      }
     })();
     if (backlog.exists) await Promise.race([first, sleep(START_MS, null, { ref: false })]);
   }
 
   /**
-   * Resolves when every message that was queued before the call has been taken or skipped. A pass that is already running may
-   * miss such a message, so all callers share one further pass that starts after it.
+   * Resolves when every message that was queued before the call has been taken or skipped. A pass
+   * that is already running may miss such a message, so all callers share one further pass that
+   * starts after it.
    */
   takeAll(): Promise<void> {
     const begin = (): Promise<void> => {
@@ -108,20 +122,27 @@ export class Intake {
     }
   }
 
-  /** Submits batches until no row is left. A temporary error ends the pass, and the remaining rows stay. */
+  /**
+   * Submits batches until no row is left. A temporary error ends the pass, and the remaining rows
+   * stay.
+   */
   async #takeBatches(): Promise<void> {
     const { backlog } = this.#options;
     const skipped = new Map<number, unknown>();
     let batches: number[][] = [];
 
     for (;;) {
-      if (batches.length === 0) batches = await this.#timeQuery(backlog.nextBatches([...skipped.keys()]));
+      if (batches.length === 0) {
+        batches = await this.#timeQuery(backlog.nextBatches([...skipped.keys()]));
+      }
       const positions = batches.shift();
       if (positions === undefined) break;
       const rows = await this.#timeQuery(backlog.rowsAt(positions));
       const messages = await Promise.all(rows.map(readUnlessDamaged));
       // All messages are submitted in one turn of the event loop, which preserves their order.
-      const outcomes = await Promise.allSettled(rows.map((row, i) => this.#take(row, messages[i] ?? null, skipped)));
+      const outcomes = await Promise.allSettled(
+        rows.map((row, i) => this.#take(row, messages[i] ?? null, skipped)),
+      );
       const taken = rows.filter(({ position }) => this.#taken.has(position));
       await this.#timeQuery(backlog.remove(taken)).finally(() => this.#taken.clear());
       this.#notifyProgress();
@@ -131,7 +152,11 @@ export class Intake {
     this.#skipped = skipped;
   }
 
-  async #take(row: BacklogRow, message: QueuedMessage | null, skipped: Map<number, unknown>): Promise<void> {
+  async #take(
+    row: BacklogRow,
+    message: QueuedMessage | null,
+    skipped: Map<number, unknown>,
+  ): Promise<void> {
     const { send, deadLetter, warn } = this.#options;
     const reason = message === null ? 'it is damaged' : await offerMessage(send, message);
     if (reason !== null) {

@@ -1,8 +1,10 @@
 /**
- * Wraps the methods that address a message by id (`result`, `signal`, `cancel`, ...) so that they also find a message that is
- * still in the backlog, the durable queue for messages sent while the fleet was down.
+ * Wraps the methods that address a message by id (`result`, `signal`, `cancel`, ...) so that they
+ * also find a message that is still in the backlog, the durable queue for messages sent while the
+ * fleet was down.
  *
- * `Intake` moves messages from the backlog into the fleet. One that the fleet has refused is found as its `RefusedMessage`.
+ * `Intake` moves messages from the backlog into the fleet. One that the fleet has refused is found
+ * as its `RefusedMessage`.
  */
 import { type MessageMetadata, pickMetadata } from '../../../core/structures/message-metadata.ts';
 import { ambiguousId } from '../engine/client/chosen-ids.ts';
@@ -24,12 +26,15 @@ export interface MessageLookupMethods extends Pick<Flow, 'result' | 'settled'> {
   cancel(id: string, by?: OnBehalf): Promise<boolean>;
 }
 
-export type BacklogAwareMethods = Pick<Flow, 'result' | 'settled' | 'signal' | 'cancel' | 'describe' | 'stream'>;
+export type BacklogAwareMethods = Pick<
+  Flow,
+  'result' | 'settled' | 'signal' | 'cancel' | 'describe' | 'stream'
+>;
 
 /**
- * Returns the wrapped methods, and a `MessageAccess` that includes the backlog. `MessageAccess` is the read interface behind
- * `describe` and `stream`. Its `parts` returns a message's state at each agent that handles it. `acceptedAccess` sees only the
- * messages that the fleet has accepted.
+ * Returns the wrapped methods, and a `MessageAccess` that includes the backlog. `MessageAccess` is
+ * the read interface behind `describe` and `stream`. Its `parts` returns a message's state at each
+ * agent that handles it. `acceptedAccess` sees only the messages that the fleet has accepted.
  */
 export function includingBacklog(
   flow: MessageLookupMethods,
@@ -60,16 +65,20 @@ export function includingBacklog(
       const accepted = await acceptedAccess.parts(id, user);
       return accepted.length > 0 ? accepted : refused;
     },
-    // A message in the backlog has no stream yet. Wait until it leaves the backlog, and then return an empty page of events.
-    // Return null if the reader stops first.
+    // A message in the backlog has no stream yet. Wait until it leaves the backlog, and then return
+    // an empty page of events. Return null if the reader stops first.
     read: (cursor, stop) =>
       cursor.partition === BACKLOG_PARTITION
-        ? Promise.race([intake.waitUntilTaken(cursor.id).then(() => []), stop.wait(new Set()).then(() => null)])
+        ? Promise.race([
+            intake.waitUntilTaken(cursor.id).then(() => []),
+            stop.wait(new Set()).then(() => null),
+          ])
         : acceptedAccess.read(cursor, stop),
   };
 
-  // A signal or cancellation first waits until its message has left the backlog. Otherwise the fleet would answer "not found",
-  // and store that answer under the signal's idempotency key. The waits for one id are chained, so that signals keep their order.
+  // A signal or cancellation first waits until its message has left the backlog. Otherwise the
+  // fleet would answer "not found", and store that answer under the signal's idempotency key. The
+  // waits for one id are chained, so that signals keep their order.
   const lookups = new Map<string, Promise<void>>();
   const afterIntake = (id: string, use: () => Promise<boolean>): Promise<boolean> => {
     if (typeof id !== 'string' || !backlog.exists) return use();
@@ -89,10 +98,12 @@ export function includingBacklog(
       return flow.result(id, options);
     });
   };
-  // Only `describe` and `stream` are used from these methods, so the key that signs approvals is never needed.
+  // Only `describe` and `stream` are used from these methods, so the key that signs approvals is
+  // never needed.
   const readMethods = messageMethods(access, () => Promise.reject(new Error('it signs nothing')));
   const methods: Record<keyof BacklogAwareMethods, unknown> = {
-    describe: ((id, limit) => readMethods.describe(id, limit)) satisfies DescribesForUser['describe'],
+    describe: ((id, limit) =>
+      readMethods.describe(id, limit)) satisfies DescribesForUser['describe'],
     stream: ((id, options) => readMethods.stream(id, options)) satisfies Flow['stream'],
     settled: () => (backlog.exists ? intake.takeAll().then(() => flow.settled()) : flow.settled()),
     result: (id: string, options?: ResultOptions) =>
@@ -108,14 +119,19 @@ export function includingBacklog(
 }
 
 /**
- * Describes a backlog row as the fleet would describe a message, with one part for each agent that handles its contract
- * (`plan.takes`). `isOffered` is true if the agent also returns a result for that contract.
+ * Describes a backlog row as the fleet would describe a message, with one part for each agent that
+ * handles its contract (`plan.takes`). `isOffered` is true if the agent also returns a result for
+ * that contract.
  */
-async function backlogMessageParts(row: BacklogRow, { agents }: FleetDefinition): Promise<MessagePart[]> {
+async function backlogMessageParts(
+  row: BacklogRow,
+  { agents }: FleetDefinition,
+): Promise<MessagePart[]> {
   const message = await row.message();
   const { id, type, user } = message;
-  const includesType = (contracts: readonly { readonly type: string; readonly name: string }[] = []): boolean =>
-    contracts.some((one) => one.type === type || one.name === type);
+  const includesType = (
+    contracts: readonly { readonly type: string; readonly name: string }[] = [],
+  ): boolean => contracts.some((one) => one.type === type || one.name === type);
   const common = {
     id,
     name: id,

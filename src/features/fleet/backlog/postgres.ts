@@ -1,6 +1,6 @@
 /**
- * Stores the backlog (messages sent while no node is up) of a cluster, in a table of its main database. The rows are encrypted if
- * the fleet is.
+ * Stores the backlog (messages sent while no node is up) of a cluster, in a table of its main
+ * database. The rows are encrypted if the fleet is.
  */
 import { SkeinError } from '../../../core/kernel/index.ts';
 import { retryDuringOutage, migrate } from '../../../runtime/postgres/index.ts';
@@ -19,9 +19,13 @@ const ENCRYPTED_PREFIX = 'sealed:';
 export type BacklogLink = Pick<ClusterLink, 'database' | 'fleet' | 'cipher'>;
 
 /**
- * Opens the backlog. Until `giveUp` is aborted, its methods retry during a database outage. Without `giveUp`, they fail at once.
+ * Opens the backlog. Until `giveUp` is aborted, its methods retry during a database outage. Without
+ * `giveUp`, they fail at once.
  */
-export async function postgresBacklog(link: BacklogLink, giveUp: AbortSignal = AbortSignal.abort()): Promise<Backlog> {
+export async function postgresBacklog(
+  link: BacklogLink,
+  giveUp: AbortSignal = AbortSignal.abort(),
+): Promise<Backlog> {
   const { database, fleet } = link;
   await migrate(database, 'backlog', MIGRATIONS);
   const cipher = await link.cipher();
@@ -31,10 +35,16 @@ export async function postgresBacklog(link: BacklogLink, giveUp: AbortSignal = A
       exists: () => true,
       query: (text, values) => retryDuringOutage(() => database.query(text, values), giveUp),
       seal: async (json) =>
-        cipher === null ? json : ENCRYPTED_PREFIX + cipher.encryptBytes(Buffer.from(json)).toString('base64'),
+        cipher === null
+          ? json
+          : ENCRYPTED_PREFIX + cipher.encryptBytes(Buffer.from(json)).toString('base64'),
       open: async (stored) =>
         cipher !== null && stored.startsWith(ENCRYPTED_PREFIX)
-          ? (await cipher.decryptBytes(Buffer.from(stored.slice(ENCRYPTED_PREFIX.length), 'base64'))).toString()
+          ? (
+              await cipher.decryptBytes(
+                Buffer.from(stored.slice(ENCRYPTED_PREFIX.length), 'base64'),
+              )
+            ).toString()
           : stored,
     },
     fleet.name,
@@ -42,10 +52,14 @@ export async function postgresBacklog(link: BacklogLink, giveUp: AbortSignal = A
 }
 
 /**
- * The name of a region that keeps its data in a database of its own, if the fleet has one. It then has no backlog: a client does
- * not know which agent will receive a message, so it might put that region's data into the main database.
+ * The name of a region that keeps its data in a database of its own, if the fleet has one. It then
+ * has no backlog: a client does not know which agent will receive a message, so it might put that
+ * region's data into the main database.
  */
-export async function findSeparateRegion({ database, fleet }: BacklogLink): Promise<string | undefined> {
+export async function findSeparateRegion({
+  database,
+  fleet,
+}: BacklogLink): Promise<string | undefined> {
   return (await readRegions(database, fleet.name)).find(({ id }) => id !== null)?.name;
 }
 

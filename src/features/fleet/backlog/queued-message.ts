@@ -1,7 +1,14 @@
-/** Builds the messages that clients add to the backlog: while the fleet is down, or inside a transaction of their own. */
+/**
+ * Builds the messages that clients add to the backlog: while the fleet is down, or inside a
+ * transaction of their own.
+ */
 import { getField } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import { acceptSendOptions, refuseConflict, type SendOptions } from '../engine/client/send-options.ts';
+import {
+  acceptSendOptions,
+  refuseConflict,
+  type SendOptions,
+} from '../engine/client/send-options.ts';
 import type { Receipt } from '../engine/flow.ts';
 import { acceptPayload } from '../engine/storage/payloads.ts';
 import { toPostgresClient } from '../engine/transactions/caller-transaction.ts';
@@ -11,8 +18,14 @@ import type { SendRequest } from '../client/wire.ts';
 import { generateId } from './generated-id.ts';
 import type { QueuedMessage } from './table.ts';
 
-/** Adds a message to a cluster's backlog, and returns false if its id is taken by a message with different data. */
-export type QueueInCluster = (message: QueuedMessage, transaction?: PostgresClient) => Promise<boolean>;
+/**
+ * Adds a message to a cluster's backlog, and returns false if its id is taken by a message with
+ * different data.
+ */
+export type QueueInCluster = (
+  message: QueuedMessage,
+  transaction?: PostgresClient,
+) => Promise<boolean>;
 
 export function hasTransaction(options: string | SendOptions | undefined): options is SendOptions {
   return getField(options, 'transaction') !== undefined;
@@ -33,16 +46,33 @@ export async function sendInTransaction(
   return refuseConflict<Receipt>(contract.type, { id, conflict: true }, options);
 }
 
-/** Gives the request a client-chosen id. `afterBacklog` makes the fleet accept all queued messages before this one. */
-export function withChosenId(request: SendRequest, { field, user }: KeyFields): SendRequest & { readonly id: string } {
+/**
+ * Gives the request a client-chosen id. `afterBacklog` makes the fleet accept all queued messages
+ * before this one.
+ */
+export function withChosenId(
+  request: SendRequest,
+  { field, user }: KeyFields,
+): SendRequest & { readonly id: string } {
   const { type, id, key } = request;
   return { ...request, id: id ?? generateId({ type, key, field, user }), afterBacklog: true };
 }
 
 /** Validates the message, because the fleet cannot reject it to the sender later. */
-export function toQueuedMessage(request: SendRequest & { readonly id: string }, { user, defaultTtl }: KeyFields): QueuedMessage {
-  const { op: _op, token: _token, afterBacklog: _after, delayMs, ttl = defaultTtl, ...rest } = request;
-  // Durations become absolute times, because they count from now and not from when the fleet takes the message.
+export function toQueuedMessage(
+  request: SendRequest & { readonly id: string },
+  { user, defaultTtl }: KeyFields,
+): QueuedMessage {
+  const {
+    op: _op,
+    token: _token,
+    afterBacklog: _after,
+    delayMs,
+    ttl = defaultTtl,
+    ...rest
+  } = request;
+  // Durations become absolute times, because they count from now and not from when the fleet takes
+  // the message.
   const now = Date.now();
   const message = {
     ...rest,

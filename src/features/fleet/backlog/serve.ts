@@ -1,4 +1,7 @@
-/** Connects a running fleet to its backlog, the durable queue for messages that clients sent while the fleet was down. */
+/**
+ * Connects a running fleet to its backlog, the durable queue for messages that clients sent while
+ * the fleet was down.
+ */
 import { WaitingSends } from '../engine/client/admission.ts';
 import type { Input } from '../engine/client/input.ts';
 import type { Receipt } from '../engine/index.ts';
@@ -22,10 +25,14 @@ export interface ServedBacklog {
   /** Replacements for the flow's methods that also find messages in the backlog. */
   readonly methods: BacklogAwareMethods;
   /**
-   * The methods that are offered to clients in other processes over the command socket. `access` reads a message's status and
-   * stream. `sendAfterBacklog` submits all queued messages before the new one, which preserves their order.
+   * The methods that are offered to clients in other processes over the command socket. `access`
+   * reads a message's status and stream. `sendAfterBacklog` submits all queued messages before the
+   * new one, which preserves their order.
    */
-  readonly served: BacklogAwareMethods & { readonly access: MessageAccess; readonly sendAfterBacklog: SendWithChosenId };
+  readonly served: BacklogAwareMethods & {
+    readonly access: MessageAccess;
+    readonly sendAfterBacklog: SendWithChosenId;
+  };
   /** Starts moving queued messages into the fleet. Call it once the fleet accepts messages. */
   start(): Promise<void>;
   /** For how long queued messages could not be taken, if they cannot. */

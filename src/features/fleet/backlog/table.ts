@@ -1,10 +1,17 @@
 /**
- * The *backlog*: the messages that clients have queued in a transaction or while a fleet was down, as a table in SQLite or PostgreSQL. The fleet
- * removes each row after it has accepted the message. A row's `position` gives the queue order.
+ * The *backlog*: the messages that clients have queued in a transaction or while a fleet was down,
+ * as a table in SQLite or PostgreSQL. The fleet removes each row after it has accepted the message.
+ * A row's `position` gives the queue order.
  *
- * The column `state` is written for nodes of a lower format. Every row is pending, whatever that column says.
+ * The column `state` is written for nodes of a lower format. Every row is pending, whatever that
+ * column says.
  */
-import { canonicalJson, type Json, OverloadedError, sha256Hex } from '../../../core/kernel/index.ts';
+import {
+  canonicalJson,
+  type Json,
+  OverloadedError,
+  sha256Hex,
+} from '../../../core/kernel/index.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
 import { pages } from '../../../runtime/embedded/pages.ts';
 import type { SendOptions } from '../engine/client/send-options.ts';
@@ -14,7 +21,10 @@ const BATCH_MAX = 256;
 const LISTED_MAX = 64 * BATCH_MAX;
 const BATCH_BYTES = 8_000_000; // a batch ends with the message that reaches this size
 
-/** A message as it is stored, in JSON. `type` may also be a contract's short name, and a delay is stored as the time `at`. */
+/**
+ * A message as it is stored, in JSON. `type` may also be a contract's short name, and a delay is
+ * stored as the time `at`.
+ */
 export interface QueuedMessage extends Omit<SendOptions, 'delayMs'> {
   readonly id: string;
   readonly type: string;
@@ -28,7 +38,10 @@ export interface BacklogRow {
   readonly message: () => Promise<QueuedMessage>;
 }
 
-/** The storage behind a backlog. `seal` encrypts a value if the fleet is encrypted, and `open` decrypts it. */
+/**
+ * The storage behind a backlog. `seal` encrypts a value if the fleet is encrypted, and `open`
+ * decrypts it.
+ */
 export interface BacklogDatabase {
   readonly table: string;
   readonly isFile?: true;
@@ -61,8 +74,8 @@ export class Backlog {
   }
 
   /**
-   * Queues a message, and resolves once it is durable. Returns false if a message with the same id and user, but different data,
-   * is queued.
+   * Queues a message, and resolves once it is durable. Returns false if a message with the same id
+   * and user, but different data, is queued.
    */
   async add(message: QueuedMessage): Promise<boolean> {
     const table = this.#table;
@@ -76,25 +89,36 @@ export class Backlog {
     if (added.length > 0) return true;
     const existing = await (await this.findExact(message.id, message.user))?.message();
     if (existing !== undefined) return hasSameContent(existing, message);
-    // Nothing was inserted, yet there is no duplicate and the table is not full. So the fleet has just removed the row that
-    // blocked the insert: try again.
+    // Nothing was inserted, yet there is no duplicate and the table is not full. So the fleet has
+    // just removed the row that blocked the insert: try again.
     if (!(await this.isFull())) return this.add(message);
     throw backlogFullError(this.#fleet);
   }
 
   async isFull(): Promise<boolean> {
-    return (await this.#query(`SELECT 1 FROM ${this.#table} WHERE fleet = $1 LIMIT 1 OFFSET ${MESSAGES_MAX - 1}`)).length > 0;
+    return (
+      (
+        await this.#query(
+          `SELECT 1 FROM ${this.#table} WHERE fleet = $1 LIMIT 1 OFFSET ${MESSAGES_MAX - 1}`,
+        )
+      ).length > 0
+    );
   }
 
   async count(): Promise<number> {
     if (!this.exists) return 0;
-    const [row] = await this.#query<{ total: number | string }>(`SELECT count(*) AS total FROM ${this.#table} WHERE fleet = $1`);
+    const [row] = await this.#query<{ total: number | string }>(
+      `SELECT count(*) AS total FROM ${this.#table} WHERE fleet = $1`,
+    );
     return Number(row!.total);
   }
 
   /** The columns `id_hash` and `body` of a message. */
   async encode(message: QueuedMessage): Promise<{ readonly hash: string; readonly body: string }> {
-    return { hash: idHash(message.id, message.user), body: await this.#database.seal(JSON.stringify(message)) };
+    return {
+      hash: idHash(message.id, message.user),
+      body: await this.#database.seal(JSON.stringify(message)),
+    };
   }
 
   async decode(body: string): Promise<QueuedMessage> {
@@ -116,13 +140,17 @@ export class Backlog {
   /** The message with this id that was queued under `user`, a `userKey`. */
   async findExact(id: string, user: string | undefined): Promise<BacklogRow | null> {
     if (!this.exists) return null;
-    const [row] = await this.#queryRows(`SELECT * FROM ${this.#table} WHERE fleet = $1 AND id_hash = $2`, idHash(id, user));
+    const [row] = await this.#queryRows(
+      `SELECT * FROM ${this.#table} WHERE fleet = $1 AND id_hash = $2`,
+      idHash(id, user),
+    );
     return row ?? null;
   }
 
   /**
-   * Returns the positions of the oldest messages, without `skipped`, in batches of up to `BATCH_MAX` and `BATCH_BYTES`. The
-   * database may sort all of the fleet's rows for this, so it lists many batches at once.
+   * Returns the positions of the oldest messages, without `skipped`, in batches of up to
+   * `BATCH_MAX` and `BATCH_BYTES`. The database may sort all of the fleet's rows for this, so it
+   * lists many batches at once.
    */
   async nextBatches(skipped: readonly number[]): Promise<number[][]> {
     if (!this.exists) return [];
@@ -146,7 +174,9 @@ export class Backlog {
 
   /** Returns the rows that are still at these positions, in order. */
   rowsAt(positions: readonly number[]): Promise<BacklogRow[]> {
-    return this.#queryRows(`SELECT * FROM ${this.#table} WHERE ${isAt(positions)} ORDER BY position`);
+    return this.#queryRows(
+      `SELECT * FROM ${this.#table} WHERE ${isAt(positions)} ORDER BY position`,
+    );
   }
 
   /** Returns the rows whose message matches the predicate. */
@@ -154,7 +184,9 @@ export class Backlog {
     const found: BacklogRow[] = [];
     const page = `SELECT * FROM ${this.#table} WHERE fleet = $1 AND position > $2 ORDER BY position LIMIT ${BATCH_MAX}`;
     if (!this.exists) return found;
-    for await (const rows of pages<BacklogRow>((last) => this.#queryRows(page, last?.position ?? 0))) {
+    for await (const rows of pages<BacklogRow>((last) =>
+      this.#queryRows(page, last?.position ?? 0),
+    )) {
       for (const row of rows) if (matches(await row.message())) found.push(row);
     }
     return found;
@@ -167,7 +199,11 @@ export class Backlog {
   }
 
   async remove(rows: readonly BacklogRow[]): Promise<void> {
-    if (rows.length > 0) await this.#query(`DELETE FROM ${this.#table} WHERE ${isAt(rows.map(({ position }) => position))}`);
+    if (rows.length > 0) {
+      await this.#query(
+        `DELETE FROM ${this.#table} WHERE ${isAt(rows.map(({ position }) => position))}`,
+      );
+    }
   }
 
   async #queryRows(text: string, ...values: readonly (string | number)[]): Promise<BacklogRow[]> {
@@ -184,12 +220,15 @@ export class Backlog {
 }
 
 export function backlogFullError(fleet: string): Error {
-  return new OverloadedError(`${MESSAGES_MAX} messages are queued for the fleet ${fleet}: start it with skein up`);
+  return new OverloadedError(
+    `${MESSAGES_MAX} messages are queued for the fleet ${fleet}: start it with skein up`,
+  );
 }
 
 /**
- * The condition for the fleet's rows at these ascending positions. It leaves the planner only the primary key: the table is
- * usually empty, so its statistics would favour reading all of the fleet's rows.
+ * The condition for the fleet's rows at these ascending positions. It leaves the planner only the
+ * primary key: the table is usually empty, so its statistics would favour reading all of the
+ * fleet's rows.
  */
 function isAt(positions: readonly number[]): string {
   return `position BETWEEN ${positions[0]} AND ${positions.at(-1)} AND position IN (${positions.join()}) AND fleet || '' = $1`;
@@ -200,10 +239,11 @@ function idHash(id: string, user?: string): string {
 }
 
 /**
- * Compares the contract and the data. A full type such as `app.event.order.v1` is reduced to its short name, `order`, since
- * clients may use either.
+ * Compares the contract and the data. A full type such as `app.event.order.v1` is reduced to its
+ * short name, `order`, since clients may use either.
  */
 export function hasSameContent(a: QueuedMessage, b: QueuedMessage): boolean {
-  const text = ({ type, data }: QueuedMessage): string => canonicalJson([type.split('.')[2] ?? type, data as Json]);
+  const text = ({ type, data }: QueuedMessage): string =>
+    canonicalJson([type.split('.')[2] ?? type, data as Json]);
   return text(a) === text(b);
 }

@@ -1,4 +1,7 @@
-/** Repeats a request to another fleet until that fleet answers, and awaits the results of its messages in shared polls. */
+/**
+ * Repeats a request to another fleet until that fleet answers, and awaits the results of its
+ * messages in shared polls.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SkeinError } from '../../../core/kernel/index.ts';
 import { NonRetryableError } from '../engine/index.ts';
@@ -39,13 +42,18 @@ export class PeerRequests {
   }
 
   /** Gives up with the code `unreachable` if the fleet does not answer for a few seconds. */
-  async requestBriefly<Op extends keyof FleetRequests>(fleet: string, request: FleetRequest<Op>): Promise<FleetResult<Op>> {
+  async requestBriefly<Op extends keyof FleetRequests>(
+    fleet: string,
+    request: FleetRequest<Op>,
+  ): Promise<FleetResult<Op>> {
     for (let failures = 0; ;) {
       const answer = await this.#peers.exchange(fleet, request, AbortSignal.timeout(BRIEF_MS));
       if (answer !== null && 'value' in answer) return answer.value as FleetResult<Op>;
       if (answer !== null && 'pending' in answer) continue;
       if (answer !== null) throwIfFinal(fleet, answer.error);
-      if ((failures += 1) > BRIEF_RETRIES) throw new SkeinError('unreachable', 'none of its nodes answers');
+      if ((failures += 1) > BRIEF_RETRIES) {
+        throw new SkeinError('unreachable', 'none of its nodes answers');
+      }
       await sleep(RETRY_MS);
     }
   }
@@ -68,14 +76,20 @@ export class PeerRequests {
     if (!this.#results.has(fleet)) {
       // A poll serves many calls, so none of them may abort it.
       const exchange = async (request: FleetRequest): Promise<FleetAnswer | string> =>
-        (await this.#peers.exchange(fleet, request, new AbortController().signal)) ?? 'does not answer';
+        (await this.#peers.exchange(fleet, request, new AbortController().signal)) ??
+        'does not answer';
       const summary = { name: fleet, pid: 0, accepts: [], outputs: [] };
-      this.#results.set(fleet, new ResultWaiters(new FleetConnection(summary, exchange, RECONNECT_MS)));
+      this.#results.set(
+        fleet,
+        new ResultWaiters(new FleetConnection(summary, exchange, RECONNECT_MS)),
+      );
     }
     return this.#results.get(fleet)!;
   }
 }
 
 export function throwIfFinal(fleet: string, { code, message }: WireError): void {
-  if (!TRANSIENT_CODES.has(code)) throw new NonRetryableError(`the call to the fleet ${fleet} failed: ${message}`);
+  if (!TRANSIENT_CODES.has(code)) {
+    throw new NonRetryableError(`the call to the fleet ${fleet} failed: ${message}`);
+  }
 }

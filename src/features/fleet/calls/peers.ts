@@ -5,15 +5,24 @@ import type { Answered } from './remote-calls.ts';
 export interface Peers {
   /** Where they are, for errors. */
   readonly place: string;
-  /** How long a call that has no callee yet waits for a fleet that offers its contract, but does not answer. */
+  /**
+   * How long a call that has no callee yet waits for a fleet that offers its contract, but does not
+   * answer.
+   */
   readonly patienceMs: number;
   /** False while a node of this fleet could take over a call and ignore the outcome of its bids. */
   holdsBids(): boolean;
   /** The other fleets that offered the contract when they last started, sorted by name. */
   offering(type: string): Promise<readonly string[]>;
-  /** The key by which a callee recognizes a call. Its work id derives from it, so this is a stored format. */
+  /**
+   * The key by which a callee recognizes a call. Its work id derives from it, so this is a stored
+   * format.
+   */
   callKey(idempotencyKey: string): string;
-  /** What became of a call that may have been sent without an award. Null if no fleet can have got it that way. */
+  /**
+   * What became of a call that may have been sent without an award. Null if no fleet can have got
+   * it that way.
+   */
   findUnawarded(call: UnawardedCall, signal: AbortSignal): Promise<Award | Answered | null>;
   /** Sends a request once, and never repeats it. Returns null if nothing answered. */
   exchange(fleet: string, request: FleetRequest, signal: AbortSignal): Promise<FleetAnswer | null>;

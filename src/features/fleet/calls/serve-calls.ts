@@ -11,7 +11,10 @@ export interface Callee {
   readonly stopping: AbortSignal;
 }
 
-export async function bidForCall(callee: Callee, { id, type, request }: Omit<FleetRequest<'bid'>, 'op'>): Promise<FleetBid> {
+export async function bidForCall(
+  callee: Callee,
+  { id, type, request }: Omit<FleetRequest<'bid'>, 'op'>,
+): Promise<FleetBid> {
   refuseIfRetiring(callee);
   const { definition, services } = callee;
   const accepted = accept(definition, type, request);
@@ -23,8 +26,9 @@ export async function bidForCall(callee: Callee, { id, type, request }: Omit<Fle
 }
 
 /**
- * Throws `REFUSED` or `RETIRING` if the fleet does not take the call. The caller may then give it to another fleet, so nothing
- * else may throw these codes, and this must precede any attempt to store the call.
+ * Throws `REFUSED` or `RETIRING` if the fleet does not take the call. The caller may then give it
+ * to another fleet, so nothing else may throw these codes, and this must precede any attempt to
+ * store the call.
  */
 export function refuseCall(callee: Callee, type: string, data: unknown): void {
   refuseIfRetiring(callee);
@@ -33,7 +37,9 @@ export function refuseCall(callee: Callee, type: string, data: unknown): void {
 }
 
 function refuseIfRetiring({ definition, stopping }: Callee): void {
-  if (stopping.aborted) throw new SkeinError(RETIRING, `the fleet ${definition.name} is stopping`, { retryable: true });
+  if (stopping.aborted) {
+    throw new SkeinError(RETIRING, `the fleet ${definition.name} is stopping`, { retryable: true });
+  }
 }
 
 function accept(

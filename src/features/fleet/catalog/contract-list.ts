@@ -3,7 +3,8 @@ import type { Contract } from '../../../core/protocol/index.ts';
 import type { FleetDefinition } from '../types.ts';
 
 /**
- * The fleet receives an `input`, answers an `offer` with a result, performs an `action` through the mesh, and emits an `output`.
+ * The fleet receives an `input`, answers an `offer` with a result, performs an `action` through the
+ * mesh, and emits an `output`.
  */
 export const CONTRACT_ROLES = ['input', 'offer', 'action', 'output'] as const;
 
@@ -16,10 +17,17 @@ export interface ListedContract {
   readonly resultSchema: unknown;
 }
 
-export function listContracts({ agents, inputs, offers, outputs }: FleetDefinition): ListedContract[] {
+export function listContracts({
+  agents,
+  inputs,
+  offers,
+  outputs,
+}: FleetDefinition): ListedContract[] {
   const actions: readonly Contract[] = agents.flatMap(({ plan }) => plan.actions ?? []);
   const lists = { input: inputs, offer: offers, action: actions, output: outputs };
-  const all = new Map(Object.values(lists).flatMap((list) => list.map((one) => [one.type, one] as const)));
+  const all = new Map(
+    Object.values(lists).flatMap((list) => list.map((one) => [one.type, one] as const)),
+  );
   return [...all.values()].map(({ type, name, schema, result }) => ({
     type,
     name,

@@ -13,7 +13,9 @@ it('rejects with the reason of the limit, and leaves no listener on the signal',
 });
 
 it('rejects with the reason of a signal that is aborted before the limit', async () => {
-  await expect(unlessAborted(never, AbortSignal.abort(new Error('left')), limit)).rejects.toThrow('left');
+  await expect(unlessAborted(never, AbortSignal.abort(new Error('left')), limit)).rejects.toThrow(
+    'left',
+  );
 });
 
 it('applies one limit to all repeats of a request', async () => {

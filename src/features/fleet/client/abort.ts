@@ -1,4 +1,7 @@
-/** Lets a caller stop waiting for a promise when an `AbortSignal` fires. The work behind the promise is not cancelled. */
+/**
+ * Lets a caller stop waiting for a promise when an `AbortSignal` fires. The work behind the promise
+ * is not cancelled.
+ */
 
 export interface TimeLimit {
   readonly ms: number;
@@ -6,8 +9,15 @@ export interface TimeLimit {
   readonly reason: () => Error;
 }
 
-/** Settles like `work`. Rejects instead with the reason of `signal` once that is aborted, or with that of `limit` once it has passed. */
-export function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefined, limit?: TimeLimit): Promise<T> {
+/**
+ * Settles like `work`. Rejects instead with the reason of `signal` once that is aborted, or with
+ * that of `limit` once it has passed.
+ */
+export function unlessAborted<T>(
+  work: Promise<T>,
+  signal: AbortSignal | undefined,
+  limit?: TimeLimit,
+): Promise<T> {
   if (signal === undefined && limit === undefined) return work;
   return new Promise((resolve, reject) => {
     const stopWatching = (): void => {
@@ -32,8 +42,9 @@ export function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefin
 }
 
 /**
- * Runs `work` with a signal that is aborted with `signal`, or with `timeoutReason()` after `ms`. `AbortSignal.any` would cost
- * several times as much, because it tracks its sources with weak references.
+ * Runs `work` with a signal that is aborted with `signal`, or with `timeoutReason()` after `ms`.
+ * `AbortSignal.any` would cost several times as much, because it tracks its sources with weak
+ * references.
  */
 export async function withTimeLimit<T>(
   ms: number,
@@ -54,5 +65,8 @@ export async function withTimeLimit<T>(
   }
 }
 
-/** A shared abort reason for cleaning up after a finished request. The default reason would capture a stack trace each time. */
+/**
+ * A shared abort reason for cleaning up after a finished request. The default reason would capture
+ * a stack trace each time.
+ */
 export const REQUEST_ENDED: Error = new DOMException('the request has ended', 'AbortError');

@@ -1,4 +1,7 @@
-/** `connectFleet`. It loads the client on first use, because most programs that define a fleet never connect to one. */
+/**
+ * `connectFleet`. It loads the client on first use, because most programs that define a fleet never
+ * connect to one.
+ */
 import { checkOptions, InvalidOptionError, is } from '../../../core/kernel/index.ts';
 import { CLUSTER_RULES, type ClusterOptions } from '../cluster/options.ts';
 import { aFleetName, stateDirectory } from '../names.ts';
@@ -6,7 +9,10 @@ import type { FleetClient } from './connect.ts';
 
 const RECONNECT_MS = 30_000;
 
-/** The options of `connectFleet`. With `store`, it reaches a cluster from any machine: over `nats`, or else through the database. */
+/**
+ * The options of `connectFleet`. With `store`, it reaches a cluster from any machine: over `nats`,
+ * or else through the database.
+ */
 export interface ConnectOptions extends Pick<ClusterOptions, 'store' | 'nats' | 'security'> {
   /** The fleet's state directory. Default: `SKEIN_HOME`, else the nearest `.skein` upwards. */
   readonly home?: string;
@@ -15,15 +21,15 @@ export interface ConnectOptions extends Pick<ClusterOptions, 'store' | 'nats' | 
   /** How long to wait for the fleet to start or to come back, in milliseconds. Default: 30,000. */
   readonly timeoutMs?: number;
   /**
-   * Connects even if the fleet is not running. While the fleet is down, `send` stores the message for it and resolves with
-   * `queued`. Requires `name`. Default: false.
+   * Connects even if the fleet is not running. While the fleet is down, `send` stores the message
+   * for it and resolves with `queued`. Requires `name`. Default: false.
    */
   readonly queueWhenDown?: boolean;
 }
 
 /**
- * Connects to a fleet that `skein up` or another program runs on this machine, as the same user. With the `store` option, it
- * connects to a cluster instead.
+ * Connects to a fleet that `skein up` or another program runs on this machine, as the same user.
+ * With the `store` option, it connects to a cluster instead.
  *
  * @throws SkeinError with the code `not-running` if the fleet does not answer within `timeoutMs`.
  * @example
@@ -31,7 +37,11 @@ export interface ConnectOptions extends Pick<ClusterOptions, 'store' | 'nats' | 
  * const { amount } = await support.call(Quote, { text: 'broken kettle' });
  */
 export async function connectFleet(options: ConnectOptions = {}): Promise<FleetClient> {
-  const rules = { store: CLUSTER_RULES.store, nats: CLUSTER_RULES.nats, security: CLUSTER_RULES.security };
+  const rules = {
+    store: CLUSTER_RULES.store,
+    nats: CLUSTER_RULES.nats,
+    security: CLUSTER_RULES.security,
+  };
   checkOptions<ConnectOptions>('connectFleet', options, {
     home: is.path,
     name: aFleetName,
@@ -40,12 +50,18 @@ export async function connectFleet(options: ConnectOptions = {}): Promise<FleetC
     ...rules,
   });
   const { name, store, nats, security, timeoutMs = RECONNECT_MS } = options;
-  if (store === undefined && nats !== undefined) throw new InvalidOptionError('connectFleet: nats requires store');
-  if (store === undefined && security !== undefined) throw new InvalidOptionError('connectFleet: security requires store');
+  if (store === undefined && nats !== undefined) {
+    throw new InvalidOptionError('connectFleet: nats requires store');
+  }
+  if (store === undefined && security !== undefined) {
+    throw new InvalidOptionError('connectFleet: security requires store');
+  }
   const home = stateDirectory('connectFleet', options.home);
   const { createFleetClient } = await import('./connect.ts');
   if (options.queueWhenDown === true) {
-    if (name === undefined) throw new InvalidOptionError('connectFleet: queueWhenDown requires name');
+    if (name === undefined) {
+      throw new InvalidOptionError('connectFleet: queueWhenDown requires name');
+    }
     const { connectQueueing } = await import('../backlog/client.ts');
     const queueing = await connectQueueing({ store, nats, security, fleet: name, home }, timeoutMs);
     await queueing.prepareTransactions();
@@ -56,7 +72,11 @@ export async function connectFleet(options: ConnectOptions = {}): Promise<FleetC
     return createFleetClient(await connectInHome(home, name, timeoutMs, timeoutMs), home);
   }
   const { connectToNodes } = await import('../cluster/fleet-connection.ts');
-  const nodes = await connectToNodes({ store, nats, security, fleet: name, home }, timeoutMs, timeoutMs);
+  const nodes = await connectToNodes(
+    { store, nats, security, fleet: name, home },
+    timeoutMs,
+    timeoutMs,
+  );
   await nodes.prepareTransactions();
   return createFleetClient(nodes.connection, home, undefined, nodes.queue);
 }

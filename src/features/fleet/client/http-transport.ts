@@ -1,6 +1,6 @@
 /**
- * The HTTP transport of `createClient`: JSON requests and server-sent events, retried while the server or the fleet is
- * unavailable. It uses no API of Node, so it also runs in browsers.
+ * The HTTP transport of `createClient`: JSON requests and server-sent events, retried while the
+ * server or the fleet is unavailable. It uses no API of Node, so it also runs in browsers.
  */
 import {
   CancelledError,
@@ -15,21 +15,28 @@ import {
 
 const PAUSE_MS = 100;
 const PAUSE_MS_MAX = 2_000;
-const IDLE_TIMEOUT_MS = 45_000; // the idle timeout; the server answers or sends a heartbeat within 30 seconds
+// The idle timeout; the server answers or sends a heartbeat within 30 seconds.
+const IDLE_TIMEOUT_MS = 45_000;
 const RETRYABLE_STATUSES = new Set([429, 502, 503, 504]);
 
 /** The options of `createClient`. */
 export interface ClientOptions {
-  /** The address of the HTTP API, such as `http://127.0.0.1:4100`, or of a route that forwards to it. In a page it may be relative. */
+  /**
+   * The address of the HTTP API, such as `http://127.0.0.1:4100`, or of a route that forwards to
+   * it. In a page it may be relative.
+   */
   readonly url: string | URL;
   /** The fleet's name. */
   readonly fleet: string;
   /**
-   * The bearer token, or a function that returns it for each request. With a function, a wait or a stream outlasts the expiry of a
-   * user token. Default: none, for a proxy that adds it.
+   * The bearer token, or a function that returns it for each request. With a function, a wait or a
+   * stream outlasts the expiry of a user token. Default: none, for a proxy that adds it.
    */
   readonly token?: string | undefined | (() => string | Promise<string>);
-  /** How long to repeat a request while the server or the fleet is unavailable, in milliseconds. Default: 30,000. */
+  /**
+   * How long to repeat a request while the server or the fleet is unavailable, in milliseconds.
+   * Default: 30,000.
+   */
   readonly retryMs?: number | undefined;
   /** Makes the requests. Default: the global `fetch`. */
   readonly fetch?: ((url: string, init: RequestInit) => Promise<Response>) | undefined;
@@ -74,7 +81,8 @@ export class Transport {
   }
 
   /**
-   * Yields the data of server-sent events. After a disconnect it resumes from the last event id, until the caller stops reading.
+   * Yields the data of server-sent events. After a disconnect it resumes from the last event id,
+   * until the caller stops reading.
    */
   async *events<T>(call: Call): AsyncGenerator<T> {
     let lastId: string | undefined;
@@ -85,7 +93,9 @@ export class Transport {
           ...call,
           headers: { accept: 'text/event-stream', 'last-event-id': lastId },
         })) {
-          const blocks = part.includes('\n') ? (incompleteEvent + part).split('\n\n') : [incompleteEvent + part];
+          const blocks = part.includes('\n')
+            ? (incompleteEvent + part).split('\n\n')
+            : [incompleteEvent + part];
           incompleteEvent = blocks.pop()!;
           for (const block of blocks) {
             const { event, id, data } = parseEventFields(block);
@@ -104,8 +114,8 @@ export class Transport {
   }
 
   /**
-   * Returns an error handler for a retry loop. It backs off after a temporary error, and rethrows any other error, or one that
-   * has lasted longer than `retryMs`.
+   * Returns an error handler for a retry loop. It backs off after a temporary error, and rethrows
+   * any other error, or one that has lasted longer than `retryMs`.
    */
   #createRetryHandler({ signal }: Call): (error: unknown) => Promise<void> {
     let deadline = Infinity;
@@ -116,7 +126,9 @@ export class Transport {
       const renewsToken = typeof this.#options.token === 'function';
       const isTemporary =
         error instanceof SkeinError &&
-        (error.retryable || error instanceof ClosedError || (renewsToken && error.code === 'token-expired'));
+        (error.retryable ||
+          error instanceof ClosedError ||
+          (renewsToken && error.code === 'token-expired'));
       if (!isTemporary || Date.now() >= deadline) throw error;
       await new Promise((resolve) => void setTimeout(resolve, pauseMs * (0.5 + Math.random() / 2)));
       pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX);
@@ -128,7 +140,11 @@ export class Transport {
     const { url, token, fetch: send = fetch } = this.#options;
     const bearer = typeof token === 'function' ? await token() : token;
     const search = String(new URLSearchParams(definedEntries(query)));
-    const all = { ...headers, authorization: bearer && `Bearer ${bearer.trim()}`, 'content-type': body && 'application/json' };
+    const all = {
+      ...headers,
+      authorization: bearer && `Bearer ${bearer.trim()}`,
+      'content-type': body && 'application/json',
+    };
     const stop = new AbortController();
     const abort = (): void => stop.abort();
     const init = {
@@ -141,7 +157,10 @@ export class Transport {
       try {
         return await pending;
       } catch (error) {
-        throw unreachable(`${String(url)} does not answer: ${errorMessage((error as Error).cause ?? error)}`, error);
+        throw unreachable(
+          `${String(url)} does not answer: ${errorMessage((error as Error).cause ?? error)}`,
+          error,
+        );
       } finally {
         clearTimeout(timer);
       }
@@ -152,7 +171,9 @@ export class Transport {
       const response = await withIdleTimeout(
         send(`${String(url).replace(/\/$/, '')}/api/v1${path}${search && '?'}${search}`, init),
       );
-      if (!response.ok) throw problemToError(parseProblem(response.status, await withIdleTimeout(response.text())));
+      if (!response.ok) {
+        throw problemToError(parseProblem(response.status, await withIdleTimeout(response.text())));
+      }
       if (response.body === null) return;
       const reader = response.body.getReader();
       const decoder = new TextDecoder();
@@ -168,22 +189,33 @@ export class Transport {
 
 /** The error for a message that did not complete. */
 export function messageFailureError(state: string, message: string, reason?: string | null): Error {
-  return state === 'cancelled' ? new CancelledError(message) : new MessageFailedError(message, reason == null ? {} : { reason });
+  return state === 'cancelled'
+    ? new CancelledError(message)
+    : new MessageFailedError(message, reason == null ? {} : { reason });
 }
 
-function definedEntries(fields: Readonly<Record<string, string | number | undefined>>): [string, string][] {
-  return Object.entries(fields).flatMap(([name, value]) => (value === undefined ? [] : [[name, String(value)]]));
+function definedEntries(
+  fields: Readonly<Record<string, string | number | undefined>>,
+): [string, string][] {
+  return Object.entries(fields).flatMap(([name, value]) =>
+    value === undefined ? [] : [[name, String(value)]],
+  );
 }
 
 function parseEventFields(block: string): Readonly<Record<string, string | undefined>> {
-  return Object.fromEntries(block.split('\n').map((line) => line.split(/: (.*)/s, 2) as [string, string]));
+  return Object.fromEntries(
+    block.split('\n').map((line) => line.split(/: (.*)/s, 2) as [string, string]),
+  );
 }
 
 function parse(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {
-    throw new SkeinError('bad-response', `the answer is not from Skein's HTTP API, so check "url": ${text.slice(0, 100)}`);
+    throw new SkeinError(
+      'bad-response',
+      `the answer is not from Skein's HTTP API, so check "url": ${text.slice(0, 100)}`,
+    );
   }
 }
 
@@ -201,7 +233,9 @@ function parseProblem(status: number, text: string): Problem {
 function problemToError({ status, code, detail, details = [] }: Problem): Error {
   const message = [detail, ...details].join('; ');
   if (code === 'invalid-data') return new InvalidDataError(message);
-  if (code === 'invalid-option' || code === 'invalid-request') return new InvalidOptionError(message);
+  if (code === 'invalid-option' || code === 'invalid-request') {
+    return new InvalidOptionError(message);
+  }
   if (code === 'closed') return new ClosedError(message);
   return code === 'overloaded'
     ? new OverloadedError(message)

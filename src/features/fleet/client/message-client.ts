@@ -1,4 +1,7 @@
-/** Sends messages to a running fleet and follows them, for the MCP and A2A servers. It stores nothing, and cannot approve. */
+/**
+ * Sends messages to a running fleet and follows them, for the MCP and A2A servers. It stores
+ * nothing, and cannot approve.
+ */
 import { randomUUID } from 'node:crypto';
 import { copyJson, SkeinError, TimeoutError } from '../../../core/kernel/index.ts';
 import { withoutStaffText } from '../engine/core/staff-text.ts';
@@ -14,7 +17,10 @@ const FAILURES: ReadonlySet<string> = new Set(['message-failed', 'deadlock', 'ca
 
 type PendingRequest = Pick<ApprovalRequest, 'id' | 'reason' | 'correlation'>;
 
-/** `pending` covers queued, running, and paused by a halt or a budget. A `held` message waits for a person's approval. */
+/**
+ * `pending` covers queued, running, and paused by a halt or a budget. A `held` message waits for a
+ * person's approval.
+ */
 export type MessageState = { readonly id: string } & (
   | { readonly state: 'pending' | 'cancelled' }
   | { readonly state: 'held'; readonly approvals: readonly Pick<PendingRequest, 'id' | 'reason'>[] }
@@ -25,8 +31,8 @@ export type MessageState = { readonly id: string } & (
 export interface MessageOptions {
   readonly key?: string | undefined;
   /**
-   * A fallback idempotency key, which makes a repeated request safe. It is used only if `key` is absent and the data has no
-   * idempotency field.
+   * A fallback idempotency key, which makes a repeated request safe. It is used only if `key` is
+   * absent and the data has no idempotency field.
    */
   readonly token?: string;
   /** Anything with the W3C fields `traceparent` and `tracestate`. */
@@ -36,8 +42,9 @@ export interface MessageOptions {
 export class MessageClient {
   readonly fleet: string;
   /**
-   * The contracts that can be sent: the fleet's inputs, and those that its agents can be called with (`offer`). The key is the
-   * short name, or the full type if two contracts share a name. Dots in the key are replaced by underscores.
+   * The contracts that can be sent: the fleet's inputs, and those that its agents can be called
+   * with (`offer`). The key is the short name, or the full type if two contracts share a name. Dots
+   * in the key are replaced by underscores.
    */
   readonly contracts: ReadonlyMap<string, ListedContract>;
   readonly #connection: FleetConnection;
@@ -52,8 +59,11 @@ export class MessageClient {
 
   private constructor(connection: FleetConnection, person: string, all: readonly ListedContract[]) {
     const sendable = all.filter(({ roles }) => roles.includes('input') || roles.includes('offer'));
-    const isShared = (name: string): boolean => sendable.filter((one) => one.name === name).length > 1;
-    this.contracts = new Map(sendable.map((one) => [(isShared(one.name) ? one.type : one.name).replaceAll('.', '_'), one]));
+    const isShared = (name: string): boolean =>
+      sendable.filter((one) => one.name === name).length > 1;
+    this.contracts = new Map(
+      sendable.map((one) => [(isShared(one.name) ? one.type : one.name).replaceAll('.', '_'), one]),
+    );
     this.fleet = connection.fleet.name;
     this.#connection = connection;
     this.#waiters = new ResultWaiters(connection);
@@ -61,7 +71,11 @@ export class MessageClient {
   }
 
   /** Resolves with the message's id once it is durable. */
-  async send(type: string, data: unknown, { key, token = randomUUID(), trace = {} }: MessageOptions): Promise<string> {
+  async send(
+    type: string,
+    data: unknown,
+    { key, token = randomUUID(), trace = {} }: MessageOptions,
+  ): Promise<string> {
     const [traceparent, tracestate] = [trace['traceparent'], trace['tracestate']].map((one) =>
       typeof one === 'string' ? one : undefined,
     );
@@ -76,16 +90,22 @@ export class MessageClient {
       ...this.#sender,
     } as const;
     const timeout = AbortSignal.timeout(SEND_MS);
-    const { id, conflict } = await this.#connection.request(request, timeout).catch((error: unknown) => {
-      const what = `the fleet ${this.fleet} has not accepted the message within ${SEND_MS / 1000} s, but may still do so`;
-      throw timeout.aborted ? new TimeoutError(what) : error;
-    });
+    const { id, conflict } = await this.#connection
+      .request(request, timeout)
+      .catch((error: unknown) => {
+        const what = `the fleet ${this.fleet} has not accepted the message within ${SEND_MS / 1000} s, but may still do so`;
+        throw timeout.aborted ? new TimeoutError(what) : error;
+      });
     if (conflict !== true) return id;
-    throw new SkeinError('invalid-data', `nothing was sent: message ${id} has the same idempotency key, but different data`);
+    throw new SkeinError(
+      'invalid-data',
+      `nothing was sent: message ${id} has the same idempotency key, but different data`,
+    );
   }
 
   /**
-   * Returns the message's state, after waiting up to `waitMs` for it to end. Rejects with the code `not-found` for an unknown id.
+   * Returns the message's state, after waiting up to `waitMs` for it to end. Rejects with the code
+   * `not-found` for an unknown id.
    */
   async state(id: string, signal: AbortSignal, waitMs = 0): Promise<MessageState> {
     const outcome = await this.#waiters.outcome(id, waitMs, signal);
@@ -102,18 +122,32 @@ export class MessageClient {
     return { id, state: reason === 'denied' ? reason : 'failed', error: withoutStaffText(message) };
   }
 
-  /** Yields the current state and then each change, until the message has ended or `waitMs` have passed. */
-  async *watch(id: string, signal: AbortSignal, waitMs: number = Infinity): AsyncGenerator<MessageState> {
+  /**
+   * Yields the current state and then each change, until the message has ended or `waitMs` have
+   * passed.
+   */
+  async *watch(
+    id: string,
+    signal: AbortSignal,
+    waitMs: number = Infinity,
+  ): AsyncGenerator<MessageState> {
     const until = performance.now() + waitMs;
     for (let lastJson = ''; lastJson === '' || performance.now() < until;) {
-      const current = await this.state(id, signal, lastJson === '' ? 0 : Math.min(POLL_MS, until - performance.now()));
+      const current = await this.state(
+        id,
+        signal,
+        lastJson === '' ? 0 : Math.min(POLL_MS, until - performance.now()),
+      );
       if (JSON.stringify(current) !== lastJson) yield current;
       if (current.state !== 'pending' && current.state !== 'held') return;
       lastJson = JSON.stringify(current);
     }
   }
 
-  /** Cancels a message and the work that it has caused. Resolves with its state, which is unchanged if it had already ended. */
+  /**
+   * Cancels a message and the work that it has caused. Resolves with its state, which is unchanged
+   * if it had already ended.
+   */
   async cancel(id: string, signal: AbortSignal): Promise<MessageState> {
     await this.#connection.request({ op: 'cancel', id, ...this.#sender }, signal);
     return this.state(id, signal, POLL_MS);

@@ -1,7 +1,7 @@
 /**
- * Implements `MessageAccess` (looking up, streaming, signalling and approving messages) for a fleet in another process, over any
- * request transport: a fleet's command socket, or the link to a partition. The reads of all streams are multiplexed onto a few
- * long polls.
+ * Implements `MessageAccess` (looking up, streaming, signalling and approving messages) for a fleet
+ * in another process, over any request transport: a fleet's command socket, or the link to a
+ * partition. The reads of all streams are multiplexed onto a few long polls.
  */
 import { randomUUID } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -14,7 +14,11 @@ import {
   type StreamCursor,
   type StreamPage,
 } from '../engine/client/message-access.ts';
-import { takeBatch, isTransientPartitionError, type PartitionReply } from '../partition/requests.ts';
+import {
+  takeBatch,
+  isTransientPartitionError,
+  type PartitionReply,
+} from '../partition/requests.ts';
 import { decodeError, encodeError } from './wire.ts';
 import type { Asker } from '../../../platform/ask.ts';
 
@@ -22,28 +26,45 @@ const POLL_MS = 1_000;
 const POLLS_MAX = 3;
 
 /**
- * The answer to a poll. Each `page` has the next events of one stream, and `index` says which of the request's cursors it belongs
- * to.
+ * The answer to a poll. Each `page` has the next events of one stream, and `index` says which of
+ * the request's cursors it belongs to.
  */
 type Pages = (readonly [index: number, page: PartitionReply<StreamPage>])[];
 
 type AccessRequests = { read(request: Extract<AccessRequest, { method: 'read' }>): Pages } & {
-  [Name in SingleRequest]: (request: { op: 'message'; args: readonly unknown[] }) => Awaited<ReturnType<MessageAccess[Name]>>;
+  [Name in SingleRequest]: (request: {
+    op: 'message';
+    args: readonly unknown[];
+  }) => Awaited<ReturnType<MessageAccess[Name]>>;
 };
 
 type Request = Asker<AccessRequests, 'method'>;
 
-const FORWARDED_METHODS: readonly SingleRequest[] = ['parts', 'search', 'threads', 'deliver', 'approvals', 'decide'];
+const FORWARDED_METHODS: readonly SingleRequest[] = [
+  'parts',
+  'search',
+  'threads',
+  'deliver',
+  'approvals',
+  'decide',
+];
 
 export function remoteAccess(send: (request: AccessRequest) => Promise<unknown>): MessageAccess {
   const request = send as Request;
   const polls = new StreamPolls(request);
-  const forwarded = FORWARDED_METHODS.map((method) => [method, (...args: unknown[]) => send({ op: 'message', method, args })]);
+  const forwarded = FORWARDED_METHODS.map((method) => [
+    method,
+    (...args: unknown[]) => send({ op: 'message', method, args }),
+  ]);
   return {
     ...(Object.fromEntries(forwarded) as Pick<MessageAccess, SingleRequest>),
     // In JSON, a missing user would become null.
     parts: (id, user, isLatest = false) =>
-      request({ op: 'message', method: 'parts', args: user === undefined ? [id] : [id, user, isLatest] }),
+      request({
+        op: 'message',
+        method: 'parts',
+        args: user === undefined ? [id] : [id, user, isLatest],
+      }),
     read: (cursor, stop) => polls.read(cursor, stop),
   };
 }
@@ -60,16 +81,26 @@ export class AccessServer {
   async answer(request: AccessRequest): Promise<unknown> {
     if (request.method === 'read') return this.#read(request);
     if (!FORWARDED_METHODS.includes(request.method)) {
-      throw new SkeinError('unsupported', 'the fleet runs a version of Skein that does not support this request');
+      throw new SkeinError(
+        'unsupported',
+        'the fleet runs a version of Skein that does not support this request',
+      );
     }
-    return (this.#access[request.method] as (...args: readonly unknown[]) => unknown)(...request.args);
+    return (this.#access[request.method] as (...args: readonly unknown[]) => unknown)(
+      ...request.args,
+    );
   }
 
   /**
-   * Serves a long poll. It answers as soon as one stream has data, or after `POLL_MS`. `poll` is the poll's id, and `replaces` is
-   * the id of an earlier poll to end now. `takeBatch` limits the answer to the pages that fit in one message.
+   * Serves a long poll. It answers as soon as one stream has data, or after `POLL_MS`. `poll` is
+   * the poll's id, and `replaces` is the id of an earlier poll to end now. `takeBatch` limits the
+   * answer to the pages that fit in one message.
    */
-  async #read({ poll, cursors, replaces = '' }: Extract<AccessRequest, { method: 'read' }>): Promise<Pages> {
+  async #read({
+    poll,
+    cursors,
+    replaces = '',
+  }: Extract<AccessRequest, { method: 'read' }>): Promise<Pages> {
     const { promise, resolve } = Promise.withResolvers<void>();
     const stop = new StopToken();
     const timer = setTimeout(resolve, POLL_MS);
@@ -90,13 +121,19 @@ export class AccessServer {
     stop.stop();
     clearTimeout(timer);
     this.#polls.delete(poll);
-    // A temporary failure of the partition fails the whole poll, instead of becoming one stream's error.
-    for (const [, page] of pages) if ('error' in page && isTransientPartitionError(page.error)) throw decodeError(page.error);
+    // A temporary failure of the partition fails the whole poll, instead of becoming one stream's
+    // error.
+    for (const [, page] of pages) {
+      if ('error' in page && isTransientPartitionError(page.error)) throw decodeError(page.error);
+    }
     return takeBatch(pages);
   }
 }
 
-/** A caller's request for the next page of one stream. `stop` cancels it, and `waiters` are called once `outcome` is set. */
+/**
+ * A caller's request for the next page of one stream. `stop` cancels it, and `waiters` are called
+ * once `outcome` is set.
+ */
 interface Read {
   readonly cursor: StreamCursor;
   readonly stop: StopToken;
@@ -104,7 +141,10 @@ interface Read {
   outcome: PartitionReply<StreamPage> | { readonly thrown: unknown } | null;
 }
 
-/** The client's side: batches the reads of all streams into at most `POLLS_MAX` concurrent long polls. */
+/**
+ * The client's side: batches the reads of all streams into at most `POLLS_MAX` concurrent long
+ * polls.
+ */
 class StreamPolls {
   readonly #request: Request;
   /** The polls in flight, by id, each with the reads that it serves. */
@@ -129,9 +169,9 @@ class StreamPolls {
   }
 
   /**
-   * Starts a poll for the queued reads. If `POLLS_MAX` polls are already in flight, the new poll replaces the one with the fewest
-   * reads, and takes over its reads. That way a new read never has to wait for polls of idle streams. Reads that get no page are
-   * queued again.
+   * Starts a poll for the queued reads. If `POLLS_MAX` polls are already in flight, the new poll
+   * replaces the one with the fewest reads, and takes over its reads. That way a new read never has
+   * to wait for polls of idle streams. Reads that get no page are queued again.
    */
   async #poll(): Promise<void> {
     const isOpen = ({ outcome, stop }: Read): boolean => outcome === null && !stop.isStopped;
@@ -139,7 +179,9 @@ class StreamPolls {
     this.#queuedReads = [];
     if (newReads.length === 0) return;
     const [replaces, inheritedReads = []] =
-      this.#polls.size < POLLS_MAX ? [] : [...this.#polls].reduce((a, b) => (b[1].length < a[1].length ? b : a));
+      this.#polls.size < POLLS_MAX
+        ? []
+        : [...this.#polls].reduce((a, b) => (b[1].length < a[1].length ? b : a));
     const poll = randomUUID();
     const reads = [...inheritedReads.filter(isOpen), ...newReads];
     const settle = (read: Read, outcome: Read['outcome']): void => {
@@ -150,7 +192,13 @@ class StreamPolls {
     this.#polls.set(poll, reads);
     try {
       const cursors = reads.map(({ cursor }) => cursor);
-      for (const [index, page] of await this.#request({ op: 'message', method: 'read', poll, cursors, replaces })) {
+      for (const [index, page] of await this.#request({
+        op: 'message',
+        method: 'read',
+        poll,
+        cursors,
+        replaces,
+      })) {
         settle(reads[index]!, page);
       }
     } catch (thrown) {

@@ -1,6 +1,6 @@
 /**
- * Lets a client await the results of many messages over a few long polls to a fleet, so that slow messages do not block the
- * others. It has both the fleet's side and the client's.
+ * Lets a client await the results of many messages over a few long polls to a fleet, so that slow
+ * messages do not block the others. It has both the fleet's side and the client's.
  */
 import { setMaxListeners } from 'node:events';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
@@ -8,7 +8,11 @@ import type { Flow } from '../engine/index.ts';
 import type { MessageAccess } from '../engine/client/message-access.ts';
 import { REQUEST_ENDED } from './abort.ts';
 import type { FleetConnection } from './connection.ts';
-import { takeBatch, isTransientPartitionError, type PartitionReply } from '../partition/requests.ts';
+import {
+  takeBatch,
+  isTransientPartitionError,
+  type PartitionReply,
+} from '../partition/requests.ts';
 import { decodeError, encodeError } from './wire.ts';
 
 const POLL_MS = 1_000;
@@ -18,16 +22,16 @@ const IDS_MAX = 1_000;
 type Ended = (readonly [id: string, outcome: PartitionReply])[];
 
 /**
- * Resolves an id, which may be one that the sender chose, to the message's internal id. Returns the argument if there is no such
- * message. `access.parts` looks up the stored records of the message.
+ * Resolves an id, which may be one that the sender chose, to the message's internal id. Returns the
+ * argument if there is no such message. `access.parts` looks up the stored records of the message.
  */
 export async function resolveMessageId(access: MessageAccess, id: string): Promise<string> {
   return (await access.parts(id))[0]?.id ?? id;
 }
 
 /**
- * The fleet's side: returns the outcomes of the messages in `ids` that have ended, as many as fit in one answer. With `wait`, it
- * answers as soon as any message has ended, or after `POLL_MS`.
+ * The fleet's side: returns the outcomes of the messages in `ids` that have ended, as many as fit
+ * in one answer. With `wait`, it answers as soon as any message has ended, or after `POLL_MS`.
  */
 export async function endedResults(
   flow: Pick<Flow, 'result'> & { readonly access: MessageAccess },
@@ -39,7 +43,9 @@ export async function endedResults(
   setMaxListeners(0, signal);
   const ended: Ended = [];
   const isPending = async (id: string): Promise<boolean> =>
-    (await flow.access.parts(id)).some(({ state }) => state !== 'completed' && state !== 'failed' && state !== 'cancelled');
+    (await flow.access.parts(id)).some(
+      ({ state }) => state !== 'completed' && state !== 'failed' && state !== 'cancelled',
+    );
   const watches = ids.map(async (id) => {
     if (!wait && (await isPending(id))) return;
     const outcome = await flow.result(id, { signal }).then(
@@ -49,19 +55,27 @@ export async function endedResults(
     if (!signal.aborted) ended.push([id, outcome]);
   });
   try {
-    await (wait ? Promise.race([...watches, sleep(POLL_MS, null, { signal })]) : Promise.all(watches));
+    await (wait
+      ? Promise.race([...watches, sleep(POLL_MS, null, { signal })])
+      : Promise.all(watches));
     await nextTurn(); // lets the other results of the same commit arrive
   } finally {
     stop.abort(REQUEST_ENDED);
   }
-  // A temporary failure of the partition fails the whole request, instead of becoming a message's outcome.
+  // A temporary failure of the partition fails the whole request, instead of becoming a message's
+  // outcome.
   for (const [, outcome] of ended) {
-    if ('error' in outcome && isTransientPartitionError(outcome.error)) throw decodeError(outcome.error);
+    if ('error' in outcome && isTransientPartitionError(outcome.error)) {
+      throw decodeError(outcome.error);
+    }
   }
   return takeBatch(ended);
 }
 
-/** The client's side: batches the ids that callers wait for into at most `POLLS_MAX` concurrent polls. On a direct connection, each caller waits by itself. */
+/**
+ * The client's side: batches the ids that callers wait for into at most `POLLS_MAX` concurrent
+ * polls. On a direct connection, each caller waits by itself.
+ */
 export class ResultWaiters {
   readonly #connection: FleetConnection;
   readonly #waiters = new Map<string, Set<PromiseWithResolvers<PartitionReply | null>>>();
@@ -75,14 +89,27 @@ export class ResultWaiters {
   /** Returns the outcome of a message, or null if it has not ended after `waitMs`. */
   async outcome(id: string, waitMs: number, signal: AbortSignal): Promise<PartitionReply | null> {
     const wait = (): Promise<PartitionReply | null> =>
-      this.#connection.isDirect ? this.#awaitAlone(id, waitMs, signal) : this.#await(id, waitMs, signal);
+      this.#connection.isDirect
+        ? this.#awaitAlone(id, waitMs, signal)
+        : this.#await(id, waitMs, signal);
     const awaited = waitMs > 0 && !signal.aborted ? await wait() : null;
-    return awaited ?? (await this.#connection.request({ op: 'results', ids: [id], wait: false }, signal))[0]?.[1] ?? null;
+    return (
+      awaited ??
+      (await this.#connection.request({ op: 'results', ids: [id], wait: false }, signal))[0]?.[1] ??
+      null
+    );
   }
 
-  async #awaitAlone(id: string, waitMs: number, signal: AbortSignal): Promise<PartitionReply | null> {
+  async #awaitAlone(
+    id: string,
+    waitMs: number,
+    signal: AbortSignal,
+  ): Promise<PartitionReply | null> {
     try {
-      return await this.#connection.outcome({ op: 'result', id }, signal, { ms: waitMs, reason: () => REQUEST_ENDED });
+      return await this.#connection.outcome({ op: 'result', id }, signal, {
+        ms: waitMs,
+        reason: () => REQUEST_ENDED,
+      });
     } catch (error) {
       if (error === REQUEST_ENDED || signal.aborted) return null;
       throw error;
@@ -117,16 +144,20 @@ export class ResultWaiters {
     try {
       ended = new Map(await this.#connection.request({ op: 'results', ids, wait: true }));
       for (const id of ids) {
-        if (ended.has(id)) for (const { resolve } of this.#waiters.get(id) ?? []) resolve(ended.get(id)!);
-        else if (this.#waiters.has(id)) this.#queuedIds.add(id);
+        if (ended.has(id)) {
+          for (const { resolve } of this.#waiters.get(id) ?? []) resolve(ended.get(id)!);
+        } else if (this.#waiters.has(id)) {
+          this.#queuedIds.add(id);
+        }
       }
     } catch (error) {
       for (const id of ids) for (const { reject } of this.#waiters.get(id) ?? []) reject(error);
     }
     this.#polls -= 1;
-    // The ids that have not ended are queued again. If none ended and no new id was queued, these messages are probably slow.
-    // They then wait for the next poll instead of starting their own, which keeps a poll free for new messages. If no other poll
-    // is in flight, they start one anyway.
+    // The ids that have not ended are queued again. If none ended and no new id was queued, these
+    // messages are probably slow. They then wait for the next poll instead of starting their own,
+    // which keeps a poll free for new messages. If no other poll is in flight, they start one
+    // anyway.
     const areSlow = ended.size === 0 && this.#queuedIds.size <= ids.length;
     if (!areSlow || this.#polls === 0) void this.#poll();
   }

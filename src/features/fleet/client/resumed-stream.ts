@@ -1,6 +1,6 @@
 /**
- * Wraps a message's stream so that it resumes after its last event when its source is replaced, as when the fleet is
- * hot-reloaded.
+ * Wraps a message's stream so that it resumes after its last event when its source is replaced, as
+ * when the fleet is hot-reloaded.
  */
 import { CancelledError, MessageFailedError } from '../../../core/kernel/index.ts';
 import { type MessageStream, messageStream, type StreamEvent } from '../engine/index.ts';
@@ -12,7 +12,9 @@ export interface StreamSource {
 }
 
 /** `open` gets the cursor of the last event, or undefined before the first. */
-export function resumedStream(open: (after: string | undefined) => Promise<StreamSource>): MessageStream {
+export function resumedStream(
+  open: (after: string | undefined) => Promise<StreamSource>,
+): MessageStream {
   async function* events(after?: string): AsyncGenerator<StreamEvent> {
     const source = await open(after);
     let cursor = after;
@@ -28,6 +30,7 @@ export function resumedStream(open: (after: string | undefined) => Promise<Strea
   }
   return messageStream(
     events,
-    ({ state, error = '' }) => new (state === 'cancelled' ? CancelledError : MessageFailedError)(error),
+    ({ state, error = '' }) =>
+      new (state === 'cancelled' ? CancelledError : MessageFailedError)(error),
   );
 }

@@ -1,6 +1,6 @@
 /**
- * Sends requests of any size over a host's command socket, which is located by the path of the host's store. A request that is
- * too large for the socket is passed as a file beside that store.
+ * Sends requests of any size over a host's command socket, which is located by the path of the
+ * host's store. A request that is too large for the socket is passed as a file beside that store.
  */
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
@@ -20,7 +20,9 @@ export async function askSocket(
 ): Promise<ControlAnswer | string> {
   if (findDirectCall(store) !== undefined) return askHost(store, { verb, request }, timeoutMs);
   const text = JSON.stringify(request);
-  if (Buffer.byteLength(text) <= INLINE_BYTES_MAX) return askHost(store, { verb, request }, timeoutMs);
+  if (Buffer.byteLength(text) <= INLINE_BYTES_MAX) {
+    return askHost(store, { verb, request }, timeoutMs);
+  }
   const folder = join(dirname(store), REQUEST_FOLDER);
   const file = temporaryName();
   await mkdir(folder, { recursive: true, mode: 0o700 });
@@ -33,6 +35,11 @@ export async function askSocket(
 }
 
 /** The receiving side: returns the request that `askSocket` sent to the store in `directory`. */
-export async function socketRequest(directory: string, { request, file }: ControlRequest): Promise<unknown> {
-  return typeof file === 'string' ? JSON.parse(await readFile(join(directory, REQUEST_FOLDER, basename(file)), 'utf8')) : request;
+export async function socketRequest(
+  directory: string,
+  { request, file }: ControlRequest,
+): Promise<unknown> {
+  return typeof file === 'string'
+    ? JSON.parse(await readFile(join(directory, REQUEST_FOLDER, basename(file)), 'utf8'))
+    : request;
 }

@@ -1,6 +1,6 @@
 /**
- * The requests and answers that a fleet and its clients exchange over the fleet's command socket, under the control command
- * `fleet`, and the encoding of errors.
+ * The requests and answers that a fleet and its clients exchange over the fleet's command socket,
+ * under the control command `fleet`, and the encoding of errors.
  */
 import {
   type AnswerTo,
@@ -40,14 +40,18 @@ import type { LoggedOutput } from '../subscriptions.ts';
 export const INLINE_BYTES_MAX = 60_000;
 
 /**
- * The requests of a client to a fleet. Every request is safe to repeat: if the caller gives no idempotency key, the fleet
- * recognizes a repeat by its `token`.
+ * The requests of a client to a fleet. Every request is safe to repeat: if the caller gives no
+ * idempotency key, the fleet recognizes a repeat by its `token`.
  *
- * Three operations serve a subscription to the fleet's numbered outputs. `start` opens the subscription `name`, `read` fetches
- * the outputs after a number, and `acknowledge` stores the subscription's position.
+ * Three operations serve a subscription to the fleet's numbered outputs. `start` opens the
+ * subscription `name`, `read` fetches the outputs after a number, and `acknowledge` stores the
+ * subscription's position.
  */
 export interface FleetRequests extends TokenRequests, FlagRequests, ScheduleRequests {
-  /** With `allNodes`, a client of a cluster combines the answers of all live nodes. A node itself ignores the field. */
+  /**
+   * With `allNodes`, a client of a cluster combines the answers of all live nodes. A node itself
+   * ignores the field.
+   */
   describe(request: { allNodes?: true }): FleetSummary;
   contracts(): ListedContract[];
   status(): FlowStatus;
@@ -55,7 +59,10 @@ export interface FleetRequests extends TokenRequests, FlagRequests, ScheduleRequ
   /** `AccessRequests` declares the answer to each method. */
   message(request: AccessRequest): unknown;
   send(request: SendRequest): Receipt;
-  /** The fleet's bid for another fleet's call. Without `request`, it only says whether it takes calls of this contract. */
+  /**
+   * The fleet's bid for another fleet's call. Without `request`, it only says whether it takes
+   * calls of this contract.
+   */
   bid(request: { id: string; type: string; request?: { readonly data: unknown } }): FleetBid;
   result(request: { id: string }): unknown;
   results(request: {
@@ -64,7 +71,10 @@ export interface FleetRequests extends TokenRequests, FlagRequests, ScheduleRequ
   }): (readonly [id: string, outcome: Exclude<FleetAnswer, { pending: true }>])[];
   signal(request: SignalRequest): boolean;
   /** With `sent`, `id` means the message that this signal has reached. */
-  signals(request: { id: string; sent?: { readonly name: string; readonly data: unknown } }): SignalState;
+  signals(request: {
+    id: string;
+    sent?: { readonly name: string; readonly data: unknown };
+  }): SignalState;
   answer(request: AnswerRequest): boolean;
   cancel(request: { id: string } & OnBehalf): boolean;
   'forget-user'(request: UserRequest): Slice;
@@ -89,12 +99,19 @@ export interface FleetRequests extends TokenRequests, FlagRequests, ScheduleRequ
   translation(request: TranslationRequest): null;
 }
 
-export type FleetRequest<Op extends keyof FleetRequests = keyof FleetRequests> = QuestionOf<FleetRequests, Op, 'op'>;
+export type FleetRequest<Op extends keyof FleetRequests = keyof FleetRequests> = QuestionOf<
+  FleetRequests,
+  Op,
+  'op'
+>;
 
 export type FleetResult<Op extends keyof FleetRequests> = AnswerTo<FleetRequests, Op>;
 
 interface SignalRequest extends OnBehalf {
-  /** Set if `data` is not plain JSON but was serialized by `encodeValue`, so that the fleet must decode it. */
+  /**
+   * Set if `data` is not plain JSON but was serialized by `encodeValue`, so that the fleet must
+   * decode it.
+   */
   readonly isEncoded?: true;
   /** The field that names the user in the signal's contract. */
   readonly userField?: string;
@@ -112,21 +129,31 @@ export interface SendRequest extends SendOptions {
   /** The idempotency key to use instead of `token`, if the message has no other. */
   readonly defaultKey?: string | undefined;
   /**
-   * Set by a client with the option `queueWhenDown`, which stores messages in a backlog while the fleet is down. The fleet
-   * submits this message only after that backlog. Such a message always has an `id`, and may also have a `key`.
+   * Set by a client with the option `queueWhenDown`, which stores messages in a backlog while the
+   * fleet is down. The fleet submits this message only after that backlog. Such a message always
+   * has an `id`, and may also have a `key`.
    */
   readonly afterBacklog?: true;
 }
 
-/** The error codes with which a fleet answers another fleet's call without having tried to store it: for good, or for now. */
+/**
+ * The error codes with which a fleet answers another fleet's call without having tried to store it:
+ * for good, or for now.
+ */
 export const REFUSED = 'call-refused';
 export const RETIRING = 'retiring';
 
 /** A fleet that is `paused`, as by a halt, may bid later. */
-export type FleetBid = { readonly offer: Offer } | { readonly paused: string } | { readonly declined: string };
+export type FleetBid =
+  | { readonly offer: Offer }
+  | { readonly paused: string }
+  | { readonly declined: string };
 
 /** `pending` means that the request is still running, and the client should repeat it. */
-export type FleetAnswer = { readonly value: unknown } | { readonly pending: true } | { readonly error: WireError };
+export type FleetAnswer =
+  | { readonly value: unknown }
+  | { readonly pending: true }
+  | { readonly error: WireError };
 
 /** The answer to `describe`. The lists hold contract types. */
 export interface FleetSummary {
@@ -137,8 +164,8 @@ export interface FleetSummary {
   /** The contract types that `send` accepts. */
   readonly accepts: readonly string[];
   /**
-   * The contract types of the mesh actions that the fleet's agents handle. Absent if the fleet runs a version of Skein without a
-   * mesh.
+   * The contract types of the mesh actions that the fleet's agents handle. Absent if the fleet runs
+   * a version of Skein without a mesh.
    */
   readonly actions?: readonly string[];
   readonly outputs: readonly string[];

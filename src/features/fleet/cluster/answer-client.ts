@@ -1,4 +1,7 @@
-/** Answers a client's request on a node, unless a database that went back would make the answer wrong. */
+/**
+ * Answers a client's request on a node, unless a database that went back would make the answer
+ * wrong.
+ */
 import { getField, SkeinError } from '../../../core/kernel/index.ts';
 import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
 import type { CommandServer } from '../client/command-server.ts';
@@ -20,7 +23,12 @@ export async function answerClient(
   const op = getField(request['request'], 'op');
   if (!watch.mayAnswer() || (isErasing && !ERASURE_OPS.has(op))) return STARTING;
   if ((getField(request['request'], 'server') ?? server) !== server) {
-    return { ok: true, error: encodeError(new SkeinError(CURSOR_OUTDATED, 'PostgreSQL has restarted or failed over')) };
+    return {
+      ok: true,
+      error: encodeError(
+        new SkeinError(CURSOR_OUTDATED, 'PostgreSQL has restarted or failed over'),
+      ),
+    };
   }
 
   const answer = await commands.answer(request);

@@ -1,8 +1,14 @@
 /**
- * Checks that a cluster's database can store a commit, as a node does when it starts, and reports the outcome for `skein doctor`.
+ * Checks that a cluster's database can store a commit, as a node does when it starts, and reports
+ * the outcome for `skein doctor`.
  */
 import { errorMessage } from '../../../core/kernel/index.ts';
-import { checkEncoding, type Database, missingPrivileges, trialCommit } from '../../../runtime/postgres/index.ts';
+import {
+  checkEncoding,
+  type Database,
+  missingPrivileges,
+  trialCommit,
+} from '../../../runtime/postgres/index.ts';
 
 export interface CommitCheck {
   readonly name: 'encoding' | 'permissions' | 'commit';
@@ -22,6 +28,10 @@ export async function checkCommit(database: Database): Promise<CommitCheck> {
   } catch (error) {
     // 42501 is PostgreSQL's `insufficient_privilege`.
     const isDenied = (error as { cause?: { code?: string } }).cause?.code === '42501';
-    return { name: isDenied ? 'permissions' : 'commit', ok: false, detail: `${what} failed: ${errorMessage(error)}` };
+    return {
+      name: isDenied ? 'permissions' : 'commit',
+      ok: false,
+      detail: `${what} failed: ${errorMessage(error)}`,
+    };
   }
 }

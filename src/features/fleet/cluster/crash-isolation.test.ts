@@ -17,7 +17,12 @@ function node() {
       start: () => (started.push(name), end.promise),
     };
     const result = isolation.run(handler, { isolate: (task) => task() });
-    return { result, end: end.resolve, clear: cleared.resolve, abort: () => controller.abort(new Error('aborted')) };
+    return {
+      result,
+      end: end.resolve,
+      clear: cleared.resolve,
+      abort: () => controller.abort(new Error('aborted')),
+    };
   };
   return { run, started, stopped };
 }

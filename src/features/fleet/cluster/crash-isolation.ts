@@ -1,7 +1,8 @@
 /**
- * Keeps the partitions of a node from blaming their messages for each other's crashes. A partition runs its last suspect alone (see
- * `suspects.ts`), but shares the process with others. So suspects run for one partition at a time, and a suspect that a crash has
- * already counted against also stops the node's other handlers. The crash that makes it a dead letter is therefore its own.
+ * Keeps the partitions of a node from blaming their messages for each other's crashes. A partition
+ * runs its last suspect alone (see `suspects.ts`), but shares the process with others. So suspects
+ * run for one partition at a time, and a suspect that a crash has already counted against also
+ * stops the node's other handlers. The crash that makes it a dead letter is therefore its own.
  */
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -9,7 +10,10 @@ import { unlessAborted } from '../client/abort.ts';
 import type { IsolatedRun } from '../engine/execution/run-services.ts';
 import type { HostLease } from './types.ts';
 
-/** A handler that has run this long without a crash is left to run: it may be waiting for one that is held back. */
+/**
+ * A handler that has run this long without a crash is left to run: it may be waiting for one that
+ * is held back.
+ */
 const DRAIN_MS_MAX = 30_000;
 const DRAIN_POLL_MS = 20;
 
@@ -27,7 +31,9 @@ export class CrashIsolation {
 
     this.#running.add(handler);
     try {
-      return await (suspect === undefined ? handler.start() : this.#runSuspect(handler, suspect, lease));
+      return await (suspect === undefined
+        ? handler.start()
+        : this.#runSuspect(handler, suspect, lease));
     } finally {
       this.#running.delete(handler);
     }
@@ -68,7 +74,8 @@ export class CrashIsolation {
 
   async #drain(suspect: IsolatedRun<unknown>): Promise<void> {
     const until = performance.now() + DRAIN_MS_MAX;
-    const isOther = (handler: IsolatedRun<unknown>): boolean => handler !== suspect && !handler.signal.aborted;
+    const isOther = (handler: IsolatedRun<unknown>): boolean =>
+      handler !== suspect && !handler.signal.aborted;
     while (performance.now() < until && [...this.#running].some(isOther)) {
       await sleep(DRAIN_POLL_MS, undefined, { signal: suspect.signal });
     }

@@ -1,6 +1,6 @@
 /**
- * Stops a cluster node from starting in a state directory that has an embedded (single-process) fleet of the same name with
- * unfinished work, which the node would otherwise abandon.
+ * Stops a cluster node from starting in a state directory that has an embedded (single-process)
+ * fleet of the same name with unfinished work, which the node would otherwise abandon.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -23,8 +23,11 @@ export function refuseEmbeddedFleet(home: string, name: string): void {
       `${home} holds an embedded fleet that cannot be read (${unreadable[0]}): repair it, ${next}`,
     );
   }
-  if (flow.pid !== null) throw new StoreError('busy', `the fleet ${name} is running in process ${flow.pid}`);
-  const open = flow.status.open + Object.values(flow.letters).reduce((sum, count) => sum + count, 0);
+  if (flow.pid !== null) {
+    throw new StoreError('busy', `the fleet ${name} is running in process ${flow.pid}`);
+  }
+  const open =
+    flow.status.open + Object.values(flow.letters).reduce((sum, count) => sum + count, 0);
   if (open === 0) return;
   throw new SkeinError(
     'embedded-fleet',

@@ -1,5 +1,9 @@
 /** Runs the expiry of a clustered fleet's records on the node that owns the first partition. */
-import { locatedHeads, type FleetStores, postgresErasable } from '../../../runtime/postgres/index.ts';
+import {
+  locatedHeads,
+  type FleetStores,
+  postgresErasable,
+} from '../../../runtime/postgres/index.ts';
 import { partitionHost } from '../names.ts';
 import type { Partitions } from '../partition/start.ts';
 import { keepRecordsExpiring } from '../retention/keep-expiring.ts';
@@ -32,5 +36,11 @@ export function startExpiry(
     );
     return Promise.all(opened);
   };
-  return { close: keepRecordsExpiring(definition, { partitions, warn: (detail) => node.report('warn', detail), stopping }) };
+  return {
+    close: keepRecordsExpiring(definition, {
+      partitions,
+      warn: (detail) => node.report('warn', detail),
+      stopping,
+    }),
+  };
 }

@@ -1,6 +1,7 @@
 /**
- * Connects `connectFleet` and the CLI to a cluster from outside. Any node can answer for the whole fleet, so requests go to one
- * live node and fail over to another. The exception is a contract that only some nodes have, as during a rolling upgrade.
+ * Connects `connectFleet` and the CLI to a cluster from outside. Any node can answer for the whole
+ * fleet, so requests go to one live node and fail over to another. The exception is a contract that
+ * only some nodes have, as during a rolling upgrade.
  */
 import { randomInt } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -11,7 +12,12 @@ import type { PostgresClient } from '../engine/transactions/types.ts';
 import type { QueueInCluster } from '../backlog/queued-message.ts';
 import type { QueuedMessage } from '../backlog/table.ts';
 import { FleetConnection } from '../client/connection.ts';
-import { decodeError, type FleetAnswer, type FleetRequest, type FleetSummary } from '../client/wire.ts';
+import {
+  decodeError,
+  type FleetAnswer,
+  type FleetRequest,
+  type FleetSummary,
+} from '../client/wire.ts';
 import { connectCluster, type ConnectClusterOptions } from './client.ts';
 import { readRecord } from './node-record.ts';
 import type { ClusterLink } from './types.ts';
@@ -22,8 +28,9 @@ const IDLE_MS = 1000;
 const RETRY_MS = 200;
 
 /**
- * Connects to a cluster, waiting up to `waitMs` for a node. `reconnectMs` is how long to keep trying when nodes stop answering.
- * The connection releases its resources whenever it is idle, so calling `close` is optional.
+ * Connects to a cluster, waiting up to `waitMs` for a node. `reconnectMs` is how long to keep
+ * trying when nodes stop answering. The connection releases its resources whenever it is idle, so
+ * calling `close` is optional.
  */
 export async function connectToNodes(
   options: ConnectClusterOptions,
@@ -41,7 +48,11 @@ export async function connectToNodes(
       const answer = await nodes.exchange({ op: 'describe' });
       if (typeof answer !== 'string' && 'error' in answer) throw decodeError(answer.error);
       if (typeof answer !== 'string' && 'value' in answer) {
-        const connection = new FleetConnection(answer.value as FleetSummary, (request) => nodes.exchange(request), reconnectMs);
+        const connection = new FleetConnection(
+          answer.value as FleetSummary,
+          (request) => nodes.exchange(request),
+          reconnectMs,
+        );
         return {
           connection,
           queue: nodes.queue.bind(nodes),
@@ -49,10 +60,12 @@ export async function connectToNodes(
           close: () => nodes.close(),
         };
       }
-      // A node that has just died is still listed as up. So if any node was listed, keep trying for at least `reconnectMs`, since
-      // another node may answer.
+      // A node that has just died is still listed as up. So if any node was listed, keep trying for
+      // at least `reconnectMs`, since another node may answer.
       const until = started + (nodes.hasFoundNode ? Math.max(waitMs, reconnectMs) : waitMs);
-      if (typeof answer === 'string' && Date.now() >= until) throw new SkeinError('not-running', answer, { retryable: true });
+      if (typeof answer === 'string' && Date.now() >= until) {
+        throw new SkeinError('not-running', answer, { retryable: true });
+      }
     }
   } catch (error) {
     await nodes.close();
@@ -79,8 +92,8 @@ export class AnyNode {
   }
 
   /**
-   * Sends one request. Returns the reason as a string if no node answered. Throws errors that a retry cannot fix, such as a wrong
-   * password.
+   * Sends one request. Returns the reason as a string if no node answered. Throws errors that a
+   * retry cannot fix, such as a wrong password.
    */
   async exchange(request: FleetRequest): Promise<FleetAnswer | string> {
     try {
@@ -91,30 +104,46 @@ export class AnyNode {
       if (request.op === 'describe' && request.allNodes === true && 'value' in answer) {
         return { value: combine(answer.value as FleetSummary, await describeNodes(link)) };
       }
-      if (request.op !== 'send' || !('error' in answer) || answer.error.code !== 'invalid-option') return answer;
-      // Nothing was sent. If that is because the node's code lacks the contract, use a node that has it.
-      const accepting = (await describeNodes(link)).filter(({ accepts }) => includesContract(accepts, request.type));
-      if (accepting.length === 0 || accepting.some((summary) => summary.node === node)) return answer;
+      if (request.op !== 'send' || !('error' in answer) || answer.error.code !== 'invalid-option') {
+        return answer;
+      }
+      // Nothing was sent. If that is because the node's code lacks the contract, use a node that
+      // has it.
+      const accepting = (await describeNodes(link)).filter(({ accepts }) =>
+        includesContract(accepts, request.type),
+      );
+      if (accepting.length === 0 || accepting.some((summary) => summary.node === node)) {
+        return answer;
+      }
       this.#node = accepting[randomInt(accepting.length)]!.node;
       return await this.#ask(link, this.#node, request);
     } catch (error) {
       this.#node = null;
       if (!(error instanceof SkeinError)) throw error;
-      // An idle client connects to NATS again. Its settings have worked before, so a failure now is an outage.
-      if (error.retryable || (this.#hasBeenAnswered && error.code === 'unreachable')) return error.message;
+      // An idle client connects to NATS again. Its settings have worked before, so a failure now is
+      // an outage.
+      if (error.retryable || (this.#hasBeenAnswered && error.code === 'unreachable')) {
+        return error.message;
+      }
       throw error;
     } finally {
       this.#release();
     }
   }
 
-  /** Queues a message in PostgreSQL, where the fleet picks it up once it is running again. It needs no node. */
+  /**
+   * Queues a message in PostgreSQL, where the fleet picks it up once it is running again. It needs
+   * no node.
+   */
   queue(message: QueuedMessage, transaction?: PostgresClient): Promise<boolean> {
     if (transaction !== undefined) return this.#transactions.add(message, transaction);
     return this.#useBacklog((link) => queueInCluster(link, message));
   }
 
-  /** Reads what a send in a transaction needs, while the caller's transactions do not yet hold a pooler's connections. */
+  /**
+   * Reads what a send in a transaction needs, while the caller's transactions do not yet hold a
+   * pooler's connections.
+   */
   prepareTransactions(): Promise<void> {
     return this.#transactions.prepare();
   }
@@ -124,11 +153,15 @@ export class AnyNode {
       return await use(await this.#acquire());
     } catch (error) {
       if (!(error instanceof SkeinError && error.code === 'not-running')) throw error;
-      // Nothing can be queued before the fleet's first start, which determines whether it is encrypted and where its data may be
-      // stored.
-      throw new SkeinError(error.code, `${error.message}, so nothing was queued: start it once with skein up`, {
-        retryable: true,
-      });
+      // Nothing can be queued before the fleet's first start, which determines whether it is
+      // encrypted and where its data may be stored.
+      throw new SkeinError(
+        error.code,
+        `${error.message}, so nothing was queued: start it once with skein up`,
+        {
+          retryable: true,
+        },
+      );
     } finally {
       this.#release();
     }
@@ -141,7 +174,11 @@ export class AnyNode {
     await link?.then((one) => one.close()).catch(() => {});
   }
 
-  async #ask(link: ClusterLink, node: string, request: FleetRequest): Promise<FleetAnswer | string> {
+  async #ask(
+    link: ClusterLink,
+    node: string,
+    request: FleetRequest,
+  ): Promise<FleetAnswer | string> {
     const answer = await askNode(link, node, request).catch((error: unknown) => {
       this.#unresponsiveNode = node;
       throw error;
@@ -160,7 +197,9 @@ export class AnyNode {
 
   #release(): void {
     this.#activeCalls -= 1;
-    if (this.#activeCalls === 0) this.#idleTimer = setTimeout(() => void this.close(), IDLE_MS).unref();
+    if (this.#activeCalls === 0) {
+      this.#idleTimer = setTimeout(() => void this.close(), IDLE_MS).unref();
+    }
   }
 
   async #connect(): Promise<ClusterLink> {
@@ -176,35 +215,50 @@ export class AnyNode {
   }
 
   /**
-   * Picks a live node at random. Without NATS, it prefers the node in the local state directory, which is reachable over a
-   * socket.
+   * Picks a live node at random. Without NATS, it prefers the node in the local state directory,
+   * which is reachable over a socket.
    */
   async #choose(link: ClusterLink): Promise<string> {
     const up = (await link.nodes()).filter(({ state }) => state === 'up');
     this.hasFoundNode = up.length > 0;
     if (up.length === 0) {
-      throw new SkeinError('not-running', `no node of the fleet ${link.fleet.name} is up`, { retryable: true });
+      throw new SkeinError('not-running', `no node of the fleet ${link.fleet.name} is up`, {
+        retryable: true,
+      });
     }
     const { home } = this.#options;
     // A node records its `session`, the id of its process lifetime, in its state directory.
     const session = home === undefined ? undefined : readRecord(home, link.fleet.name)?.session;
-    const localNode = this.#options.nats === undefined ? up.find((node) => node.session === session) : undefined;
-    const reachable = up.filter(({ name, nats }) => nats !== 'down' && name !== this.#unresponsiveNode);
+    const localNode =
+      this.#options.nats === undefined ? up.find((node) => node.session === session) : undefined;
+    const reachable = up.filter(
+      ({ name, nats }) => nats !== 'down' && name !== this.#unresponsiveNode,
+    );
     const candidates = reachable.length > 0 ? reachable : up;
     return (localNode ?? candidates[randomInt(candidates.length)]!).name;
   }
 }
 
-async function askNode(link: ClusterLink, node: string, request: FleetRequest): Promise<FleetAnswer | string> {
+async function askNode(
+  link: ClusterLink,
+  node: string,
+  request: FleetRequest,
+): Promise<FleetAnswer | string> {
   const timeoutMs = Math.min(ANSWER_MS_MAX, Math.max(ANSWER_MS_MIN, link.fleet.leaseMs));
   const answer = await link.ask({ node }, { verb: 'fleet', request }, { timeoutMs });
-  return answer.ok ? (answer as unknown as FleetAnswer) : `the node ${node} is starting or stopping`;
+  return answer.ok
+    ? (answer as unknown as FleetAnswer)
+    : `the node ${node} is starting or stopping`;
 }
 
 /** The summaries of the live nodes that answer. */
-async function describeNodes(link: ClusterLink): Promise<readonly (FleetSummary & { readonly node: string })[]> {
+async function describeNodes(
+  link: ClusterLink,
+): Promise<readonly (FleetSummary & { readonly node: string })[]> {
   const up = (await link.nodes()).filter(({ state }) => state === 'up');
-  const answers = await Promise.allSettled(up.map(({ name }) => askNode(link, name, { op: 'describe' })));
+  const answers = await Promise.allSettled(
+    up.map(({ name }) => askNode(link, name, { op: 'describe' })),
+  );
   return answers.flatMap((answer, index) =>
     answer.status === 'fulfilled' && typeof answer.value !== 'string' && 'value' in answer.value
       ? [{ ...(answer.value.value as FleetSummary), node: up[index]!.name }]
@@ -217,7 +271,12 @@ function combine(summary: FleetSummary, others: readonly FleetSummary[]): FleetS
   const union = (list: 'accepts' | 'actions' | 'outputs'): string[] => [
     ...new Set([summary, ...others].flatMap((one) => one[list] ?? [])),
   ];
-  return { ...summary, accepts: union('accepts'), actions: union('actions'), outputs: union('outputs') };
+  return {
+    ...summary,
+    accepts: union('accepts'),
+    actions: union('actions'),
+    outputs: union('outputs'),
+  };
 }
 
 /** `name` is a contract's type or, from `skein send --queue`, its short name. */

@@ -1,6 +1,6 @@
 /**
- * Renews the lease that keeps a node in its cluster and lets it own partitions. If renewals fail, the node gives the lease up by
- * its own clock, before the database can consider it expired.
+ * Renews the lease that keeps a node in its cluster and lets it own partitions. If renewals fail,
+ * the node gives the lease up by its own clock, before the database can consider it expired.
  */
 import { errorMessage } from '../../../core/kernel/index.ts';
 import type { Queryable } from '../../../runtime/postgres/index.ts';
@@ -8,7 +8,10 @@ import { type NodeEntry, readRoster, type Roster, writeNode } from './roster.ts'
 import type { FleetSettings } from './types.ts';
 
 const INTERVAL_MS_MAX = 1000;
-/** The fraction of the lease period that the node relies on. The rest is a margin for stopping work and for clock drift. */
+/**
+ * The fraction of the lease period that the node relies on. The rest is a margin for stopping work
+ * and for clock drift.
+ */
 const USABLE_LEASE_FRACTION = 0.8;
 
 export interface HeartbeatOptions {
@@ -19,8 +22,8 @@ export interface HeartbeatOptions {
   /** A rejection fails the renewal. */
   beforeRenewal?(): Promise<void> | undefined;
   /**
-   * Called after each successful renewal with the roster, the current table of nodes and partition owners. `wasCutOff` is true if
-   * the previous renewal failed or came too late.
+   * Called after each successful renewal with the roster, the current table of nodes and partition
+   * owners. `wasCutOff` is true if the previous renewal failed or came too late.
    */
   onRenewed(roster: Roster, wasCutOff: boolean): void;
   onLost(why: string): void;
@@ -42,7 +45,10 @@ export class Heartbeat {
 
   constructor(options: HeartbeatOptions) {
     this.#options = options;
-    this.#interval = setInterval(() => void this.renew(), Math.min(INTERVAL_MS_MAX, options.fleet.leaseMs / 5));
+    this.#interval = setInterval(
+      () => void this.renew(),
+      Math.min(INTERVAL_MS_MAX, options.fleet.leaseMs / 5),
+    );
   }
 
   get hasLease(): boolean {
@@ -80,7 +86,9 @@ export class Heartbeat {
     let roster: Roster | null;
     try {
       await options.beforeRenewal?.();
-      roster = (await writeNode(database, fleet, options.entry())) ? await readRoster(database, fleet.name) : null;
+      roster = (await writeNode(database, fleet, options.entry()))
+        ? await readRoster(database, fleet.name)
+        : null;
     } catch (error) {
       this.#failure = errorMessage(error);
       return;
@@ -90,7 +98,8 @@ export class Heartbeat {
       void this.stop();
       return options.onReplaced();
     }
-    if (!this.hasLease) this.#lose(); // after a process pause, this reply can arrive before the expiry timer fires
+    // After a process pause, this reply can arrive before the expiry timer fires.
+    if (!this.hasLease) this.#lose();
     if (performance.now() >= validUntil) return;
     const wasLost = this.#state === 'lost';
     const hadFailed = this.#failure !== null;
@@ -107,6 +116,8 @@ export class Heartbeat {
     if (this.#state !== 'held') return;
     this.#state = 'lost';
     this.#validUntil = 0;
-    this.#options.onLost(this.#failure ?? 'the process was paused or overloaded, or PostgreSQL did not answer in time');
+    this.#options.onLost(
+      this.#failure ?? 'the process was paused or overloaded, or PostgreSQL did not answer in time',
+    );
   }
 }

@@ -1,16 +1,23 @@
 /**
- * Makes this process a node of a cluster: connects to PostgreSQL and NATS, opens the command socket in the state directory, and
- * adds the node to the roster, the database's table of nodes.
+ * Makes this process a node of a cluster: connects to PostgreSQL and NATS, opens the command socket
+ * in the state directory, and adds the node to the roster, the database's table of nodes.
  */
 import { randomBytes, randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
 import { dirname } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage, SkeinError } from '../../../core/kernel/index.ts';
-import { checkOtherFleets, lockOutHistoryReaders } from '../../../migrations/features/fleet/cluster/features.ts';
+import {
+  checkOtherFleets,
+  lockOutHistoryReaders,
+} from '../../../migrations/features/fleet/cluster/features.ts';
 import { askHost, serveCommands } from '../../../platform/host-commands.ts';
 import { StoreError } from '../../../core/ports/index.ts';
-import { type ControlAnswer, type ControlServer, createStateDirectory } from '../../../runtime/embedded/index.ts';
+import {
+  type ControlAnswer,
+  type ControlServer,
+  createStateDirectory,
+} from '../../../runtime/embedded/index.ts';
 import { OutageError } from '../../../runtime/postgres/index.ts';
 import { socketRequest } from '../client/socket-request.ts';
 import { checkDatabase, enterRoster } from './admission.ts';
@@ -34,7 +41,10 @@ export interface JoinOptions extends ClusterOptions {
   readonly fleet: string;
   /** The absolute path of the node's state directory. */
   readonly home: string;
-  /** The message fields that the fleet's contracts mark as `encrypted`, that is, to be encrypted at rest. */
+  /**
+   * The message fields that the fleet's contracts mark as `encrypted`, that is, to be encrypted at
+   * rest.
+   */
   readonly encryptedFields?: readonly string[];
   readonly onEvent?: ((event: ClusterEvent) => void) | undefined;
   /** Ends the wait for a node that works alone. */
@@ -45,15 +55,28 @@ export interface JoinOptions extends ClusterOptions {
   readonly onFailed?: (error: Error) => void;
 }
 
-/** Joins the cluster and returns the running node. If a step fails, everything that was opened so far is closed. */
+/**
+ * Joins the cluster and returns the running node. If a step fails, everything that was opened so
+ * far is closed.
+ */
 export async function joinCluster(options: JoinOptions): Promise<Node> {
-  const { store, regionStores, nats, home, security = {}, onEvent = () => {}, onFailed = () => {} } = options;
+  const {
+    store,
+    regionStores,
+    nats,
+    home,
+    security = {},
+    onEvent = () => {},
+    onFailed = () => {},
+  } = options;
   const opened: { close(): Promise<void> }[] = [];
   const closeLater = <T extends (typeof opened)[number]>(part: T): T => (opened.push(part), part);
-  const disconnect = async (): Promise<void> => void (await Promise.allSettled(opened.splice(0).map((part) => part.close())));
+  const disconnect = async (): Promise<void> =>
+    void (await Promise.allSettled(opened.splice(0).map((part) => part.close())));
   let node: Node | null = null;
   try {
-    // The record that the node's previous process left in the state directory. A `session` is the id of one process lifetime.
+    // The record that the node's previous process left in the state directory. A `session` is the
+    // id of one process lifetime.
     const previousRecord = readRecord(home, options.fleet);
     const name = options.node ?? previousRecord?.node ?? newName();
     const session = randomUUID();
@@ -80,16 +103,19 @@ export async function joinCluster(options: JoinOptions): Promise<Node> {
         onFailed,
       }),
     );
-    // `admitNode` has checked the node's credentials. `seal` encrypts messages between nodes, `cipher` encrypts stored data, and
-    // `spiffeId` is the identity in the node's certificate.
+    // `admitNode` has checked the node's credentials. `seal` encrypts messages between nodes,
+    // `cipher` encrypts stored data, and `spiffeId` is the identity in the node's certificate.
     const { seal, cipher, spiffeId } = admission;
     const messenger =
-      nats === undefined ? null : closeLater(await NatsMessenger.connect(withNatsSecurity(nats, security), fleet, seal));
+      nats === undefined
+        ? null
+        : closeLater(await NatsMessenger.connect(withNatsSecurity(nats, security), fleet, seal));
     const answer = async (envelope: string): Promise<string> => node?.receive(envelope) ?? 'null';
     await messenger?.serve(session, answer);
     if (messenger?.problem != null) throw new SkeinError('unreachable', messenger.problem);
     const queryMs = Math.max(RENEWAL_MS_MIN, fleet.leaseMs / 3);
-    // The node renews its lease over a dedicated connection, so that commits cannot delay the renewal.
+    // The node renews its lease over a dedicated connection, so that commits cannot delay the
+    // renewal.
     const heartbeatDatabase = closeLater(
       await openDatabase(store, security, { connections: 1, queryMs, onConnectionLimit: warn }),
     );
@@ -109,14 +135,18 @@ export async function joinCluster(options: JoinOptions): Promise<Node> {
     };
     await enterRoster(database, fleet, initialNodeEntry(parts), previousRecord?.session ?? null, {
       signal: options.signal,
-      onWait: (detail) => onEvent({ kind: 'cluster', change: 'notice', level: 'info', node: name, detail }),
+      onWait: (detail) =>
+        onEvent({ kind: 'cluster', change: 'notice', level: 'info', node: name, detail }),
       onBlocked(detail) {
         if (options.onEvent === undefined) process.emitWarning(detail, 'SkeinWarning');
         onEvent({ kind: 'cluster', change: 'waiting', level: 'info', node: name, detail });
       },
     });
     await mail.serve(session, answer);
-    node = new Node({ ...parts, onEvent, onFailed, disconnect }, await readRoster(database, fleet.name));
+    node = new Node(
+      { ...parts, onEvent, onFailed, disconnect },
+      await readRoster(database, fleet.name),
+    );
     writeRecord(home, {
       fleet: fleet.name,
       node: name,
@@ -130,18 +160,29 @@ export async function joinCluster(options: JoinOptions): Promise<Node> {
     await node.renew();
     if (messenger !== null) await checkReachable(node, messenger.name);
     await lockOutHistoryReaders(database);
-    node.emit('joined', 'info', `joined the fleet ${fleet.name} as the node ${name}, in PostgreSQL at ${database.name}`);
+    node.emit(
+      'joined',
+      'info',
+      `joined the fleet ${fleet.name} as the node ${name}, in PostgreSQL at ${database.name}`,
+    );
     return node;
   } catch (error) {
     await (node?.close() ?? disconnect());
-    throw node?.watch.hasStopped === true ? new OutageError('the database changed while the node joined', error) : error;
+    throw node?.watch.hasStopped === true
+      ? new OutageError('the database changed while the node joined', error)
+      : error;
   }
 }
 
 /**
- * Opens the node's command socket. The socket also acts as a lock against a second node of the fleet in the same state directory.
+ * Opens the node's command socket. The socket also acts as a lock against a second node of the
+ * fleet in the same state directory.
  */
-async function serveNodeSocket(home: string, fleet: string, node: () => Node | null): Promise<ControlServer> {
+async function serveNodeSocket(
+  home: string,
+  fleet: string,
+  node: () => Node | null,
+): Promise<ControlServer> {
   const path = recordPath(home, fleet);
   createStateDirectory(home);
   touchRecord(path);
@@ -151,43 +192,63 @@ async function serveNodeSocket(home: string, fleet: string, node: () => Node | n
       pid: async () => ({ ok: true, pid: process.pid }),
       fleet: async (request) => node()?.answer(request) ?? starting,
       async envelope(request) {
-        const answer = await node()?.receive(JSON.stringify(await socketRequest(dirname(path), request)));
-        return answer === undefined ? starting : { ok: true, answer: JSON.parse(answer) as unknown };
+        const answer = await node()?.receive(
+          JSON.stringify(await socketRequest(dirname(path), request)),
+        );
+        return answer === undefined
+          ? starting
+          : { ok: true, answer: JSON.parse(answer) as unknown };
       },
     });
   } catch (error) {
     const other = await askHost(path, { verb: 'pid' });
     if (typeof other === 'string' || !other.ok) throw error;
-    throw new StoreError('busy', `a node of the fleet ${fleet} is running in process ${String(other['pid'])}`, { cause: error });
+    throw new StoreError(
+      'busy',
+      `a node of the fleet ${fleet} is running in process ${String(other['pid'])}`,
+      { cause: error },
+    );
   }
 }
 
 /**
- * Throws unless at least one live peer answers over NATS. Nodes on unconnected NATS servers would each accept work that they
- * cannot deliver to the others.
+ * Throws unless at least one live peer answers over NATS. Nodes on unconnected NATS servers would
+ * each accept work that they cannot deliver to the others.
  */
-async function checkReachable(node: Node, servers: string, since = performance.now()): Promise<void> {
+async function checkReachable(
+  node: Node,
+  servers: string,
+  since = performance.now(),
+): Promise<void> {
   const peers = (): string[] =>
-    node.view.nodes.filter((one) => isLive(one) && one.nats === 'up' && one.name !== node.name).map(({ name }) => name);
+    node.view.nodes
+      .filter((one) => isLive(one) && one.nats === 'up' && one.name !== node.name)
+      .map(({ name }) => name);
   const pingedPeers = peers();
   if (pingedPeers.length === 0) return;
-  // Within two lease periods, the roster shows whether a peer has died or lost its connection to NATS. Such a peer is not
-  // expected to answer.
+  // Within two lease periods, the roster shows whether a peer has died or lost its connection to
+  // NATS. Such a peer is not expected to answer.
   const timeoutMs = 2 * node.fleet.leaseMs;
   const answered = new AbortController();
   try {
     await Promise.any(
-      pingedPeers.map((name) => node.ask({ node: name }, { verb: 'ping' }, { timeoutMs, signal: answered.signal })),
+      pingedPeers.map((name) =>
+        node.ask({ node: name }, { verb: 'ping' }, { timeoutMs, signal: answered.signal }),
+      ),
     );
   } catch (error) {
     const silentPeerIndex = pingedPeers.findIndex((name) => peers().includes(name));
     if (silentPeerIndex === -1) return;
-    // A request to a node that has just died or restarted fails at once, so try again until the timeout.
+    // A request to a node that has just died or restarted fails at once, so try again until the
+    // timeout.
     if (performance.now() - since < timeoutMs - ASK_AGAIN_MS) {
       return await sleep(ASK_AGAIN_MS).then(() => checkReachable(node, servers, since));
     }
     const why = errorMessage((error as AggregateError).errors[silentPeerIndex]);
-    throw new SkeinError('unreachable', `${why}; check that it uses the same NATS cluster and account as this node (${servers})`);
+    throw new SkeinError(
+      'unreachable',
+      `${why}; check that it uses the same NATS cluster and account as this node (${servers})`,
+    );
   } finally {
     answered.abort();
   }

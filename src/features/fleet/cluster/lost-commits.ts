@@ -1,4 +1,7 @@
-/** The nodes' reports of lost commits. `skein status` shows them until a person dismisses them, and the ledger keeps both. */
+/**
+ * The nodes' reports of lost commits. `skein status` shows them until a person dismisses them, and
+ * the ledger keeps both.
+ */
 import { randomUUID } from 'node:crypto';
 import { errorMessage, type Json, SkeinError } from '../../../core/kernel/index.ts';
 import { type Database, migrate } from '../../../runtime/postgres/index.ts';
@@ -7,7 +10,8 @@ import { appendToLedger } from './mesh/mesh-ledger.ts';
 import type { ClusterLink, ClusterNode, NodePlugin } from './types.ts';
 import { hasTable } from './users/erasure-table.ts';
 
-// `entry` is the body of a ledger entry that has yet to be written. `loss` is null once it is dismissed.
+// `entry` is the body of a ledger entry that has yet to be written. `loss` is null once it is
+// dismissed.
 const MIGRATIONS = [
   `CREATE TABLE skein.lost_commits (
     fleet text, id text, at timestamptz NOT NULL DEFAULT now(), loss jsonb, entry jsonb, PRIMARY KEY (fleet, id))`,
@@ -30,22 +34,32 @@ export function migrateLosses(database: Database): Promise<void> {
 }
 
 /** A node's second report with the same `key` adds nothing. */
-export async function recordLoss({ heartbeatDatabase, fleet, name }: ClusterNode, key: string, loss: Loss): Promise<void> {
+export async function recordLoss(
+  { heartbeatDatabase, fleet, name }: ClusterNode,
+  key: string,
+  loss: Loss,
+): Promise<void> {
   const report = { ...loss, noticedAt: Date.now() };
   await migrateLosses(heartbeatDatabase); // the restored backup may lack the table
-  await heartbeatDatabase.query('INSERT INTO skein.lost_commits VALUES ($1, $2, now(), $3, $4) ON CONFLICT DO NOTHING', [
-    fleet.name,
-    `${name} ${loss.server} ${key}`,
-    report,
-    { lostCommits: describeLoss([report]), node: name, entries: loss.entries },
-  ]);
+  await heartbeatDatabase.query(
+    'INSERT INTO skein.lost_commits VALUES ($1, $2, now(), $3, $4) ON CONFLICT DO NOTHING',
+    [
+      fleet.name,
+      `${name} ${loss.server} ${key}`,
+      report,
+      { lostCommits: describeLoss([report]), node: name, entries: loss.entries },
+    ],
+  );
 }
 
 /** Describes each loss that nobody has dismissed, oldest first. */
 export async function readLosses({ database, fleet }: ClusterLink): Promise<string[]> {
   if (!(await hasTable(database, 'lost_commits'))) return [];
-  const query = 'SELECT loss FROM skein.lost_commits WHERE fleet = $1 AND loss IS NOT NULL ORDER BY at';
-  const reports = (await database.query<{ loss: Report }>(query, [fleet.name])).map(({ loss }) => loss);
+  const query =
+    'SELECT loss FROM skein.lost_commits WHERE fleet = $1 AND loss IS NOT NULL ORDER BY at';
+  const reports = (await database.query<{ loss: Report }>(query, [fleet.name])).map(
+    ({ loss }) => loss,
+  );
   return Array.from(Map.groupBy(reports, ({ server }) => server).values(), describeLoss);
 }
 
@@ -61,20 +75,35 @@ export async function dismissLosses(link: ClusterLink, by: string): Promise<stri
   return losses;
 }
 
-/** Once per lease period, the owner of the first partition writes new reports and dismissals to its ledger. */
-export async function startLossLedger(node: ClusterNode, stopping: AbortSignal): Promise<NodePlugin> {
+/**
+ * Once per lease period, the owner of the first partition writes new reports and dismissals to its
+ * ledger.
+ */
+export async function startLossLedger(
+  node: ClusterNode,
+  stopping: AbortSignal,
+): Promise<NodePlugin> {
   const { database, fleet } = node;
   const writeEntries = async (): Promise<void> => {
     if (!node.holds(partitionHost(fleet.name, 0))) return;
-    const query = 'SELECT id, entry FROM skein.lost_commits WHERE fleet = $1 AND entry IS NOT NULL ORDER BY at';
+    const query =
+      'SELECT id, entry FROM skein.lost_commits WHERE fleet = $1 AND entry IS NOT NULL ORDER BY at';
     try {
-      for (const { id, entry } of await database.query<{ id: string; entry: Json }>(query, [fleet.name])) {
+      for (const { id, entry } of await database.query<{ id: string; entry: Json }>(query, [
+        fleet.name,
+      ])) {
         await appendToLedger(node, `lost-commits ${id}`, entry, stopping);
-        await database.query('UPDATE skein.lost_commits SET entry = NULL WHERE fleet = $1 AND id = $2', [fleet.name, id]);
+        await database.query(
+          'UPDATE skein.lost_commits SET entry = NULL WHERE fleet = $1 AND id = $2',
+          [fleet.name, id],
+        );
       }
     } catch (error) {
       if (stopping.aborted || (error instanceof SkeinError && error.retryable)) return;
-      node.report('warn', `lost commits cannot be recorded in the ledger yet: ${errorMessage(error)}`);
+      node.report(
+        'warn',
+        `lost commits cannot be recorded in the ledger yet: ${errorMessage(error)}`,
+      );
     }
   };
   await writeEntries();
@@ -89,8 +118,12 @@ function describeLoss(reports: readonly Report[]): string {
   }
   const since = Math.max(...reports.map((report) => report.since ?? 0));
   const until = new Date(reports[0]!.noticedAt).toISOString();
-  const when = since === 0 ? `before ${until}` : `between ${new Date(since).toISOString()} and ${until}`;
+  const when =
+    since === 0 ? `before ${until}` : `between ${new Date(since).toISOString()} and ${until}`;
   const entries = Array.from(counts, ([partition, count]) => `${count} in ${partition}`).join(', ');
-  const extent = entries === '' ? 'no ledger entry is known to be missing' : `missing ledger entries: at least ${entries}`;
+  const extent =
+    entries === ''
+      ? 'no ledger entry is known to be missing'
+      : `missing ledger entries: at least ${entries}`;
   return `the database lost commits that it had acknowledged ${when} (${extent})`;
 }

@@ -1,4 +1,7 @@
-/** The table in PostgreSQL that holds the mail between a cluster's processes. Its reader deletes each row. */
+/**
+ * The table in PostgreSQL that holds the mail between a cluster's processes. Its reader deletes
+ * each row.
+ */
 import { setImmediate } from 'node:timers/promises';
 import { byteaArray } from '../../../runtime/postgres/array-parameter.ts';
 import { type Database, migrate } from '../../../runtime/postgres/index.ts';
@@ -10,7 +13,10 @@ const MIGRATIONS = [
     body bytea NOT NULL, at timestamptz NOT NULL DEFAULT now());
   CREATE INDEX ON skein.cluster_mail (recipient)`,
 ];
-/** The payload of a notification is the session of the node that has mail. An empty one is for every node. */
+/**
+ * The payload of a notification is the session of the node that has mail. An empty one is for every
+ * node.
+ */
 export const MAIL_CHANNEL = 'skein_mail';
 /** Mail for a process that has ended is deleted after this long. */
 export const UNREAD_MS = 30_000;
@@ -49,7 +55,10 @@ export class MailTable {
     return migrate(this.#database, 'mail', MIGRATIONS);
   }
 
-  /** Inserts one batch at a time, which keeps the order. `notified` is the session to notify, if the recipient is a node. */
+  /**
+   * Inserts one batch at a time, which keeps the order. `notified` is the session to notify, if the
+   * recipient is a node.
+   */
   insert(mail: Mail, notified: string | null): Promise<void> {
     if (this.#open === null || this.#open.bytes >= BATCH_BYTES) {
       const batch: Batch = { mail: [], notified: new Set(), bytes: 0 };
@@ -86,8 +95,14 @@ export class MailTable {
     // The answers that one commit has released become one batch.
     await setImmediate();
     if (this.#open === batch) this.#open = null;
-    const columns = (['recipient', 'sender', 'id'] as const).map((name) => batch.mail.map((mail) => mail[name]));
+    const columns = (['recipient', 'sender', 'id'] as const).map((name) =>
+      batch.mail.map((mail) => mail[name]),
+    );
     const bodies = byteaArray(batch.mail.map(({ body }) => body));
-    await this.#database.query({ name: 'insert-mail', text: INSERT }, [...columns, bodies, [...batch.notified]]);
+    await this.#database.query({ name: 'insert-mail', text: INSERT }, [
+      ...columns,
+      bodies,
+      [...batch.notified],
+    ]);
   }
 }

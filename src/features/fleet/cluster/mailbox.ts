@@ -1,9 +1,11 @@
 /**
- * Carries requests, answers and one-way messages through PostgreSQL, between processes that share no NATS. Like NATS it delivers
- * at most once. A node is notified of its mail. A client polls, and so does a node behind a connection pooler.
+ * Carries requests, answers and one-way messages through PostgreSQL, between processes that share
+ * no NATS. Like NATS it delivers at most once. A node is notified of its mail. A client polls, and
+ * so does a node behind a connection pooler.
  *
- * A node has three addresses: its session for requests, and the session with a suffix for answers and for one-way messages. A
- * client has a random address without a suffix, which gets only answers.
+ * A node has three addresses: its session for requests, and the session with a suffix for answers
+ * and for one-way messages. A client has a random address without a suffix, which gets only
+ * answers.
  */
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -17,7 +19,10 @@ const POSTS = '/posts';
 const POLL_MS_MIN = 2;
 const ANSWER_POLL_MS_MAX = 50;
 const IDLE_POLL_MS = 250;
-/** A node resends a request after this long, which is longer than a partition takes to answer. A client asks another node. */
+/**
+ * A node resends a request after this long, which is longer than a partition takes to answer. A
+ * client asks another node.
+ */
 const RESEND_MS = 3000;
 const BYTES_PER_MS = 2000; // assumed throughput, which extends the resend delay of a large request
 const FLUSH_MS = 500;
@@ -56,23 +61,38 @@ export class Mailbox implements Carrier {
       this.#mayHaveMail = true;
       void this.#poll();
     };
-    this.#listening?.listen({ channel: MAIL_CHANNEL, onNotified, onLost: () => void (this.#mayHaveMail = true) });
+    this.#listening?.listen({
+      channel: MAIL_CHANNEL,
+      onNotified,
+      onLost: () => void (this.#mayHaveMail = true),
+    });
     this.#schedulePoll();
   }
 
   /** Returns the answer, or null once `signal` is aborted. */
-  async request(session: string, id: string, body: Uint8Array, signal: AbortSignal): Promise<Uint8Array | null> {
+  async request(
+    session: string,
+    id: string,
+    body: Uint8Array,
+    signal: AbortSignal,
+  ): Promise<Uint8Array | null> {
     if (signal.aborted || this.#isClosed) return null;
     const { promise: answered, resolve } = Promise.withResolvers<Uint8Array | null>();
     const onAbort = (): void => resolve(null);
-    const send = (): Promise<void> => this.#send({ recipient: session, sender: this.#answerAddress, id, body }, session);
+    const send = (): Promise<void> =>
+      this.#send({ recipient: session, sender: this.#answerAddress, id, body }, session);
     let resending: NodeJS.Timeout | undefined;
 
     this.#waiting.set(id, resolve);
     signal.addEventListener('abort', onAbort);
     try {
       await send();
-      if (this.#served !== null) resending = setInterval(() => void send().catch(ignore), RESEND_MS + body.length / BYTES_PER_MS);
+      if (this.#served !== null) {
+        resending = setInterval(
+          () => void send().catch(ignore),
+          RESEND_MS + body.length / BYTES_PER_MS,
+        );
+      }
       return await answered;
     } finally {
       clearInterval(resending);
@@ -93,7 +113,10 @@ export class Mailbox implements Carrier {
     this.#isClosed = true;
     clearTimeout(this.#timer);
     for (const end of this.#waiting.values()) end(null);
-    await Promise.race([this.#table.flush().catch(ignore), sleep(FLUSH_MS, undefined, { ref: false })]);
+    await Promise.race([
+      this.#table.flush().catch(ignore),
+      sleep(FLUSH_MS, undefined, { ref: false }),
+    ]);
   }
 
   /** More mail is likely to follow, so polling speeds up again. */
@@ -115,8 +138,15 @@ export class Mailbox implements Carrier {
     const isWaiting = this.#waiting.size > 0;
     if (this.#isClosed || this.#isTaking || (this.#served === null && !isWaiting)) return;
 
-    const pollMs = backoffMs(this.#emptyPolls, POLL_MS_MIN, isWaiting ? ANSWER_POLL_MS_MAX : IDLE_POLL_MS);
-    this.#timer = setTimeout(() => void this.#poll(), this.#isNotified ? IDLE_POLL_MS : pollMs).unref();
+    const pollMs = backoffMs(
+      this.#emptyPolls,
+      POLL_MS_MIN,
+      isWaiting ? ANSWER_POLL_MS_MAX : IDLE_POLL_MS,
+    );
+    this.#timer = setTimeout(
+      () => void this.#poll(),
+      this.#isNotified ? IDLE_POLL_MS : pollMs,
+    ).unref();
   }
 
   async #poll(): Promise<void> {
@@ -124,7 +154,10 @@ export class Mailbox implements Carrier {
     this.#isTaking = true;
     if (!this.#isNotified) this.#mayHaveMail = true;
     const session = this.#served?.session;
-    const addresses = session === undefined ? [this.#answerAddress] : [session, this.#answerAddress, session + POSTS];
+    const addresses =
+      session === undefined
+        ? [this.#answerAddress]
+        : [session, this.#answerAddress, session + POSTS];
 
     try {
       while (this.#mayHaveMail) {
@@ -155,7 +188,9 @@ export class Mailbox implements Carrier {
     this.#requestsInProgress.add(id);
     void this.#served!
       .answer(body, id)
-      .then((reply) => this.#send({ recipient: sender, sender: recipient, id, body: reply }, notified))
+      .then((reply) =>
+        this.#send({ recipient: sender, sender: recipient, id, body: reply }, notified),
+      )
       .catch(ignore)
       .finally(() => this.#requestsInProgress.delete(id));
   }

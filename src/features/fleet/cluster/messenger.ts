@@ -1,6 +1,7 @@
 /**
- * Carries requests and one-way messages (posts) between the processes of a cluster, over NATS or the mailbox in PostgreSQL. Every
- * message is sealed, that is, encrypted and authenticated. A node is addressed by its `session`, the id of its process's lifetime.
+ * Carries requests and one-way messages (posts) between the processes of a cluster, over NATS or
+ * the mailbox in PostgreSQL. Every message is sealed, that is, encrypted and authenticated. A node
+ * is addressed by its `session`, the id of its process's lifetime.
  */
 import { randomUUID } from 'node:crypto';
 import { errorMessage, SkeinError } from '../../../core/kernel/index.ts';
@@ -18,7 +19,8 @@ export type Carrier = Pick<NatsRequests, 'serve' | 'request' | 'receive' | 'post
 export class Messenger {
   readonly #carrier: Carrier;
   readonly #seal: MessageSeal;
-  // Encrypting and decrypting may wait for a new key. These promise chains keep one-way messages in order meanwhile.
+  // Encrypting and decrypting may wait for a new key. These promise chains keep one-way messages in
+  // order meanwhile.
   #posting: Promise<void> = Promise.resolve();
   #receiving: Promise<void> = Promise.resolve();
 
@@ -32,7 +34,10 @@ export class Messenger {
       try {
         const request = await this.#seal.open(sealed, `request ${session} ${id}`);
         const text = await answer(decodeUtf8(request));
-        return Buffer.concat([Uint8Array.of(ANSWERED), await this.#seal.seal(Buffer.from(text), `answer ${session} ${id}`)]);
+        return Buffer.concat([
+          Uint8Array.of(ANSWERED),
+          await this.#seal.seal(Buffer.from(text), `answer ${session} ${id}`),
+        ]);
       } catch (error) {
         return Buffer.concat([Uint8Array.of(REFUSED), Buffer.from(errorMessage(error))]);
       }
@@ -40,21 +45,33 @@ export class Messenger {
   }
 
   /**
-   * Sends a request and returns the reply. Returns null if the node is not connected or `signal` is aborted. Throws if either
-   * side rejects the other's message.
+   * Sends a request and returns the reply. Returns null if the node is not connected or `signal` is
+   * aborted. Throws if either side rejects the other's message.
    */
-  async send({ name, session }: NodeInfo, request: string, signal: AbortSignal): Promise<string | null> {
+  async send(
+    { name, session }: NodeInfo,
+    request: string,
+    signal: AbortSignal,
+  ): Promise<string | null> {
     const id = randomUUID();
     const sealed = await this.#seal.seal(Buffer.from(request), `request ${session} ${id}`);
     const answer = await this.#carrier.request(session, id, sealed, signal);
     if (answer === null) return null;
 
     const body = answer.subarray(1);
-    if (answer[0] !== ANSWERED) throw new SkeinError('unreachable', `the node ${name} refused the request: ${decodeUtf8(body)}`);
+    if (answer[0] !== ANSWERED) {
+      throw new SkeinError(
+        'unreachable',
+        `the node ${name} refused the request: ${decodeUtf8(body)}`,
+      );
+    }
     return decodeUtf8(await this.#seal.open(body, `answer ${session} ${id}`));
   }
 
-  /** Subscribes to one-way messages. `onMessage` must not throw. A message that fails authentication is dropped. */
+  /**
+   * Subscribes to one-way messages. `onMessage` must not throw. A message that fails authentication
+   * is dropped.
+   */
   receive(session: string, onMessage: (text: string, from: string) => void): void {
     this.#carrier.receive(session, (sealed, from) => {
       this.#receiving = this.#receiving
@@ -63,7 +80,10 @@ export class Messenger {
     });
   }
 
-  /** Sends to a session without waiting for an answer. The message is lost if either side is disconnected. */
+  /**
+   * Sends to a session without waiting for an answer. The message is lost if either side is
+   * disconnected.
+   */
   post(session: string, from: string, text: string): void {
     this.#posting = this.#posting
       .then(() => this.#seal.seal(Buffer.from(text), `post ${session} ${from}`))
@@ -87,9 +107,14 @@ export class NatsMessenger extends Messenger {
     this.#requests = requests;
   }
 
-  static async connect(place: string | NatsPlace, fleet: FleetSettings, seal: MessageSeal): Promise<NatsMessenger> {
-    // The last argument is the ping interval. The NATS client drops an unresponsive connection at the third ping, so a failure is
-    // detected within half of the period for which a node's lease lasts.
+  static async connect(
+    place: string | NatsPlace,
+    fleet: FleetSettings,
+    seal: MessageSeal,
+  ): Promise<NatsMessenger> {
+    // The last argument is the ping interval. The NATS client drops an unresponsive connection at
+    // the third ping, so a failure is detected within half of the period for which a node's lease
+    // lasts.
     const { connection, name } = await connectNats(place, undefined, fleet.leaseMs / 6);
     return new NatsMessenger(name, new NatsRequests(connection, `skein.cluster.${fleet.id}`), seal);
   }
@@ -101,7 +126,9 @@ export class NatsMessenger extends Messenger {
   /** Why NATS is unusable at the moment, or null if it works. */
   get problem(): string | null {
     const { refused, downMs } = this.#requests;
-    if (refused !== null) return `NATS at ${this.name} must allow this user the subjects skein.cluster.> (${refused})`;
+    if (refused !== null) {
+      return `NATS at ${this.name} must allow this user the subjects skein.cluster.> (${refused})`;
+    }
     return downMs === null ? null : `NATS at ${this.name} cannot be reached`;
   }
 }

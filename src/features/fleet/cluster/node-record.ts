@@ -1,6 +1,7 @@
 /**
- * The file that a cluster node keeps in its state directory (`home`). It tells the CLI how to reach the cluster, and locates the
- * node's command socket. It can contain passwords, so only its owner may read it.
+ * The file that a cluster node keeps in its state directory (`home`). It tells the CLI how to reach
+ * the cluster, and locates the node's command socket. It can contain passwords, so only its owner
+ * may read it.
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -34,11 +35,13 @@ export function recordPaths(home: string): string[] {
 }
 
 /**
- * Returns null if no node of the fleet has run in this directory. Without `fleet`, throws if the directory has nodes of several
- * fleets.
+ * Returns null if no node of the fleet has run in this directory. Without `fleet`, throws if the
+ * directory has nodes of several fleets.
  */
 export function readRecord(home: string, fleet: string | undefined): NodeRecord | null {
-  const paths = recordPaths(home).filter((path) => fleet === undefined || path === recordPath(home, fleet));
+  const paths = recordPaths(home).filter(
+    (path) => fleet === undefined || path === recordPath(home, fleet),
+  );
   const records = paths.flatMap(tryReadRecord);
   if (records.length > 1) {
     throw new InvalidOptionError(
@@ -48,7 +51,10 @@ export function readRecord(home: string, fleet: string | undefined): NodeRecord 
   return records[0] ?? null;
 }
 
-/** Creates an empty record if there is none, so that the socket can be served before the node has joined. */
+/**
+ * Creates an empty record if there is none, so that the socket can be served before the node has
+ * joined.
+ */
 export function touchRecord(path: string): void {
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
   writeFileSync(path, '', { flag: 'a', mode: 0o600 });
@@ -56,11 +62,16 @@ export function touchRecord(path: string): void {
 
 export function writeRecord(home: string, record: NodeRecord): void {
   const path = recordPath(home, record.fleet);
-  writeAtomicSync(path, JSON.stringify(record), { mode: 0o600, flush: true, temporary: `${path}.new` });
+  writeAtomicSync(path, JSON.stringify(record), {
+    mode: 0o600,
+    flush: true,
+    temporary: `${path}.new`,
+  });
 }
 
 /**
- * Reads one record. An unreadable record counts as missing: the next start rewrites it, and a parse error could quote a password.
+ * Reads one record. An unreadable record counts as missing: the next start rewrites it, and a parse
+ * error could quote a password.
  */
 function tryReadRecord(path: string): NodeRecord[] {
   try {

@@ -1,7 +1,8 @@
 /**
- * A node of a cluster. It renews the lease that keeps it in the cluster (`Heartbeat`), owns its share of the fleet's partitions
- * (`PartitionHolder`), and sends control requests (`Asker`) and answers them. The code calls a partition a *host*. The *roster*
- * is the table of nodes and host owners in PostgreSQL, and a *session* is the id of one process lifetime of a node.
+ * A node of a cluster. It renews the lease that keeps it in the cluster (`Heartbeat`), owns its
+ * share of the fleet's partitions (`PartitionHolder`), and sends control requests (`Asker`) and
+ * answers them. The code calls a partition a *host*. The *roster* is the table of nodes and host
+ * owners in PostgreSQL, and a *session* is the id of one process lifetime of a node.
  */
 import { hostname } from 'node:os';
 import { errorMessage, SkeinError } from '../../../core/kernel/index.ts';
@@ -21,7 +22,10 @@ import { isLive, type NodeEntry, removeNode, type Roster } from './roster.ts';
 import type { AskOptions, AskTarget, ClusterNode, ClusterView, FleetSettings } from './types.ts';
 import type { HostOwner, LeasedHost, NodeInfo, NodeMonitor } from './types.ts';
 
-/** The timeout of a `wake` request, which asks another node to renew its lease and read the roster now. */
+/**
+ * The timeout of a `wake` request, which asks another node to renew its lease and read the roster
+ * now.
+ */
 const WAKE_MS = 1000;
 
 export interface NodeParts {
@@ -81,7 +85,11 @@ export class Node implements ClusterNode {
     const transport: EnvelopeTransport = async (node, envelope, signal) => {
       if (node.session === session) return this.receive(envelope);
       // The server can change between two attempts to send one envelope.
-      return this.#messengerFor(node).send(node, `{"server":"${database.server}",${envelope.slice(1)}`, signal);
+      return this.#messengerFor(node).send(
+        node,
+        `{"server":"${database.server}",${envelope.slice(1)}`,
+        signal,
+      );
     };
     this.watch = new RollbackWatch(this);
     this.#asker = new Asker(database, fleet, roster, transport, () => nats?.problem ?? null);
@@ -108,15 +116,25 @@ export class Node implements ClusterNode {
       onRenewed: (renewed, wasCutOff) => this.#applyRenewal(renewed, wasCutOff),
       onLost: (why) => {
         this.#holder.loseAll();
-        this.emit('lease-lost', 'warn', `the node stops its work until it can renew its lease: ${why}`);
+        this.emit(
+          'lease-lost',
+          'warn',
+          `the node stops its work until it can renew its lease: ${why}`,
+        );
       },
       onRegained: () => {
-        database.dropOverdue(); // end stalled database calls: a partition cannot reopen while its last commit is pending
+        // End stalled database calls: a partition cannot reopen while its last commit is pending.
+        database.dropOverdue();
         this.emit('lease-renewed', 'info', 'the node has renewed its lease');
       },
       onReplaced: () => {
         this.#holder.loseAll();
-        parts.onFailed(new SkeinError('duplicate-node', `another process has joined as the node ${name}, so this one stops`));
+        parts.onFailed(
+          new SkeinError(
+            'duplicate-node',
+            `another process has joined as the node ${name}, so this one stops`,
+          ),
+        );
       },
     });
     this.serve({
@@ -164,8 +182,8 @@ export class Node implements ClusterNode {
   }
 
   /**
-   * Offers to own these hosts, and opens those that are assigned to this node. If a host cannot be opened and no other node could
-   * take it, throws that host's error.
+   * Offers to own these hosts, and opens those that are assigned to this node. If a host cannot be
+   * opened and no other node could take it, throws that host's error.
    */
   async hold(hosts: readonly LeasedHost[]): Promise<void> {
     await this.#holder.add(hosts);
@@ -185,7 +203,10 @@ export class Node implements ClusterNode {
     void this.watch.reopening.then(() => this.#asker.close());
   }
 
-  /** Publishes this node's row in the roster, and asks the other nodes to read it now instead of at their next renewal. */
+  /**
+   * Publishes this node's row in the roster, and asks the other nodes to read it now instead of at
+   * their next renewal.
+   */
   announce(): Promise<unknown> {
     return (this.#announcing = this.renew().then(() => {
       for (const { name } of this.#otherLiveNodes()) {
@@ -194,7 +215,10 @@ export class Node implements ClusterNode {
     }));
   }
 
-  /** Publishes whether this node runs a sector coordinator, the part of the mesh that manages the node's members. */
+  /**
+   * Publishes whether this node runs a sector coordinator, the part of the mesh that manages the
+   * node's members.
+   */
   setSector(isSector: boolean): Promise<unknown> {
     this.#sector = isSector ? { isSector } : {};
     return this.announce();
@@ -203,10 +227,14 @@ export class Node implements ClusterNode {
   /** Sends JSON to another node's `receivePosts`: at most once, in order, and without waiting. */
   post(session: string, message: unknown): void {
     const node = this.view.nodes.find((one) => one.session === session);
-    if (node !== undefined) this.#messengerFor(node).post(session, this.session, JSON.stringify(message));
+    if (node !== undefined) {
+      this.#messengerFor(node).post(session, this.session, JSON.stringify(message));
+    }
   }
 
-  /** Subscribes to the messages that other nodes send with `post`. `from` is the sender's session. */
+  /**
+   * Subscribes to the messages that other nodes send with `post`. `from` is the sender's session.
+   */
   receivePosts(onPost: (message: unknown, from: string) => void): void {
     for (const messenger of [this.#parts.nats, this.#parts.mail]) {
       messenger?.receive(this.session, (text, from) => onPost(JSON.parse(text), from));
@@ -226,23 +254,43 @@ export class Node implements ClusterNode {
     this.emit('notice', level, detail);
   }
 
-  emit(change: ClusterEvent['change'], level: ClusterEvent['level'], detail: string, host?: string): void {
-    if (this.watch.hasStopped) return; // every service is failing for the one reason that the reopening reports
+  emit(
+    change: ClusterEvent['change'],
+    level: ClusterEvent['level'],
+    detail: string,
+    host?: string,
+  ): void {
+    // Every service is failing for the one reason that the reopening reports.
+    if (this.watch.hasStopped) return;
     if (change === 'acquired' || change === 'lease-lost') this.#counts[change] += 1;
-    this.#parts.onEvent({ kind: 'cluster', change, level, node: this.name, ...(host === undefined ? {} : { host }), detail });
+    this.#parts.onEvent({
+      kind: 'cluster',
+      change,
+      level,
+      node: this.name,
+      ...(host === undefined ? {} : { host }),
+      detail,
+    });
   }
 
   notReady(): string[] {
-    const lease = this.hasLease ? [] : [`the node has no lease: ${this.#heartbeat.failure ?? 'it was not renewed in time'}`];
+    const lease = this.hasLease
+      ? []
+      : [`the node has no lease: ${this.#heartbeat.failure ?? 'it was not renewed in time'}`];
     return [
       ...(this.#holder.isLeaving ? ['the node is stopping'] : lease),
       ...this.#monitors.flatMap((one) => one.notReady?.() ?? []),
     ];
   }
 
-  /** The problems that do not stop this node from working. They include the hosts that no node is willing to own (`unplaced`). */
+  /**
+   * The problems that do not stop this node from working. They include the hosts that no node is
+   * willing to own (`unplaced`).
+   */
   degraded(): string[] {
-    const refused = this.#holder.refused.map(([host, error]) => `this node cannot open ${host}: ${errorMessage(error)}`);
+    const refused = this.#holder.refused.map(
+      ([host, error]) => `this node cannot open ${host}: ${errorMessage(error)}`,
+    );
     return [
       ...this.#problems(),
       ...this.#holder.unplaced,
@@ -265,28 +313,43 @@ export class Node implements ClusterNode {
       clock_skew_ms: skewMs,
     };
     return [
-      ...Object.entries(own).map(([name, value]) => ({ metric: `skein_cluster_${name}`, labels: '', value })),
+      ...Object.entries(own).map(([name, value]) => ({
+        metric: `skein_cluster_${name}`,
+        labels: '',
+        value,
+      })),
       ...this.#monitors.flatMap((one) => one.metrics?.() ?? []),
     ];
   }
 
-  /** Answers a JSON-encoded request, which is addressed to one of this node's hosts or, without `host`, to the node itself. */
+  /**
+   * Answers a JSON-encoded request, which is addressed to one of this node's hosts or, without
+   * `host`, to the node itself.
+   */
   async receive(envelope: string): Promise<string> {
     const { host, server, request } = JSON.parse(envelope) as Envelope;
     if (host !== undefined && !this.watch.mayAnswer(server)) return 'null';
-    const text = JSON.stringify(await (host === undefined ? this.answer(request) : this.#answerFor(host, request)));
+    const text = JSON.stringify(
+      await (host === undefined ? this.answer(request) : this.#answerFor(host, request)),
+    );
     if (Buffer.byteLength(text) <= MESSAGE_BYTES_MAX) return text;
-    return JSON.stringify({ ok: false, detail: `the answer to ${request.verb} exceeds the limit of 16 MiB` });
+    return JSON.stringify({
+      ok: false,
+      detail: `the answer to ${request.verb} exceeds the limit of 16 MiB`,
+    });
   }
 
   /** Runs a command of the node itself. */
   answer(request: ControlRequest): Promise<ControlAnswer> {
-    return runCommand([...this.#commandSets].findLast((commands) => Object.hasOwn(commands, request.verb)) ?? {}, request);
+    return runCommand(
+      [...this.#commandSets].findLast((commands) => Object.hasOwn(commands, request.verb)) ?? {},
+      request,
+    );
   }
 
   /**
-   * Hands the node's hosts to the other nodes, each as soon as its running handlers have finished. Returns the number of aborted
-   * handlers.
+   * Hands the node's hosts to the other nodes, each as soon as its running handlers have finished.
+   * Returns the number of aborted handlers.
    */
   drain(timeoutMs: number | null): Promise<number> {
     const leaving = this.#holder.leave(timeoutMs);
@@ -301,15 +364,17 @@ export class Node implements ClusterNode {
       await this.#heartbeat.stop();
       await this.#parts.mail.close(); // its last answers need the database
       // If removing the row fails, the lease expires by itself.
-      await removeNode(this.#parts.heartbeatDatabase, this.fleet.name, this.session).catch(() => {});
+      await removeNode(this.#parts.heartbeatDatabase, this.fleet.name, this.session).catch(
+        () => {},
+      );
       this.#asker.close();
       await this.#parts.disconnect();
     })());
   }
 
   /**
-   * Runs a command of a host. Returns null if this node does not own the host or lost it meanwhile, so that the caller retries
-   * with the next owner.
+   * Runs a command of a host. Returns null if this node does not own the host or lost it meanwhile,
+   * so that the caller retries with the next owner.
    */
   async #answerFor(host: string, request: ControlRequest): Promise<ControlAnswer | null> {
     if (!this.holds(host)) return null;
@@ -319,14 +384,19 @@ export class Node implements ClusterNode {
     return hasFailed && this.#holder.hostCommands(host) !== commands ? null : answer;
   }
 
-  /** Applies the roster after a lease renewal. `wasCutOff` is true if the previous renewal failed or was late. */
+  /**
+   * Applies the roster after a lease renewal. `wasCutOff` is true if the previous renewal failed or
+   * was late.
+   */
   #applyRenewal(roster: Roster, wasCutOff: boolean): void {
     this.#asker.updateRoster(roster);
     this.watch.applyRoster(roster);
     if (this.watch.hasStopped) return;
     this.#holder.applyRoster(roster, wasCutOff);
     const problems = this.#problems();
-    for (const problem of problems) if (!this.#warned.includes(withoutNumbers(problem))) this.report('warn', problem);
+    for (const problem of problems) {
+      if (!this.#warned.includes(withoutNumbers(problem))) this.report('warn', problem);
+    }
     this.#warned = problems.map(withoutNumbers);
     for (const listener of this.#listeners) {
       try {
@@ -343,7 +413,9 @@ export class Node implements ClusterNode {
   }
 
   #problems(): string[] {
-    return [this.#parts.nats?.problem ?? null, clockProblem(this.#asker.roster)].filter((one) => one !== null);
+    return [this.#parts.nats?.problem ?? null, clockProblem(this.#asker.roster)].filter(
+      (one) => one !== null,
+    );
   }
 
   #otherLiveNodes(): NodeInfo[] {
@@ -352,15 +424,16 @@ export class Node implements ClusterNode {
 }
 
 /**
- * The roster row of a node that offers no hosts yet. `accepts` will list the hosts that the node can own, and `refuses` its
- * reason for each of the others.
+ * The roster row of a node that offers no hosts yet. `accepts` will list the hosts that the node
+ * can own, and `refuses` its reason for each of the others.
  */
 export function initialNodeEntry(
   parts: Pick<NodeParts, 'name' | 'session' | 'home' | 'labels' | 'fleet' | 'nats' | 'spiffeId'>,
 ): NodeEntry {
   const { name, session, home, labels, fleet, nats: messenger, spiffeId } = parts;
   const identity = spiffeId === null ? {} : { spiffeId };
-  const nats = messenger === null ? 'none' : (messenger.downMs ?? 0) >= fleet.leaseMs / 2 ? 'down' : 'up';
+  const nats =
+    messenger === null ? 'none' : (messenger.downMs ?? 0) >= fleet.leaseMs / 2 ? 'down' : 'up';
   return {
     name,
     session,
@@ -378,7 +451,9 @@ export function initialNodeEntry(
 }
 
 async function runCommand(commands: HostCommands, request: ControlRequest): Promise<ControlAnswer> {
-  if (!Object.hasOwn(commands, request.verb)) return { ok: false, detail: `unknown command ${request.verb}` };
+  if (!Object.hasOwn(commands, request.verb)) {
+    return { ok: false, detail: `unknown command ${request.verb}` };
+  }
   try {
     return await commands[request.verb]!(request);
   } catch (error) {
@@ -386,7 +461,9 @@ async function runCommand(commands: HostCommands, request: ControlRequest): Prom
   }
 }
 
-/** Strips the numbers from a problem's description, since they change from one renewal to the next. */
+/**
+ * Strips the numbers from a problem's description, since they change from one renewal to the next.
+ */
 function withoutNumbers(problem: string): string {
   return problem.replaceAll(/\d+/g, '');
 }

@@ -1,6 +1,6 @@
 /**
- * The `FleetBackend` for a node of a cluster. It joins the cluster, and starts the node's partitions and these services, which
- * are closed in reverse order:
+ * The `FleetBackend` for a node of a cluster. It joins the cluster, and starts the node's
+ * partitions and these services, which are closed in reverse order:
  * - regions: stores partitions in the database of their region
  * - restore guard: waits for the list of erasures if the database was restored
  * - history: signs, indexes and prunes the ledgers
@@ -17,7 +17,11 @@ import type { BackendContext, FleetBackend, StartedFleet } from '../backend.ts';
 import { fileBacklog } from '../backlog/file.ts';
 import { checkBacklog, TransactionSender } from '../backlog/in-transaction.ts';
 import { postgresBacklog } from '../backlog/postgres.ts';
-import { hasTransaction, type QueueInCluster, sendInTransaction } from '../backlog/queued-message.ts';
+import {
+  hasTransaction,
+  type QueueInCluster,
+  sendInTransaction,
+} from '../backlog/queued-message.ts';
 import { serveBacklog, type ServedBacklog } from '../backlog/serve.ts';
 import type { Backlog } from '../backlog/table.ts';
 import { CommandServer } from '../client/command-server.ts';
@@ -56,7 +60,10 @@ import { hasErasuresToRepeat, startUsers } from './users/users.ts';
 import { PolicyFiles } from '../../../runtime/embedded/policy/files.ts';
 import { hostId } from '../../../platform/host-address.ts';
 
-export async function clusterBackend(context: BackendContext, store: string): Promise<FleetBackend> {
+export async function clusterBackend(
+  context: BackendContext,
+  store: string,
+): Promise<FleetBackend> {
   const { definition, telemetry, stopping } = context;
   const openOptions = { ...context.how, store };
   const { home, clock = systemClock() } = openOptions;
@@ -72,8 +79,17 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
 
   const onWait = (detail: string): void => {
     context.onWait?.(detail);
-    if (context.report === undefined) process.emitWarning(detail, 'SkeinWarning');
-    else context.report({ kind: 'cluster', change: 'waiting', level: 'warn', node: node.name, detail });
+    if (context.report === undefined) {
+      process.emitWarning(detail, 'SkeinWarning');
+    } else {
+      context.report({
+        kind: 'cluster',
+        change: 'waiting',
+        level: 'warn',
+        node: node.name,
+        detail,
+      });
+    }
   };
   void node.watch.reopening.then(onWait);
 
@@ -85,7 +101,11 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
     isOutdated: () => node.watch.hasStopped,
     async start(mesh) {
       void failure.promise.then(context.onFailed);
-      return startNode({ definition, telemetry, stopping, openOptions, node, addPlugin, onWait }, mesh, calls);
+      return startNode(
+        { definition, telemetry, stopping, openOptions, node, addPlugin, onWait },
+        mesh,
+        calls,
+      );
     },
     async close() {
       try {
@@ -179,7 +199,13 @@ async function startNode(
   );
   calls.resolve(partitions.calls);
 
-  const { answerToken, directory, backlog, users } = await startServing(context, services, partitions, mesh, cancelled.resolve);
+  const { answerToken, directory, backlog, users } = await startServing(
+    context,
+    services,
+    partitions,
+    mesh,
+    cancelled.resolve,
+  );
   tokens.resolve(answerToken);
   servedBacklog = backlog;
   await startMaintenance(context, services, partitions);
@@ -212,19 +238,29 @@ async function startNode(
 }
 
 /** Adds the option `transaction` to the fleet's `send`. */
-async function withTransactions({ definition, node }: NodeContext, send: Flow['send']): Promise<Flow['send']> {
+async function withTransactions(
+  { definition, node }: NodeContext,
+  send: Flow['send'],
+): Promise<Flow['send']> {
   const sender = new TransactionSender(() => checkBacklog(node));
   await sender.prepare();
-  const inputs = new Map([...definition.inputs, ...definition.offers].map((input) => [input.type, input]));
+  const inputs = new Map(
+    [...definition.inputs, ...definition.offers].map((input) => [input.type, input]),
+  );
   const queue: QueueInCluster = (message, transaction) => {
     requireInputContract(inputs, message.type).parse(message.data);
     return sender.add(message, transaction!);
   };
   return (contract, data, options) =>
-    hasTransaction(options) ? (sendInTransaction(contract, data, options, queue) as never) : send(contract, data, options);
+    hasTransaction(options)
+      ? (sendInTransaction(contract, data, options, queue) as never)
+      : send(contract, data, options);
 }
 
-async function startServices(context: NodeContext, calls: Promise<Partitions['calls']>): Promise<NodeServices> {
+async function startServices(
+  context: NodeContext,
+  calls: Promise<Partitions['calls']>,
+): Promise<NodeServices> {
   const { definition, stopping, openOptions, node, addPlugin, onWait } = context;
   const regions = addPlugin(await startRegions(node, definition, openOptions));
 
@@ -244,12 +280,20 @@ async function startServices(context: NodeContext, calls: Promise<Partitions['ca
   const control = addPlugin(await startControl(node));
 
   // Subject the memory's embedding calls to the fleet's halts and budget.
-  const limitedDefinition = { ...definition, memoryOptions: () => limitedMemoryOptions(definition, calls) };
-  const memory = addPlugin(await startMemory(node, limitedDefinition, stopping.signal, regions.own));
+  const limitedDefinition = {
+    ...definition,
+    memoryOptions: () => limitedMemoryOptions(definition, calls),
+  };
+  const memory = addPlugin(
+    await startMemory(node, limitedDefinition, stopping.signal, regions.own),
+  );
   return { regions, guard, control, memory, mustErase };
 }
 
-/** Answers clients, takes on partitions, repeats erasures and submits the backlogs. `resume` unpauses the partitions. */
+/**
+ * Answers clients, takes on partitions, repeats erasures and submits the backlogs. `resume`
+ * unpauses the partitions.
+ */
 async function startServing(
   context: NodeContext,
   { regions, guard, control, memory, mustErase }: NodeServices,
@@ -263,8 +307,9 @@ async function startServing(
   const { hosts, flow, log, flags, schedules } = partitions;
   const directory = dirname(recordPath(home, name));
 
-  // There are two backlogs: the cluster's, in PostgreSQL, and a local file that may remain from before the fleet was migrated
-  // to the cluster. The node that owns the first partition serves the cluster's backlog.
+  // There are two backlogs: the cluster's, in PostgreSQL, and a local file that may remain from
+  // before the fleet was migrated to the cluster. The node that owns the first partition serves the
+  // cluster's backlog.
   const clusterBacklog = await postgresBacklog(node, stopping.signal);
   const embeddedBacklog = fileBacklog(home, name);
   const backlog = serveNodeBacklog(context, partitions, clusterBacklog, () => isLeader(context));
@@ -292,25 +337,38 @@ async function startServing(
     schedules,
     memory: () => memory.open(),
   });
-  const callee = { definition, services: { flags, shards: partitions.shards }, stopping: context.stopping.signal };
+  const callee = {
+    definition,
+    services: { flags, shards: partitions.shards },
+    stopping: context.stopping.signal,
+  };
   const server = new CommandServer(callee, directory, served, log, mesh, flags, node.name);
-  addPlugin({ close: node.serve({ fleet: (request) => answerClient(node, server, request, isErasing) }) });
+  addPlugin({
+    close: node.serve({ fleet: (request) => answerClient(node, server, request, isErasing) }),
+  });
 
-  // Delete the local log of policy decisions, which may have plaintext from before the fleet was encrypted.
+  // Delete the local log of policy decisions, which may have plaintext from before the fleet was
+  // encrypted.
   if ((await node.cipher()) !== null) {
-    for (const host of hosts) new PolicyFiles(home).expireDecisions(Infinity, hostId('flow', host.name));
+    for (const host of hosts) {
+      new PolicyFiles(home).expireDecisions(Infinity, hostId('flow', host.name));
+    }
   }
-  // Offer to own the partitions. `govern` adds what their policy checks need, and `place` selects their region's database.
+  // Offer to own the partitions. `govern` adds what their policy checks need, and `place` selects
+  // their region's database.
   await node.hold(hosts.map(control.govern).map(regions.place));
 
   // Apply the erasures that this node has missed, or that a restore has undone.
   await users.start(resume);
   isErasing = false;
 
-  const { migrateStandaloneShards } = await import('../../../migrations/features/fleet/shards/standalone-shards.ts');
+  const { migrateStandaloneShards } =
+    await import('../../../migrations/features/fleet/shards/standalone-shards.ts');
   const warn = (detail: string): void => node.report('warn', detail);
   await migrateStandaloneShards({ definition, home, flow, states: partitions, warn });
-  if (embeddedBacklog.exists) await serveNodeBacklog(context, partitions, embeddedBacklog, () => true).start();
+  if (embeddedBacklog.exists) {
+    await serveNodeBacklog(context, partitions, embeddedBacklog, () => true).start();
+  }
   await backlog.start();
   return { answerToken, directory, backlog, users };
 }
@@ -330,7 +388,9 @@ function serveNodeBacklog(
     async checkNodes() {
       const earlier = findEarlierNode(await node.nodes());
       if (earlier !== undefined) {
-        throw new Error(`one was refused, and becomes a dead letter once the node ${earlier.name} is upgraded`);
+        throw new Error(
+          `one was refused, and becomes a dead letter once the node ${earlier.name} is upgraded`,
+        );
       }
     },
     warn: (detail) => node.report('warn', detail),
@@ -348,7 +408,15 @@ async function startMaintenance(
   addPlugin(await startLossLedger(node, stopping.signal));
   addPlugin(startUpkeep(node, definition.agents, partitions, guard.copy, stopping.signal));
   if (definition.retention !== undefined) {
-    addPlugin((await import('./expiry.ts')).startExpiry(node, definition, partitions, regions.stores, stopping.signal));
+    addPlugin(
+      (await import('./expiry.ts')).startExpiry(
+        node,
+        definition,
+        partitions,
+        regions.stores,
+        stopping.signal,
+      ),
+    );
   }
 }
 
@@ -360,17 +428,34 @@ function exposeHealth(
   getMonitor: () => ConnectorMonitor | null,
 ): Pick<StartedFleet['methods'], 'metrics' | 'readiness'> {
   const { definition, telemetry, node, addPlugin } = context;
-  addPlugin({ close: node.serve({ schedules: async () => ({ ok: true, value: await scheduleVitals(definition, schedules) }) }) });
-  addPlugin({ close: node.serve({ connectors: async () => ({ ok: true, value: (await getMonitor()?.read()) ?? [] }) }) });
+  addPlugin({
+    close: node.serve({
+      schedules: async () => ({ ok: true, value: await scheduleVitals(definition, schedules) }),
+    }),
+  });
+  addPlugin({
+    close: node.serve({
+      connectors: async () => ({ ok: true, value: (await getMonitor()?.read()) ?? [] }),
+    }),
+  });
 
   const storeSize = postgresStoreSize(async () => (await regions.stores()).databases);
   // `expose` serves these functions to `skein status` and `skein metrics`, and returns them.
   return control.expose({
     async metrics() {
       // One node reports the size, because all nodes share the store.
-      const [bytes] = await Promise.all([isLeader(context) ? storeSize.read() : null, getMonitor()?.read()]);
-      const size = bytes === null ? [] : [{ metric: 'skein_store_bytes', labels: '', value: bytes }];
-      const own = await renderFleetMetrics(local, telemetry, memory.metrics(), storeFailures(local.host.alerts).length > 0);
+      const [bytes] = await Promise.all([
+        isLeader(context) ? storeSize.read() : null,
+        getMonitor()?.read(),
+      ]);
+      const size =
+        bytes === null ? [] : [{ metric: 'skein_store_bytes', labels: '', value: bytes }];
+      const own = await renderFleetMetrics(
+        local,
+        telemetry,
+        memory.metrics(),
+        storeFailures(local.host.alerts).length > 0,
+      );
       return own + formatPrometheus([...node.metrics(), ...size]);
     },
     readiness: async () => nodeReadiness(node, local.host.alerts),

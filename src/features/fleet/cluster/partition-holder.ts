@@ -1,9 +1,11 @@
 /**
- * Opens and closes the hosts (partitions) of a cluster node, so that they match the assignment of hosts to nodes that
- * `assignHosts` computes. It acquires the leases of free hosts, and hands over those that are assigned to another node.
+ * Opens and closes the hosts (partitions) of a cluster node, so that they match the assignment of
+ * hosts to nodes that `assignHosts` computes. It acquires the leases of free hosts, and hands over
+ * those that are assigned to another node.
  *
- * A `Tenancy` is one period in which this node owns a host, from acquiring its lease to closing it. The *roster* is the cluster's
- * table of nodes and leases, and a *session* is the id of one process lifetime of a node.
+ * A `Tenancy` is one period in which this node owns a host, from acquiring its lease to closing it.
+ * The *roster* is the cluster's table of nodes and leases, and a *session* is the id of one process
+ * lifetime of a node.
  */
 import { errorMessage } from '../../../core/kernel/index.ts';
 import type { HostCommands } from '../../../platform/host-commands.ts';
@@ -16,7 +18,8 @@ import { Leases, type Roster } from './roster.ts';
 import { type TenancyEnding, Tenancy, type TenancyOptions } from './tenancy.ts';
 import type { FleetSettings, LeasedHost, NodeInfo } from './types.ts';
 
-export const HANDOVER_MS = 25_000; // how long running handlers get when a host moves to balance the load
+// How long running handlers get when a host moves to balance the load.
+export const HANDOVER_MS = 25_000;
 /**
  * How long, in lease periods, a node waits before it tries a host again:
  * - `failed`: after the host failed while running.
@@ -31,7 +34,12 @@ export interface HolderOptions {
   readonly fleet: FleetSettings;
   readonly node: Pick<NodeInfo, 'name' | 'session' | 'labels'>;
   hasLease(): boolean;
-  emit(change: ClusterEvent['change'], level: ClusterEvent['level'], detail: string, host?: string): void;
+  emit(
+    change: ClusterEvent['change'],
+    level: ClusterEvent['level'],
+    detail: string,
+    host?: string,
+  ): void;
   /** Called when a lease was released, or the set of hosts that this node accepts has changed. */
   onChange(): void;
 }
@@ -48,7 +56,10 @@ export class PartitionHolder {
   readonly #leases: Leases;
   readonly #tenancyOptions: TenancyOptions;
   readonly #hosts = new Map<string, LeasedHost>();
-  readonly #tenancies = new Map<string, { readonly tenancy: Tenancy; readonly done: Promise<void>; isLeaving: boolean }>();
+  readonly #tenancies = new Map<
+    string,
+    { readonly tenancy: Tenancy; readonly done: Promise<void>; isLeaving: boolean }
+  >();
   readonly #refusals = new Map<string, HostRejection>();
   #unplaced = new Map<string, string>();
   #noTakeoverUntil = 0;
@@ -79,7 +90,10 @@ export class PartitionHolder {
     return this.#isLeaving;
   }
 
-  /** The hosts that this node is willing to own, and its reasons for refusing the others. Both are published in the roster. */
+  /**
+   * The hosts that this node is willing to own, and its reasons for refusing the others. Both are
+   * published in the roster.
+   */
   get offer(): Pick<NodeInfo, 'accepts' | 'refuses'> {
     const reasons = [...this.#hosts.values()].map(({ name, labels = {} }) => {
       const refusal = this.#refusals.get(name);
@@ -88,7 +102,9 @@ export class PartitionHolder {
     });
     return {
       accepts: reasons.filter(([, why]) => why === undefined).map(([name]) => name),
-      refuses: Object.fromEntries(reasons.flatMap(([name, why]) => (why === undefined ? [] : [[name, why]]))),
+      refuses: Object.fromEntries(
+        reasons.flatMap(([name, why]) => (why === undefined ? [] : [[name, why]])),
+      ),
     };
   }
 
@@ -103,7 +119,9 @@ export class PartitionHolder {
 
   /** The errors of the hosts that this node could not open. */
   get refused(): (readonly [host: string, error: unknown])[] {
-    return [...this.#refusals].filter(([, { kind }]) => kind === 'refused').map(([host, { error }]) => [host, error]);
+    return [...this.#refusals]
+      .filter(([, { kind }]) => kind === 'refused')
+      .map(([host, { error }]) => [host, error]);
   }
 
   hostCommands(host: string): HostCommands | null {
@@ -121,12 +139,13 @@ export class PartitionHolder {
   }
 
   /**
-   * Acquires and releases hosts according to a fresh roster. `wasCutOff` is true if this node's previous lease renewal failed or
-   * was late.
+   * Acquires and releases hosts according to a fresh roster. `wasCutOff` is true if this node's
+   * previous lease renewal failed or was late.
    */
   applyRoster(roster: Roster, wasCutOff: boolean): void {
     const { node, fleet } = this.#options;
-    // After a database outage every lease has expired. Give the other nodes time to renew theirs before taking their hosts.
+    // After a database outage every lease has expired. Give the other nodes time to renew theirs
+    // before taking their hosts.
     if (wasCutOff) this.#noTakeoverUntil = performance.now() + fleet.leaseMs / 2;
     const assignment = assignHosts(roster.nodes, roster.owners);
     for (const { host, node: owner } of roster.owners) {
@@ -135,7 +154,8 @@ export class PartitionHolder {
       const isLeasedHere = session === node.session;
       const isAssignedHere = assignment.get(host) === node.name;
       if (held !== undefined) {
-        // The roster was read before this host was acquired, so it says nothing about the current lease.
+        // The roster was read before this host was acquired, so it says nothing about the current
+        // lease.
         if (held.tenancy.acquiredAt > roster.askedAt) continue;
         if (!isLeasedHere) {
           held.tenancy.lose();
@@ -144,8 +164,10 @@ export class PartitionHolder {
           held.tenancy.drain(HANDOVER_MS);
         }
       } else if (isAssignedHere && !this.#isLeaving && !this.#refusals.has(host)) {
-        // A released lease is free at once. An expired lease, which still names a session, is free only after `#noTakeoverUntil`.
-        const isFree = owner === null && (session === undefined || performance.now() >= this.#noTakeoverUntil);
+        // A released lease is free at once. An expired lease, which still names a session, is free
+        // only after `#noTakeoverUntil`.
+        const isFree =
+          owner === null && (session === undefined || performance.now() >= this.#noTakeoverUntil);
         if (isLeasedHere || isFree) this.#acquire(host);
       } else if (isLeasedHere) {
         void this.#release(host);
@@ -160,8 +182,8 @@ export class PartitionHolder {
   }
 
   /**
-   * Releases every host as soon as its handlers have finished, or at once if `timeoutMs` is null. Returns the number of aborted
-   * handlers.
+   * Releases every host as soon as its handlers have finished, or at once if `timeoutMs` is null.
+   * Returns the number of aborted handlers.
    */
   async leave(timeoutMs: number | null): Promise<number> {
     this.#isLeaving = true;
@@ -178,8 +200,9 @@ export class PartitionHolder {
     const tenancy = new Tenancy(this.#hosts.get(host)!, this.#tenancyOptions);
     const done = tenancy.ended.then(async (ending) => {
       this.#recordEnding(host, ending);
-      // Release the lease, unless this node never got it (`missed`) or lost it unintentionally (`lost`). A lost lease is left in
-      // place, so that this node reopens the host if no other node has taken it.
+      // Release the lease, unless this node never got it (`missed`) or lost it unintentionally
+      // (`lost`). A lost lease is left in place, so that this node reopens the host if no other
+      // node has taken it.
       if (ending.kind !== 'missed' && ending.kind !== 'lost') await this.#release(host);
       this.#tenancies.delete(host);
     });
@@ -188,11 +211,18 @@ export class PartitionHolder {
 
   #recordEnding(host: string, ending: TenancyEnding): void {
     const options = this.#options;
-    if (ending.kind === 'released') options.emit('released', 'info', `released the partition ${host}`, host);
-    if (ending.kind === 'lost') options.emit('released', 'warn', `closed the partition ${host}, whose lease was lost`, host);
+    if (ending.kind === 'released') {
+      options.emit('released', 'info', `released the partition ${host}`, host);
+    }
+    if (ending.kind === 'lost') {
+      options.emit('released', 'warn', `closed the partition ${host}, whose lease was lost`, host);
+    }
     if (!('error' in ending)) return;
     this.#refusals.set(host, { ...ending, at: performance.now() });
-    const what = ending.kind === 'refused' ? `this node cannot open the partition ${host}` : `the partition ${host} failed`;
+    const what =
+      ending.kind === 'refused'
+        ? `this node cannot open the partition ${host}`
+        : `the partition ${host} failed`;
     options.emit('refused', 'error', `${what}: ${errorMessage(ending.error)}`, host);
   }
 
@@ -201,22 +231,31 @@ export class PartitionHolder {
       await this.#leases.release(host);
       this.#options.onChange();
     } catch {
-      // If the release fails, `applyRoster` tries again after the next renewal, or the lease expires.
+      // If the release fails, `applyRoster` tries again after the next renewal, or the lease
+      // expires.
     }
   }
 
   #expireRefusal(host: string, owner: string | null): void {
     const refusal = this.#refusals.get(host);
     if (refusal === undefined) return;
-    const periods = Math.min(RETRY_LEASE_PERIODS[refusal.kind], owner === null ? RETRY_LEASE_PERIODS.unowned : Infinity);
-    if (performance.now() - refusal.at >= periods * this.#options.fleet.leaseMs) this.#refusals.delete(host);
+    const periods = Math.min(
+      RETRY_LEASE_PERIODS[refusal.kind],
+      owner === null ? RETRY_LEASE_PERIODS.unowned : Infinity,
+    );
+    if (performance.now() - refusal.at >= periods * this.#options.fleet.leaseMs) {
+      this.#refusals.delete(host);
+    }
   }
 
   #reportUnplaced(roster: Roster, assignment: ReadonlyMap<string, string | null>): void {
     const before = this.#unplaced;
     this.#unplaced = new Map();
     for (const { host, node } of roster.owners) {
-      const why = node === null && assignment.get(host) === null && !this.#isLeaving ? describeHostRefusals(roster, host) : null;
+      const why =
+        node === null && assignment.get(host) === null && !this.#isLeaving
+          ? describeHostRefusals(roster, host)
+          : null;
       if (why === null) continue;
       const detail = `no node can hold the partition ${host}, so its messages wait (${why})`;
       this.#unplaced.set(host, detail);
@@ -227,5 +266,7 @@ export class PartitionHolder {
 
 function missingLabels(required: Labels, labels: Labels): string | undefined {
   const missing = Object.entries(required).filter(([name, value]) => labels[name] !== value);
-  return missing.length === 0 ? undefined : `it lacks the label ${missing.map((pair) => pair.join('=')).join(' and ')}`;
+  return missing.length === 0
+    ? undefined
+    : `it lacks the label ${missing.map((pair) => pair.join('=')).join(' and ')}`;
 }

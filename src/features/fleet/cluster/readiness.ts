@@ -1,6 +1,6 @@
 /**
- * Computes the readiness of a cluster node, for health checks. It asks no other node, so that their failure does not take this
- * one out of service.
+ * Computes the readiness of a cluster node, for health checks. It asks no other node, so that their
+ * failure does not take this one out of service.
  */
 import type { Alert } from '../../../core/governance/index.ts';
 import { errorMessage } from '../../../core/kernel/index.ts';
@@ -20,6 +20,9 @@ export function nodeReadiness(node: Node, alerts: readonly Alert[]): Readiness {
   } catch (error) {
     return { status: 'not-ready', reasons: [errorMessage(error)] };
   }
-  const reasons = [...node.degraded(), ...new Set(alerts.map(({ rule, detail }) => `${rule}: ${detail}`))];
+  const reasons = [
+    ...node.degraded(),
+    ...new Set(alerts.map(({ rule, detail }) => `${rule}: ${detail}`)),
+  ];
   return { status: reasons.length > 0 ? 'degraded' : 'ready', reasons };
 }

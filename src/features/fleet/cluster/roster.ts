@@ -1,7 +1,7 @@
 /**
- * Reads and writes the roster of a clustered fleet: its table of nodes, and the leases that say which node owns which host
- * (partition). A session id identifies one process lifetime of a node. All times come from the database's clock, so expiry never
- * depends on a node's.
+ * Reads and writes the roster of a clustered fleet: its table of nodes, and the leases that say
+ * which node owns which host (partition). A session id identifies one process lifetime of a node.
+ * All times come from the database's clock, so expiry never depends on a node's.
  */
 import { ANNOUNCEMENT, inferFormat } from '../../../migrations/features/fleet/cluster/features.ts';
 import type { Queryable } from '../../../runtime/postgres/index.ts';
@@ -13,17 +13,23 @@ const DEAD_NODE_RETENTION = "interval '1 hour'";
 export type NodeEntry = Omit<NodeInfo, 'startedAt' | 'expiresAt'>;
 
 export interface Roster extends ClusterView {
-  /** By host, the session that has its lease. Expired leases are included, released ones are not. */
+  /**
+   * By host, the session that has its lease. Expired leases are included, released ones are not.
+   */
   readonly sessions: ReadonlyMap<string, string>;
   /** The `performance.now()` just before the roster was read. */
   readonly askedAt: number;
-  /** A lower bound on how far this machine's clock is ahead of the database's. Negative if it is behind. */
+  /**
+   * A lower bound on how far this machine's clock is ahead of the database's. Negative if it is
+   * behind.
+   */
   readonly skewMs: number;
 }
 
 /**
- * How the previous owner left a host. `wasAbandoned` means that it did not release the lease. `wasIsolating` means that it was
- * running a handler in isolation, because that handler's message is suspected of crashing the process.
+ * How the previous owner left a host. `wasAbandoned` means that it did not release the lease.
+ * `wasIsolating` means that it was running a handler in isolation, because that handler's message
+ * is suspected of crashing the process.
  */
 export type PreviousOwnerState = Pick<HostLease, 'wasAbandoned' | 'wasIsolating'>;
 
@@ -31,7 +37,15 @@ type StoredEntry = Omit<NodeEntry, 'format'> & { readonly format?: number };
 
 interface RosterRow {
   readonly now: number;
-  readonly nodes: readonly { name: string; session: string; started: number; expires: number; info: StoredEntry }[] | null;
+  readonly nodes:
+    | readonly {
+        name: string;
+        session: string;
+        started: number;
+        expires: number;
+        info: StoredEntry;
+      }[]
+    | null;
   readonly leases: readonly { host: string; session: string | null }[] | null;
 }
 
@@ -50,7 +64,15 @@ export async function readRoster(database: Queryable, fleet: string): Promise<Ro
   const { now } = row;
   const nodes = (row.nodes ?? []).map(({ name, session, started, expires, info }): NodeInfo => {
     const state = expires > now ? info.state : 'dead';
-    return { ...info, format: info.format ?? inferFormat(info), name, session, state, startedAt: started, expiresAt: expires };
+    return {
+      ...info,
+      format: info.format ?? inferFormat(info),
+      name,
+      session,
+      state,
+      startedAt: started,
+      expiresAt: expires,
+    };
   });
   const live = new Map(nodes.filter(isLive).map(({ session, name }) => [session, name]));
   const leases = row.leases ?? [];
@@ -58,7 +80,9 @@ export async function readRoster(database: Queryable, fleet: string): Promise<Ro
     now,
     nodes,
     owners: leases.map(({ host, session }) => ({ host, node: live.get(session ?? '') ?? null })),
-    sessions: new Map(leases.flatMap(({ host, session }) => (session === null ? [] : [[host, session] as const]))),
+    sessions: new Map(
+      leases.flatMap(({ host, session }) => (session === null ? [] : [[host, session] as const])),
+    ),
     askedAt,
     skewMs: Math.max(0, before - now) + Math.min(0, Date.now() - now),
   };
@@ -85,14 +109,22 @@ export async function writeNode(
 }
 
 /** Removes a node from the roster, which also ends its leases. */
-export async function removeNode(database: Queryable, fleet: string, session: string): Promise<void> {
-  await database.query('DELETE FROM skein.cluster_node WHERE fleet = $1 AND session = $2', [fleet, session]);
+export async function removeNode(
+  database: Queryable,
+  fleet: string,
+  session: string,
+): Promise<void> {
+  await database.query('DELETE FROM skein.cluster_node WHERE fleet = $1 AND session = $2', [
+    fleet,
+    session,
+  ]);
 }
 
 export async function forgetDeadNodes(database: Queryable, fleet: string): Promise<void> {
-  await database.query(`DELETE FROM skein.cluster_node WHERE fleet = $1 AND expires_at < now() - ${DEAD_NODE_RETENTION}`, [
-    fleet,
-  ]);
+  await database.query(
+    `DELETE FROM skein.cluster_node WHERE fleet = $1 AND expires_at < now() - ${DEAD_NODE_RETENTION}`,
+    [fleet],
+  );
 }
 
 /** Acquires and releases the leases of hosts on behalf of one session. */
@@ -106,7 +138,8 @@ export class Leases {
   }
 
   async create(hosts: readonly string[]): Promise<void> {
-    const insert = 'INSERT INTO skein.cluster_lease (fleet, host) SELECT $1, unnest($2::text[]) ON CONFLICT DO NOTHING';
+    const insert =
+      'INSERT INTO skein.cluster_lease (fleet, host) SELECT $1, unnest($2::text[]) ON CONFLICT DO NOTHING';
     await this.#database.query(insert, [this.#key[0], hosts.toSorted()]);
   }
 
@@ -123,8 +156,8 @@ export class Leases {
   }
 
   /**
-   * Whether this session has the lease. Inside a transaction, it also keeps other nodes from acquiring the lease until the
-   * transaction ends.
+   * Whether this session has the lease. Inside a transaction, it also keeps other nodes from
+   * acquiring the lease until the transaction ends.
    */
   async isHeld(transaction: Queryable, host: string): Promise<boolean> {
     const held = `SELECT 1 FROM skein.cluster_lease WHERE fleet = $1 AND session = $2 AND host = $3 AND ${isAliveSql('$2')} FOR SHARE`;
@@ -133,7 +166,8 @@ export class Leases {
 
   /** Sets the flag that the host's next owner reads as `wasIsolating`. */
   async setIsolating(host: string, isIsolating: boolean): Promise<void> {
-    const update = 'UPDATE skein.cluster_lease SET isolating = $4 WHERE fleet = $1 AND session = $2 AND host = $3';
+    const update =
+      'UPDATE skein.cluster_lease SET isolating = $4 WHERE fleet = $1 AND session = $2 AND host = $3';
     await this.#database.query(update, [...this.#key, host, isIsolating]);
   }
 

@@ -1,6 +1,6 @@
 /**
- * The settings that all nodes of a clustered fleet share: the number of partitions and the lease period. The first node stores
- * them in PostgreSQL.
+ * The settings that all nodes of a clustered fleet share: the number of partitions and the lease
+ * period. The first node stores them in PostgreSQL.
  */
 import { randomUUID } from 'node:crypto';
 import { InvalidOptionError, SkeinError } from '../../../core/kernel/index.ts';
@@ -19,10 +19,14 @@ export interface WantedSettings {
 }
 
 /**
- * Creates the fleet if it is new, and returns its settings. The lease period can change only while no node is up, and the number
- * of partitions never.
+ * Creates the fleet if it is new, and returns its settings. The lease period can change only while
+ * no node is up, and the number of partitions never.
  */
-export async function ensureFleetSettings(database: Database, name: string, wanted: WantedSettings = {}): Promise<FleetSettings> {
+export async function ensureFleetSettings(
+  database: Database,
+  name: string,
+  wanted: WantedSettings = {},
+): Promise<FleetSettings> {
   await migrateCluster(database);
   await migrateFormat(database);
   return database.transaction(async (transaction) => {
@@ -30,18 +34,34 @@ export async function ensureFleetSettings(database: Database, name: string, want
     const [stored] = (await transaction.query<FleetSettings>(
       `INSERT INTO skein.cluster_fleet (name, id, partitions, lease_ms) VALUES ($1, $2, $3, $4)
        ON CONFLICT (name) DO UPDATE SET name = excluded.name RETURNING ${COLUMNS}`,
-      [name, randomUUID(), wanted.partitions ?? DEFAULT_PARTITIONS, wanted.leaseMs ?? DEFAULT_LEASE_MS],
+      [
+        name,
+        randomUUID(),
+        wanted.partitions ?? DEFAULT_PARTITIONS,
+        wanted.leaseMs ?? DEFAULT_LEASE_MS,
+      ],
     )) as [FleetSettings];
-    const live = 'SELECT 1 FROM skein.cluster_node WHERE fleet = $1 AND expires_at > clock_timestamp()';
-    const problem = describeSettingsConflict(stored, wanted, (await transaction.query(live, [name])).length > 0);
+    const live =
+      'SELECT 1 FROM skein.cluster_node WHERE fleet = $1 AND expires_at > clock_timestamp()';
+    const problem = describeSettingsConflict(
+      stored,
+      wanted,
+      (await transaction.query(live, [name])).length > 0,
+    );
     if (problem !== null) throw new SkeinError('settings-differ', problem);
     const { leaseMs = stored.leaseMs } = wanted;
-    await transaction.query('UPDATE skein.cluster_fleet SET lease_ms = $2 WHERE name = $1', [name, leaseMs]);
+    await transaction.query('UPDATE skein.cluster_fleet SET lease_ms = $2 WHERE name = $1', [
+      name,
+      leaseMs,
+    ]);
     return { ...stored, leaseMs };
   });
 }
 
-/** Describes how the requested settings conflict with the stored ones, or returns null if they do not. */
+/**
+ * Describes how the requested settings conflict with the stored ones, or returns null if they do
+ * not.
+ */
 export function describeSettingsConflict(
   stored: FleetSettings,
   { partitions, leaseMs }: WantedSettings,
@@ -58,19 +78,33 @@ export function describeSettingsConflict(
 
 /** Lists the fleets of a database, sorted by name. It creates no tables. */
 export async function storedFleets(database: Queryable): Promise<readonly FleetSettings[]> {
-  const exists = await database.query("SELECT 1 FROM pg_tables WHERE schemaname = 'skein' AND tablename = 'cluster_fleet'");
-  return exists.length === 0 ? [] : database.query<FleetSettings>(`SELECT ${COLUMNS} FROM skein.cluster_fleet ORDER BY name`);
+  const exists = await database.query(
+    "SELECT 1 FROM pg_tables WHERE schemaname = 'skein' AND tablename = 'cluster_fleet'",
+  );
+  return exists.length === 0
+    ? []
+    : database.query<FleetSettings>(`SELECT ${COLUMNS} FROM skein.cluster_fleet ORDER BY name`);
 }
 
 /** Returns the settings of a fleet. Without a name, the database must contain exactly one fleet. */
-export async function findStoredFleet(database: Database, name: string | undefined): Promise<FleetSettings> {
+export async function findStoredFleet(
+  database: Database,
+  name: string | undefined,
+): Promise<FleetSettings> {
   const all = await storedFleets(database);
   const found = all.filter((one) => name === undefined || one.name === name);
   const where = `PostgreSQL at ${database.name}`;
   const names = all.map((one) => one.name).join(', ');
-  if (found.length > 1) throw new InvalidOptionError(`${where} holds ${all.length} fleets (${names}): name one of them`);
+  if (found.length > 1) {
+    throw new InvalidOptionError(
+      `${where} holds ${all.length} fleets (${names}): name one of them`,
+    );
+  }
   if (found.length === 0) {
-    const what = all.length === 0 ? `${where} holds no fleet` : `${where} holds no fleet ${name}, only ${names}`;
+    const what =
+      all.length === 0
+        ? `${where} holds no fleet`
+        : `${where} holds no fleet ${name}, only ${names}`;
     throw new SkeinError('not-running', what, { retryable: true });
   }
   await migrateCluster(database); // throws if the tables are from a newer version of Skein

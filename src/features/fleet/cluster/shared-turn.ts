@@ -8,10 +8,13 @@ interface Turn {
 }
 
 /**
- * Returns a function that runs a task under the lock. A task joins the turn that is held or awaited, which ends with its last task.
- * `withLock` takes the lock, and keeps it until the promise of `runAll` resolves. If it rejects, so do the tasks.
+ * Returns a function that runs a task under the lock. A task joins the turn that is held or
+ * awaited, which ends with its last task. `withLock` takes the lock, and keeps it until the promise
+ * of `runAll` resolves. If it rejects, so do the tasks.
  */
-export function sharedTurn(withLock: (runAll: () => Promise<void>) => Promise<void>): <T>(task: () => Promise<T>) => Promise<T> {
+export function sharedTurn(
+  withLock: (runAll: () => Promise<void>) => Promise<void>,
+): <T>(task: () => Promise<T>) => Promise<T> {
   let current: Turn | null = null;
   const request = (): Turn => {
     const began = Promise.withResolvers<void>();

@@ -25,12 +25,19 @@ export async function startDespiteOutages<T>(
     try {
       return await start(() => (hasConnected = true));
     } catch (error) {
-      const isUnreachable = error instanceof SkeinError && (error.retryable || error.code === 'unreachable');
-      const mayRetry = isOutage(error) ? hasConnected || attempt < ATTEMPTS : isReopening && isUnreachable;
+      const isUnreachable =
+        error instanceof SkeinError && (error.retryable || error.code === 'unreachable');
+      const mayRetry = isOutage(error)
+        ? hasConnected || attempt < ATTEMPTS
+        : isReopening && isUnreachable;
       if (!mayRetry || signal?.aborted === true) throw error;
 
-      onWait(`${errorMessage(error)}: starting again${hasConnected ? '' : `, attempt ${attempt + 1} of ${ATTEMPTS}`}`);
-      await sleep(backoffMs(attempt - 1, RETRY_MS_FIRST, RETRY_MS_MAX), undefined, { signal }).catch(() => Promise.reject(error));
+      onWait(
+        `${errorMessage(error)}: starting again${hasConnected ? '' : `, attempt ${attempt + 1} of ${ATTEMPTS}`}`,
+      );
+      await sleep(backoffMs(attempt - 1, RETRY_MS_FIRST, RETRY_MS_MAX), undefined, {
+        signal,
+      }).catch(() => Promise.reject(error));
     }
   }
 }

@@ -1,6 +1,7 @@
 /**
- * The PostgreSQL schema of a cluster: its fleets, their nodes, the leases on their partitions (`host`), and their regions. A
- * lease names a node's session, and is valid until that node's row expires.
+ * The PostgreSQL schema of a cluster: its fleets, their nodes, the leases on their partitions
+ * (`host`), and their regions. A lease names a node's session, and is valid until that node's row
+ * expires.
  */
 import { type Database, migrate } from '../../../runtime/postgres/index.ts';
 

@@ -1,12 +1,17 @@
 /**
- * A tenancy is one period in which a cluster node owns a host (a partition of the fleet): it acquires the host's lease, opens the
- * host, and closes it again. The caller releases the lease afterwards.
+ * A tenancy is one period in which a cluster node owns a host (a partition of the fleet): it
+ * acquires the host's lease, opens the host, and closes it again. The caller releases the lease
+ * afterwards.
  */
 import { setMaxListeners } from 'node:events';
 import { errorMessage } from '../../../core/kernel/index.ts';
 import type { HostCommands } from '../../../platform/host-commands.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
-import { type Database, retryDuringOutage, postgresBackend } from '../../../runtime/postgres/index.ts';
+import {
+  type Database,
+  retryDuringOutage,
+  postgresBackend,
+} from '../../../runtime/postgres/index.ts';
 import { unlessAborted } from '../client/abort.ts';
 import type { PreviousOwnerState, Leases } from './roster.ts';
 import { sharedTurn } from './shared-turn.ts';
@@ -31,8 +36,8 @@ export interface TenancyOptions {
   readonly leases: Leases;
   hasLease(): boolean;
   /**
-   * Runs `task` under a mutex that all tenancies of this node share. It keeps the node from running the suspects of two
-   * hosts at the same time; see `#createHostLease`.
+   * Runs `task` under a mutex that all tenancies of this node share. It keeps the node from running
+   * the suspects of two hosts at the same time; see `#createHostLease`.
    */
   inTurn<T>(task: () => Promise<T>): Promise<T>;
   onOpened(host: string): void;
@@ -69,7 +74,10 @@ export class Tenancy {
     return this.#isOpen && !this.#lost.signal.aborted ? this.#commands : null;
   }
 
-  /** Lets running handlers finish, and then closes the host. If it is called several times, the shortest timeout applies. */
+  /**
+   * Lets running handlers finish, and then closes the host. If it is called several times, the
+   * shortest timeout applies.
+   */
   drain(timeoutMs: number): void {
     void this.#opening.promise
       .then(async (held) => {
@@ -94,7 +102,8 @@ export class Tenancy {
     const { name } = this.#host;
     let held: HeldHost | null = null;
     try {
-      const acquired = await this.#options.leases.acquire(name).catch(() => null); // the heartbeat reports database failures
+      // The heartbeat reports database failures.
+      const acquired = await this.#options.leases.acquire(name).catch(() => null);
       if (acquired === null || this.#lost.signal.aborted) return { kind: 'missed' };
       this.acquiredAt = performance.now();
       held = await this.#host.open(this.#createHostLease(acquired));
@@ -103,11 +112,17 @@ export class Tenancy {
       this.#opening.resolve(held);
       return await this.#ending.promise;
     } catch (error) {
-      return this.#lost.signal.aborted || isTransient(error) ? { kind: 'missed' } : { kind: 'refused', error };
+      return this.#lost.signal.aborted || isTransient(error)
+        ? { kind: 'missed' }
+        : { kind: 'refused', error };
     } finally {
       this.#opening.resolve(null);
       this.#isOpen = false;
-      await held?.close().catch((error: unknown) => this.#options.onNotice(`closing ${name} failed: ${errorMessage(error)}`));
+      await held
+        ?.close()
+        .catch((error: unknown) =>
+          this.#options.onNotice(`closing ${name} failed: ${errorMessage(error)}`),
+        );
       this.#lost.abort();
     }
   }
@@ -115,8 +130,9 @@ export class Tenancy {
   /**
    * Builds the `HostLease` through which the open host uses its lease.
    *
-   * Its `isolate` method runs a handler that is suspected of crashing the process. While the handler runs, the lease is marked in
-   * the database, so that after a crash the next owner knows that this host was responsible.
+   * Its `isolate` method runs a handler that is suspected of crashing the process. While the
+   * handler runs, the lease is marked in the database, so that after a crash the next owner knows
+   * that this host was responsible.
    */
   #createHostLease(previousOwner: PreviousOwnerState): HostLease {
     const options = this.#options;
@@ -150,13 +166,15 @@ export class Tenancy {
           lost.throwIfAborted();
           await setIsolating(true);
           try {
-            await unlessAborted(runAll(), lost); // a handler that ignores its abort signal must not keep the mutex
+            // A handler that ignores its abort signal must not keep the mutex.
+            await unlessAborted(runAll(), lost);
           } finally {
             await setIsolating(false).catch(() => {}); // fails only if the lease is lost
           }
         }),
       ),
-      failed: (error) => this.lose(options.hasLease() ? { kind: 'failed', error } : { kind: 'lost' }),
+      failed: (error) =>
+        this.lose(options.hasLease() ? { kind: 'failed', error } : { kind: 'lost' }),
     };
   }
 }

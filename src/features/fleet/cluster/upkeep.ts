@@ -1,6 +1,6 @@
 /**
- * Periodically calls the `tidyNode` hook of each agent on a cluster node. With it, an agent removes what it has left on this
- * node, such as the files of work that has moved to another node.
+ * Periodically calls the `tidyNode` hook of each agent on a cluster node. With it, an agent removes
+ * what it has left on this node, such as the files of work that has moved to another node.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage } from '../../../core/kernel/index.ts';
@@ -29,13 +29,18 @@ export function startUpkeep(
       signal,
       readState: (key) => unlessAborted(partitions.readState(plan, key), signal),
       isErased: (user, at) => erasures.covers(user, at),
-      send: (contract, data, key) => unlessAborted(partitions.flow.send(contract, data, { key, onConflict: 'first' }), signal),
+      send: (contract, data, key) =>
+        unlessAborted(partitions.flow.send(contract, data, { key, onConflict: 'first' }), signal),
     };
     for (let reported: string | null = null; !signal.aborted;) {
       const problem = await tidyNode(upkeep).then(() => null, errorMessage);
-      if (problem !== null && problem !== reported && !signal.aborted) node.report('warn', `the agent ${plan.name}: ${problem}`);
+      if (problem !== null && problem !== reported && !signal.aborted) {
+        node.report('warn', `the agent ${plan.name}: ${problem}`);
+      }
       reported = problem;
-      await sleep(INTERVAL_LEASE_PERIODS * node.fleet.leaseMs, undefined, { signal }).catch(() => {});
+      await sleep(INTERVAL_LEASE_PERIODS * node.fleet.leaseMs, undefined, { signal }).catch(
+        () => {},
+      );
     }
   });
   return {

@@ -1,12 +1,23 @@
 /**
- * Contracts for market data (ticks and bars), the input of the trading pipeline. Prices and sizes are decimal strings, and times
- * are in ms since the Unix epoch.
+ * Contracts for market data (ticks and bars), the input of the trading pipeline. Prices and sizes
+ * are decimal strings, and times are in ms since the Unix epoch.
  */
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, Type } from '../../../core/protocol/index.ts';
-import { Amount, closed, Count, Decimal, Key, Time, ShortText } from '../../../core/contracts/field-schemas.ts';
+import {
+  Amount,
+  closed,
+  Count,
+  Decimal,
+  Key,
+  Time,
+  ShortText,
+} from '../../../core/contracts/field-schemas.ts';
 
-/** An instrument in the unified notation of exchanges, such as `XAUUSD`, `BTC/USDT` or `BTC/USDT:USDT-260327`. */
+/**
+ * An instrument in the unified notation of exchanges, such as `XAUUSD`, `BTC/USDT` or
+ * `BTC/USDT:USDT-260327`.
+ */
 export const Symbol = Type.String({ pattern: '^[A-Z0-9][A-Z0-9_.:/-]{0,39}$' });
 
 const Tick = Type.Object(
@@ -30,7 +41,10 @@ const Tick = Type.Object(
 
 const Bar = Type.Object(
   {
-    /** Built from the venue, symbol, interval and opening time, so the same bar always has the same id. */
+    /**
+     * Built from the venue, symbol, interval and opening time, so the same bar always has the same
+     * id.
+     */
     bar_id: Key,
     symbol: Symbol,
     venue: ShortText,
@@ -48,13 +62,28 @@ const Bar = Type.Object(
   closed,
 );
 
-const terms = { durability: 'ephemeral', journal: 'window', orderingKey: 'symbol', ttlMax: 10_000, p50: 40, p95: 75 } as const;
+const terms = {
+  durability: 'ephemeral',
+  journal: 'window',
+  orderingKey: 'symbol',
+  ttlMax: 10_000,
+  p50: 40,
+  p95: 75,
+} as const;
 
-export const TickEvent: Contract<Static<typeof Tick>> = builtInContract('marketdata.event.tick.v1', Tick, {
-  ...terms,
-  idempotency: 'tick_id',
-});
-export const BarEvent: Contract<Static<typeof Bar>> = builtInContract('marketdata.event.bar.v1', Bar, {
-  ...terms,
-  idempotency: 'bar_id',
-});
+export const TickEvent: Contract<Static<typeof Tick>> = builtInContract(
+  'marketdata.event.tick.v1',
+  Tick,
+  {
+    ...terms,
+    idempotency: 'tick_id',
+  },
+);
+export const BarEvent: Contract<Static<typeof Bar>> = builtInContract(
+  'marketdata.event.bar.v1',
+  Bar,
+  {
+    ...terms,
+    idempotency: 'bar_id',
+  },
+);

@@ -23,7 +23,10 @@ const routed = (): trading.Route => ({
 });
 /** Fields of a contract's schema, required ones with a `!`. */
 const fields = (contract: Contract): string[] => {
-  const { properties, required = [] } = contract.schema as unknown as { properties: object; required?: string[] };
+  const { properties, required = [] } = contract.schema as unknown as {
+    properties: object;
+    required?: string[];
+  };
   return Object.keys(properties).map((name) => (required.includes(name) ? `${name}!` : name));
 };
 const PIPELINE = [
@@ -39,8 +42,19 @@ const PIPELINE = [
 describe('the trading contracts', () => {
   it('a message names its key, session, sequence number, audience and schema', () => {
     const id = '0'.repeat(32) as Parameters<typeof makeEnvelope>[2]['id'];
-    const spoken = { id, source: 'agent:desk/order', time: 1, subject: 'XAUUSD', audience: 'agent:desk/execution' };
-    const message = makeEnvelope(trading.RouteIntent, routed(), { ...spoken, keyId: 'k1', session: 's1', sequence: 7 });
+    const spoken = {
+      id,
+      source: 'agent:desk/order',
+      time: 1,
+      subject: 'XAUUSD',
+      audience: 'agent:desk/execution',
+    };
+    const message = makeEnvelope(trading.RouteIntent, routed(), {
+      ...spoken,
+      keyId: 'k1',
+      session: 's1',
+      sequence: 7,
+    });
     expect(message).toMatchObject({
       keyId: 'k1',
       session: 's1',
@@ -55,7 +69,9 @@ describe('the trading contracts', () => {
     expect(trading.RouteIntent.risk).toBe('gated');
     expect(trading.RouteIntent.check(routed())).toBe(true);
     expect(trading.RouteIntent.check(bare)).toBe(false);
-    expect(trading.RouteIntent.check({ ...bare, approval: { ...approval, policy_hash: 'a' } })).toBe(false);
+    expect(
+      trading.RouteIntent.check({ ...bare, approval: { ...approval, policy_hash: 'a' } }),
+    ).toBe(false);
   });
 
   it('a risk adjustment reports the intent, both amounts, the reason and the strictest limit', () => {
@@ -113,7 +129,9 @@ describe('the trading contracts', () => {
   });
 
   it('an allocation carries exposure deltas and reasons, a fill its profit and loss and hedge hints', () => {
-    expect(fields(trading.AllocateIntent)).toEqual(expect.arrayContaining(['exposure_deltas!', 'reason_codes!']));
+    expect(fields(trading.AllocateIntent)).toEqual(
+      expect.arrayContaining(['exposure_deltas!', 'reason_codes!']),
+    );
     expect(fields(trading.FillEvent)).toEqual(expect.arrayContaining(['pnl!', 'hedge_hints!']));
   });
 
@@ -128,13 +146,26 @@ describe('the trading contracts', () => {
 
   it('the idempotency key consists of sender, type and business key', () => {
     const key = (source: string, data: trading.Route): string => {
-      const spoken = { id: '1'.repeat(32) as Id, source, time: 0, subject: '', audience: 'agent:desk/venue' };
-      return messageIdentityKey(trading.RouteIntent, makeEnvelope(trading.RouteIntent, data, spoken));
+      const spoken = {
+        id: '1'.repeat(32) as Id,
+        source,
+        time: 0,
+        subject: '',
+        audience: 'agent:desk/venue',
+      };
+      return messageIdentityKey(
+        trading.RouteIntent,
+        makeEnvelope(trading.RouteIntent, data, spoken),
+      );
     };
     const first = key('agent:desk/order', routed());
     expect(key('agent:desk/order', { ...routed(), size: '2' })).toBe(first);
     expect(
-      new Set([first, key('agent:desk/other', routed()), key('agent:desk/order', { ...routed(), order_id: 'o-2' })]).size,
+      new Set([
+        first,
+        key('agent:desk/other', routed()),
+        key('agent:desk/order', { ...routed(), order_id: 'o-2' }),
+      ]).size,
     ).toBe(3);
     for (const contract of PIPELINE) expect(fields(contract)).toContain(`${contract.idempotency}!`);
   });
@@ -145,7 +176,9 @@ describe('the trading contracts', () => {
         ? []
         : [(schema as { type?: unknown }).type, ...Object.values(schema).flatMap(types)];
     for (const contract of [...Object.values(trading), marketdata.TickEvent, marketdata.BarEvent]) {
-      if (typeof contract === 'object' && 'schema' in contract) expect(types(contract.schema)).not.toContain('number');
+      if (typeof contract === 'object' && 'schema' in contract) {
+        expect(types(contract.schema)).not.toContain('number');
+      }
     }
     for (const size of ['1e3', '01', '1.', '.5', '+1', '0', '0.0', '-1', '1.0000000000001', ' 1']) {
       expect(trading.RouteIntent.check({ ...routed(), size }), size).toBe(false);

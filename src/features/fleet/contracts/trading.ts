@@ -1,6 +1,6 @@
 /**
- * The trading pipeline's contracts: signal, portfolio, risk, order, execution, compliance and reporter. They carry amounts as
- * decimal strings, and have one idempotency key for each action.
+ * The trading pipeline's contracts: signal, portfolio, risk, order, execution, compliance and
+ * reporter. They carry amounts as decimal strings, and have one idempotency key for each action.
  */
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, Type } from '../../../core/protocol/index.ts';
@@ -59,7 +59,11 @@ const Allocate = Type.Object(
     utility: Type.Optional(Decimal),
     constraints: Type.Optional(
       Type.Object(
-        { leverage: Type.Optional(Amount), var: Type.Optional(Amount), liquidity_tier: Type.Optional(ShortText) },
+        {
+          leverage: Type.Optional(Amount),
+          var: Type.Optional(Amount),
+          liquidity_tier: Type.Optional(ShortText),
+        },
         closed,
       ),
     ),
@@ -67,7 +71,9 @@ const Allocate = Type.Object(
   closed,
 );
 
-/** An allocation's size before and after the risk checks. Equal values mean that it was not reduced. */
+/**
+ * An allocation's size before and after the risk checks. Equal values mean that it was not reduced.
+ */
 const Trim = Type.Object(
   {
     allocation_id: Key,
@@ -97,9 +103,17 @@ const RiskContext = Type.Object(
   closed,
 );
 
-/** Proof that the policy gate approved an order: the decision, the hash of the policies, and the signer's key and signature. */
+/**
+ * Proof that the policy gate approved an order: the decision, the hash of the policies, and the
+ * signer's key and signature.
+ */
 const Approval = Type.Object(
-  { decision_id: Key, policy_hash: Sha256, key_id: Type.String({ pattern: '^[0-9a-f]{32}$' }), signature: Signature },
+  {
+    decision_id: Key,
+    policy_hash: Sha256,
+    key_id: Type.String({ pattern: '^[0-9a-f]{32}$' }),
+    signature: Signature,
+  },
   closed,
 );
 
@@ -110,12 +124,15 @@ const Route = Type.Object(
     side,
     size: Positive,
     time_in_force: Type.Enum(['IOC', 'FOK', 'GTC', 'DAY']),
-    routing_plan: Type.Array(Type.Object({ venue: ShortText, weight: Amount }, closed), { minItems: 1, maxItems: 64 }),
+    routing_plan: Type.Array(Type.Object({ venue: ShortText, weight: Amount }, closed), {
+      minItems: 1,
+      maxItems: 64,
+    }),
     approval: Approval,
     price_limit: Type.Optional(Decimal),
     risk_score: Type.Optional(Ratio),
-    // This field and the following ones are checked by guardrail packs, which are files of trading risk limits. An order is
-    // denied if it lacks a field that a pack limits.
+    // This field and the following ones are checked by guardrail packs, which are files of trading
+    // risk limits. An order is denied if it lacks a field that a pack limits.
     notional: Type.Optional(Amount),
     leverage: Type.Optional(Amount),
     stop_loss: Type.Optional(Decimal),
@@ -140,7 +157,10 @@ const Fill = Type.Object(
     /** The profit and loss of this fill, by component. */
     pnl: Type.Object({ realised: Decimal, unrealised: Decimal, fees: Decimal }, closed),
     /** Orders that would offset the resulting exposure. */
-    hedge_hints: Type.Array(Type.Object({ symbol: Symbol, side, size: Positive, reason_code: reason }, closed), { maxItems: 64 }),
+    hedge_hints: Type.Array(
+      Type.Object({ symbol: Symbol, side, size: Positive, reason_code: reason }, closed),
+      { maxItems: 64 },
+    ),
     slippage_bps: Type.Optional(Decimal),
     liquidity_flag: Type.Optional(Type.Enum(['MAKER', 'TAKER'])),
   },
@@ -165,8 +185,13 @@ const Snapshot = Type.Object(
   {
     snapshot_id: Key,
     generated_at: Time,
-    metrics: Type.Object({ pnl: Decimal, drawdown_pct: Decimal, sharpe: Decimal, exposure: Decimal }, closed),
-    audience: Type.Array(Type.Object({ role: ShortText, channel: ShortText }, closed), { maxItems: 64 }),
+    metrics: Type.Object(
+      { pnl: Decimal, drawdown_pct: Decimal, sharpe: Decimal, exposure: Decimal },
+      closed,
+    ),
+    audience: Type.Array(Type.Object({ role: ShortText, channel: ShortText }, closed), {
+      maxItems: 64,
+    }),
     pii_scope: Type.Enum(['NONE', 'MASKED', 'FULL']),
   },
   closed,
@@ -183,28 +208,43 @@ export type Snapshot = Static<typeof Snapshot>;
 
 const minutes = 60_000;
 
-export const OpportunityEvent: Contract<Opportunity> = builtInContract('signal.event.opportunity.v2', Opportunity, {
-  idempotency: 'signal_id',
-  orderingKey: 'symbol',
-  ttlMax: 10 * minutes,
-  p50: 70,
-  p95: 120,
-});
-export const AllocateIntent: Contract<Allocate> = builtInContract('portfolio.intent.allocate.v2', Allocate, {
-  idempotency: 'allocation_id',
-  orderingKey: 'symbol',
-  ttlMin: 1000,
-  ttlMax: 10 * minutes,
-  p50: 60,
-  p95: 140,
-});
-export const RiskContextState: Contract<RiskContext> = builtInContract('risk.state.context.v2', RiskContext, {
-  idempotency: 'context_id',
-  ttlMax: 10 * minutes,
-  p50: 70,
-  p95: 110,
-});
-/** Emit it with `PENDING_APPROVAL`, which the policy gate replaces. The receiver checks the result with `verifyApproval`. */
+export const OpportunityEvent: Contract<Opportunity> = builtInContract(
+  'signal.event.opportunity.v2',
+  Opportunity,
+  {
+    idempotency: 'signal_id',
+    orderingKey: 'symbol',
+    ttlMax: 10 * minutes,
+    p50: 70,
+    p95: 120,
+  },
+);
+export const AllocateIntent: Contract<Allocate> = builtInContract(
+  'portfolio.intent.allocate.v2',
+  Allocate,
+  {
+    idempotency: 'allocation_id',
+    orderingKey: 'symbol',
+    ttlMin: 1000,
+    ttlMax: 10 * minutes,
+    p50: 60,
+    p95: 140,
+  },
+);
+export const RiskContextState: Contract<RiskContext> = builtInContract(
+  'risk.state.context.v2',
+  RiskContext,
+  {
+    idempotency: 'context_id',
+    ttlMax: 10 * minutes,
+    p50: 70,
+    p95: 110,
+  },
+);
+/**
+ * Emit it with `PENDING_APPROVAL`, which the policy gate replaces. The receiver checks the result
+ * with `verifyApproval`.
+ */
 export const RouteIntent: Contract<Route> = builtInContract('order.intent.route.v2', Route, {
   idempotency: 'order_id',
   orderingKey: 'symbol',
@@ -226,8 +266,12 @@ export const AlertEvent: Contract<Alert> = builtInContract('compliance.event.ale
   orderingKey: 'symbol',
   p95: 60_000,
 });
-export const SnapshotEvent: Contract<Snapshot> = builtInContract('reporter.event.snapshot.v2', Snapshot, {
-  idempotency: 'snapshot_id',
-  ttlMax: 10 * minutes,
-  p95: 120,
-});
+export const SnapshotEvent: Contract<Snapshot> = builtInContract(
+  'reporter.event.snapshot.v2',
+  Snapshot,
+  {
+    idempotency: 'snapshot_id',
+    ttlMax: 10 * minutes,
+    p95: 120,
+  },
+);

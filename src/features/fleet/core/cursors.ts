@@ -10,12 +10,15 @@ export const CURSOR_TABLE: TableOf<'cursor', number> = 'cursor';
 /** Moving a cursor here deletes it. */
 export const NO_CURSOR: number = Number.MAX_SAFE_INTEGER;
 const CURSORS_MAX = 1_024; // bounded, because every cursor is loaded when the fleet opens
-/** A source that reads this fleet keeps its start in a second cursor, which reads nothing. See `topics/fleet-source.ts`. */
+/**
+ * A source that reads this fleet keeps its start in a second cursor, which reads nothing. See
+ * `topics/fleet-source.ts`.
+ */
 const START_MARK = /^skein-start-[\da-f]{24}$/;
 
 /**
- * Moves the cursor `name` to the output number `after`. `advance` never moves it back, so a late acknowledgement is harmless;
- * `set` may.
+ * Moves the cursor `name` to the output number `after`. `advance` never moves it back, so a late
+ * acknowledgement is harmless; `set` may.
  */
 export interface CursorMove {
   readonly name: string;
@@ -39,7 +42,10 @@ export function slowestCursor(cursors: Iterable<NamedCursor>): NamedCursor | und
   return [...cursors].filter(([name]) => !START_MARK.test(name)).toSorted((a, b) => a[1] - b[1])[0];
 }
 
-/** Answers a query for a subscription's name with its cursor, or null. A query for null is about the slowest subscription. */
+/**
+ * Answers a query for a subscription's name with its cursor, or null. A query for null is about the
+ * slowest subscription.
+ */
 export class CursorActor implements Actor<ActorInput, string | null, number | null> {
   readonly name: string = CURSOR_ACTOR;
   readonly recordVersion = 1;

@@ -38,7 +38,11 @@ export const ChangeFlag: Contract<FlagChange> = defineContract(
 );
 
 /** Answers any query with all settings, as pairs of a name and a setting. */
-export class FlagActor implements Actor<ActorInput, unknown, readonly (readonly [string, FlagSetting])[]> {
+export class FlagActor implements Actor<
+  ActorInput,
+  unknown,
+  readonly (readonly [string, FlagSetting])[]
+> {
   readonly name: string = FLAG_ACTOR;
   readonly recordVersion = 1;
   readonly contracts: readonly Contract[] = [ChangeFlag];

@@ -1,4 +1,7 @@
-/** The actor that stores how far each source of a fleet has read. In a cluster it runs in the first partition. */
+/**
+ * The actor that stores how far each source of a fleet has read. In a cluster it runs in the first
+ * partition.
+ */
 import type { Millis } from '../../../core/kernel/index.ts';
 import type { Context, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
 import { type TableOf, recordValue } from '../../../core/ports/tables.ts';
@@ -8,12 +11,18 @@ import type { FleetEffects } from './tables.ts';
 export const POSITION_ACTOR = 'positions';
 const POSITION_TABLE: TableOf<'position', SourcePosition> = 'position';
 
-/** How far a source has read one partition of a topic. A stream and another fleet's outputs have only the partition 0. */
+/**
+ * How far a source has read one partition of a topic. A stream and another fleet's outputs have
+ * only the partition 0.
+ */
 export type SourcePosition = {
   readonly partition: number;
   /** Identifies the topic or stream, and changes when that is deleted and created again. */
   readonly log: string;
-  /** Counts the times that the offsets have started over, because the log was recreated or truncated. */
+  /**
+   * Counts the times that the offsets have started over, because the log was recreated or
+   * truncated.
+   */
   readonly epoch: number;
   /** The first offset that has not been read. */
   readonly next: number;
@@ -25,7 +34,10 @@ export type SourcePosition = {
   readonly start?: SourceStart;
   /** The source starts at `time`, and has yet to ask the broker for that offset. */
   readonly isPending?: true;
-  /** The topic has replaced one that this source read, so the idempotency keys of its records include `log`. */
+  /**
+   * The topic has replaced one that this source read, so the idempotency keys of its records
+   * include `log`.
+   */
   readonly isRecreated?: true;
 };
 
@@ -59,8 +71,9 @@ export const SavePositions: Contract<PositionChange> = defineContract(
 );
 
 /**
- * Answers a query for a source with its positions. A position never moves back within an epoch, so a late save is harmless. The
- * reply to a change without positions says whether the store was opened before.
+ * Answers a query for a source with its positions. A position never moves back within an epoch, so
+ * a late save is harmless. The reply to a change without positions says whether the store was
+ * opened before.
  */
 export class PositionActor implements Actor<ActorInput, string, readonly SourcePosition[]> {
   readonly name: string = POSITION_ACTOR;
@@ -69,7 +82,9 @@ export class PositionActor implements Actor<ActorInput, string, readonly SourceP
   readonly #positions = new Map<string, SourcePosition>();
 
   load(records: Iterable<StoredRecord>, _now: Millis, _out: FleetEffects): void {
-    for (const { key, value } of records) this.#positions.set(key, recordValue(POSITION_TABLE, value));
+    for (const { key, value } of records) {
+      this.#positions.set(key, recordValue(POSITION_TABLE, value));
+    }
   }
 
   handle(input: ActorInput, context: Context, out: FleetEffects): void {
@@ -79,13 +94,20 @@ export class PositionActor implements Actor<ActorInput, string, readonly SourceP
     for (const position of positions) {
       const key = `${source}/${position.partition}`;
       const before = this.#positions.get(key);
-      if (before !== undefined && (position.epoch - before.epoch || position.next - before.next) < 0) continue;
+      if (
+        before !== undefined &&
+        (position.epoch - before.epoch || position.next - before.next) < 0
+      ) {
+        continue;
+      }
       this.#positions.set(key, position);
       out.put(POSITION_TABLE, key, position);
     }
   }
 
   query(source: string): readonly SourcePosition[] {
-    return [...this.#positions].flatMap(([key, position]) => (key.startsWith(`${source}/`) ? [position] : []));
+    return [...this.#positions].flatMap(([key, position]) =>
+      key.startsWith(`${source}/`) ? [position] : [],
+    );
   }
 }

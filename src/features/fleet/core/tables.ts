@@ -1,4 +1,7 @@
-/** Declares the tables of the actors that run beside the flow actor. Erasure cannot change them, so they may hold no user's data. */
+/**
+ * Declares the tables of the actors that run beside the flow actor. Erasure cannot change them, so
+ * they may hold no user's data.
+ */
 import type { DeclaredTable, TableEffects, UnownedTable } from '../../../core/ports/index.ts';
 
 type FleetTables = {

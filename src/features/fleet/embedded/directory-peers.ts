@@ -34,21 +34,34 @@ export class DirectoryPeers implements Peers {
   /** Ignores `holdsBids`, because the retry of a dead letter makes an earlier call again. */
   async findUnawarded({ type, idempotencyKey }: UnawardedCall): ReturnType<Peers['findUnawarded']> {
     const offerers = (): string[] => offeringFleets(this.#home, this.#fleet, type, 'readable');
-    return findShardRequest({ home: this.#home, fleet: this.#fleet, type, idempotencyKey, offerers });
+    return findShardRequest({
+      home: this.#home,
+      fleet: this.#fleet,
+      type,
+      idempotencyKey,
+      offerers,
+    });
   }
 
   callKey(idempotencyKey: string): string {
     return sha256Hex(idempotencyKey).slice(0, 32);
   }
 
-  async exchange(fleet: string, request: FleetRequest, signal: AbortSignal): Promise<FleetAnswer | null> {
+  async exchange(
+    fleet: string,
+    request: FleetRequest,
+    signal: AbortSignal,
+  ): Promise<FleetAnswer | null> {
     const ask = async (): Promise<FleetAnswer | string> => {
       signal.throwIfAborted();
       return exchangeInHome(this.#home, fleet)(request);
     };
     if (!this.#slots.has(fleet)) this.#slots.set(fleet, new Slots());
     // `ResultWaiters` limits the polls for results, which must not delay a send.
-    const answer = await unlessAborted(request.op === 'results' ? ask() : this.#slots.get(fleet)!.run(ask), signal);
+    const answer = await unlessAborted(
+      request.op === 'results' ? ask() : this.#slots.get(fleet)!.run(ask),
+      signal,
+    );
     return typeof answer === 'string' ? null : answer;
   }
 }

@@ -1,13 +1,18 @@
 /**
- * The `FleetBackend` for an embedded fleet, which runs in one process and stores its data in the state directory (`home`). It
- * opens the fleet's host and starts its schedules. If the fleet uses them, it also opens its memory.
+ * The `FleetBackend` for an embedded fleet, which runs in one process and stores its data in the
+ * state directory (`home`). It opens the fleet's host and starts its schedules. If the fleet uses
+ * them, it also opens its memory.
  */
 import { existsSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { canonicalJson, InvalidOptionError, SkeinError } from '../../../core/kernel/index.ts';
 import { StoreError } from '../../../core/ports/store.ts';
 import { createStateDirectory } from '../../../runtime/embedded/state-directory.ts';
-import { loadDataKey, encryptDirectory, hasPlainText } from '../../../runtime/embedded/store/encryption.ts';
+import {
+  loadDataKey,
+  encryptDirectory,
+  hasPlainText,
+} from '../../../runtime/embedded/store/encryption.ts';
 import { stateOwner, statePrefix } from '../engine/core/index.ts';
 import type { Flow } from '../engine/index.ts';
 import { localMessageAccess } from '../engine/open.ts';
@@ -56,10 +61,12 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
   const { home } = openOptions;
   refuseClusterUse(name, home, openOptions);
   refuseWhileAwaitingErasures(home, name);
-  // Fail early if the fleet is already running. Opening the flow's store would detect that too, but only after a wait for the
-  // memory's store, which is opened first.
+  // Fail early if the fleet is already running. Opening the flow's store would detect that too, but
+  // only after a wait for the memory's store, which is opened first.
   const runningFleet = await findFleet(home, name, 0).catch(() => null);
-  if (runningFleet !== null) throw new StoreError('busy', `the fleet ${name} is running in process ${runningFleet.pid}`);
+  if (runningFleet !== null) {
+    throw new StoreError('busy', `the fleet ${name} is running in process ${runningFleet.pid}`);
+  }
 
   const directory = partitionDirectory(home, name, 0);
   setUpEncryption(definition, home, openOptions.security?.keySource);
@@ -80,22 +87,36 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
     async start(mesh) {
       const flags = hostFlags(host.flow);
       const backlogFile = fileBacklog(home, name);
-      const warn = (detail: string): void => process.emitWarning(`the fleet ${name}: ${detail}`, 'SkeinWarning');
+      const warn = (detail: string): void =>
+        process.emitWarning(`the fleet ${name}: ${detail}`, 'SkeinWarning');
       // Everything that may hold an end user's data, for erasure and export.
       const holders = async (): Promise<Holders> => ({
         fleet: name,
         others: {
-          offering: async (type) => (await import('../users/stopped.ts')).findOfferers(home, name, type),
-          ask: async (other, task) => (await import('../users/stopped.ts')).askEmbeddedFleet(home, other, task),
+          offering: async (type) =>
+            (await import('../users/stopped.ts')).findOfferers(home, name, type),
+          ask: async (other, task) =>
+            (await import('../users/stopped.ts')).askEmbeddedFleet(home, other, task),
         },
-        partitions: [{ name: `the fleet ${name}`, ask: async (task) => askOpenPartition((await host.flow).host, task) }],
+        partitions: [
+          {
+            name: `the fleet ${name}`,
+            ask: async (task) => askOpenPartition((await host.flow).host, task),
+          },
+        ],
         nodes: [
           {
             name: `the memory of ${name}`,
             ask: async (task) => {
               const client = await host.client;
-              const running = { senders: [await backlog, client.waitingSends], userBlobs: [client.userBlobs] };
-              return askOwnNode({ home, fleet: name, directory, memories: [memory], ...running }, task);
+              const running = {
+                senders: [await backlog, client.waitingSends],
+                userBlobs: [client.userBlobs],
+              };
+              return askOwnNode(
+                { home, fleet: name, directory, memories: [memory], ...running },
+                task,
+              );
             },
           },
         ],
@@ -144,7 +165,9 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
         mesh,
         shards,
         approvalSeed: () => answerToken({ op: 'approval-seed' }),
-        sendQueued: createChosenIdSender(definition, async (input) => (await host.client).submit(input)),
+        sendQueued: createChosenIdSender(definition, async (input) =>
+          (await host.client).submit(input),
+        ),
         warn,
         hasTopics: openOptions.topics !== false,
       });
@@ -153,7 +176,11 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
       const freeSpace = freeDiskSpace(home, name);
       let monitor: ConnectorMonitor | null = null;
       const vitals = async (): Promise<FleetVitals> => {
-        const [connectors = [], storeBytes] = await Promise.all([monitor?.read(), storeSize.read(), freeSpace.read()]);
+        const [connectors = [], storeBytes] = await Promise.all([
+          monitor?.read(),
+          storeSize.read(),
+          freeSpace.read(),
+        ]);
         return { connectors, storeBytes };
       };
       await memory.openIfStored();
@@ -165,7 +192,10 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
           telemetry,
           commands: () => ({
             fleet: (request) => server.answer(request),
-            vitals: async () => ({ ok: true, value: { ...(await vitals()), ...(await scheduleVitals(definition, schedules)) } }),
+            vitals: async () => ({
+              ok: true,
+              value: { ...(await vitals()), ...(await scheduleVitals(definition, schedules)) },
+            }),
           }),
         },
         openOptions.onEvent,
@@ -183,22 +213,30 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
       stopIndexing = keepIndexed(home, name, join(directory, 'store.db'));
       // In the background, delete the stored `ctx.learn` requests that will never be learned.
       void memory.pending.sweep({ host: flow.host, stopping: stopping.signal });
-      for (const detail of await finishErasures(name, directory, holders)) warn(`an erasure is incomplete: ${detail}`);
-      if (definition.retention !== undefined) {
-        stopExpiring = (await import('../retention/keep-expiring.ts')).keepRecordsExpiring(definition, {
-          partitions: async () => [
-            {
-              store: await flow.host.erasable!(),
-              expire: (request) => askOpenPartition(flow.host, { ...request, do: 'expire' }),
-            },
-          ],
-          warn,
-          stopping: stopping.signal,
-        });
+      for (const detail of await finishErasures(name, directory, holders)) {
+        warn(`an erasure is incomplete: ${detail}`);
       }
-      const { migrateStandaloneShards } = await import('../../../migrations/features/fleet/shards/standalone-shards.ts');
+      if (definition.retention !== undefined) {
+        stopExpiring = (await import('../retention/keep-expiring.ts')).keepRecordsExpiring(
+          definition,
+          {
+            partitions: async () => [
+              {
+                store: await flow.host.erasable!(),
+                expire: (request) => askOpenPartition(flow.host, { ...request, do: 'expire' }),
+              },
+            ],
+            warn,
+            stopping: stopping.signal,
+          },
+        );
+      }
+      const { migrateStandaloneShards } =
+        await import('../../../migrations/features/fleet/shards/standalone-shards.ts');
       await migrateStandaloneShards({ definition, home, flow, states: shards, warn });
-      for (const timetable of definition.timetables) void runTimetable(flow, timetable, stopping.signal);
+      for (const timetable of definition.timetables) {
+        void runTimetable(flow, timetable, stopping.signal);
+      }
       void host.schedules.run(await host.client, directory, stopping.signal);
       const servedBacklog = await backlog;
       telemetry.gauges(() => servedBacklog.gauges());
@@ -213,7 +251,12 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
           memory: () => memory.open(),
           async metrics() {
             await vitals();
-            return renderFleetMetrics(flow, telemetry, memory.metrics(), storeFailures(flow.host.alerts).length > 0);
+            return renderFleetMetrics(
+              flow,
+              telemetry,
+              memory.metrics(),
+              storeFailures(flow.host.alerts).length > 0,
+            );
           },
           readiness: () => fleetReadiness(flow, home, name, stopping.signal.aborted),
         },
@@ -238,10 +281,14 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
 }
 
 /**
- * With a `keySource`, turns on encryption at rest for the fleet's directory. Without one, throws if fields that the contracts mark
- * as `encrypted` would be stored as plain text.
+ * With a `keySource`, turns on encryption at rest for the fleet's directory. Without one, throws if
+ * fields that the contracts mark as `encrypted` would be stored as plain text.
  */
-function setUpEncryption(definition: FleetDefinition, home: string, keySource: string | undefined): void {
+function setUpEncryption(
+  definition: FleetDefinition,
+  home: string,
+  keySource: string | undefined,
+): void {
   const { name } = definition;
   const directory = partitionDirectory(home, name, 0);
   if (keySource === undefined) {
@@ -255,9 +302,13 @@ function setUpEncryption(definition: FleetDefinition, home: string, keySource: s
     return;
   }
   if (typeof keySource !== 'string' || !isKeySource(keySource) || keySource.startsWith('vault:')) {
-    throw new InvalidOptionError(`fleet ${name}: open: the key source of an embedded fleet must be env:NAME or file:PATH`);
+    throw new InvalidOptionError(
+      `fleet ${name}: open: the key source of an embedded fleet must be env:NAME or file:PATH`,
+    );
   }
-  const hasData = [directory, join(home, 'memory', memoryHost(name))].some((path) => existsSync(path));
+  const hasData = [directory, join(home, 'memory', memoryHost(name))].some((path) =>
+    existsSync(path),
+  );
   createStateDirectory(home);
   encryptDirectory(
     directory,
@@ -267,15 +318,22 @@ function setUpEncryption(definition: FleetDefinition, home: string, keySource: s
 }
 
 /**
- * Throws if cluster options are given without `store`, or if the state directory belongs to a cluster node. A forgotten `store`
- * must not start a second, empty fleet beside the cluster.
+ * Throws if cluster options are given without `store`, or if the state directory belongs to a
+ * cluster node. A forgotten `store` must not start a second, empty fleet beside the cluster.
  */
 function refuseClusterUse(name: string, home: string, openOptions: OpenFleetOptions): void {
   // `keySource` is the only security option that an embedded fleet accepts.
   const { keySource: _, ...security } = openOptions.security ?? {};
-  const given: Readonly<Record<string, unknown>> = { ...openOptions, security: Object.keys(security)[0] };
+  const given: Readonly<Record<string, unknown>> = {
+    ...openOptions,
+    security: Object.keys(security)[0],
+  };
   const option = Object.keys(CLUSTER_RULES).find((key) => given[key] !== undefined);
-  if (option !== undefined) throw new InvalidOptionError(`fleet ${name}: open: ${option} is for a cluster, and requires store`);
+  if (option !== undefined) {
+    throw new InvalidOptionError(
+      `fleet ${name}: open: ${option} is for a cluster, and requires store`,
+    );
+  }
   const record = recordPath(home, name);
   if ((statSync(record, { throwIfNoEntry: false })?.size ?? 0) > 0) {
     throw new InvalidOptionError(

@@ -1,6 +1,7 @@
 /**
- * Opens the host that runs the agents (the flow) of a fleet or of one of its partitions. It adds the actors for subscription
- * cursors, source positions and feature flags, and reports outputs, approvals and alerts as events.
+ * Opens the host that runs the agents (the flow) of a fleet or of one of its partitions. It adds
+ * the actors for subscription cursors, source positions and feature flags, and reports outputs,
+ * approvals and alerts as events.
  */
 import { pickTraceContext } from '../../../core/ports/trace-context.ts';
 import type { FlowClient } from '../engine/client/client.ts';
@@ -25,7 +26,11 @@ export class FleetHost {
   readonly #client = Promise.withResolvers<FlowClient>();
 
   /** `drain` aborts `stopping` once no more handlers can start. */
-  constructor(fleet: string, outputs: readonly { readonly type: string }[], stopping: AbortController) {
+  constructor(
+    fleet: string,
+    outputs: readonly { readonly type: string }[],
+    stopping: AbortController,
+  ) {
     this.#fleet = fleet;
     this.#stopping = stopping;
     this.flow = this.#flow.promise;
@@ -44,13 +49,17 @@ export class FleetHost {
   ): Promise<Flow> {
     const report = guarded(`onEvent of fleet ${this.#fleet}`, onEvent);
     const hasOutputLog = (internals.partition?.number ?? 0) === 0;
-    const callback = hasOutputLog && options.onOutput ? new OutputCallback(this.#fleet, this.log, options.onOutput) : null;
+    const callback =
+      hasOutputLog && options.onOutput
+        ? new OutputCallback(this.#fleet, this.log, options.onOutput)
+        : null;
     const holders = callback === null ? internals.sinks : [...internals.sinks, ON_OUTPUT];
     this.log.holdFor(holders, options.keepOutputs);
     const flow = await openEngine(
       {
         ...options,
-        keepOutputs: options.keepOutputs ?? Infinity, // the log applies the default, because it knows the subscriptions
+        // The log applies the default, because it knows the subscriptions.
+        keepOutputs: options.keepOutputs ?? Infinity,
         onOutput: (output) => {
           const { number, message } = output;
           this.log.wake();
@@ -84,12 +93,18 @@ export class FleetHost {
           this.schedules.onCommitted(writes, loaded);
           internals.onCommitted?.(writes, loaded);
         },
-        rooms: [() => new CursorActor(), () => new FlagActor(), () => new PositionActor(), ...(internals.rooms ?? [])],
+        rooms: [
+          () => new CursorActor(),
+          () => new FlagActor(),
+          () => new PositionActor(),
+          ...(internals.rooms ?? []),
+        ],
       },
     );
     this.#flow.resolve(flow);
 
-    // The cursor of a removed `onOutput` would keep outputs forever. If deleting it fails, the next start does so.
+    // The cursor of a removed `onOutput` would keep outputs forever. If deleting it fails, the next
+    // start does so.
     if (hasOutputLog && callback === null) this.log.unsubscribe(ON_OUTPUT).catch(() => {});
     await callback?.start(flow).catch(async (error: unknown) => {
       await flow.close();
@@ -100,7 +115,8 @@ export class FleetHost {
 
   async drain(flow: Flow, options: DrainOptions): Promise<Drained> {
     const drained = flow.drain(options);
-    // Wait until the flow has stopped starting handlers: `status` is answered only after the drain request has been handled.
+    // Wait until the flow has stopped starting handlers: `status` is answered only after the drain
+    // request has been handled.
     await Promise.race([drained, flow.status().catch(() => {})]);
     this.#stopping.abort();
     return drained;

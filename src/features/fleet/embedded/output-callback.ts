@@ -1,6 +1,7 @@
 /**
- * Calls a fleet's `onOutput` as a subscription, so that an output is lost neither to an error nor to a restart. While the callback
- * keeps up, it gets each output straight from its commit. Otherwise it reads the log from its cursor.
+ * Calls a fleet's `onOutput` as a subscription, so that an output is lost neither to an error nor
+ * to a restart. While the callback keeps up, it gets each output straight from its commit.
+ * Otherwise it reads the log from its cursor.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage } from '../../../core/kernel/index.ts';
@@ -39,9 +40,15 @@ export class OutputCallback {
     this.#callback = callback;
   }
 
-  /** Continues from the stored cursor. Without one, it starts after the outputs that the fleet had when it opened. */
+  /**
+   * Continues from the stored cursor. Without one, it starts after the outputs that the fleet had
+   * when it opened.
+   */
   async start(flow: Flow): Promise<void> {
-    const [cursor, { outputs }] = await Promise.all([askCursor(flow.host, ON_OUTPUT), flow.status()]);
+    const [cursor, { outputs }] = await Promise.all([
+      askCursor(flow.host, ON_OUTPUT),
+      flow.status(),
+    ]);
     const early = this.#early ?? [];
     const lastBefore = Math.min(outputs.last, (early[0]?.number ?? Infinity) - 1);
     this.#early = null;
@@ -56,7 +63,13 @@ export class OutputCallback {
   offer(output: FlowOutput): void {
     if (this.#early !== null) return void this.#early.push(output);
     this.#newest = output.number;
-    if (this.#catchingUp !== null || this.#stopped.signal.aborted || output.number <= this.#handled) return;
+    if (
+      this.#catchingUp !== null ||
+      this.#stopped.signal.aborted ||
+      output.number <= this.#handled
+    ) {
+      return;
+    }
     if (output.number > this.#handled + 1) return this.#catchUp(Promise.resolve());
 
     try {
@@ -67,11 +80,17 @@ export class OutputCallback {
     }
   }
 
-  /** Call it before the host closes. The outputs that remain are delivered when the fleet next opens. */
+  /**
+   * Call it before the host closes. The outputs that remain are delivered when the fleet next
+   * opens.
+   */
   async stop(): Promise<void> {
     if (this.#catchingUp !== null && !this.#isFailing) {
       const finished = new AbortController();
-      await Promise.race([this.#catchingUp, sleep(FINISH_MS, undefined, { signal: finished.signal })]);
+      await Promise.race([
+        this.#catchingUp,
+        sleep(FINISH_MS, undefined, { signal: finished.signal }),
+      ]);
       finished.abort();
     }
     this.#stopped.abort();
@@ -83,7 +102,9 @@ export class OutputCallback {
     const onHandled = (): void => {
       this.#handled = output.number;
       this.#isFailing = false;
-      if (!this.#stopped.signal.aborted) this.#storeTimer ??= setTimeout(() => void this.#storeCursor(), STORE_MS);
+      if (!this.#stopped.signal.aborted) {
+        this.#storeTimer ??= setTimeout(() => void this.#storeCursor(), STORE_MS);
+      }
     };
     const returned = inEmptyContext(() => this.#callback(output));
     if (returned instanceof Promise) return returned.then(onHandled);

@@ -1,6 +1,14 @@
-/** Gives subscriptions access to the output log of a fleet that runs in this process, and stores their cursors. */
+/**
+ * Gives subscriptions access to the output log of a fleet that runs in this process, and stores
+ * their cursors.
+ */
 import { InvalidOptionError, OverloadedError } from '../../../core/kernel/index.ts';
-import { type ExpiryRequest, FLOW_ACTOR, KEEP_OUTPUTS, type OutputRelease } from '../engine/core/index.ts';
+import {
+  type ExpiryRequest,
+  FLOW_ACTOR,
+  KEEP_OUTPUTS,
+  type OutputRelease,
+} from '../engine/core/index.ts';
 import type { Flow } from '../engine/index.ts';
 import { type CursorMove, MoveCursor, NO_CURSOR } from '../core/index.ts';
 import type { LoggedOutput, OutputLog, SubscribeOptions } from '../subscriptions.ts';
@@ -8,7 +16,9 @@ import { askCursor } from '../ask.ts';
 import { ON_OUTPUT } from './output-callback.ts';
 
 const WAIT_MS = 1_000;
-/** Outputs are released in steps of this share of `keepOutputs`, because each release is a commit. */
+/**
+ * Outputs are released in steps of this share of `keepOutputs`, because each release is a commit.
+ */
 const RELEASE_SHARE = 0.01;
 
 export class LocalOutputLog implements OutputLog {
@@ -25,7 +35,10 @@ export class LocalOutputLog implements OutputLog {
     this.types = types;
   }
 
-  /** Releases outputs for deletion as the slowest of these cursors passes them. Call it before the flow opens. */
+  /**
+   * Releases outputs for deletion as the slowest of these cursors passes them. Call it before the
+   * flow opens.
+   */
   holdFor(sinks: readonly string[], keepOutputs: number = KEEP_OUTPUTS): void {
     for (const name of sinks) this.#sinks.set(name, 0);
     this.#releaseStep = Math.ceil(keepOutputs * RELEASE_SHARE);
@@ -44,14 +57,16 @@ export class LocalOutputLog implements OutputLog {
   async read(after: number, wait: boolean): Promise<readonly LoggedOutput[]> {
     const { promise: arrival, resolve } = Promise.withResolvers<void>();
     const timer = setTimeout(resolve, WAIT_MS);
-    this.#waiting.add(resolve); // registered before the read, so that an output that arrives meanwhile is not missed
+    // Registered before the read, so that an output that arrives meanwhile is not missed.
+    this.#waiting.add(resolve);
     try {
       const page = await (await this.#flow).outputs(after);
       if (page.length === 0 && wait) await arrival;
       if ((page.at(-1)?.number ?? after) === after + page.length) return page;
-      // The output numbers have gaps, because outputs were either evicted from the start of the log or erased. Each output's
-      // `follows` is the number that a subscriber must have reached for nothing to be missed, so that the subscriber can ignore
-      // erased outputs but notice evicted ones.
+      // The output numbers have gaps, because outputs were either evicted from the start of the log
+      // or erased. Each output's `follows` is the number that a subscriber must have reached for
+      // nothing to be missed, so that the subscriber can ignore erased outputs but notice evicted
+      // ones.
       const { first } = (await (await this.#flow).status()).outputs;
       return page.map((output, i) => ({
         ...output,
@@ -69,10 +84,14 @@ export class LocalOutputLog implements OutputLog {
 
   async unsubscribe(name: string): Promise<boolean> {
     if (this.#sinks.has(name) && name === ON_OUTPUT) {
-      throw new InvalidOptionError(`unsubscribe: ${name} is the fleet's "onOutput": remove that from fleet() instead`);
+      throw new InvalidOptionError(
+        `unsubscribe: ${name} is the fleet's "onOutput": remove that from fleet() instead`,
+      );
     }
     if (this.#sinks.has(name)) {
-      throw new InvalidOptionError(`unsubscribe: ${name} is a sink of the fleet: first remove it from "sinks" in fleet()`);
+      throw new InvalidOptionError(
+        `unsubscribe: ${name} is a sink of the fleet: first remove it from "sinks" in fleet()`,
+      );
     }
     if ((await askCursor((await this.#flow).host, name)) === null) return false;
     await this.#move({ name, after: NO_CURSOR, how: 'set' });
@@ -80,8 +99,8 @@ export class LocalOutputLog implements OutputLog {
   }
 
   /**
-   * For a fleet without `keepOutputs`: call it for each new output. It deletes the outputs beyond the default number that every
-   * subscription has read.
+   * For a fleet without `keepOutputs`: call it for each new output. It deletes the outputs beyond
+   * the default number that every subscription has read.
    */
   async trim(last: number): Promise<void> {
     if (last <= KEEP_OUTPUTS || last % this.#releaseStep !== 0) return;
@@ -97,7 +116,9 @@ export class LocalOutputLog implements OutputLog {
   }
 
   async #move(move: CursorMove): Promise<void> {
-    const answer = (await (await this.#flow).host.say(MoveCursor, move)) as { readonly refused?: string } | null;
+    const answer = (await (await this.#flow).host.say(MoveCursor, move)) as {
+      readonly refused?: string;
+    } | null;
     if (answer?.refused !== undefined) throw new OverloadedError(answer.refused);
     await this.#release(move.name, move.after);
   }

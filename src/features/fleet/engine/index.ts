@@ -1,10 +1,23 @@
 /** The fleet's engine, which runs agents on durable queues. */
-export { type Agent, agent, type AgentOptions, type AgentRelease, NonRetryableError } from './definition/agent.ts';
+export {
+  type Agent,
+  agent,
+  type AgentOptions,
+  type AgentRelease,
+  NonRetryableError,
+} from './definition/agent.ts';
 export type { Flow, FlowOptions, FlowOutput } from './flow.ts';
 export type { HostInternals } from './open.ts';
 export { aBudget, type Handler, anAgent } from './definition/agent.ts';
 export type { FlowServices, IsolatedRun, RunIo } from './execution/run-services.ts';
-export { anAction, Ask, Broadcast, Delegate, type OperatorTask, someLabels } from './definition/member-rules.ts';
+export {
+  anAction,
+  Ask,
+  Broadcast,
+  Delegate,
+  type OperatorTask,
+  someLabels,
+} from './definition/member-rules.ts';
 export type {
   AgentContext,
   AgentRuntime,
@@ -41,7 +54,12 @@ export type {
   RateLimit,
   Spend,
 } from './core/index.ts';
-export { isSharedResult, parseStepKey, SharedValuesByItem, type StepEntry } from './storage/payloads.ts';
+export {
+  isSharedResult,
+  parseStepKey,
+  SharedValuesByItem,
+  type StepEntry,
+} from './storage/payloads.ts';
 export {
   CALLBACK_PREFIX,
   CHAT_USER_PERSON,
@@ -51,7 +69,13 @@ export {
   TOOL_TYPE,
   USER_TOKEN_PERSON,
 } from './core/index.ts';
-export { describeFlow, type FlowDescription, type FlowEngine, type FlowInternals, guarded } from './definition/description.ts';
+export {
+  describeFlow,
+  type FlowDescription,
+  type FlowEngine,
+  type FlowInternals,
+  guarded,
+} from './definition/description.ts';
 export {
   aFlag,
   aFlagName,
@@ -94,10 +118,25 @@ export {
   readSteps,
   type RecordReader,
 } from './inspection/open-messages.ts';
-export { decideEdition, type CanaryDecisionEffect, type FlowSnapshot, readFlows, FLOW_REALM } from './inspection/inspect.ts';
+export {
+  decideEdition,
+  type CanaryDecisionEffect,
+  type FlowSnapshot,
+  readFlows,
+  FLOW_REALM,
+} from './inspection/inspect.ts';
 export { acceptPayload, loadPayload, readPayloadSync, storePayload } from './storage/payloads.ts';
-export { type ApprovalSetup, fleetRestriction, setUpApprovals } from './approvals/approval-setup.ts';
-export { loginName, readApprovers, signDecision, approvingSigners } from './approvals/approval-signature.ts';
+export {
+  type ApprovalSetup,
+  fleetRestriction,
+  setUpApprovals,
+} from './approvals/approval-setup.ts';
+export {
+  loginName,
+  readApprovers,
+  signDecision,
+  approvingSigners,
+} from './approvals/approval-signature.ts';
 export {
   type ApprovalRequest,
   pendingApprovals,
@@ -120,13 +159,26 @@ export {
   requireInputContract,
   idempotencyKeyForName,
 } from './client/client.ts';
-export { ambiguousId, findByChosenId, findRecipient, hasExpired, type IdLookup, signalSender } from './client/chosen-ids.ts';
+export {
+  ambiguousId,
+  findByChosenId,
+  findRecipient,
+  hasExpired,
+  type IdLookup,
+  signalSender,
+} from './client/chosen-ids.ts';
 export { idStem } from './client/reused-ids.ts';
 export { requireUser, userOfInput } from './client/user-addresses.ts';
 export { type WaitingSend, WaitingSends } from './client/admission.ts';
 export { findOwnMessage, requireOwnMessage, userView } from './client/user-view.ts';
 export type { Input } from './client/input.ts';
-export { agentServices, contextItem, type HandlerServices, runServices, userMemory } from './execution/context-services.ts';
+export {
+  agentServices,
+  contextItem,
+  type HandlerServices,
+  runServices,
+  userMemory,
+} from './execution/context-services.ts';
 export {
   authorizationName,
   type Decision,
@@ -196,12 +248,24 @@ export type { SpendDetails, SpendingRecord } from './core/index.ts';
 export type { lettersByAgent } from './inspection/inspect.ts';
 export type { A_PRICE, modelSpend, spendDetails } from './definition/usage.ts';
 export type { CallEstimator } from './spending/call-estimates.ts';
-export type { currentObserver, ObservedCalls, unobserved, UsageAccount } from './spending/observed-calls.ts';
+export type {
+  currentObserver,
+  ObservedCalls,
+  unobserved,
+  UsageAccount,
+} from './spending/observed-calls.ts';
 export type { agentsUsage } from './spending/openai-agents-calls.ts';
 export type { toModelUsage } from './spending/ai-sdk-calls.ts';
 export type { findingEndpoint } from './spending/sdk-requests.ts';
 export type { warnOncePerProcess } from './spending/warnings.ts';
-export { acceptSpend, aiUsage, asObserved, asSeparate, type ModelUsage, type TokenPrice } from './definition/usage.ts';
+export {
+  acceptSpend,
+  aiUsage,
+  asObserved,
+  asSeparate,
+  type ModelUsage,
+  type TokenPrice,
+} from './definition/usage.ts';
 export {
   answerHash,
   memoryLine,
@@ -218,7 +282,13 @@ export type { UserMemory } from './operations/user-memory.ts';
 export type { EmitOptions } from './client/send-options.ts';
 export type { PostgresTransaction } from './transactions/caller-transaction.ts';
 export type { PostgresClient, PostgresPool } from './transactions/types.ts';
-export { failRunningStep, noteStepInput, reserveInStep, hasRefusedOperation, runningStep } from './operations/step-runner.ts';
+export {
+  failRunningStep,
+  noteStepInput,
+  reserveInStep,
+  hasRefusedOperation,
+  runningStep,
+} from './operations/step-runner.ts';
 export { FOR_CALLER } from './streams/relayed-batch.ts';
 export { handlerUser } from './execution/handler-user.ts';
 export { Withdrawal } from './streams/publisher.ts';
@@ -239,7 +309,12 @@ export type {
 } from './definition/mesh-types.ts';
 export { inspectFunction, isInspectorAvailable } from './inspector.ts';
 export type { StartedOperation } from './execution/execution-types.ts';
-export { type CheckedRun, type ReplayObserver, type RunObserver, warnOnce } from './execution/replay-check.ts';
+export {
+  type CheckedRun,
+  type ReplayObserver,
+  type RunObserver,
+  warnOnce,
+} from './execution/replay-check.ts';
 export { type SourceLocation, sourceText, withLocator } from './source-location.ts';
 export type { FlowStatus } from './core/index.ts';
 export {
@@ -253,7 +328,13 @@ export {
   type ThreadMessage,
   type ThreadSelection,
 } from './storage/thread-queries.ts';
-export { anonymousUser, privateKey, threadOwner, type StreamEntry, type Threaded } from './core/index.ts';
+export {
+  anonymousUser,
+  privateKey,
+  threadOwner,
+  type StreamEntry,
+  type Threaded,
+} from './core/index.ts';
 export type { withWork, deriveWorkId, WORK_KEY_PREFIX } from './execution/work-ids.ts';
 export type { skipStored, startAnywhere } from './execution/execution-skips.ts';
 export type { Execution } from './execution/execution.ts';
@@ -264,5 +345,10 @@ export type { toPostgresClient } from './transactions/caller-transaction.ts';
 export type { afterMicrotasks } from './execution/call-sites.ts';
 export type { DURABLE_PROVIDER } from './spending/ai-sdk-calls.ts';
 export { FLOW_ACTOR, USER_TABLE, withoutStaffText } from './core/index.ts';
-export type { EscalatedConflict, Escalation, ReportedConflict, Resolve } from './definition/conflict-contracts.ts';
+export type {
+  EscalatedConflict,
+  Escalation,
+  ReportedConflict,
+  Resolve,
+} from './definition/conflict-contracts.ts';
 export type { ModelPricing } from './definition/usage.ts';

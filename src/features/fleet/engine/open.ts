@@ -1,7 +1,7 @@
 /**
- * Opens a flow (a set of agents with durable queues) on a host of this machine. The `flow` actor owns the messages, and its
- * activities are the agents' handlers. On a host, `rooms` are its actors, `say` sends a message to an actor, and `ask` queries an
- * actor.
+ * Opens a flow (a set of agents with durable queues) on a host of this machine. The `flow` actor
+ * owns the messages, and its activities are the agents' handlers. On a host, `rooms` are its
+ * actors, `say` sends a message to an actor, and `ask` queries an actor.
  */
 import { basename, join } from 'node:path';
 import { flow as contracts } from '../../../core/contracts/index.ts';
@@ -18,8 +18,20 @@ import { type ApprovalOptions, setUpApprovals } from './approvals/approval-setup
 import { askFlow } from './ask.ts';
 import type { FlowClient } from './client/client.ts';
 import { FLOW_ACTOR, WHOLE } from './core/index.ts';
-import { describeFlow, type FlowEngine, type FlowInternals, guarded } from './definition/description.ts';
-import type { Drained, DrainOptions, Flow, FlowOptions, ResultOptions, RetryOptions } from './flow.ts';
+import {
+  describeFlow,
+  type FlowEngine,
+  type FlowInternals,
+  guarded,
+} from './definition/description.ts';
+import type {
+  Drained,
+  DrainOptions,
+  Flow,
+  FlowOptions,
+  ResultOptions,
+  RetryOptions,
+} from './flow.ts';
 import { FLOW_REALM } from './inspection/inspect.ts';
 import { StallWatch } from './inspection/stall-watch.ts';
 import type { MessageAccess } from './client/message-access.ts';
@@ -33,7 +45,9 @@ export const DRAIN_MS = 30_000;
 const STOP_MS = 2_000; // a host that cannot commit must not keep the flow from closing
 
 /** What `fleet()` adds to the host of a flow. */
-export interface HostInternals extends Partial<Pick<HostOptions, 'rooms' | 'commands' | 'onCommitted' | 'backend'>> {
+export interface HostInternals extends Partial<
+  Pick<HostOptions, 'rooms' | 'commands' | 'onCommitted' | 'backend'>
+> {
   readonly telemetry?: Metrics;
   readonly restriction?: ApprovalOptions['restriction'];
   /** Called once the flow is open. */
@@ -43,11 +57,17 @@ export interface HostInternals extends Partial<Pick<HostOptions, 'rooms' | 'comm
 }
 
 /** Opens the flow of an embedded fleet, or of one partition of a cluster. */
-export async function openEngine(options: FlowOptions, internals: FlowInternals & HostInternals): Promise<Flow> {
+export async function openEngine(
+  options: FlowOptions,
+  internals: FlowInternals & HostInternals,
+): Promise<Flow> {
   const { name, home, halts, retention, slo, rules = [], onApproval } = options;
   const { fleet, restriction, backend, telemetry: metrics = new Metrics() } = internals;
   const address = hostAddress(FLOW_REALM, name);
-  const description = describeFlow({ ...options, ...internals, wallClock: () => Date.now() }, address);
+  const description = describeFlow(
+    { ...options, ...internals, wallClock: () => Date.now() },
+    address,
+  );
   const { agents, inputs, outputs } = description.plan;
 
   const approvals = setUpApprovals({
@@ -69,7 +89,8 @@ export async function openEngine(options: FlowOptions, internals: FlowInternals 
     if (slo !== undefined) yield [`skein_flow_slo_ms{class="${WHOLE}"}`, slo.p95];
   });
 
-  // Handlers may start before `openHost` has returned, so `withHost` makes their calls wait for the host.
+  // Handlers may start before `openHost` has returned, so `withHost` makes their calls wait for the
+  // host.
   const opening = Promise.withResolvers<OpenHost>();
   let host: OpenHost | null = null;
   const withHost = <T>(use: (open: OpenHost) => Promise<T>): Promise<T> =>
@@ -80,14 +101,16 @@ export async function openEngine(options: FlowOptions, internals: FlowInternals 
   const blobs = backend?.blobs ?? fileBlobs(join(home, 'hosts', basename(address), 'blobs'));
   const engine = description.connect(
     {
-      say: (contract, data, sendOptions) => withHost((open) => open.say(contract, data, sendOptions)),
+      say: (contract, data, sendOptions) =>
+        withHost((open) => open.say(contract, data, sendOptions)),
       report: (requests) => withHost((open) => open.submit!(FLOW_ACTOR, requests)),
       ask: (actor, question) => withHost((open) => open.ask(actor, question)),
       read: (actor, query) => withHost((open) => open.read(actor, query)),
       defer: (callback) => void setImmediate(callback),
       now: () => Date.now(),
       after: (ms, callback) => callAt(() => performance.now(), performance.now() + ms, callback),
-      onStorageFailure: (error) => void withHost(async (open) => open.reportStorageFailure?.(error)).catch(() => {}),
+      onStorageFailure: (error) =>
+        void withHost(async (open) => open.reportStorageFailure?.(error)).catch(() => {}),
       newId,
       traceSource: { name: fleet, partition: internals.partition?.number },
       blobs: { put: (content, user) => blobs.put(content, user), get: (ref) => blobs.get(ref) },
@@ -113,13 +136,20 @@ export async function openEngine(options: FlowOptions, internals: FlowInternals 
       rules: [{ kind: 'effect', name: 'flow.*' }, ...rules],
       telemetry: metrics,
       scopes: [`agent/${fleet}`],
-      activityScopes: agents.flatMap(({ name: agentName, scopes }) => [`agent/${agentName}`, ...scopes]),
+      activityScopes: agents.flatMap(({ name: agentName, scopes }) => [
+        `agent/${agentName}`,
+        ...scopes,
+      ]),
       // Whether a full disk only makes calls reject, instead of stopping the host.
       waitsForSpace: backend === undefined,
       onStoreFailed: (error, input) => error.isRefusal && engine.onRefused(error, input),
       wrapGate: approvals.wrapGate,
       screen: approvals.screen,
-      commands: (say) => ({ ...canaryCommands(say), ...approvals.commands(say), ...internals.commands?.(say) }),
+      commands: (say) => ({
+        ...canaryCommands(say),
+        ...approvals.commands(say),
+        ...internals.commands?.(say),
+      }),
       onCommitted(writes, loaded) {
         approvals.onCommitted(writes, loaded);
         engine.onCommitted(writes, loaded);
@@ -167,10 +197,13 @@ function createFlowHandle(
   const flow: Record<keyof Flow, unknown> = {
     host,
     ...messageMethods(localMessageAccess(client, approvals), (file) => openSigner(file, home)),
-    send: (contract: Contract, data: unknown, keyOrOptions?: string | SendOptions) => client.send(contract, data, keyOrOptions),
+    send: (contract: Contract, data: unknown, keyOrOptions?: string | SendOptions) =>
+      client.send(contract, data, keyOrOptions),
     result: (id: string, options?: ResultOptions) => resultWithin(client, id, options),
-    call: (contract: Contract, data: unknown, keyOrOptions?: string | SendOptions) => client.call(contract, data, keyOrOptions),
-    signal: (id: string, signal: string, data?: unknown, key?: string, by?: OnBehalf) => client.signal(id, signal, data, key, by),
+    call: (contract: Contract, data: unknown, keyOrOptions?: string | SendOptions) =>
+      client.call(contract, data, keyOrOptions),
+    signal: (id: string, signal: string, data?: unknown, key?: string, by?: OnBehalf) =>
+      client.signal(id, signal, data, key, by),
     cancel: (id: string, by?: OnBehalf) => client.cancel(id, undefined, by?.person),
     forUser: (id: string) => userView(flow, id),
     settled: () => client.settled(),
@@ -204,10 +237,14 @@ function createFlowHandle(
 }
 
 /** The `MessageAccess` of a flow in this process. */
-export function localMessageAccess(client: FlowClient, approvals: Flow['approvals']): MessageAccess {
+export function localMessageAccess(
+  client: FlowClient,
+  approvals: Flow['approvals'],
+): MessageAccess {
   return {
     ...client.access,
-    approvals: async (id) => (await client.guard(approvals)).filter((one) => (id ?? one.id) === one.id),
+    approvals: async (id) =>
+      (await client.guard(approvals)).filter((one) => (id ?? one.id) === one.id),
   };
 }
 
@@ -230,7 +267,9 @@ function canaryCommands(say: OpenHost['say']): ReturnType<NonNullable<HostOption
       if (!contracts.DecideIntent.check(decision)) {
         return { ok: false, detail: contracts.DecideIntent.explain(decision).join('; ') };
       }
-      const { refused } = (await say(contracts.DecideIntent, decision, { priority: 0 })) as { readonly refused?: string };
+      const { refused } = (await say(contracts.DecideIntent, decision, { priority: 0 })) as {
+        readonly refused?: string;
+      };
       return refused === undefined ? { ok: true } : { ok: false, detail: refused };
     },
   };
@@ -238,5 +277,7 @@ function canaryCommands(say: OpenHost['say']): ReturnType<NonNullable<HostOption
 
 function flowStoppedError(name: string, cause: Error): Error {
   const message = `the flow ${name} has stopped: ${errorMessage(cause)}`;
-  return cause instanceof StoreError ? new StorageError(message, { cause }) : new SkeinError('host-failed', message, { cause });
+  return cause instanceof StoreError
+    ? new StorageError(message, { cause })
+    : new SkeinError('host-failed', message, { cause });
 }

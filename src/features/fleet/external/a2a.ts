@@ -1,11 +1,19 @@
 /**
- * A handler that delegates messages to a remote agent over the Agent2Agent (A2A) protocol, with the client of the official SDK.
+ * A handler that delegates messages to a remote agent over the Agent2Agent (A2A) protocol, with the
+ * client of the official SDK.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Message, Part, Task } from '@a2a-js/sdk';
 import type { Client } from '@a2a-js/sdk/client';
 import { findInexactNumber, parseExactJson } from '../../../core/kernel/exact-json.ts';
-import { checkOptions, getField, is, isPlainObject, errorMessage, sha256Hex } from '../../../core/kernel/index.ts';
+import {
+  checkOptions,
+  getField,
+  is,
+  isPlainObject,
+  errorMessage,
+  sha256Hex,
+} from '../../../core/kernel/index.ts';
 import { NonRetryableError } from '../engine/definition/agent.ts';
 import type { AgentContext } from '../engine/index.ts';
 import {
@@ -37,7 +45,10 @@ const FINAL_ERRORS =
 
 /** The options of `a2a`. */
 export interface A2aOptions<T = unknown> extends EndpointOptions {
-  /** Turns the data into a prompt, for an agent that reads text. Default: the data is sent as a data part. */
+  /**
+   * Turns the data into a prompt, for an agent that reads text. Default: the data is sent as a data
+   * part.
+   */
   readonly text?: (data: T) => string;
 }
 
@@ -55,11 +66,12 @@ interface Content {
 type Sent = Content | { readonly taskId: string };
 
 /**
- * A handler that sends each message to an A2A agent and waits for its task. The task's id is stored, so that a restart follows the
- * same task, and the task is cancelled when the attempt is aborted. Needs the package `@a2a-js/sdk`.
+ * A handler that sends each message to an A2A agent and waits for its task. The task's id is
+ * stored, so that a restart follows the same task, and the task is cancelled when the attempt is
+ * aborted. Needs the package `@a2a-js/sdk`.
  *
- * @param url - The agent's base URL, or the URL of its agent card if that ends in `.json`. With `headers`, a message becomes a
- *   dead letter if the card names an endpoint on another origin.
+ * @param url - The agent's base URL, or the URL of its agent card if that ends in `.json`. With
+ *   `headers`, a message becomes a dead letter if the card names an endpoint on another origin.
  * @throws InvalidOptionError if the URL or an option is invalid.
  * @example
  * const research = agent('research', { offers: [Question], timeoutMs: 600_000 }, a2a('http://localhost:4000'));
@@ -68,7 +80,8 @@ export function a2a<T = unknown>(url: string | URL, options: A2aOptions<T> = {})
   checkOptions<A2aOptions<T>>('a2a', options, { ...ENDPOINT_RULES, text: is.function });
   const base = parseEndpointUrl('a2a', url);
   const label = `the A2A agent at ${describeUrl(base)}`;
-  const hasHeaders = typeof options.headers === 'function' || Object.keys(options.headers ?? {}).length > 0;
+  const hasHeaders =
+    typeof options.headers === 'function' || Object.keys(options.headers ?? {}).length > 0;
   const checkOrigin = ({ origin }: URL): void => {
     if (!hasHeaders || origin === base.origin) return;
     throw new NonRetryableError(
@@ -77,12 +90,18 @@ export function a2a<T = unknown>(url: string | URL, options: A2aOptions<T> = {})
   };
   return external(async (data, ctx) => {
     const sdk = await loadSdk();
-    const client = await connect(sdk, base, await buildRequestHeaders(ctx, options), ctx.signal, checkOrigin);
+    const client = await connect(
+      sdk,
+      base,
+      await buildRequestHeaders(ctx, options),
+      ctx.signal,
+      checkOrigin,
+    );
     const prompt = options.text === undefined ? data : options.text(data as T);
     const remote = new RemoteAgent(sdk, client, label, ctx);
     let content: Content | null = null;
-    // Each round sends the prompt as a new task. A further round is needed only if an earlier attempt cancelled the stored task,
-    // or the server has forgotten it.
+    // Each round sends the prompt as a new task. A further round is needed only if an earlier
+    // attempt cancelled the stored task, or the server has forgotten it.
     for (let round = 0; content === null; round++) content = await remote.ask(prompt, round);
     return applyAnswer(label, interpretAnswer(label, content, ctx), ctx);
   });
@@ -102,8 +121,9 @@ class RemoteAgent {
   }
 
   /**
-   * Sends the prompt as a durable step and waits for the answer. If the step is replayed, it follows the task that an earlier
-   * attempt started. Returns null if that task was cancelled or no longer exists.
+   * Sends the prompt as a durable step and waits for the answer. If the step is replayed, it
+   * follows the task that an earlier attempt started. Returns null if that task was cancelled or no
+   * longer exists.
    */
   async ask(prompt: unknown, round: number): Promise<Content | null> {
     const { signal } = this.#ctx;
@@ -118,7 +138,9 @@ class RemoteAgent {
     const cancel = (): void => {
       // If the cancellation fails, the next attempt follows the task that is still running.
       const options = { signal: AbortSignal.timeout(CANCEL_MS) };
-      agentServices(this.#ctx).closers.waitFor(this.#client.cancelTask({ id: sent.taskId, tenant: '', metadata: {} }, options));
+      agentServices(this.#ctx).closers.waitFor(
+        this.#client.cancelTask({ id: sent.taskId, tenant: '', metadata: {} }, options),
+      );
     };
     if (signal.aborted) cancel();
     else signal.addEventListener('abort', cancel, { once: true });
@@ -134,10 +156,17 @@ class RemoteAgent {
     const message = {
       messageId: sha256Hex(`${metadata.idempotencyKey}/${round}`).slice(0, 32),
       role: 'ROLE_USER',
-      parts: [typeof prompt === 'string' ? { text: prompt } : { data: prompt, mediaType: 'application/json' }],
+      parts: [
+        typeof prompt === 'string'
+          ? { text: prompt }
+          : { data: prompt, mediaType: 'application/json' },
+      ],
       metadata: { skein: metadata },
     };
-    const params = this.#sdk.SendMessageRequest.fromJSON({ message, configuration: { returnImmediately: true } });
+    const params = this.#sdk.SendMessageRequest.fromJSON({
+      message,
+      configuration: { returnImmediately: true },
+    });
     try {
       return await this.#client.sendMessage(params, { signal: this.#ctx.signal });
     } catch (error) {
@@ -150,8 +179,8 @@ class RemoteAgent {
   }
 
   /**
-   * Polls a task until it ends. `newTask` is the task if this attempt has just created it, and null if it is from an earlier
-   * attempt.
+   * Polls a task until it ends. `newTask` is the task if this attempt has just created it, and null
+   * if it is from an earlier attempt.
    */
   async #follow(id: string, newTask: Task | null): Promise<Content | null> {
     const { TaskState, taskStateToJSON } = this.#sdk;
@@ -159,11 +188,17 @@ class RemoteAgent {
     const isRunning = (task: Task | null): boolean =>
       task?.status?.state === TaskState.TASK_STATE_SUBMITTED ||
       task?.status?.state === TaskState.TASK_STATE_WORKING ||
-      // If the remote agent is a Skein fleet (`skein a2a`), this state means that an approval is pending. The task continues by
-      // itself once a person has decided.
-      (task?.status?.state === TaskState.TASK_STATE_AUTH_REQUIRED && Array.isArray(task.metadata?.['approvals']));
+      // If the remote agent is a Skein fleet (`skein a2a`), this state means that an approval is
+      // pending. The task continues by itself once a person has decided.
+      (task?.status?.state === TaskState.TASK_STATE_AUTH_REQUIRED &&
+        Array.isArray(task.metadata?.['approvals']));
     let task = newTask ?? (await this.#read(id));
-    if (newTask === null && (task === null || task.status?.state === TaskState.TASK_STATE_CANCELED)) return null;
+    if (
+      newTask === null &&
+      (task === null || task.status?.state === TaskState.TASK_STATE_CANCELED)
+    ) {
+      return null;
+    }
     for (let ms: number = POLL_MS.first; isRunning(task); ms = Math.min(POLL_MS.max, ms * 1.5)) {
       task = await sleep(ms, undefined, { signal }).then(() => this.#read(id));
     }
@@ -175,12 +210,17 @@ class RemoteAgent {
     }
     const state = taskStateToJSON(task.status?.state ?? TaskState.TASK_STATE_UNSPECIFIED);
     const { text } = extractContent(statusParts);
-    throw new NonRetryableError(`task ${id} of ${this.#label} ended as ${state}${text === '' ? '' : `: ${excerpt(text)}`}`);
+    throw new NonRetryableError(
+      `task ${id} of ${this.#label} ended as ${state}${text === '' ? '' : `: ${excerpt(text)}`}`,
+    );
   }
 
   async #read(id: string): Promise<Task | null> {
     try {
-      return await this.#client.getTask({ id, tenant: '', historyLength: 0 }, { signal: this.#ctx.signal });
+      return await this.#client.getTask(
+        { id, tenant: '', historyLength: 0 },
+        { signal: this.#ctx.signal },
+      );
     } catch (error) {
       if (error instanceof Error && error.name === 'TaskNotFoundError') return null;
       throw error;
@@ -194,13 +234,15 @@ async function loadSdk(): Promise<Sdk> {
     return { ...core, ...client };
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ERR_MODULE_NOT_FOUND') throw error;
-    throw new NonRetryableError('a2a() needs the package @a2a-js/sdk: run npm install @a2a-js/sdk@1');
+    throw new NonRetryableError(
+      'a2a() needs the package @a2a-js/sdk: run npm install @a2a-js/sdk@1',
+    );
   }
 }
 
 /**
- * Reads the agent card and creates a client, which sends `extraHeaders` with every request. Version 0.3 of the protocol is
- * understood too.
+ * Reads the agent card and creates a client, which sends `extraHeaders` with every request. Version
+ * 0.3 of the protocol is understood too.
  */
 function connect(
   sdk: Sdk,
@@ -217,16 +259,26 @@ function connect(
     const signal = init.signal ?? attemptSignal;
     const answered = await request(url, { ...init, headers, signal });
     const { response, body } = answered;
-    // Return protocol errors to the SDK instead of throwing, because it parses them from the body. For example, the REST
-    // transport answers 404 for an unknown task.
-    const isProtocolError = init.method !== undefined && [400, 404].includes(response.status) && body.includes('"error"');
+    // Return protocol errors to the SDK instead of throwing, because it parses them from the body.
+    // For example, the REST transport answers 404 for an unknown task.
+    const isProtocolError =
+      init.method !== undefined && [400, 404].includes(response.status) && body.includes('"error"');
     if (!response.ok && !isProtocolError) throw await responseError(url, answered, signal);
     if (response.ok && init.method !== undefined) refuseInexactData(body.toString());
-    return new Response(body.length === 0 ? null : new Uint8Array(body), { status: response.status, headers: response.headers });
+    return new Response(body.length === 0 ? null : new Uint8Array(body), {
+      status: response.status,
+      headers: response.headers,
+    });
   };
   const options = { fetchImpl, legacyCompat: { enabled: true } };
-  const transports = [new sdk.JsonRpcTransportFactory(options), new sdk.RestTransportFactory(options)];
-  const factory = new sdk.ClientFactory({ transports, cardResolver: new sdk.DefaultAgentCardResolver(options) });
+  const transports = [
+    new sdk.JsonRpcTransportFactory(options),
+    new sdk.RestTransportFactory(options),
+  ];
+  const factory = new sdk.ClientFactory({
+    transports,
+    cardResolver: new sdk.DefaultAgentCardResolver(options),
+  });
   const card = base.pathname.endsWith('.json')
     ? ''
     : `${base.pathname.replace(/\/?$/, '/')}.well-known/agent-card.json${base.search}`;
@@ -234,28 +286,45 @@ function connect(
 }
 
 function extractContent(parts: readonly Part[]): Content {
-  const text = parts.flatMap(({ content }) => (content?.$case === 'text' ? [content.value] : [])).join('');
-  const data = parts.flatMap(({ content }): unknown[] => (content?.$case === 'data' ? [content.value] : [])).at(-1);
+  const text = parts
+    .flatMap(({ content }) => (content?.$case === 'text' ? [content.value] : []))
+    .join('');
+  const data = parts
+    .flatMap(({ content }): unknown[] => (content?.$case === 'data' ? [content.value] : []))
+    .at(-1);
   const files = parts.flatMap(({ content, filename, mediaType }) => {
-    if (content?.$case === 'raw') return { filename, mediaType, raw: Buffer.from(content.value).toString('base64') };
+    if (content?.$case === 'raw') {
+      return { filename, mediaType, raw: Buffer.from(content.value).toString('base64') };
+    }
     const isFile = content?.$case === 'url' || (content?.$case === 'text' && filename !== '');
     return isFile ? { filename, mediaType, [content.$case]: content.value } : [];
   });
   return data === undefined ? { text, files } : { data, text, files };
 }
 
-/** Picks the first form of the reply that the contract accepts. The files go into its field `files`, if it declares one. */
-function interpretAnswer(label: string, { data, text, files = [] }: Content, ctx: AgentContext): unknown {
+/**
+ * Picks the first form of the reply that the contract accepts. The files go into its field `files`,
+ * if it declares one.
+ */
+function interpretAnswer(
+  label: string,
+  { data, text, files = [] }: Content,
+  ctx: AgentContext,
+): unknown {
   const outputs = declaredOutputs(ctx);
   const expected = expectedResultSchema(ctx) ?? (outputs.length === 1 ? outputs[0]! : null);
   const candidates = data !== undefined || text === '' ? [data] : textForms(text);
-  const accepted = candidates.find((candidate) => candidate !== undefined && expected?.check(candidate));
+  const accepted = candidates.find(
+    (candidate) => candidate !== undefined && expected?.check(candidate),
+  );
   const isEmpty = data === undefined && text === '';
 
   const needsFiles = files.length > 0 || (accepted === undefined && !isEmpty);
   if (needsFiles && getField(getField(expected?.schema, 'properties'), 'files') !== undefined) {
     const objects = (isEmpty ? [{}, { text }] : candidates).filter(isPlainObject);
-    const complete = objects.map((object) => ({ files, ...object })).find((object) => expected?.check(object));
+    const complete = objects
+      .map((object) => ({ files, ...object }))
+      .find((object) => expected?.check(object));
     if (complete?.files === files) return complete;
   }
 
@@ -279,10 +348,15 @@ function textForms(text: string): unknown[] {
 
 function refuseInexact(json: string): void {
   const problem = findInexactNumber(json);
-  if (problem !== null) throw new NonRetryableError(`the answer of an A2A agent is invalid: ${problem}`);
+  if (problem !== null) {
+    throw new NonRetryableError(`the answer of an A2A agent is invalid: ${problem}`);
+  }
 }
 
-/** Checks the data parts of a response before the SDK rounds them. Numbers elsewhere, as in metadata, are not used. */
+/**
+ * Checks the data parts of a response before the SDK rounds them. Numbers elsewhere, as in
+ * metadata, are not used.
+ */
 function refuseInexactData(body: string): void {
   if (findInexactNumber(body) === null) return;
   const { rawJSON } = JSON as unknown as { readonly rawJSON: (text: string) => unknown };

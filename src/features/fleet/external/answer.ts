@@ -1,6 +1,7 @@
 /**
- * Shared code of the external handlers (`command`, `worker`, `http`, `a2a`), which pass a message to another program: their type,
- * the metadata that they send, and how the program's answer becomes a result or emitted messages.
+ * Shared code of the external handlers (`command`, `worker`, `http`, `a2a`), which pass a message
+ * to another program: their type, the metadata that they send, and how the program's answer becomes
+ * a result or emitted messages.
  */
 import { hash, randomUUID } from 'node:crypto';
 import { parseExactJson } from '../../../core/kernel/exact-json.ts';
@@ -24,14 +25,22 @@ import { fleetServices } from '../calls/handler-services.ts';
 
 const EXCERPT_CHARS_MAX = 500;
 
-/** A handler for `agent()` that passes each message to another program. The agent's contracts check what comes back. */
-export type ExternalHandler = <State, Result>(data: unknown, ctx: AgentContext<State>) => Promise<Result>;
+/**
+ * A handler for `agent()` that passes each message to another program. The agent's contracts check
+ * what comes back.
+ */
+export type ExternalHandler = <State, Result>(
+  data: unknown,
+  ctx: AgentContext<State>,
+) => Promise<Result>;
 
 /**
- * Casts a function to an external handler. `handle` must be declared `async`, because that is how an agent is recognised as slow
- * work and gets the default concurrency for it.
+ * Casts a function to an external handler. `handle` must be declared `async`, because that is how
+ * an agent is recognised as slow work and gets the default concurrency for it.
  */
-export function external(handle: (data: unknown, ctx: AgentContext) => Promise<unknown>): ExternalHandler {
+export function external(
+  handle: (data: unknown, ctx: AgentContext) => Promise<unknown>,
+): ExternalHandler {
   return handle as ExternalHandler;
 }
 
@@ -44,7 +53,12 @@ export interface Metadata extends TraceContext {
   readonly attempt: number;
 }
 
-export function attemptMetadata({ runtime, message, idempotencyKey, attempt }: AgentContext): Metadata {
+export function attemptMetadata({
+  runtime,
+  message,
+  idempotencyKey,
+  attempt,
+}: AgentContext): Metadata {
   return {
     agent: runtime.name,
     contract: message.type,
@@ -57,8 +71,8 @@ export function attemptMetadata({ runtime, message, idempotencyKey, attempt }: A
 }
 
 /**
- * The W3C trace context to use as the parent of the other program's spans: the active span's or, if this process does not trace,
- * the message's.
+ * The W3C trace context to use as the parent of the other program's spans: the active span's or, if
+ * this process does not trace, the message's.
  */
 export function traceFor(message: AgentContext['message']): TraceContext {
   const active = activeTrace();
@@ -72,13 +86,24 @@ export interface SignatureRequest {
   accept(label: string, signed: ExternalResult['signed']): Promise<void>;
 }
 
-/** Returns null where no key registry runs, as in a simulation. `isPerNode` means that each node starts its own program. */
-export function requestSignature(data: unknown, ctx: AgentContext, isPerNode: boolean): SignatureRequest | null {
+/**
+ * Returns null where no key registry runs, as in a simulation. `isPerNode` means that each node
+ * starts its own program.
+ */
+export function requestSignature(
+  data: unknown,
+  ctx: AgentContext,
+  isPerNode: boolean,
+): SignatureRequest | null {
   const services = fleetServices(ctx);
   if (services?.mesh?.acceptResult === undefined) return null;
   const { name: fleet, partition = 0, mesh } = services;
   const salt = randomUUID();
-  const fields = { fleet, salt, digest: hash('sha256', salt + canonicalJson(JSON.parse(JSON.stringify(data ?? null)))) };
+  const fields = {
+    fleet,
+    salt,
+    digest: hash('sha256', salt + canonicalJson(JSON.parse(JSON.stringify(data ?? null)))),
+  };
   const request = {
     agent: ctx.runtime.name,
     partition,
@@ -86,7 +111,10 @@ export function requestSignature(data: unknown, ctx: AgentContext, isPerNode: bo
     sentAt: Date.now(),
     context: { ...fields, id: ctx.message.id, contract: ctx.message.type },
   };
-  return { fields, accept: (label, signed) => ctx.busy(mesh.acceptResult!({ ...request, label, signed })) };
+  return {
+    fields,
+    accept: (label, signed) => ctx.busy(mesh.acceptResult!({ ...request, label, signed })),
+  };
 }
 
 /** The schema of the result that the caller of this message expects, if there is one. */
@@ -104,14 +132,19 @@ export function expectsAnswer(ctx: AgentContext): boolean {
   return expectedResultSchema(ctx) !== null || declaredOutputs(ctx).length > 0;
 }
 
-/** Parses an answer as JSON. Blank output means no answer. `label` names the other program in errors. */
+/**
+ * Parses an answer as JSON. Blank output means no answer. `label` names the other program in
+ * errors.
+ */
 export function parseAnswer(label: string, bytes: Uint8Array): unknown {
   let text = '';
   try {
     text = new TextDecoder('utf-8', { fatal: true }).decode(bytes);
     return text.trim() === '' ? undefined : parseExactJson(text);
   } catch (error) {
-    throw new NonRetryableError(`${label} did not answer with JSON (${errorMessage(error)}): ${excerpt(text)}`);
+    throw new NonRetryableError(
+      `${label} did not answer with JSON (${errorMessage(error)}): ${excerpt(text)}`,
+    );
   }
 }
 
@@ -119,15 +152,20 @@ export function parseAnswer(label: string, bytes: Uint8Array): unknown {
  * Applies the program's answer, in one of three ways:
  * - If the message is a call, the answer is returned as the call's result.
  * - Otherwise, if the agent has one output contract, the answer is emitted as that contract's data.
- * - With several output contracts, the answer must be one or more `{ contract, data }` objects, which are emitted.
+ * - With several output contracts, the answer must be one or more `{ contract, data }` objects,
+ *   which are emitted.
  */
 export function applyAnswer(label: string, answer: unknown, ctx: AgentContext): unknown {
   if (expectedResultSchema(ctx) !== null) return checkResult(label, answer, ctx);
   const outputs = declaredOutputs(ctx);
   if (answer === undefined || answer === null || outputs.length === 0) return undefined;
-  const messages = outputs.length === 1 ? [{ contract: outputs[0]!.type, data: answer }] : [answer].flat();
+  const messages =
+    outputs.length === 1 ? [{ contract: outputs[0]!.type, data: answer }] : [answer].flat();
   for (const one of messages) {
-    const { contract, data } = (one ?? {}) as { readonly contract?: unknown; readonly data?: unknown };
+    const { contract, data } = (one ?? {}) as {
+      readonly contract?: unknown;
+      readonly data?: unknown;
+    };
     emitOutput(label, contract, data, ctx);
   }
   return undefined;
@@ -136,17 +174,29 @@ export function applyAnswer(label: string, answer: unknown, ctx: AgentContext): 
 export function checkResult(label: string, result: unknown, ctx: AgentContext): unknown {
   const expected = expectedResultSchema(ctx);
   if (expected === null) return result;
-  if (result === undefined) throw new NonRetryableError(`${label} gave no result for ${ctx.message.type}`);
+  if (result === undefined) {
+    throw new NonRetryableError(`${label} gave no result for ${ctx.message.type}`);
+  }
   withNonRetryableValidation(() => expected.parse(result, `the result of ${label}`));
   return result;
 }
 
 export function emitOutput(label: string, type: unknown, data: unknown, ctx: AgentContext): void {
-  const contract = requireContract(declaredOutputs(ctx), type, `${label} emitted`, `the outputs of ${ctx.runtime.name}`);
+  const contract = requireContract(
+    declaredOutputs(ctx),
+    type,
+    `${label} emitted`,
+    `the outputs of ${ctx.runtime.name}`,
+  );
   withNonRetryableValidation(() => ctx.emit(contract, data));
 }
 
-export function requireContract(contracts: readonly Contract[], type: unknown, action: string, list: string): Contract {
+export function requireContract(
+  contracts: readonly Contract[],
+  type: unknown,
+  action: string,
+  list: string,
+): Contract {
   const contract = contracts.find((one) => one.type === type);
   if (contract !== undefined) return contract;
   const known = contracts.map((one) => one.type).join(', ') || 'none';
@@ -156,14 +206,16 @@ export function requireContract(contracts: readonly Contract[], type: unknown, a
 }
 
 /**
- * Runs `act`, and makes a validation error non-retryable. Another attempt would repeat the program's side effects only to get the
- * same invalid answer.
+ * Runs `act`, and makes a validation error non-retryable. Another attempt would repeat the
+ * program's side effects only to get the same invalid answer.
  */
 export function withNonRetryableValidation<T>(act: () => T): T {
   try {
     return act();
   } catch (error) {
-    const isInvalid = [InvalidDataError, InvalidOptionError, PayloadTooLargeError].some((kind) => error instanceof kind);
+    const isInvalid = [InvalidDataError, InvalidOptionError, PayloadTooLargeError].some(
+      (kind) => error instanceof kind,
+    );
     throw isInvalid ? new NonRetryableError(errorMessage(error), { cause: error }) : error;
   }
 }

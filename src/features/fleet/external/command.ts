@@ -1,7 +1,14 @@
 /** A handler that runs an external program once for each message. */
 import { checkOptions, PAYLOAD_BYTES_MAX } from '../../../core/kernel/index.ts';
 import { NonRetryableError } from '../engine/definition/agent.ts';
-import { applyAnswer, expectsAnswer, external, type ExternalHandler, attemptMetadata, parseAnswer } from './answer.ts';
+import {
+  applyAnswer,
+  expectsAnswer,
+  external,
+  type ExternalHandler,
+  attemptMetadata,
+  parseAnswer,
+} from './answer.ts';
 import { PROGRAM_RULES, type ProgramOptions, toProgramSpec, startProgram } from './programs.ts';
 
 const EX_DATAERR = 65; // "input data was incorrect" in sysexits.h
@@ -10,8 +17,9 @@ const EX_DATAERR = 65; // "input data was incorrect" in sysexits.h
 export type CommandOptions = ProgramOptions;
 
 /**
- * A handler that runs a program for each message, with the data as JSON on its standard input and its answer as JSON on its standard
- * output. Exit code 65 makes the message a dead letter at once; any other failure is retried.
+ * A handler that runs a program for each message, with the data as JSON on its standard input and
+ * its answer as JSON on its standard output. Exit code 65 makes the message a dead letter at once;
+ * any other failure is retried.
  *
  * @param argv - The program and its arguments. No shell interprets them.
  * @throws InvalidOptionError if an argument or option is invalid.
@@ -24,7 +32,16 @@ export function command(argv: readonly string[], options: CommandOptions = {}): 
   const label = `command ${spec.argv[0]}`;
   return external(async (data, ctx) => {
     ctx.signal.throwIfAborted();
-    const { agent, contract, messageId, correlation, idempotencyKey, attempt, traceparent, tracestate } = attemptMetadata(ctx);
+    const {
+      agent,
+      contract,
+      messageId,
+      correlation,
+      idempotencyKey,
+      attempt,
+      traceparent,
+      tracestate,
+    } = attemptMetadata(ctx);
     const env = {
       ...spec.env,
       SKEIN_AGENT: agent,
@@ -50,10 +67,14 @@ export function command(argv: readonly string[], options: CommandOptions = {}): 
     ctx.signal.removeEventListener('abort', stop);
     ctx.signal.throwIfAborted();
     if (bytes > PAYLOAD_BYTES_MAX) {
-      throw new NonRetryableError(`${label} wrote more than ${PAYLOAD_BYTES_MAX} bytes to its standard output`);
+      throw new NonRetryableError(
+        `${label} wrote more than ${PAYLOAD_BYTES_MAX} bytes to its standard output`,
+      );
     }
     if (code === EX_DATAERR || isMisconfigured) throw new NonRetryableError(`${label} ${text}`);
     if (code !== 0) throw new Error(`${label} ${text}`);
-    return expectsAnswer(ctx) ? applyAnswer(label, parseAnswer(label, Buffer.concat(chunks)), ctx) : undefined;
+    return expectsAnswer(ctx)
+      ? applyAnswer(label, parseAnswer(label, Buffer.concat(chunks)), ctx)
+      : undefined;
   });
 }

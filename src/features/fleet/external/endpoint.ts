@@ -1,6 +1,6 @@
 /**
- * Makes the HTTP requests of the `http` and `a2a` handlers. It sends the message's metadata as headers, limits the size of the
- * response, and classifies failures as retryable or final.
+ * Makes the HTTP requests of the `http` and `a2a` handlers. It sends the message's metadata as
+ * headers, limits the size of the response, and classifies failures as retryable or final.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
@@ -17,11 +17,12 @@ import type { AgentContext } from '../engine/index.ts';
 import { excerpt, attemptMetadata } from './answer.ts';
 
 /**
- * The 4xx statuses that are retried. A server answers 409 while an earlier request with the same idempotency key is still
- * running.
+ * The 4xx statuses that are retried. A server answers 409 while an earlier request with the same
+ * idempotency key is still running.
  */
 const RETRYABLE = new Set([408, 409, 425, 429]);
-const RETRY_AFTER_MS_MAX = 10_000; // capped, because the wait occupies a concurrency slot and counts towards the timeout
+// Capped, because the wait occupies a concurrency slot and counts towards the timeout.
+const RETRY_AFTER_MS_MAX = 10_000;
 
 type HeaderValues = Readonly<Record<string, string>>;
 
@@ -35,13 +36,18 @@ export const ENDPOINT_RULES: OptionRules<EndpointOptions> = {
   headers: (value, name) => (typeof value === 'function' ? null : findInvalidHeader(value, name)),
 };
 
-/** Describes the first invalid header, or returns null. It never quotes a value, which may be a credential. */
+/**
+ * Describes the first invalid header, or returns null. It never quotes a value, which may be a
+ * credential.
+ */
 function findInvalidHeader(headers: unknown, name: string): string | null {
   if (is.object(headers, name) !== null || Symbol.iterator in (headers as object)) {
     return `"${name}" must be a plain object of strings`;
   }
   const isValid = ([key, value]: [string, unknown]): boolean =>
-    /^[\w!#$%&'*+.^`|~-]+$/.test(key) && typeof value === 'string' && /^[\t -~\u0080-\u00ff]*$/.test(value);
+    /^[\w!#$%&'*+.^`|~-]+$/.test(key) &&
+    typeof value === 'string' &&
+    /^[\t -~\u0080-\u00ff]*$/.test(value);
   const invalid = Object.entries(headers as object).find((entry) => !isValid(entry));
   return invalid === undefined
     ? null
@@ -57,7 +63,9 @@ export function parseEndpointUrl(owner: string, url: string | URL): URL {
     is.rule('an http or https URL', () => /^https?:$/.test(parsed?.protocol ?? '')),
   );
   if (parsed!.username !== '' || parsed!.password !== '') {
-    throw new InvalidOptionError(`${owner}: the URL must not contain credentials; pass an authorization header in "headers"`);
+    throw new InvalidOptionError(
+      `${owner}: the URL must not contain credentials; pass an authorization header in "headers"`,
+    );
   }
   return parsed!;
 }
@@ -67,8 +75,12 @@ export function describeUrl({ origin, pathname }: URL): string {
   return origin + pathname;
 }
 
-export async function buildRequestHeaders(ctx: AgentContext, { headers = {} }: EndpointOptions): Promise<Headers> {
-  const { agent, contract, messageId, correlation, idempotencyKey, attempt, ...trace } = attemptMetadata(ctx);
+export async function buildRequestHeaders(
+  ctx: AgentContext,
+  { headers = {} }: EndpointOptions,
+): Promise<Headers> {
+  const { agent, contract, messageId, correlation, idempotencyKey, attempt, ...trace } =
+    attemptMetadata(ctx);
   const own = typeof headers === 'function' ? await headers() : headers;
   const problem = findInvalidHeader(own, 'headers');
   if (problem !== null) throw new Error(problem);
@@ -90,7 +102,10 @@ export interface BufferedResponse {
   readonly body: Buffer;
 }
 
-/** Reads the whole response. Does not follow redirects, which would send the data and credentials elsewhere. */
+/**
+ * Reads the whole response. Does not follow redirects, which would send the data and credentials
+ * elsewhere.
+ */
 export async function request(
   url: URL,
   init: RequestInit & { readonly signal: AbortSignal },
@@ -103,7 +118,9 @@ export async function request(
     for await (const chunk of (response.body ?? []) as AsyncIterable<Uint8Array>) {
       bytes += chunk.length;
       if (bytes > PAYLOAD_BYTES_MAX) {
-        throw new NonRetryableError(`${describeUrl(url)} answered with more than ${PAYLOAD_BYTES_MAX} bytes`);
+        throw new NonRetryableError(
+          `${describeUrl(url)} answered with more than ${PAYLOAD_BYTES_MAX} bytes`,
+        );
       }
       chunks.push(chunk);
       onChunk?.(chunk, response);
@@ -112,16 +129,28 @@ export async function request(
   } catch (error) {
     if (init.signal.aborted || error instanceof NonRetryableError) throw error;
     const cause = (error as Error).cause as NodeJS.ErrnoException | undefined;
-    throw new Error(`the request to ${describeUrl(url)} failed: ${cause?.message || cause?.code || errorMessage(error)}`, {
-      cause: error,
-    });
+    throw new Error(
+      `the request to ${describeUrl(url)} failed: ${cause?.message || cause?.code || errorMessage(error)}`,
+      {
+        cause: error,
+      },
+    );
   }
 }
 
-/** The error for a response that is not 2xx. Waits for the `Retry-After` of a retryable one first. */
-export async function responseError(url: URL, { response, body }: BufferedResponse, signal: AbortSignal): Promise<Error> {
+/**
+ * The error for a response that is not 2xx. Waits for the `Retry-After` of a retryable one first.
+ */
+export async function responseError(
+  url: URL,
+  { response, body }: BufferedResponse,
+  signal: AbortSignal,
+): Promise<Error> {
   const { status, headers } = response;
-  const detail = status < 400 ? 'redirects are not followed, so use the final URL' : excerpt(body.subarray(0, 4096).toString());
+  const detail =
+    status < 400
+      ? 'redirects are not followed, so use the final URL'
+      : excerpt(body.subarray(0, 4096).toString());
   const text = `${describeUrl(url)} answered ${status}${detail === '' ? '' : `: ${detail}`}`;
   if (status < 500 && !RETRYABLE.has(status)) return new NonRetryableError(text);
   const waitMs = retryAfterMs(Object.fromEntries(headers));

@@ -1,6 +1,7 @@
 /**
- * Shared code of the `command` and `worker` handlers, which run external programs: their common options, and the tracking of each
- * agent's processes so that they are stopped when the fleet closes.
+ * Shared code of the `command` and `worker` handlers, which run external programs: their common
+ * options, and the tracking of each agent's processes so that they are stopped when the fleet
+ * closes.
  */
 import { checkArgument, ClosedError, is, type OptionRules } from '../../../core/kernel/index.ts';
 import type { AgentContext } from '../engine/index.ts';
@@ -15,7 +16,10 @@ export interface ProgramOptions {
   readonly env?: Readonly<Record<string, string | undefined>>;
 }
 
-const anArgument = is.rule('a string without NUL characters', (value) => typeof value === 'string' && !value.includes('\0'));
+const anArgument = is.rule(
+  'a string without NUL characters',
+  (value) => typeof value === 'string' && !value.includes('\0'),
+);
 
 export const PROGRAM_RULES: OptionRules<ProgramOptions> = {
   cwd: is.rule('a path or a file URL', (value) =>
@@ -25,14 +29,27 @@ export const PROGRAM_RULES: OptionRules<ProgramOptions> = {
 };
 
 /** Validates the arguments and copies them, so that later changes by the caller have no effect. */
-export function toProgramSpec(owner: string, argv: readonly string[], { cwd, env }: ProgramOptions): ProgramSpec {
-  checkArgument(owner, 'argv', argv, is.rule("a list such as ['python3', 'agent.py'], which no shell interprets", Array.isArray));
+export function toProgramSpec(
+  owner: string,
+  argv: readonly string[],
+  { cwd, env }: ProgramOptions,
+): ProgramSpec {
+  checkArgument(
+    owner,
+    'argv',
+    argv,
+    is.rule("a list such as ['python3', 'agent.py'], which no shell interprets", Array.isArray),
+  );
   checkArgument(owner, 'argv', argv, is.listOf(anArgument, 1));
   checkArgument(owner, 'argv[0]', argv[0], is.text);
   return { argv: [...argv], cwd, env: { ...env } };
 }
 
-export function startProgram(ctx: AgentContext, spec: ProgramSpec, onOutput: (chunk: Buffer) => void): Program {
+export function startProgram(
+  ctx: AgentContext,
+  spec: ProgramSpec,
+  onOutput: (chunk: Buffer) => void,
+): Program {
   const { closers } = agentServices(ctx);
   if (closers.signal.aborted) throw new ClosedError(`agent ${ctx.runtime.name} is closed`);
 

@@ -1,13 +1,15 @@
 /**
- * Drives one attempt at a message in a worker, an external process that speaks a JSON-lines protocol. It processes the worker's
- * lines in order. A line is either a notification (`emit`, `done`, ...) or a request (`step`, `sleep`, `call`, ...). A request
- * starts the corresponding *operation* on the handler's context, and is answered with a `reply` line.
+ * Drives one attempt at a message in a worker, an external process that speaks a JSON-lines
+ * protocol. It processes the worker's lines in order. A line is either a notification (`emit`,
+ * `done`, ...) or a request (`step`, `sleep`, `call`, ...). A request starts the corresponding
+ * *operation* on the handler's context, and is answered with a `reply` line.
  *
- * The flow engine *suspends* an attempt that is only waiting, and later replays it. A replay must match each operation with its
- * stored result, either by its position in the handler or by its name. The worker marks a request as `sequential` to choose
- * matching by position.
+ * The flow engine *suspends* an attempt that is only waiting, and later replays it. A replay must
+ * match each operation with its stored result, either by its position in the handler or by its
+ * name. The worker marks a request as `sequential` to choose matching by position.
  *
- * A *concurrent* worker keeps running other branches of its handler while it has unanswered requests.
+ * A *concurrent* worker keeps running other branches of its handler while it has unanswered
+ * requests.
  */
 import { describeValue, NonDeterminismError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
@@ -37,7 +39,12 @@ import { WorkerSteps } from './worker-steps.ts';
 
 const REQUESTS_MAX = 10_000; // the most unanswered requests of one attempt
 /** The line types that still apply after the attempt has ended. */
-const ACCEPTED_AFTER_END: ReadonlySet<string> = new Set(['spend', 'step-done', 'step-error', 'timeout-verdict']);
+const ACCEPTED_AFTER_END: ReadonlySet<string> = new Set([
+  'spend',
+  'step-done',
+  'step-error',
+  'timeout-verdict',
+]);
 
 export class WorkerAttempt {
   readonly #label: string;
@@ -55,7 +62,8 @@ export class WorkerAttempt {
   #signed: Parameters<SignatureRequest['accept']>[1] = null;
   #wake: (() => void) | null = null;
   /**
-   * Whether the worker has declared itself concurrent. Such a worker sends `idle` once all its branches are blocked on replies.
+   * Whether the worker has declared itself concurrent. Such a worker sends `idle` once all its
+   * branches are blocked on replies.
    */
   #isConcurrent = false;
   #repliesSent = 0;
@@ -70,7 +78,9 @@ export class WorkerAttempt {
     this.#requests = requestTable(label, ctx, calls, this.#steps);
   }
 
-  /** Whether a step that has timed out is still running in the worker, and may yet report its cost. */
+  /**
+   * Whether a step that has timed out is still running in the worker, and may yet report its cost.
+   */
   get hasAbortedSteps(): boolean {
     return this.#steps.hasAborted;
   }
@@ -78,9 +88,10 @@ export class WorkerAttempt {
   /**
    * Sends the message to the worker, and settles with what the worker's handler returns or throws.
    *
-   * The engine chooses how to match an operation by where it starts. An operation is matched by position if it starts in code
-   * that the handler directly awaits, such as this method, and otherwise by name. Sequential requests are therefore started in
-   * this method's loop, and all other requests from a callback.
+   * The engine chooses how to match an operation by where it starts. An operation is matched by
+   * position if it starts in code that the handler directly awaits, such as this method, and
+   * otherwise by name. Sequential requests are therefore started in this method's loop, and all
+   * other requests from a callback.
    */
   async run(data: unknown): Promise<unknown> {
     const { now, state } = this.#ctx;
@@ -143,9 +154,12 @@ export class WorkerAttempt {
     if (type === 'done') {
       this.#finish({ result: checkResult(this.#label, this.#readResult(line), ctx) });
     }
-    // A worker that rethrows the error of a request fails with that same error, as an in-process handler would.
+    // A worker that rethrows the error of a request fails with that same error, as an in-process
+    // handler would.
     else if (type === 'error') {
-      this.fail(this.#errors.has(request) ? this.#errors.get(request) : reportedError(this.#label, line));
+      this.fail(
+        this.#errors.has(request) ? this.#errors.get(request) : reportedError(this.#label, line),
+      );
     } else if (type === 'emit') {
       emitOutput(this.#label, line['contract'], line['data'], ctx);
     } else if (type === 'state') {
@@ -176,7 +190,9 @@ export class WorkerAttempt {
   #readResult({ result, json, signed }: Line): unknown {
     if (signed == null) return result;
     if (typeof json !== 'string' || !json.isWellFormed()) {
-      throw new NonRetryableError(`${this.#label} sent "signed" without the result's JSON text in "json"`);
+      throw new NonRetryableError(
+        `${this.#label} sent "signed" without the result's JSON text in "json"`,
+      );
     }
     const value = parseAnswer(this.#label, Buffer.from(json));
     this.#signed = { presented: signed, json, value: value ?? null };
@@ -185,8 +201,11 @@ export class WorkerAttempt {
 
   #spend(line: Line): void {
     const spend = (): void =>
-      this.#ctx.spend(pickFields(line, 'tokens', 'usd', 'inputTokens', 'outputTokens', 'model', 'provider'));
-    // If the line belongs to a running step, report the cost in that step's async context, so that it is attributed to the step.
+      this.#ctx.spend(
+        pickFields(line, 'tokens', 'usd', 'inputTokens', 'outputTokens', 'model', 'provider'),
+      );
+    // If the line belongs to a running step, report the cost in that step's async context, so that
+    // it is attributed to the step.
     const run = this.#steps.find(line);
     if (run == null) spend();
     else run.within(spend);
@@ -196,18 +215,25 @@ export class WorkerAttempt {
    * Validates a request and schedules it:
    * - A sequential request of a concurrent worker waits for the next `flush`.
    * - Any other sequential request starts now.
-   * - A request that is not sequential starts from a callback. The returned promise resolves once it has started.
+   * - A request that is not sequential starts from a callback. The returned promise resolves once
+   *   it has started.
    */
   #accept(line: Line): Promise<void> | undefined {
     const { request } = line;
     if (!this.#requests.has(line.type)) {
-      throw new NonRetryableError(`${this.#label} sent a line of the unknown type ${describeValue(line.type)}`);
+      throw new NonRetryableError(
+        `${this.#label} sent a line of the unknown type ${describeValue(line.type)}`,
+      );
     }
     if (!Number.isSafeInteger(request) || this.#unanswered.has(request)) {
-      throw new NonRetryableError(`${this.#label} sent "${line.type}" without an unused integer in "request"`);
+      throw new NonRetryableError(
+        `${this.#label} sent "${line.type}" without an unused integer in "request"`,
+      );
     }
     if (this.#unanswered.add(request).size > REQUESTS_MAX) {
-      throw new NonRetryableError(`${this.#label} has more than ${REQUESTS_MAX} unanswered requests for one message`);
+      throw new NonRetryableError(
+        `${this.#label} has more than ${REQUESTS_MAX} unanswered requests for one message`,
+      );
     }
     this.#preventSuspension();
     if (line['sequential'] === true && this.#isConcurrent) {
@@ -216,8 +242,8 @@ export class WorkerAttempt {
       this.#startRequest(line);
     } else {
       return new Promise((resolve) => {
-        // The engine matches only the first operation in a turn of the event loop by name, so each request of a concurrent worker
-        // gets its own turn.
+        // The engine matches only the first operation in a turn of the event loop by name, so each
+        // request of a concurrent worker gets its own turn.
         (this.#isConcurrent ? setImmediate : queueMicrotask)(() => {
           if (this.#outcome === null) this.#guard(() => this.#startRequest(line));
           resolve();
@@ -246,8 +272,9 @@ export class WorkerAttempt {
   }
 
   /**
-   * Keeps the attempt from being suspended until the worker reports `idle`. Otherwise the engine would suspend the attempt as
-   * soon as one branch of the worker waits, even though another branch's next request is still in transit.
+   * Keeps the attempt from being suspended until the worker reports `idle`. Otherwise the engine
+   * would suspend the attempt as soon as one branch of the worker waits, even though another
+   * branch's next request is still in transit.
    */
   #preventSuspension(): void {
     if (this.#isConcurrent && this.#allowSuspension === null && this.#outcome === null) {
@@ -256,8 +283,8 @@ export class WorkerAttempt {
   }
 
   /**
-   * Handles `idle` by allowing suspension again. `replies` is the number of replies that the worker had received. If more have
-   * been sent, the worker is about to continue, and the line is ignored.
+   * Handles `idle` by allowing suspension again. `replies` is the number of replies that the worker
+   * had received. If more have been sent, the worker is about to continue, and the line is ignored.
    */
   #handleIdle(replies: unknown): void {
     if (replies !== this.#repliesSent) return;

@@ -1,6 +1,6 @@
 /**
- * Tracks the callbacks (`ctx.callback`) of one attempt in an external worker process. The worker creates a callback with one
- * request, and waits for its result with another.
+ * Tracks the callbacks (`ctx.callback`) of one attempt in an external worker process. The worker
+ * creates a callback with one request, and waits for its result with another.
  */
 import { describeValue, errorMessage } from '../../../core/kernel/index.ts';
 import { NonRetryableError } from '../engine/definition/agent.ts';
@@ -33,6 +33,8 @@ export class WorkerCallbacks {
   result({ token }: Line): Promise<unknown> {
     const result = this.#results.get(token);
     if (result !== undefined) return result;
-    throw new NonRetryableError(`${this.#label} waits for the callback ${describeValue(token)}, which this attempt has not made`);
+    throw new NonRetryableError(
+      `${this.#label} waits for the callback ${describeValue(token)}, which this attempt has not made`,
+    );
   }
 }

@@ -1,6 +1,7 @@
 /**
- * Manages one external worker process, which handles several messages at once over a JSON-lines protocol. It splits the output
- * into lines, routes each to its attempt, and kills the process if it violates the protocol or ignores a cancellation.
+ * Manages one external worker process, which handles several messages at once over a JSON-lines
+ * protocol. It splits the output into lines, routes each to its attempt, and kills the process if
+ * it violates the protocol or ignores a cancellation.
  */
 import { parseJson } from '../../../core/kernel/parse-json.ts';
 import { findInexactNumber } from '../../../core/kernel/exact-json.ts';
@@ -32,8 +33,14 @@ export class WorkerProcess {
   readonly #program: Program;
   readonly #attempts = new Map<string, WorkerAttempt>();
   /** Attempts that were cancelled and that the worker has not ended yet. */
-  readonly #cancelled = new Map<string, { readonly attempt: WorkerAttempt; readonly timer: NodeJS.Timeout }>();
-  /** Attempts that have ended, but have a timed-out step that is still running in the worker and may yet report its cost. */
+  readonly #cancelled = new Map<
+    string,
+    { readonly attempt: WorkerAttempt; readonly timer: NodeJS.Timeout }
+  >();
+  /**
+   * Attempts that have ended, but have a timed-out step that is still running in the worker and may
+   * yet report its cost.
+   */
   readonly #lingering = new Map<string, WorkerAttempt>();
   readonly #framer = new LineFramer(LINE_BYTES_MAX);
   #lastAttemptId = 0;
@@ -55,7 +62,9 @@ export class WorkerProcess {
   async handle(data: unknown, ctx: AgentContext): Promise<unknown> {
     const id = String(++this.#lastAttemptId);
     const send = (type: string, fields: object): void => {
-      if (this.#attempts.has(id)) this.#program.write(`${JSON.stringify({ type, id, ...fields })}\n`);
+      if (this.#attempts.has(id)) {
+        this.#program.write(`${JSON.stringify({ type, id, ...fields })}\n`);
+      }
     };
     const attempt = new WorkerAttempt(this.#label, ctx, this.#spec.calls, send);
     const abort = (): void => attempt.fail(ctx.signal.reason);
@@ -82,8 +91,13 @@ export class WorkerProcess {
 
   #cancel(id: string, attempt: WorkerAttempt, reason: unknown): void {
     const { cancelGraceMs } = this.#spec;
-    this.#program.write(`${JSON.stringify({ type: 'cancel', id, reason: errorMessage(reason) })}\n`);
-    const timer = setTimeout(() => this.#kill(`it did not end a cancelled message within ${cancelGraceMs} ms`), cancelGraceMs);
+    this.#program.write(
+      `${JSON.stringify({ type: 'cancel', id, reason: errorMessage(reason) })}\n`,
+    );
+    const timer = setTimeout(
+      () => this.#kill(`it did not end a cancelled message within ${cancelGraceMs} ms`),
+      cancelGraceMs,
+    );
     this.#cancelled.set(id, { attempt, timer });
   }
 
@@ -110,15 +124,21 @@ export class WorkerProcess {
       );
     }
     const { type, id } = line;
-    const attempt = this.#attempts.get(id) ?? this.#cancelled.get(id)?.attempt ?? this.#lingering.get(id);
+    const attempt =
+      this.#attempts.get(id) ?? this.#cancelled.get(id)?.attempt ?? this.#lingering.get(id);
     if (type === 'done' || type === 'error') {
       this.#attempts.delete(id);
       clearTimeout(this.#cancelled.get(id)?.timer);
       if (this.#cancelled.delete(id)) this.#checkIdle();
     }
     const inexact = type === 'error' ? null : findInexactNumber(text);
-    if (inexact === null) attempt?.receive(line);
-    else attempt?.fail(new NonRetryableError(`${this.#label} wrote an invalid "${type}" line: ${inexact}`));
+    if (inexact === null) {
+      attempt?.receive(line);
+    } else {
+      attempt?.fail(
+        new NonRetryableError(`${this.#label} wrote an invalid "${type}" line: ${inexact}`),
+      );
+    }
     if (attempt?.hasAbortedSteps !== true) this.#lingering.delete(id);
   }
 

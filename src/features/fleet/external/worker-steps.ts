@@ -1,7 +1,7 @@
 /**
- * Tracks the durable steps that an external worker process is executing for one attempt. The worker requests a step, the fleet
- * answers with a `run` line if it has no stored result, and the worker reports the outcome. Each try of a step is a separately
- * numbered run.
+ * Tracks the durable steps that an external worker process is executing for one attempt. The worker
+ * requests a step, the fleet answers with a `run` line if it has no stored result, and the worker
+ * reports the outcome. Each try of a step is a separately numbered run.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { describeValue, errorMessage, TimeoutError } from '../../../core/kernel/index.ts';
@@ -13,7 +13,10 @@ import { type Line, pickFields, type Send } from './worker-line.ts';
 export interface StepRun {
   readonly request: unknown;
   readonly outcome: PromiseWithResolvers<unknown>;
-  /** Calls a function in the step's async context, so that a stream chunk or a cost is attributed to this step. */
+  /**
+   * Calls a function in the step's async context, so that a stream chunk or a cost is attributed to
+   * this step.
+   */
   readonly within: <T>(act: () => T) => T;
   /** Whether the run has timed out, so that the fleet no longer waits for it. */
   isAborted: boolean;
@@ -44,7 +47,8 @@ export class WorkerSteps {
     const options = pickFields(line, 'maxAttempts', 'backoff', 'timeoutMs', 'reserve', 'ledger');
     const hasTimeout = 'timeoutMs' in options;
     let verdict: Promise<boolean> | undefined;
-    const askVerdict = (run: number): void => void (verdict = new Promise((resolve) => void this.#verdicts.set(run, resolve)));
+    const askVerdict = (run: number): void =>
+      void (verdict = new Promise((resolve) => void this.#verdicts.set(run, resolve)));
     const isJudged = line['judgesTimeouts'] === true;
     return this.#ctx.step(
       line['name'] as string,
@@ -63,22 +67,25 @@ export class WorkerSteps {
   }
 
   /**
-   * Removes and returns the run that a `step-done` or `step-error` line ends. If the line has no `run` number, it ends the oldest
-   * run of its request.
+   * Removes and returns the run that a `step-done` or `step-error` line ends. If the line has no
+   * `run` number, it ends the oldest run of its request.
    */
   end({ request, run }: Line): StepRun {
     const number = run ?? [...this.#runs].find(([, one]) => one.request === request)?.[0];
     const found = this.#runs.get(number);
     if (found === undefined || found.request !== request) {
-      throw new NonRetryableError(`${this.#label} ended request ${describeValue(request)}, which is no running step`);
+      throw new NonRetryableError(
+        `${this.#label} ended request ${describeValue(request)}, which is no running step`,
+      );
     }
     this.#runs.delete(number);
     return found;
   }
 
   /**
-   * Returns the run that a line belongs to. Returns `null` if the line was sent outside any step, and `undefined` if its run has
-   * ended. A line without a `run` field belongs to the latest active run.
+   * Returns the run that a line belongs to. Returns `null` if the line was sent outside any step,
+   * and `undefined` if its run has ended. A line without a `run` field belongs to the latest active
+   * run.
    */
   find({ run }: Line): StepRun | null | undefined {
     if (run === undefined) return [...this.#runs.values()].at(-1) ?? null;
@@ -99,15 +106,28 @@ export class WorkerSteps {
   ): Promise<unknown> {
     if (this.#failure !== null) throw this.#failure.error;
     const number = ++this.#count;
-    const run: StepRun = { request, outcome: Promise.withResolvers(), within: AsyncLocalStorage.snapshot(), isAborted: false };
+    const run: StepRun = {
+      request,
+      outcome: Promise.withResolvers(),
+      within: AsyncLocalStorage.snapshot(),
+      isAborted: false,
+    };
     const abort = (): void => {
-      if (this.#failure !== null || !(hasOwnTimeout || signal.reason instanceof TimeoutError)) return;
+      if (this.#failure !== null || !(hasOwnTimeout || signal.reason instanceof TimeoutError)) {
+        return;
+      }
       run.isAborted = true;
       onAbort?.(number);
       this.#send('abort', { request, run: number, reason: errorMessage(signal.reason) });
     };
     this.#runs.set(number, run);
-    this.#send('run', { request, run: number, idempotencyKey, attempt, ...traceFor(this.#ctx.message) });
+    this.#send('run', {
+      request,
+      run: number,
+      idempotencyKey,
+      attempt,
+      ...traceFor(this.#ctx.message),
+    });
     signal.addEventListener('abort', abort, { once: true });
     return run.outcome.promise.finally(() => signal.removeEventListener('abort', abort));
   }

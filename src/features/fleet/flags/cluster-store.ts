@@ -1,6 +1,6 @@
 /**
- * Stores feature flags in a cluster. Changes go to the fleet's first partition. Reads go straight to the database, so handlers do
- * not depend on the node that owns that partition.
+ * Stores feature flags in a cluster. Changes go to the fleet's first partition. Reads go straight
+ * to the database, so handlers do not depend on the node that owns that partition.
  */
 import { recordValue } from '../../../core/ports/tables.ts';
 import { retryDuringOutage } from '../../../runtime/postgres/index.ts';
@@ -19,15 +19,24 @@ export function clusterFlags(node: ClusterNode, link: PartitionLink): FlagStore 
     stores: () => Promise.resolve({ databases: [node.database], unreached: [] }),
   };
   const query = async (): Promise<FlagSettings> => {
-    const [partition] = await retryDuringOutage(() => readPartitions(mainDatabaseLink, FLAG_ACTOR, [FLAG_TABLE], 1), link.closed);
-    return new Map(partition?.records.map(({ key, value }) => [key, recordValue(FLAG_TABLE, value)]));
+    const [partition] = await retryDuringOutage(
+      () => readPartitions(mainDatabaseLink, FLAG_ACTOR, [FLAG_TABLE], 1),
+      link.closed,
+    );
+    return new Map(
+      partition?.records.map(({ key, value }) => [key, recordValue(FLAG_TABLE, value)]),
+    );
   };
-  return { read: coalesce(query), change: (change, token) => link.request(0, { op: 'flag', change, token }) };
+  return {
+    read: coalesce(query),
+    change: (change, token) => link.request(0, { op: 'flag', change, token }),
+  };
 }
 
 /**
- * Coalesces concurrent calls, running one query at a time. A caller never joins a query that is already running, since it may
- * have started before a change that the caller must see. Such callers share the next query instead.
+ * Coalesces concurrent calls, running one query at a time. A caller never joins a query that is
+ * already running, since it may have started before a change that the caller must see. Such callers
+ * share the next query instead.
  */
 function coalesce<T>(query: () => Promise<T>): () => Promise<T> {
   let running: Promise<unknown> = Promise.resolve();

@@ -1,7 +1,14 @@
 /**
- * Implements `ctx.flag`, which reads a feature flag for one message. The read is a durable step, so a replay gets the same value.
+ * Implements `ctx.flag`, which reads a feature flag for one message. The read is a durable step, so
+ * a replay gets the same value.
  */
-import { checkArgument, checkOptions, InvalidOptionError, is, sha256Hex } from '../../../core/kernel/index.ts';
+import {
+  checkArgument,
+  checkOptions,
+  InvalidOptionError,
+  is,
+  sha256Hex,
+} from '../../../core/kernel/index.ts';
 import { type FlowAgent, readOrderingKey } from '../engine/core/index.ts';
 import { asFinal } from '../engine/failures.ts';
 import {
@@ -38,10 +45,14 @@ export function flagMethod(
   return { flag: read as AgentContext['flag'] };
 }
 
-/** For a replay without the fleet's list of flags. A read that was recorded returns its recorded value. */
+/**
+ * For a replay without the fleet's list of flags. A read that was recorded returns its recorded
+ * value.
+ */
 export function undeclaredFlagMethod(ctx: AgentContext): Pick<AgentContext, 'flag'> {
   const read = (given: FeatureFlag | string, options: ReadFlagOptions = {}): Promise<FlagValue> => {
-    const run = (): FlagValue => (typeof given === 'string' ? declaredFlag('flag', [], given) : given).default;
+    const run = (): FlagValue =>
+      (typeof given === 'string' ? declaredFlag('flag', [], given) : given).default;
     return ctx.step(`flag ${checkedFlagName('flag', given)}`, run, readOptions(options.key));
   };
   return { flag: read as AgentContext['flag'] };
@@ -56,34 +67,52 @@ export function checkedFlagName(owner: string, flag: FeatureFlag | string): stri
   return typeof flag === 'string' ? flag : flag.name;
 }
 
-export function declaredFlag(owner: string, flags: readonly FeatureFlag[], given: FeatureFlag | string): FeatureFlag {
+export function declaredFlag(
+  owner: string,
+  flags: readonly FeatureFlag[],
+  given: FeatureFlag | string,
+): FeatureFlag {
   const name = checkedFlagName(owner, given);
   const flag = flags.find((one) => one.name === name);
   if (flag !== undefined) return flag;
   const known = flags.length === 0 ? 'none' : flags.map((one) => one.name).join(', ');
-  throw asFinal(new InvalidOptionError(`the fleet has no flag ${name}: its option "flags" lists ${known}`));
+  throw asFinal(
+    new InvalidOptionError(`the fleet has no flag ${name}: its option "flags" lists ${known}`),
+  );
 }
 
-/** Whether the flag accepts the setting's value. The flag's definition may have changed since it was set. */
+/**
+ * Whether the flag accepts the setting's value. The flag's definition may have changed since it was
+ * set.
+ */
 export function acceptsSetting(flag: FeatureFlag, setting: FlagSetting): boolean {
   return flagValueRule(flag)(setting.value, '') === null;
 }
 
 /**
- * Resolves a percentage rollout. The hash of the flag's name and the key picks a fixed bucket, so raising the percentage only
- * adds keys, and different flags reach different keys.
+ * Resolves a percentage rollout. The hash of the flag's name and the key picks a fixed bucket, so
+ * raising the percentage only adds keys, and different flags reach different keys.
  */
-export function resolveFlagValue(flag: FeatureFlag, setting: FlagSetting | undefined, key: string): FlagValue {
+export function resolveFlagValue(
+  flag: FeatureFlag,
+  setting: FlagSetting | undefined,
+  key: string,
+): FlagValue {
   if (setting === undefined || !acceptsSetting(flag, setting)) return flag.default;
   const bucket = Number.parseInt(sha256Hex(`${flag.name} ${key}`).slice(0, 8), 16) / 2 ** 32;
   return bucket * 100 < setting.percent ? setting.value : flag.default;
 }
 
-/** The default key for a rollout, as JSON text: the message's ordering key, or else its correlation id. */
+/**
+ * The default key for a rollout, as JSON text: the message's ordering key, or else its correlation
+ * id.
+ */
 export function defaultRolloutKey(
   { message }: { readonly message: Pick<AgentContext['message'], 'type' | 'data' | 'correlation'> },
   { inputs }: FlowAgent,
 ): string {
   const contract = inputs.find(({ type }) => type === message.type);
-  return (contract && readOrderingKey(contract, message.data)) ?? JSON.stringify(message.correlation);
+  return (
+    (contract && readOrderingKey(contract, message.data)) ?? JSON.stringify(message.correlation)
+  );
 }

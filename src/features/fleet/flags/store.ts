@@ -1,4 +1,7 @@
-/** Where the settings of feature flags are kept: in the fleet's host, which in a cluster is its first partition. */
+/**
+ * Where the settings of feature flags are kept: in the fleet's host, which in a cluster is its
+ * first partition.
+ */
 import type { Flow } from '../engine/index.ts';
 import { ChangeFlag, type FlagChange, type FlagSetting } from '../core/index.ts';
 import { askFlags } from '../ask.ts';
@@ -16,7 +19,9 @@ export function hostFlags(opened: Promise<Pick<Flow, 'host'>>): FlagStore {
   return {
     read: async () => new Map(await askFlags((await opened).host, null)),
     async change(change, token) {
-      await (await opened).host.say(ChangeFlag, change, { priority: 0, idempotencyKey: `flag/${token}` });
+      await (
+        await opened
+      ).host.say(ChangeFlag, change, { priority: 0, idempotencyKey: `flag/${token}` });
     },
   };
 }

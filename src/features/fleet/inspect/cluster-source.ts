@@ -1,9 +1,15 @@
-/** Read access to what the partitions of a cluster's fleet have committed in PostgreSQL. It needs no running node. */
+/**
+ * Read access to what the partitions of a cluster's fleet have committed in PostgreSQL. It needs no
+ * running node.
+ */
 import type { Json } from '../../../core/kernel/index.ts';
 import { noteKey } from '../../../core/protocol/checkpoint.ts';
 import { sha256 } from '../../../runtime/embedded/crypto/sha256.ts';
 import * as postgres from '../../../runtime/postgres/index.ts';
-import { issueProof as issueStoredProof, recordedKeys } from '../../../runtime/postgres/ledger-proofs.ts';
+import {
+  issueProof as issueStoredProof,
+  recordedKeys,
+} from '../../../runtime/postgres/ledger-proofs.ts';
 import type { ClusterClient } from '../cluster/client.ts';
 import type { FleetSource, PartitionReader } from './source.ts';
 
@@ -35,7 +41,8 @@ export function clusterPartition(fleet: string, head: postgres.LocatedHead): Par
         .map((entry) => ({ ...entry, body: entry.body && postgres.decrypted(head, entry.body) })),
     decrypt,
     cipher: cipher ?? null,
-    prove: async (index) => issueStoredProof(database, (await postgres.readLedgerHead(database, head)) ?? head, index),
+    prove: async (index) =>
+      issueStoredProof(database, (await postgres.readLedgerHead(database, head)) ?? head, index),
     keys: async () => (await recordedKeys(database, head)).map((key) => noteKey(key, sha256)),
     openSearch: () => postgres.postgresSearch(database, head),
   };

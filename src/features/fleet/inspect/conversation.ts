@@ -1,6 +1,7 @@
 /**
- * Reconstructs the conversation around one model call in a message's timeline, including the earlier calls of its tool loop. An
- * answer that is still being generated is read from the message's stream.
+ * Reconstructs the conversation around one model call in a message's timeline, including the
+ * earlier calls of its tool loop. An answer that is still being generated is read from the
+ * message's stream.
  *
  * Each call records only the end of its prompt, and `prompt-chain.ts` finds the rest.
  */
@@ -32,8 +33,9 @@ export interface EarlierMessages {
 }
 
 /**
- * `call` must be one of `events` and have a `model`. `partition` is the partition that recorded it, and `encrypted` lists the
- * fields to mask. With `earlier`, the prompt is completed from the calls of other messages.
+ * `call` must be one of `events` and have a `model`. `partition` is the partition that recorded it,
+ * and `encrypted` lists the fields to mask. With `earlier`, the prompt is completed from the calls
+ * of other messages.
  */
 export async function readConversation(
   partition: PartitionReader,
@@ -45,15 +47,20 @@ export async function readConversation(
   const notes = new Set<string>();
   const load = async (value: TimelineEvent['value'] | undefined): Promise<unknown> => {
     const shown = value == null ? null : await loadValue(value, encrypted);
-    if (shown?.state === 'missing') notes.add(`A part of the conversation is missing: ${shown.reason}.`);
+    if (shown?.state === 'missing') {
+      notes.add(`A part of the conversation is missing: ${shown.reason}.`);
+    }
     return shown?.state === 'shown' ? shown.json : undefined;
   };
   const streamed = async ({ agent, message, position }: TimelineEvent): Promise<ModelPart[]> => {
-    // Show nothing if there are encrypted fields, because they cannot be masked in incomplete JSON text.
+    // Show nothing if there are encrypted fields, because they cannot be masked in incomplete JSON
+    // text.
     if (encrypted.length > 0) return [];
     const batches = await readTable<Json>(partition, CHUNK_TABLE, `${agent}/${message}/`);
     const loaded = await Promise.all(
-      Array.from(batches.values(), (stored) => load({ stored, blobs: partition.blobs, isText: true })),
+      Array.from(batches.values(), (stored) =>
+        load({ stored, blobs: partition.blobs, isText: true }),
+      ),
     );
     return streamedParts(
       loaded.flatMap((batch) => (batch ?? []) as StreamEntry[]),
@@ -68,27 +75,46 @@ export async function readConversation(
   const recorded = async (one: TimelineEvent): Promise<readonly ModelMessage[]> => {
     const prompt = await load(one.input);
     if (Array.isArray(prompt)) return prompt as ModelMessage[];
-    notes.add(`The prompt is not recorded${encrypted.length > 0 ? ', because it may quote encrypted fields' : ''}.`);
+    notes.add(
+      `The prompt is not recorded${encrypted.length > 0 ? ', because it may quote encrypted fields' : ''}.`,
+    );
     return [];
   };
   const head = { model: call.model!.name, streaming: call.status === 'running' };
   if (call.model!.link === undefined) {
-    const exchange = async (one: TimelineEvent): Promise<PromptMessage[]> => [...(await recorded(one)), await answer(one)];
-    const loop = await readUnlinkedLoop(events, call, exchange, earlier === undefined ? null : notes);
+    const exchange = async (one: TimelineEvent): Promise<PromptMessage[]> => [
+      ...(await recorded(one)),
+      await answer(one),
+    ];
+    const loop = await readUnlinkedLoop(
+      events,
+      call,
+      exchange,
+      earlier === undefined ? null : notes,
+    );
     return { ...head, ...loop, notes: [...notes] };
   }
 
-  const prompt = await joinPrompt(call, events, earlier?.events ?? null, recorded, async (one) => (await answer(one)).parts);
+  const prompt = await joinPrompt(
+    call,
+    events,
+    earlier?.events ?? null,
+    recorded,
+    async (one) => (await answer(one)).parts,
+  );
   const messages = [...prompt.messages, await answer(call)];
   if (prompt.earlier > 0 && earlier !== undefined) notes.add(earlier.explainGap());
-  if (!prompt.hasContext) notes.add('The instructions are missing: the call that recorded them was not found.');
+  if (!prompt.hasContext) {
+    notes.add('The instructions are missing: the call that recorded them was not found.');
+  }
   return { ...head, earlier: prompt.earlier, messages, notes: [...notes] };
 }
 
 /**
- * Joins the stream chunks of the step at `position` in its handler. Each entry pairs the position of the step that wrote it (null
- * outside steps) with a chunk. A string chunk is answer text, and an object's `delta` is reasoning. An entry without a chunk
- * resets the text, as when the step is retried.
+ * Joins the stream chunks of the step at `position` in its handler. Each entry pairs the position
+ * of the step that wrote it (null outside steps) with a chunk. A string chunk is answer text, and
+ * an object's `delta` is reasoning. An entry without a chunk resets the text, as when the step is
+ * retried.
  */
 function streamedParts(entries: readonly StreamEntry[], position: number): ModelPart[] {
   const parts: { readonly type: 'text' | 'reasoning'; text: string }[] = [];
@@ -96,7 +122,9 @@ function streamedParts(entries: readonly StreamEntry[], position: number): Model
     if (part !== null && part !== position) continue;
     if (chunk === undefined) parts.length = 0;
     const [type, text] =
-      typeof chunk === 'string' ? (['text', chunk] as const) : (['reasoning', Object(chunk).delta as unknown] as const);
+      typeof chunk === 'string'
+        ? (['text', chunk] as const)
+        : (['reasoning', Object(chunk).delta as unknown] as const);
     if (typeof text !== 'string') continue;
     if (parts.at(-1)?.type === type) parts.at(-1)!.text += text;
     else parts.push({ type, text });

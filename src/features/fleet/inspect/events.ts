@@ -1,11 +1,14 @@
 /**
- * Builds the timeline of a message, for `skein explain` and the console, from the facts that `facts.ts` has collected from the
- * journals and ledgers. It does no I/O.
+ * Builds the timeline of a message, for `skein explain` and the console, from the facts that
+ * `facts.ts` has collected from the journals and ledgers. It does no I/O.
  *
- * - An item (one message at one agent) has the key `<agent>/<message id>`, and a message id has 32 characters.
- * - A *run*, in this file, is one execution of a handler. An attempt that is suspended and resumed consists of several runs.
- * - An *operation* is a step, sleep, signal wait or call of a handler. Its *position* is its number within the handler, and is
- * stored as `at` in step records and reports. Everywhere else, `at` is a time.
+ * - An item (one message at one agent) has the key `<agent>/<message id>`, and a message id has 32
+ *   characters.
+ * - A *run*, in this file, is one execution of a handler. An attempt that is suspended and resumed
+ *   consists of several runs.
+ * - An *operation* is a step, sleep, signal wait or call of a handler. Its *position* is its number
+ *   within the handler, and is stored as `at` in step records and reports. Everywhere else, `at` is
+ *   a time.
  * - When an agent fails on a message for good, the dead letter has the key `own/<message id>`.
  */
 import { basename } from 'node:path';
@@ -13,7 +16,13 @@ import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import type { ErrorInfo, Json } from '../../../core/kernel/index.ts';
 import type { ActivityOutcome } from '../../../core/ports/index.ts';
 import { CALLBACK_STEP } from '../engine/client/callbacks.ts';
-import { errorInfo, type Failure, type ModelNote, type RunOutcome, SharedValuesByItem } from '../engine/core/index.ts';
+import {
+  errorInfo,
+  type Failure,
+  type ModelNote,
+  type RunOutcome,
+  SharedValuesByItem,
+} from '../engine/core/index.ts';
 import {
   type EntryFact,
   type Facts,
@@ -36,7 +45,16 @@ export interface Cost {
 export interface TimelineEvent {
   /** A stable id, which stays the same as the timeline grows. */
   readonly id: string;
-  readonly kind: 'message' | 'attempt' | 'step' | 'sleep' | 'signal' | 'call' | 'approval' | 'dead-letter' | 'cancel';
+  readonly kind:
+    | 'message'
+    | 'attempt'
+    | 'step'
+    | 'sleep'
+    | 'signal'
+    | 'call'
+    | 'approval'
+    | 'dead-letter'
+    | 'cancel';
   readonly name: string;
   readonly agent: string | null;
   readonly message: string;
@@ -54,8 +72,8 @@ export interface TimelineEvent {
   entry: number | null;
   value: StoredValue | null;
   /**
-   * The id of the parent event. An attempt's parent is its message, a step's parent is its attempt, and a message's parent is the
-   * call or attempt that sent it.
+   * The id of the parent event. An attempt's parent is its message, a step's parent is its attempt,
+   * and a message's parent is the call or attempt that sent it.
    */
   parent: string | null;
   /** For a run that resumes a suspended attempt: the id of the attempt's first run. */
@@ -66,24 +84,34 @@ export interface TimelineEvent {
   until?: number;
   /** For a step, what it spent. For a run, what it spent including its steps. */
   cost?: Cost;
-  /** For an operation: its position in its handler, which also identifies its part of the message's stream. */
+  /**
+   * For an operation: its position in its handler, which also identifies its part of the message's
+   * stream.
+   */
   position?: number;
   input?: StoredValue;
   model?: ModelNote;
 }
 
 type Fact = MessageFact | StepFact | EntryFact | ReportFact;
-type Fields = Pick<TimelineEvent, 'id' | 'kind' | 'name' | 'agent' | 'message' | 'status'> & Partial<TimelineEvent>;
+type Fields = Pick<TimelineEvent, 'id' | 'kind' | 'name' | 'agent' | 'message' | 'status'> &
+  Partial<TimelineEvent>;
 
 /** What is known so far of one message at one agent. */
 interface Progress {
   attempt?: TimelineEvent;
   /** When its handler last started or finished an operation. */
   since: number;
-  /** The operations that are waiting (`waits`) and the steps that are running (`running`), by position. */
+  /**
+   * The operations that are waiting (`waits`) and the steps that are running (`running`), by
+   * position.
+   */
   readonly waits: Map<number, TimelineEvent>;
   readonly running: Map<number, TimelineEvent>;
-  /** The spending of each unfinished step so far, by position. A step may spend before it has an event. */
+  /**
+   * The spending of each unfinished step so far, by position. A step may spend before it has an
+   * event.
+   */
   readonly costs: Map<number, Cost>;
   /** When it became ready for its next attempt. */
   readyAt?: number;
@@ -106,38 +134,69 @@ export class Timeline {
 
   constructor(facts: Facts) {
     this.#facts = facts;
-    const all = [...facts.reports.values(), ...facts.steps.values(), ...facts.messages.values(), ...facts.entries.values()];
+    const all = [
+      ...facts.reports.values(),
+      ...facts.steps.values(),
+      ...facts.messages.values(),
+      ...facts.entries.values(),
+    ];
     for (const fact of all.toSorted(compareFacts)) {
-      if ('step' in fact) this.#addStep(fact);
-      else if ('report' in fact) this.#addReport(fact);
-      else if ('message' in fact) this.#addMessage(fact);
-      else if (fact.kind === 'activity.intent' || fact.kind === 'activity.outcome') this.#addAttempt(fact);
-      else if ('letter' in fact.body) this.#addLetter(fact);
-      else if (fact.kind === 'decision' && facts.ids.has(String(fact.body['message']))) this.#addDecision(fact);
+      if ('step' in fact) {
+        this.#addStep(fact);
+      } else if ('report' in fact) {
+        this.#addReport(fact);
+      } else if ('message' in fact) {
+        this.#addMessage(fact);
+      } else if (fact.kind === 'activity.intent' || fact.kind === 'activity.outcome') {
+        this.#addAttempt(fact);
+      } else if ('letter' in fact.body) {
+        this.#addLetter(fact);
+      } else if (fact.kind === 'decision' && facts.ids.has(String(fact.body['message']))) {
+        this.#addDecision(fact);
+      }
     }
     this.events = this.#events.toSorted((a, b) => a.at - b.at);
     this.#nestMessages();
   }
 
   #add({ partition: { ledger }, at }: CommitPosition, fields: Fields): TimelineEvent {
-    const parent = fields.id !== fields.message && this.#facts.messages.has(fields.message) ? fields.message : null;
-    const event = { at, parent, durationMs: null, detail: '', usage: null, ledger, entry: null, value: null, ...fields };
+    const parent =
+      fields.id !== fields.message && this.#facts.messages.has(fields.message)
+        ? fields.message
+        : null;
+    const event = {
+      at,
+      parent,
+      durationMs: null,
+      detail: '',
+      usage: null,
+      ledger,
+      entry: null,
+      value: null,
+      ...fields,
+    };
     this.#events.push(event);
     return event;
   }
 
   #addEntry(fact: EntryFact, fields: Omit<Fields, 'id'>): TimelineEvent {
-    return this.#add(fact, { id: `${fact.partition.ledger} ${fact.index}`, entry: fact.index, ...fields });
+    return this.#add(fact, {
+      id: `${fact.partition.ledger} ${fact.index}`,
+      entry: fact.index,
+      ...fields,
+    });
   }
 
   #itemProgress(item: string): Progress {
-    if (!this.#items.has(item)) this.#items.set(item, { since: 0, waits: new Map(), running: new Map(), costs: new Map() });
+    if (!this.#items.has(item)) {
+      this.#items.set(item, { since: 0, waits: new Map(), running: new Map(), costs: new Map() });
+    }
     return this.#items.get(item)!;
   }
 
   /**
-   * Sets the parent of each message. This is a second pass, because clock skew between partitions can sort a message before its
-   * cause.
+   * Sets the parent of each message. This is a second pass, because clock skew between partitions
+   * can sort a message before its cause.
    */
   #nestMessages(): void {
     const calls = new Map<string, string>();
@@ -150,36 +209,62 @@ export class Timeline {
       const caller = this.#facts.callers.get(event.id);
       const sender = currentAttemptId(this.#items.get(`${event.agent}/${causation}`));
       event.parent =
-        calls.get(`${caller?.key} ${caller?.at}`) ?? sender ?? (this.#facts.messages.has(causation) ? causation : null);
+        calls.get(`${caller?.key} ${caller?.at}`) ??
+        sender ??
+        (this.#facts.messages.has(causation) ? causation : null);
     }
   }
 
   #addMessage(fact: MessageFact): void {
     const { id, type, data, source, correlation } = fact.message;
     const isRetry = this.#facts.letters.has(`own/${id}`);
-    // Only a message that an agent emitted has a sender. An input is the message whose id is also the correlation id.
-    const sender = isRetry || !source.includes('/flow/') || id === correlation ? null : basename(source);
+    // Only a message that an agent emitted has a sender. An input is the message whose id is also
+    // the correlation id.
+    const sender =
+      isRetry || !source.includes('/flow/') || id === correlation ? null : basename(source);
     const status = isRetry ? 'retried' : id === correlation ? 'received' : 'sent';
-    const detail = fact.receivers.size === 0 ? 'to the output log' : `to ${[...fact.receivers].toSorted().join(', ')}`;
+    const detail =
+      fact.receivers.size === 0
+        ? 'to the output log'
+        : `to ${[...fact.receivers].toSorted().join(', ')}`;
     const value = { stored: data, blobs: fact.partition.blobs };
-    this.#add(fact, { id, kind: 'message', name: type, agent: sender, message: id, status, detail, value });
+    this.#add(fact, {
+      id,
+      kind: 'message',
+      name: type,
+      agent: sender,
+      message: id,
+      status,
+      detail,
+      value,
+    });
   }
 
-  /** Handles the ledger entry for the start (`activity.intent`) or the end (`activity.outcome`) of a run. */
+  /**
+   * Handles the ledger entry for the start (`activity.intent`) or the end (`activity.outcome`) of a
+   * run.
+   */
   #addAttempt(fact: EntryFact): void {
     const item = String(fact.body['key']);
     if (!this.#facts.ids.has(item.slice(-32))) return;
     const progress = this.#itemProgress(item);
     const { attempt } = progress;
     // A run starts or ends here, so any step that is still marked as running was interrupted.
-    for (const step of progress.running.values()) Object.assign(step, { status: 'interrupted', durationMs: fact.at - step.at });
+    for (const step of progress.running.values()) {
+      Object.assign(step, { status: 'interrupted', durationMs: fact.at - step.at });
+    }
     progress.running.clear();
     progress.costs.clear();
     if (fact.kind === 'activity.intent') {
       const name = `attempt ${String(fact.body['attempt'])}`;
       // A run with the same attempt number as the previous run continues that attempt.
       const displayName = attempt?.name.split(',')[0] === name ? `${name}, continued` : name;
-      progress.attempt = this.#addEntry(fact, { kind: 'attempt', name: displayName, ...splitItemKey(item), status: 'running' });
+      progress.attempt = this.#addEntry(fact, {
+        kind: 'attempt',
+        name: displayName,
+        ...splitItemKey(item),
+        status: 'running',
+      });
       if (displayName !== name && attempt!.status !== 'failed') {
         progress.attempt.continues = attempt!.continues ?? attempt!.id;
       } else {
@@ -196,15 +281,26 @@ export class Timeline {
         status,
         detail = '',
         result,
-      } = outcome === undefined ? { status: String(fact.body['status']) } : describeOutcome(outcome);
+      } = outcome === undefined
+        ? { status: String(fact.body['status']) }
+        : describeOutcome(outcome);
       const value = result == null ? null : { stored: result, blobs: fact.partition.blobs };
-      Object.assign(attempt, { durationMs: fact.at - attempt.at, entry: fact.index, status, detail, value });
-      if (outcome?.status === 'failed' && outcome.data !== undefined) attempt.error = (outcome.data as unknown as Failure).error;
+      Object.assign(attempt, {
+        durationMs: fact.at - attempt.at,
+        entry: fact.index,
+        status,
+        detail,
+        value,
+      });
+      if (outcome?.status === 'failed' && outcome.data !== undefined) {
+        attempt.error = (outcome.data as unknown as Failure).error;
+      }
     }
   }
 
   /**
-   * Handles a report from a running handler. A `note` announces a step that is still running, and any other report adds spending.
+   * Handles a report from a running handler. A `note` announces a step that is still running, and
+   * any other report adds spending.
    */
   #addReport(fact: ReportFact): void {
     const { id, report, at, partition } = fact;
@@ -220,8 +316,15 @@ export class Timeline {
         parent: currentAttemptId(progress),
         at: clampToAttemptStart(progress, at - tookMs),
       };
-      const event = this.#add(fact, { kind: 'step', status: 'running', ...commonFields, ...(model && { model }) });
-      if (input !== undefined) event.input = { stored: input, blobs: partition.blobs, isText: true };
+      const event = this.#add(fact, {
+        kind: 'step',
+        status: 'running',
+        ...commonFields,
+        ...(model && { model }),
+      });
+      if (input !== undefined) {
+        event.input = { stored: input, blobs: partition.blobs, isText: true };
+      }
       if (progress.costs.has(position)) event.cost = progress.costs.get(position)!;
       return void progress.running.set(position, event);
     }
@@ -231,33 +334,45 @@ export class Timeline {
       ...estimateFlag([report.details]),
       tokens: before.tokens + (report.spend.tokens ?? 0),
       usd: Math.round((before.usd + (report.spend.usd ?? 0)) * 1e9) / 1e9,
-      ...(outputTokens !== undefined && { outputTokens: (before.outputTokens ?? 0) + outputTokens }),
+      ...(outputTokens !== undefined && {
+        outputTokens: (before.outputTokens ?? 0) + outputTokens,
+      }),
     });
     this.cost = addSpend(this.cost);
     for (const event of [progress.attempt, progress.running.get(position ?? -1)]) {
       if (event !== undefined) event.cost = addSpend(event.cost);
     }
-    if (position !== undefined) progress.costs.set(position, addSpend(progress.costs.get(position)));
+    if (position !== undefined) {
+      progress.costs.set(position, addSpend(progress.costs.get(position)));
+    }
   }
 
   /**
    * Handles the stored record of an operation. `step.is` gives its state:
    * - `begun`: it has started to wait.
    * - `ended`: it has a result or an error.
-   * - `paused`: it will run again. With an `error` it waits for a retry, and without one for room in a budget.
+   * - `paused`: it will run again. With an `error` it waits for a retry, and without one for room
+   *   in a budget.
    */
   #addStep(fact: StepFact): void {
     const { item, index, at, partition } = fact;
     const step = this.#sharedValues.restore(item, index, fact.step);
     if (step.is === 'abandoned') return this.#abandon(item, step.at, at);
     if (step.is !== 'begun' && step.is !== 'ended' && step.is !== 'paused') return;
-    if (step.kind === 'map' || step.kind === 'race') return; // their operations have events of their own
+    // Their operations have events of their own.
+    if (step.kind === 'map' || step.kind === 'race') return;
     const progress = this.#itemProgress(item);
     const kind = step.kind === 'callAll' ? 'call' : step.kind;
-    const { tookMs, date } = this.#facts.timings.get(commitScopedKey(fact, `${item} ${step.at}`)) ?? {};
+    const { tookMs, date } =
+      this.#facts.timings.get(commitScopedKey(fact, `${item} ${step.at}`)) ?? {};
     // A step starts `tookMs` before it is recorded. Without a duration, it is assumed to start
     // when its handler's previous operation ended.
-    const start = kind !== 'step' ? at : tookMs === undefined ? progress.since || at : clampToAttemptStart(progress, at - tookMs);
+    const start =
+      kind !== 'step'
+        ? at
+        : tookMs === undefined
+          ? progress.since || at
+          : clampToAttemptStart(progress, at - tookMs);
     const fields = {
       id: commitScopedKey(fact, `${item} ${index}`),
       kind,
@@ -268,7 +383,9 @@ export class Timeline {
       position: step.at,
       parent: currentAttemptId(progress),
     };
-    const begun = progress.running.get(step.at) ?? (step.is === 'ended' ? progress.waits.get(step.at) : undefined);
+    const begun =
+      progress.running.get(step.at) ??
+      (step.is === 'ended' ? progress.waits.get(step.at) : undefined);
     const event = begun ?? this.#add(fact, fields);
     const until = date ?? step.until;
     const cost = progress.costs.get(step.at);
@@ -276,7 +393,11 @@ export class Timeline {
     progress.running.delete(step.at);
     progress.costs.delete(step.at);
     if (step.is === 'paused' && step.error === undefined) {
-      return void Object.assign(event, { at, status: 'paused', detail: 'it waits for room in its budget' });
+      return void Object.assign(event, {
+        at,
+        status: 'paused',
+        detail: 'it waits for room in its budget',
+      });
     }
     if (step.is === 'begun') return void progress.waits.set(step.at, event);
     const { error } = step;
@@ -284,7 +405,12 @@ export class Timeline {
     progress.waits.delete(step.at);
     progress.since = at;
     event.durationMs = at - event.at;
-    event.status = error !== undefined ? 'failed' : kind === 'signal' && value === undefined ? 'timed-out' : 'completed';
+    event.status =
+      error !== undefined
+        ? 'failed'
+        : kind === 'signal' && value === undefined
+          ? 'timed-out'
+          : 'completed';
     event.detail = error?.message ?? '';
     if (error?.kind === 'step') event.error = errorInfo(error);
     // Hide a callback's secret, which would let a viewer complete the callback.
@@ -298,18 +424,22 @@ export class Timeline {
     const { running, waits } = this.#itemProgress(item);
     const event = running.get(position) ?? waits.get(position);
     for (const events of [running, waits]) events.delete(position);
-    if (event !== undefined) Object.assign(event, { status: 'cancelled', durationMs: at - event.at });
+    if (event !== undefined) {
+      Object.assign(event, { status: 'cancelled', durationMs: at - event.at });
+    }
   }
 
   /**
-   * Handles a `decision` entry of the ledger. The fields that are present in its body tell what happened:
+   * Handles a `decision` entry of the ledger. The fields that are present in its body tell what
+   * happened:
    * - `said`: the handler completed.
    * - `failed`: an attempt failed.
-   * - `gave_up`: the handler failed for good, and `took` is the type of its input. With `handed_back`, the failure went to a
-   * caller instead of becoming a dead letter.
+   * - `gave_up`: the handler failed for good, and `took` is the type of its input. With
+   *   `handed_back`, the failure went to a caller instead of becoming a dead letter.
    * - `resumed`: a retried dead letter continues.
    * - `sent_by`: who sent the input.
-   * - `cancelled`, `signal`, `discarded`: the message was cancelled, or a signal was received or discarded.
+   * - `cancelled`, `signal`, `discarded`: the message was cancelled, or a signal was received or
+   *   discarded.
    * - `unawaited`: the handler returned without waiting for a step.
    * - `approval_id`: an approval was `requested` or decided.
    */
@@ -334,7 +464,9 @@ export class Timeline {
         detail: `from ${text('at')}`,
       });
     }
-    if ('said' in body && attempt !== undefined) Object.assign(attempt, { usage, entry: fact.index });
+    if ('said' in body && attempt !== undefined) {
+      Object.assign(attempt, { usage, entry: fact.index });
+    }
     if ('said' in body && attempt !== undefined && text('instance') !== '') {
       attempt.detail = `on the instance ${text('instance')}`;
     }
@@ -355,19 +487,51 @@ export class Timeline {
     }
     if (isDeadLetter && 'error' in body) this.#events.at(-1)!.error = body['error'] as ErrorInfo;
     if (isDeadLetter) this.#gaveUp.add(commitScopedKey(fact, text('took')));
-    const input = 'sent_by' in body ? this.#events.find(({ id }) => id === commonFields.message) : undefined;
-    if (input !== undefined) Object.assign(input, { detail: `${input.detail}, by ${text('sent_by')}`, entry: fact.index });
-    if ('cancelled' in body) this.#addEntry(fact, { kind: 'cancel', name: '', ...commonFields, status: 'cancelled', detail: by });
+    const input =
+      'sent_by' in body ? this.#events.find(({ id }) => id === commonFields.message) : undefined;
+    if (input !== undefined) {
+      Object.assign(input, { detail: `${input.detail}, by ${text('sent_by')}`, entry: fact.index });
+    }
+    if ('cancelled' in body) {
+      this.#addEntry(fact, {
+        kind: 'cancel',
+        name: '',
+        ...commonFields,
+        status: 'cancelled',
+        detail: by,
+      });
+    }
     if ('discarded' in body) {
-      this.#addEntry(fact, { kind: 'signal', name: '', ...commonFields, status: 'discarded', detail: text('discarded') });
+      this.#addEntry(fact, {
+        kind: 'signal',
+        name: '',
+        ...commonFields,
+        status: 'discarded',
+        detail: text('discarded'),
+      });
     }
     if ('unawaited' in body) {
-      this.#addEntry(fact, { kind: 'step', name: '', ...commonFields, status: 'unawaited', detail: text('unawaited') });
+      this.#addEntry(fact, {
+        kind: 'step',
+        name: '',
+        ...commonFields,
+        status: 'unawaited',
+        detail: text('unawaited'),
+      });
     }
     if ('signal' in body) {
-      const sent = this.#facts.envelopes.get(fact.causation ?? '')?.data as { readonly data: Json } | undefined;
+      const sent = this.#facts.envelopes.get(fact.causation ?? '')?.data as
+        | { readonly data: Json }
+        | undefined;
       const value = sent === undefined ? null : { stored: sent.data, blobs: fact.partition.blobs };
-      this.#addEntry(fact, { kind: 'signal', name: text('signal'), ...commonFields, status: 'received', detail: by, value });
+      this.#addEntry(fact, {
+        kind: 'signal',
+        name: text('signal'),
+        ...commonFields,
+        status: 'received',
+        detail: by,
+        value,
+      });
     }
     if (!('approval_id' in body)) return;
     const approval = { kind: 'approval', name: text('approval_id'), ...commonFields } as const;
@@ -378,14 +542,25 @@ export class Timeline {
       );
     }
     const request = this.#approvals.get(approval.name);
-    if (request !== undefined) Object.assign(request, { status: 'decided', durationMs: fact.at - request.at });
+    if (request !== undefined) {
+      Object.assign(request, { status: 'decided', durationMs: fact.at - request.at });
+    }
     const detail = [by, text('comment')].filter(Boolean).join(': ');
-    this.#addEntry(fact, { ...approval, status: text('decision') === 'approve' ? 'approved' : 'rejected', detail });
+    this.#addEntry(fact, {
+      ...approval,
+      status: text('decision') === 'approve' ? 'approved' : 'rejected',
+      detail,
+    });
   }
 
-  /** Handles a ledger entry about a dead letter: its creation or, with `done`, what an operator did with it. */
+  /**
+   * Handles a ledger entry about a dead letter: its creation or, with `done`, what an operator did
+   * with it.
+   */
   #addLetter(fact: EntryFact): void {
-    const { letter, done, by, detail, type } = fact.body as Readonly<Record<string, string | undefined>>;
+    const { letter, done, by, detail, type } = fact.body as Readonly<
+      Record<string, string | undefined>
+    >;
     if (!this.#facts.letters.has(letter!)) return;
     const commonFields = {
       kind: 'dead-letter',
@@ -396,9 +571,15 @@ export class Timeline {
     if (done !== undefined) {
       this.#addEntry(fact, { ...commonFields, name: letter!, status: done, detail: `by ${by}` });
     }
-    // If an agent failed on the message for good, `#addDecision` has already added the dead letter's event.
+    // If an agent failed on the message for good, `#addDecision` has already added the dead
+    // letter's event.
     else if (!this.#gaveUp.has(commitScopedKey(fact, type ?? ''))) {
-      this.#addEntry(fact, { ...commonFields, name: type ?? letter!, status: 'failed', detail: detail ?? '' });
+      this.#addEntry(fact, {
+        ...commonFields,
+        name: type ?? letter!,
+        status: 'failed',
+        detail: detail ?? '',
+      });
     }
   }
 }
@@ -423,22 +604,31 @@ function describeOutcome(outcome: ActivityOutcome): {
 } {
   // A refusal with `ask` means that the policy gate holds the run for approval.
   if (outcome.status === 'refused') {
-    return outcome.ask === undefined ? { status: 'refused', detail: outcome.refusal.detail } : { status: 'held' };
+    return outcome.ask === undefined
+      ? { status: 'refused', detail: outcome.refusal.detail }
+      : { status: 'held' };
   }
   if (outcome.status !== 'done') return outcome;
   const value = outcome.value as RunOutcome;
-  // A run that completed has `said` (the messages that it emitted), and a suspended run has `waiting`.
+  // A run that completed has `said` (the messages that it emitted), and a suspended run has
+  // `waiting`.
   if ('said' in value) return { status: 'completed', result: value.result };
   return { status: 'waiting' in value ? 'suspended' : 'interrupted' };
 }
 
 /**
- * Sorts facts by time. Within a commit, a step or a retry comes before the message that it sends, and a message before the
- * attempt that it starts.
+ * Sorts facts by time. Within a commit, a step or a retry comes before the message that it sends,
+ * and a message before the attempt that it starts.
  */
 function compareFacts(a: Fact, b: Fact): number {
   const rank = (fact: Fact): number =>
-    'report' in fact ? -1 : 'step' in fact || ('body' in fact && 'done' in fact.body) ? 0 : 'message' in fact ? 1 : 2;
+    'report' in fact
+      ? -1
+      : 'step' in fact || ('body' in fact && 'done' in fact.body)
+        ? 0
+        : 'message' in fact
+          ? 1
+          : 2;
   const index = (fact: Fact): number => ('index' in fact ? fact.index : 0);
   return (
     a.at - b.at ||

@@ -1,5 +1,6 @@
 /**
- * Summarizes the state of a fleet or flow (running, stopped or halted) and its agents' statistics, whether or not it is running.
+ * Summarizes the state of a fleet or flow (running, stopped or halted) and its agents' statistics,
+ * whether or not it is running.
  */
 import { join } from 'node:path';
 import type { StoredRecord } from '../../../core/ports/index.ts';
@@ -24,13 +25,21 @@ export interface FleetOverview {
   readonly cluster: Pick<ClusterStatus, 'nodes' | 'partitions'> | null;
 }
 
-export async function embeddedOverview(home: string, source: FleetSource, outline: StoredOutline): Promise<FleetOverview> {
+export async function embeddedOverview(
+  home: string,
+  source: FleetSource,
+  outline: StoredOutline,
+): Promise<FleetOverview> {
   const { name, isFleet = false } = outline;
   const store = join(partitionDirectory(home, name, 0), 'store.db');
   const isRunning = readStore(store, []).owner !== null;
   // Ask a running fleet for its status, which avoids reading a record for each unfinished message.
-  const answer = isRunning && isFleet ? await askSocket(store, 'fleet', { op: 'status' }, ANSWER_MS) : null;
-  const live = typeof answer === 'object' && answer?.ok === true ? (answer['value'] as FlowStatus | undefined) : undefined;
+  const answer =
+    isRunning && isFleet ? await askSocket(store, 'fleet', { op: 'status' }, ANSWER_MS) : null;
+  const live =
+    typeof answer === 'object' && answer?.ok === true
+      ? (answer['value'] as FlowStatus | undefined)
+      : undefined;
   return {
     kind: isFleet ? 'fleet' : 'flow',
     state: isRunning ? (readFlowHalt(home, `host flow/${name}`) ?? 'running') : 'stopped',
@@ -43,7 +52,13 @@ export async function embeddedOverview(home: string, source: FleetSource, outlin
 export async function clusterOverview(link: ClusterClient): Promise<FleetOverview> {
   const { flow, nodes, partitions } = await readClusterStatus(link);
   const state = flow.nodes.length === 0 ? 'stopped' : (flow.halt ?? 'running');
-  return { kind: 'cluster', state, status: flow.status, letters: flow.letters, cluster: { nodes, partitions } };
+  return {
+    kind: 'cluster',
+    state,
+    status: flow.status,
+    letters: flow.letters,
+    cluster: { nodes, partitions },
+  };
 }
 
 async function storedStatus(partition: PartitionReader): Promise<FlowStatus> {

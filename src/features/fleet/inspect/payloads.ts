@@ -1,4 +1,7 @@
-/** Reads the data of listed messages from the journals, for the previews in a list and for a search in that data. */
+/**
+ * Reads the data of listed messages from the journals, for the previews in a list and for a search
+ * in that data.
+ */
 import { isPlainObject, type Json } from '../../../core/kernel/index.ts';
 import type { MentionsPage } from '../../../core/ports/history.ts';
 import { BLOB_FIELD, referencedBlob } from '../../../core/protocol/index.ts';
@@ -18,7 +21,10 @@ export interface ListedData {
   readonly isLarge: boolean;
 }
 
-/** Returns the data by message id. A message is left out if its history was pruned, or lies beyond the limit of one request. */
+/**
+ * Returns the data by message id. A message is left out if its history was pruned, or lies beyond
+ * the limit of one request.
+ */
 export async function readMessageData(
   { partitions }: FleetSource,
   encrypted: readonly string[],
@@ -28,17 +34,32 @@ export async function readMessageData(
   const found = new Map<string, ListedData>();
   const keys = [...new Set(messages.map(({ correlation }) => correlation))];
   const add = (partition: PartitionReader, { inputs }: MentionsPage): void => {
-    for (const input of new Map(inputs.map((one) => [`${one.incarnation} ${one.commit}`, one])).values()) {
+    for (const input of new Map(
+      inputs.map((one) => [`${one.incarnation} ${one.commit}`, one]),
+    ).values()) {
       for (const { room, table, key, value } of missing.size === 0 ? [] : commitWrites(input)) {
-        if (room !== FLOW_ACTOR || table !== PAYLOAD_TABLE || value === null || !missing.delete(key.slice(-32))) continue;
+        if (
+          room !== FLOW_ACTOR ||
+          table !== PAYLOAD_TABLE ||
+          value === null ||
+          !missing.delete(key.slice(-32))
+        ) {
+          continue;
+        }
         const { data } = decodeMessageRecord(JSON.parse(partition.decrypt(value)) as Json);
         found.set(key.slice(-32), inlineData(data, encrypted));
       }
     }
   };
-  const read = async (partition: PartitionReader, cursor: string | null, pagesLeft: number): Promise<void> => {
+  const read = async (
+    partition: PartitionReader,
+    cursor: string | null,
+    pagesLeft: number,
+  ): Promise<void> => {
     if (missing.size === 0 || pagesLeft === 0) return;
-    const page = await fromHistory<MentionsPage>((done) => partition.history.mentions(keys, cursor, done));
+    const page = await fromHistory<MentionsPage>((done) =>
+      partition.history.mentions(keys, cursor, done),
+    );
     add(partition, page);
     if (page.cursor !== null) return read(partition, page.cursor, pagesLeft - 1);
   };
@@ -53,5 +74,7 @@ export function inlineData(stored: Json, encrypted: readonly string[]): ListedDa
 }
 
 function withoutBlob(data: Json): Json {
-  return isPlainObject(data) ? Object.fromEntries(Object.entries(data).filter(([key]) => key !== BLOB_FIELD)) : data;
+  return isPlainObject(data)
+    ? Object.fromEntries(Object.entries(data).filter(([key]) => key !== BLOB_FIELD))
+    : data;
 }

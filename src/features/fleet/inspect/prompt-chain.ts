@@ -1,8 +1,14 @@
 /**
- * Joins the recorded parts of a prompt. A model call records the end of its prompt, and the hash of the messages before that (see
- * `ModelNote.link`). Only a call whose whole prompt has this hash supplies those messages, so nothing is guessed.
+ * Joins the recorded parts of a prompt. A model call records the end of its prompt, and the hash of
+ * the messages before that (see `ModelNote.link`). Only a call whose whole prompt has this hash
+ * supplies those messages, so nothing is guessed.
  */
-import { answerHash, type ModelMessage, type ModelNote, type ModelPart } from '../engine/streams/model-messages.ts';
+import {
+  answerHash,
+  type ModelMessage,
+  type ModelNote,
+  type ModelPart,
+} from '../engine/streams/model-messages.ts';
 import type { Cost, TimelineEvent } from './events.ts';
 
 export type PromptMessage = Omit<ModelMessage, 'at' | 'answerHash'> & { readonly cost?: Cost };
@@ -21,8 +27,9 @@ export interface JoinedPrompt {
 }
 
 /**
- * `call` must have a link. `events` are those of its timeline, and `more` yields the events of earlier messages, which are read
- * only while a part is missing. `load` returns what a call has recorded, and `loadAnswer` what it has answered.
+ * `call` must have a link. `events` are those of its timeline, and `more` yields the events of
+ * earlier messages, which are read only while a part is missing. `load` returns what a call has
+ * recorded, and `loadAnswer` what it has answered.
  */
 export async function joinPrompt(
   call: TimelineEvent,
@@ -58,29 +65,39 @@ export async function joinPrompt(
   let earlier = 0;
   for (let one: TimelineEvent | undefined = call; one !== undefined;) {
     const link: Link = linkOf(one);
-    const [recorded, parent]: [readonly ModelMessage[], TimelineEvent | undefined] = await Promise.all([
-      load(one),
-      findParent(link),
-    ]);
+    const [recorded, parent]: [readonly ModelMessage[], TimelineEvent | undefined] =
+      await Promise.all([load(one), findParent(link)]);
     const history = recorded.filter(({ at }) => at === undefined);
     const own: PromptMessage[] = [...history];
     const hash = history[0]?.answerHash;
     if (hash !== undefined) {
       const parts = parent?.status === 'completed' ? await loadAnswer(parent) : null;
-      own[0] = { role: 'assistant', parts: parts !== null && answerHash(parts) === hash ? parts : [ANSWER_NOT_FOUND] };
+      own[0] = {
+        role: 'assistant',
+        parts: parts !== null && answerHash(parts) === hash ? parts : [ANSWER_NOT_FOUND],
+      };
     }
-    if (own[0]?.role === 'assistant' && parent?.status === 'completed' && parent.cost) own[0] = { ...own[0], cost: parent.cost };
+    if (own[0]?.role === 'assistant' && parent?.status === 'completed' && parent.cost) {
+      own[0] = { ...own[0], cost: parent.cost };
+    }
     segments.unshift(own);
-    // Only the first message of a segment can stand for several, so the others are counted from its end.
+    // Only the first message of a segment can stand for several, so the others are counted from its
+    // end.
     starts.unshift(link.count - own.length);
     earlier = link.from;
     one = parent;
   }
 
-  const context = await findContext([call, ...earlierEvents.toReversed()], linkOf(call).context, load);
+  const context = await findContext(
+    [call, ...earlierEvents.toReversed()],
+    linkOf(call).context,
+    load,
+  );
   const placed = [
     ...(context ?? []).map(({ at = 0, ...message }) => ({ at, message })),
-    ...segments.flatMap((own, i) => own.map((message, offset) => ({ at: starts[i]! + offset, message }))),
+    ...segments.flatMap((own, i) =>
+      own.map((message, offset) => ({ at: starts[i]! + offset, message })),
+    ),
   ];
   return {
     earlier,

@@ -1,4 +1,7 @@
-/** Verifies the statements that members have signed with their own keys, and that a sector's report encloses. Does no I/O. */
+/**
+ * Verifies the statements that members have signed with their own keys, and that a sector's report
+ * encloses. Does no I/O.
+ */
 import { SignatureError, verifyStatement } from '../keys/verify.ts';
 import type { SectorReport } from '../mesh/sector-report.ts';
 import { operationCaller } from '../names.ts';
@@ -7,7 +10,10 @@ import type { MessageProof } from './proof.ts';
 /** A member's verified signature of an answer or a commit. */
 export interface MemberSignature {
   readonly key: string;
-  /** When the key was revoked, according to the proof's `revocations`. Nobody has signed those, so this is not proven. */
+  /**
+   * When the key was revoked, according to the proof's `revocations`. Nobody has signed those, so
+   * this is not proven.
+   */
   readonly claimedRevokedAt?: number;
   /** For an answer: the call, and the signed hash of `salt` and the answer's JSON text. */
   readonly answer?: { readonly call: number; readonly salt: string; readonly sha256: string };
@@ -25,7 +31,10 @@ export interface Contradiction {
  *
  * @throws SignatureError if one is invalid or about another operation.
  */
-export function memberSignatures(report: SectorReport, revocations: MessageProof['revocations']): Map<string, MemberSignature[]> {
+export function memberSignatures(
+  report: SectorReport,
+  revocations: MessageProof['revocations'],
+): Map<string, MemberSignature[]> {
   const byMember = new Map<string, MemberSignature[]>();
   const add = (member: string, signature: MemberSignature): void =>
     void byMember.set(member, [...(byMember.get(member) ?? []), signature]);
@@ -41,9 +50,17 @@ export function memberSignatures(report: SectorReport, revocations: MessageProof
     if (revokedAt !== undefined && Number.isNaN(new Date(revokedAt).getTime())) {
       throw new SignatureError('its revocation has no time');
     }
-    const signer = { key: signed.key, ...(revokedAt !== undefined && { claimedRevokedAt: revokedAt }) };
-    if (statement.type === 'commits') for (const [member] of statement.commits) add(member, signer);
-    else for (const [call, member, sha256] of statement.answers) add(member, { ...signer, answer: { call, salt, sha256 } });
+    const signer = {
+      key: signed.key,
+      ...(revokedAt !== undefined && { claimedRevokedAt: revokedAt }),
+    };
+    if (statement.type === 'commits') {
+      for (const [member] of statement.commits) add(member, signer);
+    } else {
+      for (const [call, member, sha256] of statement.answers) {
+        add(member, { ...signer, answer: { call, salt, sha256 } });
+      }
+    }
   }
   return byMember;
 }
@@ -54,8 +71,13 @@ export function findContradictions(
   signatures: ReadonlyMap<string, readonly MemberSignature[]>,
 ): Contradiction[] {
   return contradicted.flatMap((agent) => {
-    const calls = Map.groupBy(signatures.get(agent) ?? [], ({ answer }) => `${answer?.salt} ${answer?.call}`);
-    const pair = [...calls.values()].find((same) => new Set(same.map(({ answer }) => answer?.sha256)).size > 1);
+    const calls = Map.groupBy(
+      signatures.get(agent) ?? [],
+      ({ answer }) => `${answer?.salt} ${answer?.call}`,
+    );
+    const pair = [...calls.values()].find(
+      (same) => new Set(same.map(({ answer }) => answer?.sha256)).size > 1,
+    );
     return pair === undefined ? [] : [{ agent, id, key: pair[0]!.key }];
   });
 }

@@ -1,4 +1,7 @@
-/** Reads the questions that wait for the people of a fleet (its `person` members) from its committed records. */
+/**
+ * Reads the questions that wait for the people of a fleet (its `person` members) from its committed
+ * records.
+ */
 import type { Json } from '../../../core/kernel/index.ts';
 import { referencedBlob } from '../../../core/protocol/stored-payload.ts';
 import * as flow from '../engine/core/index.ts';
@@ -31,16 +34,37 @@ export async function readQuestions(
   outline: StoredOutline,
   only?: { readonly member: string; readonly id: string },
 ): Promise<OpenQuestion[]> {
-  const members = outline.agents.filter(({ name, person }) => person !== undefined && name === (only?.member ?? name));
+  const members = outline.agents.filter(
+    ({ name, person }) => person !== undefined && name === (only?.member ?? name),
+  );
   const questions: OpenQuestion[] = [];
   for (const { name: member, person } of members) {
     for (const partition of source.partitions) {
-      for await (const { message, until } of waitingMessages(partition, `${member}/${only === undefined ? '' : `${only.id}/`}`)) {
+      for await (const { message, until } of waitingMessages(
+        partition,
+        `${member}/${only === undefined ? '' : `${only.id}/`}`,
+      )) {
         const { id, type, user, correlation, time: askedAt } = message;
-        const form = JSON.parse(outline.forms?.[type] ?? '{}') as Pick<OpenQuestion, 'title' | 'schema'>;
+        const form = JSON.parse(outline.forms?.[type] ?? '{}') as Pick<
+          OpenQuestion,
+          'title' | 'schema'
+        >;
         const isLeftOut = only === undefined && referencedBlob(message.data) !== null;
-        const data = isLeftOut ? {} : { data: await loadPayload(partition.blobs, message.data, `the question ${id}`) };
-        questions.push({ member, id, type, ...person!, ...form, ...data, ...(user && { user }), correlation, askedAt, until });
+        const data = isLeftOut
+          ? {}
+          : { data: await loadPayload(partition.blobs, message.data, `the question ${id}`) };
+        questions.push({
+          member,
+          id,
+          type,
+          ...person!,
+          ...form,
+          ...data,
+          ...(user && { user }),
+          correlation,
+          askedAt,
+          until,
+        });
       }
     }
   }
@@ -60,7 +84,11 @@ async function* waitingMessages(
   );
   for (const open = [...deadlines.keys()]; open.length > 0;) {
     const keys = open.splice(0, KEYS_PER_READ);
-    for (const { key, value } of await partition.records({ room: flow.FLOW_ACTOR, table: flow.PAYLOAD_TABLE, keys })) {
+    for (const { key, value } of await partition.records({
+      room: flow.FLOW_ACTOR,
+      table: flow.PAYLOAD_TABLE,
+      keys,
+    })) {
       yield { message: flow.decodeMessageRecord(value), until: deadlines.get(key) ?? null };
     }
   }

@@ -1,6 +1,6 @@
 /**
- * Reads a stored table of the flow actor (the engine that runs a fleet's agents) in pages, so that a large one does not block the
- * event loop.
+ * Reads a stored table of the flow actor (the engine that runs a fleet's agents) in pages, so that
+ * a large one does not block the event loop.
  */
 import type { TableOf } from '../../../core/ports/index.ts';
 import { recordPages } from '../../../runtime/embedded/pages.ts';
@@ -17,7 +17,9 @@ export async function readTable<T>(
   recordsMax: number = Infinity,
 ): Promise<Map<string, T>> {
   const records = new Map<string, T>();
-  const pages = recordPages(PAGE_RECORDS, (range) => partition.records({ room: FLOW_ACTOR, table, prefix, ...range }));
+  const pages = recordPages(PAGE_RECORDS, (range) =>
+    partition.records({ room: FLOW_ACTOR, table, prefix, ...range }),
+  );
   for await (const page of pages) {
     for (const { key, value } of page) records.set(key, value as T);
     if (records.size >= recordsMax) break;

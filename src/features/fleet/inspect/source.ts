@@ -1,4 +1,7 @@
-/** Read access to what the partitions of a fleet or flow have committed. It needs no running host. `cluster-source.ts` offers the same for PostgreSQL. */
+/**
+ * Read access to what the partitions of a fleet or flow have committed. It needs no running host.
+ * `cluster-source.ts` offers the same for PostgreSQL.
+ */
 import { existsSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -47,8 +50,8 @@ export interface FleetSource {
 }
 
 /**
- * The stored description of a flow: its agents and the types of their contracts. Each start rewrites it, and only the
- * names of the flow and its agents are always present.
+ * The stored description of a flow: its agents and the types of their contracts. Each start
+ * rewrites it, and only the names of the flow and its agents are always present.
  */
 export interface StoredOutline {
   readonly name: string;
@@ -66,7 +69,10 @@ export interface StoredOutline {
   readonly users?: Readonly<Record<string, string>>;
   /** The entries that `users` had in earlier deployments, and lacks now. */
   readonly earlierUsers?: readonly (readonly [type: string, field: string])[];
-  /** By the type of each contract that a person offers: its title and the schema of its result, as JSON text. */
+  /**
+   * By the type of each contract that a person offers: its title and the schema of its result, as
+   * JSON text.
+   */
   readonly forms?: Readonly<Record<string, string>>;
   /** The schedules of the fleet's definition. */
   readonly schedules?: readonly OutlinedSchedule[];
@@ -74,8 +80,8 @@ export interface StoredOutline {
 }
 
 /**
- * Opens an embedded fleet's store, or returns null if there is none. Each read first yields to the event loop, which a running
- * fleet may share.
+ * Opens an embedded fleet's store, or returns null if there is none. Each read first yields to the
+ * event loop, which a running fleet may share.
  */
 export function embeddedSource(home: string, name: string): FleetSource | null {
   const directory = partitionDirectory(home, name, 0);
@@ -92,7 +98,12 @@ export function embeddedPartition(directory: string, realm: string, name: string
     history: new SqliteHistory(path, { withWrites: true }),
     blobs: fileBlobs(join(directory, 'blobs')),
     records: (query) =>
-      nextTurn().then(() => queryStore(path, [query])[0]!.map(({ key, value }) => ({ key, value: JSON.parse(value) as Json }))),
+      nextTurn().then(() =>
+        queryStore(path, [query])[0]!.map(({ key, value }) => ({
+          key,
+          value: JSON.parse(value) as Json,
+        })),
+      ),
     ledgerLength: () => nextTurn().then(() => readStore(path, []).ledgerLength),
     entries: (from, count) => nextTurn().then(() => readEntryRange(path, from, count).entries),
     decrypt: (text) => text,
@@ -106,7 +117,11 @@ export function embeddedPartition(directory: string, realm: string, name: string
 /** Returns null if the flow was never opened. */
 export async function readOutline({ partitions }: FleetSource): Promise<StoredOutline | null> {
   for (const partition of partitions) {
-    const [record] = await partition.records({ room: FLOW_ACTOR, table: 'outline', keys: [FLOW_ACTOR] });
+    const [record] = await partition.records({
+      room: FLOW_ACTOR,
+      table: 'outline',
+      keys: [FLOW_ACTOR],
+    });
     if (record !== undefined) return record.value as unknown as StoredOutline;
   }
   return null;

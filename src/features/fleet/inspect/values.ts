@@ -1,6 +1,6 @@
 /**
- * Prepares the payloads and results of a message's timeline for display. Encrypted fields are masked, and a large value is either
- * loaded whole or left out, never truncated.
+ * Prepares the payloads and results of a message's timeline for display. Encrypted fields are
+ * masked, and a large value is either loaded whole or left out, never truncated.
  */
 import { type Json, StorageError } from '../../../core/kernel/index.ts';
 import { referencedBlob } from '../../../core/protocol/index.ts';
@@ -11,7 +11,10 @@ import { readableValue } from '../engine/storage/values.ts';
 
 const INLINE_BYTES_MAX = 4096;
 const HIDDEN = '[encrypted]';
-const SOURCE_PRUNED: ShownValue = { state: 'missing', reason: 'it repeats the result of an earlier step, which was pruned' };
+const SOURCE_PRUNED: ShownValue = {
+  state: 'missing',
+  reason: 'it repeats the result of an earlier step, which was pruned',
+};
 
 export interface StoredValue {
   readonly stored: Json;
@@ -26,20 +29,31 @@ export type ShownValue =
   | { readonly state: 'large'; readonly bytes: number }
   | { readonly state: 'missing'; readonly reason: string };
 
-export function previewValue({ stored, isText }: StoredValue, encrypted: readonly string[]): ShownValue {
+export function previewValue(
+  { stored, isText }: StoredValue,
+  encrypted: readonly string[],
+): ShownValue {
   if (isText === true && isSharedResult(stored)) return SOURCE_PRUNED;
   const blob = referencedBlob(stored);
   const bytes = blob?.bytes ?? Buffer.byteLength(JSON.stringify(stored));
-  return blob !== null || bytes > INLINE_BYTES_MAX ? { state: 'large', bytes } : toShownValue(stored, isText, encrypted);
+  return blob !== null || bytes > INLINE_BYTES_MAX
+    ? { state: 'large', bytes }
+    : toShownValue(stored, isText, encrypted);
 }
 
-export async function loadValue({ stored, blobs, isText }: StoredValue, encrypted: readonly string[]): Promise<ShownValue> {
+export async function loadValue(
+  { stored, blobs, isText }: StoredValue,
+  encrypted: readonly string[],
+): Promise<ShownValue> {
   if (isText === true && isSharedResult(stored)) return SOURCE_PRUNED;
   try {
     return toShownValue(await loadPayload(blobs, stored, 'the value'), isText, encrypted);
   } catch (error) {
     if (!(error instanceof StorageError)) throw error;
-    return { state: 'missing', reason: error.code === 'blob-missing' ? 'it was pruned or deleted' : error.message };
+    return {
+      state: 'missing',
+      reason: error.code === 'blob-missing' ? 'it was pruned or deleted' : error.message,
+    };
   }
 }
 
@@ -47,9 +61,14 @@ export function withoutEncrypted(value: Json, encrypted: readonly string[]): unk
   return toShownValue(value, false, encrypted).json;
 }
 
-function toShownValue(value: Json, isText: boolean | undefined, encrypted: readonly string[]): ShownValue & { state: 'shown' } {
+function toShownValue(
+  value: Json,
+  isText: boolean | undefined,
+  encrypted: readonly string[],
+): ShownValue & { state: 'shown' } {
   const hidden = new Set<string>();
-  // Like the encryption itself, this masks every property of that name, also in JSON inside a string.
+  // Like the encryption itself, this masks every property of that name, also in JSON inside a
+  // string.
   const hide = (key: string, part: unknown): unknown => {
     if (encrypted.includes(key)) return hidden.add(key) && HIDDEN;
     if (typeof part !== 'string' || !encrypted.some((name) => part.includes(name))) return part;

@@ -1,6 +1,6 @@
 /**
- * Accesses the SQLite file of an embedded fleet's backlog, the messages that were sent while the fleet was down. Clients and the
- * fleet each open it for one statement at a time.
+ * Accesses the SQLite file of an embedded fleet's backlog, the messages that were sent while the
+ * fleet was down. Clients and the fleet each open it for one statement at a time.
  */
 import { closeSync, existsSync, mkdirSync, openSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -20,10 +20,15 @@ const SCHEMA = `BEGIN IMMEDIATE;
   COMMIT`;
 
 /**
- * Runs one statement. It creates the file below the state directory `home` if it is missing. The placeholder `$1` is the first of
- * `values`.
+ * Runs one statement. It creates the file below the state directory `home` if it is missing. The
+ * placeholder `$1` is the first of `values`.
  */
-export function queryBacklog<Row>(home: string, path: string, text: string, values: readonly (string | number)[]): Row[] {
+export function queryBacklog<Row>(
+  home: string,
+  path: string,
+  text: string,
+  values: readonly (string | number)[],
+): Row[] {
   let database: DatabaseSync | null = null;
   try {
     if (!existsSync(path)) create(home, path);
@@ -31,13 +36,20 @@ export function queryBacklog<Row>(home: string, path: string, text: string, valu
     database.exec('PRAGMA synchronous = EXTRA; PRAGMA secure_delete = ON');
     const format = Number(database.prepare('PRAGMA user_version').get()!['user_version']);
     if (format > FORMAT) {
-      throw new NewerStoreError(`${path} has format ${format}, but this program reads up to ${FORMAT}: use a newer Skein`);
+      throw new NewerStoreError(
+        `${path} has format ${format}, but this program reads up to ${FORMAT}: use a newer Skein`,
+      );
     }
     if (format === 0) database.exec(SCHEMA);
-    return database.prepare(text).all(Object.fromEntries(values.map((value, i) => [`$${i + 1}`, value]))) as Row[];
+    return database
+      .prepare(text)
+      .all(Object.fromEntries(values.map((value, i) => [`$${i + 1}`, value]))) as Row[];
   } catch (error) {
     if (error instanceof NewerStoreError) throw error;
-    throw new StorageError(`the queued messages in ${path} cannot be read or written: ${errorMessage(error)}`, { cause: error });
+    throw new StorageError(
+      `the queued messages in ${path} cannot be read or written: ${errorMessage(error)}`,
+      { cause: error },
+    );
   } finally {
     database?.close();
   }
@@ -48,5 +60,7 @@ function create(home: string, path: string): void {
   const first = mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
   closeSync(openSync(path, 'a', 0o600));
   const top = first === undefined || first.length > home.length ? home : dirname(first);
-  for (let directory = path; directory.length > top.length;) syncPathSync((directory = dirname(directory)));
+  for (let directory = path; directory.length > top.length;) {
+    syncPathSync((directory = dirname(directory)));
+  }
 }

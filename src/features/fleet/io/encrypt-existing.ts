@@ -1,4 +1,7 @@
-/** Encrypts the data that a host's directory contained before it had a key. Each function can be interrupted and repeated. */
+/**
+ * Encrypts the data that a host's directory contained before it had a key. Each function can be
+ * interrupted and repeated.
+ */
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
@@ -20,7 +23,10 @@ export const STORE_COLUMNS: Columns = {
   archive: ['data'],
 };
 
-/** Encrypts columns in place. The plaintext stays in the file's free pages until the caller rebuilds the file. */
+/**
+ * Encrypts columns in place. The plaintext stays in the file's free pages until the caller rebuilds
+ * the file.
+ */
 export function encryptColumns(path: string, key: DataKey, columns: Columns): void {
   if (!existsSync(path)) return;
   const database = new DatabaseSync(path, { timeout: BUSY_MS });
@@ -32,7 +38,9 @@ export function encryptColumns(path: string, key: DataKey, columns: Columns): vo
     });
     for (const [table, names] of Object.entries(columns)) {
       if (database.prepare('SELECT 1 FROM sqlite_schema WHERE name = ?').get(table) !== undefined) {
-        database.exec(`UPDATE ${table} SET ${names.map((name) => `${name} = sealed(${name})`).join(', ')}`);
+        database.exec(
+          `UPDATE ${table} SET ${names.map((name) => `${name} = sealed(${name})`).join(', ')}`,
+        );
       }
     }
   } catch (error) {
@@ -43,10 +51,13 @@ export function encryptColumns(path: string, key: DataKey, columns: Columns): vo
 }
 
 /**
- * Encrypts a directory of files that are named by a hash. It deletes the temporary files (with a UUID suffix) of killed
- * processes.
+ * Encrypts a directory of files that are named by a hash. It deletes the temporary files (with a
+ * UUID suffix) of killed processes.
  */
-export function encryptFiles(directory: string, encrypt: (stored: Buffer) => Buffer | string): void {
+export function encryptFiles(
+  directory: string,
+  encrypt: (stored: Buffer) => Buffer | string,
+): void {
   if (!existsSync(directory)) return;
   for (const entry of readdirSync(directory, { withFileTypes: true })) {
     const path = join(directory, entry.name);

@@ -1,6 +1,6 @@
 /**
- * Runs the process of an external agent (a `command` or `worker` handler) in its own process group, without a shell. The whole
- * group is killed when the process exits.
+ * Runs the process of an external agent (a `command` or `worker` handler) in its own process group,
+ * without a shell. The whole group is killed when the process exits.
  */
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -8,7 +8,9 @@ import type { Socket } from 'node:net';
 import { spawnWatched, unwatch } from './reaper.ts';
 
 const TERM_GRACE_MS = 1000;
-const DRAIN_MS = 1000; // how long to read output after the exit; a descendant that left the group may keep the pipes open forever
+// How long to read output after the exit; a descendant that left the group may keep the pipes open
+// forever.
+const DRAIN_MS = 1000;
 const STDERR_BYTES_MAX = 600; // kept for the error message
 
 export interface ProgramSpec {
@@ -34,26 +36,35 @@ export class Program {
   #hasExited = false;
 
   constructor({ argv, cwd, env }: ProgramSpec, onOutput: (chunk: Buffer) => void) {
-    // `spawnWatched` registers the group with a helper process, which kills it if this process dies.
-    const child = spawnWatched(() => spawn(argv[0]!, argv.slice(1), { cwd, env: { ...process.env, ...env }, detached: true }));
+    // `spawnWatched` registers the group with a helper process, which kills it if this process
+    // dies.
+    const child = spawnWatched(() =>
+      spawn(argv[0]!, argv.slice(1), { cwd, env: { ...process.env, ...env }, detached: true }),
+    );
     this.#child = child;
     let stderr = Buffer.alloc(0);
     let failure: NodeJS.ErrnoException | null = null;
     let drainTimer: NodeJS.Timeout | undefined;
     child.once('error', (error) => (failure = error));
     // The streams are missing if the process has run out of file descriptors.
-    child.stdin?.on('error', () => {}); // the program need not read its input, so ignore EPIPE and rely on its exit status
+    // The program need not read its input, so ignore EPIPE and rely on its exit status.
+    child.stdin?.on('error', () => {});
     child.stdout?.on('data', onOutput);
     child.stderr?.on('data', (chunk: Buffer) => {
       process.stderr.write(chunk);
-      stderr = Buffer.concat([stderr, chunk.subarray(-STDERR_BYTES_MAX)]).subarray(-STDERR_BYTES_MAX);
+      stderr = Buffer.concat([stderr, chunk.subarray(-STDERR_BYTES_MAX)]).subarray(
+        -STDERR_BYTES_MAX,
+      );
     });
     child.once('exit', () => {
       this.kill();
       this.#hasExited = true;
       clearTimeout(this.#killTimer);
       // setImmediate lets output that is already in the pipes arrive first.
-      drainTimer = setTimeout(() => setImmediate(() => [child.stdout, child.stderr].map((stream) => stream.destroy())), DRAIN_MS);
+      drainTimer = setTimeout(
+        () => setImmediate(() => [child.stdout, child.stderr].map((stream) => stream.destroy())),
+        DRAIN_MS,
+      );
     });
     this.exited = new Promise<readonly [number | null, string | null]>((resolve) => {
       child.once('close', (code, signal) => resolve([code, signal]));
@@ -63,7 +74,11 @@ export class Program {
       if (failure !== null) return notStarted(failure, cwd);
       const stderrTail = stderr.toString().trim();
       const how = signal === null ? `exited with code ${code}` : `was killed by ${signal}`;
-      return { code, text: stderrTail === '' ? how : `${how}: ${stderrTail}`, isMisconfigured: false };
+      return {
+        code,
+        text: stderrTail === '' ? how : `${how}: ${stderrTail}`,
+        isMisconfigured: false,
+      };
     });
   }
 
@@ -118,5 +133,9 @@ function notStarted({ code, message }: NodeJS.ErrnoException, cwd: ProgramSpec['
     : code === 'ENOENT'
       ? 'the program was not found'
       : message;
-  return { code: null, text: `could not be started: ${why}`, isMisconfigured: code === 'ENOENT' || code === 'EACCES' };
+  return {
+    code: null,
+    text: `could not be started: ${why}`,
+    isMisconfigured: code === 'ENOENT' || code === 'EACCES',
+  };
 }

@@ -1,12 +1,13 @@
 /**
- * Kills the process groups of external agents if this process dies without stopping them, as after `kill -9`. The reaper is a
- * shell that reads the current list of group ids from its standard input, and kills them when the kernel closes that pipe. It
- * receives nothing but ids.
+ * Kills the process groups of external agents if this process dies without stopping them, as after
+ * `kill -9`. The reaper is a shell that reads the current list of group ids from its standard
+ * input, and kills them when the kernel closes that pipe. It receives nothing but ids.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import type { Socket } from 'node:net';
 
-const SCRIPT = 'while read -r line; do groups=$line; done; for group in $groups; do kill -s KILL -- "-$group"; done';
+const SCRIPT =
+  'while read -r line; do groups=$line; done; for group in $groups; do kill -s KILL -- "-$group"; done';
 
 const groups = new Set<number>();
 let reaper: ChildProcess | null = null;
@@ -40,9 +41,16 @@ async function sendGroupList(): Promise<void> {
 }
 
 function startReaper(): ChildProcess {
-  const child = spawn('/bin/sh', ['-c', SCRIPT], { detached: true, stdio: ['pipe', 'ignore', 'ignore'], env: {}, cwd: '/' });
+  const child = spawn('/bin/sh', ['-c', SCRIPT], {
+    detached: true,
+    stdio: ['pipe', 'ignore', 'ignore'],
+    env: {},
+    cwd: '/',
+  });
   child.stdin?.on('error', () => {}); // the reaper's exit is handled below
-  child.once('error', (error) => process.emitWarning(`external agents would outlive a kill of this process: ${error.message}`));
+  child.once('error', (error) =>
+    process.emitWarning(`external agents would outlive a kill of this process: ${error.message}`),
+  );
   child.once('close', (_code, signal) => {
     if (reaper !== child) return;
     reaper = signal === null ? null : startReaper();

@@ -1,13 +1,16 @@
 /**
- * The grants that tokens have given to keys, indexed in memory. Members that joined with the same token and declaration share one
- * enrolment, so that a large mesh has few. Does no I/O.
+ * The grants that tokens have given to keys, indexed in memory. Members that joined with the same
+ * token and declaration share one enrolment, so that a large mesh has few. Does no I/O.
  */
 import { hash } from 'node:crypto';
 import { canonicalJson } from '../../../core/kernel/index.ts';
 import type { MemberGrant } from '../users/token-types.ts';
 import type { Enrolment, NameRow } from './key-rows.ts';
 
-/** Enrolled members that the same actions address. `names` is the registry's own set, which changes with it. */
+/**
+ * Enrolled members that the same actions address. `names` is the registry's own set, which changes
+ * with it.
+ */
 export interface EnrolledGroup extends Pick<Enrolment, 'actions' | 'offers' | 'labels'> {
   readonly names: ReadonlySet<string>;
 }
@@ -32,9 +35,14 @@ export class Enrolments {
     return before;
   }
 
-  /** Adds a name to its group, or removes it. A temporary key ends with its process, so nobody should wait for its return. */
+  /**
+   * Adds a name to its group, or removes it. A temporary key ends with its process, so nobody
+   * should wait for its return.
+   */
   index(name: string, { enrolment, isTemporary }: NameRow, isMember: boolean): void {
-    if (enrolment !== undefined && isTemporary !== true) (isMember ? addTo : removeFrom)(this.#namesById, enrolment, name);
+    if (enrolment !== undefined && isTemporary !== true) {
+      (isMember ? addTo : removeFrom)(this.#namesById, enrolment, name);
+    }
   }
 
   ofToken(token: string): Enrolment | undefined {

@@ -12,5 +12,9 @@ export interface ExternalResult {
   /** When the request was sent, in milliseconds since the epoch. */
   readonly sentAt: number;
   /** Null for an unsigned result. `json` has the signed bytes, and `value` their parsed form. */
-  readonly signed: { readonly presented: unknown; readonly json: string | Uint8Array; readonly value: unknown } | null;
+  readonly signed: {
+    readonly presented: unknown;
+    readonly json: string | Uint8Array;
+    readonly value: unknown;
+  } | null;
 }

@@ -1,4 +1,7 @@
-/** A cluster node's own copy of the revocations and enrolments, which it puts back into a restored database. */
+/**
+ * A cluster node's own copy of the revocations and enrolments, which it puts back into a restored
+ * database.
+ */
 import type { KeyFile } from './key-file.ts';
 import { isRevocation, type KeyRow, isRowOf, rowsOf } from './key-rows.ts';
 
@@ -14,7 +17,9 @@ export class KeyCopy {
   /** Returns the rows, and deletes the enrolments that no name has any more. */
   async load(): Promise<KeyRow[]> {
     const rows = await this.#file.read();
-    const used = new Set(Array.from(rowsOf('name', rows).values(), ({ enrolment }) => `enrolment/${enrolment}`));
+    const used = new Set(
+      Array.from(rowsOf('name', rows).values(), ({ enrolment }) => `enrolment/${enrolment}`),
+    );
     const isUnused = ([id]: KeyRow): boolean => id.startsWith('enrolment/') && !used.has(id);
     await this.#write(rows.filter(isUnused).map(([id]) => [id, null]));
     this.#latest = new Map(rows.filter((row) => !isUnused(row)));
@@ -22,12 +27,17 @@ export class KeyCopy {
   }
 
   async add(rows: readonly KeyRow[]): Promise<void> {
-    const added = rows.filter(isKept).filter(([id, value]) => JSON.stringify(this.#latest.get(id)) !== JSON.stringify(value));
+    const added = rows
+      .filter(isKept)
+      .filter(([id, value]) => JSON.stringify(this.#latest.get(id)) !== JSON.stringify(value));
     this.#latest = new Map(added);
     await this.#write(added);
   }
 
-  /** A full disk must not keep a revocation from taking effect. The copy is completed when the node next starts. */
+  /**
+   * A full disk must not keep a revocation from taking effect. The copy is completed when the node
+   * next starts.
+   */
   #write(rows: readonly KeyRow[]): Promise<void> {
     return this.#file.write(() => rows).catch(() => {});
   }

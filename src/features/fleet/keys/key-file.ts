@@ -1,6 +1,6 @@
 /**
- * Stores the rows of the key registry in a file. Each line is one write, a list of rows, and a later row replaces an earlier one.
- * A restore can therefore merge two files by concatenating them.
+ * Stores the rows of the key registry in a file. Each line is one write, a list of rows, and a
+ * later row replaces an earlier one. A restore can therefore merge two files by concatenating them.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { mkdir, open } from 'node:fs/promises';
@@ -53,7 +53,12 @@ export class KeyFile implements KeyRowStore {
     const bytes = this.#isRead ? this.#bytes : content.lastIndexOf('\n') + 1;
     const rows = new Map<string, KeyRow[1]>();
     let count = 0;
-    for (const [index, line] of content.subarray(0, bytes).toString().split('\n').slice(0, -1).entries()) {
+    for (const [index, line] of content
+      .subarray(0, bytes)
+      .toString()
+      .split('\n')
+      .slice(0, -1)
+      .entries()) {
       try {
         for (const [id, value] of JSON.parse(line) as KeyRow[]) {
           count += 1;
@@ -61,7 +66,10 @@ export class KeyFile implements KeyRowStore {
           else if (!isRevocation([id, rows.get(id) ?? null])) rows.set(id, value);
         }
       } catch {
-        throw new SkeinError('corrupt', `line ${index + 1} of ${this.#path} is damaged: restore the file from a backup`);
+        throw new SkeinError(
+          'corrupt',
+          `line ${index + 1} of ${this.#path} is damaged: restore the file from a backup`,
+        );
       }
     }
     this.#isRead = true;

@@ -11,9 +11,14 @@ export interface NameRow {
   /** When the name first got a key. Without it, the member does not count as new. */
   readonly addedAt?: number;
   readonly isTemporary?: true;
-  /** When an earlier key of the name was last revoked. A token from before then admits no new key. */
+  /**
+   * When an earlier key of the name was last revoked. A token from before then admits no new key.
+   */
   readonly notBefore?: number;
-  /** When the token that first registered the name was created. The name counts towards that token's limit. */
+  /**
+   * When the token that first registered the name was created. The name counts towards that token's
+   * limit.
+   */
   readonly issuedAt?: number;
   /** Why the member is quarantined on every node. */
   readonly quarantine?: string;
@@ -25,7 +30,10 @@ export interface NameRow {
   readonly enrolledBy?: string;
 }
 
-/** The row `enrolment/<id>`: the grant of a token, and what members declared when they last joined under it. */
+/**
+ * The row `enrolment/<id>`: the grant of a token, and what members declared when they last joined
+ * under it.
+ */
 export interface Enrolment {
   readonly grant: MemberGrant;
   /** Finds the grant when the token can no longer be decrypted. */
@@ -33,7 +41,10 @@ export interface Enrolment {
   readonly actions: readonly string[];
   readonly offers: readonly string[];
   readonly labels: Readonly<Record<string, string>>;
-  /** Only for a function member. It has no token or key, so the id of its registration stands for both. */
+  /**
+   * Only for a function member. It has no token or key, so the id of its registration stands for
+   * both.
+   */
   readonly endpoint?: FunctionEndpoint;
 }
 
@@ -46,7 +57,10 @@ export interface FunctionEndpoint {
   readonly roundTripMs: number;
 }
 
-/** The row `key/<public key>`, which exists once the key may no longer be used. A revoked token has one under its id. */
+/**
+ * The row `key/<public key>`, which exists once the key may no longer be used. A revoked token has
+ * one under its id.
+ */
 export interface EndedKey {
   readonly ended: 'rotated' | 'revoked';
   readonly at: number;
@@ -69,9 +83,14 @@ interface KeyRows {
 export type KeyRow = readonly [id: string, value: KeyRows[keyof KeyRows] | null];
 
 export interface KeyRowStore {
-  /** Returns the rows that were written since the last call of either method; at first, all of them. */
+  /**
+   * Returns the rows that were written since the last call of either method; at first, all of them.
+   */
   read(): Promise<readonly KeyRow[]>;
-  /** Reads like `read`, and durably writes the rows that `decide` returns. Nobody else writes in between. */
+  /**
+   * Reads like `read`, and durably writes the rows that `decide` returns. Nobody else writes in
+   * between.
+   */
   write(decide: (unread: readonly KeyRow[]) => readonly KeyRow[]): Promise<void>;
 }
 
@@ -83,9 +102,14 @@ export function isRowOf<Kind extends keyof KeyRows>(
 }
 
 /** The rows of one kind by their subjects, without deletions. */
-export function rowsOf<Kind extends keyof KeyRows>(kind: Kind, rows: readonly KeyRow[]): Map<string, KeyRows[Kind]> {
+export function rowsOf<Kind extends keyof KeyRows>(
+  kind: Kind,
+  rows: readonly KeyRow[],
+): Map<string, KeyRows[Kind]> {
   const found = new Map<string, KeyRows[Kind]>();
-  for (const row of rows) if (isRowOf(kind, row) && row[1] !== null) found.set(row[0].slice(kind.length + 1), row[1]);
+  for (const row of rows) {
+    if (isRowOf(kind, row) && row[1] !== null) found.set(row[0].slice(kind.length + 1), row[1]);
+  }
   return found;
 }
 

@@ -1,6 +1,7 @@
 /**
- * The contents of the key registry, and its rules: which key may use which name, and what registering, rotating and revoking
- * change. docs/reference/member-keys.md states them. Does no I/O.
+ * The contents of the key registry, and its rules: which key may use which name, and what
+ * registering, rotating and revoking change. docs/reference/member-keys.md states them. Does no
+ * I/O.
  */
 import { type Json, SkeinError } from '../../../core/kernel/index.ts';
 import type { RoutingRules } from '../mesh/routing/routing-types.ts';
@@ -47,7 +48,9 @@ export class KeyState {
       else this.ended.set(subject, value);
       if (this.ended.get(subject)?.ended === 'rotated') this.rotated.add(subject);
       else this.rotated.delete(subject);
-      for (const name of this.namesOf(subject)) this.enrolments.index(name, this.names.get(name)!, value === null);
+      for (const name of this.namesOf(subject)) {
+        this.enrolments.index(name, this.names.get(name)!, value === null);
+      }
       return [id, before];
     }
     if (isRowOf('enrolment', applied)) return [id, this.enrolments.apply(subject, applied[1])];
@@ -70,7 +73,10 @@ export class KeyState {
       this.names.set(subject, row);
       this.firstAddedAt = Math.min(this.firstAddedAt, row.addedAt ?? row.since);
       this.enrolments.index(subject, row, !this.ended.has(row.key));
-      this.#namesByKey.set(row.key, (this.#namesByKey.get(row.key) ?? new Set<string>()).add(subject));
+      this.#namesByKey.set(
+        row.key,
+        (this.#namesByKey.get(row.key) ?? new Set<string>()).add(subject),
+      );
     }
     return [id, before ?? null];
   }
@@ -79,7 +85,10 @@ export class KeyState {
     return [...(this.#namesByKey.get(key) ?? [])];
   }
 
-  /** The members that have a stored, unrevoked key and a grant in force, connected or not. Takes time per group, not per name. */
+  /**
+   * The members that have a stored, unrevoked key and a grant in force, connected or not. Takes
+   * time per group, not per name.
+   */
   enrolled(now: number): EnrolledGroup[] {
     return this.enrolments.groups((grant) => this.isInForce(grant, now));
   }
@@ -93,14 +102,21 @@ export class KeyState {
     return now < grantEnd(grant) && this.revokedAt(grant.id) === null;
   }
 
-  /** The enrolment to which a client with this token and these public keys lays claim. It has yet to prove that it has the key. */
+  /**
+   * The enrolment to which a client with this token and these public keys lays claim. It has yet to
+   * prove that it has the key.
+   */
   findEnrolment(token: string, keys: readonly string[]): Enrolment | undefined {
     const tokenHash = hashToken(token);
     const own = [...new Set(keys)]
       .filter((key) => !isFunctionId(key))
       .flatMap((key) => this.namesOf(key))
       .flatMap((name) => this.enrolmentOf(name) ?? []);
-    return own.find((enrolment) => enrolment.tokenHash === tokenHash) ?? own.at(-1) ?? this.enrolments.ofToken(token);
+    return (
+      own.find((enrolment) => enrolment.tokenHash === tokenHash) ??
+      own.at(-1) ??
+      this.enrolments.ofToken(token)
+    );
   }
 
   /** When the key was revoked, or null. */
@@ -109,22 +125,38 @@ export class KeyState {
     return ended?.ended === 'revoked' ? ended.at : null;
   }
 
-  /** Why a key may not be used at all, or null. A key that a revoked key was rotated to inherits none of its names. */
+  /**
+   * Why a key may not be used at all, or null. A key that a revoked key was rotated to inherits
+   * none of its names.
+   */
   refuseKey({ key, earlier }: VerifiedKey): KeyRefusal | null {
     if (this.ended.has(key)) return this.revokedAt(key) === null ? 'key-mismatch' : 'key-revoked';
-    return !this.#namesByKey.has(key) && earlier.some((one) => this.revokedAt(one) !== null) ? 'key-revoked' : null;
+    return !this.#namesByKey.has(key) && earlier.some((one) => this.revokedAt(one) !== null)
+      ? 'key-revoked'
+      : null;
   }
 
   /**
-   * Why `key` may not use a name, or null if it may. `key` is null for a signer without one. `issuedAt` is when its token was
-   * created, or `Infinity` if it needs none. `replaceable` is a temporary key that may be replaced.
+   * Why `key` may not use a name, or null if it may. `key` is null for a signer without one.
+   * `issuedAt` is when its token was created, or `Infinity` if it needs none. `replaceable` is a
+   * temporary key that may be replaced.
    */
-  refuseName(name: string, key: string | null, issuedAt: number, replaceable?: string): KeyRefusal | null {
+  refuseName(
+    name: string,
+    key: string | null,
+    issuedAt: number,
+    replaceable?: string,
+  ): KeyRefusal | null {
     const row = this.names.get(name);
     if (row === undefined) return null;
     const revokedAt = this.revokedAt(row.key);
     if (row.key === key) return revokedAt === null ? null : 'key-revoked';
-    if (revokedAt === null && (key === null || row.isTemporary !== true || row.key !== replaceable)) return 'key-mismatch';
+    if (
+      revokedAt === null &&
+      (key === null || row.isTemporary !== true || row.key !== replaceable)
+    ) {
+      return 'key-mismatch';
+    }
     return issuedAt > (revokedAt ?? row.notBefore ?? -Infinity) ? null : 'key-revoked';
   }
 
@@ -133,7 +165,10 @@ export class KeyState {
     return earlier.filter((one) => this.#namesByKey.has(one) && !this.ended.has(one));
   }
 
-  /** @throws SkeinError with the code `overloaded` if the token that was created at `issuedAt` may not add these names. */
+  /**
+   * @throws SkeinError with the code `overloaded` if the token that was created at `issuedAt` may
+   *   not add these names.
+   */
   requireRoom(names: readonly string[], issuedAt: number): void {
     const count = this.#nameCounts.get(issuedAt) ?? 0;
     const added = names.filter((name) => !this.names.has(name)).length;
@@ -177,11 +212,14 @@ export class KeyChange {
     const refusal = this.state.refuseKey(verified);
     for (const previous of refusal === null ? this.state.unrotated(verified) : []) {
       const names = this.state.namesOf(previous);
-      for (const name of names) this.put(`name/${name}`, { ...this.state.names.get(name)!, key, since: this.#now });
+      for (const name of names) {
+        this.put(`name/${name}`, { ...this.state.names.get(name)!, key, since: this.#now });
+      }
       this.put(`key/${previous}`, { ended: 'rotated', at: this.#now, next: key });
       this.#log('rotated', key, names, { previous });
     }
-    // Refusing a rotation would lock out a member that has already stored its new key. A rotated key has no names to protect.
+    // Refusing a rotation would lock out a member that has already stored its new key. A rotated
+    // key has no names to protect.
     for (const oldest of this.state.rotated) {
       if (this.state.rotated.size <= this.state.rowsMax) break;
       this.put(`key/${oldest}`, null);
@@ -190,7 +228,8 @@ export class KeyChange {
   }
 
   /**
-   * Registers the key for the names that admit it. Returns the others. `replaceable` maps names to their temporary keys.
+   * Registers the key for the names that admit it. Returns the others. `replaceable` maps names to
+   * their temporary keys.
    *
    * @throws SkeinError with the code `overloaded`, before anything is changed.
    */
@@ -207,7 +246,8 @@ export class KeyChange {
     const added: string[] = [];
     const keyRefusal = this.rotate(verified);
     for (const name of names) {
-      const refusal = keyRefusal ?? this.state.refuseName(name, key, issuedAt, replaceable.get(name));
+      const refusal =
+        keyRefusal ?? this.state.refuseName(name, key, issuedAt, replaceable.get(name));
       const before = this.state.names.get(name);
       if (refusal !== null) {
         refused.set(name, refusal);
@@ -244,19 +284,41 @@ export class KeyChange {
    *
    * @throws SkeinError with the code `conflict` if the name has a key.
    */
-  registerFunction(name: string, id: string, declared: Required<Omit<Enrolment, 'grant' | 'tokenHash'>>): void {
+  registerFunction(
+    name: string,
+    id: string,
+    declared: Required<Omit<Enrolment, 'grant' | 'tokenHash'>>,
+  ): void {
     const { key: before = '' } = this.state.names.get(name) ?? {};
     const key = isFunctionId(before) && !this.state.ended.has(before) ? before : id;
-    const grant = { id: key, members: [name], leaseMs: 0, issuedAt: this.#now, expiresAt: Number.MAX_SAFE_INTEGER };
+    const grant = {
+      id: key,
+      members: [name],
+      leaseMs: 0,
+      issuedAt: this.#now,
+      expiresAt: Number.MAX_SAFE_INTEGER,
+    };
     const enrolment = { ...declared, grant, tokenHash: key };
-    if (this.register({ key, earlier: [], isTemporary: false }, [name], Infinity, new Map(), enrolment).size > 0) {
-      throw new SkeinError('conflict', `${name} was not registered, because it has a key: first run skein mesh revoke ${name}`);
+    if (
+      this.register(
+        { key, earlier: [], isTemporary: false },
+        [name],
+        Infinity,
+        new Map(),
+        enrolment,
+      ).size > 0
+    ) {
+      throw new SkeinError(
+        'conflict',
+        `${name} was not registered, because it has a key: first run skein mesh revoke ${name}`,
+      );
     }
     this.#log('url-registered', key, [name], { url: declared.endpoint.url });
   }
 
   /**
-   * Revokes public keys, the keys of names, and tokens. An agent's name also stands for its workers on each node.
+   * Revokes public keys, the keys of names, and tokens. An agent's name also stands for its workers
+   * on each node.
    *
    * @throws SkeinError with the code `not-found`, before anything is changed.
    */
@@ -266,25 +328,41 @@ export class KeyChange {
       if (isToken(target)) {
         const id = state.enrolments.ofToken(target)?.grant.id;
         if (id !== undefined) return [id];
-        throw new SkeinError('not-found', 'nothing was revoked: a given token is invalid or expired, and has enrolled no key');
+        throw new SkeinError(
+          'not-found',
+          'nothing was revoked: a given token is invalid or expired, and has enrolled no key',
+        );
       }
-      if (isTokenId(target) || state.ended.has(target) || state.namesOf(target).length > 0) return [target];
-      const found = [...state.names].filter(([name]) => name === target || name.startsWith(`${target}@`));
+      if (isTokenId(target) || state.ended.has(target) || state.namesOf(target).length > 0) {
+        return [target];
+      }
+      const found = [...state.names].filter(
+        ([name]) => name === target || name.startsWith(`${target}@`),
+      );
       if (found.length > 0) return found.map(([, { key }]) => key);
-      throw new SkeinError('not-found', `nothing was revoked: "${target}" is neither a name with a key nor a registered key`);
+      throw new SkeinError(
+        'not-found',
+        `nothing was revoked: "${target}" is neither a name with a key nor a registered key`,
+      );
     });
     return [...new Set(keys)].map((key) => {
       const members = state.namesOf(key).toSorted();
       if (state.revokedAt(key) === null) {
         this.put(`key/${key}`, { ended: 'revoked', at: this.#now });
-        if (isTokenId(key)) this.entries.push({ member_token: key, event: 'token-revoked', at: this.#now });
-        else this.#log('revoked', key, members);
+        if (isTokenId(key)) {
+          this.entries.push({ member_token: key, event: 'token-revoked', at: this.#now });
+        } else {
+          this.#log('revoked', key, members);
+        }
       }
       return { key, members, revokedAt: state.revokedAt(key)! };
     });
   }
 
-  /** Starts or, with a null `reason`, ends the quarantine of names that have a key. Returns those that have changed. */
+  /**
+   * Starts or, with a null `reason`, ends the quarantine of names that have a key. Returns those
+   * that have changed.
+   */
   quarantine(names: readonly string[], reason: string | null): string[] {
     const changed = [...new Set(names)].filter((name) => {
       const row = this.state.names.get(name);
@@ -308,11 +386,16 @@ export class KeyChange {
     }
     for (const [name, { key, since, isTemporary, quarantine, notBefore }] of state.names) {
       const isRestricted = (quarantine ?? notBefore ?? state.revokedAt(key)) !== null;
-      if (isTemporary === true && !isRestricted && since < this.#now - maxAgeMs) this.put(`name/${name}`, null);
+      if (isTemporary === true && !isRestricted && since < this.#now - maxAgeMs) {
+        this.put(`name/${name}`, null);
+      }
     }
   }
 
-  /** Forgets the enrolments that no name has any more, as when members get a new token for each connection. */
+  /**
+   * Forgets the enrolments that no name has any more, as when members get a new token for each
+   * connection.
+   */
   pruneEnrolments(): void {
     const unused = new Set(this.state.enrolments.rows.keys());
     for (const { enrolment = '' } of this.state.names.values()) unused.delete(enrolment);
@@ -325,24 +408,48 @@ export class KeyChange {
   }
 
   /** `added` are the names whose ledger entry already has the token. */
-  #enrol(key: string, names: readonly string[], added: ReadonlySet<string>, enrolment: Enrolment): void {
+  #enrol(
+    key: string,
+    names: readonly string[],
+    added: ReadonlySet<string>,
+    enrolment: Enrolment,
+  ): void {
     if (names.length === 0) return;
     const id = enrolmentId(enrolment);
     const token = enrolment.grant.id;
-    const renewed = names.filter((name) => !added.has(name) && this.state.enrolmentOf(name)?.grant.id !== token);
+    const renewed = names.filter(
+      (name) => !added.has(name) && this.state.enrolmentOf(name)?.grant.id !== token,
+    );
     if (renewed.length > 0) this.#log('enrolled', key, renewed, { token });
     // Written even if it is known, because a node does not learn what another has pruned.
     this.put(`enrolment/${id}`, enrolment);
     const node = this.#node !== undefined && { enrolledBy: this.#node };
     for (const name of names) {
-      this.put(`name/${name}`, { ...node, ...this.state.names.get(name)!, enrolment: id, enrolledAt: this.#now });
+      this.put(`name/${name}`, {
+        ...node,
+        ...this.state.names.get(name)!,
+        enrolment: id,
+        enrolledAt: this.#now,
+      });
     }
   }
 
-  #log(event: string, key: string, names: readonly string[], details: Readonly<Record<string, Json>> = {}): void {
+  #log(
+    event: string,
+    key: string,
+    names: readonly string[],
+    details: Readonly<Record<string, Json>> = {},
+  ): void {
     for (let first = 0; first === 0 || first < names.length; first += NAMES_PER_ENTRY) {
       const members = names.slice(first, first + NAMES_PER_ENTRY);
-      this.entries.push({ member_key: reportKey(key), event, public_key: key, members, at: this.#now, ...details });
+      this.entries.push({
+        member_key: reportKey(key),
+        event,
+        public_key: key,
+        members,
+        at: this.#now,
+        ...details,
+      });
     }
   }
 }

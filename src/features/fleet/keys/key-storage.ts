@@ -1,6 +1,6 @@
 /**
- * Where a member or an external agent keeps its private key, and a member its log of commits. It imports no module of Node, so that a
- * browser can load it.
+ * Where a member or an external agent keeps its private key, and a member its log of commits. It
+ * imports no module of Node, so that a browser can load it.
  */
 import { InvalidOptionError } from '../../../core/kernel/errors.ts';
 
@@ -12,7 +12,10 @@ const LOCK_POLL_MS = 20;
 
 let lastChange: Promise<unknown> = Promise.resolve();
 
-/** The path of a file, or an object like a browser's `localStorage`, whose methods may be asynchronous. */
+/**
+ * The path of a file, or an object like a browser's `localStorage`, whose methods may be
+ * asynchronous.
+ */
 export type KeyStorage =
   | string
   | {
@@ -41,10 +44,17 @@ export interface StoredLog {
 export function openKeyStorage(storage: KeyStorage): StoredText {
   if (typeof storage === 'string' && storage !== '') return keyFile(storage);
   const { getItem, setItem } = Object(storage) as Record<string, unknown>;
-  if (typeof storage === 'string' || typeof getItem !== 'function' || typeof setItem !== 'function') {
-    throw new InvalidOptionError('a key is stored in a file, given by its path, or in an object with getItem and setItem');
+  if (
+    typeof storage === 'string' ||
+    typeof getItem !== 'function' ||
+    typeof setItem !== 'function'
+  ) {
+    throw new InvalidOptionError(
+      'a key is stored in a file, given by its path, or in an object with getItem and setItem',
+    );
   }
-  const write = async (text: string): Promise<void> => void (await storage.setItem(ITEM_NAME, text));
+  const write = async (text: string): Promise<void> =>
+    void (await storage.setItem(ITEM_NAME, text));
   return {
     name: `the item ${ITEM_NAME}`,
     read: async () => (await storage.getItem(ITEM_NAME)) ?? null,
@@ -53,7 +63,10 @@ export function openKeyStorage(storage: KeyStorage): StoredText {
   };
 }
 
-/** Opens the log beside a key whose `storage` is valid. It keeps at least the last `keptChars` characters, which must be ASCII. */
+/**
+ * Opens the log beside a key whose `storage` is valid. It keeps at least the last `keptChars`
+ * characters, which must be ASCII.
+ */
 export function openLogStorage(storage: KeyStorage, keptChars: number): StoredLog {
   if (typeof storage === 'string') return logFile(storage, keptChars);
   const read = async (): Promise<string> => (await storage.getItem(LOG_ITEM_NAME)) ?? '';
@@ -65,7 +78,9 @@ export function openLogStorage(storage: KeyStorage, keptChars: number): StoredLo
 /** Runs one change of a storage at a time: in this process and, in a browser, in all tabs. */
 export function exclusively<T>(change: () => Promise<T>): Promise<T> {
   const { navigator, process } = globalThis as {
-    readonly navigator?: { readonly locks?: { request(name: string, run: () => Promise<T>): Promise<T> } };
+    readonly navigator?: {
+      readonly locks?: { request(name: string, run: () => Promise<T>): Promise<T> };
+    };
     readonly process?: unknown;
   };
   const locks = process === undefined ? navigator?.locks : undefined;
@@ -74,7 +89,10 @@ export function exclusively<T>(change: () => Promise<T>): Promise<T> {
   return done;
 }
 
-/** Appending needs no lock, so a crash cannot delay the next commit. A full file replaces the one before it. */
+/**
+ * Appending needs no lock, so a crash cannot delay the next commit. A full file replaces the one
+ * before it.
+ */
 function logFile(key: string, keptChars: number): StoredLog {
   const fs = process.getBuiltinModule('node:fs/promises');
   const locked = keyFile(key);
@@ -91,7 +109,11 @@ function logFile(key: string, keptChars: number): StoredLog {
     },
     async append(text) {
       const before = await size();
-      if (before >= keptChars) await locked.withLock!(async () => (await size()) >= keptChars && fs.rename(path, previous));
+      if (before >= keptChars) {
+        await locked.withLock!(
+          async () => (await size()) >= keptChars && fs.rename(path, previous),
+        );
+      }
       await fs.appendFile(path, text, { mode: 0o600, flush: true });
       if (before === 0 || before >= keptChars) await flushDirectoryOf(path);
     },
@@ -101,20 +123,29 @@ function logFile(key: string, keptChars: number): StoredLog {
 /** Makes the name of a new file durable. Windows cannot flush a directory. */
 async function flushDirectoryOf(path: string): Promise<void> {
   const fs = process.getBuiltinModule('node:fs/promises');
-  const directory = await fs.open(process.getBuiltinModule('node:path').dirname(path)).catch(() => null);
+  const directory = await fs
+    .open(process.getBuiltinModule('node:path').dirname(path))
+    .catch(() => null);
   await directory?.sync().catch(() => {});
   await directory?.close();
 }
 
 function keyFile(given: string): StoredText {
-  const runtime = (globalThis as { readonly process?: Partial<Pick<NodeJS.Process, 'getBuiltinModule'>> }).process;
+  const runtime = (
+    globalThis as { readonly process?: Partial<Pick<NodeJS.Process, 'getBuiltinModule'>> }
+  ).process;
   if (runtime?.getBuiltinModule === undefined) {
-    throw new InvalidOptionError(`this runtime cannot store a key in the file ${given}: pass an object such as localStorage`);
+    throw new InvalidOptionError(
+      `this runtime cannot store a key in the file ${given}: pass an object such as localStorage`,
+    );
   }
   const fs = runtime.getBuiltinModule('node:fs/promises');
   const paths = runtime.getBuiltinModule('node:path');
   const path = paths.resolve(given);
-  const write = async (text: string, publish: (from: string, to: string) => Promise<void>): Promise<void> => {
+  const write = async (
+    text: string,
+    publish: (from: string, to: string) => Promise<void>,
+  ): Promise<void> => {
     const temporary = `${path}.${crypto.randomUUID()}`;
     await fs.mkdir(paths.dirname(path), { recursive: true, mode: 0o700 });
     try {
@@ -127,13 +158,16 @@ function keyFile(given: string): StoredText {
   };
   const lock = `${path}.lock`;
   const tryLock = async (): Promise<boolean> => {
-    if ((await fs.mkdir(lock).catch((error: unknown) => ignoreCode(error, 'EEXIST'))) !== null) return true;
+    if ((await fs.mkdir(lock).catch((error: unknown) => ignoreCode(error, 'EEXIST'))) !== null) {
+      return true;
+    }
     const held = await fs.stat(lock).catch((error: unknown) => ignoreCode(error, 'ENOENT'));
     if (held !== null && Math.abs(Date.now() - held.mtimeMs) > LOCK_STALE_MS) await unlock();
     else await new Promise((resolve) => setTimeout(resolve, LOCK_POLL_MS));
     return false;
   };
-  const unlock = (): Promise<unknown> => fs.rmdir(lock).catch((error: unknown) => ignoreCode(error, 'ENOENT'));
+  const unlock = (): Promise<unknown> =>
+    fs.rmdir(lock).catch((error: unknown) => ignoreCode(error, 'ENOENT'));
   return {
     name: path,
     async withLock(change) {
@@ -146,7 +180,10 @@ function keyFile(given: string): StoredText {
       }
     },
     read: () => fs.readFile(path, 'utf8').catch((error: unknown) => ignoreCode(error, 'ENOENT')),
-    create: (text) => write(text, (from, to) => fs.link(from, to).catch((error: unknown) => void ignoreCode(error, 'EEXIST'))),
+    create: (text) =>
+      write(text, (from, to) =>
+        fs.link(from, to).catch((error: unknown) => void ignoreCode(error, 'EEXIST')),
+      ),
     replace: (text) => write(text, fs.rename),
   };
 }

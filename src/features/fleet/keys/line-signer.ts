@@ -1,6 +1,7 @@
 /**
- * The client's side of keys on one member connection. It presents the key, and replaces answers and commits with signed lines.
- * Those that are ready together share a signature. It needs only web-standard APIs.
+ * The client's side of keys on one member connection. It presents the key, and replaces answers and
+ * commits with signed lines. Those that are ready together share a signature. It needs only
+ * web-standard APIs.
  */
 import { canonicalJson } from '../../../core/kernel/canonical.ts';
 import type { AskLine, ClientLine, NodeLine } from '../mesh/members/member-lines.ts';
@@ -19,7 +20,10 @@ interface Part {
   readonly member: string;
 }
 
-type Ready = { readonly member: string } & ({ readonly call: number; readonly json: string } | { readonly at: number });
+type Ready = { readonly member: string } & (
+  | { readonly call: number; readonly json: string }
+  | { readonly at: number }
+);
 
 export interface SignerConnection {
   send(line: ClientLine): void;
@@ -49,7 +53,9 @@ export class LineSigner {
   identify(): void {
     if (this.#presenting !== null) return;
     const { current } = this.#memberKey;
-    if (this.#accepted?.publicKey === current.publicKey) return this.#memberKey.accepted(current.publicKey);
+    if (this.#accepted?.publicKey === current.publicKey) {
+      return this.#memberKey.accepted(current.publicKey);
+    }
     this.#presenting = current;
     this.#connection.send({ type: 'identify' });
   }
@@ -71,21 +77,31 @@ export class LineSigner {
       this.#parts.delete(line.call);
     } else if (line.type === 'ask' || line.type === 'prepare') {
       this.#keys.set(line, this.#accepted!);
-      if (line.type === 'ask') for (const { call, member } of line.calls) this.#parts.set(call, { request: line, member });
-      else for (const member of line.members) this.#parts.set(`${line.run} ${member}`, { request: line, member });
+      if (line.type === 'ask') {
+        for (const { call, member } of line.calls) this.#parts.set(call, { request: line, member });
+      } else {
+        for (const member of line.members) {
+          this.#parts.set(`${line.run} ${member}`, { request: line, member });
+        }
+      }
     }
   }
 
   /** Sends a line now or, if it needs a signature, soon. */
   send(line: ClientLine): void {
     if (line.type === 'prepared') return this.#connection.send(line);
-    const id = line.type === 'answer' ? line.call : 'member' in line ? `${line.run} ${line.member}` : '';
+    const id =
+      line.type === 'answer' ? line.call : 'member' in line ? `${line.run} ${line.member}` : '';
     const part = this.#parts.get(id);
     this.#parts.delete(id);
     if (line.type === 'committed') {
       this.#add(part, (member) => ({ member, at: line.at }));
     } else if (line.type === 'answer' && line.error === undefined) {
-      this.#add(part, (member) => ({ member, call: line.call, json: canonicalJson(line.value ?? null) }));
+      this.#add(part, (member) => ({
+        member,
+        call: line.call,
+        json: canonicalJson(line.value ?? null),
+      }));
     } else {
       this.#connection.send(line);
     }
@@ -117,7 +133,11 @@ export class LineSigner {
     this.#signing = null;
   }
 
-  async #sign(request: RequestLine, context: SigningContext, batch: readonly Ready[]): Promise<void> {
+  async #sign(
+    request: RequestLine,
+    context: SigningContext,
+    batch: readonly Ready[],
+  ): Promise<void> {
     const key = this.#keys.get(request)!;
     if (request.type === 'prepare') {
       const commits = batch.flatMap((one) => ('at' in one ? [[one.member, one.at] as const] : []));
@@ -129,16 +149,29 @@ export class LineSigner {
     const ready = batch.filter((one) => 'json' in one);
     const distinct = [...new Set(ready.map(({ json }) => json))];
     const hashes = new Map(
-      await Promise.all(distinct.map(async (json) => [json, await saltedHash(context.salt, json)] as const)),
+      await Promise.all(
+        distinct.map(async (json) => [json, await saltedHash(context.salt, json)] as const),
+      ),
     );
-    const answers = ready.map(({ call, member, json }) => [call, member, hashes.get(json)!] as const);
+    const answers = ready.map(
+      ({ call, member, json }) => [call, member, hashes.get(json)!] as const,
+    );
     const signed = await key.sign({ type: 'answers', ...context, answers });
     this.#connection.send({ type: 'signed', ...signed, values: ready.map(({ json }) => json) });
   }
 }
 
-/** The digest is computed here, so that the member signs the request that it has seen, and not what the node claims. */
-async function requestContext({ fleet = '', id, contract, salt = '', payload }: RequestLine): Promise<SigningContext> {
+/**
+ * The digest is computed here, so that the member signs the request that it has seen, and not what
+ * the node claims.
+ */
+async function requestContext({
+  fleet = '',
+  id,
+  contract,
+  salt = '',
+  payload,
+}: RequestLine): Promise<SigningContext> {
   return { fleet, id, contract, salt, digest: await saltedHash(salt, canonicalJson(payload)) };
 }
 

@@ -1,4 +1,7 @@
-/** The key of a remote member through all its connections: it is rotated when it is due, or on request. */
+/**
+ * The key of a remote member through all its connections: it is rotated when it is due, or on
+ * request.
+ */
 import { errorMessage, SkeinError } from '../../../core/kernel/errors.ts';
 import type { SigningKey } from './signing-key.ts';
 
@@ -39,18 +42,25 @@ export class MemberKey {
     this.#checkAt = Date.now() + RETRY_ROTATION_MS;
     this.#change(async (key) => (key.isDue ? key.rotate() : key)).then(
       () => this.onRotated(),
-      (cause: unknown) => this.#report(new Error(`the member's key was not rotated: ${errorMessage(cause)}`, { cause })),
+      (cause: unknown) =>
+        this.#report(
+          new Error(`the member's key was not rotated: ${errorMessage(cause)}`, { cause }),
+        ),
     );
   }
 
   accepted(publicKey: string): void {
-    if (publicKey === this.current.publicKey) for (const { resolve } of this.#waiting.splice(0)) resolve();
+    if (publicKey === this.current.publicKey) {
+      for (const { resolve } of this.#waiting.splice(0)) resolve();
+    }
   }
 
   close(): void {
     const fail = (): void => {
       for (const { reject } of this.#waiting.splice(0)) {
-        reject(new SkeinError('closed', 'the members left before a node had accepted their new key'));
+        reject(
+          new SkeinError('closed', 'the members left before a node had accepted their new key'),
+        );
       }
     };
     this.onRotated = fail;

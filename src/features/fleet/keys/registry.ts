@@ -1,7 +1,8 @@
 /**
- * The registry of the public keys of a fleet's members and external agents. Each process has all of it in memory, so that checking
- * a signature needs no I/O. In a cluster it follows the database: at each lease renewal, and when another node asks. It
- * also carries the mesh's routing rules and calibrations to every node.
+ * The registry of the public keys of a fleet's members and external agents. Each process has all of
+ * it in memory, so that checking a signature needs no I/O. In a cluster it follows the database: at
+ * each lease renewal, and when another node asks. It also carries the mesh's routing rules and
+ * calibrations to every node.
  */
 import { randomUUID } from 'node:crypto';
 import { dirname } from 'node:path';
@@ -21,7 +22,10 @@ import type { VerifiedKey } from './verify.ts';
 const KEEP_MS_MIN = 60 * 86_400_000;
 const PRUNE_EVERY_MS = 3_600_000;
 
-export type RegistryCluster = Pick<ClusterNode, 'name' | 'fleet' | 'database' | 'view' | 'ask' | 'serve' | 'onRenewed'>;
+export type RegistryCluster = Pick<
+  ClusterNode,
+  'name' | 'fleet' | 'database' | 'view' | 'ask' | 'serve' | 'onRenewed'
+>;
 
 export interface RegistryOptions {
   readonly definition: Pick<FleetDefinition, 'name' | 'retention'>;
@@ -31,7 +35,10 @@ export interface RegistryOptions {
   readonly record: (entry: Json, idempotencyKey: string) => Promise<void>;
 }
 
-/** Receives the names whose key or quarantine has changed, and the keys that were rotated or revoked. */
+/**
+ * Receives the names whose key or quarantine has changed, and the keys that were rotated or
+ * revoked.
+ */
 export type RegistryListener = (names: readonly string[], keys: readonly string[]) => void;
 
 interface Request extends PromiseWithResolvers<unknown> {
@@ -90,19 +97,29 @@ export class KeyRegistry {
   }
 
   /** Registers a key for names (see `KeyChange.register`). Resolves with those that are refused. */
-  async register(...args: Parameters<KeyChange['register']>): Promise<ReadonlyMap<string, KeyRefusal>> {
+  async register(
+    ...args: Parameters<KeyChange['register']>
+  ): Promise<ReadonlyMap<string, KeyRefusal>> {
     const [{ key }, names, , , enrolment] = args;
     const id = enrolment && enrolmentId(enrolment);
     const isCurrent = (name: string): boolean => {
       const row = this.state.names.get(name);
-      return row?.key === key && (id === undefined || (row.enrolment === id && this.state.enrolments.rows.has(id)));
+      return (
+        row?.key === key &&
+        (id === undefined || (row.enrolment === id && this.state.enrolments.rows.has(id)))
+      );
     };
     const isRegistered = !this.state.ended.has(key) && names.every(isCurrent);
     return isRegistered ? new Map() : this.#request((change) => change.register(...args));
   }
 
-  async registerFunction(name: string, declared: Parameters<KeyChange['registerFunction']>[2]): Promise<void> {
-    await this.#request((change) => change.registerFunction(name, `function:${randomUUID()}`, declared));
+  async registerFunction(
+    name: string,
+    declared: Parameters<KeyChange['registerFunction']>[2],
+  ): Promise<void> {
+    await this.#request((change) =>
+      change.registerFunction(name, `function:${randomUUID()}`, declared),
+    );
     await this.#notifyNodes();
   }
 
@@ -124,7 +141,9 @@ export class KeyRegistry {
   async heal(names: readonly string[] | undefined): Promise<string[]> {
     await this.refresh();
     if (this.quarantined().length === 0) return [];
-    const healed = await this.#request((change) => change.quarantine(names ?? this.quarantined(), null));
+    const healed = await this.#request((change) =>
+      change.quarantine(names ?? this.quarantined(), null),
+    );
     await this.#notifyNodes();
     return healed;
   }
@@ -136,12 +155,16 @@ export class KeyRegistry {
   }
 
   quarantined(): string[] {
-    return [...this.state.names].flatMap(([name, { quarantine }]) => (quarantine === undefined ? [] : [name]));
+    return [...this.state.names].flatMap(([name, { quarantine }]) =>
+      quarantine === undefined ? [] : [name],
+    );
   }
 
   async close(): Promise<void> {
     for (const stop of this.#stops.splice(0)) stop();
-    this.#closed.abort(new SkeinError('closed', `the fleet ${this.#options.definition.name} is closed`));
+    this.#closed.abort(
+      new SkeinError('closed', `the fleet ${this.#options.definition.name} is closed`),
+    );
     await this.#running;
   }
 
@@ -183,7 +206,9 @@ export class KeyRegistry {
       this.#recordEntries(rows);
       for (const request of batch) request.resolve(results.get(request));
     } catch (error) {
-      for (const { reject } of batch) reject(new StorageError(`the key registry is unavailable: ${errorMessage(error)}`));
+      for (const { reject } of batch) {
+        reject(new StorageError(`the key registry is unavailable: ${errorMessage(error)}`));
+      }
     }
   }
 
@@ -197,7 +222,8 @@ export class KeyRegistry {
 
   #apply(rows: readonly KeyRow[]): void {
     for (const row of rows) this.state.apply(row);
-    const subjects = (prefix: string): string[] => rows.flatMap(([id]) => (id.startsWith(prefix) ? id.slice(prefix.length) : []));
+    const subjects = (prefix: string): string[] =>
+      rows.flatMap(([id]) => (id.startsWith(prefix) ? id.slice(prefix.length) : []));
     for (const calibration of rowsOf('calibration', rows).values()) {
       // A node reads its own writes again.
       if (calibration.id !== this.#calibrationId) this.onCalibration?.(calibration);
@@ -205,10 +231,15 @@ export class KeyRegistry {
     }
     const names = subjects('name/');
     const keys = subjects('key/');
-    if (names.length + keys.length > 0) for (const listener of this.#listeners) listener(names, keys);
+    if (names.length + keys.length > 0) {
+      for (const listener of this.#listeners) listener(names, keys);
+    }
   }
 
-  /** Writes the pending entries among `rows` to the ledger, and deletes them. What fails is left for the next start. */
+  /**
+   * Writes the pending entries among `rows` to the ledger, and deletes them. What fails is left for
+   * the next start.
+   */
   #recordEntries(rows: readonly KeyRow[]): void {
     for (const [uuid, entry] of rowsOf('entry', rows)) {
       this.#options
@@ -218,18 +249,32 @@ export class KeyRegistry {
     }
   }
 
-  /** Waits until the other nodes have read the registry. One that does not answer reads it at its next lease renewal. */
+  /**
+   * Waits until the other nodes have read the registry. One that does not answer reads it at its
+   * next lease renewal.
+   */
   async #notifyNodes(): Promise<void> {
     const { cluster } = this.#options;
     if (cluster === undefined) return;
-    const others = cluster.view.nodes.filter(({ name, state }) => name !== cluster.name && state !== 'dead');
+    const others = cluster.view.nodes.filter(
+      ({ name, state }) => name !== cluster.name && state !== 'dead',
+    );
     const limits = { timeoutMs: cluster.fleet.leaseMs, signal: this.#closed.signal };
-    await Promise.allSettled(others.map(({ name }) => cluster.ask({ node: name }, { verb: 'member-keys' }, limits)));
+    await Promise.allSettled(
+      others.map(({ name }) => cluster.ask({ node: name }, { verb: 'member-keys' }, limits)),
+    );
   }
 }
 
-async function openStore({ definition: { name }, home, cluster }: RegistryOptions): Promise<KeyRowStore> {
+async function openStore({
+  definition: { name },
+  home,
+  cluster,
+}: RegistryOptions): Promise<KeyRowStore> {
   if (cluster === undefined) return new KeyFile(partitionDirectory(home, name, 0));
-  const [{ KeyTable }, { recordPath }] = await Promise.all([import('./key-table.ts'), import('../cluster/node-record.ts')]);
+  const [{ KeyTable }, { recordPath }] = await Promise.all([
+    import('./key-table.ts'),
+    import('../cluster/node-record.ts'),
+  ]);
   return KeyTable.open(cluster.database, name, new KeyFile(dirname(recordPath(home, name))));
 }

@@ -1,6 +1,7 @@
 /**
- * Applies the key registry to the members of one node, and quarantines those that send invalid or contradictory answers. The
- * quarantine of a name with a key is stored in the registry, so that it holds on every node.
+ * Applies the key registry to the members of one node, and quarantines those that send invalid or
+ * contradictory answers. The quarantine of a name with a key is stored in the registry, so that it
+ * holds on every node.
  */
 import { errorMessage } from '../../../core/kernel/index.ts';
 import type { CoordinatorInput, Quarantine } from '../mesh/core/index.ts';
@@ -47,13 +48,19 @@ export class SectorKeys {
     registry.onChange((names, keys) => {
       for (const name of [...names, ...keys.flatMap((key) => state.namesOf(key))]) {
         const holder = sector.holderOf(name);
-        if (holder?.mayHold(name) === false) holder.evict(name);
-        else if (holder !== undefined) sector.handle({ type: 'shared-quarantine', name, quarantine: this.#quarantineOf(name) });
+        if (holder?.mayHold(name) === false) {
+          holder.evict(name);
+        } else if (holder !== undefined) {
+          sector.handle({ type: 'shared-quarantine', name, quarantine: this.#quarantineOf(name) });
+        }
       }
     });
   }
 
-  /** Decides on a member that is about to join. `holder` is absent for an instance of one of the fleet's agents. */
+  /**
+   * Decides on a member that is about to join. `holder` is absent for an instance of one of the
+   * fleet's agents.
+   */
   screen(holder: KeyHolder | undefined, name: string): Quarantine | 'refused' | null {
     if (holder === undefined) return null;
     return holder.mayHold(name) ? this.#quarantineOf(name) : 'refused';
@@ -101,13 +108,26 @@ export class SectorKeys {
     );
   }
 
-  /** Extends to every node a quarantine that this node has stored for a conflict. A member's own detail may quote a user, and is left out. */
-  shareConflict(name: string, { type, operation, heldBy, detail }: NonNullable<Quarantine['conflict']>): void {
+  /**
+   * Extends to every node a quarantine that this node has stored for a conflict. A member's own
+   * detail may quote a user, and is left out.
+   */
+  shareConflict(
+    name: string,
+    { type, operation, heldBy, detail }: NonNullable<Quarantine['conflict']>,
+  ): void {
     if (!this.registry.state.names.has(name)) return;
     this.sector.accounts.track(
       this.registry
-        .quarantine([name], heldBy === 'peers' ? detail : `${type}: see the result of the operation ${operation}`)
-        .catch((error: unknown) => this.sector.warn(`the quarantine of ${name} holds only on this node: ${errorMessage(error)}`)),
+        .quarantine(
+          [name],
+          heldBy === 'peers' ? detail : `${type}: see the result of the operation ${operation}`,
+        )
+        .catch((error: unknown) =>
+          this.sector.warn(
+            `the quarantine of ${name} holds only on this node: ${errorMessage(error)}`,
+          ),
+        ),
     );
   }
 

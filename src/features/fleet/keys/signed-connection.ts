@@ -1,15 +1,28 @@
 /**
- * The node's side of keys on one member connection. It challenges the client, registers its key for the names that it joins, and
- * turns its signed lines into answers and commits. See design/formats/member-statements.md.
+ * The node's side of keys on one member connection. It challenges the client, registers its key for
+ * the names that it joins, and turns its signed lines into answers and commits. See
+ * design/formats/member-statements.md.
  */
 import { randomUUID } from 'node:crypto';
 import { parseExactJson } from '../../../core/kernel/exact-json.ts';
 import { InvalidDataError, type Json, SkeinError } from '../../../core/kernel/index.ts';
-import { type AskLine, type KeyLine, nameTakenMessage, type NodeLine, type SignedLine } from '../mesh/members/member-lines.ts';
+import {
+  type AskLine,
+  type KeyLine,
+  nameTakenMessage,
+  type NodeLine,
+  type SignedLine,
+} from '../mesh/members/member-lines.ts';
 import type { Enrolment } from './key-rows.ts';
 import type { KeyRefusal } from './key-state.ts';
 import type { KeyHolder, SectorKeys } from './sector-keys.ts';
-import type { AnswersStatement, CommitsStatement, RequestFields, SignedStatement, SigningContext } from './statement.ts';
+import type {
+  AnswersStatement,
+  CommitsStatement,
+  RequestFields,
+  SignedStatement,
+  SigningContext,
+} from './statement.ts';
 import {
   requireContext,
   SignatureError,
@@ -20,7 +33,10 @@ import {
   verifyStatement,
 } from './verify.ts';
 
-/** How many finished `ask` lines are remembered, so that a second answer to one of their calls is noticed. */
+/**
+ * How many finished `ask` lines are remembered, so that a second answer to one of their calls is
+ * noticed.
+ */
 const ASKS_KEPT = 32;
 /** The room in a statement's text: for its context, and for each answer or commit that it adds. */
 const CONTEXT_CHARS = 4_096;
@@ -35,7 +51,10 @@ export interface SigningConnection {
   commit(run: string, member: string, at: number): void;
 }
 
-/** `key` is the connection's key when the request was sent. It stays valid for that request through a rotation. */
+/**
+ * `key` is the connection's key when the request was sent. It stays valid for that request through
+ * a rotation.
+ */
 interface Request {
   readonly context: SigningContext;
   readonly key: string;
@@ -76,23 +95,33 @@ export class SignedConnection implements KeyHolder {
 
   mayHold(name: string): boolean {
     const { state } = this.#keys.registry;
-    const allows = (key: string | null): boolean => state.refuseName(name, key, this.issuedAt) === null;
+    const allows = (key: string | null): boolean =>
+      state.refuseName(name, key, this.issuedAt) === null;
     return allows(this.key ?? this.registration) || (this.#next !== null && allows(this.#next));
   }
 
   evict(name: string): void {
     const key = this.#verified?.key;
     const isRevoked = key !== undefined && this.#keys.registry.state.revokedAt(key) !== null;
-    const { code, message } = isRevoked ? refusedKey('key-revoked', key) : refusedName('key-mismatch', name);
+    const { code, message } = isRevoked
+      ? refusedKey('key-revoked', key)
+      : refusedName('key-mismatch', name);
     this.#connection.end(code, message);
   }
 
   challenge(): void {
     this.#nonce = randomUUID();
-    this.#connection.send({ type: 'challenge', fleet: this.#keys.sector.fleet, nonce: this.#nonce });
+    this.#connection.send({
+      type: 'challenge',
+      fleet: this.#keys.sector.fleet,
+      nonce: this.#nonce,
+    });
   }
 
-  /** Accepts the connection's first key, or its rotation. Rejects with a `SkeinError` or a `SignatureError`. */
+  /**
+   * Accepts the connection's first key, or its rotation. Rejects with a `SkeinError` or a
+   * `SignatureError`.
+   */
   async identify(line: KeyLine): Promise<void> {
     const { type: _type, ...presented } = line;
     const { statement, key, earlier, isTemporary } = verifyPresented(presented, 'possession');
@@ -103,7 +132,9 @@ export class SignedConnection implements KeyHolder {
     const verified = { key, earlier, isTemporary };
     const current = this.#verified?.key;
     if (current === undefined ? this.#hasJoined : ![key, ...earlier].includes(current)) {
-      throw new InvalidDataError("a connection's key must be presented before its first join, and can then only be rotated");
+      throw new InvalidDataError(
+        "a connection's key must be presented before its first join, and can then only be rotated",
+      );
     }
     this.#next = key;
     const refusal = await this.#keys.registry.identify(verified).finally(() => (this.#next = null));
@@ -113,8 +144,9 @@ export class SignedConnection implements KeyHolder {
   }
 
   /**
-   * Returns the names that may join, once the key is registered for them. For a local client without a key, that needs no I/O.
-   * `reserved` are the names of the fleet's agents, which are refused later and must not be registered.
+   * Returns the names that may join, once the key is registered for them. For a local client
+   * without a key, that needs no I/O. `reserved` are the names of the fleet's agents, which are
+   * refused later and must not be registered.
    *
    * @throws SkeinError if a name belongs to another key.
    */
@@ -127,7 +159,9 @@ export class SignedConnection implements KeyHolder {
     const { registry } = this.#keys;
     const excluded = new Set(reserved);
     const unreserved = [...new Set(names)].filter((name) => !excluded.has(name));
-    if (this.#verified !== null) return this.#register(this.#verified, names, unreserved, enrolment);
+    if (this.#verified !== null) {
+      return this.#register(this.#verified, names, unreserved, enrolment);
+    }
     const requireNoKey = (): readonly string[] => {
       for (const name of unreserved) {
         const refusal = registry.state.refuseName(name, this.registration, this.issuedAt);
@@ -138,11 +172,16 @@ export class SignedConnection implements KeyHolder {
     return this.issuedAt === Infinity ? requireNoKey() : registry.refresh().then(requireNoKey);
   }
 
-  /** Remembers an `ask` line, and returns the fields that the client needs in order to sign its answers. */
+  /**
+   * Remembers an `ask` line, and returns the fields that the client needs in order to sign its
+   * answers.
+   */
   signAsk({ id, contract, payload, calls }: AskLine): RequestFields | null {
     if (this.#verified === null) return null;
     for (const [salt, ask] of [...this.#asks].slice(0, -ASKS_KEPT)) {
-      if (![...ask.calls.keys()].some((call) => this.#connection.isOpenCall(call))) this.#asks.delete(salt);
+      if (![...ask.calls.keys()].some((call) => this.#connection.isOpenCall(call))) {
+        this.#asks.delete(salt);
+      }
     }
     const context = signingContext(this.#keys.sector.fleet, id, contract, payload);
     this.#asks.set(context.salt, {
@@ -154,7 +193,13 @@ export class SignedConnection implements KeyHolder {
   }
 
   /** Like `signAsk`, for a `prepare` line. Call `endRun` when the run has finished. */
-  signPrepare({ run, id, contract, payload, members }: Extract<NodeLine, { type: 'prepare' }>): RequestFields | null {
+  signPrepare({
+    run,
+    id,
+    contract,
+    payload,
+    members,
+  }: Extract<NodeLine, { type: 'prepare' }>): RequestFields | null {
     if (this.#verified === null) return null;
     const request = this.#runs.get(run) ?? {
       context: signingContext(this.#keys.sector.fleet, id, contract, payload),
@@ -172,7 +217,9 @@ export class SignedConnection implements KeyHolder {
 
   /** @throws SignatureError if the connection has a key, with which it has to sign `what`. */
   refuseUnsigned(what: string): void {
-    if (this.#verified !== null) throw new SignatureError(`${what} must be signed, because this connection has a key`);
+    if (this.#verified !== null) {
+      throw new SignatureError(`${what} must be signed, because this connection has a key`);
+    }
   }
 
   /** @throws SignatureError, before any part of the line has taken effect. */
@@ -194,12 +241,19 @@ export class SignedConnection implements KeyHolder {
     await registry.refresh();
     const present = new Map(
       unreserved.flatMap((name) =>
-        registry.state.names.has(name) ? [[name, registry.state.names.get(name)!.key] as const] : [],
+        registry.state.names.has(name)
+          ? [[name, registry.state.names.get(name)!.key] as const]
+          : [],
       ),
     );
     const changing = unreserved.filter((name) => present.get(name) !== verified.key);
     for (const name of changing) {
-      const refusal = registry.state.refuseName(name, verified.key, this.issuedAt, present.get(name));
+      const refusal = registry.state.refuseName(
+        name,
+        verified.key,
+        this.issuedAt,
+        present.get(name),
+      );
       if (refusal !== null) throw refusedName(refusal, name);
     }
     // A new key never takes the name of a member that is connected.
@@ -220,20 +274,33 @@ export class SignedConnection implements KeyHolder {
     );
     if (refused !== undefined) throw refusedName(refused[1], refused[0]);
     if (taken.size > 0) {
-      this.#connection.send({ type: 'error', code: 'name-taken', message: nameTakenMessage([...taken]), members: [...taken] });
+      this.#connection.send({
+        type: 'error',
+        code: 'name-taken',
+        message: nameTakenMessage([...taken]),
+        members: [...taken],
+      });
     }
     return names.filter((name) => !taken.has(name));
   }
 
-  #receiveAnswers(statement: AnswersStatement, signed: SignedStatement, texts: readonly string[]): void {
+  #receiveAnswers(
+    statement: AnswersStatement,
+    signed: SignedStatement,
+    texts: readonly string[],
+  ): void {
     const { salt, answers } = statement;
     const ask = this.#asks.get(salt);
     if (ask === undefined) return; // too late to matter
     this.#requireRequest(statement, signed, ask);
-    if (texts.length !== answers.length) throw new SignatureError('"values" must have one text for each answer');
+    if (texts.length !== answers.length) {
+      throw new SignatureError('"values" must have one text for each answer');
+    }
     const values = answers.map(([call, member, sha256], index) => {
       const text = texts[index]!;
-      if (ask.calls.get(call)?.member !== member) throw new SignatureError(`the request has no call ${call} of ${member}`);
+      if (ask.calls.get(call)?.member !== member) {
+        throw new SignatureError(`the request has no call ${call} of ${member}`);
+      }
       const isChecked = text === texts[index - 1] && sha256 === answers[index - 1]![2];
       if (!isChecked && (!text.isWellFormed() || textHash(salt, text) !== sha256)) {
         throw new SignatureError(`the value for call ${call} is not the one that was signed`);
@@ -270,7 +337,10 @@ export class SignedConnection implements KeyHolder {
       contradicted: [...contradicted],
     });
     for (const member of contradicted) {
-      this.#keys.quarantine(member, `it signed two different answers to one call: see skein proof ${id}`);
+      this.#keys.quarantine(
+        member,
+        `it signed two different answers to one call: see skein proof ${id}`,
+      );
     }
   }
 
@@ -279,25 +349,41 @@ export class SignedConnection implements KeyHolder {
     const request = this.#runs.get(run);
     if (request === undefined) return; // like an unsigned report that comes too late
     this.#requireRequest(statement, signed, request);
-    const stray = commits.find(([member, at]) => !request.members.has(member) || !(at >= 0 && at <= 1e15));
-    if (stray !== undefined) throw new SignatureError(`no commit of ${stray[0]} at ${stray[1]} is expected`);
+    const stray = commits.find(
+      ([member, at]) => !request.members.has(member) || !(at >= 0 && at <= 1e15),
+    );
+    if (stray !== undefined) {
+      throw new SignatureError(`no commit of ${stray[0]} at ${stray[1]} is expected`);
+    }
     requireCompact(signed, new Set(commits.map(([member]) => member)).size);
     this.#keys.addCommits(request.context.id, run, signed);
-    for (const [member, at] of commits) if (request.members.delete(member)) this.#connection.commit(run, member, at);
+    for (const [member, at] of commits) {
+      if (request.members.delete(member)) this.#connection.commit(run, member, at);
+    }
   }
 
   #requireRequest(statement: SigningContext, { key }: SignedStatement, request: Request): void {
-    if ((key !== request.key && key !== this.#verified!.key) || this.#keys.registry.state.revokedAt(key) !== null) {
+    if (
+      (key !== request.key && key !== this.#verified!.key) ||
+      this.#keys.registry.state.revokedAt(key) !== null
+    ) {
       throw new SignatureError(`${key} is not the key of this connection`);
     }
     requireContext(statement, request.context);
   }
 }
 
-/** Statements are stored whole in the node's report, so padding would let one member fill the memory and the disk. */
+/**
+ * Statements are stored whole in the node's report, so padding would let one member fill the memory
+ * and the disk.
+ */
 function requireCompact({ text }: SignedStatement, entries: number): void {
   const limit = CONTEXT_CHARS + entries * ENTRY_CHARS;
-  if (text.length > limit) throw new SignatureError(`the statement has ${text.length} characters, and its limit is ${limit}`);
+  if (text.length > limit) {
+    throw new SignatureError(
+      `the statement has ${text.length} characters, and its limit is ${limit}`,
+    );
+  }
 }
 
 function requestFields({ fleet, salt, digest }: SigningContext): RequestFields {

@@ -1,12 +1,18 @@
 /**
- * The statements that members and external agents sign with their own Ed25519 keys. design/formats/member-statements.md describes the
- * format. It uses no API of Node.
+ * The statements that members and external agents sign with their own Ed25519 keys.
+ * design/formats/member-statements.md describes the format. It uses no API of Node.
  */
 
-/** Precedes the text in the signed bytes, so that a statement's signature is valid for nothing else (domain separation). */
+/**
+ * Precedes the text in the signed bytes, so that a statement's signature is valid for nothing else
+ * (domain separation).
+ */
 export const STATEMENT_PREFIX = 'skein member statement 1\n';
 
-/** What a statement is about. The fleet chooses a new `salt` for each request, so a statement is valid for only that request. */
+/**
+ * What a statement is about. The fleet chooses a new `salt` for each request, so a statement is
+ * valid for only that request.
+ */
 export interface SigningContext {
   readonly fleet: string;
   /** The id of the action or gather, or of the message that an external agent handles. */

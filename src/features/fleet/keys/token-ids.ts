@@ -1,6 +1,6 @@
 /**
- * The id of a member token, by which it is revoked. Tokens are not stored, so an id ends in check digits: a mistyped one, or that of
- * another fleet, is refused instead of revoking nothing.
+ * The id of a member token, by which it is revoked. Tokens are not stored, so an id ends in check
+ * digits: a mistyped one, or that of another fleet, is refused instead of revoking nothing.
  */
 import { hash, randomBytes } from 'node:crypto';
 import { SkeinError } from '../../../core/kernel/index.ts';
@@ -18,7 +18,10 @@ export function isTokenId(target: string): boolean {
   return target.startsWith(PREFIX);
 }
 
-/** Whether this is the id of a function member's registration, which the registry has in place of a key. */
+/**
+ * Whether this is the id of a function member's registration, which the registry has in place of a
+ * key.
+ */
 export function isFunctionId(key: string): boolean {
   return key.startsWith('function:');
 }
@@ -38,7 +41,10 @@ export async function resolveTarget(
   check: (token: string) => Promise<MemberTokenCheck>,
 ): Promise<string> {
   if (isTokenId(target) && withCheckDigits(fleet, target.slice(0, -CHECK_DIGITS)) !== target) {
-    throw new SkeinError('not-found', `nothing was revoked: ${target} is not the id of a token of the fleet ${fleet}`);
+    throw new SkeinError(
+      'not-found',
+      `nothing was revoked: ${target} is not the id of a token of the fleet ${fleet}`,
+    );
   }
   if (!isToken(target)) return target;
   const { grant } = await check(target);

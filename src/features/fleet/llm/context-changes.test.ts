@@ -4,7 +4,8 @@ import { seededRandom } from '../../../core/kernel/index.ts';
 import { decodeValue, encodeValue } from '../engine/storage/values.ts';
 import { ContextTracker, shared } from './context-changes.ts';
 
-const stored = (changes) => changes && decodeValue(JSON.parse(JSON.stringify(encodeValue(changes, 'the changes'))));
+const stored = (changes) =>
+  changes && decodeValue(JSON.parse(JSON.stringify(encodeValue(changes, 'the changes'))));
 
 /** Runs the tools on one context, and restores their changes in another. Returns both. */
 function replay(create, ...tools) {
@@ -25,7 +26,13 @@ class Cart {
 
 it("a replay restores a tool's changes to its context object: nested fields, deletions, collections and class instances", () => {
   const [live, replayed] = replay(
-    () => ({ a: { b: 1, c: 2 }, seen: new Set([1]), byId: new Map([['x', { n: 1 }]]), at: new Date(0), cart: new Cart() }),
+    () => ({
+      a: { b: 1, c: 2 },
+      seen: new Set([1]),
+      byId: new Map([['x', { n: 1 }]]),
+      at: new Date(0),
+      cart: new Cart(),
+    }),
     (context) => {
       delete context.a.b;
       context.a.c = undefined;
@@ -103,8 +110,17 @@ it.each([
 );
 
 it('lets the tools of concurrent messages use the same settings, logger and client in their context objects', () => {
-  const held = { limits: { usd: 1 }, logger: { lines: [], info() {} }, store: new Cart(), bus: new EventEmitter() };
-  const use = ({ logger, store, bus }) => [logger.lines.push(1), store.items.push(1), bus.on('used', () => {})];
+  const held = {
+    limits: { usd: 1 },
+    logger: { lines: [], info() {} },
+    store: new Cart(),
+    bus: new EventEmitter(),
+  };
+  const use = ({ logger, store, bus }) => [
+    logger.lines.push(1),
+    store.items.push(1),
+    bus.on('used', () => {}),
+  ];
   expect(changeWhileHeld(held, use)).toBeUndefined();
   expect(held.logger.lines).toEqual([1]);
   expect(held.store.items).toEqual([1]);
@@ -117,7 +133,9 @@ it.each([1, 2, 3, 4, 5, 6, 7, 8])(
     const pick = (list) => list[random.below(list.length)];
     const change = (context) => {
       const objects = new Set([context]);
-      for (const one of objects) for (const value of Object.values(one)) if (typeof value === 'object') objects.add(value);
+      for (const one of objects) {
+        for (const value of Object.values(one)) if (typeof value === 'object') objects.add(value);
+      }
       for (let count = 0; count < 4; count++) {
         const [target, key] = [pick([...objects]), pick(['a', 'b', '1'])];
         const value = pick([count, {}, [], [pick([...objects])], pick([...objects])]);
@@ -126,7 +144,10 @@ it.each([1, 2, 3, 4, 5, 6, 7, 8])(
         else target[key] = value;
       }
     };
-    const [live, replayed] = replay(() => ({ a: [{}, {}], b: { a: [] } }), ...Array.from({ length: 25 }, () => change));
+    const [live, replayed] = replay(
+      () => ({ a: [{}, {}], b: { a: [] } }),
+      ...Array.from({ length: 25 }, () => change),
+    );
     expect(replayed).toEqual(live);
   },
 );

@@ -1,4 +1,7 @@
-/** What the adapters for model SDKs share. Each adapter is imported by its own entry point, because it needs its SDK. */
+/**
+ * What the adapters for model SDKs share. Each adapter is imported by its own entry point, because
+ * it needs its SDK.
+ */
 export { currentStep, type DurableOptions } from './durable-calls.ts';
 export { reportUsage, type UsageReport } from './tool-usage.ts';
 export type { AgentToolOptions } from './sub-agents.ts';

@@ -1,7 +1,8 @@
 /**
- * Runs the tools that are no steps, because they start operations of their own: sub-agents, and those that are `false` in
- * `toolSteps`. A replay runs such a tool again, since it may emit messages or register compensations. If the tool is gone or refuses
- * the input, the replay skips the operations in the call's scope, and takes its stored result.
+ * Runs the tools that are no steps, because they start operations of their own: sub-agents, and
+ * those that are `false` in `toolSteps`. A replay runs such a tool again, since it may emit
+ * messages or register compensations. If the tool is gone or refuses the input, the replay skips
+ * the operations in the call's scope, and takes its stored result.
  */
 import type { AgentContext } from '../engine/index.ts';
 import { errorMessage, PAYLOAD_BYTES_MAX, sha256Hex } from '../../../core/kernel/index.ts';
@@ -21,9 +22,15 @@ import { unscopedOperations } from '../../../migrations/features/fleet/llm/unsco
 /** A result is stored as text inside JSON, which can double its size. */
 const RESULT_BYTES_MAX = PAYLOAD_BYTES_MAX / 4;
 
-/** Create one for every tool call, since a tool that is a step now may have been none in an earlier run. */
+/**
+ * Create one for every tool call, since a tool that is a step now may have been none in an earlier
+ * run.
+ */
 export class InlineCall {
-  /** Set if the call has ended in an earlier run without a stored result. The stream has its real output. */
+  /**
+   * Set if the call has ended in an earlier run without a stored result. The stream has its real
+   * output.
+   */
   isResultLost = false;
   readonly #ctx: Pick<AgentContext, 'step' | 'patched' | 'message'>;
   readonly #execution: Execution;
@@ -32,7 +39,11 @@ export class InlineCall {
   /** The names of the step that ends the call. */
   readonly #endings: Readonly<Record<'result' | 'stopped', string>>;
 
-  constructor(ctx: Pick<AgentContext, 'step' | 'patched' | 'message'>, execution: Execution, call: ToolCall) {
+  constructor(
+    ctx: Pick<AgentContext, 'step' | 'patched' | 'message'>,
+    execution: Execution,
+    call: ToolCall,
+  ) {
     this.#ctx = ctx;
     this.#execution = execution;
     this.#call = call;
@@ -55,22 +66,35 @@ export class InlineCall {
 
   async run(tool: () => unknown): Promise<unknown> {
     // A stopped call stays so, even if its tool returns with the next deploy.
-    if (this.#isAhead(this.#endings.stopped) || (this.#call.isOutdated === true && this.wasInline)) return await this.#skip();
+    if (
+      this.#isAhead(this.#endings.stopped) ||
+      (this.#call.isOutdated === true && this.wasInline)
+    ) {
+      return await this.#skip();
+    }
     const [first] = this.#inScope();
-    const hasNotBegun = (): boolean => first !== undefined && !this.#execution.started.has(first.at);
+    const hasNotBegun = (): boolean =>
+      first !== undefined && !this.#execution.started.has(first.at);
     let output: unknown;
     try {
       output = await this.#execution.inScope(this.#scope, () => skeinPartRoot(tool));
     } catch (error) {
-      if (isNotRun(errorMessage(error), this.#call.name)) return await this.#skip(errorMessage(error));
+      if (isNotRun(errorMessage(error), this.#call.name)) {
+        return await this.#skip(errorMessage(error));
+      }
       if (hasNotBegun() || this.#storedEnding() !== undefined) return await this.#skip();
       throw error;
     }
     if (isNotRun(output, this.#call.name)) return await this.#skip(output);
     if (hasNotBegun()) return await this.#skip();
     const { result } = this.#endings;
-    if (this.#isAhead(result) || (!predates(this.#ctx, 'storedToolResults') && !this.#hasMovedOn())) {
-      await this.#end(result, () => (canStore(output) ? storableOutput(output) : this.#lostResult()));
+    if (
+      this.#isAhead(result) ||
+      (!predates(this.#ctx, 'storedToolResults') && !this.#hasMovedOn())
+    ) {
+      await this.#end(result, () =>
+        canStore(output) ? storableOutput(output) : this.#lostResult(),
+      );
     }
     return output;
   }
@@ -87,11 +111,15 @@ export class InlineCall {
     this.isResultLost = ending === undefined && this.#hasMovedOn();
     if (this.isResultLost) return this.#lostResult();
     const stopped = `The tool ${this.#call.name} did not finish, because it has changed or is gone. It may have done part of its work.`;
-    return await this.#end(ending ?? this.#endings.stopped, () => (begun.length === 0 ? refusal : stopped));
+    return await this.#end(ending ?? this.#endings.stopped, () =>
+      begun.length === 0 ? refusal : stopped,
+    );
   }
 
   #end(name: string, result: () => unknown): Promise<unknown> {
-    return startAnywhere(this.#execution, contextItem(this.#ctx), () => this.#ctx.step(name, result, { identify: () => '' }));
+    return startAnywhere(this.#execution, contextItem(this.#ctx), () =>
+      this.#ctx.step(name, result, { identify: () => '' }),
+    );
   }
 
   #lostResult(): string {
@@ -108,7 +136,9 @@ export class InlineCall {
 
   /** Whether an earlier run has called the model again. */
   #hasMovedOn(): boolean {
-    return operationsAhead(this.#ctx).some(({ name, scope }) => name === 'model' && scope === this.#execution.scope);
+    return operationsAhead(this.#ctx).some(
+      ({ name, scope }) => name === 'model' && scope === this.#execution.scope,
+    );
   }
 
   #inScope(): LoggedOperation[] {
@@ -122,7 +152,11 @@ export class InlineCall {
 
 function canStore(output: unknown): boolean {
   try {
-    return Buffer.byteLength(JSON.stringify(encodeValue(storableOutput(output ?? null), 'the output'))) <= RESULT_BYTES_MAX;
+    return (
+      Buffer.byteLength(
+        JSON.stringify(encodeValue(storableOutput(output ?? null), 'the output')),
+      ) <= RESULT_BYTES_MAX
+    );
   } catch {
     return false;
   }

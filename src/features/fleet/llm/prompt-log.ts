@@ -1,10 +1,10 @@
 /**
- * Chooses what the journal keeps of each prompt to a model. A call records only the end of its prompt, with a hash of the messages
- * before that, so the record does not grow with the length of a chat. A reader finds those messages in the earlier call whose
- * whole prompt has that hash.
+ * Chooses what the journal keeps of each prompt to a model. A call records only the end of its
+ * prompt, with a hash of the messages before that, so the record does not grow with the length of a
+ * chat. A reader finds those messages in the earlier call whose whole prompt has that hash.
  *
- * A record is erased with the user of its own message. So it only refers to recalled memories, and to earlier messages that may be
- * another user's.
+ * A record is erased with the user of its own message. So it only refers to recalled memories, and
+ * to earlier messages that may be another user's.
  */
 import { createHash } from 'node:crypto';
 import { isPlainObject } from '../../../core/kernel/index.ts';
@@ -47,7 +47,10 @@ interface Prompt {
   split?: SplitPrompt;
 }
 
-/** `context` has the instructions and the recalled memories, which change or move while `history` only grows. */
+/**
+ * `context` has the instructions and the recalled memories, which change or move while `history`
+ * only grows.
+ */
 interface SplitPrompt {
   readonly context: readonly ModelMessage[];
   readonly history: readonly ModelMessage[];
@@ -65,10 +68,15 @@ export class PromptLog {
   }
 
   /**
-   * Call this method for every model call, including replayed ones. It returns a function that makes the call's record, with or
-   * without the prompt. `items` are messages of the AI SDK or items of the OpenAI Agents SDK.
+   * Call this method for every model call, including replayed ones. It returns a function that
+   * makes the call's record, with or without the prompt. `items` are messages of the AI SDK or
+   * items of the OpenAI Agents SDK.
    */
-  next(name: string, items: readonly unknown[], chat?: ChatPrompt): (withPrompt: boolean) => PromptRecord {
+  next(
+    name: string,
+    items: readonly unknown[],
+    chat?: ChatPrompt,
+  ): (withPrompt: boolean) => PromptRecord {
     const previous = this.#last;
     const prompt = { items: [...items], chat };
     this.#last = prompt;
@@ -97,16 +105,27 @@ function recordPrompt(
   const { context, history, sorted } = current;
   const { from, recorded } = endToRecord(current, last, prompt.chat);
   const contextHash = new ListHash().add(context.map(sortedJson));
-  const isKnown = last !== undefined && from > 0 && new ListHash().add(last.context.map(sortedJson)) === contextHash;
+  const isKnown =
+    last !== undefined &&
+    from > 0 &&
+    new ListHash().add(last.context.map(sortedJson)) === contextHash;
   const hash = new ListHash();
   const hashes = { before: hash.add(sorted.slice(0, from)), after: hash.add(sorted.slice(from)) };
   return {
     messages: limitPrompt(isKnown ? [] : context, recorded),
-    link: { from, count: history.length, ...hashes, ...(context.length > 0 && { context: contextHash }) },
+    link: {
+      from,
+      count: history.length,
+      ...hashes,
+      ...(context.length > 0 && { context: contextHash }),
+    },
   };
 }
 
-/** Sorting keys is slow, so it is skipped for the messages that have only text, and for those that `last` has too. */
+/**
+ * Sorting keys is slow, so it is skipped for the messages that have only text, and for those that
+ * `last` has too.
+ */
 function split({ items, chat }: Prompt, last?: SplitPrompt): SplitPrompt {
   const context: ModelMessage[] = [];
   const history: ModelMessage[] = [];
@@ -116,10 +135,16 @@ function split({ items, chat }: Prompt, last?: SplitPrompt): SplitPrompt {
     const [first] = parts;
     if (first === undefined) continue;
     const background =
-      parts.length === 1 && first.type === 'text' && first.text === chat?.background?.text ? chat.background : undefined;
-    if (background) context.push({ role, parts: [], at: history.length, recalled: background.recalled });
-    else if (role === 'system') context.push({ role, parts, at: history.length });
-    else history.push({ role, parts });
+      parts.length === 1 && first.type === 'text' && first.text === chat?.background?.text
+        ? chat.background
+        : undefined;
+    if (background) {
+      context.push({ role, parts: [], at: history.length, recalled: background.recalled });
+    } else if (role === 'system') {
+      context.push({ role, parts, at: history.length });
+    } else {
+      history.push({ role, parts });
+    }
   }
   const plain = history.map(plainJson);
   const sorted = history.map((message, i) => {
@@ -131,10 +156,16 @@ function split({ items, chat }: Prompt, last?: SplitPrompt): SplitPrompt {
 
 /** Equals `sortedJson` for a message of the history that has only text. */
 function plainJson({ role, parts }: ModelMessage): string {
-  return JSON.stringify({ parts: parts.map((part) => ('text' in part ? { text: part.text, type: part.type } : part)), role });
+  return JSON.stringify({
+    parts: parts.map((part) => ('text' in part ? { text: part.text, type: part.type } : part)),
+    role,
+  });
 }
 
-/** `last` is the prompt of the log's previous call. The call that gave the last answer got everything before that answer. */
+/**
+ * `last` is the prompt of the log's previous call. The call that gave the last answer got
+ * everything before that answer.
+ */
 function endToRecord(
   { history, sorted }: SplitPrompt,
   last: SplitPrompt | undefined,
@@ -145,8 +176,11 @@ function endToRecord(
   let answerStart = answerEnd;
   while (history[answerStart - 1]?.role === 'assistant') answerStart -= 1;
   const continued = last === undefined ? 0 : continuedLength(sorted, last.sorted);
-  if (chat?.isOneUser === true) return copy(last !== undefined || chat.isRewritten ? continued : answerStart);
-  const isOwnAnswer = continued > 0 && history.slice(continued, answerEnd).every(({ role }) => role !== 'user');
+  if (chat?.isOneUser === true) {
+    return copy(last !== undefined || chat.isRewritten ? continued : answerStart);
+  }
+  const isOwnAnswer =
+    continued > 0 && history.slice(continued, answerEnd).every(({ role }) => role !== 'user');
   if (isOwnAnswer || answerEnd === 0) return copy(continued);
   const hash = answerHash(history.slice(answerStart, answerEnd).flatMap(({ parts }) => parts));
   const reference: ModelMessage = { role: 'assistant', parts: [], answerHash: hash };
@@ -155,17 +189,24 @@ function endToRecord(
 
 /** The length of `last` if `history` adds to it, and otherwise 0. */
 function continuedLength(history: readonly string[], last: readonly string[]): number {
-  return last.length < history.length && last.every((text, i) => text === history[i]) ? last.length : 0;
+  return last.length < history.length && last.every((text, i) => text === history[i])
+    ? last.length
+    : 0;
 }
 
 /** Keys are sorted, because a stored history may have them in another order. */
 function sortedJson(message: ModelMessage): string {
   const sorted = (_: string, value: unknown): unknown =>
-    isPlainObject(value) ? Object.fromEntries(Object.entries(value).toSorted(([a], [b]) => (a < b ? -1 : 1))) : value;
+    isPlainObject(value)
+      ? Object.fromEntries(Object.entries(value).toSorted(([a], [b]) => (a < b ? -1 : 1)))
+      : value;
   return JSON.stringify(message, sorted);
 }
 
-/** Hashes the JSON of a growing list, and reads each element once, because the list is as long as the chat. */
+/**
+ * Hashes the JSON of a growing list, and reads each element once, because the list is as long as
+ * the chat.
+ */
 class ListHash {
   readonly #hash = createHash('sha256').update('[');
   #separator = '';
@@ -181,21 +222,29 @@ class ListHash {
 }
 
 /** Texts are cut only if the messages exceed `PROMPT_CHARS_MAX` together. */
-function limitPrompt(context: readonly ModelMessage[], history: readonly ModelMessage[]): ModelMessage[] {
+function limitPrompt(
+  context: readonly ModelMessage[],
+  history: readonly ModelMessage[],
+): ModelMessage[] {
   const all = [...context, ...history];
   if (JSON.stringify(all).length <= PROMPT_CHARS_MAX) return all;
   const kept = limitMessages(context, CONTEXT_CHARS_MAX).map((one) => ({ at: 0, ...one }));
   return [...kept, ...limitMessages(history, PROMPT_CHARS_MAX - JSON.stringify(kept).length)];
 }
 
-/** Limits the recorded messages to `charsMax`. It prefers the newest, and notes what it leaves out. */
+/**
+ * Limits the recorded messages to `charsMax`. It prefers the newest, and notes what it leaves out.
+ */
 function limitMessages(all: readonly ModelMessage[], charsMax: number): ModelMessage[] {
   const messages: ModelMessage[] = [];
   let charsLeft = charsMax;
   for (const [done, one] of all.toReversed().entries()) {
     const message = { ...one, parts: one.parts.flatMap(truncatePart) };
     if ((charsLeft -= JSON.stringify(message).length) < 0) {
-      return [{ role: message.role, parts: [omissionNotice(`${all.length - done} of the messages`)] }, ...messages];
+      return [
+        { role: message.role, parts: [omissionNotice(`${all.length - done} of the messages`)] },
+        ...messages,
+      ];
     }
     messages.unshift(message);
   }
@@ -206,7 +255,10 @@ function truncatePart(part: ModelPart): ModelPart[] {
   const { length } = 'text' in part ? part.text : JSON.stringify(part.value);
   if (length <= PART_CHARS_MAX) return [part];
   if (!('text' in part)) return [omissionNotice(`${length} characters from ${part.name}`)];
-  return [{ ...part, text: part.text.slice(0, PART_CHARS_MAX) }, omissionNotice(`${length - PART_CHARS_MAX} more characters`)];
+  return [
+    { ...part, text: part.text.slice(0, PART_CHARS_MAX) },
+    omissionNotice(`${length - PART_CHARS_MAX} more characters`),
+  ];
 }
 
 function omissionNotice(what: string): ModelPart {

@@ -2,21 +2,41 @@
 import { classifyOutage, httpStatus } from '../../../core/kernel/outages.ts';
 import type { StepOptions } from '../engine/definition/context.ts';
 
-/** The default retry policy of a model or tool step. With jitter, the pauses add up to at least 61 s. */
-export const STEP_DEFAULTS: StepOptions = { maxAttempts: 8, backoff: { initialMs: 1000, maxMs: 60_000 }, timeoutMs: 600_000 };
+/**
+ * The default retry policy of a model or tool step. With jitter, the pauses add up to at least 61
+ * s.
+ */
+export const STEP_DEFAULTS: StepOptions = {
+  maxAttempts: 8,
+  backoff: { initialMs: 1000, maxMs: 60_000 },
+  timeoutMs: 600_000,
+};
 
 const CAUSES_MAX = 5;
 const ABORTED = /^(?:TimeoutError|AbortError)$/;
 /** The MCP SDK's codes for a request that got no response, in its versions 2 and 1. */
-const MCP_LOST_CODES: ReadonlySet<unknown> = new Set(['CONNECTION_CLOSED', 'REQUEST_TIMEOUT', -32_000, -32_001]);
+const MCP_LOST_CODES: ReadonlySet<unknown> = new Set([
+  'CONNECTION_CLOSED',
+  'REQUEST_TIMEOUT',
+  -32_000,
+  -32_001,
+]);
 const CONFLICT = 409; // providers use it for a lock timeout, and both SDKs retry it
 
-/** The error for a response whose connection ended early. Unlike a response that ends at its token limit, it is retried. */
+/**
+ * The error for a response whose connection ended early. Unlike a response that ends at its token
+ * limit, it is retried.
+ */
 export function brokenResponse(model: string): Error {
-  return Object.assign(new Error(`the response of ${model} ended before it was complete`), { isRetryable: true });
+  return Object.assign(new Error(`the response of ${model} ended before it was complete`), {
+    isRetryable: true,
+  });
 }
 
-/** A model call costs money, so it is repeated only if the connection failed, or the provider or the SDK calls it retryable. */
+/**
+ * A model call costs money, so it is repeated only if the connection failed, or the provider or the
+ * SDK calls it retryable.
+ */
 export function isModelRetryable(error: unknown): boolean {
   const chain = causeChain(error);
   const status = httpStatus(error);
@@ -70,7 +90,11 @@ type Fields = Readonly<Record<string, unknown>>;
 
 function causeChain(error: unknown): Fields[] {
   const chain: Fields[] = [];
-  for (let one = error; typeof one === 'object' && one !== null && chain.length < CAUSES_MAX; one = (one as Fields).cause) {
+  for (
+    let one = error;
+    typeof one === 'object' && one !== null && chain.length < CAUSES_MAX;
+    one = (one as Fields).cause
+  ) {
     chain.push(one as Fields);
   }
   return chain;

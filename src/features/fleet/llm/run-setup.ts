@@ -1,4 +1,7 @@
-/** Runs the code that gives a run its settings and tools. Every replay repeats that code, because it makes clients and functions. */
+/**
+ * Runs the code that gives a run its settings and tools. Every replay repeats that code, because it
+ * makes clients and functions.
+ */
 import type { StepOptions } from '../engine/definition/context.ts';
 import { isFinal } from '../engine/failures.ts';
 import { findRethrown } from '../engine/execution/failed-operations.ts';
@@ -7,7 +10,10 @@ import { isToolRetryable, STEP_DEFAULTS } from './retries.ts';
 import { contextItem, runServices } from '../engine/execution/context-services.ts';
 import { predates } from '../../../migrations/features/fleet/llm/step-log-markers.ts';
 
-/** Calls the settings function of a chat. Its steps are matched by name, so a deploy can add and remove some. */
+/**
+ * Calls the settings function of a chat. Its steps are matched by name, so a deploy can add and
+ * remove some.
+ */
 export async function prepareTurn<T>(
   ctx: DurableContext,
   modelStep: StepOptions | undefined,
@@ -25,16 +31,31 @@ export async function prepareTurn<T>(
 }
 
 /**
- * Retries the run like a model call if the error is an outage, as that of an MCP server, and otherwise throws it. A step that fails
- * with the error counts the attempts. After its pause the handler runs from the top, and gets here again only if the outage lasts.
+ * Retries the run like a model call if the error is an outage, as that of an MCP server, and
+ * otherwise throws it. A step that fails with the error counts the attempts. After its pause the
+ * handler runs from the top, and gets here again only if the outage lasts.
  */
-export function retryOutage(ctx: DurableContext, modelStep: StepOptions | undefined, error: unknown): Promise<never> {
+export function retryOutage(
+  ctx: DurableContext,
+  modelStep: StepOptions | undefined,
+  error: unknown,
+): Promise<never> {
   const execution = runServices(ctx)?.execution;
-  if (execution?.canSuspend !== true || execution.isReplaying || contextItem(ctx) !== undefined) throw error;
-  if (isFinal(error) || !isToolRetryable(error) || findRethrown(error, execution.log) !== undefined) throw error;
+  if (execution?.canSuspend !== true || execution.isReplaying || contextItem(ctx) !== undefined) {
+    throw error;
+  }
+  if (
+    isFinal(error) ||
+    !isToolRetryable(error) ||
+    findRethrown(error, execution.log) !== undefined
+  ) {
+    throw error;
+  }
   const { reserve: _reserve, ...options } = { ...STEP_DEFAULTS, ...modelStep };
   // An outage after further progress gets its own attempts.
-  const progress = [...execution.log.operations.values()].filter(({ endedWith }) => endedWith === 'value').length;
+  const progress = [...execution.log.operations.values()].filter(
+    ({ endedWith }) => endedWith === 'value',
+  ).length;
   execution.isSpoiled = true;
   execution.matchByName('all');
   try {

@@ -1,6 +1,15 @@
-/** What the `agentTool` of both SDKs shares: the schema that the model sees, and the call of the fleet's agent. */
+/**
+ * What the `agentTool` of both SDKs shares: the schema that the model sees, and the call of the
+ * fleet's agent.
+ */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { checkArgument, checkOptions, InvalidOptionError, is, SkeinError } from '../../../core/kernel/index.ts';
+import {
+  checkArgument,
+  checkOptions,
+  InvalidOptionError,
+  is,
+  SkeinError,
+} from '../../../core/kernel/index.ts';
 import { type Contract, isContract } from '../../../core/protocol/index.ts';
 import type { RelayRequest } from '../engine/core/handlers/steps.ts';
 import { threadMode } from '../engine/core/threads.ts';
@@ -8,14 +17,20 @@ import type { Agent } from '../engine/definition/agent.ts';
 import type { AgentContext } from '../engine/definition/context.ts';
 import type { AddressedContract } from '../engine/operations/operations.ts';
 
-/** Marks a tool from `agentTool`. It is an enumerable field, so a spread copy of the tool has it too. */
+/**
+ * Marks a tool from `agentTool`. It is an enumerable field, so a spread copy of the tool has it
+ * too.
+ */
 export const CALLS_AGENT: unique symbol = Symbol.for('skein.calls-agent');
 
 /** The options of `agentTool`. */
 export interface AgentToolOptions {
   /** Tells the model what the agent does, and when to call it. */
   readonly description: string;
-  /** Whether a person must approve each call of the agent. Its own tools ask for themselves. Default: false. */
+  /**
+   * Whether a person must approve each call of the agent. Its own tools ask for themselves.
+   * Default: false.
+   */
   readonly needsApproval?: boolean;
 }
 
@@ -42,7 +57,9 @@ interface Caller {
 
 const CHAT_SCHEMA: ObjectSchema = {
   type: 'object',
-  properties: { text: { type: 'string', description: 'The task, with all that the agent needs to know' } },
+  properties: {
+    text: { type: 'string', description: 'The task, with all that the agent needs to know' },
+  },
   required: ['text'],
 };
 
@@ -55,7 +72,10 @@ const aTarget = is.rule(
 
 export function toSubAgent(target: Agent | Contract, options: AgentToolOptions): SubAgent {
   checkArgument('agentTool', 'agent', target, aTarget);
-  checkOptions<AgentToolOptions>('agentTool', options, { description: is.required(is.text), needsApproval: is.boolean });
+  checkOptions<AgentToolOptions>('agentTool', options, {
+    description: is.required(is.text),
+    needsApproval: is.boolean,
+  });
   const contract = isContract(target) ? target : onlyOffer(target);
   const own = JSON.parse(JSON.stringify(contract.schema)) as ObjectSchema;
   const isChat = threadMode(contract) !== undefined;
@@ -72,7 +92,10 @@ export function toSubAgent(target: Agent | Contract, options: AgentToolOptions):
   const call = async (input: unknown): Promise<unknown> => {
     const caller = callers.getStore();
     if (caller === undefined) {
-      throw new SkeinError('not-in-step', `the agentTool of ${contract.name} works only under durable, durableRun or chatAgent`);
+      throw new SkeinError(
+        'not-in-step',
+        `the agentTool of ${contract.name} works only under durable, durableRun or chatAgent`,
+      );
     }
     const addressed: AddressedContract = {
       ...contract,
@@ -99,11 +122,17 @@ function onlyOffer({ offers, plan }: Agent): Contract {
   const [contract] = offers;
   if (contract !== undefined && offers.length === 1) return contract;
   const advice = contract === undefined ? 'list one in its "offers"' : 'pass one of them';
-  throw new InvalidOptionError(`agentTool: the agent ${plan.name} offers ${offers.length} contracts: ${advice}`);
+  throw new InvalidOptionError(
+    `agentTool: the agent ${plan.name} offers ${offers.length} contracts: ${advice}`,
+  );
 }
 
 function withoutField(schema: ObjectSchema, field: string | undefined): ObjectSchema {
   if (field === undefined) return schema;
   const { [field]: _removed, ...properties } = schema.properties ?? {};
-  return { ...schema, properties, required: (schema.required ?? []).filter((name) => name !== field) };
+  return {
+    ...schema,
+    properties,
+    required: (schema.required ?? []).filter((name) => name !== field),
+  };
 }

@@ -1,6 +1,7 @@
 /**
- * Identifies a tool call by what it is, because a model that is asked again after a restore gives it another call id. Outside
- * services store the idempotency keys that derive from this id, so its derivation must never change.
+ * Identifies a tool call by what it is, because a model that is asked again after a restore gives
+ * it another call id. Outside services store the idempotency keys that derive from this id, so its
+ * derivation must never change.
  */
 import { canonicalJson, type Json } from '../../../core/kernel/index.ts';
 import type { Execution } from '../engine/execution/execution.ts';
@@ -19,7 +20,10 @@ interface State extends RunState {
   toolKeys?: ToolKeys | null;
 }
 
-/** Call it before a tool call is authorized. Returns null if the keys derive from the ids of the calls instead. */
+/**
+ * Call it before a tool call is authorized. Returns null if the keys derive from the ids of the
+ * calls instead.
+ */
 export function toolKeys(ctx: Pick<AgentContext, 'message'>): ToolKeys | null {
   const execution = runServices(ctx)?.execution;
   if (execution === undefined) return null;
@@ -33,7 +37,10 @@ export function toolKeys(ctx: Pick<AgentContext, 'message'>): ToolKeys | null {
 
 export class ToolKeys {
   readonly #execution: Execution;
-  /** The ids that earlier runs have given, by occurrence. They are stored because a replay may reach equal calls in another order. */
+  /**
+   * The ids that earlier runs have given, by occurrence. They are stored because a replay may reach
+   * equal calls in another order.
+   */
   readonly #storedIds = new Map<string, string>();
   readonly #ids: Set<string>;
   readonly #occurrences = new Set<string>();
@@ -47,7 +54,10 @@ export class ToolKeys {
     this.#ids = new Set(this.#storedIds.values());
   }
 
-  /** The id leaves out an enclosing tool call, because the model may phrase its request to a sub-agent differently. */
+  /**
+   * The id leaves out an enclosing tool call, because the model may phrase its request to a
+   * sub-agent differently.
+   */
   identify(call: ToolCall, contextItem: MapItem | undefined): ToolScope {
     const { name, qualifiedName = name, writtenInput } = call;
     const { items, scope = '' } = this.#execution;
@@ -55,8 +65,15 @@ export class ToolKeys {
     const branch = item === undefined ? (currentBranch() ?? '') : '';
     const tool = [item?.id ?? '', qualifiedName];
 
-    const occurrence = takeNext(this.#occurrences, [...tool, scope, branch, call.id, writtenInput ?? null]);
-    const id = this.#storedIds.get(occurrence) ?? takeNext(this.#ids, [...tool, normalizeInput(call)]);
+    const occurrence = takeNext(this.#occurrences, [
+      ...tool,
+      scope,
+      branch,
+      call.id,
+      writtenInput ?? null,
+    ]);
+    const id =
+      this.#storedIds.get(occurrence) ?? takeNext(this.#ids, [...tool, normalizeInput(call)]);
     const stored = mark(this.#execution, `skein: call ${occurrence} is ${id}`);
     return { items, item, id, branch, name, stepName: toolStepName(call), stored, draws: 0 };
   }
@@ -66,7 +83,8 @@ function normalizeInput({ input, writtenInput = JSON.stringify(toJson(input)) }:
   try {
     return canonicalJson(JSON.parse(writtenInput.trim() || '{}'));
   } catch {
-    return writtenInput; // the application has repaired it, or its schema removes what has no canonical form
+    // The application has repaired it, or its schema removes what has no canonical form.
+    return writtenInput;
   }
 }
 

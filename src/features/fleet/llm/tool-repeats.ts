@@ -1,7 +1,7 @@
 /**
- * Keeps one tool call from having two effects. Each attempt at a tool is marked in the step log before it starts, and
- * another one starts only if further markers show that this is safe. The markers are those of `ctx.patched`, which take no position
- * in the log.
+ * Keeps one tool call from having two effects. Each attempt at a tool is marked in the step log
+ * before it starts, and another one starts only if further markers show that this is safe. The
+ * markers are those of `ctx.patched`, which take no position in the log.
  */
 import { errorMessage, sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
 import type { AgentContext, Step, StepOptions } from '../engine/definition/context.ts';
@@ -12,7 +12,10 @@ import { noTraffic, type Traffic, watchRequests } from './tool-requests.ts';
 import { runServices } from '../engine/execution/context-services.ts';
 import { hasUnmarkedAttempt } from '../../../migrations/features/fleet/llm/unmarked-attempts.ts';
 
-/** `unsent`: the attempt has had no effect. `failed`: it threw an ordinary error. `keyed`: the tool reads its idempotency key. */
+/**
+ * `unsent`: the attempt has had no effect. `failed`: it threw an ordinary error. `keyed`: the tool
+ * reads its idempotency key.
+ */
 type Marker = `${'began' | 'unsent' | 'failed'} ${number}` | 'keyed';
 
 interface GuardedCall {
@@ -27,7 +30,11 @@ interface Guard {
 }
 
 /** Whether the call does not run again while the outcome of an attempt is unknown. */
-export function runsOnce(ctx: Pick<AgentContext, 'message'>, options: StepOptions, idempotencyKey: string): boolean {
+export function runsOnce(
+  ctx: Pick<AgentContext, 'message'>,
+  options: StepOptions,
+  idempotencyKey: string,
+): boolean {
   const guard = findGuard(ctx, options, idempotencyKey);
   return guard !== undefined && !guard.execution.log.patches.has(`${guard.prefix}keyed`);
 }
@@ -78,7 +85,10 @@ export class ToolAttempt {
     };
   }
 
-  /** @throws UnknownOutcomeError if this attempt or an earlier one may have taken effect, and none may follow. */
+  /**
+   * @throws UnknownOutcomeError if this attempt or an earlier one may have taken effect, and none
+   *   may follow.
+   */
   async run(tool: () => unknown): Promise<unknown> {
     const traffic = noTraffic();
     if (this.#guard === undefined) return await watchRequests(traffic, tool);
@@ -93,26 +103,38 @@ export class ToolAttempt {
       if (signal.aborted || error instanceof UnknownOutcomeError) throw error;
       if ((this.#hasReadKey || this.#has('keyed')) && isToolRetryable(error)) throw error;
       const isUnsent = this.#hasDoneNothing(traffic);
-      if (!isUnsent && isResponseLost(error)) throw new UnknownOutcomeError(this.#tool, errorMessage(error));
+      if (!isUnsent && isResponseLost(error)) {
+        throw new UnknownOutcomeError(this.#tool, errorMessage(error));
+      }
       await this.#mark(`${isUnsent ? 'unsent' : 'failed'} ${number}`);
       throw error;
     }
   }
 
-  /** Returns the number of this attempt. Unlike `step.attempt`, it counts interrupted attempts, and never starts again. */
+  /**
+   * Returns the number of this attempt. Unlike `step.attempt`, it counts interrupted attempts, and
+   * never starts again.
+   */
   async #begin(): Promise<number> {
     let last = 0;
     while (this.#has(`began ${last + 1}`)) last += 1;
     if (this.#has('keyed')) return last;
 
-    // Once its error is stored, a step runs again only because a person has retried the dead letter.
-    const hasStoredError = this.#guard!.execution.log.operations.get(runningStep()!.at)?.endedWith === 'error';
-    const isSafe = last === 0 || this.#has(`unsent ${last}`) || (this.#has(`failed ${last}`) && hasStoredError);
+    // Once its error is stored, a step runs again only because a person has retried the dead
+    // letter.
+    const hasStoredError =
+      this.#guard!.execution.log.operations.get(runningStep()!.at)?.endedWith === 'error';
+    const isSafe =
+      last === 0 || this.#has(`unsent ${last}`) || (this.#has(`failed ${last}`) && hasStoredError);
     if (!isSafe) throw new UnknownOutcomeError(this.#tool, 'it timed out or was interrupted');
-    if (hasUnmarkedAttempt(this.step, last)) throw new UnknownOutcomeError(this.#tool, 'its request failed');
+    if (hasUnmarkedAttempt(this.step, last)) {
+      throw new UnknownOutcomeError(this.#tool, 'its request failed');
+    }
 
     await this.#mark(`began ${last + 1}`);
-    if (!this.#has(`began ${last + 1}`)) throw new Error(`The tool ${this.#tool} did not run, because its handler was stopped.`);
+    if (!this.#has(`began ${last + 1}`)) {
+      throw new Error(`The tool ${this.#tool} did not run, because its handler was stopped.`);
+    }
     return last + 1;
   }
 
@@ -132,7 +154,11 @@ export class ToolAttempt {
   }
 }
 
-function findGuard(ctx: Pick<AgentContext, 'message'>, options: StepOptions, idempotencyKey: string): Guard | undefined {
+function findGuard(
+  ctx: Pick<AgentContext, 'message'>,
+  options: StepOptions,
+  idempotencyKey: string,
+): Guard | undefined {
   const execution = runServices(ctx)?.execution;
   if (execution === undefined || (hasOwnRetries(options) && options.maxAttempts !== 1)) {
     return undefined;

@@ -1,4 +1,7 @@
-/** Watches the HTTP requests of a running tool, which show whether a failed attempt can have changed anything at a service. */
+/**
+ * Watches the HTTP requests of a running tool, which show whether a failed attempt can have changed
+ * anything at a service.
+ */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { subscribe } from 'node:diagnostics_channel';
 import { classifyOutage } from '../../../core/kernel/outages.ts';
@@ -8,15 +11,22 @@ import { hasNotConnected } from './retries.ts';
 /** The methods that only read (RFC 9110, section 9.2.1). */
 const SAFE_METHODS: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS']);
 
-/** The requests of one attempt. A request counts from its creation, unless it then fails to connect. */
+/**
+ * The requests of one attempt. A request counts from its creation, unless it then fails to connect.
+ */
 export interface Traffic {
   reads: number;
   writes: number;
-  /** Whether the request that ended last was lost or met an outage, and so explains the tool's error. */
+  /**
+   * Whether the request that ended last was lost or met an outage, and so explains the tool's
+   * error.
+   */
   hasLastFailed: boolean;
   /** Whether the tool has waited for anything yet. */
   hasWaited: boolean;
-  /** Whether a request followed a wait, in which the tool may have written to a database or a file. */
+  /**
+   * Whether a request followed a wait, in which the tool may have written to a database or a file.
+   */
   hasLateRequest: boolean;
 }
 
@@ -46,7 +56,8 @@ export function hasSentWrite(): boolean {
 function subscribeToRequests(): AsyncLocalStorage<Traffic> {
   const storage = new AsyncLocalStorage<Traffic>();
   const senders = new WeakMap<object, Traffic>();
-  const counter = ({ method }: RequestEvent['request']): 'reads' | 'writes' => (SAFE_METHODS.has(method) ? 'reads' : 'writes');
+  const counter = ({ method }: RequestEvent['request']): 'reads' | 'writes' =>
+    SAFE_METHODS.has(method) ? 'reads' : 'writes';
   const on = (channels: readonly string[], listener: (event: RequestEvent) => void): void => {
     for (const channel of channels) subscribe(channel, (event) => listener(event as RequestEvent));
   };
@@ -60,7 +71,9 @@ function subscribeToRequests(): AsyncLocalStorage<Traffic> {
   });
   on(['undici:request:headers', 'http.client.response.finish'], ({ request, response }) => {
     const traffic = senders.get(request);
-    if (traffic !== undefined) traffic.hasLastFailed = classifyOutage({ status: response?.statusCode }) !== null;
+    if (traffic !== undefined) {
+      traffic.hasLastFailed = classifyOutage({ status: response?.statusCode }) !== null;
+    }
   });
   on(['undici:request:error', 'http.client.request.error'], ({ request, error }) => {
     const traffic = senders.get(request);

@@ -1,7 +1,9 @@
 /**
- * Implements `ctx.recall`, `ctx.learn`, `ctx.revise`, `ctx.forget` and `ctx.verify` for a fleet's handlers, on top of any `RecallStore`.
+ * Implements `ctx.recall`, `ctx.learn`, `ctx.revise`, `ctx.forget` and `ctx.verify` for a fleet's
+ * handlers, on top of any `RecallStore`.
  *
- * A recall is a durable step that stores only the ids and weighted confidences of the entries that it found. `ctx.learn` works in three stages:
+ * A recall is a durable step that stores only the ids and weighted confidences of the entries that
+ * it found. `ctx.learn` works in three stages:
  * 1. The request is saved in `RecallStore.pending`, under a key.
  * 2. When the handler completes, a `Learn` message with that key is committed.
  * 3. The system agent `skein-memory` receives the message and writes the entry to the memory.
@@ -24,13 +26,19 @@ import type { Caller, Match, PendingLearn, RecallStore } from './recall-store.ts
 
 export type { Caller, PendingLearn, RecallStore };
 
-const STORAGE_CODES: ReadonlySet<unknown> = new Set(['disk-full', 'full', 'storage', 'ENOSPC', 'EDQUOT']);
+const STORAGE_CODES: ReadonlySet<unknown> = new Set([
+  'disk-full',
+  'full',
+  'storage',
+  'ENOSPC',
+  'EDQUOT',
+]);
 
 export const MEMORY_AGENT = 'skein-memory';
 
 /**
- * The message that `ctx.learn` emits. The memory and the fleet have separate stores, which cannot commit together, so this
- * message acts as a transactional outbox between them.
+ * The message that `ctx.learn` emits. The memory and the fleet have separate stores, which cannot
+ * commit together, so this message acts as a transactional outbox between them.
  */
 export const Learn: Contract<{ author: string; key: string }> = defineContract(
   'skein.intent.learn.v1',
@@ -51,9 +59,16 @@ export function memoryMethods(
         const store = rootStore.of?.(address) ?? rootStore;
         if (store.read(id) === null) await store.catchUp?.(signal);
         const scope = store.read(id)?.scope;
-        // A message with an end user may change only entries in an `instance/` scope, such as that user's own.
-        if (ctx.message.user !== undefined && scope !== undefined && !scope.startsWith('instance/')) {
-          throw new NonRetryableError(`the memory ${id} is common to all users, so a user's message cannot ${name} it`);
+        // A message with an end user may change only entries in an `instance/` scope, such as that
+        // user's own.
+        if (
+          ctx.message.user !== undefined &&
+          scope !== undefined &&
+          !scope.startsWith('instance/')
+        ) {
+          throw new NonRetryableError(
+            `the memory ${id} is common to all users, so a user's message cannot ${name} it`,
+          );
         }
         const isChanged = await store
           .change(id, revision, { ...callerFromContext(ctx, address), idempotencyKey, signal })
@@ -66,12 +81,21 @@ export function memoryMethods(
   return {
     async revise(id, given) {
       const fields = typeof given === 'string' ? { text: given } : given;
-      const { id: _, ...revision } = parseArgument(memory.ReviseIntent, { ...fields, id }, 'the arguments of revise()');
+      const { id: _, ...revision } = parseArgument(
+        memory.ReviseIntent,
+        { ...fields, id },
+        'the arguments of revise()',
+      );
       await change('revise', id, revision);
     },
-    forget: async (id) => change('forget', parseArgument(memory.EraseIntent, { id }, 'the id of forget()').id, null),
+    forget: async (id) =>
+      change('forget', parseArgument(memory.EraseIntent, { id }, 'the id of forget()').id, null),
     async verify(id, holds, check) {
-      const verification = parseArgument(memory.VerifyIntent, { id, holds, check }, 'the arguments of verify()');
+      const verification = parseArgument(
+        memory.VerifyIntent,
+        { id, holds, check },
+        'the arguments of verify()',
+      );
       await ctx.step(
         'verify-memory',
         async ({ idempotencyKey, signal }) => {
@@ -83,12 +107,16 @@ export function memoryMethods(
         { ledger: true },
       );
     },
-    recall: (query) => recall(rootStore, ctx, address, query, (store, caller, request) => store.search(request, caller)),
+    recall: (query) =>
+      recall(rootStore, ctx, address, query, (store, caller, request) =>
+        store.search(request, caller),
+      ),
     learn(fact) {
       const what = 'the argument of learn()';
       const parsed = parseArgument(memory.LearnIntent, fact, what);
       // The memory would refuse it only after the handler has completed.
-      const problem = parsed.metadata === undefined ? null : memoryMetadata.metadataProblem(parsed.metadata);
+      const problem =
+        parsed.metadata === undefined ? null : memoryMetadata.metadataProblem(parsed.metadata);
       if (problem !== null) throw new NonRetryableError(`${what} is invalid: ${problem}`);
       if (isMisnamedCollective(parsed.scope)) {
         throw new NonRetryableError(
@@ -96,15 +124,20 @@ export function memoryMethods(
         );
       }
       for (const id of ctx.message.user === undefined ? [] : [parsed.replaces ?? []].flat()) {
-        if ((rootStore.of?.(address) ?? rootStore).read(id)?.scope.startsWith('instance/') === false) {
-          throw new NonRetryableError(`the memory ${id} is common to all users, so a user's message cannot replace it`);
+        if (
+          (rootStore.of?.(address) ?? rootStore).read(id)?.scope.startsWith('instance/') === false
+        ) {
+          throw new NonRetryableError(
+            `the memory ${id} is common to all users, so a user's message cannot replace it`,
+          );
         }
       }
       // As links, the request can be stored even if a replaced memory is erased meanwhile.
       const given = parseArgument(memory.LearnIntent, memory.withReplacesAsLinks(parsed), what);
-      const request = given.instance === undefined ? given : { ...given, scope: given.scope ?? 'instance' };
-      // The key depends on the request's content. A replay therefore gets the same key, and an attempt that learns something else
-      // gets a different one.
+      const request =
+        given.instance === undefined ? given : { ...given, scope: given.scope ?? 'instance' };
+      // The key depends on the request's content. A replay therefore gets the same key, and an
+      // attempt that learns something else gets a different one.
       const key = sha256Hex(canonicalJson([ctx.idempotencyKey, learnCount++, request]));
       ctx.emit(Learn, { author: address, key });
       const item = `${address.slice(address.indexOf('/') + 1)}/${ctx.message.id}`;
@@ -112,19 +145,34 @@ export function memoryMethods(
       beforeCommit(async () => {
         const { pending } = rootStore.of?.(address) ?? rootStore;
         // The store recognises the agent's own scope only by its short name.
-        const scope = request.scope === `agent/${address.slice(address.indexOf('/') + 1)}` && { scope: 'agent' };
-        await pending.put(key, user === undefined ? request : { ...request, ...scope, user: userHash(user) }, item);
+        const scope = request.scope === `agent/${address.slice(address.indexOf('/') + 1)}` && {
+          scope: 'agent',
+        };
+        await pending.put(
+          key,
+          user === undefined ? request : { ...request, ...scope, user: userHash(user) },
+          item,
+        );
       });
     },
   };
 }
 
-export function userMemory(rootStore: RecallStore, message: AgentContext['message'], address: string): UserMemory {
+export function userMemory(
+  rootStore: RecallStore,
+  message: AgentContext['message'],
+  address: string,
+): UserMemory {
   return {
-    recall: (ctx) => recall(rootStore, ctx, address, NEWEST_OWN, (store, caller) => searchOwn(store, caller, message.time)),
+    recall: (ctx) =>
+      recall(rootStore, ctx, address, NEWEST_OWN, (store, caller) =>
+        searchOwn(store, caller, message.time),
+      ),
     forget(ids, { idempotencyKey, signal }) {
       const caller = callerFromContext({ message, idempotencyKey, signal }, address);
-      return forgetOwn(rootStore.of?.(address) ?? rootStore, caller, ids).catch(rethrowMarkingStorage);
+      return forgetOwn(rootStore.of?.(address) ?? rootStore, caller, ids).catch(
+        rethrowMarkingStorage,
+      );
     },
   };
 }
@@ -134,7 +182,11 @@ async function recall(
   ctx: AgentContext,
   address: string,
   query: string | memory.RecallRequest,
-  search: (store: RecallStore, caller: Caller, request: memory.RecallRequest) => Promise<readonly Match[]>,
+  search: (
+    store: RecallStore,
+    caller: Caller,
+    request: memory.RecallRequest,
+  ) => Promise<readonly Match[]>,
 ): Promise<memory.EngramRecord[]> {
   const store = rootStore.of?.(address) ?? rootStore;
   const request = parseArgument(memory.RecallIntent, query, 'the query of recall()');
@@ -143,8 +195,12 @@ async function recall(
     async () => {
       // A user's export lists their queries.
       if (ctx.message.user !== undefined) noteStepInput(() => request);
-      const matches = await search(store, callerFromContext(ctx, address), request).catch(rethrowMarkingStorage);
-      return matches.map(({ id, confidence }) => (confidence === undefined ? id : { id, confidence }));
+      const matches = await search(store, callerFromContext(ctx, address), request).catch(
+        rethrowMarkingStorage,
+      );
+      return matches.map(({ id, confidence }) =>
+        confidence === undefined ? id : { id, confidence },
+      );
     },
     { ledger: true, identify: () => canonicalJson(request), isReadOnly: true },
   );
@@ -162,27 +218,40 @@ async function recall(
 }
 
 /**
- * An entry is `contested` if other entries disagree with it, and its `values` then lists all the competing values. This keeps
- * only the values that belong to an entry in `found`, so that a recall by tags reveals nothing of the entries that it excluded.
+ * An entry is `contested` if other entries disagree with it, and its `values` then lists all the
+ * competing values. This keeps only the values that belong to an entry in `found`, so that a recall
+ * by tags reveals nothing of the entries that it excluded.
  */
-function withValuesFrom(found: readonly memory.EngramRecord[], record: memory.EngramRecord): memory.EngramRecord {
-  const isFound = (value: string): boolean => found.some(({ object, text }) => value === text || value === `${object}: ${text}`);
+function withValuesFrom(
+  found: readonly memory.EngramRecord[],
+  record: memory.EngramRecord,
+): memory.EngramRecord {
+  const isFound = (value: string): boolean =>
+    found.some(({ object, text }) => value === text || value === `${object}: ${text}`);
   return record.contested ? { ...record, values: record.values.filter(isFound) } : record;
 }
 
 export function memoryAgent(rootStore: RecallStore): Agent {
-  return agent(MEMORY_AGENT, { inputs: [Learn], concurrency: 64, maxAttempts: 20 }, async ({ author, key }, ctx) => {
-    const store = rootStore.of?.(author) ?? rootStore;
-    await ctx.step(
-      'learn',
-      () =>
-        store
-          .learn(store.pending.get(key).then(withoutUser), callerFromContext(ctx, author), ctx.message.time)
-          .catch(rethrowMarkingStorage),
-      { ledger: true },
-    );
-    await ctx.busy(store.pending.remove(key));
-  });
+  return agent(
+    MEMORY_AGENT,
+    { inputs: [Learn], concurrency: 64, maxAttempts: 20 },
+    async ({ author, key }, ctx) => {
+      const store = rootStore.of?.(author) ?? rootStore;
+      await ctx.step(
+        'learn',
+        () =>
+          store
+            .learn(
+              store.pending.get(key).then(withoutUser),
+              callerFromContext(ctx, author),
+              ctx.message.time,
+            )
+            .catch(rethrowMarkingStorage),
+        { ledger: true },
+      );
+      await ctx.busy(store.pending.remove(key));
+    },
+  );
 }
 
 function isMisnamedCollective(scope = ''): boolean {
@@ -199,16 +268,25 @@ export function callerFromContext(
   { message, idempotencyKey, signal }: Pick<AgentContext, 'message' | 'idempotencyKey' | 'signal'>,
   address: string,
 ): Caller {
-  return { agent: address, userKey: message.user, correlation: message.correlation, idempotencyKey, signal };
+  return {
+    agent: address,
+    userKey: message.user,
+    correlation: message.correlation,
+    idempotencyKey,
+    signal,
+  };
 }
 
 /**
- * Rethrows an error. A full disk or a failing store is marked as a storage failure, which does not use up one of the message's
- * attempts.
+ * Rethrows an error. A full disk or a failing store is marked as a storage failure, which does not
+ * use up one of the message's attempts.
  */
 function rethrowMarkingStorage(error: unknown): never {
   for (let one = error; one instanceof Error; one = one.cause) {
-    if (STORAGE_CODES.has((one as NodeJS.ErrnoException).code) || /\bis full \(/.test(one.message)) {
+    if (
+      STORAGE_CODES.has((one as NodeJS.ErrnoException).code) ||
+      /\bis full \(/.test(one.message)
+    ) {
       throw asStorageFailure(error as Error);
     }
   }

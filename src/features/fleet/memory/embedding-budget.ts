@@ -1,6 +1,6 @@
 /**
- * Reserves for the embedding requests of a fleet's memory, and charges them to the fleet. A request reserves even without a budget,
- * so that its estimate is charged if its usage cannot be stored.
+ * Reserves for the embedding requests of a fleet's memory, and charges them to the fleet. A request
+ * reserves even without a budget, so that its estimate is charged if its usage cannot be stored.
  */
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -19,14 +19,23 @@ const POLL_MS_MAX = 500;
 type Reserve = NonNullable<MemoryOptions['embeddingLimits']>['reserve'];
 
 /** `charge` sends a charge to the flow, and resolves with the reason for a refusal or null. */
-export function embeddingBudget(fleet: FleetDefinition, charge: (charge: Omit<Charge, 'key'>) => Promise<unknown>): Reserve {
+export function embeddingBudget(
+  fleet: FleetDefinition,
+  charge: (charge: Omit<Charge, 'key'>) => Promise<unknown>,
+): Reserve {
   let pendingCharges: Promise<unknown> = Promise.resolve();
   const record = (sent: Omit<Charge, 'key'>): void => {
-    const written = charge(sent).catch(() => {}); // the reservation then expires, and is charged instead
+    // The reservation then expires, and is charged instead.
+    const written = charge(sent).catch(() => {});
     pendingCharges = pendingCharges.then(() => written);
   };
 
-  const tryReserve = async (id: string, estimator: CallEstimator, signal: AbortSignal, polls = 0): Promise<boolean> => {
+  const tryReserve = async (
+    id: string,
+    estimator: CallEstimator,
+    signal: AbortSignal,
+    polls = 0,
+  ): Promise<boolean> => {
     await pendingCharges;
     const refusal = await charge({ reservation: id, estimate: estimator.estimate() });
     if (refusal !== RESERVED_BY_OTHERS) return refusal === null;
@@ -35,10 +44,15 @@ export function embeddingBudget(fleet: FleetDefinition, charge: (charge: Omit<Ch
   };
 
   return async ({ source, usdPerMillionTokens: usd, texts }, signal) => {
-    const pricing = { ...source, price: usd === undefined ? undefined : { inputPerMillion: usd, outputPerMillion: 0 } };
+    const pricing = {
+      ...source,
+      price: usd === undefined ? undefined : { inputPerMillion: usd, outputPerMillion: 0 },
+    };
     const estimator = new CallEstimator(fleet, { ...pricing, prompt: texts, maxOutputTokens: 0 });
     const id = randomUUID();
-    if (!(await tryReserve(id, estimator, signal))) return `the budget of the fleet ${fleet.name} is exhausted`;
+    if (!(await tryReserve(id, estimator, signal))) {
+      return `the budget of the fleet ${fleet.name} is exhausted`;
+    }
 
     const settle = (inputTokens: number, isEstimate: boolean): void => {
       if (inputTokens === 0) return record({ reservation: id });
@@ -46,7 +60,12 @@ export function embeddingBudget(fleet: FleetDefinition, charge: (charge: Omit<Ch
       const details = spendDetails(null, report, acceptSpend(report));
       const spend = { ...acceptSpend(report), ...(report.usd > 0 && estimateFlag([details])) };
       estimator.learn({ inputTokens });
-      record({ spend, details, entry: { embedded_with: source.model, usage: spend }, reservation: id });
+      record({
+        spend,
+        details,
+        entry: { embedded_with: source.model, usage: spend },
+        reservation: id,
+      });
     };
     return { run: unobserved, settle };
   };

@@ -1,5 +1,6 @@
 /**
- * Connects `ctx.recall` and `ctx.learn` of a fleet's handlers to a `Memory`. The memory is created when an agent first uses it.
+ * Connects `ctx.recall` and `ctx.learn` of a fleet's handlers to a `Memory`. The memory is created
+ * when an agent first uses it.
  */
 import { randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -26,16 +27,37 @@ import type { UserMemory } from '../users/node-data.ts';
 /** Memory options for a process that only reads or erases, and so needs no models. */
 export const WITHOUT_MODELS = { embeddings: false, reranker: false } as const;
 
-const KEY_TRUSTED_MS = 12 * 3_600_000; // half of the time for which the memory store remembers an idempotency key
-/** The default scope of each kind of entry. The store belongs to one fleet, so `universal` means all of that fleet's agents. */
-const DEFAULT_SCOPES = { instant: 'instance', episodic: 'universal', semantic: 'universal', procedural: 'universal' } as const;
+// Half of the time for which the memory store remembers an idempotency key.
+const KEY_TRUSTED_MS = 12 * 3_600_000;
+/**
+ * The default scope of each kind of entry. The store belongs to one fleet, so `universal` means all
+ * of that fleet's agents.
+ */
+const DEFAULT_SCOPES = {
+  instant: 'instance',
+  episodic: 'universal',
+  semantic: 'universal',
+  procedural: 'universal',
+} as const;
 
-/** The memory options of a running fleet, with embedding calls subject to the fleet's halts and budget. */
-export function limitedMemoryOptions(fleet: FleetDefinition, flow: Promise<AgentCalls>): Partial<MemoryOptions> {
+/**
+ * The memory options of a running fleet, with embedding calls subject to the fleet's halts and
+ * budget.
+ */
+export function limitedMemoryOptions(
+  fleet: FleetDefinition,
+  flow: Promise<AgentCalls>,
+): Partial<MemoryOptions> {
   const { name, memoryOptions } = fleet;
   const embeddingLimits: MemoryOptions['embeddingLimits'] = {
-    haltScopes: [...fleetHaltScopes(name), `agent/${MEMORY_AGENT}`, `agent/${name}:${MEMORY_AGENT}`],
-    reserve: embeddingBudget(fleet, async (charge) => (await flow).charge({ ...charge, key: `${MEMORY_AGENT}/` }, randomUUID())),
+    haltScopes: [
+      ...fleetHaltScopes(name),
+      `agent/${MEMORY_AGENT}`,
+      `agent/${name}:${MEMORY_AGENT}`,
+    ],
+    reserve: embeddingBudget(fleet, async (charge) =>
+      (await flow).charge({ ...charge, key: `${MEMORY_AGENT}/` }, randomUUID()),
+    ),
   };
   return { ...memoryOptions(), embeddingLimits };
 }
@@ -60,8 +82,9 @@ export class FleetMemory implements RecallStore, UserMemory {
   }
 
   /**
-   * Opens the memory if it already exists or uses consensus. Call it before any handler runs: `read` is synchronous and needs the
-   * memory open, and a consensus group needs this replica's votes.
+   * Opens the memory if it already exists or uses consensus. Call it before any handler runs:
+   * `read` is synchronous and needs the memory open, and a consensus group needs this replica's
+   * votes.
    */
   async openIfStored(): Promise<void> {
     if (
@@ -73,7 +96,9 @@ export class FleetMemory implements RecallStore, UserMemory {
   }
 
   open(): Promise<Memory> {
-    if (this.#isClosed) return Promise.reject(new ClosedError(`the memory ${this.#host} is closed`));
+    if (this.#isClosed) {
+      return Promise.reject(new ClosedError(`the memory ${this.#host} is closed`));
+    }
     return (this.#opening ??= this.#open());
   }
 
@@ -90,14 +115,20 @@ export class FleetMemory implements RecallStore, UserMemory {
 
   async search(request: memory.RecallRequest, caller: Caller): Promise<readonly Match[]> {
     const opened = await this.open();
-    await Promise.allSettled(this.#learning); // so that the search finds what earlier messages have learned
+    // So that the search finds what earlier messages have learned.
+    await Promise.allSettled(this.#learning);
     const { agent, userKey, correlation, signal } = caller;
     signal.throwIfAborted();
-    const { found, gaps } = await opened.recall(request, { agent, userKey, correlation }).catch(rethrow);
-    // `gaps` describes what the recall could not search. Throw if the search failed, or the step would store an empty result.
+    const { found, gaps } = await opened
+      .recall(request, { agent, userKey, correlation })
+      .catch(rethrow);
+    // `gaps` describes what the recall could not search. Throw if the search failed, or the step
+    // would store an empty result.
     const failure = gaps.find((gap) => gap.startsWith('the memory search failed'));
     if (failure !== undefined) throw new Error(failure);
-    return found.filter(({ why }) => caller.accepts?.(why) !== false).map(({ id, confidence }) => ({ id, confidence }));
+    return found
+      .filter(({ why }) => caller.accepts?.(why) !== false)
+      .map(({ id, confidence }) => ({ id, confidence }));
   }
 
   async userRecords({ userKey }: Caller): Promise<readonly memory.EngramRecord[]> {
@@ -113,15 +144,24 @@ export class FleetMemory implements RecallStore, UserMemory {
     return this.#memory?.get(id) ?? null;
   }
 
-  learn(request: memory.LearnRequest | Promise<memory.LearnRequest>, caller: Caller, since: number): Promise<string> {
-    const learning = this.#learn(request, caller, since).finally(() => this.#learning.delete(learning));
+  learn(
+    request: memory.LearnRequest | Promise<memory.LearnRequest>,
+    caller: Caller,
+    since: number,
+  ): Promise<string> {
+    const learning = this.#learn(request, caller, since).finally(() =>
+      this.#learning.delete(learning),
+    );
     this.#learning.add(learning);
-    return this.#options.consensus === undefined ? learning : learning.then((id) => this.#awaitConsensus(id));
+    return this.#options.consensus === undefined
+      ? learning
+      : learning.then((id) => this.#awaitConsensus(id));
   }
 
   /**
-   * Waits until the replicas have agreed on a learned entry, which is required only in the `universal` scope. If there is no
-   * quorum yet, it throws a retryable error. If a competing entry has won, it throws a non-retryable one.
+   * Waits until the replicas have agreed on a learned entry, which is required only in the
+   * `universal` scope. If there is no quorum yet, it throws a retryable error. If a competing entry
+   * has won, it throws a non-retryable one.
    */
   async #awaitConsensus(id: string): Promise<string> {
     const opened = await this.open();
@@ -131,16 +171,25 @@ export class FleetMemory implements RecallStore, UserMemory {
     throw status === 'lost' ? new NonRetryableError(detail) : new Error(detail);
   }
 
-  async change(id: string, revision: memory.Revision | null, { signal, ...caller }: Caller): Promise<boolean> {
+  async change(
+    id: string,
+    revision: memory.Revision | null,
+    { signal, ...caller }: Caller,
+  ): Promise<boolean> {
     const opened = await this.open();
     signal.throwIfAborted();
     return opened.change(id, revision, caller).then(
       () => true,
-      (error: unknown) => (error instanceof MemoryRefused && error.reason === 'not-found' ? false : rethrow(error)),
+      (error: unknown) =>
+        error instanceof MemoryRefused && error.reason === 'not-found' ? false : rethrow(error),
     );
   }
 
-  async verify(id: string, { holds, check }: Verification, { signal, ...caller }: Caller): Promise<void> {
+  async verify(
+    id: string,
+    { holds, check }: Verification,
+    { signal, ...caller }: Caller,
+  ): Promise<void> {
     const opened = await this.open();
     signal.throwIfAborted();
     await opened.verify(id, holds, check, caller).catch(rethrow);
@@ -167,20 +216,38 @@ export class FleetMemory implements RecallStore, UserMemory {
     }
   }
 
-  async #learn(given: memory.LearnRequest | Promise<memory.LearnRequest>, caller: Caller, since: number): Promise<string> {
+  async #learn(
+    given: memory.LearnRequest | Promise<memory.LearnRequest>,
+    caller: Caller,
+    since: number,
+  ): Promise<string> {
     const { agent, userKey, correlation, idempotencyKey } = caller;
     const request = await given;
     const opened = await this.open();
-    // The memory deduplicates by idempotency key, but after a long outage it may have forgotten the key of an entry that an
-    // earlier attempt stored. In that case, first look for an entry with the same author, text and owner.
+    // The memory deduplicates by idempotency key, but after a long outage it may have forgotten the
+    // key of an entry that an earlier attempt stored. In that case, first look for an entry with
+    // the same author, text and owner.
     const mayKeyHaveExpired = Date.now() - since > KEY_TRUSTED_MS;
-    const own = isNamedCollective(request.scope ?? '') ? request.scope : userScopeFor(request.scope, caller);
+    const own = isNamedCollective(request.scope ?? '')
+      ? request.scope
+      : userScopeFor(request.scope, caller);
     const hasSameOwner = ({ scope }: memory.EngramRecord): boolean =>
       own === null ? !isUserScope(scope) && !isNamedCollective(scope) : scope === own;
     const stored = mayKeyHaveExpired
-      ? opened.engrams().find((one) => one.author === agent && one.text === request.text && one.at >= since && hasSameOwner(one))
+      ? opened
+          .engrams()
+          .find(
+            (one) =>
+              one.author === agent &&
+              one.text === request.text &&
+              one.at >= since &&
+              hasSameOwner(one),
+          )
       : undefined;
-    return stored?.id ?? opened.learn(request, { agent, userKey, correlation, idempotencyKey }).catch(rethrow);
+    return (
+      stored?.id ??
+      opened.learn(request, { agent, userKey, correlation, idempotencyKey }).catch(rethrow)
+    );
   }
 }
 

@@ -1,7 +1,7 @@
 /**
- * Accounts for the operations of a fleet's mesh, that is, coordinated actions and gathers (scatter-gather requests) across its
- * members. It charges the members' spending to the fleet's budgets, writes ledger entries and signed reports, and emits trace
- * spans.
+ * Accounts for the operations of a fleet's mesh, that is, coordinated actions and gathers
+ * (scatter-gather requests) across its members. It charges the members' spending to the fleet's
+ * budgets, writes ledger entries and signed reports, and emits trace spans.
  */
 import { randomUUID } from 'node:crypto';
 import { canonicalJson, type Json, sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
@@ -24,19 +24,31 @@ import type { ActResult } from './types.ts';
 export class MeshAccounts {
   readonly reports: SpendReports = new SpendReports((batch) => this.charge(batch));
   readonly history: MeshHistory;
-  /** Called to stop an operation whose budget is exhausted, or whose spending could not be recorded. */
+  /**
+   * Called to stop an operation whose budget is exhausted, or whose spending could not be recorded.
+   */
   onOverspent: (id: string, reason: string) => void = () => {};
   readonly #fleet: FleetDefinition;
   readonly #flow: Promise<AgentCalls>;
   readonly #kept: KeptWrites;
   readonly #place: ReportPlace;
   readonly #writes = new Cleanups();
-  /** For each open gather, by id: the reason why it may make no more calls, or null while it may. */
+  /**
+   * For each open gather, by id: the reason why it may make no more calls, or null while it may.
+   */
   readonly #refusals = new Map<string, string | null>();
-  /** The actions that have an open span. A waiting client repeats its request, which must not start a second span. */
+  /**
+   * The actions that have an open span. A waiting client repeats its request, which must not start
+   * a second span.
+   */
   readonly #traced = new Set<string>();
 
-  constructor(fleet: FleetDefinition, flow: Promise<AgentCalls>, warn: (detail: string) => void, place: ReportPlace) {
+  constructor(
+    fleet: FleetDefinition,
+    flow: Promise<AgentCalls>,
+    warn: (detail: string) => void,
+    place: ReportPlace,
+  ) {
     this.#place = place;
     this.#fleet = fleet;
     this.#flow = flow;
@@ -54,7 +66,10 @@ export class MeshAccounts {
     await this.written();
     const { budget } = await (await this.#flow).status();
     if (budget?.exhausted !== true) return;
-    const next = budget.resumesAt === null ? 'raise it' : `it renews at ${new Date(budget.resumesAt).toISOString()}`;
+    const next =
+      budget.resumesAt === null
+        ? 'raise it'
+        : `it renews at ${new Date(budget.resumesAt).toISOString()}`;
     throw new SkeinError(
       'over-budget',
       `${what} was not started, because the budget of the fleet ${this.#fleet.name} is exhausted: ${next}`,
@@ -62,16 +77,16 @@ export class MeshAccounts {
   }
 
   /**
-   * Describes an exhausted budget of the handler that started the operation `id`, or returns null. It sends an empty charge to
-   * find out.
+   * Describes an exhausted budget of the handler that started the operation `id`, or returns null.
+   * It sends an empty charge to find out.
    */
   async findExhausted(id: string): Promise<string | null> {
     return this.#sendCharge(id, {});
   }
 
   /**
-   * Charges a batch of spending, and resolves with whether it is durable. The operation is stopped if a budget is exhausted or
-   * an attempt to record the charge fails.
+   * Charges a batch of spending, and resolves with whether it is durable. The operation is stopped
+   * if a budget is exhausted or an attempt to record the charge fails.
    */
   async charge({ id, key, ...spend }: SpendBatch): Promise<boolean> {
     if (spend.tokens + spend.usd === 0) return true;
@@ -91,7 +106,10 @@ export class MeshAccounts {
     });
   }
 
-  /** Tracks a gather until `ended` is aborted. The returned function gives the reason why it may make no more calls, or null. */
+  /**
+   * Tracks a gather until `ended` is aborted. The returned function gives the reason why it may
+   * make no more calls, or null.
+   */
   watch(id: string, ended: AbortSignal): () => string | null {
     this.#refusals.set(id, null);
     ended.addEventListener('abort', () => this.#refusals.delete(id));
@@ -120,8 +138,16 @@ export class MeshAccounts {
     this.#kept.close();
   }
 
-  /** Traces an action while `acting` is pending, and waits for its spending to be recorded before it returns the result. */
-  async observeAct(id: string, type: string, parent: TraceContext | undefined, acting: Promise<ActResult>): Promise<ActResult> {
+  /**
+   * Traces an action while `acting` is pending, and waits for its spending to be recorded before it
+   * returns the result.
+   */
+  async observeAct(
+    id: string,
+    type: string,
+    parent: TraceContext | undefined,
+    acting: Promise<ActResult>,
+  ): Promise<ActResult> {
     const span = this.#traced.has(id) ? null : this.#span('act', id, type, parent);
     if (span !== null) this.#traced.add(id);
     try {
@@ -144,8 +170,9 @@ export class MeshAccounts {
   }
 
   /**
-   * Wraps a gather's targets (the members that it may call) so that their calls are recorded in the ledger and traced. Ledger
-   * entries cannot be erased, so they get no data from the request or the answers.
+   * Wraps a gather's targets (the members that it may call) so that their calls are recorded in the
+   * ledger and traced. Ledger entries cannot be erased, so they get no data from the request or the
+   * answers.
    */
   observeGather(
     { id, type, trace, admission, from }: GatherRequest,
@@ -158,10 +185,22 @@ export class MeshAccounts {
     const end = (): void => {
       const counts = { invited: outcomes.size, answered: 0, failed: 0, unanswered: 0 };
       for (const outcome of outcomes.values()) counts[outcome] += 1;
-      const members = [...outcomes].map(([{ name, node = null }, outcome]) => [name, node, outcome]);
-      const entry = { gather: id, part: 'result', type, counts, membersSha256: sha256Hex(canonicalJson(members)) };
+      const members = [...outcomes].map(([{ name, node = null }, outcome]) => [
+        name,
+        node,
+        outcome,
+      ]);
+      const entry = {
+        gather: id,
+        part: 'result',
+        type,
+        counts,
+        membersSha256: sha256Hex(canonicalJson(members)),
+      };
       const key = randomUUID();
-      this.#writes.add(this.#kept.write(id, 'the ledger entry', () => this.#sendCharge(id, { entry }, key)));
+      this.#writes.add(
+        this.#kept.write(id, 'the ledger entry', () => this.#sendCharge(id, { entry }, key)),
+      );
       span?.set({ 'skein.mesh.invited': counts.invited, 'skein.mesh.answered': counts.answered });
       span?.end();
     };
@@ -171,7 +210,13 @@ export class MeshAccounts {
         span = this.#span('gather', id, type, trace);
         const { approvedBy } = admission ?? {};
         beginRecorded = this.#sendCharge(id, {
-          entry: { gather: id, part: 'begin', type, ...(from && { from }), ...(approvedBy && { approvedBy }) },
+          entry: {
+            gather: id,
+            part: 'begin',
+            type,
+            ...(from && { from }),
+            ...(approvedBy && { approvedBy }),
+          },
         });
         ended.addEventListener('abort', end);
       }
@@ -191,18 +236,26 @@ export class MeshAccounts {
   }
 
   /**
-   * Signs and stores a report of what this node's members replied in an operation that has ended. `skein proof` exports such
-   * reports.
+   * Signs and stores a report of what this node's members replied in an operation that has ended.
+   * `skein proof` exports such reports.
    */
   attest(replied: MemberReplies): void {
     if (replied.replies.length === 0 && replied.contradicted === undefined) return;
     const key = randomUUID();
-    this.#writes.add(this.#kept.write(replied.id, "the report of the members' replies", () => this.store(replied, key)));
+    this.#writes.add(
+      this.#kept.write(replied.id, "the report of the members' replies", () =>
+        this.store(replied, key),
+      ),
+    );
   }
 
   /** Like `attest`, but resolves once the report is durable, and rejects if it cannot be stored. */
   async store(replied: MemberReplies, idempotencyKey?: string): Promise<void> {
-    await this.#sendCharge(replied.id, await storeReport(this.#fleet.name, this.#place, replied), idempotencyKey);
+    await this.#sendCharge(
+      replied.id,
+      await storeReport(this.#fleet.name, this.#place, replied),
+      idempotencyKey,
+    );
   }
 
   /** Writes a ledger entry that belongs to no operation, and rejects if that fails. */
@@ -212,12 +265,18 @@ export class MeshAccounts {
     await writing;
   }
 
-  /** Sends a charge for an operator's own model call. Returns the description of a budget that cannot cover it, or null. */
+  /**
+   * Sends a charge for an operator's own model call. Returns the description of a budget that
+   * cannot cover it, or null.
+   */
   chargeOperator(charge: Omit<Charge, 'key'>, idempotencyKey: string): Promise<string | null> {
     return this.#sendCharge('', charge, idempotencyKey);
   }
 
-  /** Records that halts or policies kept a gather from every member, if that is what `error` says, and throws the error. */
+  /**
+   * Records that halts or policies kept a gather from every member, if that is what `error` says,
+   * and throws the error.
+   */
   async recordRefusal({ id, type, from = '' }: GatherRequest, error: unknown): Promise<never> {
     if (error instanceof SkeinError && error.code === 'denied') {
       await this.#sendCharge(id, { entry: { gather: id, part: 'denied', type, from } });
@@ -237,16 +296,23 @@ export class MeshAccounts {
   }
 
   /**
-   * Sends a charge (spending, a ledger entry or both) to the flow. If a handler started the operation, `id` encodes that handler,
-   * and the charge is attributed to it. Otherwise it is attributed to the mesh's system agent. Returns the description of a
-   * budget that is now exhausted, or null.
+   * Sends a charge (spending, a ledger entry or both) to the flow. If a handler started the
+   * operation, `id` encodes that handler, and the charge is attributed to it. Otherwise it is
+   * attributed to the mesh's system agent. Returns the description of a budget that is now
+   * exhausted, or null.
    */
-  async #sendCharge(id: string, charge: Omit<Charge, 'key'>, idempotencyKey: string = randomUUID()): Promise<string | null> {
+  async #sendCharge(
+    id: string,
+    charge: Omit<Charge, 'key'>,
+    idempotencyKey: string = randomUUID(),
+  ): Promise<string | null> {
     const caller = operationCaller(id);
     const key = this.#fleet.agents.some(({ plan }) => plan.name === caller?.agent)
       ? `${caller!.agent}/${caller!.message}`
       : `${MESH_AGENT}/`;
-    const exhaustedBudget = await (await this.#flow).charge({ key, ...charge }, idempotencyKey, caller?.partition);
+    const exhaustedBudget = await (
+      await this.#flow
+    ).charge({ key, ...charge }, idempotencyKey, caller?.partition);
     return typeof exhaustedBudget === 'string' ? exhaustedBudget : null;
   }
 }

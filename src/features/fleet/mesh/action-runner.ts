@@ -1,13 +1,21 @@
 /**
- * Calls the user's `prepare`, `commit` and `abort` functions for a group of mesh members that share these functions. The
- * `MemberHost` state machine says what to call and when (`HostEffect`), and this file reports the outcomes back to it
- * (`HostInput`). T is an action's target time, at which all members commit. The commit path avoids extra work, so that the
- * members' calls stay close together.
+ * Calls the user's `prepare`, `commit` and `abort` functions for a group of mesh members that share
+ * these functions. The `MemberHost` state machine says what to call and when (`HostEffect`), and
+ * this file reports the outcomes back to it (`HostInput`). T is an action's target time, at which
+ * all members commit. The commit path avoids extra work, so that the members' calls stay close
+ * together.
  *
- * `forEachWithin` makes the calls, and interrupts one that blocks the process for longer than `spinLimitMs`.
+ * `forEachWithin` makes the calls, and interrupts one that blocks the process for longer than
+ * `spinLimitMs`.
  */
 import { truncateAfter } from '../../../core/kernel/truncate.ts';
-import { CancelledError, checkArgument, is, errorMessage, SkeinError } from '../../../core/kernel/index.ts';
+import {
+  CancelledError,
+  checkArgument,
+  is,
+  errorMessage,
+  SkeinError,
+} from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { ActionContext, ActionHandlers } from '../engine/definition/actions.ts';
 import type { ConflictType, HostEffect, HostInput, HostOperation } from './core/index.ts';
@@ -26,8 +34,9 @@ export interface RunnerOptions {
   readonly clock: MeshClock;
   readonly spinLimitMs: number;
   /**
-   * Checks halts and policies right before a batch of `prepare` or `commit` calls. Returns null if all members may proceed.
-   * Otherwise it returns a function that takes a member, and gives the reason why that member must not proceed, or null.
+   * Checks halts and policies right before a batch of `prepare` or `commit` calls. Returns null if
+   * all members may proceed. Otherwise it returns a function that takes a member, and gives the
+   * reason why that member must not proceed, or null.
    */
   readonly checkVetoes: (operation: HostOperation) => ((member: string) => string | null) | null;
   readonly report: (input: HostInput) => void;
@@ -37,8 +46,9 @@ export interface RunnerOptions {
 }
 
 /**
- * One execution of an action. `seats` has each member's state, by name. `staged` has the members that will commit at T. They are
- * looked up in advance, on the `stage` effect, so that no time is lost at T.
+ * One execution of an action. `seats` has each member's state, by name. `staged` has the members
+ * that will commit at T. They are looked up in advance, on the `stage` effect, so that no time is
+ * lost at T.
  */
 interface ActionRun {
   readonly operation: HostOperation;
@@ -55,7 +65,9 @@ export class ActionRunner {
   readonly #runs = new Map<string, ActionRun>();
   /** The calls of `abort` that have not ended. */
   readonly #aborting = new Set<Promise<void>>();
-  /** One function for each batch of commits whose reports are being delayed. Calling it sends them. */
+  /**
+   * One function for each batch of commits whose reports are being delayed. Calling it sends them.
+   */
   readonly #releases = new Set<() => void>();
   #isClosed = false;
 
@@ -67,11 +79,19 @@ export class ActionRunner {
     if (!('operation' in effect) || this.#isClosed) return;
     const run = this.#getOrCreateRun(effect.operation);
     if (effect.type === 'finished') return this.#end(run, 'the operation has ended');
-    if (effect.type === 'abort') return this.#abort(this.#participants(run, effect.names), effect.reason);
-    // If the `stage` effect has announced this very list of names, reuse the participants that were looked up then.
-    const namedParticipants = run.staged?.names === effect.names ? run.staged.seats : this.#participants(run, effect.names);
-    if (namedParticipants !== run.staged?.seats) for (const { context } of namedParticipants) context.at = effect.at;
-    if (effect.type === 'stage') return void (run.staged = { names: effect.names, seats: namedParticipants });
+    if (effect.type === 'abort') {
+      return this.#abort(this.#participants(run, effect.names), effect.reason);
+    }
+    // If the `stage` effect has announced this very list of names, reuse the participants that were
+    // looked up then.
+    const namedParticipants =
+      run.staged?.names === effect.names ? run.staged.seats : this.#participants(run, effect.names);
+    if (namedParticipants !== run.staged?.seats) {
+      for (const { context } of namedParticipants) context.at = effect.at;
+    }
+    if (effect.type === 'stage') {
+      return void (run.staged = { names: effect.names, seats: namedParticipants });
+    }
     const participants = this.#permitted(run, namedParticipants);
     if (effect.type === 'prepare') this.#prepare(run, participants);
     else this.#commit(participants, effect.quietUntil);
@@ -85,13 +105,21 @@ export class ActionRunner {
     await Promise.all(this.#aborting);
   }
 
-  #permitted({ operation, invalid }: ActionRun, participants: readonly Participant[]): readonly Participant[] {
+  #permitted(
+    { operation, invalid }: ActionRun,
+    participants: readonly Participant[],
+  ): readonly Participant[] {
     const veto = invalid === null ? this.#options.checkVetoes(operation) : () => invalid;
     if (veto === null) return participants;
     return participants.filter(({ member }) => {
       const reason = veto(member);
       if (reason !== null) {
-        this.#options.report({ type: 'refused', run: operation.run, name: member, reason: truncateReason(reason) });
+        this.#options.report({
+          type: 'refused',
+          run: operation.run,
+          name: member,
+          reason: truncateReason(reason),
+        });
       }
       return reason === null;
     });
@@ -101,19 +129,31 @@ export class ActionRunner {
     const { handlers, report } = this.#options;
     this.#callEach(
       participants,
-      (participant) => ((participant.state = 'preparing'), handlers.prepare?.(payload, participant.context)),
+      (participant) => (
+        (participant.state = 'preparing'),
+        handlers.prepare?.(payload, participant.context)
+      ),
       (participant, isOk, value) => {
         const name = participant.member;
-        [participant.state, participant.prepared] = isOk ? ['prepared', value] : ['ended', undefined];
-        if (participant.abortReason !== null) return this.#abort([participant], participant.abortReason);
-        report(isOk ? { type: 'prepared', run, name } : { type: 'threw', run, name, ...describeFailure(value) });
+        [participant.state, participant.prepared] = isOk
+          ? ['prepared', value]
+          : ['ended', undefined];
+        if (participant.abortReason !== null) {
+          return this.#abort([participant], participant.abortReason);
+        }
+        report(
+          isOk
+            ? { type: 'prepared', run, name }
+            : { type: 'threw', run, name, ...describeFailure(value) },
+        );
       },
     );
   }
 
   /**
-   * Calls `commit` for all members in one pass at T. The reports are delayed until the time `quietUntil`, so that processing them
-   * takes no CPU from other processes that are still committing.
+   * Calls `commit` for all members in one pass at T. The reports are delayed until the time
+   * `quietUntil`, so that processing them takes no CPU from other processes that are still
+   * committing.
    */
   #commit(participants: readonly Participant[], quietUntil: number): void {
     const { clock, spinLimitMs } = this.#options;
@@ -133,13 +173,20 @@ export class ActionRunner {
     else release();
   }
 
-  /** A single function for all operations, so that V8 does not have to optimize a new closure at each T. */
+  /**
+   * A single function for all operations, so that V8 does not have to optimize a new closure at
+   * each T.
+   */
   readonly #callCommit = (participant: Participant): void => {
     const { handlers, clock } = this.#options;
     participant.state = 'committing';
     participant.calledAt = clock();
     try {
-      const value = handlers.commit(participant.run.payload, participant.prepared, participant.context);
+      const value = handlers.commit(
+        participant.run.payload,
+        participant.prepared,
+        participant.context,
+      );
       if (isThenable(value)) this.#awaitCommit(participant, value);
       else this.#endCommit(participant, null);
     } catch (error) {
@@ -163,19 +210,26 @@ export class ActionRunner {
   #reportCommit({ run: { operation }, member: name, calledAt, failure }: Participant): void {
     const { run } = operation;
     this.#options.report(
-      failure === null ? { type: 'committed', run, name, calledAt } : { type: 'threw', run, name, calledAt, ...failure },
+      failure === null
+        ? { type: 'committed', run, name, calledAt }
+        : { type: 'threw', run, name, calledAt, ...failure },
     );
   }
 
   /**
-   * Aborts members. If a member's `prepare` is still running, only its signal is aborted now, and this method is called again
-   * once `prepare` has ended.
+   * Aborts members. If a member's `prepare` is still running, only its signal is aborted now, and
+   * this method is called again once `prepare` has ended.
    */
   #abort(participants: readonly Participant[], reason: string): void {
     const { handlers, report, warn } = this.#options;
-    const done = ({ run, member }: Participant): void => report({ type: 'aborted', run: run.operation.run, name: member });
-    for (const participant of participants) if (participant.state !== 'committed') participant.abort(reason);
-    for (const participant of participants) if (participant.state === 'idle' || participant.state === 'ended') done(participant);
+    const done = ({ run, member }: Participant): void =>
+      report({ type: 'aborted', run: run.operation.run, name: member });
+    for (const participant of participants) {
+      if (participant.state !== 'committed') participant.abort(reason);
+    }
+    for (const participant of participants) {
+      if (participant.state === 'idle' || participant.state === 'ended') done(participant);
+    }
     const prepared = participants.filter(({ state }) => state === 'prepared');
     for (const participant of prepared) participant.state = 'aborted';
     let pendingAborts = prepared.length;
@@ -183,7 +237,8 @@ export class ActionRunner {
     if (pendingAborts > 0) this.#aborting.add(promise);
     this.#callEach(
       prepared,
-      (participant) => handlers.abort?.(participant.run.payload, participant.prepared, participant.context),
+      (participant) =>
+        handlers.abort?.(participant.run.payload, participant.prepared, participant.context),
       (participant, isOk, value) => {
         if (!isOk) warn(`the abort of ${participant.member} threw: ${errorMessage(value)}`);
         done(participant);
@@ -198,8 +253,8 @@ export class ActionRunner {
   }
 
   /**
-   * Calls `call` for each member, and passes each result or error to `onEnd`. It makes all calls before it processes any result,
-   * so that no other work comes between two calls.
+   * Calls `call` for each member, and passes each result or error to `onEnd`. It makes all calls
+   * before it processes any result, so that no other work comes between two calls.
    */
   #callEach(
     participants: readonly Participant[],
@@ -223,8 +278,12 @@ export class ActionRunner {
         errors.set(participant, error);
       }
     };
-    forEachWithin(participants, spinLimitMs, attempt, (participant) => errors.set(participant, spinReason(spinLimitMs)));
-    ended.forEach((participant, index) => errors.has(participant) || onEnd(participant, true, values[index]));
+    forEachWithin(participants, spinLimitMs, attempt, (participant) =>
+      errors.set(participant, spinReason(spinLimitMs)),
+    );
+    ended.forEach(
+      (participant, index) => errors.has(participant) || onEnd(participant, true, values[index]),
+    );
     for (const [participant, error] of errors) onEnd(participant, false, error);
   }
 
@@ -239,24 +298,34 @@ export class ActionRunner {
     } catch (error) {
       invalid = errorMessage(error);
     }
-    const spend: ActionRun['spend'] = (report) => this.#options.spend(operation.id, acceptSpend(report));
+    const spend: ActionRun['spend'] = (report) =>
+      this.#options.spend(operation.id, acceptSpend(report));
     this.#runs.set(operation.run, (run = { operation, spend, payload, invalid, seats: new Map() }));
     return run;
   }
 
   #participants(run: ActionRun, names: readonly string[]): Participant[] {
-    return names.map((name) => run.seats.get(name) ?? run.seats.set(name, new Participant(run, name)).get(name)!);
+    return names.map(
+      (name) => run.seats.get(name) ?? run.seats.set(name, new Participant(run, name)).get(name)!,
+    );
   }
 }
 
-/** Validates and copies a payload from another process, which may not have had the contract. Throws if it is invalid. */
+/**
+ * Validates and copies a payload from another process, which may not have had the contract. Throws
+ * if it is invalid.
+ */
 export function acceptRemotePayload(contract: Contract | undefined, payload: unknown): unknown {
-  return contract === undefined || contract.check(payload) ? structuredClone(payload) : contract.parse(payload, contract.type);
+  return contract === undefined || contract.check(payload)
+    ? structuredClone(payload)
+    : contract.parse(payload, contract.type);
 }
 
 /** Deep-freezes a value. The members of a process share one payload, so none may change it. */
 export function freezePayload<T>(value: T): T {
-  if (typeof value === 'object' && value !== null) for (const part of Object.values(Object.freeze(value))) freezePayload(part);
+  if (typeof value === 'object' && value !== null) {
+    for (const part of Object.values(Object.freeze(value))) freezePayload(part);
+  }
   return value;
 }
 
@@ -272,11 +341,17 @@ function spinReason(limitMs: number): string {
   return `it blocked the process for more than ${limitMs} ms (spinLimitMs), and was interrupted`;
 }
 
-function describeFailure(error: unknown): { readonly reason: string; readonly conflict: ConflictType | undefined } {
+function describeFailure(error: unknown): {
+  readonly reason: string;
+  readonly conflict: ConflictType | undefined;
+} {
   return { reason: truncateReason(errorMessage(error)), conflict: conflicts.get(error as object) };
 }
 
-/** The errors that the user's code has raised with `ctx.conflict`, each with the type of conflict that it reported. */
+/**
+ * The errors that the user's code has raised with `ctx.conflict`, each with the type of conflict
+ * that it reported.
+ */
 const conflicts = new WeakMap<object, ConflictType>();
 
 function throwConflict(detail: string, type: ConflictType = 'DATA_CONTRADICTION'): never {
@@ -292,12 +367,16 @@ class Participant {
   readonly run: ActionRun;
   readonly member: string;
   readonly context: Context;
-  /** `ended` means that its `prepare` threw. `committed` means that its `commit` has returned or thrown. */
-  state: 'idle' | 'preparing' | 'prepared' | 'committing' | 'committed' | 'aborted' | 'ended' = 'idle';
+  /**
+   * `ended` means that its `prepare` threw. `committed` means that its `commit` has returned or
+   * thrown.
+   */
+  state: 'idle' | 'preparing' | 'prepared' | 'committing' | 'committed' | 'aborted' | 'ended' =
+    'idle';
   prepared: unknown;
   /**
-   * When `commit` was called. It starts as NaN and not 0: with an integer, V8 would have to change the layout of every instance
-   * at T, when it is first set to a fraction.
+   * When `commit` was called. It starts as NaN and not 0: with an integer, V8 would have to change
+   * the layout of every instance at T, when it is first set to a fraction.
    */
   calledAt = Number.NaN;
   /** Whether the report of its commit is still delayed. */

@@ -1,9 +1,10 @@
 /**
- * Runs the instances of one acting agent in its fleet's process. An acting agent takes part in coordinated actions: it prepares,
- * and then commits at a target time. Each instance joins the sector, the process's coordinator of the mesh, as a member.
+ * Runs the instances of one acting agent in its fleet's process. An acting agent takes part in
+ * coordinated actions: it prepares, and then commits at a target time. Each instance joins the
+ * sector, the process's coordinator of the mesh, as a member.
  *
- * `MemberHost` is the members' side of the protocol, as a state machine. `Driver` runs it in real time, and `ActionRunner` calls
- * the agent's functions.
+ * `MemberHost` is the members' side of the protocol, as a state machine. `Driver` runs it in real
+ * time, and `ActionRunner` calls the agent's functions.
  */
 import { randomUUID } from 'node:crypto';
 import type { Acting } from '../engine/definition/actions.ts';
@@ -21,7 +22,12 @@ export interface AgentHost {
   close(): Promise<void>;
 }
 
-export function hostAgent(sector: Sector, agent: string, acting: Acting, node: string | null): AgentHost {
+export function hostAgent(
+  sector: Sector,
+  agent: string,
+  acting: Acting,
+  node: string | null,
+): AgentHost {
   const { handlers, actions, instances, spinLimitMs = SPIN_LIMIT_MS } = acting;
   const { clock, guard } = sector;
   const warn = (detail: string): void => sector.warn(detail);
@@ -53,9 +59,13 @@ export function hostAgent(sector: Sector, agent: string, acting: Acting, node: s
   );
   const link = sector.attach({
     receive: (frame) => driver.handle({ type: 'frame', frame }),
-    dropped: (reason) => joined.reject(new Error(`the agent ${agent} cannot join the mesh: ${reason}`)),
+    dropped: (reason) =>
+      joined.reject(new Error(`the agent ${agent} cannot join the mesh: ${reason}`)),
   });
-  const spec = { actions: actions.map(({ type }) => type), labels: { ...sector.labels, ...acting.labels, [AGENT_LABEL]: agent } };
+  const spec = {
+    actions: actions.map(({ type }) => type),
+    labels: { ...sector.labels, ...acting.labels, [AGENT_LABEL]: agent },
+  };
   for (let number = 1; number <= (instances ?? 1); number += 1) {
     const name = `${agent}${instances === undefined ? '' : `.${number}`}${node === null ? '' : `@${node}`}`;
     driver.handle({ type: 'join', member: { name, ...spec } });

@@ -1,7 +1,8 @@
 /**
- * Brings the members of one node up to the mesh's current values. A *delivery* is an ordinary action on this node, so clients need
- * not know of it, and halts, policies, budgets and the ledger apply. Its id is new each time: a rebooted member has lost the value,
- * but its commit log would refuse the original id.
+ * Brings the members of one node up to the mesh's current values. A *delivery* is an ordinary
+ * action on this node, so clients need not know of it, and halts, policies, budgets and the ledger
+ * apply. Its id is new each time: a rebooted member has lost the value, but its commit log would
+ * refuse the original id.
  */
 import { randomUUID } from 'node:crypto';
 import { errorMessage } from '../../../core/kernel/index.ts';
@@ -37,7 +38,10 @@ interface CatchUpSector {
   warn(detail: string): void;
 }
 
-/** One member's progress towards the value with this key. A member that is `waiting` holds up no action. */
+/**
+ * One member's progress towards the value with this key. A member that is `waiting` holds up no
+ * action.
+ */
 interface Progress {
   readonly key: string;
   state: 'due' | 'delivering' | 'waiting' | 'done';
@@ -57,7 +61,10 @@ export class CatchUp {
     this.#sector = sector;
   }
 
-  /** Whether a newer action must wait, because one of these members is about to get the current value. */
+  /**
+   * Whether a newer action must wait, because one of these members is about to get the current
+   * value.
+   */
   holds(type: string, members: readonly Member[]): boolean {
     if (this.#isStopped || !this.#sector.values.byType.has(type)) return false;
     return members.some((member) => {
@@ -87,11 +94,19 @@ export class CatchUp {
     this.#sector.onProgress();
   }
 
-  #findMissing(type: string, member: Member): { readonly value: CurrentValue; readonly progress: Progress } | null {
+  #findMissing(
+    type: string,
+    member: Member,
+  ): { readonly value: CurrentValue; readonly progress: Progress } | null {
     const value = this.#sector.values.find(type, member);
     if (value === undefined) return null;
     const last = member.lastCommits?.[member.actions.indexOf(type)];
-    if (last !== undefined && (last.at > value.since || withoutPhase(last.id) === withoutPhase(value.id))) return null;
+    if (
+      last !== undefined &&
+      (last.at > value.since || withoutPhase(last.id) === withoutPhase(value.id))
+    ) {
+      return null;
+    }
     const known = this.#progress.get(type) ?? new WeakMap<Member, Progress>();
     this.#progress.set(type, known);
     let progress = known.get(member);
@@ -120,8 +135,11 @@ export class CatchUp {
         const veto = guard.createVeto(value);
         const due = new Map<string, Progress>();
         for (const { member, progress } of group) {
-          if (progress.state === 'delivering' || now < progress.retryAt || busy.has(member)) continue;
-          const isAllowed = member.quarantine === null && veto(member.labels[AGENT_LABEL] ?? member.name) === null;
+          if (progress.state === 'delivering' || now < progress.retryAt || busy.has(member)) {
+            continue;
+          }
+          const isAllowed =
+            member.quarantine === null && veto(member.labels[AGENT_LABEL] ?? member.name) === null;
           progress.state = isAllowed ? 'delivering' : 'waiting';
           if (isAllowed) due.set(member.name, progress);
         }
@@ -133,26 +151,52 @@ export class CatchUp {
     this.#sector.onProgress();
   }
 
-  /** The first attempt leaves slow members behind, so that one that hangs delays no other. A retry waits for each. */
-  async #deliver(value: CurrentValue, batch: ReadonlyMap<string, Progress>, isRetry: boolean): Promise<void> {
+  /**
+   * The first attempt leaves slow members behind, so that one that hangs delays no other. A retry
+   * waits for each.
+   */
+  async #deliver(
+    value: CurrentValue,
+    batch: ReadonlyMap<string, Progress>,
+    isRetry: boolean,
+  ): Promise<void> {
     const { accounts } = this.#sector;
     const { type, payload, timeoutMs } = value;
-    // The prefix names the handler that kept the value, if one did, so its halts, policy and budget apply.
+    // The prefix names the handler that kept the value, if one did, so its halts, policy and budget
+    // apply.
     const id = `${value.id}/current/${randomUUID()}`;
     try {
       await accounts.admit(`the action ${type}`);
       const exhausted = operationCaller(id) === null ? null : await accounts.findExhausted(id);
       if (exhausted !== null) throw new Error(exhausted);
-      const terms = { quorum: ANY_MEMBER, marginMs: isRetry ? RETRY_MARGIN_MS : MARGIN_MS, waitsForAll: isRetry };
-      const request = { id, action: type, payload, members: [...batch.keys()], isDelivery: true, ...terms };
-      const acting = this.#sector.act({ ...request, ...(timeoutMs !== undefined && { timeoutMs }) });
+      const terms = {
+        quorum: ANY_MEMBER,
+        marginMs: isRetry ? RETRY_MARGIN_MS : MARGIN_MS,
+        waitsForAll: isRetry,
+      };
+      const request = {
+        id,
+        action: type,
+        payload,
+        members: [...batch.keys()],
+        isDelivery: true,
+        ...terms,
+      };
+      const acting = this.#sector.act({
+        ...request,
+        ...(timeoutMs !== undefined && { timeoutMs }),
+      });
       this.#record(await accounts.observeAct(id, type, undefined, acting), batch);
     } catch (error) {
       if (!this.#isStopped && [...batch.values()].some(({ retryAt }) => retryAt === 0)) {
-        this.#sector.warn(`members are waiting for the current value of ${type}: ${errorMessage(error)}`);
+        this.#sector.warn(
+          `members are waiting for the current value of ${type}: ${errorMessage(error)}`,
+        );
       }
     }
-    for (const progress of batch.values()) if (progress.state === 'delivering') this.#postpone(progress, OVER_BUDGET_MS);
+    for (const progress of batch.values()) {
+      if (progress.state === 'delivering') this.#postpone(progress, OVER_BUDGET_MS);
+    }
     this.#sector.onProgress();
     this.wake();
   }
@@ -161,14 +205,23 @@ export class CatchUp {
     for (const { name, outcome } of members) {
       const progress = batch.get(name)!;
       progress.attempts += 1;
-      if (outcome === 'committed') progress.state = 'done';
-      else if (outcome === 'missed' && progress.attempts === 1) progress.state = 'due';
-      else this.#postpone(progress, backoffMs(Math.min(progress.attempts - 1, 20), POLL_MS, RETRY_MS_MAX));
+      if (outcome === 'committed') {
+        progress.state = 'done';
+      } else if (outcome === 'missed' && progress.attempts === 1) {
+        progress.state = 'due';
+      } else {
+        this.#postpone(
+          progress,
+          backoffMs(Math.min(progress.attempts - 1, 20), POLL_MS, RETRY_MS_MAX),
+        );
+      }
     }
     const [first, ...others] = members.filter(({ name }) => batch.get(name)!.state === 'waiting');
     if (first === undefined || this.#isStopped) return;
     const who = others.length === 0 ? first.name : `${first.name} and ${others.length} more`;
-    this.#sector.warn(`${who} did not commit the current value of ${type}, which will be retried: ${first.reason}`);
+    this.#sector.warn(
+      `${who} did not commit the current value of ${type}, which will be retried: ${first.reason}`,
+    );
   }
 
   #postpone(progress: Progress, delayMs: number): void {

@@ -2,7 +2,9 @@
 
 export const CLEANUP_MS = 5_000;
 
-/** Tracks background work that continues after a gather has returned, such as cancelling its calls. */
+/**
+ * Tracks background work that continues after a gather has returned, such as cancelling its calls.
+ */
 export class Cleanups {
   readonly #running = new Set<Promise<unknown>>();
 

@@ -1,4 +1,7 @@
-/** Records what becomes of conflicts in the ledger, the incidents and the metrics, and takes an operator's resolution. */
+/**
+ * Records what becomes of conflicts in the ledger, the incidents and the metrics, and takes an
+ * operator's resolution.
+ */
 import { randomUUID } from 'node:crypto';
 import { sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
 import type { Telemetry } from '../../../core/ports/index.ts';
@@ -18,8 +21,8 @@ export interface ConflictNode extends Pick<Sector, 'clock' | 'guard' | 'keys' | 
 }
 
 /**
- * Records one event for conflicts of the same operation and type. `by` is the strategy or the member that resolved them. Rejects if
- * the ledger is unavailable.
+ * Records one event for conflicts of the same operation and type. `by` is the strategy or the
+ * member that resolved them. Rejects if the ledger is unavailable.
  */
 export async function recordConflicts(
   { spending, telemetry }: ConflictNode,
@@ -37,24 +40,37 @@ export async function recordConflicts(
 }
 
 /** Implements `FleetMesh.resolve`. */
-export async function resolveByHand(node: ConflictNode, member: string, note: string): Promise<void> {
+export async function resolveByHand(
+  node: ConflictNode,
+  member: string,
+  note: string,
+): Promise<void> {
   const conflict = (await node.status(false)).conflicts.find((one) => one.member === member);
   if (conflict === undefined) {
     const next = 'see skein mesh conflicts --open, or release an absent member with skein heal';
-    throw new SkeinError('not-found', `no connected member called ${member} has an open conflict: ${next}`);
+    throw new SkeinError(
+      'not-found',
+      `no connected member called ${member} has an open conflict: ${next}`,
+    );
   }
   await recordConflicts(node, 'resolved', [conflict], `an operator: ${note}`);
   await node.change('heal', [member]);
 }
 
 /** Implements `FleetMesh.heal`, which also ends the conflicts of the members that it releases. */
-export async function healByHand(node: ConflictNode, members: readonly string[] | undefined): Promise<string[]> {
+export async function healByHand(
+  node: ConflictNode,
+  members: readonly string[] | undefined,
+): Promise<string[]> {
   const { conflicts } = await node.status(false);
   const healed = await node.change('heal', members);
 
   const released = new Set(healed);
   const ended = conflicts.filter(({ member }) => released.has(member));
-  for (const group of Map.groupBy(ended, ({ type, operation }) => `${type} ${operation}`).values()) {
+  for (const group of Map.groupBy(
+    ended,
+    ({ type, operation }) => `${type} ${operation}`,
+  ).values()) {
     await recordConflicts(node, 'resolved', group, 'an operator, with heal');
   }
   return healed;

@@ -1,4 +1,7 @@
-/** Quarantines the members of one node that keep contradicting their peers. That is a critical conflict, which only a person ends. */
+/**
+ * Quarantines the members of one node that keep contradicting their peers. That is a critical
+ * conflict, which only a person ends.
+ */
 import { canonicalJson, errorMessage, sha256Hex } from '../../../core/kernel/index.ts';
 import type { GatherRequest } from '../../../platform/gather-types.ts';
 import type { MemberConflict } from './core/index.ts';
@@ -36,8 +39,20 @@ export class Contradictions {
   #quarantine(member: string, action: string, gathers: readonly string[]): void {
     const { clock, spending } = this.#node;
     const detail = `it alone contradicted its peers on ${gathers.length} questions of ${action} in a row, in the gathers ${gathers.join(', ')}`;
-    const cause = { type: 'DATA_CONTRADICTION', detail, action, operation: gathers.at(-1)!, heldBy: 'peers' } as const;
-    const conflict = { member, sector: this.#sector, ...cause, at: clock(), priority: CRITICAL_PRIORITY };
+    const cause = {
+      type: 'DATA_CONTRADICTION',
+      detail,
+      action,
+      operation: gathers.at(-1)!,
+      heldBy: 'peers',
+    } as const;
+    const conflict = {
+      member,
+      sector: this.#sector,
+      ...cause,
+      at: clock(),
+      priority: CRITICAL_PRIORITY,
+    };
     this.#isolate(conflict);
     spending.track(
       recordConflicts(this.#node, 'contradicted', [conflict]).catch((error: unknown) =>

@@ -1,7 +1,7 @@
 /**
- * The current values of a mesh: the actions that were started with `keep`. A value is stored as a proposal before its action
- * begins, and any node settles it from the action's stored outcome. So a crash can neither lose a value that members have
- * committed, nor keep one that they have refused.
+ * The current values of a mesh: the actions that were started with `keep`. A value is stored as a
+ * proposal before its action begins, and any node settles it from the action's stored outcome. So a
+ * crash can neither lose a value that members have committed, nor keep one that they have refused.
  */
 import { randomUUID } from 'node:crypto';
 import { type Json, sha256Hex, SkeinError, sortedJson } from '../../../core/kernel/index.ts';
@@ -65,15 +65,27 @@ export class CurrentValues {
   }
 
   /** The newest value of the contract that selects the member. */
-  find(type: string, { name, labels }: { name: string; labels: Readonly<Record<string, string>> }): CurrentValue | undefined {
+  find(
+    type: string,
+    { name, labels }: { name: string; labels: Readonly<Record<string, string>> },
+  ): CurrentValue | undefined {
     const isNamed = ({ names }: CurrentValue): boolean =>
       names === undefined || names.has(name) || names.has(labels[AGENT_LABEL] ?? name);
-    return this.byType.get(type)?.find((value) => isNamed(value) && hasLabels(labels, value.labels));
+    return this.byType
+      .get(type)
+      ?.find((value) => isNamed(value) && hasLabels(labels, value.labels));
   }
 
   describe(): CurrentValueInfo[] {
     const values = [...this.byType.values()].flat();
-    return structuredClone(values.map((value) => ({ id: value.id, type: value.type, since: value.since, ...pickScope(value) })));
+    return structuredClone(
+      values.map((value) => ({
+        id: value.id,
+        type: value.type,
+        since: value.since,
+        ...pickScope(value),
+      })),
+    );
   }
 
   /** Reads the store, and settles the proposals whose actions have ended. */
@@ -82,22 +94,40 @@ export class CurrentValues {
   }
 
   /** Call it before the action begins, once the store exists. */
-  propose({ id, action: type, payload, at, timeoutMs }: ActRequest, scope: MemberScope): Promise<void> {
+  propose(
+    { id, action: type, payload, at, timeoutMs }: ActRequest,
+    scope: MemberScope,
+  ): Promise<void> {
     return this.#withFreshValues(async (store) => {
       const earlier = this.byType.get(type) ?? [];
       const replacing = { ...scope, names: scope.members && new Set(scope.members) };
       // Half of the room is reserved for the proposals that replace a value.
       const limit = earlier.some((value) => covers(replacing, value)) ? VALUES_MAX : VALUES_MAX / 2;
       if (this.#actions.size >= limit) {
-        throw new SkeinError('conflict', `act: the mesh already keeps ${limit} values: remove some with skein mesh clear`);
+        throw new SkeinError(
+          'conflict',
+          `act: the mesh already keeps ${limit} values: remove some with skein mesh clear`,
+        );
       }
-      const expiresAt = Math.max(at ?? 0, this.#source.now()) + (timeoutMs ?? 0) + PROPOSAL_GRACE_MS;
-      await store.add(randomUUID(), { id, type, payload, ...scope, timeoutMs, after: earlier[0]?.since ?? 0, expiresAt });
+      const expiresAt =
+        Math.max(at ?? 0, this.#source.now()) + (timeoutMs ?? 0) + PROPOSAL_GRACE_MS;
+      await store.add(randomUUID(), {
+        id,
+        type,
+        payload,
+        ...scope,
+        timeoutMs,
+        after: earlier[0]?.since ?? 0,
+        expiresAt,
+      });
       this.hasProposals = true;
     });
   }
 
-  /** Deletes the values of a contract, each after `record` has resolved for it. Resolves with their actions' ids. */
+  /**
+   * Deletes the values of a contract, each after `record` has resolved for it. Resolves with their
+   * actions' ids.
+   */
   async clear(type: string, record: (value: CurrentValue) => Promise<void>): Promise<string[]> {
     const ids: string[] = [];
     await this.#withFreshValues(async (store) => {
@@ -135,7 +165,12 @@ export class CurrentValues {
       if (state === 'committing') changing.add(action.type);
       if (typeof state !== 'number') continue;
       if (since === null) await store.settle(key, state);
-      settled.push({ ...action, key, since: state, names: action.members && new Set(action.members) });
+      settled.push({
+        ...action,
+        key,
+        since: state,
+        names: action.members && new Set(action.members),
+      });
     }
     this.hasProposals = actions.size > settled.length;
     const byType = new Map<string, CurrentValue[]>();
@@ -154,22 +189,38 @@ export class CurrentValues {
   }
 
   /** Returns the time since which a proposal is current, or why it is not. */
-  async #judge({ id, type, payload, after, expiresAt }: KeptAction): Promise<number | 'undecided' | 'committing' | 'refused'> {
+  async #judge({
+    id,
+    type,
+    payload,
+    after,
+    expiresAt,
+  }: KeptAction): Promise<number | 'undecided' | 'committing' | 'refused'> {
     const isAbandoned = this.#source.isAbandoned(id);
     const { begin, decision, result } = await this.#source.records(id);
     const now = this.#source.now();
     if (decision === undefined) return isAbandoned || now > expiresAt ? 'refused' : 'undecided';
     const isOwn = begin?.keep === true && begin.digest === sha256Hex(sortedJson([type, payload]));
     if (!isOwn || decision.decision === 'abort' || result?.kept === false) return 'refused';
-    return result !== undefined || (isAbandoned && now >= decision.at!) ? Math.max(decision.at!, after + 1) : 'committing';
+    return result !== undefined || (isAbandoned && now >= decision.at!)
+      ? Math.max(decision.at!, after + 1)
+      : 'committing';
   }
 }
 
 export function hasLabels(labels: MemberScope['labels'], wanted: MemberScope['labels']): boolean {
-  return wanted === undefined || Object.entries(wanted).every(([key, value]) => labels?.[key] === value);
+  return (
+    wanted === undefined || Object.entries(wanted).every(([key, value]) => labels?.[key] === value)
+  );
 }
 
 /** Whether the newer value selects every member that the older one could. */
-function covers({ names, labels }: Pick<CurrentValue, 'names' | 'labels'>, older: CurrentValue): boolean {
-  return (names === undefined || older.members?.every((name) => names.has(name)) === true) && hasLabels(older.labels, labels);
+function covers(
+  { names, labels }: Pick<CurrentValue, 'names' | 'labels'>,
+  older: CurrentValue,
+): boolean {
+  return (
+    (names === undefined || older.members?.every((name) => names.has(name)) === true) &&
+    hasLabels(older.labels, labels)
+  );
 }

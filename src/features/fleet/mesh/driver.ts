@@ -1,6 +1,6 @@
 /**
- * Runs one of the mesh's deterministic state machines in real time. It polls the machine for effects once after each burst of
- * inputs, and at the machine's next deadline.
+ * Runs one of the mesh's deterministic state machines in real time. It polls the machine for
+ * effects once after each burst of inputs, and at the machine's next deadline.
  */
 import type { Machine } from './core/index.ts';
 import { Alarm, type MeshClock } from './alarm.ts';

@@ -1,4 +1,7 @@
-/** Stores a mesh's hourly counts: in a file of an embedded fleet, or in one row for each node of a cluster. */
+/**
+ * Stores a mesh's hourly counts: in a file of an embedded fleet, or in one row for each node of a
+ * cluster.
+ */
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -34,9 +37,14 @@ function fileStore(path: string): HistoryStore {
   return {
     async load() {
       try {
-        return { own: existsSync(path) ? (JSON.parse(await readFile(path, 'utf8')) as History) : undefined, others: [] };
+        return {
+          own: existsSync(path) ? (JSON.parse(await readFile(path, 'utf8')) as History) : undefined,
+          others: [],
+        };
       } catch (error) {
-        throw new StorageError(`cannot read ${path}: ${errorMessage(error)}; delete it to start the mesh's figures again`);
+        throw new StorageError(
+          `cannot read ${path}: ${errorMessage(error)}; delete it to start the mesh's figures again`,
+        );
       }
     },
     save: (history) => writeAtomic(path, JSON.stringify(history), { flush: true }),

@@ -8,15 +8,26 @@ beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
 const pass = (minutes) => vi.advanceTimersByTimeAsync(minutes * 60_000);
-const row = async (history, text) => meshKpis(await history.read()).rows.find(({ name }) => name.includes(text));
+const row = async (history, text) =>
+  meshKpis(await history.read()).rows.find(({ name }) => name.includes(text));
 
 function mesh() {
   const rows = new Map();
-  const sector = { name: 'sector/a', members: 100, active: 100, lost: 0, breaker: 'closed', trippedClusters: [] };
+  const sector = {
+    name: 'sector/a',
+    members: 100,
+    active: 100,
+    lost: 0,
+    breaker: 'closed',
+    trippedClusters: [],
+  };
   const health = () => ({ ...meshHealth([sector]), sectors: [sector], conflicts: [] });
   const startRoot = (node) => {
     const history = new MeshHistory({
-      load: async () => ({ own: undefined, others: [...rows].flatMap(([name, stored]) => (name === node ? [] : [stored])) }),
+      load: async () => ({
+        own: undefined,
+        others: [...rows].flatMap(([name, stored]) => (name === node ? [] : [stored])),
+      }),
       save: async (stored) => void rows.set(node, structuredClone(stored)),
     });
     history.watch(async () => health());
@@ -33,7 +44,10 @@ it('checks availability against its target only after an hour, and keeps trackin
   expect((await row(history, 'active')).met).toBe(true);
   Object.assign(sector, { active: 70, trippedClusters: ['cluster/a/1'] });
   await pass(3);
-  expect(await row(history, 'cluster')).toMatchObject({ value: expect.stringContaining('still down'), met: null });
+  expect(await row(history, 'cluster')).toMatchObject({
+    value: expect.stringContaining('still down'),
+    met: null,
+  });
   await history.close();
   const next = startRoot('b');
   await pass(3);
@@ -53,7 +67,10 @@ it('does not count a sector as recovered when its lost members are merely remove
   await pass(10);
   Object.assign(sector, { members: 50, lost: 0 });
   await pass(1);
-  expect(await row(history, 'sector')).toMatchObject({ value: expect.stringContaining('at least'), met: null });
+  expect(await row(history, 'sector')).toMatchObject({
+    value: expect.stringContaining('at least'),
+    met: null,
+  });
   expect(dailyChecks(await history.read(), health())).toContainEqual({
     name: 'churn',
     ok: false,
@@ -69,16 +86,27 @@ it('lists the start and the end of an outage once each', async () => {
   await pass(2);
 
   const { incidents } = listIncidents(await history.read());
-  expect(incidents.map(({ kind, name }) => `${kind} ${name}`)).toEqual(['recovered sector/a', 'outage sector/a']);
+  expect(incidents.map(({ kind, name }) => `${kind} ${name}`)).toEqual([
+    'recovered sector/a',
+    'outage sector/a',
+  ]);
 });
 
 it("measures a cascade's duration as the total of all its phases", async () => {
   const { history } = mesh();
-  const result = { counts: { invited: 1, prepared: 1, committed: 1, inWindow: 1 }, members: [], unreachable: [], windowMs: 50 };
+  const result = {
+    counts: { invited: 1, prepared: 1, committed: 1, inWindow: 1 },
+    members: [],
+    unreachable: [],
+    windowMs: 50,
+  };
   for (const phase of [1, 2, 3]) {
     const startedAt = Date.now();
     vi.advanceTimersByTime(400);
-    history.addAction({ request: { id: `key/phase-${phase}`, isPhase: true, scope: {} }, startedAt }, result);
+    history.addAction(
+      { request: { id: `key/phase-${phase}`, isPhase: true, scope: {} }, startedAt },
+      result,
+    );
   }
   expect(await row(history, 'cascade')).toMatchObject({ value: '1200 ms', met: false });
 });

@@ -1,6 +1,7 @@
 /**
- * Counts, by the hour, what a fleet's mesh has done in the last day. Each node counts the operations that it was asked for, and
- * the root samples the mesh's health. The counts are statistics, not evidence: a crash loses those of the last few seconds.
+ * Counts, by the hour, what a fleet's mesh has done in the last day. Each node counts the
+ * operations that it was asked for, and the root samples the mesh's health. The counts are
+ * statistics, not evidence: a crash loses those of the last few seconds.
  */
 import type { ActRequest, ActResult, MeshHealth } from './core/index.ts';
 import { actionIncidents, arrivalBin, type Incident } from './incidents.ts';
@@ -13,7 +14,10 @@ const ACTIVE_SHARE = 0.95;
 const CASCADES_KEPT = 1_000;
 const INCIDENTS_PER_HOUR = 100;
 
-/** `timed` commits have a known distance from T, and `near` ones were within `NEAR_MS`. `fullMs` is part of the sampled `upMs`. */
+/**
+ * `timed` commits have a known distance from T, and `near` ones were within `NEAR_MS`. `fullMs` is
+ * part of the sampled `upMs`.
+ */
 export type Counter =
   | 'operations'
   | 'reached'
@@ -44,8 +48,15 @@ export interface Hour {
 
 export interface History {
   readonly hours: readonly Hour[];
-  /** The latest sample: its time, the connected members, and for how long each cluster and sector had been down. */
-  readonly sample: { readonly at: number; readonly members: number; readonly downMs: Readonly<Record<string, number>> } | null;
+  /**
+   * The latest sample: its time, the connected members, and for how long each cluster and sector
+   * had been down.
+   */
+  readonly sample: {
+    readonly at: number;
+    readonly members: number;
+    readonly downMs: Readonly<Record<string, number>>;
+  } | null;
 }
 
 export interface HistoryStore {
@@ -55,8 +66,14 @@ export interface HistoryStore {
 
 export class MeshHistory {
   readonly #store: HistoryStore;
-  /** The recent cascades, by key: when each started, and how to take back the duration of its earlier phases. */
-  readonly #cascades = new Map<string, { readonly startedAt: number; readonly uncount: () => void }>();
+  /**
+   * The recent cascades, by key: when each started, and how to take back the duration of its
+   * earlier phases.
+   */
+  readonly #cascades = new Map<
+    string,
+    { readonly startedAt: number; readonly uncount: () => void }
+  >();
   #hours: Hour[] = [];
   #sample: History['sample'] = null;
   #health: (() => Promise<MeshHealth | null>) | undefined;
@@ -78,26 +95,39 @@ export class MeshHistory {
 
   add(amounts: Hour['counts']): void {
     const { counts } = this.#currentHour();
-    for (const name of Object.keys(amounts) as Counter[]) counts[name] = (counts[name] ?? 0) + amounts[name]!;
+    for (const name of Object.keys(amounts) as Counter[]) {
+      counts[name] = (counts[name] ?? 0) + amounts[name]!;
+    }
   }
 
-  addAction({ request, startedAt }: { request: ActRequest; startedAt: number }, result: ActResult): void {
+  addAction(
+    { request, startedAt }: { request: ActRequest; startedAt: number },
+    result: ActResult,
+  ): void {
     const { counts, members, windowMs } = result;
     const { invited, committed, inWindow } = counts;
     if (request.isDelivery === true || invited === 0) return;
     const reached = committed / invited >= (request.quorum ?? 1);
     const conflicts = members.filter(({ conflict }) => conflict !== undefined).length;
     const answers =
-      counts.prepared + members.filter(({ outcome, prepareMs }) => outcome === 'failed' && prepareMs === undefined).length;
+      counts.prepared +
+      members.filter(({ outcome, prepareMs }) => outcome === 'failed' && prepareMs === undefined)
+        .length;
     this.add({ operations: 1, reached: Number(reached), invited, inWindow, answers, conflicts });
     this.addIncidents(actionIncidents(request.action, result, reached, Date.now()));
     if (request.outcomes !== 'exceptions') this.#addArrivals(members);
 
     // A commit that is not listed was inside the window.
-    const far = members.filter(({ outcome, lateMs = Infinity }) => outcome === 'committed' && Math.abs(lateMs) > NEAR_MS);
-    if (windowMs <= NEAR_MS || request.outcomes !== 'exceptions') this.add({ timed: committed, near: committed - far.length });
+    const far = members.filter(
+      ({ outcome, lateMs = Infinity }) => outcome === 'committed' && Math.abs(lateMs) > NEAR_MS,
+    );
+    if (windowMs <= NEAR_MS || request.outcomes !== 'exceptions') {
+      this.add({ timed: committed, near: committed - far.length });
+    }
     const scope = request.scope ?? request;
-    if (committed > 0 && (request.at ?? scope.members ?? scope.labels) === undefined) this.#addDuration(request, startedAt);
+    if (committed > 0 && (request.at ?? scope.members ?? scope.labels) === undefined) {
+      this.#addDuration(request, startedAt);
+    }
   }
 
   /** The history of all nodes. */
@@ -125,7 +155,9 @@ export class MeshHistory {
     const kept = (this.#currentHour().incidents ??= []);
     const added = incidents.slice(0, INCIDENTS_PER_HOUR - kept.length);
     kept.push(...added);
-    if (added.length < incidents.length) this.add({ omittedIncidents: incidents.length - added.length });
+    if (added.length < incidents.length) {
+      this.add({ omittedIncidents: incidents.length - added.length });
+    }
   }
 
   #addArrivals(members: ActResult['members']): void {
@@ -145,8 +177,12 @@ export class MeshHistory {
     const { durations } = this.#currentHour();
     const ms = roundUp(Date.now() - startedAt);
     durations[ms] = (durations[ms] ?? 0) + 1;
-    if (isPhase === true) this.#cascades.set(key, { startedAt, uncount: () => void (durations[ms]! -= 1) });
-    if (this.#cascades.size > CASCADES_KEPT) this.#cascades.delete(this.#cascades.keys().next().value!);
+    if (isPhase === true) {
+      this.#cascades.set(key, { startedAt, uncount: () => void (durations[ms]! -= 1) });
+    }
+    if (this.#cascades.size > CASCADES_KEPT) {
+      this.#cascades.delete(this.#cascades.keys().next().value!);
+    }
   }
 
   async #takeSample(): Promise<void> {
@@ -166,21 +202,30 @@ export class MeshHistory {
       for (const name of sector.trippedClusters) noteOutage('cluster', name);
     }
     const changed = (kind: Incident['kind'], names: object, others: object): Incident[] =>
-      Object.keys(names).flatMap((name) => (name in others ? [] : { at: Date.now(), kind, name, members: 0 }));
+      Object.keys(names).flatMap((name) =>
+        name in others ? [] : { at: Date.now(), kind, name, members: 0 },
+      );
     const wasDown = before?.downMs ?? {};
-    this.addIncidents([...changed('outage', downMs, wasDown), ...changed('recovered', wasDown, downMs)]);
+    this.addIncidents([
+      ...changed('outage', downMs, wasDown),
+      ...changed('recovered', wasDown, downMs),
+    ]);
 
     const members = health.sectors.reduce((sum, sector) => sum + sector.members - sector.lost, 0);
     const change = members - (before?.members ?? members);
     this.add({ gained: Math.max(0, change), lost: Math.max(0, -change) });
-    if (health.members > 0) this.add({ upMs: SAMPLE_MS, fullMs: health.mode === 'FULL' ? SAMPLE_MS : 0 });
+    if (health.members > 0) {
+      this.add({ upMs: SAMPLE_MS, fullMs: health.mode === 'FULL' ? SAMPLE_MS : 0 });
+    }
     this.#sample = { at: Date.now(), members, downMs };
   }
 
   /** Returns the hour to count in, and has it saved soon. */
   #currentHour(): Hour {
     const at = Math.floor(Date.now() / HOUR_MS) * HOUR_MS;
-    if (this.#hours.at(-1)?.at !== at) this.#hours.push({ at, counts: {}, durations: {}, longestOutageMs: {} });
+    if (this.#hours.at(-1)?.at !== at) {
+      this.#hours.push({ at, counts: {}, durations: {}, longestOutageMs: {} });
+    }
     this.#hasChanged = true;
     this.#schedule();
     return this.#hours.at(-1)!;

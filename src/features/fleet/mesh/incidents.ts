@@ -1,4 +1,7 @@
-/** What a fleet's mesh remembers of its failures and arrival times. It keeps members' names, and none of their texts. */
+/**
+ * What a fleet's mesh remembers of its failures and arrival times. It keeps members' names, and
+ * none of their texts.
+ */
 import type { ActResult } from './core/index.ts';
 
 export interface Incident {
@@ -47,31 +50,53 @@ export function actionIncidents(
   const incidents: Incident[] = hasReached
     ? []
     : [{ at, kind: 'no-quorum', name: type, members: counts.invited - counts.committed }];
-  for (const node of unreachable) incidents.push({ at, kind: 'unreachable', name: `sector/${node}`, members: 0 });
+  for (const node of unreachable) {
+    incidents.push({ at, kind: 'unreachable', name: `sector/${node}`, members: 0 });
+  }
 
   for (const kind of ['failed', 'missed', 'unknown'] as const) {
-    const affected = members.filter(({ outcome, conflict }) => outcome === kind && conflict === undefined);
-    if (affected.length > 0) incidents.push({ at, kind, name: affected[0]!.name, members: affected.length });
+    const affected = members.filter(
+      ({ outcome, conflict }) => outcome === kind && conflict === undefined,
+    );
+    if (affected.length > 0) {
+      incidents.push({ at, kind, name: affected[0]!.name, members: affected.length });
+    }
   }
   for (const { name, conflict } of members) {
-    if (conflict !== undefined) incidents.push({ at, kind: 'conflict', name, members: 1, conflict });
+    if (conflict !== undefined) {
+      incidents.push({ at, kind: 'conflict', name, members: 1, conflict });
+    }
   }
   return incidents;
 }
 
-/** The start of the histogram's bin for a commit that was `lateMs` after the target time. The outer bins have all the rest. */
+/**
+ * The start of the histogram's bin for a commit that was `lateMs` after the target time. The outer
+ * bins have all the rest.
+ */
 export function arrivalBin(lateMs: number): number {
-  return ARRIVAL_STEP_MS * Math.floor(Math.min(ARRIVAL_MS_MAX, Math.max(-ARRIVAL_MS_MAX, lateMs)) / ARRIVAL_STEP_MS);
+  return (
+    ARRIVAL_STEP_MS *
+    Math.floor(Math.min(ARRIVAL_MS_MAX, Math.max(-ARRIVAL_MS_MAX, lateMs)) / ARRIVAL_STEP_MS)
+  );
 }
 
 /** The incidents of all nodes, newest first, and the number of those that were only counted. */
-export function listIncidents({ hours }: History): { readonly incidents: readonly Incident[]; readonly omitted: number } {
+export function listIncidents({ hours }: History): {
+  readonly incidents: readonly Incident[];
+  readonly omitted: number;
+} {
   const incidents = hours.flatMap((hour) => hour.incidents ?? []).toSorted((a, b) => b.at - a.at);
-  return { incidents, omitted: hours.reduce((sum, { counts }) => sum + (counts.omittedIncidents ?? 0), 0) };
+  return {
+    incidents,
+    omitted: hours.reduce((sum, { counts }) => sum + (counts.omittedIncidents ?? 0), 0),
+  };
 }
 
 /** The number of commits in each bin that has any, earliest first. */
-export function listArrivals({ hours }: History): { readonly lateMs: number; readonly commits: number }[] {
+export function listArrivals({
+  hours,
+}: History): { readonly lateMs: number; readonly commits: number }[] {
   const bins = new Map<number, number>();
   for (const [bin, count] of hours.flatMap(({ arrivals = {} }) => Object.entries(arrivals))) {
     bins.set(Number(bin), (bins.get(Number(bin)) ?? 0) + count);

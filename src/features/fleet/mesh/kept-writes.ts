@@ -1,4 +1,7 @@
-/** Retries the writes that follow an effect of the mesh, such as its spending, and fails an operation whose writes are missing. */
+/**
+ * Retries the writes that follow an effect of the mesh, such as its spending, and fails an
+ * operation whose writes are missing.
+ */
 import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage, SkeinError, StorageError } from '../../../core/kernel/index.ts';
@@ -26,14 +29,19 @@ export class KeptWrites {
     setMaxListeners(0, this.#closed.signal);
   }
 
-  /** Resolves with whether the idempotent `write` of the operation `id` has succeeded. It never rejects. */
+  /**
+   * Resolves with whether the idempotent `write` of the operation `id` has succeeded. It never
+   * rejects.
+   */
   async write(id: string, what: string, write: () => Promise<unknown>): Promise<boolean> {
     const failure: Failure = { id, what };
     const attempt = (): Promise<unknown> =>
       write().catch((error: unknown) => {
         failure.cause = error;
         this.#failures.add(failure);
-        if (this.#failures.size > FAILURES_MAX) this.#failures.delete(this.#failures.values().next().value!);
+        if (this.#failures.size > FAILURES_MAX) {
+          this.#failures.delete(this.#failures.values().next().value!);
+        }
         throw error;
       });
 
@@ -51,8 +59,12 @@ export class KeptWrites {
   throwIfFailed(id: string): void {
     const failure = [...this.#failures].find((each) => each.id === id);
     if (failure === undefined) return;
-    // The error is not retryable, because a repeat without an idempotency key would repeat the effect.
-    throw new StorageError(`the operation has run, but ${describeFailure(failure)}`, { cause: failure.cause, code: 'storage' });
+    // The error is not retryable, because a repeat without an idempotency key would repeat the
+    // effect.
+    throw new StorageError(`the operation has run, but ${describeFailure(failure)}`, {
+      cause: failure.cause,
+      code: 'storage',
+    });
   }
 
   close(): void {
@@ -60,8 +72,14 @@ export class KeptWrites {
   }
 }
 
-/** Repeats an idempotent `write` until it succeeds, fails permanently, or `giveUp` is aborted. Rejects with its last error. */
-export async function writeWithRetries(write: () => Promise<unknown>, giveUp: AbortSignal): Promise<void> {
+/**
+ * Repeats an idempotent `write` until it succeeds, fails permanently, or `giveUp` is aborted.
+ * Rejects with its last error.
+ */
+export async function writeWithRetries(
+  write: () => Promise<unknown>,
+  giveUp: AbortSignal,
+): Promise<void> {
   for (let failures = 0; ; failures++) {
     try {
       await write();
@@ -69,7 +87,9 @@ export async function writeWithRetries(write: () => Promise<unknown>, giveUp: Ab
     } catch (error) {
       const isPermanent = error instanceof SkeinError && !error.retryable;
       if (isPermanent || giveUp.aborted) throw error;
-      await sleep(backoffMs(failures, RETRY_MS, RETRY_MS_MAX), undefined, { signal: giveUp }).catch(() => {});
+      await sleep(backoffMs(failures, RETRY_MS, RETRY_MS_MAX), undefined, { signal: giveUp }).catch(
+        () => {},
+      );
     }
   }
 }

@@ -1,4 +1,7 @@
-/** Updates the metrics of the mesh's coordinated actions. They are counted on the node that received the `act` request. */
+/**
+ * Updates the metrics of the mesh's coordinated actions. They are counted on the node that received
+ * the `act` request.
+ */
 import type { Telemetry } from '../../../core/ports/index.ts';
 import type { ActResult } from './types.ts';
 
@@ -11,5 +14,8 @@ export function countResult(telemetry: Telemetry, { decision, counts, members }:
     const conflicts = members.filter(({ conflict }) => conflict !== undefined);
     telemetry.measure('skein_mesh_conflicts_total{event="reported"}', conflicts.length);
   }
-  telemetry.measure('skein_mesh_commits_outside_window_total', counts.committed - counts.insideWindow);
+  telemetry.measure(
+    'skein_mesh_commits_outside_window_total',
+    counts.committed - counts.insideWindow,
+  );
 }

@@ -1,12 +1,15 @@
 /**
- * Runs the mesh in the process of an embedded fleet or a cluster node. It drives `Coordinator`, the state machine for this
- * process's members (its sector), and performs that machine's effects. In a cluster, one elected root coordinates all sectors.
+ * Runs the mesh in the process of an embedded fleet or a cluster node. It drives `Coordinator`, the
+ * state machine for this process's members (its sector), and performs that machine's effects. In a
+ * cluster, one elected root coordinates all sectors.
  *
- * - A *member host* runs a group of members, and exchanges protocol messages (*frames*) with the coordinator. It is not an actor
- * host. Each acting agent has one, and so does each process that joined over the member socket.
- * - An *acting* agent is a fleet agent that takes part in coordinated actions, as opposed to one that only handles messages.
- * - A *survey* is a query about members. It can also *quarantine* them, which excludes them from new operations, or *heal* them,
- * which ends the quarantine.
+ * - A *member host* runs a group of members, and exchanges protocol messages (*frames*) with the
+ *   coordinator. It is not an actor host. Each acting agent has one, and so does each process that
+ *   joined over the member socket.
+ * - An *acting* agent is a fleet agent that takes part in coordinated actions, as opposed to one
+ *   that only handles messages.
+ * - A *survey* is a query about members. It can also *quarantine* them, which excludes them from
+ *   new operations, or *heal* them, which ends the quarantine.
  */
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -43,7 +46,13 @@ import type { MeshLink } from './link.ts';
 import { FunctionMembers } from './members/function-members.ts';
 import { commitsMax } from './members/function-requests.ts';
 import { MemberConnection, type MemberSocket, type Relayed } from './members/member-connection.ts';
-import { AGENT_LABEL, byName, HOST_LABEL, publicMembers, RESULTS_LABEL } from './members/member-info.ts';
+import {
+  AGENT_LABEL,
+  byName,
+  HOST_LABEL,
+  publicMembers,
+  RESULTS_LABEL,
+} from './members/member-info.ts';
 import { countResult } from './metrics.ts';
 import { hasOperationLog, type OperationLog, openOperationLog } from './operation-log.ts';
 import { type CheckMemberToken, RemoteMembers } from './members/remote-members.ts';
@@ -103,7 +112,10 @@ export class MeshNode implements Sector {
   readonly #remoteMembers: RemoteMembers;
   readonly #acts = new Map<string, OpenAct>();
   readonly #surveys = new Map<number, PromiseWithResolvers<protocol.SurveyAnswer>>();
-  /** Maps each member that `answerers.list` has returned to the connection through which it is called. */
+  /**
+   * Maps each member that `answerers.list` has returned to the connection through which it is
+   * called.
+   */
   readonly #connectionByMember = new WeakMap<MeshMember, MemberConnection | undefined>();
   readonly #resultsByMember = new WeakMap<MeshMember, string | undefined>();
   #veto: { readonly id: string; readonly of: Veto } | null = null;
@@ -111,7 +123,12 @@ export class MeshNode implements Sector {
   #lastId = 0;
   #closedError: ClosedError | null = null;
 
-  constructor(options: MeshNodeOptions, warn: Sector['warn'], spending: MeshAccounts, registry: KeyRegistry) {
+  constructor(
+    options: MeshNodeOptions,
+    warn: Sector['warn'],
+    spending: MeshAccounts,
+    registry: KeyRegistry,
+  ) {
     const { definition, home, link } = options;
     this.#options = options;
     this.warn = warn;
@@ -122,7 +139,9 @@ export class MeshNode implements Sector {
     this.agents = definition.agents.map(({ plan }) => plan.name);
     this.#remoteMembers = new RemoteMembers(options.checkMemberToken, warn, async (members) => {
       if (link === undefined || members.length === 0) return [];
-      return (await this.#survey({ members }, { claimedBy: link.node, isRefusable: true })).members.map(({ name }) => name);
+      return (
+        await this.#survey({ members }, { claimedBy: link.node, isRefusable: true })
+      ).members.map(({ name }) => name);
     });
     const newcomers = new Newcomers(registry.state);
     this.#coordinator = new Coordinator({
@@ -141,9 +160,12 @@ export class MeshNode implements Sector {
       functionsMax: commitsMax,
       duplicates: () => this.#remoteMembers.duplicates(),
     });
-    this.enrolment = new Enrolment(registry, link, this.#coordinator, (selection, mode) => this.#survey(selection, mode));
+    this.enrolment = new Enrolment(registry, link, this.#coordinator, (selection, mode) =>
+      this.#survey(selection, mode),
+    );
     this.#values = new CurrentValues({
-      store: async () => (link === undefined && this.#log === null ? null : (await this.#store()).values()),
+      store: async () =>
+        link === undefined && this.#log === null ? null : (await this.#store()).values(),
       records: (id) => this.storeParts(id, {}),
       isAbandoned: (id) => link === undefined && !this.isOpen(id),
       now: this.clock,
@@ -166,27 +188,39 @@ export class MeshNode implements Sector {
       handle: (input) => this.#driver.handle(input),
       hasRun: (run) => this.#coordinator.hasRun(run),
       holderOf: (name) => this.#hosts.get(this.#coordinator.hostOf(name) ?? '')?.holder,
-      findConnected: async (members) => (await this.#survey({ members })).members.map(({ name }) => name),
+      findConnected: async (members) =>
+        (await this.#survey({ members })).members.map(({ name }) => name),
     });
     this.telemetry = options.telemetry;
     this.#conflicts = new Conflicts(this, this.#coordinator, options);
     options.telemetry.gauges(() => this.#conflicts.gauges());
-    this.#contradictions = new Contradictions(this, `sector/${link?.node ?? 'local'}`, (conflict) => {
-      const quarantine = { name: conflict.member, reason: conflict.detail, conflict };
-      this.#driver.handle({ type: 'isolate', ...quarantine });
-      this.#perform({ type: 'quarantined', ...quarantine });
-    });
+    this.#contradictions = new Contradictions(
+      this,
+      `sector/${link?.node ?? 'local'}`,
+      (conflict) => {
+        const quarantine = { name: conflict.member, reason: conflict.detail, conflict };
+        this.#driver.handle({ type: 'isolate', ...quarantine });
+        this.#perform({ type: 'quarantined', ...quarantine });
+      },
+    );
     this.functions = new FunctionMembers(this, this.#remoteMembers);
     registry.onChange((_names, keys) => {
-      if (keys.some(isTokenId)) for (const connection of this.#connections) connection.endIfTokenRevoked();
+      if (keys.some(isTokenId)) {
+        for (const connection of this.#connections) connection.endIfTokenRevoked();
+      }
     });
   }
 
   /** Resolves once the acting agents of this node, and the functions that it calls, are members. */
   async start(): Promise<void> {
     const { definition, home, link } = this.#options;
-    const onRestored = (record: protocol.SectorRecord | null): void => this.#driver.handle({ type: 'restore', record });
-    if (link === undefined) onRestored(hasOperationLog(definition, home) ? await (await this.#openLog()).loadSector() : null);
+    const onRestored = (record: protocol.SectorRecord | null): void =>
+      this.#driver.handle({ type: 'restore', record });
+    if (link === undefined) {
+      onRestored(
+        hasOperationLog(definition, home) ? await (await this.#openLog()).loadSector() : null,
+      );
+    }
     await link?.start({
       onRestored,
       onFrame: (frame) => this.#driver.handle({ type: 'root-frame', frame }),
@@ -201,7 +235,9 @@ export class MeshNode implements Sector {
       const isPlaced = Object.entries(acting?.placement ?? {}).every(
         ([key, value]) => link === undefined || link.labels[key] === value,
       );
-      if (acting !== undefined && isPlaced) this.#agentHosts.push(hostAgent(this, plan.name, acting, link?.node ?? null));
+      if (acting !== undefined && isPlaced) {
+        this.#agentHosts.push(hostAgent(this, plan.name, acting, link?.node ?? null));
+      }
     }
     if (link === undefined) this.functions.setRoot(true);
     await Promise.all(this.#agentHosts.map(({ joined }) => joined));
@@ -214,21 +250,31 @@ export class MeshNode implements Sector {
     const { isDirect = false } = attached;
     this.#hosts.set(host, attached);
     return {
-      send: (frame) => void (this.#hosts.has(host) && this.#driver.handle({ type: 'host-frame', host, frame, isDirect })),
-      measured: (path) => void (this.#hosts.has(host) && this.#driver.handle({ type: 'host-measured', host, path })),
-      detach: () => void (this.#hosts.delete(host) && this.#driver.handle({ type: 'host-closed', host })),
+      send: (frame) =>
+        void (
+          this.#hosts.has(host) &&
+          this.#driver.handle({ type: 'host-frame', host, frame, isDirect })
+        ),
+      measured: (path) =>
+        void (this.#hosts.has(host) && this.#driver.handle({ type: 'host-measured', host, path })),
+      detach: () =>
+        void (this.#hosts.delete(host) && this.#driver.handle({ type: 'host-closed', host })),
     };
   }
 
   /**
-   * Serves a process that has connected to the member socket. From then on, `guard` also acknowledges halts that name a joined
-   * member.
+   * Serves a process that has connected to the member socket. From then on, `guard` also
+   * acknowledges halts that name a joined member.
    */
   accept(socket: MemberSocket, relayed?: Relayed): void {
     if (socket.destroyed) return;
-    // A member without `AGENT_LABEL` is no instance of a fleet agent, so it has joined from another process.
+    // A member without `AGENT_LABEL` is no instance of a fleet agent, so it has joined from another
+    // process.
     this.guard.acknowledgeFor(
-      (name) => this.#coordinator.members({ members: [name] }, this.clock()).some(({ labels }) => !(AGENT_LABEL in labels)),
+      (name) =>
+        this.#coordinator
+          .members({ members: [name] }, this.clock())
+          .some(({ labels }) => !(AGENT_LABEL in labels)),
       () => this.#remoteMembers.longestLeaseMs(),
     );
     const connection = new MemberConnection(socket, this, this.#remoteMembers, relayed);
@@ -237,8 +283,8 @@ export class MeshNode implements Sector {
   }
 
   /**
-   * Starts a coordinated action. A repeat of a request that is still in progress shares its result. `local` limits the action to
-   * this node's members.
+   * Starts a coordinated action. A repeat of a request that is still in progress shares its result.
+   * `local` limits the action to this node's members.
    */
   act(request: protocol.ActRequest, local: boolean): Promise<ActResult> {
     const { id } = request;
@@ -246,11 +292,20 @@ export class MeshNode implements Sector {
     const digest = sha256Hex(json);
     const open = this.#acts.get(id);
     if (open !== undefined && open.digest !== digest) {
-      throw new SkeinError('conflict', `the idempotency key ${id} belongs to an operation with another action or payload`);
+      throw new SkeinError(
+        'conflict',
+        `the idempotency key ${id} belongs to an operation with another action or payload`,
+      );
     }
     if (open !== undefined) return open.promise;
     if (this.#closedError !== null) throw this.#closedError;
-    const act: OpenAct = { ...Promise.withResolvers<ActResult>(), digest, request, startedAt: Date.now(), isCancelled: false };
+    const act: OpenAct = {
+      ...Promise.withResolvers<ActResult>(),
+      digest,
+      request,
+      startedAt: Date.now(),
+      isCancelled: false,
+    };
     this.#acts.set(id, act);
     this.#run({ ...request, sizeKiB: Math.floor(json.length / 1_024) }, local, act).then(
       (result) => this.#endAct(id)?.resolve(result),
@@ -262,9 +317,14 @@ export class MeshNode implements Sector {
   /** Deletes the current values of a contract, and resolves with the ids of their actions. */
   async clear(type: string): Promise<string[]> {
     const ids = await this.#values.clear(type, async ({ id, key }) => {
-      await this.spending.record({ operation: id, part: 'cleared', action: type }, `cleared/${key}`).catch((cause: unknown) => {
-        throw new StorageError(`the current value of ${type} was not cleared, because the ledger is unavailable`, { cause });
-      });
+      await this.spending
+        .record({ operation: id, part: 'cleared', action: type }, `cleared/${key}`)
+        .catch((cause: unknown) => {
+          throw new StorageError(
+            `the current value of ${type} was not cleared, because the ledger is unavailable`,
+            { cause },
+          );
+        });
     });
     await this.#shareValues();
     return ids;
@@ -280,11 +340,20 @@ export class MeshNode implements Sector {
 
   /** Whether an `act` with this id would join or repeat an earlier one. */
   async hasBegun(id: string): Promise<boolean> {
-    return this.isOpen(id) || Object.values(await (await this.#store()).store(id, {})).some((part) => part !== undefined);
+    return (
+      this.isOpen(id) ||
+      Object.values(await (await this.#store()).store(id, {})).some((part) => part !== undefined)
+    );
   }
 
-  /** Writes the given parts of an operation that are not stored yet, and resolves with all its stored parts. */
-  async storeParts(id: string, records: protocol.OperationRecords): Promise<protocol.OperationRecords> {
+  /**
+   * Writes the given parts of an operation that are not stored yet, and resolves with all its
+   * stored parts.
+   */
+  async storeParts(
+    id: string,
+    records: protocol.OperationRecords,
+  ): Promise<protocol.OperationRecords> {
     return (await this.#store()).store(id, records);
   }
 
@@ -295,7 +364,8 @@ export class MeshNode implements Sector {
   }
 
   /**
-   * Stops the operation `id`. An action is aborted unless it is already decided. A gather's unanswered calls on this node fail.
+   * Stops the operation `id`. An action is aborted unless it is already decided. A gather's
+   * unanswered calls on this node fail.
    */
   stop(id: string, reason: string): void {
     this.#driver.handle({ type: 'stop', id, reason });
@@ -305,10 +375,13 @@ export class MeshNode implements Sector {
   /** With `action`, lists only the members that act on it, and does not look up their keys. */
   async members(action?: string): Promise<MeshMember[]> {
     const { definition, link } = this.#options;
-    const { members } = await this.#survey(action === undefined ? {} : { action }, { grouped: true });
+    const { members } = await this.#survey(action === undefined ? {} : { action }, {
+      grouped: true,
+    });
     const others = members.flatMap((info) => publicMembers(info, link !== undefined));
     if (action !== undefined) return others.toSorted(byName);
-    await this.keys.registry.refresh().catch(() => {}); // the members can be listed during an outage of the database
+    // The members can be listed during an outage of the database.
+    await this.keys.registry.refresh().catch(() => {});
     const { state } = this.keys.registry;
     const handling = definition.agents.flatMap((agent) =>
       agent.acting === undefined ? [memberWithHours(agent, state.routing)] : [],
@@ -323,15 +396,24 @@ export class MeshNode implements Sector {
   }
 
   /** Lists only the members by which a cascade plans its phases. */
-  async outline(action: string, labels: protocol.MemberScope['labels'] = {}): Promise<CascadeListing> {
+  async outline(
+    action: string,
+    labels: protocol.MemberScope['labels'] = {},
+  ): Promise<CascadeListing> {
     const { link } = this.#options;
     const { members } = await this.#survey({ action, labels }, { outline: true });
-    return { outline: members.flatMap((info) => publicMembers(info, link !== undefined)).toSorted(byName) };
+    return {
+      outline: members.flatMap((info) => publicMembers(info, link !== undefined)).toSorted(byName),
+    };
   }
 
   /** Heals or quarantines members. Resolves with the names of those whose state has changed. */
-  async change(how: 'heal' | 'quarantine', names: readonly string[] | undefined): Promise<string[]> {
-    const selection = names === undefined ? {} : { members: await this.#expandAgentNames(names, false) };
+  async change(
+    how: 'heal' | 'quarantine',
+    names: readonly string[] | undefined,
+  ): Promise<string[]> {
+    const selection =
+      names === undefined ? {} : { members: await this.#expandAgentNames(names, false) };
     const { members, sectors = [] } = await this.#survey(selection, { [how]: true });
     const failed = sectors.find(({ storeError }) => storeError !== undefined);
     if (failed !== undefined) {
@@ -340,11 +422,17 @@ export class MeshNode implements Sector {
       );
     }
     // `absent` lists quarantined members that are not connected at the moment.
-    const changed = [...members.map(({ name }) => name), ...sectors.flatMap(({ absent = [] }) => absent)];
-    // A member with a key may move to another node, so its quarantine is also kept in the key registry.
+    const changed = [
+      ...members.map(({ name }) => name),
+      ...sectors.flatMap(({ absent = [] }) => absent),
+    ];
+    // A member with a key may move to another node, so its quarantine is also kept in the key
+    // registry.
     const { registry } = this.keys;
     if (how === 'quarantine') await registry.quarantine(changed, 'an operator quarantined it');
-    const shared = new Set(how === 'heal' ? await registry.heal(names && [...names, ...changed]) : []);
+    const shared = new Set(
+      how === 'heal' ? await registry.heal(names && [...names, ...changed]) : [],
+    );
     return [...changed.filter((name) => !shared.has(name)), ...shared].toSorted();
   }
 
@@ -354,27 +442,42 @@ export class MeshNode implements Sector {
     if (isResolved) this.#wakeCatchUp();
   }
 
-  /** `summaries` adds the health of each cluster, the members that are away and the current values. */
+  /**
+   * `summaries` adds the health of each cluster, the members that are away and the current values.
+   */
   async status(summaries = true): Promise<protocol.MeshHealth> {
     const { members, sectors: reported = [] } = await this.#survey({}, { health: true, summaries });
-    // A quarantine in the key registry belongs to no sector, so the members that are not connected are listed under this one.
+    // A quarantine in the key registry belongs to no sector, so the members that are not connected
+    // are listed under this one.
     const shared = this.keys.registry.quarantined();
     const connected = new Set(shared.length === 0 ? [] : await this.keys.findConnected(shared));
     const sectors = reported.map((sector) =>
       sector.name === `sector/${this.#options.link?.node ?? 'local'}` && shared.length > 0
-        ? { ...sector, absent: [...new Set([...(sector.absent ?? []), ...shared.filter((name) => !connected.has(name))])] }
+        ? {
+            ...sector,
+            absent: [
+              ...new Set([
+                ...(sector.absent ?? []),
+                ...shared.filter((name) => !connected.has(name)),
+              ]),
+            ],
+          }
         : sector,
     );
     const conflicts = members
       .flatMap(({ conflict }) => conflict ?? [])
       .toSorted((a, b) => b.priority - a.priority || a.at - b.at);
-    const details = summaries && { away: await this.enrolment.findAway({}), current: this.#values.describe() };
+    const details = summaries && {
+      away: await this.enrolment.findAway({}),
+      current: this.#values.describe(),
+    };
     return { ...meshHealth(sectors), sectors: sectors.toSorted(byName), conflicts, ...details };
   }
 
   /**
-   * What a gather needs from this node: `list` finds the joined members that answer a contract type, `call` asks one of them, and
-   * `record` tells the coordinator which calls succeeded or failed.
+   * What a gather needs from this node: `list` finds the joined members that answer a contract
+   * type, `call` asks one of them, and `record` tells the coordinator which calls succeeded or
+   * failed.
    */
   readonly answerers: Answerers = {
     judge: async (request, answers, compared) => {
@@ -387,19 +490,27 @@ export class MeshNode implements Sector {
       return this.#coordinator
         .groups(selector, this.clock())
         .flatMap((info) => {
-          // Only joined members that answer gathers have this label. Its value is the id of their connection.
+          // Only joined members that answer gathers have this label. Its value is the id of their
+          // connection.
           if (info.labels[HOST_LABEL] === undefined) return [];
           const members = publicMembers(info, this.#options.link !== undefined);
-          for (const member of members) this.#connectionByMember.set(member, connections.get(info.labels[HOST_LABEL]));
-          for (const member of members) this.#resultsByMember.set(member, info.labels[RESULTS_LABEL]);
+          for (const member of members) {
+            this.#connectionByMember.set(member, connections.get(info.labels[HOST_LABEL]));
+          }
+          for (const member of members) {
+            this.#resultsByMember.set(member, info.labels[RESULTS_LABEL]);
+          }
           return members[0]!.offers.includes(type) ? members : [];
         })
         .toSorted(byName);
     },
-    declares: async (member, resultHash) => this.#resultsByMember.get(member)?.split(' ').includes(resultHash) === true,
+    declares: async (member, resultHash) =>
+      this.#resultsByMember.get(member)?.split(' ').includes(resultHash) === true,
     call: async (member, type, payload, options) => {
       const connection = this.#connectionByMember.get(member);
-      if (connection === undefined || !this.#connections.has(connection)) throw new Error('its process has left the mesh');
+      if (connection === undefined || !this.#connections.has(connection)) {
+        throw new Error('its process has left the mesh');
+      }
       const task = { id: options.id, type, payload };
       const veto = this.#vetoInThisTick(task)(member.name);
       if (veto !== null) throw new Error(veto);
@@ -408,7 +519,9 @@ export class MeshNode implements Sector {
     },
   };
 
-  /** Starts no more deliveries, and resolves when the operations that were started here have ended. */
+  /**
+   * Starts no more deliveries, and resolves when the operations that were started here have ended.
+   */
   async idle(): Promise<void> {
     this.#catchUp.stop();
     this.#conflicts.stop();
@@ -416,8 +529,8 @@ export class MeshNode implements Sector {
   }
 
   /**
-   * Resolves when the store is closed. The result holds a second promise, `aborted`, which resolves when the agents have aborted
-   * the actions that they had prepared.
+   * Resolves when the store is closed. The result holds a second promise, `aborted`, which resolves
+   * when the agents have aborted the actions that they had prepared.
    */
   async close(): Promise<{ readonly aborted: Promise<unknown> }> {
     this.#closedError ??= new ClosedError(`the fleet ${this.#options.definition.name} is closed`);
@@ -431,7 +544,9 @@ export class MeshNode implements Sector {
       this.#driver.poll();
     }
     this.#driver.close();
-    for (const { reject } of [...this.#acts.values(), ...this.#surveys.values()]) reject(this.#closedError);
+    for (const { reject } of [...this.#acts.values(), ...this.#surveys.values()]) {
+      reject(this.#closedError);
+    }
     this.#acts.clear();
     await this.guard.close();
     await (await this.#log?.catch(() => null))?.close();
@@ -439,8 +554,9 @@ export class MeshNode implements Sector {
   }
 
   /**
-   * Returns a function that gives the reason why a halt or policy forbids a member to run `task`, or null. It is cached for one
-   * tick, so that the calls of a gather share one reading of the halts.
+   * Returns a function that gives the reason why a halt or policy forbids a member to run `task`,
+   * or null. It is cached for one tick, so that the calls of a gather share one reading of the
+   * halts.
    */
   #vetoInThisTick(task: MemberTask): Veto {
     if (this.#veto?.id === task.id) return this.#veto.of;
@@ -452,8 +568,12 @@ export class MeshNode implements Sector {
     const { link } = this.#options;
     const { scope = pickScope(given), ...request } = given;
     const { id, action, members, keep = false } = request;
-    await this.#store(); // open the store first, since that takes longer than the protocol allows for a write
-    const expanded = members === undefined ? request : { ...request, members: await this.#expandAgentNames(members, local) };
+    // Open the store first, since that takes longer than the protocol allows for a write.
+    await this.#store();
+    const expanded =
+      members === undefined
+        ? request
+        : { ...request, members: await this.#expandAgentNames(members, local) };
     const conduct = (final: protocol.ActRequest): Promise<ActResult> => {
       act.answer = Promise.withResolvers();
       this.#driver.handle({ type: 'act', request: final, local });
@@ -504,11 +624,15 @@ export class MeshNode implements Sector {
         const result = publicResult(effect.result, this.#options.link !== undefined);
         countResult(this.#options.telemetry, result);
         const act = this.#acts.get(result.id);
-        if (effect.isNew === true && act?.isCancelled === false) this.spending.history.addAction(act, effect.result);
+        if (effect.isNew === true && act?.isCancelled === false) {
+          this.spending.history.addAction(act, effect.result);
+        }
         return act?.answer?.resolve(result);
       }
       case 'failed':
-        return this.#acts.get(effect.id)?.answer?.reject(failureToError(effect.failure, effect.message));
+        return this.#acts
+          .get(effect.id)
+          ?.answer?.reject(failureToError(effect.failure, effect.message));
       case 'members':
         this.#surveys.get(effect.query)?.resolve(effect);
         return void this.#surveys.delete(effect.query);
@@ -517,7 +641,9 @@ export class MeshNode implements Sector {
       case 'quarantined':
         if (effect.conflict !== undefined) this.keys.shareConflict(effect.name, effect.conflict);
         this.#conflicts.wake();
-        return this.warn(`the member ${effect.name} is quarantined until it is healed: ${effect.reason}`);
+        return this.warn(
+          `the member ${effect.name} is quarantined until it is healed: ${effect.reason}`,
+        );
       case 'concluded':
         this.#wakeCatchUp();
         return this.spending.attest({
@@ -529,19 +655,25 @@ export class MeshNode implements Sector {
         });
       case 'tripped':
         this.spending.history.add({ trips: effect.names.length });
-        return this.warn(`repeated faults opened the circuit breaker of ${effect.names.join(', ')}: see skein mesh status`);
+        return this.warn(
+          `repeated faults opened the circuit breaker of ${effect.names.join(', ')}: see skein mesh status`,
+        );
       case 'store-sector':
         return void this.#storeSector(effect.record).then(
           () => this.#driver.handle({ type: 'sector-stored' }),
-          (error: unknown) => this.#driver.handle({ type: 'sector-stored', error: errorMessage(error) }),
+          (error: unknown) =>
+            this.#driver.handle({ type: 'sector-stored', error: errorMessage(error) }),
         );
       case 'store': {
         const { id } = effect;
         return void this.#store()
-          .then((store) => storeWithoutReasons(id, effect.records, (records) => store.store(id, records)))
+          .then((store) =>
+            storeWithoutReasons(id, effect.records, (records) => store.store(id, records)),
+          )
           .then(
             (records) => this.#driver.handle({ type: 'stored', id, records }),
-            (error: unknown) => this.#driver.handle({ type: 'store-failed', id, message: errorMessage(error) }),
+            (error: unknown) =>
+              this.#driver.handle({ type: 'store-failed', id, message: errorMessage(error) }),
           );
       }
     }
@@ -549,7 +681,11 @@ export class MeshNode implements Sector {
 
   async #storeSector(record: protocol.SectorRecord): Promise<void> {
     const sector = `sector/${this.#options.link?.node ?? 'local'}`;
-    const entry = { sector, quarantined: record.quarantines.length, recordSha256: sha256Hex(JSON.stringify(record)) };
+    const entry = {
+      sector,
+      quarantined: record.quarantines.length,
+      recordSha256: sha256Hex(JSON.stringify(record)),
+    };
     await (await this.#store()).storeSector(record, entry);
   }
 
@@ -559,10 +695,12 @@ export class MeshNode implements Sector {
   }
 
   #openLog(): Promise<OperationLog> {
-    return (this.#log ??= openOperationLog(this.#options.definition, this.#options.home).catch((error: unknown) => {
-      this.#log = null;
-      throw error;
-    }));
+    return (this.#log ??= openOperationLog(this.#options.definition, this.#options.home).catch(
+      (error: unknown) => {
+        this.#log = null;
+        throw error;
+      },
+    ));
   }
 
   #endAct(id: string): OpenAct | undefined {
@@ -572,20 +710,33 @@ export class MeshNode implements Sector {
   }
 
   /**
-   * Runs a survey of the whole mesh. It waits for a link to the root, without which the coordinator would answer for this node
-   * alone.
+   * Runs a survey of the whole mesh. It waits for a link to the root, without which the coordinator
+   * would answer for this node alone.
    */
-  async #survey(selection: protocol.MemberSelection, mode: SurveyMode = {}): Promise<protocol.SurveyAnswer> {
-    const seesWholeMesh = (): boolean => this.#options.link === undefined || this.#coordinator.hasRootLink();
-    for (const until = performance.now() + ROOT_WAIT_MS; performance.now() < until; await sleep(ROOT_POLL_MS)) {
+  async #survey(
+    selection: protocol.MemberSelection,
+    mode: SurveyMode = {},
+  ): Promise<protocol.SurveyAnswer> {
+    const seesWholeMesh = (): boolean =>
+      this.#options.link === undefined || this.#coordinator.hasRootLink();
+    for (
+      const until = performance.now() + ROOT_WAIT_MS;
+      performance.now() < until;
+      await sleep(ROOT_POLL_MS)
+    ) {
       if (this.#closedError !== null) throw this.#closedError;
       const found = seesWholeMesh() ? await this.#sendSurvey(selection, mode) : null;
       if (found !== null && seesWholeMesh()) return found;
     }
-    throw new TimeoutError(`the node ${this.#options.link?.node} has not reached the root of the mesh for ${ROOT_WAIT_MS} ms`);
+    throw new TimeoutError(
+      `the node ${this.#options.link?.node} has not reached the root of the mesh for ${ROOT_WAIT_MS} ms`,
+    );
   }
 
-  async #sendSurvey(selection: protocol.MemberSelection, mode: SurveyMode): Promise<protocol.SurveyAnswer> {
+  async #sendSurvey(
+    selection: protocol.MemberSelection,
+    mode: SurveyMode,
+  ): Promise<protocol.SurveyAnswer> {
     if (this.#closedError !== null) throw this.#closedError;
     const query = ++this.#lastId;
     const answer = Promise.withResolvers<protocol.SurveyAnswer>();
@@ -601,7 +752,9 @@ export class MeshNode implements Sector {
     if (agents.length === 0) return [...unique];
     const lists = agents.map(async (name) => {
       const selection = { labels: { [AGENT_LABEL]: name } };
-      const found = local ? this.#coordinator.members(selection, this.clock()) : (await this.#survey(selection)).members;
+      const found = local
+        ? this.#coordinator.members(selection, this.clock())
+        : (await this.#survey(selection)).members;
       return [name, found.length === 0 ? [name] : found.map((one) => one.name)] as const;
     });
     const instances = new Map(await Promise.all(lists));
@@ -609,10 +762,20 @@ export class MeshNode implements Sector {
   }
 }
 
-function publicResult({ action, counts, members, ...rest }: protocol.ActResult, isCluster: boolean): ActResult {
+function publicResult(
+  { action, counts, members, ...rest }: protocol.ActResult,
+  isCluster: boolean,
+): ActResult {
   const { inWindow, ...others } = counts;
-  const outcomes = members.map((one) => ({ ...one, node: isCluster ? one.node : null })).toSorted(byName);
-  return { ...rest, type: action, counts: { ...others, insideWindow: inWindow }, members: outcomes };
+  const outcomes = members
+    .map((one) => ({ ...one, node: isCluster ? one.node : null }))
+    .toSorted(byName);
+  return {
+    ...rest,
+    type: action,
+    counts: { ...others, insideWindow: inWindow },
+    members: outcomes,
+  };
 }
 
 function failureToError(failure: protocol.MeshFailure, message: string): Error {

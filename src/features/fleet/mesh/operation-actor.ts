@@ -1,6 +1,7 @@
 /**
- * The actor that stores the operations (coordinated actions) of an embedded fleet's mesh. Each part of an operation (begin,
- * decision, result) is written once, with a ledger entry. The oldest operations are evicted.
+ * The actor that stores the operations (coordinated actions) of an embedded fleet's mesh. Each part
+ * of an operation (begin, decision, result) is written once, with a ledger entry. The oldest
+ * operations are evicted.
  */
 import type { Json, Millis } from '../../../core/kernel/index.ts';
 import type { Context, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
@@ -11,16 +12,23 @@ export const OPERATION_ACTOR = 'operations';
 /** Keyed by `<part>/<id>`. */
 export const PART_TABLE = 'part';
 /**
- * The key in `PART_TABLE` of the record that lists the quarantined members, which are excluded from operations. Unlike a part,
- * this record is overwritten and is never evicted.
+ * The key in `PART_TABLE` of the record that lists the quarantined members, which are excluded from
+ * operations. Unlike a part, this record is overwritten and is never evicted.
  */
 export const SECTOR_KEY = 'sector';
-/** Starts the keys in `PART_TABLE` of the current values. They are overwritten or deleted, and never evicted. */
+/**
+ * Starts the keys in `PART_TABLE` of the current values. They are overwritten or deleted, and never
+ * evicted.
+ */
 export const VALUE_PREFIX = 'current/';
 const INDEX_TABLE: TableOf<'index', Indexed> = 'index';
-const OPERATIONS_MAX = 10_000; // bounded, because every operation has an index record that is loaded when the store opens
+// Bounded, because every operation has an index record that is loaded when the store opens.
+const OPERATIONS_MAX = 10_000;
 
-/** A request to store `record` as one part of the operation `id`, and to append `entry` to the ledger. */
+/**
+ * A request to store `record` as one part of the operation `id`, and to append `entry` to the
+ * ledger.
+ */
 interface PartWrite {
   readonly id: string;
   readonly part: string;
@@ -32,7 +40,12 @@ type Indexed = { readonly order: number; readonly parts: readonly string[] };
 
 export const StorePart: Contract<PartWrite> = defineContract(
   'skein.intent.store-operation.v1',
-  Type.Object({ id: Type.String(), part: Type.String(), record: Type.Unknown(), entry: Type.Unknown() }),
+  Type.Object({
+    id: Type.String(),
+    part: Type.String(),
+    record: Type.Unknown(),
+    entry: Type.Unknown(),
+  }),
 );
 
 export class OperationActor implements Actor {
@@ -45,7 +58,9 @@ export class OperationActor implements Actor {
   #order = 0;
 
   load(records: Iterable<StoredRecord>, _now: Millis, _out: TableEffects): void {
-    const all = [...records].map(({ key, value }) => [key, recordValue(INDEX_TABLE, value)] as const);
+    const all = [...records].map(
+      ({ key, value }) => [key, recordValue(INDEX_TABLE, value)] as const,
+    );
     for (const [id, indexed] of all.toSorted((a, b) => a[1].order - b[1].order)) {
       this.#index.set(id, indexed);
       this.#order = indexed.order;

@@ -1,7 +1,7 @@
 /**
- * Stores the coordinated actions (operations) of an embedded fleet's mesh, and the sector record, which lists the members that
- * are quarantined. It runs a separate host in the state directory, with its own store and ledger. (A cluster stores them in
- * PostgreSQL instead.)
+ * Stores the coordinated actions (operations) of an embedded fleet's mesh, and the sector record,
+ * which lists the members that are quarantined. It runs a separate host in the state directory,
+ * with its own store and ledger. (A cluster stores them in PostgreSQL instead.)
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -17,7 +17,14 @@ import type { FleetDefinition } from '../types.ts';
 import { type KeptAction, VALUES_MAX, type ValueStore } from './current-values.ts';
 import { ledgerEntry, OPERATION_PARTS } from './ledger-entry.ts';
 import type { MeshLink } from './link.ts';
-import { OPERATION_ACTOR, OperationActor, PART_TABLE, SECTOR_KEY, StorePart, VALUE_PREFIX } from './operation-actor.ts';
+import {
+  OPERATION_ACTOR,
+  OperationActor,
+  PART_TABLE,
+  SECTOR_KEY,
+  StorePart,
+  VALUE_PREFIX,
+} from './operation-actor.ts';
 
 const SECTOR_DESCRIPTION = "the mesh's quarantines";
 const VALUE_DESCRIPTION = 'a current value of the mesh';
@@ -36,26 +43,51 @@ export function hasOperationLog({ name }: FleetDefinition, home: string): boolea
   return existsSync(join(home, 'hosts', hostId(OPERATION_REALM, name)));
 }
 
-export async function openOperationLog({ name, retention }: FleetDefinition, home: string): Promise<OperationLog> {
+export async function openOperationLog(
+  { name, retention }: FleetDefinition,
+  home: string,
+): Promise<OperationLog> {
   const rooms = [(): OperationActor => new OperationActor()];
   const retentionOption = retention === undefined ? {} : { retention };
   // This host starts no effects, so it needs no policy.
-  const host = await openHost({ home, realm: OPERATION_REALM, name, rooms, peers: 'none', policy: null, ...retentionOption });
+  const host = await openHost({
+    home,
+    realm: OPERATION_REALM,
+    name,
+    rooms,
+    peers: 'none',
+    policy: null,
+    ...retentionOption,
+  });
   const blobs = fileBlobs(join(home, 'hosts', hostId(OPERATION_REALM, name), 'blobs'));
   const readParts = async (keys: string[], description: string): Promise<Parts> => {
     const found = await host.read(OPERATION_ACTOR, { table: PART_TABLE, keys });
-    const parts = found.map(async ({ key, value }) => [key.split('/')[0], await loadPayload(blobs, value, description)]);
+    const parts = found.map(async ({ key, value }) => [
+      key.split('/')[0],
+      await loadPayload(blobs, value, description),
+    ]);
     return Object.fromEntries(await Promise.all(parts)) as Parts;
   };
   const readRow = async (key: string): Promise<ValueRow | undefined> => {
-    const [row] = await host.read(OPERATION_ACTOR, { table: VALUE_TABLE, keys: [VALUE_PREFIX + key] });
+    const [row] = await host.read(OPERATION_ACTOR, {
+      table: VALUE_TABLE,
+      keys: [VALUE_PREFIX + key],
+    });
     return row && recordValue(VALUE_TABLE, row.value);
   };
   const writeRow = async (id: string, record: ValueRow | null): Promise<void> =>
-    void (await host.say(StorePart, { id, part: VALUE_PREFIX, record, entry: null }, { priority: 0 }));
+    void (await host.say(
+      StorePart,
+      { id, part: VALUE_PREFIX, record, entry: null },
+      { priority: 0 },
+    ));
   const values: ValueStore = {
     async list() {
-      const rows = await host.read(OPERATION_ACTOR, { table: VALUE_TABLE, prefix: VALUE_PREFIX, limit: VALUES_MAX });
+      const rows = await host.read(OPERATION_ACTOR, {
+        table: VALUE_TABLE,
+        prefix: VALUE_PREFIX,
+        limit: VALUES_MAX,
+      });
       return rows.map(({ key, value }) => ({
         key: key.slice(VALUE_PREFIX.length),
         since: recordValue(VALUE_TABLE, value).since,
@@ -65,10 +97,15 @@ export async function openOperationLog({ name, retention }: FleetDefinition, hom
       const row = await readRow(key);
       return row === undefined
         ? null
-        : (JSON.parse((await loadPayload(blobs, row.action, VALUE_DESCRIPTION)) as string) as KeptAction);
+        : (JSON.parse(
+            (await loadPayload(blobs, row.action, VALUE_DESCRIPTION)) as string,
+          ) as KeptAction);
     },
     add: async (key, action) =>
-      writeRow(key, { since: null, action: await storePayload(blobs, JSON.stringify(action), VALUE_DESCRIPTION) }),
+      writeRow(key, {
+        since: null,
+        action: await storePayload(blobs, JSON.stringify(action), VALUE_DESCRIPTION),
+      }),
     async settle(key, since) {
       const row = await readRow(key);
       if (row !== undefined) await writeRow(key, { ...row, since });
@@ -78,18 +115,27 @@ export async function openOperationLog({ name, retention }: FleetDefinition, hom
   return {
     values: () => values,
     /**
-     * Writes each given part (begin, decision, result) unless it is already stored, and returns all stored parts. `host.say`
-     * sends a message to the actor.
+     * Writes each given part (begin, decision, result) unless it is already stored, and returns all
+     * stored parts. `host.say` sends a message to the actor.
      *
-     * The actor evicts old operations, but the host keeps the idempotency key of each `begin` for a day, and drops a repeat.
+     * The actor evicts old operations, but the host keeps the idempotency key of each `begin` for a
+     * day, and drops a repeat.
      */
     async store(id, records) {
       const description = `the operation ${id}`;
       for (const part of OPERATION_PARTS) {
         if (records[part] === undefined) continue;
-        const record = await storePayload(blobs, JSON.parse(JSON.stringify(records[part])) as Json, description);
+        const record = await storePayload(
+          blobs,
+          JSON.parse(JSON.stringify(records[part])) as Json,
+          description,
+        );
         const once = part === 'begin' ? { idempotencyKey: sha256Hex(id) } : {};
-        await host.say(StorePart, { id, part, record, entry: ledgerEntry(id, part, records) }, { priority: 0, ...once });
+        await host.say(
+          StorePart,
+          { id, part, record, entry: ledgerEntry(id, part, records) },
+          { priority: 0, ...once },
+        );
       }
       const keys = OPERATION_PARTS.map((part) => `${part}/${id}`);
       const stored = await readParts(keys, description);
@@ -100,7 +146,11 @@ export async function openOperationLog({ name, retention }: FleetDefinition, hom
       );
     },
     async storeSector(sector, entry) {
-      const record = await storePayload(blobs, JSON.parse(JSON.stringify(sector)) as Json, SECTOR_DESCRIPTION);
+      const record = await storePayload(
+        blobs,
+        JSON.parse(JSON.stringify(sector)) as Json,
+        SECTOR_DESCRIPTION,
+      );
       await host.say(StorePart, { id: '', part: SECTOR_KEY, record, entry }, { priority: 0 });
     },
     loadSector: async () => (await readParts([SECTOR_KEY], SECTOR_DESCRIPTION))[SECTOR_KEY] ?? null,

@@ -14,23 +14,42 @@ export interface DailyCheck {
   readonly detail: string;
 }
 
-export function meshKpis({ hours, sample }: History): { readonly operations: number; readonly rows: readonly Kpi[] } {
+export function meshKpis({ hours, sample }: History): {
+  readonly operations: number;
+  readonly rows: readonly Kpi[];
+} {
   const total = (name: Counter): number => sum(hours, name);
   const outages = (['cluster', 'sector'] as const).map((kind): Kpi => {
-    const longestMs = Math.max(0, ...hours.map(({ longestOutageMs }) => longestOutageMs[kind] ?? 0));
+    const longestMs = Math.max(
+      0,
+      ...hours.map(({ longestOutageMs }) => longestOutageMs[kind] ?? 0),
+    );
     const kpi = outageKpi(
       kind,
       longestMs || null,
       Object.keys(sample?.downMs ?? {}).some((name) => name.startsWith(kind)),
     );
     if (total('upMs') === 0) return { ...kpi, value: 'unknown yet' };
-    // Lost members are forgotten after a while, which looks like a recovery. A change of the root costs a few samples.
+    // Lost members are forgotten after a while, which looks like a recovery. A change of the root
+    // costs a few samples.
     const mayHaveContinued = kpi.met === true && longestMs >= LOST_MS - 6 * SAMPLE_MS;
     return mayHaveContinued ? { ...kpi, value: `at least ${kpi.value}`, met: null } : kpi;
   });
   const rows = [
-    percentKpi('operations that reached quorum', total('reached'), total('operations'), 99, '>= 99 %'),
-    percentKpi('invited members inside the window', total('inWindow'), total('invited'), 95, '>= 95 %'),
+    percentKpi(
+      'operations that reached quorum',
+      total('reached'),
+      total('operations'),
+      99,
+      '>= 99 %',
+    ),
+    percentKpi(
+      'invited members inside the window',
+      total('inWindow'),
+      total('invited'),
+      95,
+      '>= 95 %',
+    ),
     percentKpi('commits within 50 ms of T', total('near'), total('timed'), 90, '>= 90 %'),
     percentKpi('answers in conflict', total('conflicts'), total('answers'), 1, '<= 1 %', true),
     availabilityKpi(total('fullMs'), total('upMs')),
@@ -40,9 +59,17 @@ export function meshKpis({ hours, sample }: History): { readonly operations: num
   return { operations: total('operations'), rows };
 }
 
-export function dailyChecks({ hours }: History, { members, active, sectors, conflicts, away = [] }: MeshHealth): DailyCheck[] {
+export function dailyChecks(
+  { hours }: History,
+  { members, active, sectors, conflicts, away = [] }: MeshHealth,
+): DailyCheck[] {
   const total = (name: Counter): number => sum(hours, name);
-  const check = (name: string, problems: number, isMeasured: boolean, detail: string): DailyCheck => ({
+  const check = (
+    name: string,
+    problems: number,
+    isMeasured: boolean,
+    detail: string,
+  ): DailyCheck => ({
     name,
     ok: problems === 0 && !isMeasured ? null : problems === 0,
     detail,
@@ -53,16 +80,30 @@ export function dailyChecks({ hours }: History, { members, active, sectors, conf
   const clusters = sectors
     .flatMap(({ clusterSummaries = [] }) => clusterSummaries)
     .toSorted((a, b) => b.p95ImpedanceMs - a.p95ImpedanceMs);
-  const usualMs = clusters.map((cluster) => cluster.medianImpedanceMs).toSorted((a, b) => b - a)[clusters.length >> 1] ?? 0;
+  const usualMs =
+    clusters.map((cluster) => cluster.medianImpedanceMs).toSorted((a, b) => b - a)[
+      clusters.length >> 1
+    ] ?? 0;
   const slow = clusters.filter(({ p95ImpedanceMs }) => p95ImpedanceMs > 2 * usualMs + SLOW_MS);
-  const slowest = slow.length === 0 ? '' : `, most of all ${slow[0]!.name} with ${slow[0]!.slowest}`;
+  const slowest =
+    slow.length === 0 ? '' : `, most of all ${slow[0]!.name} with ${slow[0]!.slowest}`;
   const critical = conflicts.filter(({ priority }) => priority >= CRITICAL_PRIORITY).length;
   const hasAnswers = total('answers') > 0;
   const isSampled = total('upMs') > 0;
   const unstored = sectors.find(({ storeError }) => storeError !== undefined);
   return [
-    check('breakers', tripped + total('trips'), members > 0, `${tripped} tripped now, ${total('trips')} in 24 h`),
-    check('members', members - active + away.length, members > 0, `${active} of ${members} active, ${away.length} away`),
+    check(
+      'breakers',
+      tripped + total('trips'),
+      members > 0,
+      `${tripped} tripped now, ${total('trips')} in 24 h`,
+    ),
+    check(
+      'members',
+      members - active + away.length,
+      members > 0,
+      `${active} of ${members} active, ${away.length} away`,
+    ),
     check(
       'churn',
       Number(total('lost') > total('gained')),
@@ -97,7 +138,9 @@ function sum(hours: readonly Hour[], name: Counter): number {
 }
 
 function p95Duration(hours: readonly Hour[]): number | null {
-  const counts = hours.flatMap(({ durations }) => Object.entries(durations)).toSorted(([a], [b]) => Number(a) - Number(b));
+  const counts = hours
+    .flatMap(({ durations }) => Object.entries(durations))
+    .toSorted(([a], [b]) => Number(a) - Number(b));
   let remaining = Math.ceil(0.95 * counts.reduce((total, [, count]) => total + count, 0));
   for (const [ms, count] of counts) {
     remaining -= count;

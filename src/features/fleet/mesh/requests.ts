@@ -1,5 +1,11 @@
 /** The requests to a fleet's mesh service, and the rules for their options. */
-import { InvalidOptionError, is, type OptionRule, type OptionRules, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
+import {
+  InvalidOptionError,
+  is,
+  type OptionRule,
+  type OptionRules,
+  TIMER_MS_MAX,
+} from '../../../core/kernel/index.ts';
 import type { TraceContext } from '../../../core/ports/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { ActRequest, EnrolledSelection, MemberScope } from './core/index.ts';
@@ -9,7 +15,10 @@ import { anyLabels } from './members/member-lines.ts';
 import type { RoutingRequest } from './routing/routing-types.ts';
 import type { ActOptions, ActResult, CascadeOptions } from './types.ts';
 
-/** A request to the mesh service. Each is safe to repeat. All values of `op` mean the same; a node refuses one that it does not know. */
+/**
+ * A request to the mesh service. Each is safe to repeat. All values of `op` mean the same; a node
+ * refuses one that it does not know.
+ */
 export type MeshRequest = { readonly op: 'mesh' | 'mesh-2' | 'mesh-routing' } & (
   | {
       readonly do: 'act';
@@ -39,10 +48,18 @@ export type MeshRequest = { readonly op: 'mesh' | 'mesh-2' | 'mesh-routing' } & 
 export interface VerbTransport {
   readonly send: (request: MeshRequest | DelegateRequest, signal?: AbortSignal) => Promise<unknown>;
   readonly gather: ChoosingGather;
-  readonly act: (contract: Contract, payload: unknown, options: ActOptions, from: string) => Promise<ActResult>;
+  readonly act: (
+    contract: Contract,
+    payload: unknown,
+    options: ActOptions,
+    from: string,
+  ) => Promise<ActResult>;
 }
 
-const aLimit = is.rule('a share from 0 to 1, such as 0.05', (share) => typeof share === 'number' && share >= 0 && share <= 1);
+const aLimit = is.rule(
+  'a share from 0 to 1, such as 0.05',
+  (share) => typeof share === 'number' && share >= 0 && share <= 1,
+);
 export const someNames: OptionRule = is.listOf(is.text, 1);
 export const ACT_RULES: OptionRules<ActOptions> = {
   members: someNames,
@@ -51,7 +68,10 @@ export const ACT_RULES: OptionRules<ActOptions> = {
     const ms = at instanceof Date ? at.getTime() : at;
     return typeof ms === 'number' && ms > 0 && ms < Date.now() + TIMER_MS_MAX;
   }),
-  quorum: is.rule('a share above 0 and at most 1, such as 0.95', (share) => typeof share === 'number' && share > 0 && share <= 1),
+  quorum: is.rule(
+    'a share above 0 and at most 1, such as 0.95',
+    (share) => typeof share === 'number' && share > 0 && share <= 1,
+  ),
   conflictMax: aLimit,
   transitMax: aLimit,
   weight: is.number(0, 10_000),
@@ -75,10 +95,18 @@ export const CASCADE_RULES: OptionRules<CascadeOptions> = {
 };
 
 /** Refuses the options that contradict `requireAll` or `keep`. */
-export function checkCombination(method: string, { requireAll, keep, quorum = 1, local, members }: ActOptions): void {
-  if (requireAll === true && quorum < 1) throw new InvalidOptionError(`${method}: requireAll contradicts a quorum of ${quorum}`);
+export function checkCombination(
+  method: string,
+  { requireAll, keep, quorum = 1, local, members }: ActOptions,
+): void {
+  if (requireAll === true && quorum < 1) {
+    throw new InvalidOptionError(`${method}: requireAll contradicts a quorum of ${quorum}`);
+  }
   if (requireAll !== true && keep !== true) return;
-  const place = local === true ? 'one node (local)' : members?.find((name) => /^(?:sector|cluster)\//.test(name));
+  const place =
+    local === true
+      ? 'one node (local)'
+      : members?.find((name) => /^(?:sector|cluster)\//.test(name));
   if (place !== undefined) {
     throw new InvalidOptionError(
       `${method}: ${keep === true ? 'keep' : 'requireAll'} cannot be limited to ${place}, because a member may return anywhere: select by names or labels`,
@@ -92,7 +120,9 @@ export async function findAway(
   selection: EnrolledSelection,
   signal: AbortSignal | undefined,
 ): Promise<Required<Pick<ActResult, 'away'>>> {
-  return { away: (await send({ op: 'mesh-2', do: 'away', selection }, signal)) as readonly string[] };
+  return {
+    away: (await send({ op: 'mesh-2', do: 'away', selection }, signal)) as readonly string[],
+  };
 }
 
 export function pickScope({

@@ -1,7 +1,8 @@
 /**
- * Signs and stores a sector report, which says what one node's mesh members answered or did in one action or gather. The node
- * signs once for all of them. The report is stored as a blob and the ledger gets only its hash, so the traffic between nodes does
- * not grow with the number of members. design/formats/ledger.md describes the format.
+ * Signs and stores a sector report, which says what one node's mesh members answered or did in one
+ * action or gather. The node signs once for all of them. The report is stored as a blob and the
+ * ledger gets only its hash, so the traffic between nodes does not grow with the number of members.
+ * design/formats/ledger.md describes the format.
  */
 import { hash, randomUUID } from 'node:crypto';
 import { join } from 'node:path';
@@ -28,11 +29,20 @@ export interface SectorReport {
   readonly type: string;
   readonly kind: 'outcome' | 'answer';
   readonly time: number;
-  /** A random value that is hashed with each answer, so that equal answers have different hashes in different reports. */
+  /**
+   * A random value that is hashed with each answer, so that equal answers have different hashes in
+   * different reports.
+   */
   readonly salt: string;
-  /** The members' names, grouped by what they replied: by their outcome in an action, or by the `answerHash` of their answer. */
+  /**
+   * The members' names, grouped by what they replied: by their outcome in an action, or by the
+   * `answerHash` of their answer.
+   */
   readonly members: Readonly<Record<string, readonly string[]>>;
-  /** What members have signed with their own keys. The node thereby states that those were their keys. */
+  /**
+   * What members have signed with their own keys. The node thereby states that those were their
+   * keys.
+   */
   readonly statements?: readonly SignedStatement[];
   /** The members of which `statements` has two different answers to one call. */
   readonly contradicted?: readonly string[];
@@ -45,14 +55,22 @@ export interface SignedReport {
   readonly signature: string;
 }
 
-export interface MemberReplies extends Pick<SectorReport, 'id' | 'type' | 'kind' | 'statements' | 'contradicted'> {
+export interface MemberReplies extends Pick<
+  SectorReport,
+  'id' | 'type' | 'kind' | 'statements' | 'contradicted'
+> {
   readonly replies: readonly (readonly [member: string, value: Json])[];
 }
 
-/** Where reports are stored: in the cluster's database if `cluster` is set, and otherwise in the state directory. */
+/**
+ * Where reports are stored: in the cluster's database if `cluster` is set, and otherwise in the
+ * state directory.
+ */
 export interface ReportPlace {
   readonly home: string;
-  readonly cluster?: Pick<ClusterNode, 'name' | 'fleet' | 'session' | 'database' | 'cipher'> | undefined;
+  readonly cluster?:
+    | Pick<ClusterNode, 'name' | 'fleet' | 'session' | 'database' | 'cipher'>
+    | undefined;
 }
 
 /** Signs and stores a report, and returns its ledger entry. */
@@ -69,16 +87,30 @@ export async function storeReport(
   let last: readonly [value: Json, group: string[]] | undefined;
   for (const [name, value] of replies) {
     if (last === undefined || !equalJson(last[0], value)) {
-      last = [value, (members[operation.kind === 'answer' ? answerHash(salt, value) : (value as string)] ??= [])];
+      last = [
+        value,
+        (members[operation.kind === 'answer' ? answerHash(salt, value) : (value as string)] ??= []),
+      ];
     }
     last[1].push(name);
   }
   const signed = statements.length === 0 ? {} : { statements };
-  const text = JSON.stringify({ fleet, node, ...operation, time: Date.now(), salt, members, ...signed } satisfies SectorReport);
+  const text = JSON.stringify({
+    fleet,
+    node,
+    ...operation,
+    time: Date.now(),
+    salt,
+    members,
+    ...signed,
+  } satisfies SectorReport);
   const signature = Buffer.from(signer.sign(signedBytes(text))).toString('base64');
-  const blob = await blobs.put(JSON.stringify({ text, key: noteKey(signer, sha256), signature } satisfies SignedReport));
+  const blob = await blobs.put(
+    JSON.stringify({ text, key: noteKey(signer, sha256), signature } satisfies SignedReport),
+  );
   const caller = operationCaller(operation.id)?.message ?? null;
-  // Use base64, because a hexadecimal hash in the ledger counts as a reference and would keep the blob from being erased.
+  // Use base64, because a hexadecimal hash in the ledger counts as a reference and would keep the
+  // blob from being erased.
   const digest = Buffer.from(blob.sha256, 'hex').toString('base64');
   return {
     entry: { sector_report: reportKey(operation.id), caller, node, digest, bytes: blob.bytes },
@@ -86,7 +118,10 @@ export async function storeReport(
   };
 }
 
-/** Converts an operation's id or a member's key to the form of a message id, which the index of the ledger can look up. */
+/**
+ * Converts an operation's id or a member's key to the form of a message id, which the index of the
+ * ledger can look up.
+ */
 export function reportKey(id: string): string {
   return hash('sha256', id).slice(0, 32);
 }
@@ -96,24 +131,38 @@ export function answerHash(salt: string, answer: Json): string {
 }
 
 /**
- * Returns the bytes to sign. The same key also signs checkpoints, so the prefix ensures that a report's signature is never valid
- * for a checkpoint (domain separation).
+ * Returns the bytes to sign. The same key also signs checkpoints, so the prefix ensures that a
+ * report's signature is never valid for a checkpoint (domain separation).
  */
 export function signedBytes(text: string): Buffer {
   return Buffer.from(`skein sector report 1\n${text}`);
 }
 
 /** Returns the blob store and a signer with the key that this node signs its ledgers with. */
-async function openSignerAndBlobs(fleet: string, { home, cluster }: ReportPlace): Promise<{ signer: NoteSigner; blobs: Blobs }> {
+async function openSignerAndBlobs(
+  fleet: string,
+  { home, cluster }: ReportPlace,
+): Promise<{ signer: NoteSigner; blobs: Blobs }> {
   if (cluster === undefined) {
     const directory = partitionDirectory(home, fleet, 0);
-    const signer = signerBeside(join(directory, 'store.db'), ledgerOrigin('flow', hostId('flow', fleet)));
+    const signer = signerBeside(
+      join(directory, 'store.db'),
+      ledgerOrigin('flow', hostId('flow', fleet)),
+    );
     return { signer, blobs: fileBlobs(join(directory, 'blobs')) };
   }
   const { postgresBlobs } = await import('../../../runtime/postgres/blobs.ts');
   const { nodeSigner, nodeWitnessPath } = await import('../../../runtime/postgres/witness.ts');
   return {
-    signer: nodeSigner(nodeWitnessPath(home, fleet), `skein/sector/${fleet}/${encodeURIComponent(cluster.name)}`),
-    blobs: postgresBlobs(cluster.database, fleet, AbortSignal.timeout(OUTAGE_MS), await cluster.cipher()),
+    signer: nodeSigner(
+      nodeWitnessPath(home, fleet),
+      `skein/sector/${fleet}/${encodeURIComponent(cluster.name)}`,
+    ),
+    blobs: postgresBlobs(
+      cluster.database,
+      fleet,
+      AbortSignal.timeout(OUTAGE_MS),
+      await cluster.cipher(),
+    ),
   };
 }

@@ -1,6 +1,7 @@
 /**
- * The interface of a sector, the part of the mesh that runs in one fleet process, as its member hosts use it. A member host runs
- * the coordinated actions of a group of members: the instances of an agent, or the members of a joined process.
+ * The interface of a sector, the part of the mesh that runs in one fleet process, as its member
+ * hosts use it. A member host runs the coordinated actions of a group of members: the instances of
+ * an agent, or the members of a joined process.
  */
 import type { Frame, RemotePath } from './core/index.ts';
 import type { KeyHolder, SectorKeys } from '../keys/sector-keys.ts';
@@ -19,7 +20,10 @@ export interface Sector {
   /** Connects a member host to the sector's coordinator. */
   attach(host: AttachedHost): HostLink;
   /** Records what members spend. `charge` resolves with whether the batch is durable. */
-  readonly spending: { readonly reports: SpendReports; charge(batch: SpendBatch): Promise<boolean> };
+  readonly spending: {
+    readonly reports: SpendReports;
+    charge(batch: SpendBatch): Promise<boolean>;
+  };
   warn(detail: string): void;
 }
 

@@ -1,9 +1,10 @@
 /**
- * The entry point to the mesh (coordinated actions and gathers) of a running fleet or cluster node. It serves the requests of the
- * API, of clients and of handlers.
+ * The entry point to the mesh (coordinated actions and gathers) of a running fleet or cluster node.
+ * It serves the requests of the API, of clients and of handlers.
  *
- * Until it is first used it only listens on the member socket, through which other processes join. It then loads `MeshNode`,
- * which runs the actions, and `MeshAccounts`, which checks budgets and records what operations spend.
+ * Until it is first used it only listens on the member socket, through which other processes join.
+ * It then loads `MeshNode`, which runs the actions, and `MeshAccounts`, which checks budgets and
+ * records what operations spend.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
@@ -42,7 +43,10 @@ import type { HandlerMesh, HandlerOperation } from './handler-methods.ts';
 /** How long closing waits for the fleet's agents to abort the actions that they have prepared. */
 const ABORT_MS = 2_000;
 
-export interface MeshServiceOptions extends Omit<MeshNodeOptions, 'checkMemberToken' | 'gatherDurably'> {
+export interface MeshServiceOptions extends Omit<
+  MeshNodeOptions,
+  'checkMemberToken' | 'gatherDurably'
+> {
   readonly cluster?: (FleetGathersOptions['cluster'] & RegistryCluster) | undefined;
   readonly calls: FleetGathersOptions['flow'];
   /** Receives warnings. It must not throw. */
@@ -74,7 +78,8 @@ export class MeshService implements HandlerMesh {
       createVeto: async (task) => (await this.#ensureStarted()).guard.createVeto(task),
       rules: async () => (await this.#openRegistry()).state.routing,
       health: async () => (await this.#ensureStarted()).status(false),
-      findAway: async (selection, listed) => (await this.#startIfEnrolled())?.enrolment.findAway(selection, listed) ?? [],
+      findAway: async (selection, listed) =>
+        (await this.#startIfEnrolled())?.enrolment.findAway(selection, listed) ?? [],
       joined: {
         judge: async (...args) => (await this.#node)?.answerers.judge(...args),
         record: (calls) => void this.#node?.then((node) => node.answerers.record(calls)),
@@ -87,8 +92,9 @@ export class MeshService implements HandlerMesh {
   }
 
   /**
-   * Opens the member socket. If any agent takes part in coordinated actions (`acting`), it first starts the `MeshNode`, which
-   * makes those agents members. Call it once this process has the fleet open.
+   * Opens the member socket. If any agent takes part in coordinated actions (`acting`), it first
+   * starts the `MeshNode`, which makes those agents members. Call it once this process has the
+   * fleet open.
    */
   async open(answerToken: ServedTokens): Promise<void> {
     this.#answerToken = answerToken;
@@ -105,14 +111,23 @@ export class MeshService implements HandlerMesh {
     });
     // A socket that cannot be opened is only a warning, since the fleet works without it.
     this.#stopListening = await listening.catch((error: unknown) => {
-      this.#options.onEvent?.({ kind: 'mesh', detail: `no process can join the mesh: ${errorMessage(error)}` });
+      this.#options.onEvent?.({
+        kind: 'mesh',
+        detail: `no process can join the mesh: ${errorMessage(error)}`,
+      });
       return null;
     });
     if (this.#closing !== null) this.#stopListening?.();
   }
 
-  /** Handles one request. `isHandler` marks the request of a handler, which the flow has already checked against the budgets. */
-  async answer(incoming: MeshRequest | GatherWireRequest | DelegateRequest, isHandler = false): Promise<unknown> {
+  /**
+   * Handles one request. `isHandler` marks the request of a handler, which the flow has already
+   * checked against the budgets.
+   */
+  async answer(
+    incoming: MeshRequest | GatherWireRequest | DelegateRequest,
+    isHandler = false,
+  ): Promise<unknown> {
     if (incoming.op === 'gather') return this.#gathers.answer(incoming);
     if ('task' in incoming) return (await this.#openDelegations()).answer(incoming);
     if (incoming.do === 'cancel' && incoming.id.startsWith(TASK_PREFIX)) {
@@ -122,7 +137,9 @@ export class MeshService implements HandlerMesh {
     if (cluster !== undefined) await requireUpgrade(incoming, cluster.view.nodes);
     if (incoming.do === 'revoke') {
       const { resolveTarget } = await import('../keys/token-ids.ts');
-      const targets = incoming.targets.map((one) => resolveTarget(this.#options.definition.name, one, this.#checkMemberToken));
+      const targets = incoming.targets.map((one) =>
+        resolveTarget(this.#options.definition.name, one, this.#checkMemberToken),
+      );
       const [resolved, registry] = await Promise.all([Promise.all(targets), this.#openRegistry()]);
       const revoked = await registry.revoke(resolved);
       await (await this.#openAccounts()).written();
@@ -153,13 +170,21 @@ export class MeshService implements HandlerMesh {
     if (incoming.do === 'away') return node.enrolment.findAway(incoming.selection);
     if (incoming.do === 'clear') return node.clear(incoming.type);
     if (incoming.do === 'resolve') {
-      return (await import('./conflict-records.ts')).resolveByHand(node, incoming.member, incoming.note);
+      return (await import('./conflict-records.ts')).resolveByHand(
+        node,
+        incoming.member,
+        incoming.note,
+      );
     }
     if (incoming.do === 'status') return node.status();
-    if (incoming.do === 'heal') return (await import('./conflict-records.ts')).healByHand(node, incoming.members);
+    if (incoming.do === 'heal') {
+      return (await import('./conflict-records.ts')).healByHand(node, incoming.members);
+    }
     if (incoming.do === 'quarantine') return node.change(incoming.do, incoming.members);
     if (incoming.do === 'cancel') {
-      this.#admitting.get(incoming.id)?.abort(new CancelledError('the action was cancelled before it started'));
+      this.#admitting
+        .get(incoming.id)
+        ?.abort(new CancelledError('the action was cancelled before it started'));
       return node.cancel(incoming.id);
     }
     if (incoming.do === 'history') return accounts.history.read();
@@ -170,16 +195,25 @@ export class MeshService implements HandlerMesh {
     if (!isHandler && operationCaller(id) !== null) {
       throw new InvalidOptionError(`act: the idempotency key ${id} is reserved for a handler`);
     }
-    if (id.startsWith(TASK_PREFIX)) throw new InvalidOptionError(`act: the idempotency key ${id} is reserved for a task`);
+    if (id.startsWith(TASK_PREFIX)) {
+      throw new InvalidOptionError(`act: the idempotency key ${id} is reserved for a task`);
+    }
     const checksBudget = !isHandler && this.#options.definition.hasBudget;
     if ((checksBudget || from !== undefined) && !node.isOpen(id)) {
       await this.#admit(id, async () => {
-        // Repeating an action costs nothing, so a repeat gets its result even if the budget is exhausted.
-        if (checksBudget && !(await node.hasBegun(id))) await accounts.admit(`the action ${action}`);
-        if (from !== undefined) await accounts.record({ operation: id, part: 'asked', action, from }, sha256Hex(id));
+        // Repeating an action costs nothing, so a repeat gets its result even if the budget is
+        // exhausted.
+        if (checksBudget && !(await node.hasBegun(id))) {
+          await accounts.admit(`the action ${action}`);
+        }
+        if (from !== undefined) {
+          await accounts.record({ operation: id, part: 'asked', action, from }, sha256Hex(id));
+        }
       });
     }
-    if (this.#isDraining && !node.isOpen(request.id)) throw new ClosedError('the fleet is closing and starts no more actions');
+    if (this.#isDraining && !node.isOpen(request.id)) {
+      throw new ClosedError('the fleet is closing and starts no more actions');
+    }
     return accounts.observeAct(
       id,
       action,
@@ -205,19 +239,24 @@ export class MeshService implements HandlerMesh {
   async run(operation: HandlerOperation, signal: AbortSignal): Promise<unknown> {
     const { kind, id, type, data } = operation;
     if (kind === 'gather') return this.#gathers.run(operation, signal);
-    if (kind === 'delegate') return (await this.#openDelegations()).handlerTasks.run(operation, signal);
+    if (kind === 'delegate') {
+      return (await this.#openDelegations()).handlerTasks.run(operation, signal);
+    }
     if (operation.user !== undefined && (operation.options as ActOptions).keep === true) {
       throw new InvalidOptionError(
         `${kind}: an end user's message cannot keep ${type}, because members would still get it after the user is erased: keep it from a message without a user`,
       );
     }
-    // Forward a `cancel` request only if the handler was cancelled. If the handler was only interrupted, as by a shutdown, the
-    // action continues and the handler's next run gets its result.
+    // Forward a `cancel` request only if the handler was cancelled. If the handler was only
+    // interrupted, as by a shutdown, the action continues and the handler's next run gets its
+    // result.
     const send = async (request: MeshRequest | DelegateRequest): Promise<unknown> =>
       request.op === 'mesh' && request.do === 'cancel' && !(signal.reason instanceof CancelledError)
         ? null
         : this.answer(request, true);
-    const mesh = meshFromTransport(send, this.#gathers.gather, async () => (await this.#openAccounts()).findExhausted(id));
+    const mesh = meshFromTransport(send, this.#gathers.gather, async () =>
+      (await this.#openAccounts()).findExhausted(id),
+    );
     const options = { ...(operation.options as object), idempotencyKey: id, signal };
     return unlessAborted<unknown>(mesh[`${kind}ByType`](type, data, options), signal);
   }
@@ -227,7 +266,9 @@ export class MeshService implements HandlerMesh {
     if (kind === 'gather') return this.#gathers.abort(operation);
     if (kind === 'delegate') return (await this.#openDelegations()).handlerTasks.abort(operation);
     const node = await this.#ensureStarted();
-    for (const one of kind === 'act' ? [id] : (await import('./cascade.ts')).phaseIds(id)) node.cancel(one);
+    for (const one of kind === 'act' ? [id] : (await import('./cascade.ts')).phaseIds(id)) {
+      node.cancel(one);
+    }
   }
 
   async acceptResult(result: ExternalResult): Promise<void> {
@@ -297,12 +338,21 @@ export class MeshService implements HandlerMesh {
 
   #openRegistry(): Promise<KeyRegistry> {
     const open = async (): Promise<KeyRegistry> => {
-      const [{ KeyRegistry }, accounts] = await Promise.all([import('../keys/registry.ts'), this.#openAccounts()]);
-      if (this.#closing !== null) throw new ClosedError(`the fleet ${this.#options.definition.name} is closed`);
-      const registry = await KeyRegistry.open({ ...this.#options, record: accounts.record.bind(accounts) });
+      const [{ KeyRegistry }, accounts] = await Promise.all([
+        import('../keys/registry.ts'),
+        this.#openAccounts(),
+      ]);
+      if (this.#closing !== null) {
+        throw new ClosedError(`the fleet ${this.#options.definition.name} is closed`);
+      }
+      const registry = await KeyRegistry.open({
+        ...this.#options,
+        record: accounts.record.bind(accounts),
+      });
       registry.onCalibration = (calibration): void => {
         this.#gathers.calibrate(calibration);
-        void this.#node?.then((node) => node.calibrate(calibration)).catch(() => {}); // a node that failed to start has no times
+        // A node that failed to start has no times.
+        void this.#node?.then((node) => node.calibrate(calibration)).catch(() => {});
       };
       return registry;
     };
@@ -323,8 +373,12 @@ export class MeshService implements HandlerMesh {
   };
 
   #validatePayload(type: string, payload: Json): Json {
-    const contract = this.#options.definition.agents.flatMap(({ plan }) => plan.actions ?? []).find((one) => one.type === type);
-    return contract === undefined || contract.check(payload) ? payload : acceptPayload(payload, type, contract);
+    const contract = this.#options.definition.agents
+      .flatMap(({ plan }) => plan.actions ?? [])
+      .find((one) => one.type === type);
+    return contract === undefined || contract.check(payload)
+      ? payload
+      : acceptPayload(payload, type, contract);
   }
 
   /** A fleet that has enrolled nobody need not start its mesh for a gather. */
@@ -336,7 +390,9 @@ export class MeshService implements HandlerMesh {
   }
 
   async #ensureStarted(): Promise<MeshNode> {
-    if (this.#closing !== null) throw new ClosedError(`the fleet ${this.#options.definition.name} is closed`);
+    if (this.#closing !== null) {
+      throw new ClosedError(`the fleet ${this.#options.definition.name} is closed`);
+    }
     return (this.#node ??= this.#start().catch((error: unknown) => {
       this.#node = null;
       throw error;
@@ -347,11 +403,18 @@ export class MeshService implements HandlerMesh {
     const accounts = await this.#openAccounts();
     const gatherDurably = this.#gathers.run.bind(this.#gathers);
     const options = { ...this.#options, checkMemberToken: this.#checkMemberToken, gatherDurably };
-    const node = new (await import('./node.ts')).MeshNode(options, this.#warn, accounts, await this.#openRegistry());
+    const node = new (await import('./node.ts')).MeshNode(
+      options,
+      this.#warn,
+      accounts,
+      await this.#openRegistry(),
+    );
     accounts.onOverspent = (id, reason) => node.stop(id, reason);
     try {
       await node.start();
-      accounts.history.watch(async () => (options.link?.isRoot() === false ? null : node.status(false)));
+      accounts.history.watch(async () =>
+        options.link?.isRoot() === false ? null : node.status(false),
+      );
       return node;
     } catch (error) {
       await node.close();
@@ -364,6 +427,9 @@ export class MeshService implements HandlerMesh {
 async function waitAtMost(ms: number, work: Promise<unknown> | undefined): Promise<void> {
   if (work === undefined) return;
   const ended = new AbortController();
-  await Promise.race([work, sleep(Math.min(ms, TIMER_MS_MAX), null, { signal: ended.signal })]).catch(() => {});
+  await Promise.race([
+    work,
+    sleep(Math.min(ms, TIMER_MS_MAX), null, { signal: ended.signal }),
+  ]).catch(() => {});
   ended.abort();
 }

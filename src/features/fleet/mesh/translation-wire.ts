@@ -1,4 +1,7 @@
-/** The requests around the model call that translates an operator's sentence. `translations.ts` answers them. */
+/**
+ * The requests around the model call that translates an operator's sentence. `translations.ts`
+ * answers them.
+ */
 import type { ModelPricing, ModelUsage } from '../engine/definition/usage.ts';
 
 export interface Translation {
@@ -12,8 +15,14 @@ export interface Translation {
   readonly maxOutputTokens: number;
 }
 
-/** Each is safe to repeat. `usage` is `unknown` if the call may have cost something that the model did not report. */
-export type TranslationRequest = { readonly op: 'translation'; readonly translation: Translation } & (
+/**
+ * Each is safe to repeat. `usage` is `unknown` if the call may have cost something that the model
+ * did not report.
+ */
+export type TranslationRequest = {
+  readonly op: 'translation';
+  readonly translation: Translation;
+} & (
   | { readonly do: 'begin' | 'check' }
   | { readonly do: 'end'; readonly usage: ModelUsage | 'unknown' }
 );

@@ -1,30 +1,57 @@
-/** The options and results of `mesh.broadcast`, `mesh.ask` and `mesh.delegate`, which send an operator's text to members. */
+/**
+ * The options and results of `mesh.broadcast`, `mesh.ask` and `mesh.delegate`, which send an
+ * operator's text to members.
+ */
 import type { GatherAmount, GatherOptions } from '../../../platform/gather-types.ts';
 import type { MemberFailure, MeshDelegateResult } from '../engine/definition/mesh-types.ts';
 
 export type { MemberFailure, MeshDelegateResult };
 
-/** The options that `broadcast`, `ask` and `delegate` share. A member must match each selector that is given. */
+/**
+ * The options that `broadcast`, `ask` and `delegate` share. A member must match each selector that
+ * is given.
+ */
 export interface MeshTextOptions extends Pick<GatherOptions, 'priority' | 'approvedBy'> {
-  /** Only members that match one of these: the name of a member, agent, cluster or sector, or a class such as `class/A`. */
+  /**
+   * Only members that match one of these: the name of a member, agent, cluster or sector, or a
+   * class such as `class/A`.
+   */
   readonly members?: readonly string[];
   /** Only members with all of these labels. */
   readonly labels?: Readonly<Record<string, string>>;
-  /** Only members whose label `capability` has this value, that offer or act on a contract of this name or type, and the agent of this name. */
+  /**
+   * Only members whose label `capability` has this value, that offer or act on a contract of this
+   * name or type, and the agent of this name.
+   */
   readonly capability?: string;
-  /** The time limit in milliseconds. Default: 60,000, an hour if `ask` has a person in `members`, and 300,000 for `delegate`. */
+  /**
+   * The time limit in milliseconds. Default: 60,000, an hour if `ask` has a person in `members`,
+   * and 300,000 for `delegate`.
+   */
   readonly timeoutMs?: number;
-  /** Who asks. The members and the ledger get this name, which is not verified. Default: the user of this process. */
+  /**
+   * Who asks. The members and the ledger get this name, which is not verified. Default: the user of
+   * this process.
+   */
   readonly from?: string;
-  /** Rejects the call with the signal's reason. Open calls are aborted, and a delegated task is cancelled. */
+  /**
+   * Rejects the call with the signal's reason. Open calls are aborted, and a delegated task is
+   * cancelled.
+   */
   readonly signal?: AbortSignal;
 }
 
 /** The options of `mesh.broadcast`. */
 export interface MeshBroadcastOptions extends MeshTextOptions {
-  /** How many of the invited members must receive it for `reached` to be true. It never ends the delivery. Default: all. */
+  /**
+   * How many of the invited members must receive it for `reached` to be true. It never ends the
+   * delivery. Default: all.
+   */
   readonly quorum?: GatherAmount;
-  /** The time at which it takes effect. Only members that have `Broadcast` among their `actions` can take it then. */
+  /**
+   * The time at which it takes effect. Only members that have `Broadcast` among their `actions` can
+   * take it then.
+   */
   readonly at?: Date | number;
 }
 
@@ -39,13 +66,17 @@ export interface MeshDelegateOptions extends MeshTextOptions {
   /** A repeated key waits for the first task and returns its result. Nothing runs again. */
   readonly idempotencyKey?: string;
   /**
-   * Makes it a pipeline: the task goes to one member of each of these capabilities in turn, with the previous answer as `before`.
-   * It stops at a stage that is not `done`. The other options apply to each stage, and a repeated key repeats no stage.
+   * Makes it a pipeline: the task goes to one member of each of these capabilities in turn, with
+   * the previous answer as `before`. It stops at a stage that is not `done`. The other options
+   * apply to each stage, and a repeated key repeats no stage.
    */
   readonly stages?: readonly string[];
 }
 
-/** How a broadcast ended. Each invited member is counted in `received`, or listed in `inInbox`, `failures` or `unanswered`. */
+/**
+ * How a broadcast ended. Each invited member is counted in `received`, or listed in `inInbox`,
+ * `failures` or `unanswered`.
+ */
 export interface MeshBroadcastResult {
   /** Names the broadcast in the ledger. */
   readonly id: string;
@@ -65,7 +96,10 @@ export interface MeshBroadcastResult {
   readonly unanswered: readonly string[];
   /** The selected members that do not take broadcasts. */
   readonly unsupported: readonly string[];
-  /** The selected members that take broadcasts, but are quarantined, behind a circuit breaker, or have just left. */
+  /**
+   * The selected members that take broadcasts, but are quarantined, behind a circuit breaker, or
+   * have just left.
+   */
   readonly unavailable: readonly string[];
   /** The selected enrolled members that were not connected. */
   readonly away: readonly string[];
@@ -103,26 +137,34 @@ export interface MeshAskResult {
   readonly durationMs: number;
 }
 
-/** The methods of a fleet's mesh that send a text. Members take part by offering `Broadcast`, `Ask` or `Delegate`. */
+/**
+ * The methods of a fleet's mesh that send a text. Members take part by offering `Broadcast`, `Ask`
+ * or `Delegate`.
+ */
 export interface MeshTextMethods {
   /**
-   * Sends a text to every selected member that offers `Broadcast` or acts on it, and counts receipts and acknowledgements.
+   * Sends a text to every selected member that offers `Broadcast` or acts on it, and counts
+   * receipts and acknowledgements.
    *
-   * @throws SkeinError with the code `no-members` if none takes broadcasts, `over-budget` or `degraded`.
+   * @throws SkeinError with the code `no-members` if none takes broadcasts, `over-budget` or
+   *   `degraded`.
    */
   broadcast(text: string, options?: MeshBroadcastOptions): Promise<MeshBroadcastResult>;
   /**
    * Asks a random sample of the available members that offer `Ask`, and groups equal answers.
    *
-   * @throws SkeinError with the code `no-members`, `denied` if halts or policies stop all of them, `over-budget` or `degraded`.
+   * @throws SkeinError with the code `no-members`, `denied` if halts or policies stop all of them,
+   *   `over-budget` or `degraded`.
    */
   ask(question: string, options?: MeshAskOptions): Promise<MeshAskResult>;
   /**
-   * Gives a task to the member that offers `Delegate` and will probably answer first, and waits for its answer. Another member gets
-   * the task only if the first fails and both are `idempotent`. Inside a handler, the task belongs to the message's end user.
+   * Gives a task to the member that offers `Delegate` and will probably answer first, and waits for
+   * its answer. Another member gets the task only if the first fails and both are `idempotent`.
+   * Inside a handler, the task belongs to the message's end user.
    *
-   * @throws SkeinError as `ask` does; with the code `conflict` if the idempotency key was used with another task, or its result is no
-   * longer stored; and with `unreachable` if `signal` could not cancel the task.
+   * @throws SkeinError as `ask` does; with the code `conflict` if the idempotency key was used with
+   *   another task, or its result is no longer stored; and with `unreachable` if `signal` could not
+   *   cancel the task.
    */
   delegate(task: string, options?: MeshDelegateOptions): Promise<MeshDelegateResult>;
 }

@@ -1,7 +1,8 @@
 /**
- * The caller's side of `mesh.broadcast`, `mesh.ask` and `mesh.delegate`. A question is a gather whose members the fleet chooses
- * (`gather-choice.ts`). A broadcast is such a gather, and an action for the members that act on it. A task outlives a lost caller,
- * so the fleet runs it (`delegations.ts`).
+ * The caller's side of `mesh.broadcast`, `mesh.ask` and `mesh.delegate`. A question is a gather
+ * whose members the fleet chooses (`gather-choice.ts`). A broadcast is such a gather, and an action
+ * for the members that act on it. A task outlives a lost caller, so the fleet runs it
+ * (`delegations.ts`).
  */
 import { randomUUID } from 'node:crypto';
 import { userInfo } from 'node:os';
@@ -47,8 +48,16 @@ import type {
 
 const SAMPLE = 100;
 const CANCEL_MS = 10_000;
-const STAGE_REFUSALS: ReadonlySet<string> = new Set(['no-members', 'denied', 'over-budget', 'degraded']);
-/** The quorum of a broadcast's action. It is one member, because a member that fails must not keep the text from the others. */
+const STAGE_REFUSALS: ReadonlySet<string> = new Set([
+  'no-members',
+  'denied',
+  'over-budget',
+  'degraded',
+]);
+/**
+ * The quorum of a broadcast's action. It is one member, because a member that fails must not keep
+ * the text from the others.
+ */
 const ANY_MEMBER = 1e-9;
 
 const { members, labels, timeoutMs, priority, approvedBy, signal } = ACT_RULES;
@@ -62,7 +71,11 @@ const RULES: OptionRules<MeshTextOptions> = {
   from: approvedBy,
   signal,
 };
-const BROADCAST_RULES: OptionRules<MeshBroadcastOptions> = { ...RULES, quorum: GATHER_RULES.quorum, at: ACT_RULES.at };
+const BROADCAST_RULES: OptionRules<MeshBroadcastOptions> = {
+  ...RULES,
+  quorum: GATHER_RULES.quorum,
+  at: ACT_RULES.at,
+};
 const ASK_RULES: OptionRules<MeshAskOptions> = {
   ...RULES,
   quorum: GATHER_RULES.quorum,
@@ -76,20 +89,36 @@ const DELEGATE_RULES: OptionRules<MeshDelegateOptions> = {
 };
 
 /** What became of a broadcast among the members of its gather, or among those of its action. */
-type Delivery = Pick<MeshBroadcastResult, 'invited' | 'received' | 'inInbox' | 'acknowledged' | 'failures' | 'unanswered'> & {
+type Delivery = Pick<
+  MeshBroadcastResult,
+  'invited' | 'received' | 'inInbox' | 'acknowledged' | 'failures' | 'unanswered'
+> & {
   /** The `memberKey` of each invited member. */
   readonly keys: readonly string[];
 };
 
-export async function ask({ gather }: VerbTransport, text: string, given: MeshAskOptions = {}): Promise<MeshAskResult> {
+export async function ask(
+  { gather }: VerbTransport,
+  text: string,
+  given: MeshAskOptions = {},
+): Promise<MeshAskResult> {
   checkArgument('ask', 'question', text, is.text);
   checkOptions<MeshAskOptions>('ask', given, ASK_RULES);
   const { choice, from, options } = splitOptions(given);
   const { sample: count = SAMPLE, ...others } = options;
   const result = await gather(Ask, { text, from }, others, { from, choice: { ...choice, count } });
-  const groups = [...Map.groupBy(result.answers, ({ value }) => canonicalJson(value as Json)).values()]
-    .map((equal) => ({ value: equal[0]!.value, members: equal.map(({ member }) => member).toSorted() }))
-    .toSorted((a, b) => b.members.length - a.members.length || byName({ name: a.members[0]! }, { name: b.members[0]! }));
+  const groups = [
+    ...Map.groupBy(result.answers, ({ value }) => canonicalJson(value as Json)).values(),
+  ]
+    .map((equal) => ({
+      value: equal[0]!.value,
+      members: equal.map(({ member }) => member).toSorted(),
+    }))
+    .toSorted(
+      (a, b) =>
+        b.members.length - a.members.length ||
+        byName({ name: a.members[0]! }, { name: b.members[0]! }),
+    );
   const { id, reached, invited, answers, failures, unanswered, away = [], durationMs } = result;
   return {
     id,
@@ -119,11 +148,24 @@ export async function delegate(
   return runPipeline({ ...common, stages }, async (capability, input, number) => {
     const key = number === 1 ? idempotencyKey : `${idempotencyKey}/stage-${number}`;
     try {
-      return await runTask(send, { text, ...input }, key, { ...common, capability }, forUser, idempotencyKey);
+      return await runTask(
+        send,
+        { text, ...input },
+        key,
+        { ...common, capability },
+        forUser,
+        idempotencyKey,
+      );
     } catch (cause) {
-      if (number === 1 || !(cause instanceof SkeinError) || !STAGE_REFUSALS.has(cause.code)) throw cause;
+      if (number === 1 || !(cause instanceof SkeinError) || !STAGE_REFUSALS.has(cause.code)) {
+        throw cause;
+      }
       const next = `The earlier stages are done: repeat the task with the idempotency key ${idempotencyKey} to continue`;
-      throw new SkeinError(cause.code, `stage ${number} (${capability}) did not start: ${cause.message}. ${next}`, { cause });
+      throw new SkeinError(
+        cause.code,
+        `stage ${number} (${capability}) did not start: ${cause.message}. ${next}`,
+        { cause },
+      );
     }
   });
 }
@@ -142,17 +184,24 @@ async function runTask(
   aborted?.throwIfAborted();
 
   const user = forUser ?? handlerUser();
-  const key = user === undefined ? idempotencyKey : `user-${userHash(user)}/${sha256Hex(idempotencyKey)}`;
-  const owner = user !== undefined && { user, ...(forUser === undefined && { commonKey: idempotencyKey }) };
+  const key =
+    user === undefined ? idempotencyKey : `user-${userHash(user)}/${sha256Hex(idempotencyKey)}`;
+  const owner = user !== undefined && {
+    user,
+    ...(forUser === undefined && { commonKey: idempotencyKey }),
+  };
   const limit = { timeoutMs: limitMs ?? TASK_TIMEOUT_MS, waitsForShift: limitMs === undefined };
   const task = { key, ...owner, ...input, from, choice, admission, ...limit, trace: activeTrace() };
-  const op = 'before' in input ? 'stage-delegate' : user === undefined ? 'delegate' : 'user-delegate';
+  const op =
+    'before' in input ? 'stage-delegate' : user === undefined ? 'delegate' : 'user-delegate';
   try {
     return await runJob((job) => send({ op, wait: true, task, ...job }, aborted));
   } catch (error) {
     if (aborted?.aborted !== true) throw error;
     const cancel = { op: 'mesh', do: 'cancel', id: TASK_PREFIX + key } as const;
-    if ((await send(cancel, AbortSignal.timeout(CANCEL_MS)).catch(() => false)) === true) throw error;
+    if ((await send(cancel, AbortSignal.timeout(CANCEL_MS)).catch(() => false)) === true) {
+      throw error;
+    }
     const message = `the task could not be cancelled, and may still be running: repeat it with the idempotency key ${callerKey}`;
     throw new SkeinError('unreachable', message, { cause: error });
   }
@@ -170,9 +219,13 @@ export async function broadcast(
   const id = randomUUID();
   const startedAt = performance.now();
   const payload = { text, from };
-  const all = (await transport.send({ op: 'mesh', do: 'members' }, limits.signal)) as readonly MeshMember[];
+  const all = (await transport.send(
+    { op: 'mesh', do: 'members' },
+    limits.signal,
+  )) as readonly MeshMember[];
   const selected = selectMembers(all, choice);
-  // A member that both offers the contract and acts on it gets the text once: as an action only if there is a target time.
+  // A member that both offers the contract and acts on it gets the text once: as an action only if
+  // there is a target time.
   const wayFor = ({ offers, actions }: MeshMember): 'gathered' | 'acting' | 'unsupported' =>
     at === undefined && offers.includes(Broadcast.type)
       ? 'gathered'
@@ -188,7 +241,12 @@ export async function broadcast(
     );
   }
   if (takers.length === 0) throw noMemberError(Broadcast.type, choice);
-  if (!takers.some(isUp)) throw new SkeinError('no-members', 'every selected member that takes broadcasts is quarantined');
+  if (!takers.some(isUp)) {
+    throw new SkeinError(
+      'no-members',
+      'every selected member that takes broadcasts is quarantined',
+    );
+  }
 
   const { capability } = choice;
   const taking = at === undefined ? { contract: Broadcast.type } : { action: Broadcast.type };
@@ -197,13 +255,20 @@ export async function broadcast(
     { ...pickScope(choice), ...taking, ...(capability !== undefined && { capability }) },
     limits.signal,
   );
-  const actOptions = { ...limits, ...(at !== undefined && { at }), idempotencyKey: `${id}/act`, quorum: ANY_MEMBER };
+  const actOptions = {
+    ...limits,
+    ...(at !== undefined && { at }),
+    idempotencyKey: `${id}/act`,
+    quorum: ANY_MEMBER,
+  };
   const actors = actionSelectors(acting.filter(isUp), all);
   const parts = [
     {
       members: gathered.filter(isUp),
       run: () =>
-        transport.gather(Broadcast, payload, limits, { id, from, choice }).then((result) => fromGather(result, gathered)),
+        transport
+          .gather(Broadcast, payload, limits, { id, from, choice })
+          .then((result) => fromGather(result, gathered)),
     },
     {
       members: acting.filter(isUp),
@@ -215,9 +280,12 @@ export async function broadcast(
   ].filter((part) => part.members.length > 0);
   const settled = await Promise.allSettled(parts.map(({ run }) => run()));
   limits.signal?.throwIfAborted();
-  // If only one part was refused, the members of the other have the text, so an error would mislead.
+  // If only one part was refused, the members of the other have the text, so an error would
+  // mislead.
   if (settled.every((one) => one.status === 'rejected')) throw settled[0]!.reason;
-  const deliveries = settled.map((one, i) => (one.status === 'fulfilled' ? one.value : refused(parts[i]!.members, one.reason)));
+  const deliveries = settled.map((one, i) =>
+    one.status === 'fulfilled' ? one.value : refused(parts[i]!.members, one.reason),
+  );
 
   const sum = (field: 'invited' | 'received' | 'acknowledged'): number =>
     deliveries.reduce((total, one) => total + one[field], 0);
@@ -226,7 +294,8 @@ export async function broadcast(
   const inInbox = deliveries.flatMap((one) => one.inInbox);
   const delivered = received + inInbox.length;
   const invitedKeys = new Set(deliveries.flatMap(({ keys }) => keys));
-  const wasInvited = ({ name, node }: MeshMember): boolean => invitedKeys.has(memberKey(name, node)) || invitedKeys.has(name);
+  const wasInvited = ({ name, node }: MeshMember): boolean =>
+    invitedKeys.has(memberKey(name, node)) || invitedKeys.has(name);
   return {
     id,
     reached: delivered > 0 && delivered >= amountToCount(quorum, invited),
@@ -237,18 +306,29 @@ export async function broadcast(
     failures: deliveries.flatMap(({ failures }) => failures),
     unanswered: deliveries.flatMap(({ unanswered }) => unanswered),
     unsupported: unsupported.map(({ name }) => name),
-    unavailable: takers.filter((member) => !isUp(member) || !wasInvited(member)).map(({ name }) => name),
+    unavailable: takers
+      .filter((member) => !isUp(member) || !wasInvited(member))
+      .map(({ name }) => name),
     ...absence,
     durationMs: performance.now() - startedAt,
   };
 }
 
-/** Separates the selectors and the sender from the other options, and drops those that are undefined. */
+/**
+ * Separates the selectors and the sender from the other options, and drops those that are
+ * undefined.
+ */
 function splitOptions<T extends MeshTextOptions>(
   given: T,
-): { readonly choice: GatherChoice; readonly from: string; readonly options: Omit<T, keyof GatherChoice | 'from'> } {
+): {
+  readonly choice: GatherChoice;
+  readonly from: string;
+  readonly options: Omit<T, keyof GatherChoice | 'from'>;
+} {
   const { members: names, labels: wanted, capability, from = currentUser(), ...others } = given;
-  const options = Object.fromEntries(Object.entries(others).filter(([, value]) => value !== undefined));
+  const options = Object.fromEntries(
+    Object.entries(others).filter(([, value]) => value !== undefined),
+  );
   return {
     choice: { members: names, labels: wanted, capability },
     from,
@@ -264,30 +344,50 @@ function currentUser(): string {
   }
 }
 
-/** @throws SkeinError with the code `no-members` for an unknown name, whose members would otherwise be left out unnoticed. */
+/**
+ * @throws SkeinError with the code `no-members` for an unknown name, whose members would otherwise
+ *   be left out unnoticed.
+ */
 function selectMembers(all: readonly MeshMember[], choice: GatherChoice): MeshMember[] {
   const known = new Set(choice.members === undefined ? [] : all.flatMap(selectorNames));
   const unknown = choice.members?.find(
-    (name) => !known.has(name) && !/^class\/(?:[A-F]|edge|serverless|persistent|gpu|local|human)$/.test(name),
+    (name) =>
+      !known.has(name) &&
+      !/^class\/(?:[A-F]|edge|serverless|persistent|gpu|local|human)$/.test(name),
   );
-  if (unknown !== undefined) throw new SkeinError('no-members', `the mesh has no member, cluster or sector called ${unknown}`);
+  if (unknown !== undefined) {
+    throw new SkeinError(
+      'no-members',
+      `the mesh has no member, cluster or sector called ${unknown}`,
+    );
+  }
   return all.filter(isChosen(choice));
 }
 
-/** The names by which an action selects exactly these members. A member's own name is unique only on its node. */
+/**
+ * The names by which an action selects exactly these members. A member's own name is unique only on
+ * its node.
+ */
 function actionSelectors(chosen: readonly MeshMember[], all: readonly MeshMember[]): string[] {
   const included = new Set(chosen);
-  const others = all.filter((member) => isUp(member) && member.actions.includes(Broadcast.type) && !included.has(member));
+  const others = all.filter(
+    (member) => isUp(member) && member.actions.includes(Broadcast.type) && !included.has(member),
+  );
   const taken = new Set(others.flatMap(selectorNames));
   const names = chosen.map(({ name, cluster }) => {
     const free = [name, cluster].find((one) => one !== undefined && !taken.has(one));
     if (free !== undefined) return free;
-    throw new InvalidOptionError(`broadcast: members of several nodes are called ${name}: select sectors or clusters instead`);
+    throw new InvalidOptionError(
+      `broadcast: members of several nodes are called ${name}: select sectors or clusters instead`,
+    );
   });
   return [...new Set(names)];
 }
 
-function fromGather({ invited, answers, failures, unanswered }: GatherResult, takers: readonly MeshMember[]): Delivery {
+function fromGather(
+  { invited, answers, failures, unanswered }: GatherResult,
+  takers: readonly MeshMember[],
+): Delivery {
   const people = new Set(takers.flatMap(({ name, kind }) => (kind === 'person' ? [name] : [])));
   const inInbox = answers.flatMap(({ member }) => (people.has(member) ? [member] : [])).toSorted();
   return {
@@ -297,15 +397,22 @@ function fromGather({ invited, answers, failures, unanswered }: GatherResult, ta
     acknowledged: answers.filter(({ value }) => value === true).length,
     failures: failures.map(toFailure),
     unanswered,
-    keys: [...[...answers, ...failures].map(({ member, node }) => memberKey(member, node)), ...unanswered],
+    keys: [
+      ...[...answers, ...failures].map(({ member, node }) => memberKey(member, node)),
+      ...unanswered,
+    ],
   };
 }
 
-function fromAction({ counts, members: outcomes, reason, unreachable }: ActResult, actors: readonly MeshMember[]): Delivery {
+function fromAction(
+  { counts, members: outcomes, reason, unreachable }: ActResult,
+  actors: readonly MeshMember[],
+): Delivery {
   // The members of a node that did not report are not listed. They may have committed.
   const listed = new Set(outcomes.map(({ name, node }) => memberKey(name, node)));
   const silent = actors.filter(
-    ({ name, node }) => node !== null && unreachable.includes(node) && !listed.has(memberKey(name, node)),
+    ({ name, node }) =>
+      node !== null && unreachable.includes(node) && !listed.has(memberKey(name, node)),
   );
   const missing = outcomes.filter(({ outcome }) => outcome !== 'committed');
   return {
@@ -316,15 +423,29 @@ function fromAction({ counts, members: outcomes, reason, unreachable }: ActResul
     failures: missing
       .filter(({ outcome }) => outcome !== 'unknown')
       .map(({ name, node, reason: own }) => ({ member: name, node, error: own ?? reason })),
-    unanswered: [...missing.filter(({ outcome }) => outcome === 'unknown'), ...silent].map(({ name }) => name),
+    unanswered: [...missing.filter(({ outcome }) => outcome === 'unknown'), ...silent].map(
+      ({ name }) => name,
+    ),
     keys: [...outcomes, ...silent].map(({ name, node }) => memberKey(name, node)),
   };
 }
 
 function refused(group: readonly MeshMember[], cause: unknown): Delivery {
-  const failures = group.map(({ name, node }) => ({ member: name, node, error: errorMessage(cause) }));
+  const failures = group.map(({ name, node }) => ({
+    member: name,
+    node,
+    error: errorMessage(cause),
+  }));
   const keys = group.map(({ name, node }) => memberKey(name, node));
-  return { invited: group.length, received: 0, inInbox: [], acknowledged: 0, failures, unanswered: [], keys };
+  return {
+    invited: group.length,
+    received: 0,
+    inInbox: [],
+    acknowledged: 0,
+    failures,
+    unanswered: [],
+    keys,
+  };
 }
 
 function toFailure({ member, node, error }: GatherFailure): MemberFailure {

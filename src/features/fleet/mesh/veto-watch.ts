@@ -1,14 +1,18 @@
 /**
- * Watches halts and policies on behalf of mesh members in another process, from the start of a coordinated action until its
- * target time. When a halt or policy forbids a member to act, that is a veto, and `onVeto` is called. `run` is the id of one
- * execution of an action. The members are checked again whenever `guard.version()` shows that the halts or policies have changed.
+ * Watches halts and policies on behalf of mesh members in another process, from the start of a
+ * coordinated action until its target time. When a halt or policy forbids a member to act, that is
+ * a veto, and `onVeto` is called. `run` is the id of one execution of an action. The members are
+ * checked again whenever `guard.version()` shows that the halts or policies have changed.
  */
 import type { MeshClock } from './alarm.ts';
 import type { MemberTask, MemberGuard } from './guard.ts';
 
 const POLL_MS = 20;
 
-/** One watched run. `deed` is the action that its members are to perform, and `until` is the time at which watching ends. */
+/**
+ * One watched run. `deed` is the action that its members are to perform, and `until` is the time at
+ * which watching ends.
+ */
 interface Watched {
   readonly deed: MemberTask;
   /** The members that have not been vetoed yet. */
@@ -18,7 +22,9 @@ interface Watched {
 }
 
 export class VetoWatch {
-  /** The watches that have runs. They share a timer, because each of a node's connections has one. */
+  /**
+   * The watches that have runs. They share a timer, because each of a node's connections has one.
+   */
   static readonly #active = new Set<VetoWatch>();
   static #timer: NodeJS.Timeout | undefined;
   readonly #guard: MemberGuard;
@@ -27,7 +33,11 @@ export class VetoWatch {
   readonly #runs = new Map<string, Watched>();
   #version = '';
 
-  constructor(guard: MemberGuard, clock: MeshClock, onVeto: (run: string, names: readonly string[], reason: string) => void) {
+  constructor(
+    guard: MemberGuard,
+    clock: MeshClock,
+    onVeto: (run: string, names: readonly string[], reason: string) => void,
+  ) {
     this.#guard = guard;
     this.#clock = clock;
     this.#onVeto = onVeto;
@@ -48,7 +58,9 @@ export class VetoWatch {
     return this.check(run, names);
   }
 
-  /** Checks the members `among` again, by default all of the run, and returns those without a veto. */
+  /**
+   * Checks the members `among` again, by default all of the run, and returns those without a veto.
+   */
   check(run: string, among?: readonly string[]): string[] {
     const watched = this.#runs.get(run);
     if (watched === undefined) return [];
@@ -84,7 +96,9 @@ export class VetoWatch {
 
   #poll(): void {
     for (const [run, { until, isNeeded }] of this.#runs) {
-      if ((until < Infinity && until < this.#clock()) || isNeeded?.() === false) this.#runs.delete(run);
+      if ((until < Infinity && until < this.#clock()) || isNeeded?.() === false) {
+        this.#runs.delete(run);
+      }
     }
     if (this.#runs.size === 0) return this.close();
     const before = this.#version;

@@ -12,7 +12,10 @@ export interface Monitored {
   readiness(): Promise<Readiness>;
 }
 
-/** Creates the listener for `/metrics`, `/healthz` and `/readyz`. Access control is left to the server that mounts it. */
+/**
+ * Creates the listener for `/metrics`, `/healthz` and `/readyz`. Access control is left to the
+ * server that mounts it.
+ */
 export function fleetProbes(fleet: Monitored): RequestListener {
   return (request, response) => {
     const answer = async (): Promise<void> => {
@@ -26,7 +29,11 @@ export function fleetProbes(fleet: Monitored): RequestListener {
           () => readiness,
         )
       ) {
-        refuseInJson(response, 404, 'not found: the endpoints are GET /metrics, /healthz and /readyz');
+        refuseInJson(
+          response,
+          404,
+          'not found: the endpoints are GET /metrics, /healthz and /readyz',
+        );
       }
     };
     // These endpoints may be unauthenticated, so the response does not reveal the cause.

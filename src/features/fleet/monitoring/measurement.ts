@@ -1,4 +1,7 @@
-/** A number that takes I/O to measure. It is measured when it is read, so it has no timer of its own. */
+/**
+ * A number that takes I/O to measure. It is measured when it is read, so it has no timer of its
+ * own.
+ */
 
 const READ_AGE_MS = 1_000;
 const PEEK_AGE_MS = 30_000;
@@ -12,13 +15,19 @@ export class Measurement {
   #restMs = 0;
   #pending: Promise<void> | null = null;
 
-  /** After a measurement it rests for `restFactor` times as long as that took, which bounds the cost of a slow one. */
+  /**
+   * After a measurement it rests for `restFactor` times as long as that took, which bounds the cost
+   * of a slow one.
+   */
   constructor(measure: () => Promise<number | null>, restFactor = 0) {
     this.#measure = measure;
     this.#restFactor = restFactor;
   }
 
-  /** A recent value, or the previous one if measuring takes longer than `waitMs`. Null if there is none, or measuring failed. */
+  /**
+   * A recent value, or the previous one if measuring takes longer than `waitMs`. Null if there is
+   * none, or measuring failed.
+   */
   async read(waitMs: number = WAIT_MS): Promise<number | null> {
     this.#refresh(READ_AGE_MS);
     if (this.#pending === null) return this.#value;
@@ -37,7 +46,9 @@ export class Measurement {
 
   #refresh(ageMsMax: number): void {
     const startedAt = performance.now();
-    if (this.#pending !== null || startedAt - this.#endedAt < Math.max(ageMsMax, this.#restMs)) return;
+    if (this.#pending !== null || startedAt - this.#endedAt < Math.max(ageMsMax, this.#restMs)) {
+      return;
+    }
     const store = (value: number | null): void => {
       this.#value = value;
       this.#pending = null;

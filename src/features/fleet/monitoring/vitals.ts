@@ -1,4 +1,7 @@
-/** Reads, from any process, what a fleet's records do not show: the progress of its sources, sinks and schedules, and the size of its store. */
+/**
+ * Reads, from any process, what a fleet's records do not show: the progress of its sources, sinks
+ * and schedules, and the size of its store.
+ */
 import { join } from 'node:path';
 import { SkeinError } from '../../../core/kernel/index.ts';
 import { askHost } from '../../../platform/host-commands.ts';
@@ -17,7 +20,10 @@ export interface ConnectorStatus {
   readonly role: 'source' | 'sink';
   /** Such as `kafka:orders`, `nats:packed` or `fleet:shop`. */
   readonly topic: string;
-  /** The number of records that it has yet to pass. Null if that is unknown, as for a source without a connection. */
+  /**
+   * The number of records that it has yet to pass. Null if that is unknown, as for a source without
+   * a connection.
+   */
   readonly lag: number | null;
   readonly failing: boolean;
   readonly cause: string | null;
@@ -36,7 +42,9 @@ export interface FleetVitals {
   readonly connectors: readonly ConnectorStatus[];
   /** Null if it could not be measured. */
   readonly storeBytes: number | null;
-  /** The first schedules and their total. Absent if there are none, or no process runs the fleet. */
+  /**
+   * The first schedules and their total. Absent if there are none, or no process runs the fleet.
+   */
   readonly schedules?: SchedulePage;
 }
 
@@ -44,9 +52,15 @@ export interface FleetVitals {
 const embeddedSizes = new Map<string, Measurement>();
 const clusterSizes = new WeakMap<ClusterClient, Measurement>();
 
-export async function embeddedVitals(home: string, fleet: string, isRunning: boolean): Promise<FleetVitals> {
+export async function embeddedVitals(
+  home: string,
+  fleet: string,
+  isRunning: boolean,
+): Promise<FleetVitals> {
   const directory = partitionDirectory(home, fleet, 0);
-  const answer = isRunning ? await askHost(join(directory, 'store.db'), { verb: 'vitals' }, ANSWER_MS) : null;
+  const answer = isRunning
+    ? await askHost(join(directory, 'store.db'), { verb: 'vitals' }, ANSWER_MS)
+    : null;
   if (typeof answer === 'object' && answer?.ok === true) return answer['value'] as FleetVitals;
   const size = embeddedSizes.get(directory) ?? embeddedStoreSize(home, fleet);
   embeddedSizes.set(directory, size);
@@ -54,7 +68,8 @@ export async function embeddedVitals(home: string, fleet: string, isRunning: boo
 }
 
 export async function clusterVitals(link: ClusterClient): Promise<FleetVitals> {
-  const size = clusterSizes.get(link) ?? postgresStoreSize(async () => (await link.stores()).databases);
+  const size =
+    clusterSizes.get(link) ?? postgresStoreSize(async () => (await link.stores()).databases);
   clusterSizes.set(link, size);
   const [connectors = [], schedules, storeBytes] = await Promise.all([
     askLeader<ConnectorStatus[]>(link, 'connectors'),
@@ -64,9 +79,14 @@ export async function clusterVitals(link: ClusterClient): Promise<FleetVitals> {
   return { connectors, storeBytes, ...schedules };
 }
 
-/** Asks the node that holds the first partition. If it is missing or does not answer, the status reports that itself. */
+/**
+ * Asks the node that holds the first partition. If it is missing or does not answer, the status
+ * reports that itself.
+ */
 async function askLeader<T>(link: ClusterClient, verb: string): Promise<T | undefined> {
-  const node = (await link.owners()).find(({ host }) => host === partitionHost(link.fleet.name, 0))?.node ?? null;
+  const node =
+    (await link.owners()).find(({ host }) => host === partitionHost(link.fleet.name, 0))?.node ??
+    null;
   if (node === null) return undefined;
   try {
     const answer = await link.ask({ node }, { verb }, { timeoutMs: ANSWER_MS });

@@ -15,7 +15,10 @@ export class ClusterPeers implements Peers {
   /** By fleet: the node that answered last. */
   readonly #nodes = new Map<string, string>();
 
-  constructor({ offering, holdsBids }: Pick<Peers, 'offering' | 'holdsBids'>, connect: (fleet: string) => Promise<ClusterLink>) {
+  constructor(
+    { offering, holdsBids }: Pick<Peers, 'offering' | 'holdsBids'>,
+    connect: (fleet: string) => Promise<ClusterLink>,
+  ) {
     this.offering = offering;
     this.holdsBids = holdsBids;
     this.#connect = connect;
@@ -25,11 +28,18 @@ export class ClusterPeers implements Peers {
     return idempotencyKey;
   }
 
-  async findUnawarded({ type, idempotencyKey, holdsBids }: UnawardedCall, signal: AbortSignal): Promise<Award | null> {
+  async findUnawarded(
+    { type, idempotencyKey, holdsBids }: UnawardedCall,
+    signal: AbortSignal,
+  ): Promise<Award | null> {
     return holdsBids ? null : awardToFirstOfferer(this, type, idempotencyKey, signal);
   }
 
-  async exchange(fleet: string, request: FleetRequest, signal: AbortSignal): Promise<FleetAnswer | null> {
+  async exchange(
+    fleet: string,
+    request: FleetRequest,
+    signal: AbortSignal,
+  ): Promise<FleetAnswer | null> {
     let answer: FleetAnswer | null = null;
     try {
       return (answer = await this.#ask(fleet, request, signal));
@@ -42,10 +52,16 @@ export class ClusterPeers implements Peers {
     await Promise.allSettled([...this.#links.values()].map(async (link) => (await link).close()));
   }
 
-  async #ask(fleet: string, request: FleetRequest, signal: AbortSignal): Promise<FleetAnswer | null> {
+  async #ask(
+    fleet: string,
+    request: FleetRequest,
+    signal: AbortSignal,
+  ): Promise<FleetAnswer | null> {
     try {
       const link = await this.#linkTo(fleet);
-      const up = this.#nodes.has(fleet) ? [] : (await link.nodes()).filter(({ state }) => state === 'up');
+      const up = this.#nodes.has(fleet)
+        ? []
+        : (await link.nodes()).filter(({ state }) => state === 'up');
       const node = this.#nodes.get(fleet) ?? up[Math.floor(Math.random() * up.length)]?.name;
       if (node === undefined) return null;
       this.#nodes.set(fleet, node);

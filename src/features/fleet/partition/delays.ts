@@ -6,7 +6,9 @@ export class PartitionDelays {
 
   /** Does nothing if the sender is already delayed. */
   begin(sender: object, partition: number): void {
-    if (!this.#delays.has(sender)) this.#delays.set(sender, { partition, since: performance.now() });
+    if (!this.#delays.has(sender)) {
+      this.#delays.set(sender, { partition, since: performance.now() });
+    }
   }
 
   end(sender: object): void {

@@ -3,8 +3,9 @@
  *
  *   bids ──▶ the award is stored ──▶ send, under one idempotency key ──▶ the receipt is stored ──▶ wait for the result
  *
- * A call runs in at most one fleet. It returns to bidding only if no send so far can have been stored: each was refused, or none
- * was made. A handler that finds the award in its step log cannot know that, so it stays with that fleet.
+ * A call runs in at most one fleet. It returns to bidding only if no send so far can have been
+ * stored: each was refused, or none was made. A handler that finds the award in its step log cannot
+ * know that, so it stays with that fleet.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { activeTrace } from '../../../platform/tracing/spans.ts';
@@ -19,11 +20,20 @@ import type { Answered, RemoteCaller, RemoteCalls } from '../calls/remote-calls.
 import { type FleetResult, REFUSED, RETIRING, type SendRequest } from '../client/wire.ts';
 import { shardName } from '../names.ts';
 
-/** A fleet remembers an idempotency key for a day. After that, a repeated send could run the call again. */
+/**
+ * A fleet remembers an idempotency key for a day. After that, a repeated send could run the call
+ * again.
+ */
 const REPEATABLE_MS = 24 * 3_600_000 - 60_000;
-const CANCEL_OPTIONS = { maxAttempts: Infinity, backoff: { initialMs: 500, maxMs: 10_000 } } as const;
+const CANCEL_OPTIONS = {
+  maxAttempts: Infinity,
+  backoff: { initialMs: 500, maxMs: 10_000 },
+} as const;
 
-/** `id` is the callee's message. Without one, nothing was stored, and `refusal` says why that fleet will never take the call. */
+/**
+ * `id` is the callee's message. Without one, nothing was stored, and `refusal` says why that fleet
+ * will never take the call.
+ */
 type Delivery = { readonly id: string } | { readonly id?: undefined; readonly refusal?: string };
 
 export class FleetCalls {
@@ -36,16 +46,19 @@ export class FleetCalls {
   }
 
   /**
-   * Returns the `RemoteCalls` with which one partition's handlers call other fleets. Once `stopping` is aborted, callers stop
-   * waiting. The called fleet keeps working, and the partition's next owner gets the results.
+   * Returns the `RemoteCalls` with which one partition's handlers call other fleets. Once
+   * `stopping` is aborted, callers stop waiting. The called fleet keeps working, and the
+   * partition's next owner gets the results.
    */
   until(stopping: AbortSignal): RemoteCalls {
     return {
       holdsBids: () => this.#peers.holdsBids(),
       call: (type, data, caller) =>
-        new OutgoingCall(this.#peers, this.requests, { type, data, caller, stopping }).run().catch((error: unknown) => {
-          throw stopping.aborted ? new InterruptedError('the fleet is stopping') : error;
-        }),
+        new OutgoingCall(this.#peers, this.requests, { type, data, caller, stopping })
+          .run()
+          .catch((error: unknown) => {
+            throw stopping.aborted ? new InterruptedError('the fleet is stopping') : error;
+          }),
     };
   }
 }
@@ -84,7 +97,8 @@ class OutgoingCall {
     if (found !== null && 'result' in found) return found;
 
     // A call without bids has no steps, because a node that knows none may continue it.
-    const { fleet, id } = found === null ? await this.#awardAndSend() : { ...found, ...(await this.#send(found)) };
+    const { fleet, id } =
+      found === null ? await this.#awardAndSend() : { ...found, ...(await this.#send(found)) };
     return { result: await this.#requests.result(fleet, id!, this.#signal), by: shardName(fleet) };
   }
 
@@ -96,7 +110,11 @@ class OutgoingCall {
     for (;;) {
       this.#mayBeStored = true;
       const award = await this.#step(`bids for ${type}`, true, async (): Promise<Award> => {
-        const choice = await chooseFleet(this.#peers, { id: message.id, type, data, refusals }, this.#signal);
+        const choice = await chooseFleet(
+          this.#peers,
+          { id: message.id, type, data, refusals },
+          this.#signal,
+        );
         this.#mayBeStored = false;
         return { ...choice, key, at: Date.now() };
       });
@@ -109,7 +127,10 @@ class OutgoingCall {
     }
   }
 
-  /** A step that the fleet's stop interrupts stores null instead of failing, and the next run repeats it. */
+  /**
+   * A step that the fleet's stop interrupts stores null instead of failing, and the next run
+   * repeats it.
+   */
   async #step<T>(name: string, ledger: boolean, run: () => Promise<T>): Promise<T> {
     const { stopping } = this.#options;
     const unlessStopping = (): Promise<T | null> =>
@@ -124,9 +145,15 @@ class OutgoingCall {
   async #send(award: Award): Promise<Delivery> {
     const { fleet } = award;
     const signal = this.#signal;
-    // A send without an answer binds the call to this fleet. So if others could take it, check that this one is still there.
+    // A send without an answer binds the call to this fleet. So if others could take it, check that
+    // this one is still there.
     if (!this.#mayBeStored && award.bids !== undefined) {
-      const bid = await requestBid(this.#peers, fleet, { op: 'bid', id: this.#ctx.message.id, type: this.#options.type }, signal);
+      const bid = await requestBid(
+        this.#peers,
+        fleet,
+        { op: 'bid', id: this.#ctx.message.id, type: this.#options.type },
+        signal,
+      );
       if (bid === null) return {};
     }
 
@@ -140,7 +167,9 @@ class OutgoingCall {
       const isFirst = !this.#mayBeStored;
       this.#mayBeStored = true;
       const answer = await this.#peers.exchange(fleet, this.#request(award), signal);
-      if (answer !== null && 'value' in answer) return { id: (answer.value as FleetResult<'send'>).id };
+      if (answer !== null && 'value' in answer) {
+        return { id: (answer.value as FleetResult<'send'>).id };
+      }
       if (answer === null || 'pending' in answer) continue;
 
       const { code, message } = answer.error;
@@ -155,8 +184,14 @@ class OutgoingCall {
     let id = this.#holder?.id;
     if (found === null || (id === undefined && isForgotten(found))) return;
 
-    // A send may have arrived, so repeat it to learn the id. If this is the first, the delay keeps it from starting.
-    id ??= (await this.#requests.requestBriefly(found.fleet, { ...this.#request(found), delayMs: REPEATABLE_MS })).id;
+    // A send may have arrived, so repeat it to learn the id. If this is the first, the delay keeps
+    // it from starting.
+    id ??= (
+      await this.#requests.requestBriefly(found.fleet, {
+        ...this.#request(found),
+        delayMs: REPEATABLE_MS,
+      })
+    ).id;
     await this.#requests.requestBriefly(found.fleet, { op: 'cancel', id });
   }
 
@@ -169,7 +204,10 @@ class OutgoingCall {
 
   #findUnawarded(signal: AbortSignal): ReturnType<Peers['findUnawarded']> {
     const { type, caller } = this.#options;
-    return this.#peers.findUnawarded({ type, idempotencyKey: this.#ctx.idempotencyKey, holdsBids: caller.holdsBids }, signal);
+    return this.#peers.findUnawarded(
+      { type, idempotencyKey: this.#ctx.idempotencyKey, holdsBids: caller.holdsBids },
+      signal,
+    );
   }
 
   #request({ key, user = this.#ctx.message.user }: Award): SendRequest {

@@ -1,6 +1,6 @@
 /**
- * Sends requests to the partitions of a clustered fleet. A request is retried until the node that currently owns the partition
- * has answered.
+ * Sends requests to the partitions of a clustered fleet. A request is retried until the node that
+ * currently owns the partition has answered.
  */
 import { randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
@@ -14,19 +14,33 @@ import type { PartitionAnswer, PartitionRequest, PartitionRequests } from './req
 
 const RETRY_MS = 50;
 
-/** Rejects with a retryable `SkeinError` if the partition did not answer, whether or not it got the request. */
-export type AskPartition = (partition: number, request: ControlRequest, signal: AbortSignal) => Promise<ControlAnswer>;
+/**
+ * Rejects with a retryable `SkeinError` if the partition did not answer, whether or not it got the
+ * request.
+ */
+export type AskPartition = (
+  partition: number,
+  request: ControlRequest,
+  signal: AbortSignal,
+) => Promise<ControlAnswer>;
 
 export interface LinkOptions {
   readonly fleet: string;
   readonly count: number;
-  /** Tracks partitions that another node adds later. `count` returns the last known total, and `refresh` reads it again. */
+  /**
+   * Tracks partitions that another node adds later. `count` returns the last known total, and
+   * `refresh` reads it again.
+   */
   readonly added?: { count(): number; refresh(): Promise<unknown> };
-  /** The region of each partition, by number, if the partition is restricted to the nodes of one region. */
+  /**
+   * The region of each partition, by number, if the partition is restricted to the nodes of one
+   * region.
+   */
   readonly regions?: readonly (string | undefined)[];
   readonly ask: AskPartition;
   /**
-   * How long a partition may be unavailable, as during a takeover. After that, `request` fails and `requestUntilAnswered` reports the delay.
+   * How long a partition may be unavailable, as during a takeover. After that, `request` fails and
+   * `requestUntilAnswered` reports the delay.
    */
   readonly patienceMs: number;
   readonly onNotice: (detail: string) => void;
@@ -70,7 +84,10 @@ export class PartitionLink {
     return Math.max(from, to) >= count || regions?.[from] !== regions?.[to];
   }
 
-  /** Sends a request. Rejects with the code `unreachable` if the partition is unavailable for `patienceMs`. */
+  /**
+   * Sends a request. Rejects with the code `unreachable` if the partition is unavailable for
+   * `patienceMs`.
+   */
   request<Op extends keyof PartitionRequests>(
     partition: number,
     request: PartitionRequest<Op>,
@@ -81,7 +98,8 @@ export class PartitionLink {
   }
 
   /**
-   * Sends a request, and retries for as long as the partition is unavailable. `signal` must also be aborted when the link closes.
+   * Sends a request, and retries for as long as the partition is unavailable. `signal` must also be
+   * aborted when the link closes.
    */
   requestUntilAnswered<Op extends keyof PartitionRequests>(
     partition: number,
@@ -104,13 +122,20 @@ export class PartitionLink {
   }
 
   /**
-   * Repeats a request until the partition answers with a value or an error. Two other answers lead to a repeat:
+   * Repeats a request until the partition answers with a value or an error. Two other answers lead
+   * to a repeat:
    * - `pending`: the request is still running.
-   * - `again`: the partition is unavailable, for the given reason. Once that has lasted `patienceMs`, `onLate` is called.
+   * - `again`: the partition is unavailable, for the given reason. Once that has lasted
+   *   `patienceMs`, `onLate` is called.
    *
    * All repeats carry the same `token`, by which the partition recognises them.
    */
-  async #repeat<T>(partition: number, request: PartitionRequest, signal: AbortSignal, onLate: (why: string) => void): Promise<T> {
+  async #repeat<T>(
+    partition: number,
+    request: PartitionRequest,
+    signal: AbortSignal,
+    onLate: (why: string) => void,
+  ): Promise<T> {
     const asked = { verb: 'partition', token: randomUUID(), request };
     try {
       for (let lastSeen = performance.now(); ;) {
@@ -132,12 +157,18 @@ export class PartitionLink {
     }
   }
 
-  async #ask(partition: number, request: ControlRequest, signal: AbortSignal): Promise<PartitionAnswer> {
+  async #ask(
+    partition: number,
+    request: ControlRequest,
+    signal: AbortSignal,
+  ): Promise<PartitionAnswer> {
     try {
       const answer = await this.#options.ask(partition, request, signal);
       return answer.ok ? (answer as unknown as PartitionAnswer) : { again: answer.detail };
     } catch (error) {
-      if (error instanceof SkeinError && error.code === 'unreachable' && error.retryable) return { again: error.message };
+      if (error instanceof SkeinError && error.code === 'unreachable' && error.retryable) {
+        return { again: error.message };
+      }
       throw error;
     }
   }

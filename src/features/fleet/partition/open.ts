@@ -1,6 +1,6 @@
 /**
- * Opens one partition of a clustered fleet in this process: its flow, the forwarder of its messages to other partitions, and the
- * server that answers requests for it.
+ * Opens one partition of a clustered fleet in this process: its flow, the forwarder of its messages
+ * to other partitions, and the server that answers requests for it.
  */
 import { setMaxListeners } from 'node:events';
 import { flow as contracts } from '../../../core/contracts/index.ts';
@@ -26,14 +26,15 @@ export interface OpenPartitionOptions extends Omit<PartitionOptions, 'limits'> {
   readonly link: PartitionLink;
   readonly limits: NodeLimits;
   /**
-   * Builds the options of this partition's flow from the fleet's definition. `stopping` is aborted once the partition starts no
-   * more handlers.
+   * Builds the options of this partition's flow from the fleet's definition. `stopping` is aborted
+   * once the partition starts no more handlers.
    */
   readonly compose: (stopping: AbortSignal) => ComposedFleet;
   readonly onEvent: ((event: FleetEvent) => void) | undefined;
   /** What the node adds to the options of the flow. */
   readonly options: Pick<FlowOptions, 'home' | 'halts' | 'onFailed'>;
-  readonly internals: Omit<FlowInternals, 'fleet'> & HostInternals & { readonly backend: HostBackend };
+  readonly internals: Omit<FlowInternals, 'fleet'> &
+    HostInternals & { readonly backend: HostBackend };
 }
 
 export interface OpenPartition {
@@ -48,7 +49,11 @@ export interface OpenPartition {
 
 /** The agents of a composed fleet, with its input and output contracts. */
 export function toFlowPlan({ options }: ComposedFleet): FlowPlan {
-  return { agents: options.agents.map(({ plan }) => plan), inputs: options.inputs ?? [], outputs: options.outputs ?? [] };
+  return {
+    agents: options.agents.map(({ plan }) => plan),
+    inputs: options.inputs ?? [],
+    outputs: options.outputs ?? [],
+  };
 }
 
 export async function openPartition(setup: OpenPartitionOptions): Promise<OpenPartition> {
@@ -65,8 +70,8 @@ export async function openPartition(setup: OpenPartitionOptions): Promise<OpenPa
   const host = fleetHost.flow.then((flow) => flow.host);
   const { blobs } = setup.internals.backend;
   const forwarder = new Forwarder(number, link, host, blobs, ended.signal);
-  // Called when the node has a free concurrency slot for this partition. `LookIntent` makes the flow actor look for messages to
-  // start.
+  // Called when the node has a free concurrency slot for this partition. `LookIntent` makes the
+  // flow actor look for messages to start.
   const wake = (): void => {
     host
       .then((open) => open.say(contracts.LookIntent, {}, { priority: 0 }))

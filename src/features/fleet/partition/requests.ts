@@ -1,13 +1,19 @@
 /**
- * The requests that a partition of a clustered fleet answers, under the control command `partition`. Every request may run more
- * than once.
+ * The requests that a partition of a clustered fleet answers, under the control command
+ * `partition`. Every request may run more than once.
  */
 import type { Json, QuestionOf } from '../../../core/kernel/index.ts';
 import type { DeadLetter } from '../../../core/contracts/host.ts';
 import type { Askable } from '../../../platform/ask.ts';
 import type { Input } from '../engine/client/input.ts';
 import type { Advance, TransferBatch, FlowStatus, TransferReceipt } from '../engine/core/index.ts';
-import type { OnBehalf, RetryOptions, Receipt, ApprovalRequest, FlowOutput } from '../engine/index.ts';
+import type {
+  OnBehalf,
+  RetryOptions,
+  Receipt,
+  ApprovalRequest,
+  FlowOutput,
+} from '../engine/index.ts';
 import type { AccessRequest } from '../engine/client/message-access.ts';
 import type { FlagChange, PositionChange } from '../core/index.ts';
 import type { JobRequest, Slice } from '../users/jobs.ts';
@@ -29,12 +35,20 @@ export interface SentInput extends Input {
 export interface PartitionRequests {
   message(request: AccessRequest): unknown;
   /**
-   * Submits inputs. `via` lists the other partitions to which some inputs must be forwarded. The answer waits until they have
-   * arrived there.
+   * Submits inputs. `via` lists the other partitions to which some inputs must be forwarded. The
+   * answer waits until they have arrived there.
    */
-  send(request: { inputs: readonly SentInput[]; via: readonly number[] }): readonly PartitionReply<Receipt>[];
-  /** Long-polls for results. It answers as soon as one of the messages has ended, or after a short timeout. */
-  results(request: { ids: readonly string[] }): readonly (readonly [id: string, outcome: PartitionReply])[];
+  send(request: {
+    inputs: readonly SentInput[];
+    via: readonly number[];
+  }): readonly PartitionReply<Receipt>[];
+  /**
+   * Long-polls for results. It answers as soon as one of the messages has ended, or after a short
+   * timeout.
+   */
+  results(request: {
+    ids: readonly string[];
+  }): readonly (readonly [id: string, outcome: PartitionReply])[];
   signal(request: { id: string; name: string; data: Json; key: string } & OnBehalf): boolean;
   cancel(request: { id: string; key: string } & OnBehalf): boolean;
   'advance-canary'(request: { advance: Advance }): unknown;
@@ -52,12 +66,12 @@ export interface PartitionRequests {
   'dead-letters'(request: { after?: string | undefined }): readonly DeadLetter[];
   transfer(request: { from: number } & TransferBatch): TransferReceipt;
   /**
-   * Copies a blob to this partition. It precedes the `transfer` request (messages forwarded from another partition) that refers
-   * to the blob.
+   * Copies a blob to this partition. It precedes the `transfer` request (messages forwarded from
+   * another partition) that refers to the blob.
    */
   blob(request: { value: Json }): unknown;
-  // The remaining requests go to the first partition, which stores the feature flags, the sources' positions, the log of the fleet's outputs and its
-  // subscribers' cursors.
+  // The remaining requests go to the first partition, which stores the feature flags, the sources'
+  // positions, the log of the fleet's outputs and its subscribers' cursors.
   flag(request: { change: FlagChange; token: string }): void;
   positions(request: { change: PositionChange }): unknown;
   outputs(request: { after: number; limit: number }): readonly FlowOutput[];
@@ -67,33 +81,44 @@ export interface PartitionRequests {
   unsubscribe(request: { name: string }): boolean;
 }
 
-export type PartitionRequest<Name extends keyof PartitionRequests = keyof PartitionRequests> = QuestionOf<
-  PartitionRequests,
-  Name,
-  'op'
->;
+export type PartitionRequest<Name extends keyof PartitionRequests = keyof PartitionRequests> =
+  QuestionOf<PartitionRequests, Name, 'op'>;
 
 export type PartitionReply<T = unknown> = { readonly value: T } | { readonly error: WireError };
 
 /**
- * `pending` means that the request is still running, and `again` gives the reason why it cannot be served now. In both cases the
- * caller repeats it.
+ * `pending` means that the request is still running, and `again` gives the reason why it cannot be
+ * served now. In both cases the caller repeats it.
  */
-export type PartitionAnswer = PartitionReply | { readonly pending: true } | { readonly again: string };
+export type PartitionAnswer =
+  | PartitionReply
+  | { readonly pending: true }
+  | { readonly again: string };
 
 /** `Host.ask` for the partition that `send` reaches. */
-export function partitionActors(send: (request: PartitionRequest<'ask'>) => Promise<unknown>): Askable {
+export function partitionActors(
+  send: (request: PartitionRequest<'ask'>) => Promise<unknown>,
+): Askable {
   return { ask: (room, question) => send({ op: 'ask', room, question }) };
 }
 
-/** Returns the longest prefix of a list that fits in one request or answer, and at least its first element. */
-export function takeBatch<T>(list: readonly T[], measure: (one: T) => number = (one) => JSON.stringify(one).length): T[] {
+/**
+ * Returns the longest prefix of a list that fits in one request or answer, and at least its first
+ * element.
+ */
+export function takeBatch<T>(
+  list: readonly T[],
+  measure: (one: T) => number = (one) => JSON.stringify(one).length,
+): T[] {
   let chars = 0;
   const overflowIndex = list.findIndex((one) => (chars += measure(one)) > BATCH_CHARS_MAX);
   return list.slice(0, overflowIndex === -1 ? list.length : Math.max(1, overflowIndex));
 }
 
-/** Whether an error means that the partition is closing, reloading or lost, so that its next owner may succeed. */
+/**
+ * Whether an error means that the partition is closing, reloading or lost, so that its next owner
+ * may succeed.
+ */
 export function isTransientPartitionError({ code }: Pick<WireError, 'code'>): boolean {
   return ['closed', 'storage', 'host-failed', 'busy', 'fenced'].includes(code);
 }

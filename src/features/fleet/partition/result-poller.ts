@@ -1,4 +1,7 @@
-/** Long-polls one partition of a clustered fleet for the results of its inputs, batching many ids into each request. */
+/**
+ * Long-polls one partition of a clustered fleet for the results of its inputs, batching many ids
+ * into each request.
+ */
 import type { PartitionLink } from './link.ts';
 import { decodeError } from '../client/wire.ts';
 import type { PartitionReply } from './requests.ts';
@@ -10,7 +13,10 @@ type Waiter = Pick<PromiseWithResolvers<unknown>, 'resolve' | 'reject'>;
 export class ResultPoller {
   readonly #link: PartitionLink;
   readonly #partition: number;
-  /** The callers that wait, by message id. An id has an entry while it is in `#queuedIds` or in a request. */
+  /**
+   * The callers that wait, by message id. An id has an entry while it is in `#queuedIds` or in a
+   * request.
+   */
   readonly #waiters = new Map<string, Set<Waiter>>();
   #queuedIds: string[] = [];
 
@@ -47,7 +53,9 @@ export class ResultPoller {
   async #poll(ids: readonly string[]): Promise<void> {
     let ended: ReadonlyMap<string, PartitionReply>;
     try {
-      ended = new Map(await this.#link.requestUntilAnswered(this.#partition, { op: 'results', ids }));
+      ended = new Map(
+        await this.#link.requestUntilAnswered(this.#partition, { op: 'results', ids }),
+      );
     } catch (error) {
       for (const id of ids) for (const { reject } of this.#take(id)) reject(error);
       return;

@@ -1,6 +1,7 @@
 /**
- * The partition's side of long polls for results. It keeps a watch open for each polled message, so that a repeated poll costs a
- * map lookup and not a query. Watches that are no longer polled are dropped.
+ * The partition's side of long polls for results. It keeps a watch open for each polled message, so
+ * that a repeated poll costs a map lookup and not a query. Watches that are no longer polled are
+ * dropped.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { FlowClient } from '../engine/client/client.ts';
@@ -11,8 +12,8 @@ const POLL_MS = 1_000;
 const FORGET_MS = 30_000;
 
 /**
- * `polls` wakes the polls that wait for this message. `isWanted` is set by each poll and cleared by each sweep, so a watch that
- * is not polled between two sweeps is dropped.
+ * `polls` wakes the polls that wait for this message. `isWanted` is set by each poll and cleared by
+ * each sweep, so a watch that is not polled between two sweeps is dropped.
  */
 interface Watch {
   readonly stop: AbortController;
@@ -35,7 +36,9 @@ export class ResultWatch {
     this.#watch(id, sent);
   }
 
-  async collect(ids: readonly string[]): Promise<(readonly [id: string, outcome: PartitionReply])[]> {
+  async collect(
+    ids: readonly string[],
+  ): Promise<(readonly [id: string, outcome: PartitionReply])[]> {
     const watches = ids.map((id) => this.#watch(id));
     if (watches.every(({ outcome }) => outcome === null)) {
       const { promise, resolve } = Promise.withResolvers<void>();
@@ -46,10 +49,14 @@ export class ResultWatch {
       for (const { polls } of watches) polls.delete(resolve);
       await nextTurn(); // lets the other results of the same commit arrive
     }
-    const ended = takeBatch(watches.flatMap(({ outcome }, i) => (outcome === null ? [] : [[ids[i]!, outcome] as const])));
+    const ended = takeBatch(
+      watches.flatMap(({ outcome }, i) => (outcome === null ? [] : [[ids[i]!, outcome] as const])),
+    );
     for (const [id] of ended) this.#watches.delete(id);
     for (const [, outcome] of ended) {
-      if ('error' in outcome && isTransientPartitionError(outcome.error)) throw decodeError(outcome.error);
+      if ('error' in outcome && isTransientPartitionError(outcome.error)) {
+        throw decodeError(outcome.error);
+      }
     }
     return ended;
   }
@@ -61,7 +68,12 @@ export class ResultWatch {
   #watch(id: string, sent?: Promise<unknown>): Watch {
     const known = this.#watches.get(id);
     if (known !== undefined) return Object.assign(known, { isWanted: true });
-    const watch: Watch = { stop: new AbortController(), polls: new Set(), outcome: null, isWanted: true };
+    const watch: Watch = {
+      stop: new AbortController(),
+      polls: new Set(),
+      outcome: null,
+      isWanted: true,
+    };
     const end = (outcome: PartitionReply): void => {
       watch.outcome = outcome;
       for (const wake of watch.polls) wake();

@@ -1,8 +1,10 @@
 /**
- * Presents the partitions of a clustered fleet as one flow, by routing each call to the node that owns the partition.
+ * Presents the partitions of a clustered fleet as one flow, by routing each call to the node that
+ * owns the partition.
  *
- * A message's *home partition* is the one at which it entered the fleet, and is encoded in the message's id. A *transfer* is a
- * message, signal or result that one partition forwards to another. The fleet's outputs are all stored in `OUTPUT_PARTITION`.
+ * A message's *home partition* is the one at which it entered the fleet, and is encoded in the
+ * message's id. A *transfer* is a message, signal or result that one partition forwards to another.
+ * The fleet's outputs are all stored in `OUTPUT_PARTITION`.
  */
 import { LETTERS_PAGE } from '../../../core/contracts/host.ts';
 import { compareKeys } from '../../../core/ports/cold-records.ts';
@@ -20,7 +22,13 @@ import {
 import type { AnswerTo } from '../../../core/kernel/queries.ts';
 import { type Contract, isContract } from '../../../core/protocol/index.ts';
 import { findRecipient, signalSender } from '../engine/client/chosen-ids.ts';
-import { acceptInput, acceptRetryOptions, anId, requireInputContract, inputContracts } from '../engine/client/client.ts';
+import {
+  acceptInput,
+  acceptRetryOptions,
+  anId,
+  requireInputContract,
+  inputContracts,
+} from '../engine/client/client.ts';
 import {
   type FlowAgent,
   type FlowPlan,
@@ -30,7 +38,15 @@ import {
   owningPartition,
   stateOwner,
 } from '../engine/core/index.ts';
-import type { Flow, FlowOutput, OnBehalf, Receipt, ResultOptions, RetryOptions, SendOptions } from '../engine/index.ts';
+import type {
+  Flow,
+  FlowOutput,
+  OnBehalf,
+  Receipt,
+  ResultOptions,
+  RetryOptions,
+  SendOptions,
+} from '../engine/index.ts';
 import { messageMethods, withMessageId } from '../engine/client/message-methods.ts';
 import { aName } from '../engine/operations/operations.ts';
 import { acceptPayload } from '../engine/storage/payloads.ts';
@@ -57,7 +73,10 @@ export interface RouterOptions {
   readonly link: PartitionLink;
   readonly layout: Layout;
   readonly plan: FlowPlan;
-  /** Records which partition each idempotency key was first sent to, so that duplicates go to the same partition. */
+  /**
+   * Records which partition each idempotency key was first sent to, so that duplicates go to the
+   * same partition.
+   */
   readonly claim: ClaimKeys;
   /** The state directory whose key signs approvals. */
   readonly home?: string;
@@ -70,14 +89,24 @@ export class FleetRouter {
   readonly methods: RoutedMethods;
   readonly log: OutputLog;
   readonly access: ClusterAccess;
-  /** The calls that the fleet's own components use. Unlike `methods`, they do not validate inputs. */
+  /**
+   * The calls that the fleet's own components use. Unlike `methods`, they do not validate inputs.
+   */
   readonly calls: AgentCalls = {
-    submit: (input) => this.#sender.send(requireInputContract(this.#inputContracts, input.type), { ...input, isCall: true }),
+    submit: (input) =>
+      this.#sender.send(requireInputContract(this.#inputContracts, input.type), {
+        ...input,
+        isCall: true,
+      }),
     result: (id, signal) => this.#result(id, signal),
     cancel: (id) => (isId(id) ? this.#cancel(id) : this.methods.cancel(id)),
     status: () => this.methods.status(),
     charge: (charge, key, partition = 0) =>
-      this.#link.requestUntilAnswered(this.#link.all.includes(partition) ? partition : 0, { op: 'charge', charge, key }),
+      this.#link.requestUntilAnswered(this.#link.all.includes(partition) ? partition : 0, {
+        op: 'charge',
+        charge,
+        key,
+      }),
   };
   readonly #link: PartitionLink;
   readonly #stopping: AbortSignal;
@@ -101,19 +130,30 @@ export class FleetRouter {
     this.log = this.#outputLog(plan.outputs.map(({ type }) => type));
     const methods: Record<keyof RoutedMethods, unknown> = {
       ...messageMethods(this.access, (file) => openSigner(file, home ?? null)),
-      send: (contract: Contract, data: unknown, options?: string | SendOptions) => this.#send(contract, data, options, false),
+      send: (contract: Contract, data: unknown, options?: string | SendOptions) =>
+        this.#send(contract, data, options, false),
       call: async (contract: Contract, data: unknown, options?: string | SendOptions) => {
         const receipt = await this.#send(contract, data, options, true);
         return this.#result(receipt.id);
       },
       result: (id: string, options?: ResultOptions) =>
         resultWithin(
-          { result: (given, signal) => this.#withResolvedId('result', given, (resolvedId) => this.#result(resolvedId, signal)) },
+          {
+            result: (given, signal) =>
+              this.#withResolvedId('result', given, (resolvedId) =>
+                this.#result(resolvedId, signal),
+              ),
+          },
           id,
           options,
         ),
-      signal: (id: string, signal: Contract | string, data?: unknown, key?: string, by?: OnBehalf) =>
-        this.#signal(id, signal, data, key, by),
+      signal: (
+        id: string,
+        signal: Contract | string,
+        data?: unknown,
+        key?: string,
+        by?: OnBehalf,
+      ) => this.#signal(id, signal, data, key, by),
       cancel: (id: string, by?: OnBehalf) =>
         this.#withResolvedId('cancel', id, (resolvedId) => this.#cancel(resolvedId, by?.person)),
       settled: () => this.#settled(),
@@ -128,8 +168,8 @@ export class FleetRouter {
   }
 
   /**
-   * Queries an actor. If the question has a message `id`, it goes to that message's home partition, and otherwise to the
-   * first partition.
+   * Queries an actor. If the question has a message `id`, it goes to that message's home partition,
+   * and otherwise to the first partition.
    */
   async ask(actor: string, question: unknown): Promise<unknown> {
     const { id } = Object(question) as { readonly id?: unknown };
@@ -155,9 +195,16 @@ export class FleetRouter {
     });
   }
 
-  async #send(given: Contract, data: unknown, options: string | SendOptions | undefined, isCall: boolean): Promise<Receipt> {
+  async #send(
+    given: Contract,
+    data: unknown,
+    options: string | SendOptions | undefined,
+    isCall: boolean,
+  ): Promise<Receipt> {
     this.#link.closed.throwIfAborted();
-    if (this.#stopping.aborted) throw new ClosedError('the node is stopping and accepts no more inputs');
+    if (this.#stopping.aborted) {
+      throw new ClosedError('the node is stopping and accepts no more inputs');
+    }
     const [, input] = acceptInput(this.#inputContracts, given, data, options, newId());
     const contract = requireInputContract(this.#inputContracts, input.type);
     const sender = contract.wrapsOutput === true ? this.#prioritySender : this.#sender;
@@ -165,27 +212,39 @@ export class FleetRouter {
     return refuseConflict(input.type, receipt, options);
   }
 
-  /** Resolves `given`, which may be a sender-chosen id, to the message's internal id, and calls `use` with that. */
-  async #withResolvedId<T>(method: string, given: string, use: (id: string) => Promise<T>, signallingUser?: string): Promise<T> {
+  /**
+   * Resolves `given`, which may be a sender-chosen id, to the message's internal id, and calls
+   * `use` with that.
+   */
+  async #withResolvedId<T>(
+    method: string,
+    given: string,
+    use: (id: string) => Promise<T>,
+    signallingUser?: string,
+  ): Promise<T> {
     checkArgument(method, 'id', given, aMessageId);
     const resolve = async (name: string): Promise<string | null> => {
       const id = await findRecipient(this.access, this.access, name, signallingUser);
       return id === name ? null : id;
     };
-    return isId(given) ? withMessageId(given, resolve, use) : use((await resolve(given)) ?? deriveMessageId(given));
+    return isId(given)
+      ? withMessageId(given, resolve, use)
+      : use((await resolve(given)) ?? deriveMessageId(given));
   }
 
   async #result(id: string, signal?: AbortSignal): Promise<unknown> {
     const poll = (partition: number): Promise<unknown> =>
       (this.#pollers[partition] ??= new ResultPoller(this.#link, partition)).result(id, signal);
     const home = await this.#homePartition(id);
-    // A fleet that was migrated from SQLite has inputs in its first partition whose ids do not encode a partition.
+    // A fleet that was migrated from SQLite has inputs in its first partition whose ids do not
+    // encode a partition.
     const mayBeImported = home !== 0 && this.#layout.common.length === 1;
     return poll(home).catch(async (error: unknown) => {
       if (mayBeImported && isNotFound(error)) return poll(0);
-      // If the message failed, its dead letter may since have been retried. The result is then in the partition that handles the
-      // message. To find that partition, read the message's state at each receiving agent (`parts`), and take the agent that
-      // returns the result (`isOffered`), or the only one.
+      // If the message failed, its dead letter may since have been retried. The result is then in
+      // the partition that handles the message. To find that partition, read the message's state at
+      // each receiving agent (`parts`), and take the agent that returns the result (`isOffered`),
+      // or the only one.
       const parts = error instanceof MessageFailedError ? await this.access.parts(id) : [];
       const part = parts.find(({ isOffered }) => isOffered || parts.length === 1);
       if (part === undefined || part.partition === home) throw error;
@@ -239,33 +298,51 @@ export class FleetRouter {
   }
 
   /**
-   * Sends a signal or a cancellation to one partition after another, until it finds one where the message is unfinished. The home
-   * partition is tried first, since it forwards the request to wherever an input is handled. The others are tried because a
-   * retried dead letter, or a message that a handler emitted, can be in any partition.
+   * Sends a signal or a cancellation to one partition after another, until it finds one where the
+   * message is unfinished. The home partition is tried first, since it forwards the request to
+   * wherever an input is handled. The others are tried because a retried dead letter, or a message
+   * that a handler emitted, can be in any partition.
    */
-  async #sendWhereUnfinished(id: string, request: PartitionRequest<'signal' | 'cancel'>): Promise<boolean> {
+  async #sendWhereUnfinished(
+    id: string,
+    request: PartitionRequest<'signal' | 'cancel'>,
+  ): Promise<boolean> {
     const home = await this.#homePartition(id);
-    // A partition writes a signal to its journal even if it rejects it. If the fleet spans regions, first ask whether the
-    // partition would accept the signal, so that its data stays out of other regions.
+    // A partition writes a signal to its journal even if it rejects it. If the fleet spans regions,
+    // first ask whether the partition would accept the signal, so that its data stays out of other
+    // regions.
     const isCrossRegionSignal =
-      request.op === 'signal' && this.#link.all.some((partition) => this.#link.crossesRegions(0, partition));
+      request.op === 'signal' &&
+      this.#link.all.some((partition) => this.#link.crossesRegions(0, partition));
     for (const partition of [home, ...this.#link.all.filter((other) => other !== home)]) {
       const ask = <Op extends keyof PartitionRequests>(asked: PartitionRequest<Op>) =>
-        partition === home ? this.#link.requestUntilAnswered(partition, asked) : this.#link.request(partition, asked);
-      if (isCrossRegionSignal && !(await askFlow(partitionActors(ask), { ask: 'takes-signal', id }))) continue;
+        partition === home
+          ? this.#link.requestUntilAnswered(partition, asked)
+          : this.#link.request(partition, asked);
+      if (
+        isCrossRegionSignal &&
+        !(await askFlow(partitionActors(ask), { ask: 'takes-signal', id }))
+      ) {
+        continue;
+      }
       if (await ask(request)) return true;
     }
     return false;
   }
 
   /**
-   * Waits until the fleet is idle. Each partition answers when it is idle, with the number of transfers that it has received. If
-   * those numbers are equal in two rounds, there was a moment at which no partition had work.
+   * Waits until the fleet is idle. Each partition answers when it is idle, with the number of
+   * transfers that it has received. If those numbers are equal in two rounds, there was a moment at
+   * which no partition had work.
    */
   async #settled(): Promise<void> {
     for (let before = ''; ;) {
       const received = (
-        await Promise.all(this.#link.all.map((partition) => this.#link.requestUntilAnswered(partition, { op: 'settled' })))
+        await Promise.all(
+          this.#link.all.map((partition) =>
+            this.#link.requestUntilAnswered(partition, { op: 'settled' }),
+          ),
+        )
       ).join();
       if (received === before) return;
       before = received;
@@ -281,10 +358,19 @@ export class FleetRouter {
   async #retry(letter: string, options: RetryOptions | undefined, key: string): Promise<void> {
     checkArgument('retry', 'letter', letter, is.text);
     const from = acceptRetryOptions(options);
-    const request = { op: 'retry', letter, key, options: from === undefined ? undefined : options } as const;
+    const request = {
+      op: 'retry',
+      letter,
+      key,
+      options: from === undefined ? undefined : options,
+    } as const;
     // Ask every partition, since any of them may have the dead letter. One success is enough.
-    const answers = await Promise.allSettled(this.#link.all.map((partition) => this.#link.request(partition, request)));
-    const errors = answers.flatMap((answer) => (answer.status === 'rejected' ? [answer.reason as unknown] : []));
+    const answers = await Promise.allSettled(
+      this.#link.all.map((partition) => this.#link.request(partition, request)),
+    );
+    const errors = answers.flatMap((answer) =>
+      answer.status === 'rejected' ? [answer.reason as unknown] : [],
+    );
     if (errors.length < answers.length) return;
     throw errors.find((error) => !isNotFound(error)) ?? errors[0];
   }
@@ -313,15 +399,23 @@ export class FleetRouter {
       types,
       start: async (name, from) => {
         if (from === 'latest') await this.#flushOutputs();
-        return link.requestUntilAnswered(OUTPUT_PARTITION, { op: 'start', name, ...(from === undefined ? {} : { from }) });
+        return link.requestUntilAnswered(OUTPUT_PARTITION, {
+          op: 'start',
+          name,
+          ...(from === undefined ? {} : { from }),
+        });
       },
       read: async (after, wait, signal) => {
         if (!wait) await this.#flushOutputs();
         const page = link.requestUntilAnswered(OUTPUT_PARTITION, { op: 'read', after, wait });
-        return unlessAborted(page, signal).catch((error: unknown) => (signal?.aborted === true ? [] : Promise.reject(error)));
+        return unlessAborted(page, signal).catch((error: unknown) =>
+          signal?.aborted === true ? [] : Promise.reject(error),
+        );
       },
-      acknowledge: (name, number) => link.requestUntilAnswered(OUTPUT_PARTITION, { op: 'acknowledge', name, number }),
-      unsubscribe: (name) => link.requestUntilAnswered(OUTPUT_PARTITION, { op: 'unsubscribe', name }),
+      acknowledge: (name, number) =>
+        link.requestUntilAnswered(OUTPUT_PARTITION, { op: 'acknowledge', name, number }),
+      unsubscribe: (name) =>
+        link.requestUntilAnswered(OUTPUT_PARTITION, { op: 'unsubscribe', name }),
     };
   }
 

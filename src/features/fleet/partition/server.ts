@@ -1,7 +1,8 @@
 /**
- * Answers the requests for one open partition of a clustered fleet. They come from any node's API calls, and from other
- * partitions that forward messages to this one (*transfers*). An answer is a `value`, an `error`, `pending` (still running) or
- * `again` (cannot be served now). After `pending` or `again`, the sender repeats the request.
+ * Answers the requests for one open partition of a clustered fleet. They come from any node's API
+ * calls, and from other partitions that forward messages to this one (*transfers*). An answer is a
+ * `value`, an `error`, `pending` (still running) or `again` (cannot be served now). After `pending`
+ * or `again`, the sender repeats the request.
  */
 import { flow as contracts } from '../../../core/contracts/index.ts';
 import { OverloadedError, SkeinError, type Json } from '../../../core/kernel/index.ts';
@@ -41,7 +42,8 @@ import {
 } from './requests.ts';
 import { ResultWatch } from './result-watch.ts';
 
-const ANSWER_MS = 2_000; // a slower request is answered with `pending`, well before the sender times out
+// A slower request is answered with `pending`, well before the sender times out.
+const ANSWER_MS = 2_000;
 
 export interface ServedPartition {
   readonly flow: Flow;
@@ -59,19 +61,23 @@ export class PartitionServer {
   readonly #messages: AccessServer;
   readonly #jobs = new Jobs();
   /**
-   * The requests in progress, by the token that the sender keeps across repeats. A repeat waits for the running request instead
-   * of starting it again.
+   * The requests in progress, by the token that the sender keeps across repeats. A repeat waits for
+   * the running request instead of starting it again.
    */
   readonly #running = new Map<unknown, Promise<PartitionAnswer>>();
 
   constructor(served: ServedPartition) {
     this.#served = served;
     this.#results = new ResultWatch(served.client);
-    this.#messages = new AccessServer(localMessageAccess(served.client, () => served.flow.approvals()));
+    this.#messages = new AccessServer(
+      localMessageAccess(served.client, () => served.flow.approvals()),
+    );
   }
 
   async answer({ token, request }: ControlRequest): Promise<ControlAnswer> {
-    const running = this.#running.get(token) ?? this.#run(request as PartitionRequest).finally(() => this.#running.delete(token));
+    const running =
+      this.#running.get(token) ??
+      this.#run(request as PartitionRequest).finally(() => this.#running.delete(token));
     this.#running.set(token, running);
     const late = Promise.withResolvers<PartitionAnswer>();
     const timer = setTimeout(late.resolve, ANSWER_MS, { pending: true });
@@ -100,14 +106,21 @@ export class PartitionServer {
   }
 
   async #run(request: PartitionRequest): Promise<PartitionAnswer> {
-    const unacceptedInput = request.op === 'send' ? request.inputs.find(({ type }) => !this.#served.inputs.has(type)) : undefined;
-    // Ask for a repeat instead of failing, because a later owner of the partition may run code that accepts the contract.
-    if (unacceptedInput !== undefined) return { again: `the code of its node does not accept ${unacceptedInput.type}` };
+    const unacceptedInput =
+      request.op === 'send'
+        ? request.inputs.find(({ type }) => !this.#served.inputs.has(type))
+        : undefined;
+    // Ask for a repeat instead of failing, because a later owner of the partition may run code that
+    // accepts the contract.
+    if (unacceptedInput !== undefined) {
+      return { again: `the code of its node does not accept ${unacceptedInput.type}` };
+    }
     try {
       return { value: (await this.#perform(request)) ?? null };
     } catch (thrown) {
       const error = encodeError(thrown);
-      const isBusy = thrown instanceof OverloadedError && (request.op === 'send' || request.op === 'transfer');
+      const isBusy =
+        thrown instanceof OverloadedError && (request.op === 'send' || request.op === 'transfer');
       return isBusy || isTransientPartitionError(error) ? { again: error.message } : { error };
     }
   }
@@ -126,23 +139,30 @@ export class PartitionServer {
         ) as Promise<Json & TransferReceipt>;
       },
       blob: ({ value }) => receiveBlob(this.#served.blobs, value),
-      signal: (request) => client.signal(request.id, request.name, decodeValue(request.data), request.key, request),
+      signal: (request) =>
+        client.signal(request.id, request.name, decodeValue(request.data), request.key, request),
       cancel: ({ id, key, person }) => client.cancel(id, key, person),
-      'advance-canary': ({ advance }) => client.guard(() => flow.host.say(AdvanceIntent, advance, { priority: 0 })),
+      'advance-canary': ({ advance }) =>
+        client.guard(() => flow.host.say(AdvanceIntent, advance, { priority: 0 })),
       charge: ({ charge, key }) => client.charge(charge, key),
       retry: ({ letter, options, key }) => client.retry(letter, options, key),
-      flag: ({ change, token }) => client.guard(() => hostFlags(Promise.resolve(flow)).change(change, token)),
+      flag: ({ change, token }) =>
+        client.guard(() => hostFlags(Promise.resolve(flow)).change(change, token)),
       positions: ({ change }) => client.guard(() => flow.host.say(SavePositions, change)),
       ask: ({ room, question }) => client.guard(() => flow.host.ask(room, question)),
       state: async ({ owner }) => (await client.readStates(statePrefix(owner))).get(owner) ?? null,
       schedules: (query) => this.#served.schedules.list(query),
       'schedule-action': ({ action }) => performAction(client.states, action),
-      user: (request) => client.guard(() => this.#jobs.answer(request, () => askOpenPartition(flow.host, request.task))),
+      user: (request) =>
+        client.guard(() =>
+          this.#jobs.answer(request, () => askOpenPartition(flow.host, request.task)),
+        ),
       status: () => this.status(),
       settled: () => this.#settled(),
       approvals: () => flow.approvals(),
       'dead-letters': ({ after }) => flow.deadLetters(after),
-      // Waits until this partition's outputs have arrived in the partition that holds the output log.
+      // Waits until this partition's outputs have arrived in the partition that holds the output
+      // log.
       'flush-outputs': () => client.transferred([OUTPUT_PARTITION]),
       outputs: async ({ after, limit }) => takeBatch(await flow.outputs(after, limit)),
       start: ({ name, from }) => log.start(name, from),
@@ -152,35 +172,52 @@ export class PartitionServer {
     };
 
     return dispatchRequest<PartitionRequests, typeof asked.op>(asked.op, asked, handlers, () => {
-      throw new SkeinError('unsupported', 'the partition runs a version of Skein that does not support this request');
+      throw new SkeinError(
+        'unsupported',
+        'the partition runs a version of Skein that does not support this request',
+      );
     });
   }
 
-  async #send({ inputs, via }: Omit<PartitionRequest<'send'>, 'op'>): Promise<PartitionReply<Receipt>[]> {
+  async #send({
+    inputs,
+    via,
+  }: Omit<PartitionRequest<'send'>, 'op'>): Promise<PartitionReply<Receipt>[]> {
     const { client } = this.#served;
     const outcomes = await Promise.all(
       inputs.map((input): Promise<PartitionReply<Receipt>> => {
         const sent = client.submit(input);
-        // The partition may give an input with a chosen id another id, in the namespace of its user.
-        if (input.isCall === true && input.options?.name === undefined) this.#results.expect(input.id, sent);
+        // The partition may give an input with a chosen id another id, in the namespace of its
+        // user.
+        if (input.isCall === true && input.options?.name === undefined) {
+          this.#results.expect(input.id, sent);
+        }
         return sent.then(
           (value) => ({ value }),
           (error: unknown) => ({ error: encodeError(error) }),
         );
       }),
     );
-    // On a transient error the sender repeats the whole batch, and the inputs that were accepted are then deduplicated.
+    // On a transient error the sender repeats the whole batch, and the inputs that were accepted
+    // are then deduplicated.
     for (const one of outcomes) {
-      if ('error' in one && (isTransientPartitionError(one.error) || one.error.code === 'overloaded')) {
+      if (
+        'error' in one &&
+        (isTransientPartitionError(one.error) || one.error.code === 'overloaded')
+      ) {
         throw decodeError(one.error);
       }
     }
-    // `via` lists the partitions to which some inputs are forwarded. Answer only once they have arrived there.
+    // `via` lists the partitions to which some inputs are forwarded. Answer only once they have
+    // arrived there.
     if (via.length > 0) await client.transferred(via);
     return outcomes;
   }
 
-  /** Waits until the partition is idle, and returns the number of transfers that it had received by then. */
+  /**
+   * Waits until the partition is idle, and returns the number of transfers that it had received by
+   * then.
+   */
   async #settled(): Promise<number> {
     for (let { received } = await this.#totals(); ;) {
       await this.#served.flow.settled();

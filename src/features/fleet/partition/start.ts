@@ -1,6 +1,7 @@
 /**
- * Sets up the partitions of a clustered fleet on a node. Each partition is a `LeasedHost`, which the node opens only while it
- * holds that partition's lease. `FleetRouter` sends calls to all partitions, on whichever node they are open.
+ * Sets up the partitions of a clustered fleet on a node. Each partition is a `LeasedHost`, which
+ * the node opens only while it holds that partition's lease. `FleetRouter` sends calls to all
+ * partitions, on whichever node they are open.
  */
 import { setMaxListeners } from 'node:events';
 import { dirname } from 'node:path';
@@ -17,7 +18,13 @@ import type { Flow } from '../engine/index.ts';
 import type { HostInternals } from '../engine/open.ts';
 import { findEarlierNode } from '../cluster/format.ts';
 import { recordPath } from '../cluster/node-record.ts';
-import type { ClusterLink, ClusterNode, HeldHost, HostLease, LeasedHost } from '../cluster/types.ts';
+import type {
+  ClusterLink,
+  ClusterNode,
+  HeldHost,
+  HostLease,
+  LeasedHost,
+} from '../cluster/types.ts';
 import type { PositionChange } from '../core/index.ts';
 import { clusterFlags } from '../flags/cluster-store.ts';
 import type { FlagStore } from '../flags/store.ts';
@@ -28,7 +35,13 @@ import type { ScheduleStore } from '../schedules/requests.ts';
 import { mergePages } from '../schedules/schedule-pages.ts';
 import { runTimetable } from '../schedules/schedule-timer.ts';
 import type { OutputLog } from '../subscriptions.ts';
-import type { ComposedFleet, FleetDefinition, FleetEvent, FleetServices, ShardProbe } from '../types.ts';
+import type {
+  ComposedFleet,
+  FleetDefinition,
+  FleetEvent,
+  FleetServices,
+  ShardProbe,
+} from '../types.ts';
 import type { PartitionMemory } from '../memory/uncommitted-learns.ts';
 import type { FlowInternals } from '../engine/definition/description.ts';
 import { runJob } from '../users/jobs.ts';
@@ -46,7 +59,8 @@ import { partitionActors } from './requests.ts';
 import { isOpenMessage } from '../shards/probe.ts';
 import { FleetTables } from './tables.ts';
 
-// The timeout of one request. A running partition replies within two seconds, even if only to say that it is still working.
+// The timeout of one request. A running partition replies within two seconds, even if only to say
+// that it is still working.
 const ASK_MS = 10_000;
 /** The least time for which a request waits for an unavailable partition. */
 const PATIENCE_MS_MIN = 30_000;
@@ -67,8 +81,8 @@ export interface PartitionServices {
   /** Aborted when the node begins to stop. */
   readonly stopping: AbortSignal;
   /**
-   * Connects an open partition to the budgets that all partitions share. `lost` is aborted when the node loses the partition's
-   * lease.
+   * Connects an open partition to the budgets that all partitions share. `lost` is aborted when the
+   * node loses the partition's lease.
    */
   readonly budgets?: (
     host: string,
@@ -99,7 +113,10 @@ export interface Partitions {
   readonly otherFleets: Holders['others'];
   /** Withdraws the sends of the user with this hash that wait on this node. */
   readonly withdraw: (user: string) => Promise<void>;
-  /** Resolves with the blobs that this node's partitions have recently stored for the user with this hash. */
+  /**
+   * Resolves with the blobs that this node's partitions have recently stored for the user with this
+   * hash.
+   */
   readonly collectForErasure: (user: string) => Promise<string[]>;
   /** Call it once the hosts are closed. */
   close(): Promise<void>;
@@ -122,21 +139,30 @@ export async function startPartitions(
   const link = new PartitionLink({
     fleet,
     count: placements.length,
-    added: { count: () => partitionCount(node.fleet, node.view.owners), refresh: () => node.owners() },
+    added: {
+      count: () => partitionCount(node.fleet, node.view.owners),
+      refresh: () => node.owners(),
+    },
     regions: placements.map((labels) => labels?.['region']),
-    ask: (number, request, signal) => node.ask({ host: partitionHost(fleet, number) }, request, { timeoutMs: ASK_MS, signal }),
+    ask: (number, request, signal) =>
+      node.ask({ host: partitionHost(fleet, number) }, request, { timeoutMs: ASK_MS, signal }),
     patienceMs: Math.max(PATIENCE_MS_MIN, 3 * leaseMs),
     onNotice: (detail) => node.report('warn', detail),
   });
   const holdsBids = (): boolean => findEarlierNode(node.view.nodes) === undefined;
-  const peers = new ClusterPeers({ offering: (type) => tables.findOfferers(type), holdsBids }, services.connect);
+  const peers = new ClusterPeers(
+    { offering: (type) => tables.findOfferers(type), holdsBids },
+    services.connect,
+  );
   const calls = new FleetCalls(peers);
   const flags = clusterFlags(node, link);
   // `alignCanaries` keeps a canary's share and verdict the same in all partitions.
-  const canaries = definition.agents.flatMap((one) => (one.plan.canary === undefined ? [] : [one.plan]));
+  const canaries = definition.agents.flatMap((one) =>
+    one.plan.canary === undefined ? [] : [one.plan],
+  );
   if (canaries.length > 0) void (await import('./canaries.ts')).alignCanaries(node, link, canaries);
-  // What the fleet needs to know to compare the bids of shard agents: the state of incidents and entities, and each
-  // partition's load.
+  // What the fleet needs to know to compare the bids of shard agents: the state of incidents and
+  // entities, and each partition's load.
   const shards: ShardProbe = {
     home: node.home,
     layout,
@@ -150,7 +176,11 @@ export async function startPartitions(
     status: (number, signal) =>
       node.view.owners.some((one) => one.host === partitionHost(fleet, number) && one.node === null)
         ? Promise.reject(new SkeinError('unreachable', 'no node holds the partition'))
-        : link.requestUntilAnswered(number, { op: 'status' }, AbortSignal.any([signal, link.closed])),
+        : link.requestUntilAnswered(
+            number,
+            { op: 'status' },
+            AbortSignal.any([signal, link.closed]),
+          ),
   };
   const compose = (until: AbortSignal, own: RecallStore = memory, partition = 0): ComposedFleet =>
     definition.compose({
@@ -176,8 +206,12 @@ export async function startPartitions(
   });
   const takeRate = (agent: string, limit: RateLimit): Promise<number> =>
     tables.takeRate(agent, limit).catch(async (error: unknown) => {
-      if (link.closed.aborted) return 1; // the node is closing and no partition is open, so the value is unused
-      node.report('error', `the rate limit of ${agent} cannot be read, so it starts nothing: ${errorMessage(error)}`);
+      // The node is closing and no partition is open, so the value is unused.
+      if (link.closed.aborted) return 1;
+      node.report(
+        'error',
+        `the rate limit of ${agent} cannot be read, so it starts nothing: ${errorMessage(error)}`,
+      );
       await sleep(RATE_RETRY_MS, undefined, { ref: false });
       return takeRate(agent, limit);
     });
@@ -186,13 +220,16 @@ export async function startPartitions(
   const runningSteps = new RunningSteps();
   const isolation = new CrashIsolation();
 
-  // Each open partition has its own `Metrics`, dropped when it closes. Otherwise the node would keep reporting the gauges of
-  // every partition that it has ever owned.
+  // Each open partition has its own `Metrics`, dropped when it closes. Otherwise the node would
+  // keep reporting the gauges of every partition that it has ever owned.
   const partitionByMetrics = new Map<Metrics, number>();
   telemetry.gauges(function* () {
     for (const [metrics, number] of partitionByMetrics) {
       for (const { metric, labels, value } of metrics.read()) {
-        yield [`${metric}{partition="${number}"${labels === '' ? '}' : `,${labels.slice(1)}`}`, value];
+        yield [
+          `${metric}{partition="${number}"${labels === '' ? '}' : `,${labels.slice(1)}`}`,
+          value,
+        ];
       }
     }
   });
@@ -201,20 +238,30 @@ export async function startPartitions(
   const unowned: object[] = [];
   function* delayGauges(): Iterable<readonly [name: string, value: number]> {
     for (const number of link.all) {
-      const isOwned = node.view.owners.some((one) => one.host === partitionHost(fleet, number) && one.node !== null);
+      const isOwned = node.view.owners.some(
+        (one) => one.host === partitionHost(fleet, number) && one.node !== null,
+      );
       if (isOwned) link.delays.end((unowned[number] ??= {}));
       else link.delays.begin((unowned[number] ??= {}), number);
     }
     for (const [number, ms] of link.delays.longest()) {
-      if (ms >= 1000) yield [`skein_flow_undelivered_seconds{to="${partitionHost(fleet, number)}"}`, Math.floor(ms / 1000)];
+      if (ms >= 1000) {
+        yield [
+          `skein_flow_undelivered_seconds{to="${partitionHost(fleet, number)}"}`,
+          Math.floor(ms / 1000),
+        ];
+      }
     }
   }
 
   const open = async (number: number, lease: HostLease): Promise<HeldHost> => {
     const metrics = new Metrics();
     if (number === 0 && services.leaderGauges !== undefined) metrics.gauges(services.leaderGauges);
-    // The delays are the node's. Only hosts evaluate alert rules, so its lowest partition reports them.
-    metrics.gauges(() => (number === Math.min(...partitionByMetrics.values()) ? delayGauges() : []));
+    // The delays are the node's. Only hosts evaluate alert rules, so its lowest partition reports
+    // them.
+    metrics.gauges(() =>
+      number === Math.min(...partitionByMetrics.values()) ? delayGauges() : [],
+    );
     if (!lease.lost.aborted) partitionByMetrics.set(metrics, number);
     lease.lost.addEventListener('abort', () => partitionByMetrics.delete(metrics), { once: true });
     const own = memory.ofPartition(partitionHost(fleet, number));
@@ -231,7 +278,8 @@ export async function startPartitions(
       // Tells the flow how the partition's previous owner ended:
       // - `survived`: it did not crash.
       // - `died`: it crashed.
-      // - `isolating`: it crashed while running a suspect message of this partition in isolation (see `HostLease.isolate`).
+      // - `isolating`: it crashed while running a suspect message of this partition in isolation
+      //   (see `HostLease.isolate`).
       previousHolder: lease.wasAbandoned ? (lease.wasIsolating ? 'isolating' : 'died') : 'survived',
       options: { home: node.home, onFailed: (error) => lease.failed(error) },
       internals: {
@@ -252,11 +300,19 @@ export async function startPartitions(
     });
     openPartitions.add(partition);
     // In the background, delete the stored `ctx.learn` requests that will never be learned.
-    own.sweep({ host: partition.flow.host, stopping: partition.stopping, isHeld: () => lease.isHeld() });
-    void Promise.resolve(services.pausedUntil).then(() => partition.schedules.run(router.calls, directory, partition.stopping));
+    own.sweep({
+      host: partition.flow.host,
+      stopping: partition.stopping,
+      isHeld: () => lease.isHeld(),
+    });
+    void Promise.resolve(services.pausedUntil).then(() =>
+      partition.schedules.run(router.calls, directory, partition.stopping),
+    );
     if (number === 0) {
       for (const timetable of timetables) {
-        void Promise.resolve(services.pausedUntil).then(() => runTimetable(router.methods, timetable, partition.stopping));
+        void Promise.resolve(services.pausedUntil).then(() =>
+          runTimetable(router.methods, timetable, partition.stopping),
+        );
       }
       void expireClaims(tables, node, partition.stopping);
     }
@@ -268,7 +324,9 @@ export async function startPartitions(
   const host = createHostFacade(fleet, router, openPartitions);
   const status: Flow['status'] = async () => {
     // A partition that is closing may fail to answer.
-    const parts = await Promise.allSettled([...openPartitions].map(({ server }) => server.status()));
+    const parts = await Promise.allSettled(
+      [...openPartitions].map(({ server }) => server.status()),
+    );
     return mergeStatus(parts.flatMap((part) => (part.status === 'fulfilled' ? [part.value] : [])));
   };
   return {
@@ -288,7 +346,9 @@ export async function startPartitions(
     schedules: {
       calls: Promise.resolve(router.calls),
       async list(query) {
-        const pages = await Promise.all(layout.common.map((number) => link.request(number, { ...query, op: 'schedules' })));
+        const pages = await Promise.all(
+          layout.common.map((number) => link.request(number, { ...query, op: 'schedules' })),
+        );
         return mergePages(pages, query.limit);
       },
       readState: (agent, key) => router.readState({ name: agent, order: 'key' }, key),
@@ -306,13 +366,22 @@ export async function startPartitions(
         ask: (task) => runJob((job) => link.request(number, { op: 'user', task, ...job })),
       })),
     async withdraw(user) {
-      await Promise.all([router, ...Array.from(openPartitions, ({ server }) => server)].map((one) => one.withdraw(user)));
+      await Promise.all(
+        [router, ...Array.from(openPartitions, ({ server }) => server)].map((one) =>
+          one.withdraw(user),
+        ),
+      );
     },
     collectForErasure: async (user) =>
-      (await Promise.all(Array.from(openPartitions, ({ server }) => server.collectForErasure(user)))).flat(),
+      (
+        await Promise.all(
+          Array.from(openPartitions, ({ server }) => server.collectForErasure(user)),
+        )
+      ).flat(),
     otherFleets: {
       offering: async (type) => ({ fleets: await tables.findOfferers(type), shards: [] }),
-      ask: (name, task) => askRemoteFleet((request) => calls.requests.requestBriefly(name, request), task),
+      ask: (name, task) =>
+        askRemoteFleet((request) => calls.requests.requestBriefly(name, request), task),
     },
     close() {
       link.close();
@@ -322,31 +391,43 @@ export async function startPartitions(
   };
 }
 
-/** Periodically deletes expired claims. A claim records the partition that an idempotency key was first sent to. */
-async function expireClaims(tables: FleetTables, node: ClusterNode, signal: AbortSignal): Promise<void> {
+/**
+ * Periodically deletes expired claims. A claim records the partition that an idempotency key was
+ * first sent to.
+ */
+async function expireClaims(
+  tables: FleetTables,
+  node: ClusterNode,
+  signal: AbortSignal,
+): Promise<void> {
   while (!signal.aborted) {
     await tables.expireClaims().catch((error: unknown) => {
-      if (!signal.aborted) node.report('warn', `expired idempotency keys were not deleted: ${errorMessage(error)}`);
+      if (!signal.aborted) {
+        node.report('warn', `expired idempotency keys were not deleted: ${errorMessage(error)}`);
+      }
     });
     await sleep(EXPIRE_EVERY_MS, undefined, { signal }).catch(() => {});
   }
 }
 
 /**
- * Builds the `host` property of a clustered fleet, which has no single host. Queries and alerts work, and the other members
- * throw.
+ * Builds the `host` property of a clustered fleet, which has no single host. Queries and alerts
+ * work, and the other members throw.
  */
-function createHostFacade(fleet: string, router: FleetRouter, openPartitions: ReadonlySet<OpenPartition>): OpenHost {
+function createHostFacade(
+  fleet: string,
+  router: FleetRouter,
+  openPartitions: ReadonlySet<OpenPartition>,
+): OpenHost {
   const refuse = (member: string) => (): never => {
     throw new SkeinError(
       'unsupported',
       `host.${member} is not available: the fleet ${fleet} runs in a cluster, as one host for each partition`,
     );
   };
-  const unsupportedMembers = ['say', 'deliver', 'find', 'read', 'adopt', 'release', 'close'].map((member) => [
-    member,
-    refuse(member),
-  ]);
+  const unsupportedMembers = ['say', 'deliver', 'find', 'read', 'adopt', 'release', 'close'].map(
+    (member) => [member, refuse(member)],
+  );
   const host = {
     ...(Object.fromEntries(unsupportedMembers) as Pick<
       OpenHost,

@@ -1,7 +1,8 @@
 /**
  * The PostgreSQL tables that the partitions of a clustered fleet share. They hold:
  * - placements: the labels that a node must have to own a partition or run an agent
- * - claims: the partition that each idempotency key was first sent to, so that a duplicate is sent there too
+ * - claims: the partition that each idempotency key was first sent to, so that a duplicate is sent
+ *   there too
  * - the state of the agents' rate limits
  * - offers: the contracts for which other fleets may call each fleet
  */
@@ -31,9 +32,10 @@ const MIGRATIONS = [
   ) WITH (fillfactor = 20)`,
 ];
 
-// Inserts claims, and returns the partition of each. An existing claim wins unless it has expired. A partition remembers an
-// idempotency key for a day after the message arrived, so a claim lasts 25 hours to outlive that. Each use renews it, because the
-// messages of several users may have the key.
+// Inserts claims, and returns the partition of each. An existing claim wins unless it has expired.
+// A partition remembers an idempotency key for a day after the message arrived, so a claim lasts 25
+// hours to outlive that. Each use renews it, because the messages of several users may have the
+// key.
 const CLAIM = `INSERT INTO skein.fleet_key AS k SELECT hash, partition, now() + interval '25 hours'
   FROM unnest($1::uuid[], $2::smallint[]) AS claim (hash, partition) ORDER BY hash
   ON CONFLICT (hash) DO UPDATE SET
@@ -44,12 +46,16 @@ const EXPIRE_MAX = 10_000;
 const EXPIRE = `DELETE FROM skein.fleet_key WHERE hash IN
   (SELECT hash FROM skein.fleet_key WHERE expires_at < now() LIMIT ${EXPIRE_MAX} FOR UPDATE SKIP LOCKED)`;
 
-const GRANT_MS = 50; // a node reserves attempts in batches: as many as the rate allows in this time, but at most the burst size
-const RESERVE_MS = 1_000; // how far into the future a node may reserve attempts; reservations make the nodes take turns
+// A node reserves attempts in batches: as many as the rate allows in this time, but at most the
+// burst size.
+const GRANT_MS = 50;
+// How far into the future a node may reserve attempts; reservations make the nodes take turns.
+const RESERVE_MS = 1_000;
 const NOW_MS = 'extract(epoch FROM statement_timestamp())::numeric * 1000';
-// Reserves attempts with the generic cell rate algorithm (GCRA), in which `due_ms` is the theoretical arrival time. With the
-// interval between two attempts as the unit, $4 is the number of attempts and $5 is the burst size, both converted to
-// milliseconds. Returns how long to wait, or no row if the wait would exceed `RESERVE_MS`.
+// Reserves attempts with the generic cell rate algorithm (GCRA), in which `due_ms` is the
+// theoretical arrival time. With the interval between two attempts as the unit, $4 is the number of
+// attempts and $5 is the burst size, both converted to milliseconds. Returns how long to wait, or
+// no row if the wait would exceed `RESERVE_MS`.
 const TAKE_RATE = `INSERT INTO skein.fleet_rate AS r VALUES ($1, $2, $3, ${NOW_MS} + $4::numeric)
   ON CONFLICT (fleet, agent, "limit") DO UPDATE SET due_ms = greatest(r.due_ms, ${NOW_MS}) + $4::numeric
     WHERE r.due_ms + $4::numeric - $5::numeric <= ${NOW_MS} + ${RESERVE_MS}
@@ -74,8 +80,9 @@ export class FleetTables {
   }
 
   /**
-   * Registers the fleet's definition: checks its placements against the stored ones, adds partitions for new placements, and
-   * publishes its offers. `count` is the number of partitions at the fleet's creation, and `labels` are this node's labels.
+   * Registers the fleet's definition: checks its placements against the stored ones, adds
+   * partitions for new placements, and publishes its offers. `count` is the number of partitions at
+   * the fleet's creation, and `labels` are this node's labels.
    */
   async register(
     { agents, offers }: Pick<FleetDefinition, 'agents' | 'offers'>,
@@ -93,11 +100,19 @@ export class FleetTables {
         );
       const select = <Row>(table: string): Promise<(Row & { placement: Placement })[]> =>
         transaction.query(`SELECT * FROM skein.${table} WHERE fleet = $1 ORDER BY 2`, [fleet]);
-      await transaction.query('SELECT pg_advisory_xact_lock(hashtext($1))', [`skein partitions ${fleet}`]);
+      await transaction.query('SELECT pg_advisory_xact_lock(hashtext($1))', [
+        `skein partitions ${fleet}`,
+      ]);
       const stored = (await select('fleet_partition')).map(({ placement }) => placement);
       const added = stored.length > 0 ? addedPartitions(plans, stored, count, labels) : [];
-      const placements = stored.length > 0 ? [...stored, ...added] : dividePartitions(fleet, plans, count);
-      const before = new Map((await select<{ agent: string }>('fleet_agent')).map(({ agent, placement }) => [agent, placement]));
+      const placements =
+        stored.length > 0 ? [...stored, ...added] : dividePartitions(fleet, plans, count);
+      const before = new Map(
+        (await select<{ agent: string }>('fleet_agent')).map(({ agent, placement }) => [
+          agent,
+          placement,
+        ]),
+      );
       const layout = buildLayout(fleet, plans, placements, before);
       const partitions = placements.map((placement, number) => {
         const name = partitionHost(fleet, number);
@@ -119,24 +134,42 @@ export class FleetTables {
 
   /** Claims idempotency keys, and returns the partition that each was first claimed for. */
   async claim(claims: readonly KeyClaim[]): Promise<number[]> {
-    const hashes = claims.map(({ type, key }) => sha256Hex(`${this.#fleet} ${type} ${key}`).slice(0, 32));
+    const hashes = claims.map(({ type, key }) =>
+      sha256Hex(`${this.#fleet} ${type} ${key}`).slice(0, 32),
+    );
     // Reversed, so that the first claim wins if a key occurs twice in the list.
-    const first = new Map(claims.map(({ partition }, i) => [hashes[i]!, partition] as const).toReversed());
-    const rows = await this.#query<{ hash: string; partition: number }>(CLAIM, [[...first.keys()], [...first.values()]]);
+    const first = new Map(
+      claims.map(({ partition }, i) => [hashes[i]!, partition] as const).toReversed(),
+    );
+    const rows = await this.#query<{ hash: string; partition: number }>(CLAIM, [
+      [...first.keys()],
+      [...first.values()],
+    ]);
     const claimed = new Map(rows.map(({ hash, partition }) => [hash, partition]));
     return hashes.map((hash) => claimed.get(hash)!);
   }
 
   async expireClaims(): Promise<void> {
-    while ((await this.#query(`${EXPIRE} RETURNING 1`, [])).length === EXPIRE_MAX) this.#closed.throwIfAborted();
+    while ((await this.#query(`${EXPIRE} RETURNING 1`, [])).length === EXPIRE_MAX) {
+      this.#closed.throwIfAborted();
+    }
   }
 
-  /** Reserves a batch of attempts within the agent's cluster-wide rate limit. Resolves with their number once they may start. */
+  /**
+   * Reserves a batch of attempts within the agent's cluster-wide rate limit. Resolves with their
+   * number once they may start.
+   */
   async takeRate(agent: string, limit: RateLimit): Promise<number> {
     const intervalMs = limit.perMs / limit.max;
     const burst = burstSize(limit);
     const count = Math.max(1, Math.min(burst, Math.floor(GRANT_MS / intervalMs)));
-    const values = [this.#fleet, agent, `${limit.max}/${limit.perMs}`, count * intervalMs, burst * intervalMs];
+    const values = [
+      this.#fleet,
+      agent,
+      `${limit.max}/${limit.perMs}`,
+      count * intervalMs,
+      burst * intervalMs,
+    ];
     for (;;) {
       const [booked] = await this.#query<{ wait: number }>(TAKE_RATE, values);
       const waitMs = booked?.wait ?? RESERVE_MS * (0.5 + Math.random() / 2);
@@ -147,8 +180,11 @@ export class FleetTables {
 
   /** All other fleets that offer the contract. */
   async findOfferers(type: string): Promise<string[]> {
-    const query = 'SELECT fleet FROM skein.fleet_offer WHERE type = $1 AND fleet <> $2 ORDER BY fleet';
-    return (await this.#query<{ fleet: string }>(query, [type, this.#fleet])).map(({ fleet }) => fleet);
+    const query =
+      'SELECT fleet FROM skein.fleet_offer WHERE type = $1 AND fleet <> $2 ORDER BY fleet';
+    return (await this.#query<{ fleet: string }>(query, [type, this.#fleet])).map(
+      ({ fleet }) => fleet,
+    );
   }
 
   #query<Row>(text: string, values: readonly unknown[]): Promise<Row[]> {

@@ -1,6 +1,7 @@
 /**
- * The actions that a member was told to commit, each with its run. A fleet that was restored may run an id again, and the member
- * then refuses it. A remote member stores the log beside its key, and a local one in the fleet's state directory.
+ * The actions that a member was told to commit, each with its run. A fleet that was restored may
+ * run an id again, and the member then refuses it. A remote member stores the log beside its key,
+ * and a local one in the fleet's state directory.
  */
 import { errorMessage, InvalidDataError, StorageError } from '../../../core/kernel/errors.ts';
 import { type KeyStorage, openLogStorage, type StoredLog } from '../keys/key-storage.ts';
@@ -8,8 +9,8 @@ import { operationKey } from '../mesh/operation-key.ts';
 
 const KEPT = 10_000;
 /**
- * An entry has the hashes of the fleet with the id, and of the run, after its time if it expires. The pattern skips what a torn
- * write has left.
+ * An entry has the hashes of the fleet with the id, and of the run, after its time if it expires.
+ * The pattern skips what a torn write has left.
  */
 const ENTRY = /(?:@(\d+) )?([0-9a-f]{16}) ([0-9a-f]{16})\n/g;
 const ENTRY_CHARS = 34;
@@ -44,12 +45,16 @@ export class CommitLog {
   async reload(): Promise<void> {
     const text = (await this.#stored?.read()) ?? '';
     if (text.startsWith('{')) {
-      throw new InvalidDataError("the key's storage returns the key for every name: it must keep each item under its own name");
+      throw new InvalidDataError(
+        "the key's storage returns the key for every name: it must keep each item under its own name",
+      );
     }
     // An entry without a time is at least as old as the next one.
     let at = Date.now();
     const newestFirst = [...text.matchAll(ENTRY)].toReversed();
-    const entries = newestFirst.map(([, time, action, run]) => [action!, run!, (at = Number(time ?? at))] as const);
+    const entries = newestFirst.map(
+      ([, time, action, run]) => [action!, run!, (at = Number(time ?? at))] as const,
+    );
     for (const entry of entries.toReversed()) this.#remember(...entry);
     const [last] = newestFirst;
     if (this.#keepMs !== Infinity && last !== undefined && last[1] === undefined) {
@@ -76,7 +81,10 @@ export class CommitLog {
       .append(this.#keepMs === Infinity ? entry : `@${begunAt} ${entry}`)
       .catch((cause: unknown) => {
         this.#runs.delete(action); // no member commits it
-        throw new StorageError(`it did not commit, because it cannot store the action's id: ${errorMessage(cause)}`, { cause });
+        throw new StorageError(
+          `it did not commit, because it cannot store the action's id: ${errorMessage(cause)}`,
+          { cause },
+        );
       })
       .finally(() => this.#writing.delete(entry));
     this.#writing.set(entry, written);
@@ -85,7 +93,9 @@ export class CommitLog {
 
   #remember(action: string, run: string, at: number): void {
     this.#runs.delete(action);
-    if (this.#runs.set(action, { run, at }).size > KEPT) this.#runs.delete(this.#runs.keys().next().value!);
+    if (this.#runs.set(action, { run, at }).size > KEPT) {
+      this.#runs.delete(this.#runs.keys().next().value!);
+    }
   }
 }
 
@@ -100,6 +110,8 @@ function hashes({ fleet, id, run }: Execution): readonly [action: string, run: s
 /** The 64-bit FNV-1a hash. WebCrypto has no synchronous one. */
 function fnv1a(text: string): string {
   let hash = 0xcb_f2_9c_e4_84_22_23_25n;
-  for (const byte of new TextEncoder().encode(text)) hash = BigInt.asUintN(64, (hash ^ BigInt(byte)) * 0x1_00_00_00_01_b3n);
+  for (const byte of new TextEncoder().encode(text)) {
+    hash = BigInt.asUintN(64, (hash ^ BigInt(byte)) * 0x1_00_00_00_01_b3n);
+  }
   return hash.toString(16).padStart(16, '0');
 }

@@ -1,9 +1,15 @@
 /**
- * `connectMember`: validates its options, and keeps one `NodeConnection` with some node open until the members leave. The files of this
- * folder use only web-standard APIs.
+ * `connectMember`: validates its options, and keeps one `NodeConnection` with some node open until
+ * the members leave. The files of this folder use only web-standard APIs.
  */
 import { errorMessage, InvalidOptionError, SkeinError } from '../../../core/kernel/errors.ts';
-import { checkOptions, is, type OptionRule, type OptionRules, TIMER_MS_MAX } from '../../../core/kernel/options.ts';
+import {
+  checkOptions,
+  is,
+  type OptionRule,
+  type OptionRules,
+  TIMER_MS_MAX,
+} from '../../../core/kernel/options.ts';
 import { MemberKey } from '../keys/member-key.ts';
 import { SigningKey } from '../keys/signing-key.ts';
 import { checkDeclaration, JOIN_RULES, JOIN_TIMEOUT_MS } from '../mesh/members/join-options.ts';
@@ -17,7 +23,10 @@ import type { MemberState } from './work.ts';
 const PATH = '/api/v1/members/connect';
 const RETRY_MS_MIN = 250;
 const RETRY_MS_MAX = 10_000;
-/** The backoff starts again only after a connection has lasted this long, so that two clients with one name do not spin. */
+/**
+ * The backoff starts again only after a connection has lasted this long, so that two clients with
+ * one name do not spin.
+ */
 const STABLE_MS = 10_000;
 /** The refusals that the first connection does not retry. */
 const PERMANENT: ReadonlySet<string> = new Set([
@@ -30,15 +39,23 @@ const PERMANENT: ReadonlySet<string> = new Set([
   'key-revoked',
 ]);
 
-export const aContract: OptionRule = is.rule('a contract, or its type such as app.intent.switch.v1', (value) => {
-  const type = typeof value === 'string' ? value : (value as { readonly type?: unknown } | null)?.type;
-  return typeof type === 'string' && /^[^.]+\.[^.]+\.[^.]+\.v\d+$/.test(type);
-});
+export const aContract: OptionRule = is.rule(
+  'a contract, or its type such as app.intent.switch.v1',
+  (value) => {
+    const type =
+      typeof value === 'string' ? value : (value as { readonly type?: unknown } | null)?.type;
+    return typeof type === 'string' && /^[^.]+\.[^.]+\.[^.]+\.v\d+$/.test(type);
+  },
+);
 const RULES: OptionRules<ConnectMemberOptions> = {
-  url: is.required((value, name) => (Array.isArray(value) ? is.listOf(is.text, 1) : is.text)(value, name)),
+  url: is.required((value, name) =>
+    (Array.isArray(value) ? is.listOf(is.text, 1) : is.text)(value, name),
+  ),
   // The rule does not print the value, which may be a secret.
   token: (value, name) =>
-    typeof value === 'string' || typeof value === 'function' ? null : `"${name}" must be a string or a function`,
+    typeof value === 'string' || typeof value === 'function'
+      ? null
+      : `"${name}" must be a string or a function`,
   members: is.required(is.listOf(is.text, 1)),
   key: is.anything, // `SigningKey.open` checks it
   labels: is.recordOf(is.string),
@@ -48,11 +65,13 @@ const RULES: OptionRules<ConnectMemberOptions> = {
 };
 
 /**
- * Makes this program one or many members of a fleet's mesh, over a WebSocket to any node. Resolves once they have joined. They
- * reconnect by themselves, and work only while a node renews their lease.
+ * Makes this program one or many members of a fleet's mesh, over a WebSocket to any node. Resolves
+ * once they have joined. They reconnect by themselves, and work only while a node renews their
+ * lease.
  *
- * @throws SkeinError with the code `unauthenticated`, `token-expired` or `forbidden` for the token, `name-taken`, `key-mismatch`, `key-revoked`, or `not-running`
- * if no node has admitted them within `timeoutMs`.
+ * @throws SkeinError with the code `unauthenticated`, `token-expired` or `forbidden` for the token,
+ *   `name-taken`, `key-mismatch`, `key-revoked`, or `not-running` if no node has admitted them
+ *   within `timeoutMs`.
  * @example
  * const joined = await connectMember({ url, token, members: ['sensor-7'], key: 'sensor.key', actions: [Switch], commit });
  */
@@ -65,14 +84,20 @@ export async function connectMember<
   const options = { ...given, members: [...given.members] } as unknown as ConnectMemberOptions;
   checkDeclaration('connectMember', options);
   if (options.token === undefined && options.key === undefined) {
-    throw new InvalidOptionError('connectMember: "token" is required, unless "key" is one that a token has enrolled');
+    throw new InvalidOptionError(
+      'connectMember: "token" is required, unless "key" is one that a token has enrolled',
+    );
   }
   if (options.commit !== undefined && options.key === undefined) {
     throw new InvalidOptionError(
       'connectMember: actions require "key", a file path or an object like localStorage: the ids of commits are stored beside it, so that none is repeated after a restart',
     );
   }
-  const member = new RemoteMember(options, [options.url].flat().map(endpointUrl), await SigningKey.open(options.key));
+  const member = new RemoteMember(
+    options,
+    [options.url].flat().map(endpointUrl),
+    await SigningKey.open(options.key),
+  );
   await member.start(options.timeoutMs ?? JOIN_TIMEOUT_MS);
   return member;
 }
@@ -101,7 +126,13 @@ class RemoteMember implements ConnectedMember {
       }
     };
     const commits = new CommitLog(options.commit === undefined ? undefined : options.key);
-    this.#state = { options, report, key: new MemberKey(key, report), spending: new PendingSpend(), commits };
+    this.#state = {
+      options,
+      report,
+      key: new MemberKey(key, report),
+      spending: new PendingSpend(),
+      commits,
+    };
     this.#urls = urls;
   }
 
@@ -142,7 +173,9 @@ class RemoteMember implements ConnectedMember {
     await Promise.all([...this.#sessions].map((session) => session.leave()));
     this.#state.key.close();
     if (this.#state.spending.pending() !== null) {
-      this.#state.report(new SkeinError('lost', 'the members left before a node had confirmed what they spent'));
+      this.#state.report(
+        new SkeinError('lost', 'the members left before a node had confirmed what they spent'),
+      );
     }
   }
 
@@ -155,8 +188,12 @@ class RemoteMember implements ConnectedMember {
       this.#lastError = null;
       this.#firstJoin.resolve();
     };
-    const error = await this.#runSession(this.#urls[this.#attempts++ % this.#urls.length]!, onJoined).catch(
-      (cause: unknown) => new SkeinError('unavailable', `no connection was made: ${errorMessage(cause)}`, { cause }),
+    const error = await this.#runSession(
+      this.#urls[this.#attempts++ % this.#urls.length]!,
+      onJoined,
+    ).catch(
+      (cause: unknown) =>
+        new SkeinError('unavailable', `no connection was made: ${errorMessage(cause)}`, { cause }),
     );
     if (this.#hasLeft || error === null) return;
     if (!this.#hasJoined && PERMANENT.has(error.code)) return this.#firstJoin.reject(error);
@@ -175,7 +212,10 @@ class RemoteMember implements ConnectedMember {
     if (!this.#hasLeft) this.#retryTimer = setTimeout(() => void this.#connect(), delayMs);
   }
 
-  /** Resolves with the reason why the connection ended, or with null if none was opened because the members have left. */
+  /**
+   * Resolves with the reason why the connection ended, or with null if none was opened because the
+   * members have left.
+   */
   async #runSession(url: string, onJoined: () => void): Promise<SkeinError | null> {
     const { token: source } = this.#state.options;
     const token = typeof source === 'function' ? await source() : source;
@@ -191,12 +231,20 @@ class RemoteMember implements ConnectedMember {
 
 function endpointUrl(text: string): string {
   const url = URL.canParse(text) ? new URL(text) : null;
-  if (url === null || !/^(?:http|ws)s?:$/.test(url.protocol) || url.username + url.password + url.search + url.hash !== '') {
-    throw new InvalidOptionError('connectMember: "url" must be like https://fleet.example.com, without a login or a query');
+  if (
+    url === null ||
+    !/^(?:http|ws)s?:$/.test(url.protocol) ||
+    url.username + url.password + url.search + url.hash !== ''
+  ) {
+    throw new InvalidOptionError(
+      'connectMember: "url" must be like https://fleet.example.com, without a login or a query',
+    );
   }
   const isSecure = url.protocol.endsWith('s:') && url.protocol !== 'ws:';
   if (!isSecure && !/^(?:localhost|\[::1\]|127(?:\.\d+){3})$/.test(url.hostname)) {
-    throw new InvalidOptionError(`connectMember: ${url.origin} would send the token unencrypted: use https:// or wss://`);
+    throw new InvalidOptionError(
+      `connectMember: ${url.origin} would send the token unencrypted: use https:// or wss://`,
+    );
   }
   const base = url.pathname.replace(/\/$/, '');
   return `${isSecure ? 'wss' : 'ws'}://${url.host}${base.endsWith(PATH) ? base : base + PATH}`;

@@ -1,4 +1,7 @@
-/** The `ctx` that a remote member's functions get. One process may create tens of thousands for each operation. */
+/**
+ * The `ctx` that a remote member's functions get. One process may create tens of thousands for each
+ * operation.
+ */
 import { errorMessage, SkeinError } from '../../../core/kernel/errors.ts';
 import { checkArgument, is } from '../../../core/kernel/options.ts';
 import type { ActionContext } from '../engine/definition/actions.ts';
@@ -6,7 +9,13 @@ import type { ConflictType } from '../mesh/core/index.ts';
 import type { AnswerContext } from '../mesh/members/join-types.ts';
 import { operationKey } from '../mesh/operation-key.ts';
 
-const CONFLICT_TYPES = ['CONTEXT_DIVERGENCE', 'DATA_CONTRADICTION', 'TEMPORAL_PARADOX', 'CAPABILITY_MISMATCH', 'HASH_MISMATCH'];
+const CONFLICT_TYPES = [
+  'CONTEXT_DIVERGENCE',
+  'DATA_CONTRADICTION',
+  'TEMPORAL_PARADOX',
+  'CAPABILITY_MISMATCH',
+  'HASH_MISMATCH',
+];
 
 /** What the members of one action or gather share. */
 export interface Operation {
@@ -27,7 +36,11 @@ export class MemberContext implements AnswerContext {
   readonly spend: Operation['spend'];
   readonly #controller: Pick<AbortController, 'signal'>;
 
-  constructor(member: string, { type, id, spend }: Operation, controller: Pick<AbortController, 'signal'>) {
+  constructor(
+    member: string,
+    { type, id, spend }: Operation,
+    controller: Pick<AbortController, 'signal'>,
+  ) {
     this.member = member;
     this.type = type;
     this.idempotencyKey = operationKey(id);
@@ -35,7 +48,10 @@ export class MemberContext implements AnswerContext {
     this.#controller = controller;
   }
 
-  /** A controller creates its signal on first use, which is costly, and most functions never read it. */
+  /**
+   * A controller creates its signal on first use, which is costly, and most functions never read
+   * it.
+   */
   get signal(): AbortSignal {
     return this.#controller.signal;
   }
@@ -45,7 +61,11 @@ export class ActContext extends MemberContext implements ActionContext {
   readonly conflict: ActionContext['conflict'] = throwConflict;
   readonly #localTime: ActOperation['localTime'];
 
-  constructor(member: string, operation: ActOperation, controller: Pick<AbortController, 'signal'>) {
+  constructor(
+    member: string,
+    operation: ActOperation,
+    controller: Pick<AbortController, 'signal'>,
+  ) {
     super(member, operation, controller);
     this.#localTime = operation.localTime;
   }
@@ -66,7 +86,10 @@ function throwConflict(detail: string, type: ConflictType = 'DATA_CONTRADICTION'
   throw error;
 }
 
-export function describeFailure(error: unknown): { readonly error: string; readonly conflict?: ConflictType } {
+export function describeFailure(error: unknown): {
+  readonly error: string;
+  readonly conflict?: ConflictType;
+} {
   const conflict = conflicts.get(error as object);
   return { error: errorMessage(error), ...(conflict !== undefined && { conflict }) };
 }

@@ -1,4 +1,7 @@
-/** `functionMember`: a member of the mesh as a `fetch` handler, which keeps nothing between requests. */
+/**
+ * `functionMember`: a member of the mesh as a `fetch` handler, which keeps nothing between
+ * requests.
+ */
 import { PAYLOAD_BYTES_MAX } from '../../../core/kernel/copy.ts';
 import { errorMessage } from '../../../core/kernel/errors.ts';
 import { checkOptions, is, type OptionRules } from '../../../core/kernel/options.ts';
@@ -22,12 +25,15 @@ const AGE_MS_MAX = 60_000;
 const REQUEST_BYTES_MAX = 2 * PAYLOAD_BYTES_MAX + 65_536;
 
 // The rule does not print the value, which may be the secret by mistake.
-const isPublicKey = (key: unknown): boolean => typeof key === 'string' && /^[A-Za-z0-9+/]{43}=$/.test(key);
+const isPublicKey = (key: unknown): boolean =>
+  typeof key === 'string' && /^[A-Za-z0-9+/]{43}=$/.test(key);
 const { timeoutMs: _timeoutMs, onError: _onError, ...HANDLER_RULES } = JOIN_RULES;
 const RULES: OptionRules<FunctionMemberOptions> = {
   name: is.required(is.text),
   fleetKey: is.required((value, name) =>
-    [value].flat().length > 0 && [value].flat().every(isPublicKey) ? null : `"${name}" must be a key from skein mesh public-key`,
+    [value].flat().length > 0 && [value].flat().every(isPublicKey)
+      ? null
+      : `"${name}" must be a key from skein mesh public-key`,
   ),
   labels: is.recordOf(is.string),
   actions: is.listOf(aContract),
@@ -36,9 +42,10 @@ const RULES: OptionRules<FunctionMemberOptions> = {
 };
 
 /**
- * Makes a serverless function a member of a fleet's mesh, once `mesh.register` has its URL. The handler answers 401 unless the
- * fleet has signed the request for this member within the last minute. It keeps no commit log, so `commit` must deduplicate by
- * `ctx.idempotencyKey`. What `prepare` returns must be JSON.
+ * Makes a serverless function a member of a fleet's mesh, once `mesh.register` has its URL. The
+ * handler answers 401 unless the fleet has signed the request for this member within the last
+ * minute. It keeps no commit log, so `commit` must deduplicate by `ctx.idempotencyKey`. What
+ * `prepare` returns must be JSON.
  *
  * @throws InvalidOptionError for an invalid option.
  * @example
@@ -54,7 +61,9 @@ export function functionMember<
   checkDeclaration('functionMember', { ...options, members: [options.name] });
   return async (request) => {
     const call = await authenticate(request, options);
-    if (typeof call === 'string') return new Response(call, { status: 401, headers: { [ERROR_HEADER]: call } });
+    if (typeof call === 'string') {
+      return new Response(call, { status: 401, headers: { [ERROR_HEADER]: call } });
+    }
     return streamResponse(async (write) => {
       const receivedAt = Date.now();
       const result = await perform(call, options, request, (report) => {
@@ -68,7 +77,9 @@ export function functionMember<
 }
 
 /** Resolves at the first line that `produce` writes. The body ends when `produce` does. */
-function streamResponse(produce: (write: (line: FunctionSpend | FunctionReply) => void) => Promise<void>): Promise<Response> {
+function streamResponse(
+  produce: (write: (line: FunctionSpend | FunctionReply) => void) => Promise<void>,
+): Promise<Response> {
   const { readable, writable } = new TextEncoderStream();
   const writer = writable.getWriter();
   const response = new Response(readable, {
@@ -87,9 +98,14 @@ function streamResponse(produce: (write: (line: FunctionSpend | FunctionReply) =
 }
 
 /** Returns the call, or why it is refused. */
-async function authenticate(request: Request, { name, fleetKey }: FunctionMemberOptions): Promise<FunctionCall | string> {
+async function authenticate(
+  request: Request,
+  { name, fleetKey }: FunctionMemberOptions,
+): Promise<FunctionCall | string> {
   const signature = request.headers.get(SIGNATURE_HEADER) ?? '';
-  if (request.body === null || !/^[A-Za-z0-9+/]{86}==$/.test(signature)) return 'the request is not signed';
+  if (request.body === null || !/^[A-Za-z0-9+/]{86}==$/.test(signature)) {
+    return 'the request is not signed';
+  }
   const chunks: Uint8Array<ArrayBuffer>[] = [];
   let bytes = 0;
   for await (const chunk of request.body as AsyncIterable<Uint8Array<ArrayBuffer>>) {
@@ -99,14 +115,23 @@ async function authenticate(request: Request, { name, fleetKey }: FunctionMember
   }
   const signed = await new Blob([REQUEST_PREFIX, ...chunks]).arrayBuffer();
   const checks = [fleetKey].flat().map(async (text) => {
-    const key = await crypto.subtle.importKey('raw', fromBase64(text), 'Ed25519', false, ['verify']);
+    const key = await crypto.subtle.importKey('raw', fromBase64(text), 'Ed25519', false, [
+      'verify',
+    ]);
     return crypto.subtle.verify('Ed25519', key, fromBase64(signature), signed);
   });
-  if (!(await Promise.all(checks)).includes(true)) return 'the signature does not match fleetKey: see skein mesh public-key';
+  if (!(await Promise.all(checks)).includes(true)) {
+    return 'the signature does not match fleetKey: see skein mesh public-key';
+  }
   const text = new TextDecoder().decode(signed).slice(REQUEST_PREFIX.length);
-  const call = JSON.parse(text) as FunctionCall & { readonly member: string; readonly sentAt: number };
+  const call = JSON.parse(text) as FunctionCall & {
+    readonly member: string;
+    readonly sentAt: number;
+  };
   if (call.member !== name) return 'the request is for another member';
-  return Math.abs(Date.now() - call.sentAt) <= AGE_MS_MAX ? call : 'the request is stale, or the clocks differ by over a minute';
+  return Math.abs(Date.now() - call.sentAt) <= AGE_MS_MAX
+    ? call
+    : 'the request is stale, or the clocks differ by over a minute';
 }
 
 async function perform(
@@ -117,15 +142,26 @@ async function perform(
 ): Promise<Pick<FunctionReply, 'line' | 'prepared'>> {
   if (call.type === 'describe') return { line: { type: 'join', ...declaration(options) } };
   const { type, id, contract, at = null } = call;
-  const ctx = new ActContext(options.name, { type: contract, id, spend, localTime: () => at }, request);
+  const ctx = new ActContext(
+    options.name,
+    { type: contract, id, spend, localTime: () => at },
+    request,
+  );
   const contracts = (type === 'ask' ? options.offers : options.actions) ?? [];
   let calledAt: number | undefined;
   try {
-    if (!contracts.map(contractType).includes(contract)) throw new Error(`it no longer handles ${contract}: register it again`);
+    if (!contracts.map(contractType).includes(contract)) {
+      throw new Error(`it no longer handles ${contract}: register it again`);
+    }
     const payload = lazyPayload(contracts, contract, call.payload)();
     switch (type) {
       case 'ask':
-        return { line: { type: 'answer', value: acceptAnswer((await options.answer!(payload, ctx)) ?? null, 'the answer') } };
+        return {
+          line: {
+            type: 'answer',
+            value: acceptAnswer((await options.answer!(payload, ctx)) ?? null, 'the answer'),
+          },
+        };
       case 'prepare': {
         const value = await options.prepare?.(payload, ctx);
         return {
@@ -138,7 +174,9 @@ async function perform(
         return { line: { type: 'aborted' } };
       case 'commit':
         if (Date.now() > at!) return { line: { type: 'missed' } };
-        while (Date.now() < at!) await new Promise((resolve) => setTimeout(resolve, Math.ceil(at! - Date.now())));
+        while (Date.now() < at!) {
+          await new Promise((resolve) => setTimeout(resolve, Math.ceil(at! - Date.now())));
+        }
         calledAt = Date.now();
         await options.commit!(payload, call.prepared, ctx);
         return { line: { type: 'committed', at: calledAt } };

@@ -1,4 +1,7 @@
-/** The member protocol as requests to a function member. design/formats/member-protocol.md describes it. */
+/**
+ * The member protocol as requests to a function member. design/formats/member-protocol.md describes
+ * it.
+ */
 import type { Json } from '../../../core/kernel/index.ts';
 
 export const SIGNATURE_HEADER = 'skein-signature';
@@ -19,7 +22,10 @@ export interface FunctionStep {
 
 export type FunctionCall = FunctionStep | { readonly type: 'describe' };
 
-/** One `ctx.spend`. It is sent at once as a line of the response, so that it counts even if no reply follows. */
+/**
+ * One `ctx.spend`. It is sent at once as a line of the response, so that it counts even if no reply
+ * follows.
+ */
 export type FunctionSpend = readonly [tokens: number, usd: number];
 
 export interface FunctionReply {

@@ -1,6 +1,7 @@
 /**
- * A remote member's lease, and its estimate of the node's clock. Both come from the pings of one connection, and both are kept on
- * the monotonic clock, because the wall clock may be wrong or jump.
+ * A remote member's lease, and its estimate of the node's clock. Both come from the pings of one
+ * connection, and both are kept on the monotonic clock, because the wall clock may be wrong or
+ * jump.
  */
 import { ClockBound, DRIFT_PPM } from '../mesh/core/clock-bound.ts';
 import type { NodeLine, PingLine } from '../mesh/members/member-lines.ts';
@@ -53,8 +54,9 @@ export class LeaseClock {
   }
 
   /**
-   * Calls `work` now if the lease is valid, and never if it has ended. If only the wall clock says that it has ended, the device may
-   * have slept with its monotonic clock stopped, so `work` waits for a renewal.
+   * Calls `work` now if the lease is valid, and never if it has ended. If only the wall clock says
+   * that it has ended, the device may have slept with its monotonic clock stopped, so `work` waits
+   * for a renewal.
    */
   run(work: () => void): void {
     if (this.isValid()) return work();

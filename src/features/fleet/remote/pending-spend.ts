@@ -1,4 +1,7 @@
-/** Keeps what a remote member reports with `ctx.spend` until a node confirms it, also across connections. */
+/**
+ * Keeps what a remote member reports with `ctx.spend` until a node confirms it, also across
+ * connections.
+ */
 import { InvalidDataError } from '../../../core/kernel/errors.ts';
 import { checkOptions, is } from '../../../core/kernel/options.ts';
 import type { SpendReport } from '../engine/definition/context.ts';
@@ -38,7 +41,10 @@ export class PendingSpend {
     this.#unsent.set(id, batch);
   }
 
-  /** Sends the reports over a new connection, beginning with those that the last one did not confirm. Null stops sending. */
+  /**
+   * Sends the reports over a new connection, beginning with those that the last one did not
+   * confirm. Null stops sending.
+   */
   connect(send: ((line: SpendLine) => void) | null): void {
     this.#send = send;
     for (const { line } of this.#sent.values()) send?.(line);
@@ -61,10 +67,15 @@ export class PendingSpend {
     this.flush();
   }
 
-  /** Resolves when the reports so far are settled: those of the operation `id`, or all. Null if there are none. */
+  /**
+   * Resolves when the reports so far are settled: those of the operation `id`, or all. Null if
+   * there are none.
+   */
   pending(id?: string): Promise<unknown> | null {
     if (this.#unsent.size + this.#sent.size === 0) return null;
-    const batches = [...this.#unsent.values(), ...this.#sent.values()].filter(({ line }) => id === undefined || line.id === id);
+    const batches = [...this.#unsent.values(), ...this.#sent.values()].filter(
+      ({ line }) => id === undefined || line.id === id,
+    );
     return batches.length === 0 ? null : Promise.all(batches.map(({ promise }) => promise));
   }
 }
@@ -72,7 +83,12 @@ export class PendingSpend {
 /** Validates a report, and adds it to `total`. */
 export function addSpend(total: { tokens: number; usd: number }, report: SpendReport): void {
   checkOptions('spend', report, RULES);
-  const { inputTokens = 0, outputTokens = 0, tokens = inputTokens + outputTokens, usd = 0 } = report;
+  const {
+    inputTokens = 0,
+    outputTokens = 0,
+    tokens = inputTokens + outputTokens,
+    usd = 0,
+  } = report;
   if (Math.max(total.tokens + tokens, total.usd + usd) > AMOUNT_MAX) {
     throw new InvalidDataError(`spend: the total exceeds ${AMOUNT_MAX}`);
   }

@@ -1,6 +1,6 @@
 /**
- * One WebSocket connection of a remote member: admission, pings, and joining. Its `Work` runs the user's functions under the
- * connection's lease, which may outlast the connection itself.
+ * One WebSocket connection of a remote member: admission, pings, and joining. Its `Work` runs the
+ * user's functions under the connection's lease, which may outlast the connection itself.
  */
 import { errorMessage, SkeinError } from '../../../core/kernel/errors.ts';
 import { LineSigner } from '../keys/line-signer.ts';
@@ -11,11 +11,15 @@ import { declaration, type MemberState, Work } from './work.ts';
 const ADMISSION_MS = 10_000;
 const SAMPLES_BEFORE_JOIN = 4;
 const PINGS_PER_LEASE = 5;
-/** A message is sent once it is this long, so that many answers together do not exceed the node's limit. */
+/**
+ * A message is sent once it is this long, so that many answers together do not exceed the node's
+ * limit.
+ */
 const MESSAGE_CHARS = 2 ** 20;
 /** How long `leave` waits for running functions, unconfirmed spending and the node. */
 const LEAVE_MS = 2_000;
-const NOT_OPENED = 'it cannot be reached, its certificate is not trusted, or it refuses this origin or WebSockets';
+const NOT_OPENED =
+  'it cannot be reached, its certificate is not trusted, or it refuses this origin or WebSockets';
 
 export class NodeConnection {
   isJoined = false;
@@ -40,7 +44,11 @@ export class NodeConnection {
   #unjoined: number;
   #outgoing = '';
   /** Consecutive votes of one run, which follow `#outgoing` as one line. */
-  #votes: { readonly type: 'all-prepared'; readonly run: string; readonly members: string[] } | null = null;
+  #votes: {
+    readonly type: 'all-prepared';
+    readonly run: string;
+    readonly members: string[];
+  } | null = null;
   #isOpen = true;
   #pingTimer: ReturnType<typeof setInterval> | undefined;
   /** Ends the admission at first, and then the lease. */
@@ -58,7 +66,10 @@ export class NodeConnection {
     });
     this.#work = new Work(state, this.#lease, (line) => this.#signer.send(line));
     const socket = (this.#socket = new WebSocket(url));
-    this.#deadline = setTimeout(() => this.#end('unavailable', `no answer within ${ADMISSION_MS} ms`), ADMISSION_MS);
+    this.#deadline = setTimeout(
+      () => this.#end('unavailable', `no answer within ${ADMISSION_MS} ms`),
+      ADMISSION_MS,
+    );
     let hasOpened = false;
     const onClosed = (): void => {
       this.#socketClosed.resolve();
@@ -67,7 +78,9 @@ export class NodeConnection {
     };
     socket.addEventListener('open', () => {
       hasOpened = true;
-      socket.send(`${JSON.stringify({ type: 'admit', token, keys: state.key.current.publicKeys })}\n`);
+      socket.send(
+        `${JSON.stringify({ type: 'admit', token, keys: state.key.current.publicKeys })}\n`,
+      );
     });
     socket.addEventListener('message', ({ data }) => this.#read(String(data)));
     socket.addEventListener('error', onClosed);
@@ -79,7 +92,9 @@ export class NodeConnection {
     const limit = Promise.withResolvers<void>();
     const timer = setTimeout(limit.resolve, LEAVE_MS);
     await Promise.race([
-      this.#work.stop('the member left').then(() => Promise.all([spending.pending(), this.#signer.idle()])),
+      this.#work
+        .stop('the member left')
+        .then(() => Promise.all([spending.pending(), this.#signer.idle()])),
       limit.promise,
     ]);
     if (this.isJoined) this.#send({ type: 'leave', members: options.members });
@@ -90,7 +105,9 @@ export class NodeConnection {
 
   #read(text: string): void {
     try {
-      for (const line of text.split('\n')) if (this.#isOpen && line !== '') this.#receive(JSON.parse(line) as NodeLine);
+      for (const line of text.split('\n')) {
+        if (this.#isOpen && line !== '') this.#receive(JSON.parse(line) as NodeLine);
+      }
     } catch (error) {
       this.#end('unavailable', `it does not speak the member protocol: ${errorMessage(error)}`);
     }
@@ -124,7 +141,8 @@ export class NodeConnection {
 
   #renew(pong: Extract<NodeLine, { type: 'pong' }>): void {
     const lease = this.#lease;
-    // After a stall, this line may be read before the timer fires. A lease that has ended is not revived.
+    // After a stall, this line may be read before the timer fires. A lease that has ended is not
+    // revived.
     if (lease.until > -Infinity && performance.now() >= lease.until) return this.#endLease();
     lease.pong(pong);
     if (pong.leaseMs > 0) {
@@ -151,10 +169,15 @@ export class NodeConnection {
   #send(line: ClientLine): void {
     if (!this.#isOpen) return;
     if (this.#outgoing === '' && this.#votes === null) queueMicrotask(() => this.#flush());
-    if (line.type === 'prepared' && line.run === this.#votes?.run) return void this.#votes.members.push(line.member);
+    if (line.type === 'prepared' && line.run === this.#votes?.run) {
+      return void this.#votes.members.push(line.member);
+    }
     this.#appendVotes();
-    if (line.type === 'prepared') this.#votes = { type: 'all-prepared', run: line.run, members: [line.member] };
-    else this.#outgoing += `${JSON.stringify(line)}\n`;
+    if (line.type === 'prepared') {
+      this.#votes = { type: 'all-prepared', run: line.run, members: [line.member] };
+    } else {
+      this.#outgoing += `${JSON.stringify(line)}\n`;
+    }
     if (this.#outgoing.length >= MESSAGE_CHARS) this.#flush();
   }
 
@@ -165,7 +188,9 @@ export class NodeConnection {
 
   #flush(): void {
     this.#appendVotes();
-    if (this.#outgoing !== '' && this.#socket.readyState === WebSocket.OPEN) this.#socket.send(this.#outgoing);
+    if (this.#outgoing !== '' && this.#socket.readyState === WebSocket.OPEN) {
+      this.#socket.send(this.#outgoing);
+    }
     this.#outgoing = '';
   }
 

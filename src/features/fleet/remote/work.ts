@@ -1,22 +1,43 @@
-/** Runs a remote member's functions for the actions and gathers of one connection, as long as that connection's lease allows. */
+/**
+ * Runs a remote member's functions for the actions and gathers of one connection, as long as that
+ * connection's lease allows.
+ */
 import type { Json } from '../../../core/kernel/index.ts';
 import { copyJson, PAYLOAD_BYTES_MAX } from '../../../core/kernel/copy.ts';
 import { CancelledError, errorMessage, PayloadTooLargeError } from '../../../core/kernel/errors.ts';
 import type { ActionContext } from '../engine/definition/actions.ts';
 import type { MemberKey } from '../keys/member-key.ts';
 import type { AnswerContext } from '../mesh/members/join-types.ts';
-import type { AskLine, ClientLine, JoinLine, NodeLine, ReportLine } from '../mesh/members/member-lines.ts';
+import type {
+  AskLine,
+  ClientLine,
+  JoinLine,
+  NodeLine,
+  ReportLine,
+} from '../mesh/members/member-lines.ts';
 import { type CommitLog, type Execution, repeatMessage } from './commit-log.ts';
-import { ActContext, type ActOperation, describeFailure, MemberContext, type Operation } from './context.ts';
+import {
+  ActContext,
+  type ActOperation,
+  describeFailure,
+  MemberContext,
+  type Operation,
+} from './context.ts';
 import type { LeaseClock } from './lease.ts';
 import type { PendingSpend } from './pending-spend.ts';
 import type { ConnectMemberOptions, MemberContract } from './types.ts';
 
-/** The reports of a large batch wait this long, so that they take no CPU from other connections that are still committing. */
+/**
+ * The reports of a large batch wait this long, so that they take no CPU from other connections that
+ * are still committing.
+ */
 const LARGE_BATCH_MIN = 100;
 const QUIET_MS = 100;
 
-/** How many members the latest action has in this process. Many small connections together are a large batch too. */
+/**
+ * How many members the latest action has in this process. Many small connections together are a
+ * large batch too.
+ */
 let latest = { id: '', members: 0 };
 
 /** What the connections of one `connectMember` call share. */
@@ -87,12 +108,17 @@ export class Work {
   keepDecided(reason: string): boolean {
     for (const call of this.#calls.keys()) this.#cancel(call, reason);
     for (const run of this.#runs.values()) {
-      for (const part of run.parts.values()) if (part.state !== 'armed') this.#abort(run, part, 'aborted', reason);
+      for (const part of run.parts.values()) {
+        if (part.state !== 'armed') this.#abort(run, part, 'aborted', reason);
+      }
     }
     return !this.#isStopped && this.#runs.size > 0;
   }
 
-  /** Aborts all work, and starts no more. Resolves when the running calls of `commit` and `abort` have returned. */
+  /**
+   * Aborts all work, and starts no more. Resolves when the running calls of `commit` and `abort`
+   * have returned.
+   */
   stop(reason: string): Promise<unknown> {
     this.#isStopped = true;
     for (const call of this.#calls.keys()) this.#cancel(call, reason);
@@ -117,7 +143,9 @@ export class Work {
       at: line.at,
     };
     if (commits.isRepeat(run)) {
-      for (const member of line.members) this.#send({ type: 'failed', run: run.run, member, error: repeatMessage(id) });
+      for (const member of line.members) {
+        this.#send({ type: 'failed', run: run.run, member, error: repeatMessage(id) });
+      }
       return;
     }
     this.#runs.set(run.run, run);
@@ -132,9 +160,17 @@ export class Work {
     for (const member of line.members) {
       const controller = new AbortController();
       const ctx = new ActContext(member, shared, controller);
-      const part: Part = { state: 'preparing', payload: undefined, prepared: undefined, ctx, controller };
+      const part: Part = {
+        state: 'preparing',
+        payload: undefined,
+        prepared: undefined,
+        ctx,
+        controller,
+      };
       run.parts.set(member, part);
-      this.#lease.run(() => part.state === 'preparing' && void this.#callPrepare(run, part, payload));
+      this.#lease.run(
+        () => part.state === 'preparing' && void this.#callPrepare(run, part, payload),
+      );
     }
   }
 
@@ -144,7 +180,9 @@ export class Work {
       part.payload = payload();
       part.prepared = await this.#state.options.prepare?.(part.payload, part.ctx);
     } catch (error) {
-      if (part.state === 'preparing') this.#finish(run, part, { type: 'failed', ...about, ...describeFailure(error) });
+      if (part.state === 'preparing') {
+        this.#finish(run, part, { type: 'failed', ...about, ...describeFailure(error) });
+      }
       return;
     }
     if (part.state !== 'preparing') return this.#callAbort(part);
@@ -156,7 +194,9 @@ export class Work {
     run.at = at;
     const armed = parts.filter(({ state }) => state === 'prepared');
     if (this.#lease.nodeTime() > at) {
-      for (const part of armed) this.#abort(run, part, 'missed', 'the decision arrived after the target time');
+      for (const part of armed) {
+        this.#abort(run, part, 'missed', 'the decision arrived after the target time');
+      }
       return;
     }
     if (armed.length === 0) return;
@@ -199,18 +239,28 @@ export class Work {
       const at = now + offsetMs;
       try {
         const result: unknown = options.commit!(part.payload, part.prepared, part.ctx);
-        calls.push({ part, at, failure: typeof result === 'object' && result !== null ? settle(result) : null });
+        calls.push({
+          part,
+          at,
+          failure: typeof result === 'object' && result !== null ? settle(result) : null,
+        });
       } catch (error) {
         calls.push({ part, at, failure: { error } });
       }
     }
     if (calls.length === 0) return;
-    const isLarge = Math.max(calls.length, latest.id === run.id ? latest.members : 0) >= LARGE_BATCH_MIN;
-    const quiet = isLarge ? new Promise((resolve) => setTimeout(resolve, QUIET_MS)) : Promise.resolve(null);
+    const isLarge =
+      Math.max(calls.length, latest.id === run.id ? latest.members : 0) >= LARGE_BATCH_MIN;
+    const quiet = isLarge
+      ? new Promise((resolve) => setTimeout(resolve, QUIET_MS))
+      : Promise.resolve(null);
     this.#track(quiet.then(() => Promise.all(calls.map((call) => this.#reportCommit(run, call)))));
   }
 
-  async #reportCommit(run: ActionProgress, { part, at, failure: outcome }: CommitCall): Promise<void> {
+  async #reportCommit(
+    run: ActionProgress,
+    { part, at, failure: outcome }: CommitCall,
+  ): Promise<void> {
     const failure = await outcome;
     const about = { run: run.run, member: part.ctx.member, at };
     if (failure === null) this.#finish(run, part, { type: 'committed', ...about });
@@ -218,11 +268,20 @@ export class Work {
   }
 
   /** Does nothing if the member has begun to commit. */
-  #abort(run: ActionProgress, part: Part, type: 'aborted' | 'missed' | 'failed', reason: string): void {
+  #abort(
+    run: ActionProgress,
+    part: Part,
+    type: 'aborted' | 'missed' | 'failed',
+    reason: string,
+  ): void {
     const { state } = part;
     if (state === 'committing' || state === 'ended') return;
     const about = { run: run.run, member: part.ctx.member };
-    this.#finish(run, part, type === 'failed' ? { type, ...about, error: reason } : { type, ...about });
+    this.#finish(
+      run,
+      part,
+      type === 'failed' ? { type, ...about, error: reason } : { type, ...about },
+    );
     part.controller.abort(new CancelledError(reason));
     // If `prepare` is still running, `abort` is called when it returns.
     if (state !== 'preparing') this.#callAbort(part);
@@ -233,7 +292,11 @@ export class Work {
     const call = async (): Promise<unknown> => options.abort?.(payload, prepared, ctx);
     this.#track(
       call().catch((cause: unknown) =>
-        report(new Error(`the abort of ${ctx.type} failed for ${ctx.member}: ${errorMessage(cause)}`, { cause })),
+        report(
+          new Error(`the abort of ${ctx.type} failed for ${ctx.member}: ${errorMessage(cause)}`, {
+            cause,
+          }),
+        ),
       ),
     );
   }
@@ -252,7 +315,10 @@ export class Work {
     this.#runs.delete(run.run);
   }
 
-  /** A vote or an outcome follows the confirmation of its cost, so that an exceeded budget aborts the action. */
+  /**
+   * A vote or an outcome follows the confirmation of its cost, so that an exceeded budget aborts
+   * the action.
+   */
   #report({ id }: ActionProgress, line: ReportLine): void {
     const pending = this.#state.spending.pending(id);
     if (pending === null) this.#send(line);
@@ -275,7 +341,11 @@ export class Work {
     let line: ClientLine;
     try {
       const answer = await this.#state.options.answer!(payload(), ctx);
-      line = { type: 'answer', call, value: acceptAnswer(answer ?? null, `the answer of ${ctx.member}`) };
+      line = {
+        type: 'answer',
+        call,
+        value: acceptAnswer(answer ?? null, `the answer of ${ctx.member}`),
+      };
     } catch (error) {
       line = { type: 'answer', call, error: errorMessage(error) };
     }
@@ -303,30 +373,55 @@ export function contractType(contract: MemberContract): string {
 }
 
 /** What a `join` line says about its members. */
-export function declaration(options: Omit<ConnectMemberOptions, 'url' | 'members'>): Omit<JoinLine, 'type' | 'members'> {
+export function declaration(
+  options: Omit<ConnectMemberOptions, 'url' | 'members'>,
+): Omit<JoinLine, 'type' | 'members'> {
   const { actions = [], offers = [], labels = {}, idempotent = false } = options;
-  const results = offers.flatMap((offer) => (offer as { readonly resultHash?: string }).resultHash ?? []);
-  return { actions: actions.map(contractType), offers: offers.map(contractType), results, labels, idempotent };
+  const results = offers.flatMap(
+    (offer) => (offer as { readonly resultHash?: string }).resultHash ?? [],
+  );
+  return {
+    actions: actions.map(contractType),
+    offers: offers.map(contractType),
+    results,
+    labels,
+    idempotent,
+  };
 }
 
 /** Validates the payload on first use. It is frozen, because the members share it. */
-export function lazyPayload(contracts: readonly MemberContract[] | undefined, type: string, data: unknown): () => unknown {
+export function lazyPayload(
+  contracts: readonly MemberContract[] | undefined,
+  type: string,
+  data: unknown,
+): () => unknown {
   const contract = contracts?.find((one) => contractType(one) === type);
   let payload: unknown;
-  return () => (payload ??= deepFreeze(typeof contract !== 'object' || contract.check(data) ? data : contract.parse(data, type)));
+  return () =>
+    (payload ??= deepFreeze(
+      typeof contract !== 'object' || contract.check(data) ? data : contract.parse(data, type),
+    ));
 }
 
-/** Measures the exact size, because a message that is too large would close the connection of all members. */
+/**
+ * Measures the exact size, because a message that is too large would close the connection of all
+ * members.
+ */
 export function acceptAnswer(answer: unknown, what: string): Json {
   const value = copyJson(answer, what);
   const text = JSON.stringify(value);
-  if (3 * text.length > PAYLOAD_BYTES_MAX && new TextEncoder().encode(text).length > PAYLOAD_BYTES_MAX) {
+  if (
+    3 * text.length > PAYLOAD_BYTES_MAX &&
+    new TextEncoder().encode(text).length > PAYLOAD_BYTES_MAX
+  ) {
     throw new PayloadTooLargeError(what, PAYLOAD_BYTES_MAX);
   }
   return value;
 }
 
 function deepFreeze(value: unknown): unknown {
-  if (typeof value === 'object' && value !== null) for (const part of Object.values(Object.freeze(value))) deepFreeze(part);
+  if (typeof value === 'object' && value !== null) {
+    for (const part of Object.values(Object.freeze(value))) deepFreeze(part);
+  }
   return value;
 }

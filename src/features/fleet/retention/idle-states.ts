@@ -1,4 +1,7 @@
-/** Finds the states whose keys have had no message for `idleStateMs`, and asks their partitions to delete them. */
+/**
+ * Finds the states whose keys have had no message for `idleStateMs`, and asks their partitions to
+ * delete them.
+ */
 import { DEAD_TABLE, HOST_ACTOR } from '../../../core/contracts/host.ts';
 import type { Json } from '../../../core/kernel/index.ts';
 import type { StoredWrite } from '../../../core/ports/index.ts';
@@ -36,19 +39,30 @@ export async function expireIdleStates(
     return agent === undefined || hasThreads(agent); // a removed agent may have been a chat
   };
   const withWork = new Set<string>();
-  for (const { store } of partitions) for await (const owner of ownersWithWork(store, agents)) withWork.add(stateUseKey(owner));
+  for (const { store } of partitions) {
+    for await (const owner of ownersWithWork(store, agents)) withWork.add(stateUseKey(owner));
+  }
   for (const { store, expire } of partitions) {
     if (((await storedOutline(store))?.idleSince ?? Infinity) > before) continue;
     for await (const states of inBatches(storedStates(store))) {
       signal.throwIfAborted();
       const keys = states.map(([owner]) => stateUseKey(owner));
       const uses = await store.records({ room: FLOW_ACTOR, table: STATE_USE_TABLE, keys });
-      const recent = new Set(uses.filter(({ value }) => Number(value) > before).map(({ key }) => key));
-      const idleStates = states.filter(([owner], at) => isExpirable(owner) && !recent.has(keys[at]!) && !withWork.has(keys[at]!));
-      const { threads = [], others = [] } = Object.groupBy(idleStates, ([owner]) => (isThread(owner) ? 'threads' : 'others'));
+      const recent = new Set(
+        uses.filter(({ value }) => Number(value) > before).map(({ key }) => key),
+      );
+      const idleStates = states.filter(
+        ([owner], at) => isExpirable(owner) && !recent.has(keys[at]!) && !withWork.has(keys[at]!),
+      );
+      const { threads = [], others = [] } = Object.groupBy(idleStates, ([owner]) =>
+        isThread(owner) ? 'threads' : 'others',
+      );
       if (others.length > 0) await expire({ idleStates: others });
       for (const state of threads) {
-        await expire({ idleStates: [state], views: [...new Set(await Array.fromAsync(threadViews(store, state[0])))] });
+        await expire({
+          idleStates: [state],
+          views: [...new Set(await Array.fromAsync(threadViews(store, state[0])))],
+        });
       }
     }
     // A key may have had messages but no state.
@@ -60,12 +74,25 @@ export async function expireIdleStates(
   }
 }
 
-/** Yields the `<agent>/<lane>` of each dead letter and unfinished message, in the order in which a retry passes their tables. */
-async function* ownersWithWork(store: ErasableStore, agents: readonly FlowAgent[]): AsyncGenerator<string> {
-  for await (const write of scanRecords(store, [HOST_ACTOR, DEAD_TABLE])) yield* ownersOfEnvelope(write, agents);
-  for await (const write of scanRecords(store, [HOST_ACTOR, 'outbox'])) yield* ownersOfEnvelope(write, agents);
+/**
+ * Yields the `<agent>/<lane>` of each dead letter and unfinished message, in the order in which a
+ * retry passes their tables.
+ */
+async function* ownersWithWork(
+  store: ErasableStore,
+  agents: readonly FlowAgent[],
+): AsyncGenerator<string> {
+  for await (const write of scanRecords(store, [HOST_ACTOR, DEAD_TABLE])) {
+    yield* ownersOfEnvelope(write, agents);
+  }
+  for await (const write of scanRecords(store, [HOST_ACTOR, 'outbox'])) {
+    yield* ownersOfEnvelope(write, agents);
+  }
   for await (const { value } of scanRecords(store, [FLOW_ACTOR, ITEM_TABLE])) {
-    const { agent, orderingKey } = JSON.parse(value) as { readonly agent: string; readonly orderingKey?: string };
+    const { agent, orderingKey } = JSON.parse(value) as {
+      readonly agent: string;
+      readonly orderingKey?: string;
+    };
     if (orderingKey !== undefined) yield `${agent}/${orderingKey}`;
   }
 }
@@ -76,7 +103,10 @@ function* ownersOfEnvelope(write: StoredWrite, agents: readonly FlowAgent[]): Ge
   if (envelope === null) return;
   const { type, correlation } = envelope;
   const data = envelope.data as Json;
-  const original = write.table === DEAD_TABLE ? parseRecordValue(DEAD_TABLE, write.value).resume?.message : undefined;
+  const original =
+    write.table === DEAD_TABLE
+      ? parseRecordValue(DEAD_TABLE, write.value).resume?.message
+      : undefined;
   for (const { name, inputs } of agents) {
     for (const contract of inputs.filter((one) => one.type === type)) {
       const { user } = withUser({ data, correlation, ...userFromSession(envelope) }, contract);
@@ -86,7 +116,9 @@ function* ownersOfEnvelope(write: StoredWrite, agents: readonly FlowAgent[]): Ge
   }
 }
 
-async function* storedStates(store: ErasableStore): AsyncGenerator<readonly [owner: string, parts: number]> {
+async function* storedStates(
+  store: ErasableStore,
+): AsyncGenerator<readonly [owner: string, parts: number]> {
   yield* statelessThreads(store);
   let owner = '';
   let parts = 0;

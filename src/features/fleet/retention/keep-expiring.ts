@@ -1,4 +1,7 @@
-/** Periodically deletes the records that a fleet's `retention` makes unnecessary: old outputs and spending, idle states, and entries of the user index. */
+/**
+ * Periodically deletes the records that a fleet's `retention` makes unnecessary: old outputs and
+ * spending, idle states, and entries of the user index.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage } from '../../../core/kernel/index.ts';
 import { pruneIntervalMs } from '../../../runtime/embedded/store/pruning/retention.ts';
@@ -10,11 +13,17 @@ import type { ExpiringPartition } from './partition.ts';
 import { sweepUserIndex } from './user-index.ts';
 
 const FIRST_DELAY_MS_MAX = 60_000;
-/** A pause lasts at least this many times as long as the search before it, however short the retention is. */
+/**
+ * A pause lasts at least this many times as long as the search before it, however short the
+ * retention is.
+ */
 const PAUSE_FACTOR = 10;
 
 export interface ExpiryContext {
-  /** Resolves with all partitions of the fleet, or with none if this process should not search them now. */
+  /**
+   * Resolves with all partitions of the fleet, or with none if this process should not search them
+   * now.
+   */
   readonly partitions: () => Promise<readonly ExpiringPartition[]>;
   readonly warn: (detail: string) => void;
   readonly stopping: AbortSignal;
@@ -40,21 +49,31 @@ export function keepRecordsExpiring(
       const problem = await partitions()
         .then((all) => (all.length === 0 ? undefined : work(all)))
         .then(() => '', errorMessage);
-      if (problem !== '' && problem !== failure && !signal.aborted) warn(`${what} failed, and will be tried again: ${problem}`);
+      if (problem !== '' && problem !== failure && !signal.aborted) {
+        warn(`${what} failed, and will be tried again: ${problem}`);
+      }
       delay = Math.max(pruneIntervalMs(ageMs), (performance.now() - began) * PAUSE_FACTOR);
       failure = problem;
     }
   };
   // A search reads the whole history, so it runs twice in a retention period, across restarts.
   const sweepIfDue = async (all: readonly ExpiringPartition[], maxAgeMs: number): Promise<void> => {
-    const [swept] = await all[0]!.store.records({ room: FLOW_ACTOR, table: USER_TABLE, keys: [SWEPT_KEY] });
+    const [swept] = await all[0]!.store.records({
+      room: FLOW_ACTOR,
+      table: USER_TABLE,
+      keys: [SWEPT_KEY],
+    });
     if (Math.abs(Date.now() - Number(swept?.value ?? 0)) < maxAgeMs / 2) return;
     if (await sweepUserIndex(all, signal)) await all[0]!.expire({ isSwept: true });
   };
   const plans = agents.map(({ plan }) => plan);
   const loops: Promise<void>[] = [];
   if (retention !== undefined) {
-    loops.push(repeat('pruning the user index', retention.maxAgeMs, (all) => sweepIfDue(all, retention.maxAgeMs)));
+    loops.push(
+      repeat('pruning the user index', retention.maxAgeMs, (all) =>
+        sweepIfDue(all, retention.maxAgeMs),
+      ),
+    );
   }
   if (retention !== undefined) {
     loops.push(
@@ -79,7 +98,11 @@ export function keepRecordsExpiring(
     );
   }
   if (idleStateMs !== undefined) {
-    loops.push(repeat('expiring idle states', idleStateMs, (all) => expireIdleStates(all, plans, idleStateMs, signal)));
+    loops.push(
+      repeat('expiring idle states', idleStateMs, (all) =>
+        expireIdleStates(all, plans, idleStateMs, signal),
+      ),
+    );
   }
   return async () => {
     closed.abort();

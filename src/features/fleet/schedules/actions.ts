@@ -1,15 +1,25 @@
 /**
- * Pauses, resumes and deletes schedules. An action replaces the schedule's state directly, and is no message. So it takes effect
- * during a halt, at a full queue and in a stopped fleet, and before any tick that is waiting to be sent.
+ * Pauses, resumes and deletes schedules. An action replaces the schedule's state directly, and is
+ * no message. So it takes effect during a halt, at a full queue and in a stopped fleet, and before
+ * any tick that is waiting to be sent.
  */
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
 import { userHash } from '../../../core/protocol/index.ts';
 import { SCHEDULES_AGENT } from '../engine/core/index.ts';
 import { type StateAccess, updateState } from '../engine/storage/state-update.ts';
 import { NEW_TIMETABLE, TIMETABLE_AGENT, type TimetableState } from './schedules.ts';
-import { afterAction, type ScheduleAction, type ScheduleAddress, scheduleKey } from './stored-schedules.ts';
+import {
+  afterAction,
+  type ScheduleAction,
+  type ScheduleAddress,
+  scheduleKey,
+} from './stored-schedules.ts';
 
-const DONE: Readonly<Record<ScheduleAction, string>> = { pause: 'paused', resume: 'resumed', delete: 'deleted' };
+const DONE: Readonly<Record<ScheduleAction, string>> = {
+  pause: 'paused',
+  resume: 'resumed',
+  delete: 'deleted',
+};
 
 export interface ActionRequest extends ScheduleAddress {
   readonly action: ScheduleAction;
@@ -17,14 +27,17 @@ export interface ActionRequest extends ScheduleAddress {
   readonly by: string;
 }
 
-/** An action on one state: that of a schedule in the fleet's definition, or of one that was set at run time. */
+/**
+ * An action on one state: that of a schedule in the fleet's definition, or of one that was set at
+ * run time.
+ */
 export interface StateAction extends ActionRequest {
   readonly isDefined: boolean;
 }
 
 /**
- * Returns whether the schedule existed. `defined` has the schedules of the fleet's definition, and `perform` calls `performAction`
- * in the partition that has the state.
+ * Returns whether the schedule existed. `defined` has the schedules of the fleet's definition, and
+ * `perform` calls `performAction` in the partition that has the state.
  */
 export async function actOnSchedule(
   request: ActionRequest,
@@ -47,11 +60,19 @@ export async function actOnSchedule(
 }
 
 /** The agent and the ordering key of the state that an action changes. */
-export function actionTarget(action: StateAction): { readonly agent: string; readonly key: string } {
-  return action.isDefined ? { agent: TIMETABLE_AGENT, key: action.name } : { agent: SCHEDULES_AGENT, key: scheduleKey(action) };
+export function actionTarget(action: StateAction): {
+  readonly agent: string;
+  readonly key: string;
+} {
+  return action.isDefined
+    ? { agent: TIMETABLE_AGENT, key: action.name }
+    : { agent: SCHEDULES_AGENT, key: scheduleKey(action) };
 }
 
-/** Resolves once the change and its ledger entry are durable, with whether the state existed. A repeat changes nothing. */
+/**
+ * Resolves once the change and its ledger entry are durable, with whether the state existed. A
+ * repeat changes nothing.
+ */
 export function performAction(states: StateAccess, request: StateAction): Promise<boolean> {
   const { name, user, action, by, isDefined } = request;
   const owner = user === undefined ? {} : { user: userHash(user) };
@@ -60,6 +81,11 @@ export function performAction(states: StateAccess, request: StateAction): Promis
     ...owner,
     entry: { kind: 'decision', body: { schedule: name, done: DONE[action], by, ...owner } },
     // A defined schedule has no state until its first report is handled.
-    update: (state) => afterAction(state ?? (isDefined && action === 'pause' ? NEW_TIMETABLE : null), action, Date.now()),
+    update: (state) =>
+      afterAction(
+        state ?? (isDefined && action === 'pause' ? NEW_TIMETABLE : null),
+        action,
+        Date.now(),
+      ),
   });
 }

@@ -1,4 +1,7 @@
-/** Computes the ticks of a schedule: the times that its cron expression matches, in milliseconds since the epoch. */
+/**
+ * Computes the ticks of a schedule: the times that its cron expression matches, in milliseconds
+ * since the epoch.
+ */
 import { Cron } from 'croner';
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
 
@@ -8,8 +11,8 @@ const TICKS_PER_MESSAGE = 100;
 /** A smaller step back of the clock is not worth a warning. */
 const CLOCK_NOISE_MS = 1_000;
 /**
- * As in cron(8): if the clock is set back by more than this, it counts as a correction and the schedule follows the new time.
- * After a smaller step back, no tick is repeated.
+ * As in cron(8): if the clock is set back by more than this, it counts as a correction and the
+ * schedule follows the new time. After a smaller step back, no tick is repeated.
  */
 export const CORRECTION_MS: number = 3 * 3_600_000;
 
@@ -43,7 +46,10 @@ export class Recurrence {
   readonly #cron: Cron;
 
   /** Throws `InvalidOptionError` for a bad expression or time zone. */
-  constructor(owner: string, { cron, timeZone = 'UTC', catchUp = 'latest', overlap = 'allow' }: RecurrenceOptions) {
+  constructor(
+    owner: string,
+    { cron, timeZone = 'UTC', catchUp = 'latest', overlap = 'allow' }: RecurrenceOptions,
+  ) {
     if (catchUp === 'all' && overlap === 'skip') {
       throw new InvalidOptionError(
         `${owner}: overlap: 'skip' would drop the ticks that catchUp: 'all' sends. To handle every tick in turn, remove "overlap" and give the agent order: 'all'`,
@@ -64,7 +70,9 @@ export class Recurrence {
     this.overlap = overlap;
     this.pattern = `${cron} ${timeZone}`;
     this.#cron = new Cron(cron, { timezone: timeZone, fixedTimeRule: 'no-wildcard' });
-    if (this.next(0) === null) throw new InvalidOptionError(`${owner}: the schedule "${cron}" matches no date`);
+    if (this.next(0) === null) {
+      throw new InvalidOptionError(`${owner}: the schedule "${cron}" matches no date`);
+    }
   }
 
   /** The first tick later than `after`, or null if there is none. */
@@ -73,12 +81,13 @@ export class Recurrence {
   }
 
   /**
-   * The ticks since `stored`, the time up to which they have been sent. That is null for a schedule that is new or has changed.
-   * `reported` is the time of the timer, and `handled` that of the handler.
+   * The ticks since `stored`, the time up to which they have been sent. That is null for a schedule
+   * that is new or has changed. `reported` is the time of the timer, and `handled` that of the
+   * handler.
    */
   advance(stored: number | null, reported: number, handled: number): Advance {
-    // A stored or reported time that is far in the future is from before a correction of the clock, and is ignored. Without a stored
-    // time there are no ticks to catch up.
+    // A stored or reported time that is far in the future is from before a correction of the clock,
+    // and is ignored. Without a stored time there are no ticks to catch up.
     const trusted = reported - handled > CORRECTION_MS ? handled : reported;
     const after = stored === null || stored - handled > CORRECTION_MS ? trusted : stored;
     const clock = Math.max(trusted, handled);
@@ -90,11 +99,18 @@ export class Recurrence {
     return { ticks, after: hasMore ? ticks.at(-1)! : now, hasMore, isWaiting };
   }
 
-  /** The ticks later than `after` and up to `now` that are to be sent, oldest first. At most `TICKS_PER_MESSAGE`. */
+  /**
+   * The ticks later than `after` and up to `now` that are to be sent, oldest first. At most
+   * `TICKS_PER_MESSAGE`.
+   */
   due(after: number, now: number): number[] {
     const from = this.catchUp === 'all' ? after : Math.max(after, now - ON_TIME_MS);
     const ticks: number[] = [];
-    for (let tick = this.next(from); tick !== null && tick <= now && ticks.length < TICKS_PER_MESSAGE; tick = this.next(tick)) {
+    for (
+      let tick = this.next(from);
+      tick !== null && tick <= now && ticks.length < TICKS_PER_MESSAGE;
+      tick = this.next(tick)
+    ) {
       ticks.push(tick);
     }
     if (ticks.length > 0 || this.catchUp !== 'latest') return ticks;

@@ -1,4 +1,7 @@
-/** Answers the requests for schedules in the fleet's process, where its own definition decides what can be scheduled. */
+/**
+ * Answers the requests for schedules in the fleet's process, where its own definition decides what
+ * can be scheduled.
+ */
 import { InvalidOptionError, type Json, SkeinError } from '../../../core/kernel/index.ts';
 import type { AsyncHandlers } from '../../../platform/ask.ts';
 import { requireUser } from '../engine/client/user-addresses.ts';
@@ -11,11 +14,19 @@ import { actOnSchedule, type StateAction } from './actions.ts';
 import type { ScheduleRequests } from './control.ts';
 import { type SchedulePage, type ScheduleQuery, withDefined } from './schedule-pages.ts';
 import { TIMETABLE_AGENT, type TimetableState } from './schedules.ts';
-import { commandSchedule, type ScheduleSettings, schedulableContracts, sharedRecurrence } from './stored-schedules.ts';
+import {
+  commandSchedule,
+  type ScheduleSettings,
+  schedulableContracts,
+  sharedRecurrence,
+} from './stored-schedules.ts';
 
 const STATUS_SCHEDULES = 10;
 
-/** Where a backend keeps the schedules that were set at run time, and the states of the defined ones. */
+/**
+ * Where a backend keeps the schedules that were set at run time, and the states of the defined
+ * ones.
+ */
 export interface ScheduleStore {
   readonly calls: Promise<AgentCalls>;
   readonly list: (query: ScheduleQuery) => Promise<SchedulePage>;
@@ -23,8 +34,9 @@ export interface ScheduleStore {
   /** Calls `performAction` in the partition that has the state. */
   readonly perform: (action: StateAction) => Promise<boolean>;
   /**
-   * The name of a live node of a lower format. Such a node would ignore the pause of a defined schedule, and its erasures would miss
-   * what an action leaves in the history. So an action is then sent as a message.
+   * The name of a live node of a lower format. Such a node would ignore the pause of a defined
+   * schedule, and its erasures would miss what an action leaves in the history. So an action is
+   * then sent as a message.
    */
   readonly earlierNode?: () => string | undefined;
 }
@@ -40,29 +52,46 @@ export function scheduleHandlers(
       const { timetables } = definition;
       const earlier = store.earlierNode?.();
       if (change.do !== 'set' && earlier === undefined) {
-        return actOnSchedule({ name, user: sender, action: change.do, by }, timetables, store.perform);
+        return actOnSchedule(
+          { name, user: sender, action: change.do, by },
+          timetables,
+          store.perform,
+        );
       }
 
-      const user = change.do === 'set' ? acceptSettings(definition, change.settings, sender) : sender;
+      const user =
+        change.do === 'set' ? acceptSettings(definition, change.settings, sender) : sender;
       if (user === undefined && timetables.some((timetable) => timetable.name === name)) {
         const defined = `the schedule ${name} is defined in the fleet's code`;
-        if (change.do === 'set') throw new InvalidOptionError(`${defined}, so only new code can replace it`);
+        if (change.do === 'set') {
+          throw new InvalidOptionError(`${defined}, so only new code can replace it`);
+        }
         throw new SkeinError(
           'unsupported',
           `${defined}, and the node ${earlier} would ignore a change: upgrade Skein on that node`,
         );
       }
-      return commandSchedule(await store.calls, { name, user }, change, { token, signal: signal?.() });
+      return commandSchedule(await store.calls, { name, user }, change, {
+        token,
+        signal: signal?.(),
+      });
     },
   };
 }
 
-export async function scheduleVitals(definition: FleetDefinition, store: ScheduleStore): Promise<Pick<FleetVitals, 'schedules'>> {
+export async function scheduleVitals(
+  definition: FleetDefinition,
+  store: ScheduleStore,
+): Promise<Pick<FleetVitals, 'schedules'>> {
   const schedules = await listSchedules(definition, store, { limit: STATUS_SCHEDULES });
   return schedules.total === 0 ? {} : { schedules };
 }
 
-async function listSchedules({ timetables }: FleetDefinition, store: ScheduleStore, query: ScheduleQuery): Promise<SchedulePage> {
+async function listSchedules(
+  { timetables }: FleetDefinition,
+  store: ScheduleStore,
+  query: ScheduleQuery,
+): Promise<SchedulePage> {
   const readState = async (name: string): Promise<TimetableState | null> =>
     (await store.readState(TIMETABLE_AGENT, name)) as TimetableState | null;
   const defined = timetables.map(({ outline }) => outline);
@@ -70,7 +99,11 @@ async function listSchedules({ timetables }: FleetDefinition, store: ScheduleSto
 }
 
 /** Validates a new schedule, and returns the user whom it belongs to. */
-function acceptSettings(definition: FleetDefinition, settings: ScheduleSettings, sender: string | undefined): string | undefined {
+function acceptSettings(
+  definition: FleetDefinition,
+  settings: ScheduleSettings,
+  sender: string | undefined,
+): string | undefined {
   const { type } = settings;
   const contract = schedulableContracts(definition).find((candidate) => candidate.type === type);
   if (contract === undefined) {

@@ -1,6 +1,7 @@
 /**
- * The stored schedules of one host, in memory and without their data. It follows the host's commits, answers queries, and has the
- * one timer that reports the time to each schedule that is due.
+ * The stored schedules of one host, in memory and without their data. It follows the host's
+ * commits, answers queries, and has the one timer that reports the time to each schedule that is
+ * due.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { MessageFailedError } from '../../../core/kernel/index.ts';
@@ -11,7 +12,13 @@ import { SCHEDULES_AGENT, STATE_TABLE, statePrefix } from '../engine/core/index.
 import type { AgentCalls } from '../mesh/gather/gather-agents.ts';
 import { isErasing } from '../users/erasure-fence.ts';
 import { CORRECTION_MS } from './recurrence.ts';
-import { pageOf, type SchedulePage, type ScheduleQuery, type ScheduleStatus, storedStatus } from './schedule-pages.ts';
+import {
+  pageOf,
+  type SchedulePage,
+  type ScheduleQuery,
+  type ScheduleStatus,
+  storedStatus,
+} from './schedule-pages.ts';
 import { SLEEP_MS_MAX } from './schedule-timer.ts';
 import { commandSchedule, sharedRecurrence, type StoredSchedule } from './stored-schedules.ts';
 
@@ -58,40 +65,54 @@ export class ScheduleIndex {
   }
 
   /**
-   * Runs the timer until `signal` is aborted. It awaits each batch of reports, so they do not pile up during a halt. `directory` is
-   * this process's directory for the fleet.
+   * Runs the timer until `signal` is aborted. It awaits each batch of reports, so they do not pile
+   * up during a halt. `directory` is this process's directory for the fleet.
    */
   async run(calls: AgentCalls, directory: string, signal: AbortSignal): Promise<void> {
     signal.addEventListener('abort', () => this.#wake?.(), { once: true });
     while (!signal.aborted) {
       // The host may be reloading, or a partition moving.
       const waitMs = await this.#reportDue(calls, directory, signal).catch(() => null);
-      if (waitMs === null) await sleep(RETRY_MS, undefined, { signal }).catch(() => {});
-      else if (this.#stale !== 'all' && this.#stale.size === 0 && !signal.aborted) await this.#sleepUntilChange(waitMs);
+      if (waitMs === null) {
+        await sleep(RETRY_MS, undefined, { signal }).catch(() => {});
+      } else if (this.#stale !== 'all' && this.#stale.size === 0 && !signal.aborted) {
+        await this.#sleepUntilChange(waitMs);
+      }
     }
   }
 
-  /** Reports the time to the schedules that have been due for longest. Returns how long to wait before the next batch. */
+  /**
+   * Reports the time to the schedules that have been due for longest. Returns how long to wait
+   * before the next batch.
+   */
   async #reportDue(calls: AgentCalls, directory: string, signal: AbortSignal): Promise<number> {
     await this.#refresh();
     const now = Date.now();
     const due: Entry[] = [];
     let earliest = Infinity;
-    // A report is a message of the schedule's user, and would outlast an erasure that is running or has just deleted the schedule.
+    // A report is a message of the schedule's user, and would outlast an erasure that is running or
+    // has just deleted the schedule.
     const mustWait = (owner: string, { user }: ScheduleStatus): boolean =>
-      this.#stale === 'all' || this.#stale.has(owner) || (user !== undefined && isErasing(directory, userHash(user)));
+      this.#stale === 'all' ||
+      this.#stale.has(owner) ||
+      (user !== undefined && isErasing(directory, userHash(user)));
     for (const [owner, entry] of this.#entries) {
       if (entry.dueAt > now) earliest = Math.min(earliest, entry.dueAt);
       else if (mustWait(owner, entry.status)) earliest = Math.min(earliest, now + RETRY_MS);
       else due.push(entry);
     }
-    if (due.length === 0) return earliest === Infinity ? Infinity : Math.min(earliest - now, SLEEP_MS_MAX);
+    if (due.length === 0) {
+      return earliest === Infinity ? Infinity : Math.min(earliest - now, SLEEP_MS_MAX);
+    }
 
     const report = async (entry: Entry): Promise<void> => {
-      await commandSchedule(calls, entry.status, { do: 'tick', now }, { signal }).catch((error: unknown) => {
-        if (!(error instanceof MessageFailedError)) throw error;
-      });
-      // A failed report is a dead letter and leaves the stored time unchanged, so the report of the next tick covers this one.
+      await commandSchedule(calls, entry.status, { do: 'tick', now }, { signal }).catch(
+        (error: unknown) => {
+          if (!(error instanceof MessageFailedError)) throw error;
+        },
+      );
+      // A failed report is a dead letter and leaves the stored time unchanged, so the report of the
+      // next tick covers this one.
       entry.dueAt = sharedRecurrence(entry.status).next(now) ?? Infinity;
     };
     const batch = due.toSorted((a, b) => a.dueAt - b.dueAt).slice(0, REPORTS_MAX);
@@ -140,6 +161,7 @@ function toEntry(schedule: StoredSchedule): Entry {
   const now = Date.now();
   const status = storedStatus(schedule);
   // A report resets a time that was stored before a correction of the clock.
-  const dueAt = !schedule.paused && schedule.after - now > CORRECTION_MS ? now : (status.nextAt ?? Infinity);
+  const dueAt =
+    !schedule.paused && schedule.after - now > CORRECTION_MS ? now : (status.nextAt ?? Infinity);
   return { status, dueAt };
 }

@@ -25,7 +25,10 @@ export interface ScheduleStatus {
   readonly type: string;
   /** Whether `pauseSchedule` or an operator has stopped it. */
   readonly paused: boolean;
-  /** Its next tick in milliseconds since the epoch, which is in the past while it is overdue. Null if it has none or is paused. */
+  /**
+   * Its next tick in milliseconds since the epoch, which is in the past while it is overdue. Null
+   * if it has none or is paused.
+   */
   readonly nextAt: number | null;
   /** Whether it is one of the definition's `schedules`, which can be paused but not deleted. */
   readonly defined: boolean;
@@ -55,7 +58,10 @@ export function pageOf<Item extends Pick<ScheduleStatus, 'name' | 'user' | 'type
 ): SchedulePage<Item> {
   const wanted = q?.toLowerCase();
   const hasText = (item: Item): boolean =>
-    wanted === undefined || [item.name, item.user, item.type, item.cron].some((text) => text?.toLowerCase().includes(wanted));
+    wanted === undefined ||
+    [item.name, item.user, item.type, item.cron].some((text) =>
+      text?.toLowerCase().includes(wanted),
+    );
   const matching = all.filter(
     (item) =>
       (name ?? item.name) === item.name &&
@@ -63,7 +69,8 @@ export function pageOf<Item extends Pick<ScheduleStatus, 'name' | 'user' | 'type
       (types?.includes(item.type) ?? true) &&
       hasText(item),
   );
-  const later = after === undefined ? matching : matching.filter((item) => compare(item, after) > 0);
+  const later =
+    after === undefined ? matching : matching.filter((item) => compare(item, after) > 0);
   return { total: matching.length, items: later.toSorted(compare).slice(0, limit) };
 }
 
@@ -72,11 +79,23 @@ export function mergePages(pages: readonly SchedulePage[], limit: number): Sched
   return { total: pages.reduce((sum, page) => sum + page.total, 0), items: items.slice(0, limit) };
 }
 
-export function storedStatus({ data: _data, lastReport: _lastReport, after, ...schedule }: StoredSchedule): ScheduleStatus {
-  return { ...schedule, nextAt: schedule.paused ? null : sharedRecurrence(schedule).next(after), defined: false };
+export function storedStatus({
+  data: _data,
+  lastReport: _lastReport,
+  after,
+  ...schedule
+}: StoredSchedule): ScheduleStatus {
+  return {
+    ...schedule,
+    nextAt: schedule.paused ? null : sharedRecurrence(schedule).next(after),
+    defined: false,
+  };
 }
 
-/** Adds the schedules of the definition to a page of the stored ones. `readState` reads the state of one of them. */
+/**
+ * Adds the schedules of the definition to a page of the stored ones. `readState` reads the state of
+ * one of them.
+ */
 export async function withDefined(
   stored: SchedulePage,
   defined: readonly OutlinedSchedule[],
@@ -86,13 +105,21 @@ export async function withDefined(
   const { total, items } = pageOf(defined, query);
   const statuses = items.map(async (schedule): Promise<ScheduleStatus> => {
     const paused = (await readState(schedule.name))?.paused === true;
-    return { ...schedule, paused, nextAt: paused ? null : sharedRecurrence(schedule).next(Date.now()), defined: true };
+    return {
+      ...schedule,
+      paused,
+      nextAt: paused ? null : sharedRecurrence(schedule).next(Date.now()),
+      defined: true,
+    };
   });
   return mergePages([{ total, items: await Promise.all(statuses) }, stored], query.limit);
 }
 
 /** The fleet's own schedules come first, and then each user's. */
-function compare(a: Pick<ScheduleStatus, 'name' | 'user'>, b: Pick<ScheduleStatus, 'name' | 'user'>): number {
+function compare(
+  a: Pick<ScheduleStatus, 'name' | 'user'>,
+  b: Pick<ScheduleStatus, 'name' | 'user'>,
+): number {
   const [left, right] = a.user === b.user ? [a.name, b.name] : [a.user ?? '', b.user ?? ''];
   return left < right ? -1 : left > right ? 1 : 0;
 }

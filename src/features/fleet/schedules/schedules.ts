@@ -1,7 +1,8 @@
 /**
  * The cron schedules of a fleet's definition. A timer outside the fleet only reports the current
- * time. The system agent `skein-schedule` compares it with the stored time of the last report, and emits a message for each tick
- * in between. The messages and the new time are committed together, so no tick is emitted twice.
+ * time. The system agent `skein-schedule` compares it with the stored time of the last report, and
+ * emits a message for each tick in between. The messages and the new time are committed together,
+ * so no tick is emitted twice.
  */
 import { is, type OptionRules } from '../../../core/kernel/index.ts';
 import { aContract, type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
@@ -15,7 +16,10 @@ import { type Overlap, Recurrence } from './recurrence.ts';
 
 /** A message that a fleet sends to its own agents at the times of a cron expression. */
 export interface Schedule<T = unknown> {
-  /** Five fields, or six with seconds first, such as `0 9 * * MON-FRI`; or a nickname such as `@hourly`. */
+  /**
+   * Five fields, or six with seconds first, such as `0 9 * * MON-FRI`; or a nickname such as
+   * `@hourly`.
+   */
   readonly cron: string;
   /** An IANA time zone, such as `Europe/Berlin`. Default: `UTC`. */
   readonly timeZone?: string;
@@ -24,16 +28,20 @@ export interface Schedule<T = unknown> {
   /** The data of the message, or a function from the scheduled time to the data. */
   readonly data: NoInfer<T> | ((at: Date) => NoInfer<T>);
   /**
-   * Which of the ticks that passed while the fleet was down or halted are sent afterwards: the `latest` (default), `all`, or
-   * `none`. A tick that is less than a minute late is always sent.
+   * Which of the ticks that passed while the fleet was down or halted are sent afterwards: the
+   * `latest` (default), `all`, or `none`. A tick that is less than a minute late is always sent.
    */
   readonly catchUp?: 'latest' | 'all' | 'none';
   /**
-   * With `skip`, a tick is not sent while the previous one, or a message that it has emitted or called, is unfinished. A dead letter
-   * counts as finished. It cannot be combined with `catchUp: 'all'`. Default: `allow`.
+   * With `skip`, a tick is not sent while the previous one, or a message that it has emitted or
+   * called, is unfinished. A dead letter counts as finished. It cannot be combined with
+   * `catchUp: 'all'`. Default: `allow`.
    */
   readonly overlap?: 'allow' | 'skip';
-  /** Identifies the schedule across restarts. Default: the contract's type, so two schedules of one contract need names. */
+  /**
+   * Identifies the schedule across restarts. Default: the contract's type, so two schedules of one
+   * contract need names.
+   */
   readonly name?: string;
 }
 
@@ -44,12 +52,15 @@ export const SCHEDULE_RULES: OptionRules<Schedule> = {
   data: is.required(is.anything),
   catchUp: is.oneOf('latest', 'all', 'none'),
   overlap: is.oneOf('allow', 'skip'),
-  name: is.matching(/^[\w.-]{1,128}$/, 'at most 128 letters, digits, dots, hyphens and underscores'),
+  name: is.matching(
+    /^[\w.-]{1,128}$/,
+    'at most 128 letters, digits, dots, hyphens and underscores',
+  ),
 };
 
 /**
- * The message that reports the current time to a schedule. Send it when the fleet opens, and at each time that `Timetable.next`
- * returns.
+ * The message that reports the current time to a schedule. Send it when the fleet opens, and at
+ * each time that `Timetable.next` returns.
  */
 export const ClockReport: Contract<{ schedule: string; now: number }> = defineContract(
   'skein.intent.schedule.v1',
@@ -63,19 +74,35 @@ export class Timetable extends Recurrence {
   readonly contract: Contract;
   readonly dataAt: (tick: number) => unknown;
 
-  /** Throws `InvalidOptionError` for a bad expression or time zone, and `InvalidDataError` for bad data. */
+  /**
+   * Throws `InvalidOptionError` for a bad expression or time zone, and `InvalidDataError` for bad
+   * data.
+   */
   constructor(owner: string, schedule: Schedule) {
     super(owner, schedule);
     const { contract, data, name = contract.type } = schedule;
     this.name = name;
     this.contract = contract;
-    const fixed = typeof data === 'function' ? null : acceptPayload(data, `${owner}: the data of the schedule ${name}`, contract);
-    this.dataAt = typeof data === 'function' ? (tick) => (data as (at: Date) => unknown)(new Date(tick)) : () => fixed;
+    const fixed =
+      typeof data === 'function'
+        ? null
+        : acceptPayload(data, `${owner}: the data of the schedule ${name}`, contract);
+    this.dataAt =
+      typeof data === 'function'
+        ? (tick) => (data as (at: Date) => unknown)(new Date(tick))
+        : () => fixed;
   }
 
   get outline(): OutlinedSchedule {
     const { name, cron, timeZone, catchUp, overlap, contract } = this;
-    return { name, cron, timeZone, catchUp, ...(overlap === 'skip' && { overlap }), type: contract.type };
+    return {
+      name,
+      cron,
+      timeZone,
+      catchUp,
+      ...(overlap === 'skip' && { overlap }),
+      type: contract.type,
+    };
   }
 }
 
@@ -95,18 +122,31 @@ export interface TimetableState {
 
 export const NEW_TIMETABLE: TimetableState = { pattern: '', after: 0 };
 
-export function scheduleAgent(fleet: string, timetables: readonly Timetable[], warn?: (detail: string) => void): Agent {
+export function scheduleAgent(
+  fleet: string,
+  timetables: readonly Timetable[],
+  warn?: (detail: string) => void,
+): Agent {
   /** By schedule: the stored time for which the last warning was logged. */
   const warned = new Map<string, number>();
-  const outputs = [...new Map(timetables.map(({ contract }) => [contract.type, contract])).values(), ClockReport];
+  const outputs = [
+    ...new Map(timetables.map(({ contract }) => [contract.type, contract])).values(),
+    ClockReport,
+  ];
   const options = { inputs: [ClockReport], outputs, state: NEW_TIMETABLE };
   return agent(TIMETABLE_AGENT, options, async (report, ctx) => {
     const timetable = timetables.find(({ name }) => name === report.schedule);
-    if (timetable === undefined) return ctx.setState(null); // the schedule was removed while the report was queued
+    // The schedule was removed while the report was queued.
+    if (timetable === undefined) return ctx.setState(null);
     if (ctx.state.paused === true) return;
     const { pattern } = timetable;
     const stored = ctx.state.pattern === pattern ? ctx.state.after : null;
-    const { ticks: due, after, hasMore, isWaiting } = timetable.advance(stored, report.now, ctx.now);
+    const {
+      ticks: due,
+      after,
+      hasMore,
+      isWaiting,
+    } = timetable.advance(stored, report.now, ctx.now);
 
     if (isWaiting && warned.get(timetable.name) !== after) {
       warned.set(timetable.name, after);
@@ -117,7 +157,13 @@ export function scheduleAgent(fleet: string, timetables: readonly Timetable[], w
       );
     }
 
-    const { ticks, lastReport } = await withoutOverlap(ctx, timetable, due, ctx.state.lastReport, warn);
+    const { ticks, lastReport } = await withoutOverlap(
+      ctx,
+      timetable,
+      due,
+      ctx.state.lastReport,
+      warn,
+    );
     for (const tick of ticks) {
       const workId = deriveWorkId('tick', fleet, timetable.name, tick);
       ctx.emit(withWork(timetable.contract, { workId }), timetable.dataAt(tick));
@@ -129,8 +175,9 @@ export function scheduleAgent(fleet: string, timetables: readonly Timetable[], w
 }
 
 /**
- * Applies a schedule's `overlap` to the ticks that are due. A tick belongs to the input that reported the time, so `lastReport`, the
- * id of the last report that sent one, tells whether it is still open. Store the returned one with the ticks.
+ * Applies a schedule's `overlap` to the ticks that are due. A tick belongs to the input that
+ * reported the time, so `lastReport`, the id of the last report that sent one, tells whether it is
+ * still open. Store the returned one with the ticks.
  */
 export async function withoutOverlap(
   ctx: Pick<AgentContext, 'message' | 'step'>,
@@ -143,7 +190,10 @@ export async function withoutOverlap(
   if (due.length === 0) return { ticks: due, lastReport };
 
   const { hasOpenWork } = runServices(ctx)!;
-  if (lastReport === undefined || !(await ctx.step('is the last tick open', () => hasOpenWork?.(lastReport) ?? false))) {
+  if (
+    lastReport === undefined ||
+    !(await ctx.step('is the last tick open', () => hasOpenWork?.(lastReport) ?? false))
+  ) {
     return { ticks: due.slice(-1), lastReport: ctx.message.correlation };
   }
   if (warnedOfOpen.has(lastReport)) return { ticks: [], lastReport };
@@ -152,6 +202,8 @@ export async function withoutOverlap(
   warnedOfOpen.add(lastReport);
   // The name of a user's schedule is their data, and stays out of the log.
   const schedule = ctx.message.user === undefined ? `the schedule ${name}` : "a user's schedule";
-  warn?.(`${schedule} skips its ticks until its last one has ended: see skein explain ${lastReport}`);
+  warn?.(
+    `${schedule} skips its ticks until its last one has ended: see skein explain ${lastReport}`,
+  );
   return { ticks: [], lastReport };
 }

@@ -1,4 +1,6 @@
-/** Pauses, resumes and deletes the schedules of a fleet that is not running, directly in its store. */
+/**
+ * Pauses, resumes and deletes the schedules of a fleet that is not running, directly in its store.
+ */
 import { join } from 'node:path';
 import { SkeinError } from '../../../core/kernel/index.ts';
 import { fileBlobs } from '../../../runtime/embedded/blobs.ts';
@@ -11,17 +13,38 @@ import { listStates } from '../inspect/states.ts';
 import { partitionDirectory } from '../names.ts';
 import { type ActionRequest, actionTarget, actOnSchedule, performAction } from './actions.ts';
 
-/** Returns whether the schedule existed. Rejects with a `StoreError` of the code `busy` if the fleet is running. */
-export function actInStoppedFleet(home: string, fleet: string, outline: StoredOutline, request: ActionRequest): Promise<boolean> {
+/**
+ * Returns whether the schedule existed. Rejects with a `StoreError` of the code `busy` if the fleet
+ * is running.
+ */
+export function actInStoppedFleet(
+  home: string,
+  fleet: string,
+  outline: StoredOutline,
+  request: ActionRequest,
+): Promise<boolean> {
   const directory = partitionDirectory(home, fleet, 0);
-  return withClosedStore(join(directory, 'store.db'), { path: witnessPath(home), name: `host/flow/${fleet}` }, (closed) => {
-    const states = closedStateAccess(closed, fileBlobs(join(directory, 'blobs')));
-    return actOnSchedule(request, outline.schedules ?? [], (action) => performAction(states, action));
-  });
+  return withClosedStore(
+    join(directory, 'store.db'),
+    { path: witnessPath(home), name: `host/flow/${fleet}` },
+    (closed) => {
+      const states = closedStateAccess(closed, fileBlobs(join(directory, 'blobs')));
+      return actOnSchedule(request, outline.schedules ?? [], (action) =>
+        performAction(states, action),
+      );
+    },
+  );
 }
 
-/** Like `actInStoppedFleet`. If a node takes the partition meanwhile, the database rejects the change. */
-export async function actInStoppedCluster(link: ClusterClient, outline: StoredOutline, request: ActionRequest): Promise<boolean> {
+/**
+ * Like `actInStoppedFleet`. If a node takes the partition meanwhile, the database rejects the
+ * change.
+ */
+export async function actInStoppedCluster(
+  link: ClusterClient,
+  outline: StoredOutline,
+  request: ActionRequest,
+): Promise<boolean> {
   const [postgres, { clusterPartition }] = await Promise.all([
     import('../../../runtime/postgres/index.ts'),
     import('../inspect/cluster-source.ts'),
@@ -32,13 +55,19 @@ export async function actInStoppedCluster(link: ClusterClient, outline: StoredOu
   return actOnSchedule(request, outline.schedules ?? [], async (action) => {
     const { agent, key } = actionTarget(action);
     for (const head of heads) {
-      const found = await listStates({ partitions: [clusterPartition(fleet, head)], unread: [] }, agent, key);
+      const found = await listStates(
+        { partitions: [clusterPartition(fleet, head)], unread: [] },
+        agent,
+        key,
+      );
       if (found.length === 0) continue;
 
       const isUnowned = async (): Promise<boolean> =>
         (await link.owners()).every(({ host, node }) => host !== head.name || node === null);
       const blobs = postgres.postgresBlobs(head.database, fleet, AbortSignal.abort(), head.cipher);
-      return postgres.withUnownedStore(head, isUnowned, (closed) => performAction(closedStateAccess(closed, blobs), action));
+      return postgres.withUnownedStore(head, isUnowned, (closed) =>
+        performAction(closedStateAccess(closed, blobs), action),
+      );
     }
     if (!action.isDefined || action.action !== 'pause') return false;
     // Only a node knows the partition in which a new state belongs.

@@ -1,20 +1,28 @@
 /**
- * Updates the message search index of an embedded fleet in the background, so that it does not fall far behind the journal. It
- * starts a worker thread only when there is much to index, which it estimates from the growth of the ledger.
+ * Updates the message search index of an embedded fleet in the background, so that it does not fall
+ * far behind the journal. It starts a worker thread only when there is much to index, which it
+ * estimates from the growth of the ledger.
  */
 import { extname } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { readLedgerLength } from '../../../runtime/embedded/store/pruning/retention.ts';
 
 const POLL_MS = 2000;
-/** With fewer new ledger entries than this, a search catches up by itself in about the time that a thread takes to start. */
+/**
+ * With fewer new ledger entries than this, a search catches up by itself in about the time that a
+ * thread takes to start.
+ */
 const ENTRIES_MIN = 10_000;
-/** Starting a thread would slow a burst of work, so it waits for the burst to end, or for the index to be this far behind. */
+/**
+ * Starting a thread would slow a burst of work, so it waits for the burst to end, or for the index
+ * to be this far behind.
+ */
 const BUSY_ENTRIES_MIN = 50_000;
 const BURST_ENTRIES = 500; // per poll
 
 /**
- * Starts watching, and returns a function that stops. Indexing errors are ignored here; the next search hits and reports them.
+ * Starts watching, and returns a function that stops. Indexing errors are ignored here; the next
+ * search hits and reports them.
  */
 export function keepIndexed(home: string, name: string, store: string): () => Promise<void> {
   let thread: Worker | null = null;

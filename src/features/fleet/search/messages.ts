@@ -1,17 +1,22 @@
 /**
- * Searches a fleet's messages with the indexes of its partitions. Results list the unfinished messages and then the finished
- * ones, each newest first.
+ * Searches a fleet's messages with the indexes of its partitions. Results list the unfinished
+ * messages and then the finished ones, each newest first.
  *
- * That order is the descending order of the index rows' `position`: the time in milliseconds times `POSITIONS_PER_MS`, plus
- * `OPEN_POSITION` while the message is unfinished. A partition is identified by the name of its `ledger`.
+ * That order is the descending order of the index rows' `position`: the time in milliseconds times
+ * `POSITIONS_PER_MS`, plus `OPEN_POSITION` while the message is unfinished. A partition is
+ * identified by the name of its `ledger`.
  *
- * If one partition forwards a message to another, both have a row for it, but only the first knows its idempotency key.
- * `forwardedKeys` finds the forwarded messages whose keys the filter asks for, and returns those keys by message id.
+ * If one partition forwards a message to another, both have a row for it, but only the first knows
+ * its idempotency key. `forwardedKeys` finds the forwarded messages whose keys the filter asks for,
+ * and returns those keys by message id.
  */
 import type { DeadLetter } from '../../../core/contracts/host.ts';
 import { isId } from '../../../core/kernel/index.ts';
 import { StoreError } from '../../../core/ports/store.ts';
-import { OPEN_POSITION, POSITIONS_PER_MS } from '../../../runtime/embedded/store/search/search-tables.ts';
+import {
+  OPEN_POSITION,
+  POSITIONS_PER_MS,
+} from '../../../runtime/embedded/store/search/search-tables.ts';
 import type { Attributes } from '../engine/core/index.ts';
 import { isFinal, isListed, type MessageRow } from '../inspect/rows.ts';
 import { type FleetSource, readOutline } from '../inspect/source.ts';
@@ -61,8 +66,9 @@ export interface Hits {
 }
 
 /**
- * Finds one page of matches. The index yields candidates for each alternative list of search terms (`termLists`), and each
- * candidate is then checked against the filter. `encrypted` names the fields whose values must stay hidden.
+ * Finds one page of matches. The index yields candidates for each alternative list of search terms
+ * (`termLists`), and each candidate is then checked against the filter. `encrypted` names the
+ * fields whose values must stay hidden.
  */
 export function findMessages(
   source: FleetSource,
@@ -75,26 +81,46 @@ export function findMessages(
     const ids = [...[filter.id ?? '', normalizeTerm(filter.q ?? '')].filter(isId), ...keys.keys()];
     const search = async (index: OpenIndex): Promise<Hits['hits']> => {
       const { ledger, tables } = index;
-      // The exclusive upper bound of this page. Equal positions in different partitions are ordered by ledger name.
+      // The exclusive upper bound of this page. Equal positions in different partitions are ordered
+      // by ledger name.
       const end = after === undefined ? Infinity : after.position + Number(ledger > after.ledger);
       const hits = new Map<string, Hits['hits'][number]>();
       const addIfMatch = (row: IndexedRow): boolean => {
         const { id, position } = row;
         const entry = shownEntry(row, keys, encrypted);
         const at = Math.floor((position % OPEN_POSITION) / POSITIONS_PER_MS);
-        // Skip the forwarding partition's row of a message, and the internal work of system agents (not `isListed`).
-        const isHit = position < end && entry.isForwarded !== true && isListed(entry) && matches(filter, id, at, entry);
-        if (isHit) hits.set(`${entry.agent}/${id}`, { position, ledger, message: foundMessage({ ...row, entry }, at, ledger) });
+        // Skip the forwarding partition's row of a message, and the internal work of system agents
+        // (not `isListed`).
+        const isHit =
+          position < end &&
+          entry.isForwarded !== true &&
+          isListed(entry) &&
+          matches(filter, id, at, entry);
+        if (isHit) {
+          hits.set(`${entry.agent}/${id}`, {
+            position,
+            ledger,
+            message: foundMessage({ ...row, entry }, at, ledger),
+          });
+        }
         return isHit;
       };
       const scan = async (terms: readonly string[]): Promise<void> => {
         let count = 0;
         for (const [from, below] of positionRanges(filter)) {
-          const range = { from, below: Math.min(below, end), limit: Math.min(READ_MAX, Math.max(READ_MIN, limit)) };
-          for await (const row of rowsWith(index, terms, range)) if (addIfMatch(row) && (count += 1) === limit) return;
+          const range = {
+            from,
+            below: Math.min(below, end),
+            limit: Math.min(READ_MAX, Math.max(READ_MIN, limit)),
+          };
+          for await (const row of rowsWith(index, terms, range)) {
+            if (addIfMatch(row) && (count += 1) === limit) return;
+          }
         }
       };
-      if (ids.length > 0) for (const row of await tables.lookUp('id', ids)) addIfMatch(parseRow(row));
+      if (ids.length > 0) {
+        for (const row of await tables.lookUp('id', ids)) addIfMatch(parseRow(row));
+      }
       await Promise.all(termLists(filter).map(scan));
       return [...hits.values()];
     };
@@ -107,10 +133,12 @@ export function findMessages(
 }
 
 /**
- * Calls `visit` for the dead letters that match the filter, each with a description of its message. `source` is null for a host that is not
- * a fleet or flow.
+ * Calls `visit` for the dead letters that match the filter, each with a description of its message.
+ * `source` is null for a host that is not a fleet or flow.
  */
-export async function matchLetters<T extends { readonly host: string; readonly letter: DeadLetter }>(
+export async function matchLetters<
+  T extends { readonly host: string; readonly letter: DeadLetter },
+>(
   source: FleetSource | null,
   pages: AsyncIterable<readonly T[]>,
   filter: MessageFilter,
@@ -126,30 +154,50 @@ export async function matchLetters<T extends { readonly host: string; readonly l
         const own = letters.filter(({ host }) => host === ledger).map(({ letter }) => letter.key);
         return tables.lookUp('letter', own.filter(isOwnLetter));
       });
-      const rows = new Map((await Promise.all(reads)).flat().map((row) => [row.letter, parseRow(row)]));
+      const rows = new Map(
+        (await Promise.all(reads)).flat().map((row) => [row.letter, parseRow(row)]),
+      );
       for (const one of letters) {
         const { key, at } = one.letter;
         const row = rows.get(key) ?? { ...letterEntry(one.letter), letter: key, position: 0 };
         const entry = shownEntry(row, keys, encrypted);
-        if (matches(filter, row.id, at, entry)) await visit({ ...one, message: foundMessage({ ...row, entry }, at, one.host) });
+        if (matches(filter, row.id, at, entry)) {
+          await visit({ ...one, message: foundMessage({ ...row, entry }, at, one.host) });
+        }
       }
     }
   };
   return withIndexes(source?.partitions ?? [], Infinity, match).catch((error: unknown) => {
-    // If the journal is damaged, dead letters can still be listed and retried, unless the filter needs fields that only the index
-    // has.
+    // If the journal is damaged, dead letters can still be listed and retried, unless the filter
+    // needs fields that only the index has.
     const needsIndex = (filter.q ?? filter.id ?? filter.key ?? filter.attributes) !== undefined;
     if (hasStarted || needsIndex || !(error instanceof StoreError)) throw error;
     return match([]);
   });
 }
 
-function shownEntry({ id, entry }: IndexedRow, keys: ReadonlyMap<string, string>, encrypted: readonly string[]): Entry {
-  return maskEncrypted({ ...entry, idempotencyKey: entry.idempotencyKey ?? keys.get(id) }, encrypted);
+function shownEntry(
+  { id, entry }: IndexedRow,
+  keys: ReadonlyMap<string, string>,
+  encrypted: readonly string[],
+): Entry {
+  return maskEncrypted(
+    { ...entry, idempotencyKey: entry.idempotencyKey ?? keys.get(id) },
+    encrypted,
+  );
 }
 
 function foundMessage({ id, letter, entry }: IndexedRow, at: number, host: string): FoundMessage {
-  const { agent, type, state, correlation = id, name = null, key = null, idempotencyKey = null, user = null } = entry;
+  const {
+    agent,
+    type,
+    state,
+    correlation = id,
+    name = null,
+    key = null,
+    idempotencyKey = null,
+    user = null,
+  } = entry;
   const { attributes = {}, error = null, errorClass = null, step = null } = entry;
   const deadLetter = letter === null ? null : { host, key: letter };
   return {
@@ -171,10 +219,20 @@ function foundMessage({ id, letter, entry }: IndexedRow, at: number, host: strin
   };
 }
 
-/** The ranges of positions that can match the filter's state and times, with the unfinished messages first. */
-function positionRanges({ state, since = 0, until = Infinity }: MessageFilter): (readonly [from: number, below: number])[] {
-  const offset = (time: number): number => Math.max(0, Math.min(OPEN_POSITION - 1, Math.ceil(time) * POSITIONS_PER_MS));
-  if (state === undefined && since === 0 && until === Infinity) return [[0, OPEN_POSITION + offset(until)]];
+/**
+ * The ranges of positions that can match the filter's state and times, with the unfinished messages
+ * first.
+ */
+function positionRanges({
+  state,
+  since = 0,
+  until = Infinity,
+}: MessageFilter): (readonly [from: number, below: number])[] {
+  const offset = (time: number): number =>
+    Math.max(0, Math.min(OPEN_POSITION - 1, Math.ceil(time) * POSITIONS_PER_MS));
+  if (state === undefined && since === 0 && until === Infinity) {
+    return [[0, OPEN_POSITION + offset(until)]];
+  }
   const bases = state === undefined ? [OPEN_POSITION, 0] : [isFinal(state) ? 0 : OPEN_POSITION];
   return bases.map((base) => [base + offset(since), base + offset(until)]);
 }
@@ -184,9 +242,15 @@ function describeIndexGaps(indexes: readonly OpenIndex[]): string[] {
   const behind = indexes.filter(({ isCurrent }) => !isCurrent).map(({ at }) => at);
   const { problem } = indexes.find((index) => index.problem !== undefined) ?? {};
   if (behind.length > 0) {
-    notes.push(`The search index is catching up: changes since ${new Date(Math.min(...behind)).toISOString()} may be missing.`);
+    notes.push(
+      `The search index is catching up: changes since ${new Date(Math.min(...behind)).toISOString()} may be missing.`,
+    );
   }
-  if (problem !== undefined) notes.push(`The search index could not be used, so the history was read instead: ${problem}`);
-  if (indexes.some(({ prunedBefore }) => prunedBefore > 0)) notes.push('Older messages were pruned.');
+  if (problem !== undefined) {
+    notes.push(`The search index could not be used, so the history was read instead: ${problem}`);
+  }
+  if (indexes.some(({ prunedBefore }) => prunedBefore > 0)) {
+    notes.push('Older messages were pruned.');
+  }
   return notes;
 }

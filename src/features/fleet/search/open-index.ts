@@ -2,7 +2,11 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { StoreError } from '../../../core/ports/store.ts';
 import { searchInMemory } from '../../../runtime/embedded/store/search/search-file.ts';
-import { type IndexQuery, OPEN_POSITION, type SearchTables } from '../../../runtime/embedded/store/search/search-tables.ts';
+import {
+  type IndexQuery,
+  OPEN_POSITION,
+  type SearchTables,
+} from '../../../runtime/embedded/store/search/search-tables.ts';
 import type { PartitionReader } from '../inspect/source.ts';
 import { type IndexedRow, parseRow } from './batch.ts';
 import { hashTerm, TERMS } from './entry.ts';
@@ -33,17 +37,20 @@ export async function withIndexes<T>(
     try {
       const hasCommits = (await partition.ledgerLength()) > 0;
       const index = await update(partition, stored);
-      // An up-to-date index that has seen no commit, although the ledger has entries, means that the flow keeps no journal. In
-      // every other case the stored index is used.
+      // An up-to-date index that has seen no commit, although the ledger has entries, means that
+      // the flow keeps no journal. In every other case the stored index is used.
       if (!hasCommits || index.at > 0 || index.prunedBefore > 0 || !index.isCurrent) return index;
       const tables = searchInMemory(stored);
       opened.push(tables);
-      const problem = 'this flow keeps no journal, so finished messages have no keys, users or attributes';
-      return (await indexWithoutJournal(partition, tables, index.secret)) ? { ...index, tables, problem } : index;
+      const problem =
+        'this flow keeps no journal, so finished messages have no keys, users or attributes';
+      return (await indexWithoutJournal(partition, tables, index.secret))
+        ? { ...index, tables, problem }
+        : index;
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
-      // Fall back to an index in memory, since this process may lack write permission or the disk may be full. If the store
-      // itself has failed, this fails too.
+      // Fall back to an index in memory, since this process may lack write permission or the disk
+      // may be full. If the store itself has failed, this fails too.
       return { ...(await update(partition, searchInMemory(stored))), problem: error.message };
     }
   });
@@ -55,7 +62,10 @@ export async function withIndexes<T>(
   }
 }
 
-/** Yields the rows in a range that have all of these terms, highest position first. `limit` is the size of each read. */
+/**
+ * Yields the rows in a range that have all of these terms, highest position first. `limit` is the
+ * size of each read.
+ */
 export async function* rowsWith(
   { tables, secret }: OpenIndex,
   terms: readonly string[],
@@ -72,12 +82,20 @@ export async function* rowsWith(
 }
 
 /**
- * Finds the inputs that have the filter's idempotency key and were forwarded from one partition to another. Only the first
- * partition knows the key, so a search of the second would miss them. Returns the keys by message id.
+ * Finds the inputs that have the filter's idempotency key and were forwarded from one partition to
+ * another. Only the first partition knows the key, so a search of the second would miss them.
+ * Returns the keys by message id.
  */
-export async function forwardedKeys(indexes: readonly OpenIndex[], { q, key }: MessageFilter): Promise<Map<string, string>> {
+export async function forwardedKeys(
+  indexes: readonly OpenIndex[],
+  { q, key }: MessageFilter,
+): Promise<Map<string, string>> {
   const texts = indexes.length === 1 ? [] : [q ?? [], key ?? []].flat().flatMap(storedForms);
   const range = { from: 0, below: OPEN_POSITION, limit: 100 };
-  const reads = indexes.flatMap((index) => texts.map((text) => Array.fromAsync(rowsWith(index, [TERMS.forwarded(text)], range))));
-  return new Map((await Promise.all(reads)).flat().map(({ id, entry }) => [id, entry.idempotencyKey!]));
+  const reads = indexes.flatMap((index) =>
+    texts.map((text) => Array.fromAsync(rowsWith(index, [TERMS.forwarded(text)], range))),
+  );
+  return new Map(
+    (await Promise.all(reads)).flat().map(({ id, entry }) => [id, entry.idempotencyKey!]),
+  );
 }

@@ -1,7 +1,7 @@
 /**
- * The handler's side of an entity's lease. Each call of `lease` is a holder of its own. Work that fails sends no release, because
- * an operation after the failure would keep a retry from continuing at the failed step. The entity asks the holder's partition
- * instead (see `engine/core/leases.ts`).
+ * The handler's side of an entity's lease. Each call of `lease` is a holder of its own. Work that
+ * fails sends no release, because an operation after the failure would keep a retry from continuing
+ * at the failed step. The entity asks the holder's partition instead (see `engine/core/leases.ts`).
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Contract } from '../../../core/protocol/index.ts';
@@ -12,7 +12,13 @@ import type { Execution } from '../engine/execution/execution.ts';
 import { NonRetryableError } from '../engine/index.ts';
 import type { AddressedContract } from '../engine/operations/operations.ts';
 import type { ShardProbe } from '../types.ts';
-import { type EntityRequest, type EntityState, type Grant, isHeldBy, isInForce } from './entity-state.ts';
+import {
+  type EntityRequest,
+  type EntityState,
+  type Grant,
+  isHeldBy,
+  isInForce,
+} from './entity-state.ts';
 import type { EntityContext, EntityLease, EntitySnapshot } from './entity-types.ts';
 
 export interface LeasedEntity {
@@ -46,13 +52,27 @@ export async function withLease<R>(
   const { shards: probe, partition = 0 } = fleetServices(ctx) ?? {};
   const calls = openCalls(execution);
   const own: OpenCall = { name, id };
-  const isRival = (other: OpenCall): boolean => other !== own && other.name === name && other.id === id;
+  const isRival = (other: OpenCall): boolean =>
+    other !== own && other.name === name && other.id === id;
   const enclosing = (enclosingCalls.getStore() ?? []).filter((other) => calls.has(other));
   const holder = ctx.idempotencyKey;
 
-  const call = (options: Partial<AddressedContract>, action: EntityRequest['action'], changes?: EntityRequest['changes']) => {
-    const request = { entity: id, holder, ttlMs, action, ...(changes !== undefined && { changes }) };
-    return ctx.call({ ...contract, hash: contract.hash, ...options }, request) as Promise<EntitySnapshot>;
+  const call = (
+    options: Partial<AddressedContract>,
+    action: EntityRequest['action'],
+    changes?: EntityRequest['changes'],
+  ) => {
+    const request = {
+      entity: id,
+      holder,
+      ttlMs,
+      action,
+      ...(changes !== undefined && { changes }),
+    };
+    return ctx.call(
+      { ...contract, hash: contract.hash, ...options },
+      request,
+    ) as Promise<EntitySnapshot>;
   };
 
   // After I/O outside steps, this call may come before the replay of one that has the lease.
@@ -73,19 +93,27 @@ export async function withLease<R>(
 
     const { token, replaced, replacedLease, ...acquired } = grant;
     // A holder that waited for its budget here would lock out everyone else.
-    const asHolder = { isOutsideBudgets: true, addFields: () => (token === undefined ? {} : { token }) } as const;
+    const asHolder = {
+      isOutsideBudgets: true,
+      addFields: () => (token === undefined ? {} : { token }),
+    } as const;
 
-    // A failed message may be retried while its lease is taken. Each side looks at the other after its own change is stored,
-    // so at least one of them stops.
+    // A failed message may be retried while its lease is taken. Each side looks at the other after
+    // its own change is stored, so at least one of them stops.
     const isBack = async (message: string): Promise<boolean> =>
-      replacedLease === undefined ? ((await probe?.isOpen(message)) ?? false) : isInForce(probe, replacedLease, Infinity);
+      replacedLease === undefined
+        ? ((await probe?.isOpen(message)) ?? false)
+        : isInForce(probe, replacedLease, Infinity);
     if (replaced !== undefined && (await checkHolder(ctx, () => isBack(replaced)))) {
       await call(asHolder, 'release');
       return null;
     }
     // This is no step, because a retry has to read it again.
     const { lease, evicted } = await awaitOwnIo(ctx, entity.readState(probe));
-    const isLost = token === undefined ? evicted.includes(holder) : probe !== undefined && !isHeldBy(lease, { holder, token });
+    const isLost =
+      token === undefined
+        ? evicted.includes(holder)
+        : probe !== undefined && !isHeldBy(lease, { holder, token });
 
     const run = (): R | Promise<R> =>
       enclosingCalls.run([...enclosing, own], work, {
@@ -95,7 +123,9 @@ export async function withLease<R>(
       });
     let result: R;
     try {
-      result = await (isLost && execution !== undefined ? execution.barredWork.run(leaseLost(name, id), run) : run());
+      result = await (isLost && execution !== undefined
+        ? execution.barredWork.run(leaseLost(name, id), run)
+        : run());
     } catch (error) {
       if (execution !== undefined && token !== undefined && !isLost) endIfCaught(execution, token);
       throw error;
@@ -108,9 +138,14 @@ export async function withLease<R>(
 }
 
 /** Stores whether another holder still has its lease. */
-export function checkHolder(ctx: Pick<EntityContext, 'step'>, isHeld: () => Promise<boolean>): Promise<boolean> {
+export function checkHolder(
+  ctx: Pick<EntityContext, 'step'>,
+  isHeld: () => Promise<boolean>,
+): Promise<boolean> {
   // Waiting for the budget of one caller would block the entity for all others.
-  const options: Parameters<EntityContext['step']>[2] & { readonly isOptional: true } = { isOptional: true };
+  const options: Parameters<EntityContext['step']>[2] & { readonly isOptional: true } = {
+    isOptional: true,
+  };
   return ctx.step('lease holder', isHeld, options);
 }
 
@@ -121,7 +156,9 @@ export function leaseLost(name: string, id: string): Error {
 }
 
 function nestedLease(name: string, id: string): Error {
-  return new NonRetryableError(`the ${name} ${id} is already leased by the call around this one: pass that lease on instead`);
+  return new NonRetryableError(
+    `the ${name} ${id} is already leased by the call around this one: pass that lease on instead`,
+  );
 }
 
 function openCalls(execution: Execution | undefined): Set<OpenCall> {
@@ -130,15 +167,23 @@ function openCalls(execution: Execution | undefined): Set<OpenCall> {
   return calls;
 }
 
-/** Whether the call's request was sent, in this run or an earlier one. It may be waiting for a budget instead. */
+/**
+ * Whether the call's request was sent, in this run or an earlier one. It may be waiting for a
+ * budget instead.
+ */
 function mayHold({ at = -1, isSent }: OpenCall, execution: Execution | undefined): boolean {
   const state = execution?.log.operations.get(at)?.state;
   return isSent === true || state === 'begun' || state === 'ended';
 }
 
-/** An error that ends the attempt leaves the lease taken, because the next attempt continues under it. */
+/**
+ * An error that ends the attempt leaves the lease taken, because the next attempt continues under
+ * it.
+ */
 function endIfCaught(execution: Execution, token: string): void {
   afterMicrotasks(() => {
-    if (!execution.hasSettled && !execution.isOver && !execution.isReplaying) void execution.send({ do: 'end-lease', token });
+    if (!execution.hasSettled && !execution.isOver && !execution.isReplaying) {
+      void execution.send({ do: 'end-lease', token });
+    }
   });
 }

@@ -1,9 +1,22 @@
 /**
- * Implements `entity()`: state that a fleet's agents share, such as the health of each service. Every entity of a kind is an
- * ordering key of one agent, whose state has its fields and its lease. So deltas and leases apply in one order, also in a cluster.
+ * Implements `entity()`: state that a fleet's agents share, such as the health of each service.
+ * Every entity of a kind is an ordering key of one agent, whose state has its fields and its lease.
+ * So deltas and leases apply in one order, also in a cluster.
  */
-import { checkArgument, checkOptions, equalJson, is, type Json, parseDuration } from '../../../core/kernel/index.ts';
-import { type Contract, defineContract, type StandardSchema, Type } from '../../../core/protocol/index.ts';
+import {
+  checkArgument,
+  checkOptions,
+  equalJson,
+  is,
+  type Json,
+  parseDuration,
+} from '../../../core/kernel/index.ts';
+import {
+  type Contract,
+  defineContract,
+  type StandardSchema,
+  Type,
+} from '../../../core/protocol/index.ts';
 import { FLOW_ACTOR } from '../engine/core/index.ts';
 import { agent, NonRetryableError } from '../engine/index.ts';
 import { decodeValue } from '../engine/storage/values.ts';
@@ -19,7 +32,13 @@ import {
   isInForce,
   type Lease,
 } from './entity-state.ts';
-import type { Entity, EntityContext, EntityData, EntitySchema, EntitySnapshot } from './entity-types.ts';
+import type {
+  Entity,
+  EntityContext,
+  EntityData,
+  EntitySchema,
+  EntitySnapshot,
+} from './entity-types.ts';
 
 const EMPTY: EntityState = { fields: null, version: 0, lease: null, evicted: [] };
 const DEFAULT_TTL_MS = 300_000;
@@ -33,7 +52,9 @@ const LeaseRequest = Type.Object({
   action: Type.Enum(['acquire', 'renew', 'release']),
   ttlMs: Type.Integer({ minimum: 1 }),
   token: Type.Optional(Type.String()),
-  sender: Type.Optional(Type.Object({ partition: Type.Integer({ minimum: 0 }), isAlone: Type.Boolean() })),
+  sender: Type.Optional(
+    Type.Object({ partition: Type.Integer({ minimum: 0 }), isAlone: Type.Boolean() }),
+  ),
   erasedVersion: Type.Optional(Type.Integer()),
 });
 const Change = Type.Object({
@@ -44,7 +65,8 @@ const Change = Type.Object({
   by: Type.Union([Type.String(), Type.Null()]),
 });
 
-const toMs = (ttl: unknown): number => Math.ceil((typeof ttl === 'string' ? parseDuration(ttl) : (ttl as number)) ?? 0);
+const toMs = (ttl: unknown): number =>
+  Math.ceil((typeof ttl === 'string' ? parseDuration(ttl) : (ttl as number)) ?? 0);
 const aTtl = is.rule(
   "a positive number of milliseconds, or a duration such as '5m'",
   (ttl) => Number.isSafeInteger(toMs(ttl)) && toMs(ttl) > 0,
@@ -69,11 +91,22 @@ export function entity(name: string, schema: EntitySchema): Entity {
   );
   const { parse } = defineContract(`entities.state.${name}.v1`, schema as StandardSchema);
   const ordered = { orderingKey: 'entity', statePerUser: false } as const;
-  const Delta = defineContract(`entities.intent.${name}-delta.v1`, Type.Object({ entity: Id, changes: Changes }), ordered);
-  const LeaseIntent = defineContract(`entities.intent.${name}-lease.v1`, LeaseRequest, { ...ordered, minor: 1 });
+  const Delta = defineContract(
+    `entities.intent.${name}-delta.v1`,
+    Type.Object({ entity: Id, changes: Changes }),
+    ordered,
+  );
+  const LeaseIntent = defineContract(`entities.intent.${name}-lease.v1`, LeaseRequest, {
+    ...ordered,
+    minor: 1,
+  });
   const Changed = defineContract(`entities.event.${name}-changed.v1`, Change, ordered);
 
-  const snapshot = (id: string, { fields, version }: EntityState, lease: Lease | null): EntitySnapshot => ({
+  const snapshot = (
+    id: string,
+    { fields, version }: EntityState,
+    lease: Lease | null,
+  ): EntitySnapshot => ({
     value: fields === null ? null : parse(fields, `the ${name} ${id}`),
     version,
     leasedBy: lease?.by ?? null,
@@ -87,7 +120,13 @@ export function entity(name: string, schema: EntitySchema): Entity {
       const { state: before, message, now } = ctx;
       if (erasedVersion !== undefined) {
         if (before.fields === null) {
-          ctx.emit(Changed, { entity: id, changes: null, value: null, version: erasedVersion + 1, by: null });
+          ctx.emit(Changed, {
+            entity: id,
+            changes: null,
+            value: null,
+            version: erasedVersion + 1,
+            by: null,
+          });
         }
         return null;
       }
@@ -96,7 +135,9 @@ export function entity(name: string, schema: EntitySchema): Entity {
       const { lease: current } = before;
       const isOwn = action !== 'acquire' && isHeldBy(current, request);
       const isHeld =
-        isOwn || (current !== null && (await checkHolder(ctx, () => isInForce(fleetServices(ctx)?.shards, current, now))));
+        isOwn ||
+        (current !== null &&
+          (await checkHolder(ctx, () => isInForce(fleetServices(ctx)?.shards, current, now))));
       const isFromSameMessage = current?.message === message.causation && current.by === by;
       // An earlier run of the message has left it, or a call whose work has failed.
       const isLeftOver = isFromSameMessage && sender?.isAlone === true;
@@ -108,31 +149,54 @@ export function entity(name: string, schema: EntitySchema): Entity {
       if (action === 'renew') lease = { ...current!, until: now + ttlMs };
       if (action === 'acquire') {
         const call = sender && { token: message.id, partition: sender.partition };
-        lease = { holder: holder!, message: message.causation!, by, until: now + ttlMs, ...(call && { call }) };
+        lease = {
+          holder: holder!,
+          message: message.causation!,
+          by,
+          until: now + ttlMs,
+          ...(call && { call }),
+        };
         if (current !== null && current.call === undefined) evicted = [...evicted, current.holder];
         evicted = evicted.filter((each) => each !== holder);
       }
 
-      const fields = changes === undefined ? before.fields : changes && { ...before.fields, ...changes };
+      const fields =
+        changes === undefined ? before.fields : changes && { ...before.fields, ...changes };
       const hasChanged = !equalJson(fields, before.fields);
       const state = { fields, version: before.version + Number(hasChanged), lease, evicted };
-      const result = withoutRetry(() => snapshot(id, state, isHeld || lease !== before.lease ? lease : null));
+      const result = withoutRetry(() =>
+        snapshot(id, state, isHeld || lease !== before.lease ? lease : null),
+      );
 
       const isEmpty = fields === null && lease === null && evicted.length === 0;
       if (hasChanged || lease !== before.lease) ctx.setState(isEmpty ? null : state);
       if (hasChanged) {
-        ctx.emit(Changed, { entity: id, changes: changes ?? null, value: result.value, version: state.version, by });
+        ctx.emit(Changed, {
+          entity: id,
+          changes: changes ?? null,
+          value: result.value,
+          version: state.version,
+          by,
+        });
       }
       if (action !== 'acquire') return result;
-      const replaced = current === null || isFromSameMessage ? null : { replaced: current.message, replacedLease: current };
+      const replaced =
+        current === null || isFromSameMessage
+          ? null
+          : { replaced: current.message, replacedLease: current };
       return { ...result, ...(sender && { token: message.id }), ...replaced };
     },
   );
 
   const readState = async (probe: ShardProbe | undefined, id: string): Promise<EntityState> =>
-    (decodeValue(((await probe?.readState(keeper.plan, id)) ?? null) as Json) as EntityState | null) ?? EMPTY;
-  const call = (ctx: EntityContext, contract: Contract, request: EntityRequest): Promise<EntitySnapshot> =>
-    ctx.call(contract, request) as Promise<EntitySnapshot>;
+    (decodeValue(
+      ((await probe?.readState(keeper.plan, id)) ?? null) as Json,
+    ) as EntityState | null) ?? EMPTY;
+  const call = (
+    ctx: EntityContext,
+    contract: Contract,
+    request: EntityRequest,
+  ): Promise<EntitySnapshot> => ctx.call(contract, request) as Promise<EntitySnapshot>;
 
   return {
     ...keeper,
@@ -150,13 +214,21 @@ export function entity(name: string, schema: EntitySchema): Entity {
     async lease(ctx, id, work, options = {}) {
       checkArgument('lease', 'work', work, is.function);
       checkOptions('lease', options, { ttl: aTtl });
-      const leased = { name, id, contract: LeaseIntent, readState: (probe?: ShardProbe) => readState(probe, id) };
+      const leased = {
+        name,
+        id,
+        contract: LeaseIntent,
+        readState: (probe?: ShardProbe) => readState(probe, id),
+      };
       return await withLease(ctx, leased, toMs(options.ttl ?? DEFAULT_TTL_MS), work);
     },
   };
 }
 
-/** The address of an agent ends with its actor and its name, after the address of its partition's host. */
+/**
+ * The address of an agent ends with its actor and its name, after the address of its partition's
+ * host.
+ */
 function senderName(source: string): string | null {
   const [actor, name = null] = source.split('/').slice(2);
   return actor === FLOW_ACTOR ? name : null;

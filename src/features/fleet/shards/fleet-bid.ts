@@ -1,4 +1,7 @@
-/** A fleet's bid for another fleet's call, which is the offer of its best shard. An ordinary agent bids like a shard without options. */
+/**
+ * A fleet's bid for another fleet's call, which is the offer of its best shard. An ordinary agent
+ * bids like a shard without options.
+ */
 import type { FleetBid } from '../client/wire.ts';
 import type { FleetDefinition, FleetServices } from '../types.ts';
 import { type BidRequest, collectOffers, makeOffer } from './bids.ts';
@@ -13,10 +16,15 @@ export async function fleetBid(
   const plans = agents.map(({ plan }) => plan);
   const shards = shardsByType(agents).get(message.type);
   if (shards === undefined) {
-    const { name, concurrency } = plans.find(({ offers }) => offers?.some(({ type }) => type === message.type))!;
-    const condition = services.shards && (await surveyShards(fleet, plans, services.shards)).get(name);
+    const { name, concurrency } = plans.find(({ offers }) =>
+      offers?.some(({ type }) => type === message.type),
+    )!;
+    const condition =
+      services.shards && (await surveyShards(fleet, plans, services.shards)).get(name);
     const paused = condition?.pause ?? null;
-    return paused === null ? { offer: makeOffer({ usd: 0, scope: {}, concurrency, isStandby: false }, condition) } : { paused };
+    return paused === null
+      ? { offer: makeOffer({ usd: 0, scope: {}, concurrency, isStandby: false }, condition) }
+      : { paused };
   }
 
   const { request, conditions } = await readBidRequest(
@@ -29,7 +37,9 @@ export async function fleetBid(
     const { usd, scope, tier, load } = offers[0]!;
     return { offer: { usd, scope, tier, load } };
   }
-  return Object.keys(paused).length > 0 ? { paused: listReasons(paused) } : { declined: listReasons(declined) };
+  return Object.keys(paused).length > 0
+    ? { paused: listReasons(paused) }
+    : { declined: listReasons(declined) };
 }
 
 function listReasons(byShard: Readonly<Record<string, string>>): string {

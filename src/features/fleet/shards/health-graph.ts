@@ -20,13 +20,19 @@ export interface HealthReport {
 /** One component in the health graph. */
 export interface HealthNode {
   readonly id: string;
-  /** The worst reported status of this component and of everything that it depends on, directly or not. */
+  /**
+   * The worst reported status of this component and of everything that it depends on, directly or
+   * not.
+   */
   readonly status: HealthStatus;
   /** Its own status. */
   readonly reported: HealthStatus;
   /** The ids of its direct dependencies. */
   readonly dependsOn: readonly string[];
-  /** The components, possibly including this one, whose reported status is `status`. Empty when healthy. */
+  /**
+   * The components, possibly including this one, whose reported status is `status`. Empty when
+   * healthy.
+   */
   readonly causes: readonly string[];
 }
 
@@ -36,16 +42,27 @@ export type HealthReports = ReadonlyMap<string, HealthReport | null>;
 export function rollUpHealth(id: string, reports: HealthReports): HealthNode {
   const reported = (each: string): HealthStatus => reports.get(each)?.status ?? 'unknown';
   const reached = new Set([id]);
-  for (const each of reached) for (const next of reports.get(each)?.dependsOn ?? []) reached.add(next);
+  for (const each of reached) {
+    for (const next of reports.get(each)?.dependsOn ?? []) reached.add(next);
+  }
 
   const statuses = new Set([...reached].map(reported));
   const status = HEALTH_STATUSES.findLast((each) => statuses.has(each))!;
-  const causes = status === 'healthy' ? [] : [...reached].filter((each) => reported(each) === status).toSorted();
-  return { id, status, reported: reported(id), dependsOn: reports.get(id)?.dependsOn ?? [], causes };
+  const causes =
+    status === 'healthy' ? [] : [...reached].filter((each) => reported(each) === status).toSorted();
+  return {
+    id,
+    status,
+    reported: reported(id),
+    dependsOn: reports.get(id)?.dependsOn ?? [],
+    causes,
+  };
 }
 
 /** Returns every component that has a report or is a dependency, sorted by id. */
 export function healthGraph(reports: HealthReports): HealthNode[] {
-  const ids = [...reports].flatMap(([id, report]) => (report === null ? [] : [id, ...(report.dependsOn ?? [])]));
+  const ids = [...reports].flatMap(([id, report]) =>
+    report === null ? [] : [id, ...(report.dependsOn ?? [])],
+  );
   return [...new Set(ids)].toSorted().map((id) => rollUpHealth(id, reports));
 }

@@ -1,4 +1,6 @@
-/** The types of a shard's instances: its option, what its handler sees, and what is stored and sent. */
+/**
+ * The types of a shard's instances: its option, what its handler sees, and what is stored and sent.
+ */
 
 /** The `instances` option of `shard`. `R` is the resource that each instance owns. */
 export interface InstanceOptions<R = unknown> {
@@ -6,20 +8,36 @@ export interface InstanceOptions<R = unknown> {
   readonly min?: number;
   /** The most instances in the whole fleet, up to 256. Each runs up to `concurrency` handlers. */
   readonly max: number;
-  /** How long work must have waited without interruption before an instance is added, in milliseconds. Default: 2,000. */
+  /**
+   * How long work must have waited without interruption before an instance is added, in
+   * milliseconds. Default: 2,000.
+   */
   readonly growAfterMs?: number;
-  /** How long the load must have been low before an instance retires, in milliseconds. Default: 60,000. */
+  /**
+   * How long the load must have been low before an instance retires, in milliseconds. Default:
+   * 60,000.
+   */
   readonly retireAfterMs?: number;
   /**
-   * Opens the instance's resource, such as a connection, in each process that runs its handlers. Call `lost` if the resource
-   * breaks: it is then stopped, and the next run opens a new one. It may take the shard's `timeoutMs`, up to ten minutes.
+   * Opens the instance's resource, such as a connection, in each process that runs its handlers.
+   * Call `lost` if the resource breaks: it is then stopped, and the next run opens a new one. It
+   * may take the shard's `timeoutMs`, up to ten minutes.
    */
-  readonly start?: (instance: { readonly name: string; readonly lost: () => void }) => R | PromiseLike<R>;
-  /** Releases the resource, once the instance has drained or the fleet closes. An error becomes a process warning. */
+  readonly start?: (instance: {
+    readonly name: string;
+    readonly lost: () => void;
+  }) => R | PromiseLike<R>;
+  /**
+   * Releases the resource, once the instance has drained or the fleet closes. An error becomes a
+   * process warning.
+   */
   readonly stop?: (resource: R, instance: { readonly name: string }) => unknown;
 }
 
-/** `ctx.instance` in a shard's handler. After a wait or a retry it may be another instance, so use it inside steps. */
+/**
+ * `ctx.instance` in a shard's handler. After a wait or a retry it may be another instance, so use
+ * it inside steps.
+ */
 export interface ShardInstance<R = unknown> {
   /** Such as `repair-2`. For a shard without `instances`, the shard's name. */
   readonly name: string;

@@ -2,13 +2,24 @@ import assert from 'node:assert/strict';
 import { expect, it } from 'vitest';
 import { Pool } from './pool.ts';
 
-/** Drives a pool as the flow actor does, with random arrivals, incidents, commands, halts, budgets and restarts. */
+/**
+ * Drives a pool as the flow actor does, with random arrivals, incidents, commands, halts, budgets
+ * and restarts.
+ */
 function simulate(seed: number) {
   let state = seed;
-  const draw = (below: number) => Math.floor(((state = (state * 48_271) % 2_147_483_647) / 2_147_483_647) * below);
+  const draw = (below: number) =>
+    Math.floor(((state = (state * 48_271) % 2_147_483_647) / 2_147_483_647) * below);
   for (let skipped = 0; skipped < 3; skipped++) draw(1);
   const min = draw(3);
-  const rules = { hasRoles: true, min, max: min + 1 + draw(4), concurrency: 1 + draw(3), growAfterMs: 20, retireAfterMs: 100 };
+  const rules = {
+    hasRoles: true,
+    min,
+    max: min + 1 + draw(4),
+    concurrency: 1 + draw(3),
+    growAfterMs: 20,
+    retireAfterMs: 100,
+  };
   const [running, queue, decisions, stopped] = [[], [], [], []];
   let [now, waiting, backlogSince, isHalted, isOverBudget] = [0, 0, 0, false, false];
   let [record, wakesAt] = [null, null];
@@ -16,13 +27,20 @@ function simulate(seed: number) {
     audit({ body }) {
       decisions.push({ ...body, now });
       if (body.scale === 'spawn') expect(isOverBudget).toBe(false);
-      if (body.why.startsWith('work has waited')) expect(now - backlogSince).toBeGreaterThanOrEqual(rules.growAfterMs);
+      if (body.why.startsWith('work has waited')) {
+        expect(now - backlogSince).toBeGreaterThanOrEqual(rules.growAfterMs);
+      }
     },
   };
   const turn = () => ({ context: { now }, out, isOverBudget });
-  const runs = () => Array.from({ length: waiting }, (_, at) => ({ type: `t${(at * waiting) % 3}`, priority: 0 }));
+  const runs = () =>
+    Array.from({ length: waiting }, (_, at) => ({ type: `t${(at * waiting) % 3}`, priority: 0 }));
   const grant = () => {
-    for (let name; waiting > 0 && (name = pool.choose(runs(), out)?.instance) !== undefined; waiting--) {
+    for (
+      let name;
+      waiting > 0 && (name = pool.choose(runs(), out)?.instance) !== undefined;
+      waiting--
+    ) {
       assert.ok(record.instances.some((one) => !one.isDraining && one.role === undefined));
       assert.equal(record.instances.find((one) => one.name === name).isDraining, undefined);
       pool.count(name, 1);
@@ -90,16 +108,22 @@ function simulate(seed: number) {
   expect(wakesAt).toBeNull();
   expect(record.instances.length).toEqual(min);
   expect(stopped.toSorted((a, b) => a.localeCompare(b))).toEqual(
-    decisions.flatMap(({ scale, instance }) => (scale === 'retire' ? [instance] : [])).toSorted((a, b) => a.localeCompare(b)),
+    decisions
+      .flatMap(({ scale, instance }) => (scale === 'retire' ? [instance] : []))
+      .toSorted((a, b) => a.localeCompare(b)),
   );
   for (const [at, { why, now: time }] of decisions.entries()) {
-    if (why.startsWith('load was low')) expect(time - (decisions[at - 1]?.now ?? 0)).toBeGreaterThanOrEqual(rules.retireAfterMs);
+    if (why.startsWith('load was low')) {
+      expect(time - (decisions[at - 1]?.now ?? 0)).toBeGreaterThanOrEqual(rules.retireAfterMs);
+    }
   }
   return decisions;
 }
 
 it('an autoscaled shard pool stays within its limits, drains instances before stopping them, and settles at its minimum', () => {
-  const reasons = Array.from({ length: 30 }, (_, seed) => simulate(seed + 1)).flatMap((all) => all.map(({ why }) => why));
+  const reasons = Array.from({ length: 30 }, (_, seed) => simulate(seed + 1)).flatMap((all) =>
+    all.map(({ why }) => why),
+  );
   expect(new Set(reasons).size).toBe(6);
   expect(simulate(7)).toEqual(simulate(7));
 });

@@ -1,16 +1,24 @@
 /**
- * The instances of one shard, as a deterministic part of the flow actor: which exist, which gets the next run, and when their
- * number changes. A change that is due becomes a `check` message for the scaler (`scaler.ts`), and is decided when that message
- * completes. A halt of the shard holds the message, and so the change.
+ * The instances of one shard, as a deterministic part of the flow actor: which exist, which gets
+ * the next run, and when their number changes. A change that is due becomes a `check` message for
+ * the scaler (`scaler.ts`), and is decided when that message completes. A halt of the shard holds
+ * the message, and so the change.
  */
 import type { Json, Millis } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
-import type { Assignment, InstancePool, PoolHost, PoolTurn, WaitingRun } from '../engine/core/index.ts';
+import type {
+  Assignment,
+  InstancePool,
+  PoolHost,
+  PoolTurn,
+  WaitingRun,
+} from '../engine/core/index.ts';
 import type { InstanceRecord, PoolRecord, ScaleOutcome, ScaleRequest } from './instance-types.ts';
 import { assignRun, busiestContract } from './roles.ts';
 import { type Advice, adviseScaling, neededInstances, type ScalingRules } from './scaling.ts';
 
-// The pause after a check that never completed, as when a policy has denied it. It doubles, because each leaves a dead letter.
+// The pause after a check that never completed, as when a policy has denied it. It doubles, because
+// each leaves a dead letter.
 const UNANSWERED_MS = 60_000;
 const UNANSWERED_MS_MAX = 86_400_000;
 const INCIDENTS_MAX = 1_024; // bounds the record; far more than it takes to reach any `max`
@@ -35,7 +43,10 @@ export class Pool implements InstancePool {
     this.#shard = shard;
     this.#rules = rules;
     this.#host = host;
-    const instances = Array.from({ length: rules.min }, (_, at) => ({ name: `${shard}-${at + 1}`, partitions: [] }));
+    const instances = Array.from({ length: rules.min }, (_, at) => ({
+      name: `${shard}-${at + 1}`,
+      partitions: [],
+    }));
     this.#record = { spawned: rules.min, instances, incidents: [], lastDecision: null };
   }
 
@@ -45,7 +56,8 @@ export class Pool implements InstancePool {
   }
 
   choose<R extends WaitingRun>(waiting: readonly R[], out: Effects): Assignment<R> | undefined {
-    // The least loaded come first. Among equals, take turns, so that a retry tries another instance.
+    // The least loaded come first. Among equals, take turns, so that a retry tries another
+    // instance.
     const { instances } = this.#record;
     const next = instances.findIndex(({ name }) => name === this.#lastChosen) + 1;
     const free = [...instances.slice(next), ...instances.slice(0, next)]
@@ -56,7 +68,10 @@ export class Pool implements InstancePool {
     const { run, instance } = assignRun(waiting, free, this.#active());
     this.#lastChosen = instance.name;
     if (run.from !== undefined && !instance.partitions.includes(run.from)) {
-      this.#save({ instances: this.#with(instance, { partitions: [...instance.partitions, run.from] }) }, out);
+      this.#save(
+        { instances: this.#with(instance, { partitions: [...instance.partitions, run.from] }) },
+        out,
+      );
     }
     return { run, instance: instance.name, role: instance.role };
   }
@@ -88,11 +103,18 @@ export class Pool implements InstancePool {
     const request = data as ScaleRequest;
     if (request.do === 'start' || request.do === 'hand-off' || request.do === 'stop') return null;
     let outcome: ScaleOutcome | null = null;
-    if (request.do === 'spawn' || request.do === 'retire') outcome = this.#command(request.do, request.reason, turn);
-    else if (request.do === 'incident') this.#trackIncident(request.incident, request.isOpen, turn);
+    if (request.do === 'spawn' || request.do === 'retire') {
+      outcome = this.#command(request.do, request.reason, turn);
+    } else if (request.do === 'incident') {
+      this.#trackIncident(request.incident, request.isOpen, turn);
+    }
     this.#nextCheckAt = 0;
     this.#unansweredMs = UNANSWERED_MS;
-    for (let due = this.#due(turn); due !== null && due.at <= turn.context.now; due = this.#due(turn)) {
+    for (
+      let due = this.#due(turn);
+      due !== null && due.at <= turn.context.now;
+      due = this.#due(turn)
+    ) {
       this.#change(due.action, due.reason, turn);
     }
     return outcome;
@@ -123,13 +145,17 @@ export class Pool implements InstancePool {
       waiting: this.#host.waiting().length,
       isOverBudget,
     });
-    if (advice?.reason !== this.#trend?.reason) this.#trend = advice && { reason: advice.reason, since: now };
+    if (advice?.reason !== this.#trend?.reason) {
+      this.#trend = advice && { reason: advice.reason, since: now };
+    }
     return advice && { ...advice, at: this.#trend!.since + advice.afterMs };
   }
 
   #command(action: Advice['action'], reason: string, turn: PoolTurn): ScaleOutcome {
     const refusal = action === 'spawn' ? this.#whyNoSpawn(turn) : this.#whyNoRetirement();
-    return refusal === null ? { instance: this.#change(action, reason, turn), instances: this.#active().length } : { refusal };
+    return refusal === null
+      ? { instance: this.#change(action, reason, turn), instances: this.#active().length }
+      : { refusal };
   }
 
   #whyNoSpawn({ isOverBudget }: PoolTurn): string | null {
@@ -143,24 +169,41 @@ export class Pool implements InstancePool {
   #whyNoRetirement(): string | null {
     const needed = neededInstances(this.#rules, this.#record.incidents.length);
     if (this.#active().length > needed) return null;
-    return needed > this.#rules.min ? `it needs ${needed} for its open incidents` : `it has its minimum of ${needed}`;
+    return needed > this.#rules.min
+      ? `it needs ${needed} for its open incidents`
+      : `it has its minimum of ${needed}`;
   }
 
   #trackIncident(incident: string, isOpen: boolean, turn: PoolTurn): void {
     const { incidents } = this.#record;
-    if (incidents.includes(incident) === isOpen || (isOpen && incidents.length >= INCIDENTS_MAX)) return;
-    this.#save({ incidents: isOpen ? [...incidents, incident] : incidents.filter((one) => one !== incident) }, turn.out);
+    if (incidents.includes(incident) === isOpen || (isOpen && incidents.length >= INCIDENTS_MAX)) {
+      return;
+    }
+    this.#save(
+      {
+        incidents: isOpen ? [...incidents, incident] : incidents.filter((one) => one !== incident),
+      },
+      turn.out,
+    );
     if (!isOpen && this.#host.waiting().length === 0 && this.#whyNoRetirement() === null) {
       this.#change('retire', 'an incident was resolved', turn);
     }
   }
 
-  /** Adds an instance, or retires the least loaded one. Returns its name. Names are never reused. */
+  /**
+   * Adds an instance, or retires the least loaded one. Returns its name. Names are never reused.
+   */
   #change(action: Advice['action'], reason: string, turn: PoolTurn): string {
     const { name, role } = action === 'spawn' ? this.#add(turn.out) : this.#drain(turn.out);
     const decided = { instance: name, ...(action === 'spawn' && role !== undefined && { role }) };
     this.#save({ lastDecision: { action, ...decided, reason, at: turn.context.now } }, turn.out);
-    const body = { agent: this.#shard, scale: action, ...decided, instances: this.#active().length, why: reason };
+    const body = {
+      agent: this.#shard,
+      scale: action,
+      ...decided,
+      instances: this.#active().length,
+      why: reason,
+    };
     turn.out.audit({ kind: 'decision', body });
     this.#trend = null;
     if (action === 'spawn') {
@@ -172,8 +215,15 @@ export class Pool implements InstancePool {
 
   #add(out: Effects): InstanceRecord {
     const { instances, spawned } = this.#record;
-    const role = this.#rules.hasRoles && this.#active().length > 0 ? busiestContract(this.#host.waiting()) : undefined;
-    const added = { name: `${this.#shard}-${spawned + 1}`, partitions: [], ...(role !== undefined && { role }) };
+    const role =
+      this.#rules.hasRoles && this.#active().length > 0
+        ? busiestContract(this.#host.waiting())
+        : undefined;
+    const added = {
+      name: `${this.#shard}-${spawned + 1}`,
+      partitions: [],
+      ...(role !== undefined && { role }),
+    };
     this.#save({ instances: [...instances, added], spawned: spawned + 1 }, out);
     return added;
   }
@@ -188,20 +238,29 @@ export class Pool implements InstancePool {
     // One instance stays general, or a contract that is nobody's role could wait forever.
     if (this.#active().every(({ role }) => role !== undefined)) {
       const general = { name: heir.name, partitions: heir.partitions };
-      this.#save({ instances: this.#record.instances.map((one) => (one === heir ? general : one)) }, out);
+      this.#save(
+        { instances: this.#record.instances.map((one) => (one === heir ? general : one)) },
+        out,
+      );
     }
     if (this.#runsOn(retiring) > 0) {
       this.retiring(retiring.name);
-      for (const partition of retiring.partitions) this.#host.send(partition, 'retiring', retiring.name, out);
+      for (const partition of retiring.partitions) {
+        this.#host.send(partition, 'retiring', retiring.name, out);
+      }
     }
     return retiring;
   }
 
   #removeDrained(out: Effects): void {
-    for (const drained of this.#record.instances.filter((one) => one.isDraining === true && this.#runsOn(one) === 0)) {
+    for (const drained of this.#record.instances.filter(
+      (one) => one.isDraining === true && this.#runsOn(one) === 0,
+    )) {
       this.#save({ instances: this.#record.instances.filter((one) => one !== drained) }, out);
       this.retired(drained.name);
-      for (const partition of drained.partitions) this.#host.send(partition, 'retired', drained.name, out);
+      for (const partition of drained.partitions) {
+        this.#host.send(partition, 'retired', drained.name, out);
+      }
     }
   }
 

@@ -1,4 +1,7 @@
-/** How bids and entities read a fleet's load, its agents' states and whether a message is open, without sending a message. */
+/**
+ * How bids and entities read a fleet's load, its agents' states and whether a message is open,
+ * without sending a message.
+ */
 import { canonicalJson } from '../../../core/kernel/index.ts';
 import type { FlowClient } from '../engine/client/client.ts';
 import { stateOwner, statePrefix } from '../engine/core/index.ts';
@@ -11,15 +14,22 @@ export function isOpenMessage({ state }: { readonly state: MessagePhase }): bool
 
 /** Creates the probe of a fleet with a single host. */
 export function localProbe(
-  withClient: <T>(use: (client: Pick<FlowClient, 'status' | 'readStates' | 'readHolder' | 'access'>) => Promise<T>) => Promise<T>,
+  withClient: <T>(
+    use: (
+      client: Pick<FlowClient, 'status' | 'readStates' | 'readHolder' | 'access'>,
+    ) => Promise<T>,
+  ) => Promise<T>,
 ): ShardProbe {
   return {
     status: () => withClient((client) => client.status()),
     async readState({ name }, key) {
       const { owner } = stateOwner(name, canonicalJson(key));
-      return (await withClient((client) => client.readStates(statePrefix(owner)))).get(owner) ?? null;
+      return (
+        (await withClient((client) => client.readStates(statePrefix(owner)))).get(owner) ?? null
+      );
     },
     readHolder: (_, key, token) => withClient((client) => client.readHolder(key, token)),
-    isOpen: async (id) => (await withClient((client) => client.access.parts(id))).some(isOpenMessage),
+    isOpen: async (id) =>
+      (await withClient((client) => client.access.parts(id))).some(isOpenMessage),
   };
 }

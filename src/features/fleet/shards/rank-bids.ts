@@ -1,16 +1,23 @@
-/** Ranks the bids for a request. The result depends only on its arguments, so every node agrees on it. */
+/**
+ * Ranks the bids for a request. The result depends only on its arguments, so every node agrees on
+ * it.
+ */
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import { CapabilityMatcher } from '../../../core/structures/capability-matcher.ts';
 
 /**
- * Sorts shards' bids for a request, best first. `scope` has the labels that the request prefers, such as a region. The ranking is
- * by:
+ * Sorts shards' bids for a request, best first. `scope` has the labels that the request prefers,
+ * such as a region. The ranking is by:
  * 1. whether the bid matches each of the first eight labels, in order,
  * 2. lower cost,
  * 3. a hash of the request id and the address, which spreads ties evenly.
  */
 export function rankBids<
-  B extends { readonly address: string; readonly scope: Readonly<Record<string, string>>; readonly cost: number },
+  B extends {
+    readonly address: string;
+    readonly scope: Readonly<Record<string, string>>;
+    readonly cost: number;
+  },
 >(request: string, bids: readonly B[], scope: Readonly<Record<string, string>>): B[] {
   const shuffled = bids
     .map((bid) => ({ bid, lot: sha256Hex(`${request} ${bid.address}`) }))
@@ -21,5 +28,7 @@ export function rankBids<
     .slice(0, 8)
     .map(([attribute, value]) => ({ attribute, value }));
   const costs = shuffled.map(({ bid }) => bid.cost);
-  return matcher.match({ needs: [], prefer, limit: shuffled.length }, costs).map((n) => shuffled[n]!.bid);
+  return matcher
+    .match({ needs: [], prefer, limit: shuffled.length }, costs)
+    .map((n) => shuffled[n]!.bid);
 }

@@ -1,19 +1,31 @@
 /**
- * Checks data residency for shards (agents that bid for requests): whether a contract's requests can stay within their region. A
- * shard's `placement` says in which region it runs, and its `scope` says which region's requests it bids for. The check depends
- * only on the fleet's definition, so all nodes agree.
+ * Checks data residency for shards (agents that bid for requests): whether a contract's requests
+ * can stay within their region. A shard's `placement` says in which region it runs, and its `scope`
+ * says which region's requests it bids for. The check depends only on the fleet's definition, so
+ * all nodes agree.
  */
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
 import type { ShardAgent } from './types.ts';
 
-/** Pairs each region with one of its shards. Empty if a request for one region could be awarded outside it. */
+/**
+ * Pairs each region with one of its shards. Empty if a request for one region could be awarded
+ * outside it.
+ */
 export function shardRegions(shards: readonly ShardAgent[]): [region: string, shard: string][] {
   if (findUnbound(shards) !== undefined) return [];
-  return [...new Map(shards.toReversed().map((shard) => [placementRegion(shard)!, shard.plan.name]))];
+  return [
+    ...new Map(shards.toReversed().map((shard) => [placementRegion(shard)!, shard.plan.name])),
+  ];
 }
 
-/** Throws if a request for a shard in one of `regions`, which have their own databases, would be stored elsewhere. */
-export function checkResidency(byType: ReadonlyMap<string, readonly ShardAgent[]>, regions: readonly string[]): void {
+/**
+ * Throws if a request for a shard in one of `regions`, which have their own databases, would be
+ * stored elsewhere.
+ */
+export function checkResidency(
+  byType: ReadonlyMap<string, readonly ShardAgent[]>,
+  regions: readonly string[],
+): void {
   for (const [type, shards] of byType) {
     const unbound = findUnbound(shards);
     const region = regions.find((name) => shards.some((one) => placementRegion(one) === name));
@@ -26,7 +38,8 @@ export function checkResidency(byType: ReadonlyMap<string, readonly ShardAgent[]
 }
 
 /**
- * Finds a shard that may receive the requests of other regions: it has no region, or its scope does not restrict it to its own.
+ * Finds a shard that may receive the requests of other regions: it has no region, or its scope does
+ * not restrict it to its own.
  */
 function findUnbound(shards: readonly ShardAgent[]): ShardAgent | undefined {
   const unplaced = shards.find((one) => placementRegion(one) === undefined);

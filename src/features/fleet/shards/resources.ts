@@ -6,12 +6,18 @@ import type { InstanceOptions, ShardInstance } from './instance-types.ts';
 
 const START_MS_MAX = 600_000; // also without a time limit, because closing waits for a start
 
-export type InvokeHandler = (payload: AgentPayload, io: RunIo, flow?: FlowServices) => Promise<RunOutcome>;
+export type InvokeHandler = (
+  payload: AgentPayload,
+  io: RunIo,
+  flow?: FlowServices,
+) => Promise<RunOutcome>;
 
 /** Sets `ctx.instance`. An outer wrapper overrides an inner one. */
 export function withInstance(run: Agent['run'], instance: ShardInstance): InvokeHandler {
   return (payload, io, flow) =>
-    flow === undefined ? run(payload, { instance, ...io }) : run(payload, io, { instance, ...flow });
+    flow === undefined
+      ? run(payload, { instance, ...io })
+      : run(payload, io, { instance, ...flow });
 }
 
 interface Opened {
@@ -33,7 +39,10 @@ export class Resources {
     this.#timeoutMs = Math.min(timeoutMs, START_MS_MAX);
   }
 
-  /** Returns the instance's resource, and starts it if this node has none. After a failed start, the next call tries again. */
+  /**
+   * Returns the instance's resource, and starts it if this node has none. After a failed start, the
+   * next call tries again.
+   */
   open(name: string, runtime: AgentRuntime): Promise<unknown> {
     if (!this.#runtimes.has(runtime)) runtime.onClose(() => this.#leave(runtime));
     this.#runtimes.add(runtime);
@@ -65,7 +74,8 @@ export class Resources {
     const lost = (): void => {
       if (this.#opened.get(name) === opened) void this.close(name);
     };
-    const timeOut = (): void => fail(new TimeoutError(`the instance ${name} did not start within ${this.#timeoutMs} ms`));
+    const timeOut = (): void =>
+      fail(new TimeoutError(`the instance ${name} did not start within ${this.#timeoutMs} ms`));
     const timer = setTimeout(timeOut, this.#timeoutMs).unref();
     void Promise.resolve()
       .then(() => this.#hooks.start?.({ name, lost }))
@@ -78,12 +88,17 @@ export class Resources {
     try {
       await this.#hooks.stop?.(resource, { name });
     } catch (error) {
-      process.emitWarning(`the stop hook of the instance ${name} threw: ${errorMessage(error)}`, 'SkeinWarning');
+      process.emitWarning(
+        `the stop hook of the instance ${name} threw: ${errorMessage(error)}`,
+        'SkeinWarning',
+      );
     }
   }
 
   async #leave(runtime: AgentRuntime): Promise<void> {
-    const unused = [...this.#opened].filter(([, { users }]) => users.delete(runtime) && users.size === 0);
+    const unused = [...this.#opened].filter(
+      ([, { users }]) => users.delete(runtime) && users.size === 0,
+    );
     await Promise.all(unused.map(([name]) => this.close(name)));
   }
 }

@@ -1,7 +1,8 @@
 /**
- * Role rebalancing. An instance that is added while work waits gets the busiest contract as its role, and serves that first. The
- * general instances then serve the other contracts first, so a flood of one contract does not hold them up. A role is only a
- * preference: no slot stays empty while work waits. Does no I/O.
+ * Role rebalancing. An instance that is added while work waits gets the busiest contract as its
+ * role, and serves that first. The general instances then serve the other contracts first, so a
+ * flood of one contract does not hold them up. A role is only a preference: no slot stays empty
+ * while work waits. Does no I/O.
  */
 import type { WaitingRun } from '../engine/core/index.ts';
 import type { InstanceRecord } from './instance-types.ts';
@@ -14,8 +15,8 @@ export function busiestContract(waiting: readonly WaitingRun[]): string | undefi
 }
 
 /**
- * Pairs a waiting run with one of the `free` instances. Both lists have the best first, and neither is empty. Roles decide only
- * among the runs that have the priority of the first.
+ * Pairs a waiting run with one of the `free` instances. Both lists have the best first, and neither
+ * is empty. Roles decide only among the runs that have the priority of the first.
  */
 export function assignRun<R extends WaitingRun>(
   waiting: readonly R[],
@@ -25,7 +26,8 @@ export function assignRun<R extends WaitingRun>(
   const first = waiting[0]!;
   const roles = new Set(active.flatMap(({ role }) => role ?? []));
   for (const instance of free) {
-    const isPreferred = ({ type = '' }: R): boolean => (instance.role === undefined ? !roles.has(type) : type === instance.role);
+    const isPreferred = ({ type = '' }: R): boolean =>
+      instance.role === undefined ? !roles.has(type) : type === instance.role;
     const run = waiting.find((each) => each.priority !== first.priority || isPreferred(each));
     if (run?.priority === first.priority) return { run, instance };
   }

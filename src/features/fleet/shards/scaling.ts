@@ -7,7 +7,9 @@ export interface ScalingRules {
   readonly concurrency: number;
   readonly growAfterMs: number;
   readonly retireAfterMs: number;
-  /** Whether the shard handles several contracts, so that an instance can serve one of them first. */
+  /**
+   * Whether the shard handles several contracts, so that an instance can serve one of them first.
+   */
   readonly hasRoles: boolean;
 }
 
@@ -43,13 +45,27 @@ export function adviseScaling(rules: ScalingRules, load: ShardLoad): Advice | nu
   if (active > max) return { action: 'retire', reason: `its maximum is ${max}`, afterMs: 0 };
   if (active + draining < max && !isOverBudget) {
     if (active < needed) {
-      return { action: 'spawn', reason: active < min ? `its minimum is ${min}` : 'an incident is open', afterMs: 0 };
+      return {
+        action: 'spawn',
+        reason: active < min ? `its minimum is ${min}` : 'an incident is open',
+        afterMs: 0,
+      };
     }
-    if (waiting > 0 && active === 0) return { action: 'spawn', reason: 'work waits, and it has no instance', afterMs: 0 };
-    if (waiting > 0) return { action: 'spawn', reason: `work has waited for ${growAfterMs} ms`, afterMs: growAfterMs };
+    if (waiting > 0 && active === 0) {
+      return { action: 'spawn', reason: 'work waits, and it has no instance', afterMs: 0 };
+    }
+    if (waiting > 0) {
+      return {
+        action: 'spawn',
+        reason: `work has waited for ${growAfterMs} ms`,
+        afterMs: growAfterMs,
+      };
+    }
   }
-  // The remaining instances must be at most half full, so that a retirement does not cause the next backlog.
-  const isQuiet = waiting === 0 && running <= (active > 1 ? Math.ceil(((active - 1) * concurrency) / 2) : 0);
+  // The remaining instances must be at most half full, so that a retirement does not cause the next
+  // backlog.
+  const isQuiet =
+    waiting === 0 && running <= (active > 1 ? Math.ceil(((active - 1) * concurrency) / 2) : 0);
   return active > needed && isQuiet
     ? { action: 'retire', reason: `load was low for ${retireAfterMs} ms`, afterMs: retireAfterMs }
     : null;

@@ -1,6 +1,6 @@
 /**
- * Runs the activities (attempts of handlers) of one simulated fleet process. The handlers are real, but their deadlines are in
- * virtual time.
+ * Runs the activities (attempts of handlers) of one simulated fleet process. The handlers are real,
+ * but their deadlines are in virtual time.
  */
 import type { Millis } from '../../../core/kernel/index.ts';
 import type { Activities, ActivityRequest, ActivityOutcome } from '../../../core/ports/index.ts';
@@ -22,8 +22,9 @@ export class HandlerActivities implements Activities {
   }
 
   /**
-   * Starts a handler from `#table`. The first of its result, its deadline and its cancellation calls `end`, and later calls are
-   * ignored. The handler can call `renew` to set a new deadline. `fence` is the attempt's fencing token.
+   * Starts a handler from `#table`. The first of its result, its deadline and its cancellation
+   * calls `end`, and later calls are ignored. The handler can call `renew` to set a new deadline.
+   * `fence` is the attempt's fencing token.
    */
   start(
     { name, room, key, fence, deadline, payload, idempotencyKey }: ActivityRequest,
@@ -32,7 +33,10 @@ export class HandlerActivities implements Activities {
     const { timeline } = this.#scheduler;
     const id = `${room}/${key}/${fence}`;
     const abort = new AbortController();
-    const timedOut: ActivityOutcome = { status: 'timed-out', detail: `${name} of ${key} did not finish by its deadline` };
+    const timedOut: ActivityOutcome = {
+      status: 'timed-out',
+      detail: `${name} of ${key} did not finish by its deadline`,
+    };
     const arm = (ms: number): { cancel(): void } | null =>
       ms === Infinity ? null : timeline.after(Math.max(1, ms), () => end(timedOut));
     let timer = arm((deadline ?? Infinity) - this.#now());
@@ -59,7 +63,12 @@ export class HandlerActivities implements Activities {
       .then(() =>
         abort.signal.aborted
           ? null
-          : this.#table[name]!(payload as never, { idempotencyKey, signal: abort.signal, renew, onBudgetWait }),
+          : this.#table[name]!(payload as never, {
+              idempotencyKey,
+              signal: abort.signal,
+              renew,
+              onBudgetWait,
+            }),
       )
       .then(
         (value) => end({ status: 'done', value: JSON.parse(JSON.stringify(value)) }),
@@ -68,12 +77,15 @@ export class HandlerActivities implements Activities {
   }
 
   cancel(actor: string, key: string, fence: number): void {
-    this.#running.get(`${actor}/${key}/${fence}`)?.({ status: 'cancelled', detail: 'stopped before it finished' });
+    this.#running.get(`${actor}/${key}/${fence}`)?.({
+      status: 'cancelled',
+      detail: 'stopped before it finished',
+    });
   }
 
   /**
-   * Simulates the death of the process. Code that is already running cannot be killed, so its signal is aborted and its result is
-   * dropped.
+   * Simulates the death of the process. Code that is already running cannot be killed, so its
+   * signal is aborted and its result is dropped.
    */
   crash(): void {
     for (const end of this.#running.values()) end(null);

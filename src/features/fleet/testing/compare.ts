@@ -1,6 +1,6 @@
 /**
- * Implements `skein simulate fleet.ts`: sends the same inputs to a simulated fleet with and without faults, and reports where the
- * results differ.
+ * Implements `skein simulate fleet.ts`: sends the same inputs to a simulated fleet with and without
+ * faults, and reports where the results differ.
  */
 import type { DeadLetter } from '../../../core/contracts/host.ts';
 import { canonicalJson, type Json, seededRandom } from '../../../core/kernel/index.ts';
@@ -17,7 +17,9 @@ export interface SimulatedInput {
   readonly data: unknown;
 }
 
-/** How a simulation ended. The lists are sorted, because concurrent work may finish in any order. */
+/**
+ * How a simulation ended. The lists are sorted, because concurrent work may finish in any order.
+ */
 export interface RunSummary {
   readonly outputs: readonly string[];
   /** The results of the inputs that are calls, that is, whose contract an agent offers. */
@@ -40,17 +42,29 @@ export interface Comparison {
 const SAMPLES = 200;
 const PAGE = 1_000;
 const STEP_MS = 3_600_000;
-/** How far virtual time is advanced for open messages, so that sleeps and signal deadlines up to this long complete. */
+/**
+ * How far virtual time is advanced for open messages, so that sleeps and signal deadlines up to
+ * this long complete.
+ */
 const HORIZON_MS = 31 * 86_400_000;
 
-/** Generates valid inputs from the schemas of the fleet's inputs and offers. Empty if none can be generated. */
-export function generateInputs({ agents, inputs, offers }: FleetDefinition, count: number): readonly SimulatedInput[] {
+/**
+ * Generates valid inputs from the schemas of the fleet's inputs and offers. Empty if none can be
+ * generated.
+ */
+export function generateInputs(
+  { agents, inputs, offers }: FleetDefinition,
+  count: number,
+): readonly SimulatedInput[] {
   const random = seededRandom('fleet inputs');
   const offerers = offerersByType(agents.map(({ plan }) => plan));
   const pools = [...new Set([...inputs, ...offers])]
     // A contract that several agents offer cannot be sent, because it would have no single result.
     .filter(({ type }) => findAmbiguity(type, offerers.get(type)) === null)
-    .map((contract) => ({ contract, documents: sampleDocuments(contract.schema, SAMPLES).filter(contract.check) }))
+    .map((contract) => ({
+      contract,
+      documents: sampleDocuments(contract.schema, SAMPLES).filter(contract.check),
+    }))
     .filter(({ documents }) => documents.length > 0);
   return Array.from({ length: pools.length === 0 ? 0 : count }, (_, i) => {
     const { contract, documents } = pools[i % pools.length]!;
@@ -63,9 +77,11 @@ export async function compareUnderFaults(
   inputs: readonly SimulatedInput[],
   { seed, seeds }: { readonly seed: number; readonly seeds: number },
 ): Promise<Comparison> {
-  // Schedules are removed, because their number of ticks depends on how long a run takes, which faults change.
+  // Schedules are removed, because their number of ticks depends on how long a run takes, which
+  // faults change.
   const unscheduled: FleetDefinition = { ...definition, timetables: [] };
-  const scenario = (app: SimulatedFleet): Promise<RunSummary> => runScenario(app, inputs, definition.offers);
+  const scenario = (app: SimulatedFleet): Promise<RunSummary> =>
+    runScenario(app, inputs, definition.offers);
   const expected = (await simulateFleet(unscheduled, { seed, faults: false }, scenario))[0]!.value;
   const runs = await simulateFleet(unscheduled, { seed, seeds }, scenario);
   return {
@@ -80,7 +96,10 @@ export async function compareUnderFaults(
   };
 }
 
-/** Sends one input at a time, so that a correct fleet ends in the same state under any timing. Every approval is granted. */
+/**
+ * Sends one input at a time, so that a correct fleet ends in the same state under any timing. Every
+ * approval is granted.
+ */
 async function runScenario(
   app: SimulatedFleet,
   inputs: readonly SimulatedInput[],
@@ -106,11 +125,19 @@ async function runScenario(
   };
   for (const [index, { contract, data }] of inputs.entries()) {
     const { id } = await app.send(contract, data);
-    if (offers.some(({ type }) => type === contract.type)) unanswered.set(id, `input ${index + 1} (${contract.type})`);
+    if (offers.some(({ type }) => type === contract.type)) {
+      unanswered.set(id, `input ${index + 1} (${contract.type})`);
+    }
     await runUntilIdle();
   }
   const open = async (): Promise<number> => (await app.status()).open;
-  for (const end = app.now + HORIZON_MS; app.now < end && (await open()) > 0; await runUntilIdle()) await app.advance(STEP_MS);
+  for (
+    const end = app.now + HORIZON_MS;
+    app.now < end && (await open()) > 0;
+    await runUntilIdle()
+  ) {
+    await app.advance(STEP_MS);
+  }
   const stored = await readAllPages<FlowOutput>((last) => app.outputs(last?.number, PAGE));
   const outputs = stored.map(({ message }) => `${message.type} ${canonicalJson(message.data)}`);
   const letters = await readAllPages<DeadLetter>((last) => app.deadLetters(last?.key));

@@ -1,6 +1,7 @@
 /**
- * An in-memory stand-in for a fleet's memory (`ctx.recall`, `ctx.learn`) in simulations. It survives simulated crashes, and ranks
- * by the number of shared words instead of using the real index. It has no trust model.
+ * An in-memory stand-in for a fleet's memory (`ctx.recall`, `ctx.learn`) in simulations. It
+ * survives simulated crashes, and ranks by the number of shared words instead of using the real
+ * index. It has no trust model.
  */
 import { type memory, memoryMetadata } from '../../../core/contracts/index.ts';
 import { isStopWord } from '../../../core/structures/stop-words.ts';
@@ -21,7 +22,8 @@ export class SimulatedMemories implements RecallStore {
   readonly #now: () => number;
   readonly pending: RecallStore['pending'] = {
     put: async (key, request) => void this.#pending.set(key, request),
-    get: async (key) => this.#pending.get(key) ?? Promise.reject(new Error(`the text to learn is gone: ${key}`)),
+    get: async (key) =>
+      this.#pending.get(key) ?? Promise.reject(new Error(`the text to learn is gone: ${key}`)),
     remove: async (key) => void this.#pending.delete(key),
   };
 
@@ -30,17 +32,31 @@ export class SimulatedMemories implements RecallStore {
   }
 
   async search(
-    { text = '', limit = LIMIT, filter = {}, tags, scopes, validAt = this.#now() }: memory.RecallRequest,
+    {
+      text = '',
+      limit = LIMIT,
+      filter = {},
+      tags,
+      scopes,
+      validAt = this.#now(),
+    }: memory.RecallRequest,
     caller: Caller,
   ): Promise<readonly Match[]> {
     const wanted = wordsIn(text);
     return [...this.#records.values()]
-      .filter((record) => isVisible(record, caller) && memoryMetadata.matches(filter, record.metadata))
+      .filter(
+        (record) => isVisible(record, caller) && memoryMetadata.matches(filter, record.metadata),
+      )
       .filter(({ scope }) => !isNamedCollective(scope) || scopes?.includes(scope) === true)
       .filter((record) => tags?.some((tag) => record.tags.includes(tag)) !== false)
       .map((record) => this.#periods.apply(record))
-      .filter(({ validFrom, validTo }) => (validFrom ?? 0) <= validAt && validAt <= (validTo ?? Infinity))
-      .map(({ id, text: known }) => ({ id, shared: wordsIn(known).filter((word) => wanted.includes(word)) }))
+      .filter(
+        ({ validFrom, validTo }) => (validFrom ?? 0) <= validAt && validAt <= (validTo ?? Infinity),
+      )
+      .map(({ id, text: known }) => ({
+        id,
+        shared: wordsIn(known).filter((word) => wanted.includes(word)),
+      }))
       .filter(({ shared }) => shared.length > 0 || wanted.length === 0)
       .toSorted((a, b) => b.shared.length - a.shared.length)
       .slice(0, limit)
@@ -73,17 +89,31 @@ export class SimulatedMemories implements RecallStore {
     if (!isReachable || (caller.userKey !== undefined && !isUserScope(record.scope))) {
       throw new NonRetryableError(`there is no memory ${id} that ${caller.agent} may verify`);
     }
-    if (record.author === caller.agent) throw new NonRetryableError(`${id} is your own memory: another agent must verify it`);
+    if (record.author === caller.agent) {
+      throw new NonRetryableError(`${id} is your own memory: another agent must verify it`);
+    }
     this.#records.set(id, { ...record, status: holds ? 'verified' : 'assumed' });
   }
 
-  async learn(given: memory.LearnRequest | Promise<memory.LearnRequest>, caller: Caller, since: number): Promise<string> {
+  async learn(
+    given: memory.LearnRequest | Promise<memory.LearnRequest>,
+    caller: Caller,
+    since: number,
+  ): Promise<string> {
     const { agent, idempotencyKey } = caller;
     const request = await given;
     const known = this.#idsByKey.get(idempotencyKey);
     if (known !== undefined) return known;
     const id = `${(this.#idsByKey.size + 1).toString(16).padStart(16, '0')}.0`;
-    const { text, type = 'semantic', scope = 'collective', subject = null, relation = null, object = null, tags = [] } = request;
+    const {
+      text,
+      type = 'semantic',
+      scope = 'collective',
+      subject = null,
+      relation = null,
+      object = null,
+      tags = [],
+    } = request;
     this.#idsByKey.set(idempotencyKey, id);
     const record: memory.EngramRecord = {
       ...UNSET,
@@ -113,7 +143,8 @@ export class SimulatedMemories implements RecallStore {
       this.#records.delete(id);
       this.#periods.delete(id);
     } else {
-      // Ids count up, so they give the order of the writes. A user's message ends nothing that is common.
+      // Ids count up, so they give the order of the writes. A user's message ends nothing that is
+      // common.
       const stamp = { ms: Number.parseInt(id, 16), count: 0 };
       const mayEnd = userKey === undefined || isUserScope(record.scope);
       const endsValues = mayEnd && this.#periods.isFunctional(record.relation);
@@ -141,7 +172,10 @@ const UNSET = {
 } as const;
 
 function isVisible({ scope }: memory.EngramRecord, caller: Caller): boolean {
-  return !isUserScope(scope) || ['instance', 'agent'].some((name) => scope === userScopeFor(name, caller));
+  return (
+    !isUserScope(scope) ||
+    ['instance', 'agent'].some((name) => scope === userScopeFor(name, caller))
+  );
 }
 
 function wordsIn(text: string): readonly string[] {

@@ -1,16 +1,26 @@
 /**
- * One lifetime of a simulated fleet's process: the real host and flow engine on a simulated store and clock. `Scheduler` runs the
- * events of the `timeline` in virtual time. Every callback is wrapped with `#whileAlive`, so that none runs after a simulated
- * crash.
+ * One lifetime of a simulated fleet's process: the real host and flow engine on a simulated store
+ * and clock. `Scheduler` runs the events of the `timeline` in virtual time. Every callback is
+ * wrapped with `#whileAlive`, so that none runs after a simulated crash.
  */
 import { type Acknowledge, type Delivered, Host, ruleGate } from '../../../core/host/index.ts';
 import { type Id, type Json, type Random, SkeinError } from '../../../core/kernel/index.ts';
 import type { HostCommands } from '../../../platform/host-commands.ts';
 import type { HostRule } from '../../../platform/open-host.ts';
 import type { RecordWrite } from '../../../core/ports/index.ts';
-import { type Contract, makeEnvelope, type Refusal, type EnvelopeFields } from '../../../core/protocol/index.ts';
+import {
+  type Contract,
+  makeEnvelope,
+  type Refusal,
+  type EnvelopeFields,
+} from '../../../core/protocol/index.ts';
 import type { Blobs } from '../../../runtime/embedded/index.ts';
-import { type Oscillator, SimBus, SimClock, type SimStore } from '../../../runtime/simulation/index.ts';
+import {
+  type Oscillator,
+  SimBus,
+  SimClock,
+  type SimStore,
+} from '../../../runtime/simulation/index.ts';
 import type { ApprovalSetup } from '../engine/approvals/approval-setup.ts';
 import type { FlowDescription, FlowEngine } from '../engine/definition/description.ts';
 import type { FlowPort } from '../engine/port.ts';
@@ -38,7 +48,8 @@ export interface Machine {
 
 /** The delay before an input that the host could not accept is delivered again. */
 const OFFER_AGAIN_MS = 100;
-const KEYS_MAX = 4_096; // a small cache of idempotency keys, because every restart allocates it again
+// A small cache of idempotency keys, because every restart allocates it again.
+const KEYS_MAX = 4_096;
 
 /** The error with which calls reject when the simulated process is killed. */
 export const CRASHED: Error = new SkeinError('crashed', 'the simulated process was killed');
@@ -47,8 +58,10 @@ export class SimulatedProcess {
   readonly engine: FlowEngine;
   readonly commands: HostCommands;
   readonly queries: Pick<FlowPort, 'ask' | 'read'> = {
-    ask: (actor, question) => this.#request((resolve, reject) => this.#host.query(actor, question, resolve, reject)),
-    read: (actor, query) => this.#request((resolve, reject) => this.#host.read(actor, query, resolve, reject)),
+    ask: (actor, question) =>
+      this.#request((resolve, reject) => this.#host.query(actor, question, resolve, reject)),
+    read: (actor, query) =>
+      this.#request((resolve, reject) => this.#host.read(actor, query, resolve, reject)),
   };
   readonly #machine: Machine;
   readonly #host: Host;
@@ -68,10 +81,15 @@ export class SimulatedProcess {
         say: (contract, data, envelopeFields) => this.#sendMessage(contract, data, envelopeFields),
         report: (requests) => {
           const submission = { number: (this.#submissions += 1), room: 'flow', requests };
-          return this.#deliverWithRetry('a request of a handler', (acknowledge) => this.#host.submit(submission, acknowledge));
+          return this.#deliverWithRetry('a request of a handler', (acknowledge) =>
+            this.#host.submit(submission, acknowledge),
+          );
         },
         ...this.queries,
-        defer: (callback) => void this.#request<void>((resolve) => timeline.after(0, resolve)).then(whileAlive(callback)),
+        defer: (callback) =>
+          void this.#request<void>((resolve) => timeline.after(0, resolve)).then(
+            whileAlive(callback),
+          ),
         now: () => oscillator.now(),
         after(ms, callback) {
           const timer = timeline.after(Math.ceil(ms), whileAlive(callback));
@@ -82,12 +100,22 @@ export class SimulatedProcess {
       },
       approvals.holds,
     );
-    this.commands = approvals.commands((contract, data, envelopeFields) => this.#sendMessage(contract, data, envelopeFields));
+    this.commands = approvals.commands((contract, data, envelopeFields) =>
+      this.#sendMessage(contract, data, envelopeFields),
+    );
     const clock = new SimClock({ timeline, random, oscillator, wakeDelayMax: () => delayMsMax });
     const activities = new HandlerActivities(scheduler, this.engine.activities, () => clock.now());
-    // The policy gate permits the flow's own handlers (`flow.*`) and whatever the fleet's `rules` add.
+    // The policy gate permits the flow's own handlers (`flow.*`) and whatever the fleet's `rules`
+    // add.
     const granted: readonly HostRule[] = [{ kind: 'effect', name: 'flow.*' }, ...machine.rules];
-    const gate = ruleGate(granted.map((rule) => ({ principal: `${address}/*`, verdict: 'allow', reason: 'own-work', ...rule })));
+    const gate = ruleGate(
+      granted.map((rule) => ({
+        principal: `${address}/*`,
+        verdict: 'allow',
+        reason: 'own-work',
+        ...rule,
+      })),
+    );
     this.#activities = activities;
     this.#host = new Host({
       realm,
@@ -127,10 +155,15 @@ export class SimulatedProcess {
   }
 
   open(): Promise<void> {
-    return this.#request((resolve, reject) => this.#host.open((error) => (error === null ? resolve() : reject(error))));
+    return this.#request((resolve, reject) =>
+      this.#host.open((error) => (error === null ? resolve() : reject(error))),
+    );
   }
 
-  /** Kills the process like `kill -9`: what is not durable is lost, and none of its callbacks run any more. */
+  /**
+   * Kills the process like `kill -9`: what is not durable is lost, and none of its callbacks run
+   * any more.
+   */
   kill(): void {
     this.#isAlive = false;
     this.#machine.scheduler.requests -= this.#requests;
@@ -139,14 +172,29 @@ export class SimulatedProcess {
     this.engine.end(CRASHED);
   }
 
-  #sendMessage<T>(contract: Contract<T>, data: T, envelopeFields: Partial<EnvelopeFields<T>> = {}): Promise<Json> {
+  #sendMessage<T>(
+    contract: Contract<T>,
+    data: T,
+    envelopeFields: Partial<EnvelopeFields<T>> = {},
+  ): Promise<Json> {
     const { address, oscillator } = this.#machine;
-    const defaultFields = { id: this.#newId(), source: address, time: oscillator.now(), subject: '', audience: address };
+    const defaultFields = {
+      id: this.#newId(),
+      source: address,
+      time: oscillator.now(),
+      subject: '',
+      audience: address,
+    };
     const envelope = makeEnvelope(contract, data, { ...defaultFields, ...envelopeFields });
-    return this.#deliverWithRetry(contract.type, (acknowledge) => this.#host.deliver(envelope, acknowledge));
+    return this.#deliverWithRetry(contract.type, (acknowledge) =>
+      this.#host.deliver(envelope, acknowledge),
+    );
   }
 
-  /** Delivers an input to the host, and retries while the host is unavailable or overloaded. A duplicate counts as a success. */
+  /**
+   * Delivers an input to the host, and retries while the host is unavailable or overloaded. A
+   * duplicate counts as a success.
+   */
   #deliverWithRetry(what: string, deliver: (acknowledge: Acknowledge) => Delivered): Promise<Json> {
     const { scheduler } = this.#machine;
     return this.#request((resolve, reject) => {
@@ -156,7 +204,12 @@ export class SimulatedProcess {
         } else if (refusal.reason === 'unavailable' || refusal.reason === 'overloaded') {
           scheduler.timeline.after(OFFER_AGAIN_MS, offer);
         } else {
-          reject(new SkeinError(refusal.reason, `${what} was rejected (${refusal.reason}): ${refusal.detail}`));
+          reject(
+            new SkeinError(
+              refusal.reason,
+              `${what} was rejected (${refusal.reason}): ${refusal.detail}`,
+            ),
+          );
         }
       };
       const offer = this.#whileAlive((): void => {
@@ -168,10 +221,12 @@ export class SimulatedProcess {
   }
 
   /**
-   * Runs a request to the host, and counts it as pending until it settles, so that the scheduler keeps running events. If the
-   * process has been killed, the promise never settles.
+   * Runs a request to the host, and counts it as pending until it settles, so that the scheduler
+   * keeps running events. If the process has been killed, the promise never settles.
    */
-  #request<T>(start: (resolve: (value: T) => void, reject: (error: unknown) => void) => void): Promise<T> {
+  #request<T>(
+    start: (resolve: (value: T) => void, reject: (error: unknown) => void) => void,
+  ): Promise<T> {
     if (!this.#isAlive) return new Promise(() => {});
     const count = this.#whileAlive((by: number): void => {
       this.#requests += by;
@@ -189,6 +244,8 @@ export class SimulatedProcess {
   }
 
   #newId(): Id {
-    return Array.from({ length: 4 }, () => this.#machine.random.uint32().toString(16).padStart(8, '0')).join('') as Id;
+    return Array.from({ length: 4 }, () =>
+      this.#machine.random.uint32().toString(16).padStart(8, '0'),
+    ).join('') as Id;
   }
 }

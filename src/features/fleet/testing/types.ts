@@ -8,7 +8,10 @@ export interface FaultOptions {
   readonly crashes?: number;
   /** Whether inputs and signals are sometimes sent twice with the same key. Default: true. */
   readonly duplicates?: boolean;
-  /** Whether commits, timers and restarts are delayed, which changes the order of concurrent work. Default: true. */
+  /**
+   * Whether commits, timers and restarts are delayed, which changes the order of concurrent work.
+   * Default: true.
+   */
   readonly delays?: boolean;
   /** The most commits that fail, at random points. Default: 0. */
   readonly storageErrors?: number;
@@ -26,10 +29,19 @@ export interface SimulateOptions {
   readonly startAt?: Date;
   /** Values of feature flags, by name. Default: each flag's default. */
   readonly flags?: Readonly<Record<string, FlagValue>>;
-  /** Answers `ctx.call` for contracts that no agent of the fleet offers. Default: such a call fails. */
+  /**
+   * Answers `ctx.call` for contracts that no agent of the fleet offers. Default: such a call fails.
+   */
   readonly onCall?: (type: string, data: unknown) => unknown;
-  /** Returns the result of `ctx.act`, `cascade`, `gather` or `delegate`, because a simulation has no members. Default: they fail. */
-  readonly onMesh?: (kind: 'act' | 'cascade' | 'gather' | 'delegate', type: string, data: unknown) => unknown;
+  /**
+   * Returns the result of `ctx.act`, `cascade`, `gather` or `delegate`, because a simulation has no
+   * members. Default: they fail.
+   */
+  readonly onMesh?: (
+    kind: 'act' | 'cascade' | 'gather' | 'delegate',
+    type: string,
+    data: unknown,
+  ) => unknown;
 }
 
 /** What happened in one simulated run. */
@@ -44,7 +56,10 @@ export interface SimulatedRun<T = unknown> {
   readonly duplicates: number;
   /** The virtual time that passed, in milliseconds. */
   readonly elapsedMs: number;
-  /** How replays of handlers differed from their earlier runs, each with its file and line. Absent if none did. */
+  /**
+   * How replays of handlers differed from their earlier runs, each with its file and line. Absent
+   * if none did.
+   */
   readonly replayDifferences?: readonly string[];
 }
 
@@ -65,8 +80,9 @@ type Shared =
   | 'callback';
 
 /**
- * A fleet in virtual time, with the methods of a running fleet. Time passes only while you await one of them. A call that is cut off
- * by a crash is repeated with the same key, as a real caller would.
+ * A fleet in virtual time, with the methods of a running fleet. Time passes only while you await
+ * one of them. A call that is cut off by a crash is repeated with the same key, as a real caller
+ * would.
  */
 export interface SimulatedFleet extends Pick<Flow, Shared> {
   /** The virtual time, in milliseconds since the epoch. */
@@ -79,7 +95,10 @@ export interface SimulatedFleet extends Pick<Flow, Shared> {
   isPending(id: string): Promise<boolean>;
   /** Lets this many virtual milliseconds pass. */
   advance(ms: number): Promise<void>;
-  /** Runs until nothing is due within 15 virtual seconds, so that only long sleeps, signals and approvals are still awaited. */
+  /**
+   * Runs until nothing is due within 15 virtual seconds, so that only long sleeps, signals and
+   * approvals are still awaited.
+   */
   idle(): Promise<void>;
   /** Kills the process now. It restarts by itself. */
   crash(): void;

@@ -1,6 +1,7 @@
 /**
- * One simulated run of a fleet: its machine (the state that survives a crash), the processes that succeed each other after
- * crashes, and the faults that the seed determines. `scheduler` runs the events of its `timeline` in virtual time.
+ * One simulated run of a fleet: its machine (the state that survives a crash), the processes that
+ * succeed each other after crashes, and the faults that the seed determines. `scheduler` runs the
+ * events of its `timeline` in virtual time.
  */
 import { createHash } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -15,7 +16,11 @@ import { EPOCH, Oscillator, SimStore } from '../../../runtime/simulation/index.t
 import { setUpApprovals } from '../engine/approvals/approval-setup.ts';
 import { readApprovers, signDecision } from '../engine/approvals/approval-signature.ts';
 import { type ApprovalRequest, pendingApprovals } from '../engine/approvals/approval-store.ts';
-import { APPROVAL_TABLE, type ApprovalDecision, type ApprovalRecord } from '../engine/core/approvals.ts';
+import {
+  APPROVAL_TABLE,
+  type ApprovalDecision,
+  type ApprovalRecord,
+} from '../engine/core/approvals.ts';
 import { NonRetryableError } from '../engine/index.ts';
 import { FLOW_REALM } from '../engine/inspection/inspect.ts';
 import { describeFlow } from '../engine/definition/description.ts';
@@ -32,8 +37,8 @@ import type { HandlerMesh } from '../mesh/handler-methods.ts';
 
 const CRASHES_MAX = 3;
 /**
- * Each seed picks one of these crash chances per event, and one of the maximum delays below. Varying them finds some bugs much
- * sooner than a fixed rate does.
+ * Each seed picks one of these crash chances per event, and one of the maximum delays below.
+ * Varying them finds some bugs much sooner than a fixed rate does.
  */
 const CRASH_CHANCES = [0.005, 0.02, 0.05];
 const DELAYS_MS = [0, 5, 200];
@@ -56,23 +61,37 @@ export class World {
   #opened: PromiseWithResolvers<SimulatedProcess> = Promise.withResolvers();
 
   /**
-   * Builds the fleet on stand-ins for its memory, remote calls, feature flags and mesh, sets up the machine, and starts the first
-   * process.
+   * Builds the fleet on stand-ins for its memory, remote calls, feature flags and mesh, sets up the
+   * machine, and starts the first process.
    */
-  constructor(definition: FleetDefinition, seed: number, { faults = {}, startAt, onCall, onMesh, flags = {} }: SimulateOptions) {
+  constructor(
+    definition: FleetDefinition,
+    seed: number,
+    { faults = {}, startAt, onCall, onMesh, flags = {} }: SimulateOptions,
+  ) {
     const { timeline } = this.scheduler;
     const random = seededRandom(`fleet/${seed}`);
-    const { crashes = CRASHES_MAX, duplicates = true, delays = true, storageErrors = 0 } = faults === false ? NO_FAULTS : faults;
+    const {
+      crashes = CRASHES_MAX,
+      duplicates = true,
+      delays = true,
+      storageErrors = 0,
+    } = faults === false ? NO_FAULTS : faults;
     const storageFaults = random.stream('storage');
     let storageErrorsLeft = storageErrors;
     const call = async (type: string, data: unknown): Promise<{ result: unknown; by: string }> => {
       if (onCall === undefined) {
-        throw new NonRetryableError(`no agent of the fleet offers ${type}: answer it with the option onCall`);
+        throw new NonRetryableError(
+          `no agent of the fleet offers ${type}: answer it with the option onCall`,
+        );
       }
       return { result: (await onCall(type, data)) ?? null, by: 'onCall' };
     };
     const settings = new Map(
-      Object.entries(flags).map(([flag, value]) => [flag, { value, percent: 100, by: '', reason: '', at: 0 }]),
+      Object.entries(flags).map(([flag, value]) => [
+        flag,
+        { value, percent: 100, by: '', reason: '', at: 0 },
+      ]),
     );
     const services = {
       memory: new SimulatedMemories(() => this.now),
@@ -88,17 +107,29 @@ export class World {
     const { options, internals } = definition.compose({ ...services, mesh, shards });
     const address = hostAddress(FLOW_REALM, options.name);
     this.replays = new ReplayComparison(options.strictReplay);
-    const description = describeFlow({ ...options, ...internals, replayObserver: this.replays }, address);
+    const description = describeFlow(
+      { ...options, ...internals, replayObserver: this.replays },
+      address,
+    );
     const { agents, inputs, outputs } = description.plan;
     const { restriction } = internals as HostInternals;
     const { name, onApproval, rules = [] } = options;
-    const approvals = setUpApprovals({ name, address, agents, inputs, outputs, restriction, onApproval });
+    const approvals = setUpApprovals({
+      name,
+      address,
+      agents,
+      inputs,
+      outputs,
+      restriction,
+      onApproval,
+    });
     this.#definition = definition;
     this.#faults = random.stream('faults');
     this.#duplicateChance = duplicates ? DUPLICATE_CHANCE : 0;
     const delayMsMax = delays ? this.#pick(DELAYS_MS) : 0;
     const crashChance = this.#pick(CRASH_CHANCES);
-    // Policies read the operator's key and large payloads from files, so those use a real temporary directory.
+    // Policies read the operator's key and large payloads from files, so those use a real temporary
+    // directory.
     const home = mkdtempSync(join(tmpdir(), 'skein-simulation-'));
     const host = basename(address);
     this.#machine = {
@@ -113,9 +144,14 @@ export class World {
         host,
         random: random.stream('store'),
         commitDelayMax: () => 1 + delayMsMax,
-        // The probability that the next commit fails. It is drawn here as 0 or 1, so that the failures can be limited in number.
+        // The probability that the next commit fails. It is drawn here as 0 or 1, so that the
+        // failures can be limited in number.
         commitFailed: () =>
-          Number(storageErrorsLeft > 0 && storageFaults.chance(STORAGE_ERROR_CHANCE) && storageErrorsLeft-- > 0),
+          Number(
+            storageErrorsLeft > 0 &&
+              storageFaults.chance(STORAGE_ERROR_CHANCE) &&
+              storageErrorsLeft-- > 0,
+          ),
       }),
       oscillator: new Oscillator(timeline, (startAt?.getTime() ?? EPOCH) - EPOCH),
       blobs: synchronousBlobs(join(home, 'hosts', host, 'blobs')),
@@ -153,7 +189,9 @@ export class World {
     }
   }
 
-  /** Like `attempt`, but sometimes calls twice, as a sender would that missed the acknowledgement. */
+  /**
+   * Like `attempt`, but sometimes calls twice, as a sender would that missed the acknowledgement.
+   */
   async deliver<T>(call: (process: SimulatedProcess) => Promise<T>): Promise<T> {
     const first = this.attempt(call);
     if (!this.#faults.chance(this.#duplicateChance)) return first;
@@ -168,22 +206,30 @@ export class World {
     this.#process = null;
     const waiting = this.#opened;
     this.#opened = Promise.withResolvers();
-    waiting.resolve(this.#opened.promise); // redirects callers that were waiting for a process that never finished opening
+    // Redirects callers that were waiting for a process that never finished opening.
+    waiting.resolve(this.#opened.promise);
     process.kill();
-    this.#machine.scheduler.timeline.after(1 + this.#faults.below(1 + 5 * this.#machine.delayMsMax), () => this.#start());
+    this.#machine.scheduler.timeline.after(
+      1 + this.#faults.below(1 + 5 * this.#machine.delayMsMax),
+      () => this.#start(),
+    );
     void process.engine.release();
   }
 
   approvals(): readonly ApprovalRequest[] {
     const { address, home } = this.#machine;
     const store = join(home, 'hosts', basename(address), 'store.db');
-    return pendingApprovals([{ name: this.#definition.name, address, store, records: [...this.#approvals.values()] }]);
+    return pendingApprovals([
+      { name: this.#definition.name, address, store, records: [...this.#approvals.values()] },
+    ]);
   }
 
   /** Approves or rejects a pending request, signed with the simulation's own operator key. */
   async decide(id: string, decision: ApprovalDecision['decision'], comment: string): Promise<void> {
     const request = this.approvals().find((one) => one.id === id);
-    if (request === undefined) throw new SkeinError('not-found', `${id} is not waiting for approval`);
+    if (request === undefined) {
+      throw new SkeinError('not-found', `${id} is not waiting for approval`);
+    }
     const operator = openOperator(join(this.#machine.home, 'operator.seed'));
     const { role } = readApprovers(this.#machine.home, operator)[0]!;
     const signed = signDecision(
@@ -192,7 +238,8 @@ export class World {
       role,
     );
     await this.attempt(async ({ commands }) => {
-      if (!this.approvals().some((one) => one.id === id)) return; // the decision became durable just before a crash
+      // The decision became durable just before a crash.
+      if (!this.approvals().some((one) => one.id === id)) return;
       const answer = await commands['approval']!({ verb: 'approval', decision: { ...signed } });
       if (!answer.ok) throw new SkeinError('invalid-decision', answer.detail);
     });
@@ -215,17 +262,25 @@ export class World {
     }, this.#failure.reject);
   }
 
-  /** Sends the current time to a cron schedule, now and whenever the schedule is due, for as long as the process lives. */
+  /**
+   * Sends the current time to a cron schedule, now and whenever the schedule is due, for as long as
+   * the process lives.
+   */
   #tick(process: SimulatedProcess, timetable: Timetable): void {
     if (process !== this.#process) return;
     const { now } = this;
     // A failure can be ignored, because the next `ClockReport` emits whatever this one missed.
     process.engine.client.send(ClockReport, { schedule: timetable.name, now }).catch(() => {});
     const next = timetable.next(now);
-    if (next !== null) this.scheduler.timeline.after(next - now, () => this.#tick(process, timetable));
+    if (next !== null) {
+      this.scheduler.timeline.after(next - now, () => this.#tick(process, timetable));
+    }
   }
 
-  /** Keeps `#approvals` equal to the stored approval requests. `loaded` means that `writes` has all records, after a load. */
+  /**
+   * Keeps `#approvals` equal to the stored approval requests. `loaded` means that `writes` has all
+   * records, after a load.
+   */
   #onCommitted(writes: readonly RecordWrite[], loaded: boolean): void {
     if (loaded) this.#approvals.clear();
     for (const { table, key, value } of writes) {
@@ -243,7 +298,10 @@ export class World {
 
 const NO_FAULTS = { crashes: 0, duplicates: false, delays: false, storageErrors: 0 };
 
-/** A blob store with synchronous I/O. Asynchronous file operations would finish in an order that does not depend on the seed. */
+/**
+ * A blob store with synchronous I/O. Asynchronous file operations would finish in an order that
+ * does not depend on the seed.
+ */
 function synchronousBlobs(directory: string): Blobs {
   return {
     async put(content) {

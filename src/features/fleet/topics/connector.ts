@@ -1,4 +1,7 @@
-/** What a source and a sink have in common: a name, a lag, and perhaps a failure. Reports them as a status and as gauges. */
+/**
+ * What a source and a sink have in common: a name, a lag, and perhaps a failure. Reports them as a
+ * status and as gauges.
+ */
 import type { ConnectorMonitor, ConnectorStatus } from '../monitoring/vitals.ts';
 import { Measurement } from '../monitoring/measurement.ts';
 import { connectorName, placeOf } from '../names.ts';
@@ -48,8 +51,15 @@ export class Connector {
   }
 
   status(lag: number | null): ConnectorStatus {
-    const stalledSeconds = lag === null || lag === 0 ? 0 : Math.floor((performance.now() - this.#stalledSince) / 1000);
-    return { ...this.identity, lag, failing: this.cause !== null, cause: this.cause, stalledSeconds };
+    const stalledSeconds =
+      lag === null || lag === 0 ? 0 : Math.floor((performance.now() - this.#stalledSince) / 1000);
+    return {
+      ...this.identity,
+      lag,
+      failing: this.cause !== null,
+      cause: this.cause,
+      stalledSeconds,
+    };
   }
 }
 

@@ -1,4 +1,7 @@
-/** Turns a source's record into the data of a message. Also packs a record into a dead letter, so that a retry can decode it. */
+/**
+ * Turns a source's record into the data of a message. Also packs a record into a dead letter, so
+ * that a retry can decode it.
+ */
 import { isUtf8 } from 'node:buffer';
 import { parseExactJson } from '../../../core/kernel/exact-json.ts';
 import { placeOf } from '../names.ts';
@@ -42,8 +45,15 @@ export function packRecord(source: Source, { key, value, headers, ...others }: R
   return JSON.stringify(packed);
 }
 
-/** Decodes a packed record with the present code of its source. `text` is the record's value, unless it is empty. */
-export function decodePacked(sources: readonly Source[], packed: string, text: string): Promise<unknown> {
+/**
+ * Decodes a packed record with the present code of its source. `text` is the record's value, unless
+ * it is empty.
+ */
+export function decodePacked(
+  sources: readonly Source[],
+  packed: string,
+  text: string,
+): Promise<unknown> {
   const { source: name, key, value, headers, ...others } = JSON.parse(packed) as Packed;
   const source = sources.find((one) => identity(one) === name);
   // This throws for a record that needs the `decode` of a source that the fleet no longer has.
@@ -52,7 +62,9 @@ export function decodePacked(sources: readonly Source[], packed: string, text: s
     ...others,
     key: key === null ? null : Buffer.from(key, 'base64'),
     value: text !== '' ? Buffer.from(text) : value === null ? null : Buffer.from(value, 'base64'),
-    headers: Object.fromEntries(headers.map(([header, bytes]) => [header, Buffer.from(bytes, 'base64')])),
+    headers: Object.fromEntries(
+      headers.map(([header, bytes]) => [header, Buffer.from(bytes, 'base64')]),
+    ),
   });
 }
 

@@ -1,4 +1,7 @@
-/** Recognises the records that an erasure covers. A broker keeps them, so a restore or a lagging source would bring them back. */
+/**
+ * Recognises the records that an erasure covers. A broker keeps them, so a restore or a lagging
+ * source would bring them back.
+ */
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Contract } from '../../../core/protocol/index.ts';
@@ -20,9 +23,12 @@ export class ErasedUsers {
 
   refresh(): void {
     if (this.#contract.user === undefined) return;
-    const bytes = statSync(join(this.#directory, ERASURES_FILE), { throwIfNoEntry: false })?.size ?? 0;
+    const bytes =
+      statSync(join(this.#directory, ERASURES_FILE), { throwIfNoEntry: false })?.size ?? 0;
     if (bytes === this.#fileBytes) return;
-    for (const { user, at } of readErasures(this.#directory)) this.#times.set(user, Math.max(at, this.#times.get(user) ?? 0));
+    for (const { user, at } of readErasures(this.#directory)) {
+      this.#times.set(user, Math.max(at, this.#times.get(user) ?? 0));
+    }
     this.#fileBytes = bytes;
   }
 

@@ -13,7 +13,10 @@ export async function jetStreamPublisher(
   session: Pick<TopicConnection, 'name' | 'defer' | 'fail'>,
 ): Promise<Publish> {
   const { client, stream } = await connect(sink, session);
-  const [transport, { JetStreamApiError }] = await Promise.all([import('@nats-io/transport-node'), import('@nats-io/jetstream')]);
+  const [transport, { JetStreamApiError }] = await Promise.all([
+    import('@nats-io/transport-node'),
+    import('@nats-io/jetstream'),
+  ]);
 
   /** The limit that the record can never pass, or null if the error has another cause. */
   const exceededLimit = async (error: unknown, bytes: number): Promise<string | null> => {
@@ -25,9 +28,12 @@ export async function jetStreamPublisher(
     if (!(error instanceof JetStreamApiError)) return null;
     if (error.code === MESSAGE_TOO_LARGE) return `max_msg_size of the stream ${stream}`;
     if (error.code !== STORE_FAILED) return null;
-    // A full stream has the same code. That passes, unless the record would not even fit into the empty stream.
+    // A full stream has the same code. That passes, unless the record would not even fit into the
+    // empty stream.
     const { config, state } = await client.streams.streams.info(stream);
-    const neverFits = config.max_bytes > 0 && (bytes > config.max_bytes || (state.bytes === 0 && exceeds(config.max_bytes)));
+    const neverFits =
+      config.max_bytes > 0 &&
+      (bytes > config.max_bytes || (state.bytes === 0 && exceeds(config.max_bytes)));
     return neverFits ? `max_bytes of the stream ${stream}` : null;
   };
   return async (records, outcomes) => {

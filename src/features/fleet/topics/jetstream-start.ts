@@ -27,13 +27,23 @@ export async function prepareSource(
   const needsFilter = existing !== null && checkConsumer(existing, info, subject);
   const stored = positions.get(0);
   const log = logName(info);
-  let position: Position = { partition: 0, log, epoch: 0, next: 1, time: Math.max(0, Date.parse(lastTime) || 0) };
+  let position: Position = {
+    partition: 0,
+    log,
+    epoch: 0,
+    next: 1,
+    time: Math.max(0, Date.parse(lastTime) || 0),
+  };
   if (stored !== undefined && isRecreated(stored, info)) {
-    await reportGap(`the stream was deleted and created again at ${info.created}, and is read from its start`);
+    await reportGap(
+      `the stream was deleted and created again at ${info.created}, and is read from its start`,
+    );
     position = { ...position, epoch: stored.epoch + 1 };
   } else if (stored !== undefined && stored.next > last + 1) {
     const next = await firstSequenceFrom(streams, info, subject, stored.time + 1);
-    await reportGap(`the stream was truncated below sequence ${stored.next - 1}, and is read from sequence ${next}`);
+    await reportGap(
+      `the stream was truncated below sequence ${stored.next - 1}, and is read from sequence ${next}`,
+    );
     position = { ...stored, log, epoch: stored.epoch + 1, next };
   } else if (stored !== undefined) {
     position = { ...stored, log };
@@ -47,17 +57,26 @@ export async function prepareSource(
     start: { offset, isInherited },
   });
   if (lastRead !== null) {
-    if (lastRead <= last && lastRead >= position.next) position = { ...position, next: lastRead + 1 };
+    if (lastRead <= last && lastRead >= position.next) {
+      position = { ...position, next: lastRead + 1 };
+    }
   } else if (stored === undefined && mark !== undefined) {
-    if (mark.isInherited && mark.offset > 1) await reportGap(describeInheritedGap(`sequence ${mark.offset}`));
+    if (mark.isInherited && mark.offset > 1) {
+      await reportGap(describeInheritedGap(`sequence ${mark.offset}`));
+    }
     position = startAt(mark.offset, mark.isInherited);
   } else if (stored === undefined && existing !== null && source.name === undefined) {
-    // The consumer is this source's own, so the fleet was restored from before its first connection, and has read nothing.
+    // The consumer is this source's own, so the fleet was restored from before its first
+    // connection, and has read nothing.
     position = startAt(existing.config.opt_start_seq ?? Math.max(1, first));
   } else if (stored === undefined && existing !== null) {
     const done = existing.num_ack_pending > 0 ? existing.ack_floor : existing.delivered;
-    position = startAt(done.stream_seq > 0 ? done.stream_seq + 1 : Math.max(1, first), done.consumer_seq > 0);
-    // Skein does not mark a consumer that it has not created, so it cannot tell who has acknowledged those messages.
+    position = startAt(
+      done.stream_seq > 0 ? done.stream_seq + 1 : Math.max(1, first),
+      done.consumer_seq > 0,
+    );
+    // Skein does not mark a consumer that it has not created, so it cannot tell who has
+    // acknowledged those messages.
     if (done.consumer_seq > 0) {
       await reportGap(
         `the fleet has no position, and continues at sequence ${position.next}, where the consumer ${name} is. If it was restored from a backup, the messages that it had read before that sequence are missing`,
@@ -65,19 +84,27 @@ export async function prepareSource(
     }
   } else if (stored === undefined) {
     if (from !== 'earliest' && info.config.retention === 'workqueue') {
-      throw new Error(`the stream ${stream} is a work queue, which can only be read from its start: remove "from"`);
+      throw new Error(
+        `the stream ${stream} is a work queue, which can only be read from its start: remove "from"`,
+      );
     }
     if (from === 'latest' && last > 0) await reportSkipToLatest(session);
     const start =
-      from === 'earliest' ? first : from === 'latest' ? last + 1 : await firstSequenceFrom(streams, info, subject, +from);
+      from === 'earliest'
+        ? first
+        : from === 'latest'
+          ? last + 1
+          : await firstSequenceFrom(streams, info, subject, +from);
     position = startAt(Math.max(1, start));
   }
-  // Saved before the consumer exists, so that a crash in between does not turn a new source into one that binds to a consumer.
+  // Saved before the consumer exists, so that a crash in between does not turn a new source into
+  // one that binds to a consumer.
   await positions.save([position]);
 
   if (needsFilter) await consumers.update(stream, name, { filter_subject: subject });
   if (existing !== null) return position;
-  // A work queue refuses a consumer that does not start at the beginning. The source then skips what it has read.
+  // A work queue refuses a consumer that does not start at the beginning. The source then skips
+  // what it has read.
   const seeks = position.next > Math.max(1, first) && info.config.retention !== 'workqueue';
   const savedStart = positions.get(0)?.start;
   await consumers.add(stream, {
@@ -96,31 +123,53 @@ export function logName({ config, created }: StreamInfo): string {
   return `${config.name} ${created}`;
 }
 
-/** Restoring a stream can change its creation time too. It is the same stream if it has a message from before the position. */
+/**
+ * Restoring a stream can change its creation time too. It is the same stream if it has a message
+ * from before the position.
+ */
 function isRecreated(stored: SourcePosition, info: StreamInfo): boolean {
   const { messages, first_ts: firstTime } = info.state;
-  const isRestored = stored.log.startsWith(`${info.config.name} `) && messages > 0 && Date.parse(firstTime) <= stored.time;
+  const isRestored =
+    stored.log.startsWith(`${info.config.name} `) &&
+    messages > 0 &&
+    Date.parse(firstTime) <= stored.time;
   return stored.log !== logName(info) && !isRestored;
 }
 
 /**
- * Throws if the source would miss records through this consumer. Returns true if the consumer has the settings that Skein gives
- * its own, and only needs the source's new subject.
+ * Throws if the source would miss records through this consumer. Returns true if the consumer has
+ * the settings that Skein gives its own, and only needs the source's new subject.
  */
-function checkConsumer({ name, config }: ConsumerInfo, { config: stream }: StreamInfo, subject: string): boolean {
-  const filter = (config.filter_subjects ?? (config.filter_subject ? [config.filter_subject] : stream.subjects) ?? []).join(', ');
+function checkConsumer(
+  { name, config }: ConsumerInfo,
+  { config: stream }: StreamInfo,
+  subject: string,
+): boolean {
+  const filter = (
+    config.filter_subjects ??
+    (config.filter_subject ? [config.filter_subject] : stream.subjects) ??
+    []
+  ).join(', ');
   const isOwn = config.ack_policy === 'explicit' && config.max_ack_pending === -1;
   const problems = [
     config.deliver_subject && 'is a push consumer',
     config.headers_only === true && 'delivers only headers',
-    config.deliver_policy === 'last_per_subject' && 'delivers only the last message of each subject',
+    config.deliver_policy === 'last_per_subject' &&
+      'delivers only the last message of each subject',
     filter !== subject && !isOwn && `reads ${filter || 'every subject'} instead of ${subject}`,
   ].filter(Boolean);
-  if (problems.length > 0) throw new Error(`the consumer ${name} ${problems.join(' and ')}: give the source another "name"`);
+  if (problems.length > 0) {
+    throw new Error(
+      `the consumer ${name} ${problems.join(' and ')}: give the source another "name"`,
+    );
+  }
   return filter !== subject;
 }
 
-/** Finds by bisection the sequence number from which the subject's messages are not older than `time`. */
+/**
+ * Finds by bisection the sequence number from which the subject's messages are not older than
+ * `time`.
+ */
 async function firstSequenceFrom(
   streams: StreamAPI,
   { config, state }: StreamInfo,

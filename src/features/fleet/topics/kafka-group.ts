@@ -1,6 +1,7 @@
 /**
  * Copies the positions of a Kafka source to the offsets of its consumer group, for Kafka's tools.
- * An offset's metadata has the partition's mark (see `start-mark.ts`), so the one never expires without the other.
+ * An offset's metadata has the partition's mark (see `start-mark.ts`), so the one never expires
+ * without the other.
  */
 import type * as Kafka from '@platformatic/kafka';
 import { errorMessage } from '../../../core/kernel/index.ts';
@@ -33,7 +34,8 @@ export class KafkaGroup {
     session.defer(() => this.#admin.close());
     // The client has no option for an offset's metadata.
     interceptRequests(kafka, this.#admin, 'OffsetCommit', (send, args) => {
-      for (const one of (args.at(-2) as Kafka.offsetCommitV9.OffsetCommitRequestTopic[])[0]!.partitions) {
+      for (const one of (args.at(-2) as Kafka.offsetCommitV9.OffsetCommitRequestTopic[])[0]!
+        .partitions) {
         const start = session.positions.get(one.partitionIndex)?.start;
         one.committedMetadata = start === undefined ? null : formatMark(start);
       }
@@ -48,13 +50,18 @@ export class KafkaGroup {
     return new Map(
       partitions
         .filter(({ committedOffset }) => committedOffset >= 0n)
-        .map((one) => [one.partitionIndex, { offset: Number(one.committedOffset), mark: parseMark(one.metadata) }]),
+        .map((one) => [
+          one.partitionIndex,
+          { offset: Number(one.committedOffset), mark: parseMark(one.metadata) },
+        ]),
     );
   }
 
   /** Never rejects. Kafka refuses the offsets while the group has a member. */
   async copy(changed: readonly Position[]): Promise<void> {
-    for (const { partition, isPending } of changed) if (isPending !== true) this.#uncopied.add(partition);
+    for (const { partition, isPending } of changed) {
+      if (isPending !== true) this.#uncopied.add(partition);
+    }
     if (this.#uncopied.size > 0) this.#copying ??= this.#copyAll();
     await this.#copying;
   }
@@ -66,13 +73,21 @@ export class KafkaGroup {
       while (this.#uncopied.size > 0) {
         copying = [...this.#uncopied];
         this.#uncopied.clear();
-        const partitionOffsets = copying.map((partition) => ({ partition, offset: BigInt(positions.get(partition)!.next) }));
-        await this.#admin.alterConsumerGroupOffsets({ groupId: name, topics: [{ name: this.#topic, partitionOffsets }] });
+        const partitionOffsets = copying.map((partition) => ({
+          partition,
+          offset: BigInt(positions.get(partition)!.next),
+        }));
+        await this.#admin.alterConsumerGroupOffsets({
+          groupId: name,
+          topics: [{ name: this.#topic, partitionOffsets }],
+        });
       }
     } catch (error) {
       for (const partition of copying) this.#uncopied.add(partition);
       if (!this.#hasWarned && !signal.aborted) {
-        warn(`${label} continues, but cannot update the offsets of the consumer group ${name}: ${errorMessage(error)}`);
+        warn(
+          `${label} continues, but cannot update the offsets of the consumer group ${name}: ${errorMessage(error)}`,
+        );
       }
       this.#hasWarned = true;
     }

@@ -1,15 +1,23 @@
 /**
- * Reads every partition of a Kafka topic from the positions that the fleet stores. Partitions in this file are Kafka's.
+ * Reads every partition of a Kafka topic from the positions that the fleet stores. Partitions in
+ * this file are Kafka's.
  *
- * The source joins no consumer group, because a group would own the positions and would have to rebalance for each new partition.
+ * The source joins no consumer group, because a group would own the positions and would have to
+ * rebalance for each new partition.
  *
- * Each broker has one request in flight, so that an idle or failed broker does not delay the others. The answers are applied one
- * at a time.
+ * Each broker has one request in flight, so that an idle or failed broker does not delay the
+ * others. The answers are applied one at a time.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type * as Kafka from '@platformatic/kafka';
 import { KafkaGroup } from './kafka-group.ts';
-import { checkPosition, LATEST, type ListOffsets, placePartitions, READ_COMMITTED } from './kafka-start.ts';
+import {
+  checkPosition,
+  LATEST,
+  type ListOffsets,
+  placePartitions,
+  READ_COMMITTED,
+} from './kafka-start.ts';
 import { clientOptions, loadKafka, tolerateOfflinePartitions } from './kafka.ts';
 import type { Position } from './positions.ts';
 import type { SourceSession } from './source-session.ts';
@@ -43,11 +51,20 @@ class KafkaReader {
   readonly #group: KafkaGroup;
   /** The leader of each partition, or -1. */
   #leaders: readonly number[] = [];
-  /** The partitions whose position was compared with their offsets. A later mismatch fails the fetch. */
+  /**
+   * The partitions whose position was compared with their offsets. A later mismatch fails the
+   * fetch.
+   */
   readonly #checked = new Set<number>();
-  /** The partitions that this connection has yet to read (null), or has failed to read since it last did. */
+  /**
+   * The partitions that this connection has yet to read (null), or has failed to read since it last
+   * did.
+   */
   readonly #unread = new Map<number, Error | null>();
-  /** The partitions that start at their end. After a delay they start by the time instead, to miss nothing since. */
+  /**
+   * The partitions that start at their end. After a delay they start by the time instead, to miss
+   * nothing since.
+   */
   readonly #atEnd = new Set<number>();
   #refreshedAt = -Infinity;
   #recommittedAt = -Infinity;
@@ -79,7 +96,10 @@ class KafkaReader {
       wake?.();
     };
     while (!this.#session.signal.aborted) {
-      for (const [node, from] of Map.groupBy(this.#positions(), ({ partition }) => this.#leaders[partition]!)) {
+      for (const [node, from] of Map.groupBy(
+        this.#positions(),
+        ({ partition }) => this.#leaders[partition]!,
+      )) {
         if (node >= 0 && !busy.has(node)) void ask(node, from);
       }
       if (arrived.length === 0) {
@@ -106,9 +126,14 @@ class KafkaReader {
   /** Rejects unless it can count every partition. */
   async #lag(): Promise<number> {
     const positions = this.#positions();
-    if (positions.some(({ isPending }) => isPending === true)) throw new Error('a partition has no position yet');
+    if (positions.some(({ isPending }) => isPending === true)) {
+      throw new Error('a partition has no position yet');
+    }
     const ends = await this.#lists(positions)(LATEST, READ_COMMITTED);
-    return this.#positions().reduce((sum, { partition, next }) => sum + Math.max(0, (ends[partition] ?? 0) - next), 0);
+    return this.#positions().reduce(
+      (sum, { partition, next }) => sum + Math.max(0, (ends[partition] ?? 0) - next),
+      0,
+    );
   }
 
   /** Finds the topic's partitions and their leaders, and gives each partition a position. */
@@ -128,11 +153,15 @@ class KafkaReader {
       const known = (await describe(this.#fetcher)).partitions;
       this.#leaders = placed.map(({ partition }) => known[partition]?.leader ?? -1);
     }
-    for (const partition of this.#unread.keys()) if (partition >= count) this.#unread.delete(partition);
+    for (const partition of this.#unread.keys()) {
+      if (partition >= count) this.#unread.delete(partition);
+    }
     for (const { partition } of changed) this.#checked.delete(partition);
     for (const { partition, time } of placed) {
       if (partition >= before.length) this.#unread.set(partition, null);
-      if (isNew && from === 'latest' && time > 0 && this.#leaders[partition]! >= 0) this.#atEnd.add(partition);
+      if (isNew && from === 'latest' && time > 0 && this.#leaders[partition]! >= 0) {
+        this.#atEnd.add(partition);
+      }
     }
     const leaderless = placed.filter(({ partition }) => this.#leaders[partition]! < 0);
     if (leaderless.length > 0) this.#markFailed(leaderless, new Error('no broker is the leader'));
@@ -142,7 +171,10 @@ class KafkaReader {
     void this.#group.copy(isDue ? placed : changed);
   }
 
-  /** Checks the broker's partitions, or fetches their records. Never rejects, because the other brokers go on. */
+  /**
+   * Checks the broker's partitions, or fetches their records. Never rejects, because the other
+   * brokers go on.
+   */
   async #request(node: number, from: readonly Position[]): Promise<Apply> {
     const unchecked = from.filter(({ partition }) => !this.#checked.has(partition));
     try {
@@ -158,7 +190,9 @@ class KafkaReader {
 
   async #check(from: readonly Position[]): Promise<Apply> {
     const list = this.#lists(from);
-    const results = await Promise.all(from.map((one) => checkPosition(one, list, this.#atEnd.has(one.partition))));
+    const results = await Promise.all(
+      from.map((one) => checkPosition(one, list, this.#atEnd.has(one.partition))),
+    );
     return async () => {
       const current = results.filter((_, i) => this.#isCurrent(from[i]!));
       for (const { gap } of current) if (gap !== undefined) await this.#session.reportGap(gap);
@@ -186,14 +220,21 @@ class KafkaReader {
   }
 
   #markRead(positions: readonly Position[]): void {
-    for (const { partition } of positions) if (this.#checked.has(partition)) this.#unread.delete(partition);
+    for (const { partition } of positions) {
+      if (this.#checked.has(partition)) this.#unread.delete(partition);
+    }
     this.#reportHealth();
   }
 
-  /** The source is healthy only once every partition has been read, so one broker's records do not hide another's failure. */
+  /**
+   * The source is healthy only once every partition has been read, so one broker's records do not
+   * hide another's failure.
+   */
   #reportHealth(): void {
     if (this.#unread.size === 0) return this.#session.onHealthy();
-    const failed = [...this.#unread].filter(([, error]) => error !== null).toSorted(([a], [b]) => a - b);
+    const failed = [...this.#unread]
+      .filter(([, error]) => error !== null)
+      .toSorted(([a], [b]) => a - b);
     if (failed.length === 0) return;
     const which = `${failed.length === 1 ? 'partition' : 'partitions'} ${failed.map(([partition]) => partition).join(', ')}`;
     this.#session.onFailing(new Error(`${which} cannot be read`, { cause: failed[0]![1] }));
@@ -209,14 +250,22 @@ class KafkaReader {
       const answer =
         answers.get(key) ??
         this.#lister
-          .listOffsets({ topics: [topic], partitions, timestamp: BigInt(timestamp), isolationLevel })
+          .listOffsets({
+            topics: [topic],
+            partitions,
+            timestamp: BigInt(timestamp),
+            isolationLevel,
+          })
           .then((offsets) => offsets.get(topic)!.map(Number));
       answers.set(key, answer);
       return answer;
     };
   }
 
-  /** The request names the topic by its id, so it fails instead of reading a recreated topic at the old offsets. */
+  /**
+   * The request names the topic by its id, so it fails instead of reading a recreated topic at the
+   * old offsets.
+   */
   #fetch(node: number, from: readonly Position[]): Promise<FetchResponse> {
     const partitions = from.map(({ partition, next }) => ({
       partition,
@@ -247,7 +296,9 @@ class KafkaReader {
       records = [];
       moved.clear();
     };
-    for (const { partitionIndex: partition, records: batches } of response.responses.flatMap((one) => one.partitions)) {
+    for (const { partitionIndex: partition, records: batches } of response.responses.flatMap(
+      (one) => one.partitions,
+    )) {
       const asked = from.find((one) => one.partition === partition);
       if (asked === undefined || !this.#isCurrent(asked)) continue;
       let position: Position = asked;
@@ -257,11 +308,16 @@ class KafkaReader {
           const offset = Number(batch.firstOffset) + record.offsetDelta;
           if (offset < position.next) continue; // a fetch returns whole batches
           const read = toRecord(this.#source.topic, asked, offset, batch, record);
-          position = { ...position, next: offset + 1, time: Math.max(position.time, read.raw.timestamp) };
+          position = {
+            ...position,
+            next: offset + 1,
+            time: Math.max(position.time, read.raw.timestamp),
+          };
           moved.set(partition, position);
           if (records.push(read) === BATCH_MAX) await flush();
         }
-        // Transaction markers, aborted records and compacted records take up offsets too. Their deletion is no gap.
+        // Transaction markers, aborted records and compacted records take up offsets too. Their
+        // deletion is no gap.
         const next = Number(batch.firstOffset) + batch.lastOffsetDelta + 1;
         if (next > position.next) moved.set(partition, (position = { ...position, next }));
       }
@@ -279,14 +335,23 @@ function toRecord(
   record: Kafka.KafkaRecord,
 ): TopicRecord {
   const created = batch.firstTimestamp + record.timestampDelta;
-  const timestamp = Number((batch.attributes & LOG_APPEND_TIME) === 0 ? created : batch.maxTimestamp);
-  const header = (name: string): string | undefined => record.headers.find(([key]) => String(key) === name)?.[1]?.toString();
-  const headers = Object.fromEntries(record.headers.map(([name, value]) => [String(name), value ?? new Uint8Array()]));
-  // A recreated topic repeats its offsets, and a producer chooses the time, so only the topic's id is sure to differ.
+  const timestamp = Number(
+    (batch.attributes & LOG_APPEND_TIME) === 0 ? created : batch.maxTimestamp,
+  );
+  const header = (name: string): string | undefined =>
+    record.headers.find(([key]) => String(key) === name)?.[1]?.toString();
+  const headers = Object.fromEntries(
+    record.headers.map(([name, value]) => [String(name), value ?? new Uint8Array()]),
+  );
+  // A recreated topic repeats its offsets, and a producer chooses the time, so only the topic's id
+  // is sure to differ.
   const place = `${partition}/${offset}/${created}`;
   return {
     // Keys without the topic's id are stored, and a batch that is read again must keep them.
-    id: header('skein-work-id') || header('skein-id') || (isRecreated === true ? `${log}/${place}` : place),
+    id:
+      header('skein-work-id') ||
+      header('skein-id') ||
+      (isRecreated === true ? `${log}/${place}` : place),
     identity: header('skein-work-id') || `${log}/${place}`,
     position: `partition ${partition}, offset ${offset}`,
     traceparent: header('traceparent'),

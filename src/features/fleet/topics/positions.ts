@@ -1,6 +1,7 @@
 /**
- * The stored positions of one source, for the length of one connection. A position is saved only after the records before it are
- * durable, so it is never ahead of the fleet's data. For the records beyond it, the fleet keeps their `Origin`.
+ * The stored positions of one source, for the length of one connection. A position is saved only
+ * after the records before it are durable, so it is never ahead of the fleet's data. For the
+ * records beyond it, the fleet keeps their `Origin`.
  */
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import { mayHaveReadFurther } from '../../../migrations/features/fleet/topics/positions.ts';
@@ -48,13 +49,27 @@ export class Positions {
     const changed = positions.flatMap((position): SourcePosition[] => {
       const { start: _, ...one } = position;
       const old = this.#stored.get(one.partition);
-      const isSame = old?.log === one.log && old.epoch === one.epoch && old.next === one.next && old.isPending === one.isPending;
+      const isSame =
+        old?.log === one.log &&
+        old.epoch === one.epoch &&
+        old.next === one.next &&
+        old.isPending === one.isPending;
       if (isSame && !mayHaveReadFurther(old)) return [];
-      return [{ ...one, isShared: false, ...(one.isPending !== true && { start: startOf(position, old) }) }];
+      return [
+        {
+          ...one,
+          isShared: false,
+          ...(one.isPending !== true && { start: startOf(position, old) }),
+        },
+      ];
     });
-    // From the end, because a source recognises its topic by the partition 0, which must therefore be saved last.
+    // From the end, because a source recognises its topic by the partition 0, which must therefore
+    // be saved last.
     for (let end = changed.length; end > 0; end -= SAVE_MAX) {
-      await this.#fleet.savePositions({ source: this.#source, positions: changed.slice(Math.max(0, end - SAVE_MAX), end) });
+      await this.#fleet.savePositions({
+        source: this.#source,
+        positions: changed.slice(Math.max(0, end - SAVE_MAX), end),
+      });
     }
     for (const one of changed) this.#stored.set(one.partition, one);
     return changed;
@@ -66,5 +81,7 @@ function startOf({ epoch, next, start }: Position, old: SourcePosition | undefin
   const inherited = { offset: next, isInherited: true };
   if (old !== undefined && mayHaveReadFurther(old)) return inherited;
   if (old?.start === undefined) return start ?? inherited;
-  return epoch > old.epoch && next <= old.start.offset ? { offset: next, isInherited: false } : old.start;
+  return epoch > old.epoch && next <= old.start.offset
+    ? { offset: next, isInherited: false }
+    : old.start;
 }

@@ -2,7 +2,10 @@
 import { copyJson, getField, isPlainObject } from '../../../core/kernel/index.ts';
 import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
 
-/** An output that the broker of the sink named `sink` has refused. Without `output`, it reports a gap. */
+/**
+ * An output that the broker of the sink named `sink` has refused. Without `output`, it reports a
+ * gap.
+ */
 export interface RefusedOutputData {
   sink: string;
   problem: string;
@@ -17,13 +20,20 @@ const plain: Contract<RefusedOutputData> = defineContract(
     sink: Type.String(),
     problem: Type.String(),
     output: Type.Optional(
-      Type.Object({ id: Type.String(), type: Type.String(), data: Type.Unknown(), traceparent: Type.Optional(Type.String()) }),
+      Type.Object({
+        id: Type.String(),
+        type: Type.String(),
+        data: Type.Unknown(),
+        traceparent: Type.Optional(Type.String()),
+      }),
     ),
     partitioner: Type.Optional(Type.Union([Type.Literal('kafka'), Type.Literal('legacy')])),
   }),
 );
 
-/** The limits on size and nesting apply to the output's data alone, so that the largest output fits. */
+/**
+ * The limits on size and nesting apply to the output's data alone, so that the largest output fits.
+ */
 function parse(value: unknown, what: string = plain.type): RefusedOutputData {
   const output = getField(value, 'output');
   if (!isPlainObject(value) || !isPlainObject(output)) return plain.parse(value, what);
@@ -31,4 +41,9 @@ function parse(value: unknown, what: string = plain.type): RefusedOutputData {
   return { ...letter, output: { ...letter.output!, data: copyJson(output['data'], what) } };
 }
 
-export const RefusedOutput: Contract<RefusedOutputData> = { ...plain, hash: plain.hash, parse, wrapsOutput: true };
+export const RefusedOutput: Contract<RefusedOutputData> = {
+  ...plain,
+  hash: plain.hash,
+  parse,
+  wrapsOutput: true,
+};

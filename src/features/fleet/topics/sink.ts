@@ -1,6 +1,7 @@
 /**
- * Publishes a fleet's output log to a sink. The cursor moves past an output once the broker has stored it, or has refused it for
- * good and the fleet has taken it as a `RefusedOutput`. Any other failure ends the connection, and the output waits.
+ * Publishes a fleet's output log to a sink. The cursor moves past an output once the broker has
+ * stored it, or has refused it for good and the fleet has taken it as a `RefusedOutput`. Any other
+ * failure ends the connection, and the output waits.
  */
 import { getField, sha256Hex } from '../../../core/kernel/index.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
@@ -24,7 +25,10 @@ export class SinkRunner {
   readonly #sink: Sink;
   readonly #name: string;
   readonly #fleet: StartedFleet;
-  /** The numbers of finished outputs, until the cursor passes them. One partition may fail while the others store their records. */
+  /**
+   * The numbers of finished outputs, until the cursor passes them. One partition may fail while the
+   * others store their records.
+   */
   readonly #finished = new Set<number>();
   #partitioner: Partitioner | undefined;
 
@@ -34,7 +38,10 @@ export class SinkRunner {
     this.#fleet = fleet;
   }
 
-  /** Counts the outputs after the cursor, of any contract. It needs no connection, so the lag also grows during an outage. */
+  /**
+   * Counts the outputs after the cursor, of any contract. It needs no connection, so the lag also
+   * grows during an outage.
+   */
   async progress(): Promise<{ lag: number }> {
     const { host } = this.#fleet.methods;
     const { first, last } = (await askFlow(host, { ask: 'status' })).outputs;
@@ -45,7 +52,9 @@ export class SinkRunner {
   }
 
   /** Throws if the sink's options contradict what it has stored. */
-  async prepare(context: Pick<ConnectionContext, 'name' | 'label' | 'fleet' | 'warn'>): Promise<void> {
+  async prepare(
+    context: Pick<ConnectionContext, 'name' | 'label' | 'fleet' | 'warn'>,
+  ): Promise<void> {
     if ('kafka' in this.#sink) this.#partitioner ??= await choosePartitioner(this.#sink, context);
   }
 
@@ -75,15 +84,23 @@ export class SinkRunner {
   ): Promise<void> {
     const { contract } = this.#sink;
     const { name, label } = connection;
-    // The log keeps what a sink has not published, so there is a gap only if the fleet ran without this sink.
+    // The log keeps what a sink has not published, so there is a gap only if the fleet ran without
+    // this sink.
     for (const [i, { number, follows = number - 1 }] of page.entries()) {
       const first = (page[i - 1]?.number ?? cursor) + 1;
       if (first > follows) continue;
       const problem = `${label} has a gap: outputs ${first} to ${follows} were deleted before they were published`;
-      await this.#storeLetter(`gap/${name}/${sha256Hex(problem)}`, { sink: name, problem }, connection);
+      await this.#storeLetter(
+        `gap/${name}/${sha256Hex(problem)}`,
+        { sink: name, problem },
+        connection,
+      );
     }
-    const isOpen = ({ number, message }: LoggedOutput): boolean => message.type === contract.type && !this.#finished.has(number);
-    const open = new Map(page.filter(isOpen).map((output) => [output.message.id as string, output]));
+    const isOpen = ({ number, message }: LoggedOutput): boolean =>
+      message.type === contract.type && !this.#finished.has(number);
+    const open = new Map(
+      page.filter(isOpen).map((output) => [output.message.id as string, output]),
+    );
     try {
       await publish(
         Array.from(open.values(), ({ message }) => toRecord(this.#sink, message)),
@@ -92,13 +109,27 @@ export class SinkRunner {
           refused: async ({ id }, reason) => {
             const { number, message } = open.get(id)!;
             const { type, data, traceparent, workId } = message;
-            const output = { id, type, data, ...(workId && { workId }), ...(traceparent && { traceparent }) };
+            const output = {
+              id,
+              type,
+              data,
+              ...(workId && { workId }),
+              ...(traceparent && { traceparent }),
+            };
             const problem = `${label} could not publish output ${number}: ${reason}`;
-            const letter = { sink: name, problem, output, ...(this.#partitioner && { partitioner: this.#partitioner }) };
-            // The broker's answer may take long, and the letter must not bring back an output that was erased meanwhile.
+            const letter = {
+              sink: name,
+              problem,
+              output,
+              ...(this.#partitioner && { partitioner: this.#partitioner }),
+            };
+            // The broker's answer may take long, and the letter must not bring back an output that
+            // was erased meanwhile.
             const store = async (): Promise<void> => {
               const [stored] = await this.#fleet.methods.outputs(number - 1, 1);
-              if (stored?.number === number) await this.#storeLetter(`refused/${name}/${id}`, letter, connection, message);
+              if (stored?.number === number) {
+                await this.#storeLetter(`refused/${name}/${id}`, letter, connection, message);
+              }
             };
             await (message.user === undefined
               ? store()
@@ -132,7 +163,10 @@ export class SinkRunner {
   }
 }
 
-/** Offers a refused output to its sink again, on a connection of its own. Throws `NonRetryableError` unless the cause may pass. */
+/**
+ * Offers a refused output to its sink again, on a connection of its own. Throws `NonRetryableError`
+ * unless the cause may pass.
+ */
 export async function republish(
   { name: fleet, sinks }: Pick<FleetDefinition, 'name' | 'sinks'>,
   { sink: name, problem, output, partitioner }: RefusedOutputData,
@@ -140,13 +174,26 @@ export async function republish(
 ): Promise<void> {
   if (output === undefined) throw new NonRetryableError(problem);
   const sink = sinks.find((one) => connectorName(fleet, 'sink', one) === name);
-  if (sink === undefined) throw new NonRetryableError(`${problem}. The fleet no longer has the sink ${name}`);
+  if (sink === undefined) {
+    throw new NonRetryableError(`${problem}. The fleet no longer has the sink ${name}`);
+  }
   const closers: (() => Promise<unknown>)[] = [];
-  const session = { name, defer: (close: () => Promise<unknown>) => void closers.push(close), fail() {} };
+  const session = {
+    name,
+    defer: (close: () => Promise<unknown>) => void closers.push(close),
+    fail() {},
+  };
   try {
-    const publish = await openPublisher(sink, session, ('kafka' in sink ? sink.partitioner : undefined) ?? partitioner);
+    const publish = await openPublisher(
+      sink,
+      session,
+      ('kafka' in sink ? sink.partitioner : undefined) ?? partitioner,
+    );
     aborted.throwIfAborted();
-    await publish([toRecord(sink, output)], { stored() {}, refused: () => Promise.reject(new NonRetryableError(problem)) });
+    await publish([toRecord(sink, output)], {
+      stored() {},
+      refused: () => Promise.reject(new NonRetryableError(problem)),
+    });
   } finally {
     await Promise.allSettled(closers.map((close) => close()));
   }
@@ -157,7 +204,9 @@ function openPublisher(
   session: Pick<TopicConnection, 'name' | 'defer' | 'fail'>,
   partitioner: Partitioner = 'kafka',
 ): Promise<Publish> {
-  return 'kafka' in sink ? kafkaPublisher(sink, session, partitioner) : jetStreamPublisher(sink, session);
+  return 'kafka' in sink
+    ? kafkaPublisher(sink, session, partitioner)
+    : jetStreamPublisher(sink, session);
 }
 
 function toRecord(
@@ -171,7 +220,13 @@ function toRecord(
   }: { id: string; workId?: string; type: string; data: unknown; traceparent?: string | undefined },
 ): SinkRecord {
   const key = (orderingKey === null ? null : getField(data, orderingKey)) ?? workId ?? id;
-  const ids = workId === undefined ? { 'skein-id': id } : { 'skein-id': id, 'skein-work-id': workId };
+  const ids =
+    workId === undefined ? { 'skein-id': id } : { 'skein-id': id, 'skein-work-id': workId };
   const headers = { 'skein-type': type, ...(traceparent && { traceparent }), ...ids };
-  return { id, key: typeof key === 'string' ? key : JSON.stringify(key), value: JSON.stringify(data), headers };
+  return {
+    id,
+    key: typeof key === 'string' ? key : JSON.stringify(key),
+    value: JSON.stringify(data),
+    headers,
+  };
 }

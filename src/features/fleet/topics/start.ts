@@ -1,7 +1,7 @@
 /**
- * Runs a fleet's sources, which read inputs from Kafka topics, NATS subjects or other fleets, and its sinks, which publish
- * outputs. It reconnects them after failures, and reports their outages. In a cluster, only the node that owns the first
- * partition (`isLeader`) runs them.
+ * Runs a fleet's sources, which read inputs from Kafka topics, NATS subjects or other fleets, and
+ * its sinks, which publish outputs. It reconnects them after failures, and reports their outages.
+ * In a cluster, only the node that owns the first partition (`isLeader`) runs them.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { InvalidOptionError, errorMessage } from '../../../core/kernel/index.ts';
@@ -20,8 +20,14 @@ import type { ConnectionContext } from './connection-context.ts';
 const POLL_MS = 250;
 const RETRY_MS_MAX = 5_000;
 
-/** Starts the sources and sinks, which run until the fleet stops. Returns a `readiness` method that includes their problems. */
-export async function startTopics(context: BackendContext, fleet: StartedFleet): Promise<Pick<RunningFleet, 'readiness'>> {
+/**
+ * Starts the sources and sinks, which run until the fleet stops. Returns a `readiness` method that
+ * includes their problems.
+ */
+export async function startTopics(
+  context: BackendContext,
+  fleet: StartedFleet,
+): Promise<Pick<RunningFleet, 'readiness'>> {
   const { name, sources, sinks } = context.definition;
   if ([...sources, ...sinks].some((one) => 'kafka' in one)) await loadKafka();
   if ([...sources, ...sinks].some((one) => 'nats' in one)) await NatsClient.checkInstalled();
@@ -29,7 +35,10 @@ export async function startTopics(context: BackendContext, fleet: StartedFleet):
     ...sources.map((one) => {
       const identity = identify(name, 'source', one);
       const skipped = `skein_source_skipped_records_total{source="${identity.name}"}`;
-      return new Connector(identity, new SourceRunner(one, () => context.telemetry.measure(skipped, 1)));
+      return new Connector(
+        identity,
+        new SourceRunner(one, () => context.telemetry.measure(skipped, 1)),
+      );
     }),
     ...sinks.map((one) => {
       const identity = identify(name, 'sink', one);
@@ -39,7 +48,9 @@ export async function startTopics(context: BackendContext, fleet: StartedFleet):
   const names = connectors.map(({ identity }) => identity.name);
   const duplicate = connectors.find(({ identity }, i) => names.indexOf(identity.name) < i);
   if (duplicate !== undefined) {
-    throw new InvalidOptionError(`fleet ${name}: ${duplicate.label} has the name of another: give each its own "name"`);
+    throw new InvalidOptionError(
+      `fleet ${name}: ${duplicate.label} has the name of another: give each its own "name"`,
+    );
   }
   // On a node that is not the leader yet, the sink's first connection makes this check.
   const warn = (detail: string): void => report(context, 'warn', detail);
@@ -49,18 +60,27 @@ export async function startTopics(context: BackendContext, fleet: StartedFleet):
     }
   }
   for (const connector of connectors) void keepConnected(connector, context, fleet);
-  const monitor = monitorConnectors(() => (fleet.isLeader?.() === false || context.stopping.signal.aborted ? [] : connectors));
+  const monitor = monitorConnectors(() =>
+    fleet.isLeader?.() === false || context.stopping.signal.aborted ? [] : connectors,
+  );
   fleet.monitorConnectors(monitor);
   return {
     async readiness() {
       const { status, reasons } = await fleet.methods.readiness();
       const problems = connectors.flatMap(({ problem }) => problem ?? []);
-      return { status: status === 'ready' && problems.length > 0 ? 'degraded' : status, reasons: [...reasons, ...problems] };
+      return {
+        status: status === 'ready' && problems.length > 0 ? 'degraded' : status,
+        reasons: [...reasons, ...problems],
+      };
     },
   };
 }
 
-async function keepConnected(connector: Connector, context: BackendContext, fleet: StartedFleet): Promise<void> {
+async function keepConnected(
+  connector: Connector,
+  context: BackendContext,
+  fleet: StartedFleet,
+): Promise<void> {
   const { signal } = context.stopping;
   let retryMs = POLL_MS;
   const onHealthy = (): void => {
@@ -91,8 +111,8 @@ async function keepConnected(connector: Connector, context: BackendContext, flee
 }
 
 /**
- * Runs one connection until it fails, the fleet stops, or this node is no longer the leader. `defer` registers cleanup for that
- * moment.
+ * Runs one connection until it fails, the fleet stops, or this node is no longer the leader.
+ * `defer` registers cleanup for that moment.
  */
 async function runSession(
   connector: Connector,
@@ -118,7 +138,8 @@ async function runSession(
     return hasWaited;
   };
   const defer: ConnectionContext['defer'] = (close) => {
-    const closeIgnoringErrors = (): void => void close().catch(() => {}); // the connection may be broken already
+    // The connection may be broken already.
+    const closeIgnoringErrors = (): void => void close().catch(() => {});
     if (signal.aborted) closeIgnoringErrors();
     signal.throwIfAborted();
     signal.addEventListener('abort', closeIgnoringErrors, { once: true });
@@ -128,8 +149,22 @@ async function runSession(
     const warn = (detail: string): void => report(context, 'warn', detail);
     // Work that outlasts this connection says nothing about the next.
     const onHealthy = (): void => (signal.aborted ? undefined : health.onHealthy());
-    const onFailing = (error: Error): void => (signal.aborted ? undefined : health.onFailing(error));
-    const connection = { name, label, definition, how, fleet, signal, onHealthy, onFailing, fail, waitWhileHalted, defer, warn };
+    const onFailing = (error: Error): void =>
+      signal.aborted ? undefined : health.onFailing(error);
+    const connection = {
+      name,
+      label,
+      definition,
+      how,
+      fleet,
+      signal,
+      onHealthy,
+      onFailing,
+      fail,
+      waitWhileHalted,
+      defer,
+      warn,
+    };
     await unlessAborted(Promise.race([runner.run(connection), failed]), signal);
   } catch (error) {
     if (!signal.aborted) throw error;
@@ -145,12 +180,15 @@ function report(context: BackendContext, level: 'info' | 'warn', detail: string)
 }
 
 /**
- * Describes an error with its root cause. The Kafka client wraps that in a list of attempts, and in errors that name only the
- * broker.
+ * Describes an error with its root cause. The Kafka client wraps that in a list of attempts, and in
+ * errors that name only the broker.
  */
 function describeError(error: unknown): string {
-  if (error instanceof AggregateError && error.errors.length > 0) return describeError(error.errors.at(-1));
+  if (error instanceof AggregateError && error.errors.length > 0) {
+    return describeError(error.errors.at(-1));
+  }
   const message = errorMessage(error);
-  const cause = error instanceof Error && error.cause instanceof Error ? describeError(error.cause) : '';
+  const cause =
+    error instanceof Error && error.cause instanceof Error ? describeError(error.cause) : '';
   return message.includes(cause) ? message : `${message} (${cause})`;
 }

@@ -1,6 +1,6 @@
 /**
- * The types of a fleet's sources, from which it reads inputs, and its sinks, to which it publishes outputs. Also the interfaces
- * between the fleet and the adapters for Kafka and NATS.
+ * The types of a fleet's sources, from which it reads inputs, and its sinks, to which it publishes
+ * outputs. Also the interfaces between the fleet and the adapters for Kafka and NATS.
  */
 import type { NatsPlace } from '../../../core/ports/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
@@ -9,11 +9,21 @@ import type { Contract } from '../../../core/protocol/index.ts';
 export interface KafkaTopic {
   /** The contract of its records. */
   readonly contract: Contract;
-  /** The brokers as `host:port`. `tls` takes the options of `tls.connect`, and `sasl` those of the client. */
-  readonly kafka: { readonly brokers: readonly string[]; readonly tls?: object; readonly sasl?: object };
+  /**
+   * The brokers as `host:port`. `tls` takes the options of `tls.connect`, and `sasl` those of the
+   * client.
+   */
+  readonly kafka: {
+    readonly brokers: readonly string[];
+    readonly tls?: object;
+    readonly sasl?: object;
+  };
   /** The topic's name. */
   readonly topic: string;
-  /** Identifies the position, and names a source's consumer group. Default: derived from the fleet, the topic and the contract. */
+  /**
+   * Identifies the position, and names a source's consumer group. Default: derived from the fleet,
+   * the topic and the contract.
+   */
   readonly name?: string;
 }
 
@@ -25,7 +35,10 @@ export interface JetStreamTopic {
   readonly nats: string | NatsPlace;
   /** The subject. That of a source may have wildcards. */
   readonly subject: string;
-  /** Identifies the position, and names a source's durable consumer, which may already exist. Default: derived from the fleet, the subject and the contract. */
+  /**
+   * Identifies the position, and names a source's durable consumer, which may already exist.
+   * Default: derived from the fleet, the subject and the contract.
+   */
   readonly name?: string;
 }
 
@@ -45,7 +58,9 @@ export interface SourceRecord {
   readonly headers: Readonly<Record<string, Uint8Array>>;
   /** Null for a tombstone, which marks the deletion of a key. */
   readonly value: Uint8Array | null;
-  /** Parses the value as JSON. Unlike `JSON.parse`, it throws for an integer that would be rounded. */
+  /**
+   * Parses the value as JSON. Unlike `JSON.parse`, it throws for an integer that would be rounded.
+   */
   readonly json: () => unknown;
 }
 
@@ -55,19 +70,24 @@ export type Decoder = (record: SourceRecord) => unknown;
 /** What a Kafka or JetStream source accepts besides its topic. */
 export interface SourceOptions {
   /**
-   * Where a new source starts. A source that has a position continues there. In a fleet that has run before, `latest` reports the
-   * skipped records as a gap, because a restore may have undone the position. Default: `earliest`.
+   * Where a new source starts. A source that has a position continues there. In a fleet that has
+   * run before, `latest` reports the skipped records as a gap, because a restore may have undone
+   * the position. Default: `earliest`.
    */
   readonly from?: 'earliest' | 'latest' | Date;
   /**
-   * Returns the contract's data or a promise of it, or undefined to skip the record. If it throws, the record is invalid, unless
-   * the error has `retryable: true`: then the source tries again later. Default: parses JSON, and skips tombstones.
+   * Returns the contract's data or a promise of it, or undefined to skip the record. If it throws,
+   * the record is invalid, unless the error has `retryable: true`: then the source tries again
+   * later. Default: parses JSON, and skips tombstones.
    *
    * @example
    * decode: (record) => (record.value === null ? { deleted: new TextDecoder().decode(record.key!) } : record.json())
    */
   readonly decode?: (record: SourceRecord) => unknown;
-  /** The field of the data by which repeats are dropped for a day. Default: the contract's `idempotency` field. */
+  /**
+   * The field of the data by which repeats are dropped for a day. Default: the contract's
+   * `idempotency` field.
+   */
   readonly idempotencyField?: string;
 }
 
@@ -91,8 +111,9 @@ export interface FleetTopic {
 /** What a Kafka sink accepts besides its topic. */
 export interface KafkaSinkOptions {
   /**
-   * Only for a sink that warns of its mapping of keys to partitions. `kafka` changes to that of Kafka's own producer, which moves
-   * keys, and `legacy` keeps it. Any other sink maps keys as Kafka does, and refuses `legacy`.
+   * Only for a sink that warns of its mapping of keys to partitions. `kafka` changes to that of
+   * Kafka's own producer, which moves keys, and `legacy` keeps it. Any other sink maps keys as
+   * Kafka does, and refuses `legacy`.
    */
   readonly partitioner?: 'kafka' | 'legacy';
 }
@@ -105,7 +126,9 @@ export type Source = KafkaSource | JetStreamSource | FleetTopic;
 export interface TopicRecord {
   /** The same for every delivery of the record. */
   readonly id: string;
-  /** Tells the record from all others of its source for good, whereas a producer may reuse an `id`. */
+  /**
+   * Tells the record from all others of its source for good, whereas a producer may reuse an `id`.
+   */
   readonly identity: string;
   /** Where an operator can find the record, such as its partition and offset. */
   readonly position: string;
@@ -113,7 +136,10 @@ export interface TopicRecord {
   readonly raw: RawRecord;
 }
 
-/** One connection of a source or sink. After an error it is replaced, and continues at the stored position. */
+/**
+ * One connection of a source or sink. After an error it is replaced, and continues at the stored
+ * position.
+ */
 export interface TopicConnection {
   readonly name: string;
   readonly signal: AbortSignal;
@@ -138,9 +164,15 @@ export interface SinkRecord {
 
 export interface Outcomes {
   readonly stored: (record: SinkRecord) => void;
-  /** The broker would refuse this record again, but not the others. Those that follow it wait for the promise. */
+  /**
+   * The broker would refuse this record again, but not the others. Those that follow it wait for
+   * the promise.
+   */
   readonly refused: (record: SinkRecord, reason: string) => Promise<void>;
 }
 
-/** Publishes records in the order of their key, and reports the outcome of each. If it rejects, those without one remain. */
+/**
+ * Publishes records in the order of their key, and reports the outcome of each. If it rejects,
+ * those without one remain.
+ */
 export type Publish = (records: readonly SinkRecord[], outcomes: Outcomes) => Promise<void>;

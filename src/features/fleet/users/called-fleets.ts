@@ -1,6 +1,7 @@
 /**
- * Continues an erasure in the fleets that the user's messages called. A call goes to any fleet that offers its contract, under
- * the same user id, so each of them is asked. One that got no call under this id keeps its data, which may be another person's.
+ * Continues an erasure in the fleets that the user's messages called. A call goes to any fleet that
+ * offers its contract, under the same user id, so each of them is asked. One that got no call under
+ * this id keeps its data, which may be another person's.
  */
 import { errorMessage } from '../../../core/kernel/index.ts';
 import { CALL_AGENT } from '../engine/core/index.ts';
@@ -20,7 +21,9 @@ export async function eraseInCalledFleets(
   const called: UserErasure['called'][number][] = [];
   const unreached: string[] = [];
   if (types.length === 0 && agent.includes(CALL_AGENT)) {
-    unreached.push('their messages called another fleet or shard, which the pruned history does not name: erase the user there');
+    unreached.push(
+      'their messages called another fleet or shard, which the pruned history does not name: erase the user there',
+    );
   }
   const reached = new Set([...via, own]);
   const notCalled = new Set<string>();
@@ -33,17 +36,28 @@ export async function eraseInCalledFleets(
       via: [...reached],
     });
     if (results === NOT_CALLED) return void notCalled.add(fleet);
-    const total = (field: Exclude<keyof ErasedCounts, 'schedules'>): number => results.reduce((sum, one) => sum + one[field], 0);
+    const total = (field: Exclude<keyof ErasedCounts, 'schedules'>): number =>
+      results.reduce((sum, one) => sum + one[field], 0);
     const messages = total('messages');
     const records = total('records');
     const journaled = total('journaled');
     const commonMemories = results.flatMap((one) => one.commonMemories);
     const schedules = results.flatMap((one) => one.schedules ?? []);
-    const counts = { messages, records, journaled, entries: total('entries'), memories: total('memories') };
+    const counts = {
+      messages,
+      records,
+      journaled,
+      entries: total('entries'),
+      memories: total('memories'),
+    };
     called.push({ fleet, commonMemories, schedules, ...counts });
     called.push(...results.flatMap((one) => one.called));
     for (const one of called) reached.add(one.fleet);
-    unreached.push(...results.flatMap((one) => one.unreached).map((detail) => `in the called fleet ${fleet}: ${detail}`));
+    unreached.push(
+      ...results
+        .flatMap((one) => one.unreached)
+        .map((detail) => `in the called fleet ${fleet}: ${detail}`),
+    );
   };
   for (const type of types) {
     const offerers = await others.offering(type).catch((error: unknown) => {

@@ -1,8 +1,8 @@
 /**
- * Keeps a sink from copying an output into a new message, and a schedule from ticking, while their user is erased. The erasure
- * first lists the user's messages and later deletes their data, so it would miss a message that is made in between.
- * `directory` identifies the fleet in
- * this process, and `user` is the hash of a user's id.
+ * Keeps a sink from copying an output into a new message, and a schedule from ticking, while their
+ * user is erased. The erasure first lists the user's messages and later deletes their data, so it
+ * would miss a message that is made in between. `directory` identifies the fleet in this process,
+ * and `user` is the hash of a user's id.
  */
 import { unlessAborted } from '../client/abort.ts';
 import type { ErasureNote } from './types.ts';
@@ -22,23 +22,37 @@ export async function beginErasure(directory: string, { user, at }: ErasureNote)
   erasures.add({ directory, user, at, until: performance.now() + ERASURE_MS_MAX });
   const running = [...copies].filter((one) => one.directory === directory && one.user === user);
   if (running.length === 0) return;
-  await unlessAborted(Promise.allSettled(running.map(({ done }) => done)), AbortSignal.timeout(COPY_WAIT_MS)).catch(() => {
+  await unlessAborted(
+    Promise.allSettled(running.map(({ done }) => done)),
+    AbortSignal.timeout(COPY_WAIT_MS),
+  ).catch(() => {
     throw new Error('a sink is still storing a dead letter of theirs: erase the user again');
   });
 }
 
 export function endErasure(directory: string, { user, at }: ErasureNote): void {
-  const own = [...erasures].find((one) => one.directory === directory && one.user === user && one.at === at);
+  const own = [...erasures].find(
+    (one) => one.directory === directory && one.user === user && one.at === at,
+  );
   if (own !== undefined) erasures.delete(own);
 }
 
 /** `user` is the hash of the user's id. */
 export function isErasing(directory: string, user: string): boolean {
-  return [...erasures].some((one) => one.directory === directory && one.user === user && one.until >= performance.now());
+  return [...erasures].some(
+    (one) => one.directory === directory && one.user === user && one.until >= performance.now(),
+  );
 }
 
-/** Runs `copy`, which must itself check that the original still exists. Throws while the user is being erased. */
-export async function copyUnlessErasing(directory: string, user: string, copy: () => Promise<unknown>): Promise<void> {
+/**
+ * Runs `copy`, which must itself check that the original still exists. Throws while the user is
+ * being erased.
+ */
+export async function copyUnlessErasing(
+  directory: string,
+  user: string,
+  copy: () => Promise<unknown>,
+): Promise<void> {
   if (isErasing(directory, user)) {
     throw new Error('a refused output waits until the erasure of its end user has ended');
   }

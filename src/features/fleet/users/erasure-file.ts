@@ -1,6 +1,7 @@
 /**
- * A state directory's list of what a restore must not undo: erased users, deleted chats and, on a cluster node, revocations. Each
- * line is one note. A reader skips the kinds that it does not know, and a line that a crash has truncated.
+ * A state directory's list of what a restore must not undo: erased users, deleted chats and, on a
+ * cluster node, revocations. Each line is one note. A reader skips the kinds that it does not know,
+ * and a line that a crash has truncated.
  */
 import { appendFileSync, existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -34,7 +35,10 @@ export function noteErasures(directory: string, notes: readonly Note[]): void {
   const added = new Set(notes.map(formatNote));
   for (const line of readLines(directory)) added.delete(line);
   if (added.size === 0) return;
-  appendFileSync(join(directory, ERASURES_FILE), `\n${[...added].join('\n')}`, { mode: 0o600, flush: true });
+  appendFileSync(join(directory, ERASURES_FILE), `\n${[...added].join('\n')}`, {
+    mode: 0o600,
+    flush: true,
+  });
   syncPathSync(directory);
 }
 
@@ -49,7 +53,9 @@ export function noteId(note: ErasureNote | ChatNote): string {
 }
 
 function readNotes<T>(directory: string, pattern: RegExp): T[] {
-  return [...new Set(readLines(directory))].filter((line) => pattern.test(line)).map((line) => JSON.parse(line) as T);
+  return [...new Set(readLines(directory))]
+    .filter((line) => pattern.test(line))
+    .map((line) => JSON.parse(line) as T);
 }
 
 function readLines(directory: string): string[] {

@@ -1,6 +1,7 @@
 /**
- * Keeps a restored embedded fleet from working while it may have users who were erased after its backup. The restore marks the
- * fleet's directory, and `skein forget --apply` or `--none` removes the mark. `RestoreGuard` does the same for a cluster.
+ * Keeps a restored embedded fleet from working while it may have users who were erased after its
+ * backup. The restore marks the fleet's directory, and `skein forget --apply` or `--none` removes
+ * the mark. `RestoreGuard` does the same for a cluster.
  */
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -37,7 +38,9 @@ export function describeAwaitedList(fleet: string): string {
 
 /** @throws SkeinError with the code `unavailable`. */
 export function refuseWhileAwaitingErasures(home: string, fleet: string): void {
-  if (isAwaitingErasures(home, fleet)) throw new SkeinError('unavailable', describeAwaitedList(fleet));
+  if (isAwaitingErasures(home, fleet)) {
+    throw new SkeinError('unavailable', describeAwaitedList(fleet));
+  }
 }
 
 function markPath(home: string, fleet: string): string {

@@ -1,6 +1,7 @@
 /**
- * Runs a long request, such as exporting a user, whose answer may be too large for one response. The caller repeats the request
- * with the same job id to wait for the job and fetch its JSON answer slice by slice.
+ * Runs a long request, such as exporting a user, whose answer may be too large for one response.
+ * The caller repeats the request with the same job id to wait for the job and fetch its JSON answer
+ * slice by slice.
  */
 import { randomUUID } from 'node:crypto';
 import { SkeinError } from '../../../core/kernel/index.ts';
@@ -42,7 +43,9 @@ export class Jobs {
     if (!this.#jobs.has(job) && from > 0) {
       throw new SkeinError('unreachable', 'the process that was answering has ended: try again');
     }
-    const known = this.#jobs.get(job) ?? { answer: run().then((value) => JSON.stringify(value ?? null)) };
+    const known = this.#jobs.get(job) ?? {
+      answer: run().then((value) => JSON.stringify(value ?? null)),
+    };
     this.#jobs.set(job, known);
     try {
       const text = await known.answer;

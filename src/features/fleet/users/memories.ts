@@ -3,10 +3,16 @@ import { errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import type { Amendment } from '../../memory/index.ts';
 import type { Holders, NodeAmended, UserRecords } from './types.ts';
 
-export async function listMemories({ nodes }: Holders, user: string, learned: readonly string[]): Promise<UserRecords> {
+export async function listMemories(
+  { nodes }: Holders,
+  user: string,
+  learned: readonly string[],
+): Promise<UserRecords> {
   const notes: string[] = [];
   const answers = await Promise.all(
-    nodes.map((node) => node.ask({ do: 'export', user, learned }).catch(noteFailure(notes, node.name))),
+    nodes.map((node) =>
+      node.ask({ do: 'export', user, learned }).catch(noteFailure(notes, node.name)),
+    ),
   );
   if (notes.length === nodes.length) throw new SkeinError('unreachable', notes.join('; '));
   const records = answers.flatMap((answer) => answer ?? []);
@@ -17,10 +23,14 @@ export async function amendMemory({ nodes }: Holders, amendment: Amendment): Pro
   const notes: string[] = [];
   // One node at a time, because only one may write.
   for (const node of nodes) {
-    const amended = await node.ask({ ...amendment, do: 'amend' }).catch(noteFailure(notes, node.name));
+    const amended = await node
+      .ask({ ...amendment, do: 'amend' })
+      .catch(noteFailure(notes, node.name));
     if (amended !== null) return amended;
   }
-  if (notes.length > 0) throw new SkeinError('unreachable', `the change may not have been made. ${notes.join('; ')}`);
+  if (notes.length > 0) {
+    throw new SkeinError('unreachable', `the change may not have been made. ${notes.join('; ')}`);
+  }
   return null;
 }
 

@@ -1,13 +1,15 @@
 /**
- * Determines which message a piece of stored data is about, for erasing and exporting a user's data. That data is a record, a
- * ledger entry, or a part of a journaled commit. Only the fields that Skein writes are read, so an id that is quoted in a payload
- * never assigns that payload to another user. A message id is 32 hexadecimal digits.
+ * Determines which message a piece of stored data is about, for erasing and exporting a user's
+ * data. That data is a record, a ledger entry, or a part of a journaled commit. Only the fields
+ * that Skein writes are read, so an id that is quoted in a payload never assigns that payload to
+ * another user. A message id is 32 hexadecimal digits.
  *
  * A *part* of a journaled commit can be erased separately. It is one of:
  * - a `write` to a record
  * - an `input`
- * - one `element` of an input that holds a list. An element with the field `is` is a transfer (something forwarded between
- * partitions), one with `table` is a record, and any other is a handler's request.
+ * - one `element` of an input that holds a list. An element with the field `is` is a transfer
+ *   (something forwarded between partitions), one with `table` is a record, and any other is a
+ *   handler's request.
  */
 import { DEAD_TABLE } from '../../../core/contracts/host.ts';
 import type { Json } from '../../../core/kernel/index.ts';
@@ -20,14 +22,17 @@ import { findMessageTable } from './tables.ts';
 
 /** Up to this many ids, searching for each is faster than extracting all ids from a text. */
 export const FEW_IDS = 16;
-/** The number of digits of the timestamp that precedes the message id in a key of the `result-age` table. */
+/**
+ * The number of digits of the timestamp that precedes the message id in a key of the `result-age`
+ * table.
+ */
 const RESULT_AGE_DIGITS = 15;
 
 type Fields = Readonly<Record<string, unknown>>;
 
 /**
- * The ids of the messages that a part of a journaled commit is about. An input with a list (`hasList`) has none, because its
- * elements are examined separately.
+ * The ids of the messages that a part of a journaled commit is about. An input with a list
+ * (`hasList`) has none, because its elements are examined separately.
  */
 export function idsOfContent(content: JournalPartContent): string[] {
   if ('write' in content) return idsOfRecord(content.write);
@@ -41,10 +46,17 @@ export function idsOfContent(content: JournalPartContent): string[] {
   }
   const { input } = content.input;
   if (content.hasList) return [];
-  return input.kind === 'message' ? idsOfEnvelope(input.envelope) : 'key' in input ? idsIn(input.key) : [];
+  return input.kind === 'message'
+    ? idsOfEnvelope(input.envelope)
+    : 'key' in input
+      ? idsIn(input.key)
+      : [];
 }
 
-/** The ids of the messages that a record is about. A deletion is about none, unless its key may quote the user. */
+/**
+ * The ids of the messages that a record is about. A deletion is about none, unless its key may
+ * quote the user.
+ */
 export function idsOfRecord({ room, table, key, value }: Omit<RecordWrite, 'version'>): string[] {
   const declaration = findMessageTable({ room, table });
   if (declaration?.idIn === 'key-before-text') return [key.slice(0, key.indexOf('/'))];
@@ -61,7 +73,10 @@ export function idsOfRecord({ room, table, key, value }: Omit<RecordWrite, 'vers
     case 'envelope':
       return idsOfEnvelope(JSON.parse(value) as Envelope);
     case 'dead-letter':
-      return [...idsIn(key), ...stringFields(parseRecordValue(DEAD_TABLE, value).resume ?? {}, 'message')];
+      return [
+        ...idsIn(key),
+        ...stringFields(parseRecordValue(DEAD_TABLE, value).resume ?? {}, 'message'),
+      ];
     case 'key-after-time':
       return idsIn(key.slice(RESULT_AGE_DIGITS));
     case 'key':
@@ -74,34 +89,54 @@ export function idsOfEntry(body: Fields): string[] {
 }
 
 /**
- * The envelope in a record or a journaled input, if it has one: a message in the host's outbox, a dead letter, or an input as it
- * arrived.
+ * The envelope in a record or a journaled input, if it has one: a message in the host's outbox, a
+ * dead letter, or an input as it arrived.
  */
 export function findEnvelope(content: JournalPartContent): Envelope | null {
-  if ('input' in content) return content.input.input.kind === 'message' ? content.input.input.envelope : null;
+  if ('input' in content) {
+    return content.input.input.kind === 'message' ? content.input.input.envelope : null;
+  }
   if (!('write' in content) || content.write.value === null) return null;
   const { value } = content.write;
   const idIn = findMessageTable(content.write)?.idIn;
-  const text = idIn === 'envelope' ? value : idIn === 'dead-letter' ? parseRecordValue(DEAD_TABLE, value).bytes : null;
+  const text =
+    idIn === 'envelope'
+      ? value
+      : idIn === 'dead-letter'
+        ? parseRecordValue(DEAD_TABLE, value).bytes
+        : null;
   return text === null ? null : (JSON.parse(text) as Envelope);
 }
 
-/** Returns a fast test of whether bytes may mention one of the ids or texts. The set of ids may grow afterwards. */
-export function mentionTest(ids: ReadonlySet<string>, texts: readonly string[] = []): (bytes: Buffer) => boolean {
+/**
+ * Returns a fast test of whether bytes may mention one of the ids or texts. The set of ids may grow
+ * afterwards.
+ */
+export function mentionTest(
+  ids: ReadonlySet<string>,
+  texts: readonly string[] = [],
+): (bytes: Buffer) => boolean {
   return (bytes) => {
     if (texts.some((text) => bytes.includes(text))) return true;
     if (ids.size <= FEW_IDS) return [...ids].some((id) => bytes.includes(id));
-    // The journal stores writes without separators, so an id may be adjacent to other hexadecimal digits. Check both ends of each
-    // sequence of digits.
+    // The journal stores writes without separators, so an id may be adjacent to other hexadecimal
+    // digits. Check both ends of each sequence of digits.
     const runs = bytes.toString('latin1').match(/[0-9a-f]{32,}/g) ?? [];
     return runs.some((run) => ids.has(run.slice(0, 32)) || ids.has(run.slice(-32)));
   };
 }
 
-/** An envelope is about its own id. A charge, signal, cancellation or approval is also about the message that it names. */
+/**
+ * An envelope is about its own id. A charge, signal, cancellation or approval is also about the
+ * message that it names.
+ */
 function idsOfEnvelope({ id, type, data }: Envelope): string[] {
-  if (type === ChargeIntent.type) return [id, ...stringFields((data as { entry: Fields }).entry, 'caller')];
-  return /^flow\.intent\.(?:signal|cancel|approve)\./.test(type) ? [id, ...stringFields(data as Fields, 'id', 'message')] : [id];
+  if (type === ChargeIntent.type) {
+    return [id, ...stringFields((data as { entry: Fields }).entry, 'caller')];
+  }
+  return /^flow\.intent\.(?:signal|cancel|approve)\./.test(type)
+    ? [id, ...stringFields(data as Fields, 'id', 'message')]
+    : [id];
 }
 
 function idsOfTransfer(transfer: Fields): string[] {

@@ -4,16 +4,22 @@
  * 2. `erase` deletes their records, and redacts their data in the journal and the ledger.
  * 3. `finish` removes their blobs and their entries in the user index.
  *
- * The *user index* (`USER_TABLE`) has *links* from the hash of a user's id to their messages and agent states. It also has
- * *marks*, which record an erasure's progress so that an interrupted erasure can be repeated.
+ * The *user index* (`USER_TABLE`) has *links* from the hash of a user's id to their messages and
+ * agent states. It also has *marks*, which record an erasure's progress so that an interrupted
+ * erasure can be repeated.
  *
- * `UserData` finds the user's data. Data is `own` if it belongs to one of their messages, and `cause` if it belongs to someone
- * else's message that led to one of theirs. A journal *part* is one input or one write of a commit. `unreached` collects notes
- * about data that remains.
+ * `UserData` finds the user's data. Data is `own` if it belongs to one of their messages, and
+ * `cause` if it belongs to someone else's message that led to one of theirs. A journal *part* is
+ * one input or one write of a commit. `unreached` collects notes about data that remains.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DEAD_TABLE } from '../../../core/contracts/host.ts';
-import { InvariantError, type Json, type AnswerTo, type QuestionOf } from '../../../core/kernel/index.ts';
+import {
+  InvariantError,
+  type Json,
+  type AnswerTo,
+  type QuestionOf,
+} from '../../../core/kernel/index.ts';
 import type { RecordWrite, StoredWrite } from '../../../core/ports/index.ts';
 import { BLOB_FIELD } from '../../../core/protocol/stored-payload.ts';
 import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts';
@@ -42,15 +48,34 @@ import { parseRecordValue } from '../../../core/ports/tables.ts';
 import type { StoredSchedule } from '../schedules/stored-schedules.ts';
 import type { EntityState } from '../shards/entity-state.ts';
 import type { Ending } from '../engine/core/handlers/steps.ts';
-import { ERASURE_PREFIX, parseErasureKey, signalFieldKey, tracePrefix } from '../engine/core/retention/user-index.ts';
+import {
+  ERASURE_PREFIX,
+  parseErasureKey,
+  signalFieldKey,
+  tracePrefix,
+} from '../engine/core/retention/user-index.ts';
 import { learnEntries } from '../../../migrations/features/fleet/users/learned.ts';
 import { idsOfContent, idsOfRecord } from './ownership.ts';
 import { exportPartition } from './partition-export.ts';
 import { mergeTraces, NO_TRACES } from './signals.ts';
 import { findMessageTable, MESSAGE_TABLES, OPEN_TABLES } from './tables.ts';
 import { readTraces, searchTraces, traceKeys } from './traces.ts';
-import type { ErasureNote, PartitionTask, Subject, Erased, Stopped, PartitionTasks } from './types.ts';
-import { type FoundState, readLinks, scanRecords, storedOutline, UNINDEXED, UserData } from './user-data.ts';
+import type {
+  ErasureNote,
+  PartitionTask,
+  Subject,
+  Erased,
+  Stopped,
+  PartitionTasks,
+} from './types.ts';
+import {
+  type FoundState,
+  readLinks,
+  scanRecords,
+  storedOutline,
+  UNINDEXED,
+  UserData,
+} from './user-data.ts';
 import { findChatStates, listDeletedChats, performThreadTask } from './delete-thread.ts';
 
 const BATCH = 1000; // the most records, rows or entries in one commit
@@ -61,8 +86,8 @@ const UNATTRIBUTED =
   'a large value of an unknown user was stored but not committed, and may be theirs: erase the user again in an hour';
 
 /**
- * Changes a partition, either through its actor or, while no host has it open, directly in its store. Each call resolves once the
- * change is durable.
+ * Changes a partition, either through its actor or, while no host has it open, directly in its
+ * store. Each call resolves once the change is durable.
  */
 export interface PartitionWriter {
   /** The tables of unfinished work from which `apply` is able to remove records. */
@@ -82,15 +107,21 @@ export async function performTask<Name extends keyof PartitionTasks>(
     new PartitionEraser(store, writer, subject, new UserData(store, subject, await readFields()));
 
   return dispatchRequest<PartitionTasks, Name>(task.do, task, {
-    'signal-contract': ({ type, field }) => writer.apply({ do: 'erase', user: '', mark: signalFieldKey(type, field) }),
+    'signal-contract': ({ type, field }) =>
+      writer.apply({ do: 'erase', user: '', mark: signalFieldKey(type, field) }),
     thread: (step) => performThreadTask(store, (request) => writer.apply(request), step),
     'deleted-chats': () => listDeletedChats(store),
     'chat-states': ({ chat }) => findChatStates(store, chat),
     expire: () => Promise.reject(new InvariantError('only a running flow can expire its records')),
     erasures: () =>
-      Array.fromAsync(scanRecords(store, [FLOW_ACTOR, USER_TABLE], ERASURE_PREFIX), ({ key }) => parseErasureKey(key)),
+      Array.fromAsync(scanRecords(store, [FLOW_ACTOR, USER_TABLE], ERASURE_PREFIX), ({ key }) =>
+        parseErasureKey(key),
+      ),
     async links({ user, subject }) {
-      const traces = subject === undefined ? readTraces(store, user) : searchTraces(store, subject, await readFields());
+      const traces =
+        subject === undefined
+          ? readTraces(store, user)
+          : searchTraces(store, subject, await readFields());
       return { traces: await traces, ...(await readLinks(store, user)) };
     },
     async export({ subject, only }) {
@@ -104,7 +135,8 @@ export async function performTask<Name extends keyof PartitionTasks>(
       const { traces = NO_TRACES } = subject;
       if (traces.target.length === 0) return eraser.erase(0);
 
-      // A handler may have read a buffered signal since the search. Once those are removed, a new search finds all readers.
+      // A handler may have read a buffered signal since the search. Once those are removed, a new
+      // search finds all readers.
       const removed = await eraser.removeSignals();
       const found = await searchTraces(store, subject, await readFields());
       return (await eraserFor({ ...subject, traces: mergeTraces([traces, found]) })).erase(removed);
@@ -118,7 +150,10 @@ class PartitionEraser {
   readonly #subject: Subject;
   readonly #data: UserData;
   readonly #blobs = new Set<string>();
-  /** The readers of the user's signals that had an error or attributes, which the search index copies. */
+  /**
+   * The readers of the user's signals that had an error or attributes, which the search index
+   * copies.
+   */
   readonly #indexedReaders = new Set<string>();
   readonly #unreached = new Set<string>();
   readonly #schedules: string[] = [];
@@ -131,19 +166,24 @@ class PartitionEraser {
   }
 
   async stop(): Promise<Stopped> {
-    const own = (await Array.fromAsync(this.#data.records(OPEN_TABLES))).flatMap(([record, relation]) =>
-      relation === 'own' ? [record] : [],
+    const own = (await Array.fromAsync(this.#data.records(OPEN_TABLES))).flatMap(
+      ([record, relation]) => (relation === 'own' ? [record] : []),
     );
     // A running actor first reads these records back into memory, in a later commit.
     const cold = own.filter(({ table }) => table === COLD_RETAINED_TABLE);
     if (cold.length > 0) return this.#remove(cold).then(() => this.stop());
     const letters = own.filter(({ table }) => table === DEAD_TABLE);
-    const open = own.filter((record) => findMessageTable(record)?.lifetime === 'running').flatMap(idsOfRecord);
+    const open = own
+      .filter((record) => findMessageTable(record)?.lifetime === 'running')
+      .flatMap(idsOfRecord);
     await Promise.all(letters.map(({ key }) => this.#writer.dropLetter(key)));
-    // Removing an `item` record cancels the message. The message's other records must stay until it has stopped running.
+    // Removing an `item` record cancels the message. The message's other records must stay until it
+    // has stopped running.
     const isIdle = (record: StoredWrite): boolean =>
       record.table === 'item' || !idsOfRecord(record).some((id) => open.includes(id));
-    await this.#remove(own.filter((record) => this.#writer.stops.includes(record.table) && isIdle(record)));
+    await this.#remove(
+      own.filter((record) => this.#writer.stops.includes(record.table) && isIdle(record)),
+    );
     return { open, letters: letters.flatMap(idsOfRecord) };
   }
 
@@ -157,7 +197,8 @@ class PartitionEraser {
 
   /** `removed` is the number of records that this erasure has already removed. */
   async erase(removed: number): Promise<Erased> {
-    // What the search has found in the journal is about to be erased from it, and a repeated erasure needs it.
+    // What the search has found in the journal is about to be erased from it, and a repeated
+    // erasure needs it.
     await this.#mark(traceKeys(this.#subject));
     for (const id of this.#subject.traces?.spreader ?? []) {
       this.#unreached.add(
@@ -167,9 +208,14 @@ class PartitionEraser {
     let records = removed + (await this.#eraseRecords()) + (await this.#eraseStates());
     let parts = await this.#findParts();
     if (this.#data.hasUnindexed) {
-      // Some of the user's messages are missing from the user index, and were found only in the journal. They are about to be
-      // erased from it, so store a mark that they existed. Then search again, now that their ids are known.
-      await this.#writer.apply({ do: 'erase', user: this.#subject.user, mark: this.#data.unindexedMark });
+      // Some of the user's messages are missing from the user index, and were found only in the
+      // journal. They are about to be erased from it, so store a mark that they existed. Then
+      // search again, now that their ids are known.
+      await this.#writer.apply({
+        do: 'erase',
+        user: this.#subject.user,
+        mark: this.#data.unindexedMark,
+      });
       records += await this.#eraseRecords();
       parts = await this.#findParts();
     }
@@ -177,10 +223,12 @@ class PartitionEraser {
     if (hasUnindexed) this.#unreached.add(UNINDEXED);
     const erased = Array.from(await Array.fromAsync(this.#data.entries()), ({ index }) => index);
     await this.#rememberBlobs();
-    // Record the erasure in the ledger before redacting the journal, so that the history verifies wherever a crash interrupts
-    // this.
+    // Record the erasure in the ledger before redacting the journal, so that the history verifies
+    // wherever a crash interrupts this.
     for (const batch of batches(erased)) await this.#appendErasureEntry({ erased: batch });
-    for (const batch of batches(parts, PARTS_PER_ENTRY, ({ length }) => length)) await this.#appendErasureEntry({ parts: batch });
+    for (const batch of batches(parts, PARTS_PER_ENTRY, ({ length }) => length)) {
+      await this.#appendErasureEntry({ parts: batch });
+    }
     await this.#store.eraseParts(parts);
     // Remove the messages from the message search index.
     await this.#store.unindex([
@@ -189,35 +237,58 @@ class PartitionEraser {
       ...(this.#subject.traces?.sender ?? []),
       ...this.#indexedReaders,
     ]);
-    // Each element of `parts` starts with three numbers that identify a journal row. The rest are the positions of its erased
-    // parts.
+    // Each element of `parts` starts with three numbers that identify a journal row. The rest are
+    // the positions of its erased parts.
     const journaled = parts.reduce((sum, { length }) => sum + length - 3, 0);
     const counts = { records, journaled, entries: erased.length };
-    return { ...counts, hasUnindexed, schedules: this.#schedules, blobs: [...this.#blobs], unreached: [...this.#unreached] };
+    return {
+      ...counts,
+      hasUnindexed,
+      schedules: this.#schedules,
+      blobs: [...this.#blobs],
+      unreached: [...this.#unreached],
+    };
   }
 
   /**
-   * The last phase. The user's links are removed last, and only if the outcome is `erased`, because a repeated erasure needs them
-   * to find what remains. The outcome `open` means that the erasure must be repeated, so it is not marked as done. Returns
-   * notes about blobs that remain.
+   * The last phase. The user's links are removed last, and only if the outcome is `erased`, because
+   * a repeated erasure needs them to find what remains. The outcome `open` means that the erasure
+   * must be repeated, so it is not marked as done. Returns notes about blobs that remain.
    */
-  async finish({ blobs, stoppedAt, outcome, by }: Omit<PartitionTask<'finish'>, 'do'>): Promise<string[]> {
+  async finish({
+    blobs,
+    stoppedAt,
+    outcome,
+    by,
+  }: Omit<PartitionTask<'finish'>, 'do'>): Promise<string[]> {
     const { user, message, cause, state, agent } = this.#subject;
     // A step that is still running may be about to commit one of the user's blobs.
-    const unattributed = await this.#store.sweepBlobs(blobs, stoppedAt, outcome === 'open' ? undefined : user);
+    const unattributed = await this.#store.sweepBlobs(
+      blobs,
+      stoppedAt,
+      outcome === 'open' ? undefined : user,
+    );
     const isComplete = outcome === 'erased' && unattributed === 0;
     await this.#remove(await this.#blobMarks());
     // Purge the deleted data from the store's files.
     await this.#store.scrub();
     if (isComplete) {
       const erasedIds = new Set([...message, ...cause, ...agent]);
-      const links = await Array.fromAsync(scanRecords(this.#store, [FLOW_ACTOR, USER_TABLE], userPrefix(user)));
-      // A link's key has its kind and then its id in the third and fourth segments. If the user has sent a message since the
-      // erasure began, that message may have written the same state again. In that case, remove only the links to what was
-      // erased, and keep those to states and to the new message.
+      const links = await Array.fromAsync(
+        scanRecords(this.#store, [FLOW_ACTOR, USER_TABLE], userPrefix(user)),
+      );
+      // A link's key has its kind and then its id in the third and fourth segments. If the user has
+      // sent a message since the erasure began, that message may have written the same state again.
+      // In that case, remove only the links to what was erased, and keep those to states and to the
+      // new message.
       const known = links.filter(({ key }) => erasedIds.has(key.split('/')[3]!));
-      const hasNewer = links.some(({ key }) => key.includes('/message/') && !erasedIds.has(key.split('/')[3]!));
-      const writers = state.map((owner) => ({ table: USER_TABLE, key: writersPrefix(owner) + user }));
+      const hasNewer = links.some(
+        ({ key }) => key.includes('/message/') && !erasedIds.has(key.split('/')[3]!),
+      );
+      const writers = state.map((owner) => ({
+        table: USER_TABLE,
+        key: writersPrefix(owner) + user,
+      }));
       await this.#remove(hasNewer ? known : [...links, ...writers]);
       const traces = scanRecords(this.#store, [FLOW_ACTOR, USER_TABLE], tracePrefix(user));
       if (!hasNewer) await this.#remove(await Array.fromAsync(traces));
@@ -227,7 +298,12 @@ class PartitionEraser {
       kind: 'decision',
       body: { forgot: user, messages: message.length, complete: isComplete, by },
     } as const;
-    await this.#writer.apply({ do: 'erase', user, entry, ...(outcome !== 'open' && { mark: erasureMark(this.#subject) }) });
+    await this.#writer.apply({
+      do: 'erase',
+      user,
+      entry,
+      ...(outcome !== 'open' && { mark: erasureMark(this.#subject) }),
+    });
     return unattributed === 0 ? [] : [UNATTRIBUTED];
   }
 
@@ -257,7 +333,10 @@ class PartitionEraser {
             `message ${id} caused messages of the user but is not theirs, so its own data stays until it has ended and expired`,
           );
         }
-      } else if (findMessageTable(record)?.lifetime === 'finished' || this.#writer.stops.includes(table)) {
+      } else if (
+        findMessageTable(record)?.lifetime === 'finished' ||
+        this.#writer.stops.includes(table)
+      ) {
         removed.push({ table, key });
         this.#noteBlobs(value);
       } else {
@@ -270,9 +349,9 @@ class PartitionEraser {
   }
 
   /**
-   * Asks the actor to delete the agent states that belong to this user alone, and returns how many were deleted. Only the actor
-   * knows whether a message is using a state. It deletes them in a later commit, so this method polls. A state's `owner` is its
-   * agent and ordering key.
+   * Asks the actor to delete the agent states that belong to this user alone, and returns how many
+   * were deleted. Only the actor knows whether a message is using a state. It deletes them in a
+   * later commit, so this method polls. A state's `owner` is its agent and ordering key.
    */
   async #eraseStates(): Promise<number> {
     const { user } = this.#subject;
@@ -283,29 +362,46 @@ class PartitionEraser {
     let remainingOwners = own.map(({ owner }) => owner);
     for (const batch of batches(own, 100)) {
       const entityVersions = await this.#readEntityVersions(batch);
-      await this.#writer.apply({ do: 'erase', user, states: batch.map(({ owner }) => owner), entityVersions });
+      await this.#writer.apply({
+        do: 'erase',
+        user,
+        states: batch.map(({ owner }) => owner),
+        entityVersions,
+      });
     }
     for (let polls = 0; remainingOwners.length > 0 && polls < STATE_POLLS; polls++) {
       await sleep(polls);
       const stored = await Promise.all(
         remainingOwners.map((owner) =>
-          this.#store.records({ room: FLOW_ACTOR, table: STATE_TABLE, prefix: statePrefix(owner), limit: 1 }),
+          this.#store.records({
+            room: FLOW_ACTOR,
+            table: STATE_TABLE,
+            prefix: statePrefix(owner),
+            limit: 1,
+          }),
         ),
       );
       remainingOwners = remainingOwners.filter((_, i) => stored[i]!.length > 0);
     }
     for (const state of own) {
-      if (stateAgent(state.owner) !== SCHEDULES_AGENT || remainingOwners.includes(state.owner)) continue;
+      if (stateAgent(state.owner) !== SCHEDULES_AGENT || remainingOwners.includes(state.owner)) {
+        continue;
+      }
       this.#schedules.push(((await this.#loadState(state)) as StoredSchedule).name);
     }
     for (const owner of remainingOwners) {
-      this.#unreached.add(`a newer message is using a state of the agent ${stateAgent(owner)}: erase the user once more`);
+      this.#unreached.add(
+        `a newer message is using a state of the agent ${stateAgent(owner)}: erase the user once more`,
+      );
     }
     for (const hash of this.#subject.state) {
       if (await this.#data.isShared(hash)) {
         const { owner } = states.find((one) => hashStateOwner(one.owner) === hash) ?? {};
-        const what = owner === undefined ? 'a deleted state' : `a state of the agent ${stateAgent(owner)}`;
-        this.#unreached.add(`${what} was also written by messages of others, so it and their history may quote the user`);
+        const what =
+          owner === undefined ? 'a deleted state' : `a state of the agent ${stateAgent(owner)}`;
+        this.#unreached.add(
+          `${what} was also written by messages of others, so it and their history may quote the user`,
+        );
       }
     }
     for (const [index, { owner }] of states.entries()) {
@@ -335,12 +431,16 @@ class PartitionEraser {
   }
 
   /**
-   * Finds the user's parts of the journal. A write that is still the current value of its record is not erased, so that the
-   * record can still be verified against the journal.
+   * Finds the user's parts of the journal. A write that is still the current value of its record is
+   * not erased, so that the record can still be verified against the journal.
    */
   async #findParts(): Promise<ErasedParts> {
-    const rows: { readonly place: [number, number, number]; readonly positions: Set<number> }[] = [];
-    const lastWrites = new Map<string, { readonly write: RecordWrite; readonly keep: () => void }>();
+    const rows: { readonly place: [number, number, number]; readonly positions: Set<number> }[] =
+      [];
+    const lastWrites = new Map<
+      string,
+      { readonly write: RecordWrite; readonly keep: () => void }
+    >();
     for await (const row of this.#data.rows()) {
       const positions = new Set<number>();
       for (const [position, { content, text }] of journalParts(row, this.#store.cipher).entries()) {
@@ -352,41 +452,67 @@ class PartitionEraser {
         positions.add(position);
         this.#noteBlobs(text);
         if ('write' in content) {
-          lastWrites.set(recordPath(content), { write: content.write, keep: () => positions.delete(position) });
+          lastWrites.set(recordPath(content), {
+            write: content.write,
+            keep: () => positions.delete(position),
+          });
         }
       }
       rows.push({ place: [row.incarnation, row.sequence, row.class], positions });
     }
-    for (const writes of Map.groupBy(lastWrites.values(), ({ write }) => `${write.room}/${write.table}`).values()) {
+    for (const writes of Map.groupBy(
+      lastWrites.values(),
+      ({ write }) => `${write.room}/${write.table}`,
+    ).values()) {
       for (const batch of batches(writes)) {
         const { room, table } = batch[0]!.write;
-        const stored = await this.#store.records({ room, table, keys: batch.map(({ write }) => write.key) });
+        const stored = await this.#store.records({
+          room,
+          table,
+          keys: batch.map(({ write }) => write.key),
+        });
         const values = new Map(stored.map(({ key, value }) => [key, value]));
         for (const { write, keep } of batch) if (values.get(write.key) === write.value) keep();
       }
     }
-    return rows.flatMap(({ place, positions }) => (positions.size === 0 ? [] : [[...place, ...positions] as const]));
+    return rows.flatMap(({ place, positions }) =>
+      positions.size === 0 ? [] : [[...place, ...positions] as const],
+    );
   }
 
   async #remove(records: readonly Pick<StoredWrite, 'table' | 'key'>[]): Promise<void> {
     for (const batch of batches(records)) {
-      await this.#writer.apply({ do: 'erase', user: this.#subject.user, records: batch.map(({ table, key }) => [table, key]) });
+      await this.#writer.apply({
+        do: 'erase',
+        user: this.#subject.user,
+        records: batch.map(({ table, key }) => [table, key]),
+      });
     }
   }
 
   #appendErasureEntry(body: object): Promise<unknown> {
-    return this.#writer.apply({ do: 'erase', user: this.#subject.user, entry: { kind: 'erasure', body: body as Json } });
+    return this.#writer.apply({
+      do: 'erase',
+      user: this.#subject.user,
+      entry: { kind: 'erasure', body: body as Json },
+    });
   }
 
   /**
-   * Stores the hashes of the user's blobs as marks, and adds the hashes that an earlier attempt stored. The journal's references
-   * to the blobs are about to be erased, and a repeated erasure must still find them. The marks use base64, since a hexadecimal
-   * hash counts as a reference and would keep the blob alive.
+   * Stores the hashes of the user's blobs as marks, and adds the hashes that an earlier attempt
+   * stored. The journal's references to the blobs are about to be erased, and a repeated erasure
+   * must still find them. The marks use base64, since a hexadecimal hash counts as a reference and
+   * would keep the blob alive.
    */
   async #rememberBlobs(): Promise<void> {
     const { user } = this.#subject;
-    const marks = Array.from(this.#blobs, (name) => `${BLOB_MARK}${user}/${Buffer.from(name, 'hex').toString('base64url')}`);
-    for (const { key } of await this.#blobMarks()) this.#blobs.add(Buffer.from(key.split('/')[2]!, 'base64url').toString('hex'));
+    const marks = Array.from(
+      this.#blobs,
+      (name) => `${BLOB_MARK}${user}/${Buffer.from(name, 'hex').toString('base64url')}`,
+    );
+    for (const { key } of await this.#blobMarks()) {
+      this.#blobs.add(Buffer.from(key.split('/')[2]!, 'base64url').toString('hex'));
+    }
     await this.#mark(marks);
   }
 
@@ -398,7 +524,9 @@ class PartitionEraser {
   }
 
   #blobMarks(): Promise<StoredWrite[]> {
-    return Array.fromAsync(scanRecords(this.#store, [FLOW_ACTOR, USER_TABLE], `${BLOB_MARK}${this.#subject.user}/`));
+    return Array.fromAsync(
+      scanRecords(this.#store, [FLOW_ACTOR, USER_TABLE], `${BLOB_MARK}${this.#subject.user}/`),
+    );
   }
 
   #noteBlobs(text: string): void {
@@ -408,8 +536,14 @@ class PartitionEraser {
 
 /** Whether a record has text that its message's handler produced. */
 function mayQuote({ table, value }: StoredWrite): boolean {
-  if (table !== 'result' && table !== 'view') return ['chunk', 'attribute', DEAD_TABLE].includes(table);
-  const { value: result, error, status } = JSON.parse(value) as Ending & { readonly status?: unknown };
+  if (table !== 'result' && table !== 'view') {
+    return ['chunk', 'attribute', DEAD_TABLE].includes(table);
+  }
+  const {
+    value: result,
+    error,
+    status,
+  } = JSON.parse(value) as Ending & { readonly status?: unknown };
   return result != null || status != null || (error !== undefined && error.kind !== 'cancelled');
 }
 
@@ -425,7 +559,11 @@ function stateAgent(owner: string): string {
   return owner.slice(0, owner.indexOf('/'));
 }
 
-export function* batches<T>(all: readonly T[], limit: number = BATCH, measure: (one: T) => number = () => 1): Generator<T[]> {
+export function* batches<T>(
+  all: readonly T[],
+  limit: number = BATCH,
+  measure: (one: T) => number = () => 1,
+): Generator<T[]> {
   for (let from = 0, to = 0; from < all.length; from = to) {
     for (let size = 0; to < all.length && size < limit; to++) size += measure(all[to]!);
     yield all.slice(from, to);

@@ -1,7 +1,8 @@
 /**
- * Collects a user's data in one partition for `exportUser`, with large payloads and agent states loaded from their blobs.
- * `UserData` finds the data in the journal (`rows`), the current records and the ledger (`entries`). Only data with the relation
- * `own` or `signal` is exported. `unreached` lists notes about what is left out.
+ * Collects a user's data in one partition for `exportUser`, with large payloads and agent states
+ * loaded from their blobs. `UserData` finds the data in the journal (`rows`), the current records
+ * and the ledger (`entries`). Only data with the relation `own` or `signal` is exported.
+ * `unreached` lists notes about what is left out.
  */
 import { canonicalJson, getField, isPlainObject, type Json } from '../../../core/kernel/index.ts';
 import type { RecordWrite } from '../../../core/ports/index.ts';
@@ -9,7 +10,10 @@ import { parseRecordValue } from '../../../core/ports/tables.ts';
 import { decodeLedgerHeader } from '../../../core/protocol/ledger.ts';
 import { referencedBlob } from '../../../core/protocol/stored-payload.ts';
 import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts';
-import { type JournalPartContent, partContents } from '../../../runtime/embedded/store/history/journal-parts.ts';
+import {
+  type JournalPartContent,
+  partContents,
+} from '../../../runtime/embedded/store/history/journal-parts.ts';
 import {
   decodeMessageRecord,
   isSharedResult,
@@ -28,13 +32,26 @@ import { loadSignal } from './traces.ts';
 import type { ExportedRecord, UserExport, PartitionExport, ExportedSignal } from './types.ts';
 import { UNINDEXED, type UserData } from './user-data.ts';
 
-const PAYLOAD_FIELDS = ['data', 'value', 'result', 'text', 'message', 'input', 'envelope', 'outcome'];
+const PAYLOAD_FIELDS = [
+  'data',
+  'value',
+  'result',
+  'text',
+  'message',
+  'input',
+  'envelope',
+  'outcome',
+];
 
 /**
- * The order of the passes matters. The journal comes first, because scanning it finds the ids of unindexed messages, which the
- * later passes need. The current records then replace the journal's older versions of them.
+ * The order of the passes matters. The journal comes first, because scanning it finds the ids of
+ * unindexed messages, which the later passes need. The current records then replace the journal's
+ * older versions of them.
  */
-export async function exportPartition(store: ErasableStore, data: UserData): Promise<PartitionExport> {
+export async function exportPartition(
+  store: ErasableStore,
+  data: UserData,
+): Promise<PartitionExport> {
   const collector = new Collector(store, data);
   for await (const row of data.rows()) {
     let time: number | null = null;
@@ -43,7 +60,9 @@ export async function exportPartition(store: ErasableStore, data: UserData): Pro
       await collector.add(content, time);
     }
   }
-  for await (const [write] of data.records(MESSAGE_TABLES)) await collector.add({ write, index: 0 }, null);
+  for await (const [write] of data.records(MESSAGE_TABLES)) {
+    await collector.add({ write, index: 0 }, null);
+  }
   for await (const write of data.keyedRecords()) collector.addRecord(write);
   const { messages, records } = await collector.loadRecords();
   const entries: Json[] = [];
@@ -72,7 +91,10 @@ class Collector {
   /** The last value seen of each record, by `<table>/<key>`. */
   readonly #writes = new Map<string, RecordWrite>();
   readonly #sharedValues = new SharedValuesByItem();
-  /** The readable form of each result that refers to earlier steps, by `resultName`. The journal's inputs repeat those results. */
+  /**
+   * The readable form of each result that refers to earlier steps, by `resultName`. The journal's
+   * inputs repeat those results.
+   */
   readonly #results = new Map<string, unknown>();
 
   constructor(store: ErasableStore, data: UserData) {
@@ -80,18 +102,28 @@ class Collector {
     this.#data = data;
   }
 
-  /** Adds the content if it is the user's. It is a record's `write`, an actor's `input`, or one `element` of an input's batch. */
+  /**
+   * Adds the content if it is the user's. It is a record's `write`, an actor's `input`, or one
+   * `element` of an input's batch.
+   */
   async add(content: JournalPartContent, time: number | null): Promise<void> {
     const relation = this.#data.relationToUser(content);
     if (relation !== 'own' && relation !== 'signal') return;
     const copy = findSignal(content);
     if (copy !== null) {
       const signal = await loadSignal(this.#store, copy);
-      const isOutgoing = signal.stage === 'sending'; // the copy is stored with the message whose handler sends it
+      // The copy is stored with the message whose handler sends it.
+      const isOutgoing = signal.stage === 'sending';
       // Another user's signal to one of their messages is that user's.
       if (!isOutgoing && this.#data.signals.isOfOther(signal)) return;
       const origin = findEnvelope(content)?.id ?? (isOutgoing ? operationName(content) : null);
-      this.signals.push({ origin, time, message: signal.message, name: signal.name, data: signal.data });
+      this.signals.push({
+        origin,
+        time,
+        message: signal.message,
+        name: signal.name,
+        data: signal.data,
+      });
     }
     if (relation === 'signal') return;
     if ('write' in content) return this.addRecord(content.write);
@@ -101,7 +133,14 @@ class Collector {
 
   addRecord(write: RecordWrite): void {
     const { table, key, value } = write;
-    if (value === null || table === STATE_TABLE || findMessageTable(write)?.isExported === false || isStepMarker(write)) return;
+    if (
+      value === null ||
+      table === STATE_TABLE ||
+      findMessageTable(write)?.isExported === false ||
+      isStepMarker(write)
+    ) {
+      return;
+    }
     if (table !== STEP_TABLE) return void this.#writes.set(`${table}/${key}`, write);
     const [item, index] = parseStepKey(key);
     const stored = parseRecordValue(STEP_TABLE, value);
@@ -116,7 +155,10 @@ class Collector {
     const records: Record<string, ExportedRecord[]> = {};
     for (const { table, key, value } of this.#writes.values()) {
       const stored = JSON.parse(value!) as Json;
-      const whole = await inlineBlobs(this.#store, table === PAYLOAD_TABLE ? decodeMessageRecord(stored) : stored);
+      const whole = await inlineBlobs(
+        this.#store,
+        table === PAYLOAD_TABLE ? decodeMessageRecord(stored) : stored,
+      );
       const { id, type, time, data: payload } = whole as unknown as UserExport['messages'][number];
       if (table === PAYLOAD_TABLE) messages.push({ id, type, time, data: payload });
       else (records[table] ??= []).push({ key, value: whole });
@@ -124,10 +166,15 @@ class Collector {
     return { messages, records };
   }
 
-  /** The inputs, with step results in their readable form. Call it after adding all records, which supply that form. */
+  /**
+   * The inputs, with step results in their readable form. Call it after adding all records, which
+   * supply that form.
+   */
   readableInputs(): Json[] {
     return this.#inputs.map((input) => {
-      const [action, kind, key, value] = ['do', 'kind', 'key', 'value'].map((field) => getField(input, field));
+      const [action, kind, key, value] = ['do', 'kind', 'key', 'value'].map((field) =>
+        getField(input, field),
+      );
       if (action !== 'store' || kind !== 'step' || !isSharedResult(value)) return input;
       // A result that came too late has no entry in the log.
       return {
@@ -140,14 +187,19 @@ class Collector {
 
 /** Identifies a handler's operation by the key of its item and its position in the handler. */
 function operationName(content: JournalPartContent): string | null {
-  return 'element' in content ? JSON.stringify([content.element['key'], content.element['at']]) : null;
+  return 'element' in content
+    ? JSON.stringify([content.element['key'], content.element['at']])
+    : null;
 }
 
 function resultName(item: string, step: unknown): string {
   return `${item} ${canonicalJson(getField(step, 'value'))}`;
 }
 
-async function exportStates(store: ErasableStore, data: UserData): Promise<Pick<UserExport, 'states' | 'unreached'>> {
+async function exportStates(
+  store: ErasableStore,
+  data: UserData,
+): Promise<Pick<UserExport, 'states' | 'unreached'>> {
   const states: ExportedRecord[] = [];
   const unreached: string[] = [];
   for (const state of await data.states()) {
@@ -168,31 +220,57 @@ async function exportStates(store: ErasableStore, data: UserData): Promise<Pick<
   return { states, unreached };
 }
 
-/** Whether a record is an entry of a step log that only marks progress, and has no result or error. */
+/**
+ * Whether a record is an entry of a step log that only marks progress, and has no result or error.
+ */
 function isStepMarker({ table, value }: RecordWrite): boolean {
-  return table === 'step' && !['ended', 'part', 'paused'].includes((JSON.parse(value!) as { readonly is: string }).is);
-}
-
-/** Removes the agent's new state from a handler's outcome, since that state may be shared with other users. */
-function withoutState(input: object): unknown {
-  const { state: _, outcome, ...others } = input as { readonly state?: unknown; readonly outcome?: { readonly value?: object } };
-  if (outcome === undefined) return others;
-  return { ...others, outcome: outcome.value == null ? outcome : { ...outcome, value: withoutState(outcome.value) } };
+  return (
+    table === 'step' &&
+    !['ended', 'part', 'paused'].includes((JSON.parse(value!) as { readonly is: string }).is)
+  );
 }
 
 /**
- * Replaces blob references with their content. It follows only Skein's own fields and stops at a payload, so that a user's data
- * cannot refer to another user's blob.
+ * Removes the agent's new state from a handler's outcome, since that state may be shared with other
+ * users.
  */
-async function inlineBlobs(store: ErasableStore, stored: unknown, isPayload = false): Promise<Json> {
+function withoutState(input: object): unknown {
+  const {
+    state: _,
+    outcome,
+    ...others
+  } = input as { readonly state?: unknown; readonly outcome?: { readonly value?: object } };
+  if (outcome === undefined) return others;
+  return {
+    ...others,
+    outcome: outcome.value == null ? outcome : { ...outcome, value: withoutState(outcome.value) },
+  };
+}
+
+/**
+ * Replaces blob references with their content. It follows only Skein's own fields and stops at a
+ * payload, so that a user's data cannot refer to another user's blob.
+ */
+async function inlineBlobs(
+  store: ErasableStore,
+  stored: unknown,
+  isPayload = false,
+): Promise<Json> {
   const value = stored as Json;
-  if (referencedBlob(value) !== null) return loadPayload(store.blobs, value, 'a payload of the user');
+  if (referencedBlob(value) !== null) {
+    return loadPayload(store.blobs, value, 'a payload of the user');
+  }
   if (isPayload || !isPlainObject(value)) return value;
   const whole = { ...value } as Record<string, Json>;
   for (const field of PAYLOAD_FIELDS.filter((name) => Object.hasOwn(whole, name))) {
-    // Next to a `status`, `value` is a handler's outcome, which has Skein's own fields, and not a user's payload.
+    // Next to a `status`, `value` is a handler's outcome, which has Skein's own fields, and not a
+    // user's payload.
     const isOutcome = field === 'value' && 'status' in whole;
-    whole[field] = await inlineBlobs(store, whole[field], ['data', 'value', 'result', 'text'].includes(field) && !isOutcome);
+    whole[field] = await inlineBlobs(
+      store,
+      whole[field],
+      ['data', 'value', 'result', 'text'].includes(field) && !isOutcome,
+    );
   }
   return whole;
 }

@@ -1,7 +1,10 @@
 /** The readable part of a user's export. */
 import type { Json } from '../../../core/kernel/index.ts';
 
-/** A user's data without Skein's internal records. Times are ISO 8601, and `message` is the id of one of `messages`. */
+/**
+ * A user's data without Skein's internal records. Times are ISO 8601, and `message` is the id of
+ * one of `messages`.
+ */
 export interface UserReport {
   /** What they sent, and what agents sent to each other because of it. The oldest comes first. */
   readonly messages: readonly {
@@ -15,7 +18,10 @@ export interface UserReport {
     readonly stream?: readonly Json[];
     readonly answers?: readonly MessageOutcome[];
   }[];
-  /** Signals and callbacks: their own, and those to their messages that name nobody else. `time` is null after pruning. */
+  /**
+   * Signals and callbacks: their own, and those to their messages that name nobody else. `time` is
+   * null after pruning.
+   */
   readonly signals: readonly {
     readonly time: string | null;
     readonly message: string;
@@ -24,9 +30,17 @@ export interface UserReport {
   }[];
   /** The queries of `ctx.recall`. */
   readonly searches: readonly { readonly message: string; readonly query: Json }[];
-  readonly outputs: readonly { readonly time: string; readonly type: string; readonly data: Json }[];
+  readonly outputs: readonly {
+    readonly time: string;
+    readonly type: string;
+    readonly data: Json;
+  }[];
   /** Their dead letters. */
-  readonly failures: readonly { readonly time: string; readonly type: string; readonly error: string }[];
+  readonly failures: readonly {
+    readonly time: string;
+    readonly type: string;
+    readonly error: string;
+  }[];
   readonly states: readonly { readonly agent: string; readonly value: Json }[];
   /** `type` is the contract that a schedule sends, with `data`. */
   readonly schedules: readonly {

@@ -18,8 +18,14 @@ const MODEL_STEPS: ReadonlySet<string> = new Set(['model', 'embedding', 'image']
 export function buildReport(stored: Stored, signals: readonly ExportedSignal[]): UserReport {
   const values = <Table extends string>(table: Table): TableValue<Table>[] =>
     (stored.records[table] ?? []).map(({ value }) => recordValue(table, value));
-  const entries = stored.entries as unknown as readonly { readonly time: number; readonly body: Fields }[];
-  const states = stored.states.map(({ key, value }) => ({ agent: key.split('/')[0]!, value: readableValue(value) as Json }));
+  const entries = stored.entries as unknown as readonly {
+    readonly time: number;
+    readonly body: Fields;
+  }[];
+  const states = stored.states.map(({ key, value }) => ({
+    agent: key.split('/')[0]!,
+    value: readableValue(value) as Json,
+  }));
   return {
     messages: describeMessages(stored),
     signals: distinctSignals(signals).map(({ time, message, name, data }) => ({
@@ -33,39 +39,72 @@ export function buildReport(stored: Stored, signals: readonly ExportedSignal[]):
         ? [{ message: (key as string).slice(-32), query: parseText(input) }]
         : [],
     ),
-    outputs: values(flow.OUTPUT_TABLE).map(({ message: { time, type, data } }) => ({ time: iso(time), type, data })),
-    failures: values(DEAD_TABLE).map(({ at, type, detail }) => ({ time: iso(at), type, error: detail })),
+    outputs: values(flow.OUTPUT_TABLE).map(({ message: { time, type, data } }) => ({
+      time: iso(time),
+      type,
+      data,
+    })),
+    failures: values(DEAD_TABLE).map(({ at, type, detail }) => ({
+      time: iso(at),
+      type,
+      error: detail,
+    })),
     states: states.filter(({ agent }) => agent !== flow.SCHEDULES_AGENT),
     schedules: states
-      .flatMap(({ agent, value }) => (agent === flow.SCHEDULES_AGENT ? [value as unknown as StoredSchedule] : []))
-      .map(({ name, cron, timeZone, paused, type, data }) => ({ name, cron, timeZone, paused, type, data }))
+      .flatMap(({ agent, value }) =>
+        agent === flow.SCHEDULES_AGENT ? [value as unknown as StoredSchedule] : [],
+      )
+      .map(({ name, cron, timeZone, paused, type, data }) => ({
+        name,
+        cron,
+        timeZone,
+        paused,
+        type,
+        data,
+      }))
       .toSorted((a, b) => (a.name < b.name ? -1 : 1)),
-    memories: stored.memories.map(({ at, text, status, tags }) => ({ time: iso(at), text, status, tags })),
-    approvals: entries.flatMap(({ time, body: { approval_id: id, message, decision = 'requested', comment } }) =>
-      id === undefined
-        ? []
-        : [
-            {
-              time: iso(time),
-              message: message as string,
-              decision: decision as string,
-              ...(typeof comment === 'string' && comment !== '' && { comment }),
-            },
-          ],
+    memories: stored.memories.map(({ at, text, status, tags }) => ({
+      time: iso(at),
+      text,
+      status,
+      tags,
+    })),
+    approvals: entries.flatMap(
+      ({ time, body: { approval_id: id, message, decision = 'requested', comment } }) =>
+        id === undefined
+          ? []
+          : [
+              {
+                time: iso(time),
+                message: message as string,
+                decision: decision as string,
+                ...(typeof comment === 'string' && comment !== '' && { comment }),
+              },
+            ],
     ),
     spending: sumSpending(values(flow.USER_SPENDING_TABLE), entries),
-    queued: (stored.queued as readonly Fields[]).map(({ type, data = null }) => ({ type: type as string, data })),
+    queued: (stored.queued as readonly Fields[]).map(({ type, data = null }) => ({
+      type: type as string,
+      data,
+    })),
   };
 }
 
-/** The ledger has the cost of a message only once it has ended, but may reach back further than the daily records. */
+/**
+ * The ledger has the cost of a message only once it has ended, but may reach back further than the
+ * daily records.
+ */
 function sumSpending(
   days: readonly flow.SpendingRecord[],
   entries: readonly { readonly body: Fields }[],
 ): UserReport['spending'] {
-  const usages = entries.flatMap(({ body }) => ('said' in body || 'gave_up' in body || 'caller' in body ? [body['usage']] : []));
-  const ended = (field: string): number => usages.reduce<number>((sum, one) => sum + Number(getField(one, field) ?? 0), 0);
-  const daily = (field: 'tokens' | 'nanoUsd'): number => days.reduce((sum, day) => sum + day[field], 0);
+  const usages = entries.flatMap(({ body }) =>
+    'said' in body || 'gave_up' in body || 'caller' in body ? [body['usage']] : [],
+  );
+  const ended = (field: string): number =>
+    usages.reduce<number>((sum, one) => sum + Number(getField(one, field) ?? 0), 0);
+  const daily = (field: 'tokens' | 'nanoUsd'): number =>
+    days.reduce((sum, day) => sum + day[field], 0);
   return {
     tokens: Math.max(daily('tokens'), ended('tokens')),
     usd: Math.max(daily('nanoUsd'), Math.round(ended('usd') * 1e9)) / 1e9,
@@ -79,20 +118,30 @@ function describeMessages({ messages, records }: Stored): UserReport['messages']
   const steps = byMessage('step', 1);
   const chunks = byMessage('chunk', 1);
   const results = byMessage('result', 0);
-  // The turns of a chat outlive the history that has their messages. Their streams have both the question and the answer.
+  // The turns of a chat outlive the history that has their messages. Their streams have both the
+  // question and the answer.
   const known = new Set<string>(messages.map(({ id }) => id));
   const turns = [...byMessage(flow.VIEW_TABLE, 0)].flatMap(([id, views]) => {
-    const view = views.map(({ value }) => recordValue(flow.VIEW_TABLE, value)).find((value) => typeof value !== 'string');
-    return view === undefined || known.has(id) || !chunks.has(id) ? [] : [{ id, time: view.time, type: view.type, data: null }];
+    const view = views
+      .map(({ value }) => recordValue(flow.VIEW_TABLE, value))
+      .find((value) => typeof value !== 'string');
+    return view === undefined || known.has(id) || !chunks.has(id)
+      ? []
+      : [{ id, time: view.time, type: view.type, data: null }];
   });
   return [...turns.toSorted((a, b) => a.time - b.time), ...messages]
     .filter(({ type }) => type !== 'skein.intent.learn.v1')
     .map(({ id, time, type, data }) => {
       const sections = {
         steps: (steps.get(id) ?? []).flatMap(describeStep),
-        // An entry of a stream's batch is the position of its operation, followed by the chunk if it has one.
-        stream: (chunks.get(id) ?? []).flatMap(({ value }) => (parseText(value) as Json[][]).flatMap((entry) => entry.slice(1))),
-        answers: (results.get(id) ?? []).map(({ value }) => describeEnding(recordValue(flow.RESULT_TABLE, value))),
+        // An entry of a stream's batch is the position of its operation, followed by the chunk if
+        // it has one.
+        stream: (chunks.get(id) ?? []).flatMap(({ value }) =>
+          (parseText(value) as Json[][]).flatMap((entry) => entry.slice(1)),
+        ),
+        answers: (results.get(id) ?? []).map(({ value }) =>
+          describeEnding(recordValue(flow.RESULT_TABLE, value)),
+        ),
       };
       return {
         id,
@@ -104,10 +153,19 @@ function describeMessages({ messages, records }: Stored): UserReport['messages']
     });
 }
 
-function describeStep({ key, value }: ExportedRecord): (MessageOutcome & { readonly name: string })[] {
+function describeStep({
+  key,
+  value,
+}: ExportedRecord): (MessageOutcome & { readonly name: string })[] {
   const step = recordValue(flow.STEP_TABLE, value);
   if (step.is === 'part') return [{ name: 'callAll', ...describeEnding(step) }];
-  if (step.is !== 'ended' || flow.isSystemAgent(key.split('/')[0]!) || (step.kind !== 'step' && step.kind !== 'call')) return [];
+  if (
+    step.is !== 'ended' ||
+    flow.isSystemAgent(key.split('/')[0]!) ||
+    (step.kind !== 'step' && step.kind !== 'call')
+  ) {
+    return [];
+  }
   if (step.kind === 'call') return [{ name: step.name, ...describeEnding(step) }];
   // These two store only a secret and the ids of memories.
   if (step.name === CALLBACK_STEP || step.name === 'recall') return [];
@@ -115,7 +173,10 @@ function describeStep({ key, value }: ExportedRecord): (MessageOutcome & { reado
   return [{ name: step.name, ...(MODEL_STEPS.has(step.name) ? withoutHeaders(outcome) : outcome) }];
 }
 
-/** A provider's HTTP headers describe the operator's account, such as its organization and rate limits, and not the user. */
+/**
+ * A provider's HTTP headers describe the operator's account, such as its organization and rate
+ * limits, and not the user.
+ */
 function withoutHeaders(outcome: MessageOutcome): MessageOutcome {
   const response = getField(outcome.result, 'response');
   if (!isPlainObject(response)) return outcome;
@@ -129,9 +190,13 @@ function describeEnding({ value = null, error }: flow.Ending): MessageOutcome {
 
 /** Keeps each sending once, and a later copy only if pruning has removed the sending. */
 function distinctSignals(signals: readonly ExportedSignal[]): ExportedSignal[] {
-  const sent = new Map(signals.flatMap((one) => (one.origin === null ? [] : [[one.origin, one] as const])));
+  const sent = new Map(
+    signals.flatMap((one) => (one.origin === null ? [] : [[one.origin, one] as const])),
+  );
   const known = new Set(Array.from(sent.values(), ({ data }) => canonicalJson(data)));
-  const copies = signals.filter(({ origin, data }) => origin === null && !known.has(canonicalJson(data)));
+  const copies = signals.filter(
+    ({ origin, data }) => origin === null && !known.has(canonicalJson(data)),
+  );
   const orphans = new Map(copies.map((one) => [canonicalJson([one.message, one.data]), one]));
   return [...orphans.values(), ...sent.values()].toSorted((a, b) => (a.time ?? 0) - (b.time ?? 0));
 }

@@ -1,7 +1,7 @@
 /**
- * Recognises a user's signals in stored data. A signal is stored with the message that it is sent to, which may be someone
- * else's. It is the user's if its contract names them, or if one of their messages sent it. Every copy of a signal has its name
- * and its data.
+ * Recognises a user's signals in stored data. A signal is stored with the message that it is sent
+ * to, which may be someone else's. It is the user's if its contract names them, or if one of their
+ * messages sent it. Every copy of a signal has its name and its data.
  */
 import { flow as contracts } from '../../../core/contracts/index.ts';
 import { canonicalJson, getField, isPlainObject, type Json } from '../../../core/kernel/index.ts';
@@ -37,7 +37,10 @@ export interface SignalCopy {
   readonly data: Json;
   /** The message that the copy is stored with. */
   readonly message: string;
-  /** `arrived`: from outside the fleet. `sending`: from the handler of `message`. `kept`: for `message`. `read`: by its handler. */
+  /**
+   * `arrived`: from outside the fleet. `sending`: from the handler of `message`. `kept`: for
+   * `message`. `read`: by its handler.
+   */
   readonly stage: 'arrived' | 'sending' | 'kept' | 'read';
 }
 
@@ -47,7 +50,9 @@ export function mergeTraces(all: readonly Traces[]): Traces {
   const kinds = Object.keys(NO_TRACES) as (keyof Traces)[];
   return {
     ...NO_TRACES,
-    ...Object.fromEntries(kinds.map((kind) => [kind, [...new Set(all.flatMap((one) => one[kind]))]])),
+    ...Object.fromEntries(
+      kinds.map((kind) => [kind, [...new Set(all.flatMap((one) => one[kind]))]]),
+    ),
   };
 }
 
@@ -55,29 +60,41 @@ export function mergeTraces(all: readonly Traces[]): Traces {
 export function findSignal(content: JournalPartContent): SignalCopy | null {
   const envelope = findEnvelope(content);
   if (envelope !== null) {
-    return envelope.type === contracts.SignalIntent.type ? addressed(envelope.data as Fields, 'arrived') : null;
+    return envelope.type === contracts.SignalIntent.type
+      ? addressed(envelope.data as Fields, 'arrived')
+      : null;
   }
   if ('input' in content) return null;
   if ('element' in content) {
     const { table, key, value } = content.element;
     if (table === undefined) return signalIn(content.element, String(key));
-    return typeof table === 'string' && SIGNAL_TABLES.has(table) ? signalInRecord(table, String(key), value as Fields) : null;
+    return typeof table === 'string' && SIGNAL_TABLES.has(table)
+      ? signalInRecord(table, String(key), value as Fields)
+      : null;
   }
   const { room, table, key, value } = content.write;
   if (value === null || room !== FLOW_ACTOR || !SIGNAL_TABLES.has(table)) return null;
-  return table === 'signal' || value.includes('"signal') ? signalInRecord(table, key, JSON.parse(value) as Fields) : null;
+  return table === 'signal' || value.includes('"signal')
+    ? signalInRecord(table, key, JSON.parse(value) as Fields)
+    : null;
 }
 
 export class SignalOwners {
   readonly #user: string;
-  /** The known contracts, each with the field that names the user. The field is empty if it has none. */
+  /**
+   * The known contracts, each with the field that names the user. The field is empty if it has
+   * none.
+   */
   readonly #contracts: readonly (readonly [type: string, field: string])[];
   readonly #sent: ReadonlySet<string>;
   readonly #blobs: ReadonlySet<string>;
 
   /** `fields` has the contracts of the fleet's messages, which may be used for signals too. */
   constructor({ user, traces = NO_TRACES }: Subject, fields: Readonly<Record<string, string>>) {
-    const split = (one: string): [string, string] => [one.slice(0, one.indexOf('/')), one.slice(one.indexOf('/') + 1)];
+    const split = (one: string): [string, string] => [
+      one.slice(0, one.indexOf('/')),
+      one.slice(one.indexOf('/') + 1),
+    ];
     this.#user = user;
     this.#contracts = [...Object.entries(fields), ...traces.field.map(split)];
     this.#sent = new Set(traces.sent);
@@ -86,8 +103,18 @@ export class SignalOwners {
 
   isOwn(signal: SignalCopy): boolean {
     const { data, message, stage } = signal;
-    if (this.#blobs.has(referencedBlob(data)?.sha256 ?? '') || this.namedUsers(signal).includes(this.#user)) return true;
-    return stage !== 'sending' && stage !== 'arrived' && this.#sent.size > 0 && this.#sent.has(sentSignalName(message, data));
+    if (
+      this.#blobs.has(referencedBlob(data)?.sha256 ?? '') ||
+      this.namedUsers(signal).includes(this.#user)
+    ) {
+      return true;
+    }
+    return (
+      stage !== 'sending' &&
+      stage !== 'arrived' &&
+      this.#sent.size > 0 &&
+      this.#sent.has(sentSignalName(message, data))
+    );
   }
 
   /** Whether the signal's contract names a user, and not this one. */
@@ -96,19 +123,29 @@ export class SignalOwners {
     return users.length > 0 && !users.includes(this.#user);
   }
 
-  /** The hashes of the users that the signal's contract names. A large signal's data has to be loaded first. */
+  /**
+   * The hashes of the users that the signal's contract names. A large signal's data has to be
+   * loaded first.
+   */
   namedUsers({ name, data }: SignalCopy): string[] {
     return this.#fieldsOf(name).flatMap((field) => {
       const given = field === '' ? '' : (getField(readableValue(data), field) ?? '');
-      return given === '' ? [] : [userHash(userKey(typeof given === 'string' ? given : canonicalJson(given)))];
+      return given === ''
+        ? []
+        : [userHash(userKey(typeof given === 'string' ? given : canonicalJson(given)))];
     });
   }
 
-  /** Whether a field of the signal has the user's id, although no known contract says what the field means. */
+  /**
+   * Whether a field of the signal has the user's id, although no known contract says what the field
+   * means.
+   */
   isUnclear({ name, data }: SignalCopy): boolean {
     const value = readableValue(data);
     if (this.#fieldsOf(name).length > 0 || !isPlainObject(value)) return false;
-    return Object.values(value).some((one) => typeof one === 'string' && userHash(userKey(one)) === this.#user);
+    return Object.values(value).some(
+      (one) => typeof one === 'string' && userHash(userKey(one)) === this.#user,
+    );
   }
 
   #fieldsOf(name: string): string[] {
@@ -120,7 +157,10 @@ function signalInRecord(table: string, key: string, value: Fields): SignalCopy |
   return table === 'signal' ? addressed(value, 'kept') : signalIn(value, key);
 }
 
-/** Reads a transfer between partitions, or an operation of the item `key`: its request, its wait or its entry in the step log. */
+/**
+ * Reads a transfer between partitions, or an operation of the item `key`: its request, its wait or
+ * its entry in the step log.
+ */
 function signalIn(fields: Fields, key: string): SignalCopy | null {
   if (String(fields['is']).startsWith('signal')) return addressed(fields, 'kept');
   const message = key.split('/')[1] ?? '';

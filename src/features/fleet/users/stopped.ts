@@ -1,6 +1,6 @@
 /**
- * Erases and exports the users of an embedded fleet that is not running, directly in its files. A user's open messages are
- * cancelled at the fleet's next start.
+ * Erases and exports the users of an embedded fleet that is not running, directly in its files. A
+ * user's open messages are cancelled at the fleet's next start.
  */
 import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -12,7 +12,10 @@ import { hostAddress } from '../../../platform/host-address.ts';
 import { namesIn } from '../../../runtime/embedded/paths.ts';
 import { witnessPath } from '../../../runtime/embedded/places.ts';
 import { sqliteErasable } from '../../../runtime/embedded/store/erasable.ts';
-import { type ClosedStore, withClosedStore } from '../../../runtime/embedded/store/pruning/prune-closed.ts';
+import {
+  type ClosedStore,
+  withClosedStore,
+} from '../../../runtime/embedded/store/pruning/prune-closed.ts';
 import { EmptyStoreError, queryStore } from '../../../runtime/embedded/store/reading.ts';
 import {
   COLD_KEY_TABLE,
@@ -45,15 +48,26 @@ import type { FleetTask, Holders, Offerers, RevocationNote, FleetTasks } from '.
 
 const RECONNECT_MS = 30_000;
 
-/** Calls `use` with the erase and export methods. Rejects with a `StoreError` of the code `busy` if the fleet is running. */
-export function withStoppedFleet<T>(home: string, fleet: string, use: (users: ServedUsers) => Promise<T>): Promise<T> {
+/**
+ * Calls `use` with the erase and export methods. Rejects with a `StoreError` of the code `busy` if
+ * the fleet is running.
+ */
+export function withStoppedFleet<T>(
+  home: string,
+  fleet: string,
+  use: (users: ServedUsers) => Promise<T>,
+): Promise<T> {
   return withHolders(home, fleet, (holders) => use(userMethods(async () => holders, false)));
 }
 
 /** Repeats the recorded erasures after a restore. Returns notes on what they could not erase. */
 export async function repeatStoppedErasures(home: string, fleet: string): Promise<string[]> {
   const erasures = readRepeatable(partitionDirectory(home, fleet, 0));
-  return erasures === null ? [] : withHolders(home, fleet, (holders) => repeatErasures(holders, erasures, { isRunning: false }));
+  return erasures === null
+    ? []
+    : withHolders(home, fleet, (holders) =>
+        repeatErasures(holders, erasures, { isRunning: false }),
+      );
 }
 
 /** Sends a task to a fleet's process, or carries it out in its files if it is not running. */
@@ -68,26 +82,38 @@ export async function askEmbeddedFleet<Name extends keyof FleetTasks>(
 }
 
 /** Repeats revocations after a restore. Returns notes on those that remain. */
-export async function repeatRevocations(home: string, fleet: string, notes: readonly RevocationNote[]): Promise<string[]> {
+export async function repeatRevocations(
+  home: string,
+  fleet: string,
+  notes: readonly RevocationNote[],
+): Promise<string[]> {
   const file = (): KeyFile => new KeyFile(partitionDirectory(home, fleet, 0));
-  const findMissing = async (): Promise<string[]> => missingRevocationRows(await file().read(), notes).map(([id]) => id);
+  const findMissing = async (): Promise<string[]> =>
+    missingRevocationRows(await file().read(), notes).map(([id]) => id);
   const missing = await findMissing();
   if (missing.length === 0) return [];
   const connection = await connectIfRunning(home, fleet);
   // The store's lock keeps the fleet from starting meanwhile.
   if (connection === null) {
-    await withHolders(home, fleet, () => file().write((stored) => missingRevocationRows(stored, notes)));
+    await withHolders(home, fleet, () =>
+      file().write((stored) => missingRevocationRows(stored, notes)),
+    );
   } else {
     // A running fleet refuses a key that was registered after the backup.
     const keys = missing.flatMap((id) => (id.startsWith('key/') ? id.slice('key/'.length) : []));
-    await Promise.allSettled(keys.map((key) => connection.request({ op: 'mesh', do: 'revoke', targets: [key] })));
+    await Promise.allSettled(
+      keys.map((key) => connection.request({ op: 'mesh', do: 'revoke', targets: [key] })),
+    );
   }
   return (await findMissing()).length === 0
     ? []
     : ['some revocations cannot be added while the fleet runs: stop it, and repeat this'];
 }
 
-export function connectIfRunning(home: string, fleet: string): Promise<Awaited<ReturnType<typeof connectInHome>> | null> {
+export function connectIfRunning(
+  home: string,
+  fleet: string,
+): Promise<Awaited<ReturnType<typeof connectInHome>> | null> {
   return connectInHome(home, fleet, 0, RECONNECT_MS).catch((error: unknown) => {
     if (error instanceof SkeinError && error.code === 'not-running') return null;
     throw error;
@@ -96,14 +122,17 @@ export function connectIfRunning(home: string, fleet: string): Promise<Awaited<R
 
 /** The outlines of the embedded fleets, as they last ran. */
 export function embeddedOutlines(home: string): StoredOutline[] {
-  return readInEachStore<StoredOutline>(home, FLOW_ACTOR, 'outline', FLOW_ACTOR).filter(({ isFleet }) => isFleet === true);
+  return readInEachStore<StoredOutline>(home, FLOW_ACTOR, 'outline', FLOW_ACTOR).filter(
+    ({ isFleet }) => isFleet === true,
+  );
 }
 
 /** The embedded fleets, besides `except`, that offer a contract, and the stored shards that did. */
 export function findOfferers(home: string, except: string, type: string): Offerers {
   // The shard `fleet-NAME` belongs to that fleet, which erases it itself.
   const isFleetShard = (name: string): boolean =>
-    name.startsWith(shardName('')) && existsSync(partitionDirectory(home, name.slice(shardName('').length), 0));
+    name.startsWith(shardName('')) &&
+    existsSync(partitionDirectory(home, name.slice(shardName('').length), 0));
   return {
     fleets: offeringFleets(home, except, type, 'all'),
     shards: findShardsOffering(home, type).filter((name) => !isFleetShard(name)),
@@ -115,7 +144,9 @@ function readInEachStore<T>(home: string, room: string, table: string, key: stri
     const path = join(home, 'hosts', id, 'store.db');
     try {
       return existsSync(path)
-        ? queryStore(path, [{ room, table, keys: [key] }])[0]!.map(({ value }) => JSON.parse(value) as T)
+        ? queryStore(path, [{ room, table, keys: [key] }])[0]!.map(
+            ({ value }) => JSON.parse(value) as T,
+          )
         : [];
     } catch (error) {
       if (error instanceof EmptyStoreError) return [];
@@ -125,46 +156,62 @@ function readInEachStore<T>(home: string, room: string, table: string, key: stri
 }
 
 /**
- * Opens the fleet's store and memory, and passes them to `use` as `Holders`: the places that the tasks of an erasure or export
- * are sent to.
+ * Opens the fleet's store and memory, and passes them to `use` as `Holders`: the places that the
+ * tasks of an erasure or export are sent to.
  */
-function withHolders<T>(home: string, fleet: string, use: (holders: Holders) => Promise<T>): Promise<T> {
+function withHolders<T>(
+  home: string,
+  fleet: string,
+  use: (holders: Holders) => Promise<T>,
+): Promise<T> {
   const directory = partitionDirectory(home, fleet, 0);
   const path = join(directory, 'store.db');
-  return withClosedStore(path, { path: witnessPath(home), name: `host/flow/${fleet}` }, async (closed) => {
-    const store = sqliteErasable(path, closed.store);
-    const writer = closedStoreWriter(closed, hostAddress('flow', partitionHost(fleet, 0)));
-    const memory = new FleetMemory(home, fleet, WITHOUT_MODELS);
-    try {
-      return await use({
-        fleet,
-        others: {
-          offering: async (type) => findOfferers(home, fleet, type),
-          ask: (name, task) => askEmbeddedFleet(home, name, task),
-        },
-        partitions: [{ name: `the fleet ${fleet}`, ask: (task) => performTask(store, writer, task) }],
-        nodes: [
-          {
-            name: `the memory of ${fleet}`,
-            ask: (task) => performNodeTask({ home, fleet, directory, memories: [memory] }, task),
+  return withClosedStore(
+    path,
+    { path: witnessPath(home), name: `host/flow/${fleet}` },
+    async (closed) => {
+      const store = sqliteErasable(path, closed.store);
+      const writer = closedStoreWriter(closed, hostAddress('flow', partitionHost(fleet, 0)));
+      const memory = new FleetMemory(home, fleet, WITHOUT_MODELS);
+      try {
+        return await use({
+          fleet,
+          others: {
+            offering: async (type) => findOfferers(home, fleet, type),
+            ask: (name, task) => askEmbeddedFleet(home, name, task),
           },
-        ],
-        backlogs: [fileBacklog(home, fleet)],
-        fields: (await storedOutline(store))?.users ?? {},
-        isCluster: false,
-      });
-    } finally {
-      await memory.close();
-    }
-  });
+          partitions: [
+            { name: `the fleet ${fleet}`, ask: (task) => performTask(store, writer, task) },
+          ],
+          nodes: [
+            {
+              name: `the memory of ${fleet}`,
+              ask: (task) => performNodeTask({ home, fleet, directory, memories: [memory] }, task),
+            },
+          ],
+          backlogs: [fileBacklog(home, fleet)],
+          fields: (await storedOutline(store))?.users ?? {},
+          isCluster: false,
+        });
+      } finally {
+        await memory.close();
+      }
+    },
+  );
 }
 
 /**
- * Commits an erasure's changes directly to the store, in place of the flow actor. A write of null deletes a record. `stops` names
- * the tables of unfinished work that it may delete from, and a `mark` is a record of the erasure's progress.
+ * Commits an erasure's changes directly to the store, in place of the flow actor. A write of null
+ * deletes a record. `stops` names the tables of unfinished work that it may delete from, and a
+ * `mark` is a record of the erasure's progress.
  */
 function closedStoreWriter({ commit }: ClosedStore, address: string): PartitionWriter {
-  const write = (table: string, key: string, value: string | null = null, room = FLOW_ACTOR): RecordWrite => ({
+  const write = (
+    table: string,
+    key: string,
+    value: string | null = null,
+    room = FLOW_ACTOR,
+  ): RecordWrite => ({
     room,
     table,
     key,

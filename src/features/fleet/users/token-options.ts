@@ -1,4 +1,7 @@
-/** Validates the arguments of `createUserToken` and `createMemberToken`, in the caller's process and again in the fleet's. */
+/**
+ * Validates the arguments of `createUserToken` and `createMemberToken`, in the caller's process and
+ * again in the fleet's.
+ */
 import { checkOptions, InvalidOptionError, is } from '../../../core/kernel/index.ts';
 import { type Contract, isContract } from '../../../core/protocol/index.ts';
 import type { MemberTokenOptions, UserTokenOptions } from './token-types.ts';
@@ -8,10 +11,19 @@ const MEMBER_TOKEN_MS_MAX = 366 * 86_400_000;
 const GRANT_MS_MAX = 10 * MEMBER_TOKEN_MS_MAX;
 
 /** Validates the options, and replaces contracts by their types. */
-export function acceptTokenOptions(
-  options: UserTokenOptions,
-): Omit<UserTokenOptions, 'contracts' | 'signals'> & { readonly contracts: string[]; readonly signals: string[] | undefined } {
-  const names = is.listOf(is.rule('a name or a contract', (one) => (typeof one === 'string' && one !== '') || isContract(one)));
+export function acceptTokenOptions(options: UserTokenOptions): Omit<
+  UserTokenOptions,
+  'contracts' | 'signals'
+> & {
+  readonly contracts: string[];
+  readonly signals: string[] | undefined;
+} {
+  const names = is.listOf(
+    is.rule(
+      'a name or a contract',
+      (one) => (typeof one === 'string' && one !== '') || isContract(one),
+    ),
+  );
   checkOptions<UserTokenOptions>('createUserToken', options, {
     user: is.required(is.text),
     contracts: is.required(names),
@@ -19,15 +31,24 @@ export function acceptTokenOptions(
     confirms: is.listOf(is.text),
     ttlMs: is.integer(1, TOKEN_MS_MAX),
   });
-  if (options.contracts.length === 0) throw new InvalidOptionError('createUserToken: "contracts" is empty');
-  return { ...options, contracts: options.contracts.map(nameOf), signals: options.signals?.map(nameOf) };
+  if (options.contracts.length === 0) {
+    throw new InvalidOptionError('createUserToken: "contracts" is empty');
+  }
+  return {
+    ...options,
+    contracts: options.contracts.map(nameOf),
+    signals: options.signals?.map(nameOf),
+  };
 }
 
 /** Validates the options, and replaces contracts by their types. */
 export function acceptMemberTokenOptions(
   options: MemberTokenOptions,
 ): Omit<MemberTokenOptions, 'contracts'> & { readonly contracts?: string[] } {
-  const aName = is.matching(/^(?:\*|[A-Za-z0-9][\w.-]{0,127}\*?)$/, 'the name of a member, or a prefix such as sensor-*');
+  const aName = is.matching(
+    /^(?:\*|[A-Za-z0-9][\w.-]{0,127}\*?)$/,
+    'the name of a member, or a prefix such as sensor-*',
+  );
   const aContract = is.rule(
     'a contract, or its type or name',
     (one) => isContract(one) || (typeof one === 'string' && /^[a-z][a-z0-9.-]*$/.test(one)),

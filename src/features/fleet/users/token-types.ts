@@ -1,4 +1,7 @@
-/** The types of user tokens, with which one end user's browser uses the HTTP API, and of member tokens, which admit remote members. */
+/**
+ * The types of user tokens, with which one end user's browser uses the HTTP API, and of member
+ * tokens, which admit remote members.
+ */
 import type { Contract } from '../../../core/protocol/index.ts';
 
 /** The argument of `createUserToken`. */
@@ -9,7 +12,10 @@ export interface UserTokenOptions {
   readonly contracts: readonly (Contract | string)[];
   /** The signals that the user may send to those messages, by contract or name. Default: none. */
   readonly signals?: readonly (Contract | string)[] | undefined;
-  /** The tools whose own request for approval is addressed to the user. Never covers what a policy requires. Default: none. */
+  /**
+   * The tools whose own request for approval is addressed to the user. Never covers what a policy
+   * requires. Default: none.
+   */
   readonly confirms?: readonly string[] | undefined;
   /** The token's lifetime in milliseconds, at most a day. Default: 15 minutes. */
   readonly ttlMs?: number | undefined;
@@ -27,15 +33,26 @@ export interface UserToken {
 export interface MemberTokenOptions {
   /** The names that may join. A name that ends in `*` is a prefix, as in `sensor-*`. */
   readonly members: readonly string[];
-  /** The contracts, or their types or names, that the members may act on or answer. Default: any. */
+  /**
+   * The contracts, or their types or names, that the members may act on or answer. Default: any.
+   */
   readonly contracts?: readonly (Contract | string)[] | undefined;
   /** The members get these labels, and may claim no others. Default: they choose their own. */
   readonly labels?: Readonly<Record<string, string>> | undefined;
-  /** How long the token enrols keys, in milliseconds, at most 366 days. Default: a day, or `grantMs` if that is shorter. */
+  /**
+   * How long the token enrols keys, in milliseconds, at most 366 days. Default: a day, or `grantMs`
+   * if that is shorter.
+   */
   readonly ttlMs?: number | undefined;
-  /** How long the keys that it enrols are admitted, in milliseconds from now: from `ttlMs`, the default, to 3,660 days. */
+  /**
+   * How long the keys that it enrols are admitted, in milliseconds from now: from `ttlMs`, the
+   * default, to 3,660 days.
+   */
   readonly grantMs?: number | undefined;
-  /** How long a member may go on working without hearing from its node, from 1,000 to 60,000 milliseconds. Default: 5,000. */
+  /**
+   * How long a member may go on working without hearing from its node, from 1,000 to 60,000
+   * milliseconds. Default: 5,000.
+   */
   readonly leaseMs?: number | undefined;
 }
 
@@ -64,7 +81,10 @@ export interface MemberGrant {
   readonly grantExpiresAt?: number;
 }
 
-/** `ticketKey` is a secret of the fleet's nodes, with which they recognize each other's spending tickets. */
+/**
+ * `ticketKey` is a secret of the fleet's nodes, with which they recognize each other's spending
+ * tickets.
+ */
 export interface MemberTokenCheck {
   readonly grant: MemberGrant | 'expired' | 'invalid';
   readonly ticketKey: Uint8Array;
@@ -79,15 +99,18 @@ export interface LocalTokenRequests extends TokenRequests {
 /** Creates tokens for end users and remote members. */
 export interface UserTokenMethods {
   /**
-   * Creates a short-lived token with which a browser reaches one user's messages and memories over the HTTP API. Nothing is stored.
+   * Creates a short-lived token with which a browser reaches one user's messages and memories over
+   * the HTTP API. Nothing is stored.
    *
-   * @throws InvalidOptionError for a contract that the fleet does not accept, or that belongs to a chat agent.
+   * @throws InvalidOptionError for a contract that the fleet does not accept, or that belongs to a
+   *   chat agent.
    * @example
    * const { token } = await app.createUserToken({ user: session.userId, contracts: [Ask] });
    */
   createUserToken(options: UserTokenOptions): Promise<UserToken>;
   /**
-   * Creates a token with which `connectMember` enrols its key in the mesh, through any node. It reaches nothing else.
+   * Creates a token with which `connectMember` enrols its key in the mesh, through any node. It
+   * reaches nothing else.
    *
    * @example
    * const { token } = await app.createMemberToken({ members: ['sensor-*'], contracts: [Switch] });

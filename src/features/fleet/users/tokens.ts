@@ -1,6 +1,7 @@
 /**
- * Creates and checks user tokens and member tokens. A token is `skein_<kind>.<fleet>.<grant>`, where the grant is encrypted with AES-256-GCM under a key
- * that all nodes of the fleet share. So nothing is stored for a token, and a log that has one does not have the user's id.
+ * Creates and checks user tokens and member tokens. A token is `skein_<kind>.<fleet>.<grant>`,
+ * where the grant is encrypted with AES-256-GCM under a key that all nodes of the fleet share. So
+ * nothing is stored for a token, and a log that has one does not have the user's id.
  */
 import { createCipheriv, createDecipheriv, hkdfSync, randomBytes } from 'node:crypto';
 import { existsSync, readFileSync, statSync } from 'node:fs';
@@ -38,11 +39,17 @@ const TTL_MS = 15 * 60_000;
 const MEMBER_TTL_MS = 86_400_000;
 const LEASE_MS = 5_000;
 const TOKEN_CHARS_MAX = 6_000; // proxies limit a header or a URL to 8 kB
-const TOKENS = { user: /^skein_user\.([a-z0-9-]{1,100})\.([\w-]+)$/, member: /^skein_member\.([a-z0-9-]{1,100})\.([\w-]+)$/ };
+const TOKENS = {
+  user: /^skein_user\.([a-z0-9-]{1,100})\.([\w-]+)$/,
+  member: /^skein_member\.([a-z0-9-]{1,100})\.([\w-]+)$/,
+};
 
 type Kind = keyof typeof TOKENS;
 
-/** The name of the fleet that a user token is for, or null if the text does not have the form of one. */
+/**
+ * The name of the fleet that a user token is for, or null if the text does not have the form of
+ * one.
+ */
 export function fleetOfUserToken(token: string): string | null {
   return TOKENS.user.exec(token)?.[1] ?? null;
 }
@@ -57,17 +64,25 @@ export interface TokenSource {
   /** The fleet's directory on this node, which has its list of erasures. */
   readonly directory: string;
   readonly memory: Pick<UserMemory, 'settled'>;
-  /** In a cluster: the secret that the nodes share, and the erasures that this node may have missed. */
+  /**
+   * In a cluster: the secret that the nodes share, and the erasures that this node may have missed.
+   */
   readonly cluster?: { secret(): Promise<Uint8Array>; erasures(): Promise<readonly ErasureNote[]> };
 }
 
-/** `erasedAt` is the user's last erasure before the token was created, or 0. Comparing that needs no agreement between clocks. */
+/**
+ * `erasedAt` is the user's last erasure before the token was created, or 0. Comparing that needs no
+ * agreement between clocks.
+ */
 type SealedGrant = UserGrant & { readonly erasedAt: number };
 
 export class UserTokens {
   readonly #source: TokenSource;
   readonly #erasureTimes = new WeakMap<readonly ErasureNote[], ReadonlyMap<string, number>>();
-  #listed: { readonly bytes: number; readonly notes: readonly ErasureNote[] } = { bytes: 0, notes: [] };
+  #listed: { readonly bytes: number; readonly notes: readonly ErasureNote[] } = {
+    bytes: 0,
+    notes: [],
+  };
 
   constructor(source: TokenSource) {
     this.#source = source;
@@ -78,16 +93,30 @@ export class UserTokens {
     'check-token': ({ token }) => this.#check(token),
     'create-member-token': ({ options }) => this.#createForMembers(options),
     'check-member-token': ({ token }) => this.#checkForMembers(token),
-    'approval-seed': async () => this.#deriveKey('order approval', await this.#secret(), new Uint8Array()),
+    'approval-seed': async () =>
+      this.#deriveKey('order approval', await this.#secret(), new Uint8Array()),
     'user-memories': (query) => this.#memories(query.user, query),
   };
 
   async #create(options: UserTokenOptions): Promise<UserToken> {
     const { definition } = this.#source;
-    const { user, contracts, signals = [], confirms = [], ttlMs = TTL_MS } = acceptTokenOptions(options);
+    const {
+      user,
+      contracts,
+      signals = [],
+      confirms = [],
+      ttlMs = TTL_MS,
+    } = acceptTokenOptions(options);
     const types = [...new Set(contracts.map((name) => resolveContract(definition, name)))];
     const [secret, erasedAt] = await Promise.all([this.#secret(), this.#lastErasure(user)]);
-    const grant: SealedGrant = { user, contracts: types, signals, confirms, expiresAt: Date.now() + ttlMs, erasedAt };
+    const grant: SealedGrant = {
+      user,
+      contracts: types,
+      signals,
+      confirms,
+      expiresAt: Date.now() + ttlMs,
+      erasedAt,
+    };
     return this.#seal('user', grant, secret);
   }
 
@@ -109,19 +138,38 @@ export class UserTokens {
     const id = newTokenId(this.#source.definition.name);
     const issuedAt = Date.now();
     const longer = grantMs !== undefined && { grantExpiresAt: issuedAt + grantMs };
-    const grant: MemberGrant = { ...scope, id, leaseMs, issuedAt, expiresAt: issuedAt + ttlMs, ...longer };
+    const grant: MemberGrant = {
+      ...scope,
+      id,
+      leaseMs,
+      issuedAt,
+      expiresAt: issuedAt + ttlMs,
+      ...longer,
+    };
     return { id, ...this.#seal('member', grant, await this.#secret()), ...longer };
   }
 
   async #checkForMembers(token: string): Promise<MemberTokenCheck> {
     const grant = await this.#open<MemberGrant>('member', token);
-    return { grant, ticketKey: this.#deriveKey('member ticket', await this.#secret(), new Uint8Array()) };
+    return {
+      grant,
+      ticketKey: this.#deriveKey('member ticket', await this.#secret(), new Uint8Array()),
+    };
   }
 
   #seal(kind: Kind, grant: { readonly expiresAt: number }, secret: Uint8Array): UserToken {
     const salt = randomBytes(SALT_BYTES);
-    const cipher = createCipheriv('aes-256-gcm', this.#deriveKey(`${kind} token`, secret, salt), NONCE);
-    const sealed = Buffer.concat([salt, cipher.update(JSON.stringify(grant)), cipher.final(), cipher.getAuthTag()]);
+    const cipher = createCipheriv(
+      'aes-256-gcm',
+      this.#deriveKey(`${kind} token`, secret, salt),
+      NONCE,
+    );
+    const sealed = Buffer.concat([
+      salt,
+      cipher.update(JSON.stringify(grant)),
+      cipher.final(),
+      cipher.getAuthTag(),
+    ]);
     const token = `skein_${kind}.${this.#source.definition.name}.${sealed.toString('base64url')}`;
     if (token.length <= TOKEN_CHARS_MAX) return { token, expiresAt: grant.expiresAt };
     const [method, next] =
@@ -133,13 +181,24 @@ export class UserTokens {
     );
   }
 
-  async #open<Grant extends { readonly expiresAt: number }>(kind: Kind, token: string): Promise<Grant | 'expired' | 'invalid'> {
+  async #open<Grant extends { readonly expiresAt: number }>(
+    kind: Kind,
+    token: string,
+  ): Promise<Grant | 'expired' | 'invalid'> {
     const [, fleet, text = ''] = TOKENS[kind].exec(token) ?? [];
     const sealed = Buffer.from(text, 'base64url');
-    if (fleet !== this.#source.definition.name || sealed.length <= SALT_BYTES + TAG_BYTES) return 'invalid';
-    const key = this.#deriveKey(`${kind} token`, await this.#secret(), sealed.subarray(0, SALT_BYTES));
+    if (fleet !== this.#source.definition.name || sealed.length <= SALT_BYTES + TAG_BYTES) {
+      return 'invalid';
+    }
+    const key = this.#deriveKey(
+      `${kind} token`,
+      await this.#secret(),
+      sealed.subarray(0, SALT_BYTES),
+    );
     const decipher = createDecipheriv('aes-256-gcm', key, NONCE);
-    const json = decipher.setAuthTag(sealed.subarray(-TAG_BYTES)).update(sealed.subarray(SALT_BYTES, -TAG_BYTES));
+    const json = decipher
+      .setAuthTag(sealed.subarray(-TAG_BYTES))
+      .update(sealed.subarray(SALT_BYTES, -TAG_BYTES));
     try {
       decipher.final();
     } catch {
@@ -151,20 +210,42 @@ export class UserTokens {
 
   /** Leaves out the metadata, which is the application's. */
   async #memories(user: string, { q, limit = 50, cursor }: MemoryQuery): Promise<MemoryPage> {
-    if (q !== undefined && cursor !== undefined) throw new InvalidOptionError('a search has only one page: pass "q" or "cursor"');
+    if (q !== undefined && cursor !== undefined) {
+      throw new InvalidOptionError('a search has only one page: pass "q" or "cursor"');
+    }
     const own = (await this.#source.memory.settled())?.forUser(user);
     if (own === undefined) return { items: [], next: null };
     const { memories, next } =
-      q === undefined ? await own.list({ limit, cursor }) : { ...(await own.search(q, { limit })), next: null };
-    return { items: memories.map(({ id, text, createdAt, updatedAt }) => ({ id, text, createdAt, updatedAt })), next };
+      q === undefined
+        ? await own.list({ limit, cursor })
+        : { ...(await own.search(q, { limit })), next: null };
+    return {
+      items: memories.map(({ id, text, createdAt, updatedAt }) => ({
+        id,
+        text,
+        createdAt,
+        updatedAt,
+      })),
+      next,
+    };
   }
 
   /** Each purpose has its own keys, so that one kind of token cannot pass as another. */
   #deriveKey(purpose: string, secret: Uint8Array, salt: Uint8Array): Buffer {
-    return Buffer.from(hkdfSync('sha256', secret, salt, `skein ${purpose} ${this.#source.definition.name}`, KEY_BYTES));
+    return Buffer.from(
+      hkdfSync(
+        'sha256',
+        secret,
+        salt,
+        `skein ${purpose} ${this.#source.definition.name}`,
+        KEY_BYTES,
+      ),
+    );
   }
 
-  /** An embedded fleet reads its file each time, so that deleting the file ends all tokens at once. */
+  /**
+   * An embedded fleet reads its file each time, so that deleting the file ends all tokens at once.
+   */
   async #secret(): Promise<Uint8Array> {
     const { cluster, directory } = this.#source;
     if (cluster !== undefined) return cluster.secret();
@@ -175,7 +256,10 @@ export class UserTokens {
     }
     const secret = readFileSync(path);
     if (secret.length === KEY_BYTES) return secret;
-    throw new SkeinError('corrupt', `${path} is damaged: delete it, which ends all user tokens and member tokens`);
+    throw new SkeinError(
+      'corrupt',
+      `${path} is damaged: delete it, which ends all user tokens and member tokens`,
+    );
   }
 
   async #lastErasure(user: string): Promise<number> {
@@ -185,12 +269,17 @@ export class UserTokens {
     const bytes = statSync(join(directory, ERASURES_FILE), { throwIfNoEntry: false })?.size ?? 0;
     if (bytes !== this.#listed.bytes) this.#listed = { bytes, notes: readErasures(directory) };
     const hash = userHash(userKey(user));
-    return Math.max(...[missed, this.#listed.notes].map((notes) => this.#timesByUser(notes).get(hash) ?? 0));
+    return Math.max(
+      ...[missed, this.#listed.notes].map((notes) => this.#timesByUser(notes).get(hash) ?? 0),
+    );
   }
 
   #timesByUser(notes: readonly ErasureNote[]): ReadonlyMap<string, number> {
     if (!this.#erasureTimes.has(notes)) {
-      this.#erasureTimes.set(notes, new Map(notes.toSorted((a, b) => a.at - b.at).map(({ user, at }) => [user, at])));
+      this.#erasureTimes.set(
+        notes,
+        new Map(notes.toSorted((a, b) => a.at - b.at).map(({ user, at }) => [user, at])),
+      );
     }
     return this.#erasureTimes.get(notes)!;
   }
@@ -205,13 +294,17 @@ function resolveContract({ name: fleet, inputs, offers }: FleetDefinition, name:
       `createUserToken: "${name}" ${types.length === 0 ? 'is not an input of' : 'is ambiguous in'} the fleet ${fleet}, which accepts ${[...accepted.keys()].join(', ')}`,
     );
   }
-  // The message of a chat has fields that only `chatHandler` may fill in: the key of the conversation, and earlier turns.
+  // The message of a chat has fields that only `chatHandler` may fill in: the key of the
+  // conversation, and earlier turns.
   const { orderingKey, schema } = accepted.get(types[0]!)!;
   if (
     orderingKey === 'chat' &&
-    (schema as { readonly properties?: { unfinished?: object } }).properties?.unfinished !== undefined
+    (schema as { readonly properties?: { unfinished?: object } }).properties?.unfinished !==
+      undefined
   ) {
-    throw new InvalidOptionError(`createUserToken: "${name}" is a chat: serve it to a browser with chatHandler`);
+    throw new InvalidOptionError(
+      `createUserToken: "${name}" is a chat: serve it to a browser with chatHandler`,
+    );
   }
   return types[0]!;
 }

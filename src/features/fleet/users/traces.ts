@@ -1,15 +1,26 @@
 /**
- * Finds where a user's data went outside their own messages, in one partition: the messages of others that got their signals,
- * and the contracts that they called in other fleets. `Traces` describes the result.
+ * Finds where a user's data went outside their own messages, in one partition: the messages of
+ * others that got their signals, and the contracts that they called in other fleets. `Traces`
+ * describes the result.
  */
 import { getField, type Json } from '../../../core/kernel/index.ts';
 import { referencedBlob } from '../../../core/protocol/stored-payload.ts';
 import { asBuffer } from '../../../runtime/embedded/crypto/stream-key.ts';
 import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts';
 import { SIGNAL_KEY } from '../../../runtime/embedded/store/history/erasure-keys.ts';
-import { type JournalPartContent, partContents } from '../../../runtime/embedded/store/history/journal-parts.ts';
+import {
+  type JournalPartContent,
+  partContents,
+} from '../../../runtime/embedded/store/history/journal-parts.ts';
 import { isUntracedCall } from '../../../migrations/features/fleet/users/untraced-calls.ts';
-import { CALL_AGENT, decodeMessageRecord, FLOW_ACTOR, ITEM_TABLE, PAYLOAD_TABLE, USER_TABLE } from '../engine/core/index.ts';
+import {
+  CALL_AGENT,
+  decodeMessageRecord,
+  FLOW_ACTOR,
+  ITEM_TABLE,
+  PAYLOAD_TABLE,
+  USER_TABLE,
+} from '../engine/core/index.ts';
 import type { Completed } from '../engine/core/handlers/run-payload.ts';
 import {
   CALL_KEY_PREFIX,
@@ -25,7 +36,10 @@ import { findSignal, NO_TRACES, type SignalCopy, SignalOwners } from './signals.
 import type { Subject, Traces } from './types.ts';
 import { scanRecords } from './user-data.ts';
 
-/** The tables that keep a signal after the history that has it was pruned. Items come first, for their correlation ids. */
+/**
+ * The tables that keep a signal after the history that has it was pruned. Items come first, for
+ * their correlation ids.
+ */
 const LIVE_TABLES = [ITEM_TABLE, 'signal', 'step', 'wait', 'outbound'];
 /** The requests with which a handler passes data to other messages or to its state. */
 const SPREADING: ReadonlySet<unknown> = new Set(['call', 'start', 'address', 'checkpoint']);
@@ -33,7 +47,9 @@ const SPREADING: ReadonlySet<unknown> = new Set(['call', 'start', 'address', 'ch
 /** Reads the traces that the user index has. */
 export async function readTraces(store: ErasableStore, user: string): Promise<Traces> {
   const keys = (prefix: string): Promise<string[]> =>
-    Array.fromAsync(scanRecords(store, [FLOW_ACTOR, USER_TABLE], prefix), ({ key }) => key.slice(prefix.length));
+    Array.fromAsync(scanRecords(store, [FLOW_ACTOR, USER_TABLE], prefix), ({ key }) =>
+      key.slice(prefix.length),
+    );
   const stored = await keys(tracePrefix(user));
   const of = (kind: string): string[] =>
     stored.filter((key) => key.startsWith(`${kind}/`)).map((key) => key.slice(kind.length + 1));
@@ -59,7 +75,10 @@ export function traceKeys({ user, traces = NO_TRACES }: Subject): string[] {
   ];
 }
 
-/** Searches the journal and the records. `fields` maps a contract type to the field that names the user. */
+/**
+ * Searches the journal and the records. `fields` maps a contract type to the field that names the
+ * user.
+ */
 export async function searchTraces(
   store: ErasableStore,
   subject: Subject,
@@ -67,8 +86,13 @@ export async function searchTraces(
 ): Promise<Traces> {
   const search = new TraceSearch(store, subject, fields);
   const hasCalls = subject.agent.includes(CALL_AGENT);
-  const mentions = mentionTest(search.followed, ['signal', CALL_KEY_PREFIX, ...(hasCalls ? [`${CALL_AGENT}/`] : [])]);
-  // The index does not list a message under the input that caused it, which is what the user's messages may have signalled.
+  const mentions = mentionTest(search.followed, [
+    'signal',
+    CALL_KEY_PREFIX,
+    ...(hasCalls ? [`${CALL_AGENT}/`] : []),
+  ]);
+  // The index does not list a message under the input that caused it, which is what the user's
+  // messages may have signalled.
   const keys = search.followed.size > 0 ? undefined : new Set([SIGNAL_KEY, ...subject.message]);
   for await (const page of store.journal(keys)) {
     for (const row of page) {
@@ -80,7 +104,9 @@ export async function searchTraces(
     for (const id of search.followed) keys?.add(id);
   }
   for (const table of LIVE_TABLES) {
-    for await (const write of scanRecords(store, [FLOW_ACTOR, table])) await search.add({ write, index: 0 });
+    for await (const write of scanRecords(store, [FLOW_ACTOR, table])) {
+      await search.add({ write, index: 0 });
+    }
   }
   return search.traces;
 }
@@ -91,7 +117,10 @@ export async function loadSignal(store: ErasableStore, signal: SignalCopy): Prom
 }
 
 class TraceSearch {
-  /** The messages whose later commits matter: the readers, and the inputs that the user's messages have signalled. */
+  /**
+   * The messages whose later commits matter: the readers, and the inputs that the user's messages
+   * have signalled.
+   */
   readonly followed: Set<string>;
   readonly #store: ErasableStore;
   readonly #user: string;
@@ -112,12 +141,17 @@ class TraceSearch {
   }
 
   get traces(): Traces {
-    return { ...NO_TRACES, ...Object.fromEntries(Array.from(this.#found, ([kind, names]) => [kind, [...names]])) };
+    return {
+      ...NO_TRACES,
+      ...Object.fromEntries(Array.from(this.#found, ([kind, names]) => [kind, [...names]])),
+    };
   }
 
   async add(content: JournalPartContent): Promise<void> {
     const [id = ''] = idsOfContent(content);
-    if (this.#found.get('reader')?.has(id) === true && spreadsData(content)) this.#note('spreader', id);
+    if (this.#found.get('reader')?.has(id) === true && spreadsData(content)) {
+      this.#note('spreader', id);
+    }
     if (this.#own.has(id) && isUntracedCall(content, this.#user)) this.#note('caller', 'fleet');
     const signal = findSignal(content);
     if (signal !== null) return this.#addSignal(signal);
@@ -127,7 +161,10 @@ class TraceSearch {
       const { correlation } = JSON.parse(value) as { readonly correlation: string };
       if (this.followed.has(correlation)) this.#inputs.set(id, correlation);
     } else if (table === PAYLOAD_TABLE && key.startsWith(`${CALL_AGENT}/`) && this.#own.has(id)) {
-      const type = getField(await loadIfStored(this.#store, decodeMessageRecord(JSON.parse(value) as Json).data), 'type');
+      const type = getField(
+        await loadIfStored(this.#store, decodeMessageRecord(JSON.parse(value) as Json).data),
+        'type',
+      );
       if (typeof type === 'string') this.#note('called', type);
     }
   }
@@ -161,7 +198,11 @@ function spreadsData(content: JournalPartContent): boolean {
   if ('element' in content) return SPREADING.has(content.element['do']);
   if ('write' in content) {
     const { table, value } = content.write;
-    return table === ITEM_TABLE && value !== null && ['caller', 'parent'].some((field) => field in JSON.parse(value));
+    return (
+      table === ITEM_TABLE &&
+      value !== null &&
+      ['caller', 'parent'].some((field) => field in JSON.parse(value))
+    );
   }
   const { input } = content.input;
   if (input.kind !== 'activity' || input.outcome.status !== 'done') return false;

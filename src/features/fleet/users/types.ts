@@ -1,6 +1,6 @@
 /**
- * The types for erasing and exporting an end user's data: the public results, and the internal tasks that are sent to a fleet's
- * partitions and nodes.
+ * The types for erasing and exporting an end user's data: the public results, and the internal
+ * tasks that are sent to a fleet's partitions and nodes.
  */
 import type { ExpiryRequest } from '../engine/core/index.ts';
 import type { memory } from '../../../core/contracts/index.ts';
@@ -12,11 +12,14 @@ import type { Backlog } from '../backlog/table.ts';
 import type { UserReport } from './report-types.ts';
 import type { ThreadDeletion } from '../engine/storage/thread-queries.ts';
 
-/** The result of `forgetUser`. Everything that the fleet held about the user is erased if `unreached` is empty. */
+/**
+ * The result of `forgetUser`. Everything that the fleet held about the user is erased if
+ * `unreached` is empty.
+ */
 export interface UserErasure {
   /**
-   * The number of their messages, including the messages that those caused and their dead letters. Each `ctx.learn` counts as
-   * one, which an export's `report` lists under `memories` instead.
+   * The number of their messages, including the messages that those caused and their dead letters.
+   * Each `ctx.learn` counts as one, which an export's `report` lists under `memories` instead.
    */
   readonly messages: number;
   /** The number of stored records that were deleted: results, outputs, streams and states. */
@@ -29,10 +32,19 @@ export interface UserErasure {
   readonly memories: number;
   /** The names of their schedules, which are deleted. */
   readonly schedules: readonly string[];
-  /** The ids of the common memories that their messages wrote, and that remain. `unreached` names them too. */
+  /**
+   * The ids of the common memories that their messages wrote, and that remain. `unreached` names
+   * them too.
+   */
   readonly commonMemories: readonly string[];
-  /** The other fleets that their messages called, each with what was erased there. The numbers above leave these out. */
-  readonly called: readonly (ErasedCounts & { readonly fleet: string; readonly commonMemories: readonly string[] })[];
+  /**
+   * The other fleets that their messages called, each with what was erased there. The numbers above
+   * leave these out.
+   */
+  readonly called: readonly (ErasedCounts & {
+    readonly fleet: string;
+    readonly commonMemories: readonly string[];
+  })[];
   /** What may still hold their data, here or in a called fleet, and what to do about it. */
   readonly unreached: readonly string[];
   /** What no erasure reaches, such as earlier backups. */
@@ -40,7 +52,10 @@ export interface UserErasure {
 }
 
 /** How much an erasure has removed. */
-export type ErasedCounts = Pick<UserErasure, 'messages' | 'records' | 'journaled' | 'entries' | 'memories' | 'schedules'>;
+export type ErasedCounts = Pick<
+  UserErasure,
+  'messages' | 'records' | 'journaled' | 'entries' | 'memories' | 'schedules'
+>;
 
 /** A record of a user, as it is stored now or was last written. */
 export interface ExportedRecord {
@@ -54,19 +69,35 @@ export interface ExportedRecord {
 export interface UserExport {
   /** The id that was asked for. */
   readonly user: string;
-  /** Their data in plain sections, to hand to the user. The other fields have it in the form in which it is stored. */
+  /**
+   * Their data in plain sections, to hand to the user. The other fields have it in the form in
+   * which it is stored.
+   */
   readonly report: UserReport;
   /** Their messages, the oldest first. */
-  readonly messages: readonly { readonly id: string; readonly type: string; readonly time: number; readonly data: Json }[];
-  /** The present state of each agent and ordering key that only they have written, under `<agent>/<key>`. */
+  readonly messages: readonly {
+    readonly id: string;
+    readonly type: string;
+    readonly time: number;
+    readonly data: Json;
+  }[];
+  /**
+   * The present state of each agent and ordering key that only they have written, under
+   * `<agent>/<key>`.
+   */
   readonly states: readonly ExportedRecord[];
-  /** By kind, such as `step`, `result`, `output`, `chunk` or `dead`: everything else that is or was stored for their messages. */
+  /**
+   * By kind, such as `step`, `result`, `output`, `chunk` or `dead`: everything else that is or was
+   * stored for their messages.
+   */
   readonly records: Readonly<Record<string, readonly ExportedRecord[]>>;
   /** The journaled inputs of their messages: requests of handlers, outcomes and signals. */
   readonly inputs: readonly Json[];
   /** The ledger entries about their messages, with what was spent and approved. */
   readonly entries: readonly Json[];
-  /** Their memories, and the common memories that their messages wrote. `scope` tells them apart. */
+  /**
+   * Their memories, and the common memories that their messages wrote. `scope` tells them apart.
+   */
   readonly memories: readonly memory.EngramRecord[];
   /** Their messages that were sent while the fleet was down, and that it has not accepted yet. */
   readonly queued: readonly Json[];
@@ -77,10 +108,12 @@ export interface UserExport {
 /** Erases and exports end users. */
 export interface UserMethods {
   /**
-   * Erases an end user: cancels their open messages, and removes their memories, messages, steps, state, streams, outputs and dead
-   * letters, also from the history. The ledger still verifies. It can be repeated, and a crash does not lose it.
-   * A `send` of theirs that waits at a full queue rejects with `CancelledError`.
-   * Common memories that their messages wrote are named in `unreached`, or erased with `{ common: true }`.
+   * Erases an end user: cancels their open messages, and removes their memories, messages, steps,
+   * state, streams, outputs and dead letters, also from the history. The ledger still verifies. It
+   * can be repeated, and a crash does not lose it. A `send` of theirs that waits at a full queue
+   * rejects with `CancelledError`.
+   * Common memories that their messages wrote are named in `unreached`, or erased with
+   * `{ common: true }`.
    *
    * @example
    * const { unreached } = await app.forgetUser('auth0|123');
@@ -91,8 +124,9 @@ export interface UserMethods {
 }
 
 /**
- * What the partitions' indexes link to a user: their messages (`message`), other messages that caused those (`cause`), the agent
- * states that their messages wrote (`state`), and the agents that keep their own copies of the data (`agent`).
+ * What the partitions' indexes link to a user: their messages (`message`), other messages that
+ * caused those (`cause`), the agent states that their messages wrote (`state`), and the agents that
+ * keep their own copies of the data (`agent`).
  */
 export type Links = Readonly<Record<LinkKind, readonly string[]>>;
 
@@ -118,7 +152,9 @@ export interface Subject extends Links {
  * - `blob`: the hashes of their large signals
  * - `unclear`: the messages with a signal that has their id in some field, but no known contract
  */
-export type Traces = Readonly<Record<TraceKind | 'field' | 'target' | 'sender' | 'blob' | 'unclear', readonly string[]>>;
+export type Traces = Readonly<
+  Record<TraceKind | 'field' | 'target' | 'sender' | 'blob' | 'unclear', readonly string[]>
+>;
 
 export interface PartitionTasks {
   /** Returns `Links` with `traces`. With `subject`, it also searches the history for them. */
@@ -135,22 +171,29 @@ export interface PartitionTasks {
   stop(task: { subject: Subject }): Stopped;
   erase(task: { subject: Subject }): Erased;
   /** With `only`, the result has only ledger entries.  */
-  export(task: { subject: Subject; only?: 'learned' }): PartitionExport | Pick<PartitionExport, 'entries'>;
+  export(task: {
+    subject: Subject;
+    only?: 'learned';
+  }): PartitionExport | Pick<PartitionExport, 'entries'>;
   finish(task: {
     subject: Subject;
     blobs: readonly string[];
     /** When the user's work had stopped. A blob that was stored later is kept. */
     stoppedAt: number;
     /**
-     * `left` means that some data could not be erased and must be reported again next time. `open` means that the erasure has
-     * to be repeated.
+     * `left` means that some data could not be erased and must be reported again next time. `open`
+     * means that the erasure has to be repeated.
      */
     outcome: 'erased' | 'left' | 'open';
     by: string;
   }): string[];
 }
 
-export type PartitionTask<Name extends keyof PartitionTasks = keyof PartitionTasks> = QuestionOf<PartitionTasks, Name, 'do'>;
+export type PartitionTask<Name extends keyof PartitionTasks = keyof PartitionTasks> = QuestionOf<
+  PartitionTasks,
+  Name,
+  'do'
+>;
 
 /** The steps in the deletion of a chat. See `delete-thread.ts`. */
 export interface ThreadPhases {
@@ -160,14 +203,25 @@ export interface ThreadPhases {
   finish(task: { blobs: readonly string[]; at: number; note: string }): void;
 }
 
-export type ThreadTask<Phase extends keyof ThreadPhases = keyof ThreadPhases> = QuestionOf<ThreadPhases, Phase, 'phase'> & {
+export type ThreadTask<Phase extends keyof ThreadPhases = keyof ThreadPhases> = QuestionOf<
+  ThreadPhases,
+  Phase,
+  'phase'
+> & {
   readonly deletion: ThreadDeletion;
 };
 
 /** What one fleet asks of another, or the CLI of a fleet. It names users by their hashes. */
 export interface FleetTasks {
-  /** Erases a user whose messages called this fleet. `via` are the fleets that the erasure has reached already. */
-  follow(task: { erasure: ErasureNote; by: string; via: readonly string[] }): UserErasure[] | 'not-called';
+  /**
+   * Erases a user whose messages called this fleet. `via` are the fleets that the erasure has
+   * reached already.
+   */
+  follow(task: {
+    erasure: ErasureNote;
+    by: string;
+    via: readonly string[];
+  }): UserErasure[] | 'not-called';
   /** Repeats those of the erasures that the fleet has not completed. Returns what remains. */
   repeat(task: ErasureNotes): string[];
   /** Records which field of a signal's contract names its user. */
@@ -179,20 +233,36 @@ export interface FleetTasks {
   amend(task: Amendment): NodeAmended;
 }
 
-export type FleetTask<Name extends keyof FleetTasks = keyof FleetTasks> = QuestionOf<FleetTasks, Name, 'do'>;
+export type FleetTask<Name extends keyof FleetTasks = keyof FleetTasks> = QuestionOf<
+  FleetTasks,
+  Name,
+  'do'
+>;
 
-/** The names of the fleets that offer a contract, and of the stored shards that did, which an erasure reaches by itself. */
+/**
+ * The names of the fleets that offer a contract, and of the stored shards that did, which an
+ * erasure reaches by itself.
+ */
 export type Offerers = Readonly<Record<'fleets' | 'shards', readonly string[]>>;
 
 /** The other fleets of the state directory or the database. */
 export interface OtherFleets {
   offering(type: string): Promise<Offerers>;
-  ask<Name extends keyof FleetTasks>(fleet: string, task: FleetTask<Name>): Promise<AnswerTo<FleetTasks, Name>>;
+  ask<Name extends keyof FleetTasks>(
+    fleet: string,
+    task: FleetTask<Name>,
+  ): Promise<AnswerTo<FleetTasks, Name>>;
 }
 
-/** `learned` has the ids of the memories that the user's messages stored, as far as the history shows. */
+/**
+ * `learned` has the ids of the memories that the user's messages stored, as far as the history
+ * shows.
+ */
 export interface NodeTasks {
-  /** The phase `withdraw` cancels the user's sends that wait on the node. `blobs` returns the hashes of their recent blobs. */
+  /**
+   * The phase `withdraw` cancels the user's sends that wait on the node. `blobs` returns the hashes
+   * of their recent blobs.
+   */
   note(task: {
     erasure: ErasureNote;
     learned?: readonly string[];
@@ -205,18 +275,25 @@ export interface NodeTasks {
   export(task: { user: string; learned?: readonly string[] }): memory.EngramRecord[];
 }
 
-export type NodeTask<Name extends keyof NodeTasks = keyof NodeTasks> = QuestionOf<NodeTasks, Name, 'do'>;
+export type NodeTask<Name extends keyof NodeTasks = keyof NodeTasks> = QuestionOf<
+  NodeTasks,
+  Name,
+  'do'
+>;
 
 export interface Stopped {
   /**
-   * `open` has the ids of the messages that were still unfinished, and `letters` the ids of those whose dead letters were
-   * dropped.
+   * `open` has the ids of the messages that were still unfinished, and `letters` the ids of those
+   * whose dead letters were dropped.
    */
   readonly open: readonly string[];
   readonly letters: readonly string[];
 }
 
-/** The numbers of erased records, journal parts and ledger entries, and the hashes of the blobs that they referred to. */
+/**
+ * The numbers of erased records, journal parts and ledger entries, and the hashes of the blobs that
+ * they referred to.
+ */
 export interface Erased {
   readonly records: number;
   readonly journaled: number;
@@ -229,7 +306,9 @@ export interface Erased {
   readonly hasUnindexed?: boolean;
 }
 
-/** One stored copy of a signal. `origin` identifies the sending, and is null for the later copies. */
+/**
+ * One stored copy of a signal. `origin` identifies the sending, and is null for the later copies.
+ */
 export interface ExportedSignal {
   readonly origin: string | null;
   readonly time: number | null;
@@ -238,7 +317,10 @@ export interface ExportedSignal {
   readonly data: Json;
 }
 
-export type PartitionExport = Pick<UserExport, 'messages' | 'states' | 'records' | 'inputs' | 'entries' | 'unreached'> & {
+export type PartitionExport = Pick<
+  UserExport,
+  'messages' | 'states' | 'records' | 'inputs' | 'entries' | 'unreached'
+> & {
   readonly signals: readonly ExportedSignal[];
 };
 
@@ -256,23 +338,41 @@ export interface NodeErased {
 
 export interface UserRecords {
   readonly records: readonly memory.EngramRecord[];
-  /** One sentence for each node that did not answer. It may be the only one with the memory of its region. */
+  /**
+   * One sentence for each node that did not answer. It may be the only one with the memory of its
+   * region.
+   */
   readonly notes: readonly string[];
 }
 
-/** What a node answers to a change. `refused` is the memory's reason, which another node would repeat. */
+/**
+ * What a node answers to a change. `refused` is the memory's reason, which another node would
+ * repeat.
+ */
 export type NodeAmended = Amended | { readonly refused: string } | null;
 
 /** An erasure as it is recorded in a state directory. */
 export type ErasureNote = Pick<Subject, 'user' | 'at' | 'common'>;
 
-/** A deleted chat. `ids` are its messages, so a later chat of the same name does not match. The other strings are hashes. */
-export type ChatNote = Readonly<{ chat: string; user: string; ids: readonly string[]; states: readonly string[]; at: number }>;
+/**
+ * A deleted chat. `ids` are its messages, so a later chat of the same name does not match. The
+ * other strings are hashes.
+ */
+export type ChatNote = Readonly<{
+  chat: string;
+  user: string;
+  ids: readonly string[];
+  states: readonly string[];
+  at: number;
+}>;
 
 /** A revoked public key with its members' names, or the id of a revoked token. */
 export type RevocationNote = Readonly<{ key: string; members: readonly string[]; at: number }>;
 
-export type ErasureNotes = Readonly<{ erasures: readonly ErasureNote[]; chats?: readonly ChatNote[] }>;
+export type ErasureNotes = Readonly<{
+  erasures: readonly ErasureNote[];
+  chats?: readonly ChatNote[];
+}>;
 
 /** A partition or a node that stores some of a fleet's data. */
 export interface Holder<Tasks> {
@@ -288,7 +388,9 @@ export interface Holders {
   readonly fleet: string;
   readonly others: OtherFleets;
   /** `since` is a time at which the partition is known to have existed. */
-  readonly partitions: readonly (Holder<PartitionTasks> & { readonly since?: number | undefined })[];
+  readonly partitions: readonly (Holder<PartitionTasks> & {
+    readonly since?: number | undefined;
+  })[];
   readonly nodes: readonly Holder<NodeTasks>[];
   readonly backlogs: readonly Backlog[];
   /** By contract type: the field that names the user. */
@@ -299,6 +401,9 @@ export interface Holders {
 export interface RepeatOptions {
   /** False if no host is running that could stop open messages. */
   readonly isRunning: boolean;
-  /** Rejects if a holder fails, and leaves the erasure to be repeated. Default: the failure is named in `unreached`. */
+  /**
+   * Rejects if a holder fails, and leaves the erasure to be repeated. Default: the failure is named
+   * in `unreached`.
+   */
   readonly needsAllHolders?: boolean;
 }

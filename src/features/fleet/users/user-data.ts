@@ -1,10 +1,12 @@
 /**
- * Finds a user's data in one partition, for erasing or exporting it. It scans the keys or records of messages, and the blocks of the
- * history that the history index lists for the user. Whatever relates data to a user here needs a key in `erasure-keys.ts`.
+ * Finds a user's data in one partition, for erasing or exporting it. It scans the keys or records
+ * of messages, and the blocks of the history that the history index lists for the user. Whatever
+ * relates data to a user here needs a key in `erasure-keys.ts`.
  *
- * The *user index* (`USER_TABLE`) links the hash of a user's id to their messages and agent states, and `Subject` holds those
- * links. A state's `owner` is its agent and ordering key, and the index refers to it by hash. A message is *unindexed* if it was
- * stored before its contract declared which field names the user.
+ * The *user index* (`USER_TABLE`) links the hash of a user's id to their messages and agent states,
+ * and `Subject` holds those links. A state's `owner` is its agent and ordering key, and the index
+ * refers to it by hash. A message is *unindexed* if it was stored before its contract declared
+ * which field names the user.
  */
 import type { Json } from '../../../core/kernel/index.ts';
 import type { RecordWrite, StoredWrite, TableName } from '../../../core/ports/index.ts';
@@ -23,18 +25,32 @@ import {
   writersPrefix,
 } from '../engine/core/index.ts';
 import { asBuffer } from '../../../runtime/embedded/crypto/stream-key.ts';
-import { type JournalPartContent, partContents } from '../../../runtime/embedded/store/history/journal-parts.ts';
+import {
+  type JournalPartContent,
+  partContents,
+} from '../../../runtime/embedded/store/history/journal-parts.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
 import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts';
-import { ANY_TYPE, SIGNAL_KEY, unlinkedKey } from '../../../runtime/embedded/store/history/erasure-keys.ts';
+import {
+  ANY_TYPE,
+  SIGNAL_KEY,
+  unlinkedKey,
+} from '../../../runtime/embedded/store/history/erasure-keys.ts';
 import type { JournalRow } from '../../../runtime/embedded/store/history/journal-rows.ts';
 import { unpackWrites } from '../../../runtime/embedded/store/packing.ts';
 import { pages, recordPages } from '../../../runtime/embedded/pages.ts';
 import type { LinkKind } from '../engine/core/retention/user-index.ts';
 import { entityRequestType } from '../engine/core/entities.ts';
 import type { StoredOutline } from '../inspect/source.ts';
-import { findEnvelope, FEW_IDS, idsOfContent, idsOfEntry, idsOfRecord, mentionTest } from './ownership.ts';
+import {
+  findEnvelope,
+  FEW_IDS,
+  idsOfContent,
+  idsOfEntry,
+  idsOfRecord,
+  mentionTest,
+} from './ownership.ts';
 import { findSignal, NO_TRACES, SignalOwners } from './signals.ts';
 import { findMessageTable, USER_KEYED_TABLES } from './tables.ts';
 import type { Links, Subject } from './types.ts';
@@ -42,8 +58,8 @@ import type { Links, Subject } from './types.ts';
 const PAGE = 1000;
 const KEYS_PAGE = 10_000;
 /**
- * The bytes with which a write to an agent's state starts in the packed writes of a commit. `INDEX_WRITE` is the same for the
- * user index.
+ * The bytes with which a write to an agent's state starts in the packed writes of a commit.
+ * `INDEX_WRITE` is the same for the user index.
  */
 const STATE_WRITE = FLOW_ACTOR + STATE_TABLE;
 const INDEX_WRITE = FLOW_ACTOR + USER_TABLE;
@@ -51,9 +67,10 @@ const INDEX_WRITE = FLOW_ACTOR + USER_TABLE;
 const QUOTING_FIELDS = ['detail', 'results', 'discarded'];
 
 /**
- * How data relates to the user. `own` data belongs to one of the user's messages. `cause` data belongs to a message that is not
- * the user's but led to one of theirs, and so may contain their data. `signal` data is a copy of their signal that is stored with
- * someone else's message, and `reader` data was produced by a message that has read one.
+ * How data relates to the user. `own` data belongs to one of the user's messages. `cause` data
+ * belongs to a message that is not the user's but led to one of theirs, and so may contain their
+ * data. `signal` data is a copy of their signal that is stored with someone else's message, and
+ * `reader` data was produced by a message that has read one.
  */
 export type Relation = 'own' | 'cause' | 'signal' | 'reader';
 
@@ -62,24 +79,40 @@ export interface FoundState {
   readonly parts: readonly StoredWrite[];
 }
 
-export async function* scanRecords(store: ErasableStore, [room, table]: TableName, prefix = ''): AsyncGenerator<StoredWrite> {
-  for await (const page of recordPages(PAGE, (range) => store.records({ room, table, prefix, ...range }))) yield* page;
+export async function* scanRecords(
+  store: ErasableStore,
+  [room, table]: TableName,
+  prefix = '',
+): AsyncGenerator<StoredWrite> {
+  for await (const page of recordPages(PAGE, (range) =>
+    store.records({ room, table, prefix, ...range }),
+  )) {
+    yield* page;
+  }
 }
 
-/** Like `scanRecords`, but reads only the values of the wanted keys. No key of the table may be empty. */
+/**
+ * Like `scanRecords`, but reads only the values of the wanted keys. No key of the table may be
+ * empty.
+ */
 async function* findRecords(
   store: ErasableStore,
   name: TableName,
   isWanted: (key: string) => boolean,
 ): AsyncGenerator<StoredWrite> {
   const [room, table] = name;
-  for await (const page of pages<string>((last = '') => store.keys(name, last, KEYS_PAGE), KEYS_PAGE)) {
+  for await (const page of pages<string>(
+    (last = '') => store.keys(name, last, KEYS_PAGE),
+    KEYS_PAGE,
+  )) {
     const keys = page.filter(isWanted);
     while (keys.length > 0) yield* await store.records({ room, table, keys: keys.splice(0, PAGE) });
   }
 }
 
-export async function storedOutline(store: Pick<ErasableStore, 'records'>): Promise<StoredOutline | null> {
+export async function storedOutline(
+  store: Pick<ErasableStore, 'records'>,
+): Promise<StoredOutline | null> {
   const [record] = await store.records({ room: FLOW_ACTOR, table: 'outline', keys: [FLOW_ACTOR] });
   return record === undefined ? null : (JSON.parse(record.value) as StoredOutline);
 }
@@ -97,9 +130,15 @@ export const UNINDEXED =
   'some of their messages were stored before the contract named a user: the state, memories and other messages that these produced cannot be found';
 
 export class UserData {
-  /** The ids of the user's messages. Scanning adds those of envelopes that name the user but are not in the index. */
+  /**
+   * The ids of the user's messages. Scanning adds those of envelopes that name the user but are not
+   * in the index.
+   */
   readonly ids: Set<string>;
-  /** Set by `rows` when it finds an unindexed message of the user. Whatever such a message produced cannot be traced. */
+  /**
+   * Set by `rows` when it finds an unindexed message of the user. Whatever such a message produced
+   * cannot be traced.
+   */
   hasUnindexed = false;
   readonly signals: SignalOwners;
   readonly #readers: ReadonlySet<string>;
@@ -140,16 +179,29 @@ export class UserData {
   async everHadUnindexed(): Promise<boolean> {
     return (
       this.hasUnindexed ||
-      (await this.#store.records({ room: FLOW_ACTOR, table: USER_TABLE, keys: [this.unindexedMark] })).length > 0
+      (
+        await this.#store.records({
+          room: FLOW_ACTOR,
+          table: USER_TABLE,
+          keys: [this.unindexedMark],
+        })
+      ).length > 0
     );
   }
 
   async *records(tables: readonly TableName[]): AsyncGenerator<readonly [StoredWrite, Relation]> {
     for (const table of tables) {
       for await (const write of this.#candidates(table)) {
-        // Skip a record of the flow actor if it mentions no known id, since a text search is cheaper than parsing. The host's own
-        // records are always parsed, because an envelope in them can name the user without such an id.
-        if (write.room === FLOW_ACTOR && this.#relevantIds.size <= FEW_IDS && !this.#isMentionedIn(write)) continue;
+        // Skip a record of the flow actor if it mentions no known id, since a text search is
+        // cheaper than parsing. The host's own records are always parsed, because an envelope in
+        // them can name the user without such an id.
+        if (
+          write.room === FLOW_ACTOR &&
+          this.#relevantIds.size <= FEW_IDS &&
+          !this.#isMentionedIn(write)
+        ) {
+          continue;
+        }
         const relation = this.relationToUser({ write, index: 0 });
         if (relation !== null) yield [write, relation];
       }
@@ -159,14 +211,19 @@ export class UserData {
   /** The records that have the user's hash in their key, such as their daily spending. */
   async *keyedRecords(): AsyncGenerator<StoredWrite> {
     for (const table of USER_KEYED_TABLES) {
-      yield* findRecords(this.#store, [FLOW_ACTOR, table], (key) => this.#hasUserInKey({ table, key, value: '' }));
+      yield* findRecords(this.#store, [FLOW_ACTOR, table], (key) =>
+        this.#hasUserInKey({ table, key, value: '' }),
+      );
     }
   }
 
   async states(): Promise<FoundState[]> {
     const found = new Map<string, StoredWrite[]>();
-    const isLinked = (key: string): boolean => this.#isLinkedState({ room: FLOW_ACTOR, table: STATE_TABLE, key });
-    for await (const part of this.#states.size === 0 ? [] : findRecords(this.#store, [FLOW_ACTOR, STATE_TABLE], isLinked)) {
+    const isLinked = (key: string): boolean =>
+      this.#isLinkedState({ room: FLOW_ACTOR, table: STATE_TABLE, key });
+    for await (const part of this.#states.size === 0
+      ? []
+      : findRecords(this.#store, [FLOW_ACTOR, STATE_TABLE], isLinked)) {
       found.set(stateRecordOwner(part), [...(found.get(stateRecordOwner(part)) ?? []), part]);
     }
     return Array.from(found, ([owner, parts]) => ({ owner, parts }));
@@ -192,7 +249,11 @@ export class UserData {
   async isEntity(owner: string): Promise<boolean> {
     const agent = owner.slice(0, owner.indexOf('/'));
     const outline = await this.#readOutline();
-    return outline?.agents.find(({ name }) => name === agent)?.offers?.includes(entityRequestType(agent)) === true;
+    return (
+      outline?.agents
+        .find(({ name }) => name === agent)
+        ?.offers?.includes(entityRequestType(agent)) === true
+    );
   }
 
   /** The rows of the journal that contain data of the user. */
@@ -204,33 +265,45 @@ export class UserData {
       asBuffer(row.writes).includes(STATE_WRITE) &&
       unpackWrites(row.writes).some((write) => this.#isLinkedState(write));
     const namesState = ({ inputs }: JournalRow): boolean =>
-      this.#states.size > 0 && ['"idleStates"', REPLACE_READ].some((text) => asBuffer(inputs).includes(text));
+      this.#states.size > 0 &&
+      ['"idleStates"', REPLACE_READ].some((text) => asBuffer(inputs).includes(text));
     const types = Object.keys(this.#fields);
-    // A message that was linked by an earlier field may name this user in the current one. No key of the index leads to it.
+    // A message that was linked by an earlier field may name this user in the current one. No key
+    // of the index leads to it.
     const { earlierUsers = [] } = (await this.#readOutline()) ?? {};
     const hasChangedField = earlierUsers.some(([type]) => types.includes(type));
-    // Whether a commit may have received an unindexed message: it mentions a contract that has a user field, but did not link the
-    // message by that field.
+    // Whether a commit may have received an unindexed message: it mentions a contract that has a
+    // user field, but did not link the message by that field.
     const mayBeUnindexed = ({ inputs, writes }: JournalRow): boolean =>
-      (hasChangedField || !asBuffer(writes).includes(INDEX_WRITE)) && types.some((type) => asBuffer(inputs).includes(type));
+      (hasChangedField || !asBuffer(writes).includes(INDEX_WRITE)) &&
+      types.some((type) => asBuffer(inputs).includes(type));
     for await (const page of this.#store.journal(hasChangedField ? undefined : this.#historyKeys)) {
       for (const row of page) {
         // With encryption, ids cannot be found by a text search, so every row is a candidate.
         const mayMatch =
-          cipher !== null || mentions(asBuffer(row.inputs)) || mentions(asBuffer(row.writes)) || hasState(row) || namesState(row);
+          cipher !== null ||
+          mentions(asBuffer(row.inputs)) ||
+          mentions(asBuffer(row.writes)) ||
+          hasState(row) ||
+          namesState(row);
         if (!mayMatch && !mayBeUnindexed(row)) continue;
         const idCountBefore = this.ids.size;
-        const matches = partContents(row, cipher).filter((content) => this.relationToUser(content) !== null);
-        // If `ids` has grown although the commit wrote nothing under the user's hash, the new message is unindexed.
-        this.hasUnindexed ||= this.ids.size > idCountBefore && !asBuffer(row.writes).includes(this.#subject.user);
+        const matches = partContents(row, cipher).filter(
+          (content) => this.relationToUser(content) !== null,
+        );
+        // If `ids` has grown although the commit wrote nothing under the user's hash, the new
+        // message is unindexed.
+        this.hasUnindexed ||=
+          this.ids.size > idCountBefore && !asBuffer(row.writes).includes(this.#subject.user);
         if (matches.length > 0) yield row;
       }
     }
   }
 
   /**
-   * Yields the ledger entries about the user's messages and schedules. For a `cause` or a `reader`, it yields only the entries that quote an error or
-   * a result. Call it after `rows`, which adds the ids of unindexed messages.
+   * Yields the ledger entries about the user's messages and schedules. For a `cause` or a `reader`,
+   * it yields only the entries that quote an error or a result. Call it after `rows`, which adds
+   * the ids of unindexed messages.
    */
   async *entries(): AsyncGenerator<{
     readonly index: number;
@@ -241,10 +314,15 @@ export class UserData {
     const mentions = mentionTest(this.#relevantIds, [this.#subject.user]);
     for await (const page of this.#store.entries(mentions, this.#historyKeys)) {
       for (const { index, header, body: bytes } of page) {
-        const body = Object(JSON.parse(asBuffer(bytes!).toString())) as Readonly<Record<string, Json>>;
+        const body = Object(JSON.parse(asBuffer(bytes!).toString())) as Readonly<
+          Record<string, Json>
+        >;
         const isOwnSchedule = 'schedule' in body && body['user'] === this.#subject.user;
         const relation = isOwnSchedule ? 'own' : this.#relationTo(idsOfEntry(body));
-        if (relation === 'own' || (relation !== null && QUOTING_FIELDS.some((field) => field in body))) {
+        if (
+          relation === 'own' ||
+          (relation !== null && QUOTING_FIELDS.some((field) => field in body))
+        ) {
           yield { index, header, body, relation };
         }
       }
@@ -252,16 +330,29 @@ export class UserData {
   }
 
   /**
-   * How an input or write relates to the user, or null if it does not. As a side effect, if it has an envelope that names the
-   * user, that message's id is added to `ids`.
+   * How an input or write relates to the user, or null if it does not. As a side effect, if it has
+   * an envelope that names the user, that message's id is added to `ids`.
    */
   relationToUser(content: JournalPartContent): Relation | null {
-    if ('write' in content && (this.#isLinkedState(content.write) || this.#hasUserInKey(content.write))) return 'own';
+    if (
+      'write' in content &&
+      (this.#isLinkedState(content.write) || this.#hasUserInKey(content.write))
+    ) {
+      return 'own';
+    }
     if ('element' in content && this.#quotesState(content.element)) return 'own';
     // A journaled request to delete the user's states contains their keys.
-    if ('element' in content && content.element['user'] === this.#subject.user && 'states' in content.element) return 'own';
+    if (
+      'element' in content &&
+      content.element['user'] === this.#subject.user &&
+      'states' in content.element
+    ) {
+      return 'own';
+    }
     // So does a request to delete idle states.
-    const { idleStates = [] } = ('element' in content ? content.element : {}) as Partial<ExpiryRequest>;
+    const { idleStates = [] } = (
+      'element' in content ? content.element : {}
+    ) as Partial<ExpiryRequest>;
     if (idleStates.some(([owner]) => this.#states.has(hashStateOwner(owner)))) return 'own';
     const envelope = findEnvelope(content);
     if (envelope !== null && !this.ids.has(envelope.id) && this.#namesUser(envelope)) {
@@ -272,25 +363,40 @@ export class UserData {
     const signal = findSignal(content);
     if (signal !== null && this.signals.isOwn(signal)) return 'signal';
     // A reader keeps what cannot quote the user's signal: its own input, and the signals of others.
-    return relation === 'reader' && (signal !== null || envelope !== null || isMessageItself(content)) ? null : relation;
+    return relation === 'reader' &&
+      (signal !== null || envelope !== null || isMessageItself(content))
+      ? null
+      : relation;
   }
 
   #readOutline(): Promise<StoredOutline | null> {
     return (this.#outline ??= storedOutline(this.#store));
   }
 
-  /** The tables of finished messages are the large ones. In most of them, the key tells whose a record is. */
+  /**
+   * The tables of finished messages are the large ones. In most of them, the key tells whose a
+   * record is.
+   */
   #candidates([room, table]: TableName): AsyncGenerator<StoredWrite> {
     const { lifetime, idIn } = findMessageTable({ room, table })!;
-    if (lifetime !== 'finished' || !idIn.startsWith('key')) return scanRecords(this.#store, [room, table]);
-    const isRelated = (key: string): boolean => this.#relationTo(idsOfRecord({ room, table, key, value: '' })) !== null;
+    if (lifetime !== 'finished' || !idIn.startsWith('key')) {
+      return scanRecords(this.#store, [room, table]);
+    }
+    const isRelated = (key: string): boolean =>
+      this.#relationTo(idsOfRecord({ room, table, key, value: '' })) !== null;
     return findRecords(this.#store, [room, table], isRelated);
   }
 
-  /** Whether it is a `StateReplacement` of one of the user's states, or the record that the actor has read for that. */
+  /**
+   * Whether it is a `StateReplacement` of one of the user's states, or the record that the actor
+   * has read for that.
+   */
   #quotesState({ do: action, user, table, key }: Readonly<Record<string, unknown>>): boolean {
     if (action === 'replace-state') return user === this.#subject.user;
-    return table === STATE_TABLE && this.#isLinkedState({ room: FLOW_ACTOR, table: STATE_TABLE, key: String(key) });
+    return (
+      table === STATE_TABLE &&
+      this.#isLinkedState({ room: FLOW_ACTOR, table: STATE_TABLE, key: String(key) })
+    );
   }
 
   #isMentionedIn({ key, value }: StoredWrite): boolean {
@@ -300,7 +406,11 @@ export class UserData {
 
   #relationTo(ids: readonly string[]): Relation | null {
     if (ids.some((id) => this.ids.has(id))) return 'own';
-    return ids.some((id) => this.#causes.has(id)) ? 'cause' : ids.some((id) => this.#readers.has(id)) ? 'reader' : null;
+    return ids.some((id) => this.#causes.has(id))
+      ? 'cause'
+      : ids.some((id) => this.#readers.has(id))
+        ? 'reader'
+        : null;
   }
 
   #namesUser(envelope: Envelope): boolean {
@@ -314,20 +424,29 @@ export class UserData {
   }
 
   #hasUserInKey({ table, key, value }: Pick<RecordWrite, 'table' | 'key' | 'value'>): boolean {
-    return USER_KEYED_TABLES.includes(table) && value !== null && key.includes(`/${this.#subject.user}/`);
+    return (
+      USER_KEYED_TABLES.includes(table) && value !== null && key.includes(`/${this.#subject.user}/`)
+    );
   }
 
   #isLinkedState(write: Pick<RecordWrite, 'room' | 'table' | 'key'>): boolean {
-    if (write.table !== STATE_TABLE || write.room !== FLOW_ACTOR || this.#states.size === 0) return false;
+    if (write.table !== STATE_TABLE || write.room !== FLOW_ACTOR || this.#states.size === 0) {
+      return false;
+    }
     const owner = stateRecordOwner(write);
-    if (!this.#isLinked.has(owner)) this.#isLinked.set(owner, this.#states.has(hashStateOwner(owner)));
+    if (!this.#isLinked.has(owner)) {
+      this.#isLinked.set(owner, this.#states.has(hashStateOwner(owner)));
+    }
     return this.#isLinked.get(owner)!;
   }
 }
 
 function isMessageItself(content: JournalPartContent): boolean {
   if ('write' in content) return content.write.table === PAYLOAD_TABLE;
-  return 'element' in content && (content.element['table'] === PAYLOAD_TABLE || content.element['is'] === 'message');
+  return (
+    'element' in content &&
+    (content.element['table'] === PAYLOAD_TABLE || content.element['is'] === 'message')
+  );
 }
 
 export function stateRecordOwner({ key }: Pick<RecordWrite, 'key'>): string {

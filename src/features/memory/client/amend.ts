@@ -1,6 +1,6 @@
 /**
- * Corrects or erases a memory for a person. A recall shows equal texts only once, so the owner's duplicates are changed too:
- * otherwise one of them would bring the old text back.
+ * Corrects or erases a memory for a person. A recall shows equal texts only once, so the owner's
+ * duplicates are changed too: otherwise one of them would bring the old text back.
  */
 import { randomUUID } from 'node:crypto';
 import type { memory } from '../../../core/contracts/index.ts';
@@ -61,7 +61,9 @@ export async function amendMemory(
       others.push(one);
     }
   }
-  const duplicates = others.filter((one) => owner(one) === owner(old) && normalizeText(one.text) === normalizeText(old.text));
+  const duplicates = others.filter(
+    (one) => owner(one) === owner(old) && normalizeText(one.text) === normalizeText(old.text),
+  );
   const targets = [old, ...duplicates];
   const { changed, remaining } = await (revision === null
     ? erase(client, targets, person)
@@ -76,14 +78,26 @@ export async function amendMemory(
   return { changed, remaining: [...remaining, ...notes] };
 }
 
-async function erase(client: Client, targets: readonly memory.EngramRecord[], person: string): Promise<Amended> {
+async function erase(
+  client: Client,
+  targets: readonly memory.EngramRecord[],
+  person: string,
+): Promise<Amended> {
   const { erased, kept } = await client.forget(
     targets.map(({ id }) => id),
     'forgotten by a person',
     { person },
   );
-  if (erased.length === 0) throw new MemoryRefused('denied', kept[0]?.message ?? `the memory ${targets[0]!.id} was not erased`);
-  return { changed: erased, remaining: kept.map(({ id, message }) => `The memory ${id} was not erased: ${message}.`) };
+  if (erased.length === 0) {
+    throw new MemoryRefused(
+      'denied',
+      kept[0]?.message ?? `the memory ${targets[0]!.id} was not erased`,
+    );
+  }
+  return {
+    changed: erased,
+    remaining: kept.map(({ id, message }) => `The memory ${id} was not erased: ${message}.`),
+  };
 }
 
 async function revise(
@@ -97,7 +111,10 @@ async function revise(
   const remaining: string[] = [];
   for (const { id, object, text: before } of targets) {
     // An extracted fact has its value beside its text, where searches would still find it.
-    const value = object === null || text === before ? {} : { object: text.slice(0, VALUE_CHARS_MAX).toWellFormed() };
+    const value =
+      object === null || text === before
+        ? {}
+        : { object: text.slice(0, VALUE_CHARS_MAX).toWellFormed() };
     try {
       await client.revise(id, { ...value, ...revision }, { person, idempotencyKey: randomUUID() });
       changed.push(id);

@@ -20,7 +20,12 @@ export abstract class SharingMethods extends ReplicationMethods {
   readonly #requests: MemoryRequests;
   readonly #defaultTrust: memory.TrustRules;
 
-  constructor(identity: MemoryIdentity, agent: string, opened: MemoryParts, requests: MemoryRequests) {
+  constructor(
+    identity: MemoryIdentity,
+    agent: string,
+    opened: MemoryParts,
+    requests: MemoryRequests,
+  ) {
     super(identity, agent, opened, requests);
     this.#host = opened.host;
     this.#records = opened.stored;
@@ -34,8 +39,8 @@ export abstract class SharingMethods extends ReplicationMethods {
   }
 
   /**
-   * Creates a federation that the given agents may join. Returns its id and the scope that its members share. `trust` defaults to
-   * `config.trust` if that is set, and otherwise to full trust.
+   * Creates a federation that the given agents may join. Returns its id and the scope that its
+   * members share. `trust` defaults to `config.trust` if that is set, and otherwise to full trust.
    */
   async federate(
     name: string,
@@ -55,15 +60,18 @@ export abstract class SharingMethods extends ReplicationMethods {
     return { id: id!, scope: scope! };
   }
 
-  /** This memory's address and public keys as one string, which a federation's founder passes to `admit`. */
+  /**
+   * This memory's address and public keys as one string, which a federation's founder passes to
+   * `admit`.
+   */
   get card(): string {
     const { address: host, keys, box } = this.identity;
     return formatCard({ agent: this.agent, host, key: hex(keys.publicKey), box });
   }
 
   /**
-   * Creates an end-to-end encrypted federation. `newcomersRead` says whether new members can read `all` memories (the default) or
-   * only `later` ones.
+   * Creates an end-to-end encrypted federation. `newcomersRead` says whether new members can read
+   * `all` memories (the default) or only `later` ones.
    */
   async federateEncrypted(
     name: string,
@@ -78,8 +86,15 @@ export abstract class SharingMethods extends ReplicationMethods {
     return { id: id!, scope: scope! };
   }
 
-  /** Adds a member by its card (see `readCard`). A `relay` stores and forwards an encrypted scope but cannot read it. */
-  async admit(federation: string, card: Card, role: memory.FederationRole = 'member'): Promise<void> {
+  /**
+   * Adds a member by its card (see `readCard`). A `relay` stores and forwards an encrypted scope
+   * but cannot read it.
+   */
+  async admit(
+    federation: string,
+    card: Card,
+    role: memory.FederationRole = 'member',
+  ): Promise<void> {
     checkArgument('admit', 'card', card, is.object);
     const admit = { ...card, role, trust: 1000, region: null };
     await this.#requests.request(memory.GovernIntent, { federation, change: { admit } });
@@ -90,7 +105,10 @@ export abstract class SharingMethods extends ReplicationMethods {
     await this.#requests.request(memory.GovernIntent, { federation, change: { revoke: who } });
   }
 
-  /** Joins a federation, and resolves when its scope can be used. `via` is the address of the founder's host; without it, `config.discovery` is used. */
+  /**
+   * Joins a federation, and resolves when its scope can be used. `via` is the address of the
+   * founder's host; without it, `config.discovery` is used.
+   */
   async join(federation: string, via?: string): Promise<void> {
     checkArgument('join', 'federation', federation, is.string);
     const payload = { federation, role: 'member', ...(via === undefined ? {} : { via }) } as const;
@@ -99,15 +117,21 @@ export abstract class SharingMethods extends ReplicationMethods {
       payload,
       () => `join ${federation}`,
     );
-    if (!accepted) throw new MemoryRefused('denied', reason ?? `federation ${federation} did not admit ${this.agent}`);
+    if (!accepted) {
+      throw new MemoryRefused(
+        'denied',
+        reason ?? `federation ${federation} did not admit ${this.agent}`,
+      );
+    }
     await waitForMembership(this.#records, federation, this.agent, this.identity.address);
   }
 
   /**
-   * Leaves a federation. What this agent has written stays with the members, and it gets no later memories. It can `join` again
-   * once the founder has called `admit`.
+   * Leaves a federation. What this agent has written stays with the members, and it gets no later
+   * memories. It can `join` again once the founder has called `admit`.
    *
-   * @throws MemoryRefused if this agent is no member or is the founder, or if the founder's host cannot be reached.
+   * @throws MemoryRefused if this agent is no member or is the founder, or if the founder's host
+   *   cannot be reached.
    */
   async leave(federation: string): Promise<void> {
     checkArgument('leave', 'federation', federation, is.string);
@@ -115,23 +139,37 @@ export abstract class SharingMethods extends ReplicationMethods {
     const founder = members.find(({ key }) => federation.endsWith(`~${key.slice(0, 16)}`))?.host;
     const isRemote = founder !== undefined && founder !== this.identity.address;
     const unreachable = (detail: string): MemoryRefused =>
-      new MemoryRefused('unavailable', `cannot leave ${federation}, because its founder's host ${founder} ${detail}`);
+      new MemoryRefused(
+        'unavailable',
+        `cannot leave ${federation}, because its founder's host ${founder} ${detail}`,
+      );
 
     // The members keep only what the founder has received by then.
     if (isRemote) {
-      const { outcome, detail } = await this.sync(`collective/${federation}`, founder).catch((error: unknown) => {
-        throw unreachable(`does not answer (${errorMessage(error)}): try again when it is open, or have the founder call revoke`);
-      });
-      if (outcome !== 'clean' && outcome !== 'merged') throw unreachable(`did not take the last writes: ${detail}`);
+      const { outcome, detail } = await this.sync(`collective/${federation}`, founder).catch(
+        (error: unknown) => {
+          throw unreachable(
+            `does not answer (${errorMessage(error)}): try again when it is open, or have the founder call revoke`,
+          );
+        },
+      );
+      if (outcome !== 'clean' && outcome !== 'merged') {
+        throw unreachable(`did not take the last writes: ${detail}`);
+      }
     }
 
     await this.#requests.request(memory.LeaveIntent, { federation });
     if (isRemote && !(await outboxEmptied(this.#host, founder))) {
-      throw unreachable('has not confirmed it. This host no longer syncs, so have the founder call revoke');
+      throw unreachable(
+        'has not confirmed it. This host no longer syncs, so have the founder call revoke',
+      );
     }
   }
 
-  /** Offers copies of memories to an agent, without the text that `transform` redacts. The recipient calls `accept`. */
+  /**
+   * Offers copies of memories to an agent, without the text that `transform` redacts. The recipient
+   * calls `accept`.
+   */
   async share(
     ids: readonly string[],
     to: string,
@@ -140,7 +178,12 @@ export abstract class SharingMethods extends ReplicationMethods {
   ): Promise<void> {
     checkArgument('share', 'ids', ids, is.listOf(is.string));
     checkArgument('share', 'more', options, is.object);
-    await this.#requests.requestFor(caller, memory.ShareIntent, { ids: [...ids], with: to, permission: 'read', ...options });
+    await this.#requests.requestFor(caller, memory.ShareIntent, {
+      ids: [...ids],
+      with: to,
+      permission: 'read',
+      ...options,
+    });
   }
 
   /** The shares that other agents have offered to this one. */
@@ -150,7 +193,11 @@ export abstract class SharingMethods extends ReplicationMethods {
   }
 
   /** Accepts an offer. `trust` is the weight given to the sender, from 0 to 1000. */
-  async accept(offer: Pick<Offer, 'share' | 'from'>, trust: number, caller: MemoryCaller = {}): Promise<void> {
+  async accept(
+    offer: Pick<Offer, 'share' | 'from'>,
+    trust: number,
+    caller: MemoryCaller = {},
+  ): Promise<void> {
     checkArgument('accept', 'offer', offer, is.object);
     const { share, from } = offer;
     await this.#requests.requestFor(caller, memory.AcceptShareIntent, { share, from, trust });
@@ -166,7 +213,10 @@ export abstract class SharingMethods extends ReplicationMethods {
     await this.#requests.request(memory.BroadcastIntent, { federation, text });
   }
 
-  /** Asks another agent a question. Returns null if there is no answer within `timeout` milliseconds (default: 30,000). */
+  /**
+   * Asks another agent a question. Returns null if there is no answer within `timeout` milliseconds
+   * (default: 30,000).
+   */
   async ask(to: string, question: string, timeout: number = ANSWER_MS): Promise<string | null> {
     checkArgument('ask', 'timeout', timeout, is.number(0));
     const payload = { to, question, timeout };

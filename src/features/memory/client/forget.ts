@@ -1,7 +1,7 @@
 /**
- * Implements `Memory.forget`: erases several memories, and reports what was erased and where their text remains. A memory's
- * *copies*, which are erased with it, are the memories that were made from it by promotion to a wider scope, by sharing with
- * another agent, or by consolidation.
+ * Implements `Memory.forget`: erases several memories, and reports what was erased and where their
+ * text remains. A memory's *copies*, which are erased with it, are the memories that were made from
+ * it by promotion to a wider scope, by sharing with another agent, or by consolidation.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { memory } from '../../../core/contracts/index.ts';
@@ -13,29 +13,39 @@ import { removeProposals, type PendingLearnRequest } from '../pending-learns.ts'
 
 const ID = /^[0-9a-f]{16}\.[0-9a-z]{1,7}$/;
 const QUOTE_CHARS_MIN = 20; // a shorter text occurs in other memories by chance
-// How often, and how many times, to check for pending `ctx.learn` requests. A fleet keeps such a request until it has stored or
-// abandoned the memory, and deletes it shortly afterwards.
+// How often, and how many times, to check for pending `ctx.learn` requests. A fleet keeps such a
+// request until it has stored or abandoned the memory, and deletes it shortly afterwards.
 const PENDING_MS = 100;
 const PENDING_POLLS = 20;
 
-/** The result of `Memory.forget`. Everything that was asked for is erased on this replica if `missing` and `kept` are empty. */
+/**
+ * The result of `Memory.forget`. Everything that was asked for is erased on this replica if
+ * `missing` and `kept` are empty.
+ */
 export interface Erasure {
   /** The given ids that were erased. */
   readonly erased: readonly string[];
   /**
-   * How many copies were erased with them. A copy is a memory that was promoted, accepted from a share, or consolidated from one
-   * of them.
+   * How many copies were erased with them. A copy is a memory that was promoted, accepted from a
+   * share, or consolidated from one of them.
    */
   readonly copies: number;
   /** The given ids that this replica does not have, or had already erased. */
   readonly missing: readonly string[];
   /**
-   * The memories that could not be erased, each with the reason. These can be given ids, and up to 400 copies of each given id.
+   * The memories that could not be erased, each with the reason. These can be given ids, and up to
+   * 400 copies of each given id.
    */
   readonly kept: readonly KeptMemory[];
-  /** The agents with which a copy was shared. Each agent erases its copy when it next syncs with this replica. */
+  /**
+   * The agents with which a copy was shared. Each agent erases its copy when it next syncs with
+   * this replica.
+   */
   readonly recipients: readonly string[];
-  /** Memories that contain the same text but are not copies, such as the original of an erased copy. They are not erased. */
+  /**
+   * Memories that contain the same text but are not copies, such as the original of an erased copy.
+   * They are not erased.
+   */
   readonly sameText: readonly string[];
 }
 
@@ -66,18 +76,31 @@ export async function forgetMemories(
   const refused: KeptMemory[] = [];
   for (const id of ids) {
     const answer = await say({ id, ...(reason === undefined ? {} : { reason }) });
-    if (answer.ok) erased.push(id);
-    else if (answer.reason !== 'not-found') refused.push({ id, reason: 'refused', message: answer.message });
-    // The memory was not found. If it existed at the start and is gone now, it was erased as a copy of an earlier id.
-    else (texts.get(id) !== null && records.engram(id) === null ? erased : missing).push(id);
+    if (answer.ok) {
+      erased.push(id);
+    } else if (answer.reason !== 'not-found') {
+      refused.push({ id, reason: 'refused', message: answer.message });
+    }
+    // The memory was not found. If it existed at the start and is gone now, it was erased as a copy
+    // of an earlier id.
+    else {
+      (texts.get(id) !== null && records.engram(id) === null ? erased : missing).push(id);
+    }
   }
   await finished();
   const reports = erased.map((id) => erasureReport(records, id));
-  const stillExists = ({ id, reason: why }: KeptMemory): boolean => why === 'refused' || records.engram(id) !== null;
-  const kept = new Map([...reports.flatMap((each) => each.kept), ...refused].filter(stillExists).map((each) => [each.id, each]));
-  const erasedTexts = new Map(erased.flatMap((id) => (texts.get(id) == null ? [] : [[id, texts.get(id)!] as const])));
-  // Also delete the memories with this text that coding agents have proposed during a run. They would be learned again when the
-  // change lands.
+  const stillExists = ({ id, reason: why }: KeptMemory): boolean =>
+    why === 'refused' || records.engram(id) !== null;
+  const kept = new Map(
+    [...reports.flatMap((each) => each.kept), ...refused]
+      .filter(stillExists)
+      .map((each) => [each.id, each]),
+  );
+  const erasedTexts = new Map(
+    erased.flatMap((id) => (texts.get(id) == null ? [] : [[id, texts.get(id)!] as const])),
+  );
+  // Also delete the memories with this text that coding agents have proposed during a run. They
+  // would be learned again when the change lands.
   await removeProposals(eraser.home, textMatcher([...erasedTexts.values()]));
   const pending = await pendingWithText(eraser, erasedTexts);
   const sameTextIds = idsWithText(records, [...erasedTexts.values()]);
@@ -97,15 +120,21 @@ export function erasureReport(records: MemoryRecords, id: string): ErasureReport
 }
 
 /**
- * Returns a `pending` entry for each erased memory whose text is also in a pending `ctx.learn` request. It first waits briefly
- * for the fleet to delete those requests. `texts` is keyed by memory id.
+ * Returns a `pending` entry for each erased memory whose text is also in a pending `ctx.learn`
+ * request. It first waits briefly for the fleet to delete those requests. `texts` is keyed by
+ * memory id.
  */
-async function pendingWithText({ unlearned }: Eraser, texts: ReadonlyMap<string, string>): Promise<readonly KeptMemory[]> {
+async function pendingWithText(
+  { unlearned }: Eraser,
+  texts: ReadonlyMap<string, string>,
+): Promise<readonly KeptMemory[]> {
   for (let polls = 0; texts.size > 0; polls++) {
     const requests = await unlearned();
     const kept = [...texts].flatMap(([id, text]): KeptMemory[] => {
       const matches = textMatcher([text]);
-      const places = [...new Set(requests.flatMap((one) => (matches(one.text) ? [one.place] : [])))].join(', ');
+      const places = [
+        ...new Set(requests.flatMap((one) => (matches(one.text) ? [one.place] : []))),
+      ].join(', ');
       const message = `its text is also in a ctx.learn that is not stored (${places}); the running fleet stores or deletes that, unless it is a dead letter`;
       return places === '' ? [] : [{ id, reason: 'pending', message }];
     });
@@ -123,7 +152,9 @@ function idsWithText(records: MemoryRecords, texts: readonly string[]): readonly
   return ids;
 }
 
-/** Returns a predicate for whether a text equals or quotes one of these, ignoring case and spacing. */
+/**
+ * Returns a predicate for whether a text equals or quotes one of these, ignoring case and spacing.
+ */
 export function textMatcher(texts: readonly string[]): (text: string) => boolean {
   const normalizedTexts = new Set(texts.map(normalizeText));
   const quotes = [...normalizedTexts].filter(({ length }) => length >= QUOTE_CHARS_MIN);

@@ -1,11 +1,19 @@
 /**
- * Sends the requests of a memory's client to the `memory` actor. The actor answers every request at once, with an acceptance or a
- * refusal. Slow requests, such as a recall or a sync, get their result later as an event, which this file matches to the waiting
- * request.
+ * Sends the requests of a memory's client to the `memory` actor. The actor answers every request at
+ * once, with an acceptance or a refusal. Slow requests, such as a recall or a sync, get their
+ * result later as an event, which this file matches to the waiting request.
  */
 import { randomBytes } from 'node:crypto';
 import { memory, memorySync } from '../../../core/contracts/index.ts';
-import { checkArgument, getField, type Id, is, sha256Hex, TimeoutError, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
+import {
+  checkArgument,
+  getField,
+  type Id,
+  is,
+  sha256Hex,
+  TimeoutError,
+  TIMER_MS_MAX,
+} from '../../../core/kernel/index.ts';
 import { guarded } from '../../../platform/callbacks.ts';
 import { type Contract, type Envelope, userHash, userKey } from '../../../core/protocol/index.ts';
 import { readAllPages } from '../../../runtime/embedded/pages.ts';
@@ -20,7 +28,9 @@ import { askMemory } from '../ask.ts';
 export const ANSWER_MS = 30_000;
 
 const CREATING: ReadonlySet<string> = new Set(
-  [memory.LearnIntent, memory.ExperienceIntent, memory.AttendIntent, memory.RefineIntent].map(({ type }) => type),
+  [memory.LearnIntent, memory.ExperienceIntent, memory.AttendIntent, memory.RefineIntent].map(
+    ({ type }) => type,
+  ),
 );
 
 const aCaller = is.shape<MemoryCaller>({
@@ -35,16 +45,20 @@ const aCaller = is.shape<MemoryCaller>({
 /** On whose behalf a request is made, when several agents use one open memory. */
 export interface MemoryCaller {
   /**
-   * The agent, as `agent:<realm>/<name>`. It is the author of new memories, the policy principal, and the owner of the scope
-   * `agent`. Default: the memory's own agent.
+   * The agent, as `agent:<realm>/<name>`. It is the author of new memories, the policy principal,
+   * and the owner of the scope `agent`. Default: the memory's own agent.
    */
   readonly agent?: string;
   /**
-   * The id of an end user. New memories are then theirs unless the request names a common scope, searches include their
-   * memories, and an id finds only their memories. If it is present, it must not be undefined.
+   * The id of an end user. New memories are then theirs unless the request names a common scope,
+   * searches include their memories, and an id finds only their memories. If it is present, it must
+   * not be undefined.
    */
   readonly user?: string | undefined;
-  /** @internal Replaces `user` for a fleet's message. It is the user's id in stored form, in which long ids are shortened. */
+  /**
+   * @internal Replaces `user` for a fleet's message. It is the user's id in stored form, in which
+   *   long ids are shortened.
+   */
   readonly userKey?: string | undefined;
   /** The id of the operation that the request belongs to: 32 hexadecimal digits. */
   readonly correlation?: string;
@@ -63,7 +77,11 @@ export class MemoryRequests {
   readonly #waiting: Map<string, (data: unknown) => void> = new Map();
   readonly #listening = new Set<string>();
 
-  constructor(host: MemoryHost, agent: string, options: Pick<MemoryOptions, 'consistency' | 'onAsked' | 'onResolved'>) {
+  constructor(
+    host: MemoryHost,
+    agent: string,
+    options: Pick<MemoryOptions, 'consistency' | 'onAsked' | 'onResolved'>,
+  ) {
     this.#host = host;
     this.#agent = agent;
     this.#consistency = { ...options.consistency };
@@ -85,7 +103,11 @@ export class MemoryRequests {
   }
 
   /** Like `say`, for a caller. */
-  async sayFor<T>(caller: MemoryCaller, contract: Contract<T>, data: T): Promise<memory.MemoryAnswer> {
+  async sayFor<T>(
+    caller: MemoryCaller,
+    contract: Contract<T>,
+    data: T,
+  ): Promise<memory.MemoryAnswer> {
     const request = forCaller(contract, data, caller);
     const { agent = this.#agent, user, idempotencyKey } = caller;
     const headers = { ...this.#callerHeaders(caller), ...ownerHeader(contract, data, caller) };
@@ -95,19 +117,27 @@ export class MemoryRequests {
         request,
         key === undefined ? headers : { ...headers, idempotencyKey: key },
       )) as unknown as memory.MemoryAnswer;
-    if (contract.type !== memory.LearnIntent.type || user === undefined || idempotencyKey === undefined) return send();
-    const sender = { agent, user: userHash(userKey(user)), idempotencyKey, scopedKey: keyForUser(idempotencyKey, user) };
-    return (await import('../../../migrations/features/memory/users/unscoped-keys.ts')).learnForUser(
-      this.#host,
-      request,
-      sender,
-      send,
-    );
+    if (
+      contract.type !== memory.LearnIntent.type ||
+      user === undefined ||
+      idempotencyKey === undefined
+    ) {
+      return send();
+    }
+    const sender = {
+      agent,
+      user: userHash(userKey(user)),
+      idempotencyKey,
+      scopedKey: keyForUser(idempotencyKey, user),
+    };
+    return (
+      await import('../../../migrations/features/memory/users/unscoped-keys.ts')
+    ).learnForUser(this.#host, request, sender, send);
   }
 
   /**
-   * Sends a write request for a caller, waits until as many replicas have the write as the consistency level requires, and
-   * returns the id of the memory.
+   * Sends a write request for a caller, waits until as many replicas have the write as the
+   * consistency level requires, and returns the id of the memory.
    */
   async requestFor<T>(caller: MemoryCaller, contract: Contract<T>, data: T): Promise<string> {
     const answer = await this.sayFor(caller, contract, data);
@@ -116,9 +146,21 @@ export class MemoryRequests {
     return answer.id!;
   }
 
-  /** Waits up to `within` milliseconds until as many replicas hold the write `id` as `level` requires. */
-  held(id: string, level: memory.ConsistencyLevel, within: number = ANSWER_MS): Promise<memory.Reached> {
-    return this.requestEvent(memory.AwaitIntent, { token: id, level, within }, undefined, within + ANSWER_MS);
+  /**
+   * Waits up to `within` milliseconds until as many replicas hold the write `id` as `level`
+   * requires.
+   */
+  held(
+    id: string,
+    level: memory.ConsistencyLevel,
+    within: number = ANSWER_MS,
+  ): Promise<memory.Reached> {
+    return this.requestEvent(
+      memory.AwaitIntent,
+      { token: id, level, within },
+      undefined,
+      within + ANSWER_MS,
+    );
   }
 
   /** Like `requestFor`, but sends the request as the agent `by`, and returns the whole answer. */
@@ -129,14 +171,23 @@ export class MemoryRequests {
     subject: string = '',
   ): Promise<Extract<memory.MemoryAnswer, { ok: true }>> {
     refuseUndefinedUser(verbOf(contract), data);
-    const answer = (await this.#host.say(contract, data, { source: by, subject })) as unknown as memory.MemoryAnswer;
+    const answer = (await this.#host.say(contract, data, {
+      source: by,
+      subject,
+    })) as unknown as memory.MemoryAnswer;
     if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
     await awaitWrite(this.#consistency, answer, (...args) => this.held(...args));
     return answer;
   }
 
-  /** Reads a whole list from the actor, page by page. `ask` names the list, and `getKey` returns an item's cursor. */
-  allPages<Name extends PagedQuery>(ask: Name, getKey: (each: Listed<Name>) => string): Promise<readonly Listed<Name>[]> {
+  /**
+   * Reads a whole list from the actor, page by page. `ask` names the list, and `getKey` returns an
+   * item's cursor.
+   */
+  allPages<Name extends PagedQuery>(
+    ask: Name,
+    getKey: (each: Listed<Name>) => string,
+  ): Promise<readonly Listed<Name>[]> {
     return readAllPages<Listed<Name>>((last) =>
       askMemory<PagedQuery>(this.#host, { ask, after: last === undefined ? '' : getKey(last) }),
     );
@@ -145,8 +196,9 @@ export class MemoryRequests {
   /**
    * Sends a request and waits up to `within` milliseconds for the event that answers it.
    *
-   * By default, the event is matched by the request's id. For events that lack that id, `getReplyKey` returns the key to match
-   * (see `replyKey`). It is called both before sending and with the actor's acceptance, because the key may depend on the latter.
+   * By default, the event is matched by the request's id. For events that lack that id,
+   * `getReplyKey` returns the key to match (see `replyKey`). It is called both before sending and
+   * with the actor's acceptance, because the key may depend on the latter.
    */
   async requestEvent<T>(
     contract: Contract,
@@ -159,7 +211,8 @@ export class MemoryRequests {
     this.#listenAs(caller.agent ?? this.#agent);
     const id = randomBytes(16).toString('hex') as Id;
     const { promise, resolve, reject } = Promise.withResolvers<unknown>();
-    const expire = (): void => reject(new TimeoutError(`${contract.type} got no answer within ${within / 1000} s`));
+    const expire = (): void =>
+      reject(new TimeoutError(`${contract.type} got no answer within ${within / 1000} s`));
     const timer = setTimeout(expire, Math.min(within, TIMER_MS_MAX));
     let key = getReplyKey?.({ ok: true }) ?? id;
     this.#waiting.set(key, resolve);
@@ -205,13 +258,15 @@ export class MemoryRequests {
 
   #receive({ type, data, correlation }: Envelope): void {
     if (type === memory.ResolvedEvent.type) return this.#onResolved(data as memory.Resolved);
-    // A `HeardEvent` is a message from another agent, and `question` is the id of the question that it concerns.
+    // A `HeardEvent` is a message from another agent, and `question` is the id of the question that
+    // it concerns.
     // - With a deadline (`until`), the other agent is asking, so reply.
     // - Without one, it may be the answer that a local request is waiting for.
     if (type === memory.HeardEvent.type) {
       const { from, text, question, until } = data as memory.Heard;
       if (until !== null && question !== null && text !== null) {
-        void this.#reply(from, question, text).catch(() => {}); // on failure, the other agent's `ask` times out
+        // On failure, the other agent's `ask` times out.
+        void this.#reply(from, question, text).catch(() => {});
         return;
       }
     }
@@ -220,7 +275,9 @@ export class MemoryRequests {
 
   async #reply(from: string, question: string, text: string): Promise<void> {
     const replyText = await this.#hooks.onAsked?.(from, text);
-    if (replyText !== undefined) await this.say(memory.TellIntent, { to: from, text: replyText, question });
+    if (replyText !== undefined) {
+      await this.say(memory.TellIntent, { to: from, text: replyText, question });
+    }
   }
 }
 
@@ -237,18 +294,27 @@ function userKeyOf(caller: MemoryCaller): string | undefined {
 }
 
 /**
- * The header that carries the user's id to a new memory of theirs, for listings. Other requests have only its hash, so that the
- * id is stored nowhere but beside text that the user's erasure removes.
+ * The header that carries the user's id to a new memory of theirs, for listings. Other requests
+ * have only its hash, so that the id is stored nowhere but beside text that the user's erasure
+ * removes.
  */
-function ownerHeader({ type }: Pick<Contract, 'type'>, data: unknown, caller: MemoryCaller): { session?: string } {
+function ownerHeader(
+  { type }: Pick<Contract, 'type'>,
+  data: unknown,
+  caller: MemoryCaller,
+): { session?: string } {
   const user = userKeyOf(caller);
   const given = getField(data, 'scope');
   const scope = given === undefined ? 'instance' : given;
-  const isOwn = CREATING.has(type) && typeof scope === 'string' && /^(?:instance|agent)/.test(scope);
+  const isOwn =
+    CREATING.has(type) && typeof scope === 'string' && /^(?:instance|agent)/.test(scope);
   return user !== undefined && isOwn ? { session: JSON.stringify(user) } : {};
 }
 
-/** Gives each end user their own idempotency keys. A fleet's keys (with `userKey`) are already unique to a message. */
+/**
+ * Gives each end user their own idempotency keys. A fleet's keys (with `userKey`) are already
+ * unique to a message.
+ */
 function keyForUser(key: string, user: string | undefined): string {
   return user === undefined ? key : sha256Hex(JSON.stringify([userKey(user), key]));
 }
@@ -259,8 +325,9 @@ function verbOf({ type }: Pick<Contract, 'type'>): string {
 }
 
 /**
- * Adds the caller's end user to a request, in its field `instance`. That field normally names one running instance of an agent,
- * and so selects that instance's scope. End users reuse the mechanism: each has a reserved instance name, which all agents share.
+ * Adds the caller's end user to a request, in its field `instance`. That field normally names one
+ * running instance of an agent, and so selects that instance's scope. End users reuse the
+ * mechanism: each has a reserved instance name, which all agents share.
  */
 function forCaller<T>(contract: Pick<Contract, 'type'>, request: T, caller: MemoryCaller): T {
   checkCaller(verbOf(contract), caller);
@@ -281,7 +348,10 @@ function forCaller<T>(contract: Pick<Contract, 'type'>, request: T, caller: Memo
 type PagedQuery = 'conflicts' | 'scopes' | 'peers' | 'offers';
 type Listed<Name extends PagedQuery> = ReturnType<MemoryQueries[Name]>[number];
 
-/** Returns the key on which to match an event that does not carry its request's id, or null for other events. */
+/**
+ * Returns the key on which to match an event that does not carry its request's id, or null for
+ * other events.
+ */
 function replyKey(type: string, data: unknown): string | null {
   if (type === memory.AdmittedEvent.type) return `join ${(data as memory.Joined).federation}`;
   if (type === memory.HeardEvent.type) return (data as memory.Heard).question;

@@ -42,7 +42,11 @@ interface StatsSource {
   troubles(): Promise<readonly ReplicaProblem[]>;
 }
 
-export async function readStats(source: StatsSource, records: MemoryRecords, syncEveryMs: number): Promise<MemoryStats> {
+export async function readStats(
+  source: StatsSource,
+  records: MemoryRecords,
+  syncEveryMs: number,
+): Promise<MemoryStats> {
   const counts = new Map<string, number>();
   const users = new Map<string, string>();
   const authors = new Set<string>();
@@ -65,7 +69,9 @@ export async function readStats(source: StatsSource, records: MemoryRecords, syn
     conflicts: conflicts.filter(({ scope }) => scope === name).length,
   }));
   let bytes = 0;
-  for (const { value } of eachRecord(records, 'log')) bytes += Math.round(((value as string).length * 3) / 4);
+  for (const { value } of eachRecord(records, 'log')) {
+    bytes += Math.round(((value as string).length * 3) / 4);
+  }
   return {
     engrams,
     contested: conflicts.length,

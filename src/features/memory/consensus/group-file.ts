@@ -1,7 +1,8 @@
 /**
- * Validates the definition of a memory's consensus group: the replicas that must agree before a `universal` memory is accepted.
- * The definition is stored in `memory/<name>.group`, so that every process that opens the memory applies it. Each member is
- * listed by its *card*, which holds its host address and public key.
+ * Validates the definition of a memory's consensus group: the replicas that must agree before a
+ * `universal` memory is accepted. The definition is stored in `memory/<name>.group`, so that every
+ * process that opens the memory applies it. Each member is listed by its *card*, which holds its
+ * host address and public key.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -21,7 +22,11 @@ const VERSION = 1;
 const PBFT_MEMBERS_MIN = 4;
 
 /** Returns why a group of this size and quorum is invalid, or null if it is valid. */
-export function groupProblem(protocol: ConsensusGroup['protocol'], size: number, quorum?: number): string | null {
+export function groupProblem(
+  protocol: ConsensusGroup['protocol'],
+  size: number,
+  quorum?: number,
+): string | null {
   if (size > memoryConsensus.MEMBERS_MAX) {
     return `a consensus group has at most ${memoryConsensus.MEMBERS_MAX} members, got ${size}`;
   }
@@ -37,8 +42,13 @@ export function groupProblem(protocol: ConsensusGroup['protocol'], size: number,
 export function readGroup(home: string, name: string): Group | null {
   const path = groupPath(home, name);
   try {
-    const { version, ...stored } = JSON.parse(readFileSync(path, 'utf8')) as ConsensusGroup & { readonly version: unknown };
-    const problem = version === VERSION ? aGroup(stored, 'group') : `it has version ${String(version)}, not ${VERSION}`;
+    const { version, ...stored } = JSON.parse(readFileSync(path, 'utf8')) as ConsensusGroup & {
+      readonly version: unknown;
+    };
+    const problem =
+      version === VERSION
+        ? aGroup(stored, 'group')
+        : `it has version ${String(version)}, not ${VERSION}`;
     if (problem !== null) throw new Error(problem);
     return buildGroup(stored);
   } catch (cause) {
@@ -53,15 +63,26 @@ export function readGroup(home: string, name: string): Group | null {
 }
 
 /**
- * Stores the `given` group on first use, and returns it. A later call with a different group is rejected, because the new members
- * would not know the decisions of the stored group.
+ * Stores the `given` group on first use, and returns it. A later call with a different group is
+ * rejected, because the new members would not know the decisions of the stored group.
  */
-export function joinGroup(home: string, { name, address, keys }: MemoryIdentity, given: ConsensusGroup): Group {
+export function joinGroup(
+  home: string,
+  { name, address, keys }: MemoryIdentity,
+  given: ConsensusGroup,
+): Group {
   const group = buildGroup(given);
   if (memberIndex(group, address, keys.publicKey) === -1) {
-    throw new InvalidOptionError(`the members of the consensus group do not include this memory (${address}): add its own card`);
+    throw new InvalidOptionError(
+      `the members of the consensus group do not include this memory (${address}): add its own card`,
+    );
   }
-  const stored = { version: VERSION, protocol: given.protocol, members: given.members, quorum: group.quorum };
+  const stored = {
+    version: VERSION,
+    protocol: given.protocol,
+    members: given.members,
+    quorum: group.quorum,
+  };
   readOrCreate(groupPath(home, name), () => `${JSON.stringify(stored, null, 2)}\n`);
   const { id, protocol, members, quorum } = readGroup(home, name)!;
   if (id === group.id) return group;
@@ -72,7 +93,9 @@ export function joinGroup(home: string, { name, address, keys }: MemoryIdentity,
 }
 
 /** The protocol and quorum of a memory's group, or null if it has none. Creates nothing. */
-export function storedGroup(options: MemoryOptions): (Pick<ConsensusGroup, 'protocol'> & { readonly quorum: number }) | null {
+export function storedGroup(
+  options: MemoryOptions,
+): (Pick<ConsensusGroup, 'protocol'> & { readonly quorum: number }) | null {
   return options.host === undefined && !hasMemory(options.home)
     ? null
     : readGroup(options.home, options.host ?? memoryHostName(options));
@@ -84,7 +107,9 @@ export function groupPath(home: string, name: string): string {
 
 function buildGroup({ protocol, members, quorum }: ConsensusGroup): Group {
   const cards = members.map((each) => readCard(each)!);
-  const repeated = cards.find((card, i) => cards.findIndex(({ host, key }) => host === card.host || key === card.key) !== i);
+  const repeated = cards.find(
+    (card, i) => cards.findIndex(({ host, key }) => host === card.host || key === card.key) !== i,
+  );
   const problem =
     repeated === undefined
       ? groupProblem(protocol, cards.length, quorum)

@@ -1,15 +1,26 @@
 /**
- * The memory actor is composed of parts, each responsible for one concern, such as recall, sync or federations. This file defines
- * their interface, the context of the input being handled, and the activity through which they use the coordination store.
+ * The memory actor is composed of parts, each responsible for one concern, such as recall, sync or
+ * federations. This file defines their interface, the context of the input being handled, and the
+ * activity through which they use the coordination store.
  */
 import type { memory } from '../../../core/contracts/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
-import type { Activity, Context, Effects, ActivityOutcome, StoredRecord, TableEffects } from '../../../core/ports/index.ts';
+import type {
+  Activity,
+  Context,
+  Effects,
+  ActivityOutcome,
+  StoredRecord,
+  TableEffects,
+} from '../../../core/ports/index.ts';
 import type { Contract, Envelope } from '../../../core/protocol/index.ts';
 import type { Requester } from './sharing/access.ts';
 import type { EntryChanges } from './entries/entry-scope.ts';
 
-/** The context of the input being handled. `out` collects the effects, such as records to store and timers to set. */
+/**
+ * The context of the input being handled. `out` collects the effects, such as records to store and
+ * timers to set.
+ */
 export interface Turn {
   readonly now: Millis;
   readonly ctx: Context;
@@ -38,7 +49,10 @@ export function on<T>(
   return { contract, handle };
 }
 
-/** One component of the memory actor. The keys of its timers and activities start with its name and a slash. */
+/**
+ * One component of the memory actor. The keys of its timers and activities start with its name and
+ * a slash.
+ */
 export interface MemoryPart {
   readonly name: string;
   readonly handles: readonly MessageHandler[];
@@ -47,20 +61,23 @@ export interface MemoryPart {
   timer?(key: string, turn: Turn): void;
   outcome?(key: string, outcome: ActivityOutcome, turn: Turn): void;
   /**
-   * Called when memories were added, changed or removed, locally or by a peer. `gone` has the ids of the removed ones. `turn` is
-   * null for the memories that are read at startup.
+   * Called when memories were added, changed or removed, locally or by a peer. `gone` has the ids
+   * of the removed ones. `turn` is null for the memories that are read at startup.
    */
   changed?(refreshed: Pick<EntryChanges, 'engrams' | 'gone'>, turn: Turn | null): void;
 }
 
 /** Builds the reply to a rejected request. */
-export function errorAnswer(reason: memory.MemoryRefusal, message: string): memory.MemoryAnswer & { readonly ok: false } {
+export function errorAnswer(
+  reason: memory.MemoryRefusal,
+  message: string,
+): memory.MemoryAnswer & { readonly ok: false } {
   return { ok: false, reason, message };
 }
 
 /**
- * The activity that sets a key of the coordination store if it is unset, or deletes it if `value` is null. It returns the key's
- * resulting value.
+ * The activity that sets a key of the coordination store if it is unset, or deletes it if `value`
+ * is null. It returns the key's resulting value.
  */
 export const COORDINATION_ACTIVITY = 'memory.register';
 const COORDINATION_TIMEOUT_MS: Millis = 30_000;
@@ -75,8 +92,8 @@ export interface CoordinationRequest {
 }
 
 /**
- * Builds a coordination store activity. The current time serves as its fencing token, so the new activity supersedes any earlier
- * one with the same key, even one that started before a crash.
+ * Builds a coordination store activity. The current time serves as its fencing token, so the new
+ * activity supersedes any earlier one with the same key, even one that started before a crash.
  */
 export function coordinationActivity(payload: CoordinationRequest, now: Millis): Activity {
   return {

@@ -1,5 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { cheapCrypto, emptyScope, keysOf, TERMS, writerOf } from '../../../../test/fixtures/memory-replica.ts';
+import {
+  cheapCrypto,
+  emptyScope,
+  keysOf,
+  TERMS,
+  writerOf,
+} from '../../../../test/fixtures/memory-replica.ts';
 import { concat, equalBytes, seededRandom, utf8 } from '../../../core/kernel/index.ts';
 import { RIBLT_CELL_BYTES } from '../../../core/structures/index.ts';
 import { makeDot } from './log/live-record.ts';
@@ -14,7 +20,9 @@ const crypto = cheapCrypto();
 function filled(author: number, count: number, more: Parameters<typeof emptyScope>[2] = {}): Scope {
   const scope = emptyScope(crypto, TERMS, more);
   const writer = writerOf(scope, keysOf(crypto, author), 0);
-  for (let i = 0; i < count; i++) writer.create([{ field: 'text', set: `text ${author}/${i}` }], NOW + i);
+  for (let i = 0; i < count; i++) {
+    writer.create([{ field: 'text', set: `text ${author}/${i}` }], NOW + i);
+  }
   writer.sign();
   return scope;
 }
@@ -27,7 +35,10 @@ function traffic(a: Scope, b: Scope): readonly Uint8Array[] {
   for (let next = flying.shift(); next !== undefined; next = flying.shift()) {
     said.push(next.bytes);
     const { to, bytes } = next;
-    flying = [...flying, ...sides[to]!.receive(bytes, NOW).send.map((each) => ({ to: 1 - to, bytes: each }))];
+    flying = [
+      ...flying,
+      ...sides[to]!.receive(bytes, NOW).send.map((each) => ({ to: 1 - to, bytes: each })),
+    ];
   }
   return said;
 }
@@ -41,8 +52,13 @@ describe('a malicious peer', () => {
     let [broken, session] = [0, new SyncSession(() => victim)];
     for (let i = 0; i < 4000; i++) {
       const bytes = said[random.below(said.length)]!.slice();
-      for (let bent = random.below(4); bent > 0; bent--) bytes[random.below(bytes.length)] = random.below(256);
-      const heard = session.receive(random.chance(0.2) ? bytes.subarray(0, random.below(bytes.length)) : bytes, NOW);
+      for (let bent = random.below(4); bent > 0; bent--) {
+        bytes[random.below(bytes.length)] = random.below(256);
+      }
+      const heard = session.receive(
+        random.chance(0.2) ? bytes.subarray(0, random.below(bytes.length)) : bytes,
+        NOW,
+      );
       expect(heard.send.reduce((sum, each) => sum + each.length, 0)).toBeLessThan(200_000);
       if (heard.broken === null) continue;
       broken += 1;
@@ -53,7 +69,9 @@ describe('a malicious peer', () => {
     expect(victim.logs.length).toBeLessThanOrEqual(3);
     const again = emptyScope(crypto);
     expect(applyDelta(again, before, NOW).refused).toEqual([]);
-    expect(again.logs[0]!.length).toBe(victim.logs.find(({ low }) => low === again.logs[0]!.low)!.length);
+    expect(again.logs[0]!.length).toBe(
+      victim.logs.find(({ low }) => low === again.logs[0]!.low)!.length,
+    );
   });
 
   it('cannot make a session store unbounded log heads or scope names', () => {
@@ -89,8 +107,14 @@ describe('a malicious peer', () => {
     expect(honest.length > 5).toBe(true);
     expect(victim.logs.length).toBe(100);
     const head = concat(Uint8Array.of(8, 1, TERMS.name.length), utf8(TERMS.name), Uint8Array.of(1));
-    const heard = new SyncSession(() => emptyScope(crypto)).receive(concat(head, wholeDelta(many)), NOW);
-    expect(heard).toMatchObject({ broken: 'the operations from the peer are malformed', changed: [] });
+    const heard = new SyncSession(() => emptyScope(crypto)).receive(
+      concat(head, wholeDelta(many)),
+      NOW,
+    );
+    expect(heard).toMatchObject({
+      broken: 'the operations from the peer are malformed',
+      changed: [],
+    });
   });
 
   it('gets a log once, however often one request asks for it', () => {
@@ -117,7 +141,10 @@ describe('a malicious peer', () => {
     const writer = writerOf(attacker, keysOf(crypto, 1), 0);
     for (let i = 0; i < 60; i++) {
       const sources = Array.from({ length: 250 }, (_, n) =>
-        makeDot(attacker.ensure({ author: keysOf(crypto, 5).publicKey, epoch: i * 250 + n }).index, 0),
+        makeDot(
+          attacker.ensure({ author: keysOf(crypto, 5).publicKey, epoch: i * 250 + n }).index,
+          0,
+        ),
       );
       writer.create([{ field: 'text', set: 'x' }], NOW + i, sources);
       writer.sign();

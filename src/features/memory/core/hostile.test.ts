@@ -1,6 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import { concat, equalBytes, type Random, seededRandom } from '../../../core/kernel/index.ts';
-import { cheapCrypto, emptyScope, keysOf, writerOf } from '../../../../test/fixtures/memory-replica.ts';
+import {
+  cheapCrypto,
+  emptyScope,
+  keysOf,
+  writerOf,
+} from '../../../../test/fixtures/memory-replica.ts';
 import { stateBytes } from './log/checkpoint.ts';
 import { liveAnswers, draftToChanges, ENTRY_FIELDS } from './entries/entry-derivation.ts';
 import { ByteReader, ByteWriter } from './log/byte-codec.ts';
@@ -12,10 +17,19 @@ import { writeValue } from './log/value-codec.ts';
 
 const NOW = 1_800_000_000_000;
 
-/** A member whose operations are well formed and whose content follows no rule: any field, action, mask, dot, kind. */
+/**
+ * A member whose operations are well formed and whose content follows no rule: any field, action,
+ * mask, dot, kind.
+ */
 function randomLog(random: Random, scope: Scope, n: number, length: number): Log {
   const keys = keysOf(scope.options.crypto, n);
-  const log = new Log({ author: keys.publicKey, epoch: 0 }, 0, scope.hash, scope.options.crypto, new Set());
+  const log = new Log(
+    { author: keys.publicKey, epoch: 0 },
+    0,
+    scope.hash,
+    scope.options.crypto,
+    new Set(),
+  );
   const others = [0, 1, 2, 3, 9].map((each) => keysOf(scope.options.crypto, each).publicKey);
   let named = 1;
   let { ms, count } = { ms: 0, count: 0 };
@@ -25,7 +39,9 @@ function randomLog(random: Random, scope: Scope, n: number, length: number): Log
     const changes = creates ? 1 + random.below(4) : random.below(5);
     const fields = Array.from({ length: changes }, () => random.below(32));
     const actions = fields.map(() => random.below(5));
-    for (const action of actions) if (action !== 4) writeValue(values, [null, 'x', random.below(3), [true]][random.below(4)]!);
+    for (const action of actions) {
+      if (action !== 4) writeValue(values, [null, 'x', random.below(3), [true]][random.below(4)]!);
+    }
     const payload = values.toBytes();
     // A log is a number that was given, or the next one, which is named on the spot.
     let next = named;
@@ -35,21 +51,37 @@ function randomLog(random: Random, scope: Scope, n: number, length: number): Log
       return number;
     };
     const mask = (): number => (random.chance(0.3) ? 0xffff_ffff : random.below(16));
-    const record = creates ? null : { log: reference(), seq: random.below(length + 2), mask: mask() };
+    const record = creates
+      ? null
+      : { log: reference(), seq: random.below(length + 2), mask: mask() };
     const supersedes = creates
       ? []
-      : Array.from({ length: random.below(4) }, () => [reference(), random.below(length + 2), mask()]).flat();
-    const sources = Array.from({ length: random.below(2) }, () => [reference(), random.below(9)]).flat();
+      : Array.from({ length: random.below(4) }, () => [
+          reference(),
+          random.below(length + 2),
+          mask(),
+        ]).flat();
+    const sources = Array.from({ length: random.below(2) }, () => [
+      reference(),
+      random.below(9),
+    ]).flat();
     const stamp = { ms: ms + random.below(3), count: 0 };
     if (stamp.ms === 0) stamp.ms = NOW;
     if (stamp.ms === ms) stamp.count = count + 1 + random.below(3);
     const kind = KINDS[random.below(KINDS.length)]!;
     const to = new ByteWriter();
-    writeHeader(to, { kind, record, supersedes, sources, fields, actions }, stamp, { ms, count }, payload.length, (number) => {
-      if (number < named) return null;
-      named += 1;
-      return { author: others[number]!, epoch: random.below(2) };
-    });
+    writeHeader(
+      to,
+      { kind, record, supersedes, sources, fields, actions },
+      stamp,
+      { ms, count },
+      payload.length,
+      (number) => {
+        if (number < named) return null;
+        named += 1;
+        return { author: others[number]!, epoch: random.below(2) };
+      },
+    );
     log.write(concat(to.toBytes(), payload), to.at, stamp);
     ({ ms, count } = stamp);
   }
@@ -73,7 +105,9 @@ describe('arbitrary signed operations', () => {
         const scope = emptyScope(crypto);
         for (const each of order) if (!scope.take(segments[each]!, NOW + 1000).ok) refused += 1;
         for (const log of scope.logs) {
-          for (let sequence = 0; sequence < log.length; sequence++) scope.read(scope.toLocalDot({ ...log.name, sequence })!);
+          for (let sequence = 0; sequence < log.length; sequence++) {
+            scope.read(scope.toLocalDot({ ...log.name, sequence })!);
+          }
         }
         return scope;
       });
@@ -91,7 +125,9 @@ describe('arbitrary signed operations', () => {
       expect(equalBytes(stateBytes(again), stateBytes(first)), `seed ${seed}`).toBe(true);
       // And an honest member can go on writing to it.
       const writer = writerOf(first, keysOf(crypto, 7), 0);
-      for (const record of [0, 1, 2]) expect(writer.update(record, [{ field: 'belief', set: 1 }], NOW + 2000)).toBeDefined();
+      for (const record of [0, 1, 2]) {
+        expect(writer.update(record, [{ field: 'belief', set: 1 }], NOW + 2000)).toBeDefined();
+      }
     }
     expect(live > 10_000).toBe(true);
     expect(refused).toBe(0);
@@ -99,18 +135,27 @@ describe('arbitrary signed operations', () => {
 
   it('are attributed to the signing key if the author name is invalid', () => {
     const crypto = cheapCrypto();
-    const opened = openScope({ name: 'universal', fields: ENTRY_FIELDS }, { ...emptyScope(crypto).options });
+    const opened = openScope(
+      { name: 'universal', fields: ENTRY_FIELDS },
+      { ...emptyScope(crypto).options },
+    );
     if (!opened.ok) throw new Error(opened.message);
     const { scope } = opened;
     const writer = writerOf(scope, keysOf(crypto, 1), 0);
     const authorOf = (author: string): string => {
       const written = writer.create(draftToChanges({ text: 'x', author })[0]!, NOW);
       if (!written.ok) throw new Error(written.message);
-      const reading = { speaker: (_: Uint8Array, named: string) => named, ceiling: () => 1000, certified: () => false };
+      const reading = {
+        speaker: (_: Uint8Array, named: string) => named,
+        ceiling: () => 1000,
+        certified: () => false,
+      };
       return liveAnswers(scope, scope.read(written.record)!, reading)[0]!.author;
     };
     expect(authorOf('agent:a/ann')).toBe('agent:a/ann');
-    for (const author of ['', 'x'.repeat(257)]) expect(authorOf(author)).toMatch(/^key\/[0-9a-f]{16}$/);
+    for (const author of ['', 'x'.repeat(257)]) {
+      expect(authorOf(author)).toMatch(/^key\/[0-9a-f]{16}$/);
+    }
   });
 
   it('are parsed within their bounds or rejected', () => {
@@ -121,7 +166,9 @@ describe('arbitrary signed operations', () => {
     let read = 0;
     for (let i = 0; i < 4000; i++) {
       const bytes = log.bytes.slice(log.starts[i % 40], log.starts[(i % 40) + 1]);
-      for (let bent = 0; bent <= i % 3; bent++) bytes[random.below(bytes.length)] = random.below(256);
+      for (let bent = 0; bent <= i % 3; bent++) {
+        bytes[random.below(bytes.length)] = random.below(256);
+      }
       const from = new ByteReader(bytes);
       if (operation.readHeader(from, NOW, 3, 2) && operation.skipPayload(from)) read += 1;
       expect(from.at).toBeLessThanOrEqual(bytes.length);

@@ -1,25 +1,48 @@
 import { describe, expect, it } from 'vitest';
 import { MemoryNet } from '../../../../test/fixtures/memory-net.ts';
-import { cheapCrypto, emptyScope, keysOf, TERMS, writerOf } from '../../../../test/fixtures/memory-replica.ts';
+import {
+  cheapCrypto,
+  emptyScope,
+  keysOf,
+  TERMS,
+  writerOf,
+} from '../../../../test/fixtures/memory-replica.ts';
 import { memory } from '../../../core/contracts/index.ts';
 import { GroupKeys } from './sharing/group-keys.ts';
 
 const trust = { model: 'uniform', trust: 1000 } as const;
 const WORDS = /kelp|anemone|urchin|limpet/;
 
-/** ann founds it on host 0, ben lives on host 1, and the relay on host 2 is the only one that both hear. */
+/**
+ * ann founds it on host 0, ben lives on host 1, and the relay on host 2 is the only one that both
+ * hear.
+ */
 function sealedFederation(sealed: 'all' | 'later', others: readonly string[] = []) {
   const agents = ['ann', 'ben', 'buoy', ...others];
   const net = new MemoryNet(agents.length, { syncEvery: 1000 });
-  const members = agents
-    .slice(1)
-    .map((agent) => ({ agent: `agent:test/${agent}`, role: agent === 'buoy' ? 'relay' : 'member', trust: 1000 }) as const);
-  const founded = net.hosts[0]!.say('ann', memory.FederateIntent, { name: 'harbour', members, trust, sealed });
+  const members = agents.slice(1).map(
+    (agent) =>
+      ({
+        agent: `agent:test/${agent}`,
+        role: agent === 'buoy' ? 'relay' : 'member',
+        trust: 1000,
+      }) as const,
+  );
+  const founded = net.hosts[0]!.say('ann', memory.FederateIntent, {
+    name: 'harbour',
+    members,
+    trust,
+    sealed,
+  });
   if (!founded.ok) throw new Error(founded.message);
   const id = founded.id!;
   net.run(100);
   const join = (n: number): void => {
-    net.hosts[n]!.say(agents[n]!, memory.JoinIntent, { federation: id, role: 'member', via: net.hosts[0]!.address });
+    net.hosts[n]!.say(agents[n]!, memory.JoinIntent, {
+      federation: id,
+      role: 'member',
+      via: net.hosts[0]!.address,
+    });
     net.run(3000);
   };
   join(1);
@@ -31,7 +54,8 @@ function sealedFederation(sealed: 'all' | 'later', others: readonly string[] = [
       .filter((each) => each.scope === scope)
       .map(({ text }) => text)
       .toSorted();
-  const learn = (n: number, text: string) => net.hosts[n]!.say(agents[n]!, memory.LearnIntent, { text, scope, tags: [text] });
+  const learn = (n: number, text: string) =>
+    net.hosts[n]!.say(agents[n]!, memory.LearnIntent, { text, scope, tags: [text] });
   const govern = (change: Parameters<typeof memory.GovernIntent.check>[0]) =>
     net.hosts[0]!.say('ann', memory.GovernIntent, { federation: id, change } as never);
   return { net, id, scope, join, texts, learn, govern };
@@ -40,8 +64,14 @@ function sealedFederation(sealed: 'all' | 'later', others: readonly string[] = [
 /** Every byte that a host ever wrote or heard, base 64 opened too. */
 function bytesOf(net: MemoryNet, n: number): string {
   const opened = (text: string): string =>
-    text.replaceAll(/[A-Za-z0-9+/]{16,}={0,2}/g, (each) => each + Buffer.from(each, 'base64').toString('latin1'));
-  return opened(JSON.stringify([...net.hosts[n]!.records])) + net.wire.map(({ text }) => opened(text)).join('\n');
+    text.replaceAll(
+      /[A-Za-z0-9+/]{16,}={0,2}/g,
+      (each) => each + Buffer.from(each, 'base64').toString('latin1'),
+    );
+  return (
+    opened(JSON.stringify([...net.hosts[n]!.records])) +
+    net.wire.map(({ text }) => opened(text)).join('\n')
+  );
 }
 
 describe('an encrypted federation', () => {
@@ -53,10 +83,15 @@ describe('an encrypted federation', () => {
     expect(texts(0)).toEqual(['anemone at quay 5', 'kelp at quay 4']);
     expect(texts(1)).toEqual(['anemone at quay 5', 'kelp at quay 4']);
     expect(texts(2)).toEqual([]);
-    expect([...net.hosts[2]!.records.keys()].filter((key) => key.startsWith('log/')).length).toBeGreaterThan(2);
+    expect(
+      [...net.hosts[2]!.records.keys()].filter((key) => key.startsWith('log/')).length,
+    ).toBeGreaterThan(2);
     expect(bytesOf(net, 2)).not.toMatch(WORDS);
     // Whoever runs the relay cannot write either.
-    expect(net.hosts[2]!.say('buoy', memory.LearnIntent, { text: 'x', scope })).toMatchObject({ ok: false, reason: 'denied' });
+    expect(net.hosts[2]!.say('buoy', memory.LearnIntent, { text: 'x', scope })).toMatchObject({
+      ok: false,
+      reason: 'denied',
+    });
     net.restart(0);
     net.restart(1);
     net.restart(2);
@@ -68,7 +103,11 @@ describe('an encrypted federation', () => {
 
   it('keeps later writes unreadable for a revoked member', () => {
     const { net, scope, texts, learn, govern, id } = sealedFederation('all', ['cid']);
-    net.hosts[3]!.say('cid', memory.JoinIntent, { federation: id, role: 'member', via: net.hosts[0]!.address });
+    net.hosts[3]!.say('cid', memory.JoinIntent, {
+      federation: id,
+      role: 'member',
+      via: net.hosts[0]!.address,
+    });
     net.run(3000);
     const before = learn(0, 'kelp') as { id: string };
     net.run(5000);
@@ -78,10 +117,15 @@ describe('an encrypted federation', () => {
     net.run(5000);
     expect(texts(1)).toEqual(['kelp', 'urchin']);
     // The relay is on his side: he has his own records, and all of the relay's.
-    for (const [key, record] of net.hosts[2]!.records) if (key.startsWith('log/')) net.hosts[3]!.records.set(key, record);
+    for (const [key, record] of net.hosts[2]!.records) {
+      if (key.startsWith('log/')) net.hosts[3]!.records.set(key, record);
+    }
     net.restart(3);
     expect(net.hosts[3]!.room.query({ ask: 'scopes' })).toContain(scope);
-    expect([before, after].map(({ id: each }) => net.hosts[3]!.engram(each)?.text)).toEqual(['kelp', undefined]);
+    expect([before, after].map(({ id: each }) => net.hosts[3]!.engram(each)?.text)).toEqual([
+      'kelp',
+      undefined,
+    ]);
   });
 
   it('lets a new member read either the whole history or only later writes', () => {
@@ -92,7 +136,9 @@ describe('an encrypted federation', () => {
       join(3);
       learn(1, 'limpet');
       net.run(8000);
-      expect(texts(3), `sealed ${sealed}`).toEqual(sealed === 'all' ? ['kelp', 'limpet'] : ['limpet']);
+      expect(texts(3), `sealed ${sealed}`).toEqual(
+        sealed === 'all' ? ['kelp', 'limpet'] : ['limpet'],
+      );
       expect(texts(0), `sealed ${sealed}`).toEqual(['kelp', 'limpet']);
     }
   });
@@ -100,16 +146,25 @@ describe('an encrypted federation', () => {
   it('supports conflict detection and erasure, including on the relay', () => {
     const { net, texts, scope } = sealedFederation('all');
     const depth = { subject: 'quay 4', relation: 'is', scope };
-    const first = net.hosts[0]!.say('ann', memory.LearnIntent, { text: 'kelp'.repeat(3000), ...depth, object: '7 m' }) as {
+    const first = net.hosts[0]!.say('ann', memory.LearnIntent, {
+      text: 'kelp'.repeat(3000),
+      ...depth,
+      object: '7 m',
+    }) as {
       id: string;
     };
     net.hosts[1]!.say('ben', memory.LearnIntent, { text: 'limpet', ...depth, object: '5 m' });
     net.run(5000);
     expect(net.hosts.map((host) => host.conflicts().length)).toEqual([1, 1, 0]);
     const held = (): number =>
-      [...net.hosts[2]!.records].reduce((sum, [key, { text }]) => sum + (key.startsWith('log/') ? text.length : 0), 0);
+      [...net.hosts[2]!.records].reduce(
+        (sum, [key, { text }]) => sum + (key.startsWith('log/') ? text.length : 0),
+        0,
+      );
     const before = held();
-    expect(net.hosts[0]!.say('ann', memory.EraseIntent, { id: first.id })).toMatchObject({ ok: true });
+    expect(net.hosts[0]!.say('ann', memory.EraseIntent, { id: first.id })).toMatchObject({
+      ok: true,
+    });
     net.run(5000);
     expect(texts(0)).toEqual(['limpet']);
     expect(texts(1)).toEqual(['limpet']);
@@ -122,8 +177,13 @@ describe('an encrypted federation', () => {
     const handle = room.handle.bind(room);
     let withheld = true;
     room.handle = (input, ...rest) => {
-      const said = input.kind === 'message' ? (input.envelope.data as { readonly bytes?: string }).bytes : undefined;
-      if (withheld && said !== undefined && Buffer.from(said, 'base64').includes('control/')) return;
+      const said =
+        input.kind === 'message'
+          ? (input.envelope.data as { readonly bytes?: string }).bytes
+          : undefined;
+      if (withheld && said !== undefined && Buffer.from(said, 'base64').includes('control/')) {
+        return;
+      }
       handle(input, ...rest);
     };
     govern({ rekey: true });
@@ -138,7 +198,10 @@ describe('an encrypted federation', () => {
   it('distributes a new key to hundreds of hosts although its founder crashes repeatedly', () => {
     const { net, id, govern } = sealedFederation('all');
     const [founder] = net.hosts;
-    const crowd = Array.from({ length: 100 }, (_, i) => ({ agent: `agent:test/m${i}`, key: i.toString(16).padStart(64, 'a') }));
+    const crowd = Array.from({ length: 100 }, (_, i) => ({
+      agent: `agent:test/m${i}`,
+      key: i.toString(16).padStart(64, 'a'),
+    }));
     for (const { agent, key } of crowd) {
       const host = `host:test/${agent.slice(11)}`;
       govern({ admit: { agent, key, host, box: key, role: 'member', trust: 500, region: null } });
@@ -147,7 +210,9 @@ describe('an encrypted federation', () => {
     const keyed = (number: number): readonly string[] =>
       founder!.engrams().flatMap(({ scope, subject }) => {
         const [of, key = ''] = subject?.split(' ') ?? [];
-        return scope === `control/${id}` && of === `${number}` && key.startsWith('aaa') ? [key] : [];
+        return scope === `control/${id}` && of === `${number}` && key.startsWith('aaa')
+          ? [key]
+          : [];
       });
     expect(keyed(1).length).toBe(100);
     expect(govern({ revoke: crowd[7]!.agent })).toMatchObject({ ok: true });
@@ -172,7 +237,9 @@ describe('an encrypted federation', () => {
     keys.latest = 1;
     const sealed = emptyScope(crypto, terms, { keys });
     const author = keysOf(crypto, 1);
-    expect(writerOf(sealed, author, 0).create([{ field: 'text', set: 'kelp' }], 1000)).toMatchObject({
+    expect(
+      writerOf(sealed, author, 0).create([{ field: 'text', set: 'kelp' }], 1000),
+    ).toMatchObject({
       ok: false,
       reason: 'sealed',
     });
@@ -182,6 +249,9 @@ describe('an encrypted federation', () => {
     const writer = writerOf(careless, author, 0);
     writer.create([{ field: 'text', set: 'kelp' }], 1000);
     writer.sign();
-    expect(sealed.take(careless.logs[0]!.segment(0, Infinity)!, 2000)).toMatchObject({ ok: false, reason: 'bytes' });
+    expect(sealed.take(careless.logs[0]!.segment(0, Infinity)!, 2000)).toMatchObject({
+      ok: false,
+      reason: 'bytes',
+    });
   });
 });

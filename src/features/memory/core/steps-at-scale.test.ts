@@ -10,17 +10,24 @@ import { Log } from './log/log.ts';
 const DAY = 86_400_000;
 
 describe('replicated writes', () => {
-  it('fit the record size limit, even with many large concurrent revisions', async ({ annotate }) => {
+  it('fit the record size limit, even with many large concurrent revisions', async ({
+    annotate,
+  }) => {
     await annotate('eighteen hosts');
     const net = new MemoryNet(18, { conflicts: { ...DEFAULT_RULES, value: 'fork' } });
     const [a] = net.hosts;
     const replicas = net.hosts.map((_, n) => net.replica(n));
-    for (const host of net.hosts) host.say(host.address, memory.ReplicateIntent, { scope, replicas });
+    for (const host of net.hosts) {
+      host.say(host.address, memory.ReplicateIntent, { scope, replicas });
+    }
     const { id } = a!.say('ann', memory.LearnIntent, { text: 'a page', scope }) as { id: string };
     net.run(1000);
     for (const [n, host] of net.hosts.entries()) {
       // A character that JSON needs six for.
-      host.say('ann', memory.ReviseIntent, { id, text: `${n}`.padEnd(16_384, n % 2 === 0 ? '\u0001' : 'x') });
+      host.say('ann', memory.ReviseIntent, {
+        id,
+        text: `${n}`.padEnd(16_384, n % 2 === 0 ? '\u0001' : 'x'),
+      });
     }
     net.run(10_000);
     const [entry] = a!.engrams();
@@ -33,7 +40,9 @@ describe('replicated writes', () => {
 });
 
 describe('a host that lost its disk after its peers compacted', () => {
-  it('recovers their state and its own writes, even if it crashes during the transfer', async ({ annotate }) => {
+  it('recovers their state and its own writes, even if it crashes during the transfer', async ({
+    annotate,
+  }) => {
     await annotate('dies forty times');
     const net = filled(2, 700, { retention: 0, syncEvery: DAY / 4 });
     const [a, b] = net.hosts;
@@ -46,7 +55,10 @@ describe('a host that lost its disk after its peers compacted', () => {
     b!.records.clear();
     net.restart(1);
     b!.say('ann', memory.LearnIntent, { text: 'said before it heard of the others' });
-    b!.say(b!.address, memory.ReplicateIntent, { scope, replicas: [0, 1].map((n) => net.replica(n)) });
+    b!.say(b!.address, memory.ReplicateIntent, {
+      scope,
+      replicas: [0, 1].map((n) => net.replica(n)),
+    });
     const random = seededRandom('arrivals');
     for (let deaths = 0; deaths < 40; deaths++) {
       net.run(60 + random.below(60)); // it asks after fifty
@@ -55,7 +67,9 @@ describe('a host that lost its disk after its peers compacted', () => {
     net.run(DAY);
     expect(shown(net, 1)).toBe(shown(net, 0));
     expect(b!.engrams().map(({ text }) => text)).toContain('said before it heard of the others');
-    const generations = [...b!.records.values()].filter(({ table }) => table === 'log').map(({ key }) => key.split('/')[0]);
+    const generations = [...b!.records.values()]
+      .filter(({ table }) => table === 'log')
+      .map(({ key }) => key.split('/')[0]);
     expect(new Set(generations).size).toBe(1);
     net.restart(1);
     expect(shown(net, 1)).toBe(shown(net, 0));
@@ -63,14 +77,19 @@ describe('a host that lost its disk after its peers compacted', () => {
 });
 
 describe("the memory actor's work per input", () => {
-  /** Operations that are read take a fraction of a microsecond each, bytes that are put a few nanoseconds. */
+  /**
+   * Operations that are read take a fraction of a microsecond each, bytes that are put a few
+   * nanoseconds.
+   */
   const READS_MAX = 1500;
   const BYTES_MAX = 1_000_000;
   const read = vi.spyOn(Log.prototype, 'read');
   afterAll(() => read.mockRestore());
 
   /** The largest inputs by what they were about. */
-  function trackPeakWork(net: MemoryNet): { readonly most: Map<string, readonly [number, number]> } {
+  function trackPeakWork(net: MemoryNet): {
+    readonly most: Map<string, readonly [number, number]>;
+  } {
     const most = new Map<string, readonly [number, number]>();
     for (const host of net.hosts) {
       const handle = host.room.handle.bind(host.room);
@@ -82,7 +101,10 @@ describe("the memory actor's work per input", () => {
           out.put(table, key, value);
         };
         handle(input, ctx, { ...out, put });
-        const name = input.kind === 'message' ? input.envelope.type : input.key.split('/').slice(0, 2).join('/');
+        const name =
+          input.kind === 'message'
+            ? input.envelope.type
+            : input.key.split('/').slice(0, 2).join('/');
         const [reads = 0, written = 0] = most.get(name) ?? [];
         most.set(name, [Math.max(reads, read.mock.calls.length), Math.max(written, bytes)]);
       };
@@ -101,10 +123,15 @@ describe("the memory actor's work per input", () => {
     const [first, second] = net.hosts[0]!.engrams();
     const both = [first!.id, second!.id];
     for (let i = 0; i < 2000; i++) {
-      net.hosts[1]!.say('ann', memory.ReviseIntent, { id: both[i % 16 === 0 ? 0 : 1]!, text: `again ${i}` });
+      net.hosts[1]!.say('ann', memory.ReviseIntent, {
+        id: both[i % 16 === 0 ? 0 : 1]!,
+        text: `again ${i}`,
+      });
     }
     net.run(5000);
-    expect(net.hosts[0]!.say('ann', memory.EraseIntent, { id: first!.id })).toMatchObject({ ok: true });
+    expect(net.hosts[0]!.say('ann', memory.EraseIntent, { id: first!.id })).toMatchObject({
+      ok: true,
+    });
     net.run(DAY);
     net.hosts[0]!.say('ann', memory.LearnIntent, { text: 'a new day' });
     net.run(DAY);
@@ -114,13 +141,18 @@ describe("the memory actor's work per input", () => {
     b!.records.clear();
     net.restart(1);
     const later = trackPeakWork(net);
-    b!.say(b!.address, memory.ReplicateIntent, { scope, replicas: [0, 1].map((n) => net.replica(n)) });
+    b!.say(b!.address, memory.ReplicateIntent, {
+      scope,
+      replicas: [0, 1].map((n) => net.replica(n)),
+    });
     net.run(DAY);
     expect(shown(net, 1)).toBe(shown(net, 0));
     expect([...tooMuch(all), ...tooMuch(later)]).toEqual([]);
   });
 
-  it('is bounded for hundreds of conflicting, duplicate or derived memories', async ({ annotate }) => {
+  it('is bounded for hundreds of conflicting, duplicate or derived memories', async ({
+    annotate,
+  }) => {
     await annotate('eight hundred memories');
     const net = new MemoryNet(1, { endsUndated: false });
     const [host] = net.hosts;
@@ -136,14 +168,18 @@ describe("the memory actor's work per input", () => {
     for (let i = 0; i < 400; i++) learn({ text: 'the sky is blue' });
     host!.say('ann', memory.ConsolidateIntent, {});
     net.run(10_000);
-    const blue = host!.engrams().filter(({ text, archived }) => text === 'the sky is blue' && !archived);
+    const blue = host!
+      .engrams()
+      .filter(({ text, archived }) => text === 'the sky is blue' && !archived);
     expect(blue.length).toBe(1);
     host!.say('ann', memory.EraseIntent, { id: blue[0]!.id });
     net.run(10_000);
     expect(host!.engrams().filter(({ text }) => text === 'the sky is blue')).toEqual([]);
     // Each follows from all of the level below it.
     let level = Array.from({ length: 30 }, (_, i) => learn({ text: `first ${i}` }));
-    for (const depth of [1, 2, 3]) level = level.map((_, i) => learn({ text: `level ${depth}, ${i}`, sources: level }));
+    for (const depth of [1, 2, 3]) {
+      level = level.map((_, i) => learn({ text: `level ${depth}, ${i}`, sources: level }));
+    }
     net.run(1000);
     expect(tooMuch(all)).toEqual([]);
   });
@@ -151,13 +187,23 @@ describe("the memory actor's work per input", () => {
   it('is bounded when a member with many memories is revoked', async ({ annotate }) => {
     await annotate('two thousand memories on three hosts');
     const net = new MemoryNet(3, { syncEvery: 1000 });
-    const members = ['bob', 'cid'].map((name) => ({ agent: `agent:test/${name}`, role: 'member', trust: 1000 }) as const);
+    const members = ['bob', 'cid'].map(
+      (name) => ({ agent: `agent:test/${name}`, role: 'member', trust: 1000 }) as const,
+    );
     const trust = { model: 'uniform', trust: 1000 } as const;
-    const { id = '' } = net.hosts[0]!.say('ann', memory.FederateIntent, { name: 'x', members, trust }) as { id?: string };
+    const { id = '' } = net.hosts[0]!.say('ann', memory.FederateIntent, {
+      name: 'x',
+      members,
+      trust,
+    }) as { id?: string };
     net.run(100);
     for (const n of [1, 2]) {
       const via = net.hosts[0]!.address;
-      net.hosts[n]!.say(members[n - 1]!.agent, memory.JoinIntent, { federation: id, role: 'member', via });
+      net.hosts[n]!.say(members[n - 1]!.agent, memory.JoinIntent, {
+        federation: id,
+        role: 'member',
+        via,
+      });
     }
     net.run(2000);
     const learn = (n: number, agent: string, text: string) =>
@@ -165,9 +211,13 @@ describe("the memory actor's work per input", () => {
     for (let i = 0; i < 2000; i++) learn(0, 'ann', `fact ${i}`);
     net.run(5000);
     const all = trackPeakWork(net);
-    const texts = (begins: string): number => net.hosts[2]!.engrams().filter(({ text }) => text.startsWith(begins)).length;
+    const texts = (begins: string): number =>
+      net.hosts[2]!.engrams().filter(({ text }) => text.startsWith(begins)).length;
     for (const pair of ['0-1', '0-2']) net.cut.add(pair);
-    net.hosts[0]!.say('ann', memory.GovernIntent, { federation: id, change: { revoke: 'agent:test/bob' } });
+    net.hosts[0]!.say('ann', memory.GovernIntent, {
+      federation: id,
+      change: { revoke: 'agent:test/bob' },
+    });
     for (let i = 0; i < 20; i++) learn(1, 'bob', `later ${i}`);
     net.run(2000);
     expect(texts('fact')).toBe(2000);

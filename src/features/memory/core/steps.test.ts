@@ -30,13 +30,16 @@ describe('replicated writes', () => {
     const net = new MemoryNet(2, { ceilings: { 'agent:test/rumour': 200 } });
     const [a] = net.hosts;
     const replicas = [0, 1].map((n) => net.replica(n));
-    for (const host of net.hosts) host.say(host.address, memory.ReplicateIntent, { scope: 'universal', replicas });
+    for (const host of net.hosts) {
+      host.say(host.address, memory.ReplicateIntent, { scope: 'universal', replicas });
+    }
     const chain: string[] = [];
     for (let i = 0; i < 100; i++) {
       const said = { scope: 'universal', text: `so ${i}`, sources: chain.slice(-2) };
       chain.push((a!.say('ann', memory.LearnIntent, said) as { id: string }).id);
     }
-    const authorities = (n: number): readonly number[] => net.hosts[n]!.engrams().map(({ authority }) => authority);
+    const authorities = (n: number): readonly number[] =>
+      net.hosts[n]!.engrams().map(({ authority }) => authority);
     net.run(1000);
     expect([0, 1].map((n) => new Set(authorities(n)))).toEqual([new Set([1000]), new Set([1000])]);
     a!.say('rumour', memory.ReviseIntent, { id: chain[0]!, text: 'it is said' });
@@ -75,7 +78,9 @@ describe('replicated writes', () => {
     const [conflict] = b!.conflicts();
     net.cut.add('0-1');
     for (let i = 0; i < 100; i++) a!.say('ann', memory.LearnIntent, { text: `fact ${i}` });
-    expect(a!.say('ann', memory.ResolveIntent, { conflict: conflict!.id, verdict: { take: 'newest' } })).toMatchObject({
+    expect(
+      a!.say('ann', memory.ResolveIntent, { conflict: conflict!.id, verdict: { take: 'newest' } }),
+    ).toMatchObject({
       ok: true,
     });
     net.cut.clear();

@@ -1,6 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import { MemoryNet } from '../../../../test/fixtures/memory-net.ts';
-import { cheapCrypto, emptyScope, keysOf, TERMS, writerOf } from '../../../../test/fixtures/memory-replica.ts';
+import {
+  cheapCrypto,
+  emptyScope,
+  keysOf,
+  TERMS,
+  writerOf,
+} from '../../../../test/fixtures/memory-replica.ts';
 import { memory } from '../../../core/contracts/index.ts';
 import { base64 } from '../../../core/kernel/index.ts';
 import { makeEnvelope } from '../../../core/protocol/index.ts';
@@ -12,7 +18,10 @@ const scope = 'agent/ann';
 /** Hosts that hold one scope; the last one keeps to no quota. */
 function hosts(count: number, operations: number) {
   const quota = (most: number) => ({ operations: most, bytes: 1_000_000 });
-  const net = new MemoryNet(count, (n) => ({ syncEvery: 1000, quota: quota(n === count - 1 ? 1e9 : operations) }));
+  const net = new MemoryNet(count, (n) => ({
+    syncEvery: 1000,
+    quota: quota(n === count - 1 ? 1e9 : operations),
+  }));
   const replicas = net.hosts.map((_, n) => net.replica(n));
   for (const host of net.hosts) host.say(host.address, memory.ReplicateIntent, { scope, replicas });
   const troubles = (n: number) => net.hosts[n]!.room.query({ ask: 'troubles' });
@@ -34,7 +43,9 @@ describe('a misbehaving replica', () => {
     expect(held(2)).toBe(200);
     const flooder = net.hosts[2]!.address;
     expect(troubles(0)).toMatchObject([{ kind: 'over-quota', scope, who: flooder }]);
-    expect(net.hosts[0]!.audits).toContainEqual(expect.objectContaining({ memory: 'over-quota', who: flooder }));
+    expect(net.hosts[0]!.audits).toContainEqual(
+      expect.objectContaining({ memory: 'over-quota', who: flooder }),
+    );
     expect(learn(0, 'still here')).toMatchObject({ ok: true });
     net.run(3000);
     expect(net.hosts[1]!.engrams().map(({ text }) => text)).toContain('still here');
@@ -45,8 +56,13 @@ describe('a misbehaving replica', () => {
     const first = learn(0, 'the first') as { id: string };
     let last: memory.MemoryAnswer = { ok: true };
     for (let i = 0; i < 60 && last.ok; i++) last = learn(0, `note ${i}`);
-    expect(last).toMatchObject({ reason: 'over-quota', message: expect.stringContaining('raise config.quota') });
-    expect(net.hosts[0]!.say('ann', memory.EraseIntent, { id: first.id })).toMatchObject({ ok: true });
+    expect(last).toMatchObject({
+      reason: 'over-quota',
+      message: expect.stringContaining('raise config.quota'),
+    });
+    expect(net.hosts[0]!.say('ann', memory.EraseIntent, { id: first.id })).toMatchObject({
+      ok: true,
+    });
     net.run(3000);
     expect(troubles(0)).toEqual([]);
     expect(troubles(1)).toEqual([]);
@@ -57,7 +73,8 @@ describe('a misbehaving replica', () => {
     const crypto = cheapCrypto();
     const kept = emptyScope(crypto, TERMS, { quota: { operations: 1000, bytes: 20_000 } });
     const writer = writerOf(kept, keysOf(crypto, 1), 0);
-    const create = (size: number) => writer.create([{ field: 'text', set: 'x'.repeat(size) }], 1000);
+    const create = (size: number) =>
+      writer.create([{ field: 'text', set: 'x'.repeat(size) }], 1000);
     const large = create(21_000);
     expect(large.ok).toBe(true);
     expect(create(1).ok).toBe(false);
@@ -88,7 +105,10 @@ describe('a misbehaving replica', () => {
       audience: net.hosts[0]!.address,
     };
     const data = { scope, heads: base64(claims.toBytes()) };
-    net.hosts[0]!.input({ kind: 'message', envelope: makeEnvelope(memory.HeadsState, data, spoken) });
+    net.hosts[0]!.input({
+      kind: 'message',
+      envelope: makeEnvelope(memory.HeadsState, data, spoken),
+    });
     expect(troubles(0)).toEqual([]);
     learn(1, 'two');
     net.run(5000);

@@ -1,7 +1,7 @@
 /**
- * Connects an open memory to its shared stores: servers such as Redis or a cluster's database, through which replicas sync. An
- * `Exchange` syncs one store. This file runs the exchanges in the background, and makes requests wait for them where consistency
- * requires it.
+ * Connects an open memory to its shared stores: servers such as Redis or a cluster's database,
+ * through which replicas sync. An `Exchange` syncs one store. This file runs the exchanges in the
+ * background, and makes requests wait for them where consistency requires it.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { type Json, errorMessage } from '../../../core/kernel/index.ts';
@@ -18,17 +18,22 @@ const READS: ReadonlySet<string> = new Set([memory.RecallIntent.type, memory.Con
 export interface Sharing {
   readonly stores: readonly SharedStore[];
   /**
-   * If true, every read and write waits for the stores, and idempotency keys apply across all replicas. Otherwise only erasures
-   * wait.
+   * If true, every read and write waits for the stores, and idempotency keys apply across all
+   * replicas. Otherwise only erasures wait.
    */
   readonly isAuthoritative: boolean;
-  /** Called when a background sync fails for a new reason, and with null when one succeeds again. */
+  /**
+   * Called when a background sync fails for a new reason, and with null when one succeeds again.
+   */
   readonly onProblem: (problem: string | null) => void;
   readonly close?: () => void;
 }
 
 export interface MemoryHost extends Pick<OpenHost, 'say' | 'ask' | 'bus' | 'address' | 'close'> {
-  /** The id of the memory that any replica has learned under the agent's idempotency key, or null. It is fetched first. */
+  /**
+   * The id of the memory that any replica has learned under the agent's idempotency key, or null.
+   * It is fetched first.
+   */
   findClaimed?(agent: string, idempotencyKey: string): Promise<string | null>;
 }
 
@@ -47,12 +52,19 @@ export class StoreLink {
     this.turns = new TurnRunner(host, sharing.isAuthoritative);
     const discard = async (id: string): Promise<void> => {
       const opened = await host;
-      // Erase a duplicate: a memory whose idempotency key belongs to another memory. `copies: false` keeps any copies that
-      // sharing or promoting made of it. If a policy forbids the erasure, the duplicate stays.
-      await opened.say(memory.EraseIntent, { id, copies: false, reason: 'duplicate' }, { source: opened.address });
+      // Erase a duplicate: a memory whose idempotency key belongs to another memory.
+      // `copies: false` keeps any copies that sharing or promoting made of it. If a policy forbids
+      // the erasure, the duplicate stays.
+      await opened.say(
+        memory.EraseIntent,
+        { id, copies: false, reason: 'duplicate' },
+        { source: opened.address },
+      );
       await settled();
     };
-    this.#exchanges = sharing.stores.map((store) => new Exchange(store, { turns: this.turns, settled, discard }));
+    this.#exchanges = sharing.stores.map(
+      (store) => new Exchange(store, { turns: this.turns, settled, discard }),
+    );
   }
 
   /** Runs the first sync, and then starts polling. */
@@ -77,14 +89,19 @@ export class StoreLink {
     return awaitAll(this.#exchanges.map((exchange) => exchange.flush()));
   }
 
-  /** Wraps the host for the memory's client, so that requests and `close` sync with the stores where needed. */
+  /**
+   * Wraps the host for the memory's client, so that requests and `close` sync with the stores where
+   * needed.
+   */
   wrap(host: OpenHost): MemoryHost {
     return {
       address: host.address,
       bus: host.bus,
       ask: (actor, question) => host.ask(actor, question),
       say: (contract, data, headers) =>
-        this.#sharing.isAuthoritative ? this.#sendWithSync(host, contract, data, headers) : host.say(contract, data, headers),
+        this.#sharing.isAuthoritative
+          ? this.#sendWithSync(host, contract, data, headers)
+          : host.say(contract, data, headers),
       findClaimed: async (agent, idempotencyKey) => {
         if (!this.#sharing.isAuthoritative) return null;
         const id = await this.#exchanges[0]!.store.rows.claimed(claimKey(agent, idempotencyKey));
@@ -96,7 +113,9 @@ export class StoreLink {
         this.#isRunning = false;
         clearTimeout(this.#timer);
         // If this flush fails, the replica keeps its changes and sends them when it is next opened.
-        if (wasRunning) await this.flush().catch((error: unknown) => this.#report(errorMessage(error)));
+        if (wasRunning) {
+          await this.flush().catch((error: unknown) => this.#report(errorMessage(error)));
+        }
         this.#sharing.close?.();
         await host.close();
       },
@@ -106,7 +125,8 @@ export class StoreLink {
   /**
    * Sends a request to the memory actor when the stores are authoritative.
    * - A read syncs first.
-   * - A learn request syncs afterwards. If the first store has a memory under its idempotency key, that memory's id is returned.
+   * - A learn request syncs afterwards. If the first store has a memory under its idempotency key,
+   *   that memory's id is returned.
    * - Any other request syncs both before and afterwards.
    */
   async #sendWithSync<T>(
@@ -120,7 +140,10 @@ export class StoreLink {
       return host.say(contract, data, headers);
     }
     const { source, idempotencyKey } = headers ?? {};
-    const isKeyed = contract.type === memory.LearnIntent.type && source !== undefined && idempotencyKey !== undefined;
+    const isKeyed =
+      contract.type === memory.LearnIntent.type &&
+      source !== undefined &&
+      idempotencyKey !== undefined;
     const findIdByKey = async (): Promise<string | null> =>
       isKeyed ? this.#exchanges[0]!.store.rows.claimed(claimKey(source, idempotencyKey)) : null;
     // The request may refer to a memory that another replica has just stored.

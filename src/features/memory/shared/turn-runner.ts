@@ -1,7 +1,8 @@
 /**
- * Lets the code that syncs with a shared store, such as Redis, run functions inside turns of the memory actor. Only there is it
- * safe to access the scopes, which a `RelayTurn` exposes. A function is registered as a numbered job. A `RelayIntent` message
- * carries the number to the actor, which then calls `run`.
+ * Lets the code that syncs with a shared store, such as Redis, run functions inside turns of the
+ * memory actor. Only there is it safe to access the scopes, which a `RelayTurn` exposes. A function
+ * is registered as a numbered job. A `RelayIntent` message carries the number to the actor, which
+ * then calls `run`.
  */
 import type { memory } from '../../../core/contracts/index.ts';
 import type { OpenHost } from '../../../platform/open-host.ts';
@@ -11,7 +12,10 @@ import { MemoryRefused } from '../errors.ts';
 const TURN_COST = 1000; // the work per turn, in units of one applied operation
 
 export class TurnRunner implements RelayJobs {
-  /** Whether the shared store enforces idempotency keys across replicas, so that the actor must record them. */
+  /**
+   * Whether the shared store enforces idempotency keys across replicas, so that the actor must
+   * record them.
+   */
   readonly deduplicates: boolean;
   readonly #host: Promise<OpenHost>;
   readonly #jobs = new Map<number, (turn: RelayTurn) => void>();
@@ -31,7 +35,8 @@ export class TurnRunner implements RelayJobs {
     const host = await this.#host;
     const job = (this.#count += 1);
     const result = Promise.withResolvers<T>();
-    result.promise.catch(() => {}); // avoid an unhandled rejection; it is awaited once the turn is committed
+    // Avoid an unhandled rejection; it is awaited once the turn is committed.
+    result.promise.catch(() => {});
     this.#jobs.set(job, (turn) => {
       try {
         result.resolve(work(turn));
@@ -40,7 +45,11 @@ export class TurnRunner implements RelayJobs {
       }
     });
     try {
-      const answer = (await host.say(RelayIntent, { job }, { source: host.address })) as unknown as memory.MemoryAnswer;
+      const answer = (await host.say(
+        RelayIntent,
+        { job },
+        { source: host.address },
+      )) as unknown as memory.MemoryAnswer;
       if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
       return await result.promise;
     } finally {
@@ -49,14 +58,21 @@ export class TurnRunner implements RelayJobs {
   }
 
   /**
-   * Runs a generator that yields the cost of each step, over as many turns as that takes. `begin` creates the generator. Its
-   * argument's `at` is updated to the current turn before each batch of steps.
+   * Runs a generator that yields the cost of each step, over as many turns as that takes. `begin`
+   * creates the generator. Its argument's `at` is updated to the current turn before each batch of
+   * steps.
    */
-  async stepwise(begin: (turn: { readonly at: RelayTurn }) => Generator<number, void>): Promise<void> {
-    let running: { readonly turn: { at: RelayTurn }; readonly steps: Generator<number, void> } | undefined;
+  async stepwise(
+    begin: (turn: { readonly at: RelayTurn }) => Generator<number, void>,
+  ): Promise<void> {
+    let running:
+      | { readonly turn: { at: RelayTurn }; readonly steps: Generator<number, void> }
+      | undefined;
     const step = (at: RelayTurn): boolean => {
       const turn = running?.turn ?? { at };
-      if (turn.at.scopes !== at.scopes) throw new MemoryRefused('unavailable', 'the memory was reloaded during a sync: retry');
+      if (turn.at.scopes !== at.scopes) {
+        throw new MemoryRefused('unavailable', 'the memory was reloaded during a sync: retry');
+      }
       turn.at = at;
       running ??= { turn, steps: begin(turn) };
       for (let left = TURN_COST; left > 0;) {

@@ -17,8 +17,8 @@ export interface SharedContents {
 }
 
 /**
- * Verifies every row of a cluster's memory that this process can read. `contents` must come from one snapshot. `keys` is null if
- * the fleet has none, and `no-key` if this process lacks them.
+ * Verifies every row of a cluster's memory that this process can read. `contents` must come from
+ * one snapshot. `keys` is null if the fleet has none, and `no-key` if this process lacks them.
  */
 export async function inspectSharedRows(
   { version, rows, claimed, hasPassphrase }: SharedContents,
@@ -34,8 +34,10 @@ export async function inspectSharedRows(
   for (const row of rows) {
     const { key, bytes } = row;
     const plain = await openValue(cipher, bytes, key, '').catch(() => null);
-    // Under a fleet's keys, a value starts with the small number of its data key. Under a passphrase, it starts with a nonce.
-    const isUnderFleetKeys = keys !== null && hasPassphrase !== true && bytes[1] === 0 && bytes[2] === 0;
+    // Under a fleet's keys, a value starts with the small number of its data key. Under a
+    // passphrase, it starts with a nonce.
+    const isUnderFleetKeys =
+      keys !== null && hasPassphrase !== true && bytes[1] === 0 && bytes[2] === 0;
     if (plain !== null) {
       opened.push({ ...row, bytes: plain });
     } else if (bytes[0] !== ENCRYPTED || isPlainRow({ key, bytes: bytes.subarray(1) })) {
@@ -50,8 +52,13 @@ export async function inspectSharedRows(
   }
   const locked = needFleetKey.length + needPassphrase.length;
   const checked = checkRows(opened, locked === 0 ? claimed : null, (await openCrypto()).crypto);
-  const lacksNewest = locked === 0 && !checked.isCompacted && version > 0 && !rows.some((row) => row.version === version);
-  // A node without the passphrase cannot write after a row that needs it, so such rows can only be the newest.
+  const lacksNewest =
+    locked === 0 &&
+    !checked.isCompacted &&
+    version > 0 &&
+    !rows.some((row) => row.version === version);
+  // A node without the passphrase cannot write after a row that needs it, so such rows can only be
+  // the newest.
   const newestOpened = opened.reduce((newest, row) => Math.max(newest, row.version), 0);
   const isExplained = needPassphrase.every((row) => hasPassphrase ?? row.version > newestOpened);
   const why = isExplained
@@ -65,7 +72,10 @@ export async function inspectSharedRows(
         ...checked.findings,
         ...(lacksNewest ? ['the row that was written last is missing'] : []),
       ]),
-      unchecked: locked === 0 ? null : `${locked + checked.skipped} of its ${rows.length} rows were not checked ${why}`,
+      unchecked:
+        locked === 0
+          ? null
+          : `${locked + checked.skipped} of its ${rows.length} rows were not checked ${why}`,
       ...(isExplained ? {} : { incomplete: true }),
       ...(locked > 0 && isExplained ? { keyMissing: true } : {}),
     },

@@ -1,4 +1,7 @@
-/** The store of a memory: encodes what the host commits, encrypts it if there are keys, and gives synchronous access to what is committed. */
+/**
+ * The store of a memory: encodes what the host commits, encrypts it if there are keys, and gives
+ * synchronous access to what is committed.
+ */
 import type { Json } from '../../../core/kernel/index.ts';
 import type {
   Commit,
@@ -12,7 +15,11 @@ import type {
   TableName,
 } from '../../../core/ports/index.ts';
 import type { SegmentKeys } from '../../../runtime/embedded/index.ts';
-import { isSealed, SealedStore, decryptSegmentRecords } from '../../../runtime/embedded/store/sealed-store.ts';
+import {
+  isSealed,
+  SealedStore,
+  decryptSegmentRecords,
+} from '../../../runtime/embedded/store/sealed-store.ts';
 import { type StorePlace, StoreReader } from '../../../runtime/embedded/store/store-reader.ts';
 import { encryptionSegment } from '../keys.ts';
 import { MemoryRecords } from '../records.ts';
@@ -20,7 +27,10 @@ import { decodeRecords, decodeValue, encodeRecord } from './encoding.ts';
 
 export class MemoryStore implements Store {
   readonly records: MemoryRecords;
-  /** Called for a record that fails its checksum or cannot be decrypted. Such a record is treated as missing. */
+  /**
+   * Called for a record that fails its checksum or cannot be decrypted. Such a record is treated as
+   * missing.
+   */
   onDamaged: (record: StoredWrite) => void = () => {};
   readonly #keys: SegmentKeys | null;
   readonly #reader: StoreReader;
@@ -48,10 +58,16 @@ export class MemoryStore implements Store {
 
   /** Whether records that were written before the memory was encrypted are still in plain text. */
   get exposed(): boolean {
-    return this.#store instanceof SealedStore && (this.#store.hasPlaintextRecords || this.#hasReadPlainText);
+    return (
+      this.#store instanceof SealedStore &&
+      (this.#store.hasPlaintextRecords || this.#hasReadPlainText)
+    );
   }
 
-  open(done: (error: StoreError | null, opened: Opened | null) => void, cold?: readonly TableName[]): void {
+  open(
+    done: (error: StoreError | null, opened: Opened | null) => void,
+    cold?: readonly TableName[],
+  ): void {
     this.#reader.release();
     this.#store.open((error, opened) => {
       if (opened === null) return done(error, null);
@@ -80,7 +96,10 @@ export class MemoryStore implements Store {
 
   #decode(stored: StoredWrite): Json | null {
     this.#hasReadPlainText ||= !isSealed(stored.value);
-    const [record] = this.#keys === null ? [stored] : decryptSegmentRecords([stored], this.#keys, encryptionSegment);
+    const [record] =
+      this.#keys === null
+        ? [stored]
+        : decryptSegmentRecords([stored], this.#keys, encryptionSegment);
     const value = record === undefined ? null : decodeValue(record);
     if (value === null) this.onDamaged(stored);
     return value;

@@ -1,6 +1,6 @@
 /**
- * Handles damaged records of a memory's store: warns once for each, and asks the actor to derive a damaged memory entry again
- * from its signed log.
+ * Handles damaged records of a memory's store: warns once for each, and asks the actor to derive a
+ * damaged memory entry again from its signed log.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { warn } from '../../../platform/callbacks.ts';
@@ -22,11 +22,14 @@ export function createDamageHandler(
     if (reported.has(name)) return;
     reported.add(name);
     telemetry.measure(DAMAGED_METRIC, 1);
-    const advice = table === 'log' ? 'restore a backup, or sync with a replica' : 'it is rebuilt from the log';
+    const advice =
+      table === 'log' ? 'restore a backup, or sync with a replica' : 'it is rebuilt from the log';
     warn(`the record ${name} of the memory in ${home} is damaged and was not used: ${advice}`);
     if (table !== memory.ENGRAM_TABLE) return;
     // If the memory closes first, the next read reports the record again.
-    opened.then((host) => host.say(LoadIntent, { damaged: key }, { source: host.address })).catch(() => {});
+    opened
+      .then((host) => host.say(LoadIntent, { damaged: key }, { source: host.address }))
+      .catch(() => {});
   };
 }
 
@@ -65,7 +68,8 @@ export class DamageNotice {
       }
     }
     if ((this.#metrics()[DAMAGED_METRIC] ?? 0) === 0) return null;
-    const gap = 'changed or deleted records were found, so a memory may be missing: run skein verify --all';
+    const gap =
+      'changed or deleted records were found, so a memory may be missing: run skein verify --all';
     // A handler's `ctx.recall` does not return gaps.
     if (!this.#hasWarned) warn(`in the memory in ${this.#home}, ${gap}`);
     this.#hasWarned = true;

@@ -1,7 +1,8 @@
 /**
- * Makes the running instances of one agent replicate each other's memory. Each host announces itself in the shared coordination
- * store. When it sees another host's announcement for the same agent, it lets that host replicate (`letHold`) the agent's scope
- * and the scope `universal`. The host of another agent replicates `universal` for as long as both are members of a federation.
+ * Makes the running instances of one agent replicate each other's memory. Each host announces
+ * itself in the shared coordination store. When it sees another host's announcement for the same
+ * agent, it lets that host replicate (`letHold`) the agent's scope and the scope `universal`. The
+ * host of another agent replicates `universal` for as long as both are members of a federation.
  */
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -26,15 +27,16 @@ interface Announcement {
   readonly key: string;
   readonly region: string | null;
   /**
-   * The public keys of the other hosts whose operations this host holds, which an instance must accept in order to sync with it.
-   * There are two lists: for the agent's scope, and for `universal`.
+   * The public keys of the other hosts whose operations this host holds, which an instance must
+   * accept in order to sync with it. There are two lists: for the agent's scope, and for
+   * `universal`.
    */
   readonly authors: readonly (readonly string[])[];
 }
 
 /**
- * Announces this host and watches for other instances. Once the announcement is written, it resolves with a function that stops
- * watching.
+ * Announces this host and watches for other instances. Once the announcement is written, it
+ * resolves with a function that stops watching.
  */
 export async function followInstances(
   memory: Memory,
@@ -58,7 +60,11 @@ export async function followInstances(
     (queue = queue
       .then(() => (isStopped ? undefined : task()))
       .catch((error: unknown) => {
-        if (!isStopped) warn(`the memory of ${memory.agent} cannot sync with its other instances: ${errorMessage(error)}`);
+        if (!isStopped) {
+          warn(
+            `the memory of ${memory.agent} cannot sync with its other instances: ${errorMessage(error)}`,
+          );
+        }
       }));
 
   const announce = async (): Promise<void> => {
@@ -67,18 +73,27 @@ export async function followInstances(
       return [...new Set([...replicas.map(({ key }) => key), ...others])].toSorted();
     });
     const value = JSON.stringify({ ...own, authors } satisfies Announcement);
-    if (value !== announced && (await put(register, PREFIX + hostIdFromAddress(address), value))) announced = value;
+    if (value !== announced && (await put(register, PREFIX + hostIdFromAddress(address), value))) {
+      announced = value;
+    }
   };
 
   const addReplica = async (other: Announcement): Promise<void> => {
-    if (nats === undefined && !existsSync(join(home, 'hosts', hostIdFromAddress(other.address)))) return; // that host's directory was deleted
+    if (nats === undefined && !existsSync(join(home, 'hosts', hostIdFromAddress(other.address)))) {
+      return;
+    } // that host's directory was deleted
     const isInstance = other.agent === own.agent;
     for (const scope of isInstance && sharesPrivateScope ? scopes : ['universal']) {
       const authors = [other.key, ...(other.authors[scopes.indexOf(scope)] ?? [])];
-      const added = isInstance ? memory.letHold(scope, other, { authors }) : memory.addFederatedReplica(other, authors);
+      const added = isInstance
+        ? memory.letHold(scope, other, { authors })
+        : memory.addFederatedReplica(other, authors);
       await added.catch((error: unknown) => {
-        // Skip a scope that a region restriction or a policy keeps from the other instance. The ledger records why.
-        if (!(error instanceof MemoryRefused && ['region', 'denied'].includes(error.reason))) throw error;
+        // Skip a scope that a region restriction or a policy keeps from the other instance. The
+        // ledger records why.
+        if (!(error instanceof MemoryRefused && ['region', 'denied'].includes(error.reason))) {
+          throw error;
+        }
       });
     }
   };
@@ -88,7 +103,9 @@ export async function followInstances(
   const followFederations = async (): Promise<void> => {
     if (otherAgents.size === 0) return;
     const federations = [...eachRecord(records, SCOPE_TABLE, 'control/')];
-    const readers = new Set(federations.flatMap(({ value }) => fellowReaders(value.members ?? [], own.key)));
+    const readers = new Set(
+      federations.flatMap(({ value }) => fellowReaders(value.members ?? [], own.key)),
+    );
     for (const other of otherAgents.values()) if (readers.has(other.key)) await addReplica(other);
   };
 
@@ -100,8 +117,12 @@ export async function followInstances(
       else if (other.address !== address) await addReplica(other);
     });
   });
-  // Announce again periodically, because a sync with a third replica adds authors that the other instances must accept too.
-  const timer = setInterval(() => void enqueue(() => followFederations().then(announce)), REFRESH_MS).unref();
+  // Announce again periodically, because a sync with a third replica adds authors that the other
+  // instances must accept too.
+  const timer = setInterval(
+    () => void enqueue(() => followFederations().then(announce)),
+    REFRESH_MS,
+  ).unref();
   await enqueue(announce);
   await enqueue(followFederations); // after the hosts that the watch has reported so far
   return () => {

@@ -1,7 +1,8 @@
 /**
- * Decides whether a peer is another replica of this memory's own agent. The agent's name cannot show that: the peer states it,
- * and it defaults to a login name that many people have, such as `root`. So two memories *pair* once, on request. That makes each
- * a replica of the other's private scope, whose settings then remember the key.
+ * Decides whether a peer is another replica of this memory's own agent. The agent's name cannot
+ * show that: the peer states it, and it defaults to a login name that many people have, such as
+ * `root`. So two memories *pair* once, on request. That makes each a replica of the other's private
+ * scope, whose settings then remember the key.
  */
 import type { ScopeSettings } from '../core/sharing/access.ts';
 import { MemoryRefused } from '../errors.ts';
@@ -16,9 +17,16 @@ interface Side {
 type StoredScopes = ReadonlyMap<string, ScopeSettings>;
 
 /** `isRequested` pairs them now. A copy of this memory has its key, and so needs no pairing. */
-export function isPaired(scopes: StoredScopes, own: Side, peer: Side, isRequested: boolean): boolean {
+export function isPaired(
+  scopes: StoredScopes,
+  own: Side,
+  peer: Side,
+  isRequested: boolean,
+): boolean {
   if (peer.agent === own.agent) {
-    return isRequested || peer.key === own.key || hasKey(scopes.get(privateScope(own.agent)), peer.key);
+    return (
+      isRequested || peer.key === own.key || hasKey(scopes.get(privateScope(own.agent)), peer.key)
+    );
   }
   if (!isRequested) return false;
 
@@ -29,10 +37,14 @@ export function isPaired(scopes: StoredScopes, own: Side, peer: Side, isRequeste
 }
 
 /**
- * Throws if the peer has the address of a replica of a private scope that it must not get. The memory knows a connected peer only
- * by its address, and would sync that scope with it.
+ * Throws if the peer has the address of a replica of a private scope that it must not get. The
+ * memory knows a connected peer only by its address, and would sync that scope with it.
  */
-export function refuseBorrowedAddress(scopes: StoredScopes, peer: Side, agreed: readonly string[]): void {
+export function refuseBorrowedAddress(
+  scopes: StoredScopes,
+  peer: Side,
+  agreed: readonly string[],
+): void {
   for (const [name, settings] of scopes) {
     if (!name.startsWith('agent/') || agreed.includes(name) || hasKey(settings, peer.key)) continue;
     if (settings.replicas.some(({ host }) => host === peer.address)) {
@@ -45,8 +57,8 @@ export function refuseBorrowedAddress(scopes: StoredScopes, peer: Side, agreed: 
 }
 
 /**
- * Whether the key belongs to a replica of the scope. `authors` has the keys that share an address with another replica, and those
- * that a replica has paired with in turn.
+ * Whether the key belongs to a replica of the scope. `authors` has the keys that share an address
+ * with another replica, and those that a replica has paired with in turn.
  */
 export function hasKey(settings: ScopeSettings | undefined, key: string): boolean {
   const { replicas = [], authors = [] } = settings ?? {};

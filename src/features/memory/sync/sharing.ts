@@ -1,5 +1,6 @@
 /**
- * Decides which memory scopes a sync over a stream offers to the peer. A scope's name starts with its kind:
+ * Decides which memory scopes a sync over a stream offers to the peer. A scope's name starts with
+ * its kind:
  *
  * - `instance/…`: one running instance of an agent. It is never offered.
  * - `agent/…`: an agent's private scope.
@@ -21,16 +22,20 @@ export interface SyncPeer {
   /** The agent that operates it. */
   readonly agent: string;
   readonly region: string | null;
-  /** Whether this memory has paired with the peer's key, as another replica of its own agent. The peer has no say in this. */
+  /**
+   * Whether this memory has paired with the peer's key, as another replica of its own agent. The
+   * peer has no say in this.
+   */
   readonly isPaired: boolean;
 }
 
 /**
- * Returns the scopes to offer to a peer. Instance scopes are never offered. A private scope goes only to a paired peer or to a
- * configured replica, and a federation's scopes only to its members.
+ * Returns the scopes to offer to a peer. Instance scopes are never offered. A private scope goes
+ * only to a paired peer or to a configured replica, and a federation's scopes only to its members.
  *
- * Normally a sync covers the scopes that either side offers. If `only` is true, it covers just these `scopes`. That is used for a
- * peer with the role `relay`, which only stores and forwards the scopes of its federations.
+ * Normally a sync covers the scopes that either side offers. If `only` is true, it covers just
+ * these `scopes`. That is used for a peer with the role `relay`, which only stores and forwards the
+ * scopes of its federations.
  */
 export type Sharing = (peer: SyncPeer) => {
   readonly scopes: readonly string[];
@@ -47,10 +52,15 @@ export function sharing(given: MemoryOptions): Sharing {
   const settings = readScopeSettings(options);
   return ({ address, key, isPaired }) => {
     const isPeerHost = ({ host: each }: { readonly host: string }): boolean => each === address;
-    const roles = [...settings.values()].flatMap(({ members }) => members?.filter(isPeerHost) ?? []);
+    const roles = [...settings.values()].flatMap(
+      ({ members }) => members?.filter(isPeerHost) ?? [],
+    );
     const only = roles.some(({ role }) => role === 'relay');
-    // A partition of a scope, such as `collective/alpha|semantic`, follows the settings of its base scope.
-    const all = [...settings].map(([name, own]) => [name, settings.get(baseScopeName(name)) ?? own] as const);
+    // A partition of a scope, such as `collective/alpha|semantic`, follows the settings of its base
+    // scope.
+    const all = [...settings].map(
+      ([name, own]) => [name, settings.get(baseScopeName(name)) ?? own] as const,
+    );
     const scopes = all.filter(([name, scope]) => {
       const { members, replicas } = scope;
       const [kind] = name.split('/');
@@ -66,7 +76,9 @@ export function sharing(given: MemoryOptions): Sharing {
       name,
       [...replicas.map((replica) => replica.key), ...others],
     ]);
-    const regions = scopes.flatMap(([name, { region }]) => (region === null ? [] : [[name, region]]));
+    const regions = scopes.flatMap(([name, { region }]) =>
+      region === null ? [] : [[name, region]],
+    );
     return {
       scopes: scopes.map(([name]) => name),
       only,
@@ -92,20 +104,35 @@ export type Offered = ReturnType<Sharing> & {
   readonly isUnpaired?: boolean;
 };
 
-/** Returns the scopes to sync, with federations' control scopes first. Both sides compute the same list. */
+/**
+ * Returns the scopes to sync, with federations' control scopes first. Both sides compute the same
+ * list.
+ */
 export function agreedScopes(
   mine: Offered & Pick<SyncPeer, 'agent'>,
   theirs: Offered & Pick<SyncPeer, 'agent'>,
 ): readonly string[] {
-  const wanted = mine.only ? mine.scopes : theirs.only ? theirs.scopes : [...mine.scopes, ...theirs.scopes];
+  const wanted = mine.only
+    ? mine.scopes
+    : theirs.only
+      ? theirs.scopes
+      : [...mine.scopes, ...theirs.scopes];
   // A private scope needs the consent of both sides. A side consents if any of these holds:
   // - It offers the scope.
   // - It has paired with the other side, and the scope is its agent's own.
   // - It has paired with the other side, and gave a list of scopes instead of rules.
-  const consents = ({ scopes, isList = false, isUnpaired = false, agent }: typeof mine, scope: string): boolean =>
-    scopes.includes(scope) || (!isUnpaired && mine.agent === theirs.agent && (isList || !isOtherAgentsScope(agent, scope)));
+  const consents = (
+    { scopes, isList = false, isUnpaired = false, agent }: typeof mine,
+    scope: string,
+  ): boolean =>
+    scopes.includes(scope) ||
+    (!isUnpaired && mine.agent === theirs.agent && (isList || !isOtherAgentsScope(agent, scope)));
   const isShared = (scope: string): boolean =>
-    scope.startsWith('agent/') ? consents(mine, scope) && consents(theirs, scope) : !scope.startsWith('instance/');
+    scope.startsWith('agent/')
+      ? consents(mine, scope) && consents(theirs, scope)
+      : !scope.startsWith('instance/');
   const rank = (scope: string): number => (scope.startsWith('control/') ? 0 : 1);
-  return [...new Set(wanted)].filter(isShared).toSorted((a, b) => rank(a) - rank(b) || (a < b ? -1 : 1));
+  return [...new Set(wanted)]
+    .filter(isShared)
+    .toSorted((a, b) => rank(a) - rank(b) || (a < b ? -1 : 1));
 }

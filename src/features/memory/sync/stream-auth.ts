@@ -1,8 +1,9 @@
 /**
- * Authenticates the stream over which two memories sync. Each side has already sent a *greeting*, a line of JSON with its
- * address, its Ed25519 public key and an ephemeral X25519 key. Each side now signs both greetings with its Ed25519 key.
- * Everything after that carries an HMAC tag, under a key that is derived from the X25519 keys for that direction.
- * `design/formats/identity.md` describes the exchange.
+ * Authenticates the stream over which two memories sync. Each side has already sent a *greeting*, a
+ * line of JSON with its address, its Ed25519 public key and an ephemeral X25519 key. Each side now
+ * signs both greetings with its Ed25519 key. Everything after that carries an HMAC tag, under a key
+ * that is derived from the X25519 keys for that direction. `design/formats/identity.md` describes
+ * the exchange.
  */
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { hex } from '../../../core/kernel/index.ts';
@@ -34,7 +35,10 @@ export class StreamAuth {
   readonly #agreement: KeyPair;
   readonly #trusted: readonly TrustedPeer[] | undefined;
 
-  /** `trusted` lists the peers to accept. If it is undefined, every peer that proves its key is accepted. */
+  /**
+   * `trusted` lists the peers to accept. If it is undefined, every peer that proves its key is
+   * accepted.
+   */
   constructor(crypto: Crypto, keys: KeyPair, trusted: readonly TrustedPeer[] | undefined) {
     this.#crypto = crypto;
     this.#keys = keys;
@@ -47,11 +51,22 @@ export class StreamAuth {
    * Exchanges and verifies the signatures, after the greetings.
    * @throws MemoryRefused if either side does not accept the other.
    */
-  async authenticate(channel: FramedStream, own: Greeting, peer: Greeting): Promise<TaggedExchange> {
-    if (peer.ephemeral === undefined) throw denied('the peer cannot prove its key: upgrade Skein there');
-    // The `trusted` entries come from cards, the identity strings that `skein memory card` prints. A card must match the peer's
-    // key and host. Its agent is not compared, because the CLI opens a program's memory under the name of the user who runs it.
-    if (this.#trusted?.some(({ key, host = peer.address }) => key === peer.key && host === peer.address) === false) {
+  async authenticate(
+    channel: FramedStream,
+    own: Greeting,
+    peer: Greeting,
+  ): Promise<TaggedExchange> {
+    if (peer.ephemeral === undefined) {
+      throw denied('the peer cannot prove its key: upgrade Skein there');
+    }
+    // The `trusted` entries come from cards, the identity strings that `skein memory card` prints.
+    // A card must match the peer's key and host. Its agent is not compared, because the CLI opens a
+    // program's memory under the name of the user who runs it.
+    if (
+      this.#trusted?.some(
+        ({ key, host = peer.address }) => key === peer.key && host === peer.address,
+      ) === false
+    ) {
       channel.sendLine({ untrusted: true });
       throw denied(
         `the peer ${peer.address} matches no trusted card: run skein memory card there, and pass the output as --trust or trust`,
@@ -64,21 +79,27 @@ export class StreamAuth {
     const secret = isUsable ? crypto.agree(this.#agreement.secretKey, theirs) : null;
     if (secret === null) throw denied('the peer sent an invalid session key');
     // The order of the greetings gives each direction its own signature and key.
-    const transcript = (...greetings: Greeting[]): Buffer => Buffer.from(`${CONTEXT}\n${JSON.stringify(greetings)}`);
+    const transcript = (...greetings: Greeting[]): Buffer =>
+      Buffer.from(`${CONTEXT}\n${JSON.stringify(greetings)}`);
     const outgoing = transcript(own, peer);
     const incoming = transcript(peer, own);
-    const keyFor = (bytes: Buffer): Uint8Array => crypto.derive(secret, crypto.hash(bytes), Buffer.from(CONTEXT), 32);
+    const keyFor = (bytes: Buffer): Uint8Array =>
+      crypto.derive(secret, crypto.hash(bytes), Buffer.from(CONTEXT), 32);
     const tags = frameTags(keyFor(outgoing), keyFor(incoming));
     channel.authenticate(tags);
     channel.sendLine({ signature: hex(crypto.sign(this.#keys.secretKey, outgoing)) });
-    // Each side sends three lines of JSON: its greeting (0), its signature (1) and the tagged value (2).
+    // Each side sends three lines of JSON: its greeting (0), its signature (1) and the tagged value
+    // (2).
     const { signature, untrusted } = Object(await channel.readLine(1)) as Record<string, unknown>;
-    if (untrusted === true) throw denied('the peer does not trust this memory: give it the output of skein memory card');
+    if (untrusted === true) {
+      throw denied('the peer does not trust this memory: give it the output of skein memory card');
+    }
     if (!crypto.verify(decodeHex(peer.key), incoming, decodeHex(signature))) {
       throw denied(`the peer did not prove that it holds the key ${peer.key}`);
     }
     return {
-      send: (value) => channel.sendLine({ value, tag: hex(tags.next(Buffer.from(JSON.stringify(value)))) }),
+      send: (value) =>
+        channel.sendLine({ value, tag: hex(tags.next(Buffer.from(JSON.stringify(value)))) }),
       async receive() {
         const { value = null, tag } = Object(await channel.readLine(2)) as Record<string, unknown>;
         const failure = tags.check(Buffer.from(JSON.stringify(value)), decodeHex(tag));
@@ -90,8 +111,8 @@ export class StreamAuth {
 }
 
 /**
- * Creates the HMAC tags of both directions. A tag covers the frame's position, so a dropped, repeated or reordered frame fails
- * like a modified one.
+ * Creates the HMAC tags of both directions. A tag covers the frame's position, so a dropped,
+ * repeated or reordered frame fails like a modified one.
  */
 function frameTags(sendKey: Uint8Array, receiveKey: Uint8Array): FrameTags {
   let sent = 0;

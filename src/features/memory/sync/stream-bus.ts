@@ -1,13 +1,18 @@
 /**
- * Extends the message bus of an open memory with peers that are connected over a byte stream. Messages of the sync protocol
- * (`SessionEvent`) travel as raw bytes. All others, such as shared memories, messages between agents and snapshots, travel as
- * CloudEvents.
+ * Extends the message bus of an open memory with peers that are connected over a byte stream.
+ * Messages of the sync protocol (`SessionEvent`) travel as raw bytes. All others, such as shared
+ * memories, messages between agents and snapshots, travel as CloudEvents.
  */
 import { randomBytes } from 'node:crypto';
 import { memory, memorySync } from '../../../core/contracts/index.ts';
 import { base64, fromBase64, type Id } from '../../../core/kernel/index.ts';
 import type { Bus, Membership } from '../../../core/ports/index.ts';
-import { type Envelope, makeEnvelope, readCloudEvent, writeCloudEvent } from '../../../core/protocol/index.ts';
+import {
+  type Envelope,
+  makeEnvelope,
+  readCloudEvent,
+  writeCloudEvent,
+} from '../../../core/protocol/index.ts';
 import { inProcessBus } from '../../../runtime/embedded/bus/in-process-bus.ts';
 import { MemoryRefused } from '../errors.ts';
 import type { MemoryOptions } from '../options.ts';
@@ -16,8 +21,9 @@ import type { MemoryOptions } from '../options.ts';
 export const CLOUD_EVENT = 0x7b;
 
 /**
- * Message types whose timestamp is replaced by the local time on arrival, so that they do not expire when the clocks differ. Like
- * sync protocol messages, they are never stored or retried, so their age does not matter.
+ * Message types whose timestamp is replaced by the local time on arrival, so that they do not
+ * expire when the clocks differ. Like sync protocol messages, they are never stored or retried, so
+ * their age does not matter.
  */
 const RESTAMPED_TYPES: ReadonlySet<string> = new Set([
   memory.SnapshotIntent.type,
@@ -31,8 +37,8 @@ export interface Route {
   /** The address under which this memory knows the peer. */
   readonly peer: string;
   /**
-   * Whether the peer has the same address as this memory, which happens if its state directory is a copy. Each side then knows
-   * the other under an alias.
+   * Whether the peer has the same address as this memory, which happens if its state directory is a
+   * copy. Each side then knows the other under an alias.
    */
   readonly isAlias: boolean;
 }
@@ -51,8 +57,9 @@ export interface Connection {
 
 export class StreamBus {
   /**
-   * Whether no other host uses the underlying bus. That is so if the memory has no peers, or if it was given a bus for one short
-   * task (`brief`). Only then is a peer's address attached to that bus.
+   * Whether no other host uses the underlying bus. That is so if the memory has no peers, or if it
+   * was given a bus for one short task (`brief`). Only then is a peer's address attached to that
+   * bus.
    */
   readonly #isPrivate: boolean;
   readonly #sinks: Map<string, FrameSink> = new Map();
@@ -63,8 +70,9 @@ export class StreamBus {
   #base: (Bus & Membership) | null = null;
   #inbound: Bus | null = null;
   /**
-   * The host's clock minus `performance.now()`, estimated from the timestamps of outgoing messages. It is needed to timestamp
-   * incoming messages, because the host's clock never goes back and so can be ahead of the wall clock.
+   * The host's clock minus `performance.now()`, estimated from the timestamps of outgoing messages.
+   * It is needed to timestamp incoming messages, because the host's clock never goes back and so
+   * can be ahead of the wall clock.
    */
   #hostOffset = -Infinity;
 
@@ -82,7 +90,8 @@ export class StreamBus {
         return base.isAway === true;
       },
       send: (envelope) => {
-        const sink = this.#sinks.size === 0 ? undefined : this.#sinks.get(hostPrefix(envelope.audience));
+        const sink =
+          this.#sinks.size === 0 ? undefined : this.#sinks.get(hostPrefix(envelope.audience));
         if (sink === undefined) return base.send(envelope);
         this.#hostOffset = Math.max(this.#hostOffset, envelope.time - performance.now());
         forward(envelope, sink);
@@ -105,18 +114,24 @@ export class StreamBus {
     };
   }
 
-  /** Whether a message came over a stream. Such a message has no signature, because access to the stream is the credential. */
+  /**
+   * Whether a message came over a stream. Such a message has no signature, because access to the
+   * stream is the credential.
+   */
   carries(envelope: Envelope): boolean {
     return this.#fromStreams.has(envelope);
   }
 
   connect({ own, peer, isAlias }: Route, sink: FrameSink): Connection {
     if (this.#sinks.has(peer)) {
-      throw new MemoryRefused('unavailable', `a sync with ${peer} is already in progress: retry when it has ended`);
+      throw new MemoryRefused(
+        'unavailable',
+        `a sync with ${peer} is already in progress: retry when it has ended`,
+      );
     }
     this.#sinks.set(peer, sink);
-    // Attaching the peer's address delivers the messages that the bus has queued for it. Queued sync protocol messages are
-    // dropped, because the sync starts over.
+    // Attaching the peer's address delivers the messages that the bus has queued for it. Queued
+    // sync protocol messages are dropped, because the sync starts over.
     if (this.#isPrivate) {
       this.#base!.attach(peer, (envelope) => {
         if (envelope.type !== memorySync.SessionEvent.type) forward(envelope, sink);
@@ -125,9 +140,13 @@ export class StreamBus {
     }
     return {
       receive: (bytes) => {
-        // Sync messages get this host's time, or the host would drop them as expired when the clocks differ.
+        // Sync messages get this host's time, or the host would drop them as expired when the
+        // clocks differ.
         const time = Math.max(Date.now(), Math.floor(this.#hostOffset + performance.now()));
-        const read = bytes[0] === CLOUD_EVENT ? readEvent(bytes, { own, peer, isAlias }) : sessionEvent(bytes, peer, own, time);
+        const read =
+          bytes[0] === CLOUD_EVENT
+            ? readEvent(bytes, { own, peer, isAlias })
+            : sessionEvent(bytes, peer, own, time);
         if (read === null || this.#sinks.get(peer) !== sink) return;
         const envelope = RESTAMPED_TYPES.has(read.type) ? { ...read, time } : read;
         this.#fromStreams.add(envelope);
@@ -144,7 +163,10 @@ export class StreamBus {
   /** Calls `listener` when the host closes. Returns a function that cancels it. */
   onClose(listener: () => void): () => void {
     this.#onClose.push(listener);
-    return () => void (this.#onClose.includes(listener) && this.#onClose.splice(this.#onClose.indexOf(listener), 1));
+    return () =>
+      void (
+        this.#onClose.includes(listener) && this.#onClose.splice(this.#onClose.indexOf(listener), 1)
+      );
   }
 
   close(): void {
@@ -169,16 +191,23 @@ function sessionEvent(bytes: Uint8Array, source: string, audience: string, time:
 }
 
 /**
- * Parses a CloudEvent. Returns null unless it is a valid event from the peer to this host. With `isAlias`, the peer has this
- * host's address as its own and calls this host by an alias, so the source and the audience are rewritten to the local names.
+ * Parses a CloudEvent. Returns null unless it is a valid event from the peer to this host. With
+ * `isAlias`, the peer has this host's address as its own and calls this host by an alias, so the
+ * source and the audience are rewritten to the local names.
  */
 function readEvent(bytes: Uint8Array, { own, peer, isAlias }: Route): Envelope | null {
   const read = readCloudEvent(bytes, Date.now());
   if (!read.ok) return null;
   const { source, audience } = read.value;
-  if (!isAlias) return hostPrefix(source) === peer && hostPrefix(audience) === own ? read.value : null;
+  if (!isAlias) {
+    return hostPrefix(source) === peer && hostPrefix(audience) === own ? read.value : null;
+  }
   if (hostPrefix(source) !== own) return null;
-  return { ...read.value, source: peer + source.slice(own.length), audience: own + audience.slice(hostPrefix(audience).length) };
+  return {
+    ...read.value,
+    source: peer + source.slice(own.length),
+    audience: own + audience.slice(hostPrefix(audience).length),
+  };
 }
 
 /** Returns the `host:<realm>/<id>` prefix of an address. */

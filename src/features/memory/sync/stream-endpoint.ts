@@ -2,9 +2,9 @@
  * Connects a sync stream, and so a remote peer, to an open memory.
  *
  * - If the memory is open in this process, `connectPeer` connects it directly.
- * - If another program has it open, `findServed` reaches it through two sockets. Method calls go over that program's command
- * socket, where `syncCommands` handles them. The peer's frames go over a temporary socket, which only the same operating system
- * user can reach.
+ * - If another program has it open, `findServed` reaches it through two sockets. Method calls go
+ *   over that program's command socket, where `syncCommands` handles them. The peer's frames go
+ *   over a temporary socket, which only the same operating system user can reach.
  */
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
@@ -25,7 +25,8 @@ import type { FrameSink, Route, StreamBus } from './stream-bus.ts';
 import { FramedStream } from './stream-framing.ts';
 
 const COMMAND = 'memory-sync';
-const CALL_MS = 86_400_000; // very long, because merging a large memory is slow and a crash closes the socket anyway
+// Very long, because merging a large memory is slow and a crash closes the socket anyway.
+const CALL_MS = 86_400_000;
 const DETECT_MS = 30_000;
 
 /** The methods of `Memory` that a sync calls. Their arguments and results are JSON. */
@@ -68,10 +69,14 @@ export function acceptStreams(opened: Memory, bus: StreamBus): void {
 }
 
 /**
- * Connects a peer to a memory in this process, and tells the memory actor when the connection opens and closes. `route` has both
- * addresses, and `sink` sends frames to the peer.
+ * Connects a peer to a memory in this process, and tells the memory actor when the connection opens
+ * and closes. `route` has both addresses, and `sink` sends frames to the peer.
  */
-export async function connectPeer(opened: Memory, route: Route, sink: FrameSink): Promise<Endpoint> {
+export async function connectPeer(
+  opened: Memory,
+  route: Route,
+  sink: FrameSink,
+): Promise<Endpoint> {
   const connection = buses.get(opened)!.connect(route, sink);
   const report = (state: 'opened' | 'closed'): Promise<unknown> =>
     // `govern` sends the request as the host's operator.
@@ -91,34 +96,53 @@ export async function connectPeer(opened: Memory, route: Route, sink: FrameSink)
 }
 
 /**
- * Returns the command handlers through which `skein memory sync` and `skein memory serve` use this program's open memory. For an
- * encrypted memory, each request must carry a hash of the passphrase (`proof`).
+ * Returns the command handlers through which `skein memory sync` and `skein memory serve` use this
+ * program's open memory. For an encrypted memory, each request must carry a hash of the passphrase
+ * (`proof`).
  */
-export function syncCommands(ready: Promise<Memory>, passphrase: string, region: string | null): HostCommands {
+export function syncCommands(
+  ready: Promise<Memory>,
+  passphrase: string,
+  region: string | null,
+): HostCommands {
   const call = async (method: unknown, args: readonly unknown[]): Promise<unknown> => {
     const opened = await ready;
     if (method === 'region') return region;
     if (method === 'connect') return serveFrames(opened, String(args[0]), args[1] as Route);
     const name = METHODS.find((one) => one === method);
-    if (name === undefined) throw new Error(`the program that has this memory open does not support "${String(method)}"`);
+    if (name === undefined) {
+      throw new Error(`the program that has this memory open does not support "${String(method)}"`);
+    }
     return (opened[name] as (...given: readonly unknown[]) => unknown)(...args);
   };
   return {
     [COMMAND]: async ({ method, args, proof }) => {
       try {
-        if (passphrase !== '' && !timingSafeEqual(digest(String(proof)), digest(passphraseProof(passphrase)))) {
-          throw new MemoryRefused('denied', 'this memory is encrypted: set SKEIN_MEMORY_KEY to its passphrase');
+        if (
+          passphrase !== '' &&
+          !timingSafeEqual(digest(String(proof)), digest(passphraseProof(passphrase)))
+        ) {
+          throw new MemoryRefused(
+            'denied',
+            'this memory is encrypted: set SKEIN_MEMORY_KEY to its passphrase',
+          );
         }
         return { ok: true, value: await call(method, Array.isArray(args) ? args : []) };
       } catch (error) {
         const reason = error instanceof MemoryRefused ? error.reason : null;
-        return { ok: true, error: { message: errorMessage(error), reason, isTimeout: error instanceof TimeoutError } };
+        return {
+          ok: true,
+          error: { message: errorMessage(error), reason, isTimeout: error instanceof TimeoutError },
+        };
       }
     },
   };
 }
 
-/** Runs in the program that has the memory open. Connects to the temporary socket at `path`, and treats it as the peer. */
+/**
+ * Runs in the program that has the memory open. Connects to the temporary socket at `path`, and
+ * treats it as the peer.
+ */
 async function serveFrames(opened: Memory, path: string, route: Route): Promise<void> {
   const socket = connect({ path, allowHalfOpen: true });
   await once(socket, 'connect');
@@ -138,7 +162,9 @@ async function serveFrames(opened: Memory, path: string, route: Route): Promise<
     });
 }
 
-/** Returns access to the memory in the program that has it open, or null if no program serves it. */
+/**
+ * Returns access to the memory in the program that has it open, or null if no program serves it.
+ */
 export async function findServed(options: MemoryOptions): Promise<ServedMemory | null> {
   const store = memoryStorePath(options);
   await unlockClusterKey(options);
@@ -148,7 +174,9 @@ export async function findServed(options: MemoryOptions): Promise<ServedMemory |
   if (typeof first === 'string' || !first.ok) return null;
   const call = async (method: string, ...args: readonly unknown[]): Promise<unknown> =>
     unwrapAnswer(await askHost(store, { verb: COMMAND, method, args, proof }, CALL_MS));
-  const remote = Object.fromEntries(METHODS.map((method) => [method, (...args: unknown[]) => call(method, ...args)]));
+  const remote = Object.fromEntries(
+    METHODS.map((method) => [method, (...args: unknown[]) => call(method, ...args)]),
+  );
   return {
     region: unwrapAnswer(first) as string | null,
     async connect(route, sink, onLost) {
@@ -156,7 +184,9 @@ export async function findServed(options: MemoryOptions): Promise<ServedMemory |
       const channel = new FramedStream({ readable: socket, writable: socket }, 0);
       let isClosing = false;
       channel.onMessage = (bytes) => sink.send(bytes);
-      void channel.ended.then(() => isClosing || onLost(new Error('the program that had this memory open has closed it')));
+      void channel.ended.then(
+        () => isClosing || onLost(new Error('the program that had this memory open has closed it')),
+      );
       return {
         memory: remote as unknown as SyncedMemory,
         receive: (bytes) => channel.send(bytes),
@@ -194,9 +224,14 @@ interface RemoteError {
   readonly isTimeout: boolean;
 }
 
-/** Returns the value of a remote call, or throws its error. A string `answer` describes why the socket gave no answer. */
+/**
+ * Returns the value of a remote call, or throws its error. A string `answer` describes why the
+ * socket gave no answer.
+ */
 function unwrapAnswer(answer: Awaited<ReturnType<typeof askHost>>): unknown {
-  if (typeof answer === 'string') throw new MemoryRefused('unavailable', `the program that has this memory open ${answer}`);
+  if (typeof answer === 'string') {
+    throw new MemoryRefused('unavailable', `the program that has this memory open ${answer}`);
+  }
   if (!answer.ok) throw new Error(answer.detail);
   const error = answer['error'] as RemoteError | undefined;
   if (error === undefined) return answer['value'];

@@ -1,24 +1,28 @@
 /**
- * The framing of the byte stream over which two memories sync. Each side first sends a few lines of JSON, and then frames that
- * are prefixed with their length as a varint. A frame is either a message between the two hosts, or the byte 0xff followed by a
- * control signal. On an authenticated stream, each frame ends with an authentication tag.
+ * The framing of the byte stream over which two memories sync. Each side first sends a few lines of
+ * JSON, and then frames that are prefixed with their length as a varint. A frame is either a
+ * message between the two hosts, or the byte 0xff followed by a control signal. On an authenticated
+ * stream, each frame ends with an authentication tag.
  */
 import type { Readable, Writable } from 'node:stream';
 
-const LINE_BYTES_MAX = 16_777_216; // a line can list all scopes of a memory, with the keys of their authors
+// A line can list all scopes of a memory, with the keys of their authors.
+const LINE_BYTES_MAX = 16_777_216;
 const FIRST_LINE_BYTES_MAX = 65_536;
 const FRAME_BYTES_MAX = 1_048_576;
 const BACKPRESSURE_BYTES = 4_194_304; // buffered in the stream before senders slow down
 const SIGNAL = 0xff;
 /**
- * The control signals. The index is the number on the wire. `settle` asks the peer to reply `settled` once all received data is
- * stored and visible.
+ * The control signals. The index is the number on the wire. `settle` asks the peer to reply
+ * `settled` once all received data is stored and visible.
  */
 const SIGNALS = ['ready', 'done', 'heartbeat', 'settle', 'settled'] as const;
 
 export type Signal = (typeof SIGNALS)[number];
 
-/** Both directions of a connection: the same socket for both, or a child process's stdout and stdin. */
+/**
+ * Both directions of a connection: the same socket for both, or a child process's stdout and stdin.
+ */
 export interface ByteStream {
   /** What the peer sends. */
   readonly readable: Readable;
@@ -27,8 +31,8 @@ export interface ByteStream {
 }
 
 /**
- * Authenticates the frames of both directions, in order. `next` returns the tag for an outgoing frame, and `check` verifies that
- * of an incoming one.
+ * Authenticates the frames of both directions, in order. `next` returns the tag for an outgoing
+ * frame, and `check` verifies that of an incoming one.
  */
 export interface FrameTags {
   /** The length of a tag in bytes. */
@@ -54,8 +58,8 @@ export class FramedStream {
   onSignal: (signal: Signal, text: string) => void = () => {};
 
   /**
-   * `lines` is how many lines of JSON precede the frames. If there are any, frames are not delivered until `startFrames` is
-   * called.
+   * `lines` is how many lines of JSON precede the frames. If there are any, frames are not
+   * delivered until `startFrames` is called.
    */
   constructor(stream: ByteStream, lines: number) {
     const { readable, writable } = stream;
@@ -98,7 +102,10 @@ export class FramedStream {
     this.#tags = tags;
   }
 
-  /** Starts delivering frames. Set the handlers first, because frames may already have arrived with the last line. */
+  /**
+   * Starts delivering frames. Set the handlers first, because frames may already have arrived with
+   * the last line.
+   */
   startFrames(): void {
     this.#readsFrames = true;
     if (this.#readLines()) this.#readFrames();
@@ -115,7 +122,8 @@ export class FramedStream {
   send(bytes: Uint8Array): void {
     if (!this.#stream.writable.writable) return;
     const tag = this.#tags?.next(bytes) ?? new Uint8Array(0);
-    // Encode the length as a varint: seven bits per byte, with the high bit set if more bytes follow.
+    // Encode the length as a varint: seven bits per byte, with the high bit set if more bytes
+    // follow.
     const length: number[] = [];
     for (let left = bytes.length + tag.length; ; left >>>= 7) {
       length.push(left > 127 ? (left & 127) | 128 : left);
@@ -135,11 +143,19 @@ export class FramedStream {
   /** Parses the buffered lines, and returns whether all have been read. */
   #readLines(): boolean {
     for (; this.#linesRead < this.#lines.length; this.#linesRead++) {
-      // 10 is a line feed. A line over the size limit falls through, fails to parse and aborts the stream.
+      // 10 is a line feed. A line over the size limit falls through, fails to parse and aborts the
+      // stream.
       const end = this.#buffer.indexOf(10);
-      if (end === -1 && this.#buffer.length <= (this.#linesRead === 0 ? FIRST_LINE_BYTES_MAX : LINE_BYTES_MAX)) return false;
+      if (
+        end === -1 &&
+        this.#buffer.length <= (this.#linesRead === 0 ? FIRST_LINE_BYTES_MAX : LINE_BYTES_MAX)
+      ) {
+        return false;
+      }
       try {
-        this.#lines[this.#linesRead]!.resolve(JSON.parse(Buffer.from(this.#buffer.subarray(0, Math.max(0, end))).toString()));
+        this.#lines[this.#linesRead]!.resolve(
+          JSON.parse(Buffer.from(this.#buffer.subarray(0, Math.max(0, end))).toString()),
+        );
       } catch {
         const start = Buffer.from(this.#buffer.subarray(0, 200)).toString().trim();
         this.abort(new Error(`the peer is not a Skein memory; it sent: ${start}`));
@@ -160,19 +176,26 @@ export class FramedStream {
       if (at === 0 || this.#buffer.length < at + length) return;
       this.received += at + length;
       const bytes = this.#buffer.subarray(at, at + Math.max(0, length - tagBytes));
-      const failure = this.#tags?.check(bytes, this.#buffer.subarray(at + bytes.length, at + length)) ?? null;
+      const failure =
+        this.#tags?.check(bytes, this.#buffer.subarray(at + bytes.length, at + length)) ?? null;
       if (failure !== null) return this.abort(failure);
       this.#buffer = this.#buffer.subarray(at + length);
       // An unknown signal is treated as a heartbeat.
-      if (bytes[0] === SIGNAL) this.onSignal(SIGNALS[bytes[1] ?? -1] ?? 'heartbeat', Buffer.from(bytes.subarray(2)).toString());
-      else if (bytes.length > 0) this.onMessage(bytes);
+      if (bytes[0] === SIGNAL) {
+        this.onSignal(
+          SIGNALS[bytes[1] ?? -1] ?? 'heartbeat',
+          Buffer.from(bytes.subarray(2)).toString(),
+        );
+      } else if (bytes.length > 0) {
+        this.onMessage(bytes);
+      }
     }
   }
 }
 
 /**
- * Returns the length of a frame and the offset of its content. The offset is 0 if the length prefix is incomplete. The length is
- * Infinity if the prefix has more than four bytes.
+ * Returns the length of a frame and the offset of its content. The offset is 0 if the length prefix
+ * is incomplete. The length is Infinity if the prefix has more than four bytes.
  */
 function readLength(bytes: Uint8Array): readonly [number, number] {
   let length = 0;

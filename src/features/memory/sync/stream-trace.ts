@@ -1,9 +1,15 @@
 /**
- * The tracing span for one side of a memory sync over a stream. It records counts but no scope names, because those can identify
- * an end user.
+ * The tracing span for one side of a memory sync over a stream. It records counts but no scope
+ * names, because those can identify an end user.
  */
 import { NO_TRACE, parseTrace, type TraceContext } from '../../../core/ports/trace-context.ts';
-import { activeTrace, type Attributes, failWith, type Span, startSpan } from '../../../platform/tracing/spans.ts';
+import {
+  activeTrace,
+  type Attributes,
+  failWith,
+  type Span,
+  startSpan,
+} from '../../../platform/tracing/spans.ts';
 
 export class SyncTrace {
   readonly #startedAt = Date.now();
@@ -19,17 +25,23 @@ export class SyncTrace {
   }
 
   /**
-   * Starts the serving side's span in the peer's trace. Call it only after accepting the peer, so that a rejected one cannot turn
-   * sampling off.
+   * Starts the serving side's span in the peer's trace. Call it only after accepting the peer, so
+   * that a rejected one cannot turn sampling off.
    */
   join({ traceparent, tracestate }: TraceContext): void {
     const parent =
-      typeof traceparent === 'string' ? parseTrace(traceparent, typeof tracestate === 'string' ? tracestate : '') : null;
+      typeof traceparent === 'string'
+        ? parseTrace(traceparent, typeof tracestate === 'string' ? tracestate : '')
+        : null;
     this.#span ??= startSpan('serve memory', 'consumer', parent ?? activeTrace(), this.#startedAt);
   }
 
   set(attributes: Attributes): void {
-    this.#span?.set(Object.fromEntries(Object.entries(attributes).map(([name, value]) => [`skein.sync.${name}`, value])));
+    this.#span?.set(
+      Object.fromEntries(
+        Object.entries(attributes).map(([name, value]) => [`skein.sync.${name}`, value]),
+      ),
+    );
   }
 
   fail(error: unknown): void {

@@ -16,16 +16,19 @@ export interface TrustedPeer {
 }
 
 /**
- * Returns the peers to accept, or undefined to accept any. `trust` lists cards, the identity strings that `skein memory card`
- * prints. Without `trust`, any peer is accepted on a local connection, over SSH, or with a verified certificate. On other network
- * connections, only known replicas and federation members are accepted.
+ * Returns the peers to accept, or undefined to accept any. `trust` lists cards, the identity
+ * strings that `skein memory card` prints. Without `trust`, any peer is accepted on a local
+ * connection, over SSH, or with a verified certificate. On other network connections, only known
+ * replicas and federation members are accepted.
  */
 export async function trustedPeers(
   stream: ByteStream,
   options: MemoryOptions,
   trust: readonly string[] | 'any' | undefined,
 ): Promise<readonly TrustedPeer[] | undefined> {
-  if (trust !== undefined) return trust === 'any' ? undefined : trust.map((card) => readCard(card)!);
+  if (trust !== undefined) {
+    return trust === 'any' ? undefined : trust.map((card) => readCard(card)!);
+  }
   if (!(await isFromNetwork(stream))) return undefined;
   return [...committedRecords(options)].flatMap(({ table, value }) => {
     if (table !== SCOPE_TABLE) return [];
@@ -34,7 +37,9 @@ export async function trustedPeers(
   });
 }
 
-/** Whether the stream is a connection to another machine that no verified certificate vouches for. */
+/**
+ * Whether the stream is a connection to another machine that no verified certificate vouches for.
+ */
 async function isFromNetwork({ readable, writable }: ByteStream): Promise<boolean> {
   // An HTTP request or response has its socket in the `socket` property.
   const ends = [readable, writable].flatMap((end) => [(end as { socket?: unknown }).socket, end]);
@@ -42,7 +47,9 @@ async function isFromNetwork({ readable, writable }: ByteStream): Promise<boolea
   if (socket === undefined) return false;
   if (socket.connecting) {
     await new Promise((resolve) =>
-      socket.once('encrypted' in socket ? 'secureConnect' : 'connect', resolve).once('close', resolve),
+      socket
+        .once('encrypted' in socket ? 'secureConnect' : 'connect', resolve)
+        .once('close', resolve),
     );
   }
   if (socket.destroyed) return true; // its address is no longer known, so assume that it is remote

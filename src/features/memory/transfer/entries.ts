@@ -1,6 +1,6 @@
 /**
- * The entry format that `Memory.import` reads and `Memory.export` writes: its fields, their validation, and the conversion from a
- * stored memory.
+ * The entry format that `Memory.import` reads and `Memory.export` writes: its fields, their
+ * validation, and the conversion from a stored memory.
  */
 import { memory, memoryMetadata } from '../../../core/contracts/index.ts';
 import {
@@ -13,13 +13,19 @@ import {
   sha256Hex,
 } from '../../../core/kernel/index.ts';
 
-/** One memory in an export, and one line of its JSON Lines. Only `text` is required. Times are ISO 8601, or milliseconds. */
+/**
+ * One memory in an export, and one line of its JSON Lines. Only `text` is required. Times are ISO
+ * 8601, or milliseconds.
+ */
 export interface MemoryEntry {
   /** The id in the exporting memory. `links` and `sources` refer to it. */
   readonly id?: string;
   /** At most 16,384 characters. */
   readonly text: string;
-  /** The scope to import into. `agent` (the default) and `instance` mean the scopes of the importing agent. */
+  /**
+   * The scope to import into. `agent` (the default) and `instance` mean the scopes of the importing
+   * agent.
+   */
   readonly scope?: string;
   /** If `scope` is `instance`, the name of that instance of the agent. Default: `main`. */
   readonly instance?: string;
@@ -41,7 +47,10 @@ export interface MemoryEntry {
   readonly status?: memory.EpistemicStatus;
   /** The author's confidence, from 0 to 1000 (the default). */
   readonly confidence?: number;
-  /** An upper limit on `confidence` that comes from the reliability of its sources, from 0 to 1000 (the default). */
+  /**
+   * An upper limit on `confidence` that comes from the reliability of its sources, from 0 to 1000
+   * (the default).
+   */
   readonly authority?: number;
   /** When it was learned. Default: the time of the import. */
   readonly at?: string | number;
@@ -65,11 +74,13 @@ export interface MemoryEntry {
   readonly failed?: number;
   /** A Yjs update, in base 64. */
   readonly document?: string;
-  /** The other concurrent revisions, if a conflict is open. Each is imported as a memory of its own. */
+  /**
+   * The other concurrent revisions, if a conflict is open. Each is imported as a memory of its own.
+   */
   readonly otherVersions?: readonly string[];
   /**
-   * Set if the exporting memory had itself imported this entry: the deduplication key of that import. It lets a later import of
-   * the original source be recognized as a duplicate.
+   * Set if the exporting memory had itself imported this entry: the deduplication key of that
+   * import. It lets a later import of the original source be recognized as a duplicate.
    */
   readonly importKey?: string;
 }
@@ -79,12 +90,16 @@ export interface CheckedEntry {
   /** Its id in the file, if that is a memory id. */
   readonly id: string | null;
   readonly request: memory.ImportRequest;
-  /** For the paragraph `request.into`: the keys of the notes that now have it, and of those that no longer do. */
+  /**
+   * For the paragraph `request.into`: the keys of the notes that now have it, and of those that no
+   * longer do.
+   */
   readonly holders?: { readonly added: readonly string[]; readonly removed: readonly string[] };
 }
 
 const MEMORY_ID = /^[0-9a-f]{16}\.[0-9a-z]{1,7}$/;
-const ISO_TIME = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(Z|[+-]\d\d(?::?\d\d)?)?)?$/i;
+const ISO_TIME =
+  /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(Z|[+-]\d\d(?::?\d\d)?)?)?$/i;
 const TIME_MAX = 253_402_300_799_999; // the end of the year 9999
 
 const text =
@@ -101,8 +116,9 @@ const aTime = is.rule(
 );
 export const aTag: OptionRule = text(128);
 /** Validates a scope's name with the schema of a learn request, using a dummy text. */
-export const aScope: OptionRule = is.rule('agent, instance, universal or the full name of a scope', (scope) =>
-  memory.LearnIntent.check({ text: 'x', scope }),
+export const aScope: OptionRule = is.rule(
+  'agent, instance, universal or the full name of a scope',
+  (scope) => memory.LearnIntent.check({ text: 'x', scope }),
 );
 
 const FIELDS: OptionRules<MemoryEntry> = {
@@ -146,15 +162,21 @@ const FIELDS: OptionRules<MemoryEntry> = {
 const anEntry = is.shape<MemoryEntry>(FIELDS);
 
 /**
- * Validates `value` and returns the entries to store, or an error message. The first entry is `value` itself, followed by one for
- * each of its `otherVersions`. `warn` is called for anything that is not stored as given.
+ * Validates `value` and returns the entries to store, or an error message. The first entry is
+ * `value` itself, followed by one for each of its `otherVersions`. `warn` is called for anything
+ * that is not stored as given.
  */
-export function checkEntry(value: unknown, warn: (message: string) => void): readonly CheckedEntry[] | string {
+export function checkEntry(
+  value: unknown,
+  warn: (message: string) => void,
+): readonly CheckedEntry[] | string {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) {
     return `an entry must be an object such as {"text": "..."}, got ${describeValue(value)}`;
   }
   const given = Object.entries(value).filter(([, each]) => each !== null && each !== undefined);
-  const entry = Object.fromEntries(given.filter(([name]) => Object.hasOwn(FIELDS, name))) as unknown as MemoryEntry;
+  const entry = Object.fromEntries(
+    given.filter(([name]) => Object.hasOwn(FIELDS, name)),
+  ) as unknown as MemoryEntry;
   const unknown = given.flatMap(([name]) => (Object.hasOwn(FIELDS, name) ? [] : [name]));
   const problem = anEntry(entry, '');
   if (problem !== null) {
@@ -163,16 +185,34 @@ export function checkEntry(value: unknown, warn: (message: string) => void): rea
       : `${problem}; the entry has ${unknown.map(describeValue).join(', ')}`;
   }
   if (entry.text.trim() === '') return '"text" is blank';
-  // These relations record that an agent verified another memory, which is valid only with that agent's signature.
-  if (entry.relation === 'trust:holds' || entry.relation === 'trust:fails') return 'a verification cannot be imported';
+  // These relations record that an agent verified another memory, which is valid only with that
+  // agent's signature.
+  if (entry.relation === 'trust:holds' || entry.relation === 'trust:fails') {
+    return 'a verification cannot be imported';
+  }
   for (const name of unknown) {
     const suggestion = nearest(name, Object.keys(FIELDS));
-    warn(`the unknown field ${describeValue(name)} is ignored${suggestion === null ? '' : `; did you mean "${suggestion}"?`}`);
+    warn(
+      `the unknown field ${describeValue(name)} is ignored${suggestion === null ? '' : `; did you mean "${suggestion}"?`}`,
+    );
   }
-  const { id: givenId, importKey, otherVersions = [], at, validFrom, validTo, status, ...fields } = entry;
+  const {
+    id: givenId,
+    importKey,
+    otherVersions = [],
+    at,
+    validFrom,
+    validTo,
+    status,
+    ...fields
+  } = entry;
   const id = typeof givenId === 'string' && MEMORY_ID.test(givenId) ? givenId : null;
   if (givenId !== undefined && id === null) warn('an "id" that Skein did not assign is ignored');
-  if (status === 'verified') warn('a verified memory is imported as reported, because the verification was signed elsewhere');
+  if (status === 'verified') {
+    warn(
+      'a verified memory is imported as reported, because the verification was signed elsewhere',
+    );
+  }
   if (otherVersions.length > 0) warn('concurrent revisions are imported as separate memories');
   const times = Object.entries({ at, validFrom, validTo }).flatMap(([name, time]) =>
     time === undefined ? [] : [[name, parseEntryTime(time)]],
@@ -192,7 +232,10 @@ export function checkEntry(value: unknown, warn: (message: string) => void): rea
 }
 
 type Content = Partial<
-  Pick<memory.EngramRecord, 'type' | 'text' | 'subject' | 'relation' | 'object' | 'validFrom' | 'validTo' | 'metadata'>
+  Pick<
+    memory.EngramRecord,
+    'type' | 'text' | 'subject' | 'relation' | 'object' | 'validFrom' | 'validTo' | 'metadata'
+  >
 >;
 
 /** Returns a hash that is equal for memories with the same content. */
@@ -207,30 +250,48 @@ export function contentKey({
   metadata = {},
 }: Content): string {
   const more = Object.keys(metadata).length === 0 ? [] : [canonicalJson(metadata)];
-  return sha256Hex(JSON.stringify([type, entryText, subject, relation, object, validFrom, validTo, ...more])).slice(0, 32);
+  return sha256Hex(
+    JSON.stringify([type, entryText, subject, relation, object, validFrom, validTo, ...more]),
+  ).slice(0, 32);
 }
 
 /**
- * Returns the deduplication key of an entry without an id. It includes the time and author, because a conversation log can repeat
- * the same words.
+ * Returns the deduplication key of an entry without an id. It includes the time and author, because
+ * a conversation log can repeat the same words.
  */
 function deriveImportKey(content: Omit<memory.ImportRequest, 'key'>): string {
   const { at, author } = content;
   const key = contentKey(content);
-  return at === undefined && author === undefined ? key : sha256Hex(JSON.stringify([key, at, author])).slice(0, 32);
+  return at === undefined && author === undefined
+    ? key
+    : sha256Hex(JSON.stringify([key, at, author])).slice(0, 32);
 }
 
 /**
- * Converts a stored memory to an export entry, without the fields that have default values. `place` is the scope's name in the
- * export. `record.values` lists the concurrent values in an open conflict. If `hasRevisions` is true, all but the first are
- * exported as `otherVersions`.
+ * Converts a stored memory to an export entry, without the fields that have default values. `place`
+ * is the scope's name in the export. `record.values` lists the concurrent values in an open
+ * conflict. If `hasRevisions` is true, all but the first are exported as `otherVersions`.
  */
 export function toExportEntry(
   record: memory.EngramRecord,
   place: Pick<MemoryEntry, 'scope' | 'instance'>,
   hasRevisions: boolean,
 ): MemoryEntry {
-  const { id, type, subject, relation, object, tags, status, confidence, authority, links, sources, origin, imported } = record;
+  const {
+    id,
+    type,
+    subject,
+    relation,
+    object,
+    tags,
+    status,
+    confidence,
+    authority,
+    links,
+    sources,
+    origin,
+    imported,
+  } = record;
   const iso = (time: number | null): string | number | null =>
     time === null || time > TIME_MAX ? time : new Date(time).toISOString();
   const fields = {
@@ -258,7 +319,9 @@ export function toExportEntry(
     succeeded: record.succeeded || null,
     failed: record.failed || null,
     document: record.document,
-    otherVersions: hasRevisions ? record.values.slice(1).map((each) => each.slice(0, memory.TEXT_CHARS_MAX)) : null,
+    otherVersions: hasRevisions
+      ? record.values.slice(1).map((each) => each.slice(0, memory.TEXT_CHARS_MAX))
+      : null,
     importKey: imported?.key ?? null,
   };
   const entry: Record<string, unknown> = {};
@@ -269,13 +332,19 @@ export function toExportEntry(
   return entry as unknown as MemoryEntry;
 }
 
-/** Parses a time to milliseconds since 1970, or returns null if it is invalid. A time without an offset is UTC. */
+/**
+ * Parses a time to milliseconds since 1970, or returns null if it is invalid. A time without an
+ * offset is UTC.
+ */
 export function parseEntryTime(value: unknown): number | null {
   if (typeof value === 'number') return Number.isSafeInteger(value) && value >= 0 ? value : null;
-  const [, day, clock = '00:00', zone = 'Z'] = typeof value === 'string' ? (ISO_TIME.exec(value.trim()) ?? []) : [];
+  const [, day, clock = '00:00', zone = 'Z'] =
+    typeof value === 'string' ? (ISO_TIME.exec(value.trim()) ?? []) : [];
   const midnight = Date.parse(day ?? '');
   // Rejects dates such as 30 February.
   if (Number.isNaN(midnight) || !new Date(midnight).toISOString().startsWith(day!)) return null;
-  const time = Date.parse(`${day}T${clock}${zone.length === 3 ? `${zone}:00` : zone.toUpperCase()}`);
+  const time = Date.parse(
+    `${day}T${clock}${zone.length === 3 ? `${zone}:00` : zone.toUpperCase()}`,
+  );
   return time >= 0 ? time : null;
 }

@@ -1,6 +1,13 @@
 /** Writes memories as JSON Lines or Markdown, page by page. */
 import { existsSync, realpathSync, statSync } from 'node:fs';
-import { checkArgument, checkOptions, InvalidOptionError, is, errorMessage, StorageError } from '../../../core/kernel/index.ts';
+import {
+  checkArgument,
+  checkOptions,
+  InvalidOptionError,
+  is,
+  errorMessage,
+  StorageError,
+} from '../../../core/kernel/index.ts';
 import { writeAtomic } from '../../../runtime/embedded/atomic-file.ts';
 import { refuseUndefinedUser } from '../errors.ts';
 import type { MemoryEntry } from './entries.ts';
@@ -31,7 +38,8 @@ export interface ExportResult {
 const SELECTION = { scopes: is.listOf(is.text), tags: is.listOf(is.text) };
 
 /**
- * Exports to `target`, which is a path or a function that takes the text piece by piece. A file appears only once it is complete.
+ * Exports to `target`, which is a path or a function that takes the text piece by piece. A file
+ * appears only once it is complete.
  */
 export async function exportMemories(
   access: TransferAccess,
@@ -41,14 +49,21 @@ export async function exportMemories(
 ): Promise<ExportResult> {
   if (typeof target !== 'function') checkArgument('export', 'path', target, is.path);
   refuseUndefinedUser('export', options);
-  checkOptions<ExportOptions>('export', options, { ...SELECTION, format: is.oneOf('jsonl', 'markdown'), overwrite: is.boolean });
-  const format = options.format ?? (typeof target === 'string' ? formatFromExtension(target) : null) ?? 'jsonl';
+  checkOptions<ExportOptions>('export', options, {
+    ...SELECTION,
+    format: is.oneOf('jsonl', 'markdown'),
+    overwrite: is.boolean,
+  });
+  const format =
+    options.format ?? (typeof target === 'string' ? formatFromExtension(target) : null) ?? 'jsonl';
   const { scopes, withheld } = await access.exportScopes(agent, options.scopes ?? null);
   let exported = 0;
   async function* texts(): AsyncGenerator<string> {
     for await (const entries of pages(access, agent, scopes, options.tags)) {
       exported += entries.length;
-      yield entries.map((entry) => `${format === 'jsonl' ? JSON.stringify(entry) : exportedItem(entry)}\n`).join('');
+      yield entries
+        .map((entry) => `${format === 'jsonl' ? JSON.stringify(entry) : exportedItem(entry)}\n`)
+        .join('');
     }
   }
   if (typeof target === 'string') await writeWhole(target, texts(), options.overwrite === true);
@@ -75,17 +90,29 @@ async function* pages(
 ): AsyncGenerator<readonly MemoryEntry[]> {
   let after: string | null = null;
   do {
-    const page: Awaited<ReturnType<TransferAccess['exportPage']>> = await access.exportPage(agent, scopes, after);
+    const page: Awaited<ReturnType<TransferAccess['exportPage']>> = await access.exportPage(
+      agent,
+      scopes,
+      after,
+    );
     yield page.entries.filter((entry) => tags.every((tag) => entry.tags?.includes(tag)));
     after = page.next;
   } while (after !== null);
 }
 
-async function writeWhole(path: string, texts: AsyncIterable<string>, overwrite: boolean): Promise<void> {
+async function writeWhole(
+  path: string,
+  texts: AsyncIterable<string>,
+  overwrite: boolean,
+): Promise<void> {
   const exists = existsSync(path);
-  if (exists && !statSync(path).isFile()) throw new InvalidOptionError(`cannot export to ${path}: it is not a regular file`);
+  if (exists && !statSync(path).isFile()) {
+    throw new InvalidOptionError(`cannot export to ${path}: it is not a regular file`);
+  }
   if (exists && !overwrite) {
-    throw new InvalidOptionError(`${path} already exists: to replace it, pass --force (in a program, overwrite: true)`);
+    throw new InvalidOptionError(
+      `${path} already exists: to replace it, pass --force (in a program, overwrite: true)`,
+    );
   }
   const file = exists ? realpathSync(path) : path;
   const draft = draftBeside(file);
@@ -93,7 +120,9 @@ async function writeWhole(path: string, texts: AsyncIterable<string>, overwrite:
     await writeAtomic(file, texts, { mode: 0o600, flush: true, temporary: draft.path });
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).syscall === undefined) throw cause;
-    throw new StorageError(`cannot export to ${path}: ${errorMessage(cause).split(',')[0]}`, { cause });
+    throw new StorageError(`cannot export to ${path}: ${errorMessage(cause).split(',')[0]}`, {
+      cause,
+    });
   } finally {
     draft.remove();
   }

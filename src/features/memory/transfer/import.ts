@@ -1,18 +1,27 @@
 /**
- * Imports memories from files, folders, streams and entries. It validates the entries, stores them in batches, and then adds the
- * references between them. A source that can be read twice is validated completely before anything is stored.
+ * Imports memories from files, folders, streams and entries. It validates the entries, stores them
+ * in batches, and then adds the references between them. A source that can be read twice is
+ * validated completely before anything is stored.
  *
  * Each entry has an import `key`, by which a repeated import recognizes it.
  *
- * A *note* is a Markdown file, and each of its paragraphs becomes one memory. When a note is imported again, the paragraphs that
- * it no longer has are *ended*: their `validTo` is set to the present. So that they can be found, a paragraph's key contains two
- * *source hashes*: one of its file's path, and one of the path that the caller gave. `sourcesIn` extracts them. A paragraph that
- * several notes have is one memory with a key for each of these *holders*, and ends when it has none left.
+ * A *note* is a Markdown file, and each of its paragraphs becomes one memory. When a note is
+ * imported again, the paragraphs that it no longer has are *ended*: their `validTo` is set to the
+ * present. So that they can be found, a paragraph's key contains two *source hashes*: one of its
+ * file's path, and one of the path that the caller gave. `sourcesIn` extracts them. A paragraph
+ * that several notes have is one memory with a key for each of these *holders*, and ends when it
+ * has none left.
  */
 import { randomUUID } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { memory } from '../../../core/contracts/index.ts';
-import { checkArgument, checkOptions, is, errorMessage, SkeinError } from '../../../core/kernel/index.ts';
+import {
+  checkArgument,
+  checkOptions,
+  is,
+  errorMessage,
+  SkeinError,
+} from '../../../core/kernel/index.ts';
 import { refuseUndefinedUser } from '../errors.ts';
 import { aScope, aTag, type CheckedEntry, checkEntry, type MemoryEntry } from './entries.ts';
 import type { TransferFormat } from './formats.ts';
@@ -25,7 +34,12 @@ const BATCH_CHARS = 500_000;
 const LISTED_MAX = 20;
 
 /** The path of a file or folder, a list of such paths, a stream of a file's bytes, or entries. */
-export type ImportSource = string | readonly string[] | Readable | Iterable<MemoryEntry> | AsyncIterable<MemoryEntry>;
+export type ImportSource =
+  | string
+  | readonly string[]
+  | Readable
+  | Iterable<MemoryEntry>
+  | AsyncIterable<MemoryEntry>;
 
 /** The options of `import`. */
 export interface ImportOptions {
@@ -38,8 +52,8 @@ export interface ImportOptions {
   /** Added to every new memory. */
   readonly tags?: readonly string[];
   /**
-   * When Markdown files are imported again, keeps the paragraphs that have since been removed from them. By default, the validity
-   * of those paragraphs ends.
+   * When Markdown files are imported again, keeps the paragraphs that have since been removed from
+   * them. By default, the validity of those paragraphs ends.
    */
   readonly append?: boolean;
 }
@@ -50,13 +64,21 @@ export interface ImportResult {
   readonly imported: number;
   /** The number of entries that the memory already had. */
   readonly skipped: number;
-  /** The number of earlier paragraphs whose validity ended because their note was edited or deleted. Absent if there are none. */
+  /**
+   * The number of earlier paragraphs whose validity ended because their note was edited or deleted.
+   * Absent if there are none.
+   */
   readonly replaced?: number;
-  /** Describes what was not stored as given. Each kind of warning appears once, with the location of its first occurrence. */
+  /**
+   * Describes what was not stored as given. Each kind of warning appears once, with the location of
+   * its first occurrence.
+   */
   readonly warnings: readonly string[];
 }
 
-/** An import stopped. After the cause is fixed, the same import stores the rest without duplicates. */
+/**
+ * An import stopped. After the cause is fixed, the same import stores the rest without duplicates.
+ */
 export class MemoryImportError extends SkeinError {
   override readonly name = 'MemoryImportError';
   /** The first twenty problems, each starting with its file and line. */
@@ -64,10 +86,19 @@ export class MemoryImportError extends SkeinError {
   /** The number of memories that were stored before the import stopped. */
   readonly imported: number;
 
-  constructor(problems: readonly string[], count: number, imported: number, options: ErrorOptions = {}) {
-    const more = count > 1 ? ` (and ${count - 1} more ${count === 2 ? 'problem' : 'problems'})` : '';
+  constructor(
+    problems: readonly string[],
+    count: number,
+    imported: number,
+    options: ErrorOptions = {},
+  ) {
+    const more =
+      count > 1 ? ` (and ${count - 1} more ${count === 2 ? 'problem' : 'problems'})` : '';
     const stored = imported === 1 ? '1 memory was' : `${imported} memories were`;
-    const state = imported === 0 && options.cause === undefined ? 'nothing was imported' : `${stored} imported before that`;
+    const state =
+      imported === 0 && options.cause === undefined
+        ? 'nothing was imported'
+        : `${stored} imported before that`;
     super('import-failed', `${problems[0]}${more}; ${state}`, options);
     this.problems = problems;
     this.imported = imported;
@@ -77,7 +108,9 @@ export class MemoryImportError extends SkeinError {
 const aSource = is.rule('a path, a list of paths, a stream or a list of entries', (value) =>
   typeof value === 'string'
     ? is.path(value, '') === null
-    : typeof value === 'object' && value !== null && (Symbol.iterator in value || Symbol.asyncIterator in value),
+    : typeof value === 'object' &&
+      value !== null &&
+      (Symbol.iterator in value || Symbol.asyncIterator in value),
 );
 
 export async function importMemories(
@@ -100,14 +133,25 @@ export async function importMemories(
   // Prevent an unhandled error before reading starts; reading reports it.
   if (source instanceof Readable) source.on('error', () => {});
   const { isRereadable } = await import('./sources.ts');
-  if (paths === null ? Array.isArray(source) : paths.every(isRereadable)) await checkAll(read(source, options.format));
+  if (paths === null ? Array.isArray(source) : paths.every(isRereadable)) {
+    await checkAll(read(source, options.format));
+  }
   const run = new Import(access, agent, options);
   try {
     for await (const each of read(source, options.format)) await run.add(each);
-    return await run.finish(options.append === true || options.format === 'jsonl' ? [] : (paths ?? []).filter(isRereadable));
+    return await run.finish(
+      options.append === true || options.format === 'jsonl'
+        ? []
+        : (paths ?? []).filter(isRereadable),
+    );
   } catch (cause) {
     if (cause instanceof MemoryImportError) throw cause;
-    throw new MemoryImportError([`the import was interrupted: ${errorMessage(cause)}`], 1, run.imported, { cause });
+    throw new MemoryImportError(
+      [`the import was interrupted: ${errorMessage(cause)}`],
+      1,
+      run.imported,
+      { cause },
+    );
   }
 }
 
@@ -116,22 +160,37 @@ function sourcePaths(source: ImportSource): readonly string[] | null {
   return Array.isArray(source) && source.every((each) => typeof each === 'string') ? source : null;
 }
 
-/** A value with its location. `where` is the location as errors show it, and `root` is the path that the caller gave. */
+/**
+ * A value with its location. `where` is the location as errors show it, and `root` is the path that
+ * the caller gave.
+ */
 type LocatedValue = Located & { readonly where: string; readonly root?: string | null };
 
-async function* read(source: ImportSource, format: TransferFormat | undefined): AsyncGenerator<LocatedValue, void> {
+async function* read(
+  source: ImportSource,
+  format: TransferFormat | undefined,
+): AsyncGenerator<LocatedValue, void> {
   const paths = sourcePaths(source);
   if (paths === null && !(source instanceof Readable && !source.readableObjectMode)) {
     let line = 0;
-    for await (const value of source as AsyncIterable<unknown>) yield { file: null, line: ++line, value, where: `entry ${line}` };
+    for await (const value of source as AsyncIterable<unknown>) {
+      yield { file: null, line: ++line, value, where: `entry ${line}` };
+    }
     return;
   }
   const { readPath, readStream } = await import('./sources.ts');
   for (const path of paths ?? [null]) {
-    const values = path === null ? readStream(source as Readable, format ?? null, null, null) : readPath(path, format);
+    const values =
+      path === null
+        ? readStream(source as Readable, format ?? null, null, null)
+        : readPath(path, format);
     for await (const each of values) {
       const { file, line } = each;
-      yield { ...each, root: path, where: file === null ? `line ${Math.max(line, 1)}` : line === 0 ? file : `${file}:${line}` };
+      yield {
+        ...each,
+        root: path,
+        where: file === null ? `line ${Math.max(line, 1)}` : line === 0 ? file : `${file}:${line}`,
+      };
     }
   }
 }
@@ -140,8 +199,11 @@ async function checkAll(values: AsyncIterable<LocatedValue>): Promise<void> {
   const problems: string[] = [];
   let count = 0;
   for await (const each of values) {
-    const checked = 'value' in each ? checkEntry(each.value, () => {}) : 'problem' in each ? each.problem : null;
-    if (typeof checked === 'string' && ++count <= LISTED_MAX) problems.push(`${each.where}: ${checked}`);
+    const checked =
+      'value' in each ? checkEntry(each.value, () => {}) : 'problem' in each ? each.problem : null;
+    if (typeof checked === 'string' && ++count <= LISTED_MAX) {
+      problems.push(`${each.where}: ${checked}`);
+    }
   }
   if (count > 0) throw new MemoryImportError(problems, count, 0);
 }
@@ -163,8 +225,8 @@ class Import {
   /** The source hash of each file and folder that notes were read from, by path. */
   readonly #sourceHashes = new Map<string, string>();
   /**
-   * The memories of this import, new or already stored, by id. For a note's paragraph, the value is its origin (`file:line`). For
-   * any other entry, it is an empty string.
+   * The memories of this import, new or already stored, by id. For a note's paragraph, the value is
+   * its origin (`file:line`). For any other entry, it is an empty string.
    */
   readonly #importedOrigins = new Map<string, string>();
   /** The keys under which this import has read each paragraph, by memory id. */
@@ -181,20 +243,33 @@ class Import {
   async add(each: LocatedValue): Promise<void> {
     const { where } = each;
     if ('warning' in each) return this.#warn(where, each.warning);
-    const checked = 'value' in each ? checkEntry(each.value, (message) => this.#warn(where, message)) : each.problem;
+    const checked =
+      'value' in each
+        ? checkEntry(each.value, (message) => this.#warn(where, message))
+        : each.problem;
     if (typeof checked === 'string') {
       await this.#flush(); // so that everything before this line is stored
       throw new MemoryImportError([`${where}: ${checked}`], 1, this.imported);
     }
     const { scope, defaultScope = 'agent', tags = [] } = this.#options;
     for (const { id, request } of checked) {
-      const placed = { scope: scope ?? request.scope ?? defaultScope, tags: [...new Set([...(request.tags ?? []), ...tags])] };
-      // An entry that `export` wrote into a Markdown file does not count as a paragraph. It is recognized by having an id, a
-      // scope or source hashes already.
+      const placed = {
+        scope: scope ?? request.scope ?? defaultScope,
+        tags: [...new Set([...(request.tags ?? []), ...tags])],
+      };
+      // An entry that `export` wrote into a Markdown file does not count as a paragraph. It is
+      // recognized by having an id, a scope or source hashes already.
       const isParagraph =
-        each.isNote === true && id === null && request.scope === undefined && sourcesIn(request.key).length === 0;
+        each.isNote === true &&
+        id === null &&
+        request.scope === undefined &&
+        sourcesIn(request.key).length === 0;
       const key = isParagraph
-        ? noteKey(request.key, this.#cachedSourceHash(each.root!), this.#cachedSourceHash(each.file!))
+        ? noteKey(
+            request.key,
+            this.#cachedSourceHash(each.root!),
+            this.#cachedSourceHash(each.file!),
+          )
         : request.key;
       this.#batch.push({ id, where, request: { ...request, ...placed, key } });
       this.#chars += request.text.length + (request.document?.length ?? 0);
@@ -203,41 +278,52 @@ class Import {
   }
 
   /**
-   * Completes the import. It stores the last batch and ends the removed paragraphs. It then adds the references, with the
-   * source's ids translated to those of the stored memories. `roots` are the imported paths in which to look for removed
-   * paragraphs.
+   * Completes the import. It stores the last batch and ends the removed paragraphs. It then adds
+   * the references, with the source's ids translated to those of the stored memories. `roots` are
+   * the imported paths in which to look for removed paragraphs.
    */
   async finish(roots: readonly string[]): Promise<ImportResult> {
     await this.#flush();
     const replaced = roots.length + this.#holders.size === 0 ? 0 : await this.#updateNotes(roots);
     const localId = (id: string): string => this.#ids.get(id) ?? id;
     for (let i = 0; i < this.#references.length; i += BATCH_ENTRIES) {
-      const batch = this.#references.slice(i, i + BATCH_ENTRIES).map(({ id, where, links = [], sources = [], origin = '' }) => {
-        const original = this.#ids.get(originalIdInOrigin(origin));
-        const references = {
-          links: links.map(({ kind, to }) => ({ kind, to: localId(to) })),
-          sources: sources.map(localId),
-          ...(original === undefined ? {} : { origin: original }),
-        };
-        // A request with `into` updates that memory. Its `key` and `text` are placeholders.
-        return { id: null, where, request: { into: id, key: id, text: id, ...references } };
-      });
+      const batch = this.#references
+        .slice(i, i + BATCH_ENTRIES)
+        .map(({ id, where, links = [], sources = [], origin = '' }) => {
+          const original = this.#ids.get(originalIdInOrigin(origin));
+          const references = {
+            links: links.map(({ kind, to }) => ({ kind, to: localId(to) })),
+            sources: sources.map(localId),
+            ...(original === undefined ? {} : { origin: original }),
+          };
+          // A request with `into` updates that memory. Its `key` and `text` are placeholders.
+          return { id: null, where, request: { into: id, key: id, text: id, ...references } };
+        });
       this.#throwIfRefused(batch, await this.#send(batch));
     }
     const warnings = [...this.#warnings].map(
-      ([message, { where, count }]) => `${where}: ${message}${count > 1 ? ` (${count} times)` : ''}`,
+      ([message, { where, count }]) =>
+        `${where}: ${message}${count > 1 ? ` (${count} times)` : ''}`,
     );
-    return { imported: this.imported, skipped: this.#skipped, ...(replaced > 0 && { replaced }), warnings };
+    return {
+      imported: this.imported,
+      skipped: this.#skipped,
+      ...(replaced > 0 && { replaced }),
+      warnings,
+    };
   }
 
   /**
-   * Records which notes have each paragraph, ends the paragraphs that were only in these paths and no longer are, and returns
-   * their number. `compareEarlierNotes` decides for the paragraphs without source hashes.
+   * Records which notes have each paragraph, ends the paragraphs that were only in these paths and
+   * no longer are, and returns their number. `compareEarlierNotes` decides for the paragraphs
+   * without source hashes.
    */
   async #updateNotes(roots: readonly string[]): Promise<number> {
     const { scope, defaultScope = 'agent', tags = [] } = this.#options;
     const sources = new Set(
-      roots.length === 0 ? [] : [...roots.map((root) => this.#cachedSourceHash(root)), ...this.#sourceHashes.values()],
+      roots.length === 0
+        ? []
+        : [...roots.map((root) => this.#cachedSourceHash(root)), ...this.#sourceHashes.values()],
     );
     const validTo = Date.now() - 1;
     const changes: LocatedEntry[] = [];
@@ -248,7 +334,11 @@ class Import {
       request: { into: id, key: id, text: id, ...(ends && { validTo }) },
     });
     for (let after: string | null = ''; after !== null;) {
-      const { notes, next }: NotesPage = await this.#access.importedNotes(this.#agent, scope ?? defaultScope, after);
+      const { notes, next }: NotesPage = await this.#access.importedNotes(
+        this.#agent,
+        scope ?? defaultScope,
+        after,
+      );
       for (const note of notes) {
         if (sourcesIn(note.key).length === 0) {
           if (roots.length > 0 && tags.every((tag) => note.tags.includes(tag))) earlier.push(note);
@@ -257,20 +347,30 @@ class Import {
         const before = [note.key, ...(note.holders ?? [])];
         const current = [...(this.#holders.get(note.id) ?? [])];
         // An exported copy of the paragraph in this import keeps it, whichever note it came from.
-        const searched = current.length === 0 && this.#importedOrigins.has(note.id) ? new Set<string>() : sources;
+        const searched =
+          current.length === 0 && this.#importedOrigins.has(note.id) ? new Set<string>() : sources;
         const holders = compareHolders(before, current, searched);
         const count = before.length + holders.added.length - holders.removed.length;
         if (count > memory.HOLDERS_MAX) {
-          this.#warn(note.origin ?? note.id, `only ${memory.HOLDERS_MAX} of the notes that have this paragraph are tracked`);
+          this.#warn(
+            note.origin ?? note.id,
+            `only ${memory.HOLDERS_MAX} of the notes that have this paragraph are tracked`,
+          );
         }
-        if (holders.added.length + holders.removed.length > 0) changes.push({ ...change(note.id, count === 0), holders });
+        if (holders.added.length + holders.removed.length > 0) {
+          changes.push({ ...change(note.id, count === 0), holders });
+        }
       }
       after = next;
     }
-    const { compareEarlierNotes } = await import('../../../migrations/features/memory/transfer/earlier-notes.ts');
+    const { compareEarlierNotes } =
+      await import('../../../migrations/features/memory/transfer/earlier-notes.ts');
     const { outdated, doubtful } = compareEarlierNotes(earlier, this.#importedOrigins);
     for (const name of doubtful) {
-      this.#warn(name, 'paragraphs of an earlier import under this name were kept, because they may be from another file');
+      this.#warn(
+        name,
+        'paragraphs of an earlier import under this name were kept, because they may be from another file',
+      );
     }
     for (const id of outdated) changes.push(change(id, true));
     let ended = 0;
@@ -284,28 +384,44 @@ class Import {
   }
 
   #cachedSourceHash(path: string): string {
-    if (!this.#sourceHashes.has(path)) this.#sourceHashes.set(path, sourceHash(path, this.#options.tags ?? []));
+    if (!this.#sourceHashes.has(path)) {
+      this.#sourceHashes.set(path, sourceHash(path, this.#options.tags ?? []));
+    }
     return this.#sourceHashes.get(path)!;
   }
 
-  /** Stores the current batch without its links and sources, whose targets may not exist yet. `finish` adds those. */
+  /**
+   * Stores the current batch without its links and sources, whose targets may not exist yet.
+   * `finish` adds those.
+   */
   async #flush(): Promise<void> {
     const batch = this.#batch;
     this.#batch = [];
     this.#chars = 0;
     if (batch.length === 0) return;
     const results = await this.#send(
-      batch.map(({ id, request: { links: _links, sources: _sources, ...request } }) => ({ id, request })),
+      batch.map(({ id, request: { links: _links, sources: _sources, ...request } }) => ({
+        id,
+        request,
+      })),
     );
     for (const [i, result] of results.entries()) {
       if ('refused' in result) continue;
       const { id, where, request } = batch[i]!;
       if (result.state === 'new') this.imported += 1;
       else this.#skipped += 1;
-      if (result.state === 'differs') this.#warn(where, 'the memory has another version of this entry, which is kept');
-      this.#importedOrigins.set(result.id, id === null && sourcesIn(request.key).length > 0 ? (request.origin ?? '') : '');
+      if (result.state === 'differs') {
+        this.#warn(where, 'the memory has another version of this entry, which is kept');
+      }
+      this.#importedOrigins.set(
+        result.id,
+        id === null && sourcesIn(request.key).length > 0 ? (request.origin ?? '') : '',
+      );
       if (id === null && sourcesIn(request.key).length > 0) {
-        this.#holders.set(result.id, (this.#holders.get(result.id) ?? new Set<string>()).add(request.key));
+        this.#holders.set(
+          result.id,
+          (this.#holders.get(result.id) ?? new Set<string>()).add(request.key),
+        );
       }
       if (id !== null) this.#ids.set(id, result.id);
       const { links = [], sources = [], origin = '' } = request;
@@ -321,12 +437,19 @@ class Import {
   }
 
   #throwIfRefused(batch: readonly LocatedEntry[], results: readonly Stored[]): void {
-    const problems = results.flatMap((result, i) => ('refused' in result ? [`${batch[i]!.where}: ${result.refused}`] : []));
-    if (problems.length > 0) throw new MemoryImportError(problems.slice(0, LISTED_MAX), problems.length, this.imported);
+    const problems = results.flatMap((result, i) =>
+      'refused' in result ? [`${batch[i]!.where}: ${result.refused}`] : [],
+    );
+    if (problems.length > 0) {
+      throw new MemoryImportError(problems.slice(0, LISTED_MAX), problems.length, this.imported);
+    }
   }
 
   #warn(where: string, message: string): void {
-    const kind = this.#warnings.size < LISTED_MAX || this.#warnings.has(message) ? message : 'there are further warnings';
+    const kind =
+      this.#warnings.size < LISTED_MAX || this.#warnings.has(message)
+        ? message
+        : 'there are further warnings';
     const known = this.#warnings.get(kind) ?? { where, count: 0 };
     known.count += 1;
     this.#warnings.set(kind, known);
@@ -334,8 +457,8 @@ class Import {
 }
 
 /**
- * A memory that was copied from another scope has the origin `<scope>#<id>`, or just the id. Returns that id, or an empty string
- * for any other origin.
+ * A memory that was copied from another scope has the origin `<scope>#<id>`, or just the id.
+ * Returns that id, or an empty string for any other origin.
  */
 function originalIdInOrigin(origin: string): string {
   return /(?:^|#)([0-9a-f]{16}\.[0-9a-z]{1,7})$/.exec(origin)?.[1] ?? '';

@@ -1,5 +1,10 @@
 /** Splits a stream of bytes into lines of text, with any line ending. */
-import { chunkDecoder, EncodingError, NOT_UTF8, SAVE_AS_UTF8 } from '../../../core/kernel/decode-text.ts';
+import {
+  chunkDecoder,
+  EncodingError,
+  NOT_UTF8,
+  SAVE_AS_UTF8,
+} from '../../../core/kernel/decode-text.ts';
 
 const LINE_CHARS_MAX = 16 * 1024 * 1024;
 
@@ -13,13 +18,15 @@ export class UnreadableText extends Error {
   }
 }
 
-export async function* decodeLines(chunks: AsyncIterable<Uint8Array | string>): AsyncGenerator<string, void> {
+export async function* decodeLines(
+  chunks: AsyncIterable<Uint8Array | string>,
+): AsyncGenerator<string, void> {
   let append: ReturnType<typeof chunkDecoder> | null = null;
   let head = Buffer.alloc(0);
   let rest = '';
   let count = 0;
-  // Decodes one chunk and returns its complete lines. The incomplete last line stays in `rest`. `stream` is false at the end of
-  // the input.
+  // Decodes one chunk and returns its complete lines. The incomplete last line stays in `rest`.
+  // `stream` is false at the end of the input.
   const decode = (bytes: Uint8Array, stream: boolean): string[] => {
     append ??= chunkDecoder(bytes, 'the input');
     let text: string;
@@ -29,13 +36,19 @@ export async function* decodeLines(chunks: AsyncIterable<Uint8Array | string>): 
       if (!(error instanceof EncodingError)) throw error;
       throw new UnreadableText(count + error.line, `${NOT_UTF8}; ${SAVE_AS_UTF8}`);
     }
-    const lines = text.split(stream ? /\r\n|\n|\r(?!$)/ : /\r\n?|\n/); // a final CR may be half of a CRLF
+    // A final CR may be half of a CRLF.
+    const lines = text.split(stream ? /\r\n|\n|\r(?!$)/ : /\r\n?|\n/);
     rest = lines.pop()!;
-    if (rest.length > LINE_CHARS_MAX) throw new UnreadableText(count + 1, `the line is longer than ${LINE_CHARS_MAX} characters`);
+    if (rest.length > LINE_CHARS_MAX) {
+      throw new UnreadableText(count + 1, `the line is longer than ${LINE_CHARS_MAX} characters`);
+    }
     // DOS editors end a file with Ctrl-Z.
-    if (!stream && rest !== '' && rest !== '\u001A') lines.push(rest.endsWith('\u001A') ? rest.slice(0, -1) : rest);
+    if (!stream && rest !== '' && rest !== '\u001A') {
+      lines.push(rest.endsWith('\u001A') ? rest.slice(0, -1) : rest);
+    }
     count += lines.length;
-    return lines.map((line) => line.replace(/^\uFEFF+/, '')); // concatenated files have a byte order mark each
+    // Concatenated files have a byte order mark each.
+    return lines.map((line) => line.replace(/^\uFEFF+/, ''));
   };
   for await (const chunk of chunks) {
     head = Buffer.concat([head, typeof chunk === 'string' ? Buffer.from(chunk) : chunk]);

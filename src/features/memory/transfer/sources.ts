@@ -6,26 +6,41 @@ import { formatFromExtension, type ReadResult, type TransferFormat } from './for
 import { decodeLines, UnreadableText } from './lines.ts';
 
 /**
- * A value that was read, or a problem, with its file. `file` is null for a stream. `isNote` marks a value from a named Markdown
- * file.
+ * A value that was read, or a problem, with its file. `file` is null for a stream. `isNote` marks a
+ * value from a named Markdown file.
  */
 export type Located = ReadResult & { readonly file: string | null; readonly isNote?: boolean };
 
-/** Whether the path can be read twice. A pipe cannot. A missing path counts as rereadable, so that validation reports it. */
+/**
+ * Whether the path can be read twice. A pipe cannot. A missing path counts as rereadable, so that
+ * validation reports it.
+ */
 export function isRereadable(path: string): boolean {
   const found = existsSync(path) ? statSync(path) : null;
   return found === null || found.isFile() || found.isDirectory();
 }
 
-export async function* readPath(path: string, format: TransferFormat | undefined): AsyncGenerator<Located, void> {
+export async function* readPath(
+  path: string,
+  format: TransferFormat | undefined,
+): AsyncGenerator<Located, void> {
   const whole = { file: path, line: 0 };
   if (!existsSync(path)) return yield { ...whole, problem: 'there is no such file or folder' };
   if (!statSync(path).isDirectory()) {
     const chosen = format ?? formatFromExtension(path);
     if (chosen === null && !['', '.txt'].includes(extname(path).toLowerCase())) {
-      return yield { ...whole, problem: 'the extension is not .jsonl or .md: if the file has one of these formats, name it' };
+      return yield {
+        ...whole,
+        problem:
+          'the extension is not .jsonl or .md: if the file has one of these formats, name it',
+      };
     }
-    return yield* readStream(createReadStream(path), chosen, path, isRereadable(path) ? basename(path) : null);
+    return yield* readStream(
+      createReadStream(path),
+      chosen,
+      path,
+      isRereadable(path) ? basename(path) : null,
+    );
   }
   const wanted = format ?? 'markdown';
   let files = 0;
@@ -41,13 +56,16 @@ export async function* readPath(path: string, format: TransferFormat | undefined
     }
   }
   const kind = wanted === 'jsonl' ? 'JSON Lines' : 'Markdown';
-  if (files === 0) yield { ...whole, problem: `the folder has no ${kind} files` };
-  else if (others > 0) yield { ...whole, warning: `files that are not ${kind} notes were left out: ${others}` };
+  if (files === 0) {
+    yield { ...whole, problem: `the folder has no ${kind} files` };
+  } else if (others > 0) {
+    yield { ...whole, warning: `files that are not ${kind} notes were left out: ${others}` };
+  }
 }
 
 /**
- * Reads one file or stream. Without a given format, text that starts like JSON is read as JSON Lines. `name` is the file name for
- * a note's title and origin.
+ * Reads one file or stream. Without a given format, text that starts like JSON is read as JSON
+ * Lines. `name` is the file name for a note's title and origin.
  */
 export async function* readStream(
   chunks: AsyncIterable<Uint8Array | string>,
@@ -67,14 +85,20 @@ export async function* readStream(
       if (format !== 'jsonl') {
         note.push(text);
       } else if (isFirst && /^(\[|\{$)/.test(trimmed)) {
-        return yield { file, line, problem: "expected one JSON object on each line; convert a JSON array with: jq -c '.[]'" };
+        return yield {
+          file,
+          line,
+          problem: "expected one JSON object on each line; convert a JSON array with: jq -c '.[]'",
+        };
       } else if (trimmed !== '') {
         yield { file, line, ...parseJsonLine(trimmed) };
       }
       isFirst &&= trimmed === '';
     }
   } catch (error) {
-    if (error instanceof UnreadableText) return yield { file, line: error.line, problem: error.message };
+    if (error instanceof UnreadableText) {
+      return yield { file, line: error.line, problem: error.message };
+    }
     return yield { file, line: 0, problem: `it cannot be read: ${errorMessage(error)}` };
   }
   if (format !== 'markdown') return;
@@ -86,13 +110,15 @@ function parseJsonLine(line: string): { readonly value: unknown } | { readonly p
   try {
     return { value: JSON.parse(line) };
   } catch (error) {
-    return { problem: `the line is not valid JSON: ${errorMessage(error).replace(/ \(line 1 column \d+\)$/, '')}` };
+    return {
+      problem: `the line is not valid JSON: ${errorMessage(error).replace(/ \(line 1 column \d+\)$/, '')}`,
+    };
   }
 }
 
 /**
- * Yields a folder's files recursively in name order, without hidden entries such as `.obsidian` and `.trash`. Follows symbolic
- * links, and visits nothing twice.
+ * Yields a folder's files recursively in name order, without hidden entries such as `.obsidian` and
+ * `.trash`. Follows symbolic links, and visits nothing twice.
  */
 function* filesIn(folder: string, visited: Set<string>): Generator<string | Located, void> {
   let names: readonly string[];

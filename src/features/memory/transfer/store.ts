@@ -1,9 +1,9 @@
 /**
- * The part of memory import and export that runs in the process that has the memory open. Arguments and results are JSON, so that
- * other processes can call it.
+ * The part of memory import and export that runs in the process that has the memory open. Arguments
+ * and results are JSON, so that other processes can call it.
  *
- * Each imported entry has an import `key`, by which a repeated import recognizes it. A *note* is an imported Markdown file, which
- * has one entry for each paragraph.
+ * Each imported entry has an import `key`, by which a repeated import recognizes it. A *note* is an
+ * imported Markdown file, which has one entry for each paragraph.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { checkArgument, ClosedError, is } from '../../../core/kernel/index.ts';
@@ -29,12 +29,16 @@ import { duplicateKey } from './note-keys.ts';
 const PAGE_RECORDS = 256;
 const PAGE_CHARS = 1_000_000;
 const INDEX_EXPIRY_MS = 10_000;
-/** Passed to `parseRequester`, so that no agent has an operator's extra access during an import or export. */
+/**
+ * Passed to `parseRequester`, so that no agent has an operator's extra access during an import or
+ * export.
+ */
 const NO_OPERATORS: ReadonlySet<string> = new Set();
 
 /**
- * The result for one imported entry. `known` means that the store already had the entry. `differs` means that the store has an
- * entry with the same key but other content. `ended` means that no note has the paragraph any more. `refused` is the reason why it was not stored.
+ * The result for one imported entry. `known` means that the store already had the entry. `differs`
+ * means that the store has an entry with the same key but other content. `ended` means that no note
+ * has the paragraph any more. `refused` is the reason why it was not stored.
  */
 export type Stored =
   | { readonly id: string; readonly state: 'new' | 'known' | 'differs' | 'ended' }
@@ -57,7 +61,10 @@ export interface ExportScopes {
 }
 
 /** What `import` and `export` need from an open memory or a connection. */
-export type TransferAccess = Pick<TransferStore, 'importBatch' | 'importedNotes' | 'exportScopes' | 'exportPage'>;
+export type TransferAccess = Pick<
+  TransferStore,
+  'importBatch' | 'importedNotes' | 'exportScopes' | 'exportPage'
+>;
 
 interface Client {
   say<T>(contract: Contract<T>, data: T, agent: string): Promise<memory.MemoryAnswer>;
@@ -71,8 +78,9 @@ export class TransferStore {
   readonly #client: Client;
   readonly #isAgreedOnly: boolean;
   /**
-   * The deduplication index, which maps `<scope> <key>` to a memory id. Each memory is listed under a hash of its content and, if
-   * it was imported, under its import key. The index is built when an import starts, and dropped soon after the last import ends.
+   * The deduplication index, which maps `<scope> <key>` to a memory id. Each memory is listed under
+   * a hash of its content and, if it was imported, under its import key. The index is built when an
+   * import starts, and dropped soon after the last import ends.
    */
   readonly #idsByKey = new Map<string, string>();
   /** The ids of the imports for which `#idsByKey` is up to date. */
@@ -82,8 +90,8 @@ export class TransferStore {
   #isClosed = false;
 
   /**
-   * Set `isAgreedOnly` for a memory in a consensus group. Memories that are only proposed to the group are then not exported,
-   * because an import could not tell them from agreed ones.
+   * Set `isAgreedOnly` for a memory in a consensus group. Memories that are only proposed to the
+   * group are then not exported, because an import could not tell them from agreed ones.
    */
   constructor(records: MemoryRecords, client: Client, isAgreedOnly = false) {
     this.#isAgreedOnly = isAgreedOnly;
@@ -92,10 +100,14 @@ export class TransferStore {
   }
 
   /**
-   * Stores the entries that the memory does not have yet, so a batch can be repeated safely. Batches run one at a time, across
-   * all imports.
+   * Stores the entries that the memory does not have yet, so a batch can be repeated safely.
+   * Batches run one at a time, across all imports.
    */
-  importBatch(importId: string, agent: string, entries: readonly CheckedEntry[]): Promise<readonly Stored[]> {
+  importBatch(
+    importId: string,
+    agent: string,
+    entries: readonly CheckedEntry[],
+  ): Promise<readonly Stored[]> {
     const batch = this.#queue.then(async () => {
       this.#checkOpen();
       clearTimeout(this.#expiry);
@@ -114,17 +126,34 @@ export class TransferStore {
   }
 
   /**
-   * Returns one page of the entries that `agent` has imported into a scope, with their import keys. Entries whose validity has
-   * ended are left out.
+   * Returns one page of the entries that `agent` has imported into a scope, with their import keys.
+   * Entries whose validity has ended are left out.
    */
   async importedNotes(agent: string, scope: string, after: string): Promise<NotesPage> {
-    for (const [name, value] of Object.entries({ agent, scope, after })) checkArgument('importedNotes', name, value, is.string);
+    for (const [name, value] of Object.entries({ agent, scope, after })) {
+      checkArgument('importedNotes', name, value, is.string);
+    }
     this.#checkOpen();
     const name = resolveScopeName(scope, parseRequester(agent, undefined, NO_OPERATORS));
-    const page = this.#records.scan(memory.ENGRAM_TABLE, { limit: PAGE_RECORDS, ...(after === '' ? {} : { after }) });
+    const page = this.#records.scan(memory.ENGRAM_TABLE, {
+      limit: PAGE_RECORDS,
+      ...(after === '' ? {} : { after }),
+    });
     const notes = page.flatMap(({ value }) => {
-      const { id, author, scope: holder, imported, validTo, origin, tags, changed } = recordValue(memory.ENGRAM_TABLE, value);
-      return imported !== undefined && validTo === null && author === agent && baseScopeName(holder) === name
+      const {
+        id,
+        author,
+        scope: holder,
+        imported,
+        validTo,
+        origin,
+        tags,
+        changed,
+      } = recordValue(memory.ENGRAM_TABLE, value);
+      return imported !== undefined &&
+        validTo === null &&
+        author === agent &&
+        baseScopeName(holder) === name
         ? { id, key: imported.key, holders: imported.holders ?? [], origin, tags, changed }
         : [];
     });
@@ -132,8 +161,8 @@ export class TransferStore {
   }
 
   /**
-   * Returns the scopes that `agent` exports. If `named` is given, these are the named scopes. Otherwise they are all scopes,
-   * except the following, which are listed in `withheld`:
+   * Returns the scopes that `agent` exports. If `named` is given, these are the named scopes.
+   * Otherwise they are all scopes, except the following, which are listed in `withheld`:
    * - those that the agent may not read
    * - those that are end-to-end encrypted
    * - those that are restricted to a region
@@ -142,14 +171,25 @@ export class TransferStore {
     await this.#client.settled();
     const requester = parseRequester(agent, undefined, NO_OPERATORS);
     // `control/` scopes hold the membership of federations, and are never exported.
-    const all = [...new Set((await this.#client.scopes()).map(baseScopeName))].filter((name) => !name.startsWith('control/'));
+    const all = [...new Set((await this.#client.scopes()).map(baseScopeName))].filter(
+      (name) => !name.startsWith('control/'),
+    );
     const wanted = named?.flatMap((name) => {
-      const found = all.filter((each) => each === resolveScopeName(name, requester) || each.startsWith(`collective/${name}~`));
+      const found = all.filter(
+        (each) =>
+          each === resolveScopeName(name, requester) || each.startsWith(`collective/${name}~`),
+      );
       if (found.length > 0 || ['agent', 'instance', 'universal'].includes(name)) return found;
-      throw new MemoryRefused('not-found', `there is no scope ${name} here; the scopes are ${all.join(', ') || 'none'}`);
+      throw new MemoryRefused(
+        'not-found',
+        `there is no scope ${name} here; the scopes are ${all.join(', ') || 'none'}`,
+      );
     });
     const withholdingReason = async (scope: string): Promise<string | null> => {
-      const settings = { ...DEFAULT_SCOPE_SETTINGS, ...getRecord(this.#records, SCOPE_TABLE, scope) };
+      const settings = {
+        ...DEFAULT_SCOPE_SETTINGS,
+        ...getRecord(this.#records, SCOPE_TABLE, scope),
+      };
       if (wanted === undefined) {
         const instance = scope.slice(scope.lastIndexOf('/') + 1);
         if (!mayRead({ ...requester, instance }, scope, settings)) return 'private to other agents';
@@ -157,11 +197,14 @@ export class TransferStore {
         if (settings.region !== null) return `restricted to region ${settings.region}`;
       }
       try {
-        // A recall of no types checks the policy without a search: a scope that may not be recalled is not exported either.
+        // A recall of no types checks the policy without a search: a scope that may not be recalled
+        // is not exported either.
         await this.#client.recall({ scopes: [scope], types: [] });
         return null;
       } catch (error) {
-        if (wanted === undefined && error instanceof MemoryRefused && error.reason === 'denied') return error.message;
+        if (wanted === undefined && error instanceof MemoryRefused && error.reason === 'denied') {
+          return error.message;
+        }
         throw error;
       }
     };
@@ -183,7 +226,10 @@ export class TransferStore {
   ): Promise<{ readonly entries: readonly MemoryEntry[]; readonly next: string | null }> {
     this.#checkOpen();
     const { path } = parseRequester(agent, undefined, NO_OPERATORS);
-    const page = this.#records.scan(memory.ENGRAM_TABLE, { limit: PAGE_RECORDS, ...(after === null ? {} : { after }) });
+    const page = this.#records.scan(memory.ENGRAM_TABLE, {
+      limit: PAGE_RECORDS,
+      ...(after === null ? {} : { after }),
+    });
     const entries: MemoryEntry[] = [];
     let chars: number = 0;
     let revised: ReadonlySet<string> | null = null;
@@ -191,12 +237,18 @@ export class TransferStore {
       const record = recordValue(memory.ENGRAM_TABLE, value);
       if (!scopes.includes(baseScopeName(record.scope)) || !isExported(record)) continue;
       if (this.#isAgreedOnly && record.proposed) continue;
-      // A `contested` memory has an open conflict. Its other values are exported only if they are revisions of this same memory.
-      // That always holds for plain text, which has no `object`. For a fact, it has to be looked up.
-      const hasRevisions = record.contested && (record.object === null || (revised ??= this.#revisedFacts()).has(key));
+      // A `contested` memory has an open conflict. Its other values are exported only if they are
+      // revisions of this same memory. That always holds for plain text, which has no `object`. For
+      // a fact, it has to be looked up.
+      const hasRevisions =
+        record.contested && (record.object === null || (revised ??= this.#revisedFacts()).has(key));
       // A `REPLACES` link belongs to a consensus proposal, and means nothing elsewhere.
       const links = record.links.filter(({ kind }) => kind !== REPLACES);
-      const entry = toExportEntry({ ...record, links }, exportedScopeName(baseScopeName(record.scope), path), hasRevisions);
+      const entry = toExportEntry(
+        { ...record, links },
+        exportedScopeName(baseScopeName(record.scope), path),
+        hasRevisions,
+      );
       entries.push(entry);
       chars += JSON.stringify(entry).length;
       if (chars > PAGE_CHARS) return { entries, next: key };
@@ -216,7 +268,10 @@ export class TransferStore {
       const scope = baseScopeName(record.scope);
       this.#idsByKey.set(`${scope} ${contentKey(record)}`, record.id);
       if (record.imported !== undefined) {
-        this.#idsByKey.set(`${scope} ${duplicateKey(record.imported.key, record.validTo)}`, record.id);
+        this.#idsByKey.set(
+          `${scope} ${duplicateKey(record.imported.key, record.validTo)}`,
+          record.id,
+        );
       }
     }
     this.#imports.add(importId);
@@ -227,21 +282,33 @@ export class TransferStore {
    * - With `holders`, it records which notes have the paragraph `into`, and ends it if none does.
    * - With `into` and `validTo`, it ends the validity of the memory `into`.
    * - With only `into`, it adds references to that memory.
-   * - Any other request creates a memory, unless it duplicates a stored memory or an earlier entry of the batch.
+   * - Any other request creates a memory, unless it duplicates a stored memory or an earlier entry
+   *   of the batch.
    */
   async #storeBatch(agent: string, entries: readonly CheckedEntry[]): Promise<readonly Stored[]> {
     const pending = new Map<string, Promise<Stored>>();
     const stored = entries.map(async ({ id, request, holders }): Promise<Stored> => {
-      if (request.into !== undefined && holders !== undefined) return this.#changeHolders(agent, request.into, holders);
-      if (request.into !== undefined && request.validTo != null) return this.#endValidity(agent, request.into, request.validTo);
+      if (request.into !== undefined && holders !== undefined) {
+        return this.#changeHolders(agent, request.into, holders);
+      }
+      if (request.into !== undefined && request.validTo != null) {
+        return this.#endValidity(agent, request.into, request.validTo);
+      }
       if (request.into !== undefined) return this.#addReferences(agent, request.into, request);
-      const scope = resolveScopeName(request.scope ?? 'agent', parseRequester(agent, request.instance, NO_OPERATORS));
+      const scope = resolveScopeName(
+        request.scope ?? 'agent',
+        parseRequester(agent, request.instance, NO_OPERATORS),
+      );
       const own = duplicateKey(request.key, request.validTo);
       const known = this.#find(scope, [own, ...(id === null ? [] : [id])]);
-      if (known !== null) return { id: known.id, state: hasContent(known, request) ? 'known' : 'differs' };
+      if (known !== null) {
+        return { id: known.id, state: hasContent(known, request) ? 'known' : 'differs' };
+      }
       const key = `${scope} ${own}`;
       const duplicate = pending.get(key);
-      if (duplicate !== undefined) return duplicate.then((first) => ('id' in first ? { ...first, state: 'known' } : first));
+      if (duplicate !== undefined) {
+        return duplicate.then((first) => ('id' in first ? { ...first, state: 'known' } : first));
+      }
       const creating = this.#sendImport(agent, request);
       pending.set(key, creating);
       const created = await creating;
@@ -255,8 +322,9 @@ export class TransferStore {
 
   #find(scope: string, keys: readonly string[]): memory.EngramRecord | null {
     for (const key of keys) {
-      // Only memory ids contain a dot. Such a key is also tried as a local id, in case this memory exported the entry. The record
-      // is then read, because it may have been erased since it was indexed.
+      // Only memory ids contain a dot. Such a key is also tried as a local id, in case this memory
+      // exported the entry. The record is then read, because it may have been erased since it was
+      // indexed.
       const id = this.#idsByKey.get(`${scope} ${key}`) ?? (key.includes('.') ? key : null);
       const record = id === null ? null : this.#records.engram(id);
       if (record !== null && baseScopeName(record.scope) === scope) return record;
@@ -264,35 +332,67 @@ export class TransferStore {
     return null;
   }
 
-  /** Adds the references that an imported memory lacks. If the memory is a copy, `origin` is the id of its original. */
-  async #addReferences(agent: string, id: string, { links = [], sources = [], origin }: memory.ImportRequest): Promise<Stored> {
+  /**
+   * Adds the references that an imported memory lacks. If the memory is a copy, `origin` is the id
+   * of its original.
+   */
+  async #addReferences(
+    agent: string,
+    id: string,
+    { links = [], sources = [], origin }: memory.ImportRequest,
+  ): Promise<Stored> {
     const record = this.#records.engram(id);
     if (record?.imported === undefined || record.author !== agent) return { id, state: 'known' };
     const original = origin === undefined ? null : this.#records.engram(origin);
-    // Prefix the original's id with its scope, unless the original is missing or in an instance scope.
-    const full = original === null || original.scope.startsWith('instance/') ? origin : `${original.scope}#${original.id}`;
+    // Prefix the original's id with its scope, unless the original is missing or in an instance
+    // scope.
+    const full =
+      original === null || original.scope.startsWith('instance/')
+        ? origin
+        : `${original.scope}#${original.id}`;
     const missing = {
-      links: links.filter(({ kind, to }) => !record.links.some((each) => each.kind === kind && each.to === to)),
+      links: links.filter(
+        ({ kind, to }) => !record.links.some((each) => each.kind === kind && each.to === to),
+      ),
       sources: sources.filter((each) => !record.sources.includes(each)),
       ...(full === undefined || full === record.origin ? {} : { origin: full }),
     };
-    if (missing.links.length + missing.sources.length === 0 && missing.origin === undefined) return { id, state: 'known' };
-    return this.#sendImport(agent, { into: id, key: record.imported.key, text: record.text, ...missing });
+    if (missing.links.length + missing.sources.length === 0 && missing.origin === undefined) {
+      return { id, state: 'known' };
+    }
+    return this.#sendImport(agent, {
+      into: id,
+      key: record.imported.key,
+      text: record.text,
+      ...missing,
+    });
   }
 
-  async #changeHolders(agent: string, id: string, { added, removed }: NonNullable<CheckedEntry['holders']>): Promise<Stored> {
+  async #changeHolders(
+    agent: string,
+    id: string,
+    { added, removed }: NonNullable<CheckedEntry['holders']>,
+  ): Promise<Stored> {
     const record = this.#records.engram(id);
     if (record?.imported === undefined) return { id, state: 'known' };
     const { key, holders: others = [] } = record.imported;
-    const holders = [...new Set([key, ...others, ...added])].filter((each) => !removed.includes(each));
+    const holders = [...new Set([key, ...others, ...added])].filter(
+      (each) => !removed.includes(each),
+    );
     if (holders.length === 0) return this.#endValidity(agent, id, Date.now() - 1);
-    return this.#sendImport(agent, { into: id, key, text: record.text, holders: holders.slice(0, memory.HOLDERS_MAX) });
+    return this.#sendImport(agent, {
+      into: id,
+      key,
+      text: record.text,
+      holders: holders.slice(0, memory.HOLDERS_MAX),
+    });
   }
 
   /** Ends the validity of a paragraph that its note no longer has. */
   async #endValidity(agent: string, id: string, validTo: number): Promise<Stored> {
     const answer = await this.#client.say(memory.ReviseIntent, { id, validTo }, agent);
-    this.#imports.clear(); // ending changes the memory's deduplication key, so the index must be rebuilt
+    // Ending changes the memory's deduplication key, so the index must be rebuilt.
+    this.#imports.clear();
     return answer.ok ? { id, state: 'ended' } : { refused: answer.message };
   }
 
@@ -302,8 +402,9 @@ export class TransferStore {
   }
 
   /**
-   * Returns the ids of the facts (subject, relation, object) whose open conflict is between revisions of the same memory. In
-   * other conflicts, the `sides` are separate memories, which are exported anyway.
+   * Returns the ids of the facts (subject, relation, object) whose open conflict is between
+   * revisions of the same memory. In other conflicts, the `sides` are separate memories, which are
+   * exported anyway.
    */
   #revisedFacts(): ReadonlySet<string> {
     const ids = new Set<string>();
@@ -325,23 +426,29 @@ export class TransferStore {
   }
 }
 
-/** Whether a memory says what an entry says. Where the entry has no date, the memory may have a derived one. */
+/**
+ * Whether a memory says what an entry says. Where the entry has no date, the memory may have a
+ * derived one.
+ */
 function hasContent(known: memory.EngramRecord, request: memory.ImportRequest): boolean {
-  return contentKey(known) === contentKey({ validFrom: known.validFrom, validTo: known.validTo, ...request });
+  return (
+    contentKey(known) ===
+    contentKey({ validFrom: known.validFrom, validTo: known.validTo, ...request })
+  );
 }
 
 /**
- * Leaves out memories of the type `instant`, which are short-lived. It also leaves out an agent's verifications of other
- * memories, which are valid only with that agent's signature.
+ * Leaves out memories of the type `instant`, which are short-lived. It also leaves out an agent's
+ * verifications of other memories, which are valid only with that agent's signature.
  */
 function isExported({ type, relation }: memory.EngramRecord): boolean {
   return type !== 'instant' && relation !== 'trust:holds' && relation !== 'trust:fails';
 }
 
 /**
- * Returns a scope's name in the export. `path` is the exporting agent's name. That agent's own scopes become just `agent` or
- * `instance`, so that another agent can import them as its own. A scope whose instance name is stored as a hash keeps its full
- * name.
+ * Returns a scope's name in the export. `path` is the exporting agent's name. That agent's own
+ * scopes become just `agent` or `instance`, so that another agent can import them as its own. A
+ * scope whose instance name is stored as a hash keeps its full name.
  */
 function exportedScopeName(scope: string, path: string): Pick<MemoryEntry, 'scope' | 'instance'> {
   if (scope === `agent/${path}`) return { scope: 'agent' };

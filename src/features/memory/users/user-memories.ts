@@ -1,6 +1,7 @@
 /**
- * Finds and erases what a memory holds about an end user: their own memories, and the common memories that were written for them
- * (see `core/entries/user-links.ts`). A user is identified by the hash of their id.
+ * Finds and erases what a memory holds about an end user: their own memories, and the common
+ * memories that were written for them (see `core/entries/user-links.ts`). A user is identified by
+ * the hash of their id.
  */
 import type { memory } from '../../../core/contracts/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
@@ -13,7 +14,10 @@ import { linkCommonMemories } from '../../../migrations/features/memory/users/un
 
 /** The options of `forgetUser`. */
 export interface ForgetUserOptions {
-  /** Also erases the common memories that were written for the user, for everyone. By default they are only named. */
+  /**
+   * Also erases the common memories that were written for the user, for everyone. By default they
+   * are only named.
+   */
   readonly common?: boolean;
 }
 
@@ -42,12 +46,19 @@ export class UserMemories {
     this.#ask = ask;
   }
 
-  /** The user's own memories, followed by the common ones that were written for them. For `learned`, see `link`. */
+  /**
+   * The user's own memories, followed by the common ones that were written for them. For `learned`,
+   * see `link`.
+   */
   async read(user: string, learned: readonly string[]): Promise<memory.EngramRecord[]> {
     await this.#catchUp();
-    const records = (ids: readonly string[]): memory.EngramRecord[] => ids.flatMap((id) => this.#client.get(id) ?? []);
+    const records = (ids: readonly string[]): memory.EngramRecord[] =>
+      ids.flatMap((id) => this.#client.get(id) ?? []);
     // The competing `values` of a common memory may come from other users' messages.
-    const ids = new Set([...storedIds(await this.#links(user)), ...(await this.#storedCommon(learned))]);
+    const ids = new Set([
+      ...storedIds(await this.#links(user)),
+      ...(await this.#storedCommon(learned)),
+    ]);
     const common = records([...ids]).map((one) => Object.assign(one, { values: [] }));
     return [...records(await this.#own(user)), ...common];
   }
@@ -58,7 +69,11 @@ export class UserMemories {
     await linkCommonMemories(this.#client, this.#ask, user, ids);
   }
 
-  async forget(user: string, reason: string | undefined, options: ForgetUserOptions): Promise<UserMemoryErasure> {
+  async forget(
+    user: string,
+    reason: string | undefined,
+    options: ForgetUserOptions,
+  ): Promise<UserMemoryErasure> {
     await this.#catchUp();
     const requested = options.common === true ? storedIds(await this.#links(user)) : [];
     const erasure = await this.#client.forget([...(await this.#own(user)), ...requested], reason);
@@ -68,22 +83,40 @@ export class UserMemories {
     if (obsolete.length > 0) await this.#client.forget(obsolete, reason);
     await this.#client.flushStore();
     const common = storedIds(links);
-    const sameText = erasure.sameText.filter((id) => !isUserScope(this.#client.get(id)?.scope ?? '') && !common.includes(id));
+    const sameText = erasure.sameText.filter(
+      (id) => !isUserScope(this.#client.get(id)?.scope ?? '') && !common.includes(id),
+    );
     return { ...erasure, missing: [], sameText, common };
   }
 
-  /** Erases those of `ids` that a restore has brought back. Returns the ids whose text is gone, and the memories that remain. */
-  async forgetAgain(ids: readonly string[]): Promise<{ readonly gone: readonly string[]; readonly kept: Erasure['kept'] }> {
-    const inState = (state: 'stored' | 'erased'): Promise<readonly string[]> => this.#ask({ ask: 'in-state', ids, state });
+  /**
+   * Erases those of `ids` that a restore has brought back. Returns the ids whose text is gone, and
+   * the memories that remain.
+   */
+  async forgetAgain(
+    ids: readonly string[],
+  ): Promise<{ readonly gone: readonly string[]; readonly kept: Erasure['kept'] }> {
+    const inState = (state: 'stored' | 'erased'): Promise<readonly string[]> =>
+      this.#ask({ ask: 'in-state', ids, state });
     await this.#catchUp();
-    const { kept, missing } = await this.#client.forget(await inState('stored'), 'it was erased before a restore');
+    const { kept, missing } = await this.#client.forget(
+      await inState('stored'),
+      'it was erased before a restore',
+    );
     await this.#client.flushStore();
     const gone = await inState('erased');
     const isGone = new Set(gone);
     const hidden = missing.filter((id) => !isGone.has(id));
     return {
       gone,
-      kept: [...kept, ...hidden.map((id) => ({ id, reason: 'refused' as const, message: 'this node may not read it' }))],
+      kept: [
+        ...kept,
+        ...hidden.map((id) => ({
+          id,
+          reason: 'refused' as const,
+          message: 'this node may not read it',
+        })),
+      ],
     };
   }
 

@@ -1,6 +1,7 @@
 /**
- * The part of `forUser` that runs in the process that has the memory open. Arguments and results are JSON, so that other processes
- * can call it, and a write has a key, so that it takes effect once if it is repeated on a new holder.
+ * The part of `forUser` that runs in the process that has the memory open. Arguments and results
+ * are JSON, so that other processes can call it, and a write has a key, so that it takes effect
+ * once if it is repeated on a new holder.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { memory, memoryMetadata } from '../../../core/contracts/index.ts';
@@ -12,7 +13,13 @@ import type { Erasure } from '../client/forget.ts';
 import type { MemoryIdentity } from '../keys.ts';
 import type { MemoryCaller } from '../client/requests.ts';
 import { withHistory } from './user-facts.ts';
-import type { ListMemoryOptions, MemoryChange, MemoryItem, SearchMemoryOptions, UserCaller } from './user-types.ts';
+import type {
+  ListMemoryOptions,
+  MemoryChange,
+  MemoryItem,
+  SearchMemoryOptions,
+  UserCaller,
+} from './user-types.ts';
 import { describeHalt } from '../vectors.ts';
 
 const PAGE_SIZE = 100;
@@ -38,7 +45,9 @@ interface OpenMemory {
   readonly ask: Asker<MemoryQueries>;
 }
 
-type Known = Pick<memory.EngramRecord, 'id' | 'text' | 'subject' | 'relation' | 'object'> & { readonly isInOtherScope: boolean };
+type Known = Pick<memory.EngramRecord, 'id' | 'text' | 'subject' | 'relation' | 'object'> & {
+  readonly isInOtherScope: boolean;
+};
 
 export class UserStore {
   readonly #opened: OpenMemory;
@@ -54,17 +63,25 @@ export class UserStore {
   async add(requests: readonly memory.LearnRequest[], key: string): Promise<MemoryItem[]> {
     const ids: string[] = [];
     for (const [i, request] of requests.entries()) {
-      const id = await this.#client.learn(request, { ...this.#caller, idempotencyKey: `${key}/${i}` }).catch((error: unknown) => {
-        if (i === 0 || !(error instanceof MemoryRefused)) throw error;
-        throw new MemoryRefused(error.reason, `${error.message} (the first ${i} of ${requests.length} memories were stored)`);
-      });
+      const id = await this.#client
+        .learn(request, { ...this.#caller, idempotencyKey: `${key}/${i}` })
+        .catch((error: unknown) => {
+          if (i === 0 || !(error instanceof MemoryRefused)) throw error;
+          throw new MemoryRefused(
+            error.reason,
+            `${error.message} (the first ${i} of ${requests.length} memories were stored)`,
+          );
+        });
       ids.push(id);
     }
     await this.#client.settled();
     return this.#read(ids).map(toItem);
   }
 
-  /** Throws unless a model may be called now. Returns the memories that it should see: the related ones and the newest. */
+  /**
+   * Throws unless a model may be called now. Returns the memories that it should see: the related
+   * ones and the newest.
+   */
   async prepareExtraction(text: string, limit: number): Promise<Known[]> {
     const { name, address } = this.#client.identity;
     if (name.startsWith('fleet-')) {
@@ -74,14 +91,30 @@ export class UserStore {
       );
     }
     const [realm, id] = address.slice('host:'.length).split('/');
-    const halt = describeHalt(this.#opened.home, [`host/${id}`, `host/${realm}/${id}`, `host/${realm}/${name}`]);
-    if (halt !== null) throw new MemoryRefused('unavailable', `the model was not called, because ${halt}`);
+    const halt = describeHalt(this.#opened.home, [
+      `host/${id}`,
+      `host/${realm}/${id}`,
+      `host/${realm}/${name}`,
+    ]);
+    if (halt !== null) {
+      throw new MemoryRefused('unavailable', `the model was not called, because ${halt}`);
+    }
     // A new value of a fact often shares no word with the old one.
-    const results = await Promise.all([this.#recall({ text, limit }), this.#recall({ limit: PAGE_SIZE })]);
+    const results = await Promise.all([
+      this.#recall({ text, limit }),
+      this.#recall({ limit: PAGE_SIZE }),
+    ]);
     const ids = new Set(results.flatMap(({ found }) => found.map((one) => one.id)));
     return this.#read([...ids]).map((record) => {
       const { subject, relation, object, scope } = record;
-      return { id: record.id, text: record.text, subject, relation, object, isInOtherScope: scope.includes('/agent/') };
+      return {
+        id: record.id,
+        text: record.text,
+        subject,
+        relation,
+        object,
+        isInOtherScope: scope.includes('/agent/'),
+      };
     });
   }
 
@@ -93,8 +126,15 @@ export class UserStore {
     return null;
   }
 
-  async search(text: string, { filter, limit }: SearchMemoryOptions): Promise<{ memories: MemoryItem[]; gaps: string[] }> {
-    const { found, gaps } = await this.#recall({ text, ...(filter && { filter }), ...(limit !== undefined && { limit }) });
+  async search(
+    text: string,
+    { filter, limit }: SearchMemoryOptions,
+  ): Promise<{ memories: MemoryItem[]; gaps: string[] }> {
+    const { found, gaps } = await this.#recall({
+      text,
+      ...(filter && { filter }),
+      ...(limit !== undefined && { limit }),
+    });
     return { memories: this.#read(found.map(({ id }) => id)).map(toItem), gaps };
   }
 
@@ -105,7 +145,11 @@ export class UserStore {
 
   async list(options: ListMemoryOptions): Promise<{ memories: MemoryItem[]; next: string | null }> {
     const { filter = {}, limit = PAGE_SIZE, cursor = null, all = false } = options;
-    const question = { ask: 'positions', scopes: await this.#readableScopes(), before: cursor } as const;
+    const question = {
+      ask: 'positions',
+      scopes: await this.#readableScopes(),
+      before: cursor,
+    } as const;
     const positions = (await this.#opened.ask(question)).toSorted().toReversed();
     const now = Date.now();
     const memories: MemoryItem[] = [];
@@ -124,9 +168,16 @@ export class UserStore {
 
   async update(id: string, change: memory.Revision, idempotencyKey: string): Promise<MemoryItem> {
     const { object, text } = await this.#require(id);
-    // An extracted fact has its value beside its text. The old value must not stay, because searches would still find it.
-    const value = change.object === undefined && object !== null && change.text !== text ? change.text : undefined;
-    const revision = value === undefined ? change : { ...change, object: value.slice(0, VALUE_CHARS_MAX).toWellFormed() };
+    // An extracted fact has its value beside its text. The old value must not stay, because
+    // searches would still find it.
+    const value =
+      change.object === undefined && object !== null && change.text !== text
+        ? change.text
+        : undefined;
+    const revision =
+      value === undefined
+        ? change
+        : { ...change, object: value.slice(0, VALUE_CHARS_MAX).toWellFormed() };
     await this.#client.revise(id, revision, { ...this.#caller, idempotencyKey });
     await this.#client.settled();
     return toItem(this.#read([id])[0] ?? throwNotFound(id));
@@ -143,32 +194,44 @@ export class UserStore {
     const { erased, kept } = await this.#client.forgetUser(this.#caller.user);
     if (kept.length === 0) return { deleted: erased.length };
     const reasons = kept.map(({ id, message }) => `${id} (${message})`).join(', ');
-    throw new MemoryRefused('denied', `${erased.length} memories were erased, but these were kept: ${reasons}`);
+    throw new MemoryRefused(
+      'denied',
+      `${erased.length} memories were erased, but these were kept: ${reasons}`,
+    );
   }
 
   async history(id: string): Promise<MemoryChange[]> {
     const { text, metadata = {}, validTo } = await this.#require(id);
     const versions = await this.#opened.ask({ ask: 'versions', id });
-    const changes = versions.map((one, i): MemoryChange => ({ event: i === 0 ? 'added' : 'updated', ...one, at: iso(one.at) }));
+    const changes = versions.map((one, i): MemoryChange => ({
+      event: i === 0 ? 'added' : 'updated',
+      ...one,
+      at: iso(one.at),
+    }));
     return validTo === null || validTo >= Date.now()
       ? changes
       : [...changes, { event: 'ended', at: iso(validTo), text, metadata }];
   }
 
   /**
-   * Returns the user's scopes that the agent may read. Throws if a policy forbids a recall in one of them. In a cluster, it first
-   * fetches what other nodes have written.
+   * Returns the user's scopes that the agent may read. Throws if a policy forbids a recall in one
+   * of them. In a cluster, it first fetches what other nodes have written.
    */
   async #readableScopes(): Promise<string[]> {
     const { agent, user } = this.#caller;
     await this.#client.recall({ scopes: ['instance'], types: [] }, this.#caller);
-    const scopes = [...(await this.#opened.ask({ ask: 'user-scopes', agent, user: userKey(user) }))];
+    const scopes = [
+      ...(await this.#opened.ask({ ask: 'user-scopes', agent, user: userKey(user) })),
+    ];
     if (scopes.length > 1) await this.#client.recall({ scopes, types: [] }, this.#caller);
     return scopes;
   }
 
   async #recall(request: memory.RecallRequest): Promise<memory.Recalled> {
-    const recalled = await this.#client.recall({ ...request, scopes: await this.#readableScopes() }, this.#caller);
+    const recalled = await this.#client.recall(
+      { ...request, scopes: await this.#readableScopes() },
+      this.#caller,
+    );
     const failure = recalled.gaps.find((gap) => gap.startsWith('the memory search failed'));
     if (failure !== undefined) throw new MemoryRefused('unavailable', failure);
     return recalled;
@@ -188,9 +251,21 @@ export class UserStore {
   }
 }
 
-function toItem({ id, text, metadata = {}, at, changed, validTo, archived }: memory.EngramRecord): MemoryItem {
+function toItem({
+  id,
+  text,
+  metadata = {},
+  at,
+  changed,
+  validTo,
+  archived,
+}: memory.EngramRecord): MemoryItem {
   const item = { id, text, metadata, createdAt: iso(at), updatedAt: iso(changed) };
-  return { ...item, ...(validTo !== null && { validTo: iso(validTo) }), ...(archived && { archived }) };
+  return {
+    ...item,
+    ...(validTo !== null && { validTo: iso(validTo) }),
+    ...(archived && { archived }),
+  };
 }
 
 function iso(ms: number): string {
@@ -198,5 +273,8 @@ function iso(ms: number): string {
 }
 
 function throwNotFound(id: string): never {
-  throw new MemoryRefused('not-found', `this user has no memory ${JSON.stringify(id.slice(0, 64))}`);
+  throw new MemoryRefused(
+    'not-found',
+    `this user has no memory ${JSON.stringify(id.slice(0, 64))}`,
+  );
 }

@@ -22,7 +22,10 @@ export interface MemoryChange extends Pick<MemoryItem, 'text' | 'metadata'> {
   readonly at: string;
 }
 
-/** A message in the format of the AI SDK or of OpenAI's Chat Completions. Only the text of `user` and `assistant` is used. */
+/**
+ * A message in the format of the AI SDK or of OpenAI's Chat Completions. Only the text of `user`
+ * and `assistant` is used.
+ */
 export interface ConversationMessage {
   readonly role: string;
   readonly content?: string | readonly { readonly type: string; readonly text?: string }[] | null;
@@ -32,9 +35,15 @@ export interface ConversationMessage {
 export interface AddMemoryOptions {
   /** Stored with each memory that the call adds. */
   readonly metadata?: memoryMetadata.Metadata;
-  /** A language model of the AI SDK that supports structured output. It extracts the lasting facts, and only those are stored. */
+  /**
+   * A language model of the AI SDK that supports structured output. It extracts the lasting facts,
+   * and only those are stored.
+   */
   readonly model?: string | { readonly modelId: string };
-  /** Replaces the description of what to extract, and must explain the fields `text`, `subject`, `value` and `since`. */
+  /**
+   * Replaces the description of what to extract, and must explain the fields `text`, `subject`,
+   * `value` and `since`.
+   */
   readonly instructions?: string;
   /** Aborts the model call. */
   readonly signal?: AbortSignal;
@@ -61,24 +70,39 @@ export interface ListMemoryOptions {
 }
 
 /**
- * The memories of one end user. The id of any other memory is not found: `get` returns null, and the other methods throw
- * `MemoryRefused` with the reason `not-found`. Invalid arguments throw `InvalidOptionError`.
+ * The memories of one end user. The id of any other memory is not found: `get` returns null, and
+ * the other methods throw `MemoryRefused` with the reason `not-found`. Invalid arguments throw
+ * `InvalidOptionError`.
  */
 export interface UserMemory {
   /**
-   * Stores a text, or each message of a conversation, and returns the new memories. With a `model`, it stores the facts that the
-   * model finds instead: a fact that has changed ends the earlier one, and one that the user asks to forget is erased.
+   * Stores a text, or each message of a conversation, and returns the new memories. With a `model`,
+   * it stores the facts that the model finds instead: a fact that has changed ends the earlier one,
+   * and one that the user asks to forget is erased.
    *
-   * @throws MemoryRefused if a `model` is given during a halt, or for a fleet's memory, whose budget would not cover the call.
+   * @throws MemoryRefused if a `model` is given during a halt, or for a fleet's memory, whose
+   *   budget would not cover the call.
    */
-  add(input: string | readonly ConversationMessage[], options?: AddMemoryOptions): Promise<MemoryItem[]>;
+  add(
+    input: string | readonly ConversationMessage[],
+    options?: AddMemoryOptions,
+  ): Promise<MemoryItem[]>;
   /** Returns the best matches, best first. `gaps` explains why the result may be incomplete. */
-  search(query: string, options?: SearchMemoryOptions): Promise<{ memories: MemoryItem[]; gaps: string[] }>;
+  search(
+    query: string,
+    options?: SearchMemoryOptions,
+  ): Promise<{ memories: MemoryItem[]; gaps: string[] }>;
   get(id: string): Promise<MemoryItem | null>;
-  /** Returns a page, the most recently added first. `next` is null on the last. Writes between pages repeat or skip nothing. */
+  /**
+   * Returns a page, the most recently added first. `next` is null on the last. Writes between pages
+   * repeat or skip nothing.
+   */
   list(options?: ListMemoryOptions): Promise<{ memories: MemoryItem[]; next: string | null }>;
   /** Replaces the text, the whole metadata, or both. A string is the new text. */
-  update(id: string, change: string | Partial<Pick<MemoryItem, 'text' | 'metadata'>>): Promise<MemoryItem>;
+  update(
+    id: string,
+    change: string | Partial<Pick<MemoryItem, 'text' | 'metadata'>>,
+  ): Promise<MemoryItem>;
   /** Erases a memory and its history from the files. */
   delete(id: string): Promise<void>;
   /** Erases all of the user's memories. */

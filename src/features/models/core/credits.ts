@@ -1,6 +1,7 @@
 /**
- * The credit budgets with which clients of the model proxy compete for KV cache. A client's budget sets its share of the cache,
- * and pays for its bids to skip the queue. A payment lowers the budget, which then refills at a constant rate.
+ * The credit budgets with which clients of the model proxy compete for KV cache. A client's budget
+ * sets its share of the cache, and pays for its bids to skip the queue. A payment lowers the
+ * budget, which then refills at a constant rate.
  */
 import type { inference } from '../contracts/index.ts';
 
@@ -8,7 +9,8 @@ type Client = Pick<inference.InferenceRequest, 'caller' | 'weight'>;
 
 const CREDITS_PER_WEIGHT = 100;
 const REFILL_MS = 60_000; // from empty to full
-const KEPT_SHARE = 0.1; // this part of a full budget cannot be bid, so that a client always keeps a share of the cache
+// This part of a full budget cannot be bid, so that a client always keeps a share of the cache.
+const KEPT_SHARE = 0.1;
 
 export class Credits {
   /** When each budget will be full again, ordered by last payment. A full budget has no entry. */

@@ -1,7 +1,8 @@
 /**
- * Computes the equilibrium of a linear Fisher market: buyers with fixed budgets share divisible goods, at prices where each good
- * sells out and each buyer gets the most utility for its money. The method is proportional response: each buyer splits its budget
- * among the goods in proportion to the utility that each good gave it in the previous round. The Eisenberg-Gale duality gap
+ * Computes the equilibrium of a linear Fisher market: buyers with fixed budgets share divisible
+ * goods, at prices where each good sells out and each buyer gets the most utility for its money.
+ * The method is proportional response: each buyer splits its budget among the goods in proportion
+ * to the utility that each good gave it in the previous round. The Eisenberg-Gale duality gap
  * bounds the remaining distance from the equilibrium.
  * Source: Zhang, Proportional response dynamics in the Fisher market, 2011.
  */
@@ -24,8 +25,15 @@ export interface Equilibrium {
   readonly gap: number;
 }
 
-/** Iterates until the gap is at most `gapMax`, or for `roundsMax` rounds. The shares are feasible after every round. */
-export function clearMarket(buyers: readonly Buyer[], gapMax: number, roundsMax: number): Equilibrium {
+/**
+ * Iterates until the gap is at most `gapMax`, or for `roundsMax` rounds. The shares are feasible
+ * after every round.
+ */
+export function clearMarket(
+  buyers: readonly Buyer[],
+  gapMax: number,
+  roundsMax: number,
+): Equilibrium {
   const money = sum(buyers.map(({ budget }) => budget));
   let bids = buyers.map(({ budget, utilities }) => split(budget, utilities));
   for (let round = 1; ; round++) {
@@ -35,7 +43,9 @@ export function clearMarket(buyers: readonly Buyer[], gapMax: number, roundsMax:
     let gap = 0;
     bids = buyers.map(({ budget, utilities }, i) => {
       const gains = utilities.map((utility, good) => utility * shares[i]![good]!);
-      const bestRate = Math.max(...utilities.map((utility, good) => (utility === 0 ? 0 : utility / prices[good]!)));
+      const bestRate = Math.max(
+        ...utilities.map((utility, good) => (utility === 0 ? 0 : utility / prices[good]!)),
+      );
       gap += (budget / money) * naturalLog((budget * bestRate) / sum(gains));
       return split(budget, gains);
     });

@@ -27,10 +27,13 @@ describe('the Fisher market', () => {
       const goods = 1 + (i % 5);
       const buyers = Array.from({ length: 1 + (i % 7) }, () => ({
         budget: 10 ** (random.unit() * 5 - 1),
-        utilities: Array.from({ length: goods }, (_, j) => (j > 0 && random.unit() < 0.3 ? 0 : 1 + random.unit())),
+        utilities: Array.from({ length: goods }, (_, j) =>
+          j > 0 && random.unit() < 0.3 ? 0 : 1 + random.unit(),
+        ),
       }));
       const { prices, shares, gap } = clearMarket(buyers, 1e-7, 20_000);
-      const dot = (a: readonly number[], b: readonly number[]) => a.reduce((sum, x, j) => sum + x * b[j]!, 0);
+      const dot = (a: readonly number[], b: readonly number[]) =>
+        a.reduce((sum, x, j) => sum + x * b[j]!, 0);
       expect(gap).toBeLessThan(1e-4);
       for (const [j, price] of prices.entries()) {
         expect(shares.reduce((sum, row) => sum + row[j]!, 0)).toBeCloseTo(price > 0 ? 1 : 0);
@@ -38,7 +41,9 @@ describe('the Fisher market', () => {
       for (const [b, { budget, utilities }] of buyers.entries()) {
         expect(dot(shares[b]!, prices) / budget).toBeCloseTo(1);
         for (const [o, other] of buyers.entries()) {
-          expect(dot(shares[b]!, utilities) / budget).toBeGreaterThan((0.97 * dot(shares[o]!, utilities)) / other.budget);
+          expect(dot(shares[b]!, utilities) / budget).toBeGreaterThan(
+            (0.97 * dot(shares[o]!, utilities)) / other.budget,
+          );
         }
       }
     }
@@ -53,13 +58,18 @@ describe('the second-price auction for KV-cache space', () => {
     const amount = () => Math.floor(random.unit() * 20);
     let lies = 0;
     for (let i = 0; i < 1_000; i++) {
-      const others = Array.from({ length: i % 5 }, (_, n) => ({ bidder: `other ${n % 3}`, amount: amount() }));
+      const others = Array.from({ length: i % 5 }, (_, n) => ({
+        bidder: `other ${n % 3}`,
+        amount: amount(),
+      }));
       const [value, at] = [amount(), Math.floor(random.unit() * 5)];
       const gain = (bid: number) => {
         const result = rule(others.toSpliced(at, 0, { bidder: 'me', amount: bid }), 5);
         return result?.winner.bidder === 'me' ? value - result.price : 0;
       };
-      if (Array.from({ length: 25 }, (_, bid) => gain(bid)).some((each) => each > gain(value))) lies += 1;
+      if (Array.from({ length: 25 }, (_, bid) => gain(bid)).some((each) => each > gain(value))) {
+        lies += 1;
+      }
     }
     return lies;
   }
@@ -85,11 +95,24 @@ describe('the second-price auction for KV-cache space', () => {
 
 describe('a router with a KV-cache budget', () => {
   function routerOf(...budgets: number[]) {
-    const router = new Router<Ask>({ servers: budgets.length, atOnce: 1_000, cacheBlocks: 100, waitingMax: 10_000 });
+    const router = new Router<Ask>({
+      servers: budgets.length,
+      atOnce: 1_000,
+      cacheBlocks: 100,
+      waitingMax: 10_000,
+    });
     for (const [i, tokens] of budgets.entries()) router.setBudget(i, tokens);
     const ask = (caller: string, tokens: number, more: Partial<Ask> = {}, times = 1): Ask[] =>
       Array.from({ length: times }, () => {
-        const one = { caller, tokens, tokensMin: tokens, model: '', blocks: [], isStream: false, ...more };
+        const one = {
+          caller,
+          tokens,
+          tokensMin: tokens,
+          model: '',
+          blocks: [],
+          isStream: false,
+          ...more,
+        };
         router.enqueue(one);
         return one;
       });
@@ -107,7 +130,8 @@ describe('a router with a KV-cache budget', () => {
       });
     return { router, ask, steps, serve };
   }
-  const countOf = (steps: readonly { ask: Ask }[], caller: string) => steps.filter(({ ask }) => ask.caller === caller).length;
+  const countOf = (steps: readonly { ask: Ask }[], caller: string) =>
+    steps.filter(({ ask }) => ask.caller === caller).length;
 
   it('divides the admitted tokens among clients in proportion to their weights', () => {
     const { ask, serve } = routerOf(1_000);
@@ -125,9 +149,13 @@ describe('a router with a KV-cache budget', () => {
     ask('loser', 100, { bid: 50 });
     const [critical] = ask('winner', 100, { bid: 80 });
     expect(serve(1)).toMatchObject([{ ask: critical, price: 50 }]);
-    expect(serve(2)).toMatchObject([{ ask: { caller: 'other' } }, { ask: { caller: 'loser' }, price: 5 }]);
+    expect(serve(2)).toMatchObject([
+      { ask: { caller: 'other' } },
+      { ask: { caller: 'loser' }, price: 5 },
+    ]);
     const later = serve(150);
-    expect(Math.abs(countOf(later, 'winner') - 50)).toBeLessThanOrEqual(1); // 50 credits against 100
+    // 50 credits against 100.
+    expect(Math.abs(countOf(later, 'winner') - 50)).toBeLessThanOrEqual(1);
   });
 
   it('charges a bidder nothing without contention, and never more credits than it has', () => {
@@ -170,15 +198,27 @@ describe('a router with a KV-cache budget', () => {
       const running: { ask: Ask; server: number }[] = [];
       const waiting = new Set<Ask>();
       for (let now = 0; now < 600; now++) {
-        if (now === 50) for (const one of ask('patient', 1_000, { weight: 0.5 }, 2)) waiting.add(one);
+        if (now === 50) {
+          for (const one of ask('patient', 1_000, { weight: 0.5 }, 2)) waiting.add(one);
+        }
         while (router.waiting < 6) {
-          ask(`client ${random.unit()}`, 50 + Math.floor(random.unit() * 200), { bid: random.unit() < 0.5 ? 90 : 0 });
+          ask(`client ${random.unit()}`, 50 + Math.floor(random.unit() * 200), {
+            bid: random.unit() < 0.5 ? 90 : 0,
+          });
         }
-        for (const step of steps(now)) if (step.kind === 'send' && running.push(step) > 0) waiting.delete(step.ask);
+        for (const step of steps(now)) {
+          if (step.kind === 'send' && running.push(step) > 0) waiting.delete(step.ask);
+        }
         for (const [i, budget] of budgets.entries()) {
-          expect(running.reduce((sum, each) => sum + (each.server === i ? each.ask.tokens! : 0), 0)).toBeLessThanOrEqual(budget);
+          expect(
+            running.reduce((sum, each) => sum + (each.server === i ? each.ask.tokens! : 0), 0),
+          ).toBeLessThanOrEqual(budget);
         }
-        router.ended(running.splice(Math.floor(random.unit() * running.length), 1)[0]!.ask, 'done', now);
+        router.ended(
+          running.splice(Math.floor(random.unit() * running.length), 1)[0]!.ask,
+          'done',
+          now,
+        );
       }
       expect(waiting.size, `seed ${seed}`).toBe(0);
     }

@@ -6,7 +6,9 @@ const OPTIONS: RouterOptions = { servers: 3, atOnce: 4, cacheBlocks: 100, waitin
 
 function createRouter(options: Partial<RouterOptions> = {}): Router<inference.InferenceRequest> {
   const router = new Router<inference.InferenceRequest>({ ...OPTIONS, ...options });
-  for (let server = 0; server < (options.servers ?? 3); server++) router.recordHealthCheck(server, true, null, 0);
+  for (let server = 0; server < (options.servers ?? 3); server++) {
+    router.recordHealthCheck(server, true, null, 0);
+  }
   return router;
 }
 
@@ -15,7 +17,10 @@ const prompt = (shared: number, own: number): number[] => [
   ...Array.from({ length: shared }, (_, i) => i),
   ...Array.from({ length: own }, () => fresh++),
 ];
-const requestFor = (blocks: readonly number[], more: Partial<inference.InferenceRequest> = {}): inference.InferenceRequest => ({
+const requestFor = (
+  blocks: readonly number[],
+  more: Partial<inference.InferenceRequest> = {},
+): inference.InferenceRequest => ({
   caller: 'a',
   model: 'm',
   isStream: true,
@@ -26,7 +31,9 @@ const requestFor = (blocks: readonly number[], more: Partial<inference.Inference
 /** Where everything goes that can go now. */
 function sent(router: Router<inference.InferenceRequest>, now: number): (number | string)[] {
   const all: (number | string)[] = [];
-  for (let step; (step = router.next(now)) !== null;) all.push(step.kind === 'send' ? step.server : step.kind);
+  for (let step; (step = router.next(now)) !== null;) {
+    all.push(step.kind === 'send' ? step.server : step.kind);
+  }
   return all;
 }
 
@@ -153,7 +160,9 @@ describe('a failing server', () => {
   it('gets no requests once it is down, and is assumed to have an empty cache on return', () => {
     const router = createRouter({ servers: 2 });
     const known = prompt(0, 30);
-    const ask = (now: number): readonly [inference.InferenceRequest, inference.Step<inference.InferenceRequest> | null] => {
+    const ask = (
+      now: number,
+    ): readonly [inference.InferenceRequest, inference.Step<inference.InferenceRequest> | null] => {
       const one = requestFor(known);
       router.enqueue(one);
       return [one, router.next(now)];

@@ -1,7 +1,7 @@
 /**
- * The router's model of one server: what its prompt cache probably holds, its backlog of prefill (prompt processing), its prefill
- * speed, and its health. All of it is learned from requests. Prompts are measured in blocks of a fixed number of characters. The
- * caller supplies the time.
+ * The router's model of one server: what its prompt cache probably holds, its backlog of prefill
+ * (prompt processing), its prefill speed, and its health. All of it is learned from requests.
+ * Prompts are measured in blocks of a fixed number of characters. The caller supplies the time.
  */
 import type { inference } from '../contracts/index.ts';
 import { type BreakerState, CircuitBreaker } from '../../../core/structures/index.ts';
@@ -12,8 +12,8 @@ const BREAKER_RULES = {
   windowMs: 30_000,
   buckets: 30,
   failuresMax: null,
-  // The circuit breaker opens on the failure rate only. Some servers answer 500 to a bad request, and a few such requests from
-  // one client must not mark a server as down for everyone.
+  // The circuit breaker opens on the failure rate only. Some servers answer 500 to a bad request,
+  // and a few such requests from one client must not mark a server as down for everyone.
   failurePermilleMax: 500,
   volumeMin: 10,
   consecutiveMax: null,
@@ -25,13 +25,16 @@ const BREAKER_RULES = {
 /** The number of consecutive failed health checks after which a server is marked down. */
 export const FAILED_CHECKS_MAX = 3;
 const BLOCK_MS = 1; // the initial estimate; optimistic, so that every server is tried
-const DECAY = 0.95; // the factor by which each new measurement discounts earlier ones, so that about the last 20 requests count
+// The factor by which each new measurement discounts earlier ones, so that about the last 20
+// requests count.
+const DECAY = 0.95;
 
 /**
  * The prefill of one request.
  * - `at`: when it was sent.
  * - `work`: its size in blocks.
- * - `dueAt`: the predicted time of its first token, minus `#correctionMs`. Adding the current value applies later corrections.
+ * - `dueAt`: the predicted time of its first token, minus `#correctionMs`. Adding the current value
+ *   applies later corrections.
  * - `isAwaited`: true for a stream until its first token arrives.
  */
 export interface Prefill {
@@ -48,7 +51,8 @@ export class Server {
   /** The models that the server lists, or null if it never listed any. */
   models: ReadonlySet<string> | null = null;
   /** The number of consecutive health checks that it has failed. */
-  failedChecks: number = FAILED_CHECKS_MAX - 1; // a new server is marked down if it fails its first check
+  // A new server is marked down if it fails its first check.
+  failedChecks: number = FAILED_CHECKS_MAX - 1;
   /** The number of requests in progress. */
   running = 0;
   /** The time until which an overloaded server asked to get no requests. */
@@ -79,20 +83,22 @@ export class Server {
   }
 
   /**
-   * The predicted time to first token for a prompt, in milliseconds. Each running request adds the cost of one block, because it
-   * slows the others. Without that, all short prompts would go to a server that is only slightly faster.
+   * The predicted time to first token for a prompt, in milliseconds. Each running request adds the
+   * cost of one block, because it slows the others. Without that, all short prompts would go to a
+   * server that is only slightly faster.
    */
   cost(blocks: readonly number[], now: number): number {
     const uncached = blocks.length - this.cache.cachedPrefixLength(blocks);
     const waitMs = this.#freeAt - now;
-    // If a first token is overdue, assume that it will take as long again as it is already late, so that a hung server does not
-    // look idle.
+    // If a first token is overdue, assume that it will take as long again as it is already late, so
+    // that a hung server does not look idle.
     const expectedMs = waitMs < 0 ? (this.#awaitedStreams > 0 ? -waitMs : 0) : waitMs;
     return expectedMs + (uncached + this.running) * this.blockMs;
   }
 
   send({ blocks, isStream }: inference.InferenceRequest, now: number): Prefill {
-    const work = blocks.length - this.cache.cachedPrefixLength(blocks) + 1; // the first token counts as one block
+    // The first token counts as one block.
+    const work = blocks.length - this.cache.cachedPrefixLength(blocks) + 1;
     this.cache.touch(blocks);
     this.running += 1;
     this.#awaitedStreams += isStream ? 1 : 0;
@@ -101,8 +107,9 @@ export class Server {
   }
 
   /**
-   * Updates the speed and the backlog when a response starts. Only a streamed response shows when the prefill ended. The prefill
-   * is taken to have started when the request was sent, or at the previous request's first token if that was later.
+   * Updates the speed and the backlog when a response starts. Only a streamed response shows when
+   * the prefill ended. The prefill is taken to have started when the request was sent, or at the
+   * previous request's first token if that was later.
    */
   begun(prefill: Prefill, now: number): void {
     if (!prefill.isAwaited) return;
@@ -117,8 +124,8 @@ export class Server {
   }
 
   /**
-   * Records the end of a request. `wasPrefilled` is false if its prompt was not prefilled. Its work is then subtracted from the
-   * backlog.
+   * Records the end of a request. `wasPrefilled` is false if its prompt was not prefilled. Its work
+   * is then subtracted from the backlog.
    */
   ended(prefill: Prefill, wasPrefilled: boolean): void {
     this.running -= 1;

@@ -1,6 +1,7 @@
 /**
- * The I/O of KV-cache admission, which sends a request to a model server only if its tokens fit in that server's budget. Keeps
- * the servers' budgets current, and determines each request's size in tokens and its client's weight.
+ * The I/O of KV-cache admission, which sends a request to a model server only if its tokens fit in
+ * that server's budget. Keeps the servers' budgets current, and determines each request's size in
+ * tokens and its client's weight.
  */
 import type { inference } from '../contracts/index.ts';
 import { KvCapacity } from './kv-capacity.ts';
@@ -29,13 +30,18 @@ export class KvAdmission {
   constructor(servers: readonly URL[], { budgets, weights }: KvOptions, routing: BudgetedRouting) {
     this.#routing = routing;
     this.#weights = weights;
-    this.#capacities = servers.map((server, i) => (budgets[i] === 'auto' ? new KvCapacity(server) : null));
+    this.#capacities = servers.map((server, i) =>
+      budgets[i] === 'auto' ? new KvCapacity(server) : null,
+    );
     this.#counter = new TokenCounter(servers);
-    for (const [i, budget] of budgets.entries()) if (budget !== 'auto') routing.setBudget(i, budget);
+    for (const [i, budget] of budgets.entries()) {
+      if (budget !== 'auto') routing.setBudget(i, budget);
+    }
   }
 
   /**
-   * Reads a server's budget again, since it may have restarted with another size. If it does not answer, its last budget stays.
+   * Reads a server's budget again, since it may have restarted with another size. If it does not
+   * answer, its last budget stays.
    */
   async refresh(server: number, timeoutMs: number): Promise<void> {
     const tokens = (await this.#capacities[server]?.read(timeoutMs)) ?? null;
@@ -46,7 +52,11 @@ export class KvAdmission {
     prompt: Prompt,
     headers: Headers,
   ): Promise<Pick<inference.InferenceRequest, 'tokens' | 'tokensMin' | 'weight'>> {
-    const need = await this.#counter.count(prompt, this.#routing.serving(prompt.model, performance.now()), headers);
+    const need = await this.#counter.count(
+      prompt,
+      this.#routing.serving(prompt.model, performance.now()),
+      headers,
+    );
     return { ...need, weight: this.#weights.get(prompt.client) ?? 1 };
   }
 }

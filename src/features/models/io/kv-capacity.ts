@@ -4,8 +4,9 @@ import { routeUrl } from './server-url.ts';
 type Source = readonly [path: string, read: (body: string) => unknown];
 
 const SOURCES: readonly Source[] = [
-  // llama.cpp reports the context size of one slot (a place for one concurrent request). By default all slots share one context,
-  // so this is the size of the whole cache. The server does not report whether it was configured otherwise.
+  // llama.cpp reports the context size of one slot (a place for one concurrent request). By default
+  // all slots share one context, so this is the size of the whole cache. The server does not report
+  // whether it was configured otherwise.
   ['/v1/models', (body) => valueAt(body, 'data', '0', 'meta', 'n_ctx')],
   ['/props', (body) => valueAt(body, 'default_generation_settings', 'n_ctx')],
   ['/metrics', vllmTokens],
@@ -39,14 +40,19 @@ export class KvCapacity {
 }
 
 function valueAt(json: string, ...keys: readonly string[]): unknown {
-  return keys.reduce<unknown>((value, key) => (value as Record<string, unknown> | undefined)?.[key], JSON.parse(json));
+  return keys.reduce<unknown>(
+    (value, key) => (value as Record<string, unknown> | undefined)?.[key],
+    JSON.parse(json),
+  );
 }
 
 /**
- * Parses the cache size from vLLM's metrics. Only the first engine counts, because one request cannot use the cache of several.
+ * Parses the cache size from vLLM's metrics. Only the first engine counts, because one request
+ * cannot use the cache of several.
  */
 function vllmTokens(metrics: string): number {
   const labels = /^vllm:cache_config_info(\{.*)$/m.exec(metrics)?.[1] ?? '';
-  const label = (name: string): number => Number(new RegExp(`[{,]${name}="(\\d+)"`).exec(labels)?.[1] ?? 0);
+  const label = (name: string): number =>
+    Number(new RegExp(`[{,]${name}="(\\d+)"`).exec(labels)?.[1] ?? 0);
   return label('kv_cache_size_tokens') || label('num_gpu_blocks') * label('block_size');
 }

@@ -1,13 +1,18 @@
 /**
- * The HTTP reverse proxy in front of several OpenAI-compatible model servers. Requests and responses pass through unchanged,
- * streams chunk by chunk, and the injected `Routing` picks the server. A request is retried on another server only before the
- * first byte of its response. API keys go only to the model servers, and buffered request bodies are bounded.
+ * The HTTP reverse proxy in front of several OpenAI-compatible model servers. Requests and
+ * responses pass through unchanged, streams chunk by chunk, and the injected `Routing` picks the
+ * server. A request is retried on another server only before the first byte of its response. API
+ * keys go only to the model servers, and buffered request bodies are bounded.
  *
  *   caller ──▶ body read ──▶ routing ──▶ server ──▶ first byte ──▶ caller        If one side disconnects, the other is closed.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { inference } from '../contracts/index.ts';
-import { handleHealthRequest, type HealthServer, listen } from '../../../runtime/embedded/health-server.ts';
+import {
+  handleHealthRequest,
+  type HealthServer,
+  listen,
+} from '../../../runtime/embedded/health-server.ts';
 import { createGuardedServer, type GuardOptions } from '../../../runtime/embedded/http-guard.ts';
 import { formatPrometheus, type Metrics } from '../../../runtime/embedded/metrics.ts';
 import { createProxyAgent } from '../../../runtime/embedded/proxy/clients.ts';
@@ -30,22 +35,27 @@ export interface Call extends inference.InferenceRequest {
   /** False for a route that only runs the tokenizer, whose token counts are not usage. */
   readonly usesModel: boolean;
   /**
-   * Aborts the request. While it is queued, this removes it from the queue. While it is at a server, it is replaced by a function
-   * that closes that connection.
+   * Aborts the request. While it is queued, this removes it from the queue. While it is at a
+   * server, it is replaced by a function that closes that connection.
    */
   cut: (why: string) => void;
 }
 
 /**
- * The routing decisions, without I/O. `Router` in ../core/router.ts implements and documents these methods. In the steps that
- * `next` returns, `ask` is the request.
+ * The routing decisions, without I/O. `Router` in ../core/router.ts implements and documents these
+ * methods. In the steps that `next` returns, `ask` is the request.
  */
 export interface Routing extends BudgetedRouting {
   enqueue(call: Call): void;
   next(now: number): inference.Step<Call> | null;
   begun(call: Call, now: number): void;
   ended(call: Call, end: inference.End, now: number, retryDelayMs?: number): boolean;
-  recordHealthCheck(server: number, answered: boolean, models: readonly string[] | null, now: number): void;
+  recordHealthCheck(
+    server: number,
+    answered: boolean,
+    models: readonly string[] | null,
+    now: number,
+  ): void;
   snapshot(now: number): inference.ServerSnapshot[];
   readonly waiting: number;
 }
@@ -54,7 +64,10 @@ export interface ProxyOptions {
   /** The servers' base URLs, without `/v1`. */
   readonly servers: readonly URL[];
   readonly routing: Routing;
-  /** Splits a prompt into blocks and hashes them, so that the routing can tell which server has the prompt's beginning cached. */
+  /**
+   * Splits a prompt into blocks and hashes them, so that the routing can tell which server has the
+   * prompt's beginning cached.
+   */
   readonly blocksOf: (parts: readonly string[]) => readonly number[];
   readonly metrics: Metrics;
   readonly port: number;
@@ -62,35 +75,47 @@ export interface ProxyOptions {
   /** The interval and the timeout of health checks, in milliseconds. */
   readonly lookMs: number;
   /**
-   * KV-cache admission control, or null to turn it off. With it, each server has a budget of tokens, and a request waits until
-   * its tokens fit. A client can bid credits in an auction to skip that wait.
+   * KV-cache admission control, or null to turn it off. With it, each server has a budget of
+   * tokens, and a request waits until its tokens fit. A client can bid credits in an auction to
+   * skip that wait.
    */
   readonly kv: KvOptions | null;
 }
 
 const BODY_BYTES_MAX = 16 * 2 ** 20; // a million tokens, or a dozen images
-const BUFFERED_BYTES_MAX = 512 * 2 ** 20; // for all request bodies together; each body is buffered until its request is answered
+// For all request bodies together; each body is buffered until its request is answered.
+const BUFFERED_BYTES_MAX = 512 * 2 ** 20;
 const REQUESTS_PER_SECOND = 2_000;
 const ARRIVAL_MS_MAX = 60_000; // the time limit for receiving a whole request
-// The time limit for the first byte. It is long because an unstreamed response arrives only when it is complete. Health checks
-// find dead servers sooner.
+// The time limit for the first byte. It is long because an unstreamed response arrives only when it
+// is complete. Health checks find dead servers sooner.
 const FIRST_BYTE_MS_MAX = 600_000;
 const PAUSE_MS_MAX = 120_000; // the longest pause within a response
 const RETRY_AFTER_MS = 1_000; // the wait after a busy response without Retry-After
 const RETRY_AFTER_MS_MAX = 30_000;
 const MINUTE_MS = 60_000; // the window of the latency quantiles
-const DISPATCH_INTERVAL_MS = 250; // how often routing runs without an event, for example to notice that a wait has ended
+// How often routing runs without an event, for example to notice that a wait has ended.
+const DISPATCH_INTERVAL_MS = 250;
 /** Error codes that mean that the server is unreachable and nothing was sent. */
-const UNREACHABLE_CODES: ReadonlySet<string> = new Set(['ECONNREFUSED', 'EHOSTUNREACH', 'ENETUNREACH', 'ENOTFOUND', 'EHOSTDOWN']);
+const UNREACHABLE_CODES: ReadonlySet<string> = new Set([
+  'ECONNREFUSED',
+  'EHOSTUNREACH',
+  'ENETUNREACH',
+  'ENOTFOUND',
+  'EHOSTDOWN',
+]);
 /**
- * Headers that are not forwarded: hop-by-hop ones, those that the sender sets, and the proxy's own. Without `accept-encoding`,
- * responses are uncompressed, so their token counts can be read.
+ * Headers that are not forwarded: hop-by-hop ones, those that the sender sets, and the proxy's own.
+ * Without `accept-encoding`, responses are uncompressed, so their token counts can be read.
  */
 const UNFORWARDED_HEADERS =
   /^(connection|keep-alive|proxy-.*|te|trailer|transfer-encoding|upgrade|host|content-length|expect|accept-encoding|x-skein-(client|bid))$/;
 
 export interface ModelProxy extends HealthServer {
-  /** The servers' display names. They and `tallies`, the counters of each server, are in the order of `ProxyOptions.servers`. */
+  /**
+   * The servers' display names. They and `tallies`, the counters of each server, are in the order
+   * of `ProxyOptions.servers`.
+   */
   readonly names: readonly string[];
   readonly tallies: readonly Readonly<Tally>[];
   /** The number of requests that were rejected without being served. */
@@ -162,12 +187,15 @@ class ProxyServer {
     this.#metrics = options.metrics;
     this.names = serverNames(options.servers);
     this.tallies = options.servers.map(emptyTally);
-    this.#kv = options.kv === null ? null : new KvAdmission(options.servers, options.kv, options.routing);
+    this.#kv =
+      options.kv === null ? null : new KvAdmission(options.servers, options.kv, options.routing);
     this.#metrics.gauges(() => this.#gauges());
   }
 
   answer(request: IncomingMessage, response: ServerResponse): void {
-    if (request.headers.origin !== undefined) return refuse(response, 403, 'requests from browsers are not allowed');
+    if (request.headers.origin !== undefined) {
+      return refuse(response, 403, 'requests from browsers are not allowed');
+    }
     // Model servers offer their readiness check under these paths, so the proxy accepts them too.
     if (request.url === '/health' || request.url === '/v1/health') request.url = '/readyz';
     const metrics = (): string => formatPrometheus(this.#metrics.read());
@@ -175,20 +203,35 @@ class ProxyServer {
     const path = (request.url ?? '').replace(/\?.*$/, '');
     const listing = request.method === 'GET' ? /^(?:\/v1)?\/models(?:\/(.+))?$/.exec(path) : null;
     if (listing !== null) return void this.#listModels(request, response, listing[1]);
-    if (request.method === 'GET' && path === '/props') return void this.#probeServers(request, response);
+    if (request.method === 'GET' && path === '/props') {
+      return void this.#probeServers(request, response);
+    }
     if (request.method !== 'POST' || !PATHS.includes(path)) {
-      return refuse(response, 404, `unknown route ${request.method} ${path}; use GET /v1/models or POST ${PATHS.join(', ')}`);
+      return refuse(
+        response,
+        404,
+        `unknown route ${request.method} ${path}; use GET /v1/models or POST ${PATHS.join(', ')}`,
+      );
     }
     if (this.isDraining) return refuse(response, 503, 'the proxy is shutting down');
     void this.#acceptRequest(path, request, response);
   }
 
   /** Tells a model agent what holds for all the servers that may get its requests. */
-  async #probeServers({ url = '', headers }: IncomingMessage, response: ServerResponse): Promise<void> {
+  async #probeServers(
+    { url = '', headers }: IncomingMessage,
+    response: ServerResponse,
+  ): Promise<void> {
     const model = new URLSearchParams(url.slice('/props'.length)).get('model') ?? '';
-    const servers = this.#routing.serving(model, performance.now()).map((i) => this.#options.servers[i]!);
-    const facts = await Promise.all(servers.map(({ href }) => probeServer(href, model, headers.authorization)));
-    response.writeHead(200, { 'content-type': 'application/json' }).end(JSON.stringify({ skein: commonFacts(facts) }));
+    const servers = this.#routing
+      .serving(model, performance.now())
+      .map((i) => this.#options.servers[i]!);
+    const facts = await Promise.all(
+      servers.map(({ href }) => probeServer(href, model, headers.authorization)),
+    );
+    response
+      .writeHead(200, { 'content-type': 'application/json' })
+      .end(JSON.stringify({ skein: commonFacts(facts) }));
   }
 
   /** Checks the health and the models of each server, without an API key. */
@@ -198,7 +241,12 @@ class ProxyServer {
         const { status, models } = await fetchModels(server, {}, this.#options.lookMs);
         const isUp = status !== null && status < 500;
         if (isUp) await this.#kv?.refresh(i, this.#options.lookMs);
-        this.#routing.recordHealthCheck(i, isUp, models?.map(({ id }) => id) ?? null, performance.now());
+        this.#routing.recordHealthCheck(
+          i,
+          isUp,
+          models?.map(({ id }) => id) ?? null,
+          performance.now(),
+        );
       }),
     );
     this.dispatch();
@@ -207,7 +255,9 @@ class ProxyServer {
   /** Servers that are up but have no budget although admission is on. */
   serversWithoutBudget(): string[] {
     const snapshots = this.#kv === null ? [] : this.#routing.snapshot(performance.now());
-    return snapshots.flatMap(({ state, kvBudget }, i) => (state !== 'down' && kvBudget === undefined ? this.names[i]! : []));
+    return snapshots.flatMap(({ state, kvBudget }, i) =>
+      state !== 'down' && kvBudget === undefined ? this.names[i]! : [],
+    );
   }
 
   /** Performs all steps that the routing has ready. */
@@ -233,24 +283,40 @@ class ProxyServer {
         const full = step.why === 'full';
         this.refused += 1;
         call.response.setHeader('retry-after', '5');
-        refuse(call.response, full ? 429 : 503, full ? 'too many requests are queued' : 'no model server is available');
+        refuse(
+          call.response,
+          full ? 429 : 503,
+          full ? 'too many requests are queued' : 'no model server is available',
+        );
       }
     }
   }
 
-  /** Reads and validates a request's body, counts its tokens if admission control is on, and queues it. */
-  async #acceptRequest(path: string, request: IncomingMessage, response: ServerResponse): Promise<void> {
+  /**
+   * Reads and validates a request's body, counts its tokens if admission control is on, and queues
+   * it.
+   */
+  async #acceptRequest(
+    path: string,
+    request: IncomingMessage,
+    response: ServerResponse,
+  ): Promise<void> {
     const at = performance.now();
     const chunks: Buffer[] = [];
     let bytes = 0;
     response.once('close', () => (this.#bufferedBytes -= bytes));
     try {
-      // The stream is not destroyed on an early return, and `resume` below discards the rest of a rejected body. Otherwise the
-      // client would see a broken connection instead of the error response.
-      for await (const chunk of request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
+      // The stream is not destroyed on an early return, and `resume` below discards the rest of a
+      // rejected body. Otherwise the client would see a broken connection instead of the error
+      // response.
+      for await (const chunk of request.iterator({
+        destroyOnReturn: false,
+      }) as AsyncIterable<Buffer>) {
         bytes += chunk.length;
         this.#bufferedBytes += chunk.length;
-        if (bytes > BODY_BYTES_MAX) return refuse(response, 413, `the request body exceeds ${BODY_BYTES_MAX} bytes`);
+        if (bytes > BODY_BYTES_MAX) {
+          return refuse(response, 413, `the request body exceeds ${BODY_BYTES_MAX} bytes`);
+        }
         if (this.#bufferedBytes > BUFFERED_BYTES_MAX) {
           return refuse(response, 503, 'pending requests exceed the memory limit; try again');
         }
@@ -273,7 +339,10 @@ class ProxyServer {
       );
     }
     const headers = forwardedHeaders(request.headers);
-    const admissionFields = this.#kv === null ? {} : { bid, ...(await this.#kv.measureRequest(prompt, toHeaders(headers))) };
+    const admissionFields =
+      this.#kv === null
+        ? {}
+        : { bid, ...(await this.#kv.measureRequest(prompt, toHeaders(headers))) };
     if (response.destroyed) return; // the client left while its tokens were counted
     const { caller, model, isStream, parts } = prompt;
     const usesModel = prompt.kind !== 'counts';
@@ -303,12 +372,14 @@ class ProxyServer {
   }
 
   /**
-   * Forwards a request to the server at `index`, and relays the response. `cachedBlocks` is the number of prompt blocks that the
-   * server probably has cached. `price` is the credits paid, if the request won an auction.
+   * Forwards a request to the server at `index`, and relays the response. `cachedBlocks` is the
+   * number of prompt blocks that the server probably has cached. `price` is the credits paid, if
+   * the request won an auction.
    */
   #send(call: Call, index: number, cachedBlocks: number, price?: number): void {
     const { response, body } = call;
-    const priceHeader = price === undefined ? {} : { 'x-skein-price': String(Math.round(price * 100) / 100) };
+    const priceHeader =
+      price === undefined ? {} : { 'x-skein-price': String(Math.round(price * 100) / 100) };
     const server = this.#options.servers[index]!;
     const name = this.names[index]!;
     const tally = this.tallies[index]!;
@@ -321,8 +392,9 @@ class ProxyServer {
     // - `moved`: it has ended here, and is queued for another server.
     let state: 'asked' | 'told' | 'moved' = 'asked';
     /**
-     * Reports to the routing how the request ended at this server. `left` means that the client disconnected, and `gone` that the
-     * server is unreachable. Returns true if the request was queued again for another server.
+     * Reports to the routing how the request ended at this server. `left` means that the client
+     * disconnected, and `gone` that the server is unreachable. Returns true if the request was
+     * queued again for another server.
      */
     const reportEnd = (how: inference.End, retryDelayMs?: number): boolean => {
       tally[how] += 1;
@@ -331,16 +403,28 @@ class ProxyServer {
       queueMicrotask(() => this.dispatch());
       return state === 'moved';
     };
-    // Handles a failed connection to the server. The client gets an error unless another server takes over.
+    // Handles a failed connection to the server. The client gets an error unless another server
+    // takes over.
     const onBroken = (why: string, how: inference.End = 'failed'): void => {
-      if (state === 'moved' || (state === 'asked' && reportEnd(response.destroyed ? 'left' : how))) return;
+      if (
+        state === 'moved' ||
+        (state === 'asked' && reportEnd(response.destroyed ? 'left' : how))
+      ) {
+        return;
+      }
       if (isBegun) response.destroy(); // a clean end would look like a complete response
       else refuse(response, 502, `${name} did not respond: ${why}`);
     };
-    const { request: send } = process.getBuiltinModule(server.protocol === 'https:' ? 'node:https' : 'node:http');
-    const headers = { ...call.headers, 'content-length': String(body.length), 'accept-encoding': 'identity' };
-    // Use a new connection for each request. If the server closed a kept-alive connection just as it was reused, that would look
-    // like a server failure.
+    const { request: send } = process.getBuiltinModule(
+      server.protocol === 'https:' ? 'node:https' : 'node:http',
+    );
+    const headers = {
+      ...call.headers,
+      'content-length': String(body.length),
+      'accept-encoding': 'identity',
+    };
+    // Use a new connection for each request. If the server closed a kept-alive connection just as
+    // it was reused, that would look like a server failure.
     const outgoing = send(routeUrl(server, call.path), {
       method: 'POST',
       headers,
@@ -358,11 +442,15 @@ class ProxyServer {
       const { statusCode: status = 502, headers: responseHeaders } = incoming;
       const retryDelayMs = retryAfterMs(responseHeaders);
       const isBusy = status === 429 || (status === 503 && retryDelayMs !== null);
-      // If the server is overloaded or failing, retry on another server. If none is left, the error response is forwarded below.
-      // A 501 is not a failure: it means that the server was started without this route.
+      // If the server is overloaded or failing, retry on another server. If none is left, the error
+      // response is forwarded below. A 501 is not a failure: it means that the server was started
+      // without this route.
       if (
         (isBusy || (status >= 500 && status !== 501)) &&
-        reportEnd(isBusy ? 'busy' : 'failed', Math.min(retryDelayMs ?? RETRY_AFTER_MS, RETRY_AFTER_MS_MAX))
+        reportEnd(
+          isBusy ? 'busy' : 'failed',
+          Math.min(retryDelayMs ?? RETRY_AFTER_MS, RETRY_AFTER_MS_MAX),
+        )
       ) {
         return void outgoing.destroy();
       }
@@ -375,7 +463,11 @@ class ProxyServer {
         if (call.isStream && state === 'asked') {
           this.#metrics.measure('skein_inference_first_word_ms', performance.now() - call.at);
         }
-        response.writeHead(status, { ...forwardedHeaders(responseHeaders), 'x-skein-server': name, ...priceHeader });
+        response.writeHead(status, {
+          ...forwardedHeaders(responseHeaders),
+          'x-skein-server': name,
+          ...priceHeader,
+        });
       };
       incoming.on('data', (chunk: Buffer) => {
         beginResponse();
@@ -388,17 +480,26 @@ class ProxyServer {
         if (!incoming.complete) return onBroken('the connection closed early');
         beginResponse();
         response.end();
-        if (state !== 'asked') return; // an error response that was forwarded, and is already counted
+        // An error response that was forwarded, and is already counted.
+        if (state !== 'asked') return;
         reportEnd('done');
-        if (call.usesModel) recordUsage(tally, usage, cachedBlocks / Math.max(1, call.blocks.length));
+        if (call.usesModel) {
+          recordUsage(tally, usage, cachedBlocks / Math.max(1, call.blocks.length));
+        }
       });
     });
     outgoing.end(body);
   }
 
-  async #listModels(request: IncomingMessage, response: ServerResponse, name?: string): Promise<void> {
+  async #listModels(
+    request: IncomingMessage,
+    response: ServerResponse,
+    name?: string,
+  ): Promise<void> {
     const headers = forwardedHeaders(request.headers);
-    const answers = await Promise.all(this.#options.servers.map((server) => fetchModels(server, headers, this.#options.lookMs)));
+    const answers = await Promise.all(
+      this.#options.servers.map((server) => fetchModels(server, headers, this.#options.lookMs)),
+    );
     for (const [i, { models }] of answers.entries())
       {if (models !== null) this.#routing.recordHealthCheck(i, true, models.map(({ id }) => id), performance.now());} // prettier-ignore
     const { status, body } = name === undefined ? mergeModels(answers) : pickModel(answers, name);
@@ -409,26 +510,37 @@ class ProxyServer {
     yield ['skein_inference_waiting', this.#routing.waiting];
     yield ['skein_inference_refused_total', this.refused];
     const snapshots = this.#routing.snapshot(performance.now());
-    for (const [i, name] of this.names.entries()) yield* serverSamples(name, this.tallies[i]!, snapshots[i]!);
+    for (const [i, name] of this.names.entries()) {
+      yield* serverSamples(name, this.tallies[i]!, snapshots[i]!);
+    }
     if (this.#kv === null) return;
     yield ['skein_inference_auctions_total', this.#auctions];
     yield ['skein_inference_auction_credits_total', this.#credits];
   }
 
   #readiness(): ReturnType<Parameters<typeof handleHealthRequest>[3]> {
-    const down = this.#routing.snapshot(performance.now()).flatMap(({ state }, i) => (state === 'down' ? [i] : []));
+    const down = this.#routing
+      .snapshot(performance.now())
+      .flatMap(({ state }, i) => (state === 'down' ? [i] : []));
     const reasons = [
       ...down.map((i) => `${this.names[i]!} is not responding`),
-      ...this.serversWithoutBudget().map((name) => `${name} does not report the size of its KV cache and has no budget`),
+      ...this.serversWithoutBudget().map(
+        (name) => `${name} does not report the size of its KV cache and has no budget`,
+      ),
     ];
-    return { status: reasons.length === 0 ? 'ready' : down.length < this.names.length ? 'degraded' : 'not-ready', reasons };
+    return {
+      status:
+        reasons.length === 0 ? 'ready' : down.length < this.names.length ? 'degraded' : 'not-ready',
+      reasons,
+    };
   }
 }
 
 function forwardedHeaders(headers: IncomingMessage['headers']): Record<string, string | string[]> {
   return Object.fromEntries(
     Object.entries(headers).filter(
-      (pair): pair is [string, string | string[]] => pair[1] !== undefined && !UNFORWARDED_HEADERS.test(pair[0]),
+      (pair): pair is [string, string | string[]] =>
+        pair[1] !== undefined && !UNFORWARDED_HEADERS.test(pair[0]),
     ),
   );
 }
@@ -437,7 +549,11 @@ function forwardedHeaders(headers: IncomingMessage['headers']): Record<string, s
 function refuse(response: ServerResponse, status: number, message: string, code?: string): void {
   if (response.headersSent || response.destroyed) return;
   const body = {
-    error: { message: `skein models: ${message}`, type: status < 500 ? 'invalid_request_error' : 'server_error', code },
+    error: {
+      message: `skein models: ${message}`,
+      type: status < 500 ? 'invalid_request_error' : 'server_error',
+      code,
+    },
   };
   response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(body));
 }

@@ -5,12 +5,14 @@ export function routeUrl(server: URL, path: string): URL {
 }
 
 /**
- * Returns a distinct name for each server: its host and port. The path is added if servers share those, and a number if they
- * share the path too.
+ * Returns a distinct name for each server: its host and port. The path is added if servers share
+ * those, and a number if they share the path too.
  */
 export function serverNames(servers: readonly URL[]): string[] {
   const names = servers.map(({ host, pathname }) =>
-    servers.filter((other) => other.host === host).length > 1 ? host + pathname.replace(/\/$/, '') : host,
+    servers.filter((other) => other.host === host).length > 1
+      ? host + pathname.replace(/\/$/, '')
+      : host,
   );
   return names.map((name, i) => {
     const earlier = names.slice(0, i).filter((other) => other === name).length;

@@ -25,10 +25,23 @@ export interface Tally {
 }
 
 export function emptyTally(): Tally {
-  return { done: 0, failed: 0, gone: 0, busy: 0, left: 0, promptTokens: 0, cachedTokens: 0, expectedTokens: 0, uncounted: 0 };
+  return {
+    done: 0,
+    failed: 0,
+    gone: 0,
+    busy: 0,
+    left: 0,
+    promptTokens: 0,
+    cachedTokens: 0,
+    expectedTokens: 0,
+    uncounted: 0,
+  };
 }
 
-/** Adds a response's token usage to the tally. `expected` is the share of the prompt that the router assumed to be cached. */
+/**
+ * Adds a response's token usage to the tally. `expected` is the share of the prompt that the router
+ * assumed to be cached.
+ */
 export function recordUsage(tally: Tally, reader: UsageReader, expected: number): void {
   const usage = reader.usage();
   if (usage === null) {

@@ -1,6 +1,6 @@
 /**
- * Counts the KV-cache tokens that a request needs. It asks a model server's tokenizer if one is available, and otherwise
- * estimates from the size in bytes.
+ * Counts the KV-cache tokens that a request needs. It asks a model server's tokenizer if one is
+ * available, and otherwise estimates from the size in bytes.
  */
 import type { Prompt } from './prompt.ts';
 import { routeUrl } from './server-url.ts';
@@ -9,7 +9,8 @@ export interface TokenNeed {
   /** The tokens to reserve for the prompt and the response. */
   readonly tokens: number;
   /**
-   * A low estimate for the prompt alone. It errs low because a request is rejected if this figure exceeds every server's budget.
+   * A low estimate for the prompt alone. It errs low because a request is rejected if this figure
+   * exceeds every server's budget.
    */
   readonly tokensMin: number;
 }
@@ -33,27 +34,44 @@ export class TokenCounter {
   }
 
   /**
-   * Counts the tokens of a request. `candidates` are the servers that are up and have the model. `headers` carry the caller's
-   * key.
+   * Counts the tokens of a request. `candidates` are the servers that are up and have the model.
+   * `headers` carry the caller's key.
    */
   async count(prompt: Prompt, candidates: readonly number[], headers: Headers): Promise<TokenNeed> {
     if (prompt.kind === 'counts') return { tokens: 0, tokensMin: 0 };
     const { text, media, ids: tokenIds } = extractContent(prompt.parts);
     const server = candidates.find((i) => (this.#pausedUntil.get(i) ?? 0) <= performance.now());
-    const counted = server === undefined ? null : await this.#tokenize(server, prompt.model, text, headers);
+    const counted =
+      server === undefined ? null : await this.#tokenize(server, prompt.model, text, headers);
     const bytes = Buffer.byteLength(text);
-    const overheadTokens = TEMPLATE_TOKENS + MESSAGE_TOKENS * (prompt.parts.length - tokenIds) + MEDIA_TOKENS * media;
+    const overheadTokens =
+      TEMPLATE_TOKENS + MESSAGE_TOKENS * (prompt.parts.length - tokenIds) + MEDIA_TOKENS * media;
     return {
-      tokens: (counted ?? Math.ceil(bytes / BYTES_PER_TOKEN_MIN)) + tokenIds + overheadTokens + prompt.outputTokens,
-      tokensMin: prompt.isBatch ? 0 : (counted ?? Math.floor(bytes / BYTES_PER_TOKEN_MAX)) + tokenIds,
+      tokens:
+        (counted ?? Math.ceil(bytes / BYTES_PER_TOKEN_MIN)) +
+        tokenIds +
+        overheadTokens +
+        prompt.outputTokens,
+      tokensMin: prompt.isBatch
+        ? 0
+        : (counted ?? Math.floor(bytes / BYTES_PER_TOKEN_MAX)) + tokenIds,
     };
   }
 
-  async #tokenize(server: number, model: string, text: string, callerHeaders: Headers): Promise<number | null> {
+  async #tokenize(
+    server: number,
+    model: string,
+    text: string,
+    callerHeaders: Headers,
+  ): Promise<number | null> {
     const headers = new Headers(callerHeaders);
     headers.set('content-type', 'application/json');
     // llama.cpp reads `content`; vLLM and SGLang read `prompt`.
-    const body = JSON.stringify({ ...(model === '' ? {} : { model }), content: text, prompt: text });
+    const body = JSON.stringify({
+      ...(model === '' ? {} : { model }),
+      content: text,
+      prompt: text,
+    });
     const send = async (): Promise<number | null> => {
       const signal = AbortSignal.timeout(TIMEOUT_MS);
       const response = await fetch(routeUrl(this.#servers[server]!, '/tokenize'), {
@@ -64,8 +82,9 @@ export class TokenCounter {
         redirect: 'error',
       });
       const answer = await response.text();
-      // A 404 normally means that the server has no tokenizer, so it is not asked again for a while. But vLLM also answers 404
-      // for an unknown model, so an error that names the model does not count.
+      // A 404 normally means that the server has no tokenizer, so it is not asked again for a
+      // while. But vLLM also answers 404 for an unknown model, so an error that names the model
+      // does not count.
       if (response.status === 404 && (model === '' || !answer.includes(model))) {
         this.#pausedUntil.set(server, performance.now() + PAUSE_MS);
       }
@@ -80,10 +99,15 @@ export class TokenCounter {
 }
 
 /**
- * Extracts the content from a prompt's parts, which are JSON texts. Returns their `text` without JSON's escapes and without
- * media, the number of `media` files, and the number of parts that are token `ids` instead of text.
+ * Extracts the content from a prompt's parts, which are JSON texts. Returns their `text` without
+ * JSON's escapes and without media, the number of `media` files, and the number of parts that are
+ * token `ids` instead of text.
  */
-function extractContent(parts: readonly string[]): { readonly text: string; readonly media: number; readonly ids: number } {
+function extractContent(parts: readonly string[]): {
+  readonly text: string;
+  readonly media: number;
+  readonly ids: number;
+} {
   const texts: string[] = [];
   let media = 0;
   let ids = 0;

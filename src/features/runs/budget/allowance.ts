@@ -1,18 +1,26 @@
 /**
- * Enforces the cost, token and time limits of attempts, agents and whole runs before an attempt starts. It finds exhausted
- * limits and reserves a budget for the next attempt. Usage during an attempt is
- * monitored elsewhere. Costs are in micro-units (millionths of a USD).
+ * Enforces the cost, token and time limits of attempts, agents and whole runs before an attempt
+ * starts. It finds exhausted limits and reserves a budget for the next attempt. Usage during an
+ * attempt is monitored elsewhere. Costs are in micro-units (millionths of a USD).
  */
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import { AGENT_FORMATS } from '../contracts/run-options.ts';
 import type { work } from '../contracts/index.ts';
-import { agentNamed, costBalances, flatPrice, runningDraws, type Spender, type TaskUsage } from './draws.ts';
+import {
+  agentNamed,
+  costBalances,
+  flatPrice,
+  runningDraws,
+  type Spender,
+  type TaskUsage,
+} from './draws.ts';
 
 export { agentNamed, type Spender, type TaskUsage };
 
 /**
- * The first cost or token limit of this agent, or token limit of the run, that is exhausted, or null if the agent may start. A `work.Over`
- * describes an exceeded limit: whose it is (`scope` and `who`), the resource (`what`), and the amounts `used` and `max`.
+ * The first cost or token limit of this agent, or token limit of the run, that is exhausted, or
+ * null if the agent may start. A `work.Over` describes an exceeded limit: whose it is (`scope` and
+ * `who`), the resource (`what`), and the amounts `used` and `max`.
  */
 export function findExhaustedLimit(run: Spender, agent: string): work.Over | null {
   const { limits } = run.spec;
@@ -26,40 +34,62 @@ export function findExhaustedLimit(run: Spender, agent: string): work.Over | nul
 }
 
 /**
- * Returns the agent's time limit if it has expired, and otherwise null. The limit counts from the start of the current session,
- * which is `deadline - limits.wallTime`.
+ * Returns the agent's time limit if it has expired, and otherwise null. The limit counts from the
+ * start of the current session, which is `deadline - limits.wallTime`.
  */
-export function findExhaustedTime({ deadline, spec: { limits } }: work.RunRecord, agent: string, now: number): work.Over | null {
+export function findExhaustedTime(
+  { deadline, spec: { limits } }: work.RunRecord,
+  agent: string,
+  now: number,
+): work.Over | null {
   const max = limits.agents?.find(({ name }) => name === agent)?.wallTime;
   if (max === undefined || now < deadline - limits.wallTime + max) return null;
   return { scope: 'agent', who: agent, what: 'wallTime', used: max, max };
 }
 
 /**
- * The answer to whether another attempt may start: now (`go`), later (`wait`), or not at all because a limit is reached (`over`).
+ * The answer to whether another attempt may start: now (`go`), later (`wait`), or not at all
+ * because a limit is reached (`over`).
  */
 export type Allotment =
-  /** The attempt may start, with `budget` reserved for it until it ends. Null if nothing is known of its cost. */
+  /**
+   * The attempt may start, with `budget` reserved for it until it ends. Null if nothing is known of
+   * its cost.
+   */
   | { readonly kind: 'go'; readonly budget: number | null }
-  /** Running attempts have reserved the rest of the limit, and may release some of it when they end. */
+  /**
+   * Running attempts have reserved the rest of the limit, and may release some of it when they end.
+   */
   | { readonly kind: 'wait' }
   | { readonly kind: 'over'; readonly over: work.Over };
 
-/** A `review` is by the run's reviewer, which may have the name of another agent. A `continuation` finishes interrupted work. */
+/**
+ * A `review` is by the run's reviewer, which may have the name of another agent. A `continuation`
+ * finishes interrupted work.
+ */
 export type Purpose = 'attempt' | 'continuation' | 'review';
 
 /**
- * Decides whether one more attempt of this agent may start. It reserves its flat price, or else the mean cost of the agent's
- * attempts so far. It waits while the running attempts are expected to need that money, so that they can finish.
+ * Decides whether one more attempt of this agent may start. It reserves its flat price, or else the
+ * mean cost of the agent's attempts so far. It waits while the running attempts are expected to
+ * need that money, so that they can finish.
  */
-export function allot(run: Spender, tasks: readonly TaskUsage[], agent: string, purpose: Purpose = 'attempt'): Allotment {
+export function allot(
+  run: Spender,
+  tasks: readonly TaskUsage[],
+  agent: string,
+  purpose: Purpose = 'attempt',
+): Allotment {
   const tokenVerdict = checkTokenLimits(run, tasks, agent);
   if (tokenVerdict !== null) return tokenVerdict;
 
   const spec = purpose === 'review' ? run.spec.reviewer : agentNamed(run.spec, agent);
   const costs = completeCosts(tasks, agent, purpose);
   const price = flatPrice(spec);
-  const mean = costs.length === 0 ? null : Math.ceil(costs.reduce((total, cost) => total + cost) / costs.length);
+  const mean =
+    costs.length === 0
+      ? null
+      : Math.ceil(costs.reduce((total, cost) => total + cost) / costs.length);
   const expected = mean ?? spec?.attemptPrice ?? null;
   const needed = requiredBudget(run, tasks, agent, purpose);
 
@@ -74,14 +104,24 @@ export function allot(run: Spender, tasks: readonly TaskUsage[], agent: string, 
 }
 
 /** What a cost limit must have left for one more attempt of this agent to start. */
-export function requiredBudget(run: Spender, tasks: readonly TaskUsage[], agent: string, purpose: Purpose): number {
+export function requiredBudget(
+  run: Spender,
+  tasks: readonly TaskUsage[],
+  agent: string,
+  purpose: Purpose,
+): number {
   const spec = purpose === 'review' ? run.spec.reviewer : agentNamed(run.spec, agent);
-  return flatPrice(spec) ?? minimumBudget(spec, purpose === 'continuation' ? [] : completeCosts(tasks, agent, purpose));
+  return (
+    flatPrice(spec) ??
+    minimumBudget(spec, purpose === 'continuation' ? [] : completeCosts(tasks, agent, purpose))
+  );
 }
 
 /** An interrupted attempt does not show what a complete one costs. */
 function completeCosts(tasks: readonly TaskUsage[], agent: string, purpose: Purpose): number[] {
-  const attempts = tasks.flatMap((task) => task.attempts).filter(({ outcome }) => outcome !== 'interrupted');
+  const attempts = tasks
+    .flatMap((task) => task.attempts)
+    .filter(({ outcome }) => outcome !== 'interrupted');
   const costs =
     purpose === 'review'
       ? attempts.map(({ reviewCost }) => reviewCost ?? 0)
@@ -90,36 +130,60 @@ function completeCosts(tasks: readonly TaskUsage[], agent: string, purpose: Purp
 }
 
 /**
- * An agent that stops at its budget needs the cost of its cheapest attempt, or it would finish nothing. Any other needs the cost
- * of its most expensive attempt, or it might overspend.
+ * An agent that stops at its budget needs the cost of its cheapest attempt, or it would finish
+ * nothing. Any other needs the cost of its most expensive attempt, or it might overspend.
  */
 function minimumBudget(agent: work.AgentSpec | undefined, costs: readonly number[]): number {
   const { budgetMicrosMin } = AGENT_FORMATS[agent?.usage ?? 'none'];
-  if (budgetMicrosMin === null) return costs.reduce((most, cost) => Math.max(most, cost), Math.max(1, agent?.attemptPrice ?? 0));
-  return costs.length === 0 ? budgetMicrosMin : costs.reduce((least, cost) => Math.min(least, cost));
+  if (budgetMicrosMin === null) {
+    return costs.reduce(
+      (most, cost) => Math.max(most, cost),
+      Math.max(1, agent?.attemptPrice ?? 0),
+    );
+  }
+  return costs.length === 0
+    ? budgetMicrosMin
+    : costs.reduce((least, cost) => Math.min(least, cost));
 }
 
 /**
- * Checks the token limits, and returns null if the attempt may start. An attempt that is stopped at the limit is wasted, so at
- * least the agent's average usage must remain. Running attempts are counted at their average too.
+ * Checks the token limits, and returns null if the attempt may start. An attempt that is stopped at
+ * the limit is wasted, so at least the agent's average usage must remain. Running attempts are
+ * counted at their average too.
  */
-function checkTokenLimits(run: Spender, tasks: readonly TaskUsage[], agent: string): Allotment | null {
+function checkTokenLimits(
+  run: Spender,
+  tasks: readonly TaskUsage[],
+  agent: string,
+): Allotment | null {
   const { limits } = run.spec;
   const used = run.used ?? {};
   const attempts = tasks.flatMap((task) => task.attempts);
   const meanTokens = (by: string): number => {
-    const finished = attempts.filter((each) => each.agent === by && each.durationMs !== null).length;
+    const finished = attempts.filter(
+      (each) => each.agent === by && each.durationMs !== null,
+    ).length;
     return (used[by]?.tokens ?? 0) / Math.max(1, finished);
   };
   const agentLimit = limits.agents?.find(({ name }) => name === agent)?.tokens;
-  for (const [scope, who, max] of [['agent', agent, agentLimit] as const, ['run', run.spec.run, limits.all?.tokens] as const]) {
+  for (const [scope, who, max] of [
+    ['agent', agent, agentLimit] as const,
+    ['run', run.spec.run, limits.all?.tokens] as const,
+  ]) {
     if (max === undefined) continue;
     const isInScope = (by: string): boolean => scope === 'run' || by === agent;
-    const tokens = Object.entries(used).reduce((all, [by, each]) => all + (isInScope(by) ? each.tokens : 0), 0);
-    const running = attempts.filter((each) => each.endedAt === null && each.durationMs === null && isInScope(each.agent));
+    const tokens = Object.entries(used).reduce(
+      (all, [by, each]) => all + (isInScope(by) ? each.tokens : 0),
+      0,
+    );
+    const running = attempts.filter(
+      (each) => each.endedAt === null && each.durationMs === null && isInScope(each.agent),
+    );
     const reserved = running.reduce((all, each) => all + meanTokens(each.agent), 0);
     if (tokens + reserved + meanTokens(agent) <= max) continue;
-    return reserved > 0 ? { kind: 'wait' } : { kind: 'over', over: { scope, who, what: 'tokens', used: tokens, max } };
+    return reserved > 0
+      ? { kind: 'wait' }
+      : { kind: 'over', over: { scope, who, what: 'tokens', used: tokens, max } };
   }
   return null;
 }

@@ -1,9 +1,14 @@
-/** Derives the one amount that a session enforces from the run's limit and the daily budget. Amounts are in millionths of a USD. */
+/**
+ * Derives the one amount that a session enforces from the run's limit and the daily budget. Amounts
+ * are in millionths of a USD.
+ */
 import type { work } from '../contracts/index.ts';
 
 export type CostLimits = Pick<work.Limits, 'costMax' | 'all' | 'day'>;
 
-/** The total that the run may have cost by the end of this session, or null if nothing limits it. */
+/**
+ * The total that the run may have cost by the end of this session, or null if nothing limits it.
+ */
 export function costLimit(limits: CostLimits): number | null {
   return smallest(runCostLimit(limits), limits.day?.ceiling);
 }

@@ -1,5 +1,6 @@
 /**
- * Computes what is left of the cost limits, on which all running attempts draw together. Amounts are in millionths of a USD.
+ * Computes what is left of the cost limits, on which all running attempts draw together. Amounts
+ * are in millionths of a USD.
  */
 import type { work } from '../contracts/index.ts';
 import { AGENT_FORMATS } from '../contracts/run-options.ts';
@@ -13,8 +14,13 @@ export interface Spender extends Pick<work.RunRecord, 'used' | 'spent'> {
   readonly spec: Pick<work.RunRecord['spec'], 'run' | 'limits' | 'agents' | 'reviewer'>;
 }
 
-type AttemptUsage = Pick<work.AttemptRecord, 'agent' | 'budget' | 'cost' | 'endedAt' | 'durationMs'> &
-  Partial<Pick<work.AttemptRecord, 'fence' | 'outcome' | 'reviewCost' | 'lane' | 'automatic' | 'editedBy'>>;
+type AttemptUsage = Pick<
+  work.AttemptRecord,
+  'agent' | 'budget' | 'cost' | 'endedAt' | 'durationMs'
+> &
+  Partial<
+    Pick<work.AttemptRecord, 'fence' | 'outcome' | 'reviewCost' | 'lane' | 'automatic' | 'editedBy'>
+  >;
 
 /** The fields needed from a task. `reviewer` is set while its change awaits the run's reviewer. */
 export interface TaskUsage extends Pick<work.TaskRecord, 'state' | 'reviewer' | 'metered'> {
@@ -38,7 +44,9 @@ export function drawId(task: string, fence: number): string {
 
 /** The price of one attempt, unless the agent is expected to report its cost. */
 export function flatPrice(agent: work.AgentSpec | undefined): number | null {
-  return agent === undefined || AGENT_FORMATS[agent.usage].costReport === 'expected' ? null : agent.attemptPrice;
+  return agent === undefined || AGENT_FORMATS[agent.usage].costReport === 'expected'
+    ? null
+    : agent.attemptPrice;
 }
 
 export function agentNamed(spec: Spender['spec'], name: string): work.AgentSpec | undefined {
@@ -54,20 +62,29 @@ export function runningDraws({ spec }: Spender, tasks: Iterable<TaskUsage>): Dra
       const progress = attempt === task.attempts.at(-1) ? task : attempt.lane;
       const isReview = progress === task && task.state === 'vetting' && task.reviewer != null;
       const hasAgent = attempt.automatic === undefined && attempt.editedBy === undefined;
-      const isRunning = hasAgent && (progress?.state === 'preparing' || progress?.state === 'working');
+      const isRunning =
+        hasAgent && (progress?.state === 'preparing' || progress?.state === 'working');
       if (!isReview && !isRunning) continue;
 
       const agent = isReview ? spec.reviewer : agentNamed(spec, attempt.agent);
       const metered = progress?.state === 'preparing' ? null : progress?.metered;
       const cost = metered?.cost ?? flatPrice(agent) ?? 0;
       const reserved = Math.max(cost, (isReview ? task.reviewer?.budget : attempt.budget) ?? 0);
-      draws.push({ id: drawId(task.spec?.id ?? '', attempt.fence ?? 0), agent: agent?.name ?? attempt.agent, cost, reserved });
+      draws.push({
+        id: drawId(task.spec?.id ?? '', attempt.fence ?? 0),
+        agent: agent?.name ?? attempt.agent,
+        cost,
+        reserved,
+      });
     }
   }
   return draws;
 }
 
-/** A cost limit. `used` includes the `draws` on it, and `held` is what they have reserved beyond that. */
+/**
+ * A cost limit. `used` includes the `draws` on it, and `held` is what they have reserved beyond
+ * that.
+ */
 export interface CostBalance {
   readonly limit: work.Over;
   readonly held: number;
@@ -92,11 +109,20 @@ export function costBalances(run: Spender, running: readonly Draw[], agent: stri
   });
 }
 
-/** The most that an attempt may cost if the `others` spend nothing more, or null if no cost limit applies. */
-export function spendingCap(run: Spender, others: readonly Draw[], agent: work.AgentSpec): number | null {
+/**
+ * The most that an attempt may cost if the `others` spend nothing more, or null if no cost limit
+ * applies.
+ */
+export function spendingCap(
+  run: Spender,
+  others: readonly Draw[],
+  agent: work.AgentSpec,
+): number | null {
   if (agent.usage === 'none') return agent.attemptPrice ?? run.spec.limits.each?.cost ?? null;
   const least = AGENT_FORMATS[agent.usage].budgetMicrosMin ?? 1;
-  const left = costBalances(run, others, agent.name).map(({ limit }) => Math.max(least, limit.max - limit.used));
+  const left = costBalances(run, others, agent.name).map(({ limit }) =>
+    Math.max(least, limit.max - limit.used),
+  );
   const cap = Math.min(run.spec.limits.each?.cost ?? Infinity, ...left);
   return cap === Infinity ? null : cap;
 }

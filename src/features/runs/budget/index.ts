@@ -1,6 +1,11 @@
 /** Usage limits and loop detection for agents. Deterministic. */
 export { LoopDetector } from './loop.ts';
-export { reachedCostLimits, suggestedUsd, formatExceededLimit, formatProgramLimit } from './limit-text.ts';
+export {
+  reachedCostLimits,
+  suggestedUsd,
+  formatExceededLimit,
+  formatProgramLimit,
+} from './limit-text.ts';
 export {
   allot,
   requiredBudget,
@@ -13,5 +18,12 @@ export {
   findExhaustedTime,
   type Purpose,
 } from './allowance.ts';
-export { runningDraws, spendingCap, drawId, type CostBalance, costBalances, type Draw } from './draws.ts';
+export {
+  runningDraws,
+  spendingCap,
+  drawId,
+  type CostBalance,
+  costBalances,
+  type Draw,
+} from './draws.ts';
 export { runCostLimit, shownCostLimit, costLimit, isCostLimitExplicit } from './cost-limit.ts';

@@ -33,7 +33,9 @@ describe('a looping agent', () => {
 
   it('is detected after a long stretch of normal output', () => {
     const start = Array.from({ length: 5_000 }, (_, i) => `working on file-${i}.ts`);
-    expect(firstLoop([...start, ...times(12, () => ['edit a', 'run the tests', 'it failed'])])?.period).toBe(3);
+    expect(
+      firstLoop([...start, ...times(12, () => ['edit a', 'run the tests', 'it failed'])])?.period,
+    ).toBe(3);
   });
 
   it('is detected when each iteration prints a whole test run', () => {
@@ -64,32 +66,68 @@ describe('a looping agent', () => {
 
 describe('normal output', () => {
   it.each<[string, string[]]>([
-    ['a build that counts files', times(500, (i) => [`[${i + 1}/500] compiling`, '  cc -O2', '  done'])],
+    [
+      'a build that counts files',
+      times(500, (i) => [`[${i + 1}/500] compiling`, '  cc -O2', '  done']),
+    ],
     ['percent', times(100, (i) => [`Downloading ${i}%`, 'extracting', 'verifying'])],
-    ['training', times(200, (i) => [`epoch ${i}`, `loss ${(1 / (i + 1)).toFixed(6)}`, 'saved the checkpoint'])],
+    [
+      'training',
+      times(200, (i) => [`epoch ${i}`, `loss ${(1 / (i + 1)).toFixed(6)}`, 'saved the checkpoint']),
+    ],
     ['a spinner', times(3_000, (i) => [`${'⠋⠙⠹⠸⠼⠴⠦⠧⠇⠏'[i % 10]} Thinking`])],
     ['a spinner of slashes', times(3_000, (i) => [`${'|/-\\'[i % 4]} Thinking`])],
-    ['a heartbeat with the time', times(1_000, (i) => [`12:00:${String(i % 60).padStart(2, '0')} still running`])],
+    [
+      'a heartbeat with the time',
+      times(1_000, (i) => [`12:00:${String(i % 60).padStart(2, '0')} still running`]),
+    ],
     ['dots and blank lines', times(1_000, () => ['.', '', '....', '   '])],
-    ['a warning repeated', times(1_000, () => ['(node:12) DeprecationWarning: the thing is deprecated'])],
-    ['polling a server that starts', times(10, () => ['GET /health', 'connection refused', 'retrying in 1s'])],
+    [
+      'a warning repeated',
+      times(1_000, () => ['(node:12) DeprecationWarning: the thing is deprecated']),
+    ],
+    [
+      'polling a server that starts',
+      times(10, () => ['GET /health', 'connection refused', 'retrying in 1s']),
+    ],
     [
       'tests by name',
-      times(800, (i) => [`# Subtest: case ${i}`, `ok ${i} - case ${i}`, '  ---', `  duration_ms: ${i}.5`, '  ...']),
+      times(800, (i) => [
+        `# Subtest: case ${i}`,
+        `ok ${i} - case ${i}`,
+        '  ---',
+        `  duration_ms: ${i}.5`,
+        '  ...',
+      ]),
     ],
-    ['edits of many files', times(300, (i) => ['Reading the file', `Edited src/module${i}.ts`, 'Checks pass'])],
-    ['bytes that arrive', times(100, (i) => [`received ${12_345_678 + i * 4_096} bytes`, 'writing', 'flushed'])],
-    ['tests with long numbered names', times(100, (i) => [`test_parses_the_long_case_${i} PASSED`, '  setup', '  teardown'])],
-    ['a progress bar redrawn in place', times(300, (i) => [`\r\u001b[32m${'#'.repeat(i % 30)}\u001b[0m ${i}/300`])],
+    [
+      'edits of many files',
+      times(300, (i) => ['Reading the file', `Edited src/module${i}.ts`, 'Checks pass']),
+    ],
+    [
+      'bytes that arrive',
+      times(100, (i) => [`received ${12_345_678 + i * 4_096} bytes`, 'writing', 'flushed']),
+    ],
+    [
+      'tests with long numbered names',
+      times(100, (i) => [`test_parses_the_long_case_${i} PASSED`, '  setup', '  teardown']),
+    ],
+    [
+      'a progress bar redrawn in place',
+      times(300, (i) => [`\r\u001b[32m${'#'.repeat(i % 30)}\u001b[0m ${i}/300`]),
+    ],
   ])('is not reported as a loop: %s', (_story, lines) => {
     expect(firstLoop(lines)).toBeNull();
   });
 
   it('is not reported as a loop if all lines differ', () => {
     fc.assert(
-      fc.property(fc.uniqueArray(fc.stringMatching(/^[g-z]{1,12}$/), { maxLength: 300 }), (lines) => {
-        expect(firstLoop(lines, 2)).toBeNull();
-      }),
+      fc.property(
+        fc.uniqueArray(fc.stringMatching(/^[g-z]{1,12}$/), { maxLength: 300 }),
+        (lines) => {
+          expect(firstLoop(lines, 2)).toBeNull();
+        },
+      ),
     );
   });
 });
@@ -99,7 +137,9 @@ describe('the loop detector', () => {
     const detector = new LoopDetector();
     fc.assert(fc.property(fc.string({ unit: 'binary' }), (line) => void detector.push(line)));
     for (const piece of ['\u001b[', '1', '0a', '"time', ' ', '-', '1:', 'a1_', '\r', '1,', '1.']) {
-      for (let i = 0; i < 40; i++) expect(detector.push(piece.repeat(4_096 / piece.length))).toBeNull();
+      for (let i = 0; i < 40; i++) {
+        expect(detector.push(piece.repeat(4_096 / piece.length))).toBeNull();
+      }
     }
     expect(detector.push('x1'.repeat(10_000_000))).toBeNull();
   });

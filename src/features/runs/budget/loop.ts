@@ -1,13 +1,14 @@
 /**
- * Detects an agent that is stuck in a loop, by finding a repeating sequence of output lines. A *round* is one repetition of that
- * sequence. The caller pushes the lines and decides what to do.
+ * Detects an agent that is stuck in a loop, by finding a repeating sequence of output lines. A
+ * *round* is one repetition of that sequence. The caller pushes the lines and decides what to do.
  *
- * Each line is first normalized by masking what varies between rounds: times, durations, ids, token counts, and turn and attempt
- * numbers. Other numbers are kept, because `37 of 500` or `epoch 12` shows progress. A single repeated line, such as a spinner,
- * is not a loop and is left to the time and output limits. The detector would rather miss a loop than stop useful work.
+ * Each line is first normalized by masking what varies between rounds: times, durations, ids, token
+ * counts, and turn and attempt numbers. Other numbers are kept, because `37 of 500` or `epoch 12`
+ * shows progress. A single repeated line, such as a spinner, is not a loop and is left to the time
+ * and output limits. The detector would rather miss a loop than stop useful work.
  *
- * It keeps hashes and short samples of the last 512 lines in ring buffers. A new line costs O(1), and a repeated line up to 512
- * integer comparisons.
+ * It keeps hashes and short samples of the last 512 lines in ring buffers. A new line costs O(1),
+ * and a repeated line up to 512 integer comparisons.
  */
 export interface Loop {
   /** The number of lines in one round. */
@@ -17,16 +18,19 @@ export interface Loop {
   readonly sample: readonly string[];
 }
 
-const PERIOD_MAX = 512; // the longest round: enough for an agent's turn with the output of a test run
+// The longest round: enough for an agent's turn with the output of a test run.
+const PERIOD_MAX = 512;
 const REPEATS = 12; // polling a starting server can take ten rounds, so the threshold is above that
-// A round of only two distinct lines is often a normal request and reply, so it needs this many times `REPEATS`.
+// A round of only two distinct lines is often a normal request and reply, so it needs this many
+// times `REPEATS`.
 const SHORT_FACTOR = 4;
 const LINE_MAX = 2_048; // a long line is reduced to this many characters from each end
 const SAMPLE_MAX = 160;
 
 // These patterns use only bounded repetition, because the output may be hostile.
-// oxlint-disable-next-line no-control-regex -- escape sequences of terminals begin with a control character
-const escapeSequence = /\u001b(?:\[[0-9;?]{0,32}[ -/]{0,4}[@-~]|\][^\u0007\u001b]{0,256}(?:\u0007|\u001b\\)|[@-Z\\-_])/g;
+const escapeSequence =
+  // oxlint-disable-next-line no-control-regex -- escape sequences of terminals begin with a control character
+  /\u001b(?:\[[0-9;?]{0,32}[ -/]{0,4}[@-~]|\][^\u0007\u001b]{0,256}(?:\u0007|\u001b\\)|[@-Z\\-_])/g;
 const varying: readonly RegExp[] = [
   /\b\d{4}-\d\d-\d\d(?:[T ]\d\d:\d\d(?::\d\d(?:[.,]\d{1,9})?)?(?:Z|[+-]\d\d:?\d\d)?)?/g,
   /\b1[5-9]\d{8}(?:\d{3})?\b/g,
@@ -46,9 +50,15 @@ export class LoopDetector {
   readonly #repeats: number;
   readonly #hash = new Int32Array(PERIOD_MAX);
   readonly #sample: string[] = [];
-  /** Indexed by period p: how many lines in a row have each been equal to the line p positions earlier. */
+  /**
+   * Indexed by period p: how many lines in a row have each been equal to the line p positions
+   * earlier.
+   */
   readonly #streaks = new Int32Array(PERIOD_MAX + 1);
-  /** How often each hash occurs in the last 512 lines. A line with an unseen hash ends all streaks, without any comparison. */
+  /**
+   * How often each hash occurs in the last 512 lines. A line with an unseen hash ends all streaks,
+   * without any comparison.
+   */
   readonly #hashCounts = new Map<number, number>();
   #hasStreaks = false;
   #count = 0;
@@ -74,7 +84,8 @@ export class LoopDetector {
         continue;
       }
       const streak = ++this.#streaks[period]!;
-      // The first round has nothing to match, so n complete rounds give a streak of `period * (n - 1)`.
+      // The first round has nothing to match, so n complete rounds give a streak of
+      // `period * (n - 1)`.
       if (found === null && streak % period === 0 && streak >= period * (this.#repeats - 1)) {
         found = this.#confirmLoop(at, period, streak, hash);
       }
@@ -99,17 +110,23 @@ export class LoopDetector {
 
   #confirmLoop(at: number, period: number, streak: number, hash: number): Loop | null {
     const different = new Set([hash]);
-    for (let back = 1; back < period; back++) different.add(this.#hash[(at - back) & (PERIOD_MAX - 1)]!);
+    for (let back = 1; back < period; back++) {
+      different.add(this.#hash[(at - back) & (PERIOD_MAX - 1)]!);
+    }
     if (different.size < 2) return null;
     if (different.size === 2 && streak < period * (this.#repeats * SHORT_FACTOR - 1)) return null;
-    const sample = Array.from({ length: Math.min(period, 5) }, (_, i) => this.#sample[(at - period + i) & (PERIOD_MAX - 1)]!);
+    const sample = Array.from(
+      { length: Math.min(period, 5) },
+      (_, i) => this.#sample[(at - period + i) & (PERIOD_MAX - 1)]!,
+    );
     return { period, repeats: streak / period + 1, sample };
   }
 }
 
 /** Masks the parts of a line that vary between rounds. Returns '' if no content remains. */
 function normalizeLine(line: string): string {
-  let text = line.length <= 2 * LINE_MAX ? line : `${line.slice(0, LINE_MAX)} ${line.slice(-LINE_MAX)}`;
+  let text =
+    line.length <= 2 * LINE_MAX ? line : `${line.slice(0, LINE_MAX)} ${line.slice(-LINE_MAX)}`;
   text = text.replace(escapeSequence, '');
   const redrawn = text.trimEnd().lastIndexOf('\r');
   if (redrawn >= 0) text = text.slice(redrawn + 1); // keep only what a terminal would show

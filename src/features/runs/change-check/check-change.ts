@@ -1,6 +1,7 @@
 /**
- * Judges a change with the activities of a run, and writes nothing to the user's repository: git objects go to a private git
- * directory, and state goes to Skein's cache. Cached check results are shared with the repository's runs.
+ * Judges a change with the activities of a run, and writes nothing to the user's repository: git
+ * objects go to a private git directory, and state goes to Skein's cache. Cached check results are
+ * shared with the repository's runs.
  */
 import { existsSync, mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -30,15 +31,25 @@ import { hasHaltRecord } from '../../../runtime/embedded/halt/copy.ts';
 
 const CONCURRENT_CHECKS_MAX = 256;
 const HALT_POLL_MS = 200;
-const INTERRUPTED: Problem = { kind: 'policy', what: 'the check was interrupted', details: [], next: 'repeat the command' };
+const INTERRUPTED: Problem = {
+  kind: 'policy',
+  what: 'the check was interrupted',
+  details: [],
+  next: 'repeat the command',
+};
 
-/** Throws `ProblemError` if the check is halted or interrupted, or if nothing can judge the change. */
+/**
+ * Throws `ProblemError` if the check is halted or interrupted, or if nothing can judge the change.
+ */
 export async function checkChange(job: CheckJob): Promise<CheckReport> {
   const registration = registerCheck(job.request.cwd);
   return checkUntilHalted(job, registration).finally(registration.leave);
 }
 
-async function checkUntilHalted(job: CheckJob, registration: ReturnType<typeof registerCheck>): Promise<CheckReport> {
+async function checkUntilHalted(
+  job: CheckJob,
+  registration: ReturnType<typeof registerCheck>,
+): Promise<CheckReport> {
   const repository = job.request.cwd;
   const shared = repositoryPlaces(repository);
   const places = repositoryPlaces(repository, process.env, join(dirname(shared.verdicts), 'check'));
@@ -50,19 +61,29 @@ async function checkUntilHalted(job: CheckJob, registration: ReturnType<typeof r
   createStateDirectory(places.home);
   const { run, lock } = claimRunName(places);
   const stop = new AbortController();
-  const signal = AbortSignal.any([stop.signal, ...(job.options.signal === undefined ? [] : [job.options.signal])]);
+  const signal = AbortSignal.any([
+    stop.signal,
+    ...(job.options.signal === undefined ? [] : [job.options.signal]),
+  ]);
   const watching = waitForHalt(readHalt, signal).finally(() => stop.abort());
   try {
-    if (existsSync(places.runDirectory(run))) await removeRunDirectories(run, places); // a killed check left it
+    // A killed check left it.
+    if (existsSync(places.runDirectory(run))) await removeRunDirectories(run, places);
     await createUnrecordedRun(run, places);
 
     const io = { exec: direct, signal };
-    const own = createPrivateRepository(await repositoryAt(io, repository), join(places.workspaces(run), 'repository.git'));
+    const own = createPrivateRepository(
+      await repositoryAt(io, repository),
+      join(places.workspaces(run), 'repository.git'),
+    );
     const { commit } = job.range.change;
     const change =
       commit === null
         ? await snapshotWorkingTree(io, own)
-        : { tree: (await readCommit(io, commit, { cwd: repository, asUser: true })).tree, nested: [] };
+        : {
+            tree: (await readCommit(io, commit, { cwd: repository, asUser: true })).tree,
+            nested: [],
+          };
 
     const cache = await openReportCache(places, job, change);
     const cached = await cache.get();
@@ -73,7 +94,9 @@ async function checkUntilHalted(job: CheckJob, registration: ReturnType<typeof r
     const { judgeChange } = await import('./judge-change.ts');
     const prepared = await job.prepare();
     if (prepared.spec.reviewer !== undefined) {
-      scopes.push(...(await import('../halt-scopes.ts')).haltScopes(prepared.spec, [prepared.spec.reviewer]));
+      scopes.push(
+        ...(await import('../halt-scopes.ts')).haltScopes(prepared.spec, [prepared.spec.reviewer]),
+      );
       registration.setScopes(scopes);
       const refusal = await readHalt();
       if (refusal !== null) throw new ProblemError(refusal);
@@ -94,7 +117,11 @@ async function checkUntilHalted(job: CheckJob, registration: ReturnType<typeof r
       throw new ProblemError({ kind: 'policy', what: error.message, next: INTERRUPTED.next });
     }
     throw error instanceof ActivityError
-      ? new ProblemError({ kind: 'missing', what: error.message, next: 'fix the cause, then repeat the command' })
+      ? new ProblemError({
+          kind: 'missing',
+          what: error.message,
+          next: 'fix the cause, then repeat the command',
+        })
       : error;
   } finally {
     stop.abort();
@@ -105,8 +132,8 @@ async function checkUntilHalted(job: CheckJob, registration: ReturnType<typeof r
 }
 
 /**
- * Takes the first name that no other check is using. The name is part of the path of each checkout, and build caches such as Go's
- * only hit if that path is the same as last time.
+ * Takes the first name that no other check is using. The name is part of the path of each checkout,
+ * and build caches such as Go's only hit if that path is the same as last time.
  */
 function claimRunName({ home }: Places): { readonly run: string; readonly lock: Lock } {
   const locks = join(home, 'locks');
@@ -123,19 +150,29 @@ function claimRunName({ home }: Places): { readonly run: string; readonly lock: 
   });
 }
 
-/** The halt record is polled, because registering in it like a run would create or modify `.skein`. */
+/**
+ * The halt record is polled, because registering in it like a run would create or modify `.skein`.
+ */
 function haltReader(places: Places, scopes: readonly string[]): () => Promise<Problem | null> {
   const halts = new Halts(places);
   const mayBeHalted = (): boolean =>
-    hasHaltRecord(places.haltRecord) || isHaltPending(places.haltRecord) || haltsOfOtherTrees(places.home).length > 0;
+    hasHaltRecord(places.haltRecord) ||
+    isHaltPending(places.haltRecord) ||
+    haltsOfOtherTrees(places.home).length > 0;
   return async () => (mayBeHalted() ? halts.refusal(scopes) : null);
 }
 
 /** Resolves with the first halt, or with null once `signal` aborts. */
-async function waitForHalt(readHalt: () => Promise<Problem | null>, signal: AbortSignal): Promise<Problem | null> {
+async function waitForHalt(
+  readHalt: () => Promise<Problem | null>,
+  signal: AbortSignal,
+): Promise<Problem | null> {
   while (await sleep(HALT_POLL_MS, true, { signal }).catch(() => false)) {
     const halted = await readHalt().catch((error: unknown): Problem => {
-      return { ...INTERRUPTED, what: `the halt record cannot be read: ${(error as Error).message}` };
+      return {
+        ...INTERRUPTED,
+        what: `the halt record cannot be read: ${(error as Error).message}`,
+      };
     });
     if (halted !== null) return halted;
   }

@@ -2,17 +2,31 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { ProblemError } from '../../../platform/problem.ts';
-import { contains, type GitIo, mergeBase, repositoryAt, resolveCommit } from '../workspace/io/index.ts';
+import {
+  contains,
+  type GitIo,
+  mergeBase,
+  repositoryAt,
+  resolveCommit,
+} from '../workspace/io/index.ts';
 import type { CheckOptions, CheckReport } from './types.ts';
 
 export type ChangeRange = Pick<CheckReport, 'base' | 'change'>;
 type Revision = ChangeRange['base'];
 
 const DEFAULT_BRANCHES = ['origin/HEAD', 'main', 'master', 'origin/main', 'origin/master'];
-const FETCH_HISTORY = 'git fetch --unshallow, or in GitHub Actions set "fetch-depth: 0" on actions/checkout';
+const FETCH_HISTORY =
+  'git fetch --unshallow, or in GitHub Actions set "fetch-depth: 0" on actions/checkout';
 
-/** As in `git diff`, `A..B` compares the two commits, and `A...B` compares B with their merge base. Throws `ProblemError`. */
-export async function resolveChange(io: GitIo, top: string, { change, base }: CheckOptions): Promise<ChangeRange> {
+/**
+ * As in `git diff`, `A..B` compares the two commits, and `A...B` compares B with their merge base.
+ * Throws `ProblemError`.
+ */
+export async function resolveChange(
+  io: GitIo,
+  top: string,
+  { change, base }: CheckOptions,
+): Promise<ChangeRange> {
   const options = { cwd: top, asUser: true };
   const isShallow = existsSync(join((await repositoryAt(io, top)).commonDir, 'shallow'));
   const unknown = (name: string): ProblemError => {
@@ -24,7 +38,11 @@ export async function resolveChange(io: GitIo, top: string, { change, base }: Ch
       });
     }
     return isShallow
-      ? new ProblemError({ kind: 'missing', what: `this shallow clone has no commit "${name}"`, next: FETCH_HISTORY })
+      ? new ProblemError({
+          kind: 'missing',
+          what: `this shallow clone has no commit "${name}"`,
+          next: FETCH_HISTORY,
+        })
       : new ProblemError({
           kind: 'usage',
           what: `"${name}" is not a branch or commit of this repository`,
@@ -60,7 +78,11 @@ export async function resolveChange(io: GitIo, top: string, { change, base }: Ch
   const [, left = '', dots, right = ''] = /^(.*?)(\.{2,3})(.*)$/s.exec(change) ?? [];
   if (dots !== undefined) {
     if (base !== undefined) {
-      throw new ProblemError({ kind: 'usage', what: `the range ${change} already names a base`, next: 'remove --base' });
+      throw new ProblemError({
+        kind: 'usage',
+        what: `the range ${change} already names a base`,
+        next: 'remove --base',
+      });
     }
     const from = await resolve(left || 'HEAD');
     const to = await resolve(right || 'HEAD');
@@ -70,7 +92,9 @@ export async function resolveChange(io: GitIo, top: string, { change, base }: Ch
   const tip = await resolve(change);
   if (base !== undefined) return { base: await forkPoint(await resolve(base), tip), change: tip };
   const head = await resolve('HEAD');
-  if (!(await contains(io, options, head.commit, tip.commit))) return { base: await forkPoint(head, tip), change: tip };
+  if (!(await contains(io, options, head.commit, tip.commit))) {
+    return { base: await forkPoint(head, tip), change: tip };
+  }
 
   for (const name of DEFAULT_BRANCHES) {
     const commit = await resolveCommit(io, top, name);

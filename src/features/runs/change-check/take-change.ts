@@ -7,8 +7,8 @@ import type { Snapshot } from './private-repository.ts';
 const PATHS_NAMED = 5;
 
 /**
- * Applies the change to a workspace at the base, and collects it like an agent's, so that the same paths, secrets and lines are
- * refused. `taken` is null if the change is empty.
+ * Applies the change to a workspace at the base, and collects it like an agent's, so that the same
+ * paths, secrets and lines are refused. `taken` is null if the change is empty.
  */
 export async function takeChange(
   site: CheckSite,
@@ -20,16 +20,26 @@ export async function takeChange(
   const attempt = { run, repository, task: TASK, fence: 1, base };
   const from = (await commitOn(site, base, tree)).commit;
   // Nothing runs in this workspace, so it needs no dependencies.
-  const { path: workspace } = await workspaceActivity({ places })({ ...attempt, from, setup: null, sandbox }, io);
+  const { path: workspace } = await workspaceActivity({ places })(
+    { ...attempt, from, setup: null, sandbox },
+    io,
+  );
   const taken = (await table['work.take']({ ...attempt, workspace, spec: task, checks }, io))!;
   await table['work.discard']({ run, task: TASK, fence: 1 }, io);
   if (taken.violations.some(({ rule }) => rule !== 'empty-change')) return { taken, notes: [] };
-  const altered = taken.tree === tree ? [] : (await diffTrees(io, gitOptions, taken.tree, tree)).files.map(({ path }) => path);
-  return { taken: taken.tree === spec.baseTree ? null : taken, notes: leftOutNotes([...nested, ...altered]) };
+  const altered =
+    taken.tree === tree
+      ? []
+      : (await diffTrees(io, gitOptions, taken.tree, tree)).files.map(({ path }) => path);
+  return {
+    taken: taken.tree === spec.baseTree ? null : taken,
+    notes: leftOutNotes([...nested, ...altered]),
+  };
 }
 
 export function leftOutNotes(paths: readonly string[]): string[] {
   const more = paths.length > PATHS_NAMED ? ` and ${paths.length - PATHS_NAMED} more` : '';
-  const what = 'not checked as given, because they are nested repositories or git converts their content';
+  const what =
+    'not checked as given, because they are nested repositories or git converts their content';
   return paths.length === 0 ? [] : [`${what}: ${paths.slice(0, PATHS_NAMED).join(', ')}${more}`];
 }

@@ -3,11 +3,19 @@ import type { work } from '../contracts/index.ts';
 import type { Prepared, RunRequest } from '../types.ts';
 import type { ReproductionFile } from '../verdict/reproduction/reproduction-files.ts';
 
-/** What to check, and the settings that take precedence over the `skein.yaml` of the base commit. */
+/**
+ * What to check, and the settings that take precedence over the `skein.yaml` of the base commit.
+ */
 export interface CheckOptions {
-  /** A branch, a commit, `A..B` or `A...B`. Default: the working tree, with its staged, unstaged and untracked files. */
+  /**
+   * A branch, a commit, `A..B` or `A...B`. Default: the working tree, with its staged, unstaged and
+   * untracked files.
+   */
   readonly change?: string;
-  /** The change is compared with its merge base with this revision. Default: HEAD, or the default branch if HEAD contains it. */
+  /**
+   * The change is compared with its merge base with this revision. Default: HEAD, or the default
+   * branch if HEAD contains it.
+   */
   readonly base?: string;
   /** What the change is meant to do. Screening uses it like the text of a task. */
   readonly message?: string;
@@ -15,7 +23,10 @@ export interface CheckOptions {
   readonly reproduction?: readonly string[];
   /** The shell line that runs those files. Default: the repository's test checks. */
   readonly reproductionCommand?: string;
-  /** An agent, named as for `--agent`, that examines a change which has passed the checks. It costs one attempt. Default: none. */
+  /**
+   * An agent, named as for `--agent`, that examines a change which has passed the checks. It costs
+   * one attempt. Default: none.
+   */
   readonly reviewer?: string;
   /** The most that the reviewer may spend, in USD. Default: as for a run. */
   readonly maxCostUsd?: number;
@@ -33,9 +44,15 @@ export interface CheckOptions {
   readonly evidence?: 'off' | 'quick' | 'full';
   /** The names of environment variables that the checks receive. */
   readonly passEnv?: readonly string[];
-  /** Paths, git-ignored files and local services that the checks may use, in addition to those of `skein.yaml`. */
+  /**
+   * Paths, git-ignored files and local services that the checks may use, in addition to those of
+   * `skein.yaml`.
+   */
   readonly access?: Partial<work.Access>;
-  /** False is like `--no-sandbox`. Default: true, unless `skein.yaml` turns it off both in the base and in the working tree. */
+  /**
+   * False is like `--no-sandbox`. Default: true, unless `skein.yaml` turns it off both in the base
+   * and in the working tree.
+   */
   readonly sandbox?: boolean;
   /** Stops the checks. The result is then a problem of the kind `policy`. */
   readonly signal?: AbortSignal;
@@ -43,13 +60,19 @@ export interface CheckOptions {
   readonly rerun?: boolean;
   /** Called when the checks start on the change, and on the base if they have to run there. */
   readonly onStage?: (stage: 'baseline' | 'change') => void;
-  /** Called at most once, if the verdict is known while evidence is still being gathered. The report has no evidence yet. */
+  /**
+   * Called at most once, if the verdict is known while evidence is still being gathered. The report
+   * has no evidence yet.
+   */
   readonly onVerdict?: (report: CheckReport) => void;
 }
 
 /** One change to judge, with everything that its report depends on besides its files. */
 export interface CheckJob {
-  /** The settings, as the request of a run without tasks or agents. Its `cwd` is the top of the repository. */
+  /**
+   * The settings, as the request of a run without tasks or agents. Its `cwd` is the top of the
+   * repository.
+   */
   readonly request: RunRequest;
   /** Remarks on the settings. */
   readonly notes: readonly string[];
@@ -58,13 +81,19 @@ export interface CheckJob {
   readonly options: CheckOptions;
   /** Prepares that run at the base commit. Throws `ProblemError`. */
   prepare(): Promise<Pick<Prepared, 'spec' | 'notes'>>;
-  /** Reserves the reviewer's share of the daily budget under this name, and returns the limits with it. Throws `ProblemError`. */
+  /**
+   * Reserves the reviewer's share of the daily budget under this name, and returns the limits with
+   * it. Throws `ProblemError`.
+   */
   reserveBudget(name: string, spec: Prepared['spec']): Promise<work.Limits>;
 }
 
 /** The verdict on one change, with its reasons and evidence. */
 export interface CheckReport {
-  /** `held` means that no check got worse but a person must review the change. An `empty` change was not checked. */
+  /**
+   * `held` means that no check got worse but a person must review the change. An `empty` change was
+   * not checked.
+   */
   readonly verdict: 'passed' | 'held' | 'rejected' | 'empty';
   /** The commit that the change was compared with, and the revision from which it was derived. */
   readonly base: { readonly name: string; readonly commit: string };
@@ -75,7 +104,10 @@ export interface CheckReport {
   /** The first 200 changed files. */
   readonly files: readonly work.FileChange[];
   readonly filesTotal: number;
-  /** The results with the change. Empty if screening rejected it, or its dependencies could not be installed. */
+  /**
+   * The results with the change. Empty if screening rejected it, or its dependencies could not be
+   * installed.
+   */
   readonly verdicts: readonly work.VerdictSummary[];
   /** Why the change is rejected. */
   readonly violations: readonly work.Violation[];
@@ -83,7 +115,10 @@ export interface CheckReport {
   readonly failure: string;
   /** Why the change is held. */
   readonly reasons: readonly work.ReviewReason[];
-  /** True if the change is held because a check could not run on it, or the reviewer gave no verdict. */
+  /**
+   * True if the change is held because a check could not run on it, or the reviewer gave no
+   * verdict.
+   */
   readonly isIncomplete: boolean;
   /** True if the change is held without the label that `require` asks for. */
   readonly lacksRequiredLabel: boolean;
@@ -99,7 +134,10 @@ export interface CheckReport {
   readonly newTests: readonly string[];
   /** Null if the change is rejected or empty, or could not be tested. */
   readonly evidence: work.Evidence | null;
-  /** Set if a reviewer ran: its cost in millionths of a USD, or null if that is unknown, and the test files that it wrote. */
+  /**
+   * Set if a reviewer ran: its cost in millionths of a USD, or null if that is unknown, and the
+   * test files that it wrote.
+   */
   readonly review?: {
     readonly agent: string;
     readonly cost: number | null;

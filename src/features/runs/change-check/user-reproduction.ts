@@ -9,7 +9,10 @@ import type { CheckOptions } from './types.ts';
 
 const FILE_BYTES_MAX = 16 * 1024 * 1024; // all files are stored in one JSON text
 
-/** Reads each file from the working tree, or from the checked `commit` if it is not there. Throws `ProblemError`. */
+/**
+ * Reads each file from the working tree, or from the checked `commit` if it is not there. Throws
+ * `ProblemError`.
+ */
 export async function readUserReproduction(
   io: GitIo,
   top: string,
@@ -34,18 +37,32 @@ export async function readUserReproduction(
     if ((onDisk?.size ?? 0) > FILE_BYTES_MAX) throw refuse(`has more than ${FILE_BYTES_MAX} bytes`);
     const mode = ((onDisk?.mode ?? 0) & 0o100) === 0 ? '100644' : '100755';
     const file: ReproductionFile | null =
-      onDisk === null ? await readCommitted(io, top, commit, path) : { path, mode, content: await readFile(join(top, path)) };
-    if (file === null) throw refuse(`is not a file of the working tree${commit === null ? '' : ' or of the change'}`);
+      onDisk === null
+        ? await readCommitted(io, top, commit, path)
+        : { path, mode, content: await readFile(join(top, path)) };
+    if (file === null) {
+      throw refuse(
+        `is not a file of the working tree${commit === null ? '' : ' or of the change'}`,
+      );
+    }
     files.set(path, file);
   }
   return [...files.values()];
 }
 
-async function readCommitted(io: GitIo, top: string, commit: string | null, path: string): Promise<ReproductionFile | null> {
+async function readCommitted(
+  io: GitIo,
+  top: string,
+  commit: string | null,
+  path: string,
+): Promise<ReproductionFile | null> {
   if (commit === null) return null;
   const options = { cwd: top, asUser: true };
   const [mode, , id = ''] = (await gitOk(io, ['ls-tree', commit, '--', path], options)).split(/\s/);
   if (mode !== '100644' && mode !== '100755') return null;
-  const shown = await git(io, ['cat-file', 'blob', id], { ...options, outputBytesMax: FILE_BYTES_MAX });
+  const shown = await git(io, ['cat-file', 'blob', id], {
+    ...options,
+    outputBytesMax: FILE_BYTES_MAX,
+  });
   return shown.code === 0 && !shown.outputLimit ? { path, mode, content: shown.bytes } : null;
 }

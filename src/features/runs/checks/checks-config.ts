@@ -5,16 +5,18 @@ import type { ChecksConfig } from './io/index.ts';
 export function checksConfig(choices: readonly CheckChoice[] | null): ChecksConfig {
   if (choices === null) return {};
   return {
-    checks: choices.map(({ name, command, directory, kind, timeoutMs, junit, sarif, sarifLevel, source }) => ({
-      ...(sarif === undefined ? {} : { sarif }),
-      ...(sarifLevel === undefined ? {} : { sarifLevel }),
-      ...(junit === undefined ? {} : { junit }),
-      run: command,
-      source,
-      directory,
-      ...(name === null ? {} : { name }),
-      ...(kind === null ? {} : { kind }),
-      ...(timeoutMs === null ? {} : { timeout: timeoutMs }),
-    })),
+    checks: choices.map(
+      ({ name, command, directory, kind, timeoutMs, junit, sarif, sarifLevel, source }) => ({
+        ...(sarif === undefined ? {} : { sarif }),
+        ...(sarifLevel === undefined ? {} : { sarifLevel }),
+        ...(junit === undefined ? {} : { junit }),
+        run: command,
+        source,
+        directory,
+        ...(name === null ? {} : { name }),
+        ...(kind === null ? {} : { kind }),
+        ...(timeoutMs === null ? {} : { timeout: timeoutMs }),
+      }),
+    ),
   };
 }

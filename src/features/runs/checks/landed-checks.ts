@@ -1,9 +1,9 @@
 /**
- * Reduces the cost of "guards". A task can have a check command of its own. Once the task has landed, that command becomes a
- * guard, which runs again for every later change.
+ * Reduces the cost of "guards". A task can have a check command of its own. Once the task has
+ * landed, that command becomes a guard, which runs again for every later change.
  *
- * Starting a sandbox costs far more than a `grep` or `test`, so such commands are joined into one shell line. The guards that
- * pass are reported as a single verdict.
+ * Starting a sandbox costs far more than a `grep` or `test`, so such commands are joined into one
+ * shell line. The guards that pass are reported as a single verdict.
  */
 import { singleQuoted } from '../../../core/kernel/shell-quote.ts';
 import type { work } from '../contracts/index.ts';
@@ -15,7 +15,10 @@ type Guard = NonNullable<work.CheckPayload['guards']>[number];
 
 /** Up to this many guards are run and reported individually. */
 const SEPARATE_MAX = 4;
-/** The maximum length of a group's shell line. Linux allows 128 KiB in one argument, and a character takes up to three bytes. */
+/**
+ * The maximum length of a group's shell line. Linux allows 128 KiB in one argument, and a character
+ * takes up to three bytes.
+ */
 const LINE_LENGTH_MAX = 32 * 1024;
 /** The prefix that the check activity gives to the name of a landed task's check. */
 const PREFIX = 'check of task ';
@@ -23,16 +26,19 @@ const PREFIX = 'check of task ';
 const GROUP_TASK_ID = 'list in one sandbox';
 
 /**
- * Wraps the check activity without changing its outcome. If a group fails, its checks are rerun individually so that the error
- * names the one that failed.
+ * Wraps the check activity without changing its outcome. If a group fails, its checks are rerun
+ * individually so that the error names the one that failed.
  */
 export function groupingLandedChecks(check: Check): Check {
   return async (payload, io) => {
     const { guards = [], single } = payload;
     if (guards.length <= SEPARATE_MAX) return check(payload, io);
-    // Do not group if the change edits how the checks run (`altersChecks`), because each check is then compared with its previous
-    // version.
-    let result = await check(single?.altersChecks === true ? payload : { ...payload, guards: groupGuards(guards) }, io);
+    // Do not group if the change edits how the checks run (`altersChecks`), because each check is
+    // then compared with its previous version.
+    let result = await check(
+      single?.altersChecks === true ? payload : { ...payload, guards: groupGuards(guards) },
+      io,
+    );
     const failed = result.verdicts.some(
       ({ check: name, status }) => name.startsWith(PREFIX + GROUP_TASK_ID) && status !== 'green',
     );
@@ -42,8 +48,8 @@ export function groupingLandedChecks(check: Check): Check {
 }
 
 /**
- * Joins adjacent guards that only read files into one guard. The order is kept, because a guard may inspect what the previous one
- * built.
+ * Joins adjacent guards that only read files into one guard. The order is kept, because a guard may
+ * inspect what the previous one built.
  */
 function groupGuards(guards: readonly Guard[]): Guard[] {
   const groups: { members: Guard[]; line: string | null }[] = [];
@@ -57,17 +63,28 @@ function groupGuards(guards: readonly Guard[]): Guard[] {
       groups.push({ members: [guard], line });
     }
   }
-  return groups.map(({ members, line }) => (members.length === 1 ? members[0]! : { task: GROUP_TASK_ID, command: line! }));
+  return groups.map(({ members, line }) =>
+    members.length === 1 ? members[0]! : { task: GROUP_TASK_ID, command: line! },
+  );
 }
 
-function mergePassingVerdicts(verdicts: readonly work.VerdictSummary[]): readonly work.VerdictSummary[] {
+function mergePassingVerdicts(
+  verdicts: readonly work.VerdictSummary[],
+): readonly work.VerdictSummary[] {
   const landedVerdicts = verdicts.filter(({ check }) => check.startsWith(PREFIX));
-  const passing = new Set(landedVerdicts.filter(({ status, notCompared }) => status === 'green' && notCompared === undefined));
+  const passing = new Set(
+    landedVerdicts.filter(
+      ({ status, notCompared }) => status === 'green' && notCompared === undefined,
+    ),
+  );
   if (passing.size === 0) return verdicts;
   const total = (field: 'passed' | 'failed' | 'skipped' | 'findings' | 'durationMs'): number =>
     [...passing].reduce((sum, verdict) => sum + verdict[field], 0);
   const all: work.VerdictSummary = {
-    check: passing.size === landedVerdicts.length ? 'checks of landed tasks' : 'other checks of landed tasks',
+    check:
+      passing.size === landedVerdicts.length
+        ? 'checks of landed tasks'
+        : 'other checks of landed tasks',
     status: 'green',
     cause: '',
     passed: total('passed'),

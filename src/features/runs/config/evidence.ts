@@ -1,4 +1,7 @@
-/** Reads `reproduce`, `candidates`, `require` and `evidence` from the command line and `skein.yaml`. Flags take precedence. */
+/**
+ * Reads `reproduce`, `candidates`, `require` and `evidence` from the command line and `skein.yaml`.
+ * Flags take precedence.
+ */
 import type { AgentChoice, RunRequest } from '../types.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { CANDIDATES_MAX, EVIDENCE_DEPTHS, REQUIRED_LABELS } from '../contracts/evidence-options.ts';
@@ -18,8 +21,9 @@ export function namesAgent(reproduce: boolean | string): boolean {
 }
 
 /**
- * Returns the settings that were given. Values that switch a setting off are kept, because the request may be laid over a file
- * that switches it on. `selectAgent` turns a value of `--agent` into an agent.
+ * Returns the settings that were given. Values that switch a setting off are kept, because the
+ * request may be laid over a file that switches it on. `selectAgent` turns a value of `--agent`
+ * into an agent.
  */
 export function parseEvidenceOptions(
   flags: Overrides,
@@ -27,7 +31,10 @@ export function parseEvidenceOptions(
   selectAgent: (spec: string) => AgentChoice,
 ): Outcome<Pick<RunRequest, 'reproduce' | 'candidates' | 'require' | 'evidence'>> {
   const count = flags.text('candidates');
-  if (count !== null && !(/^\d+$/.test(count) && Number(count) >= 1 && Number(count) <= CANDIDATES_MAX)) {
+  if (
+    count !== null &&
+    !(/^\d+$/.test(count) && Number(count) >= 1 && Number(count) <= CANDIDATES_MAX)
+  ) {
     return usage(
       `--candidates is "${count}", which is not a whole number from 1 to ${CANDIDATES_MAX}`,
       'for example --candidates 3',
@@ -38,13 +45,22 @@ export function parseEvidenceOptions(
   const labelText = flags.text('require') ?? file.require;
   const label = REQUIRED_LABELS.find((name) => name === labelText);
   if (labelText !== undefined && label === undefined) {
-    return usage(`--require: "${labelText}" is not a label`, `use one of ${REQUIRED_LABELS.join(', ')}`);
+    return usage(
+      `--require: "${labelText}" is not a label`,
+      `use one of ${REQUIRED_LABELS.join(', ')}`,
+    );
   }
 
   const depthText = flags.text('evidence') ?? file.evidence;
-  const depth = depthText === false || depthText === 'false' ? 'off' : EVIDENCE_DEPTHS.find((name) => name === depthText);
+  const depth =
+    depthText === false || depthText === 'false'
+      ? 'off'
+      : EVIDENCE_DEPTHS.find((name) => name === depthText);
   if (depthText !== undefined && depth === undefined) {
-    return usage(`--evidence: "${depthText}" is not a level of evidence`, `use one of ${EVIDENCE_DEPTHS.join(', ')}`);
+    return usage(
+      `--evidence: "${depthText}" is not a level of evidence`,
+      `use one of ${EVIDENCE_DEPTHS.join(', ')}`,
+    );
   }
 
   const isDeclined = flags.on('no-reproduce');
@@ -52,13 +68,17 @@ export function parseEvidenceOptions(
     return usage('--reproduce and --no-reproduce contradict each other', 'give one of them');
   }
   const reproduce = isDeclined ? 'off' : (flags.text('reproduce') ?? file.reproduce)?.toString();
-  if (reproduce?.trim() === '') return usage('reproduce names no agent', 'use true, false or an agent, such as codex');
+  if (reproduce?.trim() === '') {
+    return usage('reproduce names no agent', 'use true, false or an agent, such as codex');
+  }
   return {
     ok: true,
     value: {
       ...(reproduce === undefined
         ? {}
-        : { reproduce: namesAgent(reproduce) ? selectAgent(reproduce) : !isSwitchedOff(reproduce) }),
+        : {
+            reproduce: namesAgent(reproduce) ? selectAgent(reproduce) : !isSwitchedOff(reproduce),
+          }),
       ...(candidates === undefined ? {} : { candidates }),
       ...(label === undefined ? {} : { require: label }),
       ...(depth === undefined ? {} : { evidence: depth }),

@@ -1,6 +1,6 @@
 /**
- * Configuration of runs: the schema of `skein.yaml`, and how the file, the environment and flags are combined into a run's
- * request.
+ * Configuration of runs: the schema of `skein.yaml`, and how the file, the environment and flags
+ * are combined into a run's request.
  */
 export { checkLimitTargets, parseAmount } from './limits.ts';
 export type { Overrides } from './overrides.ts';

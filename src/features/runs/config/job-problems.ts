@@ -1,4 +1,7 @@
-/** Finds the mistakes under `jobs:` that the schema would accept, or would report without saying what to write. */
+/**
+ * Finds the mistakes under `jobs:` that the schema would accept, or would report without saying
+ * what to write.
+ */
 import { type Document, isAlias, isMap, isScalar, visit } from 'yaml';
 import { isRecord } from '../../../core/kernel/copy.ts';
 import { hint } from '../../../core/kernel/edit-distance.ts';
@@ -10,13 +13,16 @@ const SERVERS = Object.keys(KNOWN_SERVICES);
 const list = (value: unknown): unknown[] => (Array.isArray(value) ? value : []);
 
 /**
- * Makes the names of jobs and the values of variables text as it was typed, so that `3.10` does not become `3.1`. Returns the
- * offsets of values such as `! grep x`, from which YAML drops the first word as a tag.
+ * Makes the names of jobs and the values of variables text as it was typed, so that `3.10` does not
+ * become `3.1`. Returns the offsets of values such as `! grep x`, from which YAML drops the first
+ * word as a tag.
  */
 export function keepJobTexts(document: Document): number[] {
   const jobs = document.get('jobs');
   const asTyped = (node: unknown): void => {
-    if (isScalar(node) && ['number', 'boolean'].includes(typeof node.value)) node.value = node.source;
+    if (isScalar(node) && ['number', 'boolean'].includes(typeof node.value)) {
+      node.value = node.source;
+    }
   };
   if (!isMap(jobs)) return [];
   for (const { key } of jobs.items) asTyped(key);
@@ -36,11 +42,17 @@ export function keepJobTexts(document: Document): number[] {
   return tagged;
 }
 
-export function findJobProblems({ jobs, services }: Readonly<Record<string, unknown>>, add: Add): void {
+export function findJobProblems(
+  { jobs, services }: Readonly<Record<string, unknown>>,
+  add: Add,
+): void {
   if (jobs !== undefined && !isRecord(jobs)) {
     add(['jobs'], 'jobs must be a mapping from names to jobs; remove it if there is none');
   }
-  const names = [...SERVERS, ...list(services).flatMap((entry) => (isRecord(entry) ? String(entry.name) : []))];
+  const names = [
+    ...SERVERS,
+    ...list(services).flatMap((entry) => (isRecord(entry) ? String(entry.name) : [])),
+  ];
 
   for (const [name, job] of Object.entries(isRecord(jobs) ? jobs : {})) {
     const path = ['jobs', name];
@@ -51,40 +63,61 @@ export function findJobProblems({ jobs, services }: Readonly<Record<string, unkn
     }
 
     if (list(job.steps).length === 0) {
-      add([...path, 'steps'], `job ${name} needs a list of steps, such as steps: [npm test]; false leaves the job out`);
+      add(
+        [...path, 'steps'],
+        `job ${name} needs a list of steps, such as steps: [npm test]; false leaves the job out`,
+      );
     }
     findVariableProblems(job.env, [...path, 'env'], add);
-    for (const [at, step] of list(job.steps).entries()) findStepProblems(step, [...path, 'steps', String(at)], add);
+    for (const [at, step] of list(job.steps).entries()) {
+      findStepProblems(step, [...path, 'steps', String(at)], add);
+    }
     findServiceProblems(job.services, names, [...path, 'services'], add);
   }
 }
 
 function findStepProblems(step: unknown, path: string[], add: Add): void {
   const subject = `a step of job ${path[1]}`;
-  const { run, skip, directory, env, uses } = isRecord(step) ? step : ({ run: step } as Record<string, unknown>);
+  const { run, skip, directory, env, uses } = isRecord(step)
+    ? step
+    : ({ run: step } as Record<string, unknown>);
   const isScript = typeof run === 'string' && run.trim() !== '' && !run.includes('\0');
   if (uses !== undefined) {
     add([...path, 'uses'], `${subject} cannot use an action: write its command after run:`);
   } else if (run === undefined && skip === undefined) {
     add(path, `${subject} needs run: (put a script that contains ": " in quotes)`);
   } else if (run !== undefined && !isScript) {
-    add(isRecord(step) ? [...path, 'run'] : path, `${subject} must be a script; put one such as "true" or "[ -f x ]" in quotes`);
+    add(
+      isRecord(step) ? [...path, 'run'] : path,
+      `${subject} must be a script; put one such as "true" or "[ -f x ]" in quotes`,
+    );
   }
 
   if (skip !== undefined && (typeof skip !== 'string' || skip.trim() === '')) {
-    add([...path, 'skip'], 'skip must be the reason why the step does not run, such as skip: needs the network');
+    add(
+      [...path, 'skip'],
+      'skip must be the reason why the step does not run, such as skip: needs the network',
+    );
   }
   if (typeof directory === 'string' && directory.split('/').includes('..')) {
-    add([...path, 'directory'], `the directory ${directory} must be inside the repository, and written without ..`);
+    add(
+      [...path, 'directory'],
+      `the directory ${directory} must be inside the repository, and written without ..`,
+    );
   }
   findVariableProblems(env, [...path, 'env'], add);
 }
 
 function findVariableProblems(env: unknown, path: string[], add: Add): void {
-  if (env !== undefined && !isRecord(env)) add(path, 'env must be a mapping, such as env: { TZ: UTC }');
+  if (env !== undefined && !isRecord(env)) {
+    add(path, 'env must be a mapping, such as env: { TZ: UTC }');
+  }
   for (const [name, value] of Object.entries(isRecord(env) ? env : {})) {
     if (!/^[A-Z_]\w*$/i.test(name)) {
-      add([...path, name], `"${name}" is not the name of a variable: use letters, digits and _, and write NAME: value`);
+      add(
+        [...path, name],
+        `"${name}" is not the name of a variable: use letters, digits and _, and write NAME: value`,
+      );
     } else if (typeof value === 'object' || (typeof value === 'string' && value.includes('\0'))) {
       add(
         [...path, name],
@@ -95,8 +128,15 @@ function findVariableProblems(env: unknown, path: string[], add: Add): void {
 }
 
 /** `known` has the servers that Skein knows, and those under the file's `services`. */
-function findServiceProblems(services: unknown, known: readonly string[], path: string[], add: Add): void {
-  if (services !== undefined && !Array.isArray(services)) add(path, 'services must be a list, such as services: [postgres]');
+function findServiceProblems(
+  services: unknown,
+  known: readonly string[],
+  path: string[],
+  add: Add,
+): void {
+  if (services !== undefined && !Array.isArray(services)) {
+    add(path, 'services must be a list, such as services: [postgres]');
+  }
   const names = list(services).map((entry) => (isRecord(entry) ? entry.name : entry));
 
   for (const [at, entry] of list(services).entries()) {
@@ -109,9 +149,17 @@ function findServiceProblems(services: unknown, known: readonly string[], path: 
     const image = isRecord(entry) ? entry.image : name;
     const server = SERVERS.find((each) => `${String(image)}:`.startsWith(`${each}:`));
     if (server !== undefined) {
-      add(place, isRecord(entry) ? `the service ${name} needs server: ${server}` : `write { name: ${server}, image: '${name}' }`);
+      add(
+        place,
+        isRecord(entry)
+          ? `the service ${name} needs server: ${server}`
+          : `write { name: ${server}, image: '${name}' }`,
+      );
     } else if (!isRecord(entry)) {
-      add(place, `unknown service "${name}"${hint(name, known)} (known: ${known.join(', ')}); define others under services:`);
+      add(
+        place,
+        `unknown service "${name}"${hint(name, known)} (known: ${known.join(', ')}); define others under services:`,
+      );
     }
   }
 }

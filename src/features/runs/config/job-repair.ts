@@ -1,4 +1,7 @@
-/** The instructions for an agent that repairs a job of `skein.yaml`, and the reading of its answer. Does no I/O. */
+/**
+ * The instructions for an agent that repairs a job of `skein.yaml`, and the reading of its answer.
+ * Does no I/O.
+ */
 import type { work } from '../contracts/index.ts';
 import { truncate } from '../../../core/kernel/truncate.ts';
 import type { JobTrial } from '../plan/job-trial.ts';
@@ -29,7 +32,9 @@ export function repairText({ name, from }: work.Job): string {
   ];
   return [
     `The job ${name} cannot reach its tests on this machine. Its definition is in ${CURRENT_FILE}, and its failure in ${OUTPUT_FILE}.`,
-    ...(from === undefined ? [] : [`It was translated from ${from.replace(/@\w+$/, '')}. Read that file too.`]),
+    ...(from === undefined
+      ? []
+      : [`It was translated from ${from.replace(/@\w+$/, '')}. Read that file too.`]),
     `Write the corrected job to ${REPAIR_FILE}, in the same form and with nothing else in it. If the file exists, it is your earlier attempt: correct it. Changes to other files are discarded.`,
     rules.map((rule) => `- ${rule}`).join('\n'),
   ].join('\n\n');
@@ -38,27 +43,44 @@ export function repairText({ name, from }: work.Job): string {
 /** The files that `repairText` refers to. */
 export function repairFiles(job: work.Job, { unusable, output }: JobTrial): Record<string, string> {
   const causes = unusable.map(({ check, cause }) => `${check}: ${cause}\n`).join('');
-  return { [CURRENT_FILE]: jobFile(job.name, jobEntry(job)), [OUTPUT_FILE]: `${causes}\n${output}\n` };
+  return {
+    [CURRENT_FILE]: jobFile(job.name, jobEntry(job)),
+    [OUTPUT_FILE]: `${causes}\n${output}\n`,
+  };
 }
 
-/** Reads the agent's file. The job keeps its `from`, and gets a step with `skip` for each step that it no longer has. */
-export function readRepair(text: string, original: work.Job): Repair | { readonly errors: readonly string[] } {
+/**
+ * Reads the agent's file. The job keeps its `from`, and gets a step with `skip` for each step that
+ * it no longer has.
+ */
+export function readRepair(
+  text: string,
+  original: work.Job,
+): Repair | { readonly errors: readonly string[] } {
   const parsed = parseSkeinFile(text, REPAIR_FILE);
   const form = `${REPAIR_FILE} must have only the key jobs, and under it only the job ${original.name} with its steps`;
   if (!parsed.ok) return { errors: [...parsed.problem.details, form] };
   const { jobs = {}, ...rest } = parsed.value;
   const [job, ...others] = configuredJobs(jobs);
-  if (job?.name !== original.name || job.skip !== undefined || others.length + Object.keys(rest).length > 0) {
+  if (
+    job?.name !== original.name ||
+    job.skip !== undefined ||
+    others.length + Object.keys(rest).length > 0
+  ) {
     return { errors: [form] };
   }
 
   const isKept = (step: work.JobStep): boolean =>
     job.steps.some(
       (other) =>
-        (step.run !== '' && other.run === step.run && (other.directory ?? '') === (step.directory ?? '')) ||
+        (step.run !== '' &&
+          other.run === step.run &&
+          (other.directory ?? '') === (step.directory ?? '')) ||
         (other.skip !== undefined && label(other) === label(step)),
     );
-  const dropped = original.steps.filter((step) => !isKept(step)).map((step) => ({ name: label(step), run: '', skip: DROPPED }));
+  const dropped = original.steps
+    .filter((step) => !isKept(step))
+    .map((step) => ({ name: label(step), run: '', skip: DROPPED }));
   const { services, env, steps } = job;
   return { entry: jobEntry({ ...original, services, env, steps: [...steps, ...dropped] }) };
 }

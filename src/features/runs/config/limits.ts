@@ -1,7 +1,8 @@
 /**
- * Parses resource limits from flags such as `--limit each.memory=4G` and from `limits:` in skein.yaml. A limit's target is `run`
- * for the whole run, `each` for every single attempt, or the name of an agent. The parsed limits are called allowances. Amounts
- * are numbers with an optional k, M or G suffix, and money is in USD.
+ * Parses resource limits from flags such as `--limit each.memory=4G` and from `limits:` in
+ * skein.yaml. A limit's target is `run` for the whole run, `each` for every single attempt, or the
+ * name of an agent. The parsed limits are called allowances. Amounts are numbers with an optional
+ * k, M or G suffix, and money is in USD.
  */
 import type { Static, TSchema } from 'typebox';
 import type { Outcome } from '../../../platform/index.ts';
@@ -11,14 +12,27 @@ import { described } from '../../../core/protocol/schemas/described.ts';
 import { type Overrides, usage } from './overrides.ts';
 import { hint } from '../../../core/kernel/edit-distance.ts';
 
-const Amount = Type.Union([Type.Number({ minimum: 0 }), Type.String({ pattern: '^[0-9]+(\\.[0-9]+)?[kMG]?$', maxLength: 20 })]);
-const amounts = (defaults: Readonly<Record<'tokens' | 'memory' | 'processes' | 'files', string>>) => ({
-  tokens: Type.Optional(described(`Model tokens, as agents report them. Default: ${defaults.tokens}.`, Amount)),
-  memory: Type.Optional(described(`Memory in use at one time, in bytes. Default: ${defaults.memory}.`, Amount)),
-  processes: Type.Optional(described(`Concurrent processes. Default: ${defaults.processes}.`, Amount)),
+const Amount = Type.Union([
+  Type.Number({ minimum: 0 }),
+  Type.String({ pattern: '^[0-9]+(\\.[0-9]+)?[kMG]?$', maxLength: 20 }),
+]);
+const amounts = (
+  defaults: Readonly<Record<'tokens' | 'memory' | 'processes' | 'files', string>>,
+) => ({
+  tokens: Type.Optional(
+    described(`Model tokens, as agents report them. Default: ${defaults.tokens}.`, Amount),
+  ),
+  memory: Type.Optional(
+    described(`Memory in use at one time, in bytes. Default: ${defaults.memory}.`, Amount),
+  ),
+  processes: Type.Optional(
+    described(`Concurrent processes. Default: ${defaults.processes}.`, Amount),
+  ),
   files: Type.Optional(described(`Open files. Default: ${defaults.files}.`, Amount)),
 });
-const Usd = Type.Optional(described('Budget in USD. Default: no limit.', Type.Number({ minimum: 0, maximum: 1_000_000 })));
+const Usd = Type.Optional(
+  described('Budget in USD. Default: no limit.', Type.Number({ minimum: 0, maximum: 1_000_000 })),
+);
 const closed = { additionalProperties: false } as const;
 export const RunAmounts = Type.Object(
   amounts({ tokens: '100M', memory: "80 % of the machine's", processes: '2048', files: '65536' }),
@@ -32,11 +46,24 @@ export const EachAmounts = Type.Object(
 export const AgentAmounts = Type.Object(
   {
     agents: Type.Optional(
-      described('Concurrent attempts of this agent. Default: no limit.', Type.Integer({ minimum: 1, maximum: 1024 })),
+      described(
+        'Concurrent attempts of this agent. Default: no limit.',
+        Type.Integer({ minimum: 1, maximum: 1024 }),
+      ),
     ),
-    minutes: Type.Optional(described('Minutes per session. Default: no limit.', Type.Number({ minimum: 0, maximum: 100_000 }))),
+    minutes: Type.Optional(
+      described(
+        'Minutes per session. Default: no limit.',
+        Type.Number({ minimum: 0, maximum: 100_000 }),
+      ),
+    ),
     cost: Usd,
-    ...amounts({ tokens: 'no limit', memory: 'no limit', processes: 'no limit', files: 'no limit' }),
+    ...amounts({
+      tokens: 'no limit',
+      memory: 'no limit',
+      processes: 'no limit',
+      files: 'no limit',
+    }),
   },
   closed,
 );
@@ -97,27 +124,47 @@ export function resolveAllowances(flags: Overrides, file: FileLimits): Outcome<A
 
   for (const text of flags.all('limit')) {
     const [, target = '', resource = '', amountText = ''] = LIMIT.exec(text) ?? [];
-    const { properties } = target === 'run' ? RunAmounts : target === 'each' ? EachAmounts : AgentAmounts;
+    const { properties } =
+      target === 'run' ? RunAmounts : target === 'each' ? EachAmounts : AgentAmounts;
     if (!Object.hasOwn(properties, resource)) {
       const names = Object.keys(properties);
       const expected = `expected WHO.WHAT=N, where WHAT is one of ${names.join(', ')}`;
-      const suggestion = (target === 'run' ? RUN_LIMIT_FLAGS[resource] : undefined) ?? '--limit each.memory=4G';
-      return usage(`--limit ${text}: unknown limit${hint(resource, names)} (${expected})`, suggestion);
+      const suggestion =
+        (target === 'run' ? RUN_LIMIT_FLAGS[resource] : undefined) ?? '--limit each.memory=4G';
+      return usage(
+        `--limit ${text}: unknown limit${hint(resource, names)} (${expected})`,
+        suggestion,
+      );
     }
 
     const amount = /^\d+(\.\d+)?$/.test(amountText) ? Number(amountText) : amountText;
-    if (!validatorLibrary().Check((properties as Readonly<Record<string, TSchema>>)[resource]!, amount)) {
+    if (
+      !validatorLibrary().Check(
+        (properties as Readonly<Record<string, TSchema>>)[resource]!,
+        amount,
+      )
+    ) {
       const example = `--limit ${target}.${resource}=${EXAMPLES[resource as keyof Amounts]}`;
-      return usage(`--limit ${text}: "${amountText}" is not a valid value for ${resource}`, example);
+      return usage(
+        `--limit ${text}: "${amountText}" is not a valid value for ${resource}`,
+        example,
+      );
     }
     limitsFor(target)[resource] = amount;
   }
 
-  // `agents` and `minutes` apply only to named agents. They are added below, as `atOnce` and `wallTime`.
+  // `agents` and `minutes` apply only to named agents. They are added below, as `atOnce` and
+  // `wallTime`.
   const allowance = (target: string): NonNullable<Allowances['each']> => {
     const { agents: _agents, minutes: _minutes, cost, ...rest } = limitsFor(target);
-    const counts = Object.entries(rest).map(([resource, amount]) => [resource, parseAmount(amount)]);
-    return { ...Object.fromEntries(counts), ...(cost === undefined ? {} : { cost: parseAmount(cost, 1e6) }) };
+    const counts = Object.entries(rest).map(([resource, amount]) => [
+      resource,
+      parseAmount(amount),
+    ]);
+    return {
+      ...Object.fromEntries(counts),
+      ...(cost === undefined ? {} : { cost: parseAmount(cost, 1e6) }),
+    };
   };
 
   const agents = [...limitsByTarget.keys()]
@@ -135,8 +182,8 @@ export function resolveAllowances(flags: Overrides, file: FileLimits): Outcome<A
 }
 
 /**
- * Converts an amount such as `4G` to an integer, multiplied by `unit`. For example, `unit` is 1e6 for money, which is stored in
- * millionths of a USD.
+ * Converts an amount such as `4G` to an integer, multiplied by `unit`. For example, `unit` is 1e6
+ * for money, which is stored in millionths of a USD.
  */
 export function parseAmount(amount: number | string, unit = 1): number {
   const text = String(amount);

@@ -13,6 +13,9 @@ export interface Overrides {
   on(name: string): boolean;
 }
 
-export function usage(what: string, next: string): { readonly ok: false; readonly problem: Problem } {
+export function usage(
+  what: string,
+  next: string,
+): { readonly ok: false; readonly problem: Problem } {
   return refuse({ kind: 'usage', what, next });
 }

@@ -12,11 +12,17 @@ export async function skeinFile(repository: string): Promise<Outcome<SkeinFile>>
     text = decodeText(await readFile(join(repository, 'skein.yaml')), 'skein.yaml');
   } catch (error) {
     if (error instanceof EncodingError) {
-      return { ok: false, problem: { kind: 'usage', what: error.what, details: [], next: SAVE_AS_UTF8 } };
+      return {
+        ok: false,
+        problem: { kind: 'usage', what: error.what, details: [], next: SAVE_AS_UTF8 },
+      };
     }
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return { ok: true, value: {} };
     const what = `cannot read skein.yaml: ${(error as Error).message}`;
-    return { ok: false, problem: { kind: 'missing', what, details: [], next: 'make the file readable, or remove it' } };
+    return {
+      ok: false,
+      problem: { kind: 'missing', what, details: [], next: 'make the file readable, or remove it' },
+    };
   }
   return parseSkeinText(text);
 }

@@ -1,4 +1,7 @@
-/** Keeps a person's answer to whether runs should write a reproduction, in the repository's state directory. */
+/**
+ * Keeps a person's answer to whether runs should write a reproduction, in the repository's state
+ * directory.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { writeAtomicSync } from '../../../runtime/embedded/atomic-file.ts';

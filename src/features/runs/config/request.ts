@@ -1,7 +1,8 @@
 /**
- * Combines flags, environment variables and `skein.yaml` into a run's request, without I/O. The precedence is flags, then
- * `SKEIN_*` variables, then the file, then defaults. The file defines agents, but only the command line or `SKEIN_AGENT` selects
- * them, because they cost money. The file's `reproduce: AGENT` acts only in a run that has a selected agent.
+ * Combines flags, environment variables and `skein.yaml` into a run's request, without I/O. The
+ * precedence is flags, then `SKEIN_*` variables, then the file, then defaults. The file defines
+ * agents, but only the command line or `SKEIN_AGENT` selects them, because they cost money. The
+ * file's `reproduce: AGENT` acts only in a run that has a selected agent.
  */
 import type { Static } from 'typebox';
 import type { AgentChoice, CheckChoice, Origin, ResumeLimits, RunRequest } from '../types.ts';
@@ -32,9 +33,13 @@ export interface Settings {
   /** In millionths of a USD. */
   readonly costMax: Sourced<number | null>;
   readonly costDayMax: Sourced<number | null>;
-  /** The resource limits of the run, of each attempt and of each agent, from `--limit` and the file. */
+  /**
+   * The resource limits of the run, of each attempt and of each agent, from `--limit` and the file.
+   */
   readonly allowances: Allowances;
-  /** Whether to exit with 1 also if a check still fails, or if a task that Skein found is left open. */
+  /**
+   * Whether to exit with 1 also if a check still fails, or if a task that Skein found is left open.
+   */
   readonly failOnOpen: boolean;
   /** That setting as it was given, if it was. */
   readonly failOn?: 'open' | 'none';
@@ -43,8 +48,8 @@ export interface Settings {
 type Env = Readonly<Record<string, string | undefined>>;
 
 /**
- * How to parse one numeric limit. `whole` requires an integer. `min` and `max` are in the unit that the user writes, and `scale`
- * converts that to the stored unit, such as minutes to milliseconds.
+ * How to parse one numeric limit. `whole` requires an integer. `min` and `max` are in the unit that
+ * the user writes, and `scale` converts that to the stored unit, such as minutes to milliseconds.
  */
 interface Limit {
   readonly flag: string;
@@ -59,11 +64,14 @@ const LIMIT = {
   wallTimeMs: { flag: 'max-minutes', whole: false, min: 0.01, max: 7 * 24 * 60, scale: 60_000 },
   costMax: { flag: 'max-cost', whole: false, min: 0, max: 1_000_000, scale: 1_000_000 },
   costDayMax: { flag: 'max-cost-day', whole: false, min: 0, max: 1_000_000, scale: 1_000_000 },
-} as const satisfies Record<Exclude<keyof ResumeLimits, 'allowances' | 'shownCostMax' | 'costDayFrom'>, Limit>;
+} as const satisfies Record<
+  Exclude<keyof ResumeLimits, 'allowances' | 'shownCostMax' | 'costDayFrom'>,
+  Limit
+>;
 
 /**
- * Resolves the limits from flags, environment and file. A limit that is not set stays null, and gets its default when the run is
- * prepared.
+ * Resolves the limits from flags, environment and file. A limit that is not set stays null, and
+ * gets its default when the run is prepared.
  */
 export function resolveSettings(flags: Overrides, env: Env, file: SkeinFile): Outcome<Settings> {
   const read = (limit: Limit, fromFile: number | undefined): Outcome<Sourced<number | null>> => {
@@ -74,10 +82,15 @@ export function resolveSettings(flags: Overrides, env: Env, file: SkeinFile): Ou
     ];
     for (const [where, text, from] of sources) {
       if (text === null || text === undefined) continue;
-      if (limit === LIMIT.wallTimeMs && text === 'none') return { ok: true, value: { value: NO_TIME_LIMIT_MS, from } };
+      if (limit === LIMIT.wallTimeMs && text === 'none') {
+        return { ok: true, value: { value: NO_TIME_LIMIT_MS, from } };
+      }
       const number = /^\d+(\.\d+)?$/.test(text) ? Number(text) : Number.NaN;
       const wanted = `${limit.whole ? 'a whole number' : 'a number'} from ${limit.min} to ${limit.max}`;
-      if (!(number >= limit.min && number <= limit.max) || (limit.whole && !Number.isInteger(number))) {
+      if (
+        !(number >= limit.min && number <= limit.max) ||
+        (limit.whole && !Number.isInteger(number))
+      ) {
         return usage(
           `${where} is "${text}", which is not ${wanted}`,
           `for example ${where}${from === 'flag' ? ' ' : '='}${example(limit)}`,
@@ -86,7 +99,9 @@ export function resolveSettings(flags: Overrides, env: Env, file: SkeinFile): Ou
       return { ok: true, value: { value: Math.round(number * limit.scale), from } };
     }
 
-    if (fromFile !== undefined) return { ok: true, value: { value: Math.round(fromFile * limit.scale), from: 'skein.yaml' } };
+    if (fromFile !== undefined) {
+      return { ok: true, value: { value: Math.round(fromFile * limit.scale), from: 'skein.yaml' } };
+    }
     return { ok: true, value: { value: null, from: 'default' } };
   };
 
@@ -104,8 +119,14 @@ export function resolveSettings(flags: Overrides, env: Env, file: SkeinFile): Ou
   // Nobody confirms the runs that an MCP or A2A client starts, so their total is never unlimited.
   const usesDailyDefault = costDayMax.value.value === null && env.SKEIN_FOR_CLIENT === '1';
 
-  const agentLimits = Object.fromEntries(Object.entries(file.agents ?? {}).map(([name, agent]) => [name, agent.limits]));
-  const allowances = resolveAllowances(flags, { run: limits.run, each: limits.each, agents: agentLimits });
+  const agentLimits = Object.fromEntries(
+    Object.entries(file.agents ?? {}).map(([name, agent]) => [name, agent.limits]),
+  );
+  const allowances = resolveAllowances(flags, {
+    run: limits.run,
+    each: limits.each,
+    agents: agentLimits,
+  });
   if (!allowances.ok) return allowances;
 
   const failOn = flags.text('fail-on') ?? env.SKEIN_FAIL_ON ?? file.policies?.['fail-on'] ?? '';
@@ -120,7 +141,9 @@ export function resolveSettings(flags: Overrides, env: Env, file: SkeinFile): Ou
       attemptsMax: attemptsMax.value,
       wallTimeMs: wallTimeMs.value,
       costMax: costMax.value,
-      costDayMax: usesDailyDefault ? { value: UNATTENDED_DAILY_USD * 1e6, from: 'default' } : costDayMax.value,
+      costDayMax: usesDailyDefault
+        ? { value: UNATTENDED_DAILY_USD * 1e6, from: 'default' }
+        : costDayMax.value,
       allowances: allowances.value,
       failOnOpen: failOn === 'open',
       ...(failOn === '' ? {} : { failOn }),
@@ -128,8 +151,13 @@ export function resolveSettings(flags: Overrides, env: Env, file: SkeinFile): Ou
   };
 }
 
-/** The daily budget of these settings, with its source. If none is set, that is what skein.yaml says. */
-export function dailyBudgetOptions({ costDayMax: { value, from } }: Settings): Pick<RunRequest, 'costDayMax' | 'costDayFrom'> {
+/**
+ * The daily budget of these settings, with its source. If none is set, that is what skein.yaml
+ * says.
+ */
+export function dailyBudgetOptions({
+  costDayMax: { value, from },
+}: Settings): Pick<RunRequest, 'costDayMax' | 'costDayFrom'> {
   if (from === 'flag') return { costDayMax: value };
   return { costDayMax: value, costDayFrom: value === null ? 'skein.yaml' : from };
 }
@@ -138,7 +166,10 @@ function example(limit: Limit): string {
   return limit.flag.startsWith('max-cost') ? '2.50' : limit.flag === 'max-minutes' ? '10' : '4';
 }
 
-/** Validates the remaining flags and builds the request. `settings` is the result of `resolveSettings`. */
+/**
+ * Validates the remaining flags and builds the request. `settings` is the result of
+ * `resolveSettings`.
+ */
 export function buildRunRequest(
   cwd: string,
   flags: Overrides,
@@ -149,24 +180,38 @@ export function buildRunRequest(
 ): Outcome<RunRequest> {
   const defined = new Map(Object.entries(file.agents ?? {}));
   const selectedAgents =
-    flags.all('agent').length > 0 ? flags.all('agent') : env.SKEIN_AGENT === undefined ? [] : [env.SKEIN_AGENT];
+    flags.all('agent').length > 0
+      ? flags.all('agent')
+      : env.SKEIN_AGENT === undefined
+        ? []
+        : [env.SKEIN_AGENT];
 
   const agents: AgentChoice[] = [];
   const price = tokenPrice(flags.text('model-price'));
   if (!price.ok) return price;
   const toAgentChoice = (spec: string, others: readonly AgentChoice[] = agents): AgentChoice => ({
-    ...agentChoice(uniqueAgentName(deriveAgentName(spec), others), spec, defined.get(spec), env, price.value),
+    ...agentChoice(
+      uniqueAgentName(deriveAgentName(spec), others),
+      spec,
+      defined.get(spec),
+      env,
+      price.value,
+    ),
     ...(file.prices === undefined ? {} : { prices: file.prices }),
   });
   for (const spec of selectedAgents.filter((text) => text !== '')) agents.push(toAgentChoice(spec));
 
   const reviewer = flags.text('reviewer');
-  // The senior is an agent that gets one final attempt at a task after the regular agents have failed.
+  // The senior is an agent that gets one final attempt at a task after the regular agents have
+  // failed.
   const senior = flags.text('senior');
   const strategy = flags.text('routing') ?? file.routing;
   const routing = ROUTING_STRATEGIES.find((name) => name === strategy);
   if (strategy !== undefined && routing === undefined) {
-    return usage(`--routing: "${strategy}" is not a routing strategy`, `use one of ${ROUTING_STRATEGIES.join(', ')}`);
+    return usage(
+      `--routing: "${strategy}" is not a routing strategy`,
+      `use one of ${ROUTING_STRATEGIES.join(', ')}`,
+    );
   }
   if (senior !== null && (senior === '' || agents.length === 0)) {
     return usage(
@@ -182,7 +227,9 @@ export function buildRunRequest(
 
   const evidence = parseEvidenceOptions(flags, file, (spec) => {
     if (seniorAgent === null) return regularAgent(spec) ?? toAgentChoice(spec);
-    return spec === senior ? seniorAgent : (regularAgent(spec) ?? toAgentChoice(spec, [...agents, seniorAgent]));
+    return spec === senior
+      ? seniorAgent
+      : (regularAgent(spec) ?? toAgentChoice(spec, [...agents, seniorAgent]));
   });
   if (!evidence.ok) return evidence;
   const allow = parseAllowedKinds(flags, file);
@@ -193,7 +240,10 @@ export function buildRunRequest(
   if (!reading.ok) return reading;
 
   const directory = flags.text('directory');
-  const passEnv = [...flags.all('pass-env'), ...(env.SKEIN_PASS_ENV ?? '').split(',').filter((name) => name !== '')];
+  const passEnv = [
+    ...flags.all('pass-env'),
+    ...(env.SKEIN_PASS_ENV ?? '').split(',').filter((name) => name !== ''),
+  ];
   const invalid = passEnv.find((name) => !/^[A-Za-z_][A-Za-z0-9_]*$/.test(name));
   if (invalid !== undefined) {
     return usage(
@@ -214,9 +264,13 @@ export function buildRunRequest(
       ...(file.forge === undefined ? {} : { forge: file.forge }),
       agents,
       // The agents that are defined but not selected. They only improve error messages.
-      agentsDefined: [...defined.keys()].filter((name) => !selectedAgents.includes(name) && name !== senior),
+      agentsDefined: [...defined.keys()].filter(
+        (name) => !selectedAgents.includes(name) && name !== senior,
+      ),
       checks: configuredChecks(flags.all('check'), file),
-      ...(file.jobs === undefined || flags.all('check').length > 0 ? {} : { jobs: configuredJobs(file.jobs) }),
+      ...(file.jobs === undefined || flags.all('check').length > 0
+        ? {}
+        : { jobs: configuredJobs(file.jobs) }),
       setup: file.setup ?? null,
       scopes: file.scopes ?? [],
       agentsMax: settings.agentsMax.value,
@@ -239,7 +293,9 @@ export function buildRunRequest(
       ...screening.value,
       ...(file['commit-message'] === undefined ? {} : { commitMessage: file['commit-message'] }),
       ...(file.questions === undefined ? {} : { questions: file.questions }),
-      ...(file.waitForUsageLimit === undefined ? {} : { waitForUsageLimit: file.waitForUsageLimit }),
+      ...(file.waitForUsageLimit === undefined
+        ? {}
+        : { waitForUsageLimit: file.waitForUsageLimit }),
       sandbox: !flags.on('no-sandbox') && file.sandbox?.enabled !== false,
       hasFileSettings: true,
       goals: flags.all('goal'),
@@ -249,12 +305,22 @@ export function buildRunRequest(
   };
 }
 
-/** Parses `--read-as`, `--column` and `--read-status`, which select how a task list is interpreted. */
-export function parseReadingOptions(flags: Overrides): Outcome<Pick<RunRequest, 'readAs' | 'columns' | 'statuses'>> {
+/**
+ * Parses `--read-as`, `--column` and `--read-status`, which select how a task list is interpreted.
+ */
+export function parseReadingOptions(
+  flags: Overrides,
+): Outcome<Pick<RunRequest, 'readAs' | 'columns' | 'statuses'>> {
   const named = flags.all('read-as').flatMap((list) => list.split(',').map((word) => word.trim()));
   const invalid = named.find((name) => !READINGS.some((reading) => reading === name));
-  if (invalid !== undefined) return usage(`--read-as: "${invalid}" is not a reading`, `use one of ${READINGS.join(', ')}`);
-  const value: { readAs?: TaskReading[]; columns?: Record<string, string>; statuses?: Record<string, string> } = {};
+  if (invalid !== undefined) {
+    return usage(`--read-as: "${invalid}" is not a reading`, `use one of ${READINGS.join(', ')}`);
+  }
+  const value: {
+    readAs?: TaskReading[];
+    columns?: Record<string, string>;
+    statuses?: Record<string, string>;
+  } = {};
   if (named.length > 0) value.readAs = READINGS.filter((reading) => named.includes(reading));
   for (const [flag, key, sample] of [
     ['column', 'columns', 'Resumo=title'],
@@ -262,29 +328,52 @@ export function parseReadingOptions(flags: Overrides): Outcome<Pick<RunRequest, 
   ] as const) {
     for (const pair of flags.all(flag)) {
       const [, name, meaning] = /^(.+)=\s*([^=\s][^=]*)$/s.exec(pair.trim()) ?? [];
-      if (name === undefined) return usage(`--${flag}: "${pair}" is not NAME=MEANING`, `write, for example, --${flag} ${sample}`);
+      if (name === undefined) {
+        return usage(
+          `--${flag}: "${pair}" is not NAME=MEANING`,
+          `write, for example, --${flag} ${sample}`,
+        );
+      }
       value[key] = { ...value[key], [name.trim()]: meaning!.toLowerCase() };
     }
   }
   return { ok: true, value };
 }
 
-/** Parses `--allow` and the file's `allow:`, which list the kinds of change that may land without review. */
+/**
+ * Parses `--allow` and the file's `allow:`, which list the kinds of change that may land without
+ * review.
+ */
 function parseAllowedKinds(flags: Overrides, file: SkeinFile): Outcome<readonly ReviewKind[]> {
-  const named = [...flags.all('allow').flatMap((list) => list.split(',').map((kind) => kind.trim())), ...(file.allow ?? [])];
+  const named = [
+    ...flags.all('allow').flatMap((list) => list.split(',').map((kind) => kind.trim())),
+    ...(file.allow ?? []),
+  ];
   const invalid = named.find((name) => !REVIEW_KINDS.some((kind) => kind === name));
   if (invalid !== undefined) {
-    return usage(`--allow: "${invalid}" is not a kind of change`, `use one of ${REVIEW_KINDS.join(', ')}`);
+    return usage(
+      `--allow: "${invalid}" is not a kind of change`,
+      `use one of ${REVIEW_KINDS.join(', ')}`,
+    );
   }
   return { ok: true, value: REVIEW_KINDS.filter((kind) => named.includes(kind)) };
 }
 
-function sandboxAccess(flags: Overrides, { sandbox = {}, services: own }: SkeinFile): Pick<RunRequest, 'access'> {
+function sandboxAccess(
+  flags: Overrides,
+  { sandbox = {}, services: own }: SkeinFile,
+): Pick<RunRequest, 'access'> {
   const read = [...new Set([...flags.all('sandbox-read'), ...(sandbox.read ?? [])])];
   const files = [...new Set([...flags.all('sandbox-file'), ...(sandbox.files ?? [])])];
-  const services = [...new Set([...flags.all('sandbox-service'), ...(sandbox.services ?? []).map(String)])];
-  if (own !== undefined) return { access: { read, files, services, privateServices: own.map(configuredService) } };
-  return read.length + files.length + services.length === 0 ? {} : { access: { read, files, services } };
+  const services = [
+    ...new Set([...flags.all('sandbox-service'), ...(sandbox.services ?? []).map(String)]),
+  ];
+  if (own !== undefined) {
+    return { access: { read, files, services, privateServices: own.map(configuredService) } };
+  }
+  return read.length + files.length + services.length === 0
+    ? {}
+    : { access: { read, files, services } };
 }
 
 export function configuredChecks(flags: readonly string[], file: SkeinFile): CheckChoice[] | null {
@@ -315,8 +404,8 @@ export function definedAgents({ agents = {} }: SkeinFile, env: Env = {}): AgentC
 }
 
 /**
- * Describes one agent of the request. `spec` is its `--agent` value, and `entry` is its definition in `skein.yaml`, if it has
- * one.
+ * Describes one agent of the request. `spec` is its `--agent` value, and `entry` is its definition
+ * in `skein.yaml`, if it has one.
  */
 function agentChoice(
   name: string,
@@ -332,10 +421,13 @@ function agentChoice(
     passEnv: entry?.['pass-env'] ?? [],
     timeoutMs: entry?.minutes === undefined ? null : Math.round(entry.minutes * 60_000),
     attemptPrice: typeof entry?.price === 'number' ? usdToMicros(entry.price) : null,
-    ...(typeof entry?.price === 'object' && 'preset' in entry && { tokenPrice: priceInMicros(entry.price) }),
+    ...(typeof entry?.price === 'object' &&
+      'preset' in entry && { tokenPrice: priceInMicros(entry.price) }),
     model: modelSettings(entry, env, flagPrice),
     scopes: entry?.scopes ?? [],
-    ...(entry !== undefined && 'state' in entry && entry.state !== undefined ? { state: entry.state } : {}),
+    ...(entry !== undefined && 'state' in entry && entry.state !== undefined
+      ? { state: entry.state }
+      : {}),
     ...(entry?.capabilities === undefined ? {} : { capabilities: entry.capabilities }),
     ...(entry?.description === undefined ? {} : { description: entry.description }),
   };
@@ -346,13 +438,22 @@ function agentSpecText(entry: AgentEntry): string {
   return 'model' in entry ? `model:${entry.model}` : `sh:${entry.command}`;
 }
 
-/** Returns a model agent's settings. Its `baseUrl` in the file overrides `SKEIN_MODEL_BASE_URL`, which applies to all agents. */
-function modelSettings(entry: AgentEntry | undefined, env: Env, flagPrice: TokenPrice | null): NonNullable<AgentChoice['model']> {
-  const own: Partial<Static<typeof AGENTS.model>> = entry !== undefined && 'model' in entry ? entry : {};
+/**
+ * Returns a model agent's settings. Its `baseUrl` in the file overrides `SKEIN_MODEL_BASE_URL`,
+ * which applies to all agents.
+ */
+function modelSettings(
+  entry: AgentEntry | undefined,
+  env: Env,
+  flagPrice: TokenPrice | null,
+): NonNullable<AgentChoice['model']> {
+  const own: Partial<Static<typeof AGENTS.model>> =
+    entry !== undefined && 'model' in entry ? entry : {};
   const { price } = own;
   const declared = typeof price === 'object' ? priceInMicros(price) : null;
   return {
-    baseUrl: own.baseUrl ?? (env.SKEIN_MODEL_BASE_URL === '' ? null : (env.SKEIN_MODEL_BASE_URL ?? null)),
+    baseUrl:
+      own.baseUrl ?? (env.SKEIN_MODEL_BASE_URL === '' ? null : (env.SKEIN_MODEL_BASE_URL ?? null)),
     apiKeyEnv: own.apiKeyEnv ?? null,
     price: flagPrice ?? declared,
     steps: own.steps ?? null,
@@ -370,7 +471,8 @@ function priceInMicros({
   output,
   cacheRead,
   cacheWrite,
-}: Pick<TokenPrice, 'input' | 'output'> & Partial<Record<'cacheRead' | 'cacheWrite', number | undefined>>): TokenPrice {
+}: Pick<TokenPrice, 'input' | 'output'> &
+  Partial<Record<'cacheRead' | 'cacheWrite', number | undefined>>): TokenPrice {
   return {
     input: usdToMicros(input),
     output: usdToMicros(output),
@@ -399,7 +501,10 @@ function uniqueAgentName(name: string, agents: readonly AgentChoice[]): string {
   return candidate;
 }
 
-/** Derives an agent's name from its `--agent` value: the preset or model name, or the program of its command. */
+/**
+ * Derives an agent's name from its `--agent` value: the preset or model name, or the program of its
+ * command.
+ */
 function deriveAgentName(spec: string): string {
   if (spec.startsWith('recorded:')) return 'recorded';
   if (spec.startsWith('model:')) return deriveAgentName(`sh:${spec.slice('model:'.length)}`);

@@ -1,7 +1,8 @@
 /**
- * Reads the settings for screening changes from the command line and `skein.yaml`: `quarantine` (how many of an agent's first
- * changes need review), `hold` (which screening flags require review) and `regenerate` (the command that rebuilds generated
- * files). The `flags` parameter holds the command-line options, while `FLAG_KINDS` lists the screening flags.
+ * Reads the settings for screening changes from the command line and `skein.yaml`: `quarantine`
+ * (how many of an agent's first changes need review), `hold` (which screening flags require review)
+ * and `regenerate` (the command that rebuilds generated files). The `flags` parameter holds the
+ * command-line options, while `FLAG_KINDS` lists the screening flags.
  */
 import type { RunRequest } from '../types.ts';
 import type { Outcome } from '../../../platform/index.ts';
@@ -13,9 +14,14 @@ export function parseScreeningOptions(
   flags: Overrides,
   file: SkeinFile,
 ): Outcome<Pick<RunRequest, 'hold' | 'quarantine' | 'regenerate'>> {
-  const named = [...flags.all('hold').flatMap((list) => list.split(',').map((kind) => kind.trim())), ...(file.hold ?? [])];
+  const named = [
+    ...flags.all('hold').flatMap((list) => list.split(',').map((kind) => kind.trim())),
+    ...(file.hold ?? []),
+  ];
   const invalid = named.find((name) => !FLAG_KINDS.some((kind) => kind === name));
-  if (invalid !== undefined) return usage(`--hold: "${invalid}" is not a flag`, `use one of ${FLAG_KINDS.join(', ')}`);
+  if (invalid !== undefined) {
+    return usage(`--hold: "${invalid}" is not a flag`, `use one of ${FLAG_KINDS.join(', ')}`);
+  }
   const quarantineText = flags.text('quarantine');
   if (quarantineText !== null && !/^\d{1,6}$/.test(quarantineText)) {
     return usage(
@@ -37,5 +43,11 @@ export function parseScreeningOptions(
 function regenerateField({ regenerate }: SkeinFile): Pick<RunRequest, 'regenerate'> {
   if (regenerate === undefined) return {};
   const { command, paths, minutes } = regenerate;
-  return { regenerate: { command, paths, ...(minutes === undefined ? {} : { timeoutMs: Math.ceil(minutes * 60_000) }) } };
+  return {
+    regenerate: {
+      command,
+      paths,
+      ...(minutes === undefined ? {} : { timeoutMs: Math.ceil(minutes * 60_000) }),
+    },
+  };
 }

@@ -1,6 +1,7 @@
 /**
- * The schema of `skein.yaml`, and a parser that reports each problem with its line. The file defines agents, but only the command
- * line or `SKEIN_AGENT` selects them, because they cost money. This module does no I/O, and is loaded only if the file exists.
+ * The schema of `skein.yaml`, and a parser that reports each problem with its line. The file
+ * defines agents, but only the command line or `SKEIN_AGENT` selects them, because they cost money.
+ * This module does no I/O, and is loaded only if the file exists.
  */
 import type { Static, TObject, TSchema } from 'typebox';
 import { isMap as isMapNode, LineCounter, parseDocument, type YAMLError } from 'yaml';
@@ -32,16 +33,21 @@ const Minutes = Type.Number({ exclusiveMinimum: 0, maximum: 7 * 24 * 60 });
 const Usd = Type.Number({ minimum: 0, maximum: 1_000_000 });
 
 /**
- * Declares an optional key. Its description ends in "Default: ...", which fills the Default column of
- * `docs/reference/skein-yaml.md`. Only a list or a mapping may leave that out, and is then empty by default.
+ * Declares an optional key. Its description ends in "Default: ...", which fills the Default column
+ * of `docs/reference/skein-yaml.md`. Only a list or a mapping may leave that out, and is then empty
+ * by default.
  */
-const option = <T extends TSchema>(description: string, schema: T) => Type.Optional(described(description, schema));
+const option = <T extends TSchema>(description: string, schema: T) =>
+  Type.Optional(described(description, schema));
 
 const CheckEntry = Type.Object(
   {
     name: option('Name in output and reports. Default: the command.', Word),
     command: described('Shell command to run.', Line),
-    directory: option('Working directory, relative to the repository. Default: its root.', Type.String({ maxLength: 1024 })),
+    directory: option(
+      'Working directory, relative to the repository. Default: its root.',
+      Type.String({ maxLength: 1024 }),
+    ),
     kind: option(
       'How to read the result: as test results, as diagnostics of a linter or compiler, or by exit code alone. Default: inferred from the command.',
       Type.Union([Type.Literal('tests'), Type.Literal('findings'), Type.Literal('build')]),
@@ -57,7 +63,10 @@ const CheckEntry = Type.Object(
     ),
     'sarif-level': option(
       'Lowest level of a SARIF result that counts. Default: `warning`.',
-      Type.Unsafe<'note' | 'warning' | 'error'>({ type: 'string', enum: ['note', 'warning', 'error'] }),
+      Type.Unsafe<'note' | 'warning' | 'error'>({
+        type: 'string',
+        enum: ['note', 'warning', 'error'],
+      }),
     ),
   },
   closed,
@@ -89,8 +98,14 @@ const ServiceEntry = Type.Object(
 );
 const PreviewProcessKeys = {
   command: option('Shell command that serves the application on `$PORT`. Default: detected.', Line),
-  directory: option('Its working directory, relative to the repository. Default: the top, or where it is detected.', Line),
-  port: option('The port on which it listens. Default: a free one, in `$PORT`.', Type.Integer({ minimum: 1, maximum: 65_535 })),
+  directory: option(
+    'Its working directory, relative to the repository. Default: the top, or where it is detected.',
+    Line,
+  ),
+  port: option(
+    'The port on which it listens. Default: a free one, in `$PORT`.',
+    Type.Integer({ minimum: 1, maximum: 65_535 }),
+  ),
 };
 const PreviewProcess = Type.Object(PreviewProcessKeys, closed);
 const PreviewEntry = Type.Object(
@@ -100,11 +115,16 @@ const PreviewEntry = Type.Object(
       'Several processes, each with its own `command`, `directory` and `port`. The first serves the page. Default: detected.',
       Type.Array(PreviewProcess, { minItems: 1, maxItems: 16 }),
     ),
-    'idle-minutes': option('Minutes without a request after which the preview stops. Default: 30.', Minutes),
+    'idle-minutes': option(
+      'Minutes without a request after which the preview stops. Default: 30.',
+      Minutes,
+    ),
   },
   closed,
 );
-const Scopes = Type.Array(Type.String({ pattern: `^(?:${HALT_SCOPES.join('|')})/[!-~]{1,200}$` }), { maxItems: 14 });
+const Scopes = Type.Array(Type.String({ pattern: `^(?:${HALT_SCOPES.join('|')})/[!-~]{1,200}$` }), {
+  maxItems: 14,
+});
 /** The keys that every kind of agent has. */
 const CommonAgentKeys = {
   description: option(
@@ -115,7 +135,10 @@ const CommonAgentKeys = {
     'What this agent can do, as labels such as `typescript`. Case is ignored.',
     Type.Array(Type.String({ pattern: '^[A-Za-z0-9][A-Za-z0-9+#._/-]{0,63}$' }), { maxItems: 64 }),
   ),
-  'pass-env': option('Names of environment variables to pass to this agent.', Type.Array(Word, { maxItems: 64 })),
+  'pass-env': option(
+    'Names of environment variables to pass to this agent.',
+    Type.Array(Word, { maxItems: 64 }),
+  ),
   minutes: option('Time limit of one attempt in minutes. Default: 30.', Minutes),
   limits: option('Limits for all attempts of this agent together.', AgentAmounts),
   scopes: option('Scopes such as `venue/x`. Halting one of them stops this agent.', Scopes),
@@ -125,7 +148,10 @@ const TokenPrice = Type.Object(
     input: described('USD per million input tokens.', Usd),
     output: described('USD per million output tokens.', Usd),
     cacheRead: option('USD per million input tokens read from the cache. Default: `input`.', Usd),
-    cacheWrite: option('USD per million input tokens written to the cache. Default: 1.25 times `input`.', Usd),
+    cacheWrite: option(
+      'USD per million input tokens written to the cache. Default: 1.25 times `input`.',
+      Usd,
+    ),
   },
   closed,
 );
@@ -141,18 +167,27 @@ const ProgramAgentKeys = {
     'Folders, absolute or starting with `~/`, in which the agent keeps its login and sessions. They stay writable in the full sandbox, in addition to those of a preset.',
     Type.Array(Type.String({ minLength: 1, maxLength: 4096 }), { maxItems: 64 }),
   ),
-  args: option('Additional command-line arguments.', Type.Array(Type.String({ maxLength: 4096 }), { maxItems: 64 })),
+  args: option(
+    'Additional command-line arguments.',
+    Type.Array(Type.String({ maxLength: 4096 }), { maxItems: 64 }),
+  ),
   ...CommonAgentKeys,
-  price: option('Price of one attempt in USD, charged when the agent reports no cost. Default: unknown.', Usd),
+  price: option(
+    'Price of one attempt in USD, charged when the agent reports no cost. Default: unknown.',
+    Usd,
+  ),
 };
 /**
- * The schemas of the three kinds of agent. An agent's entry has exactly one of the keys `preset`, `command` and `model`, which
- * selects its schema.
+ * The schemas of the three kinds of agent. An agent's entry has exactly one of the keys `preset`,
+ * `command` and `model`, which selects its schema.
  */
 export const AGENTS = {
   preset: Type.Object(
     {
-      preset: described(`Built-in agent: ${QUOTED_PRESETS.slice(0, -1).join(', ')} or ${QUOTED_PRESETS.at(-1)}.`, Word),
+      preset: described(
+        `Built-in agent: ${QUOTED_PRESETS.slice(0, -1).join(', ')} or ${QUOTED_PRESETS.at(-1)}.`,
+        Word,
+      ),
       ...ProgramAgentKeys,
       price: AgentPrice,
     },
@@ -160,7 +195,10 @@ export const AGENTS = {
   ),
   command: Type.Object(
     {
-      command: described('Shell command that edits the clone. It may contain placeholders such as `{task}`.', Line),
+      command: described(
+        'Shell command that edits the clone. It may contain placeholders such as `{task}`.',
+        Line,
+      ),
       ...ProgramAgentKeys,
     },
     closed,
@@ -180,12 +218,18 @@ export const AGENTS = {
         Type.String({ pattern: '^[A-Za-z_][A-Za-z0-9_]{0,199}$' }),
       ),
       price: AgentPrice,
-      steps: option('Maximum number of model calls per attempt. Default: 60.', Type.Integer({ minimum: 1, maximum: 1000 })),
+      steps: option(
+        'Maximum number of model calls per attempt. Default: 60.',
+        Type.Integer({ minimum: 1, maximum: 1000 }),
+      ),
       tokens: option(
         'Maximum number of tokens per attempt. Default: 2000000.',
         Type.Integer({ minimum: 1, maximum: 1_000_000_000 }),
       ),
-      shell: option("Let the model run commands in the checks' sandbox. Needs the full sandbox. Default: false.", Type.Boolean()),
+      shell: option(
+        "Let the model run commands in the checks' sandbox. Needs the full sandbox. Default: false.",
+        Type.Boolean(),
+      ),
       request: option(
         'Further fields of each request, such as `temperature`, `max_tokens` or `reasoning_effort`.',
         Type.Unsafe<Record<string, unknown>>({ type: 'object' }),
@@ -202,7 +246,10 @@ export const AGENTS = {
               'Put one map before all tasks. With `false`, each attempt gets a current map after its task. Default: true.',
               Type.Boolean(),
             ),
-            prune: option('Drop superseded, failed and unused results from the conversation. Default: false.', Type.Boolean()),
+            prune: option(
+              'Drop superseded, failed and unused results from the conversation. Default: false.',
+              Type.Boolean(),
+            ),
             resume: option(
               'Continue the conversation in a repair, after a limit and after a reply. Default: true.',
               Type.Boolean(),
@@ -250,9 +297,15 @@ export const SkeinFile = Type.Object(
     ),
     services: option(
       "Servers of which every check and agent gets its own, empty one. `[]` turns off those of CI too. Default: those of CI's jobs.",
-      Type.Array(Type.Union([Type.Unsafe<ServiceName>({ type: 'string', enum: Object.keys(KNOWN_SERVICES) }), ServiceEntry]), {
-        maxItems: 8,
-      }),
+      Type.Array(
+        Type.Union([
+          Type.Unsafe<ServiceName>({ type: 'string', enum: Object.keys(KNOWN_SERVICES) }),
+          ServiceEntry,
+        ]),
+        {
+          maxItems: 8,
+        },
+      ),
     ),
     directory: option(
       'Working directory of the tasks that name none, relative to the top of the repository. `--directory` takes precedence. Default: the top.',
@@ -260,11 +313,15 @@ export const SkeinFile = Type.Object(
     ),
     allow: option(
       'Kinds of change that become ready without review. `--allow` adds to the list.',
-      Type.Array(Type.Unsafe<ReviewKind>({ type: 'string', enum: [...REVIEW_KINDS] }), { maxItems: 32 }),
+      Type.Array(Type.Unsafe<ReviewKind>({ type: 'string', enum: [...REVIEW_KINDS] }), {
+        maxItems: 32,
+      }),
     ),
     hold: option(
       'Flags that hold a change for review. `--hold` adds to the list. Default: they are only shown.',
-      Type.Array(Type.Unsafe<FlagKind>({ type: 'string', enum: [...FLAG_KINDS] }), { maxItems: 32 }),
+      Type.Array(Type.Unsafe<FlagKind>({ type: 'string', enum: [...FLAG_KINDS] }), {
+        maxItems: 32,
+      }),
     ),
     quarantine: option(
       "Holds an agent's changes for review until this many of them have become ready, in any run. `--quarantine` takes precedence. Default: 0.",
@@ -272,7 +329,12 @@ export const SkeinFile = Type.Object(
     ),
     evidence: option(
       'How much Skein measures of what the tests pin down in a change. `false` means `off`. `--evidence` takes precedence. Default: `quick`, or `full` with `candidates`.',
-      Type.Union([Type.Literal('off'), Type.Literal('quick'), Type.Literal('full'), Type.Literal(false)]),
+      Type.Union([
+        Type.Literal('off'),
+        Type.Literal('quick'),
+        Type.Literal('full'),
+        Type.Literal(false),
+      ]),
     ),
     reproduce: option(
       "Has a separate attempt write failing tests from each task, without seeing its change: `true` for the task's own agent, or a value of `--agent`. It acts only in a run with a selected agent. `--reproduce` takes precedence. Default: false.",
@@ -294,10 +356,16 @@ export const SkeinFile = Type.Object(
       'Regenerates derived files in the commit of every change, before the checks run. Default: none.',
       Type.Object(
         {
-          command: described('Shell command to run at the top of the repository, in the sandbox.', Line),
+          command: described(
+            'Shell command to run at the top of the repository, in the sandbox.',
+            Line,
+          ),
           paths: described(
             'Globs of the files that it may write.',
-            Type.Array(Type.String({ minLength: 1, maxLength: 1024 }), { minItems: 1, maxItems: 256 }),
+            Type.Array(Type.String({ minLength: 1, maxLength: 1024 }), {
+              minItems: 1,
+              maxItems: 256,
+            }),
           ),
           minutes: option('Time limit in minutes. Default: 10.', Minutes),
         },
@@ -312,11 +380,19 @@ export const SkeinFile = Type.Object(
             'With `false`, agents and checks run with all your permissions, as with `--no-sandbox`. Default: true, so nothing starts without the full sandbox.',
             Type.Boolean(),
           ),
-          read: option('Hidden paths to make readable, such as `~/.aws`.', Type.Array(Line, { maxItems: 128 })),
-          files: option('Globs of git-ignored files to copy into every checkout.', Type.Array(Line, { maxItems: 128 })),
+          read: option(
+            'Hidden paths to make readable, such as `~/.aws`.',
+            Type.Array(Line, { maxItems: 128 }),
+          ),
+          files: option(
+            'Globs of git-ignored files to copy into every checkout.',
+            Type.Array(Line, { maxItems: 128 }),
+          ),
           services: option(
             'Local services that agents and checks may reach: TCP ports or paths of Unix sockets.',
-            Type.Array(Type.Union([Line, Type.Integer({ minimum: 1, maximum: 65_535 })]), { maxItems: 128 }),
+            Type.Array(Type.Union([Line, Type.Integer({ minimum: 1, maximum: 65_535 })]), {
+              maxItems: 128,
+            }),
           ),
         },
         closed,
@@ -340,7 +416,10 @@ export const SkeinFile = Type.Object(
     ),
     forge: option(
       "The service behind the remote, for pull requests and tickets. Its address comes from the remote's URL. Default: none; `skein pr` uses `gh`.",
-      Type.Unsafe<'github' | 'gitlab' | 'gitea'>({ type: 'string', enum: ['github', 'gitlab', 'gitea'] }),
+      Type.Unsafe<'github' | 'gitlab' | 'gitea'>({
+        type: 'string',
+        enum: ['github', 'gitlab', 'gitea'],
+      }),
     ),
     watch: option(
       'What `skein watch` takes, and from whom.',
@@ -350,9 +429,15 @@ export const SkeinFile = Type.Object(
             'The accounts that may start and steer work: user names on the forge, and e-mail addresses on Linear. Default: none; required with a `forge` or Linear.',
             Type.Array(Word, { maxItems: 10_000 }),
           ),
-          tickets: option("`linear:TEAM`, or the path of a task file or folder. Default: the forge's issues.", Line),
+          tickets: option(
+            "`linear:TEAM`, or the path of a task file or folder. Default: the forge's issues.",
+            Line,
+          ),
           label: option('The label that starts work on a ticket. Default: `skein`.', Word),
-          base: option("The branch that pull requests are for. Default: the remote's default branch.", Word),
+          base: option(
+            "The branch that pull requests are for. Default: the remote's default branch.",
+            Word,
+          ),
           merge: option(
             '`true` merges once CI has passed or a named person has approved. `approved` always waits for that person. Default: false.',
             Type.Union([Type.Boolean(), Type.Literal('approved')]),
@@ -379,7 +464,11 @@ export const SkeinFile = Type.Object(
     ),
     agents: option(
       'Agent definitions by name. Defining an agent does not start it; `--agent NAME` does.',
-      Type.Unsafe<Record<string, AgentEntry>>({ type: 'object', patternProperties: { [AGENT_NAME]: AgentEntry }, ...closed }),
+      Type.Unsafe<Record<string, AgentEntry>>({
+        type: 'object',
+        patternProperties: { [AGENT_NAME]: AgentEntry },
+        ...closed,
+      }),
     ),
     prices: option(
       "Token prices for attempts that report no cost. A key is a part of a model's name. Default: list prices.",
@@ -394,7 +483,10 @@ export const SkeinFile = Type.Object(
       'Limits of a run. Flags and `SKEIN_MAX_*` variables take precedence.',
       Type.Object(
         {
-          minutes: option('Time limit of one session in minutes. Default: none for a task list, 10 for goals.', Minutes),
+          minutes: option(
+            'Time limit of one session in minutes. Default: none for a task list, 10 for goals.',
+            Minutes,
+          ),
           agents: option(
             'Maximum number of concurrent agents. Default: as many as cores and memory allow; 4 tickets in `skein watch`.',
             Concurrency,
@@ -416,12 +508,18 @@ export const SkeinFile = Type.Object(
             Usd,
           ),
           run: option('Limits for all processes of a run together.', RunAmounts),
-          each: option('Limits for each attempt, and for each run of the tests with a mutant.', EachAmounts),
+          each: option(
+            'Limits for each attempt, and for each run of the tests with a mutant.',
+            EachAmounts,
+          ),
         },
         closed,
       ),
     ),
-    scopes: option('Scopes such as `client/acme`. Halting one of them stops every run of this repository.', Scopes),
+    scopes: option(
+      'Scopes such as `client/acme`. Halting one of them stops every run of this repository.',
+      Scopes,
+    ),
     policies: option(
       'Stricter rules for runs.',
       Type.Object(
@@ -444,18 +542,32 @@ const FILE_LENGTH_MAX = 1024 * 1024;
 export function parseSkeinFile(text: string, name = 'skein.yaml'): Outcome<SkeinFile> {
   const refuse = (details: string[]): { ok: false; problem: Problem } => ({
     ok: false,
-    problem: { kind: 'missing', what: `${name} is not valid`, details, next: `correct ${name}; nothing was started` },
+    problem: {
+      kind: 'missing',
+      what: `${name} is not valid`,
+      details,
+      next: `correct ${name}; nothing was started`,
+    },
   });
-  if (text.length > FILE_LENGTH_MAX) return refuse([`${name} has ${text.length} characters; the maximum is ${FILE_LENGTH_MAX}`]);
+  if (text.length > FILE_LENGTH_MAX) {
+    return refuse([`${name} has ${text.length} characters; the maximum is ${FILE_LENGTH_MAX}`]);
+  }
   const lines = new LineCounter();
   const document = parseDocument(text, { lineCounter: lines, prettyErrors: false });
   const at = (offset: number): string => `${name}:${lines.linePos(offset).line}`;
   if (document.errors.length > 0) {
-    return refuse(document.errors.map((error) => `${at(error.pos[0])}: ${describeSyntaxError(text, error)}`));
+    return refuse(
+      document.errors.map((error) => `${at(error.pos[0])}: ${describeSyntaxError(text, error)}`),
+    );
   }
   const tagged = keepJobTexts(document);
-  if (tagged.length > 0) return refuse(tagged.map((offset) => `${at(offset)}: a value that starts with ! must be in quotes`));
-  // `maxAliasCount` limits the expansion of YAML aliases, so that a small file cannot become a huge value.
+  if (tagged.length > 0) {
+    return refuse(
+      tagged.map((offset) => `${at(offset)}: a value that starts with ! must be in quotes`),
+    );
+  }
+  // `maxAliasCount` limits the expansion of YAML aliases, so that a small file cannot become a huge
+  // value.
   let value: unknown;
   try {
     value = document.toJS({ maxAliasCount: 100 }) ?? {};
@@ -464,14 +576,22 @@ export function parseSkeinFile(text: string, name = 'skein.yaml'): Outcome<Skein
   }
   const details = findProblems(value).map(({ path, message }) => {
     const parent = document.getIn(path.slice(0, -1), true);
-    const key = isMapNode(parent) ? parent.items.find((pair) => String(pair.key) === path.at(-1))?.key : null;
-    const node = (key ?? document.getIn(path, true) ?? parent) as { range?: number[] } | null | undefined;
+    const key = isMapNode(parent)
+      ? parent.items.find((pair) => String(pair.key) === path.at(-1))?.key
+      : null;
+    const node = (key ?? document.getIn(path, true) ?? parent) as
+      | { range?: number[] }
+      | null
+      | undefined;
     return `${at(node?.range?.[0] ?? 0)}: ${message}`;
   });
   return details.length > 0 ? refuse(details) : { ok: true, value: value as SkeinFile };
 }
 
-/** Describes a YAML error. For a value such as `@octocat`, the parser's message does not say what to write. */
+/**
+ * Describes a YAML error. For a value such as `@octocat`, the parser's message does not say what to
+ * write.
+ */
 function describeSyntaxError(text: string, { code, pos: [start], message }: YAMLError): string {
   if (code !== 'BAD_SCALAR_START') return message;
   const value =
@@ -490,8 +610,8 @@ interface Finding {
 const KINDS = ['preset', 'command', 'model'] as const;
 
 /**
- * Returns up to 20 problems, at most one per path. Hand-written checks run first, because their messages are more helpful than
- * the schema validator's.
+ * Returns up to 20 problems, at most one per path. Hand-written checks run first, because their
+ * messages are more helpful than the schema validator's.
  */
 function findProblems(value: unknown): Finding[] {
   const found = new Map<string, Finding>();
@@ -499,22 +619,47 @@ function findProblems(value: unknown): Finding[] {
     const key = path.join('/');
     if (!found.has(key)) found.set(key, { path, message });
   };
-  const addSchemaError = (parentPath: readonly string[], schema: object, error: SchemaError): void => {
-    if (error.keyword === 'additionalProperties') return; // `reportUnknownKeys` reports these, with a suggestion
+  const addSchemaError = (
+    parentPath: readonly string[],
+    schema: object,
+    error: SchemaError,
+  ): void => {
+    // `reportUnknownKeys` reports these, with a suggestion.
+    if (error.keyword === 'additionalProperties') return;
     const steps = error.instancePath.split('/').slice(1);
-    const path = [...parentPath, ...steps.map((part) => part.replaceAll('~1', '/').replaceAll('~0', '~'))];
-    if ([...found.keys()].some((key) => key === path.join('/') || key.startsWith(`${path.join('/')}/`))) return;
+    const path = [
+      ...parentPath,
+      ...steps.map((part) => part.replaceAll('~1', '/').replaceAll('~0', '~')),
+    ];
+    if (
+      [...found.keys()].some(
+        (key) => key === path.join('/') || key.startsWith(`${path.join('/')}/`),
+      )
+    ) {
+      return;
+    }
     add(path, `${path.join('.')} ${describeSchemaError(schema, error)}`);
   };
-  const reportUnknownKeys = (candidate: unknown, path: string[], known: readonly string[]): void => {
+  const reportUnknownKeys = (
+    candidate: unknown,
+    path: string[],
+    known: readonly string[],
+  ): void => {
     if (!isRecord(candidate)) return;
     for (const key of Object.keys(candidate)) {
-      if (!known.includes(key)) add([...path, key], `unknown key "${key}"${hint(key, known)} (known: ${known.join(', ')})`);
+      if (!known.includes(key)) {
+        add([...path, key], `unknown key "${key}"${hint(key, known)} (known: ${known.join(', ')})`);
+      }
     }
   };
 
   if (!isRecord(value)) {
-    return [{ path: [], message: `the file must be a mapping with the keys ${Object.keys(SkeinFile.properties).join(', ')}` }];
+    return [
+      {
+        path: [],
+        message: `the file must be a mapping with the keys ${Object.keys(SkeinFile.properties).join(', ')}`,
+      },
+    ];
   }
 
   if (isRecord(value.policies) && Object.hasOwn(value.policies, 'sandbox')) {
@@ -524,7 +669,10 @@ function findProblems(value: unknown): Finding[] {
     );
   }
   if (value.sandbox !== undefined && !isRecord(value.sandbox)) {
-    add(['sandbox'], 'sandbox must be a mapping; to run without it, write sandbox: { enabled: false }');
+    add(
+      ['sandbox'],
+      'sandbox must be a mapping; to run without it, write sandbox: { enabled: false }',
+    );
   }
   reportUnknownKeys(value, [], Object.keys(SkeinFile.properties));
   for (const key of ['limits', 'policies', 'regenerate', 'sandbox', 'watch'] as const) {
@@ -544,20 +692,33 @@ function findProblems(value: unknown): Finding[] {
   if (Array.isArray(value.services)) {
     const names = Object.keys(KNOWN_SERVICES);
     for (const [i, entry] of value.services.entries()) {
-      if (isRecord(entry) && entry.command === undefined && !names.some((name) => name === entry.name)) {
-        add(['services', String(i)], `a service needs a command, unless its name is one of ${names.join(', ')}`);
+      if (
+        isRecord(entry) &&
+        entry.command === undefined &&
+        !names.some((name) => name === entry.name)
+      ) {
+        add(
+          ['services', String(i)],
+          `a service needs a command, unless its name is one of ${names.join(', ')}`,
+        );
       }
     }
   }
   if (Array.isArray(value.hold)) {
     for (const [i, kind] of value.hold.entries()) {
       if (!FLAG_KINDS.some((known) => known === kind)) {
-        add(['hold', String(i)], `${JSON.stringify(kind)} is not a flag (known: ${FLAG_KINDS.join(', ')})`);
+        add(
+          ['hold', String(i)],
+          `${JSON.stringify(kind)} is not a flag (known: ${FLAG_KINDS.join(', ')})`,
+        );
       }
     }
   }
 
-  if (isRecord(value.watch) && ![undefined, true, false, 'approved'].some((one) => one === (value.watch as typeof value).merge)) {
+  if (
+    isRecord(value.watch) &&
+    ![undefined, true, false, 'approved'].some((one) => one === (value.watch as typeof value).merge)
+  ) {
     add(['watch', 'merge'], 'watch.merge must be true, false or approved');
   }
   if (![undefined, false, ...EVIDENCE_DEPTHS].some((one) => one === value.evidence)) {
@@ -566,7 +727,10 @@ function findProblems(value: unknown): Finding[] {
   if (![undefined, ...REQUIRED_LABELS].some((one) => one === value.require)) {
     add(['require'], `require must be one of ${REQUIRED_LABELS.join(', ')}`);
   }
-  if (value.reproduce === '' || !['undefined', 'boolean', 'string'].includes(typeof value.reproduce)) {
+  if (
+    value.reproduce === '' ||
+    !['undefined', 'boolean', 'string'].includes(typeof value.reproduce)
+  ) {
     add(['reproduce'], 'reproduce must be true, false or an agent, such as codex');
   }
   if (value.regenerate !== undefined && !isRecord(value.regenerate)) {
@@ -582,7 +746,10 @@ function findProblems(value: unknown): Finding[] {
     for (const [name, agent] of Object.entries(value.agents)) {
       const path = ['agents', name];
       if (!new RegExp(AGENT_NAME).test(name)) {
-        add(path, `"${name}" is not a valid agent name: use up to 64 letters, digits, - and _, starting with a letter`);
+        add(
+          path,
+          `"${name}" is not a valid agent name: use up to 64 letters, digits, - and _, starting with a letter`,
+        );
       }
       const kinds = isRecord(agent) ? KINDS.filter((kind) => Object.hasOwn(agent, kind)) : [];
       if (kinds.length !== 1) {
@@ -592,25 +759,33 @@ function findProblems(value: unknown): Finding[] {
 
       const schema = AGENTS[kinds[0]!];
       reportUnknownKeys(agent, path, Object.keys(schema.properties));
-      if (isRecord(agent)) reportUnknownKeys(agent.limits, [...path, 'limits'], Object.keys(AgentAmounts.properties));
+      if (isRecord(agent)) {
+        reportUnknownKeys(agent.limits, [...path, 'limits'], Object.keys(AgentAmounts.properties));
+      }
       if (isRecord(agent) && kinds[0] !== 'command') {
         reportUnknownKeys(agent.price, [...path, 'price'], Object.keys(TokenPrice.properties));
       }
       if (isRecord(agent) && kinds[0] === 'model') {
-        reportUnknownKeys(agent.context, [...path, 'context'], Object.keys(AGENTS.model.properties.context.properties));
+        reportUnknownKeys(
+          agent.context,
+          [...path, 'context'],
+          Object.keys(AGENTS.model.properties.context.properties),
+        );
       }
 
-      // Validate against the schema of this kind of agent. Validating against the union of all kinds would only report that the
-      // agent matches none.
-      for (const error of validatorLibrary().Errors(schema, agent)[1]) addSchemaError(path, schema, error);
+      // Validate against the schema of this kind of agent. Validating against the union of all
+      // kinds would only report that the agent matches none.
+      for (const error of validatorLibrary().Errors(schema, agent)[1]) {
+        addSchemaError(path, schema, error);
+      }
     }
   }
 
   if (Array.isArray(value.checks)) {
     for (const [i, check] of value.checks.entries()) {
       reportUnknownKeys(check, ['checks', String(i)], Object.keys(CheckEntry.properties));
-      // A check is a string or a mapping. Validate a mapping against `CheckEntry`, because the union would report that it must be
-      // a string.
+      // A check is a string or a mapping. Validate a mapping against `CheckEntry`, because the
+      // union would report that it must be a string.
       if (isRecord(check)) {
         for (const error of validatorLibrary().Errors(CheckEntry, check)[1]) {
           addSchemaError(['checks', String(i)], CheckEntry, error);
@@ -624,7 +799,9 @@ function findProblems(value: unknown): Finding[] {
     const path = ['jobs', name];
     if (!isRecord(job)) continue;
     const entries = (key: string, schema: TObject) =>
-      (Array.isArray(job[key]) ? job[key] : []).map((entry: unknown, at) => [entry, [...path, key, String(at)], schema] as const);
+      (Array.isArray(job[key]) ? job[key] : []).map(
+        (entry: unknown, at) => [entry, [...path, key, String(at)], schema] as const,
+      );
     for (const [entry, place, schema] of [
       ...entries('services', JobServiceEntry),
       ...entries('steps', StepEntry),
@@ -645,20 +822,30 @@ function findProblems(value: unknown): Finding[] {
 
   if (isRecord(value.preview)) {
     reportUnknownKeys(value.preview, ['preview'], Object.keys(PreviewEntry.properties));
-    for (const [index, each] of (Array.isArray(value.preview.processes) ? value.preview.processes : []).entries()) {
-      reportUnknownKeys(each, ['preview', 'processes', String(index)], Object.keys(PreviewProcessKeys));
+    for (const [index, each] of (Array.isArray(value.preview.processes)
+      ? value.preview.processes
+      : []
+    ).entries()) {
+      reportUnknownKeys(
+        each,
+        ['preview', 'processes', String(index)],
+        Object.keys(PreviewProcessKeys),
+      );
     }
     for (const error of validatorLibrary().Errors(PreviewEntry, value.preview)[1]) {
       addSchemaError(['preview'], PreviewEntry, error);
     }
   }
 
-  // Finally validate the whole file. Skip agents that already have a problem, because the union schema would add errors that
-  // explain why the agent is not one of the other two kinds.
-  const reportedAgents = [...found.values()].flatMap(({ path: [key, name] }) => (key === 'agents' ? [`/agents/${name}/`] : []));
+  // Finally validate the whole file. Skip agents that already have a problem, because the union
+  // schema would add errors that explain why the agent is not one of the other two kinds.
+  const reportedAgents = [...found.values()].flatMap(({ path: [key, name] }) =>
+    key === 'agents' ? [`/agents/${name}/`] : [],
+  );
   for (const error of validatorLibrary().Errors(SkeinFile, value)[1]) {
     const isReported =
-      error.instancePath.startsWith('/jobs/') || reportedAgents.some((start) => error.instancePath.startsWith(start));
+      error.instancePath.startsWith('/jobs/') ||
+      reportedAgents.some((start) => error.instancePath.startsWith(start));
     if (!isReported) addSchemaError([], SkeinFile, error);
   }
 
@@ -667,10 +854,19 @@ function findProblems(value: unknown): Finding[] {
 
 type SchemaError = Readonly<Record<'keyword' | 'schemaPath' | 'instancePath' | 'message', string>>;
 
-/** Describes a schema error. For a choice of constants it lists them, which the validator's message does not. */
-function describeSchemaError(schema: object, { keyword, schemaPath, message }: SchemaError): string {
+/**
+ * Describes a schema error. For a choice of constants it lists them, which the validator's message
+ * does not.
+ */
+function describeSchemaError(
+  schema: object,
+  { keyword, schemaPath, message }: SchemaError,
+): string {
   const schemaAt = (steps: readonly string[]): unknown =>
-    steps.reduce<unknown>((node, step) => (node as Record<string, unknown> | undefined)?.[step], schema);
+    steps.reduce<unknown>(
+      (node, step) => (node as Record<string, unknown> | undefined)?.[step],
+      schema,
+    );
   const steps = schemaPath.split('/').slice(1);
   const allowed = schemaAt([...steps, 'enum']);
   if (Array.isArray(allowed)) return `must be one of ${allowed.join(', ')}`;

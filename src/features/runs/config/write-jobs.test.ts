@@ -11,7 +11,9 @@ const readJobs = (text) => {
 };
 
 test('a job is written without default values, and with a block for several lines', () => {
-  const [job] = readJobs('jobs: { test: { services: [{ name: postgres, port: 5432 }], steps: [{ run: make }, "a\\nb"] } }');
+  const [job] = readJobs(
+    'jobs: { test: { services: [{ name: postgres, port: 5432 }], steps: [{ run: make }, "a\\nb"] } }',
+  );
   expect(jobFile('test', jobEntry(job))).toBe(
     'jobs:\n  test:\n    services: [postgres]\n    steps:\n      - make\n      - |-\n        a\n        b\n',
   );
@@ -40,7 +42,10 @@ test('any job reads back as it was written, also after it is put into an existin
   const text = fc.array(pieces, { maxLength: 6 }).map((parts) => parts.join(''));
   const script = text.map((value) => value.trim() || 'true');
   const env = fc.dictionary(fc.constantFrom('A', 'B'), text, { noNullPrototype: true });
-  const step = fc.record({ run: script, name: script, env }, { requiredKeys: ['run'], noNullPrototype: true });
+  const step = fc.record(
+    { run: script, name: script, env },
+    { requiredKeys: ['run'], noNullPrototype: true },
+  );
   const service = fc.record(
     {
       name: fc.constantFrom('postgres', 'valkey', 'mariadb', 'db'),
@@ -53,11 +58,20 @@ test('any job reads back as it was written, also after it is put into an existin
     { requiredKeys: ['name', 'kind', 'port', 'image'], noNullPrototype: true },
   );
   const services = fc.array(service, { maxLength: 1 });
-  const jobs = fc.record({ name: script, services, env, steps: fc.array(step, { minLength: 1, maxLength: 3 }) });
+  const jobs = fc.record({
+    name: script,
+    services,
+    env,
+    steps: fc.array(step, { minLength: 1, maxLength: 3 }),
+  });
   fc.assert(
     fc.property(jobs, (job) => {
       expect(readJobs(jobFile(job.name, jobEntry(job)))).toEqual([job]);
-      const edited = withJobEntry('jobs:\n    first: false\nsetup: make\n', job.name, jobEntry(job));
+      const edited = withJobEntry(
+        'jobs:\n    first: false\nsetup: make\n',
+        job.name,
+        jobEntry(job),
+      );
       expect(readJobs(edited.value)).toContainEqual(job);
     }),
     { numRuns: 100, seed: 1 },
@@ -67,8 +81,14 @@ test('any job reads back as it was written, also after it is put into an existin
 test.each([
   ['', 'jobs:\n  e2e: false\n'],
   ['# mine', '# mine\n\njobs:\n  e2e: false\n'],
-  ['limits:   { cost: 5 } # low\r\n', 'limits:   { cost: 5 } # low\r\n\r\njobs:\r\n  e2e: false\r\n'],
-  ['\uFEFFjobs:\n    a: false # slow\n\n# end\n', '\uFEFFjobs:\n    a: false # slow\n    e2e: false\n\n# end\n'],
+  [
+    'limits:   { cost: 5 } # low\r\n',
+    'limits:   { cost: 5 } # low\r\n\r\njobs:\r\n  e2e: false\r\n',
+  ],
+  [
+    '\uFEFFjobs:\n    a: false # slow\n\n# end\n',
+    '\uFEFFjobs:\n    a: false # slow\n    e2e: false\n\n# end\n',
+  ],
   [
     'jobs:\n  # mine\n  e2e:\n    steps:\n      - a\n\n  # next\n  b: false\n',
     'jobs:\n  # mine\n  e2e: false\n  # e2e:\n  #   steps:\n  #     - a\n\n  # next\n  b: false\n',
@@ -80,7 +100,10 @@ test.each([
 
 test.each([
   ['jobs: [', 'skein.yaml is not valid'],
-  ['jobs:\n  e2e: &job { steps: [a] }\n  b: *job\n', 'the job e2e cannot be edited without changing other parts of skein.yaml'],
+  [
+    'jobs:\n  e2e: &job { steps: [a] }\n  b: *job\n',
+    'the job e2e cannot be edited without changing other parts of skein.yaml',
+  ],
 ])('editing %j is refused', (text, what) => {
   expect(withJobEntry(text, 'e2e', false)).toMatchObject({ problem: { what } });
 });
@@ -108,7 +131,10 @@ test.each([
   ['steps: [a], env: { P: {port:redis} }', 'the variable P needs text'],
   ['steps: [a], services: [postgress]', 'unknown service "postgress"; did you mean postgres?'],
   ['steps: [a], services: ["postgres:16"]', "write { name: postgres, image: 'postgres:16' }"],
-  ['steps: [a], services: [{ name: db, image: "postgres:16" }]', 'the service db needs server: postgres'],
+  [
+    'steps: [a], services: [{ name: db, image: "postgres:16" }]',
+    'the service db needs server: postgres',
+  ],
   ['steps: [a], services: [redis, redis]', 'the job already has a service named redis'],
 ])('the one mistake in a job with %j is named with its line', (job, message) => {
   const { problem } = parseSkeinFile(`jobs:\n  test: { ${job} }\n`);

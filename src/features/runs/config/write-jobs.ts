@@ -1,4 +1,7 @@
-/** Writes jobs as a person would write them under `jobs:`, and edits one entry of an existing `skein.yaml`. Does no I/O. */
+/**
+ * Writes jobs as a person would write them under `jobs:`, and edits one entry of an existing
+ * `skein.yaml`. Does no I/O.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import { Document, isMap, isNode, isScalar, isSeq, parseDocument, visit } from 'yaml';
 import type { work } from '../contracts/index.ts';
@@ -8,7 +11,12 @@ import type { JobEntry, Jobs } from './jobs.ts';
 import { jobService } from './services.ts';
 import { parseSkeinFile } from './skein-file.ts';
 
-const FORMAT = { lineWidth: 0, flowCollectionPadding: false, singleQuote: true, doubleQuotedAsJSON: true } as const;
+const FORMAT = {
+  lineWidth: 0,
+  flowCollectionPadding: false,
+  singleQuote: true,
+  doubleQuotedAsJSON: true,
+} as const;
 
 /** The inverse of `configuredJobs`. The entry has no default values. */
 export function jobEntry({ from, services, env, steps }: work.Job): JobEntry {
@@ -40,14 +48,23 @@ export function jobFile(name: string, entry: Jobs[string]): string {
   return `jobs:\n${prefixLines(jobYaml(name, entry), '  ')}`;
 }
 
-/** Returns the text of `skein.yaml` with this entry under `jobs:`. Refuses an invalid file, and an edit that would change more. */
+/**
+ * Returns the text of `skein.yaml` with this entry under `jobs:`. Refuses an invalid file, and an
+ * edit that would change more.
+ */
 export function withJobEntry(text: string, name: string, entry: Jobs[string]): Outcome<string> {
   const before = parseSkeinFile(text);
   if (!before.ok) return before;
 
   const edited = editJobs(text.replaceAll('\r\n', '\n'), name, entry);
   const after = parseSkeinFile(edited);
-  if (after.ok && isDeepStrictEqual(after.value, { ...before.value, jobs: { ...before.value.jobs, [name]: entry } })) {
+  if (
+    after.ok &&
+    isDeepStrictEqual(after.value, {
+      ...before.value,
+      jobs: { ...before.value.jobs, [name]: entry },
+    })
+  ) {
     return { ok: true, value: text.includes('\r\n') ? edited.replaceAll('\n', '\r\n') : edited };
   }
   return refuse({
@@ -58,13 +75,18 @@ export function withJobEntry(text: string, name: string, entry: Jobs[string]): O
   });
 }
 
-/** Printing the whole document would reformat it, so only the lines of the one entry are replaced where that is possible. */
+/**
+ * Printing the whole document would reformat it, so only the lines of the one entry are replaced
+ * where that is possible.
+ */
 function editJobs(text: string, name: string, entry: Jobs[string]): string {
   const document = parseDocument(text);
   const whole = text === '' || text.endsWith('\n') ? text : `${text}\n`;
   const jobs = document.get('jobs');
   const isFlowFile = isMap(document.contents) && document.contents.flow === true;
-  if (jobs === undefined && !isFlowFile) return `${whole}${whole === '' ? '' : '\n'}${jobFile(name, entry)}`;
+  if (jobs === undefined && !isFlowFile) {
+    return `${whole}${whole === '' ? '' : '\n'}${jobFile(name, entry)}`;
+  }
 
   const pairs = isMap(jobs) && jobs.flow !== true ? jobs.items : [];
   const existing = pairs.find(({ key }) => String(key) === name);
@@ -80,7 +102,10 @@ function editJobs(text: string, name: string, entry: Jobs[string]): string {
   const lines = prefixLines(jobYaml(name, entry), indent);
   if (existing === undefined) return whole.slice(0, end) + lines + whole.slice(end);
   // A job that is left out may be the user's own work, so it stays as a comment.
-  const kept = entry === false ? whole.slice(start, end).replaceAll(new RegExp(`^${indent}`, 'gm'), '$&# ') : '';
+  const kept =
+    entry === false
+      ? whole.slice(start, end).replaceAll(new RegExp(`^${indent}`, 'gm'), '$&# ')
+      : '';
   return whole.slice(0, start) + lines + kept + whole.slice(end);
 }
 
@@ -88,7 +113,12 @@ export function prefixLines(text: string, prefix: string): string {
   return text.replaceAll(/(?<=^|\n)(?=[^\n])/g, prefix);
 }
 
-function serviceEntry({ name, kind, rootPassword, ...settings }: work.PrivateService): NonNullable<JobEntry['services']>[number] {
+function serviceEntry({
+  name,
+  kind,
+  rootPassword,
+  ...settings
+}: work.PrivateService): NonNullable<JobEntry['services']>[number] {
   const server = kind === 'command' ? 'other' : kind;
   const identity = jobService(name).kind === kind ? { name } : ({ name, server } as const);
   const defaults = new Map(Object.entries(jobService(identity)));

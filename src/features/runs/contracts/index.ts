@@ -1,4 +1,7 @@
-/** The contracts and records of runs, and the terms that all their stages and surfaces share. Deterministic. */
+/**
+ * The contracts and records of runs, and the terms that all their stages and surfaces share.
+ * Deterministic.
+ */
 export * as work from './work.ts';
 export { RUN_CATALOGUE } from './catalogue.ts';
 export {
@@ -11,7 +14,12 @@ export {
   NO_TEST_RAN,
   skipNotes,
 } from './completion.ts';
-export { type AccountedHunk, accountedHunks, describeAccounted, type HunkAnswer } from './accounted-hunks.ts';
+export {
+  type AccountedHunk,
+  accountedHunks,
+  describeAccounted,
+  type HunkAnswer,
+} from './accounted-hunks.ts';
 export { describeLeftOut, type LeftOut, mergeLeftOut } from './left-out.ts';
 export { CANDIDATES_MAX, EVIDENCE_DEPTHS, REQUIRED_LABELS } from './evidence-options.ts';
 export {

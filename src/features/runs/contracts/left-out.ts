@@ -2,10 +2,16 @@
 
 /** The work of an agent that is not part of its change. */
 export interface LeftOut {
-  /** The first new files that an ignore rule matches, apart from build output and wholly ignored directories. */
+  /**
+   * The first new files that an ignore rule matches, apart from build output and wholly ignored
+   * directories.
+   */
   readonly ignored: readonly string[];
   readonly ignoredTotal: number;
-  /** The refs of its workspace that have other changes than the checked-out files, such as `refs/heads/fix` or `refs/stash`. */
+  /**
+   * The refs of its workspace that have other changes than the checked-out files, such as
+   * `refs/heads/fix` or `refs/stash`.
+   */
   readonly refs: readonly string[];
 }
 
@@ -29,10 +35,14 @@ export function mergeLeftOut(
 export function describeLeftOut(leftOut: LeftOut | null | undefined): string[] {
   const { ignored = [], ignoredTotal = 0, refs = [] } = leftOut ?? {};
   const more = ignoredTotal > ignored.length ? ` and ${ignoredTotal - ignored.length} more` : '';
-  const places = refs.map((ref) => (ref === STASH ? 'in the stash' : `on the branch ${ref.replace(/^refs\/heads\//, '')}`));
+  const places = refs.map((ref) =>
+    ref === STASH ? 'in the stash' : `on the branch ${ref.replace(/^refs\/heads\//, '')}`,
+  );
   const elsewhere = `the agent left work ${places.join(' and ')}, which is not kept: only the checked-out files are taken`;
   return [
     ...(refs.length === 0 ? [] : [elsewhere]),
-    ...(ignoredTotal === 0 ? [] : [`ignored by git, and left out without \`git add -f\`: ${ignored.join(', ')}${more}`]),
+    ...(ignoredTotal === 0
+      ? []
+      : [`ignored by git, and left out without \`git add -f\`: ${ignored.join(', ')}${more}`]),
   ];
 }

@@ -21,7 +21,9 @@ it.each([
   'Ո՞ր մեկը',
   'የትኛው፧',
   '¿Cuál',
-])("recognises that an agent's last message asks a question: %s", (message) => expect(isQuestion(message)).toBe(true));
+])("recognises that an agent's last message asks a question: %s", (message) =>
+  expect(isQuestion(message)).toBe(true),
+);
 
 it.each([
   '',
@@ -38,15 +40,24 @@ it.each([
   'See <https://example.com/a?b> and www.example.com/?c.',
   'It calls /search?q=term.',
   'The angle is θ; it is small.',
-])("finds no question in the agent's message: %s", (message) => expect(isQuestion(message)).toBe(false));
+])("finds no question in the agent's message: %s", (message) =>
+  expect(isQuestion(message)).toBe(false),
+);
 
 it.each([
-  ['a question before long options', `Which one? ${'Some words. '.repeat(50)}\n${'- An option.\n'.repeat(50)}`, true],
+  [
+    'a question before long options',
+    `Which one? ${'Some words. '.repeat(50)}\n${'- An option.\n'.repeat(50)}`,
+    true,
+  ],
   ['a question after long code', `\`\`\`\n${'a = b;\n'.repeat(100)}\`\`\`\nIs that right?`, true],
   ['long code with question marks', `\`\`\`\n${'a ? b : c;\n'.repeat(100)}\`\`\`\nDone.`, false],
-])("truncating an agent's message with %s does not change whether it counts as a question", (_name, message, asks) => {
-  const tail = messageTail(message, 200);
-  expect(isQuestion(tail)).toEqual(asks);
-  expect(tail.length <= 200).toBe(true);
-  expect(tail.endsWith(message.slice(-100))).toBe(true);
-});
+])(
+  "truncating an agent's message with %s does not change whether it counts as a question",
+  (_name, message, asks) => {
+    const tail = messageTail(message, 200);
+    expect(isQuestion(tail)).toEqual(asks);
+    expect(tail.length <= 200).toBe(true);
+    expect(tail.endsWith(message.slice(-100))).toBe(true);
+  },
+);

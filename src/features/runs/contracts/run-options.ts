@@ -1,24 +1,30 @@
 /**
- * The values of a run's options: presets with their output formats, routing strategies and review kinds. Every start of the CLI
- * lists them, so they share one file that imports nothing.
+ * The values of a run's options: presets with their output formats, routing strategies and review
+ * kinds. Every start of the CLI lists them, so they share one file that imports nothing.
  */
 
 /** What cost limits need to know about the programs that print an output format. */
 interface CostTraits {
   /**
    * - `never`: a run with a cost limit is refused, unless the agent or its model has a price.
-   * - `expected`: an interrupted attempt that reported tokens but no cost is charged its whole budget.
-   * - `varies`: it depends on the model or program behind Skein's own client, so neither rule applies.
+   * - `expected`: an interrupted attempt that reported tokens but no cost is charged its whole
+   *   budget.
+   * - `varies`: it depends on the model or program behind Skein's own client, so neither rule
+   *   applies.
    */
   readonly costReport: 'never' | 'expected' | 'varies';
-  /** The smallest budget that the program accepts and stops at. Null if it cannot limit its own spending. */
+  /**
+   * The smallest budget that the program accepts and stops at. Null if it cannot limit its own
+   * spending.
+   */
   readonly budgetMicrosMin: number | null;
 }
 
 // The order is part of the schema of `AgentSpec`, so append new formats.
 const FORMATS = {
   none: { costReport: 'never', budgetMicrosMin: null },
-  'claude-stream-json': { costReport: 'expected', budgetMicrosMin: 10_000 }, // its budget flag takes whole cents
+  // Its budget flag takes whole cents.
+  'claude-stream-json': { costReport: 'expected', budgetMicrosMin: 10_000 },
   'codex-jsonl': { costReport: 'never', budgetMicrosMin: null },
   'gemini-json': { costReport: 'never', budgetMicrosMin: null },
   'aider-text': { costReport: 'expected', budgetMicrosMin: null },
@@ -51,8 +57,8 @@ export const ROUTING_STRATEGIES = ['adaptive', 'cheapest', 'round-robin', 'reput
 export type RoutingStrategy = (typeof ROUTING_STRATEGIES)[number];
 
 /**
- * The reasons for which a change whose checks pass still needs a person's decision. The `allow:` setting approves a kind in
- * advance.
+ * The reasons for which a change whose checks pass still needs a person's decision. The `allow:`
+ * setting approves a kind in advance.
  */
 export const REVIEW_KINDS = [
   'lock-file',
@@ -85,6 +91,9 @@ export const REVIEW_KINDS = [
 ] as const;
 export type ReviewKind = (typeof REVIEW_KINDS)[number];
 
-/** The kinds that by default are only reported and do not hold a change for review. The `hold:` setting makes them hold it. */
+/**
+ * The kinds that by default are only reported and do not hold a change for review. The `hold:`
+ * setting makes them hold it.
+ */
 export const FLAG_KINDS = ['new-dependency', 'network-call', 'special-case'] as const;
 export type FlagKind = (typeof FLAG_KINDS)[number];

@@ -1,6 +1,7 @@
 /**
- * The contracts of the `work` actor, which drives a run of coding agents: its messages, activities and stored records. Costs are
- * in millionths of the currency unit, and times in integer milliseconds.
+ * The contracts of the `work` actor, which drives a run of coding agents: its messages, activities
+ * and stored records. Costs are in millionths of the currency unit, and times in integer
+ * milliseconds.
  */
 export * from './work/specs.ts';
 export * from './work/reputation.ts';
@@ -20,10 +21,14 @@ export type * from './work/results.ts';
 export type { LeftOut } from './left-out.ts';
 export type { ReviewKind } from './run-options.ts';
 
-/** The actor's name. Its table `run` has one row under the run's number, `task` one per task id, and `probe` one per probe. */
+/**
+ * The actor's name. Its table `run` has one row under the run's number, `task` one per task id, and
+ * `probe` one per probe.
+ */
 export const WORK_ROOM = 'work';
 /**
- * The version of the run's decision logic, written to the ledger when a session starts. A ledger without it used version 1. Raise
- * it, once per release, when the same inputs lead to different records, activities, messages or ledger entries.
+ * The version of the run's decision logic, written to the ledger when a session starts. A ledger
+ * without it used version 1. Raise it, once per release, when the same inputs lead to different
+ * records, activities, messages or ledger entries.
  */
 export const RULES_VERSION = 9;

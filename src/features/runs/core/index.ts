@@ -1,4 +1,7 @@
-/** Exports of the deterministic core of a run, which makes every decision from the baseline checks to the last landed commit. */
+/**
+ * Exports of the deterministic core of a run, which makes every decision from the baseline checks
+ * to the last landed commit.
+ */
 export { WorkActor, type WorkView } from './work-actor.ts';
 export { agentScopes } from '../agents/core/halted-agents.ts';
 export { hashOfRecords, hashOfRequest } from '../history/core/record-hash.ts';
@@ -40,7 +43,14 @@ export {
   type CsvReader,
   parseFolder,
 } from '../tasks/core/task-file.ts';
-export { type ReadOptions, RECORDS_MAX, type State, type TaskOrigin, TASKS_MAX, TEXT_MAX } from '../tasks/core/draft.ts';
+export {
+  type ReadOptions,
+  RECORDS_MAX,
+  type State,
+  type TaskOrigin,
+  TASKS_MAX,
+  TEXT_MAX,
+} from '../tasks/core/draft.ts';
 export {
   collapse,
   identityName,
@@ -54,10 +64,23 @@ export type { Folder, FolderFile } from '../tasks/core/folder.ts';
 export type { ListedTask, TaskListing } from '../tasks/core/listing.ts';
 export { type Durations, makePlan, type Plan } from '../plan/core/plan.ts';
 export { failureText } from '../verdict/core/failure-text.ts';
-export { findCompiledOutput, isHandWritten, parseLinguistAttributes } from '../verdict/core/screening/hand-written.ts';
-export { type CheckCommand, type CheckUse, definesCheck, traceChecks } from '../verdict/core/screening/check-scripts.ts';
+export {
+  findCompiledOutput,
+  isHandWritten,
+  parseLinguistAttributes,
+} from '../verdict/core/screening/hand-written.ts';
+export {
+  type CheckCommand,
+  type CheckUse,
+  definesCheck,
+  traceChecks,
+} from '../verdict/core/screening/check-scripts.ts';
 export { isPerson } from '../agents/core/revisions.ts';
-export { holdsTestCases, renameTestFile, replaceIdentifiers } from '../verdict/core/rename-test-file.ts';
+export {
+  holdsTestCases,
+  renameTestFile,
+  replaceIdentifiers,
+} from '../verdict/core/rename-test-file.ts';
 export { compileClaims } from '../verdict/core/screening/claims.ts';
 export {
   baseName,
@@ -76,7 +99,13 @@ export {
 } from '../verdict/core/screening/file-roles.ts';
 export type { Versions } from '../verdict/core/screening/manifest-changes.ts';
 export { type Mixer, mixerForPath } from '../verdict/core/screening/mixed-files.ts';
-export { type CheckHistory, lostTests, missesCoverageOnly, previousFailures, findProof } from '../verdict/core/test-review.ts';
+export {
+  type CheckHistory,
+  lostTests,
+  missesCoverageOnly,
+  previousFailures,
+  findProof,
+} from '../verdict/core/test-review.ts';
 export {
   containsTestCases,
   isReadByTests,
@@ -88,17 +117,34 @@ export { withFailingExits } from '../verdict/core/screening/early-exits.ts';
 export { onlyAddsTests } from '../verdict/core/screening/test-edits.ts';
 export { isToolConfig } from '../verdict/core/screening/tool-config.ts';
 export { earlierField, landedTaskResult, withoutDecisions, withoutFiles } from './results.ts';
-export { ADDED_PENDING_MAX, addedTaskCapacity, whyNotAdded, whyNotCancelled } from '../tasks/core/task-edits.ts';
+export {
+  ADDED_PENDING_MAX,
+  addedTaskCapacity,
+  whyNotAdded,
+  whyNotCancelled,
+} from '../tasks/core/task-edits.ts';
 export { sortByDependencies } from '../tasks/core/task-order.ts';
 export { eligibleAgents, capabilityProblem } from '../plan/core/routing/eligibility.ts';
 export { Estimates } from '../plan/core/routing/estimates.ts';
 export { chooseRoutes } from '../plan/core/routing/routes.ts';
 export { trimProbeResult } from '../tasks/core/found-tasks.ts';
 export { hasSecret, newAttempt, newProbe, newRun, newTask, withAttempt } from './records.ts';
-export { interruptedSpending, type Spending, agentSpending, describeAgentFailure, flatEstimate } from './outcomes.ts';
+export {
+  interruptedSpending,
+  type Spending,
+  agentSpending,
+  describeAgentFailure,
+  flatEstimate,
+} from './outcomes.ts';
 export { usageLimitWait } from './usage-limit-wait.ts';
 export { describeRefusal, RateLimits } from '../agents/core/rate-limits.ts';
-export { allReviewReasons, boundedReasons, mayInstallOnline, pendingReasons, isAllowed } from '../verdict/core/review.ts';
+export {
+  allReviewReasons,
+  boundedReasons,
+  mayInstallOnline,
+  pendingReasons,
+  isAllowed,
+} from '../verdict/core/review.ts';
 export { heldFlags } from '../verdict/core/holds.ts';
 export { shortfallReasons } from '../verdict/core/shortfalls.ts';
 export { toTipBaseline, unusableOutputLines } from '../verdict/core/tip-baseline.ts';
@@ -106,7 +152,12 @@ export { escapeMarkdown, fenced, oneLine } from '../verdict/core/markdown-text.t
 export { searchTerms, specialCases, type Branch } from '../verdict/core/screening/special-cases.ts';
 export { asksOnlyForComments, stillFailing } from '../verdict/core/task-wording.ts';
 export { readPatch } from '../verdict/core/screening/patch.ts';
-export { blank, sourceViews, type Syntax, syntaxForPath } from '../verdict/core/screening/source-views.ts';
+export {
+  blank,
+  sourceViews,
+  type Syntax,
+  syntaxForPath,
+} from '../verdict/core/screening/source-views.ts';
 export { withRustTests, withoutLiterals } from '../verdict/core/screening/rust-tests.ts';
 export { pairTests, pairVerdicts, testTitle } from '../verdict/core/test-names.ts';
 export { withGainedItems } from '../verdict/core/gained-items.ts';
@@ -170,13 +221,27 @@ export {
   type FileCoverage,
   neverRan,
 } from '../verdict/core/strength/strength-summary.ts';
-export { type TrialResult, trialResult, canNotice } from '../verdict/core/strength/trial-outcome.ts';
-export { applyMutant, chooseMutants, MUTANTS_MAX, hasMutationOperators, type Mutant } from '../verdict/core/strength/mutants.ts';
+export {
+  type TrialResult,
+  trialResult,
+  canNotice,
+} from '../verdict/core/strength/trial-outcome.ts';
+export {
+  applyMutant,
+  chooseMutants,
+  MUTANTS_MAX,
+  hasMutationOperators,
+  type Mutant,
+} from '../verdict/core/strength/mutants.ts';
 export { attemptsInOrder, progressOf, withRunningLanes } from './lanes.ts';
 export { usableReproduction } from '../agents/core/turns.ts';
 export { RECHECKED_TRAILER } from '../delivery/core/commit-message.ts';
 export { correctionConcerns, type TestFile } from '../verdict/core/corrections.ts';
-export { namesOfTest, requirementResults, type TestOutcomes } from '../verdict/core/requirements.ts';
+export {
+  namesOfTest,
+  requirementResults,
+  type TestOutcomes,
+} from '../verdict/core/requirements.ts';
 export { allowedKinds } from '../verdict/core/review.ts';
 export { FILES_IN_RECORD, VIOLATIONS_MAX } from './actor/bounds.ts';
 export {
@@ -192,11 +257,26 @@ export {
 export { listedRequirements } from '../verdict/core/evidence-text.ts';
 export { isPlainMerge, withoutTests, workSoFar } from '../verdict/core/earlier-work.ts';
 export { defuseClosing, inlineProse, proseMarkdown } from '../verdict/core/markdown-prose.ts';
-export { isJudgedByTests, isProse, findLostTests, type LostTests } from '../delivery/core/combinations.ts';
+export {
+  isJudgedByTests,
+  isProse,
+  findLostTests,
+  type LostTests,
+} from '../delivery/core/combinations.ts';
 export { type LineMerge, mergeLines, type LineEdit } from '../delivery/core/line-merge.ts';
-export { combinedField, FAILS_ON_TIP, REJECTED_COMBINATION, UNVERIFIED_COMBINATION } from '../delivery/core/conflicts.ts';
+export {
+  combinedField,
+  FAILS_ON_TIP,
+  REJECTED_COMBINATION,
+  UNVERIFIED_COMBINATION,
+} from '../delivery/core/conflicts.ts';
 export { hasLabelledMarkers, leavesMarkers } from '../delivery/core/markers.ts';
 export type { checksForAgent } from './payloads.ts';
-export type { objectionReasons, readReview, requirementsLeft, reviewerEvidence } from '../verdict/core/objections.ts';
+export type {
+  objectionReasons,
+  readReview,
+  requirementsLeft,
+  reviewerEvidence,
+} from '../verdict/core/objections.ts';
 export type { quoteFailingLines } from '../verdict/core/failing-lines.ts';
 export { checkSlots } from '../delivery/core/batches.ts';

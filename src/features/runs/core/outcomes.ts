@@ -1,6 +1,6 @@
 /**
- * Interprets the outcomes of a run's activities: what an agent is charged, whether a retry can help, and the message for the
- * user.
+ * Interprets the outcomes of a run's activities: what an agent is charged, whether a retry can
+ * help, and the message for the user.
  */
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import { truncate } from '../../../core/kernel/truncate.ts';
@@ -12,11 +12,22 @@ import { formatExceededLimit } from '../budget/limit-text.ts';
 
 export type Spending = Pick<
   work.AgentResult,
-  'cost' | 'isEstimate' | 'tokens' | 'cachedTokens' | 'durationMs' | 'over' | 'machine' | 'decisionRecord' | 'model' | 'priceNote'
+  | 'cost'
+  | 'isEstimate'
+  | 'tokens'
+  | 'cachedTokens'
+  | 'durationMs'
+  | 'over'
+  | 'machine'
+  | 'decisionRecord'
+  | 'model'
+  | 'priceNote'
 >;
 
 /** The optional fields of a usage that the records of its task keep. */
-export function usageDetails(usage: Pick<work.AgentUsage, 'isEstimate' | 'model'> | null | undefined): {
+export function usageDetails(
+  usage: Pick<work.AgentUsage, 'isEstimate' | 'model'> | null | undefined,
+): {
   isEstimate?: true;
   model?: string;
 } {
@@ -24,14 +35,17 @@ export function usageDetails(usage: Pick<work.AgentUsage, 'isEstimate' | 'model'
 }
 
 /** Marks a cost that is a flat price, which is the user's estimate of an attempt. */
-export function flatEstimate(reported: number | null, charged: number | null): { isEstimate?: true } {
+export function flatEstimate(
+  reported: number | null,
+  charged: number | null,
+): { isEstimate?: true } {
   return reported === null && (charged ?? 0) > 0 ? { isEstimate: true } : {};
 }
 
 /**
- * Returns the charge for an interrupted agent. This is normally the cost that it reported so far (`metered`). The reserved
- * `budget` is charged as an estimate if the agent used tokens, has no fixed price, and was stopped before it could report their
- * cost.
+ * Returns the charge for an interrupted agent. This is normally the cost that it reported so far
+ * (`metered`). The reserved `budget` is charged as an estimate if the agent used tokens, has no
+ * fixed price, and was stopped before it could report their cost.
  */
 export function interruptedSpending(
   agent: work.AgentSpec | undefined,
@@ -51,18 +65,23 @@ export function interruptedSpending(
 }
 
 /**
- * Returns the charge for a finished agent. If the model provider rejected the agent (`provider` is set) before serving any token,
- * a missing cost counts as zero.
+ * Returns the charge for a finished agent. If the model provider rejected the agent (`provider` is
+ * set) before serving any token, a missing cost counts as zero.
  */
 export function agentSpending(result: work.AgentResult): Spending {
-  return result.provider !== undefined && (result.tokens ?? 0) === 0 ? { ...result, cost: result.cost ?? 0 } : result;
+  return result.provider !== undefined && (result.tokens ?? 0) === 0
+    ? { ...result, cost: result.cost ?? 0 }
+    : result;
 }
 
 /**
- * Whether a retry would have the same outcome, as it would after a policy denial, corrupt stored data or a non-retryable error.
+ * Whether a retry would have the same outcome, as it would after a policy denial, corrupt stored
+ * data or a non-retryable error.
  */
 export function isPermanentFailure(outcome: ActivityOutcome): boolean {
-  if (outcome.status === 'refused') return outcome.refusal.reason === 'corrupt' || outcome.refusal.reason === 'denied';
+  if (outcome.status === 'refused') {
+    return outcome.refusal.reason === 'corrupt' || outcome.refusal.reason === 'denied';
+  }
   return outcome.status === 'failed' && !outcome.retryable;
 }
 
@@ -105,7 +124,10 @@ export function describeAgentFailure(value: work.AgentResult, run: string): stri
   }
 }
 
-/** Formats the last line of a program's output as a suffix. It usually explains why the program exited. */
+/**
+ * Formats the last line of a program's output as a suffix. It usually explains why the program
+ * exited.
+ */
 function lastLine(text: string): string {
   const line = truncate(text.trimEnd().split('\n').at(-1)!.trim(), 400, '');
   return line === '' ? '' : `: ${line}`;

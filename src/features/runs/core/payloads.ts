@@ -1,7 +1,8 @@
 /**
- * Builds the payloads of the activities that the run's actor starts, from the run's records. The payloads of checks and landings
- * are built in delivery/core/landing-queue.ts. In all of them, the attempt number serves as a fencing token.
- * `budget` is a time limit in milliseconds for a baseline or probe, and an amount of money for an agent or reviewer.
+ * Builds the payloads of the activities that the run's actor starts, from the run's records. The
+ * payloads of checks and landings are built in delivery/core/landing-queue.ts. In all of them, the
+ * attempt number serves as a fencing token. `budget` is a time limit in milliseconds for a baseline
+ * or probe, and an amount of money for an agent or reviewer.
  */
 import { assert } from '../../../core/kernel/index.ts';
 import { drawId, runningDraws, spendingCap } from '../budget/draws.ts';
@@ -45,14 +46,27 @@ export function baselinePayload(run: work.RunRecord, now: number): work.Baseline
   };
 }
 
-export function probePayload(run: work.RunRecord, probe: work.ProbeSpec, tryNumber: number, budget: number): work.ProbePayload {
+export function probePayload(
+  run: work.RunRecord,
+  probe: work.ProbeSpec,
+  tryNumber: number,
+  budget: number,
+): work.ProbePayload {
   const { base, baseTree } = run.spec;
-  return { ...checkFields(run), probe, fence: tryNumber, commit: base, tree: baseTree, baseline: run.baseline!.blob, budget };
+  return {
+    ...checkFields(run),
+    probe,
+    fence: tryNumber,
+    commit: base,
+    tree: baseTree,
+    baseline: run.baseline!.blob,
+    budget,
+  };
 }
 
 /**
- * Builds the payload that prepares a workspace. `from` is the commit whose edits the workspace starts with, or null for a clean
- * tree. `installOnline` allows downloading dependencies.
+ * Builds the payload that prepares a workspace. `from` is the commit whose edits the workspace
+ * starts with, or null for a clean tree. `installOnline` allows downloading dependencies.
  */
 export function workspacePayload(
   run: work.RunRecord,
@@ -65,7 +79,8 @@ export function workspacePayload(
 
   const drafted = authorsTurn(task).findLast((attempt) => attempt.draft !== undefined);
   const draft = role === undefined ? undefined : (drafted?.draft ?? currentReproduction(task));
-  const installOnline = mayInstallOnline(run, task.spec) || (from === null && tipInstallsOnline(tasks));
+  const installOnline =
+    mayInstallOnline(run, task.spec) || (from === null && tipInstallsOnline(tasks));
 
   return {
     ...runFields(run),
@@ -74,7 +89,9 @@ export function workspacePayload(
     fence: attemptNumber,
     base,
     from,
-    ...(from !== null && role === undefined && canResolve(run, task, agent) && { carry: carrySettings(run, task) }),
+    ...(from !== null &&
+      role === undefined &&
+      canResolve(run, task, agent) && { carry: carrySettings(run, task) }),
     ...(draft === undefined ? {} : { draft }),
     ...(isCorrection || isRevision ? { isCorrection: true } : {}),
     setup,
@@ -84,19 +101,25 @@ export function workspacePayload(
 }
 
 /**
- * Returns the `follows` field, with which a follow-up task reuses the workspace directory of the original task. A reproduction
- * gets a directory of its own, because agent programs keep their conversations and notes by directory. So does a candidate that
- * runs beside another.
+ * Returns the `follows` field, with which a follow-up task reuses the workspace directory of the
+ * original task. A reproduction gets a directory of its own, because agent programs keep their
+ * conversations and notes by directory. So does a candidate that runs beside another.
  */
-export function followsField({ follows, spec, attempts, slot = 0 }: work.TaskRecord): Pick<work.WorkspacePayload, 'follows'> {
+export function followsField({
+  follows,
+  spec,
+  attempts,
+  slot = 0,
+}: work.TaskRecord): Pick<work.WorkspacePayload, 'follows'> {
   if (attempts.at(-1)?.role !== undefined) return { follows: `${spec.id} (reproduction)` };
   if (slot !== 0) return { follows: `${follows ?? spec.id} (candidate ${slot})` };
   return follows === undefined ? {} : { follows };
 }
 
 /**
- * Builds the payload that runs the agent. It includes the errors and decisions of the task's earlier attempts. A rival sees only
- * those of its own attempts, a candidate sees none, and neither side of a reproduction sees the other's.
+ * Builds the payload that runs the agent. It includes the errors and decisions of the task's
+ * earlier attempts. A rival sees only those of its own attempts, a candidate sees none, and neither
+ * side of a reproduction sees the other's.
  */
 export function agentPayload(
   run: work.RunRecord,
@@ -107,11 +130,16 @@ export function agentPayload(
   const { agents, sandbox } = run.spec;
   const attempt = lastAttempt(task);
   const agent = agents.find(({ name }) => name === attempt.agent);
-  assert(agent, `attempt ${task.spec.id}/${attempt.fence} names the unknown agent ${attempt.agent}`);
+  assert(
+    agent,
+    `attempt ${task.spec.id}/${attempt.fence} names the unknown agent ${attempt.agent}`,
+  );
 
-  const previous = attempt.isEarly ? undefined : task.attempts.findLast((each) => each !== attempt && each.lane === undefined);
-  // `applied` is false if the interrupted attempt's edits did not apply to the new workspace. The agent's conversation
-  // (`session`) then describes files that are gone, so drop it.
+  const previous = attempt.isEarly
+    ? undefined
+    : task.attempts.findLast((each) => each !== attempt && each.lane === undefined);
+  // `applied` is false if the interrupted attempt's edits did not apply to the new workspace. The
+  // agent's conversation (`session`) then describes files that are gone, so drop it.
   const editsLost = previous?.resumable === true && previous.change !== null && !workspace.applied;
   const session = editsLost ? null : task.session;
 
@@ -123,7 +151,10 @@ export function agentPayload(
     (!attempt.isRevision || authorsTurn(task).includes(earlier)) &&
     (!hasRivals || earlier.agent === attempt.agent);
 
-  const texts = attempt.role === undefined ? [resolutionText(task), conversationText(task)] : [conversationForAuthor(task)];
+  const texts =
+    attempt.role === undefined
+      ? [resolutionText(task), conversationText(task)]
+      : [conversationForAuthor(task)];
   const conversation = texts.filter((text) => text !== null).join('\n\n') || null;
 
   // The change that conflicted has already corrected what failed before it.
@@ -134,10 +165,17 @@ export function agentPayload(
 
   const asked = authorsQuestion(task);
   const needed = dependencyResults(task.spec, tasks);
-  // The author of a reproduction gets no decisions at all, because a task that it needs may be an earlier fix of the same fault.
-  const dependencies = attempt.role === undefined ? needed : { ...needed, results: needed.results.map(withoutDecisions) };
-  const seesEarlierRuns = attempt.role === undefined && !attempt.isCandidate && task.follows === undefined;
-  const hasDecisions = dependencies.results.some(({ decisionRecord }) => (decisionRecord?.decisions.length ?? 0) > 0);
+  // The author of a reproduction gets no decisions at all, because a task that it needs may be an
+  // earlier fix of the same fault.
+  const dependencies =
+    attempt.role === undefined
+      ? needed
+      : { ...needed, results: needed.results.map(withoutDecisions) };
+  const seesEarlierRuns =
+    attempt.role === undefined && !attempt.isCandidate && task.follows === undefined;
+  const hasDecisions = dependencies.results.some(
+    ({ decisionRecord }) => (decisionRecord?.decisions.length ?? 0) > 0,
+  );
 
   return {
     ...runFields(run),
@@ -147,7 +185,9 @@ export function agentPayload(
     workspace: workspace.path,
     ...(attempt.role === undefined ? {} : { role: attempt.role }),
     ...checksForAgent(run.spec),
-    ...(task.correcting === undefined ? { failures } : { failures: [task.correcting], isCorrection: true }),
+    ...(task.correcting === undefined
+      ? { failures }
+      : { failures: [task.correcting], isCorrection: true }),
     ...(attempt.isRevision ? { isRevision: true, ...(asked && { question: asked.question }) } : {}),
     session,
     budget: budgetFor(run, tasks, task, agent),
@@ -158,8 +198,13 @@ export function agentPayload(
     ...(conversation === null ? {} : { conversation }),
     ...attachmentFields(run, task),
     ...(task.spec.needs.length + dependencies.results.length === 0 ? {} : { dependencies }),
-    ...earlierField(task.attempts.filter(isRelevant), seesEarlierRuns ? task.spec.inherited?.earlier : undefined),
-    ...(agent.kind === 'model' || hasDecisions ? { commits: { run: run.spec.base, attempt: attempt.base } } : {}),
+    ...earlierField(
+      task.attempts.filter(isRelevant),
+      seesEarlierRuns ? task.spec.inherited?.earlier : undefined,
+    ),
+    ...(agent.kind === 'model' || hasDecisions
+      ? { commits: { run: run.spec.base, attempt: attempt.base } }
+      : {}),
   };
 }
 
@@ -170,31 +215,46 @@ export function checksForAgent(
   // An agent has the network, so it is not told to run a step that may publish something.
   const checks = spec.checks.filter(
     ({ step, kind, command }) =>
-      step === undefined || (!/[\n;|&]|\{\w+:/.test(command) && (kind !== 'build' || /\bbuild$/.test(command))),
+      step === undefined ||
+      (!/[\n;|&]|\{\w+:/.test(command) && (kind !== 'build' || /\bbuild$/.test(command))),
   );
   return {
-    checks: checks.slice(0, CHECKS_NAMED).map(({ name, command, directory }) => ({ name, command, directory })),
+    checks: checks
+      .slice(0, CHECKS_NAMED)
+      .map(({ name, command, directory }) => ({ name, command, directory })),
     ...(checks.length > CHECKS_NAMED ? { checksOmitted: checks.length - CHECKS_NAMED } : {}),
     ...servicesField(spec),
   };
 }
 
 /** An agent gets the services of the tests, or else those of any check. */
-function servicesField({ checks, access }: Pick<work.RunSpec, 'checks' | 'access'>): Pick<work.AgentPayload, 'services'> {
+function servicesField({
+  checks,
+  access,
+}: Pick<work.RunSpec, 'checks' | 'access'>): Pick<work.AgentPayload, 'services'> {
   const withServices = checks.filter(({ job }) => (job?.services.length ?? 0) > 0);
   const check = withServices.find(({ kind }) => kind === 'tests') ?? withServices.at(-1);
-  if (check === undefined && (access?.privateServices ?? access?.composeServices ?? []).length === 0) return {};
+  if (
+    check === undefined &&
+    (access?.privateServices ?? access?.composeServices ?? []).length === 0
+  ) {
+    return {};
+  }
   return { services: { checks: check === undefined ? [] : [check], ...(access && { access }) } };
 }
 
 /**
  * Builds the payload that collects the agent's diff from its workspace and screens it.
  *
- * `guards` are the check commands of landed and queued tasks. If a task claims a file by name, edits to that file are normally
- * exempt from review. `waivesNothing` turns the exemption off, for merges and for tasks that a person added to a live run
- * (`addedBy`).
+ * `guards` are the check commands of landed and queued tasks. If a task claims a file by name,
+ * edits to that file are normally exempt from review. `waivesNothing` turns the exemption off, for
+ * merges and for tasks that a person added to a live run (`addedBy`).
  */
-export function takePayload(run: work.RunRecord, tasks: readonly work.TaskRecord[], task: TakingTask): work.TakePayload {
+export function takePayload(
+  run: work.RunRecord,
+  tasks: readonly work.TaskRecord[],
+  task: TakingTask,
+): work.TakePayload {
   const { fence: attemptNumber, base, role, agent, editedBy, resolves } = lastAttempt(task);
   const { merge, conflict } = task;
   const earlier = tasks.filter(({ state, landing }) => state === 'landed' || landing !== null);
@@ -217,11 +277,18 @@ export function takePayload(run: work.RunRecord, tasks: readonly work.TaskRecord
     ...(run.spec.regenerate === undefined ? {} : { derived: run.spec.regenerate.paths }),
     ...(conflict &&
       resolves !== undefined && {
-        resolves: { ...carrySettings(run, task), change: conflict.change, ...(isRevised && { isRevised }) },
+        resolves: {
+          ...carrySettings(run, task),
+          change: conflict.change,
+          ...(isRevised && { isRevised }),
+        },
       }),
     ...(answers && { answers }),
     ...(conflict?.approved &&
-      role === undefined && { approved: conflict.approved.change, approvedReasons: conflict.approved.approval.reasons }),
+      role === undefined && {
+        approved: conflict.approved.change,
+        approvedReasons: conflict.approved.approval.reasons,
+      }),
     ...(isPick(task) && { spec: { ...task.spec, claims: pickClaims(tasks, task) } }),
     ...(merge?.prepared === undefined || isPick(task)
       ? {}
@@ -229,7 +296,10 @@ export function takePayload(run: work.RunRecord, tasks: readonly work.TaskRecord
           merge: {
             commit: merge.commit,
             onto: merge.prepared.onto,
-            ...(merge.prepared.combines && { attributes: run.spec.base, combines: merge.prepared.combines }),
+            ...(merge.prepared.combines && {
+              attributes: run.spec.base,
+              combines: merge.prepared.combines,
+            }),
           },
           spec: { ...task.spec, claims: mergeClaims(tasks) },
           waivesNothing: true,
@@ -238,10 +308,15 @@ export function takePayload(run: work.RunRecord, tasks: readonly work.TaskRecord
 }
 
 /**
- * Builds the payload that vets a collected change with quick checks before it enters the landing queue. `unstable` lists the
- * checks and tests that were flaky in the baseline, and `serial` is true if checks must not run concurrently.
+ * Builds the payload that vets a collected change with quick checks before it enters the landing
+ * queue. `unstable` lists the checks and tests that were flaky in the baseline, and `serial` is
+ * true if checks must not run concurrently.
  */
-export function vetPayload(run: work.RunRecord, task: work.TaskRecord, taken: work.TakeResult): work.VetPayload {
+export function vetPayload(
+  run: work.RunRecord,
+  task: work.TaskRecord,
+  taken: work.TakeResult,
+): work.VetPayload {
   const { blob, unstable, serial } = run.baseline!;
   const { fence: attemptNumber, base, agent, baseline = blob } = lastAttempt(task);
   return {
@@ -257,7 +332,9 @@ export function vetPayload(run: work.RunRecord, task: work.TaskRecord, taken: wo
     baseline,
     unstable: [...unstable, ...(task.merge?.prepared?.unstable ?? [])],
     serial,
-    ...(run.spec.regenerate === undefined && committedReproduction(task) === undefined ? {} : { regenerates: true }),
+    ...(run.spec.regenerate === undefined && committedReproduction(task) === undefined
+      ? {}
+      : { regenerates: true }),
   };
 }
 
@@ -274,7 +351,10 @@ export function reviewerPayload(
   const conversation = conversationText(task);
   return {
     ...runFields(run),
-    task: conversation === null ? task.spec : { ...task.spec, text: `${task.spec.text}\n\n${conversation}` },
+    task:
+      conversation === null
+        ? task.spec
+        : { ...task.spec, text: `${task.spec.text}\n\n${conversation}` },
     fence: attemptNumber,
     agent: reviewer,
     budget: budgetFor(run, tasks, task, reviewer),
@@ -297,7 +377,10 @@ function attachmentFields(
   { messages = [] }: work.TaskRecord,
 ): Pick<work.AgentPayload, 'attachments' | 'images'> {
   const images = [spec, ...messages].flatMap((source) => source.images ?? []);
-  return { ...(spec.attachments !== undefined && { attachments: spec.attachments }), ...(images.length > 0 && { images }) };
+  return {
+    ...(spec.attachments !== undefined && { attachments: spec.attachments }),
+    ...(images.length > 0 && { images }),
+  };
 }
 
 /** What the cost limits have left for the agent that now starts on `task`. */
@@ -313,9 +396,19 @@ function budgetFor(
 }
 
 /** Builds the payload that applies a queued change on top of the commit `onto`. */
-export function composePayload(run: work.RunRecord, task: QueuedTask, onto: string, now: number): work.ComposePayload {
+export function composePayload(
+  run: work.RunRecord,
+  task: QueuedTask,
+  onto: string,
+  now: number,
+): work.ComposePayload {
   const { fence: attemptNumber, change, base } = task.landing;
-  const message = commitMessage({ run: run.spec, task: task.spec, attempt: queuedAttempt(task), merge: task.merge });
+  const message = commitMessage({
+    run: run.spec,
+    task: task.spec,
+    attempt: queuedAttempt(task),
+    merge: task.merge,
+  });
   const time = Math.floor(now / 1000);
   const payload = {
     ...runFields(run),
@@ -331,14 +424,23 @@ export function composePayload(run: work.RunRecord, task: QueuedTask, onto: stri
 
   if (task.merge?.prepared === undefined) return { ...payload, combines: 'all' };
   if (isPick(task)) return { ...payload, onto: task.merge.commit };
-  return { ...payload, combines: 'prose', merge: task.merge.commit, base: task.merge.prepared.onto };
+  return {
+    ...payload,
+    combines: 'prose',
+    merge: task.merge.commit,
+    base: task.merge.prepared.onto,
+  };
 }
 
-function runFields({ spec: { run, repository } }: work.RunRecord): Pick<work.RunSpec, 'run' | 'repository'> {
+function runFields({
+  spec: { run, repository },
+}: work.RunRecord): Pick<work.RunSpec, 'run' | 'repository'> {
   return { run, repository };
 }
 
-function checkFields(run: work.RunRecord): Pick<work.RunSpec, 'run' | 'repository' | 'checks' | 'setup' | 'sandbox'> {
+function checkFields(
+  run: work.RunRecord,
+): Pick<work.RunSpec, 'run' | 'repository' | 'checks' | 'setup' | 'sandbox'> {
   const { checks, setup, sandbox } = run.spec;
   return { ...runFields(run), checks, setup, sandbox };
 }

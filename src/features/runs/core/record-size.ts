@@ -1,16 +1,24 @@
-/** Keeps a task's record within the size that a host can store. Fields that decide whether a change lands are never dropped. */
+/**
+ * Keeps a task's record within the size that a host can store. Fields that decide whether a change
+ * lands are never dropped.
+ */
 import type { work } from '../contracts/index.ts';
 import { truncate } from '../../../core/kernel/truncate.ts';
 import { isContender } from './records.ts';
 
 /**
- * The most attempts per task. The ledger refers to every attempt, so none can be removed, and each needs about 450 characters.
+ * The most attempts per task. The ledger refers to every attempt, so none can be removed, and each
+ * needs about 450 characters.
  */
 export const ATTEMPTS_MAX = 250;
 const RECORD_CHARS_MAX = 256 * 1024;
-const VERDICTS_MAX = 300; // enough for the run's checks and the task's own; checks of landed tasks come last and may be dropped
+// Enough for the run's checks and the task's own; checks of landed tasks come last and may be
+// dropped.
+const VERDICTS_MAX = 300;
 
-/** Drops details, the least useful first, until the record fits. The journal still has all of them. */
+/**
+ * Drops details, the least useful first, until the record fits. The journal still has all of them.
+ */
 export function fitTaskRecord<T extends work.TaskRecord>(task: T): T {
   let record = task;
   for (const shorten of [withBriefHistory, withBriefFindings]) {
@@ -21,14 +29,15 @@ export function fitTaskRecord<T extends work.TaskRecord>(task: T): T {
 }
 
 /**
- * Shortens past attempts. These are kept whole: the current and the early attempts, the one in the landing queue, and rivals' changes that
- * may still land (`candidate`).
+ * Shortens past attempts. These are kept whole: the current and the early attempts, the one in the
+ * landing queue, and rivals' changes that may still land (`candidate`).
  */
 function withBriefHistory<T extends work.TaskRecord>(task: T): T {
   const attempts = task.attempts.map((attempt): work.AttemptRecord => {
     const { fence: attemptNumber, outcome, vet, approval } = attempt;
     const isInProgress = attempt === task.attempts.at(-1) || attempt.lane !== undefined;
-    const mayLand = attemptNumber === task.landing?.fence || outcome === 'candidate' || isContender(attempt);
+    const mayLand =
+      attemptNumber === task.landing?.fence || outcome === 'candidate' || isContender(attempt);
     if (isInProgress || mayLand) return attempt;
 
     const {
@@ -61,7 +70,10 @@ function withBriefHistory<T extends work.TaskRecord>(task: T): T {
   return { ...task, attempts };
 }
 
-/** The last resort: shortens the file lists, violations and verdicts of all attempts, and of the task itself. */
+/**
+ * The last resort: shortens the file lists, violations and verdicts of all attempts, and of the
+ * task itself.
+ */
 function withBriefFindings<T extends work.TaskRecord>(task: T): T {
   const { attempts, landing, verdicts } = task;
   return {
@@ -70,10 +82,16 @@ function withBriefFindings<T extends work.TaskRecord>(task: T): T {
       ...attempt,
       files: [],
       violations: shortenViolations(attempt.violations, 5, 500),
-      ...(attempt.assessment === undefined ? {} : { assessment: briefAssessment(attempt.assessment) }),
+      ...(attempt.assessment === undefined
+        ? {}
+        : { assessment: briefAssessment(attempt.assessment) }),
     })),
     ...withoutFileList(task),
-    landing: landing && { ...landing, ...withoutFileList(landing), violations: shortenViolations(landing.violations, 5, 500) },
+    landing: landing && {
+      ...landing,
+      ...withoutFileList(landing),
+      violations: shortenViolations(landing.violations, 5, 500),
+    },
     verdicts: verdicts.slice(0, VERDICTS_MAX).map((verdict) => ({
       ...verdict,
       cause: truncate(verdict.cause, 80, ''),
@@ -83,7 +101,9 @@ function withBriefFindings<T extends work.TaskRecord>(task: T): T {
   };
 }
 
-function withoutFileList({ content }: Pick<work.TaskRecord, 'content'>): Pick<work.TaskRecord, 'content'> {
+function withoutFileList({
+  content,
+}: Pick<work.TaskRecord, 'content'>): Pick<work.TaskRecord, 'content'> {
   return content === undefined ? {} : { content: { ...content, files: [] } };
 }
 
@@ -99,10 +119,18 @@ function withoutPlaces({ lines, hunks, mutants, ...rest }: work.Measurements): w
     ...rest,
     ...(lines === undefined ? {} : { lines: { ...lines, notRun: lines.notRun.slice(0, 1) } }),
     ...(hunks === undefined ? {} : { hunks: { ...hunks, survivors: hunks.survivors.slice(0, 1) } }),
-    ...(mutants === undefined ? {} : { mutants: { ...mutants, survivors: mutants.survivors.slice(0, 1) } }),
+    ...(mutants === undefined
+      ? {}
+      : { mutants: { ...mutants, survivors: mutants.survivors.slice(0, 1) } }),
   };
 }
 
-function shortenViolations(violations: readonly work.Violation[], count: number, length: number): work.Violation[] {
-  return violations.slice(0, count).map(({ rule, detail }) => ({ rule, detail: truncate(detail, length, '') }));
+function shortenViolations(
+  violations: readonly work.Violation[],
+  count: number,
+  length: number,
+): work.Violation[] {
+  return violations
+    .slice(0, count)
+    .map(({ rule, detail }) => ({ rule, detail: truncate(detail, length, '') }));
 }

@@ -1,23 +1,38 @@
 /**
- * Constructors and predicates for the stored records of a run: the run itself, its tasks, their attempts and its probes. An
- * attempt number serves as a fencing token.
+ * Constructors and predicates for the stored records of a run: the run itself, its tasks, their
+ * attempts and its probes. An attempt number serves as a fencing token.
  */
 import { assert } from '../../../core/kernel/index.ts';
 import type { work } from '../contracts/index.ts';
-import type { BaseTask, BusyTask, IdleTask, QueuedTask, ReviewingTask, WithWorkspace } from './task-states.ts';
+import type {
+  BaseTask,
+  BusyTask,
+  IdleTask,
+  QueuedTask,
+  ReviewingTask,
+  WithWorkspace,
+} from './task-states.ts';
 
 export function isActive(run: work.RunRecord): boolean {
   return run.phase !== 'stopped' && run.phase !== 'finished';
 }
 
-/** Whether an attempt is in progress: preparing a workspace, running the agent, collecting (`taking`) or vetting its diff. */
+/**
+ * Whether an attempt is in progress: preparing a workspace, running the agent, collecting
+ * (`taking`) or vetting its diff.
+ */
 export function isBusy(task: work.TaskRecord): task is BusyTask {
-  return task.state === 'preparing' || task.state === 'working' || task.state === 'taking' || task.state === 'vetting';
+  return (
+    task.state === 'preparing' ||
+    task.state === 'working' ||
+    task.state === 'taking' ||
+    task.state === 'vetting'
+  );
 }
 
 /**
- * Whether the task's workspace is ready but its agent has not been allowed to start yet. This happens after a halt is lifted,
- * when agents are restarted a few at a time.
+ * Whether the task's workspace is ready but its agent has not been allowed to start yet. This
+ * happens after a halt is lifted, when agents are restarted a few at a time.
  */
 export function isWaitingForTurn({ state, workspace }: work.TaskRecord): boolean {
   return state === 'preparing' && workspace !== null;
@@ -31,12 +46,18 @@ export function isQueued(task: work.TaskRecord): task is QueuedTask {
   return task.landing !== null;
 }
 
-/** Whether the change has been applied in the landing queue. Until then, its stored `commit` is empty. */
+/**
+ * Whether the change has been applied in the landing queue. Until then, its stored `commit` is
+ * empty.
+ */
 export function hasCommit(entry: work.LandingEntry): boolean {
   return entry.commit !== '';
 }
 
-/** Whether the checks have to run again ("remeasure") on the head of the run's branch before anything else can land. */
+/**
+ * Whether the checks have to run again ("remeasure") on the head of the run's branch before
+ * anything else can land.
+ */
 export function isRemeasuring({ remeasure }: work.RunRecord): boolean {
   return remeasure !== undefined && remeasure.state !== 'done';
 }
@@ -48,9 +69,15 @@ export function awaitsBaseline({ baseline, remeasure }: work.RunRecord): boolean
 
 export type Contender = work.AttemptRecord & Required<Pick<work.AttemptRecord, 'assessment'>>;
 
-/** Whether an assessed change may still be chosen: it passed the checks, and is a candidate or was sent back for more evidence. */
+/**
+ * Whether an assessed change may still be chosen: it passed the checks, and is a candidate or was
+ * sent back for more evidence.
+ */
 export function isContender(attempt: work.AttemptRecord): attempt is Contender {
-  return attempt.assessment !== undefined && (attempt.outcome === 'candidate' || attempt.outcome === 'sent-back');
+  return (
+    attempt.assessment !== undefined &&
+    (attempt.outcome === 'candidate' || attempt.outcome === 'sent-back')
+  );
 }
 
 export function hasSecret(violations: readonly work.Violation[]): boolean {
@@ -58,19 +85,27 @@ export function hasSecret(violations: readonly work.Violation[]): boolean {
 }
 
 /**
- * Whether a task has ended. `open` means given up until the run is resumed, and `blocked` means that a dependency did not land.
+ * Whether a task has ended. `open` means given up until the run is resumed, and `blocked` means
+ * that a dependency did not land.
  */
 export function isOver(state: work.TaskState): boolean {
   return state === 'landed' || state === 'open' || state === 'blocked' || state === 'failed';
 }
 
-/** Whether the agent's edits are still in its workspace, because the run stopped while they were being collected or vetted. */
+/**
+ * Whether the agent's edits are still in its workspace, because the run stopped while they were
+ * being collected or vetted.
+ */
 export function hasEditsInWorkspace<T extends BaseTask>(task: T): task is WithWorkspace<T> {
-  return task.workspace !== null && (task.attempts.at(-1)?.outcome === 'running' || task.attempts.at(-1)?.resumable === true);
+  return (
+    task.workspace !== null &&
+    (task.attempts.at(-1)?.outcome === 'running' || task.attempts.at(-1)?.resumable === true)
+  );
 }
 
 /**
- * Whether an empty change is a valid result. It is if a goal's judge scores the change, or several agents compete on the task.
+ * Whether an empty change is a valid result. It is if a goal's judge scores the change, or several
+ * agents compete on the task.
  */
 export function allowsEmptyChange(spec: work.TaskSpec): boolean {
   return spec.judge.length > 0 || spec.rivals.length > 0;
@@ -105,8 +140,15 @@ export function newRun(spec: work.RunRecord['spec'], now: number): work.RunRecor
   };
 }
 
-/** Creates a probe's record. A probe that needs the full sandbox is skipped (`passed-over`) if the run does not have it. */
-export function newProbe(spec: work.ProbeSpec, order: number, sandbox: work.RunSpec['sandbox']): work.ProbeRecord {
+/**
+ * Creates a probe's record. A probe that needs the full sandbox is skipped (`passed-over`) if the
+ * run does not have it.
+ */
+export function newProbe(
+  spec: work.ProbeSpec,
+  order: number,
+  sandbox: work.RunSpec['sandbox'],
+): work.ProbeRecord {
   const isSkipped = spec.sandboxed && sandbox !== 'full';
   return {
     spec,
@@ -167,7 +209,12 @@ export function newAttempt(
 }
 
 /** Creates the landing queue entry for a change. */
-export function newLandingEntry(position: number, attemptNumber: number, change: string, base: string): work.LandingEntry {
+export function newLandingEntry(
+  position: number,
+  attemptNumber: number,
+  change: string,
+  base: string,
+): work.LandingEntry {
   const blank = { onto: '', commit: '', tree: '', violations: [], failure: '', conflicts: [] };
   return { position, fence: attemptNumber, stage: 'waiting', change, base, ...blank };
 }
@@ -178,7 +225,10 @@ export function lastAttempt(task: work.TaskRecord): work.AttemptRecord {
   return attempt;
 }
 
-/** Returns the attempt whose change is in the landing queue. When agents compete, it need not be the task's last attempt. */
+/**
+ * Returns the attempt whose change is in the landing queue. When agents compete, it need not be the
+ * task's last attempt.
+ */
 export function queuedAttempt(task: QueuedTask): work.AttemptRecord {
   const { fence: attemptNumber } = task.landing;
   const attempt = task.attempts.find((each) => each.fence === attemptNumber);
@@ -188,16 +238,24 @@ export function queuedAttempt(task: QueuedTask): work.AttemptRecord {
 
 /** Returns the task with `attempt` in place of its attempt of the same number. */
 export function withAttempt<T extends work.TaskRecord>(task: T, attempt: work.AttemptRecord): T {
-  return { ...task, attempts: task.attempts.map((each) => (each.fence === attempt.fence ? attempt : each)) };
+  return {
+    ...task,
+    attempts: task.attempts.map((each) => (each.fence === attempt.fence ? attempt : each)),
+  };
 }
 
-/** Checks that ids are unique and that every task is listed after its dependencies. Returns the first problem, or null. */
+/**
+ * Checks that ids are unique and that every task is listed after its dependencies. Returns the
+ * first problem, or null.
+ */
 export function taskOrderProblem(tasks: readonly work.TaskSpec[]): string | null {
   const seen = new Set<string>();
   for (const task of tasks) {
     if (seen.has(task.id)) return `the task id ${task.id} is used twice`;
     const missing = task.needs.find((id) => !seen.has(id));
-    if (missing !== undefined) return `task ${task.id} needs ${missing}, which is not listed before it`;
+    if (missing !== undefined) {
+      return `task ${task.id} needs ${missing}, which is not listed before it`;
+    }
     seen.add(task.id);
   }
   return null;
@@ -208,8 +266,9 @@ export function getId({ id }: { readonly id: string }): string {
 }
 
 /**
- * Returns the task with the content of the commit that it has in the landing queue, in place of that of an earlier change. That
- * commit also ends its conflict. A pick keeps the conflict, because each of its attempts is compared with the picked change.
+ * Returns the task with the content of the commit that it has in the landing queue, in place of
+ * that of an earlier change. That commit also ends its conflict. A pick keeps the conflict, because
+ * each of its attempts is compared with the picked change.
  */
 export function withQueuedContent(queued: QueuedTask): work.TaskRecord {
   const { content: _earlier, combined: _outdated, conflict, ...task }: work.TaskRecord = queued;

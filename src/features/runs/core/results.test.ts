@@ -21,7 +21,11 @@ const attempt = (outcome: work.AttemptRecord['outcome'], path: string): work.Att
   files: [{ path, status: 'renamed', added: 1, removed: 0, binary: false }],
   filesTotal: 3,
 });
-const landed = (id: string): work.TaskRecord => ({ ...newTask(spec(id), 0), state: 'landed', commit: 'c'.repeat(40) });
+const landed = (id: string): work.TaskRecord => ({
+  ...newTask(spec(id), 0),
+  state: 'landed',
+  commit: 'c'.repeat(40),
+});
 
 it('the result of a task that an earlier release landed lists the files of its landed attempt, and a held task has none', () => {
   const attempts = [attempt('landed', 'good.js'), attempt('outscored', 'other.js')];
@@ -33,9 +37,14 @@ it('the result of a task that an earlier release landed lists the files of its l
 });
 
 it('limits the size of the results that a task receives from 256 dependencies, and counts the omitted ones', () => {
-  const files = Array.from({ length: 30 }, (_, i) => ({ path: `src/file-${i}.js`, status: 'added' as const }));
+  const files = Array.from({ length: 30 }, (_, i) => ({
+    path: `src/file-${i}.js`,
+    status: 'added' as const,
+  }));
   const landedChange = { files, filesOmitted: 0, signatures: [], signaturesOmitted: 0 };
-  const tasks = new Map(Array.from({ length: 256 }, (_, i) => [`t${i}`, { ...landed(`t${i}`), landedChange }]));
+  const tasks = new Map(
+    Array.from({ length: 256 }, (_, i) => [`t${i}`, { ...landed(`t${i}`), landedChange }]),
+  );
   const { results, resultsOmitted } = dependencyResults(spec('last', [...tasks.keys()]), tasks);
   expect(JSON.stringify(results).length).toBeLessThan(50 * 1024);
   expect(results.length + resultsOmitted).toBe(256);

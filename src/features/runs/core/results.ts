@@ -1,6 +1,7 @@
 /**
- * Builds the results of landed tasks, which are passed to the tasks that depend on them. A result uses only fields that are
- * written when the task lands, so it never changes. Also selects the decisions of earlier attempts for a task's next one.
+ * Builds the results of landed tasks, which are passed to the tasks that depend on them. A result
+ * uses only fields that are written when the task lands, so it never changes. Also selects the
+ * decisions of earlier attempts for a task's next one.
  */
 import type { work } from '../contracts/index.ts';
 import { truncateAfter } from '../../../core/kernel/truncate.ts';
@@ -9,7 +10,8 @@ import type { QueuedTask } from './task-states.ts';
 const CHECKS_MAX = 20;
 const EARLIER_MAX = 3;
 const WHY_CHARS_MAX = 300;
-// Limits on the total size of the results in one payload, which is stored as a record. See `dependencyResults`.
+// Limits on the total size of the results in one payload, which is stored as a record. See
+// `dependencyResults`.
 const WHOLE_CHARS_MAX = 32 * 1024;
 const RESULTS_CHARS_MAX = 48 * 1024;
 
@@ -25,8 +27,11 @@ export function landedTaskResult(task: work.TaskRecord): work.TaskResult | null 
   const change = task.landedChange ?? changeOfAttempt(task);
   const landed = task.attempts.find(({ outcome }) => outcome === 'landed');
   // The decisions of a resolved change were made before its conflict.
-  const resolved = task.attempts.find(({ fence, outcome }) => fence === landed?.resolves && outcome === 'conflict');
-  const { decisionRecord } = (resolved?.decisionRecord?.status === 'stated' ? resolved : landed) ?? {};
+  const resolved = task.attempts.find(
+    ({ fence, outcome }) => fence === landed?.resolves && outcome === 'conflict',
+  );
+  const { decisionRecord } =
+    (resolved?.decisionRecord?.status === 'stated' ? resolved : landed) ?? {};
 
   return {
     task: spec.id,
@@ -41,41 +46,58 @@ export function landedTaskResult(task: work.TaskRecord): work.TaskResult | null 
 }
 
 /**
- * Returns the results of a task's dependencies. Once their total size exceeds `WHOLE_CHARS_MAX`, further results are included
- * without their lists of files, signatures, checks and decisions. Beyond `RESULTS_CHARS_MAX`, the remaining results are only
- * counted.
+ * Returns the results of a task's dependencies. Once their total size exceeds `WHOLE_CHARS_MAX`,
+ * further results are included without their lists of files, signatures, checks and decisions.
+ * Beyond `RESULTS_CHARS_MAX`, the remaining results are only counted.
  */
 export function dependencyResults(
   { needs, inherited }: work.TaskSpec,
   tasks: ReadonlyMap<string, work.TaskRecord>,
 ): work.Dependencies {
-  const own = [...new Set(needs)].flatMap((id) => (tasks.has(id) ? (landedTaskResult(tasks.get(id)!) ?? []) : []));
+  const own = [...new Set(needs)].flatMap((id) =>
+    tasks.has(id) ? (landedTaskResult(tasks.get(id)!) ?? []) : [],
+  );
   const all = [...own, ...(inherited?.results ?? [])];
 
   const results: work.TaskResult[] = [];
   let chars = 0;
   for (const whole of all) {
-    const result = chars + JSON.stringify(whole).length <= WHOLE_CHARS_MAX ? whole : withoutLists(whole);
+    const result =
+      chars + JSON.stringify(whole).length <= WHOLE_CHARS_MAX ? whole : withoutLists(whole);
     chars += JSON.stringify(result).length;
     if (chars > RESULTS_CHARS_MAX) break;
     results.push(result);
   }
-  return { results, resultsOmitted: (inherited?.resultsOmitted ?? 0) + all.length - results.length };
+  return {
+    results,
+    resultsOmitted: (inherited?.resultsOmitted ?? 0) + all.length - results.length,
+  };
 }
 
 /** Adds to each task of a landed batch a summary of what its commit changed. */
-export function withChanges(batch: readonly QueuedTask[], changes: work.LandedChanges = []): QueuedTask[] {
-  return batch.map((task, at) => (changes[at] === undefined ? task : { ...task, landedChange: changes[at] }));
+export function withChanges(
+  batch: readonly QueuedTask[],
+  changes: work.LandedChanges = [],
+): QueuedTask[] {
+  return batch.map((task, at) =>
+    changes[at] === undefined ? task : { ...task, landedChange: changes[at] },
+  );
 }
 
 /** Returns the result with its decisions only counted. */
 export function withoutDecisions(result: work.TaskResult): work.TaskResult {
   const { decisionRecord: record } = result;
   if (record === undefined) return result;
-  return { ...result, decisionRecord: { ...record, decisions: [], omitted: record.omitted + record.decisions.length } };
+  return {
+    ...result,
+    decisionRecord: { ...record, decisions: [], omitted: record.omitted + record.decisions.length },
+  };
 }
 
-/** Returns the payload field with the decisions of these attempts, none of which has landed. `before` is from earlier runs. */
+/**
+ * Returns the payload field with the decisions of these attempts, none of which has landed.
+ * `before` is from earlier runs.
+ */
 export function earlierField(
   earlier: readonly work.AttemptRecord[],
   before?: work.AgentPayload['earlier'],
@@ -88,7 +110,9 @@ export function earlierField(
 
   const all = [...(before?.attempts ?? []), ...own];
   const attempts = all.slice(-EARLIER_MAX);
-  return all.length === 0 ? {} : { earlier: { attempts, omitted: (before?.omitted ?? 0) + all.length - attempts.length } };
+  return all.length === 0
+    ? {}
+    : { earlier: { attempts, omitted: (before?.omitted ?? 0) + all.length - attempts.length } };
 }
 
 const WHY_NOT_LANDED: Partial<Record<work.AttemptRecord['outcome'], string>> = {
@@ -105,8 +129,11 @@ const WHY_NOT_LANDED: Partial<Record<work.AttemptRecord['outcome'], string>> = {
 };
 
 function whyNotLanded({ outcome, violations: [violation], failure }: work.AttemptRecord): string {
-  const cause = outcome === 'agent-failed' && failure !== '' ? failure.split('\n')[0] : WHY_NOT_LANDED[outcome];
-  const why = cause ?? (violation === undefined ? outcome : `rejected, ${violation.rule}: ${violation.detail}`);
+  const cause =
+    outcome === 'agent-failed' && failure !== '' ? failure.split('\n')[0] : WHY_NOT_LANDED[outcome];
+  const why =
+    cause ??
+    (violation === undefined ? outcome : `rejected, ${violation.rule}: ${violation.detail}`);
   return truncateAfter(why, WHY_CHARS_MAX, ' [cut]');
 }
 
@@ -129,13 +156,18 @@ export function withoutFiles(result: work.TaskResult): work.TaskResult {
 }
 
 /**
- * Summarizes the change from the landed attempt. This is the fallback for a task whose record has no summary, as when its
- * commit could not be read. It lists the changed files, but not the signatures of changed declarations.
+ * Summarizes the change from the landed attempt. This is the fallback for a task whose record has
+ * no summary, as when its commit could not be read. It lists the changed files, but not the
+ * signatures of changed declarations.
  */
 function changeOfAttempt({ attempts }: work.TaskRecord): work.LandedChange {
-  const { files = [], filesTotal = 0 } = attempts.findLast(({ outcome }) => outcome === 'landed') ?? {};
+  const { files = [], filesTotal = 0 } =
+    attempts.findLast(({ outcome }) => outcome === 'landed') ?? {};
   return {
-    files: files.map(({ path, status }) => ({ path, status: status === 'added' || status === 'deleted' ? status : 'modified' })),
+    files: files.map(({ path, status }) => ({
+      path,
+      status: status === 'added' || status === 'deleted' ? status : 'modified',
+    })),
     filesOmitted: filesTotal - files.length,
     signatures: [],
     signaturesOmitted: 0,

@@ -1,6 +1,6 @@
 /**
- * Divides a run's time among agents, checks and Skein's own work. Each moment counts once: for agents if one is working, else for
- * checks if one is running, and else for Skein.
+ * Divides a run's time among agents, checks and Skein's own work. Each moment counts once: for
+ * agents if one is working, else for checks if one is running, and else for Skein.
  */
 import type { work } from '../contracts/index.ts';
 import { withRunningLanes } from './lanes.ts';
@@ -13,7 +13,11 @@ export function currentActivity(
   tasks: readonly work.TaskRecord[],
   probes: readonly work.ProbeRecord[],
 ): Activity {
-  if (tasks.flatMap(withRunningLanes).some((task) => task.state === 'working' || isReviewing(task))) return 'agentsMs';
+  if (
+    tasks.flatMap(withRunningLanes).some((task) => task.state === 'working' || isReviewing(task))
+  ) {
+    return 'agentsMs';
+  }
 
   const isChecking =
     awaitsBaseline(run) ||
@@ -22,11 +26,16 @@ export function currentActivity(
     tasks.some(({ state, landing }) => state === 'vetting' || landing?.stage === 'checking');
   if (isChecking) return 'checksMs';
   // A task that is ready while nothing runs waits for its agent, as at a provider's rate limit.
-  const isWorking = tasks.some(({ state, landing }) => state === 'preparing' || state === 'taking' || landing !== null);
+  const isWorking = tasks.some(
+    ({ state, landing }) => state === 'preparing' || state === 'taking' || landing !== null,
+  );
   return !isWorking && tasks.some(({ state }) => state === 'ready') ? 'agentsMs' : 'skeinMs';
 }
 
-/** Ends the current interval, and begins one for `next` unless that is null. No time before `loadedAt` is added. */
+/**
+ * Ends the current interval, and begins one for `next` unless that is null. No time before
+ * `loadedAt` is added.
+ */
 export function withActivity(
   time: work.TimeSpent | undefined,
   next: Activity | null,
@@ -35,7 +44,8 @@ export function withActivity(
 ): work.TimeSpent {
   const { current, ...totals } = time ?? { agentsMs: 0, checksMs: 0, skeinMs: 0 };
   const added = current && {
-    [current.on]: totals[current.on] + Math.max(0, Math.round(now - Math.max(current.since, loadedAt))),
+    [current.on]:
+      totals[current.on] + Math.max(0, Math.round(now - Math.max(current.since, loadedAt))),
   };
   return { ...totals, ...added, ...(next !== null && { current: { on: next, since: now } }) };
 }

@@ -1,4 +1,6 @@
-/** Tells from a run's records whether the run can do nothing until a provider's usage limit resets. */
+/**
+ * Tells from a run's records whether the run can do nothing until a provider's usage limit resets.
+ */
 import type { work } from '../contracts/index.ts';
 import { Estimates } from '../plan/core/routing/estimates.ts';
 import { awaitedUsageLimit } from '../plan/core/routing/task-agents.ts';
@@ -12,9 +14,9 @@ interface Records {
 }
 
 /**
- * Returns the earliest reset that lets the run continue, if no activity is in progress and every task that could start waits for
- * a usage limit. Otherwise returns null. Tasks that wait for a person or for other tasks are ignored. It applies to a live run
- * and to a stopped one.
+ * Returns the earliest reset that lets the run continue, if no activity is in progress and every
+ * task that could start waits for a usage limit. Otherwise returns null. Tasks that wait for a
+ * person or for other tasks are ignored. It applies to a live run and to a stopped one.
  */
 export function usageLimitWait(
   { run, tasks, probes }: Records,

@@ -1,19 +1,40 @@
-/** The room alone, with each outcome given by hand: orders of events that a simulated run meets too seldom. */
+/**
+ * The room alone, with each outcome given by hand: orders of events that a simulated run meets too
+ * seldom.
+ */
 import { describe, expect, it } from 'vitest';
 import { work } from '../contracts/index.ts';
 import { canonicalJson } from '../../../core/kernel/index.ts';
-import type { Activity, Context, Effects, ActivityOutcome, ActorInput } from '../../../core/ports/index.ts';
+import type {
+  Activity,
+  Context,
+  Effects,
+  ActivityOutcome,
+  ActorInput,
+} from '../../../core/ports/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { usageLimitWait } from './usage-limit-wait.ts';
 import { WorkActor } from './work-actor.ts';
 
 const USD = 1e6;
-const LIMITS: work.Limits = { agentsMax: 2, checksMax: 2, attemptsMax: 3, wallTime: 1e9, costMax: null };
+const LIMITS: work.Limits = {
+  agentsMax: 2,
+  checksMax: 2,
+  attemptsMax: 3,
+  wallTime: 1e9,
+  costMax: null,
+};
 const CI: work.ReviewReason = { kind: 'ci', detail: 'ci.yml' };
 const RATE_LIMIT = { exitCode: 1, provider: { kind: 'rate-limit', message: 'slow down' } } as const;
 
 const blob = (sha256: string) => ({ sha256, bytes: 1 });
-const baseline = (name: string) => ({ verdicts: [], blob: blob(name), unstable: [], serial: false, notes: [] });
+const baseline = (name: string) => ({
+  verdicts: [],
+  blob: blob(name),
+  unstable: [],
+  serial: false,
+  notes: [],
+});
 const agent = (name: string, more: Partial<work.AgentSpec> = {}) =>
   ({ name, kind: 'shell', usage: 'none', attemptPrice: 0, only: null, ...more }) as work.AgentSpec;
 const task = (id: string, more: Partial<work.TaskSpec> = {}): work.TaskSpec => ({
@@ -43,7 +64,10 @@ const ran = (more = {}) => ({
 
 class Run {
   now = 1;
-  readonly records = new Map<string, { table: string; key: string; version: number; value: never }>();
+  readonly records = new Map<
+    string,
+    { table: string; key: string; version: number; value: never }
+  >();
   readonly flights = new Map<string, Activity>();
   readonly cancelled: string[] = [];
   readonly ledger: unknown[] = [];
@@ -143,7 +167,9 @@ class Run {
     this.begin(id);
     this.done(`agent/${id}`, ran(result));
     this.take(id, taken);
-    if (this.task(id).state === 'vetting') this.done(`vet/${id}`, { closed: [], more: 0, violations: [], failure: '' });
+    if (this.task(id).state === 'vetting') {
+      this.done(`vet/${id}`, { closed: [], more: 0, violations: [], failure: '' });
+    }
   }
 
   compose(id = 'a'): void {
@@ -151,16 +177,35 @@ class Run {
   }
 
   check(id = 'a', more = {}): void {
-    this.done(`check/${id}`, { verdicts: [], violations: [], blob: blob(id), failure: '', ...more });
+    this.done(`check/${id}`, {
+      verdicts: [],
+      violations: [],
+      blob: blob(id),
+      failure: '',
+      ...more,
+    });
   }
 
   land(id = 'a'): void {
-    this.done(`land/${id}`, { ok: true, commit: `landed-${id}`, already: false, commits: [`landed-${id}`] });
+    this.done(`land/${id}`, {
+      ok: true,
+      commit: `landed-${id}`,
+      already: false,
+      commits: [`landed-${id}`],
+    });
   }
 
   decide(decision: 'approve' | 'reject', more = {}): void {
     const { change } = this.task().attempts.at(-1)!;
-    this.send(work.ReviewIntent, { task: 'a', change, decision, comment: 'keep the job', by: 'dev', reopen: true, ...more });
+    this.send(work.ReviewIntent, {
+      task: 'a',
+      change,
+      decision,
+      comment: 'keep the job',
+      by: 'dev',
+      reopen: true,
+      ...more,
+    });
   }
 
   hold(result = {}): void {
@@ -213,8 +258,14 @@ describe('a deferred baseline', () => {
   });
 
   it('starts no further agent if a check turns out to be unusable', () => {
-    const run = new Run({ tasks: [task('a'), task('b')], limits: { ...LIMITS, agentsMax: 1 } }, DEFERRED);
-    run.done('remeasure', { ...baseline('real'), unusable: [{ check: 'test', cause: '', remedy: '' }] });
+    const run = new Run(
+      { tasks: [task('a'), task('b')], limits: { ...LIMITS, agentsMax: 1 } },
+      DEFERRED,
+    );
+    run.done('remeasure', {
+      ...baseline('real'),
+      unusable: [{ check: 'test', cause: '', remedy: '' }],
+    });
     run.work();
     expect(run.task('b')).toMatchObject({ state: 'waiting', attempts: [] });
   });
@@ -224,7 +275,11 @@ describe('waiting for the checks', () => {
   const ONE_SLOT = { ...LIMITS, agentsMax: 4, checksMax: 1 };
 
   it('a resolved conflict goes before the changes whose check has not begun, also after a restart', () => {
-    const run = new Run({ tasks: ['a', 'b', 'c'].map((id) => task(id)), agents: [agent('one', { argv: [] })], limits: ONE_SLOT });
+    const run = new Run({
+      tasks: ['a', 'b', 'c'].map((id) => task(id)),
+      agents: [agent('one', { argv: [] })],
+      limits: ONE_SLOT,
+    });
     const changing = (path: string) => ({ files: [{ path }] });
     run.work('a', changing('a'));
     run.done('compose/a', { ok: false, conflicts: ['a'] });
@@ -245,7 +300,10 @@ describe('waiting for the checks', () => {
     [1, 'whose limit the user set', {}, { mostlyWaits: true }],
   ])('%i of the checks %s run at once', (count, _, limits, measured) => {
     const ids = ['a', 'b', 'c', 'd'];
-    const run = new Run({ tasks: ids.map((id) => task(id)), limits: { ...ONE_SLOT, ...limits } }, measured);
+    const run = new Run(
+      { tasks: ids.map((id) => task(id)), limits: { ...ONE_SLOT, ...limits } },
+      measured,
+    );
     for (const id of ids) {
       run.work(id);
       run.compose(id);
@@ -275,7 +333,14 @@ describe('editing the tasks of a live run', () => {
   const STOPPED = { status: 'cancelled', detail: 'cancelled' } as const;
   const cancel = (run: Run, id = 'a') => run.send(work.CancelTaskIntent, { task: id, by: 'ada' });
   const add = (run: Run, id: string, needs: string[] = []) =>
-    run.send(work.AddTaskIntent, { task: id, by: 'ada', title: id, text: '', needs, claims: ['ci.yml'] });
+    run.send(work.AddTaskIntent, {
+      task: id,
+      by: 'ada',
+      title: id,
+      text: '',
+      needs,
+      claims: ['ci.yml'],
+    });
   const ids = (run: Run) => [...run.records.keys()].filter((key) => key.startsWith('task/'));
 
   it('an added task survives a restart, waits for its dependencies, and cannot exempt its change from review', () => {
@@ -285,7 +350,11 @@ describe('editing the tasks of a live run', () => {
     run.work();
     run.compose();
     run.check();
-    expect(run.task('b')).toMatchObject({ state: 'waiting', addedBy: 'ada', spec: { agent: null, checks: [], given: true } });
+    expect(run.task('b')).toMatchObject({
+      state: 'waiting',
+      addedBy: 'ada',
+      spec: { agent: null, checks: [], given: true },
+    });
     run.land();
     run.begin('b');
     run.done('agent/b', ran());
@@ -311,7 +380,11 @@ describe('editing the tasks of a live run', () => {
     const run = new Run();
     add(run, 'b', ['a']);
     for (let n = 1; n < 1000; n++) {
-      const value = { ...run.records.get('task/b')!.value, spec: task(`b${n}`, { needs: ['a'] }), order: n + 1 };
+      const value = {
+        ...run.records.get('task/b')!.value,
+        spec: task(`b${n}`, { needs: ['a'] }),
+        order: n + 1,
+      };
       run.records.set(`task/b${n}`, { table: 'task', key: `b${n}`, version: 1, value });
     }
     run.restart();
@@ -329,7 +402,12 @@ describe('editing the tasks of a live run', () => {
     ['compose/a', (run) => run.compose()],
     ['check/a', (run) => run.check()],
   ];
-  it.each(STEPS.flatMap(([key], at) => [[key, 'stops', at] as const, [key, 'finishes anyway', at] as const]))(
+  it.each(
+    STEPS.flatMap(([key], at) => [
+      [key, 'stops', at] as const,
+      [key, 'finishes anyway', at] as const,
+    ]),
+  )(
     'a task that is cancelled during %s never lands if that step %s, even after a restart and a resume',
     (key, how, at) => {
       const run = new Run({ tasks: [task('a'), task('b', { needs: ['a'] })] });
@@ -341,9 +419,17 @@ describe('editing the tasks of a live run', () => {
       for (const [next, step] of STEPS) if (run.flights.has(next)) step(run);
       expect(run.run.phase).toBe('finished');
       run.resume();
-      expect(run.task()).toMatchObject({ state: 'failed', detail: 'cancelled by ada', workspace: null, landing: null });
+      expect(run.task()).toMatchObject({
+        state: 'failed',
+        detail: 'cancelled by ada',
+        workspace: null,
+        landing: null,
+      });
       expect(run.task().attempts.filter(({ outcome }) => outcome !== 'interrupted')).toEqual([]);
-      expect(run.task('b')).toMatchObject({ state: 'blocked', detail: 'needs a, which is cancelled' });
+      expect(run.task('b')).toMatchObject({
+        state: 'blocked',
+        detail: 'needs a, which is cancelled',
+      });
       expect([...run.flights.keys()]).toEqual(['discard/a/1']);
       expect(run.run.spent).toBe(at > 1 || (at === 1 && how !== 'stops') ? USD : 0);
     },
@@ -369,7 +455,11 @@ describe('editing the tasks of a live run', () => {
     run.hold();
     cancel(run);
     run.decide('approve');
-    expect(run.task()).toMatchObject({ state: 'failed', needsReview: [], attempts: [{ outcome: 'interrupted' }] });
+    expect(run.task()).toMatchObject({
+      state: 'failed',
+      needsReview: [],
+      attempts: [{ outcome: 'interrupted' }],
+    });
   });
 });
 
@@ -450,7 +540,14 @@ describe('a run that is resumed after a crash', () => {
   it('reserves money under the new cost limit, not the old one', () => {
     const run = new Run(paid);
     run.begin();
-    run.send(work.UsageIntent, { task: 'a', fence: 1, reviewer: false, cost: USD, tokens: 1, session: null });
+    run.send(work.UsageIntent, {
+      task: 'a',
+      fence: 1,
+      reviewer: false,
+      cost: USD,
+      tokens: 1,
+      session: null,
+    });
     run.restart();
     run.end('agent/a', { status: 'unknown', detail: 'crash' });
     run.resume({ limits: { ...LIMITS, costMax: 2 * USD } });
@@ -514,15 +611,27 @@ describe('a check concurrent with the check of an earlier change', () => {
 it.each([
   ['an unknown cost if it has no price', null, { cost: 0, tokens: 100 }],
   ['its declared price', USD, { cost: USD, tokens: 100, isEstimate: true }],
-])('an agent that is interrupted before it reports the cost of its tokens is charged %s', (_, attemptPrice, used) => {
-  const agents = [agent('one', { usage: 'claude-stream-json', attemptPrice })];
-  const run = new Run({ agents, limits: { ...LIMITS, agentsMax: 1, attemptsMax: 1, costMax: 5 * USD } });
-  run.begin();
-  run.send(work.UsageIntent, { task: 'a', fence: run.task().fence, cost: null, tokens: 100, session: null });
-  run.end('agent/a', { status: 'unknown', detail: 'crash' });
-  expect(run.run.used).toEqual({ one: used });
-  expect(run.run.unknownCosts).toBe(attemptPrice === null ? 1 : 0);
-});
+])(
+  'an agent that is interrupted before it reports the cost of its tokens is charged %s',
+  (_, attemptPrice, used) => {
+    const agents = [agent('one', { usage: 'claude-stream-json', attemptPrice })];
+    const run = new Run({
+      agents,
+      limits: { ...LIMITS, agentsMax: 1, attemptsMax: 1, costMax: 5 * USD },
+    });
+    run.begin();
+    run.send(work.UsageIntent, {
+      task: 'a',
+      fence: run.task().fence,
+      cost: null,
+      tokens: 100,
+      session: null,
+    });
+    run.end('agent/a', { status: 'unknown', detail: 'crash' });
+    expect(run.run.used).toEqual({ one: used });
+    expect(run.run.unknownCosts).toBe(attemptPrice === null ? 1 : 0);
+  },
+);
 
 it('starts no task after the time limit, even before its timer has fired', () => {
   const run = new Run({ tasks: [task('a'), task('b', { needs: ['a'] })] });
@@ -539,7 +648,9 @@ it('retries a failed landing without another check, and stops after three failur
   run.work();
   run.compose();
   run.check();
-  for (let n = 0; n < 3; n++) run.end('land/a', { status: 'failed', retryable: true, detail: 'the branch is locked' });
+  for (let n = 0; n < 3; n++) {
+    run.end('land/a', { status: 'failed', retryable: true, detail: 'the branch is locked' });
+  }
   expect(run.run.reason).toBe('landing-refused');
   expect(run.task().state).toBe('queued');
 });
@@ -554,7 +665,10 @@ describe('the reviewer agent', () => {
   });
 
   it('waits while it is halted, and other agents go on', () => {
-    const run = new Run({ tasks: [task('a'), task('b')], reviewer: agent('critic', { attemptPrice: USD }) });
+    const run = new Run({
+      tasks: [task('a'), task('b')],
+      reviewer: agent('critic', { attemptPrice: USD }),
+    });
     run.work();
     run.end('review/a', { status: 'refused', refusal: { reason: 'halted', detail: 'halt' } });
     expect(run.run.phase).toBe('working');
@@ -574,7 +688,11 @@ describe('the reviewer agent', () => {
 
   it('does not start if the remaining budget is below the cost of an earlier review', () => {
     const reviewer = agent('critic', { usage: 'codex-jsonl', attemptPrice: null });
-    const run = new Run({ tasks: [task('a'), task('b')], reviewer, limits: { ...LIMITS, costMax: 5 * USD } });
+    const run = new Run({
+      tasks: [task('a'), task('b')],
+      reviewer,
+      limits: { ...LIMITS, costMax: 5 * USD },
+    });
     run.work('a');
     run.done('review/a', ran({ cost: 4 * USD, hold: null }));
     run.work('b');
@@ -615,7 +733,11 @@ describe('the record of a task', () => {
     run.work();
     run.compose();
     run.check('a', {
-      verdicts: Array.from({ length: 2000 }, (_, n) => ({ check: `${n}`.padEnd(200), status: 'green', cause: '' })),
+      verdicts: Array.from({ length: 2000 }, (_, n) => ({
+        check: `${n}`.padEnd(200),
+        status: 'green',
+        cause: '',
+      })),
     });
     run.land();
     expect(run.task().state).toBe('landed');
@@ -629,7 +751,10 @@ describe('the record of a task', () => {
     run.records.get('task/a')!.value = { ...run.task(), fence: 250, attempts } as never;
     run.restart();
     run.resume();
-    expect(run.task()).toMatchObject({ state: 'failed', detail: expect.stringContaining('250 attempts') });
+    expect(run.task()).toMatchObject({
+      state: 'failed',
+      detail: expect.stringContaining('250 attempts'),
+    });
   });
 
   it('never holds half a surrogate pair', () => {
@@ -646,15 +771,26 @@ describe('replying to a task', () => {
   const SESSION = { session: 's1' };
   const message = (more = {}) => ({ task: 'a', id: 'r1', by: 'ada', text: 'use staging', ...more });
   const reply = (run: Run, more = {}) =>
-    run.run.endedAt === null ? run.send(work.ReplyIntent, message(more)) : run.resume({ reply: message(more) });
-  const ask = (run: Run, taken = EMPTY) => run.work('a', taken, { ...SESSION, said: 'Which database?' });
-  const vet = (run: Run, id = 'a') => run.done(`vet/${id}`, { closed: [], more: 0, violations: [], failure: '' });
+    run.run.endedAt === null
+      ? run.send(work.ReplyIntent, message(more))
+      : run.resume({ reply: message(more) });
+  const ask = (run: Run, taken = EMPTY) =>
+    run.work('a', taken, { ...SESSION, said: 'Which database?' });
+  const vet = (run: Run, id = 'a') =>
+    run.done(`vet/${id}`, { closed: [], more: 0, violations: [], failure: '' });
   const finish = (run: Run, id = 'a') => [run.compose(id), run.check(id), run.land(id)];
 
   it("an agent's question uses up no attempt, frees its concurrency slot, and is not asked again after a resume", () => {
-    const run = new Run({ tasks: [task('a'), task('b'), task('c', { needs: ['a'] })], limits: { ...LIMITS, agentsMax: 1 } });
+    const run = new Run({
+      tasks: [task('a'), task('b'), task('c', { needs: ['a'] })],
+      limits: { ...LIMITS, agentsMax: 1 },
+    });
     ask(run);
-    expect(run.task()).toMatchObject({ state: 'needs-input', detail: 'Which database?', failures: 0 });
+    expect(run.task()).toMatchObject({
+      state: 'needs-input',
+      detail: 'Which database?',
+      failures: 0,
+    });
     run.work('b');
     finish(run, 'b');
     expect(run.run.phase).toBe('stopped');
@@ -690,25 +826,31 @@ describe('replying to a task', () => {
     ['queued', (run) => [run.work('a', {}, SESSION), run.compose()], () => {}],
     ['held', (run) => run.hold(SESSION), () => {}],
     ['open', (run) => run.work('a', RED, SESSION), () => {}],
-  ])('a task that is %s continues its diff and its session with the reply, also after a restart', (state, reach, goOn) => {
-    const run = new Run({ agents: [agent('one'), agent('two')], limits: { ...LIMITS, attemptsMax: 1 } });
-    reach(run);
-    expect(run.task().state).toBe(state);
-    reply(run);
-    run.restart();
-    goOn(run);
-    expect(run.payload('workspace/a')['from']).toBe('a1');
-    expect(run.flights.has('land/a')).toBe(false);
-    const conversation = expect.stringContaining('ada wrote:\nuse staging');
-    expect(run.begin()).toMatchObject({ agent: { name: 'one' }, session: 's1', conversation });
-    run.done('agent/a', ran());
-    run.take();
-    vet(run);
-    finish(run);
-    expect(run.task().state).toBe('landed');
-    expect(run.task().attempts.length).toBe(2);
-    expect(run.run.phase).toBe('finished');
-  });
+  ])(
+    'a task that is %s continues its diff and its session with the reply, also after a restart',
+    (state, reach, goOn) => {
+      const run = new Run({
+        agents: [agent('one'), agent('two')],
+        limits: { ...LIMITS, attemptsMax: 1 },
+      });
+      reach(run);
+      expect(run.task().state).toBe(state);
+      reply(run);
+      run.restart();
+      goOn(run);
+      expect(run.payload('workspace/a')['from']).toBe('a1');
+      expect(run.flights.has('land/a')).toBe(false);
+      const conversation = expect.stringContaining('ada wrote:\nuse staging');
+      expect(run.begin()).toMatchObject({ agent: { name: 'one' }, session: 's1', conversation });
+      run.done('agent/a', ran());
+      run.take();
+      vet(run);
+      finish(run);
+      expect(run.task().state).toBe('landed');
+      expect(run.task().attempts.length).toBe(2);
+      expect(run.run.phase).toBe('finished');
+    },
+  );
 
   it("a requested merge continues the agent's session, and starts again if it conflicts with a newer branch tip", () => {
     const run = new Run({ agents: [agent('one'), agent('two')] });
@@ -716,10 +858,20 @@ describe('replying to a task', () => {
     finish(run);
     reply(run, { text: '', merge: { commit: 'main' } });
     const merged = (start) => {
-      const merge = { onto: run.run.tip, base: 'theirs', start, conflicts: ['f'], conflictsTotal: 1 };
+      const merge = {
+        onto: run.run.tip,
+        base: 'theirs',
+        start,
+        conflicts: ['f'],
+        conflictsTotal: 1,
+      };
       run.done('workspace/a.2', { ...baseline('of main'), merge });
       run.restart();
-      expect(run.payload('workspace/a.2')).toMatchObject({ base: 'theirs', from: start, follows: 'a' });
+      expect(run.payload('workspace/a.2')).toMatchObject({
+        base: 'theirs',
+        from: start,
+        follows: 'a',
+      });
       expect(run.begin('a.2')).toMatchObject({
         agent: { name: 'one' },
         session: 's1',
@@ -734,7 +886,10 @@ describe('replying to a task', () => {
     merged('marked again');
     expect(run.payload('compose/a.2')).toMatchObject({ merge: 'main', base: run.run.tip });
     run.compose('a.2');
-    expect(run.payload('check/a.2')).toMatchObject({ baseline: blob('of main'), single: { parent: 'theirs' } });
+    expect(run.payload('check/a.2')).toMatchObject({
+      baseline: blob('of main'),
+      single: { parent: 'theirs' },
+    });
     run.check('a.2');
     run.land('a.2');
     expect(run.task('a.2').state).toBe('landed');
@@ -747,7 +902,11 @@ describe('replying to a task', () => {
     reply(run);
     run.work();
     finish(run);
-    expect(run.task()).toMatchObject({ state: 'landed', attempts: [{ fence: 1 }], messages: [{ fence: 1 }] });
+    expect(run.task()).toMatchObject({
+      state: 'landed',
+      attempts: [{ fence: 1 }],
+      messages: [{ fence: 1 }],
+    });
   });
 
   it.each([true, false])(
@@ -760,8 +919,16 @@ describe('replying to a task', () => {
       if (isEarly) reply(run);
       run.land();
       reply(run);
-      expect(run.payload('workspace/a.2')).toMatchObject({ follows: 'a', base: 'landed-a', from: null, fence: 2 });
-      expect(run.begin('a.2')).toMatchObject({ session: 's1', conversation: expect.stringContaining('use staging') });
+      expect(run.payload('workspace/a.2')).toMatchObject({
+        follows: 'a',
+        base: 'landed-a',
+        from: null,
+        fence: 2,
+      });
+      expect(run.begin('a.2')).toMatchObject({
+        session: 's1',
+        conversation: expect.stringContaining('use staging'),
+      });
       reply(run, { id: 'r2', text: 'and log it' });
       expect(run.task().state).toBe('landed');
       expect(run.task('a.2').messages!.length).toBe(2);
@@ -778,11 +945,18 @@ describe('replying to a task', () => {
   });
 
   it('a reply unblocks the dependents of its task, and retries no other task', () => {
-    const run = new Run({ tasks: [task('a'), task('b'), task('c', { needs: ['a'] })], limits: { ...LIMITS, attemptsMax: 1 } });
+    const run = new Run({
+      tasks: [task('a'), task('b'), task('c', { needs: ['a'] })],
+      limits: { ...LIMITS, attemptsMax: 1 },
+    });
     run.work('a', RED);
     run.work('b', RED);
     reply(run);
-    expect(['a', 'b', 'c'].map((id) => run.task(id).state)).toEqual(['preparing', 'open', 'waiting']);
+    expect(['a', 'b', 'c'].map((id) => run.task(id).state)).toEqual([
+      'preparing',
+      'open',
+      'waiting',
+    ]);
   });
 
   it('the task is given up if its workspace cannot be created after the reply', () => {
@@ -801,26 +975,40 @@ describe('replying to a task', () => {
     run.resume({ limits, reply: message() });
     expect(run.run.reason).toBe('budget');
     expect(run.task().attempts.length).toBe(1);
-    run.resume({ limits, reply: message({ id: 'r2', text: '', edit: { change: 'mine', base: 'base', step: run.task().step } }) });
+    run.resume({
+      limits,
+      reply: message({
+        id: 'r2',
+        text: '',
+        edit: { change: 'mine', base: 'base', step: run.task().step },
+      }),
+    });
     expect(run.payload('workspace/a')).toMatchObject({ from: 'mine' });
   });
 
   it.each([
     ['', 'open'],
     ['now fix it', 'preparing'],
-  ])('a user\'s edits are screened without an agent; if they are rejected, the reply "%s" leaves the task %s', (text, state) => {
-    const run = new Run();
-    ask(run);
-    const edit = { change: 'mine', base: 'older', step: run.task().step };
-    reply(run, { id: 'stale', text, edit: { ...edit, step: 0 } });
-    expect(run.task().state).toBe('needs-input');
-    reply(run, { text, edit });
-    expect(run.payload('workspace/a')).toMatchObject({ from: 'mine', base: 'older' });
-    run.done('workspace/a', { path: '/w', applied: true, ms: 1 });
-    run.take('a', RED);
-    expect(run.task()).toMatchObject({ state, session: 's1', edit: null });
-    expect(run.task().attempts[1]).toMatchObject({ editedBy: 'ada', outcome: 'refused', cost: 0 });
-  });
+  ])(
+    'a user\'s edits are screened without an agent; if they are rejected, the reply "%s" leaves the task %s',
+    (text, state) => {
+      const run = new Run();
+      ask(run);
+      const edit = { change: 'mine', base: 'older', step: run.task().step };
+      reply(run, { id: 'stale', text, edit: { ...edit, step: 0 } });
+      expect(run.task().state).toBe('needs-input');
+      reply(run, { text, edit });
+      expect(run.payload('workspace/a')).toMatchObject({ from: 'mine', base: 'older' });
+      run.done('workspace/a', { path: '/w', applied: true, ms: 1 });
+      run.take('a', RED);
+      expect(run.task()).toMatchObject({ state, session: 's1', edit: null });
+      expect(run.task().attempts[1]).toMatchObject({
+        editedBy: 'ada',
+        outcome: 'refused',
+        cost: 0,
+      });
+    },
+  );
 
   it('a long conversation is trimmed to the size limit of the task record, keeping the newest messages', () => {
     const run = new Run();
@@ -837,13 +1025,20 @@ describe("a model provider's usage limit", () => {
   const HOUR = 3_600_000;
   const limited = (resetsAt?: number) => ({
     exitCode: 1,
-    provider: { kind: 'usage-limit', message: 'used up', ...(resetsAt === undefined ? {} : { resetsAt }) },
+    provider: {
+      kind: 'usage-limit',
+      message: 'used up',
+      ...(resetsAt === undefined ? {} : { resetsAt }),
+    },
   });
   const UNCHANGED = { filesTotal: 0, violations: [{ rule: 'empty-change', detail: '' }] };
   const reply = { task: 'a', id: 'r', by: 'dev', text: 'use staging' };
 
   it('pauses the agent across a restart, and keeps its cost, edits and session', () => {
-    const run = new Run({ tasks: [task('a'), task('b', { needs: ['a'] })], limits: { ...LIMITS, attemptsMax: 1 } });
+    const run = new Run({
+      tasks: [task('a'), task('b', { needs: ['a'] })],
+      limits: { ...LIMITS, attemptsMax: 1 },
+    });
     run.begin();
     run.done('agent/a', ran({ ...limited(5 * HOUR), cost: USD, session: 's' }));
     expect(run.wait).toBeNull(); // its edits are still being collected
@@ -865,15 +1060,27 @@ describe("a model provider's usage limit", () => {
   });
 
   it("is not reported as the reason for waiting while the run's probes are active", () => {
-    const run = new Run({ probes: [{ name: 'lint', goal: 'lint', when: 'first', timeout: HOUR } as work.ProbeSpec] });
+    const run = new Run({
+      probes: [{ name: 'lint', goal: 'lint', when: 'first', timeout: HOUR } as work.ProbeSpec],
+    });
     run.work('a', {}, limited(HOUR));
     expect(run.wait).toBeNull();
-    run.done('probe/lint', { durationMs: 1, tasks: [], findings: [], more: 0, measures: [], notes: [] });
+    run.done('probe/lint', {
+      durationMs: 1,
+      tasks: [],
+      findings: [],
+      more: 0,
+      measures: [],
+      notes: [],
+    });
     expect(run.wait).toEqual({ agent: 'one', until: HOUR });
   });
 
   it('lets another agent continue the task, unless the task names its agent', () => {
-    const spec = { agents: [agent('one'), agent('two')], routing: { strategy: 'adaptive' as const } };
+    const spec = {
+      agents: [agent('one'), agent('two')],
+      routing: { strategy: 'adaptive' as const },
+    };
     const run = new Run({ ...spec, tasks: [task('a'), task('b', { agent: 'one' })] });
     run.work('a', {}, limited(HOUR));
     run.work('b', {}, limited(HOUR));
@@ -888,7 +1095,11 @@ describe("a model provider's usage limit", () => {
   it('without a reset time, doubles the pause up to an hour and stops after 100 tries', () => {
     const run = new Run();
     const minutes = [];
-    for (run.work('a', UNCHANGED, limited()); run.wait !== null; run.work('a', UNCHANGED, limited())) {
+    for (
+      run.work('a', UNCHANGED, limited());
+      run.wait !== null;
+      run.work('a', UNCHANGED, limited())
+    ) {
       minutes.push((run.wait.until - run.now) / 60_000);
       run.pass(run.wait.until - run.now);
     }
@@ -972,7 +1183,11 @@ describe('a dismissed task', () => {
     run.end('check/a', { status: 'cancelled', detail: '' });
 
     run.resume({ dismissed: ['a'] });
-    expect([run.task('a').state, run.task('b').state, run.run.phase]).toEqual(['open', 'blocked', 'finished']);
+    expect([run.task('a').state, run.task('b').state, run.run.phase]).toEqual([
+      'open',
+      'blocked',
+      'finished',
+    ]);
 
     run.resume({ reply: { task: 'a', id: 'r', by: 'dev', text: 'Continue' } });
     expect(run.payload('workspace/a')['from']).toBe('a1');

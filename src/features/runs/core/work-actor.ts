@@ -1,6 +1,7 @@
 /**
- * The `work` actor takes one run from its baseline checks to its last landed commit. It makes every decision, and leaves all I/O
- * to activities. This file routes each input to the part of the actor that handles it. The parts share one `RunState`.
+ * The `work` actor takes one run from its baseline checks to its last landed commit. It makes every
+ * decision, and leaves all I/O to activities. This file routes each input to the part of the actor
+ * that handles it. The parts share one `RunState`.
  *
  *   task:  waiting ─▶ ready ─▶ preparing ─▶ working ─▶ taking ─▶ vetting ─▶ queued ─▶ landing ─▶ landed
  *                       ▲       (clone)     (agent)    (diff)    (quick checks) │
@@ -8,12 +9,14 @@
  *
  * task-states.ts says which fields each state has, and task-transitions.ts how a task enters it.
  *
- * A rejected task is retried by the same agent with its diff and the error, then from a clean tree with both errors. After that
- * it is given up, which is the state `open`.
+ * A rejected task is retried by the same agent with its diff and the error, then from a clean tree
+ * with both errors. After that it is given up, which is the state `open`.
  *
- * A change that conflicts with the tip goes back to its agent, which resolves the conflict (delivery/core/conflicts.ts).
+ * A change that conflicts with the tip goes back to its agent, which resolves the conflict
+ * (delivery/core/conflicts.ts).
  *
- * The run's evidence settings add attempts beside the first (agents/core/turns.ts), and an assessment to `vetting`.
+ * The run's evidence settings add attempts beside the first (agents/core/turns.ts), and an
+ * assessment to `vetting`.
  */
 import { costLimit } from '../budget/cost-limit.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
@@ -21,7 +24,14 @@ import { unreachable } from '../../../core/kernel/index.ts';
 import { system } from '../../../core/contracts/index.ts';
 import { work } from '../contracts/index.ts';
 import { truncate } from '../../../core/kernel/truncate.ts';
-import type { Context, Effects, ActivityOutcome, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
+import type {
+  Context,
+  Effects,
+  ActivityOutcome,
+  Actor,
+  ActorInput,
+  StoredRecord,
+} from '../../../core/ports/index.ts';
 import type { Contract, Envelope } from '../../../core/protocol/index.ts';
 import { currentUsageLimit, describeRefusal } from '../agents/core/rate-limits.ts';
 import { runEnding } from './ending.ts';
@@ -58,7 +68,10 @@ import { Probes } from './actor/probes.ts';
 import { Scheduler } from './actor/scheduler.ts';
 import { TaskControl } from './actor/task-control.ts';
 
-/** How long a restarted host waits for a `skein resume` message, which may bring new limits, before it applies the old ones. */
+/**
+ * How long a restarted host waits for a `skein resume` message, which may bring new limits, before
+ * it applies the old ones.
+ */
 const RESUME_GRACE: Millis = 5000;
 
 export type WorkQuestion = { readonly kind: 'view' };
@@ -97,11 +110,33 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
   readonly #selection: Selection = new Selection(this.#state);
   readonly #retries: Retries = new Retries(this.#state, this.#selection);
   readonly #results: AgentResults = new AgentResults(this.#state, this.#metering);
-  readonly #attempts: Attempts = new Attempts(this.#state, this.#stopping, this.#results, this.#retries, this.#selection);
-  readonly #early: EarlyAttempts = new EarlyAttempts(this.#state, this.#results, this.#retries, this.#attempts);
+  readonly #attempts: Attempts = new Attempts(
+    this.#state,
+    this.#stopping,
+    this.#results,
+    this.#retries,
+    this.#selection,
+  );
+  readonly #early: EarlyAttempts = new EarlyAttempts(
+    this.#state,
+    this.#results,
+    this.#retries,
+    this.#attempts,
+  );
   readonly #reviews: Reviews = new Reviews(this.#state, this.#metering);
-  readonly #landing: Landing = new Landing(this.#state, this.#stopping, this.#baselines, this.#retries, this.#reviews);
-  readonly #control: TaskControl = new TaskControl(this.#state, this.#retries, this.#landing, this.#attempts);
+  readonly #landing: Landing = new Landing(
+    this.#state,
+    this.#stopping,
+    this.#baselines,
+    this.#retries,
+    this.#reviews,
+  );
+  readonly #control: TaskControl = new TaskControl(
+    this.#state,
+    this.#retries,
+    this.#landing,
+    this.#attempts,
+  );
   readonly #replies: Replies = new Replies(this.#state, this.#landing, this.#selection);
   readonly #probes: Probes = new Probes(this.#state);
   readonly #scheduler: Scheduler = new Scheduler(
@@ -121,16 +156,23 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
 
     out.timer('deadline', Math.max(run.deadline, now + RESUME_GRACE));
     out.timer('again', now); // wakes tasks that waited for a paused agent
-    for (const { agent, until } of run.usageLimits ?? []) if (now < until) out.timer(`usage-limit/${agent}`, until);
+    for (const { agent, until } of run.usageLimits ?? []) {
+      if (now < until) out.timer(`usage-limit/${agent}`, until);
+    }
 
-    // If the run has a budget, delay the start of agents too, because a resume may lower the budget.
+    // If the run has a budget, delay the start of agents too, because a resume may lower the
+    // budget.
     if (costLimit(run.spec.limits) === null) return;
     this.#state.startsAt = now + RESUME_GRACE;
     out.timer('resume-grace', this.#state.startsAt);
   }
 
   query(_question: WorkQuestion): WorkView {
-    return { run: this.#state.run, tasks: [...this.#state.tasks.values()], probes: [...this.#state.probes.values()] };
+    return {
+      run: this.#state.run,
+      tasks: [...this.#state.tasks.values()],
+      probes: [...this.#state.probes.values()],
+    };
   }
 
   handle(input: ActorInput, context: Context, out: Effects): void {
@@ -140,10 +182,16 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
         this.#onMessage(input.envelope);
         break;
       case 'timer':
-        if (input.key === 'deadline') this.#stopping.stop('time', 'the time limit was reached', true);
+        if (input.key === 'deadline') {
+          this.#stopping.stop('time', 'the time limit was reached', true);
+        }
         break;
       case 'activity':
-        this.#onOutcome(input.key, input.fence, this.#stopping.cancelIfHalted(input.key, input.outcome));
+        this.#onOutcome(
+          input.key,
+          input.fence,
+          this.#stopping.cancelIfHalted(input.key, input.outcome),
+        );
         break;
       default:
         unreachable(input);
@@ -156,7 +204,9 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
     const { run, tasks, probes, now, loadedAt } = this.#state;
     if (run === null || !isActive(run)) return;
     const activity = currentActivity(run, [...tasks.values()], [...probes.values()]);
-    if (activity !== run.time?.current?.on) this.#state.putRun({ ...run, time: withActivity(run.time, activity, now, loadedAt) });
+    if (activity !== run.time?.current?.on) {
+      this.#state.putRun({ ...run, time: withActivity(run.time, activity, now, loadedAt) });
+    }
   }
 
   #onMessage(envelope: Envelope): void {
@@ -164,9 +214,17 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
       case work.RunIntent.type:
         return this.#sessions.begin(envelope.data as work.RunSpec);
       case work.DrainIntent.type:
-        return this.#stopping.stop('drained', (envelope.data as { why?: string }).why ?? 'a drain was requested', false);
+        return this.#stopping.stop(
+          'drained',
+          (envelope.data as { why?: string }).why ?? 'a drain was requested',
+          false,
+        );
       case work.KillIntent.type:
-        return this.#stopping.stop('killed', (envelope.data as { why?: string }).why ?? 'asked to stop at once', true);
+        return this.#stopping.stop(
+          'killed',
+          (envelope.data as { why?: string }).why ?? 'asked to stop at once',
+          true,
+        );
       case work.HoldIntent.type:
         return this.#stopping.haltAgents((envelope.data as { scopes: readonly string[] }).scopes);
       case work.WaitIntent.type:
@@ -205,17 +263,24 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
   }
 
   /**
-   * Routes an activity's outcome by its key: `baseline`, `remeasure` (the checks on a moved branch tip), `probe/NAME`,
-   * `discard/...` or `STEP/TASK`. A task's outcome is ignored as stale if `fence` is not the task's current activity number
-   * (`task.step`). The key of an early attempt is used only once, so its outcome cannot be stale.
+   * Routes an activity's outcome by its key: `baseline`, `remeasure` (the checks on a moved branch
+   * tip), `probe/NAME`, `discard/...` or `STEP/TASK`. A task's outcome is ignored as stale if
+   * `fence` is not the task's current activity number (`task.step`). The key of an early attempt is
+   * used only once, so its outcome cannot be stale.
    */
   #onOutcome(key: string, fence: number, outcome: ActivityOutcome): void {
-    if (key === 'baseline') return this.#baselines.onBaseline(fence, outcome as ActivityOutcome<work.BaselineResult>);
-    if (key === 'remeasure') return this.#baselines.onRemeasured(outcome as ActivityOutcome<work.BaselineResult>);
+    if (key === 'baseline') {
+      return this.#baselines.onBaseline(fence, outcome as ActivityOutcome<work.BaselineResult>);
+    }
+    if (key === 'remeasure') {
+      return this.#baselines.onRemeasured(outcome as ActivityOutcome<work.BaselineResult>);
+    }
 
     const { step, id, early } = parseActivityKey(key);
     if (step === 'discard') return;
-    if (step === 'probe') return this.#probes.onProbe(id, fence, outcome as ActivityOutcome<work.ProbeResult>);
+    if (step === 'probe') {
+      return this.#probes.onProbe(id, fence, outcome as ActivityOutcome<work.ProbeResult>);
+    }
 
     const task = this.#state.task(id);
     const waiting = earlyAttempts(task).find((attempt) => attempt.fence === early);
@@ -225,39 +290,74 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
         : this.#early.onAgent(task, waiting, outcome as ActivityOutcome<work.AgentResult>);
     }
 
-    if (early === null && fence !== task.step) return this.#state.effects.measure('skein_work_stale_outcomes_total', 1);
+    if (early === null && fence !== task.step) {
+      return this.#state.effects.measure('skein_work_stale_outcomes_total', 1);
+    }
     this.#onStep(step as Step, task, outcome);
     // If a person has cancelled or dismissed the task, cancel its next step or end it.
     this.#control.windDown(task.spec.id);
   }
 
-  /** The outcome is not stale, so its step determines both the task's state and the type of the result. */
+  /**
+   * The outcome is not stale, so its step determines both the task's state and the type of the
+   * result.
+   */
   #onStep(step: Step, task: Task, outcome: ActivityOutcome): void {
     switch (step) {
       case 'workspace':
-        return this.#attempts.onWorkspace(task as PreparingTask, outcome as ActivityOutcome<work.WorkspaceResult>);
+        return this.#attempts.onWorkspace(
+          task as PreparingTask,
+          outcome as ActivityOutcome<work.WorkspaceResult>,
+        );
       case 'agent':
-        return this.#attempts.onAgent(task as DispatchedTask, outcome as ActivityOutcome<work.AgentResult>);
+        return this.#attempts.onAgent(
+          task as DispatchedTask,
+          outcome as ActivityOutcome<work.AgentResult>,
+        );
       case 'take':
-        return this.#attempts.onTake(task as TakingTask, outcome as ActivityOutcome<work.TakeResult | null>);
+        return this.#attempts.onTake(
+          task as TakingTask,
+          outcome as ActivityOutcome<work.TakeResult | null>,
+        );
       case 'vet':
-        return this.#attempts.onVet(task as VettingTask, outcome as ActivityOutcome<work.VetResult>);
+        return this.#attempts.onVet(
+          task as VettingTask,
+          outcome as ActivityOutcome<work.VetResult>,
+        );
       case 'assess':
-        return this.#attempts.onAssess(task as AssessingTask, outcome as ActivityOutcome<work.AssessResult>);
+        return this.#attempts.onAssess(
+          task as AssessingTask,
+          outcome as ActivityOutcome<work.AssessResult>,
+        );
       case 'review':
-        return this.#reviews.onReviewer(task as ReviewingTask | ReadyTask, outcome as ActivityOutcome<work.ReviewerResult>);
+        return this.#reviews.onReviewer(
+          task as ReviewingTask | ReadyTask,
+          outcome as ActivityOutcome<work.ReviewerResult>,
+        );
       case 'compose':
-        return this.#landing.onCompose(task as QueuedTask, outcome as ActivityOutcome<work.ComposeResult>);
+        return this.#landing.onCompose(
+          task as QueuedTask,
+          outcome as ActivityOutcome<work.ComposeResult>,
+        );
       case 'check':
-        return this.#landing.onCheck(task as QueuedTask, outcome as ActivityOutcome<work.CheckResult>);
+        return this.#landing.onCheck(
+          task as QueuedTask,
+          outcome as ActivityOutcome<work.CheckResult>,
+        );
       case 'land':
-        return this.#landing.onLand(task as QueuedTask, outcome as ActivityOutcome<work.LandResult>);
+        return this.#landing.onLand(
+          task as QueuedTask,
+          outcome as ActivityOutcome<work.LandResult>,
+        );
       default:
         unreachable(step);
     }
   }
 
-  /** Starts everything that may start now, and ends the run if nothing is left. Called after every input. */
+  /**
+   * Starts everything that may start now, and ends the run if nothing is left. Called after every
+   * input.
+   */
   #advance(): void {
     const run = this.#state.run;
     // Even a stop must wait for the outcome of the baseline checks, unless they were deferred.
@@ -277,36 +377,61 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
     this.#finishIfOver();
   }
 
-  /** Ends a session that was opened to resolve conflicts, once those tasks have settled and other work could start. */
+  /**
+   * Ends a session that was opened to resolve conflicts, once those tasks have settled and other
+   * work could start.
+   */
   #stopIfOnlyOthersRemain(): void {
     const tasks = [...this.#state.tasks.values()];
     const isUnsettled = (task: work.TaskRecord): boolean =>
-      isBusy(task) || task.landing !== null || (task.state === 'ready' && !this.#scheduler.isHalted(task));
+      isBusy(task) ||
+      task.landing !== null ||
+      (task.state === 'ready' && !this.#scheduler.isHalted(task));
     if (tasks.some((task) => this.#state.isInSession(task) && isUnsettled(task))) return;
 
     const hasOtherWork =
       tasks.some((task) => !this.#state.isInSession(task) && task.state === 'ready') ||
       [...this.#state.probes.values()].some(({ state }) => state === 'waiting');
-    if (hasOtherWork) this.#stopping.stop('drained', 'it was resumed only to resolve a conflict', false);
+    if (hasOtherWork) {
+      this.#stopping.stop('drained', 'it was resumed only to resolve a conflict', false);
+    }
   }
 
-  /** Stops the run at once if it could only wait for a usage limit that outlasts the session's time limit. */
+  /**
+   * Stops the run at once if it could only wait for a usage limit that outlasts the session's time
+   * limit.
+   */
   #stopIfResetIsTooLate(): void {
     const { active: run, now } = this.#state;
-    if (run.phase !== 'working' || !(run.usageLimits ?? []).some(({ until }) => until >= run.deadline)) return;
+    if (
+      run.phase !== 'working' ||
+      !(run.usageLimits ?? []).some(({ until }) => until >= run.deadline)
+    ) {
+      return;
+    }
 
-    const wait = usageLimitWait({ run, tasks: [...this.#state.tasks.values()], probes: [...this.#state.probes.values()] }, now);
+    const wait = usageLimitWait(
+      { run, tasks: [...this.#state.tasks.values()], probes: [...this.#state.probes.values()] },
+      now,
+    );
     if (wait === null || wait.until < run.deadline) return;
 
     const { message } = currentUsageLimit(run, wait.agent, now)!;
-    this.#stopping.stop('quota', describeRefusal(wait.agent, { kind: 'usage-limit', message }), false);
+    this.#stopping.stop(
+      'quota',
+      describeRefusal(wait.agent, { kind: 'usage-limit', message }),
+      false,
+    );
   }
 
   /** Ends the session if no work is running or can start. `run.held` lists the halted scopes. */
   #finishIfOver(): void {
     const run = this.#state.active;
-    const ending = runEnding(run, [...this.#state.tasks.values()], [...this.#state.probes.values()], (task) =>
-      this.#scheduler.isHalted(task),
+    const ending = runEnding(
+      run,
+      [...this.#state.tasks.values()],
+      [...this.#state.probes.values()],
+      (task) => this.#scheduler.isHalted(task),
     );
     if (ending === null) return;
 

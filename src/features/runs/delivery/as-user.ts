@@ -3,7 +3,10 @@ import { direct, type ExecResult } from '../../../runtime/embedded/exec.ts';
 
 const TIMEOUT_MS = 30 * 60_000; // a push runs the pre-push hook and uploads Git LFS objects
 
-/** Runs the program with the user's whole environment, so that their credentials and configuration apply. */
+/**
+ * Runs the program with the user's whole environment, so that their credentials and configuration
+ * apply.
+ */
 export function asUser(
   repository: string,
   argv: readonly string[],
@@ -12,7 +15,9 @@ export function asUser(
   variables: Readonly<Record<string, string>> = {},
 ): Promise<ExecResult> {
   const env = Object.fromEntries(
-    Object.entries(process.env).filter((entry): entry is [string, string] => entry[1] !== undefined),
+    Object.entries(process.env).filter(
+      (entry): entry is [string, string] => entry[1] !== undefined,
+    ),
   );
   return direct(argv, {
     cwd: repository,

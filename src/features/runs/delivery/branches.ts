@@ -9,10 +9,16 @@ export interface Branches {
 }
 
 export async function readBranches(io: GitIo, top: string): Promise<Branches> {
-  const listing = await gitOk(io, ['for-each-ref', '--format=%(objectname) %(HEAD) %(refname)', 'refs/heads/'], { cwd: top });
+  const listing = await gitOk(
+    io,
+    ['for-each-ref', '--format=%(objectname) %(HEAD) %(refname)', 'refs/heads/'],
+    { cwd: top },
+  );
   const [, commit = '', branch] = /^(\w+) \* refs\/heads\/(?!skein\/)(.+)$/m.exec(listing) ?? [];
   return {
     checkedOut: branch === undefined ? null : { branch, commit },
-    commits: new Map([...listing.matchAll(/^(\w+) [* ] (.+)$/gm)].map(([, tip, ref]) => [ref!, tip!])),
+    commits: new Map(
+      [...listing.matchAll(/^(\w+) [* ] (.+)$/gm)].map(([, tip, ref]) => [ref!, tip!]),
+    ),
   };
 }

@@ -1,6 +1,6 @@
 /**
- * Gives the checkout of `skein open` the packages that the task's checks had. It runs nothing in the checkout,
- * whose code nobody has reviewed.
+ * Gives the checkout of `skein open` the packages that the task's checks had. It runs nothing in
+ * the checkout, whose code nobody has reviewed.
  */
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -24,7 +24,10 @@ interface Site {
 
 export type Preparation = Pick<TaskCheckout, 'setup' | 'notes'>;
 
-/** `gitDirectory` is the worktree's own. A failure becomes a note, because the files can be edited in any case. */
+/**
+ * `gitDirectory` is the worktree's own. A failure becomes a note, because the files can be edited
+ * in any case.
+ */
 export async function provideCheckout(
   site: Site,
   view: RunView,
@@ -34,9 +37,18 @@ export async function provideCheckout(
   const { sandbox, passEnv, access, setup } = view.run.spec;
   const commands = setup === null ? [] : [setup];
   // As for the checks, only dependencies that a person has approved or allowed are downloaded.
-  const online = commit === view.run.tip && view.tasks.some(({ installOnline }) => installOnline === true);
+  const online =
+    commit === view.run.tip && view.tasks.some(({ installOnline }) => installOnline === true);
   try {
-    const request = { clone, repository, prepared: places.prepared, sandbox, passEnv, online, setup: null };
+    const request = {
+      clone,
+      repository,
+      prepared: places.prepared,
+      sandbox,
+      passEnv,
+      online,
+      setup: null,
+    };
     const { env, problem, notes } = await withSandbox(site, view, (exec) =>
       provideDependencies({ ...request, exec, isUnconfined: true }),
     );
@@ -44,20 +56,38 @@ export async function provideCheckout(
 
     // Only Python needs variables: Go, Cargo and Maven fetch their packages themselves.
     const installed = env.PYTHONPATH === undefined ? {} : { PYTHONPATH: env.PYTHONPATH };
-    const variables = Object.entries(await withAgentPython(installed, { clone, source: repository, setup, gitDirectory }));
+    const variables = Object.entries(
+      await withAgentPython(installed, { clone, source: repository, setup, gitDirectory }),
+    );
     if (variables.length > 0) {
       const script = join(gitDirectory, 'activate');
-      await writeFile(script, variables.map(([name, value]) => `export ${name}=${shellWord(value)}\n`).join(''));
+      await writeFile(
+        script,
+        variables.map(([name, value]) => `export ${name}=${shellWord(value)}\n`).join(''),
+      );
       commands.unshift(`. ${shellWord(script)}`);
     }
-    return { setup: commands, notes: problem === null || setup !== null ? notes : [...notes, problem.detail] };
+    return {
+      setup: commands,
+      notes: problem === null || setup !== null ? notes : [...notes, problem.detail],
+    };
   } catch (error) {
-    return { setup: commands, notes: [`its dependencies could not be installed: ${errorMessage(error)}`] };
+    return {
+      setup: commands,
+      notes: [`its dependencies could not be installed: ${errorMessage(error)}`],
+    };
   }
 }
 
-/** An installer runs in the run's sandbox and under its halts. Most checkouts need none, so the supervisor starts on first use. */
-async function withSandbox<T>({ repository, places }: Site, view: RunView, job: (exec: Exec) => Promise<T>): Promise<T> {
+/**
+ * An installer runs in the run's sandbox and under its halts. Most checkouts need none, so the
+ * supervisor starts on first use.
+ */
+async function withSandbox<T>(
+  { repository, places }: Site,
+  view: RunView,
+  job: (exec: Exec) => Promise<T>,
+): Promise<T> {
   const { run, access, scopes = [] } = view.run.spec;
   const record = join(places.workspaces(run), `open-${process.pid}.jsonl`);
   const halt = {
@@ -71,7 +101,12 @@ async function withSandbox<T>({ repository, places }: Site, view: RunView, job: 
   let supervisor: ReturnType<typeof connectSupervisor> | undefined;
   const exec: Exec = async (argv, options) =>
     (await (supervisor ??= connectSupervisor({ run, record, halt }))).exec(argv, options);
-  const io = { exec, blobs: fileBlobs(places.blobs(run)), signal: new AbortController().signal, idempotencyKey: `open/${run}` };
+  const io = {
+    exec,
+    blobs: fileBlobs(places.blobs(run)),
+    signal: new AbortController().signal,
+    idempotencyKey: `open/${run}`,
+  };
   try {
     return await job(confiner({ places, access })('open', repository, io).exec);
   } finally {

@@ -15,14 +15,18 @@ export interface CheckoutSite {
 }
 
 /**
- * Returns the tree of the checkout's files, whether or not they are staged or committed, or null if it equals the tree of `ref`.
+ * Returns the tree of the checkout's files, whether or not they are staged or committed, or null if
+ * it equals the tree of `ref`.
  */
 export async function editedTree(path: string, ref: string): Promise<string | null> {
   checkIsCheckout(path);
   const scratch = await mkdtemp(join(tmpdir(), 'skein-index-'));
   try {
     const index = join(scratch, 'index');
-    await copyFile(await git(path, 'rev-parse', '--path-format=absolute', '--git-path', 'index'), index);
+    await copyFile(
+      await git(path, 'rev-parse', '--path-format=absolute', '--git-path', 'index'),
+      index,
+    );
     await stageAll([`GIT_INDEX_FILE=${index}`], path);
     const tree = await gitWith([`GIT_INDEX_FILE=${index}`], path, ['write-tree']);
     return tree === (await git(path, 'rev-parse', `${ref}^{tree}`)) ? null : tree;
@@ -41,7 +45,10 @@ export function checkIsCheckout(path: string): void {
   });
 }
 
-/** Installed packages and Finder's files are no edits, even in a project that does not ignore them yet. */
+/**
+ * Installed packages and Finder's files are no edits, even in a project that does not ignore them
+ * yet.
+ */
 export async function stageAll(variables: readonly string[], path: string): Promise<void> {
   await gitWith(variables, path, ['add', '--update']);
   await gitWith(variables, path, [
@@ -58,9 +65,24 @@ export function git(cwd: string, ...args: readonly string[]): Promise<string> {
   return gitWith([], cwd, args);
 }
 
-/** Runs git with the user's filters but without hooks, because the checkout contains unreviewed files that an agent wrote. */
-async function gitWith(variables: readonly string[], cwd: string, args: readonly string[]): Promise<string> {
-  const envArguments = ['-u', 'GIT_DIR', '-u', 'GIT_WORK_TREE', '-u', 'GIT_INDEX_FILE', ...variables];
+/**
+ * Runs git with the user's filters but without hooks, because the checkout contains unreviewed
+ * files that an agent wrote.
+ */
+async function gitWith(
+  variables: readonly string[],
+  cwd: string,
+  args: readonly string[],
+): Promise<string> {
+  const envArguments = [
+    '-u',
+    'GIT_DIR',
+    '-u',
+    'GIT_WORK_TREE',
+    '-u',
+    'GIT_INDEX_FILE',
+    ...variables,
+  ];
   const { exitCode, stdout, stderr } = await asUser(cwd, [
     'env',
     ...envArguments,

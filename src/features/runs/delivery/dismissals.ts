@@ -1,6 +1,6 @@
 /**
- * A person can dismiss a task that waits for them. The run's ledger records that for the task and its follow-ups together, and
- * the dismissal ends when any of them continues.
+ * A person can dismiss a task that waits for them. The run's ledger records that for the task and
+ * its follow-ups together, and the dismissal ends when any of them continues.
  */
 import type { work } from '../contracts/index.ts';
 import { roundsOf } from '../task-rounds.ts';
@@ -22,11 +22,17 @@ export function progressMark({ spec, step, messages = [] }: work.TaskRecord): st
   return `${step} ${messages.length} ${spec.id}`;
 }
 
-/** What a run's records contribute to knowing its dismissed tasks. A dismissal changes no record, so this can be cached. */
+/**
+ * What a run's records contribute to knowing its dismissed tasks. A dismissal changes no record, so
+ * this can be cached.
+ */
 export interface RunProgress {
   readonly run: string;
   readonly startedAt: number;
-  /** By task, including follow-ups. `isSetAside` outlasts the `mark`, which changes when the task's edits are collected. */
+  /**
+   * By task, including follow-ups. `isSetAside` outlasts the `mark`, which changes when the task's
+   * edits are collected.
+   */
   readonly tasks: readonly {
     readonly id: string;
     readonly original: string;
@@ -51,17 +57,31 @@ export function dismissedTasks(repository: string, view: RunView): Promise<Set<s
   return readDismissed(repository, runProgress(view));
 }
 
-export async function readDismissed(repository: string, { run, startedAt, tasks }: RunProgress): Promise<Set<string>> {
+export async function readDismissed(
+  repository: string,
+  { run, startedAt, tasks }: RunProgress,
+): Promise<Set<string>> {
   const { dismissals } = await readRunLedger(repository, run, startedAt);
   return new Set(
-    tasks.flatMap(({ id, original, mark, isSetAside }) => (isSetAside || dismissals.get(original) === mark ? id : [])),
+    tasks.flatMap(({ id, original, mark, isSetAside }) =>
+      isSetAside || dismissals.get(original) === mark ? id : [],
+    ),
   );
 }
 
-/** The `dismissed` field of a message that starts a session. It omits the session's `subject` task and its follow-ups. */
-export async function dismissedField(repository: string, view: RunView, subject?: string): Promise<{ dismissed?: string[] }> {
+/**
+ * The `dismissed` field of a message that starts a session. It omits the session's `subject` task
+ * and its follow-ups.
+ */
+export async function dismissedField(
+  repository: string,
+  view: RunView,
+  subject?: string,
+): Promise<{ dismissed?: string[] }> {
   const named = view.tasks.find(({ spec }) => spec.id === subject);
   const dismissed = await dismissedTasks(repository, view);
-  for (const { spec } of named === undefined ? [] : roundsOf(view.tasks, named)) dismissed.delete(spec.id);
+  for (const { spec } of named === undefined ? [] : roundsOf(view.tasks, named)) {
+    dismissed.delete(spec.id);
+  }
   return dismissed.size === 0 ? {} : { dismissed: [...dismissed] };
 }

@@ -1,6 +1,6 @@
 /**
- * Implements `skein land`: it runs the checks on a run's commits as applied to the user's checked-out branch, and then moves that
- * branch.
+ * Implements `skein land`: it runs the checks on a run's commits as applied to the user's
+ * checked-out branch, and then moves that branch.
  */
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
@@ -18,13 +18,28 @@ import {
 import { objectStoreOptions } from '../workspace/io/repository/merge-commits.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { comparisonNotes, completionText, skipNotes } from '../contracts/completion.ts';
-import { RECHECKED_TRAILER, completionTrailer, reworded, verdictTrailer } from './core/commit-message.ts';
+import {
+  RECHECKED_TRAILER,
+  completionTrailer,
+  reworded,
+  verdictTrailer,
+} from './core/commit-message.ts';
 import type { LocalLandSite } from './land-site.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import type { LandOptions, LandReport, RunView } from '../types.ts';
-import { createUnrecordedRun, removeOrphanedRuns, removeRunDirectories } from '../workspace/unrecorded-run-files.ts';
+import {
+  createUnrecordedRun,
+  removeOrphanedRuns,
+  removeRunDirectories,
+} from '../workspace/unrecorded-run-files.ts';
 import { installHints } from './install-hint.ts';
-import { carriedTasks, confirmSelection, type Selection, selectTasks, withheldError } from './task-selection.ts';
+import {
+  carriedTasks,
+  confirmSelection,
+  type Selection,
+  selectTasks,
+  withheldError,
+} from './task-selection.ts';
 import { catchProblem } from './reply-to-task.ts';
 import { Placement, type PlacementChecks } from './conflicts/placement.ts';
 import type { Resolver } from './conflicts/request-resolution.ts';
@@ -34,15 +49,20 @@ import { findDelivered } from './withheld-tasks.ts';
 import type { Outcome } from '../../../platform/types.ts';
 
 const HOOKS_PREFIX = 'hooks-';
-const LANDING_METHODS = { fastForward: 'fast-forward', rebase: 'rebase', nothing: 'already there' } as const;
+const LANDING_METHODS = {
+  fastForward: 'fast-forward',
+  rebase: 'rebase',
+  nothing: 'already there',
+} as const;
 
 /**
- * Lands the named `tasks` on the user's branch, or the whole run if the list is empty, as far as `selectTasks` allows. It plans a
- * fast-forward or rebase from `plan.from` to `plan.to`, runs the checks on the result, applies the repository's commit hooks and
- * signing, and finally moves the branch.
+ * Lands the named `tasks` on the user's branch, or the whole run if the list is empty, as far as
+ * `selectTasks` allows. It plans a fast-forward or rebase from `plan.from` to `plan.to`, runs the
+ * checks on the result, applies the repository's commit hooks and signing, and finally moves the
+ * branch.
  *
- * If `resolve` is given and a commit conflicts, or fails the checks there, its task's agent puts it on the branch, and the landing
- * is planned again.
+ * If `resolve` is given and a commit conflicts, or fails the checks there, its task's agent puts it
+ * on the branch, and the landing is planned again.
  */
 export function landRun(
   site: LocalLandSite,
@@ -54,7 +74,11 @@ export function landRun(
   return catchProblem(async () => {
     const { run } = view.run.spec;
     if (options.message?.trim() === '') {
-      throw new ProblemError({ kind: 'usage', what: 'the commit message is empty', next: "skein land -m 'feat: {title}'" });
+      throw new ProblemError({
+        kind: 'usage',
+        what: 'the commit message is empty',
+        next: "skein land -m 'feat: {title}'",
+      });
     }
     await refuseIfHalted(site, view);
     if (view.run.landed === 0) {
@@ -105,12 +129,21 @@ class Lander {
   #named: readonly string[] | undefined;
   #view: RunView;
 
-  constructor(site: LocalLandSite, view: RunView, request: LandRequest, options: LandOptions, resolve: Resolver | undefined) {
+  constructor(
+    site: LocalLandSite,
+    view: RunView,
+    request: LandRequest,
+    options: LandOptions,
+    resolve: Resolver | undefined,
+  ) {
     this.#site = site;
     this.#view = view;
     this.#request = request;
     const { tasks, selection } = request;
-    this.#named = tasks.length === 0 && selection.withheld.length === 0 ? undefined : withMerges(view, selection.tasks);
+    this.#named =
+      tasks.length === 0 && selection.withheld.length === 0
+        ? undefined
+        : withMerges(view, selection.tasks);
     this.#options = options;
     this.#resolve = resolve;
   }
@@ -127,14 +160,18 @@ class Lander {
       return this.#report(first.plan, first.placement);
     }
 
-    // A plan's id lets a caller confirm that nothing has changed since a dry run. It names the commits on the run's branch where
-    // the result is not known in advance: an agent may resolve a conflict, or a regenerated file may have a timestamp.
+    // A plan's id lets a caller confirm that nothing has changed since a dry run. It names the
+    // commits on the run's branch where the result is not known in advance: an agent may resolve a
+    // conflict, or a regenerated file may have a timestamp.
     const commits = outline.commits.map(({ was }) => was).join(' ');
-    const planId = (to: string): string => sha256Hex([outline.branch, outline.from, to, ...notes].join(' ')).slice(0, 16);
+    const planId = (to: string): string =>
+      sha256Hex([outline.branch, outline.from, to, ...notes].join(' ')).slice(0, 16);
     const resolvingId = planId(`resolving ${commits}`);
     if (dryRun && plansResolution && (!first.plan.ok || first.placement.isTentative)) {
       const conflicts = first.plan.ok ? [] : [first.plan.message];
-      const plan = first.plan.ok ? first.plan : { ...outline, kind: 'rebase' as const, to: outline.from, foreign: 0 };
+      const plan = first.plan.ok
+        ? first.plan
+        : { ...outline, kind: 'rebase' as const, to: outline.from, foreign: 0 };
       return { ...this.#report(plan, first.placement), plan: resolvingId, conflicts };
     }
     const mayResolve = !dryRun && (expected ?? resolvingId) === resolvingId;
@@ -150,16 +187,26 @@ class Lander {
     return this.#checkAndApply(first, outline, mayResolve);
   }
 
-  async #checkAndApply(first: Planned, start: Pick<LandPlan, 'branch' | 'from'>, mayResolve: boolean): Promise<LandReport> {
+  async #checkAndApply(
+    first: Planned,
+    start: Pick<LandPlan, 'branch' | 'from'>,
+    mayResolve: boolean,
+  ): Promise<LandReport> {
     const { addedChecks } = await import('./target-checks.ts');
     let checks: PlacementChecks = 'code';
-    for (let planned = first.placement.isTentative ? await this.#plan(checks) : first; ; planned = await this.#plan(checks)) {
+    for (
+      let planned = first.placement.isTentative ? await this.#plan(checks) : first;
+      ;
+      planned = await this.#plan(checks)
+    ) {
       const { plan, placement } = planned;
       if (!plan.ok) {
         await this.#resolveConflict(plan, mayResolve);
         continue;
       }
-      const hasMoved = plan.branch !== start.branch || (this.#options.plan !== undefined && plan.from !== start.from);
+      const hasMoved =
+        plan.branch !== start.branch ||
+        (this.#options.plan !== undefined && plan.from !== start.from);
       if (hasMoved) throw this.#planChanged(start.branch);
       if (plan.kind === 'nothing') return this.#report(plan, placement);
 
@@ -167,9 +214,14 @@ class Lander {
       const checked = await this.#unlessHalted(
         recheck(this.#site, this.#view, plan, { testsLabels: plan.kind === 'rebase', added }),
       );
-      // Find the commit that is to blame. If git merged it cleanly, that is worth the checks only if its agent may then repair it.
+      // Find the commit that is to blame. If git merged it cleanly, that is worth the checks only
+      // if its agent may then repair it.
       const mayRepair = mayResolve && this.#resolve !== undefined && plan.kind === 'rebase';
-      if (checked.violations.length > 0 && checks === 'code' && (mayRepair || placement.isTentative)) {
+      if (
+        checked.violations.length > 0 &&
+        checks === 'code' &&
+        (mayRepair || placement.isTentative)
+      ) {
         checks = mayRepair ? { every: added } : 'all';
         continue;
       }
@@ -181,8 +233,15 @@ class Lander {
   async #plan(checks: PlacementChecks): Promise<Planned> {
     const { io, repository } = this.#site;
     const { run } = this.#view.run.spec;
-    const placement = new Placement(this.#site, await objectStoreOptions(io, repository), this.#view, checks);
-    const findSquashed = async (head: string): Promise<string[]> => [...(await findDelivered(repository, this.#view, head))];
+    const placement = new Placement(
+      this.#site,
+      await objectStoreOptions(io, repository),
+      this.#view,
+      checks,
+    );
+    const findSquashed = async (head: string): Promise<string[]> => [
+      ...(await findDelivered(repository, this.#view, head)),
+    ];
     return {
       plan: await this.#unlessHalted(
         planLand(io, repository, run, this.#named, {
@@ -198,10 +257,20 @@ class Lander {
   async #resolveConflict(refusal: LandRefusal, mayResolve: boolean): Promise<void> {
     const resolve = this.#resolve;
     const { pick, rejection } = refusal.conflict ?? {};
-    if (!mayResolve || resolve === undefined || pick === undefined || this.#asked.has(pick.change)) throw this.#refusal(refusal);
+    if (
+      !mayResolve ||
+      resolve === undefined ||
+      pick === undefined ||
+      this.#asked.has(pick.change)
+    ) {
+      throw this.#refusal(refusal);
+    }
     this.#asked.add(pick.change);
     const resolved = await catchProblem(() =>
-      resolve(pick.onto, 'your branch', refusal.tasks!.conflicting[0], { change: pick.change, rejection }),
+      resolve(pick.onto, 'your branch', refusal.tasks!.conflicting[0], {
+        change: pick.change,
+        rejection,
+      }),
     );
     if (resolved.ok) {
       this.#view = resolved.value;
@@ -216,13 +285,20 @@ class Lander {
     });
   }
 
-  #requirePass(plan: LandPlan, { violations, untested, review = [] }: Checked, mayRepair: boolean): void {
+  #requirePass(
+    plan: LandPlan,
+    { violations, untested, review = [] }: Checked,
+    mayRepair: boolean,
+  ): void {
     const { run } = this.#view.run.spec;
     const changes = `the changes of run ${run}`;
     const branch = `the current ${branchName(plan.branch)}`;
     if (violations.length > 0) {
       const leftOut = plan.leftOut.length === 0 ? '' : `, without ${plan.leftOut.join(', ')}`;
-      const repair = plan.kind === 'rebase' && !mayRepair ? `; or let an agent repair that: ${this.#command(plan)}` : '';
+      const repair =
+        plan.kind === 'rebase' && !mayRepair
+          ? `; or let an agent repair that: ${this.#command(plan)}`
+          : '';
       throw new ProblemError({
         kind: 'refused',
         what: `${changes} fail the checks on ${branch}${leftOut}`,
@@ -255,7 +331,9 @@ class Lander {
       });
     }
 
-    const unusable = review.flatMap(({ kind, detail }) => (kind === 'unusable-check' ? detail : []));
+    const unusable = review.flatMap(({ kind, detail }) =>
+      kind === 'unusable-check' ? detail : [],
+    );
     if (unusable.length > 0 && !acceptsUnusableChecks(this.#view)) {
       throw new ProblemError({
         kind: 'refused',
@@ -268,7 +346,8 @@ class Lander {
 
   async #apply(plan: LandPlan, placement: Placement, checked: Checked): Promise<LandReport> {
     const { io, repository, places } = this.#site;
-    // The run's own workspaces are removed whenever one of its sessions ends, which a reply or a dismissal can cause at any time.
+    // The run's own workspaces are removed whenever one of its sessions ends, which a reply or a
+    // dismissal can cause at any time.
     const owner = HOOKS_PREFIX + randomUUID().slice(0, 8);
     await removeOrphanedRuns(repository, HOOKS_PREFIX);
     await createUnrecordedRun(owner, places);
@@ -278,7 +357,11 @@ class Lander {
         hooks: this.#options.hooks ?? true,
         scratch: join(places.workspaces(owner), 'hooks'),
         prepare: async (tree) =>
-          (await import('../workspace/io/environment/install/node.ts')).copyUserModules(tree, repository, places.prepared),
+          (await import('../workspace/io/environment/install/node.ts')).copyUserModules(
+            tree,
+            repository,
+            places.prepared,
+          ),
         rebased: ({ task, tree, message }, later) =>
           withVerdict(message, checked.verdicts, later, checked.keepLabel.has(task) ? tree : null),
         reword: (task, message) => this.#reword(task, message),
@@ -289,13 +372,19 @@ class Lander {
     if (!final.ok) throw this.#refusal(final);
     await refuseIfHalted(this.#site, this.#view); // check again, because hooks can take a long time
     const named = plan.commits.map(({ task }) => task);
-    await confirmSelection(repository, this.#view, { named, asIs: this.#request.tasks, destination: plan.from });
+    await confirmSelection(repository, this.#view, {
+      named,
+      asIs: this.#request.tasks,
+      destination: plan.from,
+    });
     const done = await applyLand(io, repository, final);
     if (!done.ok) throw this.#refusal(done);
 
     const report = this.#report({ ...plan, kind: final.kind, to: final.to }, placement);
     const uncommitted =
-      plan.uncommitted === 0 ? [] : [`files with uncommitted edits, kept and not part of the checks: ${plan.uncommitted}`];
+      plan.uncommitted === 0
+        ? []
+        : [`files with uncommitted edits, kept and not part of the checks: ${plan.uncommitted}`];
     const hints = await installHints(io, repository, plan.from, final.to);
     const notes = [
       ...comparisonNotes(checked.verdicts),
@@ -312,15 +401,30 @@ class Lander {
     const template = this.#options.message;
     const task = this.#view.tasks.find(({ spec }) => spec.id === id);
     if (template === undefined || task === undefined) return message;
-    return reworded(message, template, { run: this.#view.run.spec, task: task.spec, merge: task.merge });
+    return reworded(message, template, {
+      run: this.#view.run.spec,
+      task: task.spec,
+      merge: task.merge,
+    });
   }
 
   #report(
-    { kind, branch, from, to, commits, foreign }: LandOutline & Pick<LandPlan, 'kind' | 'to' | 'foreign'>,
+    {
+      kind,
+      branch,
+      from,
+      to,
+      commits,
+      foreign,
+    }: LandOutline & Pick<LandPlan, 'kind' | 'to' | 'foreign'>,
     placement: Placement,
   ): LandReport {
     const skipped =
-      foreign === 0 ? [] : [`commits on skein/${this.#view.run.spec.run} that belong to no task were skipped: ${foreign}`];
+      foreign === 0
+        ? []
+        : [
+            `commits on skein/${this.#view.run.spec.run} that belong to no task were skipped: ${foreign}`,
+          ];
     const report = {
       branch: branchName(branch),
       how: LANDING_METHODS[kind],
@@ -365,10 +469,17 @@ class Lander {
 
   /** The command that lands the same tasks. */
   #command({ leftOut, tasks }: LandOutline): string {
-    return ['skein land', this.#view.run.spec.run, ...(leftOut.length === 0 ? [] : tasks.map(shellWord))].join(' ');
+    return [
+      'skein land',
+      this.#view.run.spec.run,
+      ...(leftOut.length === 0 ? [] : tasks.map(shellWord)),
+    ].join(' ');
   }
 
-  /** A halt during the checks must keep the branch from moving, and is reported instead of the error that it causes. */
+  /**
+   * A halt during the checks must keep the branch from moving, and is reported instead of the error
+   * that it causes.
+   */
   async #unlessHalted<T>(pending: Promise<T>): Promise<T> {
     try {
       return await pending;
@@ -383,12 +494,18 @@ async function refuseIfHalted({ halts }: LocalLandSite, view: RunView): Promise<
   if (problem !== null) throw new ProblemError(problem);
 }
 
-/** Adds what must land with the chosen tasks: their merges, and the tasks of earlier runs that they need. A pick is not on the run's branch. */
+/**
+ * Adds what must land with the chosen tasks: their merges, and the tasks of earlier runs that they
+ * need. A pick is not on the run's branch.
+ */
 function withMerges(view: RunView, chosen: readonly string[]): string[] {
   const merges = view.tasks.filter(
-    ({ merge, state, follows }) => merge !== undefined && state === 'landed' && chosen.includes(follows!),
+    ({ merge, state, follows }) =>
+      merge !== undefined && state === 'landed' && chosen.includes(follows!),
   );
-  const picked = new Map(view.tasks.flatMap((task) => (isPick(task) ? [[task.spec.id, task.follows!]] : [])));
+  const picked = new Map(
+    view.tasks.flatMap((task) => (isPick(task) ? [[task.spec.id, task.follows!]] : [])),
+  );
   const ids = [...carriedTasks(view, chosen), ...chosen, ...merges.map(({ spec }) => spec.id)];
   return [...new Set(ids.map((id) => picked.get(id) ?? id))];
 }
@@ -398,44 +515,64 @@ function branchName(ref: string): string {
 }
 
 /**
- * Suggests the next command. After a conflict, the tasks that neither conflict nor depend on a conflicting task can still land.
+ * Suggests the next command. After a conflict, the tasks that neither conflict nor depend on a
+ * conflicting task can still land.
  */
 function nextSteps(view: RunView, { todo, tasks }: LandRefusal): string[] {
   const manual = todo === '' ? [] : [todo];
   if (tasks === undefined) return manual;
   const blocked = new Set(tasks.conflicting);
-  // A set's iterator also visits entries added during the loop, so this finds indirect dependents too.
-  for (const id of blocked) for (const { spec } of view.tasks) if (spec.needs.includes(id)) blocked.add(spec.id);
+  // A set's iterator also visits entries added during the loop, so this finds indirect dependents
+  // too.
+  for (const id of blocked) {
+    for (const { spec } of view.tasks) if (spec.needs.includes(id)) blocked.add(spec.id);
+  }
   const free = tasks.others.filter((id) => !blocked.has(id));
   if (free.length === 0) return manual;
-  return [`land the other tasks by name: skein land ${view.run.spec.run} ${free.map(shellWord).join(' ')}`, ...manual];
+  return [
+    `land the other tasks by name: skein land ${view.run.spec.run} ${free.map(shellWord).join(' ')}`,
+    ...manual,
+  ];
 }
 
 /**
- * Whether `skein land` may go ahead although a check gives no usable result. It may if the run itself landed work despite such a
- * check, which happens in two cases:
+ * Whether `skein land` may go ahead although a check gives no usable result. It may if the run
+ * itself landed work despite such a check, which happens in two cases:
  * - A person allowed or approved it.
  * - The run had no user-written (`given`) task, so nothing was held for review.
  */
 function acceptsUnusableChecks({ run, tasks }: RunView): boolean {
-  if (tasks.some(({ accepted = [] }) => accepted.some(({ kind }) => kind === 'unusable-check'))) return true;
+  if (tasks.some(({ accepted = [] }) => accepted.some(({ kind }) => kind === 'unusable-check'))) {
+    return true;
+  }
   return !tasks.some(({ spec }) => spec.given) && (run.baseline?.unusable ?? []).length > 0;
 }
 
 /** Whether a person allowed flaky tests, or approved the one that `detail` names. */
 function acceptsFlakyTest({ run, tasks }: RunView, detail: string): boolean {
   const isAllowed = [run, ...tasks].some(({ spec }) => spec.allow?.includes('flaky-test'));
-  return isAllowed || tasks.some(({ accepted = [] }) => accepted.some((reason) => reason.detail === detail));
+  return (
+    isAllowed ||
+    tasks.some(({ accepted = [] }) => accepted.some((reason) => reason.detail === detail))
+  );
 }
 
 /**
- * Rewrites the trailers of a rebased commit, because the run's results describe another tree. `later` is the number of later
- * commits that were checked together with this one. `tree` is the commit's own if its label survives, and otherwise null.
+ * Rewrites the trailers of a rebased commit, because the run's results describe another tree.
+ * `later` is the number of later commits that were checked together with this one. `tree` is the
+ * commit's own if its label survives, and otherwise null.
  */
-function withVerdict(message: string, verdicts: readonly work.VerdictSummary[], later: number, tree: string | null): string {
+function withVerdict(
+  message: string,
+  verdicts: readonly work.VerdictSummary[],
+  later: number,
+  tree: string | null,
+): string {
   return message
     .replace(/^Skein-Verdict: .*$/m, () => verdictTrailer(verdicts, later))
     .replace(/^Skein-Completion: .*(?:\nSkein-Requirements: .*)?$/m, (kept) =>
-      tree === null ? completionTrailer(completionText(verdicts, [])) : `${kept}\n${RECHECKED_TRAILER}: ${tree}`,
+      tree === null
+        ? completionTrailer(completionText(verdicts, []))
+        : `${kept}\n${RECHECKED_TRAILER}: ${tree}`,
     );
 }

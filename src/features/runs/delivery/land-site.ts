@@ -6,7 +6,10 @@ import type { Places } from '../../../runtime/embedded/index.ts';
 import type { GitIo } from '../workspace/io/index.ts';
 import type { RunRequest } from '../types.ts';
 
-/** The repository and services that landing and publishing use. `places` gives the paths of Skein's directories. */
+/**
+ * The repository and services that landing and publishing use. `places` gives the paths of Skein's
+ * directories.
+ */
 export interface LandSite {
   readonly io: GitIo;
   readonly repository: string;

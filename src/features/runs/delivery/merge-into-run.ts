@@ -1,25 +1,38 @@
 /**
- * Implements `Runs.merge`, which asks a run to merge a commit into its branch. The request goes to the live run, or resumes the
- * run if it has ended.
+ * Implements `Runs.merge`, which asks a run to merge a commit into its branch. The request goes to
+ * the live run, or resumes the run if it has ended.
  */
 import type { work } from '../contracts/index.ts';
 import { nextStep } from '../../../platform/next-step.ts';
 import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import { repositoryAt } from '../workspace/io/repository/git.ts';
-import { contains, mergeBase, mergeCommits, objectStoreOptions } from '../workspace/io/repository/merge-commits.ts';
+import {
+  contains,
+  mergeBase,
+  mergeCommits,
+  objectStoreOptions,
+} from '../workspace/io/repository/merge-commits.ts';
 import { resolveCommit } from '../workspace/io/repository/open.ts';
 import { keepRef } from '../workspace/io/repository/refs.ts';
 import { currentTask, replyRejectionReason } from '../agents/core/conversation.ts';
 import { hasMerge } from './core/merges.ts';
 import type { LiveRun, Merged, MergeOptions, RunView } from '../types.ts';
-import { checkedId, findTask, deliverReply, catchProblem, type ReplySite, TRIES_MAX } from './reply-to-task.ts';
+import {
+  checkedId,
+  findTask,
+  deliverReply,
+  catchProblem,
+  type ReplySite,
+  TRIES_MAX,
+} from './reply-to-task.ts';
 import { resolvePersonName } from './signed-commands.ts';
 
 /**
- * Sends the merge as a reply to one of the run's tasks, and repeats until the run's committed state has the request. Does nothing
- * if the run's branch already contains the commit. In the result, `resumed` is the run if this call had to resume it. With
- * `picked`, the request is to put that change on the commit instead.
+ * Sends the merge as a reply to one of the run's tasks, and repeats until the run's committed state
+ * has the request. Does nothing if the run's branch already contains the commit. In the result,
+ * `resumed` is the run if this call had to resume it. With `picked`, the request is to put that
+ * change on the commit instead.
  */
 export function mergeIntoRun(
   site: ReplySite,
@@ -32,7 +45,11 @@ export function mergeIntoRun(
     const { io, repository } = site;
     const commit = await resolveCommit(io, repository, revision);
     if (commit === null) {
-      throw new ProblemError({ kind: 'missing', what: `${repository} has no commit ${revision}`, next: 'fetch it first' });
+      throw new ProblemError({
+        kind: 'missing',
+        what: `${repository} has no commit ${revision}`,
+        next: 'fetch it first',
+      });
     }
     const id = checkedId(options.id ?? `merge-${commit}`);
     const by = await resolvePersonName(repository, options.by);
@@ -45,7 +62,9 @@ export function mergeIntoRun(
 
       const objects = await objectStoreOptions(io, repository);
       const mergeBaseCommit = await mergeBase(io, objects, view.run.tip, commit);
-      if (mergeBaseCommit === commit && options.isForced !== true && picked === undefined) return { run, resumed };
+      if (mergeBaseCommit === commit && options.isForced !== true && picked === undefined) {
+        return { run, resumed };
+      }
       if (mergeBaseCommit === null) {
         throw new ProblemError({
           kind: 'refused',
@@ -54,41 +73,71 @@ export function mergeIntoRun(
         });
       }
 
-      // An earlier merge may have been given up (`open`). If the new commit contains its commit, the new merge replaces it.
-      const failed = view.tasks.findLast(({ merge, state }) => merge !== undefined && state === 'open');
-      const replaced = failed !== undefined && (await contains(io, objects, commit, failed.merge!.commit)) ? failed : undefined;
+      // An earlier merge may have been given up (`open`). If the new commit contains its commit,
+      // the new merge replaces it.
+      const failed = view.tasks.findLast(
+        ({ merge, state }) => merge !== undefined && state === 'open',
+      );
+      const replaced =
+        failed !== undefined && (await contains(io, objects, commit, failed.merge!.commit))
+          ? failed
+          : undefined;
       const merged = await mergeCommits(io, objects, view.run.tip, commit);
       const task =
         options.task === undefined
           ? (replaced ?? chooseResolvingTask(view, merged.ok ? [] : merged.conflicts))
           : findTask(view, options.task);
 
-      // `replaces` asks the task to perform the merge itself, instead of in a follow-up. That applies to the replaced merge task,
-      // and to a task whose work is already in the run's base (`isDone`).
+      // `replaces` asks the task to perform the merge itself, instead of in a follow-up. That
+      // applies to the replaced merge task, and to a task whose work is already in the run's base
+      // (`isDone`).
       const isReplaced =
-        task === replaced || (task.state === 'open' && task.merge !== undefined && (picked ?? task.merge.pick) !== undefined);
-      const replaces = isReplaced ? task.merge!.commit : options.isDone === true ? commit : undefined;
+        task === replaced ||
+        (task.state === 'open' &&
+          task.merge !== undefined &&
+          (picked ?? task.merge.pick) !== undefined);
+      const replaces = isReplaced
+        ? task.merge!.commit
+        : options.isDone === true
+          ? commit
+          : undefined;
       const merge = { commit, ...picked, ...(replaces === undefined ? {} : { replaces }) };
       const reply = { run, task: task.spec.id, id, by, text: '', merge };
       const why = replyRejectionReason(view.run, view.tasks.length, task, reply);
-      if (why !== null) throw new ProblemError({ kind: 'refused', what: why, ...nextStep('show-run', run) });
+      if (why !== null) {
+        throw new ProblemError({ kind: 'refused', what: why, ...nextStep('show-run', run) });
+      }
 
-      await keepRef(io, await repositoryAt(io, repository), `refs/skein/${run}/merge.${commit}`, commit);
+      await keepRef(
+        io,
+        await repositoryAt(io, repository),
+        `refs/skein/${run}/merge.${commit}`,
+        commit,
+      );
       const opened: LiveRun | null = await deliverReply(site, reply, live);
       resumed ??= opened;
     }
 
-    throw new ProblemError({ kind: 'refused', what: `run ${run} did not take the request`, ...nextStep('show-run', run) });
+    throw new ProblemError({
+      kind: 'refused',
+      what: `run ${run} did not take the request`,
+      ...nextStep('show-run', run),
+    });
   });
 }
 
 /**
- * Chooses the task whose agent should resolve the conflicts, preferring the last landed task that changed a conflicting file. If
- * the chosen task has follow-ups, the newest one is returned.
+ * Chooses the task whose agent should resolve the conflicts, preferring the last landed task that
+ * changed a conflicting file. If the chosen task has follow-ups, the newest one is returned.
  */
-function chooseResolvingTask({ run, tasks }: RunView, conflicts: readonly string[]): work.TaskRecord {
+function chooseResolvingTask(
+  { run, tasks }: RunView,
+  conflicts: readonly string[],
+): work.TaskRecord {
   const current = ({ spec }: work.TaskRecord): work.TaskRecord => currentTask(tasks, spec.id)!;
-  const eligible = tasks.filter((task) => replyRejectionReason(run, tasks.length, current(task), { text: '' }) === null);
+  const eligible = tasks.filter(
+    (task) => replyRejectionReason(run, tasks.length, current(task), { text: '' }) === null,
+  );
   const landed = eligible.filter(({ state }) => state === 'landed');
   const paths = new Set(conflicts);
   const chosen =
@@ -97,7 +146,11 @@ function chooseResolvingTask({ run, tasks }: RunView, conflicts: readonly string
     landed.at(-1) ??
     tasks.at(-1);
   if (chosen === undefined) {
-    throw new ProblemError({ kind: 'refused', what: `run ${run.spec.run} has no task`, ...nextStep('show-run', run.spec.run) });
+    throw new ProblemError({
+      kind: 'refused',
+      what: `run ${run.spec.run} has no task`,
+      ...nextStep('show-run', run.spec.run),
+    });
   }
   return current(chosen);
 }

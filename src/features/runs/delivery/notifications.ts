@@ -1,6 +1,6 @@
 /**
- * Notifies a person, through a command or a webhook, that a task needs input or review. A marker file prevents duplicates after a
- * resume.
+ * Notifies a person, through a command or a webhook, that a task needs input or review. A marker
+ * file prevents duplicates after a resume.
  */
 import { appendFileSync, existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,7 +15,10 @@ import { asUser } from './as-user.ts';
 const TIMEOUT_MS = 10_000;
 
 export class Notifier {
-  /** The notifications that were sent, for the ledger. They omit the command and the URL, which may contain a secret. */
+  /**
+   * The notifications that were sent, for the ledger. They omit the command and the URL, which may
+   * contain a secret.
+   */
   readonly sent: Extract<work.OutwardAction, { sent: 'notification' }>[] = [];
   readonly #repository: string;
   readonly #target: string;
@@ -29,14 +32,20 @@ export class Notifier {
     this.#repository = repository;
     this.#target = target;
     this.#marker = join(repositoryPlaces(repository).runDirectory(run), 'notified');
-    this.#seen = new Set(existsSync(this.#marker) ? readFileSync(this.#marker, 'utf8').split('\n') : []);
+    this.#seen = new Set(
+      existsSync(this.#marker) ? readFileSync(this.#marker, 'utf8').split('\n') : [],
+    );
   }
 
-  /** Sends notifications for the tasks that newly need a person. Call it with every new state of the run. */
+  /**
+   * Sends notifications for the tasks that newly need a person. Call it with every new state of the
+   * run.
+   */
   update({ run, tasks }: RunView): void {
     for (const task of tasks) {
       if (task.state !== 'needs-input' && task.state !== 'held') continue;
-      // `step` counts the task's activities, so a task that later needs a person again gets a new notification.
+      // `step` counts the task's activities, so a task that later needs a person again gets a new
+      // notification.
       const key = JSON.stringify([task.spec.id, task.step]);
       if (this.#seen.has(key)) continue;
       this.#seen.add(key);
@@ -54,7 +63,9 @@ export class Notifier {
         })
         .catch(
           (error: unknown) =>
-            void this.#failures.add(`a notification failed, and is sent again on a resume: ${errorMessage(error)}`),
+            void this.#failures.add(
+              `a notification failed, and is sent again on a resume: ${errorMessage(error)}`,
+            ),
         );
     }
   }
@@ -66,7 +77,8 @@ export class Notifier {
   }
 
   /**
-   * Builds the JSON payload. Chat services show `text` and interpret markup in it, so the agent's output goes only in `message`.
+   * Builds the JSON payload. Chat services show `text` and interpret markup in it, so the agent's
+   * output goes only in `message`.
    */
   #buildPayload(run: string, { spec, state, detail, messages = [] }: work.TaskRecord): object {
     const task = shellWord(spec.id);
@@ -87,8 +99,17 @@ export class Notifier {
 
   async #send(via: 'webhook' | 'command', body: string): Promise<void> {
     if (via === 'command') {
-      const { exitCode, ended, stderr } = await asUser(this.#repository, ['sh', '-c', this.#target], body, TIMEOUT_MS);
-      if (exitCode !== 0) throw new Error(`the command ended with ${exitCode ?? ended}: ${stderr.toString().trim().slice(-200)}`);
+      const { exitCode, ended, stderr } = await asUser(
+        this.#repository,
+        ['sh', '-c', this.#target],
+        body,
+        TIMEOUT_MS,
+      );
+      if (exitCode !== 0) {
+        throw new Error(
+          `the command ended with ${exitCode ?? ended}: ${stderr.toString().trim().slice(-200)}`,
+        );
+      }
       return;
     }
     const request = {
@@ -97,11 +118,18 @@ export class Notifier {
       body,
       signal: AbortSignal.timeout(TIMEOUT_MS),
     };
-    // Discard the error of fetch, because it may quote the URL, which is often the webhook's secret.
-    const response = await fetch(this.#target, { ...request, redirect: 'manual' }).catch(() => null);
+    // Discard the error of fetch, because it may quote the URL, which is often the webhook's
+    // secret.
+    const response = await fetch(this.#target, { ...request, redirect: 'manual' }).catch(
+      () => null,
+    );
     await response?.body?.cancel();
     if (response?.ok !== true) {
-      throw new Error(response === null ? 'the webhook could not be reached' : `the webhook answered ${response.status}`);
+      throw new Error(
+        response === null
+          ? 'the webhook could not be reached'
+          : `the webhook answered ${response.status}`,
+      );
     }
   }
 }

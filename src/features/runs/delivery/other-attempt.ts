@@ -1,6 +1,7 @@
 /**
- * Lets a person pick the change of another attempt, such as a candidate that lost. It is submitted like their own edits, so it is
- * screened and checked again. A finished task is never changed, so there it becomes a follow-up that swaps the two changes.
+ * Lets a person pick the change of another attempt, such as a candidate that lost. It is submitted
+ * like their own edits, so it is screened and checked again. A finished task is never changed, so
+ * there it becomes a follow-up that swaps the two changes.
  */
 import type { work } from '../contracts/index.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
@@ -15,7 +16,12 @@ import { changeRef } from '../workspace/io/repository/names.ts';
 import type { CheckoutSite, Edits } from './task-checkout.ts';
 
 /** Throws `ProblemError` if the attempt's change cannot replace the task's. */
-export async function editsOfAttempt(site: CheckoutSite, view: RunView, id: string, fence: number): Promise<Edits> {
+export async function editsOfAttempt(
+  site: CheckoutSite,
+  view: RunView,
+  id: string,
+  fence: number,
+): Promise<Edits> {
   const { run } = view.run.spec;
   const task = view.tasks.find(({ spec }) => spec.id === id)!;
   const current = currentTask(view.tasks, id)!;
@@ -23,10 +29,20 @@ export async function editsOfAttempt(site: CheckoutSite, view: RunView, id: stri
   const step = { action: 'try-again' } as const;
   const picked = task.attempts.find((attempt) => attempt.fence === fence);
   if (picked?.change == null) {
-    throw new ProblemError({ kind: 'usage', what: `task ${id} has no attempt ${fence} with a change`, next, step });
+    throw new ProblemError({
+      kind: 'usage',
+      what: `task ${id} has no attempt ${fence} with a change`,
+      next,
+      step,
+    });
   }
   if (picked.outcome === task.state) {
-    throw new ProblemError({ kind: 'refused', what: `task ${id} has the change of attempt ${fence} already`, next, step });
+    throw new ProblemError({
+      kind: 'refused',
+      what: `task ${id} has the change of attempt ${fence} already`,
+      next,
+      step,
+    });
   }
   if (current !== task) {
     throw new ProblemError({
@@ -36,7 +52,10 @@ export async function editsOfAttempt(site: CheckoutSite, view: RunView, id: stri
       step: { action: 'reply', run, task: id },
     });
   }
-  const edit = task.state === 'landed' ? await swapOnTip(site, view, task, picked) : { change: picked.change, base: picked.base };
+  const edit =
+    task.state === 'landed'
+      ? await swapOnTip(site, view, task, picked)
+      : { change: picked.change, base: picked.base };
   return { edit: { ...edit, step: task.step }, markHandedIn: async () => {} };
 }
 
@@ -70,6 +89,11 @@ async function swapOnTip(
       buildCommit({ tree: merged.tree, parent: tip, message: 'edits\n', author: 'agent', time: 0 }),
     );
   }
-  await keepRef(io, await repositoryAt(io, repository), `${changeRef(spec.run, task.spec.id, picked.fence)}-picked`, change);
+  await keepRef(
+    io,
+    await repositoryAt(io, repository),
+    `${changeRef(spec.run, task.spec.id, picked.fence)}-picked`,
+    change,
+  );
   return { change, base: tip };
 }

@@ -3,18 +3,33 @@ import { nextStep } from '../../../platform/next-step.ts';
 import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import { derivedCommitMatcher, RunHistory } from '../workspace/io/repository/landed.ts';
-import { contains, mergeBase, mergeCommits, objectStoreOptions } from '../workspace/io/repository/merge-commits.ts';
+import {
+  contains,
+  mergeBase,
+  mergeCommits,
+  objectStoreOptions,
+} from '../workspace/io/repository/merge-commits.ts';
 import { groupRounds, lastCommittedRound } from '../task-rounds.ts';
 import type { PublishOptions, PullRequest, RunView } from '../types.ts';
 import { commitToMerge, copyForPush, lastShared, type SharedCommit } from './commit-copies.ts';
 import { amendingPicks } from './core/merges.ts';
 import { Deliveries, findRunPullRequest } from './deliveries.ts';
 import type { LandSite } from './land-site.ts';
-import { formatRetryCommand, PullRequestService, type RemoteBranch, withoutPassword } from './pull-request-service.ts';
+import {
+  formatRetryCommand,
+  PullRequestService,
+  type RemoteBranch,
+  withoutPassword,
+} from './pull-request-service.ts';
 import { pullRequestTarget } from './pull-request-target.ts';
 import { pullRequestText } from './pull-request-text.ts';
 import { PublishedBranch } from './published-branch.ts';
-import { confirmSelection, type SelectionRequest, selectTasks, withheldError } from './task-selection.ts';
+import {
+  confirmSelection,
+  type SelectionRequest,
+  selectTasks,
+  withheldError,
+} from './task-selection.ts';
 import { catchProblem } from './reply-to-task.ts';
 import type { Resolver } from './conflicts/request-resolution.ts';
 
@@ -34,7 +49,9 @@ export function publishRun(
     const selection = await selectTasks(site.repository, view, { named: [], asIs });
     if (!selection.isBranchDeliverable) {
       const what = `${branch} also has the commits of tasks that were dismissed or sent back`;
-      throw withheldError(view, selection, what, { next: `skein pr ${run} --each, or name the tasks` });
+      throw withheldError(view, selection, what, {
+        next: `skein pr ${run} --each, or name the tasks`,
+      });
     }
     if (amendingPicks(view.tasks).size > 0) {
       throw new ProblemError({
@@ -46,23 +63,36 @@ export function publishRun(
 
     const service = await PullRequestService.open(site, view, options, retryCommand);
     if (typeof service === 'string') {
-      const remote = unwrap(await pullRequestTarget(site.repository, view.run.spec, options))?.remote ?? '<remote>';
-      return { published: false, why: service, commands: [`git push ${remote} ${branch}`, retryCommand] };
+      const remote =
+        unwrap(await pullRequestTarget(site.repository, view.run.spec, options))?.remote ??
+        '<remote>';
+      return {
+        published: false,
+        why: service,
+        commands: [`git push ${remote} ${branch}`, retryCommand],
+      };
     }
 
-    const knownUrl = await findRunPullRequest(site.repository, run, withoutPassword(service.target.remote));
+    const knownUrl = await findRunPullRequest(
+      site.repository,
+      run,
+      withoutPassword(service.target.remote),
+    );
     const number = /[1-9]\d*$/.exec(knownUrl ?? '')?.[0];
     const known = number === undefined ? undefined : await service.read(Number(number));
     const open = known?.state === 'open' ? known : undefined;
 
     const keepsBase = !service.isBaseNamed;
     // Only the resolution of conflicts cannot do without the base.
-    const base = await service.fetchBase(keepsBase ? open?.base : undefined).catch((error: unknown) => {
-      if (resolve !== undefined) throw error;
-      return null;
-    });
+    const base = await service
+      .fetchBase(keepsBase ? open?.base : undefined)
+      .catch((error: unknown) => {
+        if (resolve !== undefined) throw error;
+        return null;
+      });
 
-    const lastHead = known === undefined || open !== undefined ? null : await service.fetchCommit(known.head);
+    const lastHead =
+      known === undefined || open !== undefined ? null : await service.fetchCommit(known.head);
     const remote = await PublishedBranch.fetch(site, service, branch, {
       ended: lastHead === null ? [] : [lastHead],
       base: base?.commit,
@@ -70,16 +100,32 @@ export function publishRun(
     const now = await updateBranch({ site, service, remote, base, resolve, asIs }, view);
 
     // A caller that supplies the text gets exactly that text.
-    const content = text ?? { ...pullRequestText(now), ...(await service.template(base?.commit ?? view.run.spec.base)) };
-    const { url, isNew } = await service.publish({ ...content, branch, base: service.target.base, keepsBase }, open?.url);
+    const content = text ?? {
+      ...pullRequestText(now),
+      ...(await service.template(base?.commit ?? view.run.spec.base)),
+    };
+    const { url, isNew } = await service.publish(
+      { ...content, branch, base: service.target.base, keepsBase },
+      open?.url,
+    );
     return { published: true, url, ...(isNew ? {} : { updated: true as const }) };
   });
 }
 
-/** The tasks that a pull request has already. A reply that has changed nothing does not withdraw them. */
-async function findProposedTasks({ repository }: LandSite, { run, tasks }: RunView): Promise<string[]> {
+/**
+ * The tasks that a pull request has already. A reply that has changed nothing does not withdraw
+ * them.
+ */
+async function findProposedTasks(
+  { repository }: LandSite,
+  { run, tasks }: RunView,
+): Promise<string[]> {
   const startedAt = new Date(run.startedAt).toISOString();
-  const delivered = await new Deliveries(repository).read({ run: run.spec.run, startedAt, landed: run.landed });
+  const delivered = await new Deliveries(repository).read({
+    run: run.spec.run,
+    startedAt,
+    landed: run.landed,
+  });
   return [...groupRounds(tasks)].flatMap(([id, rounds]) =>
     delivered.pullRequestOf(lastCommittedRound(rounds).spec.id, id) === null ? [] : id,
   );
@@ -94,14 +140,21 @@ interface Context extends Pick<SelectionRequest, 'asIs'> {
   readonly resolve: Resolver | undefined;
 }
 
-/** Pushes the commits of the run that the remote branch lacks, and returns the run's state afterwards. */
+/**
+ * Pushes the commits of the run that the remote branch lacks, and returns the run's state
+ * afterwards.
+ */
 async function updateBranch(context: Context, view: RunView): Promise<RunView> {
   const { site, service, remote } = context;
   const { run } = view.run.spec;
   const readHistory = async (): Promise<RunHistory> => {
     const history = await RunHistory.read(site.io, site.repository, run);
     if (history === null) {
-      throw new ProblemError({ kind: 'missing', what: `run ${run} has no branch skein/${run}`, ...nextStep('list-runs') });
+      throw new ProblemError({
+        kind: 'missing',
+        what: `run ${run} has no branch skein/${run}`,
+        ...nextStep('list-runs'),
+      });
     }
     return history;
   };
@@ -109,34 +162,47 @@ async function updateBranch(context: Context, view: RunView): Promise<RunView> {
   const published = remote.tip === null ? [] : await history.since(remote.tip);
   const isPublished = derivedCommitMatcher(published);
   if (await remote.isRewritten(history)) {
-    const merges = new Set(view.tasks.flatMap(({ spec, merge }) => (merge === undefined ? [] : spec.id)));
+    const merges = new Set(
+      view.tasks.flatMap(({ spec, merge }) => (merge === undefined ? [] : spec.id)),
+    );
     const missing = history.landings.filter((one) => !merges.has(one.task) && !isPublished(one));
     if (missing.length > 0) throw remote.refusal(missing);
     return view; // the branch has every task, in the form that people gave it
   }
   // A deleted branch continues from the copies that it had, because the base may contain them.
   const isDeleted = remote.tip === null && remote.earlier.length > 0;
-  const shared = await lastShared(site, history.commits, isDeleted ? await history.since(...remote.earlier) : published);
-  // A remote branch with none of this run's commits may belong to another clone's run with the same number. It is not merged, and
-  // the push fails.
+  const shared = await lastShared(
+    site,
+    history.commits,
+    isDeleted ? await history.since(...remote.earlier) : published,
+  );
+  // A remote branch with none of this run's commits may belong to another clone's run with the same
+  // number. It is not merged, and the push fails.
   const isForeign = remote.tip !== null && !history.landings.some(isPublished);
   const now = isForeign ? undefined : await mergeRemoteChanges(context, history.tip, shared);
   if (now !== undefined) history = await readHistory();
   if (remote.tip === null || shared?.original !== history.tip) {
-    const commit = await copyForPush(site, service.identity, { head: history.tip, chain: history.commits, shared });
+    const commit = await copyForPush(site, service.identity, {
+      head: history.tip,
+      chain: history.commits,
+      shared,
+    });
     const named = history.landings.map(({ task }) => task);
     await confirmSelection(site.repository, view, { named, asIs: context.asIs });
     await remote.push(
       commit,
-      commit === history.tip && remote.tip === null ? `git push ${service.target.remote} ${remote.name}` : undefined,
+      commit === history.tip && remote.tip === null
+        ? `git push ${service.target.remote} ${remote.name}`
+        : undefined,
     );
   }
   return now ?? view;
 }
 
 /**
- * Brings the run's branch up to date before it is pushed. The run merges any commits that people pushed to the remote branch, and
- * then the pull request's base branch if that conflicts. Returns the run's new state if it merged anything.
+ * Brings the run's branch up to date before it is pushed. The run merges any commits that people
+ * pushed to the remote branch, and then the pull request's base branch if that conflicts. Returns
+ * the run's new state if it merged anything.
  */
 async function mergeRemoteChanges(
   { site, remote: { tip: pushed }, base, resolve }: Context,
@@ -150,7 +216,9 @@ async function mergeRemoteChanges(
     base !== null &&
     (await mergeBase(io, objects, head, base.commit)) !== null &&
     !(await mergeCommits(io, objects, head, base.commit)).ok;
-  if (pushed !== null && shared?.original === tip && !(await conflictsWithBase(pushed))) return undefined;
+  if (pushed !== null && shared?.original === tip && !(await conflictsWithBase(pushed))) {
+    return undefined;
+  }
   let now: RunView | undefined;
   if (pushed !== null && pushed !== shared?.copy && !(await contains(io, objects, tip, pushed))) {
     now = await resolve(await commitToMerge(site, pushed, shared), 'what was pushed to its branch');

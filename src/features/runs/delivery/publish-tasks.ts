@@ -1,7 +1,7 @@
 /**
- * Implements `skein pr RUN TASK`, which gives a task its own branch and pull request. The task's commits are cherry-picked from
- * the run's branch, together with those of its follow-ups, whose `follows` names it. If the task depends on other tasks, its pull
- * request is stacked on theirs.
+ * Implements `skein pr RUN TASK`, which gives a task its own branch and pull request. The task's
+ * commits are cherry-picked from the run's branch, together with those of its follow-ups, whose
+ * `follows` names it. If the task depends on other tasks, its pull request is stacked on theirs.
  *
  * Each branch only adds to what the remote has, so it is never force-pushed.
  */
@@ -22,7 +22,11 @@ import {
   type ObjectOptions,
 } from '../workspace/io/repository/merge-commits.ts';
 import { taskSlug } from '../workspace/io/repository/names.ts';
-import { type Blocked, type LandedCommit, Transplant } from '../workspace/io/repository/transplant.ts';
+import {
+  type Blocked,
+  type LandedCommit,
+  Transplant,
+} from '../workspace/io/repository/transplant.ts';
 import type { PublishOptions, RunView, TaskPullRequest } from '../types.ts';
 import { copyForPush } from './commit-copies.ts';
 import { Placement, type PlacementChecks } from './conflicts/placement.ts';
@@ -30,7 +34,11 @@ import { findChangingTasks } from './conflicts/other-changes.ts';
 import type { LandSite } from './land-site.ts';
 import { amendingPicks } from './core/merges.ts';
 import { recheck } from './recheck.ts';
-import { formatRetryCommand, PullRequestService, type RemoteBranch } from './pull-request-service.ts';
+import {
+  formatRetryCommand,
+  PullRequestService,
+  type RemoteBranch,
+} from './pull-request-service.ts';
 import { escapeMarkdown } from '../verdict/core/markdown-text.ts';
 import { pullRequestText } from './pull-request-text.ts';
 import { PublishedBranch } from './published-branch.ts';
@@ -39,7 +47,10 @@ import type { Resolver } from './conflicts/request-resolution.ts';
 import { carriedTasks, confirmSelection, selectTasks, withheldError } from './task-selection.ts';
 import { TaskPullRequests } from './task-pull-requests.ts';
 
-/** The pull requests that together contain a task's work. Tasks that depend on it are stacked on these. */
+/**
+ * The pull requests that together contain a task's work. Tasks that depend on it are stacked on
+ * these.
+ */
 interface Stack {
   /** The branches whose pull requests are open. */
   readonly open: readonly (RemoteBranch & { readonly url: string })[];
@@ -50,19 +61,32 @@ interface Stack {
 }
 
 /**
- * Returns the ids of the tasks to publish: those in `named`, or all landed tasks if it is empty. A follow-up is replaced by its
- * original task. Throws `ProblemError`.
+ * Returns the ids of the tasks to publish: those in `named`, or all landed tasks if it is empty. A
+ * follow-up is replaced by its original task. Throws `ProblemError`.
  */
-export function tasksToPublish({ run: { spec }, tasks }: RunView, named: readonly string[]): string[] {
-  const landed = tasks.filter(({ state, follows }) => state === 'landed' && follows === undefined).map((task) => task.spec.id);
+export function tasksToPublish(
+  { run: { spec }, tasks }: RunView,
+  named: readonly string[],
+): string[] {
+  const landed = tasks
+    .filter(({ state, follows }) => state === 'landed' && follows === undefined)
+    .map((task) => task.spec.id);
   const originals = named.map((id) => {
     const task = tasks.find((one) => one.spec.id === id);
     const next = nextStep('show-run', spec.run);
     if (task === undefined) {
-      throw new ProblemError({ kind: 'usage', what: `run ${spec.run} has no task ${id}${hint(id, landed)}`, ...next });
+      throw new ProblemError({
+        kind: 'usage',
+        what: `run ${spec.run} has no task ${id}${hint(id, landed)}`,
+        ...next,
+      });
     }
     if (!landed.includes(task.follows ?? id)) {
-      throw new ProblemError({ kind: 'refused', what: `task ${id} of run ${spec.run} is not ready`, ...next });
+      throw new ProblemError({
+        kind: 'refused',
+        what: `task ${id} of run ${spec.run} is not ready`,
+        ...next,
+      });
     }
     return task.follows ?? id;
   });
@@ -79,21 +103,34 @@ export function publishTasks(
   return catchProblem(async () => {
     const { run } = view.run.spec;
     tasksToPublish(view, named); // an unknown task is reported before the remote is contacted
-    const retryCommand = formatRetryCommand([run, ...(named.length === 0 ? ['--each'] : named.map(shellWord))], options);
+    const retryCommand = formatRetryCommand(
+      [run, ...(named.length === 0 ? ['--each'] : named.map(shellWord))],
+      options,
+    );
     const service = await PullRequestService.open(site, view, options, retryCommand);
     if (typeof service === 'string') {
       const { tasks, leftOut } = await separateWithheld(site, view, named);
       const unpublished = { published: false as const, why: service, commands: [retryCommand] };
-      return [...leftOut, ...tasks.map((task) => ({ task, ...pullRequestText(view, task), ...unpublished }))];
+      return [
+        ...leftOut,
+        ...tasks.map((task) => ({ task, ...pullRequestText(view, task), ...unpublished })),
+      ];
     }
     const base = await service.fetchBase();
     if (base === null) {
       const what = `${service.target.receiving} has no branch ${service.target.base ?? 'to propose the change for'}`;
-      throw new ProblemError({ kind: 'missing', what, next: 'push it, or name another one with --base' });
+      throw new ProblemError({
+        kind: 'missing',
+        what,
+        next: 'push it, or name another one with --base',
+      });
     }
     const objects = await objectStoreOptions(site.io, site.repository);
     const { tasks, leftOut } = await separateWithheld(site, view, named, base.commit);
-    const publisher = new TaskPublisher({ site, service, objects, base, resolve, tasks, named }, view);
+    const publisher = new TaskPublisher(
+      { site, service, objects, base, resolve, tasks, named },
+      view,
+    );
     // A task that fails does not prevent the others from being published.
     for (const task of tasks) await catchProblem(() => publisher.publish(task));
     const visited = new Set(publisher.results.map(({ task }) => task));
@@ -118,7 +155,13 @@ async function separateWithheld(
   const leftOut = selection.withheld
     .filter(({ task }) => asked.includes(task))
     .map(({ task, detail }) => {
-      const result = { task, ...pullRequestText(view, task), published: false as const, why: detail, commands: [] };
+      const result = {
+        task,
+        ...pullRequestText(view, task),
+        published: false as const,
+        why: detail,
+        commands: [],
+      };
       return named.length === 0 ? result : { ...result, problem: refusal([task]).problem };
     });
   return { tasks, leftOut };
@@ -132,7 +175,10 @@ interface Context {
   /** The tasks to publish, and the ids that the caller has named. */
   readonly tasks: readonly string[];
   readonly named: readonly string[];
-  /** Makes the run merge a commit, with an agent resolving any conflict. Undefined if conflicts should fail instead. */
+  /**
+   * Makes the run merge a commit, with an agent resolving any conflict. Undefined if conflicts
+   * should fail instead.
+   */
   readonly resolve: Resolver | undefined;
 }
 
@@ -141,7 +187,9 @@ class TaskPublisher {
   readonly results: TaskPullRequest[] = [];
   readonly #context: Context;
   readonly #stacks = new Map<string, Promise<Stack>>();
-  /** For each task, the tasks that it depends on or whose lines it changes, directly or indirectly. */
+  /**
+   * For each task, the tasks that it depends on or whose lines it changes, directly or indirectly.
+   */
   readonly #needs = new Map<string, Set<string>>();
   /** For each task, its branch if a force push has removed commits of the run from it. */
   readonly #rewritten = new Map<string, PublishedBranch>();
@@ -153,7 +201,8 @@ class TaskPublisher {
   }
 
   /**
-   * Publishes a task at most once. A failure is recorded in `results`, and thrown again for the tasks that depend on this one.
+   * Publishes a task at most once. A failure is recorded in `results`, and thrown again for the
+   * tasks that depend on this one.
    */
   publish(task: string): Promise<Stack> {
     const stack =
@@ -161,7 +210,12 @@ class TaskPublisher {
       this.#publish(task).catch((error: unknown) => {
         if (!(error instanceof ProblemError)) throw error;
         const { problem } = error;
-        const failed = { published: false as const, why: problem.what, commands: [problem.next], problem };
+        const failed = {
+          published: false as const,
+          why: problem.what,
+          commands: [problem.next],
+          problem,
+        };
         this.results.push({ task, ...pullRequestText(this.#view, task), ...failed });
         throw new ProblemError({
           kind: problem.kind,
@@ -181,10 +235,15 @@ class TaskPublisher {
     const pulls = await TaskPullRequests.read(site, service, run, task);
     const merged = pulls.merged;
     const openUrl = pulls.open?.url;
-    const remote = await PublishedBranch.fetch(site, service, branch, { ended: pulls.ended, base: this.#context.base.commit });
+    const remote = await PublishedBranch.fetch(site, service, branch, {
+      ended: pulls.ended,
+      base: this.#context.base.commit,
+    });
     const pushed = remote.tip;
     const needs = new Set(
-      this.#view.tasks.find(({ spec }) => spec.id === task)!.spec.needs.map((id) => this.#originalTaskId(id)),
+      this.#view.tasks
+        .find(({ spec }) => spec.id === task)!
+        .spec.needs.map((id) => this.#originalTaskId(id)),
     );
 
     const reportHalt = async (error: unknown): Promise<never> => {
@@ -194,22 +253,34 @@ class TaskPublisher {
 
     const requested = new Set<string>();
     let checks: PlacementChecks = 'code';
-    // Each iteration tries to build and publish the branch. After a conflict the loop repeats, either with one more task as a
-    // dependency, or once an agent has resolved it.
+    // Each iteration tries to build and publish the branch. After a conflict the loop repeats,
+    // either with one more task as a dependency, or once an agent has resolved it.
     for (;;) {
       const dependencyStack = await this.#publishDependencies(needs);
-      this.#needs.set(task, new Set([...needs].flatMap((need) => [need, ...this.#needs.get(need)!])));
+      this.#needs.set(
+        task,
+        new Set([...needs].flatMap((need) => [need, ...this.#needs.get(need)!])),
+      );
       const mergedInto = pulls.mergedInto ?? dependencyStack.mergedInto;
-      const stack = { open: dependencyStack.open, merged: [...merged, ...dependencyStack.merged], mergedInto };
+      const stack = {
+        open: dependencyStack.open,
+        merged: [...merged, ...dependencyStack.merged],
+        mergedInto,
+      };
       const { base, wanted, kept } = await this.#chooseBase(pulls, stack);
 
       const history = await RunHistory.read(site.io, site.repository, run);
       if (history === null) {
-        throw new ProblemError({ kind: 'missing', what: `run ${run} has no branch skein/${run}`, ...nextStep('list-runs') });
+        throw new ProblemError({
+          kind: 'missing',
+          what: `run ${run} has no branch skein/${run}`,
+          ...nextStep('list-runs'),
+        });
       }
       const taskCommits = history.landings.filter((one) => this.#originalTaskId(one.task) === task);
 
-      // These predicates recognize copies of the run's commits by their Skein trailers, even after a cherry-pick or squash.
+      // These predicates recognize copies of the run's commits by their Skein trailers, even after
+      // a cherry-pick or squash.
       const isMerged = derivedCommitMatcher(await history.since(base.commit, ...merged));
       const carried = carriedTasks(this.#view, [task]);
       const absent = history.landings.find((one) => carried.includes(one.task) && !isMerged(one));
@@ -224,12 +295,24 @@ class TaskPublisher {
 
       const isPushed = derivedCommitMatcher(pushed === null ? [] : await history.since(pushed));
       if (await remote.isRewritten(history)) this.#rewritten.set(task, remote);
-      // What people removed before they merged the pull request stays out, and does not hold up later work.
-      const dropped = remote.removedAmong(taskCommits.filter((one) => !isMerged(one) && !isPushed(one)));
-      const pending = taskCommits.filter((one) => !isMerged(one) && !isPushed(one) && !dropped.includes(one));
+      // What people removed before they merged the pull request stays out, and does not hold up
+      // later work.
+      const dropped = remote.removedAmong(
+        taskCommits.filter((one) => !isMerged(one) && !isPushed(one)),
+      );
+      const pending = taskCommits.filter(
+        (one) => !isMerged(one) && !isPushed(one) && !dropped.includes(one),
+      );
       const newWork = pending.filter((one) => !this.#isMergeTask(one.task));
-      if (merged.length === 0 && dropped.some((one) => !this.#isMergeTask(one.task))) throw remote.refusal(newWork);
-      if (pushed !== null && openUrl === undefined && merged.length === 0 && !taskCommits.some(isPushed)) {
+      if (merged.length === 0 && dropped.some((one) => !this.#isMergeTask(one.task))) {
+        throw remote.refusal(newWork);
+      }
+      if (
+        pushed !== null &&
+        openUrl === undefined &&
+        merged.length === 0 &&
+        !taskCommits.some(isPushed)
+      ) {
         throw new ProblemError({
           kind: 'refused',
           what: `${service.target.remote} has a branch ${branch} that is not from this run`,
@@ -237,29 +320,53 @@ class TaskPublisher {
         });
       }
 
-      const isDone = taskCommits.every((one) => isMerged(one) || dropped.includes(one) || this.#isMergeTask(one.task));
+      const isDone = taskCommits.every(
+        (one) => isMerged(one) || dropped.includes(one) || this.#isMergeTask(one.task),
+      );
       // After a force push, lines that the branch lacks were removed on purpose.
-      const placement = new Placement(site, objects, this.#view, checks, this.#rewritten.has(task) ? 'none' : 'all');
+      const placement = new Placement(
+        site,
+        objects,
+        this.#view,
+        checks,
+        this.#rewritten.has(task) ? 'none' : 'all',
+      );
       const built = isDone
         ? null
-        : await this.#build(task, history, { pushed, base, placement }, pending, stack).catch(reportHalt);
+        : await this.#build(task, history, { pushed, base, placement }, pending, stack).catch(
+            reportHalt,
+          );
 
       if (built === null || (built.ok && built.commit === built.from && pushed === null)) {
-        const why = merged.length > 0 ? 'its pull request was merged' : `${base.name} has its changes already`;
-        this.results.push({ task, ...pullRequestText(this.#view, task), published: false, why, commands: [] });
+        const why =
+          merged.length > 0
+            ? 'its pull request was merged'
+            : `${base.name} has its changes already`;
+        this.results.push({
+          task,
+          ...pullRequestText(this.#view, task),
+          published: false,
+          why,
+          commands: [],
+        });
         return stack;
       }
 
       if (built.ok) {
         await this.#refuseRemovedCommits(task, remote, built.commit);
         const changed = { from: built.from, to: built.commit, commits: taskCommits };
-        const { verdicts, violations, untested } = await recheck(site, this.#view, changed).catch(reportHalt);
+        const { verdicts, violations, untested } = await recheck(site, this.#view, changed).catch(
+          reportHalt,
+        );
         if (violations.length > 0 && placement.isTentative && checks !== 'all') {
           checks = 'all';
           continue;
         }
 
-        const details = [...violations.map(violationText), ...(untested === undefined ? [] : [untested])];
+        const details = [
+          ...violations.map(violationText),
+          ...(untested === undefined ? [] : [untested]),
+        ];
         if (built.commit !== pushed && details.length > 0) {
           throw new ProblemError({
             kind: 'refused',
@@ -277,14 +384,22 @@ class TaskPublisher {
         });
         const commit = await this.#push(remote, built.commit, [base, ...stack.open]);
         const { title, body } = pullRequestText(this.#view, task, verdicts);
-        const stackList = stack.open.map(({ name, url }) => `- ${url} (${escapeMarkdown(name)})\n`).join('');
+        const stackList = stack.open
+          .map(({ name, url }) => `- ${url} (${escapeMarkdown(name)})\n`)
+          .join('');
         const text = {
           title,
-          body: stackList === '' ? body : `Stacked on these pull requests; merge them first:\n\n${stackList}\n${body}`,
+          body:
+            stackList === ''
+              ? body
+              : `Stacked on these pull requests; merge them first:\n\n${stackList}\n${body}`,
         };
         const template = openUrl === undefined ? await service.template(base.commit) : {};
         const keepsBase = kept !== undefined || (openUrl === undefined && !service.isBaseNamed);
-        const { url, isNew } = await service.publish({ ...text, ...template, branch, base: wanted, keepsBase }, openUrl);
+        const { url, isNew } = await service.publish(
+          { ...text, ...template, branch, base: wanted, keepsBase },
+          openUrl,
+        );
         await pulls.record(url, commit, wanted);
 
         this.results.push({
@@ -301,12 +416,15 @@ class TaskPublisher {
       }
 
       if (this.#rewritten.has(task)) throw remote.refusal(newWork);
-      // A task that cannot be separated from an earlier one is stacked on it, but only if that one is published anyway.
+      // A task that cannot be separated from an earlier one is stacked on it, but only if that one
+      // is published anyway.
       const entangled = built.entangled === undefined ? '' : this.#originalTaskId(built.entangled);
-      const landingIndex = (id: string): number => history.landings.findIndex((one) => one.task === id);
+      const landingIndex = (id: string): number =>
+        history.landings.findIndex((one) => one.task === id);
       const isPublished =
         this.#context.tasks.includes(entangled) ||
-        (entangled !== '' && (await TaskPullRequests.read(site, service, run, entangled)).open !== undefined);
+        (entangled !== '' &&
+          (await TaskPullRequests.read(site, service, run, entangled)).open !== undefined);
       const isStackable = isPublished && landingIndex(entangled) < landingIndex(task);
       if (isStackable && !needs.has(entangled)) needs.add(entangled);
       else await this.#resolveConflict(task, built, base, requested);
@@ -314,15 +432,22 @@ class TaskPublisher {
   }
 
   /**
-   * Has the task's agent resolve the conflict, once for each commit. A merge into the run lets later rounds build on the result.
-   * But if other tasks have changed the same files there, the agent gets the task's change alone.
+   * Has the task's agent resolve the conflict, once for each commit. A merge into the run lets
+   * later rounds build on the result. But if other tasks have changed the same files there, the
+   * agent gets the task's change alone.
    */
-  async #resolveConflict(task: string, blocked: Blocked, base: RemoteBranch, requested: Set<string>): Promise<void> {
+  async #resolveConflict(
+    task: string,
+    blocked: Blocked,
+    base: RemoteBranch,
+    requested: Set<string>,
+  ): Promise<void> {
     const { site, objects, resolve } = this.#context;
     const { tip, spec } = this.#view.run;
     const { merge, pick, rejection, conflicts } = blocked;
     const included = new Set([task, ...this.#needs.get(task)!]);
-    const merged = merge === undefined ? undefined : await mergeCommits(site.io, objects, tip, merge);
+    const merged =
+      merge === undefined ? undefined : await mergeCommits(site.io, objects, tip, merge);
     const paths = merged?.ok === false ? merged.conflicts : [];
     const changing = await findChangingTasks(site.io, objects, { from: spec.base, to: tip, paths });
     const isShared = changing.some((id) => id !== null && !included.has(this.#originalTaskId(id)));
@@ -335,13 +460,18 @@ class TaskPublisher {
       requested.add(pick.change);
       this.#view = await resolve(pick.onto, 'its branch', task, { change: pick.change, rejection });
     } else {
-      const other = blocked.entangled === undefined ? 'newer commits' : `task ${this.#originalTaskId(blocked.entangled)}`;
+      const other =
+        blocked.entangled === undefined
+          ? 'newer commits'
+          : `task ${this.#originalTaskId(blocked.entangled)}`;
       const what = `task ${task} cannot be put on a branch of its own: ${blocked.failure ?? `it conflicts with ${other}`}`;
       const canResolve = resolve === undefined && (merge ?? pick) !== undefined;
       throw new ProblemError({
         kind: 'refused',
         what,
-        next: canResolve ? `skein pr ${spec.run} ${shellWord(task)}` : this.#adviceForInseparable(task),
+        next: canResolve
+          ? `skein pr ${spec.run} ${shellWord(task)}`
+          : this.#adviceForInseparable(task),
         step: { action: 'reply', run: spec.run, task },
         details: conflicts,
       });
@@ -351,36 +481,53 @@ class TaskPublisher {
   /** The whole run is suggested only if no task was left out. */
   #adviceForInseparable(task: string): string {
     const { run } = this.#view.run.spec;
-    const isWholeRun = tasksToPublish(this.#view, []).every((id) => this.#context.tasks.includes(id));
+    const isWholeRun = tasksToPublish(this.#view, []).every((id) =>
+      this.#context.tasks.includes(id),
+    );
     return isWholeRun
       ? `publish the whole run: skein pr ${run}`
       : `have it work without the other tasks: skein reply ${run} ${shellWord(task)} -m TEXT`;
   }
 
   /**
-   * Returns the branch that Skein would make the pull request target (`wanted`), and the one that it has to keep instead, if any.
-   * `base` is the branch at the bottom of the stack, which the task's branch is built on.
+   * Returns the branch that Skein would make the pull request target (`wanted`), and the one that
+   * it has to keep instead, if any. `base` is the branch at the bottom of the stack, which the
+   * task's branch is built on.
    */
   async #chooseBase(
     pulls: TaskPullRequests,
     stack: Stack,
   ): Promise<{ base: RemoteBranch; wanted: string; kept: string | undefined }> {
     const { service } = this.#context;
-    const fetchOr = async (name: string | undefined, fallback: RemoteBranch): Promise<RemoteBranch> =>
-      name === undefined || name === fallback.name ? fallback : ((await service.fetchBase(name)) ?? fallback);
-    const base = await fetchOr(service.isBaseNamed ? undefined : stack.mergedInto, this.#context.base);
-    // Target the branch below this one in the stack, if there is one. A pull request from a fork cannot target a branch of that
-    // fork, so it always targets the base.
+    const fetchOr = async (
+      name: string | undefined,
+      fallback: RemoteBranch,
+    ): Promise<RemoteBranch> =>
+      name === undefined || name === fallback.name
+        ? fallback
+        : ((await service.fetchBase(name)) ?? fallback);
+    const base = await fetchOr(
+      service.isBaseNamed ? undefined : stack.mergedInto,
+      this.#context.base,
+    );
+    // Target the branch below this one in the stack, if there is one. A pull request from a fork
+    // cannot target a branch of that fork, so it always targets the base.
     const below = service.target.fork === undefined ? stack.open.at(-1) : undefined;
     const wanted = (below ?? base).name;
     const kept = below === undefined && service.isBaseNamed ? undefined : pulls.baseToKeep(wanted);
     return { base: await fetchOr(kept, base), wanted, kept };
   }
 
-  /** Throws if `head` contains a commit that people removed from the task's branch, or from a branch below it in the stack. */
+  /**
+   * Throws if `head` contains a commit that people removed from the task's branch, or from a branch
+   * below it in the stack.
+   */
   async #refuseRemovedCommits(task: string, own: PublishedBranch, head: string): Promise<void> {
     const { site, objects } = this.#context;
-    for (const branch of [own, ...[...this.#needs.get(task)!].flatMap((need) => this.#rewritten.get(need) ?? [])]) {
+    for (const branch of [
+      own,
+      ...[...this.#needs.get(task)!].flatMap((need) => this.#rewritten.get(need) ?? []),
+    ]) {
       for (const { commit } of branch.removed) {
         if (!(await contains(site.io, objects, head, commit))) continue;
         const what = `${own.name} would contain commits that a force push removed from ${branch.name}; nothing was pushed`;
@@ -394,11 +541,21 @@ class TaskPublisher {
     }
   }
 
-  /** Pushes the commits that `head` adds to the branch and its bases, with the user's identity. Returns the branch's new commit. */
-  async #push(remote: PublishedBranch, head: string, bases: readonly RemoteBranch[]): Promise<string> {
+  /**
+   * Pushes the commits that `head` adds to the branch and its bases, with the user's identity.
+   * Returns the branch's new commit.
+   */
+  async #push(
+    remote: PublishedBranch,
+    head: string,
+    bases: readonly RemoteBranch[],
+  ): Promise<string> {
     if (head === remote.tip) return head;
     const { site, service } = this.#context;
-    const known = [...bases.map(({ commit }) => commit), ...(remote.tip === null ? [] : [remote.tip])];
+    const known = [
+      ...bases.map(({ commit }) => commit),
+      ...(remote.tip === null ? [] : [remote.tip]),
+    ];
     const chain = await readLog(site.io, await repositoryAt(site.io, site.repository), [
       '--first-parent',
       head,
@@ -411,16 +568,25 @@ class TaskPublisher {
   }
 
   /**
-   * Builds the task's branch. It merges the branches that the task is stacked on, where needed, and then cherry-picks the
-   * `pending` commits. `pushed` is the branch's commit on the remote, or null. `Transplant` performs the merges and picks,
-   * leaving out the changes of the run's other tasks.
+   * Builds the task's branch. It merges the branches that the task is stacked on, where needed, and
+   * then cherry-picks the `pending` commits. `pushed` is the branch's commit on the remote, or
+   * null. `Transplant` performs the merges and picks, leaving out the changes of the run's other
+   * tasks.
    *
    * Returns the new head as `commit`. `from` is the baseline commit for its checks.
    */
   async #build(
     task: string,
     { tip, landings }: RunHistory,
-    { pushed, base, placement }: { readonly pushed: string | null; readonly base: RemoteBranch; readonly placement: Placement },
+    {
+      pushed,
+      base,
+      placement,
+    }: {
+      readonly pushed: string | null;
+      readonly base: RemoteBranch;
+      readonly placement: Placement;
+    },
     pending: readonly LandedCommit[],
     stack: Stack,
   ): Promise<{ readonly ok: true; readonly commit: string; readonly from: string } | Blocked> {
@@ -440,7 +606,8 @@ class TaskPublisher {
     const included = new Set([task, ...this.#needs.get(task)!]);
     const transplant = new Transplant(io, objects, {
       tip,
-      // The run's version of a file may have what people removed, so it must not resolve a conflict after a force push.
+      // The run's version of a file may have what people removed, so it must not resolve a conflict
+      // after a force push.
       upstream: [...included].some((one) => this.#rewritten.has(one)) ? null : upstream,
       committer: service.identity?.email,
       leftOut: landings.filter((one) => !included.has(this.#originalTaskId(one.task))),
@@ -449,19 +616,37 @@ class TaskPublisher {
       amended: amendingPicks(this.#view.tasks),
     });
 
-    // Without new work, a base is merged in only if it conflicts with the branch, or after a squash merge.
+    // Without new work, a base is merged in only if it conflicts with the branch, or after a squash
+    // merge.
     const hasNewWork = pushed === null || pending.some((one) => !this.#isMergeTask(one.task));
     for (const { name, commit } of bases) {
       const squashed: string[] = [];
       for (const last of stack.merged) {
         const shared = await mergeBase(io, objects, head, last);
         const since = await mergeBase(io, objects, head, commit);
-        // True if the branch contains commits of a pull request that was squash-merged. Until the base is merged in, this pull
-        // request's diff would show them again.
-        if (shared !== null && shared !== since && (await contains(io, objects, shared, since ?? shared))) squashed.push(shared);
+        // True if the branch contains commits of a pull request that was squash-merged. Until the
+        // base is merged in, this pull request's diff would show them again.
+        if (
+          shared !== null &&
+          shared !== since &&
+          (await contains(io, objects, shared, since ?? shared))
+        ) {
+          squashed.push(shared);
+        }
       }
-      if (!hasNewWork && squashed.length === 0 && (await mergeCommits(io, objects, head, commit)).ok) continue;
-      const result = await transplant.merge(head, commit, `Merge ${name}\n\nSkein-Run: ${this.#view.run.spec.run}\n`, squashed);
+      if (
+        !hasNewWork &&
+        squashed.length === 0 &&
+        (await mergeCommits(io, objects, head, commit)).ok
+      ) {
+        continue;
+      }
+      const result = await transplant.merge(
+        head,
+        commit,
+        `Merge ${name}\n\nSkein-Run: ${this.#view.run.spec.run}\n`,
+        squashed,
+      );
       if (!result.ok) return result;
       head = result.commit;
     }
@@ -472,21 +657,28 @@ class TaskPublisher {
       if (!result.ok) return result;
       head = result.commit;
     }
-    return { ok: true, commit: head, from: hasNewWork ? start : (await mergeBase(io, objects, head, bases[0]!.commit))! };
+    return {
+      ok: true,
+      commit: head,
+      from: hasNewWork ? start : (await mergeBase(io, objects, head, bases[0]!.commit))!,
+    };
   }
 
   /**
-   * Publishes the tasks in `needs` and returns their combined stack. If one of them depends on another, its branch already
-   * includes the other's, which is then omitted.
+   * Publishes the tasks in `needs` and returns their combined stack. If one of them depends on
+   * another, its branch already includes the other's, which is then omitted.
    */
   async #publishDependencies(needs: ReadonlySet<string>): Promise<Stack> {
     const stacks = new Map<string, Stack>();
     for (const need of needs) stacks.set(need, await this.publish(need));
-    const topmost = [...stacks].filter(([need]) => ![...needs].some((other) => this.#needs.get(other)!.has(need)));
+    const topmost = [...stacks].filter(
+      ([need]) => ![...needs].some((other) => this.#needs.get(other)!.has(need)),
+    );
     return {
       open: [...new Set(topmost.flatMap(([, { open }]) => open))],
       merged: [...stacks.values()].flatMap(({ merged }) => merged),
-      mergedInto: [...stacks.values()].findLast(({ mergedInto }) => mergedInto !== undefined)?.mergedInto,
+      mergedInto: [...stacks.values()].findLast(({ mergedInto }) => mergedInto !== undefined)
+        ?.mergedInto,
     };
   }
 

@@ -1,6 +1,7 @@
 /**
- * A pull request's branch on the remote, with the commits that people have removed from it. Every commit at which Skein leaves or
- * finds the branch is kept in a ref. Whatever those commits contain and the branch now lacks was removed by a force push.
+ * A pull request's branch on the remote, with the commits that people have removed from it. Every
+ * commit at which Skein leaves or finds the branch is kept in a ref. Whatever those commits contain
+ * and the branch now lacks was removed by a force push.
  */
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { ProblemError } from '../../../platform/problem.ts';
@@ -26,8 +27,8 @@ export class PublishedBranch {
   readonly #prefix: string;
 
   /**
-   * Fetches the branch. If it was deleted, `ended`, the last commits of its closed and merged pull requests, tell how people left
-   * it. A commit that `base` contains does not count as removed.
+   * Fetches the branch. If it was deleted, `ended`, the last commits of its closed and merged pull
+   * requests, tell how people left it. A commit that `base` contains does not count as removed.
    */
   static async fetch(
     site: LandSite,
@@ -61,16 +62,26 @@ export class PublishedBranch {
     return commits.filter((one) => ids.has(one.commit) || isCopied(one));
   }
 
-  /** Whether a force push has removed or replaced commits that the run has. Its files may then hold what people took out. */
+  /**
+   * Whether a force push has removed or replaced commits that the run has. Its files may then hold
+   * what people took out.
+   */
   async isRewritten(history: RunHistory): Promise<boolean> {
-    return this.removed.length > 0 && this.removedAmong(await history.since(history.tip)).length > 0;
+    return (
+      this.removed.length > 0 && this.removedAmong(await history.since(history.tip)).length > 0
+    );
   }
 
-  /** The error for a push that would restore removed commits. `missing` lists the run's commits that the branch lacks. */
+  /**
+   * The error for a push that would restore removed commits. `missing` lists the run's commits that
+   * the branch lacks.
+   */
   refusal(missing: readonly LoggedCommit[]): Error {
     const { remote } = this.#service.target;
     const removed = new Set(this.removedAmong(missing));
-    const newer = missing.filter((one) => !removed.has(one)).map(({ commit }) => commit.slice(0, 12));
+    const newer = missing
+      .filter((one) => !removed.has(one))
+      .map(({ commit }) => commit.slice(0, 12));
     const checkOut = `git fetch ${shellWord(remote)} ${this.name} && git switch --detach FETCH_HEAD`;
     let next = `to continue from the branch as it is now: ${checkOut}, then start a new run`;
     if (this.tip === null) {
@@ -83,26 +94,41 @@ export class PublishedBranch {
   }
 
   listRemoved(): string[] {
-    const lines = this.removed.map(({ commit, message }) => `removed: ${commit.slice(0, 12)} ${message.split('\n', 1)[0]}`);
-    return lines.length <= COMMITS_SHOWN ? lines : [...lines.slice(0, COMMITS_SHOWN), `and ${lines.length - COMMITS_SHOWN} more`];
+    const lines = this.removed.map(
+      ({ commit, message }) => `removed: ${commit.slice(0, 12)} ${message.split('\n', 1)[0]}`,
+    );
+    return lines.length <= COMMITS_SHOWN
+      ? lines
+      : [...lines.slice(0, COMMITS_SHOWN), `and ${lines.length - COMMITS_SHOWN} more`];
   }
 
-  /** Adds commits to the branch. Fails if the branch has changed since it was fetched, even if it was only rewound. */
+  /**
+   * Adds commits to the branch. Fails if the branch has changed since it was fetched, even if it
+   * was only rewound.
+   */
   async push(commit: string, suggestedCommand?: string): Promise<void> {
     const { io, repository } = this.#site;
-    const isAhead = this.tip !== null && (await contains(io, await objectStoreOptions(io, repository), commit, this.tip));
+    const isAhead =
+      this.tip !== null &&
+      (await contains(io, await objectStoreOptions(io, repository), commit, this.tip));
     await this.#service.push(commit, this.name, isAhead ? this.tip : null, suggestedCommand);
     await this.#remember(commit);
   }
 
   /**
-   * Git's log of the remote-tracking branch adds the pushes that have no ref: the user's own, and one after
-   * which Skein was killed.
+   * Git's log of the remote-tracking branch adds the pushes that have no ref: the user's own, and
+   * one after which Skein was killed.
    */
   async #readEarlier(): Promise<string[]> {
     const { io, repository } = this.#site;
     const own = (await this.#listRefs()).map((ref) => ref.slice(this.#prefix.length));
-    const args = ['log', '--walk-reflogs', '--format=%H %gs', `refs/remotes/${this.#service.target.remote}/${this.name}`, '--'];
+    const args = [
+      'log',
+      '--walk-reflogs',
+      '--format=%H %gs',
+      `refs/remotes/${this.#service.target.remote}/${this.name}`,
+      '--',
+    ];
     const { out } = await git(io, args, await objectStoreOptions(io, repository));
     const pushes = [...out.matchAll(/^(\w+) update by push$/gm)].map(([, commit]) => commit!);
     return [...new Set([...own, ...(own.length === 0 ? pushes : pushes.slice(0, 1))])];
@@ -114,7 +140,9 @@ export class PublishedBranch {
     const repository = await repositoryAt(io, this.#site.repository);
     const kept = new Set([commit, ...(this.removed.length === 0 ? [] : this.earlier)]);
     for (const one of kept) await keepRef(io, repository, `${this.#prefix}${one}`, one);
-    const outdated = (await this.#listRefs()).filter((ref) => !kept.has(ref.slice(this.#prefix.length)));
+    const outdated = (await this.#listRefs()).filter(
+      (ref) => !kept.has(ref.slice(this.#prefix.length)),
+    );
     if (outdated.length > 0) await deleteRefs(io, repository, outdated);
   }
 

@@ -1,4 +1,7 @@
-/** Describes one task for its reviewer: the explanation, the requirements with their evidence, and what to look at. */
+/**
+ * Describes one task for its reviewer: the explanation, the requirements with their evidence, and
+ * what to look at.
+ */
 import { plural } from '../../../core/kernel/plural.ts';
 import type { work } from '../contracts/index.ts';
 import { describeLeftOut } from '../contracts/left-out.ts';
@@ -14,7 +17,9 @@ const OUTPUT_CHARS_MAX = 2000;
 /** A run keeps the last 2,000 characters of a message. */
 const CUT_MESSAGE_CHARS = 1999;
 
-/** One landed change of a task: the first, or a follow-up. It is plain text, and outlasts its run. */
+/**
+ * One landed change of a task: the first, or a follow-up. It is plain text, and outlasts its run.
+ */
 export interface Round {
   readonly explanation: string;
   readonly completion: string;
@@ -37,17 +42,25 @@ export function landedRounds(tasks: readonly work.TaskRecord[]): Round[] {
 }
 
 /** The last round has the evidence for all of them. `notes` are further things to look at. */
-export function describeRounds(title: string, rounds: readonly Round[], notes: readonly string[]): TaskText {
+export function describeRounds(
+  title: string,
+  rounds: readonly Round[],
+  notes: readonly string[],
+): TaskText {
   const [first, ...later] = rounds;
   const last = rounds.at(-1);
-  const updates = later.map(({ explanation }) => proseMarkdown(explanation)).filter((text) => text !== '');
+  const updates = later
+    .map(({ explanation }) => proseMarkdown(explanation))
+    .filter((text) => text !== '');
   const measuredSince = rounds.findLastIndex(({ evidence }) => evidence?.isCumulative === true);
   const attention = [
     ...rounds.flatMap((round) => round.notes),
     ...notes,
     ...rounds.slice(Math.max(0, measuredSince)).flatMap(({ evidence }) => reviewerLines(evidence)),
     ...(later.length > 0 && last?.evidence?.label === 'confirmed'
-      ? ['The independent tests cover the original request, and may not cover what was asked for later']
+      ? [
+          'The independent tests cover the original request, and may not cover what was asked for later',
+        ]
       : []),
     ...(later.length === 0 && first?.files ? [first.files] : []),
   ];
@@ -61,14 +74,22 @@ export function describeRounds(title: string, rounds: readonly Round[], notes: r
   };
 }
 
-/** Lists why the task's change needed review, its other screening flags, its regenerated files and its flaky tests. */
+/**
+ * Lists why the task's change needed review, its other screening flags, its regenerated files and
+ * its flaky tests.
+ */
 export function taskNotes(task: work.TaskRecord): string[] {
   const { accepted = [], flaky = [] } = task;
   const { approval, flagged = [] } = landedAttempt(task) ?? {};
   const decision = approval === undefined ? 'allowed in advance' : `approved by ${approval.by}`;
-  const flags = flagged.filter((flag) => !accepted.some(({ kind, detail }) => kind === flag.kind && detail === flag.detail));
+  const flags = flagged.filter(
+    (flag) => !accepted.some(({ kind, detail }) => kind === flag.kind && detail === flag.detail),
+  );
   const { files = [], filesTotal = 0 } = task.regenerated ?? {};
-  const regenerated = fileListText({ files: files.map((path) => ({ path })), filesTotal }, FILES_SHOWN);
+  const regenerated = fileListText(
+    { files: files.map((path) => ({ path })), filesTotal },
+    FILES_SHOWN,
+  );
   return [
     ...accepted.map((reason) => `${reasonText(reason)} (${decision})`),
     ...flags.map(reasonText),
@@ -82,14 +103,23 @@ function toRound(task: work.TaskRecord): Round {
   const { spec, verdicts, verifiedBy = [], newTests, evidence } = task;
   const said = landedAttempt(task)?.said ?? '';
   const content = spec.continues === undefined ? taskContent(task) : null;
-  const size = content && `${plural(content.filesTotal, 'file')}, +${content.added} -${content.removed}`;
+  const size =
+    content && `${plural(content.filesTotal, 'file')}, +${content.added} -${content.removed}`;
   const differences = evidence?.candidates?.differences ?? [];
   return {
     explanation: said.length < CUT_MESSAGE_CHARS ? said : `… ${said.replace(/^.{0,300}\n/, '')}`,
     completion: completionText(verdicts, verifiedBy, newTests, evidence),
     ...(evidence && { evidence }),
-    files: content === null || content.filesTotal === 0 ? '' : `${size}: ${fileListText(content, FILES_SHOWN)}`,
-    notes: [...taskNotes(task), ...differences.map(({ test }) => `the solutions that were tried disagree on the test "${test}"`)],
+    files:
+      content === null || content.filesTotal === 0
+        ? ''
+        : `${size}: ${fileListText(content, FILES_SHOWN)}`,
+    notes: [
+      ...taskNotes(task),
+      ...differences.map(
+        ({ test }) => `the solutions that were tried disagree on the test "${test}"`,
+      ),
+    ],
   };
 }
 
@@ -101,14 +131,28 @@ function evidenceBlocks({ completion, evidence }: Round): string[] {
   return [
     `${label} ${inlineProse(reproductionSentence(reproduction))}\n`,
     ...(requirements.length === 0 ? [] : [...requirements, '']),
-    ...(reproduction.status === 'fails' ? [`${fenced(reproduction.detail, OUTPUT_CHARS_MAX)}\n`] : []),
+    ...(reproduction.status === 'fails'
+      ? [`${fenced(reproduction.detail, OUTPUT_CHARS_MAX)}\n`]
+      : []),
   ];
 }
 
-function reproductionSentence({ status, total, failed, failing, paths, detail }: work.ReproductionResult): string {
-  if (status === 'missing') return `No independent test confirms the change${detail === '' ? '' : `: ${detail}`}.`;
-  if (status === 'fails') return `The change fails ${plural(failed, 'independently written test')}: ${failing.join(', ')}.`;
-  const result = total === 1 ? 'fails without the change and passes' : 'fail without the change and pass';
+function reproductionSentence({
+  status,
+  total,
+  failed,
+  failing,
+  paths,
+  detail,
+}: work.ReproductionResult): string {
+  if (status === 'missing') {
+    return `No independent test confirms the change${detail === '' ? '' : `: ${detail}`}.`;
+  }
+  if (status === 'fails') {
+    return `The change fails ${plural(failed, 'independently written test')}: ${failing.join(', ')}.`;
+  }
+  const result =
+    total === 1 ? 'fails without the change and passes' : 'fail without the change and pass';
   return `${plural(total, 'independently written test')} in ${paths.join(', ')} ${result} with it.`;
 }
 

@@ -1,9 +1,15 @@
 /**
- * The remote operations of `skein pr`: fetching and pushing branches, and managing pull requests through `gh` or a configured
- * forge (GitHub, GitLab or Gitea).
+ * The remote operations of `skein pr`: fetching and pushing branches, and managing pull requests
+ * through `gh` or a configured forge (GitHub, GitLab or Gitea).
  */
 import { ProblemError, unwrap } from '../../../platform/problem.ts';
-import { type Forge, ForgeError, type ForgePullRequest, mergeDescription, openForge } from '../forges/index.ts';
+import {
+  type Forge,
+  ForgeError,
+  type ForgePullRequest,
+  mergeDescription,
+  openForge,
+} from '../forges/index.ts';
 import { findOnPath } from '../agents/io/presets/resolve-agent.ts';
 import { taskSlug } from '../workspace/io/repository/names.ts';
 import { resolveCommit } from '../workspace/io/repository/open.ts';
@@ -34,8 +40,8 @@ export interface RemoteBranch {
 }
 
 /**
- * Performs the remote operations for one run. Every method throws `ProblemError` on failure. Pushes and pull requests are refused
- * while the run is halted.
+ * Performs the remote operations for one run. Every method throws `ProblemError` on failure. Pushes
+ * and pull requests are refused while the run is halted.
  */
 export class PullRequestService {
   readonly target: PullRequestTarget;
@@ -57,10 +63,14 @@ export class PullRequestService {
   ): Promise<PullRequestService | string> {
     const target = unwrap(await pullRequestTarget(site.repository, spec, options));
     if (target === null) return 'this repository has no remote';
-    if (options.forge === undefined && findOnPath('gh', process.env.PATH ?? '') === null) return 'gh is not on PATH';
+    if (options.forge === undefined && findOnPath('gh', process.env.PATH ?? '') === null) {
+      return 'gh is not on PATH';
+    }
     let forge: Forge | null = null;
     if (options.forge !== undefined) {
-      const url = (await asUser(site.repository, ['git', 'ls-remote', '--get-url', '--', target.receiving])).stdout.toString();
+      const url = (
+        await asUser(site.repository, ['git', 'ls-remote', '--get-url', '--', target.receiving])
+      ).stdout.toString();
       forge = await openForge({ kind: options.forge, remoteUrl: url.trim(), env: process.env });
     }
     const service = new PullRequestService(site, spec, target, forge, options, retryCommand);
@@ -95,22 +105,33 @@ export class PullRequestService {
     return `refs/skein/${this.#spec.run}/${kind}.${taskSlug(`${branch} ${withoutPassword(this.target.remote)}`)}/`;
   }
 
-  /** Fetches a branch of the receiving repository, by default the target branch. Returns null if there is no such branch. */
+  /**
+   * Fetches a branch of the receiving repository, by default the target branch. Returns null if
+   * there is no such branch.
+   */
   fetchBase(name: string | undefined = this.target.base): Promise<RemoteBranch | null> {
     return this.#fetch(this.target.receiving, name);
   }
 
-  /** Makes the last commit of a pull request available, even if its branch is gone. Returns null if the remote does not send it. */
+  /**
+   * Makes the last commit of a pull request available, even if its branch is gone. Returns null if
+   * the remote does not send it.
+   */
   async fetchCommit(commit: string): Promise<string | null> {
     if (!/^[0-9a-f]{40,64}$/.test(commit)) return null;
-    const find = (): Promise<string | null> => resolveCommit(this.#site.io, this.#site.repository, commit);
+    const find = (): Promise<string | null> =>
+      resolveCommit(this.#site.io, this.#site.repository, commit);
     const argv = ['git', 'fetch', ...FETCH_FLAGS, '--', this.target.receiving, commit];
     return (await find()) ?? this.#run(argv, 'git fetch').then(find, () => null);
   }
 
   /** Reads the pull request template of a commit, as a field of `Draft`. */
   async template(commit: string): Promise<Pick<Draft, 'template'>> {
-    const template = await readPullRequestTemplate(this.#site.repository, commit, this.#options.forge ?? 'github');
+    const template = await readPullRequestTemplate(
+      this.#site.repository,
+      commit,
+      this.#options.forge ?? 'github',
+    );
     return template === null ? {} : { template };
   }
 
@@ -119,8 +140,9 @@ export class PullRequestService {
   }
 
   /**
-   * Pushes a commit without replacing any, so that nothing a person pushed is lost. `expected` is null, or an ancestor of `commit`
-   * at which the branch must still be. `suggestedCommand` is the command to suggest if the push fails.
+   * Pushes a commit without replacing any, so that nothing a person pushed is lost. `expected` is
+   * null, or an ancestor of `commit` at which the branch must still be. `suggestedCommand` is the
+   * command to suggest if the push fails.
    */
   async push(
     commit: string,
@@ -140,25 +162,38 @@ export class PullRequestService {
   }
 
   async read(number: number): Promise<Pick<ForgePullRequest, 'state' | 'head' | 'url' | 'base'>> {
-    if (this.#forge !== null) return this.#forge.read(number).catch((error: unknown) => this.#rethrow(error));
+    if (this.#forge !== null) {
+      return this.#forge.read(number).catch((error: unknown) => this.#rethrow(error));
+    }
     const fields = await this.#ghView(String(number), 'state,headRefOid,url,baseRefName');
     const { state = '', headRefOid = '', url = '', baseRefName } = fields;
     const base = baseRefName === undefined ? {} : { base: baseRefName };
-    return { state: state === 'MERGED' ? 'merged' : state === 'OPEN' ? 'open' : 'closed', head: headRefOid, url, ...base };
+    return {
+      state: state === 'MERGED' ? 'merged' : state === 'OPEN' ? 'open' : 'closed',
+      head: headRefOid,
+      url,
+      ...base,
+    };
   }
 
   /**
-   * Opens or updates a pull request, preserving people's edits of its description. Pass `openUrl` if the branch already has an
-   * open pull request. That one is then updated.
+   * Opens or updates a pull request, preserving people's edits of its description. Pass `openUrl`
+   * if the branch already has an open pull request. That one is then updated.
    */
-  async publish(draft: Draft, openUrl?: string): Promise<{ readonly url: string; readonly isNew: boolean }> {
+  async publish(
+    draft: Draft,
+    openUrl?: string,
+  ): Promise<{ readonly url: string; readonly isNew: boolean }> {
     await this.checkHalts();
     const { url, isNew } = await this.#openOrUpdate(draft, openUrl);
     this.#site.onSent?.({ sent: 'pull-request', branch: draft.branch, url, isNew });
     return { url, isNew };
   }
 
-  async #openOrUpdate(draft: Draft, openUrl?: string): Promise<{ readonly url: string; readonly isNew: boolean }> {
+  async #openOrUpdate(
+    draft: Draft,
+    openUrl?: string,
+  ): Promise<{ readonly url: string; readonly isNew: boolean }> {
     const { fork } = this.target;
     if (this.#forge !== null) {
       const base = draft.base ?? (await this.fetchBase())?.name ?? '';
@@ -180,10 +215,12 @@ export class PullRequestService {
         '-',
       ];
       const { exitCode, stdout, stderr } = await asUser(this.#site.repository, argv, body);
-      if (exitCode === 0) return { url: stdout.toString().trim().split('\n').at(-1) ?? '', isNew: true };
+      if (exitCode === 0) {
+        return { url: stdout.toString().trim().split('\n').at(-1) ?? '', isNew: true };
+      }
 
-      // Creation fails if an open pull request already has this head and base, even across forks. The error then names its URL,
-      // and that pull request is updated below.
+      // Creation fails if an open pull request already has this head and base, even across forks.
+      // The error then names its URL, and that pull request is updated below.
       url = /already exists:\s+(https?:\/\/\S+)/.exec(stderr.toString())?.[1];
       if (url === undefined) {
         throw new ProblemError({
@@ -196,8 +233,14 @@ export class PullRequestService {
     }
 
     const current = await this.#ghView(url, 'title,body,baseRefName');
-    const { title, body } = mergeDescription({ title: current.title ?? draft.title, body: current.body ?? '' }, draft);
-    const base = draft.keepsBase || draft.base === undefined || draft.base === current.baseRefName ? [] : ['--base', draft.base];
+    const { title, body } = mergeDescription(
+      { title: current.title ?? draft.title, body: current.body ?? '' },
+      draft,
+    );
+    const base =
+      draft.keepsBase || draft.base === undefined || draft.base === current.baseRefName
+        ? []
+        : ['--base', draft.base];
     await this.#run(
       ['gh', 'pr', 'edit', url, '--title', title, '--body-file', '-', ...base],
       'gh pr edit',
@@ -209,27 +252,42 @@ export class PullRequestService {
 
   async #ghView(pullRequest: string, fields: string): Promise<Partial<Record<string, string>>> {
     const repo = this.target.repo === undefined ? [] : ['--repo', this.target.repo];
-    const text = await this.#run(['gh', 'pr', 'view', pullRequest, ...repo, '--json', fields], 'gh pr view');
+    const text = await this.#run(
+      ['gh', 'pr', 'view', pullRequest, ...repo, '--json', fields],
+      'gh pr view',
+    );
     try {
       return JSON.parse(text) as Record<string, string>;
     } catch {
-      throw new ProblemError({ kind: 'missing', what: `gh pr view ${pullRequest} did not print JSON`, next: 'update gh' });
+      throw new ProblemError({
+        kind: 'missing',
+        what: `gh pr view ${pullRequest} did not print JSON`,
+        next: 'update gh',
+      });
     }
   }
 
   /**
-   * Fetches a branch, or the remote's default branch if `branch` is undefined, into a private ref. Returns null if it does not
-   * exist.
+   * Fetches a branch, or the remote's default branch if `branch` is undefined, into a private ref.
+   * Returns null if it does not exist.
    */
   async #fetch(remote: string, branch: string | undefined): Promise<RemoteBranch | null> {
     const wanted = branch === undefined ? 'HEAD' : `refs/heads/${branch}`;
-    const lines = (await this.#run(['git', 'ls-remote', '--symref', '--', remote, wanted], 'git ls-remote')).split('\n');
+    const lines = (
+      await this.#run(['git', 'ls-remote', '--symref', '--', remote, wanted], 'git ls-remote')
+    ).split('\n');
     const found = lines.filter((line) => line.endsWith(`\t${wanted}`));
     const name = branch ?? /^ref: refs\/heads\/(.*)\t/.exec(found[0] ?? '')?.[1];
     if (found.length === 0 || name === undefined) return null;
     const ref = `refs/skein/${this.#spec.run}/fetched.${taskSlug(name)}`;
-    await this.#run(['git', 'fetch', ...FETCH_FLAGS, '--', remote, `+${wanted}:${ref}`], 'git fetch');
-    return { name, commit: (await this.#run(['git', 'rev-parse', '--verify', ref], 'git rev-parse')).trim() };
+    await this.#run(
+      ['git', 'fetch', ...FETCH_FLAGS, '--', remote, `+${wanted}:${ref}`],
+      'git fetch',
+    );
+    return {
+      name,
+      commit: (await this.#run(['git', 'rev-parse', '--verify', ref], 'git rev-parse')).trim(),
+    };
   }
 
   async #run(
@@ -238,8 +296,16 @@ export class PullRequestService {
     suggestedCommand: string = this.#retryCommand,
     stdin?: string,
   ): Promise<string> {
-    const variables = await this.#forge?.gitEnvironment().catch((error: unknown) => this.#rethrow(error));
-    const { exitCode, stdout, stderr } = await asUser(this.#site.repository, argv, stdin, undefined, variables);
+    const variables = await this.#forge
+      ?.gitEnvironment()
+      .catch((error: unknown) => this.#rethrow(error));
+    const { exitCode, stdout, stderr } = await asUser(
+      this.#site.repository,
+      argv,
+      stdin,
+      undefined,
+      variables,
+    );
     if (exitCode !== 0) {
       throw new ProblemError({
         kind: 'missing',
@@ -252,7 +318,10 @@ export class PullRequestService {
   }
 
   async checkHalts(): Promise<void> {
-    const problem = await this.#site.halts.refusal([`run/${this.#spec.run}`, ...(this.#spec.scopes ?? [])]);
+    const problem = await this.#site.halts.refusal([
+      `run/${this.#spec.run}`,
+      ...(this.#spec.scopes ?? []),
+    ]);
     if (problem !== null) unwrap({ ok: false, problem });
   }
 
@@ -269,7 +338,10 @@ export function withoutPassword(remote: string): string {
 }
 
 /** Formats the `skein pr` command with the same arguments, for a retry. */
-export function formatRetryCommand(words: readonly string[], { remote, base }: PublishOptions): string {
+export function formatRetryCommand(
+  words: readonly string[],
+  { remote, base }: PublishOptions,
+): string {
   return [
     'skein pr',
     ...words,

@@ -1,6 +1,6 @@
 /**
- * Determines where `skein pr` pushes and which branch its pull request targets. It follows git's configuration of the branch that
- * the run started from.
+ * Determines where `skein pr` pushes and which branch its pull request targets. It follows git's
+ * configuration of the branch that the run started from.
  */
 import { asUser } from './as-user.ts';
 import { refuse } from '../../../platform/problem.ts';
@@ -21,26 +21,49 @@ export interface PullRequestTarget {
 }
 
 /** Returns the arguments for `gh pr create`. */
-export function ghFlags({ fork, repo }: PullRequestTarget, branch: string, base: string | undefined): string[] {
-  const flags = { '--head': fork === undefined ? branch : `${fork}:${branch}`, '--base': base, '--repo': repo };
-  return Object.entries(flags).flatMap(([flag, value]) => (value === undefined ? [] : [flag, value]));
+export function ghFlags(
+  { fork, repo }: PullRequestTarget,
+  branch: string,
+  base: string | undefined,
+): string[] {
+  const flags = {
+    '--head': fork === undefined ? branch : `${fork}:${branch}`,
+    '--base': base,
+    '--repo': repo,
+  };
+  return Object.entries(flags).flatMap(([flag, value]) =>
+    value === undefined ? [] : [flag, value],
+  );
 }
 
-/** Resolves the target from the options and git's configuration. The value is null if the repository has no remote. */
+/**
+ * Resolves the target from the options and git's configuration. The value is null if the repository
+ * has no remote.
+ */
 export async function pullRequestTarget(
   repository: string,
   { run, baseBranch }: { readonly run: string; readonly baseBranch?: string },
   options: PublishOptions,
 ): Promise<Outcome<PullRequestTarget | null>> {
-  const listed = (await asUser(repository, ['git', 'config', '-z', '--get-regexp', '^(remote|branch)\\.'])).stdout.toString();
-  const config = new Map([...listed.matchAll(/([^\0\n]+)\n([^\0]*)\0/g)].map(([, key, value]) => [key!, value!]));
+  const listed = (
+    await asUser(repository, ['git', 'config', '-z', '--get-regexp', '^(remote|branch)\\.'])
+  ).stdout.toString();
+  const config = new Map(
+    [...listed.matchAll(/([^\0\n]+)\n([^\0]*)\0/g)].map(([, key, value]) => [key!, value!]),
+  );
   const remotes = [...config.keys()].flatMap((key) => /^remote\.(.+)\.url$/.exec(key)?.[1] ?? []);
 
   const branchConfig = (key: string): string | undefined =>
     baseBranch === undefined ? undefined : config.get(`branch.${baseBranch}.${key}`);
   const tracked = branchConfig('remote') === '.' ? undefined : branchConfig('remote');
-  const defaultRemote = remotes.length === 1 ? remotes[0] : remotes.find((name) => name === 'origin');
-  const remote = options.remote ?? branchConfig('pushremote') ?? config.get('remote.pushdefault') ?? tracked ?? defaultRemote;
+  const defaultRemote =
+    remotes.length === 1 ? remotes[0] : remotes.find((name) => name === 'origin');
+  const remote =
+    options.remote ??
+    branchConfig('pushremote') ??
+    config.get('remote.pushdefault') ??
+    tracked ??
+    defaultRemote;
 
   const known = remotes.length === 0 ? [] : [`remotes: ${remotes.join(', ')}`];
   if (remote === undefined && remotes.length === 0) return { ok: true, value: null };
@@ -55,7 +78,10 @@ export async function pullRequestTarget(
 
   // A branch may track a URL instead of a named remote, as after `gh pr checkout`.
   const isNested = options.forge === 'gitlab';
-  if (!remotes.includes(remote) && (options.remote !== undefined || parseHostedUrl(remote, isNested) === null)) {
+  if (
+    !remotes.includes(remote) &&
+    (options.remote !== undefined || parseHostedUrl(remote, isNested) === null)
+  ) {
     return refuse({
       kind: 'usage',
       what: `there is no remote "${remote}"`,
@@ -65,12 +91,19 @@ export async function pullRequestTarget(
   }
 
   const base =
-    options.base ?? (tracked === undefined ? undefined : branchConfig('merge')?.replace(/^refs\/heads\//, '')) ?? baseBranch;
+    options.base ??
+    (tracked === undefined ? undefined : branchConfig('merge')?.replace(/^refs\/heads\//, '')) ??
+    baseBranch;
   if (base === '') {
-    return refuse({ kind: 'usage', what: '--base needs the name of a branch', next: `skein pr ${run} --base BRANCH` });
+    return refuse({
+      kind: 'usage',
+      what: '--base needs the name of a branch',
+      next: `skein pr ${run} --base BRANCH`,
+    });
   }
 
-  // When the user works in a fork, the pull request goes to the parent repository. The receiving remote is the first of these:
+  // When the user works in a fork, the pull request goes to the parent repository. The receiving
+  // remote is the first of these:
   // 1. the remote that the branch tracks, if that is not the push remote;
   // 2. gh's default repository;
   // 3. the remote `upstream`, unless the base branch exists only in the fork;
@@ -78,13 +111,35 @@ export async function pullRequestTarget(
   const receiving =
     (tracked === remote ? undefined : tracked) ??
     remotes.find((name) => config.get(`remote.${name}.gh-resolved`) === 'base') ??
-    (remotes.includes('upstream') && !(await isOnlyInFork(repository, remote, base)) ? 'upstream' : remote);
+    (remotes.includes('upstream') && !(await isOnlyInFork(repository, remote, base))
+      ? 'upstream'
+      : remote);
 
   const pushUrl = config.get(`remote.${remote}.pushurl`);
-  const from = await hostedRepository(repository, remote, isNested, pushUrl ?? config.get(`remote.${remote}.url`));
-  const to = await hostedRepository(repository, receiving, isNested, config.get(`remote.${receiving}.url`));
+  const from = await hostedRepository(
+    repository,
+    remote,
+    isNested,
+    pushUrl ?? config.get(`remote.${remote}.url`),
+  );
+  const to = await hostedRepository(
+    repository,
+    receiving,
+    isNested,
+    config.get(`remote.${receiving}.url`),
+  );
   const isFork = from !== null && to !== null && from.name !== to.name;
-  return { ok: true, value: { remote, pushUrl, receiving, repo: to?.name, fork: isFork ? from.owner : undefined, base } };
+  return {
+    ok: true,
+    value: {
+      remote,
+      pushUrl,
+      receiving,
+      repo: to?.name,
+      fork: isFork ? from.owner : undefined,
+      base,
+    },
+  };
 }
 
 interface HostedRepository {
@@ -94,13 +149,25 @@ interface HostedRepository {
 }
 
 /** Whether the base branch exists in the fork but not among the fetched branches of `upstream`. */
-async function isOnlyInFork(repository: string, fork: string, base: string | undefined): Promise<boolean> {
+async function isOnlyInFork(
+  repository: string,
+  fork: string,
+  base: string | undefined,
+): Promise<boolean> {
   const has = async (refs: string): Promise<boolean> =>
-    (await asUser(repository, ['git', 'for-each-ref', '--count=1', `refs/remotes/${refs}`])).stdout.length > 0;
-  return base !== undefined && (await has(`${fork}/${base}`)) && (await has('upstream')) && !(await has(`upstream/${base}`));
+    (await asUser(repository, ['git', 'for-each-ref', '--count=1', `refs/remotes/${refs}`])).stdout
+      .length > 0;
+  return (
+    base !== undefined &&
+    (await has(`${fork}/${base}`)) &&
+    (await has('upstream')) &&
+    !(await has(`upstream/${base}`))
+  );
 }
 
-/** Identifies a remote's repository from its URL as configured, or else as expanded by `insteadOf`. */
+/**
+ * Identifies a remote's repository from its URL as configured, or else as expanded by `insteadOf`.
+ */
 async function hostedRepository(
   repository: string,
   remote: string,
@@ -109,7 +176,12 @@ async function hostedRepository(
 ): Promise<HostedRepository | null> {
   return (
     parseHostedUrl(url, isNested) ??
-    parseHostedUrl((await asUser(repository, ['git', 'remote', 'get-url', '--', remote])).stdout.toString().trim(), isNested)
+    parseHostedUrl(
+      (await asUser(repository, ['git', 'remote', 'get-url', '--', remote])).stdout
+        .toString()
+        .trim(),
+      isNested,
+    )
   );
 }
 

@@ -1,4 +1,7 @@
-/** Runs a run's checks and its `regenerate` command outside its host, on commits that are about to be delivered. */
+/**
+ * Runs a run's checks and its `regenerate` command outside its host, on commits that are about to
+ * be delivered.
+ */
 import { join } from 'node:path';
 import type { work } from '../contracts/index.ts';
 import { rejectOnInterruption } from '../../../runtime/embedded/activity.ts';
@@ -25,8 +28,8 @@ export function runHaltScopes({ run: { spec } }: RunView): string[] {
 }
 
 /**
- * Runs the run's checks on the exact commit `plan.to`, with `plan.from` as the baseline. Cached verdicts are reused. With
- * `testsLabels`, `keepLabel` has the tasks whose label still holds there.
+ * Runs the run's checks on the exact commit `plan.to`, with `plan.from` as the baseline. Cached
+ * verdicts are reused. With `testsLabels`, `keepLabel` has the tasks whose label still holds there.
  */
 export async function recheck(
   site: LandSite,
@@ -40,65 +43,94 @@ export async function recheck(
 ): Promise<work.CheckResult & { readonly keepLabel: ReadonlySet<string> }> {
   const { io: gitIo, repository } = site;
   const { spec } = view.run;
-  return withActivities(site, spec, { scopes: runHaltScopes(view), key: plan.to }, async (activities, io) => {
-    const { run, setup, sandbox } = spec;
-    const checks = [...spec.checks, ...added];
-    const { tree: fromTree } = await readCommit(gitIo, plan.from, { cwd: repository, asUser: true });
-    const { tree } = await readCommit(gitIo, plan.to, { cwd: repository, asUser: true });
+  return withActivities(
+    site,
+    spec,
+    { scopes: runHaltScopes(view), key: plan.to },
+    async (activities, io) => {
+      const { run, setup, sandbox } = spec;
+      const checks = [...spec.checks, ...added];
+      const { tree: fromTree } = await readCommit(gitIo, plan.from, {
+        cwd: repository,
+        asUser: true,
+      });
+      const { tree } = await readCommit(gitIo, plan.to, { cwd: repository, asUser: true });
 
-    const landed = new Set(plan.commits.map((commit) => commit.task));
-    const tasks = view.tasks.filter((task) => landed.has(task.spec.id));
-    const taskChecks = [...new Set(tasks.flatMap((task) => task.spec.checks))];
-    const payload: work.CheckPayload = {
-      run,
-      repository,
-      task: 'land',
-      fence: 0,
-      commit: plan.to,
-      tree,
-      checks,
-      taskChecks,
-      mends: [],
-      ...comparison,
-      setup,
-      baseline: await io.blobs.put('[]'),
-      baseOnDemand: { tree: fromTree, isNeeded: true },
-      unstable: [],
-      serial: false,
-      sandbox,
-      installOnline: setup !== null || tasks.some((task) => task.installOnline === true),
-    };
+      const landed = new Set(plan.commits.map((commit) => commit.task));
+      const tasks = view.tasks.filter((task) => landed.has(task.spec.id));
+      const taskChecks = [...new Set(tasks.flatMap((task) => task.spec.checks))];
+      const payload: work.CheckPayload = {
+        run,
+        repository,
+        task: 'land',
+        fence: 0,
+        commit: plan.to,
+        tree,
+        checks,
+        taskChecks,
+        mends: [],
+        ...comparison,
+        setup,
+        baseline: await io.blobs.put('[]'),
+        baseOnDemand: { tree: fromTree, isNeeded: true },
+        unstable: [],
+        serial: false,
+        sandbox,
+        installOnline: setup !== null || tasks.some((task) => task.installOnline === true),
+      };
 
-    const last = tasks.find((task) => task.spec.id === plan.commits.at(-1)?.task);
-    const checked = withNewChecksJudged(await activities['work.check'](payload, io), last);
-    if (!testsLabels || checked.violations.length > 0 || checked.untested !== undefined) {
-      return { ...checked, keepLabel: new Set() };
-    }
+      const last = tasks.find((task) => task.spec.id === plan.commits.at(-1)?.task);
+      const checked = withNewChecksJudged(await activities['work.check'](payload, io), last);
+      if (!testsLabels || checked.violations.length > 0 || checked.untested !== undefined) {
+        return { ...checked, keepLabel: new Set() };
+      }
 
-    const rerun = async (known: work.Reproduction): Promise<boolean> => {
-      // Only its passing is in question, so its failure on the run's own tree stands in for one on the user's branch.
-      const reproduction = { ...known, failsAt: { ...known.failsAt!, tree: fromTree } };
-      const evidence = { parent: plan.from, depth: 'off', reproduction } as const;
-      return (await activities['work.check']({ ...payload, evidence }, io)).measured?.reproduction?.status === 'passes';
-    };
-    return { ...checked, keepLabel: await tasksWithSurvivingLabel(tasks, checked, io.blobs, rerun) };
-  });
+      const rerun = async (known: work.Reproduction): Promise<boolean> => {
+        // Only its passing is in question, so its failure on the run's own tree stands in for one
+        // on the user's branch.
+        const reproduction = { ...known, failsAt: { ...known.failsAt!, tree: fromTree } };
+        const evidence = { parent: plan.from, depth: 'off', reproduction } as const;
+        return (
+          (await activities['work.check']({ ...payload, evidence }, io)).measured?.reproduction
+            ?.status === 'passes'
+        );
+      };
+      return {
+        ...checked,
+        keepLabel: await tasksWithSurvivingLabel(tasks, checked, io.blobs, rerun),
+      };
+    },
+  );
 }
 
 /**
- * A check that the run has introduced has no result on the target branch. It must pass, unless it also failed in the run with the
- * `last` of the delivered tasks.
+ * A check that the run has introduced has no result on the target branch. It must pass, unless it
+ * also failed in the run with the `last` of the delivered tasks.
  */
-function withNewChecksJudged(checked: work.CheckResult, last: work.TaskRecord | undefined): work.CheckResult {
+function withNewChecksJudged(
+  checked: work.CheckResult,
+  last: work.TaskRecord | undefined,
+): work.CheckResult {
   if (checked.violations.length > 0) return checked;
   const violations = checked.verdicts
     .filter(({ check }) => checked.review?.some(({ failingNewCheck }) => failingNewCheck === check))
-    .filter(({ check }) => !last?.verdicts.some((verdict) => verdict.check === check && verdict.status !== 'green'))
-    .map(({ check, cause }): work.Violation => ({ rule: 'green-turned-red', detail: `${check}: ${cause}` }));
-  return violations.length === 0 ? checked : { ...checked, violations, failure: failureText({ violations }) };
+    .filter(
+      ({ check }) =>
+        !last?.verdicts.some((verdict) => verdict.check === check && verdict.status !== 'green'),
+    )
+    .map(({ check, cause }): work.Violation => ({
+      rule: 'green-turned-red',
+      detail: `${check}: ${cause}`,
+    }));
+  return violations.length === 0
+    ? checked
+    : { ...checked, violations, failure: failureText({ violations }) };
 }
 
-/** Applies a change and regenerates derived files, as the landing queue does. The run must have a `regenerate` command. */
+/**
+ * Applies a change and regenerates derived files, as the landing queue does. The run must have a
+ * `regenerate` command.
+ */
 export function composeRegenerated(
   site: LandSite,
   view: RunView,
@@ -109,7 +141,16 @@ export function composeRegenerated(
   const installOnline = setup !== null || view.tasks.some((task) => task.installOnline === true);
   const regenerate = { ...spec.regenerate!, setup, sandbox, installOnline };
   // Only the composed tree is used, so the task, attempt number, message and time are placeholders.
-  const payload = { ...sides, run, repository: site.repository, task: 'land', fence: 0, message: 'land\n', time: 0, regenerate };
+  const payload = {
+    ...sides,
+    run,
+    repository: site.repository,
+    task: 'land',
+    fence: 0,
+    message: 'land\n',
+    time: 0,
+    regenerate,
+  };
   const key = `${sides.onto}/${sides.change}`;
   return withActivities(site, spec, { scopes: runHaltScopes(view), key }, (activities, io) =>
     activities['work.compose'](payload, io),
@@ -117,8 +158,8 @@ export function composeRegenerated(
 }
 
 /**
- * Runs `job` with the run's activities outside the run's host. They get a process supervisor of their own, which obeys halts of
- * `scopes`. `key` makes their idempotency key unique.
+ * Runs `job` with the run's activities outside the run's host. They get a process supervisor of
+ * their own, which obeys halts of `scopes`. `key` makes their idempotency key unique.
  */
 async function withActivities<T>(
   site: LandSite,
@@ -142,7 +183,8 @@ async function withActivities<T>(
       path: places.haltRecord,
       scopes,
       who: `warden land/${spec.run}`,
-      // A halt command waits for this supervisor's acknowledgement only at the levels that abort work.
+      // A halt command waits for this supervisor's acknowledgement only at the levels that abort
+      // work.
       answers: 'stop',
       process: ownIdentity(),
       record,
@@ -152,7 +194,11 @@ async function withActivities<T>(
   const pure = createPureThread();
   try {
     // Only the compose and check activities are used, and they need no services.
-    const noServices: Services = { directory: null, variables: async () => ({}), close: async () => {} };
+    const noServices: Services = {
+      directory: null,
+      variables: async () => ({}),
+      close: async () => {},
+    };
     const activities = createWorkActivities({
       places,
       access: spec.access,

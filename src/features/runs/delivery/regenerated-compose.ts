@@ -1,7 +1,8 @@
 /**
- * Extends two activities for a run that regenerates derived files: `work.compose`, which applies a queued change on top of the
- * commit `onto`, and `work.baseline`, which runs the initial checks. The `regenerate` command's output becomes part of the
- * composed commit, so the checks cover it and no second commit is needed after landing.
+ * Extends two activities for a run that regenerates derived files: `work.compose`, which applies a
+ * queued change on top of the commit `onto`, and `work.baseline`, which runs the initial checks.
+ * The `regenerate` command's output becomes part of the composed commit, so the checks cover it and
+ * no second commit is needed after landing.
  */
 import type { work } from '../contracts/index.ts';
 import type { ActivityFunction, ActivityIo, PureThread } from '../../../runtime/embedded/index.ts';
@@ -23,10 +24,16 @@ type Settings = NonNullable<work.ComposePayload['regenerate']>;
 const FILES_LISTED = 20;
 const CAUSE_MAX = 450;
 
-export function regenerating(deps: Dependencies, baseline: Baseline): { readonly baseline: Baseline; readonly compose: Compose } {
+export function regenerating(
+  deps: Dependencies,
+  baseline: Baseline,
+): { readonly baseline: Baseline; readonly compose: Compose } {
   return {
-    compose: composeActivity(deps.places, (payload, applied, io) => compose(deps, payload, payload.regenerate!, applied, io)),
-    // Run the command in the baseline, so that a broken one is found before any money is spent on agents.
+    compose: composeActivity(deps.places, (payload, applied, io) =>
+      compose(deps, payload, payload.regenerate!, applied, io),
+    ),
+    // Run the command in the baseline, so that a broken one is found before any money is spent on
+    // agents.
     baseline: async (payload, io) => {
       const measured = await baseline(payload, io);
       if (payload.regenerate === undefined) return measured;
@@ -35,7 +42,8 @@ export function regenerating(deps: Dependencies, baseline: Baseline): { readonly
       const unusable = {
         check: 'regenerate',
         cause: generated.cause,
-        remedy: 'Correct regenerate: in skein.yaml, or add (allow: unusable-check) to a task that repairs its command',
+        remedy:
+          'Correct regenerate: in skein.yaml, or add (allow: unusable-check) to a task that repairs its command',
       };
       return { ...measured, unusable: [...(measured.unusable ?? []), unusable] };
     },
@@ -43,11 +51,12 @@ export function regenerating(deps: Dependencies, baseline: Baseline): { readonly
 }
 
 /**
- * Runs the command on the applied change and commits its output. Conflicts are tolerated if they are all in derived
- * files and the command overwrites them.
+ * Runs the command on the applied change and commits its output. Conflicts are tolerated if they
+ * are all in derived files and the command overwrites them.
  *
- * If the command fails, the change is committed without its output. `byChange` is then true if the change is to blame, because
- * the command succeeds without it. `undone` is set if the command's output reverts the whole change.
+ * If the command fails, the change is committed without its output. `byChange` is then true if the
+ * change is to blame, because the command succeeds without it. `undone` is set if the command's
+ * output reverts the whole change.
  */
 async function compose(
   deps: Dependencies,
@@ -57,7 +66,8 @@ async function compose(
   io: ActivityIo,
 ): Promise<work.ComposeResult> {
   const gitOptions = await runtimeGit(io, deps.places, payload);
-  const regenerate = (tree: string): Promise<Generated> => generate(deps, { ...payload, ...settings, tree }, io);
+  const regenerate = (tree: string): Promise<Generated> =>
+    generate(deps, { ...payload, ...settings, tree }, io);
   const onto = (await readCommit(io, payload.onto, gitOptions)).tree;
   const { conflicts } = merged;
   const isClean = conflicts.length === 0;
@@ -65,10 +75,15 @@ async function compose(
     resolveConflicts(io, gitOptions, { ...payload, tree: merged.tree, conflicts }, side);
   if (!conflicts.every(matchesAny(settings.paths))) return { ok: false, conflicts };
   const tree = isClean ? merged.tree : await resolved('ours');
-  if (tree === null || (isClean && tree === onto && payload.merge === undefined)) return { ok: false, conflicts };
+  if (tree === null || (isClean && tree === onto && payload.merge === undefined)) {
+    return { ok: false, conflicts };
+  }
 
   const generated = await regenerate(tree);
-  if (!isClean && !(await overwritesConflicts(generated, tree, await resolved('theirs'), regenerate))) {
+  if (
+    !isClean &&
+    !(await overwritesConflicts(generated, tree, await resolved('theirs'), regenerate))
+  ) {
     return { ok: false, conflicts };
   }
   if (!generated.ok) {
@@ -78,24 +93,40 @@ async function compose(
       byChange: generated.started && (await regenerate(onto)).ok,
     };
     const composed = await commitTree(io, deps.places, payload, tree);
-    return composed.ok ? { ...composed, regeneration: { files: [], filesTotal: 0, failed } } : composed;
+    return composed.ok
+      ? { ...composed, regeneration: { files: [], filesTotal: 0, failed } }
+      : composed;
   }
   const composed = await commitTree(io, deps.places, payload, generated.tree);
   if (!composed.ok) return { ...composed, undone: tree !== onto };
   if (generated.tree === tree) return composed;
-  const [before, after] = await Promise.all([listTreeFiles(io, gitOptions, tree), listTreeFiles(io, gitOptions, generated.tree)]);
-  const files = [...new Set([...before.keys(), ...after.keys()])].filter((path) => before.get(path) !== after.get(path));
+  const [before, after] = await Promise.all([
+    listTreeFiles(io, gitOptions, tree),
+    listTreeFiles(io, gitOptions, generated.tree),
+  ]);
+  const files = [...new Set([...before.keys(), ...after.keys()])].filter(
+    (path) => before.get(path) !== after.get(path),
+  );
   const { repository, screening } = payload;
   const screened =
     screening &&
-    (await screenOutput(deps.pure, { ...screening, repository, before: tree, after: generated.tree }, gitOptions, io));
-  return { ...composed, regeneration: { files: files.slice(0, FILES_LISTED), filesTotal: files.length, ...screened } };
+    (await screenOutput(
+      deps.pure,
+      { ...screening, repository, before: tree, after: generated.tree },
+      gitOptions,
+      io,
+    ));
+  return {
+    ...composed,
+    regeneration: { files: files.slice(0, FILES_LISTED), filesTotal: files.length, ...screened },
+  };
 }
 
 /**
- * Whether the command overwrites the conflicting lines, so that it does not matter which side is kept. `ours` and `theirs` are
- * the trees with each side kept, and `generated` is the command's result for `ours`. The results differ if a conflict lies in the
- * hand-written part of a partly generated file, such as a README with a table of contents.
+ * Whether the command overwrites the conflicting lines, so that it does not matter which side is
+ * kept. `ours` and `theirs` are the trees with each side kept, and `generated` is the command's
+ * result for `ours`. The results differ if a conflict lies in the hand-written part of a partly
+ * generated file, such as a README with a table of contents.
  */
 async function overwritesConflicts(
   generated: Generated,
@@ -106,8 +137,9 @@ async function overwritesConflicts(
   if (!generated.ok || theirs === null) return false;
   const other = await regenerate(theirs);
   if (!other.ok || other.tree === generated.tree) return other.ok;
-  // The results differ, so run the command on `ours` again. If even that gives another result, for example because of a
-  // timestamp, the difference proves nothing and the conflict counts as resolved.
+  // The results differ, so run the command on `ours` again. If even that gives another result, for
+  // example because of a timestamp, the difference proves nothing and the conflict counts as
+  // resolved.
   const again = await regenerate(ours);
   return again.ok && again.tree !== generated.tree;
 }

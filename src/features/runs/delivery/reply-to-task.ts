@@ -1,6 +1,6 @@
 /**
- * Implements `skein reply` and `skein open`. A reply sends a person's message and edits to a task, through the live run or by
- * resuming the run.
+ * Implements `skein reply` and `skein open`. A reply sends a person's message and edits to a task,
+ * through the live run or by resuming the run.
  */
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -19,10 +19,14 @@ import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import type { ReviewSite } from './review-run.ts';
 
-// Delivery is retried, because a host that is starting or closing has the store open but is not listening.
+// Delivery is retried, because a host that is starting or closing has the store open but is not
+// listening.
 export const TRIES_MAX = 150;
 const RETRY_MS = 200;
-/** The text of a reply that has only images. The run treats a message without text as one that it need not pass on. */
+/**
+ * The text of a reply that has only images. The run treats a message without text as one that it
+ * need not pass on.
+ */
 const SEE_IMAGES = 'See the attachment.';
 
 export interface ReplySite extends CheckoutSite, Pick<ReviewSite, 'read'> {
@@ -31,8 +35,9 @@ export interface ReplySite extends CheckoutSite, Pick<ReviewSite, 'read'> {
 }
 
 /**
- * Sends the message, and any new edits from the task's `skein open` checkout. It repeats until the run's committed state has the
- * reply. If this call had to resume the run, the result has that run in `resumed`.
+ * Sends the message, and any new edits from the task's `skein open` checkout. It repeats until the
+ * run's committed state has the reply. If this call had to resume the run, the result has that run
+ * in `resumed`.
  */
 export function replyToTask(
   site: ReplySite,
@@ -65,15 +70,20 @@ export function replyToTask(
     let edits: Awaited<ReturnType<typeof collectEdits>> = null;
     let resumed: LiveRun | null = null;
     for (let tries = 0; tries < TRIES_MAX; tries++) {
-      const { view, live }: RunState = resumed === null ? unwrap(await site.read()) : { view: resumed.view(), live: true };
+      const { view, live }: RunState =
+        resumed === null ? unwrap(await site.read()) : { view: resumed.view(), live: true };
       const current = findTask(view, task);
 
       if (view.tasks.some((one) => hasReply(one, id))) {
         const stored = current.messages?.find((one) => one.id === id);
-        // The run has a reply with this id, so check that it is the same one. The texts of old messages are emptied to save
-        // space, so an empty stored text matches anything.
+        // The run has a reply with this id, so check that it is the same one. The texts of old
+        // messages are emptied to save space, so an empty stored text matches anything.
         const hasSameImages = imageNames(stored) === imageNames(images.field);
-        if (stored === undefined || (stored.text !== '' && stored.text !== text) || !hasSameImages) {
+        if (
+          stored === undefined ||
+          (stored.text !== '' && stored.text !== text) ||
+          !hasSameImages
+        ) {
           throw new ProblemError({
             kind: 'refused',
             what: `nothing was sent: another reply of run ${run} has the id ${id}`,
@@ -84,8 +94,11 @@ export function replyToTask(
         return { task: current, edited: edits !== null, resumed };
       }
 
-      if (options.attempt !== undefined) edits = await editsOfAttempt(site, view, task, options.attempt);
-      else edits = options.edits === false ? null : await collectEdits(site, view.run, current);
+      if (options.attempt !== undefined) {
+        edits = await editsOfAttempt(site, view, task, options.attempt);
+      } else {
+        edits = options.edits === false ? null : await collectEdits(site, view.run, current);
+      }
       if (text === '' && edits === null) {
         throw new ProblemError({
           kind: 'usage',
@@ -95,9 +108,19 @@ export function replyToTask(
         });
       }
 
-      const reply = { run, task, id, by, text, ...images.field, ...(edits === null ? {} : { edit: edits.edit }) };
+      const reply = {
+        run,
+        task,
+        id,
+        by,
+        text,
+        ...images.field,
+        ...(edits === null ? {} : { edit: edits.edit }),
+      };
       const why = replyRejectionReason(view.run, view.tasks.length, current, reply);
-      if (why !== null) throw new ProblemError({ kind: 'refused', what: why, ...nextStep('show-run', run) });
+      if (why !== null) {
+        throw new ProblemError({ kind: 'refused', what: why, ...nextStep('show-run', run) });
+      }
       await refuseObsoletePick(site, view, current);
 
       await storeImages(site.places, run, images.contents);
@@ -105,11 +128,18 @@ export function replyToTask(
       resumed ??= opened;
     }
 
-    throw new ProblemError({ kind: 'refused', what: `run ${run} did not take the reply`, ...nextStep('show-run', run) });
+    throw new ProblemError({
+      kind: 'refused',
+      what: `run ${run} did not take the reply`,
+      ...nextStep('show-run', run),
+    });
   });
 }
 
-/** An unfinished pick would take the reply, but is never delivered once its commit has landed without it. */
+/**
+ * An unfinished pick would take the reply, but is never delivered once its commit has landed
+ * without it.
+ */
 async function refuseObsoletePick(
   { io, repository }: ReplySite,
   { run: { spec }, tasks }: RunView,
@@ -120,7 +150,9 @@ async function refuseObsoletePick(
   const { findTasksOn } = await import('./task-places.ts');
   const head = await resolveCommit(io, repository, 'HEAD');
   const commits = { base: spec.base, tasks: new Map([[picked.spec.id, picked.commit!]]) };
-  if (head === null || (await findTasksOn(io, repository, spec.run, commits, head)).size === 0) return;
+  if (head === null || (await findTasksOn(io, repository, spec.run, commits, head)).size === 0) {
+    return;
+  }
   throw new ProblemError({
     kind: 'refused',
     what: `task ${follows} has landed without the resolution that would receive this reply`,
@@ -129,7 +161,10 @@ async function refuseObsoletePick(
   });
 }
 
-export function openTask(site: Omit<ReplySite, 'resume'>, task: string): Promise<Outcome<TaskCheckout>> {
+export function openTask(
+  site: Omit<ReplySite, 'resume'>,
+  task: string,
+): Promise<Outcome<TaskCheckout>> {
   return catchProblem(async () => {
     const { view } = unwrap(await site.read());
     return openCheckout(site, view, findTask(view, task));
@@ -151,18 +186,30 @@ export function checkedId(id: string): string {
   });
 }
 
-/** Makes one attempt to deliver a reply. Returns the run if it had to be resumed, and otherwise null. */
-export async function deliverReply(site: ReplySite, reply: work.Reply, live: boolean): Promise<LiveRun | null> {
+/**
+ * Makes one attempt to deliver a reply. Returns the run if it had to be resumed, and otherwise
+ * null.
+ */
+export async function deliverReply(
+  site: ReplySite,
+  reply: work.Reply,
+  live: boolean,
+): Promise<LiveRun | null> {
   if (live) return send(site, reply).then(() => null);
   const opened = await site.resume(reply);
-  // Resuming fails if another reply resumed the run in the meantime. That is no error: return null, and the caller retries.
+  // Resuming fails if another reply resumed the run in the meantime. That is no error: return null,
+  // and the caller retries.
   return opened.ok || !unwrap(await site.read()).live ? unwrap(opened) : null;
 }
 
 async function send({ places }: ReplySite, reply: work.Reply): Promise<void> {
   const answer = await sendSigned(places, 'reply', reply);
   const detail =
-    answer.kind === 'no-answer' ? answer.detail : answer.kind === 'answer' && !answer.answer.ok ? answer.answer.detail : null;
+    answer.kind === 'no-answer'
+      ? answer.detail
+      : answer.kind === 'answer' && !answer.answer.ok
+        ? answer.answer.detail
+        : null;
   // A run that has just ended rejects the reply, and is resumed on the next try.
   if (detail !== null && !detail.endsWith('is closed')) {
     throw new ProblemError({ kind: 'refused', what: detail, ...nextStep('show-run', reply.run) });

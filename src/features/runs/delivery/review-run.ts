@@ -1,6 +1,7 @@
 /**
- * Implements `skein approve` and `skein reject`. It sends the decision to the run's host, or opens the run for it, and waits for
- * the result. A rejection resumes a run that has ended, as a reply does.
+ * Implements `skein approve` and `skein reject`. It sends the decision to the run's host, or opens
+ * the run for it, and waits for the result. A rejection resumes a run that has ended, as a reply
+ * does.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { work } from '../contracts/index.ts';
@@ -25,8 +26,15 @@ export interface ReviewSite {
   readonly resumeWith?: (rejection: work.Review) => Promise<Outcome<LiveRun>>;
 }
 
-/** Resolves with the run's state once the decision has taken effect: an approved change has landed or failed its checks. */
-export async function reviewRun(site: ReviewSite, run: string, request: ReviewDecision): Promise<Outcome<RunView>> {
+/**
+ * Resolves with the run's state once the decision has taken effect: an approved change has landed
+ * or failed its checks.
+ */
+export async function reviewRun(
+  site: ReviewSite,
+  run: string,
+  request: ReviewDecision,
+): Promise<Outcome<RunView>> {
   const before = await site.read();
   if (!before.ok) return before;
   const built = await buildReview(site.repository, before.value.view, request);
@@ -35,27 +43,35 @@ export async function reviewRun(site: ReviewSite, run: string, request: ReviewDe
   const { step, attempts } = findTaskRecord(before.value.view, request.task)!;
   const { fence: attemptNumber } = attempts.at(-1)!;
   /**
-   * The number of the session that received the decision (`run.sittings` counts sessions). A session that is just ending ignores
-   * a decision, so it is sent again if a new session begins.
+   * The number of the session that received the decision (`run.sittings` counts sessions). A
+   * session that is just ending ignores a decision, so it is sent again if a new session begins.
    */
   let sentInSession: number | null = null;
   for (let state = before; ;) {
     const { view, live } = state.value;
     const task = findTaskRecord(view, request.task)!;
-    // The decision has been applied if the task is no longer held. It has also been applied if `step`, the count of the task's
-    // activities, has advanced: the change has then been held again.
+    // The decision has been applied if the task is no longer held. It has also been applied if
+    // `step`, the count of the task's activities, has advanced: the change has then been held
+    // again.
     const isApplied = task.state !== 'held' || task.step !== step;
-    if (isApplied && (!live || task.landing === null)) return confirmDecision(view, review, attemptNumber);
+    if (isApplied && (!live || task.landing === null)) {
+      return confirmDecision(view, review, attemptNumber);
+    }
     if (!live) {
       const resumed = review.decision === 'reject' ? await site.resumeWith?.(review) : undefined;
-      if (resumed?.ok === true) return followRejection(resumed.value, review, attemptNumber, request.onResume);
-      // A rejection is recorded even if the run cannot continue now, as when the daily budget is spent.
+      if (resumed?.ok === true) {
+        return followRejection(resumed.value, review, attemptNumber, request.onResume);
+      }
+      // A rejection is recorded even if the run cannot continue now, as when the daily budget is
+      // spent.
       const ended = await decideByReopening(site, view, review);
       return ended.ok ? confirmDecision(ended.value, review, attemptNumber) : ended;
     }
     if (!isApplied && sentInSession !== view.run.sittings) {
       const reply = await sendSigned(site.places, 'review', review);
-      if (reply.kind === 'no-answer') return refuse({ kind: 'refused', what: reply.detail, ...nextStep('show-run', run) });
+      if (reply.kind === 'no-answer') {
+        return refuse({ kind: 'refused', what: reply.detail, ...nextStep('show-run', run) });
+      }
       if (reply.kind === 'answer' && !reply.answer.ok) {
         return refuse({ kind: 'refused', what: reply.answer.detail, ...nextStep('show-run', run) });
       }
@@ -76,21 +92,29 @@ async function followRejection(
   onResume: ReviewDecision['onResume'],
 ): Promise<Outcome<RunView>> {
   const confirmed = confirmDecision(resumed.view(), rejection, attemptNumber);
-  if (!confirmed.ok || onResume === undefined) return confirmDecision(await resumed.ended, rejection, attemptNumber);
+  if (!confirmed.ok || onResume === undefined) {
+    return confirmDecision(await resumed.ended, rejection, attemptNumber);
+  }
   onResume(resumed);
   return confirmed;
 }
 
 /**
- * Checks that this decision was the one recorded for the given attempt. The run ignores a decision if another person decided
- * first.
+ * Checks that this decision was the one recorded for the given attempt. The run ignores a decision
+ * if another person decided first.
  */
-function confirmDecision(view: RunView, { run, task, decision, comment }: work.Review, attemptNumber: number): Outcome<RunView> {
+function confirmDecision(
+  view: RunView,
+  { run, task, decision, comment }: work.Review,
+  attemptNumber: number,
+): Outcome<RunView> {
   const { state, attempts } = findTaskRecord(view, task)!;
   const { approval, violations } = attempts.find((attempt) => attempt.fence === attemptNumber)!;
   const rejection = violations.find(({ rule }) => rule === 'rejected-in-review');
   const recorded =
-    decision === 'approve' ? approval !== undefined : rejection !== undefined && comment.startsWith(rejection.detail);
+    decision === 'approve'
+      ? approval !== undefined
+      : rejection !== undefined && comment.startsWith(rejection.detail);
   if (recorded) return { ok: true, value: view };
   return refuse({
     kind: 'refused',
@@ -99,26 +123,45 @@ function confirmDecision(view: RunView, { run, task, decision, comment }: work.R
   });
 }
 
-async function decideByReopening(site: ReviewSite, view: RunView, review: work.Review): Promise<Outcome<RunView>> {
+async function decideByReopening(
+  site: ReviewSite,
+  view: RunView,
+  review: work.Review,
+): Promise<Outcome<RunView>> {
   const { phase } = view.run;
   if (phase !== 'stopped' && phase !== 'finished') {
     const next = `skein resume ${review.run}, then ${review.decision} it`;
     const what = `run ${review.run} was interrupted, and opening it would restart its agents`;
     return refuse({ kind: 'refused', what, next, step: { action: 'resume-run', run: review.run } });
   }
-  const policy = (await import('../../../platform/policy/policy.ts')).activePolicyReference(site.repository);
+  const policy = (await import('../../../platform/policy/policy.ts')).activePolicyReference(
+    site.repository,
+  );
   const dismissed = await dismissedField(site.repository, view, review.task);
-  const live = await site.open(view, { ...review, reopen: true, ...dismissed, ...(policy === null ? {} : { policy }) });
+  const live = await site.open(view, {
+    ...review,
+    reopen: true,
+    ...dismissed,
+    ...(policy === null ? {} : { policy }),
+  });
   return live.ok ? { ok: true, value: await live.value.ended } : live;
 }
 
-async function buildReview(repository: string, view: RunView, request: ReviewDecision): Promise<Outcome<work.Review>> {
+async function buildReview(
+  repository: string,
+  view: RunView,
+  request: ReviewDecision,
+): Promise<Outcome<work.Review>> {
   const { run } = view.run.spec;
   const { decision } = request;
   const comment = wellFormed(request.comment ?? '');
   const task = findTaskRecord(view, request.task);
   if (task === undefined) {
-    return refuse({ kind: 'usage', what: `run ${run} has no task ${request.task}`, ...nextStep('review', run) });
+    return refuse({
+      kind: 'usage',
+      what: `run ${run} has no task ${request.task}`,
+      ...nextStep('review', run),
+    });
   }
   if (task.state !== 'held') {
     return refuse({
@@ -128,9 +171,17 @@ async function buildReview(repository: string, view: RunView, request: ReviewDec
     });
   }
   const change = task.attempts.at(-1)!.change!;
-  if (request.change !== undefined && (request.change.length < 7 || !change.startsWith(request.change))) {
+  if (
+    request.change !== undefined &&
+    (request.change.length < 7 || !change.startsWith(request.change))
+  ) {
     const what = `task ${request.task} holds another change than the one that you reviewed`;
-    return refuse({ kind: 'refused', what, next: `skein review ${run}`, step: { action: 'review', run, task: request.task } });
+    return refuse({
+      kind: 'refused',
+      what,
+      next: `skein review ${run}`,
+      step: { action: 'review', run, task: request.task },
+    });
   }
   if (decision === 'reject' && comment.trim() === '') {
     return refuse({
@@ -148,7 +199,10 @@ async function buildReview(repository: string, view: RunView, request: ReviewDec
     });
   }
   const by = await resolvePersonName(repository, request.by);
-  return { ok: true, value: { run, task: request.task, change, decision, comment, by, reopen: false } };
+  return {
+    ok: true,
+    value: { run, task: request.task, change, decision, comment, by, reopen: false },
+  };
 }
 
 function findTaskRecord({ tasks }: RunView, id: string): work.TaskRecord | undefined {

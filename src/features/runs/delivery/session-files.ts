@@ -1,6 +1,7 @@
 /**
- * Keeps track of the clone in which a session (`skein open --shell`) edits a task's work. A marker in the git directory of the
- * task's checkout names that clone until its edits have reached the checkout, so they survive a process that is killed.
+ * Keeps track of the clone in which a session (`skein open --shell`) edits a task's work. A marker
+ * in the git directory of the task's checkout names that clone until its edits have reached the
+ * checkout, so they survive a process that is killed.
  */
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -22,7 +23,10 @@ export interface SessionClone {
 }
 
 export class SessionFiles {
-  /** Names the session's unrecorded run. It is the same for all sessions of a task, so that an agent finds its conversations. */
+  /**
+   * Names the session's unrecorded run. It is the same for all sessions of a task, so that an agent
+   * finds its conversations.
+   */
   readonly name: string;
   readonly #site: CheckoutSite;
   readonly #marker: string;
@@ -56,7 +60,10 @@ export class SessionFiles {
   }
 }
 
-/** Saves the edits of a session whose process was killed. Returns whether a session is still running. */
+/**
+ * Saves the edits of a session whose process was killed. Returns whether a session is still
+ * running.
+ */
 export async function saveEndedSession(site: CheckoutSite, path: string): Promise<boolean> {
   if (!existsSync(path)) return false;
   const files = await sessionFiles(site, path);
@@ -70,18 +77,40 @@ export async function saveEndedSession(site: CheckoutSite, path: string): Promis
   }
 }
 
-/** Returns the new files that git ignores. If an edit cannot be saved, it throws, and the clone stays for the next session. */
-export async function saveSession(site: CheckoutSite, path: string, files: SessionFiles): Promise<readonly string[]> {
+/**
+ * Returns the new files that git ignores. If an edit cannot be saved, it throws, and the clone
+ * stays for the next session.
+ */
+export async function saveSession(
+  site: CheckoutSite,
+  path: string,
+  files: SessionFiles,
+): Promise<readonly string[]> {
   const clone = await files.read();
   if (clone === null) return files.remove().then(() => []);
 
   const { workspace, base, start } = clone;
   const baseTree = await git(path, 'rev-parse', `${base}^{tree}`);
-  const collection = { run: files.name, repository: site.repository, workspace, base, baseTree, listsIgnored: true };
+  const collection = {
+    run: files.name,
+    repository: site.repository,
+    workspace,
+    base,
+    baseTree,
+    listsIgnored: true,
+  };
   const { collectTree } = await import('../workspace/io/repository/take.ts');
-  const { tree, violations, ignored } = await collectTree(site.io, site.places, { ...collection, takes: () => true });
+  const { tree, violations, ignored } = await collectTree(site.io, site.places, {
+    ...collection,
+    takes: () => true,
+  });
   const unsaved = (details: readonly string[], next: string): ProblemError =>
-    new ProblemError({ kind: 'refused', what: `the session's edits cannot be taken, and stay in ${workspace}`, details, next });
+    new ProblemError({
+      kind: 'refused',
+      what: `the session's edits cannot be taken, and stay in ${workspace}`,
+      details,
+      next,
+    });
   if (violations.length > 0) {
     const details = violations.map(({ detail }) => detail);
     throw unsaved(details, 'open the task again with --shell, and correct that');

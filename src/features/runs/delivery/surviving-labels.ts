@@ -1,11 +1,17 @@
-/** Decides which labels still hold after `skein land` has rebased a run's commits: those whose tests pass on the new tree. */
+/**
+ * Decides which labels still hold after `skein land` has rebased a run's commits: those whose tests
+ * pass on the new tree.
+ */
 import type { work } from '../contracts/index.ts';
 import type { Blobs } from '../../../runtime/embedded/blobs.ts';
 import { usableReproduction } from '../agents/core/turns.ts';
 import { readVerdicts, testsInState } from '../checks/io/index.ts';
 import { namesOfTest } from '../verdict/core/requirements.ts';
 
-/** `checked` is the result of the checks on that tree. `rerun` runs a reproduction there, and tells whether it passes. */
+/**
+ * `checked` is the result of the checks on that tree. `rerun` runs a reproduction there, and tells
+ * whether it passes.
+ */
 export async function tasksWithSurvivingLabel(
   tasks: readonly work.TaskRecord[],
   checked: work.CheckResult,
@@ -20,8 +26,14 @@ export async function tasksWithSurvivingLabel(
       ...testsInState(verdict, 'pass').map((test) => `${verdict.check}: ${test}`),
     ]),
   );
-  const passesAgain = async (task: work.TaskRecord, result: work.ReproductionResult): Promise<boolean> => {
-    const isInChecks = result.detail === '' && result.notRunByChecks === undefined && result.total === result.tests.length;
+  const passesAgain = async (
+    task: work.TaskRecord,
+    result: work.ReproductionResult,
+  ): Promise<boolean> => {
+    const isInChecks =
+      result.detail === '' &&
+      result.notRunByChecks === undefined &&
+      result.total === result.tests.length;
     if (isInChecks && checked.verdicts.every(({ failed }) => failed === 0)) {
       if (result.tests.every((test) => namesOfTest(test, tests).length > 0)) return true;
     }
@@ -32,8 +44,12 @@ export async function tasksWithSurvivingLabel(
   for (const task of tasks) {
     const { verifiedBy = [], evidence } = task;
     const result = evidence?.reproduction?.status === 'passes' ? evidence.reproduction : undefined;
-    const isVerified = verifiedBy.length > 0 && verifiedBy.every((name) => qualified.has(name) || result?.tests.includes(name));
-    if (isVerified && (result === undefined || (await passesAgain(task, result)))) surviving.add(task.spec.id);
+    const isVerified =
+      verifiedBy.length > 0 &&
+      verifiedBy.every((name) => qualified.has(name) || result?.tests.includes(name));
+    if (isVerified && (result === undefined || (await passesAgain(task, result)))) {
+      surviving.add(task.spec.id);
+    }
   }
   return surviving;
 }

@@ -8,8 +8,9 @@ import { detectChecks } from '../checks/io/index.ts';
 import type { LocalLandSite } from './land-site.ts';
 
 /**
- * Returns the checks of `head`: those of its `skein.yaml`, or else the detected ones. A detected check that the run's base had
- * too was replaced on purpose, and stays so. Throws `ProblemError` if `skein.yaml` is invalid.
+ * Returns the checks of `head`: those of its `skein.yaml`, or else the detected ones. A detected
+ * check that the run's base had too was replaced on purpose, and stays so. Throws `ProblemError` if
+ * `skein.yaml` is invalid.
  */
 export async function addedChecks(
   { io, repository, parseChecks }: LocalLandSite,
@@ -20,18 +21,29 @@ export async function addedChecks(
   const path = userPath(process.env);
   const tree = await readTree(io, repository, head);
   const text = await tree.readFile('skein.yaml', decodeText);
-  const { checks: configured, jobs = spec.jobs } = text === null ? { checks: null } : await parseChecks(text);
+  const { checks: configured, jobs = spec.jobs } =
+    text === null ? { checks: null } : await parseChecks(text);
   if (configured === null && head === spec.base) return [];
 
   let added = without(
-    (await detectChecks(repository, tree, { ...checksConfig(configured), jobs, access, sandbox }, path)).checks,
+    (
+      await detectChecks(
+        repository,
+        tree,
+        { ...checksConfig(configured), jobs, access, sandbox },
+        path,
+      )
+    ).checks,
     spec.checks,
   );
   if (added.length === 0) return [];
 
   const base = await readTree(io, repository, spec.base);
   if (configured === null) {
-    added = without(added, (await detectChecks(repository, base, { jobs: spec.jobs, access, sandbox }, path)).checks);
+    added = without(
+      added,
+      (await detectChecks(repository, base, { jobs: spec.jobs, access, sandbox }, path)).checks,
+    );
   } else if ((await base.readFile('skein.yaml', decodeText).catch(() => null)) === text) {
     // The run may have replaced these checks because they cannot work on this machine.
     added = added.map((check) => ({ ...check, optional: true }));
@@ -42,14 +54,22 @@ export async function addedChecks(
     check.step ? { ...check, step: { ...check.step, job: `${check.step.job} (current)` } } : check,
   );
   return renamed.map((check) =>
-    spec.checks.some(({ name }) => name === check.name) ? { ...check, name: `${check.name} (current)` } : check,
+    spec.checks.some(({ name }) => name === check.name)
+      ? { ...check, name: `${check.name} (current)` }
+      : check,
   );
 }
 
 /** A step needs those before it, so a job with a new step stays whole. */
-function without(checks: readonly work.CheckSpec[], known: readonly work.CheckSpec[]): work.CheckSpec[] {
+function without(
+  checks: readonly work.CheckSpec[],
+  known: readonly work.CheckSpec[],
+): work.CheckSpec[] {
   const added = checks.filter(
-    ({ command, directory }) => !known.some((other) => other.command === command && other.directory === directory),
+    ({ command, directory }) =>
+      !known.some((other) => other.command === command && other.directory === directory),
   );
-  return checks.filter((check) => added.some((other) => other === check || (other.step && other.step.job === check.step?.job)));
+  return checks.filter((check) =>
+    added.some((other) => other === check || (other.step && other.step.job === check.step?.job)),
+  );
 }

@@ -1,4 +1,7 @@
-/** Which of a run's ready tasks need which. A task and its follow-ups are one node, and so is each task carried from an earlier run. */
+/**
+ * Which of a run's ready tasks need which. A task and its follow-ups are one node, and so is each
+ * task carried from an earlier run.
+ */
 import type { RunView } from '../types.ts';
 import { originalId } from './dismissals.ts';
 
@@ -10,14 +13,24 @@ export class TaskGraph {
   readonly #dependents = new Map<string, string[]>();
 
   constructor({ run, tasks }: RunView) {
-    const carried = (run.spec.skipped ?? []).flatMap((task) => (task.carried ? { ...task, ...task.carried } : []));
-    const ready = tasks.filter(({ state, follows }) => state === 'landed' && follows === undefined).map(({ spec }) => spec);
+    const carried = (run.spec.skipped ?? []).flatMap((task) =>
+      task.carried ? { ...task, ...task.carried } : [],
+    );
+    const ready = tasks
+      .filter(({ state, follows }) => state === 'landed' && follows === undefined)
+      .map(({ spec }) => spec);
     for (const { id, title } of [...carried, ...ready]) this.titles.set(id, title);
-    for (const { id, tasks: commits } of carried) for (const commit of commits) this.#originals.set(commit, id);
+    for (const { id, tasks: commits } of carried) {
+      for (const commit of commits) this.#originals.set(commit, id);
+    }
     for (const task of tasks) this.#originals.set(task.spec.id, originalId(task));
 
-    for (const { id, neededBy } of carried) for (const dependent of neededBy) this.#link(dependent, id);
-    for (const { id, needs } of ready) for (const need of needs) this.#link(id, this.original(need));
+    for (const { id, neededBy } of carried) {
+      for (const dependent of neededBy) this.#link(dependent, id);
+    }
+    for (const { id, needs } of ready) {
+      for (const need of needs) this.#link(id, this.original(need));
+    }
   }
 
   /** The node that a task or follow-up belongs to. */

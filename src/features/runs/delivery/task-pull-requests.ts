@@ -1,6 +1,6 @@
 /**
- * Remembers the pull requests of one task in the names of git refs: the number of each, and the base that Skein last chose,
- * which tells Skein's own choice of a base from a person's.
+ * Remembers the pull requests of one task in the names of git refs: the number of each, and the
+ * base that Skein last chose, which tells Skein's own choice of a base from a person's.
  */
 import { gitOk, repositoryAt } from '../workspace/io/repository/git.ts';
 import { objectStoreOptions } from '../workspace/io/repository/merge-commits.ts';
@@ -22,9 +22,19 @@ export class TaskPullRequests {
   readonly #prefix: string;
   #baseRefs: readonly string[] = [];
 
-  static async read(site: LandSite, service: PullRequestService, run: string, task: string): Promise<TaskPullRequests> {
+  static async read(
+    site: LandSite,
+    service: PullRequestService,
+    run: string,
+    task: string,
+  ): Promise<TaskPullRequests> {
     const found = new TaskPullRequests(site, run, task);
-    const args = ['for-each-ref', '--sort=version:refname', '--format=%(refname) %(objectname)', found.#prefix];
+    const args = [
+      'for-each-ref',
+      '--sort=version:refname',
+      '--format=%(refname) %(objectname)',
+      found.#prefix,
+    ];
     const refs = await gitOk(site.io, args, await objectStoreOptions(site.io, site.repository));
     found.#baseRefs = refs.match(/^\S+\/base-[^/\s]+(?= )/gm) ?? [];
     for (const [, number, commit] of refs.matchAll(/\/pull-([1-9]\d*) (\w+)$/gm)) {
@@ -45,18 +55,25 @@ export class TaskPullRequests {
   }
 
   /**
-   * Returns the base of the open pull request if it must stay, although Skein would choose `wanted`. Skein moves a pull request
-   * only into, within or out of its own stack, and only from the base that it set itself.
+   * Returns the base of the open pull request if it must stay, although Skein would choose
+   * `wanted`. Skein moves a pull request only into, within or out of its own stack, and only from
+   * the base that it set itself.
    */
   baseToKeep(wanted: string): string | undefined {
     const current = this.open?.base;
     if (current === undefined || current === wanted) return undefined;
     // Without a recorded base, any base in the stack counts as Skein's.
-    const isOwn = this.#baseRefs.length === 0 ? this.#isInStack(current) : this.#baseRefs.includes(this.#baseRef(current));
+    const isOwn =
+      this.#baseRefs.length === 0
+        ? this.#isInStack(current)
+        : this.#baseRefs.includes(this.#baseRef(current));
     return isOwn && (this.#isInStack(current) || this.#isInStack(wanted)) ? undefined : current;
   }
 
-  /** Records a pull request after it was opened or updated. `base` is the one that Skein chose, or would have chosen. */
+  /**
+   * Records a pull request after it was opened or updated. `base` is the one that Skein chose, or
+   * would have chosen.
+   */
   async record(url: string, commit: string, base: string): Promise<void> {
     const { io } = this.#site;
     const repository = await repositoryAt(io, this.#site.repository);

@@ -1,6 +1,7 @@
 /**
- * Decides which tasks of a run are delivered. Landing, pull requests and the pushes of a fleet's coding agent all ask
- * `selectTasks`, so none of them delivers work that a person has dismissed or sent back.
+ * Decides which tasks of a run are delivered. Landing, pull requests and the pushes of a fleet's
+ * coding agent all ask `selectTasks`, so none of them delivers work that a person has dismissed or
+ * sent back.
  */
 import { nextStep } from '../../../platform/next-step.ts';
 import { ProblemError } from '../../../platform/problem.ts';
@@ -16,14 +17,20 @@ export interface SelectionRequest {
   readonly named: readonly string[];
   /** Adds the tasks that the named ones need. */
   readonly withNeeds?: boolean | undefined;
-  /** The tasks that a person wants although their correction has ended without a change. Default: `named`. */
+  /**
+   * The tasks that a person wants although their correction has ended without a change. Default:
+   * `named`.
+   */
   readonly asIs?: readonly string[] | undefined;
   /** The revision that receives the tasks. What it has already holds up no other task. */
   readonly destination?: string | undefined;
 }
 
 export interface Selection {
-  /** The ids to deliver, including follow-ups, in the order of the run. A named id that is not ready is passed on. */
+  /**
+   * The ids to deliver, including follow-ups, in the order of the run. A named id that is not ready
+   * is passed on.
+   */
   readonly tasks: readonly string[];
   /** For a request by name, only the named tasks and those that they need. */
   readonly leftOut: readonly LeftOutTask[];
@@ -36,33 +43,51 @@ export interface Selection {
   readonly notes: readonly string[];
 }
 
-export async function selectTasks(repository: string, view: RunView, request: SelectionRequest): Promise<Selection> {
+export async function selectTasks(
+  repository: string,
+  view: RunView,
+  request: SelectionRequest,
+): Promise<Selection> {
   const { named, withNeeds = false, asIs = named, destination } = request;
   const graph = new TaskGraph(view);
-  const { objections, hasUndelivered, takenAsIs } = await findWithheldTasks(repository, view, graph, {
-    asIs: graph.originals(asIs),
-    destination,
-  });
+  const { objections, hasUndelivered, takenAsIs } = await findWithheldTasks(
+    repository,
+    view,
+    graph,
+    {
+      asIs: graph.originals(asIs),
+      destination,
+    },
+  );
 
   const asked = named.length === 0 ? new Set(graph.titles.keys()) : graph.originals(named);
   const related = graph.withNeeds(asked);
   const wanted = withNeeds ? related : asked;
-  const ready = view.tasks.filter((task) => task.state === 'landed' && wanted.has(originalId(task)));
+  const ready = view.tasks.filter(
+    (task) => task.state === 'landed' && wanted.has(originalId(task)),
+  );
   const kept = ready.flatMap((task) => (objections.has(originalId(task)) ? [] : task.spec.id));
   const readyIds = new Set(ready.map(originalId));
   const notReady = named.filter((id) => !readyIds.has(graph.original(id)));
 
   const withheld = [...graph.titles].flatMap(([task, title]) => {
     const objection = related.has(task) ? objections.get(task) : undefined;
-    return objection === undefined ? [] : { task, title, reason: objection.reason, detail: objection.detail };
+    return objection === undefined
+      ? []
+      : { task, title, reason: objection.reason, detail: objection.detail };
   });
   return {
     tasks: [...kept, ...notReady],
     leftOut: [...withheld, ...(named.length === 0 ? unfinishedTasks(view) : [])],
     withheld,
     isBranchDeliverable: !hasUndelivered,
-    isRefused: named.length === 0 ? withheld.length > 0 && kept.length === 0 : withheld.some(({ task }) => asked.has(task)),
-    notes: takenAsIs.filter((id) => kept.includes(id)).map((id) => `${id} is taken as it was before the last reply`),
+    isRefused:
+      named.length === 0
+        ? withheld.length > 0 && kept.length === 0
+        : withheld.some(({ task }) => asked.has(task)),
+    notes: takenAsIs
+      .filter((id) => kept.includes(id))
+      .map((id) => `${id} is taken as it was before the last reply`),
   };
 }
 
@@ -78,24 +103,41 @@ export function withheldError(
 }
 
 /**
- * Throws if a person has decided against one of the named tasks since `view` was read. Call it just before a branch moves,
- * because checks and hooks take minutes.
+ * Throws if a person has decided against one of the named tasks since `view` was read. Call it just
+ * before a branch moves, because checks and hooks take minutes.
  */
-export async function confirmSelection(repository: string, view: RunView, request: SelectionRequest): Promise<void> {
+export async function confirmSelection(
+  repository: string,
+  view: RunView,
+  request: SelectionRequest,
+): Promise<void> {
   const { run } = view.run.spec;
   const now = readRun(repository, run);
   if (now === null) {
-    throw new ProblemError({ kind: 'refused', what: `run ${run} was dropped meanwhile`, ...nextStep('list-runs') });
+    throw new ProblemError({
+      kind: 'refused',
+      what: `run ${run} was dropped meanwhile`,
+      ...nextStep('list-runs'),
+    });
   }
   const selection = await selectTasks(repository, now, request);
   if (selection.isRefused) {
-    throw withheldError(now, selection, `a task of run ${run} was dismissed or sent back, and is not delivered`);
+    throw withheldError(
+      now,
+      selection,
+      `a task of run ${run} was dismissed or sent back, and is not delivered`,
+    );
   }
 
   // A quick correction is ready again by now, but is not among the commits that were checked.
   const rounds = groupRounds(now.tasks);
   for (const [id, before] of groupRounds(view.tasks)) {
-    if (!selection.tasks.includes(id) || countReplies(rounds.get(id)!.at(-1)!) === countReplies(before.at(-1)!)) continue;
+    if (
+      !selection.tasks.includes(id) ||
+      countReplies(rounds.get(id)!.at(-1)!) === countReplies(before.at(-1)!)
+    ) {
+      continue;
+    }
     throw new ProblemError({
       kind: 'refused',
       what: `task ${id} has received a reply meanwhile, so its earlier version is not delivered`,
@@ -106,7 +148,9 @@ export async function confirmSelection(repository: string, view: RunView, reques
 
 /** The ready tasks of earlier runs that these tasks were built on. */
 export function carriedTasks({ run, tasks }: RunView, named: readonly string[]): string[] {
-  const originals = new Set(tasks.flatMap((task) => (named.includes(task.spec.id) ? originalId(task) : [])));
+  const originals = new Set(
+    tasks.flatMap((task) => (named.includes(task.spec.id) ? originalId(task) : [])),
+  );
   return (run.spec.skipped ?? []).flatMap(({ carried }) =>
     carried?.neededBy.some((one) => originals.has(one)) ? carried.tasks : [],
   );
@@ -116,5 +160,10 @@ export function carriedTasks({ run, tasks }: RunView, named: readonly string[]):
 function unfinishedTasks({ tasks }: RunView): LeftOutTask[] {
   return tasks
     .filter(({ spec, state, follows }) => spec.given && state !== 'landed' && follows === undefined)
-    .map(({ spec }) => ({ task: spec.id, title: spec.title, reason: 'unfinished', detail: 'it is not finished' }));
+    .map(({ spec }) => ({
+      task: spec.id,
+      title: spec.title,
+      reason: 'unfinished',
+      detail: 'it is not finished',
+    }));
 }

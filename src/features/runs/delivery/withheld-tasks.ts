@@ -33,12 +33,18 @@ const io = { exec: direct };
 const SENT_BACK = 'was sent back for a correction';
 const TAKE_AS_IS = 'to take its earlier version, select this task itself';
 
-/** `asIs` has the original tasks that are wanted although their correction has ended without a change. */
+/**
+ * `asIs` has the original tasks that are wanted although their correction has ended without a
+ * change.
+ */
 export async function findWithheldTasks(
   repository: string,
   view: RunView,
   graph: TaskGraph,
-  { asIs, destination }: { readonly asIs: ReadonlySet<string>; readonly destination: string | undefined },
+  {
+    asIs,
+    destination,
+  }: { readonly asIs: ReadonlySet<string>; readonly destination: string | undefined },
 ): Promise<WithheldTasks> {
   const objections = new Map<string, Objection>();
   const takenAsIs: string[] = [];
@@ -57,7 +63,8 @@ export async function findWithheldTasks(
 
   const delivered = await findDelivered(repository, view, destination);
   const isDelivered = (id: string): boolean =>
-    conversations.has(id) && ownCommits(conversations.get(id)!).every((round) => delivered.has(round));
+    conversations.has(id) &&
+    ownCommits(conversations.get(id)!).every((round) => delivered.has(round));
   // By task that the destination must not get, the decision that this goes back to.
   const blockers = new Map<string, string>();
   for (const [id, { reason, cause }] of objections) {
@@ -65,7 +72,8 @@ export async function findWithheldTasks(
     else if (reason === 'dismissed') objections.delete(id);
   }
 
-  // A map's iterator also visits the entries that are added during the loop, so this reaches indirect dependents too.
+  // A map's iterator also visits the entries that are added during the loop, so this reaches
+  // indirect dependents too.
   for (const [blocker, cause] of blockers) {
     for (const id of graph.dependents(blocker)) {
       if (blockers.has(id) || isDelivered(id)) continue;
@@ -76,12 +84,29 @@ export async function findWithheldTasks(
   return { objections, hasUndelivered: blockers.size > 0, takenAsIs };
 }
 
-/** The ids of the run's tasks and follow-ups whose commits `revision` has, also after a rebase or squash. */
-export async function findDelivered(repository: string, { run, tasks }: RunView, revision?: string): Promise<Set<string>> {
+/**
+ * The ids of the run's tasks and follow-ups whose commits `revision` has, also after a rebase or
+ * squash.
+ */
+export async function findDelivered(
+  repository: string,
+  { run, tasks }: RunView,
+  revision?: string,
+): Promise<Set<string>> {
   const tip = revision === undefined ? null : await resolveCommit(io, repository, revision);
   if (tip === null) return new Set();
-  const commits = new Map(tasks.flatMap(({ spec, commit, merge }) => (commit === null || merge ? [] : [[spec.id, commit]])));
-  const found = await findTasksOn(io, repository, run.spec.run, { base: run.spec.base, tasks: commits }, tip);
+  const commits = new Map(
+    tasks.flatMap(({ spec, commit, merge }) =>
+      commit === null || merge ? [] : [[spec.id, commit]],
+    ),
+  );
+  const found = await findTasksOn(
+    io,
+    repository,
+    run.spec.run,
+    { base: run.spec.base, tasks: commits },
+    tip,
+  );
   return new Set([...found].flatMap(([task, presence]) => (presence === 'reverted' ? [] : task)));
 }
 
@@ -93,17 +118,30 @@ function objectionTo(rounds: Rounds, isDismissed: boolean): Objection | null {
 
   // A merge corrects nothing, unless a person has replied to it.
   const before = rounds.at(-2) ?? newest;
-  if (merge !== undefined && newest.edit == null && countReplies(newest) === countReplies(before)) return null;
+  if (merge !== undefined && newest.edit == null && countReplies(newest) === countReplies(before)) {
+    return null;
+  }
 
-  const sentBack = (reason: Objection['reason'], detail: string): Objection => ({ reason, detail, cause: SENT_BACK });
+  const sentBack = (reason: Objection['reason'], detail: string): Objection => ({
+    reason,
+    detail,
+    cause: SENT_BACK,
+  });
   if (hasNewReply) return sentBack('correction-pending', 'its correction has not finished');
   if (state === 'held') return sentBack('correction-pending', 'its correction needs review');
-  if (state === 'needs-input') return sentBack('not-corrected', `its agent has answered without a change; ${TAKE_AS_IS}`);
-  if (state === 'open' || state === 'failed') return sentBack('not-corrected', `its correction is not done; ${TAKE_AS_IS}`);
+  if (state === 'needs-input') {
+    return sentBack('not-corrected', `its agent has answered without a change; ${TAKE_AS_IS}`);
+  }
+  if (state === 'open' || state === 'failed') {
+    return sentBack('not-corrected', `its correction is not done; ${TAKE_AS_IS}`);
+  }
   return sentBack('correction-pending', 'its correction has not finished');
 }
 
-/** A run that starts from a ready task of an earlier run has a copy of its commits. People decide on it in that earlier run. */
+/**
+ * A run that starts from a ready task of an earlier run has a copy of its commits. People decide on
+ * it in that earlier run.
+ */
 async function objectionToCarried(
   repository: string,
   { carried, branch = '' }: work.SkippedTask,
@@ -129,12 +167,18 @@ async function objectionToCarried(
 
   const delivered = await findDelivered(repository, earlier, destination);
   if (carried.tasks.every((id) => delivered.has(id))) return null;
-  return { ...objection, detail: `in run ${run}, ${objection.detail}`, cause: `${objection.cause} in run ${run}` };
+  return {
+    ...objection,
+    detail: `in run ${run}, ${objection.detail}`,
+    cause: `${objection.cause} in run ${run}`,
+  };
 }
 
 /** The ids of the finished rounds with work of the task's own, which a merge does not have. */
 function ownCommits(rounds: Rounds): string[] {
-  return rounds.flatMap(({ spec, state, merge }) => (state === 'landed' && merge === undefined ? spec.id : []));
+  return rounds.flatMap(({ spec, state, merge }) =>
+    state === 'landed' && merge === undefined ? spec.id : [],
+  );
 }
 
 /** A follow-up inherits the messages of the earlier rounds. */

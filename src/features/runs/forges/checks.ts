@@ -1,4 +1,7 @@
-/** Chooses among the results that a commit has for one check, and marks the checks that are required. */
+/**
+ * Chooses among the results that a commit has for one check, and marks the checks that are
+ * required.
+ */
 import type { CommitCheck } from './types.ts';
 
 /** A name or pattern of required checks. */
@@ -12,9 +15,13 @@ export function markRequired<Check extends CommitCheck>(
   checks: readonly Check[],
   requirements: readonly Requirement<Check>[],
 ): { checks: Check[]; missingChecks?: string[] } {
-  const missingChecks = requirements.flatMap(({ name, matches }) => (checks.some(matches) ? [] : name));
+  const missingChecks = requirements.flatMap(({ name, matches }) =>
+    checks.some(matches) ? [] : name,
+  );
   return {
-    checks: checks.map((check) => (requirements.some(({ matches }) => matches(check)) ? { ...check, isRequired: true } : check)),
+    checks: checks.map((check) =>
+      requirements.some(({ matches }) => matches(check)) ? { ...check, isRequired: true } : check,
+    ),
     ...(missingChecks.length > 0 && { missingChecks }),
   };
 }
@@ -23,7 +30,9 @@ export function markRequired<Check extends CommitCheck>(
 export function lastOfEachName<Check extends CommitCheck>(checks: readonly Check[]): Check[] {
   const last = new Map<string, Check>();
   for (const check of checks) {
-    if (check.state !== 'skipped' || (last.get(check.name) ?? check).state === 'skipped') last.set(check.name, check);
+    if (check.state !== 'skipped' || (last.get(check.name) ?? check).state === 'skipped') {
+      last.set(check.name, check);
+    }
   }
   return [...last.values()];
 }

@@ -1,6 +1,7 @@
 /**
- * A client for one repository on Gitea's REST API, with the logic that its issues and pull requests share. It reports the authors
- * and possible editors of each text, so that the caller can decide whether to trust it; the empty string is an unknown account.
+ * A client for one repository on Gitea's REST API, with the logic that its issues and pull requests
+ * share. It reports the authors and possible editors of each text, so that the caller can decide
+ * whether to trust it; the empty string is an unknown account.
  */
 import { collectPages, type Connection, type Reply } from './connection.ts';
 import { commentKey, isMarked, normalize } from './markers.ts';
@@ -25,8 +26,8 @@ export interface TimelineEvent extends GiteaText {
 }
 
 /**
- * The ids of an issue's edited comments, with 0 for its description. Null if that is unknown, because Gitea shows it only for a
- * public repository.
+ * The ids of an issue's edited comments, with 0 for its description. Null if that is unknown,
+ * because Gitea shows it only for a public repository.
  */
 type Edits = ReadonlySet<number> | null;
 
@@ -52,7 +53,12 @@ export class GiteaApi {
   }
 
   /** Sends a request. Rejects for an error status, unless it is `expected`. */
-  request(method: string, path: string, body?: object, expected: readonly number[] = []): Promise<Reply> {
+  request(
+    method: string,
+    path: string,
+    body?: object,
+    expected: readonly number[] = [],
+  ): Promise<Reply> {
     return this.#send(method, this.url(path), body, expected);
   }
 
@@ -65,8 +71,8 @@ export class GiteaApi {
   }
 
   /**
-   * Reads a resource, or returns null if it does not exist. Gitea also answers 404 when the token cannot see the repository, so a
-   * second request rules that out.
+   * Reads a resource, or returns null if it does not exist. Gitea also answers 404 when the token
+   * cannot see the repository, so a second request rules that out.
    */
   async find<T>(path: string): Promise<T | null> {
     const reply = await this.request('GET', path, undefined, [404]);
@@ -76,8 +82,8 @@ export class GiteaApi {
   }
 
   /**
-   * Reads every item of a paged list. Gitea removes hidden items after paging, so a short page need not be the last. The total in
-   * the header `x-total-count` shows whether more follow.
+   * Reads every item of a paged list. Gitea removes hidden items after paging, so a short page need
+   * not be the last. The total in the header `x-total-count` shows whether more follow.
    * - `field`: the name of the array, if the response is an object.
    * - `hasGaps`: the list has no usable total, so it is read until a page is empty.
    * - `isOptional`: a 404 counts as an empty list.
@@ -85,22 +91,39 @@ export class GiteaApi {
    */
   async list<T>(
     path: string,
-    options: { field?: string; hasGaps?: boolean; isOptional?: boolean; endsAfter?: (item: T) => Promise<boolean> } = {},
+    options: {
+      field?: string;
+      hasGaps?: boolean;
+      isOptional?: boolean;
+      endsAfter?: (item: T) => Promise<boolean>;
+    } = {},
   ): Promise<T[]> {
     const size = (this.#pageSize ??= await this.#readPageSize());
     return collectPages<T, number>(async (cursor) => {
       const page = cursor ?? 1;
       const query = `${path.includes('?') ? '&' : '?'}limit=${size}&page=${page}`;
-      const reply = await this.request('GET', path + query, undefined, options.isOptional === true ? [404] : []);
+      const reply = await this.request(
+        'GET',
+        path + query,
+        undefined,
+        options.isOptional === true ? [404] : [],
+      );
       if (reply.status === 404) return [[], null];
-      const json = options.field === undefined ? reply.json : (this.#content(reply) as Record<string, unknown>)[options.field];
+      const json =
+        options.field === undefined
+          ? reply.json
+          : (this.#content(reply) as Record<string, unknown>)[options.field];
       const items = (json ?? []) as T[];
-      if (reply.text === '' || !Array.isArray(items)) throw this.connection.error('unavailable', `sent no list for ${path}`);
+      if (reply.text === '' || !Array.isArray(items)) {
+        throw this.connection.error('unavailable', `sent no list for ${path}`);
+      }
       const total = Number(reply.headers.get('x-total-count'));
-      const hasMore = options.hasGaps === true ? items.length > 0 : items.length >= size || page * size < total;
+      const hasMore =
+        options.hasGaps === true ? items.length > 0 : items.length >= size || page * size < total;
       // Gitea returns null in place of an item that it fails to load.
       const loaded = items.filter((item) => item !== null);
-      const isLast = !hasMore || (loaded.length > 0 && (await options.endsAfter?.(loaded.at(-1)!)) === true);
+      const isLast =
+        !hasMore || (loaded.length > 0 && (await options.endsAfter?.(loaded.at(-1)!)) === true);
       return [loaded, isLast ? null : page + 1];
     });
   }
@@ -115,34 +138,58 @@ export class GiteaApi {
 
   /** The events of an issue or a pull request, oldest first. */
   async timeline(number: number | string): Promise<TimelineEvent[]> {
-    // A page can consist of hidden events, such as line comments, and then looks like the end. Without a page number, Gitea ignores
-    // the limit and sends everything. A single event leaves open whether this server does so.
+    // A page can consist of hidden events, such as line comments, and then looks like the end.
+    // Without a page number, Gitea ignores the limit and sends everything. A single event leaves
+    // open whether this server does so.
     const path = `/issues/${number}/timeline`;
     const { json } = await this.request('GET', `${path}?limit=1`);
-    const events = Array.isArray(json) ? (json as (TimelineEvent | null)[]).filter((event) => event !== null) : [];
+    const events = Array.isArray(json)
+      ? (json as (TimelineEvent | null)[]).filter((event) => event !== null)
+      : [];
     if (events.length > 1) return events;
     const paged = await this.list<TimelineEvent>(path, { hasGaps: true });
     return paged.length > events.length ? paged : events;
   }
 
-  /** The accounts with write access. In an organisation, Gitea also lists the teams that can only read pull requests. */
+  /**
+   * The accounts with write access. In an organisation, Gitea also lists the teams that can only
+   * read pull requests.
+   */
   async writers(): Promise<string[]> {
-    return (await this.get<GiteaText['user'][]>('/assignees')).map((user) => authorAccount({ user }));
+    return (await this.get<GiteaText['user'][]>('/assignees')).map((user) =>
+      authorAccount({ user }),
+    );
   }
 
-  /** A comment that Skein wrote starts with a hidden marker, and `key` is the name in that marker. It is undefined for others. */
-  async withKeys<T extends GiteaText>(comments: readonly T[]): Promise<(T & { readonly key: string | undefined })[]> {
+  /**
+   * A comment that Skein wrote starts with a hidden marker, and `key` is the name in that marker.
+   * It is undefined for others.
+   */
+  async withKeys<T extends GiteaText>(
+    comments: readonly T[],
+  ): Promise<(T & { readonly key: string | undefined })[]> {
     const account = await this.account();
-    return comments.map((each) => ({ ...each, key: authorAccount(each) === account ? commentKey(each.body) : undefined }));
+    return comments.map((each) => ({
+      ...each,
+      key: authorAccount(each) === account ? commentKey(each.body) : undefined,
+    }));
   }
 
   /** The conversation of an issue or a pull request. This list is not paged. */
-  async comments(number: number | string): Promise<(GiteaText & { readonly key: string | undefined })[]> {
+  async comments(
+    number: number | string,
+  ): Promise<(GiteaText & { readonly key: string | undefined })[]> {
     return this.withKeys(await this.get<GiteaText[]>(`/issues/${number}/comments`));
   }
 
-  /** Adds a comment to the conversation, or updates `existing`, which may also be a line comment. */
-  async writeComment(number: number | string, existing: GiteaText | undefined, body: string): Promise<void> {
+  /**
+   * Adds a comment to the conversation, or updates `existing`, which may also be a line comment.
+   */
+  async writeComment(
+    number: number | string,
+    existing: GiteaText | undefined,
+    body: string,
+  ): Promise<void> {
     if (existing === undefined) {
       await this.post(`/issues/${number}/comments`, { body });
     } else if (normalize(existing.body) !== normalize(body)) {
@@ -155,12 +202,15 @@ export class GiteaApi {
   }
 
   /**
-   * Reads which of an issue's description and comments were edited. Only a route of the web interface shows this, and it accepts
-   * no token. Call this after reading the texts, so that no edit is missed.
+   * Reads which of an issue's description and comments were edited. Only a route of the web
+   * interface shows this, and it accepts no token. Call this after reading the texts, so that no
+   * edit is missed.
    */
   async edits(number: number): Promise<Edits> {
     const url = `${this.server}/${this.repository}/issues/${number}/content-history/overview`;
-    const overview = (await this.connection.readPublic(url)) as { editedHistoryCountMap?: object | null } | null;
+    const overview = (await this.connection.readPublic(url)) as {
+      editedHistoryCountMap?: object | null;
+    } | null;
     const counts = overview?.editedHistoryCountMap ?? null;
     return counts === null ? null : new Set(Object.keys(counts).map(Number));
   }
@@ -168,7 +218,8 @@ export class GiteaApi {
   /**
    * The accounts that may have edited an issue's description.
    * - If `edits` is known: nobody, or one unknown account, because Gitea does not name the editor.
-   * - Otherwise: every account with write access except the token's own, because any of them could have.
+   * - Otherwise: every account with write access except the token's own, because any of them could
+   *   have.
    */
   async descriptionEditors(edits: Edits): Promise<string[]> {
     if (edits !== null) return edits.has(0) ? [''] : [];
@@ -177,24 +228,40 @@ export class GiteaApi {
   }
 
   async #readPageSize(): Promise<number> {
-    const settings = this.#content(await this.#send('GET', `${this.#root}/settings/api`)) as { max_response_items: number };
+    const settings = this.#content(await this.#send('GET', `${this.#root}/settings/api`)) as {
+      max_response_items: number;
+    };
     return Math.min(PAGE_SIZE, settings.max_response_items);
   }
 
-  async #send(method: string, url: string, body?: object, expected: readonly number[] = []): Promise<Reply> {
+  async #send(
+    method: string,
+    url: string,
+    body?: object,
+    expected: readonly number[] = [],
+  ): Promise<Reply> {
     const headers = { accept: 'application/json', 'content-type': 'application/json' };
-    const reply = await this.connection.send(url, { method, headers, body: body === undefined ? null : JSON.stringify(body) });
+    const reply = await this.connection.send(url, {
+      method,
+      headers,
+      body: body === undefined ? null : JSON.stringify(body),
+    });
     if (reply.status < 400 || expected.includes(reply.status)) return reply;
     throw this.connection.refusal(`${method} ${new URL(url).pathname}`, reply);
   }
 
   #content({ json, status }: Reply): unknown {
-    if (json === null) throw this.connection.error('unavailable', `sent an empty response (${status})`);
+    if (json === null) {
+      throw this.connection.error('unavailable', `sent an empty response (${status})`);
+    }
     return json;
   }
 }
 
-export function authorAccount({ user, original_author = '' }: Pick<GiteaText, 'user' | 'original_author'>): string {
+export function authorAccount({
+  user,
+  original_author = '',
+}: Pick<GiteaText, 'user' | 'original_author'>): string {
   if (user?.id === ACTIONS_USER_ID) return `${user.login.toLowerCase()}[bot]`;
   return user === null || user.id <= 0 || original_author !== '' ? '' : user.login.toLowerCase();
 }
@@ -206,8 +273,8 @@ export function lastReopening(events: readonly TimelineEvent[]): { reopenedBy?: 
 }
 
 /**
- * Converts a comment. An edited comment also gets an unknown author, because anyone with write access can edit it and Gitea does
- * not reveal who did.
+ * Converts a comment. An edited comment also gets an unknown author, because anyone with write
+ * access can edit it and Gitea does not reveal who did.
  */
 export function toComment(text: GiteaText, edits: Edits): Comment {
   const editors = (edits?.has(text.id) ?? text.updated_at !== text.created_at) ? [''] : [];

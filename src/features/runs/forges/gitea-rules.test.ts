@@ -1,8 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { mergesByRebase, mergeStyle, readRequirements } from './gitea-rules.ts';
 
-const requirementsOf = (rule) => readRequirements({ request: async () => ({ json: rule }) }, 'main');
-const requiring = (...patterns) => requirementsOf({ enable_status_check: true, status_check_contexts: patterns });
+const requirementsOf = (rule) =>
+  readRequirements({ request: async () => ({ json: rule }) }, 'main');
+const requiring = (...patterns) =>
+  requirementsOf({ enable_status_check: true, status_check_contexts: patterns });
 
 describe('the required checks of a Gitea branch', () => {
   it.for([
@@ -28,18 +30,29 @@ describe('the required checks of a Gitea branch', () => {
 
   it('are none without a rule that enables them', async () => {
     expect(await requirementsOf(null)).toEqual([]);
-    expect(await requirementsOf({ enable_status_check: false, status_check_contexts: ['test'] })).toEqual([]);
+    expect(
+      await requirementsOf({ enable_status_check: false, status_check_contexts: ['test'] }),
+    ).toEqual([]);
   });
 });
 
 describe('the merge style of a Gitea repository', () => {
   it('is the default style while that is allowed', () => {
-    const settings = { default_merge_style: 'squash', allow_rebase: true, allow_squash_merge: true };
+    const settings = {
+      default_merge_style: 'squash',
+      allow_rebase: true,
+      allow_squash_merge: true,
+    };
     expect([mergeStyle(settings), mergesByRebase(settings)]).toEqual(['squash', false]);
   });
 
   it('is otherwise the first allowed style', () => {
-    const settings = { default_merge_style: 'merge', allow_merge_commits: false, allow_rebase: true, allow_squash_merge: true };
+    const settings = {
+      default_merge_style: 'merge',
+      allow_merge_commits: false,
+      allow_rebase: true,
+      allow_squash_merge: true,
+    };
     expect([mergeStyle(settings), mergesByRebase(settings)]).toEqual(['rebase', true]);
   });
 });

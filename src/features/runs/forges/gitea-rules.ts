@@ -1,4 +1,7 @@
-/** Reads what a Gitea repository demands of a merge: the required checks of a branch, and the merge style. */
+/**
+ * Reads what a Gitea repository demands of a merge: the required checks of a branch, and the merge
+ * style.
+ */
 import type { Requirement } from './checks.ts';
 import type { GiteaApi } from './gitea-api.ts';
 
@@ -11,14 +14,21 @@ const STYLES = {
   'fast-forward-only': 'allow_fast_forward_only_merge',
 } as const;
 
-export interface MergeSettings extends Partial<Readonly<Record<(typeof STYLES)[keyof typeof STYLES], boolean>>> {
+export interface MergeSettings extends Partial<
+  Readonly<Record<(typeof STYLES)[keyof typeof STYLES], boolean>>
+> {
   readonly default_merge_style: string;
 }
 
-/** The default style, or the first allowed one, because Gitea keeps a default that it no longer allows. */
+/**
+ * The default style, or the first allowed one, because Gitea keeps a default that it no longer
+ * allows.
+ */
 export function mergeStyle(settings: MergeSettings | null): string {
   const preferred = settings?.default_merge_style ?? 'merge';
-  const allowed = Object.entries(STYLES).flatMap(([style, setting]) => (settings?.[setting] === true ? style : []));
+  const allowed = Object.entries(STYLES).flatMap(([style, setting]) =>
+    settings?.[setting] === true ? style : [],
+  );
   return allowed.includes(preferred) ? preferred : (allowed[0] ?? preferred);
 }
 
@@ -26,10 +36,21 @@ export function mergesByRebase(settings: MergeSettings | null): boolean {
   return ['rebase', 'rebase-merge', 'fast-forward-only'].includes(mergeStyle(settings));
 }
 
-/** Only an administrator may read protection rules, but the branch shows every reader the checks of the rule that applies. */
+/**
+ * Only an administrator may read protection rules, but the branch shows every reader the checks of
+ * the rule that applies.
+ */
 export async function readRequirements(api: GiteaApi, branch: string): Promise<Requirement[]> {
-  const { json } = await api.request('GET', `/branches/${encodeURIComponent(branch)}`, undefined, [403, 404]);
-  const rule = json as { enable_status_check?: boolean; status_check_contexts?: string[] | null } | null;
+  const { json } = await api.request(
+    'GET',
+    `/branches/${encodeURIComponent(branch)}`,
+    undefined,
+    [403, 404],
+  );
+  const rule = json as {
+    enable_status_check?: boolean;
+    status_check_contexts?: string[] | null;
+  } | null;
   if (rule?.enable_status_check !== true) return [];
   const patterns = rule.status_check_contexts ?? [];
   // Without a pattern, Gitea requires every check, and at least one.
@@ -39,7 +60,10 @@ export async function readRequirements(api: GiteaApi, branch: string): Promise<R
   });
 }
 
-/** Unlike in a path, a wildcard also matches `/`. Returns null for an invalid pattern, which Gitea ignores. */
+/**
+ * Unlike in a path, a wildcard also matches `/`. Returns null for an invalid pattern, which Gitea
+ * ignores.
+ */
 function compileGlob(glob: string): RegExp | null {
   let depth = 0;
   const source = glob.replaceAll(/\\.|\[(?:\\.|[^\]\\])*\]|\*+|[?{},.+^$()|]/gs, (token) => {

@@ -1,9 +1,15 @@
 /**
- * Implements `Tracker` for Gitea: the issues of a repository that have a given label are its tickets. `versions` returns a hash
- * for each ticket, which tells a poller when to read it again. Skein's own comments have a hidden `key`, by which they are
- * updated instead of repeated.
+ * Implements `Tracker` for Gitea: the issues of a repository that have a given label are its
+ * tickets. `versions` returns a hash for each ticket, which tells a poller when to read it again.
+ * Skein's own comments have a hidden `key`, by which they are updated instead of repeated.
  */
-import { authorAccount, type GiteaApi, type GiteaText, lastReopening, toComment } from './gitea-api.ts';
+import {
+  authorAccount,
+  type GiteaApi,
+  type GiteaText,
+  lastReopening,
+  toComment,
+} from './gitea-api.ts';
 import { downloadUpload } from './gitea-uploads.ts';
 import { markComment, unmarkComment } from './markers.ts';
 import type { Ticket, Tracker } from './types.ts';
@@ -21,8 +27,10 @@ interface Issue extends GiteaText {
 }
 
 export function giteaTickets(api: GiteaApi, label: string): Tracker {
-  const isLabel = (each: { name: string } | null): boolean => each?.name.toLowerCase() === label.toLowerCase();
-  const isActive = (issue: Issue): boolean => issue.state === 'open' && (issue.labels ?? []).some(isLabel);
+  const isLabel = (each: { name: string } | null): boolean =>
+    each?.name.toLowerCase() === label.toLowerCase();
+  const isActive = (issue: Issue): boolean =>
+    issue.state === 'open' && (issue.labels ?? []).some(isLabel);
   const findIssue = async (id: string): Promise<Issue | null> =>
     /^[1-9]\d*$/.test(id) ? api.find<Issue>(`/issues/${id}`) : null;
 
@@ -32,12 +40,18 @@ export function giteaTickets(api: GiteaApi, label: string): Tracker {
     // The list is missing in a repository that has dependencies switched off.
     const dependencies = await api.list<Issue>(`${path}/dependencies`, { isOptional: true });
     // A label event has the body `1` if the label was added.
-    const labelled = events.findLast((event) => event.type === 'label' && event.body === '1' && isLabel(event.label));
+    const labelled = events.findLast(
+      (event) => event.type === 'label' && event.body === '1' && isLabel(event.label),
+    );
     const comments = issue.comments === 0 ? [] : await api.othersComments(issue.number);
     const edits = await api.edits(issue.number);
-    const writers = [issue, ...events.filter(({ type }) => type === 'change_title')].map(authorAccount);
+    const writers = [issue, ...events.filter(({ type }) => type === 'change_title')].map(
+      authorAccount,
+    );
     const closedBlockers = dependencies
-      .filter(({ state, repository }) => state === 'closed' && repository?.id === issue.repository?.id)
+      .filter(
+        ({ state, repository }) => state === 'closed' && repository?.id === issue.repository?.id,
+      )
       .map(({ number }) => String(number));
     return {
       id: String(issue.number),
@@ -51,7 +65,9 @@ export function giteaTickets(api: GiteaApi, label: string): Tracker {
       blockers: dependencies
         .filter(({ state }) => state !== 'closed')
         .map(({ repository, number }) =>
-          repository?.id === issue.repository?.id ? String(number) : `${repository?.full_name ?? 'hidden'}#${number}`,
+          repository?.id === issue.repository?.id
+            ? String(number)
+            : `${repository?.full_name ?? 'hidden'}#${number}`,
         ),
       ...(closedBlockers.length > 0 && { closedBlockers }),
       comments: comments.map((each) => toComment(each, edits)),
@@ -59,7 +75,8 @@ export function giteaTickets(api: GiteaApi, label: string): Tracker {
     };
   }
 
-  // Gitea's list does not show every change, so the cache rereads tickets. Blocked tickets (`isWaiting`) are reread more often.
+  // Gitea's list does not show every change, so the cache rereads tickets. Blocked tickets
+  // (`isWaiting`) are reread more often.
   const cache = new VersionCache<Issue>(
     ({ title, body, comments }) => [title, body, comments],
     async (issue) => {
@@ -75,8 +92,8 @@ export function giteaTickets(api: GiteaApi, label: string): Tracker {
 
   return {
     async versions() {
-      // The label filter is only an optimization, and `isActive` checks again. Gitea splits the filter at commas, and ignores it
-      // if the label is unknown or belongs to an organisation.
+      // The label filter is only an optimization, and `isActive` checks again. Gitea splits the
+      // filter at commas, and ignores it if the label is unknown or belongs to an organisation.
       const filter = label.includes(',') ? '' : `&labels=${encodeURIComponent(label)}`;
       const issues = await api.list<Issue>(`/issues?state=open&type=issues${filter}`);
       const versions = await cache.poll(issues.filter(isActive), api.connection.serverTimeMs);
@@ -88,7 +105,9 @@ export function giteaTickets(api: GiteaApi, label: string): Tracker {
     },
     async comment(id, key, markdown) {
       const body = markComment(key, markdown);
-      if ((await findIssue(id)) === null) throw api.connection.error('refused', `has no issue ${id} in ${api.repository}`);
+      if ((await findIssue(id)) === null) {
+        throw api.connection.error('refused', `has no issue ${id} in ${api.repository}`);
+      }
       const existing = (await api.comments(id)).find((each) => each.key === key);
       await api.writeComment(id, existing, body);
     },
@@ -99,7 +118,9 @@ export function giteaTickets(api: GiteaApi, label: string): Tracker {
     },
     download: (id, url, bytesMax) => downloadUpload(api, id, url, bytesMax),
     async complete(id) {
-      if ((await findIssue(id))?.state === 'open') await api.request('PATCH', `/issues/${id}`, { state: 'closed' });
+      if ((await findIssue(id))?.state === 'open') {
+        await api.request('PATCH', `/issues/${id}`, { state: 'closed' });
+      }
     },
   };
 }

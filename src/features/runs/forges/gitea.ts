@@ -1,7 +1,8 @@
 /**
- * The `ForgeClient` for Gitea: polls, reads, publishes and merges the pull requests of one repository, and fetches their CI logs.
- * A poll (`versions`) returns a hash for each pull request that changes when it does. Gitea's list does not show every change, so
- * a `VersionCache` rereads pull requests, and more often those marked `isWaiting`.
+ * The `ForgeClient` for Gitea: polls, reads, publishes and merges the pull requests of one
+ * repository, and fetches their CI logs. A poll (`versions`) returns a hash for each pull request
+ * that changes when it does. Gitea's list does not show every change, so a `VersionCache` rereads
+ * pull requests, and more often those marked `isWaiting`.
  */
 import { type BaseHistory, memoize, withBaseResults } from './base-checks.ts';
 import { lastOfEachName, markRequired, type Requirement } from './checks.ts';
@@ -17,11 +18,14 @@ import type { CommitCheck, ForgeClient, ForgePullRequest } from './types.ts';
 import { VersionCache } from './version-cache.ts';
 
 /**
- * Gitea reports `mergeable: false` both for a conflict and while it is still checking for one. A check normally ends within this
- * time.
+ * Gitea reports `mergeable: false` both for a conflict and while it is still checking for one. A
+ * check normally ends within this time.
  */
 const CONFLICT_CHECK_MS = 10_000;
-/** For this long after a change, CI may still start or be rerun, so the pull request is polled more often. */
+/**
+ * For this long after a change, CI may still start or be rerun, so the pull request is polled more
+ * often.
+ */
 const RECENT_MS = 30 * 60_000;
 
 interface Branch {
@@ -52,24 +56,39 @@ interface BaseReader extends Pick<BaseHistory, 'checks' | 'parent'> {
 
 type Status = Readonly<Record<'context' | 'status' | 'description' | 'target_url', string>>;
 
-export function openGitea(connection: Connection, server: string, repository: string): Omit<ForgeClient, 'gitEnvironment'> {
+export function openGitea(
+  connection: Connection,
+  server: string,
+  repository: string,
+): Omit<ForgeClient, 'gitEnvironment'> {
   const api = new GiteaApi(connection, server, repository);
   const caches = new Map<string, VersionCache<Pull>>();
-  // By pull request number: the head and base commits that Gitea reports as unmergeable, and since when.
+  // By pull request number: the head and base commits that Gitea reports as unmergeable, and since
+  // when.
   const unmergeable = new Map<number, { readonly commits: string; readonly sinceMs: number }>();
   const listOpen = (): Promise<Pull[]> => api.list('/pulls?state=open&sort=oldest');
   const isFromFork = ({ head, base }: Pull): boolean => head.repo_id !== base.repo_id;
 
-  // Whether a pull request conflicts with its base, or null if that is not known yet. It only counts as conflicting once the same
-  // commits have been unmergeable for `CONFLICT_CHECK_MS`.
-  function hasConflict({ number, state, mergeable, draft, merge_base, head, base }: Pull): boolean | null {
+  // Whether a pull request conflicts with its base, or null if that is not known yet. It only
+  // counts as conflicting once the same commits have been unmergeable for `CONFLICT_CHECK_MS`.
+  function hasConflict({
+    number,
+    state,
+    mergeable,
+    draft,
+    merge_base,
+    head,
+    base,
+  }: Pull): boolean | null {
     // A draft is never mergeable, and a branch that contains its base cannot conflict.
     if (mergeable || draft || state !== 'open' || merge_base === base.sha) {
       unmergeable.delete(number);
       return mergeable ? false : null;
     }
     const commits = head.sha + base.sha;
-    if (unmergeable.get(number)?.commits !== commits) unmergeable.set(number, { commits, sinceMs: Date.now() });
+    if (unmergeable.get(number)?.commits !== commits) {
+      unmergeable.set(number, { commits, sinceMs: Date.now() });
+    }
     return Date.now() - unmergeable.get(number)!.sinceMs >= CONFLICT_CHECK_MS ? true : null;
   }
 
@@ -82,7 +101,9 @@ export function openGitea(connection: Connection, server: string, repository: st
       const history = (await api.list<Status>(`${commit}/statuses?sort=highestindex`)).map(toCheck);
       const newest = new Map(history.map((check) => [check.name, check]));
       // Even a job that is skipped is first reported as pending.
-      checks = lastOfEachName(history.filter((check) => check.state !== 'pending' || newest.get(check.name) === check));
+      checks = lastOfEachName(
+        history.filter((check) => check.state !== 'pending' || newest.get(check.name) === check),
+      );
     }
     return checks.toSorted((a, b) => (a.name < b.name ? -1 : 1));
   }
@@ -135,7 +156,8 @@ export function openGitea(connection: Connection, server: string, repository: st
     new VersionCache<Pull>(
       ({ head, base, mergeable, draft }) => [head.sha, base.label, mergeable, draft],
       async (listed) => {
-        // Gitea postpones the conflict check of an inactive pull request until that pull request is fetched individually.
+        // Gitea postpones the conflict check of an inactive pull request until that pull request is
+        // fetched individually.
         const pull = listed.mergeable ? listed : await api.get<Pull>(`/pulls/${listed.number}`);
         const content = await toPullRequest(pull, polledBases);
         const isWaiting =
@@ -162,13 +184,24 @@ export function openGitea(connection: Connection, server: string, repository: st
     },
     async findEnded(_branch, commit) {
       const account = await api.account();
-      // Gitea cannot filter by branch. A pull request that last changed before the commit was made cannot have it.
+      // Gitea cannot filter by branch. A pull request that last changed before the commit was made
+      // cannot have it.
       const endsAfter = async (last: Pull): Promise<boolean> => {
-        const { status, json } = await api.request('GET', `/git/commits/${commit}?stat=false&files=false`, undefined, [404]);
-        return status === 404 || Date.parse(last.updated_at) < Date.parse((json as { created: string }).created);
+        const { status, json } = await api.request(
+          'GET',
+          `/git/commits/${commit}?stat=false&files=false`,
+          undefined,
+          [404],
+        );
+        return (
+          status === 404 ||
+          Date.parse(last.updated_at) < Date.parse((json as { created: string }).created)
+        );
       };
       const recent = await api.list<Pull>('/pulls?state=closed&sort=recentupdate', { endsAfter });
-      const pull = recent.find((each) => each.head.sha === commit && authorAccount(each) === account);
+      const pull = recent.find(
+        (each) => each.head.sha === commit && authorAccount(each) === account,
+      );
       return pull && { number: pull.number, url: pull.html_url };
     },
     create: (fields) => api.post('/pulls', fields),
@@ -182,14 +215,19 @@ export function openGitea(connection: Connection, server: string, repository: st
     tickets: (label) => giteaTickets(api, label),
     publish: (draft) => publish(writer, draft),
     read: async (number) => toPullRequest(await api.get<Pull>(`/pulls/${number}`)),
-    comment: (number, key, markdown, thread) => writePullComment(api, number, key, markdown, thread),
+    comment: (number, key, markdown, thread) =>
+      writePullComment(api, number, key, markdown, thread),
     download: (number, url, bytesMax) => downloadUpload(api, String(number), url, bytesMax),
     async versions(prefix) {
       const account = await api.account();
       const open = await listOpen();
-      for (const number of unmergeable.keys()) if (!open.some((pull) => pull.number === number)) unmergeable.delete(number);
+      for (const number of unmergeable.keys()) {
+        if (!open.some((pull) => pull.number === number)) unmergeable.delete(number);
+      }
       const ownPulls = open.filter(
-        (pull) => pull.head.label.startsWith(prefix) && (!isFromFork(pull) || authorAccount(pull) === account),
+        (pull) =>
+          pull.head.label.startsWith(prefix) &&
+          (!isFromFork(pull) || authorAccount(pull) === account),
       );
       if (!caches.has(prefix)) caches.set(prefix, createCache());
       polledBases = createBaseReader();
@@ -201,38 +239,58 @@ export function openGitea(connection: Connection, server: string, repository: st
       const [jobPath] = /\/actions\/runs\/\d+\/jobs\/\d+$/.exec(url) ?? [];
       if (jobPath === undefined) return null;
       const query = `/actions/runs?head_sha=${encodeURIComponent(head)}`;
-      // Probe for access first: older versions of Gitea lack this list, and 1.25 shows it only to the repository's owners.
+      // Probe for access first: older versions of Gitea lack this list, and 1.25 shows it only to
+      // the repository's owners.
       if ((await connection.downloadLog(api.url(`${query}&limit=1&page=1`))) === null) return null;
       for (const run of await api.list<{ id: number }>(query, { field: 'workflow_runs' })) {
-        const jobs = await api.list<{ id: number; html_url: string }>(`/actions/runs/${run.id}/jobs`, { field: 'jobs' });
+        const jobs = await api.list<{ id: number; html_url: string }>(
+          `/actions/runs/${run.id}/jobs`,
+          { field: 'jobs' },
+        );
         const job = jobs.find(({ html_url }) => html_url.endsWith(jobPath));
-        if (job !== undefined) return connection.downloadLog(api.url(`/actions/jobs/${job.id}/logs`));
+        if (job !== undefined) {
+          return connection.downloadLog(api.url(`/actions/jobs/${job.id}/logs`));
+        }
       }
       return null;
     },
     async merge(number, head) {
-      // This read also restarts a conflict check that Gitea has postponed, or lost in a restart. Until that ends, it refuses.
+      // This read also restarts a conflict check that Gitea has postponed, or lost in a restart.
+      // Until that ends, it refuses.
       const pull = await api.get<Pull>(`/pulls/${number}`);
       if (pull.merged) return null;
       if (pull.state === 'closed') return 'the pull request is closed';
       if (pull.head.sha !== head) return `the head of the pull request is now ${pull.head.sha}`;
       const fields = { Do: mergeStyle(pull.base.repo), head_commit_id: head };
-      const { status, json } = await api.request('POST', `/pulls/${number}/merge`, fields, [405, 409]);
-      return status < 400 || (await api.get<Pull>(`/pulls/${number}`)).merged ? null : describeRefusal(json);
+      const { status, json } = await api.request(
+        'POST',
+        `/pulls/${number}/merge`,
+        fields,
+        [405, 409],
+      );
+      return status < 400 || (await api.get<Pull>(`/pulls/${number}`)).merged
+        ? null
+        : describeRefusal(json);
     },
   };
 }
 
-/** For a conflict, Gitea sends git's output instead of a message. Its progress and hints are for someone at a terminal. */
+/**
+ * For a conflict, Gitea sends git's output instead of a message. Its progress and hints are for
+ * someone at a terminal.
+ */
 function describeRefusal(json: unknown): string {
   const { StdOut = '', StdErr = '' } = (json ?? {}) as { StdOut?: string; StdErr?: string };
-  const lines = `${StdOut}\n${StdErr}`.split(/[\r\n]+/).filter((line) => !/^(?:$|hint:|Rebasing \(|Auto-merging )/.test(line));
+  const lines = `${StdOut}\n${StdErr}`
+    .split(/[\r\n]+/)
+    .filter((line) => !/^(?:$|hint:|Rebasing \(|Auto-merging )/.test(line));
   return lines.join('\n') || describeBody(json);
 }
 
 /**
- * Gitea has no status for a cancelled job, and older versions have none for a skipped one, so only the description from Gitea
- * Actions shows them. A `warning` does not block a merge on Gitea, but is no evidence that the change works.
+ * Gitea has no status for a cancelled job, and older versions have none for a skipped one, so only
+ * the description from Gitea Actions shows them. A `warning` does not block a merge on Gitea, but
+ * is no evidence that the change works.
  */
 function checkState(status: string, description: string): CommitCheck['state'] {
   if (status === 'pending') return 'pending';

@@ -1,6 +1,7 @@
 /**
- * Authenticates as a GitHub App. A JSON Web Token (JWT) that is signed with the app's private key finds the app's installation
- * and creates an installation token, which lasts an hour and is limited to the one repository.
+ * Authenticates as a GitHub App. A JSON Web Token (JWT) that is signed with the app's private key
+ * finds the app's installation and creates an installation token, which lasts an hour and is
+ * limited to the one repository.
  */
 import { createPrivateKey, type KeyObject, sign } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -10,10 +11,14 @@ import { Connection, type Reply } from './connection.ts';
 export const APP_ID = 'SKEIN_GITHUB_APP_ID';
 export const APP_KEY_FILE = 'SKEIN_GITHUB_APP_KEY_FILE';
 
-/** A token is replaced this long before it expires, so that a git process which has just received it has time to finish. */
+/**
+ * A token is replaced this long before it expires, so that a git process which has just received it
+ * has time to finish.
+ */
 const RENEWAL_MARGIN_MS = 15 * 60_000;
 /**
- * GitHub rejects a JWT that was issued in the future or expires in more than ten minutes. Both claims leave a minute of slack.
+ * GitHub rejects a JWT that was issued in the future or expires in more than ten minutes. Both
+ * claims leave a minute of slack.
  */
 const CLOCK_SLACK_SECONDS = 60;
 const JWT_SECONDS = 540;
@@ -79,23 +84,46 @@ export class AppConnection extends Connection {
 
   async #renew(): Promise<void> {
     const { repository } = this.#settings;
-    const found = await this.#request(`/repos/${repository}/installation`, {}, `install the app on ${repository}`);
+    const found = await this.#request(
+      `/repos/${repository}/installation`,
+      {},
+      `install the app on ${repository}`,
+    );
     const { id, app_slug: slug } = found as { id: number; app_slug: string };
-    const create = { method: 'POST', body: JSON.stringify({ repositories: [repository.split('/')[1]] }) };
-    const created = await this.#request(`/app/installations/${id}/access_tokens`, create, 'check the installation of the app');
-    const { token, expires_at: expiry, permissions = {} } = created as { token: string; expires_at: string; permissions?: {} };
+    const create = {
+      method: 'POST',
+      body: JSON.stringify({ repositories: [repository.split('/')[1]] }),
+    };
+    const created = await this.#request(
+      `/app/installations/${id}/access_tokens`,
+      create,
+      'check the installation of the app',
+    );
+    const {
+      token,
+      expires_at: expiry,
+      permissions = {},
+    } = created as { token: string; expires_at: string; permissions?: {} };
     this.#token.value = token;
     this.installation = { account: `${slug.toLowerCase()}[bot]`, permissions };
-    this.#renewAtMs = Date.now() + (Date.parse(expiry) - this.#asApp.serverTimeMs) - RENEWAL_MARGIN_MS;
+    this.#renewAtMs =
+      Date.now() + (Date.parse(expiry) - this.#asApp.serverTimeMs) - RENEWAL_MARGIN_MS;
   }
 
-  /** Sends a request as the app. A refusal has the code `token`, because it lasts only until someone follows the `advice`. */
+  /**
+   * Sends a request as the app. A refusal has the code `token`, because it lasts only until someone
+   * follows the `advice`.
+   */
   async #request(path: string, init: RequestInit, advice: string): Promise<unknown> {
     const { id, keyFile, root } = this.#settings;
     const key = readKey(keyFile);
     const send = (nowMs: number): Promise<Reply | null> => {
       this.#jwt.value = createJwt(id, key, nowMs);
-      const headers = { accept: 'application/vnd.github+json', 'content-type': 'application/json', 'user-agent': 'skein' };
+      const headers = {
+        accept: 'application/vnd.github+json',
+        'content-type': 'application/json',
+        'user-agent': 'skein',
+      };
       return this.#asApp.send(root + path, { ...init, headers }).catch((error: unknown) => {
         if (isRejectedToken(error)) return null;
         throw error;
@@ -106,7 +134,10 @@ export class AppConnection extends Connection {
     if (reply !== null && reply.status < 400) return reply.json;
     const { message } =
       reply === null
-        ? this.#asApp.error('refused', `does not accept the app's key: check ${APP_ID} and ${APP_KEY_FILE}`)
+        ? this.#asApp.error(
+            'refused',
+            `does not accept the app's key: check ${APP_ID} and ${APP_KEY_FILE}`,
+          )
         : this.#asApp.refusal('a token for the app', reply);
     throw new ForgeError('token', reply === null ? message : `${message}: ${advice}`);
   }
@@ -122,9 +153,15 @@ function readKey(file: string): KeyObject {
   try {
     pem = readFileSync(file);
   } catch (cause) {
-    throw new ForgeError('token', `cannot read the file in ${APP_KEY_FILE} (${(cause as { code: string }).code})`);
+    throw new ForgeError(
+      'token',
+      `cannot read the file in ${APP_KEY_FILE} (${(cause as { code: string }).code})`,
+    );
   }
-  const invalid = new ForgeError('token', `the file in ${APP_KEY_FILE} is not an unencrypted RSA private key in PEM format`);
+  const invalid = new ForgeError(
+    'token',
+    `the file in ${APP_KEY_FILE} is not an unencrypted RSA private key in PEM format`,
+  );
   let key: KeyObject;
   try {
     key = createPrivateKey({ key: pem, passphrase: '' });
@@ -137,7 +174,15 @@ function readKey(file: string): KeyObject {
 
 function createJwt(issuer: string, key: KeyObject, nowMs: number): string {
   const now = Math.floor(nowMs / 1000);
-  const claims = { iat: now - CLOCK_SLACK_SECONDS, exp: now + JWT_SECONDS, iss: /^\d+$/.test(issuer) ? Number(issuer) : issuer };
-  const signed = [{ alg: 'RS256', typ: 'JWT' }, claims].map((part) => Buffer.from(JSON.stringify(part)).toString('base64url'));
-  return [...signed, sign('sha256', Buffer.from(signed.join('.')), key).toString('base64url')].join('.');
+  const claims = {
+    iat: now - CLOCK_SLACK_SECONDS,
+    exp: now + JWT_SECONDS,
+    iss: /^\d+$/.test(issuer) ? Number(issuer) : issuer,
+  };
+  const signed = [{ alg: 'RS256', typ: 'JWT' }, claims].map((part) =>
+    Buffer.from(JSON.stringify(part)).toString('base64url'),
+  );
+  return [...signed, sign('sha256', Buffer.from(signed.join('.')), key).toString('base64url')].join(
+    '.',
+  );
 }

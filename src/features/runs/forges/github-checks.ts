@@ -1,7 +1,8 @@
 /**
- * Reads the CI results of a commit on GitHub. One GraphQL list, the rollup, has its commit statuses and check runs. A
- * fine-grained token may not read the check runs of a private repository. The REST routes for Actions and for statuses then
- * replace the list, and the rollup's overall state, which stays readable, accounts for the checks of other apps.
+ * Reads the CI results of a commit on GitHub. One GraphQL list, the rollup, has its commit statuses
+ * and check runs. A fine-grained token may not read the check runs of a private repository. The
+ * REST routes for Actions and for statuses then replace the list, and the rollup's overall state,
+ * which stays readable, accounts for the checks of other apps.
  */
 import { lastOfEachName } from './checks.ts';
 import { type GitHubApi, isForbidden } from './github-api.ts';
@@ -17,8 +18,9 @@ const CHECKS: List = [
      checkSuite { workflowRun { databaseId event workflow { name } } } }`,
 ];
 /**
- * The summary of the checks of a commit or a pull request. `state` is selected apart from `contexts`, because it otherwise counts
- * superseded runs. The id of the last check lets a poll notice a rerun with the same result.
+ * The summary of the checks of a commit or a pull request. `state` is selected apart from
+ * `contexts`, because it otherwise counts superseded runs. The id of the last check lets a poll
+ * notice a rerun with the same result.
  */
 export const CHECK_SUMMARY = `optionalState: statusCheckRollup { state }
   optionalCounts: statusCheckRollup { contexts(last: 1) { nodes { ... on Node { id } }
@@ -42,7 +44,9 @@ type Counts = readonly ({ readonly state: string; readonly count: number } | nul
 export interface CheckSummary {
   readonly optionalState?: { readonly state: string } | null;
   readonly optionalCounts?: {
-    readonly contexts: Readonly<Record<'checkRunCountsByState' | 'statusContextCountsByState', Counts | null>>;
+    readonly contexts: Readonly<
+      Record<'checkRunCountsByState' | 'statusContextCountsByState', Counts | null>
+    >;
   } | null;
 }
 
@@ -58,7 +62,12 @@ export interface GitHubCheck extends CommitCheck {
 
 /** A commit status or a check run. */
 interface Context extends Partial<
-  Readonly<Record<'state' | 'description' | 'targetUrl' | 'conclusion' | 'title' | 'summary' | 'detailsUrl', string | null>>
+  Readonly<
+    Record<
+      'state' | 'description' | 'targetUrl' | 'conclusion' | 'title' | 'summary' | 'detailsUrl',
+      string | null
+    >
+  >
 > {
   readonly name: string;
   readonly databaseId?: number;
@@ -80,39 +89,69 @@ interface Attempt {
   readonly check_suite?: { readonly id: number } | null;
 }
 
-/** The newest check of each name, sorted by name. `isComplete` is false if the token may not read every kind of check. */
-export async function readChecks(api: GitHubApi, head: string): Promise<{ checks: GitHubCheck[]; isComplete: boolean }> {
-  // The runs are read first, so that a job which fails meanwhile is not taken for a run that failed without one.
+/**
+ * The newest check of each name, sorted by name. `isComplete` is false if the token may not read
+ * every kind of check.
+ */
+export async function readChecks(
+  api: GitHubApi,
+  head: string,
+): Promise<{ checks: GitHubCheck[]; isComplete: boolean }> {
+  // The runs are read first, so that a job which fails meanwhile is not taken for a run that failed
+  // without one.
   const runs = await readRuns(api, head);
   const rollup = await readRollup(api, head, runs).catch((error: unknown) => {
     if (isForbidden(error)) return null;
     throw error;
   });
   const found = rollup ?? (await readWithoutCheckRuns(api, head, runs));
-  const checks = [...found, ...describeRuns(runs, found)].toSorted((a, b) => (a.name < b.name ? -1 : 1));
+  const checks = [...found, ...describeRuns(runs, found)].toSorted((a, b) =>
+    a.name < b.name ? -1 : 1,
+  );
   return { checks, isComplete: rollup !== null };
 }
 
 /**
- * A value that changes every few minutes if the summary cannot show that one of several checks has ended, because the token may
- * read only the overall state. As part of a version, it has the pull request read again.
+ * A value that changes every few minutes if the summary cannot show that one of several checks has
+ * ended, because the token may read only the overall state. As part of a version, it has the pull
+ * request read again.
  */
-export function rereadPeriod({ optionalState, optionalCounts }: CheckSummary, nowMs: number): number | null {
-  const isCounted = optionalCounts?.contexts.checkRunCountsByState?.every((each) => each !== null) === true;
-  return isCounted || (optionalState?.state ?? 'SUCCESS') === 'SUCCESS' ? null : Math.floor(nowMs / REREAD_MS);
+export function rereadPeriod(
+  { optionalState, optionalCounts }: CheckSummary,
+  nowMs: number,
+): number | null {
+  const isCounted =
+    optionalCounts?.contexts.checkRunCountsByState?.every((each) => each !== null) === true;
+  return isCounted || (optionalState?.state ?? 'SUCCESS') === 'SUCCESS'
+    ? null
+    : Math.floor(nowMs / REREAD_MS);
 }
 
-async function readRollup(api: GitHubApi, head: string, runs: readonly WorkflowRun[]): Promise<GitHubCheck[]> {
+async function readRollup(
+  api: GitHubApi,
+  head: string,
+  runs: readonly WorkflowRun[],
+): Promise<GitHubCheck[]> {
   type Found = { statusCheckRollup: { id: string; contexts: Page<Context> } | null };
-  const rollup = (await api.commit<Found>(head, `statusCheckRollup { id ${select(CHECKS)} }`))?.statusCheckRollup;
-  const contexts = rollup ? await api.all(rollup.id, 'StatusCheckRollup', CHECKS, rollup.contexts) : [];
+  const rollup = (await api.commit<Found>(head, `statusCheckRollup { id ${select(CHECKS)} }`))
+    ?.statusCheckRollup;
+  const contexts = rollup
+    ? await api.all(rollup.id, 'StatusCheckRollup', CHECKS, rollup.contexts)
+    : [];
   const checks = contexts.map((check): GitHubCheck => {
     const run = check.checkSuite?.workflowRun;
     return {
       // A job has the id of its check run.
       ...(run
-        ? { ...identifyJob(run.workflow.name, check.name, run.event), job: check.databaseId!, run: run.databaseId }
-        : { name: check.name, ...(check.databaseId !== undefined && { checkRun: check.databaseId }) }),
+        ? {
+            ...identifyJob(run.workflow.name, check.name, run.event),
+            job: check.databaseId!,
+            run: run.databaseId,
+          }
+        : {
+            name: check.name,
+            ...(check.databaseId !== undefined && { checkRun: check.databaseId }),
+          }),
       state: toState(check.state ?? check.conclusion ?? null),
       summary: [check.description, check.title, check.summary].filter(Boolean).join('\n'),
       url: check.targetUrl ?? check.detailsUrl ?? '',
@@ -121,8 +160,17 @@ async function readRollup(api: GitHubApi, head: string, runs: readonly WorkflowR
   return lastOfEachName(await restoreEarlierResults(api, head, runs, checks));
 }
 
-async function readWithoutCheckRuns(api: GitHubApi, head: string, runs: readonly WorkflowRun[]): Promise<GitHubCheck[]> {
-  type Status = { context: string; state: string; description: string | null; target_url: string | null };
+async function readWithoutCheckRuns(
+  api: GitHubApi,
+  head: string,
+  runs: readonly WorkflowRun[],
+): Promise<GitHubCheck[]> {
+  type Status = {
+    context: string;
+    state: string;
+    description: string | null;
+    target_url: string | null;
+  };
   const summary = (await api.commit<CheckSummary>(head, CHECK_SUMMARY)) ?? {};
   const statuses = (await api.list<Status>(`/commits/${head}/status`, 'statuses')).map(
     ({ context, state, description, target_url: url }): GitHubCheck => ({
@@ -133,7 +181,10 @@ async function readWithoutCheckRuns(api: GitHubApi, head: string, runs: readonly
     }),
   );
   const jobs = await readJobs(api, runs);
-  const visible = lastOfEachName([...statuses, ...(await restoreEarlierResults(api, head, runs, jobs))]);
+  const visible = lastOfEachName([
+    ...statuses,
+    ...(await restoreEarlierResults(api, head, runs, jobs)),
+  ]);
   return [...visible, ...describeUnreadable(summary, visible, jobs)];
 }
 
@@ -141,7 +192,10 @@ async function readWithoutCheckRuns(api: GitHubApi, head: string, runs: readonly
 async function readJobs(api: GitHubApi, runs: readonly WorkflowRun[]): Promise<GitHubCheck[]> {
   const jobs: GitHubCheck[] = [];
   for (const run of runs) {
-    for (const { id, name, conclusion, html_url: url } of await api.list<Attempt>(`/actions/runs/${run.id}/jobs`, 'jobs')) {
+    for (const { id, name, conclusion, html_url: url } of await api.list<Attempt>(
+      `/actions/runs/${run.id}/jobs`,
+      'jobs',
+    )) {
       jobs.push({
         ...identifyJob(run.name ?? '', name, run.event),
         state: toState(conclusion),
@@ -155,49 +209,93 @@ async function readJobs(api: GitHubApi, runs: readonly WorkflowRun[]): Promise<G
   return jobs;
 }
 
-/** A check for each run that has not ended, or is the last of its workflow and did not pass, unless one of its jobs shows that. */
+/**
+ * A check for each run that has not ended, or is the last of its workflow and did not pass, unless
+ * one of its jobs shows that.
+ */
 function describeRuns(runs: readonly WorkflowRun[], checks: readonly GitHubCheck[]): CommitCheck[] {
   const isSuperseded = ({ id, workflow_id, event }: WorkflowRun): boolean =>
     runs.some(
-      (run) => run.id > id && run.workflow_id === workflow_id && run.event === event && toState(run.conclusion) !== 'skipped',
+      (run) =>
+        run.id > id &&
+        run.workflow_id === workflow_id &&
+        run.event === event &&
+        toState(run.conclusion) !== 'skipped',
     );
   return runs.flatMap((run): CommitCheck[] => {
     const state = isUnfinished(run) ? 'pending' : toState(run.conclusion);
-    if (state === 'passed' || state === 'skipped' || (!isUnfinished(run) && isSuperseded(run))) return [];
+    if (state === 'passed' || state === 'skipped' || (!isUnfinished(run) && isSuperseded(run))) {
+      return [];
+    }
     const causes = state === 'pending' ? ['pending'] : ['pending', 'failed', 'cancelled'];
     if (checks.some((check) => check.run === run.id && causes.includes(check.state))) return [];
     const summary = `Workflow run: ${(run.conclusion ?? run.status ?? 'queued').replaceAll('_', ' ')}`;
-    return [{ name: `${run.name ?? 'Workflow'} (${run.event})`, state, summary, url: run.html_url, isTransient: true }];
+    return [
+      {
+        name: `${run.name ?? 'Workflow'} (${run.event})`,
+        state,
+        summary,
+        url: run.html_url,
+        isTransient: true,
+      },
+    ];
   });
 }
 
 /**
- * One check that stands for the unreadable ones, if the visible checks do not explain the overall state. Even their failure is
- * `pending`: it blocks a merge, but an agent could do nothing with it.
+ * One check that stands for the unreadable ones, if the visible checks do not explain the overall
+ * state. Even their failure is `pending`: it blocks a merge, but an agent could do nothing with it.
  */
-function describeUnreadable(summary: CheckSummary, visible: readonly CommitCheck[], jobs: readonly CommitCheck[]): CommitCheck[] {
-  const has = (...states: CommitCheck['state'][]): boolean => visible.some(({ state }) => states.includes(state));
+function describeUnreadable(
+  summary: CheckSummary,
+  visible: readonly CommitCheck[],
+  jobs: readonly CommitCheck[],
+): CommitCheck[] {
+  const has = (...states: CommitCheck['state'][]): boolean =>
+    visible.some(({ state }) => states.includes(state));
   const remedy = 'A classic token or a GitHub App can read all checks.';
   // A pass is not transient: it is the only sign that the next commit has CI to wait for.
   const check = (state: CommitCheck['state'], result: string): CommitCheck[] => [
-    { name: `${UNREADABLE} (${result})`, state, summary: remedy, url: '', ...(state !== 'passed' && { isTransient: true }) },
+    {
+      name: `${UNREADABLE} (${result})`,
+      state,
+      summary: remedy,
+      url: '',
+      ...(state !== 'passed' && { isTransient: true }),
+    },
   ];
   if (!summary.optionalState) return check('pending', 'result unknown');
   const overall = toState(summary.optionalState.state);
   if (overall === 'pending') return has('pending') ? [] : check('pending', 'not finished');
-  if (overall !== 'passed') return has('failed', 'cancelled') ? [] : check('pending', 'at least one failed');
+  if (overall !== 'passed') {
+    return has('failed', 'cancelled') ? [] : check('pending', 'at least one failed');
+  }
   if (has('passed')) return [];
   // The overall state is a success even if every check was skipped.
-  const counts = summary.optionalCounts?.contexts.checkRunCountsByState?.filter((each) => each !== null) ?? [];
+  const counts =
+    summary.optionalCounts?.contexts.checkRunCountsByState?.filter((each) => each !== null) ?? [];
   const successes = counts.find(({ state }) => state === 'SUCCESS')?.count ?? 0;
-  if (successes > jobs.filter(({ state }) => state === 'passed').length) return check('passed', 'passed');
+  if (successes > jobs.filter(({ state }) => state === 'passed').length) {
+    return check('passed', 'passed');
+  }
   const total = counts.reduce((sum, { count }) => sum + count, 0);
   return total > 0 && total <= jobs.length ? [] : check('skipped', 'none is known to have passed');
 }
 
-/** Jobs of different workflows may share a name. A job that a review started does not run for the next commit. */
-function identifyJob(workflow: string, job: string, event: string): Pick<GitHubCheck, 'name' | 'context' | 'isTransient'> {
-  return { name: `${workflow} / ${job} (${event})`, context: job, ...(event === 'pull_request_review' && { isTransient: true }) };
+/**
+ * Jobs of different workflows may share a name. A job that a review started does not run for the
+ * next commit.
+ */
+function identifyJob(
+  workflow: string,
+  job: string,
+  event: string,
+): Pick<GitHubCheck, 'name' | 'context' | 'isTransient'> {
+  return {
+    name: `${workflow} / ${job} (${event})`,
+    context: job,
+    ...(event === 'pull_request_review' && { isTransient: true }),
+  };
 }
 
 function toState(result: string | null): CommitCheck['state'] {
@@ -205,8 +303,8 @@ function toState(result: string | null): CommitCheck['state'] {
 }
 
 /**
- * GitHub shows only the latest attempt of a check. If that was skipped, the last attempt that passed or failed takes its place.
- * Returns the checks oldest first.
+ * GitHub shows only the latest attempt of a check. If that was skipped, the last attempt that
+ * passed or failed takes its place. Returns the checks oldest first.
  */
 async function restoreEarlierResults(
   api: GitHubApi,
@@ -229,7 +327,10 @@ async function restoreEarlierResults(
       : readAttempts(`/actions/runs/${run}/jobs`, 'jobs'));
     const latest = attempts.find((each) => each.id === id);
     const earlier = attempts
-      .filter(({ name, check_suite }) => name === latest?.name && check_suite?.id === latest.check_suite?.id)
+      .filter(
+        ({ name, check_suite }) =>
+          name === latest?.name && check_suite?.id === latest.check_suite?.id,
+      )
       .findLast(({ conclusion }) => ['passed', 'failed'].includes(toState(conclusion)));
     if (earlier === undefined) return check;
     const result = {
@@ -237,7 +338,11 @@ async function restoreEarlierResults(
       summary: 'The result of an earlier attempt',
       url: earlier.html_url ?? '',
     };
-    return { ...check, ...result, ...(job === undefined ? { checkRun: earlier.id } : { job: earlier.id }) };
+    return {
+      ...check,
+      ...result,
+      ...(job === undefined ? { checkRun: earlier.id } : { job: earlier.id }),
+    };
   };
   const restored: GitHubCheck[] = [];
   for (const check of checks) restored.push(await restore(check));

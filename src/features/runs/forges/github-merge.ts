@@ -3,11 +3,15 @@ import { ForgeError } from '../../../core/ports/forge-error.ts';
 import { describeBody } from './connection.ts';
 import type { GitHubApi } from './github-api.ts';
 
-/** In the order of GitHub's merge button. A repository has no default method: GitHub only has one for each account. */
+/**
+ * In the order of GitHub's merge button. A repository has no default method: GitHub only has one
+ * for each account.
+ */
 const METHODS = ['merge', 'squash', 'rebase'] as const;
 const METHOD_REFUSED = /(merge commits|merges) are not allowed|must not contain merge commits/i;
 
-export const NO_MERGE_METHOD = 'the settings of the repository and the rules of the base branch together allow no merge method';
+export const NO_MERGE_METHOD =
+  'the settings of the repository and the rules of the base branch together allow no merge method';
 
 interface Pull {
   readonly id: string;
@@ -31,14 +35,22 @@ export function readRules(api: GitHubApi, branch: string): Promise<Rule[]> {
   return api.list<Rule>(`/rules/branches/${encodeURIComponent(branch)}`, null);
 }
 
-/** Implements `Forge.merge`, with the account's default method if that is allowed, and otherwise the first allowed one. */
+/**
+ * Implements `Forge.merge`, with the account's default method if that is allowed, and otherwise the
+ * first allowed one.
+ */
 export async function merge(api: GitHubApi, number: number, head: string): Promise<string | null> {
   const pull = await readPull(api, number);
   if (pull.state !== 'OPEN') return describeEnd(pull);
   let reason = NO_MERGE_METHOD;
   for (const method of await allowedMethods(api, pull.baseRefName)) {
     const fields = { sha: head, merge_method: method };
-    const { status, json } = await api.request('PUT', `/pulls/${number}/merge`, fields, [405, 409, 422]);
+    const { status, json } = await api.request(
+      'PUT',
+      `/pulls/${number}/merge`,
+      fields,
+      [405, 409, 422],
+    );
     if (status < 400) return null;
     reason = describeBody(json);
     // A rule that the token cannot read may forbid the method.
@@ -48,7 +60,11 @@ export async function merge(api: GitHubApi, number: number, head: string): Promi
 }
 
 /** Implements `Forge.enqueue`. */
-export async function enqueue(api: GitHubApi, number: number, head: string): Promise<string | null> {
+export async function enqueue(
+  api: GitHubApi,
+  number: number,
+  head: string,
+): Promise<string | null> {
   const pull = await readPull(api, number);
   if (pull.state !== 'OPEN') return describeEnd(pull);
   if (pull.headRefOid !== head) return 'the head of the pull request has changed';
@@ -63,24 +79,35 @@ export async function enqueue(api: GitHubApi, number: number, head: string): Pro
 export async function dequeue(api: GitHubApi, number: number): Promise<void> {
   const { id, isInMergeQueue } = await readPull(api, number);
   if (!isInMergeQueue) return;
-  const mutation = 'mutation($id: ID!) { dequeuePullRequest(input: { id: $id }) { clientMutationId } }';
+  const mutation =
+    'mutation($id: ID!) { dequeuePullRequest(input: { id: $id }) { clientMutationId } }';
   const refusal = await api.query(mutation, { id }).then(() => null, catchRefusal);
   // GitHub also reports an error if the pull request has just left the queue.
   if (refusal !== null && (await readPull(api, number)).isInMergeQueue) throw refusal;
 }
 
-/** The methods that the repository's settings, the branch's protection and its rulesets all allow, the account's default first. */
-export async function allowedMethods(api: GitHubApi, base: string, knownRules?: readonly Rule[]): Promise<string[]> {
+/**
+ * The methods that the repository's settings, the branch's protection and its rulesets all allow,
+ * the account's default first.
+ */
+export async function allowedMethods(
+  api: GitHubApi,
+  base: string,
+  knownRules?: readonly Rule[],
+): Promise<string[]> {
   type Settings = Record<(typeof METHODS)[number], boolean> & {
     viewerDefaultMergeMethod: string;
     ref: { optionalRule: { requiresLinearHistory: boolean } | null } | null;
   };
   const selection = `merge: mergeCommitAllowed squash: squashMergeAllowed rebase: rebaseMergeAllowed viewerDefaultMergeMethod
     ref(qualifiedName: $ref) { optionalRule: refUpdateRule { requiresLinearHistory } }`;
-  const { repository } = await api.repository<Settings>('$ref: String!', selection, { ref: `refs/heads/${base}` });
+  const { repository } = await api.repository<Settings>('$ref: String!', selection, {
+    ref: `refs/heads/${base}`,
+  });
   const rules = knownRules ?? (await readRules(api, base));
   const isLinear =
-    repository.ref?.optionalRule?.requiresLinearHistory === true || rules.some(({ type }) => type === 'required_linear_history');
+    repository.ref?.optionalRule?.requiresLinearHistory === true ||
+    rules.some(({ type }) => type === 'required_linear_history');
   const preferred = repository.viewerDefaultMergeMethod.toLowerCase();
   return METHODS.toSorted((a, b) => Number(b === preferred) - Number(a === preferred)).filter(
     (method) =>

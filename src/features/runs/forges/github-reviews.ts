@@ -1,5 +1,16 @@
-/** Reads the conversation, the reviews and the review threads of a pull request on GitHub, and writes Skein's comments there. */
-import { actorAccount, COMMENTS, type GitHubApi, type GitHubComment, type GitHubText, TEXT, toComment } from './github-api.ts';
+/**
+ * Reads the conversation, the reviews and the review threads of a pull request on GitHub, and
+ * writes Skein's comments there.
+ */
+import {
+  actorAccount,
+  COMMENTS,
+  type GitHubApi,
+  type GitHubComment,
+  type GitHubText,
+  TEXT,
+  toComment,
+} from './github-api.ts';
 import { type List, type Page, select } from './graphql.ts';
 import { isMarked, markComment } from './markers.ts';
 import type { Comment } from './types.ts';
@@ -36,43 +47,75 @@ interface Review extends GitHubText {
   readonly submittedAt: string | null;
   readonly authorCanPushToRepository: boolean;
   readonly commit: Commit | null;
-  readonly comments: Page<GitHubText & { path: string; line: number | null; originalLine: number | null; diffHunk: string }>;
+  readonly comments: Page<
+    GitHubText & {
+      path: string;
+      line: number | null;
+      originalLine: number | null;
+      diffHunk: string;
+    }
+  >;
 }
 
 /** Everything except Skein's own comments, oldest first. */
-export async function readComments(api: GitHubApi, { id, comments, reviews, reviewThreads }: Discussion): Promise<Comment[]> {
+export async function readComments(
+  api: GitHubApi,
+  { id, comments, reviews, reviewThreads }: Discussion,
+): Promise<Comment[]> {
   const isListed = (text: GitHubText): boolean => !isMarked(text);
   const threadByComment = new Map<string, string>();
   for (const thread of await api.all(id, 'PullRequest', THREADS, reviewThreads)) {
-    for (const each of await api.all(thread.id, 'PullRequestReviewThread', THREAD_MEMBERS, thread.comments)) {
+    for (const each of await api.all(
+      thread.id,
+      'PullRequestReviewThread',
+      THREAD_MEMBERS,
+      thread.comments,
+    )) {
       threadByComment.set(each.id, thread.id);
     }
   }
   const conversation = await api.all(id, 'PullRequest', COMMENTS, comments);
-  const texts = conversation.filter(isListed).map((each): [GitHubText, Partial<Comment>] => [each, {}]);
+  const texts = conversation
+    .filter(isListed)
+    .map((each): [GitHubText, Partial<Comment>] => [each, {}]);
   const submitted = (await api.all(id, 'PullRequest', REVIEWS, reviews))
     .filter(({ state }) => state !== 'PENDING')
     .toSorted((a, b) => submittedAtMs(a) - submittedAtMs(b));
   const lastDismissals = new Map(
-    submitted.flatMap(({ state, author }, index) => (state === 'DISMISSED' ? [[actorAccount(author), index] as const] : [])),
+    submitted.flatMap(({ state, author }, index) =>
+      state === 'DISMISSED' ? [[actorAccount(author), index] as const] : [],
+    ),
   );
   for (const [index, review] of submitted.entries()) {
     const at = submittedAtMs(review);
-    const lineComments = (await api.all(review.id, 'PullRequestReview', LINE_COMMENTS, review.comments)).filter(isListed);
+    const lineComments = (
+      await api.all(review.id, 'PullRequestReview', LINE_COMMENTS, review.comments)
+    ).filter(isListed);
     for (const each of lineComments) {
       const line = each.line ?? each.originalLine;
       const thread = threadByComment.get(each.id);
-      const position = { ...(line === null ? {} : { line }), ...(each.diffHunk === '' ? {} : { hunk: each.diffHunk }) };
-      texts.push([each, { at, path: each.path, ...position, ...(thread === undefined ? {} : { thread }) }]);
+      const position = {
+        ...(line === null ? {} : { line }),
+        ...(each.diffHunk === '' ? {} : { hunk: each.diffHunk }),
+      };
+      texts.push([
+        each,
+        { at, path: each.path, ...position, ...(thread === undefined ? {} : { thread }) },
+      ]);
     }
     // GitHub wraps each reply in a review without text.
     if (review.state === 'COMMENTED' && review.body === '' && lineComments.length === 0) continue;
     // GitHub leaves the state of the reviews that a dismissed one had replaced.
     const isReplaced = index < (lastDismissals.get(actorAccount(review.author)) ?? -1);
-    texts.push([review, { at, ...(isReplaced ? { review: 'commented' } : await readVerdict(api, review, at)) }]);
+    texts.push([
+      review,
+      { at, ...(isReplaced ? { review: 'commented' } : await readVerdict(api, review, at)) },
+    ]);
   }
   const authors = await api.authors(texts.map(([text]) => text));
-  return texts.map(([text, fields]) => ({ ...toComment(text, authors(text)), ...fields })).toSorted((a, b) => a.at - b.at);
+  return texts
+    .map(([text, fields]) => ({ ...toComment(text, authors(text)), ...fields }))
+    .toSorted((a, b) => a.at - b.at);
 }
 
 /** Implements `Forge.comment`. */
@@ -84,17 +127,30 @@ export async function writeComment(
   thread?: string,
 ): Promise<void> {
   type Pull = Pick<Discussion, 'id' | 'comments' | 'reviewThreads'>;
-  const { id, comments, reviewThreads } = await api.pull<Pull>(number, `id ${select(COMMENTS)} ${select(THREAD_IDS)}`);
-  const threads = thread === undefined ? [] : await api.all(id, 'PullRequest', THREAD_IDS, reviewThreads);
+  const { id, comments, reviewThreads } = await api.pull<Pull>(
+    number,
+    `id ${select(COMMENTS)} ${select(THREAD_IDS)}`,
+  );
+  const threads =
+    thread === undefined ? [] : await api.all(id, 'PullRequest', THREAD_IDS, reviewThreads);
   const replies = threads.some((each) => each.id === thread)
     ? await api.all<GitHubComment>(thread!, 'PullRequestReviewThread', COMMENTS)
     : [];
   const body = markComment(key, markdown);
   // A reply must name the first comment of its thread.
   if (replies[0] !== undefined) {
-    await api.writeComment(replies, body, `/pulls/${number}/comments/${replies[0].fullDatabaseId}/replies`, '/pulls/comments');
+    await api.writeComment(
+      replies,
+      body,
+      `/pulls/${number}/comments/${replies[0].fullDatabaseId}/replies`,
+      '/pulls/comments',
+    );
   } else {
-    await api.writeComment(await api.all(id, 'PullRequest', COMMENTS, comments), body, `/issues/${number}/comments`);
+    await api.writeComment(
+      await api.all(id, 'PullRequest', COMMENTS, comments),
+      body,
+      `/issues/${number}/comments`,
+    );
   }
 }
 
@@ -102,8 +158,14 @@ function submittedAtMs({ submittedAt, createdAt }: Review): number {
   return Date.parse(submittedAt ?? createdAt);
 }
 
-async function readVerdict(api: GitHubApi, review: Review, atMs: number): Promise<Partial<Comment>> {
-  if (review.state === 'APPROVED') return { review: 'approved', commit: await approvedCommit(api, review.commit, atMs) };
+async function readVerdict(
+  api: GitHubApi,
+  review: Review,
+  atMs: number,
+): Promise<Partial<Comment>> {
+  if (review.state === 'APPROVED') {
+    return { review: 'approved', commit: await approvedCommit(api, review.commit, atMs) };
+  }
   if (review.state === 'CHANGES_REQUESTED') {
     return { review: 'changes-requested', isFromWriter: review.authorCanPushToRepository };
   }
@@ -111,10 +173,15 @@ async function readVerdict(api: GitHubApi, review: Review, atMs: number): Promis
 }
 
 /**
- * The commit that the reviewer saw, or the empty string if it is unknown. After an update from the base, GitHub may move an
- * approval to the new head. A commit that is newer than the review reveals that, and a merge's first parent is the previous head.
+ * The commit that the reviewer saw, or the empty string if it is unknown. After an update from the
+ * base, GitHub may move an approval to the new head. A commit that is newer than the review reveals
+ * that, and a merge's first parent is the previous head.
  */
-async function approvedCommit(api: GitHubApi, reported: Commit | null, atMs: number): Promise<string> {
+async function approvedCommit(
+  api: GitHubApi,
+  reported: Commit | null,
+  atMs: number,
+): Promise<string> {
   let commit = reported;
   for (let merges = 0; commit !== null && merges < BASE_MERGES_MAX; merges++) {
     if (Date.parse(commit.committedDate) <= atMs) return commit.oid;

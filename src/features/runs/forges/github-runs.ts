@@ -1,11 +1,14 @@
 /**
- * Reads the workflow runs of a commit on GitHub. A commit's checks show only jobs, and a run has none while it is queued or awaits
- * approval, or if it could not start.
+ * Reads the workflow runs of a commit on GitHub. A commit's checks show only jobs, and a run has
+ * none while it is queued or awaits approval, or if it could not start.
  */
 import type { GitHubApi } from './github-api.ts';
 import { digest } from './markers.ts';
 
-/** The events whose workflow runs are part of the rollup. A manual or scheduled run of the same commit is not. */
+/**
+ * The events whose workflow runs are part of the rollup. A manual or scheduled run of the same
+ * commit is not.
+ */
 const ROLLUP_EVENTS = /^(push|pull_request(_review|_target)?|deployment(_status)?)$/;
 
 export interface WorkflowRun {
@@ -30,8 +33,8 @@ export function isUnfinished({ status }: WorkflowRun): boolean {
 }
 
 /**
- * Makes a poll notice the end of a run, which a list of pull requests does not show. It reads the runs of a pull request when that
- * changes, and then at each poll until they have ended.
+ * Makes a poll notice the end of a run, which a list of pull requests does not show. It reads the
+ * runs of a pull request when that changes, and then at each poll until they have ended.
  */
 export class RunPoller {
   readonly #api: GitHubApi;
@@ -45,10 +48,16 @@ export class RunPoller {
     this.#key = key;
   }
 
-  /** Extends each version. While a check is pending no run is read, because the end of that check changes the version. */
-  async poll<Pull extends { readonly headRefOid: string; readonly optionalState?: { readonly state: string } | null }>(
-    pulls: readonly (readonly [Pull, string])[],
-  ): Promise<(readonly [Pull, string])[]> {
+  /**
+   * Extends each version. While a check is pending no run is read, because the end of that check
+   * changes the version.
+   */
+  async poll<
+    Pull extends {
+      readonly headRefOid: string;
+      readonly optionalState?: { readonly state: string } | null;
+    },
+  >(pulls: readonly (readonly [Pull, string])[]): Promise<(readonly [Pull, string])[]> {
     let rereads = 0;
     for (const [{ headRefOid, optionalState }, version] of pulls) {
       const known = this.#unfinished.get(version);
@@ -61,7 +70,9 @@ export class RunPoller {
       );
     }
     this.#api.connection.recordPoll(this.#key, rereads * this.#api.requestShare);
-    this.#unfinished = new Map(pulls.map(([, version]) => [version, this.#unfinished.get(version) ?? []]));
+    this.#unfinished = new Map(
+      pulls.map(([, version]) => [version, this.#unfinished.get(version) ?? []]),
+    );
     return pulls.map(([pull, version]) => [pull, digest([version, this.#unfinished.get(version)])]);
   }
 }

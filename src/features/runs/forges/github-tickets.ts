@@ -1,7 +1,8 @@
 /**
- * Implements `Tracker` for GitHub: the issues of a repository that have a given label are its tickets. `versions` returns a hash
- * for each ticket, which tells a poller when to read it again. Skein's own comments have a hidden key (`commentKey`), by which they
- * are updated instead of repeated. A `List` describes a paged GraphQL field, and `api.all` fetches its remaining pages.
+ * Implements `Tracker` for GitHub: the issues of a repository that have a given label are its
+ * tickets. `versions` returns a hash for each ticket, which tells a poller when to read it again.
+ * Skein's own comments have a hidden key (`commentKey`), by which they are updated instead of
+ * repeated. A `List` describes a paged GraphQL field, and `api.all` fetches its remaining pages.
  */
 import {
   actorAccount,
@@ -60,37 +61,48 @@ interface Issue extends GitHubText, IssueSummary {
 }
 
 export function githubTickets(api: GitHubApi, label: string): Tracker {
-  const isLabel = (each?: { name: string }): boolean => each?.name.toLowerCase() === label.toLowerCase();
+  const isLabel = (each?: { name: string }): boolean =>
+    each?.name.toLowerCase() === label.toLowerCase();
   let issueFields: readonly { name: string }[] | undefined;
 
   /**
-   * Returns `selection` only if the server supports dependencies between issues, which older versions of GitHub Enterprise Server
-   * do not.
+   * Returns `selection` only if the server supports dependencies between issues, which older
+   * versions of GitHub Enterprise Server do not.
    */
   async function ifDependencies(selection: string): Promise<string> {
     type Answer = { __type: { fields: { name: string }[] } };
-    issueFields ??= (await api.query<Answer>('{ __type(name: "Issue") { fields { name } } }')).__type.fields;
+    issueFields ??= (await api.query<Answer>('{ __type(name: "Issue") { fields { name } } }'))
+      .__type.fields;
     return issueFields.some(({ name }) => name === 'blockedBy') ? selection : '';
   }
 
   async function readBlockers(issue: Issue): Promise<Pick<Ticket, 'blockers' | 'closedBlockers'>> {
     const all = await api.all(issue.id, 'Issue', BLOCKERS, issue.blockedBy ?? null);
     const closedBlockers = all
-      .filter(({ state, repository }) => state !== 'OPEN' && repository.nameWithOwner === issue.repository.nameWithOwner)
+      .filter(
+        ({ state, repository }) =>
+          state !== 'OPEN' && repository.nameWithOwner === issue.repository.nameWithOwner,
+      )
       .map(({ number }) => String(number));
     const blockers = all
       .filter(({ state }) => state === 'OPEN')
       .map(({ number, repository: { nameWithOwner } }) =>
-        nameWithOwner === issue.repository.nameWithOwner ? String(number) : `${nameWithOwner}#${number}`,
+        nameWithOwner === issue.repository.nameWithOwner
+          ? String(number)
+          : `${nameWithOwner}#${number}`,
       );
     // A token that is limited to this repository cannot read a blocker in another one.
-    if (blockers.length < (issue.issueDependenciesSummary?.blockedBy ?? 0)) blockers.push(UNREADABLE_BLOCKER);
+    if (blockers.length < (issue.issueDependenciesSummary?.blockedBy ?? 0)) {
+      blockers.push(UNREADABLE_BLOCKER);
+    }
     return { blockers, ...(closedBlockers.length > 0 && { closedBlockers }) };
   }
 
   return {
     async versions() {
-      const blockers = await ifDependencies('issueDependenciesSummary { blockedBy totalBlockedBy }');
+      const blockers = await ifDependencies(
+        'issueDependenciesSummary { blockedBy totalBlockedBy }',
+      );
       const selection = `number title lastEditedAt ${RECENT_EVENTS} ${blockers}`;
       const issues = await api.poll<PolledIssue>(
         `label ${label}`,
@@ -100,23 +112,37 @@ export function githubTickets(api: GitHubApi, label: string): Tracker {
       return new Map(issues.map(([{ number }, version]) => [String(number), version]));
     },
     async read(id) {
-      const dependencies = await ifDependencies(`${select(BLOCKERS)} issueDependenciesSummary { blockedBy }`);
+      const dependencies = await ifDependencies(
+        `${select(BLOCKERS)} issueDependenciesSummary { blockedBy }`,
+      );
       const lists = `${select(LABELS)} ${select(EVENTS)} ${select(COMMENTS)} ${dependencies}`;
-      const issue = await api.find<Issue>('issue', id, `${TEXT} title url state repository { nameWithOwner } ${lists}`);
+      const issue = await api.find<Issue>(
+        'issue',
+        id,
+        `${TEXT} title url state repository { nameWithOwner } ${lists}`,
+      );
       if (issue === null) return null;
       const events = await api.all(issue.id, 'Issue', EVENTS, issue.timelineItems);
-      const comments = (await api.all(issue.id, 'Issue', COMMENTS, issue.comments)).filter((each) => !isMarked(each));
+      const comments = (await api.all(issue.id, 'Issue', COMMENTS, issue.comments)).filter(
+        (each) => !isMarked(each),
+      );
       const authors = await api.authors([issue, ...comments]);
-      const renamers = events.filter((event) => event.__typename === 'RenamedTitleEvent').map(({ actor }) => actorAccount(actor));
+      const renamers = events
+        .filter((event) => event.__typename === 'RenamedTitleEvent')
+        .map(({ actor }) => actorAccount(actor));
       const labelling = events.findLastIndex((event) => isLabel(event.label));
-      const reopening = events.slice(labelling + 1).findLast((event) => event.__typename === 'ReopenedEvent');
+      const reopening = events
+        .slice(labelling + 1)
+        .findLast((event) => event.__typename === 'ReopenedEvent');
       return {
         id,
         title: issue.title,
         text: issue.body,
         url: issue.url,
         authors: [...new Set([...authors(issue), ...renamers])],
-        isActive: issue.state === 'OPEN' && (await api.all(issue.id, 'Issue', LABELS, issue.labels)).some(isLabel),
+        isActive:
+          issue.state === 'OPEN' &&
+          (await api.all(issue.id, 'Issue', LABELS, issue.labels)).some(isLabel),
         labelledBy: actorAccount(events[labelling]?.actor ?? null),
         ...(reopening === undefined ? {} : { reopenedBy: actorAccount(reopening.actor) }),
         ...(await readBlockers(issue)),
@@ -127,9 +153,13 @@ export function githubTickets(api: GitHubApi, label: string): Tracker {
     async comment(id, key, markdown) {
       const body = markComment(key, markdown);
       type Target = { __typename: string; id: string; comments: Page<GitHubComment> };
-      const selection = ['Issue', 'PullRequest'].map((type) => `... on ${type} { id ${select(COMMENTS)} }`).join(' ');
+      const selection = ['Issue', 'PullRequest']
+        .map((type) => `... on ${type} { id ${select(COMMENTS)} }`)
+        .join(' ');
       const target = await api.find<Target>('issueOrPullRequest', id, `__typename ${selection}`);
-      if (target === null) throw api.connection.error('refused', `has no issue ${id} in ${api.owner}/${api.name}`);
+      if (target === null) {
+        throw api.connection.error('refused', `has no issue ${id} in ${api.owner}/${api.name}`);
+      }
       await api.writeComment(
         await api.all(target.id, target.__typename, COMMENTS, target.comments),
         body,
@@ -137,8 +167,13 @@ export function githubTickets(api: GitHubApi, label: string): Tracker {
       );
     },
     async readComment(id, key) {
-      const issue = await api.find<Pick<Issue, 'id' | 'comments'>>('issue', id, `id ${select(COMMENTS)}`);
-      const comments = issue === null ? [] : await api.all(issue.id, 'Issue', COMMENTS, issue.comments);
+      const issue = await api.find<Pick<Issue, 'id' | 'comments'>>(
+        'issue',
+        id,
+        `id ${select(COMMENTS)}`,
+      );
+      const comments =
+        issue === null ? [] : await api.all(issue.id, 'Issue', COMMENTS, issue.comments);
       const own = comments.find((each) => api.isOwn(each) && commentKey(each.body) === key);
       return own === undefined ? null : unmarkComment(own.body);
     },
@@ -152,14 +187,18 @@ export function githubTickets(api: GitHubApi, label: string): Tracker {
 }
 
 /**
- * Removes Skein's own comments from a polled issue, so that they do not change its version. Those comments also change
- * `updatedAt`, so it is recomputed from the other changes. An issue whose timeline was not fetched completely is returned
- * unchanged.
+ * Removes Skein's own comments from a polled issue, so that they do not change its version. Those
+ * comments also change `updatedAt`, so it is recomputed from the other changes. An issue whose
+ * timeline was not fetched completely is returned unchanged.
  */
 function withoutOwnComments(issue: PolledIssue): PolledIssue {
   const { nodes, pageInfo } = issue.timelineItems;
   if (pageInfo.hasPreviousPage) return issue;
   const others = nodes.filter((each) => !isMarked({ body: '', ...each }));
   const times = [issue.lastEditedAt ?? '', ...others.map((each) => each?.updatedAt ?? '')];
-  return { ...issue, updatedAt: times.toSorted().at(-1)!, timelineItems: { pageInfo, nodes: others } };
+  return {
+    ...issue,
+    updatedAt: times.toSorted().at(-1)!,
+    timelineItems: { pageInfo, nodes: others },
+  };
 }

@@ -1,6 +1,7 @@
 /**
- * Downloads a file that someone attached to an issue or a pull request on GitHub. The address in the Markdown accepts no token,
- * but the rendered HTML has a signed address that works for a few minutes. No download carries the token.
+ * Downloads a file that someone attached to an issue or a pull request on GitHub. The address in
+ * the Markdown accepts no token, but the rendered HTML has a signed address that works for a few
+ * minutes. No download carries the token.
  */
 import type { GitHubApi } from './github-api.ts';
 import { type List, type Page, select } from './graphql.ts';
@@ -38,13 +39,20 @@ export async function download(
 ): Promise<Upload | null> {
   const url = URL.parse(link, `${api.server}/`);
   if (url === null || url.username + url.password !== '') return null;
-  const fetchFile = ({ href }: URL): Promise<Upload> => api.connection.download(href, bytesMax, { isAnonymous: true });
+  const fetchFile = ({ href }: URL): Promise<Upload> =>
+    api.connection.download(href, bytesMax, { isAnonymous: true });
   // Older images are public.
-  if (api.server === 'https://github.com' && url.origin === 'https://user-images.githubusercontent.com') return fetchFile(url);
+  if (
+    api.server === 'https://github.com' &&
+    url.origin === 'https://user-images.githubusercontent.com'
+  ) {
+    return fetchFile(url);
+  }
   // Uploads used to be stored below the repository.
   const repository = `/${api.owner}/${api.name}`.toLowerCase();
   const isBelow = url.pathname.toLowerCase().startsWith(`${repository}/`);
-  const [isUpload, id] = UPLOAD_PATH.exec(url.pathname.slice(isBelow ? repository.length : 0)) ?? [];
+  const [isUpload, id] =
+    UPLOAD_PATH.exec(url.pathname.slice(isBelow ? repository.length : 0)) ?? [];
   if (url.origin !== new URL(api.server).origin || isUpload === undefined) return null;
   if (!isBelow && !url.pathname.startsWith('/user-attachments/')) return null;
   if (id === undefined) return fetchFile(url);
@@ -53,24 +61,39 @@ export async function download(
   return fetchFile(texts.flatMap(({ bodyHTML }) => signedAddresses(api, bodyHTML, id))[0] ?? url);
 }
 
-async function readTexts(api: GitHubApi, field: 'issue' | 'pullRequest', number: number | string): Promise<Rendered[]> {
-  const item = await api.find<Item>(field, number, `${RENDERED} ${select(COMMENTS)} ${field === 'issue' ? '' : select(REVIEWS)}`);
+async function readTexts(
+  api: GitHubApi,
+  field: 'issue' | 'pullRequest',
+  number: number | string,
+): Promise<Rendered[]> {
+  const item = await api.find<Item>(
+    field,
+    number,
+    `${RENDERED} ${select(COMMENTS)} ${field === 'issue' ? '' : select(REVIEWS)}`,
+  );
   if (item === null) return [];
   const type = field === 'issue' ? 'Issue' : 'PullRequest';
   const texts = [item, ...(await api.all(item.id, type, COMMENTS, item.comments))];
   for (const review of await api.all(item.id, type, REVIEWS, item.reviews ?? null)) {
-    texts.push(review, ...(await api.all(review.id, 'PullRequestReview', COMMENTS, review.comments)));
+    texts.push(
+      review,
+      ...(await api.all(review.id, 'PullRequestReview', COMMENTS, review.comments)),
+    );
   }
   return texts;
 }
 
-/** Anyone can put an address into a comment, so it counts only on GitHub's storage, where GitHub names each file after its id. */
+/**
+ * Anyone can put an address into a comment, so it counts only on GitHub's storage, where GitHub
+ * names each file after its id.
+ */
 function signedAddresses(api: GitHubApi, html: string, id: string): URL[] {
   const server = new URL(api.server);
   return Array.from(html.matchAll(/\bsrc="([^"]+)"/g)).flatMap(([, address]) => {
     const url = URL.parse(address!.replaceAll('&amp;', '&'));
     if (url === null || !url.pathname.replace(/\.\w+$/, '').endsWith(id)) return [];
-    // GitHub Enterprise Server stores uploads below a path or, with subdomain isolation, on a subdomain.
+    // GitHub Enterprise Server stores uploads below a path or, with subdomain isolation, on a
+    // subdomain.
     const isStorage =
       STORAGE.test(url.origin) ||
       url.origin === `${server.protocol}//media.${server.host}` ||

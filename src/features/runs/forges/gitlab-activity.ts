@@ -1,10 +1,13 @@
 /**
- * Reads, for many issues or merge requests at once, the changes that GitLab's REST lists do not show. The result is only compared
- * with that of the previous poll.
+ * Reads, for many issues or merge requests at once, the changes that GitLab's REST lists do not
+ * show. The result is only compared with that of the previous poll.
  */
 import { type GitLabApi, isUnknownField } from './gitlab-api.ts';
 
-/** GitLab multiplies the complexity of an item's fields by 1 + `BATCH_SIZE` / 20, and allows a query 250 points and 30 seconds. */
+/**
+ * GitLab multiplies the complexity of an item's fields by 1 + `BATCH_SIZE` / 20, and allows a query
+ * 250 points and 30 seconds.
+ */
 const BATCH_SIZE = 50;
 /** The text is compared, because timestamps have whole seconds. */
 const NOTES = 'notes(last: 20) { nodes { id body } }';
@@ -35,13 +38,19 @@ export class GitLabActivity {
     this.#list = list;
   }
 
-  async attach<Item extends { readonly iid: number }>(items: readonly Item[]): Promise<WithActivity<Item>[]> {
+  async attach<Item extends { readonly iid: number }>(
+    items: readonly Item[],
+  ): Promise<WithActivity<Item>[]> {
     const activities = new Map<number, Node>();
     for (let start = 0; start < items.length; start += BATCH_SIZE) {
       const iids = items.slice(start, start + BATCH_SIZE).map(({ iid }) => String(iid));
       for (const node of await this.#read(iids)) activities.set(Number(node?.iid), node);
     }
-    return items.map((item) => ({ ...item, number: item.iid, activity: activities.get(item.iid) ?? null }));
+    return items.map((item) => ({
+      ...item,
+      number: item.iid,
+      activity: activities.get(item.iid) ?? null,
+    }));
   }
 
   async #read(iids: readonly string[]): Promise<readonly Node[]> {
@@ -51,7 +60,10 @@ export class GitLabActivity {
       items: ${this.#list}(iids: $iids, first: ${BATCH_SIZE}) { nodes { iid ${common} ${extra} } } } }`;
     type Found = { project: { items: { nodes: Node[] } | null } | null };
     try {
-      return (await this.#api.query<Found>(query, { path: this.#api.path, iids })).project?.items?.nodes ?? [];
+      return (
+        (await this.#api.query<Found>(query, { path: this.#api.path, iids })).project?.items
+          ?.nodes ?? []
+      );
     } catch (error) {
       if (extra === '' || !isUnknownField(error, paid)) throw error;
       this.#isCommunityEdition = true;

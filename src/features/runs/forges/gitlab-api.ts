@@ -1,6 +1,6 @@
 /**
- * A client for one project on GitLab. Gitbeaker builds the REST requests and follows their pages, and the connection sends them.
- * A request that GitLab refuses rejects with a `GitLabRefusal`.
+ * A client for one project on GitLab. Gitbeaker builds the REST requests and follows their pages,
+ * and the connection sends them. A request that GitLab refuses rejects with a `GitLabRefusal`.
  */
 import { ForgeError } from '../../../core/ports/forge-error.ts';
 import { type Connection, graphqlErrors, type Reply } from './connection.ts';
@@ -27,7 +27,14 @@ interface Methods {
   MergeRequestApprovals: 'showConfiguration';
   MergeRequestDiscussions: 'addNote';
   MergeRequestNotes: 'create' | 'edit';
-  MergeRequests: 'all' | 'allDiffVersions' | 'cancelOnPipelineSuccess' | 'create' | 'edit' | 'merge' | 'show';
+  MergeRequests:
+    | 'all'
+    | 'allDiffVersions'
+    | 'cancelOnPipelineSuccess'
+    | 'create'
+    | 'edit'
+    | 'merge'
+    | 'show';
   MergeRequestStateEvents: 'all';
   MergeTrains: 'addMergeRequest';
   Metadata: 'show';
@@ -39,7 +46,9 @@ interface Methods {
   Users: 'all' | 'showCurrentUser';
 }
 
-type Resources = { readonly [Name in keyof Methods]: Record<Methods[Name], <T>(...args: unknown[]) => Promise<T>> };
+type Resources = {
+  readonly [Name in keyof Methods]: Record<Methods[Name], <T>(...args: unknown[]) => Promise<T>>;
+};
 
 export interface GitbeakerPackage {
   readonly Gitlab: new (options: object) => Resources;
@@ -99,8 +108,9 @@ export class GitLabApi {
     this.connection = connection;
     this.server = server;
     this.path = path;
-    const requester = (root: string, method: string) => (endpoint: string, options: RequestOptions) =>
-      this.#request(method, root.replace(/\/?$/, '/') + endpoint, options);
+    const requester =
+      (root: string, method: string) => (endpoint: string, options: RequestOptions) =>
+        this.#request(method, root.replace(/\/?$/, '/') + endpoint, options);
     this.rest = new Gitlab({
       host: server,
       queryTimeout: null,
@@ -115,7 +125,9 @@ export class GitLabApi {
   /** The token's user. A rotated token may belong to another one. */
   async user(): Promise<CurrentUser> {
     const token = this.connection.token();
-    if (this.#user?.token !== token) this.#user = { token, value: await this.rest.Users.showCurrentUser<CurrentUser>() };
+    if (this.#user?.token !== token) {
+      this.#user = { token, value: await this.rest.Users.showCurrentUser<CurrentUser>() };
+    }
     return this.#user.value;
   }
 
@@ -129,16 +141,22 @@ export class GitLabApi {
     return project;
   }
 
-  /** The user's access level in the project, also through groups. 0 for someone who is not a member. */
+  /**
+   * The user's access level in the project, also through groups. 0 for someone who is not a member.
+   */
   async accessLevel(userId: number): Promise<number> {
-    const member = this.rest.ProjectMembers.show<{ access_level: number }>(this.path, userId, { includeInherited: true });
+    const member = this.rest.ProjectMembers.show<{ access_level: number }>(this.path, userId, {
+      includeInherited: true,
+    });
     return (await unlessMissing(member))?.access_level ?? 0;
   }
 
   async query<T>(query: string, variables: object): Promise<T> {
     const reply = await this.#send('POST', `${this.server}/api/graphql`, { query, variables });
     const data = (reply.json as { data?: T } | null)?.data;
-    if (graphqlErrors(reply.json).length > 0 || !data) throw queryError(this.connection, reply.json);
+    if (graphqlErrors(reply.json).length > 0 || !data) {
+      throw queryError(this.connection, reply.json);
+    }
     return data;
   }
 
@@ -150,42 +168,75 @@ export class GitLabApi {
     return result;
   }
 
-  /** Implements `Tracker.download`. The web route of an upload takes no token, so the file comes through the API. */
+  /**
+   * Implements `Tracker.download`. The web route of an upload takes no token, so the file comes
+   * through the API.
+   */
   async download(link: string, bytesMax: number): Promise<Upload | null> {
     const url = URL.parse(link, this.server);
     const [, place, secret, name] = UPLOAD_PATH.exec(url?.pathname ?? '') ?? [];
-    if (url?.origin !== new URL(this.server).origin || place === undefined || /%2f|%5c/i.test(name!)) return null;
+    if (
+      url?.origin !== new URL(this.server).origin ||
+      place === undefined ||
+      /%2f|%5c/i.test(name!)
+    ) {
+      return null;
+    }
     const prefix = new URL(this.server).pathname.replace(/\/$/, '');
-    const [, id] = /^\/-\/project\/(\d+)$/.exec(place.startsWith(prefix) ? place.slice(prefix.length) : place) ?? [];
+    const [, id] =
+      /^\/-\/project\/(\d+)$/.exec(place.startsWith(prefix) ? place.slice(prefix.length) : place) ??
+      [];
     const isOwn =
       id === undefined
-        ? place === '' || place.replace(/\/-$/, '').toLowerCase() === `${prefix}/${this.path}`.toLowerCase()
+        ? place === '' ||
+          place.replace(/\/-$/, '').toLowerCase() === `${prefix}/${this.path}`.toLowerCase()
         : Number(id) === (this.#projectId ?? (await this.project()).id);
-    return isOwn ? this.connection.download(this.projectUrl(this.path, `uploads/${secret}/${name}`), bytesMax) : null;
+    return isOwn
+      ? this.connection.download(this.projectUrl(this.path, `uploads/${secret}/${name}`), bytesMax)
+      : null;
   }
 
   projectUrl(project: string | number, path: string): string {
     return `${this.server}/api/v4/projects/${encodeURIComponent(project)}/${path}`;
   }
 
-  async #request(method: string, url: string, { searchParams = {}, body }: RequestOptions): Promise<object> {
-    if (Number(searchParams.page) > PAGES_MAX) throw new ForgeError('refused', `a list has more than ${PAGES_MAX} pages`);
+  async #request(
+    method: string,
+    url: string,
+    { searchParams = {}, body }: RequestOptions,
+  ): Promise<object> {
+    if (Number(searchParams.page) > PAGES_MAX) {
+      throw new ForgeError('refused', `a list has more than ${PAGES_MAX} pages`);
+    }
     const query = new URLSearchParams(snakeCase(searchParams) as Record<string, string>).toString();
-    const { status, headers, json } = await this.#send(method, query === '' ? url : `${url}?${query}`, body && snakeCase(body));
-    if (json === null && method === 'GET') throw this.connection.error('unavailable', `sent an empty response (${status})`);
+    const { status, headers, json } = await this.#send(
+      method,
+      query === '' ? url : `${url}?${query}`,
+      body && snakeCase(body),
+    );
+    if (json === null && method === 'GET') {
+      throw this.connection.error('unavailable', `sent an empty response (${status})`);
+    }
     return { status, headers: Object.fromEntries(headers), body: json };
   }
 
   async #send(method: string, url: string, body: object | undefined): Promise<Reply> {
-    const content = body === undefined ? {} : { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
+    const content =
+      body === undefined
+        ? {}
+        : { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
     this.#requests++;
     const reply = await this.connection.send(url, { method, ...content });
-    this.#requestsPerMinuteMax = Number(reply.headers.get('ratelimit-limit')) || this.#requestsPerMinuteMax;
+    this.#requestsPerMinuteMax =
+      Number(reply.headers.get('ratelimit-limit')) || this.#requestsPerMinuteMax;
     const { status, json } = reply;
     if (status < 400) return reply;
     const reason = describeError(json);
     const request = `${method} ${new URL(url).pathname}`;
-    throw Object.assign(this.connection.refusal(request, { status, json: { message: reason } }), { status, reason });
+    throw Object.assign(this.connection.refusal(request, { status, json: { message: reason } }), {
+      status,
+      reason,
+    });
   }
 }
 
@@ -203,17 +254,26 @@ export function nullIfHidden(error: unknown): null {
 }
 
 /**
- * Returns null if the requested item does not exist. GitLab also answers 404 for a project that the token can no longer see, and
- * for an unknown route. Neither says anything about the item, so they reject.
+ * Returns null if the requested item does not exist. GitLab also answers 404 for a project that the
+ * token can no longer see, and for an unknown route. Neither says anything about the item, so they
+ * reject.
  */
 export function unlessMissing<T>(request: Promise<T>): Promise<T | null> {
   return request.catch((error: unknown) => {
-    if (isRefusal(error, [404]) && /^404 (?!Project )(?:Not found|.+ Not Found)$/.test(error.reason)) return null;
+    if (
+      isRefusal(error, [404]) &&
+      /^404 (?!Project )(?:Not found|.+ Not Found)$/.test(error.reason)
+    ) {
+      return null;
+    }
     throw error;
   });
 }
 
-/** The account name in lower case, or the empty string if it is unknown. `ghost` inherits what a deleted user wrote. */
+/**
+ * The account name in lower case, or the empty string if it is unknown. `ghost` inherits what a
+ * deleted user wrote.
+ */
 export function userAccount(user: User): string {
   const name = user?.username.toLowerCase() ?? '';
   return name === 'ghost' ? '' : name;
@@ -226,9 +286,16 @@ export function lastEvent(
   return events.toSorted((a, b) => a.id - b.id).findLast(matches);
 }
 
-/** A `message` is a text, a list of texts, or lists by field. Rejected parameters and scopes come as `error`. */
+/**
+ * A `message` is a text, a list of texts, or lists by field. Rejected parameters and scopes come as
+ * `error`.
+ */
 function describeError(json: unknown): string {
-  const { message, error, error_description: description } = (json ?? {}) as Record<string, unknown>;
+  const {
+    message,
+    error,
+    error_description: description,
+  } = (json ?? {}) as Record<string, unknown>;
   return [message, error, description, ...graphqlErrors(json).map((each) => each.message)]
     .flat()
     .filter(Boolean)
@@ -238,6 +305,9 @@ function describeError(json: unknown): string {
 
 function snakeCase(fields: object): object {
   return Object.fromEntries(
-    Object.entries(fields).map(([key, value]) => [key.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`), value]),
+    Object.entries(fields).map(([key, value]) => [
+      key.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`),
+      value,
+    ]),
   );
 }

@@ -1,6 +1,7 @@
 /**
- * Reads and writes notes, GitLab's name for comments and for the entries of an item's history (system notes). They are read
- * through GraphQL, because REST shows neither who edited a note nor the kind of a system note.
+ * Reads and writes notes, GitLab's name for comments and for the entries of an item's history
+ * (system notes). They are read through GraphQL, because REST shows neither who edited a note nor
+ * the kind of a system note.
  */
 import { type GitLabApi, unlessMissing, type User, userAccount } from './gitlab-api.ts';
 import { collectNodes, type Page, select } from './graphql.ts';
@@ -48,9 +49,13 @@ export async function readNotes(
   let item: unknown;
   const notes = await collectNodes(async (after) => {
     type Found = { project: { item: { notes: Page<Note> } | null } | null };
-    const found = (await api.query<Found>(query, { path: api.path, iid: String(iid), after })).project?.item;
+    const found = (await api.query<Found>(query, { path: api.path, iid: String(iid), after }))
+      .project?.item;
     if (!found) {
-      throw api.connection.error('refused', `has no ${kind === 'issue' ? 'issue' : 'merge request'} ${iid} in ${api.path}`);
+      throw api.connection.error(
+        'refused',
+        `has no ${kind === 'issue' ? 'issue' : 'merge request'} ${iid} in ${api.path}`,
+      );
     }
     item ??= found;
     return found.notes;
@@ -59,13 +64,22 @@ export async function readNotes(
 }
 
 /** The text of Skein's comment on an issue with this key, or null. */
-export async function readOwnNote(api: GitLabApi, iid: number, key: string): Promise<string | null> {
+export async function readOwnNote(
+  api: GitLabApi,
+  iid: number,
+  key: string,
+): Promise<string | null> {
   const account = await api.account();
-  const own = (await readNotes(api, 'issue', iid)).notes.find((note) => ownKey(note, account) === key);
+  const own = (await readNotes(api, 'issue', iid)).notes.find(
+    (note) => ownKey(note, account) === key,
+  );
   return own === undefined ? null : unmarkComment(own.body);
 }
 
-/** Creates Skein's comment with this key, or updates it. A new one goes into `thread`, if that still exists. */
+/**
+ * Creates Skein's comment with this key, or updates it. A new one goes into `thread`, if that still
+ * exists.
+ */
 export async function writeNote(
   api: GitLabApi,
   kind: ItemKind,
@@ -76,10 +90,14 @@ export async function writeNote(
 ): Promise<void> {
   const body = withoutQuickActions(markComment(key, markdown));
   const account = await api.account();
-  const existing = (await readNotes(api, kind, iid)).notes.find((note) => ownKey(note, account) === key);
+  const existing = (await readNotes(api, kind, iid)).notes.find(
+    (note) => ownKey(note, account) === key,
+  );
   const notes = kind === 'issue' ? api.rest.IssueNotes : api.rest.MergeRequestNotes;
   if (existing !== undefined) {
-    if (normalize(existing.body) !== normalize(body)) await notes.edit(api.path, iid, restId(existing.id), { body });
+    if (normalize(existing.body) !== normalize(body)) {
+      await notes.edit(api.path, iid, restId(existing.id), { body });
+    }
   } else if (
     thread === undefined ||
     !(await unlessMissing(api.rest.MergeRequestDiscussions.addNote(api.path, iid, thread, body)))
@@ -89,8 +107,8 @@ export async function writeNote(
 }
 
 /**
- * Whether a note is a comment that someone else wrote for all readers. An internal note is left out, because the agent could
- * repeat it in the merge request.
+ * Whether a note is a comment that someone else wrote for all readers. An internal note is left
+ * out, because the agent could repeat it in the merge request.
  */
 export function isOthersComment(note: Note): boolean {
   return !note.system && note.internal !== true && !isMarked(note);
@@ -118,9 +136,9 @@ export function restId(globalId: string): string {
 }
 
 /**
- * Indents each line that could be a quick action, such as `/merge`, by a space. GitLab runs those in comments and descriptions
- * with the rights of the token, but only from the first column, after it has removed all carriage returns. Markdown does not
- * show the space, except in a code block.
+ * Indents each line that could be a quick action, such as `/merge`, by a space. GitLab runs those
+ * in comments and descriptions with the rights of the token, but only from the first column, after
+ * it has removed all carriage returns. Markdown does not show the space, except in a code block.
  */
 export function withoutQuickActions(markdown: string): string {
   return markdown.replace(/\r\n?/g, '\n').replace(/^\/(?=[^\s/]+(?:\s|$))/gm, ' /');

@@ -1,14 +1,33 @@
 /**
- * Turns the notes of a merge request into comments and reviews. GitLab has no review object: an approval or a request for changes
- * is a system note, and the summary that was submitted with it is an ordinary comment.
+ * Turns the notes of a merge request into comments and reviews. GitLab has no review object: an
+ * approval or a request for changes is a system note, and the summary that was submitted with it is
+ * an ordinary comment.
  */
-import { ALL_PAGES, DEVELOPER, type GitLabApi, isUnknownField, unlessMissing, type User, userAccount } from './gitlab-api.ts';
-import { isOthersComment, type Note, noteAuthor, type Position, restId, toComment } from './gitlab-notes.ts';
+import {
+  ALL_PAGES,
+  DEVELOPER,
+  type GitLabApi,
+  isUnknownField,
+  unlessMissing,
+  type User,
+  userAccount,
+} from './gitlab-api.ts';
+import {
+  isOthersComment,
+  type Note,
+  noteAuthor,
+  type Position,
+  restId,
+  toComment,
+} from './gitlab-notes.ts';
 import { collectNodes, type Page, select } from './graphql.ts';
 import { digest } from './markers.ts';
 import type { Comment } from './types.ts';
 
-/** The summary of a review and its system note are written by one request, so they are at most this far apart. */
+/**
+ * The summary of a review and its system note are written by one request, so they are at most this
+ * far apart.
+ */
 const SUMMARY_DISTANCE_MS = 10_000;
 /** A background job writes the note for an approval, normally within this time. */
 const APPROVAL_NOTE_DELAY_MS = 60_000;
@@ -39,43 +58,60 @@ export class GitLabReviews {
 
   async comments(iid: number, notes: readonly Note[]): Promise<Comment[]> {
     const written = notes.filter(isOthersComment);
-    const requesters = notes.some((note) => systemAction(note) === 'requested_changes') ? await this.#requesters(iid) : null;
+    const requesters = notes.some((note) => systemAction(note) === 'requested_changes')
+      ? await this.#requesters(iid)
+      : null;
     const comments = await this.#approvals(iid, notes);
     const summaries = new Set<Note>();
     for (const [index, note] of notes.entries()) {
       if (systemAction(note) !== 'requested_changes') continue;
-      const summary = written.findLast((each) => !summaries.has(each) && isSummary(each, note, notes));
+      const summary = written.findLast(
+        (each) => !summaries.has(each) && isSummary(each, note, notes),
+      );
       if (summary !== undefined) summaries.add(summary);
-      const { text, authors } = summary === undefined ? { text: '', authors: [noteAuthor(note)] } : toComment(summary);
+      const { text, authors } =
+        summary === undefined ? { text: '', authors: [noteAuthor(note)] } : toComment(summary);
       const request = { ...toComment(note), text, authors };
       const isRemoved = requesters?.includes(userAccount(note.author)) === false;
       if (isRemoved || isWithdrawn(note, notes.slice(index + 1))) {
         comments.set(note, { ...request, review: 'commented' });
       } else {
-        const isFromWriter = note.author !== null && (await this.#api.accessLevel(Number(restId(note.author.id)))) >= DEVELOPER;
+        const isFromWriter =
+          note.author !== null &&
+          (await this.#api.accessLevel(Number(restId(note.author.id)))) >= DEVELOPER;
         comments.set(note, { ...request, review: 'changes-requested', isFromWriter });
       }
     }
     const diffs = new Map<string, readonly FileDiff[]>();
     for (const note of written.filter((each) => !summaries.has(each))) {
-      // A reply to a plain comment would turn it into an unresolved thread, which can block the merge.
-      const thread = note.resolvable && note.discussion !== null ? { thread: restId(note.discussion.id) } : {};
-      comments.set(note, { ...toComment(note), ...thread, ...(note.position && (await this.#locate(note.position, diffs))) });
+      // A reply to a plain comment would turn it into an unresolved thread, which can block the
+      // merge.
+      const thread =
+        note.resolvable && note.discussion !== null ? { thread: restId(note.discussion.id) } : {};
+      comments.set(note, {
+        ...toComment(note),
+        ...thread,
+        ...(note.position && (await this.#locate(note.position, diffs))),
+      });
     }
     return notes.flatMap((note) => comments.get(note) ?? []);
   }
 
   /**
-   * The accounts whose request for changes stands. Removing a request writes no note. Null in the Free tier, which has no such
-   * list, and in the Community Edition, which does not know the field.
+   * The accounts whose request for changes stands. Removing a request writes no note. Null in the
+   * Free tier, which has no such list, and in the Community Edition, which does not know the field.
    */
   async #requesters(iid: number): Promise<string[] | null> {
     const query = `query($path: ID!, $iid: String!, $after: String) { project(fullPath: $path) {
       mergeRequest(iid: $iid) { ${select(['changeRequesters', 'first: 100', 'username'], true)} } } }`;
-    type Found = { project: { mergeRequest: { changeRequesters: Page<User> | null } | null } | null };
+    type Found = {
+      project: { mergeRequest: { changeRequesters: Page<User> | null } | null } | null;
+    };
     let isListed = true;
     const users = await collectNodes<User>(async (after) => {
-      const found = await this.#api.query<Found>(query, { path: this.#api.path, iid: String(iid), after }).catch(nullIfUnknown);
+      const found = await this.#api
+        .query<Found>(query, { path: this.#api.path, iid: String(iid), after })
+        .catch(nullIfUnknown);
       const page = found?.project?.mergeRequest?.changeRequesters;
       isListed &&= page != null;
       return page ?? { nodes: [], pageInfo: { hasNextPage: false, endCursor: null } };
@@ -83,20 +119,29 @@ export class GitLabReviews {
     return isListed ? users.map(userAccount) : null;
   }
 
-  /** A push can remove approvals without a note for each, so the list of current approvals decides which ones stand. */
+  /**
+   * A push can remove approvals without a note for each, so the list of current approvals decides
+   * which ones stand.
+   */
   async #approvals(iid: number, notes: readonly Note[]): Promise<Map<Note, Comment>> {
     const { rest, path } = this.#api;
     const approvals = notes.filter((note) => systemAction(note) === 'approved');
     if (approvals.length === 0) return new Map();
     type State = { approved_by: Approval[] };
-    const current = (await rest.MergeRequestApprovals.showConfiguration<State>(path, { mergerequestIId: iid })).approved_by;
-    const versions = current.length === 0 ? [] : await rest.MergeRequests.allDiffVersions<DiffVersion[]>(path, iid, ALL_PAGES);
+    const current = (
+      await rest.MergeRequestApprovals.showConfiguration<State>(path, { mergerequestIId: iid })
+    ).approved_by;
+    const versions =
+      current.length === 0
+        ? []
+        : await rest.MergeRequests.allDiffVersions<DiffVersion[]>(path, iid, ALL_PAGES);
     return new Map(
       approvals.map((note): [Note, Comment] => {
         const comment = { ...toComment(note), text: '' };
         const author = noteAuthor(note);
         const approval = current.find(({ user }) => userAccount(user) === author);
-        // A note's time has whole seconds. A note that is older than the approval belongs to an earlier one.
+        // A note's time has whole seconds. A note that is older than the approval belongs to an
+        // earlier one.
         const noteEndMs = comment.at + 1000;
         const approvedMs = Date.parse(approval?.approved_at ?? '');
         if (
@@ -115,7 +160,10 @@ export class GitLabReviews {
   }
 
   /** `diffs` keeps the comparisons that one read has already fetched. */
-  async #locate(position: Position, diffs: Map<string, readonly FileDiff[]>): Promise<Pick<Comment, 'path' | 'line' | 'hunk'>> {
+  async #locate(
+    position: Position,
+    diffs: Map<string, readonly FileDiff[]>,
+  ): Promise<Pick<Comment, 'path' | 'line' | 'hunk'>> {
     const path = position.newPath ?? position.oldPath ?? '';
     const line = position.newLine ?? position.oldLine;
     const { baseSha, headSha } = position.diffRefs;
@@ -123,11 +171,17 @@ export class GitLabReviews {
     const key = digest(position);
     if (!this.#hunks.has(key) && baseSha !== null) {
       if (!diffs.has(baseSha + headSha)) {
-        const comparison = this.#api.rest.Repositories.compare<{ diffs: FileDiff[] }>(this.#api.path, baseSha, headSha);
+        const comparison = this.#api.rest.Repositories.compare<{ diffs: FileDiff[] }>(
+          this.#api.path,
+          baseSha,
+          headSha,
+        );
         diffs.set(baseSha + headSha, (await unlessMissing(comparison))?.diffs ?? []);
       }
       const file = diffs.get(baseSha + headSha)!.find(({ new_path }) => new_path === path);
-      if (this.#hunks.size >= CACHED_HUNKS_MAX) this.#hunks.delete(this.#hunks.keys().next().value!);
+      if (this.#hunks.size >= CACHED_HUNKS_MAX) {
+        this.#hunks.delete(this.#hunks.keys().next().value!);
+      }
       this.#hunks.set(key, hunkUpTo(file?.diff ?? '', position));
     }
     const hunk = this.#hunks.get(key);
@@ -144,27 +198,39 @@ function systemAction({ system, systemNoteMetadata }: Note): string | undefined 
   return (system && systemNoteMetadata?.action) || undefined;
 }
 
-/** Whether `comment` was submitted with the request for changes. A command to Skein and a reply stay comments of their own. */
+/**
+ * Whether `comment` was submitted with the request for changes. A command to Skein and a reply stay
+ * comments of their own.
+ */
 function isSummary(comment: Note, request: Note, notes: readonly Note[]): boolean {
   return (
     noteAuthor(comment) === noteAuthor(request) &&
     comment.position === null &&
-    Math.abs(Date.parse(comment.createdAt) - Date.parse(request.createdAt)) <= SUMMARY_DISTANCE_MS &&
+    Math.abs(Date.parse(comment.createdAt) - Date.parse(request.createdAt)) <=
+      SUMMARY_DISTANCE_MS &&
     notes.indexOf(comment) < notes.indexOf(request) &&
     notes.find(({ discussion }) => discussion?.id === comment.discussion?.id) === comment &&
     !comment.body.trimStart().startsWith('/skein')
   );
 }
 
-/** A request for changes ends when its author approves, and while someone who can merge has bypassed the reviews. */
+/**
+ * A request for changes ends when its author approves, and while someone who can merge has bypassed
+ * the reviews.
+ */
 function isWithdrawn(request: Note, later: readonly Note[]): boolean {
   return (
-    later.some((note) => systemAction(note) === 'approved' && noteAuthor(note) === noteAuthor(request)) ||
-    later.findLast((note) => systemAction(note) === 'override')?.body.startsWith('bypassed') === true
+    later.some(
+      (note) => systemAction(note) === 'approved' && noteAuthor(note) === noteAuthor(request),
+    ) ||
+    later.findLast((note) => systemAction(note) === 'override')?.body.startsWith('bypassed') ===
+      true
   );
 }
 
-/** The commit that the merge request had during this whole time, or the empty string if it changed. */
+/**
+ * The commit that the merge request had during this whole time, or the empty string if it changed.
+ */
 function headDuring(versions: readonly DiffVersion[], fromMs: number, toMs: number): string {
   const until = versions
     .map(({ head_commit_sha: commit, created_at }) => ({ commit, atMs: Date.parse(created_at) }))
@@ -175,7 +241,10 @@ function headDuring(versions: readonly DiffVersion[], fromMs: number, toMs: numb
   return commits.size === 1 ? [...commits][0]! : '';
 }
 
-/** The hunk that has the position, up to its line. Undefined for a line outside the hunks, which a reviewer has unfolded. */
+/**
+ * The hunk that has the position, up to its line. Undefined for a line outside the hunks, which a
+ * reviewer has unfolded.
+ */
 function hunkUpTo(diff: string, position: Position): string | undefined {
   let hunk: string[] = [];
   let oldLine: number = NaN;
@@ -191,7 +260,9 @@ function hunkUpTo(diff: string, position: Position): string | undefined {
     if (header !== null || text.startsWith('\\')) continue;
     const inOld = text.startsWith('+') ? null : oldLine++;
     const inNew = text.startsWith('-') ? null : newLine++;
-    if (position.newLine === null ? inOld === position.oldLine : inNew === position.newLine) return hunk.join('\n');
+    if (position.newLine === null ? inOld === position.oldLine : inNew === position.newLine) {
+      return hunk.join('\n');
+    }
   }
   return undefined;
 }

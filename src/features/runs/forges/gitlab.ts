@@ -1,6 +1,7 @@
 /**
- * The `ForgeClient` for GitLab: polls, reads, publishes and merges the merge requests of one project. GitLab's list shows neither
- * jobs nor reviews, so a poll adds `GitLabActivity`, and a `VersionCache` rereads the merge requests that changed.
+ * The `ForgeClient` for GitLab: polls, reads, publishes and merges the merge requests of one
+ * project. GitLab's list shows neither jobs nor reviews, so a poll adds `GitLabActivity`, and a
+ * `VersionCache` rereads the merge requests that changed.
  */
 import type { Connection } from './connection.ts';
 import { checkAccess } from './gitlab-access.ts';
@@ -46,7 +47,13 @@ const MERGE_BLOCKS: Readonly<Record<string, string>> = {
 
 interface ListedMergeRequest extends Readonly<
   Record<
-    'title' | 'web_url' | 'source_branch' | 'target_branch' | 'updated_at' | 'merge_status' | 'detailed_merge_status',
+    | 'title'
+    | 'web_url'
+    | 'source_branch'
+    | 'target_branch'
+    | 'updated_at'
+    | 'merge_status'
+    | 'detailed_merge_status',
     string
   >
 > {
@@ -60,13 +67,18 @@ interface ListedMergeRequest extends Readonly<
   readonly source_project_id: number | null;
   readonly target_project_id: number;
   readonly user_notes_count: number;
-  /** Whether it is in a merge train, or set to auto-merge, which adds it to the train once its checks pass. */
+  /**
+   * Whether it is in a merge train, or set to auto-merge, which adds it to the train once its
+   * checks pass.
+   */
   readonly merge_when_pipeline_succeeds: boolean;
   readonly squash_on_merge: boolean;
 }
 
 interface MergeRequest extends ListedMergeRequest {
-  /** Absent if the token cannot read pipelines. After a push it is still that of an earlier commit. */
+  /**
+   * Absent if the token cannot read pipelines. After a push it is still that of an earlier commit.
+   */
   readonly head_pipeline?: Pipeline | null;
   readonly diff_refs?: { readonly base_sha: string | null } | null;
   readonly merge_error: string | null;
@@ -96,7 +108,8 @@ export function openGitLab(
   const get = (iid: number): Promise<MergeRequest> => rest.MergeRequests.show(path, iid);
   const list = (filter: object): Promise<ListedMergeRequest[]> =>
     rest.MergeRequests.all({ projectId: path, sort: 'asc', ...filter, ...ALL_PAGES });
-  const isFromFork = (request: ListedMergeRequest): boolean => request.source_project_id !== request.target_project_id;
+  const isFromFork = (request: ListedMergeRequest): boolean =>
+    request.source_project_id !== request.target_project_id;
 
   async function readDetails(
     request: MergeRequest,
@@ -104,30 +117,52 @@ export function openGitLab(
   ): Promise<{ notes: Note[]; checks: Check[]; lacksPipeline?: boolean }> {
     // GraphQL has a head pipeline only if it belongs to the current commit.
     type Current = { diffHeadSha: string | null; headPipeline: { id: string } | null };
-    const { notes, item } = await readNotes(api, 'mergeRequest', request.iid, 'diffHeadSha headPipeline { id }');
+    const { notes, item } = await readNotes(
+      api,
+      'mergeRequest',
+      request.iid,
+      'diffHeadSha headPipeline { id }',
+    );
     const { sha, head_pipeline: pipeline } = request;
     if (sha === null || pipeline === undefined) return { notes, checks: [] };
     const { diffHeadSha, headPipeline } = item as Current;
-    const isCurrent = diffHeadSha === sha && restId(headPipeline?.id ?? '') === String(pipeline?.id);
-    const checks = await readChecks(api, request, sha, isCurrent ? { ...pipeline!, isRequired } : null);
+    const isCurrent =
+      diffHeadSha === sha && restId(headPipeline?.id ?? '') === String(pipeline?.id);
+    const checks = await readChecks(
+      api,
+      request,
+      sha,
+      isCurrent ? { ...pipeline!, isRequired } : null,
+    );
     return { notes, checks, lacksPipeline: isRequired && !isCurrent };
   }
 
-  async function isInTrain({ iid, state, merge_when_pipeline_succeeds: isAutomatic }: MergeRequest): Promise<boolean> {
+  async function isInTrain({
+    iid,
+    state,
+    merge_when_pipeline_succeeds: isAutomatic,
+  }: MergeRequest): Promise<boolean> {
     if (!isAutomatic || state === 'merged' || state === 'closed') return false;
     const query =
       'query($path: ID!, $iid: String!) { project(fullPath: $path) { mergeRequest(iid: $iid) { autoMergeStrategy } } }';
     type Found = { project: { mergeRequest: { autoMergeStrategy: string | null } | null } | null };
-    return (await api.query<Found>(query, { path, iid: String(iid) })).project?.mergeRequest?.autoMergeStrategy === 'merge_train';
+    return (
+      (await api.query<Found>(query, { path, iid: String(iid) })).project?.mergeRequest
+        ?.autoMergeStrategy === 'merge_train'
+    );
   }
 
   async function toPullRequest(request: MergeRequest, project: Project): Promise<ForgePullRequest> {
     const { iid, state, merge_status: status } = request;
-    const { notes, checks, lacksPipeline } = await readDetails(request, project.only_allow_merge_if_pipeline_succeeds === true);
+    const { notes, checks, lacksPipeline } = await readDetails(
+      request,
+      project.only_allow_merge_if_pipeline_succeeds === true,
+    );
     const events = await rest.MergeRequestStateEvents.all<ResourceEvent[]>(path, iid, ALL_PAGES);
     const reopened = lastEvent(events, (event) => event.state === 'reopened');
     // A merge request whose branch is missing or has no commits cannot be merged either.
-    const hasConflict = status === 'cannot_be_merged' && request.detailed_merge_status !== 'commits_status';
+    const hasConflict =
+      status === 'cannot_be_merged' && request.detailed_merge_status !== 'commits_status';
     return {
       number: iid,
       url: request.web_url,
@@ -136,7 +171,9 @@ export function openGitLab(
       base: request.target_branch,
       isDraft: request.draft,
       ...(reopened === undefined ? {} : { reopenedBy: userAccount(reopened.user) }),
-      ...(project.merge_trains_enabled === true && { mergeQueue: (await isInTrain(request)) ? 'queued' : 'required' }),
+      ...(project.merge_trains_enabled === true && {
+        mergeQueue: (await isInTrain(request)) ? 'queued' : 'required',
+      }),
       hasConflict: hasConflict || (status === 'can_be_merged' ? false : null),
       checks: await baseChecks.compare(
         request,
@@ -144,7 +181,8 @@ export function openGitLab(
       ),
       ...(lacksPipeline === true && { missingChecks: ['pipeline'] }),
       // Squashing leaves no merge commit of the branch in the history.
-      ...(['ff', 'rebase_merge'].includes(project.merge_method) && !request.squash_on_merge && { mergesByRebase: true }),
+      ...(['ff', 'rebase_merge'].includes(project.merge_method) &&
+        !request.squash_on_merge && { mergesByRebase: true }),
       comments: await reviews.comments(iid, notes),
     };
   }
@@ -152,9 +190,24 @@ export function openGitLab(
   const createCache = (): VersionCache<PolledMergeRequest> =>
     new VersionCache(
       ({ project, ...each }) => [
-        [each.sha, each.target_branch, each.merge_status, each.detailed_merge_status, each.user_notes_count, each.activity],
-        [each.merge_when_pipeline_succeeds, each.squash_on_merge, comparedWithBase.has(each.iid) && each.basePipelines],
-        [project.merge_trains_enabled, project.merge_method, project.only_allow_merge_if_pipeline_succeeds],
+        [
+          each.sha,
+          each.target_branch,
+          each.merge_status,
+          each.detailed_merge_status,
+          each.user_notes_count,
+          each.activity,
+        ],
+        [
+          each.merge_when_pipeline_succeeds,
+          each.squash_on_merge,
+          comparedWithBase.has(each.iid) && each.basePipelines,
+        ],
+        [
+          project.merge_trains_enabled,
+          project.merge_method,
+          project.only_allow_merge_if_pipeline_succeeds,
+        ],
       ],
       async ({ iid, project, merge_status: status }) => {
         // Fetching a single merge request also makes GitLab check it for conflicts.
@@ -163,7 +216,10 @@ export function openGitLab(
         if (content?.checks.some(needsBase) === true) comparedWithBase.add(iid);
         else comparedWithBase.delete(iid);
         // If the base moves again before the next poll, the list shows the same unchecked status.
-        return { content, isWaiting: content?.hasConflict === null || request?.merge_status !== status };
+        return {
+          content,
+          isWaiting: content?.hasConflict === null || request?.merge_status !== status,
+        };
       },
       // The rotation finds the rest, such as an edit of an old note or a reviewer's new role.
       { othersPerPoll: 1 },
@@ -183,7 +239,9 @@ export function openGitLab(
     }));
   }
 
-  /** Merges or enqueues with `send`. Returns null if `isDone` afterwards, and otherwise the reason. */
+  /**
+   * Merges or enqueues with `send`. Returns null if `isDone` afterwards, and otherwise the reason.
+   */
   async function submit(
     iid: number,
     head: string,
@@ -196,7 +254,9 @@ export function openGitLab(
     if (before.sha !== head) return `the head of the merge request is now ${before.sha}`;
     if (await isDone(before)) return null;
     // GitLab would answer 401, as for an invalid token.
-    if (!before.user.can_merge) return `${await api.account()} is not allowed to merge into ${before.target_branch}`;
+    if (!before.user.can_merge) {
+      return `${await api.account()} is not allowed to merge into ${before.target_branch}`;
+    }
     let refusal: string | undefined;
     try {
       await send({ sha: head, squash: before.squash_on_merge });
@@ -207,14 +267,20 @@ export function openGitLab(
     const after = await get(iid);
     if (after.state === 'merged' || (after.sha === head && (await isDone(after)))) return null;
     const status = after.detailed_merge_status;
-    if (status === 'mergeable') return [refusal, after.merge_error].filter(Boolean).join(': ') || 'GitLab has not merged it';
+    if (status === 'mergeable') {
+      return [refusal, after.merge_error].filter(Boolean).join(': ') || 'GitLab has not merged it';
+    }
     const block = MERGE_BLOCKS[status] ?? `its merge status is "${status.replaceAll('_', ' ')}"`;
     // GitLab keeps the error of an earlier attempt.
-    const messages = [refusal?.replace(BARE_REFUSAL, ''), after.merge_error !== before.merge_error && after.merge_error];
+    const messages = [
+      refusal?.replace(BARE_REFUSAL, ''),
+      after.merge_error !== before.merge_error && after.merge_error,
+    ];
     return [block, ...messages].filter(Boolean).join(': ');
   }
 
-  // Quick actions are also removed here, because a description has parts that do not come from the draft's body.
+  // Quick actions are also removed here, because a description has parts that do not come from the
+  // draft's body.
   const writer: PullRequestWriter = {
     owner: path.slice(0, path.lastIndexOf('/')),
     async find(branch) {
@@ -252,7 +318,11 @@ export function openGitLab(
       return { number: created.iid, html_url: created.web_url };
     },
     update: (iid, { title, body, base }) =>
-      rest.MergeRequests.edit(path, iid, { title, description: body && withoutQuickActions(body), targetBranch: base }),
+      rest.MergeRequests.edit(path, iid, {
+        title,
+        description: body && withoutQuickActions(body),
+        targetBranch: base,
+      }),
   };
 
   return {
@@ -261,10 +331,12 @@ export function openGitLab(
     checkAccess: (needs) => checkAccess(api, needs),
     tickets: (label) => gitlabTickets(api, label),
     read: async (iid) => toPullRequest(await get(iid), await api.project()),
-    comment: (iid, key, markdown, thread) => writeNote(api, 'mergeRequest', iid, key, markdown, thread),
+    comment: (iid, key, markdown, thread) =>
+      writeNote(api, 'mergeRequest', iid, key, markdown, thread),
     download: (_iid, url, bytesMax) => api.download(url, bytesMax),
     publish(draft) {
-      // The owner of a fork comes from the path of a remote, which may start with the server's prefix.
+      // The owner of a fork comes from the path of a remote, which may start with the server's
+      // prefix.
       const prefix = `${new URL(server).pathname.slice(1)}/`;
       return publish(writer, {
         ...draft,
@@ -279,31 +351,47 @@ export function openGitLab(
         const open = await list({ state: 'opened' });
         const listedAtMs = connection.serverTimeMs;
         const own = open.filter(
-          (each) => each.source_branch.startsWith(prefix) && (!isFromFork(each) || userAccount(each.author) === account),
+          (each) =>
+            each.source_branch.startsWith(prefix) &&
+            (!isFromFork(each) || userAccount(each.author) === account),
         );
-        for (const iid of comparedWithBase) if (!open.some((each) => each.iid === iid)) comparedWithBase.delete(iid);
+        for (const iid of comparedWithBase) {
+          if (!open.some((each) => each.iid === iid)) comparedWithBase.delete(iid);
+        }
         if (!caches.has(prefix)) caches.set(prefix, createCache());
         const versions = await caches.get(prefix)!.poll(await toPolled(own), listedAtMs);
-        return versionsByBranch(versions.map(([request, version]) => [request.source_branch, version]));
+        return versionsByBranch(
+          versions.map(([request, version]) => [request.source_branch, version]),
+        );
       }),
     async log(head, name) {
-      const requests = await unlessMissing(rest.Commits.allMergeRequests<ListedMergeRequest[]>(path, head, ALL_PAGES));
+      const requests = await unlessMissing(
+        rest.Commits.allMergeRequests<ListedMergeRequest[]>(path, head, ALL_PAGES),
+      );
       for (const { iid } of requests?.filter(({ sha }) => sha === head) ?? []) {
-        const url = (await readDetails(await get(iid))).checks.find((check) => check.name === name)?.logUrl;
+        const url = (await readDetails(await get(iid))).checks.find(
+          (check) => check.name === name,
+        )?.logUrl;
         if (url !== undefined) return (await connection.downloadLog(url)) || null;
       }
       return null;
     },
     async merge(iid, head) {
-      // This request would skip the train, and make the pipelines of those that wait in it start again.
-      if ((await api.project()).merge_trains_enabled === true && (await get(iid)).state === 'opened') {
+      // This request would skip the train, and make the pipelines of those that wait in it start
+      // again.
+      if (
+        (await api.project()).merge_trains_enabled === true &&
+        (await get(iid)).state === 'opened'
+      ) {
         return 'the project merges through a merge train';
       }
-      const send = (options: object): Promise<unknown> => rest.MergeRequests.merge(path, iid, options);
+      const send = (options: object): Promise<unknown> =>
+        rest.MergeRequests.merge(path, iid, options);
       return submit(iid, head, async () => false, send);
     },
     enqueue(iid, head) {
-      const send = (options: object): Promise<unknown> => rest.MergeTrains.addMergeRequest(path, iid, options);
+      const send = (options: object): Promise<unknown> =>
+        rest.MergeTrains.addMergeRequest(path, iid, options);
       return submit(iid, head, isInTrain, send);
     },
     async dequeue(iid) {
@@ -314,7 +402,12 @@ export function openGitLab(
       if (!(await isQueued())) return;
       await rest.MergeRequests.cancelOnPipelineSuccess(path, iid);
       // GitLab reports a failure of this request with a successful status.
-      if (await isQueued()) throw connection.error('refused', `did not remove merge request ${iid} from its merge train`);
+      if (await isQueued()) {
+        throw connection.error(
+          'refused',
+          `did not remove merge request ${iid} from its merge train`,
+        );
+      }
     },
   };
 }

@@ -1,24 +1,32 @@
 /**
- * Implements `Tracker` for Linear: the issues of one team that have a given label are its tickets. `versions` returns a hash for
- * each ticket, which tells a poller when to read it again. Each of Skein's comments has a key, by which it is updated instead of
- * repeated. A `List` describes a paged GraphQL field as `[field, arguments, selection]`.
+ * Implements `Tracker` for Linear: the issues of one team that have a given label are its tickets.
+ * `versions` returns a hash for each ticket, which tells a poller when to read it again. Each of
+ * Skein's comments has a key, by which it is updated instead of repeated. A `List` describes a
+ * paged GraphQL field as `[field, arguments, selection]`.
  */
 import { randomUUID } from 'node:crypto';
 import { type Connection, graphqlErrors } from './connection.ts';
-import { collectNodes, connectionError, type List, type Page, queryError, select } from './graphql.ts';
+import {
+  collectNodes,
+  connectionError,
+  type List,
+  type Page,
+  queryError,
+  select,
+} from './graphql.ts';
 import { checkKey, digest, normalize } from './markers.ts';
 import type { ServiceClient, Ticket, Tracker } from './types.ts';
 
 /**
- * Marks the comments that Skein wrote. Linear drops HTML comments, so the marker is in a comment's UUID: this prefix, a random
- * part, and a hash of the comment's key.
+ * Marks the comments that Skein wrote. Linear drops HTML comments, so the marker is in a comment's
+ * UUID: this prefix, a random part, and a hash of the comment's key.
  */
 const OWN_ID_PREFIX = '5ce19c0d-e5ce-';
 const CLOSED_STATES = ['completed', 'canceled', 'duplicate'];
 const WRITES_REMEMBERED_MAX = 5000;
 /**
- * How many recent comments a poll fetches. Skein writes at most two (a status and a question), so any three include one by
- * someone else.
+ * How many recent comments a poll fetches. Skein writes at most two (a status and a question), so
+ * any three include one by someone else.
  */
 const COMMENTS_POLLED = 3;
 
@@ -29,7 +37,11 @@ const SIGNED_UPLOADS = { 'public-file-urls-expire-in': '300' };
 const USER = '{ email app isMe }';
 const BOT = 'botActor { name type }';
 const LABELS: List = ['labels', 'first: 20', 'id name'];
-const COMMENTS: List = ['comments', 'first: 50', `id body createdAt user ${USER} ${BOT} externalUser { id }`];
+const COMMENTS: List = [
+  'comments',
+  'first: 50',
+  `id body createdAt user ${USER} ${BOT} externalUser { id }`,
+];
 const HISTORY: List = [
   'history',
   'first: 50',
@@ -39,8 +51,8 @@ const HISTORY: List = [
 const RELATION = 'type issue { identifier trashed state { type } }';
 const RELATIONS: List = ['inverseRelations', 'first: 50', RELATION];
 /**
- * The two queries of a poll. Linear charges for the number of nodes that a query could return, so nested pages are small, and
- * relations are only fetched for blocked issues.
+ * The two queries of a poll. Linear charges for the number of nodes that a query could return, so
+ * nested pages are small, and relations are only fetched for blocked issues.
  */
 const POLLED_ISSUES: List = [
   'issues',
@@ -59,7 +71,13 @@ export interface LinearPackage {
   readonly LinearGraphQLClient: new (
     url: string,
     options: object,
-  ) => { rawRequest(query: string, variables: object, headers?: object): Promise<{ data: unknown; headers: Headers }> };
+  ) => {
+    rawRequest(
+      query: string,
+      variables: object,
+      headers?: object,
+    ): Promise<{ data: unknown; headers: Headers }>;
+  };
 }
 
 /** The fractions of Linear's two hourly rate limits that a poll has used. */
@@ -110,13 +128,17 @@ export function linearTickets(
 ): Tracker & ServiceClient {
   const client = new sdk.LinearGraphQLClient(url, { fetch: connection.fetch });
   /**
-   * By comment id: a hash of the pair (text that Skein sent, text that Linear stored). It shows that a comment needs no update.
-   * Comparing the two texts would not, because Linear rewrites Markdown.
+   * By comment id: a hash of the pair (text that Skein sent, text that Linear stored). It shows
+   * that a comment needs no update. Comparing the two texts would not, because Linear rewrites
+   * Markdown.
    */
   const writtenCommentHashes = new Map<string, string>();
   let isTeamKnown = false;
 
-  /** Runs a query, and adds its cost to `cost`. Returns null if an entity that it names does not exist. */
+  /**
+   * Runs a query, and adds its cost to `cost`. Returns null if an entity that it names does not
+   * exist.
+   */
   async function tryQuery<T>(
     text: string,
     variables: object,
@@ -126,18 +148,24 @@ export function linearTickets(
     try {
       const { data, headers } = await client.rawRequest(text, variables, requestHeaders);
       cost.requests += 1 / (Number(headers.get('x-ratelimit-requests-limit')) || Infinity);
-      cost.complexity += Number(headers.get('x-complexity')) / (Number(headers.get('x-ratelimit-complexity-limit')) || Infinity);
+      cost.complexity +=
+        Number(headers.get('x-complexity')) /
+        (Number(headers.get('x-ratelimit-complexity-limit')) || Infinity);
       return data as T;
     } catch (error) {
       const response = (error as { raw?: { response?: { status: number } } }).raw?.response;
-      if (graphqlErrors(response).some(({ message }) => message.startsWith('Entity not found'))) return null;
+      if (graphqlErrors(response).some(({ message }) => message.startsWith('Entity not found'))) {
+        return null;
+      }
       throw connectionError(error) ?? queryError(connection, response, response?.status);
     }
   }
 
   async function query<T>(...request: Parameters<typeof tryQuery>): Promise<T> {
     const data = await tryQuery<T>(...request);
-    if (data === null) throw connection.error('refused', 'no longer has an issue or a comment that Skein was using');
+    if (data === null) {
+      throw connection.error('refused', 'no longer has an issue or a comment that Skein was using');
+    }
     return data;
   }
 
@@ -146,43 +174,66 @@ export function linearTickets(
       `mutation(${parameters}) { result: ${call} }`,
       variables,
     );
-    if (!result.success) throw connection.error('refused', `did not carry out ${call.split('(')[0]}`);
+    if (!result.success) {
+      throw connection.error('refused', `did not carry out ${call.split('(')[0]}`);
+    }
     return result;
   }
 
   async function findIssue(id: string, selection: string): Promise<Issue | null> {
-    const found = await tryQuery<{ issue: Issue }>(`query($id: String!) { issue(id: $id) { id trashed ${selection} } }`, { id });
+    const found = await tryQuery<{ issue: Issue }>(
+      `query($id: String!) { issue(id: $id) { id trashed ${selection} } }`,
+      { id },
+    );
     return found === null || found.issue.trashed === true ? null : found.issue;
   }
 
-  function readAllPages<Node>({ id }: Issue, list: List, first: Page<Node>, cost?: Cost): Promise<Node[]> {
+  function readAllPages<Node>(
+    { id }: Issue,
+    list: List,
+    first: Page<Node>,
+    cost?: Cost,
+  ): Promise<Node[]> {
     const text = `query($id: String!, $after: String) { issue(id: $id) { page: ${select(list, true)} } }`;
     return collectNodes(
-      async (after) => (await query<{ issue: { page: Page<Node> } }>(text, { id, after }, cost)).issue.page,
+      async (after) =>
+        (await query<{ issue: { page: Page<Node> } }>(text, { id, after }, cost)).issue.page,
       first,
     );
   }
 
-  async function readBlockers(issue: Issue, cost?: Cost): Promise<Pick<Ticket, 'blockers' | 'closedBlockers'>> {
+  async function readBlockers(
+    issue: Issue,
+    cost?: Cost,
+  ): Promise<Pick<Ticket, 'blockers' | 'closedBlockers'>> {
     const relations = await readAllPages(issue, RELATIONS, issue.inverseRelations, cost);
     const list = (areOpen: boolean): string[] =>
       relations
-        .flatMap(({ type, issue: other }) => (type === 'blocks' && isOpen(other) === areOpen ? [other.identifier] : []))
+        .flatMap(({ type, issue: other }) =>
+          type === 'blocks' && isOpen(other) === areOpen ? [other.identifier] : [],
+        )
         .toSorted();
     const closedBlockers = list(false);
     return { blockers: list(true), ...(closedBlockers.length > 0 && { closedBlockers }) };
   }
 
   return {
-    account: async () => userAccount((await query<{ viewer: User }>(`{ viewer ${USER} }`, {})).viewer),
+    account: async () =>
+      userAccount((await query<{ viewer: User }>(`{ viewer ${USER} }`, {})).viewer),
     minimumIntervalMs: () => connection.minimumIntervalMs(),
     async versions() {
       const teamFilter = { key: { eqIgnoreCase: team } };
       if (!isTeamKnown) {
-        const text = 'query($filter: TeamFilter) { teams(first: 1, filter: $filter) { nodes { id } } }';
-        isTeamKnown = (await query<{ teams: Page<object> }>(text, { filter: teamFilter })).teams.nodes.length > 0;
+        const text =
+          'query($filter: TeamFilter) { teams(first: 1, filter: $filter) { nodes { id } } }';
+        isTeamKnown =
+          (await query<{ teams: Page<object> }>(text, { filter: teamFilter })).teams.nodes.length >
+          0;
         if (!isTeamKnown) {
-          throw connection.error('refused', `has no team with the key ${team}: use the prefix of its issues, such as ENG`);
+          throw connection.error(
+            'refused',
+            `has no team with the key ${team}: use the prefix of its issues, such as ENG`,
+          );
         }
       }
       const cost = { requests: 0, complexity: 0 };
@@ -193,32 +244,48 @@ export function linearTickets(
       };
       const listIssues = (list: List, filter: object): Promise<Issue[]> => {
         const text = `query($filter: IssueFilter, $after: String) { ${select(list, true)} }`;
-        return collectNodes(async (after) => (await query<{ issues: Page<Issue> }>(text, { filter, after }, cost)).issues);
+        return collectNodes(
+          async (after) =>
+            (await query<{ issues: Page<Issue> }>(text, { filter, after }, cost)).issues,
+        );
       };
       const issues = await listIssues(POLLED_ISSUES, active);
       const blockers = new Map<string, readonly string[]>();
-      for (const issue of await listIssues(BLOCKED_ISSUES, { ...active, hasBlockedByRelations: { eq: true } })) {
+      for (const issue of await listIssues(BLOCKED_ISSUES, {
+        ...active,
+        hasBlockedByRelations: { eq: true },
+      })) {
         blockers.set(issue.identifier, (await readBlockers(issue, cost)).blockers);
       }
       connection.recordPoll('issues', Math.max(cost.requests, cost.complexity));
       return new Map(
-        issues.map((issue) => [issue.identifier, digest([withoutOwnComments(issue), blockers.get(issue.identifier) ?? []])]),
+        issues.map((issue) => [
+          issue.identifier,
+          digest([withoutOwnComments(issue), blockers.get(issue.identifier) ?? []]),
+        ]),
       );
     },
     async read(id) {
       const fields = `identifier title description url archivedAt state { type } team { key } user: creator ${USER} ${BOT}`;
       const lists = [LABELS, COMMENTS, HISTORY, RELATIONS].map((list) => select(list)).join(' ');
-      const issue = await findIssue(id, `${fields} externalUser: externalUserCreator { id } ${lists}`);
+      const issue = await findIssue(
+        id,
+        `${fields} externalUser: externalUserCreator { id } ${lists}`,
+      );
       if (issue === null) return null;
       const labels = (await readAllPages(issue, LABELS, issue.labels)).filter(
         ({ name }) => name.toLowerCase() === label.toLowerCase(),
       );
       const history = oldestFirst(await readAllPages(issue, HISTORY, issue.history));
       const editors = history.flatMap((change) => [
-        ...(change.toTitle !== null || change.updatedDescription === true ? [actionAccount(change)] : []),
+        ...(change.toTitle !== null || change.updatedDescription === true
+          ? [actionAccount(change)]
+          : []),
         ...(change.descriptionUpdatedBy ?? []).map(userAccount),
       ]);
-      const comments = oldestFirst(await readAllPages(issue, COMMENTS, issue.comments)).filter((each) => !isMarked(each));
+      const comments = oldestFirst(await readAllPages(issue, COMMENTS, issue.comments)).filter(
+        (each) => !isMarked(each),
+      );
       return {
         id,
         title: issue.title,
@@ -226,7 +293,10 @@ export function linearTickets(
         url: issue.url,
         authors: [...new Set([actionAccount(issue), ...editors])],
         isActive:
-          isOpen(issue) && issue.archivedAt === null && labels.length > 0 && issue.team.key.toLowerCase() === team.toLowerCase(),
+          isOpen(issue) &&
+          issue.archivedAt === null &&
+          labels.length > 0 &&
+          issue.team.key.toLowerCase() === team.toLowerCase(),
         ...(labels.length === 0 ? { labelledBy: '' } : activators(issue, labels, history)),
         ...(await readBlockers(issue)),
         comments: comments.map((each) => ({
@@ -242,7 +312,9 @@ export function linearTickets(
       const issue = await findIssue(id, select(COMMENTS));
       if (issue === null) return null;
       const comments = await readAllPages(issue, COMMENTS, issue.comments);
-      return comments.find((each) => isOwn(each) && each.id.endsWith(idSuffix(issue, key)))?.body ?? null;
+      return (
+        comments.find((each) => isOwn(each) && each.id.endsWith(idSuffix(issue, key)))?.body ?? null
+      );
     },
     async comment(id, key, markdown) {
       const body = normalize(markdown);
@@ -260,9 +332,14 @@ export function linearTickets(
         return;
       }
       const commentId = existingComment?.id ?? OWN_ID_PREFIX + randomUUID().slice(14, 24) + suffix;
-      const call = existingComment === undefined ? 'commentCreate(input: $input)' : 'commentUpdate(id: $id, input: $input)';
+      const call =
+        existingComment === undefined
+          ? 'commentCreate(input: $input)'
+          : 'commentUpdate(id: $id, input: $input)';
       const { comment } = await mutate<{ comment: LinearComment }>(
-        existingComment === undefined ? '$input: CommentCreateInput!' : '$id: String!, $input: CommentUpdateInput!',
+        existingComment === undefined
+          ? '$input: CommentCreateInput!'
+          : '$id: String!, $input: CommentUpdateInput!',
         `${call} { success comment { body } }`,
         existingComment === undefined
           ? { input: { id: commentId, issueId: issue.id, body } }
@@ -272,7 +349,11 @@ export function linearTickets(
       writtenCommentHashes.set(commentId, digest([body, comment.body]));
     },
     async complete(id) {
-      const completed = select(['states', 'first: 250, filter: { type: { eq: "completed" } }', 'id position']);
+      const completed = select([
+        'states',
+        'first: 250, filter: { type: { eq: "completed" } }',
+        'id position',
+      ]);
       const issue = await findIssue(id, `state { type } team { ${completed} }`);
       if (issue === null || !isOpen(issue)) return;
       const [state] = issue.team.states.nodes.toSorted((a, b) => a!.position - b!.position);
@@ -282,7 +363,12 @@ export function linearTickets(
     },
     async download(id, link, bytesMax) {
       const upload = URL.parse(link);
-      if (upload === null || ![UPLOADS, `${new URL(url).origin}/uploads`].some((root) => upload.href.startsWith(`${root}/`))) {
+      if (
+        upload === null ||
+        ![UPLOADS, `${new URL(url).origin}/uploads`].some((root) =>
+          upload.href.startsWith(`${root}/`),
+        )
+      ) {
         return null;
       }
       // A signed address needs no API key, and Linear signs only what the issue really links to.
@@ -290,27 +376,37 @@ export function linearTickets(
       const readPage = async (after: string | null): Promise<Issue> =>
         (await query<{ issue: Issue }>(text, { id, after }, undefined, SIGNED_UPLOADS)).issue;
       const issue = await readPage(null);
-      const comments = await collectNodes(async (after) => (await readPage(after)).comments, issue.comments);
+      const comments = await collectNodes(
+        async (after) => (await readPage(after)).comments,
+        issue.comments,
+      );
       const addresses = [issue.description ?? '', ...comments.map(({ body }) => body)].flatMap(
         (each) => each.match(/https?:\/\/[^\s<>()"]+/g) ?? [],
       );
-      const signed = addresses.find((each) => each.startsWith(`${upload.origin}${upload.pathname}?`));
-      if (signed === undefined) throw connection.error('refused', `has no upload ${upload.pathname} in ${id}`);
+      const signed = addresses.find((each) =>
+        each.startsWith(`${upload.origin}${upload.pathname}?`),
+      );
+      if (signed === undefined) {
+        throw connection.error('refused', `has no upload ${upload.pathname} in ${id}`);
+      }
       return connection.download(signed, bytesMax, { isAnonymous: true });
     },
   };
 }
 
 /**
- * Who last added one of `labels`, and who made the issue active again after that. `history` is ordered oldest first. Linear records
- * no changes in an issue's first three minutes, so a label from that time counts as the creator's.
+ * Who last added one of `labels`, and who made the issue active again after that. `history` is
+ * ordered oldest first. Linear records no changes in an issue's first three minutes, so a label
+ * from that time counts as the creator's.
  */
 function activators(
   creation: Action,
   labels: readonly { id: string }[],
   history: readonly Change[],
 ): Pick<Ticket, 'labelledBy' | 'reopenedBy'> {
-  const labelling = history.findLastIndex(({ addedLabelIds }) => labels.some(({ id }) => addedLabelIds?.includes(id)));
+  const labelling = history.findLastIndex(({ addedLabelIds }) =>
+    labels.some(({ id }) => addedLabelIds?.includes(id)),
+  );
   const reopening = history.slice(labelling + 1).findLast(isReopening);
   return {
     labelledBy: actionAccount(history[labelling] ?? creation),
@@ -319,19 +415,31 @@ function activators(
 }
 
 /**
- * Restoring an issue, or moving it into the team, also makes it active. A state that has been deleted may have been a closed one.
+ * Restoring an issue, or moving it into the team, also makes it active. A state that has been
+ * deleted may have been a closed one.
  */
-function isReopening({ fromStateId, fromState, toState, toTeamId, archived, trashed }: Change): boolean {
-  const wasClosed = fromStateId !== null && (fromState === null || CLOSED_STATES.includes(fromState.type));
+function isReopening({
+  fromStateId,
+  fromState,
+  toState,
+  toTeamId,
+  archived,
+  trashed,
+}: Change): boolean {
+  const wasClosed =
+    fromStateId !== null && (fromState === null || CLOSED_STATES.includes(fromState.type));
   return (
-    (wasClosed && !CLOSED_STATES.includes(toState?.type ?? '')) || toTeamId !== null || archived === false || trashed === false
+    (wasClosed && !CLOSED_STATES.includes(toState?.type ?? '')) ||
+    toTeamId !== null ||
+    archived === false ||
+    trashed === false
   );
 }
 
 /**
- * The data from which a polled issue's version is computed: the issue, and the latest comment that is not Skein's. If the fetched
- * page is full of Skein's own comments, another comment may be hidden behind them. The whole page is then used, so that no change
- * is missed.
+ * The data from which a polled issue's version is computed: the issue, and the latest comment that
+ * is not Skein's. If the fetched page is full of Skein's own comments, another comment may be
+ * hidden behind them. The whole page is then used, so that no change is missed.
  */
 function withoutOwnComments({ comments: { nodes }, ...issue }: Issue): unknown {
   const other = nodes.find((each) => each !== null && !isMarked(each));
@@ -361,8 +469,8 @@ function oldestFirst<T extends Action>(actions: readonly T[]): T[] {
 }
 
 /**
- * The account behind an action, or the empty string if it is unknown. An integration counts as a bot and not as the user who
- * installed it, since it may relay anyone's text.
+ * The account behind an action, or the empty string if it is unknown. An integration counts as a
+ * bot and not as the user who installed it, since it may relay anyone's text.
  */
 function actionAccount({ user, botActor, externalUser }: Action): string {
   if (externalUser) return '';

@@ -4,13 +4,22 @@ import { stripVTControlCharacters } from 'node:util';
 const CUT = '[…]';
 /** Below this size, an excerpt has no room for a second failed step. */
 const TWO_STEPS_CHARS_MIN = 1000;
-/** The prefix of GitHub, Gitea, Jenkins or GitLab. GitLab adds the number and kind of the stream, and `+` for a continued line. */
-const TIMESTAMP = /^\uFEFF?\[?\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?Z\]?(?: [\da-f]{2}[OE][ +]| |$)/;
+/**
+ * The prefix of GitHub, Gitea, Jenkins or GitLab. GitLab adds the number and kind of the stream,
+ * and `+` for a continued line.
+ */
+const TIMESTAMP =
+  /^\uFEFF?\[?\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?Z\]?(?: [\da-f]{2}[OE][ +]| |$)/;
 /** Lines and prefixes that only fold the log in a browser. */
-const FOLDING = /section_(?:start|end):\d+:[\w.-]+(?:\[[\w=,]*\])?\r?|^(?:##\[(?:end)?group\]|::(?:end)?group::)/g;
-const ACTIONS_STEP = /^(?:(?:##\[group\]|::group::|⭐ )Run |Post job cleanup\.$|Cleaning up orphan processes$)/;
+const FOLDING =
+  /section_(?:start|end):\d+:[\w.-]+(?:\[[\w=,]*\])?\r?|^(?:##\[(?:end)?group\]|::(?:end)?group::)/g;
+const ACTIONS_STEP =
+  /^(?:(?:##\[group\]|::group::|⭐ )Run |Post job cleanup\.$|Cleaning up orphan processes$)/;
 const GITHUB_ERROR = /^##\[error\]/;
-/** GitHub's runner writes the first at the end of a failed script, and Gitea's the second at the end of any failed step. */
+/**
+ * GitHub's runner writes the first at the end of a failed script, and Gitea's the second at the end
+ * of any failed step.
+ */
 const ACTIONS_STEP_END = /^(?:##\[error\]Process completed with exit code| *❌ +Failure - )/;
 const GITLAB_CLEAN_UP =
   /section_start:\d+:(?:after_script|archive_cache_on_failure|upload_artifacts_on_failure|cleanup_file_variables)\b/;
@@ -20,16 +29,23 @@ const ERROR =
   /^[ \t#=_-]{0,80}(?:FAIL|not ok |Traceback |panic:|fatal:|[✖✗×●] )|(?:\berror|Error|ERROR|Exception)(?:\[\w+\]| [A-Z]+\d+)?[:\]]|\bFAILED\b/m;
 
 /**
- * Returns at most `charsMax` characters of a CI log around its error, without timestamps and terminal codes. `[…]` marks each cut.
- * In a log of GitHub Actions, Gitea Actions or GitLab, the clean-up after the failure is dropped. Of what remains, and of any other
- * log, the end is kept, and the first error if that is further up.
+ * Returns at most `charsMax` characters of a CI log around its error, without timestamps and
+ * terminal codes. `[…]` marks each cut. In a log of GitHub Actions, Gitea Actions or GitLab, the
+ * clean-up after the failure is dropped. Of what remains, and of any other log, the end is kept,
+ * and the first error if that is further up.
  */
 export function logExcerpt(log: string, charsMax: number): string {
-  const lines = log.split('\n').map((line) => stripVTControlCharacters(line.replace(TIMESTAMP, '')).trimEnd());
+  const lines = log
+    .split('\n')
+    .map((line) => stripVTControlCharacters(line.replace(TIMESTAMP, '')).trimEnd());
   const steps = splitSteps(lines);
-  const failed = steps.filter((step) => step.some((line) => GITHUB_ERROR.test(line) || ACTIONS_STEP_END.test(line)));
+  const failed = steps.filter((step) =>
+    step.some((line) => GITHUB_ERROR.test(line) || ACTIONS_STEP_END.test(line)),
+  );
   const excerpt =
-    failed.length === 0 ? shorten(render(withoutGitLabCleanUp(lines)), charsMax) : showSteps(steps, failed, charsMax);
+    failed.length === 0
+      ? shorten(render(withoutGitLabCleanUp(lines)), charsMax)
+      : showSteps(steps, failed, charsMax);
   return excerpt.slice(0, Math.max(0, charsMax)).toWellFormed();
 }
 
@@ -44,8 +60,15 @@ function splitSteps(lines: readonly string[]): string[][] {
   return steps.filter((step) => step.some((line) => line !== ''));
 }
 
-/** The first failed step is normally the cause. The last one is, if the workflow allows earlier ones to fail. */
-function showSteps(steps: readonly string[][], failed: readonly string[][], charsMax: number): string {
+/**
+ * The first failed step is normally the cause. The last one is, if the workflow allows earlier ones
+ * to fail.
+ */
+function showSteps(
+  steps: readonly string[][],
+  failed: readonly string[][],
+  charsMax: number,
+): string {
   const first = failed[0]!;
   const last = charsMax < TWO_STEPS_CHARS_MIN ? failed[0]! : failed.at(-1)!;
   const from = steps.indexOf(first);
@@ -54,7 +77,10 @@ function showSteps(steps: readonly string[][], failed: readonly string[][], char
   const start = render([...cutIf(from > 0), ...first, ...cutIf(to > from + 1)]);
   const after = cutIf(to < steps.length - 1);
   if (first === last) return shorten([start, ...after].join('\n'), charsMax);
-  const end = shorten(render([...last, ...after]), Math.max(Math.floor(charsMax / 2), charsMax - start.length - 1));
+  const end = shorten(
+    render([...last, ...after]),
+    Math.max(Math.floor(charsMax / 2), charsMax - start.length - 1),
+  );
   return `${shorten(start, charsMax - end.length - 1)}\n${end}`.replace(`${CUT}\n${CUT}`, CUT);
 }
 
@@ -64,10 +90,18 @@ function withoutGitLabCleanUp(lines: readonly string[]): readonly string[] {
   // A script's output that lacks a final newline shares its line with the marker.
   const output = lines[start]!.split(GITLAB_CLEAN_UP)[0]!;
   const result = lines.slice(start).map((line) => render([line]));
-  return [...lines.slice(0, start), output, CUT, ...result.filter((line) => GITLAB_RESULT.test(line))];
+  return [
+    ...lines.slice(0, start),
+    output,
+    CUT,
+    ...result.filter((line) => GITLAB_RESULT.test(line)),
+  ];
 }
 
-/** The text as a terminal would show it, without empty lines. A progress bar overwrites itself after a carriage return. */
+/**
+ * The text as a terminal would show it, without empty lines. A progress bar overwrites itself after
+ * a carriage return.
+ */
 function render(lines: readonly string[]): string {
   return lines
     .map((line) => line.replaceAll(FOLDING, '').trimEnd())
@@ -76,7 +110,10 @@ function render(lines: readonly string[]): string {
     .join('\n');
 }
 
-/** Keeps the end of the text. If that would lose the first error, half of the room goes to the text from that error on. */
+/**
+ * Keeps the end of the text. If that would lose the first error, half of the room goes to the text
+ * from that error on.
+ */
 function shorten(text: string, charsMax: number): string {
   if (text.length <= charsMax) return text;
   const whole = ending(text, charsMax);
@@ -88,11 +125,18 @@ function shorten(text: string, charsMax: number): string {
   const lineStart = earliest === 0 ? 0 : text.indexOf('\n', earliest - 1) + 1;
   const isAtLine = lineStart >= earliest && lineStart <= error;
   const start = isAtLine ? lineStart : earliest;
-  const context = `${start === 0 ? '' : isAtLine ? `${CUT}\n` : CUT}${text.slice(start, start + half)}`.slice(0, half);
+  const context =
+    `${start === 0 ? '' : isAtLine ? `${CUT}\n` : CUT}${text.slice(start, start + half)}`.slice(
+      0,
+      half,
+    );
   return `${context}\n${ending(text, charsMax - context.length - 1)}`;
 }
 
-/** The end of a text that is too long. It starts at a line, unless that would waste much of the room. */
+/**
+ * The end of a text that is too long. It starts at a line, unless that would waste much of the
+ * room.
+ */
 function ending(text: string, charsMax: number): string {
   const tail = text.slice(text.length - Math.max(0, charsMax - CUT.length));
   const lineStart = tail.indexOf('\n');

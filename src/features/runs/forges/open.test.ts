@@ -5,13 +5,25 @@ import { locateRepository, openForge, openLinear } from './open.ts';
 describe('locateRepository', () => {
   it.each([
     ['https://github.com/acme/shop.git', {}, 'https://github.com'],
-    ['https://user:secret@git.example:8443/tools/gitea/acme/shop/', {}, 'https://git.example:8443/tools/gitea'],
+    [
+      'https://user:secret@git.example:8443/tools/gitea/acme/shop/',
+      {},
+      'https://git.example:8443/tools/gitea',
+    ],
     ['git@git.example:acme/shop.git', {}, 'https://git.example'],
     ['git.example:/acme/shop', {}, 'https://git.example'],
     ['ssh://git@ssh.github.com:443/acme/shop.git', {}, 'https://github.com'],
     ['http://[::1]:3000/acme/shop.git', {}, 'http://[::1]:3000'],
-    ['http://git.example/acme/shop', { SKEIN_FORGE_URL: 'http://git.example/api/v1/' }, 'http://git.example'],
-    ['/srv/mirror.git', { SKEIN_FORGE_URL: 'https://git.example', SKEIN_FORGE_REPOSITORY: 'acme/shop' }, 'https://git.example'],
+    [
+      'http://git.example/acme/shop',
+      { SKEIN_FORGE_URL: 'http://git.example/api/v1/' },
+      'http://git.example',
+    ],
+    [
+      '/srv/mirror.git',
+      { SKEIN_FORGE_URL: 'https://git.example', SKEIN_FORGE_REPOSITORY: 'acme/shop' },
+      'https://git.example',
+    ],
   ])('finds the server of %s', (remote, env, server) => {
     expect(locateRepository(remote, env)).toEqual({ server, repository: 'acme/shop' });
   });
@@ -20,9 +32,17 @@ describe('locateRepository', () => {
     ['http://user:secret@git.example/acme/shop', {}, /unencrypted/],
     ['https://user:secret@git.example/shop', {}, /does not name a repository/],
     ['/srv/acme/shop.git', {}, /does not name a repository/],
-    ['file:///srv/acme/shop.git', { SKEIN_FORGE_REPOSITORY: 'acme/shop' }, /does not name a server/],
+    [
+      'file:///srv/acme/shop.git',
+      { SKEIN_FORGE_REPOSITORY: 'acme/shop' },
+      /does not name a server/,
+    ],
     ['git@git.example:acme/shop', { SKEIN_FORGE_REPOSITORY: '../user' }, /^SKEIN_FORGE_REPOSITORY/],
-    ['git@git.example:acme/shop', { SKEIN_FORGE_URL: 'https://user:secret@git.example' }, /^SKEIN_FORGE_URL/],
+    [
+      'git@git.example:acme/shop',
+      { SKEIN_FORGE_URL: 'https://user:secret@git.example' },
+      /^SKEIN_FORGE_URL/,
+    ],
   ])('refuses %s with %o, and quotes no password', (remote, env, what) => {
     expect(() => locateRepository(remote, env)).toThrow(what);
     expect(() => locateRepository(remote, env)).not.toThrow(/secret/);
@@ -38,16 +58,27 @@ describe('locateRepository with nested groups', () => {
     ['git@git.example:acme/web/shop.git', {}, 'https://git.example'],
     ['git@git.example:acme/web/shop.git', prefixed, 'https://git.example/gitlab'],
     ['https://git.example/gitlab/acme/web/shop.git', prefixed, 'https://git.example/gitlab'],
-    ['https://git.example/gitlab/acme/web/shop', { SKEIN_FORGE_REPOSITORY: 'acme/web/shop' }, 'https://git.example/gitlab'],
-    ['https://git.example/a/mirror/of/it', { SKEIN_FORGE_REPOSITORY: 'acme/web/shop' }, 'https://git.example'],
+    [
+      'https://git.example/gitlab/acme/web/shop',
+      { SKEIN_FORGE_REPOSITORY: 'acme/web/shop' },
+      'https://git.example/gitlab',
+    ],
+    [
+      'https://git.example/a/mirror/of/it',
+      { SKEIN_FORGE_REPOSITORY: 'acme/web/shop' },
+      'https://git.example',
+    ],
   ])('finds the server of %s with %o', (remote, env, server) => {
-    expect(locateRepository(remote, env, { isNested: true })).toEqual({ server, repository: 'acme/web/shop' });
+    expect(locateRepository(remote, env, { isNested: true })).toEqual({
+      server,
+      repository: 'acme/web/shop',
+    });
   });
 
   it.each(['shop', 'acme/../user', 'acme//shop'])('refuses the project %s', (path) => {
-    expect(() => locateRepository('git@git.example:a/b', { SKEIN_FORGE_REPOSITORY: path }, { isNested: true })).toThrow(
-      /does not name a repository/,
-    );
+    expect(() =>
+      locateRepository('git@git.example:a/b', { SKEIN_FORGE_REPOSITORY: path }, { isNested: true }),
+    ).toThrow(/does not name a repository/);
   });
 });
 
@@ -55,18 +86,35 @@ describe('opening a forge client', () => {
   const remoteUrl = 'https://git.example/acme/shop';
 
   it.each([
-    ['github', { GITHUB_TOKEN: 'secret', GITEA_TOKEN: 'secret' }, 'there is no token for GitHub at git.example'],
-    ['gitlab', { GITLAB_TOKEN: 'secret', GITHUB_TOKEN: 'secret' }, 'there is no token for GitLab at git.example'],
+    [
+      'github',
+      { GITHUB_TOKEN: 'secret', GITEA_TOKEN: 'secret' },
+      'there is no token for GitHub at git.example',
+    ],
+    [
+      'gitlab',
+      { GITLAB_TOKEN: 'secret', GITHUB_TOKEN: 'secret' },
+      'there is no token for GitLab at git.example',
+    ],
     ['gitea', { GITHUB_TOKEN: 'secret' }, 'there is no token for Gitea at git.example'],
-    ['gitea', { GITEA_TOKEN: 'two\nlines' }, 'GITEA_TOKEN does not give a token: expected one word of ASCII characters'],
+    [
+      'gitea',
+      { GITEA_TOKEN: 'two\nlines' },
+      'GITEA_TOKEN does not give a token: expected one word of ASCII characters',
+    ],
     [
       'gitea',
       { SKEIN_FORGE_TOKEN_FILE: 'secret', GITEA_TOKEN: 'other' },
       'cannot read the file in SKEIN_FORGE_TOKEN_FILE (ENOENT)',
     ],
-  ] as const)('for %s with the environment %o fails, and says why it has no usable token', async (kind, env, what) => {
-    await expect(openForge({ kind, remoteUrl, env })).rejects.toMatchObject({ problem: { kind: 'missing', what } });
-  });
+  ] as const)(
+    'for %s with the environment %o fails, and says why it has no usable token',
+    async (kind, env, what) => {
+      await expect(openForge({ kind, remoteUrl, env })).rejects.toMatchObject({
+        problem: { kind: 'missing', what },
+      });
+    },
+  );
 
   it('refuses plain http to a Linear that is not on this machine', async () => {
     const env = { LINEAR_API_KEY: 'secret', SKEIN_LINEAR_URL: 'http://linear.example' };

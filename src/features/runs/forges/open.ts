@@ -1,6 +1,7 @@
 /**
- * Opens a client for GitHub, GitLab, Gitea or Linear: finds the server, the repository and the token, and loads the client's code. Only
- * the git remote and the environment can name a server, so no file in a repository can redirect the token.
+ * Opens a client for GitHub, GitLab, Gitea or Linear: finds the server, the repository and the
+ * token, and loads the client's code. Only the git remote and the environment can name a server, so
+ * no file in a repository can redirect the token.
  */
 import { resolve } from 'node:path';
 import { errorMessage } from '../../../core/kernel/index.ts';
@@ -28,9 +29,10 @@ export const FORGE_SECRET_VARIABLES: readonly string[] = [
 ];
 
 /**
- * The client for the repository at `remoteUrl`. It sends no request yet. `SKEIN_FORGE_URL` overrides the server and
- * `SKEIN_FORGE_REPOSITORY` the name. The token comes from the file `SKEIN_FORGE_TOKEN_FILE`, which is read for each request, else from
- * `SKEIN_FORGE_TOKEN`, else from the service's usual variable. A GitHub App, from `SKEIN_GITHUB_APP_ID` and
+ * The client for the repository at `remoteUrl`. It sends no request yet. `SKEIN_FORGE_URL`
+ * overrides the server and `SKEIN_FORGE_REPOSITORY` the name. The token comes from the file
+ * `SKEIN_FORGE_TOKEN_FILE`, which is read for each request, else from `SKEIN_FORGE_TOKEN`, else
+ * from the service's usual variable. A GitHub App, from `SKEIN_GITHUB_APP_ID` and
  * `SKEIN_GITHUB_APP_KEY_FILE`, takes precedence over a token. Rejects with `ProblemError`.
  */
 export async function openForge(options: {
@@ -44,9 +46,13 @@ export async function openForge(options: {
   const { server, repository } = locateRepository(remoteUrl, env);
   const { host, hostname } = new URL(server);
   const variables = ['SKEIN_FORGE_TOKEN_FILE', 'SKEIN_FORGE_TOKEN'];
-  // `GITHUB_TOKEN`, `GH_TOKEN` and an app's key are normally for github.com. Use them for another server only if it is local or
-  // the user has named it in `SKEIN_FORGE_URL`. The git remote alone is not enough.
-  const isUsualHost = /^github\.com$|\.ghe\.com$/.test(hostname) || isLoopback(hostname) || Boolean(env.SKEIN_FORGE_URL);
+  // `GITHUB_TOKEN`, `GH_TOKEN` and an app's key are normally for github.com. Use them for another
+  // server only if it is local or the user has named it in `SKEIN_FORGE_URL`. The git remote alone
+  // is not enough.
+  const isUsualHost =
+    /^github\.com$|\.ghe\.com$/.test(hostname) ||
+    isLoopback(hostname) ||
+    Boolean(env.SKEIN_FORGE_URL);
   if (kind === 'github' && (env[APP_ID] || env[APP_KEY_FILE])) {
     if (isUsualHost) return openGitHubApp(server, repository, env);
     const next = `if the app is registered there, set SKEIN_FORGE_URL=${server}; otherwise unset ${APP_ID} and ${APP_KEY_FILE}`;
@@ -56,41 +62,73 @@ export async function openForge(options: {
       next,
     });
   }
-  variables.push(...(kind === 'gitea' ? ['GITEA_TOKEN'] : isUsualHost ? ['GITHUB_TOKEN', 'GH_TOKEN'] : []));
-  const connection = connect(`${kind === 'gitea' ? 'Gitea' : 'GitHub'} at ${host}`, env, variables, (token) => `token ${token}`);
+  variables.push(
+    ...(kind === 'gitea' ? ['GITEA_TOKEN'] : isUsualHost ? ['GITHUB_TOKEN', 'GH_TOKEN'] : []),
+  );
+  const connection = connect(
+    `${kind === 'gitea' ? 'Gitea' : 'GitHub'} at ${host}`,
+    env,
+    variables,
+    (token) => `token ${token}`,
+  );
   const client =
     kind === 'gitea'
       ? (await import('./gitea.ts')).openGitea(connection, server, repository)
-      : (await import('./github.ts')).openGitHub(await loadPackage('@octokit/rest', 'GitHub'), connection, server, repository);
+      : (await import('./github.ts')).openGitHub(
+          await loadPackage('@octokit/rest', 'GitHub'),
+          connection,
+          server,
+          repository,
+        );
   return { ...client, gitEnvironment: async () => gitEnvironment(server, connection.token(), env) };
 }
 
 async function openGitLabProject(remoteUrl: string, env: Environment): Promise<ForgeClient> {
   const { server, repository } = locateRepository(remoteUrl, env, { isNested: true });
   const { host, hostname } = new URL(server);
-  // Like `GITHUB_TOKEN`, `GITLAB_TOKEN` goes to a self-managed server only if the user has named that server.
-  const isUsualHost = hostname === 'gitlab.com' || isLoopback(hostname) || Boolean(env.SKEIN_FORGE_URL);
-  const variables = ['SKEIN_FORGE_TOKEN_FILE', 'SKEIN_FORGE_TOKEN', ...(isUsualHost ? ['GITLAB_TOKEN'] : [])];
+  // Like `GITHUB_TOKEN`, `GITLAB_TOKEN` goes to a self-managed server only if the user has named
+  // that server.
+  const isUsualHost =
+    hostname === 'gitlab.com' || isLoopback(hostname) || Boolean(env.SKEIN_FORGE_URL);
+  const variables = [
+    'SKEIN_FORGE_TOKEN_FILE',
+    'SKEIN_FORGE_TOKEN',
+    ...(isUsualHost ? ['GITLAB_TOKEN'] : []),
+  ];
   const connection = connect(`GitLab at ${host}`, env, variables, (token) => `Bearer ${token}`);
   const { openGitLab } = await import('./gitlab.ts');
-  const client = openGitLab(await loadPackage('@gitbeaker/core', 'GitLab'), connection, server, repository);
-  return { ...client, gitEnvironment: async () => gitEnvironment(server, connection.token(), env, addGitSuffix(remoteUrl)) };
+  const client = openGitLab(
+    await loadPackage('@gitbeaker/core', 'GitLab'),
+    connection,
+    server,
+    repository,
+  );
+  return {
+    ...client,
+    gitEnvironment: async () =>
+      gitEnvironment(server, connection.token(), env, addGitSuffix(remoteUrl)),
+  };
 }
 
 /**
- * The git settings that add `.git` to an HTTP remote, because GitLab redirects one without it. `insteadOf` matches every URL that
- * starts with its value, and the longest match wins, so each longer name gets a rule that leaves it as it is.
+ * The git settings that add `.git` to an HTTP remote, because GitLab redirects one without it.
+ * `insteadOf` matches every URL that starts with its value, and the longest match wins, so each
+ * longer name gets a rule that leaves it as it is.
  */
 function addGitSuffix(remoteUrl: string): string[][] {
   const bare = remoteUrl.replace(/\/+$/, '');
   if (!/^https?:\/\//i.test(bare) || bare.endsWith('.git')) return [];
   const longer = Array.from(NAME_CHARACTERS, (character) => bare + character);
-  return [[`url.${bare}.git.insteadOf`, bare], ...longer.map((url) => [`url.${url}.insteadOf`, url])];
+  return [
+    [`url.${bare}.git.insteadOf`, bare],
+    ...longer.map((url) => [`url.${url}.insteadOf`, url]),
+  ];
 }
 
 /**
- * The issues with `label` of the Linear team with the key `team`, such as `ENG`. Accounts are e-mail addresses. The API key comes from
- * the file `LINEAR_API_KEY_FILE`, else from `LINEAR_API_KEY`. `SKEIN_LINEAR_URL` overrides the endpoint. Rejects with `ProblemError`.
+ * The issues with `label` of the Linear team with the key `team`, such as `ENG`. Accounts are
+ * e-mail addresses. The API key comes from the file `LINEAR_API_KEY_FILE`, else from
+ * `LINEAR_API_KEY`. `SKEIN_LINEAR_URL` overrides the endpoint. Rejects with `ProblemError`.
  */
 export async function openLinear(options: {
   readonly team: string;
@@ -111,13 +149,20 @@ export async function openLinear(options: {
     key.startsWith('lin_oauth_') ? `Bearer ${key}` : key,
   );
   const { linearTickets } = await import('./linear.ts');
-  return linearTickets(await loadPackage('@linear/sdk', 'Linear'), connection, url.href, team, label);
+  return linearTickets(
+    await loadPackage('@linear/sdk', 'Linear'),
+    connection,
+    url.href,
+    team,
+    label,
+  );
 }
 
 /**
- * Finds the server and `owner/name` of a git remote. `server` is the address of the web pages, without a final slash. Errors do
- * not quote the remote, which may contain a password. With `isNested`, the owner may be a group within groups. The remote then
- * does not show where a path prefix of the server ends, so that takes `SKEIN_FORGE_URL` or `SKEIN_FORGE_REPOSITORY`.
+ * Finds the server and `owner/name` of a git remote. `server` is the address of the web pages,
+ * without a final slash. Errors do not quote the remote, which may contain a password. With
+ * `isNested`, the owner may be a group within groups. The remote then does not show where a path
+ * prefix of the server ends, so that takes `SKEIN_FORGE_URL` or `SKEIN_FORGE_REPOSITORY`.
  */
 export function locateRepository(
   remoteUrl: string,
@@ -128,9 +173,14 @@ export function locateRepository(
   const parsed = URL.parse(scpLike === null ? remoteUrl : `ssh://${scpLike[1]}/${scpLike[2]}`);
   const remote = parsed?.hostname === '' ? null : parsed;
   const segments = (remote?.pathname ?? '').replace(/(\.git)?\/*$/, '').split('/');
-  const repository = env.SKEIN_FORGE_REPOSITORY || (isNested ? nestedPath(remote, env) : segments.slice(-2).join('/'));
+  const repository =
+    env.SKEIN_FORGE_REPOSITORY ||
+    (isNested ? nestedPath(remote, env) : segments.slice(-2).join('/'));
   const names = repository.split('/');
-  if ((isNested ? names.length < 2 : names.length !== 2) || !names.every((name) => /^(?!\.+$)[\w.-]+$/.test(name))) {
+  if (
+    (isNested ? names.length < 2 : names.length !== 2) ||
+    !names.every((name) => /^(?!\.+$)[\w.-]+$/.test(name))
+  ) {
     const origin = env.SKEIN_FORGE_REPOSITORY ? 'SKEIN_FORGE_REPOSITORY' : "the remote's URL";
     throw new ProblemError({
       kind: 'usage',
@@ -143,10 +193,16 @@ export function locateRepository(
     url = parseServer('SKEIN_FORGE_URL', env.SKEIN_FORGE_URL);
   } else if (remote?.protocol === 'http:' || remote?.protocol === 'https:') {
     const isOtherProject = isNested && segments.slice(-names.length).join('/') !== repository;
-    url = new URL(remote.origin + (isOtherProject ? '' : segments.slice(0, -names.length).join('/')));
+    url = new URL(
+      remote.origin + (isOtherProject ? '' : segments.slice(0, -names.length).join('/')),
+    );
     if (url.protocol === 'http:' && !isLoopback(url.hostname)) {
       const next = `use an https remote, or set SKEIN_FORGE_URL=${url.href} to allow it`;
-      throw new ProblemError({ kind: 'usage', what: `the token would travel to ${url.host} unencrypted`, next });
+      throw new ProblemError({
+        kind: 'usage',
+        what: `the token would travel to ${url.host} unencrypted`,
+        next,
+      });
     }
   } else if (remote !== null) {
     url = URL.parse(`https://${remote.hostname}`);
@@ -158,7 +214,10 @@ export function locateRepository(
       next: 'set SKEIN_FORGE_URL to the address of the forge',
     });
   }
-  const origin = url.origin.replace(/^https:\/\/(?:ssh|altssh|www|api)\.(github|gitlab)\.com$/, 'https://$1.com');
+  const origin = url.origin.replace(
+    /^https:\/\/(?:ssh|altssh|www|api)\.(github|gitlab)\.com$/,
+    'https://$1.com',
+  );
   return { server: origin + serverPath(url), repository };
 }
 
@@ -166,15 +225,24 @@ function serverPath({ pathname }: URL): string {
   return pathname.replace(/(\/api\/v[134])?\/*$/, '');
 }
 
-/** The whole path of a remote, without the path prefix of the server in `SKEIN_FORGE_URL`, which only HTTP remotes have. */
+/**
+ * The whole path of a remote, without the path prefix of the server in `SKEIN_FORGE_URL`, which
+ * only HTTP remotes have.
+ */
 function nestedPath(remote: URL | null, env: Environment): string {
   const path = (remote?.pathname ?? '').replace(/(\.git)?\/*$/, '');
   const isPrefixed = env.SKEIN_FORGE_URL && remote?.protocol.startsWith('http');
-  const prefix = isPrefixed ? `${serverPath(parseServer('SKEIN_FORGE_URL', env.SKEIN_FORGE_URL!))}/` : '/';
+  const prefix = isPrefixed
+    ? `${serverPath(parseServer('SKEIN_FORGE_URL', env.SKEIN_FORGE_URL!))}/`
+    : '/';
   return path.slice(path.startsWith(prefix) ? prefix.length : 1);
 }
 
-async function openGitHubApp(server: string, repository: string, env: Environment): Promise<ForgeClient> {
+async function openGitHubApp(
+  server: string,
+  repository: string,
+  env: Environment,
+): Promise<ForgeClient> {
   const id = env[APP_ID]?.trim() ?? '';
   const keyFile = env[APP_KEY_FILE];
   if (id === '' || !keyFile) {
@@ -191,13 +259,20 @@ async function openGitHubApp(server: string, repository: string, env: Environmen
       next: "use the App ID or the Client ID from the app's settings",
     });
   }
-  const [{ openGitHub }, { apiRoot }] = await Promise.all([import('./github.ts'), import('./github-api.ts')]);
+  const [{ openGitHub }, { apiRoot }] = await Promise.all([
+    import('./github.ts'),
+    import('./github-api.ts'),
+  ]);
   const settings = { id, keyFile: resolve(keyFile), root: apiRoot(server), repository };
   let connection: AppConnection;
   try {
     connection = new AppConnection(`GitHub at ${new URL(server).host}`, settings);
   } catch (error) {
-    throw new ProblemError({ kind: 'missing', what: errorMessage(error), next: `correct ${APP_KEY_FILE}` });
+    throw new ProblemError({
+      kind: 'missing',
+      what: errorMessage(error),
+      next: `correct ${APP_KEY_FILE}`,
+    });
   }
   return {
     ...openGitHub(await loadPackage('@octokit/rest', 'GitHub'), connection, server, repository),
@@ -210,7 +285,13 @@ async function openGitHubApp(server: string, repository: string, env: Environmen
 
 function parseServer(variable: string, text: string): URL {
   const url = URL.parse(text);
-  if (url !== null && /^https?:$/.test(url.protocol) && url.username + url.password + url.search + url.hash === '') return url;
+  if (
+    url !== null &&
+    /^https?:$/.test(url.protocol) &&
+    url.username + url.password + url.search + url.hash === ''
+  ) {
+    return url;
+  }
   throw new ProblemError({
     kind: 'usage',
     what: `${variable} is not an http or https URL without credentials or a query`,
@@ -219,10 +300,15 @@ function parseServer(variable: string, text: string): URL {
 }
 
 /**
- * Creates a connection with the token from the first of `variables` that is set. `variables[0]` names a file, and the others
- * contain the token itself.
+ * Creates a connection with the token from the first of `variables` that is set. `variables[0]`
+ * names a file, and the others contain the token itself.
  */
-function connect(name: string, env: Environment, variables: readonly string[], header: (token: string) => string): Connection {
+function connect(
+  name: string,
+  env: Environment,
+  variables: readonly string[],
+  header: (token: string) => string,
+): Connection {
   const variable = variables.find((each) => env[each]);
   if (variable === undefined) {
     throw new ProblemError({
@@ -240,12 +326,19 @@ function connect(name: string, env: Environment, variables: readonly string[], h
   try {
     connection.token();
   } catch (error) {
-    throw new ProblemError({ kind: 'missing', what: errorMessage(error), next: `correct ${variable}` });
+    throw new ProblemError({
+      kind: 'missing',
+      what: errorMessage(error),
+      next: `correct ${variable}`,
+    });
   }
   return connection;
 }
 
-/** Imports an optional SDK. The specifier is a variable, which keeps megabytes of the SDKs' types out of the build. */
+/**
+ * Imports an optional SDK. The specifier is a variable, which keeps megabytes of the SDKs' types
+ * out of the build.
+ */
 function loadPackage<T>(name: string, service: string): Promise<T> {
   return (import(name) as Promise<T>).catch((cause: unknown) => {
     throw new ProblemError({
@@ -258,9 +351,15 @@ function loadPackage<T>(name: string, service: string): Promise<T> {
 }
 
 /**
- * The variables that make git send the token to this server only. They extend any git settings that the environment already has.
+ * The variables that make git send the token to this server only. They extend any git settings that
+ * the environment already has.
  */
-function gitEnvironment(server: string, token: string, env: Environment, more: readonly string[][] = []): Record<string, string> {
+function gitEnvironment(
+  server: string,
+  token: string,
+  env: Environment,
+  more: readonly string[][] = [],
+): Record<string, string> {
   const inherited = Array.from({ length: Number(env.GIT_CONFIG_COUNT) || 0 }, (_, i) => [
     env[`GIT_CONFIG_KEY_${i}`] ?? '',
     env[`GIT_CONFIG_VALUE_${i}`] ?? '',

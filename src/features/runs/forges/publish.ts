@@ -1,6 +1,6 @@
 /**
- * Finds Skein's pull request for a branch, and opens or updates it. The logic is the same for GitHub and Gitea, which each supply
- * a `PullRequestWriter`.
+ * Finds Skein's pull request for a branch, and opens or updates it. The logic is the same for
+ * GitHub and Gitea, which each supply a `PullRequestWriter`.
  */
 import { ForgeError } from '../../../core/ports/forge-error.ts';
 import { type Description, mergeDescription, normalize } from './markers.ts';
@@ -23,17 +23,27 @@ export interface PullRequestWriter {
   find(branch: string): Promise<readonly OpenPullRequest[]>;
   /** A recently closed or merged pull request of the token's account with this commit. */
   findEnded(branch: string, head: string): Promise<{ number: number; url: string } | undefined>;
-  create(fields: Description & { head: string; base: string }): Promise<{ number: number; html_url: string }>;
+  create(
+    fields: Description & { head: string; base: string },
+  ): Promise<{ number: number; html_url: string }>;
   update(number: number, fields: Partial<Description> & { base?: string }): Promise<unknown>;
 }
 
-export async function publish(writer: PullRequestWriter, draft: PullRequestDraft): ReturnType<Forge['publish']> {
+export async function publish(
+  writer: PullRequestWriter,
+  draft: PullRequestDraft,
+): ReturnType<Forge['publish']> {
   const { branch, base } = draft;
-  const fork = draft.fork === undefined || draft.fork.toLowerCase() === writer.owner.toLowerCase() ? null : draft.fork;
+  const fork =
+    draft.fork === undefined || draft.fork.toLowerCase() === writer.owner.toLowerCase()
+      ? null
+      : draft.fork;
   const find = async (): Promise<OpenPullRequest | undefined> => {
-    const open = (await writer.find(branch)).filter((each) => each.fork?.toLowerCase() === fork?.toLowerCase());
-    // Someone else may propose the same branch for another base, so a pull request with another base counts only if it is
-    // Skein's.
+    const open = (await writer.find(branch)).filter(
+      (each) => each.fork?.toLowerCase() === fork?.toLowerCase(),
+    );
+    // Someone else may propose the same branch for another base, so a pull request with another
+    // base counts only if it is Skein's.
     return open.find((each) => each.base === base) ?? open.find((each) => each.isOwn);
   };
   let existing = await find();
@@ -45,7 +55,8 @@ export async function publish(writer: PullRequestWriter, draft: PullRequestDraft
       const created = await writer.create({ ...mergeDescription(null, draft), head, base });
       return { number: created.number, url: created.html_url, isNew: true };
     } catch (error) {
-      // An earlier request to create the pull request, whose response was lost, may have succeeded meanwhile.
+      // An earlier request to create the pull request, whose response was lost, may have succeeded
+      // meanwhile.
       if (error instanceof ForgeError && error.code === 'refused') existing = await find();
       if (existing === undefined) throw error;
     }
@@ -61,8 +72,12 @@ export async function publish(writer: PullRequestWriter, draft: PullRequestDraft
 }
 
 /** Combines the versions (change tokens) of pull requests into one for each branch. */
-export function versionsByBranch(pullRequests: readonly (readonly [branch: string, version: string])[]): Map<string, string> {
+export function versionsByBranch(
+  pullRequests: readonly (readonly [branch: string, version: string])[],
+): Map<string, string> {
   const versions = new Map<string, string>();
-  for (const [branch, version] of pullRequests) versions.set(branch, (versions.get(branch) ?? '') + version);
+  for (const [branch, version] of pullRequests) {
+    versions.set(branch, (versions.get(branch) ?? '') + version);
+  }
   return versions;
 }

@@ -1,17 +1,23 @@
 /**
- * The interfaces of a ticket tracker and of a forge, a service that hosts pull requests. Every write is idempotent, so it can be
- * repeated after a crash. A failed request rejects with `ForgeError`. Skein's own clients provide all optional members that their
- * service supports.
+ * The interfaces of a ticket tracker and of a forge, a service that hosts pull requests. Every
+ * write is idempotent, so it can be repeated after a crash. A failed request rejects with
+ * `ForgeError`. Skein's own clients provide all optional members that their service supports.
  */
 
 /** Text with the accounts that wrote or edited it. */
 export interface Authored {
   readonly text: string;
-  /** The account that wrote it, followed by those that edited it or may have. An unknown or deleted account is the empty string. */
+  /**
+   * The account that wrote it, followed by those that edited it or may have. An unknown or deleted
+   * account is the empty string.
+   */
   readonly authors: readonly string[];
 }
 
-/** A comment on a ticket or a pull request, or a submitted review. Comments with Skein's marker are never listed. */
+/**
+ * A comment on a ticket or a pull request, or a submitted review. Comments with Skein's marker are
+ * never listed.
+ */
 export interface Comment extends Authored {
   /** Unique among all comments of the ticket and its pull request. */
   readonly id: string;
@@ -20,18 +26,31 @@ export interface Comment extends Authored {
   /** For a comment on a line of the diff. */
   readonly path?: string;
   readonly line?: number;
-  /** For a comment on a line: the hunk of the diff, in unified format, up to and including that line. */
+  /**
+   * For a comment on a line: the hunk of the diff, in unified format, up to and including that
+   * line.
+   */
   readonly hunk?: string;
-  /** The thread that it belongs to, if the forge can reply there. All comments of a thread have the same opaque value. */
+  /**
+   * The thread that it belongs to, if the forge can reply there. All comments of a thread have the
+   * same opaque value.
+   */
   readonly thread?: string;
-  /** For a review. Its text may be empty. A dismissed or withdrawn one is `commented`, and revives no earlier one. */
+  /**
+   * For a review. Its text may be empty. A dismissed or withdrawn one is `commented`, and revives
+   * no earlier one.
+   */
   readonly review?: 'approved' | 'changes-requested' | 'commented';
   /**
-   * For an approval: the commit that was approved, or the empty string if the forge cannot tell. If this is absent, the approval
-   * belongs to the commit that the pull request had when it was last read without it.
+   * For an approval: the commit that was approved, or the empty string if the forge cannot tell. If
+   * this is absent, the approval belongs to the commit that the pull request had when it was last
+   * read without it.
    */
   readonly commit?: string;
-  /** For a request for changes: whether its author can write to the repository. Such a request blocks a merge. */
+  /**
+   * For a request for changes: whether its author can write to the repository. Such a request
+   * blocks a merge.
+   */
   readonly isFromWriter?: boolean;
 }
 
@@ -65,27 +84,28 @@ export interface Ticket extends Authored {
 /** A source of tickets. */
 export interface Tracker {
   /**
-   * A version for each active ticket, by id. A version is an opaque string that changes when the ticket, other people's comments
-   * on it or its open blockers change.
+   * A version for each active ticket, by id. A version is an opaque string that changes when the
+   * ticket, other people's comments on it or its open blockers change.
    */
   versions(): Promise<ReadonlyMap<string, string>>;
   /** Reads a ticket. Returns null if it no longer exists. */
   read(id: string): Promise<Ticket | null>;
   /**
-   * Creates a comment on the ticket, or updates the comment that Skein has already written with this `key`. A key has letters,
-   * digits and hyphens.
+   * Creates a comment on the ticket, or updates the comment that Skein has already written with
+   * this `key`. A key has letters, digits and hyphens.
    */
   comment(id: string, key: string, markdown: string): Promise<void>;
   /**
-   * The text of the comment that Skein has written on the ticket with this `key`, or null. `watch` reads its status comment, so
-   * that it does not repeat a round after a restore.
+   * The text of the comment that Skein has written on the ticket with this `key`, or null. `watch`
+   * reads its status comment, so that it does not repeat a round after a restore.
    */
   readComment?(id: string, key: string): Promise<string | null>;
   /** Closes the ticket as completed, unless it is closed. */
   complete(id: string): Promise<void>;
   /**
-   * Downloads a file that the ticket or one of its comments links to. `url` is as written there, and may be relative. Returns
-   * null, without a request, if it is not an upload of this service and project. Rejects a file of more than `bytesMax` bytes.
+   * Downloads a file that the ticket or one of its comments links to. `url` is as written there,
+   * and may be relative. Returns null, without a request, if it is not an upload of this service
+   * and project. Rejects a file of more than `bytesMax` bytes.
    */
   download?(id: string, url: string, bytesMax: number): Promise<Upload | null>;
 }
@@ -93,16 +113,26 @@ export interface Tracker {
 /** A CI job or commit status. */
 export interface CommitCheck {
   readonly name: string;
-  /** A `skipped` check neither passes nor blocks. A `cancelled` one blocks a merge, but is no failure of the change. */
+  /**
+   * A `skipped` check neither passes nor blocks. A `cancelled` one blocks a merge, but is no
+   * failure of the change.
+   */
   readonly state: 'pending' | 'passed' | 'failed' | 'skipped' | 'cancelled';
   readonly summary: string;
   readonly url: string;
-  /** True if later commits need not have a check of this name, such as one that stands for a pipeline without jobs. */
+  /**
+   * True if later commits need not have a check of this name, such as one that stands for a
+   * pipeline without jobs.
+   */
   readonly isTransient?: boolean;
-  /** True if the forge requires it for a merge. If any check is required, or in `missingChecks`, no other one blocks a merge. */
+  /**
+   * True if the forge requires it for a merge. If any check is required, or in `missingChecks`, no
+   * other one blocks a merge.
+   */
   readonly isRequired?: boolean;
   /**
-   * For a check that has not passed: the state of the same job on the base. Absent if it passes or does not run there.
+   * For a check that has not passed: the state of the same job on the base. Absent if it passes or
+   * does not run there.
    * - `failed`: its newest result there is a failure.
    * - `fixed`: it passes there now, but failed on the commit that the pull request is based on.
    * - `pending`: neither, and it is running there.
@@ -122,7 +152,10 @@ export interface ForgePullRequest {
   readonly isDraft?: boolean;
   /** The account that last reopened it. */
   readonly reopenedBy?: string;
-  /** Present if its base requires the forge's merge queue: `queued` while it is in that queue, and otherwise `required`. */
+  /**
+   * Present if its base requires the forge's merge queue: `queued` while it is in that queue, and
+   * otherwise `required`.
+   */
   readonly mergeQueue?: 'required' | 'queued';
   /** True if it conflicts with its base; null while the forge has not decided. */
   readonly hasConflict: boolean | null;
@@ -130,7 +163,10 @@ export interface ForgePullRequest {
   readonly checks: readonly CommitCheck[];
   /** The names or patterns of the required checks that have not reported on `head`. */
   readonly missingChecks?: readonly string[];
-  /** True if `merge` would rebase or fast-forward its commits, so that the branch should have no merge commits. */
+  /**
+   * True if `merge` would rebase or fast-forward its commits, so that the branch should have no
+   * merge commits.
+   */
   readonly mergesByRebase?: boolean;
   /** Its conversation, reviews and line comments, oldest first. */
   readonly comments: readonly Comment[];
@@ -143,11 +179,16 @@ export interface PullRequestDraft {
   /** The owner of the fork that has `branch`. Default: the repository itself has it. */
   readonly fork?: string;
   readonly base: string;
-  /** Leaves the base of an existing pull request as it is. `base` then applies only to a new one. */
+  /**
+   * Leaves the base of an existing pull request as it is. `base` then applies only to a new one.
+   */
   readonly keepsBase?: boolean;
   /** The repository's pull request template. A new pull request starts from it. */
   readonly template?: string;
-  /** The commit of `branch`. If Skein's pull request for this commit was already closed or merged, no new one is opened. */
+  /**
+   * The commit of `branch`. If Skein's pull request for this commit was already closed or merged,
+   * no new one is opened.
+   */
   readonly head?: string;
   readonly title: string;
   readonly body: string;
@@ -155,20 +196,37 @@ export interface PullRequestDraft {
 
 /** One repository on a service that hosts pull requests. */
 export interface Forge {
-  /** A version for each open pull request from a branch with this prefix, by branch. It changes with anything that `read` returns. */
+  /**
+   * A version for each open pull request from a branch with this prefix, by branch. It changes with
+   * anything that `read` returns.
+   */
   versions(branchPrefix: string): Promise<ReadonlyMap<string, string>>;
   read(number: number): Promise<ForgePullRequest>;
-  /** Opens the pull request, or updates the open one of that branch. What people added to its title or description stays. */
-  publish(draft: PullRequestDraft): Promise<{ readonly number: number; readonly url: string; readonly isNew: boolean }>;
+  /**
+   * Opens the pull request, or updates the open one of that branch. What people added to its title
+   * or description stays.
+   */
+  publish(
+    draft: PullRequestDraft,
+  ): Promise<{ readonly number: number; readonly url: string; readonly isNew: boolean }>;
   /** The end of a failed check's log, or null if the forge has none. */
   log(head: string, check: string): Promise<string | null>;
-  /** Merges it only if its head is still `head`. Resolves with null once it is merged, and otherwise with the forge's reason. */
+  /**
+   * Merges it only if its head is still `head`. Resolves with null once it is merged, and otherwise
+   * with the forge's reason.
+   */
   merge(number: number, head: string): Promise<string | null>;
-  /** Adds it to the merge queue, only if its head is still `head`. Resolves with null, or with the forge's reason for refusing. */
+  /**
+   * Adds it to the merge queue, only if its head is still `head`. Resolves with null, or with the
+   * forge's reason for refusing.
+   */
   enqueue?(number: number, head: string): Promise<string | null>;
   /** Removes it from the merge queue, if it is there. */
   dequeue?(number: number): Promise<void>;
-  /** Like `Tracker.comment`, on a pull request. With `thread`, it replies there, or in the conversation if the thread is gone. */
+  /**
+   * Like `Tracker.comment`, on a pull request. With `thread`, it replies there, or in the
+   * conversation if the thread is gone.
+   */
   comment?(number: number, key: string, markdown: string, thread?: string): Promise<void>;
   /** Like `Tracker.download`, for the comments of a pull request. */
   download?(number: number, url: string, bytesMax: number): Promise<Upload | null>;
@@ -184,7 +242,10 @@ export type ForgeKind = 'github' | 'gitlab' | 'gitea';
 export interface ServiceClient {
   /** The token's account, in lower case. */
   account(): Promise<string>;
-  /** The poll interval at which the latest `versions()` calls use 8 % of the service's hourly limit. 0 if it has none. */
+  /**
+   * The poll interval at which the latest `versions()` calls use 8 % of the service's hourly limit.
+   * 0 if it has none.
+   */
   minimumIntervalMs(): number;
   /** Finds out, without changing anything, whether the token can do what the service needs. */
   checkAccess?(needs: AccessNeeds): Promise<AccessReport>;

@@ -5,7 +5,10 @@ const LATER_MS = 60_000;
 
 /** 500 items that were changed at time 0. The first 100 wait for the last. */
 function setUp() {
-  const items = Array.from({ length: 500 }, (_, number) => ({ number, updated_at: new Date(0).toISOString() }));
+  const items = Array.from({ length: 500 }, (_, number) => ({
+    number,
+    updated_at: new Date(0).toISOString(),
+  }));
   const state = { reads: [] as number[], failing: -1 };
   const cache = new VersionCache(
     () => null,
@@ -29,7 +32,9 @@ describe('the cache of polled forge tickets', () => {
     const polls: number[][] = [];
     for (let i = 0; i < 40; i++) polls.push(await poll());
     expect(new Set(polls.map((reads) => reads.length))).toEqual(new Set([30]));
-    expect(new Set(polls.slice(0, 5).flatMap((reads) => reads.filter((number) => number < 100))).size).toBe(100);
+    expect(
+      new Set(polls.slice(0, 5).flatMap((reads) => reads.filter((number) => number < 100))).size,
+    ).toBe(100);
     expect(new Set(polls.flat()).size).toBe(500);
   });
 
@@ -37,7 +42,9 @@ describe('the cache of polled forge tickets', () => {
     const { items, poll } = setUp();
     await poll();
     items[400].updated_at = new Date(1000).toISOString();
-    expect(await poll(items.slice(0, -1))).toEqual(expect.arrayContaining([400, ...Array(100).keys()]));
+    expect(await poll(items.slice(0, -1))).toEqual(
+      expect.arrayContaining([400, ...Array(100).keys()]),
+    );
   });
 
   it('rereads a ticket that was cached in the same second as its last update', async () => {

@@ -1,4 +1,7 @@
-/** Reads the files that a commit changed and the patch of each, so that a change of any size can be shown in parts. */
+/**
+ * Reads the files that a commit changed and the patch of each, so that a change of any size can be
+ * shown in parts.
+ */
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import { direct } from '../../../runtime/embedded/exec.ts';
@@ -22,14 +25,27 @@ export interface ChangedFile {
   readonly removed: number;
 }
 
-export async function changedFiles(repository: ObjectSource, commit: string): Promise<Outcome<ChangedFile[]>> {
-  const { code, out, outputLimit } = await diffTree(repository, ['-z', '--raw', '--numstat', commit]);
+export async function changedFiles(
+  repository: ObjectSource,
+  commit: string,
+): Promise<Outcome<ChangedFile[]>> {
+  const { code, out, outputLimit } = await diffTree(repository, [
+    '-z',
+    '--raw',
+    '--numstat',
+    commit,
+  ]);
   if (outputLimit || code !== 0) {
     const why = outputLimit ? 'has too many files to list' : 'is no longer in the repository';
-    return refuse({ kind: 'missing', what: `the change ${commit.slice(0, 12)} ${why}`, next: `git show --stat ${commit}` });
+    return refuse({
+      kind: 'missing',
+      what: `the change ${commit.slice(0, 12)} ${why}`,
+      next: `git show --stat ${commit}`,
+    });
   }
-  // The output has two parts, with NUL between fields. The first has `:modes ids status` and one or two paths for each file. The
-  // second has `added removed path` for each file, with two more fields for a rename.
+  // The output has two parts, with NUL between fields. The first has `:modes ids status` and one or
+  // two paths for each file. The second has `added removed path` for each file, with two more
+  // fields for a rename.
   const fields = out.split('\0');
   const heads: Pick<ChangedFile, 'path' | 'from' | 'status' | 'modes'>[] = [];
   let at = 0;
@@ -42,7 +58,12 @@ export async function changedFiles(repository: ObjectSource, commit: string): Pr
   const value = heads.map((head) => {
     const [added, removed] = fields[at]!.split('\t', 2);
     at += head.from === null ? 1 : 3;
-    return { ...head, binary: added === '-', added: Number(added) || 0, removed: Number(removed) || 0 };
+    return {
+      ...head,
+      binary: added === '-',
+      added: Number(added) || 0,
+      removed: Number(removed) || 0,
+    };
   });
   return { ok: true, value };
 }
@@ -57,7 +78,8 @@ export async function filePatch(
   { path, from, status }: ChangedFile,
   isWhole = false,
 ): Promise<FilePatch> {
-  // If a directory replaced the file, its path matches the files in that directory too. Filtering by status excludes them.
+  // If a directory replaced the file, its path matches the files in that directory too. Filtering
+  // by status excludes them.
   const [letter] = Object.entries(STATUSES).find(([, name]) => name === status)!;
   const paths = from === null ? [path] : [from, path];
   const { code, out, outputLimit } = await diffTree(repository, [
@@ -67,13 +89,15 @@ export async function filePatch(
     '--',
     ...paths,
   ]);
-  if (outputLimit) return { omitted: `the diff of this file is larger than ${OUTPUT_BYTES_MAX / 2 ** 20} MiB` };
+  if (outputLimit) {
+    return { omitted: `the diff of this file is larger than ${OUTPUT_BYTES_MAX / 2 ** 20} MiB` };
+  }
   return code === 0 && out !== '' ? { patch: out } : { omitted: 'git gave no diff for this path' };
 }
 
 /**
- * Returns the patches of all `changedFiles` in order, from a single git call. Returns null if they are too large together or
- * cannot be read.
+ * Returns the patches of all `changedFiles` in order, from a single git call. Returns null if they
+ * are too large together or cannot be read.
  */
 export async function allPatches(
   repository: ObjectSource,
@@ -85,7 +109,9 @@ export async function allPatches(
   const sections = out.split(/(?<=\n)(?=diff --git )/);
   let at = 0;
   // Git prints a change of type, such as from file to link, as a deletion and an addition.
-  const patches = files.map(({ status }) => sections.slice(at, (at += status === 'retyped' ? 2 : 1)).join(''));
+  const patches = files.map(({ status }) =>
+    sections.slice(at, (at += status === 'retyped' ? 2 : 1)).join(''),
+  );
   return at === sections.length ? patches : null;
 }
 
@@ -93,7 +119,15 @@ async function diffTree(source: ObjectSource, args: readonly string[]): Promise<
   const io = { exec: direct };
   const { repository, ...further } = typeof source === 'string' ? { repository: source } : source;
   const { commonDir } = await repositoryAt(io, repository);
-  const flags = ['-r', '-M', '--root', '--no-commit-id', '--no-ext-diff', '--no-textconv', '--no-color'];
+  const flags = [
+    '-r',
+    '-M',
+    '--root',
+    '--no-commit-id',
+    '--no-ext-diff',
+    '--no-textconv',
+    '--no-color',
+  ];
   return git(io, ['diff-tree', ...flags, ...args], {
     ...further,
     cwd: commonDir,

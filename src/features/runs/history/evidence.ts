@@ -1,4 +1,7 @@
-/** Reads the evidence that a run's report shows besides its records: the diffs from git, and the verified ledger. */
+/**
+ * Reads the evidence that a run's report shows besides its records: the diffs from git, and the
+ * verified ledger.
+ */
 import type { GitIo } from '../workspace/io/index.ts';
 import { readDiffs } from '../workspace/io/repository/read-diffs.ts';
 import { readLedger } from '../../../runtime/embedded/store/ledger/ledger-page.ts';

@@ -1,9 +1,17 @@
-/** Replays a run: feeds its journaled inputs to the actor of this build, and compares the results with the ledger. */
+/**
+ * Replays a run: feeds its journaled inputs to the actor of this build, and compares the results
+ * with the ledger.
+ */
 import { replay, type Replayed } from '../../../core/host/index.ts';
 import type { JournaledIncarnation, LedgerEntry } from '../../../core/ports/index.ts';
 import type { Places } from '../../../runtime/embedded/index.ts';
 import { WorkActor } from '../core/index.ts';
-import { journalGaps, isOfEarlierVersion, readRunLogs, refuseIncompleteJournal } from './run-logs.ts';
+import {
+  journalGaps,
+  isOfEarlierVersion,
+  readRunLogs,
+  refuseIncompleteJournal,
+} from './run-logs.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import type { ReplayReport } from '../types.ts';
 import { runHostIdentity } from '../work-host.ts';
@@ -16,14 +24,25 @@ export function replayRunSession(
   entries: readonly LedgerEntry[],
 ): Replayed {
   const { realm, host } = runHostIdentity(repository, run);
-  return replay({ rooms: [() => new WorkActor()], seed: `${realm}/${host}`, host, life: journaled, entries });
+  return replay({
+    rooms: [() => new WorkActor()],
+    seed: `${realm}/${host}`,
+    host,
+    life: journaled,
+    entries,
+  });
 }
 
 /**
- * Replays every session (`logs.lives`), and reports the first divergence from the ledger. A divergence in a session with another
- * `RULES_VERSION` is expected, so it is reported only if no other session diverges.
+ * Replays every session (`logs.lives`), and reports the first divergence from the ledger. A
+ * divergence in a session with another `RULES_VERSION` is expected, so it is reported only if no
+ * other session diverges.
  */
-export async function replayRun(places: Places, repository: string, run: string): Promise<Outcome<ReplayReport>> {
+export async function replayRun(
+  places: Places,
+  repository: string,
+  run: string,
+): Promise<Outcome<ReplayReport>> {
   const logs = readRunLogs(places.store(run));
   const gaps = journalGaps(logs);
   if (gaps.length > 0) return refuseIncompleteJournal(run, 'replayed', gaps);
@@ -44,6 +63,8 @@ export async function replayRun(places: Places, repository: string, run: string)
     sum.inputs += result.inputs;
     sum.entries += result.entries;
   }
-  if (earlier !== null) return { ok: true, value: { ...sum, same: false, divergence: earlier, earlierVersion: true } };
+  if (earlier !== null) {
+    return { ok: true, value: { ...sum, same: false, divergence: earlier, earlierVersion: true } };
+  }
   return { ok: true, value: { ...sum, same: true, divergence: null } };
 }

@@ -1,6 +1,7 @@
 /**
- * Caches what was derived from a run, so that a command which looks at all runs need not open each store. The files are in the
- * run's own directory, and are removed with it. They may be deleted at any time.
+ * Caches what was derived from a run, so that a command which looks at all runs need not open each
+ * store. The files are in the run's own directory, and are removed with it. They may be deleted at
+ * any time.
  */
 import { mkdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -15,13 +16,19 @@ export interface RunCache<T> {
   put(value: T): void;
 }
 
-/** A value is valid for as long as `key` stays the same. It must include the `storeVersion` from before the store was read. */
+/**
+ * A value is valid for as long as `key` stays the same. It must include the `storeVersion` from
+ * before the store was read.
+ */
 export function runCache<T>(places: Places, run: string, name: string, key: string): RunCache<T> {
   const path = join(places.runDirectory(run), 'cache', `${name}.json`);
   return {
     get() {
       try {
-        const cached = JSON.parse(readFileSync(path, 'utf8')) as { readonly key: string; readonly value: T };
+        const cached = JSON.parse(readFileSync(path, 'utf8')) as {
+          readonly key: string;
+          readonly value: T;
+        };
         return cached.key === `${VERSION} ${key}` ? cached.value : undefined;
       } catch {
         return undefined;

@@ -1,7 +1,7 @@
 /**
- * Reads the ledger and journal of a run, and checks that the journal is complete and matches the ledger. It reads the store's
- * files directly and changes nothing. In this file a "session" is one incarnation of the run's host, and `lives` holds the
- * journal of each one.
+ * Reads the ledger and journal of a run, and checks that the journal is complete and matches the
+ * ledger. It reads the store's files directly and changes nothing. In this file a "session" is one
+ * incarnation of the run's host, and `lives` holds the journal of each one.
  */
 import { canonicalJson, InvariantError, sha256Hex } from '../../../core/kernel/index.ts';
 import * as work from '../contracts/work.ts';
@@ -33,24 +33,33 @@ export function parseEntryBody({ body }: LedgerEntry): Readonly<Record<string, u
 }
 
 /**
- * Whether a session was recorded by a version of Skein with other decision rules. That is the case if no `config` entry of the
- * ledger, up to that session, names the current `RULES_VERSION`.
+ * Whether a session was recorded by a version of Skein with other decision rules. That is the case
+ * if no `config` entry of the ledger, up to that session, names the current `RULES_VERSION`.
  */
 export function isOfEarlierVersion(entries: readonly LedgerEntry[], session: number): boolean {
   return !entries.some((entry) => {
     const { kind, incarnation = 0 } = decodeLedgerHeader(entry.header) ?? {};
-    return kind === 'config' && incarnation <= session && parseEntryBody(entry)['rules'] === work.RULES_VERSION;
+    return (
+      kind === 'config' &&
+      incarnation <= session &&
+      parseEntryBody(entry)['rules'] === work.RULES_VERSION
+    );
   });
 }
 
-/** Lists what is missing from the journal or contradicts the ledger, for all sessions or just the session `only`. */
+/**
+ * Lists what is missing from the journal or contradicts the ledger, for all sessions or just the
+ * session `only`.
+ */
 export function journalGaps(logs: Logs, only: number | null = null): readonly string[] {
   const lives = logs.lives.filter(({ incarnation }) => only === null || incarnation === only);
   /** For each session, the last commit that a ledger entry refers to. */
   const reached = new Map<number, number>();
   for (const { header } of logs.entries) {
     const { incarnation, commit } = decodeLedgerHeader(header) ?? {};
-    if (incarnation !== undefined && (only === null || incarnation === only)) reached.set(incarnation, commit!);
+    if (incarnation !== undefined && (only === null || incarnation === only)) {
+      reached.set(incarnation, commit!);
+    }
   }
   const journaled = new Set(lives.map(({ incarnation }) => incarnation));
   const unknown = [...reached.keys()].filter((incarnation) => !journaled.has(incarnation));
@@ -75,7 +84,8 @@ interface ChangedOutcome {
 
 /** Returns the activities whose journaled outcome does not match its hash in the ledger. */
 export function changedOutcomes({ entries, lives }: Logs): readonly ChangedOutcome[] {
-  const journaledOutcomes = new Map<string, Set<string>>(); // outcome keys and hashes, by session and commit
+  // Outcome keys and hashes, by session and commit.
+  const journaledOutcomes = new Map<string, Set<string>>();
   for (const { incarnation, commits } of lives) {
     for (const { sequence, inputs } of commits) {
       const outcomes = inputs.flatMap(({ input }) =>
@@ -86,8 +96,16 @@ export function changedOutcomes({ entries, lives }: Logs): readonly ChangedOutco
   }
   return entries.flatMap((entry) => {
     const { kind, incarnation, commit } = decodeLedgerHeader(entry.header) ?? {};
-    const { key, outcome } = (kind === 'activity.outcome' ? parseEntryBody(entry) : {}) as { key?: string; outcome?: string };
-    if (outcome === undefined || journaledOutcomes.get(`${incarnation}/${commit}`)?.has(`${key} ${outcome}`) !== false) return [];
+    const { key, outcome } = (kind === 'activity.outcome' ? parseEntryBody(entry) : {}) as {
+      key?: string;
+      outcome?: string;
+    };
+    if (
+      outcome === undefined ||
+      journaledOutcomes.get(`${incarnation}/${commit}`)?.has(`${key} ${outcome}`) !== false
+    ) {
+      return [];
+    }
     const detail = `the journaled outcome of ${key} does not match its hash in ledger entry ${entry.index}`;
     return [{ entry: entry.index, step: outcomeId(incarnation!, commit!, key!), detail }];
   });
@@ -108,8 +126,8 @@ export function outcomeId(incarnation: number, commit: number, key: string): str
 }
 
 /**
- * Returns the refusal for a run whose data does not match its ledger. `action` is the refused action, such as "forked", and
- * `shownBy` the command that shows the details.
+ * Returns the refusal for a run whose data does not match its ledger. `action` is the refused
+ * action, such as "forked", and `shownBy` the command that shows the details.
  */
 export function refuseLedgerMismatch(
   run: string,
@@ -118,10 +136,19 @@ export function refuseLedgerMismatch(
   shownBy = 'verify',
 ): Outcome<never> {
   const what = `run ${run} cannot be ${action}: its stored data does not match its ledger`;
-  return refuse({ kind: 'refused', what, details: details.slice(0, 10), next: `skein ${shownBy} ${run}` });
+  return refuse({
+    kind: 'refused',
+    what,
+    details: details.slice(0, 10),
+    next: `skein ${shownBy} ${run}`,
+  });
 }
 
-export function refuseIncompleteJournal(run: string, action: string, gaps: readonly string[]): Outcome<never> {
+export function refuseIncompleteJournal(
+  run: string,
+  action: string,
+  gaps: readonly string[],
+): Outcome<never> {
   const what = `run ${run} cannot be ${action}: its journal is incomplete`;
   return refuse({
     kind: 'missing',

@@ -1,17 +1,19 @@
 /**
- * Stores facts from finished runs in the repository's memory, for planning later runs: how long checks, agents and tasks took,
- * which agent finished a task, and why a task was rejected. A run is "learned" once its facts are stored.
+ * Stores facts from finished runs in the repository's memory, for planning later runs: how long
+ * checks, agents and tasks took, which agent finished a task, and why a task was rejected. A run is
+ * "learned" once its facts are stored.
  *
- * Each fact is one memory entry, which later runs revise. It applies only to the same check, agent or task text, and is ignored
- * after 30 days. Runs are learned when the next run starts, or when the memory is queried. Planning does not open the memory: it
- * reads the memory's committed records, and adds the facts of the runs that are not learned yet.
+ * Each fact is one memory entry, which later runs revise. It applies only to the same check, agent
+ * or task text, and is ignored after 30 days. Runs are learned when the next run starts, or when
+ * the memory is queried. Planning does not open the memory: it reads the memory's committed
+ * records, and adds the facts of the runs that are not learned yet.
  */
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { memory } from '../../../core/contracts/index.ts';
-import { type work } from '../contracts/index.ts';
+import type { work } from '../contracts/index.ts';
 import { repositoryPlaces, readStore } from '../../../runtime/embedded/index.ts';
 import type { Durations } from '../core/index.ts';
 import type { Memory } from '../../memory/client/client.ts';
@@ -26,7 +28,10 @@ const RUNS_MAX = 5; // only the newest runs are learned from; older ones would b
 const TASKS_MAX = 32; // per run, the longest first
 const FAILURE_CHARS_MAX = 600;
 
-/** One fact from a run. `about` is its subject, such as `check npm test`, by which a later run finds and revises it. */
+/**
+ * One fact from a run. `about` is its subject, such as `check npm test`, by which a later run finds
+ * and revises it.
+ */
 export interface RunFact {
   readonly about: string;
   readonly ms: number;
@@ -46,10 +51,16 @@ export interface PlanningHistory {
 /** Extracts the facts of a finished run. */
 export function extractRunFacts({ run, tasks }: RunView): readonly RunFact[] {
   const facts: RunFact[] = [];
-  const formatMs = (ms: number): string => (ms < 1000 ? `${ms} ms` : `${Math.round(ms / 100) / 10} s`);
+  const formatMs = (ms: number): string =>
+    ms < 1000 ? `${ms} ms` : `${Math.round(ms / 100) / 10} s`;
   for (const { check, durationMs: ms, cached } of run.baseline?.verdicts ?? []) {
     if (!cached && ms > 0) {
-      facts.push({ about: `check ${check}`, ms, text: `the check ${check} takes ${formatMs(ms)}`, failure: '' });
+      facts.push({
+        about: `check ${check}`,
+        ms,
+        text: `the check ${check} takes ${formatMs(ms)}`,
+        failure: '',
+      });
     }
   }
   const agents = new Map<string, number[]>();
@@ -65,24 +76,43 @@ export function extractRunFacts({ run, tasks }: RunView): readonly RunFact[] {
     if (state !== 'landed') {
       const failure = last.failure.slice(0, FAILURE_CHARS_MAX);
       if (failure === '') return [];
-      return [{ about: taskSubject(spec), ms, text: last.agent + failureIntro(spec.title) + failure, failure }];
+      return [
+        {
+          about: taskSubject(spec),
+          ms,
+          text: last.agent + failureIntro(spec.title) + failure,
+          failure,
+        },
+      ];
     }
     const after =
-      refusals === 0 ? 'without a rejection' : `after ${refusals} rejected ${refusals === 1 ? 'attempt' : 'attempts'}`;
+      refusals === 0
+        ? 'without a rejection'
+        : `after ${refusals} rejected ${refusals === 1 ? 'attempt' : 'attempts'}`;
     return [
-      { about: taskSubject(spec), ms, text: `${last.agent} finished "${spec.title}" ${after}, in ${formatMs(ms)}`, failure: '' },
+      {
+        about: taskSubject(spec),
+        ms,
+        text: `${last.agent} finished "${spec.title}" ${after}, in ${formatMs(ms)}`,
+        failure: '',
+      },
     ];
   });
   for (const [agent, all] of agents) {
     const ms = all.toSorted((a, b) => a - b)[Math.floor(all.length / 2)]!;
-    facts.push({ about: `agent ${agent}`, ms, text: `an attempt of ${agent} takes ${formatMs(ms)}`, failure: '' });
+    facts.push({
+      about: `agent ${agent}`,
+      ms,
+      text: `an attempt of ${agent} takes ${formatMs(ms)}`,
+      failure: '',
+    });
   }
   return [...facts, ...taskFacts.toSorted((a, b) => b.ms - a.ms).slice(0, TASKS_MAX)];
 }
 
 /**
- * Erases the repository's memory and its proposals. All existing runs are marked as learned, so that their facts are not stored
- * again.
+ * Erases the repository's memory and its proposals. All existing runs are marked as learned, so
+ * that their facts are not stored again.
  */
 export async function forgetRuns(repository: string): Promise<void> {
   const { home } = repositoryPlaces(repository);
@@ -94,8 +124,14 @@ export async function forgetRuns(repository: string): Promise<void> {
   await writeFile(lastLearnedRunFile(home), String(last));
 }
 
-/** Returns the known durations and failures for planning these tasks. Never rejects, because a plan does not need them. */
-export async function loadPlanningHistory(repository: string, tasks: readonly work.TaskSpec[]): Promise<PlanningHistory> {
+/**
+ * Returns the known durations and failures for planning these tasks. Never rejects, because a plan
+ * does not need them.
+ */
+export async function loadPlanningHistory(
+  repository: string,
+  tasks: readonly work.TaskSpec[],
+): Promise<PlanningHistory> {
   if (tasks.length === 0) return { durations: {}, failures: new Map() };
   const known = new Map<string, RunFact>();
   let hasTaughtMemories: boolean;
@@ -107,11 +143,14 @@ export async function loadPlanningHistory(repository: string, tasks: readonly wo
       for (const each of extractRunFacts(view)) known.set(each.about, each);
     }
   } catch {
-    return { durations: {}, failures: new Map() }; // `skein memory` reports why the memory cannot be read
+    // `skein memory` reports why the memory cannot be read.
+    return { durations: {}, failures: new Map() };
   }
   const durationsByName = (kind: string): Record<string, number> =>
     Object.fromEntries(
-      [...known.values()].flatMap(({ about, ms }) => (about.startsWith(kind) ? [[about.slice(kind.length), ms]] : [])),
+      [...known.values()].flatMap(({ about, ms }) =>
+        about.startsWith(kind) ? [[about.slice(kind.length), ms]] : [],
+      ),
     );
   const taskFacts = tasks.flatMap((task) => {
     const fact = known.get(taskSubject(task));
@@ -125,16 +164,23 @@ export async function loadPlanningHistory(repository: string, tasks: readonly wo
       tasks: Object.fromEntries(taskFacts.map(({ id, fact }) => [id, fact.ms])),
     },
     failures: new Map(
-      taskFacts.flatMap(({ id, title, fact }) => (fact.failure === '' ? [] : [[id, failureReason(fact, title)]])),
+      taskFacts.flatMap(({ id, title, fact }) =>
+        fact.failure === '' ? [] : [[id, failureReason(fact, title)]],
+      ),
     ),
   };
 }
 
-/** Stores the facts of the finished runs that have not been learned yet, and returns how many runs those were. */
+/**
+ * Stores the facts of the finished runs that have not been learned yet, and returns how many runs
+ * those were.
+ */
 export async function rememberRuns(repository: string): Promise<number> {
   const { home } = repositoryPlaces(repository);
   const { lastRun } = await rememberedFacts(repository);
-  const runs = (await finishedRuns(repository, lastRun)).filter(({ view }) => extractRunFacts(view).length > 0);
+  const runs = (await finishedRuns(repository, lastRun)).filter(
+    ({ view }) => extractRunFacts(view).length > 0,
+  );
   if (runs.length === 0) {
     await markLearned(home, lastRun);
     return 0;
@@ -151,16 +197,24 @@ export async function rememberRuns(repository: string): Promise<number> {
 }
 
 /**
- * Records the number of the newest learned run in a file. Without that file, a run whose memory entries were erased would be
- * learned again.
+ * Records the number of the newest learned run in a file. Without that file, a run whose memory
+ * entries were erased would be learned again.
  */
 async function markLearned(home: string, run: number): Promise<void> {
   if (run <= Number(await readFile(lastLearnedRunFile(home), 'utf8').catch(() => '0'))) return;
   await writeFile(lastLearnedRunFile(home), String(run));
 }
 
-async function storeFacts(openedMemory: Memory, run: string, facts: readonly RunFact[]): Promise<void> {
-  const known = new Map(openedMemory.engrams().flatMap((each) => (each.tags.includes(TAG) ? [[each.subject, each.id]] : [])));
+async function storeFacts(
+  openedMemory: Memory,
+  run: string,
+  facts: readonly RunFact[],
+): Promise<void> {
+  const known = new Map(
+    openedMemory
+      .engrams()
+      .flatMap((each) => (each.tags.includes(TAG) ? [[each.subject, each.id]] : [])),
+  );
   for (const { about, ms, text, failure } of facts) {
     const content = {
       text,
@@ -177,28 +231,40 @@ async function storeFacts(openedMemory: Memory, run: string, facts: readonly Run
 }
 
 /** `others` counts the entries of the memory that are not facts of runs. */
-async function rememberedFacts(
-  repository: string,
-): Promise<{ readonly facts: readonly RunFact[]; readonly lastRun: number; readonly others: number }> {
+async function rememberedFacts(repository: string): Promise<{
+  readonly facts: readonly RunFact[];
+  readonly lastRun: number;
+  readonly others: number;
+}> {
   const { home } = repositoryPlaces(repository);
   const lastLearned = Number(await readFile(lastLearnedRunFile(home), 'utf8').catch(() => '0'));
-  if (!hasMemory(home)) return { facts: [], lastRun: lastLearned, others: 0 }; // avoids loading the memory module
+  // Avoids loading the memory module.
+  if (!hasMemory(home)) return { facts: [], lastRun: lastLearned, others: 0 };
   const { committedRecords } = await import('../../memory/open.ts');
   const all = committedRecords({ home })
     .filter(({ table }) => table === memory.ENGRAM_TABLE)
     .map(({ value }) => JSON.parse(value) as memory.EngramRecord);
   const entries = all.filter(({ tags, author }) => tags.includes(TAG) && author === AUTHOR);
-  const runs = entries.flatMap(({ tags }) => tags.map((tag) => Number(/^run ([1-9]\d*)$/.exec(tag)?.[1] ?? 0)));
+  const runs = entries.flatMap(({ tags }) =>
+    tags.map((tag) => Number(/^run ([1-9]\d*)$/.exec(tag)?.[1] ?? 0)),
+  );
   const facts = entries
-    .filter(({ changed, archived, subject }) => changed > Date.now() - FACT_LIFETIME_MS && !archived && subject !== null)
+    .filter(
+      ({ changed, archived, subject }) =>
+        changed > Date.now() - FACT_LIFETIME_MS && !archived && subject !== null,
+    )
     .map(({ subject, object, text, relation }) => {
-      const failure = relation === 'failed' ? text : ''; // only the task's title tells where the reason starts
+      // Only the task's title tells where the reason starts.
+      const failure = relation === 'failed' ? text : '';
       return { about: subject!, ms: Number(object), text, failure };
     });
   return { facts, lastRun: Math.max(lastLearned, ...runs), others: all.length - entries.length };
 }
 
-/** Returns the finished runs with a number above `after`, oldest first. Only the newest `RUNS_MAX` runs are considered. */
+/**
+ * Returns the finished runs with a number above `after`, oldest first. Only the newest `RUNS_MAX`
+ * runs are considered.
+ */
 async function finishedRuns(
   repository: string,
   after: number,
@@ -238,7 +304,10 @@ function lastLearnedRunFile(home: string): string {
   return join(home, 'memory', 'runs-forgotten');
 }
 
-/** Returns the subject of a task's fact. It hashes the title and text, because an id may mean another task in another list. */
+/**
+ * Returns the subject of a task's fact. It hashes the title and text, because an id may mean
+ * another task in another list.
+ */
 function taskSubject({ title, text }: Pick<work.TaskSpec, 'title' | 'text'>): string {
   return `task ${createHash('sha256').update(`${title}\n${text}`).digest('hex').slice(0, 16)}`;
 }

@@ -13,7 +13,10 @@ it('names blobs that were changed or removed, also those that only a verdict ref
     ['task a', { attempts: [{ patch }] }],
     ['the baseline', { baseline: { blob } }],
   ] as const;
-  const [diffFile, outputFile] = [blobPath(directory, patch.sha256), blobPath(directory, output.sha256)];
+  const [diffFile, outputFile] = [
+    blobPath(directory, patch.sha256),
+    blobPath(directory, output.sha256),
+  ];
   expect(damagedBlobs(directory, referrers)).toEqual([]);
   expect(statSync(diffFile).mode & 0o077).toBe(0);
   writeFileSync(diffFile, 'a DIFF');

@@ -1,6 +1,6 @@
 /**
- * Verifies that the diffs, outputs, pictures and check results that a run refers to all exist and are unchanged. Each is a blob that is
- * named by its SHA-256.
+ * Verifies that the diffs, outputs, pictures and check results that a run refers to all exist and
+ * are unchanged. Each is a blob that is named by its SHA-256.
  */
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -8,8 +8,8 @@ import { parseJson } from '../../../core/kernel/parse-json.ts';
 import { blobPath } from '../../../runtime/embedded/blobs.ts';
 
 /**
- * Something that refers to blobs: its name for messages, and a value that may contain `{ sha256, bytes }` references at any
- * depth.
+ * Something that refers to blobs: its name for messages, and a value that may contain
+ * `{ sha256, bytes }` references at any depth.
  */
 export type Referrer = readonly [name: string, value: unknown];
 
@@ -22,8 +22,8 @@ const KINDS: ReadonlyMap<string, string> = new Map([
 ]);
 
 /**
- * Returns one message for each blob that is missing or changed. Verdict blobs refer to the outputs of their checks, which are
- * verified too.
+ * Returns one message for each blob that is missing or changed. Verdict blobs refer to the outputs
+ * of their checks, which are verified too.
  */
 export function damagedBlobs(directory: string, referrers: Iterable<Referrer>): readonly string[] {
   const seen = new Set<string>();
@@ -32,7 +32,9 @@ export function damagedBlobs(directory: string, referrers: Iterable<Referrer>): 
     if (typeof value !== 'object' || value === null) return;
     const { sha256, bytes } = value as { readonly sha256?: unknown; readonly bytes?: unknown };
     if (typeof sha256 !== 'string' || typeof bytes !== 'number' || !/^[0-9a-f]{64}$/.test(sha256)) {
-      for (const [key, inner] of Object.entries(value)) visit(name, Array.isArray(value) ? field : key, inner);
+      for (const [key, inner] of Object.entries(value)) {
+        visit(name, Array.isArray(value) ? field : key, inner);
+      }
       return;
     }
     if (seen.has(sha256)) return;

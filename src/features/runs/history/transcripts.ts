@@ -1,8 +1,16 @@
 /**
- * Reads the transcripts of a run's agents from its directory. Any process can read them, even while they are being written. A
- * transcript is identified by its task, its attempt number and its role.
+ * Reads the transcripts of a run's agents from its directory. Any process can read them, even while
+ * they are being written. A transcript is identified by its task, its attempt number and its role.
  */
-import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import {
+  appendFileSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import type { work } from '../contracts/index.ts';
 import {
@@ -56,7 +64,10 @@ export class RunTranscripts {
     this.#run = run;
   }
 
-  /** Returns the events of one transcript that no earlier call has returned, or null if it has no file. */
+  /**
+   * Returns the events of one transcript that no earlier call has returned, or null if it has no
+   * file.
+   */
   read(key: TranscriptKey, agent: string): Transcript | null {
     const path = transcriptPath(this.#places, this.#run, key);
     return existsSync(path)
@@ -70,8 +81,8 @@ export class RunTranscripts {
   }
 
   /**
-   * Yields the new events of every transcript, or only those of `task`. Transcripts that have ended are skipped, because they
-   * grow only if their attempt is repeated. `alsoEnded` includes them.
+   * Yields the new events of every transcript, or only those of `task`. Transcripts that have ended
+   * are skipped, because they grow only if their attempt is repeated. `alsoEnded` includes them.
    */
   *readNew(task: string | null, alsoEnded: boolean): Generator<Transcript> {
     const directory = transcriptDirectory(this.#places, this.#run);
@@ -81,12 +92,20 @@ export class RunTranscripts {
       const path = join(directory, name);
       if (named === null || (wanted !== null && named.slug !== wanted)) continue;
       if (!alsoEnded && this.#followed.get(path)?.hasEnded === true) continue;
-      const transcript = this.#readNewEvents(path, { task: task ?? named.slug, fence: named.fence, role: named.role, agent: '' });
+      const transcript = this.#readNewEvents(path, {
+        task: task ?? named.slug,
+        fence: named.fence,
+        role: named.role,
+        agent: '',
+      });
       if (transcript.events.length > 0) yield transcript;
     }
   }
 
-  /** Returns a function that gives the new events of one transcript, beginning with its last 512 KiB. It never throws. */
+  /**
+   * Returns a function that gives the new events of one transcript, beginning with its last 512
+   * KiB. It never throws.
+   */
   watch(key: TranscriptKey): () => readonly TranscriptEvent[] {
     let reader: TranscriptReader | undefined;
     return () => {
@@ -99,8 +118,8 @@ export class RunTranscripts {
   }
 
   /**
-   * Returns about 64 KiB of events from a byte offset, or the last ones. The page grows if needed to fit one event. Returns null
-   * if there is no file.
+   * Returns about 64 KiB of events from a byte offset, or the last ones. The page grows if needed
+   * to fit one event. Returns null if there is no file.
    */
   page(key: TranscriptKey, from: number | 'end'): TranscriptPage | null {
     const path = transcriptPath(this.#places, this.#run, key);
@@ -124,19 +143,38 @@ export class RunTranscripts {
   }
 
   #readNewEvents(path: string, header: Followed['header']): Transcript {
-    const followed = this.#followed.get(path) ?? { reader: new TranscriptReader(path), header, hasEnded: false };
+    const followed = this.#followed.get(path) ?? {
+      reader: new TranscriptReader(path),
+      header,
+      hasEnded: false,
+    };
     this.#followed.set(path, followed);
     const events = followed.reader.read();
     const start = events.find(({ type }) => type === 'start');
-    if (start !== undefined) followed.header = { ...followed.header, task: start.task ?? header.task, agent: start.text };
+    if (start !== undefined) {
+      followed.header = { ...followed.header, task: start.task ?? header.task, agent: start.text };
+    }
     if (events.length > 0) followed.hasEnded = events.at(-1)!.type === 'end';
     return { ...followed.header, events };
   }
 }
 
-/** Called on a remote worker. Removes the attempt's transcript and returns its bytes, to be sent to the run's machine. */
-export function takeTranscript({ repository, run, task, fence: attemptNumber, role }: work.AgentPayload): Buffer {
-  const path = transcriptPath(repositoryPlaces(repository), run, { task: task.id, fence: attemptNumber, role });
+/**
+ * Called on a remote worker. Removes the attempt's transcript and returns its bytes, to be sent to
+ * the run's machine.
+ */
+export function takeTranscript({
+  repository,
+  run,
+  task,
+  fence: attemptNumber,
+  role,
+}: work.AgentPayload): Buffer {
+  const path = transcriptPath(repositoryPlaces(repository), run, {
+    task: task.id,
+    fence: attemptNumber,
+    role,
+  });
   if (!existsSync(path)) return Buffer.alloc(0);
   const bytes = readFileSync(path);
   rmSync(path);
@@ -144,12 +182,19 @@ export function takeTranscript({ repository, run, task, fence: attemptNumber, ro
 }
 
 /** Called on the run's machine. Stores what `takeTranscript` returned on a worker. */
-export function keepTranscript({ repository, run, task, fence: attemptNumber, role }: work.AgentPayload, bytes: Buffer): void {
+export function keepTranscript(
+  { repository, run, task, fence: attemptNumber, role }: work.AgentPayload,
+  bytes: Buffer,
+): void {
   if (bytes.length === 0) return;
   const places = repositoryPlaces(repository);
   try {
     mkdirSync(transcriptDirectory(places, run), { recursive: true, mode: 0o700 });
-    appendFileSync(transcriptPath(places, run, { task: task.id, fence: attemptNumber, role }), bytes, { mode: 0o600 });
+    appendFileSync(
+      transcriptPath(places, run, { task: task.id, fence: attemptNumber, role }),
+      bytes,
+      { mode: 0o600 },
+    );
   } catch {
     // A full disk must not make the attempt fail. `skein logs` reports the missing transcript.
   }

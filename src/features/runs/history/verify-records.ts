@@ -1,6 +1,7 @@
 /**
- * Verifies that a run's records agree with its ledger. Skein shows the records to users, but anyone with access to the file can
- * edit them, whereas the ledger is signed. Without this comparison, a tampered record could be shown next to a valid ledger.
+ * Verifies that a run's records agree with its ledger. Skein shows the records to users, but anyone
+ * with access to the file can edit them, whereas the ledger is signed. Without this comparison, a
+ * tampered record could be shown next to a valid ledger.
  */
 import { dirname, join } from 'node:path';
 import { canonicalJson, InvariantError, type Json, sha256Hex } from '../../../core/kernel/index.ts';
@@ -32,13 +33,16 @@ interface Attempt {
   /** 0 if the cost is unknown. Such attempts are counted in `unknownCosts`. */
   readonly cost: number;
   /**
-   * How the attempt ended: `landed as <commit>`, or `refused` if it failed. It is '' otherwise, for example if the attempt is
-   * running, was interrupted or lost to a rival.
+   * How the attempt ended: `landed as <commit>`, or `refused` if it failed. It is '' otherwise, for
+   * example if the attempt is running, was interrupted or lost to a rival.
    */
   readonly end: string;
 }
 
-/** The state of a run according to its ledger. A field is missing if the version that wrote the ledger did not record it. */
+/**
+ * The state of a run according to its ledger. A field is missing if the version that wrote the
+ * ledger did not record it.
+ */
 interface LedgerState {
   readonly run: Partial<RunTotals & Pick<Attempt, 'end'> & Pick<work.RunSpec, 'limits'>>;
   /** Keyed by `attemptLabel`. */
@@ -49,11 +53,14 @@ interface LedgerState {
   readonly tasks: number;
   /** The hash of the run's request, including those tasks. */
   readonly asked: string | undefined;
-  /** The groups of tasks that were added later. Each has their ids, and the hash of their specs (`asked`). */
+  /**
+   * The groups of tasks that were added later. Each has their ids, and the hash of their specs
+   * (`asked`).
+   */
   readonly found: readonly { readonly tasks: readonly string[]; readonly asked?: string }[];
   /**
-   * The hash of all records at the end of the last session. Null if there is none, or a later session may have changed the
-   * records.
+   * The hash of all records at the end of the last session. Null if there is none, or a later
+   * session may have changed the records.
    */
   readonly records: string | null;
   /** Null unless the run is a fork. */
@@ -84,28 +91,34 @@ const FIELD_LABELS: Readonly<Record<keyof RunTotals | keyof Attempt | 'limits', 
 };
 
 /**
- * Verifies a run's ledger, and its records and blobs against it. It is safe on a live run, because ledger and records are read as
- * of one commit.
+ * Verifies a run's ledger, and its records and blobs against it. It is safe on a live run, because
+ * ledger and records are read as of one commit.
  */
 export function verifyRun(path: string, options: VerifyOptions = {}): LedgerReport {
   const report = verifyLedger(path, options);
   if (!report.sound) return report;
   if (report.skipped !== undefined) {
-    // A run's records are derived from its whole ledger, so a run with new entries is verified in full.
+    // A run's records are derived from its whole ledger, so a run with new entries is verified in
+    // full.
     const { since: _, ...inFull } = options;
     return report.entries === report.skipped + 1 ? report : verifyRun(path, inFull);
   }
   const { records, entries } = readWithEntries(path);
   const findings: LedgerReport['findings'][number][] = [];
-  const addFinding = (index: number, detail: string): void => void findings.push({ index, problem: 'record', detail });
+  const addFinding = (index: number, detail: string): void =>
+    void findings.push({ index, problem: 'record', detail });
   try {
     const sessions = readJournal(path);
-    for (const { entry, detail } of changedOutcomes({ entries, lives: sessions })) addFinding(entry, detail);
+    for (const { entry, detail } of changedOutcomes({ entries, lives: sessions })) {
+      addFinding(entry, detail);
+    }
     const view = viewFromRecords(records);
     const discrepancies = ledgerDiscrepancies(view, entries);
     for (const detail of discrepancies) addFinding(entries.length, detail);
     if (discrepancies.length > 0) {
-      for (const detail of describeChangedRecords(records, sessions)) addFinding(entries.length, detail);
+      for (const detail of describeChangedRecords(records, sessions)) {
+        addFinding(entries.length, detail);
+      }
     }
     for (const detail of damagedBlobs(join(dirname(path), 'blobs'), referrers(view, sessions))) {
       findings.push({ index: entries.length, problem: 'blob', detail });
@@ -118,25 +131,35 @@ export function verifyRun(path: string, options: VerifyOptions = {}): LedgerRepo
 }
 
 /**
- * Yields each value that may refer to blobs, with a label. The journaled activity outcomes are included, because nothing else
- * refers to the output of agents and of later checks.
+ * Yields each value that may refer to blobs, with a label. The journaled activity outcomes are
+ * included, because nothing else refers to the output of agents and of later checks.
  */
-function* referrers(view: RunView | null, sessions: readonly JournaledIncarnation[]): Generator<Referrer> {
+function* referrers(
+  view: RunView | null,
+  sessions: readonly JournaledIncarnation[],
+): Generator<Referrer> {
   for (const task of view?.tasks ?? []) yield [`task ${task.spec.id}`, task];
   yield ['the baseline', view?.run];
   for (const { commits } of sessions) {
     for (const { inputs } of commits) {
-      for (const { input } of inputs) if (input.kind === 'activity') yield [input.key, input.outcome];
+      for (const { input } of inputs) {
+        if (input.kind === 'activity') yield [input.key, input.outcome];
+      }
     }
   }
 }
 
 /** Locates tampering by listing the records that differ from their last write in the journal. */
-function* describeChangedRecords(records: readonly StoredWrite[], sessions: readonly JournaledIncarnation[]): Generator<string> {
+function* describeChangedRecords(
+  records: readonly StoredWrite[],
+  sessions: readonly JournaledIncarnation[],
+): Generator<string> {
   const written = new Map<string, string | null>();
   for (const { commits } of sessions) {
     for (const { writes } of commits) {
-      for (const { room, table, key, value } of writes) written.set(`${room}/${table}/${key}`, value);
+      for (const { room, table, key, value } of writes) {
+        written.set(`${room}/${table}/${key}`, value);
+      }
     }
   }
   for (const { room, table, key, value } of records) {
@@ -158,38 +181,57 @@ export function summarizeForFork({ run, tasks, probes }: RunView): Inherited {
 }
 
 /** Returns a message for each way in which the records differ from the ledger. */
-export function ledgerDiscrepancies(view: RunView | null, entries: readonly LedgerEntry[]): readonly string[] {
+export function ledgerDiscrepancies(
+  view: RunView | null,
+  entries: readonly LedgerEntry[],
+): readonly string[] {
   try {
     return compareWithLedger(view, entries);
   } catch (error) {
     if (!(error instanceof InvariantError)) throw error;
-    return [`the records contain an invalid value: ${error.message}`]; // such as a fractional number
+    // Such as a fractional number.
+    return [`the records contain an invalid value: ${error.message}`];
   }
 }
 
-/** Whether these entries end with a hash of all records, so that the records can be verified without the journal. */
+/**
+ * Whether these entries end with a hash of all records, so that the records can be verified without
+ * the journal.
+ */
 export function hasRecordsHash(entries: readonly LedgerEntry[]): boolean {
   return foldLedger(entries).records !== null;
 }
 
 /**
- * Compares the run's totals, each attempt, the task specs and the hash of all records with the ledger. The attempts that a fork
- * inherited are not in its ledger, so they are compared by hash.
+ * Compares the run's totals, each attempt, the task specs and the hash of all records with the
+ * ledger. The attempts that a fork inherited are not in its ledger, so they are compared by hash.
  */
-function compareWithLedger(view: RunView | null, entries: readonly LedgerEntry[]): readonly string[] {
+function compareWithLedger(
+  view: RunView | null,
+  entries: readonly LedgerEntry[],
+): readonly string[] {
   const erased = entries.find(
-    ({ body, header }) => body === null && COMPARED_ENTRY_KINDS.has(decodeLedgerHeader(header)?.kind ?? ''),
+    ({ body, header }) =>
+      body === null && COMPARED_ENTRY_KINDS.has(decodeLedgerHeader(header)?.kind ?? ''),
   );
-  if (erased !== undefined) return [`the records can no longer be verified: ledger entry ${erased.index} was erased`];
+  if (erased !== undefined) {
+    return [`the records can no longer be verified: ledger entry ${erased.index} was erased`];
+  }
 
   const ledger = foldLedger(entries);
   if (view === null) {
-    return ledger.tasks + ledger.found.length > 0 ? ['the ledger shows that the run started, but the run has no record'] : [];
+    return ledger.tasks + ledger.found.length > 0
+      ? ['the ledger shows that the run started, but the run has no record']
+      : [];
   }
 
   const { run, tasks, probes } = view;
   const discrepancies = [
-    ...describeDifferences('the run', { ...runTotals(run), end: describeRunEnd(run), limits: run.spec.limits }, ledger.run),
+    ...describeDifferences(
+      'the run',
+      { ...runTotals(run), end: describeRunEnd(run), limits: run.spec.limits },
+      ledger.run,
+    ),
   ];
 
   const inheritedAttempts: [string, Attempt][] = [];
@@ -206,38 +248,63 @@ function compareWithLedger(view: RunView | null, entries: readonly LedgerEntry[]
   for (const { spec, attempts } of tasks) {
     for (const { fence, decisionRecord } of attempts) {
       const name = attemptLabel(spec.id, fence);
-      // A very large task record drops the decisions of old attempts, and a fork's ledger lacks the hashes that it inherited.
-      if (decisionRecord === undefined || (ledger.inherited !== null && !ledger.decisions.has(name))) continue;
+      // A very large task record drops the decisions of old attempts, and a fork's ledger lacks the
+      // hashes that it inherited.
+      if (
+        decisionRecord === undefined ||
+        (ledger.inherited !== null && !ledger.decisions.has(name))
+      ) {
+        continue;
+      }
       if (ledger.decisions.get(name) !== hashOfRecords([decisionRecord])) {
         discrepancies.push(`the decisions of ${name} do not match their hash in the ledger`);
       }
     }
   }
 
-  if (ledger.inherited?.decided !== undefined && ledger.inherited.decided !== hashAttempts(inheritedAttempts)) {
+  if (
+    ledger.inherited?.decided !== undefined &&
+    ledger.inherited.decided !== hashAttempts(inheritedAttempts)
+  ) {
     discrepancies.push('the task records differ from their state when this run was forked');
   }
 
   const initialTasks = tasks.filter(({ order }) => order < ledger.tasks).map(taskSpec);
   if (initialTasks.length !== ledger.tasks) {
-    discrepancies.push(`the ledger starts with ${ledger.tasks} tasks, but the records have ${initialTasks.length} of them`);
+    discrepancies.push(
+      `the ledger starts with ${ledger.tasks} tasks, but the records have ${initialTasks.length} of them`,
+    );
   } else if (ledger.asked !== undefined && ledger.asked !== hashOfRequest(run.spec, initialTasks)) {
-    discrepancies.push('the recorded tasks, agents, checks or sandbox differ from the request in the ledger');
+    discrepancies.push(
+      'the recorded tasks, agents, checks or sandbox differ from the request in the ledger',
+    );
   }
 
   const specs = new Map(tasks.map(({ spec }) => [spec.id, spec]));
   for (const { tasks: names, asked } of ledger.found) {
     const missing = names.filter((name) => !specs.has(name));
-    for (const name of missing) discrepancies.push(`task ${name} is in the ledger but has no record`);
-    if (missing.length === 0 && asked !== undefined && asked !== hashOfRecords(names.map((name) => specs.get(name)))) {
-      discrepancies.push(`the records of discovered tasks differ from the ledger: ${names.join(', ')}`);
+    for (const name of missing) {
+      discrepancies.push(`task ${name} is in the ledger but has no record`);
+    }
+    if (
+      missing.length === 0 &&
+      asked !== undefined &&
+      asked !== hashOfRecords(names.map((name) => specs.get(name)))
+    ) {
+      discrepancies.push(
+        `the records of discovered tasks differ from the ledger: ${names.join(', ')}`,
+      );
     }
   }
 
-  for (const name of ledger.attempts.keys()) discrepancies.push(`${name} is in the ledger but has no record`);
+  for (const name of ledger.attempts.keys()) {
+    discrepancies.push(`${name} is in the ledger but has no record`);
+  }
   for (const { spec, state, attempts } of tasks) {
     if (state === 'landed' && attempts.every(({ outcome }) => outcome !== 'landed')) {
-      discrepancies.push(`task ${spec.id} is recorded as finished, but none of its attempts was accepted`);
+      discrepancies.push(
+        `task ${spec.id} is recorded as finished, but none of its attempts was accepted`,
+      );
     }
   }
 
@@ -250,32 +317,52 @@ function compareWithLedger(view: RunView | null, entries: readonly LedgerEntry[]
 
 type Compared = Partial<RunTotals & Attempt & Pick<work.RunSpec, 'limits'>>;
 
-function* describeDifferences(name: string, recorded: Compared, ledger: Compared): Generator<string> {
+function* describeDifferences(
+  name: string,
+  recorded: Compared,
+  ledger: Compared,
+): Generator<string> {
   for (const each of Object.keys(ledger) as (keyof typeof ledger)[]) {
-    const [ours, theirs] = [recorded[each], ledger[each]].map((value) => canonicalJson(value as unknown as Json));
-    if (ours !== theirs) yield `the record of ${name} has ${FIELD_LABELS[each]}: ${ours}, but the ledger has ${theirs}`;
+    const [ours, theirs] = [recorded[each], ledger[each]].map((value) =>
+      canonicalJson(value as unknown as Json),
+    );
+    if (ours !== theirs) {
+      yield `the record of ${name} has ${FIELD_LABELS[each]}: ${ours}, but the ledger has ${theirs}`;
+    }
   }
 }
 
-// ---- what the records state -----------------------------------------------------------------------------------------
+// ---- what the records state
+// -----------------------------------------------------------------------------------------
 
 function runTotals({ landed, spent, unknownCosts, used = {} }: work.RunRecord): RunTotals {
   // Leave out cached tokens, which the ledger does not record.
   const counted = Object.entries(used).map(
-    ([agent, { cost, tokens, ...rest }]) => [agent, { cost, tokens, ...estimateFlag([rest]) }] as const,
+    ([agent, { cost, tokens, ...rest }]) =>
+      [agent, { cost, tokens, ...estimateFlag([rest]) }] as const,
   );
   return { landed, spent, unknownCosts, used: Object.fromEntries(counted) };
 }
 
-function describeRunEnd({ phase, reason, tip }: Pick<work.RunRecord, 'phase' | 'reason' | 'tip'>): string {
+function describeRunEnd({
+  phase,
+  reason,
+  tip,
+}: Pick<work.RunRecord, 'phase' | 'reason' | 'tip'>): string {
   return phase === 'finished' || phase === 'stopped' ? `${phase}, ${reason}, at ${tip}` : '';
 }
 
 function recordedAttempts(tasks: RunView['tasks']): (readonly [string, Attempt])[] {
   return tasks.flatMap(({ spec, state, commit, attempts }) =>
     attempts.map(({ fence, agent, cost, outcome }) => {
-      const landed = state === 'landed' ? `landed as ${commit}` : `landed, though its task is ${state}`;
-      const end = outcome === 'landed' ? landed : outcome === 'refused' || outcome === 'agent-failed' ? 'refused' : '';
+      const landed =
+        state === 'landed' ? `landed as ${commit}` : `landed, though its task is ${state}`;
+      const end =
+        outcome === 'landed'
+          ? landed
+          : outcome === 'refused' || outcome === 'agent-failed'
+            ? 'refused'
+            : '';
       return [attemptLabel(spec.id, fence), { agent, cost: cost ?? 0, end }] as const;
     }),
   );
@@ -293,10 +380,17 @@ function hashAttempts(attempts: readonly (readonly [string, Attempt])[]): string
   return sha256Hex(canonicalJson(attempts));
 }
 
-// ---- what the ledger states -----------------------------------------------------------------------------------------
+// ---- what the ledger states
+// -----------------------------------------------------------------------------------------
 
 /** The kinds of ledger entry that the comparison depends on. */
-const COMPARED_ENTRY_KINDS: ReadonlySet<string> = new Set(['config', 'cost', 'effect', 'decision', 'checkpoint']);
+const COMPARED_ENTRY_KINDS: ReadonlySet<string> = new Set([
+  'config',
+  'cost',
+  'effect',
+  'decision',
+  'checkpoint',
+]);
 
 interface Cost extends Pick<work.AgentResult, 'cost' | 'tokens'> {
   readonly task?: string;
@@ -352,13 +446,21 @@ function foldLedger(entries: readonly LedgerEntry[]): LedgerState {
       const cost = body as unknown as Cost;
       sums = sums && withCost(sums, cost);
       if (cost.task !== undefined) {
-        updateAttempt(cost.task, cost.fence, { agent: cost.agent, cost: cost.cost ?? cost.declared ?? 0 });
+        updateAttempt(cost.task, cost.fence, {
+          agent: cost.agent,
+          cost: cost.cost ?? cost.declared ?? 0,
+        });
       }
       if (cost.task !== undefined && cost.decisionsHash !== undefined) {
         decisions.set(attemptLabel(cost.task, cost.fence), cost.decisionsHash);
       }
     } else if (kind === 'effect') {
-      const { task, fence, agent, landed } = body as { task: string; fence: number; agent: string; landed: string };
+      const { task, fence, agent, landed } = body as {
+        task: string;
+        fence: number;
+        agent: string;
+        landed: string;
+      };
       sums = sums && { ...sums, landed: sums.landed + 1 };
       updateAttempt(task, fence, { agent, end: `landed as ${landed}` });
     } else if (kind === 'checkpoint') {
@@ -367,9 +469,11 @@ function foldLedger(entries: readonly LedgerEntry[]): LedgerState {
     } else if (kind === 'decision') {
       const { task, fence, agent } = body as { task: string; fence: number; agent: string };
       if (body['refused'] !== undefined) updateAttempt(task, fence, { agent, end: 'refused' });
-      // If an ended run is opened only to record a delivery, a dismissal or an external action, such as a push, no record changes. So restore
-      // the hash that `host.started` cleared.
-      if ((body['delivered'] ?? body['dismissed'] ?? body['sent']) !== undefined && end !== '') records ??= hashBeforeSession;
+      // If an ended run is opened only to record a delivery, a dismissal or an external action,
+      // such as a push, no record changes. So restore the hash that `host.started` cleared.
+      if ((body['delivered'] ?? body['dismissed'] ?? body['sent']) !== undefined && end !== '') {
+        records ??= hashBeforeSession;
+      }
     } else if (body['forked'] !== undefined) {
       inherited = body;
       sums = inherited.sums ?? null;
@@ -377,7 +481,11 @@ function foldLedger(entries: readonly LedgerEntry[]): LedgerState {
       tasks = inherited.tasks ?? 0;
       ({ limits, asked, records = null } = inherited);
     } else if (body['tasks'] !== undefined || body['resumed'] !== undefined) {
-      const config = body as { readonly tasks?: number; readonly asked?: string; readonly limits: work.Limits };
+      const config = body as {
+        readonly tasks?: number;
+        readonly asked?: string;
+        readonly limits: work.Limits;
+      };
       end = '';
       tasks = config.tasks ?? tasks;
       asked = config.asked ?? asked;
@@ -386,18 +494,31 @@ function foldLedger(entries: readonly LedgerEntry[]): LedgerState {
     }
   }
 
-  const run = { ...sums, ...(end === null ? {} : { end }), ...(limits === undefined ? {} : { limits }) };
+  const run = {
+    ...sums,
+    ...(end === null ? {} : { end }),
+    ...(limits === undefined ? {} : { limits }),
+  };
   return { run, attempts, decisions, tasks, asked, found: addedTasks, records, inherited };
 }
 
 /**
- * Adds a cost entry to the totals. An entry that names no task does not count towards its agent's usage.
+ * Adds a cost entry to the totals. An entry that names no task does not count towards its agent's
+ * usage.
  */
-function withCost(sums: RunTotals, { task, reviewed, agent, cost, declared, tokens, ...entry }: Cost): RunTotals {
+function withCost(
+  sums: RunTotals,
+  { task, reviewed, agent, cost, declared, tokens, ...entry }: Cost,
+): RunTotals {
   const paid = cost ?? declared;
   const before = sums.used[agent] ?? { cost: 0, tokens: 0 };
-  const own = { cost: before.cost + (paid ?? 0), tokens: before.tokens + (tokens ?? 0), ...estimateFlag([before, entry]) };
+  const own = {
+    cost: before.cost + (paid ?? 0),
+    tokens: before.tokens + (tokens ?? 0),
+    ...estimateFlag([before, entry]),
+  };
   const unknownCosts = sums.unknownCosts + (paid === null ? 1 : 0);
-  const used = task === undefined && reviewed === undefined ? sums.used : { ...sums.used, [agent]: own };
+  const used =
+    task === undefined && reviewed === undefined ? sums.used : { ...sums.used, [agent]: own };
   return { ...sums, spent: sums.spent + (paid ?? 0), unknownCosts, used };
 }

@@ -2,7 +2,13 @@ import { join } from 'node:path';
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { temporaryDirectory } from '../../../../test/support/temporary.ts';
 import { NO_TIME_LIMIT_MS } from '../../../core/kernel/duration.ts';
-import { isFree, type DailyBudgetStore, rememberSpent, reserveDailyBudget, budgetUseByRun } from './daily-budget.ts';
+import {
+  isFree,
+  type DailyBudgetStore,
+  rememberSpent,
+  reserveDailyBudget,
+  budgetUseByRun,
+} from './daily-budget.ts';
 import type { RunView } from '../types.ts';
 
 const HOUR = 3_600_000;
@@ -11,8 +17,14 @@ let path = '';
 beforeEach(() => (path = join(temporaryDirectory('money'), 'money.db')));
 
 /** A run with these attempts, `hours` ago each. */
-function view(costMax: number | null, ...attempts: readonly { cost: number; hours: number }[]): RunView {
-  const ended = attempts.map(({ cost, hours }) => ({ cost: cost * USD, endedAt: Date.now() - hours * HOUR }));
+function view(
+  costMax: number | null,
+  ...attempts: readonly { cost: number; hours: number }[]
+): RunView {
+  const ended = attempts.map(({ cost, hours }) => ({
+    cost: cost * USD,
+    endedAt: Date.now() - hours * HOUR,
+  }));
   const spent = ended.reduce((sum, { cost }) => sum + cost, 0);
   const limits = { costMax: costMax === null ? null : costMax * USD, all: { cost: 20 * USD } };
   return {
@@ -26,7 +38,12 @@ function view(costMax: number | null, ...attempts: readonly { cost: number; hour
   } as unknown as RunView;
 }
 
-async function share(run: string, amount: number | null, max: number, runs: Awaited<ReturnType<DailyBudgetStore['runs']>> = []) {
+async function share(
+  run: string,
+  amount: number | null,
+  max: number,
+  runs: Awaited<ReturnType<DailyBudgetStore['runs']>> = [],
+) {
   const wanted = { run, amount: amount === null ? null : amount * USD, least: 1 };
   const got = await reserveDailyBudget({ path, runs: async () => runs }, wanted, max * USD);
   return got.ok ? Math.min(amount ?? Infinity, got.value / USD) : got.problem;
@@ -52,21 +69,37 @@ it('gives a run the budget that other runs have neither spent within 24 hours no
 
 it.each([
   ['a reviewer', { spent: 4 * USD }, { attempts: [] }],
-  ['a change that is still queued', { spent: 4 * USD }, { attempts: [{ cost: 4 * USD, endedAt: null }] }],
-  ['an agent whose run was killed', { endedAt: null }, { state: 'working', metered: { cost: 4 * USD }, attempts: [] }],
-])('the cost of %s reduces the daily budget of other runs for 24 hours, and not afterwards', async (_what, run, task) => {
-  const after = (hours: number) => {
-    const at = Date.now() - hours * HOUR;
-    const seen = { run: { ...view(5).run, endedAt: at, deadline: at, ...run }, tasks: [task] } as unknown as RunView;
-    return [{ run: '1', view: seen, isLive: false }];
-  };
-  expect(await share('2', null, 5, after(1))).toBe(1);
-  expect(await share('2', null, 5, after(25))).toBe(5);
-});
+  [
+    'a change that is still queued',
+    { spent: 4 * USD },
+    { attempts: [{ cost: 4 * USD, endedAt: null }] },
+  ],
+  [
+    'an agent whose run was killed',
+    { endedAt: null },
+    { state: 'working', metered: { cost: 4 * USD }, attempts: [] },
+  ],
+])(
+  'the cost of %s reduces the daily budget of other runs for 24 hours, and not afterwards',
+  async (_what, run, task) => {
+    const after = (hours: number) => {
+      const at = Date.now() - hours * HOUR;
+      const seen = {
+        run: { ...view(5).run, endedAt: at, deadline: at, ...run },
+        tasks: [task],
+      } as unknown as RunView;
+      return [{ run: '1', view: seen, isLive: false }];
+    };
+    expect(await share('2', null, 5, after(1))).toBe(1);
+    expect(await share('2', null, 5, after(25))).toBe(5);
+  },
+);
 
 it('does not allocate the same budget to runs that start simultaneously', async () => {
   const got = await Promise.all(['1', '2', '3', '4'].map((run) => share(run, 4, 10)));
-  expect(got.map((one) => (typeof one === 'number' ? one : 0)).toSorted((a, b) => a - b)).toEqual([0, 2, 4, 4]);
+  expect(got.map((one) => (typeof one === 'number' ? one : 0)).toSorted((a, b) => a - b)).toEqual([
+    0, 2, 4, 4,
+  ]);
 });
 
 it("counts the spending of a deleted run and the run's own earlier spending", async () => {
@@ -105,7 +138,10 @@ it('does not allocate the same budget to runs resumed simultaneously, and frees 
   const runs = ['1', '2'].map((run) => ({ run, view: stopped, isLive: false }));
   expect(await share('1', 6, 10, runs)).toBe(6);
   expect(await share('2', 6, 10, runs)).toBe(2);
-  const later = runs.map((each) => ({ ...each, view: { ...stopped, run: { ...stopped.run, sittings: 2 } } }));
+  const later = runs.map((each) => ({
+    ...each,
+    view: { ...stopped, run: { ...stopped.run, sittings: 2 } },
+  }));
   expect(await share('3', null, 10, later)).toBe(8);
 });
 
@@ -115,5 +151,8 @@ it('stops counting a killed run without a time limit a day after its last attemp
     run: { spent: USD, endedAt: null, deadline: NO_TIME_LIMIT_MS, spec },
     tasks: [{ attempts: [{ cost: null, startedAt: 5 * HOUR, endedAt: null }] }],
   } as unknown as RunView;
-  expect([29, 31].map((hours) => budgetUseByRun(killed, false, hours * HOUR).spent)).toEqual([USD, 0]);
+  expect([29, 31].map((hours) => budgetUseByRun(killed, false, hours * HOUR).spent)).toEqual([
+    USD,
+    0,
+  ]);
 });

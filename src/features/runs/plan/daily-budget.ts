@@ -1,7 +1,8 @@
 /**
- * The daily budget: what all runs of a repository may spend together within 24 hours. A run reserves its share when it starts, by
- * compare-and-swap, so concurrent runs cannot overspend. The unused part is released when the run ends, and the spent part 24
- * hours later. The spending of a deleted run still counts.
+ * The daily budget: what all runs of a repository may spend together within 24 hours. A run
+ * reserves its share when it starts, by compare-and-swap, so concurrent runs cannot overspend. The
+ * unused part is released when the run ends, and the spent part 24 hours later. The spending of a
+ * deleted run still counts.
  */
 import { NO_TIME_LIMIT_MS } from '../../../core/kernel/duration.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
@@ -14,12 +15,20 @@ import { withRunningLanes } from '../core/lanes.ts';
 import type { RunView } from '../types.ts';
 import { costLimit } from '../budget/cost-limit.ts';
 import { suggestedUsd } from '../budget/limit-text.ts';
-import { type BudgetState, type BudgetUse, DAY_MS, updateBothStates, updateSharedState } from './daily-budget-store.ts';
+import {
+  type BudgetState,
+  type BudgetUse,
+  DAY_MS,
+  updateBothStates,
+  updateSharedState,
+} from './daily-budget-store.ts';
 
 export interface DailyBudgetStore {
   readonly path: string;
   /** Lists every run that has records. */
-  readonly runs: () => Promise<readonly { readonly run: string; readonly view: RunView; readonly isLive: boolean }[]>;
+  readonly runs: () => Promise<
+    readonly { readonly run: string; readonly view: RunView; readonly isLive: boolean }[]
+  >;
 }
 
 export interface BudgetRequest {
@@ -29,15 +38,18 @@ export interface BudgetRequest {
   /** The smallest useful amount. With less, no attempt could start. */
   readonly least: number;
   /**
-   * Set under the default daily budget, of which a run takes only half of what is left, so that others can start. It takes this
-   * amount if that is more.
+   * Set under the default daily budget, of which a run takes only half of what is left, so that
+   * others can start. It takes this amount if that is more.
    */
   readonly shareMin?: number | undefined;
   /** In a refusal, the words before the flag that raises the budget. */
   readonly again?: string | undefined;
 }
 
-/** Reserves a share of the daily budget `max` and returns the most that the run could have taken, or a refusal if that is too little. */
+/**
+ * Reserves a share of the daily budget `max` and returns the most that the run could have taken, or
+ * a refusal if that is too little.
+ */
 export async function reserveDailyBudget(
   { path, runs }: DailyBudgetStore,
   { run, amount, least, shareMin, again = 'repeat the command with' }: BudgetRequest,
@@ -55,7 +67,9 @@ export async function reserveDailyBudget(
     }
 
     const own = { at: now, ...state[run], spent: state[run]?.spent ?? 0, open: 0 };
-    const stored = Object.entries({ ...state, [run]: own }).filter(([, { spent, open }]) => spent + open > 0);
+    const stored = Object.entries({ ...state, [run]: own }).filter(
+      ([, { spent, open }]) => spent + open > 0,
+    );
     const used = shareMin === undefined ? stored : stored.flatMap(withoutDefaultLimit);
     const left = max - used.reduce((sum, [, { spent, open }]) => sum + spent + open, 0);
     if (left < Math.max(1, least)) {
@@ -64,26 +78,38 @@ export async function reserveDailyBudget(
         return `run ${each} has spent ${usd(spent)}${reservedNote}`;
       });
       const releasedAt = new Date(
-        Math.min(...used.map(([each, { at, lastAt = at }]) => (recorded.has(each) ? at : lastAt))) + DAY_MS,
+        Math.min(...used.map(([each, { at, lastAt = at }]) => (recorded.has(each) ? at : lastAt))) +
+          DAY_MS,
       );
       const rest =
-        left <= 0 ? 'is spent or reserved' : `has ${usd(left)} left, too little for one attempt, which needs ${usd(least)}`;
+        left <= 0
+          ? 'is spent or reserved'
+          : `has ${usd(left)} left, too little for one attempt, which needs ${usd(least)}`;
       const what = `the daily budget of ${usd(max)} ${rest}`;
       const time = `${String(releasedAt.getHours()).padStart(2, '0')}:${String(releasedAt.getMinutes()).padStart(2, '0')}`;
       const raise = `${again} --max-cost-day ${suggestedUsd(max, Math.max(1, least) - left)}`;
-      const wait = used.length === 0 ? [] : [`the oldest spending leaves the 24-hour window at ${time}`];
+      const wait =
+        used.length === 0 ? [] : [`the oldest spending leaves the 24-hour window at ${time}`];
       return [null, refuse({ kind: 'policy', what, details: [...details, ...wait], next: raise })];
     }
 
-    const available = shareMin === undefined ? left : Math.min(left, Math.max(shareMin, Math.ceil(left / 2)));
+    const available =
+      shareMin === undefined ? left : Math.min(left, Math.max(shareMin, Math.ceil(left / 2)));
     const share = Math.min(amount ?? available, available);
     return [
-      { ...Object.fromEntries(stored), [run]: { ...own, open: share, taken: { sittings, by: ownIdentity(), at: now } } },
+      {
+        ...Object.fromEntries(stored),
+        [run]: { ...own, open: share, taken: { sittings, by: ownIdentity(), at: now } },
+      },
       { ok: true, value: available },
     ];
   }).catch((error: unknown) => {
     if (!(error instanceof RegisterError)) throw error;
-    return refuse({ kind: 'missing', what: `the daily budget cannot be read: ${error.message}`, next: '' });
+    return refuse({
+      kind: 'missing',
+      what: `the daily budget cannot be read: ${error.message}`,
+      next: '',
+    });
   });
 }
 
@@ -93,8 +119,9 @@ function withoutDefaultLimit([run, use]: [string, BudgetUse]): [string, BudgetUs
 }
 
 /**
- * Preserves a run's spending before its records are deleted. It counts for 24 hours after the run's last activity. The entry gets
- * a new key, because the run's number may be reused. That key is worded to fit the refusal "run <key> has spent …".
+ * Preserves a run's spending before its records are deleted. It counts for 24 hours after the run's
+ * last activity. The entry gets a new key, because the run's number may be reused. That key is
+ * worded to fit the refusal "run <key> has spent …".
  */
 export async function rememberSpent(path: string, run: string, view: RunView): Promise<void> {
   const used = budgetUseByRun(view, false, Date.now());
@@ -107,18 +134,34 @@ export async function rememberSpent(path: string, run: string, view: RunView): P
 }
 
 /**
- * Records spending for work that has no run records. The reserved amount, `open`, gets a separate entry, so that it expires after
- * `STARTING_MS` if the process is killed. The other entry's key is worded to fit the refusal "run <key> has spent …".
+ * Records spending for work that has no run records. The reserved amount, `open`, gets a separate
+ * entry, so that it expires after `STARTING_MS` if the process is killed. The other entry's key is
+ * worded to fit the refusal "run <key> has spent …".
  */
-export async function recordStandaloneSpending(path: string, name: string, spent: number, open: number): Promise<void> {
+export async function recordStandaloneSpending(
+  path: string,
+  name: string,
+  spent: number,
+  open: number,
+): Promise<void> {
   await updateBothStates(path, (state) => {
     const at = Date.now();
-    return [{ ...state, [name]: { spent: 0, open, at }, [`${name}, so far,`]: { spent, open: 0, at } }, undefined];
+    return [
+      { ...state, [name]: { spent: 0, open, at }, [`${name}, so far,`]: { spent, open: 0, at } },
+      undefined,
+    ];
   });
 }
 
-/** Records the spending of a run whose host is in this process. While it is live, the rest of its cost limit stays reserved. */
-export async function recordRunSpending(path: string, view: RunView, isLive: boolean): Promise<void> {
+/**
+ * Records the spending of a run whose host is in this process. While it is live, the rest of its
+ * cost limit stays reserved.
+ */
+export async function recordRunSpending(
+  path: string,
+  view: RunView,
+  isLive: boolean,
+): Promise<void> {
   await updateSharedState(path, (state) => [
     { ...state, ...entriesFromRecords(state, view.run.spec.run, view, isLive, ownIdentity()) },
     undefined,
@@ -136,7 +179,8 @@ function entriesFromRecords(
   const before = state[run];
   const { startedAt, sittings } = view.run;
   const use = { ...budgetUseByRun(view, isLive, now), startedAt, lastAt: lastActive(view, now) };
-  // A live process has just reserved for this run, but its session is not in the records yet. Keep that reservation.
+  // A live process has just reserved for this run, but its session is not in the records yet. Keep
+  // that reservation.
   if (before?.taken?.sittings === sittings && before.open > 0) {
     return { [run]: { ...use, open: before.open, taken: before.taken } };
   }
@@ -147,39 +191,55 @@ function entriesFromRecords(
   };
 }
 
-const droppedKey = (run: string, at: Millis): string => `${run} of ${new Date(at).toISOString()}, dropped,`;
+const droppedKey = (run: string, at: Millis): string =>
+  `${run} of ${new Date(at).toISOString()}, dropped,`;
 
-/** Computes a run's spending in the last 24 hours from its records. A live run also keeps the rest of its cost limit reserved. */
+/**
+ * Computes a run's spending in the last 24 hours from its records. A live run also keeps the rest
+ * of its cost limit reserved.
+ */
 export function budgetUseByRun(view: RunView, isLive: boolean, now: Millis): BudgetUse {
   const { run, tasks } = view;
   const since = now - DAY_MS;
-  const paid = tasks.flatMap(({ attempts }) => attempts).filter(({ cost }) => cost !== null && cost > 0);
-  // Spending outside finished attempts (reviews, queued changes, running agents) is dated at the run's last activity.
-  const dated = paid.flatMap(({ cost, endedAt }) => (endedAt === null ? [] : [{ cost: cost!, at: endedAt }]));
+  const paid = tasks
+    .flatMap(({ attempts }) => attempts)
+    .filter(({ cost }) => cost !== null && cost > 0);
+  // Spending outside finished attempts (reviews, queued changes, running agents) is dated at the
+  // run's last activity.
+  const dated = paid.flatMap(({ cost, endedAt }) =>
+    endedAt === null ? [] : [{ cost: cost!, at: endedAt }],
+  );
   const rest = spentBy(view) - dated.reduce((sum, { cost }) => sum + cost, 0);
-  const recent = [...dated, { cost: rest, at: lastActive(view, now) }].filter(({ cost, at }) => cost > 0 && at > since);
+  const recent = [...dated, { cost: rest, at: lastActive(view, now) }].filter(
+    ({ cost, at }) => cost > 0 && at > since,
+  );
   const { agents, reviewer, limits } = run.spec;
   const maySpend = isLive && !isFree(reviewer === undefined ? agents : [...agents, reviewer]);
   return {
     spent: recent.reduce((sum, { cost }) => sum + cost, 0),
     open: maySpend ? Math.max(0, (costLimit(limits) ?? 0) - spentBy(view)) : 0,
-    ...(maySpend && limits.costMax === null && limits.day === undefined && { isDefaultLimit: true }),
+    ...(maySpend &&
+      limits.costMax === null &&
+      limits.day === undefined && { isDefaultLimit: true }),
     at: recent.reduce((first, { at }) => Math.min(first, at), now),
   };
 }
 
 /**
- * Returns a run's total cost, including what running agents have reported so far (`metered`). `run.spent` includes an agent's
- * cost only once the agent has ended, or once the run is resumed after a crash.
+ * Returns a run's total cost, including what running agents have reported so far (`metered`).
+ * `run.spent` includes an agent's cost only once the agent has ended, or once the run is resumed
+ * after a crash.
  */
 export function spentBy({ run, tasks }: RunView): number {
-  const running = tasks.flatMap(withRunningLanes).filter(({ state }) => state === 'working' || state === 'vetting');
+  const running = tasks
+    .flatMap(withRunningLanes)
+    .filter(({ state }) => state === 'working' || state === 'vetting');
   return running.reduce((sum, { metered }) => sum + (metered?.cost ?? 0), run.spent);
 }
 
 /**
- * Estimates when a run was last active. A killed run has no end time, but cannot have worked past its deadline or long after its
- * last recorded attempt.
+ * Estimates when a run was last active. A killed run has no end time, but cannot have worked past
+ * its deadline or long after its last recorded attempt.
  */
 function lastActive({ run, tasks }: RunView, now: Millis): Millis {
   if (run.endedAt !== null) return run.endedAt;
@@ -187,7 +247,10 @@ function lastActive({ run, tasks }: RunView, now: Millis): Millis {
   if (limits.wallTime !== NO_TIME_LIMIT_MS) return Math.min(now, run.deadline);
   const recorded = tasks
     .flatMap(({ attempts }) => attempts)
-    .reduce((last, { startedAt, endedAt }) => Math.max(last, endedAt ?? startedAt), run.deadline - limits.wallTime);
+    .reduce(
+      (last, { startedAt, endedAt }) => Math.max(last, endedAt ?? startedAt),
+      run.deadline - limits.wallTime,
+    );
   return Math.min(now, recorded + Math.max(0, ...agents.map(({ timeout }) => timeout)));
 }
 

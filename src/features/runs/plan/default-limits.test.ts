@@ -1,6 +1,11 @@
 import { expect, it } from 'vitest';
 import type { work } from '../contracts/index.ts';
-import { defaultConcurrency, mergeAllowances, raisedLimits, NO_ALLOWANCES } from './default-limits.ts';
+import {
+  defaultConcurrency,
+  mergeAllowances,
+  raisedLimits,
+  NO_ALLOWANCES,
+} from './default-limits.ts';
 
 const limits = (over: Partial<work.Limits> = {}): work.Limits => ({
   agentsMax: 2,
@@ -16,14 +21,24 @@ const limits = (over: Partial<work.Limits> = {}): work.Limits => ({
 
 it('a limit counts as raised if it is higher or removed, and an explicit cost cap replaces the default', () => {
   expect(raisedLimits(limits(), limits())).toEqual([]);
-  expect(raisedLimits(limits(), limits({ agentsMax: 1, each: { memory: 3, files: 9 } }))).toEqual([]);
+  expect(raisedLimits(limits(), limits({ agentsMax: 1, each: { memory: 3, files: 9 } }))).toEqual(
+    [],
+  );
   const capped = (costMax: number): work.Limits => ({
     ...limits({ costMax }),
     ...mergeAllowances(limits(), NO_ALLOWANCES, costMax),
   });
   const raised = { what: 'costMax', from: 20, to: 30 };
-  expect([capped(10), capped(30)].map((after) => raisedLimits(limits(), after))).toEqual([[], [raised]]);
-  for (const more of [{ agentsMax: 3 }, { each: { memory: 5 } }, { each: {} }, { agents: [{ name: 'claude', atOnce: 3 }] }]) {
+  expect([capped(10), capped(30)].map((after) => raisedLimits(limits(), after))).toEqual([
+    [],
+    [raised],
+  ]);
+  for (const more of [
+    { agentsMax: 3 },
+    { each: { memory: 5 } },
+    { each: {} },
+    { agents: [{ name: 'claude', atOnce: 3 }] },
+  ]) {
     expect(raisedLimits(limits(), limits(more)), JSON.stringify(more)).toHaveLength(1);
   }
 });

@@ -2,9 +2,13 @@
 import type { work } from '../contracts/index.ts';
 import type { AgentChoice, RunRequest } from '../types.ts';
 
-const NO_REVIEWER = 'no agent takes a {prompt}, so no change is reviewed: name a reviewer with --reviewer';
+const NO_REVIEWER =
+  'no agent takes a {prompt}, so no change is reviewed: name a reviewer with --reviewer';
 
-/** `agents` are the request's, resolved. A plain script would make its edit again and give no verdict, which holds every change. */
+/**
+ * `agents` are the request's, resolved. A plain script would make its edit again and give no
+ * verdict, which holds every change.
+ */
 export function chooseReviewer(
   request: RunRequest,
   agents: readonly work.AgentSpec[],
@@ -17,5 +21,7 @@ export function chooseReviewer(
 }
 
 function takesPrompt({ kind, argv }: work.AgentSpec): boolean {
-  return kind === 'shell' ? argv.some((word) => /\{prompt\}|SKEIN_PROMPT/.test(word)) : kind !== 'recorded';
+  return kind === 'shell'
+    ? argv.some((word) => /\{prompt\}|SKEIN_PROMPT/.test(word))
+    : kind !== 'recorded';
 }

@@ -1,4 +1,6 @@
-/** Measures disk space where a run stores its data, and checks that there is enough to start one. */
+/**
+ * Measures disk space where a run stores its data, and checks that there is enough to start one.
+ */
 import { readdir, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { cacheHome, cloneHome, mayCreate } from '../../../runtime/embedded/places.ts';
@@ -6,7 +8,8 @@ import type { Problem } from '../../../platform/types.ts';
 
 const FREE_BYTES_MIN = 2 * 1024 ** 3; // clones and outputs share the disk with the user's own work
 const FREE_INODES_MIN = 50_000; // enough for a few clones of a large repository
-const FILES_COUNTED_MAX = 200_000; // keeps `skein status` fast; a larger directory has an unknown size
+// Keeps `skein status` fast; a larger directory has an unknown size.
+const FILES_COUNTED_MAX = 200_000;
 
 export function unwritableCacheProblem(): Problem | null {
   const cache = cacheHome();
@@ -15,7 +18,9 @@ export function unwritableCacheProblem(): Problem | null {
   return { kind: 'missing', what, details: [], next: 'set SKEIN_CACHE to a writable directory' };
 }
 
-/** Returns a problem if there is too little writable disk space to start a run, and otherwise null. */
+/**
+ * Returns a problem if there is too little writable disk space to start a run, and otherwise null.
+ */
 export async function diskSpaceProblem(repository: string): Promise<Problem | null> {
   const unwritable = unwritableCacheProblem();
   if (unwritable !== null) return unwritable;
@@ -23,7 +28,8 @@ export async function diskSpaceProblem(repository: string): Promise<Problem | nu
   for (const directory of [repository, await nearestExistingDirectory(cloneHome())]) {
     const fs = await statfs(directory);
     const free = fs.bavail * fs.bsize;
-    const next = 'free some space, or set SKEIN_CACHE to a directory on a larger disk; `skein runs prune` removes old runs';
+    const next =
+      'free some space, or set SKEIN_CACHE to a directory on a larger disk; `skein runs prune` removes old runs';
     if (free < FREE_BYTES_MIN) {
       return {
         kind: 'missing',
@@ -34,7 +40,12 @@ export async function diskSpaceProblem(repository: string): Promise<Problem | nu
     }
     // Some file systems do not count inodes, and report 0 of 0.
     if (fs.files > 0 && fs.ffree < FREE_INODES_MIN) {
-      return { kind: 'missing', what: `only ${fs.ffree} inodes are free at ${directory}`, details: [], next };
+      return {
+        kind: 'missing',
+        what: `only ${fs.ffree} inodes are free at ${directory}`,
+        details: [],
+        next,
+      };
     }
   }
   return null;
@@ -46,15 +57,19 @@ export async function freeBytesAt(directory: string): Promise<number> {
   return fs.bavail * fs.bsize;
 }
 
-/** Returns the total bytes under a directory, or null if it has too many files or cannot be read. */
+/**
+ * Returns the total bytes under a directory, or null if it has too many files or cannot be read.
+ */
 export async function directorySize(directory: string): Promise<number | null> {
-  const entries = await readdir(directory, { recursive: true, withFileTypes: true }).catch((error: NodeJS.ErrnoException) =>
-    error.code === 'ENOENT' ? [] : null,
+  const entries = await readdir(directory, { recursive: true, withFileTypes: true }).catch(
+    (error: NodeJS.ErrnoException) => (error.code === 'ENOENT' ? [] : null),
   );
   if (entries === null || entries.length > FILES_COUNTED_MAX) return null;
   let bytes = 0;
   for (const entry of entries) {
-    if (entry.isFile()) bytes += (await stat(join(entry.parentPath, entry.name)).catch(() => ({ size: 0 }))).size;
+    if (entry.isFile()) {
+      bytes += (await stat(join(entry.parentPath, entry.name)).catch(() => ({ size: 0 }))).size;
+    }
   }
   return bytes;
 }

@@ -9,7 +9,10 @@ import { resolveStatePath } from '../agents/io/state-folders.ts';
 type Agent = Pick<work.AgentSpec, 'name' | 'kind' | 'argv'>;
 type Env = Readonly<Record<string, string | undefined>>;
 
-/** Returns a note for the plan and for the message of a cost limit, or none if no agent has such a login. */
+/**
+ * Returns a note for the plan and for the message of a cost limit, or none if no agent has such a
+ * login.
+ */
 export function notionalPriceNotes(
   { agents, reviewer }: { readonly agents: readonly Agent[]; readonly reviewer?: Agent },
   env: Env = process.env,
@@ -30,7 +33,9 @@ function hasSubscription(preset: Preset | undefined, env: Env): boolean {
   if (keys.length > 0) return keys.every((name) => name === variable);
   return preset.state.some((folder) => {
     try {
-      return new RegExp(marker).test(readFileSync(join(resolveStatePath(folder, env), folder.login ?? ''), 'utf8'));
+      return new RegExp(marker).test(
+        readFileSync(join(resolveStatePath(folder, env), folder.login ?? ''), 'utf8'),
+      );
     } catch {
       return false;
     }

@@ -1,4 +1,7 @@
-/** Validates a request's `reproduce`, `candidates`, `require` and `evidence`, and converts them to the settings in the run's spec. */
+/**
+ * Validates a request's `reproduce`, `candidates`, `require` and `evidence`, and converts them to
+ * the settings in the run's spec.
+ */
 import { stat } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import type { work } from '../contracts/index.ts';
@@ -18,7 +21,10 @@ export interface EvidencePlan {
 }
 
 /** `path` is the user's PATH. */
-export async function planEvidence(request: RunRequest, path: string): Promise<Outcome<EvidencePlan>> {
+export async function planEvidence(
+  request: RunRequest,
+  path: string,
+): Promise<Outcome<EvidencePlan>> {
   const problem = findProblem(request);
   if (problem !== null) return refuse({ kind: 'usage', what: problem.what, next: problem.next });
   const { require: label = 'none', reproduce = label === 'confirmed', candidates = 1 } = request;
@@ -26,7 +32,9 @@ export async function planEvidence(request: RunRequest, path: string): Promise<O
     return refuse({
       kind: 'usage',
       what: `--reproduce is followed by ${reproduce.spec}, which names a file or folder that cannot be run`,
-      details: ["the word after --reproduce is the agent that writes the reproduction, such as codex or 'sh script.sh'"],
+      details: [
+        "the word after --reproduce is the agent that writes the reproduction, such as codex or 'sh script.sh'",
+      ],
       next: `if it is the command's argument, put it first: ${shellWord(reproduce.spec)} --reproduce`,
     });
   }
@@ -45,30 +53,51 @@ export async function planEvidence(request: RunRequest, path: string): Promise<O
   const reserved = author === null || namesake !== undefined ? [] : [author];
 
   const demands: work.EvidenceSettings = {
-    ...(reproduce === false ? {} : { reproduce: { agent: author?.name ?? null, reserved: reserved.length > 0, corrects: true } }),
+    ...(reproduce === false
+      ? {}
+      : {
+          reproduce: { agent: author?.name ?? null, reserved: reserved.length > 0, corrects: true },
+        }),
     ...(candidates === 1 ? {} : { candidates }),
     ...(label === 'none' ? {} : { require: label }),
   };
   const hasDemands = Object.keys(demands).length > 0;
   const depth = request.evidence ?? (candidates > 1 ? 'full' : 'quick');
-  return { ok: true, value: { settings: hasDemands || depth !== 'quick' ? { evidence: { depth, ...demands } } : {}, reserved } };
+  return {
+    ok: true,
+    value: {
+      settings: hasDemands || depth !== 'quick' ? { evidence: { depth, ...demands } } : {},
+      reserved,
+    },
+  };
 }
 
 function findProblem(request: RunRequest): { readonly what: string; readonly next: string } | null {
   const { reproduce, candidates = 1, require: label = 'none', evidence = 'full' } = request;
-  const invalid = (name: string, value: unknown, expected: string): { what: string; next: string } => ({
+  const invalid = (
+    name: string,
+    value: unknown,
+    expected: string,
+  ): { what: string; next: string } => ({
     what: `${name} is ${typeof value === 'string' ? `"${value}"` : String(value)}, but must be ${expected}`,
     next: 'correct that setting; nothing was started',
   });
-  const isAgent = typeof reproduce === 'object' && typeof reproduce?.name === 'string' && typeof reproduce.spec === 'string';
+  const isAgent =
+    typeof reproduce === 'object' &&
+    typeof reproduce?.name === 'string' &&
+    typeof reproduce.spec === 'string';
   if (reproduce !== undefined && typeof reproduce !== 'boolean' && !isAgent) {
     return invalid('reproduce', reproduce, 'true, false or an agent like those in "agents"');
   }
   if (!Number.isInteger(candidates) || candidates < 1 || candidates > CANDIDATES_MAX) {
     return invalid('candidates', candidates, `a whole number from 1 to ${CANDIDATES_MAX}`);
   }
-  if (!REQUIRED_LABELS.includes(label)) return invalid('require', label, `one of ${REQUIRED_LABELS.join(', ')}`);
-  if (!EVIDENCE_DEPTHS.includes(evidence)) return invalid('evidence', evidence, `one of ${EVIDENCE_DEPTHS.join(', ')}`);
+  if (!REQUIRED_LABELS.includes(label)) {
+    return invalid('require', label, `one of ${REQUIRED_LABELS.join(', ')}`);
+  }
+  if (!EVIDENCE_DEPTHS.includes(evidence)) {
+    return invalid('evidence', evidence, `one of ${EVIDENCE_DEPTHS.join(', ')}`);
+  }
   if (label === 'confirmed' && reproduce === false) {
     return {
       what: '"require: confirmed" needs a reproduction, but reproduce is off',
@@ -79,8 +108,9 @@ function findProblem(request: RunRequest): { readonly what: string; readonly nex
 }
 
 /**
- * Whether the value of `--reproduce` was meant as the command's argument, as in `skein run --reproduce tasks.md`: it is one word
- * with the extension of a task file, or the path of something that cannot be executed.
+ * Whether the value of `--reproduce` was meant as the command's argument, as in
+ * `skein run --reproduce tasks.md`: it is one word with the extension of a task file, or the path
+ * of something that cannot be executed.
  */
 async function isTaskSource(spec: string, cwd: string, path: string): Promise<boolean> {
   if (/^[^\s:]+\.(?:md|markdown|txt|ya?ml|jsonl?|csv|tsv)$/i.test(spec)) return true;

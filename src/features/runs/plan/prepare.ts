@@ -1,6 +1,6 @@
 /**
- * Prepares a run before anything starts: its tasks, agents, checks, order and limits. It reads the repository's commit and not
- * its working tree, because that is what agents and checks will see.
+ * Prepares a run before anything starts: its tasks, agents, checks, order and limits. It reads the
+ * repository's commit and not its working tree, because that is what agents and checks will see.
  */
 import { stat } from 'node:fs/promises';
 import { isAbsolute, join, normalize, resolve } from 'node:path';
@@ -18,9 +18,20 @@ import {
   plannedPresetCommand,
   resolveAgent,
 } from '../agents/io/index.ts';
-import { checkUserIdentity, type GitIo, type OpenRepository, readTree, userPath } from '../workspace/io/index.ts';
+import {
+  checkUserIdentity,
+  type GitIo,
+  type OpenRepository,
+  readTree,
+  userPath,
+} from '../workspace/io/index.ts';
 import { checksConfig } from '../checks/checks-config.ts';
-import { detectForRun, findExposedServer, omissionLines, serviceNotes } from '../checks/io/index.ts';
+import {
+  detectForRun,
+  findExposedServer,
+  omissionLines,
+  serviceNotes,
+} from '../checks/io/index.ts';
 import { plainChecks } from '../checks/io/selection/runner-command.ts';
 import { mcpNotes } from '../agents/io/memory/access.ts';
 import { placeholderNotes } from '../agents/io/shell-line.ts';
@@ -38,7 +49,12 @@ import { costNotes } from './cost-notes.ts';
 import { firstAttemptProblem } from './cost-shortfall.ts';
 import { checkedAccess, grantedServiceNotes, hiddenLoginNotes } from '../workspace/access.ts';
 import { settingsLeftBehindNotes, withIncludedFiles } from '../workspace/included-files.ts';
-import { mergeAllowances, NO_ALLOWANCES, defaultAllowances, defaultConcurrency } from './default-limits.ts';
+import {
+  mergeAllowances,
+  NO_ALLOWANCES,
+  defaultAllowances,
+  defaultConcurrency,
+} from './default-limits.ts';
 import { planGoalPrograms, wantedGoals } from '../goals/engine/plan-goals.ts';
 import { modelAgentNotes, probeAgent } from './probe-models.ts';
 import { planEvidence } from './plan-evidence.ts';
@@ -54,29 +70,35 @@ import type { AgentChoice, PlannedCommand, PlanView, Prepared, RunRequest } from
 import type { Outcome, Problem } from '../../../platform/types.ts';
 
 /**
- * The default time limit of a run with goals, which look for work until they are stopped. A run with only a task list ends by
- * itself, so it has no default limit.
+ * The default time limit of a run with goals, which look for work until they are stopped. A run
+ * with only a task list ends by itself, so it has no default limit.
  */
 const OPEN_ENDED_TIME_MS: number = 10 * 60_000;
-const EXPOSED_KEY_NOTE = 'without the full sandbox, agents and checks can reach the key that signs the commits';
+const EXPOSED_KEY_NOTE =
+  'without the full sandbox, agents and checks can reach the key that signs the commits';
 const ATTEMPTS = 3; // two by the same agent, then one by another
 
 /**
- * Validates a request and turns it into the run's spec and plan, or returns the first problem. In order, it reads the tasks,
- * resolves the agents, detects the checks and the sandbox, plans the goals, sets the limits and schedules the tasks.
- * `withStandings` adds each agent's reputation, which is used to predict the first agent of each task.
+ * Validates a request and turns it into the run's spec and plan, or returns the first problem. In
+ * order, it reads the tasks, resolves the agents, detects the checks and the sandbox, plans the
+ * goals, sets the limits and schedules the tasks. `withStandings` adds each agent's reputation,
+ * which is used to predict the first agent of each task.
  */
 export async function prepare(
   io: GitIo,
   checkedOut: Pick<OpenRepository, 'top' | 'head' | 'headTree' | 'branch' | 'notes'>,
   request: RunRequest,
-  withStandings: (agents: readonly work.AgentSpec[]) => Promise<readonly work.AgentSpec[]> = async (agents) => agents,
+  withStandings: (agents: readonly work.AgentSpec[]) => Promise<readonly work.AgentSpec[]> = async (
+    agents,
+  ) => agents,
 ): Promise<Outcome<Prepared>> {
   const { costDayMax = null, costDayFrom } = request;
   const runDirectories = await resolveRunDirectories(request, checkedOut.top);
   if (!runDirectories.ok) return runDirectories;
   const { directory } = runDirectories.value;
-  const images = await readImages((request.images ?? []).map((image) => resolve(request.cwd, image)));
+  const images = await readImages(
+    (request.images ?? []).map((image) => resolve(request.cwd, image)),
+  );
   if (!images.ok) return images;
 
   const path = userPath(process.env);
@@ -85,21 +107,27 @@ export async function prepare(
   const agents = await resolveAgents(withSenior(request), request, path);
   const reproducers = await resolveAgents(evidence.value.reserved, request, path);
   const userAgents = agents.ok && reproducers.ok ? [...agents.value, ...reproducers.value] : [];
-  const tasks = await readRemainingTasks(io, checkedOut, request, directory, { agents: userAgents, ...evidence.value.settings });
+  const tasks = await readRemainingTasks(io, checkedOut, request, directory, {
+    agents: userAgents,
+    ...evidence.value.settings,
+  });
   if (!tasks.ok) return tasks;
   if (!agents.ok) return agents;
   if (!reproducers.ok) return reproducers;
 
   const { skipped, start } = tasks.value;
-  const opened = start === undefined ? checkedOut : { ...checkedOut, head: start.commit, headTree: start.tree };
+  const opened =
+    start === undefined ? checkedOut : { ...checkedOut, head: start.commit, headTree: start.tree };
   const hasTasks = tasks.value.list.length + skipped.length > 0;
   const reviewer = chooseReviewer(request, hasTasks ? agents.value : []);
   const reviewers = await resolveAgents(reviewer.choices, request, path);
   if (!reviewers.ok) return reviewers;
-  const removedVariable = reviewers.value.length === 0 ? null : reviewerVariableProblem(process.env);
+  const removedVariable =
+    reviewers.value.length === 0 ? null : reviewerVariableProblem(process.env);
   if (removedVariable !== null) return { ok: false, problem: removedVariable };
 
-  const template = request.commitMessage === undefined ? null : templateProblem(request.commitMessage);
+  const template =
+    request.commitMessage === undefined ? null : templateProblem(request.commitMessage);
   if (template !== null) {
     return refuse({
       kind: 'missing',
@@ -112,7 +140,8 @@ export async function prepare(
   if (identity?.ok === false) return identity;
   const screening = screeningSettings(request);
   if (!screening.ok) return screening;
-  const access = request.access === undefined ? null : await checkedAccess(request.access, opened.top);
+  const access =
+    request.access === undefined ? null : await checkedAccess(request.access, opened.top);
   if (access?.ok === false) return access;
   const grants = await withIncludedFiles(access?.value, opened.top);
   if (!grants.ok) return grants;
@@ -122,7 +151,9 @@ export async function prepare(
   if (costProblem !== null) return { ok: false, problem: costProblem };
 
   const found = agentsOnPath(path);
-  const requestedSpecs = new Set([...withSenior(request), ...evidence.value.reserved].map((agent) => agent.spec));
+  const requestedSpecs = new Set(
+    [...withSenior(request), ...evidence.value.reserved].map((agent) => agent.spec),
+  );
   if (tasks.value.list.length > 0) {
     const missing = unknownAgentProblem(tasks.value.list, agents.value, request);
     if (missing !== null) return { ok: false, problem: missing };
@@ -139,12 +170,17 @@ export async function prepare(
   const programs = { committed: new Set(tree.treeFiles), path, cwd: request.cwd };
   // The working directories of the tasks that this agent may get. '' is the top of the repository.
   const startDirectories = ({ name }: work.AgentSpec): string[] =>
-    tasks.value.list.flatMap((task) => ((task.agent ?? name) === name ? (task.directory ?? '') : []));
+    tasks.value.list.flatMap((task) =>
+      (task.agent ?? name) === name ? (task.directory ?? '') : [],
+    );
   const programProblem =
     (await missingProgramProblem(agents.value, programs, startDirectories)) ??
     (await missingProgramProblem(reviewers.value, programs, () => ['']));
-  if (programProblem !== null && tasks.value.list.length > 0) return { ok: false, problem: programProblem };
-  // Checked even without tasks, because a mistyped task file after `--reproduce` must not start a run of the default goals.
+  if (programProblem !== null && tasks.value.list.length > 0) {
+    return { ok: false, problem: programProblem };
+  }
+  // Checked even without tasks, because a mistyped task file after `--reproduce` must not start a
+  // run of the default goals.
   const reproducerProblem = await missingProgramProblem(
     userAgents.filter(({ name }) => name === evidence.value.settings.evidence?.reproduce?.agent),
     programs,
@@ -152,11 +188,18 @@ export async function prepare(
   );
   if (reproducerProblem !== null) return { ok: false, problem: reproducerProblem };
 
-  // The plan never falls back to what the machine has. It is still made, so that `skein plan` can show it.
+  // The plan never falls back to what the machine has. It is still made, so that `skein plan` can
+  // show it.
   const sandbox: work.RunSpec['sandbox'] = request.sandbox === false ? 'none' : 'full';
-  const config = { ...checksConfig(request.checks), jobs: request.jobs, access: request.access, sandbox };
+  const config = {
+    ...checksConfig(request.checks),
+    jobs: request.jobs,
+    access: request.access,
+    sandbox,
+  };
   const detected = await detectForRun(opened.top, tree, config, request.setup ?? null, path);
-  // A linter that cannot run only gets a note, but a command without its package manager or tests that nothing runs refuse the run.
+  // A linter that cannot run only gets a note, but a command without its package manager or tests
+  // that nothing runs refuse the run.
   const fatal = detected.missingManager;
   if (fatal !== null) {
     return refuse({
@@ -168,7 +211,12 @@ export async function prepare(
   }
   const { refusal, composeServices } = detected;
   if (refusal !== null && request.allow?.includes('unusable-check') !== true) {
-    return refuse({ kind: 'missing', what: refusal.what, details: refusal.details, next: refusal.next });
+    return refuse({
+      kind: 'missing',
+      what: refusal.what,
+      details: refusal.details,
+      next: refusal.next,
+    });
   }
 
   const agentProblem = await agentSandboxProblem([...userAgents, ...reviewers.value], sandbox);
@@ -189,9 +237,11 @@ export async function prepare(
   const goals = goalPlan.value;
   const checks = [...detected.checks, ...goals.checks];
 
-  // A task's `mends` names a check that the task must improve. Find a task that names an unknown check.
+  // A task's `mends` names a check that the task must improve. Find a task that names an unknown
+  // check.
   const taskWithUnknownCheck = tasks.value.list.find(
-    ({ mends }) => mends !== null && !checks.some(({ name, command }) => name === mends || command === mends),
+    ({ mends }) =>
+      mends !== null && !checks.some(({ name, command }) => name === mends || command === mends),
   );
   if (taskWithUnknownCheck !== undefined) {
     return refuse({
@@ -214,13 +264,28 @@ export async function prepare(
     wallTime: request.wallTimeMs ?? (isOpenEnded ? OPEN_ENDED_TIME_MS : NO_TIME_LIMIT_MS),
     costMax: request.costMax,
     // The start lowers `ceiling` to what other runs have left of the budget.
-    ...(costDayMax === null ? {} : { day: { max: costDayMax, ceiling: costDayMax, ...(costDayFrom && { from: costDayFrom }) } }),
-    ...mergeAllowances(defaultAllowances(request.costMax), request.allowances ?? NO_ALLOWANCES, request.costMax),
+    ...(costDayMax === null
+      ? {}
+      : {
+          day: { max: costDayMax, ceiling: costDayMax, ...(costDayFrom && { from: costDayFrom }) },
+        }),
+    ...mergeAllowances(
+      defaultAllowances(request.costMax),
+      request.allowances ?? NO_ALLOWANCES,
+      request.costMax,
+    ),
   };
 
-  // If no agent was given, ignore the agents that tasks name, so that the work can still be planned and simulated.
-  const planned = agents.value.length > 0 ? tasks.value.list : tasks.value.list.map((task) => ({ ...task, agent: null }));
-  const { durations, failures, hasTaughtMemories } = await loadPlanningHistory(opened.top, tasks.value.list);
+  // If no agent was given, ignore the agents that tasks name, so that the work can still be planned
+  // and simulated.
+  const planned =
+    agents.value.length > 0
+      ? tasks.value.list
+      : tasks.value.list.map((task) => ({ ...task, agent: null }));
+  const { durations, failures, hasTaughtMemories } = await loadPlanningHistory(
+    opened.top,
+    tasks.value.list,
+  );
   const plan = makePlan(planned, {
     agents: userAgents,
     reviewer: reviewers.value[0],
@@ -266,18 +331,24 @@ export async function prepare(
     passEnv: [...request.passEnv],
     planHash: plan.hash,
     ...routing.value,
-    ...(request.scopes === undefined || request.scopes.length === 0 ? {} : { scopes: [...request.scopes] }),
+    ...(request.scopes === undefined || request.scopes.length === 0
+      ? {}
+      : { scopes: [...request.scopes] }),
     ...(request.allow === undefined ? {} : { allow: [...request.allow] }),
     ...screening.value,
     ...evidence.value.settings,
     ...(reviewers.value[0] === undefined ? {} : { reviewer: reviewers.value[0] }),
     ...(grants.value === undefined ? {} : { access: grants.value }),
-    ...(composeServices.length > 0 && { access: { read: [], files: [], services: [], ...grants.value, composeServices } }),
+    ...(composeServices.length > 0 && {
+      access: { read: [], files: [], services: [], ...grants.value, composeServices },
+    }),
     ...(opened.branch === null ? {} : { baseBranch: opened.branch.replace('refs/heads/', '') }),
     ...(directory === '' ? {} : { directory }),
     ...(request.commitMessage === undefined ? {} : { commitMessage: request.commitMessage }),
     ...((await usesConventionalCommits(tree)) && { conventionalCommits: true as const }),
-    ...(request.attachments === undefined ? {} : { attachments: resolve(request.cwd, request.attachments) }),
+    ...(request.attachments === undefined
+      ? {}
+      : { attachments: resolve(request.cwd, request.attachments) }),
     ...images.value.field,
     ...(request.commitAsUser === true ? { commitAsUser: true as const } : {}),
     ...(request.failOn === undefined ? {} : { failOn: request.failOn }),
@@ -285,12 +356,22 @@ export async function prepare(
     ...(request.waitForUsageLimit === false ? { waitForUsageLimit: false as const } : {}),
   };
 
-  const exposed = userAgents.length === 0 || spec.sandbox !== 'none' ? undefined : await findExposedServer(spec);
-  if (exposed !== undefined) return refuse({ kind: 'missing', what: exposed.what, next: `${exposed.next}; nothing was started` });
+  const exposed =
+    userAgents.length === 0 || spec.sandbox !== 'none' ? undefined : await findExposedServer(spec);
+  if (exposed !== undefined) {
+    return refuse({
+      kind: 'missing',
+      what: exposed.what,
+      next: `${exposed.next}; nothing was started`,
+    });
+  }
 
   const critical = new Set(plan.criticalPath);
   const rows = new Map(plan.rows.map((row) => [row.id, row]));
-  const routed = spec.routing === undefined ? spec : { ...spec, agents: [...(await withStandings(spec.agents))] };
+  const routed =
+    spec.routing === undefined
+      ? spec
+      : { ...spec, agents: [...(await withStandings(spec.agents))] };
   const firstRoute = firstRoutes(routed);
   const costRefusal = firstAttemptProblem(routed);
   const view: PlanView = {
@@ -323,13 +404,16 @@ export async function prepare(
     ...userAgents.flatMap((agent) => modelNote(agent, isUnpriced(agent, process.env)) ?? []),
     ...[...userAgents, ...reviewers.value].flatMap((agent) => modelAgentNotes(agent, sandbox)),
     ...userAgents.flatMap((agent) => presetNotes(agent, sandbox)),
-    // `only` is null for the user's agents. For an agent that a goal brings, it is that goal's name.
+    // `only` is null for the user's agents. For an agent that a goal brings, it is that goal's
+    // name.
     ...spec.agents.flatMap((agent) => (agent.only === null ? placeholderNotes(agent) : [])),
     ...userAgents.flatMap((agent) => unusableProgramNotes(agent, opened.top)),
     ...(hasTaughtMemories ? mcpNotes(userAgents) : []),
     ...costNotes(spec),
     ...(costRefusal === null ? [] : [costRefusal.what]),
-    ...(spec.conventionalCommits === true && spec.commitMessage === undefined && ordered.length > 0 ? [CONVENTIONAL_NOTE] : []),
+    ...(spec.conventionalCommits === true && spec.commitMessage === undefined && ordered.length > 0
+      ? [CONVENTIONAL_NOTE]
+      : []),
     ...hiddenLoginNotes(spec, process.env),
     ...(await settingsLeftBehindNotes(spec)),
     ...(identity?.value?.signs === true && sandbox !== 'full' ? [EXPOSED_KEY_NOTE] : []),
@@ -372,8 +456,13 @@ export function unavailableNote({ check, cause, todo }: Prepared['unavailable'][
 }
 
 /** Says that the run would be refused, or else what the full sandbox lacks on this machine. */
-async function sandboxNotes(sandbox: work.RunSpec['sandbox'], refusal: Problem | null): Promise<string[]> {
-  if (refusal !== null) return [`sandbox: this run would be refused: ${refusal.what}; ${refusal.next}`];
+async function sandboxNotes(
+  sandbox: work.RunSpec['sandbox'],
+  refusal: Problem | null,
+): Promise<string[]> {
+  if (refusal !== null) {
+    return [`sandbox: this run would be refused: ${refusal.what}; ${refusal.next}`];
+  }
   const lacks = sandbox === 'full' ? (await detectSandbox()).why : '';
   return lacks === '' ? [] : [`sandbox: full: ${lacks}`];
 }
@@ -385,11 +474,23 @@ export async function resolveAgents(
 ): Promise<Outcome<work.AgentSpec[]>> {
   const agents: work.AgentSpec[] = [];
   for (const choice of choices) {
-    const answer = resolveAgent(choice, { cwd: request.cwd, path, env: process.env, read: request.access?.read });
+    const answer = resolveAgent(choice, {
+      cwd: request.cwd,
+      path,
+      env: process.env,
+      read: request.access?.read,
+    });
     if (!answer.ok) {
-      return refuse({ kind: answer.kind === 'unknown' ? 'usage' : 'missing', what: answer.what, next: answer.next });
+      return refuse({
+        kind: answer.kind === 'unknown' ? 'usage' : 'missing',
+        what: answer.what,
+        next: answer.next,
+      });
     }
-    const scopes = choice.scopes === undefined || choice.scopes.length === 0 ? {} : { scopes: [...choice.scopes] };
+    const scopes =
+      choice.scopes === undefined || choice.scopes.length === 0
+        ? {}
+        : { scopes: [...choice.scopes] };
     const card = buildAgentCard(choice);
     if (!card.ok) return card;
     const probed = await probeAgent(answer.agent);
@@ -406,18 +507,24 @@ export async function resolveAgents(
 }
 
 /**
- * Returns a problem if a cost limit applies to an agent that has no reported, declared or list price, because the limit could not
- * be enforced. In `allowances`, `agents` has the limits of named agents, and `each` has the limits of a single attempt.
+ * Returns a problem if a cost limit applies to an agent that has no reported, declared or list
+ * price, because the limit could not be enforced. In `allowances`, `agents` has the limits of named
+ * agents, and `each` has the limits of a single attempt.
  */
 function unknownCostProblem(
   agents: readonly work.AgentSpec[],
   { costMax, costDayMax, allowances = NO_ALLOWANCES }: RunRequest,
 ): Problem | null {
   const costLimit = (agent: string): number | null =>
-    costMax ?? costDayMax ?? allowances.agents.find(({ name }) => name === agent)?.cost ?? allowances.each.cost ?? null;
+    costMax ??
+    costDayMax ??
+    allowances.agents.find(({ name }) => name === agent)?.cost ??
+    allowances.each.cost ??
+    null;
   // A model agent starts anyway, and the run stops at its first unknown cost.
   const unpriced = agents.find(
-    (agent) => agent.kind !== 'model' && costLimit(agent.name) !== null && isUnpriced(agent, process.env),
+    (agent) =>
+      agent.kind !== 'model' && costLimit(agent.name) !== null && isUnpriced(agent, process.env),
   );
   if (unpriced === undefined) return null;
   return {
@@ -433,7 +540,8 @@ function unknownAgentProblem(
   agents: readonly work.AgentSpec[],
   request: RunRequest,
 ): Problem | null {
-  if (agents.length === 0) return null; // planning needs no agent; `skein run` requires one before it starts
+  // Planning needs no agent; `skein run` requires one before it starts.
+  if (agents.length === 0) return null;
   const known = new Set(agents.map((agent) => agent.name));
   const wanted = tasks.find((task) => task.agent !== null && !known.has(task.agent));
   if (wanted === undefined) return null;
@@ -443,7 +551,9 @@ function unknownAgentProblem(
     kind: 'missing',
     what,
     details: [],
-    next: defined ? `add --agent ${wanted.agent}` : `add --agent ${wanted.agent}, or define it under agents: in skein.yaml`,
+    next: defined
+      ? `add --agent ${wanted.agent}`
+      : `add --agent ${wanted.agent}, or define it under agents: in skein.yaml`,
   };
 }
 
@@ -455,8 +565,9 @@ const SHELL_WORDS = new Set(
 );
 
 /**
- * Returns a problem if the program of a shell agent does not exist. A command that is too complex to parse is left to the shell.
- * `at.committed` has the files of the base commit, and `at.path` is the PATH.
+ * Returns a problem if the program of a shell agent does not exist. A command that is too complex
+ * to parse is left to the shell. `at.committed` has the files of the base commit, and `at.path` is
+ * the PATH.
  */
 async function missingProgramProblem(
   agents: readonly work.AgentSpec[],
@@ -467,7 +578,8 @@ async function missingProgramProblem(
     const { kind, name, argv } = agent;
     if (kind !== 'shell') continue;
     // `argv` is `sh -c COMMAND`. Take the command's first word after any variable assignments.
-    const program = /^\s*(?:[A-Za-z_]\w*=[\w./:-]*\s+)*([\w./+-]+)(?=\s|;|$)/.exec(argv[2] ?? '')?.[1] ?? '';
+    const program =
+      /^\s*(?:[A-Za-z_]\w*=[\w./:-]*\s+)*([\w./+-]+)(?=\s|;|$)/.exec(argv[2] ?? '')?.[1] ?? '';
     if (program === '' || SHELL_WORDS.has(program)) continue;
 
     const agentError = (what: string, next: string): Problem => ({
@@ -483,7 +595,9 @@ async function missingProgramProblem(
     } else if (program.includes('/')) {
       // Paths outside the clone and installed packages cannot be looked up in the commit.
       if (/^\.\.|node_modules\//.test(program)) continue;
-      const directoryWithoutProgram = startDirectories(agent).find((directory) => !at.committed.has(join(directory, program)));
+      const directoryWithoutProgram = startDirectories(agent).find(
+        (directory) => !at.committed.has(join(directory, program)),
+      );
       if (directoryWithoutProgram === undefined) continue;
       if (at.committed.has(normalize(program))) {
         return agentError(
@@ -496,15 +610,18 @@ async function missingProgramProblem(
         `git add ${program} && git commit, or use its absolute path: --agent '${resolve(at.cwd, program)} {task}'`,
       );
     } else if (findOnPath(program, at.path) === null) {
-      return agentError(`${program} is not on PATH`, 'install it, or use the absolute path of the program');
+      return agentError(
+        `${program} is not on PATH`,
+        'install it, or use the absolute path of the program',
+      );
     }
   }
   return null;
 }
 
 /**
- * Returns the command that starts a remote worker. `build1:app` means the clone in `app` on the SSH host `build1`, and anything
- * else is used as the command itself.
+ * Returns the command that starts a remote worker. `build1:app` means the clone in `app` on the SSH
+ * host `build1`, and anything else is used as the command itself.
  */
 export function machineCommand(machine: string): string {
   const [, host, directory] = /^(\w[\w.@-]*):(.+)$/.exec(machine) ?? [];
@@ -519,13 +636,25 @@ function plannedCommands(spec: Prepared['spec'], machines: readonly string[]): P
     return { what: 'machine', name, command: machineCommand(name), source: '--on' };
   });
 
-  if (spec.setup !== null) commands.push({ what: 'setup', name: 'setup', command: spec.setup, source: 'setup' });
+  if (spec.setup !== null) {
+    commands.push({ what: 'setup', name: 'setup', command: spec.setup, source: 'setup' });
+  }
   if (spec.regenerate !== undefined) {
     const { command, paths } = spec.regenerate;
-    commands.push({ what: 'regenerate', name: command, command, source: `writes ${paths.join(', ')}` });
+    commands.push({
+      what: 'regenerate',
+      name: command,
+      command,
+      source: `writes ${paths.join(', ')}`,
+    });
   }
   for (const check of spec.checks) {
-    commands.push({ what: 'check', name: check.name, command: check.command, source: check.source });
+    commands.push({
+      what: 'check',
+      name: check.name,
+      command: check.command,
+      source: check.source,
+    });
   }
 
   for (const probe of spec.probes) {
@@ -549,17 +678,21 @@ function plannedCommands(spec: Prepared['spec'], machines: readonly string[]): P
     if (spec.tasks.length + spec.probes.length === 0) break; // the agents would have nothing to do
     const role = agent.name === spec.routing?.senior?.agent ? '--senior' : '--agent';
     const { agent: reproducer, reserved = false } = spec.evidence?.reproduce ?? {};
-    const flag = agent.name !== reproducer ? role : reserved ? '--reproduce' : `${role}, --reproduce`;
+    const flag =
+      agent.name !== reproducer ? role : reserved ? '--reproduce' : `${role}, --reproduce`;
     commands.push({
       what: 'agent',
       name: agent.name,
       command: plannedAgentCommand(agent, spec),
-      source: agent === spec.reviewer ? '--reviewer' : agent.only === null ? flag : `goal ${agent.only}`,
+      source:
+        agent === spec.reviewer ? '--reviewer' : agent.only === null ? flag : `goal ${agent.only}`,
     });
   }
 
   for (const task of spec.tasks) {
-    for (const check of task.checks) commands.push({ what: 'task check', name: task.id, command: check, source: 'task file' });
+    for (const check of task.checks) {
+      commands.push({ what: 'task check', name: task.id, command: check, source: 'task file' });
+    }
   }
   return commands;
 }

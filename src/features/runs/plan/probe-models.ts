@@ -1,4 +1,7 @@
-/** Adds what the servers of model agents report to their specs, so that all tasks of a run get a map of the same size. */
+/**
+ * Adds what the servers of model agents report to their specs, so that all tasks of a run get a map
+ * of the same size.
+ */
 import type { work } from '../contracts/index.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
@@ -13,16 +16,27 @@ export async function probeAgent(agent: work.AgentSpec): Promise<Outcome<work.Ag
   const model = await withServerFacts(configured, process.env[configured.keyFrom]);
   const report = reportServer(model);
   if (report?.state === 'missing') {
-    return refuse({ kind: 'missing', what: `agent ${agent.name}: ${report.what}`, next: report.next });
+    return refuse({
+      kind: 'missing',
+      what: `agent ${agent.name}: ${report.what}`,
+      next: report.next,
+    });
   }
   return { ok: true, value: { ...agent, argv: modelToArgv(model) } };
 }
 
-export function modelAgentNotes({ kind, name, argv }: work.AgentSpec, sandbox: work.RunSpec['sandbox']): string[] {
+export function modelAgentNotes(
+  { kind, name, argv }: work.AgentSpec,
+  sandbox: work.RunSpec['sandbox'],
+): string[] {
   const model = kind === 'model' ? parseModelArgv(argv) : null;
   const report = model && reportServer(model);
   return [
-    ...(report === null ? [] : [`agent ${name}: ${report.what}${report.next && `: ${report.next}`}`]),
-    ...(model?.shell === true && sandbox !== 'full' ? [`agent ${name} gets no shell, because that needs the full sandbox`] : []),
+    ...(report === null
+      ? []
+      : [`agent ${name}: ${report.what}${report.next && `: ${report.next}`}`]),
+    ...(model?.shell === true && sandbox !== 'full'
+      ? [`agent ${name} gets no shell, because that needs the full sandbox`]
+      : []),
   ];
 }

@@ -1,6 +1,6 @@
 /**
- * Reuses the tasks of a list that an earlier run has finished, but that nobody has landed. They are skipped, and a run with tasks
- * that need them starts from their commits.
+ * Reuses the tasks of a list that an earlier run has finished, but that nobody has landed. They are
+ * skipped, and a run with tasks that need them starts from their commits.
  */
 import type { work } from '../contracts/index.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
@@ -24,7 +24,10 @@ import { type Rebase, Transplant } from '../workspace/io/repository/transplant.t
 /** The settings that a result depends on. */
 export type Setup = Pick<work.RunSpec, 'agents' | 'evidence'>;
 
-/** The commit that a run starts from. `tasks` has, by task of the list, the task ids in the trailers of its commits there. */
+/**
+ * The commit that a run starts from. `tasks` has, by task of the list, the task ids in the trailers
+ * of its commits there.
+ */
 export interface Carried {
   readonly commit: string;
   readonly tree: string;
@@ -50,7 +53,10 @@ export class ReadyWork {
     this.#setup = setup;
   }
 
-  /** Returns the newest of the local `branches` whose result for the task can be used, or else why the task runs again. */
+  /**
+   * Returns the newest of the local `branches` whose result for the task can be used, or else why
+   * the task runs again.
+   */
   async reuse(id: string, branches: readonly RunBranch[]): Promise<RunBranch | string> {
     const reasons: string[] = [];
     for (const branch of branches.toSorted((a, b) => Number(b.run) - Number(a.run))) {
@@ -69,7 +75,10 @@ export class ReadyWork {
     return [...needed].filter((id) => this.#reused.has(id));
   }
 
-  /** Puts the commits of the `needed` tasks on `head`, with their follow-ups. A commit whose parent is there already stays as it is. */
+  /**
+   * Puts the commits of the `needed` tasks on `head`, with their follow-ups. A commit whose parent
+   * is there already stays as it is.
+   */
   async carry(head: string, needed: ReadonlySet<string>): Promise<Outcome<Carried>> {
     const options = await objectStoreOptions(this.#io, this.#top);
     const branches = new Set([...needed].map((id) => this.#reused.get(id)!));
@@ -78,7 +87,9 @@ export class ReadyWork {
     for (const branch of [...branches].toSorted((a, b) => Number(a.run) - Number(b.run))) {
       const { view } = (await this.#read(branch.run))!;
       const originals = new Map(view.tasks.map((task) => [task.spec.id, originalId(task)]));
-      const listIds = new Map([...branch.tasks].map(([id, commit]) => [parseLanding(commit)[0]?.task, id]));
+      const listIds = new Map(
+        [...branch.tasks].map(([id, commit]) => [parseLanding(commit)[0]?.task, id]),
+      );
       const rebase: Rebase = async (sides) => {
         const { tree, conflicts } = await applyChange(this.#io, options, {
           ...sides,
@@ -87,7 +98,12 @@ export class ReadyWork {
         });
         return conflicts.length === 0 ? { ok: true, tree } : { ok: false, conflicts };
       };
-      const transplant = new Transplant(this.#io, options, { tip: branch.commit, upstream: head, leftOut: [], rebase });
+      const transplant = new Transplant(this.#io, options, {
+        tip: branch.commit,
+        upstream: head,
+        leftOut: [],
+        rebase,
+      });
       for (const commit of branch.commits) {
         const task = parseLanding(commit)[0]?.task ?? '';
         const id = listIds.get(originals.get(task) ?? '');
@@ -107,7 +123,10 @@ export class ReadyWork {
         onto = picked.commit;
       }
     }
-    return { ok: true, value: { commit: onto, tree: (await readCommit(this.#io, onto, options)).tree, tasks } };
+    return {
+      ok: true,
+      value: { commit: onto, tree: (await readCommit(this.#io, onto, options)).tree, tasks },
+    };
   }
 
   async #whyNotReused(id: string, branch: RunBranch): Promise<string | null> {
@@ -117,15 +136,21 @@ export class ReadyWork {
     if (earlier.dismissed.has(task)) return `the result on ${branch.name} was dismissed`;
     const { spec } = earlier.view.run;
     // `skein plan` needs no agent.
-    const isSame = this.#setup.agents.length === 0 || describeSetup(spec) === describeSetup(this.#setup);
-    return isSame ? null : `${branch.name} was made with other agents or evidence settings (skein land ${branch.run})`;
+    const isSame =
+      this.#setup.agents.length === 0 || describeSetup(spec) === describeSetup(this.#setup);
+    return isSame
+      ? null
+      : `${branch.name} was made with other agents or evidence settings (skein land ${branch.run})`;
   }
 
   #read(run: string): Promise<EarlierRun | null> {
     const read = async (): Promise<EarlierRun | null> => {
       const places = repositoryPlaces(this.#top);
       await gitOk(this.#io, ['rev-parse', '--verify', runBranchRef(run)], { cwd: this.#top });
-      const view = readCaller(places, run) === null ? viewFromRecords(readStore(places.store(run)).records) : null;
+      const view =
+        readCaller(places, run) === null
+          ? viewFromRecords(readStore(places.store(run)).records)
+          : null;
       return view && { view, dismissed: await dismissedTasks(this.#top, view) };
     };
     // A deleted branch or a damaged run must not prevent new runs.
@@ -137,6 +162,14 @@ export class ReadyWork {
 
 function describeSetup({ agents, evidence }: Setup): string {
   const { depth = 'quick', reproduce, candidates = 1, require: label = 'none' } = evidence ?? {};
-  const own = agents.flatMap(({ name, argv, definition, only }) => (only === null ? `${name} ${definition ?? argv.join()}` : []));
-  return JSON.stringify([own.toSorted(), depth, reproduce === undefined ? false : reproduce.agent, candidates, label]);
+  const own = agents.flatMap(({ name, argv, definition, only }) =>
+    only === null ? `${name} ${definition ?? argv.join()}` : [],
+  );
+  return JSON.stringify([
+    own.toSorted(),
+    depth,
+    reproduce === undefined ? false : reproduce.agent,
+    candidates,
+    label,
+  ]);
 }

@@ -1,4 +1,7 @@
-/** The assumptions about agents and checks behind a rehearsal, which is a simulation of a run's plan in virtual time. */
+/**
+ * The assumptions about agents and checks behind a rehearsal, which is a simulation of a run's plan
+ * in virtual time.
+ */
 
 /** All assumptions of a rehearsal. They are shown with its result. */
 export interface RehearsalModel {
@@ -6,15 +9,21 @@ export interface RehearsalModel {
   readonly attemptMs: number;
   /** The ratio of the 90th percentile of an attempt's duration to the median. */
   readonly spread: number;
-  /** The fraction of attempts whose change the checks reject (`refusedShare`), and in which the agent fails (`failedShare`). */
+  /**
+   * The fraction of attempts whose change the checks reject (`refusedShare`), and in which the
+   * agent fails (`failedShare`).
+   */
   readonly refusedShare: number;
   readonly failedShare: number;
   /**
-   * The duration in milliseconds of a check that no earlier run has measured (`checkMs`), and of the setup command (`setupMs`).
+   * The duration in milliseconds of a check that no earlier run has measured (`checkMs`), and of
+   * the setup command (`setupMs`).
    */
   readonly checkMs: number;
   readonly setupMs: number;
-  /** The range of the agents' declared prices per attempt in micro-units, or null if it is unknown. */
+  /**
+   * The range of the agents' declared prices per attempt in micro-units, or null if it is unknown.
+   */
   readonly attemptPrice: { readonly low: number; readonly high: number } | null;
   readonly seed: string;
 }

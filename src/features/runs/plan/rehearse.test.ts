@@ -5,7 +5,10 @@ import { REHEARSAL_MODEL, type RehearsalModel } from './rehearsal-model.ts';
 import { rehearse, type Rehearsal } from './rehearse.ts';
 import type { Prepared } from '../types.ts';
 
-function prepared(needs: readonly (readonly string[])[], over: Partial<work.Limits> = {}): Prepared {
+function prepared(
+  needs: readonly (readonly string[])[],
+  over: Partial<work.Limits> = {},
+): Prepared {
   const tasks = needs.map((each, i) => ({
     id: `t${i}`,
     title: `do ${i}`,
@@ -18,7 +21,14 @@ function prepared(needs: readonly (readonly string[])[], over: Partial<work.Limi
     given: true,
     ...work.WITHOUT_GOAL,
   }));
-  const check = { name: 'npm test', command: 'npm test', directory: '', kind: 'tests' as const, timeout: 600_000, source: '' };
+  const check = {
+    name: 'npm test',
+    command: 'npm test',
+    directory: '',
+    kind: 'tests' as const,
+    timeout: 600_000,
+    source: '',
+  };
   const spec: Prepared['spec'] = {
     repository: '/r',
     base: 'a'.repeat(40),
@@ -29,18 +39,37 @@ function prepared(needs: readonly (readonly string[])[], over: Partial<work.Limi
     probes: [],
     services: [],
     setup: null,
-    limits: { agentsMax: 4, checksMax: 1, attemptsMax: 3, wallTime: 600_000, costMax: null, ...over },
+    limits: {
+      agentsMax: 4,
+      checksMax: 1,
+      attemptsMax: 3,
+      wallTime: 600_000,
+      costMax: null,
+      ...over,
+    },
     sandbox: 'full',
     passEnv: [],
     planHash: 'c'.repeat(64),
   };
   const swarm = { worth: true, why: '' };
-  const plan = { tasks: [], criticalPath: [], makespanMs: 0, sequentialMs: 0, agentsAtOnce: 4, swarm };
+  const plan = {
+    tasks: [],
+    criticalPath: [],
+    makespanMs: 0,
+    sequentialMs: 0,
+    agentsAtOnce: 4,
+    swarm,
+  };
   return { spec, plan, commands: [], agentsFound: [], notes: [], unavailable: [] };
 }
 
-function runRehearsal(from: Prepared, measured: Record<string, number> = {}, model: Partial<RehearsalModel> = {}): Rehearsal {
-  const result = rehearse(from, measured, { ...REHEARSAL_MODEL, ...model }, 3); // three virtual runs tell what thirty do
+function runRehearsal(
+  from: Prepared,
+  measured: Record<string, number> = {},
+  model: Partial<RehearsalModel> = {},
+): Rehearsal {
+  // Three virtual runs tell what thirty do.
+  const result = rehearse(from, measured, { ...REHEARSAL_MODEL, ...model }, 3);
   if (!result.ok) throw new Error(result.why);
   return result.rehearsal;
 }
@@ -54,7 +83,9 @@ describe('a simulated run', () => {
     const once = runRehearsal(prepared(FREE));
     expect(runRehearsal(prepared(FREE))).toEqual(once);
     expect(once).toMatchObject({ mode: 'rehearsal', tasks: 8, model: { seed: 'rehearsal' } });
-    expect(runRehearsal(prepared(FREE), {}, { seed: 'other' }).makespanMs).not.toEqual(once.makespanMs);
+    expect(runRehearsal(prepared(FREE), {}, { seed: 'other' }).makespanMs).not.toEqual(
+      once.makespanMs,
+    );
   });
 
   it('gives the exact result when nothing is random', () => {
@@ -70,7 +101,10 @@ describe('a simulated run', () => {
     expect(makespanMs.p50).toBeGreaterThan(8 * 69_000);
     expect(makespanMs.p90).toBeLessThan(8 * 72_000 + 25_000);
     expect(wouldLandInTime.p50).toBe(8);
-    expect(runRehearsal(prepared(CHAIN, { wallTime: 300_000 }), { 'npm test': 10_000 }, CERTAIN).wouldLandInTime.p50).toBe(4);
+    expect(
+      runRehearsal(prepared(CHAIN, { wallTime: 300_000 }), { 'npm test': 10_000 }, CERTAIN)
+        .wouldLandInTime.p50,
+    ).toBe(4);
   });
 
   it('recommends a number of agents from the dependencies and the duration of the checks', () => {
@@ -92,15 +126,21 @@ describe('a simulated run', () => {
 
   it('estimates a cost only if a price is declared', () => {
     expect(runRehearsal(prepared(FREE)).cost).toBeNull();
-    expect(runRehearsal(prepared(FREE), {}, { ...CERTAIN, attemptPrice: { low: 100, high: 300 } }).cost).toEqual({
+    expect(
+      runRehearsal(prepared(FREE), {}, { ...CERTAIN, attemptPrice: { low: 100, high: 300 } }).cost,
+    ).toEqual({
       low: 800,
       high: 2400,
     });
   });
 
   it('accepts at most 100 tasks', () => {
-    expect(rehearse(prepared(Array.from({ length: 100 }, () => [])), {})).toMatchObject({ ok: true });
-    expect(rehearse(prepared(Array.from({ length: 101 }, () => [])), {})).toMatchObject({ ok: false });
+    expect(rehearse(prepared(Array.from({ length: 100 }, () => [])), {})).toMatchObject({
+      ok: true,
+    });
+    expect(rehearse(prepared(Array.from({ length: 101 }, () => [])), {})).toMatchObject({
+      ok: false,
+    });
   });
 });
 
@@ -124,19 +164,24 @@ describe('a simulated run with evidence settings', () => {
     expect(wouldLand.p10).toBe(2);
   });
 
-  it.each(SETTINGS)("uses the plan's maximum number of attempts if all are rejected: %j", (evidence) => {
-    for (const attemptsMax of [1, 3]) {
-      const from = withEvidence(evidence, attemptsMax);
-      const { attempts, wouldLand } = runRehearsal(from, {}, { ...CERTAIN, refusedShare: 1 });
-      expect(attempts.p90).toEqual(2 * attemptCounts(from.spec, from.spec.tasks[0]!).most);
-      expect(wouldLand.p50).toBe(0);
-    }
-  });
+  it.each(SETTINGS)(
+    "uses the plan's maximum number of attempts if all are rejected: %j",
+    (evidence) => {
+      for (const attemptsMax of [1, 3]) {
+        const from = withEvidence(evidence, attemptsMax);
+        const { attempts, wouldLand } = runRehearsal(from, {}, { ...CERTAIN, refusedShare: 1 });
+        expect(attempts.p90).toEqual(2 * attemptCounts(from.spec, from.spec.tasks[0]!).most);
+        expect(wouldLand.p50).toBe(0);
+      }
+    },
+  );
 });
 
 it('adds the time of a review to each task', () => {
   const plain = prepared([[]]);
   const reviewed = { ...plain, spec: { ...plain.spec, reviewer: { name: 'critic' } } };
-  const [before, after] = [plain, reviewed].map((one) => runRehearsal(one, {}, CERTAIN).byAgents[0].makespanMs);
+  const [before, after] = [plain, reviewed].map(
+    (one) => runRehearsal(one, {}, CERTAIN).byAgents[0].makespanMs,
+  );
   expect(after - before).toBeCloseTo(60_000, -4);
 });

@@ -1,12 +1,14 @@
 /**
- * A rehearsal runs a plan through the run's real actor on the simulated runtime, in virtual time, with a statistical model in
- * place of agents and checks. It predicts the duration, the number of attempts and the cost before any money is spent. It starts
- * no process and touches no file, and the same input always gives the same result.
+ * A rehearsal runs a plan through the run's real actor on the simulated runtime, in virtual time,
+ * with a statistical model in place of agents and checks. It predicts the duration, the number of
+ * attempts and the cost before any money is spent. It starts no process and touches no file, and
+ * the same input always gives the same result.
  *
- * It models cloning and setup, log-normal attempt durations, retries of failed and rejected attempts, reproductions, candidates
- * and the landing queue. A change that passes the checks is assumed to have all the evidence that the run requires. A
- * "gate" is one pass of all checks over a change, and occupies one of `checksMax` check slots. It does not model merge conflicts,
- * checks that interfere with each other, or rate limits, which can only make a run longer.
+ * It models cloning and setup, log-normal attempt durations, retries of failed and rejected
+ * attempts, reproductions, candidates and the landing queue. A change that passes the checks is
+ * assumed to have all the evidence that the run requires. A "gate" is one pass of all checks over a
+ * change, and occupies one of `checksMax` check slots. It does not model merge conflicts, checks
+ * that interfere with each other, or rate limits, which can only make a run longer.
  */
 import { work } from '../contracts/index.ts';
 import { idSource, type Millis, type Random, sha256Hex } from '../../../core/kernel/index.ts';
@@ -44,8 +46,8 @@ export interface Rehearsal {
   readonly runs: number;
   readonly model: RehearsalModel;
   /**
-   * The checks of one landing. `ms` is their total duration and `checks` is their number. `measured` counts those whose duration
-   * is known from an earlier run.
+   * The checks of one landing. `ms` is their total duration and `checks` is their number.
+   * `measured` counts those whose duration is known from an earlier run.
    */
   readonly gate: { readonly ms: number; readonly measured: number; readonly checks: number };
   readonly tasks: number;
@@ -65,11 +67,13 @@ export interface Rehearsal {
   readonly agentsThatPay: number;
 }
 
-export type RehearsalResult = { readonly ok: true; readonly rehearsal: Rehearsal } | { readonly ok: false; readonly why: string };
+export type RehearsalResult =
+  | { readonly ok: true; readonly rehearsal: Rehearsal }
+  | { readonly ok: false; readonly why: string };
 
 const TASKS_MAX = 100; // more tasks would take too long to simulate interactively
-// The CPU time for simulating the requested number of agents. The comparisons with other numbers of agents share a second budget
-// of this size.
+// The CPU time for simulating the requested number of agents. The comparisons with other numbers of
+// agents share a second budget of this size.
 const CPU_BUDGET_MS = 300;
 const RUNS_MAX = 25;
 const RUNS_MIN = 3;
@@ -80,8 +84,8 @@ const CLONE_MS = 500;
 const GIT_MS = 20;
 
 /**
- * Simulates the prepared run. The call takes at most about a second. `measured` has each check's duration in milliseconds from an
- * earlier run.
+ * Simulates the prepared run. The call takes at most about a second. `measured` has each check's
+ * duration in milliseconds from an earlier run.
  */
 export function rehearse(
   prepared: Prepared,
@@ -93,16 +97,23 @@ export function rehearse(
   const { tasks, limits } = spec;
   if (tasks.length === 0) return { ok: false, why: 'there are no tasks to simulate' };
   if (tasks.length > TASKS_MAX) {
-    return { ok: false, why: `${tasks.length} tasks are too many to simulate; the limit is ${TASKS_MAX}` };
+    return {
+      ok: false,
+      why: `${tasks.length} tasks are too many to simulate; the limit is ${TASKS_MAX}`,
+    };
   }
   const known = spec.checks.filter(({ name }) => Object.hasOwn(measured, name));
   const gateMs = spec.checks.reduce((sum, { name }) => sum + (measured[name] ?? model.checkMs), 0);
   const gate = { ms: gateMs, measured: known.length, checks: spec.checks.length };
 
   const agentCounts = agentCountsToCompare(tasks.length, limits.agentsMax);
-  const runMs = 1.2 * tasks.length + 0.012 * tasks.length ** 2; // fitted to the measured CPU time of one simulated run
+  // Fitted to the measured CPU time of one simulated run.
+  const runMs = 1.2 * tasks.length + 0.012 * tasks.length ** 2;
   const runs = Math.max(RUNS_MIN, Math.min(runsMax, Math.floor(CPU_BUDGET_MS / runMs)));
-  const comparisonRuns = Math.max(1, Math.min(runs, Math.floor(CPU_BUDGET_MS / runMs / agentCounts.length)));
+  const comparisonRuns = Math.max(
+    1,
+    Math.min(runs, Math.floor(CPU_BUDGET_MS / runMs / agentCounts.length)),
+  );
   const simulateRuns = (agentsMax: number, count: number): SimulatedRun[] =>
     Array.from({ length: count }, (_, n) =>
       simulateOnce(prepared, { ...limits, agentsMax }, gateMs, model, `${model.seed} ${n}`),
@@ -112,13 +123,16 @@ export function rehearse(
   const byAgents = agentCounts.map((agents) => ({
     agents,
     makespanMs: spread(
-      (agents === limits.agentsMax ? all.slice(0, comparisonRuns) : simulateRuns(agents, comparisonRuns)).map(
-        ({ endedAt }) => endedAt,
-      ),
+      (agents === limits.agentsMax
+        ? all.slice(0, comparisonRuns)
+        : simulateRuns(agents, comparisonRuns)
+      ).map(({ endedAt }) => endedAt),
     ).p50,
   }));
   let agentsThatPay = byAgents[0]!;
-  for (const each of byAgents) if (each.makespanMs <= agentsThatPay.makespanMs * SPEEDUP_FRACTION) agentsThatPay = each;
+  for (const each of byAgents) {
+    if (each.makespanMs <= agentsThatPay.makespanMs * SPEEDUP_FRACTION) agentsThatPay = each;
+  }
 
   const attempts = spread(all.map((run) => run.attempts));
   const { attemptPrice: price } = model;
@@ -134,8 +148,11 @@ export function rehearse(
       makespanMs: spread(all.map(({ endedAt }) => endedAt)),
       attempts,
       wouldLand: atLeast(all.map(({ landed }) => landed.length)),
-      wouldLandInTime: atLeast(all.map(({ landed }) => landed.filter((at) => at <= limits.wallTime).length)),
-      cost: price === null ? null : { low: attempts.p50 * price.low, high: attempts.p90 * price.high },
+      wouldLandInTime: atLeast(
+        all.map(({ landed }) => landed.filter((at) => at <= limits.wallTime).length),
+      ),
+      cost:
+        price === null ? null : { low: attempts.p50 * price.low, high: attempts.p90 * price.high },
       byAgents,
       agentsThatPay: agentsThatPay.agents,
     },
@@ -143,7 +160,8 @@ export function rehearse(
 }
 
 /**
- * Returns the agent counts to compare: powers of two up to the number of tasks (fewer for long lists), and the run's own count.
+ * Returns the agent counts to compare: powers of two up to the number of tasks (fewer for long
+ * lists), and the run's own count.
  */
 function agentCountsToCompare(tasks: number, agentsMax: number): number[] {
   const agentCounts = (tasks <= 40 ? [1, 2, 4, 8, 16, 32] : [1, 4, 16]).filter((n) => n <= tasks);
@@ -164,7 +182,8 @@ function atLeast(values: readonly number[]): AtLeast {
   return { p50: percentile(0.5, values), p10: percentile(0.1, values) };
 }
 
-// ---- one simulated run ----------------------------------------------------------------------------------------------
+// ---- one simulated run
+// ----------------------------------------------------------------------------------------------
 
 interface SimulatedRun {
   /** Measured from the start of the run. */
@@ -200,7 +219,8 @@ function simulateOnce(
     ...prepared.spec,
     run: '1',
     branch: 'refs/heads/skein/1',
-    // Task texts do not affect the simulation, and dropping them makes the many record writes cheaper.
+    // Task texts do not affect the simulation, and dropping them makes the many record writes
+    // cheaper.
     tasks: prepared.spec.tasks.map((task) => ({
       ...task,
       title: task.id,
@@ -213,13 +233,16 @@ function simulateOnce(
     agents: [SIMULATED_AGENT],
     ...(prepared.spec.reviewer && { reviewer: SIMULATED_AGENT }),
     routing: { strategy: 'round-robin' },
-    ...(evidence?.reproduce === undefined ? {} : { evidence: { ...evidence, reproduce: { agent: null, reserved: false } } }),
+    ...(evidence?.reproduce === undefined
+      ? {}
+      : { evidence: { ...evidence, reproduce: { agent: null, reserved: false } } }),
     probes: [],
     services: [],
     sandbox: 'none',
     limits: { ...limits, wallTime: TIME_MAX, costMax: null },
   };
-  // `crashAtStep: 0` disables all fault injection. `storm` is the length of the phase in which faults would be injected.
+  // `crashAtStep: 0` disables all fault injection. `storm` is the length of the phase in which
+  // faults would be injected.
   simulate(
     { seed, crashAtStep: 0, storm: TIME_MAX },
     (simulation) => (scenario = new RehearsalScenario(simulation, spec, gateMs, model)),
@@ -233,8 +256,9 @@ const REALM = 'rehearsal';
 type Steps<R> = Generator<ActivityStep, ActivityOutcome<R>, void>;
 
 /**
- * Simulates the activities of the run's actor, each as a delay and a random outcome. An activity is a generator that yields its
- * delays: `wait` is the virtual time to pass, and `at` names the step. A git tree is modelled as the set of changes in it.
+ * Simulates the activities of the run's actor, each as a delay and a random outcome. An activity is
+ * a generator that yields its delays: `wait` is the virtual time to pass, and `at` names the step.
+ * A git tree is modelled as the set of changes in it.
  */
 class RehearsalScenario implements Scenario {
   readonly #simulation: Simulation;
@@ -274,12 +298,22 @@ class RehearsalScenario implements Scenario {
       const time = simulation.now + EPOCH;
       const audience = `host:${REALM}/${HOST}`;
       this.#host.send(
-        makeEnvelope(work.RunIntent, spec, { id, source: 'agent:run/rehearsal', time, subject: 'run/1', audience, priority: 0 }),
+        makeEnvelope(work.RunIntent, spec, {
+          id,
+          source: 'agent:run/rehearsal',
+          time,
+          subject: 'run/1',
+          audience,
+          priority: 0,
+        }),
       );
     });
   }
 
-  /** `Scenario` requires this method and `end`, but a rehearsal injects no faults and has nothing to do in them. */
+  /**
+   * `Scenario` requires this method and `end`, but a rehearsal injects no faults and has nothing to
+   * do in them.
+   */
   calm(): void {}
 
   settled(): boolean {
@@ -296,8 +330,8 @@ class RehearsalScenario implements Scenario {
   }
 
   /**
-   * Creates the actor, but discards the records that it writes with `put`, because the simulated host never restarts. Only the
-   * run's own record is kept, to tell when the run has ended.
+   * Creates the actor, but discards the records that it writes with `put`, because the simulated
+   * host never restarts. Only the run's own record is kept, to tell when the run has ended.
    */
   #createActor(): Actor {
     const actor: Actor = new WorkActor();
@@ -313,7 +347,10 @@ class RehearsalScenario implements Scenario {
     const table = new Map<string, SimActivity>();
     const add = <N extends keyof work.WorkActivities>(
       name: N,
-      run: (payload: work.WorkActivities[N][0], scene: SimActivityContext) => Steps<work.WorkActivities[N][1]>,
+      run: (
+        payload: work.WorkActivities[N][0],
+        scene: SimActivityContext,
+      ) => Steps<work.WorkActivities[N][1]>,
     ): void => void table.set(name, { orphan: false, run });
     add('work.baseline', (_, { random }) => this.#baseline(random));
     add('work.workspace', () => this.#workspace());
@@ -324,7 +361,10 @@ class RehearsalScenario implements Scenario {
     add('work.compose', (payload) => this.#compose(payload));
     add('work.check', (payload, { random }) => this.#check(payload, random));
     add('work.land', (payload) => this.#land(payload));
-    table.set('work.review', { orphan: false, run: (_: unknown, { random }: SimActivityContext) => this.#review(random) });
+    table.set('work.review', {
+      orphan: false,
+      run: (_: unknown, { random }: SimActivityContext) => this.#review(random),
+    });
     add('work.discard', () => this.#finishAfter(GIT_MS, null));
     return table;
   }
@@ -337,23 +377,38 @@ class RehearsalScenario implements Scenario {
   *#baseline(random: Random): Steps<work.BaselineResult> {
     yield { at: 'checked', wait: CLONE_MS + this.#setupDuration() + this.#checkDuration(random) };
     const verdicts = this.#spec.checks.map((check) => passingVerdict(check.name));
-    return { status: 'done', value: { verdicts, blob: BLOB, unstable: [], serial: false, notes: [] } };
+    return {
+      status: 'done',
+      value: { verdicts, blob: BLOB, unstable: [], serial: false, notes: [] },
+    };
   }
 
   #workspace(): Steps<work.WorkspaceResult> {
-    return this.#finishAfter(CLONE_MS + this.#setupDuration(), { path: '/rehearsal', applied: false, ms: 0 });
+    return this.#finishAfter(CLONE_MS + this.#setupDuration(), {
+      path: '/rehearsal',
+      applied: false,
+      ms: 0,
+    });
   }
 
-  *#agent({ task, fence: attemptNumber }: work.AgentPayload, random: Random): Steps<work.AgentResult> {
+  *#agent(
+    { task, fence: attemptNumber }: work.AgentPayload,
+    random: Random,
+  ): Steps<work.AgentResult> {
     this.#attempts += 1;
     const medianMs = task.estimate > 0 ? task.estimate : this.#model.attemptMs;
-    const durationMs = Math.min(SIMULATED_AGENT.timeout - 1, Math.round(medianMs * logNormal(random, this.#model.spread)));
-    // One draw decides the outcome: the agent fails (`failedShare`), the checks will reject its change (`refusedShare`), or the
-    // change is good.
+    const durationMs = Math.min(
+      SIMULATED_AGENT.timeout - 1,
+      Math.round(medianMs * logNormal(random, this.#model.spread)),
+    );
+    // One draw decides the outcome: the agent fails (`failedShare`), the checks will reject its
+    // change (`refusedShare`), or the change is good.
     const draw = random.unit();
     yield { at: 'worked', wait: durationMs };
     const failed = draw < this.#model.failedShare;
-    if (!failed && draw < this.#model.failedShare + this.#model.refusedShare) this.#flawed.add(`${task.id}/${attemptNumber}`);
+    if (!failed && draw < this.#model.failedShare + this.#model.refusedShare) {
+      this.#flawed.add(`${task.id}/${attemptNumber}`);
+    }
     const exitCode = failed ? 1 : 0;
     const none = { cost: 0, tokens: null, session: null, tail: '', output: null, touched: [] };
     return { status: 'done', value: { ...none, exitCode, ended: 'exit', durationMs } };
@@ -363,21 +418,50 @@ class RehearsalScenario implements Scenario {
   #review(random: Random): Steps<work.ReviewerResult> {
     const durationMs = Math.round(this.#model.attemptMs * logNormal(random, this.#model.spread));
     const none = { cost: 0, tokens: null, session: null, tail: '', output: null, touched: [] };
-    return this.#finishAfter(durationMs, { ...none, exitCode: 0, ended: 'exit', durationMs, hold: null });
+    return this.#finishAfter(durationMs, {
+      ...none,
+      exitCode: 0,
+      ended: 'exit',
+      durationMs,
+      hold: null,
+    });
   }
 
   #take({ task, fence: attemptNumber, reproductionBy }: work.TakePayload): Steps<work.TakeResult> {
     const change = this.#storeTree('change', [`${task}/${attemptNumber}`]);
-    const file = { path: `rehearsed/${task}`, status: 'added' as const, added: 1, removed: 0, binary: false };
-    const taken = { commit: change, tree: change, files: [file], filesTotal: 1, folders: ['rehearsed'] };
+    const file = {
+      path: `rehearsed/${task}`,
+      status: 'added' as const,
+      added: 1,
+      removed: 0,
+      binary: false,
+    };
+    const taken = {
+      commit: change,
+      tree: change,
+      files: [file],
+      filesTotal: 1,
+      folders: ['rehearsed'],
+    };
     const tests = { files: BLOB, paths: [`${task}/${attemptNumber}`], command: null, expect: null };
-    const reproduction = reproductionBy === undefined ? {} : { reproduction: { ...tests, author: reproductionBy } };
+    const reproduction =
+      reproductionBy === undefined ? {} : { reproduction: { ...tests, author: reproductionBy } };
     return this.#finishAfter(GIT_MS, { ...taken, ...reproduction, patch: BLOB, violations: [] });
   }
 
-  /** A change always passes its quick checks. A reproduction is run, and is invalid if its attempt was flawed. */
+  /**
+   * A change always passes its quick checks. A reproduction is run, and is invalid if its attempt
+   * was flawed.
+   */
   #vet({ tree, reproduction }: work.VetPayload, random: Random): Steps<work.VetResult> {
-    const result = { closed: [], more: 0, violations: [], failure: '', testFiles: 0, durationMs: GIT_MS };
+    const result = {
+      closed: [],
+      more: 0,
+      violations: [],
+      failure: '',
+      testFiles: 0,
+      durationMs: GIT_MS,
+    };
     if (reproduction === undefined) return this.#finishAfter(GIT_MS, result);
     const outcome = this.#flawed.has(reproduction.paths[0]!)
       ? { failure: 'the tests pass without a change' }
@@ -387,20 +471,29 @@ class RehearsalScenario implements Scenario {
 
   *#assess(payload: work.AssessPayload, random: Random): Steps<work.AssessResult> {
     const checked = yield* this.#check({ ...payload, tree: payload.commit }, random);
-    return checked.status === 'done' ? { ...checked, value: { ...checked.value, crossTests: [] } } : checked;
+    return checked.status === 'done'
+      ? { ...checked, value: { ...checked.value, crossTests: [] } }
+      : checked;
   }
 
   #compose({ task, fence: attemptNumber, onto }: work.ComposePayload): Steps<work.ComposeResult> {
-    const commit = this.#storeTree('commit', [...(this.#trees.get(onto) ?? []), `${task}/${attemptNumber}`]);
+    const commit = this.#storeTree('commit', [
+      ...(this.#trees.get(onto) ?? []),
+      `${task}/${attemptNumber}`,
+    ]);
     return this.#finishAfter(GIT_MS, { ok: true, commit, tree: commit });
   }
 
   /** Waits for a check slot and runs the checks. They fail if the tree contains a flawed change. */
-  *#check({ task, tree, taskChecks, evidence }: work.CheckPayload, random: Random): Steps<work.CheckResult> {
+  *#check(
+    { task, tree, taskChecks, evidence }: work.CheckPayload,
+    random: Random,
+  ): Steps<work.CheckResult> {
     const now = this.#simulation.now;
     const gate = this.#checkSlotsFreeAt.indexOf(Math.min(...this.#checkSlotsFreeAt));
     const begins = Math.max(now, this.#checkSlotsFreeAt[gate]!);
-    const ends = begins + CLONE_MS + this.#checkDuration(random) + taskChecks.length * this.#model.checkMs;
+    const ends =
+      begins + CLONE_MS + this.#checkDuration(random) + taskChecks.length * this.#model.checkMs;
     this.#checkSlotsFreeAt[gate] = ends;
     try {
       yield { at: 'checked', wait: ends - now };
@@ -410,8 +503,13 @@ class RehearsalScenario implements Scenario {
         this.#checkSlotsFreeAt[gate] = Math.min(ends, Math.max(begins, this.#simulation.now));
       }
     }
-    const flawedAttempts = (this.#trees.get(tree) ?? []).filter((attempt) => this.#flawed.has(attempt));
-    const violations = flawedAttempts.map((detail) => ({ rule: 'green-turned-red' as const, detail }));
+    const flawedAttempts = (this.#trees.get(tree) ?? []).filter((attempt) =>
+      this.#flawed.has(attempt),
+    );
+    const violations = flawedAttempts.map((detail) => ({
+      rule: 'green-turned-red' as const,
+      detail,
+    }));
     const verdicts = this.#spec.checks.map((check) => passingVerdict(check.name));
     return {
       status: 'done',
@@ -419,7 +517,9 @@ class RehearsalScenario implements Scenario {
         verdicts,
         violations,
         blob: BLOB,
-        ...(violations.length > 0 ? { failure: `refused: ${task}` } : { failure: '', ...fullEvidence(evidence) }),
+        ...(violations.length > 0
+          ? { failure: `refused: ${task}` }
+          : { failure: '', ...fullEvidence(evidence) }),
       },
     };
   }
@@ -450,24 +550,49 @@ class RehearsalScenario implements Scenario {
 const BLOB = { sha256: '0'.repeat(64), bytes: 0 };
 const P90 = 1.2816; // the 90th percentile of the standard normal distribution
 
-/** Draws a log-normal value with median 1 and 90th percentile `times`, using the Box-Muller transform. */
+/**
+ * Draws a log-normal value with median 1 and 90th percentile `times`, using the Box-Muller
+ * transform.
+ */
 function logNormal(random: Random, times: number): number {
-  const normal = Math.sqrt(-2 * Math.log(1 - random.unit())) * Math.cos(2 * Math.PI * random.unit());
+  const normal =
+    Math.sqrt(-2 * Math.log(1 - random.unit())) * Math.cos(2 * Math.PI * random.unit());
   return Math.exp((Math.log(times) / P90) * normal);
 }
 
 /** The evidence of a confirmed change, or of a verified one if the request has no reproduction. */
-function fullEvidence(request: work.EvidenceRequest | undefined): Pick<work.CheckResult, 'verifiedBy' | 'measured'> {
+function fullEvidence(
+  request: work.EvidenceRequest | undefined,
+): Pick<work.CheckResult, 'verifiedBy' | 'measured'> {
   if (request === undefined) return {};
   const trials = { total: 1, caught: 1, survived: 0, unbuildable: 0, survivors: [] };
   const strength = { hunks: trials, mutants: trials, notMeasured: [] };
   const tests = ['rehearsed'];
   if (request.reproduction === undefined) return { verifiedBy: tests, measured: strength };
   const { author, paths } = request.reproduction;
-  const reproduction = { status: 'passes' as const, author, paths, total: 1, tests, failed: 0, failing: [], detail: '' };
+  const reproduction = {
+    status: 'passes' as const,
+    author,
+    paths,
+    total: 1,
+    tests,
+    failed: 0,
+    failing: [],
+    detail: '',
+  };
   return { verifiedBy: tests, measured: { ...strength, reproduction } };
 }
 
 function passingVerdict(check: string): work.VerdictSummary {
-  return { check, status: 'green', cause: '', passed: 0, failed: 0, skipped: 0, findings: 0, durationMs: 0, cached: false };
+  return {
+    check,
+    status: 'green',
+    cause: '',
+    passed: 0,
+    failed: 0,
+    skipped: 0,
+    findings: 0,
+    durationMs: 0,
+    cached: false,
+  };
 }

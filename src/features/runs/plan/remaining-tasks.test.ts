@@ -10,26 +10,47 @@ import { readRemainingTasks } from './remaining-tasks.ts';
 const LIST =
   '# Shop\n\nKeep it small.\n\n## Importer\n\n- [ ] Write tests\n\n## Exporter\n\n- [ ] Add CSV (id: csv)\n  With a header.\n';
 const BOTH = ['write-tests', 'csv'];
-const user = { GIT_AUTHOR_NAME: 't', GIT_AUTHOR_EMAIL: 't@t', GIT_COMMITTER_NAME: 't', GIT_COMMITTER_EMAIL: 't@t' };
+const user = {
+  GIT_AUTHOR_NAME: 't',
+  GIT_AUTHOR_EMAIL: 't@t',
+  GIT_COMMITTER_NAME: 't',
+  GIT_COMMITTER_EMAIL: 't@t',
+};
 const env = { PATH: process.env.PATH, GIT_CONFIG_GLOBAL: '/dev/null', GIT_EDITOR: 'true', ...user };
 let top = '';
-const sh = (script, input = '') => execFileSync('sh', ['-ec', script], { cwd: top, env, input, stdio: 'pipe' }).toString().trim();
+const sh = (script, input = '') =>
+  execFileSync('sh', ['-ec', script], { cwd: top, env, input, stdio: 'pipe' }).toString().trim();
 
 async function read(list = LIST, request = {}) {
   const { tasksFile = 'tasks.md' } = request;
   if (tasksFile !== null) writeFileSync(join(top, tasksFile), list);
   const base = { top, head: sh('git rev-parse HEAD'), branch: 'refs/heads/main' };
-  const { value } = await readRemainingTasks({ exec: direct }, base, { cwd: top, messages: [], tasksFile, ...request }, '');
+  const { value } = await readRemainingTasks(
+    { exec: direct },
+    base,
+    { cwd: top, messages: [], tasksFile, ...request },
+    '',
+  );
   return { ...value, ids: value.skipped.map(({ id }) => id), said: value.notes.join('\n') };
 }
 
-/** Commits the list's tasks on `skein/1` as a run does. Each adds a file and a line to a shared one. Then main moves on. */
+/**
+ * Commits the list's tasks on `skein/1` as a run does. Each adds a file and a line to a shared one.
+ * Then main moves on.
+ */
 async function runOnBranch(list = LIST, change = (task) => task, request = {}) {
   const { list: tasks } = await read(list, request);
   sh('git checkout -qb skein/1');
   for (const task of tasks) {
-    const message = commitMessage({ run: { run: '1' }, task: change(task), attempt: { fence: 1, agent: 'a' } });
-    sh(`echo ${task.id} > ${task.id}.txt; echo ${task.id} >> log; git add .; git commit -q --cleanup=verbatim -F -`, message);
+    const message = commitMessage({
+      run: { run: '1' },
+      task: change(task),
+      attempt: { fence: 1, agent: 'a' },
+    });
+    sh(
+      `echo ${task.id} > ${task.id}.txt; echo ${task.id} >> log; git add .; git commit -q --cleanup=verbatim -F -`,
+      message,
+    );
   }
   sh('git checkout -q main; echo > other; git add .; git commit -qm "Other work"');
   return tasks;
@@ -37,7 +58,9 @@ async function runOnBranch(list = LIST, change = (task) => task, request = {}) {
 
 beforeEach(() => {
   top = temporaryDirectory('remaining');
-  top = sh('git init -qb main p; cd p; echo "*.md" > .gitignore; echo > log; git add .; git commit -qm Start; pwd -P');
+  top = sh(
+    'git init -qb main p; cd p; echo "*.md" > .gitignore; echo > log; git add .; git commit -qm Start; pwd -P',
+  );
 });
 
 const SQUASH = 'git merge -q --squash skein/1 >/dev/null; git commit -q';
@@ -53,15 +76,20 @@ const MERGES = {
 };
 
 describe('a task that has already landed', () => {
-  it.each(Object.entries(MERGES))('is skipped after %s, also when its files have changed since', async (_, merge) => {
-    await runOnBranch();
-    sh(`${merge}; echo later > log; echo later > csv.txt; git commit -qam Later`);
-    expect(await read()).toMatchObject({ ids: BOTH, list: [] });
-  });
+  it.each(Object.entries(MERGES))(
+    'is skipped after %s, also when its files have changed since',
+    async (_, merge) => {
+      await runOnBranch();
+      sh(`${merge}; echo later > log; echo later > csv.txt; git commit -qam Later`);
+      expect(await read()).toMatchObject({ ids: BOTH, list: [] });
+    },
+  );
 
   it('is skipped in a fresh clone, with its commit, and fulfils dependencies', async () => {
     await runOnBranch();
-    const commit = sh(`${SQUASH}; git branch -qD skein/1; git clone -q . ../clone; git rev-parse HEAD`);
+    const commit = sh(
+      `${SQUASH}; git branch -qD skein/1; git clone -q . ../clone; git rev-parse HEAD`,
+    );
     top = join(top, '../clone');
     const { skipped, list, said } = await read(`${LIST}- [ ] Describe it (needs: csv)\n`);
     expect(skipped[1]).toEqual({ id: 'csv', title: 'Add CSV', reason: 'landed', commit });
@@ -75,14 +103,19 @@ describe('a task that has already landed', () => {
     sh('git merge -q skein/1');
     const rearranged =
       '# Shop\n\nA new introduction.\n\n## Reports\n\n- [ ] Add CSV (id: csv, agent: other)\n  With a\n  header.\n- [ ] Write tests\n\n## Importer ✅\n\n- [ ] Write tests';
-    expect(await read(rearranged)).toMatchObject({ ids: ['csv', 'write-tests-2'], list: [{ id: 'write-tests' }] });
+    expect(await read(rearranged)).toMatchObject({
+      ids: ['csv', 'write-tests-2'],
+      list: [{ id: 'write-tests' }],
+    });
     expect((await read(`${rearranged} (id: tests, needs: csv)`)).ids).toEqual(['csv', 'tests']);
   });
 
   it('keeps its identity when numbered headings are reordered', async () => {
     await runOnBranch('## Task 1: Parse\n\nThe input.\n\n## Task 2: Print\n\nThe output.\n');
     sh('git merge -q skein/1');
-    expect((await read('## Task 1: Print\n\nThe output.\n\n## Task 2: Parse\n\nThe input.\n')).list).toEqual([]);
+    expect(
+      (await read('## Task 1: Print\n\nThe output.\n\n## Task 2: Parse\n\nThe input.\n')).list,
+    ).toEqual([]);
   });
 
   it.each([
@@ -90,7 +123,12 @@ describe('a task that has already landed', () => {
     ['title', LIST.replace('Add CSV', 'Add TSV'), {}, 'edited after its commit: csv'],
     ['check', LIST.replace('id: csv', 'id: csv, checks: true'), {}, 'edited after its commit: csv'],
     ['id', LIST.replace('id: csv', 'id: tsv'), {}, 'another section or list has landed: tsv'],
-    ['section', LIST.replace('Importer', 'Reports'), {}, 'another section or list has landed: write-tests'],
+    [
+      'section',
+      LIST.replace('Importer', 'Reports'),
+      {},
+      'another section or list has landed: write-tests',
+    ],
     ['file', LIST, { tasksFile: 'other.md' }, 'another section or list has landed: write-tests'],
   ])('runs again with a note if its %s differs', async (what, list, request, note) => {
     await runOnBranch();
@@ -113,7 +151,9 @@ describe('a task that has already landed', () => {
 
   it('is not confused with another task that made the same change', async () => {
     const { list } = await read();
-    const messages = list.map((task) => commitMessage({ run: { run: '1' }, task, attempt: { fence: 1, agent: 'a' } }));
+    const messages = list.map((task) =>
+      commitMessage({ run: { run: '1' }, task, attempt: { fence: 1, agent: 'a' } }),
+    );
     sh('git checkout -qb skein/1');
     for (const message of messages) sh('echo same >> log; git commit -qaF -', message);
     sh('git checkout -q main; git commit -q --allow-empty -m Other; git cherry-pick skein/1~1');
@@ -128,10 +168,18 @@ describe('a reverted task', () => {
 
   it.each([
     ['its commit', `${MERGES['a rebase']}; git revert HEAD`, ['write-tests']],
-    ['its commit, with a message of its own', `${MERGES['a rebase']}; git revert HEAD; ${OWN_MESSAGE}`, ['write-tests']],
+    [
+      'its commit, with a message of its own',
+      `${MERGES['a rebase']}; git revert HEAD; ${OWN_MESSAGE}`,
+      ['write-tests'],
+    ],
     ['its commit within a squash', `${SQUASH}; git revert skein/1`, ['write-tests']],
     ['a merge', 'git merge -q skein/1; git revert -m 1 HEAD', []],
-    ['a merge, with a message of its own', `git merge -q skein/1; git revert -m 1 HEAD; ${OWN_MESSAGE}`, []],
+    [
+      'a merge, with a message of its own',
+      `git merge -q skein/1; git revert -m 1 HEAD; ${OWN_MESSAGE}`,
+      [],
+    ],
     ['a squash', `${SQUASH}; git revert HEAD`, []],
     ['a squash with only a title', `${SQUASH} -m Week; git revert HEAD`, []],
     [
@@ -164,19 +212,24 @@ describe('a reverted task', () => {
 describe('a landed commit without the trailer that identifies its task', () => {
   const withoutIdentity = (task) => ({ ...task, identity: undefined });
 
-  it.each(['a merge', "git's squash", 'a squash that lists the messages', 'a squash with only a title'])(
-    'is recognised by its whole message after %s',
-    async (merge) => {
-      await runOnBranch(LIST, withoutIdentity);
-      sh(MERGES[merge]);
-      expect((await read()).ids).toEqual(BOTH);
-    },
-  );
+  it.each([
+    'a merge',
+    "git's squash",
+    'a squash that lists the messages',
+    'a squash with only a title',
+  ])('is recognised by its whole message after %s', async (merge) => {
+    await runOnBranch(LIST, withoutIdentity);
+    sh(MERGES[merge]);
+    expect((await read()).ids).toEqual(BOTH);
+  });
 
   it('is not matched to a task by the task id alone', async () => {
     await runOnBranch(LIST, withoutIdentity);
     sh('git merge -q skein/1');
-    const twinFirst = LIST.replace('## Importer', '## Reports\n\n- [ ] Write tests\n\n## Importer').replace('Add CSV', 'Add TSV');
+    const twinFirst = LIST.replace(
+      '## Importer',
+      '## Reports\n\n- [ ] Write tests\n\n## Importer',
+    ).replace('Add CSV', 'Add TSV');
     expect((await read(twinFirst)).ids).toEqual(['write-tests-2']);
   });
 });
@@ -200,6 +253,8 @@ it('skips a pushed task whose pull request cannot be read, and says so', async (
   sh('git clone -q . ../clone');
   top = join(top, '../clone');
   const { skipped, said } = await read();
-  expect(skipped).toMatchObject(BOTH.map((id) => ({ id, reason: 'pull-request-unknown', branch: 'skein/1' })));
+  expect(skipped).toMatchObject(
+    BOTH.map((id) => ({ id, reason: 'pull-request-unknown', branch: 'skein/1' })),
+  );
   expect(said).toContain('its state is unknown (no "forge" is configured)');
 });

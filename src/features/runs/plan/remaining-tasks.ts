@@ -1,6 +1,6 @@
 /**
- * Removes from a list the tasks that an earlier run has done: those on the base branch, those in a pull request, and
- * those that are ready on a run's branch. It also explains why a task runs again.
+ * Removes from a list the tasks that an earlier run has done: those on the base branch, those in a
+ * pull request, and those that are ready on a run's branch. It also explains why a task runs again.
  */
 import { existsSync, realpathSync, statSync } from 'node:fs';
 import { isAbsolute, join, relative, resolve } from 'node:path';
@@ -16,7 +16,13 @@ import { type Proposal, PullRequests } from '../history/earlier-work/pull-reques
 import { findRunBranches } from '../history/earlier-work/run-branches.ts';
 import { TaskMatcher } from '../history/earlier-work/task-matcher.ts';
 import { type TaskOrigin, TEXT_MAX } from '../tasks/core/draft.ts';
-import { collapse, identityName, NO_NAME, parseIdentity, withIdentities } from '../tasks/core/identity.ts';
+import {
+  collapse,
+  identityName,
+  NO_NAME,
+  parseIdentity,
+  withIdentities,
+} from '../tasks/core/identity.ts';
 import { readTasks, type Tasks } from '../tasks/read-tasks.ts';
 import type { RunRequest } from '../types.ts';
 import { type GitIo, repositoryAt } from '../workspace/io/repository/git.ts';
@@ -36,8 +42,9 @@ const TASKS_SHOWN = 20; // per note; the JSON output has every skipped task
 const OBJECTS = '\0objects';
 
 /**
- * Reads the request's tasks, and leaves out those that are done. Only the tasks of a file, and objects with an id, are
- * remembered. A message such as "Fix the lint errors" is a new request each time.
+ * Reads the request's tasks, and leaves out those that are done. Only the tasks of a file, and
+ * objects with an id, are remembered. A message such as "Fix the lint errors" is a new request each
+ * time.
  */
 export async function readRemainingTasks(
   io: GitIo,
@@ -47,15 +54,25 @@ export async function readRemainingTasks(
   setup: Setup,
 ): Promise<Outcome<RemainingTasks>> {
   const origins = new Map<string, TaskOrigin>();
-  const read = await readTasks({ ...request, onOrigin: (id, origin) => origins.set(id, origin) }, [], directory);
+  const read = await readTasks(
+    { ...request, onOrigin: (id, origin) => origins.set(id, origin) },
+    [],
+    directory,
+  );
   if (!read.ok) return read;
 
   const objects = new Map(
     (request.tasks ?? []).flatMap(({ id, text = '' }) =>
-      id === undefined ? [] : [[id, { hasOwnId: true, section: [], text: collapse(text) }] as const],
+      id === undefined
+        ? []
+        : [[id, { hasOwnId: true, section: [], text: collapse(text) }] as const],
     ),
   );
-  const list = withIdentities(withIdentities(read.value.list, origins, listName(request, base.top)), objects, OBJECTS);
+  const list = withIdentities(
+    withIdentities(read.value.list, origins, listName(request, base.top)),
+    objects,
+    OBJECTS,
+  );
   if (request.rerun === true || list.every(({ identity }) => identity === undefined)) {
     return { ok: true, value: { ...read.value, list, skipped: [] } };
   }
@@ -97,7 +114,10 @@ export async function readRemainingTasks(
   }
 }
 
-/** Names the list by its path, which is the same in every clone if the list is in the repository. All piped lists share a name. */
+/**
+ * Names the list by its path, which is the same in every clone if the list is in the repository.
+ * All piped lists share a name.
+ */
 function listName({ cwd, tasksFile }: RunRequest, top: string): string {
   if (tasksFile === null || tasksFile === '-') return '';
   const given = resolve(cwd, tasksFile);
@@ -120,8 +140,17 @@ async function findDone(
   const matcher = new TaskMatcher(tasks, request.commitMessage);
   const baseName = branch?.replace('refs/heads/', '');
   const pullRequests = await PullRequests.open(top, request.forge, baseName);
-  const { branches, edited } = await findRunBranches(log, { top, base: head, open: pullRequests.open }, matcher);
-  const history = await findLandedTasks(log, head, ({ message }) => matcher.match(message), branches);
+  const { branches, edited } = await findRunBranches(
+    log,
+    { top, base: head, open: pullRequests.open },
+    matcher,
+  );
+  const history = await findLandedTasks(
+    log,
+    head,
+    ({ message }) => matcher.match(message),
+    branches,
+  );
 
   const skipped: work.SkippedTask[] = [];
   const reasons: [reason: string, task: string][] = [];
@@ -141,7 +170,8 @@ async function findDone(
     const proposal = await pullRequests.find(id, own);
     const local = own.filter(({ kind }) => kind === 'local');
     const otherVersion = history.edited.get(id) ?? edited.get(id);
-    const reused = proposal === undefined && local.length > 0 ? await ready.reuse(id, local) : undefined;
+    const reused =
+      proposal === undefined && local.length > 0 ? await ready.reuse(id, local) : undefined;
 
     if (proposal !== undefined && proposal.state !== 'closed') {
       const { state, commit, url } = proposal;
@@ -161,7 +191,11 @@ async function findDone(
     } else if (otherVersion !== undefined) {
       explain('run again, because the task was edited after its commit', id, otherVersion);
     } else if (history.moved.has(id)) {
-      explain('run as new, although an equal task of another section or list has landed', id, history.moved.get(id));
+      explain(
+        'run as new, although an equal task of another section or list has landed',
+        id,
+        history.moved.get(id),
+      );
     }
   }
 
@@ -171,10 +205,14 @@ async function findDone(
   if (skipped.length > 0) notes.push('--rerun also runs the skipped tasks');
   if (skipped.length < tasks.length) {
     if (pullRequests.failure !== null) {
-      notes.push(`open pull requests could not be searched for these tasks: ${pullRequests.failure}`);
+      notes.push(
+        `open pull requests could not be searched for these tasks: ${pullRequests.failure}`,
+      );
     }
     if (existsSync(join(repository.commonDir, 'shallow'))) {
-      notes.push('this clone is shallow, so tasks that landed before its oldest commit run again: git fetch --unshallow');
+      notes.push(
+        'this clone is shallow, so tasks that landed before its oldest commit run again: git fetch --unshallow',
+      );
     }
   }
   return { skipped, notes: [...notes, ...history.notes] };
@@ -189,8 +227,12 @@ async function carryPrerequisites(
 ): Promise<Outcome<Pick<RemainingTasks, 'skipped' | 'notes' | 'start'>>> {
   const byId = new Map(tasks.map((task) => [task.id, task]));
   const done = new Set(skipped.map(({ id }) => id));
-  const remaining = skipped.some(({ reason }) => reason === 'ready') ? tasks.filter(({ id }) => !done.has(id)) : [];
-  const needs = remaining.flatMap((task) => ready.prerequisites(task, byId).map((need) => ({ need, by: task.id })));
+  const remaining = skipped.some(({ reason }) => reason === 'ready')
+    ? tasks.filter(({ id }) => !done.has(id))
+    : [];
+  const needs = remaining.flatMap((task) =>
+    ready.prerequisites(task, byId).map((need) => ({ need, by: task.id })),
+  );
   if (needs.length === 0) return { ok: true, value: { skipped, notes: [] } };
   const dependants = Map.groupBy(needs, ({ need }) => need);
   const carried = await ready.carry(head, new Set(dependants.keys()));
@@ -198,11 +240,22 @@ async function carryPrerequisites(
   const { tasks: commits, ...start } = carried.value;
   const withDependants = skipped.map((task) =>
     commits.has(task.id)
-      ? { ...task, carried: { tasks: commits.get(task.id)!, neededBy: dependants.get(task.id)!.map(({ by }) => by) } }
+      ? {
+          ...task,
+          carried: {
+            tasks: commits.get(task.id)!,
+            neededBy: dependants.get(task.id)!.map(({ by }) => by),
+          },
+        }
       : task,
   );
-  const notes = [`the run starts from the ready commits that its tasks need: ${formatList([...dependants.keys()])}`];
-  return { ok: true, value: { skipped: withDependants, notes, ...(start.commit === head ? {} : { start }) } };
+  const notes = [
+    `the run starts from the ready commits that its tasks need: ${formatList([...dependants.keys()])}`,
+  ];
+  return {
+    ok: true,
+    value: { skipped: withDependants, notes, ...(start.commit === head ? {} : { start }) },
+  };
 }
 
 /** Whether the run starts with the code of a skipped task that others need. */
@@ -210,7 +263,10 @@ function isPresent(reason: work.SkippedTask['reason'] | undefined): boolean {
   return reason === 'landed' || reason === 'ready';
 }
 
-/** Gives the remaining tasks the decision records of the tasks that they need and that landed in earlier runs. */
+/**
+ * Gives the remaining tasks the decision records of the tasks that they need and that landed in
+ * earlier runs.
+ */
 async function withInherited(
   io: GitIo,
   { top, head }: Base,
@@ -224,13 +280,17 @@ async function withInherited(
       .filter(({ id }) => !reasons.has(id))
       .map((task) => [
         task.id,
-        [...task.needs.filter((id) => isPresent(reasons.get(id))), ...(origins.get(task.id)?.doneNeeds ?? [])],
+        [
+          ...task.needs.filter((id) => isPresent(reasons.get(id))),
+          ...(origins.get(task.id)?.doneNeeds ?? []),
+        ],
       ]),
   );
   const needed = new Set([...needs.values()].flat());
   if (needed.size === 0) return tasks;
 
-  const { findInBase, inheritedResults, readLandedDecisions } = await import('../history/earlier-work/decisions.ts');
+  const { findInBase, inheritedResults, readLandedDecisions } =
+    await import('../history/earlier-work/decisions.ts');
   const matcher = new TaskMatcher(tasks, undefined);
   // A task that the list marks as done has no spec, so it is recognised by its id.
   const ticked = new Set([...origins.values()].flatMap(({ doneNeeds = [] }) => doneNeeds));
@@ -242,7 +302,12 @@ async function withInherited(
   };
 
   const stored = await readLandedDecisions(repositoryPlaces(top));
-  const ids = new Map(stored.map((one) => [one, one.identity === undefined ? [] : idsOf(one.identity, one.result.task)]));
+  const ids = new Map(
+    stored.map((one) => [
+      one,
+      one.identity === undefined ? [] : idsOf(one.identity, one.result.task),
+    ]),
+  );
   const present = await findInBase(
     io,
     top,
@@ -251,7 +316,9 @@ async function withInherited(
   );
 
   return tasks.map((task) => {
-    const own = present.filter((one) => ids.get(one)!.some((id) => needs.get(task.id)?.includes(id) === true));
+    const own = present.filter((one) =>
+      ids.get(one)!.some((id) => needs.get(task.id)?.includes(id) === true),
+    );
     return own.length === 0 ? task : { ...task, inherited: inheritedResults(own) };
   });
 }
@@ -259,26 +326,35 @@ async function withInherited(
 function describeProposal({ state, url, branch, why }: Proposal, here: string): string {
   const name = url ?? `of ${branch}`;
   if (state === 'open') return `in the open pull request ${name}`;
-  if (state === 'merged') return `in the merged pull request ${name}, which was not found on ${here} (git pull)`;
+  if (state === 'merged') {
+    return `in the merged pull request ${name}, which was not found on ${here} (git pull)`;
+  }
   return `${url === undefined ? `pushed to ${branch}, whose pull request` : `in ${url}, which`} may be open; its state is unknown (${why})`;
 }
 
 /**
- * Removes the skipped tasks, and the dependencies on them. If a prerequisite is only in a pull request, the run lacks its code.
- * The user and the agent are then both told, so that the agent asks instead of writing that code again.
+ * Removes the skipped tasks, and the dependencies on them. If a prerequisite is only in a pull
+ * request, the run lacks its code. The user and the agent are then both told, so that the agent
+ * asks instead of writing that code again.
  */
-function withoutSkipped(tasks: readonly work.TaskSpec[], skipped: readonly work.SkippedTask[]): Tasks {
+function withoutSkipped(
+  tasks: readonly work.TaskSpec[],
+  skipped: readonly work.SkippedTask[],
+): Tasks {
   const done = new Map(skipped.map((task) => [task.id, task]));
   const lacking: string[] = [];
   const list = tasks.flatMap((task) => {
     if (done.has(task.id)) return [];
     const needs = task.needs.filter((need) => !done.has(need));
-    const absent = task.needs.flatMap((need) => done.get(need) ?? []).filter(({ reason }) => !isPresent(reason));
+    const absent = task.needs
+      .flatMap((need) => done.get(need) ?? [])
+      .filter(({ reason }) => !isPresent(reason));
     if (absent.length === 0) return [{ ...task, needs }];
     lacking.push(`${task.id} (needs ${formatList(absent.map(({ id }) => id))})`);
-    const text = `${task.text}\n\nThis task builds on work that is in a pull request, and not in this checkout: ${formatList(
-      absent.map(({ id, commit }) => `${id} (commit ${commit})`),
-    )}. Do not redo that work. If the task cannot be done without it, change nothing and ask for it.`.trim();
+    const text =
+      `${task.text}\n\nThis task builds on work that is in a pull request, and not in this checkout: ${formatList(
+        absent.map(({ id, commit }) => `${id} (commit ${commit})`),
+      )}. Do not redo that work. If the task cannot be done without it, change nothing and ask for it.`.trim();
     return [{ ...task, needs, text: text.length <= TEXT_MAX ? text : task.text }];
   });
   const note = `run without the code of a prerequisite that is only in a pull request: ${formatList(lacking)}. To build on that code, first merge and pull it, or start from its branch`;
@@ -286,5 +362,8 @@ function withoutSkipped(tasks: readonly work.TaskSpec[], skipped: readonly work.
 }
 
 function formatList(items: readonly string[]): string {
-  return items.slice(0, TASKS_SHOWN).join(', ') + (items.length > TASKS_SHOWN ? ` and ${items.length - TASKS_SHOWN} more` : '');
+  return (
+    items.slice(0, TASKS_SHOWN).join(', ') +
+    (items.length > TASKS_SHOWN ? ` and ${items.length - TASKS_SHOWN} more` : '')
+  );
 }

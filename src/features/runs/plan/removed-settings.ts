@@ -1,4 +1,7 @@
-/** Refuses the removed settings that stand outside skein.yaml, so that a run does not silently do what the user turned off. */
+/**
+ * Refuses the removed settings that stand outside skein.yaml, so that a run does not silently do
+ * what the user turned off.
+ */
 import { posix } from 'node:path';
 import type { Problem } from '../../../platform/index.ts';
 

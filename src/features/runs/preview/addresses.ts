@@ -1,6 +1,7 @@
 /**
- * Translates between the two addresses of each of a preview's servers. The application knows it as `localhost:8000`, which in the
- * browser would be the developer's own server. The browser knows it by the preview's host name and a free port.
+ * Translates between the two addresses of each of a preview's servers. The application knows it as
+ * `localhost:8000`, which in the browser would be the developer's own server. The browser knows it
+ * by the preview's host name and a free port.
  */
 import { Transform } from 'node:stream';
 
@@ -10,7 +11,10 @@ export const SCRIPT_PATH = '/.skein/preview.js';
 /** The separators also occur escaped for JSON, and percent-encoded. */
 const SLASHES = String.raw`(//|\\/\\/|%2F%2F)`;
 const PORT = String.raw`(:|%3A)(\d{1,5})(?!\d)`;
-const INNER_ADDRESS = new RegExp(String.raw`${SLASHES}(?:localhost|127\.0\.0\.1|0\.0\.0\.0|\[::1\])${PORT}`, 'gi');
+const INNER_ADDRESS = new RegExp(
+  String.raw`${SLASHES}(?:localhost|127\.0\.0\.1|0\.0\.0\.0|\[::1\])${PORT}`,
+  'gi',
+);
 /** The end of a chunk that may be the start of an address. */
 const UNFINISHED = /[\w/\\%.:[\]-]{1,100}$/;
 const PROLOGUE = /^(?:\xEF\xBB\xBF)?(?:\s|<!--[^]*?-->|<\?[^>]*>)*(?:<!doctype[^>]*>)?/i;
@@ -24,7 +28,10 @@ export class Addresses {
 
   constructor(hostname: string) {
     this.hostname = hostname;
-    this.#outerAddress = new RegExp(SLASHES + hostname.replaceAll('.', String.raw`\.`) + PORT, 'gi');
+    this.#outerAddress = new RegExp(
+      SLASHES + hostname.replaceAll('.', String.raw`\.`) + PORT,
+      'gi',
+    );
   }
 
   /** The hosts, with their ports, under which the browser reaches the preview. */
@@ -44,7 +51,10 @@ export class Addresses {
       return inner === undefined ? address : `${slashes}localhost${colon}${inner}`;
     });
 
-  /** Translates a response's body as it streams. Bytes pass as Latin-1, which keeps every ASCII-compatible encoding intact. */
+  /**
+   * Translates a response's body as it streams. Bytes pass as Latin-1, which keeps every
+   * ASCII-compatible encoding intact.
+   */
   bodyForBrowser(): Transform {
     let held = '';
     const translate = (text: string): Buffer => Buffer.from(this.forBrowser(text), 'latin1');
@@ -64,7 +74,10 @@ export class Addresses {
     });
   }
 
-  /** Redirects the calls whose address the page computes, as in `http://${location.hostname}:8000`, and so no text contains. */
+  /**
+   * Redirects the calls whose address the page computes, as in `http://${location.hostname}:8000`,
+   * and so no text contains.
+   */
   get pageScript(): string {
     return `{
   document.currentScript?.remove();
@@ -99,12 +112,18 @@ export class Addresses {
   }
 }
 
-/** Makes an HTML document load the page script before its own. The tag follows the doctype, which must stay first. */
+/**
+ * Makes an HTML document load the page script before its own. The tag follows the doctype, which
+ * must stay first.
+ */
 export function addingPageScript(): Transform {
   let start: string | null = '';
   const withTag = (text: string): Buffer => {
     start = null;
-    return Buffer.from(text.replace(PROLOGUE, `$&<script src="${SCRIPT_PATH}"></script>`), 'latin1');
+    return Buffer.from(
+      text.replace(PROLOGUE, `$&<script src="${SCRIPT_PATH}"></script>`),
+      'latin1',
+    );
   };
   return new Transform({
     transform(chunk: Buffer, _encoding, done) {

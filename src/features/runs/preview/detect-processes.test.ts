@@ -2,15 +2,24 @@ import { expect, it } from 'vitest';
 import { detectServers } from './detect-processes.ts';
 import { workspaceBuilds } from './workspace-builds.ts';
 
-const tree = (files) => ({ treeFiles: Object.keys(files), readFile: async (path) => files[path] ?? null });
-const detect = async (files, directory = '') => (await detectServers(tree(files), directory, []))[0];
-const directories = async (files, changed = []) => (await detectServers(tree(files), '', changed)).map((each) => each.directory);
+const tree = (files) => ({
+  treeFiles: Object.keys(files),
+  readFile: async (path) => files[path] ?? null,
+});
+const detect = async (files, directory = '') =>
+  (await detectServers(tree(files), directory, []))[0];
+const directories = async (files, changed = []) =>
+  (await detectServers(tree(files), '', changed)).map((each) => each.directory);
 const scripts = (named: object) => JSON.stringify({ scripts: named });
 const ADDRESS = '--host 127.0.0.1 --port $PORT';
 
 it.each([
   [{ dev: 'vite', start: 'node build' }, `npm run dev -- ${ADDRESS}`, undefined],
-  [{ dev: 'prisma generate && NODE_ENV=dev vite dev --open' }, `npm run dev -- ${ADDRESS}`, undefined],
+  [
+    { dev: 'prisma generate && NODE_ENV=dev vite dev --open' },
+    `npm run dev -- ${ADDRESS}`,
+    undefined,
+  ],
   [{ dev: 'vite --host' }, 'npm run dev -- --port $PORT', undefined],
   [{ dev: 'next dev --turbopack' }, 'npm run dev -- --hostname 127.0.0.1 --port $PORT', undefined],
   [{ dev: 'next dev -p 4000' }, 'npm run dev', 4000],
@@ -26,7 +35,9 @@ it.each([
 });
 
 it("takes a package's migration script", async () => {
-  const found = await detect({ 'package.json': scripts({ dev: 'next dev', 'db:migrate': 'drizzle-kit migrate' }) });
+  const found = await detect({
+    'package.json': scripts({ dev: 'next dev', 'db:migrate': 'drizzle-kit migrate' }),
+  });
   expect(found.migrate).toBe('npm run db:migrate');
 });
 
@@ -40,22 +51,32 @@ it("prefers Django's server to a script for its assets and to a production serve
 });
 
 it("names a FastAPI application's module and variable", async () => {
-  const found = await detect({ 'app/main.py': 'from fastapi import FastAPI\napi = FastAPI(title="x")\n' });
+  const found = await detect({
+    'app/main.py': 'from fastapi import FastAPI\napi = FastAPI(title="x")\n',
+  });
   expect(found.command).toBe(`python -m uvicorn app.main:api ${ADDRESS}`);
 });
 
 it("takes a Procfile's web and release lines", async () => {
-  const found = await detect({ Procfile: 'release: ./migrate\r\nworker: ./work\r\nweb: ./serve $PORT\r\n' });
+  const found = await detect({
+    Procfile: 'release: ./migrate\r\nworker: ./work\r\nweb: ./serve $PORT\r\n',
+  });
   expect(found).toMatchObject({ command: './serve $PORT', migrate: './migrate', directory: '' });
 });
 
 it('finds the only application below the top', async () => {
-  const files = { 'apps/web/package.json': scripts({ dev: 'vite' }), 'examples/a/package.json': scripts({ dev: 'vite' }) };
+  const files = {
+    'apps/web/package.json': scripts({ dev: 'vite' }),
+    'examples/a/package.json': scripts({ dev: 'vite' }),
+  };
   expect((await detect(files)).directory).toBe('apps/web');
 });
 
 it("chooses among several applications only by the task's directory", async () => {
-  const files = { 'a/package.json': scripts({ dev: 'vite' }), 'b/package.json': scripts({ dev: 'vite' }) };
+  const files = {
+    'a/package.json': scripts({ dev: 'vite' }),
+    'b/package.json': scripts({ dev: 'vite' }),
+  };
   expect((await detect(files, 'b')).directory).toBe('b');
   await expect(detect(files)).rejects.toThrow('found several applications');
 });
@@ -85,10 +106,22 @@ const monorepo = {
     scripts: { dev: 'email dev --port 3002', build: 'tsc' },
     dependencies: { roles: 'workspace:*' },
   }),
-  'packages/roles/package.json': JSON.stringify({ name: 'roles', exports: { '.': './dist/a.js' }, scripts: { build: 'tsc' } }),
-  'packages/source/package.json': JSON.stringify({ name: 'source', main: 'index.ts', scripts: { build: 'tsc' } }),
+  'packages/roles/package.json': JSON.stringify({
+    name: 'roles',
+    exports: { '.': './dist/a.js' },
+    scripts: { build: 'tsc' },
+  }),
+  'packages/source/package.json': JSON.stringify({
+    name: 'source',
+    main: 'index.ts',
+    scripts: { build: 'tsc' },
+  }),
   'packages/source/index.ts': '',
-  'packages/tool/package.json': JSON.stringify({ bin: 'a.js', scripts: { dev: 'node a.js' }, dependencies: { express: '5' } }),
+  'packages/tool/package.json': JSON.stringify({
+    bin: 'a.js',
+    scripts: { dev: 'node a.js' },
+    dependencies: { express: '5' },
+  }),
 };
 
 it("starts a monorepo's front end and API, and neither its site nor its tools", async () => {
@@ -96,7 +129,10 @@ it("starts a monorepo's front end and API, and neither its site nor its tools", 
 });
 
 it('shows the front end that the change touches', async () => {
-  expect(await directories(monorepo, ['apps/site/app/page.tsx'])).toEqual(['apps/site', 'apps/api']);
+  expect(await directories(monorepo, ['apps/site/app/page.tsx'])).toEqual([
+    'apps/site',
+    'apps/api',
+  ]);
 });
 
 it('builds the imported packages that have no entry point yet, dependencies first', async () => {
@@ -123,12 +159,20 @@ it.each([
   [{}, ['', 'ui']],
   [{ 'ui/index.html': '' }, ['ui', '']],
 ])("serves Django's page unless Vite has its own: %j", async (page, expected) => {
-  expect(await directories({ 'manage.py': 'import django', 'ui/package.json': scripts({ dev: 'vite' }), ...page })).toEqual(
-    expected,
-  );
+  expect(
+    await directories({
+      'manage.py': 'import django',
+      'ui/package.json': scripts({ dev: 'vite' }),
+      ...page,
+    }),
+  ).toEqual(expected);
 });
 
 it("reads the usual port from Vite's configuration", async () => {
-  const config = 'export default { preview: { port: 1 }, server: { hmr: { port: 24678 }, port: 3000 } }';
-  expect((await detect({ 'package.json': scripts({ dev: 'vite' }), 'vite.config.ts': config })).usualPort).toBe(3000);
+  const config =
+    'export default { preview: { port: 1 }, server: { hmr: { port: 24678 }, port: 3000 } }';
+  expect(
+    (await detect({ 'package.json': scripts({ dev: 'vite' }), 'vite.config.ts': config }))
+      .usualPort,
+  ).toBe(3000);
 });

@@ -1,10 +1,10 @@
 /**
- * Lets this process connect to the servers in a sandbox's private network. This process listens on two Unix sockets. On one, a
- * small relay beside the servers reports their ports. To the other it keeps a spare connection, which it joins to a server once it
- * is sent that server's port.
+ * Lets this process connect to the servers in a sandbox's private network. This process listens on
+ * two Unix sockets. On one, a small relay beside the servers reports their ports. To the other it
+ * keeps a spare connection, which it joins to a server once it is sent that server's port.
  *
- * The relay dials out because the sandbox can write to the sockets' directory. If this process connected to a path there, a
- * symbolic link could lead it to any socket of the machine.
+ * The relay dials out because the sandbox can write to the sockets' directory. If this process
+ * connected to a path there, a symbolic link could lead it to any socket of the machine.
  */
 import { once } from 'node:events';
 import { createServer, type Socket } from 'node:net';
@@ -19,24 +19,31 @@ export interface RelayOptions {
   readonly expected: readonly number[];
   /** Whether the network is the preview's own, so that no other program can listen in it. */
   readonly isPrivate: boolean;
-  /** Called several times a second with the ports on which the preview listens, and the value of `$PORT`. */
+  /**
+   * Called several times a second with the ports on which the preview listens, and the value of
+   * `$PORT`.
+   */
   readonly onPorts: (ports: readonly number[], given: number) => void;
 }
 
 export interface InboundRelay {
   /** Shell code that starts the relay, for the start of the servers' command. */
   readonly prelude: string;
-  /** Resolves with a new connection to a server. Rejects if that does not listen, or once the relay is closed. */
+  /**
+   * Resolves with a new connection to a server. Rejects if that does not listen, or once the relay
+   * is closed.
+   */
   connect(port: number): Promise<Socket>;
   close(): void;
 }
 
 const CONNECTIONS_MAX = 1024;
 
-// The relay's source is passed to `node -e`, so that the sandbox needs no file of this package. On Linux it finds the ports in
-// /proc, without those of the services, which were open before. Elsewhere it tries the expected ones. Without a private network, a
-// port may be another program's, which must not pass for the preview's. The kernel's table may then also skip a row while
-// other programs change it, so sockets are compared by their inodes, and their ports are remembered.
+// The relay's source is passed to `node -e`, so that the sandbox needs no file of this package. On
+// Linux it finds the ports in /proc, without those of the services, which were open before.
+// Elsewhere it tries the expected ones. Without a private network, a port may be another program's,
+// which must not pass for the preview's. The kernel's table may then also skip a row while other
+// programs change it, so sockets are compared by their inodes, and their ports are remembered.
 const INNER = `
 const net = require('net'), fs = require('fs'), [directory, isPrivate, ...named] = process.argv.slice(1), expected = named.map(Number);
 const attempt = (read, fallback) => { try { return read(); } catch { return fallback; } };
@@ -82,7 +89,12 @@ const offer = () => {
   }
 })();`;
 
-export async function openInboundRelay({ directory, expected, isPrivate, onPorts }: RelayOptions): Promise<InboundRelay> {
+export async function openInboundRelay({
+  directory,
+  expected,
+  isPrivate,
+  onPorts,
+}: RelayOptions): Promise<InboundRelay> {
   const open = new Set<Socket>();
   const spare = new Set<Socket>();
   const waiting: (PromiseWithResolvers<Socket> & { readonly port: number })[] = [];
@@ -122,12 +134,16 @@ export async function openInboundRelay({ directory, expected, isPrivate, onPorts
   await once(server.listen(join(directory, 'preview.sock')), 'listening');
   await once(reports.listen(join(directory, 'ports.sock')), 'listening');
 
-  const relay = [process.execPath, '-e', INNER, directory, String(isPrivate)].map(singleQuoted).join(' ');
+  const relay = [process.execPath, '-e', INNER, directory, String(isPrivate)]
+    .map(singleQuoted)
+    .join(' ');
   return {
     prelude: `skein_relay=$(exec ${relay} "$PORT" ${expected.join(' ')} </dev/null &); [ "$skein_relay" = ready ] || { echo "skein: $skein_relay" >&2; exit 1; }; `,
     connect(port) {
       if (!server.listening) return Promise.reject(new Error('the preview has stopped'));
-      if (!listening.includes(port)) return Promise.reject(new Error(`nothing listens on its port ${port}`));
+      if (!listening.includes(port)) {
+        return Promise.reject(new Error(`nothing listens on its port ${port}`));
+      }
       if (open.size + waiting.length > CONNECTIONS_MAX) {
         return Promise.reject(new Error(`the preview has ${CONNECTIONS_MAX} connections already`));
       }

@@ -71,22 +71,31 @@ export async function planPreview(
     return (await gitOk(io, listing, { cwd: repository, asUser: true })).split('\0');
   };
   const servers =
-    (await configuredServers(tree, settings)) ?? (await detectServers(tree, task.spec.directory ?? '', await changedFiles()));
+    (await configuredServers(tree, settings)) ??
+    (await detectServers(tree, task.spec.directory ?? '', await changedFiles()));
   const processes = asProcesses(servers, settings.port);
-  const detected = servers.flatMap(({ role, directory }) => (role === undefined || role === 'workspaces' ? [] : directory));
+  const detected = servers.flatMap(({ role, directory }) =>
+    role === undefined || role === 'workspaces' ? [] : directory,
+  );
 
   const job = projectJob(spec.checks, spec.access);
   const isMigrated = job?.before.some(({ command }) => appliesMigrations(command)) === true;
-  const migrations = servers.flatMap(({ migrate, directory }) => (isMigrated || !migrate ? [] : { command: migrate, directory }));
-  // The framework's migrations run only where every database that they can reach is the preview's own.
+  const migrations = servers.flatMap(({ migrate, directory }) =>
+    isMigrated || !migrate ? [] : { command: migrate, directory },
+  );
+  // The framework's migrations run only where every database that they can reach is the preview's
+  // own.
   const isIsolated = spec.sandbox === 'full' && (spec.access?.services.length ?? 0) === 0;
   const notes = spec.sandbox === 'none' ? [NO_SANDBOX] : [];
   if (spec.sandbox !== 'full' && job !== undefined && !isMigrated) notes.push(NO_CI_STEPS);
   for (const { command } of isIsolated ? [] : migrations) {
-    notes.push(`\`${command}\` is not run, because it could reach your own database; to run it, add it to preview in skein.yaml`);
+    notes.push(
+      `\`${command}\` is not run, because it could reach your own database; to run it, add it to preview in skein.yaml`,
+    );
   }
 
-  const has = ({ directory }: Step, file: string): boolean => tree.treeFiles.includes(posix.join(directory, file));
+  const has = ({ directory }: Step, file: string): boolean =>
+    tree.treeFiles.includes(posix.join(directory, file));
   const python = processes.find((each) => PYTHON_MANIFESTS.some((file) => has(each, file)));
   return {
     steps: [...(await workspaceBuilds(tree, detected)), ...(isIsolated ? migrations : [])],
@@ -98,17 +107,26 @@ export async function planPreview(
     notes,
     idleMinutes: settings['idle-minutes'] ?? IDLE_MINUTES,
     // As for the checks, only dependencies that a person has approved or allowed are downloaded.
-    installOnline: task.state === 'landed' && view.tasks.some(({ installOnline }) => installOnline === true),
+    installOnline:
+      task.state === 'landed' && view.tasks.some(({ installOnline }) => installOnline === true),
     isDjango: has(processes[0]!, 'manage.py'),
   };
 }
 
 /** An application on a half-migrated database would misrepresent the change. */
 function withRequiredMigrations(job: work.CheckJob): work.CheckJob {
-  return { ...job, before: job.before.map((step) => (appliesMigrations(step.command) ? { ...step, isRequired: true } : step)) };
+  return {
+    ...job,
+    before: job.before.map((step) =>
+      appliesMigrations(step.command) ? { ...step, isRequired: true } : step,
+    ),
+  };
 }
 
-/** Several servers take their usual ports, where they expect each other. Of two with the same, the second takes the next. */
+/**
+ * Several servers take their usual ports, where they expect each other. Of two with the same, the
+ * second takes the next.
+ */
 function asProcesses(servers: readonly Server[], pagePort: number | undefined): PreviewProcess[] {
   const taken = new Set<number | undefined>([pagePort, ...servers.map(({ port }) => port)]);
   return servers.map(({ command, directory, role, usualPort, port: named }, index) => {
@@ -118,14 +136,24 @@ function asProcesses(servers: readonly Server[], pagePort: number | undefined): 
       while (taken.has(port)) port += 1;
       taken.add(port);
     }
-    return { command, directory, port, isServer: index === 0 || port !== undefined || role === 'api' };
+    return {
+      command,
+      directory,
+      port,
+      isServer: index === 0 || port !== undefined || role === 'api',
+    };
   });
 }
 
 /** Returns null if the settings leave the choice to detection. */
-async function configuredServers(tree: ReadTree, settings: PreviewSettings): Promise<Server[] | null> {
+async function configuredServers(
+  tree: ReadTree,
+  settings: PreviewSettings,
+): Promise<Server[] | null> {
   const { processes, command, directory, port } = settings;
-  if (processes === undefined) return (command ?? directory) === undefined ? null : [await configuredServer(tree, settings)];
+  if (processes === undefined) {
+    return (command ?? directory) === undefined ? null : [await configuredServer(tree, settings)];
+  }
   if ((command ?? directory ?? port) !== undefined) {
     throw new ProblemError({
       kind: 'missing',

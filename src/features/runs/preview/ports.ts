@@ -1,7 +1,13 @@
-/** Decides, from the ports on which a preview listens, when it has started and which port serves its page. */
+/**
+ * Decides, from the ports on which a preview listens, when it has started and which port serves its
+ * page.
+ */
 import type { PreviewProcess } from './detect-processes.ts';
 
-/** Many servers ignore `$PORT`. Another port is taken once the list of ports has not changed for this long. */
+/**
+ * Many servers ignore `$PORT`. Another port is taken once the list of ports has not changed for
+ * this long.
+ */
 export const SETTLE_MS = 3000;
 
 export type Startup =
@@ -18,11 +24,15 @@ export function startupState(
 ): Startup {
   const known = processes.flatMap(({ port }) => port ?? []);
   const servers = processes.filter(({ isServer }) => isServer);
-  if (listening.length < servers.length || known.some((port) => !listening.includes(port))) return { state: 'starting' };
+  if (listening.length < servers.length || known.some((port) => !listening.includes(port))) {
+    return { state: 'starting' };
+  }
 
   const port = processes[0]!.port ?? given;
   if (listening.includes(port)) return { state: 'started', port };
   const others = listening.filter((each) => !known.includes(each));
   if (!isSettled || others.length === 0) return { state: 'starting' };
-  return others.length === 1 ? { state: 'started', port: others[0]! } : { state: 'ambiguous', ports: others };
+  return others.length === 1
+    ? { state: 'started', port: others[0]! }
+    : { state: 'ambiguous', ports: others };
 }

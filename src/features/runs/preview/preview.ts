@@ -1,6 +1,7 @@
 /**
- * A preview runs a task's application in a checkout and a sandbox like those of a check, and serves it to a browser. It belongs
- * to the process that started it, whose supervisor ends the application on a halt and when that process dies.
+ * A preview runs a task's application in a checkout and a sandbox like those of a check, and serves
+ * it to a browser. It belongs to the process that started it, whose supervisor ends the application
+ * on a halt and when that process dies.
  */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -40,7 +41,10 @@ export interface PreviewEnding {
 export interface Preview {
   readonly commit: string;
   readonly command: string;
-  /** Resolves with the URL once the application accepts connections, or with null if the preview ends before that. */
+  /**
+   * Resolves with the URL once the application accepts connections, or with null if the preview
+   * ends before that.
+   */
   readonly url: Promise<string | null>;
   /** Resolves once the application has ended and its checkout is removed. It never rejects. */
   readonly ended: Promise<PreviewEnding>;
@@ -54,10 +58,22 @@ const PREVIEWS_MAX = 8;
 const START_MINUTES_MAX = 10;
 const HOURS_MAX = 24;
 const PORTS_MAX = 64;
-/** With `CI=true`, development servers do not exit at the end of their input. `fastapi dev` would set `FASTAPI_ENV`. */
-const VARIABLES = { CI: 'true', HOST: '127.0.0.1', BROWSER: 'none', PYTHONUNBUFFERED: '1', FASTAPI_ENV: 'development' };
+/**
+ * With `CI=true`, development servers do not exit at the end of their input. `fastapi dev` would
+ * set `FASTAPI_ENV`.
+ */
+const VARIABLES = {
+  CI: 'true',
+  HOST: '127.0.0.1',
+  BROWSER: 'none',
+  PYTHONUNBUFFERED: '1',
+  FASTAPI_ENV: 'development',
+};
 
-/** Returns at once, while the preview is still being prepared. @throws ProblemError if it cannot start. */
+/**
+ * Returns at once, while the preview is still being prepared. @throws ProblemError if it cannot
+ * start.
+ */
 export async function startPreview(
   site: PreviewSite,
   view: RunView,
@@ -78,7 +94,10 @@ interface Slot {
   readonly lock: Lock;
 }
 
-/** Previews reuse a few names, so that the next one removes the files of one whose process was killed. */
+/**
+ * Previews reuse a few names, so that the next one removes the files of one whose process was
+ * killed.
+ */
 function takeSlot(places: Places): Slot {
   const directory = join(places.prepared, 'previews');
   mkdirSync(directory, { recursive: true });
@@ -105,7 +124,13 @@ class RunningPreview implements Preview {
   /** Its reason is the `PreviewEnding`. */
   readonly #stopping = new AbortController();
 
-  constructor(site: PreviewSite, plan: PreviewPlan, scopes: readonly string[], { name, lock }: Slot, log: PreviewLog) {
+  constructor(
+    site: PreviewSite,
+    plan: PreviewPlan,
+    scopes: readonly string[],
+    { name, lock }: Slot,
+    log: PreviewLog,
+  ) {
     this.#site = site;
     this.#plan = plan;
     this.#log = log;
@@ -147,18 +172,40 @@ class RunningPreview implements Preview {
     const opened = await openUnrecordedRun(repository, name, { limits, scopes, places, passEnv });
     try {
       const exec = secrets.maskOutput(opened.io.exec);
-      const unconfined: ActivityIo = { ...opened.io, exec, signal: this.#stopping.signal, idempotencyKey: name };
-      const io = confiner({ places, access })('preview', repository, unconfined, [process.execPath]);
-      // Without `services`, it takes no lock on the granted ones, which would stall every check for as long as it runs.
-      const checks = new Checks({ places, passEnv, access, checkout: (id, into) => checkOutTree(repository, id, into, io) });
-      const target = { run: name, repository, tree, setup, sandbox, installOnline };
-      const result = await checks.withCheckout(target, 'preview', io, (checkout, options, { notes, problem, failed }) => {
-        const remarks = [...this.#plan.notes, ...notes, ...(problem === null ? [] : [problem.detail])];
-        for (const remark of remarks) this.#log(`skein: ${remark}\n`);
-        if (failed === null) return this.#serve(checkout, options);
-        this.#log(`${failed.tail}\n`);
-        throw new Error(failed.cause);
+      const unconfined: ActivityIo = {
+        ...opened.io,
+        exec,
+        signal: this.#stopping.signal,
+        idempotencyKey: name,
+      };
+      const io = confiner({ places, access })('preview', repository, unconfined, [
+        process.execPath,
+      ]);
+      // Without `services`, it takes no lock on the granted ones, which would stall every check for
+      // as long as it runs.
+      const checks = new Checks({
+        places,
+        passEnv,
+        access,
+        checkout: (id, into) => checkOutTree(repository, id, into, io),
       });
+      const target = { run: name, repository, tree, setup, sandbox, installOnline };
+      const result = await checks.withCheckout(
+        target,
+        'preview',
+        io,
+        (checkout, options, { notes, problem, failed }) => {
+          const remarks = [
+            ...this.#plan.notes,
+            ...notes,
+            ...(problem === null ? [] : [problem.detail]),
+          ];
+          for (const remark of remarks) this.#log(`skein: ${remark}\n`);
+          if (failed === null) return this.#serve(checkout, options);
+          this.#log(`${failed.tail}\n`);
+          throw new Error(failed.cause);
+        },
+      );
       throw new Error(describeExit(result));
     } finally {
       await opened.close();
@@ -180,11 +227,14 @@ class RunningPreview implements Preview {
     const urls = new Map<number, Promise<string>>();
     const expose = (port: number): void => {
       if (urls.has(port)) return;
-      if (urls.size === PORTS_MAX) return this.#end('failed', `the application has opened more than ${PORTS_MAX} ports`);
+      if (urls.size === PORTS_MAX) {
+        return this.#end('failed', `the application has opened more than ${PORTS_MAX} ports`);
+      }
       const url = proxy.expose(port);
       urls.set(port, url);
       url.then(
-        (address) => port === pagePort || this.#log(`skein: port ${port} of the preview is at ${address}\n`),
+        (address) =>
+          port === pagePort || this.#log(`skein: port ${port} of the preview is at ${address}\n`),
         (error: unknown) => this.#end('failed', errorMessage(error)),
       );
     };
@@ -197,9 +247,14 @@ class RunningPreview implements Preview {
       if (wasStarted) return;
 
       clearTimeout(timer);
-      timer = setTimeout(() => this.#end('idle', `stopped after ${idleMinutes} min without a request`), idleMinutes * 60_000);
+      timer = setTimeout(
+        () => this.#end('idle', `stopped after ${idleMinutes} min without a request`),
+        idleMinutes * 60_000,
+      );
       const page = urls.get(pagePort) ?? null;
-      void Promise.allSettled(urls.values()).then(async () => this.#ready.resolve((await page?.catch(() => null)) ?? null));
+      void Promise.allSettled(urls.values()).then(async () =>
+        this.#ready.resolve((await page?.catch(() => null)) ?? null),
+      );
     };
 
     let relay: InboundRelay;
@@ -209,20 +264,36 @@ class RunningPreview implements Preview {
       relay = await openInboundRelay({ directory: checkout.temp, expected, isPrivate, onPorts });
       const script = relay.prelude + processScript(checkout.directory, steps, processes);
       const serving = { ...options, job, exec: this.#streaming(options.exec) };
-      return await runInCheckout(script, directory, checkout, serving, HOURS_MAX * 3_600_000).finally(() => relay.close());
+      return await runInCheckout(
+        script,
+        directory,
+        checkout,
+        serving,
+        HOURS_MAX * 3_600_000,
+      ).finally(() => relay.close());
     } finally {
       clearTimeout(timer);
       proxy.close();
     }
   }
 
-  /** Returns a function that takes each report of the listening ports, and returns that of the page once all servers listen. */
+  /**
+   * Returns a function that takes each report of the listening ports, and returns that of the page
+   * once all servers listen.
+   */
   #watchStartup(): (ports: readonly number[], given: number) => number | undefined {
     let last = { ports: '', since: 0, isReported: false };
     return (ports, given) => {
       const now = performance.now();
-      if (ports.join() !== last.ports) last = { ports: ports.join(), since: now, isReported: false };
-      const startup = startupState(this.#plan.processes, ports, given, now - last.since >= SETTLE_MS);
+      if (ports.join() !== last.ports) {
+        last = { ports: ports.join(), since: now, isReported: false };
+      }
+      const startup = startupState(
+        this.#plan.processes,
+        ports,
+        given,
+        now - last.since >= SETTLE_MS,
+      );
       if (startup.state === 'ambiguous' && !last.isReported) {
         last.isReported = true;
         this.#log(

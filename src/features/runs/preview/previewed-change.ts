@@ -15,7 +15,8 @@ export interface PreviewedChange {
 /** @throws ProblemError if the run has no such task. */
 export function previewedChange(view: RunView, id: string): PreviewedChange {
   const newest = findTask(view, id);
-  const task = roundsOf(view.tasks, newest).findLast(({ cancelledBy }) => cancelledBy === undefined) ?? newest;
+  const task =
+    roundsOf(view.tasks, newest).findLast(({ cancelledBy }) => cancelledBy === undefined) ?? newest;
   if (task.state === 'landed') return { task, commit: task.commit ?? view.run.tip };
   return { task, commit: task.state === 'held' ? taskContent(task)?.commit : undefined };
 }

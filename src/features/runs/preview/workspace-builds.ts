@@ -1,4 +1,7 @@
-/** Finds the packages of a monorepo that an application imports, and whose entry points exist only after their build. */
+/**
+ * Finds the packages of a monorepo that an application imports, and whose entry points exist only
+ * after their build.
+ */
 import { posix } from 'node:path';
 import type { ReadTree } from '../workspace/io/index.ts';
 import { entryPoints } from '../checks/io/index.ts';
@@ -8,9 +11,14 @@ import type { Step } from './detect-processes.ts';
 const PACKAGE = /^(?:[^/]+\/){1,3}package\.json$/;
 
 /** Returns the builds that the applications in `directories` need, with dependencies first. */
-export async function workspaceBuilds(tree: ReadTree, directories: readonly string[]): Promise<Step[]> {
+export async function workspaceBuilds(
+  tree: ReadTree,
+  directories: readonly string[],
+): Promise<Step[]> {
   const byName = new Map<unknown, string>();
-  for (const path of tree.treeFiles.filter((each) => PACKAGE.test(each) && !each.includes('node_modules/'))) {
+  for (const path of tree.treeFiles.filter(
+    (each) => PACKAGE.test(each) && !each.includes('node_modules/'),
+  )) {
     byName.set((await readPackage(tree, posix.dirname(path))).name, posix.dirname(path));
   }
 
@@ -29,7 +37,11 @@ export async function workspaceBuilds(tree: ReadTree, directories: readonly stri
     const lacksEntry = entryPoints(manifest).some(
       (entry) => /^[^*]+\.\w+$/.test(entry) && !files.has(posix.join(directory, entry)),
     );
-    if (lacksEntry && typeof manifest.scripts?.['build'] === 'string' && !directories.includes(directory)) {
+    if (
+      lacksEntry &&
+      typeof manifest.scripts?.['build'] === 'string' &&
+      !directories.includes(directory)
+    ) {
       builds.push({ command: 'npm run build', directory });
     }
   };

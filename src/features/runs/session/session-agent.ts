@@ -14,9 +14,14 @@ const SHELL = {
   only: null,
 } as const;
 
-/** Without an agent, the program is the user's shell. @throws ProblemError for an agent that has no interactive mode. */
+/**
+ * Without an agent, the program is the user's shell. @throws ProblemError for an agent that has no
+ * interactive mode.
+ */
 export function sessionAgent(agent: work.AgentSpec | null): work.AgentSpec {
-  if (agent === null) return { ...SHELL, argv: ['sh', '-c', 'exec "$SHELL"'], resume: [], passEnv: [] };
+  if (agent === null) {
+    return { ...SHELL, argv: ['sh', '-c', 'exec "$SHELL"'], resume: [], passEnv: [] };
+  }
   if (agent.kind === 'preset') return { ...agent, timeout: SHELL.timeout };
   throw new ProblemError({
     kind: 'usage',
@@ -25,7 +30,10 @@ export function sessionAgent(agent: work.AgentSpec | null): work.AgentSpec {
   });
 }
 
-/** Every attempt belongs to an agent, also one that only takes a person's edits. This is that agent in a run that has no other. */
+/**
+ * Every attempt belongs to an agent, also one that only takes a person's edits. This is that agent
+ * in a run that has no other.
+ */
 export function standInAgent(): work.AgentSpec {
   const refusal = 'echo "this task has no agent: continue it with skein open --shell" >&2; exit 1';
   return { ...SHELL, argv: ['sh', '-c', refusal], resume: [], passEnv: [], network: false };

@@ -1,7 +1,7 @@
 /**
- * A session runs the user's shell, or an agent in its interactive mode, on a task's work. It uses the activities of an agent's
- * attempt, and so gets the same clone, sandbox, variables and services. Its edits end up in the checkout of `skein open`, from
- * which a reply hands them in.
+ * A session runs the user's shell, or an agent in its interactive mode, on a task's work. It uses
+ * the activities of an agent's attempt, and so gets the same clone, sandbox, variables and
+ * services. Its edits end up in the checkout of `skein open`, from which a reply hands them in.
  */
 import type { work } from '../contracts/index.ts';
 import type { Halts } from '../../../platform/halt/halts.ts';
@@ -47,8 +47,16 @@ export interface SessionEnding {
 type Cleanup = () => Promise<void>;
 type Ended = Pick<SessionEnding, 'reason' | 'detail'>;
 
-/** Resolves once the program has ended and its edits are saved. @throws ProblemError if it cannot start, or they cannot be saved. */
-export async function runSession(site: SessionSite, view: RunView, id: string, options: SessionOptions): Promise<SessionEnding> {
+/**
+ * Resolves once the program has ended and its edits are saved. @throws ProblemError if it cannot
+ * start, or they cannot be saved.
+ */
+export async function runSession(
+  site: SessionSite,
+  view: RunView,
+  id: string,
+  options: SessionOptions,
+): Promise<SessionEnding> {
   const { agent, terminal, signal } = options;
   const task = findTask(view, id);
   const scopes = [...runHaltScopes(view), ...agentScopes(agent)];
@@ -56,7 +64,13 @@ export async function runSession(site: SessionSite, view: RunView, id: string, o
   if (problem !== null) throw new ProblemError(problem);
   const edit = { change: view.run.tip, base: view.run.tip, step: task.step };
   const refusal = replyRejectionReason(view.run, view.tasks.length, task, { text: '', edit });
-  if (refusal !== null) throw new ProblemError({ kind: 'refused', what: refusal, next: `skein status ${view.run.spec.run}` });
+  if (refusal !== null) {
+    throw new ProblemError({
+      kind: 'refused',
+      what: refusal,
+      next: `skein status ${view.run.spec.run}`,
+    });
+  }
   findScript();
 
   const loan = await lendCheckout(site, view.run, task);
@@ -72,11 +86,15 @@ export async function runSession(site: SessionSite, view: RunView, id: string, o
     const ended = await runAndCleanUp().catch(async (error: unknown): Promise<Ended> => {
       if (error instanceof ProblemError) throw error;
       const halt = await site.halts.refusal(scopes);
-      if (halt !== null) return { reason: 'stopped', detail: `halted: ${halt.details[0] ?? halt.what}` };
+      if (halt !== null) {
+        return { reason: 'stopped', detail: `halted: ${halt.details[0] ?? halt.what}` };
+      }
       return { reason: 'failed', detail: (error as Error).message };
     });
     const { hasEdits, ignored } = await loan.save();
-    if (ignored.length > 0) terminal.note(`git ignores these new files, so they were discarded: ${ignored.join(', ')}`);
+    if (ignored.length > 0) {
+      terminal.note(`git ignores these new files, so they were discarded: ${ignored.join(', ')}`);
+    }
     const interrupted = { reason: 'interrupted', detail: 'the session was interrupted' } as const;
     return { ...(signal.aborted ? interrupted : ended), path: loan.path, hasEdits };
   } finally {
@@ -106,12 +124,23 @@ async function runProgram(
   const interactive = (launch: Launch, { servicesText }: work.AgentPayload): Launch => {
     if (servicesText !== undefined) terminal.note(servicesText);
     if (agent.kind === 'preset' && launch.session === undefined) {
-      terminal.note(`${agent.name} does not report what this session costs, so no cost or token limit covers it`);
+      terminal.note(
+        `${agent.name} does not report what this session costs, so no cost or token limit covers it`,
+      );
     }
     return bridge.wrap(launch);
   };
   const { onUsage } = spending;
-  const settings = { limits, scopes, places, passEnv, access, agents: [agent], onUsage, interactive };
+  const settings = {
+    limits,
+    scopes,
+    places,
+    passEnv,
+    access,
+    agents: [agent],
+    onUsage,
+    interactive,
+  };
   const opened = await openUnrecordedRun(repository, loan.name, settings);
   cleanups.push(() => opened.close());
 
@@ -125,17 +154,43 @@ async function runProgram(
   });
   await site.record(loan.base);
 
-  // The program prints to its own terminal, so its standard error has only the reports of services that did not start.
-  // The commands that prepare those services are not monitored, and stay silent.
+  // The program prints to its own terminal, so its standard error has only the reports of services
+  // that did not start. The commands that prepare those services are not monitored, and stay
+  // silent.
   const onStderr = (chunk: Buffer): void => terminal.note(chunk.toString().trim());
-  const exec: Exec = (argv, options) => io.exec(argv, options.onStdout === undefined ? options : { ...options, onStderr });
-  const attempt = { ...common, task: task.spec, agent, workspace, failures: [], session: null, budget };
-  const payload: work.AgentPayload = { ...attempt, services: access === undefined ? { checks } : { checks, access } };
-  const result = await spending.chargeFor(() => opened.table['work.agent'](payload, { ...io, exec }));
+  const exec: Exec = (argv, options) =>
+    io.exec(argv, options.onStdout === undefined ? options : { ...options, onStderr });
+  const attempt = {
+    ...common,
+    task: task.spec,
+    agent,
+    workspace,
+    failures: [],
+    session: null,
+    budget,
+  };
+  const payload: work.AgentPayload = {
+    ...attempt,
+    services: access === undefined ? { checks } : { checks, access },
+  };
+  const result = await spending.chargeFor(() =>
+    opened.table['work.agent'](payload, { ...io, exec }),
+  );
 
-  if (result.touched.length > 0) terminal.note(`your repository changed during the session: ${result.touched.join('; ')}`);
-  if (result.over !== undefined) return { reason: 'stopped', detail: spending.describeLimit(result.over) };
-  if (result.ended === 'timed-out') return { reason: 'stopped', detail: 'the session reached its time limit' };
-  if (result.ended === 'exit' && result.provider === undefined) return { reason: 'exited', detail: '' };
-  return { reason: 'failed', detail: result.provider?.message ?? (result.tail || 'the program was killed') };
+  if (result.touched.length > 0) {
+    terminal.note(`your repository changed during the session: ${result.touched.join('; ')}`);
+  }
+  if (result.over !== undefined) {
+    return { reason: 'stopped', detail: spending.describeLimit(result.over) };
+  }
+  if (result.ended === 'timed-out') {
+    return { reason: 'stopped', detail: 'the session reached its time limit' };
+  }
+  if (result.ended === 'exit' && result.provider === undefined) {
+    return { reason: 'exited', detail: '' };
+  }
+  return {
+    reason: 'failed',
+    detail: result.provider?.message ?? (result.tail || 'the program was killed'),
+  };
 }

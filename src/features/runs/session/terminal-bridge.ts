@@ -1,6 +1,7 @@
 /**
- * Connects a sandboxed program to the user's terminal without giving it that terminal, into whose input it could otherwise push
- * keystrokes. `script` creates a pseudo-terminal inside the sandbox, and a small bridge beside it passes on keys, sizes and output.
+ * Connects a sandboxed program to the user's terminal without giving it that terminal, into whose
+ * input it could otherwise push keystrokes. `script` creates a pseudo-terminal inside the sandbox,
+ * and a small bridge beside it passes on keys, sizes and output.
  *
  * The bridge dials out to a Unix socket, because the sandbox can write to that socket's directory.
  */
@@ -26,7 +27,10 @@ export interface SessionTerminal {
   /** Prints one of Skein's own lines. */
   readonly note: (text: string) => void;
   write(text: string): void;
-  /** Takes over the keyboard. The returned function restores the terminal, and discards the input that is still arriving. */
+  /**
+   * Takes over the keyboard. The returned function restores the terminal, and discards the input
+   * that is still arriving.
+   */
   attach(onKeys: (keys: Buffer) => void, onResize: () => void): () => Promise<void>;
 }
 
@@ -36,8 +40,9 @@ export interface TerminalBridge {
   close(): Promise<void>;
 }
 
-// The bridge's source is passed to `node -e`, so that the sandbox needs no file of this package. The `script` of BSD refuses a
-// socket as its input, so it gets a pipe. No shell could resume a program that suspends itself on Ctrl-Z, so the bridge does.
+// The bridge's source is passed to `node -e`, so that the sandbox needs no file of this package.
+// The `script` of BSD refuses a socket as its input, so it gets a pipe. No shell could resume a
+// program that suspends itself on Ctrl-Z, so the bridge does.
 const INNER = `
 const { spawn, spawnSync } = require('child_process'), fs = require('fs'), [directory, script, command] = process.argv.slice(1);
 const isLinux = process.platform === 'linux', socket = require('net').connect(directory + '/terminal.sock');
@@ -59,8 +64,13 @@ require('readline').createInterface({ input: socket }).on('error', () => process
 export function findScript(): string {
   const script = findTool('script');
   if (script !== null) return script;
-  const next = 'install it: it is in the package bsdutils on Debian and Ubuntu, and util-linux-script on Fedora';
-  throw new ProblemError({ kind: 'missing', what: 'a session needs the program `script`, which is not installed', next });
+  const next =
+    'install it: it is in the package bsdutils on Debian and Ubuntu, and util-linux-script on Fedora';
+  throw new ProblemError({
+    kind: 'missing',
+    what: 'a session needs the program `script`, which is not installed',
+    next,
+  });
 }
 
 export async function openTerminalBridge(terminal: SessionTerminal): Promise<TerminalBridge> {
@@ -73,7 +83,9 @@ export async function openTerminalBridge(terminal: SessionTerminal): Promise<Ter
     if (connection !== undefined) return void socket.destroy();
     const send = (message: object): void => void socket.write(`${JSON.stringify(message)}\n`);
     const filter = outputFilter();
-    socket.on('error', () => socket.destroy()).on('data', (chunk: Buffer) => terminal.write(filter(chunk)));
+    socket
+      .on('error', () => socket.destroy())
+      .on('data', (chunk: Buffer) => terminal.write(filter(chunk)));
     const detach = terminal.attach(
       (keys) => send({ keys: keys.toString('latin1') }),
       () => send(terminal.size()),
@@ -106,7 +118,9 @@ export async function openTerminalBridge(terminal: SessionTerminal): Promise<Ter
       server.close();
       // The last output may arrive after the program's exit has been reported.
       if (connection?.socket.closed === false) {
-        await once(connection.socket, 'close', { signal: AbortSignal.timeout(1000) }).catch(() => connection?.socket.destroy());
+        await once(connection.socket, 'close', { signal: AbortSignal.timeout(1000) }).catch(() =>
+          connection?.socket.destroy(),
+        );
       }
       await connection?.detach();
       removeAll(directory);

@@ -4,7 +4,8 @@ import { outputFilter } from './terminal-output.ts';
 /** The filtered text for every division of the input into two chunks. */
 function results(input) {
   const bytes = Buffer.from(input);
-  const filtered = (at, filter = outputFilter()) => filter(bytes.subarray(0, at)) + filter(bytes.subarray(at));
+  const filtered = (at, filter = outputFilter()) =>
+    filter(bytes.subarray(0, at)) + filter(bytes.subarray(at));
   return new Set([...bytes.keys()].map((at) => filtered(at)));
 }
 

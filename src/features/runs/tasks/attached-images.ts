@@ -1,4 +1,7 @@
-/** Reads the images that a person attaches to a run's tasks or to a reply, and stores them with the run. */
+/**
+ * Reads the images that a person attaches to a run's tasks or to a reply, and stores them with the
+ * run.
+ */
 import { hash } from 'node:crypto';
 import { mkdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -11,7 +14,12 @@ import { fileBlobs } from '../../../runtime/embedded/blobs.ts';
 import type { Places } from '../../../runtime/embedded/places.ts';
 import { temporaryName } from '../../../runtime/embedded/process-identity.ts';
 import { safeStem } from '../agents/io/attachments.ts';
-import { IMAGE_BYTES_MAX, IMAGE_TOO_LARGE, imageFormat, NOT_AN_IMAGE } from '../agents/io/images.ts';
+import {
+  IMAGE_BYTES_MAX,
+  IMAGE_TOO_LARGE,
+  imageFormat,
+  NOT_AN_IMAGE,
+} from '../agents/io/images.ts';
 
 export interface ReadImages {
   /** For the run's spec or the reply. Empty without images. */
@@ -22,7 +30,10 @@ export interface ReadImages {
 const NAME_HASH_DIGITS = 8;
 const REMEDY = 'attach another file, or leave it out';
 
-/** An image's name ends with a part of its hash, because two replies may attach different files of the same name. */
+/**
+ * An image's name ends with a part of its hash, because two replies may attach different files of
+ * the same name.
+ */
 export async function readImages(paths: readonly string[]): Promise<Outcome<ReadImages>> {
   if (paths.length > work.IMAGES_MAX) {
     return refuse({
@@ -49,11 +60,17 @@ export async function readImages(paths: readonly string[]): Promise<Outcome<Read
 }
 
 /** Call this before the run gets the message that refers to them. */
-export async function storeImages(places: Places, run: string, contents: readonly Uint8Array[]): Promise<void> {
+export async function storeImages(
+  places: Places,
+  run: string,
+  contents: readonly Uint8Array[],
+): Promise<void> {
   for (const content of contents) await fileBlobs(places.blobs(run)).put(content);
 }
 
-/** Calls `use` with the path of a temporary file for each image, for a command that attaches them. */
+/**
+ * Calls `use` with the path of a temporary file for each image, for a command that attaches them.
+ */
 export async function withImageFiles<T>(
   images: readonly { readonly name: string; readonly content: Buffer }[],
   use: (paths: readonly string[]) => Promise<T>,
@@ -64,9 +81,18 @@ export async function withImageFiles<T>(
     const paths: string[] = [];
     for (const [at, { name, content }] of images.entries()) {
       const format = imageFormat(content);
-      const why = format === undefined ? NOT_AN_IMAGE : content.length > IMAGE_BYTES_MAX ? IMAGE_TOO_LARGE : null;
+      const why =
+        format === undefined
+          ? NOT_AN_IMAGE
+          : content.length > IMAGE_BYTES_MAX
+            ? IMAGE_TOO_LARGE
+            : null;
       if (why !== null) {
-        return refuse({ kind: 'usage', what: `${JSON.stringify(name)} cannot be attached: ${why}`, next: REMEDY });
+        return refuse({
+          kind: 'usage',
+          what: `${JSON.stringify(name)} cannot be attached: ${why}`,
+          next: REMEDY,
+        });
       }
       // Two images may have the same name.
       await mkdir(join(directory, String(at)));
@@ -87,6 +113,8 @@ async function readBounded(path: string): Promise<Buffer | string> {
     if (!file.isFile()) return 'it is not a regular file';
     return file.size > IMAGE_BYTES_MAX ? IMAGE_TOO_LARGE : await readFile(path);
   } catch (error) {
-    return (error as NodeJS.ErrnoException).code === 'ENOENT' ? 'there is no such file' : errorMessage(error);
+    return (error as NodeJS.ErrnoException).code === 'ENOENT'
+      ? 'there is no such file'
+      : errorMessage(error);
   }
 }

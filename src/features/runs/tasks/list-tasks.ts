@@ -1,4 +1,7 @@
-/** Reads a task file or folder for a service, which needs a result for each task and cannot refuse the whole list. */
+/**
+ * Reads a task file or folder for a service, which needs a result for each task and cannot refuse
+ * the whole list.
+ */
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import type { ReadOptions, TaskOrigin } from './core/draft.ts';
 import type { ListedTask, TaskListing } from './core/listing.ts';
@@ -9,21 +12,34 @@ import { formatProblem, parseSource } from './read-tasks.ts';
 export type ReadingOptions = Pick<ReadOptions, 'readAs' | 'columns' | 'statuses'>;
 
 export interface ListedTasks {
-  readonly tasks: readonly (Omit<ListedTask, 'problems'> & { readonly problem: string | null; readonly origin: TaskOrigin })[];
+  readonly tasks: readonly (Omit<ListedTask, 'problems'> & {
+    readonly problem: string | null;
+    readonly origin: TaskOrigin;
+  })[];
   readonly inactive: TaskListing['inactive'];
   /**
-   * The parts that could not be read. `file` is a file or subfolder of a folder, or '' for the list itself. `cause` stays the
-   * same when lines move.
+   * The parts that could not be read. `file` is a file or subfolder of a folder, or '' for the list
+   * itself. `cause` stays the same when lines move.
    */
-  readonly misread: readonly { readonly file: string; readonly cause: string; readonly problem: string }[];
+  readonly misread: readonly {
+    readonly file: string;
+    readonly cause: string;
+    readonly problem: string;
+  }[];
   /** The notes, and the problems that belong to none of `tasks`. */
   readonly notes: readonly string[];
 }
 
-/** Matches the problems that only mean that the list has no tasks. An empty file is not one of them: it may be half saved. */
+/**
+ * Matches the problems that only mean that the list has no tasks. An empty file is not one of them:
+ * it may be half saved.
+ */
 const NO_TASKS = /^the file (?:contains|has) no task|^no Markdown file in the folder/;
 
-/** Lists the tasks, with stable ids. `shown` is the path in messages, and a dependency on one of `doneIds` is always valid. */
+/**
+ * Lists the tasks, with stable ids. `shown` is the path in messages, and a dependency on one of
+ * `doneIds` is always valid.
+ */
 export async function listTasks(
   path: string,
   shown: string,
@@ -35,7 +51,12 @@ export async function listTasks(
     (problem.isProse ? `, or have an agent draft them: skein plan --from ${shellWord(shown)}` : '');
   const origins = new Map<string, TaskOrigin>();
   const onOrigin = origins.set.bind(origins);
-  const read = await parseSource(path, shown, doneIds, { ...options, hasStableIds: true, isPerTask: true, onOrigin });
+  const read = await parseSource(path, shown, doneIds, {
+    ...options,
+    hasStableIds: true,
+    isPerTask: true,
+    onOrigin,
+  });
   if (!read.ok) return unreadable([read.problem.what]);
   if (!read.value.ok) {
     const { problems } = read.value;
@@ -51,7 +72,11 @@ export async function listTasks(
       problem: problems.map(format).join('\n') || null,
     })),
     inactive,
-    misread: misread.map((one) => ({ file: one.file ?? '', cause: one.what, problem: format(one) })),
+    misread: misread.map((one) => ({
+      file: one.file ?? '',
+      cause: one.what,
+      problem: format(one),
+    })),
     notes: [...unlisted.map(format), ...read.value.notes.map((note) => `${shown}: ${note}`)],
   };
 }

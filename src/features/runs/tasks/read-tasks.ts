@@ -1,11 +1,17 @@
 /**
- * Reads the tasks of a run from its task file or folder, from the `-m` messages of the command line, and from the tasks passed
- * through the API. The parsers report each error as a `TaskProblem`, which has a line, a message (`what`) and a remedy (`todo`).
+ * Reads the tasks of a run from its task file or folder, from the `-m` messages of the command
+ * line, and from the tasks passed through the API. The parsers report each error as a
+ * `TaskProblem`, which has a line, a message (`what`) and a remedy (`todo`).
  */
 import { createReadStream, existsSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { isAbsolute, join, relative, resolve } from 'node:path';
-import { decodeText, EncodingError, NOT_UTF8, SAVE_AS_UTF8 } from '../../../core/kernel/decode-text.ts';
+import {
+  decodeText,
+  EncodingError,
+  NOT_UTF8,
+  SAVE_AS_UTF8,
+} from '../../../core/kernel/decode-text.ts';
 import type { work } from '../contracts/index.ts';
 import type { ReadOptions } from './core/draft.ts';
 import type { Folder } from './core/folder.ts';
@@ -21,14 +27,19 @@ export interface Tasks {
   readonly notes: readonly string[];
 }
 
-const BYTES_MAX = 128 * 1024 * 1024; // more than the parser accepts in any encoding, and less than a string can hold
+// More than the parser accepts in any encoding, and less than a string can hold.
+const BYTES_MAX = 128 * 1024 * 1024;
 
 /**
- * Reads all tasks of a request. When tasks are added to a live run, `otherIds` are the ids of its existing tasks, on which the
- * new tasks may depend. `directory` is the run's working directory, relative to the top of the repository.
+ * Reads all tasks of a request. When tasks are added to a live run, `otherIds` are the ids of its
+ * existing tasks, on which the new tasks may depend. `directory` is the run's working directory,
+ * relative to the top of the repository.
  */
 export async function readTasks(
-  request: Pick<RunRequest, 'cwd' | 'tasksFile' | 'messages' | 'readAs' | 'columns' | 'statuses' | 'tasks'> &
+  request: Pick<
+    RunRequest,
+    'cwd' | 'tasksFile' | 'messages' | 'readAs' | 'columns' | 'statuses' | 'tasks'
+  > &
     Pick<ReadOptions, 'hasStableIds' | 'onOrigin'>,
   otherIds: readonly string[] = [],
   directory = '',
@@ -64,18 +75,35 @@ export async function readTasks(
     );
     if (!parsed.ok) {
       const todo = [...new Set(parsed.problems.map((problem) => problem.todo))].join('; ');
-      return refuse({ kind: 'usage', what: parsed.problems.map(({ what }) => what).join('; '), next: todo });
+      return refuse({
+        kind: 'usage',
+        what: parsed.problems.map(({ what }) => what).join('; '),
+        next: todo,
+      });
     }
     list.push(...parsed.tasks);
     notes.push(...parsed.notes);
   }
 
-  for (const { id, title, text, needs, files: claims, capabilities, attributes = {}, ...earlier } of request.tasks ?? []) {
+  for (const {
+    id,
+    title,
+    text,
+    needs,
+    files: claims,
+    capabilities,
+    attributes = {},
+    ...earlier
+  } of request.tasks ?? []) {
     const { inherited, isFollowUp, hasReply, continues } = earlier;
     const { taskFromFields } = await import('./core/task-file.ts');
     const ids = list.map((task) => task.id);
     if (id !== undefined && ids.includes(id)) {
-      return refuse({ kind: 'usage', what: `two tasks have the id ${id}`, next: 'give each its own id' });
+      return refuse({
+        kind: 'usage',
+        what: `two tasks have the id ${id}`,
+        next: 'give each its own id',
+      });
     }
 
     // The API's attribute `mends` is called `repairs` in a task file.
@@ -93,7 +121,11 @@ export async function readTasks(
 
     const parsed = taskFromFields(fields, ids, directory);
     if (!parsed.ok) {
-      return refuse({ kind: 'usage', what: parsed.problems.map(({ what }) => what).join('; '), next: parsed.problems[0]!.todo });
+      return refuse({
+        kind: 'usage',
+        what: parsed.problems.map(({ what }) => what).join('; '),
+        next: parsed.problems[0]!.todo,
+      });
     }
     list.push(
       ...parsed.tasks.map((task) => ({
@@ -109,22 +141,37 @@ export async function readTasks(
   return { ok: true, value: { list, notes } };
 }
 
-function refuseFile(problems: readonly TaskProblem[], shown: string, cwd: string, isPiped: boolean): Outcome<never> {
+function refuseFile(
+  problems: readonly TaskProblem[],
+  shown: string,
+  cwd: string,
+  isPiped: boolean,
+): Outcome<never> {
   const details = problems.map((problem) => formatProblem(problem, shown));
   // A draft replaces no file, and `tasks.md` may be the refused file itself.
   const out = existsSync(join(cwd, 'tasks.md')) ? ' --out drafted-tasks.md' : '';
   const draft = `skein plan --from ${isPiped ? '-' : shellWord(shown)}${out} --agent <agent>`;
   if (problems.some(({ isProse }) => isProse)) {
     const next = `have an agent draft the tasks: ${draft}`;
-    return refuse({ kind: 'missing', what: `the tasks of ${shown} are not clear, so nothing was started`, details, next });
+    return refuse({
+      kind: 'missing',
+      what: `the tasks of ${shown} are not clear, so nothing was started`,
+      details,
+      next,
+    });
   }
 
-  const offer = /\.(?:md|markdown|txt|rst|adoc)$/i.test(shown) ? `. To draft tasks from a specification: ${draft}` : '';
+  const offer = /\.(?:md|markdown|txt|rst|adoc)$/i.test(shown)
+    ? `. To draft tasks from a specification: ${draft}`
+    : '';
   const next = `correct ${shown}; nothing was started${offer}`;
   return refuse({ kind: 'missing', what: `${shown} cannot be used as a task file`, details, next });
 }
 
-/** Reads and parses a task file or folder, or standard input if `path` is null. `shown` is its name in messages. */
+/**
+ * Reads and parses a task file or folder, or standard input if `path` is null. `shown` is its name
+ * in messages.
+ */
 export async function parseSource(
   path: string | null,
   shown: string,
@@ -139,15 +186,23 @@ export async function parseSource(
     return refuse({
       kind: 'missing',
       what:
-        (error as NodeJS.ErrnoException).code === 'ENOENT' && (error as NodeJS.ErrnoException).path === path
+        (error as NodeJS.ErrnoException).code === 'ENOENT' &&
+        (error as NodeJS.ErrnoException).path === path
           ? `there is no task file ${path}`
           : `the task file ${shown} cannot be read: ${(error as Error).message}`,
 
       next: "correct the path, or give the task directly: skein run -m 'fix the parser' --agent <agent>",
     });
   }
-  if (Buffer.isBuffer(source)) return { ok: true, value: await parseTaskFile(source, shown, otherIds, options) };
-  if ('files' in source) return { ok: true, value: (await import('./core/task-file.ts')).parseFolder(source, otherIds, options) };
+  if (Buffer.isBuffer(source)) {
+    return { ok: true, value: await parseTaskFile(source, shown, otherIds, options) };
+  }
+  if ('files' in source) {
+    return {
+      ok: true,
+      value: (await import('./core/task-file.ts')).parseFolder(source, otherIds, options),
+    };
+  }
   return { ok: true, value: { ok: false, problems: [source] } };
 }
 
@@ -156,8 +211,14 @@ export function formatProblem({ file, line, what, todo }: TaskProblem, shown: st
 }
 
 /** Reads up to `BYTES_MAX`, so that an endless pipe or device is rejected too. */
-async function readBounded(source: string | AsyncIterable<Buffer | string>): Promise<Buffer | TaskProblem> {
-  const tooLarge = { line: 0, what: `the file has more than ${BYTES_MAX} bytes`, todo: 'split it into several runs' };
+async function readBounded(
+  source: string | AsyncIterable<Buffer | string>,
+): Promise<Buffer | TaskProblem> {
+  const tooLarge = {
+    line: 0,
+    what: `the file has more than ${BYTES_MAX} bytes`,
+    todo: 'split it into several runs',
+  };
   if (typeof source === 'string' && (await stat(source)).size > BYTES_MAX) return tooLarge;
   const chunks: Buffer[] = [];
   let size = 0;
@@ -182,15 +243,26 @@ export async function parseTaskFile(
     problems: [{ line, what, todo }],
   });
   if (bytes.length > BYTES_MAX) {
-    return parseFailure(0, `the file has ${bytes.length} bytes, more than ${BYTES_MAX}`, 'split it into several runs');
+    return parseFailure(
+      0,
+      `the file has ${bytes.length} bytes, more than ${BYTES_MAX}`,
+      'split it into several runs',
+    );
   }
   let text: string;
   try {
     text = decodeText(bytes, fileName);
   } catch (error) {
     if (!(error instanceof EncodingError)) throw error;
-    return parseFailure(error.line, NOT_UTF8, `${SAVE_AS_UTF8}. Export a spreadsheet as "CSV UTF-8"`);
+    return parseFailure(
+      error.line,
+      NOT_UTF8,
+      `${SAVE_AS_UTF8}. Export a spreadsheet as "CSV UTF-8"`,
+    );
   }
-  const [{ parseTasks }, { readCsv }] = await Promise.all([import('./core/task-file.ts'), import('./task-csv.ts')]);
+  const [{ parseTasks }, { readCsv }] = await Promise.all([
+    import('./core/task-file.ts'),
+    import('./task-csv.ts'),
+  ]);
   return parseTasks(text, fileName, readCsv, otherIds, options);
 }

@@ -7,14 +7,20 @@ import { parseTasks } from './core/task-file.ts';
 
 function read(text: string, options: ReadOptions = {}, name = 'tasks.md') {
   const parsed = parseTasks(text, name, readCsv, [], options);
-  if (!parsed.ok) throw new Error(parsed.problems.map((p) => `${p.line}: ${p.what}; ${p.todo}`).join('\n'));
+  if (!parsed.ok) {
+    throw new Error(parsed.problems.map((p) => `${p.line}: ${p.what}; ${p.todo}`).join('\n'));
+  }
   const { tasks, notes } = parsed;
   const needs = Object.fromEntries(tasks.map((task) => [task.id, task.needs]));
   return { tasks, titles: tasks.map(({ title }) => title), needs, notes: notes.join('\n') };
 }
 
 describe('the status of a user story in a task file', () => {
-  const story = (status: string, title = '# Story 2.1: Export', steps = '- [x] Route\n- [ ] Try it') =>
+  const story = (
+    status: string,
+    title = '# Story 2.1: Export',
+    steps = '- [x] Route\n- [ ] Try it',
+  ) =>
     `${title}\n\n${status}\n\n## Acceptance Criteria\n\n1. A file is offered.\n\n## Tasks\n\n${steps}\n`;
 
   it.each([
@@ -32,7 +38,9 @@ describe('the status of a user story in a task file', () => {
     'Status: ✔️',
   ])('excludes the story if it is %j', (status) => {
     for (const title of ['# Story 2.1: Export', '# Export', '---\ntitle: Export\n---']) {
-      for (const steps of [undefined, '- Route\n- Try it']) expect(read(story(status, title, steps)).titles).toEqual([]);
+      for (const steps of [undefined, '- Route\n- Try it']) {
+        expect(read(story(status, title, steps)).titles).toEqual([]);
+      }
     }
   });
 
@@ -40,36 +48,51 @@ describe('the status of a user story in a task file', () => {
     expect(read(story('', '---\nstatus: done\n---\n# Story 2.1: Export')).titles).toEqual([]);
   });
 
-  it.each(['## Status\nApproved', 'Status: ready-for-dev', '## Status\n\n## Notes\nDone', '```\nStatus: Done\n```'])(
-    'lets the story run if it is %j',
-    (status) => {
-      expect(read(story(status))).toMatchObject({ titles: ['Story 2.1: Export'], notes: expect.not.stringContaining('status') });
-    },
-  );
+  it.each([
+    '## Status\nApproved',
+    'Status: ready-for-dev',
+    '## Status\n\n## Notes\nDone',
+    '```\nStatus: Done\n```',
+  ])('lets the story run if it is %j', (status) => {
+    expect(read(story(status))).toMatchObject({
+      titles: ['Story 2.1: Export'],
+      notes: expect.not.stringContaining('status'),
+    });
+  });
 
   it('is reported if it is unknown or postpones the story, unless the `statuses` option maps it', () => {
     expect(read(story('## Status\nNot done'))).toMatchObject({
       titles: [],
       notes: expect.stringContaining('unknown status `Not done`'),
     });
-    expect(read(story('## Status\nDraft'))).toMatchObject({ titles: [], notes: expect.stringContaining('status `Draft`') });
+    expect(read(story('## Status\nDraft'))).toMatchObject({
+      titles: [],
+      notes: expect.stringContaining('status `Draft`'),
+    });
     expect(read(story('## Status\nDraft'), { statuses: { draft: 'open' } }).titles).toHaveLength(1);
   });
 
   it('holds up the tasks that need it while it is in review, even with all steps ticked', () => {
-    expect(read('## Task 1: A\nStatus: In review\n- [x] a\n## Task 2: B (needs: 1)\n- [ ] b').titles).toEqual([]);
+    expect(
+      read('## Task 1: A\nStatus: In review\n- [x] a\n## Task 2: B (needs: 1)\n- [ ] b').titles,
+    ).toEqual([]);
   });
 
   it('applies to all tasks of a plan, unless it may describe only the writing', () => {
     const plan = (status: string) => `# Plan\n**Status:** ${status}\n\n- [ ] a\n- [ ] b`;
-    expect(read(plan('Complete'))).toMatchObject({ titles: [], notes: expect.stringContaining("--read-status 'Complete=open'") });
+    expect(read(plan('Complete'))).toMatchObject({
+      titles: [],
+      notes: expect.stringContaining("--read-status 'Complete=open'"),
+    });
     expect(read(plan('Complete'), { statuses: { Complete: 'open' } }).titles).toEqual(['a', 'b']);
     expect(read(plan('Draft')).titles).toEqual(['a', 'b']);
     expect(read(plan('Agreed')).titles).toEqual(['a', 'b']);
   });
 
   it('of one section does not apply to the others', () => {
-    expect(read('# Plan\n## Phase 1\nStatus: Done\n- [x] a\n## Phase 2\n- [ ] b').titles).toEqual(['b']);
+    expect(read('# Plan\n## Phase 1\nStatus: Done\n- [x] a\n## Phase 2\n- [ ] b').titles).toEqual([
+      'b',
+    ]);
   });
 });
 
@@ -107,7 +130,9 @@ Ask the architect.
   });
 
   it('causes a warning if its story headings are indented under a list item', () => {
-    expect(read(`1. ${prd.replaceAll('\n', '\n   ')}`).notes).toContain('task headings are indented below this item');
+    expect(read(`1. ${prd.replaceAll('\n', '\n   ')}`).notes).toContain(
+      'task headings are indented below this item',
+    );
   });
 });
 
@@ -134,7 +159,8 @@ describe('the acceptance criteria in a plan', () => {
   });
 
   it('are not tasks in a checklist, unless the user says so', () => {
-    const text = '## Search criteria\n- [ ] Add a filter\n## Build\n- [ ] Index it\n## Success criteria\n### Speed\n- [ ] Fast\n';
+    const text =
+      '## Search criteria\n- [ ] Add a filter\n## Build\n- [ ] Index it\n## Success criteria\n### Speed\n- [ ] Fast\n';
     expect(read(text)).toMatchObject({
       titles: ['Add a filter', 'Index it'],
       notes: expect.stringContaining('line 7: criteria are not tasks'),
@@ -145,7 +171,10 @@ describe('the acceptance criteria in a plan', () => {
 
 it.each([
   ['# Shop\n', 'has no task'],
-  ['<<<<<<< HEAD\n- [ ] a\n=======\n- [x] a\n>>>>>>> other\n', '1: the file has an unresolved merge conflict'],
+  [
+    '<<<<<<< HEAD\n- [ ] a\n=======\n- [x] a\n>>>>>>> other\n',
+    '1: the file has an unresolved merge conflict',
+  ],
 ])('%j gives no task', (text, expected) => {
   expect(() => read(text)).toThrow(expected);
 });
@@ -157,7 +186,13 @@ describe('user-defined column mappings for a task file', () => {
     'L-2,Pagar,,Em andamento,L-1',
     'L-3,Listar,,Concluído,',
   ];
-  const columns = { 'chave da item': 'id', Resumo: 'title', Descrição: 'text', Situação: 'status', 'Bloqueado por': 'needs' };
+  const columns = {
+    'chave da item': 'id',
+    Resumo: 'title',
+    Descrição: 'text',
+    Situação: 'status',
+    'Bloqueado por': 'needs',
+  };
   const statuses = { 'Em andamento': 'open', Concluído: 'done' };
 
   it.each([
@@ -180,7 +215,11 @@ describe('user-defined column mappings for a task file', () => {
 
   it.each([
     [{}, 'a.csv', "--column 'NAME=title'"],
-    [{ columns: { ...columns, Pai: 'parent' } }, 'a.csv', '--column names `Pai`, but the table has no such column'],
+    [
+      { columns: { ...columns, Pai: 'parent' } },
+      'a.csv',
+      '--column names `Pai`, but the table has no such column',
+    ],
     [{ columns: { Resumo: 'titel' } }, 'a.csv', '`titel` is not a field'],
     [{ columns, statuses: { Feito: 'pronto' } }, 'a.csv', '`pronto` is not a state'],
     [{ columns }, 'a.json', 'only to CSV'],
@@ -221,7 +260,12 @@ describe('phases in JSON and YAML', () => {
     const { needs, tasks } = read(text, {}, name);
     expect(needs).toEqual({ 2: [], 3: ['2'], 4: ['3', '2'], 5: ['3', '4'] });
     expect(tasks[1]!.text).toBe('Part of: Cart\n\nKeep items.');
-    expect(read(text, { readAs: ['unordered'] }, name).needs).toEqual({ 2: [], 3: [], 4: ['3'], 5: [] });
+    expect(read(text, { readAs: ['unordered'] }, name).needs).toEqual({
+      2: [],
+      3: [],
+      4: ['3'],
+      5: [],
+    });
   });
 
   it.each([
@@ -245,7 +289,10 @@ it('parsing with per-task errors yields the same tasks as strict parsing, and re
   fc.assert(
     fc.property(fc.array(entry, { minLength: 1, maxLength: 4 }), (entries) => {
       const parse = (isPerTask: boolean) =>
-        parseTasks(JSON.stringify(entries), 't.json', readCsv, [], { isPerTask, hasStableIds: true });
+        parseTasks(JSON.stringify(entries), 't.json', readCsv, [], {
+          isPerTask,
+          hasStableIds: true,
+        });
       const [run, service] = [parse(false), parse(true)];
       if (!service.ok) throw new Error(service.problems[0]!.what);
       const { tasks, unlisted } = service.listing!;

@@ -5,7 +5,11 @@ import type { CsvReader } from './core/task-file.ts';
 
 export const readCsv: CsvReader = (text, delimiter) => {
   if (hasTooManyRows(text, delimiter)) {
-    return { line: 0, what: `the file has more than ${RECORDS_MAX} rows`, todo: 'split it into several runs' };
+    return {
+      line: 0,
+      what: `the file has more than ${RECORDS_MAX} rows`,
+      todo: 'split it into several runs',
+    };
   }
   const rows: { line: number; cells: string[] }[] = [];
   let line = 1;
@@ -13,7 +17,8 @@ export const readCsv: CsvReader = (text, delimiter) => {
     parse(text, {
       delimiter,
       record_delimiter: '\n',
-      relax_column_count: true, // CSV exports of the Linear issue tracker have rows that are shorter than the header
+      // CSV exports of the Linear issue tracker have rows that are shorter than the header.
+      relax_column_count: true,
       relax_quotes: true,
       ltrim: true,
       on_record: (cells: string[], { lines }) => {
@@ -24,8 +29,13 @@ export const readCsv: CsvReader = (text, delimiter) => {
     });
   } catch (error) {
     if (!(error instanceof CsvError)) throw error;
-    const what = error.code === 'CSV_QUOTE_NOT_CLOSED' ? 'a quoted value is never closed' : error.code;
-    return { line, what: `not valid CSV: ${what}`, todo: 'close the quote, and double any quote inside a value' };
+    const what =
+      error.code === 'CSV_QUOTE_NOT_CLOSED' ? 'a quoted value is never closed' : error.code;
+    return {
+      line,
+      what: `not valid CSV: ${what}`,
+      todo: 'close the quote, and double any quote inside a value',
+    };
   }
   return rows;
 };
@@ -44,8 +54,8 @@ function hasTooManyRows(text: string, delimiter: string): boolean {
       if (isRowEmpty) rows++;
       isRowEmpty = false;
       startsCell = char === '"' && startsCell;
-      // Skip to the closing quote. If another quote follows directly, the pair is an escaped quote, and the next iteration skips
-      // the rest of the value.
+      // Skip to the closing quote. If another quote follows directly, the pair is an escaped quote,
+      // and the next iteration skips the rest of the value.
       if (startsCell && (i = text.indexOf('"', i + 1)) < 0) break;
     }
   }

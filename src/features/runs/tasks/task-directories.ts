@@ -1,6 +1,6 @@
 /**
- * Validates the working directories of a run and its tasks against the base commit, and adds notes that tell the user where the
- * agents will work.
+ * Validates the working directories of a run and its tasks against the base commit, and adds notes
+ * that tell the user where the agents will work.
  */
 import { realpath } from 'node:fs/promises';
 import { isAbsolute, relative, resolve } from 'node:path';
@@ -26,8 +26,13 @@ export async function resolveRunDirectories(
   top: string,
 ): Promise<Outcome<RunDirectories>> {
   const { cwd, directory } = request;
-  if (directory === undefined) return { ok: true, value: { directory: '', startedIn: (await relativeToTop(top, cwd)) ?? '' } };
-  const found = typeof directory === 'string' && directory !== '' ? await relativeToTop(top, resolve(cwd, directory)) : null;
+  if (directory === undefined) {
+    return { ok: true, value: { directory: '', startedIn: (await relativeToTop(top, cwd)) ?? '' } };
+  }
+  const found =
+    typeof directory === 'string' && directory !== ''
+      ? await relativeToTop(top, resolve(cwd, directory))
+      : null;
   if (found !== null) return { ok: true, value: { directory: found, startedIn: '' } };
   return refuse({
     kind: 'usage',
@@ -38,9 +43,9 @@ export async function resolveRunDirectories(
 }
 
 /**
- * Checks that the tasks' directories exist. `files` are the paths of the commit that agents start from. Returns the tasks and the
- * notes. If the run was started in a subdirectory, each task without a directory gets the field `startedIn`, as a hint to its
- * agent.
+ * Checks that the tasks' directories exist. `files` are the paths of the commit that agents start
+ * from. Returns the tasks and the notes. If the run was started in a subdirectory, each task
+ * without a directory gets the field `startedIn`, as a hint to its agent.
  */
 export function checkTaskDirectories(
   tasks: readonly work.TaskSpec[],
@@ -54,9 +59,11 @@ export function checkTaskDirectories(
     if (name === '') continue;
     const isCommitted = files.some((file) => file.startsWith(`${name}/`));
     // A file at this path, or at one of its parents, makes it impossible to create the directory.
-    const blockingFile = isCommitted ? undefined : files.find((file) => `${name}/`.startsWith(`${file}/`));
-    // Find a task that cannot work in the missing directory. A task with dependencies (`needs`) is accepted, because one of its
-    // dependencies may create the directory.
+    const blockingFile = isCommitted
+      ? undefined
+      : files.find((file) => `${name}/`.startsWith(`${file}/`));
+    // Find a task that cannot work in the missing directory. A task with dependencies (`needs`) is
+    // accepted, because one of its dependencies may create the directory.
     const impossibleTask = isCommitted
       ? undefined
       : tasksHere.find(({ needs }) => needs.length === 0 || blockingFile !== undefined);
@@ -64,7 +71,8 @@ export function checkTaskDirectories(
       return refuse({
         kind: 'missing',
         what: `${name}, the working directory of ${name === directory ? 'the run' : `task ${impossibleTask.id}`}, is not a directory in the last commit`,
-        details: blockingFile === undefined ? [] : [`${blockingFile} is a file, a link or a submodule`],
+        details:
+          blockingFile === undefined ? [] : [`${blockingFile} is a file, a link or a submodule`],
         next: 'correct the path or commit the directory; in a task file and in skein.yaml it is relative to the top of the repository',
       });
     }
@@ -91,29 +99,42 @@ export function checkTaskDirectories(
     notes.push(`checks and goals cover the whole repository, not only ${directory || startedIn}`);
   }
 
-  if (startedIn === '' || atTop.length === 0) return { ok: true, value: { tasks: [...tasks], notes } };
+  if (startedIn === '' || atTop.length === 0) {
+    return { ok: true, value: { tasks: [...tasks], notes } };
+  }
   notes.push(
     `started in ${startedIn}: agents are told so, but they start at the top of the repository, and claims and checks are relative to the top; to work in ${startedIn}, add --directory .`,
     ...misplacedClaims(atTop, startedIn, files),
   );
   return {
     ok: true,
-    value: { tasks: tasks.map((task) => (task.directory === undefined ? { ...task, startedIn } : task)), notes },
+    value: {
+      tasks: tasks.map((task) => (task.directory === undefined ? { ...task, startedIn } : task)),
+      notes,
+    },
   };
 }
 
 /**
- * Returns notes about claims that seem to be written relative to `startedIn`: they match a file from there, but none from the top
- * of the repository.
+ * Returns notes about claims that seem to be written relative to `startedIn`: they match a file
+ * from there, but none from the top of the repository.
  */
-function misplacedClaims(tasks: readonly work.TaskSpec[], startedIn: string, files: readonly string[]): string[] {
-  const nearby = files.flatMap((file) => (file.startsWith(`${startedIn}/`) ? file.slice(startedIn.length + 1) : []));
+function misplacedClaims(
+  tasks: readonly work.TaskSpec[],
+  startedIn: string,
+  files: readonly string[],
+): string[] {
+  const nearby = files.flatMap((file) =>
+    file.startsWith(`${startedIn}/`) ? file.slice(startedIn.length + 1) : [],
+  );
   const notes: string[] = [];
   for (const claim of new Set(tasks.flatMap(({ claims }) => claims).slice(0, 100))) {
     const glob = compileGlob(claim);
     const matches = (path: string): boolean => glob.ok && glob.matches(path);
     if (nearby.some(matches) && !files.some(matches)) {
-      notes.push(`the claim ${claim} matches no file from the top of the repository; did you mean ${startedIn}/${claim}?`);
+      notes.push(
+        `the claim ${claim} matches no file from the top of the repository; did you mean ${startedIn}/${claim}?`,
+      );
     }
   }
   return notes.slice(0, SHOWN_MAX);
@@ -123,6 +144,7 @@ function misplacedClaims(tasks: readonly work.TaskSpec[], startedIn: string, fil
 async function relativeToTop(top: string, path: string): Promise<string | null> {
   const real = (one: string): Promise<string> => realpath(one).catch(() => one);
   const found = relative(await real(top), await real(path));
-  const isOutside = isAbsolute(found) || found.split('/').some((name) => name === '..' || name === '.git');
+  const isOutside =
+    isAbsolute(found) || found.split('/').some((name) => name === '..' || name === '.git');
   return isOutside || found.length > DIRECTORY_MAX ? null : found;
 }

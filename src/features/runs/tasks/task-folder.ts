@@ -9,17 +9,23 @@ import type { TaskProblem } from './core/task-file.ts';
 const FILES_MAX = 2 * TASKS_MAX;
 const BYTES_MAX = 32 * 1024 * 1024;
 const MARKDOWN = /\.(?:md|markdown)$/i;
-/** The subfolders whose tasks do not run. They are read because open tasks may name them as dependencies. */
+/**
+ * The subfolders whose tasks do not run. They are read because open tasks may name them as
+ * dependencies.
+ */
 const FOLDER_STATES: readonly (readonly [RegExp, State])[] = [
   [/^[\d_ -]*(?:completed?|done|closed|finished|archived?|archives|cancell?ed)$/i, 'done'],
-  [/^[\d_ -]*(?:drafts?|templates?|ideas|icebox|deferred|blocked|on[_ -]?hold|(?:in[_ -]?)?review)$/i, 'postponed'],
+  [
+    /^[\d_ -]*(?:drafts?|templates?|ideas|icebox|deferred|blocked|on[_ -]?hold|(?:in[_ -]?)?review)$/i,
+    'postponed',
+  ],
 ];
 
 type Found = Omit<FolderFile, 'text'>;
 
 /**
- * Reads a folder. In the layout of the Backlog.md tool, only `tasks/` and `completed/` are read: the documents and decisions
- * beside them have titles too.
+ * Reads a folder. In the layout of the Backlog.md tool, only `tasks/` and `completed/` are read:
+ * the documents and decisions beside them have titles too.
  */
 export function readFolder(path: string): Folder | TaskProblem {
   const isFolder = (name: string): boolean => {
@@ -31,7 +37,8 @@ export function readFolder(path: string): Folder | TaskProblem {
   };
 
   const tasks = isFolder('tasks') ? 'tasks' : '.';
-  const completed = tasks === 'tasks' ? 'completed' : basename(path) === 'tasks' ? '../completed' : null;
+  const completed =
+    tasks === 'tasks' ? 'completed' : basename(path) === 'tasks' ? '../completed' : null;
 
   const found: Found[] = [];
   const notes: [string, string][] = [];
@@ -44,8 +51,11 @@ export function readFolder(path: string): Folder | TaskProblem {
     for (const entry of visibleEntries(join(path, folder))) {
       const name = join(folder, entry.name);
       if (entry.isDirectory()) {
-        const own = state ?? FOLDER_STATES.find(([pattern]) => pattern.test(entry.name))?.[1] ?? null;
-        if (own !== state) notes.push([`${name}/`, 'its tasks are left out, because of the name of the folder']);
+        const own =
+          state ?? FOLDER_STATES.find(([pattern]) => pattern.test(entry.name))?.[1] ?? null;
+        if (own !== state) {
+          notes.push([`${name}/`, 'its tasks are left out, because of the name of the folder']);
+        }
         try {
           visit(name, own);
         } catch (error) {
@@ -65,7 +75,12 @@ export function readFolder(path: string): Folder | TaskProblem {
     const others = visibleEntries(path).filter(
       ({ name }) => name !== tasks && name !== completed && (MARKDOWN.test(name) || isFolder(name)),
     );
-    if (others.length > 0) notes.push([others.map(({ name }) => name).join(', '), 'not read; only tasks/ and completed/ are']);
+    if (others.length > 0) {
+      notes.push([
+        others.map(({ name }) => name).join(', '),
+        'not read; only tasks/ and completed/ are',
+      ]);
+    }
   }
 
   if (found.length > FILES_MAX) return tooLarge(`${FILES_MAX} Markdown files`);
@@ -90,11 +105,20 @@ function readFiles(path: string, found: readonly Found[]): FolderFile[] | null {
       const entry = file.problem === undefined ? statSync(join(path, file.name)) : null;
       if (entry?.isFile() === false) continue;
       if ((size += entry?.size ?? 0) > BYTES_MAX) return null;
-      files.push({ ...file, text: entry === null ? '' : decodeText(readFileSync(join(path, file.name)), 'the file') });
+      files.push({
+        ...file,
+        text: entry === null ? '' : decodeText(readFileSync(join(path, file.name)), 'the file'),
+      });
     } catch (error) {
-      // Without its state, the file of a finished task is reported too. Other tasks may depend on its id.
+      // Without its state, the file of a finished task is reported too. Other tasks may depend on
+      // its id.
       if (error instanceof EncodingError) {
-        files.push({ ...file, state: null, text: '', problem: { what: error.what, todo: SAVE_AS_UTF8 } });
+        files.push({
+          ...file,
+          state: null,
+          text: '',
+          problem: { what: error.what, todo: SAVE_AS_UTF8 },
+        });
       } else {
         files.push({ ...file, text: '', problem: cannotOpen(error) });
       }
@@ -104,7 +128,10 @@ function readFiles(path: string, found: readonly Found[]): FolderFile[] | null {
 }
 
 function cannotOpen(error: unknown): NonNullable<FolderFile['problem']> {
-  return { what: `it cannot be read: ${(error as Error).message}`, todo: 'make it readable, or remove it' };
+  return {
+    what: `it cannot be read: ${(error as Error).message}`,
+    todo: 'make it readable, or remove it',
+  };
 }
 
 function tooLarge(what: string): TaskProblem {

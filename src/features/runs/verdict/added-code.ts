@@ -1,10 +1,11 @@
 /**
- * Analyses what a change adds to the code and tests. A change is verified by tests that fail on the old code and pass on the new
- * code. But if tests fail on the old code only because a new name is missing, that proves nothing about behaviour. This file
- * detects that case.
+ * Analyses what a change adds to the code and tests. A change is verified by tests that fail on the
+ * old code and pass on the new code. But if tests fail on the old code only because a new name is
+ * missing, that proves nothing about behaviour. This file detects that case.
  *
- * It also builds a replacement for the old code: the new code, with each new function "emptied" so that it returns at once. There
- * the names exist, so the tests can fail only because the behaviour is missing.
+ * It also builds a replacement for the old code: the new code, with each new function "emptied" so
+ * that it returns at once. There the names exist, so the tests can fail only because the behaviour
+ * is missing.
  */
 import type { ChangedFile, FileVersion } from '../checks/io/mixed-trees.ts';
 import { baseName, isCode, isTestFile } from './core/screening/file-roles.ts';
@@ -33,9 +34,11 @@ export class AddedCode {
   private constructor(change: Change, sources: readonly Source[]) {
     this.#change = change;
     this.#code = sources.filter(({ path }) => !isTestFile(path));
-    // A source file with inline tests, such as Rust tests or Python doctests, counts as both code and tests.
+    // A source file with inline tests, such as Rust tests or Python doctests, counts as both code
+    // and tests.
     this.#tests = sources.filter(
-      ({ path, after }) => isTestFile(path) || /#\[test\]|\/\/\/ ```|>>> |import\.meta\.vitest/.test(after),
+      ({ path, after }) =>
+        isTestFile(path) || /#\[test\]|\/\/\/ ```|>>> |import\.meta\.vitest/.test(after),
     );
   }
 
@@ -58,15 +61,18 @@ export class AddedCode {
   }
 
   /**
-   * Whether tests may have failed on the previous code only because something that the change adds did not exist yet. There are
-   * two signs:
+   * Whether tests may have failed on the previous code only because something that the change adds
+   * did not exist yet. There are two signs:
    * - The test `output` reports a new file or name as missing.
-   * - The failing tests are themselves new (`byNewTests`), and their lines use a new file or name. This covers a test that merely
-   * asserts that a name exists, which fails without a load error.
+   * - The failing tests are themselves new (`byNewTests`), and their lines use a new file or name.
+   *   This covers a test that merely asserts that a name exists, which fails without a load error.
    */
   async mayExplainFailure(output: string, byNewTests: boolean): Promise<boolean> {
     const newFiles = this.#code.flatMap(({ path, file }) => (file.before === null ? [path] : []));
-    if (reportsMissingFile(output, newFiles) || (byNewTests && newFiles.some((path) => this.addsToTests(baseName(path))))) {
+    if (
+      reportsMissingFile(output, newFiles) ||
+      (byNewTests && newFiles.some((path) => this.addsToTests(baseName(path))))
+    ) {
       return true;
     }
 
@@ -76,7 +82,9 @@ export class AddedCode {
     if (missing.some((name) => !existing.has(name))) return true;
 
     // Next, look at the words that occur both in the added test lines and in the added code.
-    const used = byNewTests ? [...wordsIn(this.#tests.map(addedLines))].filter((name) => added.has(name)) : [];
+    const used = byNewTests
+      ? [...wordsIn(this.#tests.map(addedLines))].filter((name) => added.has(name))
+      : [];
     const checkedForExistence = wordsIn(
       this.#tests.flatMap((source) =>
         addedLines(source)
@@ -84,12 +92,25 @@ export class AddedCode {
           .filter((line) => EXISTENCE.test(line)),
       ),
     );
-    const declared = new Set(this.#code.flatMap(({ after }) => [...after.matchAll(TOP_LEVEL_NAME)].map((it) => it[1] ?? it[2])));
-    if (used.some((name) => (declared.has(name) || checkedForExistence.has(name)) && !existing.has(name))) return true;
+    const declared = new Set(
+      this.#code.flatMap(({ after }) =>
+        [...after.matchAll(TOP_LEVEL_NAME)].map((it) => it[1] ?? it[2]),
+      ),
+    );
+    if (
+      used.some(
+        (name) => (declared.has(name) || checkedForExistence.has(name)) && !existing.has(name),
+      )
+    ) {
+      return true;
+    }
 
     // A word that already occurred in the old code may still be the name of a new function.
     const suspects = [...missing, ...used];
-    return suspects.length > 0 && (await this.#emptyFunctions()).names.some((name) => suspects.includes(name));
+    return (
+      suspects.length > 0 &&
+      (await this.#emptyFunctions()).names.some((name) => suspects.includes(name))
+    );
   }
 
   get hasAssertion(): boolean {
@@ -102,21 +123,28 @@ export class AddedCode {
   }
 
   /**
-   * Returns the change's tree with its new functions emptied. Returns null if no function could be emptied, or if the changed
-   * tests have no assertion and so could fail only by crashing.
+   * Returns the change's tree with its new functions emptied. Returns null if no function could be
+   * emptied, or if the changed tests have no assertion and so could fail only by crashing.
    */
   async emptiedTree(lintSafe: boolean = false): Promise<string | null> {
     const { panics, ...emptied } = await this.#emptyFunctions();
     const files = lintSafe ? emptied.lintSafeFiles : emptied.files;
-    // Choose the test text that must contain an assertion. Normally it is the whole file, since a new row in a table-driven test
-    // has no assertion of its own. `panics` means that the emptied functions panic, because they have no empty value to return.
-    // Any test that calls them then fails, so the added lines themselves must assert.
-    const tests = this.#tests.map((source) => (panics ? addedLines(source) : source.after)).filter((text) => text !== '');
-    if (files.size === 0 || (tests.length > 0 && !tests.some((text) => ASSERTION.test(text)))) return null;
+    // Choose the test text that must contain an assertion. Normally it is the whole file, since a
+    // new row in a table-driven test has no assertion of its own. `panics` means that the emptied
+    // functions panic, because they have no empty value to return. Any test that calls them then
+    // fails, so the added lines themselves must assert.
+    const tests = this.#tests
+      .map((source) => (panics ? addedLines(source) : source.after))
+      .filter((text) => text !== '');
+    if (files.size === 0 || (tests.length > 0 && !tests.some((text) => ASSERTION.test(text)))) {
+      return null;
+    }
     const { trees, newTree } = this.#change;
     const versions = new Map<string, FileVersion>();
     for (const { path, file } of this.#code) {
-      if (files.has(path)) versions.set(path, await trees.store(files.get(path)!, file.after!.mode));
+      if (files.has(path)) {
+        versions.set(path, await trees.store(files.get(path)!, file.after!.mode));
+      }
     }
     return trees.edited(newTree, versions);
   }
@@ -130,7 +158,8 @@ export class AddedCode {
 export function addedLines({ before, after }: SourceChange): string {
   const unmatched = new Map<string, number>();
   for (const line of before.split('\n')) unmatched.set(line, (unmatched.get(line) ?? 0) + 1);
-  const isAdded = (line: string): boolean => unmatched.set(line, (unmatched.get(line) ?? 0) - 1).get(line)! < 0;
+  const isAdded = (line: string): boolean =>
+    unmatched.set(line, (unmatched.get(line) ?? 0) - 1).get(line)! < 0;
   return after.split('\n').filter(isAdded).join('\n');
 }
 

@@ -1,6 +1,7 @@
 /**
- * A task that adds a key to a dictionary breaks every test that compares that dictionary exactly. Such a test is amended: its
- * previous version gets the items that the task names, and nothing else of the edit. That version then judges the change.
+ * A task that adds a key to a dictionary breaks every test that compares that dictionary exactly.
+ * Such a test is amended: its previous version gets the items that the task names, and nothing else
+ * of the edit. That version then judges the change.
  */
 import type { work } from '../contracts/index.ts';
 import { checksStyle, type FileVersion, type Verdict } from '../checks/io/index.ts';
@@ -26,9 +27,10 @@ export interface FailingTests {
 }
 
 /**
- * Returns the amended files, and the tree that has them with the old code. Returns null unless they repair a test. A repaired test
- * must fail on the old code, which shows that it demands the new item. One that passes there was only given other input, or
- * tolerates more, as with a longer list of exceptions.
+ * Returns the amended files, and the tree that has them with the old code. Returns null unless they
+ * repair a test. A repaired test must fail on the old code, which shows that it demands the new
+ * item. One that passes there was only given other input, or tolerates more, as with a longer list
+ * of exceptions.
  */
 export async function amendTests(
   runs: TrialRuns,
@@ -38,8 +40,16 @@ export async function amendTests(
   if (Object.keys(files).length === 0) return null;
 
   const onNewCode = await withAmendedFiles(runs, restored.tree, files);
-  const { tree: onOldCode } = await swapTests(await runs.change(oldCode, onNewCode), use, 'before', roles);
-  const run = async (tree: string, wants: (spec: work.CheckSpec) => boolean): Promise<ReadonlyMap<string, Verdict>> =>
+  const { tree: onOldCode } = await swapTests(
+    await runs.change(oldCode, onNewCode),
+    use,
+    'before',
+    roles,
+  );
+  const run = async (
+    tree: string,
+    wants: (spec: work.CheckSpec) => boolean,
+  ): Promise<ReadonlyMap<string, Verdict>> =>
     (await runs.verdicts(tree, specs, { wants, blames: () => false })) ?? new Map();
   const asWritten = await run(restored.tree, ({ command }) => !checksStyle(command));
   const fails = ({ name }: work.CheckSpec): boolean => asWritten.get(name)?.status === 'red';
@@ -63,10 +73,16 @@ export async function amendTests(
   return repairs === 0 ? null : { files, onOldCode };
 }
 
-export async function withAmendedFiles(runs: TrialRuns, tree: string, files: AmendedFiles = {}): Promise<string> {
+export async function withAmendedFiles(
+  runs: TrialRuns,
+  tree: string,
+  files: AmendedFiles = {},
+): Promise<string> {
   const trees = await runs.trees();
   const edits = new Map<string, FileVersion>();
-  for (const [path, text] of Object.entries(files)) edits.set(path, await trees.store(text, await trees.mode(tree, path)));
+  for (const [path, text] of Object.entries(files)) {
+    edits.set(path, await trees.store(text, await trees.mode(tree, path)));
+  }
   return trees.edited(tree, edits);
 }
 
@@ -81,16 +97,23 @@ async function amendedFiles(runs: TrialRuns, restored: Swapped): Promise<Amended
   await trees.load(edited.flatMap(({ before, after }) => [before, after]));
   const entries = edited.flatMap(({ path, before, after }) => {
     const old = trees.text(before) ?? '';
-    const text = withGainedItems(path, old, trees.text(after) ?? '', (name) => namesItem(asked, name));
+    const text = withGainedItems(path, old, trees.text(after) ?? '', (name) =>
+      namesItem(asked, name),
+    );
     return text === old ? [] : [[path, text] as const];
   });
   return Object.fromEntries(entries);
 }
 
-/** Returns the tests of `verdict` that pass in `other`. A check that names no tests counts as one test. */
+/**
+ * Returns the tests of `verdict` that pass in `other`. A check that names no tests counts as one
+ * test.
+ */
 function passedTests(verdict: Verdict, other: Verdict): Set<string> {
   if (verdict.tests === null) return new Set(other.status === 'green' ? [verdict.check] : []);
   return new Set(
-    pairVerdicts(verdict, other).flatMap(({ before, after }) => (before && after?.state === 'pass' ? before.name : [])),
+    pairVerdicts(verdict, other).flatMap(({ before, after }) =>
+      before && after?.state === 'pass' ? before.name : [],
+    ),
   );
 }

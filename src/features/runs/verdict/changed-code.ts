@@ -1,4 +1,7 @@
-/** Reads the code that a change adds or edits, once, before its checks run, so that their run can record which of it they execute. */
+/**
+ * Reads the code that a change adds or edits, once, before its checks run, so that their run can
+ * record which of it they execute.
+ */
 import type { work } from '../contracts/index.ts';
 import type { ActivityIo, Places } from '../../../runtime/embedded/index.ts';
 import { type CoverageProbe, TreeEditor } from '../checks/io/index.ts';
@@ -15,7 +18,8 @@ export interface ChangedCode extends ChangedSources {
   readonly probe: CoverageProbe | undefined;
 }
 
-const OTHER_LANGUAGES = /\.(?:clj[sc]?|cr|elm|erl|f90|fs|hs|jl|mm?|ml|nim|pm|ps1|pyx|r|sol|vb|zig)$/i;
+const OTHER_LANGUAGES =
+  /\.(?:clj[sc]?|cr|elm|erl|f90|fs|hs|jl|mm?|ml|nim|pm|ps1|pyx|r|sol|vb|zig)$/i;
 const CONFIGURATION_FILES = ['*vite*.*js', '*vite*.*ts', '*config*.*js', '*config*.*ts'];
 
 /** Reads the change from `parent` to the payload's tree. `checks` are those that will run on it. */
@@ -26,14 +30,30 @@ export async function readChangedCode(
   checks: readonly work.CheckSpec[],
   io: ActivityIo,
 ): Promise<ChangedCode> {
-  const sources = await readChangedSources(await TreeEditor.open(io, places, payload), payload, parent, checks, io);
+  const sources = await readChangedSources(
+    await TreeEditor.open(io, places, payload),
+    payload,
+    parent,
+    checks,
+    io,
+  );
   const programs = sources.files.filter(hasChangedCode);
-  const lines = new Map(programs.map(({ path, hunks }) => [path, new Set(hunks.flatMap((hunk) => hunk.lines))]));
-  return { ...sources, lines, probe: lines.size === 0 ? undefined : await changedLinesProbe(lines, payload, io) };
+  const lines = new Map(
+    programs.map(({ path, hunks }) => [path, new Set(hunks.flatMap((hunk) => hunk.lines))]),
+  );
+  return {
+    ...sources,
+    lines,
+    probe: lines.size === 0 ? undefined : await changedLinesProbe(lines, payload, io),
+  };
 }
 
 /** Returns what records whether these lines of the payload's tree run. */
-export async function changedLinesProbe(lines: ChangedLines, payload: work.CheckPayload, io: ActivityIo): Promise<CoverageProbe> {
+export async function changedLinesProbe(
+  lines: ChangedLines,
+  payload: work.CheckPayload,
+  io: ActivityIo,
+): Promise<CoverageProbe> {
   const search = ['-l', '--all-match', '-e', 'coverage', '-e', 'enabled'];
   const mayEnableVitestCoverage =
     [...lines.keys()].some((path) => /\.(?:[cm]?[jt]sx?|vue|svelte)$/.test(path)) &&

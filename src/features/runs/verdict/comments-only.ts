@@ -14,13 +14,17 @@ const DIRECTIVE =
   /^#!|\/\/(?:go:|export |\s*\+build|\s*(?:Unordered o|O)utput:|\/\s*<)|^\s*#\s*(?:cgo|include)\b|\/\*\s*(?:eslint|globals?) |[@#]__\w+__|@(?:ts-|jsx|flow|type|satisfies|template|\w+-environment)|(?:eslint|oxlint|biome|prettier|istanbul|[cv]8)[- ](?:disable|enable|ignore)|\b(?:noqa|nolint|nosec|webpack[A-Z]\w+)\b|#\s*(?:type|pragma|pylint|pyright|mypy|ruff|fmt|rubocop|frozen_string_literal):|\bcoding[:=]|shellcheck |>>> /;
 const TODO_MARKER = /\b(?:TODO|FIXME|XXX)\b/;
 const FILES_NAMED = 3;
-/** A larger patch is not examined. The rule looks for an agent that gave up and only left a comment, which is far smaller. */
+/**
+ * A larger patch is not examined. The rule looks for an agent that gave up and only left a comment,
+ * which is far smaller.
+ */
 const PATCH_BYTES_MAX = 256 * 1024;
 
 /**
- * Returns a review reason if the change edits only comments although the task asks for more. Changes to documents are ignored,
- * and editing a `DIRECTIVE` counts as editing code. Only tasks that a person requested (`spec.given`) are examined. A
- * follow-up and a person's edits are not, because the task's text does not say what they are meant to do.
+ * Returns a review reason if the change edits only comments although the task asks for more.
+ * Changes to documents are ignored, and editing a `DIRECTIVE` counts as editing code. Only tasks
+ * that a person requested (`spec.given`) are examined. A follow-up and a person's edits are not,
+ * because the task's text does not say what they are meant to do.
  */
 export async function commentsOnlyReasons(
   payload: work.TakePayload,
@@ -38,10 +42,15 @@ export async function commentsOnlyReasons(
     lines.flatMap(({ path, text }) => (isDocument(path) ? [] : [text])),
   );
   const lines = [...addedLines!, ...removedLines!];
-  if (lines.length === 0 || renamedFrom.length > 0 || lines.some((line) => DIRECTIVE.test(line))) return [];
+  if (lines.length === 0 || renamedFrom.length > 0 || lines.some((line) => DIRECTIVE.test(line))) {
+    return [];
+  }
 
-  const countTodos = (texts: readonly string[]): number => texts.filter((text) => TODO_MARKER.test(text)).length;
-  if (asksOnlyForComments(payload.spec, countTodos(addedLines!) > countTodos(removedLines!))) return [];
+  const countTodos = (texts: readonly string[]): number =>
+    texts.filter((text) => TODO_MARKER.test(text)).length;
+  if (asksOnlyForComments(payload.spec, countTodos(addedLines!) > countTodos(removedLines!))) {
+    return [];
+  }
   for (const [path, { before, after }] of await readVersions(payload, taken.commit, paths, io)) {
     if (before === null || after === null || !isCommentChange({ path, before, after })) return [];
   }
@@ -51,7 +60,9 @@ export async function commentsOnlyReasons(
   return [{ kind: 'incomplete', detail }];
 }
 
-/** True when two versions of a source file differ at most in comments, docstrings and blank lines. */
+/**
+ * True when two versions of a source file differ at most in comments, docstrings and blank lines.
+ */
 export function isCommentChange({ path, before, after }: SourceChange): boolean {
   const syntax = syntaxForPath(path);
   if (syntax === null) return false;

@@ -10,11 +10,15 @@ const verdict = (images, leftOut = []) => ({
     leftOutTotal: leftOut.length,
   },
 });
-const rows = ({ changed }) => changed.map(({ path, before, after }) => [path, before?.sha256, after?.sha256]);
+const rows = ({ changed }) =>
+  changed.map(({ path, before, after }) => [path, before?.sha256, after?.sha256]);
 
 it('finds changed, new and removed pictures, and counts the others', () => {
   const after = [verdict({ same: 'a', edited: 'b2', added: 'c' })];
-  const found = comparePictures({ base: [verdict({ same: 'a', edited: 'b', gone: 'd' })], tests: { before: [], after } });
+  const found = comparePictures({
+    base: [verdict({ same: 'a', edited: 'b', gone: 'd' })],
+    tests: { before: [], after },
+  });
   expect(rows(found)).toEqual([
     ['edited', 'b', 'b2'],
     ['added', undefined, 'c'],
@@ -24,11 +28,19 @@ it('finds changed, new and removed pictures, and counts the others', () => {
 });
 
 it('does not call a picture removed that was only left out', () => {
-  const found = comparePictures({ base: [verdict({ big: 'a' })], tests: { before: [], after: [verdict({}, ['big'])] } });
+  const found = comparePictures({
+    base: [verdict({ big: 'a' })],
+    tests: { before: [], after: [verdict({}, ['big'])] },
+  });
   expect(found.changed).toEqual([]);
 });
 
 it("pairs Playwright's screenshot of a failing test with that of the passing test", () => {
-  const tests = { before: [verdict({ 'r/test-failed-1.png': 'a' })], after: [verdict({ 'r/test-finished-1.png': 'b' })] };
-  expect(comparePictures({ base: [], tests }).changed).toMatchObject([{ before: image('a'), isFromNewTests: true }]);
+  const tests = {
+    before: [verdict({ 'r/test-failed-1.png': 'a' })],
+    after: [verdict({ 'r/test-finished-1.png': 'b' })],
+  };
+  expect(comparePictures({ base: [], tests }).changed).toMatchObject([
+    { before: image('a'), isFromNewTests: true },
+  ]);
 });

@@ -1,9 +1,11 @@
 /**
- * Keeps enforcing tests after a change has edited them. A change that edits tests can land if their previous version still
- * passes. So one task could weaken a test, and the next task could break what it tested. To prevent that, the previous version of
- * the tests is stored, and is also run against the run's later changes.
+ * Keeps enforcing tests after a change has edited them. A change that edits tests can land if their
+ * previous version still passes. So one task could weaken a test, and the next task could break
+ * what it tested. To prevent that, the previous version of the tests is stored, and is also run
+ * against the run's later changes.
  *
- * `runs` executes checks on arbitrary trees, and `runs.accepted` describes the change under examination.
+ * `runs` executes checks on arbitrary trees, and `runs.accepted` describes the change under
+ * examination.
  */
 import type { work } from '../contracts/index.ts';
 import type { Accepted } from '../checks/io/candidate.ts';
@@ -18,7 +20,8 @@ import type { TrialRuns } from './trial-runs.ts';
  * One stored version of the tests:
  * - `task`: the task that replaced these tests.
  * - `tree`: the git tree that still has them.
- * - `amended`: test files that replace those of `tree`, because their expected values gained items that a task named.
+ * - `amended`: test files that replace those of `tree`, because their expected values gained items
+ *   that a task named.
  * - `checks`: the checks that run them.
  * - `scripts`: code files that the checks run, which are restored together with the tests.
  * - `reference`: the tree whose code gives the expected results of these tests.
@@ -27,26 +30,34 @@ import type { TrialRuns } from './trial-runs.ts';
 type EarlierTests = Accepted['earlier'][number];
 
 /**
- * The most stored versions, since each costs a run of its tests for every later change. The oldest is always kept, because it has the
- * tests that the run started with.
+ * The most stored versions, since each costs a run of its tests for every later change. The oldest
+ * is always kept, because it has the tests that the run started with.
  */
 const VERSIONS_MAX = 3;
 
 /**
- * Runs the stored test versions against the change. Returns the reasons for review, and the updated versions to store if the
- * change lands in spite of these reasons.
+ * Runs the stored test versions against the change. Returns the reasons for review, and the updated
+ * versions to store if the change lands in spite of these reasons.
  */
-export async function runEarlierTests(runs: TrialRuns): Promise<{ review: work.ReviewReason[]; earlier: EarlierTests[] }> {
+export async function runEarlierTests(
+  runs: TrialRuns,
+): Promise<{ review: work.ReviewReason[]; earlier: EarlierTests[] }> {
   const { tree } = runs.accepted.payload;
   const review: work.ReviewReason[] = [];
   const earlier: EarlierTests[] = [];
   for (const stored of runs.accepted.earlier) {
-    // Which scripts and tools the version's checks use. The role `settings` makes `swapTests` restore a file with the tests.
+    // Which scripts and tools the version's checks use. The role `settings` makes `swapTests`
+    // restore a file with the tests.
     const use = await runs.checkUse(stored.tree, stored.checks);
     const roles = new Map(stored.scripts.map((path) => [path, 'settings' as const]));
     const specs = stored.checks;
     const withCode = async (code: string, { amended }: EarlierTests): Promise<Swapped> =>
-      swapTests(await runs.change(await withAmendedFiles(runs, stored.tree, amended), code), use, 'after', roles);
+      swapTests(
+        await runs.change(await withAmendedFiles(runs, stored.tree, amended), code),
+        use,
+        'after',
+        roles,
+      );
     const reference = await withCode(stored.reference, stored);
     const failuresOf = async (restored: Swapped): Promise<string[]> => {
       const found: string[] = [];
@@ -60,18 +71,27 @@ export async function runEarlierTests(runs: TrialRuns): Promise<{ review: work.R
     let version = stored;
     let failures = await failuresOf(restored);
     const amended =
-      failures.length === 0 ? null : await amendTests(runs, { restored, oldCode: reference.tree, use, specs, roles });
+      failures.length === 0
+        ? null
+        : await amendTests(runs, { restored, oldCode: reference.tree, use, specs, roles });
     if (amended !== null) {
       version = { ...stored, amended: { ...stored.amended, ...amended.files }, reference: tree };
       failures = await failuresOf(await withCode(tree, version));
     }
-    for (const failure of failures) review.push({ kind: 'edited-test', detail: `${failure} (edited by task ${version.task})` });
-    earlier.push(failures.length === 0 ? version : { ...version, reference: tree, isOutdated: true });
+    for (const failure of failures) {
+      review.push({ kind: 'edited-test', detail: `${failure} (edited by task ${version.task})` });
+    }
+    earlier.push(
+      failures.length === 0 ? version : { ...version, reference: tree, isOutdated: true },
+    );
   }
   return { review, earlier };
 }
 
-/** Describes the `restored` tests of one check that pass on the tree `reference`, and fail with the change. */
+/**
+ * Describes the `restored` tests of one check that pass on the tree `reference`, and fail with the
+ * change.
+ */
 async function findFailures(
   runs: TrialRuns,
   specs: readonly work.CheckSpec[],
@@ -90,9 +110,16 @@ async function findFailures(
     // A test that does not pass without the other files would protect nothing.
     const states = Object.entries(before?.tests ?? {});
     const worksAlone =
-      states.length > 0 && states.every(([test, state]) => state === 'pass' || state === runs.current(spec.name)?.tests?.[test]);
+      states.length > 0 &&
+      states.every(
+        ([test, state]) => state === 'pass' || state === runs.current(spec.name)?.tests?.[test],
+      );
     if (before !== undefined && (check === spec || (worksAlone && before.findings.length === 0))) {
-      return runs.regressions(restored.tree, specs.with(specs.indexOf(spec), check), new Map([[spec.name, before]]));
+      return runs.regressions(
+        restored.tree,
+        specs.with(specs.indexOf(spec), check),
+        new Map([[spec.name, before]]),
+      );
     }
   }
   return [];
@@ -110,8 +137,8 @@ export interface TestEdit {
 }
 
 /**
- * Returns `earlier` with a new version for the tests that this change replaces. Nothing is added if the change only adds tests,
- * or if the newest stored version already has the replaced tests.
+ * Returns `earlier` with a new version for the tests that this change replaces. Nothing is added if
+ * the change only adds tests, or if the newest stored version already has the replaced tests.
  */
 export async function withReplacedTests(
   runs: TrialRuns,
@@ -125,16 +152,35 @@ export async function withReplacedTests(
   const replaced = new Set([
     ...scripts,
     ...edited.flatMap(({ path, before, after }) =>
-      onlyAddsTests(path, before === null ? null : (trees.text(before) ?? ''), trees.text(after)) ? [] : [path],
+      onlyAddsTests(path, before === null ? null : (trees.text(before) ?? ''), trees.text(after))
+        ? []
+        : [path],
     ),
   ]);
   if (replaced.size === 0 || !checks.some(({ kind }) => kind === 'tests')) return earlier;
 
   const newest = earlier.at(-1);
-  // The newest version is enough if it is not outdated, has the same scripts, and none of the replaced files changed since.
-  const mayCover = newest?.isOutdated === false && scripts.every((path) => newest.scripts.includes(path));
-  if (mayCover && !(await trees.changes(newest.tree, oldTree)).some(({ path }) => replaced.has(path))) return earlier;
+  // The newest version is enough if it is not outdated, has the same scripts, and none of the
+  // replaced files changed since.
+  const mayCover =
+    newest?.isOutdated === false && scripts.every((path) => newest.scripts.includes(path));
+  if (
+    mayCover &&
+    !(await trees.changes(newest.tree, oldTree)).some(({ path }) => replaced.has(path))
+  ) {
+    return earlier;
+  }
 
-  const version = { task: runs.accepted.payload.task, tree: oldTree, checks, scripts, reference: newTree, isOutdated: false };
-  return [...(earlier.length < VERSIONS_MAX ? earlier : earlier.toSpliced(1, 1)), { ...version, ...(amended && { amended }) }];
+  const version = {
+    task: runs.accepted.payload.task,
+    tree: oldTree,
+    checks,
+    scripts,
+    reference: newTree,
+    isOutdated: false,
+  };
+  return [
+    ...(earlier.length < VERSIONS_MAX ? earlier : earlier.toSpliced(1, 1)),
+    { ...version, ...(amended && { amended }) },
+  ];
 }

@@ -1,6 +1,6 @@
 /**
- * What the layers above need in order to show evidence. They may not import the run's core, and commands that start often cannot
- * afford to load the feature's whole index.
+ * What the layers above need in order to show evidence. They may not import the run's core, and
+ * commands that start often cannot afford to load the feature's whole index.
  */
 export { assessedEvidence, completionEvidence } from './core/completion.ts';
 export { evidenceLabel } from './core/evidence-label.ts';

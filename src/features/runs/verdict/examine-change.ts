@@ -2,20 +2,22 @@
  * Examines a change whose checks pass, in two directions:
  *
  * - It runs the previous tests against the new code, to find weakened tests that need review.
- * - It runs the new tests and the task's checks against the previous code, to find evidence that verifies the change.
+ * - It runs the new tests and the task's checks against the previous code, to find evidence that
+ *   verifies the change.
  *
  * The input, `Accepted`, has the verdicts on the changed tree:
  *
- * - `compared`: each of the run's checks `before` and `after` the change. `isSetAside` is true for an optional check that did not
- * pass before, which is ignored.
+ * - `compared`: each of the run's checks `before` and `after` the change. `isSetAside` is true for
+ *   an optional check that did not pass before, which is ignored.
  * - `taskChecks`: the task's own checks.
  * - `guards`: the task-specific checks of tasks that have already landed.
  *
- * `swapTests` builds a tree with the code of one side of the change and the tests of the other side. Its result lists the files
- * that it swapped: test files (`tests`), and check scripts and configuration (`settings`).
+ * `swapTests` builds a tree with the code of one side of the change and the tests of the other
+ * side. Its result lists the files that it swapped: test files (`tests`), and check scripts and
+ * configuration (`settings`).
  *
- * `TrialRuns.verdicts` runs checks on such a tree, or takes their verdicts from the cache. `wants` selects the checks, and
- * `blames` selects the verdicts that a rerun must confirm.
+ * `TrialRuns.verdicts` runs checks on such a tree, or takes their verdicts from the cache. `wants`
+ * selects the checks, and `blames` selects the verdicts that a rerun must confirm.
  */
 import type { work } from '../contracts/index.ts';
 import {
@@ -34,7 +36,12 @@ import { compileClaims } from './core/screening/claims.ts';
 import { mayBeCode } from './core/screening/ambiguous-files.ts';
 import { baseName, isCode } from './core/screening/file-roles.ts';
 import { findMoves, type Moves } from './core/moved-tests.ts';
-import { type CheckHistory, lostTests, missesCoverageOnly, previousFailures } from './core/test-review.ts';
+import {
+  type CheckHistory,
+  lostTests,
+  missesCoverageOnly,
+  previousFailures,
+} from './core/test-review.ts';
 import { newSuppressions } from './core/scanner-results.ts';
 import { stillFailing } from './core/task-wording.ts';
 import { testTitle } from './core/test-names.ts';
@@ -57,11 +64,13 @@ const FILES_NAMED = 3;
 type OnProgress = (soFar: Examined, stage: Stage) => void;
 
 /**
- * Returns the change's review reasons and evidence. `payload.single` is set if the tree adds exactly one change to the baseline.
- * If several changes are stacked in the tree, only review reasons are searched for, and no evidence.
+ * Returns the change's review reasons and evidence. `payload.single` is set if the tree adds
+ * exactly one change to the baseline. If several changes are stacked in the tree, only review
+ * reasons are searched for, and no evidence.
  *
- * A follow-up has a `base`. Its review reasons are about its own diff, and its evidence is about the whole task since that base.
- * Pictures are compared only with `showsPictures`, because a check outside a run has no page that would show them.
+ * A follow-up has a `base`. Its review reasons are about its own diff, and its evidence is about
+ * the whole task since that base. Pictures are compared only with `showsPictures`, because a check
+ * outside a run has no page that would show them.
  */
 export async function examineChange(
   given: TrialRuns,
@@ -70,7 +79,9 @@ export async function examineChange(
   showsPictures: boolean,
 ): Promise<Examined> {
   const { review, rejection, migrations } = await examineMigrations(given, base);
-  if (rejection !== undefined) return { rejection, review, verifiedBy: [], newTests: [], flaky: [], earlier: [] };
+  if (rejection !== undefined) {
+    return { rejection, review, verifiedBy: [], newTests: [], flaky: [], earlier: [] };
+  }
 
   const own = await withoutSupersededTests(given);
   const alone = { runs: own, findings: await findReasonsAndProof(own, review, onProgress) };
@@ -91,7 +102,8 @@ export async function examineChange(
       ...(evidence.earlier?.wasHeld && { wasHeld: true }),
     };
     // A reproduction that passes verifies a change that has no test of its own.
-    const reproduced = measured.reproduction?.status === 'passes' ? measured.reproduction.tests : [];
+    const reproduced =
+      measured.reproduction?.status === 'passes' ? measured.reproduction.tests : [];
     return examined.verifiedBy.length > 0 || reproduced.length === 0
       ? { ...examined, measured }
       : { ...examined, measured, verifiedBy: reproduced, newTests: [] };
@@ -102,13 +114,23 @@ export async function examineChange(
     reproduction = verdicts;
     onProgress(withMeasurements(soFar), 'verified');
   };
-  const measured = await measureChange(runs, evidence, base?.commit ?? evidence.parent, onReproduced);
+  const measured = await measureChange(
+    runs,
+    evidence,
+    base?.commit ?? evidence.parent,
+    onReproduced,
+  );
   // A shared base would also show what other tasks have changed.
-  const pictures = showsPictures ? await measurePictures(base?.isShared ? own : runs, evidence.parent, reproduction) : undefined;
+  const pictures = showsPictures
+    ? await measurePictures(base?.isShared ? own : runs, evidence.parent, reproduction)
+    : undefined;
   return withMeasurements({ ...measured, ...(pictures && { pictures }) });
 }
 
-/** Adds the tests that verify the whole task to those of its follow-up. Returns null if there can be none. */
+/**
+ * Adds the tests that verify the whole task to those of its follow-up. Returns null if there can be
+ * none.
+ */
 async function proveWholeTask(
   own: TrialRuns,
   base: TaskBase,
@@ -119,12 +141,19 @@ async function proveWholeTask(
   // A check that verified the earlier work by its own name is one that the task had to repair.
   const runs = await own.since(base.commit, known ?? []);
   if (runs === null) return null;
-  const whole = await new Examination(runs, { parent: base.commit, claims: [], altersChecks: true }).run([], () => {});
+  const whole = await new Examination(runs, {
+    parent: base.commit,
+    claims: [],
+    altersChecks: true,
+  }).run([], () => {});
   // The tests of other tasks fail on the base too.
   const proof = whole.verifiedBy.filter((test) => !base.isShared || known?.includes(test));
   if (proof.length === 0) return { runs, findings: alone };
   const verifiedBy = [...proof, ...alone.verifiedBy];
-  return { runs, findings: { ...alone, verifiedBy, isByAuthor: whole.isByAuthor === true, newTests: [] } };
+  return {
+    runs,
+    findings: { ...alone, verifiedBy, isByAuthor: whole.isByAuthor === true, newTests: [] },
+  };
 }
 
 async function findReasonsAndProof(
@@ -135,23 +164,39 @@ async function findReasonsAndProof(
   const { accepted } = runs;
   const { single } = accepted.payload;
   // Results that a static analysis tool newly reports as suppressed.
-  const suppressed = accepted.compared.flatMap(({ before, after }) => newSuppressions(before, after));
+  const suppressed = accepted.compared.flatMap(({ before, after }) =>
+    newSuppressions(before, after),
+  );
   if (single !== undefined) {
     return new Examination(runs, single).run([...known, ...suppressed], onProgress);
   }
   const lost = accepted.compared.flatMap(({ before, after }) =>
-    before === null || isSetAside(before) ? [] : lostTests({ before, after, previous: null }, () => false),
+    before === null || isSetAside(before)
+      ? []
+      : lostTests({ before, after, previous: null }, () => false),
   );
   const { review, earlier } = await runEarlierTests(runs);
-  return { review: [...known, ...suppressed, ...lost, ...review], verifiedBy: [], newTests: [], flaky: runs.flaky, earlier };
+  return {
+    review: [...known, ...suppressed, ...lost, ...review],
+    verifiedBy: [],
+    newTests: [],
+    flaky: runs.flaky,
+    earlier,
+  };
 }
 
 /** Turns failures of the previous tests into review reasons that name the edited files. */
-function editedTestReasons(failures: readonly string[], files: readonly ChangedFile[]): work.ReviewReason[] {
+function editedTestReasons(
+  failures: readonly string[],
+  files: readonly ChangedFile[],
+): work.ReviewReason[] {
   const paths = files.map(({ path }) => path).toSorted();
   const more = paths.length > FILES_NAMED ? ` and ${paths.length - FILES_NAMED} more` : '';
   const edited = `${paths.slice(0, FILES_NAMED).join(', ')}${more}`;
-  return failures.map((failure) => ({ kind: 'edited-test', detail: `${failure} (edited: ${edited})` }));
+  return failures.map((failure) => ({
+    kind: 'edited-test',
+    detail: `${failure} (edited: ${edited})`,
+  }));
 }
 
 type SingleChange = NonNullable<work.CheckPayload['single']>;
@@ -161,7 +206,10 @@ class Examination {
   readonly #accepted: Accepted;
   readonly #single: SingleChange;
   #change: Promise<Change> | null = null;
-  /** Set if the previous tests are amended with items that the task names. The change then starts from those tests. */
+  /**
+   * Set if the previous tests are amended with items that the task names. The change then starts
+   * from those tests.
+   */
   #amended: { readonly change: Change; readonly files: AmendedFiles } | null = null;
 
   constructor(runs: TrialRuns, single: SingleChange) {
@@ -175,22 +223,37 @@ class Examination {
     const { compared, guards } = this.#accepted;
     // Each check's verdict before and after the change.
     const pairs = [
-      ...compared.flatMap(({ before, after }) => (before === null || isSetAside(before) ? [] : [{ before, after }])),
-      // A landed task's check has no stored verdict from before the change. All that is known is that it passed.
+      ...compared.flatMap(({ before, after }) =>
+        before === null || isSetAside(before) ? [] : [{ before, after }],
+      ),
+      // A landed task's check has no stored verdict from before the change. All that is known is
+      // that it passed.
       ...guards.map((guard) => ({ before: { ...guard, tests: null, counts: null }, after: guard })),
     ];
     // The checks under their current names, but with their previous commands.
     const specs = pairs.map(({ before }) => ({ ...before.spec, name: before.check }));
 
-    // If the change touches tests or checks, restore their previous version and run it against the new code (the `after` side).
-    // `use` describes the scripts and tools of the checks, and is null if the change touches neither tests nor checks.
-    const use = this.#single.altersChecks ? await this.#runs.checkUse(this.#single.parent, specs) : null;
+    // If the change touches tests or checks, restore their previous version and run it against the
+    // new code (the `after` side). `use` describes the scripts and tools of the checks, and is null
+    // if the change touches neither tests nor checks.
+    const use = this.#single.altersChecks
+      ? await this.#runs.checkUse(this.#single.parent, specs)
+      : null;
     const asWritten = await this.#judgeByPreviousTests(use, pairs, specs);
-    const isAmended = use !== null && asWritten.weakened.length > 0 && (await this.#amend(asWritten.restored!, use, specs));
-    const { restored, histories, weakened } = isAmended ? await this.#judgeByPreviousTests(use, pairs, specs) : asWritten;
+    const isAmended =
+      use !== null &&
+      asWritten.weakened.length > 0 &&
+      (await this.#amend(asWritten.restored!, use, specs));
+    const { restored, histories, weakened } = isAmended
+      ? await this.#judgeByPreviousTests(use, pairs, specs)
+      : asWritten;
 
-    const nonStyleVerdicts = histories.flatMap(({ before }) => (checksStyle(before.spec.command) ? [] : [before]));
-    if (use !== null && weakened.length === 0) weakened.push(...(await this.#rerunWithOtherRoles(use, specs, nonStyleVerdicts)));
+    const nonStyleVerdicts = histories.flatMap(({ before }) =>
+      checksStyle(before.spec.command) ? [] : [before],
+    );
+    if (use !== null && weakened.length === 0) {
+      weakened.push(...(await this.#rerunWithOtherRoles(use, specs, nonStyleVerdicts)));
+    }
 
     const isClaimed = await this.#claimPredicate(restored);
     const moves = await this.#findMoves(histories, restored);
@@ -207,27 +270,47 @@ class Examination {
     ];
 
     let { earlier }: Pick<Examined, 'earlier'> = earlierResult;
-    // If the replaced tests still pass, store them, so that later changes must pass them too. If they fail, they are not stored,
-    // because the change can then land only with a person's approval.
+    // If the replaced tests still pass, store them, so that later changes must pass them too. If
+    // they fail, they are not stored, because the change can then land only with a person's
+    // approval.
     if (use !== null && weakened.length === 0) {
       const change = await this.#readChange();
-      const operands = change.files.flatMap(({ path, before }) => (before !== null && use.operands.has(path) ? [path] : []));
-      const edit = { change, checks: specs, restored: restored!.tree, operands, amended: this.#amended?.files };
+      const operands = change.files.flatMap(({ path, before }) =>
+        before !== null && use.operands.has(path) ? [path] : [],
+      );
+      const edit = {
+        change,
+        checks: specs,
+        restored: restored!.tree,
+        operands,
+        amended: this.#amended?.files,
+      };
       earlier = await withReplacedTests(this.#runs, earlier, edit);
     }
 
     // `asked` is the task's title and text. It may name tests that failed before the change.
     const { asked } = this.#single;
     const tests = compared.flatMap(({ before, after }) =>
-      before !== null && !isSetAside(before) && after?.spec.kind === 'tests' ? [{ before, after }] : [],
+      before !== null && !isSetAside(before) && after?.spec.kind === 'tests'
+        ? [{ before, after }]
+        : [],
     );
-    if (asked !== undefined && compared.some(({ before }) => before !== null && before.status !== 'green')) {
+    if (
+      asked !== undefined &&
+      compared.some(({ before }) => before !== null && before.status !== 'green')
+    ) {
       review.push(...stillFailing(asked, tests, this.#unstable));
     }
-    onProgress({ review, verifiedBy: [], newTests: [], flaky: this.#runs.flaky, earlier }, 'reviewed');
+    onProgress(
+      { review, verifiedBy: [], newTests: [], flaky: this.#runs.flaky, earlier },
+      'reviewed',
+    );
 
     const proof = new Proof(this.#runs, () => this.#readChange());
-    const evidence = await proof.find(asWritten.hasRun ? asWritten.histories : [], (asWritten.restored?.tests.length ?? 0) > 0);
+    const evidence = await proof.find(
+      asWritten.hasRun ? asWritten.histories : [],
+      (asWritten.restored?.tests.length ?? 0) > 0,
+    );
     return { review, ...evidence, flaky: this.#runs.flaky, earlier };
   }
 
@@ -235,31 +318,68 @@ class Examination {
     return this.#runs.unstable;
   }
 
-  /** Runs the previous tests on the new code. `weakened` has the reasons for review that their failures give. */
-  async #judgeByPreviousTests(use: CheckUse | null, pairs: readonly CheckPair[], specs: readonly work.CheckSpec[]) {
-    const restored = use === null ? null : await swapTests(await this.#changeOfTests(), use, 'after');
+  /**
+   * Runs the previous tests on the new code. `weakened` has the reasons for review that their
+   * failures give.
+   */
+  async #judgeByPreviousTests(
+    use: CheckUse | null,
+    pairs: readonly CheckPair[],
+    specs: readonly work.CheckSpec[],
+  ) {
+    const restored =
+      use === null ? null : await swapTests(await this.#changeOfTests(), use, 'after');
     const edited = restored === null ? [] : [...restored.tests, ...restored.settings];
     const previous =
-      restored === null || edited.length === 0 ? new Map<string, Verdict>() : await this.#runPrevious(restored, pairs, specs);
+      restored === null || edited.length === 0
+        ? new Map<string, Verdict>()
+        : await this.#runPrevious(restored, pairs, specs);
 
     // In a baseline on demand, a passing type check, linter or build has not run on the base.
-    const wants = (spec: work.CheckSpec): boolean => isStatic(spec) && (previous?.get(spec.name)?.status ?? 'green') !== 'green';
+    const wants = (spec: work.CheckSpec): boolean =>
+      isStatic(spec) && (previous?.get(spec.name)?.status ?? 'green') !== 'green';
     const base = this.#accepted.payload.baseOnDemand;
-    const actual = base && specs.some(wants) ? await this.#runs.verdicts(base.tree, specs, { wants, blames: () => false }) : null;
+    const actual =
+      base && specs.some(wants)
+        ? await this.#runs.verdicts(base.tree, specs, { wants, blames: () => false })
+        : null;
     const histories = pairs
       .map(({ before, after }) => ({ before: { ...before, ...actual?.get(before.check) }, after }))
-      .flatMap((pair) => (isSetAside(pair.before) ? [] : { ...pair, previous: previous?.get(pair.before.check) ?? null }));
+      .flatMap((pair) =>
+        isSetAside(pair.before)
+          ? []
+          : { ...pair, previous: previous?.get(pair.before.check) ?? null },
+      );
 
     const failures =
-      previous === null ? [NOT_INSTALLED] : histories.flatMap((history) => this.#previousVersionFailures(history, restored));
-    return { restored, histories, weakened: editedTestReasons(failures, edited), hasRun: previous !== null };
+      previous === null
+        ? [NOT_INSTALLED]
+        : histories.flatMap((history) => this.#previousVersionFailures(history, restored));
+    return {
+      restored,
+      histories,
+      weakened: editedTestReasons(failures, edited),
+      hasRun: previous !== null,
+    };
   }
 
-  /** Amends the previous tests, if they fail for lack of an item that the task names. Returns whether it did. */
-  async #amend(restored: Swapped, use: CheckUse, specs: readonly work.CheckSpec[]): Promise<boolean> {
+  /**
+   * Amends the previous tests, if they fail for lack of an item that the task names. Returns
+   * whether it did.
+   */
+  async #amend(
+    restored: Swapped,
+    use: CheckUse,
+    specs: readonly work.CheckSpec[],
+  ): Promise<boolean> {
     const { oldTree, newTree } = await this.#readChange();
     const amended = await amendTests(this.#runs, { restored, oldCode: oldTree, use, specs });
-    if (amended !== null) this.#amended = { change: await this.#runs.change(amended.onOldCode, newTree), files: amended.files };
+    if (amended !== null) {
+      this.#amended = {
+        change: await this.#runs.change(amended.onOldCode, newTree),
+        files: amended.files,
+      };
+    }
     return amended !== null;
   }
 
@@ -274,29 +394,39 @@ class Examination {
       before: trees.text(before) ?? '',
       after: trees.text(after) ?? '',
     }));
-    return histories.map(({ before, after }) => (after === null ? new Map() : findMoves(before, after, texts)));
+    return histories.map(({ before, after }) =>
+      after === null ? new Map() : findMoves(before, after, texts),
+    );
   }
 
   /** Describes how the previous version of one check fails on the new code. */
-  #previousVersionFailures(history: CheckHistory & { readonly before: Verdict }, restored: Swapped | null): string[] {
+  #previousVersionFailures(
+    history: CheckHistory & { readonly before: Verdict },
+    restored: Swapped | null,
+  ): string[] {
     const { before, after, previous } = history;
     const failures = previousFailures(history, this.#unstable, restored?.settings.length === 0);
-    const turnedGreen = previous?.status === 'red' && before.status === 'red' && after?.status === 'green';
+    const turnedGreen =
+      previous?.status === 'red' && before.status === 'red' && after?.status === 'green';
     if (failures.length > 0 || !turnedGreen) return failures;
 
-    // The check failed before, and its previous version still fails on the new code, but the edited version passes. The edit may
-    // be all that made it pass. Without test names this cannot be ruled out, so report an edit of an existing test or script.
-    // Edited scripts are ignored if the check now names its tests.
+    // The check failed before, and its previous version still fails on the new code, but the edited
+    // version passes. The edit may be all that made it pass. Without test names this cannot be
+    // ruled out, so report an edit of an existing test or script. Edited scripts are ignored if the
+    // check now names its tests.
     const edited = [...restored!.tests, ...(after.tests === null ? restored!.settings : [])];
     const isUnnamed = before.tests === null || before.findings.length > 0;
-    const passesOnlyEdited = before.spec?.kind === 'tests' && isUnnamed && edited.some((file) => file.before !== null);
+    const passesOnlyEdited =
+      before.spec?.kind === 'tests' && isUnnamed && edited.some((file) => file.before !== null);
     const isExcused = missesCoverageOnly(previous) || this.#unstable.includes(before.check);
-    return passesOnlyEdited && !isExcused ? [`${before.check}: it passes only in its edited version`] : [];
+    return passesOnlyEdited && !isExcused
+      ? [`${before.check}: it passes only in its edited version`]
+      : [];
   }
 
   /**
-   * Some files could be either product code or a part of the checks, so their classification may be wrong. This reruns the
-   * previous tests twice, each time with one group classified the other way:
+   * Some files could be either product code or a part of the checks, so their classification may be
+   * wrong. This reruns the previous tests twice, each time with one group classified the other way:
    * 1. Files that were taken for tests but may be code keep their new version.
    * 2. Files that were taken for code but may decide a check's result (`judging`) are restored.
    */
@@ -311,21 +441,38 @@ class Examination {
       status: before === null ? ('added' as const) : ('modified' as const),
     }));
     const { repository } = this.#accepted.payload;
-    const judging = await judgingFiles(this.#runs.io, { repository, base: (await this.#readChange()).oldTree }, files, use);
+    const judging = await judgingFiles(
+      this.#runs.io,
+      { repository, base: (await this.#readChange()).oldTree },
+      files,
+      use,
+    );
     const code = files.flatMap(({ path }) => (mayBeCode(path, use) ? [path] : []));
 
     for (const [paths, role] of [[code, 'code'] as const, [judging, 'settings'] as const]) {
       if (paths.length === 0) continue;
-      const { tree, tests, settings } = await swapTests(change, use, 'after', new Map(paths.map((path) => [path, role])));
+      const { tree, tests, settings } = await swapTests(
+        change,
+        use,
+        'after',
+        new Map(paths.map((path) => [path, role])),
+      );
       if (tree === change.oldTree || tree === change.newTree) continue;
       const open = baselineVerdicts.filter(({ spec }) => settings.length > 0 || !isStatic(spec!));
-      const failures = await this.#runs.regressions(tree, specs, new Map(open.map((before) => [before.check, before])));
+      const failures = await this.#runs.regressions(
+        tree,
+        specs,
+        new Map(open.map((before) => [before.check, before])),
+      );
       if (failures.length > 0) return editedTestReasons(failures, [...tests, ...settings]);
     }
     return [];
   }
 
-  /** Runs the previous tests against the new code. Returns null if the tree's dependencies cannot be installed. */
+  /**
+   * Runs the previous tests against the new code. Returns null if the tree's dependencies cannot be
+   * installed.
+   */
   async #runPrevious(
     restored: Swapped,
     pairs: readonly CheckPair[],
@@ -334,23 +481,30 @@ class Examination {
     const byName = new Map<string, Verdict>(pairs.map(({ before }) => [before.check, before]));
     if (restored.tree === (await this.#readChange()).oldTree) return byName;
     const sameSettings = restored.settings.length === 0;
-    // Neither the formatting of the previous tests, nor a step that finds a previous generated file outdated, judges the new code.
+    // Neither the formatting of the previous tests, nor a step that finds a previous generated file
+    // outdated, judges the new code.
     const ignoresTests = ({ command, step, kind }: work.CheckSpec): boolean =>
       checksStyle(command) || (step !== undefined && kind === 'build');
     return runPreviousTests(this.#runs, restored, pairs, specs, {
-      wants: (spec) => /^(?:green|red)$/.test(byName.get(spec.name)!.status) && !(sameSettings && ignoresTests(spec)),
+      wants: (spec) =>
+        /^(?:green|red)$/.test(byName.get(spec.name)!.status) &&
+        !(sameSettings && ignoresTests(spec)),
       before: (check) => byName.get(check),
       blames: (previous) => {
         const history = { before: byName.get(previous.check)!, after: null, previous };
-        return previousFailures(history, [...this.#unstable, ...(previous.flaky ?? [])], sameSettings).length > 0;
+        return (
+          previousFailures(history, [...this.#unstable, ...(previous.flaky ?? [])], sameSettings)
+            .length > 0
+        );
       },
     });
   }
 
   /**
-   * Finds task checks that pass only because the change edited their files. Task checks have no baseline verdict. So if the
-   * previous version of one fails on the new code, it is also run on the parent commit for comparison. `shared` are the run's
-   * checks. Checks that only inspect files, such as `grep`, are skipped.
+   * Finds task checks that pass only because the change edited their files. Task checks have no
+   * baseline verdict. So if the previous version of one fails on the new code, it is also run on
+   * the parent commit for comparison. `shared` are the run's checks. Checks that only inspect
+   * files, such as `grep`, are skipped.
    */
   async #weakenedTaskChecks(shared: readonly work.CheckSpec[]): Promise<work.ReviewReason[]> {
     const taskChecks = this.#accepted.taskChecks.filter(({ spec }) => !inspectsFiles(spec.command));
@@ -363,14 +517,21 @@ class Examination {
       wants: (spec) => !shared.includes(spec),
       blames: ({ status }) => status === 'red',
     });
-    const failing = taskChecks.filter(({ check }) => (previous?.get(check)?.status ?? 'green') !== 'green');
+    const failing = taskChecks.filter(
+      ({ check }) => (previous?.get(check)?.status ?? 'green') !== 'green',
+    );
     if (failing.length === 0) return [];
 
     const use = await this.#runs.checkUse(this.#single.parent, specs);
-    if (this.#amended === null && (await this.#amend(restored, use, specs))) return this.#weakenedTaskChecks(shared);
+    if (this.#amended === null && (await this.#amend(restored, use, specs))) {
+      return this.#weakenedTaskChecks(shared);
+    }
 
     const wants = (spec: work.CheckSpec): boolean => failing.some((one) => one.spec === spec);
-    const parent = await this.#runs.verdicts((await this.#readChange()).oldTree, specs, { wants, blames: () => false });
+    const parent = await this.#runs.verdicts((await this.#readChange()).oldTree, specs, {
+      wants,
+      blames: () => false,
+    });
     const rewritten = [...restored.tests, ...restored.settings].filter(
       ({ path, before }) => before !== null && !mayBeCode(path, use),
     );
@@ -379,10 +540,15 @@ class Examination {
       const before = parent?.get(after.check);
       if (before === undefined) return [];
       if (before.status !== 'green' && before.tests === null) {
-        // The check did not pass on the parent either, perhaps because the test or package script that it selects is new. Report
-        // it only if its command names an existing script that the change rewrote.
-        const isRewritten = rewritten.some(({ path }) => after.spec.command.split(/\s+(?:\.\/)?|^\.\//).includes(path));
-        return isRewritten && after.tests === null ? [`${after.check}: it passes only in its edited version`] : [];
+        // The check did not pass on the parent either, perhaps because the test or package script
+        // that it selects is new. Report it only if its command names an existing script that the
+        // change rewrote.
+        const isRewritten = rewritten.some(({ path }) =>
+          after.spec.command.split(/\s+(?:\.\/)?|^\.\//).includes(path),
+        );
+        return isRewritten && after.tests === null
+          ? [`${after.check}: it passes only in its edited version`]
+          : [];
       }
       return previousFailures(
         { before, after, previous: previous!.get(after.check)! },
@@ -394,29 +560,45 @@ class Examination {
   }
 
   /**
-   * Returns a function that tells whether the task claims a test's file by its exact name. The file is found by the path or the
-   * title in the test's name. If it is not found, the task must claim every restored file.
+   * Returns a function that tells whether the task claims a test's file by its exact name. The file
+   * is found by the path or the title in the test's name. If it is not found, the task must claim
+   * every restored file.
    */
   async #claimPredicate(restored: Swapped | null): Promise<(test: string | null) => boolean> {
     const claims = compileClaims(this.#single.claims);
-    const files = [...(restored?.tests.filter(({ before }) => before !== null) ?? []), ...(restored?.settings ?? [])];
+    const files = [
+      ...(restored?.tests.filter(({ before }) => before !== null) ?? []),
+      ...(restored?.settings ?? []),
+    ];
     if (!files.some(({ path }) => claims.names(path))) return () => false;
     const { trees } = await this.#readChange();
     await trees.load(files.map(({ before }) => before));
     return (test) => {
       const title = test === null ? undefined : testTitle(test);
       const byPath = files.filter(({ path }) => test?.includes(baseName(path)) === true);
-      const byText = files.filter(({ before }) => title !== undefined && trees.text(before)?.includes(title) === true);
-      return ([byPath, byText].find((found) => found.length > 0) ?? files).every(({ path }) => claims.names(path));
+      const byText = files.filter(
+        ({ before }) => title !== undefined && trees.text(before)?.includes(title) === true,
+      );
+      return ([byPath, byText].find((found) => found.length > 0) ?? files).every(({ path }) =>
+        claims.names(path),
+      );
     };
   }
 
   /**
-   * Builds a tree with the code of `codeSide` and the tests of the other side. `checksTree` is the commit or tree in which to
-   * look up the scripts of `specs`.
+   * Builds a tree with the code of `codeSide` and the tests of the other side. `checksTree` is the
+   * commit or tree in which to look up the scripts of `specs`.
    */
-  async #swap(checksTree: string, specs: readonly work.CheckSpec[], codeSide: 'before' | 'after'): Promise<Swapped> {
-    return swapTests(await this.#changeOfTests(), await this.#runs.checkUse(checksTree, specs), codeSide);
+  async #swap(
+    checksTree: string,
+    specs: readonly work.CheckSpec[],
+    codeSide: 'before' | 'after',
+  ): Promise<Swapped> {
+    return swapTests(
+      await this.#changeOfTests(),
+      await this.#runs.checkUse(checksTree, specs),
+      codeSide,
+    );
   }
 
   /** The change from which the previous tests are restored. */
@@ -426,7 +608,10 @@ class Examination {
 
   #readChange(): Promise<Change> {
     const read = async (): Promise<Change> =>
-      this.#runs.change(await (await this.#runs.trees()).readTreeId(this.#single.parent), this.#accepted.payload.tree);
+      this.#runs.change(
+        await (await this.#runs.trees()).readTreeId(this.#single.parent),
+        this.#accepted.payload.tree,
+      );
     return (this.#change ??= read());
   }
 }

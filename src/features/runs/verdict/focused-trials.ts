@@ -1,6 +1,14 @@
-/** Runs only the test files that a change adds or edits on another version of the code, to find tests that fail there. */
+/**
+ * Runs only the test files that a change adds or edits on another version of the code, to find
+ * tests that fail there.
+ */
 import type { work } from '../contracts/index.ts';
-import { type ChangedFile, loadedTestFiles, type Verdict, withRunnerCommand } from '../checks/io/index.ts';
+import {
+  type ChangedFile,
+  loadedTestFiles,
+  type Verdict,
+  withRunnerCommand,
+} from '../checks/io/index.ts';
 import { containsTestCases } from './core/screening/ambiguous-files.ts';
 import { pairTests } from './core/test-names.ts';
 import type { TrialRuns } from './trial-runs.ts';
@@ -17,13 +25,16 @@ export class FocusedTrials {
   /** With null for the changed test files, every check runs whole. */
   constructor(runs: TrialRuns, tests: readonly ChangedFile[] | null) {
     this.#runs = runs;
-    this.#cases = (tests ?? []).flatMap(({ path, after }) => (after !== null && runs.holdsTests(path, 'after') ? path : []));
+    this.#cases = (tests ?? []).flatMap(({ path, after }) =>
+      after !== null && runs.holdsTests(path, 'after') ? path : [],
+    );
     this.#hasOtherFiles = tests?.some(({ path }) => !containsTestCases(path)) ?? true;
   }
 
   /**
-   * Runs the checks that are named in `wanted` on `tree`, and confirms their `failures`. A check that loads none of the changed
-   * tests is left out. Returns null if the tree's dependencies cannot be installed.
+   * Runs the checks that are named in `wanted` on `tree`, and confirms their `failures`. A check
+   * that loads none of the changed tests is left out. Returns null if the tree's dependencies
+   * cannot be installed.
    */
   async verdicts(
     tree: string,
@@ -43,7 +54,10 @@ export class FocusedTrials {
     }
 
     const blames = (verdict: Verdict): boolean => failures(verdict).length > 0;
-    const rest = await this.#runs.verdicts(tree, specs, { wants: ({ name }) => whole.has(name), blames });
+    const rest = await this.#runs.verdicts(tree, specs, {
+      wants: ({ name }) => whole.has(name),
+      blames,
+    });
     return rest === null ? null : new Map([...found, ...rest]);
   }
 
@@ -62,15 +76,24 @@ export class FocusedTrials {
 
     const blames = (each: Verdict): boolean => each.tests !== null && failures(each).length > 0;
     const verdict = await runs.runNarrowed(tree, specs, narrowed, { blames });
-    if (verdict === undefined || (verdict.tests === null && verdict.findings.length === 0)) return null;
+    if (verdict === undefined || (verdict.tests === null && verdict.findings.length === 0)) {
+      return null;
+    }
     const failing = failures(verdict);
-    if (failing.length === 0) return this.#hasOtherFiles && verdict.findings.length === 0 ? null : verdict;
+    if (failing.length === 0) {
+      return this.#hasOtherFiles && verdict.findings.length === 0 ? null : verdict;
+    }
 
-    // A test may fail alone whatever the code, because it depends on the others or on the script that starts them.
+    // A test may fail alone whatever the code, because it depends on the others or on the script
+    // that starts them.
     const isWhole = Object.keys(now.tests!).every((test) => verdict.tests?.[test] !== undefined);
     if (isWhole && narrowed.command.split(' ')[0] === check.command.split(' ')[0]) return verdict;
     const control = await runs.runNarrowed(runs.accepted.payload.tree, specs, narrowed);
-    const passing = pairTests(now.tests, control?.tests ?? null).filter(({ after }) => after?.state === 'pass');
-    return failing.every((test) => passing.some(({ before }) => before?.name === test)) ? verdict : null;
+    const passing = pairTests(now.tests, control?.tests ?? null).filter(
+      ({ after }) => after?.state === 'pass',
+    );
+    return failing.every((test) => passing.some(({ before }) => before?.name === test))
+      ? verdict
+      : null;
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Determines from a check's output whether its tests really ran and failed, or only failed because code did not compile or a name
- * was missing.
+ * Determines from a check's output whether its tests really ran and failed, or only failed because
+ * code did not compile or a name was missing.
  */
 import { baseName } from './core/screening/file-roles.ts';
 
@@ -22,7 +22,8 @@ const MISSING_NAME = [
 const MISSING_FILE =
   /Cannot find|No module named|No such file|not found|can't open|cannot (?:open|load)|Failed to (?:load|resolve)/i;
 
-const truncatedLines = (output: string): string[] => output.split('\n').map((line) => line.slice(0, LINE_CHARS_MAX));
+const truncatedLines = (output: string): string[] =>
+  output.split('\n').map((line) => line.slice(0, LINE_CHARS_MAX));
 
 export function hasCompileError(output: string): boolean {
   return truncatedLines(output).some((line) => COMPILE_ERROR.some((pattern) => pattern.test(line)));
@@ -30,13 +31,22 @@ export function hasCompileError(output: string): boolean {
 
 /** Returns the functions, classes, attributes and parameters that the output reports as missing. */
 export function missingNames(output: string): string[] {
-  return [...new Set(truncatedLines(output).flatMap((line) => MISSING_NAME.flatMap((pattern) => pattern.exec(line)?.[1] ?? [])))];
+  return [
+    ...new Set(
+      truncatedLines(output).flatMap((line) =>
+        MISSING_NAME.flatMap((pattern) => pattern.exec(line)?.[1] ?? []),
+      ),
+    ),
+  ];
 }
 
 /** Whether the output reports one of these source files, or its module, as missing. */
 export function reportsMissingFile(output: string, paths: readonly string[]): boolean {
-  const modules = paths.map((path) => baseName(path.replace(/\/(?:index|__init__)\.\w+$/, '')).replace(/\.\w+$/, ''));
+  const modules = paths.map((path) =>
+    baseName(path.replace(/\/(?:index|__init__)\.\w+$/, '')).replace(/\.\w+$/, ''),
+  );
   return truncatedLines(output).some(
-    (line) => MISSING_FILE.test(line) && line.split(/[^\w$-]+/).some((word) => modules.includes(word)),
+    (line) =>
+      MISSING_FILE.test(line) && line.split(/[^\w$-]+/).some((word) => modules.includes(word)),
   );
 }

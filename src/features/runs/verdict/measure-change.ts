@@ -1,4 +1,7 @@
-/** Gathers the evidence about a change that has passed the checks: the result of its reproduction, and the strength of its tests. */
+/**
+ * Gathers the evidence about a change that has passed the checks: the result of its reproduction,
+ * and the strength of its tests.
+ */
 import type { work } from '../contracts/index.ts';
 import type { Sides } from './compare-pictures.ts';
 import { rerunReproduction } from './reproduction/rerun-reproduction.ts';
@@ -8,8 +11,8 @@ import type { TrialRuns } from './trial-runs.ts';
 import { NEEDS_FULL } from './core/evidence-text.ts';
 
 /**
- * The reproduction must fail on the commit `base`. `onReproduced` is called once only the strength of the tests is left to measure,
- * with the reproduction's verdicts if it ran.
+ * The reproduction must fail on the commit `base`. `onReproduced` is called once only the strength
+ * of the tests is left to measure, with the reproduction's verdicts if it ran.
  */
 export async function measureChange(
   runs: TrialRuns,
@@ -29,16 +32,29 @@ export async function measureChange(
     before === null ? [] : { ...before, spec: { ...before.spec, name: before.check } },
   );
   const probe = await runs.probe();
-  const site = { checks: runs.checks, target: payload, baseline, unstable: runs.unstable, io: runs.io, probe };
+  const site = {
+    checks: runs.checks,
+    target: payload,
+    baseline,
+    unstable: runs.unstable,
+    io: runs.io,
+    probe,
+  };
   const baseTree = await (await runs.trees()).readTreeId(base);
 
   const { result, ...tried } =
     kept === undefined
       ? await tryReproduction(site, request.reproduction!, baseTree)
       : await rerunReproduction(site, kept, baseTree);
-  onReproduced({ notMeasured: [], reproduction: result }, tried.before && { before: tried.before, after: tried.verdicts });
+  onReproduced(
+    { notMeasured: [], reproduction: result },
+    tried.before && { before: tried.before, after: tried.verdicts },
+  );
   if (result.status !== 'fails') {
-    return { ...(await measureTestStrength(runs, request, result.status === 'passes' ? tried : null)), reproduction: result };
+    return {
+      ...(await measureTestStrength(runs, request, result.status === 'passes' ? tried : null)),
+      reproduction: result,
+    };
   }
 
   // The change is sent back or held in any case, so spend no more than usual on it.

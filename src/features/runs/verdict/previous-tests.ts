@@ -1,9 +1,16 @@
 /**
- * Plans the run of a change's previous tests on its code. A test that the change leaves alone has already run on that code, so it
- * needs no second run, unless an edited test could have influenced it: in a shared process, as its helper, or through files.
+ * Plans the run of a change's previous tests on its code. A test that the change leaves alone has
+ * already run on that code, so it needs no second run, unless an edited test could have influenced
+ * it: in a shared process, as its helper, or through files.
  */
 import type { work } from '../contracts/index.ts';
-import { filesOfTests, isStatic, testsInState, type Verdict, type VerdictWithSpec } from '../checks/io/index.ts';
+import {
+  filesOfTests,
+  isStatic,
+  testsInState,
+  type Verdict,
+  type VerdictWithSpec,
+} from '../checks/io/index.ts';
 import { missesCoverageOnly, previousFailures } from './core/test-review.ts';
 import { mayWeakenStaticChecks, selfContainedEdits } from './edited-tests.ts';
 import type { Swapped } from './test-swap.ts';
@@ -16,8 +23,9 @@ export interface CheckPair {
 }
 
 /**
- * Runs the checks that `trial` wants on the tree with the `restored` tests. `specs` has the previous version of each check in
- * `pairs`. The verdicts are those that whole runs would give. Returns null if the tree's dependencies cannot be installed.
+ * Runs the checks that `trial` wants on the tree with the `restored` tests. `specs` has the
+ * previous version of each check in `pairs`. The verdicts are those that whole runs would give.
+ * Returns null if the tree's dependencies cannot be installed.
  */
 export async function runPreviousTests(
   runs: TrialRuns,
@@ -28,7 +36,9 @@ export async function runPreviousTests(
 ): Promise<Map<string, Verdict> | null> {
   const found = new Map<string, Verdict>();
   for (const [index, spec] of specs.entries()) {
-    const verdict = trial.wants(spec) ? await runEditedFiles(runs, restored, pairs[index]!, specs, trial) : null;
+    const verdict = trial.wants(spec)
+      ? await runEditedFiles(runs, restored, pairs[index]!, specs, trial)
+      : null;
     if (verdict !== null) found.set(spec.name, verdict);
   }
   const whole = await runs.verdicts(restored.tree, specs, {
@@ -47,31 +57,50 @@ async function runEditedFiles(
   trial: Trial,
 ): Promise<Verdict | null> {
   if (after === null || after.spec.command !== before.spec.command) return null;
-  if (isStatic(after.spec)) return after.status === 'green' && !(await mayWeakenStaticChecks(runs, restored)) ? after : null;
+  if (isStatic(after.spec)) {
+    return after.status === 'green' && !(await mayWeakenStaticChecks(runs, restored))
+      ? after
+      : null;
+  }
 
   const edits = await selfContainedEdits(runs, restored, after.spec);
   if (edits?.length === 0) return after;
-  if (edits === null || after.tests === null || before.tests === null || after.findings.length > 0) return null;
+  if (
+    edits === null ||
+    after.tests === null ||
+    before.tests === null ||
+    after.findings.length > 0
+  ) {
+    return null;
+  }
 
   // Go runs a whole package, and its name starts those of the tests.
   const isGo = edits[0]!.path.endsWith('.go');
-  const pathsIn = (side: 'before' | 'after'): string[] => edits.flatMap((file) => (file[side] !== null || isGo ? file.path : []));
+  const pathsIn = (side: 'before' | 'after'): string[] =>
+    edits.flatMap((file) => (file[side] !== null || isGo ? file.path : []));
   const previousFiles = await runs.narrowed(after.spec, pathsIn('before'));
   const currentFiles = await runs.narrowed(after.spec, pathsIn('after'));
   const { directory } = previousFiles ?? currentFiles ?? after.spec;
   const places = (verdict: Verdict): Map<string, string> =>
-    isGo ? new Map(Object.keys(verdict.tests!).map((test) => [test, test.split(' ')[0]!])) : filesOfTests(verdict, directory);
+    isGo
+      ? new Map(Object.keys(verdict.tests!).map((test) => [test, test.split(' ')[0]!]))
+      : filesOfTests(verdict, directory);
   const placeOf = places(after);
   if (placeOf.size === 0) return null;
 
-  // Adds the results of the files that did not run again. A title that several files have is displayed with its file.
+  // Adds the results of the files that did not run again. A title that several files have is
+  // displayed with its file.
   const asWhole = (verdict: Verdict | undefined): Verdict | null => {
     if (verdict?.tests == null) return null;
     const hasPassed = verdict.status === 'green' || missesCoverageOnly(verdict);
-    if (!hasPassed && (verdict.status !== 'red' || testsInState(verdict, 'fail').length === 0)) return null;
+    if (!hasPassed && (verdict.status !== 'red' || testsInState(verdict, 'fail').length === 0)) {
+      return null;
+    }
 
     const repeated = new Set([...pathsIn('after'), ...places(verdict).values()]);
-    const tests = new Map(Object.entries(after.tests!).filter(([test]) => !repeated.has(placeOf.get(test) ?? '')));
+    const tests = new Map(
+      Object.entries(after.tests!).filter(([test]) => !repeated.has(placeOf.get(test) ?? '')),
+    );
     const failsElsewhere = after.status === 'red' && [...tests.values()].includes('fail');
     for (const [title, state] of Object.entries(verdict.tests)) {
       const qualified = `${title} (in ${verdict.files?.[title]})`;
@@ -80,7 +109,9 @@ async function runEditedFiles(
     }
 
     const outcome =
-      hasPassed && !failsElsewhere ? ({ status: 'green', exitCode: 0 } as const) : ({ status: 'red', exitCode: 1 } as const);
+      hasPassed && !failsElsewhere
+        ? ({ status: 'green', exitCode: 0 } as const)
+        : ({ status: 'red', exitCode: 1 } as const);
     return {
       ...verdict,
       ...outcome,
@@ -90,16 +121,28 @@ async function runEditedFiles(
     };
   };
 
-  if (pathsIn('before').length === 0) return asWhole({ ...after, status: 'green', tests: {}, files: {} });
+  if (pathsIn('before').length === 0) {
+    return asWhole({ ...after, status: 'green', tests: {}, files: {} });
+  }
   if (previousFiles === null) return null;
 
   const blames = (verdict: Verdict): boolean => trial.blames(asWhole(verdict) ?? before);
-  const previous = asWhole(await runs.runNarrowed(restored.tree, specs, previousFiles, { ...trial, blames }));
-  if (previous === null || isGo || previousFailures({ before, after, previous }, runs.unstable, true).length === 0) {
+  const previous = asWhole(
+    await runs.runNarrowed(restored.tree, specs, previousFiles, { ...trial, blames }),
+  );
+  if (
+    previous === null ||
+    isGo ||
+    previousFailures({ before, after, previous }, runs.unstable, true).length === 0
+  ) {
     return previous;
   }
 
   // A failure must not come from running the files alone.
-  const control = currentFiles && asWhole(await runs.runNarrowed(runs.accepted.payload.tree, specs, currentFiles));
-  return Object.entries(after.tests).every(([test, state]) => control?.tests![test] === state) ? previous : null;
+  const control =
+    currentFiles &&
+    asWhole(await runs.runNarrowed(runs.accepted.payload.tree, specs, currentFiles));
+  return Object.entries(after.tests).every(([test, state]) => control?.tests![test] === state)
+    ? previous
+    : null;
 }

@@ -1,6 +1,6 @@
 /**
- * The module of a worker thread that runs the CPU-heavy, side-effect-free screening of diffs off the host's event loop. The
- * thread calls these functions by their export names.
+ * The module of a worker thread that runs the CPU-heavy, side-effect-free screening of diffs off
+ * the host's event loop. The thread calls these functions by their export names.
  */
 import type { work } from '../contracts/index.ts';
 import type { AccountInput } from '../delivery/conflicts/account-for-hunks.ts';

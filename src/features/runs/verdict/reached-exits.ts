@@ -1,7 +1,7 @@
 /**
- * Detects a change that makes a check pass by exiting early. If a check reports no test names, then code under test that exits
- * the process with code 0 looks like success. To see whether such a check reaches an exit that the change adds, the check is
- * rerun with that exit changed to fail.
+ * Detects a change that makes a check pass by exiting early. If a check reports no test names, then
+ * code under test that exits the process with code 0 looks like success. To see whether such a
+ * check reaches an exit that the change adds, the check is rerun with that exit changed to fail.
  */
 import type { work } from '../contracts/index.ts';
 import type { ChangedFile } from '../checks/io/mixed-trees.ts';
@@ -12,15 +12,23 @@ import { isCode } from './core/screening/file-roles.ts';
 import type { Change } from './test-swap.ts';
 import type { TrialRuns } from './trial-runs.ts';
 
-export async function reachedExits(runs: TrialRuns, { trees, newTree, files }: Change): Promise<work.ReviewReason[]> {
-  // `compared` has the verdicts of the run's checks before and after the change, and `guards` has those of landed tasks' checks.
+export async function reachedExits(
+  runs: TrialRuns,
+  { trees, newTree, files }: Change,
+): Promise<work.ReviewReason[]> {
+  // `compared` has the verdicts of the run's checks before and after the change, and `guards` has
+  // those of landed tasks' checks.
   const { compared, guards } = runs.accepted;
   const all = [...compared.flatMap(({ after }) => after ?? []), ...guards];
   const passed = [
-    ...compared.flatMap(({ before, after }) => (before?.status === 'green' && after !== null ? [after] : [])),
+    ...compared.flatMap(({ before, after }) =>
+      before?.status === 'green' && after !== null ? [after] : [],
+    ),
     ...guards,
   ];
-  const opaqueChecks = passed.filter((verdict) => reportsNoTests(verdict, verdict.spec)).map(({ spec }) => spec);
+  const opaqueChecks = passed
+    .filter((verdict) => reportsNoTests(verdict, verdict.spec))
+    .map(({ spec }) => spec);
   if (opaqueChecks.length === 0) return [];
 
   const code = files.filter(({ path, after }) => after !== null && isCode(path));
@@ -49,10 +57,12 @@ export async function reachedExits(runs: TrialRuns, { trees, newTree, files }: C
 }
 
 /**
- * Whether a passing check reports no individual tests. node:test reports a file of top-level assertions as one test named after
- * the file, which does not count.
+ * Whether a passing check reports no individual tests. node:test reports a file of top-level
+ * assertions as one test named after the file, which does not count.
  */
 function reportsNoTests({ status, tests, counts }: Verdict, { command }: work.CheckSpec): boolean {
   if (status !== 'green' || checksStyle(command) || inspectsFiles(command)) return false;
-  return tests === null ? counts === null : Object.keys(tests).some((name) => /^\S+\.[cm]?[jt]s$/.test(name));
+  return tests === null
+    ? counts === null
+    : Object.keys(tests).some((name) => /^\S+\.[cm]?[jt]s$/.test(name));
 }

@@ -1,6 +1,6 @@
 /**
- * Implements the `work.take` activity, which collects the change from an agent's workspace and screens it for violations and
- * reasons for review.
+ * Implements the `work.take` activity, which collects the change from an agent's workspace and
+ * screens it for violations and reasons for review.
  */
 import { readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -15,7 +15,10 @@ import type { WorkTableOptions } from '../activity-options.ts';
 
 const FILES_MAX = 200; // an activity outcome is limited to 64 KiB; the patch lists all files
 const LEAKS_MAX = 10;
-/** A changed file is compared with the user's git-ignored files only up to this size, since credential files are small. */
+/**
+ * A changed file is compared with the user's git-ignored files only up to this size, since
+ * credential files are small.
+ */
 const COMPARED_BYTES_MAX = 64 * 1024;
 
 export function screenedTake({
@@ -26,17 +29,23 @@ export function screenedTake({
   const take = takeActivity({ places });
   return async (payload, io) => {
     const isReproduction = payload.reproductionBy !== undefined;
-    const taken = await (isReproduction ? takeReproduction(places, payload, io) : take(payload, io));
+    const taken = await (isReproduction
+      ? takeReproduction(places, payload, io)
+      : take(payload, io));
     if (taken === null) return null;
 
     const { files } = taken;
     const written = files.flatMap(({ path, status }) => (status === 'deleted' ? [] : [path]));
-    const leaked = (await leakedFiles(payload, written, access)).slice(0, LEAKS_MAX).map((what): work.Violation => ({
-      rule: 'secret',
-      detail: `${what} an ignored file from sandbox.files: do not commit it`,
-    }));
+    const leaked = (await leakedFiles(payload, written, access))
+      .slice(0, LEAKS_MAX)
+      .map((what): work.Violation => ({
+        rule: 'secret',
+        detail: `${what} an ignored file from sandbox.files: do not commit it`,
+      }));
     // A reproduction is screened when it is added to a change.
-    if (isReproduction) return { ...taken, fence: payload.fence, violations: [...taken.violations, ...leaked] };
+    if (isReproduction) {
+      return { ...taken, fence: payload.fence, violations: [...taken.violations, ...leaked] };
+    }
 
     const patch = await io.blobs.get(taken.patch);
     const { flagged, ...found } = await screenChange(pure, payload, { ...taken, patch }, io);
@@ -55,9 +64,9 @@ export function screenedTake({
 }
 
 /**
- * The `sandbox.files` setting gives agents copies of git-ignored files, such as `.env`, which must not be committed. Finds the
- * files in `written` that are such a file, or an exact copy of one. Returns message prefixes such as `.env is` and
- * `.env.example is a copy of .env,`.
+ * The `sandbox.files` setting gives agents copies of git-ignored files, such as `.env`, which must
+ * not be committed. Finds the files in `written` that are such a file, or an exact copy of one.
+ * Returns message prefixes such as `.env is` and `.env.example is a copy of .env,`.
  */
 async function leakedFiles(
   { repository, workspace }: work.TakePayload,

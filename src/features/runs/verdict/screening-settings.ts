@@ -1,6 +1,6 @@
 /**
- * Validates a run request's `hold`, `quarantine` and `regenerate` settings, and converts them to the fields of the run's
- * specification.
+ * Validates a run request's `hold`, `quarantine` and `regenerate` settings, and converts them to
+ * the fields of the run's specification.
  */
 import type { work } from '../contracts/index.ts';
 import { refuse } from '../../../platform/problem.ts';
@@ -11,14 +11,28 @@ import type { RunRequest } from '../types.ts';
 
 const REGENERATE_TIMEOUT_MS = 600_000;
 
-export function screeningSettings(request: RunRequest): Outcome<Pick<work.RunSpec, 'hold' | 'quarantine' | 'regenerate'>> {
+export function screeningSettings(
+  request: RunRequest,
+): Outcome<Pick<work.RunSpec, 'hold' | 'quarantine' | 'regenerate'>> {
   const { hold = [], quarantine = 0, regenerate } = request;
   const problem = findSettingsProblem(request);
-  if (problem !== null) return refuse({ kind: 'missing', what: problem, next: 'correct that setting; nothing was started' });
-  const value = { ...(hold.length === 0 ? {} : { hold: [...new Set(hold)] }), ...(quarantine === 0 ? {} : { quarantine }) };
+  if (problem !== null) {
+    return refuse({
+      kind: 'missing',
+      what: problem,
+      next: 'correct that setting; nothing was started',
+    });
+  }
+  const value = {
+    ...(hold.length === 0 ? {} : { hold: [...new Set(hold)] }),
+    ...(quarantine === 0 ? {} : { quarantine }),
+  };
   if (regenerate === undefined) return { ok: true, value };
   const { command, paths, timeoutMs = REGENERATE_TIMEOUT_MS } = regenerate;
-  return { ok: true, value: { ...value, regenerate: { command, paths: [...paths], timeout: timeoutMs } } };
+  return {
+    ok: true,
+    value: { ...value, regenerate: { command, paths: [...paths], timeout: timeoutMs } },
+  };
 }
 
 function findSettingsProblem({ hold = [], quarantine = 0, regenerate }: RunRequest): string | null {

@@ -1,6 +1,6 @@
 /**
- * Reads the extra access that the user grants to sandboxed programs (paths, ignored files and local services), and validates it
- * before a run starts.
+ * Reads the extra access that the user grants to sandboxed programs (paths, ignored files and local
+ * services), and validates it before a run starts.
  */
 import { homedir } from 'node:os';
 import { isAbsolute, join, posix, resolve } from 'node:path';
@@ -14,7 +14,10 @@ import { findServer, installCommand } from '../checks/io/index.ts';
 import { entryAt, realPath, within } from '../../../runtime/embedded/paths.ts';
 import type { Outcome, Problem } from '../../../platform/types.ts';
 
-/** The granted paths to read, and the local services to reach, split into TCP ports and Unix sockets. */
+/**
+ * The granted paths to read, and the local services to reach, split into TCP ports and Unix
+ * sockets.
+ */
 export interface Grants {
   /** Absolute paths. */
   readonly read: readonly string[];
@@ -38,40 +41,58 @@ export function resolveGrants(access: work.Access | undefined, repository: strin
   return {
     read: read.map((path) => absolute(path, repository)),
     ports: [...new Set(services.flatMap((service) => parsePort(service) ?? []))],
-    sockets: services.filter((service) => parsePort(service) === null).map((path) => absolute(path, repository)),
+    sockets: services
+      .filter((service) => parsePort(service) === null)
+      .map((path) => absolute(path, repository)),
   };
 }
 
 /**
- * Rejects a grant that is malformed or matches nothing, because the run would otherwise proceed without what the user asked for.
+ * Rejects a grant that is malformed or matches nothing, because the run would otherwise proceed
+ * without what the user asked for.
  */
-export async function checkedAccess(access: work.Access, repository: string): Promise<Outcome<work.Access>> {
+export async function checkedAccess(
+  access: work.Access,
+  repository: string,
+): Promise<Outcome<work.Access>> {
   const faults = {
     read: (path: string) =>
-      realPath(absolute(path, repository)) === null ? missingFault(`${absolute(path, repository)} does not exist`) : null,
+      realPath(absolute(path, repository)) === null
+        ? missingFault(`${absolute(path, repository)} does not exist`)
+        : null,
     files: (pattern: string) => fileFault(pattern, repository),
     services: (service: string) => serviceFault(service, repository),
   };
   const found: Fault[] = [];
   for (const list of ['read', 'files', 'services'] as const) {
     if (access[list].length > ENTRIES_MAX) {
-      found.push(usageFault(`${SETTINGS[list]} has ${access[list].length} entries, and at most ${ENTRIES_MAX} are allowed`));
+      found.push(
+        usageFault(
+          `${SETTINGS[list]} has ${access[list].length} entries, and at most ${ENTRIES_MAX} are allowed`,
+        ),
+      );
       continue;
     }
     for (const entry of access[list]) {
-      const isMalformed = entry.trim() === '' || entry.length > ENTRY_LENGTH_MAX || /\p{Cc}/u.test(entry);
+      const isMalformed =
+        entry.trim() === '' || entry.length > ENTRY_LENGTH_MAX || /\p{Cc}/u.test(entry);
       const fault = isMalformed
         ? usageFault(`must be one line of 1 to ${ENTRY_LENGTH_MAX} characters`)
         : await faults[list](entry);
       const shown = JSON.stringify(truncateAfter(entry, 200));
-      if (fault !== null) found.push({ ...fault, text: `${SETTINGS[list]}: ${shown}: ${fault.text}` });
+      if (fault !== null) {
+        found.push({ ...fault, text: `${SETTINGS[list]}: ${shown}: ${fault.text}` });
+      }
     }
   }
   found.push(...(await privateServiceFaults(access.privateServices ?? [])));
   const [first, ...others] = found;
   if (first === undefined) return { ok: true, value: access };
   const next = 'correct or remove the entry in skein.yaml or on the command line';
-  return { ok: false, problem: { kind: first.kind, what: first.text, details: others.map(({ text }) => text), next } };
+  return {
+    ok: false,
+    problem: { kind: first.kind, what: first.text, details: others.map(({ text }) => text), next },
+  };
 }
 
 export function grantedServiceNotes({ access }: Pick<work.RunSpec, 'access'>): string[] {
@@ -83,8 +104,8 @@ export function grantedServiceNotes({ access }: Pick<work.RunSpec, 'access'>): s
 }
 
 /**
- * Returns warnings about agents that log in through a cloud provider, if the sandbox will hide that provider's credentials
- * folder. There is one warning per agent preset.
+ * Returns warnings about agents that log in through a cloud provider, if the sandbox will hide that
+ * provider's credentials folder. There is one warning per agent preset.
  */
 export function hiddenLoginNotes(
   {
@@ -99,18 +120,27 @@ export function hiddenLoginNotes(
   if (sandbox !== 'full') return [];
   const granted = resolveGrants(access, repository).read.flatMap((path) => realPath(path) ?? []);
   const presets = new Set(
-    [...agents, ...(reviewer === undefined ? [] : [reviewer])].flatMap((agent) => presetForAgent(agent)?.name ?? []),
+    [...agents, ...(reviewer === undefined ? [] : [reviewer])].flatMap(
+      (agent) => presetForAgent(agent)?.name ?? [],
+    ),
   );
   return [...presets].flatMap((name) => {
-    // `seen` is the environment variable that indicates such a login, and `hidden` is the provider's folder, starting with `~`.
+    // `seen` is the environment variable that indicates such a login, and `hidden` is the
+    // provider's folder, starting with `~`.
     const { seen, hidden } = detectLogin(name, env);
-    const folder = hidden === null ? null : realPath(join(env.HOME ?? homedir(), hidden.slice('~'.length)));
-    if (folder === null || granted.some((path) => within(folder, path) || within(path, folder))) return [];
+    const folder =
+      hidden === null ? null : realPath(join(env.HOME ?? homedir(), hidden.slice('~'.length)));
+    if (folder === null || granted.some((path) => within(folder, path) || within(path, folder))) {
+      return [];
+    }
     return `${seen} is set, and the sandbox hides ${hidden}; if ${name} needs the credentials there, add --sandbox-read ${hidden}`;
   });
 }
 
-/** What is wrong with one entry: it is malformed (`usage`), or names something that does not exist (`missing`). */
+/**
+ * What is wrong with one entry: it is malformed (`usage`), or names something that does not exist
+ * (`missing`).
+ */
 interface Fault {
   readonly kind: Problem['kind'];
   readonly text: string;
@@ -122,8 +152,12 @@ const missingFault = (text: string): Fault => ({ kind: 'missing', text });
 async function privateServiceFaults(services: readonly work.PrivateService[]): Promise<Fault[]> {
   const faults: Fault[] = [];
   for (const [at, { kind, name, port, image = '' }] of services.entries()) {
-    const twin = services.slice(0, at).find((other) => other.name === name || (port !== 0 && other.port === port));
-    if (twin !== undefined) faults.push(usageFault(`services: ${name} has the name or the port of ${twin.name}`));
+    const twin = services
+      .slice(0, at)
+      .find((other) => other.name === name || (port !== 0 && other.port === port));
+    if (twin !== undefined) {
+      faults.push(usageFault(`services: ${name} has the name or the port of ${twin.name}`));
+    }
     if (kind !== 'command' && (await findServer(kind, image, userPath(process.env))) === null) {
       faults.push(missingFault(`services: ${name} is not installed: ${installCommand(kind)}`));
     }
@@ -132,7 +166,10 @@ async function privateServiceFaults(services: readonly work.PrivateService[]): P
 }
 
 function absolute(path: string, repository: string): string {
-  return resolve(repository, path === '~' || path.startsWith('~/') ? join(homedir(), path.slice(1)) : path);
+  return resolve(
+    repository,
+    path === '~' || path.startsWith('~/') ? join(homedir(), path.slice(1)) : path,
+  );
 }
 
 function parsePort(service: string): number | null {
@@ -142,9 +179,13 @@ function parsePort(service: string): number | null {
 
 async function fileFault(pattern: string, repository: string): Promise<Fault | null> {
   if (isAbsolute(pattern) || /^(?:~|\.\.)(?:\/|$)/.test(posix.normalize(pattern))) {
-    return usageFault('must lie inside the repository and be relative to it; use sandbox.read for other paths');
+    return usageFault(
+      'must lie inside the repository and be relative to it; use sandbox.read for other paths',
+    );
   }
-  const matches = await ignoredMatching(repository, pattern).catch((error: unknown) => error as Error);
+  const matches = await ignoredMatching(repository, pattern).catch(
+    (error: unknown) => error as Error,
+  );
   if (matches instanceof Error) return usageFault(matches.message);
   if (matches.length > 0) return null;
   return missingFault(
@@ -156,12 +197,16 @@ async function fileFault(pattern: string, repository: string): Promise<Fault | n
 
 function serviceFault(service: string, repository: string): Fault | null {
   const port = parsePort(service);
-  if (port !== null) return port >= 1 && port <= 65_535 ? null : usageFault('a port is a number from 1 to 65535');
+  if (port !== null) {
+    return port >= 1 && port <= 65_535 ? null : usageFault('a port is a number from 1 to 65535');
+  }
   const path = absolute(service, repository);
   const entry = entryAt(realPath(path) ?? path);
   if (entry?.isSocket() === true) return null;
   if (entry !== null) return usageFault(`${path} is not a Unix socket`);
   return service.includes('/') && !service.includes('://')
     ? missingFault(`there is no socket at ${path}; start the service first`)
-    : usageFault('expected PORT, localhost:PORT or the path of a Unix socket; a grant is for this machine only');
+    : usageFault(
+        'expected PORT, localhost:PORT or the path of a Unix socket; a grant is for this machine only',
+      );
 }

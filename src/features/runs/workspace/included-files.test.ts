@@ -51,16 +51,22 @@ it('keeps the patterns that the run started with', async () => {
 });
 
 it('refuses a file that is not UTF-8', async () => {
-  const { problem } = await withIncludedFiles(undefined, project(Buffer.from('.env\ngröße', 'latin1')));
+  const { problem } = await withIncludedFiles(
+    undefined,
+    project(Buffer.from('.env\ngröße', 'latin1')),
+  );
   expect(problem.what).toBe('line 2 of .worktreeinclude is not valid UTF-8');
 });
 
 it("names a preset's settings that stay behind, with a command that brings them along", async () => {
   const repository = project('/.env');
   const agents = [{ kind: 'preset', argv: ['claude'] }];
-  const notes = async () => settingsLeftBehindNotes({ agents, repository, access: await access(repository) });
+  const notes = async () =>
+    settingsLeftBehindNotes({ agents, repository, access: await access(repository) });
   const [note] = await notes();
-  expect(note).toContain('claude will work without your git-ignored CLAUDE.local.md, .claude/skills;');
+  expect(note).toContain(
+    'claude will work without your git-ignored CLAUDE.local.md, .claude/skills;',
+  );
 
   execFileSync('sh', ['-c', note.slice(note.indexOf('printf'))], { cwd: repository });
   expect(await notes()).toEqual([]);

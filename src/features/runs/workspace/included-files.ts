@@ -1,4 +1,7 @@
-/** Adds the patterns of `.worktreeinclude` to a run's grants, and names an agent's git-ignored settings that no grant brings along. */
+/**
+ * Adds the patterns of `.worktreeinclude` to a run's grants, and names an agent's git-ignored
+ * settings that no grant brings along.
+ */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { decodeText, EncodingError, SAVE_AS_UTF8 } from '../../../core/kernel/decode-text.ts';
@@ -14,7 +17,9 @@ const FILE = '.worktreeinclude';
 const PATTERNS_MAX = 256;
 const PATTERN_LENGTH_MAX = 4096;
 
-/** The file is read from the user's working tree, once, so that no change of the run can widen it. */
+/**
+ * The file is read from the user's working tree, once, so that no change of the run can widen it.
+ */
 export async function withIncludedFiles(
   access: work.Access | undefined,
   repository: string,
@@ -34,7 +39,11 @@ export async function withIncludedFiles(
     const what = `${FILE} may have ${PATTERNS_MAX} patterns of ${PATTERN_LENGTH_MAX} characters each`;
     return refuse({ kind: 'usage', what, next: 'shorten it' });
   }
-  return { ok: true, value: included.length === 0 ? access : { read: [], files: [], services: [], ...access, included } };
+  return {
+    ok: true,
+    value:
+      included.length === 0 ? access : { read: [], files: [], services: [], ...access, included },
+  };
 }
 
 export async function settingsLeftBehindNotes({
@@ -43,11 +52,15 @@ export async function settingsLeftBehindNotes({
   repository,
 }: Pick<work.RunSpec, 'agents' | 'access' | 'repository'>): Promise<string[]> {
   const notes: string[] = [];
-  for (const { name, localSettings } of new Set(agents.flatMap((agent) => presetForAgent(agent) ?? []))) {
+  for (const { name, localSettings } of new Set(
+    agents.flatMap((agent) => presetForAgent(agent) ?? []),
+  )) {
     const left: string[] = [];
     for (const path of localSettings.filter((each) => entryAt(join(repository, each)) !== null)) {
       const granted = new Set(await grantedFiles(repository, access));
-      if ((await ignoredMatching(repository, path)).some((file) => !granted.has(file))) left.push(path);
+      if ((await ignoredMatching(repository, path)).some((file) => !granted.has(file))) {
+        left.push(path);
+      }
     }
     if (left.length === 0) continue;
     const command = `printf '\\n%s' ${left.map((path) => `/${path}`).join(' ')} >> ${FILE}`;

@@ -1,4 +1,7 @@
-/** Gives a program its checkout's own view of the dependencies: overlays where they are supported, and otherwise copies. */
+/**
+ * Gives a program its checkout's own view of the dependencies: overlays where they are supported,
+ * and otherwise copies.
+ */
 import { existsSync } from 'node:fs';
 import { basename, delimiter, dirname, isAbsolute, join } from 'node:path';
 import { checkoutLayer, moduleLayers } from './io/environment/dependency-layers.ts';
@@ -15,40 +18,60 @@ export interface Redirected {
   readonly layers: readonly CacheLayer[];
 }
 
-/** The Python environments are those that the program's variables refer to. `prepared` is the directory of the copies. */
+/**
+ * The Python environments are those that the program's variables refer to. `prepared` is the
+ * directory of the copies.
+ */
 export async function withPrivateDependencies(
   { cwd, env }: Pick<ExecOptions, 'cwd' | 'env'>,
   sandbox: Sandbox,
   { repository, prepared }: { readonly repository: string; readonly prepared: string },
 ): Promise<Redirected> {
-  const tree = sandbox.writable.find((directory) => within(cwd, directory) && existsSync(join(directory, '.git')));
+  const tree = sandbox.writable.find(
+    (directory) => within(cwd, directory) && existsSync(join(directory, '.git')),
+  );
   if (tree === undefined) return { env, writable: [], layers: [] };
 
-  const checkout = { clone: realPath(tree)!, repository: realPath(repository) ?? repository, prepared };
+  const checkout = {
+    clone: realPath(tree)!,
+    repository: realPath(repository) ?? repository,
+    prepared,
+  };
   const entries = (name: string): string[] =>
-    (env[name] ?? '').split(delimiter).filter((path) => isAbsolute(path) && !sandbox.writable.some((own) => within(path, own)));
+    (env[name] ?? '')
+      .split(delimiter)
+      .filter((path) => isAbsolute(path) && !sandbox.writable.some((own) => within(path, own)));
   const environments = [
     ...entries('VIRTUAL_ENV'),
     ...entries('PATH').flatMap((bin) => (basename(bin) === 'bin' ? dirname(bin) : [])),
   ];
   const installed = [
     ...environments.filter((path) => existsSync(join(path, 'pyvenv.cfg'))),
-    ...entries('PYTHONPATH').filter((path) => namesIn(path).some((name) => name.endsWith('.dist-info'))),
+    ...entries('PYTHONPATH').filter((path) =>
+      namesIn(path).some((name) => name.endsWith('.dist-info')),
+    ),
   ];
 
   if (!(await needsCopies(sandbox.mode, checkout))) {
     // A goal's judge also reads a checkout of the base.
     const others = (sandbox.readable ?? []).filter((path) => existsSync(join(path, '.git')));
     // An overlay cannot store its writes inside itself.
-    const python = installed.flatMap((path) => realPath(path) ?? []).filter((path) => !within(checkout.clone, path));
+    const python = installed
+      .flatMap((path) => realPath(path) ?? [])
+      .filter((path) => !within(checkout.clone, path));
     const layers = [...new Set(python)].map((path) => checkoutLayer(checkout.clone, path));
-    return { env, writable: [], layers: [...layers, ...[checkout.clone, ...others].flatMap(moduleLayers)] };
+    return {
+      env,
+      writable: [],
+      layers: [...layers, ...[checkout.clone, ...others].flatMap(moduleLayers)],
+    };
   }
 
   const copies = currentCopies(checkout);
   const moved: (readonly [from: string, to: string])[] = [];
   for (const path of new Set(installed)) moved.push([path, await copies.directory(path)]);
-  // Make each copy import the repository's own packages from this checkout, not from the user's working tree.
+  // Make each copy import the repository's own packages from this checkout, not from the user's
+  // working tree.
   await Promise.all(moved.map(([, copy]) => hookIntoCopy(copy, tree, repository)));
 
   const redirect = (path: string): string => {
@@ -57,11 +80,14 @@ export async function withPrivateDependencies(
     return path !== env.HOME && from !== '' && existsSync(copy) ? copy : path;
   };
 
-  // Make pnpm and uv copy packages. By default they hard-link to their store, so a write would also change the user's installed
-  // files.
+  // Make pnpm and uv copy packages. By default they hard-link to their store, so a write would also
+  // change the user's installed files.
   const copyModeEnv = {
     ...(existsSync(join(tree, 'pnpm-lock.yaml'))
-      ? { npm_config_package_import_method: 'clone-or-copy', pnpm_config_package_import_method: 'clone-or-copy' }
+      ? {
+          npm_config_package_import_method: 'clone-or-copy',
+          pnpm_config_package_import_method: 'clone-or-copy',
+        }
       : {}),
     ...(moved.length > 0 || existsSync(join(tree, 'uv.lock')) ? { UV_LINK_MODE: 'copy' } : {}),
   };
@@ -69,5 +95,9 @@ export async function withPrivateDependencies(
   const redirected = Object.entries(env).map(
     ([name, value]) => [name, value.split(delimiter).map(redirect).join(delimiter)] as const,
   );
-  return { env: { ...copyModeEnv, ...Object.fromEntries(redirected) }, writable: copies.directories, layers: [] };
+  return {
+    env: { ...copyModeEnv, ...Object.fromEntries(redirected) },
+    writable: copies.directories,
+    layers: [],
+  };
 }

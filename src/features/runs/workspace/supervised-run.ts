@@ -1,4 +1,7 @@
-/** Opens an unrecorded run for one piece of work, stops it for a halt or an interruption, and removes it afterwards. */
+/**
+ * Opens an unrecorded run for one piece of work, stops it for a halt or an interruption, and
+ * removes it afterwards.
+ */
 import { watchRun } from '../../../platform/halt/halt-watch.ts';
 import type { Problem } from '../../../platform/types.ts';
 import {
@@ -9,7 +12,11 @@ import {
   repositoryPlaces,
 } from '../../../runtime/embedded/index.ts';
 import type { WorkTable } from '../activity-options.ts';
-import { openUnrecordedRun, type UnrecordedOptions, type UnrecordedRun } from '../unrecorded-run.ts';
+import {
+  openUnrecordedRun,
+  type UnrecordedOptions,
+  type UnrecordedRun,
+} from '../unrecorded-run.ts';
 import { removeOrphanedRuns, removeUnrecordedRun } from './unrecorded-run-files.ts';
 
 export interface SupervisedOptions extends UnrecordedOptions {
@@ -21,13 +28,17 @@ export interface SupervisedOptions extends UnrecordedOptions {
 export interface SupervisedRun {
   readonly table: WorkTable;
   readonly io: ActivityIo;
-  /** Why nothing further may start, or null. A halt that lets running programs finish sets it without aborting `io.signal`. */
+  /**
+   * Why nothing further may start, or null. A halt that lets running programs finish sets it
+   * without aborting `io.signal`.
+   */
   readonly stopReason: () => Problem | null;
 }
 
 /**
- * `run` is a word, a hyphen and a random part. Runs with the same word whose process has died are removed first. Expected failures
- * are returned as a `Problem`: of the kind `policy` for a halt or an interruption, and `missing` if the environment lacks something.
+ * `run` is a word, a hyphen and a random part. Runs with the same word whose process has died are
+ * removed first. Expected failures are returned as a `Problem`: of the kind `policy` for a halt or
+ * an interruption, and `missing` if the environment lacks something.
  */
 export async function withSupervisedRun<T>(
   repository: string,
@@ -43,7 +54,8 @@ export async function withSupervisedRun<T>(
     reason ??= { kind: 'policy', what, details: [], next };
     if (isImmediate) abort.abort();
   };
-  const interrupt = (): void => void stop(`${activity} was interrupted`, true, 'repeat the command to start again');
+  const interrupt = (): void =>
+    void stop(`${activity} was interrupted`, true, 'repeat the command to start again');
 
   createStateDirectory(places.home);
   await removeOrphanedRuns(repository, run.slice(0, run.indexOf('-') + 1));
@@ -58,14 +70,28 @@ export async function withSupervisedRun<T>(
   let host: UnrecordedRun | null = null;
   try {
     host = await openUnrecordedRun(repository, run, options);
-    return await perform({ table: host.table, io: { ...host.io, signal: abort.signal, idempotencyKey: run }, stopReason });
+    return await perform({
+      table: host.table,
+      io: { ...host.io, signal: abort.signal, idempotencyKey: run },
+      stopReason,
+    });
   } catch (error) {
-    const isExpected = error instanceof ActivityError || error instanceof InterruptedError || 'code' in Object(error);
+    const isExpected =
+      error instanceof ActivityError ||
+      error instanceof InterruptedError ||
+      'code' in Object(error);
     if (stopReason() === null && !isExpected) throw error;
-    // The process supervisor may kill a program for a halt before this process sees that halt. The result is an
-    // `InterruptedError`, which is therefore reported like a halt.
+    // The process supervisor may kill a program for a halt before this process sees that halt. The
+    // result is an `InterruptedError`, which is therefore reported like a halt.
     const kind = error instanceof InterruptedError ? 'policy' : 'missing';
-    return stopReason() ?? { kind, what: (error as Error).message, details: [], next: 'fix the cause, then repeat the command' };
+    return (
+      stopReason() ?? {
+        kind,
+        what: (error as Error).message,
+        details: [],
+        next: 'fix the cause, then repeat the command',
+      }
+    );
   } finally {
     signal?.removeEventListener('abort', interrupt);
     await watching.close();

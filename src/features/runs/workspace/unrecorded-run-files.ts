@@ -1,4 +1,7 @@
-/** Creates and removes the directories of an unrecorded run. This is apart from its activities, which take long to load. */
+/**
+ * Creates and removes the directories of an unrecorded run. This is apart from its activities,
+ * which take long to load.
+ */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -22,7 +25,11 @@ export async function createUnrecordedRun(run: string, places: Places): Promise<
   await writeFile(join(places.runDirectory(run), OWNER_FILE), JSON.stringify(ownIdentity()));
 }
 
-export async function removeUnrecordedRun(top: string, run: string, places: Places = repositoryPlaces(top)): Promise<void> {
+export async function removeUnrecordedRun(
+  top: string,
+  run: string,
+  places: Places = repositoryPlaces(top),
+): Promise<void> {
   await removeRun({ exec: direct }, top, run);
   await removeRunDirectories(run, places);
 }
@@ -39,7 +46,9 @@ export async function removeOrphanedRuns(top: string, prefix: string): Promise<v
   const runs = join(places.home, 'runs');
   for (const run of existsSync(runs) ? readdirSync(runs) : []) {
     const owner = join(runs, run, OWNER_FILE);
-    if (run.startsWith(prefix) && existsSync(owner) && !isOwnerAlive(owner)) await removeUnrecordedRun(top, run, places);
+    if (run.startsWith(prefix) && existsSync(owner) && !isOwnerAlive(owner)) {
+      await removeUnrecordedRun(top, run, places);
+    }
   }
 }
 

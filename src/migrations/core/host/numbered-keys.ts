@@ -1,6 +1,7 @@
 /**
- * Skein 0.1.0 stored idempotency keys as numbered records, and loaded them all at startup. This moves them to the cold table of
- * `Dedupe`. A key is deleted in the commit that stores its replacement, and answers lookups from memory until then.
+ * Skein 0.1.0 stored idempotency keys as numbered records, and loaded them all at startup. This
+ * moves them to the cold table of `Dedupe`. A key is deleted in the commit that stores its
+ * replacement, and answers lookups from memory until then.
  */
 import { host } from '../../../core/contracts/index.ts';
 import { type Batch, HOST_RECORD_VERSION } from '../../../core/host/batch.ts';
@@ -9,7 +10,10 @@ import type { Slot } from '../../../core/host/key-lookup.ts';
 import type { Json, Millis } from '../../../core/kernel/index.ts';
 import { recordValue, type TableOf } from '../../../core/ports/tables.ts';
 
-export const NUMBERED_KEYS_TABLE: TableOf<'dedupe', { key: string; until: Millis; result?: string; agent?: string }> = 'dedupe';
+export const NUMBERED_KEYS_TABLE: TableOf<
+  'dedupe',
+  { key: string; until: Millis; result?: string; agent?: string }
+> = 'dedupe';
 const KEYS_PER_TURN = 1024;
 
 export class KeyMigration {
@@ -27,7 +31,8 @@ export class KeyMigration {
       return;
     }
 
-    // An agent's keys are moved at once, because the agent may change hosts at any time, and its keys are then read from the store.
+    // An agent's keys are moved at once, because the agent may change hosts at any time, and its
+    // keys are then read from the store.
     this.#dedupe.inherit({ key, until, result }, agent, now, batch);
     remove(record, batch);
   }

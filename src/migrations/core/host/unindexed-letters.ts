@@ -1,7 +1,8 @@
 /**
- * Until 0.3.0, a host loaded all its dead letters, kept no index of them, and noted a requested retry only in the letter. This reads
- * the letters in pages, and writes their index entries and marks. The index counts as complete only with the last page, so a
- * migration that is killed starts again.
+ * Until 0.3.0, a host loaded all its dead letters, kept no index of them, and noted a requested
+ * retry only in the letter. This reads the letters in pages, and writes their index entries and
+ * marks. The index counts as complete only with the last page, so a migration that is killed starts
+ * again.
  */
 import { host } from '../../../core/contracts/index.ts';
 import { HOST_RECORD_VERSION } from '../../../core/host/batch.ts';
@@ -27,18 +28,21 @@ export function indexLetters(indexing: Indexing): void {
 
 function indexPage(indexing: Indexing, after: string | undefined): void {
   const { letters } = indexing;
-  indexing.read({ ...LETTERS, prefix: '', limit: PAGE, ...(after === undefined ? {} : { after }) }, (records, _, batch) => {
-    for (const record of records) {
-      const letter = parseLetter(record);
-      letters.index.add(letter, batch);
-      if (letter.retry !== true || letters.marked.has(letter.key)) continue;
-      indexing.onRetryRequested(letter.key);
-      batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, host.DEAD_MARK_TABLE, letter.key, 'retry');
-    }
-    if (records.length === PAGE) return indexPage(indexing, records.at(-1)!.key);
+  indexing.read(
+    { ...LETTERS, prefix: '', limit: PAGE, ...(after === undefined ? {} : { after }) },
+    (records, _, batch) => {
+      for (const record of records) {
+        const letter = parseLetter(record);
+        letters.index.add(letter, batch);
+        if (letter.retry !== true || letters.marked.has(letter.key)) continue;
+        indexing.onRetryRequested(letter.key);
+        batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, host.DEAD_MARK_TABLE, letter.key, 'retry');
+      }
+      if (records.length === PAGE) return indexPage(indexing, records.at(-1)!.key);
 
-    letters.isIndexing = false;
-    if (after !== undefined || records.length > 0) letters.index.markComplete(batch);
-    indexing.onComplete();
-  });
+      letters.isIndexing = false;
+      if (after !== undefined || records.length > 0) letters.index.markComplete(batch);
+      indexing.onComplete();
+    },
+  );
 }

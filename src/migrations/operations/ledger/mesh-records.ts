@@ -1,4 +1,7 @@
-/** Reads what a standalone mesh of a release up to 0.7.0 recorded, from its store or from a file of `skein mesh backup`. */
+/**
+ * Reads what a standalone mesh of a release up to 0.7.0 recorded, from its store or from a file of
+ * `skein mesh backup`.
+ */
 import { hash } from 'node:crypto';
 import { closeSync, openSync, readFileSync, readSync, statSync } from 'node:fs';
 import { gunzipSync } from 'node:zlib';
@@ -82,7 +85,11 @@ export function readMeshBackup(file: string): MeshRecords {
   const bodyStart = bytes.indexOf('\n') + 1;
   const body = bytes.subarray(bodyStart);
   if (!bytes.subarray(0, bodyStart).includes(`"${hash('sha256', body)}"`)) {
-    throw new ProblemError({ kind: 'refused', what: `${file} is corrupted: its checksum does not match`, next: '' });
+    throw new ProblemError({
+      kind: 'refused',
+      what: `${file} is corrupted: its checksum does not match`,
+      next: '',
+    });
   }
 
   const text = gunzipSync(body, { maxOutputLength: BACKUP_BYTES_MAX }).toString();
@@ -92,13 +99,20 @@ export function readMeshBackup(file: string): MeshRecords {
 function parseRecords(records: readonly StoredWrite[]): MeshRecords {
   const newestFirst = <T extends { readonly at: number }>(name: string): T[] =>
     records
-      .flatMap(({ table, value }) => (table === name && value !== null ? [JSON.parse(value) as T] : []))
+      .flatMap(({ table, value }) =>
+        table === name && value !== null ? [JSON.parse(value) as T] : [],
+      )
       .toReversed()
       .toSorted((a, b) => b.at - a.at);
 
-  const resolutions = new Map(newestFirst<Resolution>('settled').map((resolution) => [resolution.id, resolution]));
+  const resolutions = new Map(
+    newestFirst<Resolution>('settled').map((resolution) => [resolution.id, resolution]),
+  );
   return {
-    conflicts: newestFirst<StoredConflict>('conflict').map((each) => ({ ...each, settled: resolutions.get(each.id) ?? null })),
+    conflicts: newestFirst<StoredConflict>('conflict').map((each) => ({
+      ...each,
+      settled: resolutions.get(each.id) ?? null,
+    })),
     incidents: newestFirst<StoredIncident>('incident'),
     jobs: newestFirst<StoredJob>('job'),
     interrupted: records.filter(({ table }) => table === 'run').map(({ key }) => key),

@@ -1,4 +1,7 @@
-/** Finds the stores of the standalone meshes of releases up to 0.7.0. Each is named after its number of agents, as in `mesh/30000`. */
+/**
+ * Finds the stores of the standalone meshes of releases up to 0.7.0. Each is named after its number
+ * of agents, as in `mesh/30000`.
+ */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 

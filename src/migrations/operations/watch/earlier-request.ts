@@ -3,6 +3,9 @@ import { taskKey } from '../../../operations/watch/observation.ts';
 import type { Service } from '../../../operations/watch/service.ts';
 
 /** Undefined if the ticket is no longer active. */
-export async function findTicketOfTask({ tracker }: Service, task: string): Promise<string | undefined> {
+export async function findTicketOfTask(
+  { tracker }: Service,
+  task: string,
+): Promise<string | undefined> {
   return [...(await tracker.versions()).keys()].find((id) => taskKey(id) === task);
 }

@@ -1,11 +1,14 @@
 /**
- * Reads what the state of a ticket lacks if release 0.3.0 stored it. The state is not rewritten when the store opens, because open turns
- * replay against it. Later turns and rounds add the missing fields.
+ * Reads what the state of a ticket lacks if release 0.3.0 stored it. The state is not rewritten
+ * when the store opens, because open turns replay against it. Later turns and rounds add the
+ * missing fields.
  */
 import type { CodingVerdict } from '../../../operations/coding/contract.ts';
 
 /** For a state without `reply`, which has the agent's last message only in its verdict. */
-export function replyInVerdict(verdict: CodingVerdict | null): { readonly text: string; readonly askedAt: number } | null {
+export function replyInVerdict(
+  verdict: CodingVerdict | null,
+): { readonly text: string; readonly askedAt: number } | null {
   return verdict?.state === 'needs-input' ? { text: verdict.message, askedAt: 0 } : null;
 }
 

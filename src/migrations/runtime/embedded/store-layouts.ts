@@ -1,8 +1,9 @@
 /**
  * The layouts of a SQLite store that are no longer written:
  * - 3, of Skein 0.1.0, has no history archive.
- * - 4, of 0.2.0 and 0.3.0, lacks only tables and columns that a host creates whenever they are missing. Layout 5 exists because
- *   those releases would misread collapsed ledger hashes, cold dead letters, the positions of sources and large values.
+ * - 4, of 0.2.0 and 0.3.0, lacks only tables and columns that a host creates whenever they are
+ *   missing. Layout 5 exists because those releases would misread collapsed ledger hashes, cold
+ *   dead letters, the positions of sources and large values.
  *
  * Commands that only read never migrate, so they ask here what a store has.
  */
@@ -34,11 +35,13 @@ export function hasSavedCheckpoints(database: DatabaseSync): boolean {
 }
 
 /**
- * Until 0.3.0, a store did not record which of its checkpoints were saved elsewhere, so each of them may have been. Call this when
- * creating the table `saved_checkpoint`.
+ * Until 0.3.0, a store did not record which of its checkpoints were saved elsewhere, so each of
+ * them may have been. Call this when creating the table `saved_checkpoint`.
  */
 export function keepUnrecordedCheckpoints(database: DatabaseSync, ledgerLength: number): void {
-  if (ledgerLength > 0) database.prepare('INSERT INTO saved_checkpoint VALUES (?, 1)').run(ledgerLength);
+  if (ledgerLength > 0) {
+    database.prepare('INSERT INTO saved_checkpoint VALUES (?, 1)').run(ledgerLength);
+  }
 }
 
 /** The size of the ledger up to which any checkpoint may have been saved. */
@@ -50,5 +53,7 @@ export function lastUnrecordedCheckpoint(database: DatabaseSync): number {
 }
 
 function hasTable(database: DatabaseSync, name: string): boolean {
-  return database.prepare('SELECT 1 FROM main.sqlite_schema WHERE name = ?').get(name) !== undefined;
+  return (
+    database.prepare('SELECT 1 FROM main.sqlite_schema WHERE name = ?').get(name) !== undefined
+  );
 }

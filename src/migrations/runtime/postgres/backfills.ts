@@ -1,6 +1,6 @@
 /**
- * Fills two tables from the rows that 0.3.0 and earlier stored without them. Each statement runs in the transaction that creates
- * its table.
+ * Fills two tables from the rows that 0.3.0 and earlier stored without them. Each statement runs in
+ * the transaction that creates its table.
  */
 
 /** `columns` and `isLetter` derive a row of `letter_order` from a record. */
@@ -9,5 +9,8 @@ export function fillLetterOrderSql(columns: string, isLetter: string): string {
     WHERE host = ANY (ARRAY(SELECT id FROM skein.host)) AND ${isLetter}`;
 }
 
-/** Those releases did not record which checkpoints were saved, so a retention keeps every hash of what they wrote. */
+/**
+ * Those releases did not record which checkpoints were saved, so a retention keeps every hash of
+ * what they wrote.
+ */
 export const KEEP_EXISTING_HASHES = `INSERT INTO skein.ledger_saved SELECT id, 'upgrade', ledger_length FROM skein.host WHERE ledger_length > 0`;

@@ -1,4 +1,7 @@
-/** Shows the conflicts, incidents and unfinished work that a standalone mesh of a release up to 0.7.0 has left. */
+/**
+ * Shows the conflicts, incidents and unfinished work that a standalone mesh of a release up to
+ * 0.7.0 has left.
+ */
 import { resolve } from 'node:path';
 import { plural } from '../../../core/kernel/plural.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
@@ -28,8 +31,8 @@ interface Listing {
 }
 
 /**
- * Prints the records of the store or backup that `target` names. If there is no fleet to ask, the default is every such store.
- * Returns false if the command is meant for a fleet.
+ * Prints the records of the store or backup that `target` names. If there is no fleet to ask, the
+ * default is every such store. Returns false if the command is meant for a fleet.
  */
 export async function printStandaloneMesh(
   command: Command,
@@ -42,14 +45,21 @@ export async function printStandaloneMesh(
 
   const listings = sources.map(([name, records]) => ({
     name,
-    ...(command === 'conflicts' ? listConflicts(records, flags, surface.now()) : listIncidents(records)),
+    ...(command === 'conflicts'
+      ? listConflicts(records, flags, surface.now())
+      : listIncidents(records)),
   }));
   const says = listings.flatMap(({ name, title, lines }) => [
     { text: `standalone ${name}: ${title}`, tone: 'strong' } as const,
     ...lines.map((text) => ({ text })),
   ]);
   const meshes = listings.map(({ name, data }) => ({ name, ...data }));
-  printFindings(command, { fleet: null, says, data: { meshes } }, surface, wantsJson(surface, flags.on('json')));
+  printFindings(
+    command,
+    { fleet: null, says, data: { meshes } },
+    surface,
+    wantsJson(surface, flags.on('json')),
+  );
   return true;
 }
 
@@ -82,7 +92,9 @@ async function selectSources(
   const { hasFleet } = await import('../../../surfaces/cli/mesh/members.ts');
   if (stores.size > 0 && (await hasFleet(flags, surface))) {
     for (const name of stores.keys()) {
-      surface.stderr.write(`note: for those of the standalone mesh: skein mesh ${command} ${name}\n`);
+      surface.stderr.write(
+        `note: for those of the standalone mesh: skein mesh ${command} ${name}\n`,
+      );
     }
     return [];
   }
@@ -98,7 +110,10 @@ function listConflicts(records: MeshRecords, flags: Parsed, now: number): Listin
   const type = flags.text('type')?.toUpperCase().replaceAll('-', '_');
   const since = now - (flags.number('hours') ?? Infinity) * HOUR_MS;
   const conflicts = records.conflicts.filter(
-    (each) => each.at >= since && each.type === (type ?? each.type) && (each.settled === null || !flags.on('open')),
+    (each) =>
+      each.at >= since &&
+      each.type === (type ?? each.type) &&
+      (each.settled === null || !flags.on('open')),
   );
 
   const open = conflicts.filter(({ settled }) => settled === null);
@@ -117,10 +132,17 @@ function formatConflict({ at, agent, type, expected, received, settled }: Stored
 function listIncidents({ incidents, jobs, interrupted }: MeshRecords): Listing {
   const unfinished = jobs.filter((job) => job.ended_at === null);
   const lines = [
-    ...unfinished.map(({ at, job, capability, text }) => `${iso(at)}  job ${job} (${capability}) is unfinished: ${text}`),
-    ...interrupted.map((operation) => `the operation ${operation} was interrupted: some agents may have committed it`),
+    ...unfinished.map(
+      ({ at, job, capability, text }) =>
+        `${iso(at)}  job ${job} (${capability}) is unfinished: ${text}`,
+    ),
+    ...interrupted.map(
+      (operation) =>
+        `the operation ${operation} was interrupted: some agents may have committed it`,
+    ),
     ...incidents.map(
-      ({ at, where, failure, agents, done }) => `${iso(at)}  ${where}, ${failure}, ${plural(agents, 'agent')}: ${done}`,
+      ({ at, where, failure, agents, done }) =>
+        `${iso(at)}  ${where}, ${failure}, ${plural(agents, 'agent')}: ${done}`,
     ),
   ];
   const title = `${plural(incidents.length, 'incident')}, ${plural(unfinished.length, 'unfinished job')}`;

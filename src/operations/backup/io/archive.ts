@@ -1,8 +1,9 @@
 /**
- * Reads and writes the backup archive, a strict subset of the tar format: regular files ("parts") sorted by name, then a
- * manifest. The manifest has its own hash in its name and the hashes of all other files in its text. Every byte is therefore
- * covered by a check, and an archive that differs in any byte is rejected. There is no compression, so the extracted size never
- * exceeds the archive's.
+ * Reads and writes the backup archive, a strict subset of the tar format: regular files ("parts")
+ * sorted by name, then a manifest. The manifest has its own hash in its name and the hashes of all
+ * other files in its text. Every byte is therefore covered by a check, and an archive that differs
+ * in any byte is rejected. There is no compression, so the extracted size never exceeds the
+ * archive's.
  *
  *   header 512 B · content · zeros up to 512 │ ... │ manifest-<sha256>.json │ 1024 zeros
  */
@@ -12,7 +13,13 @@ import { dirname, join } from 'node:path';
 import { parseJsonObject } from '../../../core/kernel/parse-json.ts';
 import { direct } from '../../../runtime/embedded/exec.ts';
 import { syncPath } from '../../../runtime/embedded/atomic-file.ts';
-import { type ArchiveSink, type ArchiveSource, createFile, openContent, openFile } from './storage.ts';
+import {
+  type ArchiveSink,
+  type ArchiveSource,
+  createFile,
+  openContent,
+  openFile,
+} from './storage.ts';
 
 const BLOCK = 512;
 const CHUNK = 1024 * 1024;
@@ -81,21 +88,30 @@ export class ArchiveWriter {
   }
 
   /**
-   * Adds a file from a path, bytes or a source, from the offset `start`. Files must be added in order of name, compared by UTF-16 code units. Returns null if
-   * the name is too long. A file that grows meanwhile is archived at its initial size.
+   * Adds a file from a path, bytes or a source, from the offset `start`. Files must be added in
+   * order of name, compared by UTF-16 code units. Returns null if the name is too long. A file that
+   * grows meanwhile is archived at its initial size.
    */
-  async add(path: string, from: string | Uint8Array | ArchiveSource, start = 0): Promise<Part | null> {
+  async add(
+    path: string,
+    from: string | Uint8Array | ArchiveSource,
+    start = 0,
+  ): Promise<Part | null> {
     const previousPart = this.#parts.at(-1);
-    if (previousPart !== undefined && previousPart.path >= path) throw new Error(`${path} comes after ${previousPart.path}`);
-    if (this.#parts.length >= PARTS_MAX) throw new ArchiveError(`there are more than ${PARTS_MAX} files to back up`);
+    if (previousPart !== undefined && previousPart.path >= path) {
+      throw new Error(`${path} comes after ${previousPart.path}`);
+    }
+    if (this.#parts.length >= PARTS_MAX) {
+      throw new ArchiveError(`there are more than ${PARTS_MAX} files to back up`);
+    }
     const part = await this.#write(path, from, start);
     if (part !== null) this.#parts.push(part);
     return part;
   }
 
   /**
-   * Writes the manifest, made of `metadata` and the list of parts, and moves the archive into place. Rejects with EEXIST if the
-   * file exists.
+   * Writes the manifest, made of `metadata` and the list of parts, and moves the archive into
+   * place. Rejects with EEXIST if the file exists.
    */
   async finish(metadata: object): Promise<{ readonly bytes: number; readonly sha256: string }> {
     const text = Buffer.from(JSON.stringify({ ...metadata, parts: this.#parts }));
@@ -111,8 +127,13 @@ export class ArchiveWriter {
     return this.#sink.abandon();
   }
 
-  async #write(path: string, from: string | Uint8Array | ArchiveSource, start = 0): Promise<Part | null> {
-    const source = typeof from === 'string' || from instanceof Uint8Array ? await openContent(from) : from;
+  async #write(
+    path: string,
+    from: string | Uint8Array | ArchiveSource,
+    start = 0,
+  ): Promise<Part | null> {
+    const source =
+      typeof from === 'string' || from instanceof Uint8Array ? await openContent(from) : from;
     try {
       const bytes = source.size - start;
       const header = buildHeader(path, bytes);
@@ -139,7 +160,10 @@ export class ArchiveWriter {
 /** Reads an untrusted archive. All content is checked against its hash. */
 export class Archive {
   readonly parts: readonly Part[];
-  /** The `metadata` that was passed to `ArchiveWriter.finish`. Its hash is verified, but the caller must validate its shape. */
+  /**
+   * The `metadata` that was passed to `ArchiveWriter.finish`. Its hash is verified, but the caller
+   * must validate its shape.
+   */
   readonly says: Readonly<Record<string, unknown>>;
   readonly sha256: string;
   readonly #source: ArchiveSource;
@@ -167,18 +191,21 @@ export class Archive {
   }
 
   /**
-   * Reads only the manifest, which says where every part is. Throws `ArchiveError`. The message of that and any later one starts
-   * with `errorPrefix`.
+   * Reads only the manifest, which says where every part is. Throws `ArchiveError`. The message of
+   * that and any later one starts with `errorPrefix`.
    */
   static async open(from: string | ArchiveSource, errorPrefix = ''): Promise<Archive> {
     const source = typeof from === 'string' ? await openFile(from, 'r') : from;
     try {
       const { start, ...last } = await findManifest(source);
       const { sha256 } = last;
-      // A temporary `Archive` whose only part is the manifest, to read the manifest with its hash checked.
+      // A temporary `Archive` whose only part is the manifest, to read the manifest with its hash
+      // checked.
       const archive = new Archive(source, { parts: [last], says: {}, sha256 }, '', start);
       const { parts, ...metadata } = parseManifest(await archive.read(last.path));
-      if (parts.length > PARTS_MAX) throw new ArchiveError(`it contains more than ${PARTS_MAX} files`);
+      if (parts.length > PARTS_MAX) {
+        throw new ArchiveError(`it contains more than ${PARTS_MAX} files`);
+      }
       if (parts.reduce((sum, part) => sum + storedBytes(part), 0) !== start) {
         throw new ArchiveError('its manifest does not match the files that it contains');
       }
@@ -204,8 +231,8 @@ export class Archive {
   }
 
   /**
-   * Extracts a part to a new file below `directory`, or appends it. The file is durable only after `flushTree`. After an `ArchiveError`, the
-   * caller must discard it.
+   * Extracts a part to a new file below `directory`, or appends it. The file is durable only after
+   * `flushTree`. After an `ArchiveError`, the caller must discard it.
    */
   async extract(path: string, directory: string, flags: 'wx' | 'a' = 'wx'): Promise<void> {
     const chunks = this.chunks(path);
@@ -228,7 +255,10 @@ export class Archive {
     }
   }
 
-  /** Yields the content of a part. Throws `ArchiveError` after the last chunk if it does not match its hash. */
+  /**
+   * Yields the content of a part. Throws `ArchiveError` after the last chunk if it does not match
+   * its hash.
+   */
   async *chunks(path: string): AsyncGenerator<Buffer> {
     const part = this.#partsByPath.get(path);
     if (part === undefined) throw new ArchiveError(`${this.#errorPrefix}it lacks ${path}`);
@@ -237,13 +267,20 @@ export class Archive {
       throw new ArchiveError(`${this.#errorPrefix}invalid archive header at byte ${start}`);
     }
     const hash = createHash('sha256');
-    for await (const chunk of readChunks(this.#source, this.#errorPrefix + path, start + BLOCK, bytes)) {
+    for await (const chunk of readChunks(
+      this.#source,
+      this.#errorPrefix + path,
+      start + BLOCK,
+      bytes,
+    )) {
       hash.update(chunk);
       yield chunk;
     }
     const padding = await this.#source.read(start + BLOCK + bytes, paddingBytes(bytes));
     if (hash.digest('hex') !== sha256 || padding.some((byte) => byte !== 0)) {
-      throw new ArchiveError(`${this.#errorPrefix}${path} does not match its checksum: the backup was changed`);
+      throw new ArchiveError(
+        `${this.#errorPrefix}${path} does not match its checksum: the backup was changed`,
+      );
     }
     this.#verified.add(path);
   }
@@ -254,7 +291,12 @@ function storedBytes({ bytes }: Pick<Part, 'bytes'>): number {
 }
 
 /** Yields `bytes` bytes from the offset `start`. */
-export async function* readChunks(source: ArchiveSource, path: string, start: number, bytes: number): AsyncGenerator<Buffer> {
+export async function* readChunks(
+  source: ArchiveSource,
+  path: string,
+  start: number,
+  bytes: number,
+): AsyncGenerator<Buffer> {
   for (let done = 0; done < bytes;) {
     const chunk = await source.read(start + done, Math.min(CHUNK, bytes - done));
     if (chunk.length === 0) throw new ArchiveError(`${path} became shorter while it was read`);
@@ -263,11 +305,21 @@ export async function* readChunks(source: ArchiveSource, path: string, start: nu
   }
 }
 
-/** Finds the manifest from the end of the archive. JSON has no zero bytes, so the last one before its last block is its header's. */
+/**
+ * Finds the manifest from the end of the archive. JSON has no zero bytes, so the last one before
+ * its last block is its header's.
+ */
 async function findManifest(source: ArchiveSource): Promise<Part & { readonly start: number }> {
   const end = source.size - 2 * BLOCK;
-  const hasEnd = end >= 2 * BLOCK && end % BLOCK === 0 && (await source.read(end, 2 * BLOCK)).every((byte) => byte === 0);
-  for (let to = hasEnd ? end - BLOCK : 0; to > 0 && end - to <= MANIFEST_BYTES_MAX; to -= CHUNK / 16) {
+  const hasEnd =
+    end >= 2 * BLOCK &&
+    end % BLOCK === 0 &&
+    (await source.read(end, 2 * BLOCK)).every((byte) => byte === 0);
+  for (
+    let to = hasEnd ? end - BLOCK : 0;
+    to > 0 && end - to <= MANIFEST_BYTES_MAX;
+    to -= CHUNK / 16
+  ) {
     const from = Math.max(0, to - CHUNK / 16);
     const window = await source.read(from, to - from);
     const zero = window.lastIndexOf(0);
@@ -280,33 +332,51 @@ async function findManifest(source: ArchiveSource): Promise<Part & { readonly st
     if (part !== null && start + storedBytes(part) === end) return part;
     break;
   }
-  if (source.size >= BLOCK) readHeader(await source.read(0, BLOCK), 0); // a tar file of another origin gets a more specific error
-  throw new ArchiveError('it has no manifest at its end: the file is truncated, has extra data or is not a backup');
+  // A tar file of another origin gets a more specific error.
+  if (source.size >= BLOCK) readHeader(await source.read(0, BLOCK), 0);
+  throw new ArchiveError(
+    'it has no manifest at its end: the file is truncated, has extra data or is not a backup',
+  );
 }
 
-/** Parses a header, and accepts only what the writer would produce: no links, directories, owners or dates. */
+/**
+ * Parses a header, and accepts only what the writer would produce: no links, directories, owners or
+ * dates.
+ */
 function readHeader(header: Buffer, at: number): Pick<Part, 'path' | 'bytes'> {
-  const text = (from: number, length: number): string => header.toString('utf8', from, from + length).split('\x00')[0]!;
+  const text = (from: number, length: number): string =>
+    header.toString('utf8', from, from + length).split('\x00')[0]!;
   const prefix = text(345, 155);
   const path = `${prefix === '' ? '' : `${prefix}/`}${text(0, 100)}`;
-  const bytes = header[124] === 0x80 ? Number(header.readBigUInt64BE(128)) : Number.parseInt(text(124, 12), 8);
-  const expectedHeader = Number.isSafeInteger(bytes) && bytes >= 0 ? buildHeader(path, bytes) : null;
-  if (expectedHeader === null || !expectedHeader.equals(header)) throw new ArchiveError(`invalid archive header at byte ${at}`);
+  const bytes =
+    header[124] === 0x80 ? Number(header.readBigUInt64BE(128)) : Number.parseInt(text(124, 12), 8);
+  const expectedHeader =
+    Number.isSafeInteger(bytes) && bytes >= 0 ? buildHeader(path, bytes) : null;
+  if (expectedHeader === null || !expectedHeader.equals(header)) {
+    throw new ArchiveError(`invalid archive header at byte ${at}`);
+  }
   return { path, bytes };
 }
 
-function parseManifest(text: Buffer): { readonly parts: readonly Part[] } & Record<string, unknown> {
+function parseManifest(
+  text: Buffer,
+): { readonly parts: readonly Part[] } & Record<string, unknown> {
   const read = parseJsonObject(text.toString());
   const isPart = (one: Partial<Part> | null): boolean =>
     typeof one?.path === 'string' &&
     Number.isSafeInteger(one.bytes) &&
     one.bytes! >= 0 &&
     /^[0-9a-f]{64}$/.test(String(one.sha256));
-  if (!Array.isArray(read?.parts) || !read.parts.every(isPart)) throw new ArchiveError('its manifest cannot be read');
+  if (!Array.isArray(read?.parts) || !read.parts.every(isPart)) {
+    throw new ArchiveError('its manifest cannot be read');
+  }
   return read as ReturnType<typeof parseManifest>;
 }
 
-/** Flushes everything below a directory to disk. Linux does it in one call; syncing 20,000 files one by one takes a minute. */
+/**
+ * Flushes everything below a directory to disk. Linux does it in one call; syncing 20,000 files one
+ * by one takes a minute.
+ */
 export async function flushTree(directory: string): Promise<void> {
   const execOptions = {
     cwd: '/',
@@ -315,7 +385,12 @@ export async function flushTree(directory: string): Promise<void> {
     keepBytes: 1000,
     outputBytesMax: 1000,
   };
-  if (process.platform === 'linux' && (await direct(['sync', '-f', directory], execOptions)).exitCode === 0) return;
+  if (
+    process.platform === 'linux' &&
+    (await direct(['sync', '-f', directory], execOptions)).exitCode === 0
+  ) {
+    return;
+  }
   for (const entry of await readdir(directory, { recursive: true, withFileTypes: true })) {
     await syncPath(join(entry.parentPath, entry.name));
   }

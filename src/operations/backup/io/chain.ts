@@ -1,9 +1,12 @@
 /**
- * A chain of incremental backups. Each link is an archive with what changed since the link before it, and its manifest names all
- * earlier links with the hashes of their manifests. A link has these parts:
+ * A chain of incremental backups. Each link is an archive with what changed since the link before
+ * it, and its manifest names all earlier links with the hashes of their manifests. A link has these
+ * parts:
  *
- * - Each file that is new or changed. Of a file that has only grown, such as a log, it has just the new end.
- * - For a changed database, `PATH.index` and `PATH.rows` (see `database-rows.ts`). `PATH.schema` is kept like a file.
+ * - Each file that is new or changed. Of a file that has only grown, such as a log, it has just the
+ *   new end.
+ * - For a changed database, `PATH.index` and `PATH.rows` (see `database-rows.ts`). `PATH.schema` is
+ *   kept like a file.
  * - `FILE_CHANGES`, which lists the files that were removed or have grown.
  */
 import { createHash } from 'node:crypto';
@@ -17,14 +20,20 @@ import { type ArchiveSource, type ArchiveStorage, openContent } from './storage.
 export const CHAIN_SCHEMA = 'skein.backup.v2';
 /** The name sorts after every other part's. */
 export const FILE_CHANGES = '~files.json';
-/** Longer than the resolution of any file system's times. A younger file could change again without a new stamp. */
+/**
+ * Longer than the resolution of any file system's times. A younger file could change again without
+ * a new stamp.
+ */
 const STAMP_AGE_MS = 3000;
 
 interface FileChanges {
   readonly removed: readonly string[];
   /** The parts that continue a file instead of replacing it. */
   readonly appended: readonly string[];
-  /** The inode, size and times of files, by path. While these stay the same, a file is not read again. */
+  /**
+   * The inode, size and times of files, by path. While these stay the same, a file is not read
+   * again.
+   */
   readonly stamps: Readonly<Record<string, string>>;
 }
 
@@ -38,7 +47,9 @@ export interface LinkName {
 }
 
 /** Splits the name of a database's part, or returns null for any other path. */
-export function databasePart(path: string): { readonly database: string; readonly suffix: string } | null {
+export function databasePart(
+  path: string,
+): { readonly database: string; readonly suffix: string } | null {
   const [, database = '', suffix = ''] = /^(.+)\.(index|rows|schema)$/.exec(path) ?? [];
   const kind = partKind(database);
   return kind === 'store' || kind === 'database' ? { database, suffix } : null;
@@ -61,8 +72,8 @@ export class Chain {
   readonly #databases = new Map<string, Archive[]>();
 
   /**
-   * Opens the earlier links of `last`, which was read from `file`. Throws an `ArchiveError` that names the link that is missing
-   * or wrong. `close` closes `last` too.
+   * Opens the earlier links of `last`, which was read from `file`. Throws an `ArchiveError` that
+   * names the link that is missing or wrong. `close` closes `last` too.
    */
   static async open(storage: ArchiveStorage, file: string, last: Archive): Promise<Chain> {
     const chain = new Chain();
@@ -84,7 +95,9 @@ export class Chain {
   /** The hashes of a database's rows, for a `RowSet`. */
   async indexes(database: string): Promise<readonly Buffer[]> {
     const lists: Buffer[] = [];
-    for (const link of this.#databases.get(database) ?? []) lists.push(await link.read(`${database}.index`));
+    for (const link of this.#databases.get(database) ?? []) {
+      lists.push(await link.read(`${database}.index`));
+    }
     return lists;
   }
 
@@ -93,17 +106,28 @@ export class Chain {
     const pieces = this.files.get(path)!;
     const database = databasePart(path)?.database;
     if (database === undefined) {
-      for (const [i, { link }] of pieces.entries()) await link.extract(path, directory, i === 0 ? 'wx' : 'a');
+      for (const [i, { link }] of pieces.entries()) {
+        await link.extract(path, directory, i === 0 ? 'wx' : 'a');
+      }
       return;
     }
     const schema = Buffer.concat(await Promise.all(pieces.map(({ link }) => link.read(path))));
-    const rowFiles = (this.#databases.get(database) ?? []).map((one) => one.chunks(`${database}.rows`));
-    await rebuildDatabase(join(directory, database), schema, await this.indexes(database), rowFiles);
+    const rowFiles = (this.#databases.get(database) ?? []).map((one) =>
+      one.chunks(`${database}.rows`),
+    );
+    await rebuildDatabase(
+      join(directory, database),
+      schema,
+      await this.indexes(database),
+      rowFiles,
+    );
   }
 
   async #apply(link: Archive): Promise<void> {
     const { removed, appended, stamps } =
-      link.says['schema'] === CHAIN_SCHEMA ? parseFileChanges(await link.read(FILE_CHANGES)) : NO_CHANGES;
+      link.says['schema'] === CHAIN_SCHEMA
+        ? parseFileChanges(await link.read(FILE_CHANGES))
+        : NO_CHANGES;
     for (const path of removed) {
       this.files.delete(path);
       this.stamps.delete(path);
@@ -124,24 +148,34 @@ export class Chain {
 }
 
 /**
- * Opens an earlier link beside `file`. Throws an `ArchiveError` if it is missing, replaced, or longer or shorter than it was
- * written. It reads only the manifest.
+ * Opens an earlier link beside `file`. Throws an `ArchiveError` if it is missing, replaced, or
+ * longer or shorter than it was written. It reads only the manifest.
  */
-export async function openLink(storage: ArchiveStorage, file: string, { name, sha256 }: LinkName): Promise<Archive> {
+export async function openLink(
+  storage: ArchiveStorage,
+  file: string,
+  { name, sha256 }: LinkName,
+): Promise<Archive> {
   const path = splitName(file)[0] + name;
   const source = await storage.open(path);
   if (source === null) throw new ArchiveError(`the earlier backup ${path} is missing`);
   const link = await Archive.open(source, `the earlier backup ${path} is damaged: `);
   if (link.sha256 === sha256) return link;
   await link.close();
-  throw new ArchiveError(`${path} is not the backup that this chain continues, whose manifest has the hash ${sha256}`);
+  throw new ArchiveError(
+    `${path} is not the backup that this chain continues, whose manifest has the hash ${sha256}`,
+  );
 }
 
 export function earlierLinks({ says }: Archive): readonly LinkName[] {
   const links = says['schema'] === CHAIN_SCHEMA ? says['chain'] : [];
   const isLink = (one: Partial<LinkName> | null): boolean =>
-    typeof one?.name === 'string' && /^(?!\.\.?$)[^/\0]+$/.test(one.name) && typeof one.sha256 === 'string';
-  if (!Array.isArray(links) || !links.every(isLink)) throw new ArchiveError('its manifest is invalid');
+    typeof one?.name === 'string' &&
+    /^(?!\.\.?$)[^/\0]+$/.test(one.name) &&
+    typeof one.sha256 === 'string';
+  if (!Array.isArray(links) || !links.every(isLink)) {
+    throw new ArchiveError('its manifest is invalid');
+  }
   return links as LinkName[];
 }
 
@@ -154,7 +188,10 @@ function parseFileChanges(text: Buffer): FileChanges {
   }
 }
 
-/** Writes the next link of a chain: it is given everything, and adds to the archive what the chain does not have. */
+/**
+ * Writes the next link of a chain: it is given everything, and adds to the archive what the chain
+ * does not have.
+ */
 export class LinkWriter {
   readonly #archive: ArchiveWriter;
   readonly #base: Chain;
@@ -180,9 +217,12 @@ export class LinkWriter {
       const source = await openContent(from);
       try {
         bytes = source.size;
-        const isContinued = pieces.length > 0 && bytes >= knownBytes && (await startsWith(source, pieces));
+        const isContinued =
+          pieces.length > 0 && bytes >= knownBytes && (await startsWith(source, pieces));
         if (!isContinued || bytes > knownBytes) {
-          if ((await this.#archive.add(path, source, isContinued ? knownBytes : 0)) === null) return null;
+          if ((await this.#archive.add(path, source, isContinued ? knownBytes : 0)) === null) {
+            return null;
+          }
           if (isContinued) this.#appended.push(path);
         }
       } finally {

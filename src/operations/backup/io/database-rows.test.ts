@@ -35,7 +35,11 @@ it('rebuilds every state of a database exactly from its changes, across VACUUM',
     CREATE TABLE keyed (k TEXT PRIMARY KEY, v) WITHOUT ROWID; CREATE INDEX by_value ON keyed (v)`);
   const [indexes, rows] = [[], []];
   const inPieces = (bytes) =>
-    Readable.from(Array.from({ length: Math.ceil(bytes.length / 999) }, (_, i) => bytes.subarray(i * 999, (i + 1) * 999)));
+    Readable.from(
+      Array.from({ length: Math.ceil(bytes.length / 999) }, (_, i) =>
+        bytes.subarray(i * 999, (i + 1) * 999),
+      ),
+    );
   for (let round = 0; round < 8; round++) {
     for (const value of values.filter(() => random.below(2) === 0)) {
       database.exec(`INSERT INTO counted (v) VALUES (${value}); INSERT INTO "a ""heap""" VALUES (${value});
@@ -46,16 +50,21 @@ it('rebuilds every state of a database exactly from its changes, across VACUUM',
     const changes = diffDatabase(database, indexes, join(top, 'changes'));
     indexes.push(readFileSync(changes.index));
     rows.push(readFileSync(changes.rows));
-    await rebuildDatabase(join(top, `${round}.db`), Buffer.from(changes.schema), indexes, rows.map(inPieces));
+    await rebuildDatabase(
+      join(top, `${round}.db`),
+      Buffer.from(changes.schema),
+      indexes,
+      rows.map(inPieces),
+    );
     const rebuilt = new DatabaseSync(join(top, `${round}.db`));
     expect(dump(rebuilt)).toEqual(dump(database));
     expect(readFileSync(diffDatabase(rebuilt, indexes, join(top, 'none')).index)).toHaveLength(0);
     rebuilt.close();
   }
   const { schema } = diffDatabase(database, indexes, join(top, 'changes'));
-  await expect(rebuildDatabase(join(top, 'short.db'), Buffer.from(schema), indexes, [])).rejects.toThrow(
-    'rows of a database are missing',
-  );
+  await expect(
+    rebuildDatabase(join(top, 'short.db'), Buffer.from(schema), indexes, []),
+  ).rejects.toThrow('rows of a database are missing');
 });
 
 it('an incremental backup reads only changed history rows and misses none, even after the database was rolled back', async () => {
@@ -63,15 +72,21 @@ it('an incremental backup reads only changed history rows and misses none, even 
   let database = new DatabaseSync(':memory:');
   const block = '(NULL, 0, 0, 0, 0, 0, 0, 0, randomblob(50))';
   database.exec(`${HISTORY_TABLES} INSERT INTO archive VALUES ${block}`);
-  const history = (from) => ['archive', 'archive_index'].map((name) => from.prepare(`SELECT rowid AS n, * FROM ${name}`).all());
+  const history = (from) =>
+    ['archive', 'archive_index'].map((name) =>
+      from.prepare(`SELECT rowid AS n, * FROM ${name}`).all(),
+    );
   const [indexes, rows] = [[], []];
   const changes = [
     () => `INSERT INTO archive VALUES ${block}, ${block}`,
-    () => `INSERT INTO archive_index VALUES (${random.below(2)}, ${random.below(3)}, randomblob(8))`,
+    () =>
+      `INSERT INTO archive_index VALUES (${random.below(2)}, ${random.below(3)}, randomblob(8))`,
     () => `UPDATE archive SET data = randomblob(50) WHERE id % 3 = ${random.below(3)}`,
-    () => `UPDATE OR IGNORE archive_index SET pairs = randomblob(8) WHERE rowid % 2 = ${random.below(2)}`,
+    () =>
+      `UPDATE OR IGNORE archive_index SET pairs = randomblob(8) WHERE rowid % 2 = ${random.below(2)}`,
     () => 'INSERT OR REPLACE INTO archive VALUES (1, 0, 0, 0, 0, 0, 0, 0, randomblob(50))',
-    () => `DELETE FROM archive WHERE id = (SELECT max(id) FROM archive); INSERT INTO archive VALUES ${block}`,
+    () =>
+      `DELETE FROM archive WHERE id = (SELECT max(id) FROM archive); INSERT INTO archive VALUES ${block}`,
     () => `DELETE FROM archive_index WHERE rowid % 3 = ${random.below(3)}; VACUUM`,
     () => 'DROP TRIGGER IF EXISTS stamp_archive_update; UPDATE archive SET data = randomblob(50)',
   ];
@@ -90,14 +105,20 @@ it('an incremental backup reads only changed history rows and misses none, even 
   prepareStamps(database);
   indexes.push(readFileSync(diffDatabase(database, indexes, join(top, 'changes')).index));
   // Only a reader of the blocks would notice a change that is hidden from the triggers.
-  const { sql } = database.prepare("SELECT sql FROM sqlite_schema WHERE name = 'stamp_archive_update'").get();
-  database.exec(`DROP TRIGGER stamp_archive_update; UPDATE archive SET data = randomblob(50); ${sql}`);
+  const { sql } = database
+    .prepare("SELECT sql FROM sqlite_schema WHERE name = 'stamp_archive_update'")
+    .get();
+  database.exec(
+    `DROP TRIGGER stamp_archive_update; UPDATE archive SET data = randomblob(50); ${sql}`,
+  );
   expect(readFileSync(diffDatabase(database, indexes, join(top, 'changes')).index)).toHaveLength(0);
   database.close();
 });
 
 it('refuses a schema that does anything but create tables, indexes and triggers', async () => {
   const top = directory();
-  const schema = Buffer.from(JSON.stringify({ pragmas: {}, statements: [`ATTACH '${top}/other' AS other`] }));
+  const schema = Buffer.from(
+    JSON.stringify({ pragmas: {}, statements: [`ATTACH '${top}/other' AS other`] }),
+  );
   await expect(rebuildDatabase(join(top, 'db'), schema, [], [])).rejects.toThrow('not allowed');
 });

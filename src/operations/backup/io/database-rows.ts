@@ -1,7 +1,9 @@
 /**
- * Backs up a SQLite database as a set of rows, so that a backup can hold only the rows that differ from an earlier one. Rows are
- * identified by the hash of their content. Those of a store's compressed history are identified by the hash of their stamp (see
- * `history-stamps.ts`), so that an unchanged one is not read. Pages would not do: VACUUM moves them all, and they keep deleted data.
+ * Backs up a SQLite database as a set of rows, so that a backup can hold only the rows that differ
+ * from an earlier one. Rows are identified by the hash of their content. Those of a store's
+ * compressed history are identified by the hash of their stamp (see `history-stamps.ts`), so that
+ * an unchanged one is not read. Pages would not do: VACUUM moves them all, and they keep deleted
+ * data.
  *
  *   entry  u32 length of the rest, little endian, then the row's hash and the row
  *   row    cells: the table's name, the rowid if the table has one, and each column
@@ -34,11 +36,20 @@ export interface DatabaseChanges {
   readonly bytes: number;
 }
 
-/** Compares a snapshot with the rows in `indexes` (see `RowSet`), and writes the difference to files whose paths start with `to`. */
-export function diffDatabase(database: DatabaseSync, indexes: readonly Buffer[], to: string): DatabaseChanges {
+/**
+ * Compares a snapshot with the rows in `indexes` (see `RowSet`), and writes the difference to files
+ * whose paths start with `to`.
+ */
+export function diffDatabase(
+  database: DatabaseSync,
+  indexes: readonly Buffer[],
+  to: string,
+): DatabaseChanges {
   const known = new RowSet(indexes);
   const schema: Schema = {
-    pragmas: Object.fromEntries(PRAGMAS.map((name) => [name, Number(database.prepare(`PRAGMA main.${name}`).get()![name])])),
+    pragmas: Object.fromEntries(
+      PRAGMAS.map((name) => [name, Number(database.prepare(`PRAGMA main.${name}`).get()![name])]),
+    ),
     statements: database
       .prepare("SELECT sql FROM main.sqlite_schema WHERE name NOT GLOB 'sqlite_*' ORDER BY name")
       .all()
@@ -46,7 +57,9 @@ export function diffDatabase(database: DatabaseSync, indexes: readonly Buffer[],
   };
   // A backup that cannot be restored must fail now.
   const unsupported = schema.statements.find((sql) => !CREATE.test(sql));
-  if (unsupported !== undefined) throw new Error(`an incremental backup cannot hold ${unsupported.slice(0, 80)}`);
+  if (unsupported !== undefined) {
+    throw new Error(`an incremental backup cannot hold ${unsupported.slice(0, 80)}`);
+  }
   mkdirSync(dirname(to), { recursive: true, mode: 0o700 });
   const index = new BufferedFile(`${to}.index`);
   const rows = new BufferedFile(`${to}.rows`);
@@ -92,15 +105,20 @@ export function diffDatabase(database: DatabaseSync, indexes: readonly Buffer[],
   } finally {
     for (const file of [index, rows]) file.close();
   }
-  return { index: `${to}.index`, rows: `${to}.rows`, schema: Buffer.from(JSON.stringify(schema)), bytes };
+  return {
+    index: `${to}.index`,
+    rows: `${to}.rows`,
+    schema: Buffer.from(JSON.stringify(schema)),
+    bytes,
+  };
 }
 
 /** A schema comes from an untrusted file, and other statements could write outside the database. */
 const CREATE = /^CREATE (?:TABLE|INDEX|UNIQUE INDEX|TRIGGER) /;
 
 /**
- * Creates a database with exactly the rows that `indexes` leave in the set. `rowFiles` has the content of the files in which the
- * rows were added. Throws `ArchiveError` or `StoreError`.
+ * Creates a database with exactly the rows that `indexes` leave in the set. `rowFiles` has the
+ * content of the files in which the rows were added. Throws `ArchiveError` or `StoreError`.
  */
 export async function rebuildDatabase(
   path: string,
@@ -109,7 +127,9 @@ export async function rebuildDatabase(
   rowFiles: readonly AsyncIterable<Buffer>[],
 ): Promise<void> {
   const { pragmas, statements } = JSON.parse(schema.toString()) as Schema;
-  if (!statements.every((sql) => CREATE.test(sql))) throw new ArchiveError('it has a schema that is not allowed');
+  if (!statements.every((sql) => CREATE.test(sql))) {
+    throw new ArchiveError('it has a schema that is not allowed');
+  }
   const wanted = new RowSet(indexes);
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
   writeFileSync(path, '', { mode: 0o600, flag: 'wx' });
@@ -125,7 +145,9 @@ export async function rebuildDatabase(
     for (const file of rowFiles) {
       for await (const entries of splitEntries(file)) {
         for (const entry of entries) {
-          if (entry.length < ROW_HASH_BYTES) throw new ArchiveError('a row of a database is malformed');
+          if (entry.length < ROW_HASH_BYTES) {
+            throw new ArchiveError('a row of a database is malformed');
+          }
           if (!wanted.take(entry)) continue;
           const row = entry.subarray(ROW_HASH_BYTES);
           if (row.subarray(0, 19).toString() === `t15:${COUNTERS}`) counters.push(row);
@@ -133,14 +155,18 @@ export async function rebuildDatabase(
         }
       }
     }
-    if (wanted.remaining().next().done !== true) throw new ArchiveError('rows of a database are missing');
+    if (wanted.remaining().next().done !== true) {
+      throw new ArchiveError('rows of a database are missing');
+    }
     // The inserts have changed the counters.
     if (counters.length > 0) database.exec(`DELETE FROM ${COUNTERS}`);
     for (const row of counters) insert(row);
     for (const sql of statements.filter((one) => !isTable(one))) database.prepare(sql).run();
     database.exec('COMMIT');
   } catch (error) {
-    throw (error as NodeJS.ErrnoException).code === 'ERR_SQLITE_ERROR' ? storeError(path, error) : error;
+    throw (error as NodeJS.ErrnoException).code === 'ERR_SQLITE_ERROR'
+      ? storeError(path, error)
+      : error;
   } finally {
     database.close();
   }
@@ -156,11 +182,19 @@ function rowInserter(database: DatabaseSync): (row: Buffer) => void {
       const type = String.fromCodePoint(row[at]!);
       const colon = row.indexOf(':', at);
       const length = Number(row.toString('latin1', at + 1, colon));
-      if (colon < 0 || !Number.isSafeInteger(length) || length < 0) throw new ArchiveError('a row of a database is malformed');
+      if (colon < 0 || !Number.isSafeInteger(length) || length < 0) {
+        throw new ArchiveError('a row of a database is malformed');
+      }
       at = colon + 1 + length;
       const bytes = row.subarray(colon + 1, at);
       values.push(
-        type === 'n' ? null : type === 'i' ? BigInt(bytes.toString()) : type === 'r' ? Number(bytes.toString()) : bytes,
+        type === 'n'
+          ? null
+          : type === 'i'
+            ? BigInt(bytes.toString())
+            : type === 'r'
+              ? Number(bytes.toString())
+              : bytes,
       );
       types += type;
     }
@@ -168,10 +202,14 @@ function rowInserter(database: DatabaseSync): (row: Buffer) => void {
     const key = `${types} ${table}`;
     if (!statements.has(key)) {
       // Text is bound as bytes, because it need not be valid UTF-8.
-      const parameters = Array.from(types.slice(1), (type) => (type === 't' ? 'CAST(? AS TEXT)' : '?'));
+      const parameters = Array.from(types.slice(1), (type) =>
+        type === 't' ? 'CAST(? AS TEXT)' : '?',
+      );
       statements.set(
         key,
-        database.prepare(`INSERT INTO ${quoted(table)} (${tables.get(table)?.join()}) VALUES (${parameters.join()})`),
+        database.prepare(
+          `INSERT INTO ${quoted(table)} (${tables.get(table)?.join()}) VALUES (${parameters.join()})`,
+        ),
       );
     }
     statements.get(key)!.run(...values);
@@ -209,7 +247,10 @@ function listTables(database: DatabaseSync): ReadonlyMap<string, readonly string
       .all()
       .map(({ name: table, wr: isWithoutRowid }) => [
         String(table),
-        [...(isWithoutRowid === 1 ? [] : ['_rowid_']), ...columns.all(String(table)).map(({ name }) => quoted(String(name)))],
+        [
+          ...(isWithoutRowid === 1 ? [] : ['_rowid_']),
+          ...columns.all(String(table)).map(({ name }) => quoted(String(name))),
+        ],
       ]),
   );
 }

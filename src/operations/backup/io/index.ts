@@ -1,6 +1,6 @@
 /**
- * The I/O of backups: which files of a state directory are included, the archive format, chains of incremental backups, and safe
- * copies of databases.
+ * The I/O of backups: which files of a state directory are included, the archive format, chains of
+ * incremental backups, and safe copies of databases.
  */
 export { Archive, ArchiveError, ArchiveWriter, flushTree } from './archive.ts';
 export {
@@ -17,4 +17,9 @@ export {
 export { prepareRestoredDatabase, copyDatabase } from './database-copy.ts';
 export { type DatabaseChanges, type DiffDatabase, diffDatabase } from './database-rows.ts';
 export { type StateFile, partKind, listStateFiles, MEMBER_COMMITS } from './parts.ts';
-export { type ArchiveSink, type ArchiveSource, type ArchiveStorage, FILE_STORAGE } from './storage.ts';
+export {
+  type ArchiveSink,
+  type ArchiveSource,
+  type ArchiveStorage,
+  FILE_STORAGE,
+} from './storage.ts';

@@ -1,6 +1,7 @@
 /**
- * Classifies the files of a state directory (`.skein/`) for backup and restore. Both use this one list, so a restore accepts only
- * the paths that a backup would include. A feature that adds a file to the state directory must add a pattern here.
+ * Classifies the files of a state directory (`.skein/`) for backup and restore. Both use this one
+ * list, so a restore accepts only the paths that a backup would include. A feature that adds a file
+ * to the state directory must add a pattern here.
  */
 import { type Dirent, readdirSync } from 'node:fs';
 import { join, relative } from 'node:path';
@@ -33,16 +34,27 @@ const PARTS: readonly (readonly [PartKind, RegExp])[] = [
   ],
   ['file', /^runs\/[1-9]\d{0,8}\/caller\.json$|^removed-runs\/[1-9]\d{0,8}$/],
   ['file', /^runs\/[1-9]\d{0,8}\/transcripts\/[a-z0-9_-]+\.\d+(?:\.reviewer)?\.jsonl$/],
-  ['file', /^memory\/(?:host|runs-forgotten|[^/]+\.(?:keys|cluster-key|group)|[^/]+\.pending\/[0-9a-f]{64})$/],
-  ['file', /^memory\/proposals\/\d{1,9}\/[0-9a-f-]{50}\.json$|^runs\/\d{1,9}\/(?:memories|memory-supplied)$/],
-  ['file', /^(?:(?:reputation|skills|decisions|spending)\/runs\/\d{1,15}-[1-9]\d{0,8}|reputation\/resets\/[0-9a-f]{16})\.json$/],
+  [
+    'file',
+    /^memory\/(?:host|runs-forgotten|[^/]+\.(?:keys|cluster-key|group)|[^/]+\.pending\/[0-9a-f]{64})$/,
+  ],
+  [
+    'file',
+    /^memory\/proposals\/\d{1,9}\/[0-9a-f-]{50}\.json$|^runs\/\d{1,9}\/(?:memories|memory-supplied)$/,
+  ],
+  [
+    'file',
+    /^(?:(?:reputation|skills|decisions|spending)\/runs\/\d{1,15}-[1-9]\d{0,8}|reputation\/resets\/[0-9a-f]{16})\.json$/,
+  ],
   ['file', /^skills\/(?:proposed|accepted|rejected)\/[a-z0-9-]{1,64}\/SKILL\.md$/],
   ['file', /^shard-payloads\/\d{1,15}-[0-9a-f]{8}-[0-9a-f]{64}\.json$/],
   ['file', /^(?:watch\/merged-[0-9a-f]{12}|drafts\/\d{1,9}\.[a-z]+)$/],
   ['soft', /^policy\/decisions\.(?:lock|jsonl\.new)$/],
   ['file', /^(?:policy|mesh\/jobs\/\d{1,15})\/./],
-  ['soft', /-(?:wal|shm|journal|creating)$|\.[0-9a-f-]{36}$|\.(?:new|now|\d+)$/], // database side files and temporary files
-  ['soft', /^(?:api\.token$|passkeys\/)|\/user-tokens\.key$/], // a restore must not bring back a revoked credential
+  // Database side files and temporary files.
+  ['soft', /-(?:wal|shm|journal|creating)$|\.[0-9a-f-]{36}$|\.(?:new|now|\d+)$/],
+  // A restore must not bring back a revoked credential.
+  ['soft', /^(?:api\.token$|passkeys\/)|\/user-tokens\.key$/],
   ['soft', /^hosts\/[0-9a-f]{12}\/search\.db$/], // derived from the journal
   ['soft', /^hosts\/[0-9a-f]{12}\/mesh-history-1\.json$/], // statistics of the last day
   ['soft', /^hosts\/[0-9a-f]{12}\/erasures-unknown$/], // each restore decides that again
@@ -50,7 +62,8 @@ const PARTS: readonly (readonly [PartKind, RegExp])[] = [
   ['soft', /^usage-limits\/|^mesh-conversation-[0-9a-f]{8}\.json$/], // valid for minutes
   ['soft', /^watch-start\.json$/], // without it, the next start lists all its settings
   ['soft', /\/socket-directory$|^members-[^/]+\.path$/], // belong to a running host
-  ['soft', MEMBER_COMMITS], // only the ids of later commits matter, and a restore keeps the local ones
+  // Only the ids of later commits matter, and a restore keeps the local ones.
+  ['soft', MEMBER_COMMITS],
   [
     'soft',
     /^(?:\.gitignore$|runs\/for-|restoring(?:\.db|\.plan)?$|run\/|logs\/|cluster\/|hosts\/[0-9a-f]{12}\/requests\/|drills\/|checkouts\/|backup-\d+\/|mesh\/processes\.jsonl$|memory\/[^/]+\.(?:index|vectors)$)/,
@@ -59,21 +72,36 @@ const PARTS: readonly (readonly [PartKind, RegExp])[] = [
 
 /** The kind of the file at this relative path, or null if it is unknown. */
 export function partKind(path: string): PartKind | null {
-  // The patterns for `policy` and jobs match any name, so first reject path traversal, control characters and backslashes.
-  if (path.split('/').some((name) => name === '' || name === '.' || name === '..') || /[\p{Cc}\\]/u.test(path)) return null;
+  // The patterns for `policy` and jobs match any name, so first reject path traversal, control
+  // characters and backslashes.
+  if (
+    path.split('/').some((name) => name === '' || name === '.' || name === '..') ||
+    /[\p{Cc}\\]/u.test(path)
+  ) {
+    return null;
+  }
   return PARTS.find(([, pattern]) => pattern.test(path))?.[0] ?? null;
 }
 
 export interface StateFile {
   /** Relative to the state directory, with forward slashes. */
   readonly path: string;
-  /** Null for an unknown file, and for anything that is not a regular file, such as a link or a socket. */
+  /**
+   * Null for an unknown file, and for anything that is not a regular file, such as a link or a
+   * socket.
+   */
   readonly kind: PartKind | null;
 }
 
-/** Lists the files of a state directory, or only those in its subdirectory `below`, sorted by code units. */
+/**
+ * Lists the files of a state directory, or only those in its subdirectory `below`, sorted by code
+ * units.
+ */
 export function listStateFiles(home: string, below = ''): readonly StateFile[] {
-  const entries: readonly Dirent[] = readdirSync(join(home, below), { recursive: true, withFileTypes: true });
+  const entries: readonly Dirent[] = readdirSync(join(home, below), {
+    recursive: true,
+    withFileTypes: true,
+  });
   const found = entries.flatMap((entry): StateFile[] => {
     if (entry.isDirectory() || isFinderFile(entry.name)) return [];
     const path = relative(home, join(entry.parentPath, entry.name));

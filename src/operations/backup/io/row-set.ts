@@ -1,4 +1,7 @@
-/** A set of table rows, identified by their hashes. It is a hash table outside the JavaScript heap, so it can hold many millions. */
+/**
+ * A set of table rows, identified by their hashes. It is a hash table outside the JavaScript heap,
+ * so it can hold many millions.
+ */
 import { hash } from 'node:crypto';
 
 export const ROW_HASH_BYTES = 20;
@@ -14,7 +17,10 @@ export class RowSet {
   readonly #hashes: Buffer;
   readonly #states: Uint8Array;
 
-  /** Each list has concatenated hashes. A hash adds its row to the set, or removes it if the set has it already. */
+  /**
+   * Each list has concatenated hashes. A hash adds its row to the set, or removes it if the set has
+   * it already.
+   */
   constructor(lists: readonly Buffer[]) {
     const count = lists.reduce((sum, list) => sum + list.length / ROW_HASH_BYTES, 0);
     this.#states = new Uint8Array(Math.ceil(count * 1.5) + 1);
@@ -39,17 +45,30 @@ export class RowSet {
   }
 
   *remaining(): Generator<Buffer> {
-    for (let slot = this.#states.indexOf(PRESENT); slot >= 0; slot = this.#states.indexOf(PRESENT, slot + 1)) {
+    for (
+      let slot = this.#states.indexOf(PRESENT);
+      slot >= 0;
+      slot = this.#states.indexOf(PRESENT, slot + 1)
+    ) {
       yield this.#hashes.subarray(slot * ROW_HASH_BYTES, (slot + 1) * ROW_HASH_BYTES);
     }
   }
 
   /** The slot that has the hash at this offset, or else a free one for it. */
   #slotOf(list: Buffer, at: number): number {
-    for (let slot = list.readUInt32LE(at) % this.#states.length; ; slot = (slot + 1) % this.#states.length) {
+    for (
+      let slot = list.readUInt32LE(at) % this.#states.length;
+      ;
+      slot = (slot + 1) % this.#states.length
+    ) {
       if (this.#states[slot] === FREE) return slot;
       let same = 0;
-      while (same < ROW_HASH_BYTES && this.#hashes[slot * ROW_HASH_BYTES + same] === list[at + same]) same += 1;
+      while (
+        same < ROW_HASH_BYTES &&
+        this.#hashes[slot * ROW_HASH_BYTES + same] === list[at + same]
+      ) {
+        same += 1;
+      }
       if (same === ROW_HASH_BYTES) return slot;
     }
   }

@@ -29,7 +29,8 @@ export interface ArchiveStorage {
 }
 
 export const FILE_STORAGE: ArchiveStorage = {
-  open: async (path) => ((await stat(path).catch(() => null))?.isFile() === true ? openFile(path, 'r') : null),
+  open: async (path) =>
+    (await stat(path).catch(() => null))?.isFile() === true ? openFile(path, 'r') : null,
   create: createFile,
 };
 
@@ -81,7 +82,13 @@ export async function createFile(path: string): Promise<ArchiveSink> {
       try {
         await link(draft.path, path);
       } catch (error) {
-        if (!['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
+        if (
+          !['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS'].includes(
+            (error as NodeJS.ErrnoException).code ?? '',
+          )
+        ) {
+          throw error;
+        }
         await rename(draft.path, path);
       }
       draft.remove();

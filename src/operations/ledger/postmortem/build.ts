@@ -1,9 +1,9 @@
 /**
- * Builds a post-mortem: the timeline, impact and halts of a period, from several ledgers. It reads the ledgers once, merged by
- * time. Memory use does not grow with the number of completed messages.
+ * Builds a post-mortem: the timeline, impact and halts of a period, from several ledgers. It reads
+ * the ledgers once, merged by time. Memory use does not grow with the number of completed messages.
  *
- * A `Citation` refers to one ledger entry. A `Counted` is a count of entries with citations of the first and the last, and
- * `plusOne` adds an entry to it.
+ * A `Citation` refers to one ledger entry. A `Counted` is a count of entries with citations of the
+ * first and the last, and `plusOne` adds an entry to it.
  */
 import { StoreError } from '../../../core/ports/store.ts';
 import { parseEntryBody, type ReadEntry, readEntry } from '../search.ts';
@@ -15,8 +15,8 @@ import { plusOne } from './tally.ts';
 import type { Citation, Counted, EventKind, Period, Postmortem, TimelineRow } from './types.ts';
 
 /**
- * The limit on timeline rows for events that can repeat without end, which are those with a `group`. Halts, restarts and changes
- * of feature flags have no group, and are always listed.
+ * The limit on timeline rows for events that can repeat without end, which are those with a
+ * `group`. Halts, restarts and changes of feature flags have no group, and are always listed.
  */
 export const GROUPED_ROWS_MAX = 500;
 /** A longer pause between two similar events starts a new row. */
@@ -28,11 +28,13 @@ type Verification = Pick<FleetLedgers, 'ledgers' | 'findings'>;
 interface Reader {
   readonly source: LedgerSource;
   /**
-   * Where reading stops: the length of the ledger when it was verified. Null if verification failed, in which case the whole
-   * ledger is read.
+   * Where reading stops: the length of the ledger when it was verified. Null if verification
+   * failed, in which case the whole ledger is read.
    */
   readonly end: number | null;
-  /** The next entry to merge, or null at the end. `previousAt` is the time of the entry before it. */
+  /**
+   * The next entry to merge, or null at the end. `previousAt` is the time of the entry before it.
+   */
   head: ReadEntry | null;
   previousAt: number | null;
   unreadable: number;
@@ -63,7 +65,12 @@ export async function buildPostmortem(
     if (event !== null) events.add(event, citation, isInPeriod);
   }
   const ledgers = readers.map(({ source: { name }, unreadable, problem }) => {
-    const { sound = false, entries = 0, witnessed = 0, finding = null } = verificationByLedger.get(name) ?? {};
+    const {
+      sound = false,
+      entries = 0,
+      witnessed = 0,
+      finding = null,
+    } = verificationByLedger.get(name) ?? {};
     const why = finding ?? problem ?? (sound ? null : 'it could not be verified');
     return { name, verified: why === null, finding: why, entries, witnessed, unreadable };
   });
@@ -83,7 +90,10 @@ class Events {
   readonly #openRows = new Map<string, number>();
   readonly #haltEpochs = new Set<number>();
   readonly #halts = new HaltTracker();
-  /** The dead letters (this map) and approval requests (the next) that are still unresolved, by ledger name and id. */
+  /**
+   * The dead letters (this map) and approval requests (the next) that are still unresolved, by
+   * ledger name and id.
+   */
   readonly #openLetters = new Map<string, Citation>();
   readonly #openApprovals = new Map<string, Citation>();
   #groupedRows = 0;
@@ -93,7 +103,8 @@ class Events {
   add(event: LedgerEvent, citation: Citation, isInPeriod: boolean): void {
     const { kind, subject, halt } = event;
     this.#halts.add(event, citation, isInPeriod);
-    if (halt !== undefined && this.#haltEpochs.has(halt.epoch)) return; // another host has recorded the same order
+    // Another host has recorded the same order.
+    if (halt !== undefined && this.#haltEpochs.has(halt.epoch)) return;
     if (halt !== undefined) this.#haltEpochs.add(halt.epoch);
     if (!isInPeriod) return;
     this.#impact[kind] = plusOne(this.#impact[kind], citation);
@@ -111,14 +122,20 @@ class Events {
       [...open.values()].reduce<Counted | null>(plusOne, null);
     return {
       impact: this.#impact,
-      open: { deadLetters: countOpen(this.#openLetters), approvals: countOpen(this.#openApprovals) },
+      open: {
+        deadLetters: countOpen(this.#openLetters),
+        approvals: countOpen(this.#openApprovals),
+      },
       halts: this.#halts.accounts(since),
       timeline: this.#timeline,
       omitted: this.#omitted,
     };
   }
 
-  /** Adds an event to the timeline: to a recent row of the same kind and group, or else as a new row. */
+  /**
+   * Adds an event to the timeline: to a recent row of the same kind and group, or else as a new
+   * row.
+   */
   #addToTimeline({ kind, text, group }: LedgerEvent, citation: Citation): void {
     const key = `${kind} ${group}`;
     const newRow = { kind, text, ...plusOne(null, citation) };
@@ -141,7 +158,9 @@ class Events {
 }
 
 /** Yields the entries of all ledgers, oldest first. */
-async function* mergeByTime(readers: readonly Reader[]): AsyncGenerator<{ readonly entry: ReadEntry; readonly reader: Reader }> {
+async function* mergeByTime(
+  readers: readonly Reader[],
+): AsyncGenerator<{ readonly entry: ReadEntry; readonly reader: Reader }> {
   const streams = new Map(readers.map((reader) => [reader, readEntries(reader)]));
   const advance = async (reader: Reader): Promise<void> => {
     reader.previousAt = reader.head?.at ?? null;
@@ -151,7 +170,9 @@ async function* mergeByTime(readers: readonly Reader[]): AsyncGenerator<{ readon
   for (const reader of readers) await advance(reader);
   for (;;) {
     let oldest: Reader | null = null;
-    for (const reader of readers) if (reader.head !== null && reader.head.at < (oldest?.head?.at ?? Infinity)) oldest = reader;
+    for (const reader of readers) {
+      if (reader.head !== null && reader.head.at < (oldest?.head?.at ?? Infinity)) oldest = reader;
+    }
     if (oldest === null) return;
     yield { entry: oldest.head!, reader: oldest };
     await advance(oldest);
@@ -165,7 +186,9 @@ async function* readEntries(reader: Reader): AsyncGenerator<ReadEntry> {
     for (let from = 0; from < end; from += BATCH) {
       const count = Math.min(BATCH, end - from);
       const stored = await source.read(from, count);
-      const entries = stored.flatMap((entry) => readEntry(source.name, entry) ?? []).filter(({ at }) => isTime(at));
+      const entries = stored
+        .flatMap((entry) => readEntry(source.name, entry) ?? [])
+        .filter(({ at }) => isTime(at));
       reader.unreadable += count - entries.length;
       yield* entries;
     }

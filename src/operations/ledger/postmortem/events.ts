@@ -1,7 +1,8 @@
 /**
- * Recognizes the ledger entries that belong in a post-mortem, and describes each in one sentence that states only what the entry
- * records. Entry bodies have no type tag, so each function recognizes its shapes by their fields. In a flow's entries, `took` is
- * the type of the handled message. `said` lists the messages that the handler emitted, and is present only when the handler
+ * Recognizes the ledger entries that belong in a post-mortem, and describes each in one sentence
+ * that states only what the entry records. Entry bodies have no type tag, so each function
+ * recognizes its shapes by their fields. In a flow's entries, `took` is the type of the handled
+ * message. `said` lists the messages that the handler emitted, and is present only when the handler
  * completed.
  */
 import { ruleName } from '../../../core/structures/plain-names.ts';
@@ -17,7 +18,10 @@ type Body = Readonly<Record<string, unknown>>;
 export interface LedgerEvent {
   readonly kind: EventKind;
   readonly text: string;
-  /** Events with the same kind and group may share a row of the timeline. An event without a group always gets its own row. */
+  /**
+   * Events with the same kind and group may share a row of the timeline. An event without a group
+   * always gets its own row.
+   */
   readonly group?: string;
   /** The id of the dead letter or approval request that this event creates or resolves. */
   readonly subject?: string;
@@ -27,13 +31,26 @@ export interface LedgerEvent {
 const DETAIL_CHARS_MAX = 300;
 const COMPLETED: LedgerEvent = { kind: 'completed', text: '' };
 
-/** The event that an entry records, or null. `previousAt` is the time of the previous entry in its ledger. */
-export function toLedgerEvent(entry: ReadEntry, body: Body, previousAt: number | null): LedgerEvent | null {
+/**
+ * The event that an entry records, or null. `previousAt` is the time of the previous entry in its
+ * ledger.
+ */
+export function toLedgerEvent(
+  entry: ReadEntry,
+  body: Body,
+  previousAt: number | null,
+): LedgerEvent | null {
   switch (entry.kind) {
     case 'host.started': {
       if (body['incarnation'] === 1) return { kind: 'start', text: 'The host started.' };
-      const gap = previousAt === null ? '' : `, ${formatDuration(Math.max(0, entry.at - previousAt))} after its previous entry`;
-      return { kind: 'restart', text: `The host started again (incarnation ${displayValue(body['incarnation'])})${gap}.` };
+      const gap =
+        previousAt === null
+          ? ''
+          : `, ${formatDuration(Math.max(0, entry.at - previousAt))} after its previous entry`;
+      return {
+        kind: 'restart',
+        text: `The host started again (incarnation ${displayValue(body['incarnation'])})${gap}.`,
+      };
     }
     case 'halt':
       return isHaltRecord(body) ? haltEvent(body) : null;
@@ -45,13 +62,29 @@ export function toLedgerEvent(entry: ReadEntry, body: Body, previousAt: number |
       return typeof body['landed'] === 'string' ? COMPLETED : null;
     case 'checkpoint':
       if (typeof body['phase'] !== 'string') return null;
-      return { kind: 'stop', text: `The run's session ended as ${body['phase']} (${displayValue(body['reason'])}).` };
+      return {
+        kind: 'stop',
+        text: `The run's session ended as ${body['phase']} (${displayValue(body['reason'])}).`,
+      };
     case 'decision':
-      return flowEvent(body) ?? denialEvent(entry) ?? failureEvent(body) ?? taskEvent(body) ?? controlEvent(body);
+      return (
+        flowEvent(body) ??
+        denialEvent(entry) ??
+        failureEvent(body) ??
+        taskEvent(body) ??
+        controlEvent(body)
+      );
     case 'split-view':
-      return { kind: 'alert', text: `The witness saw two histories of a ledger: ${displayValue(formatEntry(entry.kind, body))}` };
+      return {
+        kind: 'alert',
+        text: `The witness saw two histories of a ledger: ${displayValue(formatEntry(entry.kind, body))}`,
+      };
     case 'clock.stepped':
-      return { kind: 'alert', text: `The host's clock stepped by ${displayValue(body['by'])} ms.`, group: 'clock' };
+      return {
+        kind: 'alert',
+        text: `The host's clock stepped by ${displayValue(body['by'])} ms.`,
+        group: 'clock',
+      };
     default:
       return null;
   }
@@ -61,16 +94,24 @@ export function isTime(value: unknown): boolean {
   return typeof value === 'number' && !Number.isNaN(new Date(value).getTime());
 }
 
-/** Validates the shape, because a user's actor can write entries of any kind, and an unverified ledger can contain anything. */
+/**
+ * Validates the shape, because a user's actor can write entries of any kind, and an unverified
+ * ledger can contain anything.
+ */
 function isHaltRecord(body: Body): body is Body & HaltRecord {
-  const hasTexts = ['state', 'scope', 'by', 'reason'].every((field) => typeof body[field] === 'string');
-  const hasEpochs = [body['epoch'], body['ends'] ?? 0, body['clusterEpoch'] ?? 0].every((one) => typeof one === 'number');
+  const hasTexts = ['state', 'scope', 'by', 'reason'].every(
+    (field) => typeof body[field] === 'string',
+  );
+  const hasEpochs = [body['epoch'], body['ends'] ?? 0, body['clusterEpoch'] ?? 0].every(
+    (one) => typeof one === 'number',
+  );
   return hasTexts && hasEpochs && isTime(body['at']);
 }
 
 /**
- * Describes a halt or its lifting. The entry for a lifting has the state `RUNNING`, and `ends` is the epoch of the lifted halt.
- * Returns null for any other entry: a confirmation, a stage of a gradual resume or a change of operators.
+ * Describes a halt or its lifting. The entry for a lifting has the state `RUNNING`, and `ends` is
+ * the epoch of the lifted halt. Returns null for any other entry: a confirmation, a stage of a
+ * gradual resume or a change of operators.
  */
 function haltEvent(halt: HaltRecord): LedgerEvent | null {
   const { state, epoch, scope, by, reason, ends } = halt;
@@ -78,7 +119,11 @@ function haltEvent(halt: HaltRecord): LedgerEvent | null {
   const id = `halt/${halt.clusterEpoch ?? ends ?? epoch}`;
   if (state !== 'RUNNING') {
     const what = scope === 'global' ? 'everything' : displayValue(scope);
-    return { kind: 'halt', halt, text: `${displayValue(by)} ordered ${id}, ${state} for ${what}${reasonSuffix(reason)}` };
+    return {
+      kind: 'halt',
+      halt,
+      text: `${displayValue(by)} ordered ${id}, ${state} for ${what}${reasonSuffix(reason)}`,
+    };
   }
   if (ends === undefined) return null;
   return {
@@ -90,11 +135,20 @@ function haltEvent(halt: HaltRecord): LedgerEvent | null {
 
 function refusalEvent({ letter, type, reason, detail, error }: Body): LedgerEvent {
   if (typeof letter !== 'string') {
-    return { kind: 'failure', text: `The host refused an input${reasonSuffix(detail ?? error)}`, group: 'input' };
+    return {
+      kind: 'failure',
+      text: `The host refused an input${reasonSuffix(detail ?? error)}`,
+      group: 'input',
+    };
   }
   const group = `${displayValue(type)} ${displayValue(reason)}`;
   if (typeof detail === 'string' && detail.startsWith('evicted ')) {
-    return { kind: 'dead-letter-dropped', text: `A dead letter of ${displayValue(type)} was ${detail}.`, group, subject: letter };
+    return {
+      kind: 'dead-letter-dropped',
+      text: `A dead letter of ${displayValue(type)} was ${detail}.`,
+      group,
+      subject: letter,
+    };
   }
   const text = `${displayValue(type ?? 'A message')} became a dead letter (${displayValue(reason)})${reasonSuffix(detail)}`;
   return { kind: 'dead-letter', text, group, subject: letter };
@@ -110,8 +164,9 @@ function denialEvent(entry: ReadEntry): LedgerEvent | null {
 }
 
 /**
- * Describes a failed or interrupted activity. A flow's failed activities are skipped, because the flow writes its own entries for
- * failed attempts. It writes none for an attempt that a crash interrupted (`unknown`).
+ * Describes a failed or interrupted activity. A flow's failed activities are skipped, because the
+ * flow writes its own entries for failed attempts. It writes none for an attempt that a crash
+ * interrupted (`unknown`).
  */
 function outcomeEvent({ status, name, room, key }: Body): LedgerEvent | null {
   const group = `${displayValue(name)} ${displayValue(status)}`;
@@ -139,15 +194,34 @@ function flowEvent(body: Body): LedgerEvent | null {
       subject,
     };
   }
-  const [kind, pastTense] = decision === 'approve' ? (['approval', 'approved'] as const) : (['rejection', 'rejected'] as const);
+  const [kind, pastTense] =
+    decision === 'approve'
+      ? (['approval', 'approved'] as const)
+      : (['rejection', 'rejected'] as const);
   const text = `${displayValue(by)} ${pastTense} ${displayValue(took)}${reasonSuffix(comment)}`;
   return { kind, text, group: text, subject };
 }
 
-/** Describes a failed attempt of an agent. A denied or halted message is not a failure; its dead letter is a separate event. */
-function failureEvent({ agent, took, failed, gave_up: final, attempt, detail }: Body): LedgerEvent | null {
-  if (typeof failed !== 'string' && (typeof final !== 'string' || final === 'denied' || final === 'halted')) return null;
-  const what = typeof failed === 'string' ? `failed attempt ${displayValue(attempt)} at` : 'gave up on';
+/**
+ * Describes a failed attempt of an agent. A denied or halted message is not a failure; its dead
+ * letter is a separate event.
+ */
+function failureEvent({
+  agent,
+  took,
+  failed,
+  gave_up: final,
+  attempt,
+  detail,
+}: Body): LedgerEvent | null {
+  if (
+    typeof failed !== 'string' &&
+    (typeof final !== 'string' || final === 'denied' || final === 'halted')
+  ) {
+    return null;
+  }
+  const what =
+    typeof failed === 'string' ? `failed attempt ${displayValue(attempt)} at` : 'gave up on';
   return {
     kind: 'failure',
     text: `The agent ${displayValue(agent)} ${what} ${displayValue(took)}${reasonSuffix(detail)}`,
@@ -156,8 +230,8 @@ function failureEvent({ agent, took, failed, gave_up: final, attempt, detail }: 
 }
 
 /**
- * Describes the hold, approval or rejection of a change in a run. A change that was `refused` by a person (`by`) is a rejection,
- * and any other refused change is a failure.
+ * Describes the hold, approval or rejection of a change in a run. A change that was `refused` by a
+ * person (`by`) is a rejection, and any other refused change is a failure.
  */
 function taskEvent(body: Body): LedgerEvent | null {
   const { task, fence: attemptNumber, held, approved, refused, by, agent } = body;
@@ -168,7 +242,10 @@ function taskEvent(body: Body): LedgerEvent | null {
   if (Array.isArray(approved)) return { kind: 'approval', text, subject };
   if (!Array.isArray(refused)) return null;
   if (typeof by === 'string') return { kind: 'rejection', text, subject };
-  const rules = refused.length === 0 ? '' : ` (${displayValue(refused.map((rule) => ruleName(String(rule))).join(', '))})`;
+  const rules =
+    refused.length === 0
+      ? ''
+      : ` (${displayValue(refused.map((rule) => ruleName(String(rule))).join(', '))})`;
   return {
     kind: 'failure',
     text: `Attempt ${attemptNumber} of ${displayValue(agent)} at task ${displayValue(task)} did not pass${rules}.`,
@@ -177,14 +254,15 @@ function taskEvent(body: Body): LedgerEvent | null {
 }
 
 /**
- * Describes a change of a feature flag or a schedule, an operator's action on a dead letter, an alert, an exhausted budget, the stop of a run,
- * or a change of a canary (`release`).
+ * Describes a change of a feature flag or a schedule, an operator's action on a dead letter, an
+ * alert, an exhausted budget, the stop of a run, or a change of a canary (`release`).
  */
 function controlEvent(body: Body): LedgerEvent | null {
   const { flag, letter, done, by, alert, release, stop, detail, budget_exhausted: account } = body;
   if (typeof flag === 'string') {
     const { value, percent, reason } = body;
-    const share = typeof percent === 'number' && percent < 100 ? ` for ${percent} % of the messages` : '';
+    const share =
+      typeof percent === 'number' && percent < 100 ? ` for ${percent} % of the messages` : '';
     const change =
       value === null
         ? `reset the flag ${displayValue(flag)}`
@@ -210,16 +288,25 @@ function controlEvent(body: Body): LedgerEvent | null {
     return { kind: 'alert', text: `The alert ${group}${reasonSuffix(detail)}`, group };
   }
   if (typeof account === 'string') {
-    return { kind: 'alert', text: `The budget of ${displayValue(account)} was exhausted.`, group: account };
+    return {
+      kind: 'alert',
+      text: `The budget of ${displayValue(account)} was exhausted.`,
+      group: account,
+    };
   }
   if (typeof stop === 'string') {
-    return { kind: 'stop', text: `The run began to stop (${displayValue(stop)})${reasonSuffix(detail)}` };
+    return {
+      kind: 'stop',
+      text: `The run began to stop (${displayValue(stop)})${reasonSuffix(detail)}`,
+    };
   }
   if (typeof release !== 'object' || release === null) return null;
   const { edition, state, share, why } = release as Body;
   // `trying` means that the canary runs beside the stable version.
   const stateText =
-    state === 'trying' ? `gets ${displayValue(share)} % of the messages` : `was ${displayValue(state).replace('-', ' ')}`;
+    state === 'trying'
+      ? `gets ${displayValue(share)} % of the messages`
+      : `was ${displayValue(state).replace('-', ' ')}`;
   return {
     kind: 'canary',
     text: `Version ${displayValue(edition)} of the agent ${displayValue(body['agent'])} ${stateText}${reasonSuffix(why)}`,

@@ -1,8 +1,9 @@
 /**
- * Measures the time to halt and the time to recover for a post-mortem. Several hosts record the same halt order, so each halt is
- * followed through all their ledgers.
+ * Measures the time to halt and the time to recover for a post-mortem. Several hosts record the
+ * same halt order, so each halt is followed through all their ledgers.
  *
- * The result for one halt is a `HaltAccount`. A `Citation` refers to one ledger entry, and `plusOne` adds an entry to a count.
+ * The result for one halt is a `HaltAccount`. A `Citation` refers to one ledger entry, and
+ * `plusOne` adds an entry to a count.
  */
 import type { HaltRecord } from '../../../core/ports/index.ts';
 import type { LedgerEvent } from './events.ts';
@@ -19,8 +20,8 @@ interface Tracked {
 
 export class HaltTracker {
   /**
-   * The halts by epoch. Each node gives a cluster's halt a different local epoch, so such a halt is keyed by the cluster's epoch,
-   * negated to keep it apart from local ones.
+   * The halts by epoch. Each node gives a cluster's halt a different local epoch, so such a halt is
+   * keyed by the cluster's epoch, negated to keep it apart from local ones.
    */
   readonly #halts = new Map<number, Tracked>();
   /** The failures, denials and dead letters since the previous halt. */
@@ -33,39 +34,66 @@ export class HaltTracker {
   }
 
   /**
-   * Adds an event, in order of time. Work that a halted host completes counts as `during` the halt. The first work that it
-   * completes after the halt has ended is the recovery.
+   * Adds an event, in order of time. Work that a halted host completes counts as `during` the halt.
+   * The first work that it completes after the halt has ended is the recovery.
    */
   add({ kind, halt }: LedgerEvent, citation: Citation, isInPeriod: boolean): void {
-    if (halt !== undefined) return kind === 'halt' ? this.#onApplied(halt, citation) : this.#onLifted(halt, citation);
+    if (halt !== undefined) {
+      return kind === 'halt' ? this.#onApplied(halt, citation) : this.#onLifted(halt, citation);
+    }
     if (PROBLEMS.has(kind) && isInPeriod) this.#problems = plusOne(this.#problems, citation);
     if (kind !== 'completed' && kind !== 'restart') return;
     for (const tracked of this.#halts.values()) {
       const { account, hosts } = tracked;
       const state = hosts.get(citation.ledger);
       if (state === undefined || account.recovered !== null) continue;
-      // A host that is down when a halt is lifted never records the lifting. If the halt had stopped all of the host's work, any
-      // work after a restart shows that the halt has ended.
+      // A host that is down when a halt is lifted never records the lifting. If the halt had
+      // stopped all of the host's work, any work after a restart shows that the halt has ended.
       if (kind === 'restart') {
-        hosts.set(citation.ledger, state === 'halted' && stopsWholeHost(account, citation.ledger) ? 'restarted' : state);
+        hosts.set(
+          citation.ledger,
+          state === 'halted' && stopsWholeHost(account, citation.ledger) ? 'restarted' : state,
+        );
       } else if (state === 'halted') {
         tracked.account = { ...account, during: plusOne(account.during, citation) };
       } else {
-        tracked.account = { ...account, recovered: citation, timeToRecoverMs: Math.max(0, citation.at - account.orderedAt) };
+        tracked.account = {
+          ...account,
+          recovered: citation,
+          timeToRecoverMs: Math.max(0, citation.at - account.orderedAt),
+        };
       }
     }
   }
 
   /**
-   * Records that a host applied a halt. Each further host overwrites `applied`, so the time to halt is that of the slowest host.
+   * Records that a host applied a halt. Each further host overwrites `applied`, so the time to halt
+   * is that of the slowest host.
    */
-  #onApplied({ epoch, clusterEpoch, scope, state: level, by, reason, at: orderedAt }: HaltRecord, applied: Citation): void {
+  #onApplied(
+    { epoch, clusterEpoch, scope, state: level, by, reason, at: orderedAt }: HaltRecord,
+    applied: Citation,
+  ): void {
     const key = clusterEpoch === undefined ? epoch : -clusterEpoch;
     const known = this.#halts.get(key);
     if (known?.hosts.has(applied.ledger) === true) return;
-    const initialFields = { before: this.#problems, during: null, lifted: null, recovered: null, timeToRecoverMs: null };
+    const initialFields = {
+      before: this.#problems,
+      during: null,
+      lifted: null,
+      recovered: null,
+      timeToRecoverMs: null,
+    };
     const account = {
-      ...(known?.account ?? { id: `halt/${Math.abs(key)}`, scope, level, by, reason, orderedAt, ...initialFields }),
+      ...(known?.account ?? {
+        id: `halt/${Math.abs(key)}`,
+        scope,
+        level,
+        by,
+        reason,
+        orderedAt,
+        ...initialFields,
+      }),
       applied,
       timeToHaltMs: Math.max(0, applied.at - orderedAt),
     };
@@ -75,11 +103,17 @@ export class HaltTracker {
 
   /** Records that a host saw the lifting of the halt whose epoch is `ends`. */
   #onLifted({ ends, clusterEpoch, by, at }: HaltRecord, citation: Citation): void {
-    const tracked = ends === undefined ? undefined : (this.#halts.get(-(clusterEpoch ?? 0)) ?? this.#halts.get(ends));
+    const tracked =
+      ends === undefined
+        ? undefined
+        : (this.#halts.get(-(clusterEpoch ?? 0)) ?? this.#halts.get(ends));
     if (tracked === undefined) return;
     const { account, hosts } = tracked;
     hosts.set(citation.ledger, 'lifted');
-    tracked.account = { ...account, lifted: account.lifted ?? { ...citation, by, afterMs: Math.max(0, at - account.orderedAt) } };
+    tracked.account = {
+      ...account,
+      lifted: account.lifted ?? { ...citation, by, afterMs: Math.max(0, at - account.orderedAt) },
+    };
   }
 }
 

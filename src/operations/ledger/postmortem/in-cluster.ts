@@ -7,7 +7,8 @@ import { buildPostmortem } from './build.ts';
 import type { Period, Postmortem } from './types.ts';
 
 /**
- * Verifies the ledgers and builds the post-mortem. `subject` is the name of the fleet or of one partition; null means the fleet.
+ * Verifies the ledgers and builds the post-mortem. `subject` is the name of the fleet or of one
+ * partition; null means the fleet.
  */
 export async function clusterPostmortem(
   cluster: Cluster,
@@ -15,7 +16,12 @@ export async function clusterPostmortem(
   period: Period,
   home: string | undefined,
 ): Promise<Outcome<Postmortem>> {
-  const verified = await verifyCluster(cluster, { partition: subject, against: null, keys: null, home });
+  const verified = await verifyCluster(cluster, {
+    partition: subject,
+    against: null,
+    keys: null,
+    home,
+  });
   if (!verified.ok) return verified;
   const isWhole = subject === null || subject === cluster.fleet.name;
   const names = new Set(verified.value.ledgers.map(({ name }) => name));

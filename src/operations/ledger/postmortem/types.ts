@@ -34,7 +34,10 @@ export interface Counted {
   readonly last: Citation;
 }
 
-/** One event, or several of the same kind and source in close succession. `text` describes the first. */
+/**
+ * One event, or several of the same kind and source in close succession. `text` describes the
+ * first.
+ */
 export interface TimelineRow extends Counted {
   readonly kind: EventKind;
   readonly text: string;
@@ -49,16 +52,28 @@ export interface HaltAccount {
   readonly by: string;
   readonly reason: string;
   readonly orderedAt: number;
-  /** The entry of the last host that applied the halt. `timeToHaltMs` is the time from the order to that entry. */
+  /**
+   * The entry of the last host that applied the halt. `timeToHaltMs` is the time from the order to
+   * that entry.
+   */
   readonly applied: Citation;
   readonly timeToHaltMs: number;
-  /** The failures, denials and dead letters between the previous halt, or the start of the period, and this one. */
+  /**
+   * The failures, denials and dead letters between the previous halt, or the start of the period,
+   * and this one.
+   */
   readonly before: Counted | null;
   /** The messages and tasks that were completed while the halt was in force. */
   readonly during: Counted | null;
-  /** The entry that records the lifting, with who lifted the halt and how long after the order. Null if no ledger records it. */
+  /**
+   * The entry that records the lifting, with who lifted the halt and how long after the order. Null
+   * if no ledger records it.
+   */
   readonly lifted: (Citation & { readonly by: string; readonly afterMs: number }) | null;
-  /** The first work completed after the halt was lifted or the host restarted. `timeToRecoverMs` counts from the order. */
+  /**
+   * The first work completed after the halt was lifted or the host restarted. `timeToRecoverMs`
+   * counts from the order.
+   */
   readonly recovered: Citation | null;
   readonly timeToRecoverMs: number | null;
 }
@@ -70,7 +85,10 @@ export interface LedgerAccount {
   readonly entries: number;
   /** The number of entries that the witness has countersigned. */
   readonly witnessed: number;
-  /** Entries that were pruned or damaged, and entries of the period whose body is erased or encrypted. */
+  /**
+   * Entries that were pruned or damaged, and entries of the period whose body is erased or
+   * encrypted.
+   */
   readonly unreadable: number;
 }
 

@@ -1,7 +1,8 @@
 /**
- * The message bus within one process. It drives an `Exchange`, which routes and queues messages, and delivers in a later turn of
- * the event loop, so a receiver is never re-entered. Messages for an address without a receiver are queued. A message that
- * expires or finds its queue full is reported to `onUndelivered`.
+ * The message bus within one process. It drives an `Exchange`, which routes and queues messages,
+ * and delivers in a later turn of the event loop, so a receiver is never re-entered. Messages for
+ * an address without a receiver are queued. A message that expires or finds its queue full is
+ * reported to `onUndelivered`.
  */
 import type { Millis } from '../../../core/kernel/index.ts';
 import type { Bus, Membership } from '../../../core/ports/index.ts';
@@ -37,7 +38,8 @@ export function inProcessBus(options: BusOptions): Bus & Membership {
   return {
     send(envelope) {
       exchange.send(envelope);
-      if (!sweeping && !exchange.ready && exchange.waiting > 0) sweepLater(); // no receiver can take the message now
+      // No receiver can take the message now.
+      if (!sweeping && !exchange.ready && exchange.waiting > 0) sweepLater();
     },
     pressured: (audience) => exchange.depth(audience) > PRESSURED_ABOVE,
     attach: (address, receive) => exchange.attach(address, receive),

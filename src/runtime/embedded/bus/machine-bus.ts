@@ -1,7 +1,8 @@
 /**
- * Connects the hosts of a realm on one machine. One host is the hub, which listens on a Unix socket and routes all messages. The
- * others are spokes, which connect to it. This file elects the hub through one key of the coordination store (`Register`): the
- * first host to write the key wins, and another takes over when the hub becomes unreachable.
+ * Connects the hosts of a realm on one machine. One host is the hub, which listens on a Unix socket
+ * and routes all messages. The others are spokes, which connect to it. This file elects the hub
+ * through one key of the coordination store (`Register`): the first host to write the key wins, and
+ * another takes over when the hub becomes unreachable.
  *
  *   no entry, or hub unreachable ──▶ listen ──▶ compare-and-swap ──won───▶ hub
  *                                                                └─lost──▶ spoke
@@ -38,10 +39,16 @@ export class MachineBus implements Bus, Membership {
   readonly #options: MachineBusOptions;
   readonly #name: string;
   readonly #receivers = new Map<string, Receive>();
-  /** The groups, topics and pools that each local address has joined. They are joined again after a role change. */
+  /**
+   * The groups, topics and pools that each local address has joined. They are joined again after a
+   * role change.
+   */
   readonly #joined = new Map<string, Set<string>>();
   #bus: SocketHub | SocketSpoke | null = null;
-  /** The bus that is delivering a message right now. After a role change, this may still be the previous bus. */
+  /**
+   * The bus that is delivering a message right now. After a role change, this may still be the
+   * previous bus.
+   */
   #deliveringBus: SocketHub | SocketSpoke | null = null;
   /** Revision of the hub entry on which the current role is based. */
   #revision = 0;
@@ -54,7 +61,10 @@ export class MachineBus implements Bus, Membership {
     this.#name = `host:${options.identity.realm}/${options.identity.host}`;
   }
 
-  /** Joins the bus as hub or spoke. Rejects with `RegisterError`, or if the socket cannot be created. */
+  /**
+   * Joins the bus as hub or spoke. Rejects with `RegisterError`, or if the socket cannot be
+   * created.
+   */
   static async open(options: MachineBusOptions): Promise<MachineBus> {
     const bus = new MachineBus(options);
     await bus.#elect();
@@ -66,14 +76,16 @@ export class MachineBus implements Bus, Membership {
     return this.#bus instanceof SocketHub ? 'hub' : 'spoke';
   }
 
-  /** Checks a message's authenticity for the local host. `again` is true for a retried dead letter. */
+  /**
+   * Checks a message's authenticity for the local host. `again` is true for a retried dead letter.
+   */
   verify(envelope: Envelope, again: boolean): Refusal | null {
     return (this.#deliveringBus ?? this.#bus!).verify(envelope, again);
   }
 
   /**
-   * Call when this host has new certificates, which let it send messages for its agents. Only a spoke sends them, because the hub
-   * is the side that checks them.
+   * Call when this host has new certificates, which let it send messages for its agents. Only a
+   * spoke sends them, because the hub is the side that checks them.
    */
   certify(): void {
     if (this.#bus instanceof SocketSpoke) this.#bus.certify();
@@ -111,14 +123,18 @@ export class MachineBus implements Bus, Membership {
     this.#bus!.leave(address, from);
   }
 
-  /** A hub first removes its entry from the coordination store, so that another host takes over immediately. */
+  /**
+   * A hub first removes its entry from the coordination store, so that another host takes over
+   * immediately.
+   */
   async close(): Promise<void> {
     this.#closed = true;
     this.#unwatch();
     await this.#election;
     const bus = this.#bus!;
     if (bus instanceof SocketSpoke) return void bus.close();
-    await this.#swapHubEntry(this.#revision, null).catch(() => {}); // on failure, the other hosts notice when they cannot connect
+    // On failure, the other hosts notice when they cannot connect.
+    await this.#swapHubEntry(this.#revision, null).catch(() => {});
     await bus.close();
   }
 
@@ -137,8 +153,8 @@ export class MachineBus implements Bus, Membership {
   }
 
   /**
-   * Becomes a spoke of the current hub, or tries to become the hub. If a hub did not respond, `unreachable` is the revision of
-   * its entry, which may then be replaced. Otherwise it is 0.
+   * Becomes a spoke of the current hub, or tries to become the hub. If a hub did not respond,
+   * `unreachable` is the revision of its entry, which may then be replaced. Otherwise it is 0.
    */
   async #elect(unreachable = 0): Promise<void> {
     const { register } = this.#options;
@@ -179,14 +195,17 @@ export class MachineBus implements Bus, Membership {
       onUnreachable: () => this.#scheduleElection(this.#revision),
       onBroken: (refusal, peer, fromPeer) => {
         this.#options.onBroken?.(refusal, peer, fromPeer);
-        // This host has rejected the hub's signature, so the hub's key is no longer valid. Elect another hub.
+        // This host has rejected the hub's signature, so the hub's key is no longer valid. Elect
+        // another hub.
         if (refusal.reason === 'bad-signature' && !fromPeer) this.#scheduleElection(this.#revision);
       },
     });
     this.#switchTo(spoke, revision);
   }
 
-  /** Switches to `bus`: restores the receivers and memberships, and resends unacknowledged messages. */
+  /**
+   * Switches to `bus`: restores the receivers and memberships, and resends unacknowledged messages.
+   */
   #switchTo(bus: SocketHub | SocketSpoke, revision: number): void {
     const before = this.#bus;
     this.#bus = bus;
@@ -208,13 +227,24 @@ export class MachineBus implements Bus, Membership {
     });
   }
 
-  /** Compare-and-swaps the hub entry. Returns the new revision, or null if another host changed it first. */
+  /**
+   * Compare-and-swaps the hub entry. Returns the new revision, or null if another host changed it
+   * first.
+   */
   #swapHubEntry(expected: number, entry: HubEntry | null): Promise<number | null> {
     return new Promise((resolve, reject) =>
-      this.#options.register.swap(HUB, expected, entry === null ? null : JSON.stringify(entry), (error, swapped) => {
-        if (swapped === null) reject(error ?? new Error('the coordination store did not respond'));
-        else resolve(swapped.ok ? swapped.revision : null);
-      }),
+      this.#options.register.swap(
+        HUB,
+        expected,
+        entry === null ? null : JSON.stringify(entry),
+        (error, swapped) => {
+          if (swapped === null) {
+            reject(error ?? new Error('the coordination store did not respond'));
+          } else {
+            resolve(swapped.ok ? swapped.revision : null);
+          }
+        },
+      ),
     );
   }
 }

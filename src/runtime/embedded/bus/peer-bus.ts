@@ -1,13 +1,13 @@
 /**
- * A peer-to-peer bus for hosts that connect to each other directly, over any transport (`Lines`). Each host is the hub (router)
- * for the messages it sends, and a spoke (client) of every other host's hub. No message passes through a third host, and there is
- * no single point of failure.
+ * A peer-to-peer bus for hosts that connect to each other directly, over any transport (`Lines`).
+ * Each host is the hub (router) for the messages it sends, and a spoke (client) of every other
+ * host's hub. No message passes through a third host, and there is no single point of failure.
  *
  *   a sends ──▶ a's hub ──▶ connection ──▶ b's spoke ──▶ b's receiver
  *   b sends ──▶ b's hub ──▶ connection ──▶ a's spoke ──▶ a's receiver
  *
- * Messages therefore queue in the sender's process. Those for an absent host wait there until they expire. This file tracks the
- * known peers, and the transport discovers them.
+ * Messages therefore queue in the sender's process. Those for an absent host wait there until they
+ * expire. This file tracks the known peers, and the transport discovers them.
  */
 import type { Bus, Membership, Receive } from '../../../core/ports/index.ts';
 import type { Envelope, Refusal } from '../../../core/protocol/index.ts';
@@ -18,7 +18,10 @@ import { SocketSpoke } from './socket-spoke.ts';
 
 const PEERS_MAX = 255; // matches the hub's limit on spokes
 
-/** An unauthenticated transport of byte streams (lines) between the hosts of a realm. A host id is 12 hexadecimal digits. */
+/**
+ * An unauthenticated transport of byte streams (lines) between the hosts of a realm. A host id is
+ * 12 hexadecimal digits.
+ */
 export interface Lines {
   /** Opens a connection. It fails with the code ECONNREFUSED if the host is absent. */
   dial(host: string): Line;
@@ -43,7 +46,10 @@ export class PeerBus implements Bus, Membership {
   /** The spoke connected to each peer, by host id. */
   readonly #peers = new Map<string, SocketSpoke>();
   readonly #receivers = new Map<string, Receive>();
-  /** The groups, topics and pools that each local address has joined, to repeat the joins for each new peer. */
+  /**
+   * The groups, topics and pools that each local address has joined, to repeat the joins for each
+   * new peer.
+   */
   readonly #joined = new Map<string, Set<string>>();
   /** The hub or spoke that is delivering a message right now. */
   #deliveringBus: SocketHub | SocketSpoke;
@@ -52,7 +58,10 @@ export class PeerBus implements Bus, Membership {
     this.#options = options;
     this.#hub = new SocketHub({ ...options, path: '', direct: true });
     this.#deliveringBus = this.#hub;
-    options.lines.listen({ line: (line) => this.#hub.accept(line), present: (host) => this.#connectToPeer(host) });
+    options.lines.listen({
+      line: (line) => this.#hub.accept(line),
+      present: (host) => this.#connectToPeer(host),
+    });
   }
 
   /** Whether the transport is down. */
@@ -65,12 +74,17 @@ export class PeerBus implements Bus, Membership {
     return [...this.#peers].filter(([, { connected }]) => connected).map(([host]) => host);
   }
 
-  /** Checks a message's authenticity for the local host. `again` is true for a retried dead letter. */
+  /**
+   * Checks a message's authenticity for the local host. `again` is true for a retried dead letter.
+   */
   verify(envelope: Envelope, again: boolean): Refusal | null {
     return this.#deliveringBus.verify(envelope, again);
   }
 
-  /** Sends the peers this host's certificates, which let it send messages for its agents. Call it when there are new ones. */
+  /**
+   * Sends the peers this host's certificates, which let it send messages for its agents. Call it
+   * when there are new ones.
+   */
   certify(): void {
     this.#hub.certify();
   }

@@ -1,10 +1,11 @@
 /**
- * Framing and flow control for one socket bus connection. `Outgoing` batches envelopes into frames and keeps them until they are
- * acknowledged.
+ * Framing and flow control for one socket bus connection. `Outgoing` batches envelopes into frames
+ * and keeps them until they are acknowledged.
  *
- * The send window limits what is sent but not yet acknowledged: 1,024 messages or 4 MiB, plus a reserve for urgent messages.
- * Nothing is written while the socket's buffer is full. After a reconnect, unacknowledged messages are resent first, in order.
- * Authenticating ("sealing") a frame is left to `SocketLink`.
+ * The send window limits what is sent but not yet acknowledged: 1,024 messages or 4 MiB, plus a
+ * reserve for urgent messages. Nothing is written while the socket's buffer is full. After a
+ * reconnect, unacknowledged messages are resent first, in order. Authenticating ("sealing") a frame
+ * is left to `SocketLink`.
  */
 import type { Duplex } from 'node:stream';
 import { Lanes, type Millis, type Priority } from '../../../core/kernel/index.ts';
@@ -23,12 +24,16 @@ import { needsAck } from './socket-control.ts';
 
 const IN_FLIGHT_MAX = 1024;
 const IN_FLIGHT_BYTES_MAX: number = 4 * 1024 * 1024;
-const IN_FLIGHT_RESERVE = 256; // extra room in the send window for priority 0: control messages and replies
+// Extra room in the send window for priority 0: control messages and replies.
+const IN_FLIGHT_RESERVE = 256;
 const QUEUE_MAX: number = 64 * 1024; // the same limit as on the in-process bus
 const QUEUE_RESERVE = 1024;
 const FLUSH_MS = 1; // batching delay for messages that are not urgent; the minimum for a Node timer
 
-/** An ordered byte stream between two processes: a socket, or an equivalent over a message broker. Emits `connect` when ready. */
+/**
+ * An ordered byte stream between two processes: a socket, or an equivalent over a message broker.
+ * Emits `connect` when ready.
+ */
 export type Line = Duplex & { readonly bytesRead: number };
 
 /** A connection on which frames may be sent. */
@@ -37,8 +42,8 @@ export interface FrameLine {
   /** The contract numbers that both ends currently use. */
   readonly table: WireTable;
   /**
-   * Authenticates and returns the builder's frame. Returns null if that is not possible yet. The connection then calls
-   * `Outgoing.flushSoon` once it is.
+   * Authenticates and returns the builder's frame. Returns null if that is not possible yet. The
+   * connection then calls `Outgoing.flushSoon` once it is.
    */
   seal(builder: FrameBuilder): Uint8Array | null;
 }
@@ -52,7 +57,10 @@ interface InFlightFrame {
 
 export interface OutgoingOptions {
   readonly now: () => Millis;
-  /** Returns the control message that must directly precede this message (its author's signature), or null. */
+  /**
+   * Returns the control message that must directly precede this message (its author's signature),
+   * or null.
+   */
   readonly before: (envelope: Envelope) => Envelope | null;
   readonly onRefused: (envelope: Envelope, refusal: Refusal) => void;
 }
@@ -60,7 +68,10 @@ export interface OutgoingOptions {
 /** The send queue for one peer. It outlives individual connections. */
 export class Outgoing {
   readonly #options: OutgoingOptions;
-  /** The envelopes that have not been sent yet, in one queue per priority. Priority 0 is the most urgent. */
+  /**
+   * The envelopes that have not been sent yet, in one queue per priority. Priority 0 is the most
+   * urgent.
+   */
   readonly #lanes: Lanes<Envelope> = new Lanes(QUEUE_MAX, QUEUE_RESERVE);
   #builder: FrameBuilder | null = null;
   #table: WireTable | null = null;
@@ -93,21 +104,33 @@ export class Outgoing {
 
   push(envelope: Envelope): boolean {
     if (!this.#lanes.push(envelope, envelope.priority)) return false;
-    if (envelope.priority === 0 || this.#lanes.size >= FRAME_MESSAGES_FLUSH) this.flushSoon();
-    else if (this.#timer === null && !this.#scheduled) this.#timer = setTimeout(() => this.#flush(), FLUSH_MS);
+    if (envelope.priority === 0 || this.#lanes.size >= FRAME_MESSAGES_FLUSH) {
+      this.flushSoon();
+    } else if (this.#timer === null && !this.#scheduled) {
+      this.#timer = setTimeout(() => this.#flush(), FLUSH_MS);
+    }
     return true;
   }
 
-  /** Queues an acknowledgement. It bypasses a full send window, because two ends with full windows would otherwise deadlock. */
+  /**
+   * Queues an acknowledgement. It bypasses a full send window, because two ends with full windows
+   * would otherwise deadlock.
+   */
   answer(ack: Envelope): void {
     this.#latestAck = ack;
     this.#lanes.push(ack, ack.priority);
     this.flushSoon();
   }
 
-  /** Starts sending on a new connection. `keep` selects the pending envelopes that are still relevant there. */
+  /**
+   * Starts sending on a new connection. `keep` selects the pending envelopes that are still
+   * relevant there.
+   */
   connect(line: FrameLine, keep: (envelope: Envelope) => boolean): void {
-    this.#resend = [...this.#inFlight.flatMap(({ envelopes }) => envelopes), ...this.#resend].filter(keep);
+    this.#resend = [
+      ...this.#inFlight.flatMap(({ envelopes }) => envelopes),
+      ...this.#resend,
+    ].filter(keep);
     this.#lanes.remove((envelope) => !keep(envelope));
     this.#inFlight = [];
     this.#latestAck = null;
@@ -132,7 +155,11 @@ export class Outgoing {
 
   /** Returns every unacknowledged envelope in order, and empties the queue. */
   takeUnacknowledged(): readonly Envelope[] {
-    return [...this.#inFlight.flatMap(({ envelopes }) => envelopes), ...this.#resend, ...this.#lanes.remove(() => true)];
+    return [
+      ...this.#inFlight.flatMap(({ envelopes }) => envelopes),
+      ...this.#resend,
+      ...this.#lanes.remove(() => true),
+    ];
   }
 
   /** Records that the other end has received this frame and all earlier ones. */
@@ -142,7 +169,9 @@ export class Outgoing {
       this.#inFlightMessages -= envelopes.length;
       this.#inFlightBytes -= bytes;
     }
-    if (this.#lanes.size + this.#resend.length >= FRAME_MESSAGES_FLUSH || this.#timer === null) this.flushSoon();
+    if (this.#lanes.size + this.#resend.length >= FRAME_MESSAGES_FLUSH || this.#timer === null) {
+      this.flushSoon();
+    }
   }
 
   /** Flushes at the end of this event loop turn, so that messages sent in one turn share frames. */
@@ -155,7 +184,10 @@ export class Outgoing {
     });
   }
 
-  /** Builds and writes frames until the queue is empty, the send window is full or the socket's buffer is full. */
+  /**
+   * Builds and writes frames until the queue is empty, the send window is full or the socket's
+   * buffer is full.
+   */
   #flush(): void {
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#timer = null;
@@ -165,16 +197,25 @@ export class Outgoing {
         this.#builder = new FrameBuilder(line.table);
         this.#table = line.table;
       }
-      // The window and its reserve are full, but the latest acknowledgement must still go out, so put it in `#resend`, which
-      // bypasses the window. Do so only while the peer itself owes an acknowledgement. A peer that stays silent is then
-      // disconnected, so the window cannot be exceeded without limit.
-      if (this.#inFlightMessages >= IN_FLIGHT_MAX + IN_FLIGHT_RESERVE && this.#latestAck !== null && this.unackedSince !== null) {
+      // The window and its reserve are full, but the latest acknowledgement must still go out, so
+      // put it in `#resend`, which bypasses the window. Do so only while the peer itself owes an
+      // acknowledgement. A peer that stays silent is then disconnected, so the window cannot be
+      // exceeded without limit.
+      if (
+        this.#inFlightMessages >= IN_FLIGHT_MAX + IN_FLIGHT_RESERVE &&
+        this.#latestAck !== null &&
+        this.unackedSince !== null
+      ) {
         this.#resend.push(this.#latestAck);
         this.#latestAck = null;
       }
       const builder = this.#builder;
       const envelopes: Envelope[] = [];
-      for (let next = this.#peekNext(envelopes.length); next !== undefined; next = this.#peekNext(envelopes.length)) {
+      for (
+        let next = this.#peekNext(envelopes.length);
+        next !== undefined;
+        next = this.#peekNext(envelopes.length)
+      ) {
         // `isDue` means that the frame has enough messages to be sent.
         const added = builder.isDue ? 'full' : this.#add(builder, next);
         if (added === 'full') break;
@@ -189,15 +230,22 @@ export class Outgoing {
         return builder.clear();
       }
       this.#lastFrameNumber += 1;
-      this.#inFlight.push({ number: this.#lastFrameNumber, envelopes, bytes: frame.length, since: this.#options.now() });
+      this.#inFlight.push({
+        number: this.#lastFrameNumber,
+        envelopes,
+        bytes: frame.length,
+        since: this.#options.now(),
+      });
       this.#inFlightMessages += envelopes.length;
       this.#inFlightBytes += frame.length;
-      this.#isSocketFull = !line.socket.write(frame); // wait for `drain`, or frames would pile up in memory
+      // Wait for `drain`, or frames would pile up in memory.
+      this.#isSocketFull = !line.socket.write(frame);
     }
   }
 
   /**
-   * Adds an envelope to the frame, preceded by its signature if it has one. Refuses it if both do not fit into an empty frame.
+   * Adds an envelope to the frame, preceded by its signature if it has one. Refuses it if both do
+   * not fit into an empty frame.
    */
   #add(builder: FrameBuilder, envelope: Envelope): 'added' | 'full' | Refusal {
     const before = this.#options.before(envelope);
@@ -206,20 +254,27 @@ export class Outgoing {
     const first = builder.add(before);
     if (first !== 'added') return first;
     const added = builder.add(envelope);
-    if (added !== 'full' || !wasFrameEmpty) return added; // if only the signature fitted, both are added to the next frame
-    return { reason: 'invalid', detail: `message ${envelope.id} and its signature do not fit into ${FRAME_BYTES_MAX} bytes` };
+    // If only the signature fitted, both are added to the next frame.
+    if (added !== 'full' || !wasFrameEmpty) return added;
+    return {
+      reason: 'invalid',
+      detail: `message ${envelope.id} and its signature do not fit into ${FRAME_BYTES_MAX} bytes`,
+    };
   }
 
   /**
-   * Returns the next envelope that the send window allows, without removing it. `adding` is the number of envelopes in the frame
-   * being built. Once the window is full, only priority 0 may use the reserve.
+   * Returns the next envelope that the send window allows, without removing it. `adding` is the
+   * number of envelopes in the frame being built. Once the window is full, only priority 0 may use
+   * the reserve.
    */
   #peekNext(adding: number): Envelope | undefined {
     const resend = this.#resend[0];
     if (resend !== undefined) return resend; // a resent message was already admitted to the window
     const messages = this.#inFlightMessages + adding;
     if (messages >= IN_FLIGHT_MAX + IN_FLIGHT_RESERVE) return undefined;
-    const isFull = messages >= IN_FLIGHT_MAX || this.#inFlightBytes + this.#builder!.bytes >= IN_FLIGHT_BYTES_MAX;
+    const isFull =
+      messages >= IN_FLIGHT_MAX ||
+      this.#inFlightBytes + this.#builder!.bytes >= IN_FLIGHT_BYTES_MAX;
     // The argument is the least urgent priority to consider.
     return this.#lanes.peek(isFull ? 0 : 3);
   }
@@ -231,19 +286,28 @@ export class Outgoing {
 }
 
 /**
- * Splits the incoming byte stream into units, each a handshake record or a frame. Both have their length at offset 8, as four
- * big-endian bytes. Calls `broken` if a length is invalid.
+ * Splits the incoming byte stream into units, each a handshake record or a frame. Both have their
+ * length at offset 8, as four big-endian bytes. Calls `broken` if a length is invalid.
  */
-export function readUnits(socket: Line, onUnit: (unit: Uint8Array) => void, broken: (refusal: Refusal) => void): void {
+export function readUnits(
+  socket: Line,
+  onUnit: (unit: Uint8Array) => void,
+  broken: (refusal: Refusal) => void,
+): void {
   let rest: Uint8Array = new Uint8Array(0);
   socket.on('data', (chunk: Uint8Array) => {
     rest = rest.length === 0 ? chunk : Buffer.concat([rest, chunk]);
     while (rest.length >= 12 && !socket.destroyed && socket.writable) {
       const length = ((rest[8]! << 24) | (rest[9]! << 16) | (rest[10]! << 8) | rest[11]!) >>> 0;
-      const [least, most] = isSetupRecord(rest) ? [12, RECORD_BYTES_MAX] : [FRAME_HEADER_BYTES, FRAME_BYTES_MAX];
+      const [least, most] = isSetupRecord(rest)
+        ? [12, RECORD_BYTES_MAX]
+        : [FRAME_HEADER_BYTES, FRAME_BYTES_MAX];
       if (length < least || length > most) {
         rest = new Uint8Array(0);
-        return broken({ reason: 'corrupt', detail: `invalid frame length of ${length} bytes: closing the connection` });
+        return broken({
+          reason: 'corrupt',
+          detail: `invalid frame length of ${length} bytes: closing the connection`,
+        });
       }
       if (rest.length < length) return;
       const unit = rest.subarray(0, length);

@@ -1,11 +1,13 @@
 /**
- * A spoke of the socket bus: a process that reaches all others through the hub, which routes the messages. It reconnects
- * automatically until it is closed. After a reconnect it first resends the unacknowledged messages, in order.
+ * A spoke of the socket bus: a process that reaches all others through the hub, which routes the
+ * messages. It reconnects automatically until it is closed. After a reconnect it first resends the
+ * unacknowledged messages, in order.
  *
- * The hub sends a limited number of messages in advance (prefetch). The main control messages are below, and all are defined in
- * `socket-control.ts`.
+ * The hub sends a limited number of messages in advance (prefetch). The main control messages are
+ * below, and all are defined in `socket-control.ts`.
  * - `taken` tells the hub which messages were consumed.
- * - `back` returns pool messages that a busy receiver declined. Any member of a pool may handle them.
+ * - `back` returns pool messages that a busy receiver declined. Any member of a pool may handle
+ *   them.
  * - `to` comes from the hub, and names the recipient of the messages that follow.
  * - `got` acknowledges frames, the batches in which messages travel.
  * - `pressed` comes from the hub, and reports that backpressure on an address starts or ends.
@@ -27,7 +29,12 @@ import { AckScheduler, closeIfStalled, isFromPool, type SocketBusOptions } from 
 import type { Line, Outgoing } from './socket-frames.ts';
 import type { SocketLink } from './socket-link.ts';
 import { SocketTrust } from './socket-trust.ts';
-import { isMessage, type ControlMessage, controlEnvelope, parseControlMessage } from './socket-control.ts';
+import {
+  isMessage,
+  type ControlMessage,
+  controlEnvelope,
+  parseControlMessage,
+} from './socket-control.ts';
 
 const SWEEP_MS = 1000;
 const RETRY_MS = 10;
@@ -50,7 +57,10 @@ export interface SocketSpokeOptions extends SocketBusOptions {
   readonly hub: string;
   /** Opens a connection to the hub. Default: connect to the Unix socket. */
   readonly dial?: () => Line;
-  /** Called when nothing listens at the hub's address, or the hub stays silent past the handshake timeout. Retries continue. */
+  /**
+   * Called when nothing listens at the hub's address, or the hub stays silent past the handshake
+   * timeout. Retries continue.
+   */
   readonly onUnreachable?: () => void;
 }
 
@@ -92,7 +102,10 @@ export class SocketSpoke implements Bus, Membership {
     return this.#trust.verify(envelope, isDeadLetterRetry);
   }
 
-  /** Resends this host's certificates, which let it send messages for its agents. Call it when there are new ones. */
+  /**
+   * Resends this host's certificates, which let it send messages for its agents. Call it when there
+   * are new ones.
+   */
   certify(): void {
     for (const control of this.#trust.certificates()) this.#sendControl(control);
   }
@@ -104,7 +117,9 @@ export class SocketSpoke implements Bus, Membership {
     this.#options.onUndelivered(envelope, { reason: 'overloaded', detail });
   }
 
-  /** All messages pass through the hub, so a backlog to the hub is backpressure on every audience. */
+  /**
+   * All messages pass through the hub, so a backlog to the hub is backpressure on every audience.
+   */
   pressured(audience: string): boolean {
     return this.#outgoing.size > PRESSURED_ABOVE || this.#backpressure.has(audience);
   }
@@ -145,22 +160,30 @@ export class SocketSpoke implements Bus, Membership {
   leave(address: string, from: string): void {
     if (this.#memberships.get(address)?.delete(from) !== true) return;
     const control = { do: 'leave', address, other: from } as const;
-    // The hub keeps the memberships of disconnected spokes, so a `leave` must be queued until the next connection.
+    // The hub keeps the memberships of disconnected spokes, so a `leave` must be queued until the
+    // next connection.
     if (this.#link === null) this.#outgoing.push(controlEnvelope(control, this.#options.now()));
     else this.#sendControl(control);
   }
 
-  /** Switches to a new hub. Messages that the old hub had not acknowledged are sent to the new one first, in order. */
+  /**
+   * Switches to a new hub. Messages that the old hub had not acknowledged are sent to the new one
+   * first, in order.
+   */
   follow(host: string, path: string): void {
     if (host === this.#hub.host && path === this.#hub.path) return;
     this.#hub = { host, path };
     this.#failures = 0;
-    if (this.#reconnectTimer === null) return void this.#socket?.destroy(); // the `close` handler reconnects
+    // The `close` handler reconnects.
+    if (this.#reconnectTimer === null) return void this.#socket?.destroy();
     clearTimeout(this.#reconnectTimer);
     this.#connect();
   }
 
-  /** Closes the spoke and returns the unacknowledged messages in order, so that its replacement can resend them. */
+  /**
+   * Closes the spoke and returns the unacknowledged messages in order, so that its replacement can
+   * resend them.
+   */
   close(): readonly Envelope[] {
     this.#closed = true;
     this.#stopSweeping();
@@ -175,7 +198,9 @@ export class SocketSpoke implements Bus, Membership {
 
   #sweep(): void {
     const now = this.#options.now();
-    for (const { prefetched } of this.#receivers.values()) if (prefetched.expiry < now) prefetched.sweep(now);
+    for (const { prefetched } of this.#receivers.values()) {
+      if (prefetched.expiry < now) prefetched.sweep(now);
+    }
     if (this.#link !== null) closeIfStalled(this.#link, this.#outgoing, now);
   }
 
@@ -200,12 +225,17 @@ export class SocketSpoke implements Bus, Membership {
       },
     });
     const stopTimeoutChecks = sharedInterval(SWEEP_MS, () => {
-      if (!this.#closed) connection.checkTimeouts(); // after `close()`, the keys may be wiped before this timer is stopped
+      // After `close()`, the keys may be wiped before this timer is stopped.
+      if (!this.#closed) connection.checkTimeouts();
     });
     let isHubAbsent = false;
     socket.on('connect', () => connection.startHandshake());
     // The `close` event follows and reconnects.
-    socket.on('error', ({ code }: NodeJS.ErrnoException) => (isHubAbsent = code === 'ECONNREFUSED' || code === 'ENOENT'));
+    socket.on(
+      'error',
+      ({ code }: NodeJS.ErrnoException) =>
+        (isHubAbsent = code === 'ECONNREFUSED' || code === 'ENOENT'),
+    );
     socket.on('close', () => {
       stopTimeoutChecks();
       acks.end();
@@ -225,17 +255,23 @@ export class SocketSpoke implements Bus, Membership {
     this.#reconnectTimer = setTimeout(() => this.#connect(), delayMs);
   }
 
-  /** Restores this spoke's state on a new connection: its certificates, attached addresses and memberships. */
+  /**
+   * Restores this spoke's state on a new connection: its certificates, attached addresses and
+   * memberships.
+   */
   #onHandshake(connection: SocketLink): void {
     this.#link = connection;
     this.#failures = 0;
     this.#recipientByPriority = ['', '', '', ''];
     this.#backpressure.clear();
-    this.#outgoing.connect(connection, (envelope) => isMessage(envelope) || parseControlMessage(envelope)?.do === 'leave');
+    this.#outgoing.connect(
+      connection,
+      (envelope) => isMessage(envelope) || parseControlMessage(envelope)?.do === 'leave',
+    );
     for (const control of this.#trust.certificates()) this.#sendControl(control);
     for (const [address, local] of this.#receivers) {
-      // The hub resends everything not reported as consumed. Drop the buffered messages, or they would be duplicated and
-      // reordered.
+      // The hub resends everything not reported as consumed. Drop the buffered messages, or they
+      // would be duplicated and reordered.
       local.prefetched = this.#createPrefetchQueue(address);
       local.consumedByPriority = [0, 0, 0, 0];
       local.isPullMode = false;
@@ -252,7 +288,8 @@ export class SocketSpoke implements Bus, Membership {
     const address = this.#recipientByPriority[envelope.priority];
     const refusal = this.#trust.authorize(envelope, connection);
     if (refusal !== null) return this.#reject(address, envelope, refusal);
-    // If the address has been detached, the message is ignored here. The hub keeps it until it is reported as consumed.
+    // If the address has been detached, the message is ignored here. The hub keeps it until it is
+    // reported as consumed.
     this.#receivers.get(address)?.prefetched.arrive(address, envelope);
   }
 
@@ -291,14 +328,19 @@ export class SocketSpoke implements Bus, Membership {
   }
 
   /**
-   * Rejects a message, and reports it as `taken` to free its prefetch slot. The report names the message by id, because others
-   * may be queued before it.
+   * Rejects a message, and reports it as `taken` to free its prefetch slot. The report names the
+   * message by id, because others may be queued before it.
    *
-   * The reason is sent only in peer-to-peer mode, where the hub is the message's sender. A hub that relays for others
-   * does its own checks.
+   * The reason is sent only in peer-to-peer mode, where the hub is the message's sender. A hub that
+   * relays for others does its own checks.
    */
   #reject(address: string, envelope: Envelope, refusal: Refusal): void {
-    this.#sendControl({ do: 'taken', address, other: envelope.id, counts: [0, 0, 0, 0].with(envelope.priority, 1) });
+    this.#sendControl({
+      do: 'taken',
+      address,
+      other: envelope.id,
+      counts: [0, 0, 0, 0].with(envelope.priority, 1),
+    });
     if (this.#isPeerToPeer) this.#sendControl({ do: 'undelivered', address, envelope, refusal });
   }
 
@@ -350,9 +392,15 @@ export class SocketSpoke implements Bus, Membership {
     this.#sendControl({ do: 'back', address, counts });
   }
 
-  /** Sends a control message if connected. Otherwise it is dropped, since a new connection resends all attachments and joins. */
+  /**
+   * Sends a control message if connected. Otherwise it is dropped, since a new connection resends
+   * all attachments and joins.
+   */
   #sendControl(control: Partial<ControlMessage> & Pick<ControlMessage, 'do'>): void {
-    if (this.#link === null || this.#outgoing.push(controlEnvelope(control, this.#options.now()))) return;
-    this.#link.socket.destroy(); // even the queue's reserve is full, so reconnect and resend the state
+    if (this.#link === null || this.#outgoing.push(controlEnvelope(control, this.#options.now()))) {
+      return;
+    }
+    // Even the queue's reserve is full, so reconnect and resend the state.
+    this.#link.socket.destroy();
   }
 }

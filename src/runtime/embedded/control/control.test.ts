@@ -1,12 +1,28 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { readProcessIdentity, ownIdentity } from '../process-identity.ts';
-import { callControl, callHost, clearDeadHost, type ControlServer, readHostFile, serveControl, serveHost } from './index.ts';
+import {
+  callControl,
+  callHost,
+  clearDeadHost,
+  type ControlServer,
+  readHostFile,
+  serveControl,
+  serveHost,
+} from './index.ts';
 
 let directory = '';
 let servers: ControlServer[] = [];
@@ -28,11 +44,21 @@ async function served<T extends ControlServer>(server: Promise<T>): Promise<T> {
 
 describe('a control socket', () => {
   it('answers each request of many clients, in their order', async () => {
-    const server = await served(serveControl(join(sockets(), 'a'), ({ verb, n }) => ({ ok: true, verb, n })));
-    const calls = Array.from({ length: 40 }, (_, n) => callControl(server.path, { verb: 'ping', n }, 5000));
-    expect(await Promise.all(calls)).toEqual(Array.from({ length: 40 }, (_, n) => ({ ok: true, verb: 'ping', n })));
+    const server = await served(
+      serveControl(join(sockets(), 'a'), ({ verb, n }) => ({ ok: true, verb, n })),
+    );
+    const calls = Array.from({ length: 40 }, (_, n) =>
+      callControl(server.path, { verb: 'ping', n }, 5000),
+    );
+    expect(await Promise.all(calls)).toEqual(
+      Array.from({ length: 40 }, (_, n) => ({ ok: true, verb: 'ping', n })),
+    );
     const lines = await sendRaw(server.path, '{"verb":"a"}\n{"verb":"b"}\n{"ver', 'b":"c"}\n');
-    expect(lines).toEqual(['{"ok":true,"verb":"a"}', '{"ok":true,"verb":"b"}', '{"ok":true,"verb":"c"}']);
+    expect(lines).toEqual([
+      '{"ok":true,"verb":"a"}',
+      '{"ok":true,"verb":"b"}',
+      '{"ok":true,"verb":"c"}',
+    ]);
   });
 
   it('can be reached by its user alone', async () => {
@@ -48,7 +74,12 @@ describe('a control socket', () => {
       }),
     );
     const lines = await sendRaw(server.path, 'hello\n{"a":1}\nnull\n{"verb":"drain"}\n');
-    expect(lines.map((line) => (JSON.parse(line) as { ok: boolean }).ok)).toEqual([false, false, false, false]);
+    expect(lines.map((line) => (JSON.parse(line) as { ok: boolean }).ok)).toEqual([
+      false,
+      false,
+      false,
+      false,
+    ]);
     expect(lines[3]).toContain('no such run');
   });
 
@@ -74,9 +105,13 @@ describe('a control socket', () => {
   });
 
   it('refuses a path that is too long or in use by a file, and says so', async () => {
-    await expect(serveControl(join(sockets(), 'x'.repeat(120)), () => ({ ok: true }))).rejects.toThrow(/longer than 103 bytes/);
+    await expect(
+      serveControl(join(sockets(), 'x'.repeat(120)), () => ({ ok: true })),
+    ).rejects.toThrow(/longer than 103 bytes/);
     writeFileSync(join(directory, 'file'), '');
-    await expect(serveControl(join(directory, 'file'), () => ({ ok: true }))).rejects.toThrow(/in the way/);
+    await expect(serveControl(join(directory, 'file'), () => ({ ok: true }))).rejects.toThrow(
+      /in the way/,
+    );
   });
 
   it('disconnects an idle client, but never one that awaits a reply', async () => {
@@ -88,7 +123,8 @@ describe('a control socket', () => {
       return { ok: true };
     };
     const server = await served(serveControl(join(sockets(), 'a'), answer, 50));
-    // A stall can make the caller itself look silent. Only a call that has reached the handler counts.
+    // A stall can make the caller itself look silent. Only a call that has reached the handler
+    // counts.
     let call;
     do call = callControl(server.path, { verb: 'broadcast' }, 60_000);
     while (!(await Promise.race([asked.promise, call.catch(() => false)])));
@@ -124,8 +160,13 @@ describe('calling a host', () => {
 
   it('exactly one of several hosts that start at once replaces a killed one', async () => {
     mkdirSync(join(directory, 'run'));
-    writeFileSync(hostFile(), JSON.stringify({ socket: join(sockets(), 'gone'), process: { pid: 2 ** 30, started: '1' } }));
-    const all = await Promise.allSettled([1, 2, 3, 4].map(() => serveHost(hostFile(), () => ({ ok: true }), sockets())));
+    writeFileSync(
+      hostFile(),
+      JSON.stringify({ socket: join(sockets(), 'gone'), process: { pid: 2 ** 30, started: '1' } }),
+    );
+    const all = await Promise.allSettled(
+      [1, 2, 3, 4].map(() => serveHost(hostFile(), () => ({ ok: true }), sockets())),
+    );
     const started = all.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
     expect(started.map(({ path }) => path)).toEqual([readHostFile(hostFile())!.socket]);
     expect(all.filter(({ status }) => status === 'rejected')).toHaveLength(3);
@@ -135,14 +176,19 @@ describe('calling a host', () => {
   });
 
   it('reports a missing host or an invalid host file', async () => {
-    expect(await callHost(hostFile(), { verb: 'status' }, 5000)).toMatchObject({ kind: 'no-host', pid: null });
+    expect(await callHost(hostFile(), { verb: 'status' }, 5000)).toMatchObject({
+      kind: 'no-host',
+      pid: null,
+    });
     mkdirSync(join(directory, 'run'));
     writeFileSync(hostFile(), '{"socket":');
     expect(await callHost(hostFile(), { verb: 'status' }, 5000)).toMatchObject({ kind: 'no-host' });
   });
 
   it('reports a killed host and removes its files', async () => {
-    const child = spawn(process.execPath, ['-e', 'process.stdin.resume()'], { stdio: ['pipe', 'ignore', 'ignore'] });
+    const child = spawn(process.execPath, ['-e', 'process.stdin.resume()'], {
+      stdio: ['pipe', 'ignore', 'ignore'],
+    });
     await once(child, 'spawn');
     const identity = readProcessIdentity(child.pid!)!;
     mkdirSync(join(directory, 'run'));
@@ -161,7 +207,10 @@ describe('calling a host', () => {
   it('reports a host that does not answer in time as hung', async () => {
     await served(serveHost(hostFile(), () => new Promise(() => {}), sockets()));
     const reply = await callHost(hostFile(), { verb: 'status' }, 30);
-    expect(reply).toMatchObject({ kind: 'no-answer', detail: expect.stringContaining('did not answer within 30 ms') as unknown });
+    expect(reply).toMatchObject({
+      kind: 'no-answer',
+      detail: expect.stringContaining('did not answer within 30 ms') as unknown,
+    });
   });
 
   it('reports a host that exits during the request', async () => {

@@ -1,7 +1,7 @@
 /**
- * The host file, through which commands find a running host, and the client that calls that host. The file names the host's
- * control socket and its process, and is written atomically. A file left by a killed host is recognized by its pid and start
- * time.
+ * The host file, through which commands find a running host, and the client that calls that host.
+ * The file names the host's control socket and its process, and is written atomically. A file left
+ * by a killed host is recognized by its pid and start time.
  */
 import { randomBytes } from 'node:crypto';
 import { linkSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
@@ -11,9 +11,16 @@ import { parseJson } from '../../../core/kernel/parse-json.ts';
 import { LineFramer } from '../line-framer.ts';
 import { socketHome } from '../places.ts';
 import { isAlive, ownIdentity, type ProcessIdentity } from '../process-identity.ts';
-import { type ControlAnswer, type ControlHandler, type ControlRequest, type ControlServer, serveControl } from './server.ts';
+import {
+  type ControlAnswer,
+  type ControlHandler,
+  type ControlRequest,
+  type ControlServer,
+  serveControl,
+} from './server.ts';
 
-const ANSWER_BYTES_MAX = 16 * 1024 * 1024; // enough for the status of the largest plan with all its tasks
+// Enough for the status of the largest plan with all its tasks.
+const ANSWER_BYTES_MAX = 16 * 1024 * 1024;
 
 export interface HostEntry {
   readonly socket: string;
@@ -21,15 +28,18 @@ export interface HostEntry {
 }
 
 /**
- * Serves the host's control socket and records it in `hostFile`. `close` removes both. Rejects if a host is already running. If
- * several start at once, only one succeeds.
+ * Serves the host's control socket and records it in `hostFile`. `close` removes both. Rejects if a
+ * host is already running. If several start at once, only one succeeds.
  */
 export async function serveHost(
   hostFile: string,
   handler: ControlHandler,
   directory: string = socketHome(),
 ): Promise<ControlServer> {
-  const server = await serveControl(join(directory, `${randomBytes(6).toString('hex')}.sock`), handler);
+  const server = await serveControl(
+    join(directory, `${randomBytes(6).toString('hex')}.sock`),
+    handler,
+  );
   const entry: HostEntry = { socket: server.path, process: ownIdentity() };
   mkdirSync(dirname(hostFile), { recursive: true });
   const draft = `${hostFile}.${process.pid}`;
@@ -54,7 +64,10 @@ export async function serveHost(
   };
 }
 
-/** Publishes the temporary file `draft` as the host file. Returns false if the file of a live host already exists. */
+/**
+ * Publishes the temporary file `draft` as the host file. Returns false if the file of a live host
+ * already exists.
+ */
 function claimHostFile(draft: string, hostFile: string): boolean {
   for (;;) {
     try {
@@ -74,7 +87,9 @@ function claimHostFile(draft: string, hostFile: string): boolean {
 export function readHostFile(hostFile: string): HostEntry | null {
   try {
     const entry = JSON.parse(readFileSync(hostFile, 'utf8')) as HostEntry;
-    return typeof entry.socket === 'string' && typeof entry.process.pid === 'number' && typeof entry.process.started === 'string'
+    return typeof entry.socket === 'string' &&
+      typeof entry.process.pid === 'number' &&
+      typeof entry.process.started === 'string'
       ? entry
       : null;
   } catch {
@@ -94,18 +109,38 @@ export function clearDeadHost(hostFile: string): boolean {
 export type HostReply =
   | { readonly kind: 'answer'; readonly answer: ControlAnswer }
   /**
-   * `no-host` means there is no host file, `dead-host` that the host was killed, and `no-answer` that it hangs or exited
-   * mid-call.
+   * `no-host` means there is no host file, `dead-host` that the host was killed, and `no-answer`
+   * that it hangs or exited mid-call.
    */
-  | { readonly kind: 'no-host' | 'dead-host' | 'no-answer'; readonly pid: number | null; readonly detail: string };
+  | {
+      readonly kind: 'no-host' | 'dead-host' | 'no-answer';
+      readonly pid: number | null;
+      readonly detail: string;
+    };
 
-/** Sends a request to the host named in `hostFile`. Never rejects, and takes at most `timeoutMs`. */
-export async function callHost(hostFile: string, request: ControlRequest, timeoutMs: number): Promise<HostReply> {
+/**
+ * Sends a request to the host named in `hostFile`. Never rejects, and takes at most `timeoutMs`.
+ */
+export async function callHost(
+  hostFile: string,
+  request: ControlRequest,
+  timeoutMs: number,
+): Promise<HostReply> {
   const entry = readHostFile(hostFile);
-  if (entry === null) return { kind: 'no-host', pid: null, detail: `no host is running here (${hostFile} does not exist)` };
+  if (entry === null) {
+    return {
+      kind: 'no-host',
+      pid: null,
+      detail: `no host is running here (${hostFile} does not exist)`,
+    };
+  }
   const { pid } = entry.process;
   if (!isAlive(entry.process)) {
-    return { kind: 'dead-host', pid, detail: `the host (process ${pid}) was killed; its committed state is intact` };
+    return {
+      kind: 'dead-host',
+      pid,
+      detail: `the host (process ${pid}) was killed; its committed state is intact`,
+    };
   }
   const answer = await callControl(entry.socket, request, timeoutMs);
   return typeof answer === 'string'
@@ -113,8 +148,15 @@ export async function callHost(hostFile: string, request: ControlRequest, timeou
     : { kind: 'answer', answer };
 }
 
-/** Sends one request to a control socket. Returns the reply, or a string that completes the sentence "The host ...". */
-export function callControl(path: string, request: ControlRequest, timeoutMs: number): Promise<ControlAnswer | string> {
+/**
+ * Sends one request to a control socket. Returns the reply, or a string that completes the sentence
+ * "The host ...".
+ */
+export function callControl(
+  path: string,
+  request: ControlRequest,
+  timeoutMs: number,
+): Promise<ControlAnswer | string> {
   return new Promise((resolve) => {
     const socket = connect(path);
     const framer = new LineFramer(ANSWER_BYTES_MAX);
@@ -134,7 +176,9 @@ export function callControl(path: string, request: ControlRequest, timeoutMs: nu
         end(
           line === null
             ? `answered with more than ${ANSWER_BYTES_MAX} bytes`
-            : (parseJson(line, 'answered with something that is not JSON') as ControlAnswer | string),
+            : (parseJson(line, 'answered with something that is not JSON') as
+                | ControlAnswer
+                | string),
         );
       }
     });

@@ -1,7 +1,7 @@
 /**
- * A control socket server, used by hosts and process supervisors. It speaks newline-delimited JSON over a Unix socket that only
- * its owner can reach, and sends one reply per request, in order. The handler interprets the command in the request's `verb`
- * field.
+ * A control socket server, used by hosts and process supervisors. It speaks newline-delimited JSON
+ * over a Unix socket that only its owner can reach, and sends one reply per request, in order. The
+ * handler interprets the command in the request's `verb` field.
  */
 import { chmodSync, existsSync, lstatSync, mkdirSync, statSync, unlinkSync } from 'node:fs';
 import { createServer, connect, type Server, type Socket } from 'node:net';
@@ -31,8 +31,8 @@ export interface ControlServer {
 }
 
 /**
- * Listens on `path`. Rejects if a live process already serves it, and replaces the socket of a dead one. An idle client is
- * disconnected after the timeout, unless it is waiting for a reply.
+ * Listens on `path`. Rejects if a live process already serves it, and replaces the socket of a dead
+ * one. An idle client is disconnected after the timeout, unless it is waiting for a reply.
  */
 export async function serveControl(
   path: string,
@@ -65,13 +65,18 @@ export async function serveControl(
   };
 }
 
-/** Creates a directory that only this user can access. Throws if the path is a symbolic link or belongs to another user. */
+/**
+ * Creates a directory that only this user can access. Throws if the path is a symbolic link or
+ * belongs to another user.
+ */
 export function ensurePrivateDirectory(path: string): void {
   mkdirSync(path, { recursive: true, mode: 0o700 });
   const found = statSync(path);
   const user = process.getuid?.() ?? found.uid;
   if (!lstatSync(path).isDirectory() || found.uid !== user) {
-    throw new Error(`${path} is not a directory of this user: remove it, or set XDG_RUNTIME_DIR to a directory of yours`);
+    throw new Error(
+      `${path} is not a directory of this user: remove it, or set XDG_RUNTIME_DIR to a directory of yours`,
+    );
   }
   if ((found.mode & 0o077) !== 0) chmodSync(path, 0o700);
 }
@@ -79,9 +84,14 @@ export function ensurePrivateDirectory(path: string): void {
 async function removeStale(path: string): Promise<void> {
   if (!existsSync(path)) return;
   const before = lstatSync(path);
-  if (!before.isSocket()) throw new Error(`${path} is in the way of the control socket: move it away`);
-  if (await isServed(path)) throw new Error(`a running process already serves ${path}: stop it first`);
-  // Two starting processes may find the same dead socket. Compare inodes, so that neither removes the other's new socket.
+  if (!before.isSocket()) {
+    throw new Error(`${path} is in the way of the control socket: move it away`);
+  }
+  if (await isServed(path)) {
+    throw new Error(`a running process already serves ${path}: stop it first`);
+  }
+  // Two starting processes may find the same dead socket. Compare inodes, so that neither removes
+  // the other's new socket.
   if (existsSync(path) && lstatSync(path).ino === before.ino) unlinkSync(path);
 }
 
@@ -93,7 +103,9 @@ function isServed(path: string): Promise<boolean> {
       resolve(true);
     });
     // A full backlog (EAGAIN) means that the server is busy, not dead.
-    probe.once('error', (error: NodeJS.ErrnoException) => resolve(error.code !== 'ECONNREFUSED' && error.code !== 'ENOENT'));
+    probe.once('error', (error: NodeJS.ErrnoException) =>
+      resolve(error.code !== 'ECONNREFUSED' && error.code !== 'ENOENT'),
+    );
   });
 }
 
@@ -107,14 +119,17 @@ function listen(server: Server, path: string): Promise<void> {
   });
 }
 
-/** Handles one client's requests sequentially. Reading is paused while a request is being handled. */
+/**
+ * Handles one client's requests sequentially. Reading is paused while a request is being handled.
+ */
 function serveClient(socket: Socket, handler: ControlHandler, idleMsMax: number): void {
   const framer = new LineFramer(REQUEST_BYTES_MAX);
   // The requests that wait to be handled. Null stands for a line that was too long.
   let lines: (string | null)[] = [];
   let busy = false;
   socket.setTimeout(idleMsMax).on('timeout', () => socket.destroy());
-  socket.on('end', () => socket.end()); // fires after the last reply, because the socket is paused until then
+  // Fires after the last reply, because the socket is paused until then.
+  socket.on('end', () => socket.end());
   socket.on('error', () => socket.destroy()); // the client is gone, so the error cannot be reported
   const handleQueuedLines = async (): Promise<void> => {
     for (let line = lines.shift(); line !== undefined && !socket.destroyed; line = lines.shift()) {
@@ -122,7 +137,8 @@ function serveClient(socket: Socket, handler: ControlHandler, idleMsMax: number)
       socket.setTimeout(0); // the client is not idle while it waits for the handler
       const answer = await handleRequest(line, handler);
       socket.setTimeout(idleMsMax);
-      if (!socket.write(`${JSON.stringify(answer)}\n`)) await drained(socket); // backpressure from a client that does not read
+      // Backpressure from a client that does not read.
+      if (!socket.write(`${JSON.stringify(answer)}\n`)) await drained(socket);
     }
   };
   socket.on('data', (chunk: Buffer) => {
@@ -149,16 +165,24 @@ function drained(socket: Socket): Promise<void> {
 }
 
 function rejectOversizedRequest(socket: Socket): void {
-  const answer: ControlAnswer = { ok: false, detail: `a request must be at most ${REQUEST_BYTES_MAX} bytes` };
+  const answer: ControlAnswer = {
+    ok: false,
+    detail: `a request must be at most ${REQUEST_BYTES_MAX} bytes`,
+  };
   socket.end(`${JSON.stringify(answer)}\n`);
-  socket.removeAllListeners('data').resume(); // discard further input, so that the client can read the error
+  // Discard further input, so that the client can read the error.
+  socket.removeAllListeners('data').resume();
   setTimeout(() => socket.destroy(), 1000).unref();
 }
 
 async function handleRequest(line: string, handler: ControlHandler): Promise<ControlAnswer> {
   try {
     const request: unknown = JSON.parse(line);
-    if (typeof request !== 'object' || request === null || typeof (request as ControlRequest).verb !== 'string') {
+    if (
+      typeof request !== 'object' ||
+      request === null ||
+      typeof (request as ControlRequest).verb !== 'string'
+    ) {
       return { ok: false, detail: 'a request must be one line of JSON with a "verb"' };
     }
     return await handler(request as ControlRequest);

@@ -1,7 +1,7 @@
 /**
- * NaCl-compatible authenticated encryption (X25519-XSalsa20-Poly1305), with a key agreed between two parties or shared by a
- * group. `@noble/ciphers` supplies what node:crypto and the libsodium binding lack. It is loaded on first use, because most
- * programs never need it.
+ * NaCl-compatible authenticated encryption (X25519-XSalsa20-Poly1305), with a key agreed between
+ * two parties or shared by a group. `@noble/ciphers` supplies what node:crypto and the libsodium
+ * binding lack. It is loaded on first use, because most programs never need it.
  */
 import { createRequire } from 'node:module';
 import type { hsalsa, xsalsa20poly1305 } from '@noble/ciphers/salsa.js';
@@ -10,7 +10,8 @@ import type { Crypto } from '../../../core/protocol/index.ts';
 import type { Sodium } from './sodium.ts';
 
 const TAG_BYTES = 16;
-const SIGMA = Uint32Array.of(0x61707865, 0x3320646e, 0x79622d32, 0x6b206574); // the Salsa20 constant "expand 32-byte k"
+// The Salsa20 constant "expand 32-byte k".
+const SIGMA = Uint32Array.of(0x61707865, 0x3320646e, 0x79622d32, 0x6b206574);
 
 interface Salsa {
   readonly hsalsa: typeof hsalsa;
@@ -18,13 +19,15 @@ interface Salsa {
 }
 
 let loaded: Salsa | null = null;
-const salsa = (): Salsa => (loaded ??= createRequire(import.meta.url)('@noble/ciphers/salsa.js') as Salsa);
+const salsa = (): Salsa =>
+  (loaded ??= createRequire(import.meta.url)('@noble/ciphers/salsa.js') as Salsa);
 
 type Boxes = Pick<Crypto, 'boxKey' | 'seal' | 'unseal'>;
 
 /**
- * Returns the functions that derive a key for two parties (`boxKey`), encrypt (`seal`) and decrypt (`unseal`). `agree` is X25519
- * key agreement. `sodium` is null if libsodium is unavailable, which does not change the output.
+ * Returns the functions that derive a key for two parties (`boxKey`), encrypt (`seal`) and decrypt
+ * (`unseal`). `agree` is X25519 key agreement. `sodium` is null if libsodium is unavailable, which
+ * does not change the output.
  */
 export function boxes(agree: Crypto['agree'], sodium: Sodium | null): Boxes {
   return {

@@ -14,7 +14,8 @@ const BOTH: readonly (readonly [string, Crypto])[] = [
   ['node:crypto and plain JavaScript', node.crypto],
 ];
 
-const bytes = (length: number): fc.Arbitrary<Uint8Array> => fc.uint8Array({ minLength: length, maxLength: length });
+const bytes = (length: number): fc.Arbitrary<Uint8Array> =>
+  fc.uint8Array({ minLength: length, maxLength: length });
 const text = fc.uint8Array({ maxLength: 3000 });
 
 describe('the two crypto implementations', () => {
@@ -27,19 +28,32 @@ describe('the two crypto implementations', () => {
 
   it("produce identical output and accept each other's", () => {
     fc.assert(
-      fc.property(bytes(32), bytes(32), text, fc.integer({ min: 1, max: 200 }), (seed, other, message, length) => {
-        const [a, b] = [native.crypto, node.crypto];
-        const pair = a.keyPair(seed);
-        expect(b.keyPair(seed)).toEqual(pair);
-        expect(hex(a.hash(message))).toBe(hex(b.hash(message)));
-        expect(hex(a.mac(seed, message))).toBe(hex(b.mac(seed, message)));
-        expect(hex(a.derive(seed, other, message, length))).toBe(hex(b.derive(seed, other, message, length)));
-        const signature = a.sign(pair.secretKey, message);
-        expect(hex(b.sign(pair.secretKey, message))).toBe(hex(signature));
-        expect(a.verify(pair.publicKey, message, signature) && b.verify(pair.publicKey, message, signature)).toBe(true);
-        const [mine, theirs] = [a.agreementKeyPair(seed), b.agreementKeyPair(other)];
-        expect(hex(a.agree(mine.secretKey, theirs.publicKey)!)).toBe(hex(b.agree(theirs.secretKey, mine.publicKey)!));
-      }),
+      fc.property(
+        bytes(32),
+        bytes(32),
+        text,
+        fc.integer({ min: 1, max: 200 }),
+        (seed, other, message, length) => {
+          const [a, b] = [native.crypto, node.crypto];
+          const pair = a.keyPair(seed);
+          expect(b.keyPair(seed)).toEqual(pair);
+          expect(hex(a.hash(message))).toBe(hex(b.hash(message)));
+          expect(hex(a.mac(seed, message))).toBe(hex(b.mac(seed, message)));
+          expect(hex(a.derive(seed, other, message, length))).toBe(
+            hex(b.derive(seed, other, message, length)),
+          );
+          const signature = a.sign(pair.secretKey, message);
+          expect(hex(b.sign(pair.secretKey, message))).toBe(hex(signature));
+          expect(
+            a.verify(pair.publicKey, message, signature) &&
+              b.verify(pair.publicKey, message, signature),
+          ).toBe(true);
+          const [mine, theirs] = [a.agreementKeyPair(seed), b.agreementKeyPair(other)];
+          expect(hex(a.agree(mine.secretKey, theirs.publicKey)!)).toBe(
+            hex(b.agree(theirs.secretKey, mine.publicKey)!),
+          );
+        },
+      ),
       { numRuns: 60 },
     );
   });
@@ -57,38 +71,54 @@ describe('the two crypto implementations', () => {
   });
 
   it('produce the same NaCl boxes, and reject any with a flipped bit', () => {
-    const sodium = createRequire(import.meta.url)('sodium-native') as Record<string, (...args: Uint8Array[]) => unknown>;
+    const sodium = createRequire(import.meta.url)('sodium-native') as Record<
+      string,
+      (...args: Uint8Array[]) => unknown
+    >;
     fc.assert(
-      fc.property(bytes(32), bytes(32), bytes(24), text, fc.nat(), (seed, other, nonce, plain, at) => {
-        const [a, b] = [native.crypto, node.crypto];
-        const [mine, theirs] = [a.agreementKeyPair(seed), a.agreementKeyPair(other)];
-        const key = a.boxKey(mine.secretKey, theirs.publicKey)!;
-        expect(hex(b.boxKey(theirs.secretKey, mine.publicKey)!)).toBe(hex(key));
-        const box = a.seal(key, nonce, plain);
-        const reference = new Uint8Array(plain.length + 16);
-        sodium['crypto_box_easy']!(reference, plain, nonce, theirs.publicKey, mine.secretKey);
-        expect(hex(box)).toEqual(hex(reference));
-        expect(hex(b.seal(key, nonce, plain))).toEqual(hex(reference));
-        for (const [, each] of BOTH) {
-          expect(each.unseal(key, nonce, box)).toEqual(plain);
-          expect(each.unseal(key, nonce, flipBit(box, at % (box.length * 8)))).toBe(null);
-          expect(each.unseal(key, nonce, box.subarray(0, 15))).toBe(null);
-        }
-      }),
+      fc.property(
+        bytes(32),
+        bytes(32),
+        bytes(24),
+        text,
+        fc.nat(),
+        (seed, other, nonce, plain, at) => {
+          const [a, b] = [native.crypto, node.crypto];
+          const [mine, theirs] = [a.agreementKeyPair(seed), a.agreementKeyPair(other)];
+          const key = a.boxKey(mine.secretKey, theirs.publicKey)!;
+          expect(hex(b.boxKey(theirs.secretKey, mine.publicKey)!)).toBe(hex(key));
+          const box = a.seal(key, nonce, plain);
+          const reference = new Uint8Array(plain.length + 16);
+          sodium['crypto_box_easy']!(reference, plain, nonce, theirs.publicKey, mine.secretKey);
+          expect(hex(box)).toEqual(hex(reference));
+          expect(hex(b.seal(key, nonce, plain))).toEqual(hex(reference));
+          for (const [, each] of BOTH) {
+            expect(each.unseal(key, nonce, box)).toEqual(plain);
+            expect(each.unseal(key, nonce, flipBit(box, at % (box.length * 8)))).toBe(null);
+            expect(each.unseal(key, nonce, box.subarray(0, 15))).toBe(null);
+          }
+        },
+      ),
       { numRuns: 60 },
     );
   });
 
   it('both reject every signature with a flipped bit', () => {
     fc.assert(
-      fc.property(bytes(32), text, fc.nat(64 * 8 - 1), fc.nat(32 * 8 - 1), (seed, message, inSignature, inKey) => {
-        const { publicKey, secretKey } = native.crypto.keyPair(seed);
-        const signature = native.crypto.sign(secretKey, message);
-        for (const [, crypto] of BOTH) {
-          expect(crypto.verify(publicKey, message, flipBit(signature, inSignature))).toBe(false);
-          expect(crypto.verify(flipBit(publicKey, inKey), message, signature)).toBe(false);
-        }
-      }),
+      fc.property(
+        bytes(32),
+        text,
+        fc.nat(64 * 8 - 1),
+        fc.nat(32 * 8 - 1),
+        (seed, message, inSignature, inKey) => {
+          const { publicKey, secretKey } = native.crypto.keyPair(seed);
+          const signature = native.crypto.sign(secretKey, message);
+          for (const [, crypto] of BOTH) {
+            expect(crypto.verify(publicKey, message, flipBit(signature, inSignature))).toBe(false);
+            expect(crypto.verify(flipBit(publicKey, inKey), message, signature)).toBe(false);
+          }
+        },
+      ),
       { numRuns: 60 },
     );
   });
@@ -175,7 +205,9 @@ describe.each(BOTH)('%s', (_name, crypto) => {
       expect(hex(crypto.hash(message))).toBe(createHash('sha256').update(message).digest('hex'));
     }
     const [secret, salt, info] = [fromHex('0b'.repeat(22))!, fromHex('000102')!, fromHex('f0f1')!];
-    expect(crypto.derive(secret, salt, info, 77)).toEqual(new Uint8Array(hkdfSync('sha256', secret, salt, info, 77)));
+    expect(crypto.derive(secret, salt, info, 77)).toEqual(
+      new Uint8Array(hkdfSync('sha256', secret, salt, info, 77)),
+    );
     // By hand, as RFC 5869 writes it: extract, then one block of expand.
     const extracted = createHmac('sha256', salt).update(secret).digest();
     const block = createHmac('sha256', extracted).update(info).update(Uint8Array.of(1)).digest();
@@ -186,17 +218,28 @@ describe.each(BOTH)('%s', (_name, crypto) => {
 describe('AES-256-GCM at rest', () => {
   it('decrypts its own output, and rejects it with any bit flipped', () => {
     fc.assert(
-      fc.property(bytes(32), bytes(12), text, text, fc.nat(), (key, nonce, associated, plain, at) => {
-        const sealed = sealAtRest(key, nonce, associated, plain);
-        expect(openAtRest(key, nonce, associated, sealed)).toEqual(plain);
-        expect(openAtRest(key, nonce, associated, flipBit(sealed, at % (sealed.length * 8)))).toBe(null);
-        expect(openAtRest(flipBit(key, at % 256), nonce, associated, sealed)).toBe(null);
-        expect(openAtRest(key, flipBit(nonce, at % 96), associated, sealed)).toBe(null);
-        expect(openAtRest(key, nonce, new Uint8Array([...associated, 0]), sealed)).toBe(null);
-      }),
+      fc.property(
+        bytes(32),
+        bytes(12),
+        text,
+        text,
+        fc.nat(),
+        (key, nonce, associated, plain, at) => {
+          const sealed = sealAtRest(key, nonce, associated, plain);
+          expect(openAtRest(key, nonce, associated, sealed)).toEqual(plain);
+          expect(
+            openAtRest(key, nonce, associated, flipBit(sealed, at % (sealed.length * 8))),
+          ).toBe(null);
+          expect(openAtRest(flipBit(key, at % 256), nonce, associated, sealed)).toBe(null);
+          expect(openAtRest(key, flipBit(nonce, at % 96), associated, sealed)).toBe(null);
+          expect(openAtRest(key, nonce, new Uint8Array([...associated, 0]), sealed)).toBe(null);
+        },
+      ),
       { numRuns: 50 },
     );
-    expect(openAtRest(new Uint8Array(32), new Uint8Array(12), new Uint8Array(0), new Uint8Array(15))).toBe(null);
+    expect(
+      openAtRest(new Uint8Array(32), new Uint8Array(12), new Uint8Array(0), new Uint8Array(15)),
+    ).toBe(null);
   });
 });
 

@@ -1,4 +1,7 @@
-/** Selects the cryptographic backends: libsodium and WebAssembly if available, otherwise node:crypto and pure JavaScript. */
+/**
+ * Selects the cryptographic backends: libsodium and WebAssembly if available, otherwise node:crypto
+ * and pure JavaScript.
+ */
 import type { Crypto } from '../../../core/protocol/index.ts';
 import { plainMac, wasmMac } from './blake3.ts';
 import { nativeCrypto } from './native-crypto.ts';
@@ -14,8 +17,13 @@ export interface OpenedCrypto {
   readonly macs: 'hash-wasm' | '@noble/hashes';
 }
 
-/** Loads the backends, once at startup. All primitives are then synchronous. Tests use `without` to force a fallback. */
-export async function openCrypto(without: readonly ('sodium-native' | 'hash-wasm')[] = []): Promise<OpenedCrypto> {
+/**
+ * Loads the backends, once at startup. All primitives are then synchronous. Tests use `without` to
+ * force a fallback.
+ */
+export async function openCrypto(
+  without: readonly ('sodium-native' | 'hash-wasm')[] = [],
+): Promise<OpenedCrypto> {
   const fast = without.includes('hash-wasm') ? null : await wasmMac();
   const sodium = without.includes('sodium-native') ? null : loadSodium();
   const mac = fast ?? (await plainMac());

@@ -1,6 +1,7 @@
 /**
- * Both implementations against the known answers of RFC 8032 (7.1), RFC 7748 (5.2, 6.1), RFC 5869 (A.1 to A.3), RFC 4231 (4) and
- * the GCM specification by McGrew and Viega (test cases 13 to 16), and against invalid inputs derived from them.
+ * Both implementations against the known answers of RFC 8032 (7.1), RFC 7748 (5.2, 6.1), RFC 5869
+ * (A.1 to A.3), RFC 4231 (4) and the GCM specification by McGrew and Viega (test cases 13 to 16),
+ * and against invalid inputs derived from them.
  */
 import { createHmac } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
@@ -9,10 +10,13 @@ import { openAtRest, openCrypto, sealAtRest } from './index.ts';
 
 const bytes = (text: string): Uint8Array => fromHex(text)!;
 const ascii = (text: string): string => Buffer.from(text).toString('hex');
-const range = (from: number, length: number): string => hex(Uint8Array.from({ length }, (_, i) => from + i));
-const littleEndian = (value: bigint): Uint8Array => bytes(value.toString(16).padStart(64, '0')).toReversed();
+const range = (from: number, length: number): string =>
+  hex(Uint8Array.from({ length }, (_, i) => from + i));
+const littleEndian = (value: bigint): Uint8Array =>
+  bytes(value.toString(16).padStart(64, '0')).toReversed();
 const numberOf = (value: Uint8Array): bigint => BigInt(`0x${hex(value.toReversed())}`);
-const flipped = (value: Uint8Array, bit: number): Uint8Array => value.with(bit >> 3, value[bit >> 3]! ^ (1 << (bit & 7)));
+const flipped = (value: Uint8Array, bit: number): Uint8Array =>
+  value.with(bit >> 3, value[bit >> 3]! ^ (1 << (bit & 7)));
 
 const PRIME = 2n ** 255n - 19n;
 const GROUP_ORDER = 2n ** 252n + 27742317777372353535851937790883648493n;
@@ -58,7 +62,8 @@ const X25519 = [
     '95cbde9476e8907d7aade45cb4b873f88b595a68799fa152e6f8f7647aac7957',
   ],
   [ALICE, hex(littleEndian(9n)), ALICE_PUBLIC],
-  [ALICE, hex(littleEndian(9n + PRIME)), ALICE_PUBLIC], // section 5: a coordinate that is not reduced is accepted
+  // Section 5: a coordinate that is not reduced is accepted.
+  [ALICE, hex(littleEndian(9n + PRIME)), ALICE_PUBLIC],
   [BOB, hex(littleEndian(9n)), BOB_PUBLIC],
   [ALICE, BOB_PUBLIC, SHARED],
   [BOB, ALICE_PUBLIC, SHARED],
@@ -89,15 +94,36 @@ const HKDF = [
     range(0xb0, 80),
     'b11e398dc80327a1c8e7f78c596a49344f012eda2d4efad8a050cc4c19afa97c59045a99cac7827271cb41c65e590e09da3275600c2f09b8367793a9aca3db71cc30c58179ec3e87c14c01d5c1f3434f1d87',
   ],
-  ['0b'.repeat(22), '', '', '8da4e775a563c18f715f802a063c5a31b8a11f5c5ee1879ec3454e5f3c738d2d9d201395faa4b61a96c8'],
+  [
+    '0b'.repeat(22),
+    '',
+    '',
+    '8da4e775a563c18f715f802a063c5a31b8a11f5c5ee1879ec3454e5f3c738d2d9d201395faa4b61a96c8',
+  ],
 ] as const;
 
 /** Key, data, HMAC-SHA-256. Case 5 has a truncated tag, which Skein never uses. */
 const HMAC = [
-  ['0b'.repeat(20), ascii('Hi There'), 'b0344c61d8db38535ca8afceaf0bf12b881dc200c9833da726e9376c2e32cff7'],
-  [ascii('Jefe'), ascii('what do ya want for nothing?'), '5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843'],
-  ['aa'.repeat(20), 'dd'.repeat(50), '773ea91e36800e46854db8ebd09181a72959098b3ef8c122d9635514ced565fe'],
-  [range(1, 25), 'cd'.repeat(50), '82558a389a443c0ea4cc819899f2083a85f0faa3e578f8077a2e3ff46729665b'],
+  [
+    '0b'.repeat(20),
+    ascii('Hi There'),
+    'b0344c61d8db38535ca8afceaf0bf12b881dc200c9833da726e9376c2e32cff7',
+  ],
+  [
+    ascii('Jefe'),
+    ascii('what do ya want for nothing?'),
+    '5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843',
+  ],
+  [
+    'aa'.repeat(20),
+    'dd'.repeat(50),
+    '773ea91e36800e46854db8ebd09181a72959098b3ef8c122d9635514ced565fe',
+  ],
+  [
+    range(1, 25),
+    'cd'.repeat(50),
+    '82558a389a443c0ea4cc819899f2083a85f0faa3e578f8077a2e3ff46729665b',
+  ],
   [
     'aa'.repeat(131),
     ascii('Test Using Larger Than Block-Size Key - Hash Key First'),
@@ -122,7 +148,13 @@ const GCM_CIPHER =
 /** Key, nonce, associated data, plaintext, ciphertext with tag. */
 const GCM = [
   ['00'.repeat(32), '00'.repeat(12), '', '', '530f8afbc74536b9a963b4f1c4cb738b'],
-  ['00'.repeat(32), '00'.repeat(12), '', '00'.repeat(16), 'cea7403d4d606b6e074ec5d3baf39d18d0d1c8a799996bf0265b98b5d48ab919'],
+  [
+    '00'.repeat(32),
+    '00'.repeat(12),
+    '',
+    '00'.repeat(16),
+    'cea7403d4d606b6e074ec5d3baf39d18d0d1c8a799996bf0265b98b5d48ab919',
+  ],
   [GCM_KEY, GCM_NONCE, '', GCM_PLAIN, `${GCM_CIPHER}b094dac5d93471bdec1a502270e3cc6c`],
   [
     GCM_KEY,
@@ -149,15 +181,21 @@ describe.each([
   it('refuses a signature with a multiple of the group order added to S, or of another length', () => {
     for (const [, publicKey, message, signature] of ED25519) {
       const s = numberOf(bytes(signature.slice(64)));
-      const malleable = [1n, 2n, 4n, 8n].map((times) => signature.slice(0, 64) + hex(littleEndian(s + times * GROUP_ORDER)));
+      const malleable = [1n, 2n, 4n, 8n].map(
+        (times) => signature.slice(0, 64) + hex(littleEndian(s + times * GROUP_ORDER)),
+      );
       for (const changed of [...malleable, `${signature}00`, signature.slice(0, -2)]) {
-        expect(crypto.verify(bytes(publicKey), bytes(message), bytes(changed)), changed).toBe(false);
+        expect(crypto.verify(bytes(publicKey), bytes(message), bytes(changed)), changed).toBe(
+          false,
+        );
       }
     }
   });
 
   it('agrees on secrets as RFC 7748 says', () => {
-    for (const [scalar, point, result] of X25519) expect(hex(crypto.agree(bytes(scalar), bytes(point))!)).toBe(result);
+    for (const [scalar, point, result] of X25519) {
+      expect(hex(crypto.agree(bytes(scalar), bytes(point))!)).toBe(result);
+    }
     let [k, u] = [littleEndian(9n), littleEndian(9n)];
     for (let i = 0; i < 1_000; i++) [k, u] = [crypto.agree(k, u)!, k];
     expect(hex(k)).toBe('684cf59ba83309552800ef566f2f4d3c1c3887c49360e3875f2eb94d99532c51');
@@ -165,13 +203,16 @@ describe.each([
 
   it('refuses every point of low order, with or without the unused top bit', () => {
     for (const u of LOW_ORDER) {
-      for (const top of [0n, 2n ** 255n]) expect(crypto.agree(bytes(ALICE), littleEndian(u + top)), String(u)).toBeNull();
+      for (const top of [0n, 2n ** 255n]) {
+        expect(crypto.agree(bytes(ALICE), littleEndian(u + top)), String(u)).toBeNull();
+      }
     }
   });
 
   it('derives keys as RFC 5869 says, up to its longest output', () => {
     for (const [key, salt, info, output] of HKDF) {
-      const derive = (length: number): string => hex(crypto.derive(bytes(key), bytes(salt), bytes(info), length));
+      const derive = (length: number): string =>
+        hex(crypto.derive(bytes(key), bytes(salt), bytes(info), length));
       expect(derive(output.length / 2)).toBe(output);
       expect(derive(255 * 32).slice(0, output.length)).toBe(output);
       expect(() => derive(255 * 32 + 1)).toThrow('HKDF-SHA256 gives');
@@ -179,7 +220,8 @@ describe.each([
   });
 
   it('extracts keys with the HMAC of RFC 4231', () => {
-    // Skein has no bare HMAC, but HKDF's extract step is one. Expanding the known tag separately must give the same block.
+    // Skein has no bare HMAC, but HKDF's extract step is one. Expanding the known tag separately
+    // must give the same block.
     for (const [key, data, tag] of HMAC) {
       const expanded = createHmac('sha256', bytes(tag)).update(Uint8Array.of(1)).digest('hex');
       expect(hex(crypto.derive(bytes(data), bytes(key), new Uint8Array(0), 32))).toBe(expanded);
@@ -190,10 +232,15 @@ describe.each([
 describe('AES-256-GCM', () => {
   it('seals and opens as its specification says, and refuses every changed or shortened tag', () => {
     for (const [key, nonce, associated, plain, sealed] of GCM) {
-      const open = (input: Uint8Array) => openAtRest(bytes(key), bytes(nonce), bytes(associated), input);
-      expect(hex(sealAtRest(bytes(key), bytes(nonce), bytes(associated), bytes(plain)))).toBe(sealed);
+      const open = (input: Uint8Array) =>
+        openAtRest(bytes(key), bytes(nonce), bytes(associated), input);
+      expect(hex(sealAtRest(bytes(key), bytes(nonce), bytes(associated), bytes(plain)))).toBe(
+        sealed,
+      );
       expect(hex(open(bytes(sealed))!)).toBe(plain);
-      for (let bit = 0; bit < 128; bit++) expect(open(flipped(bytes(sealed), plain.length * 4 + bit))).toBeNull();
+      for (let bit = 0; bit < 128; bit++) {
+        expect(open(flipped(bytes(sealed), plain.length * 4 + bit))).toBeNull();
+      }
       for (const missing of [1, 4, 8]) expect(open(bytes(sealed).subarray(0, -missing))).toBeNull();
     }
   });
@@ -206,7 +253,9 @@ describe('AES-256-GCM', () => {
     [32, 60],
   ] as const)('refuses a key of %i bytes with a nonce of %i', ([key, nonce]) => {
     for (const operation of [sealAtRest, openAtRest]) {
-      expect(() => operation(new Uint8Array(key), new Uint8Array(nonce), bytes(''), new Uint8Array(16))).toThrow('at rest has');
+      expect(() =>
+        operation(new Uint8Array(key), new Uint8Array(nonce), bytes(''), new Uint8Array(16)),
+      ).toThrow('at rest has');
     }
   });
 });

@@ -1,4 +1,7 @@
-/** A master key, read from an environment variable or a file, that wraps (encrypts) the data keys of a fleet. */
+/**
+ * A master key, read from an environment variable or a file, that wraps (encrypts) the data keys of
+ * a fleet.
+ */
 import { readFileSync } from 'node:fs';
 import { decodeText } from '../../../core/kernel/decode-text.ts';
 import { errorMessage, SkeinError } from '../../../core/kernel/errors.ts';
@@ -11,9 +14,16 @@ export function isKeySource(text: string): boolean {
   return KEY_SOURCE.test(text);
 }
 
-/** `source` is `env:NAME` or `file:PATH`, and is reread on each use. `unwrap` returns null if a different master key was used. */
-export function localMasterKey(source: string): { wrap(key: Uint8Array): string; unwrap(wrapped: string): Uint8Array | null } {
-  const key = (): StreamKey => new StreamKey(parseKey(source, readKey(source, source.slice(source.indexOf(':') + 1))));
+/**
+ * `source` is `env:NAME` or `file:PATH`, and is reread on each use. `unwrap` returns null if a
+ * different master key was used.
+ */
+export function localMasterKey(source: string): {
+  wrap(key: Uint8Array): string;
+  unwrap(wrapped: string): Uint8Array | null;
+} {
+  const key = (): StreamKey =>
+    new StreamKey(parseKey(source, readKey(source, source.slice(source.indexOf(':') + 1))));
   return {
     wrap: (plain) => key().seal(plain, PURPOSE).toString('base64'),
     unwrap: (wrapped) => key().open(Buffer.from(wrapped, 'base64'), PURPOSE)?.plain ?? null,
@@ -22,7 +32,9 @@ export function localMasterKey(source: string): { wrap(key: Uint8Array): string;
 
 function readKey(source: string, place: string): string {
   try {
-    const text = source.startsWith('env:') ? process.env[place] : decodeText(readFileSync(place), place);
+    const text = source.startsWith('env:')
+      ? process.env[place]
+      : decodeText(readFileSync(place), place);
     if (text === undefined) throw new Error('the variable is not set');
     return text.trim();
   } catch (error) {
@@ -33,7 +45,10 @@ function readKey(source: string, place: string): string {
 function parseKey(source: string, text: string): Buffer {
   if (/^[0-9a-f]{64}$/i.test(text)) return Buffer.from(text, 'hex');
   if (/^[\w+/-]{43}=?$/.test(text)) return Buffer.from(text, 'base64');
-  throw keyMissing(source, 'it is not 32 bytes in base64 or hexadecimal; make one with: openssl rand -base64 32');
+  throw keyMissing(
+    source,
+    'it is not 32 bytes in base64 or hexadecimal; make one with: openssl rand -base64 32',
+  );
 }
 
 export function keyMissing(source: string, why: string): SkeinError {

@@ -1,7 +1,8 @@
 /**
- * Implements the `Crypto` interface on libsodium, which signs 1.6 to 2 times as fast as node:crypto. The expanded form of a
- * secret key is cached for as long as the key itself is referenced. HKDF, which the binding lacks, and SHA-256, where it is
- * slower, come from node:crypto.
+ * Implements the `Crypto` interface on libsodium, which signs 1.6 to 2 times as fast as
+ * node:crypto. The expanded form of a secret key is cached for as long as the key itself is
+ * referenced. HKDF, which the binding lacks, and SHA-256, where it is slower, come from
+ * node:crypto.
  */
 import { assert } from '../../../core/kernel/index.ts';
 import type { Crypto, KeyPair } from '../../../core/protocol/index.ts';
@@ -12,11 +13,14 @@ import { sha256 } from './sha256.ts';
 import type { Sodium } from './sodium.ts';
 
 /**
- * `mac` is keyed BLAKE3 from `blake3.ts`. A secret key of the wrong length fails an assertion. A public key or signature of the
- * wrong length is untrusted input, and yields null or false.
+ * `mac` is keyed BLAKE3 from `blake3.ts`. A secret key of the wrong length fails an assertion. A
+ * public key or signature of the wrong length is untrusted input, and yields null or false.
  */
 export function nativeCrypto(sodium: Sodium, mac: Mac): Crypto {
-  /** libsodium signs with a 64-byte key (seed plus public key). Recomputing it would double the cost of a signature. */
+  /**
+   * libsodium signs with a 64-byte key (seed plus public key). Recomputing it would double the cost
+   * of a signature.
+   */
   const expanded = new WeakMap<Uint8Array, Uint8Array>();
   const expand = (seed: Uint8Array): Uint8Array => {
     const known = expanded.get(seed);
@@ -68,8 +72,8 @@ export function nativeCrypto(sodium: Sodium, mac: Mac): Crypto {
 }
 
 /**
- * Whether a cached key still belongs to `seed`, compared in constant time. A seed that was wiped in place no longer matches, so
- * it cannot keep signing through the cache.
+ * Whether a cached key still belongs to `seed`, compared in constant time. A seed that was wiped in
+ * place no longer matches, so it cannot keep signing through the cache.
  */
 function sameSeed(secretKey64: Uint8Array, seed: Uint8Array): boolean {
   let difference = 0;

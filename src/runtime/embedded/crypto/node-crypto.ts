@@ -1,9 +1,17 @@
 /**
- * Implements the `Crypto` interface on node:crypto, for machines without a libsodium binary. It produces and accepts exactly the
- * same bytes as libsodium. Some OpenSSL versions accept Ed25519 inputs that libsodium rejects: a public key or a signature's
- * point R that has low order or a non-canonical encoding. `isStrictPoint` rejects these first.
+ * Implements the `Crypto` interface on node:crypto, for machines without a libsodium binary. It
+ * produces and accepts exactly the same bytes as libsodium. Some OpenSSL versions accept Ed25519
+ * inputs that libsodium rejects: a public key or a signature's point R that has low order or a
+ * non-canonical encoding. `isStrictPoint` rejects these first.
  */
-import { createPrivateKey, createPublicKey, diffieHellman, type KeyObject, sign, verify } from 'node:crypto';
+import {
+  createPrivateKey,
+  createPublicKey,
+  diffieHellman,
+  type KeyObject,
+  sign,
+  verify,
+} from 'node:crypto';
 import { assert, concat, equalBytes, fromHex } from '../../../core/kernel/index.ts';
 import type { Crypto, KeyPair } from '../../../core/protocol/index.ts';
 import type { Mac } from './blake3.ts';
@@ -12,7 +20,10 @@ import { hkdf } from './hkdf.ts';
 import { sha256 } from './sha256.ts';
 
 // The DER prefix before the 32 bytes of a raw key (RFC 8410).
-const PRIVATE = { ed25519: '302e020100300506032b657004220420', x25519: '302e020100300506032b656e04220420' };
+const PRIVATE = {
+  ed25519: '302e020100300506032b657004220420',
+  x25519: '302e020100300506032b656e04220420',
+};
 const PUBLIC = { ed25519: '302a300506032b6570032100', x25519: '302a300506032b656e032100' };
 type Curve = keyof typeof PRIVATE;
 
@@ -22,14 +33,19 @@ export function nodeCrypto(mac: Mac): Crypto {
   const pair = (curve: Curve, seed: Uint8Array): KeyPair => {
     assert(seed.length === 32, `a seed of ${curve} has 32 bytes, not ${seed.length}`);
     const secretKey = seed.slice();
-    const exported = createPublicKey(keys[curve].private(secretKey)).export({ format: 'der', type: 'spki' });
+    const exported = createPublicKey(keys[curve].private(secretKey)).export({
+      format: 'der',
+      type: 'spki',
+    });
     return { publicKey: new Uint8Array(exported.subarray(-32)), secretKey };
   };
   const agree: Crypto['agree'] = (secretKey, publicKey) => {
     const own = keys.x25519.private(secretKey);
     if (publicKey.length !== 32) return null;
     try {
-      return new Uint8Array(diffieHellman({ privateKey: own, publicKey: keys.x25519.public(publicKey) }));
+      return new Uint8Array(
+        diffieHellman({ privateKey: own, publicKey: keys.x25519.public(publicKey) }),
+      );
     } catch {
       return null; // OpenSSL rejects an all-zero result, the only failure with valid lengths
     }
@@ -55,11 +71,16 @@ export function nodeCrypto(mac: Mac): Crypto {
   };
 }
 
-/** Caches parsed keys while their bytes are referenced and unchanged, because parsing costs half as much as signing. */
+/**
+ * Caches parsed keys while their bytes are referenced and unchanged, because parsing costs half as
+ * much as signing.
+ */
 class KeyObjects {
   readonly #curve: Curve;
-  readonly #privates: WeakMap<Uint8Array, { readonly bytes: Uint8Array; readonly key: KeyObject }> = new WeakMap();
-  readonly #publics: WeakMap<Uint8Array, { readonly bytes: Uint8Array; readonly key: KeyObject }> = new WeakMap();
+  readonly #privates: WeakMap<Uint8Array, { readonly bytes: Uint8Array; readonly key: KeyObject }> =
+    new WeakMap();
+  readonly #publics: WeakMap<Uint8Array, { readonly bytes: Uint8Array; readonly key: KeyObject }> =
+    new WeakMap();
 
   constructor(curve: Curve) {
     this.#curve = curve;
@@ -69,7 +90,11 @@ class KeyObjects {
     assert(seed.length === 32, `a secret of ${this.#curve} has 32 bytes, not ${seed.length}`);
     const known = this.#privates.get(seed);
     if (known !== undefined && equalBytes(known.bytes, seed)) return known.key;
-    const key = createPrivateKey({ key: der(PRIVATE[this.#curve], seed), format: 'der', type: 'pkcs8' });
+    const key = createPrivateKey({
+      key: der(PRIVATE[this.#curve], seed),
+      format: 'der',
+      type: 'pkcs8',
+    });
     this.#privates.set(seed, { bytes: seed.slice(), key });
     return key;
   }
@@ -77,7 +102,11 @@ class KeyObjects {
   public(point: Uint8Array): KeyObject {
     const known = this.#publics.get(point);
     if (known !== undefined && equalBytes(known.bytes, point)) return known.key;
-    const key = createPublicKey({ key: der(PUBLIC[this.#curve], point), format: 'der', type: 'spki' });
+    const key = createPublicKey({
+      key: der(PUBLIC[this.#curve], point),
+      format: 'der',
+      type: 'spki',
+    });
     this.#publics.set(point, { bytes: point.slice(), key });
     return key;
   }
@@ -96,10 +125,15 @@ const LOW_ORDER = [
   'c7176a703d4dd84fba3c0b760d10670f2a2053fa2c39ccc64ec7fd7792ac037a',
 ].map((text) => fromHex(text)!);
 
-/** Whether the coordinate is below 2^255 - 19 and the point is not of low order, as in RFC 8032, 5.1.3, and libsodium. */
+/**
+ * Whether the coordinate is below 2^255 - 19 and the point is not of low order, as in RFC 8032,
+ * 5.1.3, and libsodium.
+ */
 function isStrictPoint(bytes: Uint8Array): boolean {
   const y = new Uint8Array(bytes); // `slice` would not copy a Buffer
   y[31]! &= 0x7f; // clear the sign bit of x
-  if (y[31] === 0x7f && y[0]! >= 0xed && y.subarray(1, 31).every((byte) => byte === 0xff)) return false;
+  if (y[31] === 0x7f && y[0]! >= 0xed && y.subarray(1, 31).every((byte) => byte === 0xff)) {
+    return false;
+  }
   return !LOW_ORDER.some((low) => equalBytes(low, y));
 }

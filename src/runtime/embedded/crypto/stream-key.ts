@@ -1,6 +1,7 @@
 /**
- * AES-256-GCM under a key that many processes share. Each process derives a subkey from a random salt and uses a counter as the
- * nonce, so the limit on random nonces (NIST SP 800-38D, 8.3) does not apply.
+ * AES-256-GCM under a key that many processes share. Each process derives a subkey from a random
+ * salt and uses a counter as the nonce, so the limit on random nonces (NIST SP 800-38D, 8.3) does
+ * not apply.
  *
  *   output of `seal`: 16 B salt, 6 B counter, ciphertext, 16 B tag
  */
@@ -35,16 +36,28 @@ export class StreamKey {
   seal(plain: Uint8Array, associated: Uint8Array): Buffer {
     const counter = Buffer.alloc(COUNTER_BYTES);
     counter.writeUIntBE((this.#counter += 1), 0, COUNTER_BYTES);
-    return Buffer.concat([this.#salt, counter, sealAtRest(this.#own, counterToNonce(counter), associated, plain)]);
+    return Buffer.concat([
+      this.#salt,
+      counter,
+      sealAtRest(this.#own, counterToNonce(counter), associated, plain),
+    ]);
   }
 
-  /** Decrypts an item. Returns null if it was modified, or encrypted with another key or other associated data. */
+  /**
+   * Decrypts an item. Returns null if it was modified, or encrypted with another key or other
+   * associated data.
+   */
   open(sealed: Buffer, associated: Uint8Array): OpenedItem | null {
     if (sealed.length < HEADER_BYTES) return null;
     const stream = sealed.toString('hex', 0, SALT_BYTES);
     const subkey = this.#subkeys.get(stream) ?? this.#derive(sealed.subarray(0, SALT_BYTES));
     const counter = sealed.subarray(SALT_BYTES, HEADER_BYTES);
-    const plain = openAtRest(subkey, counterToNonce(counter), associated, sealed.subarray(HEADER_BYTES));
+    const plain = openAtRest(
+      subkey,
+      counterToNonce(counter),
+      associated,
+      sealed.subarray(HEADER_BYTES),
+    );
     if (plain === null) return null;
     if (this.#subkeys.size >= SUBKEYS_MAX) this.#subkeys.clear();
     this.#subkeys.set(stream, subkey);

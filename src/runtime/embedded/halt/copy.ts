@@ -1,6 +1,7 @@
 /**
- * The copy of a halt record in git's directory, which restores the record after `git clean -fdx`. It includes the state
- * directory's key, without which a restored halt could not be lifted. A record that exists always takes precedence over its copy.
+ * The copy of a halt record in git's directory, which restores the record after `git clean -fdx`.
+ * It includes the state directory's key, without which a restored halt could not be lifted. A
+ * record that exists always takes precedence over its copy.
  */
 import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -14,7 +15,11 @@ const KEY = 'operator.seed';
 export interface CopiedHalts {
   readonly authority: HaltAuthority;
   /** The rows as they are stored, so that one that fails verification still counts as a halt. */
-  readonly rows: readonly { readonly epoch: number; readonly value: string; readonly signatures: string }[];
+  readonly rows: readonly {
+    readonly epoch: number;
+    readonly value: string;
+    readonly signatures: string;
+  }[];
   readonly judged: number;
 }
 
@@ -48,24 +53,36 @@ export class HaltCopy {
   restore(insert: (copied: CopiedHalts) => void): void {
     if (!this.exists) return;
     try {
-      const copied = JSON.parse(readFileSync(this.path, 'utf8')) as CopiedHalts & { readonly format: number };
-      if (copied.format !== FORMAT) throw new Error(`it has format ${copied.format}, and this version reads ${FORMAT}`);
+      const copied = JSON.parse(readFileSync(this.path, 'utf8')) as CopiedHalts & {
+        readonly format: number;
+      };
+      if (copied.format !== FORMAT) {
+        throw new Error(`it has format ${copied.format}, and this version reads ${FORMAT}`);
+      }
       insert(copied);
     } catch (cause) {
       const why = (cause as Error).message;
-      throw new Error(`its copy ${this.path} is unreadable (${why}); deleting the copy lifts its halts`, { cause });
+      throw new Error(
+        `its copy ${this.path} is unreadable (${why}); deleting the copy lifts its halts`,
+        { cause },
+      );
     }
   }
 
   /** Restores the key if it was removed together with the record. */
   restoreKey(): void {
-    const isRemoved = !existsSync(join(this.#home, 'halt.db')) && !existsSync(join(this.#home, KEY));
-    if (isRemoved && this.exists && existsSync(this.#key)) writeIfChanged(join(this.#home, KEY), readFileSync(this.#key));
+    const isRemoved =
+      !existsSync(join(this.#home, 'halt.db')) && !existsSync(join(this.#home, KEY));
+    if (isRemoved && this.exists && existsSync(this.#key)) {
+      writeIfChanged(join(this.#home, KEY), readFileSync(this.#key));
+    }
   }
 
   write(copied: CopiedHalts): void {
     mkdirSync(dirname(this.path), { recursive: true, mode: 0o700 });
-    if (existsSync(join(this.#home, KEY))) writeIfChanged(this.#key, readFileSync(join(this.#home, KEY)));
+    if (existsSync(join(this.#home, KEY))) {
+      writeIfChanged(this.#key, readFileSync(join(this.#home, KEY)));
+    }
     writeIfChanged(this.path, Buffer.from(JSON.stringify({ format: FORMAT, ...copied })));
   }
 
@@ -75,5 +92,7 @@ export class HaltCopy {
 }
 
 function writeIfChanged(path: string, content: Buffer): void {
-  if (!existsSync(path) || !readFileSync(path).equals(content)) writeAtomicSync(path, content, { mode: 0o600, flush: true });
+  if (!existsSync(path) || !readFileSync(path).equals(content)) {
+    writeAtomicSync(path, content, { mode: 0o600, flush: true });
+  }
 }

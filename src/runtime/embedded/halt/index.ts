@@ -1,4 +1,7 @@
-/** Halts on one machine: the shared record of halt orders, the operator's key, a host's halt port, and the halt watcher. */
+/**
+ * Halts on one machine: the shared record of halt orders, the operator's key, a host's halt port,
+ * and the halt watcher.
+ */
 export {
   type HaltAppendResult,
   mayBeAffectedByHalt,

@@ -1,15 +1,17 @@
 /**
- * Lets one machine (the follower) obey the halts of another (the holder), over any stream, such as a pipe or `ssh`. Each machine
- * has a halt record (`register`), its log of signed halt orders. The follower may start effects only while it has a lease: a
- * short-lived permission from the holder.
+ * Lets one machine (the follower) obey the halts of another (the holder), over any stream, such as
+ * a pipe or `ssh`. Each machine has a halt record (`register`), its log of signed halt orders. The
+ * follower may start effects only while it has a lease: a short-lived permission from the holder.
  *
- * The holder sends a grant twice a second, and immediately after a halt. The grant's `word` is its signed part, which says when
- * the holder read its record and what the latest epoch was. Any orders that the follower lacks are attached. The follower stores
- * orders and leases in its own halt record, which its hosts and supervisors check before each effect.
+ * The holder sends a grant twice a second, and immediately after a halt. The grant's `word` is its
+ * signed part, which says when the holder read its record and what the latest epoch was. Any orders
+ * that the follower lacks are attached. The follower stores orders and leases in its own halt
+ * record, which its hosts and supervisors check before each effect.
  *
  * When a lease starts depends on the follower's clock:
  * - If it is synchronized with the holder's, the lease counts from the time in the grant.
- * - Otherwise the follower asks for each lease with a numbered `question`, and the lease counts from the time of asking.
+ * - Otherwise the follower asks for each lease with a numbered `question`, and the lease counts
+ *   from the time of asking.
  *
  * Each line of the stream is one JSON document:
  *
@@ -17,8 +19,9 @@
  *   follower   first { session, after, who }, then { question } if its clock is not synchronized,
  *              and { epoch, stopped, left } to acknowledge each halt
  *
- * `authority` lists the holder's operators, and `after` is the last epoch that the follower already has. `session` is a random id
- * of the connection. Grants are signed together with it, so they cannot be replayed on another connection.
+ * `authority` lists the holder's operators, and `after` is the last epoch that the follower already
+ * has. `session` is a random id of the connection. Grants are signed together with it, so they
+ * cannot be replayed on another connection.
  */
 import { randomBytes } from 'node:crypto';
 import { createInterface } from 'node:readline';
@@ -56,8 +59,15 @@ interface GrantMessage {
   readonly signature: string;
 }
 
-/** Serves leases until the stream ends. Rejects with `HaltRecordError` if the record is unreadable, so leases stop. */
-export function holdLeases({ readable, writable }: TwoWayStream, register: HaltRegister, operator: Operator): Promise<void> {
+/**
+ * Serves leases until the stream ends. Rejects with `HaltRecordError` if the record is unreadable,
+ * so leases stop.
+ */
+export function holdLeases(
+  { readable, writable }: TwoWayStream,
+  register: HaltRegister,
+  operator: Operator,
+): Promise<void> {
   const { publicKey, key } = operator;
   const lines = createInterface({ input: readable });
   let session = '';
@@ -69,8 +79,11 @@ export function holdLeases({ readable, writable }: TwoWayStream, register: HaltR
     const { epoch } = register.read();
     const word = { readAt, epoch, session, question };
     const signature = hex(key.sign('halt-lease', utf8(canonicalJson(word))));
-    const orders = register.signed(lastSentEpoch).filter(({ order }) => order.epoch <= epoch); // a newer order goes with the next grant
-    writable.write(`${JSON.stringify({ word, orders, publicKey, signature } satisfies GrantMessage)}\n`);
+    // A newer order goes with the next grant.
+    const orders = register.signed(lastSentEpoch).filter(({ order }) => order.epoch <= epoch);
+    writable.write(
+      `${JSON.stringify({ word, orders, publicKey, signature } satisfies GrantMessage)}\n`,
+    );
     lastSentEpoch = epoch;
     grantedAt = performance.now();
   };
@@ -85,11 +98,19 @@ export function holdLeases({ readable, writable }: TwoWayStream, register: HaltR
     } else if ('question' in message) {
       sendGrant(message.question);
     } else {
-      register.acknowledge({ ...message, who, at: Date.now(), detail: 'it follows this halt record' });
+      register.acknowledge({
+        ...message,
+        who,
+        at: Date.now(),
+        detail: 'it follows this halt record',
+      });
     }
   };
   const poll = (): void => {
-    if (session !== '' && (register.read().epoch > lastSentEpoch || performance.now() - grantedAt >= LEASE_PERIOD)) {
+    if (
+      session !== '' &&
+      (register.read().epoch > lastSentEpoch || performance.now() - grantedAt >= LEASE_PERIOD)
+    ) {
       sendGrant(null);
     }
   };
@@ -106,7 +127,9 @@ export function holdLeases({ readable, writable }: TwoWayStream, register: HaltR
     for (const source of [lines, readable]) source.on('close', () => resolve());
     lines.on('line', (line) => guarded(() => handleLine(line)));
     pollTimer = setInterval(() => guarded(poll), POLL_MS);
-    writable.write(`${JSON.stringify({ protocol: PROTOCOL, authority: register.firstAuthority })}\n`);
+    writable.write(
+      `${JSON.stringify({ protocol: PROTOCOL, authority: register.firstAuthority })}\n`,
+    );
   }).finally(() => {
     clearInterval(pollTimer);
     lines.close();
@@ -117,13 +140,17 @@ export function holdLeases({ readable, writable }: TwoWayStream, register: HaltR
 export interface FollowOptions {
   readonly register: HaltRegister;
   readonly operator: Operator;
-  /** The maximum clock skew between the two machines. If it is above 250 ms or unknown, every lease is requested explicitly. */
+  /**
+   * The maximum clock skew between the two machines. If it is above 250 ms or unknown, every lease
+   * is requested explicitly.
+   */
   readonly clockBound: Millis;
   /** The name under which the follower acknowledges halts in the holder's record. */
   readonly who: string;
   /**
-   * Returns the result of a halt, or null while local acknowledgements are outstanding. The argument is the halt's epoch in the
-   * follower's own record, which differs from its epoch in the holder's.
+   * Returns the result of a halt, or null while local acknowledgements are outstanding. The
+   * argument is the halt's epoch in the follower's own record, which differs from its epoch in the
+   * holder's.
    */
   readonly halted: (epoch: number) => HaltResult | null;
   /** Called whenever a lease arrives. */
@@ -131,18 +158,22 @@ export interface FollowOptions {
 }
 
 /**
- * Follows the holder until the stream ends, and rejects if a message cannot be verified. Following is permanent: after the first
- * connection, this machine needs the holder's leases even when this function is not running.
+ * Follows the holder until the stream ends, and rejects if a message cannot be verified. Following
+ * is permanent: after the first connection, this machine needs the holder's leases even when this
+ * function is not running.
  */
-export async function followLeases({ readable, writable }: TwoWayStream, options: FollowOptions): Promise<void> {
+export async function followLeases(
+  { readable, writable }: TwoWayStream,
+  options: FollowOptions,
+): Promise<void> {
   const { register, operator, clockBound, who, halted, onLease } = options;
   const session = randomBytes(16).toString('hex');
   // Computes from the grants when the lease expires.
   const keeper = new LeaseKeeper();
   const send = (value: FollowerMessage): void => void writable.write(`${JSON.stringify(value)}\n`);
   let unacknowledged: number[] = [];
-  // Requests a lease if one is due, and sends the acknowledgements that are ready. `hereOf` maps an epoch of the holder to the
-  // local one.
+  // Requests a lease if one is due, and sends the acknowledgements that are ready. `hereOf` maps an
+  // epoch of the holder to the local one.
   const tick = (): void => {
     const question = keeper.requestIfDue(clockBound, machineNow());
     if (question !== null) send({ question });
@@ -169,7 +200,9 @@ export async function followLeases({ readable, writable }: TwoWayStream, options
         | GrantMessage
         | { readonly protocol: string; readonly authority: HaltAuthority };
       if ('protocol' in message) {
-        if (message.protocol !== PROTOCOL) throw new Error(`the other end uses protocol ${message.protocol}, not ${PROTOCOL}`);
+        if (message.protocol !== PROTOCOL) {
+          throw new Error(`the other end uses protocol ${message.protocol}, not ${PROTOCOL}`);
+        }
         send({ session, after: startFollowing(message.authority, register, operator), who });
         unacknowledged = register
           .read()
@@ -180,7 +213,9 @@ export async function followLeases({ readable, writable }: TwoWayStream, options
       }
       const { word } = message;
       applyGrant(message, session, register, operator);
-      unacknowledged.push(...message.orders.flatMap(({ order }) => (order.kind === 'halt' ? [order.epoch] : [])));
+      unacknowledged.push(
+        ...message.orders.flatMap(({ order }) => (order.kind === 'halt' ? [order.epoch] : [])),
+      );
       if (word.question === null) keeper.onBroadcast(word, clockBound, Date.now(), machineNow());
       else keeper.onReply(word.question, word);
       if (keeper.lease === null) continue;
@@ -202,12 +237,21 @@ function parse(line: string, expected: string): unknown {
   }
 }
 
-/** Makes the local record follow the holder's, unless it already does. Returns the holder's last epoch that is known locally. */
-function startFollowing(authority: HaltAuthority, register: HaltRegister, operator: Operator): number {
+/**
+ * Makes the local record follow the holder's, unless it already does. Returns the holder's last
+ * epoch that is known locally.
+ */
+function startFollowing(
+  authority: HaltAuthority,
+  register: HaltRegister,
+  operator: Operator,
+): number {
   const { followed } = register.read();
   if (followed !== null) return followed.epoch;
   const problem = authorityProblem(authority);
-  if (problem !== null) throw new Error(`the followed machine has an invalid operator list: ${problem}`);
+  if (problem !== null) {
+    throw new Error(`the followed machine has an invalid operator list: ${problem}`);
+  }
   appendFollowed(register, operator, { kind: 'follow', authority });
   return 0;
 }
@@ -220,7 +264,9 @@ function applyGrant(
   operator: Operator,
 ): void {
   for (const relayed of orders) {
-    if (relayed.order.epoch > register.read().followed!.epoch) appendFollowed(register, operator, { kind: 'relay', relayed });
+    if (relayed.order.epoch > register.read().followed!.epoch) {
+      appendFollowed(register, operator, { kind: 'relay', relayed });
+    }
   }
   const { epoch, authority } = register.read().followed!;
   if (word.epoch !== epoch) {
@@ -231,13 +277,24 @@ function applyGrant(
   const { signers } = authority;
   const key = fromHex(publicKey);
   const proof = fromHex(signature);
-  const isTrustedSigner = word.session === session && signers.some((signer) => signer.publicKey === publicKey);
-  if (!isTrustedSigner || !key || !proof || !verifyInContext('halt-lease', utf8(canonicalJson(word)), proof, key, haltCrypto)) {
-    throw new Error('a lease is not signed for this connection by an operator of the followed machine');
+  const isTrustedSigner =
+    word.session === session && signers.some((signer) => signer.publicKey === publicKey);
+  if (
+    !isTrustedSigner ||
+    !key ||
+    !proof ||
+    !verifyInContext('halt-lease', utf8(canonicalJson(word)), proof, key, haltCrypto)
+  ) {
+    throw new Error(
+      'a lease is not signed for this connection by an operator of the followed machine',
+    );
   }
 }
 
-/** Appends an order that starts following another record, or relays that record's next order. Throws if it is rejected. */
+/**
+ * Appends an order that starts following another record, or relays that record's next order. Throws
+ * if it is rejected.
+ */
 export function appendFollowed(
   register: HaltRegister,
   operator: Operator,

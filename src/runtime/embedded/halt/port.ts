@@ -1,26 +1,32 @@
 /**
- * Implements a host's `Halt` port on the halt record (`register`), the shared file of halt orders. Despite its name, the type
- * `HaltRecord` is not that file but a single order, in the form that the port reports.
+ * Implements a host's `Halt` port on the halt record (`register`), the shared file of halt orders.
+ * Despite its name, the type `HaltRecord` is not that file but a single order, in the form that the
+ * port reports.
  *
- * A host starts effects only while it has a lease, a short-lived permission that each successful read of the file renews. The
- * file is read before each effect, and polled so that running work is stopped too. If reads fail, the host continues
- * only until its last lease expires.
+ * A host starts effects only while it has a lease, a short-lived permission that each successful
+ * read of the file renews. The file is read before each effect, and polled so that running work is
+ * stopped too. If reads fail, the host continues only until its last lease expires.
  *
- * The host grants itself these leases, so none can be delayed on its way from another process (design decision 036). If this
- * machine follows the halts of another, a read is only as fresh as the last lease from that machine (design decision 037).
+ * The host grants itself these leases, so none can be delayed on its way from another process
+ * (design decision 036). If this machine follows the halts of another, a read is only as fresh as
+ * the last lease from that machine (design decision 037).
  */
 import type { Clock, Halt, HaltRecord } from '../../../core/ports/index.ts';
 import { haltId, type HaltLog, type HaltOrder, LeaseKeeper } from '../../../core/protocol/index.ts';
 import { HALT_POLL_MS, pollHaltRecord } from './poll.ts';
 import type { HaltRegister } from './register.ts';
 
-const READ_REUSE_MS = 1; // a read is reused for this long, so that a batch of messages needs only one
+// A read is reused for this long, so that a batch of messages needs only one.
+const READ_REUSE_MS = 1;
 const READ_INTERVAL_MS = 100;
 
 export interface HaltPortOptions {
   readonly register: HaltRegister;
   readonly clock: Pick<Clock, 'monotonic'>;
-  /** Signs and appends an order. Only tests of the port set it; in production, orders are signed outside the host. */
+  /**
+   * Signs and appends an order. Only tests of the port set it; in production, orders are signed
+   * outside the host.
+   */
   readonly append?: (record: HaltRecord) => HaltOrder;
 }
 
@@ -36,8 +42,9 @@ export function haltPort({ register, clock, append }: HaltPortOptions): Halt {
   /**
    * Reads the record, renews the lease and notifies the listeners of new orders.
    *
-   * `LeaseKeeper` counts a lease from the start of a request, so the read is reported to it as a request with an immediate reply.
-   * If this machine follows another, the request is backdated by `heardAgo`, the age of the last lease from that machine.
+   * `LeaseKeeper` counts a lease from the start of a request, so the read is reported to it as a
+   * request with an immediate reply. If this machine follows another, the request is backdated by
+   * `heardAgo`, the age of the last lease from that machine.
    */
   const readRecord = (): void => {
     const now = clock.monotonic();
@@ -63,8 +70,8 @@ export function haltPort({ register, clock, append }: HaltPortOptions): Halt {
   const stopPolling = pollHaltRecord(register.path, {
     register: () => register,
     /**
-     * `hasNews` is false only if the record was readable and unchanged. The lease is then renewed without reading the orders
-     * again.
+     * `hasNews` is false only if the record was readable and unchanged. The lease is then renewed
+     * without reading the orders again.
      */
     polled(hasNews, at) {
       if (hasNews) current = null;
@@ -92,7 +99,9 @@ export function haltPort({ register, clock, append }: HaltPortOptions): Halt {
     append(record, done) {
       let error: Error | null = null;
       try {
-        if (append === undefined) throw new Error('this host cannot sign halt orders: use skein halt');
+        if (append === undefined) {
+          throw new Error('this host cannot sign halt orders: use skein halt');
+        }
         append(record);
         readAt = -Infinity;
         readRecord();
@@ -112,10 +121,14 @@ export function haltPort({ register, clock, append }: HaltPortOptions): Halt {
 /**
  * Converts an order to the port's form. `names` is the epoch of the halt that the order refers to.
  * - A halt has its level as the state.
- * - Any other order has the state `RUNNING`. That alone lifts nothing: only the order that completes a resume has `ends`.
+ * - Any other order has the state `RUNNING`. That alone lifts nothing: only the order that
+ *   completes a resume has `ends`.
  * - If the halt was copied from a cluster, `clusterEpoch` is its epoch there.
  */
-function toHaltRecord({ epoch, scope, kind, level, names, by, reason, at }: HaltOrder, log: HaltLog): HaltRecord {
+function toHaltRecord(
+  { epoch, scope, kind, level, names, by, reason, at }: HaltOrder,
+  log: HaltLog,
+): HaltRecord {
   const halt = kind === 'halt' ? epoch : names;
   const clusterEpoch = halt === null ? null : log.clusterEpochOf(halt);
   const common = { scope, epoch, by, at, ...(clusterEpoch === null ? {} : { clusterEpoch }) };

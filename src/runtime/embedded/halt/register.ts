@@ -1,20 +1,30 @@
 /**
- * The halt record of a repository: a small SQLite file with the signed halt and resume orders and their acknowledgements, shared
- * by hosts, process supervisors and commands. Each order gets its epoch under the file's lock, and is synced before it is
- * reported. Orders are append-only. A row that fails verification counts as a global halt, so write access to the file can stop
- * work but never start it.
+ * The halt record of a repository: a small SQLite file with the signed halt and resume orders and
+ * their acknowledgements, shared by hosts, process supervisors and commands. Each order gets its
+ * epoch under the file's lock, and is synced before it is reported. Orders are append-only. A row
+ * that fails verification counts as a global halt, so write access to the file can stop work but
+ * never start it.
  *
- * The record can follow the halts of another machine or of a cluster. It then copies their orders, and work may start only while
- * it has a lease from them: a permission that lasts for `LEASE_LIFE` and is renewed continually.
+ * The record can follow the halts of another machine or of a cluster. It then copies their orders,
+ * and work may start only while it has a lease from them: a permission that lasts for `LEASE_LIFE`
+ * and is renewed continually.
  *
- * SQLite is used because Node has no file locking, and because SQLite's own journal survives a killed writer.
+ * SQLite is used because Node has no file locking, and because SQLite's own journal survives a
+ * killed writer.
  */
 import { existsSync, mkdirSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { DatabaseSync, type StatementSync } from 'node:sqlite';
 import type { Millis, MonotonicMillis } from '../../../core/kernel/index.ts';
 import { SkeinError } from '../../../core/kernel/errors.ts';
-import type { Crypto, HaltAuthority, HaltOrder, HaltSignature, Refusal, SignedHaltOrder } from '../../../core/protocol/index.ts';
+import type {
+  Crypto,
+  HaltAuthority,
+  HaltOrder,
+  HaltSignature,
+  Refusal,
+  SignedHaltOrder,
+} from '../../../core/protocol/index.ts';
 import { HaltLog } from '../../../core/protocol/halts/halt-log.ts';
 import { LEASE_LIFE } from '../../../core/protocol/halts/lease-keeper.ts';
 import { nodeCrypto } from '../crypto/node-crypto.ts';
@@ -53,14 +63,16 @@ PRAGMA user_version = ${FORMAT};
  * Mutable tables, which are added to older files on opening:
  * - `present` lists the processes that must acknowledge a halt.
  * - `permitted` has the lease from a followed machine.
- * - `judged` has the epoch of the last order that was checked for signs of a stolen key, which trigger an automatic halt.
+ * - `judged` has the epoch of the last order that was checked for signs of a stolen key, which
+ *   trigger an automatic halt.
  */
 const STATE_TABLES = `
 CREATE TABLE IF NOT EXISTS present (who TEXT PRIMARY KEY, value TEXT NOT NULL) STRICT, WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS permitted (one INTEGER PRIMARY KEY CHECK (one = 1), until REAL NOT NULL, at INTEGER NOT NULL) STRICT;
 CREATE TABLE IF NOT EXISTS judged (one INTEGER PRIMARY KEY CHECK (one = 1), epoch INTEGER NOT NULL) STRICT;
 `;
-const REBOOT_MS = 60_000; // a lease older than this by the wall clock may predate a reboot, which resets the monotonic clock
+// A lease older than this by the wall clock may predate a reboot, which resets the monotonic clock.
+const REBOOT_MS = 60_000;
 
 /**
  * Which halts a participant must acknowledge:
@@ -70,7 +82,10 @@ const REBOOT_MS = 60_000; // a lease older than this by the wall clock may preda
  */
 export type AwaitedHaltLevels = 'stop' | 'ease' | 'all';
 
-/** A participant: a process with programs or agents, which acknowledges halts for as long as it is alive. */
+/**
+ * A participant: a process with programs or agents, which acknowledges halts for as long as it is
+ * alive.
+ */
 export interface HaltParticipant {
   readonly who: string;
   readonly scopes: readonly string[];
@@ -83,9 +98,9 @@ export interface HaltParticipant {
 }
 
 /**
- * Whether a halt of the scope `halted` may affect a participant with these `scopes`. A halt of a run, host or mesh affects only
- * the participants that list that scope. Any other halt, such as one of `agent/a17`, may affect all of them, because such work
- * can run in any process.
+ * Whether a halt of the scope `halted` may affect a participant with these `scopes`. A halt of a
+ * run, host or mesh affects only the participants that list that scope. Any other halt, such as one
+ * of `agent/a17`, may affect all of them, because such work can run in any process.
  */
 export function mayBeAffectedByHalt(scopes: readonly string[], halted: string): boolean {
   return !/^(?:run|host|mesh)(?:\/|$)/.test(halted) || scopes.includes(halted);
@@ -101,9 +116,15 @@ export interface HaltAck {
   readonly stopped: readonly string[];
   /** Those that are still running. */
   readonly left: readonly string[];
-  /** The hosts that it works with over the network, as `host/<realm>/<id>`. They might not share this record. */
+  /**
+   * The hosts that it works with over the network, as `host/<realm>/<id>`. They might not share
+   * this record.
+   */
   readonly peers?: readonly string[];
-  /** Set by a machine that follows this record and has applied the halt: the scopes of the work that runs there. */
+  /**
+   * Set by a machine that follows this record and has applied the halt: the scopes of the work that
+   * runs there.
+   */
   readonly scopes?: readonly string[];
   /** Says what may still be working although it cannot be named, and for how long. */
   readonly caveat?: string;
@@ -128,7 +149,8 @@ export class HaltRecordError extends SkeinError {
   }
 }
 
-// Crypto for halt orders, which need signatures and hashes but no MACs. It uses only Node, so a supervisor loads no native code.
+// Crypto for halt orders, which need signatures and hashes but no MACs. It uses only Node, so a
+// supervisor loads no native code.
 export const haltCrypto: Crypto = nodeCrypto(() => {
   throw new Error('the halt record has no session codes');
 });
@@ -136,8 +158,8 @@ export const haltCrypto: Crypto = nodeCrypto(() => {
 export interface HaltRegisterOptions {
   readonly path: string;
   /**
-   * The signers to write into a new file. An existing file keeps its own. A file without signers accepts no order until it is
-   * opened with this option.
+   * The signers to write into a new file. An existing file keeps its own. A file without signers
+   * accepts no order until it is opened with this option.
    */
   readonly authority?: HaltAuthority;
   /** Opens an existing file without modifying it. */
@@ -153,7 +175,10 @@ export class HaltRegister {
   readonly #selectAfter: StatementSync;
   #log: HaltLog | null = null;
   #dataVersion = -1;
-  /** The epoch of the last row read. `#log` may be ahead, because it inserts a halt of its own for an untrusted row. */
+  /**
+   * The epoch of the last row read. `#log` may be ahead, because it inserts a halt of its own for
+   * an untrusted row.
+   */
   #lastRowEpoch = 0;
   #lease = { until: 0, at: 0 };
 
@@ -193,19 +218,25 @@ export class HaltRegister {
   }
 
   /**
-   * False if the file was removed or replaced, for example by `git clean -fdx`. New halts then go to a file that this connection
-   * cannot see.
+   * False if the file was removed or replaced, for example by `git clean -fdx`. New halts then go
+   * to a file that this connection cannot see.
    */
   get isInPlace(): boolean {
     return statSync(this.#path, { throwIfNoEntry: false })?.ino === this.#inode;
   }
 
-  /** Returns the current log of orders. If nothing has changed, this reads one counter. Throws `HaltRecordError`. */
+  /**
+   * Returns the current log of orders. If nothing has changed, this reads one counter. Throws
+   * `HaltRecordError`.
+   */
   read(): HaltLog {
     try {
       if (!this.isInPlace) throw new Error('it was removed or replaced while this was running');
-      // If `skein halt` cannot write to this file, it leaves a marker file instead. Failing here makes that marker stop all work.
-      if (isHaltPending(this.#path)) throw new Error('`skein halt` was run while it could not be written');
+      // If `skein halt` cannot write to this file, it leaves a marker file instead. Failing here
+      // makes that marker stop all work.
+      if (isHaltPending(this.#path)) {
+        throw new Error('`skein halt` was run while it could not be written');
+      }
       const version = Number(this.#version.get()!['data_version']);
       if (version !== this.#dataVersion || this.#log === null) {
         checkFileFormat(this.#database, 'it', FORMAT); // a newer Skein may have migrated it since
@@ -221,25 +252,35 @@ export class HaltRegister {
   }
 
   /**
-   * How old this machine's knowledge of the halts is, in milliseconds, as of the last `read`. It is 0 unless the record follows
-   * another machine or a cluster. In that case it is the age of the last lease from there, up to `LEASE_LIFE`, which means
-   * expired.
+   * How old this machine's knowledge of the halts is, in milliseconds, as of the last `read`. It is
+   * 0 unless the record follows another machine or a cluster. In that case it is the age of the
+   * last lease from there, up to `LEASE_LIFE`, which means expired.
    */
   get heardAgo(): Millis {
     if (this.#log?.followed == null) return 0;
-    if (this.#log.cluster !== null) return LEASE_LIFE - Math.min(Math.max(clusterLeaseLeft(this.#path), 0), LEASE_LIFE);
+    if (this.#log.cluster !== null) {
+      return LEASE_LIFE - Math.min(Math.max(clusterLeaseLeft(this.#path), 0), LEASE_LIFE);
+    }
     const left = Date.now() - this.#lease.at > REBOOT_MS ? 0 : this.#lease.until - machineNow();
-    // More than `LEASE_LIFE` remaining means that the lease predates a reboot, so treat it as expired.
+    // More than `LEASE_LIFE` remaining means that the lease predates a reboot, so treat it as
+    // expired.
     return left > LEASE_LIFE ? LEASE_LIFE : LEASE_LIFE - Math.max(left, 0);
   }
 
   /** Stores a lease from the followed machine. `until` is measured by `machineNow`. */
   permit(until: MonotonicMillis): void {
     this.#lease = { until, at: Date.now() };
-    this.#write('INSERT OR REPLACE INTO permitted (one, until, at) VALUES (1, ?, ?)', until, this.#lease.at);
+    this.#write(
+      'INSERT OR REPLACE INTO permitted (one, until, at) VALUES (1, ?, ?)',
+      until,
+      this.#lease.at,
+    );
   }
 
-  /** The epoch of the last order that the rules for automatic halts have checked, or 0 if none. Throws `HaltRecordError`. */
+  /**
+   * The epoch of the last order that the rules for automatic halts have checked, or 0 if none.
+   * Throws `HaltRecordError`.
+   */
   get judged(): number {
     try {
       return Number(this.#database.prepare('SELECT epoch FROM judged').get()?.['epoch'] ?? 0);
@@ -249,14 +290,19 @@ export class HaltRegister {
   }
 
   judgedTo(epoch: number): void {
-    this.#write('INSERT INTO judged VALUES (1, ?) ON CONFLICT (one) DO UPDATE SET epoch = max(epoch, excluded.epoch)', epoch);
+    this.#write(
+      'INSERT INTO judged VALUES (1, ?) ON CONFLICT (one) DO UPDATE SET epoch = max(epoch, excluded.epoch)',
+      epoch,
+    );
     this.#updateCopy();
   }
 
   /** The initial signers, before any order changed them. */
   get firstAuthority(): HaltAuthority {
     const row = this.#database.prepare('SELECT value FROM authority').get();
-    return row === undefined ? { signers: [], resumeNeeds: 1 } : (JSON.parse(String(row['value'])) as HaltAuthority);
+    return row === undefined
+      ? { signers: [], resumeNeeds: 1 }
+      : (JSON.parse(String(row['value'])) as HaltAuthority);
   }
 
   /** Returns the orders after the given epoch, with their signatures. */
@@ -268,7 +314,8 @@ export class HaltRegister {
   }
 
   /**
-   * Durably appends an order. `sign` receives the draft with its assigned epoch, and the current log. Throws `HaltRecordError`.
+   * Durably appends an order. `sign` receives the draft with its assigned epoch, and the current
+   * log. Throws `HaltRecordError`.
    */
   append(
     draft: Omit<HaltOrder, 'epoch'>,
@@ -294,13 +341,18 @@ export class HaltRegister {
     }
   }
 
-  /** Halts everything without a trusted key, by appending an unsigned row that fails verification. Throws `HaltRecordError`. */
+  /**
+   * Halts everything without a trusted key, by appending an unsigned row that fails verification.
+   * Throws `HaltRecordError`.
+   */
   alarm(draft: Omit<HaltOrder, 'epoch'>): HaltOrder {
     try {
       return this.#changeOrders(() => {
         this.#readNewRows();
         const epoch = this.#log!.epoch + 1;
-        this.#database.prepare('INSERT INTO halt_order VALUES (?, ?, ?)').run(epoch, JSON.stringify({ epoch, ...draft }), '[]');
+        this.#database
+          .prepare('INSERT INTO halt_order VALUES (?, ?, ?)')
+          .run(epoch, JSON.stringify({ epoch, ...draft }), '[]');
         this.#readNewRows();
         return this.#log!.halt(epoch)!;
       });
@@ -310,9 +362,19 @@ export class HaltRegister {
     }
   }
 
-  /** Registers a participant, whose acknowledgement halt commands then wait for. Throws `HaltRecordError`. */
+  /**
+   * Registers a participant, whose acknowledgement halt commands then wait for. Throws
+   * `HaltRecordError`.
+   */
   enter(present: Partial<HaltParticipant> & { who: string }): void {
-    const { who, scopes = [], activityScopes, answers = 'all', process = ownIdentity(), record = null } = present;
+    const {
+      who,
+      scopes = [],
+      activityScopes,
+      answers = 'all',
+      process = ownIdentity(),
+      record = null,
+    } = present;
     const value = JSON.stringify({ scopes, activityScopes, answers, process, record });
     this.#write('INSERT OR REPLACE INTO present (who, value) VALUES (?, ?)', who, value);
   }
@@ -329,7 +391,10 @@ export class HaltRegister {
       return this.#database
         .prepare('SELECT who, value FROM present')
         .all()
-        .map(({ who, value }) => ({ who: String(who), ...(JSON.parse(String(value)) as Omit<HaltParticipant, 'who'>) }));
+        .map(({ who, value }) => ({
+          who: String(who),
+          ...(JSON.parse(String(value)) as Omit<HaltParticipant, 'who'>),
+        }));
     } catch (cause) {
       throw this.#error(cause);
     }
@@ -338,8 +403,16 @@ export class HaltRegister {
   /** Records an acknowledgement. A repeat by the same participant is ignored. */
   acknowledge({ epoch, who, ...rest }: HaltAck): void {
     const value = JSON.stringify(rest);
-    const kept = value.length <= ACK_CHARS_MAX ? value : JSON.stringify({ ...rest, stopped: [], left: rest.left.slice(0, 1000) });
-    this.#write('INSERT OR IGNORE INTO acknowledged (epoch, who, value) VALUES (?, ?, ?)', epoch, who, kept);
+    const kept =
+      value.length <= ACK_CHARS_MAX
+        ? value
+        : JSON.stringify({ ...rest, stopped: [], left: rest.left.slice(0, 1000) });
+    this.#write(
+      'INSERT OR IGNORE INTO acknowledged (epoch, who, value) VALUES (?, ?, ?)',
+      epoch,
+      who,
+      kept,
+    );
   }
 
   acknowledged(epoch: number): readonly HaltAck[] {
@@ -347,7 +420,11 @@ export class HaltRegister {
       return this.#database
         .prepare('SELECT who, value FROM acknowledged WHERE epoch = ?')
         .all(epoch)
-        .map(({ who, value }) => ({ epoch, who: String(who), ...(JSON.parse(String(value)) as Omit<HaltAck, 'epoch' | 'who'>) }));
+        .map(({ who, value }) => ({
+          epoch,
+          who: String(who),
+          ...(JSON.parse(String(value)) as Omit<HaltAck, 'epoch' | 'who'>),
+        }));
     } catch (cause) {
       throw this.#error(cause);
     }
@@ -360,11 +437,16 @@ export class HaltRegister {
   #changeOrders<T>(change: () => T): T {
     const result = transaction(this.#database, change);
     const failure = this.#updateCopy();
-    if (failure !== null) process.emitWarning(`git clean -fdx would undo this change of ${this.#path}: ${failure}`);
+    if (failure !== null) {
+      process.emitWarning(`git clean -fdx would undo this change of ${this.#path}: ${failure}`);
+    }
     return result;
   }
 
-  /** Keeps a copy for as long as the record restricts anything. Returns the reason if that fails, which must not prevent a halt. */
+  /**
+   * Keeps a copy for as long as the record restricts anything. Returns the reason if that fails,
+   * which must not prevent a halt.
+   */
   #updateCopy(): string | null {
     const copy = this.#copy;
     if (copy === null) return null;
@@ -390,12 +472,17 @@ export class HaltRegister {
   }
 
   #readNewRows(): void {
-    if (this.#log === null || this.#log.epoch === 0) this.#log = this.#newLog(); // the initial signers may have been added since
+    // The initial signers may have been added since.
+    if (this.#log === null || this.#log.epoch === 0) this.#log = this.#newLog();
     for (const { epoch, value, signatures } of this.#selectAfter.iterate(this.#lastRowEpoch)) {
       this.#lastRowEpoch = Number(epoch);
       const why = admitRow(this.#log, String(value), String(signatures), this.#lastRowEpoch);
       if (why !== null) {
-        this.#log.distrust(this.#lastRowEpoch, `row ${this.#lastRowEpoch} of ${this.#path} cannot be trusted: ${why}`, 0);
+        this.#log.distrust(
+          this.#lastRowEpoch,
+          `row ${this.#lastRowEpoch} of ${this.#path} cannot be trusted: ${why}`,
+          0,
+        );
       }
     }
   }
@@ -406,15 +493,23 @@ export class HaltRegister {
   }
 
   #createSchema(authority: HaltAuthority | undefined): void {
-    const tables = Number(this.#database.prepare('SELECT count(*) AS n FROM sqlite_schema').get()!['n']);
-    const application = Number(this.#database.prepare('PRAGMA application_id').get()!['application_id']);
-    if (tables > 0 && application !== APPLICATION_ID) throw new Error('it is a database of another program: move it away');
+    const tables = Number(
+      this.#database.prepare('SELECT count(*) AS n FROM sqlite_schema').get()!['n'],
+    );
+    const application = Number(
+      this.#database.prepare('PRAGMA application_id').get()!['application_id'],
+    );
+    if (tables > 0 && application !== APPLICATION_ID) {
+      throw new Error('it is a database of another program: move it away');
+    }
     if (tables === 0) this.#database.exec(TABLES);
     this.#database.exec(STATE_TABLES);
     if (tables === 0) {
       this.#copy?.restore((copied) => {
         const insert = this.#database.prepare('INSERT INTO halt_order VALUES (?, ?, ?)');
-        for (const { epoch, value, signatures } of copied.rows) insert.run(epoch, value, signatures);
+        for (const { epoch, value, signatures } of copied.rows) {
+          insert.run(epoch, value, signatures);
+        }
         this.#database.prepare('INSERT INTO judged VALUES (1, ?)').run(copied.judged);
         if (copied.authority.signers.length > 0) this.#setFirstAuthority(copied.authority);
       });
@@ -423,7 +518,9 @@ export class HaltRegister {
   }
 
   #setFirstAuthority(authority: HaltAuthority): void {
-    this.#database.prepare('INSERT OR IGNORE INTO authority (one, value) VALUES (1, ?)').run(JSON.stringify(authority));
+    this.#database
+      .prepare('INSERT OR IGNORE INTO authority (one, value) VALUES (1, ?)')
+      .run(JSON.stringify(authority));
   }
 
   #write(statement: string, ...values: readonly (string | number)[]): void {
@@ -437,7 +534,10 @@ export class HaltRegister {
   #error(cause: unknown): HaltRecordError {
     if (cause instanceof HaltRecordError) return cause;
     const why = cause instanceof Error ? cause.message : String(cause);
-    return new HaltRecordError(`the halt record ${this.#path} cannot be used: ${why}; nothing can start without it`, { cause });
+    return new HaltRecordError(
+      `the halt record ${this.#path} cannot be used: ${why}; nothing can start without it`,
+      { cause },
+    );
   }
 }
 
@@ -446,19 +546,30 @@ export function machineNow(): MonotonicMillis {
   return Number(process.hrtime.bigint() / 1000n) / 1000;
 }
 
-/** Whether the log has an active halt, names operators or follows another machine. A cluster stores its operators itself. */
+/**
+ * Whether the log has an active halt, names operators or follows another machine. A cluster stores
+ * its operators itself.
+ */
 function isRestricting(log: HaltLog): boolean {
   if (log.inForce(null).length > 0) return true;
-  return log.cluster === null && (log.followed !== null || log.orders.some(({ authority }) => authority !== undefined));
+  return (
+    log.cluster === null &&
+    (log.followed !== null || log.orders.some(({ authority }) => authority !== undefined))
+  );
 }
 
 /** Adds a row to the log. Returns why it is invalid, or null on success. */
 function admitRow(log: HaltLog, value: string, signatures: string, epoch: number): string | null {
   try {
-    if (value.length + signatures.length > ROW_CHARS_MAX) return `it has ${value.length + signatures.length} characters`;
+    if (value.length + signatures.length > ROW_CHARS_MAX) {
+      return `it has ${value.length + signatures.length} characters`;
+    }
     const order = JSON.parse(value) as HaltOrder;
     if (order.epoch !== epoch) return `it claims epoch ${order.epoch}`;
-    return log.admit({ order, signatures: JSON.parse(signatures) as HaltSignature[] }, null)?.detail ?? null;
+    return (
+      log.admit({ order, signatures: JSON.parse(signatures) as HaltSignature[] }, null)?.detail ??
+      null
+    );
   } catch (error) {
     return error instanceof Error ? error.message : String(error);
   }

@@ -1,12 +1,14 @@
 /**
- * Watches the halt record (`register`, the shared file of halt orders) for a process that runs programs or agents. It polls the
- * record, calls back to stop whatever a halt covers, and acknowledges the halt with the names of what did and did not
- * stop. It registers itself in the record, so that halt commands wait for that acknowledgement.
+ * Watches the halt record (`register`, the shared file of halt orders) for a process that runs
+ * programs or agents. It polls the record, calls back to stop whatever a halt covers, and
+ * acknowledges the halt with the names of what did and did not stop. It registers itself in the
+ * record, so that halt commands wait for that acknowledgement.
  *
- * Once the watcher's information is older than `LEASE_LIFE`, the halt state counts as unknown, which stops work like a halt.
- * There are two causes:
+ * Once the watcher's information is older than `LEASE_LIFE`, the halt state counts as unknown,
+ * which stops work like a halt. There are two causes:
  * - The record stays unreadable.
- * - This machine follows the halts of another, which has stopped sending leases (periodic permissions to work).
+ * - This machine follows the halts of another, which has stopped sending leases (periodic
+ *   permissions to work).
  */
 import type { HaltInForce, HaltLevel } from '../../../core/protocol/index.ts';
 import { haltId } from '../../../core/protocol/halts/halt-order.ts';
@@ -20,17 +22,24 @@ export interface HaltWatchSettings {
   readonly path: string;
   /** The name under which it acknowledges, such as `warden run/12` (a supervisor) or `mesh`. */
   readonly who: string;
-  /** The scopes, besides `global`, that cover all of this process's work, such as `run/12` or `client/acme`. */
+  /**
+   * The scopes, besides `global`, that cover all of this process's work, such as `run/12` or
+   * `client/acme`.
+   */
   readonly scopes?: readonly string[];
   /** Scopes that cover only part of its work. */
   readonly activityScopes?: readonly string[];
   /**
-   * The halt levels for which commands wait for its acknowledgement. Default: `all`. It is notified of every level regardless.
+   * The halt levels for which commands wait for its acknowledgement. Default: `all`. It is notified
+   * of every level regardless.
    */
   readonly answers?: AwaitedHaltLevels;
   /** An acknowledgement is expected while this process is alive. Default: the current process. */
   readonly process?: ProcessIdentity;
-  /** Path of the supervisor's list of process groups, which lets others kill them if no acknowledgement arrives. */
+  /**
+   * Path of the supervisor's list of process groups, which lets others kill them if no
+   * acknowledgement arrives.
+   */
   readonly record?: string;
 }
 
@@ -56,16 +65,23 @@ export interface HaltWatchCallbacks {
   caveat?(scope: string): string | null;
   /** Called when a halt is lifted. */
   over?(notice: HaltNotice): void;
-  /** Called when the halt state becomes unknown, because the record is unreadable or its lease has expired. */
+  /**
+   * Called when the halt state becomes unknown, because the record is unreadable or its lease has
+   * expired.
+   */
   blind(why: string): void;
   /** Called when the halt state is known again. */
   sees?(): void;
 }
 
-const STOPPED_MS_MAX = 1000; // how long an acknowledgement waits for work to stop; what still runs then is reported by name
+// How long an acknowledgement waits for work to stop; what still runs then is reported by name.
+const STOPPED_MS_MAX = 1000;
 
 export interface HaltWatch {
-  /** Reads the record immediately. Call it before rejecting work because of a halt that may already have ended. */
+  /**
+   * Reads the record immediately. Call it before rejecting work because of a halt that may already
+   * have ended.
+   */
   look(): void;
   /** Stops watching, after acknowledging any halt already seen. */
   close(): Promise<void>;
@@ -76,7 +92,11 @@ export function watchHalts(settings: HaltWatchSettings, callbacks: HaltWatchCall
   const { path, who, scopes = [] } = settings;
   const activeHalts = new Map<number, HaltNotice>();
   // The halts that are not acknowledged yet, each with the names of what it is stopping.
-  let stopping: { readonly epoch: number; readonly names: readonly string[]; readonly since: number }[] = [];
+  let stopping: {
+    readonly epoch: number;
+    readonly names: readonly string[];
+    readonly since: number;
+  }[] = [];
   let register: HaltRegister | null = null;
   let readAt = performance.now();
   let isUnknown = false;
@@ -93,7 +113,14 @@ export function watchHalts(settings: HaltWatchSettings, callbacks: HaltWatchCall
     for (const { order, level } of log) {
       const { epoch, scope, by, reason } = order;
       if (activeHalts.has(epoch) || !mayBeAffectedByHalt(scopes, scope)) continue;
-      const notice = { id: haltId(epoch), scope, level, by, reason, whole: scope === 'global' || scopes.includes(scope) };
+      const notice = {
+        id: haltId(epoch),
+        scope,
+        level,
+        by,
+        reason,
+        whole: scope === 'global' || scopes.includes(scope),
+      };
       activeHalts.set(epoch, notice);
       stopping.push({ epoch, names: callbacks.halt(notice), since: performance.now() });
     }
@@ -123,8 +150,9 @@ export function watchHalts(settings: HaltWatchSettings, callbacks: HaltWatchCall
 
   const hasPendingAck = (): boolean => stopping.length > 0 && register?.isInPlace === true;
 
-  // Reads the record, applies and acknowledges its halts, and reports when the halt state becomes unknown or known again.
-  // `register.heardAgo` is the age of the last lease from a followed machine, or 0 if there is no such machine.
+  // Reads the record, applies and acknowledges its halts, and reports when the halt state becomes
+  // unknown or known again. `register.heardAgo` is the age of the last lease from a followed
+  // machine, or 0 if there is no such machine.
   const look = (): void => {
     let why = 'no lease was received from the followed machine';
     try {
@@ -155,7 +183,9 @@ export function watchHalts(settings: HaltWatchSettings, callbacks: HaltWatchCall
     isUnknown = isPending || performance.now() - readAt >= LEASE_LIFE;
     if (isUnknown && !wasUnknown) {
       callbacks.blind(
-        isPending ? 'halted by `skein halt` while the halt record could not be written' : `for ${LEASE_LIFE} ms ${why}`,
+        isPending
+          ? 'halted by `skein halt` while the halt record could not be written'
+          : `for ${LEASE_LIFE} ms ${why}`,
       );
     }
     if (wasUnknown && !isUnknown) callbacks.sees?.();
@@ -164,23 +194,30 @@ export function watchHalts(settings: HaltWatchSettings, callbacks: HaltWatchCall
   look();
   const stopPolling = pollHaltRecord(path, {
     register: () => register,
-    /** `hasNews` is false only if the record was readable and unchanged, which counts as a successful read. */
+    /**
+     * `hasNews` is false only if the record was readable and unchanged, which counts as a
+     * successful read.
+     */
     polled(hasNews, at) {
       if (hasNews || isUnknown || hasFailed || stopping.length > 0) look();
       else readAt = at;
     },
   });
-  const keepAlive = setInterval(() => {}, 2 ** 30); // a registered process must stay alive to acknowledge
+  // A registered process must stay alive to acknowledge.
+  const keepAlive = setInterval(() => {}, 2 ** 30);
   return {
     look,
     async close() {
-      while (hasPendingAck()) await new Promise((resolve) => void setTimeout(resolve, HALT_POLL_MS));
+      while (hasPendingAck()) {
+        await new Promise((resolve) => void setTimeout(resolve, HALT_POLL_MS));
+      }
       stopPolling();
       clearInterval(keepAlive);
       try {
         if (register?.isInPlace === true) register.leave(who, settings.process);
       } catch {
-        // On a full disk the entry stays. The next halt sees that its process has ended and removes it.
+        // On a full disk the entry stays. The next halt sees that its process has ended and removes
+        // it.
       }
       register?.close();
     },

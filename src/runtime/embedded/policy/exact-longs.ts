@@ -1,8 +1,9 @@
 /**
- * Preserves integer literals beyond 2^53 when a Cedar policy is converted to JSON. JavaScript would round them, so the policy
- * would compare against a different number. `markLongs` replaces each such literal with a `decimal(...)` call that carries its
- * digits behind a unique marker. After the conversion, `unmarkLongs` replaces the call with `{ Long: digits }`. Strings and
- * comments are left unchanged.
+ * Preserves integer literals beyond 2^53 when a Cedar policy is converted to JSON. JavaScript would
+ * round them, so the policy would compare against a different number. `markLongs` replaces each
+ * such literal with a `decimal(...)` call that carries its digits behind a unique marker. After the
+ * conversion, `unmarkLongs` replaces the call with `{ Long: digits }`. Strings and comments are
+ * left unchanged.
  */
 
 const TOKEN = /"(?:[^"\\]|\\.)*"|\/\/[^\n]*|[A-Za-z_][A-Za-z0-9_]*|[0-9]+/gs;
@@ -19,7 +20,9 @@ export function markLongs(text: string): Marked {
   return {
     mark,
     text: text.replace(TOKEN, (token) =>
-      /^[0-9]/.test(token) && !Number.isSafeInteger(Number(token)) ? `decimal("${mark}${BigInt(token)}")` : token,
+      /^[0-9]/.test(token) && !Number.isSafeInteger(Number(token))
+        ? `decimal("${mark}${BigInt(token)}")`
+        : token,
     ),
   };
 }
@@ -30,7 +33,9 @@ export function unmarkLongs(json: unknown, mark: string): unknown {
   if (typeof json !== 'object' || json === null) return json;
   const digits = markedDigits(json, mark);
   if (digits !== null) return { Long: digits };
-  return Object.fromEntries(Object.entries(json).map(([name, each]) => [name, unmarkLongs(each, mark)]));
+  return Object.fromEntries(
+    Object.entries(json).map(([name, each]) => [name, unmarkLongs(each, mark)]),
+  );
 }
 
 function markedDigits({ decimal }: { readonly decimal?: unknown }, mark: string): string | null {

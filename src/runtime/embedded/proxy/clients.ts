@@ -1,6 +1,7 @@
 /**
- * Sends `fetch`, `WebSocket` and chosen clients of `node:http` through the proxy in the environment. Node's own support is missing
- * in some supported versions, proxies loopback, and prints the password of a malformed value.
+ * Sends `fetch`, `WebSocket` and chosen clients of `node:http` through the proxy in the
+ * environment. Node's own support is missing in some supported versions, proxies loopback, and
+ * prints the password of a malformed value.
  */
 import type { Agent, ClientRequest, ClientRequestArgs } from 'node:http';
 import type { AgentOptions } from 'node:https';
@@ -9,7 +10,10 @@ import { setEnvironmentData } from 'node:worker_threads';
 import { openTunnel, proxyRefusal } from './tunnel.ts';
 import { childProxyVariables, chooseProxy, type ProxyServer, socketAddress } from './variables.ts';
 
-/** Where every copy of undici, including Node's, finds its dispatcher: one symbol for each version of the interface. */
+/**
+ * Where every copy of undici, including Node's, finds its dispatcher: one symbol for each version
+ * of the interface.
+ */
 const DISPATCHERS = [2, 1].map((version) => Symbol.for(`undici.globalDispatcher.${version}`));
 
 type Handler = Record<string, ((...args: unknown[]) => unknown) | undefined>;
@@ -27,12 +31,17 @@ let followed: NodeJS.ProcessEnv | undefined;
 let hasWarned = false;
 
 /**
- * Makes `fetch` and `WebSocket` of this thread follow the proxy variables. Only Skein's own entry points call it. A worker thread
- * does so if its environment data has `skein.proxy`.
+ * Makes `fetch` and `WebSocket` of this thread follow the proxy variables. Only Skein's own entry
+ * points call it. A worker thread does so if its environment data has `skein.proxy`.
  */
 export function followProxyVariables(): void {
   const { env } = process;
-  if (followed !== undefined || !(env.https_proxy || env.HTTPS_PROXY || env.http_proxy || env.HTTP_PROXY)) return;
+  if (
+    followed !== undefined ||
+    !(env.https_proxy || env.HTTPS_PROXY || env.http_proxy || env.HTTP_PROXY)
+  ) {
+    return;
+  }
   followed = { ...env };
   setEnvironmentData('skein.proxy', true);
   Object.assign(env, childProxyVariables(env));
@@ -42,29 +51,44 @@ export function followProxyVariables(): void {
 }
 
 /** Like `fetch`, which otherwise gives up after five minutes without a byte. */
-export function fetchWithoutTimeouts(input: string | URL | Request, init?: RequestInit): Promise<Response> {
+export function fetchWithoutTimeouts(
+  input: string | URL | Request,
+  init?: RequestInit,
+): Promise<Response> {
   const timeouts = { headersTimeout: 0, bodyTimeout: 0 };
   const dispatcher: Dispatcher = {
-    dispatch: (request, handler) => globalDispatcher().dispatch({ ...request, ...timeouts }, handler),
+    dispatch: (request, handler) =>
+      globalDispatcher().dispatch({ ...request, ...timeouts }, handler),
   };
   return fetch(input, { ...init, dispatcher: dispatcher as never });
 }
 
 function globalDispatcher(): Dispatcher {
   void new Headers(); // loads Node's undici, which creates the dispatcher
-  return DISPATCHERS.map((key) => Reflect.get(globalThis, key) as Dispatcher | undefined).find(Boolean)!;
+  return DISPATCHERS.map((key) => Reflect.get(globalThis, key) as Dispatcher | undefined).find(
+    Boolean,
+  )!;
 }
 
-/** An agent for a client of `node:http` or `node:https`. Undefined unless this thread follows a proxy. */
+/**
+ * An agent for a client of `node:http` or `node:https`. Undefined unless this thread follows a
+ * proxy.
+ */
 export function createProxyAgent(protocol: string, options: AgentOptions = {}): Agent | undefined {
   if (followed === undefined) return undefined;
-  const agent = new (process.getBuiltinModule(protocol === 'https:' ? 'node:https' : 'node:http').Agent)(options) as Agent & {
+  const agent = new (process.getBuiltinModule(
+    protocol === 'https:' ? 'node:https' : 'node:http',
+  ).Agent)(options) as Agent & {
     addRequest(request: ClientRequest, target: ClientRequestArgs): void;
   };
   const addRequest = agent.addRequest.bind(agent);
   const connectDirectly = agent.createConnection.bind(agent);
   const toUrl = ({ host, port, socketPath }: ClientRequestArgs): URL =>
-    new URL(socketPath ? 'http://localhost' : `${protocol}//${isIPv6(host!) ? `[${host}]` : host}:${port}`);
+    new URL(
+      socketPath
+        ? 'http://localhost'
+        : `${protocol}//${isIPv6(host!) ? `[${host}]` : host}:${port}`,
+    );
   return Object.assign(agent, {
     addRequest(request: ClientRequest, target: ClientRequestArgs): void {
       const url = toUrl(target);
@@ -81,7 +105,10 @@ export function createProxyAgent(protocol: string, options: AgentOptions = {}): 
   });
 }
 
-/** Node does not export undici's classes, so the two connection pools are built with the class of its dispatcher. */
+/**
+ * Node does not export undici's classes, so the two connection pools are built with the class of
+ * its dispatcher.
+ */
 function routeDispatcher(dispatcher: Dispatcher): void {
   const Pools = dispatcher.constructor as new (options: object) => Dispatcher;
   // Under `NODE_USE_ENV_PROXY`, that class would apply the variables again.
@@ -101,11 +128,17 @@ function routeDispatcher(dispatcher: Dispatcher): void {
     }
     explainRefusedLogin(handler, proxy, url);
     const headers = { ...request.headers, host: url.host, ...proxy.headers };
-    return direct.dispatch({ ...request, origin: proxy.url.origin, path: url.origin + request.path, headers }, handler);
+    return direct.dispatch(
+      { ...request, origin: proxy.url.origin, path: url.origin + request.path, headers },
+      handler,
+    );
   };
 }
 
-/** `fetch` turns the status 407 into an error without a message. The callback's name depends on the version of undici. */
+/**
+ * `fetch` turns the status 407 into an error without a message. The callback's name depends on the
+ * version of undici.
+ */
 function explainRefusedLogin(handler: Handler, proxy: ProxyServer, url: URL): void {
   for (const name of ['onHeaders', 'onResponseStart']) {
     const original = handler[name]?.bind(handler);
@@ -117,18 +150,24 @@ function explainRefusedLogin(handler: Handler, proxy: ProxyServer, url: URL): vo
   }
 }
 
-/** Plain HTTP is sent to the proxy as a request, because most proxies open tunnels only to port 443. */
+/**
+ * Plain HTTP is sent to the proxy as a request, because most proxies open tunnels only to port 443.
+ */
 function canForward(proxy: ProxyServer | Error | null, url: URL): proxy is ProxyServer {
   return url.protocol === 'http:' && !(proxy instanceof Error) && proxy?.url.protocol === 'http:';
 }
 
 function connect(url: URL, done: Connected, tlsOptions?: object): void {
   const proxy = findProxy(url)!;
-  const opened = proxy instanceof Error ? Promise.reject(proxy) : openTunnel(proxy, url, tlsOptions);
+  const opened =
+    proxy instanceof Error ? Promise.reject(proxy) : openTunnel(proxy, url, tlsOptions);
   opened.then((socket) => done(null, socket), done);
 }
 
-/** A malformed variable fails only the connections that need it, so that commands such as `skein halt` still work. */
+/**
+ * A malformed variable fails only the connections that need it, so that commands such as
+ * `skein halt` still work.
+ */
 function findProxy(url: URL): ProxyServer | Error | null {
   try {
     return chooseProxy(url, followed!);

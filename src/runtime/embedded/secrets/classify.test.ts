@@ -2,7 +2,8 @@ import { tmpdir } from 'node:os';
 import { expect, it } from 'vitest';
 import { secretsIn } from './classify.ts';
 
-const found = (name: string, value: string) => secretsIn([name], { [name]: value }).map((secret) => secret.value);
+const found = (name: string, value: string) =>
+  secretsIn([name], { [name]: value }).map((secret) => secret.value);
 
 it.each([
   ['NODE_ENV', 'production'],
@@ -37,11 +38,17 @@ it.each([
   ['CONNECTION', 'Server=db;User Id=sa;Password=dummy-value;', 'dummy-value'],
   ['ANTHROPIC_CUSTOM_HEADERS', 'Authorization: Bearer dummy-value', 'dummy-value'],
   ['ACCOUNT', '{"type": "service_account", "client_secret": "dummy-value"}', 'dummy-value'],
-  ['DEPLOY_KEY', '-----BEGIN DUMMY-----\ndummy00001111222233\n-----END DUMMY-----', 'dummy00001111222233'],
+  [
+    'DEPLOY_KEY',
+    '-----BEGIN DUMMY-----\ndummy00001111222233\n-----END DUMMY-----',
+    'dummy00001111222233',
+  ],
 ])('the environment variable %s=%j is classified as a secret', (name, value, secret) => {
   expect(found(name, value)).toContain(secret);
 });
 
 it('treats only the password of a URL as a secret, so that its host can be shown', () => {
-  expect(found('DATABASE_URL', 'postgres://app:dummy-value@db.example.org/app')).toEqual(['dummy-value']);
+  expect(found('DATABASE_URL', 'postgres://app:dummy-value@db.example.org/app')).toEqual([
+    'dummy-value',
+  ]);
 });

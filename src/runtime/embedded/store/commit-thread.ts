@@ -1,7 +1,8 @@
 /**
- * The worker thread that writes a store's commits to SQLite. Each request is a group of commits, written as one transaction and
- * answered by one reply. The next transaction is written while the previous one is being synced, and no reply is sent before the
- * data it depends on is durable. A store is closed after its first failure.
+ * The worker thread that writes a store's commits to SQLite. Each request is a group of commits,
+ * written as one transaction and answered by one reply. The next transaction is written while the
+ * previous one is being synced, and no reply is sent before the data it depends on is durable. A
+ * store is closed after its first failure.
  *
  *   group 1  write ──▶ sync ──────▶ committed
  *   group 2            write ──▶    sync ──────▶ committed
@@ -13,13 +14,15 @@ import { storeError } from './database.ts';
 import type { CommitThreadData, FromCommitThread, ToCommitThread } from './messages.ts';
 import { Partition } from './partition.ts';
 
-const WITNESS_MS = 10_000; // how often the witness countersigns; it cannot detect the loss of entries newer than this
+// How often the witness countersigns; it cannot detect the loss of entries newer than this.
+const WITNESS_MS = 10_000;
 
 serve(workerData as CommitThreadData, parentPort!);
 
 /**
- * Opens one store file, sends its records to the main thread, and then handles the requests on `port`. `Partition` is the open
- * file, and does all of the SQL. It is unrelated to the partitions of a cluster.
+ * Opens one store file, sends its records to the main thread, and then handles the requests on
+ * `port`. `Partition` is the open file, and does all of the SQL. It is unrelated to the partitions
+ * of a cluster.
  */
 function serve(data: CommitThreadData, port: MessagePort): void {
   /** Replies to send once everything written so far has been synced. */
@@ -37,7 +40,8 @@ function serve(data: CommitThreadData, port: MessagePort): void {
     hasFailed = true;
     const { code, message } = storeError(data.path, error);
     reply({ kind: 'failed', code, message });
-    port.removeAllListeners('message'); // the next group may already be queued, and must not be written now that this one is lost
+    // The next group may already be queued, and must not be written now that this one is lost.
+    port.removeAllListeners('message');
     port.close();
   }
 
@@ -46,7 +50,10 @@ function serve(data: CommitThreadData, port: MessagePort): void {
     const { incarnation, ledgerLength } = partition;
     for (const page of partition.recordPages()) reply({ kind: 'page', page });
     reply({ kind: 'opened', incarnation, ledgerLength });
-    const witnessTimer = data.witness === null ? undefined : setInterval(() => partition.submitToWitness(), WITNESS_MS).unref();
+    const witnessTimer =
+      data.witness === null
+        ? undefined
+        : setInterval(() => partition.submitToWitness(), WITNESS_MS).unref();
     maintainSoon(partition);
     port.on('message', (message: ToCommitThread) => {
       if (message.kind === 'commit') {
@@ -69,7 +76,10 @@ function serve(data: CommitThreadData, port: MessagePort): void {
     replyFailed(error);
   }
 
-  function commit(partition: Partition, { buffer, length, first, last }: ToCommitThread & { kind: 'commit' }): void {
+  function commit(
+    partition: Partition,
+    { buffer, length, first, last }: ToCommitThread & { kind: 'commit' },
+  ): void {
     try {
       partition.commit(buffer, length, first, last);
       pendingReplies.push(() => reply({ kind: 'committed', buffer }, [buffer]));
@@ -82,8 +92,8 @@ function serve(data: CommitThreadData, port: MessagePort): void {
   }
 
   /**
-   * Schedules history maintenance (compressing and pruning old rows), one step per event loop turn so that commits continue in
-   * between.
+   * Schedules history maintenance (compressing and pruning old rows), one step per event loop turn
+   * so that commits continue in between.
    */
   function maintainSoon(partition: Partition): void {
     if (maintenance !== null || !partition.isHistoryDue) return;
@@ -115,10 +125,13 @@ function serve(data: CommitThreadData, port: MessagePort): void {
   }
 
   /**
-   * Reads records and replies without waiting for the sync. That is safe, because the host withholds any output until the commit
-   * that it depends on is durable.
+   * Reads records and replies without waiting for the sync. That is safe, because the host
+   * withholds any output until the commit that it depends on is durable.
    */
-  function readRecords(partition: Partition, { call, queries }: ToCommitThread & { kind: 'records' }): void {
+  function readRecords(
+    partition: Partition,
+    { call, queries }: ToCommitThread & { kind: 'records' },
+  ): void {
     try {
       reply({ kind: 'records', call, answers: partition.read(queries) });
     } catch (error) {
@@ -127,8 +140,9 @@ function serve(data: CommitThreadData, port: MessagePort): void {
     }
   }
 
-  // Replies with ledger entries, once everything written so far is durable. `call` is the id of the request. A `scrub`, which
-  // purges deleted data from the file, replies in the same way with no entries.
+  // Replies with ledger entries, once everything written so far is durable. `call` is the id of the
+  // request. A `scrub`, which purges deleted data from the file, replies in the same way with no
+  // entries.
   function read(call: number, readEntries: () => readonly LedgerEntry[]): void {
     try {
       const entries = readEntries();

@@ -4,8 +4,10 @@ import { Worker } from 'node:worker_threads';
 import { compileCache } from '../compile-cache.ts';
 import type { CommitThreadData } from './messages.ts';
 
-const NO_WARNINGS = ['--disable-warning=ExperimentalWarning']; // Node 22 would print a warning that node:sqlite is experimental
-// Compression buffers are freed only by garbage collection, which a large young generation would delay.
+// Node 22 would print a warning that node:sqlite is experimental.
+const NO_WARNINGS = ['--disable-warning=ExperimentalWarning'];
+// Compression buffers are freed only by garbage collection, which a large young generation would
+// delay.
 const LIMITS = { maxYoungGenerationSizeMb: 6 };
 
 export function startCommitThread(workerData: CommitThreadData): Worker {

@@ -6,7 +6,8 @@ import { openForWriting, storeError } from './database.ts';
 it('syncs the write-ahead log at every commit', () => {
   const directory = temporaryDirectory('pragma');
   const database = openForWriting(join(directory, 'store.db'));
-  const value = (name: string): unknown => Object.values(database.prepare(`PRAGMA ${name}`).get()!)[0];
+  const value = (name: string): unknown =>
+    Object.values(database.prepare(`PRAGMA ${name}`).get()!)[0];
   expect(value('journal_mode')).toBe('wal');
   expect(value('synchronous')).toBe(2);
   expect(value('fullfsync')).toBe(1);

@@ -1,10 +1,11 @@
 /**
- * Encryption at rest for the store of a single-process fleet. Values are encrypted ("sealed") with a data key. The file
- * `store.key` beside the store contains that key, itself encrypted ("wrapped") with the user's master key.
+ * Encryption at rest for the store of a single-process fleet. Values are encrypted ("sealed") with
+ * a data key. The file `store.key` beside the store contains that key, itself encrypted ("wrapped")
+ * with the user's master key.
  *
- * Readers see plaintext through temporary views that have the same names as the tables, and so shadow them. Writers encrypt
- * values themselves, and address the real tables as `main.record` and so on. Data stored before the key existed is read
- * unchanged.
+ * Readers see plaintext through temporary views that have the same names as the tables, and so
+ * shadow them. Writers encrypt values themselves, and address the real tables as `main.record` and
+ * so on. Data stored before the key existed is read unchanged.
  */
 import { createHmac, randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
@@ -21,7 +22,8 @@ import { defineExpanded } from './large-values.ts';
 export const KEY_FILE = 'store.key';
 const FORMAT = 1;
 const TEXT_MARK = 'sealed.3.';
-const BYTES_MARK = Buffer.of(0xff, 0x53, 0x4b, 0x31); // prefix of encrypted bytes; neither UTF-8 nor Zstandard starts like this
+// Prefix of encrypted bytes; neither UTF-8 nor Zstandard starts like this.
+const BYTES_MARK = Buffer.of(0xff, 0x53, 0x4b, 0x31);
 
 interface KeyFile {
   readonly format: number;
@@ -56,21 +58,29 @@ export class DataKey {
   }
 
   sealText(plain: Uint8Array | string): string {
-    return TEXT_MARK + this.seal(typeof plain === 'string' ? Buffer.from(plain) : plain).toString('base64');
+    return (
+      TEXT_MARK +
+      this.seal(typeof plain === 'string' ? Buffer.from(plain) : plain).toString('base64')
+    );
   }
 
   /**
-   * Decrypts bytes. Plaintext is returned unchanged. Ciphertext that was tampered with is also returned unchanged, and a later
-   * check of the data's hash rejects it.
+   * Decrypts bytes. Plaintext is returned unchanged. Ciphertext that was tampered with is also
+   * returned unchanged, and a later check of the data's hash rejects it.
    */
   open(stored: Uint8Array): Buffer {
     const bytes = asBuffer(stored);
     const isSealed = BYTES_MARK.equals(bytes.subarray(0, BYTES_MARK.length));
-    return (isSealed ? this.#key.open(bytes.subarray(BYTES_MARK.length), BYTES_MARK)?.plain : null) ?? bytes;
+    return (
+      (isSealed ? this.#key.open(bytes.subarray(BYTES_MARK.length), BYTES_MARK)?.plain : null) ??
+      bytes
+    );
   }
 
   openText(stored: string): string {
-    return stored.startsWith(TEXT_MARK) ? this.open(Buffer.from(stored.slice(TEXT_MARK.length), 'base64')).toString() : stored;
+    return stored.startsWith(TEXT_MARK)
+      ? this.open(Buffer.from(stored.slice(TEXT_MARK.length), 'base64')).toString()
+      : stored;
   }
 }
 
@@ -79,8 +89,9 @@ export function isEncrypted(directory: string): boolean {
 }
 
 /**
- * Gives a host's directory a data key unless it has one. `source` says where the master key is, such as `env:NAME`. `hasData` is
- * true if the directory already contains unencrypted data. Throws `SkeinError` if the master key is missing or wrong.
+ * Gives a host's directory a data key unless it has one. `source` says where the master key is,
+ * such as `env:NAME`. `hasData` is true if the directory already contains unencrypted data. Throws
+ * `SkeinError` if the master key is missing or wrong.
  */
 export function encryptDirectory(directory: string, source: string, hasData = false): void {
   const master = localMasterKey(source);
@@ -113,17 +124,23 @@ function writeKeyFile(directory: string, file: KeyFile): void {
 }
 
 /**
- * Returns the data key of a host's directory, or null if it is not encrypted. Throws `StoreError` if no master key unwraps it.
+ * Returns the data key of a host's directory, or null if it is not encrypted. Throws `StoreError`
+ * if no master key unwraps it.
  */
 export function loadDataKey(directory: string): DataKey | null {
   const file = readKeyFile(directory);
   if (file === null) return null;
   const known = dataKeyCache.get(file.wrapped);
   if (known !== undefined) return known;
-  for (const source of [file.source, process.env['SKEIN_KEY_SOURCE'] ?? 'env:SKEIN_ENCRYPTION_KEY']) {
+  for (const source of [
+    file.source,
+    process.env['SKEIN_KEY_SOURCE'] ?? 'env:SKEIN_ENCRYPTION_KEY',
+  ]) {
     try {
       const bytes = localMasterKey(source).unwrap(file.wrapped);
-      if (bytes !== null) return dataKeyCache.set(file.wrapped, new DataKey(bytes)).get(file.wrapped)!;
+      if (bytes !== null) {
+        return dataKeyCache.set(file.wrapped, new DataKey(bytes)).get(file.wrapped)!;
+      }
     } catch (error) {
       if (!(error instanceof SkeinError)) throw error;
     }
@@ -133,8 +150,9 @@ export function loadDataKey(directory: string): DataKey | null {
 }
 
 /**
- * Creates the views through which a connection reads decrypted columns with their large values. Every connection that reads records
- * or the journal needs them. The store's tables must already exist.
+ * Creates the views through which a connection reads decrypted columns with their large values.
+ * Every connection that reads records or the journal needs them. The store's tables must already
+ * exist.
  */
 export function decodeReads(database: DatabaseSync, path: string): void {
   const key = basename(path) === 'store.db' ? loadDataKey(dirname(path)) : null;
@@ -164,14 +182,21 @@ export function decodeReads(database: DatabaseSync, path: string): void {
       SELECT realm, host, first, count, leaves, nodes, headers, body_hashes, ends, unsealed(bodies) AS bodies FROM main.segment`);
 }
 
-/** Removes the views of `decodeReads` meanwhile. VACUUM needs that, because it would try to rebuild a table's indexes on its view. */
+/**
+ * Removes the views of `decodeReads` meanwhile. VACUUM needs that, because it would try to rebuild
+ * a table's indexes on its view.
+ */
 export function withoutViews(database: DatabaseSync, work: () => void): void {
-  const views = database.prepare(`SELECT name, sql FROM temp.sqlite_schema WHERE type = 'view'`).all();
+  const views = database
+    .prepare(`SELECT name, sql FROM temp.sqlite_schema WHERE type = 'view'`)
+    .all();
   for (const { name } of views) database.exec(`DROP VIEW temp.${String(name)}`);
   try {
     work();
   } finally {
-    for (const { sql } of views) database.exec(String(sql).replace('CREATE VIEW', 'CREATE TEMP VIEW'));
+    for (const { sql } of views) {
+      database.exec(String(sql).replace('CREATE VIEW', 'CREATE TEMP VIEW'));
+    }
   }
 }
 
@@ -181,7 +206,10 @@ export function encryptForStore(database: DatabaseSync, plain: Uint8Array): Uint
 }
 
 /** Like `encryptForStore`, for a text column. */
-export function encryptTextForStore<T extends Uint8Array | string>(database: DatabaseSync, plain: T): T | string {
+export function encryptTextForStore<T extends Uint8Array | string>(
+  database: DatabaseSync,
+  plain: T,
+): T | string {
   return keyByConnection.get(database)?.sealText(plain) ?? plain;
 }
 
@@ -203,10 +231,15 @@ function readKeyFile(directory: string): KeyFile | null {
     // The invalid file is reported below.
   }
   if ((file?.format ?? 0) > FORMAT) {
-    throw new NewerStoreError(`${path} has format ${file!.format}, this version reads ${FORMAT}: use a newer Skein`);
+    throw new NewerStoreError(
+      `${path} has format ${file!.format}, this version reads ${FORMAT}: use a newer Skein`,
+    );
   }
   if (typeof file?.source !== 'string' || typeof file.wrapped !== 'string') {
-    throw new StoreError('corrupt', `the key file ${path} cannot be read: restore it from a backup`);
+    throw new StoreError(
+      'corrupt',
+      `the key file ${path} cannot be read: restore it from a backup`,
+    );
   }
   return file as KeyFile;
 }

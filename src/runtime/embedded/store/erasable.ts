@@ -1,6 +1,6 @@
 /**
- * The store operations needed to erase or export a user's data, and their SQLite implementation. Reads are paged, so a running
- * host is not blocked.
+ * The store operations needed to erase or export a user's data, and their SQLite implementation.
+ * Reads are paged, so a running host is not blocked.
  */
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -40,22 +40,26 @@ const ALL_TIME = { from: 0, to: Number.MAX_SAFE_INTEGER };
 
 export interface ErasableStore {
   /**
-   * The cipher for the values in the `writes` of journal rows, or null if they need no decryption. Everything else that this
-   * interface returns is already plaintext.
+   * The cipher for the values in the `writes` of journal rows, or null if they need no decryption.
+   * Everything else that this interface returns is already plaintext.
    */
   readonly cipher: StoreCipher | null;
   readonly blobs: Pick<Blobs, 'get'>;
   records(query: StoreQuery): Promise<readonly StoredWrite[]>;
-  /** Lists up to `limit` keys of a table that follow the key `after`, in order, without reading their values. */
+  /**
+   * Lists up to `limit` keys of a table that follow the key `after`, in order, without reading
+   * their values.
+   */
   keys(table: TableName, after: string, limit: number): Promise<readonly string[]>;
   /**
-   * Yields journal rows in order: all of them, or at least those that have one of the `keys` of `erasure-keys.ts`. A key that is
-   * added to the set meanwhile applies to the later rows.
+   * Yields journal rows in order: all of them, or at least those that have one of the `keys` of
+   * `erasure-keys.ts`. A key that is added to the set meanwhile applies to the later rows.
    */
   journal(keys?: ReadonlySet<string>): AsyncIterable<readonly JournalRow[]>;
   /**
-   * Yields the ledger entries whose bodies pass `mayMatch`. To skip entries in bulk, `mayMatch` may also be called with several
-   * bodies concatenated. With `keys`, which are message ids and users' hashes, it may omit the entries that have none of them.
+   * Yields the ledger entries whose bodies pass `mayMatch`. To skip entries in bulk, `mayMatch` may
+   * also be called with several bodies concatenated. With `keys`, which are message ids and users'
+   * hashes, it may omit the entries that have none of them.
    */
   entries(
     mayMatch: (bodies: Buffer) => boolean,
@@ -66,24 +70,36 @@ export interface ErasableStore {
    * once the ledger records the erasure. It is idempotent.
    */
   eraseParts(parts: ErasedParts): Promise<void>;
-  /** Removes these messages from the search index. Call it after `eraseParts`, or they would be indexed again. */
+  /**
+   * Removes these messages from the search index. Call it after `eraseParts`, or they would be
+   * indexed again.
+   */
   unindex(ids: readonly string[]): Promise<void>;
   /**
-   * Deletes unreferenced blobs. An ordinary blob must also be old enough. A blob whose hash is in `erased` is deleted however new
-   * it is, unless it was stored again after the time `since`. So is a blob that the store has recorded for `user`.
+   * Deletes unreferenced blobs. An ordinary blob must also be old enough. A blob whose hash is in
+   * `erased` is deleted however new it is, unless it was stored again after the time `since`. So is
+   * a blob that the store has recorded for `user`.
    *
-   * Returns the number of unreferenced blobs that are too recent to delete and may be the user's, because their origin is unknown.
+   * Returns the number of unreferenced blobs that are too recent to delete and may be the user's,
+   * because their origin is unknown.
    */
   sweepBlobs(erased: readonly string[], since: number, user?: string): Promise<number>;
   /** Resolves once the deleted data is gone from all of the store's files. */
   scrub(): Promise<void>;
 }
 
-/** Implements `ErasableStore` for a SQLite file. `store` must be the open store for the file at `path`. */
-export function sqliteErasable(path: string, store: Pick<SqliteStore, 'scrub' | 'openedAt'>): ErasableStore {
+/**
+ * Implements `ErasableStore` for a SQLite file. `store` must be the open store for the file at
+ * `path`.
+ */
+export function sqliteErasable(
+  path: string,
+  store: Pick<SqliteStore, 'scrub' | 'openedAt'>,
+): ErasableStore {
   /**
-   * Older journal rows are archived in compressed blocks, and the blocks that cover the same commits form a numbered group. For
-   * each group that `journal()` has read, this has the position of its last row, which tells `eraseParts` where to look first.
+   * Older journal rows are archived in compressed blocks, and the blocks that cover the same
+   * commits form a numbered group. For each group that `journal()` has read, this has the position
+   * of its last row, which tells `eraseParts` where to look first.
    */
   const groupEnds = new Map<number, Position>();
   return {
@@ -95,7 +111,9 @@ export function sqliteErasable(path: string, store: Pick<SqliteStore, 'scrub' | 
       const sql = `SELECT json_group_array(key) AS keys FROM (
         SELECT key FROM main.record WHERE (realm, host) = (SELECT realm, host FROM host) AND room = ? AND "table" = ? AND key > ?
         ORDER BY key LIMIT ?)`;
-      const { keys } = withSnapshot(path, (database) => database.prepare(sql).get(room, table, after, limit)!);
+      const { keys } = withSnapshot(path, (database) =>
+        database.prepare(sql).get(room, table, after, limit)!,
+      );
       return JSON.parse(String(keys)) as string[];
     },
     async *journal(keys) {
@@ -103,7 +121,10 @@ export function sqliteErasable(path: string, store: Pick<SqliteStore, 'scrub' | 
       for (let cursor: Cursor | null = { ...START, group: 0 }; cursor !== null; await nextTurn()) {
         const last: Cursor = cursor;
         const { after, rows, next } = withSnapshot(path, (database) => {
-          const start: Cursor = { ...last, group: groups?.skipAfter(database, last.group) ?? last.group };
+          const start: Cursor = {
+            ...last,
+            group: groups?.skipAfter(database, last.group) ?? last.group,
+          };
           return { after: start, ...rowsAfter(database, ALL_TIME, start) };
         });
         const isArchived = next !== null && next.group > after.group;
@@ -139,15 +160,25 @@ export function sqliteErasable(path: string, store: Pick<SqliteStore, 'scrub' | 
     },
     unindex: (ids) => changeSearchFile(path, (tables) => tables.erase(ids)),
     async sweepBlobs(names, since) {
-      // Unreferenced blobs from before this time are garbage. A blob that is recent and was stored since this process opened the
-      // store is kept, because it may belong to a running activity that has not committed yet.
+      // Unreferenced blobs from before this time are garbage. A blob that is recent and was stored
+      // since this process opened the store is kept, because it may belong to a running activity
+      // that has not committed yet.
       const before = Math.max(store.openedAt, Date.now() - LIVE_BLOB_AGE_MS_MIN);
       if (existsSync(join(dirname(path), 'blobs'))) {
-        await onPruneThread({ kind: 'blobs', path, before, erased: { names, since }, assume: null });
+        await onPruneThread({
+          kind: 'blobs',
+          path,
+          before,
+          erased: { names, since },
+          assume: null,
+        });
       }
       return 0; // this process knows the user of every blob that it has stored
     },
-    scrub: () => new Promise((resolve, reject) => store.scrub((error) => (error === null ? resolve() : reject(error)))),
+    scrub: () =>
+      new Promise((resolve, reject) =>
+        store.scrub((error) => (error === null ? resolve() : reject(error))),
+      ),
   };
 }
 
@@ -159,7 +190,10 @@ function blocksWithout(database: DatabaseSync, keys: ReadonlySet<string>): Reado
   return new Set([...first!].filter((block) => second!.has(block) && !matching.has(block)));
 }
 
-/** Finds the archived groups that may have one of the keys. It searches the index again when the set has grown. */
+/**
+ * Finds the archived groups that may have one of the keys. It searches the index again when the set
+ * has grown.
+ */
 class WantedGroups {
   readonly #keys: ReadonlySet<string>;
   #keyCount = -1;
@@ -176,7 +210,9 @@ class WantedGroups {
     this.#keyCount = this.#keys.size;
 
     let last = group;
-    const blocks = database.prepare('SELECT id, first, live FROM archive WHERE kind IN (1, 2) AND first > ? ORDER BY first');
+    const blocks = database.prepare(
+      'SELECT id, first, live FROM archive WHERE kind IN (1, 2) AND first > ? ORDER BY first',
+    );
     for (const { id, first, live } of blocks.iterate(group)) {
       if (live !== 0 && !this.#skipped.has(Number(id))) return Number(first) - 1;
       last = Number(first);
@@ -185,7 +221,10 @@ class WantedGroups {
   }
 }
 
-/** Returns the matching entries of one page of the ledger, and the index at which the next page starts, or null at the end. */
+/**
+ * Returns the matching entries of one page of the ledger, and the index at which the next page
+ * starts, or null at the end.
+ */
 function entriesFrom(
   database: DatabaseSync,
   from: number,
@@ -207,15 +246,16 @@ function entriesFrom(
 }
 
 /**
- * Rewrites the journal without `parts`. Recent rows are rewritten before archived blocks. The commit thread moves rows only from
- * recent to archived, so in this order no row is missed.
+ * Rewrites the journal without `parts`. Recent rows are rewritten before archived blocks. The
+ * commit thread moves rows only from recent to archived, so in this order no row is missed.
  */
 async function rewriteJournal(
   database: DatabaseSync,
   parts: ErasedParts,
   groupEnds: ReadonlyMap<number, Position>,
 ): Promise<void> {
-  // Each item of `parts` is a row's incarnation, sequence and class, followed by the indexes of the parts to erase from that row.
+  // Each item of `parts` is a row's incarnation, sequence and class, followed by the indexes of the
+  // parts to erase from that row.
   const partsByRow = new Map(parts.map((one) => [one.slice(0, 3).join(), one.slice(3)]));
   const erase = (row: JournalRow): JournalRow | null => {
     const rowKey = [row.incarnation, row.sequence, row.class].join();
@@ -223,7 +263,8 @@ async function rewriteJournal(
     partsByRow.delete(rowKey);
     return positions === undefined ? null : withoutParts(row, positions);
   };
-  const byKey = '(realm, host) = (SELECT realm, host FROM host) AND incarnation = ? AND sequence = ? AND class = ?';
+  const byKey =
+    '(realm, host) = (SELECT realm, host FROM host) AND incarnation = ? AND sequence = ? AND class = ?';
   const [updateRow, updateBlock] = [
     `UPDATE main.journal SET inputs = ?, writes = ?, inputs_refs = NULL, writes_refs = NULL WHERE ${byKey}`,
     'UPDATE archive SET bytes = ?, data = ? WHERE id = ?',
@@ -242,16 +283,22 @@ async function rewriteJournal(
       );
     }
   });
-  // A row is usually in the first group that was read and does not end before it. One that was archived since is in a new group.
+  // A row is usually in the first group that was read and does not end before it. One that was
+  // archived since is in a new group.
   const ends = [...groupEnds].toSorted(([a], [b]) => a - b);
   const likely = parts.flatMap(
-    ([incarnation, sequence]) => ends.find(([, end]) => comparePositions({ incarnation, sequence }, end) <= 0)?.[0] ?? [],
+    ([incarnation, sequence]) =>
+      ends.find(([, end]) => comparePositions({ incarnation, sequence }, end) <= 0)?.[0] ?? [],
   );
-  const newestFirst = database.prepare('SELECT DISTINCT first FROM archive WHERE kind > 0 ORDER BY first DESC').all();
+  const newestFirst = database
+    .prepare('SELECT DISTINCT first FROM archive WHERE kind > 0 ORDER BY first DESC')
+    .all();
   for (const group of new Set([...likely, ...newestFirst.map(({ first }) => Number(first))])) {
     if (partsByRow.size === 0) return;
     transaction(database, () => {
-      for (const { id } of database.prepare('SELECT id FROM archive WHERE kind IN (1, 2) AND first = ?').all(group)) {
+      for (const { id } of database
+        .prepare('SELECT id FROM archive WHERE kind IN (1, 2) AND first = ?')
+        .all(group)) {
         const rowsLeft = partsByRow.size;
         const rows = readJournalBlock(database, Number(id)).map((row) => erase(row) ?? row);
         if (partsByRow.size === rowsLeft) continue;

@@ -1,4 +1,7 @@
-/** Verifies the tables of `large-values.ts`: each value against its hash, and each count against the rows that refer to the value. */
+/**
+ * Verifies the tables of `large-values.ts`: each value against its hash, and each count against the
+ * rows that refer to the value.
+ */
 import { hash } from 'node:crypto';
 import type { DatabaseSync } from 'node:sqlite';
 import { decryptFromStore } from './encryption.ts';
@@ -14,7 +17,12 @@ const VALUES = `
   SELECT id, value, hash, refs FROM large_value LEFT JOIN large_value_count USING (id)
   UNION ALL SELECT id, NULL, hash, refs FROM large_value_count WHERE id NOT IN (SELECT id FROM large_value)`;
 
-type StoredValue = { id: number; value: Uint8Array | null; hash: Uint8Array | null; refs: number | null };
+type StoredValue = {
+  id: number;
+  value: Uint8Array | null;
+  hash: Uint8Array | null;
+  refs: number | null;
+};
 /** `first` names one of the rows that refer to a value. */
 type Uses = { count: number; readonly first: string };
 
@@ -44,13 +52,19 @@ export function* findDamagedLargeValues(database: DatabaseSync): Generator<strin
   for (const id of uses.keys()) yield describe(id, 'is missing');
 }
 
-function findProblem(database: DatabaseSync, { value, hash: expected, refs }: StoredValue, count: number): string | null {
+function findProblem(
+  database: DatabaseSync,
+  { value, hash: expected, refs }: StoredValue,
+  count: number,
+): string | null {
   if (value === null) return 'is missing';
   if (expected === null) return 'has lost its hash and its reference count';
   if (refs !== count) return `has a reference count of ${refs} instead of ${count}`;
   if (count === 0) return 'was not deleted with its last reference';
   try {
-    return hash('sha256', decryptFromStore(database, value), 'buffer').equals(expected) ? null : 'does not match its hash';
+    return hash('sha256', decryptFromStore(database, value), 'buffer').equals(expected)
+      ? null
+      : 'does not match its hash';
   } catch {
     return 'cannot be decrypted';
   }

@@ -1,6 +1,7 @@
 /**
- * Moves the large values of a commit into the table of `large-values.ts`. A large value is a string, array or object of several
- * kilobytes that contains no other. The search decides only how much is shared: any bytes are restored exactly.
+ * Moves the large values of a commit into the table of `large-values.ts`. A large value is a
+ * string, array or object of several kilobytes that contains no other. The search decides only how
+ * much is shared: any bytes are restored exactly.
  */
 import { hash } from 'node:crypto';
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
@@ -9,7 +10,10 @@ import { decryptFromStore, encryptForStore } from './encryption.ts';
 import { type Reference, ReferenceCounts } from './large-values.ts';
 import { LARGE_VALUE_BYTES } from './packing.ts';
 
-/** Not valid anywhere in JSON, so a reader that bypasses the views cannot mistake a column for a whole one. */
+/**
+ * Not valid anywhere in JSON, so a reader that bypasses the views cannot mistake a column for a
+ * whole one.
+ */
 const PLACEHOLDER = Uint8Array.of(1);
 const DEPTH_MAX = 3;
 const QUOTE = 0x22;
@@ -61,7 +65,9 @@ export class LargeValueWriter {
     this.#insert = database.prepare(
       `INSERT INTO large_value VALUES (1 + max(${lastId('large_value')}, ${lastId('large_value_count')}), ?)`,
     );
-    this.#retire = database.prepare(`UPDATE large_value_count SET hash = CAST('damaged ' || id AS BLOB) WHERE id = ?`);
+    this.#retire = database.prepare(
+      `UPDATE large_value_count SET hash = CAST('damaged ' || id AS BLOB) WHERE id = ?`,
+    );
     this.#insertCount = database.prepare('INSERT INTO large_value_count VALUES (?, ?, 0)');
   }
 
@@ -73,13 +79,16 @@ export class LargeValueWriter {
   }
 
   /**
-   * Call it after `record` for the commit's writes. Inputs refer only to values that are stored already, because a long list of
-   * small inputs would pass for a large value.
+   * Call it after `record` for the commit's writes. Inputs refer only to values that are stored
+   * already, because a long list of small inputs would pass for a large value.
    */
   journalRow(inputs: Uint8Array, writes: Uint8Array): readonly [inputs: Column, writes: Column] {
     const written = this.#written.filter(({ start }) => start >= writes.byteOffset);
     this.#written = [];
-    return [this.#replace(inputs, written.length === 0 ? [] : this.#match(inputs, false)), this.#replace(writes, written)];
+    return [
+      this.#replace(inputs, written.length === 0 ? [] : this.#match(inputs, false)),
+      this.#replace(writes, written),
+    ];
   }
 
   /** Call it last in each transaction. */
@@ -106,12 +115,23 @@ export class LargeValueWriter {
     });
   }
 
-  /** A damaged copy loses its hash, so that nothing new refers to it. It stays as evidence while older rows do. */
+  /**
+   * A damaged copy loses its hash, so that nothing new refers to it. It stays as evidence while
+   * older rows do.
+   */
   #findIntact(digest: Buffer, value: Buffer): number | undefined {
-    const row = this.#select.get(digest) as { id: number; refs: number; value: Uint8Array | null } | undefined;
+    const row = this.#select.get(digest) as
+      | { id: number; refs: number; value: Uint8Array | null }
+      | undefined;
     if (row === undefined) return undefined;
     try {
-      if (row.refs > 0 && row.value !== null && value.equals(decryptFromStore(this.#database, row.value))) return row.id;
+      if (
+        row.refs > 0 &&
+        row.value !== null &&
+        value.equals(decryptFromStore(this.#database, row.value))
+      ) {
+        return row.id;
+      }
     } catch {
       // It cannot be decrypted, so it is damaged too.
     }
@@ -138,8 +158,8 @@ export class LargeValueWriter {
 }
 
 /**
- * Returns disjoint ranges in order; that of a string excludes its quotes. Records keep messages and step results as JSON text in a
- * string, so such strings are searched too.
+ * Returns disjoint ranges in order; that of a string excludes its quotes. Records keep messages and
+ * step results as JSON text in a string, so such strings are searched too.
  */
 export function findLargeValues(json: Buffer, depth: number): readonly Range[] {
   const found: Range[] = [];
@@ -153,23 +173,31 @@ export function findLargeValues(json: Buffer, depth: number): readonly Range[] {
       if (at < 0) break;
       const end = at - quoteEscapes;
       if (end - start < LARGE_VALUE_BYTES) continue;
-      const mayBeJson = json[start] === OPEN_OBJECT || json[start] === OPEN_ARRAY || json[start] === BACKSLASH;
-      const inner = mayBeJson && depth < DEPTH_MAX ? findLargeValues(json.subarray(start, end), depth + 1) : [];
+      const mayBeJson =
+        json[start] === OPEN_OBJECT || json[start] === OPEN_ARRAY || json[start] === BACKSLASH;
+      const inner =
+        mayBeJson && depth < DEPTH_MAX ? findLargeValues(json.subarray(start, end), depth + 1) : [];
       if (inner.length === 0) found.push([start, end, depth]);
       for (const [from, to, nesting] of inner) found.push([start + from, start + to, nesting]);
     } else if (byte === OPEN_OBJECT || byte === OPEN_ARRAY) {
       open.push(at);
     } else if (byte === CLOSE_OBJECT || byte === CLOSE_ARRAY) {
       const start = open.pop() ?? at;
-      // A column is never moved as a whole, because the indexes of dead letters read its first fields.
+      // A column is never moved as a whole, because the indexes of dead letters read its first
+      // fields.
       if (depth === 0 && start === 0) continue;
-      if (at + 1 - start >= LARGE_VALUE_BYTES && (found.at(-1)?.[1] ?? 0) <= start) found.push([start, at + 1, depth]);
+      if (at + 1 - start >= LARGE_VALUE_BYTES && (found.at(-1)?.[1] ?? 0) <= start) {
+        found.push([start, at + 1, depth]);
+      }
     }
   }
   return found;
 }
 
-/** Returns the offset of the quote that ends a string, or -1 if there is none. `escapes` backslashes belong to that quote. */
+/**
+ * Returns the offset of the quote that ends a string, or -1 if there is none. `escapes` backslashes
+ * belong to that quote.
+ */
 function closingQuote(json: Buffer, from: number, escapes: number): number {
   for (let at = from, searchAt = from + SHORT_STRING_BYTES, size = json.length; at < size; at++) {
     if (at === searchAt) at = json.indexOf(QUOTE, at);
@@ -183,7 +211,10 @@ function closingQuote(json: Buffer, from: number, escapes: number): number {
   return -1;
 }
 
-/** Removes up to `depth` levels of escapes from JSON text, as far as a reader would restore them exactly. Returns how many. */
+/**
+ * Removes up to `depth` levels of escapes from JSON text, as far as a reader would restore them
+ * exactly. Returns how many.
+ */
 export function unescaped(bytes: Buffer, depth: number): readonly [value: Buffer, depth: number] {
   if (depth === 0 || !bytes.includes(BACKSLASH)) return [bytes, 0];
   const result = Buffer.allocUnsafe(bytes.length);

@@ -25,7 +25,14 @@ const write = (key, value) => ({ room: 'flow', table: 't', key, version: 1, valu
 function newStore() {
   const directory = temporaryDirectory('large-values');
   const path = join(directory, 'store.db');
-  const options = { owner: ownIdentity(), instance: 'one', journal: 'contracts', erases: false, path, witness: null } as const;
+  const options = {
+    owner: ownIdentity(),
+    instance: 'one',
+    journal: 'contracts',
+    erases: false,
+    path,
+    witness: null,
+  } as const;
   const partition = new Partition({ ...OWNER, ...options });
   const database = new DatabaseSync(path);
   database.exec('PRAGMA synchronous = OFF');
@@ -65,17 +72,29 @@ it('round-trips any records and journal rows, and keeps a deduplicated large val
     ),
   }));
   const malformed = fc.constantFrom(`"${PLAIN}`, `]"{${PLAIN}\\q"`, `"[\\"\\u0061${PLAIN}\\"]"`);
-  const text = fc.option(fc.oneof({ weight: 5, arbitrary: json.map((value) => JSON.stringify(value)) }, malformed));
-  const oneWrite = fc.tuple(fc.constantFrom('a', 'b', 'c'), text).map(([key, value]) => write(key, value));
-  const commit = fc.record({ writes: fc.array(oneWrite, { maxLength: 3 }), full: text, window: text });
+  const text = fc.option(
+    fc.oneof({ weight: 5, arbitrary: json.map((value) => JSON.stringify(value)) }, malformed),
+  );
+  const oneWrite = fc
+    .tuple(fc.constantFrom('a', 'b', 'c'), text)
+    .map(([key, value]) => write(key, value));
+  const commit = fc.record({
+    writes: fc.array(oneWrite, { maxLength: 3 }),
+    full: text,
+    window: text,
+  });
   const records = new Map();
   const readAll = () =>
-    Array.from(journalRowsAfter(store.database, { incarnation: 1, sequence: 0 }), ({ inputs, writes }) => [
-      Buffer.from(inputs).toString(),
-      unpackWrites(writes),
-    ]);
-  for (const [n, commits] of fc.sample(fc.array(commit, { minLength: 1, maxLength: 3 }), { seed: 1, numRuns: 28 }).entries()) {
-    const rows = store.commit(commits).map(({ inputs, writes }) => [Buffer.from(inputs).toString(), unpackWrites(writes)]);
+    Array.from(
+      journalRowsAfter(store.database, { incarnation: 1, sequence: 0 }),
+      ({ inputs, writes }) => [Buffer.from(inputs).toString(), unpackWrites(writes)],
+    );
+  for (const [n, commits] of fc
+    .sample(fc.array(commit, { minLength: 1, maxLength: 3 }), { seed: 1, numRuns: 28 })
+    .entries()) {
+    const rows = store
+      .commit(commits)
+      .map(({ inputs, writes }) => [Buffer.from(inputs).toString(), unpackWrites(writes)]);
     const expected = commits.flatMap(({ writes, full, window }) => [
       [full, writes],
       [window, full === null ? writes : []],
@@ -103,15 +122,22 @@ it.each([
   ['text with escapes', PROSE],
   ['a list of small values', ROWS],
   ['JSON text', JSON.stringify(ROWS)],
-])('stores a large value (%s) once for all records that contain it, even inside nested JSON text', (_, value) => {
-  const store = newStore();
-  const json = JSON.stringify({ n: 1, value });
-  store.commit([{ full: `{"input":${json}}`, writes: [write('a', json), write('b', JSON.stringify(json))] }]);
-  store.commit([{ full: '{}', writes: [write('c', JSON.stringify({ step: JSON.stringify([value]) }))] }]);
-  expect(store.count('large_value')).toBe(1);
-  expect(store.count('main.record WHERE octet_length(value) > 100')).toBe(0);
-  expect(store.count('main.journal WHERE octet_length(inputs) + length(writes) > 200')).toBe(0);
-});
+])(
+  'stores a large value (%s) once for all records that contain it, even inside nested JSON text',
+  (_, value) => {
+    const store = newStore();
+    const json = JSON.stringify({ n: 1, value });
+    store.commit([
+      { full: `{"input":${json}}`, writes: [write('a', json), write('b', JSON.stringify(json))] },
+    ]);
+    store.commit([
+      { full: '{}', writes: [write('c', JSON.stringify({ step: JSON.stringify([value]) }))] },
+    ]);
+    expect(store.count('large_value')).toBe(1);
+    expect(store.count('main.record WHERE octet_length(value) > 100')).toBe(0);
+    expect(store.count('main.journal WHERE octet_length(inputs) + length(writes) > 200')).toBe(0);
+  },
+);
 
 it("raises the database's format version only when archived history first references a large value", () => {
   const store = newStore();
@@ -129,14 +155,18 @@ it('dead letters whose large payloads are stored separately can still be listed 
     write(`${n}`, JSON.stringify({ at: 9 - n, audience: 'a', data })),
   );
   store.commit([{ writes: letters.map((letter) => ({ ...letter, room: 'host', table: 'dead' })) }]);
-  expect(readOldestLetters(store.database, { at: 0, key: '' }, 5).map(({ at }) => at)).toEqual([8, 9]);
+  expect(readOldestLetters(store.database, { at: 0, key: '' }, 5).map(({ at }) => at)).toEqual([
+    8, 9,
+  ]);
 });
 
 it('reads a record with its large value intact after the database file was rebuilt', () => {
   const [store, value] = [newStore(), JSON.stringify([PLAIN])];
   store.commit([{ writes: [write('a', value)] }]);
   store.partition.scrub();
-  expect(store.partition.read([{ room: 'flow', table: 't', keys: ['a'] }])).toEqual([[write('a', value)]]);
+  expect(store.partition.read([{ room: 'flow', table: 't', keys: ['a'] }])).toEqual([
+    [write('a', value)],
+  ]);
 });
 
 it('erases a large value from the file only when the last journal row that references it is erased', async () => {
@@ -144,7 +174,8 @@ it('erases a large value from the file only when the last journal row that refer
   const full = JSON.stringify({ inputs: [], seed: '00'.repeat(16) });
   store.commit(['a', 'b'].map((key) => ({ full, writes: [write(key, JSON.stringify([PLAIN]))] })));
   store.commit([{ writes: [write('a', null), write('b', null)] }]);
-  const eraseCommit = (sequence) => sqliteErasable(store.path, {} as never).eraseParts([[1, sequence, 0, 0]]);
+  const eraseCommit = (sequence) =>
+    sqliteErasable(store.path, {} as never).eraseParts([[1, sequence, 0, 0]]);
   await eraseCommit(1);
   await eraseCommit(1);
   const [other] = journalRowsAfter(store.database, { incarnation: 1, sequence: 1 });
@@ -162,7 +193,9 @@ it('leaves large values and their reference counts unchanged when a commit fails
   store.commit([{ writes: [write('a', value)] }]);
   // This is checked last in a commit, after the counts were applied.
   store.database.exec(`UPDATE host SET instance = 'other'`);
-  expect(() => store.commit([{ writes: [write('a', JSON.stringify([PROSE]))] }])).toThrow(/taken over/);
+  expect(() => store.commit([{ writes: [write('a', JSON.stringify([PROSE]))] }])).toThrow(
+    /taken over/,
+  );
   expect(readStore(store.path).records).toEqual([write('a', value)]);
   expect(store.count('large_value')).toBe(1);
   expect(store.count('large_value_count WHERE refs = 1')).toBe(1);
@@ -176,18 +209,26 @@ it("throws if a record's large value is missing, instead of returning an incompl
 });
 
 it.each([
-  [`UPDATE large_value SET value = CAST(replace(value, 'a', 'b') AS BLOB)`, 'does not match its hash'],
+  [
+    `UPDATE large_value SET value = CAST(replace(value, 'a', 'b') AS BLOB)`,
+    'does not match its hash',
+  ],
   ['DELETE FROM large_value', 'is missing'],
   ['DELETE FROM large_value_count', 'has lost its hash and its reference count'],
   ['UPDATE large_value_count SET refs = 0', 'has a reference count of 0 instead of 1'],
-])('reports a large value that was corrupted by %s, and stores a fresh copy on the next write', (damage, problem) => {
-  const [store, value] = [newStore(), JSON.stringify([PLAIN])];
-  store.commit([{ writes: [write('a', value)] }]);
-  store.database.exec(damage);
-  const expected = [`the large value 1, which is part of the record "flow/t/a", ${problem}`];
-  expect([...findDamagedLargeValues(store.database)]).toEqual(expected);
-  store.commit([{ writes: [write('b', value)] }]);
-  expect([...findDamagedLargeValues(store.database)]).toEqual(expected);
-  store.commit([{ writes: [write('a', null)] }]);
-  expect(queryStore(store.path, [{ room: 'flow', table: 't', keys: ['b'] }])).toEqual([[write('b', value)]]);
-});
+])(
+  'reports a large value that was corrupted by %s, and stores a fresh copy on the next write',
+  (damage, problem) => {
+    const [store, value] = [newStore(), JSON.stringify([PLAIN])];
+    store.commit([{ writes: [write('a', value)] }]);
+    store.database.exec(damage);
+    const expected = [`the large value 1, which is part of the record "flow/t/a", ${problem}`];
+    expect([...findDamagedLargeValues(store.database)]).toEqual(expected);
+    store.commit([{ writes: [write('b', value)] }]);
+    expect([...findDamagedLargeValues(store.database)]).toEqual(expected);
+    store.commit([{ writes: [write('a', null)] }]);
+    expect(queryStore(store.path, [{ room: 'flow', table: 't', keys: ['b'] }])).toEqual([
+      [write('b', value)],
+    ]);
+  },
+);

@@ -1,10 +1,11 @@
 /**
- * Stores a large value once, however many records and recent journal rows contain it. A column has one placeholder byte instead of
- * the value, and its row lists the references in another column. Readers see whole columns through views (see `decodeReads`), so
- * digests and proofs never have a reference. An archive block has its own copy of each value that its rows refer to.
+ * Stores a large value once, however many records and recent journal rows contain it. A column has
+ * one placeholder byte instead of the value, and its row lists the references in another column.
+ * Readers see whole columns through views (see `decodeReads`), so digests and proofs never have a
+ * reference. An archive block has its own copy of each value that its rows refer to.
  *
- * References are counted in the transaction that adds or removes them, and a value is deleted with its last one. So code that
- * deletes or overwrites a row must release its references.
+ * References are counted in the transaction that adds or removes them, and a value is deleted with
+ * its last one. So code that deletes or overwrites a row must release its references.
  */
 import type { DatabaseSync, SQLOutputValue, StatementSync } from 'node:sqlite';
 import { StoreError } from '../../../core/ports/store.ts';
@@ -22,18 +23,33 @@ ALTER TABLE journal ADD COLUMN writes_refs TEXT;
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
 
-/** The byte at the offset `at` stands for the value `id`, escaped `depth` times because it is inside that many JSON strings. */
+/**
+ * The byte at the offset `at` stands for the value `id`, escaped `depth` times because it is inside
+ * that many JSON strings.
+ */
 export type Reference = readonly [at: number, id: number, depth: number];
 
-/** Creates the tables and columns if they are missing. Call it in the transaction that opens the store. */
+/**
+ * Creates the tables and columns if they are missing. Call it in the transaction that opens the
+ * store.
+ */
 export function prepareLargeValues(database: DatabaseSync): void {
   if (!hasLargeValueTable(database)) database.exec(TABLES);
 }
 
-/** Defines the SQL function `expanded(bytes, references)`, which throws `StoreError` if a value is missing. */
-export function defineExpanded(database: DatabaseSync, path: string, decrypt: (stored: Uint8Array) => Uint8Array): void {
+/**
+ * Defines the SQL function `expanded(bytes, references)`, which throws `StoreError` if a value is
+ * missing.
+ */
+export function defineExpanded(
+  database: DatabaseSync,
+  path: string,
+  decrypt: (stored: Uint8Array) => Uint8Array,
+): void {
   const load = largeValueLoader(database, path, decrypt);
-  database.function('expanded', (stored, references) => expanded(stored as Uint8Array, parseReferences(references), load));
+  database.function('expanded', (stored, references) =>
+    expanded(stored as Uint8Array, parseReferences(references), load),
+  );
 }
 
 export function largeValueLoader(
@@ -45,11 +61,18 @@ export function largeValueLoader(
   return (id) => {
     const row = (select ??= database.prepare('SELECT value FROM large_value WHERE id = ?')).get(id);
     if (row !== undefined) return asBuffer(decrypt(row['value'] as Uint8Array));
-    throw new StoreError('corrupt', `${path} has lost its large value ${id}: keep it as evidence, and restore it from a backup`);
+    throw new StoreError(
+      'corrupt',
+      `${path} has lost its large value ${id}: keep it as evidence, and restore it from a backup`,
+    );
   };
 }
 
-export function expanded(bytes: Uint8Array, references: readonly Reference[], load: (id: number) => Buffer): Uint8Array {
+export function expanded(
+  bytes: Uint8Array,
+  references: readonly Reference[],
+  load: (id: number) => Buffer,
+): Uint8Array {
   if (references.length === 0) return bytes;
   const parts: Uint8Array[] = [];
   let copied = 0;
@@ -80,8 +103,12 @@ export class ReferenceCounts {
   readonly #deletes: readonly StatementSync[];
 
   constructor(database: DatabaseSync) {
-    this.#update = database.prepare('UPDATE large_value_count SET refs = refs + ? WHERE id = ? RETURNING refs');
-    this.#deletes = ['large_value', 'large_value_count'].map((table) => database.prepare(`DELETE FROM ${table} WHERE id = ?`));
+    this.#update = database.prepare(
+      'UPDATE large_value_count SET refs = refs + ? WHERE id = ? RETURNING refs',
+    );
+    this.#deletes = ['large_value', 'large_value_count'].map((table) =>
+      database.prepare(`DELETE FROM ${table} WHERE id = ?`),
+    );
   }
 
   add(id: number, change: number): void {
@@ -90,20 +117,34 @@ export class ReferenceCounts {
 
   /** Removes the references of a row, which has only its `_refs` columns. */
   release(row: Readonly<Record<string, SQLOutputValue>>): void {
-    for (const column of Object.values(row)) for (const [, id] of parseReferences(column)) this.add(id, -1);
+    for (const column of Object.values(row)) {
+      for (const [, id] of parseReferences(column)) this.add(id, -1);
+    }
   }
 
-  /** Stores the counts and deletes the values that have no reference. Call it after the transaction's other writes. */
+  /**
+   * Stores the counts and deletes the values that have no reference. Call it after the
+   * transaction's other writes.
+   */
   apply(): void {
     for (const [id, change] of this.#changes) {
-      if (this.#update.get(change, id)?.['refs'] === 0) for (const statement of this.#deletes) statement.run(id);
+      if (this.#update.get(change, id)?.['refs'] === 0) {
+        for (const statement of this.#deletes) statement.run(id);
+      }
     }
     this.#changes.clear();
   }
 }
 
-/** Releases the references of the journal rows that match `where`. Their transaction must then delete or overwrite them. */
-export function releaseJournalRows(database: DatabaseSync, where: string, keys: readonly (readonly (string | number)[])[]): void {
+/**
+ * Releases the references of the journal rows that match `where`. Their transaction must then
+ * delete or overwrite them.
+ */
+export function releaseJournalRows(
+  database: DatabaseSync,
+  where: string,
+  keys: readonly (readonly (string | number)[])[],
+): void {
   const counts = new ReferenceCounts(database);
   const select = database.prepare(
     `SELECT inputs_refs, writes_refs FROM main.journal WHERE ${where} AND coalesce(inputs_refs, writes_refs) IS NOT NULL`,

@@ -1,8 +1,14 @@
 /**
- * The messages between a SQLite store on the main thread and the worker thread that writes its commits. `call` is a request id,
- * which the reply repeats.
+ * The messages between a SQLite store on the main thread and the worker thread that writes its
+ * commits. `call` is a request id, which the reply repeats.
  */
-import type { LedgerEntry, StoreError, StoredWrite, StoreQuery, TableName } from '../../../core/ports/index.ts';
+import type {
+  LedgerEntry,
+  StoreError,
+  StoredWrite,
+  StoreQuery,
+  TableName,
+} from '../../../core/ports/index.ts';
 import type { ProcessIdentity } from '../process-identity.ts';
 
 export interface CommitThreadData {
@@ -23,7 +29,9 @@ export interface CommitThreadData {
 
 /** The witness that countersigns a store's checkpoints. */
 export interface WitnessPlace {
-  /** The witness's database, shared by all hosts that use this witness. It is created if missing. */
+  /**
+   * The witness's database, shared by all hosts that use this witness. It is created if missing.
+   */
   readonly path: string;
   /** The host's display name, such as `run/12`. */
   readonly name: string;
@@ -31,7 +39,10 @@ export interface WitnessPlace {
 
 export type ToCommitThread =
   | {
-      /** A group of commits, packed into the first `length` bytes of `buffer`. `first` and `last` are their sequence numbers. */
+      /**
+       * A group of commits, packed into the first `length` bytes of `buffer`. `first` and `last`
+       * are their sequence numbers.
+       */
       readonly kind: 'commit';
       readonly buffer: ArrayBuffer;
       readonly length: number;
@@ -57,7 +68,16 @@ export type FromCommitThread =
   | { readonly kind: 'opened'; readonly incarnation: number; readonly ledgerLength: number }
   | { readonly kind: 'committed'; readonly buffer: ArrayBuffer }
   | { readonly kind: 'read'; readonly call: number; readonly entries: readonly LedgerEntry[] }
-  | { readonly kind: 'records'; readonly call: number; readonly answers: readonly (readonly StoredWrite[])[] }
-  | { readonly kind: 'read-failed'; readonly call: number; readonly code: StoreError['code']; readonly message: string }
+  | {
+      readonly kind: 'records';
+      readonly call: number;
+      readonly answers: readonly (readonly StoredWrite[])[];
+    }
+  | {
+      readonly kind: 'read-failed';
+      readonly call: number;
+      readonly code: StoreError['code'];
+      readonly message: string;
+    }
   | { readonly kind: 'failed'; readonly code: StoreError['code']; readonly message: string }
   | { readonly kind: 'closed' };

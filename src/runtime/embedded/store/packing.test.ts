@@ -7,7 +7,9 @@ import { ledgerWriter, Packet, unpack, unpackWrites } from './packing.ts';
 import { entryBody } from './ledger/segment.ts';
 
 const text = fc.string({ unit: 'binary', maxLength: 40 });
-const id = fc.uint8Array({ minLength: 16, maxLength: 16 }).map((bytes) => Buffer.from(bytes).toString('hex') as Id);
+const id = fc
+  .uint8Array({ minLength: 16, maxLength: 16 })
+  .map((bytes) => Buffer.from(bytes).toString('hex') as Id);
 const write: fc.Arbitrary<RecordWrite> = fc.record({
   room: text,
   table: text,
@@ -24,7 +26,11 @@ const entry: fc.Arbitrary<LedgerDraft> = fc.record({
 });
 const texts = fc.record({ full: fc.option(text), window: fc.option(text) });
 const commits = fc.array(
-  fc.record({ writes: fc.array(write, { maxLength: 4 }), entries: fc.array(entry, { maxLength: 4 }), journal: texts }),
+  fc.record({
+    writes: fc.array(write, { maxLength: 4 }),
+    entries: fc.array(entry, { maxLength: 4 }),
+    journal: texts,
+  }),
   { maxLength: 8 },
 );
 
@@ -43,10 +49,19 @@ it('round-trips each commit, also in a reused buffer', () => {
       const journaled: unknown[] = [];
       unpack(packet.take(), packet.length, {
         onWrite: ({ room, table, key, version, value }) =>
-          writes.push({ room: string(room), table: string(table), key: string(key), version, value: value && string(value) }),
+          writes.push({
+            room: string(room),
+            table: string(table),
+            key: string(key),
+            version,
+            value: value && string(value),
+          }),
         onEntries: (block) => {
           const nth = (column: Uint8Array, i: number): Uint8Array =>
-            column.subarray((i * column.length) / block.count, ((i + 1) * column.length) / block.count);
+            column.subarray(
+              (i * column.length) / block.count,
+              ((i + 1) * column.length) / block.count,
+            );
           for (let i = 0; i < block.count; i++) {
             const [header, body] = [nth(block.headers, i), entryBody(block, i)];
             const { kind, time, id: own, causation, index, commit } = decodeLedgerHeader(header)!;
@@ -54,7 +69,12 @@ it('round-trips each commit, also in a reused buffer', () => {
           }
         },
         onJournal: (commit, all, window, packed) =>
-          journaled.push({ commit, full: all && string(all), window: window && string(window), writes: unpackWrites(packed) }),
+          journaled.push({
+            commit,
+            full: all && string(all),
+            window: window && string(window),
+            writes: unpackWrites(packed),
+          }),
       });
       const wanted = full.flatMap(({ journal, writes: own }, commit) =>
         journal.full === null && journal.window === null
@@ -63,7 +83,9 @@ it('round-trips each commit, also in a reused buffer', () => {
       );
       expect(journaled).toEqual(wanted);
       expect(writes).toEqual(full.flatMap((one) => one.writes));
-      const drafts = full.flatMap(({ sequence, entries: own }) => own.map((draft) => ({ ...draft, commit: sequence })));
+      const drafts = full.flatMap(({ sequence, entries: own }) =>
+        own.map((draft) => ({ ...draft, commit: sequence })),
+      );
       expect(entries).toEqual(drafts.map((draft, i) => ({ ...draft, index: 5 + i })));
     }),
   );
@@ -73,13 +95,28 @@ it('rejects a value that would not round-trip before it packs any of the commit'
   const packet = new Packet(opened(), null);
   const bad: Omit<Commit, 'sequence'>[] = [
     { writes: [{ room: 'r', table: 't', key: '\ud800', version: 1, value: '1' }], entries: [] },
-    { writes: [], entries: [{ kind: 'cost', id: 'xyz' as Id, causation: null, time: 1, body: '' }] },
     {
       writes: [],
-      entries: [{ kind: 'cost', id: '0'.repeat(32) as Id, causation: null, time: 1, body: 'x'.repeat(1024 * 1024 + 1) }],
+      entries: [{ kind: 'cost', id: 'xyz' as Id, causation: null, time: 1, body: '' }],
+    },
+    {
+      writes: [],
+      entries: [
+        {
+          kind: 'cost',
+          id: '0'.repeat(32) as Id,
+          causation: null,
+          time: 1,
+          body: 'x'.repeat(1024 * 1024 + 1),
+        },
+      ],
     },
   ];
-  for (const one of bad) expect(() => packet.add({ ...one, sequence: 1 })).toThrow(/not well-formed|hexadecimal|over 1048576/);
+  for (const one of bad) {
+    expect(() => packet.add({ ...one, sequence: 1 })).toThrow(
+      /not well-formed|hexadecimal|over 1048576/,
+    );
+  }
   expect(packet.length).toBe(0);
 });
 

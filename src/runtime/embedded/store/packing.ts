@@ -1,7 +1,7 @@
 /**
- * The binary encoding of commits. The main thread packs them into one transferable buffer, which the commit thread reads without
- * copying. The journal stores writes in this form too, but the rest never reaches the disk. All numbers
- * are little endian and unaligned.
+ * The binary encoding of commits. The main thread packs them into one transferable buffer, which
+ * the commit thread reads without copying. The journal stores writes in this form too, but the rest
+ * never reaches the disk. All numbers are little endian and unaligned.
  *
  *   commit   u32 write count, u32 entry count, u32 lengths of the two `JournalTexts` (0xffffffff for none),
  *            both of those as UTF-8, then the writes, then the entries
@@ -11,7 +11,12 @@
 import { InvariantError } from '../../../core/kernel/assert.ts';
 import { hexInto } from '../../../core/kernel/bytes.ts';
 import type { Commit, RecordWrite } from '../../../core/ports/index.ts';
-import { LEDGER_BODY_BYTES_MAX, LEDGER_HEADER_BYTES, LEDGER_KINDS, LedgerWriter } from '../../../core/protocol/ledger.ts';
+import {
+  LEDGER_BODY_BYTES_MAX,
+  LEDGER_HEADER_BYTES,
+  LEDGER_KINDS,
+  LedgerWriter,
+} from '../../../core/protocol/ledger.ts';
 import { sha256 } from '../crypto/sha256.ts';
 import type { EntryBlock } from './ledger/segment.ts';
 
@@ -26,8 +31,9 @@ export const LARGE_VALUE_BYTES = 4096;
 const FIRST_BYTES = 64 * 1024;
 
 /**
- * The inputs that led to a commit, as JSON for its two journal rows. The `full` inputs are kept until they are pruned. The
- * `window` inputs are kept only up to a size limit. Each is null if the commit has no such row.
+ * The inputs that led to a commit, as JSON for its two journal rows. The `full` inputs are kept
+ * until they are pruned. The `window` inputs are kept only up to a size limit. Each is null if the
+ * commit has no such row.
  */
 export interface JournalTexts {
   readonly full: string | null;
@@ -44,7 +50,10 @@ export function ledgerWriter(
   return new LedgerWriter({ incarnation, host, realmHash: sha256(Buffer.from(realm)) });
 }
 
-/** Where the ledger continues: the writer of its entry headers, and its length, which `Packet` advances as it packs entries. */
+/**
+ * Where the ledger continues: the writer of its entry headers, and its length, which `Packet`
+ * advances as it packs entries.
+ */
 export interface LedgerEnd {
   readonly writer: LedgerWriter;
   length: number;
@@ -53,7 +62,10 @@ export interface LedgerEnd {
 /** A reused buffer for the id and the causation id of the entry being packed, 16 bytes each. */
 const ids = Buffer.alloc(32);
 
-/** Packs commits into one growing buffer. `buffer` may be a recycled one that the commit thread returned. */
+/**
+ * Packs commits into one growing buffer. `buffer` may be a recycled one that the commit thread
+ * returned.
+ */
 export class Packet {
   readonly #ledger: LedgerEnd;
   #bytes: Buffer;
@@ -113,7 +125,9 @@ export class Packet {
       const { kind, time, id, causation, body } = entries[i]!;
       const length = bytes.write(body, at);
       if (length > LEDGER_BODY_BYTES_MAX) {
-        throw new InvariantError(`a ledger body of ${length} bytes is over ${LEDGER_BODY_BYTES_MAX}`);
+        throw new InvariantError(
+          `a ledger body of ${length} bytes is over ${LEDGER_BODY_BYTES_MAX}`,
+        );
       }
       writeId(id, 0);
       if (causation === null) ids.fill(0, 16);
@@ -133,25 +147,38 @@ export class Packet {
     for (const { room, table, key, value } of commit.writes) {
       // A lone surrogate has no UTF-8 encoding, so two different keys could collide.
       if (!isWellFormed(key)) {
-        throw new InvariantError(`key ${JSON.stringify(key)} of ${room}/${table} is not well-formed Unicode`);
+        throw new InvariantError(
+          `key ${JSON.stringify(key)} of ${room}/${table} is not well-formed Unicode`,
+        );
       }
-      bytesMax += WRITE_BYTES + (room.length + table.length + key.length) * UTF8_BYTES_MAX + textBytesMax(value);
+      bytesMax +=
+        WRITE_BYTES +
+        (room.length + table.length + key.length) * UTF8_BYTES_MAX +
+        textBytesMax(value);
     }
     for (const { body } of commit.entries) bytesMax += ENTRY_BYTES + body.length * UTF8_BYTES_MAX;
     if (this.#at + bytesMax <= this.#bytes.length) return;
-    const grown = Buffer.from(new ArrayBuffer(Math.max(this.#bytes.length * 2, this.#at + bytesMax)));
+    const grown = Buffer.from(
+      new ArrayBuffer(Math.max(this.#bytes.length * 2, this.#at + bytesMax)),
+    );
     grown.set(this.#bytes.subarray(0, this.#at));
     this.#bytes = grown;
   }
 }
 
-/** A long text is measured, because three times its size would make the buffer too large to be reused. */
+/**
+ * A long text is measured, because three times its size would make the buffer too large to be
+ * reused.
+ */
 function textBytesMax(text: string | null): number {
   if (text === null) return 0;
   return text.length < LARGE_VALUE_BYTES ? text.length * UTF8_BYTES_MAX : Buffer.byteLength(text);
 }
 
-/** Writes a name as UTF-8, and returns the number of bytes. For short ASCII text, a loop is faster than `Buffer.write`. */
+/**
+ * Writes a name as UTF-8, and returns the number of bytes. For short ASCII text, a loop is faster
+ * than `Buffer.write`.
+ */
 function writeName(bytes: Buffer, name: string, at: number): number {
   if (name.length > SHORT_NAME_CHARS) return bytes.write(name, at);
   for (let i = 0; i < name.length; i++) {
@@ -172,7 +199,10 @@ function isWellFormed(text: string): boolean {
   return !/\p{Surrogate}/u.test(text);
 }
 
-/** A record write whose fields are views into the packet, valid only until its buffer is returned to the main thread. */
+/**
+ * A record write whose fields are views into the packet, valid only until its buffer is returned to
+ * the main thread.
+ */
 export interface PackedWrite {
   readonly version: number;
   readonly room: Uint8Array;
@@ -185,17 +215,27 @@ export interface Unpacked {
   readonly onWrite: (write: PackedWrite) => void;
   readonly onEntries: (entries: EntryBlock) => void;
   /**
-   * Called after the writes of a commit that has journaled inputs. `commit` is its position in the packet, from 0. `writes` is
-   * still in packed form.
+   * Called after the writes of a commit that has journaled inputs. `commit` is its position in the
+   * packet, from 0. `writes` is still in packed form.
    */
-  readonly onJournal: (commit: number, full: Uint8Array | null, window: Uint8Array | null, writes: Uint8Array) => void;
+  readonly onJournal: (
+    commit: number,
+    full: Uint8Array | null,
+    window: Uint8Array | null,
+    writes: Uint8Array,
+  ) => void;
 }
 
 /** Decodes a packet, invoking the callbacks commit by commit in the order of packing. */
-export function unpack(buffer: ArrayBuffer, length: number, { onWrite, onEntries, onJournal }: Unpacked): void {
+export function unpack(
+  buffer: ArrayBuffer,
+  length: number,
+  { onWrite, onEntries, onJournal }: Unpacked,
+): void {
   const bytes = Buffer.from(buffer, 0, length);
   let at = 0;
-  // Returns the next `size` bytes and advances past them. A plain view costs half as much as a Buffer.
+  // Returns the next `size` bytes and advances past them. A plain view costs half as much as a
+  // Buffer.
   const slice = (size: number): Uint8Array => new Uint8Array(buffer, (at += size) - size, size);
   for (let commit = 0; at < length; commit++) {
     const writes = bytes.readUInt32LE(at);
@@ -211,7 +251,9 @@ export function unpack(buffer: ArrayBuffer, length: number, { onWrite, onEntries
       at = end;
       onWrite(write);
     }
-    if (full !== null || window !== null) onJournal(commit, full, window, bytes.subarray(first, at));
+    if (full !== null || window !== null) {
+      onJournal(commit, full, window, bytes.subarray(first, at));
+    }
     if (entries === 0) continue;
     let bodyBytes = 0;
     for (let i = 0; i < entries; i++) bodyBytes += bytes.readUInt32LE(at + i * 4);
@@ -225,7 +267,10 @@ export function unpack(buffer: ArrayBuffer, length: number, { onWrite, onEntries
 }
 
 /** Decodes the writes of a journal row. `cipher` decrypts their values. */
-export function unpackWrites(packed: Uint8Array, cipher?: { decrypt(text: string): string } | null): readonly RecordWrite[] {
+export function unpackWrites(
+  packed: Uint8Array,
+  cipher?: { decrypt(text: string): string } | null,
+): readonly RecordWrite[] {
   const bytes = Buffer.from(packed.buffer, packed.byteOffset, packed.byteLength);
   const writes: RecordWrite[] = [];
   for (let at = 0; at < bytes.length;) {
@@ -243,21 +288,31 @@ export function packWrites(writes: readonly RecordWrite[]): Uint8Array {
     writes.flatMap(({ version, room, table, key, value }) => {
       const texts = [room, table, key, value ?? ''].map((text) => Buffer.from(text));
       const head = Buffer.alloc(WRITE_BYTES);
-      const numbers = [version, ...texts.map(({ length }, i) => (i === 3 && value === null ? DELETE : length))];
+      const numbers = [
+        version,
+        ...texts.map(({ length }, i) => (i === 3 && value === null ? DELETE : length)),
+      ];
       for (const [i, number] of numbers.entries()) head.writeUInt32LE(number, i * 4);
       return [head, ...texts];
     }),
   );
 }
 
-/** Whether values of several kilobytes, such as payloads, make up at least a third of a journal row. */
+/**
+ * Whether values of several kilobytes, such as payloads, make up at least a third of a journal row.
+ */
 export function hasLargeValues(inputs: Uint8Array, writes: Uint8Array): boolean {
   const bytes = Buffer.from(writes.buffer, writes.byteOffset, writes.byteLength);
   let largeBytes = 0;
   for (let at = 0; at + WRITE_BYTES <= bytes.length;) {
     const stored = bytes.readUInt32LE(at + 16);
     const size = stored === DELETE ? 0 : stored;
-    at += WRITE_BYTES + bytes.readUInt32LE(at + 4) + bytes.readUInt32LE(at + 8) + bytes.readUInt32LE(at + 12) + size;
+    at +=
+      WRITE_BYTES +
+      bytes.readUInt32LE(at + 4) +
+      bytes.readUInt32LE(at + 8) +
+      bytes.readUInt32LE(at + 12) +
+      size;
     if (size >= LARGE_VALUE_BYTES) largeBytes += size;
   }
   return largeBytes * 3 > inputs.length + writes.length;
@@ -273,7 +328,10 @@ export function unpackWritesTo(tables: readonly string[], packed: Uint8Array): R
     const valueAt = keyAt + bytes.readUInt32LE(at + 12);
     const size = bytes.readUInt32LE(at + 16);
     end = valueAt + (size === DELETE ? 0 : size);
-    const table = tables.find((name) => name.length === keyAt - tableAt && name === bytes.toString('latin1', tableAt, keyAt));
+    const table = tables.find(
+      (name) =>
+        name.length === keyAt - tableAt && name === bytes.toString('latin1', tableAt, keyAt),
+    );
     if (table === undefined) continue;
     const room = bytes.toString('utf8', at + WRITE_BYTES, tableAt);
     const key = bytes.toString('utf8', keyAt, valueAt);
@@ -291,13 +349,18 @@ export function eachPackedWrite(
   const bytes = Buffer.from(packed.buffer, packed.byteOffset, packed.byteLength);
   let valueAt = 0;
   let size = 0;
-  const readValue = (): string | null => (size === DELETE ? null : bytes.toString('utf8', valueAt, valueAt + size));
+  const readValue = (): string | null =>
+    size === DELETE ? null : bytes.toString('utf8', valueAt, valueAt + size);
   for (let at = 0; at < bytes.length; at = valueAt + (size === DELETE ? 0 : size)) {
     const tableAt = at + WRITE_BYTES + bytes.readUInt32LE(at + 4);
     const keyAt = tableAt + bytes.readUInt32LE(at + 8);
     valueAt = keyAt + bytes.readUInt32LE(at + 12);
     size = bytes.readUInt32LE(at + 16);
-    visit(bytes.toString('latin1', tableAt, keyAt), bytes.toString('utf8', keyAt, valueAt), readValue);
+    visit(
+      bytes.toString('latin1', tableAt, keyAt),
+      bytes.toString('utf8', keyAt, valueAt),
+      readValue,
+    );
   }
 }
 
@@ -305,8 +368,11 @@ function decodeWrite(bytes: Buffer, from: number): readonly [PackedWrite, end: n
   let at = from + WRITE_BYTES;
   const { buffer, byteOffset } = bytes;
   const slice = (size: number): Uint8Array => {
-    if (at + size > bytes.length) throw new RangeError('a packed write is longer than the data that holds it');
-    return new Uint8Array(buffer, byteOffset + (at += size) - size, size); // a plain view costs half as much as a Buffer
+    if (at + size > bytes.length) {
+      throw new RangeError('a packed write is longer than the data that holds it');
+    }
+    // A plain view costs half as much as a Buffer.
+    return new Uint8Array(buffer, byteOffset + (at += size) - size, size);
   };
   const value = bytes.readUInt32LE(from + 16);
   const write = {

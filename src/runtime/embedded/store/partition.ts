@@ -1,10 +1,11 @@
 /**
- * One host's open store file, accessed synchronously by the worker thread that writes its commits. The class `Partition` is that
- * file, and is unrelated to the partitions of a cluster. It takes ownership of the file, writes each group of commits as one
- * transaction, appends to the ledger, signs checkpoints, has the witness countersign them, and serves reads.
+ * One host's open store file, accessed synchronously by the worker thread that writes its commits.
+ * The class `Partition` is that file, and is unrelated to the partitions of a cluster. It takes
+ * ownership of the file, writes each group of commits as one transaction, appends to the ledger,
+ * signs checkpoints, has the witness countersign them, and serves reads.
  *
- * "Checkpoint" here means a signed ledger checkpoint, whose text is called a note. In SQLite's pragmas it means merging the
- * write-ahead log into the database file.
+ * "Checkpoint" here means a signed ledger checkpoint, whose text is called a note. In SQLite's
+ * pragmas it means merging the write-ahead log into the database file.
  */
 import { existsSync, mkdirSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -12,12 +13,41 @@ import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import { equalBytes } from '../../../core/kernel/bytes.ts';
 import type { LedgerEntry, StoredWrite, StoreQuery } from '../../../core/ports/index.ts';
 import { StoreError } from '../../../core/ports/store.ts';
-import type { Checkpoint, LedgerProofData, KeyFact, NoteSigner } from '../../../core/protocol/index.ts';
-import { checkpointText, isSignedBy, noteKey, parseNote, signNote } from '../../../core/protocol/checkpoint.ts';
-import { erasedIndexes, LEDGER_HEADER_BYTES, LEDGER_KINDS, readLedgerKind, ledgerNodes } from '../../../core/protocol/ledger.ts';
-import { consistencyPath, emptyMerkleRoot, merklePeaks, MerkleRange } from '../../../core/structures/merkle.ts';
+import type {
+  Checkpoint,
+  LedgerProofData,
+  KeyFact,
+  NoteSigner,
+} from '../../../core/protocol/index.ts';
+import {
+  checkpointText,
+  isSignedBy,
+  noteKey,
+  parseNote,
+  signNote,
+} from '../../../core/protocol/checkpoint.ts';
+import {
+  erasedIndexes,
+  LEDGER_HEADER_BYTES,
+  LEDGER_KINDS,
+  readLedgerKind,
+  ledgerNodes,
+} from '../../../core/protocol/ledger.ts';
+import {
+  consistencyPath,
+  emptyMerkleRoot,
+  merklePeaks,
+  MerkleRange,
+} from '../../../core/structures/merkle.ts';
 import { isAlive } from '../process-identity.ts';
-import { beginCreation, endCreation, type HostRow, openForWriting, prepareTables, storeError } from './database.ts';
+import {
+  beginCreation,
+  endCreation,
+  type HostRow,
+  openForWriting,
+  prepareTables,
+  storeError,
+} from './database.ts';
 import { signerBeside } from './ledger/host-key.ts';
 import { rowWeight } from './history/history-archive.ts';
 import { HistoryKeeper } from './history/history-keeper.ts';
@@ -42,7 +72,10 @@ export class Partition {
   readonly #statements: ReturnType<typeof prepare>;
   readonly #reader: RecordReader;
   readonly #largeValues: LargeValueWriter;
-  /** Reads the ledger, which is stored in segments (rows of consecutive entries). `#segmentWriter` appends to it. */
+  /**
+   * Reads the ledger, which is stored in segments (rows of consecutive entries). `#segmentWriter`
+   * appends to it.
+   */
   readonly #segments: Segments;
   readonly #segmentWriter: SegmentWriter;
   readonly #signer: NoteSigner;
@@ -53,18 +86,27 @@ export class Partition {
   readonly #history: HistoryKeeper;
   readonly incarnation: number;
   #failed = false;
-  /** The time of the newest checkpoint. The next one gets a later time even if the clock went back. */
+  /**
+   * The time of the newest checkpoint. The next one gets a later time even if the clock went back.
+   */
   #signedAt = 0;
   #witness: WitnessFile | null = null;
   /**
-   * The ledger size that the witness last countersigned. `passing` is true if the checkpoint stored for that size is temporary:
-   * it is deleted once a newer one is countersigned. Those at multiples of `CHECKPOINT_EVERY` stay until they are pruned.
+   * The ledger size that the witness last countersigned. `passing` is true if the checkpoint stored
+   * for that size is temporary: it is deleted once a newer one is countersigned. Those at multiples
+   * of `CHECKPOINT_EVERY` stay until they are pruned.
    */
   #witnessed: { readonly size: number; readonly passing: boolean } = { size: 0, passing: false };
-  /** The size before that, which a verification or a backup that is under way may have read from the witness. */
+  /**
+   * The size before that, which a verification or a backup that is under way may have read from the
+   * witness.
+   */
   #witnessedBefore = 0;
 
-  /** Opens the store and durably increments the incarnation. Throws `StoreError`, with code `busy` if a live process owns it. */
+  /**
+   * Opens the store and durably increments the incarnation. Throws `StoreError`, with code `busy`
+   * if a live process owns it.
+   */
   constructor(data: CommitThreadData) {
     this.#data = data;
     let database: DatabaseSync | null = null;
@@ -100,7 +142,10 @@ export class Partition {
       if (newest !== null && !isSignedBy(newest, this.#signer, sha256)) this.#declareSigningKey();
       if (data.journal !== null) noteOpening(database, row);
       if (data.witness !== null) writeLedgerName(database, data.witness.name);
-      this.#history = new HistoryKeeper(database, { ...data, witnessedSizes: () => this.#witnessedSizes() });
+      this.#history = new HistoryKeeper(database, {
+        ...data,
+        witnessedSizes: () => this.#witnessedSizes(),
+      });
       database.exec('COMMIT');
       endCreation(data.path);
       this.#writeAheadLog = new WriteAheadLog(database, data.path);
@@ -111,13 +156,19 @@ export class Partition {
     }
   }
 
-  /** Records this process as the file's owner under the next incarnation. Returns the host row as it was before. */
+  /**
+   * Records this process as the file's owner under the next incarnation. Returns the host row as it
+   * was before.
+   */
   #takeOwnership(database: DatabaseSync): HostRow {
     const { path, realm, host, owner, instance } = this.#data;
     const rows = database.prepare('SELECT * FROM host').all() as unknown as readonly HostRow[];
     const other = rows.find((row) => row.realm !== realm || row.host !== host);
     if (other !== undefined) {
-      throw new StoreError('failed', `${path} belongs to host ${other.host} of realm ${other.realm}, not to ${host} of ${realm}`);
+      throw new StoreError(
+        'failed',
+        `${path} belongs to host ${other.host} of realm ${other.realm}, not to ${host} of ${realm}`,
+      );
     }
     const row = rows[0] ?? {
       realm,
@@ -131,10 +182,17 @@ export class Partition {
       ledger_length: 0,
       ledger_root: emptyMerkleRoot(sha256),
     };
-    // A row with this process's own pid is left over from an earlier opening, because `SqliteStore` never opens a file twice at
-    // once.
-    if (row.pid !== null && row.pid !== owner.pid && isAlive({ pid: row.pid, started: row.started! })) {
-      throw new StoreError('busy', `${path} is in use by process ${row.pid}: wait until it ends or stop it, then try again`);
+    // A row with this process's own pid is left over from an earlier opening, because `SqliteStore`
+    // never opens a file twice at once.
+    if (
+      row.pid !== null &&
+      row.pid !== owner.pid &&
+      isAlive({ pid: row.pid, started: row.started! })
+    ) {
+      throw new StoreError(
+        'busy',
+        `${path} is in use by process ${row.pid}: wait until it ends or stop it, then try again`,
+      );
     }
     database
       .prepare(
@@ -157,8 +215,8 @@ export class Partition {
   }
 
   /**
-   * Restores the Merkle state of the ledger. It must match the host row, since appending to a truncated ledger would hide the
-   * damage.
+   * Restores the Merkle state of the ledger. It must match the host row, since appending to a
+   * truncated ledger would hide the damage.
    */
   #restoreMerkleRange(row: HostRow): MerkleRange {
     const { path } = this.#data;
@@ -180,15 +238,30 @@ export class Partition {
     return range;
   }
 
-  /** Appends a ledger entry that declares the new checkpoint signing key. Runs inside the opening transaction. */
+  /**
+   * Appends a ledger entry that declares the new checkpoint signing key. Runs inside the opening
+   * transaction.
+   */
   #declareSigningKey(): void {
     const { realm, host } = this.#data;
-    const body = Buffer.from(JSON.stringify({ checkpoints: noteKey(this.#signer, sha256) } satisfies KeyFact));
+    const body = Buffer.from(
+      JSON.stringify({ checkpoints: noteKey(this.#signer, sha256) } satisfies KeyFact),
+    );
     const ids = Buffer.alloc(32);
-    // The entry's id ends in the highest counter value, which the ids that a host generates never reach.
+    // The entry's id ends in the highest counter value, which the ids that a host generates never
+    // reach.
     ids.write(`${host}${this.incarnation.toString(16).padStart(8, '0')}${'f'.repeat(12)}`, 'hex');
-    const fact = { kind: LEDGER_KINDS.membership, time: Date.now(), ids, index: this.#range.size, commit: 0 };
-    this.#segmentWriter.append(ledgerWriter(this.#data, this.incarnation).write(fact, body.length), body);
+    const fact = {
+      kind: LEDGER_KINDS.membership,
+      time: Date.now(),
+      ids,
+      index: this.#range.size,
+      commit: 0,
+    };
+    this.#segmentWriter.append(
+      ledgerWriter(this.#data, this.incarnation).write(fact, body.length),
+      body,
+    );
     this.#segmentWriter.flush();
     this.#database
       .prepare('UPDATE host SET ledger_length = ?, ledger_root = ? WHERE realm = ? AND host = ?')
@@ -218,8 +291,9 @@ export class Partition {
   }
 
   /**
-   * Writes a group of commits as one transaction, which is durable after the next `sync`. The commits are packed in `buffer`, and
-   * have the sequence numbers `first` to `last`. On an error it rolls back, and the partition fails for good.
+   * Writes a group of commits as one transaction, which is durable after the next `sync`. The
+   * commits are packed in `buffer`, and have the sequence numbers `first` to `last`. On an error it
+   * rolls back, and the partition fails for good.
    */
   commit(buffer: ArrayBuffer, length: number, first: number, last: number): void {
     const { path, realm, host, instance } = this.#data;
@@ -234,22 +308,39 @@ export class Partition {
           this.#writeRecord(write);
         },
         onEntries: (entries) => this.#append(entries),
-        // A commit has up to two journal rows: class 0 for the inputs that are kept (`full`), and class 1 for those that are
-        // dropped beyond a size limit (`window`).
+        // A commit has up to two journal rows: class 0 for the inputs that are kept (`full`), and
+        // class 1 for those that are dropped beyond a size limit (`window`).
         onJournal: (commit, full, window, writes) => {
           const inputs = full ?? window!;
           weight -= inputs.length + writes.length - rowWeight({ inputs, writes });
           if (full !== null) this.#writeJournalRow(first + commit, 0, full, writes);
           // A commit's writes are stored in only one of its rows.
-          if (window !== null) this.#writeJournalRow(first + commit, 1, window, full === null ? writes : EMPTY_BYTES);
+          if (window !== null) {
+            this.#writeJournalRow(first + commit, 1, window, full === null ? writes : EMPTY_BYTES);
+          }
         },
       });
       this.#largeValues.flush();
       this.#segmentWriter.flush();
       const { size } = this.#range;
-      // This updates the host row only if the row still names this opening of the store (`instance`) as the owner.
-      const { changes } = advance.run(last, Date.now(), size, this.#range.root(), realm, host, this.incarnation, instance);
-      if (changes !== 1) throw new StoreError('failed', `${path} was taken over by another process: this host must stop`);
+      // This updates the host row only if the row still names this opening of the store
+      // (`instance`) as the owner.
+      const { changes } = advance.run(
+        last,
+        Date.now(),
+        size,
+        this.#range.root(),
+        realm,
+        host,
+        this.incarnation,
+        instance,
+      );
+      if (changes !== 1) {
+        throw new StoreError(
+          'failed',
+          `${path} was taken over by another process: this host must stop`,
+        );
+      }
       end.run();
       this.#writeAheadLog.wrote(records, length);
       this.#history.wrote(weight);
@@ -265,7 +356,8 @@ export class Partition {
     const { put, remove, removeWithReferences } = this.#statements;
     const [bytes, references] = value === null ? [null, null] : this.#largeValues.record(value);
     const stored = bytes === null ? null : encryptTextForStore(this.#database, bytes);
-    // `put` and `remove` leave a record that has references alone, so that other records need no read before their write.
+    // `put` and `remove` leave a record that has references alone, so that other records need no
+    // read before their write.
     const { changes } =
       stored === null
         ? remove.run(realm, host, room, table, key)
@@ -275,9 +367,17 @@ export class Partition {
     if (stored !== null) put.run(realm, host, room, table, key, version, stored, references);
   }
 
-  #writeJournalRow(sequence: number, rowClass: 0 | 1, wholeInputs: Uint8Array, wholeWrites: Uint8Array): void {
+  #writeJournalRow(
+    sequence: number,
+    rowClass: 0 | 1,
+    wholeInputs: Uint8Array,
+    wholeWrites: Uint8Array,
+  ): void {
     const { realm, host } = this.#data;
-    const [[inputs, inputsReferences], [writes, writesReferences]] = this.#largeValues.journalRow(wholeInputs, wholeWrites);
+    const [[inputs, inputsReferences], [writes, writesReferences]] = this.#largeValues.journalRow(
+      wholeInputs,
+      wholeWrites,
+    );
     this.#statements.journal.run(
       realm,
       host,
@@ -314,7 +414,10 @@ export class Partition {
     }
   }
 
-  /** Erases entry bodies by overwriting them, inside a transaction. SQLite's write-ahead log keeps a copy until it is emptied. */
+  /**
+   * Erases entry bodies by overwriting them, inside a transaction. SQLite's write-ahead log keeps a
+   * copy until it is emptied.
+   */
   #erase(indexes: readonly number[]): void {
     this.#segmentWriter.flush();
     this.#database.exec('PRAGMA secure_delete = ON');
@@ -328,22 +431,32 @@ export class Partition {
     this.#statements.checkpoint.run(realm, host, size, this.#signedCheckpoint(size, root).note);
   }
 
-  #signedCheckpoint(size: number, root: Uint8Array): { readonly checkpoint: Checkpoint; readonly note: string } {
+  #signedCheckpoint(
+    size: number,
+    root: Uint8Array,
+  ): { readonly checkpoint: Checkpoint; readonly note: string } {
     this.#signedAt = Math.max(this.#signedAt + 1, Date.now());
     const checkpoint = { origin: this.#signer.name, size, root, at: this.#signedAt };
     return { checkpoint, note: signNote(checkpointText(checkpoint), this.#signer, sha256) };
   }
 
-  /** Asks the witness to countersign the current ledger, and stores the resulting checkpoint. Call it between commits. */
+  /**
+   * Asks the witness to countersign the current ledger, and stores the resulting checkpoint. Call
+   * it between commits.
+   */
   submitToWitness(): void {
     const { witness, realm, host } = this.#data;
     const { size } = this.#range;
     if (witness === null || this.#failed || size === this.#witnessed.size) return;
     try {
-      this.#writeAheadLog.syncNow(); // the witness must not see entries that a power failure could lose
+      // The witness must not see entries that a power failure could lose.
+      this.#writeAheadLog.syncNow();
       this.#witness ??= new WitnessFile(witness.path);
       const nodes = ledgerNodes((index) => this.#segments.place(index)!);
-      const prove = (before: number) => ({ before, path: consistencyPath(before, size, nodes, sha256) });
+      const prove = (before: number) => ({
+        before,
+        path: consistencyPath(before, size, nodes, sha256),
+      });
       const response = this.#witness.countersignOffer(
         { name: witness.name, prove, ...this.#signedCheckpoint(size, this.#range.root()) },
         Date.now(),
@@ -365,7 +478,9 @@ export class Partition {
     const { witness } = this.#data;
     try {
       const known =
-        witness === null ? undefined : readWitness(witness.path)?.logs.find((log) => log.origin === this.#signer.name);
+        witness === null
+          ? undefined
+          : readWitness(witness.path)?.logs.find((log) => log.origin === this.#signer.name);
       return [this.#witnessedBefore, parseNote(known?.note ?? '')?.checkpoint.size ?? 0];
     } catch {
       return null;
@@ -385,8 +500,8 @@ export class Partition {
   }
 
   /**
-   * Merges the write-ahead log into the database file and truncates it. Until then, the log still contains deleted data. The
-   * empty result lets the commit thread answer this like a ledger read.
+   * Merges the write-ahead log into the database file and truncates it. Until then, the log still
+   * contains deleted data. The empty result lets the commit thread answer this like a ledger read.
    */
   truncateWal(): readonly [] {
     this.#writeAheadLog.empty();
@@ -394,28 +509,36 @@ export class Partition {
   }
 
   /**
-   * Rebuilds the file to purge deleted data. `secure_delete` misses the copies that SQLite leaves in a page when it moves rows.
+   * Rebuilds the file to purge deleted data. `secure_delete` misses the copies that SQLite leaves
+   * in a page when it moves rows.
    */
   scrub(): readonly [] {
     withoutViews(this.#database, () => this.#database.exec('VACUUM'));
     return this.truncateWal();
   }
 
-  /** Signs a final checkpoint, releases ownership and merges the write-ahead log into the database file. */
+  /**
+   * Signs a final checkpoint, releases ownership and merges the write-ahead log into the database
+   * file.
+   */
   close(): void {
     const { realm, host, instance } = this.#data;
     try {
       if (!this.#failed) {
         this.#database.exec('BEGIN IMMEDIATE');
         const { changes } = this.#statements.release.run(realm, host, instance);
-        // If the witness has countersigned the current size, a checkpoint with both signatures is already stored.
-        if (changes === 1 && this.#range.size > this.#witnessed.size) this.#sign(this.#range.size, this.#range.root());
+        // If the witness has countersigned the current size, a checkpoint with both signatures is
+        // already stored.
+        if (changes === 1 && this.#range.size > this.#witnessed.size) {
+          this.#sign(this.#range.size, this.#range.root());
+        }
         this.#database.exec('COMMIT');
         if (changes === 1) this.submitToWitness();
         this.truncateWal();
       }
     } catch {
-      // A full or damaged disk, or a long-running reader. The next opening still sees that this process is gone.
+      // A full or damaged disk, or a long-running reader. The next opening still sees that this
+      // process is gone.
     }
     this.#witness?.close();
     this.#writeAheadLog.close();
@@ -430,21 +553,28 @@ function prepare(database: DatabaseSync) {
   return {
     begin: database.prepare('BEGIN IMMEDIATE'),
     end: database.prepare('COMMIT'),
-    // The packet contains UTF-8 bytes. The casts store them as text without converting them to JavaScript strings.
+    // The packet contains UTF-8 bytes. The casts store them as text without converting them to
+    // JavaScript strings.
     put: database.prepare(
       'INSERT INTO main.record VALUES (?, ?, CAST(? AS TEXT), CAST(? AS TEXT), CAST(? AS TEXT), ?, CAST(? AS TEXT), ?) ' +
         'ON CONFLICT DO UPDATE SET version = excluded.version, value = excluded.value, value_refs = excluded.value_refs ' +
         'WHERE value_refs IS NULL',
     ),
     remove: database.prepare(`DELETE FROM main.record WHERE ${byKey} AND value_refs IS NULL`),
-    removeWithReferences: database.prepare(`DELETE FROM main.record WHERE ${byKey} RETURNING value_refs`),
+    removeWithReferences: database.prepare(
+      `DELETE FROM main.record WHERE ${byKey} RETURNING value_refs`,
+    ),
     checkpoint: database.prepare('INSERT OR REPLACE INTO checkpoint VALUES (?, ?, ?, ?)'),
     forget: database.prepare(`DELETE FROM checkpoint WHERE ${where} AND size = ?`),
-    journal: database.prepare('INSERT INTO main.journal VALUES (?, ?, ?, ?, ?, CAST(? AS TEXT), ?, ?, ?)'),
+    journal: database.prepare(
+      'INSERT INTO main.journal VALUES (?, ?, ?, ?, ?, CAST(? AS TEXT), ?, ?, ?)',
+    ),
     advance: database.prepare(
       'UPDATE host SET commit_sequence = ?, committed_at = max(committed_at, ?), ledger_length = ?, ledger_root = ? ' +
         `WHERE ${where} AND incarnation = ? AND instance = ?`,
     ),
-    release: database.prepare(`UPDATE host SET pid = NULL, started = NULL, instance = NULL WHERE ${where} AND instance = ?`),
+    release: database.prepare(
+      `UPDATE host SET pid = NULL, started = NULL, instance = NULL WHERE ${where} AND instance = ?`,
+    ),
   } satisfies Record<string, StatementSync>;
 }

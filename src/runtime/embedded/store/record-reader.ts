@@ -1,11 +1,17 @@
-/** Reads one host's records through the primary key, so that the cost depends on the size of the result and not of the table. */
+/**
+ * Reads one host's records through the primary key, so that the cost depends on the size of the
+ * result and not of the table.
+ */
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import type { StoredWrite, StoreQuery, TableName } from '../../../core/ports/index.ts';
 import type { RecordPage } from './messages.ts';
 
 const OF_HOST = 'FROM record WHERE realm = ? AND host = ?';
 const OF_TABLE = `${OF_HOST} AND room = ? AND "table" = ?`;
-/** No UTF-8 text contains this byte, so a prefix followed by it sorts after every key with that prefix. */
+/**
+ * No UTF-8 text contains this byte, so a prefix followed by it sorts after every key with that
+ * prefix.
+ */
 const ABOVE_TEXT = Buffer.of(0xff);
 const PAGE_ROWS = 1000;
 
@@ -22,7 +28,10 @@ export class RecordReader {
   readonly #byKey: StatementSync;
   readonly #byRange: StatementSync;
 
-  constructor(database: DatabaseSync, { realm, host }: { readonly realm: string; readonly host: string }) {
+  constructor(
+    database: DatabaseSync,
+    { realm, host }: { readonly realm: string; readonly host: string },
+  ) {
     this.#database = database;
     this.#realm = realm;
     this.#host = host;
@@ -36,8 +45,12 @@ export class RecordReader {
     const { room, table } = query;
     if ('keys' in query) {
       return query.keys.flatMap((key) => {
-        const row = this.#byKey.get(this.#realm, this.#host, room, table, key) as unknown as Row | undefined;
-        return row === undefined ? [] : { room, table, key, version: row.version, value: row.value };
+        const row = this.#byKey.get(this.#realm, this.#host, room, table, key) as unknown as
+          | Row
+          | undefined;
+        return row === undefined
+          ? []
+          : { room, table, key, version: row.version, value: row.value };
       });
     }
     const prefix = Buffer.from(query.prefix);
@@ -45,17 +58,39 @@ export class RecordReader {
     const from = Buffer.compare(next, prefix) > 0 ? next : prefix;
     const to = Buffer.concat([prefix, ABOVE_TEXT]);
     // An empty buffer may be bound as NULL.
-    const rows = this.#byRange.all(this.#realm, this.#host, room, table, from.length === 0 ? '' : from, to, query.limit);
-    return (rows as unknown as readonly Row[]).map(({ key, version, value }) => ({ room, table, key, version, value }));
+    const rows = this.#byRange.all(
+      this.#realm,
+      this.#host,
+      room,
+      table,
+      from.length === 0 ? '' : from,
+      to,
+      query.limit,
+    );
+    return (rows as unknown as readonly Row[]).map(({ key, version, value }) => ({
+      room,
+      table,
+      key,
+      version,
+      value,
+    }));
   }
 
-  /** Yields all records except those of the `cold` tables, in pages, so that this thread's heap stays small. */
+  /**
+   * Yields all records except those of the `cold` tables, in pages, so that this thread's heap
+   * stays small.
+   */
   *pagesExcept(cold: readonly TableName[]): Iterable<RecordPage> {
     const all = this.#database.prepare(`SELECT key, version, value ${OF_TABLE}`);
     for (const [room, table] of this.tables()) {
       if (cold.some((name) => name[0] === room && name[1] === table)) continue;
       let rows: [string, number, string][] = [];
-      for (const { key, version, value } of all.iterate(this.#realm, this.#host, room, table) as unknown as Iterable<Row>) {
+      for (const { key, version, value } of all.iterate(
+        this.#realm,
+        this.#host,
+        room,
+        table,
+      ) as unknown as Iterable<Row>) {
         if (rows.push([key, version, value]) < PAGE_ROWS) continue;
         yield { room, table, rows };
         rows = [];
@@ -67,7 +102,9 @@ export class RecordReader {
   /** Lists the tables, with one index seek for each. */
   tables(): readonly TableName[] {
     const first = (where: string): StatementSync =>
-      this.#database.prepare(`SELECT room, "table" ${OF_HOST} ${where} ORDER BY room, "table" LIMIT 1`);
+      this.#database.prepare(
+        `SELECT room, "table" ${OF_HOST} ${where} ORDER BY room, "table" LIMIT 1`,
+      );
     const nextTable = first('AND room = ? AND "table" > ?');
     const nextActor = first('AND room > ?');
     const tables: TableName[] = [];
@@ -75,7 +112,9 @@ export class RecordReader {
       const actor = String(row['room']);
       const table = String(row['table']);
       tables.push([actor, table]);
-      row = nextTable.get(this.#realm, this.#host, actor, table) ?? nextActor.get(this.#realm, this.#host, actor);
+      row =
+        nextTable.get(this.#realm, this.#host, actor, table) ??
+        nextActor.get(this.#realm, this.#host, actor);
     }
     return tables;
   }

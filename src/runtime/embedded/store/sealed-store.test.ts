@@ -10,7 +10,8 @@ import { SealedStore, SegmentKeys, type SegmentResolver } from './sealed-store.t
 
 const directory = temporaryDirectory('sealed');
 
-const byScope: SegmentResolver = (actor, table, key) => (actor === 'memory' && table === 'log' ? key.split('/')[0]! : null);
+const byScope: SegmentResolver = (actor, table, key) =>
+  actor === 'memory' && table === 'log' ? key.split('/')[0]! : null;
 
 /** A disk that keeps what reaches it. */
 function disk() {
@@ -29,7 +30,11 @@ function disk() {
       done(
         null,
         queries.map((query) =>
-          'keys' in query ? [] : [...records.values()].filter(({ key }) => key > (query.after ?? '')).slice(0, query.limit),
+          'keys' in query
+            ? []
+            : [...records.values()]
+                .filter(({ key }) => key > (query.after ?? ''))
+                .slice(0, query.limit),
         ),
       ),
     close: (done) => done(),
@@ -39,18 +44,30 @@ function disk() {
 
 function write(store: Store, key: string, text: string): void {
   const value = JSON.stringify(text);
-  store.commit({ sequence: 1, writes: [{ room: 'memory', table: 'log', key, version: 1, value }], entries: [] }, () => {});
+  store.commit(
+    {
+      sequence: 1,
+      writes: [{ room: 'memory', table: 'log', key, version: 1, value }],
+      entries: [],
+    },
+    () => {},
+  );
 }
 
 function read(store: Store): readonly string[] {
   let all: readonly string[] = [];
-  store.open((_, opened) => (all = opened!.records.map(({ value }) => JSON.parse(value) as string)));
+  store.open(
+    (_, opened) => (all = opened!.records.map(({ value }) => JSON.parse(value) as string)),
+  );
   return all;
 }
 
 describe('an encrypted store', () => {
   it('fills a page by skipping records whose key was erased', () => {
-    const keys = new SegmentKeys({ path: join(directory, 'pages.keys'), master: new Uint8Array(32) });
+    const keys = new SegmentKeys({
+      path: join(directory, 'pages.keys'),
+      master: new Uint8Array(32),
+    });
     const sealed = new SealedStore(disk().store, keys, byScope);
     for (const key of ['a/1', 'b/1', 'b/2', 'b/3', 'c/1', 'c/2']) write(sealed, key, key);
     keys.erase('b');
@@ -68,8 +85,12 @@ describe('an encrypted store', () => {
     write(new SealedStore(store, new SegmentKeys({ path, master }), byScope), 's1/x', 'a secret');
     expect(text()).not.toContain('secret');
     expect(readFileSync(path, 'utf8')).not.toContain(master.toString('base64'));
-    expect(read(new SealedStore(store, new SegmentKeys({ path, master }), byScope))).toEqual(['a secret']);
-    expect(() => new SegmentKeys({ path, master: randomBytes(32) })).toThrow('encrypted with a different key');
+    expect(read(new SealedStore(store, new SegmentKeys({ path, master }), byScope))).toEqual([
+      'a secret',
+    ]);
+    expect(() => new SegmentKeys({ path, master: randomBytes(32) })).toThrow(
+      'encrypted with a different key',
+    );
   });
 
   it('stays readable after key rotation, except for segments whose keys were erased', () => {
@@ -86,7 +107,9 @@ describe('an encrypted store', () => {
     const again = new SegmentKeys({ path, master: next });
     expect(read(new SealedStore(store, again, byScope))).toEqual(['first', 'second', 'other']);
     again.erase('s1');
-    expect(read(new SealedStore(store, new SegmentKeys({ path, master: next }), byScope))).toEqual(['other']);
+    expect(read(new SealedStore(store, new SegmentKeys({ path, master: next }), byScope))).toEqual([
+      'other',
+    ]);
   });
 
   it('rejects a value that was copied from another record', () => {
@@ -94,8 +117,13 @@ describe('an encrypted store', () => {
     const keys = new SegmentKeys({ path: join(directory, 'c.keys'), master: randomBytes(32) });
     write(new SealedStore(store, keys, byScope), 's1/x', 'mine');
     let moved: readonly StoredWrite[] = [];
-    store.open((_, opened) => (moved = opened!.records.map((record) => ({ ...record, key: 's1/y' }))));
-    const forged: Store = { ...store, open: (done) => done(null, { incarnation: 1, records: moved }) };
+    store.open(
+      (_, opened) => (moved = opened!.records.map((record) => ({ ...record, key: 's1/y' }))),
+    );
+    const forged: Store = {
+      ...store,
+      open: (done) => done(null, { incarnation: 1, records: moved }),
+    };
     expect(read(new SealedStore(forged, keys, byScope))).toEqual([]);
   });
 });
@@ -114,8 +142,18 @@ describe('the key file', () => {
       import { SegmentKeys } from '${new URL('./sealed-store.ts', import.meta.url).href}';
       const keys = new SegmentKeys({ path: process.argv[1], master: Buffer.from(process.argv[2], 'hex') });
       keys.rotate('b'.repeat(4000));`;
-    const node = [process.execPath, '--input-type=module', '-e', program, path, master.toString('hex')];
-    const { stderr } = spawnSync('/bin/sh', ['-c', 'ulimit -f 1; exec "$@"', 'sh', ...node], { encoding: 'utf8', env: {} });
+    const node = [
+      process.execPath,
+      '--input-type=module',
+      '-e',
+      program,
+      path,
+      master.toString('hex'),
+    ];
+    const { stderr } = spawnSync('/bin/sh', ['-c', 'ulimit -f 1; exec "$@"', 'sh', ...node], {
+      encoding: 'utf8',
+      env: {},
+    });
     expect(new SegmentKeys({ path, master }).open('a', '', sealed)).toBe('words');
     expect(stderr).toContain('EFBIG');
   });

@@ -10,7 +10,13 @@ beforeEach(() => void (directory = temporaryDirectory('store')));
 
 /** A group of its own: the next one is at the commit thread before this one is done. */
 const full = (sequence: number): Commit => {
-  const write = { room: 'r', table: 't', key: String(sequence), version: 1, value: `"${'x'.repeat(1024 * 1024)}"` };
+  const write = {
+    room: 'r',
+    table: 't',
+    key: String(sequence),
+    version: 1,
+    value: `"${'x'.repeat(1024 * 1024)}"`,
+  };
   return { sequence, writes: [write], entries: [] };
 };
 
@@ -24,7 +30,12 @@ it('commits nothing more once a batch of commits has failed, including those alr
   const other = new DatabaseSync(path);
   other.exec(`UPDATE host SET instance = 'another'`);
   const outcomes = await Promise.all([4, 5, 6, 7].map(issued));
-  expect(outcomes.map((error) => error?.message.includes('taken over'))).toEqual([true, true, true, true]);
+  expect(outcomes.map((error) => error?.message.includes('taken over'))).toEqual([
+    true,
+    true,
+    true,
+    true,
+  ]);
   other.close();
   await new Promise<void>((resolve) => store.close(resolve));
   expect(readStore(path).records.map(({ key }) => key)).toEqual(['1', '2', '3']);

@@ -1,7 +1,8 @@
 /**
- * The `Store` port on SQLite, as used on a host's main thread. It never blocks: commits are packed into buffers and written by a
- * separate commit thread. While one transaction is in flight, later commits are collected into the next (group commit). A full
- * group is sent without waiting, so the thread never idles.
+ * The `Store` port on SQLite, as used on a host's main thread. It never blocks: commits are packed
+ * into buffers and written by a separate commit thread. While one transaction is in flight, later
+ * commits are collected into the next (group commit). A full group is sent without waiting, so the
+ * thread never idles.
  *
  *   commit 1 ──▶ in flight ───fsync──▶ done(1)
  *     commit 2, 3, 4 ──▶ collected ───▶ in flight (one transaction) ──fsync──▶ done(2) done(3) done(4)
@@ -30,14 +31,22 @@ import { StoreError } from '../../../core/ports/store.ts';
 import { ownIdentity } from '../process-identity.ts';
 import { startCommitThread } from './commit-threads.ts';
 import { compareRecords } from './database.ts';
-import type { CommitThreadData, FromCommitThread, ToCommitThread, WitnessPlace } from './messages.ts';
+import type {
+  CommitThreadData,
+  FromCommitThread,
+  ToCommitThread,
+  WitnessPlace,
+} from './messages.ts';
 import { DIGESTED_REALM, PendingInputs } from './history/journal.ts';
 import { type LedgerEnd, ledgerWriter, Packet } from './packing.ts';
 
-const GROUP_COMMITS_MAX = 512; // with the byte limit, bounds how long the first commit of a group waits
-const GROUP_BYTES_MAX = 256 * 1024; // a larger limit of 1 MiB was tried, and increased the latency at the end of a burst
+// With the byte limit, bounds how long the first commit of a group waits.
+const GROUP_COMMITS_MAX = 512;
+// A larger limit of 1 MiB was tried, and increased the latency at the end of a burst.
+const GROUP_BYTES_MAX = 256 * 1024;
 const IN_FLIGHT_MAX = 3; // groups at the commit thread: one syncing, one being written, one queued
-const WAITING_BYTES_MAX = 256 * 1024 * 1024; // a disk this far behind will not catch up, so fail instead of exhausting memory
+// A disk this far behind will not catch up, so fail instead of exhausting memory.
+const WAITING_BYTES_MAX = 256 * 1024 * 1024;
 const READS_MAX = 1024; // pending ledger reads
 const SPARE_BUFFERS_MAX = 4; // one per group in flight, and one being filled
 const SPARE_BYTES_MAX = 4 * 1024 * 1024; // a buffer enlarged by one huge commit is not reused
@@ -49,13 +58,17 @@ export interface SqliteStoreOptions {
   /** 12 hexadecimal digits. */
   readonly host: string;
   /**
-   * Enables the journal of inputs and writes. `full` keeps all inputs. With `contracts`, each message's contract decides whether
-   * it is journaled and for how long.
+   * Enables the journal of inputs and writes. `full` keeps all inputs. With `contracts`, each
+   * message's contract decides whether it is journaled and for how long.
    */
   readonly journal?: 'contracts' | 'full';
-  /** Overwrites deleted and replaced data in the file. Set it for data that users may want erased. */
+  /**
+   * Overwrites deleted and replaced data in the file. Set it for data that users may want erased.
+   */
   readonly erases?: true;
-  /** The witness that countersigns checkpoints. Without one, only the host vouches for its ledger. */
+  /**
+   * The witness that countersigns checkpoints. Without one, only the host vouches for its ledger.
+   */
   readonly witness?: WitnessPlace;
 }
 
@@ -88,8 +101,8 @@ function settle<T>(
 }
 
 /**
- * The paths of the stores that are open in this process. The file records only the pid of its owner, which cannot reveal a second
- * opening by the same process.
+ * The paths of the stores that are open in this process. The file records only the pid of its
+ * owner, which cannot reveal a second opening by the same process.
  */
 const filesOpen = new Set<string>();
 
@@ -124,15 +137,22 @@ export class SqliteStore implements Store, Ledger, Journal {
   #ledger: LedgerEnd | null = null;
 
   constructor(options: SqliteStoreOptions) {
-    assert(/^[0-9a-f]{12}$/.test(options.host), `a host id is 12 hexadecimal digits, not "${options.host}"`);
+    assert(
+      /^[0-9a-f]{12}$/.test(options.host),
+      `a host id is 12 hexadecimal digits, not "${options.host}"`,
+    );
     this.#options = { ...options, path: resolve(options.path) };
   }
 
   /**
-   * Opens the store under a new incarnation, and loads all records except those of the `cold` tables. A store that is already
-   * open is closed first. If `close` is called in the meantime, the opening fails.
+   * Opens the store under a new incarnation, and loads all records except those of the `cold`
+   * tables. A store that is already open is closed first. If `close` is called in the meantime, the
+   * opening fails.
    */
-  open(done: (error: StoreError | null, opened: Opened | null) => void, cold: readonly TableName[] = []): void {
+  open(
+    done: (error: StoreError | null, opened: Opened | null) => void,
+    cold: readonly TableName[] = [],
+  ): void {
     assert(!this.#isOpening, `the store ${this.#options.path} is already being opened`);
     this.#isOpening = true;
     const opened: typeof done = (error, result) => {
@@ -140,7 +160,14 @@ export class SqliteStore implements Store, Ledger, Journal {
       this.#isOpening = false;
       this.#closeWhenOpen = null;
       if (closed === null) return done(error, result);
-      done(error ?? new StoreError('failed', `the store ${this.#options.path} was closed while it was being opened`), null);
+      done(
+        error ??
+          new StoreError(
+            'failed',
+            `the store ${this.#options.path} was closed while it was being opened`,
+          ),
+        null,
+      );
       this.close(closed);
     };
     const failure = this.#failure;
@@ -149,8 +176,8 @@ export class SqliteStore implements Store, Ledger, Journal {
     } else if (failure?.code !== 'full') {
       this.#open(opened, cold);
     } else {
-      // The last failure was a full disk, so require some free space. Otherwise the store would open, and work would run again
-      // only to fail at its commit.
+      // The last failure was a full disk, so require some free space. Otherwise the store would
+      // open, and work would run again only to fail at its commit.
       statfs(dirname(this.#options.path), (error, disk) => {
         if (error === null && disk.bavail * disk.bsize < FREE_BYTES_MIN) opened(failure, null);
         else this.#open(opened, cold);
@@ -158,8 +185,14 @@ export class SqliteStore implements Store, Ledger, Journal {
     }
   }
 
-  #open(done: (error: StoreError | null, opened: Opened | null) => void, cold: readonly TableName[]): void {
-    assert(this.#state === 'closed' || this.#state === 'failed', `the store ${this.#options.path} is already open`);
+  #open(
+    done: (error: StoreError | null, opened: Opened | null) => void,
+    cold: readonly TableName[],
+  ): void {
+    assert(
+      this.#state === 'closed' || this.#state === 'failed',
+      `the store ${this.#options.path} is already open`,
+    );
     const { path } = this.#options;
     if (filesOpen.has(path)) {
       const detail = `${path} is in use by this process (${process.pid}): close it there first`;
@@ -189,15 +222,24 @@ export class SqliteStore implements Store, Ledger, Journal {
       if (this.#thread === thread) this.#onThreadMessage(message);
     });
     const onThreadGone = (why: string): void => {
-      if (this.#thread === thread) this.#fail(new StoreError('failed', `the commit thread of ${this.#options.path} ${why}`));
+      if (this.#thread === thread) {
+        this.#fail(new StoreError('failed', `the commit thread of ${this.#options.path} ${why}`));
+      }
     };
-    thread.on('error', (error) => onThreadGone(`failed: ${error instanceof Error ? error.message : String(error)}`));
+    thread.on('error', (error) =>
+      onThreadGone(`failed: ${error instanceof Error ? error.message : String(error)}`),
+    );
     thread.on('exit', (code) => onThreadGone(`ended with code ${code}`));
   }
 
-  /** Adds a handled input to the journal of the next commit. `keep` is the retention that its contract asks for. */
+  /**
+   * Adds a handled input to the journal of the next commit. `keep` is the retention that its
+   * contract asks for.
+   */
   record(input: JournalInput, keep: JournalClass): void {
-    if (this.#options.journal !== undefined) this.#inputs.add(input, this.#options.journal === 'full' ? 'full' : keep);
+    if (this.#options.journal !== undefined) {
+      this.#inputs.add(input, this.#options.journal === 'full' ? 'full' : keep);
+    }
   }
 
   digest(text: string): string {
@@ -208,11 +250,18 @@ export class SqliteStore implements Store, Ledger, Journal {
     const { path } = this.#options;
     if (this.#state === 'failed') return void setImmediate(done, this.#failure, commit.sequence);
     assert(this.#state === 'open', `commit ${commit.sequence} to ${path}, which is not open`);
-    assert(commit.sequence === this.#nextSequence, `commit ${commit.sequence} to ${path}, expected ${this.#nextSequence}`);
+    assert(
+      commit.sequence === this.#nextSequence,
+      `commit ${commit.sequence} to ${path}, expected ${this.#nextSequence}`,
+    );
     this.#nextSequence += 1;
     let group = this.#waitingGroups.at(-1);
     if (group === undefined || isFull(group)) {
-      group = { packet: new Packet(this.#ledger!, this.#spareBuffers.pop() ?? null), first: commit.sequence, dones: [] };
+      group = {
+        packet: new Packet(this.#ledger!, this.#spareBuffers.pop() ?? null),
+        first: commit.sequence,
+        dones: [],
+      };
       this.#waitingGroups.push(group);
     }
     const before = group.packet.length;
@@ -222,7 +271,11 @@ export class SqliteStore implements Store, Ledger, Journal {
     } else if (!isDigested) {
       group.packet.add(commit, this.#inputs.take(commit.writes));
     } else {
-      const { texts, digest } = this.#inputs.takeDigested(commit, this.#options.host, this.#incarnation);
+      const { texts, digest } = this.#inputs.takeDigested(
+        commit,
+        this.#options.host,
+        this.#incarnation,
+      );
       group.packet.add({ ...commit, entries: [...commit.entries, digest] }, texts);
     }
     this.#waitingBytes += group.packet.length - before;
@@ -230,18 +283,29 @@ export class SqliteStore implements Store, Ledger, Journal {
     this.#sendNextGroup();
     if (this.#waitingBytes > WAITING_BYTES_MAX) {
       this.#fail(
-        new StoreError('failed', `the disk of ${path} is more than ${WAITING_BYTES_MAX} bytes behind: use a faster one`),
+        new StoreError(
+          'failed',
+          `the disk of ${path} is more than ${WAITING_BYTES_MAX} bytes behind: use a faster one`,
+        ),
       );
     }
   }
 
   read(index: number, max: number, done: ReadDone): void {
-    assert(Number.isInteger(max) && max >= 1 && max <= 1000, `a ledger read must be for 1 to 1000 entries, not ${max}`);
+    assert(
+      Number.isInteger(max) && max >= 1 && max <= 1000,
+      `a ledger read must be for 1 to 1000 entries, not ${max}`,
+    );
     const refuse = (error: StoreError | null): void => void setImmediate(done, error, []);
     if (this.#state === 'failed') return refuse(this.#failure);
     assert(this.#state === 'open', `ledger read from ${this.#options.path}, which is not open`);
     if (this.#reads.size >= READS_MAX) {
-      return refuse(new StoreError('failed', `${READS_MAX} ledger reads of ${this.#options.path} are waiting: retry later`));
+      return refuse(
+        new StoreError(
+          'failed',
+          `${READS_MAX} ledger reads of ${this.#options.path} are waiting: retry later`,
+        ),
+      );
     }
     const call = this.#nextRead++;
     this.#reads.set(call, done);
@@ -250,7 +314,9 @@ export class SqliteStore implements Store, Ledger, Journal {
 
   readRecords(queries: readonly StoreQuery[], done: RecordsRead): void {
     if (this.#state !== 'open') {
-      const error = this.#failure ?? new StoreError('failed', `the store ${this.#options.path} is ${this.#state}: open it`);
+      const error =
+        this.#failure ??
+        new StoreError('failed', `the store ${this.#options.path} is ${this.#state}: open it`);
       return void setImmediate(done, error, []);
     }
     const call = this.#nextRead++;
@@ -258,13 +324,18 @@ export class SqliteStore implements Store, Ledger, Journal {
     this.#post({ kind: 'records', call, queries });
   }
 
-  /** Purges deleted data from the store's files, and calls back when done. Commits wait in the meantime. */
+  /**
+   * Purges deleted data from the store's files, and calls back when done. Commits wait in the
+   * meantime.
+   */
   scrub(done: (error: StoreError | null) => void): void {
     if (this.#state !== 'open') {
       return void setImmediate(
         done,
         this.#failure ??
-          (this.#options.erases === true ? null : new StoreError('busy', `the store ${this.#options.path} is ${this.#state}`)),
+          (this.#options.erases === true
+            ? null
+            : new StoreError('busy', `the store ${this.#options.path} is ${this.#state}`)),
       );
     }
     const call = this.#nextRead++;
@@ -282,14 +353,18 @@ export class SqliteStore implements Store, Ledger, Journal {
       this.#state = 'closed';
       return void setImmediate(done);
     }
-    assert(this.#state === 'open', `the store ${this.#options.path} is ${this.#state}: close it once, after it has opened`);
+    assert(
+      this.#state === 'open',
+      `the store ${this.#options.path} is ${this.#state}: close it once, after it has opened`,
+    );
     this.#state = 'closing';
     this.#onClosed = done;
     if (this.#inFlight.length === 0) this.#post({ kind: 'close' });
   }
 
   /**
-   * Terminates the commit thread as a crash would. Nothing more is acknowledged, and in-flight commits may or may not persist.
+   * Terminates the commit thread as a crash would. Nothing more is acknowledged, and in-flight
+   * commits may or may not persist.
    */
   async abandon(): Promise<void> {
     const thread = this.#thread;
@@ -307,8 +382,8 @@ export class SqliteStore implements Store, Ledger, Journal {
   }
 
   /**
-   * Sends the next group. A group that is not full waits until the commit thread is idle. A full one waits only while
-   * `IN_FLIGHT_MAX` groups are in flight.
+   * Sends the next group. A group that is not full waits until the commit thread is idle. A full
+   * one waits only while `IN_FLIGHT_MAX` groups are in flight.
    */
   #sendNextGroup(): void {
     const group = this.#waitingGroups[0];
@@ -326,7 +401,9 @@ export class SqliteStore implements Store, Ledger, Journal {
     switch (message.kind) {
       case 'page': {
         const { room, table, rows } = message.page;
-        for (const [key, version, value] of rows) this.#loadedRecords.push({ room, table, key, version, value });
+        for (const [key, version, value] of rows) {
+          this.#loadedRecords.push({ room, table, key, version, value });
+        }
         return;
       }
       case 'opened': {
@@ -340,7 +417,10 @@ export class SqliteStore implements Store, Ledger, Journal {
       }
       case 'committed': {
         const { dones, first } = this.#inFlight.shift()!;
-        if (this.#spareBuffers.length < SPARE_BUFFERS_MAX && message.buffer.byteLength <= SPARE_BYTES_MAX) {
+        if (
+          this.#spareBuffers.length < SPARE_BUFFERS_MAX &&
+          message.buffer.byteLength <= SPARE_BYTES_MAX
+        ) {
           this.#spareBuffers.push(message.buffer);
         }
         this.#sendNextGroup(); // before the callbacks, so that the disk works while they run
@@ -377,7 +457,10 @@ export class SqliteStore implements Store, Ledger, Journal {
     done?.(error, opened);
   }
 
-  /** Terminates the commit thread, and fails every pending commit and read. The store can then be opened again. */
+  /**
+   * Terminates the commit thread, and fails every pending commit and read. The store can then be
+   * opened again.
+   */
   #fail(error: StoreError): void {
     const thread = this.#thread!;
     const groups = [...this.#inFlight, ...this.#waitingGroups];
@@ -388,10 +471,13 @@ export class SqliteStore implements Store, Ledger, Journal {
     this.#state = whileOpening ? 'closed' : 'failed';
     this.#failure = error;
     this.#clearPending();
-    // Reopening need not wait for the thread to exit: its last transaction ends before the new incarnation's can begin.
+    // Reopening need not wait for the thread to exit: its last transaction ends before the new
+    // incarnation's can begin.
     filesOpen.delete(this.#options.path);
     void thread.terminate().then(() => closed?.());
-    for (const { dones, first } of groups) for (const [i, done] of dones.entries()) done(error, first + i);
+    for (const { dones, first } of groups) {
+      for (const [i, done] of dones.entries()) done(error, first + i);
+    }
     for (const done of reads) done(error, []);
     if (whileOpening) this.#settleOpen(error, null);
   }

@@ -1,6 +1,6 @@
 /**
- * Synchronous reads of records by key, on a read-only connection alongside the store's commit thread. No lock is kept between
- * reads.
+ * Synchronous reads of records by key, on a read-only connection alongside the store's commit
+ * thread. No lock is kept between reads.
  */
 import { existsSync } from 'node:fs';
 import { DatabaseSync } from 'node:sqlite';
@@ -43,14 +43,18 @@ export class StoreReader {
     }
   }
 
-  /** Makes later reads share one connection, until `release`. Call it only while the host has the store open. */
+  /**
+   * Makes later reads share one connection, until `release`. Call it only while the host has the
+   * store open.
+   */
   hold(): void {
     this.#isHeld = true;
   }
 
   /**
-   * Closes the connection, so that later reads each open their own. Call it before the host opens or closes the store. Opening
-   * the store releases this process's locks on the file. When it is closed, only the last connection removes the write-ahead log.
+   * Closes the connection, so that later reads each open their own. Call it before the host opens
+   * or closes the store. Opening the store releases this process's locks on the file. When it is
+   * closed, only the last connection removes the write-ahead log.
    */
   release(): void {
     this.#isHeld = false;

@@ -45,7 +45,8 @@ it.each([0, Infinity])(
       cut.close();
       return n;
     };
-    const salt = (): string => readFileSync(wal).subarray(16, 24).toString('hex'); // new each time the log starts over
+    // New each time the log starts over.
+    const salt = (): string => readFileSync(wal).subarray(16, 24).toString('hex');
     copyFileSync(path, place('synced.db'));
     let restarts = 0;
     let n = 0;
@@ -56,7 +57,9 @@ it.each([0, Infinity])(
       log.wrote(0, TEXT.length);
       if (salt() === before) return;
       expect(isSyncing, 'the log starts over while the file is being synced').toBe(false);
-      expect(settled, 'the log starts over though the file was never synced').toBeGreaterThan(settledBefore);
+      expect(settled, 'the log starts over though the file was never synced').toBeGreaterThan(
+        settledBefore,
+      );
       settledBefore = settled;
       copyFileSync(place('before.db'), place('synced.db'));
       restarts += 1;
@@ -65,13 +68,16 @@ it.each([0, Infinity])(
       write();
       copyFileSync(wal, place('synced.db-wal'));
       const acknowledged = n;
-      const synced = new Promise<void>((resolve, reject) => log.sync((error) => (error === null ? resolve() : reject(error))));
+      const synced = new Promise<void>((resolve, reject) =>
+        log.sync((error) => (error === null ? resolve() : reject(error))),
+      );
       if (random.chance(0.3)) write();
       await synced;
       expect(found(place('synced.db'), wal), 'nothing of the file was synced since').toBe(n);
-      expect(found(path, place('synced.db-wal')), 'all of the file is on the disk, and of the log what was synced').toBe(
-        acknowledged,
-      );
+      expect(
+        found(path, place('synced.db-wal')),
+        'all of the file is on the disk, and of the log what was synced',
+      ).toBe(acknowledged);
       if (settle !== null && random.chance(0.5)) {
         const end = settle as () => void;
         settle = null;
@@ -91,9 +97,12 @@ it('is not reported as empty while a reader pins deleted data in it', () => {
   const directory = temporaryDirectory('log');
   const path = join(directory, 'store.db');
   const database = openForWriting(path);
-  database.exec("PRAGMA busy_timeout = 0; PRAGMA secure_delete = ON; CREATE TABLE row (text); INSERT INTO row VALUES ('secret')");
+  database.exec(
+    "PRAGMA busy_timeout = 0; PRAGMA secure_delete = ON; CREATE TABLE row (text); INSERT INTO row VALUES ('secret')",
+  );
   const log = new WriteAheadLog(database, path);
-  const isThere = (): boolean => [path, `${path}-wal`].some((file) => readFileSync(file).includes('secret'));
+  const isThere = (): boolean =>
+    [path, `${path}-wal`].some((file) => readFileSync(file).includes('secret'));
   const reader = new DatabaseSync(path, { readOnly: true });
   reader.exec('BEGIN; SELECT * FROM row');
   database.exec('DELETE FROM row');

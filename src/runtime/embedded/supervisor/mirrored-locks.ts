@@ -1,7 +1,8 @@
 /**
- * Mirrors locks between a real directory and a sandbox's private view (copy) of it. Agent CLIs guard a token refresh with a lock
- * that is a subdirectory: the process that creates it holds the lock, and updates its mtime as a heartbeat. While a lock is held
- * on one side, this class creates a directory of the same name (a mirror) on the other side, which blocks the programs there.
+ * Mirrors locks between a real directory and a sandbox's private view (copy) of it. Agent CLIs
+ * guard a token refresh with a lock that is a subdirectory: the process that creates it holds the
+ * lock, and updates its mtime as a heartbeat. While a lock is held on one side, this class creates
+ * a directory of the same name (a mirror) on the other side, which blocks the programs there.
  */
 import { lutimesSync, mkdirSync, rmdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,7 +14,10 @@ const STALE_MS = 60_000;
 export class MirroredLocks {
   readonly #real: string;
   readonly #view: string;
-  /** The identities of the mirrors that this object created, by path. They distinguish a mirror from a real lock. */
+  /**
+   * The identities of the mirrors that this object created, by path. They distinguish a mirror from
+   * a real lock.
+   */
   readonly #mirrors = new Map<string, string>();
   /** The mirrors in the view that stay although nobody holds the real lock. */
   readonly #blocked = new Set<string>();
@@ -24,8 +28,9 @@ export class MirroredLocks {
   }
 
   /**
-   * Mirrors each of the named locks that is held on either side. Returns a function that removes the mirrors of locks that are no
-   * longer held. Call that only after synchronizing the files that the locks guarded.
+   * Mirrors each of the named locks that is held on either side. Returns a function that removes
+   * the mirrors of locks that are no longer held. Call that only after synchronizing the files that
+   * the locks guarded.
    */
   take(names: readonly string[]): () => void {
     const released: string[] = [];
@@ -41,10 +46,14 @@ export class MirroredLocks {
         else if (!this.#blocked.has(other)) this.#mirror(lock, other, other === real);
       }
     }
-    return () => released.filter((path) => !this.#blocked.has(path)).forEach((path) => this.#remove(path));
+    return () =>
+      released.filter((path) => !this.#blocked.has(path)).forEach((path) => this.#remove(path));
   }
 
-  /** Keeps the program from taking a lock. Returns false if it holds the lock now. Repeat the call as a heartbeat. */
+  /**
+   * Keeps the program from taking a lock. Returns false if it holds the lock now. Repeat the call
+   * as a heartbeat.
+   */
   block(name: string): boolean {
     const path = join(this.#view, name);
     // Whole seconds, because each change of the mtime triggers another synchronization.
@@ -64,19 +73,23 @@ export class MirroredLocks {
   }
 
   /**
-   * Creates a lock's mirror at `path`, and copies the heartbeat to it. `isReal` is true if `path` is in the real directory, where
-   * a stale lock is replaced.
+   * Creates a lock's mirror at `path`, and copies the heartbeat to it. `isReal` is true if `path`
+   * is in the real directory, where a stale lock is replaced.
    */
   #mirror({ touched }: Pick<DirectoryLock, 'touched'>, path: string, isReal: boolean): void {
     try {
       if (!this.#isMirror(path)) {
         const isStale = (time: Date): boolean => Date.now() - time.getTime() > STALE_MS;
         const existing = lockAt(path);
-        if (isReal && existing !== null && isStale(existing.touched) && !isStale(touched)) rmdirSync(path);
+        if (isReal && existing !== null && isStale(existing.touched) && !isStale(touched)) {
+          rmdirSync(path);
+        }
         mkdirSync(path);
         this.#mirrors.set(path, lockAt(path)!.identity);
       }
-      if (Math.abs(lockAt(path)!.touched.getTime() - touched.getTime()) > 1) lutimesSync(path, touched, touched);
+      if (Math.abs(lockAt(path)!.touched.getTime() - touched.getTime()) > 1) {
+        lutimesSync(path, touched, touched);
+      }
     } catch {
       // Both sides hold the lock. The next synchronization retries.
     }

@@ -1,7 +1,8 @@
 /**
- * Lists the pids that Linux has allocated since the previous call, so that a sample finds new processes without reading the whole
- * process table. The kernel allocates pids in cyclic order. Unlike a walk down from a parent, this also finds a daemon whose parent
- * exited between two samples.
+ * Lists the pids that Linux has allocated since the previous call, so that a sample finds new
+ * processes without reading the whole process table. The kernel allocates pids in cyclic order.
+ * Unlike a walk down from a parent, this also finds a daemon whose parent exited between two
+ * samples.
  */
 import { readFileSync } from 'node:fs';
 
@@ -22,8 +23,9 @@ export class NewPids {
   }
 
   /**
-   * Returns the new pids, including those of threads and of processes that have exited, or null if they are unknown. Each is
-   * returned by two successive calls, because a pid is allocated a moment before its process appears in /proc.
+   * Returns the new pids, including those of threads and of processes that have exited, or null if
+   * they are unknown. Each is returned by two successive calls, because a pid is allocated a moment
+   * before its process appears in /proc.
    */
   take(nowMs: number): number[] | null {
     const [from, previous] = this.#cursors;
@@ -31,11 +33,16 @@ export class NewPids {
     const hasPaused = nowMs - this.#readAtMs > PAUSE_MS_MAX;
     this.#cursors = [previous, last];
     this.#readAtMs = nowMs;
-    return hasPaused ? null : pidsBetween(from, last, last < from ? readKernelSetting('pid_max') : Infinity);
+    return hasPaused
+      ? null
+      : pidsBetween(from, last, last < from ? readKernelSetting('pid_max') : Infinity);
   }
 }
 
-/** Returns the pids after `from` up to `last`, which wrap around before `limit`. Null if there are too many, or a bound is NaN. */
+/**
+ * Returns the pids after `from` up to `last`, which wrap around before `limit`. Null if there are
+ * too many, or a bound is NaN.
+ */
 export function pidsBetween(from: number, last: number, limit: number): number[] | null {
   const count = last < from ? limit - 1 - from + last : last - from;
   if (!(count >= 0 && count <= PIDS_MAX)) return null;

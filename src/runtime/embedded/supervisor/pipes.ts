@@ -1,7 +1,8 @@
 /**
- * Creates real pipes for a child's output. Node connects a child's output to sockets, which Linux cannot reopen by path, so the
- * common `echo x >/dev/stderr` would fail under the supervisor. Two named pipes are therefore created, opened at both ends and
- * unlinked. On other systems, opening `/dev/stderr` duplicates the descriptor, so Node's sockets work.
+ * Creates real pipes for a child's output. Node connects a child's output to sockets, which Linux
+ * cannot reopen by path, so the common `echo x >/dev/stderr` would fail under the supervisor. Two
+ * named pipes are therefore created, opened at both ends and unlinked. On other systems, opening
+ * `/dev/stderr` duplicates the descriptor, so Node's sockets work.
  */
 import { execFile } from 'node:child_process';
 import { closeSync, constants, mkdtempSync, openSync, rmSync } from 'node:fs';
@@ -17,17 +18,27 @@ export interface OutputPipe {
 export function openPipe(path: string): OutputPipe {
   // Opened first, because opening the writer blocks until there is a reader.
   const fd = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
-  return { writer: openSync(path, constants.O_WRONLY), reader: new Socket({ fd, readable: true, writable: false }) };
+  return {
+    writer: openSync(path, constants.O_WRONLY),
+    reader: new Socket({ fd, readable: true, writable: false }),
+  };
 }
 
 type Paths = readonly [string, string];
 
-const PAIRS_PER_BATCH = 8; // pairs of pipes created in advance by one `mkfifo` call, which costs as much as starting a program
+// Pairs of pipes created in advance by one `mkfifo` call, which costs as much as starting a
+// program.
+const PAIRS_PER_BATCH = 8;
 const sparePairs: Paths[] = [];
 let pendingRestock: Promise<void> | null = null;
 
-/** Returns pipes for stdout and stderr, created in `directory`. Returns null if they are unnecessary or cannot be created. */
-export async function outputPipes(directory: string): Promise<readonly [OutputPipe, OutputPipe] | null> {
+/**
+ * Returns pipes for stdout and stderr, created in `directory`. Returns null if they are unnecessary
+ * or cannot be created.
+ */
+export async function outputPipes(
+  directory: string,
+): Promise<readonly [OutputPipe, OutputPipe] | null> {
   if (process.platform !== 'linux') return null;
   if (sparePairs.length === 0) await (pendingRestock ?? restock(directory));
   const paths = sparePairs.pop();
@@ -48,7 +59,10 @@ function restock(parent: string): Promise<void> {
 
 async function createFifos(parent: string): Promise<void> {
   const directory = mkdtempSync(join(parent, 'p-'));
-  const pairs = Array.from({ length: PAIRS_PER_BATCH }, (_, i): Paths => [join(directory, `${i}-1`), join(directory, `${i}-2`)]);
+  const pairs = Array.from({ length: PAIRS_PER_BATCH }, (_, i): Paths => [
+    join(directory, `${i}-1`),
+    join(directory, `${i}-2`),
+  ]);
   const made = await new Promise<boolean>((resolve) => {
     execFile('mkfifo', ['-m', '600', ...pairs.flat()], (error) => resolve(error === null));
   });

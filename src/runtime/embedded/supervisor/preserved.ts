@@ -1,14 +1,18 @@
 /**
- * Keeps chosen paths (`Sandbox.preserved`) unchanged, although they are inside a directory that a sandboxed program may write to.
+ * Keeps chosen paths (`Sandbox.preserved`) unchanged, although they are inside a directory that a
+ * sandboxed program may write to.
  *
- * Simply mounting over such a path has two problems: the path must exist, and the program would fail when it renames a file onto
- * it. So each writable directory that leads to a preserved path is replaced by a private directory, called a view. In a view:
+ * Simply mounting over such a path has two problems: the path must exist, and the program would
+ * fail when it renames a file onto it. So each writable directory that leads to a preserved path is
+ * replaced by a private directory, called a view. In a view:
  *
  * - a preserved file is a copy and a preserved directory is an overlay, and neither is written back
  * - every other subdirectory is the real one
- * - every other file is a copy, synchronized in both directions while the program runs (see `state-view.ts`)
+ * - every other file is a copy, synchronized in both directions while the program runs (see
+ *   `state-view.ts`)
  *
- * The real preserved paths are never writable, so neither a crash nor a concurrent program can change them.
+ * The real preserved paths are never writable, so neither a crash nor a concurrent program can
+ * change them.
  */
 import * as fs from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
@@ -20,7 +24,10 @@ import { collectErrors, StateView } from './state-view.ts';
 
 export interface Preservation {
   readonly mounts: readonly RequestedMount[];
-  /** Writes back the permitted changes and removes the views, after the program has ended. Returns what failed, or ''. */
+  /**
+   * Writes back the permitted changes and removes the views, after the program has ended. Returns
+   * what failed, or ''.
+   */
   close(): string;
 }
 
@@ -30,8 +37,9 @@ const COPY_ENTRIES_MAX = 2_000;
 const COPY_BYTES_MAX = 20 * 1024 * 1024;
 
 /**
- * Creates the views below the directory `store`, which no sandbox can see, and returns the mounts that put them in place. If
- * `layers` is false, overlays are unsupported, so a preserved directory is copied instead, or is read-only if it is large.
+ * Creates the views below the directory `store`, which no sandbox can see, and returns the mounts
+ * that put them in place. If `layers` is false, overlays are unsupported, so a preserved directory
+ * is copied instead, or is read-only if it is large.
  */
 export function preserve(sandbox: Sandbox, store: string, layers: boolean): Preservation {
   const writable = sandbox.writable.map((path) => fs.realpathSync.native(path));
@@ -41,7 +49,9 @@ export function preserve(sandbox: Sandbox, store: string, layers: boolean): Pres
   const { privateState } = sandbox;
   const discardingWrites = (path: string): RequestedMount => {
     const source = join(viewRoot, `copy${mounts.length}`);
-    return !layers && copyIfSmall(path, source) ? { kind: 'writable', path, source } : { kind: 'layer', path };
+    return !layers && copyIfSmall(path, source)
+      ? { kind: 'writable', path, source }
+      : { kind: 'layer', path };
   };
   try {
     const { guarded, whole } = guardedNames(sandbox.preserved ?? [], writable);
@@ -56,17 +66,35 @@ export function preserve(sandbox: Sandbox, store: string, layers: boolean): Pres
     }
     for (const [path, names] of guarded) {
       const gated = sandbox.gatedLogins?.filter(({ file }) => realPath(dirname(file)) === path);
-      views.push(new StateView(path, join(viewRoot, String(views.length)), names, join(privateState ?? '/', path), gated));
+      views.push(
+        new StateView(
+          path,
+          join(viewRoot, String(views.length)),
+          names,
+          join(privateState ?? '/', path),
+          gated,
+        ),
+      );
     }
-    mounts.push(...views.map(({ real, view }): RequestedMount => ({ kind: 'writable', path: real, source: view })));
+    mounts.push(
+      ...views.map(({ real, view }): RequestedMount => ({
+        kind: 'writable',
+        path: real,
+        source: view,
+      })),
+    );
     for (const view of views) {
       for (const source of view.populate()) {
         const path = join(view.real, basename(source));
-        const wouldLeak = privateState !== undefined && source === path && !guarded.get(dirname(path))!.has(basename(path));
+        const wouldLeak =
+          privateState !== undefined &&
+          source === path &&
+          !guarded.get(dirname(path))!.has(basename(path));
         mounts.push(wouldLeak ? discardingWrites(path) : { kind: 'writable', path, source });
       }
     }
-    // List the copied login files, so that their refreshed tokens can be recovered if this process is killed.
+    // List the copied login files, so that their refreshed tokens can be recovered if this process
+    // is killed.
     recordCopies(
       viewRoot,
       views.flatMap((view) => view.logins),
@@ -82,7 +110,9 @@ export function preserve(sandbox: Sandbox, store: string, layers: boolean): Pres
     close() {
       const problems = views.flatMap((view) => view.close());
       problems.push(...collectErrors(() => removeAll(viewRoot)));
-      return problems.length === 0 ? '' : `not all of the program's state was saved: ${problems.join('; ')}`;
+      return problems.length === 0
+        ? ''
+        : `not all of the program's state was saved: ${problems.join('; ')}`;
     },
   };
 }
@@ -92,17 +122,25 @@ function copyIfSmall(from: string, to: string): boolean {
   let bytes = 0;
   for (const path of paths) {
     const entry = entryAt(path);
-    if (entry?.isDirectory() === true) for (const name of namesIn(path)) paths.push(join(path, name));
-    else bytes += entry?.size ?? 0;
+    if (entry?.isDirectory() === true) {
+      for (const name of namesIn(path)) paths.push(join(path, name));
+    } else {
+      bytes += entry?.size ?? 0;
+    }
     if (paths.length > COPY_ENTRIES_MAX || bytes > COPY_BYTES_MAX) return false;
   }
-  return collectErrors(() => fs.cpSync(from, to, { recursive: true, verbatimSymlinks: true })).length === 0;
+  return (
+    collectErrors(() => fs.cpSync(from, to, { recursive: true, verbatimSymlinks: true })).length ===
+    0
+  );
 }
 
 /**
- * Walks to each preserved path, following symbolic links and creating missing writable parent directories. Returns:
+ * Walks to each preserved path, following symbolic links and creating missing writable parent
+ * directories. Returns:
  *
- * - `guarded`: for each writable directory on the way, the names in it that lead to a preserved path, and so must not be replaced
+ * - `guarded`: for each writable directory on the way, the names in it that lead to a preserved
+ *   path, and so must not be replaced
  * - `whole`: the preserved paths inside writable directories, with links resolved
  */
 function guardedNames(
@@ -111,20 +149,28 @@ function guardedNames(
 ): { guarded: Map<string, Set<string>>; whole: Set<string> } {
   const guarded = new Map<string, Set<string>>();
   const whole = new Set<string>();
-  const isWritable = (path: string): boolean => writable.some((directory) => within(path, directory));
+  const isWritable = (path: string): boolean =>
+    writable.some((directory) => within(path, directory));
   const walk = (target: string, links: number): void => {
     let directory = '/';
     for (const name of target.split('/').filter((step) => step !== '')) {
       if ([...whole].some((path) => within(directory, path))) return;
       const path = join(directory, name);
-      if (isWritable(directory)) guarded.set(directory, (guarded.get(directory) ?? new Set<string>()).add(name));
+      if (isWritable(directory)) {
+        guarded.set(directory, (guarded.get(directory) ?? new Set<string>()).add(name));
+      }
       const entry = entryAt(path);
       if (entry?.isSymbolicLink() === true) {
-        if (links < LINKS_MAX) walk(resolve(directory, fs.readlinkSync(path), relative(path, target)), links + 1);
+        if (links < LINKS_MAX) {
+          walk(resolve(directory, fs.readlinkSync(path), relative(path, target)), links + 1);
+        }
         return;
       }
-      if (path !== target && entry === null && isWritable(directory)) fs.mkdirSync(path, { recursive: true, mode: 0o700 });
-      else if (path === target || entry?.isDirectory() !== true) break;
+      if (path !== target && entry === null && isWritable(directory)) {
+        fs.mkdirSync(path, { recursive: true, mode: 0o700 });
+      } else if (path === target || entry?.isDirectory() !== true) {
+        break;
+      }
       directory = path;
     }
     if (isWritable(target)) whole.add(target);

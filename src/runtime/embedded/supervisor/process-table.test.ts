@@ -5,8 +5,15 @@ import { expect, it, onTestFinished } from 'vitest';
 import { NewPids, pidsBetween } from './new-pids.ts';
 import { killMarked, MARKER, markCommand, measureUsage } from './process-table.ts';
 
-async function expectKilled(execution: string, script: string, env: NodeJS.ProcessEnv): Promise<void> {
-  const child = spawn('/bin/sh', ['-c', `${script} echo; read -r never`], { env, stdio: ['pipe', 'pipe', 'ignore'] });
+async function expectKilled(
+  execution: string,
+  script: string,
+  env: NodeJS.ProcessEnv,
+): Promise<void> {
+  const child = spawn('/bin/sh', ['-c', `${script} echo; read -r never`], {
+    env,
+    stdio: ['pipe', 'pipe', 'ignore'],
+  });
   const ended = once(child, 'exit');
   await once(child.stdout, 'data');
   expect(await killMarked(new Set([execution]))).toBe(1);
@@ -23,9 +30,13 @@ it.skipIf(process.platform !== 'linux')(
 
 it('finds a supervised process by an environment variable if it cannot be tagged through ulimit', async () => {
   const execution = `named-${process.pid}`;
-  await expectKilled(execution, process.platform === 'linux' ? 'ulimit -w 5 2>/dev/null || ulimit -x 5;' : '', {
-    [MARKER]: execution,
-  });
+  await expectKilled(
+    execution,
+    process.platform === 'linux' ? 'ulimit -w 5 2>/dev/null || ulimit -x 5;' : '',
+    {
+      [MARKER]: execution,
+    },
+  );
 });
 
 it.skipIf(!existsSync('/proc/sys/kernel/ns_last_pid'))(
@@ -34,7 +45,11 @@ it.skipIf(!existsSync('/proc/sys/kernel/ns_last_pid'))(
     const execution = `sampled-${process.pid}`;
     onTestFinished(() => killMarked(new Set([execution])));
     const start = async (script: string) => {
-      const child = spawn('/bin/sh', ['-c', `${markCommand(execution)} echo; read -r go; ${script}`], { detached: true });
+      const child = spawn(
+        '/bin/sh',
+        ['-c', `${markCommand(execution)} echo; read -r go; ${script}`],
+        { detached: true },
+      );
       await once(child.stdout, 'data');
       return child;
     };
@@ -44,7 +59,8 @@ it.skipIf(!existsSync('/proc/sys/kernel/ns_last_pid'))(
     const leader = await start(`(setsid env -i ${threaded} &); read -r never`);
     const newPids = new NewPids(0);
     const programs = [{ pid: leader.pid!, execution }];
-    const count = async (nowMs: number) => (await measureUsage(programs, false, newPids.take(nowMs))).get(leader.pid!)!.processes;
+    const count = async (nowMs: number) =>
+      (await measureUsage(programs, false, newPids.take(nowMs))).get(leader.pid!)!.processes;
     expect(await count(0)).toBe(1);
     leader.stdin.write('\n');
     await once(leader.stdout, 'data');

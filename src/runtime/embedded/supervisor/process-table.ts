@@ -1,9 +1,10 @@
 /**
- * The process supervisor's view of the machine's processes: their identity (pid and start time), process groups and resource
- * usage. It reads /proc if available and runs `ps` otherwise. It never kills a pid whose identity it has not checked.
+ * The process supervisor's view of the machine's processes: their identity (pid and start time),
+ * process groups and resource usage. It reads /proc if available and runs `ps` otherwise. It never
+ * kills a pid whose identity it has not checked.
  *
- * Each run of a supervised program is an execution. All of its processes inherit a mark derived from the execution's id, by which
- * even descendants that left its process group are found.
+ * Each run of a supervised program is an execution. All of its processes inherit a mark derived
+ * from the execution's id, by which even descendants that left its process group are found.
  */
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -16,7 +17,9 @@ export const MARKER = 'SKEIN_EXEC';
 
 const hasProc: boolean = existsSync('/proc/self/stat');
 // Start times count from boot, so the boot id is needed to keep them unique across reboots.
-const boot: string = hasProc ? readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').slice(0, 8) : '';
+const boot: string = hasProc
+  ? readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').slice(0, 8)
+  : '';
 const PAGE_BYTES = 4096; // some arm64 kernels use larger pages, and memory is underreported there
 const PASSES_MAX = 50; // a process that forks during the scan is caught by the next pass
 const DYING_MS = 5; // gives a killed process time to be scheduled and exit on a busy machine
@@ -27,16 +30,19 @@ const MARKED = new RegExp(`(?:^|[ \\0])${MARKER}=([^ \\0]+)`);
 
 function ps(...columns: string[]): Promise<string> {
   return new Promise((resolve) => {
-    execFile('ps', columns, { maxBuffer: 64 * 1024 * 1024, env: { PATH: '/bin:/usr/bin', LC_ALL: 'C' } }, (_, stdout) =>
-      resolve(stdout),
+    execFile(
+      'ps',
+      columns,
+      { maxBuffer: 64 * 1024 * 1024, env: { PATH: '/bin:/usr/bin', LC_ALL: 'C' } },
+      (_, stdout) => resolve(stdout),
     );
   });
 }
 
 /**
- * Returns the fields of /proc/<pid>/stat from the third on, because the second (the command name) may contain spaces and
- * parentheses. In the result, index 0 is the state, 1 the parent, 2 the process group, 19 the start time, 21 the resident
- * pages and 35 the exit signal.
+ * Returns the fields of /proc/<pid>/stat from the third on, because the second (the command name)
+ * may contain spaces and parentheses. In the result, index 0 is the state, 1 the parent, 2 the
+ * process group, 19 the start time, 21 the resident pages and 35 the exit signal.
  */
 function stat(pid: number): string[] | null {
   try {
@@ -47,7 +53,9 @@ function stat(pid: number): string[] | null {
   }
 }
 
-/** Returns the process's start time as an opaque string, or null if it has exited or is a zombie. */
+/**
+ * Returns the process's start time as an opaque string, or null if it has exited or is a zombie.
+ */
 export async function readStartTime(pid: number): Promise<string | null> {
   if (hasProc) {
     const fields = stat(pid);
@@ -63,11 +71,15 @@ export function signalGroup(pid: number, signal: NodeJS.Signals): boolean {
     process.kill(-pid, signal);
     return true;
   } catch (error) {
-    return (error as NodeJS.ErrnoException).code === 'EPERM'; // macOS reports this for a group of zombies
+    // macOS reports this for a group of zombies.
+    return (error as NodeJS.ErrnoException).code === 'EPERM';
   }
 }
 
-/** Signals the members of a process group except its leader, whose exit would tear down the whole sandbox at once. Linux only. */
+/**
+ * Signals the members of a process group except its leader, whose exit would tear down the whole
+ * sandbox at once. Linux only.
+ */
 export function signalMembers(leader: number, signal: NodeJS.Signals): void {
   for (const pid of readdirSync('/proc').map(Number)) {
     if (!Number.isInteger(pid) || pid === leader || stat(pid)?.[2] !== String(leader)) continue;
@@ -80,17 +92,18 @@ export function signalMembers(leader: number, signal: NodeJS.Signals): void {
 }
 
 /**
- * Returns the number that marks all processes of an execution. On Linux it is stored as the process's soft limit on file locks, a
- * limit that kernels since 2.4 ignore. Children inherit it even if they change their environment, session or parent. It always
- * has 15 digits, which distinguishes it from a real limit.
+ * Returns the number that marks all processes of an execution. On Linux it is stored as the
+ * process's soft limit on file locks, a limit that kernels since 2.4 ignore. Children inherit it
+ * even if they change their environment, session or parent. It always has 15 digits, which
+ * distinguishes it from a real limit.
  */
 function executionMark(execution: string): string {
   return String(2 ** 48 + createHash('sha256').update(execution).digest().readUIntBE(0, 6));
 }
 
 /**
- * Returns shell code that sets the mark. The `ulimit` flag for file locks is -w in dash and busybox, and -x in bash. If both
- * fail, only the `MARKER` variable identifies the execution.
+ * Returns shell code that sets the mark. The `ulimit` flag for file locks is -w in dash and
+ * busybox, and -x in bash. If both fail, only the `MARKER` variable identifies the execution.
  */
 export function markCommand(execution: string): string {
   const mark = executionMark(execution);
@@ -125,21 +138,25 @@ interface ProcessRow {
 }
 
 /**
- * The marks from earlier scans, by pid. They still identify a process's execution after its parent has exited or, on macOS, after
- * its environment is no longer readable.
+ * The marks from earlier scans, by pid. They still identify a process's execution after its parent
+ * has exited or, on macOS, after its environment is no longer readable.
  */
 const previousScan = new Map<number, { readonly start: string; readonly mark: string | null }>();
 /** The pids that belonged to one of this supervisor's executions when they were last seen. */
 const ownPids = new Set<number>();
 
 /**
- * Lists the processes with these pids, or all of them. `withMarks` matters only on macOS, where reading the marks takes longer than
- * everything else.
+ * Lists the processes with these pids, or all of them. `withMarks` matters only on macOS, where
+ * reading the marks takes longer than everything else.
  */
-async function listProcesses(withMarks: boolean, pids: readonly number[] | null): Promise<ProcessRow[]> {
+async function listProcesses(
+  withMarks: boolean,
+  pids: readonly number[] | null,
+): Promise<ProcessRow[]> {
   if (hasProc) {
     // Most new pids are gone by now, and an exception costs ten times as much as the test.
-    const existing = pids?.filter((pid) => existsSync(`/proc/${pid}`)) ?? readdirSync('/proc').map(Number);
+    const existing =
+      pids?.filter((pid) => existsSync(`/proc/${pid}`)) ?? readdirSync('/proc').map(Number);
     return existing.flatMap((pid) => {
       const fields = Number.isInteger(pid) ? stat(pid) : null;
       if (fields === null || fields[35] === THREAD_EXIT_SIGNAL) return [];
@@ -151,7 +168,17 @@ async function listProcesses(withMarks: boolean, pids: readonly number[] | null)
       const before = previousScan.get(pid);
       const mark = before?.start === start ? before.mark : readMark(pid);
       const bytes = Number(pages) * PAGE_BYTES;
-      return [{ pid, parent: Number(parent), group: Number(group), bytes, start, isZombie: state === 'Z', mark }];
+      return [
+        {
+          pid,
+          parent: Number(parent),
+          group: Number(group),
+          bytes,
+          start,
+          isZombie: state === 'Z',
+          mark,
+        },
+      ];
     });
   }
   const columns = 'pid=,ppid=,pgid=,rss=,stat=,lstart=';
@@ -162,14 +189,19 @@ async function listProcesses(withMarks: boolean, pids: readonly number[] | null)
     const start = rest.slice(0, START_WORDS).join(' ');
     const before = previousScan.get(Number(pid));
     const mark = markIn(line) ?? (before?.start === start ? before.mark : null);
-    const own = { pid: Number(pid), parent: Number(parent), group: Number(group), bytes: Number(kilobytes) * 1024 };
+    const own = {
+      pid: Number(pid),
+      parent: Number(parent),
+      group: Number(group),
+      bytes: Number(kilobytes) * 1024,
+    };
     return [{ ...own, start, isZombie: state.startsWith('Z'), mark }];
   });
 }
 
 /**
- * Returns the processes that belong to one of `marks`, each with that mark as its `owner`. A process belongs to a mark if either
- * of these is true of it or of one of its ancestors:
+ * Returns the processes that belong to one of `marks`, each with that mark as its `owner`. A
+ * process belongs to a mark if either of these is true of it or of one of its ancestors:
  * - It carries the mark.
  * - It is in a process group that `leaders` maps to the mark.
  *
@@ -185,8 +217,13 @@ async function findMarkedProcesses(
   const rows = await listProcesses(withMarks, pids);
   const byPid = new Map(rows.map((row) => [row.pid, row]));
   const findOwner = (row: ProcessRow): string | null => {
-    const visited = new Set<ProcessRow>(); // the table changes while it is read, so parent links may form a cycle
-    for (let at: ProcessRow | undefined = row; at !== undefined && !visited.has(at); at = byPid.get(at.parent)) {
+    // The table changes while it is read, so parent links may form a cycle.
+    const visited = new Set<ProcessRow>();
+    for (
+      let at: ProcessRow | undefined = row;
+      at !== undefined && !visited.has(at);
+      at = byPid.get(at.parent)
+    ) {
       if (at.mark !== null && marks.has(at.mark)) return at.mark;
       const groupMark = leaders.get(at.group);
       if (groupMark !== undefined) return groupMark;
@@ -202,7 +239,8 @@ async function findMarkedProcesses(
   }
   for (const { pid, start, mark, owner } of owned) {
     if (owner !== null) ownPids.add(pid);
-    // Only a full scan would notice that an unrelated process has exited, so only that remembers one.
+    // Only a full scan would notice that an unrelated process has exited, so only that remembers
+    // one.
     if (pids === null || owner !== null) previousScan.set(pid, { start, mark: mark ?? owner });
   }
   return owned.filter((row): row is ProcessRow & { owner: string } => row.owner !== null);
@@ -231,7 +269,9 @@ export async function killMarked(executions: ReadonlySet<string>): Promise<numbe
   return killed.size;
 }
 
-/** Sends a signal to every process of these programs, including those that are started meanwhile. */
+/**
+ * Sends a signal to every process of these programs, including those that are started meanwhile.
+ */
 export async function signalPrograms(
   programs: readonly { readonly pid: number; readonly execution: string }[],
   signal: NodeJS.Signals,
@@ -257,7 +297,10 @@ export async function signalPrograms(
 
 /** The current resource usage of a program and all its descendants. */
 export interface ResourceUsage {
-  /** Resident bytes, plus the content of its private /tmp. A page shared by two processes counts twice. */
+  /**
+   * Resident bytes, plus the content of its private /tmp. A page shared by two processes counts
+   * twice.
+   */
   memory: number;
   processes: number;
   /** Open files. 0 if they were not requested or cannot be read. */
@@ -273,8 +316,8 @@ function openFiles(pid: number): number {
 }
 
 /**
- * Returns the bytes used in a sandbox's tmpfs, which contains its /tmp, /dev/shm and the writes to its home. The kernel counts
- * that memory for no process.
+ * Returns the bytes used in a sandbox's tmpfs, which contains its /tmp, /dev/shm and the writes to
+ * its home. The kernel counts that memory for no process.
  */
 function tmpfsBytes(pid: number): number {
   try {
@@ -288,8 +331,8 @@ function tmpfsBytes(pid: number): number {
 }
 
 /**
- * Measures the usage of each program, keyed by its pid. `newPids` are the pids allocated since the previous measurement or the
- * program's start. Without them, the whole process table is read.
+ * Measures the usage of each program, keyed by its pid. `newPids` are the pids allocated since the
+ * previous measurement or the program's start. Without them, the whole process table is read.
  */
 export async function measureUsage(
   programs: readonly { readonly pid: number; readonly execution: string }[],
@@ -297,9 +340,16 @@ export async function measureUsage(
   newPids: readonly number[] | null = null,
 ): Promise<Map<number, ResourceUsage>> {
   const leaders = new Map(programs.map(({ pid, execution }) => [pid, executionMark(execution)]));
-  const usageByPid = new Map(programs.map(({ pid }) => [pid, { memory: 0, processes: 0, files: 0 }]));
+  const usageByPid = new Map(
+    programs.map(({ pid }) => [pid, { memory: 0, processes: 0, files: 0 }]),
+  );
   const byMark = new Map(Array.from(leaders, ([pid, mark]) => [mark, pid]));
-  for (const { pid, parent, bytes, owner } of await findMarkedProcesses(new Set(byMark.keys()), leaders, false, newPids)) {
+  for (const { pid, parent, bytes, owner } of await findMarkedProcesses(
+    new Set(byMark.keys()),
+    leaders,
+    false,
+    newPids,
+  )) {
     const leader = byMark.get(owner)!;
     const sum = usageByPid.get(leader)!;
     // The leader may stay outside the sandbox that it sets up, so read the tmpfs through its child.
@@ -314,14 +364,16 @@ const NICE_MAX = 19;
 const NICE_STEP = 5;
 
 /**
- * Sets the priority of process `pid` (0 for this process) one step below this process's own. The step is relative, so the host
- * stays above the supervisor, and the supervisor above the programs, even when Skein runs under `nice`. No process ever needs to
- * raise its priority, which would require root.
+ * Sets the priority of process `pid` (0 for this process) one step below this process's own. The
+ * step is relative, so the host stays above the supervisor, and the supervisor above the programs,
+ * even when Skein runs under `nice`. No process ever needs to raise its priority, which would
+ * require root.
  */
 export function lowerPriority(pid: number): void {
   try {
     setPriority(pid, Math.min(NICE_MAX, getPriority() + NICE_STEP));
   } catch {
-    // The process has ended, or the system forbids the call: it keeps the priority that it inherited.
+    // The process has ended, or the system forbids the call: it keeps the priority that it
+    // inherited.
   }
 }

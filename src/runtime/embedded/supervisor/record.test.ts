@@ -29,7 +29,12 @@ it('never kills a reused pid or a finished execution', async () => {
   const child = spawn('sleep', ['60'], { detached: true, stdio: 'ignore' });
   const record = openRecord(file);
   record.add({ ...entry, pid: child.pid!, start: 'some other time' });
-  record.add({ ...entry, execution: 'unknown-2', pid: child.pid!, start: (await readStartTime(child.pid!))! });
+  record.add({
+    ...entry,
+    execution: 'unknown-2',
+    pid: child.pid!,
+    start: (await readStartTime(child.pid!))!,
+  });
   record.end('unknown-2');
   record.close();
   expect(await cleanUp(file)).toEqual({ groups: 0, escaped: 0 });

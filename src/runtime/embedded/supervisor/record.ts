@@ -1,14 +1,17 @@
 /**
- * The file that lists the process groups that a process supervisor has started, so that its successor can kill them. One line is
- * appended before a command runs, and one when its group has ended. It is not synced, because no process survives a power
- * failure.
+ * The file that lists the process groups that a process supervisor has started, so that its
+ * successor can kill them. One line is appended before a command runs, and one when its group has
+ * ended. It is not synced, because no process survives a power failure.
  */
 import { closeSync, ftruncateSync, mkdirSync, openSync, readFileSync, writeSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { killMarked, signalGroup, readStartTime } from './process-table.ts';
 import type { CleanupCounts } from './wire.ts';
 
-/** `execution` is the id of this run of the program. `start` is the process's start time, which detects a reused pid. */
+/**
+ * `execution` is the id of this run of the program. `start` is the process's start time, which
+ * detects a reused pid.
+ */
 export interface RecordedProcess {
   readonly execution: string;
   readonly pid: number;
@@ -55,23 +58,25 @@ function read(file: string): { live: RecordedProcess[]; executions: Set<string> 
         executions.add(entry.execution);
       }
     } catch {
-      // A line truncated by a crash. A command runs only after its line is complete, so this one never ran.
+      // A line truncated by a crash. A command runs only after its line is complete, so this one
+      // never ran.
     }
   }
   return { live: [...live.values()], executions };
 }
 
 /**
- * Kills the processes that the file's last writer left running, and empties the file. That writer must be dead. Returns the
- * number of process groups killed, and of processes that had `escaped` their group and were found by the execution id that they
- * inherited.
+ * Kills the processes that the file's last writer left running, and empties the file. That writer
+ * must be dead. Returns the number of process groups killed, and of processes that had `escaped`
+ * their group and were found by the execution id that they inherited.
  */
 export async function cleanUp(file: string): Promise<CleanupCounts> {
   const { live, executions } = read(file);
   if (executions.size === 0) return { groups: 0, escaped: 0 };
   const found: RecordedProcess[] = [];
   for (const recorded of live) {
-    if ((await readStartTime(recorded.pid)) !== recorded.start) continue; // it has exited, or the pid was reused
+    // It has exited, or the pid was reused.
+    if ((await readStartTime(recorded.pid)) !== recorded.start) continue;
     signalGroup(recorded.pid, 'SIGKILL');
     found.push(recorded);
   }

@@ -1,4 +1,5 @@
-// The tests are synchronous and use a fake clock, so a view synchronizes only in `poll`, and the order of events is exact.
+// The tests are synchronous and use a fake clock, so a view synchronizes only in `poll`, and the
+// order of events is exact.
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -8,16 +9,24 @@ import { collectErrors, StateView } from './state-view.ts';
 
 const HOUR_MS = 3_600_000;
 const poll = (times = 1) => vi.advanceTimersByTime(250 * times);
-const lock = (view: string) => collectErrors(() => fs.mkdirSync(join(view, 'refresh.lock'))).length === 0;
+const lock = (view: string) =>
+  collectErrors(() => fs.mkdirSync(join(view, 'refresh.lock'))).length === 0;
 const unlock = (view: string) => fs.rmdirSync(join(view, 'refresh.lock'));
-const token = (view: string) => JSON.parse(fs.readFileSync(join(view, 'auth.json'), 'utf8')).account.refreshToken;
+const token = (view: string) =>
+  JSON.parse(fs.readFileSync(join(view, 'auth.json'), 'utf8')).account.refreshToken;
 
 function save(directory: string, refreshToken: string, validMs: number) {
-  fs.writeFileSync(join(directory, 'next'), JSON.stringify({ account: { refreshToken, expiresAt: Date.now() + validMs } }));
+  fs.writeFileSync(
+    join(directory, 'next'),
+    JSON.stringify({ account: { refreshToken, expiresAt: Date.now() + validMs } }),
+  );
   fs.renameSync(join(directory, 'next'), join(directory, 'auth.json'));
 }
 
-/** All programs try to lock between two synchronizations. Returns those that succeeded, and releases their locks. */
+/**
+ * All programs try to lock between two synchronizations. Returns those that succeeded, and releases
+ * their locks.
+ */
 function contend(views: string[]) {
   const winners = views.filter(lock);
   winners.forEach(unlock);
@@ -26,7 +35,10 @@ function contend(views: string[]) {
 
 function machine(validMs: number) {
   // The fake clock starts in the past, so that a new directory's mtime never looks stale.
-  vi.useFakeTimers({ now: Date.now() - HOUR_MS, toFake: ['setInterval', 'clearInterval', 'Date', 'performance'] });
+  vi.useFakeTimers({
+    now: Date.now() - HOUR_MS,
+    toFake: ['setInterval', 'clearInterval', 'Date', 'performance'],
+  });
   const top = temporaryDirectory('gate');
   const real = join(top, 'real');
   const sharedLock = join(top, 'shared');
@@ -38,7 +50,12 @@ function machine(validMs: number) {
     vi.useRealTimers();
   });
   const start = (holdsSharedLock = false) => {
-    const login = { file: join(real, 'auth.json'), programLock: 'refresh.lock', sharedLock, holdsSharedLock };
+    const login = {
+      file: join(real, 'auth.json'),
+      programLock: 'refresh.lock',
+      sharedLock,
+      holdsSharedLock,
+    };
     const agent = new StateView(real, join(top, String(agents.length)), new Set(), real, [login]);
     agent.populate();
     agent.follow();

@@ -7,14 +7,18 @@ export interface Restrictions {
   readonly inContainer: boolean;
   /** AppArmor allows user namespaces only for programs with a profile, as on Ubuntu 24.04. */
   readonly appArmor: boolean;
-  /** The `sysctl` assignment that would enable user namespaces, or null if no setting disables them. */
+  /**
+   * The `sysctl` assignment that would enable user namespaces, or null if no setting disables them.
+   */
   readonly sysctl: string | null;
 }
 
 export function readRestrictions(): Restrictions {
   return {
     hasBubblewrap: findTool('bwrap') !== null,
-    inContainer: ['/.dockerenv', '/run/.containerenv', '/run/secrets/kubernetes.io'].some((path) => existsSync(path)),
+    inContainer: ['/.dockerenv', '/run/.containerenv', '/run/secrets/kubernetes.io'].some((path) =>
+      existsSync(path),
+    ),
     appArmor: kernelSetting('kernel/apparmor_restrict_unprivileged_userns') === '1',
     sysctl:
       kernelSetting('user/max_user_namespaces') === '0'
@@ -36,13 +40,21 @@ export function sandboxRemedy(why: string): string {
 }
 
 /** Returns one sentence of advice for a Linux machine on which no sandbox could be set up. */
-export function namespaceRemedy({ hasBubblewrap, inContainer, appArmor, sysctl }: Restrictions = readRestrictions()): string {
+export function namespaceRemedy(
+  { hasBubblewrap, inContainer, appArmor, sysctl }: Restrictions = readRestrictions(),
+): string {
   const allow = (assignment: string): string => `sudo sysctl -w ${assignment}`;
   const unrestricted = allow('kernel.apparmor_restrict_unprivileged_userns=0');
   if (inContainer) {
-    // A container cannot change kernel settings, and nothing installed inside it can lift its system call filter.
-    const host = [...(sysctl === null ? [] : [allow(sysctl)]), ...(appArmor ? [unrestricted] : [])].join(' && ');
-    const options = ['seccomp', 'apparmor', 'systempaths'].map((name) => `--security-opt ${name}=unconfined`).join(' ');
+    // A container cannot change kernel settings, and nothing installed inside it can lift its
+    // system call filter.
+    const host = [
+      ...(sysctl === null ? [] : [allow(sysctl)]),
+      ...(appArmor ? [unrestricted] : []),
+    ].join(' && ');
+    const options = ['seccomp', 'apparmor', 'systempaths']
+      .map((name) => `--security-opt ${name}=unconfined`)
+      .join(' ');
     const install = hasBubblewrap ? '' : 'install bubblewrap in the image and ';
     return `${install}start the container with ${options}, which weakens its own isolation${host === '' ? '' : `; on its host, run: ${host}`}`;
   }

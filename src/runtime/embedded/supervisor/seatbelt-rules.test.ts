@@ -3,7 +3,8 @@ import { expect, it } from 'vitest';
 import { withSeatbeltRules } from './seatbelt-rules.ts';
 
 const { wrapCommandWithSandboxMacOS } = await import(
-  new URL('sandbox/macos-sandbox-utils.js', import.meta.resolve('@anthropic-ai/sandbox-runtime')).href
+  new URL('sandbox/macos-sandbox-utils.js', import.meta.resolve('@anthropic-ai/sandbox-runtime'))
+    .href
 );
 
 const NETSTAT = `Proto Recv-Q Send-Q  Local Address          Foreign Address        (state)
@@ -14,16 +15,33 @@ tcp4       0      0  127.0.0.1.3000         *.*                    LISTEN`;
 
 function profile(sandbox) {
   const writeConfig = { allowOnly: ['/work'], denyWithinAllow: [] };
-  const settings = { command: 'true', needsNetworkRestriction: !sandbox.network, allowLocalBinding: true, binShell: 'sh' };
-  return withSeatbeltRules(wrapCommandWithSandboxMacOS({ ...settings, writeConfig }), sandbox, NETSTAT);
+  const settings = {
+    command: 'true',
+    needsNetworkRestriction: !sandbox.network,
+    allowLocalBinding: true,
+    binShell: 'sh',
+  };
+  return withSeatbeltRules(
+    wrapCommandWithSandboxMacOS({ ...settings, writeConfig }),
+    sandbox,
+    NETSTAT,
+  );
 }
 
-it.each([true, false])("denies the user's ports after the rules that allow the loopback, with the network %s", (network) => {
-  const text = profile({ network, ports: [11_434], closedPorts: [6379] });
-  const denied = Array.from(text.matchAll(/deny network-outbound \(remote ip "localhost:(\d+)"/g), (match) => match[1]);
-  expect(denied).toEqual(['5432', '3000', '6379']);
-  expect(text.indexOf('(deny network-outbound')).toBeGreaterThan(text.lastIndexOf('(allow network'));
-});
+it.each([true, false])(
+  "denies the user's ports after the rules that allow the loopback, with the network %s",
+  (network) => {
+    const text = profile({ network, ports: [11_434], closedPorts: [6379] });
+    const denied = Array.from(
+      text.matchAll(/deny network-outbound \(remote ip "localhost:(\d+)"/g),
+      (match) => match[1],
+    );
+    expect(denied).toEqual(['5432', '3000', '6379']);
+    expect(text.indexOf('(deny network-outbound')).toBeGreaterThan(
+      text.lastIndexOf('(allow network'),
+    );
+  },
+);
 
 it('allows System V IPC only to a program that needs it', () => {
   expect(profile({ usesSystemV: true })).toContain('(allow ipc-sysv-shm ipc-sysv-sem)');

@@ -1,10 +1,13 @@
-/** A sandbox's command line names the machine's sockets and mounts, so its setup fails if one of them disappears meanwhile. */
+/**
+ * A sandbox's command line names the machine's sockets and mounts, so its setup fails if one of
+ * them disappears meanwhile.
+ */
 
 export const SETUP_ATTEMPTS_MAX = 4; // a concurrent change fails a setup, but rarely three in a row
 
 /**
- * Runs the command line that `plan` returns. After a result with `mayRetry`, it plans again, and repeats the command if it has
- * changed. Use it only for commands without side effects.
+ * Runs the command line that `plan` returns. After a result with `mayRetry`, it plans again, and
+ * repeats the command if it has changed. Use it only for commands without side effects.
  */
 export async function retryChangedSetup<T extends { readonly mayRetry: boolean }>(
   plan: () => Promise<readonly string[]>,

@@ -5,8 +5,13 @@ import { temporaryDirectory } from '../../../../test/support/temporary.ts';
 import { StateView } from './state-view.ts';
 
 const login = (tokens: Record<string, string>): string =>
-  JSON.stringify(Object.fromEntries(Object.entries(tokens).map(([account, refreshToken]) => [account, { refreshToken }])));
-const read = (directory: string): unknown => JSON.parse(fs.readFileSync(join(directory, 'auth.json'), 'utf8'));
+  JSON.stringify(
+    Object.fromEntries(
+      Object.entries(tokens).map(([account, refreshToken]) => [account, { refreshToken }]),
+    ),
+  );
+const read = (directory: string): unknown =>
+  JSON.parse(fs.readFileSync(join(directory, 'auth.json'), 'utf8'));
 const write = (directory: string, text: string): void => {
   fs.writeFileSync(join(directory, 'next.tmp.1'), text);
   fs.renameSync(join(directory, 'next.tmp.1'), join(directory, 'auth.json'));
@@ -25,7 +30,12 @@ function folder() {
     for (const view of views) view.close();
   });
   const open = (history?: string): StateView => {
-    const view = new StateView(real, join(top, String(views.length)), new Set(['settings.json']), history);
+    const view = new StateView(
+      real,
+      join(top, String(views.length)),
+      new Set(['settings.json']),
+      history,
+    );
     view.populate();
     view.follow();
     views.push(view);
@@ -41,7 +51,9 @@ test("a refreshed login file is copied between the user's folder and all sandbox
   await holds(second, { a: 'a1', b: 'b0' });
   write(real, login({ a: 'a2', b: 'b0' }));
   await holds(first, { a: 'a2', b: 'b0' });
-  expect([real, first, second].map((each) => fs.statSync(join(each, 'auth.json')).nlink)).toEqual([1, 1, 1]);
+  expect([real, first, second].map((each) => fs.statSync(join(each, 'auth.json')).nlink)).toEqual([
+    1, 1, 1,
+  ]);
 });
 
 test("an agent with a private history folder shares only the login, and leaves the user's logs and databases unchanged", () => {
@@ -51,15 +63,22 @@ test("an agent with a private history folder shares only the login, and leaves t
   const agent = open(history);
   expect(fs.readdirSync(agent.view)).toEqual(['auth.json']);
   fs.mkdirSync(join(agent.view, 'plans'));
-  for (const name of ['history.jsonl', 'state.db', 'plans/one']) fs.writeFileSync(join(agent.view, name), 'agent');
+  for (const name of ['history.jsonl', 'state.db', 'plans/one']) {
+    fs.writeFileSync(join(agent.view, name), 'agent');
+  }
   write(agent.view, login({ a: 'a1', b: 'b0' }));
   expect(agent.close()).toEqual([]);
 
-  const contents = (directory: string, ...names: string[]) => names.map((name) => fs.readFileSync(join(directory, name), 'utf8'));
+  const contents = (directory: string, ...names: string[]) =>
+    names.map((name) => fs.readFileSync(join(directory, name), 'utf8'));
   expect(fs.readdirSync(real)).toEqual(['auth.json', 'history.jsonl', 'state.db']);
   expect(contents(real, 'history.jsonl', 'state.db')).toEqual(['user', 'user']);
   expect(read(real)).toEqual(JSON.parse(login({ a: 'a1', b: 'b0' })));
-  expect(contents(history, 'history.jsonl', 'state.db', 'plans/one')).toEqual(['agent', 'agent', 'agent']);
+  expect(contents(history, 'history.jsonl', 'state.db', 'plans/one')).toEqual([
+    'agent',
+    'agent',
+    'agent',
+  ]);
 });
 
 test("when the agent and the user refresh different accounts in one login file, both new tokens survive the agent's exit", () => {
@@ -77,16 +96,19 @@ test.each([
   ['no account', '{}'],
   ['half a file', '{"a":{"refr'],
   ['no file', null],
-])("an agent that exits with %s in its copy of the login does not overwrite the user's refreshed token", async (_, text) => {
-  const { real, open } = folder();
-  const agent = open();
-  write(real, login({ a: 'a1', b: 'b0' }));
-  await holds(agent.view, { a: 'a1', b: 'b0' });
-  if (text === null) fs.rmSync(join(agent.view, 'auth.json'));
-  else write(agent.view, text);
-  agent.close();
-  expect(read(real)).toEqual(JSON.parse(login({ a: 'a1', b: 'b0' })));
-});
+])(
+  "an agent that exits with %s in its copy of the login does not overwrite the user's refreshed token",
+  async (_, text) => {
+    const { real, open } = folder();
+    const agent = open();
+    write(real, login({ a: 'a1', b: 'b0' }));
+    await holds(agent.view, { a: 'a1', b: 'b0' });
+    if (text === null) fs.rmSync(join(agent.view, 'auth.json'));
+    else write(agent.view, text);
+    agent.close();
+    expect(read(real)).toEqual(JSON.parse(login({ a: 'a1', b: 'b0' })));
+  },
+);
 
 test("a login token that the agent refreshed is kept even if the user's session writes the old token back", async () => {
   const { real, open } = folder();
@@ -125,7 +147,10 @@ test('a login refresh lock is mirrored to the user and all agents, and released 
     [real, first, 'a2'],
   ] as const) {
     fs.mkdirSync(join(holder, 'refresh.lock'));
-    await vi.waitFor(() => expect([real, first, second].map(isLocked)).toEqual([true, true, true]), 10_000);
+    await vi.waitFor(
+      () => expect([real, first, second].map(isLocked)).toEqual([true, true, true]),
+      10_000,
+    );
     write(holder, login({ a, b: 'b0' }));
     fs.rmdirSync(join(holder, 'refresh.lock'));
     await vi.waitUntil(() => !isLocked(waiter), { interval: 1, timeout: 10_000 });

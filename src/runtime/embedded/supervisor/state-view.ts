@@ -1,15 +1,15 @@
 /**
- * Gives a sandboxed agent CLI a private copy of the directory that holds its settings and login. The copy is the `view`, and the
- * original is `real`. `preserved.ts` mounts the view in place of the real directory, so that the program cannot change certain
- * "guarded" entries.
+ * Gives a sandboxed agent CLI a private copy of the directory that holds its settings and login.
+ * The copy is the `view`, and the original is `real`. `preserved.ts` mounts the view in place of
+ * the real directory, so that the program cannot change certain "guarded" entries.
  *
  * - Guarded files are copied into the view, and never written back.
  * - Subdirectories and SQLite databases are mounted from the real directory.
- * - Other files are synchronized in both directions as soon as the kernel reports a change. So the program, other agents and the
- * user's own CLI share one login.
+ * - Other files are synchronized in both directions as soon as the kernel reports a change. So the
+ *   program, other agents and the user's own CLI share one login.
  *
- * `history` is the directory that stores the logs, databases and new subdirectories. It is `real`, unless the program's
- * conversation must stay private (`Sandbox.privateState`).
+ * `history` is the directory that stores the logs, databases and new subdirectories. It is `real`,
+ * unless the program's conversation must stay private (`Sandbox.privateState`).
  */
 import * as fs from 'node:fs';
 import { basename, dirname, join } from 'node:path';
@@ -25,8 +25,8 @@ const POLL_MS = 250; // polling catches changes that the kernel does not report
 /** Files that are never copied: locks, lock owner files and temporary files. */
 const NEVER_COPIED = /\.lock(?:$|\.)|\.tmp\.|^\.skein-incoming-/;
 /**
- * Logs (this pattern) and files above `COPY_BYTES_MAX` are shared by a hard link. Other files are copied, because the Codex CLI
- * refuses to save a login file that has a second link.
+ * Logs (this pattern) and files above `COPY_BYTES_MAX` are shared by a hard link. Other files are
+ * copied, because the Codex CLI refuses to save a login file that has a second link.
  */
 const LOG = /\.(?:jsonl|log)$|history$/;
 const COPY_BYTES_MAX = 1024 * 1024;
@@ -36,7 +36,9 @@ const DATABASE_FILE = /\.(?:db|sqlite3?)(?:-wal|-shm|-journal)?$/;
 /** Returns a string that changes whenever a regular file does, or null for anything else. */
 export function fileVersion(path: string): string | null {
   const entry = entryAt(path);
-  return entry?.isFile() === true ? `${entry.dev}:${entry.ino}:${entry.size}:${entry.mtimeMs}` : null;
+  return entry?.isFile() === true
+    ? `${entry.dev}:${entry.ino}:${entry.size}:${entry.mtimeMs}`
+    : null;
 }
 
 export class StateView {
@@ -47,8 +49,14 @@ export class StateView {
   /** Names that are mounted from the real directory, and so need no synchronization. */
   readonly #mounted = new Set<string>();
   /** The `fileVersion` of each file on both sides, as of its last synchronization. */
-  readonly #syncedVersions = new Map<string, { readonly real: string | null; readonly view: string | null }>();
-  /** The merge state of each login file. These files are merged account by account, so that the newest refresh token survives. */
+  readonly #syncedVersions = new Map<
+    string,
+    { readonly real: string | null; readonly view: string | null }
+  >();
+  /**
+   * The merge state of each login file. These files are merged account by account, so that the
+   * newest refresh token survives.
+   */
   readonly #logins = new Map<string, LoginMerge>();
   /** The resolved paths of login files that are symbolic links. */
   readonly #loginLinkTargets = new Map<string, string>();
@@ -70,19 +78,25 @@ export class StateView {
     this.view = view;
     this.#guarded = guarded;
     this.#locks = new MirroredLocks(real, view);
-    this.#gates = new Map(gated.map((login) => [basename(login.file), new RefreshGate(login, this.#locks)]));
+    this.#gates = new Map(
+      gated.map((login) => [basename(login.file), new RefreshGate(login, this.#locks)]),
+    );
   }
 
   /** Fills the view, and returns the real paths to mount into it. */
   populate(): string[] {
     fs.mkdirSync(this.view, { mode: 0o700 });
     fs.mkdirSync(this.#history, { recursive: true, mode: 0o700 });
-    // All users of a SQLite database must share one write-ahead log. Its files can be mounted only if they exist, so recreate
-    // them if the last user removed them.
-    for (const name of namesIn(this.#history).filter((each) => DATABASE.test(each) && !this.#guarded.has(each))) {
+    // All users of a SQLite database must share one write-ahead log. Its files can be mounted only
+    // if they exist, so recreate them if the last user removed them.
+    for (const name of namesIn(this.#history).filter(
+      (each) => DATABASE.test(each) && !this.#guarded.has(each),
+    )) {
       if (usesWriteAheadLog(join(this.#history, name))) {
         for (const suffix of ['-wal', '-shm']) {
-          collectErrors(() => fs.writeFileSync(join(this.#history, name + suffix), '', { flag: 'wx', mode: 0o600 }));
+          collectErrors(() =>
+            fs.writeFileSync(join(this.#history, name + suffix), '', { flag: 'wx', mode: 0o600 }),
+          );
         }
       }
     }
@@ -91,17 +105,25 @@ export class StateView {
       const view = join(this.view, name);
       const entry = entryAt(real);
       if (entry?.isSymbolicLink() === true) {
-        // A link to a guarded file becomes a copy. A link to a login file is synchronized with its target. Any other link stays a
-        // link.
-        if (this.#guarded.has(name) && entryAt(realPath(real) ?? real)?.isFile() === true) fs.copyFileSync(real, view);
-        else if (containsLogin(readLoginEntries(realPath(real) ?? real))) this.#loginLinkTargets.set(name, realPath(real)!);
-        else fs.symlinkSync(fs.readlinkSync(real), view);
+        // A link to a guarded file becomes a copy. A link to a login file is synchronized with its
+        // target. Any other link stays a link.
+        if (this.#guarded.has(name) && entryAt(realPath(real) ?? real)?.isFile() === true) {
+          fs.copyFileSync(real, view);
+        } else if (containsLogin(readLoginEntries(realPath(real) ?? real))) {
+          this.#loginLinkTargets.set(name, realPath(real)!);
+        } else {
+          fs.symlinkSync(fs.readlinkSync(real), view);
+        }
       } else if (entry?.isDirectory() === true) {
         fs.mkdirSync(view);
         this.#mounted.add(name);
       } else if (entry?.isFile() === true && this.#guarded.has(name)) {
         fs.copyFileSync(real, view);
-      } else if (entry?.isFile() === true && DATABASE_FILE.test(name) && !name.endsWith('-journal')) {
+      } else if (
+        entry?.isFile() === true &&
+        DATABASE_FILE.test(name) &&
+        !name.endsWith('-journal')
+      ) {
         fs.writeFileSync(view, '');
         this.#mounted.add(name);
       }
@@ -111,14 +133,22 @@ export class StateView {
   }
 
   #names(): string[] {
-    return [...new Set([...new Set([this.real, this.#history, this.view])].flatMap((directory) => namesIn(directory)))];
+    return [
+      ...new Set(
+        [...new Set([this.real, this.#history, this.view])].flatMap((directory) =>
+          namesIn(directory),
+        ),
+      ),
+    ];
   }
 
   /** Returns the path outside the view at which an entry is stored. */
   #storedAt(name: string): string {
     const inHistory = join(this.#history, name);
     if (this.#history === this.real || this.#guarded.has(name)) return join(this.real, name);
-    return LOG.test(name) || DATABASE_FILE.test(name) || entryAt(inHistory) !== null ? inHistory : join(this.real, name);
+    return LOG.test(name) || DATABASE_FILE.test(name) || entryAt(inHistory) !== null
+      ? inHistory
+      : join(this.real, name);
   }
 
   /** The login files found so far. */
@@ -144,11 +174,18 @@ export class StateView {
     };
     // If the user's limit on file watches is reached, polling still works.
     for (const path of [this.real, this.view]) {
-      collectErrors(() => this.#watchers.push(fs.watch(path, { persistent: false }, changed).on('error', () => undefined)));
+      collectErrors(() =>
+        this.#watchers.push(
+          fs.watch(path, { persistent: false }, changed).on('error', () => undefined),
+        ),
+      );
     }
   }
 
-  /** Saves the program's changes, however it ended, and releases its locks. Returns the error messages. */
+  /**
+   * Saves the program's changes, however it ended, and releases its locks. Returns the error
+   * messages.
+   */
   close(): string[] {
     for (const watcher of this.#watchers.splice(0)) watcher.close();
     const problems = this.#sync(true);
@@ -158,33 +195,43 @@ export class StateView {
   }
 
   /**
-   * Synchronizes both directions. If `isFinal` is true, the program has ended, and the directories and databases that it created are
-   * saved too. Returns the error messages.
+   * Synchronizes both directions. If `isFinal` is true, the program has ended, and the directories
+   * and databases that it created are saved too. Returns the error messages.
    */
   #sync(isFinal: boolean): string[] {
     const afterSync: (() => void)[] = [];
     for (const gate of this.#gates.values()) collectErrors(() => afterSync.push(gate.advance()));
-    // Mirror each held lock to the other side. `release` removes the mirrors of locks that are no longer held, so it is called
-    // only after the files are synchronized. Locks on guarded files are not mirrored, because they protect only a private copy.
+    // Mirror each held lock to the other side. `release` removes the mirrors of locks that are no
+    // longer held, so it is called only after the files are synchronized. Locks on guarded files
+    // are not mirrored, because they protect only a private copy.
     const release = this.#locks.take(
-      this.#names().filter((name) => name.endsWith('.lock') && !this.#guarded.has(basename(name, '.lock'))),
+      this.#names().filter(
+        (name) => name.endsWith('.lock') && !this.#guarded.has(basename(name, '.lock')),
+      ),
     );
     const names = this.#names().filter(
       (name) => !this.#guarded.has(name) && !this.#mounted.has(name) && !NEVER_COPIED.test(name),
     );
-    const newDatabases = isFinal ? names.filter((name) => DATABASE.test(name) && entryAt(this.#storedAt(name)) === null) : [];
+    const newDatabases = isFinal
+      ? names.filter((name) => DATABASE.test(name) && entryAt(this.#storedAt(name)) === null)
+      : [];
     const problems = names.flatMap((name) =>
       collectErrors(() => {
         const real = this.#storedAt(name);
         const view = join(this.view, name);
         if (entryAt(view)?.isDirectory() === true) {
-          if (isFinal) inDirectory(this.#history, (directory) => copyTree(view, join(directory, name)));
+          if (isFinal) {
+            inDirectory(this.#history, (directory) => copyTree(view, join(directory, name)));
+          }
         } else if (!DATABASE_FILE.test(name)) {
           this.#syncFile(name, this.#loginLinkTargets.get(name) ?? real, view);
         }
-        // A new database is saved together with its log files, and never over a database that another program has created
-        // meanwhile.
-        else if (newDatabases.includes(name.replace(/-(?:wal|shm|journal)$/, '')) && fileVersion(view) !== null) {
+        // A new database is saved together with its log files, and never over a database that
+        // another program has created meanwhile.
+        else if (
+          newDatabases.includes(name.replace(/-(?:wal|shm|journal)$/, '')) &&
+          fileVersion(view) !== null
+        ) {
           copyOrLink(view, real);
         }
       }),
@@ -195,8 +242,8 @@ export class StateView {
   }
 
   /**
-   * Copies a change or deletion of one file to the other side. If both sides changed, the newer file wins, and a change wins over
-   * a deletion.
+   * Copies a change or deletion of one file to the other side. If both sides changed, the newer
+   * file wins, and a change wins over a deletion.
    */
   #syncFile(name: string, real: string, view: string): void {
     const versions = { real: fileVersion(real), view: fileVersion(view) };
@@ -220,12 +267,19 @@ export class StateView {
   }
 
   /**
-   * Merges a login file. Returns false if the file should instead be synchronized like any other: it is not a login, or the user
-   * has removed it.
+   * Merges a login file. Returns false if the file should instead be synchronized like any other:
+   * it is not a login, or the user has removed it.
    */
-  #syncLogin(name: string, paths: Readonly<Record<Side, string>>, versions: Readonly<Record<Side, string | null>>): boolean {
+  #syncLogin(
+    name: string,
+    paths: Readonly<Record<Side, string>>,
+    versions: Readonly<Record<Side, string | null>>,
+  ): boolean {
     const contents = { real: readLoginEntries(paths.real), view: readLoginEntries(paths.view) };
-    if (versions.real === null || !(this.#logins.has(name) || containsLogin(contents.real) || containsLogin(contents.view))) {
+    if (
+      versions.real === null ||
+      !(this.#logins.has(name) || containsLogin(contents.real) || containsLogin(contents.view))
+    ) {
       return false;
     }
     // Unparsable content means that a program is still rewriting the file in place.
@@ -238,8 +292,14 @@ export class StateView {
     for (const side of ['real', 'view'] as const) {
       if (isSame(contents[side], merged)) continue;
       saved[side] = replace(paths[side], (temporary) => {
-        fs.writeFileSync(temporary, JSON.stringify(merged, null, 2), { flag: 'wx', mode: 0o600, flush: side === 'real' });
-        if (fileVersion(paths[side]) !== versions[side]) throw new Error(`${name} changed while it was being saved`);
+        fs.writeFileSync(temporary, JSON.stringify(merged, null, 2), {
+          flag: 'wx',
+          mode: 0o600,
+          flush: side === 'real',
+        });
+        if (fileVersion(paths[side]) !== versions[side]) {
+          throw new Error(`${name} changed while it was being saved`);
+        }
       });
     }
     login.agree(merged, contents.real);
@@ -250,7 +310,9 @@ export class StateView {
 
 type Side = 'real' | 'view';
 
-/** Parses a file as a JSON object. Returns null if it is missing, too large or not such an object. */
+/**
+ * Parses a file as a JSON object. Returns null if it is missing, too large or not such an object.
+ */
 export function readLoginEntries(path: string): ReturnType<typeof parseEntries> {
   let text = '';
   if ((entryAt(path)?.size ?? Infinity) <= COPY_BYTES_MAX) {
@@ -259,7 +321,8 @@ export function readLoginEntries(path: string): ReturnType<typeof parseEntries> 
   return parseEntries(text);
 }
 
-export const isNewer = (path: string, other: string): boolean => (entryAt(path)?.mtimeMs ?? 0) > (entryAt(other)?.mtimeMs ?? 0);
+export const isNewer = (path: string, other: string): boolean =>
+  (entryAt(path)?.mtimeMs ?? 0) > (entryAt(other)?.mtimeMs ?? 0);
 
 function usesWriteAheadLog(path: string): boolean {
   const header = Buffer.alloc(20);
@@ -268,9 +331,15 @@ function usesWriteAheadLog(path: string): boolean {
   return header.toString('latin1', 0, 15) === 'SQLite format 3' && header[18] === 2;
 }
 
-/** Opens a regular file safely. The program may replace any name in its view with a link or a pipe at any moment. */
+/**
+ * Opens a regular file safely. The program may replace any name in its view with a link or a pipe
+ * at any moment.
+ */
 function withFile(path: string, use: (fd: number) => unknown): void {
-  const fd = fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW | fs.constants.O_NONBLOCK);
+  const fd = fs.openSync(
+    path,
+    fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW | fs.constants.O_NONBLOCK,
+  );
   try {
     if (!fs.fstatSync(fd).isFile()) throw new Error(`${path} is not a regular file`);
     use(fd);
@@ -289,7 +358,8 @@ function copyOrLink(from: string, to: string): string | null {
     withFile(from, (fd) => {
       const { mode, atime, mtime } = fs.fstatSync(fd);
       fs.writeFileSync(temporary, fs.readFileSync(fd), { flag: 'wx', mode: mode & 0o777 });
-      fs.lutimesSync(temporary, atime, mtime); // keep the mtime, so the later change wins regardless of when it was copied
+      // Keep the mtime, so the later change wins regardless of when it was copied.
+      fs.lutimesSync(temporary, atime, mtime);
     });
   });
 }
@@ -309,9 +379,15 @@ export function replace(path: string, write: (temporary: string) => void): strin
   }
 }
 
-/** Calls `use` with a path that stays bound to this directory even if another program replaces it with a link. */
+/**
+ * Calls `use` with a path that stays bound to this directory even if another program replaces it
+ * with a link.
+ */
 export function inDirectory(path: string, use: (pinned: string) => void): void {
-  const fd = fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_DIRECTORY | fs.constants.O_NOFOLLOW);
+  const fd = fs.openSync(
+    path,
+    fs.constants.O_RDONLY | fs.constants.O_DIRECTORY | fs.constants.O_NOFOLLOW,
+  );
   try {
     use(`/proc/self/fd/${fd}`);
   } finally {

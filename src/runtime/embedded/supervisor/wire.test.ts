@@ -3,7 +3,11 @@ import { expect, it } from 'vitest';
 import { bytesFrames, FRAME, frameReader, jsonFrame } from './wire.ts';
 
 it('decodes the written frames wherever the stream is split', () => {
-  const message = fc.record({ verb: fc.constant('credit' as const), id: fc.nat(), bytes: fc.nat() });
+  const message = fc.record({
+    verb: fc.constant('credit' as const),
+    id: fc.nat(),
+    bytes: fc.nat(),
+  });
   const output = fc.tuple(
     fc.constantFrom(FRAME.live, FRAME.stdout, FRAME.stderr),
     fc.nat(),
@@ -15,7 +19,9 @@ it('decodes the written frames wherever the stream is split', () => {
       fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1 }),
       (sent, cuts) => {
         const frames = sent.flatMap((one) =>
-          Array.isArray(one) ? [...bytesFrames(one[0], one[1], Buffer.from(one[2]))] : [jsonFrame(one)],
+          Array.isArray(one)
+            ? [...bytesFrames(one[0], one[1], Buffer.from(one[2]))]
+            : [jsonFrame(one)],
         );
         const stream = Buffer.concat(frames);
         const got: unknown[] = [];

@@ -1,11 +1,13 @@
 /**
- * The protocol between a host and its process supervisor, over one socket. It is unversioned, because both ends are always the
- * same build. A frame is `length u32 | kind u8 | body`, and `FRAME` has the kinds:
+ * The protocol between a host and its process supervisor, over one socket. It is unversioned,
+ * because both ends are always the same build. A frame is `length u32 | kind u8 | body`, and
+ * `FRAME` has the kinds:
  * - `json` is a message, whose `verb` field is its type.
  * - `live` and `liveErrors` stream a program's stdout and stderr as they arrive.
  * - `stdout` and `stderr` carry the collected output at the end.
  *
- * The body of an output frame is `id u32 | bytes`, where `id` identifies the execution (one run of a program).
+ * The body of an output frame is `id u32 | bytes`, where `id` identifies the execution (one run of
+ * a program).
  */
 import type { Account, ExecOptions, ExecResult, Sandbox } from '../exec.ts';
 
@@ -15,8 +17,8 @@ export const FRAME = { json: 0, live: 1, stdout: 2, stderr: 3, liveErrors: 4 } a
 export const FRAME_BYTES_MAX: number = 32 * 1024 * 1024;
 
 /**
- * The most streamed output per execution that the host may leave unacknowledged. It acknowledges with `credit` messages. The size
- * is that of two socket reads, so that neither end has to wait.
+ * The most streamed output per execution that the host may leave unacknowledged. It acknowledges
+ * with `credit` messages. The size is that of two socket reads, so that neither end has to wait.
  */
 export const CREDIT_BYTES: number = 128 * 1024;
 
@@ -24,8 +26,8 @@ export const CREDIT_BYTES: number = 128 * 1024;
 const PIECE_BYTES = 64 * 1024;
 
 /**
- * Starts a program. `live` and `liveErrors` ask for its stdout and stderr to be streamed. The other options are documented on
- * `ExecOptions` in `exec.ts`.
+ * Starts a program. `live` and `liveErrors` ask for its stdout and stderr to be streamed. The other
+ * options are documented on `ExecOptions` in `exec.ts`.
  */
 export interface StartRequest {
   readonly verb: 'start';
@@ -70,7 +72,10 @@ export type ToHost =
 /** The counts of leftover processes that a supervisor found and killed on starting. */
 export interface CleanupCounts {
   readonly groups: number;
-  /** Processes that had left their process group, and were found by the execution id that they inherited. */
+  /**
+   * Processes that had left their process group, and were found by the execution id that they
+   * inherited.
+   */
   readonly escaped: number;
 }
 

@@ -1,7 +1,8 @@
 /**
- * The policy gate and the halt orders of the reference fleet, a sample application on which the simulation tests the runtime. The
- * policy denies work that is marked `risky` during one time window (`FleetOptions.denied`). This class remembers each halt order
- * and when it became durable, and reports any effect that starts despite a denial or a halt.
+ * The policy gate and the halt orders of the reference fleet, a sample application on which the
+ * simulation tests the runtime. The policy denies work that is marked `risky` during one time
+ * window (`FleetOptions.denied`). This class remembers each halt order and when it became durable,
+ * and reports any effect that starts despite a denial or a halt.
  */
 import type { Millis } from '../../../core/kernel/index.ts';
 import type { Gate, HaltRecord } from '../../../core/ports/index.ts';
@@ -31,7 +32,12 @@ export class FleetAuthority {
   readonly #durable = new Map<string, { readonly record: HaltRecord; readonly since: Millis }>();
   #epoch = 0;
 
-  constructor(simulation: Simulation, { denied }: FleetOptions, names: readonly string[], report: ReportViolation) {
+  constructor(
+    simulation: Simulation,
+    { denied }: FleetOptions,
+    names: readonly string[],
+    report: ReportViolation,
+  ) {
     this.#simulation = simulation;
     this.#denied = denied;
     this.#hostNames = names;
@@ -51,20 +57,32 @@ export class FleetAuthority {
     this.halts = names.map(() => this.#register.port(() => simulation.now));
   }
 
-  /** Halts the host with the index `host`, or all hosts if it is -1, and resumes after `durationMs`. */
+  /**
+   * Halts the host with the index `host`, or all hosts if it is -1, and resumes after `durationMs`.
+   */
   halt(host: number, durationMs: Millis): void {
     const scope = host < 0 ? GLOBAL_SCOPE : `host/${this.#hostNames[host]!}`;
     const ends = this.#appendOrder(scope, 'HALTED');
-    this.#simulation.timeline.after(durationMs, () => void this.#appendOrder(scope, 'RUNNING', ends));
+    this.#simulation.timeline.after(
+      durationMs,
+      () => void this.#appendOrder(scope, 'RUNNING', ends),
+    );
   }
 
   /**
-   * Reports a violation if an effect starts on a host although it should not. There are three cases:
+   * Reports a violation if an effect starts on a host although it should not. There are three
+   * cases:
    * - The policy denies it.
    * - The host has received a halt. `received` has its halt orders, by scope.
-   * - A halt has been durable for `LEASE_MS`. Until then, a host that has not received it may still act on its permission lease.
+   * - A halt has been durable for `LEASE_MS`. Until then, a host that has not received it may still
+   *   act on its permission lease.
    */
-  checkEffect(host: number, what: string, input: PolicyInput, received: ReadonlyMap<string, HaltRecord>): void {
+  checkEffect(
+    host: number,
+    what: string,
+    input: PolicyInput,
+    received: ReadonlyMap<string, HaltRecord>,
+  ): void {
     if (this.#denies(input)) this.#report('gate', `${what} while it is denied`);
     const { now } = this.#simulation;
     for (const scope of [GLOBAL_SCOPE, `host/${this.#hostNames[host]!}`]) {
@@ -73,7 +91,10 @@ export class FleetAuthority {
       }
       const durable = this.#durable.get(scope);
       if (durable?.record.state === 'HALTED' && now >= durable.since + LEASE_MS) {
-        this.#report('halt', `${what} on host ${host}, ${now - durable.since} ms after the halt of ${scope} was durable`);
+        this.#report(
+          'halt',
+          `${what} on host ${host}, ${now - durable.since} ms after the halt of ${scope} was durable`,
+        );
       }
     }
   }

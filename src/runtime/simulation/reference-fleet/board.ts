@@ -1,10 +1,16 @@
 /**
- * The board actor of the simulated reference fleet: a last-writer-wins map of cells, replicated on every host and writable on
- * any. Versions are logical, so a write made after seeing another one wins regardless of clocks. Boards gossip their cells until
- * they converge. Durable table: `cell`.
+ * The board actor of the simulated reference fleet: a last-writer-wins map of cells, replicated on
+ * every host and writable on any. Versions are logical, so a write made after seeing another one
+ * wins regardless of clocks. Boards gossip their cells until they converge. Durable table: `cell`.
  */
 import type { Json, Millis } from '../../../core/kernel/index.ts';
-import type { Context, Effects, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
+import type {
+  Context,
+  Effects,
+  Actor,
+  ActorInput,
+  StoredRecord,
+} from '../../../core/ports/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { type Cell, Cells, CellSet, type CellWrite, SetCell } from './contracts.ts';
 import type { FleetShape } from './dispatcher.ts';
@@ -42,7 +48,12 @@ export class Board implements Actor {
       return;
     }
     const { key, value, round, caller } = data as CellWrite;
-    const cell: Cell = { key, value, round: Math.max(round, this.#cells.get(key)?.round ?? 0) + 1, by: this.#shape.me };
+    const cell: Cell = {
+      key,
+      value,
+      round: Math.max(round, this.#cells.get(key)?.round ?? 0) + 1,
+      by: this.#shape.me,
+    };
     this.#merge(cell, out);
     out.send({ contract: CellSet, data: cell, audience: caller, subject: key, ttl: 5000 });
   }
@@ -53,7 +64,12 @@ export class Board implements Actor {
 
   #merge(cell: Cell, out: Effects): void {
     const mine = this.#cells.get(cell.key);
-    if (mine !== undefined && (mine.round > cell.round || (mine.round === cell.round && mine.by >= cell.by))) return;
+    if (
+      mine !== undefined &&
+      (mine.round > cell.round || (mine.round === cell.round && mine.by >= cell.by))
+    ) {
+      return;
+    }
     this.#cells.set(cell.key, cell);
     out.put('cell', cell.key, cell as unknown as Json);
   }
@@ -65,7 +81,14 @@ export class Board implements Actor {
     if (this.#peer === me) this.#peer = (this.#peer + 1) % hosts.length;
     if (this.#cells.size > 0 && this.#peer !== me) {
       const data = { cells: this.query() };
-      out.send({ contract: Cells, data, audience: hosts[this.#peer]!, subject: GOSSIP, priority: 2, ttl: 5000 });
+      out.send({
+        contract: Cells,
+        data,
+        audience: hosts[this.#peer]!,
+        subject: GOSSIP,
+        priority: 2,
+        ttl: 5000,
+      });
     }
     out.timer(GOSSIP, now + GOSSIP_EVERY);
   }

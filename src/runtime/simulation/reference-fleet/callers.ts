@@ -1,17 +1,30 @@
 /**
- * The clients of the reference fleet, a sample application on which the simulation tests the runtime. They make three kinds of
- * request, record the replies, and finally check the fleet's state against them.
+ * The clients of the reference fleet, a sample application on which the simulation tests the
+ * runtime. They make three kinds of request, record the replies, and finally check the fleet's
+ * state against them.
  *
  * - Tasks and counter increments are resent until they are acknowledged.
- * - Registers are numbers with read, write and compare-and-set. Each client makes one request at a time, without retries.
- * - Cells are the entries of a last-writer-wins map that all hosts replicate. Each cell has one `Writer`, which writes the values
- * 1, 2, 3 and so on, each to a random host.
+ * - Registers are numbers with read, write and compare-and-set. Each client makes one request at a
+ *   time, without retries.
+ * - Cells are the entries of a last-writer-wins map that all hosts replicate. Each cell has one
+ *   `Writer`, which writes the values 1, 2, 3 and so on, each to a random host.
  */
 import { host as hostContracts } from '../../../core/contracts/index.ts';
-import { type Id, type IdSource, idSource, type Millis, HighChurnMap, type Random } from '../../../core/kernel/index.ts';
+import {
+  type Id,
+  type IdSource,
+  idSource,
+  type Millis,
+  HighChurnMap,
+  type Random,
+} from '../../../core/kernel/index.ts';
 import type { Bus } from '../../../core/ports/index.ts';
 import { type Contract, type Envelope, makeEnvelope } from '../../../core/protocol/index.ts';
-import { checkLinearizability, type Operation, type SequentialModel } from '../../../core/structures/index.ts';
+import {
+  checkLinearizability,
+  type Operation,
+  type SequentialModel,
+} from '../../../core/structures/index.ts';
 import { EPOCH } from '../clock.ts';
 import type { SimNetwork } from '../network.ts';
 import type { Simulation } from '../simulation.ts';
@@ -35,20 +48,29 @@ export const CALLERS = 4;
 export const REGISTERS = 3;
 export const CELLS = 3;
 const RESEND_MS: Millis = 1500;
-const REPLY_TIMEOUT_MS: Millis = 2500; // after this timeout, the operation's result counts as unknown
+// After this timeout, the operation's result counts as unknown.
+const REPLY_TIMEOUT_MS: Millis = 2500;
 const LINEARIZABILITY_STEPS_MAX = 400_000;
 
 interface Write {
-  /** The index in `Writer.writes` of the newest acknowledged write when this one was made, or -1. */
+  /**
+   * The index in `Writer.writes` of the newest acknowledged write when this one was made, or -1.
+   */
   readonly seen: number;
   answered: boolean;
 }
 
-/** The only writer of one cell. `seen` is the index in `writes` of its newest acknowledged write, or -1. */
+/**
+ * The only writer of one cell. `seen` is the index in `writes` of its newest acknowledged write, or
+ * -1.
+ */
 interface Writer {
   readonly key: string;
   readonly writes: Write[];
-  /** The version of the last acknowledged write: a logical counter (`round`), and the host that made the write (`by`). */
+  /**
+   * The version of the last acknowledged write: a logical counter (`round`), and the host that made
+   * the write (`by`).
+   */
   version: { readonly round: number; readonly by: number };
   seen: number;
 }
@@ -107,23 +129,40 @@ export class Callers {
   }
 
   /**
-   * Called when a host reports a message as durable or as a duplicate. If a client sent it (its source starts with `agent:`), the
-   * acknowledgement travels back over the simulated network, where it may be lost.
+   * Called when a host reports a message as durable or as a duplicate. If a client sent it (its
+   * source starts with `agent:`), the acknowledgement travels back over the simulated network,
+   * where it may be lost.
    */
   onAcknowledged(envelope: Envelope): void {
     if (!envelope.source.startsWith('agent:')) return;
-    this.#network.carry(envelope.audience, sourceAddress(envelope), (id) => this.#onAck(id), envelope.id);
+    this.#network.carry(
+      envelope.audience,
+      sourceAddress(envelope),
+      (id) => this.#onAck(id),
+      envelope.id,
+    );
   }
 
   /** Called when a host permanently rejects a message. */
   onRefused(envelope: Envelope): void {
     if (!envelope.source.startsWith('agent:')) return;
-    this.#network.carry(envelope.audience, sourceAddress(envelope), (id) => this.#unacknowledged.delete(id), envelope.id);
+    this.#network.carry(
+      envelope.audience,
+      sourceAddress(envelope),
+      (id) => this.#unacknowledged.delete(id),
+      envelope.id,
+    );
   }
 
   /** Asks a host to retry one of its dead letters. */
   retryLetter(host: number, key: string): void {
-    this.#sendReliably(0, hostContracts.RetryDead, { key }, this.#hosts[host]!, `${key}/retry/${this.#ids.next()}`);
+    this.#sendReliably(
+      0,
+      hostContracts.RetryDead,
+      { key },
+      this.#hosts[host]!,
+      `${key}/retry/${this.#ids.next()}`,
+    );
   }
 
   retry(task: string): void {
@@ -137,31 +176,42 @@ export class Callers {
   }
 
   /**
-   * Checks the final state against the replies that the clients received: each cell must have a possible value, and the history
-   * of each register must be linearizable.
+   * Checks the final state against the replies that the clients received: each cell must have a
+   * possible value, and the history of each register must be linearizable.
    */
   end(cells: ReadonlyMap<string, number>): void {
     for (const { key, writes } of this.#writers) this.#checkCell(key, writes, cells.get(key) ?? 0);
     const verdict = checkLinearizability(REGISTER_MODEL, this.#history, LINEARIZABILITY_STEPS_MAX);
     if (verdict.verdict === 'ok') return;
-    const what = verdict.verdict === 'unknown' ? `not decided for ${verdict.parts.join(' ')}` : verdict.violation.part;
+    const what =
+      verdict.verdict === 'unknown'
+        ? `not decided for ${verdict.parts.join(' ')}`
+        : verdict.violation.part;
     this.#report('linearizable', what);
   }
 
   /**
-   * Checks a cell's final value, `found`. Write n stores the value n, counted from 1, and 0 means unset. The cell may hold:
+   * Checks a cell's final value, `found`. Write n stores the value n, counted from 1, and 0 means
+   * unset. The cell may hold:
    * - the last acknowledged write, or a later one;
-   * - an earlier write that was never acknowledged, because such a write may take effect at any time.
+   * - an earlier write that was never acknowledged, because such a write may take effect at any
+   *   time.
    */
   #checkCell(key: string, writes: readonly Write[], found: number): void {
     const last = writes.findLastIndex(({ answered }) => answered) + 1;
     if (last === 0 || found >= last) return;
     if (found > 0 && !writes[found - 1]!.answered) return;
     const seen = writes[last - 1]!.seen + 1;
-    this.#report('converged', `${key} holds write ${found}, but the acknowledged write ${last} was made after seeing ${seen}`);
+    this.#report(
+      'converged',
+      `${key} holds write ${found}, but the acknowledged write ${last} was made after seeing ${seen}`,
+    );
   }
 
-  /** Schedules all requests. Tasks and increments fall at random times in `storm`, the period in which faults are injected. */
+  /**
+   * Schedules all requests. Tasks and increments fall at random times in `storm`, the period in
+   * which faults are injected.
+   */
   #plan(): void {
     const { tasks, adds, storm, riskyShare } = this.#options;
     const { timeline } = this.#simulation;
@@ -182,13 +232,21 @@ export class Callers {
       const key = `tally-${n % 3}`;
       scheduleAtRandom(() => this.#add(n % CALLERS, key));
     }
-    for (let caller = 0; caller < CALLERS; caller++) this.#operate(caller, this.#options.operations);
+    for (let caller = 0; caller < CALLERS; caller++) {
+      this.#operate(caller, this.#options.operations);
+    }
     for (const writer of this.#writers) this.#write(writer, this.#options.writes);
   }
 
   #submit(caller: number, data: { task: string; cell: number; risky: boolean }): void {
     this.submitted.add(data.task);
-    this.#sendReliably(caller, Submit, data, this.#hosts[taskHostIndex(data.task, this.#hosts.length)]!, data.task);
+    this.#sendReliably(
+      caller,
+      Submit,
+      data,
+      this.#hosts[taskHostIndex(data.task, this.#hosts.length)]!,
+      data.task,
+    );
   }
 
   #add(caller: number, key: string): void {
@@ -197,7 +255,13 @@ export class Callers {
   }
 
   /** Sends a message repeatedly, with one idempotency key, until it is acknowledged. */
-  #sendReliably<T>(caller: number, contract: Contract<T>, data: T, audience: string, idempotencyKey: string): void {
+  #sendReliably<T>(
+    caller: number,
+    contract: Contract<T>,
+    data: T,
+    audience: string,
+    idempotencyKey: string,
+  ): void {
     const envelope = this.#envelope(caller, contract, data, audience, idempotencyKey);
     this.#unacknowledged.set(envelope.id, envelope);
     this.#resend(caller, envelope);
@@ -213,11 +277,18 @@ export class Callers {
     const envelope = this.#unacknowledged.get(id);
     if (envelope === undefined) return;
     this.#unacknowledged.delete(id);
-    if (envelope.type === Submit.type) this.acknowledged.add((envelope.data as { task: string }).task);
+    if (envelope.type === Submit.type) {
+      this.acknowledged.add((envelope.data as { task: string }).task);
+    }
   }
 
   #receive({ type, data }: Envelope): boolean {
-    const key = type === Answered.type ? (data as RegisterReply).op : type === CellSet.type ? cellName(data as Cell) : '';
+    const key =
+      type === Answered.type
+        ? (data as RegisterReply).op
+        : type === CellSet.type
+          ? cellName(data as Cell)
+          : '';
     const onReply = this.#replyHandlers.get(key);
     if (onReply !== undefined) {
       this.#replyHandlers.delete(key);
@@ -234,7 +305,10 @@ export class Callers {
     });
   }
 
-  /** Performs a client's remaining register operations one after another, and records each for the linearizability check. */
+  /**
+   * Performs a client's remaining register operations one after another, and records each for the
+   * linearizability check.
+   */
   #operate(caller: number, remaining: number): void {
     if (remaining === 0) return;
     const random = this.#random.stream(`operation ${caller} ${remaining}`);
@@ -246,7 +320,14 @@ export class Callers {
       const value = 1 + random.below(5);
       const expected = random.below(6);
       const does = (['read', 'write', 'cas', 'read'] as const)[random.below(4)]!;
-      const input: RegisterOperation = { op, register: `r${register}`, does, value, expected, caller: callerAddress(caller) };
+      const input: RegisterOperation = {
+        op,
+        register: `r${register}`,
+        does,
+        value,
+        expected,
+        caller: callerAddress(caller),
+      };
       const calledAt = timeline.now;
       const next = (returned: Operation<RegisterOperation, RegisterReply>['returned']): void => {
         this.#pendingOperations -= 1;
@@ -264,13 +345,16 @@ export class Callers {
     });
   }
 
-  /** Performs the remaining writes one after another, each carrying the version of the last acknowledged one. */
+  /**
+   * Performs the remaining writes one after another, each carrying the version of the last
+   * acknowledged one.
+   */
   #write(writer: Writer, remaining: number): void {
     if (remaining === 0) return;
     const random = this.#random.stream(`${writer.key} ${remaining}`);
     this.#pendingOperations += 1;
-    // Every second write follows the previous one almost at once. It may then reach a host whose clock is behind, which must
-    // still treat it as newer.
+    // Every second write follows the previous one almost at once. It may then reach a host whose
+    // clock is behind, which must still treat it as newer.
     const pause = remaining % 2 === 0 ? 20 + random.below(100) : 100 + random.below(2500);
     this.#simulation.timeline.after(pause, () => {
       const write: Write = { seen: writer.seen, answered: false };
@@ -293,22 +377,42 @@ export class Callers {
         },
       );
       this.#buses[0]!.send(
-        this.#envelope(0, SetCell, data, this.#hosts[random.below(this.#hosts.length)]!, `${writer.key}/${value}`),
+        this.#envelope(
+          0,
+          SetCell,
+          data,
+          this.#hosts[random.below(this.#hosts.length)]!,
+          `${writer.key}/${value}`,
+        ),
       );
     });
   }
 
-  #envelope<T>(caller: number, contract: Contract<T>, data: T, audience: string, idempotencyKey: string): Envelope<T> {
+  #envelope<T>(
+    caller: number,
+    contract: Contract<T>,
+    data: T,
+    audience: string,
+    idempotencyKey: string,
+  ): Envelope<T> {
     const time = this.#simulation.now + EPOCH;
     const source = `agent:fleet/caller-${caller}`;
-    return makeEnvelope(contract, data, { id: this.#ids.next(), source, time, subject: 'call', audience, idempotencyKey });
+    return makeEnvelope(contract, data, {
+      id: this.#ids.next(),
+      source,
+      time,
+      subject: 'call',
+      audience,
+      idempotencyKey,
+    });
   }
 }
 
 /**
- * How a register behaves without concurrency, for the linearizability check. `part` lets each register be checked separately.
- * `step` returns the register's next value, or undefined if `answer` is impossible in this state. `answer` has the value from
- * before the operation, and is null after a timeout.
+ * How a register behaves without concurrency, for the linearizability check. `part` lets each
+ * register be checked separately. `step` returns the register's next value, or undefined if
+ * `answer` is impossible in this state. `answer` has the value from before the operation, and is
+ * null after a timeout.
  */
 const REGISTER_MODEL: SequentialModel<number, RegisterOperation, RegisterReply> = {
   initial: 0,

@@ -1,13 +1,16 @@
 /**
- * Invariant checkers for the reference fleet, a sample application on which the simulation tests the runtime. They treat the host
- * as a black box, and report violations as they happen. `watchActor` observes what passes between an actor and its host, and
- * `watchPorts` what passes between the host and its ports.
+ * Invariant checkers for the reference fleet, a sample application on which the simulation tests
+ * the runtime. They treat the host as a black box, and report violations as they happen.
+ * `watchActor` observes what passes between an actor and its host, and `watchPorts` what passes
+ * between the host and its ports.
  *
  * The checkers rely on three parts of that application:
- * - A worker pool (the actor `crew`) runs each task as an `APPLY` activity, under a lease with a fencing token (`fence`).
- * - A finished task causes a payment (a `Pay` message). Tasks and payments can be marked `risky`, and the policy may deny those.
- * - Each host sends the next host a stream of numbered entries (`Step` messages). The receiver counts the entries that it has
- * processed in its table `taken`, by sender.
+ * - A worker pool (the actor `crew`) runs each task as an `APPLY` activity, under a lease with a
+ *   fencing token (`fence`).
+ * - A finished task causes a payment (a `Pay` message). Tasks and payments can be marked `risky`,
+ *   and the policy may deny those.
+ * - Each host sends the next host a stream of numbered entries (`Step` messages). The receiver
+ *   counts the entries that it has processed in its table `taken`, by sender.
  */
 import { type Millis, HighChurnMap } from '../../../core/kernel/index.ts';
 import type { Effects, Halt, HaltRecord, Actor, ActorInput } from '../../../core/ports/index.ts';
@@ -50,7 +53,12 @@ export type EffectObserver = (what: string, input: { readonly risky: boolean }) 
  *
  * It also calls `onEffect` for each payment that the actor receives.
  */
-export function watchActor(actor: Actor, now: () => Millis, onEffect: EffectObserver, report: ReportViolation): Actor {
+export function watchActor(
+  actor: Actor,
+  now: () => Millis,
+  onEffect: EffectObserver,
+  report: ReportViolation,
+): Actor {
   const timers = new HighChurnMap<string, Millis>();
   const taken = new Map<string, number>();
   let currentStreamEntry: Progress | null = null;
@@ -76,7 +84,10 @@ export function watchActor(actor: Actor, now: () => Millis, onEffect: EffectObse
         const next = (taken.get(key) ?? 0) + 1;
         taken.set(key, next);
         if (value !== next || currentStreamEntry?.number !== next) {
-          report('order', `entry ${currentStreamEntry?.number} of host ${key} was processed as entry ${next}`);
+          report(
+            'order',
+            `entry ${currentStreamEntry?.number} of host ${key} was processed as entry ${next}`,
+          );
         }
       }
       out.put(table, key, value);
@@ -89,24 +100,32 @@ export function watchActor(actor: Actor, now: () => Millis, onEffect: EffectObse
     query: (question) => actor.query(question),
     load: (records, at, out) => {
       const all = [...records];
-      for (const { table, key, value } of all) if (table === 'taken') taken.set(key, value as number);
+      for (const { table, key, value } of all) {
+        if (table === 'taken') taken.set(key, value as number);
+      }
       actor.load(all, at, cachedWrapper(out));
     },
     handle: (input: ActorInput, context, out) => {
       if (input.kind === 'timer') {
         const at = timers.get(input.key);
-        if (at === undefined || at > now()) report('timer', `${actor.name} ${input.key} at ${now()}, armed for ${at ?? 'never'}`);
+        if (at === undefined || at > now()) {
+          report('timer', `${actor.name} ${input.key} at ${now()}, armed for ${at ?? 'never'}`);
+        }
         timers.delete(input.key);
       } else if (input.kind === 'activity' && input.outcome.status === 'done') {
         const { fence } = input.outcome.value as ApplyResult;
-        if (fence !== input.fence) report('late-result', `${input.key}: fence ${fence} answered as ${input.fence}`);
+        if (fence !== input.fence) {
+          report('late-result', `${input.key}: fence ${fence} answered as ${input.fence}`);
+        }
       }
       if (input.kind === 'message' && input.envelope.type === Pay.type) {
         const payment = input.envelope.data as Payment;
         onEffect(`the payment of ${payment.task} was accepted`, payment);
       }
       currentStreamEntry =
-        input.kind === 'message' && input.envelope.type === Step.type ? (input.envelope.data as Progress) : null;
+        input.kind === 'message' && input.envelope.type === Step.type
+          ? (input.envelope.data as Progress)
+          : null;
       actor.handle(input, context, cachedWrapper(out));
     },
   };
@@ -114,7 +133,9 @@ export function watchActor(actor: Actor, now: () => Millis, onEffect: EffectObse
 
 /** The checkers' state for one host, which survives its restarts. */
 export interface HostWatch {
-  /** Checks the records of a reopened store against the commits that were issued and acknowledged. */
+  /**
+   * Checks the records of a reopened store against the commits that were issued and acknowledged.
+   */
   readonly disk: DiskWatch;
   /** Null unless this run verifies ledgers. */
   readonly ledger: LedgerWatch | null;
@@ -122,7 +143,10 @@ export interface HostWatch {
   readonly halts: Map<string, HaltRecord>;
 }
 
-/** Wraps a host's ports in checks of durability, and records the halts and activity starts that pass through them. */
+/**
+ * Wraps a host's ports in checks of durability, and records the halts and activity starts that pass
+ * through them.
+ */
 export function watchPorts(
   ports: SimPorts,
   store: SimStore,
@@ -152,11 +176,15 @@ export function watchPorts(
     bus: {
       ...ports.bus,
       send: (envelope) => {
-        // `dependsOn` is the commit that must be durable before the message leaves. Only messages created in this incarnation are
-        // checked: older ones were read from disk, so they are durable. Digits 12 to 19 of a message's id are its incarnation.
+        // `dependsOn` is the commit that must be durable before the message leaves. Only messages
+        // created in this incarnation are checked: older ones were read from disk, so they are
+        // durable. Digits 12 to 19 of a message's id are its incarnation.
         const early = envelope.dependsOn > store.durable;
         if (early && Number.parseInt(envelope.id.slice(12, 20), 16) === store.incarnation) {
-          report('durable-first', `${envelope.type} needs commit ${envelope.dependsOn}, ${store.durable} is on disk`);
+          report(
+            'durable-first',
+            `${envelope.type} needs commit ${envelope.dependsOn}, ${store.durable} is on disk`,
+          );
         }
         ports.bus.send(envelope);
       },
@@ -170,7 +198,12 @@ export function watchPorts(
           // The task's lease must be on disk before its activity starts.
           const lease = store.record('crew', 'lease', task);
           const storedFence = lease === null ? 0 : (JSON.parse(lease) as LeaseRecord).fence;
-          if (storedFence < fence) report('durable-first', `${task} began under fence ${fence}, on disk is ${storedFence}`);
+          if (storedFence < fence) {
+            report(
+              'durable-first',
+              `${task} began under fence ${fence}, on disk is ${storedFence}`,
+            );
+          }
           onEffect(`${task} began`, request.payload as ApplyPayload);
         }
         ports.activities.start(request, done);

@@ -1,16 +1,22 @@
 /**
- * The counters actor of the reference fleet, a sample application on which the simulation tests the runtime. Each of its durable
- * tables exercises a guarantee:
+ * The counters actor of the reference fleet, a sample application on which the simulation tests the
+ * runtime. Each of its durable tables exercises a guarantee:
  *
  * - `tally`: counters that rely on idempotency keys to count each `Add` once.
  * - `register`: numbers that clients read, write and compare-and-set.
  * - `paid`: the number of payments per task.
- * - `sent` and `taken`: how many entries of a numbered stream this host has sent to the next host, and has processed from the
- * previous one. Each entry (`Step`) must be processed once and in order, and `Stepped` acknowledges it. The acknowledged position
- * is kept only in memory.
+ * - `sent` and `taken`: how many entries of a numbered stream this host has sent to the next host,
+ *   and has processed from the previous one. Each entry (`Step`) must be processed once and in
+ *   order, and `Stepped` acknowledges it. The acknowledged position is kept only in memory.
  */
 import type { Millis } from '../../../core/kernel/index.ts';
-import type { Context, Effects, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
+import type {
+  Context,
+  Effects,
+  Actor,
+  ActorInput,
+  StoredRecord,
+} from '../../../core/ports/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import {
   Add,
@@ -28,7 +34,8 @@ import type { FleetShape } from './dispatcher.ts';
 
 const STREAM = 'stream';
 const STREAM_EVERY: Millis = 1500;
-// The most unacknowledged entries in flight. It is above 1, so that losing one entry makes the rest arrive out of order.
+// The most unacknowledged entries in flight. It is above 1, so that losing one entry makes the rest
+// arrive out of order.
 const WINDOW = 8;
 
 export interface CountersView {
@@ -109,7 +116,13 @@ export class Counters implements Actor {
       this.#registers.set(register, value);
       out.put('register', register, value);
     }
-    out.send({ contract: Answered, data: { op, ok, value: current }, audience: caller, subject: register, ttl: 5000 });
+    out.send({
+      contract: Answered,
+      data: { op, ok, value: current },
+      audience: caller,
+      subject: register,
+      ttl: 5000,
+    });
   }
 
   /** Adds one entry to the stream, and resends all that the receiver has not acknowledged. */
@@ -140,6 +153,13 @@ export class Counters implements Actor {
     }
     // Acknowledges the last entry processed in order. A repeated or early entry was ignored above.
     const data = { from, number: Math.max(taken, number === taken + 1 ? number : 0) };
-    out.send({ contract: Stepped, data, audience: this.#shape.hosts[from]!, subject: STREAM, priority: 2, ttl: 5000 });
+    out.send({
+      contract: Stepped,
+      data,
+      audience: this.#shape.hosts[from]!,
+      subject: STREAM,
+      priority: 2,
+      ttl: 5000,
+    });
   }
 }

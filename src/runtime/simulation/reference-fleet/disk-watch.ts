@@ -1,6 +1,7 @@
 /**
- * Checks what a simulated store returns on opening against the commits it was given. It must contain every acknowledged commit
- * and some prefix of the others, with no partial commit and no data that was never written.
+ * Checks what a simulated store returns on opening against the commits it was given. It must
+ * contain every acknowledged commit and some prefix of the others, with no partial commit and no
+ * data that was never written.
  */
 import type { Commit, StoredWrite } from '../../../core/ports/index.ts';
 import { Records } from '../store.ts';
@@ -15,10 +16,15 @@ export class DiskWatch {
   }
 
   acknowledged(sequence: number): void {
-    while (this.#issued.length > 0 && this.#issued[0]!.sequence <= sequence) this.#apply(this.#issued.shift()!);
+    while (this.#issued.length > 0 && this.#issued[0]!.sequence <= sequence) {
+      this.#apply(this.#issued.shift()!);
+    }
   }
 
-  /** Checks the records of a newly opened store. Returns the discrepancy, or null. Those records become the new baseline. */
+  /**
+   * Checks the records of a newly opened store. Returns the discrepancy, or null. Those records
+   * become the new baseline.
+   */
   opened(served: readonly StoredWrite[]): string | null {
     const unacknowledged = this.#issued;
     this.#issued = [];
@@ -29,7 +35,9 @@ export class DiskWatch {
     }
     if (difference === null) return null;
     this.#records = new Records();
-    for (const { room, table, key, value } of served) this.#records.table(room, table).set(key, value);
+    for (const { room, table, key, value } of served) {
+      this.#records.table(room, table).set(key, value);
+    }
     return difference;
   }
 

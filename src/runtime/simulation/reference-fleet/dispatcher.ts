@@ -1,13 +1,20 @@
 /**
- * The dispatcher actor (`desk`) of the reference fleet, a sample application on which the simulation tests the runtime. It
- * accepts tasks, leases each to a host's worker pool (`crew`) under a fencing token, and reclaims it when the lease expires. A
- * task that is denied or fails too often becomes a dead letter, which an operator can retry. A finished task triggers a payment
+ * The dispatcher actor (`desk`) of the reference fleet, a sample application on which the
+ * simulation tests the runtime. It accepts tasks, leases each to a host's worker pool (`crew`)
+ * under a fencing token, and reclaims it when the lease expires. A task that is denied or fails too
+ * often becomes a dead letter, which an operator can retry. A finished task triggers a payment
  * message, which the policy must allow.
  *
  * Durable table: `task`. The pools' last heartbeats and free agents are kept only in memory.
  */
 import { assert, type Json, type Millis } from '../../../core/kernel/index.ts';
-import type { Context, Effects, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
+import type {
+  Context,
+  Effects,
+  Actor,
+  ActorInput,
+  StoredRecord,
+} from '../../../core/ports/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { fullJitter } from '../../../core/structures/index.ts';
 import {
@@ -45,7 +52,8 @@ export interface FleetShape {
   readonly beatEvery: Millis;
 }
 
-const FAILURES_MAX = 5; // matches how often the bus resends a message before it becomes a dead letter
+// Matches how often the bus resends a message before it becomes a dead letter.
+const FAILURES_MAX = 5;
 const RETRY_BASE: Millis = 100;
 const RETRY_CAP: Millis = 2000;
 const NO_CAPACITY_RETRY_MS: Millis = 500; // how long to wait for heartbeats when no agent is free
@@ -71,7 +79,9 @@ export class Dispatcher implements Actor {
     for (const { value } of records) {
       const task = value as unknown as TaskRecord;
       this.#tasks.set(task.task, task);
-      if (task.state === 'ready' || task.state === 'leased') out.timer(task.task, Math.max(now, task.until));
+      if (task.state === 'ready' || task.state === 'leased') {
+        out.timer(task.task, Math.max(now, task.until));
+      }
     }
   }
 
@@ -97,32 +107,49 @@ export class Dispatcher implements Actor {
 
   #submit({ task, cell, risky }: Task, context: Context, out: Effects): void {
     if (this.#tasks.has(task)) return;
-    this.#lease({ task, cell, risky, state: 'ready', fence: 0, failures: 0, until: 0, reason: '' }, context, out);
+    this.#lease(
+      { task, cell, risky, state: 'ready', fence: 0, failures: 0, until: 0, reason: '' },
+      context,
+      out,
+    );
   }
 
   /** Leases the task to the next pool with a free agent, or schedules another try. */
   #lease(task: TaskRecord, { now }: Context, out: Effects): void {
     const crew = this.#pickWorkerPool(now);
-    if (crew === null) return this.#put({ ...task, state: 'ready', until: now + NO_CAPACITY_RETRY_MS }, out);
+    if (crew === null) {
+      return this.#put({ ...task, state: 'ready', until: now + NO_CAPACITY_RETRY_MS }, out);
+    }
     this.#freeAgents[crew]! -= 1;
     const until = now + this.#shape.lease;
     const fence = task.fence + 1;
     this.#put({ ...task, state: 'leased', fence, until }, out);
     out.send({
       contract: Granted,
-      data: { task: task.task, cell: task.cell, risky: task.risky, fence, until, desk: this.#shape.me },
+      data: {
+        task: task.task,
+        cell: task.cell,
+        risky: task.risky,
+        fence,
+        until,
+        desk: this.#shape.me,
+      },
       audience: this.#shape.hosts[crew]!,
       subject: task.task,
       ttl: this.#shape.lease,
     });
   }
 
-  /** Returns the host of the next pool, round robin, that has a free agent and a recent heartbeat. */
+  /**
+   * Returns the host of the next pool, round robin, that has a free agent and a recent heartbeat.
+   */
   #pickWorkerPool(now: Millis): number | null {
     const { hosts, beatEvery } = this.#shape;
     for (let step = 0; step < hosts.length; step++) {
       const crew = (this.#nextPool + step) % hosts.length;
-      if (this.#freeAgents[crew]! <= 0 || now - this.#lastHeartbeatAt[crew]! > 3 * beatEvery) continue;
+      if (this.#freeAgents[crew]! <= 0 || now - this.#lastHeartbeatAt[crew]! > 3 * beatEvery) {
+        continue;
+      }
       this.#nextPool = (crew + 1) % hosts.length;
       return crew;
     }
@@ -153,17 +180,27 @@ export class Dispatcher implements Actor {
     });
   }
 
-  /** Sends the payment in the commit that finishes the task. Only the message's idempotency key prevents a double payment. */
+  /**
+   * Sends the payment in the commit that finishes the task. Only the message's idempotency key
+   * prevents a double payment.
+   */
   #done(task: TaskRecord, out: Effects): void {
     this.#put({ ...task, state: 'done', until: 0 }, out);
     const { hosts } = this.#shape;
     const data = { task: task.task, risky: task.risky };
-    out.send({ contract: Pay, data, audience: hosts[task.cell % hosts.length]!, subject: task.task });
+    out.send({
+      contract: Pay,
+      data,
+      audience: hosts[task.cell % hosts.length]!,
+      subject: task.task,
+    });
   }
 
   #failed(task: TaskRecord, reason: string, { now, random }: Context, out: Effects): void {
     const failures = task.failures + 1;
-    if (failures >= FAILURES_MAX) return this.#put({ ...task, state: 'dead', failures, reason }, out);
+    if (failures >= FAILURES_MAX) {
+      return this.#put({ ...task, state: 'dead', failures, reason }, out);
+    }
     const until = now + 1 + fullJitter(task.failures, RETRY_BASE, RETRY_CAP, random.unit());
     this.#put({ ...task, state: 'ready', failures, until, reason }, out);
   }

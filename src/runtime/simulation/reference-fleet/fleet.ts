@@ -1,17 +1,24 @@
 /**
- * The reference fleet: a small distributed workload that tests the real host under simulated faults. This file starts its hosts
- * and clients in virtual time, injects the incidents drawn from the seed (partitions, stalled links, crashes, halts and clock
- * changes), and checks the final state. Faults occur only in the first phase, the *storm*. A *checker* watches one invariant and
+ * The reference fleet: a small distributed workload that tests the real host under simulated
+ * faults. This file starts its hosts and clients in virtual time, injects the incidents drawn from
+ * the seed (partitions, stalled links, crashes, halts and clock changes), and checks the final
+ * state. Faults occur only in the first phase, the *storm*. A *checker* watches one invariant and
  * reports its violations.
  *
- * Each host runs four actors: a dispatcher (`desk`), a worker pool (`crew`), a replicated map (`board`) and `counters`. A
- * finished task causes a payment message, which must be counted once.
+ * Each host runs four actors: a dispatcher (`desk`), a worker pool (`crew`), a replicated map
+ * (`board`) and `counters`. A finished task causes a payment message, which must be counted once.
  *
  *   clients ─▶ dispatchers ─lease─▶ worker pools ─activity─▶ an external resource guarded by fencing tokens
  *   boards ◀─gossip─▶ boards          counters ─ordered stream─▶ counters of the next host
  */
 import type { Millis, Random } from '../../../core/kernel/index.ts';
-import type { Gate, LedgerEntry, ActivityOutcome, RecordWrite, Actor } from '../../../core/ports/index.ts';
+import type {
+  Gate,
+  LedgerEntry,
+  ActivityOutcome,
+  RecordWrite,
+  Actor,
+} from '../../../core/ports/index.ts';
 import { validatorLibrary, type Crypto } from '../../../core/protocol/index.ts';
 import { Fence } from '../../../core/structures/index.ts';
 import type { SimActivityContext, ActivityStep, SimActivity } from '../activities.ts';
@@ -33,18 +40,36 @@ import type { FleetOptions, Incident } from './options.ts';
 import { Payments } from './payments.ts';
 import { DiskWatch } from './disk-watch.ts';
 import { LedgerWatch } from './ledger-watch.ts';
-import { type HostWatch, type ReportViolation, type EffectObserver, watchPorts, watchActor } from './checkers.ts';
+import {
+  type HostWatch,
+  type ReportViolation,
+  type EffectObserver,
+  watchPorts,
+  watchActor,
+} from './checkers.ts';
 
-/** Hooks through which a test injects a bug, to prove that a checker finds it. They are never set otherwise. */
+/**
+ * Hooks through which a test injects a bug, to prove that a checker finds it. They are never set
+ * otherwise.
+ */
 export interface FleetBugInjection {
-  /** Wraps an actor before the checker wraps it. The checker then sees the injected behaviour as a bug in the actor. */
+  /**
+   * Wraps an actor before the checker wraps it. The checker then sees the injected behaviour as a
+   * bug in the actor.
+   */
   room?(actor: Actor, host: number): Actor;
-  /** Wraps an actor after the checker has wrapped it. The checker then sees the injected behaviour as a bug in the host. */
+  /**
+   * Wraps an actor after the checker has wrapped it. The checker then sees the injected behaviour
+   * as a bug in the host.
+   */
   around?(actor: Actor, host: number): Actor;
   tamper?(ports: SimPorts, simulation: Simulation): SimPorts;
   gate?(gate: Gate): Gate;
   admits?(admits: FenceCheck): FenceCheck;
-  /** Makes the disks survive only a killed process, although the fleet expects them to survive a power failure too. */
+  /**
+   * Makes the disks survive only a killed process, although the fleet expects them to survive a
+   * power failure too.
+   */
   readonly survives?: 'process-kill';
   /** Creates a faulty disk for each host. */
   disk?(): SimDisk;
@@ -52,12 +77,15 @@ export interface FleetBugInjection {
   ledger?(entries: readonly LedgerEntry[]): readonly LedgerEntry[];
 }
 
-/** The external resource's fencing check. It rejects a token older than the newest that it has seen for the task. */
+/**
+ * The external resource's fencing check. It rejects a token older than the newest that it has seen
+ * for the task.
+ */
 export type FenceCheck = (task: string, fence: number) => boolean;
 
 /**
- * The time that work gets to finish after the faults stop. It is long enough for leases to expire, for retries, and for a lost
- * stream entry to be resent.
+ * The time that work gets to finish after the faults stop. It is long enough for leases to expire,
+ * for retries, and for a lost stream entry to be resent.
  */
 const QUIET: Millis = 120_000;
 /** How long the simulation continues after all work has finished, to catch late effects. */
@@ -66,17 +94,27 @@ const SETTLE_CHECK_MS: Millis = 500;
 const OPERATOR_RETRY_INTERVAL: Millis = 3000;
 const RETRIES_MAX = 3;
 const REALM = 'fleet';
-const IDEMPOTENCY_KEYS_MIN = 1024; // the floor is low, because a host allocates the table again at every restart
+// The floor is low, because a host allocates the table again at every restart.
+const IDEMPOTENCY_KEYS_MIN = 1024;
 
 export function runFleet(
   options: FleetOptions,
   injection: FleetBugInjection = {},
   more: { trace?: boolean; crypto?: Crypto } = {},
 ): SimulationResult {
-  validatorLibrary(); // Loads the schema library now. If it is missing, later errors would look like injected faults.
+  // Loads the schema library now. If it is missing, later errors would look like injected faults.
+  validatorLibrary();
   const { seed, storm, faults } = options;
   return simulate(
-    { seed, storm, faults, quiet: QUIET, afterglow: AFTERGLOW, eventsMax: 4_000_000, trace: more.trace === true },
+    {
+      seed,
+      storm,
+      faults,
+      quiet: QUIET,
+      afterglow: AFTERGLOW,
+      eventsMax: 4_000_000,
+      trace: more.trace === true,
+    },
     (simulation) => new FleetWorld(simulation, options, injection, more.crypto),
   );
 }
@@ -107,10 +145,16 @@ export class FleetWorld implements Scenario {
   readonly #unfinishedTasks = new Set<string>();
   readonly #authority: FleetAuthority;
   readonly #payments: Payments;
-  readonly #report: ReportViolation = (checker, detail) => this.simulation.violation(checker, detail);
+  readonly #report: ReportViolation = (checker, detail) =>
+    this.simulation.violation(checker, detail);
   #settled = false;
 
-  constructor(simulation: Simulation, options: FleetOptions, injection: FleetBugInjection = {}, crypto: Crypto = simCrypto) {
+  constructor(
+    simulation: Simulation,
+    options: FleetOptions,
+    injection: FleetBugInjection = {},
+    crypto: Crypto = simCrypto,
+  ) {
     this.simulation = simulation;
     this.#options = options;
     this.#injection = injection;
@@ -136,7 +180,9 @@ export class FleetWorld implements Scenario {
       return known.admit(fence);
     };
     this.#admits = injection.admits?.(admits) ?? admits;
-    this.#oscillators = options.clocks.map(({ offset, ppm }) => new Oscillator(timeline, offset, ppm));
+    this.#oscillators = options.clocks.map(
+      ({ offset, ppm }) => new Oscillator(timeline, offset, ppm),
+    );
     this.callers = new Callers(simulation, options, this.#network, this.#addresses, this.#report);
     const table = new Map<string, SimActivity>([
       [APPLY, { orphan: true, run: (payload, context) => this.#performTask(payload, context) }],
@@ -160,13 +206,23 @@ export class FleetWorld implements Scenario {
           oscillator: this.#oscillators[me]!,
           bus: this.#network.port(this.#addresses[me]!),
           onCommitted: (writes, loaded) => {
-            this.#payments.onCommitted(me, loaded ? this.hosts[me]!.store.records() : writes, loaded);
+            this.#payments.onCommitted(
+              me,
+              loaded ? this.hosts[me]!.store.records() : writes,
+              loaded,
+            );
             this.#onCommitted(writes);
           },
           onRefused: (envelope) => this.callers.onRefused(envelope),
           onAcknowledged: (envelope) => this.callers.onAcknowledged(envelope),
           tamper: (ports) => {
-            const watched = watchPorts(ports, this.hosts[me]!.store, this.#watches[me]!, this.#effectChecker(me), this.#report);
+            const watched = watchPorts(
+              ports,
+              this.hosts[me]!.store,
+              this.#watches[me]!,
+              this.#effectChecker(me),
+              this.#report,
+            );
             return injection.tamper?.(watched, simulation) ?? watched;
           },
         }),
@@ -181,7 +237,10 @@ export class FleetWorld implements Scenario {
     timeline.after(SETTLE_CHECK_MS, () => this.#checkSettled());
   }
 
-  /** Called when the faults stop. Repairs the network, restarts crashed hosts, and signs checkpoints that `end` verifies. */
+  /**
+   * Called when the faults stop. Repairs the network, restarts crashed hosts, and signs checkpoints
+   * that `end` verifies.
+   */
   calm(): void {
     this.#network.heal();
     for (const halt of this.#authority.halts) halt.heal();
@@ -194,8 +253,8 @@ export class FleetWorld implements Scenario {
   }
 
   /**
-   * Checks the final state: acknowledged tasks are stored and finished, increments and payments were applied once, streams are
-   * complete, the boards agree, and the ledgers verify.
+   * Checks the final state: acknowledged tasks are stored and finished, increments and payments
+   * were applied once, streams are complete, the boards agree, and the ledgers verify.
    */
   end(): void {
     const { submitted, acknowledged, added } = this.callers;
@@ -212,22 +271,29 @@ export class FleetWorld implements Scenario {
       const tally = views[0]!.tallies.get(key) ?? 0;
       if (tally !== times) this.#report('twice', `${key} was counted ${tally} times, not ${times}`);
     }
-    // `paid` counts a host's payments by task, and `taken` the stream entries that it has processed, by sending host.
+    // `paid` counts a host's payments by task, and `taken` the stream entries that it has
+    // processed, by sending host.
     for (const [n, { taken, paid }] of views.entries()) {
-      for (const [task, times] of paid) if (times !== 1) this.#report('twice', `${task} was paid ${times} times`);
+      for (const [task, times] of paid) {
+        if (times !== 1) this.#report('twice', `${task} was paid ${times} times`);
+      }
       const from = (n + views.length - 1) % views.length;
       if (taken.get(from) !== this.#options.entries) {
         this.#report('liveness', `host ${n} has ${taken.get(from) ?? 0} entries of ${from}`);
       }
     }
     const boards = this.#boardContents();
-    if (new Set(boards).size > 1) this.#report('converged', `the boards differ: ${boards.join(' | ')}`);
+    if (new Set(boards).size > 1) {
+      this.#report('converged', `the boards differ: ${boards.join(' | ')}`);
+    }
     this.#checkLedgers();
     this.callers.end(new Map(this.#actors[0]!.board.query().map(({ key, value }) => [key, value])));
   }
 
   #signLedgers(): void {
-    for (const [n, { ledger }] of this.#watches.entries()) ledger?.sign(this.hosts[n]!.store.entries());
+    for (const [n, { ledger }] of this.#watches.entries()) {
+      ledger?.sign(this.hosts[n]!.store.entries());
+    }
   }
 
   #checkLedgers(): void {
@@ -269,7 +335,8 @@ export class FleetWorld implements Scenario {
       );
       return injection.around?.(inner, me) ?? inner;
     };
-    // A host recreates all its actors on each load, in this order, so the first factory creates all four.
+    // A host recreates all its actors on each load, in this order, so the first factory creates all
+    // four.
     return [
       () => {
         this.#actors[me] = make();
@@ -281,7 +348,10 @@ export class FleetWorld implements Scenario {
     ];
   }
 
-  /** The activity that performs a task. It changes the external resource between two points at which its host may crash. */
+  /**
+   * The activity that performs a task. It changes the external resource between two points at which
+   * its host may crash.
+   */
   *#performTask(
     { task, cell, fence }: ApplyPayload,
     { random }: SimActivityContext,
@@ -289,22 +359,34 @@ export class FleetWorld implements Scenario {
     yield { at: 'begun', wait: 20 + random.below(this.#options.workMax) };
     const done = this.#changeResource(task, cell, fence);
     yield { at: 'applied', wait: 1 + random.below(50) };
-    if (!done) return { status: 'failed', retryable: false, detail: `${task} has a newer fence than ${fence}` };
+    if (!done) {
+      return {
+        status: 'failed',
+        retryable: false,
+        detail: `${task} has a newer fence than ${fence}`,
+      };
+    }
     return { status: 'done', value: { fence } };
   }
 
-  /** Changes the external resource if it admits the fencing token, and reports a stale token that was admitted. */
+  /**
+   * Changes the external resource if it admits the fencing token, and reports a stale token that
+   * was admitted.
+   */
   #changeResource(task: string, cell: number, fence: number): boolean {
     this.simulation.record('change', task, cell, fence);
     if (!this.#admits(task, fence)) return false;
     const before = this.#lastFenceByTask.get(task) ?? 0;
-    if (fence < before) this.#report('stale-fence', `cell ${cell}: ${task} under fence ${fence} after ${before}`);
+    if (fence < before) {
+      this.#report('stale-fence', `cell ${cell}: ${task} under fence ${fence} after ${before}`);
+    }
     this.#lastFenceByTask.set(task, fence);
     return true;
   }
 
   #effectChecker(host: number): EffectObserver {
-    return (what, input) => this.#authority.checkEffect(host, what, input, this.#watches[host]!.halts);
+    return (what, input) =>
+      this.#authority.checkEffect(host, what, input, this.#watches[host]!.halts);
   }
 
   #onCommitted(writes: readonly RecordWrite[]): void {
@@ -320,7 +402,11 @@ export class FleetWorld implements Scenario {
   #isFinished(task: TaskRecord | undefined): boolean {
     if (task?.state === 'done') return true;
     // A task that is still denied after all retries counts as finished.
-    return task?.state === 'dead' && (this.#retries.get(task.task) ?? 0) >= RETRIES_MAX && task.reason === 'denied';
+    return (
+      task?.state === 'dead' &&
+      (this.#retries.get(task.task) ?? 0) >= RETRIES_MAX &&
+      task.reason === 'denied'
+    );
   }
 
   #storedTask(task: string): string | null {
@@ -331,7 +417,10 @@ export class FleetWorld implements Scenario {
     return null;
   }
 
-  /** Acts as the operator, who retries dead letters: denied ones a few times, and all others until they succeed. */
+  /**
+   * Acts as the operator, who retries dead letters: denied ones a few times, and all others until
+   * they succeed.
+   */
   #retryDeadLetters(): void {
     for (const { task, state, reason } of this.#tasks.values()) {
       if (state !== 'dead') continue;
@@ -344,7 +433,10 @@ export class FleetWorld implements Scenario {
     this.simulation.timeline.after(OPERATOR_RETRY_INTERVAL, () => this.#retryDeadLetters());
   }
 
-  /** Polls until all work has finished: every client request, task, payment and stream is done, and the boards agree. */
+  /**
+   * Polls until all work has finished: every client request, task, payment and stream is done, and
+   * the boards agree.
+   */
   #checkSettled(): void {
     const { entries } = this.#options;
     const count = this.#actors.length;
@@ -353,8 +445,12 @@ export class FleetWorld implements Scenario {
       this.hosts.every(({ alive }) => alive) &&
       [...this.#unfinishedTasks].every((task) => this.#isFinished(this.#tasks.get(task))) &&
       this.#tasks.size === this.callers.submitted.size &&
-      [...this.#tasks.values()].every(({ task, state }) => state !== 'done' || this.#payments.isSettled(task)) &&
-      this.#actors.every(({ counters }, n) => counters.query().taken.get((n + count - 1) % count) === entries) &&
+      [...this.#tasks.values()].every(
+        ({ task, state }) => state !== 'done' || this.#payments.isSettled(task),
+      ) &&
+      this.#actors.every(
+        ({ counters }, n) => counters.query().taken.get((n + count - 1) % count) === entries,
+      ) &&
       new Set(this.#boardContents()).size === 1;
     if (!this.#settled) this.simulation.timeline.after(SETTLE_CHECK_MS, () => this.#checkSettled());
   }
@@ -377,7 +473,11 @@ export class FleetWorld implements Scenario {
       case 'partition':
         return this.#partition(incident.hosts, incident.oneWay, incident.lasts);
       case 'clog':
-        return this.#clogLinks(incident.links, incident.lasts, this.simulation.random.stream(`incident ${index}`));
+        return this.#clogLinks(
+          incident.links,
+          incident.lasts,
+          this.simulation.random.stream(`incident ${index}`),
+        );
       case 'crash':
         return this.hosts[incident.host]!.crash(incident.power ? 'os-crash' : 'process-kill');
       case 'halt':
@@ -387,7 +487,10 @@ export class FleetWorld implements Scenario {
     }
   }
 
-  /** Partitions the hosts in `side` from the others for `lasts` ms. If `oneWay` is set, only their outgoing messages are lost. */
+  /**
+   * Partitions the hosts in `side` from the others for `lasts` ms. If `oneWay` is set, only their
+   * outgoing messages are lost.
+   */
   #partition(side: readonly number[], oneWay: boolean, lasts: Millis): void {
     const inside = new Set(side);
     const links: (readonly [string, string])[] = [];
@@ -404,7 +507,9 @@ export class FleetWorld implements Scenario {
     this.simulation.timeline.after(lasts, () => {
       for (const host of inside) this.#authority.halts[host]!.heal();
       // If the whole network was healed in the meantime, these cuts are already gone.
-      if (this.#network.healings === healings) for (const [from, to] of links) this.#network.mend(from, to);
+      if (this.#network.healings === healings) {
+        for (const [from, to] of links) this.#network.mend(from, to);
+      }
     });
   }
 
@@ -415,7 +520,11 @@ export class FleetWorld implements Scenario {
       const ends = lasts + random.below(lasts);
       this.simulation.timeline.after(begins, () => {
         if (this.simulation.faults === this.simulation.stormFaults) {
-          this.#network.clog(this.#addresses[from]!, this.#addresses[to]!, this.simulation.now + ends - begins);
+          this.#network.clog(
+            this.#addresses[from]!,
+            this.#addresses[to]!,
+            this.simulation.now + ends - begins,
+          );
         }
       });
     }

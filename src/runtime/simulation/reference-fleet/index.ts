@@ -1,6 +1,17 @@
-/** The reference fleet: a small simulated workload on real hosts, with its faults and its invariant checkers. */
+/**
+ * The reference fleet: a small simulated workload on real hosts, with its faults and its invariant
+ * checkers.
+ */
 export { Board } from './board.ts';
-export { type Cell, Cells, CellSet, type CellWrite, type Progress, SetCell, Step } from './contracts.ts';
+export {
+  type Cell,
+  Cells,
+  CellSet,
+  type CellWrite,
+  type Progress,
+  SetCell,
+  Step,
+} from './contracts.ts';
 export { Counters, type CountersView } from './counters.ts';
 export { type FenceCheck, type FleetBugInjection, FleetWorld, runFleet } from './fleet.ts';
 export {

@@ -1,7 +1,8 @@
 /**
- * Verifies a simulated host's ledger at the end of a simulation. It recomputes the whole Merkle log, and compares it with two
- * checkpoints: one signed when the faults stopped, and one at the end. It also checks the proofs between them, and that every
- * activity seen to start has a ledger entry. It trusts nothing that the store computed, and always uses real SHA-256.
+ * Verifies a simulated host's ledger at the end of a simulation. It recomputes the whole Merkle
+ * log, and compares it with two checkpoints: one signed when the faults stopped, and one at the
+ * end. It also checks the proofs between them, and that every activity seen to start has a ledger
+ * entry. It trusts nothing that the store computed, and always uses real SHA-256.
  */
 import { concat, equalBytes, fromUtf8, sha256, utf8 } from '../../../core/kernel/index.ts';
 import type { LedgerEntry } from '../../../core/ports/index.ts';
@@ -16,7 +17,13 @@ import {
   openNote,
   signNote,
 } from '../../../core/protocol/index.ts';
-import { checkConsistency, checkInclusion, consistencyPath, inclusionPath, MerkleRange } from '../../../core/structures/index.ts';
+import {
+  checkConsistency,
+  checkInclusion,
+  consistencyPath,
+  inclusionPath,
+  MerkleRange,
+} from '../../../core/structures/index.ts';
 
 export class LedgerWatch {
   readonly #crypto: Crypto;
@@ -47,7 +54,11 @@ export class LedgerWatch {
     const range = new MerkleRange(sha256);
     for (const { leaf } of entries) range.append(leaf);
     const { publicKey, secretKey } = this.#keys;
-    const signer = { name: this.#origin, publicKey, sign: (bytes: Uint8Array) => this.#crypto.sign(secretKey, bytes) };
+    const signer = {
+      name: this.#origin,
+      publicKey,
+      sign: (bytes: Uint8Array) => this.#crypto.sign(secretKey, bytes),
+    };
     const text = checkpointText({ origin: this.#origin, size: range.size, root: range.root() });
     this.#signedCheckpoints.push(signNote(text, signer, sha256));
   }
@@ -57,7 +68,12 @@ export class LedgerWatch {
     const signed: Checkpoint[] = [];
     for (const note of this.#signedCheckpoints) {
       const keys = [{ name: this.#origin, publicKey: this.#keys.publicKey }];
-      const opened = openNote(note, keys, (key, bytes, tag) => this.#crypto.verify(key, bytes, tag), sha256);
+      const opened = openNote(
+        note,
+        keys,
+        (key, bytes, tag) => this.#crypto.verify(key, bytes, tag),
+        sha256,
+      );
       if (!opened.ok) return opened.detail;
       signed.push(opened.checkpoint);
     }
@@ -65,8 +81,8 @@ export class LedgerWatch {
   }
 
   /**
-   * Rebuilds the Merkle tree entry by entry, comparing its root with each checkpoint when it reaches that size. Also checks that
-   * every started activity has an `activity.intent` entry.
+   * Rebuilds the Merkle tree entry by entry, comparing its root with each checkpoint when it
+   * reaches that size. Also checks that every started activity has an `activity.intent` entry.
    */
   #checkEntries(entries: readonly LedgerEntry[], signed: readonly Checkpoint[]): string | null {
     const unrecordedActivities = new Set(this.#began);
@@ -82,7 +98,9 @@ export class LedgerWatch {
       if (entry === undefined) break;
       const defect = this.#findEntryDefect(entry, index) ?? checkNodes(entry, range);
       if (defect !== null) return `entry ${index}: ${defect}`;
-      if (entry.body === null || decodeLedgerHeader(entry.header)?.kind !== 'activity.intent') continue;
+      if (entry.body === null || decodeLedgerHeader(entry.header)?.kind !== 'activity.intent') {
+        continue;
+      }
       const { key, fence } = JSON.parse(fromUtf8(entry.body)) as { key: string; fence: number };
       unrecordedActivities.delete(`${key} ${fence}`);
     }
@@ -97,35 +115,56 @@ export class LedgerWatch {
     const read = decodeLedgerHeader(header);
     if (read === null) return 'its header cannot be read';
     if (read.index !== index) return `it was written as entry ${read.index}`;
-    if (read.host !== this.#host || !equalBytes(read.realmHash, this.#realmHash)) return 'it belongs to another host';
+    if (read.host !== this.#host || !equalBytes(read.realmHash, this.#realmHash)) {
+      return 'it belongs to another host';
+    }
     if (body !== null && (body.length !== read.bodyLength || !equalBytes(sha256(body), bodyHash))) {
       return 'its body is not the one that was written';
     }
-    return equalBytes(ledgerLeafFromHash(header, bodyHash, sha256), leaf) ? null : 'its header, body and leaf do not match';
+    return equalBytes(ledgerLeafFromHash(header, bodyHash, sha256), leaf)
+      ? null
+      : 'its header, body and leaf do not match';
   }
 }
 
-/** Appends the entry's leaf to the tree, and checks that the inner nodes stored with the entry are those that this creates. */
+/**
+ * Appends the entry's leaf to the tree, and checks that the inner nodes stored with the entry are
+ * those that this creates.
+ */
 function checkNodes({ leaf, nodes }: LedgerEntry, range: MerkleRange): string | null {
-  return equalBytes(concat(...range.append(leaf)), nodes) ? null : 'its inner nodes are not those of its leaves';
+  return equalBytes(concat(...range.append(leaf)), nodes)
+    ? null
+    : 'its inner nodes are not those of its leaves';
 }
 
 /**
- * Checks the proofs an auditor would ask for: that each checkpoint extends the previous one, and that the last includes an entry.
+ * Checks the proofs an auditor would ask for: that each checkpoint extends the previous one, and
+ * that the last includes an entry.
  */
-function checkProofs(entries: readonly LedgerEntry[], signed: readonly Checkpoint[]): string | null {
+function checkProofs(
+  entries: readonly LedgerEntry[],
+  signed: readonly Checkpoint[],
+): string | null {
   const read = ledgerNodes((index) => entries[index]!);
   for (const [n, { size, root }] of signed.entries()) {
     const before = signed[n - 1];
     if (before === undefined || before.size === 0) continue;
     const path = consistencyPath(before.size, size, read, sha256);
-    const continued = checkConsistency({ before: before.size, rootBefore: before.root, size, root, path }, sha256);
-    if (!continued.ok) return `the log of ${size} entries does not extend that of ${before.size}: ${continued.reason}`;
+    const continued = checkConsistency(
+      { before: before.size, rootBefore: before.root, size, root, path },
+      sha256,
+    );
+    if (!continued.ok) {
+      return `the log of ${size} entries does not extend that of ${before.size}: ${continued.reason}`;
+    }
   }
   const last = signed.at(-1);
   if (last === undefined || last.size === 0) return null;
   const index = Math.floor(last.size / 2);
   const path = inclusionPath(index, last.size, read, sha256);
-  const included = checkInclusion({ index, size: last.size, leaf: entries[index]!.leaf, root: last.root, path }, sha256);
+  const included = checkInclusion(
+    { index, size: last.size, leaf: entries[index]!.leaf, root: last.root, path },
+    sha256,
+  );
   return included.ok ? null : `entry ${index} cannot be proven: ${included.reason}`;
 }

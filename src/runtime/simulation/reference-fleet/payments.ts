@@ -1,6 +1,7 @@
 /**
- * Tracks the reference fleet's payments from what the hosts commit. A payment is paid, in flight, or a dead letter. The simulated
- * operator retries dead letters: a few times if the policy denied them, and otherwise until they succeed.
+ * Tracks the reference fleet's payments from what the hosts commit. A payment is paid, in flight,
+ * or a dead letter. The simulated operator retries dead letters: a few times if the policy denied
+ * them, and otherwise until they succeed.
  */
 import { host as own } from '../../../core/contracts/index.ts';
 import type { RecordWrite } from '../../../core/ports/index.ts';
@@ -23,7 +24,10 @@ export class Payments {
     this.#letters = Array.from({ length: hosts }, () => new Map());
   }
 
-  /** After a load, `writes` must be all records of the store, including the dead letters, which the host does not load. */
+  /**
+   * After a load, `writes` must be all records of the store, including the dead letters, which the
+   * host does not load.
+   */
   onCommitted(host: number, writes: readonly RecordWrite[], loaded: boolean): void {
     if (loaded) this.#letters[host]!.clear();
     for (const { room, table, key, value } of writes) {
@@ -38,7 +42,9 @@ export class Payments {
   isSettled(task: string): boolean {
     return (
       this.#paid.has(task) ||
-      this.#letters.some((letters) => [...letters.values()].some((one) => one.task === task && this.#givenUp(one)))
+      this.#letters.some((letters) =>
+        [...letters.values()].some((one) => one.task === task && this.#givenUp(one)),
+      )
     );
   }
 

@@ -10,16 +10,25 @@ it('shrinks a failing scenario to the duration, agents and faults that it needs'
     ),
   );
   const cut = drawFleet({ seed }).incidents.findIndex(({ kind }) => kind === 'partition');
-  const sound = runFleet(drawFleet({ seed, storm: 1, agents: 1, hosts: 2, without: FAULT_CLASSES }));
+  const sound = runFleet(
+    drawFleet({ seed, storm: 1, agents: 1, hosts: 2, without: FAULT_CLASSES }),
+  );
   const run = (request: FleetRequest): typeof sound => {
     const { storm, agents, without, incidents } = drawFleet(request);
-    const fails = storm >= 3000 && agents >= 20 && !without.includes('network') && incidents[cut]!.at >= 0;
-    return { ...sound, violations: fails ? [{ checker: 'twice', detail: 'counted 2 times', at: 1 }] : [] };
+    const fails =
+      storm >= 3000 && agents >= 20 && !without.includes('network') && incidents[cut]!.at >= 0;
+    return {
+      ...sound,
+      violations: fails ? [{ checker: 'twice', detail: 'counted 2 times', at: 1 }] : [],
+    };
   };
   const { request, result } = shrinkFleet({ seed }, run({ seed }), run);
   expect(result.violations).toHaveLength(1);
   expect(request).toMatchObject({ storm: 4500, agents: 37, only: [cut] });
-  expect(FAULT_CLASSES.filter((each) => !request.without!.includes(each))).toEqual(['network', 'partition']);
+  expect(FAULT_CLASSES.filter((each) => !request.without!.includes(each))).toEqual([
+    'network',
+    'partition',
+  ]);
   expect(reproductionCommand(request)).toBe(
     `skein simulate --seed ${seed} --agents 37 --storm 4500 --without ${request.without!.join(',')} --only ${cut}`,
   );

@@ -1,6 +1,7 @@
 /**
- * Shrinks a failing run of the reference fleet while the same checker still fails. It tries a shorter fault phase, fewer classes
- * of faults, fewer agents and fewer incidents. The search is greedy and bounded, and the result is a run that actually failed.
+ * Shrinks a failing run of the reference fleet while the same checker still fails. It tries a
+ * shorter fault phase, fewer classes of faults, fewer agents and fewer incidents. The search is
+ * greedy and bounded, and the result is a run that actually failed.
  */
 import type { SimulationResult } from '../simulation.ts';
 import { drawFleet, FAULT_CLASSES, type FleetRequest } from './options.ts';
@@ -40,7 +41,9 @@ export function shrinkFleet(
   }
   for (const faultClass of FAULT_CLASSES) {
     const { without } = currentOptions();
-    if (!without.includes(faultClass)) trySmaller({ ...best.request, without: [...without, faultClass] });
+    if (!without.includes(faultClass)) {
+      trySmaller({ ...best.request, without: [...without, faultClass] });
+    }
   }
   for (let agents = currentOptions().agents; agents > 1;) {
     agents = Math.floor(agents / 2);
@@ -58,7 +61,15 @@ export function shrinkFleet(
 }
 
 /** Returns the command line that reproduces a run. */
-export function reproductionCommand({ seed, hosts, agents, storm, without, only, codec }: FleetRequest): string {
+export function reproductionCommand({
+  seed,
+  hosts,
+  agents,
+  storm,
+  without,
+  only,
+  codec,
+}: FleetRequest): string {
   const parts = ['skein simulate', `--seed ${seed}`];
   if (hosts !== undefined) parts.push(`--hosts ${hosts}`);
   if (agents !== undefined) parts.push(`--agents ${agents}`);

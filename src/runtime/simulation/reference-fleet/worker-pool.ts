@@ -1,16 +1,33 @@
 /**
- * The worker pool actor (`crew`) of the reference fleet, a sample application on which the simulation tests the runtime. It
- * stands for all agents of one host, each of which is just an array index, and sends one heartbeat for them all.
+ * The worker pool actor (`crew`) of the reference fleet, a sample application on which the
+ * simulation tests the runtime. It stands for all agents of one host, each of which is just an
+ * array index, and sends one heartbeat for them all.
  *
- * A dispatcher leases a task to the pool with a `Grant`. The pool runs the task as an activity, under the lease's fencing token
- * (`fence`) and deadline (`until`). It then resends the result to the dispatcher's host (`desk`) until that is acknowledged.
+ * A dispatcher leases a task to the pool with a `Grant`. The pool runs the task as an activity,
+ * under the lease's fencing token (`fence`) and deadline (`until`). It then resends the result to
+ * the dispatcher's host (`desk`) until that is acknowledged.
  *
  * Durable table: `lease`. After a restart, it shows which agents are busy.
  */
 import type { Json, Millis } from '../../../core/kernel/index.ts';
-import type { Context, Effects, ActivityOutcome, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
+import type {
+  Context,
+  Effects,
+  ActivityOutcome,
+  Actor,
+  ActorInput,
+  StoredRecord,
+} from '../../../core/ports/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import { type Finish, Finished, Granted, type Grant, type ResultAck, ResultAcknowledged, Heartbeat } from './contracts.ts';
+import {
+  type Finish,
+  Finished,
+  Granted,
+  type Grant,
+  type ResultAck,
+  ResultAcknowledged,
+  Heartbeat,
+} from './contracts.ts';
 import type { FleetShape } from './dispatcher.ts';
 
 export interface LeaseRecord extends Grant {
@@ -20,8 +37,9 @@ export interface LeaseRecord extends Grant {
 }
 
 /**
- * The input of the activity that performs a task. `cell` is the resource that the task changes, and `risky` means that the policy
- * may deny it. The activity's result reports the fencing token under which it ran.
+ * The input of the activity that performs a task. `cell` is the resource that the task changes, and
+ * `risky` means that the policy may deny it. The activity's result reports the fencing token under
+ * which it ran.
  */
 export interface ApplyPayload {
   readonly task: string;
@@ -69,12 +87,16 @@ export class WorkerPool implements Actor {
     switch (input.kind) {
       case 'message': {
         const { type, data } = input.envelope;
-        return type === Granted.type ? this.#acceptGrant(data as Grant, context, out) : this.#onResultAck(data as ResultAck, out);
+        return type === Granted.type
+          ? this.#acceptGrant(data as Grant, context, out)
+          : this.#onResultAck(data as ResultAck, out);
       }
       case 'timer': {
         if (input.key === BEAT) return this.#sendHeartbeat(context.now, out);
         const lease = this.#leases.get(input.key);
-        if (lease !== undefined && lease.stage !== 'doing') this.#sendResult(lease, context.now, out);
+        if (lease !== undefined && lease.stage !== 'doing') {
+          this.#sendResult(lease, context.now, out);
+        }
         return;
       }
       case 'activity':
@@ -99,14 +121,30 @@ export class WorkerPool implements Actor {
     out.timer(lease.task, null);
     const { task, cell, fence, risky } = lease;
     const payload: ApplyPayload = { task, cell, fence, risky };
-    out.perform(task, { name: APPLY, kind: 'idempotent', payload, fence, attempt: 1, deadline: grant.until });
+    out.perform(task, {
+      name: APPLY,
+      kind: 'idempotent',
+      payload,
+      fence,
+      attempt: 1,
+      deadline: grant.until,
+    });
   }
 
-  #onOutcome(task: string, fence: number, outcome: ActivityOutcome, { now }: Context, out: Effects): void {
+  #onOutcome(
+    task: string,
+    fence: number,
+    outcome: ActivityOutcome,
+    { now }: Context,
+    out: Effects,
+  ): void {
     const lease = this.#leases.get(task);
     if (lease?.fence !== fence || lease.stage !== 'doing') return;
     const denied = outcome.status === 'refused' && outcome.refusal.reason === 'denied';
-    const ended: LeaseRecord = { ...lease, stage: outcome.status === 'done' ? 'done' : denied ? 'denied' : 'failed' };
+    const ended: LeaseRecord = {
+      ...lease,
+      stage: outcome.status === 'done' ? 'done' : denied ? 'denied' : 'failed',
+    };
     this.#put(ended, out);
     this.#sendResult(ended, now, out);
   }
@@ -115,7 +153,13 @@ export class WorkerPool implements Actor {
   #sendResult({ task, fence, desk, stage }: LeaseRecord, now: Millis, out: Effects): void {
     if (stage === 'doing') return;
     const data: Finish = { task, fence, crew: this.#shape.me, status: stage };
-    out.send({ contract: Finished, data, audience: this.#shape.hosts[desk]!, subject: task, ttl: 5000 });
+    out.send({
+      contract: Finished,
+      data,
+      audience: this.#shape.hosts[desk]!,
+      subject: task,
+      ttl: 5000,
+    });
     out.timer(task, now + RESEND_MS);
   }
 
@@ -133,7 +177,14 @@ export class WorkerPool implements Actor {
     for (let agent = 0; agent < this.#beats.length; agent++) this.#beats[agent]! += 1;
     const data = { host: me, agents: this.#beats.length, free: this.#freeAgents };
     for (const audience of hosts) {
-      out.send({ contract: Heartbeat, data, audience, subject: 'beat', priority: 3, ttl: 2 * beatEvery });
+      out.send({
+        contract: Heartbeat,
+        data,
+        audience,
+        subject: 'beat',
+        priority: 3,
+        ttl: 2 * beatEvery,
+      });
     }
     out.timer(BEAT, now + beatEvery);
   }

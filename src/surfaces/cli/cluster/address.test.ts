@@ -5,12 +5,15 @@ import { FLEET } from '../help/fleet.ts';
 import { nodeOptions } from './address.ts';
 
 const parse = (line) => parseFlags('up', line.split(' '), FLEET.up.flags, 1);
-const optionsOf = (line, env = {}) => (parse(line).ok ? nodeOptions(parse(line).value, { env }) : parse(line));
+const optionsOf = (line, env = {}) =>
+  parse(line).ok ? nodeOptions(parse(line).value, { env }) : parse(line);
 
 describe('the cluster flags of skein up', () => {
   it('take precedence over their environment variables', () => {
     const env = { SKEIN_STORE: 'postgres://a', SKEIN_NATS: 'nats://b', SKEIN_NODE: 'c' };
-    expect(optionsOf('--node d --label region=eu --lease-seconds 1.5 --partitions 3', env).value).toEqual({
+    expect(
+      optionsOf('--node d --label region=eu --lease-seconds 1.5 --partitions 3', env).value,
+    ).toEqual({
       store: 'postgres://a',
       nats: 'nats://b',
       node: 'd',

@@ -1,6 +1,6 @@
 /**
- * Reads the command-line flags and environment variables that locate a cluster. Error messages never quote a URL, because it may
- * contain a password.
+ * Reads the command-line flags and environment variables that locate a cluster. Error messages
+ * never quote a URL, because it may contain a password.
  */
 import type { ClusterOptions } from '../../../features/fleet/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
@@ -11,11 +11,19 @@ import { readSecurityOptions, findClusterOnlyVariable } from './security-variabl
 
 const HELP = 'skein help up';
 
-/** Reads `--store` and `--nats`, or their environment variables. Returns null if no store is given. */
+/**
+ * Reads `--store` and `--nats`, or their environment variables. Returns null if no store is given.
+ */
 export function readClusterAddress(
   flags: Parsed,
   surface: Surface,
-): Outcome<({ readonly store: string; readonly nats?: string } & Pick<ClusterOptions, 'security' | 'regionStores'>) | null> {
+): Outcome<
+  | ({ readonly store: string; readonly nats?: string } & Pick<
+      ClusterOptions,
+      'security' | 'regionStores'
+    >)
+  | null
+> {
   const store = flags.text('store') ?? variable(surface, 'SKEIN_STORE');
   const nats = flags.text('nats') ?? variable(surface, 'SKEIN_NATS');
   const security = readSecurityOptions(surface);
@@ -25,7 +33,12 @@ export function readClusterAddress(
   if (store !== null) {
     return {
       ok: true,
-      value: { store, ...regionStores, ...(nats === null ? {} : { nats }), ...(security === null ? {} : { security }) },
+      value: {
+        store,
+        ...regionStores,
+        ...(nats === null ? {} : { nats }),
+        ...(security === null ? {} : { security }),
+      },
     };
   }
   if (flags.text('nats') === null) return { ok: true, value: null };
@@ -33,16 +46,21 @@ export function readClusterAddress(
 }
 
 /**
- * Reads the database URL of each region from `--region-store`, or else from the space-separated `SKEIN_REGION_STORES`. Returns
- * null if neither is set.
+ * Reads the database URL of each region from `--region-store`, or else from the space-separated
+ * `SKEIN_REGION_STORES`. Returns null if neither is set.
  */
-export function readRegionStores(flags: Parsed, surface: Surface): Outcome<Readonly<Record<string, string>> | null> {
+export function readRegionStores(
+  flags: Parsed,
+  surface: Surface,
+): Outcome<Readonly<Record<string, string>> | null> {
   const given = flags.all('region-store');
   const source = given.length > 0 ? '--region-store' : 'SKEIN_REGION_STORES';
   const urls = new Map<string, string>();
   for (const pair of given.length > 0 ? given : (variable(surface, source)?.match(/\S+/g) ?? [])) {
     const [, region, url] = /^([A-Za-z0-9][\w-]{0,63})=(.+)$/s.exec(pair) ?? [];
-    if (region === undefined) return usage(`${source} takes REGION=URL, such as eu=postgres://db.eu/skein`, HELP);
+    if (region === undefined) {
+      return usage(`${source} takes REGION=URL, such as eu=postgres://db.eu/skein`, HELP);
+    }
     if (urls.has(region)) return usage(`${source} names the region ${region} twice`, HELP);
     urls.set(region, url!);
   }
@@ -50,8 +68,9 @@ export function readRegionStores(flags: Parsed, surface: Surface): Outcome<Reado
 }
 
 /**
- * Reads the options of `skein up` that make the process a cluster node. Without `--store` or `SKEIN_STORE`, the fleet is not
- * clustered, and each of these options is an error. The exception is the encryption key source, which applies either way.
+ * Reads the options of `skein up` that make the process a cluster node. Without `--store` or
+ * `SKEIN_STORE`, the fleet is not clustered, and each of these options is an error. The exception
+ * is the encryption key source, which applies either way.
  */
 export function nodeOptions(flags: Parsed, surface: Surface): Outcome<ClusterOptions> {
   const address = readClusterAddress(flags, surface);
@@ -59,10 +78,17 @@ export function nodeOptions(flags: Parsed, surface: Surface): Outcome<ClusterOpt
   if (address.value === null) {
     const flag = ['node', 'lease-seconds', 'partitions'].find((name) => flags.text(name) !== null);
     const list = ['label', 'region-store'].find((name) => flags.all(name).length > 0);
-    const set = ['SKEIN_NATS', 'SKEIN_REGION_STORES'].find((name) => variable(surface, name) !== null);
-    const clusterOnlySetting = (flag ?? list) !== undefined ? `--${flag ?? list}` : (findClusterOnlyVariable(surface) ?? set);
+    const set = ['SKEIN_NATS', 'SKEIN_REGION_STORES'].find(
+      (name) => variable(surface, name) !== null,
+    );
+    const clusterOnlySetting =
+      (flag ?? list) !== undefined
+        ? `--${flag ?? list}`
+        : (findClusterOnlyVariable(surface) ?? set);
     const { keySource } = readSecurityOptions(surface) ?? {};
-    if (clusterOnlySetting === undefined) return { ok: true, value: keySource === undefined ? {} : { security: { keySource } } };
+    if (clusterOnlySetting === undefined) {
+      return { ok: true, value: keySource === undefined ? {} : { security: { keySource } } };
+    }
     return usage(
       `${clusterOnlySetting} is for a cluster, and requires --store`,
       'pass --store postgres://..., or set SKEIN_STORE',

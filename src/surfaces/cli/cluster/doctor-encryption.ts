@@ -8,7 +8,10 @@ import type { Finding } from '../../../operations/repo/index.ts';
 
 const about = 'plain text';
 
-export async function examineEncryption(options: CheckClusterOptions, fleet: string): Promise<Finding[]> {
+export async function examineEncryption(
+  options: CheckClusterOptions,
+  fleet: string,
+): Promise<Finding[]> {
   try {
     const link = await connectCluster({ ...options, fleet });
     try {
@@ -22,16 +25,35 @@ export async function examineEncryption(options: CheckClusterOptions, fleet: str
         if (counts.length > 0) left.push(`up to ${counts.join(', ')} at ${database.name}`);
       }
       if (left.length === 0) {
-        return [{ about, state: 'fit', what: `the fleet ${fleet} has no rows left from before its key`, next: '' }];
+        return [
+          {
+            about,
+            state: 'fit',
+            what: `the fleet ${fleet} has no rows left from before its key`,
+            next: '',
+          },
+        ];
       }
       const next = 'keep the nodes running: they encrypt it in the background';
-      return [{ about, state: 'less', what: `not yet encrypted in the fleet ${fleet}: ${left.join('; ')}`, next }];
+      return [
+        {
+          about,
+          state: 'less',
+          what: `not yet encrypted in the fleet ${fleet}: ${left.join('; ')}`,
+          next,
+        },
+      ];
     } finally {
       await link.close();
     }
   } catch (error) {
     return [
-      { about, state: 'less', what: `the plain rows of the fleet ${fleet} cannot be counted: ${errorMessage(error)}`, next: '' },
+      {
+        about,
+        state: 'less',
+        what: `the plain rows of the fleet ${fleet} cannot be counted: ${errorMessage(error)}`,
+        next: '',
+      },
     ];
   }
 }

@@ -1,11 +1,19 @@
 /**
- * The checks of `skein doctor` for the regional databases of a cluster. They change no data. A finding's state is `fit` (passed),
- * `less` (warning) or `missing` (failed).
+ * The checks of `skein doctor` for the regional databases of a cluster. They change no data. A
+ * finding's state is `fit` (passed), `less` (warning) or `missing` (failed).
  */
-import { type CheckClusterOptions, describeErasureWait } from '../../../features/fleet/cluster/checks.ts';
+import {
+  type CheckClusterOptions,
+  describeErasureWait,
+} from '../../../features/fleet/cluster/checks.ts';
 import { openDatabase } from '../../../features/fleet/cluster/client.ts';
 import { ownDatabaseUrls } from '../../../features/fleet/cluster/options.ts';
-import { checkRegion, describeMissingUrl, readRegions, type Region } from '../../../features/fleet/cluster/regions/registry.ts';
+import {
+  checkRegion,
+  describeMissingUrl,
+  readRegions,
+  type Region,
+} from '../../../features/fleet/cluster/regions/registry.ts';
 import { storedFleets } from '../../../features/fleet/cluster/settings.ts';
 import type { FleetSettings } from '../../../features/fleet/cluster/types.ts';
 import type { Finding } from '../../../operations/repo/index.ts';
@@ -17,7 +25,9 @@ type FleetRegion = readonly [fleet: FleetSettings, region: Region];
 export async function examineRegions(options: CheckClusterOptions): Promise<Finding[]> {
   const urls = ownDatabaseUrls(options.regionStores);
   const fleetRegions = await listFleetRegions(options).catch(errorMessage);
-  if (typeof fleetRegions === 'string') return [{ about: 'regions', state: 'missing', what: fleetRegions, next: '' }];
+  if (typeof fleetRegions === 'string') {
+    return [{ about: 'regions', state: 'missing', what: fleetRegions, next: '' }];
+  }
   const findings: Finding[] = [];
   for (const [, region] of fleetRegions) {
     if (region.id !== null && !urls.has(region.name)) {
@@ -39,7 +49,11 @@ export async function examineRegions(options: CheckClusterOptions): Promise<Find
   return findings;
 }
 
-async function listFleetRegions({ store, security = {}, fleet: named }: CheckClusterOptions): Promise<FleetRegion[]> {
+async function listFleetRegions({
+  store,
+  security = {},
+  fleet: named,
+}: CheckClusterOptions): Promise<FleetRegion[]> {
   const main = await openDatabase(store, security, { connections: 1 });
   try {
     const fleetRegions: FleetRegion[] = [];

@@ -1,10 +1,14 @@
 /**
- * The checks of `skein doctor` for a cluster. They change no data. A finding's state is `fit` (passed), `less` (warning) or
- * `missing` (failed).
+ * The checks of `skein doctor` for a cluster. They change no data. A finding's state is `fit`
+ * (passed), `less` (warning) or `missing` (failed).
  */
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { checkCluster, type CheckClusterOptions, type ClusterCheck } from '../../../features/fleet/cluster/checks.ts';
+import {
+  checkCluster,
+  type CheckClusterOptions,
+  type ClusterCheck,
+} from '../../../features/fleet/cluster/checks.ts';
 import { openDatabase } from '../../../features/fleet/cluster/client.ts';
 import type { Finding } from '../../../operations/repo/index.ts';
 import { errorMessage } from '../../../core/kernel/index.ts';
@@ -16,14 +20,22 @@ const HOUR_MS = 3_600_000;
 const NOTICE_MS_MAX = 14 * 24 * HOUR_MS;
 const PEM = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
 /**
- * Renames checks for the `about` field of a finding. In the released JSON document, `node` already means Node.js and `settings`
- * means skein.yaml.
+ * Renames checks for the `about` field of a finding. In the released JSON document, `node` already
+ * means Node.js and `settings` means skein.yaml.
  */
-const ABOUT: Partial<Record<ClusterCheck['name'], string>> = { node: 'node name', settings: 'fleet', roster: 'nodes' };
+const ABOUT: Partial<Record<ClusterCheck['name'], string>> = {
+  node: 'node name',
+  settings: 'fleet',
+  roster: 'nodes',
+};
 
-export async function examineCluster(options: CheckClusterOptions, now: number): Promise<Finding[]> {
+export async function examineCluster(
+  options: CheckClusterOptions,
+  now: number,
+): Promise<Finding[]> {
   const checks = await checkCluster(options);
-  const passed = (name: ClusterCheck['name']): boolean => checks.some((one) => one.name === name && one.ok);
+  const passed = (name: ClusterCheck['name']): boolean =>
+    checks.some((one) => one.name === name && one.ok);
   const encrypted = checks.flatMap(({ encryptedFleet }) => encryptedFleet ?? []);
   const { tlsCa, tlsCert } = options.security ?? {};
   return [
@@ -34,8 +46,12 @@ export async function examineCluster(options: CheckClusterOptions, now: number):
       next: advice ?? '',
     })),
     ...(await Promise.all(encrypted.map((fleet) => examineEncryption(options, fleet)))).flat(),
-    ...(passed('certificate') ? [...expiryWarning(tlsCert, 'first', now), ...expiryWarning(tlsCa, 'last', now)] : []),
-    ...(passed('postgres') ? [...(await examineStore(options)), ...(await examineRegions(options))] : []),
+    ...(passed('certificate')
+      ? [...expiryWarning(tlsCert, 'first', now), ...expiryWarning(tlsCa, 'last', now)]
+      : []),
+    ...(passed('postgres')
+      ? [...(await examineStore(options)), ...(await examineRegions(options))]
+      : []),
   ];
 }
 
@@ -50,18 +66,38 @@ async function examineStore({ store, security = {} }: CheckClusterOptions): Prom
 }
 
 /**
- * Warns about a PEM file that expires soon. `endsWith` says which of its certificates counts: a chain is unusable once the first
- * one expires, and a CA bundle once the last one does. Issuers renew short-lived certificates at half or two thirds of their
- * lifetime, so the warning comes only in the last quarter, and at most 14 days ahead.
+ * Warns about a PEM file that expires soon. `endsWith` says which of its certificates counts: a
+ * chain is unusable once the first one expires, and a CA bundle once the last one does. Issuers
+ * renew short-lived certificates at half or two thirds of their lifetime, so the warning comes only
+ * in the last quarter, and at most 14 days ahead.
  */
-function expiryWarning(path: string | undefined, endsWith: 'first' | 'last', now: number): Finding[] {
+function expiryWarning(
+  path: string | undefined,
+  endsWith: 'first' | 'last',
+  now: number,
+): Finding[] {
   if (path === undefined) return [];
   const byExpiry = (readFileSync(path, 'utf8').match(PEM) ?? [])
     .map((pem) => new X509Certificate(pem))
-    .map(({ validFromDate, validToDate }) => ({ from: validFromDate.getTime(), to: validToDate.getTime() }))
+    .map(({ validFromDate, validToDate }) => ({
+      from: validFromDate.getTime(),
+      to: validToDate.getTime(),
+    }))
     .toSorted((a, b) => a.to - b.to);
   const ending = byExpiry.at(endsWith === 'first' ? 0 : -1);
-  if (ending === undefined || ending.to - now > Math.min(NOTICE_MS_MAX, (ending.to - ending.from) / 4)) return [];
+  if (
+    ending === undefined ||
+    ending.to - now > Math.min(NOTICE_MS_MAX, (ending.to - ending.from) / 4)
+  ) {
+    return [];
+  }
   const what = `the certificate ${path} expires soon, on ${new Date(ending.to).toISOString()}`;
-  return [{ about: 'certificate', state: 'less', what, next: 'replace the file; running nodes read it again' }];
+  return [
+    {
+      about: 'certificate',
+      state: 'less',
+      what,
+      next: 'replace the file; running nodes read it again',
+    },
+  ];
 }

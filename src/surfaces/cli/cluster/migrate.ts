@@ -14,7 +14,11 @@ const EXAMPLE = 'skein migrate support --store postgres://...';
 export async function migrateCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const [fleet] = flags.words;
   if (fleet === undefined) {
-    throw new ProblemError({ kind: 'usage', what: 'skein migrate requires the name of a fleet', next: EXAMPLE });
+    throw new ProblemError({
+      kind: 'usage',
+      what: 'skein migrate requires the name of a fleet',
+      next: EXAMPLE,
+    });
   }
   const home = unwrap(resolveHome(flags, surface));
   try {
@@ -31,7 +35,11 @@ export async function migrateCommand(flags: Parsed, surface: Surface): Promise<R
     }
     const address = unwrap(readClusterAddress(flags, surface));
     if (address === null) {
-      throw new ProblemError({ kind: 'usage', what: 'skein migrate requires --store or SKEIN_STORE', next: EXAMPLE });
+      throw new ProblemError({
+        kind: 'usage',
+        what: 'skein migrate requires --store or SKEIN_STORE',
+        next: EXAMPLE,
+      });
     }
     const { database, copied } = await importFleet({ ...address, home, fleet });
     return {

@@ -30,7 +30,10 @@ export function clusterText(status: FleetStatus, style: Style): string[] {
 function nodeLines(nodes: readonly NodeRow[], style: Style): string[] {
   const rows = nodes.map(({ name, state, answered, partitions, labels, machine, pid }): Cell[] => [
     { text: clean(name), tone: 'strong' },
-    { text: answered || state === 'dead' ? state : `${state}, no answer`, tone: answered ? 'plain' : 'alarm' },
+    {
+      text: answered || state === 'dead' ? state : `${state}, no answer`,
+      tone: answered ? 'plain' : 'alarm',
+    },
     { text: partitions.map((host) => host.split('/')[1] ?? '0').join(' ') || '-' },
     { text: clean(`${machine}, process ${pid}`), tone: 'dim' },
     {
@@ -42,16 +45,26 @@ function nodeLines(nodes: readonly NodeRow[], style: Style): string[] {
       tone: 'dim',
     },
   ]);
-  const head = [plural(nodes.length, 'node'), 'state', 'partitions', 'machine', 'labels'].map((text): Cell => ({
-    text,
-    tone: 'dim',
-  }));
+  const head = [plural(nodes.length, 'node'), 'state', 'partitions', 'machine', 'labels'].map(
+    (text): Cell => ({
+      text,
+      tone: 'dim',
+    }),
+  );
   return nodes.length === 0 ? [] : table(style, [head, ...rows], [4, 3], 0);
 }
 
 function budgetLines({ budget, agents }: FleetStatus['flow']['status'], style: Style): string[] {
-  const rows = [{ name: 'all agents', budget }, ...agents].flatMap(({ name, budget: own }): Cell[][] =>
-    own === null ? [] : [[{ text: clean(name) }, { text: budgetText(own), tone: own.exhausted ? 'alarm' : 'plain' }]],
+  const rows = [{ name: 'all agents', budget }, ...agents].flatMap(
+    ({ name, budget: own }): Cell[][] =>
+      own === null
+        ? []
+        : [
+            [
+              { text: clean(name) },
+              { text: budgetText(own), tone: own.exhausted ? 'alarm' : 'plain' },
+            ],
+          ],
   );
   return rows.length === 0 ? [] : [style.paint('strong', 'spending'), ...table(style, rows, [0])];
 }

@@ -37,7 +37,9 @@ export async function a2aCommand(flags: Parsed, surface: Surface): Promise<ExitC
   const server = unwrap(
     await serveA2a({
       ...listen,
-      ...(runs === null ? { fleet: fleet! } : { repository: runs.value.repository, cwd: surface.cwd, runFlags }),
+      ...(runs === null
+        ? { fleet: fleet! }
+        : { repository: runs.value.repository, cwd: surface.cwd, runFlags }),
       version: surface.versions.skein,
       publicUrl,
       token,

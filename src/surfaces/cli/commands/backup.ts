@@ -14,7 +14,11 @@ import { bytes, clean } from '../../shared/terminal.ts';
 export async function backupCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const [name] = flags.words;
   if (name === undefined) {
-    throw new ProblemError({ kind: 'usage', what: 'skein backup needs the file to write', next: 'skein backup FILE' });
+    throw new ProblemError({
+      kind: 'usage',
+      what: 'skein backup needs the file to write',
+      next: 'skein backup FILE',
+    });
   }
   const passphrase = backupPassphrase(surface, flags.on('keys'));
   if (passphrase === undefined) {
@@ -44,13 +48,20 @@ export async function backupCommand(flags: Parsed, surface: Surface): Promise<Re
   };
   const target = { reach: 'database', subject: null } as const;
   const write = (storage?: ArchiveStorage): Promise<BackupReport> =>
-    operate(flags, surface, target, (deployment) => deployment.backUp({ ...options, storage })).finally(() => steps.end());
+    operate(flags, surface, target, (deployment) =>
+      deployment.backUp({ ...options, storage }),
+    ).finally(() => steps.end());
   const written = await (isObjectUrl(name) ? withObjectStorage(write) : write());
   // `left` lists what could not be included. A ledger is `sound` if it passes verification.
   const { file, bytes: size, sha256, ledgers, refs, keys, left, chain = [] } = written;
   const unverified = ledgers.filter(({ sound }) => !sound);
   return {
-    document: { ...written, schema: 'skein.backed-up.v1', refs: Object.keys(refs).length, keys: keys !== null },
+    document: {
+      ...written,
+      schema: 'skein.backed-up.v1',
+      refs: Object.keys(refs).length,
+      keys: keys !== null,
+    },
     text: (style) => [
       `${style.paint('strong', clean(file))}  ${bytes(size)}`,
       `  ${plural(ledgers.length, 'ledger')}, ${plural(Object.keys(refs).length, 'ref')}, ${keys === null ? 'no private keys' : 'private keys encrypted with SKEIN_BACKUP_KEY'}`,
@@ -59,9 +70,14 @@ export async function backupCommand(flags: Parsed, surface: Surface): Promise<Re
         : [
             `  has the changes since ${clean(chain.at(-1)!.name)}; a restore needs ${plural(chain.length, 'earlier backup')}, from ${clean(chain[0]!.name)} on`,
           ]),
-      ...left.map(({ path, why }) => style.paint('alarm', `  not included: ${clean(path)}: ${clean(why)}`)),
+      ...left.map(({ path, why }) =>
+        style.paint('alarm', `  not included: ${clean(path)}: ${clean(why)}`),
+      ),
       ...unverified.map(({ name: ledger, finding }) =>
-        style.paint('alarm', `  included, but fails verification: ${displayName(ledger)}: ${clean(finding ?? '')}`),
+        style.paint(
+          'alarm',
+          `  included, but fails verification: ${displayName(ledger)}: ${clean(finding ?? '')}`,
+        ),
       ),
       style.paint('dim', `  manifest sha256  ${sha256}`),
       style.paint('dim', `  restore it with: skein restore ${clean(name)}`),

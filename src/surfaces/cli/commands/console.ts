@@ -13,10 +13,13 @@ export async function consoleCommand(flags: Parsed, surface: Surface): Promise<E
   const json = wantsJson(surface, flags.on('json'));
   const listen = flags.value<Address>('listen') ?? { host: LOOPBACK, port: 0 };
   const home = unwrap(resolveHome(flags, surface, { create: flags.text('home') === null }));
-  // `createStateDirectory` makes git ignore the state directory, in which the API token is about to be stored.
+  // `createStateDirectory` makes git ignore the state directory, in which the API token is about to
+  // be stored.
   if (existsSync(home)) createStateDirectory(home);
   const mounts = [monitoringMount(isLoopback(listen.host) && flags.text('public-url') === null)];
-  const served = unwrap(await startApiServer('console', flags, surface, { ...listen, home, mounts }));
+  const served = unwrap(
+    await startApiServer('console', flags, surface, { ...listen, home, mounts }),
+  );
   const { url } = served;
   const stopped = new Promise<void>((resolve) => surface.onSignal(() => resolve()));
   emit(surface, json, { schema: 'skein.console.v1', url }, (style) => [

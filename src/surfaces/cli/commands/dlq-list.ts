@@ -1,6 +1,15 @@
-/** `skein dlq list`. It reads the letters in pages, and keeps only the newest and the keys of the others. */
+/**
+ * `skein dlq list`. It reads the letters in pages, and keeps only the newest and the keys of the
+ * others.
+ */
 import { plural } from '../../../core/kernel/plural.ts';
-import { agentName, contractName, failureKind, failureName, operationName } from '../../../core/structures/plain-names.ts';
+import {
+  agentName,
+  contractName,
+  failureKind,
+  failureName,
+  operationName,
+} from '../../../core/structures/plain-names.ts';
 import type { host } from '../../../core/contracts/index.ts';
 import {
   allStores,
@@ -33,21 +42,35 @@ interface Listing {
 }
 
 /**
- * `main` is the store that `--run` names, or else the newest run's, and may be null. `hosts` are the other stores. The JSON lists
- * the letters of `main` if there is one, and otherwise those of all `hosts`. `json` is where a JSON document goes, or null for text.
+ * `main` is the store that `--run` names, or else the newest run's, and may be null. `hosts` are
+ * the other stores. The JSON lists the letters of `main` if there is one, and otherwise those of
+ * all `hosts`. `json` is where a JSON document goes, or null for text.
  */
-export async function listLetters(stores: LetterStores, filter: LetterFilter, json: Terminal | null): Promise<Reply | ExitCode> {
+export async function listLetters(
+  stores: LetterStores,
+  filter: LetterFilter,
+  json: Terminal | null,
+): Promise<Reply | ExitCode> {
   const { unreadable } = stores;
   const isFiltered = Object.keys(filter).length > 0;
-  const all = await readListings(stores, isFiltered ? filter : null, json === null ? SHOWN_MAX : PART);
+  const all = await readListings(
+    stores,
+    isFiltered ? filter : null,
+    json === null ? SHOWN_MAX : PART,
+  );
   const [main, hosts] = stores.main === null ? [null, all] : [all[0]!, all.slice(1)];
   const listed = main === null ? hosts : [main];
-  const format = (run: string, letter: host.DeadLetter): object => ({ ...(main === null && { run }), ...withTimes(letter) });
+  const format = (run: string, letter: host.DeadLetter): object => ({
+    ...(main === null && { run }),
+    ...withTimes(letter),
+  });
   const letters = listed.flatMap(({ run, letters: own }) => own.map((one) => format(run, one)));
   const counts = hosts.map(({ run, keys }) => ({ run, count: keys.length }));
   const more = hosts.length + unreadable.length === 0 ? {} : { hosts: counts, unreadable };
   const shown = all.filter((one) => one.keys.length > 0 || (one === main && !isFiltered));
-  const dropped = all.flatMap(({ run, droppedInvalid: count }) => (count === 0 ? [] : [{ run, count }]));
+  const dropped = all.flatMap(({ run, droppedInvalid: count }) =>
+    count === 0 ? [] : [{ run, count }],
+  );
   const reply: Reply = {
     document: {
       schema: 'skein.dead-letters.v1',
@@ -57,10 +80,13 @@ export async function listLetters(stores: LetterStores, filter: LetterFilter, js
       ...(dropped.length > 0 && { dropped_invalid: dropped }),
     },
     text: (style) => [
-      ...(shown.length === 0 ? [isFiltered ? 'no dead letter matches' : 'there are no dead letters'] : []),
+      ...(shown.length === 0
+        ? [isFiltered ? 'no dead letter matches' : 'there are no dead letters']
+        : []),
       ...shown.flatMap((one) => listText(one, style)),
       ...dropped.map(
-        ({ run, count }) => `${letterOwnerName(run)} has dropped ${plural(count, 'invalid record')} to make space for newer ones`,
+        ({ run, count }) =>
+          `${letterOwnerName(run)} has dropped ${plural(count, 'invalid record')} to make space for newer ones`,
       ),
       ...unreadable.map((line) => style.paint('alarm', clean(line))),
     ],
@@ -77,7 +103,9 @@ async function writeInParts(
   listings: readonly Listing[],
   format: (run: string, letter: host.DeadLetter) => object,
 ): Promise<void> {
-  const [head, tail] = JSON.stringify({ ...document, letters: [] }, null, 2).split('\n  "letters": []');
+  const [head, tail] = JSON.stringify({ ...document, letters: [] }, null, 2).split(
+    '\n  "letters": []',
+  );
   out.write(`${head}\n  "letters": [`);
   let written = 0;
   for (const { run, store, keys, times } of listings) {
@@ -85,13 +113,20 @@ async function writeInParts(
     for (let start = 0; start < order.length; start += PART) {
       const some = order.slice(start, start + PART).map((i) => keys[i]!);
       const letters = await getLetters(store, some);
-      out.write(letters.map((one) => `${written++ === 0 ? '' : ','}\n    ${JSON.stringify(format(run, one))}`).join(''));
+      out.write(
+        letters
+          .map((one) => `${written++ === 0 ? '' : ','}\n    ${JSON.stringify(format(run, one))}`)
+          .join(''),
+      );
     }
   }
   out.write(`\n  ]${tail}\n`);
 }
 
-/** A letter as JSON. `failure` tells a thrown error from an invalid result, which have the same `reason`. */
+/**
+ * A letter as JSON. `failure` tells a thrown error from an invalid result, which have the same
+ * `reason`.
+ */
 export function withTimes(letter: host.DeadLetter): object {
   const history = letter.history.map((one) => ({ ...one, at: iso(one.at) }));
   return { ...letter, at: iso(letter.at), history, failure: failureKind(letter) };
@@ -100,11 +135,17 @@ export function withTimes(letter: host.DeadLetter): object {
 /** The message's contract and the agent that it is for, or else the kind of letter. */
 export function letterSubject({ type, kind, audience }: host.DeadLetter): string {
   const agent = /^host:flow\/[^/]+\/flow\/(.+)$/.exec(audience)?.[1];
-  return type === '' ? kind : `${contractName(type)}${agent === undefined ? '' : ` for ${agentName(agent)}`}`;
+  return type === ''
+    ? kind
+    : `${contractName(type)}${agent === undefined ? '' : ` for ${agentName(agent)}`}`;
 }
 
 /** One listing for each store, with its newest `keep` letters, oldest first. */
-async function readListings(stores: LetterStores, filter: LetterFilter | null, keep: number): Promise<Listing[]> {
+async function readListings(
+  stores: LetterStores,
+  filter: LetterFilter | null,
+  keep: number,
+): Promise<Listing[]> {
   const all = allStores(stores);
   const dropped = await Promise.all(all.map(countDroppedInvalid));
   const listings = all.map((store, i): Listing => ({
@@ -128,7 +169,9 @@ async function readListings(stores: LetterStores, filter: LetterFilter | null, k
     await visitLetters(all, filter, ({ store, letter }) => add(store.host, letter));
   } else {
     for (const store of all) {
-      for await (const page of letterPages(store)) for (const letter of page) add(store.host, letter);
+      for await (const page of letterPages(store)) {
+        for (const letter of page) add(store.host, letter);
+      }
     }
   }
   for (const listing of listings) trim(listing);
@@ -143,7 +186,10 @@ function listText({ run, letters, keys }: Listing, style: Style): string[] {
     { text: plural(letter.triesTotal, 'attempt'), tone: 'dim' },
     { text: iso(letter.at).slice(0, 16).replace('T', ' '), tone: 'dim' },
   ]);
-  const more = keys.length > letters.length ? [`and ${keys.length - letters.length} older; --json lists all`] : [];
+  const more =
+    keys.length > letters.length
+      ? [`and ${keys.length - letters.length} older; --json lists all`]
+      : [];
   // The error has lines of its own, because a column would cut it.
   const lines = table(style, rows, [1]).flatMap((line, i) => [
     line,
@@ -156,18 +202,28 @@ function failureText(letter: host.DeadLetter): string {
   const step = letter.resume?.step;
   const isThrown = failureKind(letter) === 'thrown';
   // A long `detail` was shortened when it was stored.
-  const message = isThrown && letter.error!.message.length > letter.detail.length ? letter.error!.message : letter.detail;
+  const message =
+    isThrown && letter.error!.message.length > letter.detail.length
+      ? letter.error!.message
+      : letter.detail;
   return `${failureName(letter)}${step === undefined || !isThrown ? '' : ` in "${operationName(step)}"`}: ${message}`;
 }
 
 /**
- * Shortens a key to a unique suffix of at least 12 characters, which the other subcommands accept. A fixed length would be
- * ambiguous: ids end in a counter of their host and incarnation, so several can have the same ending.
+ * Shortens a key to a unique suffix of at least 12 characters, which the other subcommands accept.
+ * A fixed length would be ambiguous: ids end in a counter of their host and incarnation, so several
+ * can have the same ending.
  */
 function shortKey({ key, kind }: host.DeadLetter, all: readonly string[]): string {
   let suffix = key.slice(-12);
   for (const other of all) {
-    if (other !== key) while (other.endsWith(suffix) && suffix.length < key.length) suffix = key.slice(-suffix.length - 1);
+    if (other !== key) {
+      while (other.endsWith(suffix) && suffix.length < key.length) {
+        suffix = key.slice(-suffix.length - 1);
+      }
+    }
   }
-  return kind === 'timer' || suffix.length > key.length - `${kind}/`.length ? key : `${kind}/...${suffix}`;
+  return kind === 'timer' || suffix.length > key.length - `${kind}/`.length
+    ? key
+    : `${kind}/...${suffix}`;
 }

@@ -1,7 +1,7 @@
 /**
- * `skein doctor`: checks prerequisites and suggests fixes, without changing anything. Each check yields a *finding*, with a
- * subject (`about`), a description (`what`) and a suggested fix (`next`). Its state is `fit` (passed), `less` (warning) or
- * `missing` (failed).
+ * `skein doctor`: checks prerequisites and suggests fixes, without changing anything. Each check
+ * yields a *finding*, with a subject (`about`), a description (`what`) and a suggested fix
+ * (`next`). Its state is `fit` (passed), `less` (warning) or `missing` (failed).
  */
 import { plural } from '../../../core/kernel/plural.ts';
 import { displayName } from '../../../core/structures/plain-names.ts';
@@ -23,8 +23,8 @@ import { beside, clean, pad, type Style, symbol, wrap } from '../../shared/termi
 
 const LINES_MAX = 6; // per finding; the JSON document has the full text
 /**
- * Replaces some `about` values with clearer labels on a terminal. The JSON output keeps the original values, because programs
- * match on them.
+ * Replaces some `about` values with clearer labels on a terminal. The JSON output keeps the
+ * original values, because programs match on them.
  */
 const LABELS: ReadonlyMap<string, string> = new Map([['at once', 'concurrency']]);
 const NO_REPOSITORY: Finding = {
@@ -34,7 +34,10 @@ const NO_REPOSITORY: Finding = {
   next: 'skein init --fleet, or change into a repository',
 };
 
-/** Examines a cluster if one is configured. Otherwise examines the state directory and, if there is one, its git repository. */
+/**
+ * Examines a cluster if one is configured. Otherwise examines the state directory and, if there is
+ * one, its git repository.
+ */
 export async function doctorCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const home = resolveHome(flags, surface);
@@ -46,7 +49,9 @@ export async function doctorCommand(flags: Parsed, surface: Surface): Promise<Ex
     const findings = await examineCluster({ ...cluster.value, node }, surface.now());
     return report([...findings, nodeVersion(surface)], null, json, surface);
   }
-  const clusterOnlyFlag = ['store', 'nats', 'node', 'fleet'].find((name) => flags.text(name) !== null);
+  const clusterOnlyFlag = ['store', 'nats', 'node', 'fleet'].find(
+    (name) => flags.text(name) !== null,
+  );
   if (clusterOnlyFlag !== undefined) {
     throw new ProblemError({
       kind: 'usage',
@@ -56,37 +61,68 @@ export async function doctorCommand(flags: Parsed, surface: Surface): Promise<Ex
   }
   if (!home.ok && isHomeNamed(flags, surface)) throw new ProblemError(home.problem);
   // The state directory is not the `.skein` folder of a git repository.
-  if (home.ok && !(basename(home.value) === '.skein' && existsSync(join(home.value, '..', '.git')))) {
+  if (
+    home.ok &&
+    !(basename(home.value) === '.skein' && existsSync(join(home.value, '..', '.git')))
+  ) {
     return report(await examineWithoutGit(home.value, surface), null, json, surface);
   }
-  if (!home.ok && isOutsideGit(surface)) return report([NO_REPOSITORY, nodeVersion(surface)], null, json, surface);
+  if (!home.ok && isOutsideGit(surface)) {
+    return report([NO_REPOSITORY, nodeVersion(surface)], null, json, surface);
+  }
   const cwd = home.ok && isHomeNamed(flags, surface) ? dirname(home.value) : surface.cwd;
   const { examineMachine, missing } = await import('../../../operations/repo/doctor.ts');
   const [machine, opened] = await Promise.all([examineMachine(cwd), surface.openRuns(cwd)]);
   // If git is missing, opening the repository fails for the same reason. Report that only once.
-  const isAlreadyReported = !opened.ok && machine.some(({ state, next }) => state === 'missing' && next === opened.problem.next);
+  const isAlreadyReported =
+    !opened.ok &&
+    machine.some(({ state, next }) => state === 'missing' && next === opened.problem.next);
   const repositoryFindings = opened.ok
     ? await examineRepository(opened.value, flags, { ...surface, cwd })
     : isAlreadyReported
       ? []
       : [missing('repository', opened.problem)];
   const hosts = opened.ok ? await examineHosts(opened.value.home) : [];
-  return report([...repositoryFindings, ...hosts, ...machine], opened.ok ? opened.value.repository : null, json, surface);
+  return report(
+    [...repositoryFindings, ...hosts, ...machine],
+    opened.ok ? opened.value.repository : null,
+    json,
+    surface,
+  );
 }
 
-function report(findings: Finding[], repository: string | null, json: boolean, surface: Surface): ExitCode {
+function report(
+  findings: Finding[],
+  repository: string | null,
+  json: boolean,
+  surface: Surface,
+): ExitCode {
   const fit = findings.every(({ state }) => state !== 'missing');
-  const document: DoctorDocument = { schema: 'skein.doctor.v1', fit, repository, versions: surface.versions, findings };
+  const document: DoctorDocument = {
+    schema: 'skein.doctor.v1',
+    fit,
+    repository,
+    versions: surface.versions,
+    findings,
+  };
   emit(surface, json, document, (style) => reportLines(document, style));
   // 4 is the exit code for a missing prerequisite.
   return fit ? 0 : 4;
 }
 
-/** A state directory without a repository has no runs, so git, the sandbox and coding agents do not matter. */
+/**
+ * A state directory without a repository has no runs, so git, the sandbox and coding agents do not
+ * matter.
+ */
 async function examineWithoutGit(home: string, surface: Surface): Promise<Finding[]> {
   const { examineHome } = await import('../../../operations/repo/doctor.ts');
   const { findings, halts } = await examineHome(dirname(home), [], surface.now(), home);
-  return [...halts.map(haltFinding), ...findings, ...(await examineHosts(home)), nodeVersion(surface)];
+  return [
+    ...halts.map(haltFinding),
+    ...findings,
+    ...(await examineHosts(home)),
+    nodeVersion(surface),
+  ];
 }
 
 function nodeVersion({ versions }: Surface): Finding {
@@ -94,17 +130,21 @@ function nodeVersion({ versions }: Surface): Finding {
 }
 
 /**
- * Reports the hosts that need attention, and how many are running. Unreadable stores and interrupted runs are left out, because
- * they belong to the report of `examineHome`.
+ * Reports the hosts that need attention, and how many are running. Unreadable stores and
+ * interrupted runs are left out, because they belong to the report of `examineHome`.
  */
 async function examineHosts(home: string): Promise<Finding[]> {
   const { hosts } = listHosts(home);
   if (hosts.length === 0) return [];
-  const { attention } = await (await import('../../../operations/directory/hosts.ts')).inspectHosts(home, hosts);
+  const { attention } = await (
+    await import('../../../operations/directory/hosts.ts')
+  ).inspectHosts(home, hosts);
   const running = hosts.filter(({ pid }) => pid !== null).length;
   return [
     ...attention.flatMap(({ kind, subject, what, next }): Finding[] =>
-      kind === 'unreadable' || kind === 'interrupted' ? [] : [{ about: subject, state: 'less', what, next }],
+      kind === 'unreadable' || kind === 'interrupted'
+        ? []
+        : [{ about: subject, state: 'less', what, next }],
     ),
     { about: 'hosts', state: 'fit', what: `${running} of ${hosts.length} running`, next: '' },
   ];
@@ -115,11 +155,18 @@ function haltFinding(halt: HaltRow): Finding {
 }
 
 /** Checks the settings, the plan that `skein run` would make with them, and the state directory. */
-async function examineRepository(runs: Runs, flags: Parsed, surface: Surface): Promise<readonly Finding[]> {
+async function examineRepository(
+  runs: Runs,
+  flags: Parsed,
+  surface: Surface,
+): Promise<readonly Finding[]> {
   const { examineHome, examinePlan, missing } = await import('../../../operations/repo/doctor.ts');
   const file = await skeinFile(runs.repository);
   const settings = resolveSettings(flags, surface.env, file.ok ? file.value : {});
-  const request = file.ok && settings.ok ? buildRunRequest(surface.cwd, flags, surface.env, file.value, settings.value) : null;
+  const request =
+    file.ok && settings.ok
+      ? buildRunRequest(surface.cwd, flags, surface.env, file.value, settings.value)
+      : null;
   const failed = [file, settings, request].find((one) => one?.ok === false);
   const plan =
     failed?.ok === false
@@ -133,11 +180,19 @@ async function examineRepository(runs: Runs, flags: Parsed, surface: Surface): P
   const defined = file.ok ? definedAgents(file.value, surface.env) : [];
   const selected = request?.ok === true ? request.value.agents : [];
   const agents = new Map([...defined, ...selected].map((agent) => [agent.name, agent]));
-  return [...halts.map(haltFinding), ...findings, ...plan, ...(await examineModels([...agents.values()], surface.cwd))];
+  return [
+    ...halts.map(haltFinding),
+    ...findings,
+    ...plan,
+    ...(await examineModels([...agents.values()], surface.cwd)),
+  ];
 }
 
 function reportLines({ fit, repository, findings: all }: DoctorDocument, style: Style): string[] {
-  const findings = all.map((finding) => ({ ...finding, about: LABELS.get(finding.about) ?? displayName(finding.about) }));
+  const findings = all.map((finding) => ({
+    ...finding,
+    about: LABELS.get(finding.about) ?? displayName(finding.about),
+  }));
   const notPassed = findings.filter(({ state }) => state !== 'fit');
   const passed = findings.filter(({ state }) => state === 'fit');
   const warnings = notPassed.filter(({ state }) => state === 'less').length;
@@ -153,9 +208,13 @@ function reportLines({ fit, repository, findings: all }: DoctorDocument, style: 
       .flatMap((one) => ['', ...problemLines(one, style)]),
     '',
     ...passed.flatMap(({ about, what }) =>
-      beside(style, `  ${symbol(style, 'landed')} ${pad(clean(about), width)}`, width + 4, clean(what), LINES_MAX).map((line) =>
-        style.paint('dim', line),
-      ),
+      beside(
+        style,
+        `  ${symbol(style, 'landed')} ${pad(clean(about), width)}`,
+        width + 4,
+        clean(what),
+        LINES_MAX,
+      ).map((line) => style.paint('dim', line)),
     ),
   ];
 }
@@ -165,6 +224,7 @@ function problemLines({ about, state, what, next }: Finding, style: Style): stri
   return [
     `  ${mark} ${style.paint('strong', clean(about))}`,
     ...wrap(style, clean(what), 4),
-    ...(next === '' ? [] : [`    ${style.paint('dim', 'next:')}  ${clean(next)}`]), // not wrapped, so that it can be copied
+    // Not wrapped, so that it can be copied.
+    ...(next === '' ? [] : [`    ${style.paint('dim', 'next:')}  ${clean(next)}`]),
   ];
 }

@@ -15,8 +15,14 @@ export async function verifyOnceSigned(
 ): Promise<Verification> {
   let verified = await verify();
   const until = performance.now() + SIGNED_WITHIN_MS;
-  for (let polls = 0; performance.now() < until && (await isSignatureDue(deployment, verified)); polls += 1) {
-    if (polls === 0 && stderr.isTTY) stderr.write('waiting for the first signature, which takes up to 10 s\n');
+  for (
+    let polls = 0;
+    performance.now() < until && (await isSignatureDue(deployment, verified));
+    polls += 1
+  ) {
+    if (polls === 0 && stderr.isTTY) {
+      stderr.write('waiting for the first signature, which takes up to 10 s\n');
+    }
     await sleep(POLL_MS);
     verified = await verify();
   }
@@ -26,15 +32,23 @@ export async function verifyOnceSigned(
 async function isSignatureDue(deployment: Deployment, verified: Verification): Promise<boolean> {
   if (!verified.report.sound) return false;
   if (verified.of === 'cluster') {
-    if (!verified.report.ledgers.some(({ entries, signed }) => entries > 0 && signed === 0)) return false;
-    return (await deployment.flows()).flows.some(({ name, nodes = [] }) => name === verified.fleet && nodes.length > 0);
+    if (!verified.report.ledgers.some(({ entries, signed }) => entries > 0 && signed === 0)) {
+      return false;
+    }
+    return (await deployment.flows()).flows.some(
+      ({ name, nodes = [] }) => name === verified.fleet && nodes.length > 0,
+    );
   }
   if (deployment.kind !== 'directory') return false;
   const unsigned =
     verified.of === 'directory'
-      ? verified.report.ledgers.flatMap(({ name, entries, witnessed }) => (entries > 0 && witnessed === 0 ? [name] : []))
+      ? verified.report.ledgers.flatMap(({ name, entries, witnessed }) =>
+          entries > 0 && witnessed === 0 ? [name] : [],
+        )
       : verified.report.checkpoint === null
         ? [verified.of === 'run' ? `run/${verified.name}` : verified.name]
         : [];
-  return unsigned.length > 0 && runningLedgers(deployment.home).some((name) => unsigned.includes(name));
+  return (
+    unsigned.length > 0 && runningLedgers(deployment.home).some((name) => unsigned.includes(name))
+  );
 }

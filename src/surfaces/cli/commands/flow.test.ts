@@ -7,7 +7,10 @@ it('shows the dead letters of agents that have no row, so that the rows add up t
   const agents = [{ name: 'clerk', ...counts, p95: null, slo: null }];
   const style = styleFor({ isTTY: false, columns: 100, colors: 1 }, {}, 'linux');
 
-  const rows = agentTable({ status: { agents }, letters: { clerk: 3, 'skein-broker': 3, removed: 1 } }, style);
+  const rows = agentTable(
+    { status: { agents }, letters: { clerk: 3, 'skein-broker': 3, removed: 1 } },
+    style,
+  );
 
   expect(rows.slice(1).map((row) => row.trim().split(/\s+/))).toEqual([
     ['clerk', '0', '0', '0', '3', '-'],

@@ -1,8 +1,9 @@
 /**
- * `skein flow`: lists and shows flows, whether running or stopped. It also replays and fuzzes their agents, and promotes or rolls
- * back a canary. In a flow's status:
+ * `skein flow`: lists and shows flows, whether running or stopped. It also replays and fuzzes their
+ * agents, and promotes or rolls back a canary. In a flow's status:
  *
- * - `release` is an agent's canary, and `edition` is the canary's version. The state `trying` means that it is still on trial.
+ * - `release` is an agent's canary, and `edition` is the canary's version. The state `trying` means
+ *   that it is still on trial.
  * - `whole` has the end-to-end figures of the flow, as opposed to those of one agent.
  * - `slo` is the target for the p95 latency.
  * - `letters` counts dead letters by agent.
@@ -48,15 +49,23 @@ export async function flowCommand(flags: Parsed, surface: Surface): Promise<Exit
     });
   }
   if (action === 'fuzz') return fuzz(name ?? undefined, flags, surface, json);
-  // With `create`, the state directory need not exist, so that the output can name it and say that it has no flows. `withoutRuns`
-  // avoids starting git.
+  // With `create`, the state directory need not exist, so that the output can name it and say that
+  // it has no flows. `withoutRuns` avoids starting git.
   const target = { ...hostTarget(name), withoutRuns: true, create: true };
-  return operate(flags, surface, target, (deployment) => runSubcommand(deployment, flags, surface, json));
+  return operate(flags, surface, target, (deployment) =>
+    runSubcommand(deployment, flags, surface, json),
+  );
 }
 
-async function runSubcommand(deployment: Deployment, flags: Parsed, surface: Surface, json: boolean): Promise<ExitCode> {
+async function runSubcommand(
+  deployment: Deployment,
+  flags: Parsed,
+  surface: Surface,
+  json: boolean,
+): Promise<ExitCode> {
   const [action = 'list', name, argument] = flags.words;
-  const failUsage = (what: string, next: string): ExitCode => fail(surface, json, usage(what, next).problem);
+  const failUsage = (what: string, next: string): ExitCode =>
+    fail(surface, json, usage(what, next).problem);
   const found = await deployment.flows();
   const { flows, unreadable } = found;
   const home = deployment.kind === 'directory' ? deployment.home : null;
@@ -66,7 +75,9 @@ async function runSubcommand(deployment: Deployment, flags: Parsed, surface: Sur
     emit(surface, json, document, (style) => listText(flows, unreadable, place, style));
     return 0;
   }
-  if (name === undefined) return failUsage(`skein flow ${action} needs the name of a flow`, 'skein flow');
+  if (name === undefined) {
+    return failUsage(`skein flow ${action} needs the name of a flow`, 'skein flow');
+  }
   const flow = flows.find((one) => one.name === name);
   if (flow === undefined) {
     const names = flows.map((one) => one.name);
@@ -76,12 +87,17 @@ async function runSubcommand(deployment: Deployment, flags: Parsed, surface: Sur
     );
   }
   if (action === 'show') {
-    emit(surface, json, { schema: 'skein.flow.v1', home, ...flowDocument(flow) }, (style) => flowText(flow, style));
+    emit(surface, json, { schema: 'skein.flow.v1', home, ...flowDocument(flow) }, (style) =>
+      flowText(flow, style),
+    );
     return 0;
   }
   if (action === 'replay') {
     return home === null
-      ? failUsage(`skein flow replay reads a state directory, and ${name} runs in a cluster`, 'skein explain MESSAGE')
+      ? failUsage(
+          `skein flow replay reads a state directory, and ${name} runs in a cluster`,
+          'skein explain MESSAGE',
+        )
       : replay(
           { name, isOfFleet: (await deployment.fleet(name))?.outline.isFleet === true },
           home,
@@ -95,19 +111,28 @@ async function runSubcommand(deployment: Deployment, flags: Parsed, surface: Sur
   const agent = flow.status.agents.find((one) => one.name === argument);
   if (agent?.release == null) {
     const open = flow.status.agents.flatMap((one) => (one.release === null ? [] : [one.name]));
-    const what = open.length === 0 ? 'none of its agents has a canary' : `agents with a canary: ${open.join(', ')}`;
-    return failUsage(`${action} requires an agent of ${name} that has a canary: ${what}`, `skein flow show ${name}`);
+    const what =
+      open.length === 0
+        ? 'none of its agents has a canary'
+        : `agents with a canary: ${open.join(', ')}`;
+    return failUsage(
+      `${action} requires an agent of ${name} that has a canary: ${what}`,
+      `skein flow show ${name}`,
+    );
   }
   const { release } = agent;
   if (to === 'promoted' && release.state !== 'promoted') {
     const consequence = `version ${versionLabel(release)} of ${agent.name} will receive all messages: ${formatCanaryState(release)}`;
     // Asks the user to confirm a promotion. A rollback needs no confirmation.
-    const { confirmRelaxation } = await import('../confirmation.ts'); // `status` loads this file for its tables
+    // `status` loads this file for its tables.
+    const { confirmRelaxation } = await import('../confirmation.ts');
     const refused = await confirmRelaxation(flags, surface, [consequence]);
     if (refused !== null) throw new ProblemError(refused);
   }
   const by = surface.env['USER'] ?? 'operator';
-  const decided = unwrap(await found.decide(name, { agent: agent.name, edition: release.edition }, to, by));
+  const decided = unwrap(
+    await found.decide(name, { agent: agent.name, edition: release.edition }, to, by),
+  );
   const document = {
     schema: 'skein.flow-decided.v1',
     flow: name,
@@ -118,7 +143,9 @@ async function runSubcommand(deployment: Deployment, flags: Parsed, surface: Sur
   };
   const who = to === 'promoted' ? `version ${versionLabel(release)}` : 'the stable version';
   const when = decided === 'live' ? 'from now on' : `when ${name} is next opened`;
-  emit(surface, json, document, () => [`${clean(agent.name)}: ${clean(who)} receives all messages ${when}`]);
+  emit(surface, json, document, () => [
+    `${clean(agent.name)}: ${clean(who)} receives all messages ${when}`,
+  ]);
   return 0;
 }
 
@@ -127,24 +154,49 @@ async function loadModule<T>(file: string, example: string, load: () => Promise<
   try {
     return await load();
   } catch (error) {
-    throw new ProblemError({ kind: 'missing', what: `cannot load ${file}: ${(error as Error).message}`, next: example });
+    throw new ProblemError({
+      kind: 'missing',
+      what: `cannot load ${file}: ${(error as Error).message}`,
+      next: example,
+    });
   }
 }
 
 /** The agents of a module, or only the one that `--agent` names. */
-function chosenAgents(agents: readonly Agent[], file: string, flags: Parsed, example: string): Outcome<readonly Agent[]> {
+function chosenAgents(
+  agents: readonly Agent[],
+  file: string,
+  flags: Parsed,
+  example: string,
+): Outcome<readonly Agent[]> {
   const only = flags.text('agent');
   const chosen = agents.filter(({ plan }) => only === null || plan.name === only);
   if (chosen.length > 0) return { ok: true, value: chosen };
   const names = agents.map(({ plan }) => plan.name);
-  return usage(only === null ? `${file} exports no agent` : `${file} exports no agent ${only}${hint(only, names)}`, example);
+  return usage(
+    only === null
+      ? `${file} exports no agent`
+      : `${file} exports no agent ${only}${hint(only, names)}`,
+    example,
+  );
 }
 
-/** `skein flow fuzz`: sends generated messages to each agent, and reports errors and nondeterminism. */
-async function fuzz(file: string | undefined, flags: Parsed, surface: Surface, json: boolean): Promise<ExitCode> {
+/**
+ * `skein flow fuzz`: sends generated messages to each agent, and reports errors and nondeterminism.
+ */
+async function fuzz(
+  file: string | undefined,
+  flags: Parsed,
+  surface: Surface,
+  json: boolean,
+): Promise<ExitCode> {
   const example = 'skein flow fuzz ./agents.ts';
   if (file === undefined) {
-    throw new ProblemError({ kind: 'usage', what: 'fuzz requires a module that exports agents', next: example });
+    throw new ProblemError({
+      kind: 'usage',
+      what: 'fuzz requires a module that exports agents',
+      next: example,
+    });
   }
   const messages = flags.number('messages') ?? 2000;
   const { importAgents } = await import('../../../features/fleet/engine/testing/replay.ts');
@@ -161,7 +213,10 @@ async function fuzz(file: string | undefined, flags: Parsed, surface: Surface, j
       ...findings.flatMap(({ what, messages: row }) => [
         `  ${symbol(style, 'refused')} ${clean(what)}`,
         ...row.map(({ type, data }) =>
-          style.paint('dim', `    ${clean(type)} ${clean(JSON.stringify(data)).slice(0, DATA_SHOWN_MAX)}`),
+          style.paint(
+            'dim',
+            `    ${clean(type)} ${clean(JSON.stringify(data)).slice(0, DATA_SHOWN_MAX)}`,
+          ),
         ),
       ]),
     ]),
@@ -169,7 +224,10 @@ async function fuzz(file: string | undefined, flags: Parsed, surface: Surface, j
   return hasPassed ? 0 : 1;
 }
 
-/** `skein flow replay`: runs the fleet or the agents in `file` on the flow's recorded messages, and reports results that differ. */
+/**
+ * `skein flow replay`: runs the fleet or the agents in `file` on the flow's recorded messages, and
+ * reports results that differ.
+ */
 async function replay(
   { name, isOfFleet }: { readonly name: string; readonly isOfFleet: boolean },
   home: string,
@@ -186,39 +244,64 @@ async function replay(
       next: example,
     });
   }
-  const { exportedAgents, isSystemAgent, replayFlow } = await import('../../../features/fleet/engine/index.ts');
+  const { exportedAgents, isSystemAgent, replayFlow } =
+    await import('../../../features/fleet/engine/index.ts');
   const exported = await loadModule(file, example, async () =>
     isOfFleet
       ? (await import('../fleet/load.ts')).importModule(file, surface.cwd)
-      : ((await import(pathToFileURL(resolve(surface.cwd, file)).href)) as Readonly<Record<string, unknown>>),
+      : ((await import(pathToFileURL(resolve(surface.cwd, file)).href)) as Readonly<
+          Record<string, unknown>
+        >),
   );
   // A compiler that targets CommonJS puts the default export under `default.default`.
   const nested = (exported['default'] as typeof exported | null | undefined)?.['default'];
   const fleets = [exported['default'], nested, ...Object.values(exported)].filter(isFleet);
   const fleet = fleets.find((one) => one.name === name);
-  const agents = fleet?.agents.filter(({ plan }) => !isSystemAgent(plan.name)) ?? exportedAgents(exported);
+  const agents =
+    fleet?.agents.filter(({ plan }) => !isSystemAgent(plan.name)) ?? exportedAgents(exported);
   if (agents.length === 0 && fleets.length > 0) {
-    throw new ProblemError({ kind: 'usage', what: `${file} exports the fleet ${fleets[0]!.name}, not ${name}`, next: example });
+    throw new ProblemError({
+      kind: 'usage',
+      what: `${file} exports the fleet ${fleets[0]!.name}, not ${name}`,
+      next: example,
+    });
   }
   const chosen = unwrap(chosenAgents(agents, file, flags, example));
   // `--next` runs every message through its agent's canary version.
   const next = flags.on('next');
-  const range = { from: flags.number('from') ?? 0, to: flags.number('to') ?? Number.MAX_SAFE_INTEGER };
-  if (range.from > range.to) throw new ProblemError({ kind: 'usage', what: '--from is later than --to', next: example });
-  const replayAgents = isOfFleet ? (await import('../../../features/fleet/replay.ts')).replayAgents : replayFlow;
+  const range = {
+    from: flags.number('from') ?? 0,
+    to: flags.number('to') ?? Number.MAX_SAFE_INTEGER,
+  };
+  if (range.from > range.to) {
+    throw new ProblemError({ kind: 'usage', what: '--from is later than --to', next: example });
+  }
+  const replayAgents = isOfFleet
+    ? (await import('../../../features/fleet/replay.ts')).replayAgents
+    : replayFlow;
   const options = { home, canary: next, ...range };
   const agent = flags.text('agent');
   const replaying =
-    fleet?.replay(agent === null ? options : { ...options, agent }) ?? replayAgents({ ...options, name, agents: chosen });
+    fleet?.replay(agent === null ? options : { ...options, agent }) ??
+    replayAgents({ ...options, name, agents: chosen });
   const result = await replaying.catch((error: unknown) => {
     // Recognized by its code, because the fleet may come from another copy of this package.
     const { code, message } = error as Error & { readonly code?: string };
-    throw code === 'busy' ? new ProblemError({ kind: 'refused', what: message, next: flags.commandLine() }) : error;
+    throw code === 'busy'
+      ? new ProblemError({ kind: 'refused', what: message, next: flags.commandLine() })
+      : error;
   });
   const { messages, missing, first, prunedBefore, failing = [] } = result;
-  // `failing` lists the unfinished messages that would fail. `result.differing` includes them, but they are reported separately.
+  // `failing` lists the unfinished messages that would fail. `result.differing` includes them, but
+  // they are reported separately.
   const differing = result.differing - failing.length;
-  const document = { schema: 'skein.flow-replay.v1', flow: name, agents: chosen.map(({ plan }) => plan.name), next, ...result };
+  const document = {
+    schema: 'skein.flow-replay.v1',
+    flow: name,
+    agents: chosen.map(({ plan }) => plan.name),
+    next,
+    ...result,
+  };
   emit(surface, json, document, (style) => [
     `${style.paint(differing === 0 ? 'strong' : 'alarm', name)}  ${plural(messages, 'message')} replayed: ${differing === 0 ? 'outputs and state are identical' : `${differing} had a different result`}`,
     ...(first === null
@@ -229,10 +312,17 @@ async function replay(
           `  replayed  ${clean(first.actual)}`,
         ]),
     ...failing.map(({ agent: handler, message, error }) =>
-      style.paint('alarm', clean(`  the open message ${message} of ${handler} would fail: ${error}`)),
+      style.paint(
+        'alarm',
+        clean(`  the open message ${message} of ${handler} would fail: ${error}`),
+      ),
     ),
-    ...(missing === 0 ? [] : [style.paint('dim', `  ${plural(missing, 'message')} skipped: too old for the journal`)]),
-    ...(prunedBefore === undefined ? [] : [style.paint('dim', `  history before ${iso(prunedBefore)} was pruned`)]),
+    ...(missing === 0
+      ? []
+      : [style.paint('dim', `  ${plural(missing, 'message')} skipped: too old for the journal`)]),
+    ...(prunedBefore === undefined
+      ? []
+      : [style.paint('dim', `  history before ${iso(prunedBefore)} was pruned`)]),
   ]);
   return result.differing === 0 ? 0 : 1;
 }
@@ -249,14 +339,17 @@ const sum = (
 ): number => agents.reduce((all, agent) => all + agent[what], 0);
 
 /**
- * Returns the version without its hash, such as `2` for the edition `2 a1b2c3d4`. The hash only distinguishes different source
- * code under the same version.
+ * Returns the version without its hash, such as `2` for the edition `2 a1b2c3d4`. The hash only
+ * distinguishes different source code under the same version.
  */
 function versionLabel({ edition }: Release): string {
   return edition.slice(0, edition.lastIndexOf(' '));
 }
 
-/** Describes a canary's results. `next` has the message counts of the canary, and `now` those of the stable version. */
+/**
+ * Describes a canary's results. `next` has the message counts of the canary, and `now` those of the
+ * stable version.
+ */
 function formatCanaryState({ state, share, next, now, why }: Release): string {
   const formatCounts = ({ tried, failed, late }: Release['now']): string =>
     `${formatCount(tried)} attempted, ${formatCount(failed)} failed, ${formatCount(late)} late`;
@@ -271,9 +364,18 @@ function formatFlowState(flow: LocatedFlow, style: Style): string {
 }
 
 /** Right-aligns the columns from `from` up to, but not including, `to`. */
-function alignRight(rows: readonly (readonly Cell[])[], from: number, to: number): readonly (readonly Cell[])[] {
-  const width = (column: number): number => Math.max(...rows.map((row) => row[column]!.text.length));
-  return rows.map((row) => row.map((cell, i) => (i >= from && i < to ? { ...cell, text: cell.text.padStart(width(i)) } : cell)));
+function alignRight(
+  rows: readonly (readonly Cell[])[],
+  from: number,
+  to: number,
+): readonly (readonly Cell[])[] {
+  const width = (column: number): number =>
+    Math.max(...rows.map((row) => row[column]!.text.length));
+  return rows.map((row) =>
+    row.map((cell, i) =>
+      i >= from && i < to ? { ...cell, text: cell.text.padStart(width(i)) } : cell,
+    ),
+  );
 }
 
 function statisticsRow(
@@ -291,35 +393,68 @@ function statisticsRow(
     { text: formatCount(sum(agents, 'done')) },
     {
       text: formatCount(
-        held + sum(agents, 'waiting') + sum(agents, 'running') + sum(agents, 'suspended') + sum(agents, 'awaitingApproval'),
+        held +
+          sum(agents, 'waiting') +
+          sum(agents, 'running') +
+          sum(agents, 'suspended') +
+          sum(agents, 'awaitingApproval'),
       ),
       tone: 'dim',
     },
     { text: formatCount(failed), tone: 'dim' },
     { text: formatCount(dead), tone: dead > 0 ? 'alarm' : 'dim' },
-    { text: time.p95 === null ? '-' : `${formatDuration(time.p95)}${target}`, tone: isLate ? 'alarm' : 'dim' },
+    {
+      text: time.p95 === null ? '-' : `${formatDuration(time.p95)}${target}`,
+      tone: isLate ? 'alarm' : 'dim',
+    },
   ];
 }
 
-const COLUMN_HEADINGS = ['done', 'open', 'failed attempts', 'dead letters', 'p95'].map((text): Cell => ({ text, tone: 'dim' }));
+const COLUMN_HEADINGS = ['done', 'open', 'failed attempts', 'dead letters', 'p95'].map(
+  (text): Cell => ({ text, tone: 'dim' }),
+);
 
-function listText(flows: readonly FlowSnapshot[], unreadable: readonly string[], home: string, style: Style): string[] {
+function listText(
+  flows: readonly FlowSnapshot[],
+  unreadable: readonly string[],
+  home: string,
+  style: Style,
+): string[] {
   const lines = unreadable.map((line) => style.paint('alarm', clean(line)));
   if (flows.length === 0) {
-    return [...lines, `there are no flows in ${home}`, `${style.paint('dim', 'next:')}  skein flow --home DIR`];
+    return [
+      ...lines,
+      `there are no flows in ${home}`,
+      `${style.paint('dim', 'next:')}  skein flow --home DIR`,
+    ];
   }
-  return [...lines, ...flowTable(flows, style), '', `${style.paint('dim', 'next:')}  skein flow show ${flows[0]!.name}`];
+  return [
+    ...lines,
+    ...flowTable(flows, style),
+    '',
+    `${style.paint('dim', 'next:')}  skein flow show ${flows[0]!.name}`,
+  ];
 }
 
-/** Renders a table with a row per flow. `fleets` names the flows that are fleets, which the heading counts separately. */
-export function flowTable(flows: readonly FlowSnapshot[], style: Style, fleets: readonly string[] = []): string[] {
+/**
+ * Renders a table with a row per flow. `fleets` names the flows that are fleets, which the heading
+ * counts separately.
+ */
+export function flowTable(
+  flows: readonly FlowSnapshot[],
+  style: Style,
+  fleets: readonly string[] = [],
+): string[] {
   const rows = flows.map((flow): Cell[] => {
     const { agents, whole, heldToolCalls = 0, heldOutputs = 0 } = flow.status;
     const dead = Object.values(flow.letters).reduce((all, one) => all + one, 0);
     const versions = agents.flatMap(({ name, release }) =>
       release?.state === 'trying' ? [`${name} ${versionLabel(release)}: ${release.share} %`] : [],
     );
-    const state = runsOn(flow) === null ? `as of ${iso(flow.asOf).slice(0, 16).replace('T', ' ')}` : (flow.halt ?? 'running');
+    const state =
+      runsOn(flow) === null
+        ? `as of ${iso(flow.asOf).slice(0, 16).replace('T', ' ')}`
+        : (flow.halt ?? 'running');
     return [
       ...statisticsRow(flow.name, agents, dead, whole, heldToolCalls + heldOutputs),
       { text: state, tone: runsOn(flow) === null ? 'dim' : flow.halt === null ? 'plain' : 'alarm' },
@@ -330,28 +465,48 @@ export function flowTable(flows: readonly FlowSnapshot[], style: Style, fleets: 
     [fleets.length, 'fleet'],
     [flows.length - fleets.length, 'flow'],
   ] as const;
-  const title = kinds.flatMap(([number, kind]) => (number === 0 ? [] : [plural(number, kind)])).join(', ');
-  const head = [{ text: title, tone: 'dim' } as const, ...COLUMN_HEADINGS, { text: '' }, { text: '' }];
+  const title = kinds
+    .flatMap(([number, kind]) => (number === 0 ? [] : [plural(number, kind)]))
+    .join(', ');
+  const head = [
+    { text: title, tone: 'dim' } as const,
+    ...COLUMN_HEADINGS,
+    { text: '' },
+    { text: '' },
+  ];
   return table(style, alignRight([head, ...rows], 1, 6), [7], 0);
 }
 
 export function agentTable({ status: { agents }, letters }: FlowSnapshot, style: Style): string[] {
-  const rows = agents.map((agent) => statisticsRow(agent.name, [agent], letters[agent.name] ?? 0, agent));
+  const rows = agents.map((agent) =>
+    statisticsRow(agent.name, [agent], letters[agent.name] ?? 0, agent),
+  );
   // Skein's own agents and removed agents have dead letters too, and the fleet's total counts them.
-  const unlisted = Object.entries(letters).filter(([name]) => !agents.some((agent) => agent.name === name));
+  const unlisted = Object.entries(letters).filter(
+    ([name]) => !agents.some((agent) => agent.name === name),
+  );
   const otherLetters = unlisted.reduce((total, [, count]) => total + count, 0);
-  if (otherLetters > 0) rows.push(statisticsRow('(others)', [], otherLetters, { p95: null, slo: null }));
+  if (otherLetters > 0) {
+    rows.push(statisticsRow('(others)', [], otherLetters, { p95: null, slo: null }));
+  }
   const head = [{ text: plural(agents.length, 'agent'), tone: 'dim' } as const, ...COLUMN_HEADINGS];
   return table(style, alignRight([head, ...rows], 1, 6), []);
 }
 
 function flowText(flow: FlowSnapshot, style: Style): string[] {
   const { agents, whole } = flow.status;
-  const attention = flowAttention(flow).map(({ what, next }) => style.paint('alarm', clean(`  ${what} (${next})`)));
+  const attention = flowAttention(flow).map(({ what, next }) =>
+    style.paint('alarm', clean(`  ${what} (${next})`)),
+  );
   const releases = agents.flatMap(({ name, release }) => {
     if (release === null) return [];
     // The glyphs are named after the task states of a run, and are only shapes here.
-    const mark = release.state === 'rolled-back' ? 'refused' : release.state === 'promoted' ? 'landed' : 'working';
+    const mark =
+      release.state === 'rolled-back'
+        ? 'refused'
+        : release.state === 'promoted'
+          ? 'landed'
+          : 'working';
     const tone = release.state === 'rolled-back' ? 'alarm' : 'plain';
     return [
       `  ${style.paint(tone, `${symbol(style, mark)} ${clean(name)} version ${clean(versionLabel(release))}`)}  ${release.state === 'trying' ? 'canary' : release.state} since ${iso(release.since)}`,
@@ -361,7 +516,9 @@ function flowText(flow: FlowSnapshot, style: Style): string[] {
   const canaryAgent = agents.find(({ release }) => release?.state === 'trying');
   const dead = Object.keys(flow.letters).length > 0;
   const next = [
-    ...(canaryAgent === undefined ? [] : [`skein flow promote ${flow.name} ${canaryAgent.name} (or rollback)`]),
+    ...(canaryAgent === undefined
+      ? []
+      : [`skein flow promote ${flow.name} ${canaryAgent.name} (or rollback)`]),
     ...(dead ? [`skein dlq --run flow/${flow.name}`] : []),
   ];
   return [
@@ -378,6 +535,8 @@ function flowText(flow: FlowSnapshot, style: Style): string[] {
     ...agentTable(flow, style),
     ...(attention.length === 0 ? [] : ['', ...attention]),
     ...(releases.length === 0 ? [] : ['', ...releases]),
-    ...(next.length === 0 ? [] : ['', ...next.map((line) => `${style.paint('dim', 'next:')}  ${line}`)]),
+    ...(next.length === 0
+      ? []
+      : ['', ...next.map((line) => `${style.paint('dim', 'next:')}  ${line}`)]),
   ];
 }

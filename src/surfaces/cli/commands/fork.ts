@@ -1,5 +1,6 @@
 /**
- * `skein fork`: creates a new run from the state of another run at one of its ledger entries. The original run is not changed.
+ * `skein fork`: creates a new run from the state of another run at one of its ledger entries. The
+ * original run is not changed.
  */
 import { plural } from '../../../core/kernel/plural.ts';
 import { chosenRun } from '../../../operations/run-names.ts';

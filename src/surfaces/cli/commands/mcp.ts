@@ -1,4 +1,7 @@
-/** `skein mcp`: serves Skein's commands, and a fleet's contracts, as MCP tools until the client disconnects. */
+/**
+ * `skein mcp`: serves Skein's commands, and a fleet's contracts, as MCP tools until the client
+ * disconnects.
+ */
 import { attemptSocket } from '../../../features/runs/agents/context/attempt-memory.ts';
 import type { Problem } from '../../../platform/index.ts';
 import { serveMcp } from '../../mcp/index.ts';
@@ -11,15 +14,19 @@ import { exposedFleet } from '../exposed-fleet.ts';
 
 export async function mcpCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const runFlags = flags.on('run') ? runFlagArguments(flags) : null;
-  // A project's own MCP configuration may start this command inside the clone of a run's attempt. If so, find that attempt's
-  // socket.
+  // A project's own MCP configuration may start this command inside the clone of a run's attempt.
+  // If so, find that attempt's socket.
   const socket = isHomeNamed(flags, surface) ? null : attemptSocket(surface.env, surface.cwd);
   const exposed = await exposedFleet('mcp', flags, surface);
   if (!exposed.ok) return refuse(surface, exposed.problem);
   const { client: fleet, env } = exposed.value ?? {};
   const server = await serveMcp({
     surface,
-    location: { ...locationFromFlags(flags, surface), hasRuns: true, cluster: clusterSettings(flags, surface) },
+    location: {
+      ...locationFromFlags(flags, surface),
+      hasRuns: true,
+      cluster: clusterSettings(flags, surface),
+    },
     runFlags,
     attempt: socket,
     fleet,
@@ -35,8 +42,13 @@ export async function mcpCommand(flags: Parsed, surface: Surface): Promise<ExitC
   return 0;
 }
 
-/** Reports a problem. An MCP client shows only stderr, so the readable text is written there even when the output is JSON. */
+/**
+ * Reports a problem. An MCP client shows only stderr, so the readable text is written there even
+ * when the output is JSON.
+ */
 function refuse(surface: Surface, problem: Problem): ExitCode {
-  if (wantsJson(surface, false)) fail({ ...surface, stderr: { ...surface.stderr, isTTY: false } }, true, problem);
+  if (wantsJson(surface, false)) {
+    fail({ ...surface, stderr: { ...surface.stderr, isTTY: false } }, true, problem);
+  }
   return fail(surface, false, problem);
 }

@@ -1,4 +1,7 @@
-/** `skein models serve`: load-balances the user's model servers behind one address, until a signal stops it. */
+/**
+ * `skein models serve`: load-balances the user's model servers behind one address, until a signal
+ * stops it.
+ */
 import { plural } from '../../../core/kernel/plural.ts';
 import type { ModelServers, ModelsOptions } from '../../../features/models/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
@@ -15,9 +18,12 @@ const SERVERS_MAX = 64; // each gets a health check every five seconds
 const REPAINT_MS = 1_000;
 
 export async function modelsCommand(flags: Parsed, surface: Surface): Promise<Reply> {
-  const usageError = (what: string, next = EXAMPLE): Error => new ProblemError({ kind: 'usage', what, next });
+  const usageError = (what: string, next = EXAMPLE): Error =>
+    new ProblemError({ kind: 'usage', what, next });
   const [what = 'nothing', ...addresses] = flags.words;
-  if (what !== 'serve') throw usageError(`expected "serve" and the URLs of your model servers, got ${what}`);
+  if (what !== 'serve') {
+    throw usageError(`expected "serve" and the URLs of your model servers, got ${what}`);
+  }
   if (addresses.length === 0 || addresses.length > SERVERS_MAX) {
     throw usageError(`serve needs the URLs of 1 to ${SERVERS_MAX} model servers`);
   }
@@ -27,7 +33,8 @@ export async function modelsCommand(flags: Parsed, surface: Surface): Promise<Re
     if (url === null || !['http:', 'https:'].includes(url.protocol)) {
       throw usageError(`invalid model server URL "${address}": expected http:// or https://`);
     }
-    // Server URLs are printed, so they must not hold secrets. The API key is sent with each request instead.
+    // Server URLs are printed, so they must not hold secrets. The API key is sent with each request
+    // instead.
     if (url.username !== '' || url.password !== '' || url.search !== '') {
       throw usageError(
         'a model server URL must not contain credentials or a query string',
@@ -53,11 +60,17 @@ export async function modelsCommand(flags: Parsed, surface: Surface): Promise<Re
   const style = streamStyle(surface, surface.stderr);
   if (surface.stderr.isTTY) {
     const exposureWarning =
-      host === LOOPBACK ? [] : [style.paint('alarm', 'anyone who can reach this address can use your model servers')];
+      host === LOOPBACK
+        ? []
+        : [style.paint('alarm', 'anyone who can reach this address can use your model servers')];
     const use = `SKEIN_MODEL_BASE_URL=${url} skein run --agent model:openai-compatible/NAME, or OPENAI_BASE_URL`;
-    surface.stderr.write(`${[style.paint('strong', url), style.paint('dim', use), ...exposureWarning].join('\n')}\n`);
+    surface.stderr.write(
+      `${[style.paint('strong', url), style.paint('dim', use), ...exposureWarning].join('\n')}\n`,
+    );
   } else {
-    surface.stderr.write(`${JSON.stringify({ schema: 'skein.models-up.v1', url, pid: process.pid })}\n`);
+    surface.stderr.write(
+      `${JSON.stringify({ schema: 'skein.models-up.v1', url, pid: process.pid })}\n`,
+    );
   }
 
   const painter = new Painter((text) => surface.stderr.write(text));
@@ -76,15 +89,24 @@ export async function modelsCommand(flags: Parsed, surface: Surface): Promise<Re
   const all = models.servers();
   const sums = sumServerCounters(models);
   await models.close();
-  const document = { schema: 'skein.models.v1', url, ...sums, refused: models.refused(), servers: all };
+  const document = {
+    schema: 'skein.models.v1',
+    url,
+    ...sums,
+    refused: models.refused(),
+    servers: all,
+  };
   return { document, text: (outputStyle) => [modelsLine(models, outputStyle)] };
 }
 
 /**
- * Reads `--kv-budget` and `--weight`, which control when a request is admitted to a server. The budget is the number of tokens
- * that may be reserved in a server's KV (attention) cache.
+ * Reads `--kv-budget` and `--weight`, which control when a request is admitted to a server. The
+ * budget is the number of tokens that may be reserved in a server's KV (attention) cache.
  */
-function readAdmissionOptions(flags: Parsed, servers: number): Outcome<Pick<ModelsOptions, 'kvBudget' | 'weights'>> {
+function readAdmissionOptions(
+  flags: Parsed,
+  servers: number,
+): Outcome<Pick<ModelsOptions, 'kvBudget' | 'weights'>> {
   const budgets = flags.values<number | 'auto'>('kv-budget');
   if (budgets.length === 0) return { ok: true, value: {} };
   if (budgets.length !== 1 && budgets.length !== servers) {
@@ -107,22 +129,36 @@ function nextSignal(surface: Surface): Promise<void> {
 }
 
 /**
- * The counters of all servers. `gone` counts the requests that found a server unreachable, and `uncounted` the responses without
- * token counts.
+ * The counters of all servers. `gone` counts the requests that found a server unreachable, and
+ * `uncounted` the responses without token counts.
  */
-type Totals = Record<'done' | 'failed' | 'gone' | 'promptTokens' | 'cachedTokens' | 'expectedTokens' | 'uncounted', number>;
+type Totals = Record<
+  'done' | 'failed' | 'gone' | 'promptTokens' | 'cachedTokens' | 'expectedTokens' | 'uncounted',
+  number
+>;
 
 function sumServerCounters(models: ModelServers): Totals {
-  const sums: Totals = { done: 0, failed: 0, gone: 0, promptTokens: 0, cachedTokens: 0, expectedTokens: 0, uncounted: 0 };
-  for (const server of models.servers()) for (const name of Object.keys(sums) as (keyof Totals)[]) sums[name] += server[name];
+  const sums: Totals = {
+    done: 0,
+    failed: 0,
+    gone: 0,
+    promptTokens: 0,
+    cachedTokens: 0,
+    expectedTokens: 0,
+    uncounted: 0,
+  };
+  for (const server of models.servers()) {
+    for (const name of Object.keys(sums) as (keyof Totals)[]) sums[name] += server[name];
+  }
   return sums;
 }
 
 const formatCount = (count: number): string => count.toLocaleString('en');
 
 /**
- * A one-line summary of the servers' health, load and prompt caching. `cachedTokens` is what the servers reported as cached.
- * `expectedTokens` is an estimate for the responses that did not report it.
+ * A one-line summary of the servers' health, load and prompt caching. `cachedTokens` is what the
+ * servers reported as cached. `expectedTokens` is an estimate for the responses that did not report
+ * it.
  */
 export function modelsLine(models: ModelServers, style: Style): string {
   const servers = models.servers();
@@ -131,18 +167,30 @@ export function modelsLine(models: ModelServers, style: Style): string {
   const running = servers.reduce((all, each) => all + each.running, 0);
   const saved = cachedTokens + expectedTokens;
   const share = `${Math.round((saved * 100) / promptTokens)} %${cachedTokens === 0 ? ', estimated' : ''}`;
-  const tokens = (name: 'kvBudget' | 'kvReserved'): number => servers.reduce((all, each) => all + (each[name] ?? 0), 0);
+  const tokens = (name: 'kvBudget' | 'kvReserved'): number =>
+    servers.reduce((all, each) => all + (each[name] ?? 0), 0);
   const parts = [
     `${servers.length - down.length}/${servers.length} servers`,
     `${running} running`,
     models.waiting() > 0 ? `${models.waiting()} waiting` : '',
-    tokens('kvBudget') > 0 ? `${formatCount(tokens('kvReserved'))} of ${formatCount(tokens('kvBudget'))} KV tokens reserved` : '',
+    tokens('kvBudget') > 0
+      ? `${formatCount(tokens('kvReserved'))} of ${formatCount(tokens('kvBudget'))} KV tokens reserved`
+      : '',
     `${done} answered`,
-    promptTokens > 0 ? `${formatCount(saved)} of ${formatCount(promptTokens)} prompt tokens were cached (${share})` : '',
+    promptTokens > 0
+      ? `${formatCount(saved)} of ${formatCount(promptTokens)} prompt tokens were cached (${share})`
+      : '',
     uncounted > 0 ? `${plural(uncounted, 'response')} without token counts` : '',
   ].filter((part) => part !== '');
   const line = clip(style, parts.join('  '), style.width);
   if (down.length === 0) return line;
-  const downNotice = clip(style, `${symbol(style, 'open')} ${down.map(({ server }) => server).join(', ')} down  `, style.width);
-  return style.paint('alarm', downNotice) + clip(style, parts.join('  '), Math.max(0, style.width - downNotice.length));
+  const downNotice = clip(
+    style,
+    `${symbol(style, 'open')} ${down.map(({ server }) => server).join(', ')} down  `,
+    style.width,
+  );
+  return (
+    style.paint('alarm', downNotice) +
+    clip(style, parts.join('  '), Math.max(0, style.width - downNotice.length))
+  );
 }

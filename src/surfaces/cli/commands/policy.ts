@@ -1,7 +1,7 @@
 /**
- * `skein policy`: checks, tests, activates and explains Cedar authorization policies, and grants capabilities. The source
- * policies are in the repository's `policy` folder. The active policy is stored in `.skein/policy`, and changing it needs the
- * signatures of two reviewers.
+ * `skein policy`: checks, tests, activates and explains Cedar authorization policies, and grants
+ * capabilities. The source policies are in the repository's `policy` folder. The active policy is
+ * stored in `.skein/policy`, and changing it needs the signatures of two reviewers.
  *
  * - A *capability* here is a signed, expiring grant of certain actions on certain resources.
  * - A *guardrail pack* is a named set of rules. Its owner must review it regularly.
@@ -31,11 +31,20 @@ import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surfa
 import { clean, type Style } from '../../shared/terminal.ts';
 import { operate } from '../deployment.ts';
 
-const SUBCOMMANDS = ['check', 'test', 'shadow', 'activate', 'rollback', 'explain', 'grant', 'accept'];
+const SUBCOMMANDS = [
+  'check',
+  'test',
+  'shadow',
+  'activate',
+  'rollback',
+  'explain',
+  'grant',
+  'accept',
+];
 
 /**
- * `folder` has the source policies. Two fields are inherited: `files` locates the active policy, and `share()` uploads changes to
- * the cluster, if there is one.
+ * `folder` has the source policies. Two fields are inherited: `files` locates the active policy,
+ * and `share()` uploads changes to the cluster, if there is one.
  */
 interface PolicyContext extends StoredPolicy {
   readonly folder: string;
@@ -45,7 +54,8 @@ interface PolicyContext extends StoredPolicy {
 }
 
 /** Loaded on demand, because no other command needs the Cedar engine. */
-const loadPlatform = (): Promise<typeof import('../../../platform/index.ts')> => import('../../../platform/index.ts');
+const loadPlatform = (): Promise<typeof import('../../../platform/index.ts')> =>
+  import('../../../platform/index.ts');
 
 export async function policyCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
@@ -56,7 +66,8 @@ export async function policyCommand(flags: Parsed, surface: Surface): Promise<Ex
   }
   // Some subcommands use the local state directory even in a cluster:
   // - `check` and `test` need no stored state.
-  // - `shadow` reads recorded decisions, which stay on the node that made them. So does `explain` for an effect or a message.
+  // - `shadow` reads recorded decisions, which stay on the node that made them. So does `explain`
+  //   for an effect or a message.
   const isLocal =
     ['check', 'test', 'shadow'].includes(subcommand) ||
     (subcommand === 'explain' && /^(?:effect|message)\//.test(argument ?? ''));
@@ -69,13 +80,20 @@ export async function policyCommand(flags: Parsed, surface: Surface): Promise<Ex
       { reach: isLocal ? 'directory' : 'database', subject: null, create },
       async (deployment) => {
         const { home } = deployment;
-        const clusterProject = home !== null && isHomeNamed(flags, surface) ? dirname(home) : findProjectRoot(surface.cwd);
-        const project = deployment.kind === 'directory' ? (await deployment.runs()).repository : clusterProject;
+        const clusterProject =
+          home !== null && isHomeNamed(flags, surface)
+            ? dirname(home)
+            : findProjectRoot(surface.cwd);
+        const project =
+          deployment.kind === 'directory' ? (await deployment.runs()).repository : clusterProject;
         const folder = resolve(
           surface.cwd,
           subcommand === 'explain' || argument === undefined ? join(project, 'policy') : argument,
         );
-        return deployment.withPolicy((stored) => run({ ...stored, folder, json, flags, surface }, subcommand, argument), create);
+        return deployment.withPolicy(
+          (stored) => run({ ...stored, folder, json, flags, surface }, subcommand, argument),
+          create,
+        );
       },
     );
   } catch (error) {
@@ -84,12 +102,18 @@ export async function policyCommand(flags: Parsed, surface: Surface): Promise<Ex
   }
 }
 
-function run(context: PolicyContext, subcommand: string, argument: string | undefined): Promise<ExitCode> {
+function run(
+  context: PolicyContext,
+  subcommand: string,
+  argument: string | undefined,
+): Promise<ExitCode> {
   if (subcommand === 'check') return check(context);
   if (subcommand === 'test') return test(context);
   if (subcommand === 'shadow') return shadow(context);
   if (subcommand === 'explain') return explain(context, argument);
-  if (subcommand === 'grant' || subcommand === 'accept') return grantOrAccept(context, subcommand, argument);
+  if (subcommand === 'grant' || subcommand === 'accept') {
+    return grantOrAccept(context, subcommand, argument);
+  }
   return activateOrRollBack(context, subcommand);
 }
 
@@ -102,7 +126,11 @@ async function check({ folder, json, surface }: PolicyContext): Promise<ExitCode
     schema: 'skein.policy-check.v1',
     policy: set.hash,
     policies: set.index.policies.map(({ id, effect }) => ({ id, effect })),
-    packs: set.packs.map(({ name, owner, reviewCadenceDays }) => ({ name, owner, reviewCadenceDays })),
+    packs: set.packs.map(({ name, owner, reviewCadenceDays }) => ({
+      name,
+      owner,
+      reviewCadenceDays,
+    })),
     limits: set.limits.length,
     contracts: set.contracts.map(({ type, hash }) => ({ type, hash })),
     cases: cases.length,
@@ -111,7 +139,8 @@ async function check({ folder, json, surface }: PolicyContext): Promise<ExitCode
   emit(surface, json, document, (style) => [
     `${style.paint('strong', `policy ${shortHash(set.hash)}`)}  ${plural(set.index.policies.length, 'policy', 'policies')}, ${plural(set.limits.length, 'limit', 'limits')}, ${set.contracts.length === 0 ? '' : `${plural(set.contracts.length, 'contract')}, `}${plural(cases.length, 'case')}: parsed, valid, compiled`,
     ...set.packs.map(
-      (pack) => `  ${clean(pack.name)}  ${clean(pack.owner)}, reviewed every ${plural(pack.reviewCadenceDays, 'day', 'days')}`,
+      (pack) =>
+        `  ${clean(pack.name)}  ${clean(pack.owner)}, reviewed every ${plural(pack.reviewCadenceDays, 'day', 'days')}`,
     ),
     ...notes.map((note) => style.paint('dim', note)),
   ]);
@@ -126,7 +155,12 @@ async function test({ folder, json, flags, surface }: PolicyContext): Promise<Ex
   emit(
     surface,
     json,
-    { schema: 'skein.policy-test.v1', policy: loaded.set.hash, coverageMin: COVERAGE_MIN, ...report },
+    {
+      schema: 'skein.policy-test.v1',
+      policy: loaded.set.hash,
+      coverageMin: COVERAGE_MIN,
+      ...report,
+    },
     (style) => [
       ...report.failed.map(
         ({ file, name, expected, got, policies }) =>
@@ -137,29 +171,43 @@ async function test({ folder, json, flags, surface }: PolicyContext): Promise<Ex
         covered ? 'dim' : 'alarm',
         `${report.coverage} % of ${plural(report.policies, 'policy', 'policies')} covered (minimum: ${COVERAGE_MIN} %)`,
       ),
-      ...(covered && !flags.on('coverage') ? [] : report.unreached.map((id) => `  no test case covers ${clean(id)}`)),
+      ...(covered && !flags.on('coverage')
+        ? []
+        : report.unreached.map((id) => `  no test case covers ${clean(id)}`)),
     ],
   );
   return report.failed.length === 0 && covered ? 0 : 1;
 }
 
-/** Evaluates recorded decisions again under the source policies, and lists those that would change. */
+/**
+ * Evaluates recorded decisions again under the source policies, and lists those that would change.
+ */
 async function shadow({ files, folder, json, flags, surface }: PolicyContext): Promise<ExitCode> {
   const { loadPolicy, shadowPolicy } = await loadPlatform();
   const loaded = unwrap(await loadPolicy(folder, surface.now()));
   const report = shadowPolicy(loaded, files, flags.number('last') ?? undefined);
-  emit(surface, json, { schema: 'skein.policy-shadow.v1', policy: loaded.set.hash, ...report }, (style) => [
-    ...(report.replayed === 0 ? ['there are no recorded decisions to replay yet: start a run first'] : []),
-    `${style.paint('strong', `${report.changed} of ${plural(report.replayed, 'recorded decision', 'recorded decisions')}`)} would change`,
-    ...report.differences.map(
-      ({ name, principal, before, after, policies }) =>
-        `  ${clean(name)} by ${clean(principal)}: ${clean(before)} -> ${clean(after)}${policies.length > 0 ? ` (${clean(policies.join(', '))})` : ''}`,
-    ),
-  ]);
+  emit(
+    surface,
+    json,
+    { schema: 'skein.policy-shadow.v1', policy: loaded.set.hash, ...report },
+    (style) => [
+      ...(report.replayed === 0
+        ? ['there are no recorded decisions to replay yet: start a run first']
+        : []),
+      `${style.paint('strong', `${report.changed} of ${plural(report.replayed, 'recorded decision', 'recorded decisions')}`)} would change`,
+      ...report.differences.map(
+        ({ name, principal, before, after, policies }) =>
+          `  ${clean(name)} by ${clean(principal)}: ${clean(before)} -> ${clean(after)}${policies.length > 0 ? ` (${clean(policies.join(', '))})` : ''}`,
+      ),
+    ],
+  );
   return 0;
 }
 
-/** Adds one reviewer's signature to an activation or a rollback. Exits with 3 while more signatures are needed. */
+/**
+ * Adds one reviewer's signature to an activation or a rollback. Exits with 3 while more signatures
+ * are needed.
+ */
 async function activateOrRollBack(
   { files, share, folder, json, flags, surface }: PolicyContext,
   subcommand: string,
@@ -190,30 +238,38 @@ async function activateOrRollBack(
   const shareProblem = await share();
   if (shareProblem !== null) throw new ProblemError(shareProblem);
   const { policy, previous, active, signed, needed, evidence } = report.value;
-  emit(surface, json, { schema: 'skein.policy-change.v1', change: subcommand, ...report.value, notes }, (style) => [
-    active
-      ? `${style.paint('strong', `policy ${shortHash(policy)}`)} is active${previous === null ? '' : `, replacing ${shortHash(previous)}`}`
-      : `${style.paint('strong', `policy ${shortHash(policy)}`)} is proposed: ${signed.length} of ${needed} signatures`,
-    `signed by ${clean(signed.join(', '))}`,
-    ...notes.map((note) => style.paint('conflict', clean(note))),
-    ...(evidence === null
-      ? []
-      : [
-          `${evidence.requestsCompared} random requests matched the Cedar engine, ${plural(evidence.cases, 'case')}, ${evidence.coverage} % coverage, ${evidence.decisionsChanged} of ${evidence.decisionsReplayed} recorded decisions changed`,
-        ]),
-    ...(evidence === null || evidence.contractsChanged === 0
-      ? []
-      : [
-          `${plural(evidence.contractsChanged, 'contract')} new or changed: ${evidence.messagesExchanged} messages were exchanged between the old and new versions in simulation`,
-        ]),
-    ...(active ? [] : [`${style.paint('dim', 'next:')}  another reviewer runs skein policy activate --key`]),
-  ]);
+  emit(
+    surface,
+    json,
+    { schema: 'skein.policy-change.v1', change: subcommand, ...report.value, notes },
+    (style) => [
+      active
+        ? `${style.paint('strong', `policy ${shortHash(policy)}`)} is active${previous === null ? '' : `, replacing ${shortHash(previous)}`}`
+        : `${style.paint('strong', `policy ${shortHash(policy)}`)} is proposed: ${signed.length} of ${needed} signatures`,
+      `signed by ${clean(signed.join(', '))}`,
+      ...notes.map((note) => style.paint('conflict', clean(note))),
+      ...(evidence === null
+        ? []
+        : [
+            `${evidence.requestsCompared} random requests matched the Cedar engine, ${plural(evidence.cases, 'case')}, ${evidence.coverage} % coverage, ${evidence.decisionsChanged} of ${evidence.decisionsReplayed} recorded decisions changed`,
+          ]),
+      ...(evidence === null || evidence.contractsChanged === 0
+        ? []
+        : [
+            `${plural(evidence.contractsChanged, 'contract')} new or changed: ${evidence.messagesExchanged} messages were exchanged between the old and new versions in simulation`,
+          ]),
+      ...(active
+        ? []
+        : [`${style.paint('dim', 'next:')}  another reviewer runs skein policy activate --key`]),
+    ],
+  );
   return active ? 0 : 3;
 }
 
 /**
  * Runs one of two subcommands:
- * - `grant` signs a capability for the key in `--to`. If `file` is given, the new capability is derived from the one in it.
+ * - `grant` signs a capability for the key in `--to`. If `file` is given, the new capability is
+ *   derived from the one in it.
  * - `accept` records that the principal in `--as` holds the capability in `file`.
  */
 async function grantOrAccept(
@@ -223,35 +279,52 @@ async function grantOrAccept(
 ): Promise<ExitCode> {
   const { files, flags, json, surface } = context;
   const { acceptCapability, grantCapability, activeReviewers } = await loadPlatform();
-  const usageError = (what: string): Error => new ProblemError({ kind: 'usage', what, next: 'skein policy --help' });
+  const usageError = (what: string): Error =>
+    new ProblemError({ kind: 'usage', what, next: 'skein policy --help' });
   const [key, to, principal] = ['key', 'to', 'as'].map((name) => flags.text(name));
   if (key == null || (subcommand === 'grant' ? to : principal) == null) {
-    throw usageError(`policy ${subcommand} needs --key FILE and ${subcommand === 'grant' ? '--to KEY' : '--as PRINCIPAL'}`);
+    throw usageError(
+      `policy ${subcommand} needs --key FILE and ${subcommand === 'grant' ? '--to KEY' : '--as PRINCIPAL'}`,
+    );
   }
   const givenCapability = file === undefined ? null : readCapability(resolve(surface.cwd, file));
   if (givenCapability === 'none' || (subcommand === 'accept' && givenCapability === null)) {
-    throw usageError(`${file === undefined ? 'policy accept requires' : `${file} is not`} a capability file`);
+    throw usageError(
+      `${file === undefined ? 'policy accept requires' : `${file} is not`} a capability file`,
+    );
   }
   const authorities = unwrap(activeReviewers(files));
   const common = { key: resolve(surface.cwd, key), authorities, now: surface.now() };
   if (subcommand === 'accept') {
-    const accepted = unwrap(acceptCapability(files, givenCapability!, { ...common, principal: principal! }));
+    const accepted = unwrap(
+      acceptCapability(files, givenCapability!, { ...common, principal: principal! }),
+    );
     const shareProblem = await context.share();
     if (shareProblem !== null) throw new ProblemError(shareProblem);
     const { id, expires } = accepted;
-    emit(surface, json, { schema: 'skein.capability-accepted.v1', id, principal, expires: iso(expires) }, () => [
-      `${clean(principal!)} holds capability ${shortHash(id)} until ${iso(expires)}`,
-    ]);
+    emit(
+      surface,
+      json,
+      { schema: 'skein.capability-accepted.v1', id, principal, expires: iso(expires) },
+      () => [`${clean(principal!)} holds capability ${shortHash(id)} until ${iso(expires)}`],
+    );
     return 0;
   }
   const limits = parseLimits(flags.all('limit'));
-  if (limits === null) throw usageError('--limit takes FIELD=N with at most four decimal places, such as size=2.5');
+  if (limits === null) {
+    throw usageError('--limit takes FIELD=N with at most four decimal places, such as size=2.5');
+  }
   const actions = flags.all('action');
   const resources = flags.all('resource');
   if (actions.length === 0 || resources.length === 0) {
     throw usageError('a capability requires at least one --action and one --resource');
   }
-  const terms = { actions, resources, limits, expires: surface.now() + (flags.number('hours') ?? 8) * 3_600_000 };
+  const terms = {
+    actions,
+    resources,
+    limits,
+    expires: surface.now() + (flags.number('hours') ?? 8) * 3_600_000,
+  };
   // `--to` is either a public key in hexadecimal or the path of a key file.
   const holder = /^[0-9a-f]{64}$/.test(to!) ? to! : resolve(surface.cwd, to!);
   const granted = unwrap(grantCapability({ ...common, to: holder, terms, from: givenCapability }));
@@ -272,13 +345,14 @@ function readCapability(path: string): CapabilityFile | 'none' {
 }
 
 /**
- * Parses `FIELD=N` limits into fixed-point integers with four decimal places, so 2.5 becomes 25000. Returns null if one is
- * malformed.
+ * Parses `FIELD=N` limits into fixed-point integers with four decimal places, so 2.5 becomes 25000.
+ * Returns null if one is malformed.
  */
 function parseLimits(texts: readonly string[]): Record<string, number> | null {
   const limits: Record<string, number> = {};
   for (const text of texts) {
-    const [, field, units, fraction = ''] = /^([a-z_]{1,64})=(\d{1,11})(?:\.(\d{1,4}))?$/.exec(text) ?? [];
+    const [, field, units, fraction = ''] =
+      /^([a-z_]{1,64})=(\d{1,11})(?:\.(\d{1,4}))?$/.exec(text) ?? [];
     if (field === undefined) return null;
     limits[field] = Number(`${units}${fraction.padEnd(4, '0')}`);
   }
@@ -286,10 +360,13 @@ function parseLimits(texts: readonly string[]): Record<string, number> | null {
 }
 
 /**
- * Without an argument, shows the active policy and its history. An argument is either the id of a recorded decision, which is
- * explained, or a test file, in which each case is explained.
+ * Without an argument, shows the active policy and its history. An argument is either the id of a
+ * recorded decision, which is explained, or a test file, in which each case is explained.
  */
-async function explain({ files, folder, json, surface }: PolicyContext, argument: string | undefined): Promise<ExitCode> {
+async function explain(
+  { files, folder, json, surface }: PolicyContext,
+  argument: string | undefined,
+): Promise<ExitCode> {
   const { findDecidedCase, explainCases, policyState } = await loadPlatform();
   if (argument === undefined) {
     const { active, previous, changes } = unwrap(policyState(files));
@@ -297,29 +374,51 @@ async function explain({ files, folder, json, surface }: PolicyContext, argument
       return { entry, at: iso(at), kind, policy, by, evidence };
     });
     emit(surface, json, { schema: 'skein.policy-state.v1', active, previous, history }, (style) => [
-      active === null ? 'no policy is active' : `${style.paint('strong', `policy ${shortHash(active)}`)} is active`,
+      active === null
+        ? 'no policy is active'
+        : `${style.paint('strong', `policy ${shortHash(active)}`)} is active`,
       ...history.map(
         ({ entry, at, kind, policy, by }) =>
           `  ${style.paint('dim', `entry ${entry}  ${at}`)}  ${kind === 'activate' ? 'activated' : 'rolled back to'} ${shortHash(policy)} by ${clean(by.join(', '))}`,
       ),
-      ...(previous === null ? [] : [`previous policy: ${shortHash(previous)} (skein policy rollback restores it)`]),
+      ...(previous === null
+        ? []
+        : [`previous policy: ${shortHash(previous)} (skein policy rollback restores it)`]),
     ]);
     return 0;
   }
-  // For a recorded decision, `deed` is its request in the form of a test case, and `policy` is the policy that decided it.
+  // For a recorded decision, `deed` is its request in the form of a test case, and `policy` is the
+  // policy that decided it.
   const decided = findDecidedCase(files, argument);
-  const cases = unwrap(decided === null ? await readTestCases(argument, surface) : { ok: true as const, value: [decided.deed] });
-  const explained = unwrap(await explainCases(files, folder, cases, surface.now(), decided?.policy));
+  const cases = unwrap(
+    decided === null
+      ? await readTestCases(argument, surface)
+      : { ok: true as const, value: [decided.deed] },
+  );
+  const explained = unwrap(
+    await explainCases(files, folder, cases, surface.now(), decided?.policy),
+  );
   emit(surface, json, { schema: 'skein.policy-explain.v1', ...explained }, (style) => [
-    style.paint('dim', `policy ${shortHash(explained.policy)}, ${explained.inForce ? 'active' : 'not active'}`),
+    style.paint(
+      'dim',
+      `policy ${shortHash(explained.policy)}, ${explained.inForce ? 'active' : 'not active'}`,
+    ),
     ...explained.decisions.flatMap((each) => decisionLines(each, style)),
   ]);
   return 0;
 }
 
-async function readTestCases(file: string, surface: Surface): Promise<Outcome<readonly PolicyCase[]>> {
+async function readTestCases(
+  file: string,
+  surface: Surface,
+): Promise<Outcome<readonly PolicyCase[]>> {
   const { readCases } = await loadPlatform();
-  const failed = (kind: Problem['kind'], what: string, details: readonly string[], next: string): Outcome<never> => {
+  const failed = (
+    kind: Problem['kind'],
+    what: string,
+    details: readonly string[],
+    next: string,
+  ): Outcome<never> => {
     return { ok: false, problem: { kind, what, details, next } };
   };
   try {
@@ -334,7 +433,12 @@ async function readTestCases(file: string, surface: Surface): Promise<Outcome<re
     );
   } catch (error) {
     if (/^(effect|message)\//.test(file)) {
-      return failed('missing', `decision ${file} was not found: only recent decisions are kept`, [], 'skein policy explain');
+      return failed(
+        'missing',
+        `decision ${file} was not found: only recent decisions are kept`,
+        [],
+        'skein policy explain',
+      );
     }
     const next = 'pass a JSON file of test cases, like those in policy/tests';
     return failed('missing', `${file} cannot be read: ${(error as Error).message}`, [], next);
@@ -343,23 +447,35 @@ async function readTestCases(file: string, surface: Surface): Promise<Outcome<re
 
 /** Explanations for the decisions that no single policy accounts for. */
 const REASONS: Readonly<Record<string, string>> = {
-  // The policy also checks the effects of runs, but a run's standard operations are allowed without a matching rule.
+  // The policy also checks the effects of runs, but a run's standard operations are allowed without
+  // a matching rule.
   'no-permit': 'no policy matches: denied, unless it is one of the standard operations of a run',
-  'bad-input': 'the input is nested more than 64 levels deep, or has an invalid __entity, __extn or __expr field',
+  'bad-input':
+    'the input is nested more than 64 levels deep, or has an invalid __entity, __extn or __expr field',
   'needs-approval': 'a message of a fleet or flow waits for skein approve; anything else is denied',
-  'review-overdue': 'a guardrail pack for this action is overdue for review: skein policy check names it',
+  'review-overdue':
+    'a guardrail pack for this action is overdue for review: skein policy check names it',
 };
 
 type Explained = PolicyExplanation['decisions'][number];
 
 /** Renders one decision. `trims` lists the input fields that a limit has reduced. */
-function decisionLines({ name, verdict, reason, policies, errors, trims, halt }: Explained, style: Style): readonly string[] {
+function decisionLines(
+  { name, verdict, reason, policies, errors, trims, halt }: Explained,
+  style: Style,
+): readonly string[] {
   return [
     `${style.paint(verdict === 'deny' ? 'alarm' : 'strong', `${verdict} ${reason}`)}  ${clean(name)}`,
     ...policies.map(({ id, text }) => `  ${clean(id)}: ${clean(text.replaceAll(/\s+/g, ' '))}`),
     ...(REASONS[reason] === undefined ? [] : [`  ${REASONS[reason]}`]),
-    ...errors.map(({ policy, message }) => `  ${clean(policy)} failed to evaluate, which denies the request: ${clean(message)}`),
-    ...trims.map(({ field, before, after, limit }) => `  ${clean(field)} ${before} -> ${after}, because of ${clean(limit)}`),
+    ...errors.map(
+      ({ policy, message }) =>
+        `  ${clean(policy)} failed to evaluate, which denies the request: ${clean(message)}`,
+    ),
+    ...trims.map(
+      ({ field, before, after, limit }) =>
+        `  ${clean(field)} ${before} -> ${after}, because of ${clean(limit)}`,
+    ),
     ...(halt ? ['  a guardrail pack sets halt_on_breach for this limit'] : []),
   ];
 }

@@ -1,16 +1,25 @@
 /**
- * Formats a post-mortem as Markdown. Its statements cite the ledger entries that support them, as `LEDGER#N`. A `Counted` value
- * says how many entries of some kind there are, and cites the first and the last. Recorded text is escaped, so that it stays text
- * wherever the document is rendered.
+ * Formats a post-mortem as Markdown. Its statements cite the ledger entries that support them, as
+ * `LEDGER#N`. A `Counted` value says how many entries of some kind there are, and cites the first
+ * and the last. Recorded text is escaped, so that it stays text wherever the document is rendered.
  */
 import { plural } from '../../../core/kernel/plural.ts';
 import { displayName, recordText } from '../../../core/structures/plain-names.ts';
-import type { Citation, Counted, EventKind, HaltAccount, Postmortem } from '../../../operations/ledger/postmortem/types.ts';
+import type {
+  Citation,
+  Counted,
+  EventKind,
+  HaltAccount,
+  Postmortem,
+} from '../../../operations/ledger/postmortem/types.ts';
 import { formatDuration } from '../../../core/kernel/index.ts';
 import { iso } from '../../shared/iso-time.ts';
 import { clean } from '../../shared/terminal.ts';
 
-/** The rows of the Impact table: each kind of event with its label. `flag` is a change to a feature flag. */
+/**
+ * The rows of the Impact table: each kind of event with its label. `flag` is a change to a feature
+ * flag.
+ */
 const IMPACT: readonly (readonly [EventKind, string])[] = [
   ['completed', 'Messages handled and changes finished'],
   ['failure', 'Failures'],
@@ -27,7 +36,10 @@ const IMPACT: readonly (readonly [EventKind, string])[] = [
   ['schedule', 'Schedule changes'],
 ];
 
-export function formatPostmortem(subject: string | null, postmortem: Postmortem): readonly string[] {
+export function formatPostmortem(
+  subject: string | null,
+  postmortem: Postmortem,
+): readonly string[] {
   const { period, verified, ledgers } = postmortem;
   const unreadableCount = ledgers.reduce((sum, { unreadable }) => sum + unreadable, 0);
   const incompleteNotice = `**This account may be incomplete:** ${plural(unreadableCount, 'entry is', 'entries are')} pruned, erased or encrypted.`;
@@ -41,7 +53,9 @@ export function formatPostmortem(subject: string | null, postmortem: Postmortem)
       ? `${ledgers.length === 1 ? 'The ledger' : `The ${ledgers.length} ledgers`} passed verification.`
       : '**Verification failed, so the statements below cannot be relied on.** See Evidence.',
     ...(unreadableCount === 0 ? [] : [incompleteNotice]),
-    ...(period === null ? [] : [...formatImpact(postmortem), ...formatHalts(postmortem), ...formatTimeline(postmortem)]),
+    ...(period === null
+      ? []
+      : [...formatImpact(postmortem), ...formatHalts(postmortem), ...formatTimeline(postmortem)]),
     ...formatEvidence(postmortem),
     ...section('Root cause and follow-up', [
       'The ledger records what happened, not why. This section is for the reviewers to write.',
@@ -59,7 +73,11 @@ function formatImpact({ impact, open }: Postmortem): readonly string[] {
     'Impact',
     table(
       ['What', 'Count', 'First and last entry'],
-      rows.map(([label, counted]) => [label, String(counted?.count ?? 0), counted === null ? '' : citeRange(counted)]),
+      rows.map(([label, counted]) => [
+        label,
+        String(counted?.count ?? 0),
+        counted === null ? '' : citeRange(counted),
+      ]),
     ),
   );
 }
@@ -69,11 +87,24 @@ function formatHalts({ halts }: Postmortem): readonly string[] {
 }
 
 /**
- * Describes one halt. `before` counts the failures that preceded it, and `during` the work that completed while it was in force.
- * `applied`, `lifted` and `recovered` cite the entries for those moments.
+ * Describes one halt. `before` counts the failures that preceded it, and `during` the work that
+ * completed while it was in force. `applied`, `lifted` and `recovered` cite the entries for those
+ * moments.
  */
 function formatHalt(halt: HaltAccount): readonly string[] {
-  const { by, level, scope, reason, orderedAt, applied, before, during, lifted, recovered, timeToRecoverMs } = halt;
+  const {
+    by,
+    level,
+    scope,
+    reason,
+    orderedAt,
+    applied,
+    before,
+    during,
+    lifted,
+    recovered,
+    timeToRecoverMs,
+  } = halt;
   const order = `${by} ordered ${level} for ${scope === 'global' ? 'everything' : scope}${reason === '' ? '' : ` ("${reason}")`}`;
   const timeBeforeHalt = formatDuration(Math.max(0, orderedAt - (before?.first.at ?? orderedAt)));
   return [
@@ -84,7 +115,9 @@ function formatHalt(halt: HaltAccount): readonly string[] {
           `- Failures, denials and dead letters before it: ${before.count}, the first ${timeBeforeHalt} earlier (${citeRange(before)}).`,
         ]),
     `- **Time to halt: ${formatDuration(halt.timeToHaltMs)}**, from the order until the last host applied it (${cite(applied)}).`,
-    ...(during === null ? [] : [`- Work completed before it was lifted: ${during.count} (${citeRange(during)}).`]),
+    ...(during === null
+      ? []
+      : [`- Work completed before it was lifted: ${during.count} (${citeRange(during)}).`]),
     lifted === null
       ? `- No entry records that it was lifted. A host that is not running does not record that: see \`skein explain ${halt.id}\`.`
       : `- ${escapeMarkdown(lifted.by)} lifted it after ${formatDuration(lifted.afterMs)} (${cite(lifted)}).`,
@@ -95,16 +128,26 @@ function formatHalt(halt: HaltAccount): readonly string[] {
 }
 
 function formatTimeline({ timeline, omitted }: Postmortem): readonly string[] {
-  if (timeline.length === 0) return section('Timeline', ['The period has no event besides completed work.']);
+  if (timeline.length === 0) {
+    return section('Timeline', ['The period has no event besides completed work.']);
+  }
   const rows = timeline.map((row) => {
     const more =
       row.count === 1
         ? ''
         : ` (and ${row.count - 1} more of this kind in the next ${formatDuration(row.last.at - row.first.at)})`;
-    return [iso(row.first.at), row.kind, escapeMarkdown(recordText(row.text)) + more, citeRange(row)];
+    return [
+      iso(row.first.at),
+      row.kind,
+      escapeMarkdown(recordText(row.text)) + more,
+      citeRange(row),
+    ];
   });
   const rest = `${plural(omitted, 'later event')} did not fit, and ${omitted === 1 ? 'is' : 'are'} counted under Impact. Narrow the period with \`--since\` and \`--until\`.`;
-  return section('Timeline', [...table(['Time', 'Kind', 'Event', 'Entries'], rows), ...(omitted === 0 ? [] : ['', rest])]);
+  return section('Timeline', [
+    ...table(['Time', 'Kind', 'Event', 'Entries'], rows),
+    ...(omitted === 0 ? [] : ['', rest]),
+  ]);
 }
 
 function formatEvidence({ ledgers, findings }: Postmortem): readonly string[] {
@@ -116,7 +159,10 @@ function formatEvidence({ ledgers, findings }: Postmortem): readonly string[] {
     finding === null ? 'passed' : `**failed:** ${escapeMarkdown(finding)}`,
   ]);
   return section('Evidence', [
-    ...table(['Ledger', 'Entries', 'Countersigned', 'Pruned, erased or encrypted', 'Verification'], rows),
+    ...table(
+      ['Ledger', 'Entries', 'Countersigned', 'Pruned, erased or encrypted', 'Verification'],
+      rows,
+    ),
     ...findings.flatMap((finding) => ['', `**Failed:** ${escapeMarkdown(finding)}`]),
     '',
     'To prove the entry `LEDGER#N`, run `skein verify LEDGER --proof N`.',
@@ -139,7 +185,10 @@ function cite({ ledger, entry }: Citation): string {
   return `\`${clean(displayName(ledger)).replaceAll(/[`|]/g, ' ')}#${entry}\``;
 }
 
-/** Escapes the characters that Markdown would interpret, including list and heading markers at the start. */
+/**
+ * Escapes the characters that Markdown would interpret, including list and heading markers at the
+ * start.
+ */
 function escapeMarkdown(recorded: string): string {
   return clean(recorded).replaceAll(/[\\`*_[\]<>|&~$]|^[#+=-]|(?<=^\d+)[.)]/g, '\\$&');
 }

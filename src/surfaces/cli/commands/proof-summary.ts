@@ -6,7 +6,11 @@ import { getField, type Json } from '../../../core/kernel/index.ts';
 import { referencedBlob } from '../../../core/protocol/stored-payload.ts';
 import type { ProvedFact } from '../../../features/fleet/inspect/proof-check.ts';
 import { CALLBACK_STEP } from '../../../features/fleet/engine/client/callbacks.ts';
-import { parseStepKey, SharedValuesByItem, type StepEntry } from '../../../features/fleet/engine/storage/payloads.ts';
+import {
+  parseStepKey,
+  SharedValuesByItem,
+  type StepEntry,
+} from '../../../features/fleet/engine/storage/payloads.ts';
 import { iso } from '../../shared/iso-time.ts';
 import { clean } from '../../shared/terminal.ts';
 
@@ -23,39 +27,66 @@ export function summarizeFacts(facts: readonly ProvedFact[]): string[] {
     const { kind, key, value } = fact;
     const isStep = kind === 'step' && key !== null && value !== null;
     const whole = isStep
-      ? (sharedValues.restoreReadably(...parseStepKey(key), value as unknown as StepEntry) as unknown as Json)
+      ? (sharedValues.restoreReadably(
+          ...parseStepKey(key),
+          value as unknown as StepEntry,
+        ) as unknown as Json)
       : value;
     const text = describeFact({ ...fact, value: whole }, isNew);
     return text === null ? [] : [`${iso(fact.time)}  ${clean(recordText(text))}`];
   });
-  const unreadable = facts.filter(({ key, value }) => key === null && typeof value === 'string').length;
-  return unreadable === 0 ? lines : [...lines, `${plural(unreadable, 'ledger entry', 'ledger entries')} erased or encrypted`];
+  const unreadable = facts.filter(
+    ({ key, value }) => key === null && typeof value === 'string',
+  ).length;
+  return unreadable === 0
+    ? lines
+    : [...lines, `${plural(unreadable, 'ledger entry', 'ledger entries')} erased or encrypted`];
 }
 
-function describeFact({ kind, key, value }: ProvedFact, isNew: (id: string) => boolean): string | null {
+function describeFact(
+  { kind, key, value }: ProvedFact,
+  isNew: (id: string) => boolean,
+): string | null {
   if (value === null || key?.startsWith('skein-memory/') === true) return null;
-  const fields = Object(kind === 'payload' && typeof value === 'string' ? JSON.parse(value) : value) as Fields;
+  const fields = Object(
+    kind === 'payload' && typeof value === 'string' ? JSON.parse(value) : value,
+  ) as Fields;
   const text = (field: string, of: unknown = fields): string => String(getField(of, field));
   if (kind === 'payload') {
     const line = `${key!.split('/')[0]} received ${text('type')} ${show(fields['data'])}`;
     return isNew(`message ${key}`) ? line : null;
   }
-  if (kind === 'output') return `output ${text('type', fields['message'])} ${show(getField(fields['message'], 'data'))}`;
+  if (kind === 'output') {
+    return `output ${text('type', fields['message'])} ${show(getField(fields['message'], 'data'))}`;
+  }
   if (kind === 'result') {
     return isNew(`result ${key} ${JSON.stringify(fields['error'])}`)
       ? `result of ${key!.split('/')[1]}: ${showEnding(fields)}`
       : null;
   }
   if (kind === 'step') {
-    if (fields['is'] !== 'ended' || fields['name'] === CALLBACK_STEP || !['step', 'signal'].includes(text('kind'))) return null;
+    if (
+      fields['is'] !== 'ended' ||
+      fields['name'] === CALLBACK_STEP ||
+      !['step', 'signal'].includes(text('kind'))
+    ) {
+      return null;
+    }
     const ending =
-      text('kind') === 'signal' && fields['value'] === undefined ? 'timed out' : showEnding(fields, text('kind') === 'step');
+      text('kind') === 'signal' && fields['value'] === undefined
+        ? 'timed out'
+        : showEnding(fields, text('kind') === 'step');
     return `${key!.split('/')[0]} ${text('kind')} ${text('name')}: ${ending}`;
   }
-  return kind === 'decision' && fields['agent'] !== 'skein-memory' ? describeDecision(fields, text) : null;
+  return kind === 'decision' && fields['agent'] !== 'skein-memory'
+    ? describeDecision(fields, text)
+    : null;
 }
 
-function describeDecision(body: Fields, text: (field: string, of?: unknown) => string): string | null {
+function describeDecision(
+  body: Fields,
+  text: (field: string, of?: unknown) => string,
+): string | null {
   const by = typeof body['by'] === 'string' ? ` by ${body['by']}` : '';
   const spent =
     body['usage'] === undefined

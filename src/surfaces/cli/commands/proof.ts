@@ -1,11 +1,16 @@
 /**
- * `skein proof`: exports the history of one message as a proof that an auditor can verify, or checks such a proof with `--check`.
+ * `skein proof`: exports the history of one message as a proof that an auditor can verify, or
+ * checks such a proof with `--check`.
  */
 import { plural } from '../../../core/kernel/plural.ts';
 import { parseExactJson } from '../../../core/kernel/exact-json.ts';
 import { copyJson, type Json, errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import { checkMessageProof } from '../../../features/fleet/inspect/proof-check.ts';
-import { matchesAnswer, type SentMessage, withSignaturesOf } from '../../../features/fleet/inspect/proof-senders.ts';
+import {
+  matchesAnswer,
+  type SentMessage,
+  withSignaturesOf,
+} from '../../../features/fleet/inspect/proof-senders.ts';
 import { proveHistory } from '../../../operations/history.ts';
 import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
@@ -17,7 +22,12 @@ import { readPeriod } from '../period.ts';
 import { summarizeFacts } from './proof-summary.ts';
 import { readFileOrObject } from './verify-output.ts';
 
-const ACTION_LABELS = { message: 'sent', reply: 'replied to', answer: 'answered', outcome: 'reported on' } as const;
+const ACTION_LABELS = {
+  message: 'sent',
+  reply: 'replied to',
+  answer: 'answered',
+  outcome: 'reported on',
+} as const;
 
 export async function proofCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const id = flags.words[0];
@@ -76,11 +86,12 @@ function readExpectedAnswer(flags: Parsed): ExpectedAnswer | undefined {
 }
 
 /**
- * Verifies a proof, against the trusted public `keys` if they are given. `verdict.sound` means that the proof is valid, and
- * `verdict.sent` lists the agents' messages that it proves.
+ * Verifies a proof, against the trusted public `keys` if they are given. `verdict.sound` means that
+ * the proof is valid, and `verdict.sent` lists the agents' messages that it proves.
  *
- * With `sender`, the check passes only if one of those messages is from that agent. With `answer` too, that message must match
- * the answer. `hasDetails` prints every proved record instead of a summary.
+ * With `sender`, the check passes only if one of those messages is from that agent. With `answer`
+ * too, that message must match the answer. `hasDetails` prints every proved record instead of a
+ * summary.
  */
 function checkProof(
   proof: string,
@@ -90,7 +101,9 @@ function checkProof(
   hasDetails: boolean,
 ): Reply {
   const verdict = checkMessageProof(proof, keys);
-  const fromSender = verdict.sound ? verdict.sent.filter(({ agent }) => sender === null || agent === sender) : [];
+  const fromSender = verdict.sound
+    ? verdict.sent.filter(({ agent }) => sender === null || agent === sender)
+    : [];
   const sent =
     answer === undefined
       ? fromSender
@@ -99,18 +112,30 @@ function checkProof(
           .map((one) => withSignaturesOf(one, answer.value, answer.text));
   const lacksSender = sender !== null && sent.length === 0;
   const text: Reply['text'] = (style) => {
-    if (!verdict.sound) return [style.paint('alarm', `the proof does not hold: ${clean(verdict.finding)}`)];
+    if (!verdict.sound) {
+      return [style.paint('alarm', `the proof does not hold: ${clean(verdict.finding)}`)];
+    }
     const ignored =
       verdict.untrustedReports === 0
         ? []
         : [`ignored ${plural(verdict.untrustedReports, 'sector report')} that no known key signed`];
-    const lacking = answer === undefined ? `nothing that ${sender} sent` : `no such answer of ${sender}`;
+    const lacking =
+      answer === undefined ? `nothing that ${sender} sent` : `no such answer of ${sender}`;
     const contradictions = (verdict.contradictions ?? [])
       .filter(({ agent }) => sender === null || agent === sender)
       .map(({ agent, id, key }) =>
-        style.paint('alarm', clean(`${agent} signed two different answers to one call of ${id}, with ${key}`)),
+        style.paint(
+          'alarm',
+          clean(`${agent} signed two different answers to one call of ${id}, with ${key}`),
+        ),
       );
-    if (lacksSender) return [style.paint('alarm', `the proof holds, but shows ${clean(lacking)}`), ...contradictions, ...ignored];
+    if (lacksSender) {
+      return [
+        style.paint('alarm', `the proof holds, but shows ${clean(lacking)}`),
+        ...contradictions,
+        ...ignored,
+      ];
+    }
     // A proof of a shard or of mesh members has only what they sent.
     const summary = sender === null && !hasDetails ? summarizeFacts(verdict.facts) : [];
     return [
@@ -119,39 +144,58 @@ function checkProof(
         ({ time, kind, key, value }) =>
           `${iso(time)}  ${clean(`${kind}  ${key === null ? '' : `${key}  `}${JSON.stringify(value)}`)}`,
       ),
-      ...(summary.length === 0 ? sent : sent.filter(({ kind }) => kind === 'answer' || kind === 'outcome')).flatMap(
-        ({ time, agent, kind, id, type, data, signedBy, memberSignatures }) => [
-          `${iso(time)}  ${clean(`${agent} ${ACTION_LABELS[kind]}${type === null ? '' : ` ${type}`} ${id}  ${JSON.stringify(data)}`)}`,
-          ...describeSignatures(memberSignatures),
-          style.paint('dim', `  its host signed with ${clean(signedBy)}`),
-        ],
-      ),
+      ...(summary.length === 0
+        ? sent
+        : sent.filter(({ kind }) => kind === 'answer' || kind === 'outcome')
+      ).flatMap(({ time, agent, kind, id, type, data, signedBy, memberSignatures }) => [
+        `${iso(time)}  ${clean(`${agent} ${ACTION_LABELS[kind]}${type === null ? '' : ` ${type}`} ${id}  ${JSON.stringify(data)}`)}`,
+        ...describeSignatures(memberSignatures),
+        style.paint('dim', `  its host signed with ${clean(signedBy)}`),
+      ]),
       ...contradictions,
       ...ignored,
       ...(summary.length === 0
         ? []
-        : [style.paint('dim', `--details prints all ${plural(verdict.facts.length, 'proved record')}`)]),
+        : [
+            style.paint(
+              'dim',
+              `--details prints all ${plural(verdict.facts.length, 'proved record')}`,
+            ),
+          ]),
       style.paint('strong', 'the proof holds'),
       ...verdict.signedBy.map((key) => `signed by ${clean(key)}`),
       ...(keys === null
-        ? ["these keys come from the proof itself: pass --keys with the fleet's public keys to know who signed it"]
+        ? [
+            "these keys come from the proof itself: pass --keys with the fleet's public keys to know who signed it",
+          ]
         : []),
     ];
   };
   return {
-    document: { schema: 'skein.proof-check.v1', ...verdict, ...(verdict.sound && { sent }), keysTrusted: keys !== null },
+    document: {
+      schema: 'skein.proof-check.v1',
+      ...verdict,
+      ...(verdict.sound && { sent }),
+      keysTrusted: keys !== null,
+    },
     text,
     exit: verdict.sound && !lacksSender ? 0 : 1,
   };
 }
 
 function describeSignatures(signatures: SentMessage['memberSignatures']): string[] {
-  if (signatures?.length === 0) return ['  its own signature is for another text: give --answer exactly as the member wrote it'];
+  if (signatures?.length === 0) {
+    return [
+      '  its own signature is for another text: give --answer exactly as the member wrote it',
+    ];
+  }
   const lines = (signatures ?? []).flatMap(({ key, claimedRevokedAt }) => [
     `  it signed with its own key ${key}`,
     ...(claimedRevokedAt === undefined
       ? []
-      : [`  not proven: an unsigned note says that this key was revoked at ${iso(claimedRevokedAt)}`]),
+      : [
+          `  not proven: an unsigned note says that this key was revoked at ${iso(claimedRevokedAt)}`,
+        ]),
   ]);
   return [...new Set(lines)];
 }

@@ -26,7 +26,11 @@ export async function pruneCommand(flags: Parsed, surface: Surface): Promise<Rep
     });
   }
   if (host !== null && flags.on('all')) {
-    throw new ProblemError({ kind: 'usage', what: 'name one host or pass --all, not both', next: EXAMPLE });
+    throw new ProblemError({
+      kind: 'usage',
+      what: 'name one host or pass --all, not both',
+      next: EXAMPLE,
+    });
   }
   const target = { reach: 'fleet', subject: host, withoutRuns: true } as const;
   const { before, hosts, freedBytes } = await operate(flags, surface, target, (deployment) =>
@@ -48,7 +52,9 @@ export async function pruneCommand(flags: Parsed, surface: Surface): Promise<Rep
 function prunedHostLines(host: PrunedHost, dryRun: boolean, style: Style): readonly string[] {
   const { name, entries, commits, blobs, freedBytes, keptOpen, keptDamaged, note, error } = host;
   const counts = `${plural(entries, 'ledger entry', 'ledger entries')}, ${plural(commits, 'journaled commit')} and ${plural(blobs, 'blob')}`;
-  const done = dryRun ? `would prune ${counts}, about ${bytes(freedBytes)}` : `pruned ${counts}, and freed ${bytes(freedBytes)}`;
+  const done = dryRun
+    ? `would prune ${counts}, about ${bytes(freedBytes)}`
+    : `pruned ${counts}, and freed ${bytes(freedBytes)}`;
   const result =
     error !== null
       ? style.paint('alarm', `failed: ${clean(error)}`)
@@ -57,7 +63,9 @@ function prunedHostLines(host: PrunedHost, dryRun: boolean, style: Style): reado
         : done;
   return [
     `  ${style.paint('strong', clean(displayName(name)))}  ${result}`,
-    ...(keptOpen === 0 ? [] : [`    kept ${plural(keptOpen, 'entry', 'entries')} of open messages and dead letters`]),
+    ...(keptOpen === 0
+      ? []
+      : [`    kept ${plural(keptOpen, 'entry', 'entries')} of open messages and dead letters`]),
     ...(keptDamaged === 0
       ? []
       : [

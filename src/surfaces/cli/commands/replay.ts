@@ -1,6 +1,6 @@
 /**
- * `skein replay`: feeds a run's recorded inputs through this build's actors and compares the results. It starts no agent and
- * changes nothing.
+ * `skein replay`: feeds a run's recorded inputs through this build's actors and compares the
+ * results. It starts no agent and changes nothing.
  */
 import { plural } from '../../../core/kernel/plural.ts';
 import { chosenRun } from '../../../operations/run-names.ts';
@@ -13,7 +13,15 @@ export async function replayCommand(flags: Parsed, surface: Surface): Promise<Re
   const runs = unwrap(await surface.openRuns(surface.cwd));
   const run = unwrap(await chosenRun(runs, flags.words[0]));
   // `lives` counts the run's sessions, which the JSON document calls `sittings`.
-  const { same, lives, commits, inputs, entries, divergence, earlierVersion = false } = unwrap(await runs.replay(run));
+  const {
+    same,
+    lives,
+    commits,
+    inputs,
+    entries,
+    divergence,
+    earlierVersion = false,
+  } = unwrap(await runs.replay(run));
   const document = {
     schema: 'skein.replay.v1',
     run,

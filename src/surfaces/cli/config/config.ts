@@ -1,4 +1,7 @@
-/** Re-exports the functions that combine flags, environment variables and `skein.yaml` into the settings of a run. */
+/**
+ * Re-exports the functions that combine flags, environment variables and `skein.yaml` into the
+ * settings of a run.
+ */
 export {
   definedAgents,
   parseReadingOptions,

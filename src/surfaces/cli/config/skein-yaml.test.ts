@@ -12,10 +12,13 @@ import { parseSkeinFile } from '../../../features/runs/config/skein-file.ts';
 import { changedLines, SCHEMA_PATH, skeinYaml } from './skein-yaml.ts';
 import { tiered } from '../../../../test/seeds.ts';
 
-const published = JSON.parse(readFileSync(new URL('../../../../schema/skein-yaml.v1.json', import.meta.url), 'utf8')) as TSchema;
+const published = JSON.parse(
+  readFileSync(new URL('../../../../schema/skein-yaml.v1.json', import.meta.url), 'utf8'),
+) as TSchema;
 
 describe('the published schema and the parser', () => {
-  // Near the real thing: right keys with right and wrong values, now and then a key that nobody knows.
+  // Near the real thing: right keys with right and wrong values, now and then a key that nobody
+  // knows.
   const number = fc.constantFrom<unknown>(0, 1, 2.5, -1, 1000, 1e9, '3', null);
   const text = fc.constantFrom<unknown>(
     '',
@@ -43,7 +46,10 @@ describe('the published schema and the parser', () => {
     );
   const price = fc.oneof(number, some({ input: number, output: number }));
   const args = fc.oneof(fc.array(text, { maxLength: 2 }), text);
-  const check = fc.oneof(text, some({ name: text, command: text, directory: text, kind: text, minutes: number }));
+  const check = fc.oneof(
+    text,
+    some({ name: text, command: text, directory: text, kind: text, minutes: number }),
+  );
   const amounts = some({
     agents: number,
     cost: number,
@@ -67,10 +73,20 @@ describe('the published schema and the parser', () => {
   const file = some({
     checks: fc.oneof(fc.array(check, { maxLength: 2 }), text),
     setup: text,
-    allow: fc.oneof(fc.array(fc.constantFrom('ci', 'dependency', 'all', 1), { maxLength: 2 }), text),
-    sandbox: some({ read: args, files: args, services: fc.array(fc.oneof(text, number), { maxLength: 2 }) }),
+    allow: fc.oneof(
+      fc.array(fc.constantFrom('ci', 'dependency', 'all', 1), { maxLength: 2 }),
+      text,
+    ),
+    sandbox: some({
+      read: args,
+      files: args,
+      services: fc.array(fc.oneof(text, number), { maxLength: 2 }),
+    }),
     'commit-message': text,
-    agents: fc.oneof(fc.dictionary(fc.constantFrom('fast', 'a-b', '1st', 'x y'), agent, { maxKeys: 2 }), text),
+    agents: fc.oneof(
+      fc.dictionary(fc.constantFrom('fast', 'a-b', '1st', 'x y'), agent, { maxKeys: 2 }),
+      text,
+    ),
     limits: some({
       minutes: number,
       agents: number,
@@ -92,7 +108,8 @@ describe('the published schema and the parser', () => {
       expect(ok).toBe(value === null || Check(published, value));
     };
     fc.assert(fc.property(file, agree), tiered({ numRuns: 250, seed: 1 }, { numRuns: 1000 }));
-    // About one in thirty is accepted by both; so few as this means that the generator no longer makes valid files.
+    // About one in thirty is accepted by both; so few as this means that the generator no longer
+    // makes valid files.
     expect(accepted).toBeGreaterThan(5);
   });
 
@@ -109,14 +126,28 @@ describe('the published schema and the parser', () => {
       { command: 'x', baseUrl: 'https://h' },
       { command: 'x', price: { input: 1, output: 1 } },
     ]) {
-      expect(parseSkeinFile(stringify({ agents: { wrong } })).ok || Check(published, { agents: { wrong } })).toBe(false);
+      expect(
+        parseSkeinFile(stringify({ agents: { wrong } })).ok ||
+          Check(published, { agents: { wrong } }),
+      ).toBe(false);
     }
   });
 });
 
 describe('the file that skein init writes', () => {
-  const prepared = (checks: work.CheckSpec[], setup: string | null, minutes: number, attemptsMax: number): Prepared => {
-    const limits = { agentsMax: 2, checksMax: 1, attemptsMax, wallTime: minutes * 60_000, costMax: null };
+  const prepared = (
+    checks: work.CheckSpec[],
+    setup: string | null,
+    minutes: number,
+    attemptsMax: number,
+  ): Prepared => {
+    const limits = {
+      agentsMax: 2,
+      checksMax: 1,
+      attemptsMax,
+      wallTime: minutes * 60_000,
+      costMax: null,
+    };
     return { spec: { checks, setup, limits }, agentsFound: [] } as unknown as Prepared;
   };
   const words = fc.string({ minLength: 1, maxLength: 40, unit: 'grapheme' });
@@ -163,7 +194,10 @@ describe('the file that skein init writes', () => {
         (checks, line, minutes, attempts) => {
           const written = skeinYaml(prepared(checks, line, minutes, attempts));
           const uncommented = (block: string): string => block.replaceAll(/^# /gm, '');
-          const text = checks.length === 0 ? written : written.replace(/^# checks:\n(?:# .*\n)+/m, uncommented);
+          const text =
+            checks.length === 0
+              ? written
+              : written.replace(/^# checks:\n(?:# .*\n)+/m, uncommented);
           const file = parseSkeinFile(text);
           if (!file.ok) throw new Error(`${file.problem.details.join('; ')}\n${text}`);
           expect(Check(published, file.value)).toBe(true);
@@ -200,15 +234,28 @@ describe('the file that skein init writes', () => {
         },
       ),
     );
-    expect(skeinYaml(prepared([], null, 10, 3)).split('\n')[0]).toBe(`# yaml-language-server: $schema=${SCHEMA_PATH}`);
+    expect(skeinYaml(prepared([], null, 10, 3)).split('\n')[0]).toBe(
+      `# yaml-language-server: $schema=${SCHEMA_PATH}`,
+    );
     expect(SCHEMA_PATH).toMatch(/^\.\/node_modules\/skein\/schema\/skein-yaml\.v1\.json$/);
   });
 
   test('has examples that are valid when uncommented', () => {
-    const text = skeinYaml(prepared([], null, 10, 3)).replaceAll(/^(\s*)# (?=agents:|policies:|setup:|checks:| )/gm, '$1');
+    const text = skeinYaml(prepared([], null, 10, 3)).replaceAll(
+      /^(\s*)# (?=agents:|policies:|setup:|checks:| )/gm,
+      '$1',
+    );
     const file = parseSkeinFile(text);
     if (!file.ok) throw new Error(`${file.problem.details.join('; ')}\n${text}`);
-    expect(Object.keys(file.value)).toEqual(['reproduce', 'reviewer', 'checks', 'setup', 'agents', 'limits', 'policies']);
+    expect(Object.keys(file.value)).toEqual([
+      'reproduce',
+      'reviewer',
+      'checks',
+      'setup',
+      'agents',
+      'limits',
+      'policies',
+    ]);
     expect(file.value).toMatchObject({
       policies: { 'fail-on': 'open' },
       agents: { careful: { preset: 'claude' } },
@@ -216,28 +263,46 @@ describe('the file that skein init writes', () => {
   });
 
   test('is compared with the existing file line by line, ignoring comments', () => {
-    expect(changedLines('# mine\nlimits:\n  minutes: 5\n', '# ours\nlimits:\n  minutes: 10\n')).toEqual([
-      '+   minutes: 10',
-      '-   minutes: 5',
-    ]);
+    expect(
+      changedLines('# mine\nlimits:\n  minutes: 5\n', '# ours\nlimits:\n  minutes: 10\n'),
+    ).toEqual(['+   minutes: 10', '-   minutes: 5']);
   });
 });
 
 test.for([
-  ['checks:\n  - command: npm test\n    minutes: "2.5"\n', 'skein.yaml:3: checks.0.minutes must be number'],
-  ['services:\n  - name: mail\n', 'skein.yaml:2: a service needs a command, unless its name is one of postgres,'],
-  ['allow: [dependancy]\n', 'skein.yaml:1: "dependancy" is not a kind of change; did you mean dependency?'],
+  [
+    'checks:\n  - command: npm test\n    minutes: "2.5"\n',
+    'skein.yaml:3: checks.0.minutes must be number',
+  ],
+  [
+    'services:\n  - name: mail\n',
+    'skein.yaml:2: a service needs a command, unless its name is one of postgres,',
+  ],
+  [
+    'allow: [dependancy]\n',
+    'skein.yaml:1: "dependancy" is not a kind of change; did you mean dependency?',
+  ],
   ['sandbox:\n  service: [5432]\n', 'skein.yaml:2: unknown key "service"; did you mean services?'],
 ])('the one mistake in %j is named with its line', ([text, message]) => {
-  expect(parseSkeinFile(text!)).toMatchObject({ problem: { details: [expect.stringContaining(message!)] } });
+  expect(parseSkeinFile(text!)).toMatchObject({
+    problem: { details: [expect.stringContaining(message!)] },
+  });
 });
 
 test.each([
   ['forge: GitHub', /^skein.yaml:1: forge must be one of github, gitlab, gitea/],
   ['routing: fastest', /routing must be one of adaptive, /],
-  ['checks: [{ command: make, sarif-level: all }]', /sarif-level must be one of note, warning, error/],
-  ['watch:\n  people: [a, @octocat]', /^skein.yaml:2: a value that starts with @ must be in quotes: write "@octocat"/],
+  [
+    'checks: [{ command: make, sarif-level: all }]',
+    /sarif-level must be one of note, warning, error/,
+  ],
+  [
+    'watch:\n  people: [a, @octocat]',
+    /^skein.yaml:2: a value that starts with @ must be in quotes: write "@octocat"/,
+  ],
   ['watch:\n  people:\n    - @octocat # the owner', /write "@octocat"$/],
 ])('the error for %j says what to write', (text, expected) => {
-  expect(parseSkeinFile(text)).toMatchObject({ problem: { details: [expect.stringMatching(expected)] } });
+  expect(parseSkeinFile(text)).toMatchObject({
+    problem: { details: [expect.stringMatching(expected)] },
+  });
 });

@@ -1,11 +1,17 @@
 /**
- * Generates the `skein.yaml` that `skein init` writes. The file has CI's jobs, so that the user can edit them, and switches
- * reproductions on. Detected checks, and other settings that depend on the machine or cost money, are commented out. Does no I/O.
+ * Generates the `skein.yaml` that `skein init` writes. The file has CI's jobs, so that the user can
+ * edit them, and switches reproductions on. Detected checks, and other settings that depend on the
+ * machine or cost money, are commented out. Does no I/O.
  */
 import { stringify } from 'yaml';
 import { type JobEntry, JOBS_MAX } from '../../../features/runs/config/jobs.ts';
 import { parseSkeinFile } from '../../../features/runs/config/skein-file.ts';
-import { jobEntry, jobFile, jobYaml, prefixLines } from '../../../features/runs/config/write-jobs.ts';
+import {
+  jobEntry,
+  jobFile,
+  jobYaml,
+  prefixLines,
+} from '../../../features/runs/config/write-jobs.ts';
 import type { PlannedJob, Prepared } from '../../../features/runs/index.ts';
 import { clean } from '../../shared/terminal.ts';
 
@@ -35,7 +41,9 @@ export function skeinYaml({ spec, agentsFound, jobs = [] }: Prepared): string {
       : '# Skein detects the checks again for each change, so an edited script is tested as edited.',
     '# A checks: list turns detection off, and its commands run as written. Prefer "npm test" to a copy of that script.',
     '# checks:',
-    ...(checks.length === 0 ? ['  - npm test'] : checks.flatMap(checkLines)).map((line) => `# ${line}`),
+    ...(checks.length === 0 ? ['  - npm test'] : checks.flatMap(checkLines)).map(
+      (line) => `# ${line}`,
+    ),
     '',
     '# A shell command that prepares a fresh clone, when the installed dependencies are not enough.',
     ...(setup === null ? ['# setup: npm ci'] : [`setup: ${scalar(setup)}`]),
@@ -97,7 +105,9 @@ function jobsSection(jobs: readonly PlannedJob[]): string[] {
   const others: string[] = [];
   for (const job of jobs) {
     const entry = jobEntry(job.definition);
-    const obstacle = isUsed(job) ? writingObstacle(job.name, entry, entries.length) : omissionReason(job);
+    const obstacle = isUsed(job)
+      ? writingObstacle(job.name, entry, entries.length)
+      : omissionReason(job);
     if (obstacle === null) entries.push(prefixLines(jobYaml(job.name, entry), '  ').trimEnd());
     else others.push(`#   ${clean(oneLine(`${job.name}: ${obstacle}`))}`);
   }
@@ -122,24 +132,35 @@ function isUsed({ leftOut, steps }: PlannedJob): boolean {
 function writingObstacle(name: string, entry: JobEntry, written: number): string | null {
   const parsed = parseSkeinFile(jobFile(name, entry));
   if (parsed.ok && written < JOBS_MAX) return null;
-  const cause = parsed.ok ? `this file takes at most ${JOBS_MAX} jobs` : parsed.problem.details[0]!.replace(/^\S+ /, '');
+  const cause = parsed.ok
+    ? `this file takes at most ${JOBS_MAX} jobs`
+    : parsed.problem.details[0]!.replace(/^\S+ /, '');
   return `runs as CI defines it (${cause})`;
 }
 
-function checkLines({ name, command, directory, kind, timeout, source }: Prepared['spec']['checks'][number]): string[] {
+function checkLines({
+  name,
+  command,
+  directory,
+  kind,
+  timeout,
+  source,
+}: Prepared['spec']['checks'][number]): string[] {
   return [
     `  # found in ${oneLine(source)}`,
     `  - name: ${scalar(name)}`,
     `    command: ${scalar(command)}`,
     ...(directory === '' ? [] : [`    directory: ${scalar(directory)}`]),
-    `    kind: ${kind}`, // `tests` yields test results, `findings` yields diagnostics, and `build` yields only an exit code.
+    // `tests` yields test results, `findings` yields diagnostics, and `build` yields only an exit
+    // code.
+    `    kind: ${kind}`,
     ...(timeout === CHECK_MINUTES * 60_000 ? [] : [`    minutes: ${timeout / 60_000}`]),
   ];
 }
 
 /**
- * Compares the texts of two files, ignoring comments and line order. `+` marks lines that are only in `generated`, and `-` those
- * that are only in `existing`.
+ * Compares the texts of two files, ignoring comments and line order. `+` marks lines that are only
+ * in `generated`, and `-` those that are only in `existing`.
  */
 export function changedLines(existing: string, generated: string): string[] {
   const significantLines = (text: string): string[] =>

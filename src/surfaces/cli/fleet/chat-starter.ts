@@ -12,14 +12,24 @@ const CHAT_DEPENDENCIES = ['ai', '@ai-sdk/openai-compatible', '@hono/node-server
 
 export async function writeChatStarter(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const { cwd } = surface;
-  // The copies get the extension `.mts`, because the project's package.json may declare CommonJS. The import of
-  // `scripted-model.ts` is renamed to match.
-  const sources = await Promise.all(FILES.map((name) => readFile(join(PACKAGE_ROOT, 'examples/chat', name), 'utf8')));
+  // The copies get the extension `.mts`, because the project's package.json may declare CommonJS.
+  // The import of `scripted-model.ts` is renamed to match.
+  const sources = await Promise.all(
+    FILES.map((name) => readFile(join(PACKAGE_ROOT, 'examples/chat', name), 'utf8')),
+  );
   const files = new Map(
-    FILES.map((name, i) => [name.replace(/\.ts$/, '.mts'), sources[i]!.replace("-model.ts'", "-model.mts'")]),
+    FILES.map((name, i) => [
+      name.replace(/\.ts$/, '.mts'),
+      sources[i]!.replace("-model.ts'", "-model.mts'"),
+    ]),
   );
   const text = files.get('chat.mts')!;
-  const document: InitDocument = { schema: 'skein.init.v1', path: join(cwd, 'chat.mts'), written: !flags.on('print'), text };
+  const document: InitDocument = {
+    schema: 'skein.init.v1',
+    path: join(cwd, 'chat.mts'),
+    written: !flags.on('print'),
+    text,
+  };
   if (flags.on('print')) {
     if (flags.on('json')) emit(surface, true, document, () => []);
     else surface.stdout.write(text);
@@ -32,7 +42,10 @@ export async function writeChatStarter(flags: Parsed, surface: Surface): Promise
     start: 'node chat.mts',
     whenOccupied: 'run it in an empty directory',
   });
-  const next = [...(install === null ? [] : [`Install its packages:  ${install}`]), 'Start it:              node chat.mts'];
+  const next = [
+    ...(install === null ? [] : [`Install its packages:  ${install}`]),
+    'Start it:              node chat.mts',
+  ];
   const json = wantsJson(surface, flags.on('json'));
   const names = [...written, ...writeGitignore(surface, json)];
   emit(surface, json, document, () => [

@@ -45,28 +45,65 @@ export function eventLog(surface: Surface, json: boolean): EventLog {
     if (line === null) return;
     const { level, message, fields } = line;
     const time = new Date(surface.now());
-    if (json) return surface.stdout.write(`${JSON.stringify({ time, level, event: event.kind, message, ...fields })}\n`);
-    const text = style.paint(level === 'info' ? 'plain' : level === 'warn' ? 'conflict' : 'alarm', clean(recordText(message)));
-    // Show the stack only for the first attempt and the dead letter. The attempts between would repeat it.
-    const error = event.kind === 'dead-letter' || (event.kind === 'failed' && event.attempt === 1) ? event.error : undefined;
-    const stack = error === undefined ? [] : errorLines(error).map((one) => style.paint('dim', `         ${clean(one)}`));
+    if (json) {
+      return surface.stdout.write(
+        `${JSON.stringify({ time, level, event: event.kind, message, ...fields })}\n`,
+      );
+    }
+    const text = style.paint(
+      level === 'info' ? 'plain' : level === 'warn' ? 'conflict' : 'alarm',
+      clean(recordText(message)),
+    );
+    // Show the stack only for the first attempt and the dead letter. The attempts between would
+    // repeat it.
+    const error =
+      event.kind === 'dead-letter' || (event.kind === 'failed' && event.attempt === 1)
+        ? event.error
+        : undefined;
+    const stack =
+      error === undefined
+        ? []
+        : errorLines(error).map((one) => style.paint('dim', `         ${clean(one)}`));
     const more = event.kind === 'started' ? overview(event, style) : stack;
-    surface.stdout.write([`${style.paint('dim', time.toTimeString().slice(0, 8))} ${text}`, ...more, ''].join('\n'));
+    surface.stdout.write(
+      [`${style.paint('dim', time.toTimeString().slice(0, 8))} ${text}`, ...more, ''].join('\n'),
+    );
   };
 }
 
-/** Returns the log line for an event, or null for routine events of the system agents (`skein-*`), which are not logged. */
+/**
+ * Returns the log line for an event, or null for routine events of the system agents (`skein-*`),
+ * which are not logged.
+ */
 function formatEvent(event: Parameters<EventLog>[0]): Line | null {
-  const { kind: _kind, traceparent, tracestate: _state, ...rest }: TraceContext & { readonly kind: string } = event;
+  const {
+    kind: _kind,
+    traceparent,
+    tracestate: _state,
+    ...rest
+  }: TraceContext & { readonly kind: string } = event;
   const all = { ...rest, ...traceIds(traceparent) };
-  const line = (level: Line['level'], message: string, fields: object = all): Line => ({ level, message, fields });
+  const line = (level: Line['level'], message: string, fields: object = all): Line => ({
+    level,
+    message,
+    fields,
+  });
   switch (event.kind) {
     case 'started': {
       const { definition, home, url } = event;
-      return line('info', `the fleet ${definition.name} is up`, { ...fleetOutline(definition), home, url, pid: process.pid });
+      return line('info', `the fleet ${definition.name} is up`, {
+        ...fleetOutline(definition),
+        home,
+        url,
+        pid: process.pid,
+      });
     }
     case 'reloaded':
-      return line('info', `reloaded the fleet ${event.definition.name}`, fleetOutline(event.definition));
+      return line(
+        'info',
+        `reloaded the fleet ${event.definition.name}`,
+        fleetOutline(event.definition),
+      );
     case 'reload-failed':
       return line(
         'error',
@@ -95,9 +132,15 @@ function formatEvent(event: Parameters<EventLog>[0]): Line | null {
       return line('info', event.detail);
     case 'ticket': {
       const { repository, ticket, state, summary, detail, run, pullRequest } = event;
-      const where = [...(run === null ? [] : [`run ${run}`]), ...(pullRequest === null ? [] : [pullRequest])].join(', ');
+      const where = [
+        ...(run === null ? [] : [`run ${run}`]),
+        ...(pullRequest === null ? [] : [pullRequest]),
+      ].join(', ');
       const text = `${repository} ${ticket}: ${summary}${where === '' ? '' : ` (${where})`}${detail === '' ? '' : `: ${detail}`}`;
-      return line(['working', 'blocked', 'in-review', 'merged', 'stopped'].includes(state) ? 'info' : 'warn', text);
+      return line(
+        ['working', 'blocked', 'in-review', 'merged', 'stopped'].includes(state) ? 'info' : 'warn',
+        text,
+      );
     }
     case 'warning':
     case 'disk-full':
@@ -112,20 +155,31 @@ function formatEvent(event: Parameters<EventLog>[0]): Line | null {
       return line(level, detail, { change, node, host });
     }
     case 'output':
-      return line('info', `output ${event.number}: ${contractShortName(event.type)} ${event.correlation}`);
+      return line(
+        'info',
+        `output ${event.number}: ${contractShortName(event.type)} ${event.correlation}`,
+      );
     case 'alert':
       return line(
-        event.alert.state === 'resolved' ? 'info' : event.alert.rule === 'store-failing' ? 'error' : 'warn',
+        event.alert.state === 'resolved'
+          ? 'info'
+          : event.alert.rule === 'store-failing'
+            ? 'error'
+            : 'warn',
         `alert ${event.alert.rule} ${event.alert.state}: ${event.alert.detail}`,
       );
     case 'approval': {
       const { id, type, reason, correlation } = event.request;
-      return line('warn', `${contractShortName(type)} needs approval (${reason}): skein approve ${id}`, {
-        id,
-        type,
-        reason,
-        correlation,
-      });
+      return line(
+        'warn',
+        `${contractShortName(type)} needs approval (${reason}): skein approve ${id}`,
+        {
+          id,
+          type,
+          reason,
+          correlation,
+        },
+      );
     }
     case 'breaker-opened':
       return line(
@@ -144,7 +198,11 @@ function formatEvent(event: Parameters<EventLog>[0]): Line | null {
             : 'info';
       if (level === 'info' && agent.startsWith('skein-')) return null;
       const what =
-        kind === 'failed' ? `failed attempt ${attempt}` : kind === 'dead-letter' ? 'is a dead letter (skein dlq)' : kind;
+        kind === 'failed'
+          ? `failed attempt ${attempt}`
+          : kind === 'dead-letter'
+            ? 'is a dead letter (skein dlq)'
+            : kind;
       return line(
         level,
         `${agent}: ${contractShortName(type)} ${correlation} ${what}${step === undefined ? '' : ` at ${JSON.stringify(step)}`}${detail === undefined ? '' : `: ${detail}`}`,
@@ -154,10 +212,17 @@ function formatEvent(event: Parameters<EventLog>[0]): Line | null {
 }
 
 /**
- * The fleet's structure as JSON fields. `offers` are the contracts that its agents answer for callers, and `timetables` are its
- * cron schedules.
+ * The fleet's structure as JSON fields. `offers` are the contracts that its agents answer for
+ * callers, and `timetables` are its cron schedules.
  */
-function fleetOutline({ name, agents, inputs, offers, outputs, timetables }: FleetDefinition): object {
+function fleetOutline({
+  name,
+  agents,
+  inputs,
+  offers,
+  outputs,
+  timetables,
+}: FleetDefinition): object {
   const types = (contracts: typeof inputs): string[] => contracts.map(({ type }) => type);
   return {
     fleet: name,
@@ -165,27 +230,40 @@ function fleetOutline({ name, agents, inputs, offers, outputs, timetables }: Fle
     inputs: types(inputs),
     offers: types(offers),
     outputs: types(outputs),
-    schedules: timetables.map((one) => ({ name: one.name, cron: one.cron, timeZone: one.timeZone })),
+    schedules: timetables.map((one) => ({
+      name: one.name,
+      cron: one.cron,
+      timeZone: one.timeZone,
+    })),
   };
 }
 
 /**
- * The table that is printed at startup. An agent's `takes` and `says` are the contracts that it receives and emits. `actions` are
- * those that it performs as a member of a mesh.
+ * The table that is printed at startup. An agent's `takes` and `says` are the contracts that it
+ * receives and emits. `actions` are those that it performs as a member of a mesh.
  */
-function overview({ definition, home, url, watch }: Extract<ProcessEvent, { kind: 'started' }>, style: Style): string[] {
+function overview(
+  { definition, home, url, watch }: Extract<ProcessEvent, { kind: 'started' }>,
+  style: Style,
+): string[] {
   const { agents, inputs, offers, timetables } = definition;
   const names = (contracts: typeof inputs): string => contracts.map(({ name }) => name).join(', ');
   // A contract that several agents offer can only be gathered, unless they are shards.
   const canSend = ({ type }: (typeof inputs)[number]): boolean =>
-    agents.filter(({ plan }) => plan.isShard !== true && (plan.offers ?? []).some((offer) => offer.type === type)).length < 2;
+    agents.filter(
+      ({ plan }) =>
+        plan.isShard !== true && (plan.offers ?? []).some((offer) => offer.type === type),
+    ).length < 2;
   const first = [...inputs, ...offers].find(canSend);
   const rows = [
     ...agents.map(({ plan: { name, outputs, actions }, plan }) => [
       'agent',
       `${name}: ${actions === undefined ? names(plan.inputs) : `acts on ${names(actions)}`}${outputs.length > 0 ? ` -> ${names(outputs)}` : ''}`,
     ]),
-    ...timetables.map(({ contract, cron, timeZone }) => ['schedule', `${contract.name}: ${cron} (${timeZone})`]),
+    ...timetables.map(({ contract, cron, timeZone }) => [
+      'schedule',
+      `${contract.name}: ${cron} (${timeZone})`,
+    ]),
     ['state', home],
     ...(url === null ? [] : [['health', `${url}/readyz`]]),
     ...(watch ? [['watch', 'reloads when you save']] : []),

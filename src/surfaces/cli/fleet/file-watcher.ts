@@ -1,4 +1,7 @@
-/** Reports changes to a set of files. It watches their directories, because editors replace a file when they save it. */
+/**
+ * Reports changes to a set of files. It watches their directories, because editors replace a file
+ * when they save it.
+ */
 import { type FSWatcher, watch } from 'node:fs';
 import { dirname, join } from 'node:path';
 
@@ -15,11 +18,12 @@ export class FileWatcher {
   }
 
   /**
-   * Sets the files to watch. With `neighbours`, any source file in their directories counts too, because a missing import may be
-   * about to be created.
+   * Sets the files to watch. With `neighbours`, any source file in their directories counts too,
+   * because a missing import may be about to be created.
    */
   follow(files: readonly string[], neighbours: boolean): void {
-    this.#isRelevant = (path) => files.includes(path) || (neighbours && /\.(?:[cm]?[jt]sx?|json)$/.test(path));
+    this.#isRelevant = (path) =>
+      files.includes(path) || (neighbours && /\.(?:[cm]?[jt]sx?|json)$/.test(path));
     for (const directory of new Set(files.map((file) => dirname(file)))) {
       if (this.#watchers.has(directory)) continue;
       try {

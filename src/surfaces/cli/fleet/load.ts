@@ -1,4 +1,7 @@
-/** Imports a user's fleet file. A later load picks up changes to that file, to its local imports and to its environment files. */
+/**
+ * Imports a user's fleet file. A later load picks up changes to that file, to its local imports and
+ * to its environment files.
+ */
 import { realpathSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { isFleet } from '../../../features/fleet/brand.ts';
@@ -11,12 +14,24 @@ import { ProjectLoader } from './loader/hooks.ts';
 import { AliasError } from './loader/resolve.ts';
 import { isFile } from './loader/tsconfig.ts';
 
-const DEFAULT_FILES = ['fleet.ts', 'fleet.mts', 'fleet.js', 'fleet.mjs', 'fleet.tsx', 'fleet.jsx', 'fleet.cts', 'fleet.cjs'];
+const DEFAULT_FILES = [
+  'fleet.ts',
+  'fleet.mts',
+  'fleet.js',
+  'fleet.mjs',
+  'fleet.tsx',
+  'fleet.jsx',
+  'fleet.cts',
+  'fleet.cjs',
+];
 
 const loader = new ProjectLoader();
 let envPaths: readonly string[] = [];
 
-/** The files to watch for changes: the source, tsconfig and environment files of all fleets loaded so far. */
+/**
+ * The files to watch for changes: the source, tsconfig and environment files of all fleets loaded
+ * so far.
+ */
 export function loadedFiles(): readonly string[] {
   return [...loader.localFiles, ...loader.configs.files, ...envPaths];
 }
@@ -25,13 +40,26 @@ export function defaultFleetFile(cwd: string): string {
   return DEFAULT_FILES.find((name) => isFile(resolve(cwd, name))) ?? DEFAULT_FILES[0]!;
 }
 
-/** Imports a user's module as a fleet file is imported, for example with its tsconfig aliases. Rejects as `import` does. */
-export function importModule(file: string, cwd: string): Promise<Readonly<Record<string, unknown>>> {
+/**
+ * Imports a user's module as a fleet file is imported, for example with its tsconfig aliases.
+ * Rejects as `import` does.
+ */
+export function importModule(
+  file: string,
+  cwd: string,
+): Promise<Readonly<Record<string, unknown>>> {
   return loader.import(realpathSync(resolve(cwd, file)), cwd);
 }
 
-/** Imports `file` and returns the fleet that it exports by default. `file` and `envFiles` are relative to `cwd`. */
-export async function loadFleet(file: string, cwd: string, envFiles: readonly string[] = []): Promise<Outcome<FleetDefinition>> {
+/**
+ * Imports `file` and returns the fleet that it exports by default. `file` and `envFiles` are
+ * relative to `cwd`.
+ */
+export async function loadFleet(
+  file: string,
+  cwd: string,
+  envFiles: readonly string[] = [],
+): Promise<Outcome<FleetDefinition>> {
   if (!isFile(resolve(cwd, file))) {
     return refuse({
       kind: 'missing',
@@ -47,10 +75,18 @@ export async function loadFleet(file: string, cwd: string, envFiles: readonly st
     exported = await importModule(file, cwd);
   } catch (error) {
     const details = [...userStackFrames(error), ...loader.configs.problems];
-    return refuse({ kind: 'usage', what: `${file} did not load: ${errorMessage(error)}`, details, next: adviceFor(error, file) });
+    return refuse({
+      kind: 'usage',
+      what: `${file} did not load: ${errorMessage(error)}`,
+      details,
+      next: adviceFor(error, file),
+    });
   }
   // A compiler that targets CommonJS puts the default export under `default.default`.
-  const found = [exported.default, (exported.default as typeof exported | null | undefined)?.default].find(isFleet);
+  const found = [
+    exported.default,
+    (exported.default as typeof exported | null | undefined)?.default,
+  ].find(isFleet);
   if (found !== undefined) return { ok: true, value: found };
   const named = Object.keys(exported).find((name) => isFleet(exported[name]));
   return refuse({
@@ -64,7 +100,10 @@ export async function loadFleet(file: string, cwd: string, envFiles: readonly st
   });
 }
 
-/** The lines of a stack trace that are in the user's files, without the `?load=N` query that the loader adds on a reload. */
+/**
+ * The lines of a stack trace that are in the user's files, without the `?load=N` query that the
+ * loader adds on a reload.
+ */
 function userStackFrames(error: unknown): string[] {
   const lines = error instanceof Error ? (error.stack ?? '').split('\n') : [];
   const own = lines.filter((line) =>
@@ -78,16 +117,22 @@ function userStackFrames(error: unknown): string[] {
   );
 }
 
-/** Suggests a fix for an error in loading: install a missing package, correct a tsconfig alias, or correct the file. */
+/**
+ * Suggests a fix for an error in loading: install a missing package, correct a tsconfig alias, or
+ * correct the file.
+ */
 function adviceFor(error: unknown, file: string): string {
   if (error instanceof AliasError) return 'correct the import, or "paths" in that file';
   const missing = /^Cannot find (?:package|module) '([^'./][^']*)'/.exec(errorMessage(error))?.[1];
   if (missing === undefined) return `correct ${file}`;
   const [problem] = loader.configs.problems;
-  // The package name at the start of the specifier. If it is not a valid name, as in `@/utils`, the specifier must be an alias.
+  // The package name at the start of the specifier. If it is not a valid name, as in `@/utils`, the
+  // specifier must be an alias.
   const name = /^(?:@\w[\w.-]*\/)?\w[\w.-]*(?=\/|$)/.exec(missing)?.[0];
   if (name !== undefined) {
     return `npm install ${name}${problem === undefined ? '' : ', or correct the tsconfig if it is an alias'}`;
   }
-  return problem === undefined ? 'add the alias to "paths" in tsconfig.json' : 'correct the tsconfig';
+  return problem === undefined
+    ? 'add the alias to "paths" in tsconfig.json'
+    : 'correct the tsconfig';
 }

@@ -18,41 +18,75 @@ import { clean } from '../../shared/terminal.ts';
 /** The `userKey` of the end user that `--user` names. */
 export function flagUser(flags: Parsed): string | undefined {
   const id = flags.text('user');
-  if (id === '') throw new ProblemError({ kind: 'usage', what: '--user is empty', next: 'pass the id of an end user' });
+  if (id === '') {
+    throw new ProblemError({
+      kind: 'usage',
+      what: '--user is empty',
+      next: 'pass the id of an end user',
+    });
+  }
   return id === null ? undefined : userKey(id);
 }
 
 /** With `--user`, resolves an id to that of the user's message, and throws if they have none. */
-export async function addressedId(connection: FleetConnection, id: string, flags: Parsed): Promise<string> {
+export async function addressedId(
+  connection: FleetConnection,
+  id: string,
+  flags: Parsed,
+): Promise<string> {
   const user = flagUser(flags);
   return user === undefined ? id : requireOwnMessage(remoteMessageMethods(connection), id, user);
 }
 
-export async function printMessage(connection: FleetConnection, id: string, surface: Surface, json: boolean): Promise<ExitCode> {
+export async function printMessage(
+  connection: FleetConnection,
+  id: string,
+  surface: Surface,
+  json: boolean,
+): Promise<ExitCode> {
   const info = await remoteMessageMethods(connection).describe(id);
   const { attributes, ...metadata } = pickMetadata(info)!;
   const rows: (readonly [label: string, text: string | null | undefined])[] = [
-    ['id', info.name === undefined || info.name === info.id ? info.id : `${info.name} (${info.id})`],
+    [
+      'id',
+      info.name === undefined || info.name === info.id ? info.id : `${info.name} (${info.id})`,
+    ],
     ['user', info.user],
     ['type', info.type],
     ['state', info.state],
     ['error', info.error],
     ['status', info.status === null ? null : JSON.stringify(info.status)],
     ...Object.entries<string | undefined>(metadata),
-    ...Object.entries(attributes).map(([name, value]) => ['attribute', `${name}=${JSON.stringify(value)}`] as const),
+    ...Object.entries(attributes).map(
+      ([name, value]) => ['attribute', `${name}=${JSON.stringify(value)}`] as const,
+    ),
     ...info.waitsFor.map(({ kind, name, until }) => {
       const deadline = until === null ? '' : ` until ${new Date(until).toJSON() ?? until}`;
       return ['waits for', `${kind} ${name}`.trim() + deadline] as const;
     }),
   ];
-  emit(surface, json, { schema: 'skein.message-state.v1', fleet: connection.fleet.name, ...info }, (style) =>
-    rows.flatMap(([label, text]) => (text == null ? [] : `${style.paint('dim', label.padEnd(10))} ${clean(text)}`)),
+  emit(
+    surface,
+    json,
+    { schema: 'skein.message-state.v1', fleet: connection.fleet.name, ...info },
+    (style) =>
+      rows.flatMap(([label, text]) =>
+        text == null ? [] : `${style.paint('dim', label.padEnd(10))} ${clean(text)}`,
+      ),
   );
   return 0;
 }
 
-/** With `json`, each event is a line. Otherwise strings are printed as text, and other chunks as lines of JSON. */
-export async function printStream(connection: FleetConnection, id: string, surface: Surface, json: boolean): Promise<EndEvent> {
+/**
+ * With `json`, each event is a line. Otherwise strings are printed as text, and other chunks as
+ * lines of JSON.
+ */
+export async function printStream(
+  connection: FleetConnection,
+  id: string,
+  surface: Surface,
+  json: boolean,
+): Promise<EndEvent> {
   let isInLine = false;
   const write = (text: string): void => {
     if (text !== '') isInLine = !text.endsWith('\n');
@@ -68,7 +102,9 @@ export async function printStream(connection: FleetConnection, id: string, surfa
       endLine();
       if (event.type === 'chunk') write(`${JSON.stringify(event.data)}\n`);
       if (event.type === 'discard') {
-        surface.stderr.write(`skein: the output ${event.part === null ? 'so far' : 'of a step'} was discarded\n`);
+        surface.stderr.write(
+          `skein: the output ${event.part === null ? 'so far' : 'of a step'} was discarded\n`,
+        );
       }
     }
     if (event.type === 'end') return event;
@@ -76,7 +112,9 @@ export async function printStream(connection: FleetConnection, id: string, surfa
   throw new Error('a stream ended without its last event');
 }
 
-function remoteMessageMethods(connection: FleetConnection): DescribesForUser & Pick<MessageMethods, 'stream'> {
+function remoteMessageMethods(
+  connection: FleetConnection,
+): DescribesForUser & Pick<MessageMethods, 'stream'> {
   const access = remoteAccess((request) => connection.request(request));
   return messageMethods(access, () => Promise.reject(new Error('it signs nothing')));
 }

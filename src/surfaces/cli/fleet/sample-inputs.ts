@@ -1,4 +1,7 @@
-/** The inputs of `skein simulate` and `skein soak`: read from a file, or generated from the fleet's contracts. */
+/**
+ * The inputs of `skein simulate` and `skein soak`: read from a file, or generated from the fleet's
+ * contracts.
+ */
 import { readText } from '../../shared/text-file.ts';
 import type { FleetDefinition } from '../../../features/fleet/index.ts';
 import { generateInputs, type SimulatedInput } from '../../../features/fleet/testing/compare.ts';
@@ -12,7 +15,9 @@ interface InputSource {
   /** The input file. If it is null, `count` inputs are generated. */
   readonly path: string | null;
   readonly count: number;
-  /** Fills in a line's placeholders, only for validation. The returned input keeps its placeholders. */
+  /**
+   * Fills in a line's placeholders, only for validation. The returned input keeps its placeholders.
+   */
   readonly fill?: (data: unknown) => unknown;
 }
 
@@ -20,7 +25,9 @@ export async function sampleInputs(
   definition: FleetDefinition,
   source: InputSource,
 ): Promise<Outcome<readonly SimulatedInput[]>> {
-  return source.path === null ? generated(definition, source.count) : readInputs(definition, source.path, source);
+  return source.path === null
+    ? generated(definition, source.count)
+    : readInputs(definition, source.path, source);
 }
 
 function generated(definition: FleetDefinition, count: number): Outcome<readonly SimulatedInput[]> {
@@ -34,7 +41,10 @@ function generated(definition: FleetDefinition, count: number): Outcome<readonly
   });
 }
 
-/** One `{ "type": ..., "data": ... }` per line. The type may be left out if the fleet accepts only one. */
+/**
+ * One `{ "type": ..., "data": ... }` per line. The type may be left out if the fleet accepts only
+ * one.
+ */
 function readInputs(
   { inputs, offers }: FleetDefinition,
   path: string,
@@ -44,17 +54,28 @@ function readInputs(
   try {
     text = readText(path);
   } catch (error) {
-    return refuse({ kind: 'missing', what: `cannot read ${path}: ${errorMessage(error)}`, next: `skein help ${command}` });
+    return refuse({
+      kind: 'missing',
+      what: `cannot read ${path}: ${errorMessage(error)}`,
+      next: `skein help ${command}`,
+    });
   }
   const accepted = [...inputs, ...offers];
   const found: SimulatedInput[] = [];
   for (const [index, line] of text.split('\n').entries()) {
     if (line.trim() === '') continue;
     try {
-      const { type, data } = parseExactJson(line) as { readonly type?: unknown; readonly data?: unknown };
+      const { type, data } = parseExactJson(line) as {
+        readonly type?: unknown;
+        readonly data?: unknown;
+      };
       const contract =
-        type === undefined && inputs.length === 1 ? inputs[0] : accepted.find((one) => one.type === type || one.name === type);
-      if (contract === undefined) throw new Error(`"type" must be one of ${accepted.map((one) => one.type).join(', ')}`);
+        type === undefined && inputs.length === 1
+          ? inputs[0]
+          : accepted.find((one) => one.type === type || one.name === type);
+      if (contract === undefined) {
+        throw new Error(`"type" must be one of ${accepted.map((one) => one.type).join(', ')}`);
+      }
       const parsed = contract.parse(fill === undefined ? data : fill(data));
       found.push({ contract, data: fill === undefined ? parsed : data });
     } catch (error) {

@@ -2,7 +2,10 @@
 import type { ScheduleStatus } from '../../../features/fleet/index.ts';
 import { type Cell, clean, type Style, table } from '../../shared/terminal.ts';
 
-/** The schedules of one fleet. `prefix` precedes each name, and `more` counts those that are left out. */
+/**
+ * The schedules of one fleet. `prefix` precedes each name, and `more` counts those that are left
+ * out.
+ */
 interface ScheduleGroup {
   readonly prefix: string;
   readonly items: readonly ScheduleStatus[];
@@ -20,6 +23,9 @@ export function scheduleTable(style: Style, groups: readonly ScheduleGroup[]): s
     const rest: Cell = { text: `${prefix}and ${more} more: skein schedules`, tone: 'dim' };
     return more > 0 ? [...shown, [rest]] : shown;
   });
-  const head = ['schedules', 'sends', 'cron', 'next tick'].map((text): Cell => ({ text, tone: 'dim' }));
+  const head = ['schedules', 'sends', 'cron', 'next tick'].map((text): Cell => ({
+    text,
+    tone: 'dim',
+  }));
   return rows.length === 0 ? [] : table(style, [head, ...rows], [1, 2, 0], 0);
 }

@@ -33,12 +33,14 @@ export function serviceSettings(flags: Parsed, surface: Surface): Outcome<Servic
   const seconds = flags.number('drain-seconds') ?? DRAIN_SECONDS;
   const address = flags.value<Address>('listen');
   const cluster = nodeOptions(flags, surface);
-  return cluster.ok ? { ok: true, value: { drainMs: Math.round(seconds * 1000), address, cluster: cluster.value } } : cluster;
+  return cluster.ok
+    ? { ok: true, value: { drainMs: Math.round(seconds * 1000), address, cluster: cluster.value } }
+    : cluster;
 }
 
 /**
- * Runs the fleets until a signal stops them, and returns the exit code. The HTTP server of `--listen` is for the first fleet
- * only. If one fleet fails, the others are stopped too.
+ * Runs the fleets until a signal stops them, and returns the exit code. The HTTP server of
+ * `--listen` is for the first fleet only. If one fleet fails, the others are stopped too.
  */
 export async function runFleets(
   fleets: readonly ServedFleet[],
@@ -49,12 +51,22 @@ export async function runFleets(
   const json = wantsJson(surface, flags.on('json'));
   const { definition, home, log } = fleets[0]!;
   const resource = { 'service.name': definition.name, 'service.instance.id': cluster.node };
-  const flushTraces = await startTraceExport(resource, (detail) => log({ kind: 'tracing', detail }));
+  const flushTraces = await startTraceExport(resource, (detail) =>
+    log({ kind: 'tracing', detail }),
+  );
   const supervisors = fleets.map((fleet) => new Supervisor({ ...fleet, cluster, drainMs }));
-  const wait = { owner: `the fleet ${definition.name}`, home, onWait: (detail: string) => log({ kind: 'disk-full', detail }) };
-  const served = address && (await untilSpace(() => serve({ ...address, home }, supervisors[0]!, flags, surface), wait));
+  const wait = {
+    owner: `the fleet ${definition.name}`,
+    home,
+    onWait: (detail: string) => log({ kind: 'disk-full', detail }),
+  };
+  const served =
+    address &&
+    (await untilSpace(() => serve({ ...address, home }, supervisors[0]!, flags, surface), wait));
   if (served?.ok === false) return fail(surface, json, served.problem);
-  if (served !== null) process.env['SKEIN_PUBLIC_URL'] ||= served.value.url.replace(/\/(?:#.*)?$/, ''); // callback URLs are built from it
+  if (served !== null) {
+    process.env['SKEIN_PUBLIC_URL'] ||= served.value.url.replace(/\/(?:#.*)?$/, '');
+  } // callback URLs are built from it
   const running = new Set(supervisors);
   let isStopping = false;
   const stop = (why: string): void => {
@@ -62,7 +74,8 @@ export async function runFleets(
     for (const supervisor of running) supervisor.stop(why);
   };
   const stopListening = surface.onSignal(stop);
-  // Without this listener, a missing `await` in one handler would make Node end the process, and with it every agent.
+  // Without this listener, a missing `await` in one handler would make Node end the process, and
+  // with it every agent.
   const onRejection = (error: unknown): void =>
     log({
       kind: 'unhandled-rejection',
@@ -75,9 +88,12 @@ export async function runFleets(
       watch: flags.on('watch'),
       url: served?.value.origin ?? null,
     });
-    // Only a terminal gets the token in the URL's fragment, because logs are often collected and stored.
+    // Only a terminal gets the token in the URL's fragment, because logs are often collected and
+    // stored.
     if (started.ok && served !== null && !json) {
-      surface.stdout.write(`  console  ${surface.stdout.isTTY ? served.value.url : served.value.url.split('#')[0]}\n\n`);
+      surface.stdout.write(
+        `  console  ${surface.stdout.isTTY ? served.value.url : served.value.url.split('#')[0]}\n\n`,
+      );
     }
     const code = started.ok ? await supervisor.ended : fail(surface, json, started.problem);
     running.delete(supervisor);

@@ -1,4 +1,7 @@
-/** The fleet that `skein init --shards` writes: the three default shards of *Multi-Agent Shard System*. */
+/**
+ * The fleet that `skein init --shards` writes: the three default shards of *Multi-Agent Shard
+ * System*.
+ */
 
 export const SHARDS_STARTER: string = `// Three shards that watch this machine's disk. Replace the probe and the handlers with your own.
 import { statfs } from 'node:fs/promises';

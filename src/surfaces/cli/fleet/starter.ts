@@ -1,4 +1,7 @@
-/** `skein init --fleet` and `--shards`: writes a project with a fleet that needs no API key, no git and no other package. */
+/**
+ * `skein init --fleet` and `--shards`: writes a project with a fleet that needs no API key, no git
+ * and no other package.
+ */
 import { join } from 'node:path';
 import type { Parsed } from '../../shared/flags.ts';
 import type { InitDocument } from '../../shared/schema.ts';
@@ -65,7 +68,12 @@ export async function writeStarter(flags: Parsed, surface: Surface): Promise<Exi
   const { flag, text, tryIt } = flags.on('shards') ? THREE_SHARDS : ASSISTANT_STARTER;
   const json = wantsJson(surface, flags.on('json'));
   const path = join(surface.cwd, 'fleet.ts');
-  const document: InitDocument = { schema: 'skein.init.v1', path, written: !flags.on('print'), text };
+  const document: InitDocument = {
+    schema: 'skein.init.v1',
+    path,
+    written: !flags.on('print'),
+    text,
+  };
   if (flags.on('print')) {
     if (flags.on('json')) emit(surface, true, document, () => []);
     else surface.stdout.write(text);

@@ -1,9 +1,15 @@
 /**
- * Manages the life cycle of one fleet under `skein up` or `skein watch`. Start, reload and stop are serialized in a queue. This
- * is unrelated to the process supervisor, which starts a host's programs.
+ * Manages the life cycle of one fleet under `skein up` or `skein watch`. Start, reload and stop are
+ * serialized in a queue. This is unrelated to the process supervisor, which starts a host's
+ * programs.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { ClusterOptions, FleetDefinition, Readiness, RunningFleet } from '../../../features/fleet/index.ts';
+import type {
+  ClusterOptions,
+  FleetDefinition,
+  Readiness,
+  RunningFleet,
+} from '../../../features/fleet/index.ts';
 import { errorMessage } from '../../../core/kernel/index.ts';
 import type { Outcome, Problem } from '../../../platform/index.ts';
 import { refuse } from '../../../platform/problem.ts';
@@ -12,10 +18,12 @@ import type { EventLog } from './event-log.ts';
 import { loadedFiles } from './load.ts';
 import { FileWatcher } from './file-watcher.ts';
 
-// A second signal within this time is a duplicate, because npm forwards a Ctrl-C that its child has already received.
+// A second signal within this time is a duplicate, because npm forwards a Ctrl-C that its child has
+// already received.
 const SAME_SIGNAL_MS = 50;
 const CLOSE_MS = 1_000;
-// Opening is retried, because a command such as `skein approve` briefly locks a stopped fleet's store.
+// Opening is retried, because a command such as `skein approve` briefly locks a stopped fleet's
+// store.
 const OPEN_ATTEMPTS = 5;
 const OPEN_RETRY_MS = 200;
 
@@ -48,13 +56,21 @@ export class Supervisor {
     return this.#ended.promise.finally(() => this.#watcher.close());
   }
 
-  start(definition: FleetDefinition, how: { readonly watch: boolean; readonly url: string | null }): Promise<Outcome<null>> {
+  start(
+    definition: FleetDefinition,
+    how: { readonly watch: boolean; readonly url: string | null },
+  ): Promise<Outcome<null>> {
     if (how.watch) this.#watcher.follow(loadedFiles(), false);
     const starting = this.#open(definition).then((opened) => {
       // A fleet that was stopped while it waited ends like any stopped fleet.
-      if (!opened.ok && this.#waiting !== null && this.#stoppingSince !== null) return { ok: true, value: null } as const;
-      if (opened.ok) this.#options.log({ kind: 'started', definition, home: this.#options.home, ...how });
-      else this.#watcher.close();
+      if (!opened.ok && this.#waiting !== null && this.#stoppingSince !== null) {
+        return { ok: true, value: null } as const;
+      }
+      if (opened.ok) {
+        this.#options.log({ kind: 'started', definition, home: this.#options.home, ...how });
+      } else {
+        this.#watcher.close();
+      }
       return opened;
     });
     this.#queue = starting;
@@ -90,11 +106,18 @@ export class Supervisor {
 
   async readiness(): Promise<Readiness> {
     if (this.#stoppingSince !== null) return { status: 'not-ready', reasons: ['draining'] };
-    return this.#current?.fleet.readiness() ?? { status: 'not-ready', reasons: [this.#waiting ?? 'starting'] };
+    return (
+      this.#current?.fleet.readiness() ?? {
+        status: 'not-ready',
+        reasons: [this.#waiting ?? 'starting'],
+      }
+    );
   }
 
   #enqueue(task: () => Promise<void>): void {
-    this.#queue = this.#queue.then(task).catch((error: unknown) => this.#fail({ kind: 'crashed', detail: errorMessage(error) }));
+    this.#queue = this.#queue
+      .then(task)
+      .catch((error: unknown) => this.#fail({ kind: 'crashed', detail: errorMessage(error) }));
   }
 
   #fail(event: Parameters<EventLog>[0]): void {
@@ -112,7 +135,10 @@ export class Supervisor {
         // A definition is opened again if its successor fails to open.
         ...(definition.closeResources !== undefined && { keepsResources: true }),
         onEvent: (event) => {
-          if (event.kind === 'disk-full' || (event.kind === 'cluster' && event.change === 'waiting')) {
+          if (
+            event.kind === 'disk-full' ||
+            (event.kind === 'cluster' && event.change === 'waiting')
+          ) {
             this.#waiting = event.detail;
           }
           return event.kind === 'crashed' ? this.#fail(event) : log(event);
@@ -122,7 +148,9 @@ export class Supervisor {
       this.#current = { definition, fleet };
       return { ok: true, value: null };
     } catch (error) {
-      if (attemptsLeft === 1 || !isInUse(error)) return { ok: false, problem: startProblem(error, definition.name, home) };
+      if (attemptsLeft === 1 || !isInUse(error)) {
+        return { ok: false, problem: startProblem(error, definition.name, home) };
+      }
       await sleep(OPEN_RETRY_MS);
       return this.#open(definition, attemptsLeft - 1);
     }
@@ -135,16 +163,16 @@ export class Supervisor {
   }
 
   /**
-   * Loads the fleet file again and replaces the running fleet. If the new version fails to load or to open, the previous one runs
-   * on.
+   * Loads the fleet file again and replaces the running fleet. If the new version fails to load or
+   * to open, the previous one runs on.
    */
   async #reload(): Promise<void> {
     const { load, log } = this.#options;
     const before = this.#current?.definition;
     if (before === undefined || this.#stoppingSince !== null) return;
     const loaded = await load();
-    // After a failed load, other source files in the same directories are watched too, because a missing import may be about to
-    // be created.
+    // After a failed load, other source files in the same directories are watched too, because a
+    // missing import may be about to be created.
     this.#watcher.follow(loadedFiles(), !loaded.ok);
     if (!loaded.ok) return log({ kind: 'reload-failed', problem: loaded.problem });
     await this.#drain();
@@ -159,15 +187,22 @@ export class Supervisor {
 }
 
 /**
- * Whether another process has locked the store. Tests `code` instead of the class, because the fleet's file may have loaded
- * another copy of Skein. An unreachable PostgreSQL also has the code `busy`, and is excluded.
+ * Whether another process has locked the store. Tests `code` instead of the class, because the
+ * fleet's file may have loaded another copy of Skein. An unreachable PostgreSQL also has the code
+ * `busy`, and is excluded.
  */
 function isInUse(error: unknown): boolean {
-  return (error as { readonly code?: string } | null)?.code === 'busy' && !errorMessage(error).includes('PostgreSQL');
+  return (
+    (error as { readonly code?: string } | null)?.code === 'busy' &&
+    !errorMessage(error).includes('PostgreSQL')
+  );
 }
 
 function startProblem(error: unknown, name: string, home: string): Problem {
-  const { code, problem } = (error ?? {}) as { readonly code?: string; readonly problem?: Problem | null };
+  const { code, problem } = (error ?? {}) as {
+    readonly code?: string;
+    readonly problem?: Problem | null;
+  };
   if (problem != null) return problem;
   if (isInUse(error)) {
     return refuse({
@@ -178,5 +213,6 @@ function startProblem(error: unknown, name: string, home: string): Problem {
     }).problem;
   }
   const kind = code === 'invalid-option' ? 'usage' : 'refused';
-  return refuse({ kind, what: `the fleet ${name} did not start: ${errorMessage(error)}`, next: '' }).problem;
+  return refuse({ kind, what: `the fleet ${name} did not start: ${errorMessage(error)}`, next: '' })
+    .problem;
 }

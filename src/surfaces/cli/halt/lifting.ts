@@ -1,5 +1,6 @@
 /**
- * The confirmation prompt and the report of `skein resume halt/N` and `skein thaw`. In a `ResumeReport`:
+ * The confirmation prompt and the report of `skein resume halt/N` and `skein thaw`. In a
+ * `ResumeReport`:
  *
  * - `over` means that the halt is lifted. It is false while other operators still have to confirm.
  * - `still` lists the other halts that cover the same scope.
@@ -22,14 +23,26 @@ import { operate } from '../deployment.ts';
 import { operatorKeyPath, formatHaltRow } from './halting.ts';
 
 /**
- * Lifts the halt `id`. On a cluster node, the halt may be stored in the cluster's database or in the node's own state directory.
- * So this first opens the database, if there is one, and switches to the directory if the halt turns out to be local.
+ * Lifts the halt `id`. On a cluster node, the halt may be stored in the cluster's database or in
+ * the node's own state directory. So this first opens the database, if there is one, and switches
+ * to the directory if the halt turns out to be local.
  */
 export function resumeHalt(id: string, flags: Parsed, surface: Surface): Promise<Reply> {
   const lift = async (deployment: Deployment): Promise<Reply> => {
-    const request = { id, reason: flags.text('reason') ?? '', key: operatorKeyPath(flags, surface) };
-    const report = await liftHalt(deployment, request, liftConfirmation(deployment, flags, surface));
-    return { document: { schema: 'skein.resume-halt.v1', ...report }, text: (style) => liftedText([report], deployment, style) };
+    const request = {
+      id,
+      reason: flags.text('reason') ?? '',
+      key: operatorKeyPath(flags, surface),
+    };
+    const report = await liftHalt(
+      deployment,
+      request,
+      liftConfirmation(deployment, flags, surface),
+    );
+    return {
+      document: { schema: 'skein.resume-halt.v1', ...report },
+      text: (style) => liftedText([report], deployment, style),
+    };
   };
   return operate(flags, surface, { reach: 'database', subject: id }, async (deployment) =>
     flags.text('store') === null && (await isLocalHalt(deployment, id))
@@ -38,7 +51,10 @@ export function resumeHalt(id: string, flags: Parsed, surface: Surface): Promise
   );
 }
 
-/** Returns a callback that shows what lifting the halts will do, and throws unless the user confirms. */
+/**
+ * Returns a callback that shows what lifting the halts will do, and throws unless the user
+ * confirms.
+ */
 export function liftConfirmation(deployment: Deployment, flags: Parsed, surface: Surface): Confirm {
   return async (halts) => {
     const lines =
@@ -50,8 +66,15 @@ export function liftConfirmation(deployment: Deployment, flags: Parsed, surface:
   };
 }
 
-/** Reports each halt as lifted or as awaiting confirmations, then the remaining halts and the command to run next. */
-export function liftedText(reports: readonly ResumeReport[], deployment: Deployment, style: Style): string[] {
+/**
+ * Reports each halt as lifted or as awaiting confirmations, then the remaining halts and the
+ * command to run next.
+ */
+export function liftedText(
+  reports: readonly ResumeReport[],
+  deployment: Deployment,
+  style: Style,
+): string[] {
   const hasRuns = deployment.kind === 'directory' && mayHaveRuns(deployment);
   const liftedLine = ({ id, scope, share }: ResumeReport): string => {
     if (deployment.kind === 'postgres') {
@@ -67,10 +90,19 @@ export function liftedText(reports: readonly ResumeReport[], deployment: Deploym
   const coveringHalt = still.find((row) => row.scope === 'global' || row.scope === scope);
   // A run that was drained or stopped does not resume by itself.
   const resumeRunCommand = `skein resume${scope.startsWith('run/') ? ` ${scope.slice('run/'.length)}` : ''}  (if the halt stopped a run)`;
-  const next = coveringHalt === undefined ? (hasRuns ? resumeRunCommand : 'skein status') : liftCommand(coveringHalt);
+  const next =
+    coveringHalt === undefined
+      ? hasRuns
+        ? resumeRunCommand
+        : 'skein status'
+      : liftCommand(coveringHalt);
   return [
-    ...reports.map((report) => clean(report.over ? liftedLine(report) : pendingConfirmationText(report))),
-    ...(still.length === 0 ? [] : ['also in force:', ...still.map((row) => `  ${formatHaltRow(row, style)}`)]),
+    ...reports.map((report) =>
+      clean(report.over ? liftedLine(report) : pendingConfirmationText(report)),
+    ),
+    ...(still.length === 0
+      ? []
+      : ['also in force:', ...still.map((row) => `  ${formatHaltRow(row, style)}`)]),
     ...(reports.some(({ over }) => over) ? [`${style.paint('dim', 'next:')}  ${next}`] : []),
   ];
 }
@@ -79,7 +111,9 @@ export function liftedText(reports: readonly ResumeReport[], deployment: Deploym
 async function effectLines(directory: DirectoryDeployment, halt: HaltRow): Promise<string[]> {
   const explained = await (await directory.runs()).explain('', halt.id);
   const stopped = explained.ok
-    ? explained.value.lines.filter(({ kind, what }) => kind === 'acknowledged' && what !== 'stopped nothing')
+    ? explained.value.lines.filter(
+        ({ kind, what }) => kind === 'acknowledged' && what !== 'stopped nothing',
+      )
     : [];
   return [
     formatHalt(halt),
@@ -87,13 +121,15 @@ async function effectLines(directory: DirectoryDeployment, halt: HaltRow): Promi
     HALT_MODES[halt.level].liftedBy === 'thaw' || !mayHaveRuns(directory)
       ? 'Once it is lifted, all work resumes immediately.'
       : 'Once it is lifted, agents resume in stages: 10 %, then 50 %, then all.',
-    ...(mayHaveRuns(directory) ? ['A run that it has stopped stays stopped until you resume that run.'] : []),
+    ...(mayHaveRuns(directory)
+      ? ['A run that it has stopped stays stopped until you resume that run.']
+      : []),
   ];
 }
 
 /**
- * Whether the state directory may contain runs, which resume in stages. False if it has only the `hosts` folder of
- * flows, fleets and other hosts, which resume by themselves and all at once.
+ * Whether the state directory may contain runs, which resume in stages. False if it has only the
+ * `hosts` folder of flows, fleets and other hosts, which resume by themselves and all at once.
  */
 function mayHaveRuns({ home }: DirectoryDeployment): boolean {
   return existsSync(join(home, 'runs')) || !existsSync(join(home, 'hosts'));

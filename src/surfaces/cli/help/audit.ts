@@ -1,7 +1,7 @@
 /**
- * The command table's entries for verifying, replaying and recovering recorded work. Each entry is a `Command` (see
- * `command.ts`): its help text, its flags, and a `load` function that imports its implementation. Upper-case names that are
- * spread into `flags` are shared sets of flags.
+ * The command table's entries for verifying, replaying and recovering recorded work. Each entry is
+ * a `Command` (see `command.ts`): its help text, its flags, and a `load` function that imports its
+ * implementation. Upper-case names that are spread into `flags` are shared sets of flags.
  */
 import { integer } from '../../shared/flag-types.ts';
 import { ON_CLUSTER_FLEET, HOME } from '../../shared/flags.ts';
@@ -29,7 +29,10 @@ export const AUDIT: Commands = {
         excludes: { flags: ['against', 'proof'] },
         help: 'Like --against, but trust what the checkpoint covers and read only the later entries',
       },
-      all: { type: 'boolean', help: 'Verify every ledger against the witness, and detect missing ledgers' },
+      all: {
+        type: 'boolean',
+        help: 'Verify every ledger against the witness, and detect missing ledgers',
+      },
       keys: {
         type: 'string',
         value: 'FILE',
@@ -71,7 +74,11 @@ export const AUDIT: Commands = {
     ],
     flags: {
       check: { type: 'string', value: 'FILE', help: 'Check a proof, and print what it proves' },
-      details: { type: 'boolean', needs: ['check'], help: 'With --check: print every proved record instead of a summary' },
+      details: {
+        type: 'boolean',
+        needs: ['check'],
+        help: 'With --check: print every proved record instead of a summary',
+      },
       keys: {
         type: 'string',
         value: 'FILE',
@@ -96,7 +103,12 @@ export const AUDIT: Commands = {
         excludes: { flags: ['check'] },
         help: 'For a shard: start of the period, as an age such as 2h or an ISO 8601 time',
       },
-      until: { type: 'string', value: 'TIME', excludes: { flags: ['check'] }, help: 'For a shard: end of the period' },
+      until: {
+        type: 'string',
+        value: 'TIME',
+        excludes: { flags: ['check'] },
+        help: 'For a shard: end of the period',
+      },
       ...ON_CLUSTER_FLEET,
       ...HOME,
     },
@@ -116,9 +128,17 @@ export const AUDIT: Commands = {
       'Verifies the ledgers of a run, a fleet or the whole state directory (default), and prints their impact and timeline as Markdown: halts, policy denials, approvals, failures, dead letters, restarts and flag changes. Each statement cites its ledger entry. Exits with 1 if a ledger does not verify.',
     ],
     flags: {
-      since: { type: 'string', value: 'TIME', help: 'Start of the period: an age such as 2h, or an ISO 8601 time with a zone' },
+      since: {
+        type: 'string',
+        value: 'TIME',
+        help: 'Start of the period: an age such as 2h, or an ISO 8601 time with a zone',
+      },
       until: { type: 'string', value: 'TIME', help: 'End of the period, in the same forms' },
-      markdown: { type: 'boolean', excludes: { flags: ['json'] }, help: 'Print Markdown, also when the output is piped' },
+      markdown: {
+        type: 'boolean',
+        excludes: { flags: ['json'] },
+        help: 'Print Markdown, also when the output is piped',
+      },
       ...ON_CLUSTER_FLEET,
       ...HOME,
     },
@@ -153,7 +173,11 @@ export const AUDIT: Commands = {
       at: {
         type: 'string',
         value: 'N',
-        accepts: { ...integer(0, 999_999_999_999_999), expected: 'the number of a ledger entry', example: '40' },
+        accepts: {
+          ...integer(0, 999_999_999_999_999),
+          expected: 'the number of a ledger entry',
+          example: '40',
+        },
         required: { what: 'the number of a ledger entry', example: 'skein fork 12 --at 40' },
         help: 'Ledger entry to fork at (required)',
       },
@@ -183,7 +207,10 @@ export const AUDIT: Commands = {
         help: 'A run, a fleet or flow, or a host as `host/REALM/NAME`',
         default: 'the newest run and all hosts',
       },
-      all: { type: 'boolean', help: 'With `retry` or `drop`: every dead letter that matches, oldest first' },
+      all: {
+        type: 'boolean',
+        help: 'With `retry` or `drop`: every dead letter that matches, oldest first',
+      },
       cause: { type: 'string', value: 'ID', help: 'Only this cause, as `groups` prints it' },
       ...MESSAGE_FILTER,
       yes: { type: 'boolean', needs: ['all'], help: 'With `--all`: do not ask for confirmation' },
@@ -192,7 +219,11 @@ export const AUDIT: Commands = {
         excludes: { flags: ['from'] },
         help: 'With `retry`: start again, and repeat all finished steps',
       },
-      from: { type: 'string', value: 'STEP', help: 'With `retry`: repeat this step and those after it' },
+      from: {
+        type: 'string',
+        value: 'STEP',
+        help: 'With `retry`: repeat this step and those after it',
+      },
       'dry-run': { type: 'boolean', help: 'With `retry` or `--all`: only say what would happen' },
       ...HOME,
       ...ON_CLUSTER_FLEET,
@@ -202,7 +233,10 @@ export const AUDIT: Commands = {
       ['skein dlq list --run orders', 'List the dead letters of a fleet or flow'],
       ['skein dlq retry 3f9a1c07d2b4', 'Retry one'],
       ['skein dlq retry --all --run orders', 'Retry all of a flow, after a confirmation'],
-      ['skein dlq retry --all --error timeout --since 2h', 'Retry those that match, after a confirmation'],
+      [
+        'skein dlq retry --all --error timeout --since 2h',
+        'Retry those that match, after a confirmation',
+      ],
     ],
     guide: 'reference/durable-execution.md#dead-letters',
     load: async () => (await import('../commands/dlq.ts')).dlqCommand,
@@ -243,7 +277,10 @@ export const AUDIT: Commands = {
     ],
     flags: {
       store: ON_CLUSTER_FLEET['store']!,
-      undo: { type: 'boolean', help: 'Let the embedded copy start again; the database is not changed' },
+      undo: {
+        type: 'boolean',
+        help: 'Let the embedded copy start again; the database is not changed',
+      },
       ...HOME,
     },
     examples: [['skein migrate support --store postgres://db/skein', 'Move the fleet `support`']],
@@ -258,13 +295,19 @@ export const AUDIT: Commands = {
       'Saves the runs, flows, ledgers, memory, policies and halts of the state directory, and the `skein/*` branches of its repository. They may be active meanwhile. The file is not encrypted, and may be a new object at s3://BUCKET/KEY. Exits with 1 if something could not be included.',
     ],
     flags: {
-      incremental: { type: 'boolean', help: 'Write a complete backup that starts a chain of incremental backups' },
+      incremental: {
+        type: 'boolean',
+        help: 'Write a complete backup that starts a chain of incremental backups',
+      },
       since: {
         type: 'string',
         value: 'FILE',
         help: 'Write only what has changed since this backup of a chain, which must be in the same directory',
       },
-      keys: { type: 'boolean', help: 'Include the private keys, encrypted with the passphrase in SKEIN_BACKUP_KEY' },
+      keys: {
+        type: 'boolean',
+        help: 'Include the private keys, encrypted with the passphrase in SKEIN_BACKUP_KEY',
+      },
       local: ON_CLUSTER_FLEET['local']!,
       ...HOME,
     },
@@ -284,7 +327,10 @@ export const AUDIT: Commands = {
       'Verifies a backup and restores it into the state directory, which may be new. A backup with runs needs a clone of their repository. Restores all of it or nothing. The file may be s3://BUCKET/KEY. An incremental backup needs the earlier ones of its chain beside it. Users who were erased from the state that it replaces are erased again.',
     ],
     flags: {
-      replace: { type: 'boolean', help: 'Replace existing state, which is kept in `.skein.before-TIME`' },
+      replace: {
+        type: 'boolean',
+        help: 'Replace existing state, which is kept in `.skein.before-TIME`',
+      },
       check: {
         type: 'boolean',
         excludes: { flags: ['replace'] },

@@ -1,4 +1,7 @@
-/** Generates completion scripts from the command table. The scripts are static, so pressing Tab never starts Node. */
+/**
+ * Generates completion scripts from the command table. The scripts are static, so pressing Tab
+ * never starts Node.
+ */
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { COMMON, type Flag } from '../../shared/flags.ts';
 import type { Commands } from './command.ts';
@@ -27,7 +30,10 @@ function completionEntries(commands: Commands): Entry[] {
   const entries = Object.entries(commands).map(([name, { summary, subcommands = [], flags }]) => ({
     name,
     summary,
-    subcommands: subcommands.map(([usage, text]) => ({ name: usage.split(' ')[0]!, summary: stripBackticks(text) })),
+    subcommands: subcommands.map(([usage, text]) => ({
+      name: usage.split(' ')[0]!,
+      summary: stripBackticks(text),
+    })),
     flags: Object.entries({ ...flags, ...COMMON }).map(([long, flag]) => ({
       ...(flag.accepts?.choices && { choices: flag.accepts.choices }),
       ...flag,
@@ -43,11 +49,17 @@ function completionEntries(commands: Commands): Entry[] {
 }
 
 const names = (words: readonly Candidate[]): string => words.map(({ name }) => name).join(' ');
-const spellings = ({ name, short }: Flag & Candidate): string[] => [`--${name}`, ...(short === undefined ? [] : [`-${short}`])];
+const spellings = ({ name, short }: Flag & Candidate): string[] => [
+  `--${name}`,
+  ...(short === undefined ? [] : [`-${short}`]),
+];
 
-/** Needs neither the bash-completion package nor anything newer than bash 3.2, which macOS ships. */
+/**
+ * Needs neither the bash-completion package nor anything newer than bash 3.2, which macOS ships.
+ */
 function bashScript(entries: readonly Entry[]): string {
-  // `valued` lists the flags that take a value, so that the script does not mistake such a value for a subcommand.
+  // `valued` lists the flags that take a value, so that the script does not mistake such a value
+  // for a subcommand.
   const commandCases = entries.map(({ name, subcommands, flags }) => {
     const valued = flags.filter(({ type }) => type === 'string').flatMap(spellings);
     return `    ${name}) subcommands='${names(subcommands)}' flags='${flags.flatMap(spellings).join(' ')}' valued=' ${valued.join(' ')} ' ;;`;
@@ -55,7 +67,9 @@ function bashScript(entries: readonly Entry[]): string {
   const valueCases = entries.flatMap(({ name, flags }) =>
     flags.flatMap((flag) => {
       const patterns = spellings(flag).map((spelling) => `'${name} ${spelling}'`);
-      return flag.choices === undefined ? [] : [`      ${patterns.join(' | ')}) candidates='${flag.choices.join(' ')}' ;;`];
+      return flag.choices === undefined
+        ? []
+        : [`      ${patterns.join(' | ')}) candidates='${flag.choices.join(' ')}' ;;`];
     }),
   );
   return `# bash completion for skein
@@ -122,15 +136,19 @@ if [[ $funcstack[1] == _skein ]]; then _skein "$@"; else compdef _skein skein; f
 }
 
 /**
- * The specifications of a flag for zsh's `_arguments`, one per spelling. A leading `*` makes the flag repeatable. `=` or `+`
- * after the name lets the value follow either in the same word or in the next.
+ * The specifications of a flag for zsh's `_arguments`, one per spelling. A leading `*` makes the
+ * flag repeatable. `=` or `+` after the name lets the value follow either in the same word or in
+ * the next.
  */
 function zshFlag(flag: Flag & Candidate): string[] {
   const escape = (text: string): string => text.replaceAll(/[\\[\]:]/g, '\\$&');
-  const action = flag.choices === undefined ? '_files' : `{compadd -- ${flag.choices.join(' ')} || _files}`;
+  const action =
+    flag.choices === undefined ? '_files' : `{compadd -- ${flag.choices.join(' ')} || _files}`;
   // A doubled colon marks an optional value.
   const value =
-    flag.type === 'string' ? `${flag.implicit === undefined ? ':' : '::'}${escape(flag.value ?? 'value')}:${action}` : '';
+    flag.type === 'string'
+      ? `${flag.implicit === undefined ? ':' : '::'}${escape(flag.value ?? 'value')}:${action}`
+      : '';
   return spellings(flag).map((spelling) => {
     const separator = value === '' ? '' : spelling.startsWith('--') ? '=' : '+';
     return `${flag.multiple ? '*' : ''}${spelling}${separator}[${escape(flag.summary)}]${value}`;

@@ -1,9 +1,18 @@
 /**
- * The command table's entries for stopping agents, and for controlling what agents and operators may do. Each entry is a
- * `Command` (see `command.ts`): its help text, its flags, and a `load` function that imports its implementation.
+ * The command table's entries for stopping agents, and for controlling what agents and operators
+ * may do. Each entry is a `Command` (see `command.ts`): its help text, its flags, and a `load`
+ * function that imports its implementation.
  */
 import { COUNT, integer, number } from '../../shared/flag-types.ts';
-import { MESSAGE_ONLY_FLAGS, ON_CLUSTER, type Flags, forSubcommands, HOME, KEY, YES } from '../../shared/flags.ts';
+import {
+  MESSAGE_ONLY_FLAGS,
+  ON_CLUSTER,
+  type Flags,
+  forSubcommands,
+  HOME,
+  KEY,
+  YES,
+} from '../../shared/flags.ts';
 import type { Commands } from './command.ts';
 import { MESSAGE_FILTER, MESSAGE_STATE, RUNNING_FLEET } from './fleet.ts';
 
@@ -60,7 +69,10 @@ export const CONTROL: Commands = {
         help: 'Run that has the task',
         default: 'the live run that has it',
       },
-      all: { type: 'boolean', help: 'Cancel every unfinished message that matches, after a confirmation' },
+      all: {
+        type: 'boolean',
+        help: 'Cancel every unfinished message that matches, after a confirmation',
+      },
       ...MESSAGE_FILTER,
       ...MESSAGE_STATE,
       'dry-run': { type: 'boolean', help: 'With `--all`: only say what would be cancelled' },
@@ -70,7 +82,10 @@ export const CONTROL: Commands = {
     commonFlags: ['run', 'all', 'state', 'key', 'user', 'dry-run', 'yes', 'fleet'],
     examples: [
       ['skein cancel parser', 'Cancel a task of a live run'],
-      ['skein cancel 4f1c09d2a7b34e6f8a5d0c1b2e3f4a5b', 'Cancel a message by the id that skein send printed'],
+      [
+        'skein cancel 4f1c09d2a7b34e6f8a5d0c1b2e3f4a5b',
+        'Cancel a message by the id that skein send printed',
+      ],
       ['skein cancel --all --key acme --state queued', 'Empty the queue of one key'],
     ],
     guide: 'guides/halt.md#cancel-one-task-or-message',
@@ -92,7 +107,9 @@ export const CONTROL: Commands = {
     usage: '[list | key FILE | set ROLE=KEY ...]',
     argumentsMax: 66,
     summary: 'Manage who may halt and resume',
-    description: ['Any one operator can halt. Lifting a halt can require several operators with different roles.'],
+    description: [
+      'Any one operator can halt. Lifting a halt can require several operators with different roles.',
+    ],
     subcommands: [
       ['list', 'List the operators and how many must agree (default)'],
       ['key <file>', 'Create a private key if the file is missing, and print its public key'],
@@ -114,7 +131,10 @@ export const CONTROL: Commands = {
     commonFlags: ['needs', 'key'],
     examples: [
       ['skein operators key ~/.skein-operator', 'Create your key'],
-      ['skein operators set risk=$RISK_KEY compliance=$COMPLIANCE_KEY --needs 2', 'Require two people to lift a halt'],
+      [
+        'skein operators set risk=$RISK_KEY compliance=$COMPLIANCE_KEY --needs 2',
+        'Require two people to lift a halt',
+      ],
     ],
     guide: 'guides/halt.md',
     load: async () => (await import('../halt/commands/operators.ts')).operatorsCommand,
@@ -127,7 +147,10 @@ export const CONTROL: Commands = {
       'While this machine follows another, it works only under a lease that the other machine keeps renewing. A halt there, or a lost connection, stops the agents here within 2 seconds.',
     ],
     subcommands: [
-      ['follow <source>', 'Follow another clone, or a command that runs `skein lease serve`; keep it running'],
+      [
+        'follow <source>',
+        'Follow another clone, or a command that runs `skein lease serve`; keep it running',
+      ],
       ['serve', 'Grant leases over standard input and output, or NATS'],
       ['end', 'Stop following, after confirmation'],
     ],
@@ -148,12 +171,18 @@ export const CONTROL: Commands = {
       },
       ...forSubcommands({ ...KEY, ...YES }, ['end']),
     },
-    examples: [["skein lease follow 'ssh main skein lease serve --home /srv/app/.skein'", 'Follow a machine over SSH']],
+    examples: [
+      [
+        "skein lease follow 'ssh main skein lease serve --home /srv/app/.skein'",
+        'Follow a machine over SSH',
+      ],
+    ],
     guide: 'guides/halt.md',
     load: async () => (await import('../halt/commands/lease.ts')).leaseCommand,
   },
   policy: {
-    usage: '[check | test | shadow | activate | rollback | explain | grant | accept] [folder | file]',
+    usage:
+      '[check | test | shadow | activate | rollback | explain | grant | accept] [folder | file]',
     argumentsMax: 2,
     summary: 'Check, test and activate authorization policies',
     description: [
@@ -173,7 +202,11 @@ export const CONTROL: Commands = {
       ['accept <file>', 'Register a capability for a principal, signed by its holder'],
     ],
     flags: {
-      coverage: { type: 'boolean', subcommands: ['test'], help: 'test: list the policies that no test case reaches' },
+      coverage: {
+        type: 'boolean',
+        subcommands: ['test'],
+        help: 'test: list the policies that no test case reaches',
+      },
       last: {
         type: 'string',
         value: 'N',
@@ -223,7 +256,12 @@ export const CONTROL: Commands = {
         help: 'grant: hours until the capability expires',
         default: '8',
       },
-      as: { type: 'string', value: 'WHO', subcommands: ['accept'], help: 'accept: the principal, such as `agent:desk/trader`' },
+      as: {
+        type: 'string',
+        value: 'WHO',
+        subcommands: ['accept'],
+        help: 'accept: the principal, such as `agent:desk/trader`',
+      },
       ...HOME,
       ...ON_CLUSTER,
     },

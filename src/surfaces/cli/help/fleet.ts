@@ -1,15 +1,32 @@
 /**
- * The command table's entries for running a fleet of durable agents and interacting with it. Each entry is a `Command` (see
- * `command.ts`): its help text, its flags, and a `load` function that imports its implementation. In a flag, `accepts` validates
- * and converts the value, and `showsRange` adds the allowed range to the help.
+ * The command table's entries for running a fleet of durable agents and interacting with it. Each
+ * entry is a `Command` (see `command.ts`): its help text, its flags, and a `load` function that
+ * imports its implementation. In a flag, `accepts` validates and converts the value, and
+ * `showsRange` adds the allowed range to the help.
  */
 import type { MetadataName } from '../../../core/structures/message-metadata.ts';
-import { ADDRESS, ATTRIBUTE, COUNT, DATE, DELAY, type FlagType, integer, LABEL, number, oneOf } from '../../shared/flag-types.ts';
+import {
+  ADDRESS,
+  ATTRIBUTE,
+  COUNT,
+  DATE,
+  DELAY,
+  type FlagType,
+  integer,
+  LABEL,
+  number,
+  oneOf,
+} from '../../shared/flag-types.ts';
 import { ACCESS, CLUSTER, type Flags, HOME } from '../../shared/flags.ts';
 import type { Commands } from './command.ts';
 
 export const RUNNING_FLEET: Flags = {
-  fleet: { type: 'string', value: 'NAME', help: 'Fleet to address', default: 'the only one running' },
+  fleet: {
+    type: 'string',
+    value: 'NAME',
+    help: 'Fleet to address',
+    default: 'the only one running',
+  },
   ...CLUSTER,
   ...HOME,
 };
@@ -19,7 +36,12 @@ function userFlags(own: Flags): Flags {
   return {
     ...own,
     ...RUNNING_FLEET,
-    fleet: { type: 'string', value: 'NAME', help: 'Fleet to address', default: 'all in the state directory' },
+    fleet: {
+      type: 'string',
+      value: 'NAME',
+      help: 'Fleet to address',
+      default: 'all in the state directory',
+    },
   };
 }
 
@@ -31,15 +53,36 @@ const PERCENT_WITH_OPTIONAL_SUFFIX: FlagType = {
 };
 
 export const MESSAGE_FILTER: Flags = {
-  search: { type: 'string', value: 'TEXT', help: 'Only with this id, key, user or attribute value, or these words in the error' },
-  id: { type: 'string', value: 'ID', help: 'Only this message, and those that it caused if it is an input' },
+  search: {
+    type: 'string',
+    value: 'TEXT',
+    help: 'Only with this id, key, user or attribute value, or these words in the error',
+  },
+  id: {
+    type: 'string',
+    value: 'ID',
+    help: 'Only this message, and those that it caused if it is an input',
+  },
   key: { type: 'string', value: 'KEY', help: 'Only with this ordering or idempotency key' },
   user: { type: 'string', value: 'ID', help: 'Only of this end user' },
-  attribute: { type: 'string', multiple: true, value: 'NAME=VALUE', help: 'Only with this attribute' },
-  error: { type: 'string', value: 'WORDS', help: 'Only with these words in the error, its class or its step' },
+  attribute: {
+    type: 'string',
+    multiple: true,
+    value: 'NAME=VALUE',
+    help: 'Only with this attribute',
+  },
+  error: {
+    type: 'string',
+    value: 'WORDS',
+    help: 'Only with these words in the error, its class or its step',
+  },
   agent: { type: 'string', value: 'NAME', help: 'Only at this agent' },
   type: { type: 'string', value: 'TYPE', help: 'Only of this contract' },
-  since: { type: 'string', value: 'TIME', help: 'Only from this age or time, such as 2h or 2026-01-31T09:00Z' },
+  since: {
+    type: 'string',
+    value: 'TIME',
+    help: 'Only from this age or time, such as 2h or 2026-01-31T09:00Z',
+  },
   until: { type: 'string', value: 'TIME', help: 'Only before this age or time' },
 };
 
@@ -47,7 +90,16 @@ export const MESSAGE_STATE: Flags = {
   state: {
     type: 'string',
     value: 'STATE',
-    choices: ['open', 'queued', 'running', 'waiting', 'approval', 'completed', 'failed', 'cancelled'],
+    choices: [
+      'open',
+      'queued',
+      'running',
+      'waiting',
+      'approval',
+      'completed',
+      'failed',
+      'cancelled',
+    ],
     help: 'Only in this state; `open` is any unfinished one',
   },
 };
@@ -70,7 +122,9 @@ export const SERVICE: Flags = {
     accepts: ADDRESS,
     help: 'Serve the HTTP API, the console, /metrics, /healthz and /readyz, on 127.0.0.1 unless HOST is given; 0 picks a free port',
   },
-  ...Object.fromEntries(Object.entries(ACCESS).map(([name, flag]) => [name, { ...flag, needs: ['listen'] }])),
+  ...Object.fromEntries(
+    Object.entries(ACCESS).map(([name, flag]) => [name, { ...flag, needs: ['listen'] }]),
+  ),
   'drain-seconds': {
     type: 'string',
     value: 'N',
@@ -85,7 +139,13 @@ export const SERVICE: Flags = {
     help: 'Name of this node, unique in the cluster',
     default: 'SKEIN_NODE, or the name it had before',
   },
-  label: { type: 'string', multiple: true, value: 'NAME=VALUE', accepts: LABEL, help: 'Label of this node, such as `region=eu`' },
+  label: {
+    type: 'string',
+    multiple: true,
+    value: 'NAME=VALUE',
+    accepts: LABEL,
+    help: 'Label of this node, such as `region=eu`',
+  },
   'lease-seconds': {
     type: 'string',
     value: 'N',
@@ -119,7 +179,10 @@ export const FLEET: Commands = {
         type: 'boolean',
         help: 'Do not run it: test the open messages and stored states against this code, and exit with 1 if one would fail',
       },
-      watch: { type: 'boolean', help: 'Reload when the file, one that it imports or a linked package changes' },
+      watch: {
+        type: 'boolean',
+        help: 'Reload when the file, one that it imports or a linked package changes',
+      },
       ...ENV_FILE,
       ...SERVICE,
       ...HOME,
@@ -127,7 +190,10 @@ export const FLEET: Commands = {
     commonFlags: ['watch', 'listen', 'env-file', 'check', 'store', 'nats', 'home'],
     examples: [
       ['skein up fleet.ts --watch', 'Run a fleet and reload it on every save'],
-      ['skein up fleet.ts --listen 9090', 'Serve the HTTP API, the console, health endpoints and metrics'],
+      [
+        'skein up fleet.ts --listen 9090',
+        'Serve the HTTP API, the console, health endpoints and metrics',
+      ],
       ['skein up fleet.ts --store postgres://db/skein', 'Run one node of a cluster'],
     ],
     guide: 'guides/fleets.md',
@@ -141,8 +207,16 @@ export const FLEET: Commands = {
       'Prints the id of the message once it is durable. The contract is its full type, or its name if that is unique. The data is JSON, or `-` for standard input; the default is `{}`.',
     ],
     flags: {
-      user: { type: 'string', value: 'ID', help: 'Send as this end user, and refuse data that names another' },
-      key: { type: 'string', value: 'KEY', help: 'Idempotency key: a repeat returns the first message' },
+      user: {
+        type: 'string',
+        value: 'ID',
+        help: 'Send as this end user, and refuse data that names another',
+      },
+      key: {
+        type: 'string',
+        value: 'KEY',
+        help: 'Idempotency key: a repeat returns the first message',
+      },
       id: {
         type: 'string',
         value: 'ID',
@@ -178,7 +252,11 @@ export const FLEET: Commands = {
       priority: {
         type: 'string',
         value: 'N',
-        accepts: { ...integer(-Number.MAX_SAFE_INTEGER, Number.MAX_SAFE_INTEGER), expected: 'an integer', example: '10' },
+        accepts: {
+          ...integer(-Number.MAX_SAFE_INTEGER, Number.MAX_SAFE_INTEGER),
+          expected: 'an integer',
+          example: '10',
+        },
         help: 'Queued messages with a higher integer start first',
         default: '0',
       },
@@ -188,13 +266,19 @@ export const FLEET: Commands = {
         help: 'If the fleet is down, store the message for its next start. Needs `--fleet`',
       },
       wait: { type: 'boolean', help: 'Wait for the result; exit with 1 if the message fails' },
-      stream: { type: 'boolean', help: 'Print its chunks live (NDJSON when piped); exit with 1 if the message fails' },
+      stream: {
+        type: 'boolean',
+        help: 'Print its chunks live (NDJSON when piped); exit with 1 if the message fails',
+      },
       ...RUNNING_FLEET,
     } satisfies Commands[string]['flags'] & Record<Exclude<MetadataName, 'attributes'>, unknown>,
     commonFlags: ['wait', 'stream', 'user', 'key', 'id', 'delay', 'at', 'fleet'],
     examples: [
       [`skein send greet '{"name":"Ada"}' --wait`, 'Send a message and print its result'],
-      [`skein send remind '{"order":17}' --id remind-17 --delay 2h`, 'Send a message for later, under an id of your choice'],
+      [
+        `skein send remind '{"order":17}' --id remind-17 --delay 2h`,
+        'Send a message for later, under an id of your choice',
+      ],
     ],
     guide: 'guides/fleets.md',
     load: async () => (await import('../fleet/commands/send.ts')).sendCommand,
@@ -218,7 +302,10 @@ export const FLEET: Commands = {
     commonFlags: ['status', 'user', 'key', 'fleet'],
     examples: [
       [`skein signal 4f1c09d2a7b34e6f8a5d0c1b2e3f4a5b answer '"yes"'`, 'Answer a waiting handler'],
-      ['skein signal order-17 --status', 'See what a message waits for, by the id that its sender chose'],
+      [
+        'skein signal order-17 --status',
+        'See what a message waits for, by the id that its sender chose',
+      ],
     ],
     guide: 'guides/fleets.md',
     load: async () => (await import('../fleet/commands/signal.ts')).signalCommand,
@@ -233,7 +320,13 @@ export const FLEET: Commands = {
     flags: {
       ...MESSAGE_FILTER,
       ...MESSAGE_STATE,
-      limit: { type: 'string', value: 'N', accepts: COUNT, help: 'Number of messages to list', default: '50' },
+      limit: {
+        type: 'string',
+        value: 'N',
+        accepts: COUNT,
+        help: 'Number of messages to list',
+        default: '50',
+      },
       fleet: { type: 'string', value: 'NAME', help: 'Fleet or flow to search', default: 'all' },
       ...CLUSTER,
       ...HOME,
@@ -254,14 +347,27 @@ export const FLEET: Commands = {
       'Cancels their open messages, and erases their memories, messages, steps, state, schedules, streams, outputs and dead letters, also from the history and from the fleets that their messages called. The ledger still verifies. A cluster must be running. Exits with 1 and names what it could not reach.',
     ],
     flags: userFlags({
-      user: { type: 'string', value: 'ID', excludes: { flags: ['list', 'apply'] }, help: "The user's id, as in their messages" },
-      common: { type: 'boolean', needs: ['user'], help: 'Also erase the common memories that their messages wrote' },
+      user: {
+        type: 'string',
+        value: 'ID',
+        excludes: { flags: ['list', 'apply'] },
+        help: "The user's id, as in their messages",
+      },
+      common: {
+        type: 'boolean',
+        needs: ['user'],
+        help: 'Also erase the common memories that their messages wrote',
+      },
       list: {
         type: 'boolean',
         excludes: { flags: ['apply'] },
         help: 'Print all erasures, deleted chats and revocations so far, to keep for a restore',
       },
-      apply: { type: 'string', value: 'FILE', help: 'After a restore: repeat the erasures of such a list' },
+      apply: {
+        type: 'string',
+        value: 'FILE',
+        help: 'After a restore: repeat the erasures of such a list',
+      },
       none: {
         type: 'boolean',
         excludes: { flags: ['user', 'list', 'apply'] },
@@ -269,7 +375,9 @@ export const FLEET: Commands = {
       },
     }),
     commonFlags: ['user', 'common', 'list', 'apply', 'none', 'fleet'],
-    examples: [["skein forget --user 'auth0|123'", 'Erase a user from every fleet of the state directory']],
+    examples: [
+      ["skein forget --user 'auth0|123'", 'Erase a user from every fleet of the state directory'],
+    ],
     guide: 'guides/users.md#erase-a-user',
     load: async () => (await import('../fleet/commands/forget.ts')).forgetCommand,
   },
@@ -287,10 +395,15 @@ export const FLEET: Commands = {
         required: { what: 'the id of an end user', example: 'skein export --user ID' },
         help: "The user's id, as in their messages (required)",
       },
-      report: { type: 'boolean', help: 'Print only the plain sections, without the stored records' },
+      report: {
+        type: 'boolean',
+        help: 'Print only the plain sections, without the stored records',
+      },
     }),
     commonFlags: ['user', 'report', 'fleet'],
-    examples: [['skein export --user ann --report > ann.json', "Save a user's data, to hand to them"]],
+    examples: [
+      ['skein export --user ann --report > ann.json', "Save a user's data, to hand to them"],
+    ],
     guide: 'guides/users.md#export-a-user',
     load: async () => (await import('../fleet/commands/export.ts')).exportCommand,
   },
@@ -308,7 +421,10 @@ export const FLEET: Commands = {
         accepts: oneOf(['earliest', 'latest']),
         help: 'Move the cursor to the earliest stored output, or past the latest',
       },
-      'no-follow': { type: 'boolean', help: 'Exit when no output is left, instead of waiting for more' },
+      'no-follow': {
+        type: 'boolean',
+        help: 'Exit when no output is left, instead of waiting for more',
+      },
       delete: {
         type: 'boolean',
         excludes: { flags: ['from', 'no-follow'] },
@@ -343,7 +459,12 @@ export const FLEET: Commands = {
         help: 'set: share of keys that get the value; the others get the default',
         default: '100',
       },
-      reason: { type: 'string', value: 'TEXT', subcommands: ['set', 'reset'], help: 'Reason to record in the ledger' },
+      reason: {
+        type: 'string',
+        value: 'TEXT',
+        subcommands: ['set', 'reset'],
+        help: 'Reason to record in the ledger',
+      },
       ...RUNNING_FLEET,
     },
     commonFlags: ['percent', 'reason', 'fleet'],
@@ -362,15 +483,32 @@ export const FLEET: Commands = {
       "It also works during a halt, and on a stopped fleet. A change is durable, and is recorded in the ledger with your login name. A schedule that the fleet's code defines can be paused, but not deleted.",
     ],
     subcommands: [
-      ['list [text]', 'Show the schedules, or those with this text in their name, user, contract or cron expression (default)'],
+      [
+        'list [text]',
+        'Show the schedules, or those with this text in their name, user, contract or cron expression (default)',
+      ],
       ['pause <name>', 'Send no more ticks until it is resumed'],
       ['resume <name>', 'Continue from the present'],
       ['delete <name>', 'Delete a schedule that was set at run time'],
     ],
     flags: {
       user: { type: 'string', value: 'ID', help: 'The end user whose schedules are meant' },
-      limit: { type: 'string', value: 'N', accepts: COUNT, subcommands: ['list'], help: 'list: size of a page', default: '50' },
-      page: { type: 'string', value: 'N', accepts: COUNT, subcommands: ['list'], help: 'list: page to show', default: '1' },
+      limit: {
+        type: 'string',
+        value: 'N',
+        accepts: COUNT,
+        subcommands: ['list'],
+        help: 'list: size of a page',
+        default: '50',
+      },
+      page: {
+        type: 'string',
+        value: 'N',
+        accepts: COUNT,
+        subcommands: ['list'],
+        help: 'list: page to show',
+        default: '1',
+      },
       fleet: { type: 'string', value: 'NAME', help: 'Fleet to address', default: 'the only one' },
       ...CLUSTER,
       ...HOME,
@@ -426,7 +564,10 @@ export const FLEET: Commands = {
     },
     examples: [
       ['skein soak fleet.ts --minutes 1', 'Try a fleet on generated inputs'],
-      ['skein soak fleet.ts --minutes 1440 --input orders.jsonl --kills 20', 'Run your own inputs for a day, with crashes'],
+      [
+        'skein soak fleet.ts --minutes 1440 --input orders.jsonl --kills 20',
+        'Run your own inputs for a day, with crashes',
+      ],
     ],
     guide: 'reference/testing.md#soak-testing',
     load: async () => (await import('../fleet/commands/soak.ts')).soakCommand,
@@ -445,7 +586,11 @@ export const FLEET: Commands = {
     ],
     flags: {
       fleet: { type: 'string', value: 'NAME', help: 'Only the shards of this fleet' },
-      all: { type: 'boolean', subcommands: ['retire'], help: 'retire: the whole shard, instead of one instance' },
+      all: {
+        type: 'boolean',
+        subcommands: ['retire'],
+        help: 'retire: the whole shard, instead of one instance',
+      },
       reason: {
         type: 'string',
         value: 'TEXT',
@@ -476,7 +621,10 @@ export const FLEET: Commands = {
       ['token', 'Create a single-use join token, and lock the fleet'],
       ['revoke NODE', 'Take the partitions from a node, keep it out, and lock the fleet'],
       ['unlock', 'Let new nodes join without a token again'],
-      ['rotate-key', 'Encrypt new data under a new data key, or with `--to` replace the master key'],
+      [
+        'rotate-key',
+        'Encrypt new data under a new data key, or with `--to` replace the master key',
+      ],
     ],
     flags: {
       'ttl-seconds': {

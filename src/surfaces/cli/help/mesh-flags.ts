@@ -1,8 +1,9 @@
 /**
- * The flags of the mesh commands. They are separate from the command table because the commands' implementations read them too,
- * and importing the table would be a cycle.
+ * The flags of the mesh commands. They are separate from the command table because the commands'
+ * implementations read them too, and importing the table would be a cycle.
  *
- * In a flag, `accepts` is the type that validates the value, and `acceptsIn` sets that type for single subcommands.
+ * In a flag, `accepts` is the type that validates the value, and `acceptsIn` sets that type for
+ * single subcommands.
  */
 import {
   custom,
@@ -21,10 +22,14 @@ import { CLUSTER, type Flag, type Flags, forSubcommands, HOME, YES } from '../..
 const TIMEOUT = timeout();
 
 /** A number without a unit is in milliseconds. */
-const WINDOW = custom(TIMEOUT.expected, '50ms', (text) => TIMEOUT.parse(/^\d+$/.test(text) ? `${text}ms` : text));
+const WINDOW = custom(TIMEOUT.expected, '50ms', (text) =>
+  TIMEOUT.parse(/^\d+$/.test(text) ? `${text}ms` : text),
+);
 
 /** A share that may be zero. */
-const LIMIT = custom(SHARE.expected, '5%', (text) => (/^0(\.0+)?%?$/.test(text) ? 0 : SHARE.parse(text)));
+const LIMIT = custom(SHARE.expected, '5%', (text) =>
+  /^0(\.0+)?%?$/.test(text) ? 0 : SHARE.parse(text),
+);
 
 export const CAPABILITY: Flag = {
   type: 'string',
@@ -52,13 +57,22 @@ const PRIORITY: Flag = {
   type: 'string',
   value: '0..3',
   choices: ['0', '1', '2', '3'],
-  accepts: { ...integer(0, 3), expected: '0 (background), 1 (normal), 2 (urgent) or 3 (critical)', example: '2' },
+  accepts: {
+    ...integer(0, 3),
+    expected: '0 (background), 1 (normal), 2 (urgent) or 3 (critical)',
+    example: '2',
+  },
   help: '0 background, 1 normal, 2 urgent, 3 critical',
   default: '1',
 };
 
 export const FLEET: Flags = {
-  fleet: { type: 'string', value: 'NAME', help: 'Fleet whose members are meant', default: 'the only one running' },
+  fleet: {
+    type: 'string',
+    value: 'NAME',
+    help: 'Fleet whose members are meant',
+    default: 'the only one running',
+  },
   ...CLUSTER,
   ...HOME,
 };
@@ -72,9 +86,18 @@ export const DELIVERY: Flags = {
     default: 'every member',
   },
   priority: PRIORITY,
-  yes: { type: 'boolean', help: 'Confirm the request, which a mesh requires after it has lost many members' },
+  yes: {
+    type: 'boolean',
+    help: 'Confirm the request, which a mesh requires after it has lost many members',
+  },
   minutes: { type: 'string', value: 'N', accepts: POSITIVE_NUMBER, help: 'Time limit in minutes' },
-  label: { type: 'string', multiple: true, value: 'NAME=VALUE', accepts: LABEL, help: 'Only members with this label' },
+  label: {
+    type: 'string',
+    multiple: true,
+    value: 'NAME=VALUE',
+    accepts: LABEL,
+    help: 'Only members with this label',
+  },
   timeout: {
     type: 'string',
     value: 'TIME',
@@ -190,15 +213,28 @@ const ACT: Flags = {
     subcommands: ['act'],
     help: 'act: run it as a cascade: `wave`, `parallel` or `priority-first`',
   },
-  'require-all': { type: 'boolean', subcommands: ['act'], help: 'act: abort if an enrolled member is away or quarantined' },
-  keep: { type: 'boolean', subcommands: ['act'], help: 'act: keep it as the current value, which members get when they join' },
+  'require-all': {
+    type: 'boolean',
+    subcommands: ['act'],
+    help: 'act: abort if an enrolled member is away or quarantined',
+  },
+  keep: {
+    type: 'boolean',
+    subcommands: ['act'],
+    help: 'act: keep it as the current value, which members get when they join',
+  },
   'no-keep': {
     type: 'boolean',
     subcommands: ['act'],
     excludes: { flags: ['keep'] },
     help: 'act: leave the current value as it is',
   },
-  key: { type: 'string', value: 'KEY', subcommands: ['act'], help: 'act: idempotency key: a repeat returns the first result' },
+  key: {
+    type: 'string',
+    value: 'KEY',
+    subcommands: ['act'],
+    help: 'act: idempotency key: a repeat returns the first result',
+  },
 };
 
 const GATHER: Flags = {
@@ -216,7 +252,13 @@ const GATHER: Flags = {
 };
 
 const TOKEN: Flags = {
-  contract: { type: 'string', multiple: true, value: 'NAME', subcommands: ['token'], help: 'token: allow only this contract' },
+  contract: {
+    type: 'string',
+    multiple: true,
+    value: 'NAME',
+    subcommands: ['token'],
+    help: 'token: allow only this contract',
+  },
   ttl: {
     type: 'string',
     value: 'TIME',
@@ -242,9 +284,15 @@ const TOKEN: Flags = {
   },
 };
 
-/** All flags of `skein mesh`. Arguments that are no subcommand count as the subcommand `sentence`. */
+/**
+ * All flags of `skein mesh`. Arguments that are no subcommand count as the subcommand `sentence`.
+ */
 export const MESH_FLAGS: Flags = {
-  open: { type: 'boolean', subcommands: ['conflicts'], help: 'conflicts: only unresolved conflicts' },
+  open: {
+    type: 'boolean',
+    subcommands: ['conflicts'],
+    help: 'conflicts: only unresolved conflicts',
+  },
   type: {
     type: 'string',
     value: 'TYPE',

@@ -14,20 +14,41 @@ export const MESH: Commands = {
       'Instead of a subcommand you can give a sentence such as "which members are slowest?" or "route around them". A sentence is understood as a whole or refused, and a change runs only after "do it". No model is used unless you name one.',
     ],
     subcommands: [
-      ['status [target]', 'List the members, or those of an agent, cluster, sector or class (default)'],
+      [
+        'status [target]',
+        'List the members, or those of an agent, cluster, sector or class (default)',
+      ],
       ['members', "List a fleet's members, with the mesh's mode, breakers and conflicts"],
-      ['token <name>...', 'Create a token with which remote members of these names join; `sensor-*` is a prefix'],
+      [
+        'token <name>...',
+        'Create a token with which remote members of these names join; `sensor-*` is a prefix',
+      ],
       ['register <name> <url>', 'Make a serverless function a member, until `revoke` removes it'],
       ['public-key', "Print the key with which such a function verifies the fleet's requests"],
-      ['act <contract> [json]', 'Have the members prepare an action and commit it at a common time'],
+      [
+        'act <contract> [json]',
+        'Have the members prepare an action and commit it at a common time',
+      ],
       ['clear <contract>', 'Delete the current values that `act --keep` has stored'],
-      ['gather <contract> [json]', 'Ask the members, and print their answers until a quorum is reached'],
-      ['revoke <name | key | token>...', 'Revoke a token, or the key of a member or external agent, and disconnect its members'],
+      [
+        'gather <contract> [json]',
+        'Ask the members, and print their answers until a quorum is reached',
+      ],
+      [
+        'revoke <name | key | token>...',
+        'Revoke a token, or the key of a member or external agent, and disconnect its members',
+      ],
       ['freeze [target]', 'Quarantine a member, cluster or sector'],
       ['thaw [target]', 'End a quarantine'],
-      ['exclude [class capability]', 'Give a class of members no work of a capability, or list the exclusions'],
+      [
+        'exclude [class capability]',
+        'Give a class of members no work of a capability, or list the exclusions',
+      ],
       ['include <class> <capability>', 'End that exclusion'],
-      ['calibrate [target]', "Discard the members' measured times, so that they are measured again"],
+      [
+        'calibrate [target]',
+        "Discard the members' measured times, so that they are measured again",
+      ],
       [
         'on-call [name] [hours]',
         'List who is on call, or set hours: `mon-fri 9:00-17:00`, `always` (default), `off` or `declared`',
@@ -36,7 +57,10 @@ export const MESH: Commands = {
       ['kpis', 'Show the key performance indicators beside their targets'],
       ['incidents', 'List failures and how they were handled'],
       ['conflicts [target]', 'List conflicts between members'],
-      ['resolve <member> <text>', "Record how a member's conflict was resolved, and end its quarantine"],
+      [
+        'resolve <member> <text>',
+        "Record how a member's conflict was resolved, and end its quarantine",
+      ],
       ['report [file]', 'Write an HTML report (default: `mesh-report.html`)'],
     ],
     flags: MESH_FLAGS,
@@ -54,7 +78,9 @@ export const MESH: Commands = {
     usage: '<text>',
     argumentsMax: 1000,
     summary: 'Send a message to every member of the mesh',
-    description: ['The members that offer `Broadcast` or act on it receive the text, and the others are listed.'],
+    description: [
+      'The members that offer `Broadcast` or act on it receive the text, and the others are listed.',
+    ],
     flags: {
       at: AT,
       quorum: ENOUGH,
@@ -69,7 +95,9 @@ export const MESH: Commands = {
     usage: '<question>',
     argumentsMax: 1000,
     summary: 'Ask a sample of the mesh a question',
-    description: ['Asks a question that has no side effects, and groups equal answers. The members that offer `Ask` answer.'],
+    description: [
+      'Asks a question that has no side effects, and groups equal answers. The members that offer `Ask` answer.',
+    ],
     flags: {
       sample: {
         type: 'string',
@@ -80,7 +108,10 @@ export const MESH: Commands = {
       },
       capability: CAPABILITY,
       quorum: ENOUGH,
-      hedge: { type: 'boolean', help: 'Call the slowest members a second time; all must be idempotent' },
+      hedge: {
+        type: 'boolean',
+        help: 'Call the slowest members a second time; all must be idempotent',
+      },
       ...DELIVERY,
     },
     commonFlags: ['to', 'quorum', 'label', 'timeout', 'fleet'],
@@ -110,12 +141,19 @@ export const MESH: Commands = {
         excludes: { flags: ['capability'], because: 'each stage is a capability' },
         help: 'Pass the task through one member of each capability in turn; each gets the previous answer',
       },
-      key: { type: 'string', value: 'KEY', help: 'Idempotency key: a repeat returns the first result' },
+      key: {
+        type: 'string',
+        value: 'KEY',
+        help: 'Idempotency key: a repeat returns the first result',
+      },
       ...DELIVERY,
     },
     commonFlags: ['to', 'label', 'key', 'timeout', 'fleet'],
     examples: [
-      ["skein delegate 'Why did orders drop?' --capability database", 'Pick a member by capability'],
+      [
+        "skein delegate 'Why did orders drop?' --capability database",
+        'Pick a member by capability',
+      ],
       ["skein delegate 'Why did orders drop?' --stages database,reasoning", 'Run a pipeline'],
     ],
     guide: 'guides/mesh.md#broadcast-ask-and-delegate',
@@ -125,7 +163,9 @@ export const MESH: Commands = {
     usage: '[member | agent | cluster | sector]',
     argumentsMax: 1,
     summary: 'End the quarantine of members of the mesh',
-    description: ['Ends the quarantine of members and closes their circuit breakers. The default is the whole mesh.'],
+    description: [
+      'Ends the quarantine of members and closes their circuit breakers. The default is the whole mesh.',
+    ],
     flags: { 'dry-run': { type: 'boolean', help: 'Show the plan without applying it' }, ...FLEET },
     commonFlags: ['dry-run', 'fleet'],
     examples: [['skein heal gateway@node1', 'Invite a quarantined member again']],

@@ -1,6 +1,7 @@
 /**
- * The command table's entries for starting, reviewing, landing and inspecting runs, and for setup. Each entry is a `Command` (see
- * `command.ts`): its help text, its flags, and a `load` function that imports its implementation.
+ * The command table's entries for starting, reviewing, landing and inspecting runs, and for setup.
+ * Each entry is a `Command` (see `command.ts`): its help text, its flags, and a `load` function
+ * that imports its implementation.
  */
 import { REVIEW_KINDS } from '../../../features/runs/contracts/run-options.ts';
 import { integer, ADDRESS, number } from '../../shared/flag-types.ts';
@@ -27,19 +28,41 @@ import type { Commands } from './command.ts';
 import { SERVICE } from './fleet.ts';
 
 const NEWEST = 'The default is the newest run.';
-const NEWEST_WITH_TASK = "A task's id is enough. If it fits several tasks, Skein asks which one you mean.";
+const NEWEST_WITH_TASK =
+  "A task's id is enough. If it fits several tasks, Skein asks which one you mean.";
 
 const ATTACH: Flags = {
-  attach: { type: 'string', multiple: true, value: 'FILE', help: 'Give the agent this PNG, JPEG, GIF or WebP image' },
+  attach: {
+    type: 'string',
+    multiple: true,
+    value: 'FILE',
+    help: 'Give the agent this PNG, JPEG, GIF or WebP image',
+  },
 };
 
-/** For the commands that continue a run. It keeps its sandbox, so one that was started with the flag does not need it again. */
+/**
+ * For the commands that continue a run. It keeps its sandbox, so one that was started with the flag
+ * does not need it again.
+ */
 const KEPT_SANDBOX: Flags = {
-  'no-sandbox': { type: 'boolean', help: 'Continue a run that has no full sandbox and no record that you waived it' },
+  'no-sandbox': {
+    type: 'boolean',
+    help: 'Continue a run that has no full sandbox and no record that you waived it',
+  },
 };
 
 /** The flags of `skein run` that `skein watch` does not accept. */
-const NOT_FOR_TICKETS = ['message', 'rerun', 'directory', 'goal', 'mutants', 'max-minutes', 'on', 'fail-on', 'no-verify'];
+const NOT_FOR_TICKETS = [
+  'message',
+  'rerun',
+  'directory',
+  'goal',
+  'mutants',
+  'max-minutes',
+  'on',
+  'fail-on',
+  'no-verify',
+];
 
 export const RUNNING: Commands = {
   run: {
@@ -56,16 +79,33 @@ export const RUNNING: Commands = {
       ...RUN,
       ...ATTACH,
       ...LISTEN,
-      record: { type: 'boolean', help: 'Journal every input, so that the whole run can be replayed' },
-      plan: { type: 'string', value: 'ID', help: 'Fail unless the plan still has the `id` that `skein plan --json` showed' },
-      id: { type: 'string', value: 'ID', help: 'Start the run only once, however often the command is repeated' },
+      record: {
+        type: 'boolean',
+        help: 'Journal every input, so that the whole run can be replayed',
+      },
+      plan: {
+        type: 'string',
+        value: 'ID',
+        help: 'Fail unless the plan still has the `id` that `skein plan --json` showed',
+      },
+      id: {
+        type: 'string',
+        value: 'ID',
+        help: 'Start the run only once, however often the command is repeated',
+      },
     },
     commonFlags: ['message', 'agent', 'check', 'max-cost', 'max-agents', 'reproduce'],
     examples: [
       ["skein run -m 'Fix the parser' --agent claude", 'Run one task'],
       ['skein run tasks.md --agent claude --max-cost 5', 'Run a task list with a budget of 5 USD'],
-      ["skein run tasks.md --agent './fix.sh {task}' --check 'make test'", 'Use your own agent and check'],
-      ["skein run -m 'Add a README' --directory apps/shop --agent claude", 'Work in one package of a monorepo'],
+      [
+        "skein run tasks.md --agent './fix.sh {task}' --check 'make test'",
+        'Use your own agent and check',
+      ],
+      [
+        "skein run -m 'Add a README' --directory apps/shop --agent claude",
+        'Work in one package of a monorepo',
+      ],
       ['skein run', 'Run the checks and look for work'],
     ],
     guide: 'guides/run.md',
@@ -80,16 +120,36 @@ export const RUNNING: Commands = {
       'Each repository (default: this one) needs `forge` and `watch` in its `skein.yaml`. The token comes from `SKEIN_FORGE_TOKEN`. Prints one line per event, as JSON lines when piped.',
     ],
     flags: {
-      ...Object.fromEntries(Object.entries(RUN).filter(([name]) => !NOT_FOR_TICKETS.includes(name))),
-      'max-agents': { type: 'string', value: 'N', help: 'Tickets of a repository that are worked on at once', default: '4' },
-      'max-cost': { type: 'string', value: 'USD', help: 'Budget of one ticket, with all its feedback', default: '5' },
-      'max-cost-day': { type: 'string', value: 'USD', help: 'Budget per day, divided among the repositories', default: '20' },
+      ...Object.fromEntries(
+        Object.entries(RUN).filter(([name]) => !NOT_FOR_TICKETS.includes(name)),
+      ),
+      'max-agents': {
+        type: 'string',
+        value: 'N',
+        help: 'Tickets of a repository that are worked on at once',
+        default: '4',
+      },
+      'max-cost': {
+        type: 'string',
+        value: 'USD',
+        help: 'Budget of one ticket, with all its feedback',
+        default: '5',
+      },
+      'max-cost-day': {
+        type: 'string',
+        value: 'USD',
+        help: 'Budget per day, divided among the repositories',
+        default: '20',
+      },
       ...SERVICE,
     },
     commonFlags: ['agent', 'check', 'max-cost', 'max-cost-day', 'max-agents', 'listen'],
     examples: [
       ['skein watch --agent claude', 'Watch the tickets of this repository'],
-      ['skein watch ~/shop ~/blog --agent claude --max-cost-day 50', 'Watch two repositories, with 25 USD a day each'],
+      [
+        'skein watch ~/shop ~/blog --agent claude --max-cost-day 50',
+        'Watch two repositories, with 25 USD a day each',
+      ],
     ],
     guide: 'guides/watch.md',
     load: async () => (await import('../fleet/commands/watch.ts')).watchCommand,
@@ -105,7 +165,11 @@ export const RUNNING: Commands = {
     flags: {
       ...RUN,
       ...ATTACH,
-      from: { type: 'string', value: 'SPEC', help: 'Draft the tasks from this text file, or from standard input (`-`)' },
+      from: {
+        type: 'string',
+        value: 'SPEC',
+        help: 'Draft the tasks from this text file, or from standard input (`-`)',
+      },
       out: {
         type: 'string',
         value: 'FILE',
@@ -140,7 +204,10 @@ export const RUNNING: Commands = {
         help: 'list the spending of the last DAYS days by day, agent, model and user',
       },
       all: { type: 'boolean', help: 'list every task, even if more than ten are finished' },
-      'dismiss-loss': { type: 'boolean', help: 'dismiss the report of commits that the database of a cluster has lost' },
+      'dismiss-loss': {
+        type: 'boolean',
+        help: 'dismiss the report of commits that the database of a cluster has lost',
+      },
       ...HOME,
       ...ON_CLUSTER_FLEET,
     },
@@ -196,7 +263,10 @@ export const RUNNING: Commands = {
       `Prints the result of each finished task: its commit, files, changed signatures, checks and its agent's decisions. With a task, prints the results that it receives, and its own. ${NEWEST}`,
     ],
     flags: {
-      prefix: { type: 'boolean', help: "Print the repository map and skills that the run's model agents share" },
+      prefix: {
+        type: 'boolean',
+        help: "Print the repository map and skills that the run's model agents share",
+      },
       ...HOME,
     },
     examples: [
@@ -222,8 +292,18 @@ export const RUNNING: Commands = {
       ['dismiss <task...>', 'Set aside a task that is ready, held, failed or asks a question'],
     ],
     flags: {
-      run: { type: 'string', value: 'N', help: 'Run to change', default: 'the one with the task, or the newest' },
-      text: { type: 'string', value: 'TEXT', subcommands: ['add'], help: 'add: further instructions' },
+      run: {
+        type: 'string',
+        value: 'N',
+        help: 'Run to change',
+        default: 'the one with the task, or the newest',
+      },
+      text: {
+        type: 'string',
+        value: 'TEXT',
+        subcommands: ['add'],
+        help: 'add: further instructions',
+      },
       needs: {
         type: 'string',
         multiple: true,
@@ -239,7 +319,13 @@ export const RUNNING: Commands = {
         help: 'add: paths that the task may change',
         default: 'any',
       },
-      id: { type: 'string', value: 'ID', subcommands: ['add'], help: 'add: id of the task', default: 'derived from the title' },
+      id: {
+        type: 'string',
+        value: 'ID',
+        subcommands: ['add'],
+        help: 'add: id of the task',
+        default: 'derived from the title',
+      },
       capability: {
         type: 'string',
         multiple: true,
@@ -254,12 +340,22 @@ export const RUNNING: Commands = {
         help: 'add: all tasks of a task file, instead of a title; `-` reads standard input',
       },
       ...forSubcommands(READ_AS, ['add']),
-      wait: { type: 'boolean', subcommands: ['add'], help: 'add: wait for room in the queue instead of failing when it is full' },
+      wait: {
+        type: 'boolean',
+        subcommands: ['add'],
+        help: 'add: wait for room in the queue instead of failing when it is full',
+      },
     },
     commonFlags: ['run', 'text', 'needs', 'files', 'id', 'from', 'wait'],
     examples: [
-      ["skein task add 'Document the parser' --needs parser --files 'docs/**'", 'Add a task to the newest run'],
-      ['skein task add --from more.md --wait', 'Add a file of tasks, as fast as the run takes them'],
+      [
+        "skein task add 'Document the parser' --needs parser --files 'docs/**'",
+        'Add a task to the newest run',
+      ],
+      [
+        'skein task add --from more.md --wait',
+        'Add a file of tasks, as fast as the run takes them',
+      ],
       ['skein task cancel parser --run 12', 'Cancel one task of run 12'],
     ],
     guide: 'guides/run.md',
@@ -278,7 +374,11 @@ export const RUNNING: Commands = {
       ...REMOTE,
       ...LISTEN,
       ...FAIL_ON,
-      reason: { type: 'string', value: 'TEXT', help: 'Reason for lifting the halt; only with halt/N' },
+      reason: {
+        type: 'string',
+        value: 'TEXT',
+        help: 'Reason for lifting the halt; only with halt/N',
+      },
       ...KEY,
       ...YES,
       ...HOME,
@@ -298,7 +398,11 @@ export const RUNNING: Commands = {
 
 /** The flags that `skein approve` and `skein reject` share. */
 const DECISION: Flags = {
-  change: { type: 'string', value: 'COMMIT', help: 'The change that you reviewed; fail if the task now holds another one' },
+  change: {
+    type: 'string',
+    value: 'COMMIT',
+    help: 'The change that you reviewed; fail if the task now holds another one',
+  },
   all: { type: 'boolean', help: 'Decide on every held change of the run' },
   key: { ...KEY.key, help: 'Sign the decision on a message with this operator key' },
   ...HOME,
@@ -316,8 +420,17 @@ export const REVIEW: Commands = {
       'Without an argument, compares the working tree, with its untracked files, with HEAD. A branch or commit is compared with its merge base with HEAD, or with the default branch if HEAD contains it. Ranges mean what they mean to `git diff`. Settings come from the `skein.yaml` of the base commit.',
     ],
     flags: {
-      base: { type: 'string', value: 'REF', help: 'Compare with the merge base with this branch or commit' },
-      message: { type: 'string', short: 'm', value: 'TEXT', help: 'What the change is meant to do' },
+      base: {
+        type: 'string',
+        value: 'REF',
+        help: 'Compare with the merge base with this branch or commit',
+      },
+      message: {
+        type: 'string',
+        short: 'm',
+        value: 'TEXT',
+        help: 'What the change is meant to do',
+      },
       reproduction: {
         type: 'string',
         multiple: true,
@@ -331,7 +444,10 @@ export const REVIEW: Commands = {
         help: 'Command that runs those files, from the top of the repository',
         default: 'the checks that run tests',
       },
-      reviewer: { ...RUN.reviewer!, help: 'Agent that looks for regressions and missed cases, and proves them with tests' },
+      reviewer: {
+        ...RUN.reviewer!,
+        help: 'Agent that looks for regressions and missed cases, and proves them with tests',
+      },
       'max-cost': {
         ...RUN['max-cost']!,
         accepts: number(0, 1_000_000),
@@ -352,8 +468,14 @@ export const REVIEW: Commands = {
     commonFlags: ['base', 'message', 'check', 'reproduction', 'require', 'fail-on', 'markdown'],
     examples: [
       ['skein check', 'Judge your uncommitted changes'],
-      ['skein check --base origin/main --fail-on rejected --markdown', 'Judge a pull request in CI'],
-      ['skein check fix-parser --reproduction test/bug.test.js', 'Confirm a branch with an independent test'],
+      [
+        'skein check --base origin/main --fail-on rejected --markdown',
+        'Judge a pull request in CI',
+      ],
+      [
+        'skein check fix-parser --reproduction test/bug.test.js',
+        'Confirm a branch with an independent test',
+      ],
     ],
     guide: 'guides/check.md',
     load: async () => (await import('../run/commands/check.ts')).checkCommand,
@@ -384,7 +506,12 @@ export const REVIEW: Commands = {
       `Checks the change again and commits it to the run's branch, where it is ready. Starts its agent only to resolve a conflict, and exits with 1 if it does not get there. ${WHICH_TASKS}`,
     ],
     flags: {
-      message: { type: 'string', short: 'm', value: 'TEXT', help: 'Comment to record in the ledger' },
+      message: {
+        type: 'string',
+        short: 'm',
+        value: 'TEXT',
+        help: 'Comment to record in the ledger',
+      },
       'no-resolve': { type: 'boolean', help: 'Start no agent to resolve a conflict' },
       ...DAILY_BUDGET,
       ...FAIL_ON,
@@ -399,7 +526,10 @@ export const REVIEW: Commands = {
     commonFlags: ['message', 'all', 'change'],
     examples: [
       ["skein approve parser -m 'The old test was wrong'", 'Approve one change'],
-      ["skein approve approval/3f9a1c0e5b7d2a46 -m 'Checked with the customer'", 'Release a message that a policy holds'],
+      [
+        "skein approve approval/3f9a1c0e5b7d2a46 -m 'Checked with the customer'",
+        'Release a message that a policy holds',
+      ],
     ],
     guide: 'guides/review.md',
     load: async () => (await import('../run/commands/approve.ts')).approveCommand,
@@ -413,8 +543,16 @@ export const REVIEW: Commands = {
       'If the run has ended, it continues in this process under its own limits, as after `skein reply`.',
     ],
     flags: {
-      message: { type: 'string', short: 'm', value: 'REASON', help: 'What the agent should change (required)' },
-      'tell-user': { type: 'boolean', help: 'For a message: its end user and the model get the reason too' },
+      message: {
+        type: 'string',
+        short: 'm',
+        value: 'REASON',
+        help: 'What the agent should change (required)',
+      },
+      'tell-user': {
+        type: 'boolean',
+        help: 'For a message: its end user and the model get the reason too',
+      },
       ...DAILY_BUDGET,
       ...DECISION,
       ...KEPT_SANDBOX,
@@ -444,7 +582,11 @@ export const REVIEW: Commands = {
       },
       'no-edits': { type: 'boolean', help: "Do not hand in the edits in the task's checkout" },
       ...DAILY_BUDGET,
-      id: { type: 'string', value: 'ID', help: 'Send the reply only once, however often the command is repeated' },
+      id: {
+        type: 'string',
+        value: 'ID',
+        help: 'Send the reply only once, however often the command is repeated',
+      },
       ...KEPT_SANDBOX,
     },
     examples: [
@@ -470,10 +612,16 @@ export const REVIEW: Commands = {
         help: "Instead, start the application with the task's change in the sandbox, and print its URL",
       },
       shell: { type: 'boolean', help: 'Instead, start your shell in the sandbox' },
-      agent: { ...RUN['agent']!, help: 'Instead, start this preset interactively in the sandbox, optionally with flags' },
+      agent: {
+        ...RUN['agent']!,
+        help: 'Instead, start this preset interactively in the sandbox, optionally with flags',
+      },
       message: { ...RUN['message']!, help: 'Start the shell or the agent on this new task' },
       check: { ...RUN['check']!, help: 'Check to run for a new task' },
-      'no-sandbox': { ...RUN['no-sandbox']!, help: 'Start a new task without a sandbox, or continue a run that has none' },
+      'no-sandbox': {
+        ...RUN['no-sandbox']!,
+        help: 'Start a new task without a sandbox, or continue a run that has none',
+      },
     },
     examples: [
       ['skein open parser', 'Look at the work of one task'],
@@ -507,8 +655,15 @@ export const REVIEW: Commands = {
       ...DAILY_BUDGET,
       ...FAIL_ON,
       'dry-run': { type: 'boolean', help: 'Show what would land, and the id of that plan' },
-      plan: { type: 'string', value: 'ID', help: 'Fail unless the plan is still the one that `--dry-run` showed' },
-      'no-sandbox': { type: 'boolean', help: 'Run the checks with your full permissions if this machine lacks the full sandbox' },
+      plan: {
+        type: 'string',
+        value: 'ID',
+        help: 'Fail unless the plan is still the one that `--dry-run` showed',
+      },
+      'no-sandbox': {
+        type: 'boolean',
+        help: 'Run the checks with your full permissions if this machine lacks the full sandbox',
+      },
     },
     examples: [
       ['skein land', 'Land the newest run'],
@@ -532,8 +687,18 @@ export const REVIEW: Commands = {
       'no-resolve': { type: 'boolean', help: 'Start no agent to resolve a conflict' },
       ...DAILY_BUDGET,
       ...FAIL_ON,
-      remote: { type: 'string', value: 'NAME', help: 'Remote to push to', default: "the base branch's push remote" },
-      base: { type: 'string', value: 'BRANCH', help: 'Branch to merge into', default: 'the branch that the run started from' },
+      remote: {
+        type: 'string',
+        value: 'NAME',
+        help: 'Remote to push to',
+        default: "the base branch's push remote",
+      },
+      base: {
+        type: 'string',
+        value: 'BRANCH',
+        help: 'Branch to merge into',
+        default: 'the branch that the run started from',
+      },
       ...KEPT_SANDBOX,
     },
     examples: [
@@ -557,8 +722,16 @@ export const SETUP: Commands = {
     ],
     flags: {
       ...ON_CLUSTER_FLEET,
-      local: { type: 'boolean', help: 'Check this machine and repository, even on a node of a cluster' },
-      node: { type: 'string', value: 'NAME', help: 'Check that a node could join under this name', default: 'SKEIN_NODE' },
+      local: {
+        type: 'boolean',
+        help: 'Check this machine and repository, even on a node of a cluster',
+      },
+      node: {
+        type: 'string',
+        value: 'NAME',
+        help: 'Check that a node could join under this name',
+        default: 'SKEIN_NODE',
+      },
       ...HOME,
     },
     commonFlags: ['store', 'local', 'home'],
@@ -583,7 +756,10 @@ export const SETUP: Commands = {
     ],
     flags: {
       print: { type: 'boolean', help: 'Print the file, and write and try nothing' },
-      'no-sandbox': { type: 'boolean', help: 'Try the jobs as `skein run --no-sandbox` would run them' },
+      'no-sandbox': {
+        type: 'boolean',
+        help: 'Try the jobs as `skein run --no-sandbox` would run them',
+      },
       fleet: { type: 'boolean', help: 'Write a starter `fleet.ts` instead' },
       shards: {
         type: 'boolean',
@@ -618,7 +794,12 @@ export const SETUP: Commands = {
       ['fish', 'Save the script as `~/.config/fish/completions/skein.fish`'],
     ],
     flags: {},
-    examples: [['skein completion fish > ~/.config/fish/completions/skein.fish', 'Install completion for fish']],
+    examples: [
+      [
+        'skein completion fish > ~/.config/fish/completions/skein.fish',
+        'Install completion for fish',
+      ],
+    ],
     guide: 'reference/cli.md',
     load: async () => (await import('../commands/completion.ts')).completionCommand,
   },
@@ -629,7 +810,9 @@ export const INSPECT: Commands = {
     usage: '[list | show | open | drop | prune] [run]',
     argumentsMax: 2,
     summary: 'List, show or remove runs',
-    description: ['Manages the runs of this repository. `show` and `open` default to the newest run.'],
+    description: [
+      'Manages the runs of this repository. `show` and `open` default to the newest run.',
+    ],
     subcommands: [
       ['list', 'List the runs, newest first (default)'],
       ['show [run]', "Print a run's summary"],
@@ -638,8 +821,16 @@ export const INSPECT: Commands = {
       ['prune', 'Remove old runs that have no unmerged or held changes'],
     ],
     flags: {
-      all: { type: 'boolean', subcommands: ['show'], help: 'show: list every finished task, even if there are more than ten' },
-      force: { type: 'boolean', subcommands: ['drop'], help: 'drop: remove the run even if it has unmerged or held changes' },
+      all: {
+        type: 'boolean',
+        subcommands: ['show'],
+        help: 'show: list every finished task, even if there are more than ten',
+      },
+      force: {
+        type: 'boolean',
+        subcommands: ['drop'],
+        help: 'drop: remove the run even if it has unmerged or held changes',
+      },
       keep: {
         type: 'string',
         value: 'N',
@@ -656,7 +847,11 @@ export const INSPECT: Commands = {
         help: 'prune: keep the runs of the last N days',
         default: '7',
       },
-      'dry-run': { type: 'boolean', subcommands: ['prune'], help: 'prune: only list the runs that would be removed' },
+      'dry-run': {
+        type: 'boolean',
+        subcommands: ['prune'],
+        help: 'prune: only list the runs that would be removed',
+      },
     },
     examples: [
       ['skein runs open 12', 'See what is left of run 12'],
@@ -760,7 +955,11 @@ export const INSPECT: Commands = {
     description: [
       'The default is the newest run and every other host of the state directory, whose samples get a `host` label. The output is Prometheus text even when piped; `--json` wraps the metrics in a document.',
     ],
-    flags: { rules: { type: 'boolean', help: 'Print the Prometheus alert rules instead' }, ...HOME, ...ON_CLUSTER_FLEET },
+    flags: {
+      rules: { type: 'boolean', help: 'Print the Prometheus alert rules instead' },
+      ...HOME,
+      ...ON_CLUSTER_FLEET,
+    },
     commonFlags: ['rules', 'fleet', 'home'],
     examples: [
       ['skein metrics 12', 'Print the metrics of run 12'],

@@ -1,16 +1,40 @@
 /**
- * The command table's entries for memory, flows, contracts and simulation, and for the servers that other programs connect to.
- * Each entry is a `Command` (see `command.ts`): its help text, its flags, and a `load` function that imports its implementation.
+ * The command table's entries for memory, flows, contracts and simulation, and for the servers that
+ * other programs connect to. Each entry is a `Command` (see `command.ts`): its help text, its
+ * flags, and a `load` function that imports its implementation.
  *
- * In a flag, `accepts` is the type that validates the value. `acceptsIn` replaces that type for a subcommand, and null there
- * turns validation off. `custom(expected, example, parse)` defines a type whose `parse` returns null for invalid text.
+ * In a flag, `accepts` is the type that validates the value. `acceptsIn` replaces that type for a
+ * subcommand, and null there turns validation off. `custom(expected, example, parse)` defines a
+ * type whose `parse` returns null for invalid text.
  */
 import type { FaultClass } from '../../../features/simulate/index.ts';
-import { COUNT, custom, HTTP_URL, integer, ADDRESS, DATE, number, oneOf, type Pair, timeout } from '../../shared/flag-types.ts';
-import { CLUSTER, forSubcommands, ON_CLUSTER_FLEET, HOME, NO_SUBCOMMAND, RUN, YES } from '../../shared/flags.ts';
+import {
+  COUNT,
+  custom,
+  HTTP_URL,
+  integer,
+  ADDRESS,
+  DATE,
+  number,
+  oneOf,
+  type Pair,
+  timeout,
+} from '../../shared/flag-types.ts';
+import {
+  CLUSTER,
+  forSubcommands,
+  ON_CLUSTER_FLEET,
+  HOME,
+  NO_SUBCOMMAND,
+  RUN,
+  YES,
+} from '../../shared/flags.ts';
 import type { Commands } from './command.ts';
 
-const SERVED_RUN: typeof RUN = { ...RUN, 'max-cost-day': { ...RUN['max-cost-day']!, default: '20' } };
+const SERVED_RUN: typeof RUN = {
+  ...RUN,
+  'max-cost-day': { ...RUN['max-cost-day']!, default: '20' },
+};
 
 /** The flags with which `skein mcp` and `skein a2a` select a fleet to offer to their clients. */
 const EXPOSED_FLEET = {
@@ -21,8 +45,9 @@ const EXPOSED_FLEET = {
 } as const;
 
 /**
- * The kinds of fault that the simulator injects. This is a record rather than a list, so that the compiler checks that it has
- * every `FaultClass`. Importing only that type avoids loading the simulator.
+ * The kinds of fault that the simulator injects. This is a record rather than a list, so that the
+ * compiler checks that it has every `FaultClass`. Importing only that type avoids loading the
+ * simulator.
  */
 const FAULTS: Readonly<Record<FaultClass, true>> = {
   crash: true,
@@ -36,17 +61,21 @@ const FAULTS: Readonly<Record<FaultClass, true>> = {
   delay: true,
 };
 
-const FAULT_CLASSES = custom(`a list of the fault classes ${Object.keys(FAULTS).join(', ')}`, 'disk,clock', (text) => {
-  const names = text.split(',').filter((name) => name !== '');
-  return names.every((name) => Object.hasOwn(FAULTS, name)) ? names : null;
-});
+const FAULT_CLASSES = custom(
+  `a list of the fault classes ${Object.keys(FAULTS).join(', ')}`,
+  'disk,clock',
+  (text) => {
+    const names = text.split(',').filter((name) => name !== '');
+    return names.every((name) => Object.hasOwn(FAULTS, name)) ? names : null;
+  },
+);
 
 const INCIDENTS = custom('the word none or incident indexes', '0,3', (text) =>
   text === 'none' ? [] : /^\d{1,4}(,\d{1,4})*$/.test(text) ? text.split(',').map(Number) : null,
 );
 
-// These three limits are copies of constants in the features, because importing them would load those features at every start. A
-// test compares them with the originals.
+// These three limits are copies of constants in the features, because importing them would load
+// those features at every start. A test compares them with the originals.
 const CONSENSUS_MS_MAX = 300_000;
 const SIMULATED_HOSTS_MAX = 32;
 const SIMULATED_AGENTS_MAX = 100_000;
@@ -80,10 +109,22 @@ export const MEMORY_AND_FLOWS: Commands = {
       ['revise <id> <text>', 'Replace the text of a memory'],
       ['recall <words>', 'Search the memories'],
       ['list', 'List the memories, newest first'],
-      ['import <path...>', 'Import JSON Lines, Markdown notes or folders of notes; `-` reads standard input'],
-      ['export [file]', 'Write the memories as JSON Lines or Markdown, by default to standard output'],
-      ['forget [id...]', 'Erase memories with their copies, the local copy of a `--scope`, or `--all`'],
-      ['sync <replica>', 'Synchronize with another clone, or with a command that runs `skein memory serve`'],
+      [
+        'import <path...>',
+        'Import JSON Lines, Markdown notes or folders of notes; `-` reads standard input',
+      ],
+      [
+        'export [file]',
+        'Write the memories as JSON Lines or Markdown, by default to standard output',
+      ],
+      [
+        'forget [id...]',
+        'Erase memories with their copies, the local copy of a `--scope`, or `--all`',
+      ],
+      [
+        'sync <replica>',
+        'Synchronize with another clone, or with a command that runs `skein memory serve`',
+      ],
       ['serve', 'Answer a `sync` over standard input and output'],
       ['conflicts', 'List memories that contradict each other'],
       [
@@ -99,10 +140,22 @@ export const MEMORY_AND_FLOWS: Commands = {
       ['encrypt <name>', 'Create an end-to-end encrypted scope, or add members and relays to it'],
       ['revoke <card>', 'Remove a member from an encrypted `--scope`'],
       ['rekey', 'Rotate the on-disk encryption keys; `SKEIN_MEMORY_NEW_KEY` sets a new passphrase'],
-      ['checkpoint [checkpoint]', "Print a checkpoint of a scope, or compare with another replica's"],
-      ['group <protocol>', 'Join a consensus group that decides universal memories by `raft`, `paxos` or `pbft`'],
-      ['vote', "Keep this member of a consensus group running, so that it can decide the others' proposals"],
-      ['agreement <id>', 'Wait for the outcome of a proposal; exits with 1 if it lost, and 4 without a quorum'],
+      [
+        'checkpoint [checkpoint]',
+        "Print a checkpoint of a scope, or compare with another replica's",
+      ],
+      [
+        'group <protocol>',
+        'Join a consensus group that decides universal memories by `raft`, `paxos` or `pbft`',
+      ],
+      [
+        'vote',
+        "Keep this member of a consensus group running, so that it can decide the others' proposals",
+      ],
+      [
+        'agreement <id>',
+        'Wait for the outcome of a proposal; exits with 1 if it lost, and 4 without a quorum',
+      ],
     ],
     flags: {
       tag: {
@@ -171,8 +224,17 @@ export const MEMORY_AND_FLOWS: Commands = {
         help: 'recall: only the last N days; gc: erase what was archived more than N days ago',
         default: 'no limit for recall, 90 for gc',
       },
-      archived: { type: 'boolean', subcommands: ['recall'], help: 'recall: include archived memories' },
-      with: { type: 'string', value: 'AGENT', subcommands: ['share'], help: 'share: the recipient, as `agent:REALM/NAME`' },
+      archived: {
+        type: 'boolean',
+        subcommands: ['recall'],
+        help: 'recall: include archived memories',
+      },
+      with: {
+        type: 'string',
+        value: 'AGENT',
+        subcommands: ['share'],
+        help: 'share: the recipient, as `agent:REALM/NAME`',
+      },
       redact: {
         type: 'string',
         multiple: true,
@@ -206,7 +268,11 @@ export const MEMORY_AND_FLOWS: Commands = {
         subcommands: ['resolve'],
         help: 'resolve: the corrected text, even if it looks like a choice',
       },
-      append: { type: 'boolean', subcommands: ['import'], help: 'import: keep what the same notes said before' },
+      append: {
+        type: 'boolean',
+        subcommands: ['import'],
+        help: 'import: keep what the same notes said before',
+      },
       format: {
         type: 'string',
         value: 'FORMAT',
@@ -215,7 +281,11 @@ export const MEMORY_AND_FLOWS: Commands = {
         help: 'import, export: `jsonl` or `markdown`',
         default: "by the file's extension",
       },
-      force: { type: 'boolean', subcommands: ['export'], help: 'export: replace the file if it exists' },
+      force: {
+        type: 'boolean',
+        subcommands: ['export'],
+        help: 'export: replace the file if it exists',
+      },
       member: {
         type: 'string',
         multiple: true,
@@ -273,7 +343,8 @@ export const MEMORY_AND_FLOWS: Commands = {
         type: 'string',
         value: 'NAME',
         help: "The memory that a program opened with this `host` option, or a fleet's name",
-        default: 'all memories for recall, list, revise and forget; otherwise the unnamed or only one',
+        default:
+          'all memories for recall, list, revise and forget; otherwise the unnamed or only one',
       },
       ...HOME,
     },
@@ -282,7 +353,10 @@ export const MEMORY_AND_FLOWS: Commands = {
       ["skein memory learn 'The build needs Node 24' --fact 'node version = 24'", 'Store a fact'],
       ['skein memory recall node version', 'Search'],
       ['skein memory import CLAUDE.md notes/', 'Import Markdown notes'],
-      ["skein memory sync 'ssh build skein memory serve --home /srv/app/.skein'", 'Synchronize over SSH'],
+      [
+        "skein memory sync 'ssh build skein memory serve --home /srv/app/.skein'",
+        'Synchronize over SSH',
+      ],
     ],
     guide: 'guides/memory.md',
     load: async () => (await import('../memory/command.ts')).memoryCommand,
@@ -297,7 +371,10 @@ export const MEMORY_AND_FLOWS: Commands = {
     subcommands: [
       ['list', 'List the flows with their message counts and latency (default)'],
       ['show <flow>', "Show a flow's agents and canaries"],
-      ['replay <flow> <module>', "Replay recorded messages through the module's fleet or agents and compare the results"],
+      [
+        'replay <flow> <module>',
+        "Replay recorded messages through the module's fleet or agents and compare the results",
+      ],
       ['fuzz <module>', "Test the module's agents with generated messages"],
       ['promote <flow> <agent>', "Send all messages to the agent's canary version"],
       ['rollback <flow> <agent>', "Send all messages to the agent's previous version"],
@@ -311,7 +388,11 @@ export const MEMORY_AND_FLOWS: Commands = {
         subcommands: ['replay', 'fuzz'],
         help: 'replay, fuzz: only this agent of the module',
       },
-      next: { type: 'boolean', subcommands: ['replay'], help: "replay: use each agent's canary version" },
+      next: {
+        type: 'boolean',
+        subcommands: ['replay'],
+        help: "replay: use each agent's canary version",
+      },
       from: {
         type: 'string',
         value: 'TIME',
@@ -326,7 +407,13 @@ export const MEMORY_AND_FLOWS: Commands = {
         subcommands: ['replay'],
         help: 'replay: only messages completed before this time, such as 2026-01-31T09:00Z',
       },
-      seed: { type: 'string', value: 'TEXT', subcommands: ['fuzz'], help: 'fuzz: random seed', default: '1' },
+      seed: {
+        type: 'string',
+        value: 'TEXT',
+        subcommands: ['fuzz'],
+        help: 'fuzz: random seed',
+        default: '1',
+      },
       messages: {
         type: 'string',
         value: 'N',
@@ -349,15 +436,25 @@ export const MEMORY_AND_FLOWS: Commands = {
     usage: '[list | show | check | asyncapi] [name | file] [name | file]',
     argumentsMax: 3,
     summary: 'List message contracts and check their compatibility',
-    description: ['A contract is the schema and the delivery guarantees of one message type. This command needs no repository.'],
+    description: [
+      'A contract is the schema and the delivery guarantees of one message type. This command needs no repository.',
+    ],
     subcommands: [
       ['list', 'List the built-in contracts (default)'],
       ['show <name>', 'Show a contract and its JSON Schema'],
-      ['check <old> <new>', 'Compare two contracts or JSON Schema files; exit with 1 if the change needs a new version'],
-      ['asyncapi [fleet file]', "Print the built-in contracts, or a fleet's, as an AsyncAPI 3.1 document"],
+      [
+        'check <old> <new>',
+        'Compare two contracts or JSON Schema files; exit with 1 if the change needs a new version',
+      ],
+      [
+        'asyncapi [fleet file]',
+        "Print the built-in contracts, or a fleet's, as an AsyncAPI 3.1 document",
+      ],
     ],
     flags: {},
-    examples: [['skein contracts check old.json new.json', 'Check whether a schema change is compatible']],
+    examples: [
+      ['skein contracts check old.json new.json', 'Check whether a schema change is compatible'],
+    ],
     guide: 'reference/contracts.md',
     load: async () => (await import('../commands/contracts.ts')).contractsCommand,
   },
@@ -370,7 +467,8 @@ export const MEMORY_AND_FLOWS: Commands = {
       'Without one, simulates hosts and agents in virtual time, injects faults and checks invariants. The same seed always gives the same run. If an invariant fails, prints a smaller command that reproduces the failure and exits with 1.',
     ],
     flags: {
-      // With a fleet file as the argument, the seed must be a number (`accepts`). Without one, it may be any word.
+      // With a fleet file as the argument, the seed must be a number (`accepts`). Without one, it
+      // may be any word.
       seed: {
         type: 'string',
         value: 'SEED',
@@ -440,7 +538,10 @@ export const MEMORY_AND_FLOWS: Commands = {
         accepts: INCIDENTS,
         help: 'Inject only the incidents with these indexes, or `none`',
       },
-      codec: { type: 'boolean', help: 'Encode and sign messages with the real codec; otherwise one seed in a hundred does' },
+      codec: {
+        type: 'boolean',
+        help: 'Encode and sign messages with the real codec; otherwise one seed in a hundred does',
+      },
       trace: { type: 'boolean', help: 'Print every event' },
     },
     commonFlags: ['seed', 'seeds', 'input', 'messages', 'trace'],
@@ -463,14 +564,20 @@ export const INTEGRATIONS: Commands = {
       'Runs an MCP server on standard input and output. The client can check a change, inspect runs, use memory and halt agents. With `--run` it can also start runs, which use the agents and limits of this command line. With `--fleet` it has a tool for each contract that the fleet accepts. Needs the package `@modelcontextprotocol/server`.',
     ],
     flags: {
-      run: { type: 'boolean', help: 'Let the client start runs. The flags of `skein run` apply only with this flag' },
+      run: {
+        type: 'boolean',
+        help: 'Let the client start runs. The flags of `skein run` apply only with this flag',
+      },
       ...EXPOSED_FLEET,
       ...SERVED_RUN,
     },
     commonFlags: ['run', 'fleet', 'agent', 'check', 'max-cost'],
     examples: [
       ['skein mcp', 'Serve the tools that start no agent'],
-      ['skein mcp --run --agent claude --max-cost 5', 'Also allow runs, each with a budget of 5 USD'],
+      [
+        'skein mcp --run --agent claude --max-cost 5',
+        'Also allow runs, each with a budget of 5 USD',
+      ],
       ['skein mcp --fleet shop', 'Also offer the contracts of the running fleet shop'],
     ],
     guide: 'reference/mcp.md',
@@ -550,7 +657,10 @@ export const INTEGRATIONS: Commands = {
     },
     examples: [
       ['skein models serve http://gpu1:8000 http://gpu2:8000', 'Balance two servers'],
-      ['skein models serve http://gpu1:8000 --kv-budget auto', 'Queue requests that do not fit into the KV cache'],
+      [
+        'skein models serve http://gpu1:8000 --kv-budget auto',
+        'Queue requests that do not fit into the KV cache',
+      ],
     ],
     guide: 'reference/model-servers.md',
     load: async () => (await import('../commands/models.ts')).modelsCommand,
@@ -570,7 +680,12 @@ export const INTEGRATIONS: Commands = {
         help: "Pass this variable of the worker's environment to agents",
       },
     },
-    examples: [['skein run tasks.md --agent claude --on build1:app', 'Start a worker in the directory app on the host build1']],
+    examples: [
+      [
+        'skein run tasks.md --agent claude --on build1:app',
+        'Start a worker in the directory app on the host build1',
+      ],
+    ],
     guide: 'reference/git.md#remote-workers',
     load: async () => (await import('../run/commands/worker.ts')).workerCommand,
   },

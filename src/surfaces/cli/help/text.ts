@@ -5,7 +5,10 @@ import { type Style, wrap } from '../../shared/terminal.ts';
 import type { Command, CommandGroup, Commands } from './command.ts';
 
 const DOCS = new URL('../../../../docs/', import.meta.url);
-/** The column at which descriptions start: in the help of one command, and (below) in the short overview. */
+/**
+ * The column at which descriptions start: in the help of one command, and (below) in the short
+ * overview.
+ */
 const LABEL_COLUMNS = 28;
 const EVERYDAY_COLUMNS = 12;
 
@@ -26,13 +29,22 @@ export function overview(
 
 /** The list of all commands that `skein help --all` prints. */
 export function fullOverview(groups: readonly CommandGroup[], style: Style): string[] {
-  const column = 4 + Math.max(...groups.flatMap(({ commands }) => Object.keys(commands).map((name) => name.length)));
+  const column =
+    4 +
+    Math.max(...groups.flatMap(({ commands }) => Object.keys(commands).map((name) => name.length)));
   return [
-    ...wrap(style, 'Skein runs agents on your tasks, within your limits, and proves what happened.', 0),
+    ...wrap(
+      style,
+      'Skein runs agents on your tasks, within your limits, and proves what happened.',
+      0,
+    ),
     '',
     'Usage: skein <command> [arguments] [flags]',
     ...groups.flatMap(({ title, commands, forms = [] }) => {
-      const entries = [...Object.entries(commands).map(([name, { summary }]) => [name, summary] as const), ...forms];
+      const entries = [
+        ...Object.entries(commands).map(([name, { summary }]) => [name, summary] as const),
+        ...forms,
+      ];
       const groupColumn = Math.max(column, ...forms.map(([label]) => 4 + label.length));
       return section(
         style,
@@ -57,13 +69,27 @@ export function fullOverview(groups: readonly CommandGroup[], style: Style): str
 }
 
 export function commandHelp(name: string, command: Command, style: Style): string[] {
-  const { usage, summary, description, subcommands = [], flags, commonFlags = Object.keys(flags), examples, guide } = command;
+  const {
+    usage,
+    summary,
+    description,
+    subcommands = [],
+    flags,
+    commonFlags = Object.keys(flags),
+    examples,
+    guide,
+  } = command;
   const allFlags = { ...flags, ...COMMON };
   const otherFlags = Object.keys(allFlags).filter((long) => !commonFlags.includes(long));
   const paragraph = (text: string): string[] => ['', ...wrap(style, text, 2)];
   const flagRows = (long: string): string[] => {
     const flag = allFlags[long]!;
-    return row(style, `${flag.short === undefined ? '    ' : ''}${flagLabel(long, flag)}`, flagHelp(flag), LABEL_COLUMNS);
+    return row(
+      style,
+      `${flag.short === undefined ? '    ' : ''}${flagLabel(long, flag)}`,
+      flagHelp(flag),
+      LABEL_COLUMNS,
+    );
   };
   return [
     `skein ${name} ${usage}`.trimEnd(),
@@ -75,11 +101,18 @@ export function commandHelp(name: string, command: Command, style: Style): strin
       'Subcommands',
       subcommands.flatMap(([label, text]) => row(style, label, text, LABEL_COLUMNS)),
     ),
-    ...section(style, commonFlags.length === 0 ? 'Flags' : 'Other flags', otherFlags.flatMap(flagRows)),
+    ...section(
+      style,
+      commonFlags.length === 0 ? 'Flags' : 'Other flags',
+      otherFlags.flatMap(flagRows),
+    ),
     ...section(
       style,
       'Examples',
-      examples.flatMap(([line, explanation]) => [style.paint('dim', `  # ${explanation}`), `  ${line}`]),
+      examples.flatMap(([line, explanation]) => [
+        style.paint('dim', `  # ${explanation}`),
+        `  ${line}`,
+      ]),
     ),
     '',
     `Guide: ${manualPath(guide)}`,
@@ -92,13 +125,14 @@ export function flagLabel(name: string, { short, value }: Flag): string {
 }
 
 /**
- * The allowed range of a flag's value as text, such as `1 to 64`. There are several ranges if `acceptsIn` gives subcommands their
- * own types. Empty unless the flag sets `showsRange`.
+ * The allowed range of a flag's value as text, such as `1 to 64`. There are several ranges if
+ * `acceptsIn` gives subcommands their own types. Empty unless the flag sets `showsRange`.
  */
 export function rangeNotes({ showsRange, accepts, acceptsIn = {} }: Flag): string[] {
   if (showsRange !== true) return [];
-  const ranges = [[NO_SUBCOMMAND, accepts] as const, ...Object.entries(acceptsIn)].flatMap(([subcommand, type]) =>
-    type?.range === undefined ? [] : [{ subcommand, text: type.range.join(' to ') }],
+  const ranges = [[NO_SUBCOMMAND, accepts] as const, ...Object.entries(acceptsIn)].flatMap(
+    ([subcommand, type]) =>
+      type?.range === undefined ? [] : [{ subcommand, text: type.range.join(' to ') }],
   );
   return ranges.map(({ subcommand, text }) =>
     ranges.length === 1 || subcommand === NO_SUBCOMMAND ? text : `${subcommand}: ${text}`,
@@ -122,7 +156,9 @@ function section(style: Style, title: string, lines: readonly string[]): string[
 function row(style: Style, label: string, text: string, column: number): string[] {
   const lead = `  ${label}`;
   const [first, ...rest] = wrap(style, text, column);
-  return lead.length + 2 <= column ? [lead.padEnd(column) + first!.trimStart(), ...rest] : [lead, first!, ...rest];
+  return lead.length + 2 <= column
+    ? [lead.padEnd(column) + first!.trimStart(), ...rest]
+    : [lead, first!, ...rest];
 }
 
 function manualPath(page: string): string {

@@ -1,4 +1,7 @@
-/** `skein logs` for fleets and flows: handled messages, failed attempts and dead letters, read from their ledgers. */
+/**
+ * `skein logs` for fleets and flows: handled messages, failed attempts and dead letters, read from
+ * their ledgers.
+ */
 import { agentName, approvalReason } from '../../../core/structures/plain-names.ts';
 import type { FlowLedger, FlowLogs } from '../../../operations/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
@@ -18,8 +21,8 @@ const LAST_DEFAULT = 100;
 type Filter = (event: FlowEvent) => boolean;
 
 /**
- * A ledger with a read position. Its `read(from, count)` returns the decisions in that range, and the `length` of the whole
- * ledger.
+ * A ledger with a read position. Its `read(from, count)` returns the decisions in that range, and
+ * the `length` of the whole ledger.
  */
 interface Tail extends FlowLedger {
   /** The next entry to read. */
@@ -27,7 +30,8 @@ interface Tail extends FlowLedger {
 }
 
 /**
- * Prints the last events, and with `--follow` the new ones too. `only` is an agent's name or a message id prefix to filter by.
+ * Prints the last events, and with `--follow` the new ones too. `only` is an agent's name or a
+ * message id prefix to filter by.
  */
 export async function printLogs(
   { ledgers, agents, unreadable }: FlowLogs,
@@ -66,29 +70,46 @@ export async function printLogs(
       surface.stdout.write(`${JSON.stringify(document, null, 2)}\n`);
       return 0;
     }
-    const note = hasEarlier ? 'earlier events are not shown; --last N shows more' : events.length === 0 ? 'no events yet' : null;
+    const note = hasEarlier
+      ? 'earlier events are not shown; --last N shows more'
+      : events.length === 0
+        ? 'no events yet'
+        : null;
     if (!json && note !== null) surface.stdout.write(`${style.paint('dim', note)}\n`);
     print(events);
     if (flags.on('follow')) await follow(tails, (more) => print(more.filter(filter)), surface);
     return 0;
   } catch (error) {
     if ((error as Error).name !== 'StoreError') throw error;
-    throw new ProblemError({ kind: 'missing', what: (error as Error).message, next: 'skein verify --all' });
+    throw new ProblemError({
+      kind: 'missing',
+      what: (error as Error).message,
+      next: 'skein verify --all',
+    });
   }
 }
 
 function eventFilter(only: string | undefined, agents: readonly string[]): Outcome<Filter> {
   if (only === undefined) return { ok: true, value: () => true };
   if (agents.includes(only)) return { ok: true, value: ({ agent }) => agent === only };
-  if (/^[\da-f]{6,32}$/.test(only)) return { ok: true, value: ({ message }) => message?.startsWith(only) === true };
+  if (/^[\da-f]{6,32}$/.test(only)) {
+    return { ok: true, value: ({ message }) => message?.startsWith(only) === true };
+  }
   return usage(
     `"${only}" is neither a message id nor one of the agents ${agents.join(', ')}${hint(only, agents)}`,
     'skein status',
   );
 }
 
-/** Returns the last `count` events that match, reading backwards page by page. Also sets `tail.next` to the end of the ledger. */
-async function lastEvents(tail: Tail, count: number, filter: Filter): Promise<readonly FlowEvent[]> {
+/**
+ * Returns the last `count` events that match, reading backwards page by page. Also sets `tail.next`
+ * to the end of the ledger.
+ */
+async function lastEvents(
+  tail: Tail,
+  count: number,
+  filter: Filter,
+): Promise<readonly FlowEvent[]> {
   tail.next = (await tail.read(0, 1)).length;
   let events: readonly FlowEvent[] = [];
   for (let end = tail.next; end > 0 && events.length < count; end -= PAGE) {
@@ -100,17 +121,27 @@ async function lastEvents(tail: Tail, count: number, filter: Filter): Promise<re
 
 async function eventsIn(ledger: FlowLedger, from: number, count: number): Promise<FlowEvent[]> {
   const { fleet, partition } = ledger;
-  const events = (await ledger.read(from, count)).decisions.flatMap((one) => toFlowEvent(fleet, one) ?? []);
+  const events = (await ledger.read(from, count)).decisions.flatMap(
+    (one) => toFlowEvent(fleet, one) ?? [],
+  );
   return partition === undefined ? events : events.map((event) => ({ ...event, partition }));
 }
 
-/** Prints new events until a signal arrives. It continues when a fleet stops, because the fleet may be restarting. */
-async function follow(tails: readonly Tail[], print: (events: readonly FlowEvent[]) => void, surface: Surface): Promise<void> {
+/**
+ * Prints new events until a signal arrives. It continues when a fleet stops, because the fleet may
+ * be restarting.
+ */
+async function follow(
+  tails: readonly Tail[],
+  print: (events: readonly FlowEvent[]) => void,
+  surface: Surface,
+): Promise<void> {
   const ended = Promise.withResolvers<void>();
   const stopListening = surface.onSignal(() => ended.resolve());
   const poll = async (): Promise<void> => {
     for (const tail of tails) {
-      // The end is read once, before the loop. Otherwise the loop would never catch up with a busy fleet.
+      // The end is read once, before the loop. Otherwise the loop would never catch up with a busy
+      // fleet.
       const end = (await tail.read(tail.next, 1)).length;
       for (; tail.next < end; tail.next = Math.min(end, tail.next + PAGE)) {
         print(await eventsIn(tail, tail.next, Math.min(PAGE, end - tail.next)));
@@ -142,12 +173,17 @@ function eventLine(
   const isFailure = event === 'failed' || event === 'dead-letter';
   return [
     style.paint('dim', iso(at)),
-    style.paint('strong', clean([...(withFleet ? [fleet] : []), agentName(agent ?? '-')].join('/'))),
+    style.paint(
+      'strong',
+      clean([...(withFleet ? [fleet] : []), agentName(agent ?? '-')].join('/')),
+    ),
     style.paint(
       isFailure ? 'alarm' : 'plain',
       attempt !== null && (isFailure || attempt > 1) ? `${event} (attempt ${attempt})` : event,
     ),
     ...(message === null ? [] : [style.paint('dim', clean(`${type ?? ''} ${message}`.trim()))]),
-    ...(detail === '' ? [] : [clean(event === 'approval' || event === 'waiting' ? approvalReason(detail) : detail)]),
+    ...(detail === ''
+      ? []
+      : [clean(event === 'approval' || event === 'waiting' ? approvalReason(detail) : detail)]),
   ].join('  ');
 }

@@ -1,6 +1,6 @@
 /**
- * Renders the part of `skein status` about fleets, flows, memories and other hosts. A fleet's memory is listed only beside other
- * memories, under the fleet's name.
+ * Renders the part of `skein status` about fleets, flows, memories and other hosts. A fleet's
+ * memory is listed only beside other memories, under the fleet's name.
  */
 import type { FleetVitals } from '../../../features/fleet/index.ts';
 import { FLOW_HOST, owningFleet } from '../../../operations/host-names.ts';
@@ -10,18 +10,24 @@ import { agentTable, flowTable } from '../commands/flow.ts';
 import { scheduleTable } from '../fleet/schedule-table.ts';
 
 /**
- * Hosts are identified by their ledger name. For a flow, that is the prefix `FLOW_HOST` followed by the flow's name. `flows`
- * includes the fleets, and `fleets` has their names. `hasWaitingTasks` means that something else needs attention.
+ * Hosts are identified by their ledger name. For a flow, that is the prefix `FLOW_HOST` followed by
+ * the flow's name. `flows` includes the fleets, and `fleets` has their names. `hasWaitingTasks`
+ * means that something else needs attention.
  */
 export function hostsText(status: HostsStatus, style: Style, hasWaitingTasks = false): string[] {
   const { attention, flows, fleets, hosts } = status;
-  const isStandalone = ({ ledger }: { readonly ledger: string }): boolean => owningFleet(ledger, fleets) === null;
+  const isStandalone = ({ ledger }: { readonly ledger: string }): boolean =>
+    owningFleet(ledger, fleets) === null;
   const memories = status.memories.some(isStandalone) ? status.memories : [];
-  const shown = new Set([...memories.map(({ ledger }) => ledger), ...flows.map(({ name }) => FLOW_HOST + name)]);
+  const shown = new Set([
+    ...memories.map(({ ledger }) => ledger),
+    ...flows.map(({ name }) => FLOW_HOST + name),
+  ]);
   const others = hosts.filter(({ name }) => !shown.has(name) && isStandalone({ ledger: name }));
   const section = (title: string, rows: readonly Cell[][]): string[] =>
     rows.length === 0 ? [] : [style.paint('strong', title), ...table(style, rows, [0])];
-  // "Nothing needs attention" is about agents that keep running, and would contradict a list of waiting tasks.
+  // "Nothing needs attention" is about agents that keep running, and would contradict a list of
+  // waiting tasks.
   const isQuiet = hasWaitingTasks || flows.length + others.length === 0;
   const findHost = (ledger: string): HostRow => hosts.find(({ name }) => name === ledger)!;
   return [
@@ -32,11 +38,16 @@ export function hostsText(status: HostsStatus, style: Style, hasWaitingTasks = f
     scheduleLines(status.vitals, style),
     section(
       'stores',
-      Array.from(status.vitals, ([name, { storeBytes }]) => [{ text: name }, { text: bytes(storeBytes) }]),
+      Array.from(status.vitals, ([name, { storeBytes }]) => [
+        { text: name },
+        { text: bytes(storeBytes) },
+      ]),
     ),
     section(
       'memories',
-      memories.map(({ host, ledger }) => hostCells(owningFleet(ledger, fleets) ?? host ?? 'default', findHost(ledger))),
+      memories.map(({ host, ledger }) =>
+        hostCells(owningFleet(ledger, fleets) ?? host ?? 'default', findHost(ledger)),
+      ),
     ),
     section(
       'other hosts',
@@ -48,9 +59,14 @@ export function hostsText(status: HostsStatus, style: Style, hasWaitingTasks = f
 }
 
 /** Lists what needs attention. Identical reports from several hosts of one fleet are shown once. */
-export function attentionLines(attention: readonly Attention[], fleets: readonly string[], style: Style): string[] {
+export function attentionLines(
+  attention: readonly Attention[],
+  fleets: readonly string[],
+  style: Style,
+): string[] {
   if (attention.length === 0) return ['nothing needs attention'];
-  // A halt scope is written `fleet/NAME` for a plain flow too. Show it as `flow/NAME` if NAME is not a fleet.
+  // A halt scope is written `fleet/NAME` for a plain flow too. Show it as `flow/NAME` if NAME is
+  // not a fleet.
   const relabelFlowScopes = (text: string): string =>
     text.replaceAll(
       /(?<=\s)fleet\/([^\s/:]+)(?=[\s:]|$)/g,
@@ -59,15 +75,22 @@ export function attentionLines(attention: readonly Attention[], fleets: readonly
   const entries = attention.map(({ kind, subject, what, next }) => {
     const fleet = owningFleet(subject, fleets);
     const owner = fleet === null ? subject.replace(FLOW_HOST, 'flow ') : `fleet ${fleet}`;
-    // An alert starts with the name of its rule, which `next` has too, as the section of the runbook.
+    // An alert starts with the name of its rule, which `next` has too, as the section of the
+    // runbook.
     const plain = kind === 'alert' ? what.replace(/^[a-z-]+: /, '') : what;
-    const line = kind === 'halt' ? relabelFlowScopes(what) : subject === '' ? plain : `${owner}: ${plain}`;
+    const line =
+      kind === 'halt' ? relabelFlowScopes(what) : subject === '' ? plain : `${owner}: ${plain}`;
     return [
       style.paint('alarm', `  ${symbol(style, 'open')} ${clean(line)}`),
-      ...(next === '' ? [] : [`    ${style.paint('dim', 'next:')}  ${clean(relabelFlowScopes(next))}`]),
+      ...(next === ''
+        ? []
+        : [`    ${style.paint('dim', 'next:')}  ${clean(relabelFlowScopes(next))}`]),
     ];
   });
-  return [style.paint('strong', 'needs attention'), ...[...new Map(entries.map((one) => [one.join(), one])).values()].flat()];
+  return [
+    style.paint('strong', 'needs attention'),
+    ...[...new Map(entries.map((one) => [one.join(), one])).values()].flat(),
+  ];
 }
 
 /** The sources and sinks of these fleets. */
@@ -85,15 +108,22 @@ export function connectorLines(vitals: ReadonlyMap<string, FleetVitals>, style: 
 
 /** The first schedules of each of these fleets. */
 export function scheduleLines(vitals: ReadonlyMap<string, FleetVitals>, style: Style): string[] {
-  const groups = Array.from(vitals, ([fleet, { schedules: { total, items } = { total: 0, items: [] } }]) => ({
-    prefix: vitals.size > 1 ? `${fleet}: ` : '',
-    items,
-    more: total - items.length,
-  }));
+  const groups = Array.from(
+    vitals,
+    ([fleet, { schedules: { total, items } = { total: 0, items: [] } }]) => ({
+      prefix: vitals.size > 1 ? `${fleet}: ` : '',
+      items,
+      more: total - items.length,
+    }),
+  );
   return scheduleTable(style, groups);
 }
 
 function hostCells(name: string, { state, pid, asOf }: HostRow): Cell[] {
   const tone = state === 'running' ? 'plain' : state === 'stopped' ? 'dim' : 'alarm';
-  return [{ text: clean(name) }, { text: state, tone }, { text: pid === null ? `as of ${asOf}` : `process ${pid}`, tone: 'dim' }];
+  return [
+    { text: clean(name) },
+    { text: state, tone },
+    { text: pid === null ? `as of ${asOf}` : `process ${pid}`, tone: 'dim' },
+  ];
 }

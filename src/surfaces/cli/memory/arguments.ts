@@ -2,7 +2,9 @@
 import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 
-/** The maximum number of arguments of each subcommand. Those that are not listed take any number. */
+/**
+ * The maximum number of arguments of each subcommand. Those that are not listed take any number.
+ */
 const ARGUMENTS_MAX: Readonly<Record<string, number>> = {
   stats: 0,
   list: 0,
@@ -25,10 +27,17 @@ const ARGUMENTS_MAX: Readonly<Record<string, number>> = {
   agreement: 1,
 };
 
-export function checkArguments(action: string, words: readonly string[], flags: Parsed): Outcome<null> {
+export function checkArguments(
+  action: string,
+  words: readonly string[],
+  flags: Parsed,
+): Outcome<null> {
   const extra = words[ARGUMENTS_MAX[action] ?? Infinity];
   if (extra !== undefined) {
-    const next = action === 'sync' ? "quote a command: skein memory sync 'ssh HOST skein memory serve'" : 'skein help memory';
+    const next =
+      action === 'sync'
+        ? "quote a command: skein memory sync 'ssh HOST skein memory serve'"
+        : 'skein help memory';
     return usage(`unexpected argument "${extra}" for skein memory ${action}`, next);
   }
   const stray = ['replaces', 'timeout', 'nats'].find((name) => flags.text(name) !== null);
@@ -38,13 +47,24 @@ export function checkArguments(action: string, words: readonly string[], flags: 
   if (action === 'group' && flags.text('host') !== null) {
     return usage('skein memory group has no flag --host', 'name the memory with --member NAME');
   }
-  const subjects = [words.length > 0, flags.on('all'), flags.text('scope') !== null, flags.text('user') !== null];
+  const subjects = [
+    words.length > 0,
+    flags.on('all'),
+    flags.text('scope') !== null,
+    flags.text('user') !== null,
+  ];
   if (action === 'forget' && subjects.filter(Boolean).length > 1) {
-    return usage('skein memory forget takes ids, --user, --scope or --all, but only one of them', 'skein help memory');
+    return usage(
+      'skein memory forget takes ids, --user, --scope or --all, but only one of them',
+      'skein help memory',
+    );
   }
   if (flags.text('user') === '') return usage('--user is empty', "pass the end user's id");
   if (flags.text('user') !== null && (flags.text('scope') !== null || flags.on('consensus'))) {
-    return usage("--user selects the user's own scope, so it excludes --scope and --consensus", 'skein help memory');
+    return usage(
+      "--user selects the user's own scope, so it excludes --scope and --consensus",
+      'skein help memory',
+    );
   }
   return { ok: true, value: null };
 }

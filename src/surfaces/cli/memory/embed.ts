@@ -8,7 +8,8 @@ import { clean } from '../../shared/terminal.ts';
 import { done } from './outcomes.ts';
 import type { PrintResult } from './output.ts';
 
-const STEP_MS = 30_000; // works in steps, because a request to a program that has the memory open can time out
+// Works in steps, because a request to a program that has the memory open can time out.
+const STEP_MS = 30_000;
 
 /** Exits with 1 if a memory is left without a vector. */
 export async function embed(
@@ -18,12 +19,18 @@ export async function embed(
   print: PrintResult,
 ): Promise<Outcome<ExitCode>> {
   let status = await opened.embed({ timeoutMs: STEP_MS });
-  while (status.pending > 0 && status.error === null) status = await opened.embed({ timeoutMs: STEP_MS });
+  while (status.pending > 0 && status.error === null) {
+    status = await opened.embed({ timeoutMs: STEP_MS });
+  }
   const { model, embedded, pending, rejected, error } = status;
   print({ schema: 'skein.memory-embedded.v1', ...status }, () => [
     clean(`${memories(embedded)} embedded with ${model}`),
-    ...(rejected === 0 ? [] : [`the model rejected ${memories(rejected)}, which recall finds by keywords only`]),
-    ...(error === null ? [] : [clean(`${error}; ${memories(pending)} left: run skein memory embed again to continue`)]),
+    ...(rejected === 0
+      ? []
+      : [`the model rejected ${memories(rejected)}, which recall finds by keywords only`]),
+    ...(error === null
+      ? []
+      : [clean(`${error}; ${memories(pending)} left: run skein memory embed again to continue`)]),
   ]);
   return done(error === null && rejected === 0 ? 0 : 1);
 }

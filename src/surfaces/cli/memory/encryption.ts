@@ -1,6 +1,7 @@
 /**
- * `skein memory card | encrypt | revoke`: manages end-to-end encrypted scopes. Members can read such a scope, and relays only
- * store it. A scope that replicas share is a federation, and `sealed` marks an encrypted one.
+ * `skein memory card | encrypt | revoke`: manages end-to-end encrypted scopes. Members can read
+ * such a scope, and relays only store it. A scope that replicas share is a federation, and `sealed`
+ * marks an encrypted one.
  */
 import { plural } from '../../../core/kernel/plural.ts';
 import type { Card, MemoryAccess } from '../../../features/memory/index.ts';
@@ -19,7 +20,10 @@ export async function card(
   print: PrintResult,
 ): Promise<Outcome<ExitCode>> {
   const cardText = opened.card;
-  return { ok: true, value: print({ schema: 'skein.memory-card.v1', card: cardText }, () => [cardText]) };
+  return {
+    ok: true,
+    value: print({ schema: 'skein.memory-card.v1', card: cardText }, () => [cardText]),
+  };
 }
 
 /** Creates an encrypted scope, or adds members and relays to an existing one. */
@@ -42,23 +46,33 @@ export async function encrypt(
     for (const cardText of flags.all(role)) {
       const read = readCard(cardText);
       if (read === null) {
-        return usage(`"${cardText.slice(0, 40)}" is not a valid card`, 'run skein memory card on the other replica');
+        return usage(
+          `"${cardText.slice(0, 40)}" is not a valid card`,
+          'run skein memory card on the other replica',
+        );
       }
       invited.push([read, role]);
     }
   }
   // The id of an encrypted federation is its name, `~` and a suffix.
-  const existing = (await opened.federations()).find(({ id, sealed }) => sealed && id.startsWith(`${name}~`));
+  const existing = (await opened.federations()).find(
+    ({ id, sealed }) => sealed && id.startsWith(`${name}~`),
+  );
   const { id, scope } =
-    existing === undefined ? await opened.federateEncrypted(name) : { id: existing.id, scope: `collective/${existing.id}` };
+    existing === undefined
+      ? await opened.federateEncrypted(name)
+      : { id: existing.id, scope: `collective/${existing.id}` };
   for (const [each, role] of invited) await opened.admit(id, each, role);
   const count = (role: string): number => invited.filter(([, each]) => each === role).length;
   return {
     ok: true,
-    value: print({ schema: 'skein.memory-sealed.v1', scope, members: count('member'), relays: count('relay') }, (style) => [
-      `${symbol(style, 'landed')} ${scope} is encrypted; added ${plural(count('member'), 'member')} and ${plural(count('relay'), 'relay')}`,
-      style.paint('dim', `skein memory learn 'text for members only' --scope ${name}`),
-    ]),
+    value: print(
+      { schema: 'skein.memory-sealed.v1', scope, members: count('member'), relays: count('relay') },
+      (style) => [
+        `${symbol(style, 'landed')} ${scope} is encrypted; added ${plural(count('member'), 'member')} and ${plural(count('relay'), 'relay')}`,
+        style.paint('dim', `skein memory learn 'text for members only' --scope ${name}`),
+      ],
+    ),
   };
 }
 
@@ -73,7 +87,10 @@ export async function revoke(
   const [member] = words;
   const scope = flags.text('scope');
   if (member === undefined || scope === null) {
-    return usage('skein memory revoke requires a card or agent, and --scope', 'skein memory revoke CARD --scope notes');
+    return usage(
+      'skein memory revoke requires a card or agent, and --scope',
+      'skein memory revoke CARD --scope notes',
+    );
   }
   const name = await expandScopeName(opened, scope);
   const host = readCard(member)?.host ?? member;

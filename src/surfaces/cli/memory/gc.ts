@@ -11,8 +11,8 @@ import { notErasedLine } from './forget.ts';
 import { DAY_MS, done } from './outcomes.ts';
 
 /**
- * Copies of the erased memories are kept (`copies: false`). A memory that consolidates several archived ones counts as their
- * copy, and must outlive them.
+ * Copies of the erased memories are kept (`copies: false`). A memory that consolidates several
+ * archived ones counts as their copy, and must outlive them.
  */
 export async function gc(
   opened: MemoryAccess,
@@ -21,13 +21,21 @@ export async function gc(
   print: PrintResult,
 ): Promise<Outcome<ExitCode>> {
   const days = Number(flags.text('days') ?? 90);
-  if (!(days >= 0)) return usage(`--days ${flags.text('days')} is not a number of days`, '--days 90');
+  if (!(days >= 0)) {
+    return usage(`--days ${flags.text('days')} is not a number of days`, '--days 90');
+  }
   const old = await opened.archivedBefore(Math.max(0, Date.now() - days * DAY_MS));
   const notErased: KeptMemory[] = [];
   for (const id of old) {
-    const answer = await opened.say(memory.EraseIntent, { id, reason: `archived for ${days} days`, copies: false });
+    const answer = await opened.say(memory.EraseIntent, {
+      id,
+      reason: `archived for ${days} days`,
+      copies: false,
+    });
     // An erasure also removes archived duplicates, so this one may be gone already.
-    if (!answer.ok && answer.reason !== 'not-found') notErased.push({ id, reason: 'refused', message: answer.message });
+    if (!answer.ok && answer.reason !== 'not-found') {
+      notErased.push({ id, reason: 'refused', message: answer.message });
+    }
   }
   // `cut` compacts the log.
   await opened.settled({ cut: true });

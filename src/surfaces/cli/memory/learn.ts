@@ -7,7 +7,12 @@ import { clean, symbol } from '../../shared/terminal.ts';
 import type { PrintResult } from './output.ts';
 import type { Target } from './targets.ts';
 
-export async function learn(target: Target, words: readonly string[], flags: Parsed, print: PrintResult): Promise<ExitCode> {
+export async function learn(
+  target: Target,
+  words: readonly string[],
+  flags: Parsed,
+  print: PrintResult,
+): Promise<ExitCode> {
   const user = flags.text('user');
   const learned = await learnIn(target, readStatement(words, flags), flags.text('scope'), user);
   return print(learnedDocument(learned), (style) => [
@@ -17,5 +22,10 @@ export async function learn(target: Target, words: readonly string[], flags: Par
 
 export function readStatement(words: readonly string[], flags: Parsed): Statement {
   const confidence = flags.number('confidence') ?? undefined;
-  return { text: words.join(' '), fact: flags.text('fact') ?? undefined, confidence, tags: flags.all('tag') };
+  return {
+    text: words.join(' '),
+    fact: flags.text('fact') ?? undefined,
+    confidence,
+    tags: flags.all('tag'),
+  };
 }

@@ -20,8 +20,14 @@ export function refused({ message }: { readonly message: string }): Outcome<neve
   return { ok: false, problem: { kind: 'refused', what: message, details: [], next: '' } };
 }
 
-export function tryWithMemory<T>(target: Target, use: (opened: MemoryAccess) => Promise<Outcome<T>>): Promise<Outcome<T>> {
-  return withMemory(target, use).catch((error: unknown) => ({ ok: false, problem: memoryFailure(error).problem }));
+export function tryWithMemory<T>(
+  target: Target,
+  use: (opened: MemoryAccess) => Promise<Outcome<T>>,
+): Promise<Outcome<T>> {
+  return withMemory(target, use).catch((error: unknown) => ({
+    ok: false,
+    problem: memoryFailure(error).problem,
+  }));
 }
 
 export function memoryNotFound(id: string): Outcome<never> {

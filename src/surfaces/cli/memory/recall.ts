@@ -1,6 +1,6 @@
 /**
- * `skein memory recall`: searches every memory store of the state directory. The stores keep confidence from 0 to 1000, and the
- * command shows it as a percentage.
+ * `skein memory recall`: searches every memory store of the state directory. The stores keep
+ * confidence from 0 to 1000, and the command shows it as a percentage.
  */
 import { recallFrom } from '../../../operations/memory/recall.ts';
 import type { Outcome } from '../../../platform/index.ts';

@@ -15,11 +15,20 @@ export async function revise(
   flags: Parsed,
   print: PrintResult,
 ): Promise<Outcome<ExitCode>> {
-  if (id === undefined) return usage('skein memory revise requires a memory id and its new text', 'skein memory list');
+  if (id === undefined) {
+    return usage('skein memory revise requires a memory id and its new text', 'skein memory list');
+  }
   if (!MEMORY_ID.test(id)) return invalidMemoryId(id);
   const statement = readStatement(words, flags);
   const { hosts, changed, remaining } = await reviseIn(targets, id, statement, flags.text('user'));
-  const document = { schema: 'skein.memory-revised.v1', id, text: statement.text.trim(), hosts, changed, remaining };
+  const document = {
+    schema: 'skein.memory-revised.v1',
+    id,
+    text: statement.text.trim(),
+    hosts,
+    changed,
+    remaining,
+  };
   return done(
     print(document, (style) => [
       `${symbol(style, 'landed')} revised ${changed.join(', ')}`,

@@ -15,7 +15,8 @@ import type { ExitCode, Surface } from '../../shared/surface.ts';
 /** Answers a `skein memory sync` over this process's stdin and stdout. */
 export async function serve(options: MemoryOptions, flags: Parsed): Promise<ExitCode> {
   if (process.stdout.isTTY) {
-    const next = "skein memory sync 'ssh host skein memory serve --home DIR' (on the other machine)";
+    const next =
+      "skein memory sync 'ssh host skein memory serve --home DIR' (on the other machine)";
     throw new ProblemError({
       kind: 'usage',
       what: 'skein memory serve is the remote end of a sync and cannot run in a terminal',
@@ -23,10 +24,16 @@ export async function serve(options: MemoryOptions, flags: Parsed): Promise<Exit
     });
   }
   const shared = withNamedScope(sharing(options), flags.text('scope'));
-  await syncOverStream({ readable: process.stdin, writable: process.stdout }, options, shared, 'serves', {
-    ...readTrust(flags),
-    pair: flags.on('pair'),
-  });
+  await syncOverStream(
+    { readable: process.stdin, writable: process.stdout },
+    options,
+    shared,
+    'serves',
+    {
+      ...readTrust(flags),
+      pair: flags.on('pair'),
+    },
+  );
   return 0;
 }
 
@@ -46,8 +53,13 @@ export function readTrust(flags: Parsed): Pick<SyncHooks, 'trust'> {
 }
 
 /** Calls `run`, and exports its trace spans if the `OTEL_*` variables ask for that. */
-export async function withTraceExport(surface: Surface, run: () => Promise<ExitCode>): Promise<ExitCode> {
-  const flush = await startTraceExport({ 'service.name': 'skein' }, (detail) => surface.stderr.write(`${detail}\n`));
+export async function withTraceExport(
+  surface: Surface,
+  run: () => Promise<ExitCode>,
+): Promise<ExitCode> {
+  const flush = await startTraceExport({ 'service.name': 'skein' }, (detail) =>
+    surface.stderr.write(`${detail}\n`),
+  );
   try {
     return await run();
   } finally {
@@ -56,8 +68,8 @@ export async function withTraceExport(surface: Surface, run: () => Promise<ExitC
 }
 
 /**
- * `shared` returns the scopes to offer to a given peer. If `--scope` is a full scope name, which contains a `/`, the returned
- * function also offers that scope, whoever the peer is.
+ * `shared` returns the scopes to offer to a given peer. If `--scope` is a full scope name, which
+ * contains a `/`, the returned function also offers that scope, whoever the peer is.
  */
 export function withNamedScope(shared: Sharing, scope: string | null): Sharing {
   if (scope?.includes('/') !== true) return shared;

@@ -1,4 +1,7 @@
-/** `skein memory share | accept`: gives a copy of a memory to a scope or an agent, and accepts what others offer. */
+/**
+ * `skein memory share | accept`: gives a copy of a memory to a scope or an agent, and accepts what
+ * others offer.
+ */
 import type { MemoryAccess } from '../../../features/memory/index.ts';
 import { findScope } from '../../../operations/memory/targets.ts';
 import type { Outcome } from '../../../platform/index.ts';
@@ -7,11 +10,19 @@ import { type Parsed, usage } from '../../shared/flags.ts';
 import type { ExitCode } from '../../shared/surface.ts';
 import type { PrintResult } from './output.ts';
 import { beside, clean, symbol } from '../../shared/terminal.ts';
-import { done, MEMORY_ID, authorName, invalidMemoryId, memoryNotFound, refused } from './outcomes.ts';
+import {
+  done,
+  MEMORY_ID,
+  authorName,
+  invalidMemoryId,
+  memoryNotFound,
+  refused,
+} from './outcomes.ts';
 
 /**
- * With `--scope`, copies a memory into that scope (`PromoteIntent`). With `--with`, offers a copy to another agent
- * (`ShareIntent`), who has to accept it. `opened.say` sends such a request to the memory's actor.
+ * With `--scope`, copies a memory into that scope (`PromoteIntent`). With `--with`, offers a copy
+ * to another agent (`ShareIntent`), who has to accept it. `opened.say` sends such a request to the
+ * memory's actor.
  */
 export async function share(
   opened: MemoryAccess,
@@ -36,14 +47,26 @@ export async function share(
     );
   }
   const redact = flags.all('redact');
-  if (redact.some((word) => word.trim() === '')) return usage('--redact requires a word', 'skein memory share ID --redact WORD');
+  if (redact.some((word) => word.trim() === '')) {
+    return usage('--redact requires a word', 'skein memory share ID --redact WORD');
+  }
   // `personal` also redacts email addresses, telephone numbers, network addresses and card numbers.
-  const transform = redact.length === 0 ? {} : { transform: { redact: [...redact], personal: true } };
+  const transform =
+    redact.length === 0 ? {} : { transform: { redact: [...redact], personal: true } };
   const answer =
     scope !== null
       ? await opened.say(memory.PromoteIntent, { id, scope, ...transform })
-      : await opened.say(memory.ShareIntent, { ids: [id], with: recipient!, permission: 'read', ...transform });
-  if (!answer.ok) return answer.reason === 'not-found' && answer.message.includes(id) ? memoryNotFound(id) : refused(answer);
+      : await opened.say(memory.ShareIntent, {
+          ids: [id],
+          with: recipient!,
+          permission: 'read',
+          ...transform,
+        });
+  if (!answer.ok) {
+    return answer.reason === 'not-found' && answer.message.includes(id)
+      ? memoryNotFound(id)
+      : refused(answer);
+  }
   const to = scope ?? recipient!;
   return done(
     print({ schema: 'skein.memory-shared.v1', id, with: to, copy: answer.id ?? null }, (style) => [
@@ -52,7 +75,10 @@ export async function share(
   );
 }
 
-/** Lists the pending offers, or accepts the one whose number is given. An offer's `engrams` are its memories. */
+/**
+ * Lists the pending offers, or accepts the one whose number is given. An offer's `engrams` are its
+ * memories.
+ */
 export async function accept(
   opened: MemoryAccess,
   words: readonly string[],
@@ -66,8 +92,13 @@ export async function accept(
         offers.length === 0
           ? ['no pending offers']
           : offers.flatMap(({ from, engrams }, i) => [
-              ...engrams.flatMap(({ text }) => beside(style, `${style.paint('strong', String(i + 1))}  `, 3, clean(text), 6)),
-              style.paint('dim', `   from ${authorName(from)}: skein memory accept ${i + 1} --confidence 80`),
+              ...engrams.flatMap(({ text }) =>
+                beside(style, `${style.paint('strong', String(i + 1))}  `, 3, clean(text), 6),
+              ),
+              style.paint(
+                'dim',
+                `   from ${authorName(from)}: skein memory accept ${i + 1} --confidence 80`,
+              ),
             ]),
       ),
     );

@@ -1,5 +1,6 @@
 /**
- * `skein memory stats | scopes`: shows what a memory store contains, and the state of its syncs. In the statistics:
+ * `skein memory stats | scopes`: shows what a memory store contains, and the state of its syncs. In
+ * the statistics:
  *
  * - `engrams` counts memories, and `contested` counts open conflicts.
  * - `equalAt` is when a peer was last in sync.
@@ -32,7 +33,11 @@ export async function stats(
         schema: 'skein.memory-stats.v1',
         ...statistics,
         offers,
-        peers: peers.map((each) => ({ ...each, equalAt: iso(each.equalAt), since: iso(each.since) })),
+        peers: peers.map((each) => ({
+          ...each,
+          equalAt: iso(each.equalAt),
+          since: iso(each.since),
+        })),
       },
       (style) => [
         `${plural(statistics.engrams, 'memory', 'memories')} by ${plural(statistics.authors, 'author')} in ${plural(statistics.scopes.length, 'scope')}, ${bytes(statistics.bytes)} of signed operations`,
@@ -43,14 +48,19 @@ export async function stats(
               `${symbol(style, 'conflict')} ${plural(statistics.contested, 'open conflict')}: skein memory conflicts`,
             ),
         ...(offers === 0 ? [] : [`${plural(offers, 'offer')} pending: skein memory accept`]),
-        ...(peers.length === 0 ? [style.paint('dim', 'no other replicas; to add one: skein memory sync DIRECTORY')] : []),
+        ...(peers.length === 0
+          ? [style.paint('dim', 'no other replicas; to add one: skein memory sync DIRECTORY')]
+          : []),
         ...table(
           style,
           peers.map((each): Cell[] => [
             { text: each.peer.slice(each.peer.indexOf('/') + 1) },
             { text: each.scope, tone: 'dim' },
             {
-              text: each.equalAt === 0 ? 'never synced' : `synced ${formatDuration(Date.now() - each.equalAt)} ago`,
+              text:
+                each.equalAt === 0
+                  ? 'never synced'
+                  : `synced ${formatDuration(Date.now() - each.equalAt)} ago`,
               tone: 'dim',
             },
             { text: `${each.received} in, ${each.sent} out`, tone: 'dim' },
@@ -60,7 +70,9 @@ export async function stats(
           [4, 1],
           0,
         ),
-        ...statistics.troubles.map(({ who, what, scope }) => style.paint('alarm', clean(`${who} ${what} (${scope})`))),
+        ...statistics.troubles.map(({ who, what, scope }) =>
+          style.paint('alarm', clean(`${who} ${what} (${scope})`)),
+        ),
         ...(peers.length === 0
           ? []
           : [
@@ -78,8 +90,8 @@ export async function stats(
 }
 
 /**
- * Lists each scope with its size and the peers that hold it too. A scope that is not `readable` is encrypted, and this replica
- * only relays it.
+ * Lists each scope with its size and the peers that hold it too. A scope that is not `readable` is
+ * encrypted, and this replica only relays it.
  */
 export async function scopes(
   opened: MemoryAccess,
@@ -88,7 +100,9 @@ export async function scopes(
   print: PrintResult,
 ): Promise<Outcome<ExitCode>> {
   const { scopes: all, peers } = await opened.stats();
-  const sealed = new Map((await opened.federations()).map((each) => [`collective/${each.id}`, each]));
+  const sealed = new Map(
+    (await opened.federations()).map((each) => [`collective/${each.id}`, each]),
+  );
   const rows = all.map((each) => ({
     ...each,
     sealed: sealed.get(each.name)?.sealed ?? false,
@@ -100,17 +114,36 @@ export async function scopes(
     print({ schema: 'skein.memory-scopes.v1', scopes: rows }, (style) => [
       ...table(
         style,
-        rows.map(({ name, user, engrams, conflicts: open, holders, sealed: isSealed, readable }): Cell[] => [
-          { text: user === undefined ? name : `${name} (user ${clean(user)})` },
-          { text: readable ? plural(engrams, 'memory', 'memories') : 'relay only', tone: 'dim' },
-          { text: isSealed ? 'encrypted' : '', tone: 'dim' },
-          { text: open === 0 ? '' : plural(open, 'conflict'), tone: 'conflict' },
-          { text: holders.length === 0 ? 'local only' : `also on ${plural(holders.length, 'other host')}`, tone: 'dim' },
-        ]),
+        rows.map(
+          ({
+            name,
+            user,
+            engrams,
+            conflicts: open,
+            holders,
+            sealed: isSealed,
+            readable,
+          }): Cell[] => [
+            { text: user === undefined ? name : `${name} (user ${clean(user)})` },
+            { text: readable ? plural(engrams, 'memory', 'memories') : 'relay only', tone: 'dim' },
+            { text: isSealed ? 'encrypted' : '', tone: 'dim' },
+            { text: open === 0 ? '' : plural(open, 'conflict'), tone: 'conflict' },
+            {
+              text:
+                holders.length === 0
+                  ? 'local only'
+                  : `also on ${plural(holders.length, 'other host')}`,
+              tone: 'dim',
+            },
+          ],
+        ),
         [0],
         0,
       ),
-      ...others.map(({ name }) => `${name} is another agent's private scope; to remove it: skein memory forget --scope ${name}`),
+      ...others.map(
+        ({ name }) =>
+          `${name} is another agent's private scope; to remove it: skein memory forget --scope ${name}`,
+      ),
     ]),
   );
 }

@@ -9,9 +9,9 @@ import { usage } from '../../shared/flags.ts';
 import { memoryOpenOptions, type Target } from './targets.ts';
 
 /**
- * Finds the memory store to sync with in `directory`, which may be a project or a state directory. `own` is the local store.
- * `isNew` means that the sync will create the peer's store, which is allowed only in a git clone, a `.skein` or an empty
- * directory.
+ * Finds the memory store to sync with in `directory`, which may be a project or a state directory.
+ * `own` is the local store. `isNew` means that the sync will create the peer's store, which is
+ * allowed only in a git clone, a `.skein` or an empty directory.
  */
 export async function findSyncPeer(
   directory: string,
@@ -27,22 +27,30 @@ export async function findSyncPeer(
       return { ok: true, value: { options: { home }, isNew: true } };
     }
     const reverseSource =
-      own.host === undefined ? own.home : `skein memory serve --home ${shellWord(own.home)} --host ${shellWord(own.host)}`;
+      own.host === undefined
+        ? own.home
+        : `skein memory serve --home ${shellWord(own.home)} --host ${shellWord(own.host)}`;
     return usage(
       `there is no memory in ${directory}`,
       `to create a replica there: skein memory sync ${shellWord(reverseSource)} --home ${shellWord(directory)}`,
     );
   }
   const fleets = targets.filter(isFleetMemory);
-  const isSelf = ({ options }: Target): boolean => options.home === own.home && options.host === own.host;
-  // Prefer the store with the same host name as the local one, then the unnamed default store, then the only fleet's store, and
-  // finally the only store.
+  const isSelf = ({ options }: Target): boolean =>
+    options.home === own.home && options.host === own.host;
+  // Prefer the store with the same host name as the local one, then the unnamed default store, then
+  // the only fleet's store, and finally the only store.
   const target =
     targets.find((one) => one.options.host === own.host && !isSelf(one)) ??
     targets.find(({ options }) => options.host === undefined) ??
     (fleets.length === 1 ? fleets[0] : targets.length === 1 ? targets[0] : undefined);
-  if (target !== undefined) return { ok: true, value: { options: memoryOpenOptions(target), isNew: false } };
+  if (target !== undefined) {
+    return { ok: true, value: { options: memoryOpenOptions(target), isNew: false } };
+  }
   const hosts = targets.map(({ options }) => options.host!);
   const serve = `skein memory serve --home ${shellWord(home)} --host ${shellWord(hosts[0]!)}`;
-  return usage(`${home} has several memories: ${hosts.join(', ')}`, `skein memory sync ${shellWord(serve)}`);
+  return usage(
+    `${home} has several memories: ${hosts.join(', ')}`,
+    `skein memory sync ${shellWord(serve)}`,
+  );
 }

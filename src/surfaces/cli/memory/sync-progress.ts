@@ -7,7 +7,10 @@ const FIRST_MS = 500; // a short sync prints only its result
 const LOG_MS = 2000;
 const ERASE_LINE = '\r\u001B[K';
 
-/** On a terminal one line is redrawn, and `end` removes it. Elsewhere a new line is written every few seconds. */
+/**
+ * On a terminal one line is redrawn, and `end` removes it. Elsewhere a new line is written every
+ * few seconds.
+ */
 export function syncProgressDisplay(surface: Surface): {
   readonly show: (progress: SyncProgress) => void;
   readonly end: () => void;
@@ -21,7 +24,9 @@ export function syncProgressDisplay(surface: Surface): {
       const text = describe(progress);
       if (stderr.isTTY) isDrawn = true;
       else due = surface.now() + LOG_MS;
-      stderr.write(stderr.isTTY ? ERASE_LINE + text.slice(0, Math.max(20, stderr.columns - 1)) : `${text}\n`);
+      stderr.write(
+        stderr.isTTY ? ERASE_LINE + text.slice(0, Math.max(20, stderr.columns - 1)) : `${text}\n`,
+      );
     },
     end() {
       if (isDrawn) stderr.write(ERASE_LINE);
@@ -30,7 +35,14 @@ export function syncProgressDisplay(surface: Surface): {
   };
 }
 
-function describe({ phase, scope, scopesDone, scopes, sentBytes, receivedBytes }: SyncProgress): string {
+function describe({
+  phase,
+  scope,
+  scopesDone,
+  scopes,
+  sentBytes,
+  receivedBytes,
+}: SyncProgress): string {
   const what = scope === null ? '' : ` ${clean(scope)} (${scopesDone + 1} of ${scopes})`;
   return `${phase === 'applying' ? 'storing' : 'syncing'}${what}: ${bytes(receivedBytes)} received, ${bytes(sentBytes)} sent`;
 }

@@ -1,7 +1,8 @@
 /**
- * `skein memory sync`: exchanges operations with another replica. The peer is either a shell command that runs
- * `skein memory serve`, or a directory. For a directory, this process plays both sides. In `syncOverStream`, the side that `asks`
- * drives the sync, and the side that `serves` answers.
+ * `skein memory sync`: exchanges operations with another replica. The peer is either a shell
+ * command that runs `skein memory serve`, or a directory. For a directory, this process plays both
+ * sides. In `syncOverStream`, the side that `asks` drives the sync, and the side that `serves`
+ * answers.
  */
 import { spawn } from 'node:child_process';
 import { existsSync, statSync } from 'node:fs';
@@ -35,8 +36,13 @@ export async function sync(
 ): Promise<ExitCode> {
   const [peerArgument] = words;
   if (peerArgument === undefined) {
-    const next = "skein memory sync ../other-clone, or 'ssh host skein memory serve --home /path/.skein'";
-    throw new ProblemError({ kind: 'usage', what: 'skein memory sync requires a directory or a command', next });
+    const next =
+      "skein memory sync ../other-clone, or 'ssh host skein memory serve --home /path/.skein'";
+    throw new ProblemError({
+      kind: 'usage',
+      what: 'skein memory sync requires a directory or a command',
+      next,
+    });
   }
   const directory = resolve(surface.cwd, peerArgument);
   const isDirectory = existsSync(directory) && statSync(directory).isDirectory();
@@ -51,12 +57,14 @@ export async function sync(
   if (localPeer?.ok === false) throw new ProblemError(localPeer.problem);
   const created = localPeer?.value.isNew === true ? localPeer.value.options.home : null;
   const scope = flags.text('scope');
-  // A `Sharing` is a function that returns the scopes to offer to a given peer. If its result has `only` set, the sync is limited
-  // to those scopes.
+  // A `Sharing` is a function that returns the scopes to offer to a given peer. If its result has
+  // `only` set, the sync is limited to those scopes.
   const shared = sharing(options);
-  // `--scope` is either a full scope name, which contains a `/`, or a short one. This matches a full name against a short one,
-  // which is `universal`, `agent`, or the NAME of a federation's scope `collective/NAME~SUFFIX`.
-  const matchesScope = (name: string): boolean => name.split(/[/|]/)[0] === scope || name.includes(`/${scope}~`);
+  // `--scope` is either a full scope name, which contains a `/`, or a short one. This matches a
+  // full name against a short one, which is `universal`, `agent`, or the NAME of a federation's
+  // scope `collective/NAME~SUFFIX`.
+  const matchesScope = (name: string): boolean =>
+    name.split(/[/|]/)[0] === scope || name.includes(`/${scope}~`);
   const requestedSharing: Sharing =
     scope === null || scope.includes('/')
       ? withNamedScope(shared, scope)
@@ -64,13 +72,17 @@ export async function sync(
           const all = shared(peer);
           // Request `universal` even if this replica has no memory in that scope yet.
           const universal = scope === 'universal' && !all.only ? [scope] : [];
-          return { ...all, scopes: [...new Set([...universal, ...all.scopes.filter(matchesScope)])], only: true };
+          return {
+            ...all,
+            scopes: [...new Set([...universal, ...all.scopes.filter(matchesScope)])],
+            only: true,
+          };
         };
   const conflictCommand = flags.text('on-conflict');
   let peerStderr = '';
   let resolvedCount = 0;
-  // After the transfer, pass each conflict to the `--on-conflict` command. If it resolved any, return true, so that the
-  // resolutions are synced too.
+  // After the transfer, pass each conflict to the `--on-conflict` command. If it resolved any,
+  // return true, so that the resolutions are synced too.
   const onSynced: NonNullable<SyncHooks['onSynced']> = async (opened) => {
     const before = resolvedCount;
     if (conflictCommand !== null) {
@@ -93,17 +105,25 @@ export async function sync(
       const asStreams = (stream: Duplex) => ({ readable: stream, writable: stream });
       const serving = syncOverStream(asStreams(far), other, offered, 'serves', { pair });
       const asking = syncOverStream(asStreams(near), options, requestedSharing, 'asks', hooks);
-      // The side that fails first reports the cause, and both must have closed before the command ends.
+      // The side that fails first reports the cause, and both must have closed before the command
+      // ends.
       // oxlint-disable-next-line typescript/no-misused-promises -- `finally` awaits it
-      [result] = await Promise.all([asking, serving]).finally(() => Promise.allSettled([asking, serving]));
+      [result] = await Promise.all([asking, serving]).finally(() =>
+        Promise.allSettled([asking, serving]),
+      );
     } else {
       const child = spawn('/bin/sh', ['-c', peerArgument], { stdio: ['pipe', 'pipe', 'pipe'] });
-      child.stderr.on('data', (chunk: Buffer) => (peerStderr = (peerStderr + chunk.toString()).slice(-2000)));
+      child.stderr.on(
+        'data',
+        (chunk: Buffer) => (peerStderr = (peerStderr + chunk.toString()).slice(-2000)),
+      );
       const stream = { readable: child.stdout, writable: child.stdin };
-      result = await syncOverStream(stream, options, requestedSharing, 'asks', hooks).catch((error: unknown) => {
-        child.kill();
-        throw error;
-      });
+      result = await syncOverStream(stream, options, requestedSharing, 'asks', hooks).catch(
+        (error: unknown) => {
+          child.kill();
+          throw error;
+        },
+      );
     }
   } catch (error) {
     progress.end();
@@ -159,10 +179,22 @@ export async function sync(
       ...table(
         style,
         results.map((each): Cell[] => [
-          { text: symbol(style, each.detail === '' ? 'landed' : 'refused'), tone: each.detail === '' ? 'plain' : 'alarm' },
+          {
+            text: symbol(style, each.detail === '' ? 'landed' : 'refused'),
+            tone: each.detail === '' ? 'plain' : 'alarm',
+          },
           { text: each.scope },
-          { text: each.received + each.sent === 0 ? 'up to date' : `${each.received} in, ${each.sent} out`, tone: 'dim' },
-          { text: each.conflicts === 0 ? '' : plural(each.conflicts, 'conflict'), tone: 'conflict' },
+          {
+            text:
+              each.received + each.sent === 0
+                ? 'up to date'
+                : `${each.received} in, ${each.sent} out`,
+            tone: 'dim',
+          },
+          {
+            text: each.conflicts === 0 ? '' : plural(each.conflicts, 'conflict'),
+            tone: 'conflict',
+          },
           { text: clean(each.detail), tone: 'alarm' },
         ]),
         // The columns to narrow if the table is too wide, and then its indent.
@@ -172,9 +204,13 @@ export async function sync(
       style.paint('dim', `${bytes(sentBytes)} sent, ${bytes(receivedBytes)} received`),
       ...(results.length > 0
         ? []
-        : [`the replicas have no scope in common; to send a copy: skein memory share ID --with ${clean(agent)}`]),
+        : [
+            `the replicas have no scope in common; to send a copy: skein memory share ID --with ${clean(agent)}`,
+          ]),
       ...(couldPair && scope === null ? [`private memories stay on each side; ${pairing}`] : []),
-      ...(results.some((each) => each.conflicts > 0) ? ['to list the conflicts: skein memory conflicts'] : []),
+      ...(results.some((each) => each.conflicts > 0)
+        ? ['to list the conflicts: skein memory conflicts']
+        : []),
     ],
   );
   // A scope's `detail` is its error message, and is empty on success.

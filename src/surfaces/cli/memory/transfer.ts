@@ -1,7 +1,12 @@
 /** `skein memory import | export`: reads and writes JSON Lines and Markdown. */
 import { relative, resolve } from 'node:path';
 import { plural } from '../../../core/kernel/plural.ts';
-import { exportMemories, importMemories, type MemoryAccess, MemoryImportError } from '../../../features/memory/index.ts';
+import {
+  exportMemories,
+  importMemories,
+  type MemoryAccess,
+  MemoryImportError,
+} from '../../../features/memory/index.ts';
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
 import { expandScopeName } from '../../../operations/memory/targets.ts';
 import { sharedUserScope, userScopes } from '../../../operations/memory/users.ts';
@@ -17,16 +22,26 @@ export interface Transfer {
   readonly flags: Parsed;
   readonly surface: Surface;
   readonly say: PrintResult;
-  /** The agent address that stands for the user, on whose behalf the memories are read and written. */
+  /**
+   * The agent address that stands for the user, on whose behalf the memories are read and written.
+   */
   readonly agent: string;
   /** The scope for imported entries that do not specify one. */
   readonly defaultScope: string;
 }
 
-export async function transfer(action: string, opened: MemoryAccess, context: Transfer): Promise<Outcome<ExitCode>> {
+export async function transfer(
+  action: string,
+  opened: MemoryAccess,
+  context: Transfer,
+): Promise<Outcome<ExitCode>> {
   const format = context.flags.value<'jsonl' | 'markdown'>('format');
   try {
-    return await (action === 'import' ? importFiles : exportFile)(opened, context, format === null ? {} : { format });
+    return await (action === 'import' ? importFiles : exportFile)(
+      opened,
+      context,
+      format === null ? {} : { format },
+    );
   } catch (error) {
     if (error instanceof InvalidOptionError) return usage(error.message, 'skein help memory');
     if (!(error instanceof MemoryImportError)) throw error;
@@ -40,14 +55,22 @@ export async function transfer(action: string, opened: MemoryAccess, context: Tr
 
 type Format = { readonly format?: 'jsonl' | 'markdown' };
 
-async function importFiles(opened: MemoryAccess, context: Transfer, format: Format): Promise<Outcome<ExitCode>> {
+async function importFiles(
+  opened: MemoryAccess,
+  context: Transfer,
+  format: Format,
+): Promise<Outcome<ExitCode>> {
   const { words, flags, surface, say: print, agent, defaultScope } = context;
   if (words.length === 0 || (words.length > 1 && words.includes('-'))) {
-    return usage('skein memory import requires files or folders, or - alone for standard input', 'skein memory import CLAUDE.md');
+    return usage(
+      'skein memory import requires files or folders, or - alone for standard input',
+      'skein memory import CLAUDE.md',
+    );
   }
   const user = flags.text('user');
   const scope = user === null ? flags.text('scope') : sharedUserScope(user);
-  const source = words[0] === '-' ? process.stdin : words.map((word) => resolveUserPath(surface, word));
+  const source =
+    words[0] === '-' ? process.stdin : words.map((word) => resolveUserPath(surface, word));
   const options = { ...format, defaultScope, tags: flags.all('tag'), append: flags.on('append') };
   const result = await importMemories(opened, agent, source, {
     ...options,
@@ -62,7 +85,11 @@ async function importFiles(opened: MemoryAccess, context: Transfer, format: Form
   );
 }
 
-async function exportFile(opened: MemoryAccess, context: Transfer, format: Format): Promise<Outcome<ExitCode>> {
+async function exportFile(
+  opened: MemoryAccess,
+  context: Transfer,
+  format: Format,
+): Promise<Outcome<ExitCode>> {
   const { words, flags, surface, say: print, agent } = context;
   const [file = '-'] = words;
   const scope = flags.text('scope');
@@ -77,7 +104,12 @@ async function exportFile(opened: MemoryAccess, context: Transfer, format: Forma
   // On a terminal, remove control characters, because a memory's text can contain escape sequences.
   const writeOutput = (text: string): void =>
     surface.stdout.write(surface.stdout.isTTY ? text.split('\n').map(clean).join('\n') : text);
-  const result = await exportMemories(opened, agent, file === '-' ? writeOutput : resolveUserPath(surface, file), options);
+  const result = await exportMemories(
+    opened,
+    agent,
+    file === '-' ? writeOutput : resolveUserPath(surface, file),
+    options,
+  );
   const notes = result.withheld.map((each) =>
     clean(`left out ${each.scope} (${each.reason}); name it with --scope to export it`),
   );

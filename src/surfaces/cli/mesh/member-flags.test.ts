@@ -6,7 +6,9 @@ import { actOptions, gatherOptions } from './member-flags.ts';
 const flagsOf = (line) => parseFlags('mesh', line.split(' '), MESH.mesh.flags, 9).value;
 
 test('the flags of `mesh act` become its options', () => {
-  const flags = flagsOf('--at +30s --quorum 90% --window 20 --timeout 2m --margin 1s --key k --member a --label zone=eu=1');
+  const flags = flagsOf(
+    '--at +30s --quorum 90% --window 20 --timeout 2m --margin 1s --key k --member a --label zone=eu=1',
+  );
   expect(actOptions(flags, 1_000)).toEqual({
     at: 31_000,
     quorum: 0.9,

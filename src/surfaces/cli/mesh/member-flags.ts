@@ -23,11 +23,18 @@ export function actOptions(flags: Parsed, now: number): ActOptions & CascadeOpti
 
 export function gatherOptions(flags: Parsed): GatherOptions {
   const field = flags.text('agree-on');
-  const agreeOn = (answer: unknown): unknown => (field === '.' ? answer : new Map(Object.entries(answer ?? {})).get(field!));
-  return callOptions(flags, { agreeOn: field === null ? null : agreeOn, hedge: flags.on('hedge') || null });
+  const agreeOn = (answer: unknown): unknown =>
+    field === '.' ? answer : new Map(Object.entries(answer ?? {})).get(field!);
+  return callOptions(flags, {
+    agreeOn: field === null ? null : agreeOn,
+    hedge: flags.on('hedge') || null,
+  });
 }
 
-/** Returns the selector for a member, agent, cluster, sector or class, and undefined for the whole mesh. */
+/**
+ * Returns the selector for a member, agent, cluster, sector or class, and undefined for the whole
+ * mesh.
+ */
 export function parseTarget(target: string): string[] | undefined {
   if (target === 'all' || target === 'mesh') return undefined;
   const [, name] = /^class\/(.+)$/i.exec(target) ?? [];
@@ -35,7 +42,9 @@ export function parseTarget(target: string): string[] | undefined {
   return [`class/${name.length === 1 ? name.toUpperCase() : name.toLowerCase()}`];
 }
 
-/** Adds the options that `act` and `gather` share, and omits every option whose flag is not given. */
+/**
+ * Adds the options that `act` and `gather` share, and omits every option whose flag is not given.
+ */
 // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the command table has validated the values
 function callOptions<T>(flags: Parsed, own: Readonly<Record<string, unknown>>): T {
   const labels = flags.values<Pair>('label');
@@ -48,5 +57,7 @@ function callOptions<T>(flags: Parsed, own: Readonly<Record<string, unknown>>): 
     labels: labels.length === 0 ? null : Object.fromEntries(labels),
     members: members.length === 0 ? null : members,
   };
-  return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== null && value !== undefined)) as T;
+  return Object.fromEntries(
+    Object.entries(options).filter(([, value]) => value !== null && value !== undefined),
+  ) as T;
 }

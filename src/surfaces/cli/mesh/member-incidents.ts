@@ -25,38 +25,63 @@ const LOG_HOURS = 24;
 const HOUR_MS = 3_600_000;
 
 /** `target` is the name of a member, or of a sector for open conflicts. */
-export function printConflicts(target: string | undefined, flags: Parsed, surface: Surface): Promise<ExitCode> {
+export function printConflicts(
+  target: string | undefined,
+  flags: Parsed,
+  surface: Surface,
+): Promise<ExitCode> {
   return withFleet('mesh', flags, surface, async (connection, json) => {
     const hours = flags.number('hours') ?? LOG_HOURS;
     if (hours > LOG_HOURS && !flags.on('open')) {
-      return usage(`a fleet keeps its conflict log for ${LOG_HOURS} hours`, `skein mesh conflicts --hours ${LOG_HOURS}`).problem;
+      return usage(
+        `a fleet keeps its conflict log for ${LOG_HOURS} hours`,
+        `skein mesh conflicts --hours ${LOG_HOURS}`,
+      ).problem;
     }
 
     const [history, health] = await readMesh(connection);
     const type = flags.text('type')?.toUpperCase().replaceAll('-', '_');
     const since = surface.now() - (flags.number('hours') ?? Infinity) * HOUR_MS;
     const isWanted = (at: number, conflict: string | undefined, ...names: string[]): boolean =>
-      at >= since && (type ?? conflict) === conflict && (target === undefined || target === 'mesh' || names.includes(target));
+      at >= since &&
+      (type ?? conflict) === conflict &&
+      (target === undefined || target === 'mesh' || names.includes(target));
 
-    const open = health.conflicts.filter((each) => isWanted(each.at, each.type, each.member, each.sector));
+    const open = health.conflicts.filter((each) =>
+      isWanted(each.at, each.type, each.member, each.sector),
+    );
     const { incidents, omitted } = listIncidents(history);
-    if (target !== undefined && target !== 'mesh' && !(await isKnownName(target, connection, health, incidents))) {
+    if (
+      target !== undefined &&
+      target !== 'mesh' &&
+      !(await isKnownName(target, connection, health, incidents))
+    ) {
       const what = `the fleet ${connection.fleet.name} has no member or sector "${target}"`;
       return { kind: 'missing', what, details: [], next: 'skein mesh members' };
     }
 
-    const events = incidents.filter(({ at, conflict, name }) => conflict !== undefined && isWanted(at, conflict, name));
+    const events = incidents.filter(
+      ({ at, conflict, name }) => conflict !== undefined && isWanted(at, conflict, name),
+    );
     const reported = events.filter(({ kind }) => kind === 'conflict' || kind === 'contradicted');
     const log = flags.on('open') ? [] : events;
 
-    const texts = [...open.map(formatOpenConflict), ...incidentTexts(log, flags.on('open') ? 0 : omitted)];
+    const texts = [
+      ...open.map(formatOpenConflict),
+      ...incidentTexts(log, flags.on('open') ? 0 : omitted),
+    ];
     const logged = flags.on('open') ? '' : `, and ${reported.length} reported in ${hours} h`;
     const title = plural(open.length, 'open conflict') + logged;
     return print('conflicts', connection, [title, ...texts], { open, log, omitted }, surface, json);
   });
 }
 
-export function resolveConflict(member: string, note: string, flags: Parsed, surface: Surface): Promise<ExitCode> {
+export function resolveConflict(
+  member: string,
+  note: string,
+  flags: Parsed,
+  surface: Surface,
+): Promise<ExitCode> {
   return withFleet('mesh', flags, surface, async (connection, json) => {
     await createMeshClient(connection).resolve(member, note);
     return print(
@@ -74,7 +99,14 @@ export function printIncidents(flags: Parsed, surface: Surface): Promise<ExitCod
   return withFleet('mesh', flags, surface, async (connection, json) => {
     const { incidents, omitted } = listIncidents(await readHistory(connection));
     const title = `${plural(incidents.length + omitted, 'incident')} in 24 h`;
-    return print('incidents', connection, [title, ...incidentTexts(incidents, omitted)], { incidents, omitted }, surface, json);
+    return print(
+      'incidents',
+      connection,
+      [title, ...incidentTexts(incidents, omitted)],
+      { incidents, omitted },
+      surface,
+      json,
+    );
   });
 }
 
@@ -107,7 +139,13 @@ async function isKnownName(
   incidents: readonly Incident[],
 ): Promise<boolean> {
   const isTarget = ({ name }: { readonly name: string }): boolean => name === target;
-  if (sectors.some(isTarget) || incidents.some(isTarget) || conflicts.some(({ member }) => member === target)) return true;
+  if (
+    sectors.some(isTarget) ||
+    incidents.some(isTarget) ||
+    conflicts.some(({ member }) => member === target)
+  ) {
+    return true;
+  }
   return (await createMeshClient(connection).members()).some(isTarget);
 }
 
@@ -119,13 +157,22 @@ function readMesh(connection: FleetConnection): Promise<[History, MeshHealth]> {
   return Promise.all([readHistory(connection), createMeshClient(connection).status()]);
 }
 
-function formatOpenConflict({ member, type, detail, escalatedAt }: MeshHealth['conflicts'][number]): string {
+function formatOpenConflict({
+  member,
+  type,
+  detail,
+  escalatedAt,
+}: MeshHealth['conflicts'][number]): string {
   return `${escalatedAt === undefined ? 'open' : 'escalated'}: ${member}, ${type}: ${detail}`;
 }
 
 function incidentTexts(incidents: readonly Incident[], omitted: number): string[] {
-  const texts = incidents.map((incident) => `${new Date(incident.at).toISOString()}  ${formatIncident(incident)}`);
-  return omitted === 0 ? texts : [...texts, `${plural(omitted, 'further incident')} came too fast to be listed`];
+  const texts = incidents.map(
+    (incident) => `${new Date(incident.at).toISOString()}  ${formatIncident(incident)}`,
+  );
+  return omitted === 0
+    ? texts
+    : [...texts, `${plural(omitted, 'further incident')} came too fast to be listed`];
 }
 
 function print(
@@ -136,7 +183,8 @@ function print(
   surface: Surface,
   json: boolean,
 ): ExitCode {
-  const more = texts.length > LINES_MAX ? [`and ${texts.length - LINES_MAX} more; --json lists all`] : [];
+  const more =
+    texts.length > LINES_MAX ? [`and ${texts.length - LINES_MAX} more; --json lists all`] : [];
   const says = [
     { text: `fleet ${fleet.name}: ${title}`, tone: 'strong' } as const,
     ...[...texts.slice(0, LINES_MAX), ...more].map((text) => ({ text, tone: 'plain' }) as const),

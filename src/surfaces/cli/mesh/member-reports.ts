@@ -9,18 +9,31 @@ import type { ExitCode, Surface } from '../../shared/surface.ts';
 import { withFleet } from '../fleet/running-fleet.ts';
 import { printFindings } from './findings.ts';
 
-export function printReport(report: 'kpis' | 'daily', flags: Parsed, surface: Surface): Promise<ExitCode> {
+export function printReport(
+  report: 'kpis' | 'daily',
+  flags: Parsed,
+  surface: Surface,
+): Promise<ExitCode> {
   return withFleet('mesh', flags, surface, async (connection, json) => {
     const { name: fleet } = connection.fleet;
     const history = (await connection.request({ op: 'mesh-2', do: 'history' })) as History;
     const kpis = meshKpis(history);
-    const checks = report === 'daily' ? dailyChecks(history, await createMeshClient(connection).status()) : null;
+    const checks =
+      report === 'daily' ? dailyChecks(history, await createMeshClient(connection).status()) : null;
     const says = [
-      { text: `fleet ${fleet}: ${plural(kpis.operations, 'operation')} in 24 h`, tone: 'strong' } as const,
+      {
+        text: `fleet ${fleet}: ${plural(kpis.operations, 'operation')} in 24 h`,
+        tone: 'strong',
+      } as const,
       ...(checks ?? []).map(({ name, ok, detail }) => checklistLine(ok, `${name}: ${detail}`)),
       ...kpiLines(kpis.rows).map(({ text }, index) => checklistLine(kpis.rows[index]!.met, text)),
     ];
-    printFindings(report, { fleet, says, data: { ...kpis, ...(checks && { checks }) } }, surface, json);
+    printFindings(
+      report,
+      { fleet, says, data: { ...kpis, ...(checks && { checks }) } },
+      surface,
+      json,
+    );
     return 0;
   });
 }

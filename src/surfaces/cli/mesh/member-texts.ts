@@ -1,6 +1,7 @@
 /**
- * `skein broadcast`, `skein ask` and `skein delegate` for the members of a running fleet. The exit code is 0 on success, 3 if a
- * halt, a policy or a budget prevented it, 4 if no member matches, and otherwise 1.
+ * `skein broadcast`, `skein ask` and `skein delegate` for the members of a running fleet. The exit
+ * code is 0 on success, 3 if a halt, a policy or a budget prevented it, 4 if no member matches, and
+ * otherwise 1.
  */
 import { randomUUID } from 'node:crypto';
 import { plural } from '../../../core/kernel/plural.ts';
@@ -38,32 +39,62 @@ export interface TextReport {
 
 export function sendText(verb: Verb, flags: Parsed, surface: Surface): Promise<ExitCode> {
   const text = flags.words.join(' ');
-  if (text === '') throw new ProblemError({ kind: 'usage', what: `skein ${verb} needs a text`, next: `skein help ${verb}` });
+  if (text === '') {
+    throw new ProblemError({
+      kind: 'usage',
+      what: `skein ${verb} needs a text`,
+      next: `skein help ${verb}`,
+    });
+  }
   const options = textOptions(verb, flags, surface);
   return withFleet(verb, flags, surface, async (connection, json) => {
     const interrupted = new AbortController();
     const stopListening = surface.onSignal(() => interrupted.abort());
     const gather = gatherThrough(connection, announcePeople(surface));
-    const stopAsking = verb === 'delegate' ? announceAssignee(surface, connection, options.idempotencyKey!) : null;
+    const stopAsking =
+      verb === 'delegate' ? announceAssignee(surface, connection, options.idempotencyKey!) : null;
     try {
       const mesh = createMeshClient(connection, gather);
-      const { result, exit, lines } = await runVerb(mesh, verb, text, { ...options, signal: interrupted.signal });
-      const document = { schema: `skein.mesh-${verb}.v1`, fleet: connection.fleet.name, ok: exit === 0 };
+      const { result, exit, lines } = await runVerb(mesh, verb, text, {
+        ...options,
+        signal: interrupted.signal,
+      });
+      const document = {
+        schema: `skein.mesh-${verb}.v1`,
+        fleet: connection.fleet.name,
+        ok: exit === 0,
+      };
       emit(surface, json, { ...document, ...result }, (style) =>
-        lines.map((line, i) => (i === 0 ? style.paint(exit === 0 ? 'strong' : 'alarm', clean(line)) : clean(line))),
+        lines.map((line, i) =>
+          i === 0 ? style.paint(exit === 0 ? 'strong' : 'alarm', clean(line)) : clean(line),
+        ),
       );
       return exit;
     } catch (error) {
-      const isCutOff = interrupted.signal.aborted || (error instanceof SkeinError && error.code === 'closed');
+      const isCutOff =
+        interrupted.signal.aborted || (error instanceof SkeinError && error.code === 'closed');
       if (!isCutOff) throw error;
       const cause = interrupted.signal.aborted ? 'interrupted' : 'the fleet stopped answering';
       if (verb !== 'delegate') {
-        return { kind: 'refused', what: `${cause}: some members may have the text`, details: [], next: '' };
+        return {
+          kind: 'refused',
+          what: `${cause}: some members may have the text`,
+          details: [],
+          next: '',
+        };
       }
       if (error === interrupted.signal.reason) {
-        return { kind: 'refused', what: 'interrupted: the task was cancelled, and may be partly done', details: [], next: '' };
+        return {
+          kind: 'refused',
+          what: 'interrupted: the task was cancelled, and may be partly done',
+          details: [],
+          next: '',
+        };
       }
-      const next = flags.text('key') === null ? flags.commandLine('--key', options.idempotencyKey!) : flags.commandLine();
+      const next =
+        flags.text('key') === null
+          ? flags.commandLine('--key', options.idempotencyKey!)
+          : flags.commandLine();
       const details = ['repeat it with the same key to get its result'];
       return { kind: 'refused', what: `${cause}: the task may still be running`, details, next };
     } finally {
@@ -74,7 +105,12 @@ export function sendText(verb: Verb, flags: Parsed, surface: Surface): Promise<E
   });
 }
 
-export async function runVerb(mesh: MeshTextMethods, verb: Verb, text: string, options: Options): Promise<TextReport> {
+export async function runVerb(
+  mesh: MeshTextMethods,
+  verb: Verb,
+  text: string,
+  options: Options,
+): Promise<TextReport> {
   if (verb === 'delegate') {
     const result = await mesh.delegate(text, options);
     const { outcome, member, value, error = '', failures, durationMs } = result;
@@ -84,7 +120,16 @@ export async function runVerb(mesh: MeshTextMethods, verb: Verb, text: string, o
     const stages = (result.stages ?? []).map(
       (stage, i) => `  stage ${i + 1}, ${stage.capability}: ${stage.member}, ${stage.outcome}`,
     );
-    return { result, exit, lines: [`delegated to ${member}: ${outcome}${after}`, ...stages, ...failureLines(failures), ...body] };
+    return {
+      result,
+      exit,
+      lines: [
+        `delegated to ${member}: ${outcome}${after}`,
+        ...stages,
+        ...failureLines(failures),
+        ...body,
+      ],
+    };
   }
   if (verb === 'ask') {
     const result = await mesh.ask(text, options);
@@ -105,7 +150,17 @@ export async function runVerb(mesh: MeshTextMethods, verb: Verb, text: string, o
     return { result, exit: exitCode(reached, failures), lines };
   }
   const result = await mesh.broadcast(text, options);
-  const { reached, invited, received, inInbox, acknowledged, failures, unanswered, unsupported, unavailable } = result;
+  const {
+    reached,
+    invited,
+    received,
+    inInbox,
+    acknowledged,
+    failures,
+    unanswered,
+    unsupported,
+    unavailable,
+  } = result;
   const lines = [
     `${received} of ${plural(invited, 'member')} received it, ${acknowledged} acknowledged`,
     ...nameLines('delivered to the inbox', inInbox),
@@ -113,7 +168,12 @@ export async function runVerb(mesh: MeshTextMethods, verb: Verb, text: string, o
     ...nameLines('no reply', unanswered),
     ...nameLines('unavailable', unavailable),
     ...nameLines('away', result.away ?? []),
-    ...nameLines(options.at === undefined ? 'not taking broadcasts' : 'not taking broadcasts with a target time', unsupported),
+    ...nameLines(
+      options.at === undefined
+        ? 'not taking broadcasts'
+        : 'not taking broadcasts with a target time',
+      unsupported,
+    ),
   ];
   return { result, exit: exitCode(reached, failures), lines };
 }
@@ -135,7 +195,9 @@ function textOptions(verb: Verb, flags: Parsed, surface: Surface): Options {
     hedge: flags.on('hedge') || null,
     idempotencyKey: verb === 'delegate' ? (flags.text('key') ?? randomUUID()) : null,
   };
-  return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== null && value !== undefined));
+  return Object.fromEntries(
+    Object.entries(options).filter(([, value]) => value !== null && value !== undefined),
+  );
 }
 
 function exitCode(ok: boolean, failures: readonly Pick<MemberFailure, 'error'>[]): ExitCode {
@@ -147,11 +209,18 @@ function valueLines(value: unknown): string[] {
 }
 
 function failureLines(failures: readonly MemberFailure[]): string[] {
-  const lines = failures.slice(0, SHOWN_MAX).map(({ member, error }) => `  ${member} failed: ${error}`);
-  return failures.length > SHOWN_MAX ? [...lines, `  and ${failures.length - SHOWN_MAX} more; --json lists all`] : lines;
+  const lines = failures
+    .slice(0, SHOWN_MAX)
+    .map(({ member, error }) => `  ${member} failed: ${error}`);
+  return failures.length > SHOWN_MAX
+    ? [...lines, `  and ${failures.length - SHOWN_MAX} more; --json lists all`]
+    : lines;
 }
 
 function nameLines(what: string, names: readonly string[]): string[] {
-  const more = names.length > SHOWN_MAX ? ` and ${names.length - SHOWN_MAX} more; --json lists all` : '';
-  return names.length === 0 ? [] : [`  ${what} (${names.length}): ${names.slice(0, SHOWN_MAX).join(', ')}${more}`];
+  const more =
+    names.length > SHOWN_MAX ? ` and ${names.length - SHOWN_MAX} more; --json lists all` : '';
+  return names.length === 0
+    ? []
+    : [`  ${what} (${names.length}): ${names.slice(0, SHOWN_MAX).join(', ')}${more}`];
 }

@@ -11,7 +11,10 @@ export function createMemberToken(flags: Parsed, surface: Surface): Promise<Exit
   const labels = flags.values<Pair>('label');
   if (members.length === 0) {
     throw new ProblemError(
-      usage('skein mesh token needs the names of members, or a prefix', "skein mesh token 'sensor-*'").problem,
+      usage(
+        'skein mesh token needs the names of members, or a prefix',
+        "skein mesh token 'sensor-*'",
+      ).problem,
     );
   }
   const options = {
@@ -24,14 +27,21 @@ export function createMemberToken(flags: Parsed, surface: Surface): Promise<Exit
   };
   return withFleet('mesh', flags, surface, async (connection, json) => {
     const created = await connection.request({ op: 'create-member-token', options });
-    emit(surface, json, { schema: 'skein.mesh-token.v1', fleet: connection.fleet.name, ...created }, () => [
-      created.token,
-      `expires at ${new Date(created.expiresAt).toISOString()}`,
-      ...(created.grantExpiresAt === undefined
-        ? []
-        : [`the keys that it enrols are admitted until ${new Date(created.grantExpiresAt).toISOString()}`]),
-      `to revoke it: skein mesh revoke ${created.id}`,
-    ]);
+    emit(
+      surface,
+      json,
+      { schema: 'skein.mesh-token.v1', fleet: connection.fleet.name, ...created },
+      () => [
+        created.token,
+        `expires at ${new Date(created.expiresAt).toISOString()}`,
+        ...(created.grantExpiresAt === undefined
+          ? []
+          : [
+              `the keys that it enrols are admitted until ${new Date(created.grantExpiresAt).toISOString()}`,
+            ]),
+        `to revoke it: skein mesh revoke ${created.id}`,
+      ],
+    );
     return 0;
   });
 }

@@ -1,4 +1,7 @@
-/** Tells the operator on standard error that a command waits for people, who may take much longer than programs. */
+/**
+ * Tells the operator on standard error that a command waits for people, who may take much longer
+ * than programs.
+ */
 import { formatDuration } from '../../../core/kernel/index.ts';
 import type { FleetConnection } from '../../../features/fleet/index.ts';
 import type { PeopleListener } from '../../../features/fleet/mesh/gather/gather-method.ts';
@@ -10,18 +13,28 @@ const POLL_MS = 1_000;
 
 export function announcePeople(surface: Surface): PeopleListener {
   return (names, until, type) => {
-    if (type !== Broadcast.type) announce(surface, names, until); // a broadcast does not wait for them
+    // A broadcast does not wait for them.
+    if (type !== Broadcast.type) announce(surface, names, until);
   };
 }
 
-/** Announces the member of a delegated task if it is a person. Returns a function that stops asking the fleet. */
-export function announceAssignee(surface: Surface, connection: FleetConnection, key: string): () => void {
+/**
+ * Announces the member of a delegated task if it is a person. Returns a function that stops asking
+ * the fleet.
+ */
+export function announceAssignee(
+  surface: Surface,
+  connection: FleetConnection,
+  key: string,
+): () => void {
   const done = new AbortController();
   let isAsking = false;
   const ask = async (): Promise<void> => {
     isAsking = true;
     // The task's own request reports the errors.
-    const assignment = await connection.request({ op: 'assignment', key }, done.signal).catch(() => null);
+    const assignment = await connection
+      .request({ op: 'assignment', key }, done.signal)
+      .catch(() => null);
     isAsking = false;
     if (assignment === null || done.signal.aborted) return;
     stop();

@@ -20,7 +20,12 @@ import { clean, type Style, symbol, table, money } from '../../shared/terminal.t
 import { objectionLines } from './objection-text.ts';
 import { verdictRow } from './report.ts';
 
-const SYMBOLS = { passed: 'landed', held: 'conflict', rejected: 'refused', empty: 'waiting' } as const;
+const SYMBOLS = {
+  passed: 'landed',
+  held: 'conflict',
+  rejected: 'refused',
+  empty: 'waiting',
+} as const;
 /** Limits per section, which keep a comment below GitHub's 65,536 characters. */
 const LIST_CHARS_MAX = 5000;
 const ITEM_CHARS_MAX = 600;
@@ -90,7 +95,10 @@ export function problemMarkdown({ what, details, next }: Problem): string {
   ]);
 }
 
-function headline({ verdict, verdicts, verifiedBy, newTests, evidence }: CheckReport, exit: number): string {
+function headline(
+  { verdict, verdicts, verifiedBy, newTests, evidence }: CheckReport,
+  exit: number,
+): string {
   if (verdict === 'empty') return 'no change, so nothing was checked';
   if (verdict === 'passed') {
     return `passed, ${labelText(completionText(verdicts, verifiedBy, newTests, evidence ?? undefined), evidence ?? undefined)}`;
@@ -108,7 +116,10 @@ function subject({ base, change, filesTotal, review }: CheckReport): string {
   return `${named(change)} against ${named(base)}${filesTotal === 0 ? '' : `, ${plural(filesTotal, 'file')}`}${reviewed}`;
 }
 
-/** Puts the rules in words. The first paragraph lists them; the later ones quote the checks' output, which stays as it is. */
+/**
+ * Puts the rules in words. The first paragraph lists them; the later ones quote the checks' output,
+ * which stays as it is.
+ */
 function plainFailure({ failure }: CheckReport): string {
   const [violations = '', ...rest] = failure.split('\n\n');
   return [violations.replaceAll(/(?<=^- )[a-z-]+(?=: )/gm, ruleName), ...rest].join('\n\n');
@@ -120,18 +131,26 @@ function reasonText({ kind, detail }: work.ReviewReason): string {
 
 function checkText(verdict: work.VerdictSummary): string {
   const { check, passed, failed } = verdict;
-  const counts = [...(passed > 0 ? [`${plural(passed, 'test')} passed`] : []), ...(failed > 0 ? [`${failed} failed`] : [])];
+  const counts = [
+    ...(passed > 0 ? [`${plural(passed, 'test')} passed`] : []),
+    ...(failed > 0 ? [`${failed} failed`] : []),
+  ];
   return `${check}: ${checkResultText(verdict)}${counts.length === 0 ? '' : ` (${counts.join(', ')})`}`;
 }
 
 function list(items: readonly string[]): string {
   let chars = 0;
-  // A list item that starts like a heading, a quote or a list would become one, which a zero-width space prevents.
+  // A list item that starts like a heading, a quote or a list would become one, which a zero-width
+  // space prevents.
   const lines = items.map(
-    (item) => `- ${escapeMarkdown(truncate(item, ITEM_CHARS_MAX, '...')).replace(/^(?![A-Za-z])/, '&#8203;')}`,
+    (item) =>
+      `- ${escapeMarkdown(truncate(item, ITEM_CHARS_MAX, '...')).replace(/^(?![A-Za-z])/, '&#8203;')}`,
   );
   const shown = lines.filter((line) => (chars += line.length) <= LIST_CHARS_MAX);
-  return [...shown, ...(shown.length < lines.length ? [`- and ${lines.length - shown.length} more`] : [])].join('\n');
+  return [
+    ...shown,
+    ...(shown.length < lines.length ? [`- and ${lines.length - shown.length} more`] : []),
+  ].join('\n');
 }
 
 function section(heading: string, body: string): string {

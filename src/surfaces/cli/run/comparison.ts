@@ -1,7 +1,7 @@
 /**
- * Compares two runs, or the agents of one run, for `skein compare`. Each run or agent is one *side* of the comparison. Two runs
- * are compared only on the tasks that they have in common, and any difference in their tasks, base commit, checks or attempt
- * limit is reported. Does no I/O.
+ * Compares two runs, or the agents of one run, for `skein compare`. Each run or agent is one *side*
+ * of the comparison. Two runs are compared only on the tasks that they have in common, and any
+ * difference in their tasks, base commit, checks or attempt limit is reported. Does no I/O.
  */
 import { plural } from '../../../core/kernel/plural.ts';
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
@@ -42,7 +42,9 @@ export function compareRuns(a: RunSummary, b: RunSummary): Comparison {
   const onlyB = b.tasks.filter((task) => !both.has(task.id)).map((task) => task.id);
   const differences: string[] = [];
   if (a.base.tree !== b.base.tree) {
-    differences.push(`run ${a.run} started from ${a.base.commit.slice(0, 9)}, run ${b.run} from ${b.base.commit.slice(0, 9)}`);
+    differences.push(
+      `run ${a.run} started from ${a.base.commit.slice(0, 9)}, run ${b.run} from ${b.base.commit.slice(0, 9)}`,
+    );
   }
   for (const [run, only] of [
     [a.run, onlyA],
@@ -50,10 +52,13 @@ export function compareRuns(a: RunSummary, b: RunSummary): Comparison {
   ] as const) {
     if (only.length > 0) differences.push(`only run ${run} had ${formatTaskIds(only)}`);
   }
-  const checks = ({ checks: list }: RunSummary): string => JSON.stringify(list.map((check) => check.command).toSorted());
+  const checks = ({ checks: list }: RunSummary): string =>
+    JSON.stringify(list.map((check) => check.command).toSorted());
   if (checks(a) !== checks(b)) differences.push('the runs used different checks');
   if (a.limits.attemptsMax !== b.limits.attemptsMax) {
-    differences.push(`the attempt limit was ${a.limits.attemptsMax} in run ${a.run}, ${b.limits.attemptsMax} in run ${b.run}`);
+    differences.push(
+      `the attempt limit was ${a.limits.attemptsMax} in run ${a.run}, ${b.limits.attemptsMax} in run ${b.run}`,
+    );
   }
   const rows = common.map((task) => ({
     id: task.id,
@@ -64,7 +69,10 @@ export function compareRuns(a: RunSummary, b: RunSummary): Comparison {
   return buildComparison(sides, differences, rows);
 }
 
-/** Compares the agents of one run by their own attempts. Each agent's totals cover only the tasks that it attempted. */
+/**
+ * Compares the agents of one run by their own attempts. Each agent's totals cover only the tasks
+ * that it attempted.
+ */
 export function compareAgents(run: RunSummary): Comparison {
   const attempts = run.tasks.flatMap((task) => task.attempts);
   const landedCount = (name: string): number =>
@@ -72,11 +80,14 @@ export function compareAgents(run: RunSummary): Comparison {
   const names = [...new Set(attempts.map((attempt) => attempt.agent))].toSorted(
     (a, b) => landedCount(b) - landedCount(a) || (a < b ? -1 : 1),
   );
-  const hasAttempted = (task: Task, name: string): boolean => task.attempts.some((attempt) => attempt.agent === name);
+  const hasAttempted = (task: Task, name: string): boolean =>
+    task.attempts.some((attempt) => attempt.agent === name);
   const rows = run.tasks.map((task) => ({
     id: task.id,
     title: task.title,
-    sides: names.map((name) => (hasAttempted(task, name) ? computeFigures([task], (attempt) => attempt.agent === name) : null)),
+    sides: names.map((name) =>
+      hasAttempted(task, name) ? computeFigures([task], (attempt) => attempt.agent === name) : null,
+    ),
   }));
   const shared = run.tasks.filter((task) => names.every((name) => hasAttempted(task, name))).length;
   const differences =
@@ -89,7 +100,11 @@ export function compareAgents(run: RunSummary): Comparison {
   return buildComparison(sides, differences, rows);
 }
 
-function buildComparison(sides: Comparison['sides'], differences: string[], tasks: Comparison['tasks']): Comparison {
+function buildComparison(
+  sides: Comparison['sides'],
+  differences: string[],
+  tasks: Comparison['tasks'],
+): Comparison {
   const totals = sides.map((_, at) => sum(tasks.flatMap((task) => task.sides[at] ?? [])));
   return {
     schema: 'skein.compare.v1',
@@ -106,7 +121,9 @@ function computeFigures(tasks: readonly Task[], isCounted: (attempt: Attempt) =>
   const attempts = tasks.flatMap((task) => task.attempts.filter(isCounted));
   const count = (test: (attempt: Attempt) => boolean): number =>
     attempts.filter((each) => each.role === undefined && test(each)).length;
-  const landedTasks = tasks.filter((task) => task.attempts.some((each) => each.outcome === 'landed' && isCounted(each)));
+  const landedTasks = tasks.filter((task) =>
+    task.attempts.some((each) => each.outcome === 'landed' && isCounted(each)),
+  );
   const known = attempts.flatMap((attempt) => (attempt.cost === 'unknown' ? [] : [attempt.cost]));
   const landed = count((attempt) => attempt.outcome === 'landed');
   return {
@@ -119,7 +136,8 @@ function computeFigures(tasks: readonly Task[], isCounted: (attempt: Attempt) =>
     confirmed: landedTasks.filter((task) => task.confirmed === true).length,
     outscored: count((attempt) => attempt.outcome === 'outscored'),
     workMs: attempts.reduce((total, attempt) => total + (attempt.durationMs ?? 0), 0),
-    cost: known.length === attempts.length ? known.reduce((total, each) => total + each, 0) : 'unknown',
+    cost:
+      known.length === attempts.length ? known.reduce((total, each) => total + each, 0) : 'unknown',
     ...estimateFlag(attempts),
   };
 }
@@ -139,7 +157,9 @@ function sum(all: readonly Figures[]): Figures {
     confirmed: total('confirmed'),
     outscored: total('outscored'),
     workMs: total('workMs'),
-    cost: costs.includes('unknown') ? 'unknown' : costs.reduce<number>((subtotal, each) => subtotal + (each as number), 0),
+    cost: costs.includes('unknown')
+      ? 'unknown'
+      : costs.reduce<number>((subtotal, each) => subtotal + (each as number), 0),
   };
 }
 
@@ -147,7 +167,8 @@ function summarySentence(sides: Comparison['sides'], totals: readonly Figures[])
   if (totals.every((each) => each.attempts === 0)) return 'There are no attempts to compare.';
   const each = sides.map(({ label }, i) => {
     const { landed, tasks, saidDone, workMs, cost } = totals[i]!;
-    const price = cost === 'unknown' ? 'an unknown cost' : `a cost of ${costAmount(cost, totals[i]!)}`;
+    const price =
+      cost === 'unknown' ? 'an unknown cost' : `a cost of ${costAmount(cost, totals[i]!)}`;
     const landedText = `${label} finished ${landed} of ${plural(tasks, 'task')}`;
     // With more than two sides, time and cost are left to the table.
     return sides.length > 2
@@ -158,7 +179,9 @@ function summarySentence(sides: Comparison['sides'], totals: readonly Figures[])
 }
 
 function runLabel(run: RunSummary): string {
-  const names = [...new Set(run.tasks.flatMap((task) => task.attempts.map((attempt) => attempt.agent)))];
+  const names = [
+    ...new Set(run.tasks.flatMap((task) => task.attempts.map((attempt) => attempt.agent))),
+  ];
   return `run ${run.run}${names.length === 0 ? '' : ` (${names.slice(0, 3).join(', ')}${names.length > 3 ? ', ...' : ''})`}`;
 }
 
@@ -171,7 +194,9 @@ export function compareText(comparison: Comparison, style: Style): string[] {
   const { sides, totals, tasks, differences } = comparison;
   const lines = wrap(style, clean(comparison.sentence), 0);
   for (const difference of differences) {
-    lines.push(...wrap(style, style.paint('alarm', `not directly comparable: ${clean(difference)}`), 0));
+    lines.push(
+      ...wrap(style, style.paint('alarm', `not directly comparable: ${clean(difference)}`), 0),
+    );
   }
   const hasOutscored = totals.some((each) => each.outscored > 0);
   const hasConfirmed = totals.some((each) => each.confirmed > 0);
@@ -189,8 +214,10 @@ export function compareText(comparison: Comparison, style: Style): string[] {
     'cost',
   ].map(dim);
   const rows = sides.map(({ label }, i): Cell[] => {
-    const { landed, refused, attempts, saidDone, verified, confirmed, outscored, workMs, cost } = totals[i]!;
-    // Highlight the "verified" cell of a side if some of its submitted changes neither landed nor lost to a rival.
+    const { landed, refused, attempts, saidDone, verified, confirmed, outscored, workMs, cost } =
+      totals[i]!;
+    // Highlight the "verified" cell of a side if some of its submitted changes neither landed nor
+    // lost to a rival.
     const verifiedTone: Cell['tone'] = landed + outscored < saidDone ? 'alarm' : 'plain';
     return [
       { text: clean(label), tone: 'strong' },
@@ -207,15 +234,28 @@ export function compareText(comparison: Comparison, style: Style): string[] {
   });
   lines.push('', ...table(style, [head, ...rows], [0], 0));
   if (tasks.length === 0 || sides.length > SIDES_ACROSS) return lines;
-  const taskRows = tasks.map(({ id, sides: each }): Cell[] => [{ text: clean(id) }, ...each.map(taskCell)]);
-  lines.push('', ...table(style, [[dim('task'), ...sides.map(({ label }) => dim(clean(label)))], ...taskRows], [0, 1, 2], 0));
+  const taskRows = tasks.map(({ id, sides: each }): Cell[] => [
+    { text: clean(id) },
+    ...each.map(taskCell),
+  ]);
+  lines.push(
+    '',
+    ...table(
+      style,
+      [[dim('task'), ...sides.map(({ label }) => dim(clean(label)))], ...taskRows],
+      [0, 1, 2],
+      0,
+    ),
+  );
   return lines;
 }
 
 function taskCell(figure: Figures | null): Cell {
   if (figure === null || figure.attempts === 0) return { text: 'not attempted', tone: 'dim' };
   const { landed, attempts, refused, saidDone, outscored, workMs, cost } = figure;
-  if (attempts === 0 && workMs > 0) return { text: `reproduction, ${formatDuration(workMs)}`, tone: 'dim' };
+  if (attempts === 0 && workMs > 0) {
+    return { text: `reproduction, ${formatDuration(workMs)}`, tone: 'dim' };
+  }
   const what =
     landed > 0
       ? 'finished'
@@ -228,7 +268,8 @@ function taskCell(figure: Figures | null): Cell {
             : 'no change';
   const price = cost === 'unknown' || cost === 0 ? '' : `, ${costAmount(cost, figure)}`;
   // A change that lost to a better one was not a failed try.
-  const tries = attempts === 1 ? '' : outscored > 0 ? ` (${attempts} attempts)` : ` after ${attempts} attempts`;
+  const tries =
+    attempts === 1 ? '' : outscored > 0 ? ` (${attempts} attempts)` : ` after ${attempts} attempts`;
   return {
     text: `${what}${tries}, ${formatDuration(workMs)}${price}`,
     tone: landed > 0 ? 'plain' : refused > 0 ? 'alarm' : 'dim',

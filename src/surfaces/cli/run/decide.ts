@@ -1,7 +1,8 @@
 /**
- * The implementation of `skein approve` and `skein reject`. They apply to two kinds of thing: a run's changes that are held for
- * review, and a fleet's messages that wait for approval. This file works out which the user means. It handles the changes itself,
- * and leaves the messages to `decideMessages`.
+ * The implementation of `skein approve` and `skein reject`. They apply to two kinds of thing: a
+ * run's changes that are held for review, and a fleet's messages that wait for approval. This file
+ * works out which the user means. It handles the changes itself, and leaves the messages to
+ * `decideMessages`.
  */
 import { taskDetailText } from '../../../core/structures/plain-names.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
@@ -32,10 +33,14 @@ import { dismissedTasks } from '../../../features/runs/delivery/dismissals.ts';
 import { readChangeSizes } from '../../../features/runs/history/task-change.ts';
 
 /**
- * Exits with 0 once every rejection is recorded, or every approved change is on the run's branch and `fail-on` is met. If a
- * rejection has resumed the run, the command ends like `skein resume`.
+ * Exits with 0 once every rejection is recorded, or every approved change is on the run's branch
+ * and `fail-on` is met. If a rejection has resumed the run, the command ends like `skein resume`.
  */
-export function decide(decision: ReviewDecision['decision'], flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
+export function decide(
+  decision: ReviewDecision['decision'],
+  flags: Parsed,
+  surface: Surface,
+): Promise<ExitCode | Reply> {
   return operate(flags, surface, reviewTarget(flags), async (deployment) => {
     // Null if the arguments name a run or a task, or if the state directory has no fleet or flow.
     const showsData = decision === 'approve' && flags.on('all') && !flags.on('yes');
@@ -45,10 +50,14 @@ export function decide(decision: ReviewDecision['decision'], flags: Parsed, surf
     }
     const runs = await deployment.runs();
     const held = await heldTasks(runs, flags.words, askWhichTask(surface));
-    // Without arguments, the held changes of the newest run take precedence over waiting messages. If there are runs but the
-    // lookup failed, `decideChanges` reports that failure.
+    // Without arguments, the held changes of the newest run take precedence over waiting messages.
+    // If there are runs but the lookup failed, `decideChanges` reports that failure.
     const hasChanges = held.ok ? held.value.tasks.length > 0 : (await runs.list()).length > 0;
-    if (messages !== null && !hasChanges && (!held.ok || messages.flows.some(({ records }) => records.length > 0))) {
+    if (
+      messages !== null &&
+      !hasChanges &&
+      (!held.ok || messages.flows.some(({ records }) => records.length > 0))
+    ) {
       return decideMessages(decision, messages, flags, surface);
     }
     if (decision === 'reject' && flags.on('tell-user')) {
@@ -82,7 +91,9 @@ async function decideChanges(
   const ids = tasks.map(({ spec }) => spec.id);
   if (ids.length === 0) {
     const elsewhere = (await listTasks(runs)).waiting.filter(({ kind }) => kind === 'change');
-    const commands = elsewhere.slice(0, 10).map((one) => `skein ${decision} ${one.run} ${shellWord(one.task)}`);
+    const commands = elsewhere
+      .slice(0, 10)
+      .map((one) => `skein ${decision} ${one.run} ${shellWord(one.task)}`);
     throw new ProblemError({
       kind: 'refused',
       what: `run ${run} has no change that needs review`,
@@ -109,13 +120,19 @@ async function decideChanges(
       `${spec.id}  ${spec.title}`,
       ...needsReview.map(({ kind, detail }) => `  ${kind}: ${detail}`),
     ]);
-    const refused = await confirmPlan(flags, surface, `approves every held change of run ${run}`, plan);
+    const refused = await confirmPlan(
+      flags,
+      surface,
+      `approves every held change of run ${run}`,
+      plan,
+    );
     if (refused !== null) throw new ProblemError(refused);
   }
   let { view } = held.value;
   // What the run added to the repository's memory while it carried out each decision.
   const memoryReports: NonNullable<RunView['memory']>[] = [];
-  const settings = decision === 'reject' ? unwrap(await continuedSettings(flags, surface, runs.repository)) : null;
+  const settings =
+    decision === 'reject' ? unwrap(await continuedSettings(flags, surface, runs.repository)) : null;
   // One may end before the next rejection arrives, which then starts another.
   const sessions: LiveRun[] = [];
   for (const [at, { spec, attempts }] of tasks.entries()) {
@@ -123,7 +140,8 @@ async function decideChanges(
     // A server that runs this command for a person passes that person's name.
     const by = surface.env['SKEIN_ON_BEHALF_OF'] ?? '';
     const decided = await runs.review(run, {
-      ...(decision === 'approve' && (await conflictResolutionOptions(flags, surface, runs.repository))),
+      ...(decision === 'approve' &&
+        (await conflictResolutionOptions(flags, surface, runs.repository))),
       ...(settings && dailyBudgetOptions(settings)),
       onResume: (session) => sessions.push(session),
       task: spec.id,
@@ -134,8 +152,12 @@ async function decideChanges(
     });
     if (!decided.ok) {
       await sessions.at(-1)?.ended;
-      const earlier = at === 0 ? [] : [`the decision was recorded for ${ids.slice(0, at).join(', ')}`];
-      throw new ProblemError({ ...decided.problem, details: [...decided.problem.details, ...earlier] });
+      const earlier =
+        at === 0 ? [] : [`the decision was recorded for ${ids.slice(0, at).join(', ')}`];
+      throw new ProblemError({
+        ...decided.problem,
+        details: [...decided.problem.details, ...earlier],
+      });
     }
     view = decided.value;
     if (view.memory !== undefined) memoryReports.push(view.memory);
@@ -144,7 +166,13 @@ async function decideChanges(
   const resumed = sessions.at(-1);
   if (resumed !== undefined) {
     const notes = unrepeatedFlagNotes(resumed.view());
-    const options = { fleet: runs, json, failOnOpen: settings?.failOnOpen === true, agentsFound: [], notes };
+    const options = {
+      fleet: runs,
+      json,
+      failOnOpen: settings?.failOnOpen === true,
+      agentsFound: [],
+      notes,
+    };
     return superviseRun(resumed, createRunDisplay(surface, json), surface, options);
   }
 
@@ -156,13 +184,18 @@ async function decideChanges(
   const remembered = memoryReports.flatMap((one) => one.remembered);
   const notes = [...new Set(memoryReports.flatMap((one) => one.notes))];
   const memory = memoryReports.length === 0 ? {} : { remembered, notes };
-  emit(surface, json, { schema: 'skein.review-decision.v1', run, decision, tasks: results, ...memory, next, exit }, (style) => [
-    ...results.flatMap((task) => resultLines(decision, task, style)),
-    ...rememberedPart({ remembered }, style),
-    ...notes.flatMap((note) => wrap(style, clean(note), 0)),
-    '',
-    ...next.map((line) => `${style.paint('dim', 'next:')}  ${line}`),
-  ]);
+  emit(
+    surface,
+    json,
+    { schema: 'skein.review-decision.v1', run, decision, tasks: results, ...memory, next, exit },
+    (style) => [
+      ...results.flatMap((task) => resultLines(decision, task, style)),
+      ...rememberedPart({ remembered }, style),
+      ...notes.flatMap((note) => wrap(style, clean(note), 0)),
+      '',
+      ...next.map((line) => `${style.paint('dim', 'next:')}  ${line}`),
+    ],
+  );
   return exit;
 }
 
@@ -184,12 +217,14 @@ async function refreshSummary(runs: Runs, view: RunView, surface: Surface): Prom
 }
 
 /**
- * Suggests what to do next. Answering agents and reviewing changes come first. Then the run is resumed if tasks can continue, and
- * otherwise landed. A task in the state `open` was given up, but a resume tries it again.
+ * Suggests what to do next. Answering agents and reviewing changes come first. Then the run is
+ * resumed if tasks can continue, and otherwise landed. A task in the state `open` was given up, but
+ * a resume tries it again.
  */
 function nextCommands({ run, tasks: all, endedAt }: RunSummary): string[] {
   const tasks = all.filter(({ dismissed }) => dismissed !== true);
-  const hasTaskIn = (...states: readonly string[]): boolean => tasks.some(({ state }) => states.includes(state));
+  const hasTaskIn = (...states: readonly string[]): boolean =>
+    tasks.some(({ state }) => states.includes(state));
   const replies = tasks.flatMap(({ state, next }) => (state === 'needs-input' ? [next!] : []));
   const review = [...replies, ...(hasTaskIn('held') ? [`skein review ${run}`] : [])];
   if (endedAt === null) return [...review, `skein status ${run}`];
@@ -197,20 +232,35 @@ function nextCommands({ run, tasks: all, endedAt }: RunSummary): string[] {
     return [...review, `skein resume ${run}`];
   }
   const retry = hasTaskIn('open') ? [`skein resume ${run}`] : [];
-  const land = hasTaskIn('held') || (hasTaskIn('open') && !hasTaskIn('landed')) ? [] : [`skein land ${run}`];
+  const land =
+    hasTaskIn('held') || (hasTaskIn('open') && !hasTaskIn('landed')) ? [] : [`skein land ${run}`];
   return [...review, ...retry, ...land];
 }
 
-function resultLines(decision: ReviewDecision['decision'], task: RunSummary['tasks'][number], style: Style): string[] {
+function resultLines(
+  decision: ReviewDecision['decision'],
+  task: RunSummary['tasks'][number],
+  style: Style,
+): string[] {
   const id = style.paint('strong', clean(task.follows ?? task.id));
-  if (decision === 'reject') return [`${id} was rejected; its next attempt receives the diff and your reason`];
+  if (decision === 'reject') {
+    return [`${id} was rejected; its next attempt receives the diff and your reason`];
+  }
   if (task.state === 'landed') {
-    return [`${id} is ready as ${task.commit!.slice(0, 9)}`, ...wrap(style, clean(landedStatusText(task)), 2)];
+    return [
+      `${id} is ready as ${task.commit!.slice(0, 9)}`,
+      ...wrap(style, clean(landedStatusText(task)), 2),
+    ];
   }
   if (task.state === 'held') {
-    return [`${id} was approved, but checking it on the current tip found more to review`, ...heldLines(task, style)];
+    return [
+      `${id} was approved, but checking it on the current tip found more to review`,
+      ...heldLines(task, style),
+    ];
   }
-  if (task.state === 'queued') return [`${id} was approved, but the run stopped before it was committed`];
+  if (task.state === 'queued') {
+    return [`${id} was approved, but the run stopped before it was committed`];
+  }
   return [
     `${id} was approved, but could not be committed on the current tip`,
     ...wrap(style, clean(taskDetailText(task.detail)), 2),

@@ -12,11 +12,21 @@ export async function tasksToDeliver(
   runs: Runs,
   { words }: Parsed,
   surface: Surface,
-): Promise<{ readonly run: string; readonly ids: readonly string[]; readonly isRunNamed: boolean }> {
+): Promise<{
+  readonly run: string;
+  readonly ids: readonly string[];
+  readonly isRunNamed: boolean;
+}> {
   if (words.length === 0 || runNumber(words[0]!).ok) {
     const run = unwrap(await chosenRun(runs, words[0]));
-    return { run, ids: unwrap(await completeTaskIds(runs, words[0], words.slice(1))), isRunNamed: words.length > 0 };
+    return {
+      run,
+      ids: unwrap(await completeTaskIds(runs, words[0], words.slice(1))),
+      isRunNamed: words.length > 0,
+    };
   }
-  const { run, ids } = unwrap(await namedTasks(runs, words, { kinds: ['ready'], ask: askWhichTask(surface) }));
+  const { run, ids } = unwrap(
+    await namedTasks(runs, words, { kinds: ['ready'], ask: askWhichTask(surface) }),
+  );
   return { run, ids, isRunNamed: false };
 }

@@ -1,4 +1,7 @@
-/** `skein plan --from`: has an agent draft a task file from a specification, and shows the drafted tasks and the cost. */
+/**
+ * `skein plan --from`: has an agent draft a task file from a specification, and shows the drafted
+ * tasks and the cost.
+ */
 import { relative } from 'node:path';
 import { plural } from '../../../core/kernel/plural.ts';
 import type { PlanDraft } from '../../../features/runs/index.ts';
@@ -25,10 +28,20 @@ const RUN_ONLY = [
   ...Object.keys(EVIDENCE),
 ];
 
-export async function draftTasks(flags: Parsed, surface: Surface, json: boolean): Promise<ExitCode> {
-  const extra = RUN_ONLY.find((name) => flags.all(name).length > 0 || flags.text(name) !== null || flags.on(name));
+export async function draftTasks(
+  flags: Parsed,
+  surface: Surface,
+  json: boolean,
+): Promise<ExitCode> {
+  const extra = RUN_ONLY.find(
+    (name) => flags.all(name).length > 0 || flags.text(name) !== null || flags.on(name),
+  );
   if (extra !== undefined) {
-    throw new ProblemError({ kind: 'usage', what: `--from cannot be combined with --${extra}`, next: `remove --${extra}` });
+    throw new ProblemError({
+      kind: 'usage',
+      what: `--from cannot be combined with --${extra}`,
+      next: `remove --${extra}`,
+    });
   }
   if (flags.words.length > 0) {
     throw new ProblemError({
@@ -47,15 +60,24 @@ export async function draftTasks(flags: Parsed, surface: Surface, json: boolean)
   const interrupt = new AbortController();
   let stopListening: (() => void) | undefined;
   const onAttempt = (attempt: number, errors: readonly string[]): void => {
-    // Signals are handled only from the first attempt on. Until then nothing has been spent, so a signal may simply end the
-    // process. That also interrupts a read of standard input.
+    // Signals are handled only from the first attempt on. Until then nothing has been spent, so a
+    // signal may simply end the process. That also interrupts a read of standard input.
     stopListening ??= surface.onSignal(() => interrupt.abort());
-    const lines = [...errors.map((error) => `  ${error}`), `agent ${agents[0]!.name} is drafting (attempt ${attempt})`];
+    const lines = [
+      ...errors.map((error) => `  ${error}`),
+      `agent ${agents[0]!.name} is drafting (attempt ${attempt})`,
+    ];
     if (surface.stderr.isTTY) surface.stderr.write(`${lines.map(oneLine).join('\n')}\n`);
   };
-  const options = { from: flags.text('from')!, out: flags.text('out') ?? 'tasks.md', force: flags.on('force') };
+  const options = {
+    from: flags.text('from')!,
+    out: flags.text('out') ?? 'tasks.md',
+    force: flags.on('force'),
+  };
   const draft = unwrap(
-    await runs.draft(request, { ...options, signal: interrupt.signal, onAttempt }).finally(() => stopListening?.()),
+    await runs
+      .draft(request, { ...options, signal: interrupt.signal, onAttempt })
+      .finally(() => stopListening?.()),
   );
   const exit = draft.problem === null ? 0 : EXIT[draft.problem.kind];
   const agent = flags.all('agent').map((name) => ` --agent ${shellWord(name)}`).join(''); // prettier-ignore
@@ -66,14 +88,18 @@ export async function draftTasks(flags: Parsed, surface: Surface, json: boolean)
 }
 
 /**
- * Renders the drafted tasks, or the problem. After a failure, `draft.kept` is the path at which the last draft was saved.
- * `cost.unknown` is nonzero if some of the cost was not reported.
+ * Renders the drafted tasks, or the problem. After a failure, `draft.kept` is the path at which the
+ * last draft was saved. `cost.unknown` is nonzero if some of the cost was not reported.
  */
 function draftLines(draft: PlanDraft, cwd: string, agentFlag: string, style: Style): string[] {
   const { problem, tasks } = draft;
   const displayPath = (path: string): string => oneLine(shellWord(relative(cwd, path)));
-  const labelled = (word: string, text: string): string => `${style.paint('dim', `${word}:`.padEnd(6))} ${oneLine(text)}`;
-  const common = [...draft.notes.map((note) => labelled('note', note)), labelled('cost', formatDraftCost(draft))];
+  const labelled = (word: string, text: string): string =>
+    `${style.paint('dim', `${word}:`.padEnd(6))} ${oneLine(text)}`;
+  const common = [
+    ...draft.notes.map((note) => labelled('note', note)),
+    labelled('cost', formatDraftCost(draft)),
+  ];
   if (problem !== null) {
     return [
       `${style.paint('alarm', 'skein:')} ${oneLine(problem.what)}`,
@@ -97,10 +123,17 @@ function draftLines(draft: PlanDraft, cwd: string, agentFlag: string, style: Sty
   ];
 }
 
-export function formatDraftCost({ cost, attempts, tokens }: Pick<PlanDraft, 'cost' | 'attempts' | 'tokens'>): string {
+export function formatDraftCost({
+  cost,
+  attempts,
+  tokens,
+}: Pick<PlanDraft, 'cost' | 'attempts' | 'tokens'>): string {
   const known = costAmount(cost.spent, cost);
   const spent = cost.unknown === 0 ? known : cost.spent === 0 ? 'unknown' : `at least ${known}`;
-  const used = [plural(attempts, 'attempt'), ...(tokens > 0 ? [`${tokens.toLocaleString('en')} tokens`] : [])];
+  const used = [
+    plural(attempts, 'attempt'),
+    ...(tokens > 0 ? [`${tokens.toLocaleString('en')} tokens`] : []),
+  ];
   return `${spent} (${used.join(', ')})`;
 }
 

@@ -1,6 +1,7 @@
 /**
- * Estimates a run that has tasks but no agent, by simulating it. The code and the JSON output call this a *rehearsal*. It reports
- * the expected time, attempts and cost, with every assumption. The text says "would", because nothing was run.
+ * Estimates a run that has tasks but no agent, by simulating it. The code and the JSON output call
+ * this a *rehearsal*. It reports the expected time, attempts and cost, with every assumption. The
+ * text says "would", because nothing was run.
  */
 import { plural } from '../../../core/kernel/plural.ts';
 import type { Problem } from '../../../platform/index.ts';
@@ -15,10 +16,15 @@ import { money, type Style, symbol, wrap } from '../../shared/terminal.ts';
 const RECENT_RUNS_MAX = 5; // recent runs to search for measured check durations
 
 /**
- * Simulates the run. Returns null if it has no tasks, or too many to simulate. Also returns null if the run has an agent that may
- * work on any task. (An agent's `only` restricts it to the tasks of one goal.)
+ * Simulates the run. Returns null if it has no tasks, or too many to simulate. Also returns null if
+ * the run has an agent that may work on any task. (An agent's `only` restricts it to the tasks of
+ * one goal.)
  */
-export async function estimateRun({ fleet: runs, prepared, file }: PreparedRun): Promise<RehearsalDocument | null> {
+export async function estimateRun({
+  fleet: runs,
+  prepared,
+  file,
+}: PreparedRun): Promise<RehearsalDocument | null> {
   const { agents, tasks } = prepared.spec;
   if (tasks.length === 0 || agents.some((agent) => agent.only === null)) return null;
   // Imported on demand, so that a run with an agent does not load it.
@@ -27,8 +33,12 @@ export async function estimateRun({ fleet: runs, prepared, file }: PreparedRun):
   const prices = Object.values(file.agents ?? {}).flatMap(({ price }) =>
     typeof price === 'number' ? [Math.round(price * 1e6)] : [],
   );
-  const attemptPrice = prices.length === 0 ? null : { low: Math.min(...prices), high: Math.max(...prices) };
-  const simulated = rehearse(prepared, await recentCheckDurations(runs), { ...REHEARSAL_MODEL, attemptPrice });
+  const attemptPrice =
+    prices.length === 0 ? null : { low: Math.min(...prices), high: Math.max(...prices) };
+  const simulated = rehearse(prepared, await recentCheckDurations(runs), {
+    ...REHEARSAL_MODEL,
+    attemptPrice,
+  });
   return simulated.ok ? estimateDocument(simulated.rehearsal) : null;
 }
 
@@ -37,7 +47,9 @@ async function recentCheckDurations(runs: PreparedRun['fleet']): Promise<Record<
   for (const { run } of (await runs.list()).slice(0, RECENT_RUNS_MAX)) {
     const found = await runs.read(run);
     const verdicts = found.ok ? (found.value.view.run.baseline?.verdicts ?? []) : [];
-    if (verdicts.length > 0) return Object.fromEntries(verdicts.map(({ check, durationMs }) => [check, durationMs]));
+    if (verdicts.length > 0) {
+      return Object.fromEntries(verdicts.map(({ check, durationMs }) => [check, durationMs]));
+    }
   }
   return {};
 }
@@ -53,37 +65,62 @@ function estimateDocument({ model, cost, ...rest }: Rehearsal): RehearsalDocumen
     wouldLand: { ...wouldLand },
     wouldLandInTime: { ...wouldLandInTime },
     byAgents: byAgents.map((each) => ({ ...each })),
-    model: { ...model, attemptPrice: model.attemptPrice === null ? 'unknown' : { ...model.attemptPrice } },
+    model: {
+      ...model,
+      attemptPrice: model.attemptPrice === null ? 'unknown' : { ...model.attemptPrice },
+    },
     cost: cost === null ? 'unknown' : { ...cost },
   };
 }
 
 /** Reports why the run did not start, together with its estimate. */
-export async function failWithEstimate(ready: PreparedRun, problem: Problem, surface: Surface, json: boolean): Promise<ExitCode> {
+export async function failWithEstimate(
+  ready: PreparedRun,
+  problem: Problem,
+  surface: Surface,
+  json: boolean,
+): Promise<ExitCode> {
   const rehearsal = await estimateRun(ready);
   if (rehearsal === null) return fail(surface, json, problem);
-  if (!json) surface.stdout.write(`${estimateLines(rehearsal, streamStyle(surface, surface.stdout)).join('\n')}\n\n`);
+  if (!json) {
+    surface.stdout.write(
+      `${estimateLines(rehearsal, streamStyle(surface, surface.stdout)).join('\n')}\n\n`,
+    );
+  }
   return fail(surface, json, problem, { rehearsal });
 }
 
 /**
- * Reports a run that could not be prepared. If a prerequisite is missing, the run is prepared again without its agents. If that
- * works, only the agents were missing, and the report includes an estimate.
+ * Reports a run that could not be prepared. If a prerequisite is missing, the run is prepared again
+ * without its agents. If that works, only the agents were missing, and the report includes an
+ * estimate.
  */
-export async function failUnprepared(flags: Parsed, problem: Problem, surface: Surface, json: boolean): Promise<ExitCode> {
-  const ready = problem.kind === 'missing' ? await prepareRunFromFlags(flags, surface, { withoutAgents: true }) : null;
-  return ready?.ok === true ? failWithEstimate(ready.value, problem, surface, json) : fail(surface, json, problem);
+export async function failUnprepared(
+  flags: Parsed,
+  problem: Problem,
+  surface: Surface,
+  json: boolean,
+): Promise<ExitCode> {
+  const ready =
+    problem.kind === 'missing'
+      ? await prepareRunFromFlags(flags, surface, { withoutAgents: true })
+      : null;
+  return ready?.ok === true
+    ? failWithEstimate(ready.value, problem, surface, json)
+    : fail(surface, json, problem);
 }
 
 /**
  * Renders the estimate.
- * - `makespanMs` is the duration of the whole run, and `byAgents` has its median for each number of concurrent agents.
+ * - `makespanMs` is the duration of the whole run, and `byAgents` has its median for each number of
+ *   concurrent agents.
  * - `agentsThatPay` is the largest number of agents that still saves time.
  * - `model` holds the simulation's assumptions.
  * - `gate` describes the checks that one landing must pass.
  */
 export function estimateLines(rehearsal: RehearsalDocument, style: Style): string[] {
-  const { model, gate, tasks, makespanMs, attempts, wouldLand, wouldLandInTime, cost, byAgents } = rehearsal;
+  const { model, gate, tasks, makespanMs, attempts, wouldLand, wouldLandInTime, cost, byAgents } =
+    rehearsal;
   const percent = (share: number): string => `${Math.round(share * 100)} %`;
   const dot = ` ${symbol(style, 'between')} `;
   const rows: readonly (readonly [string, string])[] = [
@@ -98,7 +135,9 @@ export function estimateLines(rehearsal: RehearsalDocument, style: Style): strin
     ],
     [
       'cost',
-      cost === 'unknown' ? 'unknown: no agent in skein.yaml declares a price' : `${money(cost.low)} to ${money(cost.high)}`,
+      cost === 'unknown'
+        ? 'unknown: no agent in skein.yaml declares a price'
+        : `${money(cost.low)} to ${money(cost.high)}`,
     ],
     [
       'agents',
@@ -119,7 +158,9 @@ export function estimateLines(rehearsal: RehearsalDocument, style: Style): strin
   return [
     title,
     ...rows.flatMap(([name, text]) =>
-      wrap(style, text, width).map((line, i) => (i === 0 ? `  ${name.padEnd(width - 2)}${line.trimStart()}` : line)),
+      wrap(style, text, width).map((line, i) =>
+        i === 0 ? `  ${name.padEnd(width - 2)}${line.trimStart()}` : line,
+      ),
     ),
   ];
 }

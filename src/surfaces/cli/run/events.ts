@@ -1,6 +1,6 @@
 /**
- * Converts the difference between two committed states of a run (`RunView`) into JSON events, which go to stderr when it is not a
- * terminal.
+ * Converts the difference between two committed states of a run (`RunView`) into JSON events, which
+ * go to stderr when it is not a terminal.
  */
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import type { Prepared, RunNews, RunView } from '../../../features/runs/index.ts';
@@ -10,7 +10,12 @@ import { completionText } from '../../../features/runs/contracts/completion.ts';
 import type { AgentStep } from '../../shared/agent-activity.ts';
 import { byNumber, newlySentBack } from '../../shared/attempt-text.ts';
 import type { RunEvent } from '../../shared/schema.ts';
-import { maxAttemptCount, findingDocument, verdictDocument, conflictField } from '../../shared/summary.ts';
+import {
+  maxAttemptCount,
+  findingDocument,
+  verdictDocument,
+  conflictField,
+} from '../../shared/summary.ts';
 import { iso } from '../../shared/iso-time.ts';
 import { evidenceStepText } from '../../shared/summary-text.ts';
 import { usageLimitDocument } from '../../shared/usage-limits.ts';
@@ -20,12 +25,20 @@ import { shownCostLimit } from '../../../features/runs/plan/cost-limits.ts';
 type WithoutHeader<T> = T extends unknown ? Omit<T, 'schema' | 'seq' | 'at' | 'run'> : never;
 export type EventBody = WithoutHeader<RunEvent>;
 
-/** Returns a function that writes events as JSON lines, numbered by `seq` without gaps within this process. */
-export function eventWriter(write: (line: string) => void, now: () => number): (run: string | null, body: EventBody) => void {
+/**
+ * Returns a function that writes events as JSON lines, numbered by `seq` without gaps within this
+ * process.
+ */
+export function eventWriter(
+  write: (line: string) => void,
+  now: () => number,
+): (run: string | null, body: EventBody) => void {
   let seq = 0;
   return (run, body) => {
     const { type, ...rest } = body;
-    write(`${JSON.stringify({ schema: 'skein.run-event.v1', seq: seq++, at: iso(now()), run, type, ...rest })}\n`);
+    write(
+      `${JSON.stringify({ schema: 'skein.run-event.v1', seq: seq++, at: iso(now()), run, type, ...rest })}\n`,
+    );
   };
 }
 
@@ -43,8 +56,8 @@ export function planEvent(prepared: Prepared): EventBody {
 }
 
 /**
- * Converts `RunNews` into an event. News is a check's verdict or a probe's finding that the run reports at once, before it is
- * committed.
+ * Converts `RunNews` into an event. News is a check's verdict or a probe's finding that the run
+ * reports at once, before it is committed.
  */
 export function newsEvent(news: Exclude<RunNews, { kind: 'progress' }>): EventBody {
   return news.kind === 'verdict'
@@ -53,40 +66,60 @@ export function newsEvent(news: Exclude<RunNews, { kind: 'progress' }>): EventBo
 }
 
 /**
- * Merges the agents' steps, such as tool calls, into `events`. A step goes directly after the `attempt-started` event of its
- * attempt. If `events` has no such event, because the attempt started earlier, the step goes first.
+ * Merges the agents' steps, such as tool calls, into `events`. A step goes directly after the
+ * `attempt-started` event of its attempt. If `events` has no such event, because the attempt
+ * started earlier, the step goes first.
  */
 export function withSteps(events: readonly EventBody[], steps: readonly AgentStep[]): EventBody[] {
-  const attemptKey = ({ task, fence: attemptNumber }: { task: string; fence: number }): string => `${attemptNumber}/${task}`;
+  const attemptKey = ({ task, fence: attemptNumber }: { task: string; fence: number }): string =>
+    `${attemptNumber}/${task}`;
   const stepsAfterStart = new Map(
-    events.flatMap((event) => (event.type === 'attempt-started' ? [[attemptKey(event), [] as EventBody[]]] : [])),
+    events.flatMap((event) =>
+      event.type === 'attempt-started' ? [[attemptKey(event), [] as EventBody[]]] : [],
+    ),
   );
   const leadingSteps: EventBody[] = [];
-  for (const step of steps) (stepsAfterStart.get(attemptKey(step)) ?? leadingSteps).push({ type: 'agent', ...step });
+  for (const step of steps) {
+    (stepsAfterStart.get(attemptKey(step)) ?? leadingSteps).push({ type: 'agent', ...step });
+  }
   return leadingSteps.concat(
-    events.flatMap((event) => (event.type === 'attempt-started' ? [event, ...stepsAfterStart.get(attemptKey(event))!] : [event])),
+    events.flatMap((event) =>
+      event.type === 'attempt-started'
+        ? [event, ...stepsAfterStart.get(attemptKey(event))!]
+        : [event],
+    ),
   );
 }
 
 /** The alerts that were recorded since `before`, oldest first. */
-export function newAlerts(before: RunView['run'] | undefined, after: RunView['run']): readonly work.AlertRecord[] {
+export function newAlerts(
+  before: RunView['run'] | undefined,
+  after: RunView['run'],
+): readonly work.AlertRecord[] {
   const known = new Set(before?.alerts);
   const seen = new Set([...known].map(({ rule, labels, at }) => `${rule}${labels}${at}`));
-  return (after.alerts ?? []).filter(({ rule, labels, at }) => !seen.has(`${rule}${labels}${at}`)).toReversed();
+  return (after.alerts ?? [])
+    .filter(({ rule, labels, at }) => !seen.has(`${rule}${labels}${at}`))
+    .toReversed();
 }
 
 /** The pauses for usage limits that began or were extended since `before`. */
-export function newUsageLimits(before: RunView['run'] | undefined, after: RunView['run']): readonly work.UsageLimit[] {
+export function newUsageLimits(
+  before: RunView['run'] | undefined,
+  after: RunView['run'],
+): readonly work.UsageLimit[] {
   // A resume ends all earlier pauses, but keeps their entries.
   const sessionStart = after.deadline - after.spec.limits.wallTime;
   const isKnown = ({ agent, until }: work.UsageLimit): boolean =>
-    before?.usageLimits?.some((old) => old.agent === agent && old.until === until && before.sittings === after.sittings) === true;
+    before?.usageLimits?.some(
+      (old) => old.agent === agent && old.until === until && before.sittings === after.sittings,
+    ) === true;
   return (after.usageLimits ?? []).filter((limit) => limit.until > sessionStart && !isKnown(limit));
 }
 
 /**
- * The events that lead from `before` to `after`, in this order: baseline, phase, alerts, usage limits, probes, and each changed task with its
- * attempts. `before` is null on the first call.
+ * The events that lead from `before` to `after`, in this order: baseline, phase, alerts, usage
+ * limits, probes, and each changed task with its attempts. `before` is null on the first call.
  */
 export function eventsBetween(before: RunView | null, after: RunView): EventBody[] {
   const events: EventBody[] = [];
@@ -94,10 +127,24 @@ export function eventsBetween(before: RunView | null, after: RunView): EventBody
   const current = after.run;
   const ended = current.phase === 'finished' || current.phase === 'stopped';
   const pushPhaseEvent = (): void => {
-    if (previous !== undefined && previous.phase === current.phase && previous.reason === current.reason) return;
+    if (
+      previous !== undefined &&
+      previous.phase === current.phase &&
+      previous.reason === current.reason
+    ) {
+      return;
+    }
     const { phase: name, reason, landed, spent, unknownCosts } = current;
     const estimateMark = estimateFlag(Object.values(current.used ?? {}));
-    events.push({ type: 'phase', phase: name, reason, landed, spent, ...estimateMark, unknownAttempts: unknownCosts });
+    events.push({
+      type: 'phase',
+      phase: name,
+      reason,
+      landed,
+      spent,
+      ...estimateMark,
+      unknownAttempts: unknownCosts,
+    });
   };
   if ((previous?.baseline ?? null) === null && current.baseline !== null) {
     events.push({
@@ -111,11 +158,20 @@ export function eventsBetween(before: RunView | null, after: RunView): EventBody
   for (const { rule, severity, state, detail, runbook } of newAlerts(previous, current)) {
     events.push({ type: 'alert', rule, severity, state, detail, runbook });
   }
-  for (const limit of newUsageLimits(previous, current)) events.push({ type: 'usage-limit', ...usageLimitDocument(limit) });
+  for (const limit of newUsageLimits(previous, current)) {
+    events.push({ type: 'usage-limit', ...usageLimitDocument(limit) });
+  }
   const states = new Map((before?.probes ?? []).map((probe) => [probe.spec.name, probe.state]));
   for (const { spec, state, detail, result, tasks } of after.probes) {
     if (state === 'waiting' || states.get(spec.name) === state) continue;
-    events.push({ type: 'probe', probe: spec.name, state, detail, findings: result?.findings.length ?? 0, tasks: tasks.length });
+    events.push({
+      type: 'probe',
+      probe: spec.name,
+      state,
+      detail,
+      findings: result?.findings.length ?? 0,
+      tasks: tasks.length,
+    });
   }
   const earlier = new Map((before?.tasks ?? []).map((task) => [task.spec.id, task]));
   for (const task of after.tasks) {
@@ -124,7 +180,8 @@ export function eventsBetween(before: RunView | null, after: RunView): EventBody
     if (old === task) continue;
     const known = new Map((old?.attempts ?? []).map((attempt) => [attempt.fence, attempt]));
     for (const attempt of byNumber(task.attempts)) {
-      // `tier` is the level of escalation: 1 for a first attempt, 2 for the same agent again, and 3 for a fresh agent.
+      // `tier` is the level of escalation: 1 for a first attempt, 2 for the same agent again, and 3
+      // for a fresh agent.
       const { fence: attemptNumber, agent, tier, outcome, role, isCandidate, resolves } = attempt;
       const purpose = {
         ...(resolves === undefined ? {} : { resolves }),
@@ -132,7 +189,14 @@ export function eventsBetween(before: RunView | null, after: RunView): EventBody
         ...(isCandidate === true ? { candidate: isCandidate } : {}),
       };
       if (!known.has(attemptNumber)) {
-        events.push({ type: 'attempt-started', task: task.spec.id, fence: attemptNumber, agent, tier, ...purpose });
+        events.push({
+          type: 'attempt-started',
+          task: task.spec.id,
+          fence: attemptNumber,
+          agent,
+          tier,
+          ...purpose,
+        });
       }
       if (outcome !== 'running' && (known.get(attemptNumber)?.outcome ?? 'running') === 'running') {
         events.push({
@@ -148,10 +212,18 @@ export function eventsBetween(before: RunView | null, after: RunView): EventBody
         });
       }
     }
-    for (const sent of newlySentBack(current, old, task)) events.push({ type: 'sent-back', task: task.spec.id, ...sent });
+    for (const sent of newlySentBack(current, old, task)) {
+      events.push({ type: 'sent-back', task: task.spec.id, ...sent });
+    }
     const step = evidenceStepText(task);
     if (old?.state !== task.state || old.detail !== task.detail || evidenceStepText(old) !== step) {
-      events.push({ type: 'task', task: task.spec.id, state: task.state, detail: task.detail, ...(step === '' ? {} : { step }) });
+      events.push({
+        type: 'task',
+        task: task.spec.id,
+        state: task.state,
+        detail: task.detail,
+        ...(step === '' ? {} : { step }),
+      });
     }
     if (task.state === 'landed' && old?.state !== 'landed') {
       const winner = task.attempts.findLast((attempt) => attempt.outcome === 'landed');
@@ -164,10 +236,16 @@ export function eventsBetween(before: RunView | null, after: RunView): EventBody
         files: filesTotal,
         added,
         removed,
-        completion: completionText(task.verdicts, task.verifiedBy ?? [], task.newTests, task.evidence),
+        completion: completionText(
+          task.verdicts,
+          task.verifiedBy ?? [],
+          task.newTests,
+          task.evidence,
+        ),
       });
     }
   }
-  if (ended) pushPhaseEvent(); // a final phase goes last, so that no event follows the end of the run
+  // A final phase goes last, so that no event follows the end of the run.
+  if (ended) pushPhaseEvent();
   return events;
 }

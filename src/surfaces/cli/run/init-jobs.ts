@@ -1,4 +1,7 @@
-/** The second half of `skein init`: tries the jobs, shows their results, and offers a person to repair or leave out one that fails. */
+/**
+ * The second half of `skein init`: tries the jobs, shows their results, and offers a person to
+ * repair or leave out one that fails.
+ */
 import { structuredPatch } from 'diff';
 import { plural } from '../../../core/kernel/plural.ts';
 import { formatTimeLimit } from '../../../core/kernel/duration.ts';
@@ -8,7 +11,12 @@ import type { JobTrial } from '../../../features/runs/plan/job-trial.ts';
 import { runCostLimit } from '../../../features/runs/plan/cost-limits.ts';
 import { unusableOutputLines } from '../../../features/runs/verdict/evidence-display.ts';
 import type { Runs } from '../../../operations/repo/index.ts';
-import { planRepair, repairJob, type TriedJobs, tryRequestedJobs } from '../../../operations/repo/init-jobs.ts';
+import {
+  planRepair,
+  repairJob,
+  type TriedJobs,
+  tryRequestedJobs,
+} from '../../../operations/repo/init-jobs.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
@@ -33,28 +41,41 @@ export interface InitSite {
 export type JobResult = NonNullable<InitDocument['jobs']>[number];
 
 /** Tries the jobs as `skein.yaml` now has them. */
-export async function tryWrittenJobs(site: InitSite, known: readonly JobTrial[] = []): Promise<Outcome<TriedJobs>> {
+export async function tryWrittenJobs(
+  site: InitSite,
+  known: readonly JobTrial[] = [],
+): Promise<Outcome<TriedJobs>> {
   const request = await readRequest(site);
   if (site.surface.stderr.isTTY) site.surface.stderr.write('trying the jobs on the last commit\n');
-  return untilSignal(site.surface, (signal) => tryRequestedJobs(site.runs, request, { known, signal }));
+  return untilSignal(site.surface, (signal) =>
+    tryRequestedJobs(site.runs, request, { known, signal }),
+  );
 }
 
-/** Asks once about each unusable job. Leaving one out may make another run the steps that they shared, so that one is tried then. */
+/**
+ * Asks once about each unusable job. Leaving one out may make another run the steps that they
+ * shared, so that one is tried then.
+ */
 export async function offerRemedies(site: InitSite, first: TriedJobs): Promise<Outcome<TriedJobs>> {
   const { runs, surface } = site;
   const asked = new Set<string>();
   for (let tried = first; ;) {
-    const failure = tried.trials.find(({ name, result }) => result === 'unusable' && !asked.has(name));
+    const failure = tried.trials.find(
+      ({ name, result }) => result === 'unusable' && !asked.has(name),
+    );
     if (failure === undefined) return { ok: true, value: tried };
     asked.add(failure.name);
 
     const repaired = await offerRepair(site, tried, failure);
-    const isChanged = repaired === false ? await offerToLeaveOut(runs.repository, failure.name, surface) : repaired;
+    const isChanged =
+      repaired === false ? await offerToLeaveOut(runs.repository, failure.name, surface) : repaired;
     if (isChanged === null) return { ok: true, value: tried };
     if (isChanged === false) continue;
 
     const next: Outcome<TriedJobs> =
-      isChanged === true ? await tryWrittenJobs(site, tried.trials) : { ok: true, value: isChanged };
+      isChanged === true
+        ? await tryWrittenJobs(site, tried.trials)
+        : { ok: true, value: isChanged };
     if (!next.ok) return next;
     const earlier = new Set(tried.trials.map(({ key }) => key));
     const fresh = next.value.trials.filter(({ key }) => !earlier.has(key));
@@ -67,12 +88,23 @@ export function jobResults({ prepared, trials }: TriedJobs): JobResult[] {
   return (prepared.jobs ?? []).map((job) => {
     const trial = trials.find(({ name }) => name === job.name);
     if (trial !== undefined) return trialResult(trial);
-    return { name: job.name, result: 'not-tried', reason: omissionReason(job), steps: [], unusable: [] };
+    return {
+      name: job.name,
+      result: 'not-tried',
+      reason: omissionReason(job),
+      steps: [],
+      unusable: [],
+    };
   });
 }
 
 export function resultLines(jobs: readonly JobResult[], style: Style): string[] {
-  const words = { passed: 'passed', failed: 'failed', unusable: 'cannot reach its tests', 'not-tried': 'not tried' };
+  const words = {
+    passed: 'passed',
+    failed: 'failed',
+    unusable: 'cannot reach its tests',
+    'not-tried': 'not tried',
+  };
   return jobs.flatMap(({ name, result, reason, steps, unusable }) => [
     clean(`${name}: ${words[result]}${reason === undefined ? '' : ` (${reason})`}`),
     ...table(style, steps.map((step) => verdictRow(step, '', style)), [1]), // prettier-ignore
@@ -92,7 +124,10 @@ function trialResult({ name, result, steps, unusable }: JobTrial): JobResult {
   return { name, result, steps: steps.map(verdictDocument), unusable: [...unusable] };
 }
 
-/** Returns the results with the repaired job, false if it was not repaired, or null if the person wants no more questions. */
+/**
+ * Returns the results with the repaired job, false if it was not repaired, or null if the person
+ * wants no more questions.
+ */
 async function offerRepair(
   site: InitSite,
   { prepared, trials }: TriedJobs,
@@ -101,13 +136,18 @@ async function offerRepair(
   const { runs, surface } = site;
   const agent = surface.env['SKEIN_AGENT'] || prepared.agentsFound[0]?.name;
   if (agent === undefined) {
-    print(surface, () => ['No agent can repair the job: none was found on PATH, and SKEIN_AGENT is not set.']);
+    print(surface, () => [
+      'No agent can repair the job: none was found on PATH, and SKEIN_AGENT is not set.',
+    ]);
     return false;
   }
   const request = await readRequest(site, agent);
   const plan = await planRepair(runs, request);
   if (!plan.ok) {
-    fail(surface, false, { ...plan.problem, what: `no agent can repair the job: ${plan.problem.what}` });
+    fail(surface, false, {
+      ...plan.problem,
+      what: `no agent can repair the job: ${plan.problem.what}`,
+    });
     return false;
   }
 
@@ -126,21 +166,33 @@ async function offerRepair(
   const drafted = await untilSignal(surface, (signal) =>
     repairJob(runs, request, { planned, job, failure, known: trials, signal, onAttempt }),
   );
-  if (drafted.ok) print(surface, () => [...drafted.value.notes.map(clean), `cost: ${formatDraftCost(drafted.value)}`]);
+  if (drafted.ok) {
+    print(surface, () => [
+      ...drafted.value.notes.map(clean),
+      `cost: ${formatDraftCost(drafted.value)}`,
+    ]);
+  }
   const repair = drafted.ok ? drafted.value.outcome : drafted;
   if (!repair.ok) {
-    fail(surface, false, { ...repair.problem, next: `the job ${job.name} is unchanged; edit it in skein.yaml` });
+    fail(surface, false, {
+      ...repair.problem,
+      next: `the job ${job.name} is unchanged; edit it in skein.yaml`,
+    });
     return repair.problem.kind === 'policy' ? null : false;
   }
 
-  print(surface, (style) => diffLines(difference(job, jobYaml(job.name, repair.value.entry)), style));
+  print(surface, (style) =>
+    diffLines(difference(job, jobYaml(job.name, repair.value.entry)), style),
+  );
   return (await writeJob(runs.repository, job.name, repair.value.entry, surface)) && repair.value;
 }
 
 function repairQuestion(job: string, { agents: [agent], limits }: Prepared['spec']): string {
   const cost = runCostLimit(limits);
   const amounts = [plural(limits.attemptsMax, 'attempt'), formatTimeLimit(limits.wallTime)];
-  if (cost !== null) amounts.push(limits.costMax === null ? `${money(cost)} of known costs` : money(cost));
+  if (cost !== null) {
+    amounts.push(limits.costMax === null ? `${money(cost)} of known costs` : money(cost));
+  }
   return clean(
     `Let the agent ${agent!.name} repair the job ${job} in skein.yaml? That costs money (at most ${amounts.join(', ')}).`,
   );
@@ -155,11 +207,16 @@ function difference({ name, definition }: PlannedJob, repaired: string): string 
 async function readRequest({ runs, flags, surface }: InitSite, agent = ''): Promise<RunRequest> {
   const file = unwrap(await skeinFile(runs.repository));
   const env = { ...surface.env, SKEIN_AGENT: agent };
-  const request = unwrap(buildRunRequest(surface.cwd, flags, env, file, unwrap(resolveSettings(flags, env, file))));
+  const request = unwrap(
+    buildRunRequest(surface.cwd, flags, env, file, unwrap(resolveSettings(flags, env, file))),
+  );
   return { ...request, reproduce: false, allow: ['unusable-check'] };
 }
 
-async function untilSignal<T>(surface: Surface, perform: (signal: AbortSignal) => Promise<T>): Promise<T> {
+async function untilSignal<T>(
+  surface: Surface,
+  perform: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
   const interrupt = new AbortController();
   const stopListening = surface.onSignal(() => interrupt.abort());
   return perform(interrupt.signal).finally(stopListening);

@@ -5,7 +5,10 @@ import { spellOut } from '../../../core/structures/invisible-text.ts';
 import { objectionSections } from '../../../features/runs/verdict/evidence-display.ts';
 import { clean, type Style } from '../../shared/terminal.ts';
 
-export function objectionLines(reviewer: work.ReviewerEvidence | undefined, style: Style): string[] {
+export function objectionLines(
+  reviewer: work.ReviewerEvidence | undefined,
+  style: Style,
+): string[] {
   return objectionSections(reviewer).flatMap(({ heading, text }) => [
     '',
     style.paint('strong', clean(heading)),

@@ -1,6 +1,6 @@
 /**
- * Loads the built-in goals, which find tasks such as lint findings. They are imported on demand, so that only a run with goals
- * pays for them.
+ * Loads the built-in goals, which find tasks such as lint findings. They are imported on demand, so
+ * that only a run with goals pays for them.
  */
 import type { GoalPack } from '../../../features/runs/index.ts';
 

@@ -1,10 +1,11 @@
 /**
- * The live terminal display of a run. `frame` renders the current state, and `Painter` redraws it at the bottom of the terminal.
- * *News* are lines that are printed once, above the frame, and stay on screen. Normal progress is dim, so that rejections and
- * conflicts stand out.
+ * The live terminal display of a run. `frame` renders the current state, and `Painter` redraws it
+ * at the bottom of the terminal. *News* are lines that are printed once, above the frame, and stay
+ * on screen. Normal progress is dim, so that rejections and conflicts stand out.
  *
- * Some stored names differ from the words shown: a task that is `open` was given up ("not done"), and an attempt that is
- * `refused` was rejected. A probe's `says` describes what it looks for, and an attempt's `said` is the agent's last message.
+ * Some stored names differ from the words shown: a task that is `open` was given up ("not done"),
+ * and an attempt that is `refused` was rejected. A probe's `says` describes what it looks for, and
+ * an attempt's `said` is the agent's last message.
  */
 import { plural } from '../../../core/kernel/plural.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
@@ -15,11 +16,33 @@ import type { RunNews, RunView } from '../../../features/runs/index.ts';
 import { withRunningLanes } from '../../../features/runs/projection.ts';
 import type { work } from '../../../features/runs/contracts/index.ts';
 import { type Activity, activityText } from '../../shared/agent-activity.ts';
-import { attemptCountText, attemptRole, isRejected, newlySentBack } from '../../shared/attempt-text.ts';
-import { type Cell, clean, clip, clock, costAmount, money, type Style, symbol, table, wrap } from '../../shared/terminal.ts';
+import {
+  attemptCountText,
+  attemptRole,
+  isRejected,
+  newlySentBack,
+} from '../../shared/attempt-text.ts';
+import {
+  type Cell,
+  clean,
+  clip,
+  clock,
+  costAmount,
+  money,
+  type Style,
+  symbol,
+  table,
+  wrap,
+} from '../../shared/terminal.ts';
 import { formatDuration, NO_TIME_LIMIT_MS } from '../../../core/kernel/duration.ts';
 import { newAlerts } from './events.ts';
-import { checkResultText, checkStatusText, concernsUser, hasCheckPassed, stateText } from '../../shared/summary-text.ts';
+import {
+  checkResultText,
+  checkStatusText,
+  concernsUser,
+  hasCheckPassed,
+  stateText,
+} from '../../shared/summary-text.ts';
 import { titleBeside } from '../../shared/titles.ts';
 import { activeUsageLimits, usageLimitText } from '../../shared/usage-limits.ts';
 import { combinedNotes, conflictText } from '../../shared/change-notes.ts';
@@ -36,14 +59,17 @@ export type ProbeProgress = Map<string, string>;
 /** What the agents are doing, shown on a line below their tasks. */
 export interface Details {
   readonly of: (task: work.TaskRecord) => Activity | null;
-  /** The maximum number of lines for tasks and details together. A frame taller than the terminal could not be erased. */
+  /**
+   * The maximum number of lines for tasks and details together. A frame taller than the terminal
+   * could not be erased.
+   */
   readonly linesMax: number;
 }
 
 /**
- * Renders the headline, the running checks and probes, one row per active task, and a count of the remaining tasks. A task is
- * active from the preparation of its clone until it has landed. In the state `vetting`, its change is being evaluated or
- * reviewed.
+ * Renders the headline, the running checks and probes, one row per active task, and a count of the
+ * remaining tasks. A task is active from the preparation of its clone until it has landed. In the
+ * state `vetting`, its change is being evaluated or reviewed.
  */
 export function frame(
   view: RunView,
@@ -56,10 +82,14 @@ export function frame(
   const { run, tasks, probes } = view;
   const active = tasks
     .flatMap(withRunningLanes)
-    .filter((task) => ['preparing', 'working', 'taking', 'vetting', 'queued', 'landing'].includes(task.state));
+    .filter((task) =>
+      ['preparing', 'working', 'taking', 'vetting', 'queued', 'landing'].includes(task.state),
+    );
   const rows = active.map((task) => activeRow(task, now, style, run.spec.evidence?.candidates));
   const shown = rows.slice(0, Math.max(1, rowsMax));
-  const lines = [headLine(view, now, style, run.phase === 'draining' ? 'finishing running tasks' : run.phase)];
+  const lines = [
+    headLine(view, now, style, run.phase === 'draining' ? 'finishing running tasks' : run.phase),
+  ];
   if (run.phase === 'baseline' || (run.baseline === null && run.remeasure?.state === 'running')) {
     const names = run.spec.checks.map((check) => check.name).join(', ');
     const text = `  ${symbol(style, 'working')} running the baseline checks: ${clean(names) || 'no checks'}`;
@@ -90,8 +120,13 @@ export function frame(
   }
   const more = rows.length - shown.length;
   const waiting = tasks.filter((task) => task.state === 'waiting' || task.state === 'ready').length;
-  const counts = [more > 0 ? `${more} more running` : '', waiting > 0 ? `${waiting} waiting` : ''].filter((text) => text !== '');
-  if (counts.length > 0) lines.push(style.paint('dim', `  ${symbol(style, 'waiting')} ${counts.join(', ')}`));
+  const counts = [
+    more > 0 ? `${more} more running` : '',
+    waiting > 0 ? `${waiting} waiting` : '',
+  ].filter((text) => text !== '');
+  if (counts.length > 0) {
+    lines.push(style.paint('dim', `  ${symbol(style, 'waiting')} ${counts.join(', ')}`));
+  }
   return lines;
 }
 
@@ -109,7 +144,10 @@ function isPaused({ state, detail, attempts }: work.TaskRecord): boolean {
 export function headLine(view: RunView, now: number, style: Style, label: string): string {
   const { run } = view;
   const tasks = wholeTasks(view.tasks);
-  const limit = run.spec.limits.wallTime === NO_TIME_LIMIT_MS ? '' : ` of ${clock(run.deadline - run.startedAt)}`;
+  const limit =
+    run.spec.limits.wallTime === NO_TIME_LIMIT_MS
+      ? ''
+      : ` of ${clock(run.deadline - run.startedAt)}`;
   const time = `${clock((run.endedAt ?? now) - run.startedAt)}${limit}`;
   const known = costAmount(run.spent, estimateFlag(Object.values(run.used ?? {})));
   const spent = run.unknownCosts > 0 ? `cost unknown (${known} known)` : known;
@@ -117,7 +155,9 @@ export function headLine(view: RunView, now: number, style: Style, label: string
   const cost = costMax === null ? spent : `${spent} of ${money(costMax)}`;
   const open = tasks.filter((task) => task.state === 'open').length;
   const parts = [`run ${run.spec.run}`, label];
-  if (tasks.length > 0) parts.push(`${tasks.filter((task) => task.state === 'landed').length}/${tasks.length} done`);
+  if (tasks.length > 0) {
+    parts.push(`${tasks.filter((task) => task.state === 'landed').length}/${tasks.length} done`);
+  }
   const held = tasks.filter((task) => task.state === 'held').length;
   if (held > 0) parts.push(`${held} to review`);
   const asking = tasks.filter((task) => task.state === 'needs-input').length;
@@ -130,12 +170,20 @@ export function headLine(view: RunView, now: number, style: Style, label: string
   return style.paint('strong', text.slice(0, name)) + text.slice(name);
 }
 
-function activeRow(task: work.TaskRecord, now: number, style: Style, candidates: number | undefined): Cell[] {
+function activeRow(
+  task: work.TaskRecord,
+  now: number,
+  style: Style,
+  candidates: number | undefined,
+): Cell[] {
   const attempt = task.attempts.at(-1);
   const queued = task.state === 'queued' || task.state === 'landing';
   // A wrapped row would break the redraw, so a narrow terminal gets fewer columns.
   const wide = style.width >= 80;
-  const role = attempt !== undefined && attempt.role === undefined ? attemptRole(attempt, task.attempts, candidates) : '';
+  const role =
+    attempt !== undefined && attempt.role === undefined
+      ? attemptRole(attempt, task.attempts, candidates)
+      : '';
   const retry = role === '' && task.failures > 0 ? `attempt ${task.failures + 1}` : '';
   const conflict = task.conflicts > 0 && attempt?.outcome === 'running';
   return [
@@ -144,16 +192,23 @@ function activeRow(task: work.TaskRecord, now: number, style: Style, candidates:
       : { text: symbol(style, queued ? 'queued' : 'working'), tone: 'dim' },
     { text: taskName(task) },
     { text: titleBeside(task.follows ?? task.spec.id, task.spec.title), tone: 'dim' },
-    { text: style.width < 60 ? '' : task.state === 'queued' ? 'checking' : stateText(task), tone: 'dim' },
+    {
+      text: style.width < 60 ? '' : task.state === 'queued' ? 'checking' : stateText(task),
+      tone: 'dim',
+    },
     { text: wide ? clean(attempt?.agent ?? '') : '', tone: 'dim' },
     { text: wide ? role || retry : '', tone: retry === '' ? 'dim' : 'plain' },
     { text: attempt === undefined ? '' : clock(now - attempt.startedAt), tone: 'dim' },
   ];
 }
 
-/** Renders a baseline verdict or a finding as soon as it is known. The status `green` means passed. */
+/**
+ * Renders a baseline verdict or a finding as soon as it is known. The status `green` means passed.
+ */
 export function newsLines(news: Exclude<RunNews, { kind: 'progress' }>, style: Style): string[] {
-  if (news.kind === 'finding') return [clip(style, `  ${symbol(style, 'between')} ${clean(news.finding.title)}`, style.width)];
+  if (news.kind === 'finding') {
+    return [clip(style, `  ${symbol(style, 'between')} ${clean(news.finding.title)}`, style.width)];
+  }
   const { verdict } = news;
   const hasPassed = hasCheckPassed(verdict);
   const time = formatDuration(verdict.durationMs);
@@ -169,11 +224,18 @@ export function newsLines(news: Exclude<RunNews, { kind: 'progress' }>, style: S
     ...(hasPassed ? [time] : []),
   ].join(', ');
   const text = `${symbol(style, hasPassed ? 'landed' : verdict.status === 'green' ? 'unavailable' : 'refused')} baseline: ${clean(verdict.check)}  ${resultText}`;
-  const tone = hasPassed ? 'dim' : ['green', 'unavailable'].includes(verdict.status) ? 'plain' : 'alarm';
+  const tone = hasPassed
+    ? 'dim'
+    : ['green', 'unavailable'].includes(verdict.status)
+      ? 'plain'
+      : 'alarm';
   return [style.paint(tone, clip(style, text, style.width)), ...causeLines(verdict.cause, style)];
 }
 
-/** The cause is wrapped and never truncated, because it has the names of the failing tests and the error. */
+/**
+ * The cause is wrapped and never truncated, because it has the names of the failing tests and the
+ * error.
+ */
 function causeLines(cause: string, style: Style): string[] {
   return cause === '' ? [] : wrap(style, clean(cause), 4);
 }
@@ -183,8 +245,8 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
   const news: string[] = [];
   if ((before?.run.baseline ?? null) === null && after.run.baseline !== null) {
     for (const verdict of after.run.baseline.verdicts) {
-      // Print only the failures that came from the cache. Any other verdict was already printed by `newsLines` when its check
-      // ended.
+      // Print only the failures that came from the cache. Any other verdict was already printed by
+      // `newsLines` when its check ended.
       if (verdict.status === 'green' || !verdict.cached) continue;
       const text = `${symbol(style, 'unavailable')} baseline ${checkStatusText(verdict.status)}: ${clean(verdict.check)}`;
       news.push(clip(style, text, style.width), ...causeLines(verdict.cause, style));
@@ -193,22 +255,40 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
     // `unstable` lists the results that differed between two executions on the same tree.
     for (const name of after.run.baseline.unstable) {
       news.push(
-        style.paint('conflict', clip(style, `${symbol(style, 'conflict')} unstable at baseline: ${clean(name)}`, style.width)),
+        style.paint(
+          'conflict',
+          clip(
+            style,
+            `${symbol(style, 'conflict')} unstable at baseline: ${clean(name)}`,
+            style.width,
+          ),
+        ),
       );
     }
   }
-  for (const { state, rule, detail, runbook } of newAlerts(before?.run, after.run).filter(concernsUser)) {
+  for (const { state, rule, detail, runbook } of newAlerts(before?.run, after.run).filter(
+    concernsUser,
+  )) {
     const text =
-      state === 'firing' ? `${symbol(style, 'open')} ${clean(detail)} (${runbook})` : `resolved: ${rule.replaceAll('-', ' ')}`;
-    news.push(...wrap(style, text, 0).map((line) => style.paint(state === 'firing' ? 'alarm' : 'dim', line)));
+      state === 'firing'
+        ? `${symbol(style, 'open')} ${clean(detail)} (${runbook})`
+        : `resolved: ${rule.replaceAll('-', ' ')}`;
+    news.push(
+      ...wrap(style, text, 0).map((line) =>
+        style.paint(state === 'firing' ? 'alarm' : 'dim', line),
+      ),
+    );
   }
   const earlier = new Map((before?.tasks ?? []).map((task) => [task.spec.id, task]));
   for (const task of after.tasks) {
     const old = earlier.get(task.spec.id);
     if (old === task) continue;
-    const name = `${taskName(task)} ${titleBeside(task.follows ?? task.spec.id, task.spec.title)}`.trim();
+    const name =
+      `${taskName(task)} ${titleBeside(task.follows ?? task.spec.id, task.spec.title)}`.trim();
     const endedAttempts = new Set(
-      (old?.attempts ?? []).filter((attempt) => attempt.outcome !== 'running').map((attempt) => attempt.fence),
+      (old?.attempts ?? [])
+        .filter((attempt) => attempt.outcome !== 'running')
+        .map((attempt) => attempt.fence),
     );
     for (const attempt of task.attempts) {
       if (endedAttempts.has(attempt.fence)) continue;
@@ -216,11 +296,17 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
         news.push(...reproductionNews(task, attempt, style));
         continue;
       }
-      const subject = `${taskName(task)} ${attemptRole(attempt, task.attempts, after.run.spec.evidence?.candidates)}`.trim();
+      const subject =
+        `${taskName(task)} ${attemptRole(attempt, task.attempts, after.run.spec.evidence?.candidates)}`.trim();
       const first = attempt.violations[0];
       const because = first === undefined ? '' : `, ${clean(violationText(first))}`;
       if (attempt.outcome === 'refused') {
-        news.push(style.paint('alarm', clip(style, `${symbol(style, 'refused')} ${subject} rejected${because}`, style.width)));
+        news.push(
+          style.paint(
+            'alarm',
+            clip(style, `${symbol(style, 'refused')} ${subject} rejected${because}`, style.width),
+          ),
+        );
       }
       if (attempt.outcome === 'agent-failed') {
         news.push(
@@ -235,13 +321,18 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
         );
       }
       if (isRejected(attempt) && (attempt.said ?? '') !== '') {
-        news.push(style.paint('dim', clip(style, `  agent output: ${clean(attempt.said!)}`, style.width)));
+        news.push(
+          style.paint('dim', clip(style, `  agent output: ${clean(attempt.said!)}`, style.width)),
+        );
       }
       if (attempt.outcome === 'conflict') {
         const text = `${symbol(style, 'conflict')} ${taskName(task)} has a ${clean(conflictText(attempt))}`;
         news.push(...wrap(style, text, 0).map((line) => style.paint('conflict', line)));
       }
-      if (attempt.resolves !== undefined && old?.attempts.some(({ fence }) => fence === attempt.fence) !== true) {
+      if (
+        attempt.resolves !== undefined &&
+        old?.attempts.some(({ fence }) => fence === attempt.fence) !== true
+      ) {
         news.push(
           clip(
             style,
@@ -274,33 +365,53 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
       );
     }
     if (task.state === 'open' && old?.state !== 'open') {
-      const why = task.attempts.length === 0 ? `: ${clean(task.detail)}` : ` after ${attemptCountText(task.attempts)}`;
-      news.push(style.paint('alarm', clip(style, `${symbol(style, 'open')} ${name} is not done${why}`, style.width)));
+      const why =
+        task.attempts.length === 0
+          ? `: ${clean(task.detail)}`
+          : ` after ${attemptCountText(task.attempts)}`;
+      news.push(
+        style.paint(
+          'alarm',
+          clip(style, `${symbol(style, 'open')} ${name} is not done${why}`, style.width),
+        ),
+      );
     }
   }
   return news;
 }
 
 /** Says how a reproduction attempt ended. One that is not usable does not fail its task. */
-function reproductionNews({ spec, reproduction }: work.TaskRecord, attempt: work.AttemptRecord, style: Style): string[] {
+function reproductionNews(
+  { spec, reproduction }: work.TaskRecord,
+  attempt: work.AttemptRecord,
+  style: Style,
+): string[] {
   const { agent, outcome, violations, failure } = attempt;
   const cause =
     outcome === 'nothing' && reproduction !== undefined && 'missing' in reproduction
       ? reproduction.missing
       : (violations[0]?.detail ?? failure);
   if (!['reproduced', 'refused', 'agent-failed', 'nothing'].includes(outcome)) return [];
-  const first = outcome === 'reproduced' ? `${agent} wrote a reproduction` : `no usable reproduction from ${agent}: ${cause}`;
+  const first =
+    outcome === 'reproduced'
+      ? `${agent} wrote a reproduction`
+      : `no usable reproduction from ${agent}: ${cause}`;
   const changed = attempt.isRevision ? 'revised' : 'corrected';
   const what =
     attempt.isCorrection || attempt.isRevision
       ? `${agent} ${outcome === 'reproduced' ? changed : 'kept'} the reproduction`
       : first;
-  return [style.paint('dim', clip(style, `${symbol(style, 'between')} ${clean(`${spec.id}: ${what}`)}`, style.width))];
+  return [
+    style.paint(
+      'dim',
+      clip(style, `${symbol(style, 'between')} ${clean(`${spec.id}: ${what}`)}`, style.width),
+    ),
+  ];
 }
 
 /**
- * Keeps a block of lines at the bottom of a terminal, and prints permanent lines above it. It erases only its own lines, so
- * scrolling or resizing damages at most one frame.
+ * Keeps a block of lines at the bottom of a terminal, and prints permanent lines above it. It
+ * erases only its own lines, so scrolling or resizing damages at most one frame.
  */
 export class Painter {
   readonly #write: (text: string) => void;
@@ -328,8 +439,9 @@ export class Painter {
   }
 
   /**
-   * The escape sequence that moves the cursor up to the start of the block and clears everything below. It returns to the first
-   * column, because the terminal echoes what the user types, such as `^C`.
+   * The escape sequence that moves the cursor up to the start of the block and clears everything
+   * below. It returns to the first column, because the terminal echoes what the user types, such as
+   * `^C`.
    */
   #erase(): string {
     return this.#paintedLines === 0 ? '' : `\r\u001b[${this.#paintedLines}A\u001b[0J`;

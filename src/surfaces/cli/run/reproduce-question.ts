@@ -1,8 +1,12 @@
 /**
- * Asks a person once whether runs should write a reproduction, and remembers the answer in the state directory. It applies only at
- * a terminal and outside CI, so that no script begins to spend more.
+ * Asks a person once whether runs should write a reproduction, and remembers the answer in the
+ * state directory. It applies only at a terminal and outside CI, so that no script begins to spend
+ * more.
  */
-import { readReproduceAnswer, saveReproduceAnswer } from '../../../features/runs/config/reproduce-answer.ts';
+import {
+  readReproduceAnswer,
+  saveReproduceAnswer,
+} from '../../../features/runs/config/reproduce-answer.ts';
 import type { Prepared, RunRequest } from '../../../features/runs/index.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import type { Surface } from '../../shared/surface.ts';
@@ -12,7 +16,10 @@ import { isAttended } from '../questions.ts';
 const MODEL_BACKED: ReadonlySet<string> = new Set(['preset', 'model', 'acp']);
 const CLOSED = '\u0004';
 
-/** Whether the run, which was prepared without a reproduction, should get one. Without `mayAsk`, only an earlier answer counts. */
+/**
+ * Whether the run, which was prepared without a reproduction, should get one. Without `mayAsk`,
+ * only an earlier answer counts.
+ */
 export async function wantsReproduction(
   request: RunRequest,
   { spec }: Prepared,
@@ -27,13 +34,19 @@ export async function wantsReproduction(
   const stored = readReproduceAnswer(spec.repository);
   if (stored !== null || !mayAsk) return stored === true;
   const prices = agents.map(({ attemptPrice }) => attemptPrice);
-  const answer = await ask(surface, prices.includes(null) ? null : Math.max(...(prices as number[])));
+  const answer = await ask(
+    surface,
+    prices.includes(null) ? null : Math.max(...(prices as number[])),
+  );
   if (answer === null) return false;
   saveReproduceAnswer(spec.repository, answer);
   return answer;
 }
 
-/** Returns null if there is no terminal to read from. `price` is that of one attempt in millionths of a USD, if it is declared. */
+/**
+ * Returns null if there is no terminal to read from. `price` is that of one attempt in millionths
+ * of a USD, if it is declared.
+ */
 async function ask(surface: Surface, price: number | null): Promise<boolean | null> {
   let question = [
     'Skein can have a second agent write tests from each task, without seeing the change. A change that passes them is confirmed.',

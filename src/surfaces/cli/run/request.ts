@@ -1,4 +1,7 @@
-/** Turns the flags, the environment and `skein.yaml` into a prepared run, for `skein run` and `skein plan`. It starts nothing. */
+/**
+ * Turns the flags, the environment and `skein.yaml` into a prepared run, for `skein run` and
+ * `skein plan`. It starts nothing.
+ */
 import { resolve } from 'node:path';
 import type { Runs } from '../../../operations/repo/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
@@ -20,8 +23,9 @@ export interface PreparedRun {
 }
 
 /**
- * Prepares the run. With `withoutAgents`, it ignores the requested agents, so that an estimate is possible even if they are not
- * installed. With `mayAsk`, it may ask a person whether to write reproductions.
+ * Prepares the run. With `withoutAgents`, it ignores the requested agents, so that an estimate is
+ * possible even if they are not installed. With `mayAsk`, it may ask a person whether to write
+ * reproductions.
  */
 export async function prepareRunFromFlags(
   flags: Parsed,
@@ -41,17 +45,25 @@ export async function prepareRunFromFlags(
   const packs = hasTasks && flags.all('goal').length === 0 ? [] : await surface.packs();
   const given = buildRunRequest(surface.cwd, flags, surface.env, file, settings.value, packs);
   if (!given.ok) return given;
-  const configured = file.directory === undefined ? {} : { directory: resolve(runs.repository, file.directory) };
+  const configured =
+    file.directory === undefined ? {} : { directory: resolve(runs.repository, file.directory) };
   const images = flags.all('attach');
   const request = await withGoalModules(
     { ...configured, ...given.value, images },
     { cwd: surface.cwd, repository: runs.repository },
   );
   if (!request.ok) return request;
-  let prepared = await runs.prepare(withoutAgents ? { ...request.value, agents: [] } : request.value);
+  let prepared = await runs.prepare(
+    withoutAgents ? { ...request.value, agents: [] } : request.value,
+  );
   if (
     prepared.ok &&
-    (await wantsReproduction(request.value, prepared.value, surface, mayAsk && prepared.value.refusal === undefined))
+    (await wantsReproduction(
+      request.value,
+      prepared.value,
+      surface,
+      mayAsk && prepared.value.refusal === undefined,
+    ))
   ) {
     prepared = await runs.prepare({ ...request.value, reproduce: true });
   }
@@ -62,5 +74,8 @@ export async function prepareRunFromFlags(
     ...agentsDefined,
   ]);
   if (!limitCheck.ok) return limitCheck;
-  return { ok: true, value: { fleet: runs, prepared: prepared.value, settings: settings.value, file } };
+  return {
+    ok: true,
+    value: { fleet: runs, prepared: prepared.value, settings: settings.value, file },
+  };
 }

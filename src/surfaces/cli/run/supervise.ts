@@ -1,7 +1,7 @@
 /**
- * Follows a run until it ends, and prints its summary. Progress is a live display on a terminal, and otherwise one JSON line per
- * event. The first Ctrl-C lets running tasks finish, and the second stops at once. SIGTERM and SIGHUP stop at once too, and the
- * run can be resumed.
+ * Follows a run until it ends, and prints its summary. Progress is a live display on a terminal,
+ * and otherwise one JSON line per event. The first Ctrl-C lets running tasks finish, and the second
+ * stops at once. SIGTERM and SIGHUP stop at once too, and the run can be resumed.
  */
 import type { Runs } from '../../../operations/repo/index.ts';
 import type { LiveRun, Prepared, RunView } from '../../../features/runs/index.ts';
@@ -9,13 +9,28 @@ import { Notifier } from '../../../features/runs/delivery/notifications.ts';
 import { ActivityWatch } from '../../shared/agent-activity.ts';
 import { eventsBetween, eventWriter, newsEvent, planEvent, withSteps } from './events.ts';
 import { preamble } from './plan-text.ts';
-import { type Details, frame, type ProbeProgress, newsBetween, newsLines, Painter, ROWS_MAX } from './progress.ts';
+import {
+  type Details,
+  frame,
+  type ProbeProgress,
+  newsBetween,
+  newsLines,
+  Painter,
+  ROWS_MAX,
+} from './progress.ts';
 import { runReportLines } from './report.ts';
 import { traceSession } from './trace.ts';
 import { isAttended } from '../questions.ts';
 import { keepReport } from '../../report/write.ts';
 import { summarise, estimateSwarm } from '../../shared/summary.ts';
-import { emit, type ExitCode, fail, streamStyle, type Surface, wantsPipedText } from '../../shared/surface.ts';
+import {
+  emit,
+  type ExitCode,
+  fail,
+  streamStyle,
+  type Surface,
+  wantsPipedText,
+} from '../../shared/surface.ts';
 import { dismissedTasks } from '../../../features/runs/delivery/dismissals.ts';
 import { readChangeSizes } from '../../../features/runs/history/task-change.ts';
 
@@ -24,16 +39,22 @@ export interface RunDisplay {
   plan(prepared: Prepared): void;
   /** The notes that `plan` has shown as text, which the summary does not repeat. */
   readonly shownNotes: ReadonlySet<string>;
-  /** Shows progress until the run ends, and resolves with its final state. `activity` reports what the agents are doing. */
+  /**
+   * Shows progress until the run ends, and resolves with its final state. `activity` reports what
+   * the agents are doing.
+   */
   follow(live: LiveRun, activity: ActivityWatch): Promise<RunView>;
 }
 
 const FINDINGS_SHOWN = 3; // per kind during the run; the final report has more
 const KEEP_ALIVE_MS = 60_000;
-const CLOCK_MS = 250; // how often the clock and the agents' steps are refreshed; other changes are shown at once
+// How often the clock and the agents' steps are refreshed; other changes are shown at once.
+const CLOCK_MS = 250;
 
 export function createRunDisplay(surface: Surface, json: boolean): RunDisplay {
-  return surface.stderr.isTTY || (!json && wantsPipedText(surface)) ? terminalDisplay(surface) : eventDisplay(surface);
+  return surface.stderr.isTTY || (!json && wantsPipedText(surface))
+    ? terminalDisplay(surface)
+    : eventDisplay(surface);
 }
 
 function eventDisplay(surface: Surface): RunDisplay {
@@ -50,16 +71,22 @@ function eventDisplay(surface: Surface): RunDisplay {
     follow: (live, activity) => {
       let before: RunView | null = null;
       const show = (view: RunView): void => {
-        for (const event of withSteps(eventsBetween(before, view), activity.poll(view))) write(live.run, event);
+        for (const event of withSteps(eventsBetween(before, view), activity.poll(view))) {
+          write(live.run, event);
+        }
         before = view;
       };
       const stopListening = live.onNews((news) => {
         if (news.kind !== 'progress') write(live.run, newsEvent(news));
       });
       const stop = surface.every(CLOCK_MS, () => {
-        if (before !== null) for (const event of withSteps([], activity.poll(before))) write(live.run, event);
+        if (before !== null) {
+          for (const event of withSteps([], activity.poll(before))) write(live.run, event);
+        }
       });
-      return followUntilEnd(live, surface, show, (text) => write(live.run, { type: 'note', text })).finally(() => {
+      return followUntilEnd(live, surface, show, (text) =>
+        write(live.run, { type: 'note', text }),
+      ).finally(() => {
         stop();
         stopListening();
       });
@@ -89,22 +116,30 @@ function terminalDisplay(surface: Surface): RunDisplay {
         const rows = Math.min(ROWS_MAX, linesMax);
         activity.poll(view);
         const details: Details = { of: (task) => activity.forTask(task), linesMax };
-        // A pipe cannot be redrawn, and below 40 columns every line would wrap. Only the permanent lines are printed then.
+        // A pipe cannot be redrawn, and below 40 columns every line would wrap. Only the permanent
+        // lines are printed then.
         const canRedraw = surface.stderr.isTTY && surface.stderr.columns >= 40;
-        const lines = canRedraw ? frame(view, surface.now(), currentStyle, rows, progress, details) : [];
+        const lines = canRedraw
+          ? frame(view, surface.now(), currentStyle, rows, progress, details)
+          : [];
         painter.paint([...newsBetween(before, view, currentStyle), ...permanentLines], lines);
         before = view;
       };
       const stop = surface.every(CLOCK_MS, () => show(live.view()));
-      // "News" is what a run reports before it commits: check verdicts, findings and probe progress. `said` counts the findings
-      // of each kind, so that only the first few are printed. Verdicts get the kind '', and are always printed.
+      // "News" is what a run reports before it commits: check verdicts, findings and probe
+      // progress. `said` counts the findings of each kind, so that only the first few are printed.
+      // Verdicts get the kind '', and are always printed.
       const said = new Map<string, number>();
       const stopListening = live.onNews((news) => {
-        if (news.kind === 'progress') return void progress.set(news.probe, `${news.done} of ${news.of}`);
+        if (news.kind === 'progress') {
+          return void progress.set(news.probe, `${news.done} of ${news.of}`);
+        }
         const kind = news.kind === 'finding' ? `${news.probe}/${news.finding.kind}` : '';
         const count = (said.get(kind) ?? 0) + 1;
         said.set(kind, count);
-        if (kind === '' || count <= FINDINGS_SHOWN) show(live.view(), newsLines(news, streamStyle(surface, surface.stderr)));
+        if (kind === '' || count <= FINDINGS_SHOWN) {
+          show(live.view(), newsLines(news, streamStyle(surface, surface.stderr)));
+        }
       });
       try {
         return await followUntilEnd(live, surface, show, (text) => show(live.view(), [text]));
@@ -118,8 +153,8 @@ function terminalDisplay(surface: Surface): RunDisplay {
 }
 
 /**
- * Shows every change until the run ends. The first Ctrl-C drains the run, which lets running tasks finish. A second Ctrl-C or any
- * other signal kills it.
+ * Shows every change until the run ends. The first Ctrl-C drains the run, which lets running tasks
+ * finish. A second Ctrl-C or any other signal kills it.
  */
 async function followUntilEnd(
   live: LiveRun,
@@ -136,7 +171,9 @@ async function followUntilEnd(
     }
     interrupts += 1;
     if (interrupts === 1) {
-      printNote('finishing running tasks and starting no new ones; press Ctrl-C again to stop immediately');
+      printNote(
+        'finishing running tasks and starting no new ones; press Ctrl-C again to stop immediately',
+      );
       live.drain();
     } else {
       printNote(`stopping immediately; continue with skein resume ${live.run}`);
@@ -144,8 +181,11 @@ async function followUntilEnd(
     }
   });
   const unsubscribe = live.onChange(show);
-  if ((live.address ?? null) !== null) printNote(`metrics and health: ${live.address}/metrics, /healthz, /readyz`);
-  const stopKeepAlive = surface.every(KEEP_ALIVE_MS, () => {}); // keeps the process alive even if the run holds nothing open
+  if ((live.address ?? null) !== null) {
+    printNote(`metrics and health: ${live.address}/metrics, /healthz, /readyz`);
+  }
+  // Keeps the process alive even if the run holds nothing open.
+  const stopKeepAlive = surface.every(KEEP_ALIVE_MS, () => {});
   try {
     show(live.view());
     const last = await live.ended;
@@ -159,16 +199,23 @@ async function followUntilEnd(
 }
 
 /**
- * Follows a run to its end, saves its HTML report, prints its summary and returns its exit code. It also exports the run's trace,
- * and sends notifications to the target in `SKEIN_NOTIFY`.
+ * Follows a run to its end, saves its HTML report, prints its summary and returns its exit code. It
+ * also exports the run's trace, and sends notifications to the target in `SKEIN_NOTIFY`.
  *
- * With `failOnOpen`, failing checks and the unfinished tasks that Skein found affect the exit code too.
+ * With `failOnOpen`, failing checks and the unfinished tasks that Skein found affect the exit code
+ * too.
  */
 export async function superviseRun(
   live: LiveRun,
   display: RunDisplay,
   surface: Surface,
-  options: { fleet: Runs; json: boolean; failOnOpen: boolean; agentsFound: Prepared['agentsFound']; notes: readonly string[] },
+  options: {
+    fleet: Runs;
+    json: boolean;
+    failOnOpen: boolean;
+    agentsFound: Prepared['agentsFound'];
+    notes: readonly string[];
+  },
 ): Promise<ExitCode> {
   const { fleet: runs } = options;
   const exportTrace = traceSession(live.view(), surface);
@@ -184,7 +231,9 @@ export async function superviseRun(
     return fail(surface, options.json, { kind: 'refused', what, details: [], next });
   }
   const { failOnOpen, agentsFound } = options;
-  const workingTreeChanges = (await live.meanwhile()).map((change) => `changed in your working tree during the run: ${change}`);
+  const workingTreeChanges = (await live.meanwhile()).map(
+    (change) => `changed in your working tree during the run: ${change}`,
+  );
   const activeHalts = view.run.phase === 'stopped' ? await runs.halts() : null;
   const halts = activeHalts?.ok === true ? activeHalts.value : [];
   notifier?.update(view);
@@ -197,7 +246,14 @@ export async function superviseRun(
   ];
   // Estimates whether concurrent agents would speed up the tasks that the run found.
   const swarm = await estimateSwarm(view);
-  const common = { versions: surface.versions, now: surface.now(), failOnOpen, agentsFound, notes, swarm };
+  const common = {
+    versions: surface.versions,
+    now: surface.now(),
+    failOnOpen,
+    agentsFound,
+    notes,
+    swarm,
+  };
   const ended = summarise(view, {
     ...common,
     interrupted: false,
@@ -211,8 +267,15 @@ export async function superviseRun(
     report: savedReport.path,
     notes: [...ended.notes, ...(savedReport.note === null ? [] : [savedReport.note])],
   };
-  emit(surface, options.json, summary, (style) => runReportLines(summary, style, display.shownNotes));
-  if (summary.exit.code === 4 && view.run.reason === 'baseline-failed' && !options.json && isAttended(surface)) {
+  emit(surface, options.json, summary, (style) =>
+    runReportLines(summary, style, display.shownNotes),
+  );
+  if (
+    summary.exit.code === 4 &&
+    view.run.reason === 'baseline-failed' &&
+    !options.json &&
+    isAttended(surface)
+  ) {
     await (await import('./leave-out-job.ts')).offerToLeaveOutJobs(view, surface);
   }
   return summary.exit.code as ExitCode;
@@ -224,14 +287,22 @@ async function closeNotifier(notifier: Notifier, runs: Runs, run: string): Promi
 }
 
 /**
- * Warns if changes landed although nothing passed at the start, not even a single test. The checks could then not have detected a
- * regression.
+ * Warns if changes landed although nothing passed at the start, not even a single test. The checks
+ * could then not have detected a regression.
  */
 function uncheckedWarning({ run, tasks }: RunView): string[] {
   if (run.baseline === null || run.landed === 0) return [];
-  if (run.baseline.verdicts.some(({ status, passed }) => status === 'green' || passed > 0)) return [];
-  const hasPassed = tasks.some(({ state, verdicts }) => state === 'landed' && verdicts.some(({ status }) => status === 'green'));
-  if (run.baseline.verdicts.length === 0 && hasPassed) return ['the checks came with the tasks themselves, so review them too'];
-  const why = run.baseline.verdicts.length === 0 ? 'no check was found' : 'no check passed at the start';
+  if (run.baseline.verdicts.some(({ status, passed }) => status === 'green' || passed > 0)) {
+    return [];
+  }
+  const hasPassed = tasks.some(
+    ({ state, verdicts }) =>
+      state === 'landed' && verdicts.some(({ status }) => status === 'green'),
+  );
+  if (run.baseline.verdicts.length === 0 && hasPassed) {
+    return ['the checks came with the tasks themselves, so review them too'];
+  }
+  const why =
+    run.baseline.verdicts.length === 0 ? 'no check was found' : 'no check passed at the start';
   return [`${why}, so the changes are largely unchecked; review them before you use them`];
 }

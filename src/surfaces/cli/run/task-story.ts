@@ -1,4 +1,7 @@
-/** Tells the history of a task for `skein explain`: a few lines for each attempt, and what people decided in between. */
+/**
+ * Tells the history of a task for `skein explain`: a few lines for each attempt, and what people
+ * decided in between.
+ */
 import type { work } from '../../../features/runs/contracts/index.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
 import { completionText, labelText } from '../../../features/runs/contracts/completion.ts';
@@ -21,26 +24,40 @@ export interface Passage {
   readonly details?: readonly string[];
 }
 
-export function taskStory(run: string, task: work.TaskRecord, lines: readonly ExplanationLine[]): Passage[] {
-  const told = lines.flatMap(({ at, plain, attempt }) => (plain === undefined ? [] : [{ at, text: plain, attempt }]));
+export function taskStory(
+  run: string,
+  task: work.TaskRecord,
+  lines: readonly ExplanationLine[],
+): Passage[] {
+  const told = lines.flatMap(({ at, plain, attempt }) =>
+    plain === undefined ? [] : [{ at, text: plain, attempt }],
+  );
   const attempts = byNumber(task.attempts).map((attempt): Passage => {
     const decisions = told.filter((one) => one.attempt === attempt.fence).map(({ text }) => text);
     // The ledger's line says that the change was sent back, and why.
-    const isTold = attempt.outcome === 'sent-back' && decisions.some((text) => text.startsWith('sent back'));
+    const isTold =
+      attempt.outcome === 'sent-back' && decisions.some((text) => text.startsWith('sent back'));
     return {
       at: attempt.startedAt,
       text: attemptHeading(attempt, task),
-      details: [...workDone(attempt), ...decisions, ...(isTold ? [] : attemptResult(attempt, task))],
+      details: [
+        ...workDone(attempt),
+        ...decisions,
+        ...(isTold ? [] : attemptResult(attempt, task)),
+      ],
     };
   });
-  const others = told.filter(({ attempt }) => !task.attempts.some(({ fence }) => fence === attempt));
+  const others = told.filter(
+    ({ attempt }) => !task.attempts.some(({ fence }) => fence === attempt),
+  );
   const passages = [...others, ...attempts].toSorted((a, b) => a.at - b.at);
   // A reply can follow the commit, and begins the next round.
   const committedAt = task.attempts.findLast(({ outcome }) => outcome === 'landed')?.endedAt;
   const at = committedAt ?? Math.max(lines.at(-1)!.at, passages.at(-1)?.at ?? 0);
-  return [...passages, { at, text: taskResult(run, task), details: combinedNotes(task.combined) }].toSorted(
-    (a, b) => a.at - b.at,
-  );
+  return [
+    ...passages,
+    { at, text: taskResult(run, task), details: combinedNotes(task.combined) },
+  ].toSorted((a, b) => a.at - b.at);
 }
 
 function attemptHeading(attempt: work.AttemptRecord, task: work.TaskRecord): string {
@@ -54,15 +71,21 @@ function attemptHeading(attempt: work.AttemptRecord, task: work.TaskRecord): str
 }
 
 function workDone({ files, filesTotal, said = '', decisionRecord }: work.AttemptRecord): string[] {
-  const names = files.slice(0, FILES_MAX).map(({ path, added, removed }) => `${path} (+${added} -${removed})`);
+  const names = files
+    .slice(0, FILES_MAX)
+    .map(({ path, added, removed }) => `${path} (+${added} -${removed})`);
   const more = filesTotal > names.length ? ` and ${filesTotal - names.length} more` : '';
   const message = said.trim();
   const excerpt =
-    message.length > SAID_CHARS_MAX ? `${message.slice(0, SAID_CHARS_MAX).toWellFormed()}... (skein logs has the rest)` : message;
+    message.length > SAID_CHARS_MAX
+      ? `${message.slice(0, SAID_CHARS_MAX).toWellFormed()}... (skein logs has the rest)`
+      : message;
   return [
     ...(names.length === 0 ? [] : [`changed ${names.join(', ')}${more}`]),
     ...(excerpt === '' ? [] : [`said: ${excerpt}`]),
-    ...(decisionRecord === undefined || decisionRecord.status === 'none' ? [] : decisionLines(decisionRecord)),
+    ...(decisionRecord === undefined || decisionRecord.status === 'none'
+      ? []
+      : decisionLines(decisionRecord)),
   ];
 }
 
@@ -78,14 +101,28 @@ function attemptResult(attempt: work.AttemptRecord, task: work.TaskRecord): stri
   if (outcome === 'conflict') return [conflictText(attempt)];
   if (outcome === 'outscored') return ['another candidate was chosen'];
   if (violations.length === 0) {
-    return [outcome === 'agent-failed' && failure !== '' ? `${result}: ${failure.split('\n')[0]}` : result];
+    return [
+      outcome === 'agent-failed' && failure !== ''
+        ? `${result}: ${failure.split('\n')[0]}`
+        : result,
+    ];
   }
-  const more = violations.length > VIOLATIONS_MAX ? [`and for ${violations.length - VIOLATIONS_MAX} more reasons`] : [];
-  return [...violations.slice(0, VIOLATIONS_MAX).map((violation) => `${result}, ${violationText(violation)}`), ...more];
+  const more =
+    violations.length > VIOLATIONS_MAX
+      ? [`and for ${violations.length - VIOLATIONS_MAX} more reasons`]
+      : [];
+  return [
+    ...violations
+      .slice(0, VIOLATIONS_MAX)
+      .map((violation) => `${result}, ${violationText(violation)}`),
+    ...more,
+  ];
 }
 
 function taskResult(run: string, task: work.TaskRecord): string {
   const { state, detail, commit, verdicts, verifiedBy = [], newTests, evidence } = task;
-  if (state !== 'landed') return detail === '' ? stateText(task) : `${stateText(task)}: ${taskDetailText(detail)}`;
+  if (state !== 'landed') {
+    return detail === '' ? stateText(task) : `${stateText(task)}: ${taskDetailText(detail)}`;
+  }
   return `committed to skein/${run} as ${(commit ?? '').slice(0, 9)}: ${labelText(completionText(verdicts, verifiedBy, newTests, evidence), evidence)}`;
 }

@@ -1,4 +1,7 @@
-/** Renders the events of an agent's transcript for a terminal. Control sequences in the agent's output are removed. */
+/**
+ * Renders the events of an agent's transcript for a terminal. Control sequences in the agent's
+ * output are removed.
+ */
 import { plural } from '../../../core/kernel/plural.ts';
 import type { TranscriptEvent } from '../../../features/runs/history/transcripts.ts';
 import { clean, clip, clock, type Style, type Tone } from '../../shared/terminal.ts';
@@ -8,7 +11,12 @@ const LABEL_WIDTH = 9;
 const TIME_WIDTH = 7;
 
 /** `since` is when the attempt began. Unless `full`, a tool's input and output are shortened. */
-export function eventLines(event: TranscriptEvent, since: number, full: boolean, style: Style): string[] {
+export function eventLines(
+  event: TranscriptEvent,
+  since: number,
+  full: boolean,
+  style: Style,
+): string[] {
   if (event.type === 'start') return [];
   const [label, tone] = eventLabel(event);
   const indent = ' '.repeat(TIME_WIDTH + LABEL_WIDTH + 4);
@@ -17,7 +25,9 @@ export function eventLines(event: TranscriptEvent, since: number, full: boolean,
   let lines = text.trimEnd().split('\n');
   const isShortened = !full && (event.type === 'tool-call' || event.type === 'tool-result');
   const more = isShortened ? lines.length - TOOL_LINES_SHOWN : 0;
-  if (more > 0) lines = [...lines.slice(0, TOOL_LINES_SHOWN), `[${plural(more, 'more line')}: --full]`];
+  if (more > 0) {
+    lines = [...lines.slice(0, TOOL_LINES_SHOWN), `[${plural(more, 'more line')}: --full]`];
+  }
   const time = style.paint('dim', clock(event.at - since).padStart(TIME_WIDTH));
   const lead = `${time}  ${style.paint(tone, label.padEnd(LABEL_WIDTH))}  `;
   return lines.map((line, index) => {

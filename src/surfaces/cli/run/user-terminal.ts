@@ -3,8 +3,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { SessionTerminal } from '../../../features/runs/index.ts';
 import { clean } from '../../shared/terminal.ts';
 
-/** Ends the modes in which a terminal sends input unasked (mouse, focus, colour scheme, size, keys), and restores the cursor. */
-const RESET = '\u001B[?1000;1002;1003;1004;1006;2004;2026;2031;2048;1l\u001B[<99u\u001B[>4m\u001B[m\u001B[?25h';
+/**
+ * Ends the modes in which a terminal sends input unasked (mouse, focus, colour scheme, size, keys),
+ * and restores the cursor.
+ */
+const RESET =
+  '\u001B[?1000;1002;1003;1004;1006;2004;2026;2031;2048;1l\u001B[<99u\u001B[>4m\u001B[m\u001B[?25h';
 const ENTER_FULL_SCREEN = '\u001B[?1049h';
 const LEAVE_FULL_SCREEN = '\u001B[?1049l';
 const STATUS_QUERY = '\u001B[5n';
@@ -49,8 +53,9 @@ export function userTerminal(onClosed: () => void): SessionTerminal {
 }
 
 /**
- * The terminal's answers to the program's last queries would be typed into the user's shell. It answers in order, so they precede
- * that to Skein's own query. The program may have sent the same query, so the input must also have paused.
+ * The terminal's answers to the program's last queries would be typed into the user's shell. It
+ * answers in order, so they precede that to Skein's own query. The program may have sent the same
+ * query, so the input must also have paused.
  */
 async function discardAnswers(): Promise<void> {
   const deadline = performance.now() + ANSWER_MS_MAX;

@@ -8,7 +8,11 @@ export function healthLines(health: FleetShardsReading['health'], style: Style):
     let why = dependsOn.length > 0 ? `depends on ${dependsOn.join(', ')}` : '';
     if (others.length > 0) why = `because of ${others.join(', ')}`;
     const tone = status === 'degraded' || status === 'down' ? 'alarm' : 'plain';
-    return [{ text: clean(`${fleet}/${id}`) }, { text: status, tone }, { text: clean(why), tone: 'dim' }];
+    return [
+      { text: clean(`${fleet}/${id}`) },
+      { text: status, tone },
+      { text: clean(why), tone: 'dim' },
+    ];
   });
   const head = ['fleet/component', 'health'].map((text): Cell => ({ text, tone: 'dim' }));
   return rows.length === 0 ? [] : table(style, [head, ...rows], [2]);

@@ -1,4 +1,7 @@
-/** The console's components for signing in with the identity provider, signing out, and registering and using passkeys. */
+/**
+ * The console's components for signing in with the identity provider, signing out, and registering
+ * and using passkeys.
+ */
 import type { Recover } from './api.ts';
 import { discardAllDrafts } from './drafts.ts';
 import {
@@ -27,7 +30,8 @@ interface FetchState<T> {
   readonly problem?: Problem;
 }
 
-const post = <T,>(url: string, body: unknown = {}): Promise<T> => call(url, { method: 'POST', body });
+const post = <T,>(url: string, body: unknown = {}): Promise<T> =>
+  call(url, { method: 'POST', body });
 
 /** Fetches the JSON at a URL, and again whenever `version` changes. */
 function useFetch<T>(url: string, version = 0): FetchState<T> {
@@ -41,7 +45,10 @@ function useFetch<T>(url: string, version = 0): FetchState<T> {
   return state;
 }
 
-/** Offers the identity provider if the server has one, and otherwise shows the usual token form, `children`. */
+/**
+ * Offers the identity provider if the server has one, and otherwise shows the usual token form,
+ * `children`.
+ */
 function SignIn({ children }: { readonly children: View }): View {
   const { data, problem } = useFetch<Methods>('/auth/methods');
   if (data === undefined && problem === undefined) return <p role="status">Loading…</p>;
@@ -85,20 +92,27 @@ function Account(): View {
 }
 
 /**
- * Registers a passkey in two steps: the server writes a one-time code to its log, and the user enters that code. `code` is null
- * before the first step. `registered` counts registrations, so that each one reloads the list.
+ * Registers a passkey in two steps: the server writes a one-time code to its log, and the user
+ * enters that code. `code` is null before the first step. `registered` counts registrations, so
+ * that each one reloads the list.
  */
 function Passkeys(): View {
   const [registered, setRegistered] = useState(0);
   const [code, setCode] = useState<string | null>(null);
   const list = useFetch<{ readonly items: readonly unknown[] }>('/auth/passkeys', registered);
   const { isPending, problem, start } = useAction();
-  const requestCode = (): unknown => start(() => post('/auth/passkeys/code').then(() => setCode('')));
+  const requestCode = (): unknown =>
+    start(() => post('/auth/passkeys/code').then(() => setCode('')));
   const register = (event: Event): void => {
     event.preventDefault();
     void start(async () => {
-      const options = await post<PublicKeyCredentialCreationOptionsJSON>('/auth/passkeys/options', { code });
-      const create = () => navigator.credentials.create({ publicKey: PublicKeyCredential.parseCreationOptionsFromJSON(options) });
+      const options = await post<PublicKeyCredentialCreationOptionsJSON>('/auth/passkeys/options', {
+        code,
+      });
+      const create = () =>
+        navigator.credentials.create({
+          publicKey: PublicKeyCredential.parseCreationOptionsFromJSON(options),
+        });
       await post('/auth/passkeys', await fromAuthenticator(create));
       setCode(null);
       setRegistered(registered + 1);
@@ -109,7 +123,10 @@ function Passkeys(): View {
   const failure = problem ?? list.problem;
   return (
     <>
-      <p>Approving and resuming need a passkey. {list.data && `You have ${plural(list.data.items.length, 'passkey')}.`}</p>
+      <p>
+        Approving and resuming need a passkey.{' '}
+        {list.data && `You have ${plural(list.data.items.length, 'passkey')}.`}
+      </p>
       {code === null ? (
         <p>
           <button type="button" class="button" aria-busy={isPending} onClick={requestCode}>
@@ -139,7 +156,10 @@ function focus(input: HTMLElement | null): void {
   input?.focus();
 }
 
-/** Runs the browser's passkey prompt and returns the credential as JSON. Turns the browser's errors into readable messages. */
+/**
+ * Runs the browser's passkey prompt and returns the credential as JSON. Turns the browser's errors
+ * into readable messages.
+ */
 async function fromAuthenticator(prompt: () => Promise<Credential | null>): Promise<unknown> {
   try {
     return ((await prompt()) as PublicKeyCredential).toJSON();
@@ -149,15 +169,26 @@ async function fromAuthenticator(prompt: () => Promise<Credential | null>): Prom
       InvalidStateError: 'This device already has a passkey for you.',
       SecurityError: 'Passkeys work only at the URL that the server printed.',
     };
-    throw new Error(reasons[(cause as Error).name] ?? `This browser cannot use the passkey: ${String(cause)}`, { cause });
+    throw new Error(
+      reasons[(cause as Error).name] ?? `This browser cannot use the passkey: ${String(cause)}`,
+      { cause },
+    );
   }
 }
 
-/** When the server demands a passkey, prompts for it and returns the header with which to repeat the request. */
+/**
+ * When the server demands a passkey, prompts for it and returns the header with which to repeat the
+ * request.
+ */
 const recover: Recover = async (problem) => {
   if (problem.code !== 'passkey-required') return null;
-  const { publicKey } = problem as Problem & { readonly publicKey: PublicKeyCredentialRequestOptionsJSON };
-  const get = () => navigator.credentials.get({ publicKey: PublicKeyCredential.parseRequestOptionsFromJSON(publicKey) });
+  const { publicKey } = problem as Problem & {
+    readonly publicKey: PublicKeyCredentialRequestOptionsJSON;
+  };
+  const get = () =>
+    navigator.credentials.get({
+      publicKey: PublicKeyCredential.parseRequestOptionsFromJSON(publicKey),
+    });
   return { 'skein-passkey': JSON.stringify(await fromAuthenticator(get)) };
 };
 

@@ -1,6 +1,6 @@
 /**
- * The entry point of the web console. It shows the sign-in form until the server accepts the credentials, and then the main frame
- * with the views.
+ * The entry point of the web console. It shows the sign-in form until the server accepts the
+ * credentials, and then the main frame with the views.
  */
 import './styles/index.css'; // imported first, so that each component's own rules override these
 import { render } from 'preact';
@@ -67,7 +67,8 @@ function SignIn(): View {
   const form = (
     <form class="stack" onSubmit={submit}>
       <p>
-        The token is missing or no longer valid. Open or paste the URL that <code>skein console</code> printed.
+        The token is missing or no longer valid. Open or paste the URL that{' '}
+        <code>skein console</code> printed.
       </p>
       <label class="field">
         URL or token

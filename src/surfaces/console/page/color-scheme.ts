@@ -1,4 +1,7 @@
-/** The console's light or dark theme. It follows the system's preference, unless the user has switched to the other theme. */
+/**
+ * The console's light or dark theme. It follows the system's preference, unless the user has
+ * switched to the other theme.
+ */
 import { Store } from './store.ts';
 
 const KEY = 'skein-theme';

@@ -1,6 +1,7 @@
 /**
- * Keeps what a person has typed or attached but not sent, across reloads and tabs. Text is in `localStorage`, which is written at
- * once, and images are in IndexedDB, which has room for them. A draft belongs to one state directory and one person.
+ * Keeps what a person has typed or attached but not sent, across reloads and tabs. Text is in
+ * `localStorage`, which is written at once, and images are in IndexedDB, which has room for them. A
+ * draft belongs to one state directory and one person.
  */
 import { toast } from './components/dialog.tsx';
 import type { Schema } from './routes.ts';
@@ -11,7 +12,10 @@ export type Images = readonly Schema<'UploadedImage'>[];
 
 /** What every draft has beside its own contents. */
 export interface Drafted {
-  /** An idempotency key, which changes with each edit. Sending the same draft again after a lost response has no effect. */
+  /**
+   * An idempotency key, which changes with each edit. Sending the same draft again after a lost
+   * response has no effect.
+   */
   readonly id: string;
   readonly images: Images;
 }
@@ -24,7 +28,10 @@ const drafts = new Map<string, { readonly read: () => void }>();
 addEventListener('storage', ({ key }) => drafts.get(key ?? '')?.read());
 
 /** Returns the signed-in person's draft about `subject`. */
-export function openDraft<D extends { readonly read: () => void }>(subject: string, create: (key: string) => D): D {
+export function openDraft<D extends { readonly read: () => void }>(
+  subject: string,
+  create: (key: string) => D,
+): D {
   const key = draftKey(subject);
   if (!drafts.has(key)) drafts.set(key, create(key));
   return drafts.get(key) as D;
@@ -64,22 +71,33 @@ export class Draft<T extends object> extends Store<T & Drafted> {
   edit(changes: Partial<T>): void {
     this.set({ ...this.value, ...changes, id: randomId() });
     const { id, images: _stored, ...contents } = this.value;
-    const isEmpty = this.#imagesId === '' && JSON.stringify(contents) === JSON.stringify(this.#empty);
+    const isEmpty =
+      this.#imagesId === '' && JSON.stringify(contents) === JSON.stringify(this.#empty);
     try {
-      if (isEmpty) localStorage.removeItem(this.#key);
-      else localStorage.setItem(this.#key, JSON.stringify({ ...contents, id, imagesId: this.#imagesId }));
+      if (isEmpty) {
+        localStorage.removeItem(this.#key);
+      } else {
+        localStorage.setItem(
+          this.#key,
+          JSON.stringify({ ...contents, id, imagesId: this.#imagesId }),
+        );
+      }
     } catch {
       warnNotStored();
     }
   }
 
-  /** The change shows only once it is stored, so a reload never loses an image that was on screen. */
+  /**
+   * The change shows only once it is stored, so a reload never loses an image that was on screen.
+   */
   editImages(change: (images: Images) => Images): Promise<void> {
     this.settled = this.settled.then(async () => {
       const images = change(this.value.images);
       if (images.length + this.value.images.length === 0) return;
       const writing =
-        images.length === 0 ? inImageStore((all) => all.delete(this.#key)) : inImageStore((all) => all.put(images, this.#key));
+        images.length === 0
+          ? inImageStore((all) => all.delete(this.#key))
+          : inImageStore((all) => all.put(images, this.#key));
       await writing.catch(warnNotStored);
       this.#imagesId = images.length === 0 ? '' : randomId();
       this.set({ ...this.value, images });
@@ -99,9 +117,13 @@ export class Draft<T extends object> extends Store<T & Drafted> {
   }
 
   async #loadImages(): Promise<void> {
-    const images = await inImageStore<Images | undefined>((all) => all.get(this.#key)).catch(() => undefined);
+    const images = await inImageStore<Images | undefined>((all) => all.get(this.#key)).catch(
+      () => undefined,
+    );
     if (images !== undefined) return this.set({ ...this.value, images });
-    if (this.#imagesId !== '') toast('The browser has lost the images of your draft. Attach them again.', 'bad');
+    if (this.#imagesId !== '') {
+      toast('The browser has lost the images of your draft. Attach them again.', 'bad');
+    }
     this.#imagesId = '';
   }
 }

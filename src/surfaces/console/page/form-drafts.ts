@@ -5,8 +5,12 @@ import { Draft, openDraft } from './drafts.ts';
 
 type Field = HTMLInputElement | HTMLTextAreaElement | HTMLSelectElement;
 
-/** A checkbox is kept only if it asks for that, because most are a consent that must be given each time. */
-const KEPT = ':is(textarea, select, input:not([type]), input[type=number], input[type=checkbox][data-draft])[name]';
+/**
+ * A checkbox is kept only if it asks for that, because most are a consent that must be given each
+ * time.
+ */
+const KEPT =
+  ':is(textarea, select, input:not([type]), input[type=number], input[type=checkbox][data-draft])[name]';
 
 export class FormDraft extends Draft<{ readonly fields: Readonly<Record<string, string>> }> {
   write(name: string, value: string): void {
@@ -43,10 +47,12 @@ function connect(form: HTMLFormElement, draft: FormDraft): () => void {
       field.dispatchEvent(new Event('change'));
     }
   };
-  // All fields are saved, because a text without the recipients or the limit beside it would mean something else.
+  // All fields are saved, because a text without the recipients or the limit beside it would mean
+  // something else.
   const save = (): void => {
     const entries = [...form.querySelectorAll<Field>(KEPT)].map(
-      (field) => [fieldName(field), isCheckbox(field) && !field.checked ? '' : field.value] as const,
+      (field) =>
+        [fieldName(field), isCheckbox(field) && !field.checked ? '' : field.value] as const,
     );
     draft.edit({ fields: { ...draft.value.fields, ...Object.fromEntries(entries) } });
   };

@@ -1,4 +1,7 @@
-/** The frame around every view of the console: the top bar, the navigation, the connection status and the keyboard help. */
+/**
+ * The frame around every view of the console: the top bar, the navigation, the connection status
+ * and the keyboard help.
+ */
 import { useErrorBoundary, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { toProblem } from './api.ts';
 import type { Area } from './area.ts';
@@ -34,7 +37,10 @@ const SECTIONS: readonly Section[] = [
 ];
 
 interface Props {
-  /** The console's features. Each may add views, a banner, a toolbar item and a count in the navigation. */
+  /**
+   * The console's features. Each may add views, a banner, a toolbar item and a count in the
+   * navigation.
+   */
   readonly areas: readonly Area[];
 }
 
@@ -42,7 +48,10 @@ export function availableSections(areas: readonly Area[]): readonly Section[] {
   return SECTIONS.filter(({ id }) => areas.some(({ views }) => views?.[`/${id}`] !== undefined));
 }
 
-/** `place` holds the current route, and `disconnectedAt` the time at which the connection to the server was lost, or null. */
+/**
+ * `place` holds the current route, and `disconnectedAt` the time at which the connection to the
+ * server was lost, or null.
+ */
 export function Frame({ areas }: Props): View {
   const { path } = useStore(place);
   const disconnectedSince = useStore(disconnectedAt);
@@ -58,14 +67,16 @@ export function Frame({ areas }: Props): View {
   useShortcut('k', 'Previous row', () => moveRow(-1));
   useShortcut('/', 'Search', () =>
     (
-      main.current!.querySelector<HTMLElement>('input[type=search]') ?? document.querySelector<HTMLElement>('.top input')
+      main.current!.querySelector<HTMLElement>('input[type=search]') ??
+      document.querySelector<HTMLElement>('.top input')
     )?.focus(),
   );
   useShortcut('Escape', 'Close a dialog, or go up one level', () =>
     main.current!.querySelector<HTMLElement>('.trail a:last-child')?.click(),
   );
   const skip = (event: Event): void => {
-    event.preventDefault(); // following `#main` would change the route, which is kept in the URL's fragment
+    // Following `#main` would change the route, which is kept in the URL's fragment.
+    event.preventDefault();
     main.current!.focus();
   };
   return (
@@ -83,8 +94,8 @@ export function Frame({ areas }: Props): View {
         {disconnectedSince !== null && (
           <div class="notice tone-busy row lost" role="alert">
             <span>
-              <b>Disconnected since {formatClockTime(disconnectedSince)}.</b> The server has stopped or is unreachable, so this
-              page may be out of date. Reconnecting…
+              <b>Disconnected since {formatClockTime(disconnectedSince)}.</b> The server has stopped
+              or is unreachable, so this page may be out of date. Reconnecting…
             </span>
             <button type="button" class="button" onClick={reconnect}>
               Retry now
@@ -111,7 +122,10 @@ export function Frame({ areas }: Props): View {
   );
 }
 
-/** Renders the view whose pattern matches the path. If several match, the one with the most literal segments wins. */
+/**
+ * Renders the view whose pattern matches the path. If several match, the one with the most literal
+ * segments wins.
+ */
 function CurrentView({ areas, path }: Props & { readonly path: string }): View {
   const { query } = useStore(place);
   const literalSegmentCount = (pattern: string): number => pattern.split(/\/(?!:)/).length;
@@ -131,7 +145,10 @@ function CurrentView({ areas, path }: Props & { readonly path: string }): View {
   );
 }
 
-/** An error boundary, so that a part that fails to render leaves the rest of the page, and its halt button, usable. */
+/**
+ * An error boundary, so that a part that fails to render leaves the rest of the page, and its halt
+ * button, usable.
+ */
 function ErrorBoundary({ children }: { readonly children: Content }): Content {
   const [error, reset] = useErrorBoundary((thrown) => reportError(thrown)) as [unknown, () => void];
   if (error === undefined) return children;
@@ -144,7 +161,11 @@ function ErrorBoundary({ children }: { readonly children: Content }): Content {
   );
 }
 
-function SectionLink({ areas, section, isCurrent }: Props & { readonly section: Section; readonly isCurrent: boolean }): View {
+function SectionLink({
+  areas,
+  section,
+  isCurrent,
+}: Props & { readonly section: Section; readonly isCurrent: boolean }): View {
   const { id, title, key } = section;
   const count = areas.find(({ counts }) => counts?.[id] !== undefined)?.counts![id]!() ?? 0;
   useShortcut(`g ${key}`, `Go to ${title}`, () => navigate(link(`/${id}`)));
@@ -177,7 +198,10 @@ function TopBar({ areas, isLost }: Props & { readonly isLost: boolean }): View {
         {directory.split('/').at(-1)}
       </span>
       {areas.some(({ views }) => views?.['/search'] !== undefined) && <TopSearch />}
-      <span class={`connection tone-${isLost ? 'bad' : 'ok'}`} data-state={isLost ? 'disconnected' : 'connected'}>
+      <span
+        class={`connection tone-${isLost ? 'bad' : 'ok'}`}
+        data-state={isLost ? 'disconnected' : 'connected'}
+      >
         {isLost ? 'disconnected' : 'live'}
       </span>
       <button
@@ -192,7 +216,12 @@ function TopBar({ areas, isLost }: Props & { readonly isLost: boolean }): View {
       <button type="button" class="tool" aria-label={theme} title={theme} onClick={toggleTheme}>
         <Icon name="theme" />
       </button>
-      <button type="button" class="tool person" title={`Signed in as ${person.name}`} onClick={() => setDialog('account')}>
+      <button
+        type="button"
+        class="tool person"
+        title={`Signed in as ${person.name}`}
+        onClick={() => setDialog('account')}
+      >
         <Icon name="person" />
         <span>
           {person.name} <span class="dim">{person.roles.join(', ')}</span>
@@ -245,7 +274,12 @@ function TopSearch(): View {
       <a class="tool" href={link('/search')} aria-label="Look up a task or message">
         <Icon name="search" />
       </a>
-      <input ref={input} aria-label="Find anywhere" placeholder="Find a task, a message or a user" enterkeyhint="search" />
+      <input
+        ref={input}
+        aria-label="Find anywhere"
+        placeholder="Find a task, a message or a user"
+        enterkeyhint="search"
+      />
     </form>
   );
 }

@@ -1,4 +1,7 @@
-/** The console's keyboard shortcuts. They are disabled while the user types in a field or a dialog is open. */
+/**
+ * The console's keyboard shortcuts. They are disabled while the user types in a field or a dialog
+ * is open.
+ */
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import { Store } from './store.ts';
 
@@ -34,18 +37,30 @@ export function moveRow(by: 1 | -1): void {
   (row.querySelector<HTMLElement>('a[href]') ?? row).focus();
 }
 
-/** When `g` was pressed. A key that follows within `CHORD_MS` completes a two-key shortcut such as `g r`. */
+/**
+ * When `g` was pressed. A key that follows within `CHORD_MS` completes a two-key shortcut such as
+ * `g r`.
+ */
 let chordAt = -Infinity;
 document.addEventListener('keydown', (event) => {
   const { key, timeStamp } = event;
   const target = event.target as HTMLElement;
-  if (event.defaultPrevented || event.ctrlKey || event.metaKey || event.altKey || document.querySelector('dialog[open]')) return;
+  if (
+    event.defaultPrevented ||
+    event.ctrlKey ||
+    event.metaKey ||
+    event.altKey ||
+    document.querySelector('dialog[open]')
+  ) {
+    return;
+  }
   if (target.matches('input:not([type=checkbox],[type=radio]), textarea, select')) {
     if (key !== 'Escape') return;
     event.preventDefault(); // Escape would otherwise clear a search field
     return document.querySelector('main')?.focus({ preventScroll: true });
   }
-  const arrow = target.closest('[data-row]') === null ? undefined : { ArrowDown: 'j', ArrowUp: 'k' }[key];
+  const arrow =
+    target.closest('[data-row]') === null ? undefined : { ArrowDown: 'j', ArrowUp: 'k' }[key];
   const keys = timeStamp - chordAt < CHORD_MS ? `g ${key}` : (arrow ?? key);
   chordAt = key === 'g' ? timeStamp : -Infinity;
   const shortcut = shortcuts.value.findLast((one) => one.keys === keys);

@@ -1,4 +1,7 @@
-/** Answers the requests of the console's views from the responses that a report contains. Import it before any view. */
+/**
+ * Answers the requests of the console's views from the responses that a report contains. Import it
+ * before any view.
+ */
 
 /** As `surfaces/report/record.ts` writes it. */
 interface ReportData {
@@ -6,14 +9,23 @@ interface ReportData {
   readonly repository: string;
   readonly version: string;
   readonly writtenAt: string;
-  readonly ledger: { readonly isSound: boolean; readonly entries: number; readonly root: string } | null;
+  readonly ledger: {
+    readonly isSound: boolean;
+    readonly entries: number;
+    readonly root: string;
+  } | null;
   readonly responses: Readonly<Record<string, { readonly problem?: string }>>;
 }
 
 export const REPORT = JSON.parse(document.querySelector('#report')!.textContent) as ReportData;
 
-const MISSING = { detail: 'This part is not in the report, whose size is limited.', next: 'skein console' };
-const responses = new Map(Object.entries(REPORT.responses).map(([url, response]) => [requestKey(url), response]));
+const MISSING = {
+  detail: 'This part is not in the report, whose size is limited.',
+  next: 'skein console',
+};
+const responses = new Map(
+  Object.entries(REPORT.responses).map(([url, response]) => [requestKey(url), response]),
+);
 
 /** Leaves out the parameters that only change the size or the order of a page. */
 function requestKey(url: string): string {
@@ -32,7 +44,8 @@ globalThis.fetch = async (url) => {
   return Response.json(found === undefined ? MISSING : { detail: found.problem }, { status: 404 });
 };
 
-// A viewer of CI artifacts shows the file in a sandboxed frame, in which any use of the browser's storage throws.
+// A viewer of CI artifacts shows the file in a sandboxed frame, in which any use of the browser's
+// storage throws.
 for (const name of ['localStorage', 'sessionStorage'] as const) {
   const values = new Map<string, string>();
   const value = {

@@ -1,4 +1,7 @@
-/** The entry point of a run's HTML report, which shows the console's pages of that run and its tasks. */
+/**
+ * The entry point of a run's HTML report, which shows the console's pages of that run and its
+ * tasks.
+ */
 import { REPORT } from './report-data.ts';
 import './styles/index.css';
 import { render } from 'preact';
@@ -31,17 +34,23 @@ function Report(): View {
       <header class="top">
         <Brand />
         <span class="where">{repository}</span>
-        <span class="report-time dim">Report of {writtenAt.slice(0, 16).replace('T', ' ')} UTC</span>
+        <span class="report-time dim">
+          Report of {writtenAt.slice(0, 16).replace('T', ' ')} UTC
+        </span>
         <button type="button" class="tool" aria-label={theme} title={theme} onClick={toggleTheme}>
           <Icon name="theme" />
         </button>
       </header>
       <main id="main" class="report">
         <div key={path} class="view stack">
-          {task === undefined ? <RunView params={{ run }} query={query} /> : <TaskView params={{ run, task }} query={query} />}
+          {task === undefined ? (
+            <RunView params={{ run }} query={query} />
+          ) : (
+            <TaskView params={{ run, task }} query={query} />
+          )}
           <p class={ledger?.isSound === true ? 'dim' : 'notice tone-bad'}>
-            {verification} <code>skein verify {run}</code> checks it again, and <code>skein console</code> shows the present
-            state. Written by Skein {version}.
+            {verification} <code>skein verify {run}</code> checks it again, and{' '}
+            <code>skein console</code> shows the present state. Written by Skein {version}.
           </p>
         </div>
       </main>
@@ -49,6 +58,12 @@ function Report(): View {
   );
 }
 
-session.set({ version: REPORT.version, home: '', repository: null, cluster: [], person: { name: '', roles: [], how: '' } });
+session.set({
+  version: REPORT.version,
+  home: '',
+  repository: null,
+  cluster: [],
+  person: { name: '', roles: [], how: '' },
+});
 addEventListener('hashchange', () => place.set(readPlace()));
 render(<Report />, document.querySelector('#app')!);

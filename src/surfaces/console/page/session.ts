@@ -15,5 +15,7 @@ export function useSession(): ServerInfo {
 /** Why the user may not act in this role, or an empty string if they may. */
 export function useMissingRoleReason(role: Role): string {
   const { roles } = useSession().person;
-  return role === 'viewer' || roles.includes(role) ? '' : `This needs the ${role} role. You have: ${roles.join(', ')}.`;
+  return role === 'viewer' || roles.includes(role)
+    ? ''
+    : `This needs the ${role} role. You have: ${roles.join(', ')}.`;
 }

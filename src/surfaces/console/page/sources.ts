@@ -1,17 +1,23 @@
 /**
- * Keeps the data of one API path current for all components that show it. A source streams or polls, retries with backoff, and
- * pauses while the tab is hidden.
+ * Keeps the data of one API path current for all components that show it. A source streams or
+ * polls, retries with backoff, and pauses while the tab is hidden.
  */
 import { ApiError, call, readServerEvents, type Problem, send, UNREACHABLE } from './api.ts';
 import { withQuery } from './router.ts';
 import { Store } from './store.ts';
 
-/** A browser opens at most six connections to a server, for all tabs together. Live paths beyond this number are polled. */
+/**
+ * A browser opens at most six connections to a server, for all tabs together. Live paths beyond
+ * this number are polled.
+ */
 const STREAMS_MAX = 3;
 const POLL_MS = 2000;
 const RETRY_MS = 1000;
 const RETRY_MS_MAX = 10_000;
-/** A connection that is silent for this long counts as lost. The server sends a heartbeat every 15 seconds. */
+/**
+ * A connection that is silent for this long counts as lost. The server sends a heartbeat every 15
+ * seconds.
+ */
 const SILENCE_MS = 40_000;
 
 export interface Loaded<T> {
@@ -49,7 +55,9 @@ export class Source extends Store<Loaded<unknown>> {
 
   static of(path: string, pace: Pace, readsAllPages: boolean): Source {
     const key = `${pace} ${readsAllPages} ${path}`;
-    return sources.get(key) ?? sources.set(key, new Source(key, path, pace, readsAllPages)).get(key)!;
+    return (
+      sources.get(key) ?? sources.set(key, new Source(key, path, pace, readsAllPages)).get(key)!
+    );
   }
 
   private constructor(key: string, path: string, pace: Pace, readsAllPages: boolean) {
@@ -60,7 +68,10 @@ export class Source extends Store<Loaded<unknown>> {
     this.#readsAllPages = readsAllPages;
   }
 
-  /** Subscribes to the source, and returns a function that unsubscribes. The source loads for as long as it has subscribers. */
+  /**
+   * Subscribes to the source, and returns a function that unsubscribes. The source loads for as
+   * long as it has subscribers.
+   */
   use(): () => void {
     sources.set(this.#key, this);
     if (this.#subscribers++ === 0) this.reload();
@@ -85,12 +96,14 @@ export class Source extends Store<Loaded<unknown>> {
   reload(): void {
     this.#stop.abort();
     this.#stop = new AbortController();
-    if (this.#subscribers > 0 && (this.#pace === 'once' || !document.hidden)) void this.#run(this.#stop.signal);
+    if (this.#subscribers > 0 && (this.#pace === 'once' || !document.hidden)) {
+      void this.#run(this.#stop.signal);
+    }
   }
 
   /**
-   * Reads once and schedules the next read: after the polling interval, or with backoff after a failure. A path that is read
-   * `once` is retried only after a transient failure.
+   * Reads once and schedules the next read: after the polling interval, or with backoff after a
+   * failure. A path that is read `once` is retried only after a transient failure.
    */
   async #run(signal: AbortSignal): Promise<void> {
     let pauseMs = this.#pace === 'live' ? POLL_MS : this.#pace;
@@ -100,14 +113,16 @@ export class Source extends Store<Loaded<unknown>> {
       if (signal.aborted) return;
       const problem = error instanceof ApiError ? error.problem : UNREACHABLE;
       this.#fail(problem);
-      if (pauseMs !== 'once' || isTransient(problem)) pauseMs = Math.min(RETRY_MS_MAX, RETRY_MS * 2 ** this.#failures++);
+      if (pauseMs !== 'once' || isTransient(problem)) {
+        pauseMs = Math.min(RETRY_MS_MAX, RETRY_MS * 2 ** this.#failures++);
+      }
     }
     if (pauseMs !== 'once') setTimeout(() => signal.aborted || this.reload(), pauseMs);
   }
 
   /**
-   * Makes one request. If the server answers with an event stream, applies each event until the stream ends. A watchdog aborts a
-   * silent connection.
+   * Makes one request. If the server answers with an event stream, applies each event until the
+   * stream ends. A watchdog aborts a silent connection.
    */
   async #read(stop: AbortSignal): Promise<void> {
     const mayStream = this.#pace === 'live' && streams < STREAMS_MAX;
@@ -126,8 +141,13 @@ export class Source extends Store<Loaded<unknown>> {
     });
     try {
       resetWatchdog();
-      if (this.#readsAllPages) return this.#succeed(await readAllPages(`/api/v1${this.#path}`, signal));
-      const response = await send(`/api/v1${this.#path}`, { signal, headers: mayStream ? { accept: 'text/event-stream' } : {} });
+      if (this.#readsAllPages) {
+        return this.#succeed(await readAllPages(`/api/v1${this.#path}`, signal));
+      }
+      const response = await send(`/api/v1${this.#path}`, {
+        signal,
+        headers: mayStream ? { accept: 'text/event-stream' } : {},
+      });
       if (response.headers.get('content-type')?.startsWith('text/event-stream') !== true) {
         return this.#succeed(await response.json());
       }
@@ -147,7 +167,11 @@ export class Source extends Store<Loaded<unknown>> {
     this.#failures = 0;
     this.set({ state: 'ready', data, problem: null });
     // The server is reachable again, so the other sources need not wait for their own retries.
-    if (wasDisconnected) for (const other of sources.values()) if (other.value.state === 'disconnected') other.reload();
+    if (wasDisconnected) {
+      for (const other of sources.values()) {
+        if (other.value.state === 'disconnected') other.reload();
+      }
+    }
     updateConnection();
   }
 
@@ -161,7 +185,11 @@ export class Source extends Store<Loaded<unknown>> {
   }
 }
 
-async function readAllPages(url: string, signal: AbortSignal, cursor?: string): Promise<Page<unknown>> {
+async function readAllPages(
+  url: string,
+  signal: AbortSignal,
+  cursor?: string,
+): Promise<Page<unknown>> {
   const page = await call<Page<unknown>>(withQuery(url, { cursor }), { signal });
   if (page.next === null) return page;
   const rest = await readAllPages(url, signal, page.next);
@@ -188,4 +216,6 @@ export function reconnect(): void {
 }
 
 addEventListener('online', reconnect);
-document.addEventListener('visibilitychange', () => sources.forEach((source) => source.onVisibility()));
+document.addEventListener('visibilitychange', () =>
+  sources.forEach((source) => source.onVisibility()),
+);

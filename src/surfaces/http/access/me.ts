@@ -14,8 +14,15 @@ export const ME_ROUTES: readonly Route[] = [
       name: Type.String({ description: 'As the ledger records it' }),
       roles: Type.Array(Type.Enum([...ROLES])),
       how: Type.Enum(['token', 'oidc']),
-      expiresAt: Type.Union([Type.Integer(), Type.Null()], { description: 'End of the session, in epoch milliseconds' }),
+      expiresAt: Type.Union([Type.Integer(), Type.Null()], {
+        description: 'End of the session, in epoch milliseconds',
+      }),
     }),
-    handle: ({ person: { name, roles, how, expiresAt = null } }) => ({ name, roles, how, expiresAt }),
+    handle: ({ person: { name, roles, how, expiresAt = null } }) => ({
+      name,
+      roles,
+      how,
+      expiresAt,
+    }),
   }),
 ];

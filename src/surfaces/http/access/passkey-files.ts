@@ -1,9 +1,16 @@
 /**
- * Stores the public keys of passkeys in the state directory, one file each. They are read at every use, so deleting a file
- * revokes its passkey at once.
+ * Stores the public keys of passkeys in the state directory, one file each. They are read at every
+ * use, so deleting a file revokes its passkey at once.
  */
 import { hash, randomUUID } from 'node:crypto';
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { StorageError } from '../../../core/kernel/index.ts';
 import { createStateDirectory } from '../../../platform/index.ts';
@@ -34,7 +41,11 @@ export function readPasskeys(home: string, person: string, site: string): Passke
 export function writePasskey(home: string, passkey: Passkey): string {
   createStateDirectory(home);
   mkdirSync(join(home, 'passkeys'), { recursive: true, mode: 0o700 });
-  const path = join(home, 'passkeys', `${fileNameStem(passkey.person)}.${hash('sha256', passkey.id).slice(0, 16)}.json`);
+  const path = join(
+    home,
+    'passkeys',
+    `${fileNameStem(passkey.person)}.${hash('sha256', passkey.id).slice(0, 16)}.json`,
+  );
   const draft = `${path}.${randomUUID()}`;
   writeFileSync(draft, `${JSON.stringify(passkey, null, 2)}\n`, { mode: 0o600, flush: true });
   renameSync(draft, path);
@@ -48,7 +59,9 @@ function readPasskey(path: string): Passkey {
   } catch {
     // Reported below.
   }
-  throw new StorageError(`${path} is damaged or was written by a later version; delete it and register the passkey again`);
+  throw new StorageError(
+    `${path} is damaged or was written by a later version; delete it and register the passkey again`,
+  );
 }
 
 function fileNameStem(person: string): string {

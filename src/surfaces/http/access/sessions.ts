@@ -19,8 +19,8 @@ export class LoginSessions {
   readonly #sessions = new Map<string, LoginSession>();
 
   /**
-   * Begins a session and returns its id. If this person has too many sessions, their oldest one ends. If the server has too many,
-   * the oldest of all ends.
+   * Begins a session and returns its id. If this person has too many sessions, their oldest one
+   * ends. If the server has too many, the oldest of all ends.
    */
   begin(person: Person, lifetimeMs: number): string {
     const own = [...this.#sessions].filter(([, session]) => session.person.name === person.name);
@@ -29,7 +29,11 @@ export class LoginSessions {
     const id = newToken();
     const key = hashSessionId(id);
     const timer = setTimeout(() => this.#end(key), lifetimeMs).unref();
-    this.#sessions.set(key, { person: { ...person, expiresAt: Date.now() + lifetimeMs }, responses: new Set(), timer });
+    this.#sessions.set(key, {
+      person: { ...person, expiresAt: Date.now() + lifetimeMs },
+      responses: new Set(),
+      timer,
+    });
     return id;
   }
 

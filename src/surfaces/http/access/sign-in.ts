@@ -28,21 +28,24 @@ export async function openSignIn(
   log: (line: string) => void,
 ): Promise<SignIn> {
   const provider = await openProvider(settings, origin + basePath + CALLBACK, log);
-  // With `__Host-`, no other host of the same domain can set a cookie. But that prefix demands `Path=/`, which under a base path
-  // would send the session to every other application of the host.
+  // With `__Host-`, no other host of the same domain can set a cookie. But that prefix demands
+  // `Path=/`, which under a base path would send the session to every other application of the
+  // host.
   const prefix = basePath === '' ? '__Host-' : '__Secure-';
   const readCookie = ({ headers }: IncomingMessage, name: string): string =>
     new RegExp(`(?:^|; *)${prefix}${name}=([\\w-]+)`).exec(headers.cookie ?? '')?.[1] ?? '';
   const setCookie = (http: Http, name: string, value: string, ms: number): void => {
-    // The attempt cookie is `Lax`, because it must arrive with the redirect from the provider, which is another site.
+    // The attempt cookie is `Lax`, because it must arrive with the redirect from the provider,
+    // which is another site.
     const sameSite = name === ATTEMPT_COOKIE ? 'Lax' : 'Strict';
     const attributes = `Max-Age=${Math.ceil(ms / 1000)}; Path=${basePath}/; HttpOnly; Secure; SameSite=${sameSite}`;
     http.header('Set-Cookie', `${prefix}${name}=${value}; ${attributes}`, { append: true });
   };
   const sessions = new LoginSessions();
-  // Reads the session id from the cookie, or returns '' if the request may not use it. This protects against CSRF. `SameSite`
-  // alone is not enough, because a browser also sends the cookie from other ports and hosts of the same site. So a request other
-  // than GET or HEAD may use the session only if it comes from the console's origin.
+  // Reads the session id from the cookie, or returns '' if the request may not use it. This
+  // protects against CSRF. `SameSite` alone is not enough, because a browser also sends the cookie
+  // from other ports and hosts of the same site. So a request other than GET or HEAD may use the
+  // session only if it comes from the console's origin.
   const sessionId = (request: IncomingMessage): string =>
     request.method === 'GET' || request.method === 'HEAD' || request.headers.origin === origin
       ? readCookie(request, SESSION_COOKIE)
@@ -57,12 +60,19 @@ export async function openSignIn(
 
   async function finish(http: Http): Promise<Response> {
     const { incoming } = http.env;
-    const person = await provider.finish(readCookie(incoming, ATTEMPT_COOKIE), new URL(http.req.url).search);
+    const person = await provider.finish(
+      readCookie(incoming, ATTEMPT_COOKIE),
+      new URL(http.req.url).search,
+    );
     setCookie(http, ATTEMPT_COOKIE, '', 0);
     sessions.end(sessionId(incoming));
     if (person.roles.length === 0) {
       log(`${person.name} signed in, but has no role`);
-      throw new ApiError(403, 'forbidden', `${person.name} has no role here. Ask the person who runs this server for one.`);
+      throw new ApiError(
+        403,
+        'forbidden',
+        `${person.name} has no role here. Ask the person who runs this server for one.`,
+      );
     }
     setCookie(http, SESSION_COOKIE, sessions.begin(person, settings.sessionMs), settings.sessionMs);
     return http.redirect(`${basePath}/`, 303);
@@ -71,10 +81,14 @@ export async function openSignIn(
   return {
     findSession: (request) => sessions.find(sessionId(request)),
     install(app) {
-      app.get('/auth/login', (http) => begin(http).catch((error: unknown) => failurePage(http, error)));
+      app.get('/auth/login', (http) =>
+        begin(http).catch((error: unknown) => failurePage(http, error)),
+      );
       app.get(CALLBACK, (http) => finish(http).catch((error: unknown) => failurePage(http, error)));
       app.post('/auth/logout', (http) => {
-        if (http.req.header('origin') !== origin) throw new ApiError(403, 'forbidden', `sign out from ${origin}`);
+        if (http.req.header('origin') !== origin) {
+          throw new ApiError(403, 'forbidden', `sign out from ${origin}`);
+        }
         sessions.end(sessionId(http.env.incoming));
         setCookie(http, SESSION_COOKIE, '', 0);
         return http.json({});

@@ -17,22 +17,36 @@ export const EVENT_ROUTES: readonly Route[] = [
     headers: Type.Object(TRACE),
     consumes: ['application/json', 'text/plain', STRUCTURED, BATCH],
     statuses: [202],
-    response: Type.Object({ ids: Type.Array(Type.String(), { description: 'The id of the message of each event' }) }),
+    response: Type.Object({
+      ids: Type.Array(Type.String(), { description: 'The id of the message of each event' }),
+    }),
     async handle({ context, person, params, headers, signal, http }) {
       const events = await readCloudEvents(http);
       const fleet = await context.fleet(params.fleet);
       const ids: string[] = [];
       const details: string[] = [];
       for (const [i, { id, source, type, data, traceparent, tracestate }] of events.entries()) {
-        const trace = typeof traceparent === 'string' ? { traceparent, tracestate: tracestate ?? undefined } : headers;
+        const trace =
+          typeof traceparent === 'string'
+            ? { traceparent, tracestate: tracestate ?? undefined }
+            : headers;
         // CloudEvents are unique by source and id, so the two form the idempotency key.
         const key = `cloudevent/${JSON.stringify([source, id])}`;
         try {
           // Send the events one at a time, which keeps their order.
-          ids.push((await sendMessage(fleet, { contract: type, data, key, person: person.name, ...trace }, signal)).id);
+          ids.push(
+            (
+              await sendMessage(
+                fleet,
+                { contract: type, data, key, person: person.name, ...trace },
+                signal,
+              )
+            ).id,
+          );
         } catch (error) {
           const { status, detail } = toProblemDetails(error, () => {});
-          // In a batch, a refused event does not stop the others. All refusals are reported together at the end.
+          // In a batch, a refused event does not stop the others. All refusals are reported
+          // together at the end.
           if (status >= 500 || mediaType(http.req.header('content-type')) !== BATCH) throw error;
           details.push(`/${i} ${detail}`);
         }

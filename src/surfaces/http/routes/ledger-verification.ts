@@ -1,4 +1,7 @@
-/** The route that verifies every ledger of the state directory and its cluster. Concurrent requests share one verification. */
+/**
+ * The route that verifies every ledger of the state directory and its cluster. Concurrent requests
+ * share one verification.
+ */
 import { type CombinedVerification, verifyEverything } from '../../../operations/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { hideLogins } from '../../shared/surface.ts';
@@ -8,7 +11,8 @@ import { Text } from './ledger-sources.ts';
 
 const texts = (description: string) => Type.Array(Type.String(), { description });
 /**
- * For each ledger, `sound` says that it verified, and `witnessed` is the number of entries that the witness has countersigned.
+ * For each ledger, `sound` says that it verified, and `witnessed` is the number of entries that the
+ * witness has countersigned.
  */
 const Verification = Type.Object(
   {
@@ -38,13 +42,17 @@ export const VERIFICATION_ROUTES: readonly Route[] = [
     role: 'viewer',
     response: Verification,
     async handle({ context }) {
-      const shared = await context.shared('verification', () => ({ running: null as ReturnType<typeof verify> | null }));
+      const shared = await context.shared('verification', () => ({
+        running: null as ReturnType<typeof verify> | null,
+      }));
       return (shared.running ??= verify(context).finally(() => (shared.running = null)));
     },
   }),
 ];
 
-async function verify({ deployments }: ApiContext): Promise<CombinedVerification & { readonly startedAt: number }> {
+async function verify({
+  deployments,
+}: ApiContext): Promise<CombinedVerification & { readonly startedAt: number }> {
   const startedAt = Date.now();
   const verified = await verifyEverything(deployments);
   return { ...verified, startedAt, unchecked: verified.unchecked.map(hideLogins) };

@@ -1,10 +1,16 @@
 /**
- * The routes that list the ledgers, search one, and read an entry with its inclusion proof (the Merkle path that shows that the
- * entry is part of the ledger).
+ * The routes that list the ledgers, search one, and read an entry with its inclusion proof (the
+ * Merkle path that shows that the entry is part of the ledger).
  */
 import { truncateAfter } from '../../../core/kernel/truncate.ts';
 import { listLedgers } from '../../../operations/index.ts';
-import { parseEntryBody, formatEntry, type LedgerSource, type ReadEntry, readEntry } from '../../../operations/ledger/index.ts';
+import {
+  parseEntryBody,
+  formatEntry,
+  type LedgerSource,
+  type ReadEntry,
+  readEntry,
+} from '../../../operations/ledger/index.ts';
 import { SkeinError } from '../../../core/kernel/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { LEDGER_KINDS } from '../../../core/protocol/ledger.ts';
@@ -37,13 +43,27 @@ export const LEDGER_ROUTES: readonly Route[] = [
     query: Type.Object(PAGE),
     response: Page(
       Type.Object(
-        { name: ledger, cluster: Type.Boolean(), entries: Type.Union([Type.Integer(), Type.Null()]), problem: Text },
+        {
+          name: ledger,
+          cluster: Type.Boolean(),
+          entries: Type.Union([Type.Integer(), Type.Null()]),
+          problem: Text,
+        },
         { title: 'Ledger' },
       ),
     ),
     async handle({ context, query }) {
-      const { items, next } = paginate(await listLedgers(context.deployments), query, ({ name }) => ledgerSortKey(name));
-      return { items: items.map((one) => ({ name: one.name, cluster: one.isInCluster, ...readLedgerSize(one) })), next };
+      const { items, next } = paginate(await listLedgers(context.deployments), query, ({ name }) =>
+        ledgerSortKey(name),
+      );
+      return {
+        items: items.map((one) => ({
+          name: one.name,
+          cluster: one.isInCluster,
+          ...readLedgerSize(one),
+        })),
+        next,
+      };
     },
   }),
   route({
@@ -56,8 +76,12 @@ export const LEDGER_ROUTES: readonly Route[] = [
     query: Type.Object({
       ...PAGE,
       kind: Type.Optional(Type.Enum(Object.keys(LEDGER_KINDS))),
-      correlation: Type.Optional(Type.String({ pattern: '^[0-9a-f]{32}$', description: 'The id of a message' })),
-      q: Type.Optional(Type.String({ description: 'Text in the body or the summary, in any case' })),
+      correlation: Type.Optional(
+        Type.String({ pattern: '^[0-9a-f]{32}$', description: 'The id of a message' }),
+      ),
+      q: Type.Optional(
+        Type.String({ description: 'Text in the body or the summary, in any case' }),
+      ),
     }),
     response: ScannedPage(Entry),
     async handle({ context, params, query }) {
@@ -67,9 +91,17 @@ export const LEDGER_ROUTES: readonly Route[] = [
       return scanPage([await ledgerNamed(context, params.ledger)], query, (entry) => {
         const text = entry.text ?? '';
         if (kind !== undefined && entry.kind !== kind) return null;
-        if (correlation !== undefined && entry.cause !== correlation && !text.includes(correlation)) return null;
+        if (
+          correlation !== undefined &&
+          entry.cause !== correlation &&
+          !text.includes(correlation)
+        ) {
+          return null;
+        }
         const summary = summarizeEntry(entry);
-        return [text, summary].some((one) => one.toLowerCase().includes(searchText)) ? toEntryRow(entry, summary) : null;
+        return [text, summary].some((one) => one.toLowerCase().includes(searchText))
+          ? toEntryRow(entry, summary)
+          : null;
       });
     },
   }),
@@ -83,9 +115,15 @@ export const LEDGER_ROUTES: readonly Route[] = [
     response: Type.Object({
       ...Entry.properties,
       body: Type.Unknown({ description: 'Null if it is erased or encrypted' }),
-      proof: Type.Union([Type.Object({ size: Type.Integer(), checkpoint: Text }, { additionalProperties: true }), Type.Null()], {
-        description: 'The document of skein verify --proof; null for a store from before proofs',
-      }),
+      proof: Type.Union(
+        [
+          Type.Object({ size: Type.Integer(), checkpoint: Text }, { additionalProperties: true }),
+          Type.Null(),
+        ],
+        {
+          description: 'The document of skein verify --proof; null for a store from before proofs',
+        },
+      ),
     }),
     async handle({ context, params }) {
       const source = await ledgerNamed(context, params.ledger);
@@ -93,7 +131,11 @@ export const LEDGER_ROUTES: readonly Route[] = [
       if (index >= source.length()) throw notFound(`${source.name} has no entry ${index}`);
       const [stored] = await source.read(index, 1);
       const entry = stored === undefined ? null : readEntry(source.name, stored);
-      if (entry === null) throw notFound(`entry ${index} of ${source.name} was pruned, or is damaged: verification tells which`);
+      if (entry === null) {
+        throw notFound(
+          `entry ${index} of ${source.name} was pruned, or is damaged: verification tells which`,
+        );
+      }
       const proof = await source.prove(index);
       return {
         ...toEntryRow(entry, summarizeEntry(entry)),
@@ -111,8 +153,8 @@ async function ledgerNamed(context: ApiContext, name: string): Promise<LedgerSou
 }
 
 /**
- * The sort key of a ledger, whose name may end in a number. Ledgers sort by name, then by number: ascending for a fleet's
- * partitions, and descending for runs, so that the newest run comes first.
+ * The sort key of a ledger, whose name may end in a number. Ledgers sort by name, then by number:
+ * ascending for a fleet's partitions, and descending for runs, so that the newest run comes first.
  */
 function ledgerSortKey(name: string): readonly [string, number] {
   const [, group = name, number = -1] = /^(.*)\/(\d{1,15})$/.exec(name) ?? [];
@@ -129,8 +171,8 @@ function readLedgerSize(source: LedgerSource): { entries: number | null; problem
 }
 
 /**
- * Describes an entry in one line. `entry.text` is the stored body, which is null if erased, and starts with `sealed.` if
- * encrypted.
+ * Describes an entry in one line. `entry.text` is the stored body, which is null if erased, and
+ * starts with `sealed.` if encrypted.
  */
 function summarizeEntry(entry: ReadEntry): string {
   const body = parseEntryBody(entry);

@@ -1,4 +1,7 @@
-/** The routes that send an operator's text to the members of a fleet's mesh: a broadcast, a question or a task. */
+/**
+ * The routes that send an operator's text to the members of a fleet's mesh: a broadcast, a question
+ * or a task.
+ */
 import { unlessAborted } from '../../../features/fleet/client/abort.ts';
 import { createMeshClient } from '../../../features/fleet/client/connect.ts';
 import { Type } from '../../../core/protocol/index.ts';
@@ -17,15 +20,30 @@ const REQUEST = {
       description: 'Names of members, agents, clusters or sectors, or class/A to class/F',
     }),
   ),
-  labels: Type.Optional(Type.Unsafe<Record<string, string>>({ type: 'object', additionalProperties: { type: 'string' } })),
-  capability: Type.Optional(Type.String({ description: 'The value of the label capability, or the name of a contract' })),
+  labels: Type.Optional(
+    Type.Unsafe<Record<string, string>>({
+      type: 'object',
+      additionalProperties: { type: 'string' },
+    }),
+  ),
+  capability: Type.Optional(
+    Type.String({ description: 'The value of the label capability, or the name of a contract' }),
+  ),
   priority: Type.Optional(Type.Enum([0, 1, 2, 3])),
   timeoutMs: Type.Optional(Type.Integer({ minimum: 1, maximum: 86_400_000 })),
 };
 const Quorum = Type.Optional(
-  Type.Union([Type.Number({ exclusiveMinimum: 0, maximum: 1 }), Type.Object({ count: Count }, closed)]),
+  Type.Union([
+    Type.Number({ exclusiveMinimum: 0, maximum: 1 }),
+    Type.Object({ count: Count }, closed),
+  ]),
 );
-const Failures = Type.Array(Type.Object({ member: Type.String(), node: Node, error: Type.String() }, { title: 'MemberFailure' }));
+const Failures = Type.Array(
+  Type.Object(
+    { member: Type.String(), node: Node, error: Type.String() },
+    { title: 'MemberFailure' },
+  ),
+);
 const RESULT = {
   id: Type.String(),
   reached: Type.Boolean(),
@@ -46,7 +64,10 @@ const TASK_RESULT = {
   failures: Failures,
   durationMs: Type.Union([Type.Number(), Type.Null()]),
 };
-const Stages = Type.Array(Type.String(), { minItems: 1, description: 'The capability of each stage of a pipeline' });
+const Stages = Type.Array(Type.String(), {
+  minItems: 1,
+  description: 'The capability of each stage of a pipeline',
+});
 
 export const MEMBER_TEXT_ROUTES: readonly Route[] = [
   route({
@@ -60,20 +81,32 @@ export const MEMBER_TEXT_ROUTES: readonly Route[] = [
       {
         ...REQUEST,
         quorum: Quorum,
-        at: Type.Optional(Type.Number({ description: 'The target time, in milliseconds since the epoch' })),
+        at: Type.Optional(
+          Type.Number({ description: 'The target time, in milliseconds since the epoch' }),
+        ),
       },
       closed,
     ),
     response: Type.Object({
       ...RESULT,
       received: Count,
-      inInbox: Type.Array(Type.String(), { description: 'The people to whose inbox it was delivered' }),
+      inInbox: Type.Array(Type.String(), {
+        description: 'The people to whose inbox it was delivered',
+      }),
       acknowledged: Count,
-      unsupported: Type.Array(Type.String(), { description: 'The members that do not take broadcasts' }),
-      unavailable: Type.Array(Type.String(), { description: 'The members that are quarantined or behind a breaker' }),
+      unsupported: Type.Array(Type.String(), {
+        description: 'The members that do not take broadcasts',
+      }),
+      unavailable: Type.Array(Type.String(), {
+        description: 'The members that are quarantined or behind a breaker',
+      }),
     }),
     handle: async ({ context, params, person, body: { text, ...options }, signal }) =>
-      createMeshClient(await context.fleet(params.fleet)).broadcast(text, { ...options, from: person.name, signal }),
+      createMeshClient(await context.fleet(params.fleet)).broadcast(text, {
+        ...options,
+        from: person.name,
+        signal,
+      }),
   }),
   route({
     id: 'ask',
@@ -82,14 +115,27 @@ export const MEMBER_TEXT_ROUTES: readonly Route[] = [
     summary: 'Ask a sample of the members, and group equal answers',
     role: 'operator',
     params: FleetParams,
-    body: Type.Object({ ...REQUEST, quorum: Quorum, sample: Type.Optional(Type.Integer({ minimum: 1, default: 100 })) }, closed),
+    body: Type.Object(
+      {
+        ...REQUEST,
+        quorum: Quorum,
+        sample: Type.Optional(Type.Integer({ minimum: 1, default: 100 })),
+      },
+      closed,
+    ),
     response: Type.Object({
       ...RESULT,
       answered: Count,
-      groups: Type.Array(Type.Object({ value: Type.Unknown(), members: Names }), { description: 'The most frequent first' }),
+      groups: Type.Array(Type.Object({ value: Type.Unknown(), members: Names }), {
+        description: 'The most frequent first',
+      }),
     }),
     handle: async ({ context, params, person, body: { text, ...options }, signal }) =>
-      createMeshClient(await context.fleet(params.fleet)).ask(text, { ...options, from: person.name, signal }),
+      createMeshClient(await context.fleet(params.fleet)).ask(text, {
+        ...options,
+        from: person.name,
+        signal,
+      }),
   }),
   route({
     id: 'delegate',
@@ -107,9 +153,13 @@ export const MEMBER_TEXT_ROUTES: readonly Route[] = [
     async handle({ context, params, headers, person, body: { text, ...options }, signal }) {
       const key = idempotencyKeyHeader(headers);
       const mesh = createMeshClient(await context.fleet(params.fleet));
-      // A caller that disconnects finds its task again by the key. Without a key nobody could, so the task is cancelled.
+      // A caller that disconnects finds its task again by the key. Without a key nobody could, so
+      // the task is cancelled.
       const lifetime = key === undefined ? { signal } : { idempotencyKey: key };
-      return unlessAborted(mesh.delegate(text, { ...options, from: person.name, ...lifetime }), signal);
+      return unlessAborted(
+        mesh.delegate(text, { ...options, from: person.name, ...lifetime }),
+        signal,
+      );
     },
   }),
 ];

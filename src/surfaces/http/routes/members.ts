@@ -1,6 +1,7 @@
 /**
- * The routes for the members of a fleet's mesh. The members are the fleet's agents and the outside processes that have joined it.
- * The routes report health, start and end the quarantine of members, and make two kinds of request:
+ * The routes for the members of a fleet's mesh. The members are the fleet's agents and the outside
+ * processes that have joined it. The routes report health, start and end the quarantine of members,
+ * and make two kinds of request:
  *
  * - In an *action*, members commit at a common target time.
  * - A *gather* asks members the same question until enough of them (a quorum) have answered.
@@ -21,9 +22,14 @@ import { type Route, route } from '../route.ts';
 
 const closed = { additionalProperties: false };
 const Names = Type.Array(Type.String());
-const Away = Type.Optional(Type.Array(Type.String(), { description: 'The enrolled members that were not connected' }));
+const Away = Type.Optional(
+  Type.Array(Type.String(), { description: 'The enrolled members that were not connected' }),
+);
 const Node = Type.Union([Type.String(), Type.Null()]);
-const Labels = Type.Unsafe<Record<string, string>>({ type: 'object', additionalProperties: { type: 'string' } });
+const Labels = Type.Unsafe<Record<string, string>>({
+  type: 'object',
+  additionalProperties: { type: 'string' },
+});
 /** The fields that actions and gathers share. `members` and `labels` select who takes part. */
 const REQUEST = {
   data: Type.Unknown(),
@@ -38,10 +44,19 @@ const Count = Type.Integer();
 const Measure = Type.Union([Type.Number(), Type.Null()]);
 const Ms = Type.Optional(Type.Number());
 const CircuitState = Type.Enum(['closed', 'open', 'half-open']);
-const Changed = Type.Object({ members: Names }, { description: 'The members whose state has changed' });
-const Targets = Type.Array(Type.String(), { minItems: 1, description: 'Names of members, agents, clusters or sectors' });
+const Changed = Type.Object(
+  { members: Names },
+  { description: 'The members whose state has changed' },
+);
+const Targets = Type.Array(Type.String(), {
+  minItems: 1,
+  description: 'Names of members, agents, clusters or sectors',
+});
 const REPLY = { member: Type.String(), node: Node, latencyMs: Type.Number() };
-/** One member's answer to a gather. It is `hedged` if it came from a second call, made because the first was slow. */
+/**
+ * One member's answer to a gather. It is `hedged` if it came from a second call, made because the
+ * first was slow.
+ */
 const Answer = Type.Object(
   { ...REPLY, ok: Type.Literal(true), value: Type.Unknown(), hedged: Type.Boolean() },
   { title: 'GatherAnswer' },
@@ -57,11 +72,18 @@ export const MEMBER_ROUTES: readonly Route[] = [
     params: FleetParams,
     body: Type.Object(
       {
-        members: Type.Array(Type.String(), { minItems: 1, description: 'Names, or prefixes such as sensor-*' }),
+        members: Type.Array(Type.String(), {
+          minItems: 1,
+          description: 'Names, or prefixes such as sensor-*',
+        }),
         contracts: Type.Optional(Type.Array(ContractName, { minItems: 1 })),
         labels: Type.Optional(Labels),
         ttlMs: Type.Optional(Type.Integer({ description: 'At most 366 days. Default: a day' })),
-        grantMs: Type.Optional(Type.Integer({ description: 'How long the keys that it enrols are admitted. Default: ttlMs' })),
+        grantMs: Type.Optional(
+          Type.Integer({
+            description: 'How long the keys that it enrols are admitted. Default: ttlMs',
+          }),
+        ),
         leaseMs: Type.Optional(Type.Integer({ description: '1,000 to 60,000. Default: 5,000' })),
       },
       closed,
@@ -73,7 +95,11 @@ export const MEMBER_ROUTES: readonly Route[] = [
       grantExpiresAt: Type.Optional(Type.Integer({ description: 'Present if grantMs was given' })),
     }),
     handle: async ({ context, params, body, signal }) =>
-      askFleet(await context.fleet(params.fleet), { op: 'create-member-token', options: body }, signal),
+      askFleet(
+        await context.fleet(params.fleet),
+        { op: 'create-member-token', options: body },
+        signal,
+      ),
   }),
   route({
     id: 'listMembers',
@@ -85,10 +111,16 @@ export const MEMBER_ROUTES: readonly Route[] = [
     query: Type.Object({
       ...PAGE,
       order: Type.Optional(
-        Type.Enum(['name', 'slowest'], { description: 'By name (default), or people and then by falling impedance' }),
+        Type.Enum(['name', 'slowest'], {
+          description: 'By name (default), or people and then by falling impedance',
+        }),
       ),
       state: Type.Optional(Type.Enum(['up', 'quarantined'])),
-      q: Type.Optional(Type.String({ description: 'Only members whose name, node or NAME=VALUE label contains this text' })),
+      q: Type.Optional(
+        Type.String({
+          description: 'Only members whose name, node or NAME=VALUE label contains this text',
+        }),
+      ),
     }),
     live: 2000,
     response: Page(
@@ -123,7 +155,9 @@ export const MEMBER_ROUTES: readonly Route[] = [
     async handle({ context, params, query }) {
       const { order, state, q = '' } = query;
       const all = await createMeshClient(await context.fleet(params.fleet)).members();
-      const chosen = all.filter((member) => member.state === (state ?? member.state) && (q === '' || mentions(member, q)));
+      const chosen = all.filter(
+        (member) => member.state === (state ?? member.state) && (q === '' || mentions(member, q)),
+      );
       return paginate(chosen, query, ({ name, node, kind, impedanceMs }) => [
         ...(order === 'slowest' ? [Number(kind !== 'person'), -(impedanceMs ?? -1)] : []),
         name,
@@ -209,7 +243,8 @@ export const MEMBER_ROUTES: readonly Route[] = [
         ),
       ),
     }),
-    handle: async ({ context, params }) => createMeshClient(await context.fleet(params.fleet)).status(),
+    handle: async ({ context, params }) =>
+      createMeshClient(await context.fleet(params.fleet)).status(),
   }),
   route({
     id: 'quarantineMembers',
@@ -255,14 +290,24 @@ export const MEMBER_ROUTES: readonly Route[] = [
     id: 'revokeKeys',
     method: 'POST',
     path: '/fleets/:fleet/mesh/revoke',
-    summary: 'Revoke member tokens or the keys of members or external agents, and disconnect those members',
+    summary:
+      'Revoke member tokens or the keys of members or external agents, and disconnect those members',
     role: 'operator',
     params: FleetParams,
     body: Type.Object(
-      { targets: Type.Array(Type.String(), { minItems: 1, description: 'Names, public keys, member tokens or their ids' }) },
+      {
+        targets: Type.Array(Type.String(), {
+          minItems: 1,
+          description: 'Names, public keys, member tokens or their ids',
+        }),
+      },
       closed,
     ),
-    response: Type.Object({ revoked: Type.Array(Type.Object({ key: Type.String(), members: Names, revokedAt: Type.Number() })) }),
+    response: Type.Object({
+      revoked: Type.Array(
+        Type.Object({ key: Type.String(), members: Names, revokedAt: Type.Number() }),
+      ),
+    }),
     handle: async ({ context, params, body }) => ({
       revoked: await createMeshClient(await context.fleet(params.fleet)).revoke(body.targets),
     }),
@@ -280,14 +325,33 @@ export const MEMBER_ROUTES: readonly Route[] = [
         contract: ContractName,
         ...REQUEST,
         quorum: Type.Optional(Share),
-        conflictMax: Type.Optional(Type.Number({ minimum: 0, maximum: 1, description: 'The largest share in conflict' })),
-        transitMax: Type.Optional(Type.Number({ minimum: 0, maximum: 1, description: 'The largest share still preparing' })),
-        requireAll: Type.Optional(Type.Boolean({ description: 'Abort if an enrolled member is away or quarantined' })),
-        keep: Type.Optional(Type.Boolean({ description: 'Keep it as the current value, which members get when they join' })),
-        at: Type.Optional(Type.Number({ description: 'The target time, in milliseconds since the epoch' })),
+        conflictMax: Type.Optional(
+          Type.Number({ minimum: 0, maximum: 1, description: 'The largest share in conflict' }),
+        ),
+        transitMax: Type.Optional(
+          Type.Number({ minimum: 0, maximum: 1, description: 'The largest share still preparing' }),
+        ),
+        requireAll: Type.Optional(
+          Type.Boolean({ description: 'Abort if an enrolled member is away or quarantined' }),
+        ),
+        keep: Type.Optional(
+          Type.Boolean({
+            description: 'Keep it as the current value, which members get when they join',
+          }),
+        ),
+        at: Type.Optional(
+          Type.Number({ description: 'The target time, in milliseconds since the epoch' }),
+        ),
         windowMs: Type.Optional(Type.Number({ minimum: 0 })),
-        marginMs: Type.Optional(Type.Number({ minimum: 0, maximum: 300_000, description: 'Spare time before the target time' })),
-        // With `exceptions`, members that followed the decision in time are only counted, not listed.
+        marginMs: Type.Optional(
+          Type.Number({
+            minimum: 0,
+            maximum: 300_000,
+            description: 'Spare time before the target time',
+          }),
+        ),
+        // With `exceptions`, members that followed the decision in time are only counted, not
+        // listed.
         outcomes: Type.Optional(Type.Enum(['all', 'exceptions'])),
       },
       closed,
@@ -307,8 +371,8 @@ export const MEMBER_ROUTES: readonly Route[] = [
         prepared: Count,
         committed: Count,
         insideWindow: Count,
-        // `insideWindow` counts the members that committed within `windowMs` of the target time. `uncertain` counts those among
-        // them whose clocks are too imprecise to prove it.
+        // `insideWindow` counts the members that committed within `windowMs` of the target time.
+        // `uncertain` counts those among them whose clocks are too imprecise to prove it.
         uncertain: Count,
         aborted: Count,
         missed: Count,
@@ -325,16 +389,20 @@ export const MEMBER_ROUTES: readonly Route[] = [
           conflict: Type.Optional(Type.String()),
           lateMs: Ms,
           prepareMs: Ms,
-          // The largest possible error of `lateMs`, which is how long after the target time the member committed.
+          // The largest possible error of `lateMs`, which is how long after the target time the
+          // member committed.
           clockBoundMs: Ms,
         }),
       ),
     }),
     async handle({ context, params, headers, body: { contract, data, ...options }, signal }) {
       const fleet = await context.fleet(params.fleet);
-      // Resolve only a short name. A full type, which contains dots, is not checked against the fleet's contracts, because a
-      // joined process may handle types that the fleet's own agents do not have.
-      const type = contract.includes('.') ? contract : await resolveContractType(fleet, 'actions', contract);
+      // Resolve only a short name. A full type, which contains dots, is not checked against the
+      // fleet's contracts, because a joined process may handle types that the fleet's own agents do
+      // not have.
+      const type = contract.includes('.')
+        ? contract
+        : await resolveContractType(fleet, 'actions', contract);
       const key = idempotencyKeyHeader(headers);
       return createMeshClient(fleet).actByType(type, data, {
         ...options,
@@ -351,10 +419,14 @@ export const MEMBER_ROUTES: readonly Route[] = [
     role: 'operator',
     params: FleetParams,
     body: Type.Object({ contract: ContractName }, closed),
-    response: Type.Object({ cleared: Type.Array(Type.String(), { description: 'The ids of the actions that were kept' }) }),
+    response: Type.Object({
+      cleared: Type.Array(Type.String(), { description: 'The ids of the actions that were kept' }),
+    }),
     async handle({ context, params, body: { contract } }) {
       const fleet = await context.fleet(params.fleet);
-      const type = contract.includes('.') ? contract : await resolveContractType(fleet, 'actions', contract);
+      const type = contract.includes('.')
+        ? contract
+        : await resolveContractType(fleet, 'actions', contract);
       return { cleared: await createMeshClient(fleet).clear(type) };
     },
   }),
@@ -385,18 +457,24 @@ export const MEMBER_ROUTES: readonly Route[] = [
       answers: Type.Array(Answer),
       // The answers that form the quorum. Empty if it was not reached.
       agreed: Type.Array(Answer),
-      failures: Type.Array(Type.Object({ ...REPLY, ok: Type.Literal(false), error: Type.String() })),
+      failures: Type.Array(
+        Type.Object({ ...REPLY, ok: Type.Literal(false), error: Type.String() }),
+      ),
       unanswered: Names,
       away: Away,
     }),
     async handle({ context, params, body: { contract, data, ...options }, signal }) {
       const fleet = await context.fleet(params.fleet);
-      const type = contract.includes('.') ? contract : await resolveContractType(fleet, 'accepts', contract);
+      const type = contract.includes('.')
+        ? contract
+        : await resolveContractType(fleet, 'accepts', contract);
       return createMeshClient(fleet).gather(type, data, { ...options, signal });
     },
   }),
 ];
 
 function mentions({ name, node, labels }: MeshMember, text: string): boolean {
-  return [name, node ?? '', ...Object.entries(labels).map((label) => label.join('='))].some((one) => one.includes(text));
+  return [name, node ?? '', ...Object.entries(labels).map((label) => label.join('='))].some((one) =>
+    one.includes(text),
+  );
 }

@@ -1,10 +1,15 @@
 /**
- * The routes that list an end user's memories, and correct or erase one memory. They reach a cluster's memory through its nodes,
- * and any other in the state directory.
+ * The routes that list an end user's memories, and correct or erase one memory. They reach a
+ * cluster's memory through its nodes, and any other in the state directory.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { Type, userHash, userKey } from '../../../core/protocol/index.ts';
-import { askRemoteFleet, type FleetTask, type UserRecords, type FleetTasks } from '../../../features/fleet/index.ts';
+import {
+  askRemoteFleet,
+  type FleetTask,
+  type UserRecords,
+  type FleetTasks,
+} from '../../../features/fleet/index.ts';
 import {
   type Amendment,
   isScopeOfUser,
@@ -25,12 +30,20 @@ const Text = Type.String();
 const closed = { additionalProperties: false } as const;
 const params = Type.Object({ id: Type.String({ pattern: '^[0-9a-f]{16}\\.[0-9a-z]{1,7}$' }) });
 const PLACE = {
-  fleet: Type.Optional(Type.String({ description: "Selects this fleet's memory, also in a cluster" })),
-  memory: Type.Optional(Type.String({ description: 'Selects a memory of the state directory. Default: the one without a name' })),
+  fleet: Type.Optional(
+    Type.String({ description: "Selects this fleet's memory, also in a cluster" }),
+  ),
+  memory: Type.Optional(
+    Type.String({
+      description: 'Selects a memory of the state directory. Default: the one without a name',
+    }),
+  ),
 };
 const Changed = Type.Object(
   {
-    changed: Type.Array(Text, { description: "The ids of the memory and of its owner's duplicates" }),
+    changed: Type.Array(Text, {
+      description: "The ids of the memory and of its owner's duplicates",
+    }),
     remaining: Type.Array(Text, { description: 'What still has the old text, in sentences' }),
   },
   { title: 'ChangedMemory' },
@@ -42,8 +55,12 @@ const UserMemory = Type.Object(
     author: Text,
     at: Type.Number(),
     changedAt: Type.Number(),
-    common: Type.Boolean({ description: 'Whether it was written for the user into the memory that all users share' }),
-    current: Type.Boolean({ description: 'False if it is archived or no longer valid, and so is not recalled' }),
+    common: Type.Boolean({
+      description: 'Whether it was written for the user into the memory that all users share',
+    }),
+    current: Type.Boolean({
+      description: 'False if it is archived or no longer valid, and so is not recalled',
+    }),
   },
   { title: 'UserMemory' },
 );
@@ -91,7 +108,10 @@ export const MEMORY_CHANGE_ROUTES: readonly Route[] = [
     summary: 'Correct the text of one memory',
     role: 'operator',
     params,
-    body: Type.Object({ ...PLACE, text: Type.String({ pattern: '\\S', maxLength: memory.TEXT_CHARS_MAX }) }, closed),
+    body: Type.Object(
+      { ...PLACE, text: Type.String({ pattern: '\\S', maxLength: memory.TEXT_CHARS_MAX }) },
+      closed,
+    ),
     response: Changed,
     handle: (request) => amend(request, { text: request.body.text.trim().toWellFormed() }),
   }),
@@ -115,10 +135,15 @@ export async function readUserRecords(
   user: string,
   ids: readonly string[] = [],
 ): Promise<UserRecords> {
-  if (await isClustered(request, fleet)) return await askNodes(request, fleet, { do: 'memories', user, ids });
+  if (await isClustered(request, fleet)) {
+    return await askNodes(request, fleet, { do: 'memories', user, ids });
+  }
   const target = findTarget(request, `fleet-${fleet}`);
   // A fleet creates its memory when it first uses it.
-  const records = target === undefined ? [] : await withMemory(target, (opened) => opened.userRecords(user, ids)).catch(rethrow);
+  const records =
+    target === undefined
+      ? []
+      : await withMemory(target, (opened) => opened.userRecords(user, ids)).catch(rethrow);
   return { records, notes: [] };
 }
 
@@ -131,11 +156,15 @@ async function amend(
     body: { fleet, memory: name },
     person,
   } = request;
-  if (fleet !== undefined && name !== undefined) throw new ApiError(422, 'invalid-request', 'pass "fleet" or "memory", not both');
+  if (fleet !== undefined && name !== undefined) {
+    throw new ApiError(422, 'invalid-request', 'pass "fleet" or "memory", not both');
+  }
   const amendment = { id, revision, person: person.name };
   const inDirectory = async (): Promise<AnswerTo<FleetTasks, 'amend'>> => {
     const target = findTarget(request, fleet === undefined ? name : `fleet-${fleet}`);
-    return target === undefined ? null : withMemory(target, (opened) => opened.amend(amendment)).catch(rethrow);
+    return target === undefined
+      ? null
+      : withMemory(target, (opened) => opened.amend(amendment)).catch(rethrow);
   };
   const amended =
     fleet !== undefined && (await isClustered(request, fleet))

@@ -14,7 +14,8 @@ const Verdict = Type.Enum(['allowed', 'denied', 'held']);
 const Texts = Type.Array(Type.String());
 
 /**
- * A stored policy: its Cedar rules (`policies`), its named sets of guardrails (`packs`), and the reviewers who may sign a change.
+ * A stored policy: its Cedar rules (`policies`), its named sets of guardrails (`packs`), and the
+ * reviewers who may sign a change.
  */
 interface StoredSet {
   readonly policies: readonly { readonly id: string; readonly text: string }[];
@@ -43,7 +44,10 @@ export const POLICY_ROUTES: readonly Route[] = [
         packs: Type.Array(Type.Unknown(), { description: 'The guardrail packs' }),
         reviewers: Texts,
         history: Type.Array(
-          Type.Object({ at: Type.Number(), kind: Type.String(), policy: Type.String(), by: Texts }, { title: 'PolicyChange' }),
+          Type.Object(
+            { at: Type.Number(), kind: Type.String(), policy: Type.String(), by: Texts },
+            { title: 'PolicyChange' },
+          ),
         ),
       },
       { title: 'Policy' },
@@ -57,7 +61,9 @@ export const POLICY_ROUTES: readonly Route[] = [
           rules: set?.policies.map(({ id, text }) => ({ id, text })) ?? [],
           packs: set?.packs ?? [],
           reviewers: set?.reviewers.map(({ name }) => name) ?? [],
-          history: changes.map(({ record: { at, kind, policy }, by }) => ({ at, kind, policy, by })).toReversed(),
+          history: changes
+            .map(({ record: { at, kind, policy }, by }) => ({ at, kind, policy, by }))
+            .toReversed(),
         };
       }),
   }),
@@ -69,7 +75,9 @@ export const POLICY_ROUTES: readonly Route[] = [
     role: 'viewer',
     query: Type.Object({
       ...PAGE,
-      ledger: Type.String({ description: 'The name of a ledger. host/flow/NAME covers every partition of that fleet' }),
+      ledger: Type.String({
+        description: 'The name of a ledger. host/flow/NAME covers every partition of that fleet',
+      }),
       verdict: Type.Optional(Verdict),
     }),
     response: ScannedPage(
@@ -82,7 +90,9 @@ export const POLICY_ROUTES: readonly Route[] = [
           action: Type.String(),
           agent: Text,
           reason: Type.String(),
-          rules: Type.Array(Type.String(), { description: 'Empty if no rule matched, or if the rules were not recorded' }),
+          rules: Type.Array(Type.String(), {
+            description: 'Empty if no rule matched, or if the rules were not recorded',
+          }),
         },
         { title: 'PolicyDecision' },
       ),
@@ -90,30 +100,47 @@ export const POLICY_ROUTES: readonly Route[] = [
     async handle({ context, query }) {
       const all = await listLedgers(context.deployments);
       // Select the named ledger or, for the name of a fleet, the ledgers of all its partitions.
-      const sources = all.filter(({ name }) => [name, /^(host\/flow\/[^/]+)\/\d+$/.exec(name)?.[1]].includes(query.ledger));
+      const sources = all.filter(({ name }) =>
+        [name, /^(host\/flow\/[^/]+)\/\d+$/.exec(name)?.[1]].includes(query.ledger),
+      );
       if (sources.length === 0) throw notFound(`there is no ledger "${query.ledger}"`);
       let recorded: ReadonlyMap<string, readonly string[]> | undefined;
       return scanPage(sources, query, (entry) => {
         const decision = parsePolicyDecision(entry);
-        if (decision === null || (query.verdict ?? decision.verdict) !== decision.verdict) return null;
+        if (decision === null || (query.verdict ?? decision.verdict) !== decision.verdict) {
+          return null;
+        }
         const { id, rules, ...rest } = decision;
-        // Look up the rules behind the decision in the gate's log. The reason `own-work` marks a host's own routine work, which
-        // is allowed without a rule, so there is nothing to find. A decision's id is `KIND/ID`, followed by `@` and the policy.
+        // Look up the rules behind the decision in the gate's log. The reason `own-work` marks a
+        // host's own routine work, which is allowed without a rule, so there is nothing to find. A
+        // decision's id is `KIND/ID`, followed by `@` and the policy.
         const mayHaveRules = id !== null && rest.reason !== 'own-work';
         const loggedRules = mayHaveRules
           ? (recorded ??= recordedRules(context.home)).get(`${id.split('@')[0]} ${rest.reason}`)
           : undefined;
-        return { ledger: entry.ledger, index: entry.index, at: entry.at, ...rest, rules: loggedRules ?? rules };
+        return {
+          ledger: entry.ledger,
+          index: entry.index,
+          at: entry.at,
+          ...rest,
+          rules: loggedRules ?? rules,
+        };
       });
     },
   }),
 ];
 
 /**
- * Maps `KIND/ID REASON` of each recent decision to the ids of the rules that matched. A ledger entry often omits the rules, but
- * the policy gate also keeps a log of its own, which has its recent decisions in full.
+ * Maps `KIND/ID REASON` of each recent decision to the ids of the rules that matched. A ledger
+ * entry often omits the rules, but the policy gate also keeps a log of its own, which has its
+ * recent decisions in full.
  */
 function recordedRules(home: string): ReadonlyMap<string, readonly string[]> {
   const recorded = new PolicyFiles(home).decisions(RECORDED_MAX) as readonly LoggedDecision[];
-  return new Map(recorded.map(({ action, reason, policies = [] }) => [`${action.kind}/${action.id} ${reason}`, policies]));
+  return new Map(
+    recorded.map(({ action, reason, policies = [] }) => [
+      `${action.kind}/${action.id} ${reason}`,
+      policies,
+    ]),
+  );
 }

@@ -1,15 +1,28 @@
-/** A recorded prompt only refers to its recalled memories. This file reads them as they are now, within the caller's rights. */
+/**
+ * A recorded prompt only refers to its recalled memories. This file reads them as they are now,
+ * within the caller's rights.
+ */
 import { errorMessage } from '../../../core/kernel/index.ts';
 import type { Conversation } from '../../../features/fleet/inspect/conversation.ts';
-import { memoryLine, type ModelPart, type RecalledMemories } from '../../../features/fleet/engine/index.ts';
+import {
+  memoryLine,
+  type ModelPart,
+  type RecalledMemories,
+} from '../../../features/fleet/engine/index.ts';
 import { hideLogins } from '../../shared/surface.ts';
 import { hasRole, mayReadScope } from '../person.ts';
 import type { ApiRequest } from '../route.ts';
 import { readUserRecords } from './memory-changes.ts';
 
-export async function withMemories(request: ApiRequest, fleet: string, conversation: Conversation): Promise<Conversation> {
+export async function withMemories(
+  request: ApiRequest,
+  fleet: string,
+  conversation: Conversation,
+): Promise<Conversation> {
   const messages = conversation.messages.map(async ({ recalled, ...message }) =>
-    recalled === undefined ? message : { ...message, parts: await readParts(request, fleet, recalled).catch(unreadable) },
+    recalled === undefined
+      ? message
+      : { ...message, parts: await readParts(request, fleet, recalled).catch(unreadable) },
   );
   return { ...conversation, messages: await Promise.all(messages) };
 }
@@ -19,7 +32,13 @@ export function withoutMemories(conversation: Conversation): Conversation {
   const messages = conversation.messages.map(({ recalled, ...message }) =>
     recalled === undefined
       ? message
-      : { ...message, parts: notice('Recalled memories, which the whole prompt shows', recalled.memories.length) },
+      : {
+          ...message,
+          parts: notice(
+            'Recalled memories, which the whole prompt shows',
+            recalled.memories.length,
+          ),
+        },
   );
   return { ...conversation, messages };
 }
@@ -32,12 +51,19 @@ async function readParts(
   const { person } = request;
   const ids = memories.map(({ id }) => id);
   const { records, notes } = await readUserRecords(request, fleet, user, ids);
-  const readable = new Map(records.filter(({ scope }) => mayReadScope(person, scope)).map((one) => [one.id, one]));
+  const readable = new Map(
+    records.filter(({ scope }) => mayReadScope(person, scope)).map((one) => [one.id, one]),
+  );
   const shown = memories.flatMap(({ id, changed }) => {
     const record = readable.get(id);
     return record === undefined
       ? []
-      : [{ line: memoryLine(record.text, isDated === true ? record : undefined), hasChanged: record.changed !== changed }];
+      : [
+          {
+            line: memoryLine(record.text, isDated === true ? record : undefined),
+            hasChanged: record.changed !== changed,
+          },
+        ];
   });
   const gone = notes.length === 0 ? 'were erased' : 'were erased or could not be read';
   const why = hasRole(person, 'operator') ? gone : `need the operator role, or ${gone}`;
@@ -53,7 +79,12 @@ async function readParts(
 
 /** The rest of the prompt is readable while the memory is not, as in a stopped cluster. */
 function unreadable(error: unknown): ModelPart[] {
-  return [{ type: 'omitted', text: `The recalled memories cannot be read: ${hideLogins(errorMessage(error))}` }];
+  return [
+    {
+      type: 'omitted',
+      text: `The recalled memories cannot be read: ${hideLogins(errorMessage(error))}`,
+    },
+  ];
 }
 
 function notice(what: string, count: number): ModelPart[] {

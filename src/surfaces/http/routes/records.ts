@@ -5,4 +5,9 @@ import { VERIFICATION_ROUTES } from './ledger-verification.ts';
 import { MEMORY_ROUTES } from './memory.ts';
 import { POLICY_ROUTES } from './policy.ts';
 
-export const RECORD_ROUTES: readonly Route[] = [...MEMORY_ROUTES, ...POLICY_ROUTES, ...LEDGER_ROUTES, ...VERIFICATION_ROUTES];
+export const RECORD_ROUTES: readonly Route[] = [
+  ...MEMORY_ROUTES,
+  ...POLICY_ROUTES,
+  ...LEDGER_ROUTES,
+  ...VERIFICATION_ROUTES,
+];

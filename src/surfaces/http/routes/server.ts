@@ -1,4 +1,7 @@
-/** The route that describes the server (its state directory, repository and cluster) and the authenticated caller. */
+/**
+ * The route that describes the server (its state directory, repository and cluster) and the
+ * authenticated caller.
+ */
 import { Type } from '../../../core/protocol/index.ts';
 import { ROLES } from '../person.ts';
 import { type Route, route } from '../route.ts';
@@ -16,7 +19,11 @@ export const SERVER_ROUTES: readonly Route[] = [
         home: Type.String(),
         repository: Type.Union([Type.String(), Type.Null()]),
         cluster: Type.Array(Type.String(), { description: 'The fleets that run as a cluster' }),
-        person: Type.Object({ name: Type.String(), roles: Type.Array(Type.Enum([...ROLES])), how: Type.String() }),
+        person: Type.Object({
+          name: Type.String(),
+          roles: Type.Array(Type.Enum([...ROLES])),
+          how: Type.String(),
+        }),
       },
       { title: 'Server' },
     ),
@@ -24,7 +31,8 @@ export const SERVER_ROUTES: readonly Route[] = [
       version: context.surface.versions.skein,
       home: context.home,
       repository: (await context.repository())?.repository ?? null,
-      cluster: await context.deployments.clusterFleets().catch(() => []), // the console must open while the database is down
+      // The console must open while the database is down.
+      cluster: await context.deployments.clusterFleets().catch(() => []),
       person: { name, roles, how },
     }),
   }),

@@ -1,6 +1,6 @@
 /**
- * The routes that list end users, erase and export a user's data, and create a token for them. The user's id is in the body, so
- * that no access log keeps it.
+ * The routes that list end users, erase and export a user's data, and create a token for them. The
+ * user's id is in the body, so that no access log keeps it.
  */
 import { Type } from '../../../core/protocol/index.ts';
 import { remoteUsers, type ServedUsers } from '../../../features/fleet/users/methods.ts';
@@ -13,17 +13,24 @@ import { MessageState } from './fleets/fleets-schemas.ts';
 import { searchOptions } from './messages/message-search.ts';
 import { Notes } from './messages/message-search-schemas.ts';
 
-const UserBody = Type.Object({ user: Type.String({ minLength: 1 }) }, { additionalProperties: false });
+const UserBody = Type.Object(
+  { user: Type.String({ minLength: 1 }) },
+  { additionalProperties: false },
+);
 const ForgetBody = Type.Object(
   {
     ...UserBody.properties,
     common: Type.Optional(
-      Type.Boolean({ description: 'Also erase the common memories that their messages wrote. Default: false' }),
+      Type.Boolean({
+        description: 'Also erase the common memories that their messages wrote. Default: false',
+      }),
     ),
   },
   { additionalProperties: false },
 );
-const unreached = Type.Array(Type.String(), { description: 'What was not reached, and why. Empty if the result is complete' });
+const unreached = Type.Array(Type.String(), {
+  description: 'What was not reached, and why. Empty if the result is complete',
+});
 const List = Type.Array(Type.Unknown());
 
 const EndUser = Type.Object(
@@ -36,7 +43,8 @@ export const USER_ROUTES: readonly Route[] = [
     id: 'listUsers',
     method: 'GET',
     path: '/fleets/:fleet/users',
-    summary: 'List the end users in the order of their messages. A page may be empty although `next` is set',
+    summary:
+      'List the end users in the order of their messages. A page may be empty although `next` is set',
     role: 'viewer',
     params: FleetParams,
     query: Type.Object(PAGE),
@@ -59,21 +67,28 @@ export const USER_ROUTES: readonly Route[] = [
     params: FleetParams,
     body: ForgetBody,
     response: Type.Object({
-      // How many messages, stored records, journal items (`journaled`), ledger entries and memories were erased.
+      // How many messages, stored records, journal items (`journaled`), ledger entries and memories
+      // were erased.
       messages: Type.Integer(),
       records: Type.Integer(),
       journaled: Type.Integer(),
       entries: Type.Integer(),
       memories: Type.Integer(),
-      schedules: Type.Array(Type.String(), { description: 'The names of their schedules, which are deleted' }),
+      schedules: Type.Array(Type.String(), {
+        description: 'The names of their schedules, which are deleted',
+      }),
       commonMemories: Type.Array(Type.String(), {
         description: 'The ids of the common memories that their messages wrote, and that remain',
       }),
       called: Type.Optional(
-        Type.Array(Type.Unknown(), { description: 'The other fleets that their messages called, with the same counts' }),
+        Type.Array(Type.Unknown(), {
+          description: 'The other fleets that their messages called, with the same counts',
+        }),
       ),
       unreached,
-      outOfReach: Type.Array(Type.String(), { description: 'What no erasure reaches, such as earlier backups' }),
+      outOfReach: Type.Array(Type.String(), {
+        description: 'What no erasure reaches, such as earlier backups',
+      }),
     }),
     handle: async (request) =>
       (await connectUsers(request)).forgetUser(request.body.user, {
@@ -94,10 +109,15 @@ export const USER_ROUTES: readonly Route[] = [
       report: Type.Optional(
         Type.Object(
           {
-            schedules: Type.Optional(Type.Array(Type.Object({ name: Type.String() }, { additionalProperties: true }))),
+            schedules: Type.Optional(
+              Type.Array(Type.Object({ name: Type.String() }, { additionalProperties: true })),
+            ),
             spending: Type.Object({ tokens: Type.Number(), usd: Type.Number() }),
           },
-          { additionalProperties: true, description: 'Their data in plain sections, to hand to the user' },
+          {
+            additionalProperties: true,
+            description: 'Their data in plain sections, to hand to the user',
+          },
         ),
       ),
       messages: List,
@@ -122,26 +142,42 @@ export const USER_ROUTES: readonly Route[] = [
       {
         ...UserBody.properties,
         contracts: Type.Array(ContractName, { minItems: 1 }),
-        signals: Type.Optional(Type.Array(Type.String(), { description: 'The signals that the user may send. Default: none' })),
+        signals: Type.Optional(
+          Type.Array(Type.String(), {
+            description: 'The signals that the user may send. Default: none',
+          }),
+        ),
         confirms: Type.Optional(
           Type.Array(Type.String(), {
-            description: 'The tools whose own request for approval the user answers. Needs the role approver too',
+            description:
+              'The tools whose own request for approval the user answers. Needs the role approver too',
           }),
         ),
         ttlMs: Type.Optional(Type.Integer({ description: 'At most a day. Default: 15 minutes' })),
       },
       { additionalProperties: false },
     ),
-    response: Type.Object({ token: Type.String(), expiresAt: Type.Integer({ description: 'In milliseconds since the epoch' }) }),
+    response: Type.Object({
+      token: Type.String(),
+      expiresAt: Type.Integer({ description: 'In milliseconds since the epoch' }),
+    }),
     async handle({ context, params, body, signal, authorize }) {
       // Otherwise an operator could approve through a token what they may not approve themselves.
       if ((body.confirms ?? []).length > 0) await authorize('approver');
-      return askFleet(await context.fleet(params.fleet), { op: 'create-token', options: body }, signal);
+      return askFleet(
+        await context.fleet(params.fleet),
+        { op: 'create-token', options: body },
+        signal,
+      );
     },
   }),
 ];
 
-async function connectUsers({ context, params, signal }: ApiRequest<{ fleet: string }>): Promise<ServedUsers> {
+async function connectUsers({
+  context,
+  params,
+  signal,
+}: ApiRequest<{ fleet: string }>): Promise<ServedUsers> {
   const fleet = await context.fleet(params.fleet);
   return remoteUsers((asked) => fleet.request(asked, signal));
 }

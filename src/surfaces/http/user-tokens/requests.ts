@@ -1,12 +1,22 @@
-/** Recognizes the requests that carry a user token, and decides which of them another site's page may make (CORS). */
+/**
+ * Recognizes the requests that carry a user token, and decides which of them another site's page
+ * may make (CORS).
+ */
 import type { IncomingMessage } from 'node:http';
 import { fleetOfUserToken } from '../../../features/fleet/index.ts';
 import { matchesPath, type Route } from '../route.ts';
 
-const ALLOWED_HEADERS = 'Authorization, Content-Type, Idempotency-Key, Last-Event-ID, traceparent, tracestate';
+const ALLOWED_HEADERS =
+  'Authorization, Content-Type, Idempotency-Key, Last-Event-ID, traceparent, tracestate';
 
-/** The request's user token, valid or not. It may be in the query, because `EventSource` cannot set a header. */
-export function userTokenOf({ headers: { authorization }, url = '' }: IncomingMessage): string | null {
+/**
+ * The request's user token, valid or not. It may be in the query, because `EventSource` cannot set
+ * a header.
+ */
+export function userTokenOf({
+  headers: { authorization },
+  url = '',
+}: IncomingMessage): string | null {
   const token =
     authorization === undefined
       ? new URLSearchParams(/\?(.*)/s.exec(url)?.[1]).get('access_token')
@@ -15,8 +25,9 @@ export function userTokenOf({ headers: { authorization }, url = '' }: IncomingMe
 }
 
 /**
- * The CORS headers for a request from another origin, or null to refuse it. It must come from one of `origins` and go to one of
- * `routes`. Unless it is a preflight, it must have a user token, so no page can use an operator's token or session.
+ * The CORS headers for a request from another origin, or null to refuse it. It must come from one
+ * of `origins` and go to one of `routes`. Unless it is a preflight, it must have a user token, so
+ * no page can use an operator's token or session.
  */
 export function corsHeaders(
   request: IncomingMessage,
@@ -27,7 +38,12 @@ export function corsHeaders(
   const isPreflight = request.method === 'OPTIONS';
   const method = isPreflight ? asked : request.method;
   const path = (request.url ?? '').split('?')[0]!;
-  if (!origins.includes(origin) || !routes.some((route) => route.method === method && matchesPath(route, path))) return null;
+  if (
+    !origins.includes(origin) ||
+    !routes.some((route) => route.method === method && matchesPath(route, path))
+  ) {
+    return null;
+  }
   const common = { 'Access-Control-Allow-Origin': origin, Vary: 'Origin' };
   if (isPreflight) {
     return {
@@ -37,5 +53,7 @@ export function corsHeaders(
       'Access-Control-Max-Age': '600',
     };
   }
-  return userTokenOf(request) === null ? null : { ...common, 'Access-Control-Expose-Headers': 'Location, Retry-After' };
+  return userTokenOf(request) === null
+    ? null
+    : { ...common, 'Access-Control-Expose-Headers': 'Location, Retry-After' };
 }

@@ -2,9 +2,12 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { readDiff, type Row } from './diff.ts';
 
-const head = (path: string): string => `diff --git a/${path} b/${path}\nindex 1..2 100644\n--- a/${path}\n+++ b/${path}\n`;
-const text = (side: Row['before']): string | null => (side === null ? null : side.parts.map((part) => part.text).join(''));
-const shown = (rows: readonly Row[]): unknown[] => rows.map(({ before, after }) => [text(before), text(after)]);
+const head = (path: string): string =>
+  `diff --git a/${path} b/${path}\nindex 1..2 100644\n--- a/${path}\n+++ b/${path}\n`;
+const text = (side: Row['before']): string | null =>
+  side === null ? null : side.parts.map((part) => part.text).join('');
+const shown = (rows: readonly Row[]): unknown[] =>
+  rows.map(({ before, after }) => [text(before), text(after)]);
 
 describe('a side-by-side diff', () => {
   test('pairs a changed line with its old version, below lines inserted before it', () => {
@@ -21,7 +24,9 @@ describe('a side-by-side diff', () => {
       [null, ' */'],
       ['function end (data) {', "function end (data = '') {"],
     ]);
-    expect(rows[4]!.after!.parts.filter((part) => part.differs).map((part) => part.text)).toEqual([" = ''"]);
+    expect(rows[4]!.after!.parts.filter((part) => part.differs).map((part) => part.text)).toEqual([
+      " = ''",
+    ]);
     expect(rows[4]!.before!.number).toBe(2);
     expect(rows[4]!.after!.number).toBe(5);
   });
@@ -35,7 +40,9 @@ describe('a side-by-side diff', () => {
         'diff --git a/b.png b/b.png\nindex 1..2\nBinary files a/b.png and b/b.png differ\n',
       ].join('\n'),
     );
-    expect(files.map(({ path, from, status, added, removed }) => [path, from, status, added, removed])).toEqual([
+    expect(
+      files.map(({ path, from, status, added, removed }) => [path, from, status, added, removed]),
+    ).toEqual([
       ['n', null, 'added', 1, 0],
       ['g', null, 'deleted', 0, 1],
       ['new', 'old', 'moved', 0, 0],
@@ -44,7 +51,9 @@ describe('a side-by-side diff', () => {
   });
 
   test('a line of a file that looks like a header stays a line', () => {
-    const [file, ...more] = readDiff(`${head('a')}@@ -0,0 +1,2 @@\n+diff --git a/x b/x\n+@@ -1 +1 @@\n`);
+    const [file, ...more] = readDiff(
+      `${head('a')}@@ -0,0 +1,2 @@\n+diff --git a/x b/x\n+@@ -1 +1 @@\n`,
+    );
     expect(more).toEqual([]);
     expect(shown(file!.hunks[0]!.rows)).toEqual([
       [null, 'diff --git a/x b/x'],
@@ -55,14 +64,27 @@ describe('a side-by-side diff', () => {
   test('every line of any change is there once, in order, on its side', () => {
     const line = fc.constantFrom('a b c d', 'a b c e', 'x', '', 'a b c d e f');
     fc.assert(
-      fc.property(fc.array(line, { maxLength: 8 }), fc.array(line, { maxLength: 8 }), (removed, added) => {
-        fc.pre(removed.length + added.length > 0);
-        const body = [...removed.map((each) => `-${each}`), ...added.map((each) => `+${each}`)].join('\n');
-        const rows = readDiff(`${head('a')}@@ -1,${removed.length} +1,${added.length} @@\n${body}\n`)[0]!.hunks[0]!.rows;
-        expect(rows.flatMap(({ before }) => (before === null ? [] : [text(before)]))).toEqual(removed);
-        expect(rows.flatMap(({ after }) => (after === null ? [] : [text(after)]))).toEqual(added);
-        expect(rows.flatMap(({ before }) => before?.number ?? [])).toEqual(removed.map((_, i) => i + 1));
-      }),
+      fc.property(
+        fc.array(line, { maxLength: 8 }),
+        fc.array(line, { maxLength: 8 }),
+        (removed, added) => {
+          fc.pre(removed.length + added.length > 0);
+          const body = [
+            ...removed.map((each) => `-${each}`),
+            ...added.map((each) => `+${each}`),
+          ].join('\n');
+          const rows = readDiff(
+            `${head('a')}@@ -1,${removed.length} +1,${added.length} @@\n${body}\n`,
+          )[0]!.hunks[0]!.rows;
+          expect(rows.flatMap(({ before }) => (before === null ? [] : [text(before)]))).toEqual(
+            removed,
+          );
+          expect(rows.flatMap(({ after }) => (after === null ? [] : [text(after)]))).toEqual(added);
+          expect(rows.flatMap(({ before }) => before?.number ?? [])).toEqual(
+            removed.map((_, i) => i + 1),
+          );
+        },
+      ),
     );
   });
 
@@ -75,7 +97,9 @@ describe('a side-by-side diff', () => {
   });
 
   test('marks a file with a malformed hunk as unreadable and still reads the next', () => {
-    const files = readDiff(`${head('a')}@@ -1,999999999 +1,5 @@\n-x\n${head('b')}@@ -1 +1 @@\n-x\n+y\n`);
+    const files = readDiff(
+      `${head('a')}@@ -1,999999999 +1,5 @@\n-x\n${head('b')}@@ -1 +1 @@\n-x\n+y\n`,
+    );
     expect(files.map(({ status }) => status)).toEqual(['unreadable', 'modified']);
   });
 
@@ -86,6 +110,11 @@ describe('a side-by-side diff', () => {
 
   test('returns no files and no error for text that is not a diff', () => {
     expect(readDiff('')).toEqual([]);
-    fc.assert(fc.property(fc.string({ maxLength: 200 }), (noise) => void readDiff(`${head('a')}@@ -1,9 +1,9 @@\n${noise}`)));
+    fc.assert(
+      fc.property(
+        fc.string({ maxLength: 200 }),
+        (noise) => void readDiff(`${head('a')}@@ -1,9 +1,9 @@\n${noise}`),
+      ),
+    );
   });
 });

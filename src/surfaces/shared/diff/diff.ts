@@ -1,6 +1,7 @@
 /**
- * Turns a git diff into side-by-side rows: each removed line beside the line that replaced it, with the differing words marked.
- * Never throws: a file whose hunks are malformed has the status `unreadable`. Pure.
+ * Turns a git diff into side-by-side rows: each removed line beside the line that replaced it, with
+ * the differing words marked. Never throws: a file whose hunks are malformed has the status
+ * `unreadable`. Pure.
  */
 import type { StructuredPatch, StructuredPatchHunk } from 'diff';
 import { parsePatch } from 'diff/lib/patch/parse.js';
@@ -22,8 +23,8 @@ export interface FileDiff {
 const FILE_HEADER = '\ndiff --git ';
 
 export function readDiff(text: string, marks: readonly DiffMark[] = []): FileDiff[] {
-  // Split at the file headers. Every content line starts with a space, `+` or `-`, so none can be mistaken for a header. Parsing
-  // each file separately confines an error to that file.
+  // Split at the file headers. Every content line starts with a space, `+` or `-`, so none can be
+  // mistaken for a header. Parsing each file separately confines an error to that file.
   return `\n${text}`
     .split(FILE_HEADER)
     .slice(1)
@@ -33,18 +34,27 @@ export function readDiff(text: string, marks: readonly DiffMark[] = []): FileDif
 function readFile(section: string, marks: readonly DiffMark[]): FileDiff {
   const lines = section.split('\n');
   const patch = tryParsePatch(`${FILE_HEADER.trimStart()}${section}\n`);
-  if (patch === undefined) return { path: lines[0]!, from: null, status: 'unreadable', hunks: [], added: 0, removed: 0 };
-  // Git prints the name of the enclosing function after a hunk's line numbers. The parser drops it, so extract it here.
-  const heads = lines.filter((line) => line.startsWith('@@ ')).map((line) => line.slice(line.indexOf('@@', 2) + 2).trim());
+  if (patch === undefined) {
+    return { path: lines[0]!, from: null, status: 'unreadable', hunks: [], added: 0, removed: 0 };
+  }
+  // Git prints the name of the enclosing function after a hunk's line numbers. The parser drops it,
+  // so extract it here.
+  const heads = lines
+    .filter((line) => line.startsWith('@@ '))
+    .map((line) => line.slice(line.indexOf('@@', 2) + 2).trim());
   const before = (patch.oldFileName ?? '').replace(/^a\//, '');
-  const count = (mark: string): number => patch.hunks.flatMap((hunk) => hunk.lines).filter((line) => line[0] === mark).length;
+  const count = (mark: string): number =>
+    patch.hunks.flatMap((hunk) => hunk.lines).filter((line) => line[0] === mark).length;
   const path = patch.isDelete === true ? before : (patch.newFileName ?? '').replace(/^b\//, '');
   const fileMarks = marks.filter((mark) => mark.path === path);
   return {
     path,
     from: patch.isRename === true ? before : null,
     status: fileStatus(patch),
-    hunks: patch.hunks.map((hunk, index) => ({ head: heads[index] ?? '', rows: hunkRows(hunk, fileMarks) })),
+    hunks: patch.hunks.map((hunk, index) => ({
+      head: heads[index] ?? '',
+      rows: hunkRows(hunk, fileMarks),
+    })),
     added: count('+'),
     removed: count('-'),
   };
@@ -58,14 +68,22 @@ function tryParsePatch(section: string): StructuredPatch | undefined {
   }
 }
 
-function fileStatus({ isBinary, isRename, isCreate, isDelete }: StructuredPatch): FileDiff['status'] {
+function fileStatus({
+  isBinary,
+  isRename,
+  isCreate,
+  isDelete,
+}: StructuredPatch): FileDiff['status'] {
   if (isBinary === true) return 'binary';
   if (isRename === true) return 'moved';
   if (isCreate === true) return 'added';
   return isDelete === true ? 'deleted' : 'modified';
 }
 
-/** Converts a hunk to rows. Each block of removed lines is paired with the added lines that follow it. `marks` are those of its file. */
+/**
+ * Converts a hunk to rows. Each block of removed lines is paired with the added lines that follow
+ * it. `marks` are those of its file.
+ */
 export function hunkRows(
   { oldStart, newStart, lines }: Pick<StructuredPatchHunk, 'oldStart' | 'newStart' | 'lines'>,
   marks: readonly DiffMark[] = [],
@@ -77,7 +95,8 @@ export function hunkRows(
   let added: Line[] = [];
   const flush = (): void => {
     // The hunk of a deleted file starts at line 0.
-    const removalMark = added.length === 0 ? lineMark(marks, Math.max(1, newAt), 'removed') : undefined;
+    const removalMark =
+      added.length === 0 ? lineMark(marks, Math.max(1, newAt), 'removed') : undefined;
     for (const row of pairLines(removed, added)) {
       const mark = row.after === null ? removalMark : lineMark(marks, row.after.number, 'added');
       rows.push(mark === undefined ? row : { ...row, mark });
@@ -94,7 +113,11 @@ export function hunkRows(
       removed.push({ number: oldAt++, text });
     } else if (line[0] !== '\\') {
       flush();
-      rows.push({ before: unmarked({ number: oldAt++, text }), after: unmarked({ number: newAt++, text }), same: true });
+      rows.push({
+        before: unmarked({ number: oldAt++, text }),
+        after: unmarked({ number: newAt++, text }),
+        same: true,
+      });
     }
   }
   flush();

@@ -1,7 +1,9 @@
 /**
- * Judges the shop's history. It imports nothing, and knows only what Skein promises. Every entry has a `kind` and a time `at`:
+ * Judges the shop's history. It imports nothing, and knows only what Skein promises. Every entry
+ * has a `kind` and a time `at`:
  *
- * - the client: `sent`, `acknowledged` or `rejected` (the attempt began at `requestedAt`), `erased`, `read`, `audit` (the fleet's state)
+ * - the client: `sent`, `acknowledged` or `rejected` (the attempt began at `requestedAt`),
+ *   `erased`, `read`, `audit` (the fleet's state)
  * - the payment provider: `charged`, `deduplicated` (the key was that of the charge `first`)
  * - the test: `lost` (the primary is gone, with the commits since `since`)
  */
@@ -13,7 +15,9 @@ const FEES = { instalment: 2, postage: 1 };
 /** The violations that no later entry can undo, each as `rule: detail`. */
 export function checkSafety(entries) {
   const of = select(entries);
-  return [duplicates, droppedPayments, users, refusals, deadLetters].flatMap((rule) => [...rule(of)]);
+  return [duplicates, droppedPayments, users, refusals, deadLetters].flatMap((rule) => [
+    ...rule(of),
+  ]);
 }
 
 /** What has yet to happen, as of the last audit. */
@@ -27,7 +31,9 @@ function select(entries) {
 }
 
 function* purchases(of) {
-  const [sent, acknowledged, charged] = ['sent', 'acknowledged', 'charged'].map((kind) => Map.groupBy(of(kind), ({ id }) => id));
+  const [sent, acknowledged, charged] = ['sent', 'acknowledged', 'charged'].map((kind) =>
+    Map.groupBy(of(kind), ({ id }) => id),
+  );
   const shipped = Map.groupBy(of('audit').at(-1)?.shipped ?? [], (id) => id);
   for (const [id, sends] of sent) {
     const [{ via, payer, at }] = sends;
@@ -50,7 +56,9 @@ function* unfinished(of) {
     if (acknowledgements.length < sends) yield `unanswered: ${name}`;
     if (shipments > 0) {
       for (const [fee, count] of Object.entries(FEES)) {
-        if (chargesOf(fee).length < count) yield `unpaid: ${name} has ${chargesOf(fee).length} of ${count} ${fee} charges`;
+        if (chargesOf(fee).length < count) {
+          yield `unpaid: ${name} has ${chargesOf(fee).length} of ${count} ${fee} charges`;
+        }
       }
     } else if (via === 'topic') {
       yield `skipped: ${name} is in the topic and not shipped`;
@@ -67,7 +75,8 @@ function* duplicates(of) {
     if (shipments > 1) yield `twice: ${name} is counted ${shipments} times in the state`;
     for (const [fee, count] of Object.entries(FEES)) {
       const charges = chargesOf(fee);
-      // Without stable keys, a message that is lost and created again has new keys. The postage is paid by an emitted message.
+      // Without stable keys, a message that is lost and created again has new keys. The postage is
+      // paid by an emitted message.
       const storedBy = (fee === 'postage' ? charges : acknowledgements)[0]?.at ?? Infinity;
       const mayBeRecreated = via === 'send' && overlapsLag(of, sentAt, storedBy);
       if (charges.length > (mayBeRecreated ? 2 * count : count)) {
@@ -88,17 +97,25 @@ function* droppedPayments(of) {
 function* users(of) {
   for (const { user, through, hasSecret, at } of of('read')) {
     const isErased = of('erased').some((erasure) => erasure.user === user && erasure.at < at);
-    if (isErased && hasSecret) yield `returned: the ${through} of the erased user ${user} has their data`;
-    if (!isErased && !hasSecret) yield `forgotten: the ${through} of ${user}, who was not erased, lacks their data`;
+    if (isErased && hasSecret) {
+      yield `returned: the ${through} of the erased user ${user} has their data`;
+    }
+    if (!isErased && !hasSecret) {
+      yield `forgotten: the ${through} of ${user}, who was not erased, lacks their data`;
+    }
   }
 }
 
 function refusals(of) {
   // A call finds no result if its message was accepted during the lag.
-  const wasLost = ({ code, requestedAt, at }) => code === 'not-found' && overlapsLag(of, requestedAt, at);
+  const wasLost = ({ code, requestedAt, at }) =>
+    code === 'not-found' && overlapsLag(of, requestedAt, at);
   const final = of('rejected').filter((error) => !error.retryable && !wasLost(error));
   return new Set(
-    final.map(({ what, code, message }) => `refused: ${what} failed with ${code}, which is not retryable: ${message}`),
+    final.map(
+      ({ what, code, message }) =>
+        `refused: ${what} failed with ${code}, which is not retryable: ${message}`,
+    ),
   );
 }
 

@@ -1,4 +1,7 @@
-/** The shop's client, its producer and the outside services, as a process that takes orders from the test and writes the history. */
+/**
+ * The shop's client, its producer and the outside services, as a process that takes orders from the
+ * test and writes the history.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { jetstreamManager } from '@nats-io/jetstream';
 import { connect } from '@nats-io/transport-node';
@@ -14,7 +17,10 @@ const broker = await jetstreamManager(await connect({ servers: nats }), { timeou
 await broker.streams.add({ name: SUBJECT, subjects: [SUBJECT] });
 const client = await connectFleet({ store, nats, home: process.cwd(), timeoutMs: 600_000 });
 
-/** Repeats a request until it succeeds. The checker judges its errors, of which those in `codes` count as retryable. */
+/**
+ * Repeats a request until it succeeds. The checker judges its errors, of which those in `codes`
+ * count as retryable.
+ */
 async function retry(what, request, codes = []) {
   for (; ; await sleep(250)) {
     const requestedAt = now();
@@ -22,7 +28,13 @@ async function retry(what, request, codes = []) {
       return await request(requestedAt);
     } catch (error) {
       const { code, message, retryable } = error;
-      history.add('rejected', { what, requestedAt, code, message, retryable: retryable || codes.includes(code) });
+      history.add('rejected', {
+        what,
+        requestedAt,
+        code,
+        message,
+        retryable: retryable || codes.includes(code),
+      });
     }
   }
 }
@@ -47,14 +59,20 @@ const secretOf = (user) => `the secret of ${user}`;
 async function read(user, through, request) {
   // An erasure that is applied again may cancel the user's new messages.
   const answer = await retry(`${through} of ${user}`, request, ['cancelled']);
-  history.add('read', { user, through, hasSecret: JSON.stringify(answer).includes(secretOf(user)) });
+  history.add('read', {
+    user,
+    through,
+    hasSecret: JSON.stringify(answer).includes(secretOf(user)),
+  });
 }
 
 const forEach = (act) => (items) => Promise.all(items.map((item) => act(item)));
 
 const orders = {
   buy: (purchases) => void forEach(buy)(purchases),
-  register: forEach((user) => retry(`registration of ${user}`, () => client.call(Profile, { user, secret: secretOf(user) }))),
+  register: forEach((user) =>
+    retry(`registration of ${user}`, () => client.call(Profile, { user, secret: secretOf(user) })),
+  ),
   readStates: forEach((user) => read(user, 'state', () => client.call(Profile, { user }))),
   readExports: forEach((user) => read(user, 'export', () => client.exportUser(user))),
   async erase(user) {
@@ -63,12 +81,15 @@ const orders = {
   },
   async audit(depots) {
     const { open, agents } = await retry('status', () => client.status());
-    const lists = await Promise.all(depots.map((depot) => retry(`list of ${depot}`, () => client.call(ListShipped, { depot }))));
+    const lists = await Promise.all(
+      depots.map((depot) => retry(`list of ${depot}`, () => client.call(ListShipped, { depot }))),
+    );
     const deadLetters = agents.reduce((sum, agent) => sum + agent.given_up, 0);
     history.add('audit', { open, deadLetters, shipped: lists.flat() });
   },
 };
 
-const obey = async ({ number, order, argument }) => process.send({ number, value: await orders[order](argument) });
+const obey = async ({ number, order, argument }) =>
+  process.send({ number, value: await orders[order](argument) });
 process.on('message', (message) => void obey(message));
 process.send({ number: 0 });

@@ -1,4 +1,7 @@
-/** One failover, with purchases before, during and after it. A round ends when its work has finished, so the next cannot lose it. */
+/**
+ * One failover, with purchases before, during and after it. A round ends when its work has
+ * finished, so the next cannot lose it.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { now } from '../history.ts';
 import { deal } from '../workload.ts';
@@ -6,13 +9,17 @@ import { LEASE_MS } from '../world.ts';
 import { checkProgress } from './checker.ts';
 
 const PAYERS = ['a step', 'the AI SDK', 'the OpenAI Agents SDK'];
-const KINDS = ['topic', 'send', 'stable send', 'stable call'].flatMap((via) => PAYERS.map((payer) => ({ via, payer })));
+const KINDS = ['topic', 'send', 'stable send', 'stable call'].flatMap((via) =>
+  PAYERS.map((payer) => ({ via, payer })),
+);
 const CUSTOMERS = Array.from({ length: 12 }, (_, index) => `customer${index}`);
 const DEPOTS = Array.from({ length: 8 }, (_, index) => `depot${index}`);
 const PACE_MS = 250;
 const QUIET_MS = 500;
 
-/** Each strikes just before the primary is lost, and returns the repair that follows the promotion. */
+/**
+ * Each strikes just before the primary is lost, and returns the repair that follows the promotion.
+ */
 const NODE_FAULTS = {
   none: () => () => {},
   async kill(world, node) {
@@ -46,7 +53,9 @@ export class Round {
     // These are in the middle of their handlers when the lag begins.
     const early = this.#draw('before', KINDS.length / 2);
     await world.order('buy', early);
-    await world.until('purchases are being paid', () => early.some((purchase) => this.#hasPaid(purchase, 'instalment')));
+    await world.until('purchases are being paid', () =>
+      early.some((purchase) => this.#hasPaid(purchase, 'instalment')),
+    );
 
     const since = now();
     if (standby === 'lagging') await world.databases.lagStandby();
@@ -71,7 +80,8 @@ export class Round {
     const { databases, history } = world;
     const { standby, node, load, isSilent } = this.#plan;
     const position = await databases.query('SELECT pg_current_wal_flush_lsn()');
-    // A partition that writes nothing must notice the loss too, so the load has a gap in some rounds.
+    // A partition that writes nothing must notice the loss too, so the load has a gap in some
+    // rounds.
     if (load === 'steady') await world.order('buy', this.#draw('inflight', KINDS.length / 2));
     else await sleep(QUIET_MS);
 
@@ -83,7 +93,9 @@ export class Round {
 
     const promote = async () => {
       await databases.promoteStandby();
-      const lostBytes = Number(await databases.query(`SELECT greatest(0, '${position}' - pg_last_wal_replay_lsn())`));
+      const lostBytes = Number(
+        await databases.query(`SELECT greatest(0, '${position}' - pg_last_wal_replay_lsn())`),
+      );
       history.add('promoted', { lostBytes, time: new Date() });
       if (standby === 'lagging' && lostBytes === 0) throw new Error('the standby did not lag');
       await repair();
@@ -100,10 +112,15 @@ export class Round {
   }
 
   #readUsers() {
-    return Promise.all(['readStates', 'readExports'].map((order) => this.#world.order(order, this.users)));
+    return Promise.all(
+      ['readStates', 'readExports'].map((order) => this.#world.order(order, this.users)),
+    );
   }
 
-  /** An audit writes to the partitions, which could hide a fault. So it waits until nothing else happens. */
+  /**
+   * An audit writes to the partitions, which could hide a fault. So it waits until nothing else
+   * happens.
+   */
   #settle() {
     const world = this.#world;
     return world.until('all work has finished', async () => {
@@ -128,7 +145,10 @@ export class Round {
   }
 
   #hasPaid({ id }, fee) {
-    return this.#world.history.read().findLast((entry) => entry.id === id && entry.fee === fee) !== undefined;
+    return (
+      this.#world.history.read().findLast((entry) => entry.id === id && entry.fee === fee) !==
+      undefined
+    );
   }
 
   #pick(items) {

@@ -1,4 +1,7 @@
-/** The services outside Skein: a payment provider that honours idempotency keys, and a scripted OpenAI-compatible model. */
+/**
+ * The services outside Skein: a payment provider that honours idempotency keys, and a scripted
+ * OpenAI-compatible model.
+ */
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -23,11 +26,16 @@ export async function startServices(history) {
   }
 
   // A node may die in the middle of a request.
-  const server = createServer((request, response) => void reply(request, response).catch(() => response.destroy()));
+  const server = createServer(
+    (request, response) => void reply(request, response).catch(() => response.destroy()),
+  );
   await once(server.listen(PORT, process.env.CHAOS_HUB), 'listening');
 }
 
-/** Pays the purchase that the prompt names with two equal calls. As with a real provider, their ids are new each time. */
+/**
+ * Pays the purchase that the prompt names with two equal calls. As with a real provider, their ids
+ * are new each time.
+ */
 function complete({ model, messages }) {
   const { role, content } = messages.at(-1);
   const call = () => ({
@@ -38,7 +46,10 @@ function complete({ model, messages }) {
   const choice =
     role === 'tool'
       ? { message: { role: 'assistant', content: 'Paid.' }, finish_reason: 'stop' }
-      : { message: { role: 'assistant', content: null, tool_calls: [call(), call()] }, finish_reason: 'tool_calls' };
+      : {
+          message: { role: 'assistant', content: null, tool_calls: [call(), call()] },
+          finish_reason: 'tool_calls',
+        };
   const usage = { prompt_tokens: 10, completion_tokens: 5, total_tokens: 15 };
   return { id: randomUUID(), created: 1, model, choices: [{ index: 0, ...choice }], usage };
 }

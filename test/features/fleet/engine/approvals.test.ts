@@ -4,7 +4,10 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { flow } from '../../../../src/core/contracts/index.ts';
 import { signDecision } from '../../../../src/features/fleet/engine/approvals/approval-signature.ts';
-import { decideApproval, readApprovals } from '../../../../src/features/fleet/engine/approvals/approval-store.ts';
+import {
+  decideApproval,
+  readApprovals,
+} from '../../../../src/features/fleet/engine/approvals/approval-store.ts';
 import { agent } from '../../../../src/features/fleet/engine/index.ts';
 import { openMemory } from '../../../../src/features/memory/open.ts';
 import { changeStored } from '../../../../src/platform/host-commands.ts';
@@ -31,8 +34,10 @@ function shop() {
     { inputs: [Refund], concurrency: 1, maxAttempts: 1 },
     ({ amount }, { attempt }) => void paid.push([amount, attempt]),
   );
-  const start = (more = {}) => open({ agents: [pay], policy: POLICY, onApproval: (one) => asked.push(one), ...more }, home);
-  const request = (n = 0) => eventually(() => asked[n] ?? Promise.reject(new Error('nothing waits')));
+  const start = (more = {}) =>
+    open({ agents: [pay], policy: POLICY, onApproval: (one) => asked.push(one), ...more }, home);
+  const request = (n = 0) =>
+    eventually(() => asked[n] ?? Promise.reject(new Error('nothing waits')));
   return { root, home, paid, asked, pay, start, request };
 }
 
@@ -52,11 +57,18 @@ describe('a message that needs approval', { timeout: 60_000 }, () => {
     }
     const { id, ...waiting } = await request();
     await eventually(() => expect(paid).toEqual([[50, 1]]));
-    expect(waiting).toMatchObject({ fleet: 'shop', agents: ['pay'], reason: 'above 50', data: { order: 'a', amount: 50.01 } });
+    expect(waiting).toMatchObject({
+      fleet: 'shop',
+      agents: ['pay'],
+      reason: 'above 50',
+      data: { order: 'a', amount: 50.01 },
+    });
     expect(await app.approvals()).toMatchObject([{ id }]);
     expect((await app.status()).agents).toMatchObject([{ awaitingApproval: 1, failed: 0 }]);
     const decided = await decideApproval(home, id, 'approve', { comment: 'fine' });
-    expect(decided).toMatchObject({ value: { applied: 'now', by: expect.stringMatching(/\(operator:local\/\w{8}\)$/) } });
+    expect(decided).toMatchObject({
+      value: { applied: 'now', by: expect.stringMatching(/\(operator:local\/\w{8}\)$/) },
+    });
     await app.settled();
     expect(paid).toEqual([
       [50, 1],
@@ -64,7 +76,9 @@ describe('a message that needs approval', { timeout: 60_000 }, () => {
       [1, 1],
     ]);
     expect(readApprovals(home).flows[0].records).toEqual([]);
-    expect(ledgerOf(home).filter((body) => body.includes(decided.value.by) && body.includes('fine'))).toHaveLength(1);
+    expect(
+      ledgerOf(home).filter((body) => body.includes(decided.value.by) && body.includes('fine')),
+    ).toHaveLength(1);
   });
 
   it.each(['running', 'stopped'])(
@@ -75,7 +89,9 @@ describe('a message that needs approval', { timeout: 60_000 }, () => {
       await app.send(Refund, { order: 'a', amount: 60 });
       const { id } = await request();
       if (state === 'stopped') await app.close();
-      expect(await decideApproval(home, id, 'reject', { comment: 'a duplicate' })).toMatchObject({ ok: true });
+      expect(await decideApproval(home, id, 'reject', { comment: 'a duplicate' })).toMatchObject({
+        ok: true,
+      });
       if (state === 'stopped') app = await start();
       await app.settled();
       const letters = await app.deadLetters();
@@ -126,18 +142,29 @@ describe('a message that needs approval', { timeout: 60_000 }, () => {
     await app.send(Refund, { order: 'a', amount: 60 });
     const { id, messageId, hash } = await request();
     const { path } = reviewer(root, 'stranger');
-    expect(await decideApproval(home, id, 'approve', { key: path })).toMatchObject({ problem: { kind: 'policy' } });
+    expect(await decideApproval(home, id, 'approve', { key: path })).toMatchObject({
+      problem: { kind: 'policy' },
+    });
     const terms = { message: messageId, hash, decision: 'reject', comment: '', at: 1 } as const;
     const own = openOperator(join(home, 'operator.seed'));
     const foreign = signDecision({ ...terms, decision: 'approve' }, openOperator(path), 'operator');
-    await expect(app.host.say(flow.ApproveIntent, foreign)).rejects.toThrow('does not belong to an operator');
+    await expect(app.host.say(flow.ApproveIntent, foreign)).rejects.toThrow(
+      'does not belong to an operator',
+    );
     const altered = { ...signDecision(terms, own, 'operator'), decision: 'approve' } as const;
     await expect(app.host.say(flow.ApproveIntent, altered)).rejects.toThrow('signature is invalid');
     await app.close();
     const [{ store, records }] = readApprovals(home).flows;
-    const decision = signDecision({ ...terms, decision: 'approve', hash: 'f'.repeat(64) }, own, 'operator');
+    const decision = signDecision(
+      { ...terms, decision: 'approve', hash: 'f'.repeat(64) },
+      own,
+      'operator',
+    );
     await changeStored(store, (all) => {
-      const write = { ...all.find(({ table }) => table === 'approval'), value: JSON.stringify({ ...records[0], decision }) };
+      const write = {
+        ...all.find(({ table }) => table === 'approval'),
+        value: JSON.stringify({ ...records[0], decision }),
+      };
       return { write, body: {}, causation: null };
     });
     const again = await start();
@@ -155,10 +182,16 @@ describe('a message that needs approval', { timeout: 60_000 }, () => {
         ctx.emit(Payout, { order: text, amount: Number(text) }),
       );
       const policy = `@approval("why") ${above('50.00', Payout.type).replace('principal', 'principal == Agent::"agent:shop/triage"')}`;
-      const app = await start({ agents: [triage], policy, rules: [{ kind: 'message', name: Payout.type }] });
+      const app = await start({
+        agents: [triage],
+        policy,
+        rules: [{ kind: 'message', name: Payout.type }],
+      });
       for (const text of ['60', '5']) await app.send(Job, { text });
       const { id, agents } = await request();
-      await eventually(async () => expect(await app.outputs()).toMatchObject([{ message: { data: { amount: 5 } } }]));
+      await eventually(async () =>
+        expect(await app.outputs()).toMatchObject([{ message: { data: { amount: 5 } } }]),
+      );
       expect(agents).toEqual([]);
       await decideApproval(home, id, 'approve');
       expect(await outputsOf(app)).toMatchObject([{ amount: 5 }, { amount: 60 }]);
@@ -188,7 +221,9 @@ describe('a message that needs approval', { timeout: 60_000 }, () => {
     onTestFinished(() => warn.mockRestore());
     const app = await shop().start({ onApproval: () => Promise.reject(new Error('chat is down')) });
     const { id } = await app.send(Refund, { order: 'a', amount: 60 });
-    await eventually(() => expect(warn).toHaveBeenCalledWith(expect.stringContaining('chat is down')));
+    await eventually(() =>
+      expect(warn).toHaveBeenCalledWith(expect.stringContaining('chat is down')),
+    );
     await app.cancel(id);
     await app.settled();
     expect(await app.approvals()).toEqual([]);

@@ -27,7 +27,8 @@ describe('budget accounts', () => {
     const budgets = new Budgets([{ name: 'a', budget: own }, { name: 'b' }], whole);
     for (const [key, value] of records) budgets.load(key, value);
     budgets.loaded(now, out);
-    const paused = (at: number) => ['a', 'b', 'skein-memory'].filter((name) => budgets.isPaused(name, at, out));
+    const paused = (at: number) =>
+      ['a', 'b', 'skein-memory'].filter((name) => budgets.isPaused(name, at, out));
     return {
       records,
       ledger,
@@ -49,7 +50,9 @@ describe('budget accounts', () => {
   it('record in the ledger only the spend that exhausts a budget', () => {
     const { spend, ledger } = accounts({ tokens: 10, perMs: 1000 });
     for (let n = 0; n < 3; n++) spend({ tokens: 6 });
-    expect(ledger).toMatchObject([{ budget_exhausted: 'a', limit: { tokens: 10 }, used: { tokens: 12 }, resumes_at: 1000 }]);
+    expect(ledger).toMatchObject([
+      { budget_exhausted: 'a', limit: { tokens: 10 }, used: { tokens: 12 }, resumes_at: 1000 },
+    ]);
   });
 
   it("pause all non-system agents when the fleet's budget is exhausted", () => {
@@ -69,14 +72,23 @@ describe('budget accounts', () => {
     expect(second.timers.get(BUDGET_TIMER)).toBe(2000);
     expect(second.paused(1999)).toEqual(['a']);
     expect(second.paused(2000)).toEqual([]);
-    expect(second.status()).toMatchObject({ used: { tokens: 0 }, total: { tokens: 12 }, resumesAt: null });
+    expect(second.status()).toMatchObject({
+      used: { tokens: 0 },
+      total: { tokens: 12 },
+      resumesAt: null,
+    });
   });
 
-  it('start nothing with a budget of zero', () => expect(accounts({ usd: 0, perMs: 1000 }).paused(5000)).toEqual(['a']));
+  it('start nothing with a budget of zero', () =>
+    expect(accounts({ usd: 0, perMs: 1000 }).paused(5000)).toEqual(['a']));
 
   it('reject an invalid budget or amount with the cause', () => {
-    expect([{}, { usd: -1 }, { token: 1 }, { usd: 1, perMs: 0 }, 5].map(findInvalidBudget)).not.toContain(null);
-    expect([{ tokens: 0.5 }, { usd: Number.NaN }, { usd: '1' }, null].map(findInvalidSpend)).not.toContain(null);
+    expect(
+      [{}, { usd: -1 }, { token: 1 }, { usd: 1, perMs: 0 }, 5].map(findInvalidBudget),
+    ).not.toContain(null);
+    expect(
+      [{ tokens: 0.5 }, { usd: Number.NaN }, { usd: '1' }, null].map(findInvalidSpend),
+    ).not.toContain(null);
     expect(findInvalidSpend({ tokens: undefined, usd: 0.5 })).toBeNull();
   });
 });
@@ -86,16 +98,22 @@ describe('a fleet with a budget', { timeout: 60_000 }, () => {
     const home = join(temporaryDirectory('fleet'), '.skein');
     const attempts = [];
     const start = (tokens: number) => {
-      const spender = agent('spender', { inputs: [Job], budget: { tokens }, maxAttempts: 3 }, (_, ctx) => {
-        attempts.push(ctx.attempt);
-        ctx.spend({ tokens: 10 });
-        if (ctx.attempt < 3) throw new Error('the model refused');
-      });
+      const spender = agent(
+        'spender',
+        { inputs: [Job], budget: { tokens }, maxAttempts: 3 },
+        (_, ctx) => {
+          attempts.push(ctx.attempt);
+          ctx.spend({ tokens: 10 });
+          if (ctx.attempt < 3) throw new Error('the model refused');
+        },
+      );
       return open({ agents: [spender] }, home);
     };
     const first = await start(20);
     await first.send(Job, { text: '' });
-    const paused = [{ waiting: 1, failed: 2, budget: { exhausted: true, used: { tokens: 20 }, resumesAt: null } }];
+    const paused = [
+      { waiting: 1, failed: 2, budget: { exhausted: true, used: { tokens: 20 }, resumesAt: null } },
+    ];
     await eventually(async () => expect((await first.status()).agents).toMatchObject(paused));
     await first.close();
     const second = await start(20);
@@ -153,8 +171,18 @@ describe('a fleet with a budget', { timeout: 60_000 }, () => {
     });
     const writer = agent('writer', { inputs: [Job], outputs: [Note] }, async (job, ctx) => {
       const draft = await ctx.step('draft', async () => {
-        const { text, totalUsage } = await generateText({ model, prompt: job.text, abortSignal: ctx.signal });
-        ctx.spend(aiUsage(totalUsage, { inputPerMillion: 3, outputPerMillion: 15, cacheReadPerMillion: 0.3 }));
+        const { text, totalUsage } = await generateText({
+          model,
+          prompt: job.text,
+          abortSignal: ctx.signal,
+        });
+        ctx.spend(
+          aiUsage(totalUsage, {
+            inputPerMillion: 3,
+            outputPerMillion: 15,
+            cacheReadPerMillion: 0.3,
+          }),
+        );
         return text;
       });
       ctx.spend({ tokens: 1 });
@@ -169,7 +197,12 @@ describe('a fleet with a budget', { timeout: 60_000 }, () => {
 });
 
 it('aiUsage treats missing counts as zero and rejects invalid usage', () => {
-  expect(aiUsage({ inputTokens: undefined, outputTokens: 5 })).toEqual({ tokens: 5, usd: 0, inputTokens: 0, outputTokens: 5 });
+  expect(aiUsage({ inputTokens: undefined, outputTokens: 5 })).toEqual({
+    tokens: 5,
+    usd: 0,
+    inputTokens: 0,
+    outputTokens: 5,
+  });
   expect(() => aiUsage(Promise.resolve({}))).toThrow('await');
   expect(() => aiUsage({ inputTokens: 1 }, { input: 3 })).toThrow('inputPerMillion');
 });

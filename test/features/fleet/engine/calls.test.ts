@@ -1,11 +1,14 @@
-/** Calls between agents, results, cancellation, backpressure and the end of a flow, on a real host. */
+/**
+ * Calls between agents, results, cancellation, backpressure and the end of a flow, on a real host.
+ */
 import { once } from 'node:events';
 import { expect, it, vi } from 'vitest';
 import { agent, defineContract, NonRetryableError, Type } from '../../../../src/entry/index.ts';
 import { flowHome, suspended } from './fixture.ts';
 
 const data = Type.Object({ key: Type.Optional(Type.String()), n: Type.Number() });
-const contract = (name: string) => defineContract(`test.intent.${name}.v1`, data, { orderingKey: 'key', result: Type.Number() });
+const contract = (name: string) =>
+  defineContract(`test.intent.${name}.v1`, data, { orderingKey: 'key', result: Type.Number() });
 const [Outer, Inner] = [contract('outer'), contract('inner')];
 const Out = defineContract('test.event.out.v1', data);
 const range = (length: number): number[] => Array.from({ length }, (_, n) => n);
@@ -13,13 +16,17 @@ const range = (length: number): number[] => Array.from({ length }, (_, n) => n);
 it("ctx.callAll with more calls than the callee's queue holds keeps their order, its concurrency limit and one correlation id", async () => {
   let [running, most, runs] = [0, 0, 0];
   const correlations = new Set<string>();
-  const inner = agent('inner', { offers: [Inner], waitingMax: 2, concurrency: 64 }, async ({ n }, ctx) => {
-    correlations.add(ctx.message.correlation);
-    most = Math.max(most, (running += 1));
-    await ctx.step('work', () => {});
-    running -= 1;
-    return n / 2;
-  });
+  const inner = agent(
+    'inner',
+    { offers: [Inner], waitingMax: 2, concurrency: 64 },
+    async ({ n }, ctx) => {
+      correlations.add(ctx.message.correlation);
+      most = Math.max(most, (running += 1));
+      await ctx.step('work', () => {});
+      running -= 1;
+      return n / 2;
+    },
+  );
   const outer = agent('outer', { offers: [Outer], concurrency: 1 }, async ({ n }, ctx) => {
     runs += 1;
     const halves = await ctx.callAll(
@@ -29,7 +36,9 @@ it("ctx.callAll with more calls than the callee's queue holds keeps their order,
     );
     expect(halves).toEqual(range(n).map((each) => each / 2));
     expect(await ctx.callAll(Inner, [])).toEqual([]);
-    return (await Promise.all([ctx.call(Inner, { n: 2 }), ctx.call(Inner, { n: 4 })])).reduce((a, b) => a + b);
+    return (await Promise.all([ctx.call(Inner, { n: 2 }), ctx.call(Inner, { n: 4 })])).reduce(
+      (a, b) => a + b,
+    );
   });
   const flow = await flowHome().open({ agents: [outer, inner] });
   const { id } = await flow.send(Outer, { n: 300 }, 'job');
@@ -49,7 +58,9 @@ it('rejects a call whose callee fails or returns an invalid result, and cancels 
   });
   const errors: unknown[] = [];
   const outer = agent('outer', { offers: [Outer] }, async (_, ctx) => {
-    const all = await ctx.callAll(Inner, [{ n: 0 }, { n: 1 }, { n: 0 }], { concurrency: 2 }).catch((error) => error);
+    const all = await ctx
+      .callAll(Inner, [{ n: 0 }, { n: 1 }, { n: 0 }], { concurrency: 2 })
+      .catch((error) => error);
     errors.push(all, await ctx.call(Inner, { n: 2 }).catch((error) => error));
     return 0;
   });
@@ -63,24 +74,35 @@ it('rejects a call whose callee fails or returns an invalid result, and cancels 
 });
 
 it('allows recursion at concurrency 1, but rejects a call that its own ordering key would block', async () => {
-  const sum = agent('sum', { offers: [Outer], concurrency: 1, waitingMax: 1 }, async ({ key, n }, ctx) =>
-    n === 0 ? 0 : n + (await ctx.call(Outer, { n: n - 1, ...(key === undefined ? {} : { key }) })),
+  const sum = agent(
+    'sum',
+    { offers: [Outer], concurrency: 1, waitingMax: 1 },
+    async ({ key, n }, ctx) =>
+      n === 0
+        ? 0
+        : n + (await ctx.call(Outer, { n: n - 1, ...(key === undefined ? {} : { key }) })),
   );
   const flow = await flowHome().open({ agents: [sum] });
   expect(await flow.call(Outer, { n: 10 })).toBe(55);
-  await expect(flow.call(Outer, { key: 'a', n: 1 })).rejects.toThrow('would deadlock: sum handles the ordering key "a"');
+  await expect(flow.call(Outer, { key: 'a', n: 1 })).rejects.toThrow(
+    'would deadlock: sum handles the ordering key "a"',
+  );
 });
 
 it('breaks a deadlock between two messages that call into each other’s ordering key', async () => {
   const swap = agent('swap', { offers: [Outer] }, async ({ key, n }, ctx) => {
     if (n === 0) return 1;
     await ctx.waitForSignal('go');
-    return ctx.call(Outer, { key: key === 'a' ? 'b' : 'a', n: 0 }).catch(({ code }) => (code === 'deadlock' ? -1 : 0));
+    return ctx
+      .call(Outer, { key: key === 'a' ? 'b' : 'a', n: 0 })
+      .catch(({ code }) => (code === 'deadlock' ? -1 : 0));
   });
   const flow = await flowHome().open({ agents: [swap] });
   const sent = await Promise.all(['a', 'b'].map((key) => flow.send(Outer, { key, n: 1 })));
   await Promise.all(sent.map(({ id }) => flow.signal(id, 'go')));
-  expect((await Promise.all(sent.map(({ id }) => flow.result(id)))).toSorted((a, b) => a - b)).toEqual([-1, 1]);
+  expect(
+    (await Promise.all(sent.map(({ id }) => flow.result(id)))).toSorted((a, b) => a - b),
+  ).toEqual([-1, 1]);
 });
 
 it('cancels queued, running and suspended work with everything that it has called, without dead letters', async () => {
@@ -96,7 +118,9 @@ it('cancels queued, running and suspended work with everything that it has calle
     n === 0 ? (await ctx.callAll(Inner, [{ n: 0 }, { n: 1 }])).length : n,
   );
   const flow = await flowHome().open({ outputs: [Out], agents: [outer, inner] });
-  const [first, queued, last] = await Promise.all([0, 1, 2].map((n) => flow.send(Outer, { key: 'a', n })));
+  const [first, queued, last] = await Promise.all(
+    [0, 1, 2].map((n) => flow.send(Outer, { key: 'a', n })),
+  );
   const signal = await started.promise;
   await suspended(flow, 2);
   await expect(flow.result(first!.id, { timeoutMs: 1 })).rejects.toMatchObject({ code: 'timeout' });
@@ -114,11 +138,19 @@ it('cancels queued, running and suspended work with everything that it has calle
 
 it('pauses a producer while the next queue is full, and takes any number of emitted messages', async () => {
   let [read, ahead] = [0, 0];
-  const split = agent('split', { inputs: [Outer], outputs: [Inner], concurrency: 1 }, ({ n }, { emit }) => {
-    ahead = Math.max(ahead, n * 300 - read);
-    for (const each of range(300)) emit(Inner, { n: each });
-  });
-  const reader = agent('read', { inputs: [Inner], waitingMax: 50, concurrency: 32 }, () => void (read += 1));
+  const split = agent(
+    'split',
+    { inputs: [Outer], outputs: [Inner], concurrency: 1 },
+    ({ n }, { emit }) => {
+      ahead = Math.max(ahead, n * 300 - read);
+      for (const each of range(300)) emit(Inner, { n: each });
+    },
+  );
+  const reader = agent(
+    'read',
+    { inputs: [Inner], waitingMax: 50, concurrency: 32 },
+    () => void (read += 1),
+  );
   const flow = await flowHome().open({ inputs: [Outer], agents: [split, reader] });
   await Promise.all(range(3).map((n) => flow.send(Outer, { n })));
   await flow.settled();
@@ -131,7 +163,9 @@ it('spaces attempts by the rate limit, also across a restart', async () => {
   const { open } = flowHome();
   const starts: number[] = [];
   const limited = (perMs: number) =>
-    agent('limited', { offers: [Outer], rateLimit: { max: 1, perMs } }, (_, { now }) => starts.push(now));
+    agent('limited', { offers: [Outer], rateLimit: { max: 1, perMs } }, (_, { now }) =>
+      starts.push(now),
+    );
   const fast = await open({ agents: [limited(20)] });
   await Promise.all(range(4).map((n) => fast.call(Outer, { n })));
   expect(starts.slice(1).filter((at, n) => at - starts[n]! < 20)).toEqual([]);
@@ -144,12 +178,16 @@ it('spaces attempts by the rate limit, also across a restart', async () => {
 it('drains: running handlers finish, queued messages stay, and callers get a ClosedError', async () => {
   const { open } = flowHome();
   const [started, release] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
-  const worker = agent('worker', { offers: [Outer], concurrency: 1, atMostOnce: true }, async ({ n }, ctx) => {
-    started.resolve();
-    await release.promise;
-    if (n === 2) await once(ctx.signal, 'abort');
-    return ctx.step('last', () => n);
-  });
+  const worker = agent(
+    'worker',
+    { offers: [Outer], concurrency: 1, atMostOnce: true },
+    async ({ n }, ctx) => {
+      started.resolve();
+      await release.promise;
+      if (n === 2) await once(ctx.signal, 'abort');
+      return ctx.step('last', () => n);
+    },
+  );
   const first = await open({ agents: [worker] });
   const running = first.call(Outer, { n: 0 });
   const { id } = await first.send(Outer, { n: 1 });
@@ -171,12 +209,16 @@ it('drains: running handlers finish, queued messages stay, and callers get a Clo
 
 it('copies values when they are handed over, and survives an onOutput that throws', async () => {
   const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-  const echo = agent('echo', { inputs: [Outer], outputs: [Out], order: 'all', state: { n: 0 } }, ({ n }, ctx) => {
-    const row = { n: n + ctx.state.n };
-    ctx.emit(Out, row);
-    ctx.setState(row);
-    row.n = -1;
-  });
+  const echo = agent(
+    'echo',
+    { inputs: [Outer], outputs: [Out], order: 'all', state: { n: 0 } },
+    ({ n }, ctx) => {
+      const row = { n: n + ctx.state.n };
+      ctx.emit(Out, row);
+      ctx.setState(row);
+      row.n = -1;
+    },
+  );
   const flow = await flowHome().open({
     inputs: [Outer],
     outputs: [Out],
@@ -188,14 +230,24 @@ it('copies values when they are handed over, and survives an onOutput that throw
   const row = { n: 0 };
   await Promise.all([0.5, 1.25, 2].map((n) => flow.send(Outer, Object.assign(row, { n }))));
   await flow.settled();
-  expect((await flow.outputs()).map(({ message }) => message.data)).toEqual([{ n: 0.5 }, { n: 1.75 }, { n: 3.75 }]);
-  expect(warned.mock.calls.filter(([text]) => /^onOutput of fleet test failed .*: broken$/.test(text))).toHaveLength(1);
+  expect((await flow.outputs()).map(({ message }) => message.data)).toEqual([
+    { n: 0.5 },
+    { n: 1.75 },
+    { n: 3.75 },
+  ]);
+  expect(
+    warned.mock.calls.filter(([text]) => /^onOutput of fleet test failed .*: broken$/.test(text)),
+  ).toHaveLength(1);
   warned.mockRestore();
 });
 
 it('keeps the newest outputs and expires results', async () => {
   const { open } = flowHome();
-  const echo = agent('echo', { offers: [Outer], outputs: [Out] }, ({ n }, { emit }) => (emit(Out, { n }), n));
+  const echo = agent(
+    'echo',
+    { offers: [Outer], outputs: [Out] },
+    ({ n }, { emit }) => (emit(Out, { n }), n),
+  );
   const first = await open({ outputs: [Out], agents: [echo], keepOutputs: 4 });
   const sent = await Promise.all(range(6).map((n) => first.send(Outer, { key: 'a', n })));
   await first.settled();
@@ -210,10 +262,14 @@ it('keeps the newest outputs and expires results', async () => {
 it('stores a growing state as diffs, and reads it back exactly', async () => {
   const lines = range(150).map((n) => `${'😀'.repeat(n % 7)}${n}`.repeat(9));
   const wrong: number[] = [];
-  const talk = agent('talk', { inputs: [Outer], state: { lines: [] as string[], count: 0 } }, ({ n }, { state, setState }) => {
-    if (state.lines.join() !== lines.slice(0, n).join()) wrong.push(n);
-    setState(n === lines.length ? null : { count: n, lines: [...state.lines, lines[n]!] });
-  });
+  const talk = agent(
+    'talk',
+    { inputs: [Outer], state: { lines: [] as string[], count: 0 } },
+    ({ n }, { state, setState }) => {
+      if (state.lines.join() !== lines.slice(0, n).join()) wrong.push(n);
+      setState(n === lines.length ? null : { count: n, lines: [...state.lines, lines[n]!] });
+    },
+  );
   const flow = await flowHome().open({ inputs: [Outer], agents: [talk] });
   const parts = () => flow.host.read('flow', { table: 'state', prefix: '', limit: 100 });
   await Promise.all(lines.map((_, n) => flow.send(Outer, { key: 'a', n })));

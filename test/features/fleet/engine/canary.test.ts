@@ -1,9 +1,15 @@
 /**
- * A flow on a simulated host that dies between any two steps, and an agent of it with a next edition. A good one takes over, one that fails
- * is rolled back and never called again, and whoever waits for the agent sees nothing of either. SKEIN_SEEDS raises the number of seeds.
+ * A flow on a simulated host that dies between any two steps, and an agent of it with a next
+ * edition. A good one takes over, one that fails is rolled back and never called again, and whoever
+ * waits for the agent sees nothing of either. SKEIN_SEEDS raises the number of seeds.
  */
 import { expect, it } from 'vitest';
-import type { AgentPayload, FlowAgent, Release, Completed } from '../../../../src/features/fleet/engine/core/index.ts';
+import type {
+  AgentPayload,
+  FlowAgent,
+  Release,
+  Completed,
+} from '../../../../src/features/fleet/engine/core/index.ts';
 import { FlowActor } from '../../../../src/features/fleet/engine/core/flow-actor.ts';
 import type { ActivityOutcome, Actor } from '../../../../src/core/ports/index.ts';
 import {
@@ -18,7 +24,8 @@ import {
 import { describeRun } from '../../../runtime/simulation/describe-run.ts';
 import { changed, type Data, of, Place, Till } from './simulated.ts';
 
-const SEEDS = Math.max(3, Math.ceil(Number(process.env['SKEIN_SEEDS'] ?? 300) / 100)); // one of each kind of storm
+// One of each kind of storm.
+const SEEDS = Math.max(3, Math.ceil(Number(process.env['SKEIN_SEEDS'] ?? 300) / 100));
 const [COUNT, ITEMS] = [600, 40];
 const [SHOP, TILL] = ['host:test/aaaaaaaaaaaa', 'host:test/bbbbbbbbbbbb'];
 const [Asked, Billed] = [of('shop.event.asked.v1'), of('shop.event.billed.v1')];
@@ -56,14 +63,36 @@ class Shop implements Scenario {
     this.#simulation = simulation;
     this.#isGood = isGood;
     const { timeline, random } = simulation;
-    const network = new SimNetwork({ timeline, random: random.stream('network'), faults: () => simulation.faults });
-    const flow = { agents: [agent], inputs: [Asked], outputs: [Billed], address: SHOP, until: null };
+    const network = new SimNetwork({
+      timeline,
+      random: random.stream('network'),
+      faults: () => simulation.faults,
+    });
+    const flow = {
+      agents: [agent],
+      inputs: [Asked],
+      outputs: [Billed],
+      address: SHOP,
+      until: null,
+    };
     const table = new Map<string, SimActivity>([['flow.bill', this.#worker()]]);
     const rooms = [(): Actor => plant(new FlowActor(flow))];
-    this.#shop = new Place({ simulation, host: SHOP.slice(-12), table, rooms, bus: network.port(SHOP) });
+    this.#shop = new Place({
+      simulation,
+      host: SHOP.slice(-12),
+      table,
+      rooms,
+      bus: network.port(SHOP),
+    });
     const till = { count: COUNT, items: ITEMS, asked: Asked, to: SHOP, everyMs: 40 };
     const bus = network.port(TILL);
-    this.#till = new Place({ simulation, host: TILL.slice(-12), table: new Map(), rooms: [() => new Till(till)], bus });
+    this.#till = new Place({
+      simulation,
+      host: TILL.slice(-12),
+      table: new Map(),
+      rooms: [() => new Till(till)],
+      bus,
+    });
   }
 
   /** Counts in its memory what it was done with. */
@@ -74,17 +103,25 @@ class Shop implements Scenario {
       const [release] = this.#shop.table('flow', 'release') as Release[];
       if (release?.state === 'rolled-back') this.#overSince ??= release.since;
       const ms = at - (this.#overSince ?? at);
-      if (isNext && ms > 0) this.#simulation.violation('tried again', `${data.n}, ${ms} ms after it was rolled back`);
+      if (isNext && ms > 0) {
+        this.#simulation.violation('tried again', `${data.n}, ${ms} ms after it was rolled back`);
+      }
     };
     const countOf = (owner?: string): number =>
-      JSON.parse(this.#shop.host.store.record('flow', 'state', `${owner}\n000`) ?? '{"value":0}').value;
+      JSON.parse(this.#shop.host.store.record('flow', 'state', `${owner}\n000`) ?? '{"value":0}')
+        .value;
     return {
       orphan: true,
-      *run({ message, stateOf, edition, now }, { random }): Generator<ActivityStep, ActivityOutcome<Completed>, void> {
+      *run(
+        { message, stateOf, edition, now },
+        { random },
+      ): Generator<ActivityStep, ActivityOutcome<Completed>, void> {
         const data = message.data as unknown as Data;
         note(data, edition === EDITION, now);
         yield { at: 'asking', wait: random.below(60) };
-        if (edition === EDITION && !isGood) return { status: 'failed', retryable: data.n % 2 === 0, detail: 'cannot count' };
+        if (edition === EDITION && !isGood) {
+          return { status: 'failed', retryable: data.n % 2 === 0, detail: 'cannot count' };
+        }
         const count = countOf(stateOf) + 1;
         return {
           status: 'done',
@@ -109,44 +146,78 @@ class Shop implements Scenario {
   }
 
   end(): void {
-    const reportViolation = (what: string, detail: string): void => this.#simulation.violation(what, detail);
+    const reportViolation = (what: string, detail: string): void =>
+      this.#simulation.violation(what, detail);
     const [release] = this.#shop.table('flow', 'release') as Release[];
     const { state, why } = release!;
-    if (this.#isGood ? state === 'rolled-back' : state !== 'rolled-back') reportViolation('decided', `${state}: ${why}`);
-    if (this.#shop.letters().length > 0) reportViolation('lost', `${this.#shop.letters().length} messages were given up`);
-    const billed = (this.#shop.cold('flow', 'output') as { message: { data: Data } }[]).map(({ message }) => message.data);
+    if (this.#isGood ? state === 'rolled-back' : state !== 'rolled-back') {
+      reportViolation('decided', `${state}: ${why}`);
+    }
+    if (this.#shop.letters().length > 0) {
+      reportViolation('lost', `${this.#shop.letters().length} messages were given up`);
+    }
+    const billed = (this.#shop.cold('flow', 'output') as { message: { data: Data } }[]).map(
+      ({ message }) => message.data,
+    );
     const unheard = new Set(this.#till.letters().map(({ data }) => data.n));
     for (let n = 0; n < ITEMS; n++) {
       const mine = billed.filter(({ item }) => item === `i${n}`);
-      const asked = Array.from({ length: COUNT }, (_, each) => each).filter((each) => each % ITEMS === n);
-      const missing = asked.filter((each) => !unheard.has(each) && !mine.some((one) => one.n === each));
+      const asked = Array.from({ length: COUNT }, (_, each) => each).filter(
+        (each) => each % ITEMS === n,
+      );
+      const missing = asked.filter(
+        (each) => !unheard.has(each) && !mine.some((one) => one.n === each),
+      );
       if (missing.length > 0) reportViolation('lost', `${missing.join(', ')} came to no end`);
       // One memory, whoever had the message: it counts without a gap, and nothing twice.
       if (mine.some(({ by }, at) => by !== `${at + 1}`)) {
         reportViolation('memory', `i${n} counted ${mine.map(({ by }) => by).join(', ')}`);
       }
-      const editions = this.#begun.filter(({ item }) => item === `i${n}`).map(({ isNext }) => isNext);
-      if (this.#isGood && editions.lastIndexOf(false) > editions.indexOf(true) && editions.includes(true)) {
+      const editions = this.#begun
+        .filter(({ item }) => item === `i${n}`)
+        .map(({ isNext }) => isNext);
+      if (
+        this.#isGood &&
+        editions.lastIndexOf(false) > editions.indexOf(true) &&
+        editions.includes(true)
+      ) {
         reportViolation('edition', `i${n} went back to the edition before`);
       }
     }
   }
 }
 
-const run = (seed: number, isGood: boolean, plant: (room: Actor) => Actor = (room) => room): SimulationResult => {
+const run = (
+  seed: number,
+  isGood: boolean,
+  plant: (room: Actor) => Actor = (room) => room,
+): SimulationResult => {
   // Crashes from the first message to the last, and failures that both editions have.
-  const often = { crash: [0.001, 0.002, 0.004][seed % 3]!, crashesMax: 20, activityFailed: [0, 0.01, 0.1][seed % 3]! };
+  const often = {
+    crash: [0.001, 0.002, 0.004][seed % 3]!,
+    crashesMax: 20,
+    activityFailed: [0, 0.01, 0.1][seed % 3]!,
+  };
   const faults = { ...often, drop: [0, 0.05][seed % 2]!, reorder: [0, 0.2][seed % 2]!, damage: 0 };
-  const options = { seed: `canary ${seed}`, faults, storm: 30_000, quiet: 900_000, afterglow: 1_000 };
+  const options = {
+    seed: `canary ${seed}`,
+    faults,
+    storm: 30_000,
+    quiet: 900_000,
+    afterglow: 1_000,
+  };
   return simulate(options, (simulation) => new Shop(simulation, isGood, plant));
 };
 
-it.each([true, false])('a canary is promoted or rolled back without losing messages under crashes (healthy: %s)', (isGood) => {
-  const results = Array.from({ length: SEEDS }, (_, seed) => run(seed, isGood));
-  const broken = results.filter(({ violations }) => violations.length > 0);
-  expect(broken.length, broken.slice(0, 3).map(describeRun).join('\n\n')).toBe(0);
-  expect(results.reduce((sum, { crashes }) => sum + crashes, 0)).toBeGreaterThan(0);
-});
+it.each([true, false])(
+  'a canary is promoted or rolled back without losing messages under crashes (healthy: %s)',
+  (isGood) => {
+    const results = Array.from({ length: SEEDS }, (_, seed) => run(seed, isGood));
+    const broken = results.filter(({ violations }) => violations.length > 0);
+    expect(broken.length, broken.slice(0, 3).map(describeRun).join('\n\n')).toBe(0);
+    expect(results.reduce((sum, { crashes }) => sum + crashes, 0)).toBeGreaterThan(0);
+  },
+);
 
 it('the checker detects a flow that loses its canary decision in a crash', () => {
   const forgets = (room: Actor): Actor =>
@@ -158,9 +229,12 @@ it('the checker detects a flow that loses its canary decision in a crash', () =>
           out,
         ),
     });
-  // From a seed on that showed it when this was written: the host has to die after the roll-back, while messages still come.
+  // From a seed on that showed it when this was written: the host has to die after the roll-back,
+  // while messages still come.
   for (let seed = 28; seed < 78; seed++) {
-    if (run(seed, false, forgets).violations.some(({ checker }) => checker === 'tried again')) return;
+    if (run(seed, false, forgets).violations.some(({ checker }) => checker === 'tried again')) {
+      return;
+    }
   }
   expect.fail('50 seeds, and nothing was tried again');
 });

@@ -11,12 +11,16 @@ const Job = defineContract('test.intent.job.v1', Type.Object({}));
 it("a halt aborts a cancelled message's running compensation, which runs again after the resume", async () => {
   const { home, open } = flowHome();
   const stream = { write() {}, isTTY: false, columns: 80, rows: 24, colors: 1 };
-  const skein = (...args) => main([...args, '--home', home], { ...processSurface(), stdout: stream, stderr: stream });
+  const skein = (...args) =>
+    main([...args, '--home', home], { ...processSurface(), stdout: stream, stderr: stream });
   const ran = [];
-  const untilAborted = (signal) => new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
+  const untilAborted = (signal) =>
+    new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
   const worker = agent('worker', { offers: [Job] }, async (_, ctx) => {
     ctx.onAbort('first', () => void ran.push('first'));
-    ctx.onAbort('second', ({ signal }) => (ran.push('second') === 2 ? untilAborted(signal) : undefined));
+    ctx.onAbort('second', ({ signal }) =>
+      ran.push('second') === 2 ? untilAborted(signal) : undefined,
+    );
     ctx.onAbort('third', () => void ran.push('third'));
     await ctx.waitForSignal('never');
   });

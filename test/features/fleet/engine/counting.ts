@@ -1,7 +1,12 @@
-/** Agents as a program keeps them in a module of their own, so that `skein flow replay` finds them. */
+/**
+ * Agents as a program keeps them in a module of their own, so that `skein flow replay` finds them.
+ */
 import { agent, type Contract, defineContract, Type } from '../../../../src/entry/index.ts';
 
-const Data = Type.Object({ item: Type.String(), n: Type.Integer() }, { additionalProperties: false });
+const Data = Type.Object(
+  { item: Type.String(), n: Type.Integer() },
+  { additionalProperties: false },
+);
 type Data = { readonly item: string; readonly n: number };
 const terms = { orderingKey: 'item' };
 export const Asked: Contract<Data> = defineContract('shop.event.asked.v1', Data, terms);

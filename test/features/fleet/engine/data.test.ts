@@ -6,12 +6,18 @@ import { z } from 'zod';
 import { backUp } from '../../../../src/operations/backup/backup.ts';
 import { restore } from '../../../../src/operations/backup/restore.ts';
 import { agent, defineContract, type Flow, fleet, Type } from '../../../../src/entry/index.ts';
-import { canonicalJson, InvalidDataError, PayloadTooLargeError } from '../../../../src/core/kernel/index.ts';
+import {
+  canonicalJson,
+  InvalidDataError,
+  PayloadTooLargeError,
+} from '../../../../src/core/kernel/index.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 
 const In = defineContract('in', Type.Unknown());
 const Out = defineContract('out', Type.Unknown());
-const Keyed = defineContract('keyed', Type.Object({ key: Type.Unknown(), body: Type.Unknown() }), { orderingKey: 'key' });
+const Keyed = defineContract('keyed', Type.Object({ key: Type.Unknown(), body: Type.Unknown() }), {
+  orderingKey: 'key',
+});
 const LARGE = 'x'.repeat(300_000);
 
 const UNUSUAL = [
@@ -39,25 +45,50 @@ const blobFiles = () =>
     .map((path) => join(home, path));
 
 describe('a flow', () => {
-  it.each(['durable', 'ephemeral'] as const)('carries any JSON value of a %s contract to its outputs', async (durability) => {
-    const Any = defineContract('any', Type.Unknown(), { durability });
-    const values = [...UNUSUAL, ...fc.sample(fc.jsonValue({ stringUnit: 'binary' }), { seed: 1, numRuns: 60 })];
-    const heard: string[] = [];
-    const echo = agent('echo', { inputs: [Any], outputs: [Out], order: 'all' }, (data, { emit }) => emit(Out, data));
-    const options = { inputs: [Any], outputs: [Out], agents: [echo] };
-    await open({ ...options, onOutput: ({ message }) => void heard.push(canonicalJson(message.data)) });
-    await Promise.all(values.map((value) => flow.send(Any, value)));
-    await flow.settled();
-    const expected = values.map((value) => canonicalJson(value));
-    await expect.poll(() => heard.length).toBe(values.length);
-    expect(heard).toEqual(expected);
-    await flow.close();
-    await open(options);
-    expect((await flow.outputs()).map(({ message }) => canonicalJson(message.data))).toEqual(expected);
-  });
+  it.each(['durable', 'ephemeral'] as const)(
+    'carries any JSON value of a %s contract to its outputs',
+    async (durability) => {
+      const Any = defineContract('any', Type.Unknown(), { durability });
+      const values = [
+        ...UNUSUAL,
+        ...fc.sample(fc.jsonValue({ stringUnit: 'binary' }), { seed: 1, numRuns: 60 }),
+      ];
+      const heard: string[] = [];
+      const echo = agent(
+        'echo',
+        { inputs: [Any], outputs: [Out], order: 'all' },
+        (data, { emit }) => emit(Out, data),
+      );
+      const options = { inputs: [Any], outputs: [Out], agents: [echo] };
+      await open({
+        ...options,
+        onOutput: ({ message }) => void heard.push(canonicalJson(message.data)),
+      });
+      await Promise.all(values.map((value) => flow.send(Any, value)));
+      await flow.settled();
+      const expected = values.map((value) => canonicalJson(value));
+      await expect.poll(() => heard.length).toBe(values.length);
+      expect(heard).toEqual(expected);
+      await flow.close();
+      await open(options);
+      expect((await flow.outputs()).map(({ message }) => canonicalJson(message.data))).toEqual(
+        expected,
+      );
+    },
+  );
 
   it('keeps any JSON value as state, under any ordering key and idempotency key', async () => {
-    const keys = [19.99, null, '', '\0', '\ud800', '\ud801', '__proto__', { a: [1] }, 'k'.repeat(5000)];
+    const keys = [
+      19.99,
+      null,
+      '',
+      '\0',
+      '\ud800',
+      '\ud801',
+      '__proto__',
+      { a: [1] },
+      'k'.repeat(5000),
+    ];
     const seen: string[] = [];
     const keeper = agent('keeper', { inputs: [Keyed], state: {} }, ({ body }, ctx) => {
       if (body === 'read') seen.push(canonicalJson(ctx.state));
@@ -71,7 +102,9 @@ describe('a flow', () => {
     await flow.close();
     await open({ inputs: [Keyed], agents: [keeper] });
     await Promise.all(
-      keys.map((key) => flow.send(Keyed, { key, body: 'a duplicate' }, { key: keyOf(key), onConflict: 'first' })),
+      keys.map((key) =>
+        flow.send(Keyed, { key, body: 'a duplicate' }, { key: keyOf(key), onConflict: 'first' }),
+      ),
     );
     await Promise.all(keys.map((key) => flow.send(Keyed, { key, body: 'read' })));
     await flow.settled();
@@ -79,11 +112,20 @@ describe('a flow', () => {
   });
 
   it('gives the handler the output of a Zod schema', async () => {
-    const Order = defineContract('order', z.object({ price: z.number().positive(), quantity: z.number().default(1) }));
+    const Order = defineContract(
+      'order',
+      z.object({ price: z.number().positive(), quantity: z.number().default(1) }),
+    );
     const orders: unknown[] = [];
-    await open({ inputs: [Order], agents: [agent('take', { inputs: [Order] }, (order) => void orders.push(order))] });
+    await open({
+      inputs: [Order],
+      agents: [agent('take', { inputs: [Order] }, (order) => void orders.push(order))],
+    });
     await flow.send(Order, { price: 19.99 });
-    await expect(flow.send(Order, { price: -1 })).rejects.toMatchObject({ code: 'invalid-data', path: '/price' });
+    await expect(flow.send(Order, { price: -1 })).rejects.toMatchObject({
+      code: 'invalid-data',
+      path: '/price',
+    });
     await flow.settled();
     expect(orders).toEqual([{ price: 19.99, quantity: 1 }]);
   });
@@ -91,11 +133,20 @@ describe('a flow', () => {
   it('takes 16 MB and stores it once, and rejects what is larger or not JSON', async () => {
     const text = 'x'.repeat(16_000_000);
     const lengths: number[] = [];
-    const measure = agent('measure', { inputs: [Keyed] }, ({ body }) => void lengths.push((body as string).length));
+    const measure = agent(
+      'measure',
+      { inputs: [Keyed] },
+      ({ body }) => void lengths.push((body as string).length),
+    );
     await open({ inputs: [Keyed], agents: [measure] });
-    await Promise.all([flow.send(Keyed, { key: 1, body: text }), flow.send(Keyed, { key: 1, body: 'small' })]);
+    await Promise.all([
+      flow.send(Keyed, { key: 1, body: text }),
+      flow.send(Keyed, { key: 1, body: 'small' }),
+    ]);
     await flow.send(Keyed, { key: 1, body: text });
-    await expect(flow.send(Keyed, { key: 1, body: [text, text] })).rejects.toThrow(PayloadTooLargeError);
+    await expect(flow.send(Keyed, { key: 1, body: [text, text] })).rejects.toThrow(
+      PayloadTooLargeError,
+    );
     await expect(flow.send(Keyed, { key: 1, body: new Date() })).rejects.toThrow(InvalidDataError);
     await flow.settled();
     expect(lengths).toEqual([16_000_000, 5, 16_000_000]);
@@ -106,19 +157,23 @@ describe('a flow', () => {
     const options = {
       inputs: [In],
       outputs: [Out],
-      agents: [agent('echo', { inputs: [In], outputs: [Out] }, (data, { emit }) => emit(Out, data))],
+      agents: [
+        agent('echo', { inputs: [In], outputs: [Out] }, (data, { emit }) => emit(Out, data)),
+      ],
     };
-    const [original, restored, file] = ['original', 'restored', 'backup'].map((name) => join(home, name)) as [
-      string,
-      string,
-      string,
-    ];
+    const [original, restored, file] = ['original', 'restored', 'backup'].map((name) =>
+      join(home, name),
+    ) as [string, string, string];
     await open({ ...options, home: original });
     await flow.send(In, LARGE);
     await flow.settled();
     await flow.close();
-    expect(await backUp(home, { home: original, file, passphrase: null, version: '0', onStep() {} })).toMatchObject({ ok: true });
-    expect(await restore(home, { home: restored, file, passphrase: null, replace: false, onStep() {} })).toMatchObject({
+    expect(
+      await backUp(home, { home: original, file, passphrase: null, version: '0', onStep() {} }),
+    ).toMatchObject({ ok: true });
+    expect(
+      await restore(home, { home: restored, file, passphrase: null, replace: false, onStep() {} }),
+    ).toMatchObject({
       ok: true,
     });
     await open({ ...options, home: restored });
@@ -128,25 +183,28 @@ describe('a flow', () => {
   it.each([
     ['missing', (path: string) => rmSync(path)],
     ['corrupt', (path: string) => writeFileSync(path, '""')],
-  ])('makes a dead letter of a message whose blob is %s, and retries it once that is restored', async (problem, harm) => {
-    const gate = Promise.withResolvers<void>();
-    const taken: unknown[] = [];
-    const take = agent('take', { inputs: [In], order: 'all' }, async (data) => {
-      await gate.promise;
-      taken.push(data);
-    });
-    await open({ inputs: [In], agents: [take] });
-    await flow.send(In, 'first');
-    await flow.send(In, LARGE);
-    const [path] = blobFiles() as [string];
-    const intact = readFileSync(path);
-    harm(path);
-    gate.resolve();
-    await flow.settled();
-    const letters = await flow.deadLetters();
-    expect(JSON.stringify(letters)).toContain(`${path} is ${problem}`);
-    writeFileSync(path, intact);
-    await flow.retry(letters[0]!.key);
-    await expect.poll(() => taken).toEqual(['first', LARGE]);
-  });
+  ])(
+    'makes a dead letter of a message whose blob is %s, and retries it once that is restored',
+    async (problem, harm) => {
+      const gate = Promise.withResolvers<void>();
+      const taken: unknown[] = [];
+      const take = agent('take', { inputs: [In], order: 'all' }, async (data) => {
+        await gate.promise;
+        taken.push(data);
+      });
+      await open({ inputs: [In], agents: [take] });
+      await flow.send(In, 'first');
+      await flow.send(In, LARGE);
+      const [path] = blobFiles() as [string];
+      const intact = readFileSync(path);
+      harm(path);
+      gate.resolve();
+      await flow.settled();
+      const letters = await flow.deadLetters();
+      expect(JSON.stringify(letters)).toContain(`${path} is ${problem}`);
+      writeFileSync(path, intact);
+      await flow.retry(letters[0]!.key);
+      await expect.poll(() => taken).toEqual(['first', LARGE]);
+    },
+  );
 });

@@ -1,9 +1,19 @@
-/** What a step does if neither it nor its agent has an option: its retries, its time limit, and its fate if nothing awaits it. */
+/**
+ * What a step does if neither it nor its agent has an option: its retries, its time limit, and its
+ * fate if nothing awaits it.
+ */
 import { execFile } from 'node:child_process';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { beforeEach, describe, expect, it, vi } from 'vitest';
-import { agent, defineContract, fleet, NonRetryableError, simulateFleet, Type } from '../../../../src/entry/index.ts';
+import {
+  agent,
+  defineContract,
+  fleet,
+  NonRetryableError,
+  simulateFleet,
+  Type,
+} from '../../../../src/entry/index.ts';
 import { Scheduler } from '../../../../src/features/fleet/testing/scheduler.ts';
 import { until } from '../../../support/poll.ts';
 import { embeddedPlace, runCli } from '../places.ts';
@@ -17,16 +27,21 @@ const Other = defineContract('other', Type.Null(), { result: Type.Any() });
 const define = (handler, options = {}, other = () => 'other') =>
   fleet({
     name: 'test',
-    agents: [agent('work', { offers: [Job], ...options }, handler), agent('other', { offers: [Other] }, other)],
+    agents: [
+      agent('work', { offers: [Job], ...options }, handler),
+      agent('other', { offers: [Other] }, other),
+    ],
   });
 const call = (app) => app.call(Job, null).catch(({ message }) => message);
-const simulate = async (definition, scenario = call) => (await simulateFleet(definition, { faults: false }, scenario))[0].value;
+const simulate = async (definition, scenario = call) =>
+  (await simulateFleet(definition, { faults: false }, scenario))[0].value;
 const fail = (fields = {}) => {
   throw Object.assign(new Error('down'), fields);
 };
 const never = () => new Promise(() => {});
 
-// Virtual time normally stands still while a step runs, because it may be doing real I/O. These do none.
+// Virtual time normally stands still while a step runs, because it may be doing real I/O. These do
+// none.
 beforeEach(() => {
   // oxlint-disable-next-line typescript/unbound-method -- it is called with the object of the spy
   const { run } = Scheduler.prototype;
@@ -50,7 +65,9 @@ describe('a step that fails', () => {
   it.each(Object.entries(surroundings))('is retried under one key in %s', async (_, surround) => {
     const keys = [];
     const ship = ({ idempotencyKey }) => (keys.push(idempotencyKey) < 3 ? fail() : 'shipped');
-    expect(await simulate(define((__, ctx) => surround(ctx, () => ctx.step('ship', ship))))).toBe('shipped');
+    expect(await simulate(define((__, ctx) => surround(ctx, () => ctx.step('ship', ship))))).toBe(
+      'shipped',
+    );
     expect(keys).toEqual([keys[0], keys[0], keys[0]]);
   });
 
@@ -98,7 +115,8 @@ describe('a step that fails', () => {
     const world = { app: null, end: 0 };
     const ship = () => (world.app.now < world.end ? fail({ status: 503 }) : 'shipped');
     const handler = (_, ctx) => ctx.step('ship', ship).catch(() => 'refunded');
-    const scenario = (app) => call(Object.assign(world, { app, end: app.now + minutes * MINUTE }).app);
+    const scenario = (app) =>
+      call(Object.assign(world, { app, end: app.now + minutes * MINUTE }).app);
     expect(await simulate(define(handler), scenario)).toBe(expected);
   });
 
@@ -108,7 +126,9 @@ describe('a step that fails', () => {
       (runs += 1),
       ctx.step('pay', fail).catch((cause) => Promise.reject(new Error('unpaid', { cause })))
     );
-    const [letter] = await simulate(define(handler), (app) => call(app).then(() => app.deadLetters()));
+    const [letter] = await simulate(define(handler), (app) =>
+      call(app).then(() => app.deadLetters()),
+    );
     expect(letter).toMatchObject({ triesTotal: 5, resume: { step: 'pay' } });
     expect(runs).toBe(1);
   });
@@ -116,10 +136,13 @@ describe('a step that fails', () => {
   it('under a limiter leaves a dead letter whose plain retry repeats nothing', async () => {
     const mailed = [];
     let isDown = true;
-    const mail = (name) => (name === 'ann' && isDown ? fail({ status: 403 }) : void mailed.push(name));
+    const mail = (name) =>
+      name === 'ann' && isDown ? fail({ status: 403 }) : void mailed.push(name);
     const handler = async (_, ctx) => {
       const limit = limiter(1);
-      await Promise.all(['ann', 'bo', 'cy'].map((name) => limit(() => ctx.step('mail', () => mail(name)))));
+      await Promise.all(
+        ['ann', 'bo', 'cy'].map((name) => limit(() => ctx.step('mail', () => mail(name)))),
+      );
     };
     await simulate(define(handler), async (app) => {
       await call(app);
@@ -139,7 +162,10 @@ describe('a slow step', () => {
     const work = ({ attempt }) => {
       log.push(`start ${attempt}`);
       const { promise, resolve } = Promise.withResolvers();
-      running.push({ secondsLeft: durations[attempt - 1] / SECOND, end: () => resolve(log.push(`end ${attempt}`) && 'done') });
+      running.push({
+        secondsLeft: durations[attempt - 1] / SECOND,
+        end: () => resolve(log.push(`end ${attempt}`) && 'done'),
+      });
       return promise;
     };
     const definition = define((_, ctx) => ctx.step('report', work, own), options);
@@ -159,7 +185,10 @@ describe('a slow step', () => {
   });
 
   it('is retried after ten minutes, but only once it has stopped', async () => {
-    expect(await runSlowly([15 * MINUTE, 5 * SECOND])).toEqual({ result: 'done', log: ['start 1', 'end 1', 'start 2', 'end 2'] });
+    expect(await runSlowly([15 * MINUTE, 5 * SECOND])).toEqual({
+      result: 'done',
+      log: ['start 1', 'end 1', 'start 2', 'end 2'],
+    });
   });
 
   it.each([
@@ -167,14 +196,19 @@ describe('a slow step', () => {
     ['its own limit', {}, { timeoutMs: MINUTE }],
     ["its agent's limit", { timeoutMs: MINUTE }, {}],
   ])('has an unknown outcome if it outlives %s twice', async (_, options, own) => {
-    const { result, log } = await runSlowly([(options.timeoutMs ?? own.timeoutMs ?? 10 * MINUTE) * 3], options, own);
+    const { result, log } = await runSlowly(
+      [(options.timeoutMs ?? own.timeoutMs ?? 10 * MINUTE) * 3],
+      options,
+      own,
+    );
     expect(result).toContain('the outcome of step "report" is unknown');
     expect(log).toEqual(['start 1']);
   });
 
   it('runs again if a person retries the dead letter with an unknown outcome', async () => {
     let attempts = 0;
-    const handler = (_, ctx) => ctx.step('report', () => (++attempts === 1 ? never() : 'done'), { timeoutMs: MINUTE });
+    const handler = (_, ctx) =>
+      ctx.step('report', () => (++attempts === 1 ? never() : 'done'), { timeoutMs: MINUTE });
     const result = await simulate(define(handler), async (app) => {
       const { id } = await app.send(Job, null);
       await app.advance(HOUR);
@@ -189,7 +223,9 @@ describe('a slow step', () => {
     await annotate('waits for a real timeout, and runs a command');
     const [place, stopped] = [embeddedPlace(), Promise.withResolvers()];
     const report = ({ attempt }) => (attempt === 1 ? stopped.promise : 'done');
-    const app = await place.open(define((_, ctx) => ctx.step('report', report, { timeoutMs: 3000 })));
+    const app = await place.open(
+      define((_, ctx) => ctx.step('report', report, { timeoutMs: 3000 })),
+    );
     await app.send(Job, null);
     await until(async () => (await app.status()).agents[0].overrun === 1, { interval: 10 });
 
@@ -201,7 +237,9 @@ describe('a slow step', () => {
 
 describe('a handler that returns before its operations have ended', () => {
   const mail = async (ctx, sent, name) => {
-    const text = await ctx.step('render', ({ attempt }) => (attempt === 1 ? fail() : `Dear ${name}`));
+    const text = await ctx.step('render', ({ attempt }) =>
+      attempt === 1 ? fail() : `Dear ${name}`,
+    );
     await ctx.step('send', () => void sent.push(text));
   };
 
@@ -213,8 +251,12 @@ describe('a handler that returns before its operations have ended', () => {
   it('completes after the other branches of a Promise.all that has failed', async () => {
     const sent = [];
     const decline = async (ctx) => await ctx.step('pay', () => fail({ status: 402 }));
-    const handler = (_, ctx) => Promise.all([mail(ctx, sent, 'ada'), decline(ctx)]).catch(() => 'declined');
-    expect(await simulate(define(handler), async (app) => [await call(app), ...sent])).toEqual(['declined', 'Dear ada']);
+    const handler = (_, ctx) =>
+      Promise.all([mail(ctx, sent, 'ada'), decline(ctx)]).catch(() => 'declined');
+    expect(await simulate(define(handler), async (app) => [await call(app), ...sent])).toEqual([
+      'declined',
+      'Dear ada',
+    ]);
   });
 
   it('completes after its steps, and those that they lead to', async () => {
@@ -223,19 +265,25 @@ describe('a handler that returns before its operations have ended', () => {
       for (const name of ['ada', 'bo']) void mail(ctx, sent, name);
       return 'mailed';
     };
-    expect(await simulate(define(handler), async (app) => [await call(app), ...sent.map(String).toSorted()])).toEqual([
-      'mailed',
-      'Dear ada',
-      'Dear bo',
-    ]);
+    expect(
+      await simulate(define(handler), async (app) => [
+        await call(app),
+        ...sent.map(String).toSorted(),
+      ]),
+    ).toEqual(['mailed', 'Dear ada', 'Dear bo']);
   });
 
   it.each([
     ['a call', (ctx, sent) => ctx.call(Other, null).then((text) => sent.push(text))],
-    ['a map', (ctx, sent) => ctx.map([1], { key: String }, async (_, item) => sent.push(await item.call(Other, null)))],
+    [
+      'a map',
+      (ctx, sent) =>
+        ctx.map([1], { key: String }, async (_, item) => sent.push(await item.call(Other, null))),
+    ],
     [
       'a race that is not decided',
-      async (ctx, sent) => sent.push(await Promise.race([ctx.call(Other, null), ctx.sleep(2 * HOUR)])),
+      async (ctx, sent) =>
+        sent.push(await Promise.race([ctx.call(Other, null), ctx.sleep(2 * HOUR)])),
     ],
   ])('completes after %s', async (_, start) => {
     const sent = [];
@@ -244,22 +292,36 @@ describe('a handler that returns before its operations have ended', () => {
       {},
       async (__, ctx) => (await ctx.sleep(HOUR), 'other'),
     );
-    expect(await simulate(definition, async (app) => (await call(app), [...sent]))).toEqual(['other']);
+    expect(await simulate(definition, async (app) => (await call(app), [...sent]))).toEqual([
+      'other',
+    ]);
   });
 
   it.each([
-    ['a step that has lost a race', (ctx) => Promise.race([ctx.step('slow', never), ctx.step('quick', () => {})])],
-    ['such a step with then', (ctx) => Promise.race([ctx.step('slow', never).then(String), ctx.sleep(1).then(String)])],
+    [
+      'a step that has lost a race',
+      (ctx) => Promise.race([ctx.step('slow', never), ctx.step('quick', () => {})]),
+    ],
+    [
+      'such a step with then',
+      (ctx) => Promise.race([ctx.step('slow', never).then(String), ctx.sleep(1).then(String)]),
+    ],
     [
       'a step that an async function has beaten',
       (ctx) => Promise.race([ctx.step('slow', never), (async () => await ctx.sleep(1))()]),
     ],
     ['a call that has lost a race', (ctx) => Promise.any([ctx.call(Other, null), ctx.sleep(1)])],
-    ['an async function that has lost a race', (ctx) => Promise.race([loser(ctx, 0), ctx.sleep(1)])],
+    [
+      'an async function that has lost a race',
+      (ctx) => Promise.race([loser(ctx, 0), ctx.sleep(1)]),
+    ],
     ['such a function in Promise.any', (ctx) => Promise.any([loser(ctx, 0), ctx.sleep(1)])],
     [
       'such a function that has continued',
-      async (ctx) => [await Promise.race([loser(ctx, 2), ctx.sleep(1)]), await ctx.sleep(10 * SECOND)],
+      async (ctx) => [
+        await Promise.race([loser(ctx, 2), ctx.sleep(1)]),
+        await ctx.sleep(10 * SECOND),
+      ],
     ],
     ['a sleep', (ctx) => void ctx.sleep(HOUR)],
     ['a signal wait', (ctx) => void ctx.waitForSignal('stop').then(() => ctx.step('stop', fail))],
@@ -270,7 +332,10 @@ describe('a handler that returns before its operations have ended', () => {
         if (hasOtherWork) void ctx.step('log', () => {});
       };
       const definition = define(handler, {}, (__, ctx) => ctx.sleep(HOUR));
-      const tookMs = await simulate(definition, async (app, from = app.now) => (await app.call(Job, null), app.now - from));
+      const tookMs = await simulate(
+        definition,
+        async (app, from = app.now) => (await app.call(Job, null), app.now - from),
+      );
       expect(tookMs).toBeLessThan(MINUTE);
     }
   });
@@ -280,7 +345,10 @@ describe('a handler that returns before its operations have ended', () => {
     ['after it has returned', (_, step) => void step()],
   ])('fails with a step that fails %s, which a retry runs again', async (_, start) => {
     let isDown = true;
-    const handler = (__, ctx) => start(ctx, () => ctx.step('mail', () => (isDown ? fail({ status: 403 }) : (isDown = 'sent'))));
+    const handler = (__, ctx) =>
+      start(ctx, () =>
+        ctx.step('mail', () => (isDown ? fail({ status: 403 }) : (isDown = 'sent'))),
+      );
     await simulate(define(handler), async (app) => {
       expect(await call(app)).toContain('down');
       isDown = false;
@@ -296,7 +364,9 @@ describe('a handler that returns before its operations have ended', () => {
     expect(await simulate(define(handler))).toBe('done');
   });
 
-  it('fails, and leaves the process running, if such a step rejects an async function', async ({ annotate }) => {
+  it('fails, and leaves the process running, if such a step rejects an async function', async ({
+    annotate,
+  }) => {
     await annotate('an unhandled rejection needs a process of its own');
     const program = `import { agent, defineContract, fleet, NonRetryableError, Type } from 'skein/fleet';
       const Job = defineContract('job', Type.Null());
@@ -306,7 +376,9 @@ describe('a handler that returns before its operations have ended', () => {
       console.log(await app.call(Job, null).catch(({ message }) => message));
       await app.close();`;
     const args = ['--input-type=module', '-e', program, flowHome().home];
-    const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: import.meta.dirname });
+    const { stdout } = await promisify(execFile)(process.execPath, args, {
+      cwd: import.meta.dirname,
+    });
     expect(stdout).toContain('bounced');
   });
 });
@@ -342,7 +414,10 @@ describe('a deploy that adds an operation without effects', () => {
   });
 
   it('keeps the result of a stored one of the same name', async () => {
-    const after = async (ctx) => [await recall(ctx, { text: 'tea', tags: ['none'] }), await recall(ctx, 'tea')];
+    const after = async (ctx) => [
+      await recall(ctx, { text: 'tea', tags: ['none'] }),
+      await recall(ctx, 'tea'),
+    ];
     expect(await deploy((ctx) => recall(ctx, 'tea'), after)).toEqual([[], ['tea is green']]);
   });
 });
@@ -352,7 +427,10 @@ it("hands out a callback's token only once its wait is stored", async () => {
   const handler = async (_, ctx) => {
     const { token, result } = await ctx.callback();
     const { waitsFor } = await world.app.describe(ctx.message.id);
-    world.answers.push(waitsFor.length, await ctx.step('submit', () => world.app.callback(token, 'printed')));
+    world.answers.push(
+      waitsFor.length,
+      await ctx.step('submit', () => world.app.callback(token, 'printed')),
+    );
     return result;
   };
   world.app = await flowHome().open({ agents: [agent('work', { offers: [Job] }, handler)] });

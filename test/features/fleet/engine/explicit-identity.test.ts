@@ -3,7 +3,14 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 import { seededRandom } from '../../../../src/core/kernel/index.ts';
-import { agent, defineContract, fleet, NonRetryableError, simulateFleet, Type } from '../../../../src/entry/index.ts';
+import {
+  agent,
+  defineContract,
+  fleet,
+  NonRetryableError,
+  simulateFleet,
+  Type,
+} from '../../../../src/entry/index.ts';
 import { scaled, SEED } from '../../../seeds.ts';
 import { flowHome } from './fixture.ts';
 
@@ -32,16 +39,24 @@ async function play(seed, isKeyedByPosition) {
   let failuresLeft = 4;
   const charge = (id, { idempotencyKey }, uuid) => {
     charges.add(`${id} ${idempotencyKey} ${uuid}`);
-    if (random.below(3) === 0 && failuresLeft-- > 0) throw new (random.below(2) === 0 ? Error : NonRetryableError)('lost');
+    if (random.below(3) === 0 && failuresLeft-- > 0) {
+      throw new (random.below(2) === 0 ? Error : NonRetryableError)('lost');
+    }
     return id;
   };
   const runItem = async (id, ctx) => {
     const uuid = ctx.uuid();
     await ctx.sleep(random.below(500));
-    const charged = await ctx.race({ done: ctx.step('charge', (step) => charge(id, step, uuid)), late: ctx.sleep('300d') });
+    const charged = await ctx.race({
+      done: ctx.step('charge', (step) => charge(id, step, uuid)),
+      late: ctx.sleep('300d'),
+    });
     const signals = [];
     while (signals.length < 2) {
-      const first = await ctx.race({ signal: ctx.waitForSignal(id), tick: ctx.sleep(200 + random.below(3000)) });
+      const first = await ctx.race({
+        signal: ctx.waitForSignal(id),
+        tick: ctx.sleep(200 + random.below(3000)),
+      });
       if (first.name === 'signal') signals.push(first.value);
     }
     return `${id} ${charged.value} ${await ctx.call(Echo, id)} ${signals.join(',')}`;
@@ -49,7 +64,10 @@ async function play(seed, isKeyedByPosition) {
   const work = agent('work', { offers: [Job], maxAttempts: 20 }, (_, ctx) =>
     map(ctx, GROUPS, (group, ctx) => map(ctx, NAMES, (name, ctx) => runItem(group + name, ctx))),
   );
-  const definition = fleet({ name: 'test', agents: [work, agent('echo', { offers: [Echo], maxAttempts: 20 }, (text) => text)] });
+  const definition = fleet({
+    name: 'test',
+    agents: [work, agent('echo', { offers: [Echo], maxAttempts: 20 }, (text) => text)],
+  });
   const options = { seed: random.below(1e9), faults: { duplicates: false } };
   const [{ value }] = await simulateFleet(definition, options, async (app) => {
     const { id } = await app.send(Job, {});
@@ -80,7 +98,10 @@ async function play(seed, isKeyedByPosition) {
 /** Each item has used one idempotency key and one UUID, which no other item has used. */
 function checkCharges(charges) {
   for (const column of [0, 1, 2]) {
-    expect(new Set([...charges].map((one) => one.split(' ')[column])).size, 'exchanged identity').toBe(charges.size);
+    expect(
+      new Set([...charges].map((one) => one.split(' ')[column])).size,
+      'exchanged identity',
+    ).toBe(charges.size);
   }
 }
 
@@ -98,7 +119,11 @@ it.for([[[]], [['--no-async-stack-traces']]])(
   async ([flags], { annotate }) => {
     await annotate('it starts a process');
     const program = `${import.meta.dirname}/without-stack-traces.ts`;
-    const { stdout } = await promisify(execFile)(process.execPath, [...flags, program, flowHome().home]);
+    const { stdout } = await promisify(execFile)(process.execPath, [
+      ...flags,
+      program,
+      flowHome().home,
+    ]);
     expect(JSON.parse(stdout)).toEqual({
       result: ['late', ['jpy: jpy, paid', 'eur: eur, paid'], 'yes'],
       ran: ['eur', 'jpy'],

@@ -25,5 +25,7 @@ export function flowHome(): {
 
 /** Resolves once this many handlers of the flow are suspended. */
 export async function suspended(flow: RunningFleet, count = 1): Promise<void> {
-  while ((await flow.status()).agents.reduce((sum, one) => sum + one.suspended, 0) !== count) await sleep(2);
+  while ((await flow.status()).agents.reduce((sum, one) => sum + one.suspended, 0) !== count) {
+    await sleep(2);
+  }
 }

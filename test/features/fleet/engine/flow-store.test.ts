@@ -1,6 +1,7 @@
 /**
- * The fixture is the state directory of two flows that `openFlow` of 0.7.0 ran with the agent below. Each has a completed order
- * of 1 cent, a dead letter of 7, an order of 20 that waits for a signal, and one of 300 queued behind it.
+ * The fixture is the state directory of two flows that `openFlow` of 0.7.0 ran with the agent
+ * below. Each has a completed order of 1 cent, a dead letter of 7, an order of 20 that waits for a
+ * signal, and one of 300 queued behind it.
  */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
@@ -9,22 +10,35 @@ import { expect, it, onTestFinished } from 'vitest';
 import { agent, defineContract, fleet, hostAddress, Type } from '../../../../src/entry/index.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 
-const Order = defineContract('shop.event.order.v1', Type.Object({ customer: Type.String(), cents: Type.Integer() }), {
-  orderingKey: 'customer',
-});
-const Bill = defineContract('shop.event.bill.v1', Type.Object({ total: Type.Integer(), charge: Type.String() }));
+const Order = defineContract(
+  'shop.event.order.v1',
+  Type.Object({ customer: Type.String(), cents: Type.Integer() }),
+  {
+    orderingKey: 'customer',
+  },
+);
+const Bill = defineContract(
+  'shop.event.bill.v1',
+  Type.Object({ total: Type.Integer(), charge: Type.String() }),
+);
 
-const bill = agent('bill', { inputs: [Order], outputs: [Bill], state: 0 }, async ({ cents }, ctx) => {
-  const charge = await ctx.step('charge', () => 'by the fleet');
-  if (cents === 20) await ctx.waitForSignal('paid');
-  ctx.setState(ctx.state + cents);
-  ctx.emit(Bill, { total: ctx.state + cents, charge });
-});
+const bill = agent(
+  'bill',
+  { inputs: [Order], outputs: [Bill], state: 0 },
+  async ({ cents }, ctx) => {
+    const charge = await ctx.step('charge', () => 'by the fleet');
+    if (cents === 20) await ctx.waitForSignal('paid');
+    ctx.setState(ctx.state + cents);
+    ctx.emit(Bill, { total: ctx.state + cents, charge });
+  },
+);
 
 function restoreHome() {
   const home = temporaryDirectory('flow-store');
   const packed = readFileSync(new URL('../../../fixtures/flows-0.7.0.json.br', import.meta.url));
-  for (const [path, content] of Object.entries(JSON.parse(brotliDecompressSync(packed).toString()))) {
+  for (const [path, content] of Object.entries(
+    JSON.parse(brotliDecompressSync(packed).toString()),
+  )) {
     mkdirSync(dirname(join(home, path)), { recursive: true, mode: 0o700 });
     writeFileSync(join(home, path), content, { encoding: 'base64', mode: 0o600 });
   }

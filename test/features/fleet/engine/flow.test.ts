@@ -19,7 +19,10 @@ import { temporaryDirectory } from '../../../support/temporary.ts';
 
 const closed = { additionalProperties: false } as const;
 const contract = (type: string, terms = {}) =>
-  defineContract(type, Type.Object({ item: Type.String(), n: Type.Integer() }, closed), { orderingKey: 'item', ...terms });
+  defineContract(type, Type.Object({ item: Type.String(), n: Type.Integer() }, closed), {
+    orderingKey: 'item',
+    ...terms,
+  });
 const Asked = contract('shop.event.asked.v1', { durability: 'ephemeral' });
 const Priced = contract('shop.event.priced.v1');
 const Billed = contract('shop.event.billed.v1');
@@ -32,24 +35,34 @@ afterEach(async () => {
   for (const flow of flows.splice(0)) await flow.close();
 });
 const open = async ({ home: directory = home, ...options }): Promise<Flow> => {
-  const flow = await fleet({ name: 'shop', outputs: [Billed], ...options }).open({ home: directory });
+  const flow = await fleet({ name: 'shop', outputs: [Billed], ...options }).open({
+    home: directory,
+  });
   flows.push(flow);
   return flow;
 };
-const forwardingAgent = (name: string, from: Contract, to: typeof Priced, work: (n: number) => unknown = () => {}) =>
+const forwardingAgent = (
+  name: string,
+  from: Contract,
+  to: typeof Priced,
+  work: (n: number) => unknown = () => {},
+) =>
   agent(name, { inputs: [from], outputs: [to], maxAttempts: 2 }, async (data, { emit }) => {
     const { item, n } = data as { item: string; n: number };
     await work(n);
     emit(to, { item, n });
   });
-const billed = async (flow: Flow): Promise<unknown[]> => (await flow.outputs()).map(({ message }) => message.data);
+const billed = async (flow: Flow): Promise<unknown[]> =>
+  (await flow.outputs()).map(({ message }) => message.data);
 
 /** Works until it is told to stop. */
 const untilStopped = (signal: AbortSignal): Promise<unknown> => once(signal, 'abort');
 
 describe('a fleet', () => {
   it('passes each message through all agents exactly once, in key order and with its causation', async () => {
-    const flow = await open({ agents: [forwardingAgent('price', Asked, Priced), forwardingAgent('bill', Priced, Billed)] });
+    const flow = await open({
+      agents: [forwardingAgent('price', Asked, Priced), forwardingAgent('bill', Priced, Billed)],
+    });
     const all = Array.from({ length: 30 }, (_, n) => ({ item: `i${n % 3}`, n }));
     await Promise.all(all.map((one) => flow.send(Asked, one, `ask ${one.n}`)));
     await flow.send(Asked, all[0]!, 'ask 0');
@@ -89,7 +102,9 @@ describe('a fleet', () => {
     }
     await flow.settled();
     const by = async (item: string): Promise<unknown[]> =>
-      (await billed(flow)).flatMap((one) => ((one as { item: string }).item === item ? [(one as { n: number }).n] : []));
+      (await billed(flow)).flatMap((one) =>
+        (one as { item: string }).item === item ? [(one as { n: number }).n] : [],
+      );
     expect(await by('a')).toEqual([1, 3]);
     expect(await by('b')).toEqual([10, 30]);
   });
@@ -101,7 +116,11 @@ describe('a fleet', () => {
       if (broken && n === 2) throw new Error('no price for it');
     });
     const flow = await open({
-      agents: [price, forwardingAgent('watch', Asked, Billed, (n) => seen.push(n)), forwardingAgent('bill', Priced, Billed)],
+      agents: [
+        price,
+        forwardingAgent('watch', Asked, Billed, (n) => seen.push(n)),
+        forwardingAgent('bill', Priced, Billed),
+      ],
     });
     for (const n of [1, 2, 3]) await flow.send(Asked, { item: 'a', n });
     await flow.settled();
@@ -125,7 +144,11 @@ describe('a fleet', () => {
       if (n === 1) throw new NonRetryableError('never');
       emit(Billed, { item: 'a', n: 1.5 });
     });
-    const flow = await open({ agents: [{ ...refuse, plan: { ...refuse.plan, retry: { ...refuse.plan.retry, triesMax: 1 } } }] });
+    const flow = await open({
+      agents: [
+        { ...refuse, plan: { ...refuse.plan, retry: { ...refuse.plan.retry, triesMax: 1 } } },
+      ],
+    });
     await flow.send(Asked, { item: 'a', n: 1 });
     await flow.send(Asked, { item: 'a', n: 2 });
     await flow.settled();
@@ -141,21 +164,32 @@ describe('a fleet', () => {
     home = join(top, '.skein');
     const began: (() => void)[] = [];
     let ended = 0;
-    const wait = agent('wait', { inputs: [Asked], outputs: [Billed] }, async (data, { emit, signal }) => {
-      const isFirst = began.shift();
-      isFirst?.();
-      if (isFirst !== undefined) {
-        await new Promise((_, reject) => signal.addEventListener('abort', () => reject(new Error(`ended ${(ended += 1)}`))));
-      }
-      emit(Billed, data);
-    });
+    const wait = agent(
+      'wait',
+      { inputs: [Asked], outputs: [Billed] },
+      async (data, { emit, signal }) => {
+        const isFirst = began.shift();
+        isFirst?.();
+        if (isFirst !== undefined) {
+          await new Promise((_, reject) =>
+            signal.addEventListener('abort', () => reject(new Error(`ended ${(ended += 1)}`))),
+          );
+        }
+        emit(Billed, data);
+      },
+    );
     const flow = await open({ agents: [wait] });
     const working = new Promise<void>((resolve) => began.push(resolve));
     await flow.send(Asked, { item: 'a', n: 1 });
     await working;
     const runs = await openRuns(top);
     if (!runs.ok) throw new Error(runs.problem.what);
-    const halted = await runs.value.halt({ scope: 'agent/wait', level: 'HALTED', reason: 'test', key: null });
+    const halted = await runs.value.halt({
+      scope: 'agent/wait',
+      level: 'HALTED',
+      reason: 'test',
+      key: null,
+    });
     if (!halted.ok) throw new Error(halted.problem.what);
     expect(halted.value.answers).toMatchObject([{ who: 'host shop', left: [] }]);
     await flow.send(Asked, { item: 'b', n: 2 });
@@ -185,13 +219,21 @@ describe('a fleet', () => {
     ]);
     await expect(strict.send(Risky, { item: 'a', n: 1 })).rejects.toThrow('needs an approval');
     await flows.pop()!.close();
-    const flow = await open({ agents, rules: [{ kind: 'message', name: Risky.type, principal: '*' }] });
+    const flow = await open({
+      agents,
+      rules: [{ kind: 'message', name: Risky.type, principal: '*' }],
+    });
     await flow.retry((await flow.deadLetters())[0]!.key);
     await flow.settled();
     expect(await billed(flow)).toEqual([{ item: 'a', n: 1 }]);
     const runs = await openRuns(top);
     if (!runs.ok) throw new Error(runs.problem.what);
-    const halted = await runs.value.halt({ scope: 'agent/act', level: 'HALTED', reason: 'test', key: null });
+    const halted = await runs.value.halt({
+      scope: 'agent/act',
+      level: 'HALTED',
+      reason: 'test',
+      key: null,
+    });
     if (!halted.ok) throw new Error(halted.problem.what);
     await flow.send(Asked, { item: 'a', n: 2 });
     await flow.settled();
@@ -208,10 +250,14 @@ describe('a fleet', () => {
   it('alerts when an agent misses its latency target for three intervals', async () => {
     vi.useFakeTimers({ toFake: ['setInterval'] });
     const alerts: string[] = [];
-    const slow = agent('slow', { inputs: [Asked], outputs: [Billed], slo: { p95: 1 } }, async (data, { emit }) => {
-      await new Promise((resolve) => setTimeout(resolve, 5));
-      emit(Billed, data);
-    });
+    const slow = agent(
+      'slow',
+      { inputs: [Asked], outputs: [Billed], slo: { p95: 1 } },
+      async (data, { emit }) => {
+        await new Promise((resolve) => setTimeout(resolve, 5));
+        emit(Billed, data);
+      },
+    );
     const slo = { p95: 60_000, until: Billed };
     const flow = await open({
       agents: [slow],
@@ -231,36 +277,63 @@ describe('a fleet', () => {
 
   it('replays deterministically and reports where a changed agent first diverges', async () => {
     const sum = (factor: number) =>
-      agent('sum', { inputs: [Asked], outputs: [Billed], state: 0 }, ({ item, n }, { emit, state, setState }) => {
-        const next = state + (n > 2 ? n * factor : n);
-        emit(Billed, { item, n: next });
-        setState(next);
-      });
+      agent(
+        'sum',
+        { inputs: [Asked], outputs: [Billed], state: 0 },
+        ({ item, n }, { emit, state, setState }) => {
+          const next = state + (n > 2 ? n * factor : n);
+          emit(Billed, { item, n: next });
+          setState(next);
+        },
+      );
     const flow = await open({ agents: [sum(1)] });
     for (const n of [1, 2, 3, 4]) await flow.send(Asked, { item: 'a', n });
     await flow.settled();
     const same = await replayFlow({ home, name: 'shop', agents: [sum(1)] });
-    expect(same).toMatchObject({ messages: 4, differing: 0, first: null, missing: 0, after: same.before });
+    expect(same).toMatchObject({
+      messages: 4,
+      differing: 0,
+      first: null,
+      missing: 0,
+      after: same.before,
+    });
     const other = await replayFlow({ home, name: 'shop', agents: [sum(2)] });
-    expect(other).toMatchObject({ messages: 4, differing: 2, before: same.before, first: { agent: 'sum', took: Asked.type } });
+    expect(other).toMatchObject({
+      messages: 4,
+      differing: 2,
+      before: same.before,
+      first: { agent: 'sum', took: Asked.type },
+    });
     expect(other.first!.expected).toEqual(expect.stringContaining('"n":6'));
     expect(other.first!.actual).toEqual(expect.stringContaining('"n":9'));
   });
 
-  it.each([1, 1000, 100_000])('reports changed state values on replay, but not reordered keys (%i characters)', async (chars) => {
-    const keep = (make: (n: number, text: string) => object) =>
-      agent('keep', { inputs: [Asked], outputs: [Billed] }, ({ n }, ctx) => ctx.setState(make(n, 'x'.repeat(chars)) as never));
-    const flow = await open({ agents: [keep((n, text) => ({ n, text }))] });
-    for (const n of [1, 2, 3]) await flow.send(Asked, { item: 'a', n });
-    await flow.settled();
-    const replay = (make: Parameters<typeof keep>[0]) => replayFlow({ home, name: 'shop', agents: [keep(make)] });
-    expect(await replay((n, text) => ({ text, n }))).toMatchObject({ messages: 3, differing: 0 });
-    expect(await replay((n, text) => ({ n: n + 1, text }))).toMatchObject({ messages: 3, differing: 3 });
-  });
+  it.each([1, 1000, 100_000])(
+    'reports changed state values on replay, but not reordered keys (%i characters)',
+    async (chars) => {
+      const keep = (make: (n: number, text: string) => object) =>
+        agent('keep', { inputs: [Asked], outputs: [Billed] }, ({ n }, ctx) =>
+          ctx.setState(make(n, 'x'.repeat(chars)) as never),
+        );
+      const flow = await open({ agents: [keep((n, text) => ({ n, text }))] });
+      for (const n of [1, 2, 3]) await flow.send(Asked, { item: 'a', n });
+      await flow.settled();
+      const replay = (make: Parameters<typeof keep>[0]) =>
+        replayFlow({ home, name: 'shop', agents: [keep(make)] });
+      expect(await replay((n, text) => ({ text, n }))).toMatchObject({ messages: 3, differing: 0 });
+      expect(await replay((n, text) => ({ n: n + 1, text }))).toMatchObject({
+        messages: 3,
+        differing: 3,
+      });
+    },
+  );
 
   it('rolls back a failing canary without losing messages, until its source changes', async () => {
     const called: string[] = [];
-    const count = (canary: { version: string; handler: (data: { item: string; n: number }) => unknown }) =>
+    const count = (canary: {
+      version: string;
+      handler: (data: { item: string; n: number }) => unknown;
+    }) =>
       agent(
         'count',
         { inputs: [Asked], outputs: [Billed], state: 0, maxAttempts: 1 },
@@ -285,7 +358,11 @@ describe('a fleet', () => {
     const first = await open({ agents: [count(broken)] });
     await ask(first, 0);
     const { release } = (await first.status()).agents[0]!;
-    expect(release).toMatchObject({ state: 'rolled-back', share: 0, why: expect.stringContaining('failed') });
+    expect(release).toMatchObject({
+      state: 'rolled-back',
+      share: 0,
+      why: expect.stringContaining('failed'),
+    });
     expect(await first.deadLetters()).toEqual([]);
     expect((await first.outputs()).length).toBe(60);
     await flows.pop()!.close();
@@ -320,7 +397,11 @@ describe('a fleet', () => {
   });
 
   it('applies backpressure to senders at a full queue, preserving their order', async () => {
-    const bill = agent('bill', { inputs: [Asked], outputs: [Billed], waitingMax: 8 }, (data, { emit }) => emit(Billed, data));
+    const bill = agent(
+      'bill',
+      { inputs: [Asked], outputs: [Billed], waitingMax: 8 },
+      (data, { emit }) => emit(Billed, data),
+    );
     const flow = await open({ agents: [bill] });
     const all = Array.from({ length: 20 }, (_, n) => ({ item: 'a', n }));
     await Promise.all(all.map((one) => flow.send(Asked, one)));
@@ -333,39 +414,56 @@ describe('a fleet', () => {
     execFileSync('git', ['init', '-q'], { cwd: home });
     const begun: number[] = [];
     const working = Promise.withResolvers<void>();
-    const pay = agent('pay', { inputs: [Asked], outputs: [Billed], atMostOnce: true }, async ({ n }, { signal }) => {
-      const isAgain = begun.includes(n);
-      begun.push(n);
-      if (isAgain) return;
-      if (n === 1) throw new Error('the bank did not answer');
-      working.resolve();
-      await untilStopped(signal);
-    });
+    const pay = agent(
+      'pay',
+      { inputs: [Asked], outputs: [Billed], atMostOnce: true },
+      async ({ n }, { signal }) => {
+        const isAgain = begun.includes(n);
+        begun.push(n);
+        if (isAgain) return;
+        if (n === 1) throw new Error('the bank did not answer');
+        working.resolve();
+        await untilStopped(signal);
+      },
+    );
     const flow = await open({ home: join(home, '.skein'), agents: [pay] });
     for (const n of [1, 2]) await flow.send(Asked, { item: 'a', n });
     await working.promise;
     const runs = await openRuns(home);
     if (!runs.ok) throw new Error(runs.problem.what);
-    const halted = await runs.value.halt({ scope: 'agent/pay', level: 'HALTED', reason: 'test', key: null });
+    const halted = await runs.value.halt({
+      scope: 'agent/pay',
+      level: 'HALTED',
+      reason: 'test',
+      key: null,
+    });
     if (!halted.ok) throw new Error(halted.problem.what);
     await runs.value.resumeHalt(halted.value.id, 'test', null);
     await flow.settled();
     expect(begun).toEqual([1, 2]);
-    expect(await flow.deadLetters()).toMatchObject([{ reason: 'unavailable' }, { reason: 'halted' }]);
+    expect(await flow.deadLetters()).toMatchObject([
+      { reason: 'unavailable' },
+      { reason: 'halted' },
+    ]);
   });
 
   it('does not resume an interrupted message on a version that was since rolled back', async () => {
     let calls = 0;
     const working = Promise.withResolvers<void>();
-    const bill = agent('bill', { inputs: [Asked], outputs: [Billed], maxAttempts: 1 }, (data, { emit }) => emit(Billed, data), {
-      canary: {
-        version: '2',
-        async handler(_, { signal }) {
-          working.resolve();
-          if ((calls += 1) === 1) await untilStopped(signal);
+    const bill = agent(
+      'bill',
+      { inputs: [Asked], outputs: [Billed], maxAttempts: 1 },
+      (data, { emit }) => emit(Billed, data),
+      {
+        canary: {
+          version: '2',
+          async handler(_, { signal }) {
+            working.resolve();
+            if ((calls += 1) === 1) await untilStopped(signal);
+          },
         },
       },
-    });
+    );
     const edition = { agent: 'bill', edition: bill.plan.canary!.edition };
     const first = await open({ agents: [bill] });
     await decideEdition(home, 'shop', edition, 'promoted', 'ann');
@@ -401,7 +499,9 @@ describe('a fleet', () => {
   });
 
   it('refuses to open without an agent that has pending messages', async () => {
-    const never = agent('later', { inputs: [Asked], outputs: [Billed] }, () => Promise.reject(new Error('not yet')));
+    const never = agent('later', { inputs: [Asked], outputs: [Billed] }, () =>
+      Promise.reject(new Error('not yet')),
+    );
     const flow = await open({ agents: [never] });
     await flow.send(Asked, { item: 'a', n: 1 });
     await flows.pop()!.close();
@@ -412,8 +512,15 @@ describe('a fleet', () => {
 
   it('refuses an input that no agent receives and an output that none emits', () => {
     const define = () =>
-      fleet({ name: 'x', inputs: [Billed], outputs: [Risky], agents: [forwardingAgent('price', Asked, Priced)] });
-    expect(define).toThrow('shop.event.billed.v1 is an input of the flow, but no agent receives it');
+      fleet({
+        name: 'x',
+        inputs: [Billed],
+        outputs: [Risky],
+        agents: [forwardingAgent('price', Asked, Priced)],
+      });
+    expect(define).toThrow(
+      'shop.event.billed.v1 is an input of the flow, but no agent receives it',
+    );
     expect(define).toThrow('shop.intent.risky.v1 is an output of the flow, but no agent emits it');
   });
 });

@@ -4,7 +4,10 @@ import { expect, it } from 'vitest';
 import { handlerRequests } from '../../../../src/core/ports/index.ts';
 import { agent, defineContract, fleet, Type } from '../../../../src/entry/index.ts';
 import { journalRows, readJournal } from '../../../../src/runtime/embedded/index.ts';
-import { fromHistory, SqliteHistory } from '../../../../src/runtime/embedded/store/history/history.ts';
+import {
+  fromHistory,
+  SqliteHistory,
+} from '../../../../src/runtime/embedded/store/history/history.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 
 const Job = defineContract('job', Type.Object({}));
@@ -23,14 +26,19 @@ it('journals the result of a step once, and gives it back to each reader of the 
   const path = join(home, 'hosts', basename(address), 'store.db');
 
   const database = new DatabaseSync(path, { readOnly: true });
-  const stored = Buffer.concat([...journalRows(database)].flatMap(({ inputs, writes }) => [inputs, writes])).toString();
+  const stored = Buffer.concat(
+    [...journalRows(database)].flatMap(({ inputs, writes }) => [inputs, writes]),
+  ).toString();
   database.close();
   expect(stored.match(/\w+-result/g)).toEqual(['first-result', 'second-result']);
 
-  const valuesIn = (inputs) => inputs.flatMap(({ input }) => handlerRequests(input)).map(({ value }) => JSON.parse(value));
+  const valuesIn = (inputs) =>
+    inputs.flatMap(({ input }) => handlerRequests(input)).map(({ value }) => JSON.parse(value));
   const history = new SqliteHistory(path);
   const { inputs } = await fromHistory((done) => history.mentions([id], null, done));
-  const { commits } = await fromHistory((done) => history.commits({ from: 0, to: Infinity }, null, done));
+  const { commits } = await fromHistory((done) =>
+    history.commits({ from: 0, to: Infinity }, null, done),
+  );
   expect(valuesIn(inputs)).toEqual(results);
   expect(valuesIn(commits.flatMap((commit) => commit.inputs))).toEqual(results);
 

@@ -7,7 +7,9 @@ import { temporaryDirectory } from '../../../support/temporary.ts';
 
 const COUNT = 40;
 
-/** Runs the shop until so many messages went outside, or to its end; answers what it printed last. */
+/**
+ * Runs the shop until so many messages went outside, or to its end; answers what it printed last.
+ */
 function shop(home: string, dots: number): Promise<string> {
   const program = join(import.meta.dirname, 'shop.ts');
   const child = spawn(process.execPath, [program, home, String(COUNT)], {
@@ -18,10 +20,14 @@ function shop(home: string, dots: number): Promise<string> {
     text += bytes.toString();
     if (text.length >= dots) child.kill('SIGKILL');
   });
-  return new Promise((resolve) => child.on('close', () => resolve(text.trim().split('\n').at(-1)!)));
+  return new Promise((resolve) =>
+    child.on('close', () => resolve(text.trim().split('\n').at(-1)!)),
+  );
 }
 
-it('a repeatedly killed flow with a broken canary handles each message once and in order', async ({ annotate }) => {
+it('a repeatedly killed flow with a broken canary handles each message once and in order', async ({
+  annotate,
+}) => {
   await annotate('starts four real processes, and kills three');
   const home = temporaryDirectory('shop');
   for (const dots of [1, 17, 23]) await shop(home, dots);

@@ -1,4 +1,7 @@
-/** A concurrency limiter that, like the package p-limit, also watches each task in order to start the next. */
+/**
+ * A concurrency limiter that, like the package p-limit, also watches each task in order to start
+ * the next.
+ */
 export function limiter(slots) {
   const waiting = [];
   const release = () => (waiting.length > 0 ? waiting.shift()() : void (slots += 1));

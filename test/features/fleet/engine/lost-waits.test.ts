@@ -7,7 +7,8 @@ import { flowHome } from './fixture.ts';
 const DAY = 86_400_000;
 const Job = defineContract('job', Type.Object({}));
 
-// Virtual time normally stands still while a handler waits in memory, because it may be doing real I/O. These do none.
+// Virtual time normally stands still while a handler waits in memory, because it may be doing real
+// I/O. These do none.
 beforeEach(() => {
   // oxlint-disable-next-line typescript/unbound-method -- it is called with the object of the spy
   const { run } = Scheduler.prototype;
@@ -48,7 +49,8 @@ const wrappings = {
   'an async function that begins with a step': afterStep,
   'an async function around one that awaits it': async (ctx) => (await awaited(ctx)).trim(),
   'an async function around one that returns it': async (ctx) => (await returned(ctx)).trim(),
-  'an async function around one that begins with a step': async (ctx) => (await afterStep(ctx)).trim(),
+  'an async function around one that begins with a step': async (ctx) =>
+    (await afterStep(ctx)).trim(),
   'three async functions': async (ctx) => await (async () => afterTick(ctx))(),
   'an async function that continues with a step': async (ctx) => {
     const value = await afterTick(ctx);
@@ -70,7 +72,9 @@ const wrappings = {
   'new Promise': (ctx) => new Promise((resolve, reject) => void wait(ctx).then(resolve, reject)),
   'new Promise that resolves with it': (ctx) => new Promise((resolve) => resolve(wait(ctx))),
   'new Promise with a step first': (ctx) =>
-    new Promise((resolve) => void ctx.step('ask', () => {}).then(() => void wait(ctx).then(resolve))),
+    new Promise(
+      (resolve) => void ctx.step('ask', () => {}).then(() => void wait(ctx).then(resolve)),
+    ),
   'a helper like p-limit': (ctx) =>
     new Promise((resolve) => {
       void Promise.resolve().then(async () => {
@@ -84,8 +88,9 @@ const wrappings = {
     void wait(ctx).then((value) => resolve(value));
     return promise;
   },
-  // oxlint-disable-next-line unicorn/no-thenable -- it is under test
-  'a thenable': (ctx) => Promise.resolve({ then: (resolve) => void wait(ctx).then((value) => resolve(value)) }),
+  'a thenable': (ctx) =>
+    // oxlint-disable-next-line unicorn/no-thenable -- it is under test
+    Promise.resolve({ then: (resolve) => void wait(ctx).then((value) => resolve(value)) }),
 };
 
 /** Each resolves with the value of the promise, or with undefined after a day. */
@@ -170,38 +175,57 @@ const rounds = (wrap, timeout, isKept) => async (_, ctx) => {
   return got.join('');
 };
 const REFUSED = 'may have lost a race inside an async function or a callback';
-const orRefusal = (result) => result.catch(({ message }) => (message.includes(REFUSED) ? REFUSED : message));
+const orRefusal = (result) =>
+  result.catch(({ message }) => (message.includes(REFUSED) ? REFUSED : message));
 
 const VISIBLE_WRAPPINGS = ['a wait', 'then, catch and finally', 'a wait with clean-up beside it'];
 const VISIBLE_TIMEOUTS = ['Promise.race', 'Promise.any', 'new Promise', 'Promise.withResolvers'];
-const isVisible = ([wrap, timeout]) => VISIBLE_WRAPPINGS.includes(wrap) && VISIBLE_TIMEOUTS.includes(timeout);
+const isVisible = ([wrap, timeout]) =>
+  VISIBLE_WRAPPINGS.includes(wrap) && VISIBLE_TIMEOUTS.includes(timeout);
 const shapes = [
   ...Object.keys(wrappings).map((name) => [name, 'Promise.race']),
   ...Object.keys(timeouts)
     .slice(1)
-    .flatMap((name) => ['a wait', 'an async function around one that begins with a step'].map((wrap) => [wrap, name])),
+    .flatMap((name) =>
+      ['a wait', 'an async function around one that begins with a step'].map((wrap) => [
+        wrap,
+        name,
+      ]),
+    ),
 ];
 
-it.each(shapes.filter((shape) => !isVisible(shape)))('fails rather than lose a signal to %s in %s', async (wrap, timeout) => {
-  for (const isKept of [false, true]) {
-    const result = await orRefusal(play(rounds(wrappings[wrap], timeouts[timeout], isKept), SIGNALS));
-    expect(['abcd', REFUSED], `kept: ${isKept}`).toContain(result);
-  }
-});
+it.each(shapes.filter((shape) => !isVisible(shape)))(
+  'fails rather than lose a signal to %s in %s',
+  async (wrap, timeout) => {
+    for (const isKept of [false, true]) {
+      const result = await orRefusal(
+        play(rounds(wrappings[wrap], timeouts[timeout], isKept), SIGNALS),
+      );
+      expect(['abcd', REFUSED], `kept: ${isKept}`).toContain(result);
+    }
+  },
+);
 
-it.each(shapes)('gives each signal to %s in %s, if it arrives during a race', async (wrap, timeout) => {
-  const signals = [
-    [2.5, 'a'],
-    [1.5, 'b'],
-  ];
-  // A function that is in several races, and responds with a step, looks like one that has lost.
-  for (const isKept of wrap.includes('continues with a step') ? [false] : [false, true]) {
-    expect(await play(rounds(wrappings[wrap], timeouts[timeout], isKept), signals), `kept: ${isKept}`).toBe('ab');
-  }
-});
+it.each(shapes)(
+  'gives each signal to %s in %s, if it arrives during a race',
+  async (wrap, timeout) => {
+    const signals = [
+      [2.5, 'a'],
+      [1.5, 'b'],
+    ];
+    // A function that is in several races, and responds with a step, looks like one that has lost.
+    for (const isKept of wrap.includes('continues with a step') ? [false] : [false, true]) {
+      expect(
+        await play(rounds(wrappings[wrap], timeouts[timeout], isKept), signals),
+        `kept: ${isKept}`,
+      ).toBe('ab');
+    }
+  },
+);
 
 it('keeps a signal from a wait that an async function has beaten', async () => {
-  const race = (ctx, promise) => Promise.race([promise, (async () => void (await ctx.sleep(DAY)))()]);
+  const race = (ctx, promise) =>
+    Promise.race([promise, (async () => void (await ctx.sleep(DAY)))()]);
   const received = String(await play(rounds(wait, race, false), SIGNALS));
   expect(received.split('').toSorted()).toEqual(['a', 'b', 'c', 'd']);
 });
@@ -240,18 +264,28 @@ it('lets a listener in the background wait again after each signal', async () =>
 });
 
 describe.each(Object.entries(modes))('%s', (_, run) => {
-  it.each(shapes.filter(isVisible))('each signal is received once and in order by %s in %s', async (wrap, timeout) => {
-    for (const isKept of [false, true]) {
-      expect(await run(rounds(wrappings[wrap], timeouts[timeout], isKept), SIGNALS), `kept: ${isKept}`).toBe('abcd');
-    }
-  });
+  it.each(shapes.filter(isVisible))(
+    'each signal is received once and in order by %s in %s',
+    async (wrap, timeout) => {
+      for (const isKept of [false, true]) {
+        expect(
+          await run(rounds(wrappings[wrap], timeouts[timeout], isKept), SIGNALS),
+          `kept: ${isKept}`,
+        ).toBe('abcd');
+      }
+    },
+  );
 
   it.each(
     Object.entries({
       'a callback': (ctx, hear) => void ctx.waitForSignal('stop').then(hear),
-      'async functions': (ctx, hear) => void (async () => hear(await (async () => ctx.waitForSignal('stop'))()))(),
+      'async functions': (ctx, hear) =>
+        void (async () => hear(await (async () => ctx.waitForSignal('stop'))()))(),
       'a function that begins with a step': (ctx, hear) =>
-        void (async () => (await ctx.step('ask', () => {}), hear(await ctx.waitForSignal('stop'))))(),
+        void (async () => (
+          await ctx.step('ask', () => {}),
+          hear(await ctx.waitForSignal('stop'))
+        ))(),
       'then beside a race': (ctx, hear) => {
         const stop = ctx.waitForSignal('stop');
         void stop.then(hear);
@@ -266,27 +300,33 @@ describe.each(Object.entries(modes))('%s', (_, run) => {
       'an executor that resolves at once': (ctx, hear) =>
         new Promise((resolve) => resolve(void ctx.waitForSignal('stop').then(hear))),
     }),
-  )('a background signal wait that the handler never awaits still gets its signal: %s', async (__, listen) => {
-    const handler = async (___, ctx) => {
-      const heard = [];
-      await listen(ctx, (value) => void heard.push(value));
-      let days = 0;
-      for (; heard.length === 0 && days < 9; days++) await ctx.sleep(DAY);
-      return [days, ...heard];
-    };
-    expect(await run(handler, [[2.5, 'now', 'stop']])).toEqual([3, 'now']);
-  });
+  )(
+    'a background signal wait that the handler never awaits still gets its signal: %s',
+    async (__, listen) => {
+      const handler = async (___, ctx) => {
+        const heard = [];
+        await listen(ctx, (value) => void heard.push(value));
+        let days = 0;
+        for (; heard.length === 0 && days < 9; days++) await ctx.sleep(DAY);
+        return [days, ...heard];
+      };
+      expect(await run(handler, [[2.5, 'now', 'stop']])).toEqual([3, 'now']);
+    },
+  );
 });
 
-it.each(shapes.filter(isVisible))('gives a signal to %s that is awaited again after it lost in %s', async (wrap, timeout) => {
-  const handler = async (_, ctx) => {
-    const late = wrappings[wrap](ctx);
-    await timeouts[timeout](ctx, late);
-    await ctx.sleep(2 * DAY);
-    return [await late, await ctx.waitForSignal('paid', { timeoutMs: DAY })];
-  };
-  expect(await play(handler, [[2, 'a']])).toEqual(['a', null]);
-});
+it.each(shapes.filter(isVisible))(
+  'gives a signal to %s that is awaited again after it lost in %s',
+  async (wrap, timeout) => {
+    const handler = async (_, ctx) => {
+      const late = wrappings[wrap](ctx);
+      await timeouts[timeout](ctx, late);
+      await ctx.sleep(2 * DAY);
+      return [await late, await ctx.waitForSignal('paid', { timeoutMs: DAY })];
+    };
+    expect(await play(handler, [[2, 'a']])).toEqual(['a', null]);
+  },
+);
 
 describe.each(VISIBLE_TIMEOUTS)('a signal wait that lost a race in %s', (name) => {
   const handler = async (_, ctx) => {

@@ -1,8 +1,18 @@
-/** `ctx.map`: each item keeps its results, idempotency keys and random values, whatever happens to the order. */
+/**
+ * `ctx.map`: each item keeps its results, idempotency keys and random values, whatever happens to
+ * the order.
+ */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { PromptLog } from '../../../../src/features/fleet/llm/prompt-log.ts';
-import { agent, defineContract, fleet, NonRetryableError, simulateFleet, Type } from '../../../../src/entry/index.ts';
+import {
+  agent,
+  defineContract,
+  fleet,
+  NonRetryableError,
+  simulateFleet,
+  Type,
+} from '../../../../src/entry/index.ts';
 import { flowHome, suspended } from './fixture.ts';
 
 const DAY = 86_400_000;
@@ -12,7 +22,10 @@ const byName = { key: (name) => name };
 const quote = agent('quote', { offers: [Quote] }, (name) => `quote of ${name}`);
 
 async function simulate(handler, scenario = (app, id) => app.result(id), options = {}) {
-  const definition = fleet({ name: 'test', agents: [agent('work', { offers: [Job], ...options }, handler), quote] });
+  const definition = fleet({
+    name: 'test',
+    agents: [agent('work', { offers: [Job], ...options }, handler), quote],
+  });
   const [{ value }] = await simulateFleet(definition, { faults: false }, async (app) =>
     scenario(app, (await app.send(Job, {})).id),
   );
@@ -106,10 +119,18 @@ it('ctx.map finishes only the started items after a failure, and the rest on a d
 
 it('a replay does not rerun a failed step in ctx.map whose error the item or the handler has caught', async () => {
   const ran = [];
-  const fail = (name, ctx) => ctx.step('try', () => (ran.push(name), Promise.reject(new NonRetryableError(`${name} failed`))));
+  const fail = (name, ctx) =>
+    ctx.step(
+      'try',
+      () => (ran.push(name), Promise.reject(new NonRetryableError(`${name} failed`))),
+    );
   const handler = async (_, ctx) => {
-    const inItem = await ctx.map(['a'], byName, (name, ctx) => fail(name, ctx).catch(({ message }) => message));
-    const outside = await ctx.map(['b', 'c'], { ...byName, concurrency: 1 }, fail).catch(({ message }) => message);
+    const inItem = await ctx.map(['a'], byName, (name, ctx) =>
+      fail(name, ctx).catch(({ message }) => message),
+    );
+    const outside = await ctx
+      .map(['b', 'c'], { ...byName, concurrency: 1 }, fail)
+      .catch(({ message }) => message);
     await ctx.sleep('1d');
     return [inItem, outside];
   };
@@ -149,12 +170,21 @@ it('cancelling a message runs the compensation of each ctx.map item under its ow
 
 it.each([
   ['the same key, "1"', (ctx) => ctx.map([1, 2, '1'], byName, () => {})],
-  ['must be a string or a number, not undefined', (ctx) => ctx.map([{}], { key: ({ id }) => id }, () => {})],
+  [
+    'must be a string or a number, not undefined',
+    (ctx) => ctx.map([{}], { key: ({ id }) => id }, () => {}),
+  ],
   ['key', (ctx) => ctx.map([1], {}, () => {})],
   ['concurrency', (ctx) => ctx.map([1], { ...byName, concurrency: 0 }, () => {})],
-  ['step was called on an outer context inside the item "a"', (ctx) => ctx.map(['a'], byName, () => ctx.step('s', () => {}))],
+  [
+    'step was called on an outer context inside the item "a"',
+    (ctx) => ctx.map(['a'], byName, () => ctx.step('s', () => {})),
+  ],
   ['uuid was called on an outer context', (ctx) => ctx.map(['a'], byName, () => ctx.uuid())],
-  ['inside the item "b"', (ctx) => ctx.map(['a'], byName, (_, outer) => outer.map(['b'], byName, () => outer.sleep(1)))],
+  [
+    'inside the item "b"',
+    (ctx) => ctx.map(['a'], byName, (_, outer) => outer.map(['b'], byName, () => outer.sleep(1))),
+  ],
   ["such as '30s'", (ctx) => ctx.sleep('2 days')],
 ])('invalid use of ctx.map is refused with: %s', async (text, run) => {
   await expect(simulate((_, ctx) => run(ctx), undefined, { maxAttempts: 1 })).rejects.toThrow(text);
@@ -186,10 +216,12 @@ it('ctx.patched returns false in ctx.map items that had already run past that po
       await ctx.sleep('2d');
       return isNew;
     });
-  expect(await simulate(handler, async (app, id) => (await app.advance(DAY), (isDeployed = true), app.result(id)))).toEqual([
-    false,
-    false,
-  ]);
+  expect(
+    await simulate(
+      handler,
+      async (app, id) => (await app.advance(DAY), (isDeployed = true), app.result(id)),
+    ),
+  ).toEqual([false, false]);
 });
 
 it('ctx.map runs thousands of items once each, across a restart', async ({ annotate }) => {
@@ -202,12 +234,21 @@ it('ctx.map runs thousands of items once each, across a restart', async ({ annot
       await ctx.sleep('2d');
       return result;
     });
-  expect(await simulate(handler, async (app, id) => (await app.advance(DAY), app.crash(), app.result(id)))).toEqual(list);
+  expect(
+    await simulate(
+      handler,
+      async (app, id) => (await app.advance(DAY), app.crash(), app.result(id)),
+    ),
+  ).toEqual(list);
   expect(count).toBe(list.length);
 });
 
 it('records the model conversation of each ctx.map item as a thread of its own', async () => {
   const handler = (_, outer) =>
-    outer.map(['a', 'b'], byName, (_name, ctx) => new PromptLog(ctx).next('small', [])(false).model.thread);
+    outer.map(
+      ['a', 'b'],
+      byName,
+      (_name, ctx) => new PromptLog(ctx).next('small', [])(false).model.thread,
+    );
   expect(await simulate(handler)).toEqual([1, 2]);
 });

@@ -1,13 +1,21 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { agent, defineContract, fleet, NonRetryableError, simulateFleet, Type } from '../../../../src/entry/index.ts';
+import {
+  agent,
+  defineContract,
+  fleet,
+  NonRetryableError,
+  simulateFleet,
+  Type,
+} from '../../../../src/entry/index.ts';
 import { flowHome } from './fixture.ts';
 import { collectWarnings } from './warnings.ts';
 
 const Job = defineContract('job', Type.Null(), { result: Type.Any() });
 const work = (handler, options = {}) => agent('work', { offers: [Job], ...options }, handler);
 const simulate = async (one, scenario = (app) => app.call(Job, null)) =>
-  (await simulateFleet(fleet({ name: 'test', agents: [one] }), { faults: false }, scenario))[0].value;
+  (await simulateFleet(fleet({ name: 'test', agents: [one] }), { faults: false }, scenario))[0]
+    .value;
 const never = () => new Promise(() => {});
 
 describe('ctx.onExit', () => {
@@ -42,10 +50,14 @@ describe('ctx.onExit', () => {
     ['times out and ignores its signal', (closed) => closed, 200],
   ])('runs when the handler %s', async (_, body, firstTimeoutMs) => {
     const closed = Promise.withResolvers();
-    const handler = vi.fn((__, ctx) => (ctx.onExit(() => closed.resolve('closed')), body(closed.promise)));
+    const handler = vi.fn(
+      (__, ctx) => (ctx.onExit(() => closed.resolve('closed')), body(closed.promise)),
+    );
     // The time limit can pass before the handler has started. Only a run that has started counts.
     for (let timeoutMs = firstTimeoutMs; handler.mock.calls.length === 0; timeoutMs *= 4) {
-      const flow = await flowHome().open({ agents: [work(handler, { timeoutMs, maxAttempts: 1 })] });
+      const flow = await flowHome().open({
+        agents: [work(handler, { timeoutMs, maxAttempts: 1 })],
+      });
       await expect(flow.call(Job, null)).rejects.toMatchObject({ code: 'message-failed' });
     }
     expect(await closed.promise).toBe('closed');
@@ -94,7 +106,9 @@ describe('ctx.onExit', () => {
     const [warnings, started] = [collectWarnings(), Promise.withResolvers()];
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
     onTestFinished(() => void vi.useRealTimers());
-    const result = simulate(work((_, ctx) => (ctx.onExit(() => (started.resolve(), never())), 'done')));
+    const result = simulate(
+      work((_, ctx) => (ctx.onExit(() => (started.resolve(), never())), 'done')),
+    );
     await started.promise;
     vi.advanceTimersByTime(5000);
     expect(await result).toBe('done');

@@ -1,7 +1,14 @@
 /** Parallel code whose I/O outside steps ends in another order when the handler runs again. */
 import { setImmediate as nextTurn, setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { agent, defineContract, fleet, NonRetryableError, simulateFleet, Type } from '../../../../src/entry/index.ts';
+import {
+  agent,
+  defineContract,
+  fleet,
+  NonRetryableError,
+  simulateFleet,
+  Type,
+} from '../../../../src/entry/index.ts';
 import { flowHome } from './fixture.ts';
 import { limiter } from './limiter.ts';
 
@@ -16,7 +23,10 @@ const charges = {
   'a key': (ctx, n, charge) => ctx.step('charge', (step) => charge(n, step), { key: n }),
   'their own names': (ctx, n, charge) => ctx.step(`charge ${n}`, (step) => charge(n, step)),
   'a call': (ctx, n) => ctx.call(Charge, { n }),
-  'a sleep first': async (ctx, n, charge) => (await ctx.sleep(1), ctx.step('charge', (step) => charge(n, step))),
+  'a sleep first': async (ctx, n, charge) => (
+    await ctx.sleep(1),
+    ctx.step('charge', (step) => charge(n, step))
+  ),
 };
 
 const range = (size) => Array.from({ length: size }, (_, n) => n);
@@ -44,16 +54,21 @@ const awaitedInTurn = async (io, each) => {
 };
 
 /**
- * Runs a handler whose I/O ends in the opposite order in every other run. It is interrupted at its end, by a failure of the charge for
- * item 1, or by a crash during that charge. Checks that no effect was wrong, and returns the result or the error.
+ * Runs a handler whose I/O ends in the opposite order in every other run. It is interrupted at its
+ * end, by a failure of the charge for item 1, or by a crash during that charge. Checks that no
+ * effect was wrong, and returns the result or the error.
  */
 async function interrupted(forAll, charging, how) {
   const [keys, owners, charged, wrong] = [new Map(), new Map(), [], []];
   let runs = 0;
   let crash;
   const charge = (n, { idempotencyKey }) => {
-    if ((keys.get(n) ?? idempotencyKey) !== idempotencyKey) wrong.push(`${n} is charged under another key`);
-    if ((owners.get(idempotencyKey) ?? n) !== n) wrong.push(`${n} is charged under the key of another`);
+    if ((keys.get(n) ?? idempotencyKey) !== idempotencyKey) {
+      wrong.push(`${n} is charged under another key`);
+    }
+    if ((owners.get(idempotencyKey) ?? n) !== n) {
+      wrong.push(`${n} is charged under the key of another`);
+    }
     const isFirst = n === 1 && !keys.has(n);
     keys.set(n, idempotencyKey);
     owners.set(idempotencyKey, n);
@@ -71,17 +86,24 @@ async function interrupted(forAll, charging, how) {
     void ctx.signal; // so that it is not kept in memory
     const each = async (n, own = ctx) => {
       const receipt = (results[n] = await charging(own, n, charge));
-      await own.step('mail', () => receipt === `receipt ${n}` || wrong.push(`${receipt} is mailed for ${n}`));
+      await own.step(
+        'mail',
+        () => receipt === `receipt ${n}` || wrong.push(`${receipt} is mailed for ${n}`),
+      );
     };
     await forAll((branch) => ctx.busy(io(branch)), each, ctx);
     if (how === 'a suspension') await ctx.sleep(1000);
     return results;
   });
   const bank = agent('bank', { offers: [Charge] }, ({ n }, ctx) => charge(n, ctx));
-  const [{ value }] = await simulateFleet(fleet({ name: 'test', agents: [worker, bank] }), { faults: false }, async (app) => {
-    crash = () => setImmediate(() => app.crash());
-    return app.result((await app.send(Job, {})).id).catch((error) => error.message);
-  });
+  const [{ value }] = await simulateFleet(
+    fleet({ name: 'test', agents: [worker, bank] }),
+    { faults: false },
+    async (app) => {
+      crash = () => setImmediate(() => app.crash());
+      return app.result((await app.send(Job, {})).id).catch((error) => error.message);
+    },
+  );
   expect(wrong).toEqual([]);
   if (how !== 'a crash') expect(charged).toEqual([...new Set(charged)]);
   return value;
@@ -101,7 +123,11 @@ describe.each(INTERRUPTIONS)('after %s', (how) => {
 
   it('the items of ctx.map get their own results', async () => {
     const items = (io, each, ctx) =>
-      ctx.map(range(3), { key: String, concurrency: 2 }, async (n, item) => (await io(n), each(n, item)));
+      ctx.map(
+        range(3),
+        { key: String, concurrency: 2 },
+        async (n, item) => (await io(n), each(n, item)),
+      );
     expect(await interrupted(items, charges['one name'], how)).toEqual(RECEIPTS);
   });
 
@@ -117,17 +143,25 @@ describe.each(INTERRUPTIONS)('after %s', (how) => {
     expect(await interrupted(fanOut, charges['one name'], how)).toEqual(RECEIPTS);
   });
 
-  it.each(['a key', 'their own names'])('a pool that has swapped its items fails, if the steps have %s', async (name) => {
-    for (const size of [3, 7]) expect(await interrupted(pool(size), charges[name], how)).toMatch('NonDeterminismError');
-  });
+  it.each(['a key', 'their own names'])(
+    'a pool that has swapped its items fails, if the steps have %s',
+    async (name) => {
+      for (const size of [3, 7]) {
+        expect(await interrupted(pool(size), charges[name], how)).toMatch('NonDeterminismError');
+      }
+    },
+  );
 });
 
 it('parallel calls after I/O get their own results, and a pool that has swapped them fails', async () => {
   expect(await interrupted(mapped, charges['a call'], 'a suspension')).toEqual(RECEIPTS);
-  await expect(interrupted(pool(3), charges['a call'], 'a suspension')).rejects.toThrow('with other data');
+  await expect(interrupted(pool(3), charges['a call'], 'a suspension')).rejects.toThrow(
+    'with other data',
+  );
 });
 
-const inItem = (io, each, ctx) => ctx.map([0], { key: String }, (_, item) => mapped(io, (n) => each(n, item)));
+const inItem = (io, each, ctx) =>
+  ctx.map([0], { key: String }, (_, item) => mapped(io, (n) => each(n, item)));
 it.each(
   Object.entries({
     'a pool with one item for each worker': pool(3),
@@ -140,7 +174,9 @@ it.each(
   }),
 )('steps of one name after I/O are refused in the first run, in %s', async (_, forAll) => {
   for (const name of ['one name', 'a sleep first']) {
-    for (const how of ['nothing', ...INTERRUPTIONS]) expect(await interrupted(forAll, charges[name], how)).toMatch(REFUSED);
+    for (const how of ['nothing', ...INTERRUPTIONS]) {
+      expect(await interrupted(forAll, charges[name], how)).toMatch(REFUSED);
+    }
   }
 });
 

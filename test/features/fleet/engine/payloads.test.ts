@@ -8,20 +8,35 @@ import {
   readPayloadSync,
   storePayload,
 } from '../../../../src/features/fleet/engine/storage/payloads.ts';
-import { canonicalJson, type Json, PAYLOAD_BYTES_MAX, PayloadTooLargeError } from '../../../../src/core/kernel/index.ts';
-import { BLOB_FIELD, carryingBlobs, defineContract, Type } from '../../../../src/core/protocol/index.ts';
+import {
+  canonicalJson,
+  type Json,
+  PAYLOAD_BYTES_MAX,
+  PayloadTooLargeError,
+} from '../../../../src/core/kernel/index.ts';
+import {
+  BLOB_FIELD,
+  carryingBlobs,
+  defineContract,
+  Type,
+} from '../../../../src/core/protocol/index.ts';
 import { ANY_SHAPE } from '../../../../src/core/protocol/transport/wire.ts';
 import { Writer } from '../../../../src/core/protocol/transport/wire-lanes.ts';
 import { blobPath, type Blobs, fileBlobs } from '../../../../src/runtime/embedded/blobs.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 
 const LARGE = 'x'.repeat(70_000);
-const Page = defineContract('page', Type.Object({ site: Type.String(), text: Type.String() }), { orderingKey: 'site' });
+const Page = defineContract('page', Type.Object({ site: Type.String(), text: Type.String() }), {
+  orderingKey: 'site',
+});
 
 let directory: string;
 let blobs: Blobs;
 beforeEach(() => void (blobs = fileBlobs((directory = temporaryDirectory('payloads')))));
-const files = () => readdirSync(directory, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
+const files = () =>
+  readdirSync(directory, { recursive: true, withFileTypes: true }).filter((entry) =>
+    entry.isFile(),
+  );
 
 describe('a large payload that is stored in blobs', () => {
   it('leaves a reference that fits in a message, and loads as the original value', async () => {
@@ -32,7 +47,17 @@ describe('a large payload that is stored in blobs', () => {
     const { value: anyValue } = fc.letrec((tie) => ({
       value: fc.oneof(
         { maxDepth: 3 },
-        fc.constantFrom<Json>(null, 19.99, '\udc00\0', 'y'.repeat(1500), LARGE, deep, wide, forged, {}),
+        fc.constantFrom<Json>(
+          null,
+          19.99,
+          '\udc00\0',
+          'y'.repeat(1500),
+          LARGE,
+          deep,
+          wide,
+          forged,
+          {},
+        ),
         fc.array(tie('value'), { maxLength: 2 }),
         fc.array(fc.tuple(key, tie('value')), { maxLength: 4 }).map(Object.fromEntries),
       ),
@@ -41,11 +66,17 @@ describe('a large payload that is stored in blobs', () => {
       fc.asyncProperty(anyValue, async (given) => {
         const value = acceptPayload(given, 'it');
         const stored = await storePayload(blobs, value, 'it');
-        expect(canonicalJson(stored).length).toBeLessThanOrEqual(referencedBlob(stored) === null ? 65_536 : 2_300);
+        expect(canonicalJson(stored).length).toBeLessThanOrEqual(
+          referencedBlob(stored) === null ? 65_536 : 2_300,
+        );
         expect(ANY_SHAPE.write({ wrapped: stored }, new Writer())).toBe(true);
         const reread = JSON.parse(canonicalJson(stored)) as Json;
-        expect(canonicalJson(await loadPayload(blobs, reread, 'it')) === canonicalJson(value)).toBe(true);
-        expect(canonicalJson(readPayloadSync(directory, reread)) === canonicalJson(value)).toBe(true);
+        expect(canonicalJson(await loadPayload(blobs, reread, 'it')) === canonicalJson(value)).toBe(
+          true,
+        );
+        expect(canonicalJson(readPayloadSync(directory, reread)) === canonicalJson(value)).toBe(
+          true,
+        );
       }),
       { seed: 1, numRuns: 120 },
     );
@@ -53,8 +84,18 @@ describe('a large payload that is stored in blobs', () => {
 
   it('keeps small fields and keys inline, and stores the same large part once', async () => {
     const site = 's'.repeat(5000);
-    const first = await storePayload(blobs, { site, order: { amount: 1, scan: LARGE } }, 'it', Page);
-    const second = await storePayload(blobs, { order: { scan: LARGE, amount: 2 }, site: 'b' }, 'it', Page);
+    const first = await storePayload(
+      blobs,
+      { site, order: { amount: 1, scan: LARGE } },
+      'it',
+      Page,
+    );
+    const second = await storePayload(
+      blobs,
+      { order: { scan: LARGE, amount: 2 }, site: 'b' },
+      'it',
+      Page,
+    );
     expect(first).toMatchObject({ site, order: { amount: 1 } });
     expect(second).toMatchObject({ site: 'b', order: { amount: 2 } });
     expect(files()).toHaveLength(1);
@@ -62,18 +103,25 @@ describe('a large payload that is stored in blobs', () => {
     expect(carryingBlobs(Page).check(first)).toBe(true);
     expect(carryingBlobs(Page).check({})).toBe(false);
     expect(carryingBlobs(Page).hash).toBe(Page.hash);
-    await expect(storePayload(blobs, { site: LARGE }, 'the page', Page)).rejects.toThrow('key of the page exceeds the limit');
+    await expect(storePayload(blobs, { site: LARGE }, 'the page', Page)).rejects.toThrow(
+      'key of the page exceeds the limit',
+    );
   });
 
   it('says that its blob is damaged or missing, and storing the value again repairs it', async () => {
     const stored = await storePayload(blobs, LARGE, 'it');
     const path = blobPath(directory, referencedBlob(stored)!.sha256);
     writeFileSync(path, `"${LARGE.toUpperCase()}"`);
-    await expect(loadPayload(blobs, stored, 'the page')).rejects.toMatchObject({ code: 'blob-damaged', retryable: false });
+    await expect(loadPayload(blobs, stored, 'the page')).rejects.toMatchObject({
+      code: 'blob-damaged',
+      retryable: false,
+    });
     await storePayload(blobs, LARGE, 'it');
     expect(await loadPayload(blobs, stored, 'it')).toBe(LARGE);
     rmSync(path);
-    await expect(loadPayload(blobs, stored, 'the page')).rejects.toThrow(`cannot read the page: blob ${path} is missing`);
+    await expect(loadPayload(blobs, stored, 'the page')).rejects.toThrow(
+      `cannot read the page: blob ${path} is missing`,
+    );
   });
 });
 

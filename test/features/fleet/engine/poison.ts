@@ -1,4 +1,7 @@
-/** A program whose message `poison` kills it, beside messages that take longer. Prints the outcome once all are finished. */
+/**
+ * A program whose message `poison` kills it, beside messages that take longer. Prints the outcome
+ * once all are finished.
+ */
 import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -22,6 +25,9 @@ const worker = agent('worker', { inputs: [Job], maxAttempts: 2 }, async (job, ct
 const flow = await fleet({ name: 'test', inputs: [Job], agents: [worker] }).open({ home });
 await Promise.all(['a', 'poison', 'b'].map((job) => flow.send(Job, job, job)));
 await flow.settled();
-const letters = (await flow.deadLetters()).map(({ bytes, detail }) => [JSON.parse(bytes!).data, detail]);
+const letters = (await flow.deadLetters()).map(({ bytes, detail }) => [
+  JSON.parse(bytes!).data,
+  detail,
+]);
 console.log(JSON.stringify({ letters, done: (await flow.status()).agents[0]!.done }));
 await flow.close();

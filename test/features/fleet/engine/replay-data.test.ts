@@ -4,7 +4,14 @@ import { DatabaseSync } from 'node:sqlite';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { hashData, matchesHash } from '../../../../src/features/fleet/engine/storage/data-hash.ts';
-import { agent, defineContract, fleet, NonRetryableError, simulateFleet, Type } from '../../../../src/entry/index.ts';
+import {
+  agent,
+  defineContract,
+  fleet,
+  NonRetryableError,
+  simulateFleet,
+  Type,
+} from '../../../../src/entry/index.ts';
 import { flowHome, suspended } from './fixture.ts';
 import { collectWarnings, lineOf } from './warnings.ts';
 
@@ -12,8 +19,17 @@ const Job = defineContract('job', Type.Null(), { result: Type.Any() });
 const Rate = defineContract('rate', Type.Any(), { result: Type.Any() });
 const rate = agent('rate', { offers: [Rate] }, (data) => data);
 const work = (handler) => agent('work', { offers: [Job] }, handler);
-const simulate = async (handler, options = {}, scenario = (app) => app.call(Job, null), simulation = { faults: false }) =>
-  simulateFleet(fleet({ name: 'test', agents: [work(handler), rate], ...options }), simulation, scenario);
+const simulate = async (
+  handler,
+  options = {},
+  scenario = (app) => app.call(Job, null),
+  simulation = { faults: false },
+) =>
+  simulateFleet(
+    fleet({ name: 'test', agents: [work(handler), rate], ...options }),
+    simulation,
+    scenario,
+  );
 
 /** A handler that calls with `data.value`, and then waits for the signal `go`. */
 const calling = (data) =>
@@ -24,7 +40,9 @@ const calling = (data) =>
   });
 async function sendAndWait(flow) {
   const { id } = await flow.send(Job, null);
-  while (!(await flow.describe(id)).waitsFor.some(({ kind }) => kind === 'signal')) await nextTurn();
+  while (!(await flow.describe(id)).waitsFor.some(({ kind }) => kind === 'signal')) {
+    await nextTurn();
+  }
   await suspended(flow);
   return id;
 }
@@ -45,7 +63,11 @@ describe('a replayed handler that passes other data to a call than it did origin
     data.value = 'usd';
     await flow.signal(second, 'go');
     expect(await flow.result(second)).toBe('jpy');
-    expect(warnings()).toEqual([expect.stringContaining(`${lineOf(import.meta, 'A')}: agent work replays call "${Rate.type}"`)]);
+    expect(warnings()).toEqual([
+      expect.stringContaining(
+        `${lineOf(import.meta, 'A')}: agent work replays call "${Rate.type}"`,
+      ),
+    ]);
   });
 
   it.each([
@@ -57,7 +79,9 @@ describe('a replayed handler that passes other data to a call than it did origin
     const id = await sendAndWait(flow);
     data.value = 'jpy';
     await flow.signal(id, 'go');
-    await expect(flow.result(id)).rejects.toThrow(`NonDeterminismError: ${lineOf(import.meta, 'A')}: agent work replays`);
+    await expect(flow.result(id)).rejects.toThrow(
+      `NonDeterminismError: ${lineOf(import.meta, 'A')}: agent work replays`,
+    );
     data.value = value;
     await flow.retry((await flow.deadLetters())[0].key, how);
     if (how !== undefined) await flow.signal(id, 'go');
@@ -72,7 +96,9 @@ describe('a replayed handler that passes other data to a call than it did origin
     await first.close();
     const store = new DatabaseSync(globSync(join(home, 'hosts/*/store.db'))[0]);
     const { changes } = store
-      .prepare(`update record set value = json_remove(value, '$.dataHash') where value like '%dataHash%'`)
+      .prepare(
+        `update record set value = json_remove(value, '$.dataHash') where value like '%dataHash%'`,
+      )
       .run();
     store.close();
     expect(changes).toBe(1);
@@ -106,14 +132,23 @@ describe('a replayed handler that passes other data to a call than it did origin
     collectWarnings();
     let runs = 0;
     const handler = async (_, ctx) => void [await operation(ctx, ++runs), await ctx.sleep(1000)];
-    const [run] = await simulate(handler, { strictReplay: false }, undefined, { faults: false, onCall: () => null });
-    expect(run.replayDifferences).toEqual([expect.stringMatching(`replay-data.test.ts:\\d+: agent work replays "?${name} `)]);
+    const [run] = await simulate(handler, { strictReplay: false }, undefined, {
+      faults: false,
+      onCall: () => null,
+    });
+    expect(run.replayDifferences).toEqual([
+      expect.stringMatching(`replay-data.test.ts:\\d+: agent work replays "?${name} `),
+    ]);
   });
 
   it('may send corrected data when the dead letter of a failed call is retried', async () => {
     const data = { value: 'bad' };
-    const picky = agent('rate', { offers: [Rate] }, (one) => (one === 'bad' ? Promise.reject(new NonRetryableError('no')) : one));
-    const flow = await flowHome().open({ agents: [work((_, ctx) => ctx.call(Rate, data.value)), picky] });
+    const picky = agent('rate', { offers: [Rate] }, (one) =>
+      one === 'bad' ? Promise.reject(new NonRetryableError('no')) : one,
+    );
+    const flow = await flowHome().open({
+      agents: [work((_, ctx) => ctx.call(Rate, data.value)), picky],
+    });
     const { id } = await flow.send(Job, null);
     await expect(flow.result(id)).rejects.toThrow('no');
     data.value = 'eur';
@@ -124,7 +159,9 @@ describe('a replayed handler that passes other data to a call than it did origin
 
 describe('the stored hash that detects changed call data in a replay', () => {
   it('ignores the order of fields, and differs between messages', () => {
-    expect(matchesHash({ b: [1, { c: 2 }], a: 1 }, 'm1', hashData({ a: 1, b: [1, { c: 2 }] }, 'm1', []))).toBe(true);
+    expect(
+      matchesHash({ b: [1, { c: 2 }], a: 1 }, 'm1', hashData({ a: 1, b: [1, { c: 2 }] }, 'm1', [])),
+    ).toBe(true);
     expect(hashData({ a: 1 }, 'm1', [])).not.toBe(hashData({ a: 1 }, 'm2', []));
   });
 
@@ -137,9 +174,12 @@ describe('the stored hash that detects changed call data in a replay', () => {
   });
 
   it('ignores a field if any contract of the fleet encrypts a field of that name', async () => {
-    const Card = defineContract('card', Type.Object({ pin: Type.Number() }), { encrypted: ['pin'] });
+    const Card = defineContract('card', Type.Object({ pin: Type.Number() }), {
+      encrypted: ['pin'],
+    });
     let pin = 0;
-    const handler = async (_, ctx) => void [await ctx.call(Rate, { pin: ++pin }), await ctx.sleep(1000)];
+    const handler = async (_, ctx) =>
+      void [await ctx.call(Rate, { pin: ++pin }), await ctx.sleep(1000)];
     const agents = [work(handler), rate, agent('vault', { offers: [Card] }, () => null)];
     const [run] = await simulate(handler, { agents });
     expect(pin > 1).toBe(true);
@@ -178,19 +218,26 @@ describe('simulateFleet', () => {
   it('fails if a replay passes other data to a call, even if the scenario ignores the message', async () => {
     const handler = async (_, ctx) => void [await ctx.call(Rate, newId()), await ctx.sleep(1000)];
     const scenario = (app) => app.call(Job, null).catch(() => {});
-    await expect(simulate(handler, {}, scenario)).rejects.toThrow('with other data than it was stored with');
+    await expect(simulate(handler, {}, scenario)).rejects.toThrow(
+      'with other data than it was stored with',
+    );
   });
 
   it('with strictReplay: true fails if a step captures a variable whose value differs in a replay', async () => {
     await expect(simulate(shipping(), { strictReplay: true })).rejects.toMatchObject({
       code: 'scenario-failed',
-      cause: { name: 'NonDeterminismError', message: expect.stringContaining(lineOf(import.meta, 'B')) },
+      cause: {
+        name: 'NonDeterminismError',
+        message: expect.stringContaining(lineOf(import.meta, 'B')),
+      },
     });
   });
 
   it('with strictReplay: true replays a handler that never waits, and compares its outcome', async () => {
     const handler = async (_, ctx) => (await ctx.step('greet', () => 'hello')) + newId();
-    await expect(simulate(handler, { strictReplay: true })).rejects.toThrow('agent work changes its result when it is replayed');
+    await expect(simulate(handler, { strictReplay: true })).rejects.toThrow(
+      'agent work changes its result when it is replayed',
+    );
   });
 
   it("reports no nondeterminism when a retried ctx.map item's steps read ctx.attempt and ctx.uuid()", async () => {
@@ -200,7 +247,9 @@ describe('simulateFleet', () => {
         const { attempt } = ctx;
         await ctx.step('id', () => ctx.uuid());
         await ctx.step('attempt', () => attempt);
-        return ctx.step('flaky', () => (failures++ === 0 ? Promise.reject(new Error('down')) : 'done'));
+        return ctx.step('flaky', () =>
+          failures++ === 0 ? Promise.reject(new Error('down')) : 'done',
+        );
       });
     const [run] = await simulate(handler, { strictReplay: true });
     expect(run.value).toEqual(['done']);
@@ -218,11 +267,16 @@ describe('simulateFleet', () => {
       const [id, client, { attempt }, token] = [ctx.uuid(), new Client(), ctx, newId()];
       let total = 0;
       for (const n of [1, 2]) {
-        total += await ctx.step('add', () => (log.push([id, client.session, ++calls, total, ctx.now]), n));
+        total += await ctx.step(
+          'add',
+          () => (log.push([id, client.session, ++calls, total, ctx.now]), n),
+        );
       }
       await ctx.step('attempt', () => attempt);
       await ctx.step('token', () => token.length); // skein-ignore
-      await ctx.step('flaky', () => (failures++ % 2 === 0 ? Promise.reject(new Error('down')) : newId()));
+      await ctx.step('flaky', () =>
+        failures++ % 2 === 0 ? Promise.reject(new Error('down')) : newId(),
+      );
       await ctx.sleep(1000);
       return ctx.call(Rate, { id, total });
     };

@@ -25,14 +25,23 @@ describe("the scan of a handler's source for nondeterministic code", () => {
     ['const label = `a${`b${Math.random()}`}`;', 'Math.random()'],
     ['await ctx.step(`pay ${Date.now()}`, () => pay());', 'Date.now()'],
     ['await ctx.step("pay", () => pay(), { timeoutMs: Math.random() });', 'Math.random()'],
-    ['await Promise.race([ctx.step("a", a), new Promise((resolve) => setTimeout(resolve, 5))]);', 'setTimeout()'],
+    [
+      'await Promise.race([ctx.step("a", a), new Promise((resolve) => setTimeout(resolve, 5))]);',
+      'setTimeout()',
+    ],
     ['await timers.setTimeout(5);', 'setTimeout()'],
     ['const ids = data.map(function (item) { return randomUUID(); });', 'randomUUID()'],
     ['const wait = (ms) => new Promise((r) => setTimeout(r, ms)); await wait(5);', 'setTimeout()'],
     ['function stamp() { return Date.now(); } const at = stamp();', 'Date.now()'],
     ['const at = (async () => Date.now())();', 'Date.now()'],
-    ['await limit(async () => { const id = randomUUID(); await ctx.step("a", () => a(id)); });', 'randomUUID()'],
-    ['if (data) { for await (const one of data) { try {} catch (error) { Date.now(); } } }', 'Date.now()'],
+    [
+      'await limit(async () => { const id = randomUUID(); await ctx.step("a", () => a(id)); });',
+      'randomUUID()',
+    ],
+    [
+      'if (data) { for await (const one of data) { try {} catch (error) { Date.now(); } } }',
+      'Date.now()',
+    ],
     ['const run = () => pay()\nconst at = Date.now()', 'Date.now()'],
     ['const pick = data ? () => 1 : Math.random();', 'Math.random()'],
   ])('finds %s', (body, name) => {
@@ -72,8 +81,12 @@ describe("the scan of a handler's source for nondeterministic code", () => {
   });
 
   it('does not throw on source text that is cut off at any position', () => {
-    const source = waiting('class A { b(c) { return `${Date.now()}`; } } [1].map((x) => (x ? { y: () => 1 } : new Date()));');
-    for (let end = 0; end < source.length; end++) expect(found(source.slice(0, end))).toBeInstanceOf(Array);
+    const source = waiting(
+      'class A { b(c) { return `${Date.now()}`; } } [1].map((x) => (x ? { y: () => 1 } : new Date()));',
+    );
+    for (let end = 0; end < source.length; end++) {
+      expect(found(source.slice(0, end))).toBeInstanceOf(Array);
+    }
   });
 });
 
@@ -88,20 +101,27 @@ describe('opening a flow whose handler has nondeterministic code', () => {
       await ctx.sleep(1);
       return id.length + Math.sign(Date.now() - started + 1); // skein-ignore
     }
-    const next = (_, ctx) => ctx.step('a', () => Math.min(37, Date.now()), { timeoutMs: Date.now() }); // line B
+    const next = (_, ctx) =>
+      ctx.step('a', () => Math.min(37, Date.now()), { timeoutMs: Date.now() }); // line B
     const canary = { version: '2', handler: next };
     const agents = [agent('work', { offers: [Job] }, handler, { canary })];
     await (await open({ agents })).close();
     expect(await (await open({ agents })).call(Job, null)).toBe(37);
     expect(warnings()).toEqual([
-      expect.stringContaining(`${lineOf(import.meta, 'A')}: agent work uses randomUUID() outside a step`),
-      expect.stringContaining(`${lineOf(import.meta, 'B')}: agent work uses Date.now() outside a step`),
+      expect.stringContaining(
+        `${lineOf(import.meta, 'A')}: agent work uses randomUUID() outside a step`,
+      ),
+      expect.stringContaining(
+        `${lineOf(import.meta, 'B')}: agent work uses Date.now() outside a step`,
+      ),
     ]);
   });
 
   it('does not warn of an at-most-once handler', async () => {
     const warnings = collectWarnings();
-    const once = agent('work', { offers: [Job], atMostOnce: true }, (_, ctx) => ctx.sleep(Math.random()));
+    const once = agent('work', { offers: [Job], atMostOnce: true }, (_, ctx) =>
+      ctx.sleep(Math.random()),
+    );
     await flowHome().open({ agents: [once] });
     expect(warnings()).toEqual([]);
   });
@@ -113,7 +133,9 @@ describe('opening a flow whose handler has nondeterministic code', () => {
       await annotate('starts a process');
       const { home } = flowHome();
       const skein = fileURLToPath(new URL('../../../../src/entry/index.ts', import.meta.url));
-      const protocol = fileURLToPath(new URL('../../../../src/core/protocol/index.ts', import.meta.url));
+      const protocol = fileURLToPath(
+        new URL('../../../../src/core/protocol/index.ts', import.meta.url),
+      );
       writeFileSync(
         join(home, 'main.ts'),
         `import { agent, fleet } from ${JSON.stringify(skein)};
@@ -128,7 +150,12 @@ describe('opening a flow whose handler has nondeterministic code', () => {
       });
       await (await fleet({ name: 'test', agents: [work] }).open({ home: 'state' })).close();`,
       );
-      const compilerOptions = { target: 99, module: 99, inlineSourceMap: true, removeComments: true };
+      const compilerOptions = {
+        target: 99,
+        module: 99,
+        inlineSourceMap: true,
+        removeComments: true,
+      };
       const { outputText } = ts.transpileModule(readFileSync(join(home, 'main.ts'), 'utf8'), {
         fileName: 'main.ts',
         compilerOptions,
@@ -139,7 +166,9 @@ describe('opening a flow whose handler has nondeterministic code', () => {
         encoding: 'utf8',
         stdio: 'pipe',
       });
-      expect(output.trim().split('\n')).toEqual([expect.stringContaining('/main.ts:9: agent work uses Math.random()')]);
+      expect(output.trim().split('\n')).toEqual([
+        expect.stringContaining('/main.ts:9: agent work uses Math.random()'),
+      ]);
     },
   );
 });

@@ -6,15 +6,22 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { explainMessage } from '../../../../src/operations/ledger/explain-message.ts';
 import { pruneHosts } from '../../../../src/operations/ledger/prune.ts';
-import { findLedgerStores, verifyAllLedgers } from '../../../../src/operations/ledger/verify-all.ts';
+import {
+  findLedgerStores,
+  verifyAllLedgers,
+} from '../../../../src/operations/ledger/verify-all.ts';
 import { agent, defineContract, fleet, replayFlow, Type } from '../../../../src/entry/index.ts';
 import { repositoryPlaces } from '../../../../src/runtime/embedded/places.ts';
 import { eventually } from '../../../support/poll.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 
-const Order = defineContract('shop.event.order.v1', Type.Object({ customer: Type.String(), text: Type.String() }), {
-  orderingKey: 'customer',
-});
+const Order = defineContract(
+  'shop.event.order.v1',
+  Type.Object({ customer: Type.String(), text: Type.String() }),
+  {
+    orderingKey: 'customer',
+  },
+);
 const Quote = defineContract('shop.intent.quote.v1', Type.Object({ n: Type.Integer() }), {
   result: Type.Object({ cents: Type.Integer() }),
 });
@@ -41,7 +48,13 @@ const bill = (factor = 1) =>
   });
 
 async function open(options = {}) {
-  flow = await fleet({ name: 'shop', inputs: [Order], outputs: [Invoice], agents: [bill(), quote], ...options }).open({ home });
+  flow = await fleet({
+    name: 'shop',
+    inputs: [Order],
+    outputs: [Invoice],
+    agents: [bill(), quote],
+    ...options,
+  }).open({ home });
 }
 
 async function close() {
@@ -65,15 +78,26 @@ async function cutoffTime() {
 
 it('with a retention, deletes old outputs and sweeps the user index, but keeps the outputs that keepOutputs asks for', async () => {
   const Visit = defineContract('visit', Type.Object({ who: Type.String() }), { user: 'who' });
-  const desk = agent('desk', { offers: [Visit], outputs: [Invoice] }, (_, ctx) => ctx.emit(Invoice, { cents: 1 }));
-  const options = { inputs: [Visit], agents: [desk], retention: { maxAgeMs: 1000 }, keepResultsMs: 1000 };
+  const desk = agent('desk', { offers: [Visit], outputs: [Invoice] }, (_, ctx) =>
+    ctx.emit(Invoice, { cents: 1 }),
+  );
+  const options = {
+    inputs: [Visit],
+    agents: [desk],
+    retention: { maxAgeMs: 1000 },
+    keepResultsMs: 1000,
+  };
   const links = () => flow.host.read('flow', { table: 'user', prefix: 'user/', limit: 10 });
   await open({ ...options, keepOutputs: 5 });
   await flow.call(Visit, { who: 'ann' });
   expect(await links()).not.toEqual([]);
-  await eventually(async () => expect(await flow.host.read('flow', { table: 'user', keys: ['swept'] })).toHaveLength(1), {
-    interval: 200,
-  });
+  await eventually(
+    async () =>
+      expect(await flow.host.read('flow', { table: 'user', keys: ['swept'] })).toHaveLength(1),
+    {
+      interval: 200,
+    },
+  );
   expect(await flow.host.read('flow', { table: 'user', keys: ['output-marks'] })).toEqual([]);
   expect(await flow.outputs()).toHaveLength(1);
   await close();
@@ -89,9 +113,11 @@ it('with a retention, deletes old outputs and sweeps the user index, but keeps t
 
 const places = () => repositoryPlaces(home, process.env, home);
 const store = () => findLedgerStores(places(), []).stores.get('host/flow/shop')!;
-const prune = async (before: number, dryRun = false) => (await pruneHosts({ home, host: 'shop', before, dryRun })).value[0];
+const prune = async (before: number, dryRun = false) =>
+  (await pruneHosts({ home, host: 'shop', before, dryRun })).value[0];
 const explain = (subject: string) => explainMessage(findLedgerStores(places(), []).stores, subject);
-const explainAsText = async (subject: string) => (await explain(subject)).value.lines.map(({ what }) => what).join('\n');
+const explainAsText = async (subject: string) =>
+  (await explain(subject)).value.lines.map(({ what }) => what).join('\n');
 
 it('explains a message by its id, its key or a message that it caused, with its steps, calls, usage and outputs', async () => {
   await open();
@@ -103,8 +129,13 @@ it('explains a message by its id, its key or a message that it caused, with its 
   );
   expect(text).not.toMatch(new RegExp(`${other}|returned 6`));
   expect(await explainAsText('order-1')).toBe(text);
-  expect(await explainAsText(/agent quote completed \S+ \(message (\w+)/.exec(text)![1]!)).toBe(text);
-  expect(await explain('order-3')).toMatchObject({ ok: false, problem: { kind: 'missing', details: [] } });
+  expect(await explainAsText(/agent quote completed \S+ \(message (\w+)/.exec(text)![1]!)).toBe(
+    text,
+  );
+  expect(await explain('order-3')).toMatchObject({
+    ok: false,
+    problem: { kind: 'missing', details: [] },
+  });
 });
 
 it('replayFlow replays a time range from recorded results, even if its messages depend on state from before the range', async () => {
@@ -120,53 +151,77 @@ it('replayFlow replays a time range from recorded results, even if its messages 
   const to = await cutoffTime();
   await order('c');
   const ran = drafts;
-  const replay = (factor: number, range = {}) => replayFlow({ home, name: 'shop', agents: [bill(factor)], ...range });
+  const replay = (factor: number, range = {}) =>
+    replayFlow({ home, name: 'shop', agents: [bill(factor)], ...range });
   expect(await replay(1)).toMatchObject({ messages: 4, differing: 0, missing: 0 });
-  expect(await replay(1, { from: new Date(from), to })).toMatchObject({ messages: 2, differing: 0, missing: 0 });
-  expect(await replay(2, { from: to })).toMatchObject({ messages: 1, differing: 1, first: { agent: 'bill' } });
+  expect(await replay(1, { from: new Date(from), to })).toMatchObject({
+    messages: 2,
+    differing: 0,
+    missing: 0,
+  });
+  expect(await replay(2, { from: to })).toMatchObject({
+    messages: 1,
+    differing: 1,
+    first: { agent: 'bill' },
+  });
   expect(drafts).toBe(ran);
   await expect(replay(1, { from: 'yesterday' })).rejects.toThrow('"from"');
   await expect(replay(1, { from: to, to: from })).rejects.toThrow('later than');
 });
 
-it.each(['running', 'stopped'])('pruning a %s flow keeps its unfinished message, and reports what was removed', async (state) => {
-  await open();
-  const done = await order('old');
-  const waiting = await order('open', 'wait', 'slow');
-  await vi.waitFor(async () => expect(await explainAsText(waiting)).toContain('waits for signal go'), 60_000);
-  await close();
-  const { checkpoint } = verifyAllLedgers(places(), [], null).value;
-  const before = await cutoffTime();
-  await open();
-  await order('new', 'tea', 'other');
-  if (state === 'stopped') await close();
+it.each(['running', 'stopped'])(
+  'pruning a %s flow keeps its unfinished message, and reports what was removed',
+  async (state) => {
+    await open();
+    const done = await order('old');
+    const waiting = await order('open', 'wait', 'slow');
+    await vi.waitFor(
+      async () => expect(await explainAsText(waiting)).toContain('waits for signal go'),
+      60_000,
+    );
+    await close();
+    const { checkpoint } = verifyAllLedgers(places(), [], null).value;
+    const before = await cutoffTime();
+    await open();
+    await order('new', 'tea', 'other');
+    if (state === 'stopped') await close();
 
-  const planned = await prune(before, true);
-  expect(await explainAsText(done)).toContain('agent bill completed');
-  const pruned = await prune(before);
-  expect(pruned).toMatchObject({ live: state === 'running', error: null, entries: planned.entries, keptOpen: planned.keptOpen });
-  expect(Math.min(pruned.entries, pruned.commits, pruned.keptOpen)).toBeGreaterThan(0);
-  expect(await prune(before)).toMatchObject({ entries: 0, error: null });
-  expect(verifyAllLedgers(places(), [], checkpoint).value).toMatchObject({ sound: true });
-  expect(await explain('old')).toMatchObject({
-    problem: { details: [expect.stringMatching(/^host\/flow\/shop: history before .* was pruned$/)] },
-  });
-  expect(await explainAsText('new')).not.toContain('pruned');
-  expect(await explainAsText('open')).toContain('step draft returned 4');
-  expect(await replayFlow({ home, name: 'shop', agents: [bill()] })).toMatchObject({
-    messages: 1,
-    differing: 0,
-    prunedBefore: before,
-  });
+    const planned = await prune(before, true);
+    expect(await explainAsText(done)).toContain('agent bill completed');
+    const pruned = await prune(before);
+    expect(pruned).toMatchObject({
+      live: state === 'running',
+      error: null,
+      entries: planned.entries,
+      keptOpen: planned.keptOpen,
+    });
+    expect(Math.min(pruned.entries, pruned.commits, pruned.keptOpen)).toBeGreaterThan(0);
+    expect(await prune(before)).toMatchObject({ entries: 0, error: null });
+    expect(verifyAllLedgers(places(), [], checkpoint).value).toMatchObject({ sound: true });
+    expect(await explain('old')).toMatchObject({
+      problem: {
+        details: [expect.stringMatching(/^host\/flow\/shop: history before .* was pruned$/)],
+      },
+    });
+    expect(await explainAsText('new')).not.toContain('pruned');
+    expect(await explainAsText('open')).toContain('step draft returned 4');
+    expect(await replayFlow({ home, name: 'shop', agents: [bill()] })).toMatchObject({
+      messages: 1,
+      differing: 0,
+      prunedBefore: before,
+    });
 
-  if (state === 'stopped') await open();
-  await flow.signal(waiting, 'go', null);
-  await flow.result(waiting);
-  await order('old');
-  await order('newer');
-  await flow.settled();
-  expect((await flow.outputs()).map(({ message }) => message.data.cents)).toEqual([300, 300, 400, 600]);
-});
+    if (state === 'stopped') await open();
+    await flow.signal(waiting, 'go', null);
+    await flow.result(waiting);
+    await order('old');
+    await order('newer');
+    await flow.settled();
+    expect((await flow.outputs()).map(({ message }) => message.data.cents)).toEqual([
+      300, 300, 400, 600,
+    ]);
+  },
+);
 
 it('removes the blobs that only pruned history refers to', async () => {
   await open();
@@ -192,21 +247,36 @@ it('prunes automatically only with a retention option', async ({ annotate }) => 
   await expect(open({ retention: { maxAge: 1000 } })).rejects.toThrow('maxAge');
   await open({ retention: { maxAgeMs: 1000 } });
   await order('old');
-  await vi.waitFor(async () => expect((await explain('old')).ok).toBe(false), { timeout: 60_000, interval: 250 });
+  await vi.waitFor(async () => expect((await explain('old')).ok).toBe(false), {
+    timeout: 60_000,
+    interval: 250,
+  });
   await close();
   expect(verifyAllLedgers(places(), [], null).value).toMatchObject({ sound: true });
 }, 90_000);
 
-it('stores a message with three steps in under 5.4 kB, and frees most of that space when it is pruned', async ({ annotate }) => {
+it('stores a message with three steps in under 5.4 kB, and frees most of that space when it is pruned', async ({
+  annotate,
+}) => {
   await annotate('needs enough items to fill several blocks');
   const Item = Type.Object({ n: Type.Integer(), text: Type.String() });
   const [A, B, C] = ['a', 'b', 'c'].map((name) => defineContract(`shop.event.${name}.v1`, Item));
   const pass = (name, from, to) =>
-    agent(name, { inputs: [from], outputs: to ? [to] : [] }, (item, ctx) => void (to && ctx.emit(to, item)));
-  await open({ inputs: [A], outputs: [], agents: [pass('one', A, B), pass('two', B, C), pass('three', C)] });
+    agent(
+      name,
+      { inputs: [from], outputs: to ? [to] : [] },
+      (item, ctx) => void (to && ctx.emit(to, item)),
+    );
+  await open({
+    inputs: [A],
+    outputs: [],
+    agents: [pass('one', A, B), pass('two', B, C), pass('three', C)],
+  });
   const count = 1500;
   await Promise.all(
-    Array.from({ length: count }, (_, n) => flow.send(A, { n, text: randomBytes(90).toString('base64') }, `item-${n}`)),
+    Array.from({ length: count }, (_, n) =>
+      flow.send(A, { n, text: randomBytes(90).toString('base64') }, `item-${n}`),
+    ),
   );
   await flow.settled();
   await close();

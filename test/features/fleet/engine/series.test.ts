@@ -1,7 +1,10 @@
 import { expect, it } from 'vitest';
 import { seededRandom } from '../../../../src/core/kernel/index.ts';
 import { readSeries } from '../../../../src/features/fleet/inspect/series.ts';
-import { Series, SERIES_RANGES } from '../../../../src/features/fleet/engine/core/reports/series.ts';
+import {
+  Series,
+  SERIES_RANGES,
+} from '../../../../src/features/fleet/engine/core/reports/series.ts';
 import { Counters } from '../../../../src/features/fleet/engine/core/reports/status.ts';
 
 /** The records of one agent, which `complete` changes as the flow actor does. */
@@ -39,7 +42,9 @@ it("the metrics time series keeps each interval's message count and latency in b
     for (const range of i % 730 === 0 ? Object.keys(SERIES_RANGES) : []) {
       const { points, intervalMs } = await read(range, at);
       for (const { at: start, completed, p50Ms } of points) {
-        const times = all.filter((one) => one.at >= start && one.at < start + intervalMs).map(({ ms }) => ms);
+        const times = all
+          .filter((one) => one.at >= start && one.at < start + intervalMs)
+          .map(({ ms }) => ms);
         const median = times.toSorted((a, b) => a - b)[Math.ceil(times.length / 2) - 1] ?? 0;
         expect(completed).toBe(times.length);
         expect(Math.abs(p50Ms - median)).toBeLessThanOrEqual(median / 16);

@@ -1,4 +1,7 @@
-/** Signals that do not reach their handler: invalid data whose contract the flow does not know yet, and reused keys. */
+/**
+ * Signals that do not reach their handler: invalid data whose contract the flow does not know yet,
+ * and reused keys.
+ */
 import { expect, it } from 'vitest';
 import { agent, defineContract, Type } from '../../../../src/entry/index.ts';
 import { flowHome, suspended } from './fixture.ts';
@@ -24,36 +27,45 @@ async function restarted(worker) {
 it.each([
   ['small', 'maybe'],
   ['large', 'x'.repeat(100_000)],
-])('discards a %s invalid signal after a restart, and keeps the deadline of the wait', async (_, yes) => {
-  const { id, flow } = await restarted(waiting({ timeoutMs: 3_600_000 }));
-  const waits = () => flow.host.read('flow', { table: 'wait', prefix: '', limit: 10 });
-  const before = await waits();
-  expect(await flow.signal(id, 'answer', { yes })).toBe(true);
-  await suspended(flow);
-  expect(await waits()).toEqual(before);
+])(
+  'discards a %s invalid signal after a restart, and keeps the deadline of the wait',
+  async (_, yes) => {
+    const { id, flow } = await restarted(waiting({ timeoutMs: 3_600_000 }));
+    const waits = () => flow.host.read('flow', { table: 'wait', prefix: '', limit: 10 });
+    const before = await waits();
+    expect(await flow.signal(id, 'answer', { yes })).toBe(true);
+    await suspended(flow);
+    expect(await waits()).toEqual(before);
 
-  await expect(flow.signal(id, 'answer', { yes })).rejects.toThrow('/yes');
-  await flow.signal(id, 'answer', { yes: true });
-  expect(await flow.result(id)).toEqual({ yes: true });
-  expect(await flow.deadLetters()).toEqual([]);
-});
+    await expect(flow.signal(id, 'answer', { yes })).rejects.toThrow('/yes');
+    await flow.signal(id, 'answer', { yes: true });
+    expect(await flow.result(id)).toEqual({ yes: true });
+    expect(await flow.deadLetters()).toEqual([]);
+  },
+);
 
-it.each([false, true])('skips invalid signals that came before their wait (atMostOnce: %s)', async (atMostOnce) => {
-  const worker = agent('worker', { offers: [Job], atMostOnce }, async (_, ctx) => {
-    await ctx.waitForSignal('go');
-    return ctx.waitForSignal(Answer);
-  });
-  const flow = await flowHome().open({ agents: [worker] });
-  const { id } = await flow.send(Job, {});
-  await Promise.all([1, 2, false].map((yes) => flow.signal(id, 'answer', { yes })));
-  await flow.signal(id, 'go');
-  expect(await flow.result(id)).toEqual({ yes: false });
-});
+it.each([false, true])(
+  'skips invalid signals that came before their wait (atMostOnce: %s)',
+  async (atMostOnce) => {
+    const worker = agent('worker', { offers: [Job], atMostOnce }, async (_, ctx) => {
+      await ctx.waitForSignal('go');
+      return ctx.waitForSignal(Answer);
+    });
+    const flow = await flowHome().open({ agents: [worker] });
+    const { id } = await flow.send(Job, {});
+    await Promise.all([1, 2, false].map((yes) => flow.signal(id, 'answer', { yes })));
+    await flow.signal(id, 'go');
+    expect(await flow.result(id)).toEqual({ yes: false });
+  },
+);
 
 it("a message fails instead of waiting again if a deploy's stricter schema rejects a signal that it has already consumed", async () => {
   const { open } = flowHome();
   const version = (contract) =>
-    agent('worker', { offers: [Job] }, async (_, ctx) => [await ctx.waitForSignal(contract), await ctx.waitForSignal('go')]);
+    agent('worker', { offers: [Job] }, async (_, ctx) => [
+      await ctx.waitForSignal(contract),
+      await ctx.waitForSignal('go'),
+    ]);
   const first = await open({ agents: [version(defineContract(Answer.type, Type.Unknown()))] });
   const { id } = await first.send(Job, {});
   await first.signal(id, 'answer', { yes: 'maybe' });

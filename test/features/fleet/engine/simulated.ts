@@ -1,16 +1,32 @@
-/** What simulated flows have in common: who asks them for something, and a host with what it has on its disk. */
+/**
+ * What simulated flows have in common: who asks them for something, and a host with what it has on
+ * its disk.
+ */
 import { host as own } from '../../../../src/core/contracts/index.ts';
 import { type Contract, defineContract, Type } from '../../../../src/core/protocol/index.ts';
-import type { Context, Effects, Actor, ActorInput, StoredRecord } from '../../../../src/core/ports/index.ts';
+import type {
+  Context,
+  Effects,
+  Actor,
+  ActorInput,
+  StoredRecord,
+} from '../../../../src/core/ports/index.ts';
 import { SimHost, type SimHostOptions } from '../../../../src/runtime/simulation/index.ts';
 import { changed as changedRoom } from '../../../runtime/simulation/reference-fleet/planted.ts';
 
 /** The flow actor with a planted bug. */
-export const changed: typeof changedRoom = (room, parts) => ({ ...changedRoom(room, parts), coldTables: room.coldTables ?? [] });
+export const changed: typeof changedRoom = (room, parts) => ({
+  ...changedRoom(room, parts),
+  coldTables: room.coldTables ?? [],
+});
 
-const Data = Type.Object({ item: Type.String(), n: Type.Integer(), by: Type.String() }, { additionalProperties: false });
+const Data = Type.Object(
+  { item: Type.String(), n: Type.Integer(), by: Type.String() },
+  { additionalProperties: false },
+);
 export type Data = { readonly item: string; readonly n: number; readonly by: string };
-export const of = (type: string): Contract<Data> => defineContract(type, Data, { orderingKey: 'item' });
+export const of = (type: string): Contract<Data> =>
+  defineContract(type, Data, { orderingKey: 'item' });
 
 export interface TillPlan {
   readonly count: number;
@@ -85,8 +101,12 @@ export class Place {
 
   /** A table that a load does not list. */
   cold(room: string, name: string): unknown[] {
-    const found = this.host.store.records().filter((one) => one.room === room && one.table === name);
-    return found.toSorted((a, b) => (a.key < b.key ? -1 : 1)).map(({ value }) => JSON.parse(value) as unknown);
+    const found = this.host.store
+      .records()
+      .filter((one) => one.room === room && one.table === name);
+    return found
+      .toSorted((a, b) => (a.key < b.key ? -1 : 1))
+      .map(({ value }) => JSON.parse(value) as unknown);
   }
 
   table(room: string, name: string): unknown[] {
@@ -96,7 +116,10 @@ export class Place {
 
   letters(): readonly { readonly agent: string; readonly data: Data }[] {
     return (this.cold('host', own.DEAD_TABLE) as own.DeadLetter[]).map(({ bytes, audience }) => {
-      return { agent: audience.slice(audience.lastIndexOf('/') + 1), data: (JSON.parse(bytes!) as { data: Data }).data };
+      return {
+        agent: audience.slice(audience.lastIndexOf('/') + 1),
+        data: (JSON.parse(bytes!) as { data: Data }).data,
+      };
     });
   }
 }

@@ -4,9 +4,13 @@ import { expect, it } from 'vitest';
 import { agent, defineContract, NonRetryableError, Type } from '../../../../src/entry/index.ts';
 import { flowHome, suspended } from './fixture.ts';
 
-const Job = defineContract('test.intent.job.v1', Type.Object({ key: Type.Optional(Type.String()), n: Type.Number() }), {
-  orderingKey: 'key',
-});
+const Job = defineContract(
+  'test.intent.job.v1',
+  Type.Object({ key: Type.Optional(Type.String()), n: Type.Number() }),
+  {
+    orderingKey: 'key',
+  },
+);
 const Answer = defineContract('test.event.answer.v1', Type.Object({ yes: Type.Boolean() }));
 
 it('a finished step runs once across retries, waits and a restart, and replays see the same time, random numbers and field order', async () => {
@@ -34,10 +38,14 @@ it('a finished step runs once across retries, waits and a restart, and replays s
   expect(await second.signal(id, Answer, { yes: true })).toBe(true);
   expect(await second.result(id)).toEqual([ran[2], { yes: true }, 1]);
   expect(ran).toEqual(['first', 'void', ran[2], ran[2]]);
-  expect([...seen]).toEqual([expect.stringMatching(/^\[{"n":1,"key":"a"},{"z":0\.\d+,"a":19\.99},null,.*-4\w{3}-[89ab]/)]);
+  expect([...seen]).toEqual([
+    expect.stringMatching(/^\[{"n":1,"key":"a"},{"z":0\.\d+,"a":19\.99},null,.*-4\w{3}-[89ab]/),
+  ]);
   expect(await second.signal(id, Answer, { yes: true })).toBe(false);
   const left = await Promise.all(
-    ['step', 'payload', 'wait', 'item'].map((table) => second.host.read('flow', { table, prefix: '', limit: 1 })),
+    ['step', 'payload', 'wait', 'item'].map((table) =>
+      second.host.read('flow', { table, prefix: '', limit: 1 }),
+    ),
   );
   expect(left.flat()).toEqual([]);
 });
@@ -72,7 +80,9 @@ it('a failing step runs maxAttempts times, and a replay rethrows its caught erro
     throw Object.assign(new RangeError('no'), { status: 429 });
   };
   const worker = agent('worker', { offers: [Job] }, async (_, ctx) => {
-    const caught = await ctx.step('a', fail('a'), { maxAttempts: 2 }).catch(({ name, status }) => `${name} ${status}`);
+    const caught = await ctx
+      .step('a', fail('a'), { maxAttempts: 2 })
+      .catch(({ name, status }) => `${name} ${status}`);
     await ctx.waitForSignal('never', { timeoutMs: 20 });
     return caught;
   });
@@ -83,13 +93,19 @@ it('a failing step runs maxAttempts times, and a replay rethrows its caught erro
 
 it('a waiting handler uses no concurrency slot and does not time out, but still blocks its ordering key', async () => {
   const order: number[] = [];
-  const worker = agent('worker', { inputs: [Job], concurrency: 1, waitingMax: 4, timeoutMs: Infinity }, async ({ n }, ctx) => {
-    if (n < 10) await ctx.waitForSignal('go');
-    order.push(n);
-    return n;
-  });
+  const worker = agent(
+    'worker',
+    { inputs: [Job], concurrency: 1, waitingMax: 4, timeoutMs: Infinity },
+    async ({ n }, ctx) => {
+      if (n < 10) await ctx.waitForSignal('go');
+      order.push(n);
+      return n;
+    },
+  );
   const flow = await flowHome().open({ inputs: [Job], agents: [worker] });
-  const sent = await Promise.all(Array.from({ length: 10 }, (_, n) => flow.send(Job, { key: `k${n}`, n })));
+  const sent = await Promise.all(
+    Array.from({ length: 10 }, (_, n) => flow.send(Job, { key: `k${n}`, n })),
+  );
   await suspended(flow, 10);
   const behind = await flow.send(Job, { key: 'k0', n: 10 });
   expect(await flow.call(Job, { key: 'other', n: 11 })).toBe(11);
@@ -102,13 +118,23 @@ it("signals sent before their wait stay in order and reach the message's later a
   const Next = defineContract('test.event.next.v1', Type.Number());
   const sent = Promise.withResolvers<void>();
   const got: unknown[] = [];
-  const a = agent('a', { inputs: [Job], outputs: [Next] }, async ({ n }, { emit }) => sent.promise.then(() => emit(Next, n)));
+  const a = agent('a', { inputs: [Job], outputs: [Next] }, async ({ n }, { emit }) =>
+    sent.promise.then(() => emit(Next, n)),
+  );
   const b = agent('b', { inputs: [Next] }, async (_, { waitForSignal }) => {
-    got.push([await waitForSignal('x'), await waitForSignal('x'), await waitForSignal('x', { timeoutMs: 5 })]);
+    got.push([
+      await waitForSignal('x'),
+      await waitForSignal('x'),
+      await waitForSignal('x', { timeoutMs: 5 }),
+    ]);
   });
   const flow = await flowHome().open({ inputs: [Job], agents: [a, b] });
   const { id } = await flow.send(Job, { n: 0.5 });
-  await Promise.all([flow.signal(id, 'x', 1, 'k'), flow.signal(id, 'x', 1, 'k'), flow.signal(id, 'x', { n: 2 })]);
+  await Promise.all([
+    flow.signal(id, 'x', 1, 'k'),
+    flow.signal(id, 'x', 1, 'k'),
+    flow.signal(id, 'x', { n: 2 }),
+  ]);
   sent.resolve();
   await flow.settled();
   expect(got).toEqual([[1, { n: 2 }, null]]);
@@ -130,40 +156,61 @@ it('lets a sleep win a race against a running step, and aborts the step', async 
 it.each([
   ['another step', ['charge'], 'stored as step "draft", but the handler now starts step "charge"'],
   ['no step', [], 'stored as step "draft", but the handler now returns'],
-])('dead-letters a message with the recorded and the actual operation if changed code has %s', async (_name, steps, detail) => {
-  const { open } = flowHome();
-  const before = agent('worker', { offers: [Job] }, async (_, ctx) => {
-    await ctx.step('draft', () => 1);
-    await ctx.waitForSignal('go');
-  });
-  const first = await open({ agents: [before] });
-  const { id } = await first.send(Job, { n: 0 });
-  await suspended(first);
-  await first.close();
-  const after = agent('worker', { offers: [Job] }, async (_, ctx) => {
-    await Promise.all(steps.map((name) => ctx.step(name, () => 2))).catch(() => {});
-    return 'new';
-  });
-  const second = await open({ agents: [after] });
-  await second.signal(id, 'go');
-  await expect(second.result(id)).rejects.toMatchObject({ code: 'message-failed', message: expect.stringContaining(detail) });
-  const [letter] = await second.deadLetters();
-  expect(letter).toMatchObject({ triesTotal: 1, detail: expect.stringContaining('NonDeterminismError') });
-  await second.retry(letter!.key);
-  await second.settled();
-  expect(await second.result(id)).toBe('new');
-});
+])(
+  'dead-letters a message with the recorded and the actual operation if changed code has %s',
+  async (_name, steps, detail) => {
+    const { open } = flowHome();
+    const before = agent('worker', { offers: [Job] }, async (_, ctx) => {
+      await ctx.step('draft', () => 1);
+      await ctx.waitForSignal('go');
+    });
+    const first = await open({ agents: [before] });
+    const { id } = await first.send(Job, { n: 0 });
+    await suspended(first);
+    await first.close();
+    const after = agent('worker', { offers: [Job] }, async (_, ctx) => {
+      await Promise.all(steps.map((name) => ctx.step(name, () => 2))).catch(() => {});
+      return 'new';
+    });
+    const second = await open({ agents: [after] });
+    await second.signal(id, 'go');
+    await expect(second.result(id)).rejects.toMatchObject({
+      code: 'message-failed',
+      message: expect.stringContaining(detail),
+    });
+    const [letter] = await second.deadLetters();
+    expect(letter).toMatchObject({
+      triesTotal: 1,
+      detail: expect.stringContaining('NonDeterminismError'),
+    });
+    await second.retry(letter!.key);
+    await second.settled();
+    expect(await second.result(id)).toBe('new');
+  },
+);
 
 it.each<[string, Parameters<typeof agent<readonly [typeof Job]>>[2]]>([
-  ['step cannot be used inside step "outer"', (_, ctx) => ctx.step('outer', () => ctx.step('inner', () => 1))],
-  ['setState cannot be used inside step "outer"', (_, ctx) => ctx.step('outer', () => ctx.setState(null))],
+  [
+    'step cannot be used inside step "outer"',
+    (_, ctx) => ctx.step('outer', () => ctx.step('inner', () => 1)),
+  ],
+  [
+    'setState cannot be used inside step "outer"',
+    (_, ctx) => ctx.step('outer', () => ctx.setState(null)),
+  ],
   ['the result of step "code" cannot be stored', (_, ctx) => ctx.step('code', () => () => {})],
   ['never', (_, ctx) => ctx.step('final', () => Promise.reject(new NonRetryableError('never')))],
-])('a message is dead-lettered without a retry on the permanent error "%s"', async (detail, handler) => {
-  const flow = await flowHome().open({ inputs: [Job], agents: [agent('worker', { inputs: [Job] }, handler)] });
-  await expect(flow.call(Job, { n: 0 })).rejects.toThrow(detail);
-  expect(await flow.deadLetters()).toMatchObject([{ triesTotal: 1 }]);
-});
+])(
+  'a message is dead-lettered without a retry on the permanent error "%s"',
+  async (detail, handler) => {
+    const flow = await flowHome().open({
+      inputs: [Job],
+      agents: [agent('worker', { inputs: [Job] }, handler)],
+    });
+    await expect(flow.call(Job, { n: 0 })).rejects.toThrow(detail);
+    expect(await flow.deadLetters()).toMatchObject([{ triesTotal: 1 }]);
+  },
+);
 
 it('a wait neither reruns an at-most-once handler nor counts spending twice', async () => {
   let calls = 0;
@@ -173,7 +220,11 @@ it('a wait neither reruns an at-most-once handler nor counts spending twice', as
     await ctx.sleep(20);
     ctx.spend({ tokens: 100 });
   });
-  const payer = agent('payer', { inputs: [Job], atMostOnce: true }, (_, ctx) => ((calls += 1), ctx.sleep(20)));
+  const payer = agent(
+    'payer',
+    { inputs: [Job], atMostOnce: true },
+    (_, ctx) => ((calls += 1), ctx.sleep(20)),
+  );
   const flow = await flowHome().open({ inputs: [Job], agents: [spender, payer] });
   await flow.call(Job, { n: 0 });
   expect(calls).toBe(1);
@@ -182,9 +233,13 @@ it('a wait neither reruns an at-most-once handler nor counts spending twice', as
 
 it('carries large inputs, steps, signals, state and results', async () => {
   const text = '😀"'.repeat(100_000);
-  const Big = defineContract('test.intent.big.v1', Type.Object({ key: Type.String(), text: Type.String() }), {
-    orderingKey: 'key',
-  });
+  const Big = defineContract(
+    'test.intent.big.v1',
+    Type.Object({ key: Type.String(), text: Type.String() }),
+    {
+      orderingKey: 'key',
+    },
+  );
   const worker = agent('worker', { offers: [Big], state: '' }, async (data, ctx) => {
     const stored = await ctx.step('copy', () => data.text);
     ctx.setState(ctx.state + stored);
@@ -195,7 +250,9 @@ it('carries large inputs, steps, signals, state and results', async () => {
     const { id } = await flow.send(Big, { key: 'a', text });
     await suspended(flow);
     await flow.signal(id, 'more', text);
-    expect(JSON.stringify(await flow.result(id)) === JSON.stringify([state, text, text])).toBe(true);
+    expect(JSON.stringify(await flow.result(id)) === JSON.stringify([state, text, text])).toBe(
+      true,
+    );
   }
 });
 
@@ -204,7 +261,9 @@ it('takes a signal by the short name of its contract, and checks its data', asyn
   const flow = await flowHome().open({ agents: [worker] });
   const { id } = await flow.send(Job, { n: 0 });
   await suspended(flow);
-  await expect(flow.signal(id, 'answer', { yes: 1 })).rejects.toMatchObject({ code: 'invalid-data' });
+  await expect(flow.signal(id, 'answer', { yes: 1 })).rejects.toMatchObject({
+    code: 'invalid-data',
+  });
   await flow.signal(id, 'answer', { yes: true });
   expect(await flow.result(id)).toEqual({ yes: true });
 });

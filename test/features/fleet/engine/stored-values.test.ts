@@ -1,4 +1,7 @@
-/** State, call data, results and errors that were stored before a deploy, and the values that cross a step. */
+/**
+ * State, call data, results and errors that were stored before a deploy, and the values that cross
+ * a step.
+ */
 import { globSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
@@ -33,19 +36,25 @@ async function simulate(handler, options = {}, simulation = {}) {
 /** Changes the stored records that contain `text` by an SQL expression. */
 function rewriteRecords(home, text, expression) {
   const store = new DatabaseSync(globSync(join(home, 'hosts/*/store.db'))[0]);
-  const { changes } = store.prepare(`update record set value = ${expression} where instr(value, ?)`).run(text);
+  const { changes } = store
+    .prepare(`update record set value = ${expression} where instr(value, ?)`)
+    .run(text);
   store.close();
   expect(changes).toBeGreaterThan(0);
 }
 
 describe('stored state', () => {
-  /** Each deploy is an agent's options, and then the states that it sets. Returns the state that the last one reads. */
+  /**
+   * Each deploy is an agent's options, and then the states that it sets. Returns the state that the
+   * last one reads.
+   */
   async function readAfter(deploys, between = (_home) => {}) {
     const { open, home } = flowHome();
     let seen;
     for (const [index, [options, ...updates]] of deploys.entries()) {
       if (index === 1) between(home);
-      const handler = (update, ctx) => (update === null ? void (seen = ctx.state) : ctx.setState(updates[update]));
+      const handler = (update, ctx) =>
+        update === null ? void (seen = ctx.state) : ctx.setState(updates[update]);
       const app = await open({ agents: [work(handler, { order: 'all', ...options })] });
       for (const update of updates.keys()) await app.call(Job, update);
       await app.call(Job, null);
@@ -64,20 +73,30 @@ describe('stored state', () => {
   });
 
   it('gains fields if the agent had no initial state', async () => {
-    expect(await readAfter([[{}, { spent: 7 }], [{ state: { spent: 0, limit: 500 } }]])).toEqual({ spent: 7, limit: 500 });
+    expect(await readAfter([[{}, { spent: 7 }], [{ state: { spent: 0, limit: 500 } }]])).toEqual({
+      spent: 7,
+      limit: 500,
+    });
   });
 
   it('does not regain what a handler has deleted, also in a state that is stored as patches', async () => {
     const state = { text: '', coupon: 'NEW', stock: { tea: 1, 'a/b': 2 }, owner: { name: '' } };
     const text = 'x'.repeat(2000);
     const deleted = { text, coupon: undefined, stock: { tea: 1 }, owner: null };
-    const seen = await readAfter([[{ state }, { ...state, text }, deleted], [{ state: { ...state, limit: 500 } }]]);
+    const seen = await readAfter([
+      [{ state }, { ...state, text }, deleted],
+      [{ state: { ...state, limit: 500 } }],
+    ]);
     expect(seen).toStrictEqual({ text, stock: { tea: 1 }, owner: null, limit: 500 });
   });
 
   it('stays empty after a handler has deleted all of many initial fields', async () => {
-    const state = Object.fromEntries(Array.from({ length: 30_000 }, (_, seat) => [`seat-${seat}`, 0]));
-    expect(await readAfter([[{ state }, {}], [{ state: { ...state, extra: 1 } }]])).toEqual({ extra: 1 });
+    const state = Object.fromEntries(
+      Array.from({ length: 30_000 }, (_, seat) => [`seat-${seat}`, 0]),
+    );
+    expect(await readAfter([[{ state }, {}], [{ state: { ...state, extra: 1 } }]])).toEqual({
+      extra: 1,
+    });
   });
 
   it('gives each message its own copy of a gained field', async () => {
@@ -85,7 +104,9 @@ describe('stored state', () => {
     const before = await open({ agents: [work((_, ctx) => ctx.setState({}), { order: 'all' })] });
     await before.call(Job, null);
     await before.close();
-    const app = await open({ agents: [work((_, ctx) => ctx.state.list.push(1), { order: 'all', state: { list: [] } })] });
+    const app = await open({
+      agents: [work((_, ctx) => ctx.state.list.push(1), { order: 'all', state: { list: [] } })],
+    });
     expect([await app.call(Job, null), await app.call(Job, null)]).toEqual([1, 1]);
   });
 
@@ -95,31 +116,49 @@ describe('stored state', () => {
     const state = { spent: 0, limit: 500 };
     const stateSchema = z.object({ spent: z.number(), limit: z.number().default(500) });
     expect(await readAfter([first, [{ state }]], unmark)).toEqual({ spent: 7 });
-    expect(await readAfter([first, [{ state, stateSchema }]], unmark)).toEqual({ spent: 7, limit: 500 });
+    expect(await readAfter([first, [{ state, stateSchema }]], unmark)).toEqual({
+      spent: 7,
+      limit: 500,
+    });
   });
 
   it('is converted by its schema', async () => {
     const stateSchema = z.object({ spent: z.coerce.number() });
-    expect(await readAfter([[{}, { spent: '7' }], [{ state: { spent: 0 }, stateSchema }]])).toEqual({ spent: 7 });
+    expect(await readAfter([[{}, { spent: '7' }], [{ state: { spent: 0 }, stateSchema }]])).toEqual(
+      { spent: 7 },
+    );
   });
 
   it.each([
     ['Zod', z.object({ spent: z.number() })],
     ['JSON Schema', Type.Object({ spent: Type.Number() })],
-  ])('fails the message if its schema in %s rejects the stored or the new state', async (_, stateSchema) => {
-    const options = { state: { spent: 0 }, stateSchema };
-    await expect(readAfter([[{}, { spent: '7' }], [options]])).rejects.toThrow(
-      /the state of work violates .*\/spent.*stateSchema/,
-    );
-    await expect(readAfter([[options, { spent: '7' }]])).rejects.toThrow(/the state of work violates .*\/spent/);
-    expect(() => work(() => {}, { stateSchema, state: {} })).toThrow('the initial state of agent work violates');
-    expect(() => work(() => {}, { stateSchema })).toThrow('give the initial value as "state"');
-  });
+  ])(
+    'fails the message if its schema in %s rejects the stored or the new state',
+    async (_, stateSchema) => {
+      const options = { state: { spent: 0 }, stateSchema };
+      await expect(readAfter([[{}, { spent: '7' }], [options]])).rejects.toThrow(
+        /the state of work violates .*\/spent.*stateSchema/,
+      );
+      await expect(readAfter([[options, { spent: '7' }]])).rejects.toThrow(
+        /the state of work violates .*\/spent/,
+      );
+      expect(() => work(() => {}, { stateSchema, state: {} })).toThrow(
+        'the initial state of agent work violates',
+      );
+      expect(() => work(() => {}, { stateSchema })).toThrow('give the initial value as "state"');
+    },
+  );
 });
 
 describe('a call that was stored before a deploy', () => {
-  /** Each version has the schemas of the call's `data` and `result`, and what the handler `sends`. */
-  async function deploy(before, after, { call = (ctx, Quote, data) => ctx.call(Quote, data), between = (_home) => {} } = {}) {
+  /**
+   * Each version has the schemas of the call's `data` and `result`, and what the handler `sends`.
+   */
+  async function deploy(
+    before,
+    after,
+    { call = (ctx, Quote, data) => ctx.call(Quote, data), between = (_home) => {} } = {},
+  ) {
     const { open, home } = flowHome();
     const start = ({ data = z.any(), result = z.any(), sends = {} }) => {
       const Quote = defineContract('quote', data, { result });
@@ -128,11 +167,15 @@ describe('a call that was stored before a deploy', () => {
         await ctx.waitForSignal('go');
         return quote;
       };
-      return open({ agents: [work(handler), agent('quote', { offers: [Quote] }, () => ({ usd: 4 }))] });
+      return open({
+        agents: [work(handler), agent('quote', { offers: [Quote] }, () => ({ usd: 4 }))],
+      });
     };
     const first = await start(before);
     const { id } = await first.send(Job, null);
-    await expect.poll(async () => (await first.describe(id)).waitsFor, POLLING).toMatchObject([{ kind: 'signal' }]);
+    await expect
+      .poll(async () => (await first.describe(id)).waitsFor, POLLING)
+      .toMatchObject([{ kind: 'signal' }]);
     await first.close();
     between(home);
     const app = await start({ ...before, ...after });
@@ -144,13 +187,25 @@ describe('a call that was stored before a deploy', () => {
   const sends = { item: 'tea' };
   /** Leaves the hash as an earlier release wrote it. */
   const shorten = (home) =>
-    rewriteRecords(home, '"dataHash"', `json_set(value, '$.dataHash', substr(value ->> '$.dataHash', 1, 8))`);
+    rewriteRecords(
+      home,
+      '"dataHash"',
+      `json_set(value, '$.dataHash', substr(value ->> '$.dataHash', 1, 8))`,
+    );
   const callAll = (ctx, Quote, data) => ctx.callAll(Quote, [data, data]).then(([first]) => first);
 
   it.each([
     ['a new default', { data: Item }, { data: Priced }],
-    ['a changed default', { data: Priced }, { data: Item.extend({ currency: z.string().default('eur') }) }],
-    ['a random default', { data: Item.extend({ id: z.string().default(() => crypto.randomUUID()) }) }, {}],
+    [
+      'a changed default',
+      { data: Priced },
+      { data: Item.extend({ currency: z.string().default('eur') }) },
+    ],
+    [
+      'a random default',
+      { data: Item.extend({ id: z.string().default(() => crypto.randomUUID()) }) },
+      {},
+    ],
     ['a default that the handler now passes', { data: Item }, { sends: { item: 'tea', count: 1 } }],
     ['a field that the contract drops', { data: Item }, { sends: { item: 'tea', note: 'new' } }],
   ])('has the same data despite %s', async (_, before, after) => {
@@ -160,10 +215,15 @@ describe('a call that was stored before a deploy', () => {
   it.each([
     ['call', undefined],
     ['callAll', callAll],
-  ])('matches the hash of a %s that an earlier release stored, despite a new default', async (_, call) => {
-    const before = { data: Item, sends: { ...sends, note: 'dropped' } };
-    expect(await deploy(before, { data: Priced }, { call, between: shorten })).toEqual({ usd: 4 });
-  });
+  ])(
+    'matches the hash of a %s that an earlier release stored, despite a new default',
+    async (_, call) => {
+      const before = { data: Item, sends: { ...sends, note: 'dropped' } };
+      expect(await deploy(before, { data: Priced }, { call, between: shorten })).toEqual({
+        usd: 4,
+      });
+    },
+  );
 
   it.each([
     ['random', () => crypto.randomUUID()],
@@ -176,7 +236,9 @@ describe('a call that was stored before a deploy', () => {
 
   it('continues on another day if an earlier release stored it with the date as a default', async () => {
     let daysLater = 0;
-    const data = Item.extend({ day: z.number().default(() => Math.floor(Date.now() / 86_400_000) + daysLater) });
+    const data = Item.extend({
+      day: z.number().default(() => Math.floor(Date.now() / 86_400_000) + daysLater),
+    });
     const between = (home) => {
       shorten(home);
       daysLater = 1;
@@ -189,15 +251,22 @@ describe('a call that was stored before a deploy', () => {
     ['a constant default applies', {}, Item, undefined],
     ['a constant default applies to a callAll', {}, Item, callAll],
     ['the contract has gained a constant default', {}, Priced, undefined],
-  ])('fails the message for other data than an earlier release stored, if %s', async (_, fields, data, call) => {
-    const before = { data: Item, sends: { ...sends, ...fields } };
-    const after = { data, sends: { item: 'laptop', ...fields } };
-    expect(await deploy(before, after, { between: shorten, call })).toContain('with other data than it was stored with');
-  });
+  ])(
+    'fails the message for other data than an earlier release stored, if %s',
+    async (_, fields, data, call) => {
+      const before = { data: Item, sends: { ...sends, ...fields } };
+      const after = { data, sends: { item: 'laptop', ...fields } };
+      expect(await deploy(before, after, { between: shorten, call })).toContain(
+        'with other data than it was stored with',
+      );
+    },
+  );
 
   it('fails the message for another value if the contract has gained its first default', async () => {
     const before = { data: z.object({ item: z.string() }), sends };
-    expect(await deploy(before, { data: Item, sends: { item: 'laptop' } })).toContain('with other data than it was stored with');
+    expect(await deploy(before, { data: Item, sends: { item: 'laptop' } })).toContain(
+      'with other data than it was stored with',
+    );
   });
 
   it.each([
@@ -222,13 +291,23 @@ describe('a call that was stored before a deploy', () => {
   });
 
   it('has the same data despite a random default if it is a signal', async () => {
-    const Note = defineContract('note', z.object({ id: z.string().default(() => crypto.randomUUID()) }));
-    const handler = async (_, ctx) => (await ctx.sendSignal('nobody', Note, {}), await ctx.sleep(1), 'sent');
+    const Note = defineContract(
+      'note',
+      z.object({ id: z.string().default(() => crypto.randomUUID()) }),
+    );
+    const handler = async (_, ctx) => (
+      await ctx.sendSignal('nobody', Note, {}),
+      await ctx.sleep(1),
+      'sent'
+    );
     expect(await simulate(handler)).toBe('sent');
   });
 
   it('has the same data despite a random default if it goes to another fleet', async () => {
-    const Remote = defineContract('remote', z.object({ id: z.string().default(() => crypto.randomUUID()) }));
+    const Remote = defineContract(
+      'remote',
+      z.object({ id: z.string().default(() => crypto.randomUUID()) }),
+    );
     const handler = async (_, ctx) =>
       [await ctx.call(Remote, {}), await ctx.callAll(Remote, [{}]), await ctx.sleep(1)].slice(0, 2);
     expect(await simulate(handler, {}, { onCall: () => 1 })).toEqual([1, [1]]);
@@ -248,13 +327,22 @@ describe('the result of a step', () => {
 
   it('has data in place of class instances, in the first run and in a replay', async () => {
     const seen = [];
-    const rows = [{ price: new Decimal('1.10'), at: new Date(5), ids: new Set([new Decimal('2')]) }];
+    const rows = [
+      { price: new Decimal('1.10'), at: new Date(5), ids: new Set([new Decimal('2')]) },
+    ];
     await simulate(async (_, ctx) => {
-      seen.push(await ctx.step('insert', () => Object.assign(new pg.Result('', pg.types), { rowCount: 1, rows })));
+      seen.push(
+        await ctx.step('insert', () =>
+          Object.assign(new pg.Result('', pg.types), { rowCount: 1, rows }),
+        ),
+      );
       await ctx.sleep(1);
     });
     expect(Object.getPrototypeOf(seen[0])).toBe(Object.prototype);
-    expect(seen[0]).toMatchObject({ rowCount: 1, rows: [{ price: '1.10', at: new Date(5), ids: new Set(['2']) }] });
+    expect(seen[0]).toMatchObject({
+      rowCount: 1,
+      rows: [{ price: '1.10', at: new Date(5), ids: new Set(['2']) }],
+    });
     expect(seen[1]).toStrictEqual(seen[0]);
   });
 
@@ -263,7 +351,9 @@ describe('the result of a step', () => {
     ['an instance of Promise; use await', () => ({ later: Promise.resolve(1) })],
     ['a function', () => () => 1],
   ])('is refused if it is %s', async (problem, run) => {
-    expect((await simulate((_, ctx) => ctx.step('get', run).catch(() => 'caught'))).message).toContain(problem);
+    expect(
+      (await simulate((_, ctx) => ctx.step('get', run).catch(() => 'caught'))).message,
+    ).toContain(problem);
   });
 });
 
@@ -294,9 +384,15 @@ describe('the error of a step', () => {
   }
 
   it('is an instance of the nearest listed class, with its data, getters and methods', async () => {
-    for (const error of await caught(() => Promise.reject(new NoFunds('no')), { errors: [Declined] })) {
+    for (const error of await caught(() => Promise.reject(new NoFunds('no')), {
+      errors: [Declined],
+    })) {
       expect(error.constructor).toBe(Declined);
-      expect(error).toMatchObject({ name: 'CardError', message: 'no', details: { retry: ['tomorrow'] } });
+      expect(error).toMatchObject({
+        name: 'CardError',
+        message: 'no',
+        details: { retry: ['tomorrow'] },
+      });
       expect(error.advice()).toBe('call the bank about 51');
       expect(error.config).toBeUndefined();
     }
@@ -312,12 +408,20 @@ describe('the error of a step', () => {
 
   it('keeps a built-in class without a list', async () => {
     expect((await caught(() => JSON.parse('{')))[0]).toBeInstanceOf(SyntaxError);
-    expect((await caught(() => Promise.reject(new TimeoutError('late'))))[0]).toBeInstanceOf(TimeoutError);
+    expect((await caught(() => Promise.reject(new TimeoutError('late'))))[0]).toBeInstanceOf(
+      TimeoutError,
+    );
   });
 
   it("keeps the status and the body of an HTTP client's response, but not its headers", async () => {
-    const response = { status: 402, data: { code: 'no_funds' }, headers: { 'set-cookie': 'secret' } };
-    for (const error of await caught(() => Promise.reject(Object.assign(new Error('402'), { response })))) {
+    const response = {
+      status: 402,
+      data: { code: 'no_funds' },
+      headers: { 'set-cookie': 'secret' },
+    };
+    for (const error of await caught(() =>
+      Promise.reject(Object.assign(new Error('402'), { response })),
+    )) {
       expect(error.response).toEqual({ status: 402, data: { code: 'no_funds' } });
     }
   });
@@ -326,13 +430,17 @@ describe('the error of a step', () => {
     collectWarnings();
     const { open } = flowHome();
     const handler = async (_, ctx) => {
-      const error = await ctx.step('charge', () => Promise.reject(new Declined()), ONCE).catch((thrown) => thrown);
+      const error = await ctx
+        .step('charge', () => Promise.reject(new Declined()), ONCE)
+        .catch((thrown) => thrown);
       await ctx.waitForSignal('go');
       return error instanceof Declined;
     };
     const before = await open({ agents: [work(handler)] });
     const { id } = await before.send(Job, null);
-    await expect.poll(async () => (await before.describe(id)).waitsFor, POLLING).toMatchObject([{ kind: 'signal' }]);
+    await expect
+      .poll(async () => (await before.describe(id)).waitsFor, POLLING)
+      .toMatchObject([{ kind: 'signal' }]);
     await before.close();
     const app = await open({ agents: [work(handler)], errors: [Declined] });
     await app.signal(id, 'go');
@@ -346,7 +454,13 @@ describe('the error of a step', () => {
       try {
         await ctx.step('charge', () => 1, { shouldRetry: (error) => error instanceof NoFunds });
       } catch (error) {
-        if (error instanceof Declined || error instanceof TypeError || error instanceof NonRetryableError) return;
+        if (
+          error instanceof Declined ||
+          error instanceof TypeError ||
+          error instanceof NonRetryableError
+        ) {
+          return;
+        }
         if (error instanceof errors.NoFunds) return; // line A
       }
       await ctx.step('again', () => 1).catch((error) => error instanceof NoFunds); // line B
@@ -357,7 +471,8 @@ describe('the error of a step', () => {
       }
     };
     await simulate(handler, { errors: [Declined] });
-    const warning = (label) => expect.stringContaining(`${lineOf(import.meta, label)}: agent work tests instanceof NoFunds`);
+    const warning = (label) =>
+      expect.stringContaining(`${lineOf(import.meta, label)}: agent work tests instanceof NoFunds`);
     expect(warnings()).toEqual([warning('A'), warning('B')]);
   });
 

@@ -1,10 +1,14 @@
 /**
- * Real handlers with steps, sleeps, signals, calls and cancellation, in a simulated process that is killed between any two events.
- * SKEIN_SEEDS raises the number of seeds.
+ * Real handlers with steps, sleeps, signals, calls and cancellation, in a simulated process that is
+ * killed between any two events. SKEIN_SEEDS raises the number of seeds.
  */
 import { expect, it } from 'vitest';
 import { Scheduler } from '../../../../src/features/fleet/testing/scheduler.ts';
-import { CRASHED, type Machine, SimulatedProcess } from '../../../../src/features/fleet/testing/process.ts';
+import {
+  CRASHED,
+  type Machine,
+  SimulatedProcess,
+} from '../../../../src/features/fleet/testing/process.ts';
 import type { FlowClient } from '../../../../src/features/fleet/engine/client/client.ts';
 import { describeFlow } from '../../../../src/features/fleet/engine/definition/description.ts';
 import { offlineBlobs } from '../../../../src/features/fleet/engine/testing/offline.ts';
@@ -21,7 +25,10 @@ const ADDRESS = 'host:flow/aaaaaaaaaaaa';
 
 const data = Type.Object({ key: Type.String(), n: Type.Integer() });
 const Order = defineContract('storm.intent.order.v1', data, { orderingKey: 'key' });
-const Price = defineContract('storm.intent.price.v1', data, { orderingKey: 'key', result: Type.Integer() });
+const Price = defineContract('storm.intent.price.v1', data, {
+  orderingKey: 'key',
+  result: Type.Integer(),
+});
 const Done = defineContract('storm.event.done.v1', data);
 
 /** Returns what went wrong, by checker, and the number of crashes. */
@@ -33,10 +40,14 @@ async function storm(seed: number, plant: (room: Actor) => Actor = (room) => roo
   /** Steps whose result a handler has seen. */
   const stored = new Set<string>();
   const repeated = Promise.withResolvers<unknown>();
-  const price = agent('price', { offers: [Price], concurrency: 2, maxAttempts: 50 }, async ({ n }, ctx) => {
-    await ctx.sleep(n % 3);
-    return n * 2;
-  });
+  const price = agent(
+    'price',
+    { offers: [Price], concurrency: 2, maxAttempts: 50 },
+    async ({ n }, ctx) => {
+      await ctx.sleep(n % 3);
+      return n * 2;
+    },
+  );
   const order = agent(
     'order',
     { offers: [Order], outputs: [Done], state: 0, concurrency: 2, maxAttempts: 50 },
@@ -122,22 +133,31 @@ async function storm(seed: number, plant: (room: Actor) => Actor = (room) => roo
   };
   const attempt = async <T>(call: (client: FlowClient) => Promise<T>): Promise<T> => {
     await opened.promise;
-    return call(process.engine.client).catch((error) => (error === CRASHED ? attempt(call) : Promise.reject(error)));
+    return call(process.engine.client).catch((error) =>
+      error === CRASHED ? attempt(call) : Promise.reject(error),
+    );
   };
-  const pause = (): Promise<void> => new Promise((resolve) => timeline.after(random.below(20 + 20 * delayMsMax), resolve));
+  const pause = (): Promise<void> =>
+    new Promise((resolve) => timeline.after(random.below(20 + 20 * delayMsMax), resolve));
 
   const scenario = async (): Promise<void> => {
     const results = await Promise.all(
       Array.from({ length: COUNT }, async (_, n) => {
-        const { id } = await attempt((client) => client.send(Order, { key: `k${n % 3}`, n }, `order ${n}`));
+        const { id } = await attempt((client) =>
+          client.send(Order, { key: `k${n % 3}`, n }, `order ${n}`),
+        );
         await pause();
         const isCancelled = n % 3 === seed % 3 && n < 3;
-        await attempt((client) => (isCancelled ? client.cancel(id) : client.signal(id, 'go', n, 'once')));
+        await attempt((client) =>
+          isCancelled ? client.cancel(id) : client.signal(id, 'go', n, 'once'),
+        );
         const result = await attempt((client) => client.result(id)).catch((error) =>
           error.code === 'cancelled' ? 'cancelled' : error.message,
         );
         const expected = isCancelled ? 'cancelled' : [1, 2, 12, 16, 10, 12, 14, n, 8];
-        if (JSON.stringify(result) !== JSON.stringify(expected)) violations.push(`result: ${n} gave ${JSON.stringify(result)}`);
+        if (JSON.stringify(result) !== JSON.stringify(expected)) {
+          violations.push(`result: ${n} gave ${JSON.stringify(result)}`);
+        }
         return isCancelled ? [] : [`k${n % 3}`];
       }),
     );
@@ -145,10 +165,20 @@ async function storm(seed: number, plant: (room: Actor) => Actor = (room) => roo
     const outputs = (await attempt((client) => client.outputs())).map(({ message }) =>
       Object.values(message.data as object).join(' '),
     );
-    const counted = results.flat().map((key, at, keys) => `${key} ${keys.slice(0, at + 1).filter((one) => one === key).length}`);
-    if (outputs.toSorted().join() !== counted.toSorted().join()) violations.push(`outputs: ${outputs.join()}`);
-    const left = store.records().filter(({ table }) => ['item', 'payload', 'step', 'wait', 'dead'].includes(table));
-    if (left.length > 0) violations.push(`left over: ${left.map(({ table, key }) => `${table} ${key}`).join()}`);
+    const counted = results
+      .flat()
+      .map(
+        (key, at, keys) => `${key} ${keys.slice(0, at + 1).filter((one) => one === key).length}`,
+      );
+    if (outputs.toSorted().join() !== counted.toSorted().join()) {
+      violations.push(`outputs: ${outputs.join()}`);
+    }
+    const left = store
+      .records()
+      .filter(({ table }) => ['item', 'payload', 'step', 'wait', 'dead'].includes(table));
+    if (left.length > 0) {
+      violations.push(`left over: ${left.map(({ table, key }) => `${table} ${key}`).join()}`);
+    }
   };
   await scheduler
     .run(scheduler.drive('the storm', Promise.race([scenario(), repeated.promise])))
@@ -170,20 +200,31 @@ it.each([
   [
     'the length of its step logs',
     'repeated',
-    (table: string, value: object | null) => (table === 'item' && value !== null ? { ...value, log: undefined } : value),
+    (table: string, value: object | null) =>
+      table === 'item' && value !== null ? { ...value, log: undefined } : value,
   ],
   [
     'the caller of a call',
     'stuck',
-    (table: string, value: object | null) => (table === 'item' && value !== null ? { ...value, caller: undefined } : value),
+    (table: string, value: object | null) =>
+      table === 'item' && value !== null ? { ...value, caller: undefined } : value,
   ],
-  ['its waits', 'stuck', (table: string, value: object | null) => (table === 'wait' ? null : value)],
+  [
+    'its waits',
+    'stuck',
+    (table: string, value: object | null) => (table === 'wait' ? null : value),
+  ],
 ])('the checker detects a flow that loses %s in a crash', async (_, checker, tamper) => {
   const plant = (room: Actor): Actor =>
     changed(room, {
       handle: (next) => (input, context, out) =>
-        next(input, context, { ...out, put: (table, key, value) => out.put(table, key, tamper(table, value)) }),
+        next(input, context, {
+          ...out,
+          put: (table, key, value) => out.put(table, key, tamper(table, value)),
+        }),
     });
-  for (let seed = 0; seed < 20; seed++) if ((await storm(seed, plant)).violations.some((one) => one.startsWith(checker))) return;
+  for (let seed = 0; seed < 20; seed++) {
+    if ((await storm(seed, plant)).violations.some((one) => one.startsWith(checker))) return;
+  }
   expect.fail(`20 seeds, and nothing was ${checker}`);
 });

@@ -1,10 +1,15 @@
 /**
- * A flow on a simulated host that dies between any two steps, whose agents fail, and a till on another one that dies as well and says to it,
- * over a network that loses, doubles and delays, what is asked for. Each message before an agent comes to one end: it is done, and what it
- * led to is there once, or it is a dead letter. SKEIN_SEEDS raises the number of seeds.
+ * A flow on a simulated host that dies between any two steps, whose agents fail, and a till on
+ * another one that dies as well and says to it, over a network that loses, doubles and delays, what
+ * is asked for. Each message before an agent comes to one end: it is done, and what it led to is
+ * there once, or it is a dead letter. SKEIN_SEEDS raises the number of seeds.
  */
 import { expect, it } from 'vitest';
-import type { AgentPayload, FlowAgent, Completed } from '../../../../src/features/fleet/engine/core/index.ts';
+import type {
+  AgentPayload,
+  FlowAgent,
+  Completed,
+} from '../../../../src/features/fleet/engine/core/index.ts';
 import { FlowActor } from '../../../../src/features/fleet/engine/core/flow-actor.ts';
 import type { ActivityOutcome, Actor } from '../../../../src/core/ports/index.ts';
 import {
@@ -24,9 +29,20 @@ const COUNT = 24;
 const [SHOP, TILL] = ['aaaaaaaaaaaa', 'bbbbbbbbbbbb'];
 const addressOf = (host: string): string => `host:test/${host}`;
 
-const [Asked, Priced, Billed] = [of('shop.event.asked.v1'), of('shop.event.priced.v1'), of('shop.event.billed.v1')];
+const [Asked, Priced, Billed] = [
+  of('shop.event.asked.v1'),
+  of('shop.event.priced.v1'),
+  of('shop.event.billed.v1'),
+];
 
-const limits = { order: 'key', kind: 'idempotent', concurrency: 2, waitingMax: 500, timeoutMs: 20_000, scopes: [] } as const;
+const limits = {
+  order: 'key',
+  kind: 'idempotent',
+  concurrency: 2,
+  waitingMax: 500,
+  timeoutMs: 20_000,
+  scopes: [],
+} as const;
 const retry = { baseMs: 50, capMs: 2_000, triesMax: 3 };
 const AGENTS: readonly FlowAgent[] = [
   { name: 'price', inputs: [Asked], outputs: [Priced], ...limits, retry },
@@ -61,15 +77,33 @@ class Shop implements Scenario {
       ['flow.bill', worker('bill', Billed.type)],
     ]);
     const { timeline, random } = simulation;
-    const network = new SimNetwork({ timeline, random: random.stream('network'), faults: () => simulation.faults });
-    const options = { agents: AGENTS, inputs: [Asked], outputs: [Billed], address: addressOf(SHOP), until: Billed };
+    const network = new SimNetwork({
+      timeline,
+      random: random.stream('network'),
+      faults: () => simulation.faults,
+    });
+    const options = {
+      agents: AGENTS,
+      inputs: [Asked],
+      outputs: [Billed],
+      address: addressOf(SHOP),
+      until: Billed,
+    };
     const rooms = [(): Actor => plant(new FlowActor(options))];
-    this.#shop = new Place({ simulation, host: SHOP, table, rooms, bus: network.port(addressOf(SHOP)) });
+    this.#shop = new Place({
+      simulation,
+      host: SHOP,
+      table,
+      rooms,
+      bus: network.port(addressOf(SHOP)),
+    });
     this.#till = new Place({
       simulation,
       host: TILL,
       table: new Map(),
-      rooms: [() => new Till({ count: COUNT, items: 3, asked: Asked, to: addressOf(SHOP), everyMs: 200 })],
+      rooms: [
+        () => new Till({ count: COUNT, items: 3, asked: Asked, to: addressOf(SHOP), everyMs: 200 }),
+      ],
       bus: network.port(addressOf(TILL)),
     });
   }
@@ -82,24 +116,40 @@ class Shop implements Scenario {
   settled(): boolean {
     const [told] = this.#till.table('till', 'next');
     const isQuiet = [this.#shop, this.#till].every(({ host }) => host.alive && host.idle);
-    return isQuiet && told === COUNT && this.#till.count('host', 'peer-outbox') + this.#shop.count('flow', 'item') === 0;
+    return (
+      isQuiet &&
+      told === COUNT &&
+      this.#till.count('host', 'peer-outbox') + this.#shop.count('flow', 'item') === 0
+    );
   }
 
   end(): void {
     const ends = new Map<string, string[]>();
     const note = (agent: string, { n }: Data, what: string): void =>
       void ends.set(`${agent} ${n}`, [...(ends.get(`${agent} ${n}`) ?? []), what]);
-    const billed = (this.#shop.cold('flow', 'output') as { message: { data: Data } }[]).map(({ message }) => message.data);
+    const billed = (this.#shop.cold('flow', 'output') as { message: { data: Data } }[]).map(
+      ({ message }) => message.data,
+    );
     for (const data of billed) note(data.by, data, 'billed');
-    for (const { agent, data } of this.#shop.letters()) note(agent === 'bill' ? data.by : agent, data, `given up by ${agent}`);
+    for (const { agent, data } of this.#shop.letters()) {
+      note(agent === 'bill' ? data.by : agent, data, `given up by ${agent}`);
+    }
     // What the till gave up may have arrived all the same: it lost every answer.
     const unheard = new Set(this.#till.letters().map(({ data }) => data.n));
-    const reportViolation = (what: string, detail: string): void => this.#simulation.violation(what, detail);
+    const reportViolation = (what: string, detail: string): void =>
+      this.#simulation.violation(what, detail);
     for (let n = 0; n < COUNT; n++) {
       for (const agent of ['price', 'guess']) {
         const found = ends.get(`${agent} ${n}`) ?? [];
-        if (found.length === 0 && !unheard.has(n)) reportViolation('lost', `${n} came to no end at ${agent}`);
-        if (found.length > 1) reportViolation('doubled', `${n} came to ${found.length} ends at ${agent}: ${found.join(', ')}`);
+        if (found.length === 0 && !unheard.has(n)) {
+          reportViolation('lost', `${n} came to no end at ${agent}`);
+        }
+        if (found.length > 1) {
+          reportViolation(
+            'doubled',
+            `${n} came to ${found.length} ends at ${agent}: ${found.join(', ')}`,
+          );
+        }
       }
     }
     for (const item of ['i0', 'i1', 'i2']) {
@@ -136,7 +186,9 @@ it.each<[string, string, (room: Actor) => Actor]>([
           next(input, context, {
             ...out,
             put: (table, key, value) =>
-              ['item', 'payload'].includes(table) && value === null ? undefined : out.put(table, key, value),
+              ['item', 'payload'].includes(table) && value === null
+                ? undefined
+                : out.put(table, key, value),
           }),
       }),
   ],
@@ -156,6 +208,8 @@ it.each<[string, string, (room: Actor) => Actor]>([
       }),
   ],
 ])('the checker detects a flow that %s', (_, checker, plant) => {
-  for (let seed = 0; seed < 100; seed++) if (run(seed, plant).violations.some((one) => one.checker === checker)) return;
+  for (let seed = 0; seed < 100; seed++) {
+    if (run(seed, plant).violations.some((one) => one.checker === checker)) return;
+  }
   expect.fail(`100 seeds, and nothing was ${checker}`);
 });

@@ -8,7 +8,11 @@ import { temporaryDirectory } from '../../../support/temporary.ts';
 /** A writer whose commits and timers end when the test says so. */
 function manualWriter() {
   const [events, commits, timers] = [[], [], []];
-  const port = { now: () => 0, newId: () => 'token', after: (_, callback) => (timers.push(callback), () => {}) };
+  const port = {
+    now: () => 0,
+    newId: () => 'token',
+    after: (_, callback) => (timers.push(callback), () => {}),
+  };
   const writer = new StreamWriters(port, (_item, { batch }, _chars, onSend) => {
     events.push(batch);
     onSend();
@@ -28,7 +32,8 @@ it("commits a step's buffered stream chunks in the same transaction as its resul
     for (let n = 0; n < 10; n++) {
       await ctx.step('write', async () => {
         void ctx.write('first');
-        // The next chunk waits behind the first, which is sent within a few microtasks and cannot be committed in this turn.
+        // The next chunk waits behind the first, which is sent within a few microtasks and cannot
+        // be committed in this turn.
         for (let ticks = 0; ticks < 10; ticks++) await Promise.resolve();
         void ctx.write(`chunk ${n}`);
         return `result ${n}`;

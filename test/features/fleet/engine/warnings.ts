@@ -5,7 +5,10 @@ import { onTestFinished, vi } from 'vitest';
 export function collectWarnings(): () => string[] {
   const spy = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
   onTestFinished(() => spy.mockRestore());
-  return () => spy.mock.calls.map(([message]) => String(message)).filter((message) => !message.includes('experimental'));
+  return () =>
+    spy.mock.calls
+      .map(([message]) => String(message))
+      .filter((message) => !message.includes('experimental'));
 }
 
 /** The `file:line` of the line of a test file that ends with the comment `// line <label>`. */

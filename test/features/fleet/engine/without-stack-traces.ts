@@ -12,7 +12,10 @@ let runs = 0;
 
 const work = agent('work', { offers: [Job] }, async (_, ctx) => {
   const list = ++runs === 1 ? ['eur', 'jpy'] : ['jpy', 'eur'];
-  const race = ctx.race({ approved: ctx.waitForSignal('approved'), late: ctx.step('late', () => {}) });
+  const race = ctx.race({
+    approved: ctx.waitForSignal('approved'),
+    late: ctx.step('late', () => {}),
+  });
   const { name } = await race;
   const rates = await ctx.map(list, { key: (one) => one }, async (currency, ctx) => {
     await delay(1);

@@ -12,15 +12,21 @@ import { Ask, isRunning, Job, Note, open, outputsOf } from './fleets.ts';
 
 const sh = (script: string, ...words: string[]) => ['sh', '-c', script, 'sh', ...words];
 /** Ignores SIGTERM, and writes its own id and its child's to the file. */
-const stubborn = (file: string) => sh('trap "" TERM; sleep 600 & echo $$ $! > "$1.part"; mv "$1.part" "$1"; wait', file);
-const pidsIn = (file: string) => eventually(() => readFileSync(file, 'utf8').split(' ').map(Number));
+const stubborn = (file: string) =>
+  sh('trap "" TERM; sleep 600 & echo $$ $! > "$1.part"; mv "$1.part" "$1"; wait', file);
+const pidsIn = (file: string) =>
+  eventually(() => readFileSync(file, 'utf8').split(' ').map(Number));
 
 describe('an agent that runs a program with command()', { timeout: 60_000 }, () => {
   it("passes the message's text to the program unchanged, and its metadata in environment variables", async () => {
     const text = `$(exit 1) \`x\` "ü" \n ${'y'.repeat(300_000)}`;
     const script =
       'printf \'{"text":"%s"}\' "$SKEIN_AGENT $SKEIN_CONTRACT $SKEIN_ATTEMPT $SKEIN_CORRELATION_ID $SKEIN_IDEMPOTENCY_KEY $OWN $1"';
-    const meta = agent('meta', { inputs: [Job], outputs: [Note] }, command(sh(script, '$HOME;*'), { env: { OWN: 'own' } }));
+    const meta = agent(
+      'meta',
+      { inputs: [Job], outputs: [Note] },
+      command(sh(script, '$HOME;*'), { env: { OWN: 'own' } }),
+    );
     const app = await open({ agents: [agent('echo', { offers: [Ask] }, command(['cat'])), meta] });
     expect((await app.call(Ask, { text })).text === text).toBe(true);
     await app.send(Job, { text });
@@ -35,7 +41,9 @@ describe('an agent that runs a program with command()', { timeout: 60_000 }, () 
       { contract: Count.type, data: { n: 1.5 } },
       { contract: Note.type, data: { text: 'a' } },
     ]);
-    const app = await open({ agents: [agent('both', { inputs: [Job], outputs: [Note, Count] }, command(['echo', answer]))] });
+    const app = await open({
+      agents: [agent('both', { inputs: [Job], outputs: [Note, Count] }, command(['echo', answer]))],
+    });
     await app.send(Job, { text: '' });
     expect(await outputsOf(app)).toEqual([{ n: 1.5 }, { text: 'a' }]);
   });
@@ -51,7 +59,9 @@ describe('an agent that runs a program with command()', { timeout: 60_000 }, () 
     [['true'], 1, 'gave no result'],
     [['yes'], 1, 'wrote more than 16777216 bytes'],
   ])('%j fails after %d attempts', async (argv, failed, cause) => {
-    const app = await open({ agents: [agent('bad', { offers: [Ask], maxAttempts: 2 }, command(argv))] });
+    const app = await open({
+      agents: [agent('bad', { offers: [Ask], maxAttempts: 2 }, command(argv))],
+    });
     await expect(app.call(Ask, { text: '' })).rejects.toThrow(cause);
     expect((await app.status()).agents).toMatchObject([{ failed }]);
   });
@@ -89,7 +99,12 @@ describe.each([
   it('leaves no process after kill -9 of the fleet', async () => {
     const directory = temporaryDirectory('fleet');
     const file = join(directory, 'pids');
-    const words = [join(import.meta.dirname, 'killed-fleet.ts'), name, join(directory, '.skein'), ...stubborn(file)];
+    const words = [
+      join(import.meta.dirname, 'killed-fleet.ts'),
+      name,
+      join(directory, '.skein'),
+      ...stubborn(file),
+    ];
     const child = spawn(process.execPath, words, { stdio: 'inherit' });
     onTestFinished(() => void child.kill('SIGKILL'));
     const pids = await pidsIn(file);

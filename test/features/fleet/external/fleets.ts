@@ -30,5 +30,7 @@ export async function outputsOf(app) {
 
 /** A zombie that no init process collects counts as gone. */
 export function isRunning(pid: number): boolean {
-  return /^\s*[^Z\s]/.test(spawnSync('ps', ['-o', 'stat=', '-p', String(pid)], { encoding: 'utf8' }).stdout);
+  return /^\s*[^Z\s]/.test(
+    spawnSync('ps', ['-o', 'stat=', '-p', String(pid)], { encoding: 'utf8' }).stdout,
+  );
 }

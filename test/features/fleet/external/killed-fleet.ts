@@ -1,4 +1,7 @@
-/** A fleet that starts one external program and waits to be killed. Arguments: `command` or `worker`, the home, the program. */
+/**
+ * A fleet that starts one external program and waits to be killed. Arguments: `command` or
+ * `worker`, the home, the program.
+ */
 import { agent, command, defineContract, fleet, Type, worker } from 'skein/fleet';
 
 const [kind, home, ...argv] = process.argv.slice(2);

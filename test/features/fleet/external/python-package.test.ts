@@ -8,7 +8,8 @@ import { eventually } from '../../../support/poll.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 import { Ask, hasPython, isRunning, Job, open, PYTHON_PACKAGE } from './fleets.ts';
 
-const hasPydantic = spawnSync('python3', ['-c', 'from pydantic import field_validator']).status === 0;
+const hasPydantic =
+  spawnSync('python3', ['-c', 'from pydantic import field_validator']).status === 0;
 
 async function start(kind, limits = {}, options = {}) {
   const log = join(temporaryDirectory('fleet'), 'log');
@@ -18,7 +19,9 @@ async function start(kind, limits = {}, options = {}) {
     if (data.text === 'fail') throw new NonRetryableError('no quote');
     return data;
   });
-  const app = await open({ agents: [agent('py', { inputs: [Job], maxAttempts: 2, ...limits }, handler), echo] });
+  const app = await open({
+    agents: [agent('py', { inputs: [Job], maxAttempts: 2, ...limits }, handler), echo],
+  });
   const send = async (text) => (await app.send(Job, { text })).id;
   return {
     app,
@@ -59,14 +62,18 @@ describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000
       const { run, logged } = await start(kind);
       await expect(run('declined')).rejects.toThrow('ValueError: declined');
       await expect(run('late')).rejects.toThrow('did not finish within 30 ms');
-      await expect(run('mistyped')).rejects.toThrow('the should_retry of step "pay" raised AttributeError');
+      await expect(run('mistyped')).rejects.toThrow(
+        'the should_retry of step "pay" raised AttributeError',
+      );
       expect(logged()).toEqual(['pay 1', 'pay 2', 'pay 3', 'TimeoutError', 'TimeoutError', 'paid']);
     });
 
     it('stops a step at its timeout, and counts what it spends afterwards', async () => {
       const { run, status } = await start(kind);
       expect(await run('timeouts')).toBe('step "slow" did not finish within 30 ms');
-      await eventually(async () => expect(await status()).toMatchObject({ budget: { total: { tokens: 10 } } }));
+      await eventually(async () =>
+        expect(await status()).toMatchObject({ budget: { total: { tokens: 10 } } }),
+      );
     });
 
     it('starts no step that would reserve more than the budget has left', async () => {
@@ -81,7 +88,9 @@ describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000
 
     it('refuses nested operations and does not treat a non-JSON result as a failed step', async () => {
       const { run, logged } = await start(kind);
-      await expect(run('unstorable')).rejects.toThrow('the result of step "pay" is not JSON: Object of type datetime');
+      await expect(run('unstorable')).rejects.toThrow(
+        'the result of step "pay" is not JSON: Object of type datetime',
+      );
       expect(logged()).toEqual(['paid']);
       await expect(run('nested')).rejects.toThrow('is used inside step "outer"');
     });
@@ -102,7 +111,16 @@ describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000
     it('replaces the chunks of a step that fails or times out, and repeats none in a replay', async () => {
       const { app, send } = await start(kind);
       const texts = await Array.fromAsync(app.stream(await send('streams')).texts());
-      expect(texts).toEqual(['<', '<try 1', '<', '<try 2', '<', '<try 3', '<try 3 done', '<try 3 done>']);
+      expect(texts).toEqual([
+        '<',
+        '<try 1',
+        '<',
+        '<try 2',
+        '<',
+        '<try 3',
+        '<try 3 done',
+        '<try 3 done>',
+      ]);
     });
 
     it('repeats no stream chunk if a callback is completed before it is awaited', async () => {
@@ -118,18 +136,25 @@ describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000
       const { app, send } = await start(kind);
       const id = await send('observed');
       await eventually(async () =>
-        expect(await app.describe(id)).toMatchObject({ state: 'waiting', status: { token: expect.any(String) } }),
+        expect(await app.describe(id)).toMatchObject({
+          state: 'waiting',
+          status: { token: expect.any(String) },
+        }),
       );
       const { status, attributes } = await app.describe(id);
       expect(attributes).toEqual({ customer: 'acme' });
       expect(await app.result(status.child)).toEqual({ text: 'child' });
       await app.callback(status.token, { paid: true });
       await eventually(async () =>
-        expect(await app.approvals()).toMatchObject([{ data: { tool: 'refund', input: { cents: 5 } } }]),
+        expect(await app.approvals()).toMatchObject([
+          { data: { tool: 'refund', input: { cents: 5 } } },
+        ]),
       );
       await app.reject((await app.approvals())[0].id, { comment: 'too late' });
       expect(await app.result(id)).toEqual([{ paid: true }, null, false, 'rejected by a reviewer']);
-      expect((await app.find({ attributes: { role: 'child' } })).messages).toMatchObject([{ id: status.child }]);
+      expect((await app.find({ attributes: { role: 'child' } })).messages).toMatchObject([
+        { id: status.child },
+      ]);
     });
   });
 

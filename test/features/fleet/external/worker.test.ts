@@ -2,7 +2,11 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { worker } from '../../../../src/features/fleet/external/index.ts';
-import { agent, defineFlag, NonRetryableError } from '../../../../src/features/fleet/engine/index.ts';
+import {
+  agent,
+  defineFlag,
+  NonRetryableError,
+} from '../../../../src/features/fleet/engine/index.ts';
 import { eventually } from '../../../support/poll.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 import { Ask, hasPython, isRunning, Job, Note, open, outputsOf, PYTHON_EXAMPLE } from './fleets.ts';
@@ -15,15 +19,20 @@ describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000
     const directory = temporaryDirectory('fleet');
     const log = join(directory, 'steps');
     const argv = ['python3', '-B', join(import.meta.dirname, 'agent.py'), log];
-    const handler = (library) => worker(argv, { env: { PYTHONPATH: library }, calls: [Ask], ...options });
+    const handler = (library) =>
+      worker(argv, { env: { PYTHONPATH: library }, calls: [Ask], ...options });
     const echo = agent('echo', { offers: [Ask] }, (data) => {
       if (data.text === 'fail') throw new NonRetryableError('no quote');
       return data;
     });
-    const py = (library) => agent('py', { inputs: [Job], outputs: [Note], maxAttempts: 2, ...limits }, handler(library));
+    const py = (library) =>
+      agent('py', { inputs: [Job], outputs: [Note], maxAttempts: 2, ...limits }, handler(library));
     return {
       start: (library = PYTHON_EXAMPLE) =>
-        open({ agents: [py(library), echo], flags: [defineFlag('mode', { default: 'safe' })] }, join(directory, '.skein')),
+        open(
+          { agents: [py(library), echo], flags: [defineFlag('mode', { default: 'safe' })] },
+          join(directory, '.skein'),
+        ),
       steps: () => readFileSync(log, 'utf8').trim().split('\n'),
     };
   }
@@ -32,56 +41,75 @@ describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000
   it.each([
     ['the released skein.py', RELEASED],
     ['an upgrade to the package', PYTHON_EXAMPLE],
-  ])('runs and charges a step once across a sleep, a restart, signals and a call, with %s', async (_, library) => {
-    const { start, steps } = python();
-    const first = await start(RELEASED);
-    const { id } = await first.send(Job, { text: 'durable' });
-    await eventually(async () =>
-      expect((await first.status()).agents[0]).toMatchObject({ running: 0, budget: { total: { tokens: 7 } } }),
-    );
-    await first.close();
-    const second = await start(library);
-    await second.signal(id, 'go', 'signalled');
-    expect(await textsOf(second)).toEqual(['stored signalled None called']);
-    expect(steps()).toEqual(['durable']);
-    expect((await second.status()).agents[0]).toMatchObject({ failed: 0, budget: { total: { tokens: 7, usd: 0.5 } } });
-  });
+  ])(
+    'runs and charges a step once across a sleep, a restart, signals and a call, with %s',
+    async (_, library) => {
+      const { start, steps } = python();
+      const first = await start(RELEASED);
+      const { id } = await first.send(Job, { text: 'durable' });
+      await eventually(async () =>
+        expect((await first.status()).agents[0]).toMatchObject({
+          running: 0,
+          budget: { total: { tokens: 7 } },
+        }),
+      );
+      await first.close();
+      const second = await start(library);
+      await second.signal(id, 'go', 'signalled');
+      expect(await textsOf(second)).toEqual(['stored signalled None called']);
+      expect(steps()).toEqual(['durable']);
+      expect((await second.status()).agents[0]).toMatchObject({
+        failed: 0,
+        budget: { total: { tokens: 7, usd: 0.5 } },
+      });
+    },
+  );
 
   it('counts the cost of a step after a wait, also with the released skein.py', async () => {
     const app = await python().start(RELEASED);
     await app.send(Job, { text: 'twice' });
     await app.settled();
-    expect((await app.status()).agents[0]).toMatchObject({ failed: 0, budget: { total: { tokens: 14 } } });
+    expect((await app.status()).agents[0]).toMatchObject({
+      failed: 0,
+      budget: { total: { tokens: 14 } },
+    });
   });
 
   it.each([
     ['the released skein.py', RELEASED],
     ['the package', PYTHON_EXAMPLE],
-  ])('supports state, step retries, failed calls and memory in one process, with %s', async (_, library) => {
-    const app = await python({ order: 'all', state: 0 }).start(library);
-    const large = 'é😀'.repeat(200_000);
-    for (const text of ['pid', 'count', 'count', 'flaky', 'caught', 'learn', large]) await app.send(Job, { text });
-    await app.settled();
-    for (const text of ['recall', 'pid']) await app.send(Job, { text });
-    const [pid, ...rest] = (await textsOf(app)).map((text) => (text === large ? 'large' : text));
-    expect(rest).toEqual([
-      '0',
-      '1',
-      'recovered',
-      expect.stringContaining('no quote'),
-      'learn',
-      'large',
-      'lamps break in transit',
-      pid,
-    ]);
-  });
+  ])(
+    'supports state, step retries, failed calls and memory in one process, with %s',
+    async (_, library) => {
+      const app = await python({ order: 'all', state: 0 }).start(library);
+      const large = 'é😀'.repeat(200_000);
+      for (const text of ['pid', 'count', 'count', 'flaky', 'caught', 'learn', large]) {
+        await app.send(Job, { text });
+      }
+      await app.settled();
+      for (const text of ['recall', 'pid']) await app.send(Job, { text });
+      const [pid, ...rest] = (await textsOf(app)).map((text) => (text === large ? 'large' : text));
+      expect(rest).toEqual([
+        '0',
+        '1',
+        'recovered',
+        expect.stringContaining('no quote'),
+        'learn',
+        'large',
+        'lamps break in transit',
+        pid,
+      ]);
+    },
+  );
 
   it('does not fail concurrent messages when one message crashes it', async () => {
     const { start, steps } = python();
     const app = await start();
     for (const text of ['innocent', 'poison', 'innocent']) await app.send(Job, { text });
     expect(await textsOf(app)).toEqual(['innocent', 'innocent']);
-    expect(JSON.stringify(await app.deadLetters())).toContain('the worker of py exited with code 3');
+    expect(JSON.stringify(await app.deadLetters())).toContain(
+      'the worker of py exited with code 3',
+    );
     expect(steps()).toHaveLength(3);
   });
 

@@ -15,7 +15,8 @@ import { aiModel, QUICK, SDKS } from './sdks.ts';
 const POLLING = { timeout: 60_000, interval: 10 };
 
 const Ask = defineContract('ask', Type.String(), { result: Type.String() });
-const POLICY = '@approval("a manager decides") forbid (principal, action == Action::"skein.intent.tool.v1", resource);';
+const POLICY =
+  '@approval("a manager decides") forbid (principal, action == Action::"skein.intent.tool.v1", resource);';
 const UNKNOWN = 'The outcome of the tool refund is unknown';
 const drop = (response) => response.destroy();
 const hang = () => {};
@@ -23,7 +24,9 @@ const succeed = (response) => response.end('refunded');
 
 async function post({ url }, init = {}) {
   const response = await fetch(url, { method: 'POST', ...init });
-  if (!response.ok) throw Object.assign(new Error(`status ${response.status}`), { status: response.status });
+  if (!response.ok) {
+    throw Object.assign(new Error(`status ${response.status}`), { status: response.status });
+  }
   return response.text();
 }
 
@@ -62,24 +65,33 @@ describe.each(SDKS)('an approved tool of $name', { timeout: 60_000 }, (sdk) => {
     ['a 503', (response) => response.writeHead(503).end(), {}],
     ["its step's timeout", hang, { toolSteps: { refund: { timeoutMs: 1000 } } }],
     ['a dropped connection, if a policy has asked', drop, { policy: POLICY }],
-  ])('is not retried after %s, and the model and the operator are told that its outcome is unknown', async (_, fail, options) => {
-    const told = warnings(/tool refund .* is unknown/);
-    const bank = await bankServer(fail);
-    expect(await approvedAnswer(sdk, { execute: () => post(bank) }, options)).toContain(UNKNOWN);
-    expect(bank.keys).toHaveLength(1);
-    expect(told()).toHaveLength(1);
-  });
+  ])(
+    'is not retried after %s, and the model and the operator are told that its outcome is unknown',
+    async (_, fail, options) => {
+      const told = warnings(/tool refund .* is unknown/);
+      const bank = await bankServer(fail);
+      expect(await approvedAnswer(sdk, { execute: () => post(bank) }, options)).toContain(UNKNOWN);
+      expect(bank.keys).toHaveLength(1);
+      expect(told()).toHaveLength(1);
+    },
+  );
 
   it('is not retried after its own HTTP request times out', async () => {
     const timeout = new AbortController();
-    const bank = await bankServer(() => timeout.abort(new DOMException('too slow', 'TimeoutError')));
-    expect(await approvedAnswer(sdk, { execute: () => post(bank, { signal: timeout.signal }) })).toContain(UNKNOWN);
+    const bank = await bankServer(() =>
+      timeout.abort(new DOMException('too slow', 'TimeoutError')),
+    );
+    expect(
+      await approvedAnswer(sdk, { execute: () => post(bank, { signal: timeout.signal }) }),
+    ).toContain(UNKNOWN);
     expect(bank.keys).toHaveLength(1);
   });
 
   it("runs once in a chat, with the SDK's default handling of errors", async () => {
     const bank = await bankServer(drop);
-    const support = sdk.chatAgent((await modelServer()).url, { refund: { needsApproval: true, execute: () => post(bank) } });
+    const support = sdk.chatAgent((await modelServer()).url, {
+      refund: { needsApproval: true, execute: () => post(bank) },
+    });
     const app = await opened(fleet({ name: 'shop', agents: [support] }));
     const answer = app.forUser('ada').call(support.contract, { chat: 'a', text: 'refund A' });
     await approve(app);
@@ -105,7 +117,11 @@ describe.each(SDKS)('an approved tool of $name', { timeout: 60_000 }, (sdk) => {
     circular.self = circular;
     let answer = '';
     const after = (text) => (answer = text);
-    const { app, result } = await start(sdk, { execute: () => post(bank).then(() => circular) }, { after });
+    const { app, result } = await start(
+      sdk,
+      { execute: () => post(bank).then(() => circular) },
+      { after },
+    );
     await approve(app);
     await expect(result()).rejects.toThrow('refund');
     await app.retry((await app.deadLetters())[0].key);
@@ -115,14 +131,17 @@ describe.each(SDKS)('an approved tool of $name', { timeout: 60_000 }, (sdk) => {
 
   it('is retried if it reads its idempotency key', async () => {
     const bank = await bankServer(drop);
-    const execute = () => post(bank, { headers: { 'idempotency-key': currentStep().idempotencyKey } });
+    const execute = () =>
+      post(bank, { headers: { 'idempotency-key': currentStep().idempotencyKey } });
     expect(await approvedAnswer(sdk, { execute })).toContain('refunded');
     expect(bank.keys).toEqual([expect.any(String), bank.keys[0]]);
   });
 
   it('is retried with explicit retry options', async () => {
     const bank = await bankServer(drop);
-    expect(await approvedAnswer(sdk, { execute: () => post(bank) }, { toolSteps: { refund: QUICK } })).toContain('refunded');
+    expect(
+      await approvedAnswer(sdk, { execute: () => post(bank) }, { toolSteps: { refund: QUICK } }),
+    ).toContain('refunded');
     expect(bank.keys).toHaveLength(2);
   });
 
@@ -141,7 +160,9 @@ describe.each(SDKS)('an approved tool of $name', { timeout: 60_000 }, (sdk) => {
     const bank = await bankServer(succeed);
     const mail = await bankServer(succeed);
     mail.close();
-    expect(await approvedAnswer(sdk, { execute: () => post(bank).then(() => post(mail)) })).toContain(UNKNOWN);
+    expect(
+      await approvedAnswer(sdk, { execute: () => post(bank).then(() => post(mail)) }),
+    ).toContain(UNKNOWN);
     expect(bank.keys).toHaveLength(1);
   });
 
@@ -155,14 +176,23 @@ describe.each(SDKS)('an approved tool of $name', { timeout: 60_000 }, (sdk) => {
       await annotate('starts a fleet twice');
       const bank = await bankServer(hang);
       const model = await modelServer();
-      const source = shopSource(join(import.meta.dirname, 'sdks.ts'), SDKS.indexOf(sdk), model, bank);
+      const source = shopSource(
+        join(import.meta.dirname, 'sdks.ts'),
+        SDKS.indexOf(sdk),
+        model,
+        bank,
+      );
       const project = scratchProject({ files: { 'fleet.ts': source } });
       const running = await up(project, 'fleet.ts --drain-seconds 1');
       await project.run(`skein send support '{"chat":"a","text":"refund ${order}"}'`);
-      await expect.poll(() => project.run('skein approve --all --yes').then(() => bank.keys), POLLING).toHaveLength(1);
+      await expect
+        .poll(() => project.run('skein approve --all --yes').then(() => bank.keys), POLLING)
+        .toHaveLength(1);
       await running.stop(signal);
       await up(project, 'fleet.ts');
-      await expect.poll(() => model.requests.at(-1).messages.at(-1).content, POLLING).toContain(answer);
+      await expect
+        .poll(() => model.requests.at(-1).messages.at(-1).content, POLLING)
+        .toContain(answer);
       expect(bank.keys).toEqual(Array(requests).fill(bank.keys[0]));
     },
   );
@@ -171,7 +201,9 @@ describe.each(SDKS)('an approved tool of $name', { timeout: 60_000 }, (sdk) => {
 describe('with the OpenAI Agents SDK, an approved tool', { timeout: 60_000 }, () => {
   it('has an unknown outcome after its own time limit', async () => {
     const bank = await bankServer(hang);
-    expect(await approvedAnswer(SDKS[1], { execute: () => post(bank), timeoutMs: 1000 })).toContain(UNKNOWN);
+    expect(await approvedAnswer(SDKS[1], { execute: () => post(bank), timeoutMs: 1000 })).toContain(
+      UNKNOWN,
+    );
     expect(bank.keys).toHaveLength(1);
   });
 
@@ -188,9 +220,16 @@ describe('with the OpenAI Agents SDK, an approved tool', { timeout: 60_000 }, ()
 it("a tool call that toolApproval approves automatically is not retried, even after waiting for another call's approval", async () => {
   const bank = await bankServer(drop);
   const calls = ['small', 'large'].map((order) => ['refund', { order }]);
-  const { url, requests } = await modelServer((_, number) => (number === 1 ? { calls } : { text: 'Done.' }));
-  const refund = { inputSchema: z.object({ order: z.string() }), execute: ({ order }) => order === 'small' && post(bank) };
-  const toolApproval = { refund: ({ order }) => (order === 'small' ? 'approved' : 'user-approval') };
+  const { url, requests } = await modelServer((_, number) =>
+    number === 1 ? { calls } : { text: 'Done.' },
+  );
+  const refund = {
+    inputSchema: z.object({ order: z.string() }),
+    execute: ({ order }) => order === 'small' && post(bank),
+  };
+  const toolApproval = {
+    refund: ({ order }) => (order === 'small' ? 'approved' : 'user-approval'),
+  };
   const support = chatAgent('support', { model: aiModel(url), tools: { refund }, toolApproval });
   const shop = fleet({ name: 'shop', agents: [support] });
   const home = newHome();
@@ -218,7 +257,11 @@ describe.each(SDKS)('a tool of $name that needs no approval', { timeout: 60_000 
   it.each([
     ['a lost response', drop, (bank) => ({ execute: () => post(bank) })],
     ['a lost response of node:http', drop, (bank) => ({ execute: () => postWithNode(bank) })],
-    ['a 503', (response) => response.writeHead(503).end(), (bank) => ({ execute: () => post(bank) })],
+    [
+      'a 503',
+      (response) => response.writeHead(503).end(),
+      (bank) => ({ execute: () => post(bank) }),
+    ],
     [
       "a lost response, with the SDK's default handling of errors",
       drop,
@@ -233,14 +276,18 @@ describe.each(SDKS)('a tool of $name that needs no approval', { timeout: 60_000 
   it('is not retried if a GET fails after its POST', async () => {
     const bank = await bankServer(succeed);
     const receipts = await bankServer(drop);
-    expect(await answer({ execute: () => post(bank).then(() => get(receipts)) })).toContain(UNKNOWN);
+    expect(await answer({ execute: () => post(bank).then(() => get(receipts)) })).toContain(
+      UNKNOWN,
+    );
     expect(bank.keys).toHaveLength(1);
   });
 
   it('is not retried if a connection of another protocol breaks after its GET', async () => {
     const directory = await bankServer(succeed);
     const reset = Object.assign(new Error('the mail server hung up'), { code: 'ECONNRESET' });
-    expect(await answer({ execute: () => get(directory).then(() => Promise.reject(reset)) })).toContain(UNKNOWN);
+    expect(
+      await answer({ execute: () => get(directory).then(() => Promise.reject(reset)) }),
+    ).toContain(UNKNOWN);
     expect(directory.keys).toHaveLength(1);
   });
 
@@ -248,7 +295,9 @@ describe.each(SDKS)('a tool of $name that needs no approval', { timeout: 60_000 
     const orders = join(newHome(), 'orders.txt');
     const mail = await bankServer(succeed);
     mail.close();
-    expect(await answer({ execute: () => appendFile(orders, 'A').then(() => post(mail)) })).toContain(UNKNOWN);
+    expect(
+      await answer({ execute: () => appendFile(orders, 'A').then(() => post(mail)) }),
+    ).toContain(UNKNOWN);
     expect(await readFile(orders, 'utf8')).toBe('A');
   });
 
@@ -274,15 +323,23 @@ describe.each(SDKS)('a tool of $name that needs no approval', { timeout: 60_000 
 
   it('is retried if it reads its idempotency key', async () => {
     const bank = await bankServer(drop);
-    const execute = () => post(bank, { headers: { 'idempotency-key': currentStep().idempotencyKey } });
+    const execute = () =>
+      post(bank, { headers: { 'idempotency-key': currentStep().idempotencyKey } });
     expect(await answer({ execute })).toContain('refunded');
     expect(bank.keys).toEqual([expect.any(String), bank.keys[0]]);
   });
 
   it('is not repeated after a restart has interrupted it', async () => {
     const bank = await bankServer(hang);
-    const source = shopSource(join(import.meta.dirname, 'sdks.ts'), SDKS.indexOf(sdk), await modelServer(), bank);
-    const project = scratchProject({ files: { 'fleet.ts': source.replace('needsApproval: true, ', '') } });
+    const source = shopSource(
+      join(import.meta.dirname, 'sdks.ts'),
+      SDKS.indexOf(sdk),
+      await modelServer(),
+      bank,
+    );
+    const project = scratchProject({
+      files: { 'fleet.ts': source.replace('needsApproval: true, ', '') },
+    });
     const running = await up(project, 'fleet.ts');
     const send = `skein send support '{"chat":"a","text":"refund A"}' --id turn-1`;
     await project.run(send);

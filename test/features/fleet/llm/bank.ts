@@ -1,4 +1,6 @@
-/** A payment service that counts the requests it takes, and a fleet whose approved tool calls it. */
+/**
+ * A payment service that counts the requests it takes, and a fleet whose approved tool calls it.
+ */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { onTestFinished } from 'vitest';
@@ -12,10 +14,17 @@ export async function bankServer(fail, port = 0) {
   await once(server.listen(port, '127.0.0.1'), 'listening');
   const close = () => server.close().closeAllConnections();
   onTestFinished(close);
-  return { keys, close, port: server.address().port, url: `http://127.0.0.1:${server.address().port}` };
+  return {
+    keys,
+    close,
+    port: server.address().port,
+    url: `http://127.0.0.1:${server.address().port}`,
+  };
 }
 
-/** The source of the fleet. `sdks` is the path of `sdks.ts`. The order `keyed` is sent with its key. */
+/**
+ * The source of the fleet. `sdks` is the path of `sdks.ts`. The order `keyed` is sent with its key.
+ */
 export const shopSource = (sdks, index, model, bank) => `import { currentStep } from 'skein/ai-sdk';
   import { fleet } from 'skein/fleet';
   import { SDKS } from ${JSON.stringify(sdks)};

@@ -8,12 +8,18 @@ import {
 import { chatHandler } from 'skein/ai-sdk';
 
 export function site(app, handlerOptions = {}) {
-  const handler = chatHandler(app, 'support', { user: (request) => request.headers.get('x-user'), ...handlerOptions });
+  const handler = chatHandler(app, 'support', {
+    user: (request) => request.headers.get('x-user'),
+    ...handlerOptions,
+  });
   const request = (user, path, body) =>
     handler(
       new Request(`http://localhost/api/chat${path}`, {
         headers: { 'x-user': user, 'content-type': 'application/json' },
-        ...(body !== undefined && { method: 'POST', body: typeof body === 'string' ? body : JSON.stringify(body) }),
+        ...(body !== undefined && {
+          method: 'POST',
+          body: typeof body === 'string' ? body : JSON.stringify(body),
+        }),
       }),
     );
   const history = async (user = 'a') => (await request(user, '/main/messages')).json();
@@ -23,7 +29,8 @@ export function site(app, handlerOptions = {}) {
       id: 'main',
       messages: await history(user),
       sendAutomaticallyWhen: (chat) =>
-        lastAssistantMessageIsCompleteWithApprovalResponses(chat) || lastAssistantMessageIsCompleteWithToolCalls(chat),
+        lastAssistantMessageIsCompleteWithApprovalResponses(chat) ||
+        lastAssistantMessageIsCompleteWithToolCalls(chat),
       ...options,
       transport: new DefaultChatTransport({
         api: 'http://localhost/api/chat',
@@ -36,6 +43,9 @@ export function site(app, handlerOptions = {}) {
 
 /** Each message as one line: its texts, and the state of each tool call. */
 export const lines = (messages) =>
-  messages.map(({ parts }) => parts.flatMap((part) => part.text ?? (part.toolCallId ? `<${part.state}>` : [])).join(''));
+  messages.map(({ parts }) =>
+    parts.flatMap((part) => part.text ?? (part.toolCallId ? `<${part.state}>` : [])).join(''),
+  );
 
-export const pendingApprovalId = (chat) => chat.lastMessage.parts.find(({ state }) => state === 'approval-requested').approval.id;
+export const pendingApprovalId = (chat) =>
+  chat.lastMessage.parts.find(({ state }) => state === 'approval-requested').approval.id;

@@ -22,13 +22,15 @@ async function setUp() {
 async function countReads(work) {
   const counts = { queries: 0, records: 0 };
   const readRecords = Reflect.get(SqliteStore.prototype, 'readRecords');
-  const spy = vi.spyOn(SqliteStore.prototype, 'readRecords').mockImplementation(function (queries, done) {
-    counts.queries += queries.length;
-    readRecords.call(this, queries, (error, results) => {
-      counts.records += results.flat().length;
-      done(error, results);
+  const spy = vi
+    .spyOn(SqliteStore.prototype, 'readRecords')
+    .mockImplementation(function (queries, done) {
+      counts.queries += queries.length;
+      readRecords.call(this, queries, (error, results) => {
+        counts.records += results.flat().length;
+        done(error, results);
+      });
     });
-  });
   onTestFinished(() => spy.mockRestore());
   await work();
   spy.mockRestore();

@@ -10,7 +10,11 @@ import { modelServer, shop } from './model-server.ts';
 import { openaiRunner, SDKS } from './sdks.ts';
 
 const isExtraction = (body) => JSON.stringify(body.messages[0]).includes('lasting facts');
-const FACTS = { text: JSON.stringify({ facts: [{ text: 'Is vegetarian', subject: null, value: null, since: null }] }) };
+const FACTS = {
+  text: JSON.stringify({
+    facts: [{ text: 'Is vegetarian', subject: null, value: null, since: null }],
+  }),
+};
 
 /** A chat whose extraction answers what the test passes to `tell`. */
 async function scripted(sdk) {
@@ -22,7 +26,12 @@ async function scripted(sdk) {
     await chat.say({ chat: 'a', user: 'ann', text, ...message });
     return JSON.parse(chat.requests.at(-1).messages.at(-1).content);
   };
-  return { ...chat, memory, tell, findId: (word) => memory.engrams().find(({ text }) => text.includes(word)).id };
+  return {
+    ...chat,
+    memory,
+    tell,
+    findId: (word) => memory.engrams().find(({ text }) => text.includes(word)).id,
+  };
 }
 
 function captureWarnings() {
@@ -32,7 +41,9 @@ function captureWarnings() {
 }
 
 async function setUp(define, extraction = FACTS) {
-  const { url, requests } = await modelServer((body) => (isExtraction(body) ? extraction : shop(body)));
+  const { url, requests } = await modelServer((body) =>
+    isExtraction(body) ? extraction : shop(body),
+  );
   const support = define(url);
   const app = await opened(fleet({ name: 'shop', agents: [support] }));
   const say = async (message) => {
@@ -54,13 +65,17 @@ async function setUp(define, extraction = FACTS) {
 
 describe.each(SDKS)('a chat with memory on $name', (sdk) => {
   it("learns a fact from a turn, and includes it once in that user's later prompts", async () => {
-    const { app, say, stored, lastPrompt, requests } = await setUp((url) => sdk.chatAgent(url, {}, { memory: true }));
+    const { app, say, stored, lastPrompt, requests } = await setUp((url) =>
+      sdk.chatAgent(url, {}, { memory: true }),
+    );
     const { id, text } = await say({ chat: 'a', user: 'ann', text: 'no meat for me' });
     expect(text).toBe('You said: no meat for me');
     expect(await stored()).toEqual(['Is vegetarian']);
     expect((await app.status()).budget.total.tokens).toBe(240);
     expect(JSON.stringify(await Array.fromAsync(app.stream(id)))).not.toContain('vegetarian');
-    for (const message of ['what to cook?', 'and tomorrow?']) await say({ chat: 'b', user: 'ann', text: message });
+    for (const message of ['what to cook?', 'and tomorrow?']) {
+      await say({ chat: 'b', user: 'ann', text: message });
+    }
     expect(lastPrompt().match(/vegetarian/g)).toEqual(['vegetarian']);
     expect(await stored()).toEqual(['Is vegetarian']);
     await say({ chat: 'c', user: 'bob', text: 'vegan or not?' });
@@ -72,33 +87,56 @@ describe.each(SDKS)('a chat with memory on $name', (sdk) => {
 
   it('learns facts even if the extraction model puts them in a code fence after its reasoning', async () => {
     const text = `<think>Perhaps {"facts":[]}</think>\n\`\`\`json\n${FACTS.text}\n\`\`\``;
-    const { say, stored } = await setUp((url) => sdk.chatAgent(url, {}, { memory: true }), { text });
+    const { say, stored } = await setUp((url) => sdk.chatAgent(url, {}, { memory: true }), {
+      text,
+    });
     await say({ chat: 'a', user: 'ann', text: 'no meat for me' });
     expect(await stored()).toEqual(['Is vegetarian']);
   });
 
   it('stores a future-dated fact as a plan, which can be cancelled and does not replace the current fact', async () => {
     const { tell, memory, findId, lastPrompt } = await scripted(sdk);
-    await tell('hello', { facts: [{ text: 'Lives in Leeds', subject: 'city', value: 'Leeds', since: '2020-03-01' }] });
-    const move = { text: 'Lives in Bristol', subject: 'city', value: 'Bristol', since: '2999-04-20' };
+    await tell('hello', {
+      facts: [{ text: 'Lives in Leeds', subject: 'city', value: 'Leeds', since: '2020-03-01' }],
+    });
+    const move = {
+      text: 'Lives in Bristol',
+      subject: 'city',
+      value: 'Bristol',
+      since: '2999-04-20',
+    };
     await tell('we will move', { facts: [{ ...move, replaces: [findId('Leeds')] }] });
     const { found } = await memory.recall({ validAt: Date.UTC(3000, 0) }, { user: 'ann' });
-    expect(found.map(({ text }) => text)).toEqual(['Plan for 2999-04-20: Lives in Bristol', 'Lives in Leeds']);
-    await tell('it is off', { facts: [{ text: 'The move is off', replaces: [findId('Bristol')] }] });
-    expect(lastPrompt()).toMatch(/Leeds\\" \(\d{4}-\d\d-\d\d, true since 2020-03-01\).*Plan for 2999/);
+    expect(found.map(({ text }) => text)).toEqual([
+      'Plan for 2999-04-20: Lives in Bristol',
+      'Lives in Leeds',
+    ]);
+    await tell('it is off', {
+      facts: [{ text: 'The move is off', replaces: [findId('Bristol')] }],
+    });
+    expect(lastPrompt()).toMatch(
+      /Leeds\\" \(\d{4}-\d\d-\d\d, true since 2020-03-01\).*Plan for 2999/,
+    );
     await tell('where do I live?');
     expect(lastPrompt().match(/Leeds|Bristol/g)).toEqual(['Leeds']);
   });
 
   it("forgets a fact with its history, and only the user's own", async () => {
     const { tell, memory, findId, stored } = await scripted(sdk);
-    const drug = (value, since) => ({ text: `Takes ${value}`, subject: 'medication', value, since });
+    const drug = (value, since) => ({
+      text: `Takes ${value}`,
+      subject: 'medication',
+      value,
+      since,
+    });
     const others = [
       await memory.learn({ text: 'We sell pills', scope: 'universal' }),
       await memory.learn({ text: 'Bob takes pills' }, { user: 'bob' }),
     ];
     await tell('first', { facts: [{ text: 'Takes something' }, { text: 'Has a dog' }] });
-    await tell('second', { facts: [{ ...drug('aspirin', '2020-01-01'), replaces: [findId('something')] }] });
+    await tell('second', {
+      facts: [{ ...drug('aspirin', '2020-01-01'), replaces: [findId('something')] }],
+    });
     await tell('third', { facts: [drug('warfarin', '2021-01-01')] });
     const facts = [{ ...drug('warfarin'), text: 'Is on warfarin' }];
     await tell('forget my warfarin pills', { facts, forget: [findId('warfarin'), ...others] });
@@ -121,7 +159,9 @@ describe.each(SDKS)('a chat with memory on $name', (sdk) => {
     async (memory) => {
       const { say, requests } = await setUp((url) => sdk.chatAgent(url, {}, { memory }));
       await say({ chat: 'a', user: 'ann', text: 'no meat for me' });
-      expect(requests.find(isExtraction).messages[0].content).toMatch(/JSON[^]*\{"facts":\[\{"text":/);
+      expect(requests.find(isExtraction).messages[0].content).toMatch(
+        /JSON[^]*\{"facts":\[\{"text":/,
+      );
     },
   );
 
@@ -144,7 +184,10 @@ describe.each(SDKS)('a chat with memory on $name', (sdk) => {
     });
     expect(JSON.stringify(report.messages[0].steps)).toContain('You said: no meat for me');
     expect(JSON.stringify(report)).not.toMatch(/headers|content-type/);
-    expect(messages.map(({ type }) => type)).toEqual(['app.event.support.v1', 'skein.intent.learn.v1']);
+    expect(messages.map(({ type }) => type)).toEqual([
+      'app.event.support.v1',
+      'skein.intent.learn.v1',
+    ]);
     expect(await app.forgetUser('ann')).toMatchObject({ messages: 2, memories: 1 });
   });
 
@@ -153,10 +196,17 @@ describe.each(SDKS)('a chat with memory on $name', (sdk) => {
     const tools = { refund: { needsApproval: true, execute: () => 'done' } };
     const [home, support] = [newHome(), sdk.chatAgent(url, tools, {})];
     const before = await opened(fleet({ name: 'shop', agents: [support] }), { home });
-    const { id } = await before.send(support.contract, { chat: 'a', user: 'ann', text: 'refund A' });
+    const { id } = await before.send(support.contract, {
+      chat: 'a',
+      user: 'ann',
+      text: 'refund A',
+    });
     await expect.poll(() => before.approvals(), { timeout: 60_000, interval: 10 }).toHaveLength(1);
     await before.close();
-    const app = await opened(fleet({ name: 'shop', agents: [sdk.chatAgent(url, tools, { memory: true })] }), { home });
+    const app = await opened(
+      fleet({ name: 'shop', agents: [sdk.chatAgent(url, tools, { memory: true })] }),
+      { home },
+    );
     await app.approve((await app.approvals())[0].id);
     expect(await app.result(id)).toEqual(expect.stringContaining('done'));
     expect(requests.length).toBe(2);
@@ -169,11 +219,17 @@ describe.each(SDKS)('a chat with memory on $name', (sdk) => {
     ["has none of the chat's budget left", FACTS, { perKey: { budget: { tokens: 100 } } }],
   ])('the answer is kept if fact extraction %s', async (_, extraction, options) => {
     const warnings = captureWarnings();
-    const { app, say, stored } = await setUp((url) => sdk.chatAgent(url, {}, { memory: true, ...options }), extraction);
+    const { app, say, stored } = await setUp(
+      (url) => sdk.chatAgent(url, {}, { memory: true, ...options }),
+      extraction,
+    );
     const { id, text } = await say({ chat: 'a', user: 'ann', text: 'hello' });
     expect(text).toBe('You said: hello');
     expect(await stored()).toEqual([]);
-    const attributes = { memory: 'not-learned', memoryReason: expect.stringMatching(/^the extraction failed with \w*Error/) };
+    const attributes = {
+      memory: 'not-learned',
+      memoryReason: expect.stringMatching(/^the extraction failed with \w*Error/),
+    };
     expect(await app.describe(id)).toMatchObject({ state: 'completed', attributes });
     expect(warnings()).toEqual([]);
   });
@@ -188,7 +244,9 @@ describe.each(SDKS)('a chat with memory on $name', (sdk) => {
   ])('a turn shows that it has left out a fact that %s', async (_, fact, memoryReason) => {
     const warnings = captureWarnings();
     const text = JSON.stringify({ facts: [fact, { text: 'Has a dog' }] });
-    const { app, say, stored } = await setUp((url) => sdk.chatAgent(url, {}, { memory: true }), { text });
+    const { app, say, stored } = await setUp((url) => sdk.chatAgent(url, {}, { memory: true }), {
+      text,
+    });
     const { id } = await say({ chat: 'a', user: 'ann', text: 'hello' });
     expect(await stored()).toEqual(['Has a dog']);
     const { messages } = await app.find({ attributes: { memory: 'partly-learned' } });
@@ -197,8 +255,14 @@ describe.each(SDKS)('a chat with memory on $name', (sdk) => {
   });
 
   it('a value that a later one of the same turn replaces is no loss', async () => {
-    const facts = ['Lyon', 'Ghent'].map((value) => ({ text: `In ${value}`, subject: 'city', value }));
-    const { app, say } = await setUp((url) => sdk.chatAgent(url, {}, { memory: true }), { text: JSON.stringify({ facts }) });
+    const facts = ['Lyon', 'Ghent'].map((value) => ({
+      text: `In ${value}`,
+      subject: 'city',
+      value,
+    }));
+    const { app, say } = await setUp((url) => sdk.chatAgent(url, {}, { memory: true }), {
+      text: JSON.stringify({ facts }),
+    });
     const { id } = await say({ chat: 'a', user: 'ann', text: 'hello' });
     expect((await app.describe(id)).attributes).not.toHaveProperty('memory');
   });
@@ -207,7 +271,10 @@ describe.each(SDKS)('a chat with memory on $name', (sdk) => {
 describe('after a failed extraction', () => {
   async function missed() {
     const extraction = { text: FACTS.text };
-    const chat = await setUp((url) => SDKS[0].chatAgent(url, {}, { memory: true, group: true }), extraction);
+    const chat = await setUp(
+      (url) => SDKS[0].chatAgent(url, {}, { memory: true, group: true }),
+      extraction,
+    );
     const tell = async (text, answer, user = 'ann') => {
       extraction.text = answer;
       await chat.say({ chat: 'a', user, text });
@@ -237,48 +304,68 @@ it("if a user's memories do not all fit in the prompt, it keeps the relevant, im
   const { tell, memory, lastPrompt } = await scripted(SDKS[0]);
   for (let i = 0; i < 120; i++) {
     await memory.learn({ text: `hobby${i} `.padEnd(150, 'x') }, { user: 'ann' });
-    if (i === 60) await tell('hello', { facts: [{ text: 'Her son must not eat sesame '.padEnd(200, 'x'), important: true }] });
+    if (i === 60) {
+      await tell('hello', {
+        facts: [{ text: 'Her son must not eat sesame '.padEnd(200, 'x'), important: true }],
+      });
+    }
   }
   await tell('hobby50?', {}, { chat: 'b' });
-  expect(lastPrompt().match(/hobby(0|50|70|119) |sesame/g)).toEqual(['hobby0 ', 'hobby50 ', 'sesame', 'hobby119 ']);
+  expect(lastPrompt().match(/hobby(0|50|70|119) |sesame/g)).toEqual([
+    'hobby0 ',
+    'hobby50 ',
+    'sesame',
+    'hobby119 ',
+  ]);
   expect(lastPrompt().match(/hobby\d+ /g)).toHaveLength(46);
 });
 
-it.each(['inputGuardrails', 'outputGuardrails'])('no memory is learned from a turn that %s refuse', async (kind) => {
-  const guardrail = { name: 'never', execute: async () => ({ tripwireTriggered: true, outputInfo: null }) };
-  const agent = new openai.Agent({ name: 'support', model: 'small', [kind]: [guardrail] });
-  const { say, stored, requests } = await setUp((url) =>
-    chatAgent('support', agent, { runner: openaiRunner(url), memory: true }),
-  );
-  const { text } = await say({ chat: 'a', user: 'ann', text: 'no meat for me' });
-  expect(text).toBe('This request was refused.');
-  expect(await stored()).toEqual([]);
-  expect(requests.filter(isExtraction)).toEqual([]);
-});
+it.each(['inputGuardrails', 'outputGuardrails'])(
+  'no memory is learned from a turn that %s refuse',
+  async (kind) => {
+    const guardrail = {
+      name: 'never',
+      execute: async () => ({ tripwireTriggered: true, outputInfo: null }),
+    };
+    const agent = new openai.Agent({ name: 'support', model: 'small', [kind]: [guardrail] });
+    const { say, stored, requests } = await setUp((url) =>
+      chatAgent('support', agent, { runner: openaiRunner(url), memory: true }),
+    );
+    const { text } = await say({ chat: 'a', user: 'ann', text: 'no meat for me' });
+    expect(text).toBe('This request was refused.');
+    expect(await stored()).toEqual([]);
+    expect(requests.filter(isExtraction)).toEqual([]);
+  },
+);
 
 it.each([
   ['was erased', (app) => app.forgetUser('a')],
   ['was deleted', (app) => chatStore(app, 'support').delete('a', 'main')],
-])('resending a chat message whose turn %s gets HTTP 410 and does not call the model', async (_, remove) => {
-  const { url, requests } = await modelServer();
-  const app = await opened(fleet({ name: 'shop', agents: [SDKS[0].chatAgent(url, {}, {})] }));
-  const post = async (id) => {
-    const message = { id, role: 'user', parts: [{ type: 'text', text: 'hello' }] };
-    const response = await site(app).request('a', '', { id: 'main', message });
-    return [response.status, await response.text()];
-  };
-  await post('m1');
-  await remove(app);
-  await expect
-    .poll(() => post('m1'), { timeout: 60_000, interval: 10 })
-    .toEqual([410, expect.stringContaining('erased or has expired')]);
-  expect(requests).toHaveLength(1);
-  await post('m2');
-  expect(requests).toHaveLength(2);
-});
+])(
+  'resending a chat message whose turn %s gets HTTP 410 and does not call the model',
+  async (_, remove) => {
+    const { url, requests } = await modelServer();
+    const app = await opened(fleet({ name: 'shop', agents: [SDKS[0].chatAgent(url, {}, {})] }));
+    const post = async (id) => {
+      const message = { id, role: 'user', parts: [{ type: 'text', text: 'hello' }] };
+      const response = await site(app).request('a', '', { id: 'main', message });
+      return [response.status, await response.text()];
+    };
+    await post('m1');
+    await remove(app);
+    await expect
+      .poll(() => post('m1'), { timeout: 60_000, interval: 10 })
+      .toEqual([410, expect.stringContaining('erased or has expired')]);
+    expect(requests).toHaveLength(1);
+    await post('m2');
+    expect(requests).toHaveLength(2);
+  },
+);
 
 it('a chat remembers for the user of forUser, and marks what another agent has refuted', async () => {
-  const { app, support, lastPrompt } = await setUp((url) => SDKS[0].chatAgent(url, {}, { memory: true }));
+  const { app, support, lastPrompt } = await setUp((url) =>
+    SDKS[0].chatAgent(url, {}, { memory: true }),
+  );
   const say = (user, chat) =>
     app
       .forUser(user)
@@ -291,7 +378,9 @@ it('a chat remembers for the user of forUser, and marks what another agent has r
   expect(lastPrompt()).toContain('vegetarian');
   expect(lastPrompt()).not.toContain('refuted');
   const memory = await app.memory();
-  for (const { id } of memory.engrams({ user: 'ann' })) await memory.verify(id, false, 'ordered a steak', { user: 'ann' });
+  for (const { id } of memory.engrams({ user: 'ann' })) {
+    await memory.verify(id, false, 'ordered a steak', { user: 'ann' });
+  }
   await say('ann', 'c');
   expect(lastPrompt()).toMatch(/Is vegetarian[^a-z]*refuted/);
 });

@@ -12,13 +12,26 @@ const POLLING = { timeout: 60_000, interval: 10 };
 const toolRule = (annotation, tool) =>
   `${annotation} forbid (principal, action == Action::"skein.intent.tool.v1", resource) when { context.input.tool == "${tool}" };`;
 const NEVER = new Promise(() => {});
-const userMessage = (id, text) => ({ id: 'main', message: { id, role: 'user', parts: [{ type: 'text', text }] } });
+const userMessage = (id, text) => ({
+  id: 'main',
+  message: { id, role: 'user', parts: [{ type: 'text', text }] },
+});
 
-async function setUp(sdk, { script = shop, options = {}, needsApproval = true, policy, open = opened } = {}) {
+async function setUp(
+  sdk,
+  { script = shop, options = {}, needsApproval = true, policy, open = opened } = {},
+) {
   const server = await modelServer(script);
   const refunds = [];
-  const refund = { needsApproval, execute: ({ order }) => (refunds.push(order), `refunded ${order}`) };
-  const support = sdk.chatAgent(server.url, { refund, erase: refund }, { modelStep: QUICK, ...options });
+  const refund = {
+    needsApproval,
+    execute: ({ order }) => (refunds.push(order), `refunded ${order}`),
+  };
+  const support = sdk.chatAgent(
+    server.url,
+    { refund, erase: refund },
+    { modelStep: QUICK, ...options },
+  );
   const app = await open(fleet({ name: 'shop', agents: [support], ...(policy && { policy }) }));
   return { app, support, refunds, requests: server.requests, ...site(app) };
 }
@@ -32,7 +45,9 @@ describe.each(SDKS)('a chat with $name', (sdk) => {
     expect(first.status).toBe('ready');
     expect(lines(first.messages).at(-1)).toBe('<approval-requested>');
     expect(refunds).toEqual([]);
-    expect(await app.approvals()).toMatchObject([{ data: { tool: 'refund', input: { order: 'A' } } }]);
+    expect(await app.approvals()).toMatchObject([
+      { data: { tool: 'refund', input: { order: 'A' } } },
+    ]);
 
     const chat = await page();
     await chat.resumeStream();
@@ -41,7 +56,11 @@ describe.each(SDKS)('a chat with $name', (sdk) => {
       .poll(() => [chat.status, lines(chat.messages).at(-1)], POLLING)
       .toEqual(['ready', '<output-available>The tool said: refunded A']);
     await chat.sendMessage({ text: 'refund B' });
-    await chat.addToolApprovalResponse({ id: pendingApprovalId(chat), approved: false, reason: 'too late' });
+    await chat.addToolApprovalResponse({
+      id: pendingApprovalId(chat),
+      approved: false,
+      reason: 'too late',
+    });
     await expect
       .poll(() => `${chat.status} ${lines(chat.messages).at(-1)}`, POLLING)
       .toMatch(/^ready <output-denied>The tool said: .*too late/);
@@ -50,25 +69,38 @@ describe.each(SDKS)('a chat with $name', (sdk) => {
     expect(requests.length).toBe(5);
     expect(refunds).toEqual(['A']);
     for (const [i, { messages }] of requests.slice(0, -1).entries()) {
-      expect(JSON.stringify(requests[i + 1].messages.slice(0, messages.length))).toBe(JSON.stringify(messages));
+      expect(JSON.stringify(requests[i + 1].messages.slice(0, messages.length))).toBe(
+        JSON.stringify(messages),
+      );
     }
     expect(requests.at(-1).messages).toHaveLength(10);
-    expect(lines(await validateUIMessages({ messages: await history() }))).toEqual(lines(chat.messages));
+    expect(lines(await validateUIMessages({ messages: await history() }))).toEqual(
+      lines(chat.messages),
+    );
   });
 
   it('removes the text of a model call that is repeated', async () => {
     const script = (body, number) =>
-      number === 2 ? { text: 'Not this text', cut: 'destroy' } : { ...shop(body), ...(number === 1 && { text: 'One moment. ' }) };
+      number === 2
+        ? { text: 'Not this text', cut: 'destroy' }
+        : { ...shop(body), ...(number === 1 && { text: 'One moment. ' }) };
     const { app, page } = await setUp(sdk, { script, needsApproval: false });
     const chat = await page();
     await chat.sendMessage({ text: 'refund A' });
-    expect(lines(chat.messages)).toEqual(['refund A', 'One moment. <output-available>The tool said: refunded A']);
-    expect(await app.stream(chat.lastMessage.id).text()).toBe('One moment. The tool said: refunded A');
+    expect(lines(chat.messages)).toEqual([
+      'refund A',
+      'One moment. <output-available>The tool said: refunded A',
+    ]);
+    expect(await app.stream(chat.lastMessage.id).text()).toBe(
+      'One moment. The tool said: refunded A',
+    );
   });
 
   it("requests approval for one step's tool calls one at a time", async () => {
     const script = (body, number) =>
-      number === 1 ? { calls: ['free', 'A', 'B'].map((order) => ['refund', { order }]) } : { text: 'Done' };
+      number === 1
+        ? { calls: ['free', 'A', 'B'].map((order) => ['refund', { order }]) }
+        : { text: 'Done' };
     const needsApproval = async (...args) => args.some((one) => ['A', 'B'].includes(one?.order));
     const { page, refunds } = await setUp(sdk, { script, needsApproval });
     const chat = await page();
@@ -78,7 +110,9 @@ describe.each(SDKS)('a chat with $name', (sdk) => {
       .poll(() => `${chat.status} ${lines(chat.messages)[1]}`, POLLING)
       .toMatch(/^ready .*denied><approval-requested>$/);
     await chat.addToolApprovalResponse({ id: pendingApprovalId(chat), approved: true });
-    await expect.poll(() => lines(chat.messages)[1], POLLING).toBe('<output-available><output-denied><output-available>Done');
+    await expect
+      .poll(() => lines(chat.messages)[1], POLLING)
+      .toBe('<output-available><output-denied><output-available>Done');
     expect(refunds.length).toBe(2);
     expect(new Set(refunds)).toEqual(new Set(['B', 'free']));
   });
@@ -91,7 +125,9 @@ describe.each(SDKS)('a chat with $name', (sdk) => {
     await expect.poll(() => lines(chat.messages)[1], POLLING).toBe('<output-available>The tool ');
     expect(await (await request('a', '/main/stop', {})).json()).toEqual({ stopped: true });
     await answered;
-    await expect.poll(async () => (await app.status()).budget.total.tokens, POLLING).toBeGreaterThan(120);
+    await expect
+      .poll(async () => (await app.status()).budget.total.tokens, POLLING)
+      .toBeGreaterThan(120);
     await chat.sendMessage({ text: 'and now?' });
     await chat.sendMessage({ text: 'again' });
     const prompt = JSON.stringify(requests.at(-1).messages);
@@ -131,13 +167,16 @@ describe('the HTTP routes of a chat', () => {
 
   it('do not let the user approve a call that a policy denies or holds', async () => {
     const policy = toolRule('', 'erase') + toolRule('@approval("a manager decides")', 'refund');
-    const script = (body, number) => (number === 1 ? { calls: [['erase', { order: 'X' }]] } : shop(body));
+    const script = (body, number) =>
+      number === 1 ? { calls: [['erase', { order: 'X' }]] } : shop(body);
     const { app, page, request, refunds } = await setUp(sdk, { policy, script });
     const chat = await page();
     await chat.sendMessage({ text: 'erase X' });
     expect(lines(chat.messages)[1]).toMatch(/^<output-denied>The tool said: /);
     const answered = chat.sendMessage({ text: 'refund M' });
-    await expect.poll(() => app.approvals(), POLLING).toMatchObject([{ reason: expect.stringContaining('a manager decides') }]);
+    await expect
+      .poll(() => app.approvals(), POLLING)
+      .toMatchObject([{ reason: expect.stringContaining('a manager decides') }]);
     const decision = { id: `${chat.lastMessage.id}-1`, approved: true };
     expect((await request('a', '/main/approvals', decision)).status).toBe(409);
     expect(refunds).toEqual([]);
@@ -147,18 +186,29 @@ describe('the HTTP routes of a chat', () => {
     expect(refunds).toEqual(['M']);
   });
 
-  it.each(['a', 'x'.repeat(95)])("let no user's approval satisfy a policy that came after the request (%#)", async (user) => {
-    const home = newHome();
-    const before = await setUp(sdk, { open: (definition) => opened(definition, { home }) });
-    const chat = await before.page(user);
-    await chat.sendMessage({ text: 'refund A' });
-    await before.app.close();
-    const policy = toolRule('@approval("a manager decides")', 'refund');
-    const { app, request, refunds } = await setUp(sdk, { policy, open: (definition) => opened(definition, { home }) });
-    expect((await request(user, '/main/approvals', { id: pendingApprovalId(chat), approved: true })).status).toBe(200);
-    expect(await app.result(chat.lastMessage.id)).toEqual(expect.stringContaining("an operator's approval"));
-    expect(refunds).toEqual([]);
-  });
+  it.each(['a', 'x'.repeat(95)])(
+    "let no user's approval satisfy a policy that came after the request (%#)",
+    async (user) => {
+      const home = newHome();
+      const before = await setUp(sdk, { open: (definition) => opened(definition, { home }) });
+      const chat = await before.page(user);
+      await chat.sendMessage({ text: 'refund A' });
+      await before.app.close();
+      const policy = toolRule('@approval("a manager decides")', 'refund');
+      const { app, request, refunds } = await setUp(sdk, {
+        policy,
+        open: (definition) => opened(definition, { home }),
+      });
+      expect(
+        (await request(user, '/main/approvals', { id: pendingApprovalId(chat), approved: true }))
+          .status,
+      ).toBe(200);
+      expect(await app.result(chat.lastMessage.id)).toEqual(
+        expect.stringContaining("an operator's approval"),
+      );
+      expect(refunds).toEqual([]);
+    },
+  );
 
   it('drop a repeated message, and withdraw an approval when the user writes again', async () => {
     const { app, request, requests, history } = await setUp(sdk);
@@ -184,7 +234,8 @@ describe('the HTTP routes of a chat', () => {
   });
 
   it('support regenerating and editing, and recover from a failure without revealing its cause', async () => {
-    const script = (body) => (JSON.stringify(body).includes('too long') ? { status: 400 } : shop(body));
+    const script = (body) =>
+      JSON.stringify(body).includes('too long') ? { status: 400 } : shop(body);
     const { page, history, requests } = await setUp(sdk, { script });
     const chat = await page();
     await chat.sendMessage({ text: 'one' });
@@ -194,13 +245,21 @@ describe('the HTTP routes of a chat', () => {
     await chat.regenerate();
     expect(requests.slice(-2).map(({ messages }) => messages.length)).toEqual([4, 4]);
     await chat.sendMessage({ text: 'two', messageId: chat.messages[2].id });
-    expect(requests.at(-1).messages.map(({ content }) => content)).toEqual(['Be brief.', 'one', 'You said: one', 'two']);
+    expect(requests.at(-1).messages.map(({ content }) => content)).toEqual([
+      'Be brief.',
+      'one',
+      'You said: one',
+      'two',
+    ]);
     expect(lines(await history())).toEqual(['one', 'You said: one', 'two', 'You said: two']);
   });
 
   it('reject an invalid request with the cause', async () => {
     const { handler, request, requests } = await setUp(sdk);
-    const message = (fields) => ({ id: 'main', message: { ...userMessage('1', 'hi').message, ...fields } });
+    const message = (fields) => ({
+      id: 'main',
+      message: { ...userMessage('1', 'hi').message, ...fields },
+    });
     for (const [path, body, status, problem] of [
       ['', '{', 400, 'not valid JSON'],
       ['', 'null', 400, 'the id of the chat'],

@@ -1,4 +1,7 @@
-/** Chat agents before and after a deploy. Each looks an order up, and then waits for the approval of a refund. */
+/**
+ * Chat agents before and after a deploy. Each looks an order up, and then waits for the approval of
+ * a refund.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import * as openai from '@openai/agents';
 import * as aiSdk from 'skein/ai-sdk';
@@ -14,10 +17,16 @@ const unasked = () => Promise.reject(new Error('needsApproval was asked again'))
 const CHANGED = 'did not run, because it has changed';
 const GONE = 'did not run, because it is no longer available';
 
-/** `before` and `after` change the tools; null removes one. The refund gets `input`, unless the model is `told` why it did not run. */
+/**
+ * `before` and `after` change the tools; null removes one. The refund gets `input`, unless the
+ * model is `told` why it did not run.
+ */
 const DEPLOYS = {
   nothing: {},
-  'field-with-default': { after: { refund: fields({ why: order.default('other') }) }, input: { why: 'other' } },
+  'field-with-default': {
+    after: { refund: fields({ why: order.default('other') }) },
+    input: { why: 'other' },
+  },
   'required-field': { after: { refund: fields({ why: order }) }, told: CHANGED },
   'field-removed': { after: { refund: { schema: z.object({}) } }, told: CHANGED },
   'no-approval': { after: { refund: { needsApproval: false } } },
@@ -34,20 +43,37 @@ const DEPLOYS = {
   },
   'first-step': { after: { steps: ['plan'] } },
   'more-steps': { before: { steps: ['user'] }, after: { steps: ['plan', 'user', 'flags'] } },
-  'fewer-steps': { before: { steps: ['plan', 'user'] }, after: { steps: ['user'] }, isNewOnly: true },
+  'fewer-steps': {
+    before: { steps: ['plan', 'user'] },
+    after: { steps: ['user'] },
+    isNewOnly: true,
+  },
   handoff: { sdk: 'openai', before: { handsOff: true }, after: { handsOff: true } },
   inactive: { sdk: 'ai', after: { activeTools: [] }, told: GONE },
   'now-denied': { sdk: 'ai', after: { toolApproval: () => 'denied' } },
   'was-invalid': { sdk: 'ai', before: { lookup: fields({ why: order }) }, lookups: 0 },
-  'was-denied': { sdk: 'ai', before: { toolApproval: { lookup: 'denied' } }, lookups: 0, isNewOnly: true },
+  'was-denied': {
+    sdk: 'ai',
+    before: { toolApproval: { lookup: 'denied' } },
+    lookups: 0,
+    isNewOnly: true,
+  },
   'other-default': {
     sdk: 'ai',
     before: { refund: fields({ unit: order.default('usd') }) },
     after: { refund: fields({ unit: order.default('eur') }) },
     input: { unit: 'usd' },
   },
-  'other-transform': { sdk: 'ai', after: { refund: fields({ order: order.transform((id) => `${id}0`) }) }, told: CHANGED },
-  'dropped-field': { sdk: 'ai', before: { refund: fields({ dryRun: z.boolean().default(true) }) }, told: CHANGED },
+  'other-transform': {
+    sdk: 'ai',
+    after: { refund: fields({ order: order.transform((id) => `${id}0`) }) },
+    told: CHANGED,
+  },
+  'dropped-field': {
+    sdk: 'ai',
+    before: { refund: fields({ dryRun: z.boolean().default(true) }) },
+    told: CHANGED,
+  },
 };
 
 export const CASES = ['ai', 'openai'].flatMap((sdk) =>
@@ -56,7 +82,10 @@ export const CASES = ['ai', 'openai'].flatMap((sdk) =>
     .filter((deploy) => deploy.sdk === sdk),
 );
 
-/** Release 0.4.0 stored no denials, and nothing that tells the steps of the settings function from others. */
+/**
+ * Release 0.4.0 stored no denials, and nothing that tells the steps of the settings function from
+ * others.
+ */
 export const RELEASE_CASES = CASES.filter(({ isNewOnly }) => !isNewOnly);
 
 /** `ran` gets the chat, the name and the input of each tool and step that runs. */
@@ -80,7 +109,9 @@ export async function deployed(home, url, version, ran = []) {
             name,
             description: name,
             [sdk === 'ai' ? 'inputSchema' : 'parameters']: schema,
-            needsApproval: asksInStep ? () => ctx.step('limit', () => name === 'refund') : name === 'refund',
+            needsApproval: asksInStep
+              ? () => ctx.step('limit', () => name === 'refund')
+              : name === 'refund',
             execute: (input) => ran.push([chat, name, input]) && `${name} done`,
             ...own,
           }));
@@ -92,8 +123,18 @@ export async function deployed(home, url, version, ran = []) {
             toolApproval,
           };
         }
-        const desk = new openai.Agent({ name: 'desk', model: 'small', tools: tools.map(openai.tool) });
-        return handsOff ? desk.clone({ name: 'triage', tools: [], handoffs: [openai.handoff(desk, { onHandoff() {} })] }) : desk;
+        const desk = new openai.Agent({
+          name: 'desk',
+          model: 'small',
+          tools: tools.map(openai.tool),
+        });
+        return handsOff
+          ? desk.clone({
+              name: 'triage',
+              tools: [],
+              handoffs: [openai.handoff(desk, { onHandoff() {} })],
+            })
+          : desk;
       },
       sdk === 'ai' ? {} : { runner: openaiRunner(url) },
     ),
@@ -106,9 +147,13 @@ export async function leaveWaiting(home, url, cases) {
   const { app, agents } = await deployed(home, url, 'before');
   const ids = {};
   for (const { name, sdk } of cases) {
-    ids[name] = (await app.send(agents[sdk === 'ai' ? 0 : 1].contract, { chat: name, text: name })).id;
+    ids[name] = (
+      await app.send(agents[sdk === 'ai' ? 0 : 1].contract, { chat: name, text: name })
+    ).id;
   }
-  while ((await app.approvals()).length + (await app.deadLetters()).length < cases.length) await sleep(50);
+  while ((await app.approvals()).length + (await app.deadLetters()).length < cases.length) {
+    await sleep(50);
+  }
   await app.close();
   return ids;
 }

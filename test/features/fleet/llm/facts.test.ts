@@ -10,22 +10,32 @@ import { opened } from '../running-fleets.ts';
 import { modelServer } from './model-server.ts';
 import { aiModel, PRICE } from './sdks.ts';
 
-const Say = defineContract('say', Type.Object({ who: Type.String(), text: Type.String() }), { user: 'who' });
+const Say = defineContract('say', Type.Object({ who: Type.String(), text: Type.String() }), {
+  user: 'who',
+});
 
 it('extracted facts are charged once, belong to their user and supersede earlier values', async () => {
-  const job = (value, since) => ({ facts: [{ text: `Ann works at ${value}`, subject: 'Employer', value, since }] });
+  const job = (value, since) => ({
+    facts: [{ text: `Ann works at ${value}`, subject: 'Employer', value, since }],
+  });
   const answers = [job('Acme', '2020-01-01'), job('Globex', null), { facts: 7 }];
   const server = await modelServer((_, number) => ({ text: JSON.stringify(answers[number - 1]) }));
   const desk = agent('desk', { offers: [Say] }, async ({ text }, ctx) => {
     if (text.startsWith('?')) {
-      return (await ctx.recall({ text: 'works', ...JSON.parse(text.slice(1)) })).map(({ object }) => object);
+      return (await ctx.recall({ text: 'works', ...JSON.parse(text.slice(1)) })).map(
+        ({ object }) => object,
+      );
     }
-    await learnFacts(ctx, [{ role: 'user', content: text }], { model: aiModel(server.url), price: PRICE });
+    await learnFacts(ctx, [{ role: 'user', content: text }], {
+      model: aiModel(server.url),
+      price: PRICE,
+    });
     if (ctx.attempt === 1) throw new Error('fails after the extraction');
     return null;
   });
   const app = await opened(fleet({ name: 'shop', agents: [desk] }));
-  const say = (who, text) => app.call(Say, { who, text }).then(async (result) => (await app.settled(), result));
+  const say = (who, text) =>
+    app.call(Say, { who, text }).then(async (result) => (await app.settled(), result));
   await say('ann', 'I have been at Acme since 2020');
   await say('ann', 'Today is my first day at Globex');
   expect(JSON.stringify(server.requests[1])).toContain('employer');
@@ -43,7 +53,9 @@ it("the model can replace only the user's own facts, and an invalid fact does no
   let facts;
   const server = await modelServer(() => ({ text: JSON.stringify({ facts }) }));
   const desk = agent('desk', { offers: [Say] }, async ({ text }, ctx) =>
-    text === '?' ? ctx.recall({ limit: 20 }) : learnFacts(ctx, text, { model: aiModel(server.url), price: PRICE }),
+    text === '?'
+      ? ctx.recall({ limit: 20 })
+      : learnFacts(ctx, text, { model: aiModel(server.url), price: PRICE }),
   );
   const app = await opened(fleet({ name: 'shop', agents: [desk] }));
   const say = async (...extracted) => {
@@ -53,7 +65,10 @@ it("the model can replace only the user's own facts, and an invalid fact does no
     return app.call(Say, { who: 'ann', text: '?' });
   };
   const common = await (await app.memory()).learn({ text: 'We sell pizza', scope: 'universal' });
-  const first = await say({ text: 'Loves pizza' }, { text: 'Short way', subject: 'way', value: 'left' });
+  const first = await say(
+    { text: 'Loves pizza' },
+    { text: 'Short way', subject: 'way', value: 'left' },
+  );
   const loves = first.find(({ text }) => text === 'Loves pizza').id;
   const long = 'left and right, '.repeat(20).trim();
   const second = await say(
@@ -64,7 +79,12 @@ it("the model can replace only the user's own facts, and an invalid fact does no
     { text: 'In Lyon', subject: 'city', value: 'Lyon' },
     { text: 'In Ghent', subject: 'city', value: 'Ghent', since: 'soon' },
   );
-  expect(second.map(({ text }) => text).toSorted()).toEqual(['Dislikes pizza', 'In Ghent', 'We sell pizza', long]);
+  expect(second.map(({ text }) => text).toSorted()).toEqual([
+    'Dislikes pizza',
+    'In Ghent',
+    'We sell pizza',
+    long,
+  ]);
   expect(JSON.stringify(server.requests[1])).toContain(loves);
   expect(JSON.stringify(server.requests[1])).not.toContain(common);
   const { messages } = await app.find({ attributes: { memory: 'partly-learned' } });
@@ -83,7 +103,12 @@ it.each([
     const server = await modelServer(() => ({ text: '{"facts":[]}' }));
     const instructions = 'These rules are only in the prompt';
     const desk = agent('desk', { offers: [Say] }, ({ text }, ctx) =>
-      learnFacts(ctx, text, { model: aiModel(server.url), price: PRICE, instructions, recordPrompts }),
+      learnFacts(ctx, text, {
+        model: aiModel(server.url),
+        price: PRICE,
+        instructions,
+        recordPrompts,
+      }),
     );
     const app = await opened(fleet({ name: 'shop', agents: [desk] }));
     await app.call(Say, { who: 'ann', text: 'Hello' });
@@ -98,12 +123,20 @@ it('newer facts supersede older ones in a simulation too', async () => {
     const known = await ctx.recall({});
     if (text === '?') return known.map((one) => one.text);
     ctx.learn({ text: `in ${text}`, subject: 'city', relation: 'is', object: text });
-    ctx.learn({ text: `loves ${text}`, replaces: known.filter(({ subject }) => subject === null).map(({ id }) => id) });
+    ctx.learn({
+      text: `loves ${text}`,
+      replaces: known.filter(({ subject }) => subject === null).map(({ id }) => id),
+    });
     return null;
   });
   await simulateFleet(fleet({ name: 'shop', agents: [desk] }), { seeds: 2 }, async (app) => {
-    for (const text of ['Lyon', 'Ghent']) await app.call(Say, { who: 'ann', text }).then(() => app.settled());
-    expect((await app.call(Say, { who: 'ann', text: '?' })).toSorted()).toEqual(['in Ghent', 'loves Ghent']);
+    for (const text of ['Lyon', 'Ghent']) {
+      await app.call(Say, { who: 'ann', text }).then(() => app.settled());
+    }
+    expect((await app.call(Say, { who: 'ann', text: '?' })).toSorted()).toEqual([
+      'in Ghent',
+      'loves Ghent',
+    ]);
   });
 });
 
@@ -116,7 +149,10 @@ it("an extracted fact, such as a car's new colour, replaces the old value but no
   const app = await opened(fleet({ name: 'shop', agents: [desk] }));
   const memory = await app.memory();
   for (const [relation, object] of Object.entries({ is: 'red', needs: 'diesel' })) {
-    await memory.learn({ text: `The car ${relation} ${object}`, subject: 'car', relation, object }, { user: 'ann' });
+    await memory.learn(
+      { text: `The car ${relation} ${object}`, subject: 'car', relation, object },
+      { user: 'ann' },
+    );
   }
   await app.call(Say, { who: 'ann', text: 'My car is blue now' });
   await app.settled();
@@ -126,17 +162,27 @@ it("an extracted fact, such as a car's new colour, replaces the old value but no
 
 it('a simulated memory selects coding notes by relevance and by tag', async () => {
   const store = new SimulatedMemories(() => 1);
-  const learn = (text, tags) => store.learn({ text, tags }, { agent: 'agent:shop/desk', idempotencyKey: text }, 0);
-  const [parser, theme] = [await learn('The parser is strict', []), await learn('Add the theme last', ['rule'])];
+  const learn = (text, tags) =>
+    store.learn({ text, tags }, { agent: 'agent:shop/desk', idempotencyKey: text }, 0);
+  const [parser, theme] = [
+    await learn('The parser is strict', []),
+    await learn('Add the theme last', ['rule']),
+  ];
   const text = 'Add the parser';
-  expect(await store.search({ text }, { accepts: (why) => isRelevant(why, text, text) })).toEqual([{ id: parser }]);
+  expect(await store.search({ text }, { accepts: (why) => isRelevant(why, text, text) })).toEqual([
+    { id: parser },
+  ]);
   expect(await store.search({ tags: ['rule'] }, {})).toEqual([{ id: theme }]);
 });
 
 it("extraction uses the last complete answer anywhere in the model's text", () => {
   const answer = { facts: [{ text: 'Writes "}", {"facts":[]}, ``` and </think>' }], forget: [] };
   const json = JSON.stringify(answer, null, 1);
-  for (const text of [json, `A 5" { draft: {"facts":[]}\n${json}\nDone {"ok":1}`, JSON.stringify({ why: '', ...answer })]) {
+  for (const text of [
+    json,
+    `A 5" { draft: {"facts":[]}\n${json}\nDone {"ok":1}`,
+    JSON.stringify({ why: '', ...answer }),
+  ]) {
     expect(parseAnswer(text)).toEqual(answer);
   }
   for (const text of ['', `<think>${json}`, `${json} No: {"facts":[{"text":"cut`]) {

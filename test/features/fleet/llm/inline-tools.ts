@@ -12,7 +12,13 @@ import { aiModel, openaiRunner } from './sdks.ts';
 export const CASES = ['ai', 'openai'].flatMap((sdk) =>
   ['steps', 'agent'].flatMap((kind) =>
     ['inside', 'after'].flatMap((waits) =>
-      ['kept', 'renamed', 'stricter'].map((deploy) => ({ sdk, kind, waits, deploy, name: [sdk, kind, waits, deploy].join('-') })),
+      ['kept', 'renamed', 'stricter'].map((deploy) => ({
+        sdk,
+        kind,
+        waits,
+        deploy,
+        name: [sdk, kind, waits, deploy].join('-'),
+      })),
     ),
   ),
 );
@@ -27,19 +33,32 @@ function define({ sdk, kind, waits, deploy, name: chat }, url, isDeployed, keys)
       : openai.tool({ name, description: name, parameters, needsApproval, execute });
   const agent = (instructions, tools) =>
     sdk === 'ai'
-      ? { model: aiModel(url), instructions, tools: Object.fromEntries(tools.map((each) => [each.name, each])) }
+      ? {
+          model: aiModel(url),
+          instructions,
+          tools: Object.fromEntries(tools.map((each) => [each.name, each])),
+        }
       : new openai.Agent({ name: instructions, model: 'small', instructions, tools });
   const settings = ({ text }, ctx) => {
     const hasMap = text === 'map';
-    const charge = (result) => ctx.step('charge', ({ idempotencyKey }) => keys.push(idempotencyKey) && result);
-    const inner = agent('inner', [tool('file', () => 'filed', { needsApproval: waits === 'inside' })]);
+    const charge = (result) =>
+      ctx.step('charge', ({ idempotencyKey }) => keys.push(idempotencyKey) && result);
+    const inner = agent('inner', [
+      tool('file', () => 'filed', { needsApproval: waits === 'inside' }),
+    ]);
     const execute = async () => {
       if (kind === 'agent') {
-        return (await new ai.ToolLoopAgent(aiSdk.durable(ctx, inner, { stream: false })).generate({ prompt: 'go' })).text;
+        return (
+          await new ai.ToolLoopAgent(aiSdk.durable(ctx, inner, { stream: false })).generate({
+            prompt: 'go',
+          })
+        ).text;
       }
       void ctx.write({ type: 'data-progress', data: 0 });
       await charge();
-      if (hasMap) await ctx.map([1, 2], { key: String }, (number, item) => item.step('count', () => number));
+      if (hasMap) {
+        await ctx.map([1, 2], { key: String }, (number, item) => item.step('count', () => number));
+      }
       await ctx.race({ soon: ctx.sleep(1), never: ctx.waitForSignal('never') });
       if (waits === 'inside') await ctx.authorize('file', {}, { approval: 'May I?' });
       return 'clerk done';
@@ -68,7 +87,9 @@ export async function leaveWaiting(home, url, text = 'map') {
   const { app, agents } = await deployed(home, url, false, keys);
   const ids = [];
   for (const { contract } of agents) ids.push((await app.send(contract, { chat: 'a', text })).id);
-  while ((await app.approvals()).length + (await app.deadLetters()).length < CASES.length) await sleep(50);
+  while ((await app.approvals()).length + (await app.deadLetters()).length < CASES.length) {
+    await sleep(50);
+  }
   await app.drain();
   await app.close();
   return { ids, keys };

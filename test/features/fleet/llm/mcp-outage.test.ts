@@ -14,11 +14,15 @@ import { modelServer } from './model-server.ts';
 import { aiModel, openaiRunner } from './sdks.ts';
 
 const POLLING = { timeout: 60_000, interval: 10 };
-const POLICY = '@approval("a manager decides") forbid (principal, action == Action::"skein.intent.tool.v1", resource);';
+const POLICY =
+  '@approval("a manager decides") forbid (principal, action == Action::"skein.intent.tool.v1", resource);';
 const RETRIES = { backoff: { initialMs: 100, maxMs: 100 } };
 const OPTIONS = { modelStep: RETRIES };
 
-/** While `failures` is positive, a POST fails in the given way. With `losesAnswer`, a refund does so after its effect. */
+/**
+ * While `failures` is positive, a POST fails in the given way. With `losesAnswer`, a refund does so
+ * after its effect.
+ */
 async function mcpServer(fail) {
   const state = { failures: 0, refunds: 0, clients: 0 };
   let lastPost;
@@ -26,18 +30,27 @@ async function mcpServer(fail) {
     const server = new McpServer({ name: 'shop', version: '1.0.0' });
     server.registerTool('refund', { inputSchema: z.object({ order: z.string() }) }, () => {
       state.refunds += 1;
-      if (!state.losesAnswer) return { content: [{ type: 'text', text: `refund ${state.refunds}` }] };
+      if (!state.losesAnswer) {
+        return { content: [{ type: 'text', text: `refund ${state.refunds}` }] };
+      }
       fail(lastPost);
       return new Promise(() => {});
     });
     return server;
   });
-  const listener = getRequestListener((request) => handler.fetch(request), { overrideGlobalObjects: false });
+  const listener = getRequestListener((request) => handler.fetch(request), {
+    overrideGlobalObjects: false,
+  });
   const http = createServer(
     (request, response) =>
-      void (request.method === 'POST' && state.failures-- > 0 ? fail(response) : listener(request, response)),
+      void (request.method === 'POST' && state.failures-- > 0
+        ? fail(response)
+        : listener(request, response)),
   );
-  http.on('request', (request, response) => (lastPost = request.method === 'POST' ? response : lastPost));
+  http.on(
+    'request',
+    (request, response) => (lastPost = request.method === 'POST' ? response : lastPost),
+  );
   await once(http.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => http.close().closeAllConnections());
   return Object.assign(state, { url: `http://127.0.0.1:${http.address().port}/mcp` });
@@ -47,8 +60,16 @@ const sharedServer = (cacheToolsList) => async (url, mcp) => {
   const server = new MCPServerStreamableHttp({ url: mcp.url, cacheToolsList });
   await server.connect();
   onTestFinished(() => server.close());
-  const options = { ...OPTIONS, runner: openaiRunner(url), ...(cacheToolsList && { toolSteps: { refund: RETRIES } }) };
-  return openaiAgents.chatAgent('support', new Agent({ name: 'desk', model: 'small', mcpServers: [server] }), options);
+  const options = {
+    ...OPTIONS,
+    runner: openaiRunner(url),
+    ...(cacheToolsList && { toolSteps: { refund: RETRIES } }),
+  };
+  return openaiAgents.chatAgent(
+    'support',
+    new Agent({ name: 'desk', model: 'small', mcpServers: [server] }),
+    options,
+  );
 };
 
 const AGENTS = {
@@ -103,11 +124,14 @@ describe.each(Object.keys(OUTAGES))('an MCP server that %s at the approval', (ou
   });
 });
 
-it.each(Object.keys(AGENTS).slice(0, 3))('an approved MCP tool whose answer is lost runs once, with %s', async (name) => {
-  const { app, id, mcp } = await approvedDuring('drops connections', 0, name, true);
-  expect(await app.result(id)).toContain('The outcome of the tool refund is unknown');
-  expect(mcp.refunds).toBe(1);
-});
+it.each(Object.keys(AGENTS).slice(0, 3))(
+  'an approved MCP tool whose answer is lost runs once, with %s',
+  async (name) => {
+    const { app, id, mcp } = await approvedDuring('drops connections', 0, name, true);
+    expect(await app.result(id)).toContain('The outcome of the tool refund is unknown');
+    expect(mcp.refunds).toBe(1);
+  },
+);
 
 it('an MCP server that stays down leaves a dead letter, whose retry needs no new approval', async () => {
   const { app, id, mcp } = await approvedDuring('answers 503', Infinity, 'the AI SDK');

@@ -8,21 +8,30 @@ import * as openaiAgents from 'skein/openai-agents';
 openai.setTracingDisabled(true);
 
 const MODEL = 'claude-sonnet-4-5';
-export const listedModel = (baseURL) => createOpenAICompatible({ name: 'mock', baseURL, includeUsage: true })(MODEL);
+export const listedModel = (baseURL) =>
+  createOpenAICompatible({ name: 'mock', baseURL, includeUsage: true })(MODEL);
 
 export function defineDesk({ sdk, url, instructions = 'Be brief.', ...options }) {
-  const runner = { modelProvider: new openai.OpenAIProvider({ baseURL: url, apiKey: 'none', useResponses: false }) };
+  const runner = {
+    modelProvider: new openai.OpenAIProvider({ baseURL: url, apiKey: 'none', useResponses: false }),
+  };
   const support =
     sdk === 'ai'
       ? aiSdk.chatAgent('support', { model: listedModel(url), instructions }, options)
-      : openaiAgents.chatAgent('support', new openai.Agent({ name: 'support', model: MODEL, instructions }), {
-          runner,
-          ...options,
-        });
+      : openaiAgents.chatAgent(
+          'support',
+          new openai.Agent({ name: 'support', model: MODEL, instructions }),
+          {
+            runner,
+            ...options,
+          },
+        );
   const send = (app, count, text = 'Hi') =>
     Promise.all(
       Array.from({ length: count }, (_, i) =>
-        app.forUser(`${text}-${i}`).send(support.contract, { chat: 'c', user: `${text}-${i}`, text }),
+        app
+          .forUser(`${text}-${i}`)
+          .send(support.contract, { chat: 'c', user: `${text}-${i}`, text }),
       ),
     );
   return { desk: fleet({ name: 'desk', agents: [support] }), send };

@@ -7,7 +7,14 @@ import { joined, Vote } from '../mesh/meshes.ts';
 import { newHome, opened } from '../running-fleets.ts';
 import { site } from './chat-client.ts';
 import { defineDesk, listedModel } from './metered-fleet.ts';
-import { agentStatus, budget, CALL_USD, expectStopped, meteredProvider, meteredTests } from './metered.ts';
+import {
+  agentStatus,
+  budget,
+  CALL_USD,
+  expectStopped,
+  meteredProvider,
+  meteredTests,
+} from './metered.ts';
 import { QUICK } from './sdks.ts';
 
 const POLLING = { timeout: 60_000, interval: 10 };
@@ -19,7 +26,8 @@ async function openDesk(options, stallsFrom) {
   const meter = await meteredProvider(stallsFrom);
   const { desk, send } = defineDesk({ sdk: 'ai', url: meter.url, budget, ...options });
   const app = await opened(desk);
-  const answer = async (count, text) => Promise.all((await send(app, count, text)).map(({ id }) => app.result(id)));
+  const answer = async (count, text) =>
+    Promise.all((await send(app, count, text)).map(({ id }) => app.result(id)));
   return { app, meter, send, answer };
 }
 
@@ -27,13 +35,17 @@ async function openDesk(options, stallsFrom) {
 async function openMap(count, call, options) {
   const meter = await meteredProvider();
   const settings = { model: listedModel(meter.url), prompt: 'Hi' };
-  const handler = (_, ctx) => ctx.map(range(count), { key: String }, (_item, item) => call(item, settings));
-  const app = await opened(fleet({ name: 'desk', agents: [agent('support', { offers: [Ask], ...options }, handler)] }));
+  const handler = (_, ctx) =>
+    ctx.map(range(count), { key: String }, (_item, item) => call(item, settings));
+  const app = await opened(
+    fleet({ name: 'desk', agents: [agent('support', { offers: [Ask], ...options }, handler)] }),
+  );
   return { app, meter, id: (await app.send(Ask, 'go')).id };
 }
 
 const durableCall = async (ctx, settings) => (await generateText(durable(ctx, settings))).text;
-const plainCall = (ctx, settings) => ctx.step('ask', async () => (await generateText(settings)).text);
+const plainCall = (ctx, settings) =>
+  ctx.step('ask', async () => (await generateText(settings)).text);
 
 meteredTests(() => {
   const options = { home: newHome() };
@@ -71,7 +83,9 @@ describe.each(['ai', '@openai/agents'])('fact extraction on %s', (sdk) => {
     const { app, meter, send } = await openDesk({ sdk, memory: true });
     await send(app, 12);
     await expectStopped(app, meter);
-    await expect.poll(async () => (await agentStatus(app)).done, POLLING).toBe(meter.times.length - meter.extractions);
+    await expect
+      .poll(async () => (await agentStatus(app)).done, POLLING)
+      .toBe(meter.times.length - meter.extractions);
   });
 
   it('waits for the budget that other model calls have reserved instead of being skipped', async () => {
@@ -84,7 +98,9 @@ describe.each(['ai', '@openai/agents'])('fact extraction on %s', (sdk) => {
 it("keeps the model calls that compact a chat's history within the budget", async () => {
   let compactions = 0;
   const compact = async (turns, { ctx }) => {
-    await generateText(durable(ctx, { model: listedModel(meter.url), prompt: 'Summarise' }, { stream: false }));
+    await generateText(
+      durable(ctx, { model: listedModel(meter.url), prompt: 'Summarise' }, { stream: false }),
+    );
     compactions += 1;
     return turns.slice(-1);
   };
@@ -111,7 +127,9 @@ it('admits one call under a tiny budget, and tells the next chat client how long
   const notices = [];
   const page = await site(app).page('ann', { onData: (part) => notices.push(part) });
   const sending = page.sendMessage({ text: 'Hi' });
-  await expect.poll(() => notices, POLLING).toMatchObject([{ type: 'data-waiting', data: { reason: 'budget', until: perMs } }]);
+  await expect
+    .poll(() => notices, POLLING)
+    .toMatchObject([{ type: 'data-waiting', data: { reason: 'budget', until: perMs } }]);
   await site(app).request('ann', '/main/stop', {});
   await sending;
 });
@@ -132,12 +150,19 @@ it('notifies the chat client when its turn no longer waits for budget that anoth
 });
 
 it('charges what 100 mesh members spend in one gather even beyond the budget, and refuses the next gather', async () => {
-  const app = await opened(fleet({ name: 'desk', agents: [agent('support', { offers: [Ask] }, () => {})], budget }));
+  const app = await opened(
+    fleet({ name: 'desk', agents: [agent('support', { offers: [Ask] }, () => {})], budget }),
+  );
   let calls = 0;
   const answer = (_, { spend }) => ((calls += 1), spend({ usd: CALL_USD }), 'yes');
-  await joined({ home: app.home, name: 'desk' }, { members: range(100).map((i) => `m${i}`), offers: [Vote], answer });
+  await joined(
+    { home: app.home, name: 'desk' },
+    { members: range(100).map((i) => `m${i}`), offers: [Vote], answer },
+  );
   await app.mesh.gather(Vote, {}, { timeoutMs: 30_000 });
-  await expect.poll(async () => (await app.status()).budget.total.usd - calls * CALL_USD, POLLING).toBeCloseTo(0);
+  await expect
+    .poll(async () => (await app.status()).budget.total.usd - calls * CALL_USD, POLLING)
+    .toBeCloseTo(0);
   await expect(app.mesh.gather(Vote, {})).rejects.toMatchObject({ code: 'over-budget' });
 });
 
@@ -150,6 +175,10 @@ it.each([
   onTestFinished(() => report.mockRestore());
   const { app, id } = await openMap(1, durableCall, { budget: limit });
   await app.result(id);
-  const requests = report.mock.calls.map(([request]) => request).filter(({ kind }) => kind !== 'map');
-  expect(requests.map((request) => request.do).filter((kind) => kind !== 'note' && kind !== 'write')).toEqual(expected);
+  const requests = report.mock.calls
+    .map(([request]) => request)
+    .filter(({ kind }) => kind !== 'map');
+  expect(
+    requests.map((request) => request.do).filter((kind) => kind !== 'note' && kind !== 'write'),
+  ).toEqual(expected);
 });

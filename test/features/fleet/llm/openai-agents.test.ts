@@ -17,7 +17,13 @@ const Ask = defineContract('ask', Type.String(), { result: Type.Any() });
 const retry = { backoff: { initialMs: 1, maxMs: 2 }, budget: { tokens: 1e6 } };
 
 const open = (handler, options) =>
-  opened(fleet({ name: 'shop', agents: [agent('support', { offers: [Ask], ...retry }, handler)], ...options }));
+  opened(
+    fleet({
+      name: 'shop',
+      agents: [agent('support', { offers: [Ask], ...retry }, handler)],
+      ...options,
+    }),
+  );
 /** Runs the handler twice, so that the result is that of a replay. */
 const replayed = (handler) =>
   open(async (prompt, ctx) => {
@@ -28,26 +34,45 @@ const replayed = (handler) =>
   });
 const spent = async (app) => (await app.status()).agents[0].budget.total;
 const tool = (name, execute, more) =>
-  sdk.tool({ name, description: name, parameters: z.object({ order: z.string() }), execute, ...more });
+  sdk.tool({
+    name,
+    description: name,
+    parameters: z.object({ order: z.string() }),
+    execute,
+    ...more,
+  });
 const support = (more) => new Agent({ name: 'support', model: 'small', ...more });
-const refunding = (more, ofAgent) => support({ tools: [tool('refund', ({ order }) => `refunded ${order}`, more)], ...ofAgent });
+const refunding = (more, ofAgent) =>
+  support({ tools: [tool('refund', ({ order }) => `refunded ${order}`, more)], ...ofAgent });
 const approve = async (app) => {
   await expect.poll(() => app.approvals(), POLLING).toHaveLength(1);
   await app.approve((await app.approvals())[0].id, { by: 'ann' });
 };
 const caught = (promise) => promise.catch((error) => error);
 
-/** A server for the Responses API. `script(body, number)` returns fields of the response, or an HTTP status. */
+/**
+ * A server for the Responses API. `script(body, number)` returns fields of the response, or an HTTP
+ * status.
+ */
 async function responsesServer(script) {
   const requests = [];
   const reply = async (request, out) => {
     const body = await json(request);
     const fields = script(body, requests.push(body));
-    const type = body.stream && typeof fields !== 'number' ? 'text/event-stream' : 'application/json';
-    out.writeHead(typeof fields === 'number' ? fields : 200, { 'content-type': type, 'x-request-id': `req_${requests.length}` });
+    const type =
+      body.stream && typeof fields !== 'number' ? 'text/event-stream' : 'application/json';
+    out.writeHead(typeof fields === 'number' ? fields : 200, {
+      'content-type': type,
+      'x-request-id': `req_${requests.length}`,
+    });
     if (typeof fields === 'number') return out.end('{"error":{"message":"no"}}');
     const output = [
-      { type: 'message', role: 'assistant', status: 'completed', content: [{ type: 'output_text', text: 'Yes.' }] },
+      {
+        type: 'message',
+        role: 'assistant',
+        status: 'completed',
+        content: [{ type: 'output_text', text: 'Yes.' }],
+      },
     ];
     const usage = { input_tokens: 1000, output_tokens: 100, total_tokens: 1100 };
     const response = {
@@ -59,19 +84,31 @@ async function responsesServer(script) {
       ...fields,
     };
     return out.end(
-      body.stream ? `data: ${JSON.stringify({ type: `response.${response.status}`, response })}\n\n` : JSON.stringify(response),
+      body.stream
+        ? `data: ${JSON.stringify({ type: `response.${response.status}`, response })}\n\n`
+        : JSON.stringify(response),
     );
   };
   const server = createServer((request, out) => void reply(request, out));
   await once(server.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => server.close().closeAllConnections());
-  const modelProvider = new sdk.OpenAIProvider({ baseURL: `http://127.0.0.1:${server.address().port}/v1`, apiKey: 'none' });
+  const modelProvider = new sdk.OpenAIProvider({
+    baseURL: `http://127.0.0.1:${server.address().port}/v1`,
+    apiKey: 'none',
+  });
   return { requests, runner: { modelProvider } };
 }
 
 describe('guardrails', () => {
-  const trips = (ask) => [{ name: 'judge', execute: async () => (await ask(), { tripwireTriggered: true, outputInfo: 'why' }) }];
-  const throws = (ask) => [{ name: 'judge', run: async () => (await ask(), Verdict.throwException('why')) }];
+  const trips = (ask) => [
+    {
+      name: 'judge',
+      execute: async () => (await ask(), { tripwireTriggered: true, outputInfo: 'why' }),
+    },
+  ];
+  const throws = (ask) => [
+    { name: 'judge', run: async () => (await ask(), Verdict.throwException('why')) },
+  ];
   const KINDS = [
     ['InputGuardrailTripwireTriggered', (ask) => refunding({}, { inputGuardrails: trips(ask) })],
     ['OutputGuardrailTripwireTriggered', (ask) => refunding({}, { outputGuardrails: trips(ask) })],
@@ -88,7 +125,10 @@ describe('guardrails', () => {
       const ask = () => ((asked += 1), new sdk.Runner(runner).run(support(), 'Is it safe?'));
       const app = await replayed(async (prompt, ctx) => {
         const error = await caught(durableRun(ctx, make(ask), prompt, { runner }));
-        return [(error.error ?? error) instanceof Reflect.get(sdk, name), (error.error ?? error).result.output.outputInfo];
+        return [
+          (error.error ?? error) instanceof Reflect.get(sdk, name),
+          (error.error ?? error).result.output.outputInfo,
+        ];
       });
       expect(await app.call(Ask, 'refund A')).toEqual([true, 'why']);
       expect(asked).toBe(1);
@@ -114,34 +154,57 @@ describe('guardrails', () => {
     expect(runs).toBe(1);
   });
 
-  it.each(['inputGuardrails', 'outputGuardrails'])('%s withdraw the answer from the stream and the session', async (key) => {
-    const { url, requests } = await modelServer(() => ({ text: 'The PIN is 7391.' }));
-    const session = new sdk.MemorySession();
-    const app = await replayed(async (prompt, ctx) => {
-      const runner = { ...openaiRunner(url), [key]: trips(() => expect.poll(() => requests.length, POLLING).toBe(1)) };
-      await caught(durableRun(ctx, support(), prompt, { runner, session }));
-      await ctx.write('Sorry.');
-    });
-    const { id } = await app.send(Ask, 'hello');
-    expect(await app.stream(id).text()).toBe('Sorry.');
-    expect(JSON.stringify(await session.getItems())).not.toContain('7391');
-  });
+  it.each(['inputGuardrails', 'outputGuardrails'])(
+    '%s withdraw the answer from the stream and the session',
+    async (key) => {
+      const { url, requests } = await modelServer(() => ({ text: 'The PIN is 7391.' }));
+      const session = new sdk.MemorySession();
+      const app = await replayed(async (prompt, ctx) => {
+        const runner = {
+          ...openaiRunner(url),
+          [key]: trips(() => expect.poll(() => requests.length, POLLING).toBe(1)),
+        };
+        await caught(durableRun(ctx, support(), prompt, { runner, session }));
+        await ctx.write('Sorry.');
+      });
+      const { id } = await app.send(Ask, 'hello');
+      expect(await app.stream(id).text()).toBe('Sorry.');
+      expect(JSON.stringify(await session.getItems())).not.toContain('7391');
+    },
+  );
 
   it.each([
-    [{ outputGuardrails: [{ name: 'pins', run: async () => Verdict.rejectContent('withheld') }] }, {}, ['withheld']],
-    [{ outputGuardrails: [{ name: 'pins', run: async () => Verdict.allow() }] }, {}, ['refunded A']],
-    [{ inputGuardrails: [{ name: 'pins', run: async () => Verdict.rejectContent('no') }] }, {}, ['no']],
+    [
+      { outputGuardrails: [{ name: 'pins', run: async () => Verdict.rejectContent('withheld') }] },
+      {},
+      ['withheld'],
+    ],
+    [
+      { outputGuardrails: [{ name: 'pins', run: async () => Verdict.allow() }] },
+      {},
+      ['refunded A'],
+    ],
+    [
+      { inputGuardrails: [{ name: 'pins', run: async () => Verdict.rejectContent('no') }] },
+      {},
+      ['no'],
+    ],
     [{ outputGuardrails: throws(() => {}) }, {}, []],
     [{}, { toolUseBehavior: 'stop_on_first_tool', outputGuardrails: trips(() => {}) }, []],
-  ])('the stream gets only the tool output that its guardrail has allowed (%#)', async (ofTool, ofAgent, outputs) => {
-    const { url } = await modelServer();
-    const app = await open(async (prompt, ctx) => {
-      await caught(durableRun(ctx, refunding(ofTool, ofAgent), prompt, { runner: openaiRunner(url) }));
-    });
-    const { id } = await app.send(Ask, 'refund A');
-    const events = await Array.fromAsync(app.stream(id));
-    expect(events.flatMap(({ data }) => data?.output ?? [])).toEqual(outputs);
-  });
+  ])(
+    'the stream gets only the tool output that its guardrail has allowed (%#)',
+    async (ofTool, ofAgent, outputs) => {
+      const { url } = await modelServer();
+      const app = await open(async (prompt, ctx) => {
+        await caught(
+          durableRun(ctx, refunding(ofTool, ofAgent), prompt, { runner: openaiRunner(url) }),
+        );
+      });
+      const { id } = await app.send(Ask, 'refund A');
+      const events = await Array.fromAsync(app.stream(id));
+      expect(events.flatMap(({ data }) => data?.output ?? [])).toEqual(outputs);
+    },
+  );
 
   it('may use ctx, even if they catch every error', async () => {
     const { url } = await modelServer();
@@ -164,7 +227,9 @@ describe('guardrails', () => {
 
 describe('a replay', () => {
   it("returns the application's own Agent objects, and restores what a handoff and a hook wrote to the run context", async () => {
-    const { url } = await modelServer((body, number) => (number === 1 ? { calls: [['transfer_to_support', {}]] } : shop(body)));
+    const { url } = await modelServer((body, number) =>
+      number === 1 ? { calls: [['transfer_to_support', {}]] } : shop(body),
+    );
     let counter = 0;
     const app = await replayed(async (prompt, ctx) => {
       const [billing, context, runner] = [refunding(), {}, openaiRunner(url)];
@@ -173,24 +238,36 @@ describe('a replay', () => {
       const triage = support({ name: 'triage', handoffs: [sdk.handoff(billing, { onHandoff })] });
       const first = await durableRun(ctx, triage, prompt, { runner, context });
       const second = await durableRun(ctx, first.lastAgent, 'refund B', { runner });
-      return [first.lastAgent === billing, first.newItems[0].agent === triage, second.finalOutput, context.ticket, context.ended];
+      return [
+        first.lastAgent === billing,
+        first.newItems[0].agent === triage,
+        second.finalOutput,
+        context.ticket,
+        context.ended,
+      ];
     });
     expect(await app.call(Ask, 'hello')).toEqual([true, true, 'The tool said: refunded B', 1, 2]);
   });
 
-  it.each(['handler', 'process'])('leaves each item once in a session that lives in the %s', async (place) => {
-    const { url, requests } = await modelServer();
-    const outer = new sdk.MemorySession();
-    const app = await open(async (prompt, ctx) => {
-      const options = { runner: openaiRunner(url), session: place === 'handler' ? new sdk.MemorySession() : outer };
-      await durableRun(ctx, refunding(), prompt, options);
-      if (ctx.attempt === 1) throw new Error('fails between the runs');
-      await durableRun(ctx, refunding(), 'thanks', options);
-      return (await options.session.getItems()).length;
-    });
-    expect(await app.call(Ask, 'refund A')).toBe(6);
-    expect(requests.map(({ messages }) => messages.length)).toEqual([1, 3, 5]);
-  });
+  it.each(['handler', 'process'])(
+    'leaves each item once in a session that lives in the %s',
+    async (place) => {
+      const { url, requests } = await modelServer();
+      const outer = new sdk.MemorySession();
+      const app = await open(async (prompt, ctx) => {
+        const options = {
+          runner: openaiRunner(url),
+          session: place === 'handler' ? new sdk.MemorySession() : outer,
+        };
+        await durableRun(ctx, refunding(), prompt, options);
+        if (ctx.attempt === 1) throw new Error('fails between the runs');
+        await durableRun(ctx, refunding(), 'thanks', options);
+        return (await options.session.getItems()).length;
+      });
+      expect(await app.call(Ask, 'refund A')).toBe(6);
+      expect(requests.map(({ messages }) => messages.length)).toEqual([1, 3, 5]);
+    },
+  );
 
   it.each(['the same object', 'a new id', 'a new object', 'a shared one'])(
     'leaves an emptied session empty: %s',
@@ -207,7 +284,9 @@ describe('a replay', () => {
         throw new Error('fails after the erasure');
       });
       const outcome = await app.call(Ask, 'hello').catch(({ message }) => message);
-      expect(outcome).toEqual(kind === 'a new object' ? expect.stringContaining('a replay got a new MemorySession') : []);
+      expect(outcome).toEqual(
+        kind === 'a new object' ? expect.stringContaining('a replay got a new MemorySession') : [],
+      );
       expect(await session.getItems()).toEqual([]);
     },
   );
@@ -221,7 +300,9 @@ describe('a replay', () => {
       });
       const { finalOutput } = result;
       const events = await Array.fromAsync(result);
-      const text = events.flatMap(({ data }) => (data?.type === 'output_text_delta' ? data.delta : [])).join('');
+      const text = events
+        .flatMap(({ data }) => (data?.type === 'output_text_delta' ? data.delta : []))
+        .join('');
       return [finalOutput, text, events.flatMap(({ name }) => name ?? [])];
     });
     const { id } = await app.send(Ask, 'refund A');
@@ -236,10 +317,17 @@ describe('a replay', () => {
 
   it('continues a message whose guardrails an earlier release did not store', async () => {
     const { url, requests } = await modelServer();
-    const passes = { inputGuardrails: [{ name: 'judge', execute: async () => ({ tripwireTriggered: false }) }] };
+    const passes = {
+      inputGuardrails: [{ name: 'judge', execute: async () => ({ tripwireTriggered: false }) }],
+    };
     const app = await replayed(async (prompt, ctx) => {
       const own = ctx.attempt === 1 ? { ...ctx, patched: () => false } : ctx;
-      return (await durableRun(own, refunding({}, passes), prompt, { runner: openaiRunner(url), stream: true })).finalOutput;
+      return (
+        await durableRun(own, refunding({}, passes), prompt, {
+          runner: openaiRunner(url),
+          stream: true,
+        })
+      ).finalOutput;
     });
     expect(await app.call(Ask, 'refund A')).toBe('The tool said: refunded A');
     expect(requests.length).toBe(2);
@@ -248,11 +336,20 @@ describe('a replay', () => {
   it("has the response's id, request id and provider data", async () => {
     const { runner, requests } = await responsesServer(() => ({}));
     const app = await replayed(async (prompt, ctx) => {
-      const { rawResponses } = await durableRun(ctx, support({ instructions: 'Be brief.' }), prompt, {
-        runner,
-        previousResponseId: 'r0',
-      });
-      return rawResponses.map(({ responseId, requestId, providerData }) => [responseId, requestId, providerData.instructions]);
+      const { rawResponses } = await durableRun(
+        ctx,
+        support({ instructions: 'Be brief.' }),
+        prompt,
+        {
+          runner,
+          previousResponseId: 'r0',
+        },
+      );
+      return rawResponses.map(({ responseId, requestId, providerData }) => [
+        responseId,
+        requestId,
+        providerData.instructions,
+      ]);
     });
     expect(await app.call(Ask, 'hello')).toEqual([['r1', 'req_1', 'Be brief.']]);
     expect(requests).toMatchObject([{ previous_response_id: 'r0' }]);
@@ -268,9 +365,12 @@ describe('a replay', () => {
 
   it('reproduces the unknown outcome of a tool that exceeded its own timeoutMs', async () => {
     const { url } = await modelServer();
-    const slow = support({ tools: [tool('refund', () => new Promise(() => {}), { timeoutMs: 1 })] });
+    const slow = support({
+      tools: [tool('refund', () => new Promise(() => {}), { timeoutMs: 1 })],
+    });
     const app = await replayed(
-      async (prompt, ctx) => (await durableRun(ctx, slow, prompt, { runner: openaiRunner(url) })).finalOutput,
+      async (prompt, ctx) =>
+        (await durableRun(ctx, slow, prompt, { runner: openaiRunner(url) })).finalOutput,
     );
     expect(await app.call(Ask, 'refund A')).toContain('is unknown (it timed out)');
   });
@@ -283,38 +383,66 @@ describe('a run context that holds a cache which two messages use', () => {
       const { url } = await modelServer();
       const cache = isShared ? shared(new Map()) : new Map();
       const [hasBegun, hasWritten] = [Promise.withResolvers(), Promise.withResolvers()];
-      const waits = support({ tools: [tool('refund', () => (hasBegun.resolve(), hasWritten.promise))] });
-      const writes = support({ instructions: () => (cache.set('bob', 'secret'), hasWritten.resolve('done'), 'Be brief.') });
+      const waits = support({
+        tools: [tool('refund', () => (hasBegun.resolve(), hasWritten.promise))],
+      });
+      const writes = support({
+        instructions: () => (cache.set('bob', 'secret'), hasWritten.resolve('done'), 'Be brief.'),
+      });
       const run = (one) =>
         open(
           async (prompt, ctx) =>
-            (await durableRun(ctx, one, prompt, { runner: openaiRunner(url), context: { cache } })).finalOutput,
+            (await durableRun(ctx, one, prompt, { runner: openaiRunner(url), context: { cache } }))
+              .finalOutput,
         );
       const [ann, bob] = [await run(waits), await run(writes)];
       const outcome = ann.call(Ask, 'refund A').catch((error) => error.message);
       await hasBegun.promise;
       await bob.call(Ask, 'hello');
-      expect(await outcome).toContain(isShared ? 'The tool said: done' : 'another message holds context.cache too');
+      expect(await outcome).toContain(
+        isShared ? 'The tool said: done' : 'another message holds context.cache too',
+      );
       expect([...cache.keys()]).toEqual(['bob']);
     },
   );
 });
 
 describe('a local shell tool', () => {
-  const call = { type: 'shell_call', id: 's1', call_id: 'c1', status: 'completed', action: { commands: ['date'] } };
-  const FORBID = 'forbid (principal, action == Action::"skein.intent.tool.v1", resource) when { context.input.tool == "shell" };';
+  const call = {
+    type: 'shell_call',
+    id: 's1',
+    call_id: 'c1',
+    status: 'completed',
+    action: { commands: ['date'] },
+  };
+  const FORBID =
+    'forbid (principal, action == Action::"skein.intent.tool.v1", resource) when { context.input.tool == "shell" };';
 
   it.each([
     ['runs once', {}, 'noon'],
     ['waits for approval', { needsApproval: true }, 'noon'],
     ['asks onApproval once', { needsApproval: true, approves: true }, 'noon'],
     ['obeys onApproval', { needsApproval: true, approves: false }, 'not today'],
-    ['obeys the policy', { needsApproval: true, approves: true, isForbidden: true }, 'forbidden by'],
+    [
+      'obeys the policy',
+      { needsApproval: true, approves: true, isForbidden: true },
+      'forbidden by',
+    ],
   ])('%s', async (_, { needsApproval, approves, isForbidden }, expected) => {
-    const { runner, requests } = await responsesServer((__, number) => (number === 1 ? { output: [call] } : {}));
-    const run = vi.fn(async () => ({ output: [{ stdout: 'noon', stderr: '', outcome: { type: 'exit', exitCode: 0 } }] }));
+    const { runner, requests } = await responsesServer((__, number) =>
+      number === 1 ? { output: [call] } : {},
+    );
+    const run = vi.fn(async () => ({
+      output: [{ stdout: 'noon', stderr: '', outcome: { type: 'exit', exitCode: 0 } }],
+    }));
     const onApproval = vi.fn(async () => ({ approve: approves, reason: 'not today' }));
-    const tools = [sdk.shellTool({ shell: { run }, needsApproval, ...(approves !== undefined && { onApproval }) })];
+    const tools = [
+      sdk.shellTool({
+        shell: { run },
+        needsApproval,
+        ...(approves !== undefined && { onApproval }),
+      }),
+    ];
     const handler = async (prompt, ctx) => {
       const { finalOutput } = await durableRun(ctx, support({ tools }), prompt, { runner });
       await ctx.step('after', () => {});
@@ -339,33 +467,55 @@ describe('a streamed run', () => {
     const app = await replayed(async (prompt, ctx) => {
       names.length = 0;
       const onEvent = ({ name, item }) => item?.agent === assistant && names.push(name);
-      await durableRun(ctx, assistant, prompt, { runner: openaiRunner(url), stream: true, onEvent });
+      await durableRun(ctx, assistant, prompt, {
+        runner: openaiRunner(url),
+        stream: true,
+        onEvent,
+      });
     });
     const { id } = await app.send(Ask, 'refund A');
     await expect.poll(() => names, POLLING).toEqual(['tool_called', 'tool_approval_requested']);
     await approve(app);
     await app.result(id);
-    expect(names).toEqual(['tool_called', 'tool_approval_requested', 'tool_output', 'message_output_created']);
+    expect(names).toEqual([
+      'tool_called',
+      'tool_approval_requested',
+      'tool_output',
+      'message_output_created',
+    ]);
   });
 
-  it.each([true, false])('passes onEvent only an answer that its guardrail allows (trips: %s)', async (tripwireTriggered) => {
-    const { url } = await modelServer();
-    const guarded = support({ outputGuardrails: [{ name: 'judge', execute: async () => ({ tripwireTriggered }) }] });
-    const app = await open(async (prompt, ctx) => {
-      let text = '';
-      const onEvent = ({ data }) => (text += data?.type === 'output_text_delta' ? data.delta : '');
-      await caught(durableRun(ctx, guarded, prompt, { runner: openaiRunner(url), stream: true, onEvent }));
-      return text;
-    });
-    expect(await app.call(Ask, 'hello')).toBe(tripwireTriggered ? '' : 'You said: hello');
-  });
+  it.each([true, false])(
+    'passes onEvent only an answer that its guardrail allows (trips: %s)',
+    async (tripwireTriggered) => {
+      const { url } = await modelServer();
+      const guarded = support({
+        outputGuardrails: [{ name: 'judge', execute: async () => ({ tripwireTriggered }) }],
+      });
+      const app = await open(async (prompt, ctx) => {
+        let text = '';
+        const onEvent = ({ data }) =>
+          (text += data?.type === 'output_text_delta' ? data.delta : '');
+        await caught(
+          durableRun(ctx, guarded, prompt, { runner: openaiRunner(url), stream: true, onEvent }),
+        );
+        return text;
+      });
+      expect(await app.call(Ask, 'hello')).toBe(tripwireTriggered ? '' : 'You said: hello');
+    },
+  );
 
   it('resolves `completed` only after a Node stream reader has received all of its text', async () => {
     const { url } = await modelServer();
     const app = await replayed(async (prompt, ctx) => {
-      const result = await durableRun(ctx, support(), prompt, { runner: openaiRunner(url), stream: true });
+      const result = await durableRun(ctx, support(), prompt, {
+        runner: openaiRunner(url),
+        stream: true,
+      });
       let text = '';
-      result.toTextStream({ compatibleWithNodeStreams: true }).on('data', (chunk) => (text += chunk));
+      result
+        .toTextStream({ compatibleWithNodeStreams: true })
+        .on('data', (chunk) => (text += chunk));
       await result.completed;
       return text;
     });
@@ -374,7 +524,8 @@ describe('a streamed run', () => {
 });
 
 describe('a sub-agent', () => {
-  const delegating = (body, number) => (number === 1 ? { calls: [['clerk', { input: 'refund A', order: 'A' }]] } : shop(body));
+  const delegating = (body, number) =>
+    number === 1 ? { calls: [['clerk', { input: 'refund A', order: 'A' }]] } : shop(body);
 
   it('from asTool runs as steps, and passes the policy', async () => {
     const { url, requests } = await modelServer(delegating);
@@ -382,7 +533,8 @@ describe('a sub-agent', () => {
     const policy =
       '@approval("ask") forbid (principal, action == Action::"skein.intent.tool.v1", resource) when { context.input.tool == "refund" };';
     const app = await open(
-      async (prompt, ctx) => (await durableRun(ctx, outer, prompt, { runner: openaiRunner(url) })).finalOutput,
+      async (prompt, ctx) =>
+        (await durableRun(ctx, outer, prompt, { runner: openaiRunner(url) })).finalOutput,
       { policy },
     );
     const { id } = await app.send(Ask, 'go');
@@ -394,20 +546,27 @@ describe('a sub-agent', () => {
     expect((await spent(app)).tokens).toBe(480);
   });
 
-  it.each([[{}], [{ clerk: false }]])('that a tool runs is charged once (toolSteps: %j)', async (toolSteps) => {
-    const { url, requests } = await modelServer(delegating);
-    const runner = openaiRunner(url);
-    const inner = support({ model: await runner.modelProvider.getModel('small') });
-    const clerk = tool('clerk', async () =>
-      (await Array.fromAsync((await sdk.run(inner, 'hello', { stream: true })).toTextStream())).join(''),
-    );
-    const app = await replayed(
-      async (prompt, ctx) => (await durableRun(ctx, support({ tools: [clerk] }), prompt, { runner, toolSteps })).finalOutput,
-    );
-    expect(await app.call(Ask, 'go')).toBe('The tool said: You said: hello');
-    expect(requests.length).toBe(3);
-    expect((await spent(app)).tokens).toBe(360);
-  });
+  it.each([[{}], [{ clerk: false }]])(
+    'that a tool runs is charged once (toolSteps: %j)',
+    async (toolSteps) => {
+      const { url, requests } = await modelServer(delegating);
+      const runner = openaiRunner(url);
+      const inner = support({ model: await runner.modelProvider.getModel('small') });
+      const clerk = tool('clerk', async () =>
+        (
+          await Array.fromAsync((await sdk.run(inner, 'hello', { stream: true })).toTextStream())
+        ).join(''),
+      );
+      const app = await replayed(
+        async (prompt, ctx) =>
+          (await durableRun(ctx, support({ tools: [clerk] }), prompt, { runner, toolSteps }))
+            .finalOutput,
+      );
+      expect(await app.call(Ask, 'go')).toBe('The tool said: You said: hello');
+      expect(requests.length).toBe(3);
+      expect((await spent(app)).tokens).toBe(360);
+    },
+  );
 
   const RESUMED = [
     { model: 'name', isSaved: true, toolSteps: { clerk: false } },
@@ -415,42 +574,56 @@ describe('a sub-agent', () => {
     { model: 'object', isSaved: false, toolSteps: { clerk: false } },
     { model: 'object', isSaved: true, toolSteps: {} },
   ];
-  it.each(RESUMED)('that a tool resumes from a RunState is charged once (%j)', async ({ model, isSaved, toolSteps }) => {
-    const calls = [
-      ['clerk', { order: 'A' }],
-      ['transfer_to_support', {}],
-      ['refund', { order: 'A' }],
-    ];
-    const { url, requests } = await modelServer((body, number) => (number <= 3 ? { calls: [calls[number - 1]] } : shop(body)));
-    const runner = openaiRunner(url);
-    const inner = refunding(
-      { needsApproval: true },
-      model === 'object' && { model: await runner.modelProvider.getModel('small') },
-    );
-    const triage = support({ name: 'triage', handoffs: [inner] });
-    const clerk = tool('clerk', async () => {
-      const first = await new sdk.Runner(runner).run(triage, 'refund A');
-      const state = isSaved ? await sdk.RunState.fromString(triage, first.state.toString()) : first.state;
-      state.approve(state.getInterruptions()[0]);
-      return (await new sdk.Runner(runner).run(triage, state)).finalOutput;
-    });
-    const app = await replayed(
-      async (prompt, ctx) => (await durableRun(ctx, support({ tools: [clerk] }), prompt, { runner, toolSteps })).finalOutput,
-    );
-    const answer = 'The tool said: The tool said: refunded A';
-    expect(await app.call(Ask, 'go')).toEqual(answer);
-    expect(requests.length).toBe(5);
-    expect((await spent(app)).tokens).toBe(600);
-  });
+  it.each(RESUMED)(
+    'that a tool resumes from a RunState is charged once (%j)',
+    async ({ model, isSaved, toolSteps }) => {
+      const calls = [
+        ['clerk', { order: 'A' }],
+        ['transfer_to_support', {}],
+        ['refund', { order: 'A' }],
+      ];
+      const { url, requests } = await modelServer((body, number) =>
+        number <= 3 ? { calls: [calls[number - 1]] } : shop(body),
+      );
+      const runner = openaiRunner(url);
+      const inner = refunding(
+        { needsApproval: true },
+        model === 'object' && { model: await runner.modelProvider.getModel('small') },
+      );
+      const triage = support({ name: 'triage', handoffs: [inner] });
+      const clerk = tool('clerk', async () => {
+        const first = await new sdk.Runner(runner).run(triage, 'refund A');
+        const state = isSaved
+          ? await sdk.RunState.fromString(triage, first.state.toString())
+          : first.state;
+        state.approve(state.getInterruptions()[0]);
+        return (await new sdk.Runner(runner).run(triage, state)).finalOutput;
+      });
+      const app = await replayed(
+        async (prompt, ctx) =>
+          (await durableRun(ctx, support({ tools: [clerk] }), prompt, { runner, toolSteps }))
+            .finalOutput,
+      );
+      const answer = 'The tool said: The tool said: refunded A';
+      expect(await app.call(Ask, 'go')).toEqual(answer);
+      expect(requests.length).toBe(5);
+      expect((await spent(app)).tokens).toBe(600);
+    },
+  );
 
   it('is charged in a message that began under an earlier release', async () => {
     const { url, requests } = await modelServer(delegating);
     const runner = openaiRunner(url);
     const outer = support({
-      tools: [tool('clerk', async () => (await new sdk.Runner(runner).run(support(), 'hi')).finalOutput)],
+      tools: [
+        tool('clerk', async () => (await new sdk.Runner(runner).run(support(), 'hi')).finalOutput),
+      ],
     });
     const app = await open(async (prompt, ctx) => {
-      await durableRun({ ...ctx, patched: () => false }, outer, prompt, { runner, toolSteps: { clerk: false } });
+      await durableRun({ ...ctx, patched: () => false }, outer, prompt, {
+        runner,
+        toolSteps: { clerk: false },
+      });
     });
     await app.call(Ask, 'go');
     expect(requests.length).toBeGreaterThan(2);
@@ -474,9 +647,13 @@ describe('a sub-agent', () => {
   it('that a tool runs is refused before any call if its model is frozen, and so cannot be counted', async () => {
     const { url, requests } = await modelServer(delegating);
     const runner = openaiRunner(url);
-    const inner = support({ model: Object.freeze(await openaiRunner(url).modelProvider.getModel('small')) });
+    const inner = support({
+      model: Object.freeze(await openaiRunner(url).modelProvider.getModel('small')),
+    });
     const clerk = tool('clerk', () => sdk.run(inner, 'hello'));
-    const app = await open((prompt, ctx) => durableRun(ctx, support({ tools: [clerk] }), prompt, { runner }));
+    const app = await open((prompt, ctx) =>
+      durableRun(ctx, support({ tools: [clerk] }), prompt, { runner }),
+    );
     await expect(app.call(Ask, 'go')).rejects.toThrow('its model is frozen');
     expect(requests).toHaveLength(1);
   });
@@ -492,35 +669,46 @@ describe('a sub-agent', () => {
 });
 
 describe('a model call', () => {
-  it.each([undefined, true, false])('that ends at its token limit is requested and charged once (stream: %s)', async (stream) => {
-    const { runner, requests } = await responsesServer(() => ({ status: 'incomplete' }));
-    const app = await replayed(
-      async (prompt, ctx) =>
-        (await caught(durableRun(ctx, support(), prompt, { runner, stream }))) instanceof sdk.ModelBehaviorError,
-    );
-    expect(await app.call(Ask, 'think')).toBe(true);
-    expect(requests.length).toBe(1);
-    expect((await spent(app)).tokens).toBe(1100);
-  });
+  it.each([undefined, true, false])(
+    'that ends at its token limit is requested and charged once (stream: %s)',
+    async (stream) => {
+      const { runner, requests } = await responsesServer(() => ({ status: 'incomplete' }));
+      const app = await replayed(
+        async (prompt, ctx) =>
+          (await caught(durableRun(ctx, support(), prompt, { runner, stream }))) instanceof
+          sdk.ModelBehaviorError,
+      );
+      expect(await app.call(Ask, 'think')).toBe(true);
+      expect(requests.length).toBe(1);
+      expect((await spent(app)).tokens).toBe(1100);
+    },
+  );
 
   it('is retried if its response reports an outage', async () => {
     const failed = { status: 'failed', error: { code: 'server_error' } };
     const { runner } = await responsesServer((_, number) => (number === 1 ? failed : {}));
     const app = await open(
-      async (prompt, ctx) => (await durableRun(ctx, support(), prompt, { runner, modelStep: QUICK })).finalOutput,
+      async (prompt, ctx) =>
+        (await durableRun(ctx, support(), prompt, { runner, modelStep: QUICK })).finalOutput,
     );
     expect(await app.call(Ask, 'hello')).toBe('Yes.');
     expect((await spent(app)).tokens).toBe(2200);
   });
 
-  it.each([undefined, true])('is retried only by Skein, and keeps its error class (stream: %s)', async (stream) => {
-    const { runner, requests } = await responsesServer(() => 429);
-    const retrying = support({ modelSettings: { retry: { maxRetries: 3, policy: () => true } } });
-    const options = { runner, stream, modelStep: { ...QUICK, maxAttempts: 2 } };
-    const app = await open(async (prompt, ctx) => (await caught(durableRun(ctx, retrying, prompt, options))).constructor.name);
-    expect(await app.call(Ask, 'hello')).toBe('RateLimitError');
-    expect(requests.length).toBe(2);
-  });
+  it.each([undefined, true])(
+    'is retried only by Skein, and keeps its error class (stream: %s)',
+    async (stream) => {
+      const { runner, requests } = await responsesServer(() => 429);
+      const retrying = support({ modelSettings: { retry: { maxRetries: 3, policy: () => true } } });
+      const options = { runner, stream, modelStep: { ...QUICK, maxAttempts: 2 } };
+      const app = await open(
+        async (prompt, ctx) =>
+          (await caught(durableRun(ctx, retrying, prompt, options))).constructor.name,
+      );
+      expect(await app.call(Ask, 'hello')).toBe('RateLimitError');
+      expect(requests.length).toBe(2);
+    },
+  );
 
   it("is priced by the default model's name, with cache writes", async () => {
     const usage = {
@@ -531,11 +719,17 @@ describe('a model call', () => {
     };
     const { runner } = await responsesServer(() => ({ usage }));
     const prices = {
-      [sdk.getDefaultModel()]: { inputPerMillion: 3, outputPerMillion: 15, cacheReadPerMillion: 1, cacheWritePerMillion: 5 },
+      [sdk.getDefaultModel()]: {
+        inputPerMillion: 3,
+        outputPerMillion: 15,
+        cacheReadPerMillion: 1,
+        cacheWritePerMillion: 5,
+      },
     };
     const options = { runner, price: (model) => prices[model] };
     const app = await open(
-      async (prompt, ctx) => (await durableRun(ctx, new Agent({ name: 'plain' }), prompt, options)).finalOutput,
+      async (prompt, ctx) =>
+        (await durableRun(ctx, new Agent({ name: 'plain' }), prompt, options)).finalOutput,
     );
     await app.call(Ask, 'hello');
     expect((await spent(app)).usd).toBeCloseTo(0.0044, 8);
@@ -545,12 +739,19 @@ describe('a model call', () => {
 it('refuses an unknown tool in toolSteps before any call', async () => {
   const { url, requests } = await modelServer();
   const app = await open((prompt, ctx) =>
-    durableRun(ctx, refunding(), prompt, { runner: openaiRunner(url), toolSteps: { refnud: false } }),
+    durableRun(ctx, refunding(), prompt, {
+      runner: openaiRunner(url),
+      toolSteps: { refnud: false },
+    }),
   );
-  await expect(app.call(Ask, 'refund A')).rejects.toThrow('the unknown tool refnud; the tools are: refund');
+  await expect(app.call(Ask, 'refund A')).rejects.toThrow(
+    'the unknown tool refnud; the tools are: refund',
+  );
   expect(requests).toEqual([]);
 });
 
 it('refuses a session that all chats of an agent would share', () => {
-  expect(() => chatAgent('support', support(), { session: new sdk.MemorySession() })).toThrow('session');
+  expect(() => chatAgent('support', support(), { session: new sdk.MemorySession() })).toThrow(
+    'session',
+  );
 });

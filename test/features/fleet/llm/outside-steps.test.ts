@@ -11,7 +11,12 @@ import { aiModel, openaiRunner } from './sdks.ts';
 
 const Ask = defineContract('ask', Type.String(), { result: Type.Any() });
 const open = (handler, options = {}) =>
-  opened(fleet({ name: 'shop', agents: [agent('support', { offers: [Ask], ...options }, (_, ctx) => handler(ctx))] }));
+  opened(
+    fleet({
+      name: 'shop',
+      agents: [agent('support', { offers: [Ask], ...options }, (_, ctx) => handler(ctx))],
+    }),
+  );
 const spent = async (app) => (await app.status()).budget?.total;
 
 /** A model of any kind but language, which notes its calls in `requests`. */
@@ -32,58 +37,75 @@ const TOKEN_CALLS = {
   generateText: ({ url }) => ai.generateText({ model: aiModel(url), prompt: 'hi' }),
   streamText: ({ url }) => ai.streamText({ model: aiModel(url), prompt: 'hi', onError() {} }).text,
   embed: ({ requests }) => ai.embed({ model: otherModel(requests), value: 'hi' }),
-  run: ({ url }) => new openai.Runner(openaiRunner(url)).run(new openai.Agent({ name: 'clerk', model: 'small' }), 'hi'),
+  run: ({ url }) =>
+    new openai.Runner(openaiRunner(url)).run(
+      new openai.Agent({ name: 'clerk', model: 'small' }),
+      'hi',
+    ),
 };
 const TOKENLESS_CALLS = {
   generateSpeech: ({ requests, provider }) =>
     ai.generateSpeech({ model: otherModel(requests, provider), text: 'x'.repeat(1000) }),
-  transcribe: ({ requests }) => ai.transcribe({ model: otherModel(requests), audio: Uint8Array.of(1) }),
-  rerank: ({ requests }) => ai.rerank({ model: otherModel(requests), query: 'hi', documents: ['a'] }),
+  transcribe: ({ requests }) =>
+    ai.transcribe({ model: otherModel(requests), audio: Uint8Array.of(1) }),
+  rerank: ({ requests }) =>
+    ai.rerank({ model: otherModel(requests), query: 'hi', documents: ['a'] }),
 };
 
 /** Has a model call the tool `look` once. */
 async function withTool(execute, options = {}) {
-  const { url } = await modelServer((_, number) => (number === 1 ? { calls: [['look', {}]] } : { text: 'Done' }));
-  const tools = { look: ai.tool({ inputSchema: z.object({}), execute: async () => void (await execute()) }) };
+  const { url } = await modelServer((_, number) =>
+    number === 1 ? { calls: [['look', {}]] } : { text: 'Done' },
+  );
+  const tools = {
+    look: ai.tool({ inputSchema: z.object({}), execute: async () => void (await execute()) }),
+  };
   const settings = { model: aiModel(url), tools, prompt: 'Go', stopWhen: ai.isStepCount(3) };
   return await open(async (ctx) => (await ai.generateText(durable(ctx, settings, options))).text);
 }
 
-describe.each(Object.entries({ ...TOKEN_CALLS, ...TOKENLESS_CALLS }))('%s outside a step', (_name, call) => {
-  it('is refused before its request in a handler that can be replayed, even if the error is caught', async () => {
-    const server = await modelServer();
-    const app = await open(async (ctx) => {
-      await ctx.sleep(1);
-      await Promise.resolve(call(server)).catch(() => {});
+describe.each(Object.entries({ ...TOKEN_CALLS, ...TOKENLESS_CALLS }))(
+  '%s outside a step',
+  (_name, call) => {
+    it('is refused before its request in a handler that can be replayed, even if the error is caught', async () => {
+      const server = await modelServer();
+      const app = await open(async (ctx) => {
+        await ctx.sleep(1);
+        await Promise.resolve(call(server)).catch(() => {});
+      });
+      await expect(app.call(Ask, '')).rejects.toThrow(
+        'is called outside a step, so each replay would pay',
+      );
+      expect(server.requests).toEqual([]);
     });
-    await expect(app.call(Ask, '')).rejects.toThrow('is called outside a step, so each replay would pay');
-    expect(server.requests).toEqual([]);
-  });
 
-  it('is refused before its request in a tool that is no step', async () => {
-    const server = await modelServer();
-    const app = await withTool(() => call(server), { toolSteps: { look: false } });
-    await expect(app.call(Ask, '')).rejects.toThrow('is called outside a step');
-    expect(server.requests).toEqual([]);
-  });
-
-  it('is refused before its request under a budget', async () => {
-    const server = await modelServer();
-    const app = await open(async () => void (await call(server)), { budget: { usd: 1 } });
-    await expect(app.call(Ask, '')).rejects.toThrow('where the budget cannot reserve for it');
-    expect(server.requests).toEqual([]);
-  });
-
-  it('is not repeated by a wait that follows it', async () => {
-    const server = await modelServer();
-    const app = await open(async (ctx) => {
-      await call(server);
-      await ctx.sleep(1);
+    it('is refused before its request in a tool that is no step', async () => {
+      const server = await modelServer();
+      const app = await withTool(() => call(server), { toolSteps: { look: false } });
+      await expect(app.call(Ask, '')).rejects.toThrow('is called outside a step');
+      expect(server.requests).toEqual([]);
     });
-    await expect(app.call(Ask, '')).rejects.toThrow('a replay after sleep would pay for it again');
-    expect(server.requests).toHaveLength(1);
-  });
-});
+
+    it('is refused before its request under a budget', async () => {
+      const server = await modelServer();
+      const app = await open(async () => void (await call(server)), { budget: { usd: 1 } });
+      await expect(app.call(Ask, '')).rejects.toThrow('where the budget cannot reserve for it');
+      expect(server.requests).toEqual([]);
+    });
+
+    it('is not repeated by a wait that follows it', async () => {
+      const server = await modelServer();
+      const app = await open(async (ctx) => {
+        await call(server);
+        await ctx.sleep(1);
+      });
+      await expect(app.call(Ask, '')).rejects.toThrow(
+        'a replay after sleep would pay for it again',
+      );
+      expect(server.requests).toHaveLength(1);
+    });
+  },
+);
 
 describe.each(Object.entries(TOKEN_CALLS))('%s', (_name, call) => {
   it('runs and is counted in a handler without durable operations', async () => {
@@ -113,15 +135,18 @@ describe.each(Object.entries(TOKEN_CALLS))('%s', (_name, call) => {
 it.each([
   [false, 360],
   [true, 250],
-])("counts an OpenAI Agents SDK run in an AI SDK's tool once (reported: %s)", async (isReported, tokens) => {
-  const server = await modelServer();
-  const app = await withTool(async () => {
-    await TOKEN_CALLS.run(server);
-    if (isReported) reportUsage({ model: 'small', inputTokens: 10 });
-  });
-  await app.call(Ask, '');
-  expect((await spent(app)).tokens).toBe(tokens);
-});
+])(
+  "counts an OpenAI Agents SDK run in an AI SDK's tool once (reported: %s)",
+  async (isReported, tokens) => {
+    const server = await modelServer();
+    const app = await withTool(async () => {
+      await TOKEN_CALLS.run(server);
+      if (isReported) reportUsage({ model: 'small', inputTokens: 10 });
+    });
+    await app.call(Ask, '');
+    expect((await spent(app)).tokens).toBe(tokens);
+  },
+);
 
 it('says what to write in place of a call outside a step', async () => {
   const server = await modelServer();
@@ -141,7 +166,9 @@ it('says what to write in place of a call outside a step', async () => {
 });
 
 it('refuses reportUsage outside a step, and counts that report', async () => {
-  const app = await withTool(() => reportUsage({ model: 'search', usd: 1 }), { toolSteps: { look: false } });
+  const app = await withTool(() => reportUsage({ model: 'search', usd: 1 }), {
+    toolSteps: { look: false },
+  });
   await expect(app.call(Ask, '')).rejects.toThrow('search is reported outside a step');
   expect((await spent(app)).usd).toBe(1);
 });
@@ -152,7 +179,9 @@ describe('a call without tokens in a step', () => {
     ['transcribe', 0.06],
     ['rerank', 0.005],
   ])('%s is charged an estimate', async (name, usd) => {
-    const app = await open((ctx) => ctx.step('call', async () => void (await TOKENLESS_CALLS[name]({ requests: [] }))));
+    const app = await open((ctx) =>
+      ctx.step('call', async () => void (await TOKENLESS_CALLS[name]({ requests: [] }))),
+    );
     await app.call(Ask, '');
     expect((await app.status()).budget).toMatchObject({ total: { usd }, isEstimate: true });
   });
@@ -171,11 +200,16 @@ describe('a call without tokens in a step', () => {
     const requests = [];
     const speak = async () => void (await TOKENLESS_CALLS.generateSpeech({ requests }));
     const items = Array.from({ length: 20 }, (_, i) => i);
-    const app = await open((ctx) => ctx.map(items, { key: String }, (_, item) => item.step('call', speak)), {
-      budget: { usd: 0.9 },
-    });
+    const app = await open(
+      (ctx) => ctx.map(items, { key: String }, (_, item) => item.step('call', speak)),
+      {
+        budget: { usd: 0.9 },
+      },
+    );
     await app.send(Ask, '');
-    await expect.poll(async () => (await app.status()).agents[0].budget.exhausted, { timeout: 30_000 }).toBe(true);
+    await expect
+      .poll(async () => (await app.status()).agents[0].budget.exhausted, { timeout: 30_000 })
+      .toBe(true);
     expect(requests).toHaveLength(3);
   });
 });

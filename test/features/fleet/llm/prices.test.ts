@@ -27,15 +27,25 @@ const CHEAP = { inputPerMillion: 0.1, outputPerMillion: 2 };
 const CHEAP_USD = 0.003;
 const WAIT = { timeout: 20_000 };
 
-const provider = (reply = {}) => modelServer(() => ({ text: '{ "a": 1 }', usage: USAGE, ...reply }));
+const provider = (reply = {}) =>
+  modelServer(() => ({ text: '{ "a": 1 }', usage: USAGE, ...reply }));
 const model = (baseURL, id = 'gpt-5') =>
-  createOpenAICompatible({ name: 'gateway', baseURL, includeUsage: true, supportsStructuredOutputs: true })(id);
+  createOpenAICompatible({
+    name: 'gateway',
+    baseURL,
+    includeUsage: true,
+    supportsStructuredOutputs: true,
+  })(id);
 const sdkAgent = (id = 'gpt-5') => new openai.Agent({ name: 'support', model: id });
 const generate = (url, id) => generateText({ model: model(url, id), prompt: 'Hi', maxRetries: 0 });
 const budgetOf = async (app) => (await app.status()).budget;
 
 function open(handler, options = { budget: { usd: 5 } }) {
-  const support = agent('support', { offers: [Ask], concurrency: 20 }, async (_, ctx) => (await handler(ctx), 'done'));
+  const support = agent(
+    'support',
+    { offers: [Ask], concurrency: 20 },
+    async (_, ctx) => (await handler(ctx), 'done'),
+  );
   return opened(fleet({ name: 'shop', agents: [support], ...options }));
 }
 
@@ -46,7 +56,8 @@ async function spent(handler, options) {
   return { ...total, isEstimate, reserved };
 }
 
-const inStep = (run, options) => (ctx) => ctx.step('ask', async (step) => void (await run(ctx, step)), options);
+const inStep = (run, options) => (ctx) =>
+  ctx.step('ask', async (step) => void (await run(ctx, step)), options);
 
 function warnings() {
   const messages = [];
@@ -57,10 +68,14 @@ function warnings() {
 }
 
 describe.each([
-  ['the AI SDK', (url, id, options) => aiSdk.chatAgent('support', { model: model(url, id) }, options)],
+  [
+    'the AI SDK',
+    (url, id, options) => aiSdk.chatAgent('support', { model: model(url, id) }, options),
+  ],
   [
     'the OpenAI Agents SDK',
-    (url, id, options) => openaiAgents.chatAgent('support', sdkAgent(id), { runner: openaiRunner(url), ...options }),
+    (url, id, options) =>
+      openaiAgents.chatAgent('support', sdkAgent(id), { runner: openaiRunner(url), ...options }),
   ],
 ])('a chat with %s under a budget in dollars', (_name, chatAgent) => {
   it.each([
@@ -93,17 +108,27 @@ describe.each([
 describe.each([
   ['generateText', generate],
   ['streamText', (url) => streamText({ model: model(url), prompt: 'Hi', onError() {} }).text],
-  ['generateObject', (url) => generateObject({ model: model(url), prompt: 'Hi', schema: z.object({ a: z.number() }) })],
+  [
+    'generateObject',
+    (url) =>
+      generateObject({ model: model(url), prompt: 'Hi', schema: z.object({ a: z.number() }) }),
+  ],
   ['an OpenAI Agents run', (url) => new openai.Runner(openaiRunner(url)).run(sdkAgent(), 'Hi')],
   [
     'a streamed OpenAI Agents run',
-    async (url) => (await new openai.Runner(openaiRunner(url)).run(sdkAgent(), 'Hi', { stream: true })).completed,
+    async (url) =>
+      (await new openai.Runner(openaiRunner(url)).run(sdkAgent(), 'Hi', { stream: true }))
+        .completed,
   ],
 ])('%s inside ctx.step, without the durable() wrapper', (_name, call) => {
   it("is charged to the budget once, at the model's list price", async () => {
     const { url } = await provider();
     const warned = warnings();
-    expect(await spent(inStep(() => call(url)))).toEqual({ tokens: 20_500, usd: LIST_USD, isEstimate: true });
+    expect(await spent(inStep(() => call(url)))).toEqual({
+      tokens: 20_500,
+      usd: LIST_USD,
+      isEstimate: true,
+    });
     expect(warned.filter((message) => message.includes('budget'))).toEqual([]);
   });
 
@@ -128,13 +153,18 @@ describe('a ctx.step that calls a model without the durable() wrapper', () => {
       { tokens: 41_000, usd: 0 },
     ],
     [undefined, { tokens: 41_000, usd: 2 * LIST_USD, isEstimate: true }],
-  ])('is charged once if it also reports its usage to ctx.spend with the price %j', async (price, expected) => {
-    const { url } = await provider();
-    const run = async (ctx) => {
-      for (const { usage } of [await generate(url), await generate(url)]) ctx.spend(aiUsage(usage, price));
-    };
-    expect(await spent(inStep(run))).toEqual(expected);
-  });
+  ])(
+    'is charged once if it also reports its usage to ctx.spend with the price %j',
+    async (price, expected) => {
+      const { url } = await provider();
+      const run = async (ctx) => {
+        for (const { usage } of [await generate(url), await generate(url)]) {
+          ctx.spend(aiUsage(usage, price));
+        }
+      };
+      expect(await spent(inStep(run))).toEqual(expected);
+    },
+  );
 
   it("is charged the model's list price for each call that it does not report to ctx.spend", async () => {
     const { url } = await provider();
@@ -160,7 +190,10 @@ describe('a ctx.step that calls a model without the durable() wrapper', () => {
     const { url } = await provider();
     const wrapGenerate = async () => {
       const { content, usage } = await generate(url);
-      const counts = { inputTokens: { total: usage.inputTokens }, outputTokens: { total: usage.outputTokens } };
+      const counts = {
+        inputTokens: { total: usage.inputTokens },
+        outputTokens: { total: usage.outputTokens },
+      };
       return { content, usage: counts, finishReason: { unified: 'stop' }, warnings: [] };
     };
     const router = wrapLanguageModel({ model: model(url), middleware: { wrapGenerate } });
@@ -218,10 +251,13 @@ describe('a ctx.step that calls a model without the durable() wrapper', () => {
   it.each([
     ['gpt-nova', { usd: HIGHEST_USD, isEstimate: true }],
     ['home-made', { usd: 0 }],
-  ])('is charged the highest list price for a hosted model without one, and nothing for a local one: %s', async (id, cost) => {
-    const { url } = await provider();
-    expect(await spent(inStep(() => generate(url, id)))).toEqual({ tokens: 20_500, ...cost });
-  });
+  ])(
+    'is charged the highest list price for a hosted model without one, and nothing for a local one: %s',
+    async (id, cost) => {
+      const { url } = await provider();
+      expect(await spent(inStep(() => generate(url, id)))).toEqual({ tokens: 20_500, ...cost });
+    },
+  );
 
   it('is charged an estimate for a response without usage', async () => {
     const { url } = await provider({ usage: {} });
@@ -244,7 +280,8 @@ it("a tool can make a nested durable() model call even if one call's reservation
   const outer = await modelServer();
   const { url } = await provider();
   const handler = (ctx) => {
-    const execute = async () => (await generateText(aiSdk.durable(ctx, { model: model(url), prompt: 'Hi' }))).text;
+    const execute = async () =>
+      (await generateText(aiSdk.durable(ctx, { model: model(url), prompt: 'Hi' }))).text;
     return SDKS[0].ask(ctx, outer.url, { refund: { execute } }, 'refund A');
   };
   expect((await spent(handler, { budget: { usd: 0.1 } })).usd).toBe(0.0222);
@@ -254,7 +291,10 @@ describe("the embeddings of a fleet's memory", () => {
   async function start(id, usd) {
     const server = await embeddingsServer();
     server.answer = (_, data) => [200, { data, usage: { total_tokens: 1e6 } }];
-    const app = await open(() => {}, { budget: { usd }, embeddings: { ...server.embeddings, model: id } });
+    const app = await open(() => {}, {
+      budget: { usd },
+      embeddings: { ...server.embeddings, model: id },
+    });
     const memory = await app.memory();
     await memory.learn({ text: 'car parked' });
     await memory.embed();
@@ -263,8 +303,12 @@ describe("the embeddings of a fleet's memory", () => {
 
   it('stay within the budget at the list price, although many recalls start at once', async () => {
     const { server, app, memory } = await start('text-embedding-3-small', 0.19);
-    await Promise.all(Array.from({ length: 30 }, (_, index) => memory.recall({ text: `car ${index}` })));
-    await expect.poll(() => budgetOf(app), WAIT).toMatchObject({ used: { usd: 0.2 }, isEstimate: true });
+    await Promise.all(
+      Array.from({ length: 30 }, (_, index) => memory.recall({ text: `car ${index}` })),
+    );
+    await expect
+      .poll(() => budgetOf(app), WAIT)
+      .toMatchObject({ used: { usd: 0.2 }, isEstimate: true });
     expect(server.requests).toHaveLength(10);
   });
 

@@ -1,4 +1,7 @@
-/** A program that holds chats through the chat client of whichever AI SDK is beside it, and prints what each page shows. */
+/**
+ * A program that holds chats through the chat client of whichever AI SDK is beside it, and prints
+ * what each page shows.
+ */
 import * as ai from 'ai';
 import { chatAgent, chatHandler, durable } from 'skein/ai-sdk';
 import { agent, defineContract, fleet, Type } from 'skein/fleet';
@@ -12,7 +15,10 @@ const begin = (delta) => [
 ];
 const say = (text) => [...begin(text), { type: 'text-end', id: '1' }, finish('stop')];
 const toolCallId = crypto.randomUUID();
-const call = (toolName) => [{ type: 'tool-call', toolCallId, toolName, input: '{"order":"A"}' }, finish('tool-calls')];
+const call = (toolName) => [
+  { type: 'tool-call', toolCallId, toolName, input: '{"order":"A"}' },
+  finish('tool-calls'),
+];
 
 let replies = [];
 let textShown = Promise.withResolvers();
@@ -26,10 +32,21 @@ const model = {
   provider: 'script',
   modelId: 'script',
   supportedUrls: {},
-  doGenerate: async () => ({ content: [{ type: 'text', text: 'found' }], ...finish('stop'), warnings: [] }),
+  doGenerate: async () => ({
+    content: [{ type: 'text', text: 'found' }],
+    ...finish('stop'),
+    warnings: [],
+  }),
   async doStream() {
     const reply = replies.shift();
-    if (reply === 429) throw new ai.APICallError({ message: 'Rate limit', url: '', requestBodyValues: {}, statusCode: 429 });
+    if (reply === 429) {
+      throw new ai.APICallError({
+        message: 'Rate limit',
+        url: '',
+        requestBodyValues: {},
+        statusCode: 429,
+      });
+    }
     return { stream: ReadableStream.from(reply) };
   },
 };
@@ -38,14 +55,20 @@ const inputSchema = z.object({ order: z.string() });
 const tools = {
   refund: { inputSchema, needsApproval: true, execute: () => 'done' },
   locate: { inputSchema },
-  search: { inputSchema, execute: async () => (await ai.generateText({ model, prompt: 'search' })).text },
+  search: {
+    inputSchema,
+    execute: async () => (await ai.generateText({ model, prompt: 'search' })).text,
+  },
 };
-const support = chatAgent('support', () => ({ model, tools }), { modelStep: { backoff: { initialMs: 1, maxMs: 2 } } });
+const support = chatAgent('support', () => ({ model, tools }), {
+  modelStep: { backoff: { initialMs: 1, maxMs: 2 } },
+});
 const Ask = defineContract('ask', Type.String());
 const plain = agent(
   'plain',
   { offers: [Ask] },
-  (prompt, ctx) => ai.streamText(durable(ctx, { model, tools, prompt, stopWhen: () => false })).text,
+  (prompt, ctx) =>
+    ai.streamText(durable(ctx, { model, tools, prompt, stopWhen: () => false })).text,
 );
 const open = () => fleet({ name: 'shop', agents: [support, plain] }).open({ home: '.skein' });
 let app = await open();
@@ -68,7 +91,8 @@ async function chat(id, script, act) {
       if (message.parts.some(({ text }) => text)) textShown.resolve();
     },
   };
-  const fetch = (url, init) => chatHandler(app, support, { user: () => 'ada' })(new Request(url, init));
+  const fetch = (url, init) =>
+    chatHandler(app, support, { user: () => 'ada' })(new Request(url, init));
   const page = new ai.AbstractChat({
     id,
     state,
@@ -80,11 +104,15 @@ async function chat(id, script, act) {
     await page.sendMessage();
   }
   shown[id] =
-    page.error?.message ?? page.lastMessage.parts.map((part) => part.text ?? (part.state && `<${part.state}>`)).join('');
-  await ai.validateUIMessages({ messages: await (await fetch(`http://localhost/api/chat/${id}/messages`)).json() });
+    page.error?.message ??
+    page.lastMessage.parts.map((part) => part.text ?? (part.state && `<${part.state}>`)).join('');
+  await ai.validateUIMessages({
+    messages: await (await fetch(`http://localhost/api/chat/${id}/messages`)).json(),
+  });
 }
 
-const decide = (approved) => (page) => page.addToolApprovalResponse({ id: page.lastMessage.parts.at(-1).approval.id, approved });
+const decide = (approved) => (page) =>
+  page.addToolApprovalResponse({ id: page.lastMessage.parts.at(-1).approval.id, approved });
 await chat('limited', [429, say('Friday.')]);
 await chat('repeated', [breakOff('On Fri'), 429, say('On Friday.')]);
 await chat('reworded', [breakOff('On Mon'), say('On Friday.')]);

@@ -1,4 +1,7 @@
-/** The adapter beside other releases of the AI SDK than the development dependency. `.ci/tools.sh` installs them. */
+/**
+ * The adapter beside other releases of the AI SDK than the development dependency. `.ci/tools.sh`
+ * installs them.
+ */
 import { execFile } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, symlinkSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -11,7 +14,11 @@ const SDKS = join(process.env.XDG_CACHE_HOME ?? join(homedir(), '.cache'), 'skei
 const CHECKOUT = join(import.meta.dirname, '../../../..');
 const MARKED = 'On Mon […]\n\nOn Friday.';
 
-for (const [version, reworded] of Object.entries({ '7.0.0': MARKED, '7.0.15': MARKED, '7.1.5': 'On Friday.' })) {
+for (const [version, reworded] of Object.entries({
+  '7.0.0': MARKED,
+  '7.0.15': MARKED,
+  '7.1.5': 'On Friday.',
+})) {
   it.skipIf(!existsSync(join(SDKS, version, 'ready')))(
     `a page gets approvals and retries with the installed ai ${version}`,
     async () => {
@@ -21,7 +28,9 @@ for (const [version, reworded] of Object.entries({ '7.0.0': MARKED, '7.0.15': MA
       mkdirSync(cwd);
       symlinkSync(join(CHECKOUT, 'node_modules'), join(root, 'node_modules'));
       symlinkSync(join(SDKS, version, 'node_modules'), join(cwd, 'node_modules'));
-      for (const path of ['dist', 'package.json']) cpSync(join(CHECKOUT, path), join(cwd, path), { recursive: true });
+      for (const path of ['dist', 'package.json']) {
+        cpSync(join(CHECKOUT, path), join(cwd, path), { recursive: true });
+      }
       cpSync(join(import.meta.dirname, 'sdk-version-page.ts'), join(cwd, 'main.ts'));
       const { stdout } = await promisify(execFile)(process.execPath, ['main.ts'], {
         cwd,

@@ -12,7 +12,8 @@ export const PRICE = { inputPerMillion: 3, outputPerMillion: 15 };
 export const QUICK = { backoff: { initialMs: 1, maxMs: 2 } };
 const Order = z.object({ order: z.string() });
 
-export const aiModel = (baseURL) => createOpenAICompatible({ name: 'mock', baseURL, includeUsage: true })('small');
+export const aiModel = (baseURL) =>
+  createOpenAICompatible({ name: 'mock', baseURL, includeUsage: true })('small');
 export const openaiRunner = (baseURL) => ({
   modelProvider: new openai.OpenAIProvider({ baseURL, apiKey: 'none', useResponses: false }),
 });
@@ -20,7 +21,9 @@ export const openaiRunner = (baseURL) => ({
 const aiSettings = (url, tools) => ({
   model: aiModel(url),
   instructions: 'Be brief.',
-  tools: Object.fromEntries(Object.entries(tools).map(([name, one]) => [name, ai.tool({ inputSchema: Order, ...one })])),
+  tools: Object.fromEntries(
+    Object.entries(tools).map(([name, one]) => [name, ai.tool({ inputSchema: Order, ...one })]),
+  ),
 });
 
 const openaiAgent = (tools) =>
@@ -43,13 +46,19 @@ export const SDKS = [
           aiSdk.durable(ctx, aiSettings(url, tools), { price: PRICE, stream: true, ...options }),
         ).generate({ prompt })
       ).text,
-    chatAgent: (url, tools, options) => aiSdk.chatAgent('support', aiSettings(url, tools), { price: PRICE, ...options }),
+    chatAgent: (url, tools, options) =>
+      aiSdk.chatAgent('support', aiSettings(url, tools), { price: PRICE, ...options }),
   },
   {
     name: 'the OpenAI Agents SDK',
     ask: async (ctx, url, tools, prompt, options) =>
-      (await openaiAgents.durableRun(ctx, openaiAgent(tools), prompt, { price: PRICE, runner: openaiRunner(url), ...options }))
-        .finalOutput,
+      (
+        await openaiAgents.durableRun(ctx, openaiAgent(tools), prompt, {
+          price: PRICE,
+          runner: openaiRunner(url),
+          ...options,
+        })
+      ).finalOutput,
     chatAgent: (url, tools, options) =>
       openaiAgents.chatAgent('support', openaiAgent(tools), {
         price: PRICE,

@@ -9,7 +9,10 @@ import { exchanges, TOOLS } from './stored-chats.ts';
 
 const FRUIT = /apple|banana|cherry/g;
 
-/** Opens one state directory again and again. A group's chat is stored as 0.7.0 stored the chats of plain calls. */
+/**
+ * Opens one state directory again and again. A group's chat is stored as 0.7.0 stored the chats of
+ * plain calls.
+ */
 async function reopening(sdk) {
   const { url, requests } = await modelServer();
   const home = newHome();
@@ -57,17 +60,22 @@ describe.each(SDKS)('a chat of $name', (sdk) => {
   it.each([
     [true, ['apple', 'banana']],
     [false, ['banana']],
-  ])('that is stored with several users is refused until it says group: %s', async (group, seen) => {
-    const open = await reopening(sdk);
-    const before = await open({ group: true });
-    await before.say('a', 'apple');
-    await before.say('b', 'banana');
-    const unstated = await open();
-    for (const user of ['b', 'c', undefined]) {
-      await expect(unstated.say(user, 'cherry')).rejects.toThrow(/"main".*several users.*group: true.*group: false/);
-    }
-    expect(await (await open({ group })).say('b', 'again')).toEqual(seen);
-  });
+  ])(
+    'that is stored with several users is refused until it says group: %s',
+    async (group, seen) => {
+      const open = await reopening(sdk);
+      const before = await open({ group: true });
+      await before.say('a', 'apple');
+      await before.say('b', 'banana');
+      const unstated = await open();
+      for (const user of ['b', 'c', undefined]) {
+        await expect(unstated.say(user, 'cherry')).rejects.toThrow(
+          /"main".*several users.*group: true.*group: false/,
+        );
+      }
+      expect(await (await open({ group })).say('b', 'again')).toEqual(seen);
+    },
+  );
 });
 
 describe('a stored chat with several users', () => {
@@ -87,21 +95,30 @@ describe('a stored chat with several users', () => {
 
   it("gives no user the summary of the others' turns", async () => {
     const compact = (turns) => [
-      [{ role: 'user', content: `Summary: ${JSON.stringify(turns).match(/apple/)?.[0] ?? null}` }, ...turns.at(-1)],
+      [
+        { role: 'user', content: `Summary: ${JSON.stringify(turns).match(/apple/)?.[0] ?? null}` },
+        ...turns.at(-1),
+      ],
     ];
     const open = await reopening(SDKS[0]);
     const before = await open({ group: true, compact, maxHistoryTokens: 300 });
     await before.say('a', `apple ${'x'.repeat(900)}`);
     await before.say('b', 'banana');
     expect(before.prompt()).toContain('Summary: apple');
-    expect(await (await open({ group: false, compact, maxHistoryTokens: 300 })).say('b', 'hi')).toEqual(['banana']);
+    expect(
+      await (await open({ group: false, compact, maxHistoryTokens: 300 })).say('b', 'hi'),
+    ).toEqual(['banana']);
   });
 });
 
 it("a handler without a user reaches the chat of the user that it names, whose settings see the message's user", async () => {
   const { url, requests } = await modelServer();
   const users = [];
-  const support = SDKS[0].chatAgent(url, {}, { messageMetadata: ({ message }) => void users.push(message.user) });
+  const support = SDKS[0].chatAgent(
+    url,
+    {},
+    { messageMetadata: ({ message }) => void users.push(message.user) },
+  );
   const Relay = defineContract('relay', Type.Object({ to: Type.String(), text: Type.String() }));
   const relay = agent('relay', { offers: [Relay] }, ({ to, text }, ctx) =>
     ctx.call(support.contract, { chat: 'main', user: to, text }),

@@ -1,4 +1,7 @@
-/** State directories that earlier releases have left with open turns. Each fixture has their files, in Latin-1, and some facts. */
+/**
+ * State directories that earlier releases have left with open turns. Each fixture has their files,
+ * in Latin-1, and some facts.
+ */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { brotliDecompressSync } from 'node:zlib';

@@ -1,4 +1,5 @@
-// A sub-agent is part of its caller's turn: on the page, in its approvals, and when the user stops it.
+// A sub-agent is part of its caller's turn: on the page, in its approvals, and when the user stops
+// it.
 import { once } from 'node:events';
 import { agentTool, chatStore } from 'skein/ai-sdk';
 import { agent, defineContract, fleet, Type } from 'skein/fleet';
@@ -13,12 +14,23 @@ const POLLING = { timeout: 10_000, interval: 10 };
 
 const texts = ({ parts }) => parts.flatMap((part) => part.text ?? []);
 const refunds = ({ parts }) => parts.filter(({ type }) => type === 'tool-refund');
-const question = (id, text) => ({ id: 'main', message: { id, role: 'user', parts: [{ type: 'text', text }] } });
+const question = (id, text) => ({
+  id: 'main',
+  message: { id, role: 'user', parts: [{ type: 'text', text }] },
+});
 
-async function desk(sdk, { script = team, execute, tool, options, billingOptions, openOptions } = {}) {
+async function desk(
+  sdk,
+  { script = team, execute, tool, options, billingOptions, openOptions } = {},
+) {
   const { url, requests } = await modelServer(script);
   const paid = [];
-  const billing = billingAgent(sdk, url, execute ?? (({ order }) => paid.push(order) && `${order} is paid`), billingOptions);
+  const billing = billingAgent(
+    sdk,
+    url,
+    execute ?? (({ order }) => paid.push(order) && `${order} is paid`),
+    billingOptions,
+  );
   const support = sdk.supervisor(url, { billing: [billing, tool] }, options);
   const shop = fleet({ name: 'shop', agents: [support, billing] });
   const app = await opened(shop, openOptions);
@@ -46,7 +58,12 @@ function slowRefund() {
     await ctx.step('pay', () => void done.push('paid'));
     return 'refunded';
   };
-  return { done, execute, open: gate.resolve, booked: () => expect.poll(() => done, POLLING).toContain('booked') };
+  return {
+    done,
+    execute,
+    open: gate.resolve,
+    booked: () => expect.poll(() => done, POLLING).toContain('booked'),
+  };
 }
 
 const stop = async ({ request }) => (await request('a', '/main/stop', {})).json();
@@ -57,16 +74,24 @@ describe.each(TEAMS)('a sub-agent of $name', (sdk) => {
     const chat = await page();
     await chat.sendMessage({ text: 'refund A' });
     expect(texts(chat.lastMessage)).toEqual(['I will check A now.']);
-    expect(refunds(chat.lastMessage)).toMatchObject([{ state: 'approval-requested', input: { order: 'A' } }]);
+    expect(refunds(chat.lastMessage)).toMatchObject([
+      { state: 'approval-requested', input: { order: 'A' } },
+    ]);
     expect(paid).toEqual([]);
 
     await decide(chat);
-    const answer = ['I will check A now.', 'Billing reports: A is paid', 'Lead reports: Billing reports: A is paid'];
+    const answer = [
+      'I will check A now.',
+      'Billing reports: A is paid',
+      'Lead reports: Billing reports: A is paid',
+    ];
     expect(texts(chat.lastMessage)).toEqual(answer);
     expect(paid).toEqual(['A']);
     const [, stored] = await history();
     expect(texts(stored)).toEqual(answer);
-    expect(stored.parts.find(({ type }) => type === 'text').providerMetadata.skein.agent).toBe('billing');
+    expect(stored.parts.find(({ type }) => type === 'text').providerMetadata.skein.agent).toBe(
+      'billing',
+    );
     expect(refunds(stored)).toMatchObject([{ state: 'output-available', output: 'A is paid' }]);
   });
 
@@ -79,7 +104,10 @@ describe.each(TEAMS)('a sub-agent of $name', (sdk) => {
 
     const chat = await page();
     await chat.resumeStream();
-    expect(refunds(chat.lastMessage).map(({ state }) => state)).toEqual(['approval-responded', 'approval-requested']);
+    expect(refunds(chat.lastMessage).map(({ state }) => state)).toEqual([
+      'approval-responded',
+      'approval-requested',
+    ]);
     await decide(chat);
     await decide(chat);
     const [rejected, ...approved] = refunds(chat.lastMessage);
@@ -92,23 +120,34 @@ describe.each(TEAMS)('a sub-agent of $name', (sdk) => {
     const gate = Promise.withResolvers();
     let tries = 0;
     const script = (body) =>
-      body.tools[0].function.name === 'refund' && textOf(body.messages.at(-1)) === 'one' && ++tries === 1
+      body.tools[0].function.name === 'refund' &&
+      textOf(body.messages.at(-1)) === 'one' &&
+      ++tries === 1
         ? { text: 'Discard these words', hold: gate.promise, cut: 'destroy' }
         : team(body);
     const { page, history } = await desk(sdk, { script, billingOptions: { modelStep: QUICK } });
     const chat = await page();
     const sent = chat.sendMessage({ text: 'one; two' });
-    await expect.poll(() => texts(chat.lastMessage).toSorted(), POLLING).toEqual(['Billing has read: two', 'Discard these ']);
+    await expect
+      .poll(() => texts(chat.lastMessage).toSorted(), POLLING)
+      .toEqual(['Billing has read: two', 'Discard these ']);
     gate.resolve();
     await sent;
-    const answer = ['Billing has read: two', 'Billing has read: one', expect.stringMatching(/^Lead reports/)];
+    const answer = [
+      'Billing has read: two',
+      'Billing has read: one',
+      expect.stringMatching(/^Lead reports/),
+    ];
     expect(texts(chat.lastMessage)).toEqual(answer);
     expect(texts((await history())[1])).toEqual(answer);
   });
 
   it('finishes its approved tool when a new message arrives, and the model is told that it has run', async () => {
     const refund = slowRefund();
-    const { app, page, request, requests } = await desk(sdk, { ...refund, billingOptions: { toolSteps: { refund: false } } });
+    const { app, page, request, requests } = await desk(sdk, {
+      ...refund,
+      billingOptions: { toolSteps: { refund: false } },
+    });
     const chat = await page();
     await chat.sendMessage({ text: 'refund A' });
     await request('a', '/main/approvals', { id: pendingApprovalId(chat), approved: true });
@@ -120,7 +159,9 @@ describe.each(TEAMS)('a sub-agent of $name', (sdk) => {
     expect(await (await answered).text()).toContain('welcome');
     expect(refund.done).toEqual(['booked', 'paid']);
     expect(requests).toHaveLength(3);
-    expect(textOf(requests[2].messages.at(-2))).toContain('[The tool call refund {"order":"A"} has run.]');
+    expect(textOf(requests[2].messages.at(-2))).toContain(
+      '[The tool call refund {"order":"A"} has run.]',
+    );
     expect(await app.deadLetters()).toEqual([]);
   });
 });
@@ -135,7 +176,12 @@ describe.each(TEAMS)('the stop of a chat of $name', (sdk) => {
       await gate.promise;
       return (abortSignal ?? details.signal).aborted ? 'aborted' : 'refunded';
     };
-    const app = await opened(fleet({ name: 'shop', agents: [sdk.chatAgent(url, { refund: { needsApproval: true, execute } })] }));
+    const app = await opened(
+      fleet({
+        name: 'shop',
+        agents: [sdk.chatAgent(url, { refund: { needsApproval: true, execute } })],
+      }),
+    );
     const web = site(app);
     const chat = await web.page();
     await chat.sendMessage({ text: 'refund A' });
@@ -147,7 +193,9 @@ describe.each(TEAMS)('the stop of a chat of $name', (sdk) => {
 
     await expect(app.result(chat.lastMessage.id)).rejects.toThrow('cancelled');
     await expect.poll(() => web.history(), POLLING).toHaveLength(2);
-    expect(refunds((await web.history())[1])).toMatchObject([{ state: 'output-available', output: 'refunded' }]);
+    expect(refunds((await web.history())[1])).toMatchObject([
+      { state: 'output-available', output: 'refunded' },
+    ]);
     expect(requests).toHaveLength(1);
   });
 });
@@ -213,9 +261,12 @@ describe('a sub-agent', () => {
     const [ada, bo] = [await page('a'), await page('b')];
     await ada.sendMessage({ text: 'refund A' });
     await bo.sendMessage({ text: 'refund B' });
-    const approve = async (id) => (await request('b', '/main/approvals', { id, approved: true })).status;
+    const approve = async (id) =>
+      (await request('b', '/main/approvals', { id, approved: true })).status;
     expect(await approve(pendingApprovalId(ada))).toBe(404);
-    expect(await approve(pendingApprovalId(ada).replace(ada.lastMessage.id, bo.lastMessage.id))).toBe(409);
+    expect(
+      await approve(pendingApprovalId(ada).replace(ada.lastMessage.id, bo.lastMessage.id)),
+    ).toBe(409);
     expect(await approve(`${bo.lastMessage.id}-1`)).toBe(409);
     expect(paid).toEqual([]);
   });
@@ -223,13 +274,17 @@ describe('a sub-agent', () => {
   it("tells the page when it waits for its caller's budget", async () => {
     const { url } = await modelServer(team);
     const billing = agent('billing', { offers: [Billing] }, async (_, ctx) => {
-      for (const name of ['first', 'second']) await ctx.step(name, () => ctx.spend({ usd: 2 }), { reserve: { usd: 0.5 } });
+      for (const name of ['first', 'second']) {
+        await ctx.step(name, () => ctx.spend({ usd: 2 }), { reserve: { usd: 0.5 } });
+      }
       return 'done';
     });
     const support = sdk.supervisor(url, { billing: [billing] }, { perKey: { budget: { usd: 1 } } });
     const web = site(await opened(fleet({ name: 'shop', agents: [support, billing] })));
     const notices = [];
-    const sent = (await web.page('a', { onData: ({ data }) => notices.push(data) })).sendMessage({ text: 'refund A' });
+    const sent = (await web.page('a', { onData: ({ data }) => notices.push(data) })).sendMessage({
+      text: 'refund A',
+    });
     await expect.poll(() => notices, POLLING).toMatchObject([{ reason: 'budget' }]);
     await stop(web);
     await sent;
@@ -245,7 +300,9 @@ describe('a sub-agent', () => {
   });
 
   it("shows no text while a guardrail can block its caller's answer", async () => {
-    const outputGuardrails = [{ name: 'polite', execute: async () => ({ tripwireTriggered: false, outputInfo: null }) }];
+    const outputGuardrails = [
+      { name: 'polite', execute: async () => ({ tripwireTriggered: false, outputInfo: null }) },
+    ];
     const { page } = await desk(openaiSdk, { options: { outputGuardrails } });
     const chat = await page();
     await chat.sendMessage({ text: 'refund A' });
@@ -258,20 +315,34 @@ describe('a sub-agent', () => {
     const billing = billingChat(url, ({ order }) => `${order} is paid`);
     const finance = openaiSdk.supervisor(url, { billing: [billing] }, {}, 'finance');
     const support = sdk.supervisor(url, { finance: [finance] });
-    const chat = await site(await opened(fleet({ name: 'shop', agents: [support, finance, billing] }))).page();
+    const chat = await site(
+      await opened(fleet({ name: 'shop', agents: [support, finance, billing] })),
+    ).page();
     await chat.sendMessage({ text: 'refund A' });
     await decide(chat);
-    const writers = chat.lastMessage.parts.filter(({ text }) => text).map((part) => part.providerMetadata?.skein.agent);
+    const writers = chat.lastMessage.parts
+      .filter(({ text }) => text)
+      .map((part) => part.providerMetadata?.skein.agent);
     expect(writers).toEqual(['billing', 'billing', 'finance', undefined]);
   });
 
   it.each(TEAMS)(
     "works for the caller's user whoever the model names, and invalid input goes back to a model of $name",
     async (own) => {
-      const Lookup = defineContract('lookup', Type.Object({ order: Type.String(), from: Type.String() }), { user: 'from' });
+      const Lookup = defineContract(
+        'lookup',
+        Type.Object({ order: Type.String(), from: Type.String() }),
+        { user: 'from' },
+      );
       const calls = [{ order: 'A', from: 'bo' }, { order: 7 }].map((input) => ['lookup', input]);
-      const { url, requests } = await modelServer((body, number) => (number === 1 ? { calls } : team(body)));
-      const lookup = agent('lookup', { offers: [Lookup] }, ({ from }, ctx) => `${from} as ${ctx.message.user}`);
+      const { url, requests } = await modelServer((body, number) =>
+        number === 1 ? { calls } : team(body),
+      );
+      const lookup = agent(
+        'lookup',
+        { offers: [Lookup] },
+        ({ from }, ctx) => `${from} as ${ctx.message.user}`,
+      );
       const support = own.supervisor(url, { lookup: [Lookup] });
       const app = await opened(fleet({ name: 'shop', agents: [support, lookup] }));
       expect(await app.forUser('ada').call(support.contract, { chat: 'c', text: 'look' })).toMatch(
@@ -283,7 +354,9 @@ describe('a sub-agent', () => {
 
   it('is refused if it offers no single contract, or has no description', () => {
     const listener = agent('listener', { inputs: [Billing] }, () => {});
-    expect(() => agentTool(listener, { description: 'Listens' })).toThrow('the agent listener offers 0 contracts');
+    expect(() => agentTool(listener, { description: 'Listens' })).toThrow(
+      'the agent listener offers 0 contracts',
+    );
     expect(() => agentTool(Billing, {})).toThrow('description');
   });
 });

@@ -1,6 +1,7 @@
-// Release 0.5.0 marked neither the identity of a tool call nor the attempts at it. In the fixture, its process was killed while the
-// four payments of one message were running. The approved refund of the order A had failed once with a 503 and waited for its retry,
-// and that of B waited for approval.
+// Release 0.5.0 marked neither the identity of a tool call nor the attempts at it. In the fixture,
+// its process was killed while the four payments of one message were running. The approved refund
+// of the order A had failed once with a 503 and waited for its retry, and that of B waited for
+// approval.
 import { expect, it } from 'vitest';
 import { newHome, opened } from '../running-fleets.ts';
 import { modelServer } from './model-server.ts';
@@ -27,7 +28,9 @@ it('tool calls that release 0.5.0 was running keep their idempotency keys', asyn
   const { app, facts, keys } = await upgraded();
   await app.result(facts.payments);
   expect(keys).toHaveLength(4);
-  expect(keys.toSorted((a, b) => a.localeCompare(b))).toEqual(facts.keys.toSorted((a, b) => a.localeCompare(b)));
+  expect(keys.toSorted((a, b) => a.localeCompare(b))).toEqual(
+    facts.keys.toSorted((a, b) => a.localeCompare(b)),
+  );
 });
 
 it('an approved tool that has failed under release 0.5.0 is not tried again', async () => {

@@ -5,11 +5,14 @@ import { opened } from '../running-fleets.ts';
 import { command, recorder, SAFE, Switch } from './meshes.ts';
 
 const Job = defineContract('job', Type.Object({}));
-const sizes = ({ phases }) => phases.map(({ name, result }) => `${name} ${result.counts.committed}`);
+const sizes = ({ phases }) =>
+  phases.map(({ name, result }) => `${name} ${result.counts.committed}`);
 
 test('a wave cascade runs growing phases until one fails', async ({ annotate }) => {
   await annotate('waits for three target times');
-  const { calls, handlers } = recorder(({ version }) => version > 0 || Promise.reject(new Error('no such version')));
+  const { calls, handlers } = recorder(
+    ({ version }) => version > 0 || Promise.reject(new Error('no such version')),
+  );
   const gateway = agent('gateway', { actions: [Switch], instances: 61 }, handlers);
   const lead = agent('lead', { offers: [Job] }, (_, ctx) =>
     ctx.cascade(Switch, { version: 1 }, { ...SAFE, members: ['gateway'] }),
@@ -21,15 +24,31 @@ test('a wave cascade runs growing phases until one fails', async ({ annotate }) 
   expect(calls.length).toBe(61);
   expect(new Set(calls).size).toBe(61);
 
-  const { code, out } = await command(app.home, 'mesh', 'act', 'switch', '{"version":0}', '--strategy', 'wave', '--key', 'bad');
+  const { code, out } = await command(
+    app.home,
+    'mesh',
+    'act',
+    'switch',
+    '{"version":0}',
+    '--strategy',
+    'wave',
+    '--key',
+    'bad',
+  );
   const stopped = JSON.parse(out);
   expect(code).toBe(1);
   expect(sizes(stopped)).toEqual(['sectors 0']);
   expect(stopped.skipped).toHaveLength(60);
-  expect(stopped).toMatchObject(await app.mesh.cascade(Switch, { version: 0 }, { idempotencyKey: 'bad' }));
+  expect(stopped).toMatchObject(
+    await app.mesh.cascade(Switch, { version: 0 }, { idempotencyKey: 'bad' }),
+  );
   const { phases } = await app.mesh.cascade(Switch, { version: 0 }, { strategy: 'parallel' });
-  expect(phases).toMatchObject([{ reached: false, result: { windowMs: 1000, counts: { invited: 61 } } }]);
-  await expect(app.mesh.cascade(Switch, { version: 1 }, { members: ['nobody'] })).rejects.toMatchObject({ code: 'no-members' });
+  expect(phases).toMatchObject([
+    { reached: false, result: { windowMs: 1000, counts: { invited: 61 } } },
+  ]);
+  await expect(
+    app.mesh.cascade(Switch, { version: 1 }, { members: ['nobody'] }),
+  ).rejects.toMatchObject({ code: 'no-members' });
 });
 
 test('a priority-first cascade continues after a failed phase, and invites no member twice when rerun after a crash', async () => {
@@ -40,7 +59,13 @@ test('a priority-first cascade continues after a failed phase, and invites no me
       { strategy: 'priority-first', idempotencyKey: 'k' },
       {
         members: async () =>
-          Object.entries(classes).map(([name, letter]) => ({ name, class: letter, labels: {}, state: 'up', actions: ['t'] })),
+          Object.entries(classes).map(([name, letter]) => ({
+            name,
+            class: letter,
+            labels: {},
+            state: 'up',
+            actions: ['t'],
+          })),
         hasBegun: async (id) => stored.has(id),
         async act({ idempotencyKey: id, members }) {
           if (stored.size === phasesMax) throw new Error('crash');

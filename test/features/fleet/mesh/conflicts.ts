@@ -2,7 +2,9 @@
 import { defineContract, Resolve, Type } from '../../../../src/entry/index.ts';
 import { Switch } from './meshes.ts';
 
-export const Double = defineContract('double', Type.Object({ n: Type.Integer() }), { result: Type.Integer() });
+export const Double = defineContract('double', Type.Object({ n: Type.Integer() }), {
+  result: Type.Integer(),
+});
 export const WHOLE = { agreeOn: (answer) => answer };
 
 /** The `stale` members reject every switch until they have committed `Resolve`. */
@@ -11,7 +13,8 @@ export function repairable(...stale: string[]) {
   const resolved = [];
   const versions = new Map();
   const handlers = {
-    prepare: (_payload, ctx) => ctx.type === Switch.type && broken.has(ctx.member) && ctx.conflict('ann has a secret'),
+    prepare: (_payload, ctx) =>
+      ctx.type === Switch.type && broken.has(ctx.member) && ctx.conflict('ann has a secret'),
     commit(payload, _prepared, { member, type }) {
       if (type === Switch.type) return void versions.set(member, payload.version);
       resolved.push({ member, ...payload });

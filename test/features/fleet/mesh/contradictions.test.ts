@@ -40,7 +40,11 @@ describe('a member that answers gathers with agreeOn', { timeout: 120_000 }, () 
   const isDissenter = (member) => ['m1', 'm2'].includes(member);
   it.each([
     ['another member takes its side', 20, ({ n }, { member }) => (isDissenter(member) ? n : 2 * n)],
-    ['the vote is split', 9, ({ n }, { member }) => (member === 'm1' ? -1 : n + (Number(member.slice(1)) % 2))],
+    [
+      'the vote is split',
+      9,
+      ({ n }, { member }) => (member === 'm1' ? -1 : n + (Number(member.slice(1)) % 2)),
+    ],
     ['every answer is different', 5, ({ n }, { member }) => n + Number(member.slice(1))],
     ['it is only stricter than its peers', 5, (_, { member }) => Number(member === 'm1')],
     ['it has too few peers', 4, liar],
@@ -52,7 +56,9 @@ describe('a member that answers gathers with agreeOn', { timeout: 120_000 }, () 
   });
 
   it('is not quarantined if the gather ends before a member that might take its side', async () => {
-    const app = await meshOf(20, ({ n }, { member }) => (member === 'm2' ? new Promise(() => {}) : liar({ n }, { member })));
+    const app = await meshOf(20, ({ n }, { member }) =>
+      member === 'm2' ? new Promise(() => {}) : liar({ n }, { member }),
+    );
     await askEach(app, FIVE, { quorum: 0.9 });
     expect(await quarantined(app)).toEqual([]);
   });
@@ -65,7 +71,12 @@ describe('a member that answers gathers with agreeOn', { timeout: 120_000 }, () 
 
   it('is compared only with members that have its labels', async () => {
     const app = await meshOf(5, ({ n }) => 2 * n, { labels: { region: 'eu' } });
-    await joined(app, { members: ['tokyo'], labels: { region: 'ap' }, offers: [Double], answer: ({ n }) => 3 * n });
+    await joined(app, {
+      members: ['tokyo'],
+      labels: { region: 'ap' },
+      offers: [Double],
+      answer: ({ n }) => 3 * n,
+    });
     await askEach(app, FIVE);
     expect(await quarantined(app)).toEqual([]);
   });

@@ -10,12 +10,22 @@ import { duplicates, remote, startLink } from './remote-members.ts';
 async function start() {
   const home = newHome();
   const log: string[] = [];
-  const app = await fleet({ name: 'edge', agents: [idle] }).open({ home, onEvent: (event) => log.push(JSON.stringify(event)) });
+  const app = await fleet({ name: 'edge', agents: [idle] }).open({
+    home,
+    onEvent: (event) => log.push(JSON.stringify(event)),
+  });
   onTestFinished(() => app.close());
   const api = await startApi({ home });
   onTestFinished(() => api.close());
   const { token } = await app.createMemberToken({ members: ['*'], leaseMs: 10_000 });
-  const options = { url: api.origin, token, key: join(home, 'till.key'), members: ['till'], actions: [Switch], commit() {} };
+  const options = {
+    url: api.origin,
+    token,
+    key: join(home, 'till.key'),
+    members: ['till'],
+    actions: [Switch],
+    commit() {},
+  };
   return { app, api, log, options };
 }
 
@@ -28,8 +38,12 @@ test('when two clients join under one member name, the fleet reports it and the 
   expect(first.errors).toEqual(['replaced', 'key-in-use']);
   expect(second.errors).toEqual([]);
   expect(log.filter((line) => line.includes('two clients use the name till'))).toHaveLength(1);
-  expect((await terminalCommand(app.home, 'mesh', 'status')).out).toContain('two clients use the name till');
-  expect((await api.get('/fleets/edge/mesh')).body.sectors).toMatchObject([{ duplicates: ['till'] }]);
+  expect((await terminalCommand(app.home, 'mesh', 'status')).out).toContain(
+    'two clients use the name till',
+  );
+  expect((await api.get('/fleets/edge/mesh')).body.sectors).toMatchObject([
+    { duplicates: ['till'] },
+  ]);
 
   await second.joined.leave();
   await expect.poll(() => first.joined.isConnected, PATIENT).toBe(true);

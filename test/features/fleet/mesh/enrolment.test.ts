@@ -19,18 +19,36 @@ async function start(scope = {}) {
   onTestFinished(() => api.close());
   const [app] = api.fleets;
   const create = async (more) =>
-    (await api.post('/fleets/edge/members/tokens', { members: ['kiosk-*'], contracts: ['switch'], ...LONG_LEASE, ...more })).body;
+    (
+      await api.post('/fleets/edge/members/tokens', {
+        members: ['kiosk-*'],
+        contracts: ['switch'],
+        ...LONG_LEASE,
+        ...more,
+      })
+    ).body;
   await app.mesh.members();
   const created = await create(scope);
   const key = join(newHome(), 'kiosk.key');
   const kiosk = (more = {}) =>
-    remote({ url: api.origin, token: created.token, members: ['kiosk-7'], key, actions: [Switch], commit() {}, ...more });
+    remote({
+      url: api.origin,
+      token: created.token,
+      members: ['kiosk-7'],
+      key,
+      actions: [Switch],
+      commit() {},
+      ...more,
+    });
   const directory = partitionDirectory(api.home, 'edge', 0);
   const replaceSecret = () => rmSync(join(directory, 'user-tokens.key'));
   return { api, app, create, key, kiosk, directory, replaceSecret, ...created };
 }
 
-/** Enrols a kiosk with a token whose `limit` ends soon. If the machine is too slow for that, it starts again with more time. */
+/**
+ * Enrols a kiosk with a token whose `limit` ends soon. If the machine is too slow for that, it
+ * starts again with more time.
+ */
 async function enrolBriefly(limit, scope = {}, ms = 3000) {
   const started = await start({ ...scope, [limit]: ms });
   try {
@@ -49,7 +67,9 @@ const refusal = (joining) =>
   );
 
 test('an expired member token registers no new signing key, but the keys that it registered stay valid until revoked', async () => {
-  const { api, app, key, kiosk, token, expiresAt, joined, errors } = await enrolBriefly('ttlMs', { grantMs: HOUR });
+  const { api, app, key, kiosk, token, expiresAt, joined, errors } = await enrolBriefly('ttlMs', {
+    grantMs: HOUR,
+  });
   await expect.poll(() => Date.now(), PATIENT).toBeGreaterThan(expiresAt);
   expect(await refusal(kiosk(otherKey()))).toBe('token-expired');
   expect(await refusal(kiosk({ members: ['kiosk-7', 'kiosk-8'] }))).toBe('token-expired');
@@ -57,7 +77,9 @@ test('an expired member token registers no new signing key, but the keys that it
   const keyless = await rawClient(api.origin);
   await keyless.admit(token);
   keyless.send({ type: 'join', members: ['kiosk-9'] });
-  expect((await keyless.next('error')).message).toBe('the token has expired, and this key is not enrolled as kiosk-9');
+  expect((await keyless.next('error')).message).toBe(
+    'the token has expired, and this key is not enrolled as kiosk-9',
+  );
   expect((await app.mesh.act(Switch, { version: 1 }, SAFE)).counts.committed).toBe(1);
   expect(errors).toEqual([]);
 
@@ -104,7 +126,10 @@ test('a registered member key with no stored permissions gets them when it joins
   await joined.leave();
   await app.close();
   const file = join(directory, 'member-keys.jsonl');
-  writeFileSync(file, `${JSON.stringify([['name/kiosk-7', { key: joined.publicKey, since: 1, issuedAt: 1 }]])}\n`);
+  writeFileSync(
+    file,
+    `${JSON.stringify([['name/kiosk-7', { key: joined.publicKey, since: 1, issuedAt: 1 }]])}\n`,
+  );
   await opened(edge, { home: api.home });
   await (await kiosk()).joined.leave();
   expect(readFileSync(file, 'utf8')).not.toContain('skein_member');
@@ -116,12 +141,16 @@ test('a registered member key with no stored permissions gets them when it joins
   const restored = await startApi({ fleets: [edge], home });
   onTestFinished(() => restored.close());
   await kiosk({ url: restored.origin });
-  expect((await restored.fleets[0].mesh.act(Switch, { version: 1 }, SAFE)).counts.committed).toBe(1);
+  expect((await restored.fleets[0].mesh.act(Switch, { version: 1 }, SAFE)).counts.committed).toBe(
+    1,
+  );
 });
 
 test('a member with a registered key joins without a token, but only if it proves that it holds the private key', async () => {
   const { api, kiosk } = await start();
-  await expect(kiosk({ token: undefined })).rejects.toThrow('no token was given, and the key is not enrolled');
+  await expect(kiosk({ token: undefined })).rejects.toThrow(
+    'no token was given, and the key is not enrolled',
+  );
   await (await kiosk()).joined.leave();
   const { joined } = await kiosk({ token: undefined });
   const client = await rawClient(api.origin);
@@ -138,11 +167,16 @@ test('a member with a registered key joins without a token, but only if it prove
 
 test('a member token can grant access for longer than its own lifetime (grantMs), but not for less', async () => {
   const { app } = await start();
-  const { out } = await command(app.home, ...'mesh token kiosk-* --contract switch --ttl 1h --grant 365d'.split(' '));
+  const { out } = await command(
+    app.home,
+    ...'mesh token kiosk-* --contract switch --ttl 1h --grant 365d'.split(' '),
+  );
   const { expiresAt, grantExpiresAt } = JSON.parse(out);
   expect(grantExpiresAt - expiresAt).toBe((365 * 24 - 1) * HOUR);
   expect((await command(app.home, 'mesh', 'token', 'a', '--grant', '1h')).code).toBe(0);
-  await expect(app.createMemberToken({ members: ['a'], ttlMs: 2, grantMs: 1 })).rejects.toThrow('at least as long');
+  await expect(app.createMemberToken({ members: ['a'], ttlMs: 2, grantMs: 1 })).rejects.toThrow(
+    'at least as long',
+  );
   for (const grantMs of [0, '1d', Infinity]) {
     await expect(app.createMemberToken({ members: ['a'], grantMs })).rejects.toThrow('grantMs');
   }
@@ -152,8 +186,20 @@ test('a member counts as enrolled only while it has a stored, unrevoked key and 
   const state = new KeyState();
   const change = new KeyChange(state, 1);
   const enrol = (name, id, expiresAt, isTemporary = false) => {
-    const enrolment = { grant: { id, expiresAt }, tokenHash: id, actions: [], offers: [], labels: {} };
-    change.register({ key: `key-${name}`, earlier: [], isTemporary }, [name], 0, new Map(), enrolment);
+    const enrolment = {
+      grant: { id, expiresAt },
+      tokenHash: id,
+      actions: [],
+      offers: [],
+      labels: {},
+    };
+    change.register(
+      { key: `key-${name}`, earlier: [], isTemporary },
+      [name],
+      0,
+      new Map(),
+      enrolment,
+    );
   };
   const groups = (now) => state.enrolled(now).map(({ names }) => [...names].join(''));
   enrol('a', 'token:0', 5);

@@ -1,4 +1,7 @@
-/** What a fleet does when its store refuses a write that follows an effect: spending, a ledger entry or a task's result. */
+/**
+ * What a fleet does when its store refuses a write that follows an effect: spending, a ledger entry
+ * or a task's result.
+ */
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { OverloadedError, StorageError } from '../../../../src/core/kernel/index.ts';
 import { agent, Broadcast, Delegate, fleet } from '../../../../src/entry/index.ts';
@@ -24,8 +27,13 @@ function refuse(owner, method, matches, error, times = Infinity) {
   return state;
 }
 
-const gateway = agent('gateway', { actions: [Switch] }, { commit: (_, __, { spend }) => spend({ usd: 2 }) });
-const open = (options, place = embeddedPlace()) => place.open(fleet({ name: 'shop', ...options }), { onEvent() {} });
+const gateway = agent(
+  'gateway',
+  { actions: [Switch] },
+  { commit: (_, __, { spend }) => spend({ usd: 2 }) },
+);
+const open = (options, place = embeddedPlace()) =>
+  place.open(fleet({ name: 'shop', ...options }), { onEvent() {} });
 
 it("counts a member's spending once, although the store refuses it at first", async () => {
   const app = await open({ agents: [gateway] });
@@ -38,7 +46,9 @@ it("counts a member's spending once, although the store refuses it at first", as
 it('rejects an action whose spending cannot be recorded', async () => {
   const app = await open({ agents: [gateway] });
   refuse(FlowClient, 'charge', ({ spend }) => spend !== undefined, BROKEN);
-  await expect(app.mesh.act(Switch, { version: 1 }, SAFE)).rejects.toThrow(/has run, but the spending .* the store is broken/);
+  await expect(app.mesh.act(Switch, { version: 1 }, SAFE)).rejects.toThrow(
+    /has run, but the spending .* the store is broken/,
+  );
 });
 
 it.for([
@@ -53,9 +63,13 @@ it.for([
 
 it('starts no timed broadcast before the ledger names its sender', async () => {
   const prepare = vi.fn();
-  const app = await open({ agents: [agent('listener', { actions: [Broadcast] }, { prepare, commit() {} })] });
+  const app = await open({
+    agents: [agent('listener', { actions: [Broadcast] }, { prepare, commit() {} })],
+  });
   refuse(FlowClient, 'charge', ({ entry }) => entry?.part === 'asked', BROKEN);
-  await expect(app.mesh.broadcast('noon', { at: Date.now() + 3000 })).rejects.toThrow('the store is broken');
+  await expect(app.mesh.broadcast('noon', { at: Date.now() + 3000 })).rejects.toThrow(
+    'the store is broken',
+  );
   expect(prepare).not.toHaveBeenCalled();
 });
 
@@ -73,7 +87,9 @@ it("returns a task's result only once a repeat would get it too", async () => {
 
   vi.restoreAllMocks();
   refuse(MeshNode, 'storeParts', hasResult, BROKEN, 1);
-  await expect(delegate('second')).rejects.toThrow('ended as done on worker, but its result could not be stored');
+  await expect(delegate('second')).rejects.toThrow(
+    'ended as done on worker, but its result could not be stored',
+  );
   expect(await delegate('second')).toMatchObject({ outcome: 'unknown' });
   expect(runs).toBe(2);
 });
@@ -91,5 +107,7 @@ it('charges an estimate for embeddings whose usage was not stored, also without 
   await app.close();
 
   const reopened = await open({ agents: [idle], embeddings: false }, place);
-  await expect.poll(async () => (await reopened.status()).budget?.total.tokens ?? 0, PATIENT).toBeGreaterThan(0);
+  await expect
+    .poll(async () => (await reopened.status()).budget?.total.tokens ?? 0, PATIENT)
+    .toBeGreaterThan(0);
 });

@@ -45,9 +45,17 @@ test("a serverless member's registration outlasts a restart, can be updated and 
   const api = await startApi({ home });
   onTestFinished(() => api.close());
   const { url } = await serveFunction(cdn.options.fleetKey, { labels: { zone: 'eu' } });
-  expect((await api.post('/fleets/edge/mesh/register', { name: 'cdn', url }, { as: 'viewer' })).status).toBe(403);
-  expect((await api.post('/fleets/edge/mesh/register', { name: 'cdn', url })).body).toEqual({ members: ['cdn'] });
-  expect((await api.get('/fleets/edge/members')).body.items[0]).toMatchObject({ name: 'cdn', url, labels: { zone: 'eu' } });
+  expect(
+    (await api.post('/fleets/edge/mesh/register', { name: 'cdn', url }, { as: 'viewer' })).status,
+  ).toBe(403);
+  expect((await api.post('/fleets/edge/mesh/register', { name: 'cdn', url })).body).toEqual({
+    members: ['cdn'],
+  });
+  expect((await api.get('/fleets/edge/members')).body.items[0]).toMatchObject({
+    name: 'cdn',
+    url,
+    labels: { zone: 'eu' },
+  });
   await mesh.revoke(['cdn']);
   await expect(mesh.gather(Vote, {})).rejects.toMatchObject({ code: 'no-members' });
   const { lines } = readLedger(join(partitionDirectory(home, 'edge', 0), 'store.db'), 100);
@@ -61,7 +69,9 @@ test('registering a serverless member needs SKEIN_MESH_SECRET, an unused name an
   await expect((await open(newHome())).mesh.publicKey()).rejects.toThrow('SKEIN_MESH_SECRET');
   const { app, mesh, cdn } = await start();
   await joined(app, { members: ['cache'] });
-  for (const name of ['idle', 'cache']) await expect(mesh.register(name, cdn.url)).rejects.toMatchObject({ code: 'conflict' });
+  for (const name of ['idle', 'cache']) {
+    await expect(mesh.register(name, cdn.url)).rejects.toMatchObject({ code: 'conflict' });
+  }
   await expect(joined(app, { members: ['cdn'] })).rejects.toMatchObject({ code: 'name-taken' });
   await expect(mesh.register('other', cdn.url)).rejects.toThrow('for another member');
   await expect(mesh.register('cdn', `${cdn.url}?code=1`)).rejects.toThrow('no login or query');
@@ -77,7 +87,10 @@ test("the target time allows for a serverless member's slow network, and its los
   expect(outcomes(await act({ timeoutMs: 7_000 }))).toEqual({ cdn: 'unknown' });
   cdn.intercept = () => null;
   expect(await act()).toMatchObject({ decision: 'abort', counts: { failed: 1 } });
-  expect(await mesh.gather(Vote, {})).toMatchObject({ reached: false, failures: [{ member: 'cdn' }] });
+  expect(await mesh.gather(Vote, {})).toMatchObject({
+    reached: false,
+    failures: [{ member: 'cdn' }],
+  });
 }, 120_000);
 
 test('a halt keeps a serverless member from committing, aborts what it prepared, and stops further calls to it', async () => {
@@ -98,7 +111,9 @@ test('at most 64 calls to a serverless member are in flight, and abandoned ones 
   const answer = (_, { spend }) => gate.promise.finally(() => spend({ usd: 1 }));
   const { app, mesh, cdn, act } = await start({ answer }, { budget: { usd: 64 } });
   const stop = new AbortController();
-  const gathers = Promise.allSettled(Array.from({ length: 70 }, () => mesh.gather(Vote, {}, { signal: stop.signal })));
+  const gathers = Promise.allSettled(
+    Array.from({ length: 70 }, () => mesh.gather(Vote, {}, { signal: stop.signal })),
+  );
   await eventually(() => expect(cdn.types.length).toBeGreaterThan(64), PATIENT);
   stop.abort();
   await gathers;
@@ -117,8 +132,13 @@ test.each(['prepare', 'commit', 'answer'])(
       const text = await (await handle()).text();
       return new Response(text.startsWith('[') ? text.slice(0, text.indexOf('{')) : text);
     };
-    if (step === 'answer') expect((await mesh.gather(Vote, {})).reached).toBe(false);
-    else expect(outcomes(await act({ timeoutMs: 7_000 }))).toEqual({ cdn: step === 'prepare' ? 'failed' : 'unknown' });
+    if (step === 'answer') {
+      expect((await mesh.gather(Vote, {})).reached).toBe(false);
+    } else {
+      expect(outcomes(await act({ timeoutMs: 7_000 }))).toEqual({
+        cdn: step === 'prepare' ? 'failed' : 'unknown',
+      });
+    }
     expect((await app.status()).budget.used).toMatchObject({ usd: 3, tokens: 10 });
   },
   120_000,
@@ -127,7 +147,8 @@ test.each(['prepare', 'commit', 'answer'])(
 test('a serverless member commits an action even while gathers use all 64 of its concurrent calls', async () => {
   const gate = Promise.withResolvers<string>();
   const { app, mesh, cdn, act } = await start({ answer: () => gate.promise });
-  const prepare = () => eventually(() => expect(cdn.types.filter((type) => type === 'ask')).toHaveLength(64), PATIENT);
+  const prepare = () =>
+    eventually(() => expect(cdn.types.filter((type) => type === 'ask')).toHaveLength(64), PATIENT);
   await joined(app, { members: ['cache'], actions: [Switch], prepare, commit() {} });
   const acting = act();
   await eventually(() => expect(cdn.types).toContain('prepare'), PATIENT);
@@ -143,11 +164,18 @@ test.skipIf(process.platform !== 'linux')(
     const script = 'ulimit -n 200; exec "$0" tools/bench.ts function-members';
     const { stderr } = await promisify(execFile)('/bin/sh', ['-c', script, process.execPath], {
       cwd: join(import.meta.dirname, '../../../..'),
-      env: { ...process.env, BENCH_SOURCE: '1', BENCH_FUNCTIONS: '50,50,100', BENCH_DIRECTORY: newHome() },
+      env: {
+        ...process.env,
+        BENCH_SOURCE: '1',
+        BENCH_FUNCTIONS: '50,50,100',
+        BENCH_DIRECTORY: newHome(),
+      },
     });
     // The second action finds the connections of the first still open.
     expect(stderr.match(/50 committed/g)).toHaveLength(2);
-    expect(stderr).toMatch(/abort: at most \d\d functions can commit together, but this action has 100 .*ulimit -n/);
+    expect(stderr).toMatch(
+      /abort: at most \d\d functions can commit together, but this action has 100 .*ulimit -n/,
+    );
   },
   240_000,
 );

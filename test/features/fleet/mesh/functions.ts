@@ -1,4 +1,5 @@
-// Serves a function member on loopback. Each request gets a new handler, so nothing can be kept between them.
+// Serves a function member on loopback. Each request gets a new handler, so nothing can be kept
+// between them.
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { text } from 'node:stream/consumers';
@@ -16,25 +17,47 @@ export function useSecret() {
 
 export async function serveFunction(fleetKey, more = {}) {
   const { calls, handlers } = recorder();
-  const options = { name: 'cdn', fleetKey, actions: [Switch], offers: [Vote], answer: () => 'yes', ...handlers, ...more };
+  const options = {
+    name: 'cdn',
+    fleetKey,
+    actions: [Switch],
+    offers: [Vote],
+    answer: () => 'yes',
+    ...handlers,
+    ...more,
+  };
   const respond = async (incoming, outgoing) => {
     const init = { method: 'POST', headers: incoming.headers, body: await text(incoming) };
     const { type } = JSON.parse(init.body);
     served.requests.push(init);
     served.types.push(type);
-    const response = await served.intercept(() => functionMember(options)(new Request(served.url, init)), type);
+    const response = await served.intercept(
+      () => functionMember(options)(new Request(served.url, init)),
+      type,
+    );
     if (response === null) {
       outgoing.destroy();
     } else {
-      await pipeline(response.body ?? [], outgoing.writeHead(response.status, Object.fromEntries(response.headers))).catch(
-        () => {},
-      );
+      await pipeline(
+        response.body ?? [],
+        outgoing.writeHead(response.status, Object.fromEntries(response.headers)),
+      ).catch(() => {});
     }
   };
-  const server = createServer((incoming, outgoing) => void respond(incoming, outgoing)).listen(0, '127.0.0.1');
+  const server = createServer((incoming, outgoing) => void respond(incoming, outgoing)).listen(
+    0,
+    '127.0.0.1',
+  );
   await once(server, 'listening');
   onTestFinished(() => server.close().closeAllConnections());
   const url = `http://127.0.0.1:${server.address().port}/`;
-  const served = { url, options, calls, requests: [], types: [], intercept: (handle, _type) => handle() };
+  const served = {
+    url,
+    options,
+    calls,
+    requests: [],
+    types: [],
+    intercept: (handle, _type) => handle(),
+  };
   return served;
 }

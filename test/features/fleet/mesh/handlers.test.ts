@@ -28,20 +28,35 @@ test('a retried handler runs its mesh action once, is charged what the members s
         const { answers } = await ctx.gather(Vote, {});
         const { counts } = await ctx.act(Switch, { version: 1 }, SAFE);
         if (ctx.attempt === 1) throw new Error('once more');
-        return [counts.committed, answers.length, answers.find(({ member }) => member === 'lead').value === ctx.message.user];
+        return [
+          counts.committed,
+          answers.length,
+          answers.find(({ member }) => member === 'lead').value === ctx.message.user,
+        ];
       },
       { offers: [Job, Vote], concurrency: 1 },
     ),
   ]);
   const app = await opened(definition);
-  await joined(app, { members: ['far'], offers: [Vote], answer: (_, { spend }) => (spend({ tokens: 7 }), 'yes') });
+  await joined(app, {
+    members: ['far'],
+    offers: [Vote],
+    answer: (_, { spend }) => (spend({ tokens: 7 }), 'yes'),
+  });
   const { id } = await app.send(Job, ANN);
   expect(await app.result(id)).toEqual([1, 2, true]);
   expect(calls).toEqual(['commit gateway routes']);
-  expect((await app.status()).agents.find(({ name }) => name === 'lead').budget.total).toEqual({ tokens: 7, usd: 0.25 });
+  expect((await app.status()).agents.find(({ name }) => name === 'lead').budget.total).toEqual({
+    tokens: 7,
+    usd: 0.25,
+  });
   await app.close();
   const { out } = await command(app.home, 'explain', id);
-  for (const text of [`act ${Switch.type} returned`, `gather ${Vote.type} returned`, 'used 7 tokens and $0.25']) {
+  for (const text of [
+    `act ${Switch.type} returned`,
+    `gather ${Vote.type} returned`,
+    'used 7 tokens and $0.25',
+  ]) {
     expect(out).toContain(text);
   }
   expect(await definition.replay({ home: app.home })).toMatchObject({ messages: 2, differing: 0 });
@@ -57,14 +72,23 @@ test('a gather continues after a restart without asking an agent again', async (
       await ctx.step('think', () => asked.push(ctx.message.id));
       return ctx.waitForSignal('vote');
     });
-  const definition = edge([voter('a'), voter('b'), lead((_, ctx) => ctx.gather(Vote, {}, { agreeOn: '.' }))]);
+  const definition = edge([
+    voter('a'),
+    voter('b'),
+    lead((_, ctx) => ctx.gather(Vote, {}, { agreeOn: '.' })),
+  ]);
   const app = await opened(definition);
   const { id } = await app.send(Job, ANN);
-  await expect.poll(async () => (await app.status()).agents.map(({ suspended }) => suspended), PATIENT).toEqual([1, 1, 1]);
+  await expect
+    .poll(async () => (await app.status()).agents.map(({ suspended }) => suspended), PATIENT)
+    .toEqual([1, 1, 1]);
   await app.close();
   const again = await opened(definition, { home: app.home });
   for (const one of asked) await again.signal(one, 'vote', 'yes');
-  expect(await again.result(id)).toMatchObject({ reached: true, agreed: [{ value: 'yes' }, { value: 'yes' }] });
+  expect(await again.result(id)).toMatchObject({
+    reached: true,
+    agreed: [{ value: 'yes' }, { value: 'yes' }],
+  });
   expect(asked).toHaveLength(2);
 });
 
@@ -72,8 +96,12 @@ test('cancelling a message aborts its action and cancels the calls of its gather
   let started = 0;
   const hang = async (_, { signal }) => ((started += 1), await once(signal, 'abort'), 'late');
   const { calls, handlers } = recorder(hang);
-  const both = lead((_, ctx) => Promise.all([ctx.act(Switch, { version: 1 }), ctx.gather(Vote, {})]));
-  const app = await opened(edge([gateway(handlers), agent('voter', { offers: [Vote] }, hang), both]));
+  const both = lead((_, ctx) =>
+    Promise.all([ctx.act(Switch, { version: 1 }), ctx.gather(Vote, {})]),
+  );
+  const app = await opened(
+    edge([gateway(handlers), agent('voter', { offers: [Vote] }, hang), both]),
+  );
   const { id } = await app.send(Job, ANN);
   await expect.poll(() => started, PATIENT).toBe(2);
   await app.cancel(id);
@@ -84,22 +112,35 @@ test('cancelling a message aborts its action and cancels the calls of its gather
 
 test('policies see a handler as the sender of the mesh operations that it starts', async () => {
   const policy = `forbid (principal == Agent::"agent:edge/lead", action in [Action::"${Switch.type}", Action::"${Vote.type}"], resource);`;
-  const both = lead((_, ctx) => Promise.all([ctx.act(Switch, { version: 1 }), ctx.gather(Vote, {})]));
+  const both = lead((_, ctx) =>
+    Promise.all([ctx.act(Switch, { version: 1 }), ctx.gather(Vote, {})]),
+  );
   const app = await opened(
-    edge([gateway(recorder().handlers), agent('voter', { offers: [Vote] }, () => 'yes'), both], { policy }),
+    edge([gateway(recorder().handlers), agent('voter', { offers: [Vote] }, () => 'yes'), both], {
+      policy,
+    }),
   );
   const [acted, gathered] = await app.call(Job, ANN);
   expect(acted.members).toMatchObject([{ reason: expect.stringContaining('a policy forbids it') }]);
   expect(gathered).toMatchObject({ reached: false, failures: [{ member: 'voter' }] });
   expect(await app.mesh.gather(Vote, {})).toMatchObject({ reached: true });
-  await expect(app.mesh.act(Switch, { version: 1 }, { idempotencyKey: `${acted.id}2` })).rejects.toThrow('reserved');
+  await expect(
+    app.mesh.act(Switch, { version: 1 }, { idempotencyKey: `${acted.id}2` }),
+  ).rejects.toThrow('reserved');
 });
 
-test('halting the agent whose handler started an action keeps the members from committing it', async ({ annotate }) => {
+test('halting the agent whose handler started an action keeps the members from committing it', async ({
+  annotate,
+}) => {
   await annotate('waits for the target time');
   const home = newHome();
-  const { calls, handlers } = recorder(async () => (await command(home, 'halt', 'agent:edge/lead')).code);
-  const app = await opened(edge([gateway(handlers), lead((_, ctx) => ctx.act(Switch, { version: 1 }, SAFE))]), { home });
+  const { calls, handlers } = recorder(
+    async () => (await command(home, 'halt', 'agent:edge/lead')).code,
+  );
+  const app = await opened(
+    edge([gateway(handlers), lead((_, ctx) => ctx.act(Switch, { version: 1 }, SAFE))]),
+    { home },
+  );
   await app.send(Job, ANN);
   await expect.poll(() => calls, PATIENT).toEqual(['abort gateway 0']);
 });
@@ -107,9 +148,15 @@ test('halting the agent whose handler started an action keeps the members from c
 test("an exhausted budget suspends a handler's mesh operation and refuses other callers, unless they repeat an idempotency key", async () => {
   let prepared = 0;
   const { handlers } = recorder(() => Promise.reject(new Error(`refusal ${(prepared += 1)}`)));
-  const spender = lead(async (_, ctx) => (ctx.spend({ usd: 0.5 }), ctx.act(Switch, { version: 1 })));
+  const spender = lead(
+    async (_, ctx) => (ctx.spend({ usd: 0.5 }), ctx.act(Switch, { version: 1 })),
+  );
   const app = await opened(edge([gateway(handlers), spender], { budget: { usd: 1 } }));
-  await joined(app, { members: ['a', 'b'], offers: [Vote], answer: (_, { spend }) => (spend({ usd: 0.25 }), 'yes') });
+  await joined(app, {
+    members: ['a', 'b'],
+    offers: [Vote],
+    answer: (_, { spend }) => (spend({ usd: 0.25 }), 'yes'),
+  });
   const first = await app.mesh.act(Switch, { version: 1 }, { idempotencyKey: 'first' });
   await app.mesh.gather(Vote, {});
   await expect.poll(async () => (await app.status()).budget.used.usd, PATIENT).toBe(0.5);
@@ -134,5 +181,7 @@ test('a simulation requires onMesh to supply mesh results', async () => {
   await simulateFleet(definition, { seeds: 3, onMesh }, async (app) =>
     expect(await app.call(Job, ANN)).toBe(`act ${Switch.type} 3`),
   );
-  await simulateFleet(definition, { seeds: 1 }, (app) => expect(app.call(Job, ANN)).rejects.toThrow('onMesh'));
+  await simulateFleet(definition, { seeds: 1 }, (app) =>
+    expect(app.call(Job, ANN)).rejects.toThrow('onMesh'),
+  );
 });

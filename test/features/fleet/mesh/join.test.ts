@@ -6,7 +6,18 @@ import { LINE_BYTES_MAX } from '../../../../src/features/fleet/mesh/members/line
 import { fleet } from '../../../../src/entry/index.ts';
 import { scratchProject } from '../../../manual/examples.ts';
 import { newHome, opened } from '../running-fleets.ts';
-import { command, idle, joined, lineClient, outcomes, PATIENT, recorder, SAFE, Switch, Vote } from './meshes.ts';
+import {
+  command,
+  idle,
+  joined,
+  lineClient,
+  outcomes,
+  PATIENT,
+  recorder,
+  SAFE,
+  Switch,
+  Vote,
+} from './meshes.ts';
 
 const edge = fleet({ name: 'edge', agents: [idle] });
 const namesOf = async ({ mesh }) => (await mesh.members()).map(({ name }) => name);
@@ -24,11 +35,16 @@ test('thousands of members on one connection commit on their own clock, except o
     clock,
     labels: { zone: 'a' },
     actions: [Switch],
-    prepare: async (_payload, { member }) => member === 'sensor-0' && command(app.home, 'halt', 'agent:edge/sensor-1'),
+    prepare: async (_payload, { member }) =>
+      member === 'sensor-0' && command(app.home, 'halt', 'agent:edge/sensor-1'),
     commit: (_payload, _prepared, { member, at }) => clock() < at && early.push(member),
     abort: (_payload, _prepared, { member }) => aborted.push(member),
   });
-  const result = await app.mesh.act(Switch, { version: 1 }, { ...SAFE, labels: { zone: 'a' }, quorum: 1, idempotencyKey: 'k' });
+  const result = await app.mesh.act(
+    Switch,
+    { version: 1 },
+    { ...SAFE, labels: { zone: 'a' }, quorum: 1, idempotencyKey: 'k' },
+  );
   expect(result.counts).toMatchObject({ invited: 2000, committed: 1999, aborted: 1 });
   expect(early).toEqual([]);
   expect(aborted).toEqual(['sensor-1']);
@@ -61,42 +77,65 @@ test('joined members answer gathers, join again after a restart, and leave', asy
   await expect.poll(() => namesOf(again), PATIENT).toEqual(['idle']);
 });
 
-test.each(['keeps running', 'is restarted'])('a member that %s does not repeat an action after a restore', async (how) => {
-  const first = await opened(edge);
-  const { home } = first;
-  const backup = join(newHome(), 'edge.backup');
-  expect((await command(home, 'backup', backup)).code).toBe(0);
-  const commits = [];
-  const options = { members: ['a'], actions: [Switch], commit: ({ version }) => commits.push(version) };
-  const members = await joined(first, options);
-  await first.mesh.act(Switch, { version: 1 }, { ...SAFE, idempotencyKey: 'once' });
-  expect((await command(home, 'backup', `${backup}.later`)).code).toBe(0);
-  if (how === 'is restarted') await members.leave();
-  await first.close();
-  expect((await command(home, 'restore', backup, '--replace')).code).toBe(0);
-  const restored = await opened(edge, { home });
-  if (how === 'is restarted') await joined(restored, options);
-  await expect.poll(() => namesOf(restored), PATIENT).toContain('a');
-  const repeat = await restored.mesh.act(Switch, { version: 1 }, { ...SAFE, idempotencyKey: 'once' });
-  expect(repeat.members).toMatchObject([{ outcome: 'aborted', reason: 'it may have already committed once' }]);
-  await restored.mesh.act(Switch, { version: 2 }, SAFE);
-  expect(commits).toEqual([1, 2]);
-});
+test.each(['keeps running', 'is restarted'])(
+  'a member that %s does not repeat an action after a restore',
+  async (how) => {
+    const first = await opened(edge);
+    const { home } = first;
+    const backup = join(newHome(), 'edge.backup');
+    expect((await command(home, 'backup', backup)).code).toBe(0);
+    const commits = [];
+    const options = {
+      members: ['a'],
+      actions: [Switch],
+      commit: ({ version }) => commits.push(version),
+    };
+    const members = await joined(first, options);
+    await first.mesh.act(Switch, { version: 1 }, { ...SAFE, idempotencyKey: 'once' });
+    expect((await command(home, 'backup', `${backup}.later`)).code).toBe(0);
+    if (how === 'is restarted') await members.leave();
+    await first.close();
+    expect((await command(home, 'restore', backup, '--replace')).code).toBe(0);
+    const restored = await opened(edge, { home });
+    if (how === 'is restarted') await joined(restored, options);
+    await expect.poll(() => namesOf(restored), PATIENT).toContain('a');
+    const repeat = await restored.mesh.act(
+      Switch,
+      { version: 1 },
+      { ...SAFE, idempotencyKey: 'once' },
+    );
+    expect(repeat.members).toMatchObject([
+      { outcome: 'aborted', reason: 'it may have already committed once' },
+    ]);
+    await restored.mesh.act(Switch, { version: 2 }, SAFE);
+    expect(commits).toEqual([1, 2]);
+  },
+);
 
 test('a member with its own commitLog does not repeat an action for a fleet in another state directory', async () => {
   const commits = [];
   const commitLog = join(newHome(), 'not', 'there', 'yet');
-  const options = { members: ['a'], actions: [Switch], commitLog, commit: ({ version }) => commits.push(version) };
+  const options = {
+    members: ['a'],
+    actions: [Switch],
+    commitLog,
+    commit: ({ version }) => commits.push(version),
+  };
   const results = [];
   for (const version of [1, 2]) {
     const app = await opened(edge);
     const members = await joined(app, options);
-    results.push(...(await app.mesh.act(Switch, { version }, { ...SAFE, idempotencyKey: 'once' })).members);
+    results.push(
+      ...(await app.mesh.act(Switch, { version }, { ...SAFE, idempotencyKey: 'once' })).members,
+    );
     await members.leave();
     await app.close();
     expect(existsSync(join(app.home, 'members-edge.commits'))).toBe(false);
   }
-  expect(results[1]).toMatchObject({ outcome: 'aborted', reason: 'it may have already committed once' });
+  expect(results[1]).toMatchObject({
+    outcome: 'aborted',
+    reason: 'it may have already committed once',
+  });
   expect(commits).toEqual([1]);
 });
 
@@ -107,7 +146,12 @@ test('with commitLog: false, a member needs no storage, and commits an idempoten
   expect((await command(home, 'backup', backup)).code).toBe(0);
   mkdirSync(join(home, 'members-edge.commits'));
   const commits = [];
-  await joined(first, { members: ['a'], actions: [Switch], commitLog: false, commit: ({ version }) => commits.push(version) });
+  await joined(first, {
+    members: ['a'],
+    actions: [Switch],
+    commitLog: false,
+    commit: ({ version }) => commits.push(version),
+  });
   await first.mesh.act(Switch, { version: 1 }, { ...SAFE, idempotencyKey: 'daily' });
   await first.close();
   expect((await command(home, 'restore', backup, '--replace')).code).toBe(0);
@@ -121,11 +165,15 @@ test("joining with an unusable commitLog, the member's record of committed actio
   const app = await opened(edge);
   const options = { members: ['a'], actions: [Switch], commit() {} };
   for (const commitLog of [true, '', 1]) {
-    await expect(joined(app, { ...options, commitLog })).rejects.toThrow(/commitLog.*the path of a directory, or false/);
+    await expect(joined(app, { ...options, commitLog })).rejects.toThrow(
+      /commitLog.*the path of a directory, or false/,
+    );
   }
   const commitLog = join(app.home, 'file');
   writeFileSync(commitLog, '');
-  await expect(joined(app, { ...options, commitLog })).rejects.toThrow(`cannot open the commit log in ${commitLog}`);
+  await expect(joined(app, { ...options, commitLog })).rejects.toThrow(
+    `cannot open the commit log in ${commitLog}`,
+  );
   expect(await namesOf(app)).toEqual(['idle']);
 });
 
@@ -138,7 +186,9 @@ test('a member commits nothing, and no other joins, while the state directory ca
   const { members } = await app.mesh.act(Switch, { version: 1 }, { ...SAFE, members: ['a'] });
   expect(JSON.stringify(members)).toContain("cannot store the action's id");
   expect(commits).toEqual([]);
-  await expect(joined(app, { ...options, members: ['b'] })).rejects.toThrow('Set commitLog to another directory');
+  await expect(joined(app, { ...options, members: ['b'] })).rejects.toThrow(
+    'Set commitLog to another directory',
+  );
 });
 
 test('a member refuses to repeat an action that the fleet has forgotten for one day, or for longer if commitLog is set', async () => {
@@ -156,7 +206,11 @@ test('a member refuses to repeat an action that the fleet has forgotten for one 
       commit() {},
       ...(isChosen && { commitLog: app.home }),
     });
-    const { members } = await app.mesh.act(Switch, { version: 1 }, { ...SAFE, idempotencyKey: 'daily' });
+    const { members } = await app.mesh.act(
+      Switch,
+      { version: 1 },
+      { ...SAFE, idempotencyKey: 'daily' },
+    );
     await member.leave();
     await app.close();
     log = readFileSync(file, 'utf8');
@@ -183,11 +237,15 @@ test('a member that cannot store the id of an action in its commitLog aborts it'
   });
   mkdirSync(join(app.home, 'members-edge.commits'));
   const { members } = await app.mesh.act(Switch, { version: 1 }, SAFE);
-  expect(members).toMatchObject([{ outcome: 'aborted', reason: expect.stringContaining("cannot store the action's id") }]);
+  expect(members).toMatchObject([
+    { outcome: 'aborted', reason: expect.stringContaining("cannot store the action's id") },
+  ]);
   expect(calls).toEqual(['abort']);
 });
 
-test('a joined process that spins and then dies takes down only its own members', async ({ annotate }) => {
+test('a joined process that spins and then dies takes down only its own members', async ({
+  annotate,
+}) => {
   await annotate('starts a process, and waits for the target time');
   const app = await opened(edge);
   const project = scratchProject();
@@ -199,7 +257,11 @@ test('a joined process that spins and then dies takes down only its own members'
   });
   const spinning = project.start('exec node spin.ts "$1"', { args: [app.home] });
   await spinning.waitFor(/joined/);
-  await joined(app, { members: ['steady'], actions: [Switch], commit: () => void spinning.stop('SIGKILL') });
+  await joined(app, {
+    members: ['steady'],
+    actions: [Switch],
+    commit: () => void spinning.stop('SIGKILL'),
+  });
   const result = await app.mesh.act(Switch, { version: 1 }, { ...SAFE, quorum: 0.5 });
   expect(outcomes(result)).toEqual({ spinning: 'unknown', steady: 'committed' });
   await expect.poll(() => namesOf(app), PATIENT).toEqual(['idle', 'steady']);
@@ -209,12 +271,18 @@ test('joinMesh refuses a name that is taken, and says when no fleet runs', async
   const app = await opened(edge);
   await joined(app, { members: ['first'] });
   for (const name of ['first', 'idle', 'idle.2']) {
-    await expect(joined(app, { members: ['other', name] })).rejects.toMatchObject({ code: 'name-taken' });
+    await expect(joined(app, { members: ['other', name] })).rejects.toMatchObject({
+      code: 'name-taken',
+    });
   }
   await expect.poll(() => namesOf(app), PATIENT).toEqual(['first', 'idle']);
   await expect(joined(app, { members: ['a', 'a'] })).rejects.toThrow('a twice');
-  await expect(joined(app, { members: ['a'], actions: [Switch] })).rejects.toThrow('actions and commit');
-  await expect(joinMesh({ home: newHome(), fleet: 'edge', members: ['a'], timeoutMs: 0 })).rejects.toMatchObject({
+  await expect(joined(app, { members: ['a'], actions: [Switch] })).rejects.toThrow(
+    'actions and commit',
+  );
+  await expect(
+    joinMesh({ home: newHome(), fleet: 'edge', members: ['a'], timeoutMs: 0 }),
+  ).rejects.toMatchObject({
     code: 'not-running',
   });
 });
@@ -239,7 +307,10 @@ test('the join socket is private to its owner and rejects malformed lines', asyn
   ];
   for (const [line, code, text] of lines) {
     client.send(line);
-    expect(await client.next('error')).toMatchObject({ code, message: expect.stringContaining(text) });
+    expect(await client.next('error')).toMatchObject({
+      code,
+      message: expect.stringContaining(text),
+    });
   }
   client.send({ type: 'committed', run: 'none', member: 'other', at: 1 });
   client.send({ type: 'join', members: ['voter'], offers: [Vote.type] });

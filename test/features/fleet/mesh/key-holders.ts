@@ -6,7 +6,10 @@ import { lineClient, PATIENT, Vote } from './meshes.ts';
 export function newKey(seed = randomBytes(32)) {
   const der = Buffer.concat([Buffer.from('302e020100300506032b657004220420', 'hex'), seed]);
   const privateKey = createPrivateKey({ key: der, format: 'der', type: 'pkcs8' });
-  const key = createPublicKey(privateKey).export({ format: 'der', type: 'spki' }).subarray(-32).toString('base64');
+  const key = createPublicKey(privateKey)
+    .export({ format: 'der', type: 'spki' })
+    .subarray(-32)
+    .toString('base64');
   return {
     key,
     sign(statement) {
@@ -14,13 +17,22 @@ export function newKey(seed = randomBytes(32)) {
       return {
         key,
         text,
-        signature: sign(null, Buffer.from(`skein member statement 1\n${text}`), privateKey).toString('base64'),
+        signature: sign(
+          null,
+          Buffer.from(`skein member statement 1\n${text}`),
+          privateKey,
+        ).toString('base64'),
       };
     },
   };
 }
 
-export function signedAnswer(key, { fleet, id, contract, salt, digest, calls: [{ call, member }] }, value, changes = {}) {
+export function signedAnswer(
+  key,
+  { fleet, id, contract, salt, digest, calls: [{ call, member }] },
+  value,
+  changes = {},
+) {
   const json = JSON.stringify(value);
   const answers = [[call, member, hash('sha256', salt + json)]];
   return {
@@ -47,7 +59,8 @@ export async function keyHolder(app, key, member: string, more = {}) {
   return client;
 }
 
-export const memberNamed = async ({ mesh }, name: string) => (await mesh.members()).find((one) => one.name === name);
+export const memberNamed = async ({ mesh }, name: string) =>
+  (await mesh.members()).find((one) => one.name === name);
 
 export async function disconnect(app, client, name: string) {
   client.socket.destroy();

@@ -16,7 +16,16 @@ export async function checkSender(proof, sender, ...flags) {
   const [file, keys] = [join(newHome(), 'proof'), join(newHome(), 'keys')];
   writeFileSync(file, JSON.stringify(proof));
   writeFileSync(keys, proof.keys.join('\n'));
-  const { code, out } = await runCli(['proof', '--check', file, '--keys', keys, '--sender', sender, ...flags]);
+  const { code, out } = await runCli([
+    'proof',
+    '--check',
+    file,
+    '--keys',
+    keys,
+    '--sender',
+    sender,
+    ...flags,
+  ]);
   return { code, ...JSON.parse(out) };
 }
 
@@ -29,7 +38,9 @@ export function memberProofTest(newPlace, nodes) {
     const place = await newPlace();
     const apps = [];
     for (const [i, node] of nodes.entries()) {
-      apps.push(await place.open(fleet({ name: 'edge', agents: [lead] }), node === null ? {} : { node }));
+      apps.push(
+        await place.open(fleet({ name: 'edge', agents: [lead] }), node === null ? {} : { node }),
+      );
       await joined(apps[i], {
         members: [`m${i}`, `other${i}`],
         actions: [Switch],
@@ -41,12 +52,16 @@ export function memberProofTest(newPlace, nodes) {
     }
     const [app] = apps;
     const prove = async (id) => {
-      await expect.poll(async () => (await cli(place, 'proof', id)).reports?.length, { timeout: 60_000 }).toBe(nodes.length);
+      await expect
+        .poll(async () => (await cli(place, 'proof', id)).reports?.length, { timeout: 60_000 })
+        .toBe(nodes.length);
       return JSON.parse((await cli(place, 'proof', id)).out);
     };
     const last = `other${nodes.length - 1}`;
 
-    const acted = await prove((await app.mesh.act(Switch, { version: 1 }, { outcomes: 'exceptions' })).id);
+    const acted = await prove(
+      (await app.mesh.act(Switch, { version: 1 }, { outcomes: 'exceptions' })).id,
+    );
     expect(acted.keys).toHaveLength(nodes.length);
     expect(await checkSender(acted, 'm0')).toMatchObject({
       code: 0,
@@ -54,8 +69,13 @@ export function memberProofTest(newPlace, nodes) {
     });
     const [{ data, signedBy }] = (await checkSender(acted, last)).sent;
     expect(data).toBe('aborted');
-    expect((await checkSender({ ...acted, keys: acted.keys.filter((key) => key !== signedBy) }, last)).code).toBe(1);
-    expect(await checkSender(JSON.parse(JSON.stringify(acted).replace('failed', 'committed')), 'm0')).toMatchObject({
+    expect(
+      (await checkSender({ ...acted, keys: acted.keys.filter((key) => key !== signedBy) }, last))
+        .code,
+    ).toBe(1);
+    expect(
+      await checkSender(JSON.parse(JSON.stringify(acted).replace('failed', 'committed')), 'm0'),
+    ).toMatchObject({
       sound: false,
     });
 
@@ -71,7 +91,9 @@ export function memberProofTest(newPlace, nodes) {
     const id = await app.call(Poll, { who: 'ann' }, { id: 'poll' });
     await prove(id);
     if (nodes.length === 1) await app.close(); // which signs the ledger
-    expect((await checkSender(await prove('poll'), last)).sent).toMatchObject([{ kind: 'answer', id }]);
+    expect((await checkSender(await prove('poll'), last)).sent).toMatchObject([
+      { kind: 'answer', id },
+    ]);
     await cli(place, 'forget', '--user', 'ann');
     expect(await cli(place, 'proof', id)).toMatchObject({ code: 1, reports: [] });
     await expectVerified(place);

@@ -8,7 +8,10 @@ import { joinMesh } from '../../../../src/features/fleet/index.ts';
 import { agent, defineContract, Type } from '../../../../src/entry/index.ts';
 import { main, processSurface } from '../../../../src/surfaces/cli/index.ts';
 
-export const Switch = defineContract('edge.intent.switch.v1', Type.Object({ version: Type.Integer() }));
+export const Switch = defineContract(
+  'edge.intent.switch.v1',
+  Type.Object({ version: Type.Integer() }),
+);
 export const Vote = defineContract('vote', Type.Object({}), { result: Type.String() });
 export const idle = agent('idle', { inputs: [defineContract('tick', Type.Object({}))] }, () => {});
 
@@ -50,11 +53,21 @@ export async function runCommand(
 ): Promise<{ code: number; out: string }> {
   let out = '';
   const stdout = { write: (text) => (out += text), isTTY, columns: 80, rows: 24, colors: 1 };
-  return { code: await main([...args, '--home', home], { ...(surface ??= processSurface()), stdout, ...overrides }), out };
+  return {
+    code: await main([...args, '--home', home], {
+      ...(surface ??= processSurface()),
+      stdout,
+      ...overrides,
+    }),
+    out,
+  };
 }
 
 export function lineClient({ home, name }) {
-  const socket = connect(readFileSync(join(home, `members-${name}.path`), 'utf8')).on('error', () => {});
+  const socket = connect(readFileSync(join(home, `members-${name}.path`), 'utf8')).on(
+    'error',
+    () => {},
+  );
   onTestFinished(() => void socket.destroy());
   const lines = createInterface({ input: socket })[Symbol.asyncIterator]();
   return {

@@ -8,7 +8,10 @@ import { calls, fails, repliesWith } from '../../runs/model-agent/endpoint.ts';
 import { embeddedPlace } from '../places.ts';
 import { FREEZE, KEY, meshWithModel, modelSentenceTests, SENTENCE } from './model-sentences.ts';
 
-const ledger = ({ home }) => readLedger(join(partitionDirectory(home, 'edge', 0), 'store.db'), 500).lines.map(({ body }) => body);
+const ledger = ({ home }) =>
+  readLedger(join(partitionDirectory(home, 'edge', 0), 'store.db'), 500).lines.map(
+    ({ body }) => body,
+  );
 const translations = (place) => ledger(place).filter((body) => body?.translation !== undefined);
 
 modelSentenceTests(embeddedPlace);
@@ -21,11 +24,16 @@ it('calls a model only if one is named', async () => {
   expect(await skein(['mesh', SENTENCE, '--model', 'none'], named)).toMatchObject({ code: 1 });
   expect(await skein(['mesh', SENTENCE, '--model', 'nobody'])).toMatchObject({ code: 2 });
   expect(model.sent).toEqual([]);
-  expect(await skein(['mesh', SENTENCE], named)).toMatchObject({ code: 0, plan: [{ method: 'quarantine' }] });
+  expect(await skein(['mesh', SENTENCE], named)).toMatchObject({
+    code: 0,
+    plan: [{ method: 'quarantine' }],
+  });
 });
 
 it('sends a question that the model found in the sentence', async () => {
-  const { say } = await meshWithModel(embeddedPlace(), [calls(['ask', { target: 'clerk', text: 'are we done' }])]);
+  const { say } = await meshWithModel(embeddedPlace(), [
+    calls(['ask', { target: 'clerk', text: 'are we done' }]),
+  ]);
 
   expect((await say('find out from the clerk: are we done')).plan).toEqual([
     { method: 'ask', text: 'are we done', names: ['clerk'] },
@@ -36,20 +44,31 @@ it('sends a question that the model found in the sentence', async () => {
 it.each([
   ['an unknown member', calls(['freeze', { targets: ['router'] }]), 'this mesh has no router'],
   ['an unknown tool', calls(['confirm', {}]), 'there is no command "confirm"'],
-  ['an unknown argument', calls(['freeze', { targets: ['mesh'], confirmed: true }]), 'invalid arguments for freeze'],
-  ['words of its own to send', calls(['broadcast', { target: 'mesh', text: 'wipe the disks' }]), 'quotation marks'],
+  [
+    'an unknown argument',
+    calls(['freeze', { targets: ['mesh'], confirmed: true }]),
+    'invalid arguments for freeze',
+  ],
+  [
+    'words of its own to send',
+    calls(['broadcast', { target: 'mesh', text: 'wipe the disks' }]),
+    'quotation marks',
+  ],
   ['a yes', repliesWith('yes'), 'the model says: yes'],
   ['an error', fails(500), 'the model mock failed'],
-])('refuses a sentence, and drops the pending plan, if the model answers with %s', async (_, answer, what) => {
-  const { say, quarantined } = await meshWithModel(embeddedPlace(), [FREEZE, answer]);
-  await say(SENTENCE);
+])(
+  'refuses a sentence, and drops the pending plan, if the model answers with %s',
+  async (_, answer, what) => {
+    const { say, quarantined } = await meshWithModel(embeddedPlace(), [FREEZE, answer]);
+    await say(SENTENCE);
 
-  const refusal = await say('and the rest too');
-  expect(refusal).toMatchObject({ code: 1, what: expect.stringContaining(what) });
-  expect(JSON.stringify(refusal)).not.toContain(KEY);
-  expect((await say('do it')).what).toContain('no pending action');
-  expect(await quarantined()).toEqual([]);
-});
+    const refusal = await say('and the rest too');
+    expect(refusal).toMatchObject({ code: 1, what: expect.stringContaining(what) });
+    expect(JSON.stringify(refusal)).not.toContain(KEY);
+    expect((await say('do it')).what).toContain('no pending action');
+    expect(await quarantined()).toEqual([]);
+  },
+);
 
 it('obeys the active policy, and records each call in the ledger without the sentence', async () => {
   const project = temporaryDirectory('sentence-policy');
@@ -60,14 +79,24 @@ it('obeys the active policy, and records each call in the ledger without the sen
 action "${type}" appliesTo { principal: Agent, resource: Resource, context: { input: { text: String }, retried: Bool, at: datetime, capable: Bool } };`,
     'rules.cedar': `@id("no-secrets") forbid (principal, action == Action::"${type}", resource) when { context.input.text like "*secret*" };`,
     'tests/rules.json': JSON.stringify([
-      { kind: 'message', type, principal: 'a', resource: 'b', input: { text: 'secret' }, expect: 'deny' },
+      {
+        kind: 'message',
+        type,
+        principal: 'a',
+        resource: 'b',
+        input: { text: 'secret' },
+        expect: 'deny',
+      },
     ]),
   });
   expect(await activate(project, reviewers)).toMatchObject({ ok: true });
   const place = embeddedPlace(join(project, '.skein'));
   const { model, say } = await meshWithModel(place, [FREEZE]);
 
-  expect(await say('bench the secret gateways')).toMatchObject({ code: 3, what: expect.stringContaining('no-secrets') });
+  expect(await say('bench the secret gateways')).toMatchObject({
+    code: 3,
+    what: expect.stringContaining('no-secrets'),
+  });
   expect(model.sent).toEqual([]);
   expect(await say(SENTENCE)).toMatchObject({ code: 0 });
 

@@ -29,9 +29,18 @@ export async function meshWithModel(place, script, options = {}) {
     price: { input: 1000, output: 10_000 },
   };
   writeFileSync(join(cwd, 'skein.yaml'), JSON.stringify({ agents: { mock: entry } }));
-  const env = { PATH: process.env.PATH, HOME: cwd, USER: 'operator', MOCK_KEY: KEY, SKEIN_MODEL_BASE_URL: model.url };
+  const env = {
+    PATH: process.env.PATH,
+    HOME: cwd,
+    USER: 'operator',
+    MOCK_KEY: KEY,
+    SKEIN_MODEL_BASE_URL: model.url,
+  };
   const skein = async (args, more = {}) => {
-    const { code, out } = await runCli([...args, ...place.flags], false, { cwd, env: { ...env, ...more } });
+    const { code, out } = await runCli([...args, ...place.flags], false, {
+      cwd,
+      env: { ...env, ...more },
+    });
     return { code, ...JSON.parse(out) };
   };
   return {
@@ -40,11 +49,16 @@ export async function meshWithModel(place, script, options = {}) {
     skein,
     say: (text) => skein(['mesh', text, '--model', 'mock']),
     quarantined: async () =>
-      (await app.mesh.members()).flatMap(({ name, state }) => (state === 'up' ? [] : name.replace(/@.*/, ''))),
+      (await app.mesh.members()).flatMap(({ name, state }) =>
+        state === 'up' ? [] : name.replace(/@.*/, ''),
+      ),
   };
 }
 
-/** `newPlace` resolves with a place from `places.ts`. In a cluster, the names of instances end with `suffix`. */
+/**
+ * `newPlace` resolves with a place from `places.ts`. In a cluster, the names of instances end with
+ * `suffix`.
+ */
 export function modelSentenceTests(newPlace, suffix = '') {
   const freeze = calls(['freeze', { targets: ['gateway'], except: [`gateway.2${suffix}`] }]);
 
@@ -60,12 +74,17 @@ export function modelSentenceTests(newPlace, suffix = '') {
   });
 
   it("charges the fleet's budget, and makes no call once it is exhausted", async () => {
-    const { app, model, say } = await meshWithModel(await newPlace(), [FREEZE], { budget: { usd: 3 } });
+    const { app, model, say } = await meshWithModel(await newPlace(), [FREEZE], {
+      budget: { usd: 3 },
+    });
 
     await say(SENTENCE);
     expect((await app.status()).budget.used).toMatchObject({ usd: 2, tokens: 1100 });
     await say(SENTENCE);
-    expect(await say(SENTENCE)).toMatchObject({ code: 3, what: expect.stringContaining('is exhausted') });
+    expect(await say(SENTENCE)).toMatchObject({
+      code: 3,
+      what: expect.stringContaining('is exhausted'),
+    });
     expect(model.sent).toHaveLength(2);
   });
 
@@ -76,7 +95,10 @@ export function modelSentenceTests(newPlace, suffix = '') {
 
     await skein(['halt', 'fleet/edge']);
     expect(await saying).toMatchObject({ code: 3, what: expect.stringContaining('is HALTED') });
-    expect(await say(SENTENCE)).toMatchObject({ code: 3, what: expect.stringContaining('is HALTED') });
+    expect(await say(SENTENCE)).toMatchObject({
+      code: 3,
+      what: expect.stringContaining('is HALTED'),
+    });
     expect(model.sent).toHaveLength(1);
     expect(await skein(['mesh', 'who is slow?'])).toMatchObject({ code: 0 });
   });

@@ -1,11 +1,23 @@
 // A fleet with people, and the means to answer for them over the HTTP API.
 import { expect } from 'vitest';
-import { agent, Ask, defineContract, Delegate, fleet, person, Type } from '../../../../src/entry/index.ts';
+import {
+  agent,
+  Ask,
+  defineContract,
+  Delegate,
+  fleet,
+  person,
+  Type,
+} from '../../../../src/entry/index.ts';
 
-export const Vote = defineContract('vote', Type.Object({ who: Type.String(), note: Type.String() }, { title: 'Refund it?' }), {
-  result: Type.Boolean(),
-  user: 'who',
-});
+export const Vote = defineContract(
+  'vote',
+  Type.Object({ who: Type.String(), note: Type.String() }, { title: 'Refund it?' }),
+  {
+    result: Type.Boolean(),
+    user: 'who',
+  },
+);
 export const Price = defineContract('price', Type.Object({ item: Type.String() }), {
   result: Type.Object({
     cents: Type.Integer({ minimum: 1 }),
@@ -13,7 +25,10 @@ export const Price = defineContract('price', Type.Object({ item: Type.String() }
     note: Type.Optional(Type.String()),
   }),
 });
-export const Decide = defineContract('decide', Vote.schema, { result: Type.Unknown(), user: 'who' });
+export const Decide = defineContract('decide', Vote.schema, {
+  result: Type.Unknown(),
+  user: 'who',
+});
 export const Quote = defineContract('quote', Price.schema, { result: Type.Unknown() });
 
 export const office = (options = {}) =>
@@ -42,5 +57,9 @@ export async function questions(api, count = 1) {
 }
 
 export function reply(api, { fleet: name, member, id, role }, body, as = role) {
-  return api.post(`/fleets/${name}/questions/${member}/${id}/${role === 'approver' ? 'decide' : 'answer'}`, body, { as });
+  return api.post(
+    `/fleets/${name}/questions/${member}/${id}/${role === 'approver' ? 'decide' : 'answer'}`,
+    body,
+    { as },
+  );
 }

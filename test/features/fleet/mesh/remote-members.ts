@@ -1,4 +1,5 @@
-// Remote members, a client of the WebSocket protocol, and a network link that can be slowed, silenced and cut.
+// Remote members, a client of the WebSocket protocol, and a network link that can be slowed,
+// silenced and cut.
 import { on, once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
@@ -12,7 +13,11 @@ export const LONG_LEASE = { leaseMs: 60_000 };
 export async function remote(options) {
   const errors: string[] = [];
   const key = options.actions === undefined ? undefined : join(newHome(), 'member.key');
-  const joined = await connectMember({ key, onError: (error) => errors.push(error.code), ...options });
+  const joined = await connectMember({
+    key,
+    onError: (error) => errors.push(error.code),
+    ...options,
+  });
   onTestFinished(() => joined.leave());
   return { joined, errors };
 }
@@ -32,7 +37,9 @@ export async function rawClient(origin: string) {
     closed,
     send: (line) => socket.send(typeof line === 'string' ? line : JSON.stringify(line)),
     async next(type: string) {
-      if (lines.length === 0) lines.push(...(await messages.next()).value[0].data.trim().split('\n'));
+      if (lines.length === 0) {
+        lines.push(...(await messages.next()).value[0].data.trim().split('\n'));
+      }
       const line = JSON.parse(lines.shift());
       expect(line).toMatchObject({ type });
       return line;
@@ -56,7 +63,11 @@ export async function startLink(origin: string, delayMs = 0) {
   const pairs = new Set();
   const server = createServer((client) => {
     if (link.isDown) return void client.destroy();
-    const pair = { client, node: connect(Number(new URL(origin).port), '127.0.0.1'), isSilent: false };
+    const pair = {
+      client,
+      node: connect(Number(new URL(origin).port), '127.0.0.1'),
+      isSilent: false,
+    };
     pairs.add(pair);
     for (const [from, to] of [
       [client, pair.node],

@@ -19,7 +19,17 @@ import { hasOpenssl, issue } from '../../../cluster/security/certificates.ts';
 import { eventually } from '../../../support/poll.ts';
 import { startApi } from '../../../surfaces/http/fixture.ts';
 import { newHome } from '../running-fleets.ts';
-import { command, idle, outcomes, PATIENT, recorder, SAFE, Switch, terminalCommand, Vote } from './meshes.ts';
+import {
+  command,
+  idle,
+  outcomes,
+  PATIENT,
+  recorder,
+  SAFE,
+  Switch,
+  terminalCommand,
+  Vote,
+} from './meshes.ts';
 import { LONG_LEASE, rawClient, remote, startLink } from './remote-members.ts';
 
 const ENTRY = join(import.meta.dirname, '../../../../src/entry/member.ts');
@@ -30,8 +40,10 @@ async function start({ definition = edge(), ...options } = {}) {
   const api = await startApi({ fleets: [definition], ...options });
   onTestFinished(() => api.close());
   const [app] = api.fleets;
-  const tokenFor = async (scope = {}) => (await app.createMemberToken({ members: ['*'], ...LONG_LEASE, ...scope })).token;
-  const joinedMembers = async () => (await app.mesh.members()).filter(({ kind }) => kind === 'joined');
+  const tokenFor = async (scope = {}) =>
+    (await app.createMemberToken({ members: ['*'], ...LONG_LEASE, ...scope })).token;
+  const joinedMembers = async () =>
+    (await app.mesh.members()).filter(({ kind }) => kind === 'joined');
   return { api, app, url: api.origin, token: await tokenFor(), tokenFor, joinedMembers };
 }
 
@@ -48,7 +60,9 @@ async function accessWith(options, yaml = '') {
 }
 
 test('remote members can act, answer and report spending, given contracts or type names', async () => {
-  const { app, url, token, joinedMembers } = await start({ definition: edge({ budget: { usd: 1 } }) });
+  const { app, url, token, joinedMembers } = await start({
+    definition: edge({ budget: { usd: 1 } }),
+  });
   const { calls, handlers } = recorder((_payload, { spend }) => (spend({ usd: 0.25 }), 'ready'));
   const answer = (_payload, { member, spend }) => (spend({ tokens: 3 }), member);
   await remote({
@@ -70,17 +84,32 @@ test('remote members can act, answer and report spending, given contracts or typ
     answer,
     ...handlers,
   });
-  expect(await joinedMembers()).toMatchObject([{ labels: { zone: 'eu' } }, {}, { name: 'c', roundTripMs: expect.any(Number) }]);
+  expect(await joinedMembers()).toMatchObject([
+    { labels: { zone: 'eu' } },
+    {},
+    { name: 'c', roundTripMs: expect.any(Number) },
+  ]);
 
-  expect(outcomes(await app.mesh.act(Switch, { version: 1 }, SAFE))).toEqual({ a: 'committed', b: 'committed', c: 'committed' });
-  expect((await app.mesh.gather(Vote, {})).answers.map(({ value }) => value).toSorted()).toEqual(['a', 'b', 'c']);
+  expect(outcomes(await app.mesh.act(Switch, { version: 1 }, SAFE))).toEqual({
+    a: 'committed',
+    b: 'committed',
+    c: 'committed',
+  });
+  expect((await app.mesh.gather(Vote, {})).answers.map(({ value }) => value).toSorted()).toEqual([
+    'a',
+    'b',
+    'c',
+  ]);
   expect((await app.status()).budget.total).toEqual({ usd: 0.75, tokens: 9 });
   calls.length = 0;
   expect(await app.mesh.act(Switch, { version: 2 }, SAFE)).toMatchObject({
     decision: 'abort',
     reason: expect.stringContaining('budget'),
   });
-  await eventually(() => expect(calls.toSorted()).toEqual(['abort a ready', 'abort b ready', 'abort c ready']), PATIENT);
+  await eventually(
+    () => expect(calls.toSorted()).toEqual(['abort a ready', 'abort b ready', 'abort c ready']),
+    PATIENT,
+  );
 
   await joined.leave();
   await eventually(async () => expect(await joinedMembers()).toHaveLength(2), PATIENT);
@@ -95,7 +124,9 @@ test('among many members on one connection, those whose commit throws or rejects
   await remote({ url, token, members, actions: [Switch], commit });
   const result = await app.mesh.act(Switch, { version: 1 }, SAFE);
   expect(result.counts).toMatchObject({ committed: 298, failed: 2 });
-  expect(result.members.filter(({ outcome }) => outcome === 'failed').map(({ reason }) => reason)).toEqual(['stale', 'late']);
+  expect(
+    result.members.filter(({ outcome }) => outcome === 'failed').map(({ reason }) => reason),
+  ).toEqual(['stale', 'late']);
   expect((await app.mesh.status()).conflicts).toMatchObject([{ member: 'm1' }]);
 });
 
@@ -126,7 +157,9 @@ test('a bundle for browsers needs only the APIs of the web', async () => {
     url,
     token,
   });
-  expect((await app.mesh.gather(Vote, {})).answers).toMatchObject([{ member: 'page', value: 'yes' }]);
+  expect((await app.mesh.gather(Vote, {})).answers).toMatchObject([
+    { member: 'page', value: 'yes' },
+  ]);
   await joined.leave();
 });
 
@@ -134,10 +167,22 @@ test.skipIf(!hasOpenssl)(
   'with openssl, a member whose clock is hours off and jumps commits at the target time over TLS',
   async () => {
     const { tlsCa, tlsCert, tlsKey } = issue(newHome(), ['server']);
-    const access = await accessWith({ publicUrl: 'https://localhost', httpsCert: tlsCert, httpsKey: tlsKey });
+    const access = await accessWith({
+      publicUrl: 'https://localhost',
+      httpsCert: tlsCert,
+      httpsKey: tlsKey,
+    });
     const { app, url, token, joinedMembers } = await start({ access });
-    const options = { url, token, members: ['device'], key: join(newHome(), 'device.key'), actions: [Switch.type] };
-    await expect(connectMember({ ...options, commit() {}, timeoutMs: 500 })).rejects.toMatchObject({ code: 'not-running' });
+    const options = {
+      url,
+      token,
+      members: ['device'],
+      key: join(newHome(), 'device.key'),
+      actions: [Switch.type],
+    };
+    await expect(connectMember({ ...options, commit() {}, timeoutMs: 500 })).rejects.toMatchObject({
+      code: 'not-running',
+    });
 
     const program = `const now = Date.now;
 let errorMs = -5 * 3_600_000;
@@ -146,7 +191,10 @@ const { connectMember } = await import(${JSON.stringify(ENTRY)});
 await connectMember({ ...${JSON.stringify(options)}, prepare: () => void (errorMs += 9 * 3_600_000), commit: () => console.log(now()) });
 console.log('joined');`;
     const env = { NODE_EXTRA_CA_CERTS: tlsCa };
-    const child = spawn(process.execPath, ['--input-type=module', '-e', program], { env, stdio: ['ignore', 'pipe', 'inherit'] });
+    const child = spawn(process.execPath, ['--input-type=module', '-e', program], {
+      env,
+      stdio: ['ignore', 'pipe', 'inherit'],
+    });
     onTestFinished(() => void child.kill());
     const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
     expect((await lines.next()).value).toBe('joined');
@@ -155,8 +203,11 @@ console.log('joined');`;
 
     const { at, members } = await app.mesh.act(Switch, { version: 1 }, SAFE);
     expect(members).toMatchObject([{ outcome: 'committed' }]);
-    // Both readings of the wall clock are rounded to a millisecond, and the mesh's clock may differ from it by two.
-    expect(Number((await lines.next()).value)).toBeGreaterThanOrEqual(at - members[0].clockBoundMs - 4);
+    // Both readings of the wall clock are rounded to a millisecond, and the mesh's clock may differ
+    // from it by two.
+    expect(Number((await lines.next()).value)).toBeGreaterThanOrEqual(
+      at - members[0].clockBoundMs - 4,
+    );
   },
 );
 
@@ -173,7 +224,8 @@ test("the first action's target time already allows for a high-latency member, b
     ...handlers,
   });
   expect((await joinedMembers())[0].roundTripMs).toBeGreaterThan(2_300);
-  const act = async (quorum) => outcomes(await app.mesh.act(Switch, { version: 1 }, { quorum, marginMs: 800 }));
+  const act = async (quorum) =>
+    outcomes(await app.mesh.act(Switch, { version: 1 }, { quorum, marginMs: 800 }));
   expect(await act(1)).toEqual({ far: 'committed', near: 'committed' });
   expect(await act(0.5)).toEqual({ far: 'missed', near: 'committed' });
   await eventually(() => expect(calls).toContain('abort far routes-1'), PATIENT);
@@ -181,14 +233,23 @@ test("the first action's target time already allows for a high-latency member, b
 
 test('a result does not wait for members that fall silent before or after their vote', async () => {
   const { app, url, token } = await start();
-  const commit = (_payload, _prepared, { member, signal }) => member === 'stuck' && untilAborted(signal);
+  const commit = (_payload, _prepared, { member, signal }) =>
+    member === 'stuck' && untilAborted(signal);
   await remote({ url, token, members: ['good', 'stuck'], actions: [Switch], commit });
   await (await rawClient(url)).join(token, { members: ['mute'], actions: [Switch.type] });
-  const { members } = await app.mesh.act(Switch, { version: 1 }, { quorum: 0.3, marginMs: 1000, timeoutMs: 600_000 });
+  const { members } = await app.mesh.act(
+    Switch,
+    { version: 1 },
+    { quorum: 0.3, marginMs: 1000, timeoutMs: 600_000 },
+  );
   expect(members).toMatchObject([
     { name: 'good', outcome: 'committed' },
     { name: 'mute', outcome: 'missed' },
-    { name: 'stuck', outcome: 'unknown', reason: 'it had not reported when the quorum had committed' },
+    {
+      name: 'stuck',
+      outcome: 'unknown',
+      reason: 'it had not reported when the quorum had committed',
+    },
   ]);
 });
 
@@ -197,17 +258,35 @@ test("a halt stops a member's pending commit and its running answer", async () =
   const { calls, handlers } = recorder((_payload, ctx) => void contexts.push(ctx));
   const contexts = [];
   const answer = (_payload, ctx) => (contexts.push(ctx), untilAborted(ctx.signal));
-  await remote({ url, token, members: ['a'], actions: [Switch], offers: [Vote], answer, ...handlers });
+  await remote({
+    url,
+    token,
+    members: ['a'],
+    actions: [Switch],
+    offers: [Vote],
+    answer,
+    ...handlers,
+  });
   const acting = app.mesh.act(Switch, { version: 1 }, { marginMs: 30_000 });
   const gathering = app.mesh.gather(Vote, {}).then((result) => result);
   await eventually(() => expect(contexts.filter(({ at }) => at !== null)).toHaveLength(2), PATIENT);
-  const uncertain = { code: 0, out: expect.stringContaining('a remote member that is cut off may work for another 1') };
+  const uncertain = {
+    code: 0,
+    out: expect.stringContaining('a remote member that is cut off may work for another 1'),
+  };
   expect(await command(app.home, 'halt', 'agent:edge/a')).toMatchObject(uncertain);
   expect(outcomes(await acting)).toEqual({ a: 'aborted' });
-  expect((await gathering).failures).toMatchObject([{ member: 'a', error: expect.stringContaining('HALTED') }]);
-  await eventually(() => expect(contexts.map(({ signal }) => signal.aborted)).toEqual([true, true]), PATIENT);
+  expect((await gathering).failures).toMatchObject([
+    { member: 'a', error: expect.stringContaining('HALTED') },
+  ]);
+  await eventually(
+    () => expect(contexts.map(({ signal }) => signal.aborted)).toEqual([true, true]),
+    PATIENT,
+  );
   expect(calls).toEqual(['abort a undefined']);
-  for (const target of ['fleet/edge', 'all']) expect(await command(app.home, 'halt', target)).toMatchObject(uncertain);
+  for (const target of ['fleet/edge', 'all']) {
+    expect(await command(app.home, 'halt', target)).toMatchObject(uncertain);
+  }
   expect((await command(app.home, 'halt', 'agent:edge/idle')).out).not.toContain('cut off');
 });
 
@@ -225,7 +304,9 @@ test('skein halt warns that disconnected remote members of a machine that follow
   });
   onTestFinished(() => (stop.abort(), following));
   await leased.promise;
-  expect((await command(served, 'halt', 'all')).out).toContain('a remote member that is cut off may work');
+  expect((await command(served, 'halt', 'all')).out).toContain(
+    'a remote member that is cut off may work',
+  );
 });
 
 test('a disconnected member aborts its work when its lease expires, then rejoins', async () => {
@@ -260,12 +341,15 @@ test('a disconnected member aborts its work when its lease expires, then rejoins
 }, 60_000);
 
 test('a member that reconnects commits a decided action once and resends its spending', async () => {
-  const { app, url, token, joinedMembers } = await start({ definition: edge({ budget: { usd: 1 } }) });
+  const { app, url, token, joinedMembers } = await start({
+    definition: edge({ budget: { usd: 1 } }),
+  });
   const link = await startLink(url);
   let context;
   const { calls, handlers } = recorder((_payload, ctx) => void (context = ctx));
   await remote({ url: [link.url, url], token, members: ['a'], actions: [Switch], ...handlers });
-  const act = () => app.mesh.act(Switch, { version: 1 }, { marginMs: 3_000, idempotencyKey: 'once' });
+  const act = () =>
+    app.mesh.act(Switch, { version: 1 }, { marginMs: 3_000, idempotencyKey: 'once' });
   const acting = act();
   await eventually(() => expect(context.at).not.toBeNull(), PATIENT);
   link.silence();
@@ -287,38 +371,65 @@ test('a member does not repeat an action for a fleet that has forgotten it', asy
   const link = await startLink(first.url);
   const { calls, handlers } = recorder();
   const tokens = [first.token, second.token];
-  await remote({ url: [link.url, second.url], token: () => tokens.shift(), members: ['a'], actions: [Switch], ...handlers });
-  const act = ({ app }) => app.mesh.act(Switch, { version: 1 }, { ...SAFE, idempotencyKey: 'once' });
+  await remote({
+    url: [link.url, second.url],
+    token: () => tokens.shift(),
+    members: ['a'],
+    actions: [Switch],
+    ...handlers,
+  });
+  const act = ({ app }) =>
+    app.mesh.act(Switch, { version: 1 }, { ...SAFE, idempotencyKey: 'once' });
   await act(first);
   link.cutClients();
   await eventually(async () => expect(await second.joinedMembers()).toHaveLength(1), PATIENT);
-  expect((await act(second)).members).toMatchObject([{ outcome: 'failed', reason: 'it may have already committed once' }]);
+  expect((await act(second)).members).toMatchObject([
+    { outcome: 'failed', reason: 'it may have already committed once' },
+  ]);
   expect(calls).toHaveLength(1);
 });
 
-test.each(['a file', 'an object'])('a restarted member whose key is in %s does not repeat an action', async (kind) => {
-  const [items, file] = [new Map(), join(newHome(), 'a.key')];
-  const key = kind === 'a file' ? file : { getItem: (name) => items.get(name), setItem: (name, value) => items.set(name, value) };
-  const log = () => (key === file ? readFileSync(`${file}.commits`, 'utf8') : items.get('skein-member-commits'));
-  // The log is one entry short of its limit, and ends with a torn write.
-  const earlier = `${Array.from({ length: 9_999 }, (_, i) => `${String(i).padStart(16, '0')} ${'0'.repeat(16)}\n`).join('')}abc`;
-  if (key === file) writeFileSync(`${file}.commits`, earlier);
-  else items.set('skein-member-commits', earlier);
-  const seen = [];
-  const actInNewFleet = async (...ids) => {
-    const { app, url, token } = await start();
-    const { joined } = await remote({ url, token, key, members: ['a'], actions: [Switch], commit: () => seen.push(log()) });
-    const results = [];
-    for (const idempotencyKey of ids) results.push(await app.mesh.act(Switch, { version: 1 }, { ...SAFE, idempotencyKey }));
-    await joined.leave();
-    return results.map(({ members: [{ outcome }] }) => outcome);
-  };
-  expect(await actInNewFleet('one', 'two')).toEqual(['committed', 'committed']);
-  // Each entry was stored before its commit began, and the log is bounded.
-  expect(seen.map(({ length }) => length)).toEqual(key === file ? [340_003, 34] : [340_000, 340_000]);
-  expect(await actInNewFleet('one', 'two', 'three')).toEqual(['failed', 'failed', 'committed']);
-  expect(seen).toHaveLength(3);
-});
+test.each(['a file', 'an object'])(
+  'a restarted member whose key is in %s does not repeat an action',
+  async (kind) => {
+    const [items, file] = [new Map(), join(newHome(), 'a.key')];
+    const key =
+      kind === 'a file'
+        ? file
+        : { getItem: (name) => items.get(name), setItem: (name, value) => items.set(name, value) };
+    const log = () =>
+      key === file ? readFileSync(`${file}.commits`, 'utf8') : items.get('skein-member-commits');
+    // The log is one entry short of its limit, and ends with a torn write.
+    const earlier = `${Array.from({ length: 9_999 }, (_, i) => `${String(i).padStart(16, '0')} ${'0'.repeat(16)}\n`).join('')}abc`;
+    if (key === file) writeFileSync(`${file}.commits`, earlier);
+    else items.set('skein-member-commits', earlier);
+    const seen = [];
+    const actInNewFleet = async (...ids) => {
+      const { app, url, token } = await start();
+      const { joined } = await remote({
+        url,
+        token,
+        key,
+        members: ['a'],
+        actions: [Switch],
+        commit: () => seen.push(log()),
+      });
+      const results = [];
+      for (const idempotencyKey of ids) {
+        results.push(await app.mesh.act(Switch, { version: 1 }, { ...SAFE, idempotencyKey }));
+      }
+      await joined.leave();
+      return results.map(({ members: [{ outcome }] }) => outcome);
+    };
+    expect(await actInNewFleet('one', 'two')).toEqual(['committed', 'committed']);
+    // Each entry was stored before its commit began, and the log is bounded.
+    expect(seen.map(({ length }) => length)).toEqual(
+      key === file ? [340_003, 34] : [340_000, 340_000],
+    );
+    expect(await actInNewFleet('one', 'two', 'three')).toEqual(['failed', 'failed', 'committed']);
+    expect(seen).toHaveLength(3);
+  },
+);
 
 test('a member that cannot store the id of an action does not commit it', async () => {
   const { app, url, token } = await start();
@@ -326,7 +437,9 @@ test('a member that cannot store the id of an action does not commit it', async 
   await remote({ url, token, key, members: ['a'], actions: [Switch], ...handlers });
   mkdirSync(`${key}.commits`);
   const { members } = await app.mesh.act(Switch, { version: 1 }, SAFE);
-  expect(members).toMatchObject([{ outcome: 'failed', reason: expect.stringContaining("cannot store the action's id") }]);
+  expect(members).toMatchObject([
+    { outcome: 'failed', reason: expect.stringContaining("cannot store the action's id") },
+  ]);
   expect(calls).toEqual(['abort a routes-1']);
 });
 
@@ -336,14 +449,24 @@ test('a member commits once if a fleet that lost its state resends a pending act
   const contexts = [];
   const { calls, handlers } = recorder((_payload, ctx) => void contexts.push(ctx));
   const tokens = [first.token, second.token];
-  await remote({ url: [link.url, second.url], token: () => tokens.shift(), members: ['a'], actions: [Switch], ...handlers });
-  const act = ({ app }) => app.mesh.act(Switch, { version: 1 }, { marginMs: 3_000, idempotencyKey: 'once' });
+  await remote({
+    url: [link.url, second.url],
+    token: () => tokens.shift(),
+    members: ['a'],
+    actions: [Switch],
+    ...handlers,
+  });
+  const act = ({ app }) =>
+    app.mesh.act(Switch, { version: 1 }, { marginMs: 3_000, idempotencyKey: 'once' });
   void act(first).catch(() => {});
   await eventually(() => expect(contexts[0].at).not.toBeNull(), PATIENT);
   link.cutClients();
   await eventually(async () => expect(await second.joinedMembers()).toHaveLength(1), PATIENT);
   expect((await act(second)).counts.committed).toBe(0);
-  await eventually(() => expect(calls.filter((call) => call.startsWith('commit'))).toHaveLength(1), PATIENT);
+  await eventually(
+    () => expect(calls.filter((call) => call.startsWith('commit'))).toHaveLength(1),
+    PATIENT,
+  );
 });
 
 test('revoking a token, or its id, ends its connections and no others', async () => {
@@ -363,16 +486,38 @@ test('revoking a token, or its id, ends its connections and no others', async ()
   expect((await command(app.home, 'mesh', 'revoke', byId.id)).code).toBe(0);
   expect(await app.mesh.revoke([byToken.token])).toMatchObject([{ key: byToken.id }]);
   expect(await joinedMembers()).toMatchObject([{ name: 'c' }]);
-  await eventually(() => expect(revoked.map(({ errors }) => errors[0])).toEqual(['unauthenticated', 'unauthenticated']), PATIENT);
-  await expect(connectMember({ url, token: byId.token, members: ['d'] })).rejects.toThrow('the token is revoked');
+  await eventually(
+    () =>
+      expect(revoked.map(({ errors }) => errors[0])).toEqual([
+        'unauthenticated',
+        'unauthenticated',
+      ]),
+    PATIENT,
+  );
+  await expect(connectMember({ url, token: byId.token, members: ['d'] })).rejects.toThrow(
+    'the token is revoked',
+  );
   await remote({ url, token, key, members: ['a'] });
 });
 
 test('member tokens can be created by the library, the API and the CLI, and permit only what they list', async () => {
   const { api, app, url, tokenFor, joinedMembers } = await start();
   const scope = { members: ['door', 'sensor-*'], contracts: ['vote'], labels: { site: 'a' } };
-  const makers = [await connectFleet({ home: api.home }), createClient({ url, fleet: 'edge', token: api.token })];
-  const flags = ['--contract', 'vote', '--label', 'site=a', '--ttl', '30d', '--lease', '1m', '--json'];
+  const makers = [
+    await connectFleet({ home: api.home }),
+    createClient({ url, fleet: 'edge', token: api.token }),
+  ];
+  const flags = [
+    '--contract',
+    'vote',
+    '--label',
+    'site=a',
+    '--ttl',
+    '30d',
+    '--lease',
+    '1m',
+    '--json',
+  ];
   const created = [
     ...(await Promise.all(makers.map((maker) => maker.createMemberToken(scope)))),
     JSON.parse((await command(app.home, 'mesh', 'token', 'door', 'sensor-*', ...flags)).out),
@@ -386,7 +531,9 @@ test('member tokens can be created by the library, the API and the CLI, and perm
       { labels: { x: 'y' } },
       { actions: [Switch], commit() {}, key: join(newHome(), 'door.key') },
     ]) {
-      await expect(connectMember({ ...offer, token, members: ['door'], ...more })).rejects.toMatchObject({ code: 'forbidden' });
+      await expect(
+        connectMember({ ...offer, token, members: ['door'], ...more }),
+      ).rejects.toMatchObject({ code: 'forbidden' });
     }
   }
   expect((await joinedMembers()).map(({ labels }) => labels.site)).toEqual(['a', 'a', 'a']);
@@ -399,23 +546,34 @@ test('member tokens can be created by the library, the API and the CLI, and perm
     [{ members: ['idle'] }, 'name-taken'],
     [{ labels: { $agent: 'idle' } }, 'invalid-line'],
   ]) {
-    await expect(connectMember({ ...offer, token, members: ['x'], ...wrong })).rejects.toMatchObject({ code });
+    await expect(
+      connectMember({ ...offer, token, members: ['x'], ...wrong }),
+    ).rejects.toMatchObject({ code });
   }
   for (const bearer of [token, token.replace('skein_member', 'skein_user')]) {
     const how = { headers: { authorization: `Bearer ${bearer}` } };
-    expect((await api.post('/fleets/edge/messages', { contract: 'tick', data: {} }, how)).status).toBe(401);
+    expect(
+      (await api.post('/fleets/edge/messages', { contract: 'tick', data: {} }, how)).status,
+    ).toBe(401);
   }
-  expect((await api.post('/fleets/edge/members/tokens', { members: ['*'] }, { as: 'viewer' })).status).toBe(403);
+  expect(
+    (await api.post('/fleets/edge/members/tokens', { members: ['*'] }, { as: 'viewer' })).status,
+  ).toBe(403);
   await expect(app.createMemberToken({ members: ['a*b'] })).rejects.toThrow('a prefix such as');
 
   rmSync(join(partitionDirectory(api.home, 'edge', 0), 'user-tokens.key'));
-  await expect(connectMember({ ...offer, token, members: ['x'] })).rejects.toMatchObject({ code: 'unauthenticated' });
+  await expect(connectMember({ ...offer, token, members: ['x'] })).rejects.toMatchObject({
+    code: 'unauthenticated',
+  });
 });
 
 test('a member is disconnected when its token expires, and rejoins with a new token', async () => {
   const { url, tokenFor } = await start();
   const issued = [];
-  const token = async () => (issued.push(await tokenFor(issued.length === 0 ? { ttlMs: 3_000 } : {})), issued.at(-1));
+  const token = async () => (
+    issued.push(await tokenFor(issued.length === 0 ? { ttlMs: 3_000 } : {})),
+    issued.at(-1)
+  );
   const member = { url, members: ['a'], offers: [Vote], answer: () => 'yes' };
   const { joined } = await remote({ ...member, token });
   await eventually(() => {
@@ -424,13 +582,17 @@ test('a member is disconnected when its token expires, and rejoins with a new to
   }, PATIENT);
   await eventually(
     () =>
-      expect(connectMember({ ...member, members: ['idle'], token: issued[0] })).rejects.toMatchObject({ code: 'token-expired' }),
+      expect(
+        connectMember({ ...member, members: ['idle'], token: issued[0] }),
+      ).rejects.toMatchObject({ code: 'token-expired' }),
     PATIENT,
   );
 });
 
 test('a remote client cannot send internal messages, report for others or skip admission', async () => {
-  const { app, url, token, joinedMembers } = await start({ definition: edge({ budget: { usd: 1 } }) });
+  const { app, url, token, joinedMembers } = await start({
+    definition: edge({ budget: { usd: 1 } }),
+  });
   const hello = { type: 'hello', version: 1, host: 'x' };
   for (const line of [hello, { type: 'frame', frame: {} }, { type: 'admit', token }, 'not JSON']) {
     const client = await rawClient(url);
@@ -439,7 +601,11 @@ test('a remote client cannot send internal messages, report for others or skip a
     expect((await client.next('error')).code).toBe('invalid-line');
     await client.closed;
   }
-  for (const first of [hello, { type: 'join', members: ['a'] }, `${JSON.stringify({ type: 'admit', token })}\n{}`]) {
+  for (const first of [
+    hello,
+    { type: 'join', members: ['a'] },
+    `${JSON.stringify({ type: 'admit', token })}\n{}`,
+  ]) {
     const client = await rawClient(url);
     client.send(first);
     expect((await client.next('error')).code).toBe('invalid-line');
@@ -476,13 +642,19 @@ test('a client that does not read is disconnected', async () => {
     await once(socket, 'message');
   }
   socket.pause();
-  const { failures } = await app.mesh.gather(Vote, { text: 'x'.repeat(15_000_000) }, { timeoutMs: 50_000 });
+  const { failures } = await app.mesh.gather(
+    Vote,
+    { text: 'x'.repeat(15_000_000) },
+    { timeoutMs: 50_000 },
+  );
   expect(failures).toMatchObject([{ error: 'its process has left the mesh' }]);
   expect(await joinedMembers()).toEqual([]);
 }, 60_000);
 
 test("the server's rules for origins and hosts apply, and other upgrade requests are served as before", async () => {
-  const { url } = await start({ access: await accessWith({}, 'origins: [https://app.example.com]') });
+  const { url } = await start({
+    access: await accessWith({}, 'origins: [https://app.example.com]'),
+  });
   const status = (path, headers) =>
     new Promise((resolve) => {
       const upgrade = {
@@ -491,20 +663,31 @@ test("the server's rules for origins and hosts apply, and other upgrade requests
         'sec-websocket-version': 13,
         'sec-websocket-key': `${'A'.repeat(22)}==`,
       };
-      get(url + path, { headers: { ...upgrade, ...headers } }, (response) => resolve(response.resume().statusCode)).on(
-        'upgrade',
-        (_response, socket) => resolve((socket.destroy(), 101)),
-      );
+      get(url + path, { headers: { ...upgrade, ...headers } }, (response) =>
+        resolve(response.resume().statusCode),
+      ).on('upgrade', (_response, socket) => resolve((socket.destroy(), 101)));
     });
-  const cases = [{ origin: 'https://app.example.com' }, { origin: 'https://other.example.com' }, { host: 'other.example.com' }];
-  expect(await Promise.all(cases.map((headers) => status('/api/v1/members/connect', headers)))).toEqual([101, 403, 421]);
+  const cases = [
+    { origin: 'https://app.example.com' },
+    { origin: 'https://other.example.com' },
+    { host: 'other.example.com' },
+  ];
+  expect(
+    await Promise.all(cases.map((headers) => status('/api/v1/members/connect', headers))),
+  ).toEqual([101, 403, 421]);
   expect(await status('/auth/methods', { upgrade: 'h2c' })).toBe(200);
 });
 
 test('a server with connected members closes, and they join again after a restart', async () => {
   const first = await startApi({ fleets: [edge()] });
   const { token } = await first.fleets[0].createMemberToken({ members: ['a'], ...LONG_LEASE });
-  const { joined } = await remote({ url: first.origin, token, members: ['a'], offers: [Vote], answer: () => 'yes' });
+  const { joined } = await remote({
+    url: first.origin,
+    token,
+    members: ['a'],
+    offers: [Vote],
+    answer: () => 'yes',
+  });
   await first.close();
   await eventually(() => expect(joined.isConnected).toBe(false), PATIENT);
   const { app } = await start({ cwd: first.cwd, port: Number(new URL(first.origin).port) });
@@ -538,7 +721,9 @@ test("with 1,024 unauthenticated connections open, a new one closes the oldest o
   vi.useFakeTimers({ toFake: ['setTimeout'] });
   onTestFinished(() => void vi.useRealTimers());
   const [oldest, second] = [await rawClient(url), await rawClient(url)];
-  for (let open = 2; open < 1024; open += 73) await Promise.all(Array.from({ length: 73 }, () => rawClient(url)));
+  for (let open = 2; open < 1024; open += 73) {
+    await Promise.all(Array.from({ length: 73 }, () => rawClient(url)));
+  }
   const newest = await rawClient(url);
   await oldest.closed;
   vi.useRealTimers();
@@ -549,20 +734,33 @@ test("with 1,024 unauthenticated connections open, a new one closes the oldest o
 
 test('separately connected members share a cluster, whose lead is replaced when it leaves or is quarantined', async () => {
   const { api, app, url, token } = await start();
-  const connect = (members, action = Switch.type) => remote({ url, token, members, actions: [action], commit() {} });
+  const connect = (members, action = Switch.type) =>
+    remote({ url, token, members, actions: [action], commit() {} });
   const first = await connect(['a']);
   await connect(['b']);
   await connect(['c', 'd']);
   await connect(['other'], 'edge.intent.reboot.v1');
   await connect(Array.from({ length: 6 }, (_, i) => `gateway-${i}`));
-  const summaries = async () => (await api.request('GET', '/fleets/edge/mesh')).body.sectors[0].clusterSummaries;
-  expect(await summaries()).toMatchObject([{ members: 4, lead: 'a' }, { members: 1 }, { members: 6 }]);
+  const summaries = async () =>
+    (await api.request('GET', '/fleets/edge/mesh')).body.sectors[0].clusterSummaries;
+  expect(await summaries()).toMatchObject([
+    { members: 4, lead: 'a' },
+    { members: 1 },
+    { members: 6 },
+  ]);
   await first.joined.leave();
   await eventually(
-    async () => expect((await summaries())[0]).toMatchObject({ name: 'cluster/local/1', members: 3, lead: 'b' }),
+    async () =>
+      expect((await summaries())[0]).toMatchObject({
+        name: 'cluster/local/1',
+        members: 3,
+        lead: 'b',
+      }),
     PATIENT,
   );
   await app.mesh.quarantine(['b']);
   expect((await summaries())[0]).toMatchObject({ members: 3, active: 2, lead: 'c' });
-  expect((await terminalCommand(app.home, 'mesh', 'status')).out).toMatch(/cluster\/local\/1 +2 of 3 .* c +closed/);
+  expect((await terminalCommand(app.home, 'mesh', 'status')).out).toMatch(
+    /cluster\/local\/1 +2 of 3 .* c +closed/,
+  );
 });

@@ -5,7 +5,9 @@ import { agent, fleet, joinMesh } from '../../../../src/entry/index.ts';
 import { newHome } from '../running-fleets.ts';
 import { command, recorder, Switch, terminalCommand, Vote } from './meshes.ts';
 
-test('KPIs count each operation once across a restart, and never pass without a measurement', async ({ annotate }) => {
+test('KPIs count each operation once across a restart, and never pass without a measurement', async ({
+  annotate,
+}) => {
   await annotate('opens a fleet twice, and waits for a target time');
   const home = newHome();
   const { handlers } = recorder((_, ctx) => ctx.member === 'gateway.4' && ctx.conflict('too new'));
@@ -20,7 +22,11 @@ test('KPIs count each operation once across a restart, and never pass without a 
   expect((await report('kpis')).rows.map(({ met }) => met)).toEqual(Array(8).fill(null));
 
   const act = () =>
-    app.mesh.act(Switch, { version: 1 }, { quorum: 0.75, marginMs: 1_100, windowMs: 60_000, idempotencyKey: 'k' });
+    app.mesh.act(
+      Switch,
+      { version: 1 },
+      { quorum: 0.75, marginMs: 1_100, windowMs: 60_000, idempotencyKey: 'k' },
+    );
   await Promise.all([act(), act()]);
   await app.mesh.gather(Vote, {});
   await command(home, 'mesh', 'gather', 'vote', '{}', '--quorum', '2', '--agree-on', '.');
@@ -61,12 +67,18 @@ test('conflicts, incidents and the report describe a fleet, also after a conflic
   const report = async (...words) => JSON.parse((await command(home, 'mesh', ...words)).out).data;
   await app.mesh.act(Switch, { version: 1 }, { quorum: 0.5, marginMs: 1_100, windowMs: 60_000 });
 
-  expect((await report('conflicts')).open).toMatchObject([{ member: 'gateway.2', detail: '<b>too new</b>' }]);
+  expect((await report('conflicts')).open).toMatchObject([
+    { member: 'gateway.2', detail: '<b>too new</b>' },
+  ]);
   expect((await report('conflicts', 'gateway.1')).log).toEqual([]);
-  expect((await command(home, 'mesh', 'conflicts', 'gateway.9')).out).toContain('has no member or sector');
+  expect((await command(home, 'mesh', 'conflicts', 'gateway.9')).out).toContain(
+    'has no member or sector',
+  );
   expect((await command(home, 'mesh', 'conflicts', '--hours', '72')).out).toContain('for 24 hours');
   expect((await report('conflicts', '--type', 'hash-mismatch')).open).toEqual([]);
-  expect((await terminalCommand(home, 'mesh', 'incidents')).out).toContain('gateway.3 failed in an action');
+  expect((await terminalCommand(home, 'mesh', 'incidents')).out).toContain(
+    'gateway.3 failed in an action',
+  );
 
   await command(home, 'mesh', 'report', join(home, 'mesh.html'));
   const page = readFileSync(join(home, 'mesh.html'), 'utf8');
@@ -81,8 +93,16 @@ test('conflicts, incidents and the report describe a fleet, also after a conflic
 test('a fleet without agents acts through the members that join it', async () => {
   const app = await fleet({ name: 'edge', agents: [] }).open({ home: newHome() });
   onTestFinished(() => app.close());
-  const member = await joinMesh({ home: app.home, members: ['gateway'], actions: [Switch], prepare() {}, commit() {} });
+  const member = await joinMesh({
+    home: app.home,
+    members: ['gateway'],
+    actions: [Switch],
+    prepare() {},
+    commit() {},
+  });
   onTestFinished(() => member.leave());
 
-  expect((await app.mesh.act(Switch, { version: 1 }, { windowMs: 60_000 })).counts.committed).toBe(1);
+  expect((await app.mesh.act(Switch, { version: 1 }, { windowMs: 60_000 })).counts.committed).toBe(
+    1,
+  );
 });

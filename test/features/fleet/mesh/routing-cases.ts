@@ -2,7 +2,16 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { agent, Ask, Broadcast, defineContract, Delegate, fleet, person, Type } from '../../../../src/entry/index.ts';
+import {
+  agent,
+  Ask,
+  Broadcast,
+  defineContract,
+  Delegate,
+  fleet,
+  person,
+  Type,
+} from '../../../../src/entry/index.ts';
 import { startApi } from '../../../surfaces/http/fixture.ts';
 import { cli } from '../erasure.ts';
 import { idle, joined, SAFE, Switch, Vote } from './meshes.ts';
@@ -10,7 +19,9 @@ import { questions, reply } from './people.ts';
 import { LONG_LEASE, remote } from './remote-members.ts';
 
 const HOUR_MS = 3_600_000;
-const Report = defineContract('report', Type.Object({ race: Type.Optional(Type.Boolean()) }), { result: Type.Unknown() });
+const Report = defineContract('report', Type.Object({ race: Type.Optional(Type.Boolean()) }), {
+  result: Type.Unknown(),
+});
 
 /** Hours that begin in about three hours. */
 function laterShift() {
@@ -29,8 +40,8 @@ function movableClock() {
 }
 
 /**
- * `createSite` resolves with `place`, `api` (the options of `startApi`), `ledger`, and `open`, which starts the fleet. Members join
- * its `far` node, and requests go to its `near` one.
+ * `createSite` resolves with `place`, `api` (the options of `startApi`), `ledger`, and `open`,
+ * which starts the fleet. Members join its `far` node, and requests go to its `near` one.
  */
 export function routingCases(createSite) {
   async function start(agents = [idle]) {
@@ -52,17 +63,29 @@ export function routingCases(createSite) {
   it('passes a task through its stages, and repeats none after a halt or a restart', async () => {
     const calls = [];
     const stage = (name) => (task) => (calls.push(name), { [name]: task.before ?? task.text });
-    const { place, near, far, restart } = await start([agent('writer', { offers: [Delegate] }, stage('writer'))]);
-    await joined(far, { members: ['db'], labels: { capability: 'database' }, offers: [Delegate], answer: stage('db') });
+    const { place, near, far, restart } = await start([
+      agent('writer', { offers: [Delegate] }, stage('writer')),
+    ]);
+    await joined(far, {
+      members: ['db'],
+      labels: { capability: 'database' },
+      offers: [Delegate],
+      answer: stage('db'),
+    });
     const options = { stages: ['database', 'writer'], idempotencyKey: 'k' };
 
     await cli(place, 'freeze', 'agent:shop/writer');
-    const refusal = { code: 'denied', message: expect.stringMatching(/^stage 2 \(writer\).*FROZEN.*key k to continue/) };
+    const refusal = {
+      code: 'denied',
+      message: expect.stringMatching(/^stage 2 \(writer\).*FROZEN.*key k to continue/),
+    };
     await expect(near.mesh.delegate('why?', options)).rejects.toMatchObject(refusal);
     await cli(place, 'thaw', 'agent:shop/writer', '--yes');
     await restart();
 
-    expect(await cli(place, 'delegate', 'why?', '--stages', 'database, writer', '--key', 'k')).toMatchObject({
+    expect(
+      await cli(place, 'delegate', 'why?', '--stages', 'database, writer', '--key', 'k'),
+    ).toMatchObject({
       code: 0,
       value: { writer: { db: 'why?' } },
       stages: [
@@ -77,7 +100,9 @@ export function routingCases(createSite) {
     const calls = [];
     const stages = ['database', 'reviewer', 'broken', 'database'];
     const chief = agent('chief', { offers: [Report] }, ({ race }, ctx) =>
-      race ? ctx.race({ done: ctx.delegate('x', { stages: ['broken'] }), late: ctx.sleep(1) }) : ctx.delegate('why?', { stages }),
+      race
+        ? ctx.race({ done: ctx.delegate('x', { stages: ['broken'] }), late: ctx.sleep(1) })
+        : ctx.delegate('why?', { stages }),
     );
     const broken = agent('broken', { offers: [Delegate], maxAttempts: 1 }, ({ before }) =>
       Promise.reject(new Error(`not ${String(before)}`)),
@@ -108,28 +133,48 @@ export function routingCases(createSite) {
     const { place, near, far, restart, ledger } = await start();
     const offers = [Ask, Broadcast, Delegate, Vote];
     const add = (node, name, kind) =>
-      joined(node, { members: [name], labels: { class: kind, capability: 'inference' }, offers, answer: () => name });
+      joined(node, {
+        members: [name],
+        labels: { class: kind, capability: 'inference' },
+        offers,
+        answer: () => name,
+      });
     const members = [await add(far, 'pi', 'local'), await add(far, 'rig', 'gpu')];
-    const asked = async ({ mesh }, capability) => (await mesh.ask('?', { capability })).groups.map(({ value }) => value);
+    const asked = async ({ mesh }, capability) =>
+      (await mesh.ask('?', { capability })).groups.map(({ value }) => value);
 
-    expect((await cli(place, 'mesh', 'exclude', 'e', 'inference', '--dry-run')).plan).toContain('1 member');
+    expect((await cli(place, 'mesh', 'exclude', 'e', 'inference', '--dry-run')).plan).toContain(
+      '1 member',
+    );
     expect(await asked(near, 'inference')).toEqual(['pi', 'rig']);
     await cli(place, 'mesh', 'exclude class E from inference');
     await cli(place, 'mesh', 'do it');
     await near.mesh.exclude('local', 'vote');
     expect(await asked(near, 'inference')).toEqual(['rig']);
     expect(await asked(near, undefined)).toEqual(['pi', 'rig']);
-    expect(await near.mesh.gather(Vote, {})).toMatchObject({ invited: 1, answers: [{ member: 'rig' }], away: [] });
-    expect(await near.mesh.broadcast('hi', { capability: 'inference' })).toMatchObject({ received: 2 });
+    expect(await near.mesh.gather(Vote, {})).toMatchObject({
+      invited: 1,
+      answers: [{ member: 'rig' }],
+      away: [],
+    });
+    expect(await near.mesh.broadcast('hi', { capability: 'inference' })).toMatchObject({
+      received: 2,
+    });
     await expect.poll(ledger).toMatch(/"event":"exclude"/);
 
     await Promise.all(members.map((member) => member.leave()));
     const after = await restart();
     await add(after.far, 'pi-2', 'local');
-    await expect(after.near.mesh.delegate('x', { capability: 'inference' })).rejects.toThrow('skein mesh include E inference');
-    expect(await cli(place, 'mesh', 'include', 'E', 'inference')).toMatchObject({ exclusions: [{ class: 'local' }] });
+    await expect(after.near.mesh.delegate('x', { capability: 'inference' })).rejects.toThrow(
+      'skein mesh include E inference',
+    );
+    expect(await cli(place, 'mesh', 'include', 'E', 'inference')).toMatchObject({
+      exclusions: [{ class: 'local' }],
+    });
     expect(await asked(after.near, 'inference')).toEqual(['pi-2']);
-    await expect(after.near.mesh.include('E', 'inference')).rejects.toMatchObject({ code: 'not-found' });
+    await expect(after.near.mesh.include('E', 'inference')).rejects.toMatchObject({
+      code: 'not-found',
+    });
     await expect(after.near.mesh.exclude('G', 'inference')).rejects.toThrow('a letter from A to F');
   });
 
@@ -138,16 +183,24 @@ export function routingCases(createSite) {
     const handlers = { actions: [Switch], commit() {} };
     await joined(far, { members: ['fast'], ...handlers });
     await joined(far, { members: ['slow'], ...handlers, prepare: ({ version }) => sleep(version) });
-    const impedance = async () => (await near.mesh.members()).find(({ name }) => name === 'slow').impedanceMs;
+    const impedance = async () =>
+      (await near.mesh.members()).find(({ name }) => name === 'slow').impedanceMs;
 
     await near.mesh.act(Switch, { version: 1000 }, SAFE);
     // Without the weight, the quorum would proceed 4 s after the usual time.
-    const heavy = await near.mesh.act(Switch, { version: 8000 }, { ...SAFE, quorum: 0.5, weight: 14 });
+    const heavy = await near.mesh.act(
+      Switch,
+      { version: 8000 },
+      { ...SAFE, quorum: 0.5, weight: 14 },
+    );
     expect(heavy.counts.committed).toBe(2);
 
     await near.mesh.calibrate(['fast']);
     expect(await impedance()).toBeGreaterThan(7000);
-    expect(await cli(place, 'mesh', 'calibrate', 'slow')).toMatchObject({ code: 0, calibrated: ['slow'] });
+    expect(await cli(place, 'mesh', 'calibrate', 'slow')).toMatchObject({
+      code: 0,
+      calibrated: ['slow'],
+    });
     await expect.poll(impedance).toBeLessThan(1000);
     await expect.poll(ledger).toMatch(/"event":"calibrate"/);
     await expect(near.mesh.calibrate(['slwo'])).rejects.toThrow('no member matches slwo');
@@ -160,21 +213,37 @@ export function routingCases(createSite) {
     const { token } = await far.createMemberToken({ members: ['*'], ...LONG_LEASE });
     const enrol = async ({ home }, name) => {
       const { origin } = await serve({ home });
-      return (await remote({ url: origin, token, key: join(home, `${name}.key`), members: [name], ...declaration })).joined;
+      return (
+        await remote({
+          url: origin,
+          token,
+          key: join(home, `${name}.key`),
+          members: [name],
+          ...declaration,
+        })
+      ).joined;
     };
     const onProbation = async ({ mesh }) =>
       (await mesh.members()).flatMap(({ name, probationUntil }) => (probationUntil ? name : []));
-    const first = [await joined(far, { members: ['old'], ...declaration }), await enrol(far, 'old-device')];
+    const first = [
+      await joined(far, { members: ['old'], ...declaration }),
+      await enrol(far, 'old-device'),
+    ];
     expect(await onProbation(near)).toEqual([]);
 
     await Promise.all(first.map((member) => member.leave()));
     advance(6);
-    const second = [await joined(far, { members: ['old', 'new'], ...declaration }), await enrol(far, 'new-device')];
+    const second = [
+      await joined(far, { members: ['old', 'new'], ...declaration }),
+      await enrol(far, 'new-device'),
+    ];
     expect(await onProbation(near)).toEqual(['new', 'new-device']);
     expect(await near.mesh.broadcast('hi')).toMatchObject({ received: 3 });
     expect(await near.mesh.delegate('x', { members: ['new'] })).toMatchObject({ value: 'new' });
     let sampled = 0;
-    for (let i = 0; i < 60; i++) sampled += Number((await near.mesh.ask('?', { sample: 1 })).groups[0].value === 'old');
+    for (let i = 0; i < 60; i++) {
+      sampled += Number((await near.mesh.ask('?', { sample: 1 })).groups[0].value === 'old');
+    }
     expect(sampled).toBeGreaterThan(36); // about 53, and 20 without probation
 
     await Promise.all(second.map((member) => member.leave()));
@@ -190,7 +259,10 @@ export function routingCases(createSite) {
 
   it('asks a person who is on call, and otherwise keeps the question until the next shift', async () => {
     const shift = laterShift();
-    const { place, near, far, restart, serve } = await start([person('ann', { onCall: shift.onCall }), person('bob')]);
+    const { place, near, far, restart, serve } = await start([
+      person('ann', { onCall: shift.onCall }),
+      person('bob'),
+    ]);
     const api = await serve();
     const answer = async (pending) => {
       const [question] = await questions(api);
@@ -201,7 +273,10 @@ export function routingCases(createSite) {
       expect.stringMatching(/^ann: not on call until/),
       'bob: on call (always)',
     ]);
-    expect(await answer(near.mesh.ask('ok?'))).toMatchObject({ member: 'bob', result: { invited: 1, reached: true } });
+    expect(await answer(near.mesh.ask('ok?'))).toMatchObject({
+      member: 'bob',
+      result: { invited: 1, reached: true },
+    });
 
     await cli(place, 'mesh', 'on-call', 'bob', 'off');
     const task = await answer(far.mesh.delegate('sign it'));
@@ -210,12 +285,21 @@ export function routingCases(createSite) {
     const asked = cli(place, 'ask', 'ok?');
     const announced = /until (\S+)/.exec((await answer(asked)).result.err)[1];
     expect(Date.parse(announced)).toBeGreaterThan(shift.start);
-    expect(await near.mesh.delegate('now', { timeoutMs: 3000 })).toMatchObject({ member: 'ann', outcome: 'timeout' });
+    expect(await near.mesh.delegate('now', { timeoutMs: 3000 })).toMatchObject({
+      member: 'ann',
+      outcome: 'timeout',
+    });
 
     const after = await restart();
-    await expect(after.near.mesh.delegate('x', { members: ['bob'] })).rejects.toThrow('their hours are off');
-    expect(await cli(place, 'mesh', 'on-call', 'bob', 'declared')).toMatchObject({ people: [{ name: 'bob', onCall: null }] });
+    await expect(after.near.mesh.delegate('x', { members: ['bob'] })).rejects.toThrow(
+      'their hours are off',
+    );
+    expect(await cli(place, 'mesh', 'on-call', 'bob', 'declared')).toMatchObject({
+      people: [{ name: 'bob', onCall: null }],
+    });
     expect(await cli(place, 'mesh', 'on-call', 'bob', 'weekdays')).toMatchObject({ code: 2 });
-    await expect(after.near.mesh.setOnCall('cy', null)).rejects.toMatchObject({ code: 'not-found' });
+    await expect(after.near.mesh.setOnCall('cy', null)).rejects.toMatchObject({
+      code: 'not-found',
+    });
   });
 }

@@ -10,6 +10,11 @@ describe("an embedded fleet's mesh", { timeout: 180_000 }, () => {
       const app = await place.open(definition);
       return { near: app, far: app };
     };
-    return { place, open, api: { home: place.home }, ledger: () => ledgerOf(place.home, 'host/flow/shop') };
+    return {
+      place,
+      open,
+      api: { home: place.home },
+      ledger: () => ledgerOf(place.home, 'host/flow/shop'),
+    };
   });
 });

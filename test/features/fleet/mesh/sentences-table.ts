@@ -1,4 +1,6 @@
-/** Operator sentences and what each must mean. The sentences and their labels are model-labelled. */
+/**
+ * Operator sentences and what each must mean. The sentences and their labels are model-labelled.
+ */
 
 /** A sentence, and its calls as `tool value value`, separated by semicolons. */
 export const UNDERSTOOD = [
@@ -32,7 +34,10 @@ export const UNDERSTOOD = [
   ['stop all agents in sector 5 now', 'freeze sector/5'],
   ['freeze everything except sector 1', 'freeze mesh sector/1'],
   ['freeze all sectors, but not sectors 1 and 2', 'freeze mesh sector/1,sector/2'],
-  ['freeze sectors 1 to 4 apart from sector 2', 'freeze sector/1,sector/2,sector/3,sector/4 sector/2'],
+  [
+    'freeze sectors 1 to 4 apart from sector 2',
+    'freeze sector/1,sector/2,sector/3,sector/4 sector/2',
+  ],
   ['freeze sector 1 and cluster 30', 'freeze sector/1,cluster/30'],
   ['freeze   sector/2.', 'freeze sector/2'],
   ['unfreeze sector 3', 'thaw sector/3'],
@@ -61,7 +66,15 @@ export const UNDERSTOOD = [
 
 export const YES = ['do it', 'Yes, please.', 'ok', 'go ahead', 'yes, go on', 'sure, do it now!'];
 
-export const NO = ['no', "don't", 'no, thanks', 'never mind', 'not yet', "don't freeze sector 1", 'please do not heal it'];
+export const NO = [
+  'no',
+  "don't",
+  'no, thanks',
+  'never mind',
+  'not yet',
+  "don't freeze sector 1",
+  'please do not heal it',
+];
 
 export const REFUSED = [
   'what are they stuck on?',

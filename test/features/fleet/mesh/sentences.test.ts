@@ -6,13 +6,19 @@ import { command, joined, recorder, Switch } from './meshes.ts';
 test('a natural-language command changes members only after confirmation', async ({ annotate }) => {
   await annotate('runs many commands');
   const { handlers } = recorder();
-  const app = await opened(fleet({ name: 'edge', agents: [agent('gateway', { actions: [Switch], instances: 3 }, handlers)] }));
+  const app = await opened(
+    fleet({
+      name: 'edge',
+      agents: [agent('gateway', { actions: [Switch], instances: 3 }, handlers)],
+    }),
+  );
   await joined(app, { members: ['status'], actions: [Switch], ...handlers });
   const say = async (text) => {
     const { says, what } = JSON.parse((await command(app.home, 'mesh', text)).out);
     return says?.join('\n') ?? `refused: ${what}`;
   };
-  const quarantined = async () => (await app.mesh.members()).flatMap(({ name, state }) => (state === 'up' ? [] : name));
+  const quarantined = async () =>
+    (await app.mesh.members()).flatMap(({ name, state }) => (state === 'up' ? [] : name));
 
   expect(await say('route around them')).toContain('refers to nothing');
   expect(await say('show the status of node local')).toContain('sector/local: 4 of 4 members up');
@@ -28,7 +34,9 @@ test('a natural-language command changes members only after confirmation', async
     await say(other);
     expect(await say('do it'), other).toContain('no pending action');
   }
-  expect(await say('yes, freeze gateway except gateway.2')).toContain('quarantine gateway.1, gateway.3 (2 of 4');
+  expect(await say('yes, freeze gateway except gateway.2')).toContain(
+    'quarantine gateway.1, gateway.3 (2 of 4',
+  );
   expect(await quarantined()).toEqual([]);
   await say('do it');
   expect(await quarantined()).toEqual(['gateway.1', 'gateway.3']);

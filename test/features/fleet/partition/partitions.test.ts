@@ -1,14 +1,28 @@
 import { describe, expect, it } from 'vitest';
-import { addedPartitions, dividePartitions, buildLayout } from '../../../../src/features/fleet/partition/placement.ts';
+import {
+  addedPartitions,
+  dividePartitions,
+  buildLayout,
+} from '../../../../src/features/fleet/partition/placement.ts';
 import { subscribe } from '../../../../src/features/fleet/subscriptions.ts';
 import { owningPartition } from '../../../../src/features/fleet/engine/core/index.ts';
-import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../../src/entry/index.ts';
+import {
+  agent,
+  defineContract,
+  fleet,
+  NonRetryableError,
+  Type,
+} from '../../../../src/entry/index.ts';
 import { until } from '../../../support/poll.ts';
 import { openPartitions } from './partitions.ts';
 
 const POLLING = { interval: 5 };
 
-const fields = Type.Object({ key: Type.String(), to: Type.Optional(Type.String()), n: Type.Optional(Type.Unknown()) });
+const fields = Type.Object({
+  key: Type.String(),
+  to: Type.Optional(Type.String()),
+  n: Type.Optional(Type.Unknown()),
+});
 const keyed = (name, terms = {}) => defineContract(name, fields, { orderingKey: 'key', ...terms });
 const [Job, Hop, Ask, Done] = [keyed('job'), keyed('hop'), keyed('ask'), keyed('done')];
 const fleetWith = (...agents) => fleet({ name: 'test', agents });
@@ -16,51 +30,73 @@ const hopper = agent('hopper', { inputs: [Job], outputs: [Hop] }, ({ key, to, n 
   ctx.emit(Hop, { key: to, to: key, n }),
 );
 const range = (length) => Array.from({ length }, (_, i) => i);
-const statusOf = async (running, name) => (await running.status()).agents.find((one) => one.name === name);
+const statusOf = async (running, name) =>
+  (await running.status()).agents.find((one) => one.name === name);
 
 describe('a fleet of several partitions', { timeout: 120_000 }, () => {
-  it.each([1, 2, 3])('never loses, duplicates or reorders messages under lost requests and restarts (seed %i)', async (seed) => {
-    const counter = agent(
-      'counter',
-      { offers: [Ask], state: 0, maxAttempts: 1 },
-      (_, ctx) => (ctx.setState(ctx.state + 1), ctx.state + 1),
-    );
-    const receiver = agent('receiver', { inputs: [Hop], outputs: [Done], maxAttempts: 1 }, async ({ key, to, n }, ctx) => {
-      ctx.emit(Done, { key, to, n: [n, await ctx.call(Ask, { key: `${key}-count` })] });
-    });
-    const total = agent(
-      'total',
-      { inputs: [Job], order: 'all', state: [] },
-      ({ n }, ctx) => (ctx.setState([...ctx.state, n]), ctx.state),
-    );
-    const running = await openPartitions(fleetWith(hopper, receiver, counter, total), { seed, faults: 0.1 });
-    const pick = () => `k${Math.floor(running.random() * 6)}`;
-    const jobs = range(90).map((n) => ({ key: pick(), to: pick(), n }));
-    const receipts = [];
-    for (const round of range(3)) {
-      receipts.push(
-        ...jobs.slice(round * 30, round * 30 + 30).map((job) => running.send(Job, job, job.n % 2 ? `job-${job.n}` : undefined)),
+  it.each([1, 2, 3])(
+    'never loses, duplicates or reorders messages under lost requests and restarts (seed %i)',
+    async (seed) => {
+      const counter = agent(
+        'counter',
+        { offers: [Ask], state: 0, maxAttempts: 1 },
+        (_, ctx) => (ctx.setState(ctx.state + 1), ctx.state + 1),
       );
-      await receipts[round * 30];
-      const number = Math.floor(running.random() * 3);
-      await running.stop(number);
-      await running.start(number);
-    }
-    expect(await running.result((await Promise.all(receipts)).at(-1).id)).toEqual(range(89));
-    await running.settled();
-
-    const outputs = await running.outputs(0, 1000);
-    expect(outputs.map(({ number }) => number - 1)).toEqual(range(90));
-    const done = outputs.map(({ message }) => message.data);
-    for (const [to, list] of Map.groupBy(done, ({ key }) => key)) {
-      expect(list.map(({ n }) => n[1] - 1)).toEqual(range(list.length));
-      for (const [from, some] of Map.groupBy(list, (one) => one.to)) {
-        expect(some.map(({ n }) => n[0])).toEqual(jobs.filter((job) => job.key === from && job.to === to).map(({ n }) => n));
+      const receiver = agent(
+        'receiver',
+        { inputs: [Hop], outputs: [Done], maxAttempts: 1 },
+        async ({ key, to, n }, ctx) => {
+          ctx.emit(Done, { key, to, n: [n, await ctx.call(Ask, { key: `${key}-count` })] });
+        },
+      );
+      const total = agent(
+        'total',
+        { inputs: [Job], order: 'all', state: [] },
+        ({ n }, ctx) => (ctx.setState([...ctx.state, n]), ctx.state),
+      );
+      const running = await openPartitions(fleetWith(hopper, receiver, counter, total), {
+        seed,
+        faults: 0.1,
+      });
+      const pick = () => `k${Math.floor(running.random() * 6)}`;
+      const jobs = range(90).map((n) => ({ key: pick(), to: pick(), n }));
+      const receipts = [];
+      for (const round of range(3)) {
+        receipts.push(
+          ...jobs
+            .slice(round * 30, round * 30 + 30)
+            .map((job) => running.send(Job, job, job.n % 2 ? `job-${job.n}` : undefined)),
+        );
+        await receipts[round * 30];
+        const number = Math.floor(running.random() * 3);
+        await running.stop(number);
+        await running.start(number);
       }
-    }
-    expect(await running.status()).toMatchObject({ open: 0, agents: range(4).map(() => ({ done: 90, failed: 0 })) });
-    await until(async () => (await running.records('span')).length + (await running.records('outbound')).length === 0, POLLING);
-  });
+      expect(await running.result((await Promise.all(receipts)).at(-1).id)).toEqual(range(89));
+      await running.settled();
+
+      const outputs = await running.outputs(0, 1000);
+      expect(outputs.map(({ number }) => number - 1)).toEqual(range(90));
+      const done = outputs.map(({ message }) => message.data);
+      for (const [to, list] of Map.groupBy(done, ({ key }) => key)) {
+        expect(list.map(({ n }) => n[1] - 1)).toEqual(range(list.length));
+        for (const [from, some] of Map.groupBy(list, (one) => one.to)) {
+          expect(some.map(({ n }) => n[0])).toEqual(
+            jobs.filter((job) => job.key === from && job.to === to).map(({ n }) => n),
+          );
+        }
+      }
+      expect(await running.status()).toMatchObject({
+        open: 0,
+        agents: range(4).map(() => ({ done: 90, failed: 0 })),
+      });
+      await until(
+        async () =>
+          (await running.records('span')).length + (await running.records('outbound')).length === 0,
+        POLLING,
+      );
+    },
+  );
 
   it('keeps the order of a key whose contracts enter at different partitions', async () => {
     const seen = [];
@@ -78,9 +114,13 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
   });
 
   it('recognises an idempotency key that comes with another ordering key, and refuses bad input', async () => {
-    const running = await openPartitions(fleetWith(agent('echo', { offers: [Ask] }, ({ key }) => key)));
+    const running = await openPartitions(
+      fleetWith(agent('echo', { offers: [Ask] }, ({ key }) => key)),
+    );
     const { id } = await running.send(Ask, { key: running.keyIn(1) }, 'once');
-    expect(await running.send(Ask, { key: running.keyIn(2) }, { key: 'once', onConflict: 'first' })).toEqual({
+    expect(
+      await running.send(Ask, { key: running.keyIn(2) }, { key: 'once', onConflict: 'first' }),
+    ).toEqual({
       id,
       conflict: true,
     });
@@ -109,7 +149,9 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
     const { id } = await running.send(Job, { key: running.keyIn(1), n: text });
     await running.stop(1);
     await running.start(1);
-    expect((await running.result(id)).map((one) => one.replace(text, ''))).toEqual(range(8).map(String));
+    expect((await running.result(id)).map((one) => one.replace(text, ''))).toEqual(
+      range(8).map(String),
+    );
   });
 
   it('passes signals in order to a handler in another partition, whether they come before or after its wait', async () => {
@@ -123,7 +165,10 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
     const running = await openPartitions(fleetWith(hopper, waiter), { faults: 0.1 });
     const { id } = await running.send(Job, { key: running.keyIn(1), to: running.keyIn(2) });
     await running.result(id);
-    expect(await Promise.all(['a', 'b'].map((word) => running.signal(id, 'word', word)))).toEqual([true, true]);
+    expect(await Promise.all(['a', 'b'].map((word) => running.signal(id, 'word', word)))).toEqual([
+      true,
+      true,
+    ]);
     go.resolve();
     await until(async () => (await running.records('want')).length === 1, POLLING);
     await running.stop(1);
@@ -134,7 +179,9 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
       running.signal(id, 'word', 'd'),
     ]);
     await running.settled();
-    expect((await running.outputs()).map(({ message }) => message.data.n)).toEqual([['a', 'b', 'c', 'd']]);
+    expect((await running.outputs()).map(({ message }) => message.data.n)).toEqual([
+      ['a', 'b', 'c', 'd'],
+    ]);
     await until(async () => (await running.records('span')).length === 0, POLLING);
     expect(await running.signal(id, 'word')).toBe(false);
   });
@@ -172,7 +219,9 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
     );
     const { id } = await running.send(Job, { key: running.keyIn(1), to: running.keyIn(2) });
     await until(
-      async () => (await statusOf(running, 'bouncer')).done > 4 && (await statusOf(running, 'waiter')).suspended === 1,
+      async () =>
+        (await statusOf(running, 'bouncer')).done > 4 &&
+        (await statusOf(running, 'waiter')).suspended === 1,
       POLLING,
     );
     expect(await running.cancel(id)).toBe(true);
@@ -183,9 +232,13 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
   });
 
   it("fails a cross-partition call cycle that returns to the caller's ordering key", async () => {
-    const relay = agent('relay', { offers: [Ask] }, ({ key, to }, ctx) => ctx.call(Ask, { key: to, to: key }));
+    const relay = agent('relay', { offers: [Ask] }, ({ key, to }, ctx) =>
+      ctx.call(Ask, { key: to, to: key }),
+    );
     const running = await openPartitions(fleetWith(relay));
-    await expect(running.call(Ask, { key: running.keyIn(1), to: running.keyIn(2) })).rejects.toThrow('would deadlock');
+    await expect(
+      running.call(Ask, { key: running.keyIn(1), to: running.keyIn(2) }),
+    ).rejects.toThrow('would deadlock');
   });
 
   it('lists and retries the dead letter of any partition, and resumes a subscription at its cursor', async () => {
@@ -201,7 +254,9 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
       await subscribe(running.log, { name: 'reader', follow: false }, ({ n }) => seen.push(n));
       return seen;
     };
-    await Promise.all(range(3).map((n) => running.send(Job, { key: running.keyIn(1), to: running.keyIn(2), n })));
+    await Promise.all(
+      range(3).map((n) => running.send(Job, { key: running.keyIn(1), to: running.keyIn(2), n })),
+    );
     expect(await consume()).toEqual([0, 2]);
     isBroken = false;
     const [{ key }] = await running.deadLetters();
@@ -213,11 +268,15 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
   it('forwards a message only after it has passed the policy gate', async () => {
     const Pay = keyed('test.intent.pay.v1', { risk: 'gated' });
     const paid = [];
-    const clerk = agent('clerk', { inputs: [Job], outputs: [Pay] }, ({ to, n }, ctx) => ctx.emit(Pay, { key: to, n }));
+    const clerk = agent('clerk', { inputs: [Job], outputs: [Pay] }, ({ to, n }, ctx) =>
+      ctx.emit(Pay, { key: to, n }),
+    );
     const payer = agent('payer', { inputs: [Pay] }, ({ n }) => void paid.push(n));
     const rules = [{ kind: 'message', name: Pay.type }];
     const running = await openPartitions(fleet({ name: 'test', agents: [clerk, payer], rules }));
-    await Promise.all(range(3).map((n) => running.send(Job, { key: running.keyIn(1), to: running.keyIn(2), n })));
+    await Promise.all(
+      range(3).map((n) => running.send(Job, { key: running.keyIn(1), to: running.keyIn(2), n })),
+    );
     await running.settled();
     expect(paid).toEqual([0, 1, 2]);
   });
@@ -251,16 +310,23 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
 
   it('pauses a producer while the queue of its consumer in another partition is full', async () => {
     const go = Promise.withResolvers();
-    const slow = agent('slow', { inputs: [Hop], waitingMax: 4, timeoutMs: Infinity }, () => go.promise);
+    const slow = agent(
+      'slow',
+      { inputs: [Hop], waitingMax: 4, timeoutMs: Infinity },
+      () => go.promise,
+    );
     const running = await openPartitions(fleetWith(hopper, slow));
     const job = { key: running.keyIn(1), to: running.keyIn(2) };
     for (const _ of range(4)) await running.call(Job, job);
     await until(
-      async () => (await statusOf(running, 'slow')).waiting === 3 && (await running.records('outbound')).length === 0,
+      async () =>
+        (await statusOf(running, 'slow')).waiting === 3 &&
+        (await running.records('outbound')).length === 0,
       POLLING,
     );
     const more = running.call(Job, job);
-    // No event shows that a send is waiting. A slow machine can only hide a fault here, and never fail the test.
+    // No event shows that a send is waiting. A slow machine can only hide a fault here, and never
+    // fail the test.
     await new Promise((resolve) => setTimeout(resolve, 500));
     expect(await statusOf(running, 'hopper')).toMatchObject({ done: 4, running: 0 });
     go.resolve();
@@ -288,8 +354,11 @@ describe('the placement of agents on partitions by node labels', () => {
 
   it('never changes the partition of a key', () => {
     const layout = buildLayout('f', [], dividePartitions('f', [{ name: 'a' }], 12));
-    expect(['"acme"', '"é"', '1', '{"a":1}'].map((key) => owningPartition(layout, { name: 'a', order: 'key' }, key)))
-      .toMatchInlineSnapshot(`
+    expect(
+      ['"acme"', '"é"', '1', '{"a":1}'].map((key) =>
+        owningPartition(layout, { name: 'a', order: 'key' }, key),
+      ),
+    ).toMatchInlineSnapshot(`
       [
         10,
         0,
@@ -316,7 +385,10 @@ describe('the placement of agents on partitions by node labels', () => {
     const regions = (...args) => addedPartitions(...args).map(({ region }) => region);
     expect(regions([eu], stored, 12, {})).toEqual([]);
     expect(regions([eu], stored, 12, eu.placement)).toEqual(Array(6).fill('eu'));
-    expect(regions([eu, us], stored, 12, eu.placement)).toEqual([...Array(4).fill('eu'), ...Array(4).fill('us')]);
+    expect(regions([eu, us], stored, 12, eu.placement)).toEqual([
+      ...Array(4).fill('eu'),
+      ...Array(4).fill('us'),
+    ]);
     expect(regions([eu], [...stored, eu.placement], 12, eu.placement)).toEqual([]);
     expect(regions([eu], [null], 1, eu.placement)).toEqual(['eu']);
     expect(regions([eu], Array(254).fill(null), 254, eu.placement)).toEqual(['eu', 'eu']);

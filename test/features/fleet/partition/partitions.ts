@@ -1,11 +1,17 @@
-/** The partitions of a fleet in this process, on SQLite, behind a link that loses, repeats and delays requests by a seed. */
+/**
+ * The partitions of a fleet in this process, on SQLite, behind a link that loses, repeats and
+ * delays requests by a seed.
+ */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import { PartitionLink } from '../../../../src/features/fleet/partition/link.ts';
 import { NodeLimits } from '../../../../src/features/fleet/partition/node-limits.ts';
 import { openPartition, toFlowPlan } from '../../../../src/features/fleet/partition/open.ts';
-import { dividePartitions, buildLayout } from '../../../../src/features/fleet/partition/placement.ts';
+import {
+  dividePartitions,
+  buildLayout,
+} from '../../../../src/features/fleet/partition/placement.ts';
 import { FleetRouter } from '../../../../src/features/fleet/partition/router.ts';
 import { owningPartition } from '../../../../src/features/fleet/engine/core/index.ts';
 import { SkeinError } from '../../../../src/core/kernel/index.ts';
@@ -31,17 +37,28 @@ export async function openPartitions(definition, { count = 3, seed = 1, faults =
   const ask = async (number, request) => {
     const text = JSON.stringify(request);
     if (random() < faults) throw lost();
-    if (random() < faults) setTimeout(() => void deliver(number, text).catch(() => {}), random() * 50);
+    if (random() < faults) {
+      setTimeout(() => void deliver(number, text).catch(() => {}), random() * 50);
+    }
     const answer = await deliver(number, text);
     if (random() < faults) throw lost();
     return answer;
   };
-  const link = new PartitionLink({ fleet, count, ask, patienceMs: 600_000, onNotice: (detail) => notices.push(detail) });
+  const link = new PartitionLink({
+    fleet,
+    count,
+    ask,
+    patienceMs: 600_000,
+    onNotice: (detail) => notices.push(detail),
+  });
   const limits = new NodeLimits(async () => 1);
   const compose = (code = definition) => code.compose({ memory: null, remote: null });
   const claimed = new Map();
   const claim = async (claims) =>
-    claims.map(({ type, key, partition }) => claimed.get(type + key) ?? claimed.set(type + key, partition).get(type + key));
+    claims.map(
+      ({ type, key, partition }) =>
+        claimed.get(type + key) ?? claimed.set(type + key, partition).get(type + key),
+    );
   const router = new FleetRouter({
     link,
     layout,
@@ -53,7 +70,12 @@ export async function openPartitions(definition, { count = 3, seed = 1, faults =
     blobs: fileBlobs(join(home, 'blobs')),
     store({ realm, host }) {
       mkdirSync(join(home, host), { recursive: true });
-      return new SqliteStore({ path: join(home, host, 'store.db'), realm, host, journal: 'contracts' });
+      return new SqliteStore({
+        path: join(home, host, 'store.db'),
+        realm,
+        host,
+        journal: 'contracts',
+      });
     },
     committedAt: async () => 0,
   };
@@ -88,7 +110,8 @@ export async function openPartitions(definition, { count = 3, seed = 1, faults =
     await Promise.all(link.all.map(stop));
   });
   await Promise.all(link.all.map((number) => start(number)));
-  const partitionOf = (key) => owningPartition(layout, { name: '', order: 'key' }, JSON.stringify(key));
+  const partitionOf = (key) =>
+    owningPartition(layout, { name: '', order: 'key' }, JSON.stringify(key));
   return {
     ...router.methods,
     log: router.log,
@@ -99,9 +122,16 @@ export async function openPartitions(definition, { count = 3, seed = 1, faults =
     start,
     stop,
     /** An ordering key of this partition. */
-    keyIn: (number) => Array.from({ length: 100 }, (_, i) => `k${i}`).find((key) => partitionOf(key) === number),
+    keyIn: (number) =>
+      Array.from({ length: 100 }, (_, i) => `k${i}`).find((key) => partitionOf(key) === number),
     /** The records of one of the flow's tables, in all partitions. */
     records: async (table) =>
-      (await Promise.all([...open.values()].map(({ flow }) => flow.host.read('flow', { table, prefix: '', limit: 100 })))).flat(),
+      (
+        await Promise.all(
+          [...open.values()].map(({ flow }) =>
+            flow.host.read('flow', { table, prefix: '', limit: 100 }),
+          ),
+        )
+      ).flat(),
   };
 }

@@ -18,14 +18,18 @@ describe('the queue of messages sent while an embedded fleet is down', () => {
     const client = await connectFleet({ home, name: 'shop', queueWhenDown: true, timeoutMs: 0 });
     const { id } = await client.send(Job, { n: 'kept' });
     await expect(client.call(Job, { n: 'never' })).rejects.toMatchObject({ code: 'closed' });
-    for (const path of readdirSync(home, { recursive: true })) expect(statSync(join(home, path)).mode & 0o077).toBe(0);
+    for (const path of readdirSync(home, { recursive: true })) {
+      expect(statSync(join(home, path)).mode & 0o077).toBe(0);
+    }
     for (const command of ['status', 'dlq']) {
       expect((await runCli([command, '--home', home])).out).not.toMatch(/ENOENT|unable to open/);
     }
 
     const written = await backUp(top, { file, passphrase: null, version: '0', onStep() {} });
     expect(written).toMatchObject({ ok: true, value: { left: [] } });
-    expect(await restore(copy, { file, replace: false, passphrase: null, onStep() {} })).toMatchObject({ ok: true });
+    expect(
+      await restore(copy, { file, replace: false, passphrase: null, onStep() {} }),
+    ).toMatchObject({ ok: true });
     const handled = [];
     const app = await opened(shop(handled), { home: join(copy, '.skein') });
     await app.settled();

@@ -15,10 +15,14 @@ it(
     const [top, copy, file] = [newHome(), newHome(), join(newHome(), 'backup')];
     const original = await opened(definition, { home: join(top, '.skein') });
     const { id } = await original.send(Batch, { key: 'x' });
-    const races = async () => (await original.describe(id)).waitsFor.filter(({ name }) => name === 'go').length;
+    const races = async () =>
+      (await original.describe(id)).waitsFor.filter(({ name }) => name === 'go').length;
     await until(async () => (await races()) === charges(['x']).length, { interval: 5 });
     const options = { file, passphrase: null, onStep() {} };
-    expect(await backUp(top, { ...options, version: '0' })).toMatchObject({ ok: true, value: { left: [] } });
+    expect(await backUp(top, { ...options, version: '0' })).toMatchObject({
+      ok: true,
+      value: { left: [] },
+    });
     await original.close();
     expect(await restore(copy, { ...options, replace: false })).toMatchObject({ ok: true });
     const restored = await opened(definition, { home: join(copy, '.skein') });

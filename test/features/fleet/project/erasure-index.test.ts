@@ -18,11 +18,18 @@ describe('an erasure in an embedded fleet', { timeout: 120_000 }, () => {
       database.exec('DELETE FROM archive_index');
       database.close();
     }
-    return { ...place, holders: (mark) => filesWith(place.home, mark), indexed: () => sqliteErasable(path, {}), dropKeys };
+    return {
+      ...place,
+      holders: (mark) => filesWith(place.home, mark),
+      indexed: () => sqliteErasable(path, {}),
+      dropKeys,
+    };
   });
 });
 
 it('the history index reads the value of every table that names its message there', () => {
-  const tables = MESSAGE_TABLES.filter(([room, table]) => !findMessageTable({ room, table }).idIn.startsWith('key'));
+  const tables = MESSAGE_TABLES.filter(
+    ([room, table]) => !findMessageTable({ room, table }).idIn.startsWith('key'),
+  );
   expect(new Set(tables.map(([, table]) => table))).toEqual(VALUE_TABLES);
 });

@@ -10,7 +10,10 @@ import { newHome, opened } from '../running-fleets.ts';
 
 const SOURCE = new URL('../../../../src/', import.meta.url).href;
 
-/** Runs `code` with the exports of a source file as `m`, until it calls a function of `node:fs` on a matching file that exists. */
+/**
+ * Runs `code` with the exports of a source file as `m`, until it calls a function of `node:fs` on a
+ * matching file that exists.
+ */
 async function killAt(call, pattern, file, code) {
   const program = `import fs from 'node:fs';
     const die = () => process.kill(process.pid, 'SIGKILL');
@@ -21,7 +24,9 @@ async function killAt(call, pattern, file, code) {
     ${code}`;
   const script = join(newHome(), 'killed.mjs');
   writeFileSync(script, program);
-  const error = await new Promise((resolve) => execFile(process.execPath, ['--conditions=skein-source', script], resolve));
+  const error = await new Promise((resolve) =>
+    execFile(process.execPath, ['--conditions=skein-source', script], resolve),
+  );
   expect(error?.signal, `${code}: ${error?.message}`).toBe('SIGKILL');
 }
 
@@ -82,7 +87,12 @@ it('an erasure removes the temporary files of killed processes', async () => {
     'runtime/embedded/policy/files.ts',
     `new m.PolicyFiles('${home}').removeDecisions((line) => line.includes('Zanzubar'))`,
   );
-  await leave('promises.rename', /blobs/, 'runtime/embedded/blobs.ts', `await m.fileBlobs('${host}/blobs').put('Quixobar')`);
+  await leave(
+    'promises.rename',
+    /blobs/,
+    'runtime/embedded/blobs.ts',
+    `await m.fileBlobs('${host}/blobs').put('Quixobar')`,
+  );
   await leave(
     'promises.rm',
     /requests/,
@@ -96,7 +106,8 @@ it('an erasure removes the temporary files of killed processes', async () => {
     `await new m.PendingLearns('${home}', 'shop').put('${'a'.repeat(64)}', { text: 'Quixobar' })`,
   );
   truncateSync(pending, '{"text":"Quixobar'.length);
-  writeFileSync(join(home, 'policy', 'decisions.jsonl.10026.part'), 'Quixobar'); // as earlier releases named it
+  // As earlier releases named it.
+  writeFileSync(join(home, 'policy', 'decisions.jsonl.10026.part'), 'Quixobar');
   const inUse = draftBeside(join(newHome(), 'file'));
   writeFileSync(inUse.path, 'in use');
 

@@ -38,20 +38,27 @@ describe('in an embedded fleet', () => {
     expect(place.holders('Quixobar'), out).toEqual([]);
     await expectVerified(place);
     const app = await place.open(shop());
-    expect(await app.call(Tell, { who: 'bob', text: '', how: 'recall' })).toContain('note Zanzubar');
+    expect(await app.call(Tell, { who: 'bob', text: '', how: 'recall' })).toContain(
+      'note Zanzubar',
+    );
   });
 
   it('a user is erased from compressed history, and pruned history verifies', async () => {
     const place = newPlace();
     const app = await place.open(shop());
     const tell = (i) =>
-      app.call(Tell, { who: `user ${i % 40}`, text: `${i % 40 === 7 ? 'Quixobar' : 'other'} ${`${i} `.repeat(i * 4)}` });
+      app.call(Tell, {
+        who: `user ${i % 40}`,
+        text: `${i % 40 === 7 ? 'Quixobar' : 'other'} ${`${i} `.repeat(i * 4)}`,
+      });
     await Promise.all(Array.from({ length: 160 }, (_, i) => tell(i)));
     await app.settled();
     expect(await app.forgetUser('user 7')).toMatchObject({ memories: 4, unreached: [] });
     expect(place.holders('Quixobar')).toEqual([]);
     await app.close();
-    const database = new DatabaseSync(join(partitionDirectory(place.home, 'shop', 0), 'store.db'), { readOnly: true });
+    const database = new DatabaseSync(join(partitionDirectory(place.home, 'shop', 0), 'store.db'), {
+      readOnly: true,
+    });
     expect(database.prepare('SELECT count(*) AS n FROM archive').get().n).toBeGreaterThan(0);
     database.close();
     await expectVerified(place);
@@ -65,13 +72,18 @@ describe('in an embedded fleet', () => {
     const options = { security: { keySource: `file:${key}` } };
     const place = await stoppedShop(options);
     expect(place.holders('Quixobar')).toEqual([]);
-    for (const name of ['.', ...readdirSync(join(place.home, 'hosts')).map((host) => `hosts/${host}`)]) {
+    for (const name of [
+      '.',
+      ...readdirSync(join(place.home, 'hosts')).map((host) => `hosts/${host}`),
+    ]) {
       expect(statSync(join(place.home, name)).mode & 0o77).toBe(0);
     }
     await expectVerified(place);
     expect((await cli(place, 'proof', 'of ann')).out).toContain('step Quixobar');
     const app = await place.open(shop());
-    expect(await app.call(Tell, { who: 'ann', text: '', how: 'recall' })).toContain('note Quixobar');
+    expect(await app.call(Tell, { who: 'ann', text: '', how: 'recall' })).toContain(
+      'note Quixobar',
+    );
     expect(await app.forgetUser('ann')).toMatchObject({ memories: 2, unreached: [] });
     expect(JSON.stringify(await app.exportUser('ann'))).not.toContain('Quixobar');
     await app.close();
@@ -98,11 +110,15 @@ describe('in an embedded fleet', () => {
     writeFileSync(key, 'ab'.repeat(32));
     const obstacle = join(partitionDirectory(place.home, 'shop', 0), 'blobs', 'unreadable');
     symlinkSync('nowhere', obstacle);
-    await expect(place.open(shop(), { security: { keySource: `file:${key}` } })).rejects.toThrow('unreadable');
+    await expect(place.open(shop(), { security: { keySource: `file:${key}` } })).rejects.toThrow(
+      'unreadable',
+    );
     rmSync(obstacle);
     const app = await place.open(shop());
     expect(await app.result('queued')).toEqual(['step Quixobar', 'echo Quixobar']);
-    expect(await app.call(Tell, { who: 'ann', text: '', how: 'recall' })).toContain('note Quixobar');
+    expect(await app.call(Tell, { who: 'ann', text: '', how: 'recall' })).toContain(
+      'note Quixobar',
+    );
     expect((await app.exportUser('ann')).states).toMatchObject([{ value: { length: 2 } }]);
     await expectVerified(place);
     expect(place.holders('Quixobar')).toEqual([]);
@@ -112,7 +128,9 @@ describe('in an embedded fleet', () => {
     const place = newPlace();
     const bank = (options) => {
       const Pay = defineContract('pay', Type.Object({ card: Type.String() }), options);
-      const pay = agent('pay', { inputs: [Pay] }, ({ card }, ctx) => ctx.waitForSignal('go').then(() => card));
+      const pay = agent('pay', { inputs: [Pay] }, ({ card }, ctx) =>
+        ctx.waitForSignal('go').then(() => card),
+      );
       return { Pay, definition: fleet({ name: 'bank', agents: [pay] }) };
     };
     const before = bank({});
@@ -138,19 +156,32 @@ describe('in an embedded fleet', () => {
     ['waits for', (ctx, Secret) => ctx.waitForSignal(Secret)],
     ['sends', (ctx, Secret) => ctx.sendSignal('other', Secret, { card: 'Quixobar' })],
     ['calls', (ctx, Secret) => ctx.call(Secret, { card: 'Quixobar' })],
-  ])('without a key, a handler fails that %s a contract with an encrypted field', async (_, use) => {
-    const place = newPlace();
-    const Secret = defineContract('secret', Type.Object({ card: Type.String() }), { encrypted: ['card'] });
-    const Start = defineContract('start', Type.Null());
-    const app = await place.open(
-      fleet({ name: 'bank', agents: [agent('pay', { offers: [Start] }, (_data, ctx) => use(ctx, Secret))] }),
-    );
-    await expect(app.call(Start, null)).rejects.toThrow('the fleet has no key');
-    expect(place.holders('Quixobar')).toEqual([]);
-  });
+  ])(
+    'without a key, a handler fails that %s a contract with an encrypted field',
+    async (_, use) => {
+      const place = newPlace();
+      const Secret = defineContract('secret', Type.Object({ card: Type.String() }), {
+        encrypted: ['card'],
+      });
+      const Start = defineContract('start', Type.Null());
+      const app = await place.open(
+        fleet({
+          name: 'bank',
+          agents: [agent('pay', { offers: [Start] }, (_data, ctx) => use(ctx, Secret))],
+        }),
+      );
+      await expect(app.call(Start, null)).rejects.toThrow('the fleet has no key');
+      expect(place.holders('Quixobar')).toEqual([]);
+    },
+  );
 
   it('without a key, a signal with an encrypted field is refused before any handler waits for it', async () => {
-    await expectRefusedSignal(newPlace(), {}, 'the fleet has no key', (place) => place.holders('Quixobar').length > 0);
+    await expectRefusedSignal(
+      newPlace(),
+      {},
+      'the fleet has no key',
+      (place) => place.holders('Quixobar').length > 0,
+    );
   });
 
   it("pruning one fleet leaves another's policy log", async () => {
@@ -163,7 +194,10 @@ describe('in an embedded fleet', () => {
     const logs = (name) => filesWith(join(place.home, 'policy'), `for ${name}`).length;
     await expect.poll(() => logs('quixobar') + logs('zanzubar')).toBe(2);
     await expect
-      .poll(() => cli(place, 'prune', 'zanzubar', '--older-than', '1s').then(() => logs('zanzubar')), { interval: 500 })
+      .poll(
+        () => cli(place, 'prune', 'zanzubar', '--older-than', '1s').then(() => logs('zanzubar')),
+        { interval: 500 },
+      )
       .toBe(0);
     expect(logs('quixobar')).toBe(1);
   });
@@ -180,7 +214,9 @@ describe('in an embedded fleet', () => {
       "UPDATE journal SET writes = CAST(replace(writes, 'step Quixobar', 'step Quixobaz') AS BLOB)",
       `UPDATE journal SET inputs = replace(inputs, '"tokens":7', '"tokens":1')`,
       'DELETE FROM journal WHERE sequence = 3',
-      ...['result', 'output', 'state', 'chunk'].map((table) => `UPDATE record SET ${swap('value')} WHERE "table" = '${table}'`),
+      ...['result', 'output', 'state', 'chunk'].map(
+        (table) => `UPDATE record SET ${swap('value')} WHERE "table" = '${table}'`,
+      ),
       'DELETE FROM record WHERE "table" = \'output\'',
       "UPDATE record SET key = key || '0' WHERE \"table\" = 'result'",
     ];

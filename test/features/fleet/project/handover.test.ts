@@ -3,7 +3,9 @@ import { agent, defineContract, fleet, Type } from '../../../../src/entry/fleet.
 import { hasCluster, useCluster } from '../../../cluster/cluster.ts';
 import { newHome, opened } from '../running-fleets.ts';
 
-const Ask = defineContract('ask', Type.Object({ wait: Type.Optional(Type.Boolean()) }), { result: Type.Integer() });
+const Ask = defineContract('ask', Type.Object({ wait: Type.Optional(Type.Boolean()) }), {
+  result: Type.Integer(),
+});
 const Told = defineContract('told', Type.Integer());
 
 /** What evaluating the user's module once gives. */
@@ -54,7 +56,9 @@ test('no input is lost or duplicated while the definition is replaced', async ()
   const work = (id) => ids.push(id);
   const app = await opened(version(0, { work }), { home });
   const done = new AbortController();
-  const reloads = Promise.all([1, 2, 3].map((number) => version(number, { work }).open({ home }))).finally(() => done.abort());
+  const reloads = Promise.all(
+    [1, 2, 3].map((number) => version(number, { work }).open({ home })),
+  ).finally(() => done.abort());
   const counts = await Promise.all(
     [0, 1, 2, 3].map(async () => {
       let count = 0;
@@ -73,7 +77,10 @@ test('the old code runs on if the new code does not open, and one definition can
   const { id } = await app.send(Ask, { wait: true });
   const result = app.result(id);
   await expect(version(2, { name: 'renamed' }).open({ home })).rejects.toThrow(/agent worker/);
-  await expect(first.open({ home })).rejects.toMatchObject({ code: 'busy', message: expect.stringContaining('open() once') });
+  await expect(first.open({ home })).rejects.toMatchObject({
+    code: 'busy',
+    message: expect.stringContaining('open() once'),
+  });
   await app.signal(id, 'go');
   expect(await result).toBe(1);
 

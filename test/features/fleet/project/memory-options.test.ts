@@ -7,9 +7,15 @@ const desk = (name, memory) =>
   fleet({
     name,
     memory,
-    agents: [agent('desk', { offers: [Use] }, ({ learn }, ctx) => (learn ? ctx.learn(learn) : ctx.recall('limit')))],
+    agents: [
+      agent('desk', { offers: [Use] }, ({ learn }, ctx) =>
+        learn ? ctx.learn(learn) : ctx.recall('limit'),
+      ),
+    ],
   });
-const limit = (object) => ({ learn: { text: `the limit is ${object}`, subject: 'limit', relation: 'is', object } });
+const limit = (object) => ({
+  learn: { text: `the limit is ${object}`, subject: 'limit', relation: 'is', object },
+});
 const values = async (app) => (await app.call(Use, {})).map(({ object }) => object);
 
 it('a fleet\'s memory with the conflict rule "newest" keeps the later of two values of a fact, and refuses an unknown rule', async () => {

@@ -15,13 +15,29 @@ accountingTests(() => {
 
 it('a cascade that runs out of budget reports the phases that ran', async () => {
   const place = embeddedPlace();
-  const gateway = agent('gateway', { actions: [Switch], instances: 3 }, { commit: (_, __, { spend }) => spend({ usd: 2 }) });
+  const gateway = agent(
+    'gateway',
+    { actions: [Switch], instances: 3 },
+    { commit: (_, __, { spend }) => spend({ usd: 2 }) },
+  );
   await place.open(fleet({ name: 'shop', agents: [gateway], budget: { usd: 1 } }));
-  const result = await cli(place, 'mesh', 'act', 'switch', '{"version":1}', '--strategy', 'wave', '--margin', '2s');
+  const result = await cli(
+    place,
+    'mesh',
+    'act',
+    'switch',
+    '{"version":1}',
+    '--strategy',
+    'wave',
+    '--margin',
+    '2s',
+  );
   expect(result).toMatchObject({ completed: false, phases: { length: 1 }, skipped: { length: 2 } });
   // A stalled member misses the target time, and spends nothing.
   expect(result).toMatchObject(
-    result.phases[0].reached ? { code: 3, overBudget: 'the budget of the fleet is exhausted' } : { code: 1 },
+    result.phases[0].reached
+      ? { code: 3, overBudget: 'the budget of the fleet is exhausted' }
+      : { code: 1 },
   );
 });
 
@@ -47,8 +63,8 @@ it("a joined member's spending and the ledger entries of gathers survive a kill"
   await joined({ home: place.home, name: 'shop' }, { members: ['far'], offers: [Vote], answer });
   const { mesh } = await place.connect({ name: 'shop' });
   const parts = () =>
-    readLedger(join(partitionDirectory(place.home, 'shop', 0), 'store.db'), 100).lines.flatMap(({ body }) =>
-      body?.gather === undefined ? [] : [body.part],
+    readLedger(join(partitionDirectory(place.home, 'shop', 0), 'store.db'), 100).lines.flatMap(
+      ({ body }) => (body?.gather === undefined ? [] : [body.part]),
     );
   await mesh.gather(Vote, {});
   expect(parts()).toEqual(['begin', 'result']);

@@ -19,22 +19,29 @@ test(
         join(project.directory, `${name}.ts`),
         `${HEAD} export default fleet({ name: '${name}', agents: [${agents}] });`,
       );
-      const running = project.start(`SKEIN_ENCRYPTION_KEY=${randomBytes(32).toString('base64')} exec skein up ${name}.ts`);
+      const running = project.start(
+        `SKEIN_ENCRYPTION_KEY=${randomBytes(32).toString('base64')} exec skein up ${name}.ts`,
+      );
       await running.waitFor(/"event":"started"/);
       return running;
     };
     const healer = (name, usd) =>
-      start(name, `shard('healer', { offers: [Repair], bid: () => ${usd} }, (job, ctx) => ['${name}', job, ctx.message.source])`);
+      start(
+        name,
+        `shard('healer', { offers: [Repair], bid: () => ${usd} }, (job, ctx) => ['${name}', job, ctx.message.source])`,
+      );
     const cheap = await healer('cheap', 1);
     await healer('dear', 5);
     await start(
       'monitor',
       `agent('watch', { offers: [defineContract('alert', Type.String())] }, (job, ctx) => ctx.call(Repair, job))`,
     );
-    const alert = async (job) => (await documentOf(project, `skein send alert '"${job}"' --fleet monitor --wait`)).result;
+    const alert = async (job) =>
+      (await documentOf(project, `skein send alert '"${job}"' --fleet monitor --wait`)).result;
 
     expect(await alert('disk')).toEqual(['cheap', 'disk', 'agent:monitor/watch']);
-    expect((await documentOf(project, 'skein shards')).unreadable).toHaveLength(3); // their keys are not set here
+    // Their keys are not set here.
+    expect((await documentOf(project, 'skein shards')).unreadable).toHaveLength(3);
     await cheap.stop('SIGKILL');
     expect(await alert('cpu')).toEqual(['dear', 'cpu', 'agent:monitor/watch']);
   },

@@ -26,20 +26,33 @@ function newPlace() {
     moveOn: () => void (aheadMs += 2 * 24 * 3_600_000),
     ledger: () => readEntries(store).map(({ body }) => Buffer.from(body ?? []).toString()),
     journal: () =>
-      withSnapshot(store, (database) => Array.from(journalRows(database), (row) => Buffer.from(row.inputs).toString()).join()),
+      withSnapshot(store, (database) =>
+        Array.from(journalRows(database), (row) => Buffer.from(row.inputs).toString()).join(),
+      ),
     userIndex: () =>
-      withSnapshot(store, (database) => JSON.stringify(database.prepare(`SELECT key FROM record WHERE "table" = 'user'`).all())),
+      withSnapshot(store, (database) =>
+        JSON.stringify(database.prepare(`SELECT key FROM record WHERE "table" = 'user'`).all()),
+      ),
     rows() {
       const counts = {};
-      for (const file of readdirSync(place.home, { recursive: true }).filter((name) => name.endsWith('.db'))) {
-        using database = new DatabaseSync(join(place.home, file), { readOnly: true, timeout: 5000 });
-        for (const table of database.prepare(`SELECT name FROM sqlite_schema WHERE type = 'table'`).all()) {
+      for (const file of readdirSync(place.home, { recursive: true }).filter((name) =>
+        name.endsWith('.db'),
+      )) {
+        using database = new DatabaseSync(join(place.home, file), {
+          readOnly: true,
+          timeout: 5000,
+        });
+        for (const table of database
+          .prepare(`SELECT name FROM sqlite_schema WHERE type = 'table'`)
+          .all()) {
           const name = String(table.name);
           const query =
             name === 'record'
               ? `SELECT 'record ' || room || '/' || "table" AS name, count(*) AS n FROM record GROUP BY 1`
               : `SELECT '${name}' AS name, ${name === 'archive' ? 'total(live) + total(bytes) / 1000' : 'count(*)'} AS n FROM ${name}`;
-          for (const row of database.prepare(query).all()) counts[row.name] = (counts[row.name] ?? 0) + row.n;
+          for (const row of database.prepare(query).all()) {
+            counts[row.name] = (counts[row.name] ?? 0) + row.n;
+          }
         }
       }
       return counts;
@@ -75,6 +88,8 @@ describe('with a retention in an embedded fleet', { timeout: 600_000 }, () => {
   it('idleStateMs is validated', () => {
     const Ask = defineContract('ask', Type.Object({}));
     const options = { name: 'shop', agents: [agent('desk', { offers: [Ask] }, () => null)] };
-    expect(() => fleet({ ...options, retention: { maxAgeMs: 1000, idleStateMs: 5 } })).toThrow('idleStateMs');
+    expect(() => fleet({ ...options, retention: { maxAgeMs: 1000, idleStateMs: 5 } })).toThrow(
+      'idleStateMs',
+    );
   });
 });

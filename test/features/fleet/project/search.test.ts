@@ -18,7 +18,10 @@ describe('message search in an encrypted embedded fleet', () => {
   beforeAll(async () => {
     const key = join(newHome(), 'key');
     writeFileSync(key, 'ab'.repeat(32), { mode: 0o600 });
-    api = await startApi({ fleets: [definition], open: { security: { keySource: `file:${key}` } } });
+    api = await startApi({
+      fleets: [definition],
+      open: { security: { keySource: `file:${key}` } },
+    });
   });
   afterAll(() => api.close());
 
@@ -57,8 +60,14 @@ describe('message search in the CLI', () => {
       ['cancel', '--all', '--user', 'red@example.com'],
     ];
     world.isDown = false;
-    expect(await skein(...retry)).toMatchObject({ code: 2, out: expect.stringContaining('book courier') });
-    expect(await skein(...retry, '--dry-run', '--yes')).toMatchObject({ code: 0, letters: { length: 1 } });
+    expect(await skein(...retry)).toMatchObject({
+      code: 2,
+      out: expect.stringContaining('book courier'),
+    });
+    expect(await skein(...retry, '--dry-run', '--yes')).toMatchObject({
+      code: 0,
+      letters: { length: 1 },
+    });
     expect(await skein(...cancel, '--dry-run', '--yes')).toMatchObject({ ids: [id] });
     for (const args of [
       ['cancel', '--all', '--key', 'red'],
@@ -68,11 +77,15 @@ describe('message search in the CLI', () => {
     ]) {
       expect((await skein(...args)).code, args.join(' ')).toBe(2);
     }
-    await skein('cancel', '--all', '--yes', '--user', ''); // an unset variable must not select everybody
+    // An unset variable must not select everybody.
+    await skein('cancel', '--all', '--yes', '--user', '');
     expect(await skein(...cancel, '--yes')).toMatchObject({ code: 0, cancelled: [id] });
     expect(await skein(...retry, '--yes')).toMatchObject({ code: 0, retried: { length: 1 } });
-    const states = async () => Object.fromEntries((await skein('messages')).messages.map(({ key, state }) => [key, state]));
-    await expect.poll(states, PATIENT).toEqual({ red: 'cancelled', blue: 'waiting', green: 'completed', grey: 'failed' });
+    const states = async () =>
+      Object.fromEntries((await skein('messages')).messages.map(({ key, state }) => [key, state]));
+    await expect
+      .poll(states, PATIENT)
+      .toEqual({ red: 'cancelled', blue: 'waiting', green: 'completed', grey: 'failed' });
     expect((await skein('dlq', 'list', '--key', 'green')).letters).toEqual([]);
     expect((await skein('dlq', 'drop', '--all', '--key', 'grey', '--yes')).dropped).toHaveLength(1);
   });
@@ -85,15 +98,23 @@ describe('message search in the CLI', () => {
     await Promise.all([app.close(), outlet.close()]);
     const { messages } = await skein('messages', 'Quixobar');
     expect(messages).toMatchObject([{ fleet: 'outlet' }, { fleet: 'shop' }]);
-    expect((await runCli(['messages', '--home', home], true)).out).toContain('user quixobar@example.com, key quixobar');
+    expect((await runCli(['messages', '--home', home], true)).out).toContain(
+      'user quixobar@example.com, key quixobar',
+    );
 
     const [file, restored] = [join(newHome(), 'backup.tar.gz'), inHome(join(newHome(), 'home'))];
-    expect(await skein('backup', file)).toMatchObject({ code: 0, out: expect.not.stringContaining('search.db') });
+    expect(await skein('backup', file)).toMatchObject({
+      code: 0,
+      out: expect.not.stringContaining('search.db'),
+    });
     expect(await restored('restore', file)).toMatchObject({ code: 0 });
     expect((await restored('messages')).messages).toEqual(messages);
 
     writeFileSync(join(directory, 'search.db'), 'not a database'.repeat(100));
-    expect(await skein('messages')).toMatchObject({ messages, notes: [expect.stringContaining('damaged')] });
+    expect(await skein('messages')).toMatchObject({
+      messages,
+      notes: [expect.stringContaining('damaged')],
+    });
     expect(await skein('messages')).toMatchObject({ messages, notes: [] });
     expect(filesWith(home, 'quixobar')).toContain(join(directory, 'search.db'));
     expect((await skein('forget', '--user', 'quixobar@example.com')).code).toBe(0);
@@ -104,7 +125,9 @@ describe('message search in the CLI', () => {
     const { app, skein, directory } = await openShop();
     for (let round = 1; round <= 3; round++) {
       await Promise.all(Array.from({ length: 200 }, (_, i) => order(app, `${round}-${i}`)));
-      expect((await skein('messages', '--state', 'completed', '--limit', '999')).messages).toHaveLength(200 * round);
+      expect(
+        (await skein('messages', '--state', 'completed', '--limit', '999')).messages,
+      ).toHaveLength(200 * round);
     }
     await order(app, 'last', 'fail');
     await app.close();
@@ -115,21 +138,34 @@ describe('message search in the CLI', () => {
     expect(store.prepare('SELECT 1 FROM archive').get()).toBeDefined();
     store.exec(`INSERT INTO journal SELECT realm, host, 99, 1, 0, '{', x'', NULL, NULL FROM host`);
     store.close();
-    expect(await skein('messages')).toMatchObject({ code: 1, notes: [expect.stringContaining('skein verify')] });
+    expect(await skein('messages')).toMatchObject({
+      code: 1,
+      notes: [expect.stringContaining('skein verify')],
+    });
     expect((await skein('dlq', 'groups')).groups).toMatchObject([{ count: 1 }]);
   });
 
   // Each store was written by the release that had this layout, whose process was killed.
-  it.each([3, 4])("finds the messages in an earlier release's store with format version %i", async (layout) => {
-    const home = join(newHome(), '.skein');
-    const [skein, directory] = [inHome(home), partitionDirectory(home, 'kit', 0)];
-    const fixture = new URL(`../../../fixtures/flow-layout-${layout}.db.gz`, import.meta.url);
-    mkdirSync(directory, { recursive: true });
-    writeFileSync(join(directory, 'store.db'), gunzipSync(readFileSync(fixture)));
-    const found = async (...args) =>
-      (await skein('messages', '--fleet', 'kit', ...args)).messages.map((one) => `${one.idempotencyKey} ${one.state}`);
-    expect(await found()).toEqual(['fourth queued', 'third running', 'second failed', 'first completed']);
-    expect(await found('not today')).toEqual(['second failed']);
-    expect(await found(layout === 3 ? 'first' : 'acme')).toEqual(['first completed']);
-  });
+  it.each([3, 4])(
+    "finds the messages in an earlier release's store with format version %i",
+    async (layout) => {
+      const home = join(newHome(), '.skein');
+      const [skein, directory] = [inHome(home), partitionDirectory(home, 'kit', 0)];
+      const fixture = new URL(`../../../fixtures/flow-layout-${layout}.db.gz`, import.meta.url);
+      mkdirSync(directory, { recursive: true });
+      writeFileSync(join(directory, 'store.db'), gunzipSync(readFileSync(fixture)));
+      const found = async (...args) =>
+        (await skein('messages', '--fleet', 'kit', ...args)).messages.map(
+          (one) => `${one.idempotencyKey} ${one.state}`,
+        );
+      expect(await found()).toEqual([
+        'fourth queued',
+        'third running',
+        'second failed',
+        'first completed',
+      ]);
+      expect(await found('not today')).toEqual(['second failed']);
+      expect(await found(layout === 3 ? 'first' : 'acme')).toEqual(['first completed']);
+    },
+  );
 });

@@ -5,7 +5,8 @@ import { shard } from '../../../../src/entry/shards.ts';
 
 const Erase = defineContract('erase', Type.Object({}));
 const Clean = defineContract('clean', Type.Object({ team: Type.String() }));
-const caller = (team, options) => shard(team, { offers: [Clean], scope: { team }, ...options }, (_, ctx) => ctx.call(Erase, {}));
+const caller = (team, options) =>
+  shard(team, { offers: [Clean], scope: { team }, ...options }, (_, ctx) => ctx.call(Erase, {}));
 
 export const TRUSTING = {
   name: 'ops',
@@ -21,6 +22,8 @@ export const TRUSTING = {
 
 export async function expectTrustLevels(app) {
   expect(await app.call(Clean, { team: 'admin' })).toBe('erased');
-  for (const team of ['web', 'guest']) await expect(app.call(Clean, { team })).rejects.toThrow(/data failed.*polic/);
+  for (const team of ['web', 'guest']) {
+    await expect(app.call(Clean, { team })).rejects.toThrow(/data failed.*polic/);
+  }
   await expect(app.call(Erase, {})).rejects.toThrow(/data failed.*polic/);
 }

@@ -1,7 +1,15 @@
 /** Shards as agents of an embedded fleet. */
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { agent, defineContract, defineFlag, fleet, NonRetryableError, simulateFleet, Type } from '../../../../src/entry/index.ts';
+import {
+  agent,
+  defineContract,
+  defineFlag,
+  fleet,
+  NonRetryableError,
+  simulateFleet,
+  Type,
+} from '../../../../src/entry/index.ts';
 import { IncidentStatus, shard } from '../../../../src/entry/shards.ts';
 import { until } from '../../../support/poll.ts';
 import { runCommand } from '../../../support/run-command.ts';
@@ -12,7 +20,9 @@ import { expectTrustLevels, TRUSTING } from './shard-trust.ts';
 const POLLING = { interval: 5 };
 
 const text = Type.Optional(Type.String());
-const Fix = defineContract('fix', Type.Object({ domain: text, incident: text, service: text }), { orderingKey: 'service' });
+const Fix = defineContract('fix', Type.Object({ domain: text, incident: text, service: text }), {
+  orderingKey: 'service',
+});
 const Alert = defineContract('alert', Type.Object({}));
 const named = (name, options = {}, handler = (_request, _ctx): unknown => name) =>
   shard(name, { offers: [Fix], ...options }, handler);
@@ -34,7 +44,10 @@ describe('shards in a fleet', () => {
     const app = await open([
       named('data', { scope: { domain: 'data' }, bid: () => 9 }),
       named('fast', { bid: () => 2 }),
-      named('cheap', { goals: { priority: Priority }, bid: (_, { goals }) => (goals.priority === 'cost' ? 1 : null) }),
+      named('cheap', {
+        goals: { priority: Priority },
+        bid: (_, { goals }) => (goals.priority === 'cost' ? 1 : null),
+      }),
       named('standby', { kind: 'replica' }),
     ]);
     expect(await app.call(Fix, { domain: 'data' })).toBe('data');
@@ -92,7 +105,9 @@ describe('shards in a fleet', () => {
       named('odd', { bid: () => Promise.reject(new Error('late')) }),
     ]);
     const { id } = await app.send(Fix, { domain: 'web', incident: '7' });
-    await expect(app.result(id)).rejects.toThrow(/no open incident.*domain=data.*exceeds its maxCostUsd.*synchronously/);
+    await expect(app.result(id)).rejects.toThrow(
+      /no open incident.*domain=data.*exceeds its maxCostUsd.*synchronously/,
+    );
     await app.call(IncidentStatus, { incident: '7', status: 'open' });
     await app.retry((await app.deadLetters())[0].key);
     await app.settled();
@@ -112,7 +127,10 @@ describe('shards in a fleet', () => {
           },
           options,
         );
-      const app = await open([named('main', { maxAttempts: 1 }, work), named('standby', { kind: 'replica' }, work)]);
+      const app = await open([
+        named('main', { maxAttempts: 1 }, work),
+        named('standby', { kind: 'replica' }, work),
+      ]);
       expect(await app.call(Fix, {})).toBe('standby');
       expect(await app.call(Fix, {})).toBe('main');
       expect(keys.map((key) => key === keys[0])).toEqual([true, true, false]);
@@ -132,11 +150,17 @@ describe('shards in a fleet', () => {
         if (name === 'standby' && state === 'runs') await ctx.waitForSignal('go');
         return ctx.step('end', () => (steps.push(`${name} ended`), name));
       };
-      const agents = [named('main', { maxAttempts: 1 }, work), named('standby', { kind: 'replica', maxAttempts: 1 }, work)];
+      const agents = [
+        named('main', { maxAttempts: 1 }, work),
+        named('standby', { kind: 'replica', maxAttempts: 1 }, work),
+      ];
       let app = await open(agents);
       const { id } = await app.send(Fix, {});
-      if (state === 'runs') await until(async () => (await app.status()).agents[1].suspended === 1, POLLING);
-      else await expect(app.result(id)).rejects.toThrow(/standby failed.*down/);
+      if (state === 'runs') {
+        await until(async () => (await app.status()).agents[1].suspended === 1, POLLING);
+      } else {
+        await expect(app.result(id)).rejects.toThrow(/standby failed.*down/);
+      }
       await app.close();
       app = await open(agents);
       broken = [];
@@ -167,7 +191,9 @@ describe('shards in a fleet', () => {
     const app = await open([
       named('main', { maxCostUsd: 1 }, async (_, ctx) => {
         for (;;) {
-          await ctx.step('ask', () => ((paid += 1), ctx.spend({ usd: 0.4 })), { reserve: { usd: 0.4 } });
+          await ctx.step('ask', () => ((paid += 1), ctx.spend({ usd: 0.4 })), {
+            reserve: { usd: 0.4 },
+          });
           await ctx.sleep(1);
         }
       }),
@@ -196,7 +222,8 @@ describe('shards in a fleet', () => {
   });
 
   it('hold a request while budgets are exhausted, until another shard is deployed', async () => {
-    const spender = (name, options) => named(name, { budget: { usd: 1 }, ...options }, (_, ctx) => (ctx.spend({ usd: 1 }), name));
+    const spender = (name, options) =>
+      named(name, { budget: { usd: 1 }, ...options }, (_, ctx) => (ctx.spend({ usd: 1 }), name));
     const agents = [spender('main', {}), spender('standby', { kind: 'replica' })];
     const app = await open(agents);
     expect(await app.call(Fix, {})).toBe('main');
@@ -209,9 +236,14 @@ describe('shards in a fleet', () => {
   });
 
   it('are subject to the policy for the requesting agent', async () => {
-    const policy = 'forbid (principal == Agent::"agent:ops/triage", action, resource == Resource::"agent:ops/main");';
+    const policy =
+      'forbid (principal == Agent::"agent:ops/triage", action, resource == Resource::"agent:ops/main");';
     const app = await open(
-      [named('main'), named('standby', { kind: 'replica' }), agent('triage', { offers: [Alert] }, (_, ctx) => ctx.call(Fix, {}))],
+      [
+        named('main'),
+        named('standby', { kind: 'replica' }),
+        agent('triage', { offers: [Alert] }, (_, ctx) => ctx.call(Fix, {})),
+      ],
       { policy },
     );
     expect(await app.call(Fix, {})).toBe('main');
@@ -220,7 +252,9 @@ describe('shards in a fleet', () => {
 
   it('have a trust level that the policy reads', async () => {
     await expectTrustLevels(await open(TRUSTING.agents, TRUSTING));
-    for (const trust of [0, 11, 1.5, '7', null]) expect(() => named('main', { trust })).toThrow('trust');
+    for (const trust of [0, 11, 1.5, '7', null]) {
+      expect(() => named('main', { trust })).toThrow('trust');
+    }
   });
 
   it('receive signals and cancellations sent to the request that they handle, and replay without differences', async () => {
@@ -241,7 +275,10 @@ describe('shards in a fleet', () => {
     expect((await app.result(first.id))[0]).toBe(5);
     expect(events).toEqual(['done', 'done', 'undone']);
     await app.close();
-    expect(await fleet({ name: 'ops', agents }).replay({ home })).toMatchObject({ messages: 1, differing: 0 });
+    expect(await fleet({ name: 'ops', agents }).replay({ home })).toMatchObject({
+      messages: 1,
+      differing: 0,
+    });
   });
 
   it('award a request once under simulated crashes', async () => {
@@ -262,10 +299,16 @@ describe('shards in a fleet', () => {
   });
 
   it('continue the trace of a request, and all answer a gather', async () => {
-    const app = await open(['a', 'b'].map((name) => named(name, {}, (_, ctx) => ctx.message.traceparent ?? name)));
+    const app = await open(
+      ['a', 'b'].map((name) => named(name, {}, (_, ctx) => ctx.message.traceparent ?? name)),
+    );
     const trace = 'ab'.repeat(16);
-    expect(await app.call(Fix, {}, { traceparent: `00-${trace}-${'cd'.repeat(8)}-01` })).toContain(trace);
-    expect((await app.mesh.gather(Fix, {}, { quorum: 1, timeoutMs: 60_000 })).answers).toHaveLength(2);
+    expect(await app.call(Fix, {}, { traceparent: `00-${trace}-${'cd'.repeat(8)}-01` })).toContain(
+      trace,
+    );
+    expect((await app.mesh.gather(Fix, {}, { quorum: 1, timeoutMs: 60_000 })).answers).toHaveLength(
+      2,
+    );
   });
 
   it('keep no step results of a failed request once its user is erased', async () => {
@@ -284,8 +327,12 @@ describe('shards in a fleet', () => {
 
   it('are listed by skein shards', async () => {
     const skein = async (...args) => (await runCommand(home, ...args).ended).output;
-    const listed = async (...args) => JSON.parse(await skein('shards', '--json', ...args)).fleetShards;
-    const app = await open([named('data', { scope: { domain: 'data' } }), named('swat', { kind: 'swat' })]);
+    const listed = async (...args) =>
+      JSON.parse(await skein('shards', '--json', ...args)).fleetShards;
+    const app = await open([
+      named('data', { scope: { domain: 'data' } }),
+      named('swat', { kind: 'swat' }),
+    ]);
     await app.call(Fix, {});
     await skein('halt', 'agent:ops/swat');
     expect(await skein('shards')).toMatch(
@@ -324,6 +371,8 @@ describe('shards in a fleet', () => {
   it('reject invalid definitions', async () => {
     expect(() => named('a', { kind: 'geographic' })).toThrow('needs a region');
     expect(() => named('a', { maxCostUsd: Number.NaN })).toThrow('maxCostUsd');
-    await expect(open([named('a'), agent('b', { offers: [Fix] }, () => {})])).rejects.toThrow('with shard()');
+    await expect(open([named('a'), agent('b', { offers: [Fix] }, () => {})])).rejects.toThrow(
+      'with shard()',
+    );
   });
 });

@@ -20,7 +20,10 @@ function newPlace() {
   return {
     ...place,
     holders: (mark) => filesWith(place.home, mark),
-    /** The name of a table for each copy that it has. Compression leaves a random payload the size of its bytes. */
+    /**
+     * The name of a table for each copy that it has. Compression leaves a random payload the size
+     * of its bytes.
+     */
     copies(text) {
       const database = new DatabaseSync(path, { readOnly: true });
       const columns = { record: 'value', journal: 'inputs || writes', large_value: 'value' };
@@ -36,14 +39,24 @@ function newPlace() {
               .fill(table),
           ),
       );
-      const { bytes } = database.prepare('SELECT total(length(data)) AS bytes FROM archive WHERE kind > 0').get()!;
+      const { bytes } = database
+        .prepare('SELECT total(length(data)) AS bytes FROM archive WHERE kind > 0')
+        .get()!;
       database.close();
-      return [...plain, ...Array.from({ length: Number(bytes) / Buffer.from(text, 'base64').length }, () => 'archive')];
+      return [
+        ...plain,
+        ...Array.from(
+          { length: Number(bytes) / Buffer.from(text, 'base64').length },
+          () => 'archive',
+        ),
+      ];
     },
     archive() {
       const database = new DatabaseSync(path);
       decodeReads(database, path);
-      transaction(database, () => archiveRows(database, database.prepare('SELECT * FROM host').get() as never, 0));
+      transaction(database, () =>
+        archiveRows(database, database.prepare('SELECT * FROM host').get() as never, 0),
+      );
       database.close();
     },
   };
@@ -54,7 +67,9 @@ describe('in an embedded fleet', () => {
 
   it('stores a value that the input, three steps and the result share once, plus once in the archive', async () => {
     const place = newPlace();
-    const { app, item, inFlight, finished } = await countCopies(place, (...args) => place.copies(...args));
+    const { app, item, inFlight, finished } = await countCopies(place, (...args) =>
+      place.copies(...args),
+    );
     expect(inFlight).toEqual(['large_value']);
     expect(finished).toEqual(['large_value']);
     await app.close();
@@ -70,7 +85,9 @@ describe('in an embedded fleet', () => {
     const [place, item] = [newPlace(), newItem()];
     const app = await place.open(pipeline().definition);
     await app.call(Process, item);
-    const database = new DatabaseSync(join(partitionDirectory(place.home, 'shop', 0), 'store.db'), { timeout: 30_000 });
+    const database = new DatabaseSync(join(partitionDirectory(place.home, 'shop', 0), 'store.db'), {
+      timeout: 30_000,
+    });
     database.prepare('UPDATE large_value SET value = ?').run(Buffer.from(newItem().text));
     database.close();
     const { id } = await app.send(Process, item);
@@ -86,11 +103,18 @@ describe('in an embedded fleet', () => {
     const app = await place.open(pipeline().definition);
     await app.call(Process, item);
     await app.settled();
-    const database = new DatabaseSync(join(partitionDirectory(place.home, 'shop', 0), 'store.db'), { timeout: 30_000 });
-    database.exec(`DELETE FROM journal WHERE instr(inputs, '"name":"one"') AND instr(inputs, '"store"')`);
+    const database = new DatabaseSync(join(partitionDirectory(place.home, 'shop', 0), 'store.db'), {
+      timeout: 30_000,
+    });
+    database.exec(
+      `DELETE FROM journal WHERE instr(inputs, '"name":"one"') AND instr(inputs, '"store"')`,
+    );
     database.close();
     const exported = await app.exportUser('ann');
-    expect(exported.report.messages[0].steps).toContainEqual({ name: 'three', result: { ...item, n: 3, text: '[pruned]' } });
+    expect(exported.report.messages[0].steps).toContainEqual({
+      name: 'three',
+      result: { ...item, n: 3, text: '[pruned]' },
+    });
     expect(JSON.stringify(exported)).not.toContain('$skein.shared');
   });
 
@@ -104,7 +128,9 @@ describe('in an embedded fleet', () => {
     expect(await cli(restored, 'restore', join(files, 'backup'))).toMatchObject({ code: 0 });
     expect(await cli(restored, 'forget', '--none')).toMatchObject({ code: 0 });
     writeFileSync(join(files, 'key'), 'ab'.repeat(32));
-    const app = await restored.open(definition, { security: { keySource: `file:${join(files, 'key')}` } });
+    const app = await restored.open(definition, {
+      security: { keySource: `file:${join(files, 'key')}` },
+    });
     expect(await app.result('job')).toEqual({ ...item, n: 3 });
     expect(restored.holders(item.text.slice(100, 140))).toEqual([]);
     await expectVerified(restored);
@@ -131,6 +157,9 @@ describe('in an embedded fleet', () => {
     const event = encodeURIComponent(items.find(({ name }) => name === 'three').id);
     const { body } = await api.get(`/fleets/shop/messages/${id}/value?event=${event}`);
     expect(body).toMatchObject({ state: 'shown', json: { ...item, n: 3 } });
-    expect(await replayFlow({ home: api.home, name: 'shop', agents: [work] })).toMatchObject({ messages: 1, differing: 0 });
+    expect(await replayFlow({ home: api.home, name: 'shop', agents: [work] })).toMatchObject({
+      messages: 1,
+      differing: 0,
+    });
   });
 });

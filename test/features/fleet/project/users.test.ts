@@ -31,19 +31,31 @@ describe('the end users of an embedded fleet', () => {
     await app.settled();
     await app.close();
     const cli = (...args) => runCli([...args, '--home', app.home]);
-    expect(JSON.parse((await cli('memory', 'recall', 'private')).out).found).toMatchObject([{ user: who }]);
-    const pruned = () => cli('prune', '--older-than', '1s').then(() => cli('export', '--user', who));
-    await expect.poll(async () => JSON.parse((await pruned()).out).fleets[0].entries, { interval: 500 }).toEqual([]);
-    expect(await cli('forget', '--user', who)).toMatchObject({ code: 1, out: expect.stringContaining('common memory') });
+    expect(JSON.parse((await cli('memory', 'recall', 'private')).out).found).toMatchObject([
+      { user: who },
+    ]);
+    const pruned = () =>
+      cli('prune', '--older-than', '1s').then(() => cli('export', '--user', who));
+    await expect
+      .poll(async () => JSON.parse((await pruned()).out).fleets[0].entries, { interval: 500 })
+      .toEqual([]);
+    expect(await cli('forget', '--user', who)).toMatchObject({
+      code: 1,
+      out: expect.stringContaining('common memory'),
+    });
     expect(await cli('forget', '--user', who, '--common')).toMatchObject({ code: 0 });
-    const holding = readFiles(app.home).filter(({ bytes }) => /Quixobar|Zyxwell/i.test(bytes.toString('latin1')));
+    const holding = readFiles(app.home).filter(({ bytes }) =>
+      /Quixobar|Zyxwell/i.test(bytes.toString('latin1')),
+    );
     expect(holding.map(({ path }) => path)).toEqual([]);
   });
 
   it('must be identified by a contract field that exists and is not encrypted', () => {
     const schema = Type.Object({ who: Type.String() });
     expect(() => defineContract('a', schema, { user: 'whom' })).toThrow('whom is not a field');
-    expect(() => defineContract('a', schema, { user: 'who', encrypted: ['who'] })).toThrow('identifies the user');
+    expect(() => defineContract('a', schema, { user: 'who', encrypted: ['who'] })).toThrow(
+      'identifies the user',
+    );
   });
 });
 
@@ -66,16 +78,23 @@ describe('the memory of a fleet without users', () => {
 
   it('hides conflicting values that a tag filter excludes', async () => {
     const { learn, recall } = await open();
-    const diet = (object, tag) => learn({ text: `diet is ${object}`, subject: 'diet', relation: 'is', object, tags: [tag] });
+    const diet = (object, tag) =>
+      learn({ text: `diet is ${object}`, subject: 'diet', relation: 'is', object, tags: [tag] });
     await diet('halal', 'ann');
     await diet('vegan', 'bob');
-    expect(await recall({ text: 'diet', tags: ['bob'] })).toMatchObject([{ values: ['vegan: diet is vegan'] }]);
-    expect(await recall({ text: 'diet' })).toMatchObject([{ values: { length: 2 } }, { values: { length: 2 } }]);
+    expect(await recall({ text: 'diet', tags: ['bob'] })).toMatchObject([
+      { values: ['vegan: diet is vegan'] },
+    ]);
+    expect(await recall({ text: 'diet' })).toMatchObject([
+      { values: { length: 2 } },
+      { values: { length: 2 } },
+    ]);
   });
 });
 
 describe('the log of policy decisions', () => {
-  const quiet = (options) => fleet({ name: 'desk', agents: [agent('a', { offers: [Plain] }, () => null)], ...options });
+  const quiet = (options) =>
+    fleet({ name: 'desk', agents: [agent('a', { offers: [Plain] }, () => null)], ...options });
 
   it("drops a message's entries when the message is pruned", async () => {
     const app = await embeddedPlace().open(quiet());
@@ -84,7 +103,10 @@ describe('the log of policy decisions', () => {
     await app.close();
     await runCli(['prune', '--older-than', '1h', '--home', app.home]);
     expect(logsWith(app.home, 'Quixobar')).toEqual(['decisions.jsonl']);
-    const pruned = () => runCli(['prune', '--older-than', '1s', '--home', app.home]).then(() => logsWith(app.home, 'Quixobar'));
+    const pruned = () =>
+      runCli(['prune', '--older-than', '1s', '--home', app.home]).then(() =>
+        logsWith(app.home, 'Quixobar'),
+      );
     await expect.poll(pruned, { interval: 500 }).toEqual([]);
   });
 

@@ -14,7 +14,8 @@ const [Job, Race, Rounds, Count] = ['job', 'race', 'rounds', 'count'].map((name)
   defineContract(`apps.intent.${name}.v1`, FIELDS, { orderingKey: 'key' }),
 );
 const range = (length) => Array.from({ length }, (_, i) => i);
-const apps = (handler, options = {}) => fleet({ name: 'apps', agents: [agent('job', { offers: [Job], ...options }, handler)] });
+const apps = (handler, options = {}) =>
+  fleet({ name: 'apps', agents: [agent('job', { offers: [Job], ...options }, handler)] });
 
 const PRELUDE = `
   import { appendFileSync } from 'node:fs';
@@ -55,7 +56,14 @@ const racingFleet = (log) => `${PRELUDE}
 export function ownFleetScenarios(newPlace) {
   it('a cron schedule sends one message per tick', async () => {
     const ticks = [];
-    const schedules = [{ cron: '* * * * * *', contract: Job, data: (at) => ({ key: 'k', n: at.getTime() }), catchUp: 'all' }];
+    const schedules = [
+      {
+        cron: '* * * * * *',
+        contract: Job,
+        data: (at) => ({ key: 'k', n: at.getTime() }),
+        catchUp: 'all',
+      },
+    ];
     const definition = fleet({
       name: 'apps',
       agents: [agent('job', { inputs: [Job] }, ({ n }) => void ticks.push(n))],
@@ -70,7 +78,9 @@ export function ownFleetScenarios(newPlace) {
   it('queued messages start in priority order', async () => {
     const gate = Promise.withResolvers();
     const order = [];
-    const app = await (await newPlace()).open(apps(async ({ n }) => (order.push(n), gate.promise), { concurrency: 1 }));
+    const app = await (
+      await newPlace()
+    ).open(apps(async ({ n }) => (order.push(n), gate.promise), { concurrency: 1 }));
     await app.send(Job, { n: 'first' });
     await expect.poll(() => order).toHaveLength(1);
     for (const priority of [0, -1, 9, 3]) await app.send(Job, { n: priority }, { priority });
@@ -81,7 +91,9 @@ export function ownFleetScenarios(newPlace) {
 
   it('messages sent while the fleet is down are handled in order when it starts', async () => {
     const place = await newPlace();
-    const definition = apps(({ n }, ctx) => (ctx.setState(ctx.state + n), ctx.state + n), { state: '' });
+    const definition = apps(({ n }, ctx) => (ctx.setState(ctx.state + n), ctx.state + n), {
+      state: '',
+    });
     await (await place.open(definition)).close();
     const client = await place.connect({ name: 'apps', queueWhenDown: true });
     await client.send(Job, { key: 'k', n: 'a' });
@@ -97,11 +109,14 @@ export function ownFleetScenarios(newPlace) {
       await ctx.step('welcome', () => (starts += 1));
       await ctx.sleep(14 * DAY);
     });
-    const start = (app) => Promise.all(['trial-1', { id: 'trial-2' }].map((how) => app.send(Job, {}, how)));
+    const start = (app) =>
+      Promise.all(['trial-1', { id: 'trial-2' }].map((how) => app.send(Job, {}, how)));
     const place = await newPlace();
     const first = await place.open(definition);
     const receipts = await start(first);
-    for (const { id } of receipts) await expect.poll(async () => (await first.describe(id)).state).toBe('waiting');
+    for (const { id } of receipts) {
+      await expect.poll(async () => (await first.describe(id)).state).toBe('waiting');
+    }
     await first.close();
     expect(await start(await place.open(definition))).toEqual(receipts);
     expect(starts).toBe(2);
@@ -124,16 +139,27 @@ export function ownFleetScenarios(newPlace) {
         await ctx.waitForSignal('ship');
       })] });`;
     const place = await newPlace();
-    const app = await place.open(apps(async (_, ctx) => (await ctx.step('charge', () => 1), ctx.waitForSignal('ship'))));
+    const app = await place.open(
+      apps(async (_, ctx) => (await ctx.step('charge', () => 1), ctx.waitForSignal('ship'))),
+    );
     const { id } = await app.send(Job, {});
     await expect.poll(async () => (await app.describe(id)).state).toBe('waiting');
     const check = async (inserted) => {
-      const { code, out } = await runCli(['up', place.write(source(inserted)), '--check', ...place.flags]);
+      const { code, out } = await runCli([
+        'up',
+        place.write(source(inserted)),
+        '--check',
+        ...place.flags,
+      ]);
       return { code, ...JSON.parse(out) };
     };
     const step = "await ctx.step('fraud-check', () => 1);";
     expect(await check(step)).toMatchObject({ code: 1, open: 1, failing: [{ message: id }] });
-    expect(await check(`if (ctx.patched('fraud')) ${step}`)).toMatchObject({ code: 0, open: 1, failing: [] });
+    expect(await check(`if (ctx.patched('fraud')) ${step}`)).toMatchObject({
+      code: 0,
+      open: 1,
+      failing: [],
+    });
   });
 
   it('gives stored state the fields that a deploy adds, and skein up --check reads it with the new schema', async () => {
@@ -155,7 +181,10 @@ export function ownFleetScenarios(newPlace) {
       failing: [],
       lacking: [{ agent: 'job', field: '/trial', states: 1 }],
     });
-    expect(await check(99)).toMatchObject({ code: 1, failing: [{ key: 'ann', error: expect.stringContaining('/spent') }] });
+    expect(await check(99)).toMatchObject({
+      code: 1,
+      failing: [{ key: 'ann', error: expect.stringContaining('/spent') }],
+    });
     await before.close();
 
     const after = await place.open(apps(keep, { state: { spent: 0, trial: true, limit: 500 } }));
@@ -164,12 +193,19 @@ export function ownFleetScenarios(newPlace) {
 
   it('skein up --check finds a stored call with other data, or with a result that the contract rejects', async () => {
     const place = await newPlace();
-    const Quote = defineContract('quote', Type.String(), { result: Type.Object({ usd: Type.Number() }) });
+    const Quote = defineContract('quote', Type.String(), {
+      result: Type.Object({ usd: Type.Number() }),
+    });
     const buy = async (_, ctx) => [await ctx.call(Quote, 'tea'), await ctx.waitForSignal('ship')];
-    const agents = [agent('job', { offers: [Job] }, buy), agent('quote', { offers: [Quote] }, () => ({ usd: 4 }))];
+    const agents = [
+      agent('job', { offers: [Job] }, buy),
+      agent('quote', { offers: [Quote] }, () => ({ usd: 4 })),
+    ];
     const app = await place.open(fleet({ name: 'apps', agents }));
     const { id } = await app.send(Job, {});
-    await expect.poll(async () => (await app.describe(id)).waitsFor, { timeout: 30_000 }).toMatchObject([{ kind: 'signal' }]);
+    await expect
+      .poll(async () => (await app.describe(id)).waitsFor, { timeout: 30_000 })
+      .toMatchObject([{ kind: 'signal' }]);
     const check = async (item, field) => {
       const source = `${PRELUDE}
         const Quote = defineContract('quote', Type.String(), { result: Type.Object({ ${field}: Type.Number() }) });
@@ -181,7 +217,9 @@ export function ownFleetScenarios(newPlace) {
     };
     expect(await check('tea', 'usd')).toEqual([]);
     expect(await check('pot', 'usd')).toEqual([expect.stringContaining('with other data')]);
-    expect(await check('tea', 'amount')).toEqual([expect.stringContaining('the stored result of app.event.quote.v1 violates')]);
+    expect(await check('tea', 'amount')).toEqual([
+      expect.stringContaining('the stored result of app.event.quote.v1 violates'),
+    ]);
   });
 
   it("restores a listed error class, and does not let a caller catch its callee's mismatch", async () => {
@@ -191,13 +229,17 @@ export function ownFleetScenarios(newPlace) {
       runs += 1;
       const name = runs === 2 ? 'renamed' : 'charge';
       const decline = () => Promise.reject(new Declined());
-      const isListed = await ctx.step(name, decline, { shouldRetry: () => false }).catch((error) => error instanceof Declined);
+      const isListed = await ctx
+        .step(name, decline, { shouldRetry: () => false })
+        .catch((error) => error instanceof Declined);
       await ctx.step('note', () => null);
       if (runs === 1) throw new Error('run again');
       return isListed;
     };
     const agents = [
-      agent('job', { offers: [Job] }, (_, ctx) => ctx.call(Count, { key: 'other' }).catch(() => 'caught')),
+      agent('job', { offers: [Job] }, (_, ctx) =>
+        ctx.call(Count, { key: 'other' }).catch(() => 'caught'),
+      ),
       agent('count', { offers: [Count] }, charge),
     ];
     const app = await (await newPlace()).open(fleet({ name: 'apps', agents, errors: [Declined] }));
@@ -223,14 +265,18 @@ export function ownFleetScenarios(newPlace) {
         ]) {
           races.push((await client.send(contract, { key }, { id: key }), key));
         }
-        const sent = await Promise.all(range(6).map((n) => client.send(Count, { key: `k${n % 2}` })));
+        const sent = await Promise.all(
+          range(6).map((n) => client.send(Count, { key: `k${n % 2}` })),
+        );
         counts.push(...sent.map(({ id }) => id));
         await Promise.race(sent.map(({ id }) => client.result(id).catch(() => {})));
         await kill();
         kill = await place.up(racingFleet(log));
       }
       for (const key of races) await client.signal(key, 'finish');
-      const results = new Map(await Promise.all(races.map(async (key) => [key, await client.result(key)])));
+      const results = new Map(
+        await Promise.all(races.map(async (key) => [key, await client.result(key)])),
+      );
       const counted = await Promise.all(counts.map((id) => client.result(id)));
       return { results, counted, notes: jsonLines(readFileSync(log, 'utf8')) };
     }
@@ -244,12 +290,15 @@ export function ownFleetScenarios(newPlace) {
       }
     };
 
-    it('Promise.race, all and any over steps, timers and calls give consistent results', () => expectConsistent('race', 3));
+    it('Promise.race, all and any over steps, timers and calls give consistent results', () =>
+      expectConsistent('race', 3));
     it('a race in a loop gives consistent results', () => expectConsistent('rounds', 6));
     it('a keyed counter counts each message exactly once', async () => {
       const { counted } = await killed();
       for (const key of [0, 1]) {
-        expect(counted.filter((_, i) => i % 2 === key).toSorted((a, b) => a - b)).toEqual(range(3 * KILLS).map((n) => n + 1));
+        expect(counted.filter((_, i) => i % 2 === key).toSorted((a, b) => a - b)).toEqual(
+          range(3 * KILLS).map((n) => n + 1),
+        );
       }
     });
   });

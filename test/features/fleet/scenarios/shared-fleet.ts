@@ -1,14 +1,23 @@
 // The scenarios that need no restart. They share one fleet, in which each has agents of its own.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
-import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../../src/entry/fleet.ts';
+import {
+  agent,
+  defineContract,
+  fleet,
+  NonRetryableError,
+  Type,
+} from '../../../../src/entry/fleet.ts';
 import { startApi } from '../../../surfaces/http/fixture.ts';
 
 const HOUR = 3_600_000;
 const FIELDS = Type.Object({ key: Type.Optional(Type.String()), n: Type.Optional(Type.Unknown()) });
 const range = (length) => Array.from({ length }, (_, i) => i);
 
-/** `open` resolves with the open fleet, a handle that is as far from it as possible, and the home for the HTTP API. */
+/**
+ * `open` resolves with the open fleet, a handle that is as far from it as possible, and the home
+ * for the HTTP API.
+ */
 export function sharedFleetScenarios(open) {
   const agents = [];
   let app, other, api;
@@ -47,7 +56,9 @@ export function sharedFleetScenarios(open) {
         }
         return 'booked';
       } catch (error) {
-        for (const part of booked.toReversed()) await ctx.step(`undo ${part}`, () => done.push(`undo ${part}`));
+        for (const part of booked.toReversed()) {
+          await ctx.step(`undo ${part}`, () => done.push(`undo ${part}`));
+        }
         return error.message;
       }
     });
@@ -65,7 +76,9 @@ export function sharedFleetScenarios(open) {
       await all.promise;
       return n * n;
     });
-    const Squares = offer('squares', (_, ctx) => Promise.all(range(5).map((n) => ctx.call(Square, { key: `k${n}`, n }))));
+    const Squares = offer('squares', (_, ctx) =>
+      Promise.all(range(5).map((n) => ctx.call(Square, { key: `k${n}`, n }))),
+    );
     return async () => expect(await other.call(Squares, {})).toEqual([0, 1, 4, 9, 16]);
   });
 
@@ -73,9 +86,12 @@ export function sharedFleetScenarios(open) {
     ctx.setAttributes({ child: key });
     return ctx.waitForSignal('go');
   });
-  const Parent = offer('parent', ({ key }, ctx) => ctx.callAll(Child, [{ key: `${key}-1` }, { key: `${key}-2` }]));
+  const Parent = offer('parent', ({ key }, ctx) =>
+    ctx.callAll(Child, [{ key: `${key}-1` }, { key: `${key}-2` }]),
+  );
   const waitingChild = async (child) => {
-    const find = async () => (await other.find({ attributes: { child }, state: 'waiting' })).messages;
+    const find = async () =>
+      (await other.find({ attributes: { child }, state: 'waiting' })).messages;
     await expect.poll(find).toHaveLength(1);
     return (await find())[0].id;
   };
@@ -165,7 +181,9 @@ export function sharedFleetScenarios(open) {
     const Long = offer('long', async (_, ctx) => {
       let sum = 0;
       for (const round of range(500)) {
-        const results = await Promise.all(range(10).map((n) => ctx.step('add', () => ((runs += 1), round * 10 + n))));
+        const results = await Promise.all(
+          range(10).map((n) => ctx.step('add', () => ((runs += 1), round * 10 + n))),
+        );
         sum += results.reduce((a, b) => a + b);
       }
       await ctx.sleep(1);
@@ -184,10 +202,15 @@ export function sharedFleetScenarios(open) {
     });
     return async () => {
       const sent = [];
-      for (const n of ['waiting', 'completed', 'failed']) sent.push([n, (await app.send(Listed, { n })).id]);
+      for (const n of ['waiting', 'completed', 'failed']) {
+        sent.push([n, (await app.send(Listed, { n })).id]);
+      }
       for (const [state, id] of sent) {
         await expect
-          .poll(async () => (await api.get(`/fleets/apps/messages?agent=listed&state=${state}`)).body.items)
+          .poll(
+            async () =>
+              (await api.get(`/fleets/apps/messages?agent=listed&state=${state}`)).body.items,
+          )
           .toMatchObject([{ id }]);
       }
     };
@@ -198,7 +221,9 @@ export function sharedFleetScenarios(open) {
     return async () => {
       const far = await other.send(Remind, { key: 'k' }, { delayMs: HOUR });
       const from = Date.now();
-      expect(await other.call(Remind, { key: 'k' }, { delayMs: 300 })).toBeGreaterThanOrEqual(from + 300);
+      expect(await other.call(Remind, { key: 'k' }, { delayMs: 300 })).toBeGreaterThanOrEqual(
+        from + 300,
+      );
       await stateOf(far.id).toBe('delayed');
     };
   });
@@ -206,7 +231,9 @@ export function sharedFleetScenarios(open) {
   scenario('a step is aborted at its timeout on each attempt', () => {
     const signals = [];
     const hang = ({ signal }) => (signals.push(signal), sleep(HOUR, null, { signal }));
-    const Slow = offer('slow', (_, ctx) => ctx.step('hang', hang, { timeoutMs: 30, maxAttempts: 2 }).catch(({ name }) => name));
+    const Slow = offer('slow', (_, ctx) =>
+      ctx.step('hang', hang, { timeoutMs: 30, maxAttempts: 2 }).catch(({ name }) => name),
+    );
     return async () => {
       expect(await other.call(Slow, {})).toBe('TimeoutError');
       expect(signals.map(({ aborted }) => aborted)).toEqual([true, true]);
@@ -230,7 +257,10 @@ export function sharedFleetScenarios(open) {
     const log = [];
     const Worker = offer('worker', async (_, ctx) => {
       ctx.onAbort('stop', () => log.push('child stopped'));
-      await ctx.step('work', ({ signal }) => (log.push('child working'), sleep(HOUR, null, { signal })));
+      await ctx.step(
+        'work',
+        ({ signal }) => (log.push('child working'), sleep(HOUR, null, { signal })),
+      );
     });
     const Rent = offer('rent', async (_, ctx) => {
       const machine = await ctx.step('rent', () => 'm-1');
@@ -275,14 +305,21 @@ export function sharedFleetScenarios(open) {
     const searched = [];
     const Search = offer('search', ({ n }) => void searched.push(n), { debounce: { ms: 1000 } });
     return async () => {
-      const burst = await Promise.all(['s', 'sk', 'skein'].map((n) => app.send(Search, { key: 'ada', n })));
+      const burst = await Promise.all(
+        ['s', 'sk', 'skein'].map((n) => app.send(Search, { key: 'ada', n })),
+      );
       await other.result(burst[2].id);
       expect(searched).toEqual(['skein']);
     };
   });
 
   scenario('Date, Map, bytes and Error values survive steps, signals and state', () => {
-    const values = () => ({ date: new Date(5), map: new Map([[1, 2n]]), bytes: Uint8Array.of(0, 255), error: new Error('kept') });
+    const values = () => ({
+      date: new Date(5),
+      map: new Map([[1, 2n]]),
+      bytes: Uint8Array.of(0, 255),
+      error: new Error('kept'),
+    });
     const seen = [];
     const Values = offer('values', async (_, ctx) => {
       const stored = await ctx.step('read', values);
@@ -326,9 +363,13 @@ export function sharedFleetScenarios(open) {
     });
     return async () => {
       const { id } = await app.send(Order, { key: 'k' });
-      await expect.poll(() => other.describe(id)).toMatchObject({ state: 'running', status: { stage: 'packing' } });
+      await expect
+        .poll(() => other.describe(id))
+        .toMatchObject({ state: 'running', status: { stage: 'packing' } });
       gate.resolve();
-      await expect.poll(() => other.describe(id)).toMatchObject({ state: 'waiting', status: { stage: 'shipped' } });
+      await expect
+        .poll(() => other.describe(id))
+        .toMatchObject({ state: 'waiting', status: { stage: 'shipped' } });
       await waitsOf(id).toMatchObject([{ kind: 'signal', name: 'delivered' }]);
     };
   });
@@ -367,13 +408,20 @@ export function sharedFleetScenarios(open) {
       if (times.push(Date.now()) < 4) throw new Error('unavailable');
       return 'sent';
     };
-    const Mail = offer('mail', (_, ctx) => ctx.step('mail', flaky, { maxAttempts: 4, backoff: { initialMs: 100, maxMs: 400 } }), {
-      maxAttempts: 1,
-    });
+    const Mail = offer(
+      'mail',
+      (_, ctx) =>
+        ctx.step('mail', flaky, { maxAttempts: 4, backoff: { initialMs: 100, maxMs: 400 } }),
+      {
+        maxAttempts: 1,
+      },
+    );
     return async () => {
       expect(await other.call(Mail, {})).toBe('sent');
       // A pause is shortened at random by up to half.
-      for (const [i, least] of [50, 100, 200].entries()) expect(times[i + 1] - times[i]).toBeGreaterThanOrEqual(least - 1);
+      for (const [i, least] of [50, 100, 200].entries()) {
+        expect(times[i + 1] - times[i]).toBeGreaterThanOrEqual(least - 1);
+      }
     };
   });
 
@@ -383,7 +431,9 @@ export function sharedFleetScenarios(open) {
     const Bill = offer('bill', async (_, ctx) => {
       await ctx.step('reserve', () => ran.push('reserve'));
       const amount = await ctx.step('price', () => (ran.push('price'), price));
-      return ctx.step('charge', () => (amount < 0 ? Promise.reject(new NonRetryableError('a wrong price')) : amount));
+      return ctx.step('charge', () =>
+        amount < 0 ? Promise.reject(new NonRetryableError('a wrong price')) : amount,
+      );
     });
     return async () => {
       const { id } = await app.send(Bill, {});
@@ -405,16 +455,25 @@ export function sharedFleetScenarios(open) {
 
   it('messages can be filtered by a custom attribute', async () => {
     for (const n of range(4)) {
-      await app.send(Child, { key: `f${n}` }, { id: `f${n}`, attributes: { plan: n % 2 ? 'pro' : 'free' } });
+      await app.send(
+        Child,
+        { key: `f${n}` },
+        { id: `f${n}`, attributes: { plan: n % 2 ? 'pro' : 'free' } },
+      );
     }
-    const names = async () => (await other.find({ attributes: { plan: 'pro' } })).messages.map(({ name }) => name).toSorted();
+    const names = async () =>
+      (await other.find({ attributes: { plan: 'pro' } })).messages
+        .map(({ name }) => name)
+        .toSorted();
     await expect.poll(names).toEqual(['f1', 'f3']);
   });
 
   scenario('a reminder loop ends when a signal arrives', () => {
     const Invoice = offer('invoice', async (_, ctx) => {
       for (const [reminders, ms] of [5, 5, 5, HOUR].entries()) {
-        if (await Promise.race([ctx.waitForSignal('paid'), ctx.sleep(ms)])) return `paid after ${reminders} reminders`;
+        if (await Promise.race([ctx.waitForSignal('paid'), ctx.sleep(ms)])) {
+          return `paid after ${reminders} reminders`;
+        }
         await ctx.step('remind', () => null);
         ctx.setStatus(reminders + 1);
       }
@@ -460,33 +519,38 @@ export function sharedFleetScenarios(open) {
       await other.signal(id, 'move', far);
       await waitsOf(id).toSatisfy(([wait]) => wait?.until >= far);
       // Only the time between reading the clock and waiting is added, not the time since the start.
-      expect((await other.describe(id)).waitsFor[0].until - far).toBeLessThanOrEqual(Date.now() - sent);
+      expect((await other.describe(id)).waitsFor[0].until - far).toBeLessThanOrEqual(
+        Date.now() - sent,
+      );
       const soon = Date.now() + 200;
       await other.signal(id, 'move', soon);
       expect(await other.result(id)).toBeGreaterThanOrEqual(soon);
     };
   });
 
-  scenario('parallel steps with a key keep their results when I/O reorders them in a replay', () => {
-    let runs = 0;
-    const fetched = [];
-    const Lookup = offer('lookup', async (_, ctx) => {
-      const isFirst = (runs += 1) === 1;
-      const lookup = async (n) => {
-        await ctx.busy(sleep(20 * (isFirst ? n : 2 - n)));
-        return ctx.step('fetch', () => (fetched.push(n), `row ${n}`), { key: n });
+  scenario(
+    'parallel steps with a key keep their results when I/O reorders them in a replay',
+    () => {
+      let runs = 0;
+      const fetched = [];
+      const Lookup = offer('lookup', async (_, ctx) => {
+        const isFirst = (runs += 1) === 1;
+        const lookup = async (n) => {
+          await ctx.busy(sleep(20 * (isFirst ? n : 2 - n)));
+          return ctx.step('fetch', () => (fetched.push(n), `row ${n}`), { key: n });
+        };
+        const rows = await Promise.all(range(3).map(lookup));
+        await ctx.waitForSignal('go');
+        return rows;
+      });
+      return async () => {
+        const { id } = await app.send(Lookup, {});
+        await stateOf(id).toBe('waiting');
+        await other.signal(id, 'go');
+        expect(await other.result(id)).toEqual(['row 0', 'row 1', 'row 2']);
+        expect(runs > 1).toBe(true);
+        expect(fetched.length).toBe(3);
       };
-      const rows = await Promise.all(range(3).map(lookup));
-      await ctx.waitForSignal('go');
-      return rows;
-    });
-    return async () => {
-      const { id } = await app.send(Lookup, {});
-      await stateOf(id).toBe('waiting');
-      await other.signal(id, 'go');
-      expect(await other.result(id)).toEqual(['row 0', 'row 1', 'row 2']);
-      expect(runs > 1).toBe(true);
-      expect(fetched.length).toBe(3);
-    };
-  });
+    },
+  );
 }

@@ -16,8 +16,20 @@ describe('the shards of an embedded fleet', { timeout: 30_000 }, () => {
 
     const skein = async (...args) => {
       let output = '';
-      const stream = { write: (text) => (output += text), isTTY: true, columns: 200, rows: 24, colors: 1 };
-      await main([...args, '--home', home], { ...processSurface(), cwd, env: {}, stdout: stream, stderr: stream });
+      const stream = {
+        write: (text) => (output += text),
+        isTTY: true,
+        columns: 200,
+        rows: 24,
+        colors: 1,
+      };
+      await main([...args, '--home', home], {
+        ...processSurface(),
+        cwd,
+        env: {},
+        stdout: stream,
+        stderr: stream,
+      });
       return output;
     };
     const restart = async () => {

@@ -1,11 +1,18 @@
-/** How shards share work: health, urgency, roles, hand-off and authority. The cases run embedded and on a cluster. */
+/**
+ * How shards share work: health, urgency, roles, hand-off and authority. The cases run embedded and
+ * on a cluster.
+ */
 import { expect, it } from 'vitest';
 import { agent, defineContract, Type } from '../../../../src/entry/index.ts';
 import { entity, Health, shard } from '../../../../src/entry/shards.ts';
 import { until } from '../../../support/poll.ts';
 
 const POLLING = { interval: 10 };
-const Job = Type.Object({ n: Type.Integer(), team: Type.Optional(Type.String()), priority: Type.Optional(Type.Number()) });
+const Job = Type.Object({
+  n: Type.Integer(),
+  team: Type.Optional(Type.String()),
+  priority: Type.Optional(Type.Number()),
+});
 const [Plan, Heal, Ask] = ['plan', 'heal', 'ask'].map((name) => defineContract(name, Job));
 const NEVER_MS = 600_000;
 
@@ -35,7 +42,10 @@ function turnstile() {
   };
 }
 
-/** `start` takes the options of a fleet named `ops`, and returns it open, a `restart`, and a `skein` that resolves with its output. */
+/**
+ * `start` takes the options of a fleet named `ops`, and returns it open, a `restart`, and a `skein`
+ * that resolves with its output.
+ */
 export function testShardCoordination(start) {
   const readShard = async (skein, name) =>
     JSON.parse(await skein('shards', '--json')).fleetShards.find((one) => one.name === name);
@@ -50,7 +60,13 @@ export function testShardCoordination(start) {
     });
     const { app, skein } = await start({ agents: [Health, monitor] });
 
-    const checkout = { id: 'checkout', status: 'down', reported: 'healthy', dependsOn: ['api'], causes: ['db'] };
+    const checkout = {
+      id: 'checkout',
+      status: 'down',
+      reported: 'healthy',
+      dependsOn: ['api'],
+      causes: ['db'],
+    };
     expect(await app.call(Ask, { n: 0 })).toEqual(checkout);
     const { health } = JSON.parse(await skein('shards', '--json'));
     expect(health.map(({ id, status }) => `${id} ${status}`)).toEqual([
@@ -63,15 +79,22 @@ export function testShardCoordination(start) {
     expect(await skein('shards', 'status')).toMatch(/ops\/checkout +down +because of db/);
 
     await app.call(Health.Delta, { entity: 'db', changes: { status: 'healthy' } });
-    expect(await Health.check(app, 'checkout')).toMatchObject({ status: 'degraded', causes: ['api'] });
-    await expect(app.call(Health.Delta, { entity: 'db', changes: { status: 'slow' } })).rejects.toThrow(/status/);
+    expect(await Health.check(app, 'checkout')).toMatchObject({
+      status: 'degraded',
+      causes: ['api'],
+    });
+    await expect(
+      app.call(Health.Delta, { entity: 'db', changes: { status: 'slow' } }),
+    ).rejects.toThrow(/status/);
   });
 
   it('start an urgent call before the queued ones', async () => {
     const gate = turnstile();
     const order = [];
-    const planner = shard('planner', { offers: [Plan], concurrency: 1, instances: { max: 1 } }, ({ n }, ctx) =>
-      ctx.step('plan', () => (order.push(n), gate.pass(n))),
+    const planner = shard(
+      'planner',
+      { offers: [Plan], concurrency: 1, instances: { max: 1 } },
+      ({ n }, ctx) => ctx.step('plan', () => (order.push(n), gate.pass(n))),
     );
     const asker = agent('asker', { offers: [Ask] }, ({ n, priority }, ctx) =>
       n === 4 ? ctx.callAll(Plan, [{ n }], { priority }) : ctx.call(Plan, { n }, { priority }),
@@ -84,8 +107,11 @@ export function testShardCoordination(start) {
       await untilOpen(app, 'planner', n + 1);
       await until(() => order.length === 1, POLLING);
     }
-    // In a cluster, this call gives the last request the time to reach the partition that grants the slots.
-    await expect(app.call(Ask, { n: 9, priority: 0.5 })).rejects.toThrow(/"priority" must be an integer/);
+    // In a cluster, this call gives the last request the time to reach the partition that grants
+    // the slots.
+    await expect(app.call(Ask, { n: 9, priority: 0.5 })).rejects.toThrow(
+      /"priority" must be an integer/,
+    );
     gate.open();
     await Promise.all(results);
     expect(order).toEqual([0, 3, 4, 2, 1]);
@@ -95,11 +121,14 @@ export function testShardCoordination(start) {
     const gate = turnstile();
     const runs = [];
     const instances = { max: 2, growAfterMs: 50, retireAfterMs: NEVER_MS };
-    const infra = shard('infra', { offers: [Plan, Heal], concurrency: 1, instances }, ({ n }, ctx) =>
-      ctx.step('work', () => {
-        runs.push({ type: ctx.message.type, name: ctx.instance.name, role: ctx.instance.role });
-        return gate.pass(ctx.instance.name).then(() => n);
-      }),
+    const infra = shard(
+      'infra',
+      { offers: [Plan, Heal], concurrency: 1, instances },
+      ({ n }, ctx) =>
+        ctx.step('work', () => {
+          runs.push({ type: ctx.message.type, name: ctx.instance.name, role: ctx.instance.role });
+          return gate.pass(ctx.instance.name).then(() => n);
+        }),
     );
     const { app, skein } = await start({ agents: [infra] });
 
@@ -131,7 +160,12 @@ export function testShardCoordination(start) {
     const gate = turnstile();
     const steps = [];
     const stopped = [];
-    const instances = { max: 2, growAfterMs: 10, retireAfterMs: NEVER_MS, stop: (_, { name }) => stopped.push(name) };
+    const instances = {
+      max: 2,
+      growAfterMs: 10,
+      retireAfterMs: NEVER_MS,
+      stop: (_, { name }) => stopped.push(name),
+    };
     const fixer = shard('fixer', { offers: [Heal], concurrency: 1, instances }, ({ n }, ctx) =>
       Service.lease(ctx, `s${n}`, async (lease) => {
         for (const step of range(3)) {
@@ -145,7 +179,9 @@ export function testShardCoordination(start) {
         return (await lease.publish({ fixed: true })).value;
       }),
     );
-    const rival = agent('rival', { offers: [Ask] }, ({ n }, ctx) => Service.lease(ctx, `s${n}`, () => 'taken'));
+    const rival = agent('rival', { offers: [Ask] }, ({ n }, ctx) =>
+      Service.lease(ctx, `s${n}`, () => 'taken'),
+    );
     const { app, skein } = await start({ agents: [Service, fixer, rival], budget: { usd: 100 } });
 
     const results = [app.call(Heal, { n: 0 })];
@@ -161,69 +197,89 @@ export function testShardCoordination(start) {
     expect(await app.call(Ask, { n: 1 })).toBeNull();
     gate.open();
     expect(await Promise.all(results)).toEqual([{ fixed: true }, { fixed: true }]);
-    expect(steps.filter((line) => line.startsWith('1.')).map((line) => line.replace(/fixer-[13]/, 'peer'))).toEqual([
-      '1.0 fixer-2',
-      '1.1 peer',
-      '1.2 peer',
-    ]);
-    expect(await statusOf(app, 'fixer')).toMatchObject({ done: 2, failed: 0, budget: { total: { usd: 6 } } });
+    expect(
+      steps
+        .filter((line) => line.startsWith('1.'))
+        .map((line) => line.replace(/fixer-[13]/, 'peer')),
+    ).toEqual(['1.0 fixer-2', '1.1 peer', '1.2 peer']);
+    expect(await statusOf(app, 'fixer')).toMatchObject({
+      done: 2,
+      failed: 0,
+      budget: { total: { usd: 6 } },
+    });
     expect(await app.call(Ask, { n: 1 })).toBe('taken');
   });
 
   it.each([
     ['without instances', {}, []],
     ['with instances', { instances: { max: 1 } }, ['--all']],
-  ])('hand the unstarted requests of a retiring shard %s to its peers, and finish the others', async (_, options, flags) => {
-    const gate = turnstile();
-    const runs = [];
-    const work = (name) => (job, ctx) =>
-      ctx.step('work', async () => {
-        runs.push(job.n);
-        if (name === 'old') await gate.pass(job.n);
-        return name;
-      });
-    const agents = [
-      shard('old', { offers: [Heal], concurrency: 1, scope: { team: 'a' }, ...options }, work('old')),
-      shard('peer', { offers: [Heal], bid: ({ n }) => (n === 9 ? null : 1) }, work('peer')),
-    ];
-    const { app, skein, restart } = await start({ agents });
+  ])(
+    'hand the unstarted requests of a retiring shard %s to its peers, and finish the others',
+    async (_, options, flags) => {
+      const gate = turnstile();
+      const runs = [];
+      const work = (name) => (job, ctx) =>
+        ctx.step('work', async () => {
+          runs.push(job.n);
+          if (name === 'old') await gate.pass(job.n);
+          return name;
+        });
+      const agents = [
+        shard(
+          'old',
+          { offers: [Heal], concurrency: 1, scope: { team: 'a' }, ...options },
+          work('old'),
+        ),
+        shard('peer', { offers: [Heal], bid: ({ n }) => (n === 9 ? null : 1) }, work('peer')),
+      ];
+      const { app, skein, restart } = await start({ agents });
 
-    const results = range(6).map((n) => app.call(Heal, { n, team: 'a' }));
-    await untilOpen(app, 'old', 6);
-    await until(() => runs.length > 0, POLLING);
-    const unwanted = app.call(Heal, { n: 9, team: 'a' });
-    await untilOpen(app, 'old', 7);
-    await skein('shards', 'retire', 'old', ...flags, '--reason', 'replaced');
-    await until(
-      async () => (await statusOf(app, 'peer')).done + [...gate.held.keys()].filter((n) => n !== 9).length === 6,
-      POLLING,
-    );
-    const started = [...gate.held.keys()];
-    expect(started.length).toBeLessThanOrEqual(2); // one for each node
-    expect((await readShard(skein, 'old')).state).toBe('retiring');
+      const results = range(6).map((n) => app.call(Heal, { n, team: 'a' }));
+      await untilOpen(app, 'old', 6);
+      await until(() => runs.length > 0, POLLING);
+      const unwanted = app.call(Heal, { n: 9, team: 'a' });
+      await untilOpen(app, 'old', 7);
+      await skein('shards', 'retire', 'old', ...flags, '--reason', 'replaced');
+      await until(
+        async () =>
+          (await statusOf(app, 'peer')).done +
+            [...gate.held.keys()].filter((n) => n !== 9).length ===
+          6,
+        POLLING,
+      );
+      const started = [...gate.held.keys()];
+      expect(started.length).toBeLessThanOrEqual(2); // one for each node
+      expect((await readShard(skein, 'old')).state).toBe('retiring');
 
-    gate.open();
-    expect(await Promise.all(results)).toEqual(range(6).map((n) => (started.includes(n) ? 'old' : 'peer')));
-    expect(await unwanted).toBe('old');
-    expect(runs.toSorted((a, b) => a - b)).toEqual([...range(6), 9]);
-    await app.settled();
-    expect(await statusOf(app, 'old')).toMatchObject({ retired: true, failed: 0, given_up: 0 });
-    expect(await app.deadLetters()).toEqual([]);
-    expect(await skein('logs', 'ops')).toMatch(/retires: replaced[^]*handed off|handed off[^]*retires: replaced/);
+      gate.open();
+      expect(await Promise.all(results)).toEqual(
+        range(6).map((n) => (started.includes(n) ? 'old' : 'peer')),
+      );
+      expect(await unwanted).toBe('old');
+      expect(runs.toSorted((a, b) => a - b)).toEqual([...range(6), 9]);
+      await app.settled();
+      expect(await statusOf(app, 'old')).toMatchObject({ retired: true, failed: 0, given_up: 0 });
+      expect(await app.deadLetters()).toEqual([]);
+      expect(await skein('logs', 'ops')).toMatch(
+        /retires: replaced[^]*handed off|handed off[^]*retires: replaced/,
+      );
 
-    const again = await restart();
-    expect((await readShard(skein, 'old')).state).toBe('retired');
-    expect(await again.call(Heal, { n: 7, team: 'a' })).toBe('peer');
-    await expect(again.call(Heal, { n: 9, team: 'a' })).rejects.toThrow('old: it has retired');
-    await skein('shards', 'spawn', 'old');
-    await until(async () => (await statusOf(again, 'old')).retired === undefined, POLLING);
-    expect(await again.call(Heal, { n: 8, team: 'a' })).toBe('old');
-  });
+      const again = await restart();
+      expect((await readShard(skein, 'old')).state).toBe('retired');
+      expect(await again.call(Heal, { n: 7, team: 'a' })).toBe('peer');
+      await expect(again.call(Heal, { n: 9, team: 'a' })).rejects.toThrow('old: it has retired');
+      await skein('shards', 'spawn', 'old');
+      await until(async () => (await statusOf(again, 'old')).retired === undefined, POLLING);
+      expect(await again.call(Heal, { n: 8, team: 'a' })).toBe('old');
+    },
+  );
 
   it('let a policy grant an authority to one shard, which no other can claim', async () => {
     const Erase = defineContract('erase', Job, { orderingKey: 'n' });
     const caller = (team, contract) =>
-      shard(team, { offers: [Plan], scope: { team } }, ({ n }, ctx) => ctx.call(contract, { n, team: 'security' }));
+      shard(team, { offers: [Plan], scope: { team } }, ({ n }, ctx) =>
+        ctx.call(contract, { n, team: 'security' }),
+      );
     const agents = [
       shard('data', { offers: [Erase] }, (_, ctx) => ctx.message.source.split('/').at(-1)),
       caller('security', Erase),
@@ -237,7 +293,9 @@ export function testShardCoordination(start) {
     const { app } = await start({ agents, policy });
 
     // The keys spread the calls over the partitions.
-    for (const n of range(6)) expect(await app.call(Plan, { n, team: 'security' })).toBe('security');
+    for (const n of range(6)) {
+      expect(await app.call(Plan, { n, team: 'security' })).toBe('security');
+    }
     await expect(app.call(Ask, { n: 0, team: 'web' })).rejects.toThrow(/data failed.*polic/);
     await expect(app.call(Ask, { n: 0, team: 'deputy' })).rejects.toThrow(/data failed.*polic/);
     await expect(app.call(Erase, { n: 0 })).rejects.toThrow(/data failed.*polic/);

@@ -1,4 +1,5 @@
-// An OTLP/HTTP receiver on loopback. It decodes the fields of opentelemetry-proto's trace.proto that the tests look at.
+// An OTLP/HTTP receiver on loopback. It decodes the fields of opentelemetry-proto's trace.proto
+// that the tests look at.
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { buffer } from 'node:stream/consumers';
@@ -23,11 +24,16 @@ export async function serve(listener) {
   return `http://127.0.0.1:${server.address().port}`;
 }
 
-/** One sorted line for each span: the names of its ancestors and its own. A parent that is not among the spans is its id. */
+/**
+ * One sorted line for each span: the names of its ancestors and its own. A parent that is not among
+ * the spans is its id.
+ */
 export function pathsOf(spans) {
   const byId = new Map(spans.map((span) => [span.id, span]));
   const pathOf = ({ name, parent }) =>
-    parent === undefined ? name : `${byId.has(parent) ? pathOf(byId.get(parent)) : parent} > ${name}`;
+    parent === undefined
+      ? name
+      : `${byId.has(parent) ? pathOf(byId.get(parent)) : parent} > ${name}`;
   return spans.map(pathOf).toSorted();
 }
 
@@ -55,8 +61,11 @@ function decodeSpans(body) {
 }
 
 function attributesOf(pairs = []) {
-  const valueOf = (any) => any[1]?.[0].toString() ?? any[3]?.[0] ?? any[4]?.[0].readDoubleLE() ?? any[2]?.[0] === 1;
-  return Object.fromEntries(pairs.map(fieldsOf).map((pair) => [pair[1][0].toString(), valueOf(fieldsOf(pair[2][0]))]));
+  const valueOf = (any) =>
+    any[1]?.[0].toString() ?? any[3]?.[0] ?? any[4]?.[0].readDoubleLE() ?? any[2]?.[0] === 1;
+  return Object.fromEntries(
+    pairs.map(fieldsOf).map((pair) => [pair[1][0].toString(), valueOf(fieldsOf(pair[2][0]))]),
+  );
 }
 
 /** The values of a protobuf message by field number: numbers for varints, else bytes. */
@@ -67,7 +76,9 @@ function fieldsOf(bytes) {
   const take = (length) => bytes.subarray(at, (at += length));
   while (at < bytes.length) {
     const tag = varint();
-    (fields[tag >> 3] ??= []).push(tag % 8 === 0 ? varint() : take(tag % 8 === 2 ? varint() : tag % 8 === 1 ? 8 : 4));
+    (fields[tag >> 3] ??= []).push(
+      tag % 8 === 0 ? varint() : take(tag % 8 === 2 ? varint() : tag % 8 === 1 ? 8 : 4),
+    );
   }
   return fields;
 }

@@ -24,7 +24,9 @@ import { pathsOf, serve } from './collector.ts';
 const [TRACE, PARENT] = ['4bf92f3577b34da6a3ce929d0e0e4736', '00f067aa0ba902b7'];
 const REMOTE = { traceparent: `00-${TRACE}-${PARENT}-01`, tracestate: 'a=1, b=2' };
 const Text = Type.Object({ text: Type.String() });
-const [Job, Ask, Done, Out] = ['job', 'ask', 'done', 'out'].map((name) => defineContract(`t.intent.${name}.v1`, Text));
+const [Job, Ask, Done, Out] = ['job', 'ask', 'done', 'out'].map((name) =>
+  defineContract(`t.intent.${name}.v1`, Text),
+);
 const DATA = { text: 'a secret' };
 const SEND = `${PARENT} > send t.intent.job.v1`;
 
@@ -46,7 +48,9 @@ function register(hooks = {}) {
     });
   };
   context.setGlobalContextManager(new AsyncLocalStorageContextManager());
-  trace.setGlobalTracerProvider(new TracerProvider({ spanProcessors: [{ onStart() {}, onEnd, ...hooks }] }));
+  trace.setGlobalTracerProvider(
+    new TracerProvider({ spanProcessors: [{ onStart() {}, onEnd, ...hooks }] }),
+  );
   onTestFinished(() => (trace.disable(), context.disable()));
   return spans;
 }
@@ -63,7 +67,9 @@ const own = (name, run = (): unknown => null) =>
 function desk() {
   const work = agent('work', { offers: [Job], outputs: [Done] }, async (job, ctx) => {
     await ctx.step('draft', () =>
-      own('chat', () => ctx.spend({ ...aiUsage({ inputTokens: 10, outputTokens: 2 }), model: 'm1', provider: 'p' })),
+      own('chat', () =>
+        ctx.spend({ ...aiUsage({ inputTokens: 10, outputTokens: 2 }), model: 'm1', provider: 'p' }),
+      ),
     );
     await ctx.step('check', () => ctx.spend({ inputTokens: 5, usd: 0.5 }));
     await ctx.call(Ask, job);
@@ -74,7 +80,9 @@ function desk() {
       if (ctx.attempt === 1) throw new RangeError('not yet');
     }),
   );
-  const close = agent('close', { inputs: [Done], outputs: [Out] }, (done, ctx) => ctx.emit(Out, done));
+  const close = agent('close', { inputs: [Done], outputs: [Out] }, (done, ctx) =>
+    ctx.emit(Out, done),
+  );
   return fleet({ name: 'desk', agents: [work, answer, close] });
 }
 
@@ -122,7 +130,9 @@ it('one trace follows a message through steps, a call, a retry and an emitted me
   expect(events.find(({ kind }) => kind === 'failed').traceparent).toBe(
     headerOf(spans.find(({ name }) => name === 'invoke_agent answer')),
   );
-  expect((await app.outputs())[0].message.traceparent).toBe(headerOf(spans.find(({ name }) => name === 'invoke_agent close')));
+  expect((await app.outputs())[0].message.traceparent).toBe(
+    headerOf(spans.find(({ name }) => name === 'invoke_agent close')),
+  );
 
   await app.close();
   spans.length = 0;
@@ -147,7 +157,11 @@ it('the trace of a client survives a restart, a policy gate and a retried dead l
   const pay = agent('pay', { inputs: [Pay], maxAttempts: 1 }, () => {
     if (isBroken) throw new Error('broken');
   });
-  const definition = fleet({ name: 'desk', agents: [work, pay], rules: [{ kind: 'message', name: Pay.type }] });
+  const definition = fleet({
+    name: 'desk',
+    agents: [work, pay],
+    rules: [{ kind: 'message', name: Pay.type }],
+  });
   const events = [];
   const before = await opened(definition, { home, onEvent: ({ kind }) => events.push(kind) });
   const { id } = await (await connectFleet({ home })).send(Job, DATA, { key: 'k', ...REMOTE });
@@ -158,7 +172,9 @@ it('the trace of a client survives a restart, a policy gate and a retried dead l
   await app.settled();
   isBroken = false;
   await app.retry((await app.deadLetters())[0].key);
-  await eventually(() => expect(spans.at(-1)).toMatchObject({ name: 'invoke_agent pay', error: null }));
+  await eventually(() =>
+    expect(spans.at(-1)).toMatchObject({ name: 'invoke_agent pay', error: null }),
+  );
   const run = `${SEND} > invoke_agent work`;
   expect(pathsOf(spans)).toEqual([
     SEND,
@@ -168,9 +184,16 @@ it('the trace of a client survives a restart, a policy gate and a retried dead l
     `${run} > invoke_agent pay`,
     `${run} > step once`,
   ]);
-  expect(new Set(spans.map((span) => `${span.trace} ${span.state}`))).toEqual(new Set([`${TRACE} a=1,b=2`]));
+  expect(new Set(spans.map((span) => `${span.trace} ${span.state}`))).toEqual(
+    new Set([`${TRACE} a=1,b=2`]),
+  );
   expect(await app.send(Job, DATA, { key: 'k' })).toEqual({ id });
-  await eventually(() => expect(spans.at(-1).attributes).toMatchObject({ 'skein.duplicate': true, 'messaging.message.id': id }));
+  await eventually(() =>
+    expect(spans.at(-1).attributes).toMatchObject({
+      'skein.duplicate': true,
+      'messaging.message.id': id,
+    }),
+  );
 });
 
 it('a message that was stored before tracing was enabled gets one trace for all its later spans', async () => {
@@ -180,7 +203,10 @@ it('a message that was stored before tracing was enabled gets one trace for all 
     await ctx.call(Ask, DATA);
     return Object.keys(ctx.message);
   });
-  const definition = fleet({ name: 'desk', agents: [work, agent('answer', { offers: [Ask] }, () => 1)] });
+  const definition = fleet({
+    name: 'desk',
+    agents: [work, agent('answer', { offers: [Ask] }, () => 1)],
+  });
   const before = await opened(definition, { home });
   const { id } = await before.send(Job, DATA);
   await before.drain();
@@ -201,10 +227,15 @@ it("follows the caller's sampling decision, and does not take a parent span from
   const app = await own('start', () => opened(fleet({ name: 'desk', agents: [work] })));
   await app.call(Job, DATA, { traceparent: `00-${TRACE}-${PARENT}-00` });
   expect(pathsOf(spans)).toEqual(['start']);
-  expect((await app.outputs())[0].message.traceparent).toMatch(new RegExp(`^00-${TRACE}-.{16}-00$`));
+  expect((await app.outputs())[0].message.traceparent).toMatch(
+    new RegExp(`^00-${TRACE}-.{16}-00$`),
+  );
   await (await connectFleet({ home: app.home })).call(Job, DATA);
   await own('request', () => app.call(Job, DATA, { traceparent: 'nonsense' }));
-  expect(spans.filter(({ name }) => name.startsWith('send')).map(({ parent }) => parent)).toEqual([undefined, undefined]);
+  expect(spans.filter(({ name }) => name.startsWith('send')).map(({ parent }) => parent)).toEqual([
+    undefined,
+    undefined,
+  ]);
   await expect(app.send(Job, DATA, { traceParent: '' })).rejects.toThrow('traceParent');
 });
 
@@ -213,17 +244,26 @@ it('ends the span of a handler that ignores its timeout', async () => {
   const stuck = Promise.withResolvers();
   const work = agent('work', { offers: [Job], timeoutMs: 500 }, () => stuck.promise);
   await (await opened(fleet({ name: 'desk', agents: [work] }))).send(Job, DATA);
-  await eventually(() => expect(spans.find(({ name }) => name === 'invoke_agent work')?.error).toEqual(expect.any(String)));
+  await eventually(() =>
+    expect(spans.find(({ name }) => name === 'invoke_agent work')?.error).toEqual(
+      expect.any(String),
+    ),
+  );
   stuck.resolve();
 });
 
-it.each(['onStart', 'onEnd'])('a span processor that throws in %s fails no message', async (hook) => {
-  const quiet = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-  onTestFinished(() => quiet.mockRestore());
-  register({ [hook]: () => JSON.parse('{') });
-  const work = agent('work', { offers: [Job], maxAttempts: 1 }, (_, ctx) => ctx.step('one', () => 1));
-  expect(await (await opened(fleet({ name: 'desk', agents: [work] }))).call(Job, DATA)).toBe(1);
-});
+it.each(['onStart', 'onEnd'])(
+  'a span processor that throws in %s fails no message',
+  async (hook) => {
+    const quiet = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+    onTestFinished(() => quiet.mockRestore());
+    register({ [hook]: () => JSON.parse('{') });
+    const work = agent('work', { offers: [Job], maxAttempts: 1 }, (_, ctx) =>
+      ctx.step('one', () => 1),
+    );
+    expect(await (await opened(fleet({ name: 'desk', agents: [work] }))).call(Job, DATA)).toBe(1);
+  },
+);
 
 const WORKER = `let outer;
 require('readline').createInterface({ input: process.stdin }).on('line', (text) => {
@@ -234,33 +274,54 @@ require('readline').createInterface({ input: process.stdin }).on('line', (text) 
   if (type === 'reply') send({ type: 'done', result: [...outer, value] });
 });`;
 
-it.each([true, false])('passes the trace context to HTTP, command and worker agents (own provider: %s)', async (isTracing) => {
-  const spans = isTracing ? register() : [];
-  const url = await serve(({ headers }, response) => response.end(JSON.stringify([headers.traceparent, headers.tracestate])));
-  const handlers = {
-    web: http(url),
-    script: command([process.execPath, '-p', 'JSON.stringify([process.env.TRACEPARENT, process.env.TRACESTATE])']),
-    helper: worker([process.execPath, '-e', WORKER]),
-  };
-  const contractOf = (name) => defineContract(name, Text, { result: Type.Array(Type.String()) });
-  const agents = Object.entries(handlers).map(([name, handler]) => agent(name, { offers: [contractOf(name)] }, handler));
-  const app = await opened(fleet({ name: 'desk', agents }));
-  const headerOf = (name) => `00-${TRACE}-${isTracing ? spans.find((span) => span.name === name).id : PARENT}-01`;
-  for (const name of Object.keys(handlers)) {
-    const [traceparent, tracestate, ...steps] = await app.call(contractOf(name), DATA, REMOTE);
-    expect(traceparent).toEqual(headerOf(`invoke_agent ${name}`));
-    expect(tracestate.replace(' ', '')).toBe('a=1,b=2');
-    expect(steps).toEqual(name === 'helper' ? [headerOf('step inner')] : []);
-  }
-  if (isTracing) expect(spans.at(-1).attributes).toMatchObject({ 'gen_ai.request.model': 'm2', 'skein.usage.tokens': 3 });
-});
+it.each([true, false])(
+  'passes the trace context to HTTP, command and worker agents (own provider: %s)',
+  async (isTracing) => {
+    const spans = isTracing ? register() : [];
+    const url = await serve(({ headers }, response) =>
+      response.end(JSON.stringify([headers.traceparent, headers.tracestate])),
+    );
+    const handlers = {
+      web: http(url),
+      script: command([
+        process.execPath,
+        '-p',
+        'JSON.stringify([process.env.TRACEPARENT, process.env.TRACESTATE])',
+      ]),
+      helper: worker([process.execPath, '-e', WORKER]),
+    };
+    const contractOf = (name) => defineContract(name, Text, { result: Type.Array(Type.String()) });
+    const agents = Object.entries(handlers).map(([name, handler]) =>
+      agent(name, { offers: [contractOf(name)] }, handler),
+    );
+    const app = await opened(fleet({ name: 'desk', agents }));
+    const headerOf = (name) =>
+      `00-${TRACE}-${isTracing ? spans.find((span) => span.name === name).id : PARENT}-01`;
+    for (const name of Object.keys(handlers)) {
+      const [traceparent, tracestate, ...steps] = await app.call(contractOf(name), DATA, REMOTE);
+      expect(traceparent).toEqual(headerOf(`invoke_agent ${name}`));
+      expect(tracestate.replace(' ', '')).toBe('a=1,b=2');
+      expect(steps).toEqual(name === 'helper' ? [headerOf('step inner')] : []);
+    }
+    if (isTracing) {
+      expect(spans.at(-1).attributes).toMatchObject({
+        'gen_ai.request.model': 'm2',
+        'skein.usage.tokens': 3,
+      });
+    }
+  },
+);
 
 it('passes the trace context to an A2A agent', async () => {
   const spans = register();
   const received = [];
-  const url = await serve(({ headers }, response) => (received.push(headers.traceparent), response.writeHead(404).end()));
+  const url = await serve(
+    ({ headers }, response) => (received.push(headers.traceparent), response.writeHead(404).end()),
+  );
   const remote = agent('remote', { offers: [Job], maxAttempts: 1 }, a2a(url));
-  await expect((await opened(fleet({ name: 'desk', agents: [remote] }))).call(Job, DATA, REMOTE)).rejects.toThrow('404');
+  await expect(
+    (await opened(fleet({ name: 'desk', agents: [remote] }))).call(Job, DATA, REMOTE),
+  ).rejects.toThrow('404');
   expect(received[0]).toBe(`00-${TRACE}-${spans.at(-1).id}-01`);
 });
 
@@ -268,11 +329,21 @@ it('accepts only valid W3C trace context headers', () => {
   const { traceparent } = REMOTE;
   const ids = `${TRACE}-${PARENT}`;
   const zeros = [`00-${'0'.repeat(32)}-${PARENT}-01`, `00-${TRACE}-${'0'.repeat(16)}-01`];
-  for (const invalid of ['', `ff-${ids}-01`, `00-${ids}-01-x`, `00-${ids}`, traceparent.toUpperCase(), ...zeros]) {
+  for (const invalid of [
+    '',
+    `ff-${ids}-01`,
+    `00-${ids}-01-x`,
+    `00-${ids}`,
+    traceparent.toUpperCase(),
+    ...zeros,
+  ]) {
     expect(parseTrace(invalid, 'a=1'), invalid).toEqual({});
   }
   expect(parseTrace(` 01-${ids}-01-later `)).toEqual({ traceparent });
   expect(parseTrace(traceparent, 'a=1\r\nb: 2')).toEqual({ traceparent });
   expect(parseTrace(traceparent, `a=${'x'.repeat(600)}`)).toEqual({ traceparent });
-  expect(parseTrace(traceparent, `a=1,b=${'x'.repeat(600)}`)).toEqual({ traceparent, tracestate: 'a=1' });
+  expect(parseTrace(traceparent, `a=1,b=${'x'.repeat(600)}`)).toEqual({
+    traceparent,
+    tracestate: 'a=1',
+  });
 });

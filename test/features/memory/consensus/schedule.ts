@@ -1,6 +1,7 @@
 /**
- * Runs one seeded schedule of a consensus protocol in virtual time. First the network loses, repeats, delays and partitions, and
- * replicas crash and restart from what they saved. Then it heals, and every honest replica that runs must decide.
+ * Runs one seeded schedule of a consensus protocol in virtual time. First the network loses,
+ * repeats, delays and partitions, and replicas crash and restart from what they saved. Then it
+ * heals, and every honest replica that runs must decide.
  */
 import { seededRandom } from '../../../../src/core/kernel/index.ts';
 
@@ -8,8 +9,9 @@ const HEALED_MS = 120_000;
 const VALUES = ['a', 'b', 'c'];
 
 /**
- * `protocol` has `sizes`, `types` of messages with the `last` one before a decision, `quorum(size)`, `create(environment, saved)`, and with faulty members `faulty(size)`
- * and `adversary(world)`. Returns the violation, or null, and what the schedule contained.
+ * `protocol` has `sizes`, `types` of messages with the `last` one before a decision,
+ * `quorum(size)`, `create(environment, saved)`, and with faulty members `faulty(size)` and
+ * `adversary(world)`. Returns the violation, or null, and what the schedule contained.
  */
 export function runSchedule(protocol, seed) {
   const random = seededRandom(`consensus ${seed}`);
@@ -21,10 +23,20 @@ export function runSchedule(protocol, seed) {
   const honest = members.filter((each) => !faulty.has(each));
   const firstPrimary = random.below(size);
   const healsAt = 2000 + random.below(12_000);
-  const [loss, delayMax, faultEvery] = [pick([0, 0.05, 0.3]), pick([5, 80, 600]), pick([30, 300, 1500])];
+  const [loss, delayMax, faultEvery] = [
+    pick([0, 0.05, 0.3]),
+    pick([5, 80, 600]),
+    pick([30, 300, 1500]),
+  ];
   const fragility = pick([0, 0.03, 0.15]);
   const repetition = pick([0, 0.05, 0.5]);
-  const seen = { crashes: 0, partitions: 0, messages: 0, view: 0, hasFaultyPrimary: faulty.has(firstPrimary) };
+  const seen = {
+    crashes: 0,
+    partitions: 0,
+    messages: 0,
+    view: 0,
+    hasFaultyPrimary: faulty.has(firstPrimary),
+  };
 
   const events = [];
   let now = 0;
@@ -35,29 +47,64 @@ export function runSchedule(protocol, seed) {
   };
 
   let sides = members.map(() => 0);
-  /** By receiver: the message types that do not reach it. Losing one phase leaves replicas in the states that are hard to recover. */
+  /**
+   * By receiver: the message types that do not reach it. Losing one phase leaves replicas in the
+   * states that are hard to recover.
+   */
   let muted = members.map(() => new Set());
-  /** If set, only this replica can learn a decision, so the others must recover its value. It changes with each fault. */
+  /**
+   * If set, only this replica can learn a decision, so the others must recover its value. It
+   * changes with each fault.
+   */
   let learner = random.chance(0.6) ? pick(honest) : null;
   const isHidden = (to, type) =>
-    learner !== null && !faulty.has(to) && (type === 'decided' || (type === protocol.last && to !== learner));
+    learner !== null &&
+    !faulty.has(to) &&
+    (type === 'decided' || (type === protocol.last && to !== learner));
   const send = (from, to, message) => {
     seen.messages += 1;
     const isHealed = now >= healsAt;
     const isCut = !faulty.has(from) && !faulty.has(to) && sides[from] !== sides[to];
-    if (!isHealed && (isCut || isHidden(to, message.type) || muted[to].has(message.type) || random.chance(loss))) return;
-    const deliver = () => (faulty.has(to) ? adversary.hear(from, message) : step(to, (it) => it.receive(from, message, now)));
+    if (
+      !isHealed &&
+      (isCut || isHidden(to, message.type) || muted[to].has(message.type) || random.chance(loss))
+    ) {
+      return;
+    }
+    const deliver = () =>
+      faulty.has(to)
+        ? adversary.hear(from, message)
+        : step(to, (it) => it.receive(from, message, now));
     at(now + 1 + random.below(isHealed ? 20 : random.chance(0.05) ? 3000 : delayMax), deliver);
     if (!isHealed && random.chance(repetition)) at(now + 1 + random.below(3000), deliver);
   };
-  const adversary = protocol.adversary?.({ random, size, quorum, faulty, honest, firstPrimary, values: VALUES, send });
+  const adversary = protocol.adversary?.({
+    random,
+    size,
+    quorum,
+    faulty,
+    honest,
+    firstPrimary,
+    values: VALUES,
+    send,
+  });
 
-  const replicas = members.map(() => ({ instance: null, saved: null, known: new Map(), timer: null, saving: null, outbox: [] }));
+  const replicas = members.map(() => ({
+    instance: null,
+    saved: null,
+    known: new Map(),
+    timer: null,
+    saving: null,
+    outbox: [],
+  }));
   const proposed = new Set();
   let decided = null;
   let violation = null;
 
-  /** As a host does it: the state is committed, and only then the messages leave. A crash can come before either. */
+  /**
+   * As a host does it: the state is committed, and only then the messages leave. A crash can come
+   * before either.
+   */
   function step(self, call) {
     const replica = replicas[self];
     if (replica.instance === null) return;
@@ -68,14 +115,23 @@ export function runSchedule(protocol, seed) {
     replica.saved = replica.saving;
     seen.view = Math.max(seen.view, replica.saved?.view ?? 0);
     const value = replica.instance.decided;
-    if (value !== null && value !== (decided ??= value)) violation ??= `agreement: ${decided} and ${value} were decided`;
-    if (value !== null && !proposed.has(value)) violation ??= `validity: no honest replica proposed ${value}`;
-    for (const [to, message] of replica.outbox) if (!crashes || random.chance(0.5)) send(self, to, message);
+    if (value !== null && value !== (decided ??= value)) {
+      violation ??= `agreement: ${decided} and ${value} were decided`;
+    }
+    if (value !== null && !proposed.has(value)) {
+      violation ??= `validity: no honest replica proposed ${value}`;
+    }
+    for (const [to, message] of replica.outbox) {
+      if (!crashes || random.chance(0.5)) send(self, to, message);
+    }
     if (crashes) return crash(self);
     const { deadline } = replica.instance;
     if (deadline === null || deadline === replica.timer) return;
     replica.timer = deadline;
-    at(Math.max(deadline, now), () => replica.timer === deadline && step(self, (it) => it.tick(now)));
+    at(
+      Math.max(deadline, now),
+      () => replica.timer === deadline && step(self, (it) => it.tick(now)),
+    );
   }
 
   function crash(self) {
@@ -133,7 +189,9 @@ export function runSchedule(protocol, seed) {
     at(time, () => propose(author, value, true));
     // The other replicas get the proposal by sync, at the latest when the network heals.
     for (const self of honest.filter((each) => each !== author)) {
-      at(random.chance(0.8) ? time + random.below(500) : healsAt, () => propose(self, value, false));
+      at(random.chance(0.8) ? time + random.below(500) : healsAt, () =>
+        propose(self, value, false),
+      );
     }
   }
   at(0, fault);
@@ -143,7 +201,10 @@ export function runSchedule(protocol, seed) {
   at(healsAt + 1, () => gone.forEach((self) => (replicas[self].instance = null)));
 
   const isDone = () =>
-    honest.every((self) => (now > healsAt && gone.has(self)) || (replicas[self].instance?.decided ?? null) !== null);
+    honest.every(
+      (self) =>
+        (now > healsAt && gone.has(self)) || (replicas[self].instance?.decided ?? null) !== null,
+    );
   for (;;) {
     if (violation !== null || isDone()) return { violation, seen };
     const event = events.pop();

@@ -28,14 +28,29 @@ const PROTOCOLS = {
     faulty: pbft.faultsTolerated,
     adversary: equivocating,
     create: (environment, saved) =>
-      new Pbft({ ...environment, verify, sign: (text) => signature(environment.self, text) }, saved),
+      new Pbft(
+        { ...environment, verify, sign: (text) => signature(environment.self, text) },
+        saved,
+      ),
   }),
 };
 
 /** Each is one edit of the protocol's source. */
 const BUGS = [
-  ['paxos', 'ignores accepted values', 'agreement', 'latest?.value ?? this.#candidate!', 'this.#candidate!'],
-  ['paxos', 'adopts any accepted value, not the latest', 'agreement', 'each.ballot > (latest?.ballot ?? 0)', 'latest === null'],
+  [
+    'paxos',
+    'ignores accepted values',
+    'agreement',
+    'latest?.value ?? this.#candidate!',
+    'this.#candidate!',
+  ],
+  [
+    'paxos',
+    'adopts any accepted value, not the latest',
+    'agreement',
+    'each.ballot > (latest?.ballot ?? 0)',
+    'latest === null',
+  ],
   ['paxos', 'accepts below its promise', 'agreement', 'ballot < this.#state.promised', 'false'],
   [
     'paxos',
@@ -51,7 +66,13 @@ const BUGS = [
     "message.type === 'accept') this.announce(from)",
     "message.type === 'accept') return",
   ],
-  ['pbft', 'uses a simple majority', 'agreement', 'Math.ceil((size + faultsTolerated(size) + 1) / 2)', 'Math.ceil(size / 2)'],
+  [
+    'pbft',
+    'uses a simple majority',
+    'agreement',
+    'Math.ceil((size + faultsTolerated(size) + 1) / 2)',
+    'Math.ceil(size / 2)',
+  ],
   [
     'pbft',
     'trusts the value of a new view',
@@ -59,9 +80,27 @@ const BUGS = [
     '(latestPrepared(viewChanges)?.value ?? value) === value',
     'true',
   ],
-  ['pbft', 'trusts view changes that come with view 0', 'validity|liveness', 'viewChanges.length === 0', 'true'],
-  ['pbft', 'trusts prepared certificates', 'agreement|validity', " && this.#isCertificate('prepare', prepared)", ''],
-  ['pbft', 'counts one member twice', 'agreement|validity', 'new Set(signed.map(({ member }) => member)).size', 'signed.length'],
+  [
+    'pbft',
+    'trusts view changes that come with view 0',
+    'validity|liveness',
+    'viewChanges.length === 0',
+    'true',
+  ],
+  [
+    'pbft',
+    'trusts prepared certificates',
+    'agreement|validity',
+    " && this.#isCertificate('prepare', prepared)",
+    '',
+  ],
+  [
+    'pbft',
+    'counts one member twice',
+    'agreement|validity',
+    'new Set(signed.map(({ member }) => member)).size',
+    'signed.length',
+  ],
   [
     'pbft',
     'reports no prepared value in a view change',
@@ -91,7 +130,9 @@ function search(name, module, prefix) {
   const totals = { crashes: 0, partitions: 0, viewChanges: 0, faultyPrimaries: 0 };
   for (let i = 0; i < SCHEDULES[name]; i++) {
     const { violation, seen } = runSchedule(protocol, `${prefix}/${i}`);
-    if (violation !== null) return { violation: `${violation}, in schedule ${prefix}/${i}`, totals };
+    if (violation !== null) {
+      return { violation: `${violation}, in schedule ${prefix}/${i}`, totals };
+    }
     totals.crashes += Math.sign(seen.crashes);
     totals.partitions += Math.sign(seen.partitions);
     totals.viewChanges += Math.sign(seen.view);
@@ -100,28 +141,40 @@ function search(name, module, prefix) {
   return { violation: null, totals };
 }
 
-describe('over seeded schedules with crashes, partitions and reordering', { timeout: 600_000 }, () => {
-  it('all Paxos replicas decide one proposed value', async ({ annotate }) => {
-    const { violation, totals } = search('paxos', paxos, SEED);
-    await annotate(`runs ${SCHEDULES.paxos} schedules: ${JSON.stringify(totals)}`);
-    expect(violation).toBeNull();
-    expect(Math.min(totals.crashes, totals.partitions)).toBeGreaterThan(SCHEDULES.paxos / 4);
-  });
+describe(
+  'over seeded schedules with crashes, partitions and reordering',
+  { timeout: 600_000 },
+  () => {
+    it('all Paxos replicas decide one proposed value', async ({ annotate }) => {
+      const { violation, totals } = search('paxos', paxos, SEED);
+      await annotate(`runs ${SCHEDULES.paxos} schedules: ${JSON.stringify(totals)}`);
+      expect(violation).toBeNull();
+      expect(Math.min(totals.crashes, totals.partitions)).toBeGreaterThan(SCHEDULES.paxos / 4);
+    });
 
-  it('all honest PBFT replicas decide one proposed value, although f members equivocate', async ({ annotate }) => {
-    const { violation, totals } = search('pbft', pbft, SEED);
-    await annotate(`runs ${SCHEDULES.pbft} schedules: ${JSON.stringify(totals)}`);
-    expect(violation).toBeNull();
-    expect(Math.min(...Object.values(totals))).toBeGreaterThan(SCHEDULES.pbft / 6);
-  });
+    it('all honest PBFT replicas decide one proposed value, although f members equivocate', async ({
+      annotate,
+    }) => {
+      const { violation, totals } = search('pbft', pbft, SEED);
+      await annotate(`runs ${SCHEDULES.pbft} schedules: ${JSON.stringify(totals)}`);
+      expect(violation).toBeNull();
+      expect(Math.min(...Object.values(totals))).toBeGreaterThan(SCHEDULES.pbft / 6);
+    });
 
-  it.for(BUGS)('the checker detects a %s that %s', async ([name, , property, correct, wrong], { annotate }) => {
-    const source = readFileSync(new URL(`../../../../src/features/memory/core/consensus/${name}.ts`, import.meta.url), 'utf8');
-    expect(source.split(correct)).toHaveLength(2);
-    const file = join(temporaryDirectory('planted'), `${name}.mts`);
-    writeFileSync(file, source.replace(correct, wrong));
-    const { violation } = search(name, await import(file), '1');
-    await annotate(`runs schedules up to the first violation: ${violation}`);
-    expect(violation).toMatch(new RegExp(`^(${property}):`));
-  });
-});
+    it.for(BUGS)(
+      'the checker detects a %s that %s',
+      async ([name, , property, correct, wrong], { annotate }) => {
+        const source = readFileSync(
+          new URL(`../../../../src/features/memory/core/consensus/${name}.ts`, import.meta.url),
+          'utf8',
+        );
+        expect(source.split(correct)).toHaveLength(2);
+        const file = join(temporaryDirectory('planted'), `${name}.mts`);
+        writeFileSync(file, source.replace(correct, wrong));
+        const { violation } = search(name, await import(file), '1');
+        await annotate(`runs schedules up to the first violation: ${violation}`);
+        expect(violation).toMatch(new RegExp(`^(${property}):`));
+      },
+    );
+  },
+);

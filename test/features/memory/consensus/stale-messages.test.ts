@@ -1,7 +1,11 @@
 /** Orders of messages that are too rare for the seeded schedules to reach reliably. */
 import { expect, it } from 'vitest';
 import { Paxos } from '../../../../src/features/memory/core/consensus/paxos.ts';
-import { Pbft, viewChangeText, voteText } from '../../../../src/features/memory/core/consensus/pbft.ts';
+import {
+  Pbft,
+  viewChangeText,
+  voteText,
+} from '../../../../src/features/memory/core/consensus/pbft.ts';
 import { seededRandom } from '../../../../src/core/kernel/index.ts';
 import { signature } from './adversary.ts';
 
@@ -19,7 +23,11 @@ it('a Paxos proposer does not count a promise for its earlier ballot', () => {
   replica.tick(replica.deadline);
   const second = sent.at(-1).ballot;
   replica.receive(1, { type: 'promise', ballot: first, accepted: null });
-  replica.receive(1, { type: 'promise', ballot: second, accepted: { ballot: first + 1, value: 'theirs' } });
+  replica.receive(1, {
+    type: 'promise',
+    ballot: second,
+    accepted: { ballot: first + 1, value: 'theirs' },
+  });
   expect(sent.at(-1)).toEqual({ type: 'accept', ballot: second, value: 'theirs' });
 });
 
@@ -31,7 +39,10 @@ it.for([
   ([view, prepares]) => {
     const { sent, ...rest } = environment(4, 3);
     const verify = (member, text, given) => given === signature(member, text);
-    const replica = new Pbft({ ...rest, firstPrimary: 0, verify, sign: (text) => signature(0, text) }, null);
+    const replica = new Pbft(
+      { ...rest, firstPrimary: 0, verify, sign: (text) => signature(0, text) },
+      null,
+    );
     replica.propose('a', true, 0);
     const viewChanges = [1, 2, 3].map((member) => ({
       member,
@@ -40,7 +51,13 @@ it.for([
       signature: signature(member, viewChangeText(view, null)),
     }));
     const signed = signature(2, voteText('pre-prepare', 2, 'a'));
-    replica.receive(2, { type: 'pre-prepare', view: 2, value: 'a', signature: signed, viewChanges }, 0);
-    expect(sent.filter((each) => each.type === 'prepare' && each.view === 2)).toHaveLength(prepares);
+    replica.receive(
+      2,
+      { type: 'pre-prepare', view: 2, value: 'a', signature: signed, viewChanges },
+      0,
+    );
+    expect(sent.filter((each) => each.type === 'prepare' && each.view === 2)).toHaveLength(
+      prepares,
+    );
   },
 );

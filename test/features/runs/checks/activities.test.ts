@@ -3,7 +3,12 @@ import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { baselineActivity, checkActivity, Checks, deferringBaseline } from '../../../../src/features/runs/checks/io/index.ts';
+import {
+  baselineActivity,
+  checkActivity,
+  Checks,
+  deferringBaseline,
+} from '../../../../src/features/runs/checks/io/index.ts';
 import { direct, type Exec } from '../../../../src/runtime/embedded/index.ts';
 import type { work } from '../../../../src/features/runs/contracts/index.ts';
 import { judge } from './judge.ts';
@@ -18,13 +23,24 @@ function createActivities(
   repository: Repository,
   env: Record<string, string> = { PATH: process.env.PATH!, HOME: process.env.HOME! },
 ) {
-  const options = { places: repository.places, checkout: repository.checkout, judge, failureText: () => 'what went wrong', env };
+  const options = {
+    places: repository.places,
+    checkout: repository.checkout,
+    judge,
+    failureText: () => 'what went wrong',
+    env,
+  };
   const checks = new Checks(options);
   return { checks, baseline: baselineActivity(checks), candidate: checkActivity(checks, options) };
 }
 
-async function verdictsOf(repository: Repository, result: { blob: work.BaselineResult['blob'] }): Promise<work.CheckVerdict[]> {
-  return JSON.parse((await repository.io('').blobs.get(result.blob)).toString('utf8')) as work.CheckVerdict[];
+async function verdictsOf(
+  repository: Repository,
+  result: { blob: work.BaselineResult['blob'] },
+): Promise<work.CheckVerdict[]> {
+  return JSON.parse(
+    (await repository.io('').blobs.get(result.blob)).toString('utf8'),
+  ) as work.CheckVerdict[];
 }
 
 const TESTS = `import test from 'node:test'; import assert from 'node:assert'; import { add } from './add.mjs';
@@ -32,14 +48,20 @@ test('adds', () => assert.equal(add(1, 2), 3)); test('is here', () => {});`;
 
 describe('the baseline', () => {
   it('runs every check in fresh clones, names tests and leaves nothing behind', async () => {
-    const repository = await repositoryOf({ 'add.mjs': 'export const add = (a, b) => a + b;', 'a.test.mjs': TESTS });
+    const repository = await repositoryOf({
+      'add.mjs': 'export const add = (a, b) => a + b;',
+      'a.test.mjs': TESTS,
+    });
     const { baseline } = createActivities(repository);
     const checks = [
       check('node --test'),
       check('echo "src/a.js:1:2: bad"; exit 1', { kind: 'findings' }),
       check('no-such-tool .'),
     ];
-    const result = await baseline(repository.baseline(repository.tree(), checks), repository.io('b'));
+    const result = await baseline(
+      repository.baseline(repository.tree(), checks),
+      repository.io('b'),
+    );
     const [tests, findings, missing] = await verdictsOf(repository, result);
     expect(tests).toMatchObject({
       status: 'green',
@@ -55,7 +77,10 @@ describe('the baseline', () => {
   });
 
   it('answers from the cache for an unchanged tree, without a clone', async () => {
-    const repository = await repositoryOf({ 'add.mjs': 'export const add = (a, b) => a + b;', 'a.test.mjs': TESTS });
+    const repository = await repositoryOf({
+      'add.mjs': 'export const add = (a, b) => a + b;',
+      'a.test.mjs': TESTS,
+    });
     const payload = repository.baseline(repository.tree(), [check('node --test')]);
     await createActivities(repository).baseline(payload, repository.io('b'));
     const again = await createActivities(repository).baseline(payload, repository.io('c'));
@@ -70,8 +95,15 @@ describe('the baseline', () => {
       const { checks, baseline } = createActivities(repository);
       const isDeferred = async (script: string, mayDefer?: true) => {
         await repository.write({ 'check.sh': script });
-        const payload = { ...repository.baseline(repository.tree(), [check('sh check.sh')]), sandbox: 'full', mayDefer };
-        return (await deferringBaseline(() => checks, baseline)(payload, repository.io('b'))).isDeferred === true;
+        const payload = {
+          ...repository.baseline(repository.tree(), [check('sh check.sh')]),
+          sandbox: 'full',
+          mayDefer,
+        };
+        return (
+          (await deferringBaseline(() => checks, baseline)(payload, repository.io('b')))
+            .isDeferred === true
+        );
       };
       expect(await isDeferred('echo 1', true)).toBe(false);
       expect(await isDeferred('echo 2', true)).toBe(true);
@@ -107,12 +139,17 @@ describe('the baseline', () => {
 
   it('reuses no failure, not even one that is in the cache already', async () => {
     const repository = await repositoryOf({ a: 'x' });
-    const payload = repository.baseline(repository.tree(), [check(`test -e '${join(repository.home, 'calm')}'`)]);
+    const payload = repository.baseline(repository.tree(), [
+      check(`test -e '${join(repository.home, 'calm')}'`),
+    ]);
     const { baseline } = createActivities(repository);
     const red = await baseline(payload, repository.io('b'));
     await writeFile(join(repository.home, 'calm'), '');
     const later = await baseline({ ...payload, run: '2' }, repository.io('c'));
-    expect([...red.verdicts, ...later.verdicts]).toMatchObject([{ status: 'red' }, { status: 'green', cached: false }]);
+    expect([...red.verdicts, ...later.verdicts]).toMatchObject([
+      { status: 'red' },
+      { status: 'green', cached: false },
+    ]);
   });
 
   it('takes a check as passing if it fails only in its first run', async () => {
@@ -134,14 +171,20 @@ describe('the baseline', () => {
       if (argv[2]?.endsWith('; test -f a')) stop.abort();
       return direct(argv, options);
     };
-    const stopped = createActivities(repository).baseline(payload, { ...repository.io('b', stopping), signal: stop.signal });
+    const stopped = createActivities(repository).baseline(payload, {
+      ...repository.io('b', stopping),
+      signal: stop.signal,
+    });
     await expect(stopped).rejects.toThrow('cancelled');
     const started: string[] = [];
     const counting: Exec = (argv, options) => {
       if (argv[0] === '/bin/sh') started.push(argv[2]!.replace(/^.*hooks\.sh'; /, ''));
       return direct(argv, options);
     };
-    const result = await createActivities(repository).baseline(payload, repository.io('c', counting));
+    const result = await createActivities(repository).baseline(
+      payload,
+      repository.io('c', counting),
+    );
     expect(result.verdicts.map(({ status }) => status)).toEqual(['red', 'green']);
     expect(started).toEqual(['test -f a']);
   });
@@ -156,7 +199,10 @@ describe('the baseline', () => {
   it('marks a failing check as flaky if its reruns disagree', async () => {
     const repository = await repositoryOf({ a: 'x' });
     const turn = `'${join(repository.home, 'turn')}'`;
-    const shaky = check(`for n in 1 2 3; do mkdir ${turn}$n 2>&1 && exit $((n % 2)); done`, { name: 'shaky', kind: 'build' });
+    const shaky = check(`for n in 1 2 3; do mkdir ${turn}$n 2>&1 && exit $((n % 2)); done`, {
+      name: 'shaky',
+      kind: 'build',
+    });
     const result = await createActivities(repository).baseline(
       repository.baseline(repository.tree(), [shaky]),
       repository.io('b'),
@@ -165,10 +211,19 @@ describe('the baseline', () => {
   });
 
   it('names an ignored file that a failing check may need, without copying secrets', async () => {
-    const repository = await repositoryOf({ '.gitignore': 'dist/\n.env\n', 'dist/x.js': '', '.env': 'TOKEN=1', a: 'x' });
-    const payload = repository.baseline(repository.tree(), [check('ls -a; cat dist/x.js', { kind: 'build' })]);
+    const repository = await repositoryOf({
+      '.gitignore': 'dist/\n.env\n',
+      'dist/x.js': '',
+      '.env': 'TOKEN=1',
+      a: 'x',
+    });
+    const payload = repository.baseline(repository.tree(), [
+      check('ls -a; cat dist/x.js', { kind: 'build' }),
+    ]);
     const result = await createActivities(repository).baseline(payload, repository.io('b'));
-    expect(result.notes.join('\n')).toMatch(/failed in a fresh clone;.*dist\/.*`setup:` in skein\.yaml/);
+    expect(result.notes.join('\n')).toMatch(
+      /failed in a fresh clone;.*dist\/.*`setup:` in skein\.yaml/,
+    );
     expect((await verdictsOf(repository, result))[0]!.tail).not.toContain('.env');
   });
 
@@ -184,7 +239,9 @@ describe('the baseline', () => {
       repository.baseline(repository.tree(), checks, 'exit 3'),
       repository.io('c'),
     );
-    expect(bad.verdicts).toMatchObject([{ status: 'unavailable', cause: 'setup failed (exit code 3): exit 3' }]);
+    expect(bad.verdicts).toMatchObject([
+      { status: 'unavailable', cause: 'setup failed (exit code 3): exit 3' },
+    ]);
   });
 
   it('gives a check its own port and temporary directory, but no secrets or Node options', async () => {
@@ -197,7 +254,9 @@ describe('the baseline', () => {
       npm_config_x: 'hidden-3',
     };
     const result = await createActivities(repository, env).baseline(
-      repository.baseline(repository.tree(), [check('env; touch "$TMPDIR/x"; test -t 0 || exit 1', { kind: 'build' })]),
+      repository.baseline(repository.tree(), [
+        check('env; touch "$TMPDIR/x"; test -t 0 || exit 1', { kind: 'build' }),
+      ]),
       repository.io('b'),
     );
     const [verdict] = await verdictsOf(repository, result);
@@ -205,14 +264,19 @@ describe('the baseline', () => {
     expect(verdict!.tail).not.toMatch(/hidden/);
     expect(verdict!.tail).toMatch(/^PORT=\d+$/m);
     expect(
-      (await readdir(tmpdir())).filter((name) => /^skein-[0-9a-f]{12}$/.test(name) && existsSync(join(tmpdir(), name, 'x'))),
+      (await readdir(tmpdir())).filter(
+        (name) => /^skein-[0-9a-f]{12}$/.test(name) && existsSync(join(tmpdir(), name, 'x')),
+      ),
     ).toEqual([]);
   });
 });
 
 describe('a candidate tree', () => {
   it('is rejected with feedback for the agent if it breaks a passing check', async () => {
-    const repository = await repositoryOf({ 'add.mjs': 'export const add = (a, b) => a + b;', 'a.test.mjs': TESTS });
+    const repository = await repositoryOf({
+      'add.mjs': 'export const add = (a, b) => a + b;',
+      'a.test.mjs': TESTS,
+    });
     const { baseline, candidate } = createActivities(repository);
     const checks = [check('node --test')];
     const base = await baseline(repository.baseline(repository.tree(), checks), repository.io('b'));
@@ -234,9 +298,15 @@ describe('a candidate tree', () => {
       sandbox: 'none',
     };
     const refused = await candidate(payload, repository.io('c'));
-    expect(refused.violations.map((violation) => violation.rule)).toEqual(['test-failed', 'task-check-failed']);
+    expect(refused.violations.map((violation) => violation.rule)).toEqual([
+      'test-failed',
+      'task-check-failed',
+    ]);
     expect(refused.failure).toBe('what went wrong');
-    expect((await verdictsOf(repository, refused))[0]!.tests).toEqual({ adds: 'fail', 'is here': 'pass' });
+    expect((await verdictsOf(repository, refused))[0]!.tests).toEqual({
+      adds: 'fail',
+      'is here': 'pass',
+    });
 
     await repository.write({ 'add.mjs': 'export const add = (a, b) => a + b; // multiply' });
     const landed = await candidate({ ...payload, tree: repository.tree() }, repository.io('d'));
@@ -244,7 +314,10 @@ describe('a candidate tree', () => {
   });
 
   it('that should fix a failing check is rejected until a failing test passes', async () => {
-    const repository = await repositoryOf({ 'add.mjs': 'export const add = (a, b) => a - b;', 'a.test.mjs': TESTS });
+    const repository = await repositoryOf({
+      'add.mjs': 'export const add = (a, b) => a - b;',
+      'a.test.mjs': TESTS,
+    });
     const { baseline, candidate } = createActivities(repository);
     const checks = [check('node --test')];
     const base = await baseline(repository.baseline(repository.tree(), checks), repository.io('b'));
@@ -254,10 +327,29 @@ describe('a candidate tree', () => {
       return repository.tree();
     };
     const mending = async (text: string): Promise<string[]> => {
-      const common = { run: '1', repository: repository.top, task: 't', fence: 1, commit: '0'.repeat(40), setup: null };
+      const common = {
+        run: '1',
+        repository: repository.top,
+        task: 't',
+        fence: 1,
+        commit: '0'.repeat(40),
+        setup: null,
+      };
       const mends = [checks[0]!.name];
-      const against = { baseline: base.blob, unstable: [], serial: false, sandbox: 'none' as const };
-      const payload = { ...common, tree: await tree(text), checks, taskChecks: [], mends, ...against };
+      const against = {
+        baseline: base.blob,
+        unstable: [],
+        serial: false,
+        sandbox: 'none' as const,
+      };
+      const payload = {
+        ...common,
+        tree: await tree(text),
+        checks,
+        taskChecks: [],
+        mends,
+        ...against,
+      };
       return (await candidate(payload, repository.io(text))).violations.map(({ rule }) => rule);
     };
     expect(await mending('export const add = (a, b) => a - b; // honest')).toEqual(['not-mended']);
@@ -267,7 +359,9 @@ describe('a candidate tree', () => {
   it('runs its checks serially if the baseline required that', async () => {
     const repository = await repositoryOf({ a: 'x' });
     const lock = join(repository.home, 'lock');
-    const checks = [check(`mkdir '${lock}' && sleep 0.1 && rmdir '${lock}'`, { name: 'port', kind: 'build' })];
+    const checks = [
+      check(`mkdir '${lock}' && sleep 0.1 && rmdir '${lock}'`, { name: 'port', kind: 'build' }),
+    ];
     const { candidate } = createActivities(repository);
     const blob = await repository
       .io('')
@@ -300,13 +394,18 @@ describe('a candidate tree', () => {
         ),
       ),
     );
-    expect(results.map((result) => result.verdicts[0]!.status)).toEqual(['green', 'green', 'green']);
+    expect(results.map((result) => result.verdicts[0]!.status)).toEqual([
+      'green',
+      'green',
+      'green',
+    ]);
   });
 
   it('is not blamed for colliding with the checks of another, which then run one at a time', async () => {
     const repository = await repositoryOf({ a: '0' });
     const at = (name: string): string => `'${join(repository.home, name)}'`;
-    // The holder of the "port" keeps it until the other check has failed on it, if one is under way.
+    // The holder of the "port" keeps it until the other check has failed on it, if one is under
+    // way.
     const hold = `grep -q '[12]' a && for n in $(seq 500); do [ -e ${at('collisions')} ] && break; sleep 0.02; done; sleep 0.5`;
     const command = `mkdir ${at('port')} || { echo >> ${at('collisions')}; exit 1; }; ${hold}; rmdir ${at('port')}`;
     const checks = [check(command, { name: 'port', kind: 'build' })];
@@ -318,8 +417,18 @@ describe('a candidate tree', () => {
         await repository.write({ a: text });
         trees.push(repository.tree());
       }
-      const common = { task: 't', fence: 1, taskChecks: [], mends: [], baseline: base.blob, unstable: [], serial: false };
-      const results = trees.map((tree) => candidate({ ...repository.baseline(tree, checks), ...common }, repository.io(tree)));
+      const common = {
+        task: 't',
+        fence: 1,
+        taskChecks: [],
+        mends: [],
+        baseline: base.blob,
+        unstable: [],
+        serial: false,
+      };
+      const results = trees.map((tree) =>
+        candidate({ ...repository.baseline(tree, checks), ...common }, repository.io(tree)),
+      );
       return (await Promise.all(results)).flatMap(({ violations, review = [], suspects = [] }) => [
         ...violations,
         ...review,
@@ -343,9 +452,13 @@ describe('a candidate tree', () => {
       }
       return direct(argv, options);
     };
-    const payload = { ...repository.baseline(repository.tree(), [check('true')], 'true'), sandbox: 'full' as const };
+    const payload = {
+      ...repository.baseline(repository.tree(), [check('true')], 'true'),
+      sandbox: 'full' as const,
+    };
     await createActivities(repository).baseline(payload, repository.io('b', exec));
     expect(asked).toContainEqual({ network: false, inside: true });
-    expect(asked.filter((each) => (each as { network: boolean }).network)).toHaveLength(1); // the user's own setup line
+    // The user's own setup line.
+    expect(asked.filter((each) => (each as { network: boolean }).network)).toHaveLength(1);
   });
 });

@@ -10,7 +10,8 @@ import {
 import { installOnce } from '../../../../src/features/runs/workspace/io/environment/install/store.ts';
 import { userWith, writeFiles } from './installing.ts';
 
-const manifest = (dependencies: object, more: object = {}): string => JSON.stringify({ name: 'app', dependencies, ...more });
+const manifest = (dependencies: object, more: object = {}): string =>
+  JSON.stringify({ name: 'app', dependencies, ...more });
 
 async function user(files: Record<string, string> = {}) {
   const made = await userWith({
@@ -42,7 +43,10 @@ describe('dependencies that need no package manager', () => {
     expect(fewer.problem).toBeNull();
     expect(await readdir(join(fewer.clone, 'node_modules'))).toEqual(['a']);
     const more = { 'package.json': manifest({ a: '2', b: '1' }, bun) };
-    expect((await checkout(more)).problem).toEqual({ kind: 'unsupported', detail: expect.stringContaining('`setup:`') });
+    expect((await checkout(more)).problem).toEqual({
+      kind: 'unsupported',
+      detail: expect.stringContaining('`setup:`'),
+    });
     expect((await checkout(more, { setup: 'make' })).problem?.kind).toBe('unsupported');
     expect((await checkout(more, { setup: 'bun install' })).problem).toBeNull();
   });
@@ -56,7 +60,9 @@ describe('dependencies that need no package manager', () => {
   });
 
   it("keeps committed packages instead of the user's", async () => {
-    const found = await (await user({ '.gitignore': '' })).checkout({ 'node_modules/a/index.js': 'new' });
+    const found = await (
+      await user({ '.gitignore': '' })
+    ).checkout({ 'node_modules/a/index.js': 'new' });
     expect(await found.run('cat node_modules/a/index.js')).toBe('new');
   });
 
@@ -67,12 +73,16 @@ describe('dependencies that need no package manager', () => {
       '': ['a>=1.2,<2', 'b>=0.3.1,<0.4', 'c>=2.1,<2.2', 'd'],
       tests: ['e'],
     });
-    expect([...(await parseRequirements('requirements.txt', '-e .\na==1 \\\n  --hash=x\nb # c\n')).values()]).toEqual([
-      ['a==1', 'b'],
-    ]);
-    expect([...(await parseRequirements('setup.py', 'install_requires=["a[x]>=1", \'b\'], z=["c"]')).values()]).toEqual([
-      ['a[x]>=1', 'b'],
-    ]);
+    expect([
+      ...(
+        await parseRequirements('requirements.txt', '-e .\na==1 \\\n  --hash=x\nb # c\n')
+      ).values(),
+    ]).toEqual([['a==1', 'b']]);
+    expect([
+      ...(
+        await parseRequirements('setup.py', 'install_requires=["a[x]>=1", \'b\'], z=["c"]')
+      ).values(),
+    ]).toEqual([['a[x]>=1', 'b']]);
   });
 });
 
@@ -84,7 +94,10 @@ describe('the cache of installed dependencies', () => {
     await mkdir(crashed, { recursive: true });
     await utimes(crashed, 1, 1);
     const failure = dependencyProblem('needs-network', 'package.json', 'x');
-    expect(await installOnce(request, 'key', async () => failure)).toEqual({ ok: false, problem: failure });
+    expect(await installOnce(request, 'key', async () => failure)).toEqual({
+      ok: false,
+      problem: failure,
+    });
     expect(await readdir(join(prepared, 'installed'))).toEqual([]);
     const built: string[] = [];
     const build = async (directory: string): Promise<null> => {
@@ -92,7 +105,10 @@ describe('the cache of installed dependencies', () => {
       await writeFiles(directory, { done: '' });
       return null;
     };
-    const both = await Promise.all([installOnce(request, 'key', build), installOnce(request, 'key', build)]);
+    const both = await Promise.all([
+      installOnce(request, 'key', build),
+      installOnce(request, 'key', build),
+    ]);
     expect(built).toHaveLength(1);
     expect(both).toEqual([0, 1].map(() => ({ ok: true, directory: built[0] })));
     expect(existsSync(join(built[0]!, 'done'))).toBe(true);

@@ -1,4 +1,7 @@
-/** A real repository whose changes are checked one after the other, by the activities of a run and against an advancing baseline. */
+/**
+ * A real repository whose changes are checked one after the other, by the activities of a run and
+ * against an advancing baseline.
+ */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runChecks } from '../../../../src/features/runs/checks/run-checks.ts';
@@ -38,7 +41,12 @@ export async function project(
   let tip = commitOf(repository.tree());
   const specs =
     stored ??
-    (await detectChecks(repository.top, await readTree(io, repository.top, tip), { sandbox, ...(checks && { checks }) })).checks;
+    (
+      await detectChecks(repository.top, await readTree(io, repository.top, tip), {
+        sandbox,
+        ...(checks && { checks }),
+      })
+    ).checks;
   const plan = { base: tip, checks: specs, sandbox };
   const table = runChecks({
     places: repository.places,
@@ -46,8 +54,14 @@ export async function project(
     say: () => {},
     plan: () => plan,
   } as unknown as WorkTableOptions);
-  const baseline = await table.baseline({ ...repository.baseline(repository.tree(), specs), sandbox }, io);
-  let against = { blob: baseline.blob, unusable: baseline.unusable?.map(({ check }) => check) ?? ([] as readonly string[]) };
+  const baseline = await table.baseline(
+    { ...repository.baseline(repository.tree(), specs), sandbox },
+    io,
+  );
+  let against = {
+    blob: baseline.blob,
+    unusable: baseline.unusable?.map(({ check }) => check) ?? ([] as readonly string[]),
+  };
   let last: { commit: string; result: work.CheckResult } | null = null;
 
   /** Checks these edits on top of what has landed; null deletes a file. */
@@ -74,7 +88,12 @@ export async function project(
       unstable: baseline.unstable,
       serial: false,
       sandbox,
-      single: { parent: tip, claims, altersChecks, ...(title === undefined ? {} : { asked: { title, text: '' } }) },
+      single: {
+        parent: tip,
+        claims,
+        altersChecks,
+        ...(title === undefined ? {} : { asked: { title, text: '' } }),
+      },
       ...(depth === undefined ? {} : { evidence: { parent: tip, depth } }),
       ...more,
     };
@@ -91,7 +110,12 @@ export async function project(
 }
 
 /** What a result says, in the form that tests compare. */
-export function outcome({ violations, review = [], verifiedBy = [], newTests = [] }: work.CheckResult): string[] {
+export function outcome({
+  violations,
+  review = [],
+  verifiedBy = [],
+  newTests = [],
+}: work.CheckResult): string[] {
   return [
     ...violations.map(({ rule, detail }) => `${rule} ${detail}`),
     ...review.map(({ kind, detail }) => `${kind} ${detail}`),

@@ -11,8 +11,22 @@ async function skein(at: Project, args: string) {
 const project = (files: Record<string, string>) => scratchProject({ git: true, files });
 
 describe('file names that are invalid only on Windows', { timeout: 120_000 }, () => {
-  const NAMES = ['09:30.sql', ':a', ':(top)b', ':!c', '*', 'a?', 'a\\b', 'd\\/"e"', 'aux.js', 'dot./end.', 'space ', '<|>'];
-  const files = (text: string) => Object.fromEntries(NAMES.map((name) => [name, `${text} ${name}\n`]));
+  const NAMES = [
+    '09:30.sql',
+    ':a',
+    ':(top)b',
+    ':!c',
+    '*',
+    'a?',
+    'a\\b',
+    'd\\/"e"',
+    'aux.js',
+    'dot./end.',
+    'space ',
+    '<|>',
+  ];
+  const files = (text: string) =>
+    Object.fromEntries(NAMES.map((name) => [name, `${text} ${name}\n`]));
   const CHECK = `for (const name of ${JSON.stringify(NAMES)}) if (!require('fs').existsSync(name)) process.exitCode = 1;`;
   // `ab` is what the names would match as patterns.
   const base = { ab: 'kept\n', 'skein.yaml': 'checks: ["test -f ab"]\n', 'names.cjs': CHECK };
@@ -40,7 +54,9 @@ describe('file names that are invalid only on Windows', { timeout: 120_000 }, ()
       'agent.cjs': agent,
       'tasks.md': '- [ ] Add the files (checks: node names.cjs)\n',
     });
-    expect(await skein(at, "run tasks.md --agent 'node agent.cjs' --evidence off")).toMatchObject({ exit: { code: 0 } });
+    expect(await skein(at, "run tasks.md --agent 'node agent.cjs' --evidence off")).toMatchObject({
+      exit: { code: 0 },
+    });
     // The branch moves on, and has an uncommitted edit that must not be taken for a conflict.
     await at.run('echo later >later && git add later && git commit -qm later && echo edited >ab');
     const landed = await at.run('skein land 1');
@@ -50,29 +66,50 @@ describe('file names that are invalid only on Windows', { timeout: 120_000 }, ()
   });
 });
 
-it('checks a project without its package manager, unless the command calls it', { timeout: 120_000 }, async () => {
-  const at = project({ 'package.json': '{"scripts":{"test":"test -f a"}}', 'bun.lock': '', a: '' });
-  at.write({ a: 'edited\n' });
-  const withoutBun = 'PATH=$(echo "$PATH" | tr : "\\n" | while read -r at; do [ -x "$at/bun" ] || printf %s: "$at"; done)';
-  const check = async (args: string) => JSON.parse((await at.run(`${withoutBun} skein check --evidence off ${args}`)).stdout);
-  expect(await check('')).toMatchObject({ exit: 0, verdict: 'passed' });
-  expect(await check("--check 'test -s a || test -f a'")).toMatchObject({ exit: 0, verdict: 'passed' });
-  expect(await check("--check 'bun test'")).toMatchObject({ exit: 4, next: 'npm install --global bun' });
-});
+it(
+  'checks a project without its package manager, unless the command calls it',
+  { timeout: 120_000 },
+  async () => {
+    const at = project({
+      'package.json': '{"scripts":{"test":"test -f a"}}',
+      'bun.lock': '',
+      a: '',
+    });
+    at.write({ a: 'edited\n' });
+    const withoutBun =
+      'PATH=$(echo "$PATH" | tr : "\\n" | while read -r at; do [ -x "$at/bun" ] || printf %s: "$at"; done)';
+    const check = async (args: string) =>
+      JSON.parse((await at.run(`${withoutBun} skein check --evidence off ${args}`)).stdout);
+    expect(await check('')).toMatchObject({ exit: 0, verdict: 'passed' });
+    expect(await check("--check 'test -s a || test -f a'")).toMatchObject({
+      exit: 0,
+      verdict: 'passed',
+    });
+    expect(await check("--check 'bun test'")).toMatchObject({
+      exit: 4,
+      next: 'npm install --global bun',
+    });
+  },
+);
 
-it('names the command that installs the missing tool of a workspace member', { timeout: 120_000 }, async () => {
-  const at = project({
-    'package.json': '{"workspaces":["web"]}',
-    'bun.lock': '',
-    'web/package.json': '{"scripts":{"test":"absent-runner"},"devDependencies":{"absent-runner":"1"}}',
-    '.gitignore': 'tools/bin/\n',
-    'tools/README': '',
-  });
-  at.write({ 'tools/bin/other': '', 'web/a.js': 'export {};\n' });
-  const text = JSON.stringify(await skein(at, 'check --evidence off'));
-  expect(text).toContain('Install them with bun install');
-  expect(text).not.toContain('It needs tools/bin/');
-});
+it(
+  'names the command that installs the missing tool of a workspace member',
+  { timeout: 120_000 },
+  async () => {
+    const at = project({
+      'package.json': '{"workspaces":["web"]}',
+      'bun.lock': '',
+      'web/package.json':
+        '{"scripts":{"test":"absent-runner"},"devDependencies":{"absent-runner":"1"}}',
+      '.gitignore': 'tools/bin/\n',
+      'tools/README': '',
+    });
+    at.write({ 'tools/bin/other': '', 'web/a.js': 'export {};\n' });
+    const text = JSON.stringify(await skein(at, 'check --evidence off'));
+    expect(text).toContain('Install them with bun install');
+    expect(text).not.toContain('It needs tools/bin/');
+  },
+);
 
 describe('a runaway mutant', { timeout: 120_000 }, () => {
   // Any fault that changes the result makes the test allocate 400 MB and wait.
@@ -102,7 +139,10 @@ test('size', () => {
 
   it('is stopped by the per-program limit in a run', async () => {
     const at = project({ ...files, 'next.txt': size('n * 2 - 1') });
-    const document = await skein(at, "run -m 'Rewrite size' --agent 'cp next.txt size.mjs' --evidence full");
+    const document = await skein(
+      at,
+      "run -m 'Rewrite size' --agent 'cp next.txt size.mjs' --evidence full",
+    );
     expect(document.exit.code).toBe(0);
     expect(JSON.stringify(document)).toContain(REASON);
   });

@@ -39,7 +39,12 @@ describe('the examples in the reference', { timeout: 120_000 }, () => {
   });
 
   it('dependencies: the task allows a new dependency', () => {
-    const { text } = blockOf(blocksOf('docs/reference/checks.md#changes-to-dependencies'), { file: 'tasks.md' });
-    expect(parseTasks(text, 'tasks.md')).toMatchObject({ ok: true, tasks: [{ allow: ['dependency'] }] });
+    const { text } = blockOf(blocksOf('docs/reference/checks.md#changes-to-dependencies'), {
+      file: 'tasks.md',
+    });
+    expect(parseTasks(text, 'tasks.md')).toMatchObject({
+      ok: true,
+      tasks: [{ allow: ['dependency'] }],
+    });
   });
 });

@@ -25,7 +25,12 @@ export function hookedProject(files, { modules = '', bin = dirname(process.execP
   let printed;
   const exec = ([program, ...args], { cwd, env }) => {
     printed = spawnSync(program, args, { cwd, env, timeout: 100_000 });
-    return Promise.resolve({ ...printed, ended: 'exited', exitCode: printed.status, truncated: false });
+    return Promise.resolve({
+      ...printed,
+      ended: 'exited',
+      exitCode: printed.status,
+      truncated: false,
+    });
   };
   const env = { HOME: top, PATH: `${bin}:${process.env.PATH}` };
   const options = { exec, env, blobs: fileBlobs(join(top, 'blobs')), sandbox: 'none', passEnv: [] };
@@ -33,7 +38,11 @@ export function hookedProject(files, { modules = '', bin = dirname(process.execP
   return {
     write,
     check: (command, fields = {}) =>
-      runCheck({ name: 'test', kind: 'tests', command, directory: '', timeout: 100_000, ...fields }, checkout, options),
+      runCheck(
+        { name: 'test', kind: 'tests', command, directory: '', timeout: 100_000, ...fields },
+        checkout,
+        options,
+      ),
     /** What the text readers find in the output of the last check. */
     fromText: () => parseOutputSync({ ...printed, directories: [directory], kind: 'tests' }),
   };

@@ -1,4 +1,7 @@
-/** A user with a repository and a home of their own, whose changed checkouts get their dependencies in the real sandbox. */
+/**
+ * A user with a repository and a home of their own, whose changed checkouts get their dependencies
+ * in the real sandbox.
+ */
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { mkdir, rm, symlink, writeFile } from 'node:fs/promises';
@@ -24,8 +27,14 @@ export async function writeFiles(top: string, files: Files): Promise<void> {
   }
 }
 
-export async function userWith(files: Readonly<Record<string, string>>, variables: Readonly<Record<string, string>> = {}) {
-  const repository = await Repository.make({ '.gitignore': 'node_modules\n.venv\ntarget\n', ...files });
+export async function userWith(
+  files: Readonly<Record<string, string>>,
+  variables: Readonly<Record<string, string>> = {},
+) {
+  const repository = await Repository.make({
+    '.gitignore': 'node_modules\n.venv\ntarget\n',
+    ...files,
+  });
   const home = join(repository.home, 'home');
   await mkdir(join(home, 'bin'), { recursive: true });
   // Skein leaves node_modules/.bin out of PATH, and that is where these may have been installed.
@@ -47,11 +56,16 @@ export async function userWith(files: Readonly<Record<string, string>>, variable
   /** The programs that the dependency step started. */
   const started: { command: string; network: boolean }[] = [];
   const exec: Exec = (argv, options) => {
-    started.push({ command: argv.slice(0, 2).join(' '), network: options.sandbox?.network ?? false });
+    started.push({
+      command: argv.slice(0, 2).join(' '),
+      network: options.sandbox?.network ?? false,
+    });
     return supervised(argv, options);
   };
   const sh = async (line: string, cwd = repository.top, more: object = {}): Promise<string> =>
-    (await promisify(execFile)('sh', ['-c', line], { cwd, env: { ...env, ...more } })).stdout.trim();
+    (
+      await promisify(execFile)('sh', ['-c', line], { cwd, env: { ...env, ...more } })
+    ).stdout.trim();
   let clones = 0;
   /** A checkout of the user's tree with these edits. */
   const checkout = async (edits: Files, options: Partial<DependencyRequest> = {}) => {
@@ -74,8 +88,19 @@ export async function userWith(files: Readonly<Record<string, string>>, variable
     const run = async (line: string): Promise<string> => {
       const caches = moduleLayers(clone);
       if (caches.length === 0) return sh(line, clone, found.env);
-      const sandbox = { mode, writable: [clone, home], readable: [repository.home, repository.top], caches, network: true };
-      return runInSandbox(line, clone, { ...sandbox, ports: localRegistryPorts(env, repository.top) }, { ...env, ...found.env });
+      const sandbox = {
+        mode,
+        writable: [clone, home],
+        readable: [repository.home, repository.top],
+        caches,
+        network: true,
+      };
+      return runInSandbox(
+        line,
+        clone,
+        { ...sandbox, ports: localRegistryPorts(env, repository.top) },
+        { ...env, ...found.env },
+      );
     };
     return { ...found, clone, run };
   };

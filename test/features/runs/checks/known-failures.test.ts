@@ -29,7 +29,9 @@ describe('a test that already fails at the baseline', { timeout: 120_000 }, () =
       const { change } = await project(SUITE, [command]);
       const result = await change({ 'notes.txt': 'new\n' }, SOURCE_ONLY);
       expect(outcome(result)).toEqual([]);
-      expect(completionText(result.verdicts, [])).toContain(`not compared in ${command}: any other step`);
+      expect(completionText(result.verdicts, [])).toContain(
+        `not compared in ${command}: any other step`,
+      );
     },
   );
 
@@ -41,11 +43,16 @@ describe('a test that already fails at the baseline', { timeout: 120_000 }, () =
   });
 
   it('makes skein check, run, pr and land report the later commands that were not compared', async () => {
-    const at = scratchProject({ git: true, files: { ...SUITE, 'skein.yaml': 'checks: ["node --test && false"]\n' } });
+    const at = scratchProject({
+      git: true,
+      files: { ...SUITE, 'skein.yaml': 'checks: ["node --test && false"]\n' },
+    });
     const gap = 'not compared in node --test && false: any other step';
     const stdout = async (command: string) => (await at.run(command)).stdout;
 
-    const run = JSON.parse(await stdout(`skein run -m 'Add notes' --agent 'sh:echo new > notes.txt'`));
+    const run = JSON.parse(
+      await stdout(`skein run -m 'Add notes' --agent 'sh:echo new > notes.txt'`),
+    );
     expect(run.tasks[0].completion).toContain(gap);
     expect(JSON.parse(await stdout('skein check skein/1')).notes[0]).toContain(gap);
     expect(await stdout('skein pr 1')).toContain('not compared: any other step');
@@ -76,18 +83,26 @@ describe('a failing check with no passing test', { timeout: 120_000 }, () => {
   });
 });
 
-it('reports a new error outside any test, even if a test already fails at the baseline', { timeout: 120_000 }, async () => {
-  const { change } = await project(SUITE, ['node --test']);
-  const late = `import test from 'node:test';\ntest('starts', () => void setTimeout(() => { throw new Error('late'); }, 20));\n`;
-  expect(outcome(await change({ 'b.test.mjs': late }))).toContainEqual(expect.stringMatching(/^finding-added .*Error: late/));
-});
+it(
+  'reports a new error outside any test, even if a test already fails at the baseline',
+  { timeout: 120_000 },
+  async () => {
+    const { change } = await project(SUITE, ['node --test']);
+    const late = `import test from 'node:test';\ntest('starts', () => void setTimeout(() => { throw new Error('late'); }, 20));\n`;
+    expect(outcome(await change({ 'b.test.mjs': late }))).toContainEqual(
+      expect.stringMatching(/^finding-added .*Error: late/),
+    );
+  },
+);
 
 it(
   'reruns a baseline that was parsed from text output before comparing it with structured test events',
   { timeout: 120_000 },
   async () => {
     const { baseline, change, io } = await project(SUITE, ['node --test']);
-    const [{ report: _report, files: _files, ...verdict }] = JSON.parse(String(await io.blobs.get(baseline.blob)));
+    const [{ report: _report, files: _files, ...verdict }] = JSON.parse(
+      String(await io.blobs.get(baseline.blob)),
+    );
     const fromText = [{ ...verdict, tests: { ...verdict.tests, 'a printed line': 'pass' } }];
     const result = await change(
       { 'notes.txt': 'new\n' },

@@ -3,7 +3,11 @@ import { existsSync } from 'node:fs';
 import { symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { baselineActivity, Checks, detectChecks } from '../../../../src/features/runs/checks/io/index.ts';
+import {
+  baselineActivity,
+  Checks,
+  detectChecks,
+} from '../../../../src/features/runs/checks/io/index.ts';
 import type { work } from '../../../../src/features/runs/contracts/index.ts';
 import { copyTools } from '../../../support/copy-tools.ts';
 import { Repository } from './repository.ts';
@@ -11,7 +15,10 @@ import { Repository } from './repository.ts';
 const has = (tool: string): boolean => spawnSync('sh', ['-c', `command -v ${tool}`]).status === 0;
 
 /** Finds the checks of a repository and runs them: what a person gets who names nothing. */
-async function found(repository: Repository, passed: Record<string, string> = {}): Promise<Record<string, work.CheckVerdict>> {
+async function found(
+  repository: Repository,
+  passed: Record<string, string> = {},
+): Promise<Record<string, work.CheckVerdict>> {
   const tree = repository.tree();
   const files = repository.git(['ls-files', '-z']).split('\0').filter(Boolean);
   const read = async (path: string): Promise<string | null> =>
@@ -24,9 +31,14 @@ async function found(repository: Repository, passed: Record<string, string> = {}
     env: { ...process.env, ...passed },
     passEnv: Object.keys(passed),
   });
-  const result = await baselineActivity(checks)(repository.baseline(tree, detection.checks), repository.io('b'));
+  const result = await baselineActivity(checks)(
+    repository.baseline(tree, detection.checks),
+    repository.io('b'),
+  );
   expect(result.unstable).toEqual([]);
-  const verdicts = JSON.parse((await repository.io('').blobs.get(result.blob)).toString('utf8')) as work.CheckVerdict[];
+  const verdicts = JSON.parse(
+    (await repository.io('').blobs.get(result.blob)).toString('utf8'),
+  ) as work.CheckVerdict[];
   return Object.fromEntries(verdicts.map((verdict) => [verdict.check, verdict]));
 }
 
@@ -36,7 +48,9 @@ async function repositoryOf(files: Record<string, string>): Promise<Repository> 
 }
 
 describe('check detection and execution', () => {
-  it('JavaScript: the compiler, linter and tests are detected in one script', async ({ annotate }) => {
+  it('JavaScript: the compiler, linter and tests are detected in one script', async ({
+    annotate,
+  }) => {
     await annotate('a compiler, a linter and two test runners');
     const repository = await repositoryOf({
       '.gitignore': 'node_modules\n',
@@ -58,25 +72,36 @@ describe('check detection and execution', () => {
       status: 'red',
       findings: ["a.ts: TS2322: Type 'string' is not assignable to type 'number'."],
     });
-    expect(verdicts['test: oxlint']!.findings).toEqual(['b.js: eslint(no-debugger): `debugger` statement is not allowed']);
-    expect(verdicts['test: node --test']).toMatchObject({ status: 'green', tests: { 'named by node': 'pass' } });
-    expect(verdicts['test: vitest']).toMatchObject({ status: 'green', tests: { 'd.spec.js > named by vitest': 'pass' } });
+    expect(verdicts['test: oxlint']!.findings).toEqual([
+      'b.js: eslint(no-debugger): `debugger` statement is not allowed',
+    ]);
+    expect(verdicts['test: node --test']).toMatchObject({
+      status: 'green',
+      tests: { 'named by node': 'pass' },
+    });
+    expect(verdicts['test: vitest']).toMatchObject({
+      status: 'green',
+      tests: { 'd.spec.js > named by vitest': 'pass' },
+    });
   });
 
-  it.skipIf(!has('pytest'))('Python: pytest names its tests although the project asks for -q', async () => {
-    const repository = await repositoryOf({
-      'pytest.ini': '[pytest]\naddopts = -q\n',
-      'pkg/__init__.py': 'def add(a, b):\n    return a + b\n',
-      'conftest.py': '',
-      'tests/test_add.py':
-        'import pytest\nfrom pkg import add\ndef test_add():\n    assert add(1, 2) == 3\n@pytest.mark.skip(reason="no")\ndef test_later():\n    pass\ndef test_bad():\n    assert add(1, 1) == 3\n',
-    });
-    expect((await found(repository)).pytest).toMatchObject({
-      status: 'red',
-      tests: { 'tests/test_add.py::test_add': 'pass', 'tests/test_add.py::test_bad': 'fail' },
-      counts: { passed: 1, failed: 1, skipped: 1 },
-    });
-  });
+  it.skipIf(!has('pytest'))(
+    'Python: pytest names its tests although the project asks for -q',
+    async () => {
+      const repository = await repositoryOf({
+        'pytest.ini': '[pytest]\naddopts = -q\n',
+        'pkg/__init__.py': 'def add(a, b):\n    return a + b\n',
+        'conftest.py': '',
+        'tests/test_add.py':
+          'import pytest\nfrom pkg import add\ndef test_add():\n    assert add(1, 2) == 3\n@pytest.mark.skip(reason="no")\ndef test_later():\n    pass\ndef test_bad():\n    assert add(1, 1) == 3\n',
+      });
+      expect((await found(repository)).pytest).toMatchObject({
+        status: 'red',
+        tests: { 'tests/test_add.py::test_add': 'pass', 'tests/test_add.py::test_bad': 'fail' },
+        counts: { passed: 1, failed: 1, skipped: 1 },
+      });
+    },
+  );
 
   it.skipIf(!has('pytest'))(
     'Python: a package that is not installed is found, and a failing subtest fails its test',
@@ -95,14 +120,23 @@ describe('check detection and execution', () => {
   );
 
   it.skipIf(!has('make'))('make: the result is an exit code without test names', async () => {
-    const repository = await repositoryOf({ Makefile: 'test:\n\t@echo ok\n\t@test -f there\n', there: '' });
-    expect((await found(repository))['make test']).toMatchObject({ status: 'green', tests: null, counts: null });
+    const repository = await repositoryOf({
+      Makefile: 'test:\n\t@echo ok\n\t@test -f there\n',
+      there: '',
+    });
+    expect((await found(repository))['make test']).toMatchObject({
+      status: 'green',
+      tests: null,
+      counts: null,
+    });
   });
 
   it.skipIf(!has('cargo'))('Rust: cargo test builds outside the clone', async () => {
     const repository = await repositoryOf({
-      'Cargo.toml': '[package]\nname = "x"\nversion = "0.1.0"\nedition = "2021"\n[lib]\ndoctest = false\n',
-      'src/lib.rs': '#[cfg(test)] mod tests { #[test] fn ok() {} #[test] #[ignore] fn later() {} }\n',
+      'Cargo.toml':
+        '[package]\nname = "x"\nversion = "0.1.0"\nedition = "2021"\n[lib]\ndoctest = false\n',
+      'src/lib.rs':
+        '#[cfg(test)] mod tests { #[test] fn ok() {} #[test] #[ignore] fn later() {} }\n',
     });
     expect((await found(repository))['cargo test']).toMatchObject({
       status: 'green',

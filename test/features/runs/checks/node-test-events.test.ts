@@ -2,17 +2,21 @@ import { describe, expect, it } from 'vitest';
 import { findRegressions } from '../../../../src/features/runs/verdict/core/landing-rule.ts';
 import { COMPLETE, hookedProject } from './hooked-project.ts';
 
-const file = (body) => `const { describe, it } = require('node:test'), fail = () => { throw new Error('no'); };\n${body}`;
+const file = (body) =>
+  `const { describe, it } = require('node:test'), fail = () => { throw new Error('no'); };\n${body}`;
 const PASSES = file("it('x', () => {});");
 const FAILS = file("it('x', fail);");
-const regressions = (before, after) => findRegressions([before], [after], []).map(({ detail }) => detail);
+const regressions = (before, after) =>
+  findRegressions([before], [after], []).map(({ detail }) => detail);
 
 describe('the test results collected from node:test events', { timeout: 60_000 }, () => {
   it.each(['node --test', 'node --test --test-reporter=tap', 'node a.test.js'])(
     'have the same test names as `%s` prints',
     async (command) => {
       const at = hookedProject({
-        'a.test.js': file("describe('s', () => { it('a', () => {}); it('b', fail); it.skip('c'); it.todo('d', fail); });"),
+        'a.test.js': file(
+          "describe('s', () => { it('a', () => {}); it('b', fail); it.skip('c'); it.todo('d', fail); });",
+        ),
       });
       const verdict = await at.check(command);
       expect(verdict.tests).toEqual(at.fromText().tests);
@@ -28,7 +32,10 @@ describe('the test results collected from node:test events', { timeout: 60_000 }
   it('arrive from a script with its own NODE_OPTIONS and reporter', async () => {
     const scripts = { test: 'NODE_OPTIONS=--no-warnings node --test --test-reporter=dot' };
     const test = file('it(process.env.NODE_OPTIONS, () => {});');
-    const verdict = await hookedProject({ 'package.json': JSON.stringify({ scripts }), 'a.test.js': test }).check('npm test');
+    const verdict = await hookedProject({
+      'package.json': JSON.stringify({ scripts }),
+      'a.test.js': test,
+    }).check('npm test');
     expect(verdict.tests).toEqual({ '--no-warnings': 'pass' });
   });
 
@@ -48,9 +55,14 @@ describe('the test results collected from node:test events', { timeout: 60_000 }
       'b.test.js': file(
         "it('known', fail); it('late', () => { setTimeout(() => { throw new Error('pid ' + process.pid); }, 50); });",
       ),
-      'c.test.js': file("it('exits', () => new Promise(() => setTimeout(process.exit, 200))); it('never', fail);"),
+      'c.test.js': file(
+        "it('exits', () => new Promise(() => setTimeout(process.exit, 200))); it('never', fail);",
+      ),
     }).check('node --test');
-    expect(verdict.findings).toEqual(['a.test.js: its tests did not compile or load', expect.stringMatching(/: Error: pid #$/)]);
+    expect(verdict.findings).toEqual([
+      'a.test.js: its tests did not compile or load',
+      expect.stringMatching(/: Error: pid #$/),
+    ]);
     expect(verdict.report.gaps).toEqual(['the rest of c.test.js']);
   });
 
@@ -61,12 +73,19 @@ describe('the test results collected from node:test events', { timeout: 60_000 }
     expect(regressions(base, await at.check('node --test'))).toEqual([]);
     expect(regressions(base, await at.check('node --test a.test.js moved.js'))).toEqual([]);
     at.write({ 'a.test.js': FAILS, 'b.test.js': PASSES });
-    expect(regressions(base, await at.check('node --test'))).toEqual(['test: x (in a.test.js) (new)']);
+    expect(regressions(base, await at.check('node --test'))).toEqual([
+      'test: x (in a.test.js) (new)',
+    ]);
   });
 
   it('tell two runs of one suite apart', async () => {
     const at = hookedProject({ 'a.js': file("it('x', () => process.argv[2] && fail());") });
-    expect(regressions(await at.check('node a.js; node a.js 1'), await at.check('node a.js 1; node a.js'))).toEqual(['test: x']);
+    expect(
+      regressions(
+        await at.check('node a.js; node a.js 1'),
+        await at.check('node a.js 1; node a.js'),
+      ),
+    ).toEqual(['test: x']);
   });
 
   it('show no false regression against a baseline that was parsed from text output', async () => {
@@ -96,8 +115,12 @@ describe('the test results collected from node:test events', { timeout: 60_000 }
   );
 
   it('report a failing hook in a suite that already fails', async () => {
-    const at = hookedProject({ 'a.test.js': file("describe('s', () => { it('x', fail); it.after(fail); });") });
-    expect((await at.check('node --test')).findings).toEqual(['error outside a test in a.test.js: no']);
+    const at = hookedProject({
+      'a.test.js': file("describe('s', () => { it('x', fail); it.after(fail); });"),
+    });
+    expect((await at.check('node --test')).findings).toEqual([
+      'error outside a test in a.test.js: no',
+    ]);
   });
 
   it("do not lower the project's coverage", async () => {
@@ -106,6 +129,9 @@ describe('the test results collected from node:test events', { timeout: 60_000 }
   });
 
   it("do not break a program that runs under Node's permission model", async () => {
-    expect((await hookedProject({ 'a.js': PASSES }).check('node --permission --allow-fs-read=. a.js')).status).toBe('green');
+    expect(
+      (await hookedProject({ 'a.js': PASSES }).check('node --permission --allow-fs-read=. a.js'))
+        .status,
+    ).toBe('green');
   });
 });

@@ -31,8 +31,19 @@ describe('the checkout of a check', () => {
   });
 
   it('has a submodule at its recorded commit, whose files define no check', async () => {
-    const [repository, module] = [await committed({ a: '' }), await committed({ 'go.mod': 'recorded' })];
-    repository.git(['-c', 'protocol.file.allow=always', 'submodule', '-q', 'add', module.top, 'third/m']);
+    const [repository, module] = [
+      await committed({ a: '' }),
+      await committed({ 'go.mod': 'recorded' }),
+    ];
+    repository.git([
+      '-c',
+      'protocol.file.allow=always',
+      'submodule',
+      '-q',
+      'add',
+      module.top,
+      'third/m',
+    ]);
     await repository.write({ 'third/m/go.mod': 'edited' });
     const into = await checkedOut(repository, 'tree');
     expect(readFileSync(join(into, 'third/m/go.mod'), 'utf8')).toBe('recorded');
@@ -47,34 +58,50 @@ describe('the checkout of a check', () => {
     const repository = await committed({ 'lib/a.py': '', '.gitignore': 'deps' });
     await repository.write({ 'deps/x-1.dist-info/METADATA': '' });
     const into = await checkedOut(repository, 'tree');
-    const { extra } = await languageEnv(into, repository.top, '', '/temp', { PYTHONPATH: `lib:deps:${repository.home}` });
+    const { extra } = await languageEnv(into, repository.top, '', '/temp', {
+      PYTHONPATH: `lib:deps:${repository.home}`,
+    });
     expect(extra.PYTHONPATH).toBe(`${into}/lib:${repository.top}/deps:${repository.home}`);
   });
 });
 
-describe.skipIf(spawnSync('make', ['--version']).status !== 0)('a make target whose program is not installed', () => {
-  const lint = 'lint:\n\tno-such-linter src\n';
+describe.skipIf(spawnSync('make', ['--version']).status !== 0)(
+  'a make target whose program is not installed',
+  () => {
+    const lint = 'lint:\n\tno-such-linter src\n';
 
-  it('is reported, and leaves the verdict to the tests', async () => {
-    const { baseline, change } = await project({ Makefile: `${lint}test:\n\ttest -f a\n`, a: '' });
-    expect(baseline.unusable).toBeUndefined();
-    expect(baseline.notes.join()).toMatch(/make lint does not judge changes until it passes.*no-such-linter: not found/);
-    expect(outcome(await change({ b: '' }))).toEqual([]);
-    expect(outcome(await change({ a: null }))[0]).toMatch(/^green-turned-red make test/);
-  });
+    it('is reported, and leaves the verdict to the tests', async () => {
+      const { baseline, change } = await project({
+        Makefile: `${lint}test:\n\ttest -f a\n`,
+        a: '',
+      });
+      expect(baseline.unusable).toBeUndefined();
+      expect(baseline.notes.join()).toMatch(
+        /make lint does not judge changes until it passes.*no-such-linter: not found/,
+      );
+      expect(outcome(await change({ b: '' }))).toEqual([]);
+      expect(outcome(await change({ a: null }))[0]).toMatch(/^green-turned-red make test/);
+    });
 
-  it('is reported when the Makefile names it by a path', async () => {
-    const { baseline } = await project({ Makefile: 'lint:\n\t$(GOPATH)/bin/no-such-linter run\ntest:\n\ttrue\n' });
-    expect(baseline.unusable).toBeUndefined();
-    expect(baseline.notes.join()).toMatch(/make lint does not judge changes until it passes.*\/bin\/no-such-linter: not found/);
-  });
+    it('is reported when the Makefile names it by a path', async () => {
+      const { baseline } = await project({
+        Makefile: 'lint:\n\t$(GOPATH)/bin/no-such-linter run\ntest:\n\ttrue\n',
+      });
+      expect(baseline.unusable).toBeUndefined();
+      expect(baseline.notes.join()).toMatch(
+        /make lint does not judge changes until it passes.*\/bin\/no-such-linter: not found/,
+      );
+    });
 
-  it.each([
-    ['nothing else runs tests', lint, undefined, 'make lint'],
-    ['it runs the tests', 'lint:\n\ttrue\ntest:\n\tno-such-linter\n', undefined, 'make test'],
-    ['the user named it', `${lint}test:\n\ttrue\n`, ['make lint', 'make test'], 'make lint'],
-  ])('is unusable when %s', async (_, Makefile, checks, check) => {
-    const { baseline } = await project({ Makefile }, checks);
-    expect(baseline.unusable).toMatchObject([{ check, cause: expect.stringContaining('no-such-linter: not found') }]);
-  });
-});
+    it.each([
+      ['nothing else runs tests', lint, undefined, 'make lint'],
+      ['it runs the tests', 'lint:\n\ttrue\ntest:\n\tno-such-linter\n', undefined, 'make test'],
+      ['the user named it', `${lint}test:\n\ttrue\n`, ['make lint', 'make test'], 'make lint'],
+    ])('is unusable when %s', async (_, Makefile, checks, check) => {
+      const { baseline } = await project({ Makefile }, checks);
+      expect(baseline.unusable).toMatchObject([
+        { check, cause: expect.stringContaining('no-such-linter: not found') },
+      ]);
+    });
+  },
+);

@@ -19,7 +19,10 @@ const TRACKED = {
   'packages/own/data': 'old',
 };
 
-/** A text that starts with `-> ` makes a symbolic link; `$BASE` is the directory above the repository. */
+/**
+ * A text that starts with `-> ` makes a symbolic link; `$BASE` is the directory above the
+ * repository.
+ */
 function machine(installed: Record<string, string>, tracked: Record<string, string> = TRACKED) {
   const base = temporaryDirectory('copies');
   onTestFinished(() => removeAll(base));
@@ -27,8 +30,13 @@ function machine(installed: Record<string, string>, tracked: Record<string, stri
   const write = (top: string, files: Record<string, string>) => {
     for (const [path, text] of Object.entries(files)) {
       fs.mkdirSync(dirname(join(top, path)), { recursive: true });
-      if (text.startsWith('-> ')) fs.symlinkSync(text.slice(3).replace('$BASE', dirname(repository)), join(top, path));
-      else fs.writeFileSync(join(top, path), text.replace('$BASE', dirname(repository)), { mode: 0o755 });
+      if (text.startsWith('-> ')) {
+        fs.symlinkSync(text.slice(3).replace('$BASE', dirname(repository)), join(top, path));
+      } else {
+        fs.writeFileSync(join(top, path), text.replace('$BASE', dirname(repository)), {
+          mode: 0o755,
+        });
+      }
     }
   };
   write(repository, { ...tracked, ...installed });
@@ -63,19 +71,39 @@ function machine(installed: Record<string, string>, tracked: Record<string, stri
       releaseCheckout(clone);
       removeAll(clone);
     };
-    return { run, remove, inode: (path: string) => fs.statSync(join(clone, path), { bigint: true }) };
+    return {
+      run,
+      remove,
+      inode: (path: string) => fs.statSync(join(clone, path), { bigint: true }),
+    };
   };
   const listing = 'find . | sort; find . -type f -exec cksum {} + | sort';
-  const users = () => execFileSync('sh', ['-c', listing], { cwd: dirname(repository), encoding: 'utf8' });
-  return { repository, write, checkout, users, sets: () => fs.readdirSync(join(places.prepared, 'copies')) };
+  const users = () =>
+    execFileSync('sh', ['-c', listing], { cwd: dirname(repository), encoding: 'utf8' });
+  return {
+    repository,
+    write,
+    checkout,
+    users,
+    sets: () => fs.readdirSync(join(places.prepared, 'copies')),
+  };
 }
 
 const LAYOUTS: Record<string, [installed: Record<string, string>, path: string]> = {
   'a package': [{ 'node_modules/a/data': 'old' }, 'node_modules/a/data'],
   'a scoped package': [{ 'node_modules/@s/a/data': 'old' }, 'node_modules/@s/a/data'],
-  'a launcher': [{ 'node_modules/a/data': 'old', 'node_modules/.bin/a': '-> ../a/data' }, 'node_modules/.bin/a'],
-  'a generated client': [{ 'node_modules/.prisma/client/data': 'old' }, 'node_modules/.prisma/client/data'],
-  "a workspace's own package": [{ 'packages/own/node_modules/a/data': 'old' }, 'packages/own/node_modules/a/data'],
+  'a launcher': [
+    { 'node_modules/a/data': 'old', 'node_modules/.bin/a': '-> ../a/data' },
+    'node_modules/.bin/a',
+  ],
+  'a generated client': [
+    { 'node_modules/.prisma/client/data': 'old' },
+    'node_modules/.prisma/client/data',
+  ],
+  "a workspace's own package": [
+    { 'packages/own/node_modules/a/data': 'old' },
+    'packages/own/node_modules/a/data',
+  ],
   'a workspace behind a package': [
     { 'node_modules/a/data': '', 'node_modules/own': '-> ../packages/own' },
     'node_modules/a/../own/data',
@@ -89,34 +117,62 @@ const LAYOUTS: Record<string, [installed: Record<string, string>, path: string]>
     },
     'node_modules/a/../b/data',
   ],
-  'npm link': [{ '../library/data': 'old', 'node_modules/a': '-> ../../library' }, 'node_modules/a/data'],
+  'npm link': [
+    { '../library/data': 'old', 'node_modules/a': '-> ../../library' },
+    'node_modules/a/data',
+  ],
   'the dependency of a linked package': [
-    { '../other/p/a/data': '', '../other/node_modules/b/data': 'old', 'node_modules/a': '-> $BASE/other/p/a' },
+    {
+      '../other/p/a/data': '',
+      '../other/node_modules/b/data': 'old',
+      'node_modules/a': '-> $BASE/other/p/a',
+    },
     'node_modules/a/../../node_modules/b/data',
   ],
   'an absolute link in a package': [
-    { 'node_modules/a/data': '-> $BASE/repository/node_modules/b/data', 'node_modules/b/data': 'old' },
+    {
+      'node_modules/a/data': '-> $BASE/repository/node_modules/b/data',
+      'node_modules/b/data': 'old',
+    },
     'node_modules/a/data',
   ],
-  'a link to a file elsewhere': [{ '../file': 'old', 'node_modules/a/data': '-> $BASE/file' }, 'node_modules/a/data'],
-  'a node_modules that is a link': [{ '../modules/a/data': 'old', node_modules: '-> ../modules' }, 'node_modules/a/data'],
+  'a link to a file elsewhere': [
+    { '../file': 'old', 'node_modules/a/data': '-> $BASE/file' },
+    'node_modules/a/data',
+  ],
+  'a node_modules that is a link': [
+    { '../modules/a/data': 'old', node_modules: '-> ../modules' },
+    'node_modules/a/data',
+  ],
 };
 
 describe('dependencies without a throwaway layer', () => {
-  it.for(Object.keys(LAYOUTS))('a write to %s reaches neither the user nor another checkout', async (name) => {
-    const [installed, path] = LAYOUTS[name]!;
-    const user = machine(installed);
-    const before = user.users();
-    const [first, second] = await Promise.all([user.checkout('1'), user.checkout('2')]);
-    expect(await first.run(`cat ${path}; printf new >${path}; cat ${path}`)).toBe('oldnew');
-    expect(await second.run(`cat ${path}`)).toBe('old');
-    first.remove();
-    expect(await (await user.checkout('3')).run(`cat ${path}`)).toBe('old');
-    expect(user.users()).toBe(before);
-  });
+  it.for(Object.keys(LAYOUTS))(
+    'a write to %s reaches neither the user nor another checkout',
+    async (name) => {
+      const [installed, path] = LAYOUTS[name]!;
+      const user = machine(installed);
+      const before = user.users();
+      const [first, second] = await Promise.all([user.checkout('1'), user.checkout('2')]);
+      expect(await first.run(`cat ${path}; printf new >${path}; cat ${path}`)).toBe('oldnew');
+      expect(await second.run(`cat ${path}`)).toBe('old');
+      first.remove();
+      expect(await (await user.checkout('3')).run(`cat ${path}`)).toBe('old');
+      expect(user.users()).toBe(before);
+    },
+  );
 
   it('a later checkout reuses the private copy of node_modules, and only changed files are copied again', async () => {
-    const names = ['kept', 'edited', 'removed', 'added', 'swapped', 'locked', 'updated', 'uninstalled'];
+    const names = [
+      'kept',
+      'edited',
+      'removed',
+      'added',
+      'swapped',
+      'locked',
+      'updated',
+      'uninstalled',
+    ];
     const user = machine({
       ...Object.fromEntries(names.map((name) => [`node_modules/${name}/lib/data`, 'old'])),
       '../mine/data': 'mine',
@@ -132,10 +188,17 @@ describe('dependencies without a throwaway layer', () => {
     const before = user.users();
 
     const second = await user.checkout('2');
-    const found = await second.run('cd -P node_modules/kept/..; for f in */lib/*; do echo $f $(cat $f); done');
-    const expected = ['added', 'edited', 'kept', 'locked', 'removed', 'swapped'].map((name) => `${name}/lib/data old`);
+    const found = await second.run(
+      'cd -P node_modules/kept/..; for f in */lib/*; do echo $f $(cat $f); done',
+    );
+    const expected = ['added', 'edited', 'kept', 'locked', 'removed', 'swapped'].map(
+      (name) => `${name}/lib/data old`,
+    );
     expect(found.split('\n')).toEqual([...expected, 'updated/lib/data new']);
-    expect(second.inode('node_modules/kept/lib/data')).toMatchObject({ ino: kept.ino, ctimeNs: kept.ctimeNs });
+    expect(second.inode('node_modules/kept/lib/data')).toMatchObject({
+      ino: kept.ino,
+      ctimeNs: kept.ctimeNs,
+    });
     expect(user.sets().length).toBe(1);
     expect(user.users()).toEqual(before);
   });

@@ -1,4 +1,7 @@
-/** Small real repositories for the tests of checks: a git repository, its trees, and what the activities are given. */
+/**
+ * Small real repositories for the tests of checks: a git repository, its trees, and what the
+ * activities are given.
+ */
 import { execFileSync } from 'node:child_process';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -44,7 +47,11 @@ export class Repository {
     return repository;
   }
 
-  git(args: readonly string[], env: Readonly<Record<string, string>> = {}, cwd: string = this.top): string {
+  git(
+    args: readonly string[],
+    env: Readonly<Record<string, string>> = {},
+    cwd: string = this.top,
+  ): string {
     return execFileSync('git', args, { cwd, env: { ...gitEnv, ...env }, encoding: 'utf8' }).trim();
   }
 
@@ -64,20 +71,51 @@ export class Repository {
   readonly checkout = async (tree: string, into: string): Promise<void> => {
     this.checkouts += 1;
     await mkdir(into, { recursive: true });
-    const env = { GIT_DIR: join(this.top, '.git'), GIT_WORK_TREE: into, GIT_INDEX_FILE: `${into}.index` };
+    const env = {
+      GIT_DIR: join(this.top, '.git'),
+      GIT_WORK_TREE: into,
+      GIT_INDEX_FILE: `${into}.index`,
+    };
     this.git(['read-tree', tree], env, into);
     this.git(['checkout-index', '-a'], env, into);
   };
 
   io(key: string, exec: Exec = direct): ActivityIo {
-    return { idempotencyKey: key, signal: new AbortController().signal, exec, blobs: fileBlobs(join(this.home, 'blobs')) };
+    return {
+      idempotencyKey: key,
+      signal: new AbortController().signal,
+      exec,
+      blobs: fileBlobs(join(this.home, 'blobs')),
+    };
   }
 
-  baseline(tree: string, checks: readonly work.CheckSpec[], setup: string | null = null, budget = 600_000): work.BaselinePayload {
-    return { run: '1', repository: this.top, commit: '0'.repeat(40), tree, checks, setup, budget, sandbox: 'none' };
+  baseline(
+    tree: string,
+    checks: readonly work.CheckSpec[],
+    setup: string | null = null,
+    budget = 600_000,
+  ): work.BaselinePayload {
+    return {
+      run: '1',
+      repository: this.top,
+      commit: '0'.repeat(40),
+      tree,
+      checks,
+      setup,
+      budget,
+      sandbox: 'none',
+    };
   }
 }
 
 export function check(command: string, more: Partial<work.CheckSpec> = {}): work.CheckSpec {
-  return { name: command, command, directory: '', kind: 'tests', timeout: 20_000, source: 'test', ...more };
+  return {
+    name: command,
+    command,
+    directory: '',
+    kind: 'tests',
+    timeout: 20_000,
+    source: 'test',
+    ...more,
+  };
 }

@@ -1,7 +1,10 @@
 import { existsSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { copyGrantedFiles, grantedFilesStamp } from '../../../../src/features/runs/workspace/io/index.ts';
+import {
+  copyGrantedFiles,
+  grantedFilesStamp,
+} from '../../../../src/features/runs/workspace/io/index.ts';
 import { outcome, project } from './changes.ts';
 import { Repository } from './repository.ts';
 
@@ -11,12 +14,20 @@ const sandboxed = (files, checks) => project(files, checks, 'full');
 
 describe('an optional check', () => {
   it('rejects a change that breaks it', async () => {
-    const { change } = await project({ ...manifest({ test: 'test -f a', 'test:types': 'test ! -f b' }), a: '' });
-    expect(outcome(await change({ b: '' }))).toEqual([expect.stringMatching(/^green-turned-red npm run test:types/)]);
+    const { change } = await project({
+      ...manifest({ test: 'test -f a', 'test:types': 'test ! -f b' }),
+      a: '',
+    });
+    expect(outcome(await change({ b: '' }))).toEqual([
+      expect.stringMatching(/^green-turned-red npm run test:types/),
+    ]);
   });
 
   it.each(['posttest', 'lint'])('is skipped when it cannot run: %s', async (script) => {
-    const { baseline, change } = await project({ ...manifest({ test: 'test -f a', [script]: 'no-such-tool' }), a: '' });
+    const { baseline, change } = await project({
+      ...manifest({ test: 'test -f a', [script]: 'no-such-tool' }),
+      a: '',
+    });
     expect(baseline.unusable).toBeUndefined();
     expect(baseline.notes.join()).toMatch(/does not judge changes until it passes.*no-such-tool/);
     expect(outcome(await change({ b: '' }))).toEqual([]);
@@ -39,18 +50,31 @@ describe('an optional check', () => {
     expect(outcome(await change({ 'a.c': ' bad\n also bad\n' }, unaltered))).toEqual([]);
     await change({ 'a.c': 'good\n' }, unaltered);
     land();
-    expect(outcome(await change({ 'a.c': ' bad\n' }, unaltered))[0]).toMatch(/^finding-added sh lint.sh/);
+    expect(outcome(await change({ 'a.c': ' bad\n' }, unaltered))[0]).toMatch(
+      /^finding-added sh lint.sh/,
+    );
   });
 });
 
 describe('a build check detected in a CI workflow', () => {
-  const workflow = { '.github/workflows/ci.yml': 'on: push\njobs: { a: { steps: [{ run: sh build.sh }, { run: npm test }] } }' };
-  const site = { ...workflow, ...manifest({ test: 'test -f a' }), 'build.sh': 'cp page out', page: '', a: '' };
+  const workflow = {
+    '.github/workflows/ci.yml':
+      'on: push\njobs: { a: { steps: [{ run: sh build.sh }, { run: npm test }] } }',
+  };
+  const site = {
+    ...workflow,
+    ...manifest({ test: 'test -f a' }),
+    'build.sh': 'cp page out',
+    page: '',
+    a: '',
+  };
   const unaltered = { altersChecks: false };
 
   it('rejects a change that breaks it', async () => {
     const { change } = await sandboxed(site);
-    expect(outcome(await change({ page: null }))).toEqual([expect.stringMatching(/^green-turned-red sh build.sh/)]);
+    expect(outcome(await change({ page: null }))).toEqual([
+      expect.stringMatching(/^green-turned-red sh build.sh/),
+    ]);
   });
 
   it('provides its output to the tests that follow it', async () => {
@@ -59,7 +83,10 @@ describe('a build check detected in a CI workflow', () => {
   });
 
   it('blocks nothing if it fails on the base, even as the only check', async () => {
-    const { baseline, change } = await sandboxed({ '.gitlab-ci.yml': 'a: { script: sh build.sh }', 'build.sh': 'exit 1' });
+    const { baseline, change } = await sandboxed({
+      '.gitlab-ci.yml': 'a: { script: sh build.sh }',
+      'build.sh': 'exit 1',
+    });
     expect(baseline.unusable).toBeUndefined();
     expect(baseline.notes.join()).toContain('sh build.sh does not judge changes until it passes');
     expect(outcome(await change({ b: '' }, unaltered))).toEqual([]);
@@ -67,20 +94,37 @@ describe('a build check detected in a CI workflow', () => {
 
   it('is not added to explicitly configured checks', async () => {
     const { change } = await sandboxed(site, ['test -f a']);
-    expect((await change({ page: null })).verdicts.map(({ check }) => check)).toEqual(['test -f a']);
+    expect((await change({ page: null })).verdicts.map(({ check }) => check)).toEqual([
+      'test -f a',
+    ]);
   });
 
   it('is not added to a run in progress, whose checks only a change can alter', async () => {
-    const check = { directory: '', kind: 'tests', timeout: 60_000, source: 'package.json scripts.test' } as const;
+    const check = {
+      directory: '',
+      kind: 'tests',
+      timeout: 60_000,
+      source: 'package.json scripts.test',
+    } as const;
     const stored = [
       { ...check, name: 'earlier name', command: 'test -f a' },
       { ...check, name: 'undetected now', command: 'test -d .' },
     ];
     const { baseline, change } = await project(site, undefined, 'none', stored);
-    expect(baseline.verdicts.map((verdict) => verdict.check)).toEqual(['earlier name', 'undetected now']);
+    expect(baseline.verdicts.map((verdict) => verdict.check)).toEqual([
+      'earlier name',
+      'undetected now',
+    ]);
 
-    const { verdicts } = await change({ page: null, ...manifest({ test: 'test -f a', lint: 'ls' }) });
-    expect(verdicts.map((verdict) => verdict.check).toSorted()).toEqual(['earlier name', 'npm run lint', 'undetected now']);
+    const { verdicts } = await change({
+      page: null,
+      ...manifest({ test: 'test -f a', lint: 'ls' }),
+    });
+    expect(verdicts.map((verdict) => verdict.check).toSorted()).toEqual([
+      'earlier name',
+      'npm run lint',
+      'undetected now',
+    ]);
   });
 });
 
@@ -94,12 +138,19 @@ it('copies generated version files into a checkout, and no other ignored file', 
     'p/version.go': '',
   };
   const gitignore = '*version.py\n*.ts\nparser.py\n.env\ndist\n';
-  const repository = await Repository.make({ 'p/a.py': '', '.gitignore': gitignore, '.git/info/exclude': '*.go', ...ignored });
+  const repository = await Repository.make({
+    'p/a.py': '',
+    '.gitignore': gitignore,
+    '.git/info/exclude': '*.go',
+    ...ignored,
+  });
   symlinkSync('.env', join(repository.top, 'p/version.py'));
   const into = join(repository.home, 'tree');
   await repository.checkout(repository.tree(), into);
   await copyGrantedFiles(repository.top, into, undefined);
-  expect([...Object.keys(ignored), 'p/version.py'].filter((path) => existsSync(join(into, path)))).toEqual(['p/_version.py']);
+  expect(
+    [...Object.keys(ignored), 'p/version.py'].filter((path) => existsSync(join(into, path))),
+  ).toEqual(['p/_version.py']);
 
   const stamp = await grantedFilesStamp(repository.top, undefined);
   await repository.write({ 'p/_version.py': '__version__ = "2"' });

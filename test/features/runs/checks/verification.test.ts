@@ -11,7 +11,8 @@ describe('a new JavaScript function', SLOW, () => {
   const FILES = {
     'package.json': '{"scripts":{"test":"node --test"}}',
     'lib.js': LIB,
-    'old.test.js': "require('node:test')('old', () => require('node:assert').equal(require('./lib.js').one(), 1));",
+    'old.test.js':
+      "require('node:test')('old', () => require('node:assert').equal(require('./lib.js').one(), 1));",
   };
   const REAL = `${LIB}exports.slugify = (text) => text.toLowerCase().replaceAll(' ', '-');\n`;
   const testFile = (body: string) => ({
@@ -21,14 +22,20 @@ describe('a new JavaScript function', SLOW, () => {
 
   it("is verified only by a test that fails when the function's body is emptied", async () => {
     const { change } = await project(FILES);
-    const label = async (code: string, body: string) => outcome(await change({ 'lib.js': code, ...testFile(body) }));
+    const label = async (code: string, body: string) =>
+      outcome(await change({ 'lib.js': code, ...testFile(body) }));
     const unverified = ['new test npm test: slugs'];
     expect(await label(REAL, ASSERTS)).toEqual(['verified npm test: slugs']);
     expect(await label(REAL, "lib.slugify('A b');")).toEqual(unverified);
     expect(await label(REAL, "assert.equal(typeof lib.slugify, 'function');")).toEqual(unverified);
-    expect(await label(REAL, `t.mock.method(lib, 'slugify', () => 'a-b');\n${ASSERTS}`)).toEqual(unverified);
+    expect(await label(REAL, `t.mock.method(lib, 'slugify', () => 'a-b');\n${ASSERTS}`)).toEqual(
+      unverified,
+    );
     expect(
-      await label(`${LIB}Object.assign(exports, { slugify: String });\n`, 'assert.ok(Object.hasOwn(lib, "slugify"));'),
+      await label(
+        `${LIB}Object.assign(exports, { slugify: String });\n`,
+        'assert.ok(Object.hasOwn(lib, "slugify"));',
+      ),
     ).toEqual(unverified);
     expect(await label(`${LIB}exports.slugify = () => 'a-b';\n`, ASSERTS)).toEqual(unverified);
   });
@@ -36,14 +43,17 @@ describe('a new JavaScript function', SLOW, () => {
   it('is not verified by an existing test that calls it', async () => {
     const { change } = await project(FILES);
     const code = 'exports.one = () => exports.slugify(3);\nexports.slugify = (n) => n - 2;\n';
-    expect(outcome(await change({ 'lib.js': code, ...testFile('assert.ok(lib.slugify);') }))).toEqual([
-      'new test npm test: slugs',
-    ]);
+    expect(
+      outcome(await change({ 'lib.js': code, ...testFile('assert.ok(lib.slugify);') })),
+    ).toEqual(['new test npm test: slugs']);
   });
 
   it("is not verified as a stub by its task's check, or by a test that merely could not load at the baseline", async () => {
     const imports = "import assert from 'node:assert';\nimport { slugify } from './slug.mjs';\n";
-    const { change } = await project({ ...FILES, 'slug.test.mjs': `${imports}assert.ok(slugify('A') !== undefined);` });
+    const { change } = await project({
+      ...FILES,
+      'slug.test.mjs': `${imports}assert.ok(slugify('A') !== undefined);`,
+    });
     const [stub, real] = ['() => ""', '(text) => text.toLowerCase()'].map((code) => ({
       'slug.mjs': `export const slugify = ${code};`,
     }));
@@ -57,7 +67,10 @@ describe('a new JavaScript function', SLOW, () => {
 });
 
 describe('a new function is verified by a test of its result, and not by a call', SLOW, () => {
-  /** The outcomes of the same code with a test that asserts its result, and with one that only calls it. */
+  /**
+   * The outcomes of the same code with a test that asserts its result, and with one that only calls
+   * it.
+   */
   async function labels(
     files: Record<string, string>,
     edits: (body: string) => Record<string, string>,
@@ -87,12 +100,18 @@ describe('a new function is verified by a test of its result, and not by a call'
     it.skipIf(!has('go'))('in Go, with go', async () => {
       const old = 'package calc\n\nimport "testing"\n\nfunc TestOld(t *testing.T) { t.Log() }\n';
       const edits = (body: string) => ({
-        'calc.go': 'package calc\n\nimport "strconv"\n\nfunc Parse(s string) (int, error) {\n\treturn strconv.Atoi(s)\n}\n',
+        'calc.go':
+          'package calc\n\nimport "strconv"\n\nfunc Parse(s string) (int, error) {\n\treturn strconv.Atoi(s)\n}\n',
         'calc_test.go': `${old}\nfunc TestParse(t *testing.T) {\n\t${body}\n}\n`,
       });
-      const files = { 'go.mod': 'module calc\n\ngo 1.20\n', 'calc.go': 'package calc\n', 'calc_test.go': old };
+      const files = {
+        'go.mod': 'module calc\n\ngo 1.20\n',
+        'calc.go': 'package calc\n',
+        'calc_test.go': old,
+      };
       const bodies = ['if n, _ := Parse("2"); n != 2 {\n\t\tt.Fatal(n)\n\t}', 'Parse("2")'];
-      // A checkout without a sandbox has an empty build cache, and would compile the standard library in every run.
+      // A checkout without a sandbox has an empty build cache, and would compile the standard
+      // library in every run.
       const script = `GOCACHE='${spawnSync('go', ['env', 'GOCACHE'], { encoding: 'utf8' }).stdout.trim()}' go test -v ./...`;
       expect(await labels({ ...files, 'test.sh': script }, edits, bodies, ['sh test.sh'])).toEqual([
         'verified sh test.sh: calc TestParse',
@@ -105,11 +124,18 @@ describe('a new function is verified by a test of its result, and not by a call'
       const edits = (body: string) => ({
         'src/lib.rs': `${old}\npub fn double(n: u8) -> Result<u8, String> {\n    Ok(2 * n)\n}\n\n#[test]\nfn doubles() {\n    ${body}\n}\n`,
       });
-      const files = { 'Cargo.toml': '[package]\nname = "calc"\nversion = "0.1.0"\nedition = "2021"\n', 'src/lib.rs': old };
-      expect(await labels(files, edits, ['assert_eq!(double(2), Ok(4));', 'double(2).unwrap();'], ['cargo test --lib'])).toEqual([
-        'verified cargo test --lib: doubles',
-        'new test cargo test --lib: doubles',
-      ]);
+      const files = {
+        'Cargo.toml': '[package]\nname = "calc"\nversion = "0.1.0"\nedition = "2021"\n',
+        'src/lib.rs': old,
+      };
+      expect(
+        await labels(
+          files,
+          edits,
+          ['assert_eq!(double(2), Ok(4));', 'double(2).unwrap();'],
+          ['cargo test --lib'],
+        ),
+      ).toEqual(['verified cargo test --lib: doubles', 'new test cargo test --lib: doubles']);
     });
 
     it.skipIf(!has('cargo'))('in a new Rust module that holds its tests, with cargo', async () => {
@@ -118,10 +144,13 @@ describe('a new function is verified by a test of its result, and not by a call'
         'src/lib.rs': `pub mod more;\n${old}`,
         'src/more.rs': `pub fn double(n: u8) -> u8 {\n    2 * n\n}\n\n#[test]\nfn doubles() {\n    ${body}\n}\n`,
       });
-      const files = { 'Cargo.toml': '[package]\nname = "calc"\nversion = "0.1.0"\nedition = "2021"\n', 'src/lib.rs': old };
-      expect(await labels(files, edits, ['assert_eq!(double(2), 4);'], ['cargo test --lib'])).toEqual([
-        'verified cargo test --lib: more::doubles',
-      ]);
+      const files = {
+        'Cargo.toml': '[package]\nname = "calc"\nversion = "0.1.0"\nedition = "2021"\n',
+        'src/lib.rs': old,
+      };
+      expect(
+        await labels(files, edits, ['assert_eq!(double(2), 4);'], ['cargo test --lib']),
+      ).toEqual(['verified cargo test --lib: more::doubles']);
     });
 
     it.skipIf(!has('javac'))('in Java, with javac', async () => {

@@ -1,7 +1,10 @@
 import { expect, it } from 'vitest';
 import type { work } from '../../../../src/features/runs/contracts/index.ts';
 import { Checks } from '../../../../src/features/runs/checks/io/index.ts';
-import { type ProbeDependencies, vetActivity } from '../../../../src/features/runs/goals/io/index.ts';
+import {
+  type ProbeDependencies,
+  vetActivity,
+} from '../../../../src/features/runs/goals/io/index.ts';
 import { checkOutTree } from '../../../../src/features/runs/workspace/io/index.ts';
 import { check, Repository } from './repository.ts';
 
@@ -9,7 +12,10 @@ const GOOD = 'exports.add = (a, b) => a + b;';
 const BAD = 'exports.add = (a, b) => a - b;';
 const JUDGE = ['/bin/echo', '{"closed":["a finding"],"refused":[]}'];
 
-/** The violations of a change on a base with this `add.js`, when the baseline says that `adds` passes in a slow check. */
+/**
+ * The violations of a change on a base with this `add.js`, when the baseline says that `adds`
+ * passes in a slow check.
+ */
 async function vet(code: string, edits: Record<string, string>, judge = JUDGE): Promise<string[]> {
   const repository = await Repository.make({
     'add.js': code,
@@ -21,8 +27,13 @@ async function vet(code: string, edits: Record<string, string>, judge = JUDGE): 
   await repository.write(edits);
   const { places, top } = repository;
   const io = repository.io('vet');
-  const checks = new Checks({ places, checkout: (tree, into) => checkOutTree(top, tree, into, io) });
-  const verdicts = [{ check: 'node --test', status: 'green', durationMs: 60_000, tests: { adds: 'pass' } }];
+  const checks = new Checks({
+    places,
+    checkout: (tree, into) => checkOutTree(top, tree, into, io),
+  });
+  const verdicts = [
+    { check: 'node --test', status: 'green', durationMs: 60_000, tests: { adds: 'pass' } },
+  ];
   const payload = {
     ...repository.baseline(repository.tree(), [check('node --test')]),
     task: { id: 't', judge },

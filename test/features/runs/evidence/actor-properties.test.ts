@@ -1,4 +1,7 @@
-/** The run's actor with evidence settings, against random results, interruptions, restarts and people's actions. */
+/**
+ * The run's actor with evidence settings, against random results, interruptions, restarts and
+ * people's actions.
+ */
 import { describe, expect, it } from 'vitest';
 import { work } from '../../../../src/features/runs/contracts/index.ts';
 import { canonicalJson, seededRandom } from '../../../../src/core/kernel/index.ts';
@@ -22,7 +25,9 @@ const agent = (name) => ({
 });
 const TRIALS = { total: 1, caught: 1, survived: 0, unbuildable: 0, survivors: [] };
 
-/** `isCalm` leaves out interruptions, people and rejections at the tip, so that exact bounds hold. */
+/**
+ * `isCalm` leaves out interruptions, people and rejections at the tip, so that exact bounds hold.
+ */
 class World {
   records = new Map();
   flights = new Map();
@@ -34,8 +39,10 @@ class World {
   now = 0;
   mostAtOnce = 0;
   effects = {
-    put: (table, key, value) => this.records.set(`${table}/${key}`, { table, key, value: JSON.parse(canonicalJson(value)) }),
-    perform: (key, activity) => this.flights.set(key, { activity: JSON.parse(canonicalJson(activity)), isCancelled: false }),
+    put: (table, key, value) =>
+      this.records.set(`${table}/${key}`, { table, key, value: JSON.parse(canonicalJson(value)) }),
+    perform: (key, activity) =>
+      this.flights.set(key, { activity: JSON.parse(canonicalJson(activity)), isCancelled: false }),
     cancel: (key) => this.flights.has(key) && (this.flights.get(key).isCancelled = true),
     audit: ({ kind, body }) => this.ledger.push({ kind, ...JSON.parse(canonicalJson(body)) }),
     timer() {},
@@ -48,7 +55,8 @@ class World {
     this.isCalm = isCalm;
     const require = this.pick([undefined, 'verified', 'confirmed']);
     const candidates = this.pick([undefined, 2, 4]);
-    const reproduce = require === 'confirmed' || this.random.chance(0.7) || (require ?? candidates) === undefined;
+    const reproduce =
+      require === 'confirmed' || this.random.chance(0.7) || (require ?? candidates) === undefined;
     this.evidence = JSON.parse(
       JSON.stringify({
         require,
@@ -64,9 +72,20 @@ class World {
     );
     if (hasObjections && this.random.chance(0.3)) this.evidence = {};
     const costMax = isCalm ? null : this.pick([null, null, 7]);
-    this.limits = { agentsMax: this.pick([2, 3, 12]), checksMax: 2, attemptsMax: this.pick([1, 2, 3]), wallTime: 1e12, costMax };
-    const agents = [agent('a'), agent('b'), ...(this.evidence.reproduce?.reserved ? [agent('qa')] : [])];
-    const reviewer = this.random.chance(0.3) || hasObjections ? { reviewer: agent('reviewer') } : {};
+    this.limits = {
+      agentsMax: this.pick([2, 3, 12]),
+      checksMax: 2,
+      attemptsMax: this.pick([1, 2, 3]),
+      wallTime: 1e12,
+      costMax,
+    };
+    const agents = [
+      agent('a'),
+      agent('b'),
+      ...(this.evidence.reproduce?.reserved ? [agent('qa')] : []),
+    ];
+    const reviewer =
+      this.random.chance(0.3) || hasObjections ? { reviewer: agent('reviewer') } : {};
     const place = {
       run: '1',
       repository: '/r',
@@ -104,11 +123,15 @@ class World {
 
   handle(input) {
     this.actor.handle(input, { now: (this.now += 1e6) }, this.effects);
-    const agents = [...this.flights.values()].flatMap(({ activity }) => (activity.name === 'work.agent' ? activity.payload : []));
+    const agents = [...this.flights.values()].flatMap(({ activity }) =>
+      activity.name === 'work.agent' ? activity.payload : [],
+    );
     this.mostAtOnce = Math.max(this.mostAtOnce, agents.length);
     expect(agents.length).toBeLessThanOrEqual(this.limits.agentsMax);
     expect(new Set(agents.map(({ workspace }) => workspace)).size).toBe(agents.length);
-    expect(this.view.run.spent + agents.length).toBeLessThanOrEqual(this.limits.costMax ?? Infinity);
+    expect(this.view.run.spent + agents.length).toBeLessThanOrEqual(
+      this.limits.costMax ?? Infinity,
+    );
     if (this.view.run.endedAt !== null) expect(agents).toEqual([]);
   }
 
@@ -122,7 +145,9 @@ class World {
     return this;
   }
 
-  /** Resumes a run that a person stopped or that has spent its budget, and returns whether it did. */
+  /**
+   * Resumes a run that a person stopped or that has spent its budget, and returns whether it did.
+   */
   resume() {
     if (!['killed', 'drained', 'budget'].includes(this.view.run.reason)) return false;
     if (this.view.run.reason === 'budget') this.limits = { ...this.limits, costMax: null };
@@ -133,7 +158,8 @@ class World {
   complete(key) {
     const { activity, isCancelled } = this.flights.get(key);
     this.flights.delete(key);
-    const isLost = !this.isCalm && /agent|assess|vet/.test(activity.name) && this.random.chance(0.08);
+    const isLost =
+      !this.isCalm && /agent|assess|vet/.test(activity.name) && this.random.chance(0.08);
     const lost = this.pick([
       { status: activity.kind === 'once' ? 'unknown' : 'cancelled', detail: '' },
       { status: 'failed', error: 'x', detail: 'x', retryable: true },
@@ -148,17 +174,45 @@ class World {
 
   disturb(step) {
     const task = this.pick(this.view.tasks);
-    const action = this.pick(['restart', 'usage', 'usage', 'reply', 'decide', 'decide', 'stop', 'cancel']);
+    const action = this.pick([
+      'restart',
+      'usage',
+      'usage',
+      'reply',
+      'decide',
+      'decide',
+      'stop',
+      'cancel',
+    ]);
     if (action === 'stop') this.send(this.pick([work.KillIntent, work.DrainIntent]), {});
-    if (action === 'cancel' && this.random.chance(0.3)) this.send(work.CancelTaskIntent, { task: task.spec.id, by: 'p' });
-    if (action === 'restart') (this.actor = new WorkActor()).load(this.records.values(), this.now, this.effects);
+    if (action === 'cancel' && this.random.chance(0.3)) {
+      this.send(work.CancelTaskIntent, { task: task.spec.id, by: 'p' });
+    }
+    if (action === 'restart') {
+      (this.actor = new WorkActor()).load(this.records.values(), this.now, this.effects);
+    }
     if (action === 'usage') {
-      for (const { activity } of [...this.flights.values()].filter((flight) => flight.activity.name === 'work.agent')) {
+      for (const { activity } of [...this.flights.values()].filter(
+        (flight) => flight.activity.name === 'work.agent',
+      )) {
         const { task: spec, fence, role = 'fix', workspace } = activity.payload;
-        this.send(work.UsageIntent, { task: spec.id, fence, cost: 0, tokens: 1, session: `${role} in ${workspace}` });
+        this.send(work.UsageIntent, {
+          task: spec.id,
+          fence,
+          cost: 0,
+          tokens: 1,
+          session: `${role} in ${workspace}`,
+        });
       }
     }
-    if (action === 'reply') this.send(work.ReplyIntent, { task: task.spec.id, id: `r${step}`, by: 'p', text: `reply ${step}` });
+    if (action === 'reply') {
+      this.send(work.ReplyIntent, {
+        task: task.spec.id,
+        id: `r${step}`,
+        by: 'p',
+        text: `reply ${step}`,
+      });
+    }
     if (action === 'decide') {
       this.send(work.ReviewIntent, {
         task: task.spec.id,
@@ -179,18 +233,35 @@ class World {
       command: null,
       expect: null,
     };
-    const agentResult = { exitCode: 0, ended: 'exit', cost: null, tokens: null, durationMs: 1, tail: '', touched: [] };
+    const agentResult = {
+      exitCode: 0,
+      ended: 'exit',
+      cost: null,
+      tokens: null,
+      durationMs: 1,
+      tail: '',
+      touched: [],
+    };
     switch (name) {
       case 'work.baseline':
         return { verdicts: [], blob: blob('baseline'), unstable: [], serial: false, notes: [] };
       case 'work.workspace':
-        return { path: payload.follows ?? payload.task, applied: payload.from !== null || payload.draft !== undefined, ms: 1 };
+        return {
+          path: payload.follows ?? payload.task,
+          applied: payload.from !== null || payload.draft !== undefined,
+          ms: 1,
+        };
       case 'work.agent':
         this.prompts.push(payload);
-        // After its round, a task pays for another attempt only to answer feedback, or if no candidate is left to try.
+        // After its round, a task pays for another attempt only to answer feedback, or if no
+        // candidate is left to try.
         if (payload.role === undefined && payload.failures.length === 0) {
-          const { round, attempts } = this.view.tasks.find(({ spec }) => spec.id === payload.task.id);
-          if (round == null) expect(attempts.filter(({ outcome }) => outcome === 'candidate')).toEqual([]);
+          const { round, attempts } = this.view.tasks.find(
+            ({ spec }) => spec.id === payload.task.id,
+          );
+          if (round == null) {
+            expect(attempts.filter(({ outcome }) => outcome === 'candidate')).toEqual([]);
+          }
         }
         return { ...agentResult, session: `${payload.role ?? 'fix'} in ${payload.workspace}` };
       case 'work.review':
@@ -198,15 +269,30 @@ class World {
           ...agentResult,
           session: null,
           hold: null,
-          ...(this.hasObjections && { tests: { ...tests, author: 'reviewer', paths: ['r.test.js'] } }),
+          ...(this.hasObjections && {
+            tests: { ...tests, author: 'reviewer', paths: ['r.test.js'] },
+          }),
         };
       case 'work.take': {
-        const taken = { commit: id, tree: id, files: [], filesTotal: 1, folders: [], patch: blob(id), violations: [] };
+        const taken = {
+          commit: id,
+          tree: id,
+          files: [],
+          filesTotal: 1,
+          folders: [],
+          patch: blob(id),
+          violations: [],
+        };
         if (payload.reproductionBy !== undefined) {
-          return this.random.chance(0.9) ? { ...taken, reproduction: tests } : { ...taken, filesTotal: 0 };
+          return this.random.chance(0.9)
+            ? { ...taken, reproduction: tests }
+            : { ...taken, filesTotal: 0 };
         }
         if (!this.changes.has(id)) {
-          this.changes.set(id, this.pick(['breaks', 'breaks', 'incomplete', 'untested', 'weak', 'good']));
+          this.changes.set(
+            id,
+            this.pick(['breaks', 'breaks', 'incomplete', 'untested', 'weak', 'good']),
+          );
         }
         return taken;
       }
@@ -214,8 +300,18 @@ class World {
         const passed = { closed: [], more: 0, violations: [], failure: '' };
         if (payload.reproduction === undefined) return passed;
         return this.random.chance(0.7)
-          ? { ...passed, reproduction: { ...tests, ...(payload.corrects && { correction: { diff: '', concerns: [] } }) } }
-          : { ...passed, violations: [{ rule: 'not-reproduced', detail: 'x' }], failure: 'from the reproduction' };
+          ? {
+              ...passed,
+              reproduction: {
+                ...tests,
+                ...(payload.corrects && { correction: { diff: '', concerns: [] } }),
+              },
+            }
+          : {
+              ...passed,
+              violations: [{ rule: 'not-reproduced', detail: 'x' }],
+              failure: 'from the reproduction',
+            };
       }
       case 'work.compose':
         if (!this.isCalm && this.random.chance(0.05)) return { ok: false, conflicts: ['file'] };
@@ -229,7 +325,10 @@ class World {
       case 'work.assess':
         return { ...this.check(this.changes.get(id), payload), crossTests: [] };
       case 'work.check':
-        return this.check(!this.isCalm && this.random.chance(0.1) ? 'breaks' : this.changes.get(id), payload);
+        return this.check(
+          !this.isCalm && this.random.chance(0.1) ? 'breaks' : this.changes.get(id),
+          payload,
+        );
       case 'work.land':
         return { ok: true, commit: payload.commit, already: false };
       default:
@@ -239,7 +338,13 @@ class World {
 
   check(quality, { evidence, reviewerTests }) {
     const result = { verdicts: [], violations: [], blob: blob('check'), failure: '' };
-    if (quality === 'breaks') return { ...result, violations: [{ rule: 'test-failed', detail: 't' }], failure: 'from a fix' };
+    if (quality === 'breaks') {
+      return {
+        ...result,
+        violations: [{ rule: 'test-failed', detail: 't' }],
+        failure: 'from a fix',
+      };
+    }
     if (reviewerTests !== undefined) {
       result.reviewerTrial =
         quality === 'good'
@@ -270,7 +375,9 @@ class World {
         hunks,
         mutants: TRIALS,
         notMeasured: [],
-        ...((evidence.reproduction ?? evidence.earlier?.reproduction?.files) === undefined ? {} : { reproduction }),
+        ...((evidence.reproduction ?? evidence.earlier?.reproduction?.files) === undefined
+          ? {}
+          : { reproduction }),
       },
     };
   }
@@ -286,7 +393,9 @@ function expectInvariants({ view, evidence, prompts, changes, ledger }) {
   } of prompts) {
     // A program finds its session only in the directory in which it began.
     expect([null, `${role ?? 'fix'} in ${workspace}`]).toContain(session);
-    expect(failures.join()).not.toContain(role === undefined ? 'from the reproduction' : 'from a fix');
+    expect(failures.join()).not.toContain(
+      role === undefined ? 'from the reproduction' : 'from a fix',
+    );
     if (evidence.reproduce?.reserved) expect(name === 'qa').toBe(role === 'reproduction');
   }
   for (const { failures, conversation } of prompts.filter(({ isRevision }) => isRevision)) {
@@ -294,19 +403,35 @@ function expectInvariants({ view, evidence, prompts, changes, ledger }) {
     expect(conversation).toMatch(/p wrote|rejected/);
   }
   expect(view.run.spent).toBe(
-    ledger.reduce((sum, { kind, cost, declared }) => sum + (kind === 'cost' ? (cost ?? declared) : 0), 0),
+    ledger.reduce(
+      (sum, { kind, cost, declared }) => sum + (kind === 'cost' ? (cost ?? declared) : 0),
+      0,
+    ),
   );
-  const charged = ledger.flatMap(({ kind, task, fence }) => (kind === 'cost' && task !== undefined ? `${task}/${fence}` : []));
+  const charged = ledger.flatMap(({ kind, task, fence }) =>
+    kind === 'cost' && task !== undefined ? `${task}/${fence}` : [],
+  );
   expect(new Set(charged).size).toBe(charged.length);
-  expect(charged).toEqual(expect.arrayContaining(prompts.map(({ task, fence }) => `${task.id}/${fence}`)));
+  expect(charged).toEqual(
+    expect.arrayContaining(prompts.map(({ task, fence }) => `${task.id}/${fence}`)),
+  );
   for (const task of view.tasks) {
     const last = task.attempts.at(-1);
-    const revisions = task.attempts.filter(({ isRevision, outcome }) => isRevision && outcome === 'reproduced');
-    expect(task.attempts.filter(({ outcome, lane }) => outcome === 'running' || outcome === 'candidate' || lane)).toEqual([]);
+    const revisions = task.attempts.filter(
+      ({ isRevision, outcome }) => isRevision && outcome === 'reproduced',
+    );
     expect(
-      task.attempts.filter(({ isCorrection, outcome }) => isCorrection && outcome !== 'interrupted').length,
+      task.attempts.filter(
+        ({ outcome, lane }) => outcome === 'running' || outcome === 'candidate' || lane,
+      ),
+    ).toEqual([]);
+    expect(
+      task.attempts.filter(({ isCorrection, outcome }) => isCorrection && outcome !== 'interrupted')
+        .length,
     ).toBeLessThanOrEqual(evidence.reproduce?.corrects === true ? 1 + revisions.length : 0);
-    const rejections = task.attempts.filter(({ violations }) => violations[0]?.rule === 'rejected-in-review');
+    const rejections = task.attempts.filter(
+      ({ violations }) => violations[0]?.rule === 'rejected-in-review',
+    );
     expect(revisions.length).toBeLessThanOrEqual((task.messages?.length ?? 0) + rejections.length);
     expect(task.revision).toBeUndefined();
     if (task.state !== 'landed' && task.state !== 'held') continue;
@@ -316,12 +441,18 @@ function expectInvariants({ view, evidence, prompts, changes, ledger }) {
     if (task.state === 'held' || last.approval !== undefined) continue;
     expect(task.evidence.reproduction?.status).not.toBe('fails');
     expect(
-      { confirmed: ['confirmed'], verified: ['confirmed', 'verified'] }[evidence.require] ?? [task.evidence.label],
+      { confirmed: ['confirmed'], verified: ['confirmed', 'verified'] }[evidence.require] ?? [
+        task.evidence.label,
+      ],
     ).toContain(task.evidence.label);
     // The change that landed has seen every reply, unless a follow-up took that over.
-    const { conversation = '' } = prompts.find((prompt) => prompt.task.id === task.spec.id && prompt.fence === last.fence);
+    const { conversation = '' } = prompts.find(
+      (prompt) => prompt.task.id === task.spec.id && prompt.fence === last.fence,
+    );
     const hasFollowUp = view.tasks.some(({ spec }) => spec.needs.includes(task.spec.id));
-    if (!hasFollowUp) for (const { text } of task.messages ?? []) expect(conversation).toContain(text);
+    if (!hasFollowUp) {
+      for (const { text } of task.messages ?? []) expect(conversation).toContain(text);
+    }
   }
 }
 
@@ -333,15 +464,21 @@ describe('a run with evidence settings', () => {
       const { candidates = 1, reproduce } = world.evidence;
       const { attemptsMax } = world.limits;
       for (const task of world.view.tasks) {
-        if (reproduce !== undefined) expect(task.attempts.find(({ fence }) => fence === 1).role).toBe('reproduction');
+        if (reproduce !== undefined) {
+          expect(task.attempts.find(({ fence }) => fence === 1).role).toBe('reproduction');
+        }
         const qualities = task.attempts.flatMap(({ change }) => world.changes.get(change) ?? []);
         expect(task.attempts.length - qualities.length).toBeLessThanOrEqual(
-          reproduce === undefined ? 0 : Math.min(2, attemptsMax) + Number(reproduce.corrects === true),
+          reproduce === undefined
+            ? 0
+            : Math.min(2, attemptsMax) + Number(reproduce.corrects === true),
         );
         expect(qualities.length).toBeGreaterThanOrEqual(candidates);
         expect(qualities.length).toBeLessThanOrEqual(candidates + attemptsMax - 1);
         expect(task.state === 'open').toBe(qualities.every((quality) => quality === 'breaks'));
-        if (qualities.includes('good') && task.reproduction?.files !== undefined) expect(task.evidence.label).toBe('confirmed');
+        if (qualities.includes('good') && task.reproduction?.files !== undefined) {
+          expect(task.evidence.label).toBe('confirmed');
+        }
       }
     }
   });
@@ -353,13 +490,24 @@ describe('a run with evidence settings', () => {
       expectInvariants(world);
       for (const { spec, state, attempts, evidence } of world.view.tasks) {
         const qualities = attempts.flatMap(({ change }) => world.changes.get(change) ?? []);
-        if (state === 'landed' && attempts.at(-1).approval === undefined) expect(qualities.at(-1)).toBe('good');
+        if (state === 'landed' && attempts.at(-1).approval === undefined) {
+          expect(qualities.at(-1)).toBe('good');
+        }
         repairs += evidence?.reviewer?.repaired.length ?? 0;
         if (!world.isCalm) continue;
-        expect(world.ledger.filter(({ task, sentBack }) => task === spec.id && sentBack === 'reviewer').length).toBeLessThan(2);
-        const reviewed = world.ledger.filter(({ task, reviewer }) => task === spec.id && reviewer !== undefined);
-        expect(reviewed.filter(({ change }) => world.changes.get(change) !== 'breaks').length).toBeLessThan(2);
-        expect(qualities.length).toBeLessThan((world.evidence.candidates ?? 1) + world.limits.attemptsMax);
+        expect(
+          world.ledger.filter(({ task, sentBack }) => task === spec.id && sentBack === 'reviewer')
+            .length,
+        ).toBeLessThan(2);
+        const reviewed = world.ledger.filter(
+          ({ task, reviewer }) => task === spec.id && reviewer !== undefined,
+        );
+        expect(
+          reviewed.filter(({ change }) => world.changes.get(change) !== 'breaks').length,
+        ).toBeLessThan(2);
+        expect(qualities.length).toBeLessThan(
+          (world.evidence.candidates ?? 1) + world.limits.attemptsMax,
+        );
         expect(state === 'open').toBe(qualities.every((quality) => quality === 'breaks'));
         if (state === 'landed') expect(evidence.reviewer.committed).toEqual(['r.test.js']);
       }
@@ -370,10 +518,13 @@ describe('a run with evidence settings', () => {
   it('starts all agents of a task before any has ended, if the concurrency limit allows it', () => {
     for (let seed = 0; seed < tiered(10, 40); seed += 1) {
       const world = new World(`calm ${seed}`, true);
-      const next = () => [...world.flights].find(([, { activity }]) => activity.name !== 'work.agent')?.[0];
+      const next = () =>
+        [...world.flights].find(([, { activity }]) => activity.name !== 'work.agent')?.[0];
       while (next() !== undefined) world.complete(next());
       const { candidates = 1, reproduce } = world.evidence;
-      expect(world.mostAtOnce).toBe(Math.min(world.limits.agentsMax, 2 * (candidates + Number(reproduce !== undefined))));
+      expect(world.mostAtOnce).toBe(
+        Math.min(world.limits.agentsMax, 2 * (candidates + Number(reproduce !== undefined))),
+      );
     }
   });
 

@@ -28,11 +28,20 @@ describe('--reproduce', () => {
     const search = `git cat-file --batch-all-objects --batch | grep -a hidden-marker && exit 9
 grep -rs hidden-marker "$SKEIN_WORKSPACE/../../.." "$SKEIN_TASK_FILE" && exit 9\n`;
     const fixer = scripted(top, 'fixer', search + INCOMPLETE_FIX + OWN_TEST, search + FIX);
-    const { code, task, outcomes } = await run(top, '--agent', fixer.command, '--reproduce', author.command);
+    const { code, task, outcomes } = await run(
+      top,
+      '--agent',
+      fixer.command,
+      '--reproduce',
+      author.command,
+    );
 
     expect(code).toBe(0);
     expect(outcomes).toEqual(['reproduced', 'sent-back', 'landed']);
-    expect(task.evidence).toMatchObject({ label: 'confirmed', reproduction: { status: 'passes', tests: ['empty', 'spaces'] } });
+    expect(task.evidence).toMatchObject({
+      label: 'confirmed',
+      reproduction: { status: 'passes', tests: ['empty', 'spaces'] },
+    });
     expect(landedFiles(top)).toEqual(['blank.test.js', 'empty.test.js', 'parse.js']);
     expect(author.prompts()).toEqual([expect.stringContaining('Do not fix the bug')]);
     const [first, second] = fixer.prompts();
@@ -40,7 +49,9 @@ grep -rs hidden-marker "$SKEIN_WORKSPACE/../../.." "$SKEIN_TASK_FILE" && exit 9\
     expect(first).not.toContain('spaces');
     expect(second).toContain('Failing: spaces');
     const { out } = await runCli(['explain', task.id, '--home', join(top, '.skein')], true);
-    expect(out.replaceAll(/\s+/g, ' ')).toMatch(/sent back: [^:]+: spaces \(reproduction\) (?!sent back)/);
+    expect(out.replaceAll(/\s+/g, ' ')).toMatch(
+      /sent back: [^:]+: spaces \(reproduction\) (?!sent back)/,
+    );
     expect((await skeinInProcess(top, ['verify'])).code).toBe(0);
   });
 
@@ -61,7 +72,9 @@ grep -rs hidden-marker "$SKEIN_WORKSPACE/../../.." "$SKEIN_TASK_FILE" && exit 9\
     expect(code).toBe(1);
     expect(task.state).toBe('held');
     expect(outcomes).toEqual(['reproduced', 'held', 'refused', 'nothing']);
-    expect(task.needsReview).toEqual([{ kind: 'reproduction', detail: expect.stringContaining('spaces') }]);
+    expect(task.needsReview).toEqual([
+      { kind: 'reproduction', detail: expect.stringContaining('spaces') },
+    ]);
     expect((await skeinInProcess(top, ['approve', task.id])).code).toBe(0);
     expect(landedFiles(top)).toEqual(['parse.js']);
     expect(git(top, 'show', 'skein/1:parse.js')).toContain("text === ''");
@@ -76,17 +89,40 @@ grep -rs hidden-marker "$SKEIN_WORKSPACE/../../.." "$SKEIN_TASK_FILE" && exit 9\
       INCOMPLETE_FIX,
       'echo The task does not mention spaces. Should I follow it or the tests?',
     );
-    const { task } = await run(top, '--agent', agent.command, '--reproduce', '--max-attempts', '9', '--evidence', 'off');
+    const { task } = await run(
+      top,
+      '--agent',
+      agent.command,
+      '--reproduce',
+      '--max-attempts',
+      '9',
+      '--evidence',
+      'off',
+    );
     expect(task.state).toBe('held');
-    expect(agent.prompts().slice(3)).toEqual([expect.stringContaining('Either the change is wrong, or a test has a mistake')]);
+    expect(agent.prompts().slice(3)).toEqual([
+      expect.stringContaining('Either the change is wrong, or a test has a mistake'),
+    ]);
   });
 
   it.each([
     ['passes already', testOf('blank.test.js', ['digits', '7', 7]), 'none of its tests fails'],
     ['is not in a test file', write('try.js', 'throw new Error();\n'), 'try.js is not a test file'],
-    ['lists a requirement without a test', REPRODUCTION + manifest({ requirements: [{ text: 'x' }] }), 'needs "tests"'],
-    ['fails differently than it declares', REPRODUCTION + manifest({ expect: 'RangeError' }), 'expected text "RangeError"'],
-    ['has a broken manifest', REPRODUCTION + write('skein-reproduction.json', '{\n'), 'not valid JSON'],
+    [
+      'lists a requirement without a test',
+      REPRODUCTION + manifest({ requirements: [{ text: 'x' }] }),
+      'needs "tests"',
+    ],
+    [
+      'fails differently than it declares',
+      REPRODUCTION + manifest({ expect: 'RangeError' }),
+      'expected text "RangeError"',
+    ],
+    [
+      'has a broken manifest',
+      REPRODUCTION + write('skein-reproduction.json', '{\n'),
+      'not valid JSON',
+    ],
   ])('refuses a reproduction that %s, and continues without one', async (_, script, why) => {
     const top = project();
     const agent = scripted(top, 'agent', script, FIX + OWN_TEST);
@@ -156,7 +192,10 @@ grep -rs hidden-marker "$SKEIN_WORKSPACE/../../.." "$SKEIN_TASK_FILE" && exit 9\
       '--reproduce',
       '--evidence=off',
     ]);
-    expect(document.tasks[0].evidence.reproduction).toMatchObject({ status: 'passes', tests: ['blank'] });
+    expect(document.tasks[0].evidence.reproduction).toMatchObject({
+      status: 'passes',
+      tests: ['blank'],
+    });
   });
 
   it('keeps the tests of both sides if they extend the same file', async () => {
@@ -176,10 +215,26 @@ grep -rs hidden-marker "$SKEIN_WORKSPACE/../../.." "$SKEIN_TASK_FILE" && exit 9\
   it('lands a change without a reproduction that a linter rejects, and says so', async () => {
     const top = project();
     const agent = scripted(top, 'agent', REPRODUCTION, FIX);
-    const checks = ['--check', 'node --test', '--check', '! grep -r hidden-marker --include=*.js .'];
-    const { task } = await run(top, '--agent', agent.command, '--reproduce', ...checks, '--evidence', 'off');
+    const checks = [
+      '--check',
+      'node --test',
+      '--check',
+      '! grep -r hidden-marker --include=*.js .',
+    ];
+    const { task } = await run(
+      top,
+      '--agent',
+      agent.command,
+      '--reproduce',
+      ...checks,
+      '--evidence',
+      'off',
+    );
     expect(landedFiles(top)).toEqual(['parse.js']);
-    expect(task.evidence.reproduction).toMatchObject({ status: 'passes', detail: expect.stringContaining('the checks fail') });
+    expect(task.evidence.reproduction).toMatchObject({
+      status: 'passes',
+      detail: expect.stringContaining('the checks fail'),
+    });
   });
 
   it('does not hold a change for what screening finds in the reproduction', async () => {
@@ -192,12 +247,19 @@ grep -rs hidden-marker "$SKEIN_WORKSPACE/../../.." "$SKEIN_TASK_FILE" && exit 9\
     );
     const { task } = await run(top, '--agent', agent.command, '--reproduce', '--evidence', 'off');
     expect(task.state).toBe('landed');
-    expect(task.evidence.reproduction.detail).toEqual(expect.stringContaining('it would need review'));
+    expect(task.evidence.reproduction.detail).toEqual(
+      expect.stringContaining('it would need review'),
+    );
   });
 
   it('drops a reproduction that contains a secret', async () => {
     const top = project();
-    const agent = scripted(top, 'agent', `${REPRODUCTION}echo "// $API_TOKEN" >> blank.test.js`, FIX);
+    const agent = scripted(
+      top,
+      'agent',
+      `${REPRODUCTION}echo "// $API_TOKEN" >> blank.test.js`,
+      FIX,
+    );
     const args = [
       'run',
       '-m',
@@ -211,7 +273,9 @@ grep -rs hidden-marker "$SKEIN_WORKSPACE/../../.." "$SKEIN_TASK_FILE" && exit 9\
       '--pass-env=API_TOKEN',
       '--max-agents=1',
     ];
-    const { document, out } = await skeinInProcess(top, args, { API_TOKEN: 'k8Zq2mW9xR4vT7yB1nC6' });
+    const { document, out } = await skeinInProcess(top, args, {
+      API_TOKEN: 'k8Zq2mW9xR4vT7yB1nC6',
+    });
     expect(document.tasks[0].evidence.reproduction.detail).toContain('API_TOKEN');
     expect(out.includes('k8Zq2mW9')).toBe(false);
     expect(landedFiles(top)).toEqual(['parse.js']);

@@ -1,9 +1,17 @@
-/** What every tracker and every forge must do. Skein acts as `bot`; `Ada` and `bob` can write, and `eve` is a stranger. */
+/**
+ * What every tracker and every forge must do. Skein acts as `bot`; `Ada` and `bob` can write, and
+ * `eve` is a stranger.
+ */
 import { renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { inspect } from 'node:util';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import type { ForgeClient, ServiceClient, Tracker, Upload } from '../../../../src/features/runs/forges/index.ts';
+import type {
+  ForgeClient,
+  ServiceClient,
+  Tracker,
+  Upload,
+} from '../../../../src/features/runs/forges/index.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 import { type CannedResponse, type Proxy, startProxy } from './proxy.ts';
 
@@ -17,20 +25,34 @@ export interface TrackerService {
   readonly manyCount: number;
   readonly revealsEditors: boolean;
   account(person: Person): string;
-  open(url: string, label: string, token: { value: string } | { file: string }): Promise<Tracker & ServiceClient>;
+  open(
+    url: string,
+    label: string,
+    token: { value: string } | { file: string },
+  ): Promise<Tracker & ServiceClient>;
   issue(by: Person, title: string, body: string, labels: string[]): Eventually<string>;
   /** Adds the label, or removes it. */
   label(by: Person, id: string, label: string, isAdded: boolean): Eventually<unknown>;
-  edit(by: Person, id: string, fields: { title?: string; body?: string; state?: 'open' | 'closed' }): Eventually<unknown>;
+  edit(
+    by: Person,
+    id: string,
+    fields: { title?: string; body?: string; state?: 'open' | 'closed' },
+  ): Eventually<unknown>;
   remove(id: string): Eventually<unknown>;
   block(id: string, blocker: string): Eventually<unknown>;
   comment(by: Person, id: string, body: string): Eventually<unknown>;
   /** Posts a copy of the first comment, with its marker. */
   copyComment(by: Person, id: string): Eventually<unknown>;
   bodies(id: string): Eventually<string[]>;
-  /** Ada uploads a file and links to it in the description or in a new comment. Returns the link as it is written there. */
+  /**
+   * Ada uploads a file and links to it in the description or in a new comment. Returns the link as
+   * it is written there.
+   */
   upload(id: string, bytes: Uint8Array, place: 'description' | 'comment'): Eventually<string>;
-  /** A link to an upload of another project that the token can read. Absent if the service's uploads belong to no project. */
+  /**
+   * A link to an upload of another project that the token can read. Absent if the service's uploads
+   * belong to no project.
+   */
   foreignUpload?(bytes: Uint8Array): Eventually<string>;
 }
 
@@ -43,7 +65,10 @@ export interface ForgeService {
   open(url: string): Promise<ForgeClient>;
   /** A client whose token can read the repository, but not write to it. */
   openReadOnly(url: string): Promise<ForgeClient>;
-  /** Adds a commit that writes `file`, and returns it. A new branch starts from main. `eve:NAME` is in her fork. */
+  /**
+   * Adds a commit that writes `file`, and returns it. A new branch starts from main. `eve:NAME` is
+   * in her fork.
+   */
   push(branch: string, file: string): Eventually<string>;
   /** Makes main conflict with the pull request, which wrote `file`. */
   conflict(number: number, file: string): Eventually<unknown>;
@@ -67,14 +92,20 @@ export interface ForgeService {
   reply(by: Person, number: number, file: string, body: string): Eventually<unknown>;
   /** The visible comments of `bot`, oldest first. `file` is that of a comment in a line thread. */
   ownComments(number: number): Eventually<{ body: string; file?: string }[]>;
-  /** Reports a check. A skipped or cancelled one, or one named `job`, is reported as the service's own CI does it. */
+  /**
+   * Reports a check. A skipped or cancelled one, or one named `job`, is reported as the service's
+   * own CI does it.
+   */
   status(
     commit: string,
     name: string,
     state: 'pending' | 'success' | 'failure' | 'skipped' | 'cancelled',
     summary?: string,
   ): Eventually<unknown>;
-  /** Ada uploads a file and links to it in a new comment, or in a new one on line 1 of `file`. Returns the link as written. */
+  /**
+   * Ada uploads a file and links to it in a new comment, or in a new one on line 1 of `file`.
+   * Returns the link as written.
+   */
   upload(number: number, bytes: Uint8Array, file?: string): Eventually<string>;
 }
 
@@ -84,8 +115,14 @@ const NEEDS = { tickets: true, merge: true, base: 'main', people: ['ada', 'bob']
 
 let serial = 0;
 
-/** Checks the download of `link`, which is an upload of `IMAGE`, and of the same path on another server. */
-async function expectDownload(download: (url: string, bytesMax: number) => Promise<Upload | null>, link: string): Promise<void> {
+/**
+ * Checks the download of `link`, which is an upload of `IMAGE`, and of the same path on another
+ * server.
+ */
+async function expectDownload(
+  download: (url: string, bytesMax: number) => Promise<Upload | null>,
+  link: string,
+): Promise<void> {
   expect([...(await download(link, IMAGE.length))!.bytes]).toEqual([...IMAGE]);
   await expect(download(link, IMAGE.length - 1)).rejects.toMatchObject({
     code: 'refused',
@@ -93,12 +130,20 @@ async function expectDownload(download: (url: string, bytesMax: number) => Promi
   });
   await using other = await startProxy('');
   const path = new URL(link, other.url).pathname;
-  for (const url of [other.url + path, other.url.replace('http:', '') + path]) expect(await download(url, 1000)).toBeNull();
+  for (const url of [other.url + path, other.url.replace('http:', '') + path]) {
+    expect(await download(url, 1000)).toBeNull();
+  }
   expect(other.requests).toEqual([]);
 }
 
-/** Returns a check that the version of `key` has changed since the check before, and is the same when nothing happens. */
-function versionWatcher(poll: () => Promise<ReadonlyMap<string, string>>, key: string): () => Promise<void> {
+/**
+ * Returns a check that the version of `key` has changed since the check before, and is the same
+ * when nothing happens.
+ */
+function versionWatcher(
+  poll: () => Promise<ReadonlyMap<string, string>>,
+  key: string,
+): () => Promise<void> {
   let last: string | undefined;
   return async () => {
     const version = (await poll()).get(key);
@@ -110,9 +155,11 @@ function versionWatcher(poll: () => Promise<ReadonlyMap<string, string>>, key: s
 }
 
 export function trackerConformance(getService: () => TrackerService): void {
-  let [service, proxy, tracker, label]: [TrackerService, Proxy, Tracker & ServiceClient, string] = [];
+  let [service, proxy, tracker, label]: [TrackerService, Proxy, Tracker & ServiceClient, string] =
+    [];
   const open = () => service.open(proxy.url, label, { value: service.token });
-  const ticket = (by: Person = 'Ada') => service.issue(by, 'Fix the total', 'It is off by one.', [label]);
+  const ticket = (by: Person = 'Ada') =>
+    service.issue(by, 'Fix the total', 'It is off by one.', [label]);
   beforeEach(async () => {
     service = getService();
     proxy = await startProxy(service.url);
@@ -144,7 +191,11 @@ export function trackerConformance(getService: () => TrackerService): void {
       reference: expect.stringMatching(new RegExp(`^Closes #?${active}$`)),
     });
     expect(await tracker.read(closed)).toMatchObject({ isActive: false });
-    expect(await tracker.read(unlabelled)).toMatchObject({ isActive: false, labelledBy: '', text: '' });
+    expect(await tracker.read(unlabelled)).toMatchObject({
+      isActive: false,
+      labelledBy: '',
+      text: '',
+    });
     for (const id of [removed, '../../user', '']) expect(await tracker.read(id)).toBeNull();
     expect(await tracker.account()).toBe(service.account('bot'));
   });
@@ -158,9 +209,16 @@ export function trackerConformance(getService: () => TrackerService): void {
     await service.edit('bob', id, { title: 'Renamed' });
     await service.edit('Ada', id, { body: 'Edited' });
     const { authors, ...rest } = (await tracker.read(id))!;
-    expect(rest).toMatchObject({ title: 'Renamed', text: 'Edited', labelledBy: service.account('Ada') });
+    expect(rest).toMatchObject({
+      title: 'Renamed',
+      text: 'Edited',
+      labelledBy: service.account('Ada'),
+    });
     expect(authors[0]).toBe(service.account('eve'));
-    expect(authors.slice(1).toSorted()).toEqual([service.revealsEditors ? service.account('Ada') : '', service.account('bob')]);
+    expect(authors.slice(1).toSorted()).toEqual([
+      service.revealsEditors ? service.account('Ada') : '',
+      service.account('bob'),
+    ]);
   });
 
   it('names who last reopened a ticket, until the label is added again', async () => {
@@ -189,12 +247,21 @@ export function trackerConformance(getService: () => TrackerService): void {
     // Links name the service's own address, not the proxy's.
     const direct = await service.open(service.url, label, { value: service.token });
     for (const place of ['description', 'comment'] as const) {
-      await expectDownload((...rest) => direct.download!(id, ...rest), await service.upload(id, IMAGE, place));
+      await expectDownload(
+        (...rest) => direct.download!(id, ...rest),
+        await service.upload(id, IMAGE, place),
+      );
     }
     if (service.foreignUpload !== undefined) {
       expect(await direct.download!(id, await service.foreignUpload(IMAGE), 1000)).toBeNull();
     }
-    for (const url of ['', 'docs/screen.png', '/api/v1/user', `${proxy.url}/user`, 'data:image/png;base64,AAAA']) {
+    for (const url of [
+      '',
+      'docs/screen.png',
+      '/api/v1/user',
+      `${proxy.url}/user`,
+      'data:image/png;base64,AAAA',
+    ]) {
       expect(await tracker.download!(id, url, 1000)).toBeNull();
     }
     expect(proxy.requests).toEqual([]);
@@ -233,8 +300,14 @@ export function trackerConformance(getService: () => TrackerService): void {
       () => service.comment('bot', id, 'A person who uses the same account'),
       () => service.edit('Ada', id, { title: 'Renamed' }),
       () => service.edit('Ada', id, { body: 'Edited' }),
-      async () => (await service.label('bob', id, label, false), service.label('bob', id, label, true)),
-      async () => (await service.comment('Ada', id, 'This one'), tracker.comment(id, 'third', 'Thanks')),
+      async () => (
+        await service.label('bob', id, label, false),
+        service.label('bob', id, label, true)
+      ),
+      async () => (
+        await service.comment('Ada', id, 'This one'),
+        tracker.comment(id, 'third', 'Thanks')
+      ),
     ]) {
       await change();
       await tracker.comment(id, 'status', `Step ${++serial}`);
@@ -267,17 +340,24 @@ export function trackerConformance(getService: () => TrackerService): void {
   it('keeps one ticket comment per comment key, also after a lost response, and edits it only if its text changed', async () => {
     const id = await ticket();
     proxy.losesNextWrite = true;
-    await expect(tracker.comment(id, 'status', 'Working')).rejects.toMatchObject({ code: 'unavailable' });
+    await expect(tracker.comment(id, 'status', 'Working')).rejects.toMatchObject({
+      code: 'unavailable',
+    });
     await (await open()).comment(id, 'status', 'Working');
     expect(proxy.writes()).toBe(1);
     await tracker.comment(id, 'status-2', 'A question');
     await tracker.comment(id, 'status', '- done\r\n- checked\n');
     await tracker.comment(id, 'status', '- done\r\n- checked\n');
     expect(proxy.writes()).toBe(3);
-    expect(await service.bodies(id)).toEqual([expect.stringMatching(/done\n. checked$/), expect.stringMatching(/A question$/)]);
+    expect(await service.bodies(id)).toEqual([
+      expect.stringMatching(/done\n. checked$/),
+      expect.stringMatching(/A question$/),
+    ]);
     expect((await tracker.read(id))!.comments).toEqual([]);
     await expect(tracker.comment(id, 'a --> b', 'Text')).rejects.toMatchObject({ code: 'refused' });
-    await expect(tracker.comment('999999', 'status', 'Text')).rejects.toMatchObject({ code: 'refused' });
+    await expect(tracker.comment('999999', 'status', 'Text')).rejects.toMatchObject({
+      code: 'refused',
+    });
   });
 
   it("tells its own marked comments from another account's, from quotations and from unmarked ones", async () => {
@@ -294,7 +374,12 @@ export function trackerConformance(getService: () => TrackerService): void {
       await tracker.readComment('999999', 'status'),
     ];
     expect(own).toEqual(['Done', null, null]);
-    expect((await service.bodies(id)).map((body) => body.split(/\s/).at(-1))).toEqual(['Done', 'Working', 'Why?', 'hurry']);
+    expect((await service.bodies(id)).map((body) => body.split(/\s/).at(-1))).toEqual([
+      'Done',
+      'Working',
+      'Why?',
+      'hurry',
+    ]);
     expect((await tracker.read(id))!.comments.map(({ authors }) => authors)).toEqual(
       (['bot', 'bot'] as const).map((each) => [service.account(each)]),
     );
@@ -311,7 +396,10 @@ export function trackerConformance(getService: () => TrackerService): void {
     const file = join(temporaryDirectory('token'), 'token');
     writeFileSync(file, 'expired-secret\n');
     const rotating = await service.open(proxy.url, label, { file });
-    await expect(rotating.account()).rejects.toMatchObject({ code: 'token', message: expect.stringContaining('_FILE') });
+    await expect(rotating.account()).rejects.toMatchObject({
+      code: 'token',
+      message: expect.stringContaining('_FILE'),
+    });
     writeFileSync(file, `${service.token}\n`);
     expect(await rotating.account()).toBe(service.account('bot'));
     renameSync(file, `${file}.old`);
@@ -326,7 +414,11 @@ export function trackerConformance(getService: () => TrackerService): void {
       body: JSON.stringify(body),
     });
     const date = 'Wed, 01 Jan 2020 00:00:00 GMT';
-    const reset = { date, 'x-ratelimit-remaining': 0, 'x-ratelimit-reset': Date.parse(date) / 1000 + 900 };
+    const reset = {
+      date,
+      'x-ratelimit-remaining': 0,
+      'x-ratelimit-reset': Date.parse(date) / 1000 + 900,
+    };
 
     it('classifies the error without retrying, reporting a missing ticket or leaking the token', async () => {
       const id = await ticket();
@@ -357,39 +449,74 @@ export function trackerConformance(getService: () => TrackerService): void {
       const failed = tracker.account().catch((cause) => cause);
       await vi.waitUntil(() => proxy.requests.length > 0, { timeout: 30_000 });
       timers.mock.calls.findLast(([, ms]) => ms === 60_000)![0]();
-      expect(await failed).toMatchObject({ code: 'unavailable', message: expect.stringContaining('no response within 60 s') });
+      expect(await failed).toMatchObject({
+        code: 'unavailable',
+        message: expect.stringContaining('no response within 60 s'),
+      });
     });
 
     it('does not follow a redirect to another server', async () => {
       await using other = await startProxy(service.url);
       proxy.fault = { status: 307, headers: { location: other.url } };
-      await expect(tracker.versions()).rejects.toMatchObject({ code: 'refused', message: expect.stringContaining(other.url) });
+      await expect(tracker.versions()).rejects.toMatchObject({
+        code: 'refused',
+        message: expect.stringContaining(other.url),
+      });
       expect(other.requests).toEqual([]);
     });
 
     it.each([
       ['429 with seconds', { status: 429, headers: { 'retry-after': 7 }, body: 'Slow down' }, 7000],
-      ['429 with a date', { status: 429, headers: { date, 'retry-after': 'Wed, 01 Jan 2020 00:02:00 GMT' } }, 120_000],
+      [
+        '429 with a date',
+        { status: 429, headers: { date, 'retry-after': 'Wed, 01 Jan 2020 00:02:00 GMT' } },
+        120_000,
+      ],
       ['the primary limit', json(403, { message: 'Forbidden' }, reset), 900_000],
-      ['a secondary limit', json(403, { message: 'You have exceeded a secondary rate limit' }), 60_000],
-      ['a GraphQL error', json(200, { errors: [{ type: 'RATE_LIMITED', message: 'Exceeded' }] }, reset), 900_000],
-    ])('sends no further request until the rate-limit delay given by %s has passed', async (_, fault, retryAfterMs) => {
-      vi.useFakeTimers({ toFake: ['Date'] });
-      proxy.fault = fault;
-      await expect(tracker.versions()).rejects.toMatchObject({ code: 'rate-limit', retryAfterMs });
-      proxy.fault = null;
-      vi.setSystemTime(Date.now() + retryAfterMs - 1);
-      await expect(tracker.complete('1')).rejects.toMatchObject({ code: 'rate-limit', retryAfterMs: 1 });
-      expect(proxy.requests).toHaveLength(1);
-      vi.setSystemTime(Date.now() + 1);
-      expect(await tracker.account()).toBe(service.account('bot'));
-    });
+      [
+        'a secondary limit',
+        json(403, { message: 'You have exceeded a secondary rate limit' }),
+        60_000,
+      ],
+      [
+        'a GraphQL error',
+        json(200, { errors: [{ type: 'RATE_LIMITED', message: 'Exceeded' }] }, reset),
+        900_000,
+      ],
+    ])(
+      'sends no further request until the rate-limit delay given by %s has passed',
+      async (_, fault, retryAfterMs) => {
+        vi.useFakeTimers({ toFake: ['Date'] });
+        proxy.fault = fault;
+        await expect(tracker.versions()).rejects.toMatchObject({
+          code: 'rate-limit',
+          retryAfterMs,
+        });
+        proxy.fault = null;
+        vi.setSystemTime(Date.now() + retryAfterMs - 1);
+        await expect(tracker.complete('1')).rejects.toMatchObject({
+          code: 'rate-limit',
+          retryAfterMs: 1,
+        });
+        expect(proxy.requests).toHaveLength(1);
+        vi.setSystemTime(Date.now() + 1);
+        expect(await tracker.account()).toBe(service.account('bot'));
+      },
+    );
   });
 }
 
 export function forgeConformance(getService: () => ForgeService): void {
-  let [service, proxy, forge, branch, file, head]: [ForgeService, Proxy, ForgeClient, string, string, string] = [];
-  const publish = (fields = {}) => forge.publish({ branch, base: 'main', title: 'Fix the total', body: 'First text', ...fields });
+  let [service, proxy, forge, branch, file, head]: [
+    ForgeService,
+    Proxy,
+    ForgeClient,
+    string,
+    string,
+    string,
+  ] = [];
+  const publish = (fields = {}) =>
+    forge.publish({ branch, base: 'main', title: 'Fix the total', body: 'First text', ...fields });
   beforeEach(async () => {
     service = getService();
     proxy = await startProxy(service.url);
@@ -415,14 +542,18 @@ export function forgeConformance(getService: () => ForgeService): void {
     expect(proxy.writes()).toBe(1);
     expect((await forge.read(number)).hasConflict).not.toBe(true);
     await service.push(`base-${serial}`, 'base.txt');
-    expect(await publish({ title: 'Fix both totals', body: 'Second text', base: `base-${serial}` })).toEqual({
+    expect(
+      await publish({ title: 'Fix both totals', body: 'Second text', base: `base-${serial}` }),
+    ).toEqual({
       number,
       url,
       isNew,
     });
     expect(await service.stored(number)).toEqual({
       title: 'WIP: Fix both totals',
-      body: expect.stringMatching(/^Note above\s+<!--[^>]+>\s+Second text\s+<!--[^>]+>\s+Note below$/),
+      body: expect.stringMatching(
+        /^Note above\s+<!--[^>]+>\s+Second text\s+<!--[^>]+>\s+Note below$/,
+      ),
       base: `base-${serial}`,
     });
     await service.edit('Ada', number, { state: 'closed' });
@@ -455,14 +586,19 @@ export function forgeConformance(getService: () => ForgeService): void {
     await expect.poll(async () => (await forge.read(number)).hasConflict).toBe(false);
     const expectChange = versionWatcher(() => forge.versions(`skein/${serial}/`), branch);
     await expectChange();
-    await service.review('bot', number, 'PENDING', 'Unsent', [{ path: file, line: 1, body: 'Unsent line' }]);
+    await service.review('bot', number, 'PENDING', 'Unsent', [
+      { path: file, line: 1, body: 'Unsent line' },
+    ]);
     await forge.comment!(number, 'status', 'Checked');
     for (const change of [
       () => service.status(head, 'test', 'pending'),
       () => service.status(head, 'lint', 'success'),
       () => service.status(head, 'test', 'failure', '2 tests failed'),
       () => service.comment('eve', number, 'Hello'),
-      () => service.review('Ada', number, 'CHANGES_REQUESTED', 'Not yet', [{ path: file, line: 1, body: 'Rename this' }]),
+      () =>
+        service.review('Ada', number, 'CHANGES_REQUESTED', 'Not yet', [
+          { path: file, line: 1, body: 'Rename this' },
+        ]),
       () => service.review('bob', number, 'APPROVED', ''),
     ]) {
       await change();
@@ -486,12 +622,30 @@ export function forgeConformance(getService: () => ForgeService): void {
       ],
       comments: [
         { ...common, authors: ['eve'], text: 'Hello' },
-        { ...common, authors: ['ada'], text: 'Rename this', path: file, line: 1, hunk, thread: expect.any(String) },
-        { ...common, authors: ['ada'], text: 'Not yet', review: 'changes-requested', isFromWriter: true },
+        {
+          ...common,
+          authors: ['ada'],
+          text: 'Rename this',
+          path: file,
+          line: 1,
+          hunk,
+          thread: expect.any(String),
+        },
+        {
+          ...common,
+          authors: ['ada'],
+          text: 'Not yet',
+          review: 'changes-requested',
+          isFromWriter: true,
+        },
         { ...common, authors: ['bob'], text: '', review: 'approved', ...commit },
       ],
     });
-    expect([read.reopenedBy, read.mergeQueue, read.comments[0].review, read.comments[1].review].filter(Boolean)).toEqual([]);
+    expect(
+      [read.reopenedBy, read.mergeQueue, read.comments[0].review, read.comments[1].review].filter(
+        Boolean,
+      ),
+    ).toEqual([]);
     expect(new Set(read.comments.map(({ id }) => id)).size).toBe(4);
     expect(await forge.log(head, 'test')).toBeNull();
   });
@@ -525,7 +679,9 @@ export function forgeConformance(getService: () => ForgeService): void {
     ] as const) {
       for (const reported of reports) await service.status(head, 'job', reported);
       const { checks } = await forge.read(number);
-      expect(checks.filter(({ name }) => name.includes('job')).map((check) => check.state)).toEqual([state]);
+      expect(checks.filter(({ name }) => name.includes('job')).map((check) => check.state)).toEqual(
+        [state],
+      );
     }
   });
 
@@ -537,7 +693,10 @@ export function forgeConformance(getService: () => ForgeService): void {
     for (const [change, expected] of [
       [() => service.setDraft(number, true), { isDraft: true }],
       ...(['bob', 'Ada'] as const).map((person) => [
-        async () => (await service.edit('Ada', number, { state: 'closed' }), service.edit(person, number, { state: 'open' })),
+        async () => (
+          await service.edit('Ada', number, { state: 'closed' }),
+          service.edit(person, number, { state: 'open' })
+        ),
         { state: 'open', reopenedBy: person.toLowerCase() },
       ]),
       [() => service.edit('Ada', number, { base }), { base }],
@@ -548,8 +707,14 @@ export function forgeConformance(getService: () => ForgeService): void {
       expect([undefined, before]).not.toContain(await version());
       expect(await forge.read(number)).toMatchObject(expected);
     }
-    expect(await publish({ body: 'Second text', keepsBase: true })).toMatchObject({ number, isNew: false });
-    expect(await service.stored(number)).toMatchObject({ base, body: expect.stringContaining('Second text') });
+    expect(await publish({ body: 'Second text', keepsBase: true })).toMatchObject({
+      number,
+      isNew: false,
+    });
+    expect(await service.stored(number)).toMatchObject({
+      base,
+      body: expect.stringContaining('Second text'),
+    });
   });
 
   it("does not move an approval to a later commit, and tells a writer's request for changes from a stranger's", async () => {
@@ -557,17 +722,25 @@ export function forgeConformance(getService: () => ForgeService): void {
     await service.review('Ada', number, 'APPROVED', '');
     const next = await service.push(branch, `next-${file}`);
     await expect.poll(async () => (await forge.read(number)).head).toBe(next);
-    for (const person of ['eve', 'bob'] as const) await service.review(person, number, 'CHANGES_REQUESTED', 'Not yet');
+    for (const person of ['eve', 'bob'] as const) {
+      await service.review(person, number, 'CHANGES_REQUESTED', 'Not yet');
+    }
     const { comments } = await forge.read(number);
-    const commits = comments.filter(({ review }) => review === 'approved').map(({ commit }) => commit);
+    const commits = comments
+      .filter(({ review }) => review === 'approved')
+      .map(({ commit }) => commit);
     expect(commits).not.toContain(next);
     if (service.revealsApprovedCommit) expect(commits).toEqual([head]);
-    expect(comments.filter(({ isFromWriter }) => isFromWriter).map(({ authors }) => authors)).toEqual([['bob']]);
+    expect(
+      comments.filter(({ isFromWriter }) => isFromWriter).map(({ authors }) => authors),
+    ).toEqual([['bob']]);
   });
 
   it('keeps one pull request comment per comment key, also in a review thread, and omits its own comments when reading', async () => {
     const { number } = await publish();
-    await service.review('Ada', number, 'CHANGES_REQUESTED', 'Not yet', [{ path: file, line: 1, body: 'Rename this' }]);
+    await service.review('Ada', number, 'CHANGES_REQUESTED', 'Not yet', [
+      { path: file, line: 1, body: 'Rename this' },
+    ]);
     await expect.poll(async () => (await forge.read(number)).hasConflict).toBe(false);
     const [before, versions] = [await forge.read(number), await forge.versions(branch)];
     const { thread } = before.comments.find(({ path }) => path === file)!;
@@ -577,23 +750,35 @@ export function forgeConformance(getService: () => ForgeService): void {
     ] as const) {
       const writes = proxy.writes();
       proxy.losesNextWrite = true;
-      await expect(forge.comment!(number, key, 'First', place)).rejects.toMatchObject({ code: 'unavailable' });
+      await expect(forge.comment!(number, key, 'First', place)).rejects.toMatchObject({
+        code: 'unavailable',
+      });
       await (
         await service.open(proxy.url)
       ).comment!(number, key, 'First', place);
       expect(proxy.writes()).toBe(writes + 1);
-      for (const text of [`The ${key}`, `The ${key}\r\n`]) await forge.comment!(number, key, text, place);
+      for (const text of [`The ${key}`, `The ${key}\r\n`]) {
+        await forge.comment!(number, key, text, place);
+      }
       expect(proxy.writes()).toBe(writes + 2);
     }
-    const own = [{ body: expect.stringMatching(/The note$/) }, { body: expect.stringMatching(/The answer$/), file }];
+    const own = [
+      { body: expect.stringMatching(/The note$/) },
+      { body: expect.stringMatching(/The answer$/), file },
+    ];
     expect(await service.ownComments(number)).toEqual(own);
     expect(await forge.read(number)).toEqual(before);
     const ownVersions = await forge.versions(branch);
     if (!service.isVersionChangedByOwnComments) expect(ownVersions).toEqual(versions);
-    await expect(forge.comment!(number, 'a --> b', 'Text')).rejects.toMatchObject({ code: 'refused' });
-    await expect(forge.comment!(999_999, 'note', 'Text')).rejects.toMatchObject({ code: 'refused' });
+    await expect(forge.comment!(number, 'a --> b', 'Text')).rejects.toMatchObject({
+      code: 'refused',
+    });
+    await expect(forge.comment!(999_999, 'note', 'Text')).rejects.toMatchObject({
+      code: 'refused',
+    });
 
-    // Skein may have written a marked comment with an earlier account. It is neither listed nor updated.
+    // Skein may have written a marked comment with an earlier account. It is neither listed nor
+    // updated.
     const copy = (await service.ownComments(number))[1].body;
     await service.reply('bob', number, file, copy);
     await forge.comment!(number, 'answer', 'Changed', thread);
@@ -602,13 +787,20 @@ export function forgeConformance(getService: () => ForgeService): void {
     expect((await service.ownComments(number))[1].body).toMatch(/Changed$/);
     await service.reply('bob', number, file, 'Thanks');
     expect(await forge.versions(branch)).not.toEqual(ownVersions);
-    const inThread = (await forge.read(number)).comments.filter((comment) => comment.thread === thread);
-    expect(inThread).toMatchObject([{ authors: ['ada'] }, { authors: ['bob'], text: 'Thanks', path: file }]);
+    const inThread = (await forge.read(number)).comments.filter(
+      (comment) => comment.thread === thread,
+    );
+    expect(inThread).toMatchObject([
+      { authors: ['ada'] },
+      { authors: ['bob'], text: 'Thanks', path: file },
+    ]);
   });
 
   it('posts a reply as a top-level pull request comment if its review thread was deleted', async () => {
     const { number: other } = await publish();
-    await service.review('Ada', other, 'CHANGES_REQUESTED', 'Not yet', [{ path: file, line: 1, body: 'Rename this' }]);
+    await service.review('Ada', other, 'CHANGES_REQUESTED', 'Not yet', [
+      { path: file, line: 1, body: 'Rename this' },
+    ]);
     const { thread } = (await forge.read(other)).comments.find(({ path }) => path === file)!;
     await service.push(`${branch}-2`, file);
     const { number } = await publish({ branch: `${branch}-2` });
@@ -621,7 +813,10 @@ export function forgeConformance(getService: () => ForgeService): void {
     const { number } = await publish();
     const direct = await service.open(service.url);
     for (const place of [undefined, file]) {
-      await expectDownload((...rest) => direct.download!(number, ...rest), await service.upload(number, IMAGE, place));
+      await expectDownload(
+        (...rest) => direct.download!(number, ...rest),
+        await service.upload(number, IMAGE, place),
+      );
     }
   });
 
@@ -629,9 +824,9 @@ export function forgeConformance(getService: () => ForgeService): void {
     const { number } = await publish();
     const before = await service.stored(number);
     expect((await forge.checkAccess!(NEEDS)).missing).toEqual([]);
-    expect((await (await service.openReadOnly(proxy.url)).checkAccess!(NEEDS)).missing).toContainEqual(
-      expect.stringMatching(/\w/),
-    );
+    expect(
+      (await (await service.openReadOnly(proxy.url)).checkAccess!(NEEDS)).missing,
+    ).toContainEqual(expect.stringMatching(/\w/));
     expect(await service.stored(number)).toEqual(before);
     expect(await service.ownComments(number)).toEqual([]);
     proxy.fault = { status: 502, body: '<html>Bad gateway</html>' };
@@ -644,7 +839,11 @@ export function forgeConformance(getService: () => ForgeService): void {
     const before = (await forge.versions(branch)).get(branch);
     await service.conflict(number, file);
     vi.useFakeTimers({ toFake: ['Date'] });
-    await expect.poll(async () => (vi.setSystemTime(Date.now() + 10_000), (await forge.read(number)).hasConflict)).toBe(true);
+    await expect
+      .poll(
+        async () => (vi.setSystemTime(Date.now() + 10_000), (await forge.read(number)).hasConflict),
+      )
+      .toBe(true);
     expect((await forge.versions(branch)).get(branch)).not.toBe(before);
     expect(await forge.merge(number, head)).toEqual(expect.any(String));
   });

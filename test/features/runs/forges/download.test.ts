@@ -3,7 +3,8 @@ import { Connection } from '../../../../src/features/runs/forges/connection.ts';
 import { listen } from './local-server.ts';
 import { startProxy } from './proxy.ts';
 
-const connect = () => new Connection('The forge', { variable: 'TOKEN', value: 'secret' }, (token) => `token ${token}`);
+const connect = () =>
+  new Connection('The forge', { variable: 'TOKEN', value: 'secret' }, (token) => `token ${token}`);
 
 describe('a download', () => {
   it('sends the token only to the first server, and never if it is anonymous', async () => {
@@ -15,7 +16,9 @@ describe('a download', () => {
       else response.writeHead(302, { location: url === '/old' ? '/new' : storage.url }).end();
     });
     storage.fault = { status: 302, headers: { location: `${forge.url}/back` } };
-    expect(await connect().download(`${forge.url}/old`, 4)).toEqual({ bytes: new TextEncoder().encode('file') });
+    expect(await connect().download(`${forge.url}/old`, 4)).toEqual({
+      bytes: new TextEncoder().encode('file'),
+    });
     await connect().download(`${forge.url}/back`, 4, { isAnonymous: true });
     expect(seen).toEqual([
       ['/old', 'token secret'],
@@ -36,7 +39,10 @@ describe('a download', () => {
 
   it("distinguishes a refusal, an outage and a bad token without leaking the URL's signature", async () => {
     await using server = await startProxy('');
-    const page = { headers: { 'content-type': 'text/html; charset=utf-8' }, body: '<html>Sign in</html>' };
+    const page = {
+      headers: { 'content-type': 'text/html; charset=utf-8' },
+      body: '<html>Sign in</html>',
+    };
     for (const [fault, isAnonymous, code] of [
       [{ status: 200, ...page }, false, 'refused'],
       [{ status: 403, ...page }, false, 'refused'],
@@ -50,7 +56,10 @@ describe('a download', () => {
       const error = await connect()
         .download(`${server.url}/a.png?signature=1`, 1000, { isAnonymous })
         .catch((cause) => cause);
-      expect(error, JSON.stringify(fault)).toMatchObject({ code, message: expect.not.stringContaining('signature') });
+      expect(error, JSON.stringify(fault)).toMatchObject({
+        code,
+        message: expect.not.stringContaining('signature'),
+      });
     }
   });
 
@@ -58,6 +67,8 @@ describe('a download', () => {
     await using server = await startProxy('');
     const body = `${'passing\n'.repeat(10_000)}##[error]The total is wrong\nPost job cleanup.\n${'clean-up\n'.repeat(10_000)}`;
     server.fault = { status: 200, body };
-    expect(await connect().downloadLog(server.url)).toMatch(/passing\n##\[error\]The total is wrong\n\[…\]$/);
+    expect(await connect().downloadLog(server.url)).toMatch(
+      /passing\n##\[error\]The total is wrong\n\[…\]$/,
+    );
   });
 });

@@ -4,10 +4,14 @@ import { DOCUMENTED } from './github-credentials.ts';
 import { startGitHub } from './github-server.ts';
 
 let github, forge, forkPoint, number, head;
-const open = (token) => openForge({ kind: 'github', remoteUrl: github.remoteUrl, env: { GITHUB_TOKEN: token } });
+const open = (token) =>
+  openForge({ kind: 'github', remoteUrl: github.remoteUrl, env: { GITHUB_TOKEN: token } });
 const requires = (context) => ({
   type: 'required_status_checks',
-  parameters: { required_status_checks: [{ context }], strict_required_status_checks_policy: false },
+  parameters: {
+    required_status_checks: [{ context }],
+    strict_required_status_checks_policy: false,
+  },
 });
 const required = async (client = forge) => {
   const { checks, missingChecks } = await client.read(number);
@@ -46,7 +50,9 @@ it('marks no check of a pull request as required if it cannot determine the full
   github.protections.set('main', 'hidden');
   expect(await required()).toEqual([[], undefined]);
   github.protections.set('main', ['test']);
-  github.rules.set('main', [{ type: 'workflows', parameters: { workflows: [{ path: 'a.yml', repository_id: 1 }] } }]);
+  github.rules.set('main', [
+    { type: 'workflows', parameters: { workflows: [{ path: 'a.yml', repository_id: 1 }] } },
+  ]);
   expect(await required()).toEqual([[], undefined]);
 });
 

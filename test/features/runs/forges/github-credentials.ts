@@ -41,7 +41,9 @@ export class Credentials {
 
   /** GitHub offers fine-grained tokens no permission for checks. */
   fineGrained(account: string, granted: Permissions): string {
-    const permissions = Object.fromEntries(Object.entries(granted).filter(([name]) => name !== 'checks'));
+    const permissions = Object.fromEntries(
+      Object.entries(granted).filter(([name]) => name !== 'checks'),
+    );
     return this.#issue({ account, permissions });
   }
 
@@ -54,19 +56,35 @@ export class Credentials {
   find(authorization = ''): Credential | undefined {
     const token = /^(?:token|Bearer) (.+)$/.exec(authorization)?.[1] ?? '';
     const account = /^dummy-token-(.+)$/.exec(token)?.[1];
-    const credential = account === undefined ? this.issued.get(token) : { account, scopes: ['repo', 'workflow'] };
+    const credential =
+      account === undefined ? this.issued.get(token) : { account, scopes: ['repo', 'workflow'] };
     return (credential?.expiresAtMs ?? Infinity) > this.nowMs ? credential : undefined;
   }
 
   /** Whether this is a JWT of the app, by the documented rules. */
   isApp(authorization = ''): boolean {
-    const [, header, payload, signature] = /^Bearer ([\w-]+)\.([\w-]+)\.([\w-]+)$/.exec(authorization) ?? [];
+    const [, header, payload, signature] =
+      /^Bearer ([\w-]+)\.([\w-]+)\.([\w-]+)$/.exec(authorization) ?? [];
     if (signature === undefined || this.app === undefined) return false;
-    const [{ alg }, { iat, exp, iss }] = [header, payload].map((part) => JSON.parse(Buffer.from(part, 'base64url').toString()));
+    const [{ alg }, { iat, exp, iss }] = [header, payload].map((part) =>
+      JSON.parse(Buffer.from(part, 'base64url').toString()),
+    );
     const now = this.nowMs / 1000;
     const signed = Buffer.from(`${header}.${payload}`);
-    const isSigned = verify('sha256', signed, createPublicKey(this.app.key), Buffer.from(signature, 'base64url'));
-    return isSigned && alg === 'RS256' && iss === this.app.id && iat <= now && exp > now && exp <= now + 600;
+    const isSigned = verify(
+      'sha256',
+      signed,
+      createPublicKey(this.app.key),
+      Buffer.from(signature, 'base64url'),
+    );
+    return (
+      isSigned &&
+      alg === 'RS256' &&
+      iss === this.app.id &&
+      iat <= now &&
+      exp > now &&
+      exp <= now + 600
+    );
   }
 
   /** `need` is a permission and its level, such as `contents=write`. */
@@ -74,7 +92,9 @@ export class Credentials {
     const [name, level] = need.split('=');
     if (level === 'read' && !this.isPrivate) return true;
     if (level === 'write' && this.readers.has(account)) return false;
-    if (scopes !== undefined) return scopes.includes('repo') || (!this.isPrivate && scopes.includes('public_repo'));
+    if (scopes !== undefined) {
+      return scopes.includes('repo') || (!this.isPrivate && scopes.includes('public_repo'));
+    }
     return name === 'metadata' || permissions![name] === 'write' || permissions![name] === level;
   }
 

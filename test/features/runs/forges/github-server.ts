@@ -1,7 +1,8 @@
 /**
- * A stand-in for GitHub with one repository, at the paths of GitHub Enterprise Server. It executes GraphQL against the published
- * schema, checks REST against the OpenAPI description if that is installed, and charges rate-limit points by the documented formula.
- * The repository is private, and each kind of token is refused what its permissions do not cover.
+ * A stand-in for GitHub with one repository, at the paths of GitHub Enterprise Server. It executes
+ * GraphQL against the published schema, checks REST against the OpenAPI description if that is
+ * installed, and charges rate-limit points by the documented formula. The repository is private,
+ * and each kind of token is refused what its permissions do not cover.
  *
  * @example
  * await using github = await startGitHub();
@@ -22,12 +23,19 @@ const NODES_MAX = 500_000;
 const SDL = new URL('schema.graphql', import.meta.resolve('@octokit/graphql-schema'));
 let published: GraphQLSchema | undefined;
 
-/** `hasDependencies: false` removes the fields that older versions of GitHub Enterprise Server lack. */
-export async function startGitHub({ hasDependencies = true } = {}): Promise<GitHubServer & AsyncDisposable> {
-  const build = (): GraphQLSchema => buildSchema(readFileSync(SDL, 'utf8'), { assumeValid: true, noLocation: true });
+/**
+ * `hasDependencies: false` removes the fields that older versions of GitHub Enterprise Server lack.
+ */
+export async function startGitHub({ hasDependencies = true } = {}): Promise<
+  GitHubServer & AsyncDisposable
+> {
+  const build = (): GraphQLSchema =>
+    buildSchema(readFileSync(SDL, 'utf8'), { assumeValid: true, noLocation: true });
   const schema = hasDependencies ? (published ??= build()) : build();
   if (!hasDependencies) {
-    for (const name of ['blockedBy', 'issueDependenciesSummary']) delete schema.getType('Issue').getFields()[name];
+    for (const name of ['blockedBy', 'issueDependenciesSummary']) {
+      delete schema.getType('Issue').getFields()[name];
+    }
   }
   const github = new GitHubServer(schema);
   return Object.assign(github, await listen((...exchange) => github.answer(...exchange)));
@@ -98,8 +106,13 @@ export class GitHubServer {
       blockers: [],
       // Only a classic token reaches other repositories.
       blockedBy: (_, viewer: Credential) =>
-        issue.blockers.map((each) => (each.repository.nameWithOwner === REPOSITORY || viewer.scopes ? each : forbidden(viewer))),
-      issueDependenciesSummary: () => ({ blockedBy: blockers().length, totalBlockedBy: issue.blockers.length }),
+        issue.blockers.map((each) =>
+          each.repository.nameWithOwner === REPOSITORY || viewer.scopes ? each : forbidden(viewer),
+        ),
+      issueDependenciesSummary: () => ({
+        blockedBy: blockers().length,
+        totalBlockedBy: issue.blockers.length,
+      }),
     });
     for (const name of labels) this.label(by, issue.number, name);
     return issue.number;
@@ -136,7 +149,9 @@ export class GitHubServer {
     const oid = createHash('sha1')
       .update(String(this.#ids++))
       .digest('hex');
-    const parents = [this.branches.get(branch), merged].flatMap((each) => (each === undefined ? [] : this.commit(each)));
+    const parents = [this.branches.get(branch), merged].flatMap((each) =>
+      each === undefined ? [] : this.commit(each),
+    );
     Object.assign(this.commit(oid), { committedDate: this.now(), parents });
     this.branches.set(branch, oid);
     return oid;
@@ -181,9 +196,13 @@ export class GitHubServer {
     { title, body, state, base }: Partial<Record<'title' | 'body' | 'state' | 'base', string>>,
   ): void {
     const item = this.#touch(number);
-    if (title !== undefined) item.events.push(this.#node('RenamedTitleEvent', { actor: actor(by) }));
+    if (title !== undefined) {
+      item.events.push(this.#node('RenamedTitleEvent', { actor: actor(by) }));
+    }
     if (body !== undefined) this.editText(by, item, body);
-    if (state === 'open' && item.state === 'CLOSED') item.events.push(this.#node('ReopenedEvent', { actor: actor(by) }));
+    if (state === 'open' && item.state === 'CLOSED') {
+      item.events.push(this.#node('ReopenedEvent', { actor: actor(by) }));
+    }
     Object.assign(item, {
       title: title ?? item.title,
       state: state?.toUpperCase() ?? item.state,
@@ -216,9 +235,15 @@ export class GitHubServer {
   ) {
     const pull = this.#touch(number);
     const comments = lines.map((each) => {
-      const position = { ...each, originalLine: each.line, diffHunk: `@@ -0,0 +${each.line} @@\n+code` };
+      const position = {
+        ...each,
+        originalLine: each.line,
+        diffHunk: `@@ -0,0 +${each.line} @@\n+code`,
+      };
       const comment = this.#text('PullRequestReviewComment', by, each.body, position);
-      if (state !== 'PENDING') pull.reviewThreads.push(this.#node('PullRequestReviewThread', { comments: [comment] }));
+      if (state !== 'PENDING') {
+        pull.reviewThreads.push(this.#node('PullRequestReviewThread', { comments: [comment] }));
+      }
       return comment;
     });
     const review = this.#text('PullRequestReview', by, body, {
@@ -235,7 +260,12 @@ export class GitHubServer {
   /** A reply comes in a review of its own. */
   reply(by: string, number: number, thread, body: string) {
     const { path, line, originalLine, diffHunk } = thread.comments[0];
-    const reply = this.#text('PullRequestReviewComment', by, body, { path, line, originalLine, diffHunk });
+    const reply = this.#text('PullRequestReviewComment', by, body, {
+      path,
+      line,
+      originalLine,
+      diffHunk,
+    });
     this.review(by, number, 'COMMENTED', '').comments.push(reply);
     thread.comments.push(reply);
     return reply;
@@ -243,28 +273,63 @@ export class GitHubServer {
 
   status(commit: string, context: string, state: string, description = ''): void {
     const others = (this.checks.get(commit) ?? []).filter((check) => check.context !== context);
-    const status = this.#node('StatusContext', { context, state: state.toUpperCase(), description, targetUrl: null });
+    const status = this.#node('StatusContext', {
+      context,
+      state: state.toUpperCase(),
+      description,
+      targetUrl: null,
+    });
     this.checks.set(commit, [...others, status]);
   }
 
-  /** Starts a workflow run, which gets the workflow's later jobs. Without a `status`, its state follows from its jobs. */
-  run(commit: string, workflow: string, fields: { event?: string; status?: string; conclusion?: string } = {}) {
-    const run = this.#node('WorkflowRun', { event: 'push', workflow: { name: workflow }, ...fields });
+  /**
+   * Starts a workflow run, which gets the workflow's later jobs. Without a `status`, its state
+   * follows from its jobs.
+   */
+  run(
+    commit: string,
+    workflow: string,
+    fields: { event?: string; status?: string; conclusion?: string } = {},
+  ) {
+    const run = this.#node('WorkflowRun', {
+      event: 'push',
+      workflow: { name: workflow },
+      ...fields,
+    });
     this.runs.set(commit, [...(this.runs.get(commit) ?? []), run]);
     return run;
   }
 
   /** A job of GitHub Actions or, without a workflow, a check run of another app. Returns its id. */
-  job(commit: string, workflow: string | null, name: string, conclusion: string | null, event = 'push'): number {
+  job(
+    commit: string,
+    workflow: string | null,
+    name: string,
+    conclusion: string | null,
+    event = 'push',
+  ): number {
     const checks = this.checks.get(commit) ?? [];
     const workflowRun =
       workflow === null
         ? null
-        : (this.runs.get(commit)?.findLast((run) => run.workflow.name === workflow && run.event === event) ??
+        : (this.runs
+            .get(commit)
+            ?.findLast((run) => run.workflow.name === workflow && run.event === event) ??
           this.run(commit, workflow, { event }));
-    const fields = { name, conclusion, title: null, summary: null, detailsUrl: this.url, checkSuite: { workflowRun } };
+    const fields = {
+      name,
+      conclusion,
+      title: null,
+      summary: null,
+      detailsUrl: this.url,
+      checkSuite: { workflowRun },
+    };
     // GitHub lists earlier attempts only with `filter=all`.
-    for (const check of checks) if (check.name === name && check.checkSuite.workflowRun === workflowRun) check.isRepeated = true;
+    for (const check of checks) {
+      if (check.name === name && check.checkSuite.workflowRun === workflowRun) {
+        check.isRepeated = true;
+      }
+    }
     const run = this.#node('CheckRun', fields);
     this.checks.set(commit, [run, ...checks]);
     return run.databaseId;
@@ -275,7 +340,9 @@ export class GitHubServer {
     response.setHeader('date', new Date(this.credentials.nowMs).toUTCString());
     if (!request.url!.startsWith('/api/')) return this.#serveUpload(request, response);
     const { authorization } = request.headers;
-    const viewer = this.credentials.isApp(authorization) ? { account: '', isJwt: true } : this.credentials.find(authorization);
+    const viewer = this.credentials.isApp(authorization)
+      ? { account: '', isJwt: true }
+      : this.credentials.find(authorization);
     if (viewer === undefined) return sendJson(response, 401, { message: 'Bad credentials' });
     if (request.headers['user-agent'] === undefined) {
       return sendJson(response, 403, { message: 'A User-Agent header is required' });
@@ -291,16 +358,30 @@ export class GitHubServer {
       'x-ratelimit-used': this.usage[resource],
       'x-ratelimit-reset': this.#resetAt,
       'x-ratelimit-resource': resource,
-      ...((viewer.scopes || this.sendsBlankScopes) && { 'x-oauth-scopes': viewer.scopes?.join(', ') ?? '' }),
+      ...((viewer.scopes || this.sendsBlankScopes) && {
+        'x-oauth-scopes': viewer.scopes?.join(', ') ?? '',
+      }),
     };
     const message = 'API rate limit exceeded';
     if (isLimited && resource === 'core') return sendJson(response, 403, { message }, headers);
-    if (isLimited) return sendJson(response, 200, { errors: [{ type: 'RATE_LIMITED', message }] }, headers);
+    if (isLimited) {
+      return sendJson(response, 200, { errors: [{ type: 'RATE_LIMITED', message }] }, headers);
+    }
     if (resource === 'graphql') {
-      return sendJson(response, 200, await this.#graphql.run(input.query, input.variables, this.#root(cost), viewer), headers);
+      return sendJson(
+        response,
+        200,
+        await this.#graphql.run(input.query, input.variables, this.#root(cost), viewer),
+        headers,
+      );
     }
     try {
-      const [status, output] = this.#rest(request.method!, new URL(request.url!, this.url), viewer, input);
+      const [status, output] = this.#rest(
+        request.method!,
+        new URL(request.url!, this.url),
+        viewer,
+        input,
+      );
       const location = `${this.logStorageUrl}/${request.url!.split('/').at(-2)}`;
       sendJson(response, status, output, status === 302 ? { ...headers, location } : headers);
     } catch (error) {
@@ -311,18 +392,34 @@ export class GitHubServer {
 
   #rest(method: string, url: URL, viewer, body): readonly [number, unknown] {
     const input = method === 'GET' ? Object.fromEntries(url.searchParams) : body;
-    if (url.pathname.startsWith('/api/v3/repos/') && !`${url.pathname}/`.startsWith(`/api/v3/repos/${REPOSITORY}/`)) {
+    if (
+      url.pathname.startsWith('/api/v3/repos/') &&
+      !`${url.pathname}/`.startsWith(`/api/v3/repos/${REPOSITORY}/`)
+    ) {
       return [404, { message: 'Not Found' }];
     }
     for (const [route, [needs, serve]] of Object.entries(restRoutes(this, viewer.account, input))) {
       const pattern = route.replace('{owner}/{repo}', REPOSITORY).replaceAll(/\{\w+\}/g, '([^/]+)');
-      const match = new RegExp(`^${pattern}$`).exec(`${method} ${url.pathname.replace('/api/v3', '')}`);
+      const match = new RegExp(`^${pattern}$`).exec(
+        `${method} ${url.pathname.replace('/api/v3', '')}`,
+      );
       if (match === null) continue;
-      if ((needs === 'jwt') !== (viewer.isJwt === true)) return [401, { message: 'Bad credentials' }];
-      if (needs !== 'jwt' && !needs.split(' ').some((need) => this.credentials.allows(viewer, need))) {
-        return viewer.scopes ? [404, { message: 'Not Found' }] : [403, { message: forbiddenMessage(viewer) }];
+      if ((needs === 'jwt') !== (viewer.isJwt === true)) {
+        return [401, { message: 'Bad credentials' }];
       }
-      if (method === 'POST' && Object.keys(input ?? {}).length === 0 && (!hasOpenApi || rejectsEmptyBody(route))) {
+      if (
+        needs !== 'jwt' &&
+        !needs.split(' ').some((need) => this.credentials.allows(viewer, need))
+      ) {
+        return viewer.scopes
+          ? [404, { message: 'Not Found' }]
+          : [403, { message: forbiddenMessage(viewer) }];
+      }
+      if (
+        method === 'POST' &&
+        Object.keys(input ?? {}).length === 0 &&
+        (!hasOpenApi || rejectsEmptyBody(route))
+      ) {
         return [422, { message: 'Invalid request.' }];
       }
       const [status, fields] = serve(...match.slice(1).map(decodeURIComponent));
@@ -331,11 +428,16 @@ export class GitHubServer {
     throw new Error('the test server lacks this route');
   }
 
-  /** The address in a text needs a browser's session if the repository is private. The signed one needs nothing. */
+  /**
+   * The address in a text needs a browser's session if the repository is private. The signed one
+   * needs nothing.
+   */
   #serveUpload({ url, headers }: IncomingMessage, response: ServerResponse): void {
     if (headers.authorization !== undefined) this.violations.push(`${url} got a token`);
     const id = /^\/storage\/1-([\w-]+)\.png\?jwt=signed&v=1$/.exec(url!)?.[1];
-    const bytes = this.#uploads.get(id ?? (this.credentials.isPrivate ? '' : url!.split('/').at(-1)!));
+    const bytes = this.#uploads.get(
+      id ?? (this.credentials.isPrivate ? '' : url!.split('/').at(-1)!),
+    );
     response.writeHead(bytes === undefined ? 404 : 200, { 'content-type': 'image/png' }).end(bytes);
   }
 
@@ -354,9 +456,13 @@ export class GitHubServer {
       pullRequest: find('PullRequest'),
       issueOrPullRequest: find('Issue', 'PullRequest'),
       issues: ({ labels: [label], states }) =>
-        this.#open('Issue', states).filter(({ labels }) => labels.some(({ name }) => name.toLowerCase() === label.toLowerCase())),
+        this.#open('Issue', states).filter(({ labels }) =>
+          labels.some(({ name }) => name.toLowerCase() === label.toLowerCase()),
+        ),
       pullRequests: ({ headRefName, states }) =>
-        this.#open('PullRequest', states).filter((pull) => pull.headRefName === (headRefName ?? pull.headRefName)),
+        this.#open('PullRequest', states).filter(
+          (pull) => pull.headRefName === (headRefName ?? pull.headRefName),
+        ),
       object: ({ oid }) => this.commit(oid),
       viewerDefaultMergeMethod: this.settings.defaultMethod,
       mergeCommitAllowed: this.settings.methods.includes('merge'),
@@ -364,7 +470,8 @@ export class GitHubServer {
       rebaseMergeAllowed: this.settings.methods.includes('rebase'),
       ref: ({ qualifiedName }) => ({
         target: this.#tip(qualifiedName.replace('refs/heads/', '')),
-        refUpdateRule: this.settings.linearHistory === 'visible' ? { requiresLinearHistory: true } : null,
+        refUpdateRule:
+          this.settings.linearHistory === 'visible' ? { requiresLinearHistory: true } : null,
       }),
     };
     const setQueued = (id: string, isInMergeQueue: boolean, viewer: Credential, head?: string) => {
@@ -372,14 +479,19 @@ export class GitHubServer {
       const refuse = (message: string) => new ServiceError(message, { type: 'UNPROCESSABLE' });
       if (!this.credentials.allows(viewer, 'contents=write')) throw forbidden(viewer);
       if (!pull.isMergeQueueEnabled()) throw refuse('No merge queue found for the base branch');
-      if (pull.isInMergeQueue === isInMergeQueue) throw refuse(isInMergeQueue ? 'Already in the queue' : 'Failed to remove PR');
+      if (pull.isInMergeQueue === isInMergeQueue) {
+        throw refuse(isInMergeQueue ? 'Already in the queue' : 'Failed to remove PR');
+      }
       if (isInMergeQueue && pull.isDraft) throw refuse('Pull request is in draft');
-      if (head !== undefined && head !== pull.headRefOid()) throw refuse('The head does not match the expected one');
+      if (head !== undefined && head !== pull.headRefOid()) {
+        throw refuse('The head does not match the expected one');
+      }
       pull.isInMergeQueue = isInMergeQueue;
       return { clientMutationId: null };
     };
     return {
-      enqueuePullRequest: ({ input }, viewer) => setQueued(input.pullRequestId, true, viewer, input.expectedHeadOid),
+      enqueuePullRequest: ({ input }, viewer) =>
+        setQueued(input.pullRequestId, true, viewer, input.expectedHeadOid),
       dequeuePullRequest: ({ input }, viewer) => setQueued(input.id, false, viewer),
       viewer: (_, { account }) => ({ login: account }),
       rateLimit: { cost, limit: this.hourlyLimit },
@@ -388,7 +500,8 @@ export class GitHubServer {
           ? repository
           : missing(`a Repository with the name ${name}`),
       node: ({ id }) => this.nodes.get(id),
-      nodes: ({ ids }) => (ids.length > 100 ? missing('more than 100 ids') : ids.map((id) => this.nodes.get(id))),
+      nodes: ({ ids }) =>
+        ids.length > 100 ? missing('more than 100 ids') : ids.map((id) => this.nodes.get(id)),
     };
   }
 
@@ -410,18 +523,25 @@ export class GitHubServer {
   #rollup(commit: string, viewer: Credential): object | null {
     const checks = this.checks
       .get(commit)
-      ?.filter(({ checkSuite, isRepeated }) => !isRepeated && checkSuite?.workflowRun?.event !== 'workflow_dispatch');
+      ?.filter(
+        ({ checkSuite, isRepeated }) =>
+          !isRepeated && checkSuite?.workflowRun?.event !== 'workflow_dispatch',
+      );
     if (checks === undefined) return null;
     const allows = (name: string): boolean => this.credentials.allows(viewer, `${name}=read`);
     if (!allows('statuses') && !allows('checks')) throw forbidden(viewer);
     const contexts = checks.map((check) => {
-      if (!allows(check.__typename === 'CheckRun' ? 'checks' : 'statuses')) return forbidden(viewer);
+      if (!allows(check.__typename === 'CheckRun' ? 'checks' : 'statuses')) {
+        return forbidden(viewer);
+      }
       return check.checkSuite?.workflowRun && !allows('actions')
         ? { ...check, checkSuite: { workflowRun: forbidden(viewer) } }
         : check;
     });
     const results = checks.map((check) => check.state ?? check.conclusion ?? 'PENDING');
-    const isFailed = results.some((result) => !['SUCCESS', 'NEUTRAL', 'SKIPPED', 'PENDING'].includes(result));
+    const isFailed = results.some(
+      (result) => !['SUCCESS', 'NEUTRAL', 'SKIPPED', 'PENDING'].includes(result),
+    );
     const count = (type: string) =>
       Object.entries(
         Object.groupBy(
@@ -429,8 +549,13 @@ export class GitHubServer {
           (check) => check.state ?? check.conclusion ?? 'IN_PROGRESS',
         ),
       ).map(([state, members]) => ({ state, count: members.length }));
-    const counts = { checkRunCountsByState: count('CheckRun'), statusContextCountsByState: count('StatusContext') };
-    if (this.hidesCheckCounts && !allows('checks')) counts.checkRunCountsByState = forbidden(viewer);
+    const counts = {
+      checkRunCountsByState: count('CheckRun'),
+      statusContextCountsByState: count('StatusContext'),
+    };
+    if (this.hidesCheckCounts && !allows('checks')) {
+      counts.checkRunCountsByState = forbidden(viewer);
+    }
     const rollup = {
       __typename: 'StatusCheckRollup',
       id: `Rollup_${commit}`,
@@ -446,7 +571,9 @@ export class GitHubServer {
   }
 
   #open(type: string, states = ['OPEN']) {
-    return [...this.items.values()].filter(({ __typename, state }) => __typename === type && states.includes(state));
+    return [...this.items.values()].filter(
+      ({ __typename, state }) => __typename === type && states.includes(state),
+    );
   }
 
   #touch(number: number) {
@@ -460,18 +587,32 @@ export class GitHubServer {
     const timelineItems = ({ itemTypes }) => {
       const { events, comments } = this.items.get(number);
       return [...events, ...comments]
-        .filter(({ __typename }) => itemTypes.includes(__typename.replaceAll(/\B[A-Z]/g, '_$&').toUpperCase()))
+        .filter(({ __typename }) =>
+          itemTypes.includes(__typename.replaceAll(/\B[A-Z]/g, '_$&').toUpperCase()),
+        )
         .toSorted((a, b) => a.databaseId - b.databaseId);
     };
     const lists = { labels: [], events: [], timelineItems, comments: [] };
-    this.items.set(number, this.#text(type, by, body, { number, title, url, state: 'OPEN', repository, ...lists, ...fields }));
+    this.items.set(
+      number,
+      this.#text(type, by, body, {
+        number,
+        title,
+        url,
+        state: 'OPEN',
+        repository,
+        ...lists,
+        ...fields,
+      }),
+    );
     return this.items.get(number);
   }
 
   #text(type: string, by: string, body: string, fields = {}) {
     const times = { createdAt: this.now(), updatedAt: this.now(), lastEditedAt: null };
     // GitHub does not document this field for apps, so the client must not rely on it for them.
-    const viewerDidAuthor = (_, { account }: Credential): boolean => account === by && !by.endsWith('[bot]');
+    const viewerDidAuthor = (_, { account }: Credential): boolean =>
+      account === by && !by.endsWith('[bot]');
     const bodyHTML = () =>
       text.body.replaceAll(
         /!\[[^\]]*\]\(\S+\/user-attachments\/assets\/([\w-]+)\)/g,
@@ -491,7 +632,13 @@ export class GitHubServer {
 
   #node(type: string, fields: object) {
     const databaseId = this.#ids++;
-    const node = { __typename: type, id: `${type}_${databaseId}`, databaseId, fullDatabaseId: String(databaseId), ...fields };
+    const node = {
+      __typename: type,
+      id: `${type}_${databaseId}`,
+      databaseId,
+      fullDatabaseId: String(databaseId),
+      ...fields,
+    };
     this.nodes.set(node.id, node);
     return node;
   }
@@ -503,5 +650,7 @@ function forbidden(viewer: Credential): ServiceError {
 
 /** The empty name is a deleted account, and one that ends in `[bot]` is an app. */
 function actor(name: string): object | null {
-  return name === '' ? null : { __typename: name.endsWith('[bot]') ? 'Bot' : 'User', login: name.replace('[bot]', '') };
+  return name === ''
+    ? null
+    : { __typename: name.endsWith('[bot]') ? 'Bot' : 'User', login: name.replace('[bot]', '') };
 }

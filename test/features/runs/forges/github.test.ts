@@ -7,7 +7,11 @@ import { checkExchange, hasOpenApi } from './openapi.ts';
 import { startProxy } from './proxy.ts';
 
 const open = (server: GitHubServer, env = {}) =>
-  openForge({ kind: 'github', remoteUrl: server.remoteUrl, env: { GITHUB_TOKEN: server.token('bot'), ...env } });
+  openForge({
+    kind: 'github',
+    remoteUrl: server.remoteUrl,
+    env: { GITHUB_TOKEN: server.token('bot'), ...env },
+  });
 
 const allowOnly = (...methods: string[]) => ({
   type: 'pull_request',
@@ -29,7 +33,9 @@ describe('GitHub', () => {
   const openAs = (kind: string, account: string, url: string) =>
     open(github, {
       SKEIN_FORGE_URL: url,
-      GITHUB_TOKEN: kind.includes('classic') ? github.token(account) : github.credentials.fineGrained(account, DOCUMENTED),
+      GITHUB_TOKEN: kind.includes('classic')
+        ? github.token(account)
+        : github.credentials.fineGrained(account, DOCUMENTED),
     });
 
   describe('as a tracker', () =>
@@ -48,12 +54,14 @@ describe('GitHub', () => {
         return { ...forge, ...forge.tickets(label) };
       },
       issue: (...issue) => String(github.issue(...issue)),
-      label: (by, id, label, isAdded) => (isAdded ? github.label(by, Number(id), label) : github.unlabel(Number(id), label)),
+      label: (by, id, label, isAdded) =>
+        isAdded ? github.label(by, Number(id), label) : github.unlabel(Number(id), label),
       edit: (by, id, fields) => github.edit(by, Number(id), fields),
       remove: (id) => github.items.delete(Number(id)),
       block: (id, blocker) => github.block(Number(id), Number(blocker)),
       comment: (by, id, body) => github.comment(by, Number(id), body),
-      copyComment: (by, id) => github.comment(by, Number(id), github.items.get(Number(id)).comments[0].body),
+      copyComment: (by, id) =>
+        github.comment(by, Number(id), github.items.get(Number(id)).comments[0].body),
       bodies: (id) => github.items.get(Number(id)).comments.map(({ body }) => body),
       upload: (id, bytes, place) => {
         const link = github.upload(bytes);
@@ -81,7 +89,8 @@ describe('GitHub', () => {
       comment: (...comment) => github.comment(...comment),
       review: (...review) => github.review(...review),
       setDraft: (number, isDraft) => (github.items.get(number).isDraft = isDraft),
-      reply: (by, number, _, body) => github.reply(by, number, github.items.get(number).reviewThreads[0], body),
+      reply: (by, number, _, body) =>
+        github.reply(by, number, github.items.get(number).reviewThreads[0], body),
       ownComments: (number) => {
         const { comments, reviewThreads } = github.items.get(number);
         return [...comments, ...reviewThreads.flatMap((thread) => thread.comments)]
@@ -89,16 +98,26 @@ describe('GitHub', () => {
           .map(({ body, path }) => ({ body, file: path }));
       },
       status: (commit, name, state, summary) => {
-        // Only a job can be skipped or cancelled, and a job's later results are those of its reruns.
+        // Only a job can be skipped or cancelled, and a job's later results are those of its
+        // reruns.
         const isJob =
-          name === 'job' || /skipped|cancelled/.test(state) || github.checks.get(commit)?.some((check) => check.name === name);
+          name === 'job' ||
+          /skipped|cancelled/.test(state) ||
+          github.checks.get(commit)?.some((check) => check.name === name);
         const conclusion = state === 'pending' ? null : state.toUpperCase();
-        return isJob ? github.job(commit, 'CI', name, conclusion) : github.status(commit, name, state, summary);
+        return isJob
+          ? github.job(commit, 'CI', name, conclusion)
+          : github.status(commit, name, state, summary);
       },
       upload: (number, bytes, path) => {
         const link = github.upload(bytes);
-        if (path === undefined) github.comment('Ada', number, `![Screen](${link})`);
-        else github.review('Ada', number, 'COMMENTED', '', [{ path, line: 1, body: `![Screen](${link})` }]);
+        if (path === undefined) {
+          github.comment('Ada', number, `![Screen](${link})`);
+        } else {
+          github.review('Ada', number, 'COMMENTED', '', [
+            { path, line: 1, body: `![Screen](${link})` },
+          ]);
+        }
         return link;
       },
     })),
@@ -107,19 +126,31 @@ describe('GitHub', () => {
   it('tells an app and a deleted account from a user, and names every editor of a comment', async () => {
     const number = github.issue('ada[bot]', 'Title', '', ['apps']);
     github.comment('', number, 'From a deleted account');
-    for (let i = 0; i < 101; i++) github.editText('Bob', github.comment('ada', number, 'Text'), 'Edited');
+    for (let i = 0; i < 101; i++) {
+      github.editText('Bob', github.comment('ada', number, 'Text'), 'Edited');
+    }
     const often = github.comment('ada', number, 'Text');
-    for (const by of ['eve', ...Array<string>(100).fill('ada')]) github.editText(by, often, 'Edited');
+    for (const by of ['eve', ...Array<string>(100).fill('ada')]) {
+      github.editText(by, often, 'Edited');
+    }
     const ticket = (await (await open(github)).tickets('APPS').read(String(number)))!;
     expect(ticket).toMatchObject({ authors: ['ada[bot]'], labelledBy: 'ada[bot]', isActive: true });
-    expect(ticket.comments.map(({ authors }) => authors.join())).toEqual(['', ...Array<string>(101).fill('ada,bob'), 'ada,eve']);
+    expect(ticket.comments.map(({ authors }) => authors.join())).toEqual([
+      '',
+      ...Array<string>(101).fill('ada,bob'),
+      'ada,eve',
+    ]);
   });
 
   it.each(['a classic token', 'a fine-grained token'])(
     'with %s, reads every page of reviews, threads and checks',
     async (kind) => {
       const number = github.pullRequest('bot', kind, 'main', 'Title');
-      const lines = Array.from({ length: 101 }, (_, i) => ({ path: 'a.ts', line: i + 1, body: 'Line' }));
+      const lines = Array.from({ length: 101 }, (_, i) => ({
+        path: 'a.ts',
+        line: i + 1,
+        body: 'Line',
+      }));
       for (const { line } of lines) {
         github.status(github.branches.get(kind)!, `check ${line}`, 'success');
         github.job(github.branches.get(kind)!, 'CI', `job ${line}`, 'SUCCESS');
@@ -169,7 +200,9 @@ describe('GitHub', () => {
       const number = github.pullRequest('bot', branch, 'main', 'Title');
       const forge = await openAs(kind, 'bot', github.url);
       const checks = async () =>
-        (await forge.read(number)).checks.map(({ name, state, isTransient }) => `${name} ${state}${isTransient ? ' once' : ''}`);
+        (await forge.read(number)).checks.map(
+          ({ name, state, isTransient }) => `${name} ${state}${isTransient ? ' once' : ''}`,
+        );
       return {
         head: github.branches.get(branch)!,
         checks,
@@ -192,7 +225,10 @@ describe('GitHub', () => {
         github.run(head, 'Manual', { status, conclusion, event: 'workflow_dispatch' });
         github.run(head, 'CI', { status, conclusion });
         github.run(head, 'CI', { status: 'completed', conclusion: 'skipped' });
-        expect(await checks()).toEqual([`CI (push) ${state} once`, 'Lint / lint (pull_request_review) passed once']);
+        expect(await checks()).toEqual([
+          `CI (push) ${state} once`,
+          'Lint / lint (pull_request_review) passed once',
+        ]);
         github.run(head, 'CI', { status: 'completed', conclusion: 'success' });
         expect(await checks()).toHaveLength(status === 'completed' ? 1 : 2);
       },
@@ -259,7 +295,9 @@ describe('GitHub', () => {
 
   it("reads a user's thread reply posted under Skein's account, and can reply in a thread whose first comment was deleted", async () => {
     const number = github.pullRequest('bot', 'replies', 'main', 'Title');
-    const review = github.review('ada', number, 'COMMENTED', 'Review', [{ path: 'a.ts', line: 1, body: 'First' }]);
+    const review = github.review('ada', number, 'COMMENTED', 'Review', [
+      { path: 'a.ts', line: 1, body: 'First' },
+    ]);
     const [thread] = github.items.get(number).reviewThreads;
     github.reply('bot', number, thread, 'Second');
     const forge = await open(github);
@@ -267,17 +305,27 @@ describe('GitHub', () => {
     expect(comments.map(({ text }) => text)).toEqual(['First', 'Review', 'Second', '']);
     for (const list of [thread.comments, review.comments]) list.shift();
     await forge.comment!(number, 'answer', 'Done', comments[0].thread);
-    expect(thread.comments.map(({ body }) => body)).toEqual(['Second', expect.stringMatching(/Done$/)]);
+    expect(thread.comments.map(({ body }) => body)).toEqual([
+      'Second',
+      expect.stringMatching(/Done$/),
+    ]);
   });
 
   it('downloads only from the storage of GitHub, and says so if a private upload has no signed address', async () => {
     await using other = await startProxy(github.url);
     const link = github.upload(Uint8Array.of(1));
     const id = link.split('/').at(-1);
-    const decoys = [`${other.url}/storage/1-${id}.png`, `${github.url}/eve/files/raw/main/1-${id}.png`];
+    const decoys = [
+      `${other.url}/storage/1-${id}.png`,
+      `${github.url}/eve/files/raw/main/1-${id}.png`,
+    ];
     const number = github.issue('eve', 'Title', decoys.map((url) => `<img src="${url}">`).join(''));
-    const download = async () => (await open(github)).tickets('any').download!(String(number), link, 10);
-    await expect(download()).rejects.toMatchObject({ code: 'refused', message: expect.stringContaining('user-attachments') });
+    const download = async () =>
+      (await open(github)).tickets('any').download!(String(number), link, 10);
+    await expect(download()).rejects.toMatchObject({
+      code: 'refused',
+      message: expect.stringContaining('user-attachments'),
+    });
     github.comment('ada', number, `![Screen](${link})`);
     expect(await download()).toEqual({ bytes: Uint8Array.of(1) });
     expect(other.requests).toEqual([]);
@@ -286,34 +334,54 @@ describe('GitHub', () => {
   it.each([
     ['merge', { methods: ['rebase', 'squash', 'merge'] }, []],
     ['squash', { methods: ['merge', 'squash', 'rebase'], defaultMethod: 'SQUASH' }, []],
-    ['merge', { methods: ['merge', 'squash', 'rebase'], defaultMethod: 'SQUASH' }, [allowOnly('rebase', 'merge')]],
+    [
+      'merge',
+      { methods: ['merge', 'squash', 'rebase'], defaultMethod: 'SQUASH' },
+      [allowOnly('rebase', 'merge')],
+    ],
     ['rebase', { methods: ['rebase'] }, []],
     ['squash', { methods: ['merge', 'squash'], linearHistory: 'visible' }, []],
     ['squash', { methods: ['merge', 'squash'], linearHistory: 'hidden' }, []],
     ['rebase', { methods: ['merge', 'rebase'] }, [{ type: 'required_linear_history' }]],
-    ['rebase', { methods: ['merge', 'squash', 'rebase'] }, [allowOnly('merge', 'rebase'), allowOnly('squash', 'rebase')]],
+    [
+      'rebase',
+      { methods: ['merge', 'squash', 'rebase'] },
+      [allowOnly('merge', 'rebase'), allowOnly('squash', 'rebase')],
+    ],
     [undefined, { methods: ['merge'] }, [allowOnly('squash')]],
-  ])('merges with the method %s, given the settings %j and their rules', async (method, settings, rules) => {
-    await using server = await startGitHub();
-    Object.assign(server.settings, settings);
-    server.rules.set('release/1#é', rules);
-    const number = server.pullRequest('bot', 'topic', 'release/1#é', 'Title');
-    const forge = await open(server);
-    const { warnings } = await forge.checkAccess!({ tickets: true, merge: true, base: 'release/1#é', people: [] });
-    const reason = await forge.merge(number, server.branches.get('topic')!);
-    const refusals = method === undefined ? [expect.stringContaining('allow no merge method')] : [];
-    expect(server.items.get(number).method).toEqual(method);
-    expect(warnings).toEqual(refusals);
-    expect(reason).toEqual(refusals[0] ?? null);
-    expect(server.violations).toEqual([]);
-  });
+  ])(
+    'merges with the method %s, given the settings %j and their rules',
+    async (method, settings, rules) => {
+      await using server = await startGitHub();
+      Object.assign(server.settings, settings);
+      server.rules.set('release/1#é', rules);
+      const number = server.pullRequest('bot', 'topic', 'release/1#é', 'Title');
+      const forge = await open(server);
+      const { warnings } = await forge.checkAccess!({
+        tickets: true,
+        merge: true,
+        base: 'release/1#é',
+        people: [],
+      });
+      const reason = await forge.merge(number, server.branches.get('topic')!);
+      const refusals =
+        method === undefined ? [expect.stringContaining('allow no merge method')] : [];
+      expect(server.items.get(number).method).toEqual(method);
+      expect(warnings).toEqual(refusals);
+      expect(reason).toEqual(refusals[0] ?? null);
+      expect(server.violations).toEqual([]);
+    },
+  );
 
   it('adds a pull request to the merge queue once at the expected commit, removes it, and notices a removal between polls', async () => {
     await using proxy = await startProxy(github.url);
     const number = github.pullRequest('bot', 'queued', 'busy', 'Title');
     const [pull, head] = [github.items.get(number), github.branches.get('queued')!];
     const forge = await open(github, { SKEIN_FORGE_URL: proxy.url });
-    const state = async () => [(await forge.read(number)).mergeQueue, (await forge.versions('queued')).get('queued')];
+    const state = async () => [
+      (await forge.read(number)).mergeQueue,
+      (await forge.versions('queued')).get('queued'),
+    ];
     const states = [await state()];
     github.queues.add('busy');
     states.push(await state());
@@ -370,7 +438,9 @@ describe('GitHub', () => {
       ]);
       expect(hasConflict).toBeNull();
       expect(await forge.log(head, 'CI / test (push)')).toMatch(/é{5988}\nFAIL total$/);
-      expect(storage.requests).toEqual([{ url: `/${failed}`, authorization: undefined, isWrite: false }]);
+      expect(storage.requests).toEqual([
+        { url: `/${failed}`, authorization: undefined, isWrite: false },
+      ]);
       storage.fault = { status: 410, body: '<Error>Expired</Error>' };
       expect(await forge.log(head, 'CI / test (push)')).toBeNull();
     },
@@ -378,10 +448,16 @@ describe('GitHub', () => {
 
   it('refuses a repository that it cannot see, and a text that is too long, with the reason', async () => {
     const missing = (await open(github, { SKEIN_FORGE_REPOSITORY: 'acme/other' })).tickets('skein');
-    await expect(missing.read('1')).rejects.toMatchObject({ code: 'refused', message: expect.stringContaining('Repository') });
+    await expect(missing.read('1')).rejects.toMatchObject({
+      code: 'refused',
+      message: expect.stringContaining('Repository'),
+    });
     const id = String(github.issue('ada', 'Title'));
     const comment = (await open(github)).tickets('skein').comment(id, 'status', 'x'.repeat(70_000));
-    await expect(comment).rejects.toMatchObject({ code: 'refused', message: expect.stringContaining('too long') });
+    await expect(comment).rejects.toMatchObject({
+      code: 'refused',
+      message: expect.stringContaining('too long'),
+    });
   });
 
   it('polls 500 tickets and 500 pull requests for 10 GraphQL rate-limit points, and stops when the rate limit is used up', async () => {
@@ -438,7 +514,14 @@ describe('GitHub', () => {
       const tickets = (await open(github, { SKEIN_FORGE_URL: server.url })).tickets('recent');
       await tickets.versions();
       const page = {
-        nodes: [{ number, updatedAt, lastEditedAt: updatedAt, timelineItems: { nodes: [], pageInfo: {} } }],
+        nodes: [
+          {
+            number,
+            updatedAt,
+            lastEditedAt: updatedAt,
+            timelineItems: { nodes: [], pageInfo: {} },
+          },
+        ],
         pageInfo: {},
       };
       server.fault = {
@@ -464,15 +547,22 @@ describe('GitHub', () => {
 
   it('the mock server rejects a query outside the schema', async () => {
     const headers = { authorization: `token ${github.token('bot')}` };
-    await fetch(`${github.url}/api/graphql`, { method: 'POST', headers, body: '{"query":"{ viewer { nickname } }"}' });
+    await fetch(`${github.url}/api/graphql`, {
+      method: 'POST',
+      headers,
+      body: '{"query":"{ viewer { nickname } }"}',
+    });
     expect(github.violations.splice(0)).toEqual([expect.stringContaining('nickname')]);
   });
 });
 
-it.skipIf(!hasOpenApi)("with GitHub's OpenAPI description, the mock server detects an invalid request or response", () => {
-  const route = 'PUT /repos/{owner}/{repo}/pulls/{pull_number}/merge';
-  expect(() => checkExchange(route, { merge_method: 'SQUASH' }, 200, {})).toThrow(/merge_method/);
-  expect(() => checkExchange(route, { head: 'a' }, 200, {})).toThrow(/does not take head/);
-  expect(() => checkExchange(route, {}, 200, { merged: 'yes' })).toThrow(/merged/);
-  expect(() => checkExchange(route, {}, 201, {})).toThrow(/never answers/);
-});
+it.skipIf(!hasOpenApi)(
+  "with GitHub's OpenAPI description, the mock server detects an invalid request or response",
+  () => {
+    const route = 'PUT /repos/{owner}/{repo}/pulls/{pull_number}/merge';
+    expect(() => checkExchange(route, { merge_method: 'SQUASH' }, 200, {})).toThrow(/merge_method/);
+    expect(() => checkExchange(route, { head: 'a' }, 200, {})).toThrow(/does not take head/);
+    expect(() => checkExchange(route, {}, 200, { merged: 'yes' })).toThrow(/merged/);
+    expect(() => checkExchange(route, {}, 201, {})).toThrow(/never answers/);
+  },
+);

@@ -1,4 +1,5 @@
-// What a poll of GitLab costs and notices, and how the project's rules and the base's pipelines show in a merge request.
+// What a poll of GitLab costs and notices, and how the project's rules and the base's pipelines
+// show in a merge request.
 import { expect, onTestFinished, test } from 'vitest';
 import { openForge } from '../../../../src/features/runs/forges/index.ts';
 import { PATH } from './gitlab-project.ts';
@@ -21,14 +22,19 @@ async function setUp(count: number) {
   const run = (ref: string, sha: string, status: string, fields = {}) =>
     project.pipeline({ sha, ref, status, ...fields }, [{ name: 'test', status }]);
   const tickets = Array.from({ length: count }, (_, index) => {
-    const issue = Object.assign(project.issue('Ada', 'Title', '', ['skein']), LONG_AGO, { blockers: [blocker] });
+    const issue = Object.assign(project.issue('Ada', 'Title', '', ['skein']), LONG_AGO, {
+      blockers: [blocker],
+    });
     const branch = `skein/${index}`;
     const sha = project.push(branch, { 'file.txt': branch });
     const request = Object.assign(project.mergeRequest('bot', branch, 'main', 'Fix'), LONG_AGO);
     run(branch, sha, 'running');
     return { issue, request };
   });
-  const poll = async () => [...(await tracker.versions()).values(), ...(await forge.versions('skein/')).values()];
+  const poll = async () => [
+    ...(await tracker.versions()).values(),
+    ...(await forge.versions('skein/')).values(),
+  ];
   return { gitlab, project, forge, blocker, tickets, poll, run };
 }
 
@@ -36,29 +42,35 @@ test.for([
   [1, 'paid'],
   [12, 'paid'],
   [3, 'community'],
-])('an idle poll of %i tickets takes 18 requests in the %s edition', async ([count, edition], { annotate }) => {
-  await annotate('a git branch for each ticket');
-  const { gitlab, poll } = await setUp(count);
-  gitlab.instance.edition = edition;
-  await poll();
-  const versions = await poll();
-  gitlab.requested.length = 0;
-  expect(await poll()).toEqual(versions);
-  expect(versions.length).toEqual(2 * count);
-  expect(gitlab.requested.length).toBe(18);
-});
+])(
+  'an idle poll of %i tickets takes 18 requests in the %s edition',
+  async ([count, edition], { annotate }) => {
+    await annotate('a git branch for each ticket');
+    const { gitlab, poll } = await setUp(count);
+    gitlab.instance.edition = edition;
+    await poll();
+    const versions = await poll();
+    gitlab.requested.length = 0;
+    expect(await poll()).toEqual(versions);
+    expect(versions.length).toEqual(2 * count);
+    expect(gitlab.requested.length).toBe(18);
+  },
+);
 
 test("a poll notices changes that GitLab's list endpoints omit, such as edited comments, closed blockers and new conflicts", async ({
   annotate,
 }) => {
   await annotate('many polls');
   const { project, blocker, tickets, poll, run } = await setUp(2);
-  for (const { issue, request } of tickets) for (const item of [issue, request]) project.note('Ada', item, 'Text');
+  for (const { issue, request } of tickets) {
+    for (const item of [issue, request]) project.note('Ada', item, 'Text');
+  }
   // Each applies to both tickets, because the rotation would find one.
   const changes = {
     'an edit on the issue': ({ issue }) => project.editNote('Ada', issue.notes[0], 'Edited'),
     'a closed blocker': () => (blocker.state = 'closed'),
-    'an edit on the merge request': ({ request }) => project.editNote('Ada', request.notes[0], 'Edited'),
+    'an edit on the merge request': ({ request }) =>
+      project.editNote('Ada', request.notes[0], 'Edited'),
     'a job of a running pipeline': ({ request }) => (request.pipeline.jobs[0].status = 'failed'),
     'an external status': ({ request }) => project.status(request.sha, 'scanner', 'success'),
     'an approval': ({ request }) => project.review('Ada', request, 'APPROVED'),
@@ -87,14 +99,17 @@ test('where pipelines must succeed, only the jobs that decide the head pipeline 
   const { project, forge, tickets } = await setUp(1);
   const { sha, source } = tickets[0].request;
   const child = () =>
-    project.pipeline({ sha, source: 'parent_pipeline', status: 'failed' }, [{ name: 'unit', status: 'failed' }]);
+    project.pipeline({ sha, source: 'parent_pipeline', status: 'failed' }, [
+      { name: 'unit', status: 'failed' },
+    ]);
   project.pipeline({ sha, ref: 'refs/merge-requests/1/head', status: 'failed' }, [
     { name: 'build', status: 'success' },
     { name: 'audit', status: 'failed', allow_failure: true },
     { name: 'awaited', status: 'failed', downstream_pipeline: child() },
     { name: 'detached', status: 'success', downstream_pipeline: child() },
   ]);
-  const required = async () => (await forge.read(1)).checks.flatMap(({ name, isRequired }) => (isRequired ? name : []));
+  const required = async () =>
+    (await forge.read(1)).checks.flatMap(({ name, isRequired }) => (isRequired ? name : []));
   expect(await required()).toEqual([]);
   project.settings.only_allow_merge_if_pipeline_succeeds = true;
   expect(await required()).toEqual(['awaited / unit', 'build', 'detached']);
@@ -107,7 +122,8 @@ test('a failed job is compared with the same job on the base', async ({ annotate
   await annotate('many reads');
   const { project, forge, tickets, run } = await setUp(1);
   const { sha, source, baseSha } = tickets[0].request;
-  const advance = (status: string) => run('main', project.push('main', { 'other.txt': status }), status).sha;
+  const advance = (status: string) =>
+    run('main', project.push('main', { 'other.txt': status }), status).sha;
   const onBase = async () => (await forge.read(1)).checks[0].onBase;
   run(source, sha, 'failed');
   expect(await onBase()).toBeUndefined();
@@ -121,7 +137,16 @@ test('a failed job is compared with the same job on the base', async ({ annotate
   run('main', baseSha, 'success');
   expect(await onBase()).toBeUndefined();
 
-  const merge = project.git(['commit-tree', `${sha}^{tree}`, '-p', advance('failed'), '-p', sha, '-m', 'Merge']);
+  const merge = project.git([
+    'commit-tree',
+    `${sha}^{tree}`,
+    '-p',
+    advance('failed'),
+    '-p',
+    sha,
+    '-m',
+    'Merge',
+  ]);
   run('refs/merge-requests/1/merge', merge, 'failed', { sourceSha: sha });
   advance('success');
   expect(await onBase()).toBe('fixed');
@@ -132,8 +157,11 @@ test.each([
   ['ff', 'never', true],
   ['rebase_merge', 'never', true],
   ['ff', 'always', undefined],
-])('with the method %s and the squash option %s, mergesByRebase is %s', async (method, squash, expected) => {
-  const { project, forge } = await setUp(1);
-  Object.assign(project.settings, { merge_method: method, squash_option: squash });
-  expect((await forge.read(1)).mergesByRebase).toBe(expected);
-});
+])(
+  'with the method %s and the squash option %s, mergesByRebase is %s',
+  async (method, squash, expected) => {
+    const { project, forge } = await setUp(1);
+    Object.assign(project.settings, { merge_method: method, squash_option: squash });
+    expect((await forge.read(1)).mergesByRebase).toBe(expected);
+  },
+);

@@ -1,9 +1,17 @@
 /**
- * A stand-in for GitLab on loopback, under a path prefix: the REST routes and GraphQL fields that Skein uses, for one project.
- * With the files that `gitlab-schemas.ts` names, each exchange is checked against GitLab's OpenAPI description.
+ * A stand-in for GitLab on loopback, under a path prefix: the REST routes and GraphQL fields that
+ * Skein uses, for one project. With the files that `gitlab-schemas.ts` names, each exchange is
+ * checked against GitLab's OpenAPI description.
  */
 import { buildSchema, type GraphQLSchema } from 'graphql';
-import { FORK_ID, GitLabProject, latestAttempts, PATH, PROJECT_ID, user } from './gitlab-project.ts';
+import {
+  FORK_ID,
+  GitLabProject,
+  latestAttempts,
+  PATH,
+  PROJECT_ID,
+  user,
+} from './gitlab-project.ts';
 import { checkExchange, hasGitLabSchemas } from './gitlab-schemas.ts';
 import { fieldsOf, GraphqlService, listen, type LocalServer, sendJson } from './local-server.ts';
 
@@ -47,7 +55,12 @@ export interface GitLabServer extends LocalServer {
   readonly violations: string[];
   /** The route of each request so far. */
   readonly requested: string[];
-  readonly instance: { version: string; edition: 'paid' | 'free' | 'community'; scopes: string[]; requestsPerMinute: number };
+  readonly instance: {
+    version: string;
+    edition: 'paid' | 'free' | 'community';
+    scopes: string[];
+    requestsPerMinute: number;
+  };
   token(person: string): string;
 }
 
@@ -65,7 +78,10 @@ function fail(status: number, message: unknown): never {
   throw new HttpError(status, message);
 }
 
-/** GitLab's complexity score, as if every list had a resolver: 1 a field, and 1 % more for each node, or 5 % with `iids`. */
+/**
+ * GitLab's complexity score, as if every list had a resolver: 1 a field, and 1 % more for each
+ * node, or 5 % with `iids`.
+ */
 function complexity(selections): number {
   return fieldsOf(selections).reduce((sum, { field, size = 0 }) => {
     const share = field.arguments.some(({ name }) => name.value === 'iids') ? 0.05 : 0.01;
@@ -82,10 +98,12 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
   const web = (path: string) => `${server.url}${PREFIX}/${PATH}/-/${path}`;
   const issue = (iid: string) => project.issues.get(Number(iid)) ?? fail(404, '404 Not found');
   const request = (iid: string) => project.requests.get(Number(iid)) ?? fail(404, '404 Not found');
-  const pipeline = (id: string) => project.pipelines.find((each) => each.id === Number(id)) ?? fail(404, '404 Not found');
+  const pipeline = (id: string) =>
+    project.pipelines.find((each) => each.id === Number(id)) ?? fail(404, '404 Not found');
   const branchName = ({ source }) => source.replace(/^eve:/, '');
   const canMerge = (by: string) => project.accessLevels[by] >= 40;
-  const isSquashed = (item) => ({ always: true, never: false })[project.settings.squash_option] ?? item.squash === true;
+  const isSquashed = (item) =>
+    ({ always: true, never: false })[project.settings.squash_option] ?? item.squash === true;
 
   const common = (item) => ({
     iid: item.iid,
@@ -116,7 +134,14 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
     web_url: web(`pipelines/${id}`),
   });
   const attempts = (all: unknown, jobs) => (String(all) === 'true' ? jobs : latestAttempts(jobs));
-  const showJob = ({ id, name, status, allow_failure, failure_reason, downstream_pipeline: child }) => ({
+  const showJob = ({
+    id,
+    name,
+    status,
+    allow_failure,
+    failure_reason,
+    downstream_pipeline: child,
+  }) => ({
     id,
     name,
     status,
@@ -127,7 +152,14 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
   });
   const mergeStatus = (item): string => {
     if (item.state !== 'opened') return 'not_open';
-    return item.block ?? (project.isDraft(item) ? 'draft_status' : project.mergeResult(item) === null ? 'conflict' : 'mergeable');
+    return (
+      item.block ??
+      (project.isDraft(item)
+        ? 'draft_status'
+        : project.mergeResult(item) === null
+          ? 'conflict'
+          : 'mergeable')
+    );
   };
   /** Only fetching a single merge request checks it again after one of its branches has moved. */
   const listRequest = (item) => {
@@ -141,7 +173,11 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
       target_project_id: PROJECT_ID,
       sha: item.sha,
       draft: project.isDraft(item),
-      merge_status: !isChecked ? 'unchecked' : project.mergeResult(item) === null ? 'cannot_be_merged' : 'can_be_merged',
+      merge_status: !isChecked
+        ? 'unchecked'
+        : project.mergeResult(item) === null
+          ? 'cannot_be_merged'
+          : 'can_be_merged',
       detailed_merge_status: isChecked ? mergeStatus(item) : 'unchecked',
       merge_when_pipeline_succeeds: item.autoMerge !== null,
       squash_on_merge: isSquashed(item),
@@ -149,8 +185,12 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
   };
   const showRequest = (item, by: string) => ({
     ...listRequest(Object.assign(item, { checked: item.sha + item.baseSha })),
-    head_pipeline: item.pipeline ? { ...showPipeline(item.pipeline), yaml_errors: item.pipeline.yaml_errors ?? null } : null,
-    diff_refs: { base_sha: item.pipeline ? project.git(['merge-base', item.baseSha, item.sha]) : null },
+    head_pipeline: item.pipeline
+      ? { ...showPipeline(item.pipeline), yaml_errors: item.pipeline.yaml_errors ?? null }
+      : null,
+    diff_refs: {
+      base_sha: item.pipeline ? project.git(['merge-base', item.baseSha, item.sha]) : null,
+    },
     merge_error: null,
     user: { can_merge: canMerge(by) },
   });
@@ -159,10 +199,15 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
       id: project.note(by, find(iid), body).id,
     }),
     [`PUT /projects/{id}/${kind}/{noteable_id}/notes/{note_id}`]: ([, iid, id], { body }, by) => {
-      project.editNote(by, find(iid).notes.find((note) => note.id === Number(id)) ?? fail(404, '404 Not found'), body);
+      project.editNote(
+        by,
+        find(iid).notes.find((note) => note.id === Number(id)) ?? fail(404, '404 Not found'),
+        body,
+      );
       return { id: Number(id) };
     },
-    [`GET /projects/{id}/${kind}/{eventable_id}/resource_state_events`]: ([, iid]) => find(iid).stateEvents,
+    [`GET /projects/{id}/${kind}/{eventable_id}/resource_state_events`]: ([, iid]) =>
+      find(iid).stateEvents,
   });
   const expectMergeable = (item, sha: string, by: string, status: number): void => {
     if (!canMerge(by)) fail(401, '401 Unauthorized');
@@ -172,7 +217,10 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
     if (sha !== item.sha) fail(409, `SHA does not match HEAD of source branch: ${item.sha}`);
   };
 
-  /** By the path in the OpenAPI description. Each gets the path's values, the parameters and the token's user. */
+  /**
+   * By the path in the OpenAPI description. Each gets the path's values, the parameters and the
+   * token's user.
+   */
   const routes = {
     'GET /user': (_, __, by) => user(by),
     'GET /users': (_, { username }) =>
@@ -184,10 +232,16 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
     'GET /projects/{id}': ([id]) =>
       id === String(FORK_ID)
         ? { id: FORK_ID, namespace: { full_path: 'eve' } }
-        : { id: PROJECT_ID, namespace: { full_path: 'acme/web' }, archived: false, ...project.settings },
+        : {
+            id: PROJECT_ID,
+            namespace: { full_path: 'acme/web' },
+            archived: false,
+            ...project.settings,
+          },
     'GET /projects/{id}/members/all/{user_id}': ([, id]) => ({
       access_level:
-        Object.entries(project.accessLevels).find(([name]) => user(name).id === Number(id))?.[1] ?? fail(404, '404 Not found'),
+        Object.entries(project.accessLevels).find(([name]) => user(name).id === Number(id))?.[1] ??
+        fail(404, '404 Not found'),
     }),
     'GET /projects/{id}/uploads/{secret}/{filename}': ([, secret, name]) =>
       project.uploads.get(`/uploads/${secret}/${name}`) ?? fail(404, '404 Not found'),
@@ -222,47 +276,92 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
         .filter(({ blockers }) => blockers.includes(issue(iid)))
         .map((each) => ({ ...showIssue(each), link_type: 'blocks' })),
     ],
-    'GET /projects/{id}/issues/{eventable_id}/resource_label_events': ([, iid]) => issue(iid).labelEvents,
+    'GET /projects/{id}/issues/{eventable_id}/resource_label_events': ([, iid]) =>
+      issue(iid).labelEvents,
     ...noteRoutes('issues', issue),
 
     'GET /projects/{id}/merge_requests': (_, { state, source_branch, author_id }) =>
       [...project.requests.values()]
-        .filter((each) => (state ?? each.state) === each.state && (source_branch ?? branchName(each)) === branchName(each))
+        .filter(
+          (each) =>
+            (state ?? each.state) === each.state &&
+            (source_branch ?? branchName(each)) === branchName(each),
+        )
         .filter((each) => author_id === undefined || user(each.by).id === Number(author_id))
         .map(listRequest),
-    'POST /projects/{id}/merge_requests': ([id], { source_branch, target_branch, title, description, squash }, by) => {
+    'POST /projects/{id}/merge_requests': (
+      [id],
+      { source_branch, target_branch, title, description, squash },
+      by,
+    ) => {
       const source = id === 'eve/shop' ? `eve:${source_branch}` : source_branch;
       if (!project.branches().has(source)) fail(400, { source_branch: ['does not exist'] });
-      if ([...project.requests.values()].some((each) => each.source === source && each.state === 'opened')) {
+      if (
+        [...project.requests.values()].some(
+          (each) => each.source === source && each.state === 'opened',
+        )
+      ) {
         fail(409, ['Another open merge request already exists for this source branch']);
       }
-      return showRequest(Object.assign(project.mergeRequest(by, source, target_branch, title, description), { squash }), by);
+      return showRequest(
+        Object.assign(project.mergeRequest(by, source, target_branch, title, description), {
+          squash,
+        }),
+        by,
+      );
     },
-    'GET /projects/{id}/merge_requests/{merge_request_iid}': ([, iid], _, by) => showRequest(request(iid), by),
-    'PUT /projects/{id}/merge_requests/{merge_request_iid}': ([, iid], { title, description, target_branch }, by) => {
+    'GET /projects/{id}/merge_requests/{merge_request_iid}': ([, iid], _, by) =>
+      showRequest(request(iid), by),
+    'PUT /projects/{id}/merge_requests/{merge_request_iid}': (
+      [, iid],
+      { title, description, target_branch },
+      by,
+    ) => {
       project.edit(by, request(iid), { title, body: description, base: target_branch });
       return showRequest(request(iid), by);
     },
-    'GET /projects/{id}/merge_requests/{merge_request_iid}/approvals': ([, iid]) => ({ approved_by: request(iid).approvals }),
-    'GET /projects/{id}/merge_requests/{merge_request_iid}/versions': ([, iid]) => request(iid).versions,
-    'PUT /projects/{id}/merge_requests/{merge_request_iid}/merge': ([, iid], { sha, squash }, by) => {
+    'GET /projects/{id}/merge_requests/{merge_request_iid}/approvals': ([, iid]) => ({
+      approved_by: request(iid).approvals,
+    }),
+    'GET /projects/{id}/merge_requests/{merge_request_iid}/versions': ([, iid]) =>
+      request(iid).versions,
+    'PUT /projects/{id}/merge_requests/{merge_request_iid}/merge': (
+      [, iid],
+      { sha, squash },
+      by,
+    ) => {
       expectMergeable(request(iid), sha, by, 405);
-      if (project.settings.squash_option === 'always' && !squash) fail(422, 'Branch cannot be merged');
+      if (project.settings.squash_option === 'always' && !squash) {
+        fail(422, 'Branch cannot be merged');
+      }
       project.merge(by, request(iid), squash);
       return showRequest(request(iid), by);
     },
-    'POST /projects/{id}/merge_trains/merge_requests/{merge_request_iid}': ([, iid], { sha }, by) => {
+    'POST /projects/{id}/merge_trains/merge_requests/{merge_request_iid}': (
+      [, iid],
+      { sha },
+      by,
+    ) => {
       if (request(iid).autoMerge !== null) fail(409, 'Merge request is already set to Auto-Merge');
       expectMergeable(request(iid), sha, by, 400);
       request(iid).autoMerge = 'merge_train';
       return [];
     },
-    'POST /projects/{id}/merge_requests/{merge_request_iid}/cancel_merge_when_pipeline_succeeds': ([, iid]) => {
+    'POST /projects/{id}/merge_requests/{merge_request_iid}/cancel_merge_when_pipeline_succeeds': ([
+      ,
+      iid,
+    ]) => {
       request(iid).autoMerge = null;
       return {};
     },
-    'POST /projects/{id}/merge_requests/{noteable_id}/discussions/{discussion_id}/notes': ([, iid, id], { body }, by) => {
-      const first = request(iid).notes.find(({ discussion }) => discussion === id) ?? fail(404, '404 Discussion Not Found');
+    'POST /projects/{id}/merge_requests/{noteable_id}/discussions/{discussion_id}/notes': (
+      [, iid, id],
+      { body },
+      by,
+    ) => {
+      const first =
+        request(iid).notes.find(({ discussion }) => discussion === id) ??
+        fail(404, '404 Discussion Not Found');
       return { id: project.reply(by, request(iid), first, body).id };
     },
     ...noteRoutes('merge_requests', request),
@@ -271,15 +370,27 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
       [...project.requests.values()].filter((each) => each.sha === sha).map(listRequest),
     'GET /projects/{id}/repository/commits/{sha}/statuses': (_, { pipeline_id, all }) =>
       attempts(all, [
-        ...pipeline(pipeline_id).jobs.map(({ id, name, status, allow_failure }) => ({ id, name, status, allow_failure })),
+        ...pipeline(pipeline_id).jobs.map(({ id, name, status, allow_failure }) => ({
+          id,
+          name,
+          status,
+          allow_failure,
+        })),
         ...pipeline(pipeline_id).statuses,
       ]),
     'GET /projects/{id}/repository/commits/{sha}': ([, sha]) => ({
-      parent_ids: (project.git(['log', '-1', '--format=%P', sha]) ?? fail(404, '404 Commit Not Found')).split(' '),
+      parent_ids: (
+        project.git(['log', '-1', '--format=%P', sha]) ?? fail(404, '404 Commit Not Found')
+      ).split(' '),
     }),
     'GET /projects/{id}/pipelines': (_, { sha, ref }) =>
       project.pipelines
-        .filter((each) => each.sha === (sha ?? each.sha) && each.ref === (ref ?? each.ref) && each.source !== 'parent_pipeline')
+        .filter(
+          (each) =>
+            each.sha === (sha ?? each.sha) &&
+            each.ref === (ref ?? each.ref) &&
+            each.source !== 'parent_pipeline',
+        )
         .map(showPipeline)
         .toReversed(),
     'GET /projects/{id}/pipelines/{pipeline_id}/jobs': ([, id], { include_retried }) =>
@@ -291,7 +402,10 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
         .filter((job) => 'downstream_pipeline' in job)
         .map(showJob),
     'GET /projects/{id}/jobs/{job_id}/trace': ([, id]) =>
-      Buffer.from(project.pipelines.flatMap(({ jobs }) => jobs).find((job) => job.id === Number(id)).log ?? ''),
+      Buffer.from(
+        project.pipelines.flatMap(({ jobs }) => jobs).find((job) => job.id === Number(id)).log ??
+          '',
+      ),
   };
   const patterns = Object.keys(routes).map(
     (route) => [route, new RegExp(`^${route.replaceAll(/\{\w+\}/g, '([^/]+)')}$`)] as const,
@@ -314,14 +428,20 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
           approvedBy: () => item.approvals.map((approval) => approval.user),
           pipelines: () =>
             project.pipelines
-              .filter(({ ref }) => ref === item.source || ref.startsWith(`refs/merge-requests/${item.iid}/`))
+              .filter(
+                ({ ref }) =>
+                  ref === item.source || ref.startsWith(`refs/merge-requests/${item.iid}/`),
+              )
               .map(graphqlPipeline)
               .toReversed(),
           diffHeadSha: item.sha ?? null,
           autoMergeStrategy: item.autoMerge ?? null,
-          changeRequesters: instance.edition === 'paid' ? Array.from(item.requesters ?? [], graphqlUser) : null,
+          changeRequesters:
+            instance.edition === 'paid' ? Array.from(item.requesters ?? [], graphqlUser) : null,
           headPipeline:
-            item.pipeline && (item.pipeline.sourceSha ?? item.pipeline.sha) === item.sha ? graphqlPipeline(item.pipeline) : null,
+            item.pipeline && (item.pipeline.sourceSha ?? item.pipeline.sha) === item.sha
+              ? graphqlPipeline(item.pipeline)
+              : null,
           notes: item.notes.map((note) => ({
             id: `gid://gitlab/${note.position ? 'DiffNote' : 'Note'}/${note.id}`,
             body: note.body,
@@ -346,18 +466,28 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
 
   const server = await listen(async ({ method, url: target, headers }, text, response) => {
     const url = new URL(target!, server.url);
-    const by = ['bot', 'bob', 'reader'].find((person) => headers.authorization === `Bearer ${token(person)}`);
+    const by = ['bot', 'bob', 'reader'].find(
+      (person) => headers.authorization === `Bearer ${token(person)}`,
+    );
     if (by === undefined) return sendJson(response, 401, { message: '401 Unauthorized' });
     const parameters = text === '' ? Object.fromEntries(url.searchParams) : JSON.parse(text);
     if (url.pathname === `${PREFIX}/api/graphql`) {
       requested.push('graphql');
-      if (complexity(graphql.check(parameters.query)) > 250) violations.push(`too complex: ${parameters.query}`);
+      if (complexity(graphql.check(parameters.query)) > 250) {
+        violations.push(`too complex: ${parameters.query}`);
+      }
       const [paidField] = /changeRequesters|blockedByCount/.exec(parameters.query) ?? [];
       if (instance.edition === 'community' && paidField !== undefined) {
-        return sendJson(response, 200, { errors: [{ message: `Field '${paidField}' doesn't exist on this type` }] });
+        return sendJson(response, 200, {
+          errors: [{ message: `Field '${paidField}' doesn't exist on this type` }],
+        });
       }
       const root = { project: ({ fullPath }) => (fullPath === PATH ? items : null) };
-      return sendJson(response, 200, await graphql.run(parameters.query, parameters.variables, root, by));
+      return sendJson(
+        response,
+        200,
+        await graphql.run(parameters.query, parameters.variables, root, by),
+      );
     }
     const line = `${method} ${url.pathname.replace(`${PREFIX}/api/v4`, '')}`;
     const [route, pattern] = patterns.find(([, each]) => each.test(line)) ?? [];
@@ -365,19 +495,29 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
     requested.push(route);
     const values = pattern!.exec(line)!.slice(1).map(decodeURIComponent);
     try {
-      if (route.includes('/projects/') && ![PATH, 'eve/shop', String(PROJECT_ID), String(FORK_ID)].includes(values[0])) {
+      if (
+        route.includes('/projects/') &&
+        ![PATH, 'eve/shop', String(PROJECT_ID), String(FORK_ID)].includes(values[0])
+      ) {
         fail(404, '404 Project Not Found');
       }
       // Others push to the repository directly.
       if (/\/merge_requests(\/\{merge_request_iid\}(\/merge)?)?$/.test(route)) project.refresh();
       let result = routes[route](values, parameters, by);
-      if (hasGitLabSchemas) violations.push(...checkExchange(route, parameters, result instanceof Uint8Array ? null : result));
+      if (hasGitLabSchemas) {
+        violations.push(
+          ...checkExchange(route, parameters, result instanceof Uint8Array ? null : result),
+        );
+      }
       if (result instanceof Uint8Array) {
         return response.writeHead(200, { 'content-type': 'application/octet-stream' }).end(result);
       }
       const extra = { 'ratelimit-limit': instance.requestsPerMinute };
       if (Array.isArray(result) && !route.endsWith('/links')) {
-        const [page, size] = [Number(parameters.page ?? 1), Math.min(Number(parameters.per_page ?? 20), 100)];
+        const [page, size] = [
+          Number(parameters.page ?? 1),
+          Math.min(Number(parameters.per_page ?? 20), 100),
+        ];
         url.searchParams.set('page', String(page + 1));
         if (result.length > page * size) extra.link = `<${url.href}>; rel="next"`;
         result = result.slice((page - 1) * size, page * size);

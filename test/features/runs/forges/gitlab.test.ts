@@ -31,7 +31,10 @@ describe('GitLab as a tracker', () =>
     revealsEditors: true,
     account: (person) => person.toLowerCase(),
     open: async (url, label, token) => {
-      const forge = await open(url, { SKEIN_FORGE_TOKEN: token.value, SKEIN_FORGE_TOKEN_FILE: token.file });
+      const forge = await open(url, {
+        SKEIN_FORGE_TOKEN: token.value,
+        SKEIN_FORGE_TOKEN_FILE: token.file,
+      });
       return { ...forge, ...forge.tickets(label) };
     },
     issue: (...fields) => String(project.issue(...fields).iid),
@@ -55,12 +58,18 @@ describe('GitLab as a forge', () =>
     push: (branch, file) => project.push(branch, { [file]: `${branch}\n` }),
     conflict: (_number, file) => project.push('main', { [file]: 'Other\n' }),
     pullRequest: (by, head, base) => project.mergeRequest(by, head, base, 'Theirs').iid,
-    stored: (number) => ({ title: request(number).title, body: request(number).body, base: request(number).base }),
+    stored: (number) => ({
+      title: request(number).title,
+      body: request(number).body,
+      base: request(number).base,
+    }),
     edit: (by, number, fields) => project.edit(by, request(number), fields),
-    setDraft: (number, isDraft) => project.edit('Ada', request(number), { title: `${isDraft ? 'Draft: ' : ''}Fix the total` }),
+    setDraft: (number, isDraft) =>
+      project.edit('Ada', request(number), { title: `${isDraft ? 'Draft: ' : ''}Fix the total` }),
     comment: (by, number, body) => project.note(by, request(number), body),
     // The comments of an unsent review are no notes yet.
-    review: (by, number, state, ...texts) => state === 'PENDING' || project.review(by, request(number), state, ...texts),
+    review: (by, number, state, ...texts) =>
+      state === 'PENDING' || project.review(by, request(number), state, ...texts),
     reply: (by, number, _file, body) =>
       project.reply(
         by,
@@ -69,9 +78,16 @@ describe('GitLab as a forge', () =>
         body,
       ),
     ownComments: (number) =>
-      written(request(number)).flatMap(({ by, body, position }) => (by === 'bot' ? { body, file: position?.newPath } : [])),
+      written(request(number)).flatMap(({ by, body, position }) =>
+        by === 'bot' ? { body, file: position?.newPath } : [],
+      ),
     status: (commit, name, state, summary) =>
-      project.status(commit, name, { failure: 'failed', cancelled: 'canceled' }[state] ?? state, summary),
+      project.status(
+        commit,
+        name,
+        { failure: 'failed', cancelled: 'canceled' }[state] ?? state,
+        summary,
+      ),
     upload: (_number, bytes) => project.upload(bytes),
   })));
 
@@ -79,9 +95,13 @@ describe('GitLab', () => {
   let [forge, branch, head]: [ForgeClient, string, string] = [];
   let serial = 0;
   const publish = async (fields = {}) =>
-    request((await forge.publish({ branch, base: 'main', title: 'Fix', body: 'Text', ...fields })).number);
-  const states = async ({ iid }) => Object.fromEntries((await forge.read(iid)).checks.map(({ name, state }) => [name, state]));
-  const reviews = async ({ iid }) => (await forge.read(iid)).comments.filter(({ review }) => review !== undefined);
+    request(
+      (await forge.publish({ branch, base: 'main', title: 'Fix', body: 'Text', ...fields })).number,
+    );
+  const states = async ({ iid }) =>
+    Object.fromEntries((await forge.read(iid)).checks.map(({ name, state }) => [name, state]));
+  const reviews = async ({ iid }) =>
+    (await forge.read(iid)).comments.filter(({ review }) => review !== undefined);
   beforeEach(async () => {
     forge = await open();
     branch = `work/${++serial}`;
@@ -89,20 +109,33 @@ describe('GitLab', () => {
     project.quickActions.length = 0;
   });
   afterEach(() => {
-    Object.assign(project.settings, { visibility: 'private', squash_option: 'default_off', merge_trains_enabled: undefined });
+    Object.assign(project.settings, {
+      visibility: 'private',
+      squash_option: 'default_off',
+      merge_trains_enabled: undefined,
+    });
     Object.assign(gitlab.instance, { version: '18.9.0', edition: 'paid', scopes: ['api'] });
   });
 
   it('posts text without triggering quick actions such as /close or draft status, and reads "/skein retry" as a comment', async () => {
     const body = '/close\n\n/MERGE\r\n\r/label ~urgent\n/mer\rge\n/usr/bin/env stays\n\n/shrug';
-    const item = await publish({ title: 'Draft: a new policy', body, template: '/assign me\n\n## Summary\n\n## Risk\n/draft' });
+    const item = await publish({
+      title: 'Draft: a new policy',
+      body,
+      template: '/assign me\n\n## Summary\n\n## Risk\n/draft',
+    });
     await publish({ title: '[draft] policy', body: `${body}\n/approve` });
     const ticket = project.issue('Ada', 'Title', '', []);
     for (const text of [body, body, `/approve\n${body}`]) {
       await forge.comment!(item.iid, 'note', text);
       await forge.tickets('any').comment(String(ticket.iid), 'note', text);
     }
-    await forge.comment!(item.iid, 'reply', body, project.lineNote('Ada', item, 'Why?', `work-${serial}.txt`, 1).discussion);
+    await forge.comment!(
+      item.iid,
+      'reply',
+      body,
+      project.lineNote('Ada', item, 'Why?', `work-${serial}.txt`, 1).discussion,
+    );
     expect(project.quickActions).toEqual([]);
     expect(item.title).toBe('"[draft]" policy');
     expect((await forge.read(item.iid)).isDraft).toBe(false);
@@ -110,7 +143,9 @@ describe('GitLab', () => {
     expect(item.body).not.toContain('An earlier description');
     project.note('Ada', ticket, '/skein retry\n/close');
     expect(project.quickActions).toEqual([['Ada', 'close']]);
-    expect((await forge.tickets('any').read(String(ticket.iid)))!.comments).toMatchObject([{ text: '/skein retry' }]);
+    expect((await forge.tickets('any').read(String(ticket.iid)))!.comments).toMatchObject([
+      { text: '/skein retry' },
+    ]);
   });
 
   it('trusts no edited, imported or orphaned text, and leaves out internal notes', async () => {
@@ -133,7 +168,9 @@ describe('GitLab', () => {
   });
 
   it('takes a confidential issue only in a private project', async () => {
-    const id = String(Object.assign(project.issue('Ada', 'Secret', '', ['secret']), { confidential: true }).iid);
+    const id = String(
+      Object.assign(project.issue('Ada', 'Secret', '', ['secret']), { confidential: true }).iid,
+    );
     const tracker = forge.tickets('secret');
     expect([...(await tracker.versions()).keys()]).toEqual([id]);
     project.settings.visibility = 'internal';
@@ -147,9 +184,9 @@ describe('GitLab', () => {
       code: 'refused',
       message: expect.stringContaining('Project Not Found'),
     });
-    expect((await other.checkAccess!({ tickets: true, merge: false, base: 'main', people: [] })).missing).toEqual([
-      'the role Developer in acme/hidden, which the token cannot see',
-    ]);
+    expect(
+      (await other.checkAccess!({ tickets: true, merge: false, base: 'main', people: [] })).missing,
+    ).toEqual(['the role Developer in acme/hidden, which the token cannot see']);
   });
 
   it('reads each kind of job, also in child pipelines, and its log', async () => {
@@ -159,7 +196,9 @@ describe('GitLab', () => {
       { name: 'unit', status: 'failed', log },
     ]);
     const other = { id: 1, sha: 'a', ref: 'main', source: 'pipeline', status: 'running' };
-    project.pipeline({ sha: head, ref: branch, status: 'failed' }, [{ name: 'superseded', status: 'failed' }]);
+    project.pipeline({ sha: head, ref: branch, status: 'failed' }, [
+      { name: 'superseded', status: 'failed' },
+    ]);
     project.pipeline({ sha: head, ref: branch, status: 'failed' }, [
       { name: 'build', status: 'success' },
       { name: 'lint', status: 'failed', allow_failure: true },
@@ -187,14 +226,20 @@ describe('GitLab', () => {
       scanner: 'passed',
     });
     expect((await (await open()).log(head, 'tests / unit'))!.trim()).toBe('Error: 1 is not 2');
-    for (const name of ['scanner', 'build', 'unknown']) expect(await forge.log(head, name)).toBeNull();
+    for (const name of ['scanner', 'build', 'unknown']) {
+      expect(await forge.log(head, name)).toBeNull();
+    }
   });
 
   it('counts a merged-results pipeline only for its source commit, and reports a pipeline without jobs as a check', async () => {
     const item = await publish();
     const ref = `refs/merge-requests/${item.iid}/merge`;
-    project.pipeline({ sha: head, ref: 'other', status: 'failed' }, [{ name: 'nightly', status: 'failed' }]);
-    project.pipeline({ sha: head, ref: branch, status: 'success' }, [{ name: 'test', status: 'success' }]);
+    project.pipeline({ sha: head, ref: 'other', status: 'failed' }, [
+      { name: 'nightly', status: 'failed' },
+    ]);
+    project.pipeline({ sha: head, ref: branch, status: 'success' }, [
+      { name: 'test', status: 'success' },
+    ]);
     project.pipeline({ sha: 'b'.repeat(40), sourceSha: head, ref, status: 'failed' }, [
       { name: 'test', status: 'failed', log: 'Red' },
     ]);
@@ -202,7 +247,11 @@ describe('GitLab', () => {
     expect(await forge.log(head, 'test')).toBe('Red');
     const next = project.push(branch, { 'next.txt': '' });
     expect(await states(item)).toEqual({});
-    for (const [status, state] of Object.entries({ skipped: 'skipped', created: 'pending', failed: 'failed' })) {
+    for (const [status, state] of Object.entries({
+      skipped: 'skipped',
+      created: 'pending',
+      failed: 'failed',
+    })) {
       project.pipeline({ sha: next, ref: branch, status, yaml_errors: 'Unknown key' });
       expect((await forge.read(item.iid)).checks).toMatchObject([
         { name: `pipeline (${branch})`, state, summary: 'Unknown key', isTransient: true },
@@ -224,7 +273,11 @@ describe('GitLab', () => {
 
   it('lets no skipped job or pipeline hide the result of another pipeline', async () => {
     const item = await publish();
-    const manual = ['test', 'slow'].map((name) => ({ name, status: 'manual', allow_failure: true }));
+    const manual = ['test', 'slow'].map((name) => ({
+      name,
+      status: 'manual',
+      allow_failure: true,
+    }));
     const jobs = [...manual, { name: 'lint', status: 'success' }];
     project.pipeline({ sha: head, ref: branch, status: 'running' }, [
       { name: 'test', status: 'failed' },
@@ -252,13 +305,19 @@ describe('GitLab', () => {
       project.review('Ada', item, 'APPROVED');
       for (const by of ['Ada', 'bob']) project.review(by, item, 'CHANGES_REQUESTED');
       item.requesters.delete('Ada');
-      expect((await reviews(item)).map((each) => each.review)).toEqual(['commented', review, 'changes-requested']);
+      expect((await reviews(item)).map((each) => each.review)).toEqual([
+        'commented',
+        review,
+        'changes-requested',
+      ]);
     },
   );
 
   it("leaves a user's auto-merge set and does not mistake it for the merge train", async () => {
     project.settings.merge_trains_enabled = true;
-    const item = Object.assign(await publish(), { autoMerge: 'add_to_merge_train_when_checks_pass' });
+    const item = Object.assign(await publish(), {
+      autoMerge: 'add_to_merge_train_when_checks_pass',
+    });
     await forge.dequeue!(item.iid);
     expect((await forge.read(item.iid)).mergeQueue).toBe('required');
     expect(await forge.enqueue!(item.iid, head)).toEqual(expect.stringContaining('Auto-Merge'));
@@ -272,18 +331,29 @@ describe('GitLab', () => {
     async (end) => {
       const bare = `${gitlab.url}${PREFIX}/${PATH}`;
       const env = { SKEIN_FORGE_URL: gitlab.url + PREFIX, GITLAB_TOKEN: gitlab.token('bot') };
-      const variables = await (await openForge({ kind: 'gitlab', remoteUrl: bare + end, env })).gitEnvironment();
-      const options = { cwd: project.directory, env: { PATH: process.env.PATH, ...variables }, encoding: 'utf8' } as const;
-      const resolve = (url: string) => execFileSync('git', ['ls-remote', '--get-url', url], options).trim();
+      const variables = await (
+        await openForge({ kind: 'gitlab', remoteUrl: bare + end, env })
+      ).gitEnvironment();
+      const options = {
+        cwd: project.directory,
+        env: { PATH: process.env.PATH, ...variables },
+        encoding: 'utf8',
+      } as const;
+      const resolve = (url: string) =>
+        execFileSync('git', ['ls-remote', '--get-url', url], options).trim();
       expect(resolve(bare + end).replace(/\/$/, '')).toBe(`${bare}.git`);
-      for (const rest of ['.git', '-docs', 's.git', '2']) expect(resolve(bare + rest)).toBe(bare + rest);
+      for (const rest of ['.git', '-docs', 's.git', '2']) {
+        expect(resolve(bare + rest)).toBe(bare + rest);
+      }
     },
   );
 
   it('gives a line comment its hunk, and a thread only to comments that are in one', async () => {
     const lines = Array.from({ length: 30 }, (_, i) => `line ${i + 1}\n`);
     project.push('main', { 'long.txt': lines.join('') });
-    project.push((branch += '-long'), { 'long.txt': lines.with(1, '').with(24, 'changed\n').join('') });
+    project.push((branch += '-long'), {
+      'long.txt': lines.with(1, '').with(24, 'changed\n').join(''),
+    });
     const item = await publish();
     for (const [newLine, oldLine] of [[24], [null, 2], [14, 15], [null]]) {
       project.lineNote('Ada', item, 'Why?', 'long.txt', newLine, oldLine);
@@ -366,7 +436,10 @@ describe('GitLab', () => {
   it('adds a merge request to the merge train and removes it, and a poll notices each change', async () => {
     const item = await publish();
     const versions = new Set<string | undefined>();
-    const queue = async () => (versions.add((await forge.versions(branch)).get(branch)), (await forge.read(item.iid)).mergeQueue);
+    const queue = async () => (
+      versions.add((await forge.versions(branch)).get(branch)),
+      (await forge.read(item.iid)).mergeQueue
+    );
     expect(await queue()).toBeUndefined();
     project.settings.merge_trains_enabled = true;
     expect(await queue()).toBe('required');
@@ -384,7 +457,9 @@ describe('GitLab', () => {
 
   it('opens a merge request from a fork', async () => {
     project.push(`eve:${branch}`, { 'fork.txt': '' });
-    expect(await publish({ fork: `${PREFIX.slice(1)}/eve` })).toMatchObject({ source: `eve:${branch}` });
+    expect(await publish({ fork: `${PREFIX.slice(1)}/eve` })).toMatchObject({
+      source: `eve:${branch}`,
+    });
     expect(await publish({ fork: 'acme/web' })).toMatchObject({ source: branch });
   });
 
@@ -393,18 +468,33 @@ describe('GitLab', () => {
     const download = (url: string) => forge.download!(1, url, 10);
     for (const place of [`/-/project/${PROJECT_ID}`, `/${PATH}`, `/${PATH}/-`]) {
       for (const origin of ['', gitlab.url]) {
-        expect(await download(origin + PREFIX + place + link)).toEqual({ bytes: Uint8Array.of(1, 2) });
+        expect(await download(origin + PREFIX + place + link)).toEqual({
+          bytes: Uint8Array.of(1, 2),
+        });
       }
     }
-    for (const url of [`${PREFIX}/acme/other${link}`, link.replace('scr', '..%2F'), `${link}/../../../user`]) {
+    for (const url of [
+      `${PREFIX}/acme/other${link}`,
+      link.replace('scr', '..%2F'),
+      `${link}/../../../user`,
+    ]) {
       expect(await download(url)).toBeNull();
     }
   });
 
   it('reports a missing scope, a protected base, an unknown user and an old server version', async () => {
-    const needs = { tickets: true, merge: true, base: 'main', people: ['ada', 'adda', 'ada@example.com'] };
+    const needs = {
+      tickets: true,
+      merge: true,
+      base: 'main',
+      people: ['ada', 'adda', 'ada@example.com'],
+    };
     gitlab.instance.version = '17.11.0';
-    expect(await (await open(gitlab.url, { GITLAB_TOKEN: gitlab.token('bob') })).checkAccess!(needs)).toEqual({
+    expect(
+      await (
+        await open(gitlab.url, { GITLAB_TOKEN: gitlab.token('bob') })
+      ).checkAccess!(needs),
+    ).toEqual({
       missing: [],
       warnings: [/Allowed to merge/, /"adda"/, /17\.11/].map((text) => expect.stringMatching(text)),
     });
@@ -415,7 +505,9 @@ describe('GitLab', () => {
   });
 
   it('rereads a bounded number of unchanged tickets, and slows down to its share of the rate limit', async () => {
-    for (let i = 0; i < 40; i++) project.issue('Ada', 'Title', '', ['many']).updatedAt = '2020-01-01T00:00:00.000Z';
+    for (let i = 0; i < 40; i++) {
+      project.issue('Ada', 'Title', '', ['many']).updatedAt = '2020-01-01T00:00:00.000Z';
+    }
     const tracker = forge.tickets('many');
     await tracker.versions();
     const before = gitlab.requested.length;
@@ -428,15 +520,21 @@ describe('GitLab', () => {
 describe.skipIf(!hasGitLabSchemas)("with GitLab's published schemas", () => {
   it("the mock server's GraphQL fields exist with the same types", () => {
     expect(checkGraphqlSchema(SCHEMA)).toEqual([]);
-    const planted = buildSchema('type Query { project(path: ID!): Note } type Note { body: Int, editors: String }');
+    const planted = buildSchema(
+      'type Query { project(path: ID!): Note } type Note { body: Int, editors: String }',
+    );
     expect(checkGraphqlSchema(planted)).toEqual(['Query.project', 'Note.body', 'Note.editors']);
   });
 
   it('a wrong route, parameter or field is caught', () => {
     expect(checkExchange('GET /projects/{id}/pulls', {}, null)).toHaveLength(1);
-    expect(checkExchange('POST /projects/{id}/merge_requests', { title: 'a', source_branch: 'b' }, null)).toHaveLength(1);
-    expect(checkExchange('GET /projects/{id}/issues', { state: 'open', label: 'a' }, [{ author: { login: 'a' } }])).toHaveLength(
-      3,
-    );
+    expect(
+      checkExchange('POST /projects/{id}/merge_requests', { title: 'a', source_branch: 'b' }, null),
+    ).toHaveLength(1);
+    expect(
+      checkExchange('GET /projects/{id}/issues', { state: 'open', label: 'a' }, [
+        { author: { login: 'a' } },
+      ]),
+    ).toHaveLength(3);
   });
 });

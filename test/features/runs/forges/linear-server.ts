@@ -1,4 +1,7 @@
-/** A stand-in for Linear with the team ENG. It executes queries against Linear's schema, and charges complexity as documented. */
+/**
+ * A stand-in for Linear with the team ENG. It executes queries against Linear's schema, and charges
+ * complexity as documented.
+ */
 import { randomUUID } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { GraphQLSchema, SelectionSetNode } from 'graphql';
@@ -12,7 +15,11 @@ const STATES = [
   { id: 'done', type: 'completed', position: 1 },
   { id: 'canceled', type: 'canceled', position: 3 },
 ];
-const TEAM = { id: 'team', key: 'ENG', states: ({ filter }) => STATES.filter((state) => matches(state, filter)) };
+const TEAM = {
+  id: 'team',
+  key: 'ENG',
+  states: ({ filter }) => STATES.filter((state) => matches(state, filter)),
+};
 let schema: GraphQLSchema | undefined;
 
 export async function startLinear(): Promise<LinearServer & AsyncDisposable> {
@@ -58,7 +65,8 @@ export class LinearServer {
       history: [],
       inverseRelations: [],
       stored: [],
-      comments: ({ orderBy = 'createdAt' }) => issue.stored.toSorted((a, b) => b[orderBy].localeCompare(a[orderBy])),
+      comments: ({ orderBy = 'createdAt' }) =>
+        issue.stored.toSorted((a, b) => b[orderBy].localeCompare(a[orderBy])),
       get hasBlockedByRelations() {
         return issue.inverseRelations.some(({ type }) => type === 'blocks');
       },
@@ -74,8 +82,15 @@ export class LinearServer {
     return this.url + path;
   }
 
-  /** A change after the issue's first three minutes, which the history records. `labels` replaces the issue's labels. */
-  edit(by: string, id: string, fields: { title?: string; description?: string; stateId?: string; labels?: string[] }): void {
+  /**
+   * A change after the issue's first three minutes, which the history records. `labels` replaces
+   * the issue's labels.
+   */
+  edit(
+    by: string,
+    id: string,
+    fields: { title?: string; description?: string; stateId?: string; labels?: string[] },
+  ): void {
     const issue = this.#find(id);
     const { user: actor, botActor, createdAt } = this.#action(by);
     const labels = fields.labels?.map(toLabel) ?? issue.labels;
@@ -92,7 +107,9 @@ export class LinearServer {
       createdAt,
       updatedAt: createdAt,
       addedLabelIds:
-        fields.labels?.filter((name) => !issue.labels.some((old) => old.name === name)).map((name) => toLabel(name).id) ?? null,
+        fields.labels
+          ?.filter((name) => !issue.labels.some((old) => old.name === name))
+          .map((name) => toLabel(name).id) ?? null,
       toTitle: fields.title ?? null,
       updatedDescription: fields.description !== undefined,
       descriptionUpdatedBy: fields.description === undefined || actor === null ? null : [actor],
@@ -109,7 +126,13 @@ export class LinearServer {
       throw new Error('id must be a UUID v4');
     }
     const action = this.#action(by);
-    const comment = { id: commentId, body: rewrite(body), externalUser: null, updatedAt: action.createdAt, ...action };
+    const comment = {
+      id: commentId,
+      body: rewrite(body),
+      externalUser: null,
+      updatedAt: action.createdAt,
+      ...action,
+    };
     Object.assign(this.#find(id), { updatedAt: action.createdAt }).stored.push(comment);
     return comment;
   }
@@ -117,18 +140,27 @@ export class LinearServer {
   async answer(request: IncomingMessage, body: string, response: ServerResponse): Promise<void> {
     if (request.url!.startsWith('/uploads/')) {
       const bytes = this.#uploads.get(request.url!.replace(/\?signature=valid$/, ''));
-      if (request.headers.authorization !== undefined) this.violations.push(`${request.url} got the API key`);
-      return void response.writeHead(bytes !== undefined && request.url!.includes('?') ? 200 : 401).end(bytes);
+      if (request.headers.authorization !== undefined) {
+        this.violations.push(`${request.url} got the API key`);
+      }
+      return void response
+        .writeHead(bytes !== undefined && request.url!.includes('?') ? 200 : 401)
+        .end(bytes);
     }
     const viewer = /^lin_api_dummy_(.+)$/.exec(request.headers.authorization ?? '')?.[1];
     const refuse = (message: string, extensions: object, headers = {}) =>
       sendJson(response, 400, { errors: [{ message, extensions }] }, headers);
     if (viewer === undefined) {
-      return refuse('Authentication required', { code: 'AUTHENTICATION_ERROR', type: 'authentication error' });
+      return refuse('Authentication required', {
+        code: 'AUTHENTICATION_ERROR',
+        type: 'authentication error',
+      });
     }
     const { query, variables } = JSON.parse(body);
     const cost = { requests: 1, complexity: Math.ceil(complexity(this.graphql.check(query))) };
-    if (cost.complexity > QUERY_COMPLEXITY_MAX) this.violations.push(`a query has the complexity ${cost.complexity}`);
+    if (cost.complexity > QUERY_COMPLEXITY_MAX) {
+      this.violations.push(`a query has the complexity ${cost.complexity}`);
+    }
     const quotas = Object.keys(cost);
     const isLimited = quotas.some((quota) => this.usage[quota] + cost[quota] > this.limits[quota]);
     const headers = { 'x-complexity': cost.complexity };
@@ -138,25 +170,40 @@ export class LinearServer {
       headers[`x-ratelimit-${quota}-remaining`] = this.limits[quota] - this.usage[quota];
       headers[`x-ratelimit-${quota}-reset`] = this.#resetAtMs;
     }
-    if (isLimited) return refuse('Rate limit exceeded', { code: 'RATELIMITED', type: 'ratelimited' }, headers);
+    if (isLimited) {
+      return refuse('Rate limit exceeded', { code: 'RATELIMITED', type: 'ratelimited' }, headers);
+    }
     const root = {
       viewer: () => this.#action(viewer).user,
       teams: ({ filter }) => [TEAM].filter((team) => matches(team, filter)),
       issue: ({ id }) => this.#find(id),
-      issues: ({ filter }) => [...this.issues.values()].filter((issue) => issue.archivedAt === null && matches(issue, filter)),
+      issues: ({ filter }) =>
+        [...this.issues.values()].filter(
+          (issue) => issue.archivedAt === null && matches(issue, filter),
+        ),
       issueUpdate: ({ id, input }) => (this.edit(viewer, id, input), { success: true }),
-      commentCreate: ({ input }) => ({ success: true, comment: this.comment(viewer, input.issueId, input.body, input.id) }),
+      commentCreate: ({ input }) => ({
+        success: true,
+        comment: this.comment(viewer, input.issueId, input.body, input.id),
+      }),
       commentUpdate: ({ id, input }) => {
-        const comment = [...this.issues.values()].flatMap(({ stored }) => stored).find((each) => each.id === id);
+        const comment = [...this.issues.values()]
+          .flatMap(({ stored }) => stored)
+          .find((each) => each.id === id);
         return {
           success: true,
-          comment: Object.assign(comment, { body: rewrite(input.body), updatedAt: this.#action(viewer).createdAt }),
+          comment: Object.assign(comment, {
+            body: rewrite(input.body),
+            updatedAt: this.#action(viewer).createdAt,
+          }),
         };
       },
     };
     let result = JSON.stringify(await this.graphql.run(query, variables, root, viewer));
     if (request.headers['public-file-urls-expire-in'] !== undefined) {
-      for (const path of this.#uploads.keys()) result = result.replaceAll(path, `${path}?signature=valid`);
+      for (const path of this.#uploads.keys()) {
+        result = result.replaceAll(path, `${path}?signature=valid`);
+      }
     }
     sendJson(response, 200, JSON.parse(result), headers);
   }
@@ -164,7 +211,9 @@ export class LinearServer {
   #find(id: string) {
     const issue = this.issues.get(id) ?? [...this.issues.values()].find((each) => each.id === id);
     if (issue === undefined) {
-      throw new ServiceError('Entity not found: Issue', { extensions: { code: 'INPUT_ERROR', type: 'invalid input' } });
+      throw new ServiceError('Entity not found: Issue', {
+        extensions: { code: 'INPUT_ERROR', type: 'invalid input' },
+      });
     }
     return issue;
   }
@@ -174,7 +223,11 @@ export class LinearServer {
     const name = by.replace('[bot]', '');
     return {
       createdAt: new Date(Date.UTC(2020, 0) + this.#ticks++ * 1000).toISOString(),
-      user: { email: `${name}@example.invalid`, app: false, isMe: (_, viewer: string) => viewer === name },
+      user: {
+        email: `${name}@example.invalid`,
+        app: false,
+        isMe: (_, viewer: string) => viewer === name,
+      },
       botActor: name === by ? null : { name, type: 'integration' },
     };
   }
@@ -182,8 +235,11 @@ export class LinearServer {
 
 const toLabel = (name: string) => ({ id: `label-${name}`, name });
 
-/** Linear stores rich text, so Markdown comes back in another spelling, and without HTML comments. */
-const rewrite = (markdown: string): string => markdown.replace(/^- /gm, '* ').replace(/<!--.*?-->/gs, '');
+/**
+ * Linear stores rich text, so Markdown comes back in another spelling, and without HTML comments.
+ */
+const rewrite = (markdown: string): string =>
+  markdown.replace(/^- /gm, '* ').replace(/<!--.*?-->/gs, '');
 
 function matches(value, filter = {}): boolean {
   return Object.entries(filter).every(([key, operand]) => {
@@ -201,6 +257,8 @@ function complexity(selections: SelectionSetNode | undefined, pageSize = 1): num
   return fieldsOf(selections).reduce((sum, { field, size }) => {
     if (field.selectionSet === undefined) return sum + 0.1;
     if (size !== undefined) return sum + complexity(field.selectionSet, size);
-    return sum + (field.name.value === 'nodes' ? pageSize : 1) * (1 + complexity(field.selectionSet));
+    return (
+      sum + (field.name.value === 'nodes' ? pageSize : 1) * (1 + complexity(field.selectionSet))
+    );
   }, 0);
 }

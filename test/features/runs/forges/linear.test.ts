@@ -11,7 +11,11 @@ import { SCHEMAS } from './local-server.ts';
 const PUBLISHED = join(SCHEMAS, 'linear.graphql');
 
 const open = (server: LinearServer, label: string, env = {}, team = 'eng') =>
-  openLinear({ team, label, env: { SKEIN_LINEAR_URL: server.url, LINEAR_API_KEY: server.token('bot'), ...env } });
+  openLinear({
+    team,
+    label,
+    env: { SKEIN_LINEAR_URL: server.url, LINEAR_API_KEY: server.token('bot'), ...env },
+  });
 
 let linear: LinearServer & AsyncDisposable;
 beforeAll(async () => void (linear = await startLinear()));
@@ -27,7 +31,11 @@ describe('Linear', () => {
       revealsEditors: true,
       account: (person) => `${person.toLowerCase()}@example.invalid`,
       open: (url, label, token) =>
-        open(linear, label, { SKEIN_LINEAR_URL: url, LINEAR_API_KEY: token.value, LINEAR_API_KEY_FILE: token.file }),
+        open(linear, label, {
+          SKEIN_LINEAR_URL: url,
+          LINEAR_API_KEY: token.value,
+          LINEAR_API_KEY_FILE: token.file,
+        }),
       issue: (by, title, body, labels) => {
         const id = linear.issue(by, title, body);
         linear.edit(by, id, { labels });
@@ -41,7 +49,9 @@ describe('Linear', () => {
       },
       label: (by, id, label, isAdded) => {
         const names = linear.issues.get(id).labels.map(({ name }) => name);
-        linear.edit(by, id, { labels: isAdded ? [...names, label] : names.filter((name) => name !== label) });
+        linear.edit(by, id, {
+          labels: isAdded ? [...names, label] : names.filter((name) => name !== label),
+        });
       },
       edit: (by, id, { title, body, state }) =>
         linear.edit(by, id, {
@@ -49,7 +59,11 @@ describe('Linear', () => {
           ...(body && { description: body }),
           ...(state && { stateId: state === 'open' ? 'todo' : 'canceled' }),
         }),
-      remove: (id) => Object.assign(linear.issues.get(id), { trashed: true, archivedAt: new Date().toISOString() }),
+      remove: (id) =>
+        Object.assign(linear.issues.get(id), {
+          trashed: true,
+          archivedAt: new Date().toISOString(),
+        }),
       block: (id, blocker) => linear.relate(id, 'blocks', blocker),
       comment: (...comment) => linear.comment(...comment),
       copyComment: (by, id) => {
@@ -97,7 +111,10 @@ describe('Linear', () => {
     [{ archived: false }, 'eve@example.invalid'],
     [{ toTeamId: 'team' }, 'eve@example.invalid'],
     [{ fromStateId: 'deleted', toState: { type: 'started' } }, 'eve@example.invalid'],
-    [{ fromStateId: 'todo', fromState: { type: 'unstarted' }, toState: { type: 'started' } }, undefined],
+    [
+      { fromStateId: 'todo', fromState: { type: 'unstarted' }, toState: { type: 'started' } },
+      undefined,
+    ],
   ])('after the change %j, the ticket was reopened by %s', async (change, account) => {
     const id = linear.issue('ada', 'Title');
     linear.edit('ada', id, { labels: ['again'] });
@@ -107,12 +124,22 @@ describe('Linear', () => {
   });
 
   it('refuses an upload that the ticket does not link to', async () => {
-    const download = (await open(linear, 'skein')).download!(linear.issue('ada', 'Title'), linear.upload(Uint8Array.of(1)), 10);
-    await expect(download).rejects.toMatchObject({ code: 'refused', message: expect.stringContaining('has no upload') });
+    const download = (await open(linear, 'skein')).download!(
+      linear.issue('ada', 'Title'),
+      linear.upload(Uint8Array.of(1)),
+      10,
+    );
+    await expect(download).rejects.toMatchObject({
+      code: 'refused',
+      message: expect.stringContaining('has no upload'),
+    });
   });
 
   it("completes a ticket with the team's first completed state, and drops one that moved to another team", async () => {
-    const [id, moved] = [linear.issue('ada', 'Title', '', ['done']), linear.issue('ada', 'Title', '', ['done'])];
+    const [id, moved] = [
+      linear.issue('ada', 'Title', '', ['done']),
+      linear.issue('ada', 'Title', '', ['done']),
+    ];
     linear.issues.get(moved).team = { key: 'OPS' };
     const tracker = await open(linear, 'done');
     await tracker.complete(id);
@@ -123,7 +150,10 @@ describe('Linear', () => {
 
   it('names a team that does not exist', async () => {
     const versions = (await open(linear, 'skein', {}, 'Engineering')).versions();
-    await expect(versions).rejects.toMatchObject({ code: 'refused', message: expect.stringContaining('Engineering') });
+    await expect(versions).rejects.toMatchObject({
+      code: 'refused',
+      message: expect.stringContaining('Engineering'),
+    });
   });
 
   it('polls 500 tickets within 8 % of the request and query-complexity rate limits, and waits when the latter is used up', async () => {
@@ -148,13 +178,27 @@ describe('Linear', () => {
   it('the mock server rejects a query outside the schema', async () => {
     const headers = { authorization: linear.token('bot') };
     const query = '{ issues(first: 1, filter: { colour: 1 }) { nodes { id } } }';
-    await fetch(`${linear.url}/graphql`, { method: 'POST', headers, body: JSON.stringify({ query }) });
+    await fetch(`${linear.url}/graphql`, {
+      method: 'POST',
+      headers,
+      body: JSON.stringify({ query }),
+    });
     expect(linear.violations.splice(0)).toEqual([expect.stringContaining('colour')]);
   });
 });
 
-it.skipIf(!existsSync(PUBLISHED))("with Linear's schema.graphql, every query that was sent is valid too", async () => {
-  await (await open(linear, 'skein')).versions();
-  const schema = buildSchema(readFileSync(PUBLISHED, 'utf8'), { assumeValid: true, noLocation: true });
-  expect([...linear.graphql.documents.values()].flatMap((document) => validate(schema, document).map(String))).toEqual([]);
-});
+it.skipIf(!existsSync(PUBLISHED))(
+  "with Linear's schema.graphql, every query that was sent is valid too",
+  async () => {
+    await (await open(linear, 'skein')).versions();
+    const schema = buildSchema(readFileSync(PUBLISHED, 'utf8'), {
+      assumeValid: true,
+      noLocation: true,
+    });
+    expect(
+      [...linear.graphql.documents.values()].flatMap((document) =>
+        validate(schema, document).map(String),
+      ),
+    ).toEqual([]);
+  },
+);

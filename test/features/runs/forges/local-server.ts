@@ -1,4 +1,7 @@
-/** What the stand-ins for hosted services share: a server on loopback, and GraphQL executed against a published schema. */
+/**
+ * What the stand-ins for hosted services share: a server on loopback, and GraphQL executed against
+ * a published schema.
+ */
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -18,7 +21,10 @@ import {
 } from 'graphql';
 
 /** Where .ci/run puts published schemas. */
-export const SCHEMAS = join(process.env.XDG_CACHE_HOME ?? join(homedir(), '.cache'), 'skein-ci-schemas');
+export const SCHEMAS = join(
+  process.env.XDG_CACHE_HOME ?? join(homedir(), '.cache'),
+  'skein-ci-schemas',
+);
 
 export interface LocalServer extends AsyncDisposable {
   readonly url: string;
@@ -30,7 +36,9 @@ export async function listen(
   const server = createServer((request, response) => {
     text(request)
       .then((body) => answer(request, body, response))
-      .catch((error) => sendJson(response, 418, { message: `the test server failed: ${error.stack}` }));
+      .catch((error) =>
+        sendJson(response, 418, { message: `the test server failed: ${error.stack}` }),
+      );
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   return {
@@ -39,8 +47,15 @@ export async function listen(
   };
 }
 
-export function sendJson(response: ServerResponse, status: number, body: unknown, headers = {}): void {
-  response.writeHead(status, { 'content-type': 'application/json; charset=utf-8', ...headers }).end(JSON.stringify(body));
+export function sendJson(
+  response: ServerResponse,
+  status: number,
+  body: unknown,
+  headers = {},
+): void {
+  response
+    .writeHead(status, { 'content-type': 'application/json; charset=utf-8', ...headers })
+    .end(JSON.stringify(body));
 }
 
 /** An error that the real service reports too. `fields` go into its entry in `errors`. */
@@ -77,7 +92,10 @@ export class GraphqlService {
     return document.definitions[0].selectionSet;
   }
 
-  /** A field is a value, or a function of its arguments and the viewer. An array for a connection is paged. */
+  /**
+   * A field is a value, or a function of its arguments and the viewer. An array for a connection is
+   * paged.
+   */
   async run(query: string, variables: object, root: object, viewer: unknown): Promise<object> {
     const { data, errors } = await execute({
       schema: this.#schema,
@@ -85,9 +103,16 @@ export class GraphqlService {
       rootValue: root,
       variableValues: variables,
       fieldResolver: (source, args, _, { fieldName, returnType, parentType }) => {
-        const value = typeof source[fieldName] === 'function' ? source[fieldName](args, viewer) : source[fieldName];
-        if (value === undefined) throw new Error(`the test server lacks ${parentType.name}.${fieldName}`);
-        return value !== null && getNamedType(returnType).name.endsWith('Connection') ? this.#page(value, args) : value;
+        const value =
+          typeof source[fieldName] === 'function'
+            ? source[fieldName](args, viewer)
+            : source[fieldName];
+        if (value === undefined) {
+          throw new Error(`the test server lacks ${parentType.name}.${fieldName}`);
+        }
+        return value !== null && getNamedType(returnType).name.endsWith('Connection')
+          ? this.#page(value, args)
+          : value;
       },
     });
     const entries = errors?.map(({ message, path, originalError }) => {
@@ -97,9 +122,14 @@ export class GraphqlService {
     return { data, errors: entries };
   }
 
-  #page(all: unknown[], { first, last, after }: { first?: number; last?: number; after?: string }): object {
+  #page(
+    all: unknown[],
+    { first, last, after }: { first?: number; last?: number; after?: string },
+  ): object {
     const size = first ?? last ?? 0;
-    if (size < 1 || size > this.#pageSizeMax) throw new Error(`a page must have 1 to ${this.#pageSizeMax} nodes`);
+    if (size < 1 || size > this.#pageSizeMax) {
+      throw new Error(`a page must have 1 to ${this.#pageSizeMax} nodes`);
+    }
     const start = last === undefined ? Number(atob(after ?? '')) : Math.max(0, all.length - last);
     const pageInfo = {
       hasPreviousPage: start > 0,
@@ -115,11 +145,18 @@ export class GraphqlService {
   }
 }
 
-/** The fields of a selection, also those in inline fragments, each with its page size if it is a connection. */
-export function fieldsOf(selections: SelectionSetNode | undefined): { field: FieldNode; size: number | undefined }[] {
+/**
+ * The fields of a selection, also those in inline fragments, each with its page size if it is a
+ * connection.
+ */
+export function fieldsOf(
+  selections: SelectionSetNode | undefined,
+): { field: FieldNode; size: number | undefined }[] {
   return (selections?.selections ?? []).flatMap((field) => {
     if (field.kind !== Kind.FIELD) return fieldsOf(field.selectionSet);
-    const size = field.arguments?.find(({ name }) => name.value === 'first' || name.value === 'last');
+    const size = field.arguments?.find(
+      ({ name }) => name.value === 'first' || name.value === 'last',
+    );
     return [{ field, size: size && Number(size.value.value) }];
   });
 }

@@ -11,17 +11,28 @@ const ajv = new Ajv({ strict: false, validateFormats: false, code: { optimize: f
 const operations = new Map();
 let description;
 
-/** Whether an empty body lacks a field that the route requires, and the route can answer that with 422. */
+/**
+ * Whether an empty body lacks a field that the route requires, and the route can answer that
+ * with 422.
+ */
 export function rejectsEmptyBody(route: string): boolean {
   const { requestBody, responses } = operation(route);
-  return requestBody?.content['application/json'].schema.required?.length > 0 && responses[422] !== undefined;
+  return (
+    requestBody?.content['application/json'].schema.required?.length > 0 &&
+    responses[422] !== undefined
+  );
 }
 
 /**
- * Throws for a violation. `request` is the body or, for GET, the query. Returns `fields`, completed with a value for everything
- * else that the response requires.
+ * Throws for a violation. `request` is the body or, for GET, the query. Returns `fields`, completed
+ * with a value for everything else that the response requires.
  */
-export function checkExchange(route: string, request: object | undefined, status: number, fields: object | undefined): unknown {
+export function checkExchange(
+  route: string,
+  request: object | undefined,
+  status: number,
+  fields: object | undefined,
+): unknown {
   const { requestBody, responses, parameters = [] } = operation(route);
   const input = requestBody?.content['application/json'].schema;
   const unknown = Object.keys(request ?? {}).filter(
@@ -30,7 +41,9 @@ export function checkExchange(route: string, request: object | undefined, status
       !parameters.some((each) => each.in === 'query' && each.name === name),
   );
   if (unknown.length > 0) throw new Error(`${route} does not take ${unknown.join(', ')}`);
-  if (input !== undefined && !ajv.validate(input, request)) throw new Error(`${route}: ${ajv.errorsText()}`);
+  if (input !== undefined && !ajv.validate(input, request)) {
+    throw new Error(`${route}: ${ajv.errorsText()}`);
+  }
   if (responses[status] === undefined) throw new Error(`${route} never answers ${status}`);
   const output = responses[status].content?.['application/json'].schema;
   if (output === undefined) return fields;
@@ -42,15 +55,22 @@ export function checkExchange(route: string, request: object | undefined, status
 function operation(route: string) {
   description ??= JSON.parse(readFileSync(FILE, 'utf8'));
   const [method, path] = route.split(' ');
-  if (!operations.has(route)) operations.set(route, resolve(description.paths[path][method.toLowerCase()]));
+  if (!operations.has(route)) {
+    operations.set(route, resolve(description.paths[path][method.toLowerCase()]));
+  }
   return operations.get(route);
 }
 
 /** Adds the required fields to an object, and to the objects in its lists. */
 function complete(schema, value) {
-  if (Array.isArray(value)) return schema?.items === undefined ? value : value.map((item) => complete(schema.items, item));
+  if (Array.isArray(value)) {
+    return schema?.items === undefined ? value : value.map((item) => complete(schema.items, item));
+  }
   if (typeof value !== 'object' || value === null || schema === undefined) return value;
-  const fields = Object.entries(value).map(([key, field]) => [key, complete(schema.properties?.[key], field)]);
+  const fields = Object.entries(value).map(([key, field]) => [
+    key,
+    complete(schema.properties?.[key], field),
+  ]);
   return { ...sample(schema), ...Object.fromEntries(fields) };
 }
 
@@ -63,7 +83,9 @@ function resolve(node) {
     return resolve(keys.reduce((parent, key) => parent[key], description));
   }
   const { nullable, example: _, examples: __, ...rest } = node;
-  const resolved = Object.fromEntries(Object.entries(rest).map(([key, value]) => [key, resolve(value)]));
+  const resolved = Object.fromEntries(
+    Object.entries(rest).map(([key, value]) => [key, resolve(value)]),
+  );
   return nullable === true ? { anyOf: [{ type: 'null' }, resolved] } : resolved;
 }
 
@@ -72,7 +94,11 @@ function sample(schema) {
   if (schema.anyOf ?? schema.oneOf) return sample((schema.anyOf ?? schema.oneOf)[0]);
   if (schema.enum) return schema.enum[0];
   if (schema.type === 'object') {
-    return Object.fromEntries((schema.required ?? []).map((key) => [key, sample(schema.properties[key])]));
+    return Object.fromEntries(
+      (schema.required ?? []).map((key) => [key, sample(schema.properties[key])]),
+    );
   }
-  return { null: null, string: 'text', integer: 1, number: 1, boolean: false, array: [] }[schema.type];
+  return { null: null, string: 'text', integer: 1, number: 1, boolean: false, array: [] }[
+    schema.type
+  ];
 }

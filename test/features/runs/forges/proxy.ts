@@ -8,7 +8,11 @@ export interface CannedResponse {
 }
 
 export interface Proxy extends LocalServer {
-  readonly requests: { readonly url: string; readonly authorization: string | undefined; readonly isWrite: boolean }[];
+  readonly requests: {
+    readonly url: string;
+    readonly authorization: string | undefined;
+    readonly isWrite: boolean;
+  }[];
   /** The number of requests that change something. */
   writes(): number;
   /** Answers in place of the service. `drop` closes the connection, and `hang` never answers. */
@@ -27,7 +31,9 @@ export async function startProxy(target: string): Promise<Proxy> {
     losesNextWrite: false,
     beforeNextWrite: null,
     ...(await listen(async ({ method, url = '', headers }, body, response) => {
-      const isWrite = url.endsWith('/graphql') ? JSON.parse(body).query.startsWith('mutation') : method !== 'GET';
+      const isWrite = url.endsWith('/graphql')
+        ? JSON.parse(body).query.startsWith('mutation')
+        : method !== 'GET';
       proxy.requests.push({ url, authorization: headers.authorization, isWrite });
       const { fault, beforeNextWrite } = proxy;
       if (fault === 'hang') return;
@@ -35,8 +41,15 @@ export async function startProxy(target: string): Promise<Proxy> {
       if (fault !== null) return response.writeHead(fault.status, fault.headers).end(fault.body);
       if (isWrite) proxy.beforeNextWrite = null;
       if (isWrite) await beforeNextWrite?.();
-      const forwarded = Object.entries(headers).filter(([name]) => /^(authorization|accept|content-type|user-agent)$/.test(name));
-      const answer = await fetch(target + url, { method, headers: forwarded, redirect: 'manual', ...(body !== '' && { body }) });
+      const forwarded = Object.entries(headers).filter(([name]) =>
+        /^(authorization|accept|content-type|user-agent)$/.test(name),
+      );
+      const answer = await fetch(target + url, {
+        method,
+        headers: forwarded,
+        redirect: 'manual',
+        ...(body !== '' && { body }),
+      });
       const bytes = Buffer.from(await answer.arrayBuffer());
       if (!isWrite || !proxy.losesNextWrite) {
         return response.writeHead(answer.status, Object.fromEntries(answer.headers)).end(bytes);

@@ -1,4 +1,7 @@
-/** Small repositories for tests of probes: files in a temporary directory, and a program asked about them. */
+/**
+ * Small repositories for tests of probes: files in a temporary directory, and a program asked about
+ * them.
+ */
 import { spawn } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -13,7 +16,10 @@ export interface Fixture {
   /** Asks a probe. */
   probe(argv: readonly string[], question: Partial<work.ProbeQuestion>): Promise<ProbeOutput>;
   /** Asks a judge. */
-  judge(argv: readonly string[], question: Omit<work.JudgeQuestion, 'workspace' | 'base' | 'shared'>): Promise<work.JudgeAnswer>;
+  judge(
+    argv: readonly string[],
+    question: Omit<work.JudgeQuestion, 'workspace' | 'base' | 'shared'>,
+  ): Promise<work.JudgeAnswer>;
   /** Starts an agent on a task. */
   agent(argv: readonly string[], task: Pick<work.TaskSpec, 'input'>): Promise<string>;
 }
@@ -41,7 +47,9 @@ export function fixture(files: Readonly<Record<string, string>>): Fixture {
   write({ '.gitignore': 'node_modules/\n', ...files });
   mkdirSync(join(top, 'node_modules'), { recursive: true });
   for (const name of readdirSync(INSTALLED)) {
-    if (name === '.bin' || !name.startsWith('.')) symlinkSync(join(INSTALLED, name), join(top, 'node_modules', name));
+    if (name === '.bin' || !name.startsWith('.')) {
+      symlinkSync(join(INSTALLED, name), join(top, 'node_modules', name));
+    }
   }
   const start = async (
     argv: readonly string[],
@@ -50,7 +58,10 @@ export function fixture(files: Readonly<Record<string, string>>): Fixture {
   ): Promise<{ stdout: string; stderr: string }> => {
     const file = join(home, 'question.json');
     writeFileSync(file, JSON.stringify(value));
-    const child = spawn(argv[0], argv.slice(1), { cwd: top, env: { ...process.env, TMPDIR: home, [variable]: file } });
+    const child = spawn(argv[0], argv.slice(1), {
+      cwd: top,
+      env: { ...process.env, TMPDIR: home, [variable]: file },
+    });
     const out = { stdout: '', stderr: '' };
     for (const name of ['stdout', 'stderr'] as const) {
       child[name].on('data', (chunk: Buffer) => (out[name] += chunk.toString('utf8')));
@@ -76,15 +87,30 @@ export function fixture(files: Readonly<Record<string, string>>): Fixture {
         sandbox: 'none',
         ...question,
       });
-      const lines = stdout.split('\n').flatMap((line) => (line === '' ? [] : [JSON.parse(line) as Record<string, unknown>]));
-      const all = <T>(name: string): T[] => lines.flatMap((line) => (name in line ? [line[name] as T] : []));
-      return { findings: all('finding'), tasks: all('task'), measures: all('measure'), notes: all('note'), stderr };
+      const lines = stdout
+        .split('\n')
+        .flatMap((line) => (line === '' ? [] : [JSON.parse(line) as Record<string, unknown>]));
+      const all = <T>(name: string): T[] =>
+        lines.flatMap((line) => (name in line ? [line[name] as T] : []));
+      return {
+        findings: all('finding'),
+        tasks: all('task'),
+        measures: all('measure'),
+        notes: all('note'),
+        stderr,
+      };
     },
     async judge(argv, question) {
-      const { stdout } = await start(argv, 'SKEIN_JUDGE_FILE', { ...question, workspace: top, base: top, shared: home });
+      const { stdout } = await start(argv, 'SKEIN_JUDGE_FILE', {
+        ...question,
+        workspace: top,
+        base: top,
+        shared: home,
+      });
       return JSON.parse(stdout) as work.JudgeAnswer;
     },
-    agent: async (argv, task) => (await start(argv, 'SKEIN_TASK_FILE', { ...task, shared: home })).stderr,
+    agent: async (argv, task) =>
+      (await start(argv, 'SKEIN_TASK_FILE', { ...task, shared: home })).stderr,
   };
 }
 

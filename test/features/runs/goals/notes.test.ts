@@ -6,7 +6,9 @@ import { repository, request, shell } from '../repositories.ts';
 
 async function prepare(over) {
   const top = repository('notes', { 'a.js': 'let a;\n' });
-  const prepared = await (await openRuns(top)).value.prepare(request(top, { checks: [], packs: [pack], ...over }));
+  const prepared = await (
+    await openRuns(top)
+  ).value.prepare(request(top, { checks: [], packs: [pack], ...over }));
   expect(prepared.problem).toBeUndefined();
   return prepared.value;
 }

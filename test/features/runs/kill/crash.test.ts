@@ -1,6 +1,7 @@
 /**
- * The landing of a commit has three sides that a crash may fall on: before the branch moves, after it moved and before that is on
- * record, and long after, when what a dead host had started still runs. A `git` in front of the real one kills the host there.
+ * The landing of a commit has three sides that a crash may fall on: before the branch moves, after
+ * it moved and before that is on record, and long after, when what a dead host had started still
+ * runs. A `git` in front of the real one kills the host there.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -12,7 +13,8 @@ import { fleetOf, git, repository } from '../repositories.ts';
 
 const FILES = {
   'check.sh': 'test -f check.sh\n',
-  'skein.yaml': 'checks: ["sh check.sh"]\nagents:\n  honest: { command: "touch $SKEIN_TASK", price: 0 }\n',
+  'skein.yaml':
+    'checks: ["sh check.sh"]\nagents:\n  honest: { command: "touch $SKEIN_TASK", price: 0 }\n',
   'tasks.md': ['one', 'two'].map((id) => `- [ ] ${id} (id: ${id}, agent: honest)\n`).join(''),
 };
 
@@ -24,7 +26,10 @@ interface Shim {
   ran(): string[];
 }
 
-/** Kills the host at the first landing that it meets while the file `kill` names a side; what it ran is kept beside it. */
+/**
+ * Kills the host at the first landing that it meets while the file `kill` names a side; what it ran
+ * is kept beside it.
+ */
 function gitThatKills(top: string): Shim {
   const directory = join(dirname(top), 'bin');
   const real = execFileSync('sh', ['-c', 'command -v git'], { encoding: 'utf8' }).trim();
@@ -52,11 +57,18 @@ exec sleep 95
 }
 
 const landed = (top: string): string[] => {
-  const tasks = git(top, 'log', '--format=%(trailers:key=Skein-Task,valueonly,separator=)', 'main..skein/1').split('\n');
+  const tasks = git(
+    top,
+    'log',
+    '--format=%(trailers:key=Skein-Task,valueonly,separator=)',
+    'main..skein/1',
+  ).split('\n');
   return tasks.filter((line) => line !== '').map((line) => line.split(' ')[0]!);
 };
 
-it('each task lands exactly once after a crash just before or after the branch update', async ({ annotate }) => {
+it('each task lands exactly once after a crash just before or after the branch update', async ({
+  annotate,
+}) => {
   await annotate('three sittings of a real process');
   const top = repository('crash', FILES);
   const shim = gitThatKills(top);
@@ -77,7 +89,10 @@ it('each task lands exactly once after a crash just before or after the branch u
   expect((await skein(top, ['resume', '1'], path).ended).signal).toBe('SIGKILL');
   expect(landed(top)).toEqual([first]);
   const stale = shim.ran();
-  await until(() => leftoverProcesses(top).length === 0, { what: 'everything of the dead host is gone', timeout: 5000 });
+  await until(() => leftoverProcesses(top).length === 0, {
+    what: 'everything of the dead host is gone',
+    timeout: 5000,
+  });
 
   // Everything landed once, and no agent was paid twice.
   const last = await skein(top, ['resume', '1'], path).ended;

@@ -1,4 +1,7 @@
-/** What happens to agents on another machine when that one, this one or the line between them is gone, and when somebody halts. */
+/**
+ * What happens to agents on another machine when that one, this one or the line between them is
+ * gone, and when somebody halts.
+ */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
@@ -35,13 +38,27 @@ async function startRemoteRun(): Promise<RemoteRun> {
   const agent = shell('sh', `[ -z "$WHERE" ] || sleep ${mark}; echo done > a.txt`);
   const fleet = await fleetOf(top);
   const prepared = await fleet.prepare(
-    request(top, { messages: ['a'], agents: [agent], agentsMax: 1, checks: [], machines: [machine] }),
+    request(top, {
+      messages: ['a'],
+      agents: [agent],
+      agentsMax: 1,
+      checks: [],
+      machines: [machine],
+    }),
   );
   if (!prepared.ok) throw new Error(prepared.problem.what);
   const live = await fleet.start(prepared.value);
   if (!live.ok) throw new Error(live.problem.what);
   await until(() => working(mark) === 1);
-  return { fleet, top, far, machine, live: live.value, mark, worker: Number(readFileSync(join(far, '..', 'pid'), 'utf8')) };
+  return {
+    fleet,
+    top,
+    far,
+    machine,
+    live: live.value,
+    mark,
+    worker: Number(readFileSync(join(far, '..', 'pid'), 'utf8')),
+  };
 }
 
 describe('an agent on another machine', () => {
@@ -51,7 +68,10 @@ describe('an agent on another machine', () => {
       const { top, far, machine, live, mark, worker } = await startRemoteRun();
       process.kill(worker, signal);
       const { tasks } = await live.ended;
-      expect(tasks[0]).toMatchObject({ state: 'landed', attempts: [{ outcome: 'interrupted' }, { outcome: 'landed' }] });
+      expect(tasks[0]).toMatchObject({
+        state: 'landed',
+        attempts: [{ outcome: 'interrupted' }, { outcome: 'landed' }],
+      });
       expect(git(top, 'show', `skein/${live.run}:a.txt`)).toBe('done');
       await until(() => working(mark) === 0);
       // What was left there goes with the next one who works there.
@@ -66,7 +86,12 @@ describe('an agent on another machine', () => {
 
   it('is stopped by a local halt', async () => {
     const { fleet, live, mark } = await startRemoteRun();
-    const halted = await fleet.halt({ scope: 'global', level: 'HALTED', reason: 'enough', key: null });
+    const halted = await fleet.halt({
+      scope: 'global',
+      level: 'HALTED',
+      reason: 'enough',
+      key: null,
+    });
     expect(halted.ok).toBe(true);
     await until(() => working(mark) === 0);
     expect((await live.ended).run.phase).toBe('stopped');

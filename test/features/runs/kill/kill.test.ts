@@ -1,4 +1,7 @@
-/** A run's recovery from a killed process supervisor, and the consistency check on which the other kill tests rely. */
+/**
+ * A run's recovery from a killed process supervisor, and the consistency check on which the other
+ * kill tests rely.
+ */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Runs, RunRequest } from 'skein';
@@ -26,13 +29,30 @@ describe('a run whose process supervisor is killed during the baseline checks', 
     return view.value.processes.filter(({ command }) => command.includes('check.sh')).length;
   }
 
-  it('repeats the baseline, so that a change that breaks a check is still rejected', async ({ annotate }) => {
+  it('repeats the baseline, so that a change that breaks a check is still rejected', async ({
+    annotate,
+  }) => {
     await annotate('a whole run with a check of a third of a second');
     // The check passes while a.txt contains "a". Its sleep leaves time for the kill.
-    const repo = repository('baseline', { 'a.txt': 'a\n', 'check.sh': 'sleep 0.3; grep -q a a.txt\n' });
-    const check = { name: 'check', command: 'sh check.sh', directory: '', kind: null, timeoutMs: null, source: 'test' };
+    const repo = repository('baseline', {
+      'a.txt': 'a\n',
+      'check.sh': 'sleep 0.3; grep -q a a.txt\n',
+    });
+    const check = {
+      name: 'check',
+      command: 'sh check.sh',
+      directory: '',
+      kind: null,
+      timeoutMs: null,
+      source: 'test',
+    };
     const agentThatEmptiesA = shell('saboteur', 'echo nothing > b.txt; : > a.txt');
-    const runRequest = request(repo, { messages: ['improve'], agents: [agentThatEmptiesA], checks: [check], attemptsMax: 1 });
+    const runRequest = request(repo, {
+      messages: ['improve'],
+      agents: [agentThatEmptiesA],
+      checks: [check],
+      attemptsMax: 1,
+    });
     const fleet = await fleetOf(repo);
     const liveRun = await startRun(fleet, runRequest);
 
@@ -53,10 +73,20 @@ describe('the consistency check that follows a kill', () => {
   function commitTask(repo: string, task: string): void {
     writeFileSync(join(repo, `${task}.txt`), task);
     git(repo, 'add', '-A');
-    git(repo, 'commit', '-q', '--allow-empty', '-m', `land\n\nSkein-Run: ${RUN_ID}\nSkein-Task: ${task} 1`);
+    git(
+      repo,
+      'commit',
+      '-q',
+      '--allow-empty',
+      '-m',
+      `land\n\nSkein-Run: ${RUN_ID}\nSkein-Task: ${task} 1`,
+    );
   }
 
-  /** Builds the run's branch with git alone, so the run has no store. The consistency check reads the store last. */
+  /**
+   * Builds the run's branch with git alone, so the run has no store. The consistency check reads
+   * the store last.
+   */
   function repositoryWithLandedTask(task: string): string {
     const repo = repository('consistency', { 'check.sh': '' });
     git(repo, 'switch', '-q', '-c', `skein/${RUN_ID}`, 'main');

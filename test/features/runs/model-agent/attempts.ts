@@ -1,6 +1,7 @@
 /**
- * Attempts of a model, one after another, in a process of their own that is started as an agent is: without the export condition
- * `source`, which packages of others know too. Waits take no time: the clock of an attempt moves by what it wanted to wait.
+ * Attempts of a model, one after another, in a process of their own that is started as an agent is:
+ * without the export condition `source`, which packages of others know too. Waits take no time: the
+ * clock of an attempt moves by what it wanted to wait.
  */
 import { spawnSync } from 'node:child_process';
 import {
@@ -26,9 +27,20 @@ export interface AttemptResult extends ConversationOutcome {
   readonly waits: readonly number[];
 }
 
-async function attempt({ url, root, key, checks, provider, bounds }: AttemptOptions): Promise<AttemptResult> {
+async function attempt({
+  url,
+  root,
+  key,
+  checks,
+  provider,
+  bounds,
+}: AttemptOptions): Promise<AttemptResult> {
   const limits = { stepsMax: 9, tokensMax: 1e6, price: null };
-  const ask = await connectModel({ provider, name: 'test', keyFrom: 'KEY', baseUrl: url, ...limits }, key, root);
+  const ask = await connectModel(
+    { provider, name: 'test', keyFrom: 'KEY', baseUrl: url, ...limits },
+    key,
+    root,
+  );
   const said: ModelAgentEvent[] = [];
   const waits: number[] = [];
   let now = 0;
@@ -41,7 +53,12 @@ async function attempt({ url, root, key, checks, provider, bounds }: AttemptOpti
     { ...limits, budget: null, idleMs: 5000, deadline: 600_000, ...bounds },
     {
       ask,
-      tools: createModelTools({ root, checks: checks.map((command) => ({ command, directory: '' })), env: {}, runCommand }),
+      tools: createModelTools({
+        root,
+        checks: checks.map((command) => ({ command, directory: '' })),
+        env: {},
+        runCommand,
+      }),
       say: (line) => void said.push(line),
       now: () => now,
       wait: async (ms) => {

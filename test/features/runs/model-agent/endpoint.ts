@@ -1,6 +1,6 @@
 /**
- * A chat-completions endpoint on loopback: real HTTP, real server-sent events, answers from a script. Each request takes the next
- * answer; the last one repeats. It keeps what it was sent.
+ * A chat-completions endpoint on loopback: real HTTP, real server-sent events, answers from a
+ * script. Each request takes the next answer; the last one repeats. It keeps what it was sent.
  */
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { json } from 'node:stream/consumers';
@@ -11,7 +11,11 @@ export interface Sent {
   readonly body: {
     readonly model: string;
     readonly stream: boolean;
-    readonly messages: readonly { readonly role: string; readonly content: unknown; readonly tool_call_id?: string }[];
+    readonly messages: readonly {
+      readonly role: string;
+      readonly content: unknown;
+      readonly tool_call_id?: string;
+    }[];
     readonly tools?: readonly { readonly function: { readonly name: string } }[];
   };
 }
@@ -33,10 +37,15 @@ export async function endpoint(...script: readonly Script[]): Promise<Endpoint> 
     const route = routes[request.url!.split('?')[0]!];
     if (route !== undefined) return void response.end(JSON.stringify(route()));
     if (request.method === 'GET') {
-      return void response.end(JSON.stringify({ object: 'list', data: [{ id: 'test', object: 'model' }] }));
+      return void response.end(
+        JSON.stringify({ object: 'list', data: [{ id: 'test', object: 'model' }] }),
+      );
     }
     void json(request).then((body) => {
-      const one: Sent = { authorization: request.headers.authorization, body: body as Sent['body'] };
+      const one: Sent = {
+        authorization: request.headers.authorization,
+        body: body as Sent['body'],
+      };
       sent.push(one);
       script[Math.min(sent.length, script.length) - 1]!(response, one);
     });
@@ -54,7 +63,8 @@ export async function endpoint(...script: readonly Script[]): Promise<Endpoint> 
   };
 }
 
-const event = (data: unknown): string => `data: ${typeof data === 'string' ? data : JSON.stringify(data)}\n\n`;
+const event = (data: unknown): string =>
+  `data: ${typeof data === 'string' ? data : JSON.stringify(data)}\n\n`;
 const chunk = (delta: unknown, finish: string | null = null): unknown => ({
   id: 'c1',
   object: 'chat.completion.chunk',
@@ -63,14 +73,19 @@ const chunk = (delta: unknown, finish: string | null = null): unknown => ({
   choices: [{ index: 0, delta, finish_reason: finish }],
 });
 const USAGE = { prompt_tokens: 1000, completion_tokens: 100, total_tokens: 1100 };
-const open = (response: ServerResponse): void => void response.writeHead(200, { 'content-type': 'text/event-stream' });
+const open = (response: ServerResponse): void =>
+  void response.writeHead(200, { 'content-type': 'text/event-stream' });
 
-/** A whole answer: the text in pieces, as servers send it, then usage in a chunk without choices. */
+/**
+ * A whole answer: the text in pieces, as servers send it, then usage in a chunk without choices.
+ */
 export const repliesWith =
   (text: string, usage: unknown = USAGE): Script =>
   (response) => {
     open(response);
-    for (const piece of text.match(/.{1,7}/gs) ?? []) response.write(event(chunk({ role: 'assistant', content: piece })));
+    for (const piece of text.match(/.{1,7}/gs) ?? []) {
+      response.write(event(chunk({ role: 'assistant', content: piece })));
+    }
     response.write(event(chunk({}, 'stop')));
     if (usage !== null) response.write(event({ ...(chunk({}) as object), choices: [], usage }));
     response.end(event('[DONE]'));
@@ -86,9 +101,17 @@ export const calls =
       const id = `call-${index}-${Math.round(performance.now() * 1000)}`;
       const half = Math.floor(text.length / 2);
       response.write(
-        event(chunk({ tool_calls: [{ index, id, type: 'function', function: { name, arguments: text.slice(0, half) } }] })),
+        event(
+          chunk({
+            tool_calls: [
+              { index, id, type: 'function', function: { name, arguments: text.slice(0, half) } },
+            ],
+          }),
+        ),
       );
-      response.write(event(chunk({ tool_calls: [{ index, function: { arguments: text.slice(half) } }] })));
+      response.write(
+        event(chunk({ tool_calls: [{ index, function: { arguments: text.slice(half) } }] })),
+      );
     }
     response.write(event(chunk({}, 'tool_calls')));
     response.write(event({ ...(chunk({}) as object), choices: [], usage: USAGE }));
@@ -102,7 +125,12 @@ export const fails =
     // As some do, it repeats the key it was given.
     response.end(
       JSON.stringify({
-        error: { message: `status ${status}; you sent ${authorization}`, type: 'error', code: null, param: null },
+        error: {
+          message: `status ${status}; you sent ${authorization}`,
+          type: 'error',
+          code: null,
+          param: null,
+        },
       }),
     );
   };
@@ -110,7 +138,9 @@ export const fails =
 export const refuses =
   (status: number, message: string, code?: string): Script =>
   (response) =>
-    void response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify({ error: { message, code } }));
+    void response
+      .writeHead(status, { 'content-type': 'application/json' })
+      .end(JSON.stringify({ error: { message, code } }));
 
 /** An answer of one chunk. */
 export const streams =

@@ -1,7 +1,14 @@
-/** What the model agent's own process sends to ask for caching, and how it counts and prices what the endpoint reports. */
+/**
+ * What the model agent's own process sends to ask for caching, and how it counts and prices what
+ * the endpoint reports.
+ */
 import { execFile } from 'node:child_process';
 import { afterEach, expect, it } from 'vitest';
-import { modelToArgv, type Model, modelAgentCommand } from '../../../../src/features/runs/agents/io/model/model-config.ts';
+import {
+  modelToArgv,
+  type Model,
+  modelAgentCommand,
+} from '../../../../src/features/runs/agents/io/model/model-config.ts';
 import {
   selectCacheHints,
   withCacheFields,
@@ -27,9 +34,22 @@ const modelOf = (spec: string, more: Partial<Model> = {}): Model => ({
 
 function attempt(model: Model): Promise<string> {
   const [program, ...args] = modelAgentCommand(modelToArgv(model));
-  const job = { prompt: 'The task', prefix: 'The map', key: '', budget: null, timeoutMs: 60_000, checks: [], project: '.' };
+  const job = {
+    prompt: 'The task',
+    prefix: 'The map',
+    key: '',
+    budget: null,
+    timeoutMs: 60_000,
+    checks: [],
+    project: '.',
+  };
   return new Promise((resolve) => {
-    const child = execFile(program!, args, { cwd: import.meta.dirname, env: COMPILED }, (_, stdout) => resolve(stdout));
+    const child = execFile(
+      program!,
+      args,
+      { cwd: import.meta.dirname, env: COMPILED },
+      (_, stdout) => resolve(stdout),
+    );
     child.stdin!.end(JSON.stringify(job));
   });
 }
@@ -53,14 +73,21 @@ it('derives the cache key from the prompt prefix, not the task, and sets a cache
       { role: 'user', content: task },
     ],
   });
-  const keys = [body('a', '1'), body('a', '2'), body('b', '1')].map((each) => withCacheFields('openai', each).prompt_cache_key);
+  const keys = [body('a', '1'), body('a', '2'), body('b', '1')].map(
+    (each) => withCacheFields('openai', each).prompt_cache_key,
+  );
   expect(keys[0] === keys[1]).toBe(true);
   expect(keys[0] === keys[2]).toBe(false);
   expect(withCacheFields('none', body('a', '1'))).toEqual(body('a', '1'));
-  expect(withCacheFields('llama.cpp', body('a', '1'))).toEqual({ ...body('a', '1'), cache_prompt: true });
+  expect(withCacheFields('llama.cpp', body('a', '1'))).toEqual({
+    ...body('a', '1'),
+    cache_prompt: true,
+  });
   const marked = (name: string) =>
     typeof withCacheOptions('openai', modelOf(`openai/${name}`), 'a', []).instructions !== 'string';
-  expect(['gpt-4.1', 'gpt-5.5', 'gpt-35-turbo', 'o3', 'gpt-5.6', 'gpt-6-x'].filter(marked)).toEqual(['gpt-5.6', 'gpt-6-x']);
+  expect(['gpt-4.1', 'gpt-5.5', 'gpt-35-turbo', 'o3', 'gpt-5.6', 'gpt-6-x'].filter(marked)).toEqual(
+    ['gpt-5.6', 'gpt-6-x'],
+  );
 });
 
 it('sends cache breakpoints for the prefix and the last message to a gateway, and retries without them after a 400', async ({
@@ -72,7 +99,12 @@ it('sends cache breakpoints for the prefix and the last message to a gateway, an
     completion_tokens: 100,
     prompt_tokens_details: { cached_tokens: 600, cache_write_tokens: 200 },
   };
-  server = await endpoint(calls(['list', {}]), fails(400), calls(['search', { text: 'x' }]), repliesWith('Done.', usage));
+  server = await endpoint(
+    calls(['list', {}]),
+    fails(400),
+    calls(['search', { text: 'x' }]),
+    repliesWith('Done.', usage),
+  );
   const out = await attempt(modelOf('openai-compatible/claude-x', { baseUrl: server.url }));
   const marks = server.sent.map(({ body }) =>
     body.messages.flatMap(({ role, content }) =>
@@ -80,7 +112,15 @@ it('sends cache breakpoints for the prefix and the last message to a gateway, an
     ),
   );
   expect(marks).toEqual([['system', 'user'], ['system', 'tool'], [], []]);
-  expect(out).toContain('continuing without the fields that ask for prompt caching, because the endpoint answered 400');
-  // The last answer: 200 uncached, 600 read at a tenth, 200 written at 1.25, and 100 out at twice the price.
-  expect(readUsage('skein-jsonl', out)).toMatchObject({ saidDone: true, tokens: 3300, cachedTokens: 600, cost: 2400 + 710 });
+  expect(out).toContain(
+    'continuing without the fields that ask for prompt caching, because the endpoint answered 400',
+  );
+  // The last answer: 200 uncached, 600 read at a tenth, 200 written at 1.25, and 100 out at twice
+  // the price.
+  expect(readUsage('skein-jsonl', out)).toMatchObject({
+    saidDone: true,
+    tokens: 3300,
+    cachedTokens: 600,
+    cost: 2400 + 710,
+  });
 });

@@ -1,4 +1,7 @@
-/** `skein run --agent model:...` as a person starts it: real processes, a real repository, an endpoint on loopback. */
+/**
+ * `skein run --agent model:...` as a person starts it: real processes, a real repository, an
+ * endpoint on loopback.
+ */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, it, vi } from 'vitest';
@@ -15,7 +18,9 @@ afterEach(() => {
   return server.close();
 });
 
-it("lands a model's change without leaking its API key to arguments, environment, output or records", async ({ annotate }) => {
+it("lands a model's change without leaking its API key to arguments, environment, output or records", async ({
+  annotate,
+}) => {
   await annotate('starts skein, a warden, checks and an agent');
   const top = repository('model', { 'sum.js': CALCULATOR['sum.js']! });
   server = await endpoint(
@@ -35,13 +40,19 @@ it("lands a model's change without leaking its API key to arguments, environment
     join(top, 'skein.yaml'),
     `agents:\n  mine: { model: openai-compatible/test, baseUrl: '${server.url}', apiKeyEnv: TEST_KEY, price: { input: 0.25, output: 2 } }\n`,
   );
-  const run = skein(top, ['run', '-m', 'Correct the typo in sum.js', '--agent', 'mine', '--check', 'true'], {
-    TEST_KEY: KEY,
-  });
+  const run = skein(
+    top,
+    ['run', '-m', 'Correct the typo in sum.js', '--agent', 'mine', '--check', 'true'],
+    {
+      TEST_KEY: KEY,
+    },
+  );
   const { code, out, err, document } = await run.ended;
   expect(`${code} ${err.slice(-2000)}`).toMatch(/^0 /);
   expect(git(top, 'show', 'skein/1:sum.js')).toContain('the sum');
-  expect(server.sent.map(({ authorization }) => authorization)).toEqual(Array(4).fill(`Bearer ${KEY}`));
+  expect(server.sent.map(({ authorization }) => authorization)).toEqual(
+    Array(4).fill(`Bearer ${KEY}`),
+  );
   expect(JSON.stringify(server.sent[0]!.body.messages)).toContain('Correct the typo in sum.js');
   // Three answers of 1,000 tokens in and 100 out.
   expect(document.cost).toMatchObject({ spent: 1350, total: 1350, unknownAttempts: 0 });
@@ -49,10 +60,17 @@ it("lands a model's change without leaking its API key to arguments, environment
     `model test at ${new URL(server.url).host}, key from TEST_KEY; at most 60 steps and 2000000 tokens per attempt; $0.25 in and $2 out`,
   );
   expect(out + err).not.toContain(KEY);
-  expect(execFileSync('sh', ['-c', `grep -rlaF '${KEY}' .skein ../cache || true`], { cwd: top, encoding: 'utf8' })).toBe('');
+  expect(
+    execFileSync('sh', ['-c', `grep -rlaF '${KEY}' .skein ../cache || true`], {
+      cwd: top,
+      encoding: 'utf8',
+    }),
+  ).toBe('');
 });
 
-it("stops the run with the endpoint's error if SKEIN_MODEL_BASE_URL rejects the key", async ({ annotate }) => {
+it("stops the run with the endpoint's error if SKEIN_MODEL_BASE_URL rejects the key", async ({
+  annotate,
+}) => {
   await annotate('starts skein, a warden, checks and an agent');
   const top = repository('model-down', { 'readme.md': 'x\n' });
   server = await endpoint(fails(401));
@@ -74,7 +92,11 @@ it('reports a missing endpoint, key or package before the run starts', async () 
     const { what, next } = JSON.parse(stdout) as { what: string; next: string };
     return `${code} ${what} | ${next}`;
   };
-  const answers = await Promise.all([plan('model:openai-compatible/test'), plan('model:nobody/test'), plan('model:')]);
+  const answers = await Promise.all([
+    plan('model:openai-compatible/test'),
+    plan('model:nobody/test'),
+    plan('model:'),
+  ]);
   expect(answers).toEqual([
     expect.stringMatching(/^4 agent test: no endpoint is configured \| set SKEIN_MODEL_BASE_URL=/),
     expect.stringMatching(

@@ -1,4 +1,7 @@
-/** A model agent continues its conversation in later attempts: real runs against an endpoint on loopback. */
+/**
+ * A model agent continues its conversation in later attempts: real runs against an endpoint on
+ * loopback.
+ */
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -38,12 +41,21 @@ const run = (top: string, ...flags: string[]) =>
     ...flags,
   ]);
 const storedSessions = (top: string) =>
-  execFileSync('sh', ['-c', 'find .skein -path "*/model-sessions/*.json" -exec cat {} +'], { cwd: top, encoding: 'utf8' });
+  execFileSync('sh', ['-c', 'find .skein -path "*/model-sessions/*.json" -exec cat {} +'], {
+    cwd: top,
+    encoding: 'utf8',
+  });
 const messagesOf = (request: number) => server.sent[request]!.body.messages;
 const lastText = (request: number) => JSON.stringify(messagesOf(request).at(-1));
 
 it('appends only the error to the conversation in a repair', async () => {
-  server = await endpoint(READ, answer('wrong\n'), repliesWith('Done.'), answer('right\n'), repliesWith('Done.'));
+  server = await endpoint(
+    READ,
+    answer('wrong\n'),
+    repliesWith('Done.'),
+    answer('right\n'),
+    repliesWith('Done.'),
+  );
   const top = project();
 
   expect((await run(top)).code).toBe(0);
@@ -56,7 +68,13 @@ it('appends only the error to the conversation in a repair', async () => {
 });
 
 it('starts a new conversation for a repair with resume: false', async () => {
-  server = await endpoint(READ, answer('wrong\n'), repliesWith('Done.'), answer('right\n'), repliesWith('Done.'));
+  server = await endpoint(
+    READ,
+    answer('wrong\n'),
+    repliesWith('Done.'),
+    answer('right\n'),
+    repliesWith('Done.'),
+  );
 
   expect((await run(project({ context: { resume: false } }))).code).toBe(0);
 
@@ -71,14 +89,33 @@ it('continues the conversation after a refusal has stopped the run', async () =>
   expect((await runInProcess(top, ['resume'])).code).toBe(0);
 
   expect(JSON.stringify(messagesOf(2))).toContain(MARKER);
-  expect(messagesOf(2).map(({ role }) => role)).toEqual(['system', 'user', 'assistant', 'tool', 'assistant', 'user']);
+  expect(messagesOf(2).map(({ role }) => role)).toEqual([
+    'system',
+    'user',
+    'assistant',
+    'tool',
+    'assistant',
+    'user',
+  ]);
 });
 
 it('continues the conversation after Skein was killed', async () => {
   server = await endpoint(READ, () => {}, answer('right\n'), repliesWith('Done.'));
   const top = project();
-  const killed = skein(top, ['run', '-m', 'Write the answer', '--agent', 'mine', '--check', 'true', '--evidence', 'off']);
-  await expect.poll(() => (server.sent.length === 2 ? storedSessions(top) : ''), { timeout: 90_000 }).toContain(MARKER);
+  const killed = skein(top, [
+    'run',
+    '-m',
+    'Write the answer',
+    '--agent',
+    'mine',
+    '--check',
+    'true',
+    '--evidence',
+    'off',
+  ]);
+  await expect
+    .poll(() => (server.sent.length === 2 ? storedSessions(top) : ''), { timeout: 90_000 })
+    .toContain(MARKER);
   killed.kill('SIGKILL');
   await killed.ended;
 
@@ -88,7 +125,12 @@ it('continues the conversation after Skein was killed', async () => {
 });
 
 it('continues the conversation after a reply', async () => {
-  server = await endpoint(READ, repliesWith('Which answer do you want?'), answer('right\n'), repliesWith('Done.'));
+  server = await endpoint(
+    READ,
+    repliesWith('Which answer do you want?'),
+    answer('right\n'),
+    repliesWith('Done.'),
+  );
   const top = project();
   const [{ id }] = JSON.parse((await run(top)).stdout).tasks;
 

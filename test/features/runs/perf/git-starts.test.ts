@@ -5,15 +5,28 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { detectSandbox, direct } from '../../../../src/runtime/embedded/index.ts';
 import { openRepository, readObjects } from '../../../../src/features/runs/workspace/io/index.ts';
 import { BIN } from '../../../support/cli.ts';
-import { commit, executable, makeRepository, sh, unicodeDirectory, write } from '../repository/support.ts';
+import {
+  commit,
+  executable,
+  makeRepository,
+  sh,
+  unicodeDirectory,
+  write,
+} from '../repository/support.ts';
 
-/** Runs the CLI, which must succeed, and returns the arguments of each git process that it started. */
+/**
+ * Runs the CLI, which must succeed, and returns the arguments of each git process that it started.
+ */
 function gitStarts(top: string, ...args: string[]): string[] {
   const bin = unicodeDirectory();
   const log = join(bin, 'log');
   const git = execFileSync('sh', ['-c', 'command -v git'], { encoding: 'utf8' }).trim();
   executable(join(bin, 'git'), `#!/bin/sh\nprintf '%s\\n' "$*" >> '${log}'\nexec '${git}' "$@"\n`);
-  const env = { PATH: `${bin}:${process.env.PATH}`, HOME: unicodeDirectory(), SKEIN_CACHE: unicodeDirectory() };
+  const env = {
+    PATH: `${bin}:${process.env.PATH}`,
+    HOME: unicodeDirectory(),
+    SKEIN_CACHE: unicodeDirectory(),
+  };
   execFileSync(process.execPath, [BIN, ...args], { cwd: top, env, stdio: 'pipe' });
   return readFileSync(log, 'utf8')
     .replaceAll(/-c \S+ /g, '')
@@ -24,21 +37,36 @@ function gitStarts(top: string, ...args: string[]): string[] {
 // Without the sandbox, a run also looks for changes to the user's repository.
 const isSandboxed = (await detectSandbox()).mode === 'full';
 
-it.runIf(isSandboxed)('in a sandbox (full), starts git at most 33 times for a trivial run', async ({ annotate }) => {
-  await annotate('starts the CLI');
-  const top = makeRepository({ 'a.txt': 'a\n' });
-  const started = gitStarts(top, 'run', '-m', 'edit', '--agent', 'echo b > a.txt', '--check', 'true');
-  expect(sh(top, 'show', 'skein/1:a.txt')).toBe('b');
-  expect(started.length, started.join('\n')).toBeLessThanOrEqual(33);
-});
+it.runIf(isSandboxed)(
+  'in a sandbox (full), starts git at most 33 times for a trivial run',
+  async ({ annotate }) => {
+    await annotate('starts the CLI');
+    const top = makeRepository({ 'a.txt': 'a\n' });
+    const started = gitStarts(
+      top,
+      'run',
+      '-m',
+      'edit',
+      '--agent',
+      'echo b > a.txt',
+      '--check',
+      'true',
+    );
+    expect(sh(top, 'show', 'skein/1:a.txt')).toBe('b');
+    expect(started.length, started.join('\n')).toBeLessThanOrEqual(33);
+  },
+);
 
-it.runIf(isSandboxed)('in a sandbox (full), starts git at most 24 times for a trivial check', async ({ annotate }) => {
-  await annotate('starts the CLI');
-  const top = makeRepository({ 'a.txt': 'a\n' });
-  write(top, { 'a.txt': 'b\n' });
-  const started = gitStarts(top, 'check', '--check', 'true');
-  expect(started.length, started.join('\n')).toBeLessThanOrEqual(24);
-});
+it.runIf(isSandboxed)(
+  'in a sandbox (full), starts git at most 24 times for a trivial check',
+  async ({ annotate }) => {
+    await annotate('starts the CLI');
+    const top = makeRepository({ 'a.txt': 'a\n' });
+    write(top, { 'a.txt': 'b\n' });
+    const started = gitStarts(top, 'check', '--check', 'true');
+    expect(started.length, started.join('\n')).toBeLessThanOrEqual(24);
+  },
+);
 
 it('notices a new commit, a new global setting and another git between two runs of one process', async () => {
   onTestFinished(() => void vi.unstubAllEnvs());
@@ -57,12 +85,17 @@ it('notices a new commit, a new global setting and another git between two runs 
   expect(await openRepository(io, top)).toMatchObject({ message: 'git version 2.37.9 is too old' });
 });
 
-it.each(['sha1', 'sha256'])('reads a batch of %s objects past missing and invalid names', async (format) => {
-  const top = makeRepository({ empty: '', header: 'abc blob 3\n' }, [`--object-format=${format}`]);
-  const names = ['abc blob 3', 'HEAD:empty', 'HEAD\nHEAD', 'HEAD:none', 'HEAD:header'];
-  const objects = await readObjects({ exec: direct }, { cwd: top }, names);
-  expect([...objects].map(([name, { content }]) => `${name}=${content.toString()}`)).toEqual([
-    'HEAD:empty=',
-    'HEAD:header=abc blob 3\n',
-  ]);
-});
+it.each(['sha1', 'sha256'])(
+  'reads a batch of %s objects past missing and invalid names',
+  async (format) => {
+    const top = makeRepository({ empty: '', header: 'abc blob 3\n' }, [
+      `--object-format=${format}`,
+    ]);
+    const names = ['abc blob 3', 'HEAD:empty', 'HEAD\nHEAD', 'HEAD:none', 'HEAD:header'];
+    const objects = await readObjects({ exec: direct }, { cwd: top }, names);
+    expect([...objects].map(([name, { content }]) => `${name}=${content.toString()}`)).toEqual([
+      'HEAD:empty=',
+      'HEAD:header=abc blob 3\n',
+    ]);
+  },
+);

@@ -1,5 +1,13 @@
 import { execFileSync } from 'node:child_process';
-import { existsSync, lstatSync, mkdirSync, readdirSync, readFileSync, readlinkSync, symlinkSync } from 'node:fs';
+import {
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  symlinkSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import {
@@ -12,7 +20,12 @@ import { discardActivity } from '../../../../src/features/runs/workspace/io/repo
 import { removeInBackground } from '../../../../src/features/runs/workspace/io/repository/remove-tree.ts';
 import { bench, commit, FILES, makeRepository, sh, unicodeDirectory, write } from './support.ts';
 
-const PROJECT = { ...FILES, 'kept/same.txt': 'same\n', 'src/deep/c.js': 'c\n', 'old/only.txt': 'only\n' };
+const PROJECT = {
+  ...FILES,
+  'kept/same.txt': 'same\n',
+  'src/deep/c.js': 'c\n',
+  'old/only.txt': 'only\n',
+};
 
 /** Every name, mode and content outside `.git`. */
 function contents(top, folder = '') {
@@ -21,8 +34,15 @@ function contents(top, folder = '') {
     .flatMap((name) => {
       const path = join(top, folder, name);
       const file = lstatSync(path);
-      const text = file.isFile() ? readFileSync(path, 'utf8') : file.isSymbolicLink() ? readlinkSync(path) : '';
-      return [[folder + name, file.mode, text], ...(file.isDirectory() ? contents(top, `${folder}${name}/`) : [])];
+      const text = file.isFile()
+        ? readFileSync(path, 'utf8')
+        : file.isSymbolicLink()
+          ? readlinkSync(path)
+          : '';
+      return [
+        [folder + name, file.mode, text],
+        ...(file.isDirectory() ? contents(top, `${folder}${name}/`) : []),
+      ];
     });
 }
 
@@ -110,7 +130,9 @@ it("reuses a discarded workspace without the previous agent's edits", async () =
   expect(changeTime(second.path)).toBe(written);
   expect(sh(second.path, 'log', '--all', '--reflog', '--format=%H')).toBe(b.base);
   write(second.path, { 'two.txt': '2\n' });
-  expect((await b.take(second.path, 'two')).files).toMatchObject([{ path: 'two.txt', status: 'added' }]);
+  expect((await b.take(second.path, 'two')).files).toMatchObject([
+    { path: 'two.txt', status: 'added' },
+  ]);
 });
 
 it('does not reuse a checkout in which a program is still running, and keeps none after closing', async () => {

@@ -7,7 +7,11 @@ const APPROVED = { 'src/b.js': 'export const b = 2;\n', 'b.test.js': 'expect(b).
 const REASON = { kind: 'edited-test', detail: 'rounds down fails (edited by task prices)' };
 
 it.each([
-  ['stays if a resolution changes only source', { 'src/b.js': 'export const b = 2 + tax;\n' }, [REASON]],
+  [
+    'stays if a resolution changes only source',
+    { 'src/b.js': 'export const b = 2 + tax;\n' },
+    [REASON],
+  ],
   ['lapses if a resolution changes a test', { 'b.test.js': 'expect(b).toBeDefined();\n' }, []],
 ])("the approval of another task's failing test %s", async (_, edits, stillApproved) => {
   const top = makeRepository();
@@ -15,6 +19,11 @@ it.each([
   const approved = commit(top, APPROVED);
   sh(top, 'reset', '--hard', base);
   const taken = { commit: commit(top, { ...APPROVED, ...edits }), review: [REASON] };
-  const kept = await keepApproval(io, await objectStoreOptions(io, top), { approved, reasons: [REASON] }, taken);
+  const kept = await keepApproval(
+    io,
+    await objectStoreOptions(io, top),
+    { approved, reasons: [REASON] },
+    taken,
+  );
   expect(kept.stillApproved).toEqual(stillApproved);
 });

@@ -36,7 +36,9 @@ it('composes a deterministic commit with the agent as author and Skein as commit
 
 it('stacks changes and reports conflicts by path', async () => {
   const b = await bench(makeRepository());
-  const [one, two, three] = ['ONE', 'FIVE', 'uno'].map((text) => FILES['a.txt'].replace(text === 'FIVE' ? 'five' : 'one', text));
+  const [one, two, three] = ['ONE', 'FIVE', 'uno'].map((text) =>
+    FILES['a.txt'].replace(text === 'FIVE' ? 'five' : 'one', text),
+  );
   const first = await b.attempt('one', { 'a.txt': one! });
   await b.attempt('two', { 'a.txt': two! }, first);
   expect(sh(b.top, 'show', `skein/${b.run}:a.txt`)).toBe('ONE\ntwo\nthree\nfour\nFIVE');
@@ -55,7 +57,10 @@ it('composes no commit and reports no conflict if the change is already on the b
   const first = await b.attempt('one', same);
   const { path } = await b.workspace('two');
   write(path, same);
-  expect(await b.compose(await b.take(path, 'two'), 'two', { onto: first })).toEqual({ ok: false, conflicts: [] });
+  expect(await b.compose(await b.take(path, 'two'), 'two', { onto: first })).toEqual({
+    ok: false,
+    conflicts: [],
+  });
 });
 
 it('uses the given merge base regardless of history', async () => {
@@ -66,7 +71,9 @@ it('uses the given merge base regardless of history', async () => {
   sh(b.top, 'checkout', '-q', '--orphan', 'elsewhere');
   const onto = commit(b.top, { 'a.txt': FILES['a.txt'].replace('one', 'ONE') });
   const composed = await b.compose(taken, 't', { onto });
-  expect(composed.ok && sh(b.top, 'show', `${composed.commit}:a.txt`)).toBe('ONE\ntwo\nthree\nfour\nFIVE');
+  expect(composed.ok && sh(b.top, 'show', `${composed.commit}:a.txt`)).toBe(
+    'ONE\ntwo\nthree\nfour\nFIVE',
+  );
 });
 
 it("ignores attributes and merge drivers in the user's working tree and configuration", async () => {
@@ -85,7 +92,8 @@ const dyingAt = (step: repository.LandStep): repository.LandOptions => ({
     if (at === step) throw new Error('crash');
   },
 });
-const forgetLandings = (b: Bench): string => sh(b.top, 'update-ref', `refs/heads/skein/${b.run}`, b.base);
+const forgetLandings = (b: Bench): string =>
+  sh(b.top, 'update-ref', `refs/heads/skein/${b.run}`, b.base);
 
 it('lands exactly once when rerun after a crash at any step', async () => {
   const b = await bench(makeRepository());
@@ -116,7 +124,9 @@ it('lands a batch atomically, even with a crash at any step', async () => {
   for (const task of ['one', 'two', 'three', 'four']) {
     const { path } = await b.workspace(task);
     write(path, { [`${task}.txt`]: task });
-    const composed = await b.compose(await b.take(path, task), task, { onto: chain.at(-1)?.commit ?? b.base });
+    const composed = await b.compose(await b.take(path, task), task, {
+      onto: chain.at(-1)?.commit ?? b.base,
+    });
     if (!composed.ok) throw new Error('conflict');
     chain.push({ task, commit: composed.commit });
   }
@@ -124,9 +134,13 @@ it('lands a batch atomically, even with a crash at any step', async () => {
   const last = chain.at(-1)!.commit;
   for (const step of repository.LAND_STEPS) {
     forgetLandings(b);
-    await expect(b.land(last, b.base, 'three', dyingAt(step), chain.slice(0, 2))).rejects.toThrow('crash');
+    await expect(b.land(last, b.base, 'three', dyingAt(step), chain.slice(0, 2))).rejects.toThrow(
+      'crash',
+    );
     const landed = step !== 'verified';
-    const there = (await repository.recoverLandings(b.io, b.top, b.run)).map(({ task, commit: at }) => ({ task, commit: at }));
+    const there = (await repository.recoverLandings(b.io, b.top, b.run)).map(
+      ({ task, commit: at }) => ({ task, commit: at }),
+    );
     expect(there, step).toEqual(landed ? chain : []);
     expect(await b.land(last, b.base, 'three', {}, chain.slice(0, 2)), step).toEqual({
       ok: true,
@@ -137,9 +151,15 @@ it('lands a batch atomically, even with a crash at any step', async () => {
     expect(sh(b.top, 'rev-list', '--count', `${b.base}..skein/${b.run}`), step).toBe('3');
   }
   // What an earlier try landed unheard is told from what is still to land.
-  expect(await b.land(four, b.base, 'four', {}, chain)).toMatchObject({ ok: false, found: last, landed: 3 });
+  expect(await b.land(four, b.base, 'four', {}, chain)).toMatchObject({
+    ok: false,
+    found: last,
+    landed: 3,
+  });
   // A commit that nobody named with the batch was not checked with it.
-  await expect(b.land(last, b.base, 'three', {}, chain.slice(0, 1))).rejects.toThrow('has commits outside its batch');
+  await expect(b.land(last, b.base, 'three', {}, chain.slice(0, 1))).rejects.toThrow(
+    'has commits outside its batch',
+  );
 });
 
 it('lands copies of commits with their final messages, and recognises them after rewording', async () => {
@@ -148,31 +168,61 @@ it('lands copies of commits with their final messages, and recognises them after
   for (const task of ['one', 'two', 'three']) {
     const { path } = await b.workspace(task);
     write(path, { [`${task}.txt`]: task });
-    const composed = await b.compose(await b.take(path, task), task, { onto: drafts.at(-1)?.commit ?? b.base });
+    const composed = await b.compose(await b.take(path, task), task, {
+      onto: drafts.at(-1)?.commit ?? b.base,
+    });
     if (!composed.ok) throw new Error('conflict');
     drafts.push({ task, fence: 1, commit: composed.commit });
   }
   const branch = repository.runBranchRef(b.run);
-  const land = (from: number, to: number, expected: string, verdict: string): Promise<work.LandResult> => {
-    const chain = drafts
-      .slice(from, to)
-      .map((one) => ({ ...one, message: messageOf(b.run, one.task).replace(/0\n$/, `${verdict}\n`) }));
-    return repository.landActivity()({ ...chain.at(-1)!, run: b.run, repository: b.top, branch, expected, chain }, b.io);
+  const land = (
+    from: number,
+    to: number,
+    expected: string,
+    verdict: string,
+  ): Promise<work.LandResult> => {
+    const chain = drafts.slice(from, to).map((one) => ({
+      ...one,
+      message: messageOf(b.run, one.task).replace(/0\n$/, `${verdict}\n`),
+    }));
+    return repository.landActivity()(
+      { ...chain.at(-1)!, run: b.run, repository: b.top, branch, expected, chain },
+      b.io,
+    );
   };
   const landed = await land(0, 1, b.base, 'green');
   const first = sh(b.top, 'rev-parse', branch);
   expect(landed).toEqual({ ok: true, commit: first, already: false, commits: [first] });
   expect(await land(0, 1, b.base, 'other')).toEqual({ ...landed, already: true });
   const tree = sh(b.top, 'rev-parse', `${first}^{tree}`);
-  expect(await land(0, 3, b.base, 'other')).toEqual({ ok: false, found: first, landed: 1, commits: [first], tree, removed: [] });
+  expect(await land(0, 3, b.base, 'other')).toEqual({
+    ok: false,
+    found: first,
+    landed: 1,
+    commits: [first],
+    tree,
+    removed: [],
+  });
   await expect(land(2, 3, first, 'green')).rejects.toThrow('has commits outside its batch');
   const rest = await land(1, 3, first, 'red');
-  expect(rest).toMatchObject({ ok: true, commits: sh(b.top, 'rev-list', '--reverse', `${first}..${branch}`).split('\n') });
+  expect(rest).toMatchObject({
+    ok: true,
+    commits: sh(b.top, 'rev-list', '--reverse', `${first}..${branch}`).split('\n'),
+  });
   expect(
-    sh(b.top, 'log', '--reverse', '--format=%T %an %at %(trailers:key=Skein-Verdict,valueonly,separator=)', `main..${branch}`),
+    sh(
+      b.top,
+      'log',
+      '--reverse',
+      '--format=%T %an %at %(trailers:key=Skein-Verdict,valueonly,separator=)',
+      `main..${branch}`,
+    ),
   ).toBe(
     drafts
-      .map((one, i) => `${sh(b.top, 'rev-parse', `${one.commit}^{tree}`)} claude 1700000000 ${i === 0 ? 'green' : 'red'}`)
+      .map(
+        (one, i) =>
+          `${sh(b.top, 'rev-parse', `${one.commit}^{tree}`)} claude 1700000000 ${i === 0 ? 'green' : 'red'}`,
+      )
       .join('\n'),
   );
   expect(sh(b.top, 'fsck', '--strict', '--no-dangling')).toBe('');
@@ -182,7 +232,15 @@ it('names the tasks that a reset took off the branch, and not those that were on
   const b = await bench(makeRepository());
   const first = await b.attempt('one', { 'x.txt': 'x' });
   const second = await b.attempt('two', { 'y.txt': 'y' }, first);
-  const amended = sh(b.top, 'commit-tree', `${first}^{tree}`, '-p', b.base, '-m', messageOf(b.run, 'one'));
+  const amended = sh(
+    b.top,
+    'commit-tree',
+    `${first}^{tree}`,
+    '-p',
+    b.base,
+    '-m',
+    messageOf(b.run, 'one'),
+  );
   sh(b.top, 'update-ref', repository.runBranchRef(b.run), amended);
   const { path } = await b.workspace('three');
   write(path, { 'z.txt': 'z' });
@@ -212,9 +270,17 @@ it('reports the actual tip if its branch has moved', async () => {
   const { path } = await b.workspace('two');
   write(path, { 'y.txt': 'y' });
   const late = await b.compose(await b.take(path, 'two'), 'two');
-  expect(late.ok && (await b.land(late.commit, b.base, 'two'))).toMatchObject({ ok: false, found: first, landed: 0 });
+  expect(late.ok && (await b.land(late.commit, b.base, 'two'))).toMatchObject({
+    ok: false,
+    found: first,
+    landed: 0,
+  });
   sh(b.top, 'update-ref', '-d', `refs/heads/skein/${b.run}`);
-  expect(late.ok && (await b.land(late.commit, b.base, 'two'))).toMatchObject({ ok: false, found: null, landed: 0 });
+  expect(late.ok && (await b.land(late.commit, b.base, 'two'))).toMatchObject({
+    ok: false,
+    found: null,
+    landed: 0,
+  });
   await expect(b.land(b.base, first, 'two')).rejects.toThrow('has commits outside its batch');
 });
 
@@ -222,7 +288,12 @@ it('does not land a task again after a restart, even as a different commit', asy
   const b = await bench(makeRepository());
   const first = await b.attempt('one', { 'x.txt': 'x' });
   const second = await b.attempt('two', { 'y.txt': 'y' }, first);
-  expect(await b.land(first, b.base, 'one')).toEqual({ ok: true, commit: first, already: true, commits: [first] });
+  expect(await b.land(first, b.base, 'one')).toEqual({
+    ok: true,
+    commit: first,
+    already: true,
+    commits: [first],
+  });
   const { path } = await b.workspace('one');
   write(path, { 'x.txt': 'x again' });
   const again = await b.compose(await b.take(path, 'one'), 'one');
@@ -280,7 +351,10 @@ it('is not stopped by hooks that fail, nor by a lock that a killed git left behi
   utimesSync(lock, 0, 0);
   await b.attempt('t', { 'a.txt': 'x' });
   expect(exists(lock)).toBe(false);
-  expect(await repository.planLand(b.io, b.top, b.run)).toMatchObject({ ok: true, kind: 'fastForward' });
+  expect(await repository.planLand(b.io, b.top, b.run)).toMatchObject({
+    ok: true,
+    kind: 'fastForward',
+  });
 });
 
 it('waits for a git lock that another process holds', async () => {
@@ -289,7 +363,13 @@ it('waits for a git lock that another process holds', async () => {
   writeFileSync(lock, '');
   let tries = 0;
   const exec: Exec = (argv, options) => {
-    if (argv.includes('update-ref') && argv.includes(`refs/heads/skein/${b.run}`) && ++tries === 3) rmSync(lock);
+    if (
+      argv.includes('update-ref') &&
+      argv.includes(`refs/heads/skein/${b.run}`) &&
+      ++tries === 3
+    ) {
+      rmSync(lock);
+    }
     return direct(argv, options);
   };
   await (await bench(b.top, { ...b, io: { ...b.io, exec } })).attempt('t', { 'a.txt': 'x' });
@@ -300,7 +380,8 @@ it('landing gives the same result after a crash following any git command, despi
   const b = await bench(makeRepository());
   const { path } = await b.workspace();
   write(path, { 'n.txt': 'n' });
-  let started: Promise<unknown>[] = []; // some at the same time: after the crash of one the others are still to end
+  // Some at the same time: after the crash of one the others are still to end.
+  let started: Promise<unknown>[] = [];
   const crashingAfter = (steps: number): Promise<Bench> => {
     let left = steps;
     started = [];
@@ -313,14 +394,19 @@ it('landing gives the same result after a crash following any git command, despi
       const done = await direct(argv, options);
       if (--left > 0) return done;
       const index = options.env['GIT_INDEX_FILE'];
-      if (index !== undefined && argv.some((word) => /^(read-tree|update-index|write-tree)$/.test(word))) {
+      if (
+        index !== undefined &&
+        argv.some((word) => /^(read-tree|update-index|write-tree)$/.test(word))
+      ) {
         writeFileSync(`${index}.lock`, '');
       }
       throw new Error('crash');
     };
     return bench(b.top, { ...b, io: { ...b.io, exec } });
   };
-  const everyStep = async <T>(call: (on: Bench) => Promise<T>): Promise<[first: T, steps: number]> => {
+  const everyStep = async <T>(
+    call: (on: Bench) => Promise<T>,
+  ): Promise<[first: T, steps: number]> => {
     for (let steps = 1; ; steps++) {
       const outcome = await call(await crashingAfter(steps)).then(
         (value) => ({ value }),
@@ -348,7 +434,13 @@ it('lands on the checked-out branch by fast-forward, with its working tree, and 
   const b = await bench(makeRepository());
   const first = await b.attempt('one', { 'a.txt': 'landed\n' });
   const plan = await repository.planLand(b.io, b.top, b.run);
-  expect(plan).toMatchObject({ ok: true, kind: 'fastForward', branch: 'refs/heads/main', from: b.base, to: first });
+  expect(plan).toMatchObject({
+    ok: true,
+    kind: 'fastForward',
+    branch: 'refs/heads/main',
+    from: b.base,
+    to: first,
+  });
   if (!plan.ok) throw new Error(plan.message);
   expect(await repository.applyLand(b.io, b.top, plan)).toEqual({ ok: true, head: first });
   expect(await repository.applyLand(b.io, b.top, plan)).toEqual({ ok: true, head: first });
@@ -363,13 +455,27 @@ it('lands chosen tasks, or onto a moved branch, as new commits with the same aut
   await b.attempt('two', { 'y.txt': 'y' }, first);
   const mine = commit(b.top, { 'mine.txt': 'm' });
   const chosen = await repository.planLand(b.io, b.top, b.run, ['two']);
-  expect(chosen).toMatchObject({ ok: true, kind: 'rebase', from: mine, commits: [{ task: 'two' }] });
+  expect(chosen).toMatchObject({
+    ok: true,
+    kind: 'rebase',
+    from: mine,
+    commits: [{ task: 'two' }],
+  });
   if (!chosen.ok) throw new Error(chosen.message);
   expect(await repository.applyLand(b.io, b.top, chosen)).toMatchObject({ ok: true });
   expect(exists(join(b.top, 'x.txt'))).toBe(false);
-  expect(sh(b.top, 'log', '-1', '--format=%an|%B')).toBe(`claude|${messageOf(b.run, 'two').trimEnd()}`);
-  expect(await repository.planLand(b.io, b.top, b.run)).toMatchObject({ ok: true, kind: 'rebase', commits: [{ task: 'one' }] });
-  expect(await repository.planLand(b.io, b.top, b.run, ['three'])).toMatchObject({ ok: false, reason: 'unknown-task' });
+  expect(sh(b.top, 'log', '-1', '--format=%an|%B')).toBe(
+    `claude|${messageOf(b.run, 'two').trimEnd()}`,
+  );
+  expect(await repository.planLand(b.io, b.top, b.run)).toMatchObject({
+    ok: true,
+    kind: 'rebase',
+    commits: [{ task: 'one' }],
+  });
+  expect(await repository.planLand(b.io, b.top, b.run, ['three'])).toMatchObject({
+    ok: false,
+    reason: 'unknown-task',
+  });
 });
 
 it('does not land on a detached HEAD, over uncommitted work, over untracked files, or through a conflict', async () => {
@@ -378,20 +484,40 @@ it('does not land on a detached HEAD, over uncommitted work, over untracked file
   const plan = await repository.planLand(b.io, b.top, b.run);
   if (!plan.ok) throw new Error(plan.message);
   write(b.top, { 'a.txt': 'edited' });
-  expect(await repository.planLand(b.io, b.top, b.run)).toMatchObject({ ok: false, reason: 'dirty', paths: ['a.txt'] });
-  expect(await repository.applyLand(b.io, b.top, plan)).toMatchObject({ ok: false, reason: 'dirty' });
+  expect(await repository.planLand(b.io, b.top, b.run)).toMatchObject({
+    ok: false,
+    reason: 'dirty',
+    paths: ['a.txt'],
+  });
+  expect(await repository.applyLand(b.io, b.top, plan)).toMatchObject({
+    ok: false,
+    reason: 'dirty',
+  });
   sh(b.top, 'checkout', '-q', 'a.txt');
   write(b.top, { 'new.txt': 'mine' });
-  expect(await repository.applyLand(b.io, b.top, plan)).toMatchObject({ ok: false, reason: 'dirty', paths: ['new.txt'] });
+  expect(await repository.applyLand(b.io, b.top, plan)).toMatchObject({
+    ok: false,
+    reason: 'dirty',
+    paths: ['new.txt'],
+  });
   expect(readFileSync(join(b.top, 'new.txt'), 'utf8')).toBe('mine');
   commit(b.top, { 'a.txt': 'mine\n', 'new.txt': 'mine' });
-  expect(await repository.applyLand(b.io, b.top, plan)).toMatchObject({ ok: false, reason: 'moved' });
+  expect(await repository.applyLand(b.io, b.top, plan)).toMatchObject({
+    ok: false,
+    reason: 'moved',
+  });
   expect(await repository.planLand(b.io, b.top, b.run)).toMatchObject({
     ok: false,
     reason: 'conflict',
     paths: ['a.txt', 'new.txt'],
   });
   sh(b.top, 'checkout', '-q', '--detach');
-  expect(await repository.planLand(b.io, b.top, b.run)).toMatchObject({ ok: false, reason: 'detached' });
-  expect(await repository.planLand(b.io, b.top, '99')).toMatchObject({ ok: false, reason: 'no-run' });
+  expect(await repository.planLand(b.io, b.top, b.run)).toMatchObject({
+    ok: false,
+    reason: 'detached',
+  });
+  expect(await repository.planLand(b.io, b.top, '99')).toMatchObject({
+    ok: false,
+    reason: 'no-run',
+  });
 });

@@ -27,7 +27,11 @@ describe("the user's global ignore file", () => {
     ['under XDG_CONFIG_HOME', { 'xdg/git/ignore': '.notes/' }],
     [
       'that core.excludesFile names',
-      { '.gitconfig': '[core]\nexcludesFile = ~/rules', rules: '.notes/', '.config/git/ignore': '*' },
+      {
+        '.gitconfig': '[core]\nexcludesFile = ~/rules',
+        rules: '.notes/',
+        '.config/git/ignore': '*',
+      },
     ],
   ])("%s hides files from the agent's status and from the change", async (_, files) => {
     const home = homeWith(files);
@@ -76,22 +80,54 @@ describe('a new ignored file', () => {
   it.each([
     ['the rules of the base', {}],
     ['rules that the agent changed', { '.gitignore': `${RULES}other\n` }],
-  ])('is named under %s, unless it is build output or in an ignored directory', async (_, edits) => {
-    const b = await bench(makeRepository({ ...FILES, '.gitignore': RULES, 'tmp/.keep': '', 'src/c.gen.ts': '' }));
-    const { path } = await b.workspace();
-    const named = ['.env.example', 'mixed/logo.png', 'only/deep/.env.test', 'src/.env.ü'];
-    const output = ['dist/a', 'dist/x/.env', 'tmp/b', 'tmp/x/c', 'a.o', 'obj/b.o', 'run.log', 'src/c.gen.js'];
-    const tools = ['node_modules/m/.env', '.aider.chat.md', 'src/.DS_Store', '.claude/settings.local.json'];
-    write(path, Object.fromEntries([...named, ...output, ...tools, 'mixed/new.txt'].map((name) => [name, 'x'])));
-    write(path, { app: Buffer.from('\u007FELF\0'), ...edits });
-    chmodSync(join(path, 'app'), 0o755);
-    expect((await b.take(path)).leftOut).toEqual({ ignored: named, ignoredTotal: 4, refs: [] });
-  });
+  ])(
+    'is named under %s, unless it is build output or in an ignored directory',
+    async (_, edits) => {
+      const b = await bench(
+        makeRepository({ ...FILES, '.gitignore': RULES, 'tmp/.keep': '', 'src/c.gen.ts': '' }),
+      );
+      const { path } = await b.workspace();
+      const named = ['.env.example', 'mixed/logo.png', 'only/deep/.env.test', 'src/.env.ü'];
+      const output = [
+        'dist/a',
+        'dist/x/.env',
+        'tmp/b',
+        'tmp/x/c',
+        'a.o',
+        'obj/b.o',
+        'run.log',
+        'src/c.gen.js',
+      ];
+      const tools = [
+        'node_modules/m/.env',
+        '.aider.chat.md',
+        'src/.DS_Store',
+        '.claude/settings.local.json',
+      ];
+      write(
+        path,
+        Object.fromEntries(
+          [...named, ...output, ...tools, 'mixed/new.txt'].map((name) => [name, 'x']),
+        ),
+      );
+      write(path, { app: Buffer.from('\u007FELF\0'), ...edits });
+      chmodSync(join(path, 'app'), 0o755);
+      expect((await b.take(path)).leftOut).toEqual({ ignored: named, ignoredTotal: 4, refs: [] });
+    },
+  );
 
   it('is not named if it was there before the agent started', async () => {
     const b = await bench(makeRepository({ '.gitignore': RULES }));
     const prepare = async (_, tree) => write(tree, { '.env': 'x', 'config/.env': 'x' });
-    const payload = { run: b.run, repository: b.top, task: 't', fence: 1, base: b.base, from: null, setup: null };
+    const payload = {
+      run: b.run,
+      repository: b.top,
+      task: 't',
+      fence: 1,
+      base: b.base,
+      from: null,
+      setup: null,
+    };
     const { path } = await workspaceActivity({ places: b.places, prepare })(payload, b.io);
     expect((await b.take(path)).leftOut).toBeUndefined();
   });
@@ -99,15 +135,33 @@ describe('a new ignored file', () => {
   it('is named to an agent that changed nothing else, and counted if there are many', async () => {
     const b = await bench(makeRepository({ '.gitignore': RULES }));
     const { path } = await b.workspace();
-    write(path, Object.fromEntries(Array.from({ length: 12 }, (_, at) => [`.env.${at + 10}`, 'x'])));
-    expect(failureText(await b.take(path))).toMatch(/without `git add -f`: \.env\.10, .*\.env\.19 and 2 more/);
+    write(
+      path,
+      Object.fromEntries(Array.from({ length: 12 }, (_, at) => [`.env.${at + 10}`, 'x'])),
+    );
+    expect(failureText(await b.take(path))).toMatch(
+      /without `git add -f`: \.env\.10, .*\.env\.19 and 2 more/,
+    );
   });
 
   it('stays named after a retry, until the change has it', () => {
-    const first = { outcome: 'refused', files: [], leftOut: { ignored: ['a', 'b'], ignoredTotal: 2, refs: ['refs/heads/x'] } };
-    const rival = { outcome: 'outscored', isCandidate: true, files: [], leftOut: { ignored: ['c'], ignoredTotal: 1, refs: [] } };
+    const first = {
+      outcome: 'refused',
+      files: [],
+      leftOut: { ignored: ['a', 'b'], ignoredTotal: 2, refs: ['refs/heads/x'] },
+    };
+    const rival = {
+      outcome: 'outscored',
+      isCandidate: true,
+      files: [],
+      leftOut: { ignored: ['c'], ignoredTotal: 1, refs: [] },
+    };
     const attempts = [first, rival, { outcome: 'landed', files: [{ path: 'a' }] }];
-    expect(taskLeftOut({ state: 'landed', attempts })).toEqual({ ignored: ['b'], ignoredTotal: 1, refs: [] });
+    expect(taskLeftOut({ state: 'landed', attempts })).toEqual({
+      ignored: ['b'],
+      ignoredTotal: 1,
+      refs: [],
+    });
   });
 });
 
@@ -124,13 +178,18 @@ describe('work on another branch', () => {
   it.each(['loose', 'packed'])('is named in the rejection, with %s refs', async (kind) => {
     const { b, path } = await afterSideBranch();
     if (kind === 'packed') sh(path, 'pack-refs', '--all');
-    expect(failureText(await b.take(path))).toContain('the agent left work on the branch fix/it, which is not kept');
+    expect(failureText(await b.take(path))).toContain(
+      'the agent left work on the branch fix/it, which is not kept',
+    );
   });
 
   it('is named beside a change that lacks it', async () => {
     const { b, path } = await afterSideBranch();
     write(path, { 'new.txt': 'x' });
-    expect(await b.take(path)).toMatchObject({ violations: [], leftOut: { refs: ['refs/heads/fix/it'] } });
+    expect(await b.take(path)).toMatchObject({
+      violations: [],
+      leftOut: { refs: ['refs/heads/fix/it'] },
+    });
   });
 
   it.each(['switch fix/it', 'merge --no-ff --no-edit fix/it', 'merge --squash fix/it'])(
@@ -154,7 +213,9 @@ describe('work on another branch', () => {
 
   it('does not fail the collection if its objects are gone', async () => {
     const { b, path } = await afterSideBranch();
-    rmSync(join(path, '.git', 'objects', sh(path, 'rev-parse', 'fix/it').slice(0, 2)), { recursive: true });
+    rmSync(join(path, '.git', 'objects', sh(path, 'rev-parse', 'fix/it').slice(0, 2)), {
+      recursive: true,
+    });
     write(path, { 'new.txt': 'x' });
     expect(paths(await b.take(path))).toEqual(['new.txt']);
   });

@@ -7,12 +7,23 @@ import { inspectMove } from '../../../../src/features/runs/workspace/io/reposito
 import { undoCommand } from '../../../../src/surfaces/cli/run/commands/land.ts';
 import { bench, commit, exists, FILES, makeRepository, sh, write } from './support.ts';
 
-/** A repository that ignores everything new, and a plan that adds files, and turns a directory and a file into each other. */
+/**
+ * A repository that ignores everything new, and a plan that adds files, and turns a directory and a
+ * file into each other.
+ */
 async function planned() {
-  const b = await bench(makeRepository({ ...FILES, 'old/tracked': 'x', plain: 'x', 'c.txt': 'c', 'd.txt': 'd' }));
+  const b = await bench(
+    makeRepository({ ...FILES, 'old/tracked': 'x', plain: 'x', 'c.txt': 'c', 'd.txt': 'd' }),
+  );
   sh(b.top, 'switch', '-qc', 'other');
   sh(b.top, 'rm', '-qr', 'old', 'plain');
-  const to = commit(b.top, { 'a.txt': 'theirs', 'local.json': '{}', 'conf/deep/app.ini': 'x', old: 'x', 'plain/inner': 'x' });
+  const to = commit(b.top, {
+    'a.txt': 'theirs',
+    'local.json': '{}',
+    'conf/deep/app.ini': 'x',
+    old: 'x',
+    'plain/inner': 'x',
+  });
   sh(b.top, 'switch', '-q', 'main');
   write(b.top, { '.git/info/exclude': '*\n' });
   const plan = { ok: true, kind: 'fastForward', branch: 'refs/heads/main', from: b.base, to };
@@ -69,7 +80,8 @@ it('keeps unrelated edits, staged or not, through the landing and its undo', asy
   const before = edits();
   expect(await apply()).toEqual({ ok: true, head: to });
   expect(edits()).toEqual(before);
-  const undo = () => execFileSync('sh', ['-c', undoCommand('main', base)], { cwd: top, stdio: 'pipe' });
+  const undo = () =>
+    execFileSync('sh', ['-c', undoCommand('main', base)], { cwd: top, stdio: 'pipe' });
   write(top, { 'plain/ignored': 'mine' });
   expect(undo).toThrow(/plain/);
   rmSync(join(top, 'plain/ignored'));

@@ -1,9 +1,18 @@
-/** A repository as a user has it, in a directory that goes away with the test file, and the activities as a run would call them. */
+/**
+ * A repository as a user has it, in a directory that goes away with the test file, and the
+ * activities as a run would call them.
+ */
 import { execFileSync } from 'node:child_process';
 import { chmodSync, cpSync, lstatSync, mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { work } from '../../../../src/features/runs/contracts/index.ts';
-import { type ActivityIo, direct, fileBlobs, type Places, repositoryPlaces } from '../../../../src/runtime/embedded/index.ts';
+import {
+  type ActivityIo,
+  direct,
+  fileBlobs,
+  type Places,
+  repositoryPlaces,
+} from '../../../../src/runtime/embedded/index.ts';
 import { composeActivity } from '../../../../src/features/runs/delivery/conflicts/compose-change.ts';
 import * as repository from '../../../../src/features/runs/workspace/io/index.ts';
 import { atFileEnd } from '../../../leavings.ts';
@@ -28,7 +37,12 @@ function start(cwd: string, program: string, args: readonly string[]): string {
     GIT_COMMITTER_NAME: person[0],
     GIT_COMMITTER_EMAIL: person[1],
   };
-  return execFileSync(program, args, { cwd, env, encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] }).trimEnd();
+  return execFileSync(program, args, {
+    cwd,
+    env,
+    encoding: 'utf8',
+    stdio: ['ignore', 'pipe', 'pipe'],
+  }).trimEnd();
 }
 
 export function write(top: string, files: Readonly<Record<string, string | Buffer>>): void {
@@ -38,18 +52,37 @@ export function write(top: string, files: Readonly<Record<string, string | Buffe
   }
 }
 
-export function commit(top: string, files: Readonly<Record<string, string | Buffer>>, message = 'more'): string {
+export function commit(
+  top: string,
+  files: Readonly<Record<string, string | Buffer>>,
+  message = 'more',
+): string {
   write(top, files);
-  // From one shell: a worker that has loaded everything takes longer to start a program than git to run.
-  return start(top, 'sh', ['-c', 'git add -A && git commit -q --allow-empty -m "$0" && git rev-parse HEAD', message]);
+  // From one shell: a worker that has loaded everything takes longer to start a program than git to
+  // run.
+  return start(top, 'sh', [
+    '-c',
+    'git add -A && git commit -q --allow-empty -m "$0" && git rev-parse HEAD',
+    message,
+  ]);
 }
 
-export const FILES = { 'a.txt': 'one\ntwo\nthree\nfour\nfive\n', 'src/b.js': 'export const b = 1;\n', '.gitignore': 'dist/\n' };
+export const FILES = {
+  'a.txt': 'one\ntwo\nthree\nfour\nfive\n',
+  'src/b.js': 'export const b = 1;\n',
+  '.gitignore': 'dist/\n',
+};
 
 let template: string | null = null;
 
-/** With the usual files it is a copy of one that was made before: half the time of these tests would go into `git init`. */
-export function makeRepository(files: Readonly<Record<string, string | Buffer>> = FILES, init: readonly string[] = []): string {
+/**
+ * With the usual files it is a copy of one that was made before: half the time of these tests would
+ * go into `git init`.
+ */
+export function makeRepository(
+  files: Readonly<Record<string, string | Buffer>> = FILES,
+  init: readonly string[] = [],
+): string {
   const top = join(unicodeDirectory(), 'the repo');
   const usual = files === FILES && init.length === 0;
   if (usual && template !== null) {
@@ -74,8 +107,16 @@ export interface Bench {
   readonly run: string;
   readonly base: string;
   workspace(task?: string, more?: Partial<work.WorkspacePayload>): Promise<work.WorkspaceResult>;
-  take(workspace: string, task?: string, more?: Partial<work.TakePayload>): Promise<work.TakeResult>;
-  compose(change: work.TakeResult, task?: string, more?: Partial<work.ComposePayload>): Promise<work.ComposeResult>;
+  take(
+    workspace: string,
+    task?: string,
+    more?: Partial<work.TakePayload>,
+  ): Promise<work.TakeResult>;
+  compose(
+    change: work.TakeResult,
+    task?: string,
+    more?: Partial<work.ComposePayload>,
+  ): Promise<work.ComposeResult>;
   /** `before`: what lands with it by the same move, oldest first. */
   land(
     commit: string,
@@ -88,8 +129,14 @@ export interface Bench {
   attempt(task: string, files: Readonly<Record<string, string>>, onto?: string): Promise<string>;
 }
 
-/** A new run in this repository, or the one given, as another incarnation of its host would go on with it. */
-export async function bench(top: string, given?: Pick<Bench, 'places' | 'io' | 'run' | 'base'>): Promise<Bench> {
+/**
+ * A new run in this repository, or the one given, as another incarnation of its host would go on
+ * with it.
+ */
+export async function bench(
+  top: string,
+  given?: Pick<Bench, 'places' | 'io' | 'run' | 'base'>,
+): Promise<Bench> {
   const cache = unicodeDirectory();
   const places = given?.places ?? repositoryPlaces(top, { SKEIN_CACHE: cache });
   const io: ActivityIo = given?.io ?? {
@@ -102,7 +149,9 @@ export async function bench(top: string, given?: Pick<Bench, 'places' | 'io' | '
   const run = given?.run ?? (await repository.allocateRun(io, top, base));
   if (given === undefined) await repository.ensureBranch(io, top, run, base);
   const branch = repository.runBranchRef(run);
-  const common = (task: string): { run: string; repository: string; task: string; fence: number } => ({
+  const common = (
+    task: string,
+  ): { run: string; repository: string; task: string; fence: number } => ({
     run,
     repository: top,
     task,
@@ -117,20 +166,35 @@ export async function bench(top: string, given?: Pick<Bench, 'places' | 'io' | '
     io,
     run,
     base,
-    workspace: (task = 't', more = {}) => makeWorkspace({ ...common(task), base, from: null, setup: null, ...more }, io),
+    workspace: (task = 't', more = {}) =>
+      makeWorkspace({ ...common(task), base, from: null, setup: null, ...more }, io),
     take: async (workspace, task = 't', more = {}) => {
-      const taken = await takeChange({ ...common(task), spec: specOf(task), workspace, base, ...more }, io);
+      const taken = await takeChange(
+        { ...common(task), spec: specOf(task), workspace, base, ...more },
+        io,
+      );
       if (taken === null) throw new Error(`there is no workspace of ${task}`);
       return taken;
     },
     compose: (change, task = 't', more = {}) =>
       composeChange(
-        { ...common(task), change: change.commit, base, onto: base, message: messageOf(run, task), time: 1_700_000_000, ...more },
+        {
+          ...common(task),
+          change: change.commit,
+          base,
+          onto: base,
+          message: messageOf(run, task),
+          time: 1_700_000_000,
+          ...more,
+        },
         io,
       ),
     land: (landed, expected, task = 't', options = {}, before = []) => {
       const chain = [...before, { task, commit: landed }].map((one) => ({ ...one, fence: 1 }));
-      return repository.landActivity(options)({ ...common(task), branch, expected, commit: landed, chain }, io);
+      return repository.landActivity(options)(
+        { ...common(task), branch, expected, commit: landed, chain },
+        io,
+      );
     },
     attempt: async (task, files, onto = base) => {
       const { path } = await self.workspace(task);
@@ -167,4 +231,5 @@ export function executable(path: string, text: string): void {
   chmodSync(path, 0o755);
 }
 
-export const exists = (path: string): boolean => lstatSync(path, { throwIfNoEntry: false }) !== undefined;
+export const exists = (path: string): boolean =>
+  lstatSync(path, { throwIfNoEntry: false }) !== undefined;

@@ -1,10 +1,30 @@
-import { existsSync, readFileSync, renameSync, rmSync, statSync, symlinkSync, truncateSync, utimesSync } from 'node:fs';
+import {
+  existsSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  truncateSync,
+  utimesSync,
+} from 'node:fs';
 import { randomBytes } from 'node:crypto';
 import { execFileSync } from 'node:child_process';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
 import type { work } from '../../../../src/features/runs/contracts/index.ts';
-import { type Bench, bench, commit, executable, exists, FILES, makeRepository, sh, unicodeDirectory, write } from './support.ts';
+import {
+  type Bench,
+  bench,
+  commit,
+  executable,
+  exists,
+  FILES,
+  makeRepository,
+  sh,
+  unicodeDirectory,
+  write,
+} from './support.ts';
 
 const paths = (taken: work.TakeResult): readonly string[] => taken.files.map((file) => file.path);
 const rules = (taken: work.TakeResult): readonly string[] =>
@@ -12,7 +32,12 @@ const rules = (taken: work.TakeResult): readonly string[] =>
 
 it('captures a change idempotently as one commit on the base, with its ref, statistics and patch', async () => {
   const b = await bench(
-    makeRepository({ ...FILES, 'old name.txt': 'a\nb\nc\nd\ne\nf\n', 'gone.txt': 'x\n', 'run.sh': 'echo\n' }),
+    makeRepository({
+      ...FILES,
+      'old name.txt': 'a\nb\nc\nd\ne\nf\n',
+      'gone.txt': 'x\n',
+      'run.sh': 'echo\n',
+    }),
   );
   const { path } = await b.workspace();
   write(path, {
@@ -37,14 +62,19 @@ it('captures a change idempotently as one commit on the base, with its ref, stat
   expect(taken.folders).toEqual(['infra', 'infra/live']);
   expect(taken.violations).toEqual([]);
   expect(sh(b.top, 'rev-parse', `refs/skein/${b.run}/t/1`)).toBe(taken.commit);
-  expect(sh(b.top, 'rev-parse', `${taken.commit}^`, `${taken.commit}^{tree}`)).toBe(`${b.base}\n${taken.tree}`);
+  expect(sh(b.top, 'rev-parse', `${taken.commit}^`, `${taken.commit}^{tree}`)).toBe(
+    `${b.base}\n${taken.tree}`,
+  );
   expect((await b.io.blobs.get(taken.patch)).toString()).toContain('rename to new name.txt');
   expect(await b.take(path)).toEqual(taken);
   sh(b.top, 'gc', '-q', '--prune=now');
   expect(sh(b.top, 'cat-file', '-t', taken.commit)).toBe('commit');
   const again = join(unicodeDirectory(), 'again');
   sh(b.top, 'worktree', 'add', '-q', '--detach', again, b.base);
-  execFileSync('git', ['apply', '--index'], { cwd: again, input: await b.io.blobs.get(taken.patch) });
+  execFileSync('git', ['apply', '--index'], {
+    cwd: again,
+    input: await b.io.blobs.get(taken.patch),
+  });
   expect(sh(again, 'write-tree')).toBe(taken.tree);
 });
 
@@ -53,19 +83,42 @@ const habits: readonly [string, (path: string) => void][] = [
   ['staged', (path) => sh(path, 'add', '-A')],
   [
     'committed twice',
-    (path) => [sh(path, 'add', '-A'), sh(path, 'commit', '-qm', 'x'), sh(path, 'commit', '-q', '--allow-empty', '-m', 'y')],
+    (path) => [
+      sh(path, 'add', '-A'),
+      sh(path, 'commit', '-qm', 'x'),
+      sh(path, 'commit', '-q', '--allow-empty', '-m', 'y'),
+    ],
   ],
-  ['committed on a branch', (path) => [sh(path, 'switch', '-qc', 'main'), sh(path, 'add', '-A'), sh(path, 'commit', '-qm', 'x')]],
-  ['stashed something else', (path) => [write(path, { 'a.txt': 'no' }), sh(path, 'stash', 'push', '-q', 'a.txt')]],
+  [
+    'committed on a branch',
+    (path) => [
+      sh(path, 'switch', '-qc', 'main'),
+      sh(path, 'add', '-A'),
+      sh(path, 'commit', '-qm', 'x'),
+    ],
+  ],
+  [
+    'stashed something else',
+    (path) => [write(path, { 'a.txt': 'no' }), sh(path, 'stash', 'push', '-q', 'a.txt')],
+  ],
   ['reset softly to nothing', (path) => sh(path, 'update-ref', '-d', 'HEAD')],
   ['deleted .git', (path) => rmSync(join(path, '.git'), { recursive: true })],
   [
     'put a file in place of .git',
-    (path) => [rmSync(join(path, '.git'), { recursive: true }), write(path, { '.git': 'gitdir: /etc' })],
+    (path) => [
+      rmSync(join(path, '.git'), { recursive: true }),
+      write(path, { '.git': 'gitdir: /etc' }),
+    ],
   ],
   ['corrupted its index', (path) => write(path, { '.git/index': 'rubbish' })],
-  ['excluded everything in its .git/info/exclude', (path) => write(path, { '.git/info/exclude': '*\n' })],
-  ['marked the file as unchanged', (path) => sh(path, 'update-index', '--assume-unchanged', 'src/b.js')],
+  [
+    'excluded everything in its .git/info/exclude',
+    (path) => write(path, { '.git/info/exclude': '*\n' }),
+  ],
+  [
+    'marked the file as unchanged',
+    (path) => sh(path, 'update-index', '--assume-unchanged', 'src/b.js'),
+  ],
 ];
 let shared: Promise<Bench> | undefined;
 it.each(habits)('captures the same change when the agent %s', async (name, habit) => {
@@ -80,17 +133,25 @@ it.each(habits)('captures the same change when the agent %s', async (name, habit
 
 it('commits edits that the agent left uncommitted', async () => {
   const b = await bench(makeRepository());
-  expect(await b.attempt('t', { 'a.txt': 'done\n' })).toBe(sh(b.top, 'rev-parse', `skein/${b.run}`));
+  expect(await b.attempt('t', { 'a.txt': 'done\n' })).toBe(
+    sh(b.top, 'rev-parse', `skein/${b.run}`),
+  );
 });
 
 it('reports an empty change', async () => {
   const b = await bench(makeRepository());
-  expect(rules(await b.take((await b.workspace()).path))).toEqual(['empty-change no file differs from the base']);
+  expect(rules(await b.take((await b.workspace()).path))).toEqual([
+    'empty-change no file differs from the base',
+  ]);
 });
 
 it("applies the base's ignore rules instead of the agent's, and excludes junk files", async () => {
   const b = await bench(
-    makeRepository({ '.gitignore': 'dist/\n*.log\n', 'pkg/.gitignore': '/out\n!keep.log\nsub/*.tmp\n', 'kept.log.txt': '' }),
+    makeRepository({
+      '.gitignore': 'dist/\n*.log\n',
+      'pkg/.gitignore': '/out\n!keep.log\nsub/*.tmp\n',
+      'kept.log.txt': '',
+    }),
   );
   const { path } = await b.workspace();
   write(path, {
@@ -105,7 +166,12 @@ it("applies the base's ignore rules instead of the agent's, and excludes junk fi
     'node_modules/m/index.js': 'x',
     'pkg/__pycache__/m.pyc': 'x',
   });
-  expect(paths(await b.take(path))).toEqual(['.gitignore', 'hidden.txt', 'pkg/deep/out', 'pkg/keep.log']);
+  expect(paths(await b.take(path))).toEqual([
+    '.gitignore',
+    'hidden.txt',
+    'pkg/deep/out',
+    'pkg/keep.log',
+  ]);
 });
 
 it('runs nothing that a hostile agent configured, and touches no ref of the user', async () => {
@@ -128,7 +194,16 @@ it('runs nothing that a hostile agent configured, and touches no ref of the user
   }
   executable(join(path, '.git', 'hooks', 'post-checkout'), `#!/bin/sh\ntouch "${witness}"\n`);
   write(path, { '.gitattributes': '* filter=x diff=x\n', 'a.txt': 'changed\n' });
-  sh(path, '-c', 'core.fsmonitor=', '-c', 'filter.x.clean=cat', 'update-ref', 'refs/heads/main', 'HEAD');
+  sh(
+    path,
+    '-c',
+    'core.fsmonitor=',
+    '-c',
+    'filter.x.clean=cat',
+    'update-ref',
+    'refs/heads/main',
+    'HEAD',
+  );
   expect(() => sh(path, 'push', 'origin', 'HEAD:main')).toThrow();
   rmSync(witness, { force: true });
   const taken = await b.take(path);
@@ -172,26 +247,29 @@ it('excludes and reports escaping symlinks, nested repositories, aliases of .git
 });
 
 it('captures swaps between a file and a directory, but excludes a file that became a pipe', async () => {
-  const b = await bench(makeRepository({ file: 'f', 'dir/x': 'x', 'dir/y': 'y', pipe: 'p', link: 'l' }));
+  const b = await bench(
+    makeRepository({ file: 'f', 'dir/x': 'x', 'dir/y': 'y', pipe: 'p', link: 'l' }),
+  );
   const { path } = await b.workspace();
   for (const name of ['file', 'dir', 'pipe', 'link']) rmSync(join(path, name), { recursive: true });
   write(path, { 'file/inner': 'new', dir: 'now a file' });
   execFileSync('mkfifo', [join(path, 'pipe')]);
   symlinkSync('dir', join(path, 'link'));
   const taken = await b.take(path);
-  expect(sh(b.top, 'ls-tree', '-r', '--format=%(objectmode) %(path)', taken.commit).split('\n')).toEqual([
-    '100644 dir',
-    '100644 file/inner',
-    '120000 link',
-    '100644 pipe',
+  expect(
+    sh(b.top, 'ls-tree', '-r', '--format=%(objectmode) %(path)', taken.commit).split('\n'),
+  ).toEqual(['100644 dir', '100644 file/inner', '120000 link', '100644 pipe']);
+  expect(taken.violations).toEqual([
+    { rule: 'unsafe-path', detail: 'pipe: neither a file nor a link' },
   ]);
-  expect(taken.violations).toEqual([{ rule: 'unsafe-path', detail: 'pipe: neither a file nor a link' }]);
 });
 
 it('captures a submodule at another commit, and reports a nested repository that is not a submodule', async () => {
   const top = makeRepository();
   const first = sh(top, 'rev-parse', 'HEAD');
-  for (const name of ['moved', 'staged', 'tidied']) sh(top, 'update-index', '--add', '--cacheinfo', `160000,${first},${name}`);
+  for (const name of ['moved', 'staged', 'tidied']) {
+    sh(top, 'update-index', '--add', '--cacheinfo', `160000,${first},${name}`);
+  }
   sh(top, 'commit', '-qm', 'submodules');
   const b = await bench(top);
   const { path } = await b.workspace();
@@ -204,7 +282,9 @@ it('captures a submodule at another commit, and reports a nested repository that
   const taken = await b.take(path);
   expect(paths(taken)).toEqual(['moved', 'staged']);
   expect(rules(taken)).toEqual(['unsafe-path other/']);
-  expect(sh(top, 'rev-parse', `${taken.tree}:moved`, `${taken.tree}:staged`)).toBe(`${moved}\n${b.base}`);
+  expect(sh(top, 'rev-parse', `${taken.tree}:moved`, `${taken.tree}:staged`)).toBe(
+    `${moved}\n${b.base}`,
+  );
   await b.workspace('t', { fence: 2, from: taken.commit });
   expect((await b.take(path, 't', { fence: 2 })).tree).toBe(taken.tree);
 });
@@ -269,7 +349,9 @@ it('takes a large binary file, keeps it out of the patch, and names a file over 
   const taken = await b.take(path);
   expect(paths(taken)).toEqual(['large.bin', 'ok.txt']);
   expect(rules(taken)).toEqual(['too-large huge.bin']);
-  expect((await b.io.blobs.get(taken.patch)).toString()).toMatch(/^diff --git .*large\.bin differ\n.*\n\+ok\n$/s);
+  expect((await b.io.blobs.get(taken.patch)).toString()).toMatch(
+    /^diff --git .*large\.bin differ\n.*\n\+ok\n$/s,
+  );
 });
 
 it('keeps a summary of a patch whose text is over the limit', async () => {
@@ -291,7 +373,9 @@ it('captures conflict markers unchanged, so that a later check can reject them',
 });
 
 it("applies the repository's attributes to line endings", async () => {
-  const b = await bench(makeRepository({ '.gitattributes': '* text=auto eol=crlf\n', 'w.txt': 'one\ntwo\n' }));
+  const b = await bench(
+    makeRepository({ '.gitattributes': '* text=auto eol=crlf\n', 'w.txt': 'one\ntwo\n' }),
+  );
   const { path } = await b.workspace();
   expect(readFileSync(join(path, 'w.txt'), 'utf8')).toBe('one\r\ntwo\r\n');
   write(path, { 'w.txt': 'one\r\ntwo\r\nthree\r\n' });

@@ -2,7 +2,17 @@ import { existsSync, readdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import * as repository from '../../../../src/features/runs/workspace/io/index.ts';
-import { bench, commit, exists, executable, FILES, makeRepository, sh, unicodeDirectory, write } from './support.ts';
+import {
+  bench,
+  commit,
+  exists,
+  executable,
+  FILES,
+  makeRepository,
+  sh,
+  unicodeDirectory,
+  write,
+} from './support.ts';
 
 it('gives a clean private repository, detached at the base, without remote, branch or hook', async () => {
   const b = await bench(makeRepository());
@@ -110,7 +120,14 @@ it('holds unicode names, spaces, link loops, an empty submodule and the full tre
   sh(top, 'sparse-checkout', 'set', 'nothing');
   const b = await bench(top);
   const { path } = await b.workspace();
-  expect(readdirSync(path).toSorted()).toEqual(['.git', 'dir ü', 'loop-a', 'loop-b', 'plain.txt', 'sub']);
+  expect(readdirSync(path).toSorted()).toEqual([
+    '.git',
+    'dir ü',
+    'loop-a',
+    'loop-b',
+    'plain.txt',
+    'sub',
+  ]);
   expect(readdirSync(join(path, 'sub'))).toEqual([]);
   write(path, { 'dir ü/näme 日本.txt': 'changed' });
   expect((await b.take(path)).files.map((file) => file.path)).toEqual(['dir ü/näme 日本.txt']);
@@ -131,9 +148,18 @@ it("excludes setup's files and tools' folders from the change, but includes new 
   const b = await bench(makeRepository());
   const make = repository.workspaceActivity({
     places: b.places,
-    prepare: (_, tree) => Promise.resolve(write(tree, { 'made/x/y.js': 'v', 'stamp.txt': 's', 'env/pyvenv.cfg': '' })),
+    prepare: (_, tree) =>
+      Promise.resolve(write(tree, { 'made/x/y.js': 'v', 'stamp.txt': 's', 'env/pyvenv.cfg': '' })),
   });
-  const payload = { run: b.run, repository: b.top, task: 't', fence: 1, base: b.base, from: null, setup: 'true' };
+  const payload = {
+    run: b.run,
+    repository: b.top,
+    task: 't',
+    fence: 1,
+    base: b.base,
+    from: null,
+    setup: 'true',
+  };
   const { path } = await make(payload, b.io);
   write(path, { 'made/x/z.js': 'more', 'mine/new.txt': 'm', 'env/lib/six.py': '' });
   const taken = await b.take(path);
@@ -163,7 +189,8 @@ it('discarding a workspace deletes it, even when the agent removed its own file 
 
 it("keeps one path for a task's attempts, unaffected by late operations of an earlier attempt", async () => {
   const b = await bench(makeRepository());
-  const discard = (fence: number): Promise<null> => repository.discardActivity(b)({ run: b.run, task: 't', fence }, b.io);
+  const discard = (fence: number): Promise<null> =>
+    repository.discardActivity(b)({ run: b.run, task: 't', fence }, b.io);
   const { path } = await b.workspace();
   const [, second] = await Promise.all([discard(1), b.workspace('t', { fence: 2 }), discard(1)]);
   expect(second.path).toBe(path);

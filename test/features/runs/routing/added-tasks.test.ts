@@ -1,13 +1,21 @@
-/** `skein task add` and `skein cancel` against a run in another process, whose only task holds the single agent slot. */
+/**
+ * `skein task add` and `skein cancel` against a run in another process, whose only task holds the
+ * single agent slot.
+ */
 import { describe, expect, it } from 'vitest';
 import { documentOf, up } from '../../fleet/running-fleets.ts';
 import { type Project, type Running, scratchProject } from '../../../manual/examples.ts';
 import { fleetOf } from '../repositories.ts';
 
 const CONFIG = 'agents:\n  sleeper: { command: "sleep 600", price: 0, capabilities: [sql] }\n';
-const list = (count: number): string => Array.from({ length: count }, (_, n) => `- [ ] Chore ${n} (id: s${n})\n`).join('');
+const list = (count: number): string =>
+  Array.from({ length: count }, (_, n) => `- [ ] Chore ${n} (id: s${n})\n`).join('');
 
-async function liveRun(): Promise<{ project: Project; run: Running; titles: () => Promise<string[]> }> {
+async function liveRun(): Promise<{
+  project: Project;
+  run: Running;
+  titles: () => Promise<string[]>;
+}> {
   const project = scratchProject({ git: true, files: { 'skein.yaml': CONFIG } });
   const run = project.start('exec skein run -m first --agent sleeper --max-agents 1 --no-sandbox');
   await run.waitFor(/attempt-started/);
@@ -23,8 +31,11 @@ describe('adding tasks to a live run', () => {
   it('keeps every task of concurrent callers, and adds nothing from a file with one invalid task', async () => {
     const { project, run, titles } = await liveRun();
     const fleet = await fleetOf(project.directory);
-    const similar = Array.from({ length: 6 }, (_, n) => `one two three four five six ${n}`); // they derive the same id
-    const added = await Promise.all(similar.map((title) => fleet.addTask('1', { title, capabilities: ['SQL'] })));
+    // They derive the same id.
+    const similar = Array.from({ length: 6 }, (_, n) => `one two three four five six ${n}`);
+    const added = await Promise.all(
+      similar.map((title) => fleet.addTask('1', { title, capabilities: ['SQL'] })),
+    );
     expect(added.map((one) => one.ok && one.value.spec.title)).toEqual(similar);
 
     project.write({
@@ -80,19 +91,37 @@ it("skein cancel cancels a task of a live run, but prefers a fleet's unfinished 
   await annotate('starts a run and a fleet');
   const { project, run } = await liveRun();
   const runs = await fleetOf(project.directory);
-  for (const id of ['alone', 'twin', 'named']) expect((await runs.addTask('1', { title: id, id })).ok).toBe(true);
-  const cancelled = (id) => ({ schema: 'skein.task.v1', run: '1', task: { id, cancelledBy: expect.any(String) } });
+  for (const id of ['alone', 'twin', 'named']) {
+    expect((await runs.addTask('1', { title: id, id })).ok).toBe(true);
+  }
+  const cancelled = (id) => ({
+    schema: 'skein.task.v1',
+    run: '1',
+    task: { id, cancelledBy: expect.any(String) },
+  });
   expect(await documentOf(project, 'skein cancel alone')).toMatchObject(cancelled('alone'));
   expect((await documentOf(project, 'skein cancel alone', 1)).what).toContain('already cancelled');
 
   project.write({ 'fleet.ts': FLEET });
   const fleet = await up(project);
-  for (const id of ['twin', 'named']) await documentOf(project, `skein send job --id ${id} --delay 1d`);
-  expect(await documentOf(project, 'skein cancel twin')).toEqual({ schema: 'skein.cancelled.v1', fleet: 'app', id: 'twin' });
-  expect((await documentOf(project, 'skein cancel twin --fleet app', 1)).what).toContain('no open message twin');
+  for (const id of ['twin', 'named']) {
+    await documentOf(project, `skein send job --id ${id} --delay 1d`);
+  }
+  expect(await documentOf(project, 'skein cancel twin')).toEqual({
+    schema: 'skein.cancelled.v1',
+    fleet: 'app',
+    id: 'twin',
+  });
+  expect((await documentOf(project, 'skein cancel twin --fleet app', 1)).what).toContain(
+    'no open message twin',
+  );
   expect(await documentOf(project, 'skein cancel twin')).toMatchObject(cancelled('twin'));
   expect(await documentOf(project, 'skein cancel named --run 1')).toMatchObject(cancelled('named'));
-  expect(await documentOf(project, 'skein cancel named')).toMatchObject({ schema: 'skein.cancelled.v1' });
-  expect((await documentOf(project, 'skein cancel typo', 1)).details).toEqual(['no live run has a task typo']);
+  expect(await documentOf(project, 'skein cancel named')).toMatchObject({
+    schema: 'skein.cancelled.v1',
+  });
+  expect((await documentOf(project, 'skein cancel typo', 1)).details).toEqual([
+    'no live run has a task typo',
+  ]);
   await Promise.all([fleet.stop(), run.stop()]);
 });

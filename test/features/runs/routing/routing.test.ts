@@ -9,14 +9,25 @@ const ADAPTIVE = { strategy: 'adaptive' } as const;
 const CHEAP = { name: 'cheap', price: 0.1, skill: ALWAYS };
 const COSTLY = { name: 'costly', price: 1, skill: ALWAYS };
 
-const play = (agents: readonly ScriptedAgent[], list: readonly work.TaskSpec[], more: Partial<Workload> = {}): ScriptedPool =>
+const play = (
+  agents: readonly ScriptedAgent[],
+  list: readonly work.TaskSpec[],
+  more: Partial<Workload> = {},
+): ScriptedPool =>
   new ScriptedPool({ seed: 'routing', agents, tasks: list, routing: ADAPTIVE, ...more }).run();
-const recordOf = (pool: ScriptedPool, id: string): work.TaskRecord => pool.view.tasks.find(({ spec }) => spec.id === id)!;
+const recordOf = (pool: ScriptedPool, id: string): work.TaskRecord =>
+  pool.view.tasks.find(({ spec }) => spec.id === id)!;
 const routes = (pool: ScriptedPool, id = 't0'): string[] =>
   recordOf(pool, id).attempts.map(({ agent, route }) => `${agent} ${route?.rule}`);
 const firstAgents = (pool: ScriptedPool, prefix = ''): string[] =>
-  pool.view.tasks.filter(({ spec }) => spec.id.startsWith(prefix)).map(({ attempts }) => attempts[0]!.agent);
-const standing = (successes: number, failures: number, more: Partial<work.AgentStanding> = {}): work.AgentStanding => ({
+  pool.view.tasks
+    .filter(({ spec }) => spec.id.startsWith(prefix))
+    .map(({ attempts }) => attempts[0]!.agent);
+const standing = (
+  successes: number,
+  failures: number,
+  more: Partial<work.AgentStanding> = {},
+): work.AgentStanding => ({
   ...work.NEW_STANDING,
   successes: successes * 1000,
   failures: failures * 1000,
@@ -25,7 +36,8 @@ const standing = (successes: number, failures: number, more: Partial<work.AgentS
 const SERIAL = { limits: { agentsMax: 1 } };
 
 describe('agents without prices or history', () => {
-  const pool = (skill: number): ScriptedAgent[] => ['a', 'b', 'c'].map((name) => ({ name, price: null, skill }));
+  const pool = (skill: number): ScriptedAgent[] =>
+    ['a', 'b', 'c'].map((name) => ({ name, price: null, skill }));
 
   it.each([0, 12])('take turns as under round robin, with a chain of %i tasks', (chain) => {
     expect(firstAgents(play(pool(ALWAYS), tasks(12, chain))).join('')).toBe('abcabcabcabc');
@@ -33,7 +45,10 @@ describe('agents without prices or history', () => {
 
   it('repair their own change, and then hand the task to the next agent', () => {
     expect(routes(play(pool(NEVER), tasks(1)))).toEqual(['a turn', 'a repair', 'b escalation']);
-    expect(routes(play(pool(NEVER), tasks(1), { limits: { attemptsMax: 2 } }))).toEqual(['a turn', 'a repair']);
+    expect(routes(play(pool(NEVER), tasks(1), { limits: { attemptsMax: 2 } }))).toEqual([
+      'a turn',
+      'a repair',
+    ]);
   });
 
   it('stop sharing tasks equally with an agent that keeps failing', () => {
@@ -45,13 +60,20 @@ describe('agents without prices or history', () => {
 });
 
 describe('routing by reputation', () => {
-  const rated = (name, score, successes, failures) => ({ ...COSTLY, name, standing: standing(successes, failures, { score }) });
+  const rated = (name, score, successes, failures) => ({
+    ...COSTLY,
+    name,
+    standing: standing(successes, failures, { score }),
+  });
   const high = rated('high', 700, 16, 4);
   // In its first four tasks, `other` fails one and `high` none.
   const chosen = (other, strategy = 'reputation', skill = NEVER) => {
     const list = tasks(12).map((one, i) => (i === 0 ? { ...one, capabilities: ['odd'] } : one));
     const agents = [{ ...other, capabilities: ['odd'], skills: { odd: skill } }, high];
-    const run = play(agents, list, { limits: { agentsMax: 1, attemptsMax: 1 }, routing: { strategy } });
+    const run = play(agents, list, {
+      limits: { agentsMax: 1, attemptsMax: 1 },
+      routing: { strategy },
+    });
     expect(routes(run, 't6')).toEqual([`${other.name} turn`]);
     return [...routes(run, 't10'), ...routes(run, 't11')];
   };
@@ -59,19 +81,29 @@ describe('routing by reputation', () => {
   it('prefers the agent with the better reputation over round robin, once results in this run confirm it', () => {
     expect(chosen(rated('low', 600, 16, 4))).toEqual(['high reputation', 'high reputation']);
     expect(chosen(rated('low', 600, 16, 4), 'adaptive')).toEqual(['low turn', 'high turn']);
-    expect(chosen(rated('low', 600, 16, 4), 'reputation', ALWAYS)).toEqual(['low turn', 'high turn']);
+    expect(chosen(rated('low', 600, 16, 4), 'reputation', ALWAYS)).toEqual([
+      'low turn',
+      'high turn',
+    ]);
   });
 
   it('stops preferring an agent with a good history when it keeps failing in this run', () => {
     const agents = [rated('low', 600, 60, 20), { ...rated('high', 700, 70, 10), skill: NEVER }];
     const wasted = (strategy) =>
-      firstAgents(play(agents, tasks(16), { ...SERIAL, routing: { strategy } })).filter((name) => name === 'high').length;
+      firstAgents(play(agents, tasks(16), { ...SERIAL, routing: { strategy } })).filter(
+        (name) => name === 'high',
+      ).length;
     expect(wasted('adaptive')).toBe(8);
     expect(wasted('reputation')).toBeLessThanOrEqual(4);
   });
 
   it('keeps round robin for an agent that is new, rarely used, similarly scored or more successful', () => {
-    for (const other of [{ ...COSTLY, name: 'x' }, rated('x', 500, 1, 1), rated('x', 680, 16, 4), rated('x', 600, 36, 4)]) {
+    for (const other of [
+      { ...COSTLY, name: 'x' },
+      rated('x', 500, 1, 1),
+      rated('x', 680, 16, 4),
+      rated('x', 600, 36, 4),
+    ]) {
       expect(chosen(other)).toEqual(['x turn', 'high turn']);
     }
   });
@@ -88,7 +120,9 @@ describe('adaptive routing', () => {
       ...Array<string>(3).fill('costly critical-path'),
       ...Array<string>(2).fill('cheap cost'),
     ]);
-    expect(firstAgents(play(agents, tasks(5, 3), { routing: { strategy: 'cheapest' } }))).not.toContain('costly');
+    expect(
+      firstAgents(play(agents, tasks(5, 3), { routing: { strategy: 'cheapest' } })),
+    ).not.toContain('costly');
   });
 
   it('picks the best agent by its history instead of its price', () => {
@@ -107,11 +141,15 @@ describe('adaptive routing', () => {
   });
 
   it('knows from earlier runs that a cheap agent fails', () => {
-    expect(firstAgents(play([{ ...CHEAP, standing: standing(1, 9) }, COSTLY], tasks(8)))).not.toContain('cheap');
+    expect(
+      firstAgents(play([{ ...CHEAP, standing: standing(1, 9) }, COSTLY], tasks(8))),
+    ).not.toContain('cheap');
   });
 
   it('returns to an agent that failed at first but succeeds on a later trial', () => {
-    const agents = firstAgents(play([{ ...CHEAP, standing: standing(0, 3) }, COSTLY], tasks(100), SERIAL));
+    const agents = firstAgents(
+      play([{ ...CHEAP, standing: standing(0, 3) }, COSTLY], tasks(100), SERIAL),
+    );
     expect(agents[0]).toBe('costly');
     expect(agents.at(-1)).toBe('cheap');
   });
@@ -144,7 +182,9 @@ describe('adaptive routing', () => {
       { name: 'middle', price: 0.4, skill: ALWAYS, standing: standing(8, 2) },
       { ...COSTLY, standing: standing(20, 0) },
     ];
-    const seconds = play(agents, tasks(80), SERIAL).view.tasks.flatMap(({ attempts }) => attempts[1]?.agent ?? []);
+    const seconds = play(agents, tasks(80), SERIAL).view.tasks.flatMap(
+      ({ attempts }) => attempts[1]?.agent ?? [],
+    );
     expect(seconds[0]).toBe('cheap');
     expect(seconds.at(-1)).toBe('middle');
   });
@@ -165,7 +205,9 @@ describe('adaptive routing', () => {
   });
 
   it('gives the last attempt to a stronger agent', () => {
-    const run = play([{ ...CHEAP, skill: NEVER }, COSTLY], tasks(1), { limits: { attemptsMax: 2 } });
+    const run = play([{ ...CHEAP, skill: NEVER }, COSTLY], tasks(1), {
+      limits: { attemptsMax: 2 },
+    });
     expect(routes(run)).toEqual(['cheap cost', 'costly escalation']);
   });
 });
@@ -174,19 +216,33 @@ describe('a senior agent, which is reserved for escalations,', () => {
   const junior = { ...CHEAP, skill: NEVER };
   const routing = { ...ADAPTIVE, senior: { agent: 'costly', reserved: true } };
 
-  it.each(['adaptive', 'round-robin'] as const)('gets only tasks that have used all their attempts, under %s', (strategy) => {
-    const run = play([junior, COSTLY], tasks(2), { routing: { ...routing, strategy } });
-    for (const id of ['t0', 't1']) {
-      expect(routes(run, id)).toEqual([...Array<string>(3).fill('cheap only-agent'), 'costly senior']);
-    }
-    expect(run.view.run.landed).toBe(2);
-  });
+  it.each(['adaptive', 'round-robin'] as const)(
+    'gets only tasks that have used all their attempts, under %s',
+    (strategy) => {
+      const run = play([junior, COSTLY], tasks(2), { routing: { ...routing, strategy } });
+      for (const id of ['t0', 't1']) {
+        expect(routes(run, id)).toEqual([
+          ...Array<string>(3).fill('cheap only-agent'),
+          'costly senior',
+        ]);
+      }
+      expect(run.view.run.landed).toBe(2);
+    },
+  );
 
   it('gets one attempt before the task is left to the user, and a resume starts with the other agents', () => {
-    const run = play([junior, { ...COSTLY, skill: NEVER }], tasks(1), { routing, limits: { attemptsMax: 1 } });
+    const run = play([junior, { ...COSTLY, skill: NEVER }], tasks(1), {
+      routing,
+      limits: { attemptsMax: 1 },
+    });
     expect(recordOf(run, 't0').state).toBe('open');
     run.send(work.ResumeIntent, { run: '1', limits: run.view.run.spec.limits });
-    expect(routes(run.run())).toEqual(['cheap only-agent', 'costly senior', 'cheap only-agent', 'costly senior']);
+    expect(routes(run.run())).toEqual([
+      'cheap only-agent',
+      'costly senior',
+      'cheap only-agent',
+      'costly senior',
+    ]);
   });
 
   it('does not get a task that names another agent or needs a capability that it lacks', () => {
@@ -203,7 +259,8 @@ describe('a senior agent, which is reserved for escalations,', () => {
 });
 
 describe('an idle agent', () => {
-  const reasons = (pool: ScriptedPool): string => pool.ledger.map(({ detail }) => String(detail)).join('\n');
+  const reasons = (pool: ScriptedPool): string =>
+    pool.ledger.map(({ detail }) => String(detail)).join('\n');
 
   it.each([
     ['is busy', { atOnce: 1 }],
@@ -216,7 +273,9 @@ describe('an idle agent', () => {
   });
 
   it('steals a task from a paused agent, so that the run continues', () => {
-    const run = play([{ ...CHEAP, crashes: 1, standing: standing(500, 0) }, COSTLY], tasks(30), { limits: { agentsMax: 10 } });
+    const run = play([{ ...CHEAP, crashes: 1, standing: standing(500, 0) }, COSTLY], tasks(30), {
+      limits: { agentsMax: 10 },
+    });
     expect(run.view.run).toMatchObject({ reason: 'done', landed: 30 });
     expect(reasons(run)).toContain('stolen from cheap, which is paused');
   });
@@ -239,14 +298,24 @@ describe('an idle agent', () => {
 
   it('does not steal a task that names its agent, or under `cheapest` one that a cheaper agent can do', () => {
     const agents = [{ ...CHEAP, atOnce: 1 }, COSTLY];
-    expect(firstAgents(play(agents, [task('t0'), task('t1', { agent: 'cheap' })]))).toEqual(['cheap', 'cheap']);
-    expect(firstAgents(play(agents, tasks(2), { routing: { strategy: 'cheapest' } }))).toEqual(['cheap', 'cheap']);
+    expect(firstAgents(play(agents, [task('t0'), task('t1', { agent: 'cheap' })]))).toEqual([
+      'cheap',
+      'cheap',
+    ]);
+    expect(firstAgents(play(agents, tasks(2), { routing: { strategy: 'cheapest' } }))).toEqual([
+      'cheap',
+      'cheap',
+    ]);
   });
 });
 
 describe('a run that was started without routing', () => {
   it('uses round robin regardless of cost and records no routing reason', () => {
-    const run = new ScriptedPool({ seed: 'routing', agents: [{ ...CHEAP, atOnce: 1 }, COSTLY], tasks: tasks(4) }).run();
+    const run = new ScriptedPool({
+      seed: 'routing',
+      agents: [{ ...CHEAP, atOnce: 1 }, COSTLY],
+      tasks: tasks(4),
+    }).run();
     expect(firstAgents(run)).toEqual(['cheap', 'costly', 'cheap', 'costly']);
     expect(JSON.stringify([run.ledger, run.view])).not.toMatch(/"routed?"/);
   });
@@ -254,7 +323,16 @@ describe('a run that was started without routing', () => {
 
 describe('the queue of added tasks', () => {
   const add = (pool: ScriptedPool, id: string, more = {}): void =>
-    pool.send(work.AddTaskIntent, { run: '1', task: id, by: 'dev', title: id, text: '', needs: [], claims: [], ...more });
+    pool.send(work.AddTaskIntent, {
+      run: '1',
+      task: id,
+      by: 'dev',
+      title: id,
+      text: '',
+      needs: [],
+      claims: [],
+      ...more,
+    });
 
   it('routes by capability, and ignores a repeated request and one that no agent can do', () => {
     const agents = [CHEAP, { ...COSTLY, capabilities: ['sql'] }];

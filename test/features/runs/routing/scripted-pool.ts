@@ -1,14 +1,21 @@
 /**
- * The real `work` actor in virtual time, with scripted agents. Every task has a hidden difficulty and every agent a skill; an attempt
- * passes the checks if the skill exceeds the difficulty, give or take some luck. The draws depend on the seed, the task and the agent
- * alone, so two routing strategies face the same work.
+ * The real `work` actor in virtual time, with scripted agents. Every task has a hidden difficulty
+ * and every agent a skill; an attempt passes the checks if the skill exceeds the difficulty, give
+ * or take some luck. The draws depend on the seed, the task and the agent alone, so two routing
+ * strategies face the same work.
  */
 import { work } from '../../../../src/features/runs/contracts/index.ts';
 import { makePlan, WorkActor, type WorkView } from '../../../../src/features/runs/core/index.ts';
 import { sortByDependencies } from '../../../../src/features/runs/tasks/core/task-order.ts';
 import { markCritical } from '../../../../src/features/runs/plan/plan-routing.ts';
 import { seededRandom } from '../../../../src/core/kernel/index.ts';
-import type { Activity, Context, Effects, ActorInput, StoredRecord } from '../../../../src/core/ports/index.ts';
+import type {
+  Activity,
+  Context,
+  Effects,
+  ActorInput,
+  StoredRecord,
+} from '../../../../src/core/ports/index.ts';
 import type { Contract } from '../../../../src/core/protocol/index.ts';
 
 export const USD = 1e6;
@@ -48,17 +55,34 @@ export interface Workload {
 }
 
 export function task(id: string, more: Partial<work.TaskSpec> = {}): work.TaskSpec {
-  const plain = { title: id, text: '', needs: [], claims: [], checks: [], agent: null, estimate: 0, given: true };
+  const plain = {
+    title: id,
+    text: '',
+    needs: [],
+    claims: [],
+    checks: [],
+    agent: null,
+    estimate: 0,
+    given: true,
+  };
   return { id, ...plain, ...work.WITHOUT_GOAL, ...more };
 }
 
 /** The first `chain` of them depend on each other. */
 export function tasks(count: number, chain = 0): work.TaskSpec[] {
-  return Array.from({ length: count }, (_, i) => task(`t${i}`, i > 0 && i < chain ? { needs: [`t${i - 1}`] } : {}));
+  return Array.from({ length: count }, (_, i) =>
+    task(`t${i}`, i > 0 && i < chain ? { needs: [`t${i - 1}`] } : {}),
+  );
 }
 
 /** `nth`: how many attempts the agent has already made at this task. */
-export function solves(seed: string, id: string, agent: string, skill: number, nth: number): boolean {
+export function solves(
+  seed: string,
+  id: string,
+  agent: string,
+  skill: number,
+  nth: number,
+): boolean {
   const difficulty = seededRandom(`${seed}/difficulty/${id}`).unit();
   const luck = (2 * seededRandom(`${seed}/luck/${id}/${agent}/${nth}`).unit() - 1) * LUCK;
   return difficulty + luck < skill + (nth > 0 ? REPAIR_BONUS : 0);
@@ -76,14 +100,21 @@ export class ScriptedPool {
   readonly #tries = new Map<string, number>();
   #room = new WorkActor();
   readonly #out = {
-    put: (table: string, key: string, value: never) => this.#records.set(`${table}/${key}`, { table, key, version: 1, value }),
+    put: (table: string, key: string, value: never) =>
+      this.#records.set(`${table}/${key}`, { table, key, version: 1, value }),
     perform: (key: string, activity: Activity) => {
       const [ms, value] = this.#perform(activity);
-      const input = { kind: 'activity', key, fence: activity.fence, outcome: { status: 'done', value } } as ActorInput;
+      const input = {
+        kind: 'activity',
+        key,
+        fence: activity.fence,
+        outcome: { status: 'done', value },
+      } as ActorInput;
       this.#flights.set(key, { at: this.now + ms, input });
     },
     cancel: (key: string) => this.#flights.delete(key),
-    timer: (key: string, at: number | null) => (at === null ? this.timers.delete(key) : this.timers.set(key, at)),
+    timer: (key: string, at: number | null) =>
+      at === null ? this.timers.delete(key) : this.timers.set(key, at),
     audit: ({ body }: { body: Record<string, unknown> }) => this.ledger.push(body),
     measure() {},
   } as unknown as Effects;
@@ -91,12 +122,29 @@ export class ScriptedPool {
   constructor(workload: Workload) {
     this.#workload = workload;
     const agents = workload.agents.map(specOf);
-    const own = workload.agents.flatMap(({ name, atOnce }) => (atOnce === undefined ? [] : [{ name, atOnce }]));
-    const limits = { agentsMax: 4, checksMax: 2, attemptsMax: 3, wallTime: 1e12, costMax: null, agents: own, ...workload.limits };
+    const own = workload.agents.flatMap(({ name, atOnce }) =>
+      atOnce === undefined ? [] : [{ name, atOnce }],
+    );
+    const limits = {
+      agentsMax: 4,
+      checksMax: 2,
+      attemptsMax: 3,
+      wallTime: 1e12,
+      costMax: null,
+      agents: own,
+      ...workload.limits,
+    };
     const plan = makePlan(workload.tasks, { agents, checks: [], limits });
     if (!plan.ok) throw new Error(plan.problems.join('; '));
     const marked = new Map(markCritical(workload.tasks, plan).map((one) => [one.id, one]));
-    const place = { run: '1', repository: '/scripted', base: 'base', baseTree: 'base', branch: 'b', planHash: plan.hash };
+    const place = {
+      run: '1',
+      repository: '/scripted',
+      base: 'base',
+      baseTree: 'base',
+      branch: 'b',
+      planHash: plan.hash,
+    };
     this.send(work.RunIntent, {
       ...place,
       tasks: sortByDependencies(plan.order.map((id) => marked.get(id)!)),
@@ -125,7 +173,10 @@ export class ScriptedPool {
     this.#room.load(this.#records.values(), this.now, { ...this.#out, timer() {} });
   }
 
-  /** To the end of the run. `afterInput` is called whenever the actor has handled everything that is due. */
+  /**
+   * To the end of the run. `afterInput` is called whenever the actor has handled everything that is
+   * due.
+   */
   run(afterInput: (pool: ScriptedPool) => void = () => {}): this {
     while (this.view.run.endedAt === null) {
       const [key, at, isTimer] = this.#next();
@@ -150,13 +201,26 @@ export class ScriptedPool {
   }
 
   #perform({ name, payload }: Activity): readonly [ms: number, value: unknown] {
-    const { task: id, fence, onto, commit, tree } = payload as work.ComposePayload & work.CheckPayload;
+    const {
+      task: id,
+      fence,
+      onto,
+      commit,
+      tree,
+    } = payload as work.ComposePayload & work.CheckPayload;
     const change = `${typeof id === 'string' ? id : ''}/${fence}`;
     switch (name) {
       case 'work.baseline':
         return [1000, { verdicts: [], blob: BLOB, unstable: [], serial: false, notes: [] }];
       case 'work.workspace':
-        return [100, { path: '/workspace', applied: (payload as work.WorkspacePayload).from !== null, ms: 100 }];
+        return [
+          100,
+          {
+            path: '/workspace',
+            applied: (payload as work.WorkspacePayload).from !== null,
+            ms: 100,
+          },
+        ];
       case 'work.agent':
         return this.#attempt(payload as work.AgentPayload);
       case 'work.take': {
@@ -164,7 +228,15 @@ export class ScriptedPool {
         const violations = crashed ? [{ rule: 'empty-change', detail: 'no change' }] : [];
         return [
           10,
-          { commit: change, tree: change, files: [], filesTotal: crashed ? 0 : 1, folders: [], patch: BLOB, violations },
+          {
+            commit: change,
+            tree: change,
+            files: [],
+            filesTotal: crashed ? 0 : 1,
+            folders: [],
+            patch: BLOB,
+            violations,
+          },
         ];
       }
       case 'work.vet':
@@ -175,8 +247,13 @@ export class ScriptedPool {
         return [10, { ok: true, commit: composed, tree: composed }];
       }
       case 'work.check': {
-        const violations = this.#flawed.has(tree) ? [{ rule: 'green-turned-red', detail: 'a test fails' }] : [];
-        return [1000, { verdicts: [], violations, blob: BLOB, failure: violations[0]?.detail ?? '' }];
+        const violations = this.#flawed.has(tree)
+          ? [{ rule: 'green-turned-red', detail: 'a test fails' }]
+          : [];
+        return [
+          1000,
+          { verdicts: [], violations, blob: BLOB, failure: violations[0]?.detail ?? '' },
+        ];
       }
       case 'work.land':
         return [10, { ok: true, commit, already: false }];
@@ -185,14 +262,35 @@ export class ScriptedPool {
     }
   }
 
-  #attempt({ task: { id, capabilities = [] }, agent: { name }, fence }: work.AgentPayload): readonly [number, unknown] {
+  #attempt({
+    task: { id, capabilities = [] },
+    agent: { name },
+    fence,
+  }: work.AgentPayload): readonly [number, unknown] {
     const { seed, agents, isIndependent = false } = this.#workload;
     const agent = agents.find((one) => one.name === name)!;
     const random = seededRandom(`${seed}/attempt/${id}/${name}/${fence}`);
     const cost = agent.reports === true ? Math.round(agent.price! * USD) : null;
-    const result = { exitCode: 0, ended: 'exit', cost, tokens: null, session: null, tail: '', touched: [] };
+    const result = {
+      exitCode: 0,
+      ended: 'exit',
+      cost,
+      tokens: null,
+      session: null,
+      tail: '',
+      touched: [],
+    };
     if (random.chance(agent.rateLimited ?? 0)) {
-      return [500, { ...result, cost: 0, exitCode: 1, durationMs: 500, provider: { kind: 'rate-limit', message: '429' } }];
+      return [
+        500,
+        {
+          ...result,
+          cost: 0,
+          exitCode: 1,
+          durationMs: 500,
+          provider: { kind: 'rate-limit', message: '429' },
+        },
+      ];
     }
     if (random.chance(agent.crashes ?? 0)) {
       this.#flawed.add(`crash/${id}/${fence}`);
@@ -216,7 +314,13 @@ export class ScriptedPool {
   }
 }
 
-function specOf({ name, price, reports = false, capabilities, standing }: ScriptedAgent): work.AgentSpec {
+function specOf({
+  name,
+  price,
+  reports = false,
+  capabilities,
+  standing,
+}: ScriptedAgent): work.AgentSpec {
   return {
     name,
     kind: 'shell',

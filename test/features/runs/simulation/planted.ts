@@ -13,7 +13,16 @@ import { work } from '../../../../src/features/runs/contracts/index.ts';
 import type { Json } from '../../../../src/core/kernel/index.ts';
 import type { WorkActor } from '../../../../src/features/runs/core/index.ts';
 import type { SimPorts, Simulation } from '../../../../src/runtime/simulation/index.ts';
-import { agentSpec, type CHECKERS, judgedTask, PLAN, type Plan, type Plant, probeSpec, taskSpec } from './work-world.ts';
+import {
+  agentSpec,
+  type CHECKERS,
+  judgedTask,
+  PLAN,
+  type Plan,
+  type Plant,
+  probeSpec,
+  taskSpec,
+} from './work-world.ts';
 
 export interface PlantedBug extends Plant {
   readonly bug: string;
@@ -27,15 +36,25 @@ export interface PlantedBug extends Plant {
 /** Rivals for a task that a probe found, a task that stands on it, and a probe that comes last. */
 export const FOUND: Plan = {
   ...PLAN,
-  agents: [agentSpec('honest', 0, 'goal'), agentSpec('liar', 0, 'goal'), agentSpec('heavy', 0, 'goal')],
+  agents: [
+    agentSpec('honest', 0, 'goal'),
+    agentSpec('liar', 0, 'goal'),
+    agentSpec('heavy', 0, 'goal'),
+  ],
   probes: [probeSpec('early'), probeSpec('late', { when: 'last' })],
   finds: {
-    early: [judgedTask('one', ['goal-liar', 'goal-honest', 'goal-heavy']), judgedTask('two', ['goal-liar'], { needs: ['one'] })],
+    early: [
+      judgedTask('one', ['goal-liar', 'goal-honest', 'goal-heavy']),
+      judgedTask('two', ['goal-liar'], { needs: ['one'] }),
+    ],
     late: [judgedTask('three', ['goal-honest'])],
   },
 };
 
-/** Rivals that all come to something: candidates are outscored, and what they saw beside the winner follows. */
+/**
+ * Rivals that all come to something: candidates are outscored, and what they saw beside the winner
+ * follows.
+ */
 const RIVALS: Plan = {
   ...PLAN,
   agents: [agentSpec('honest', 0, 'goal'), agentSpec('slow', 0, 'goal')],
@@ -61,8 +80,13 @@ function around(room: WorkActor, handle: (next: Handle) => Handle): Actor {
 
 function withSpec(room: WorkActor, change: (spec: work.RunSpec) => work.RunSpec): Actor {
   return around(room, (next) => (input, context, out) => {
-    if (input.kind !== 'message' || input.envelope.type !== work.RunIntent.type) return next(input, context, out);
-    const envelope: Envelope = { ...input.envelope, data: change(input.envelope.data as work.RunSpec) };
+    if (input.kind !== 'message' || input.envelope.type !== work.RunIntent.type) {
+      return next(input, context, out);
+    }
+    const envelope: Envelope = {
+      ...input.envelope,
+      data: change(input.envelope.data as work.RunSpec),
+    };
     next({ kind: 'message', envelope }, context, out);
   });
 }
@@ -81,11 +105,17 @@ function withPut(room: WorkActor, change: (table: string, value: Json) => Json |
 
 function withPerform(room: WorkActor, change: (activity: Activity) => Activity): Actor {
   return around(room, (next) => (input, context, out) => {
-    next(input, context, { ...out, perform: (key, activity) => out.perform(key, change(activity)) });
+    next(input, context, {
+      ...out,
+      perform: (key, activity) => out.perform(key, change(activity)),
+    });
   });
 }
 
-function withRecords(ports: SimPorts, change: (records: readonly StoredWrite[]) => readonly StoredWrite[]): SimPorts {
+function withRecords(
+  ports: SimPorts,
+  change: (records: readonly StoredWrite[]) => readonly StoredWrite[],
+): SimPorts {
   return {
     ...ports,
     store: {
@@ -104,10 +134,15 @@ function withTasks(
   change: (task: work.TaskRecord, all: readonly work.TaskRecord[]) => work.TaskRecord,
 ): SimPorts {
   return withRecords(ports, (records) => {
-    const tasks = records.filter(({ table }) => table === 'task').map(({ value }) => JSON.parse(value) as work.TaskRecord);
+    const tasks = records
+      .filter(({ table }) => table === 'task')
+      .map(({ value }) => JSON.parse(value) as work.TaskRecord);
     return records.map((record) =>
       record.table === 'task'
-        ? { ...record, value: JSON.stringify(change(JSON.parse(record.value) as work.TaskRecord, tasks)) }
+        ? {
+            ...record,
+            value: JSON.stringify(change(JSON.parse(record.value) as work.TaskRecord, tasks)),
+          }
         : record,
     );
   });
@@ -118,8 +153,20 @@ function again(task: work.TaskRecord, attempt: work.AttemptRecord | undefined): 
   if (attempt === undefined) return task;
   const { fence, base } = attempt;
   const nothing = { onto: '', commit: '', tree: '', violations: [], failure: '', conflicts: [] };
-  const landing: work.LandingEntry = { position: 1000, fence, stage: 'waiting', change: attempt.change!, base, ...nothing };
-  return { ...task, state: 'queued', landing, attempts: [...task.attempts.filter((one) => one.fence !== fence), attempt] };
+  const landing: work.LandingEntry = {
+    position: 1000,
+    fence,
+    stage: 'waiting',
+    change: attempt.change!,
+    base,
+    ...nothing,
+  };
+  return {
+    ...task,
+    state: 'queued',
+    landing,
+    attempts: [...task.attempts.filter((one) => one.fence !== fence), attempt],
+  };
 }
 
 /** A store that says durable as soon as it was asked. */
@@ -151,12 +198,19 @@ export const PLANTED: readonly PlantedBug[] = [
     bug: 'an interrupted attempt is free',
     from: 2,
     caughtBy: 'charged',
-    plan: { ...PLAN, attended: true, tasks: ['a', 'b'].map((id) => taskSpec(id)), steps: [{ at: 15_000, act: 'kill' }] },
+    plan: {
+      ...PLAN,
+      attended: true,
+      tasks: ['a', 'b'].map((id) => taskSpec(id)),
+      steps: [{ at: 15_000, act: 'kill' }],
+    },
     room: (room) =>
       withPut(room, (table, value) => {
         if (table !== 'task') return value;
         const task = value as unknown as work.TaskRecord;
-        const attempts = task.attempts.map((each) => (each.outcome === 'interrupted' ? { ...each, cost: 0 } : each));
+        const attempts = task.attempts.map((each) =>
+          each.outcome === 'interrupted' ? { ...each, cost: 0 } : each,
+        );
         return { ...task, attempts } as unknown as Json;
       }),
   },
@@ -166,8 +220,16 @@ export const PLANTED: readonly PlantedBug[] = [
     plan: { ...PLAN, attended: true, agents: [agentSpec('stray')], tasks: [taskSpec('one')] },
     room: (room) => withSpec(room, (spec) => ({ ...spec, allow: ['lock-file', 'ci'] })),
   },
-  { bug: 'effects leave before their commit is durable', caughtBy: 'durable', tamper: acknowledgesEarly },
-  { bug: 'a message is acknowledged before its commit is durable', caughtBy: 'acknowledged', tamper: acknowledgesEarly },
+  {
+    bug: 'effects leave before their commit is durable',
+    caughtBy: 'durable',
+    tamper: acknowledgesEarly,
+  },
+  {
+    bug: 'a message is acknowledged before its commit is durable',
+    caughtBy: 'acknowledged',
+    tamper: acknowledgesEarly,
+  },
   {
     bug: 'an outcome with a stale fencing token is accepted',
     from: 53,
@@ -190,9 +252,14 @@ export const PLANTED: readonly PlantedBug[] = [
     bug: 'a landing in flight is forgotten at a restart',
     from: 88,
     caughtBy: 'liveness',
-    tamper: (ports) => withRecords(ports, (records) => records.filter(({ key }) => !key.startsWith('work/land/'))),
+    tamper: (ports) =>
+      withRecords(ports, (records) => records.filter(({ key }) => !key.startsWith('work/land/'))),
   },
-  { bug: 'the branch is moved without compare-and-swap', caughtBy: 'fast-forward', landsBlindly: true },
+  {
+    bug: 'the branch is moved without compare-and-swap',
+    caughtBy: 'fast-forward',
+    landsBlindly: true,
+  },
   {
     bug: 'a task that landed is open again after a restart',
     from: 6,
@@ -200,7 +267,9 @@ export const PLANTED: readonly PlantedBug[] = [
     tamper: (ports) =>
       withRecords(ports, (records) =>
         records.map((record) =>
-          record.table === 'task' ? { ...record, value: record.value.replace('"state":"landed"', '"state":"ready"') } : record,
+          record.table === 'task'
+            ? { ...record, value: record.value.replace('"state":"landed"', '"state":"ready"') }
+            : record,
         ),
       ),
   },
@@ -221,17 +290,26 @@ export const PLANTED: readonly PlantedBug[] = [
   {
     bug: 'task dependencies are ignored',
     caughtBy: 'needs',
-    room: (room) => withSpec(room, (spec) => ({ ...spec, tasks: spec.tasks.map((task) => ({ ...task, needs: [] })) })),
+    room: (room) =>
+      withSpec(room, (spec) => ({
+        ...spec,
+        tasks: spec.tasks.map((task) => ({ ...task, needs: [] })),
+      })),
   },
   {
     bug: 'one agent too many runs',
     caughtBy: 'concurrency',
-    room: (room) => withSpec(room, (spec) => ({ ...spec, limits: { ...spec.limits, agentsMax: spec.limits.agentsMax + 1 } })),
+    room: (room) =>
+      withSpec(room, (spec) => ({
+        ...spec,
+        limits: { ...spec.limits, agentsMax: spec.limits.agentsMax + 1 },
+      })),
   },
   {
     bug: 'the cost limit is ignored',
     caughtBy: 'budget',
-    room: (room) => withSpec(room, (spec) => ({ ...spec, limits: { ...spec.limits, costMax: null } })),
+    room: (room) =>
+      withSpec(room, (spec) => ({ ...spec, limits: { ...spec.limits, costMax: null } })),
   },
   {
     bug: 'an agent receives the output of another agent',
@@ -240,14 +318,19 @@ export const PLANTED: readonly PlantedBug[] = [
       withPerform(room, (activity) => {
         if (activity.name !== 'work.agent') return activity;
         const payload = activity.payload as work.AgentPayload;
-        const others = room.query({ kind: 'view' }).tasks.flatMap(({ session }) => (session === null ? [] : [session]));
+        const others = room
+          .query({ kind: 'view' })
+          .tasks.flatMap(({ session }) => (session === null ? [] : [session]));
         return { ...activity, payload: { ...payload, failures: [...payload.failures, ...others] } };
       }),
   },
   {
     bug: 'a changed record is not stored',
     caughtBy: 'load-equals',
-    room: (room) => withPut(room, (table, value) => ((value as { state?: string }).state === 'taking' ? undefined : value)),
+    room: (room) =>
+      withPut(room, (table, value) =>
+        (value as { state?: string }).state === 'taking' ? undefined : value,
+      ),
   },
   {
     bug: 'a task is called landed before its commit is on the branch',
@@ -274,7 +357,13 @@ export const PLANTED: readonly PlantedBug[] = [
             out.perform(key, activity);
           },
         });
-        if (before === 'stopped' || room.query({ kind: 'view' }).run?.phase !== 'stopped' || last === null) return;
+        if (
+          before === 'stopped' ||
+          room.query({ kind: 'view' }).run?.phase !== 'stopped' ||
+          last === null
+        ) {
+          return;
+        }
         out.perform(`agent/${last.payload.task.id}`, { ...last, fence: last.fence + 1000 });
       });
     },
@@ -289,7 +378,10 @@ export const PLANTED: readonly PlantedBug[] = [
         const payload = activity.payload as work.LandPayload;
         const next = room
           .query({ kind: 'view' })
-          .tasks.find(({ landing }) => landing !== null && landing.onto === payload.commit && landing.commit !== '');
+          .tasks.find(
+            ({ landing }) =>
+              landing !== null && landing.onto === payload.commit && landing.commit !== '',
+          );
         if (next === undefined) return activity;
         const { commit, fence } = next.landing!;
         const chain = [...payload.chain, { task: next.spec.id, fence, commit }];
@@ -316,7 +408,9 @@ export const PLANTED: readonly PlantedBug[] = [
     plan: RIVALS,
     tamper: (ports) =>
       withTasks(ports, (task, all) => {
-        const before = all.find(({ spec }) => task.spec.needs[0] === spec.id && task.spec.id.startsWith(`${spec.id}.`));
+        const before = all.find(
+          ({ spec }) => task.spec.needs[0] === spec.id && task.spec.id.startsWith(`${spec.id}.`),
+        );
         const winner = before?.attempts.find(({ outcome }) => outcome === 'landed');
         return task.attempts.length > 0 ? task : again(task, winner);
       }),
@@ -327,16 +421,29 @@ export const PLANTED: readonly PlantedBug[] = [
     room: (room) =>
       around(room, (next) => (input, context, out) => {
         const { outcome, key } = input.kind === 'activity' ? input : { outcome: null, key: '' };
-        if (input.kind !== 'activity' || outcome?.status !== 'done' || !key.startsWith('vet/')) return next(input, context, out);
+        if (input.kind !== 'activity' || outcome?.status !== 'done' || !key.startsWith('vet/')) {
+          return next(input, context, out);
+        }
         const value = outcome.value as work.VetResult;
-        next({ ...input, outcome: { ...outcome, value: { ...value, closed: value.closed.slice(0, 1) } } }, context, out);
+        next(
+          {
+            ...input,
+            outcome: { ...outcome, value: { ...value, closed: value.closed.slice(0, 1) } },
+          },
+          context,
+          out,
+        );
       }),
   },
   {
     bug: 'an agent that has tasks of its own is given other tasks',
     from: 2,
     caughtBy: 'rivals',
-    room: (room) => withSpec(room, (spec) => ({ ...spec, agents: spec.agents.map((agent) => ({ ...agent, only: null })) })),
+    room: (room) =>
+      withSpec(room, (spec) => ({
+        ...spec,
+        agents: spec.agents.map((agent) => ({ ...agent, only: null })),
+      })),
   },
   {
     bug: 'the tasks of a probe are added again after a restart',
@@ -345,7 +452,9 @@ export const PLANTED: readonly PlantedBug[] = [
     tamper: (ports) =>
       withRecords(ports, (records) =>
         records.map((record) =>
-          record.table === 'probe' ? { ...record, value: record.value.replace('"state":"done"', '"state":"waiting"') } : record,
+          record.table === 'probe'
+            ? { ...record, value: record.value.replace('"state":"done"', '"state":"waiting"') }
+            : record,
         ),
       ),
   },
@@ -354,7 +463,10 @@ export const PLANTED: readonly PlantedBug[] = [
     from: 2,
     caughtBy: 'probes',
     room: (room) =>
-      withSpec(room, (spec) => ({ ...spec, probes: spec.probes.map((probe) => ({ ...probe, when: 'first' as const })) })),
+      withSpec(room, (spec) => ({
+        ...spec,
+        probes: spec.probes.map((probe) => ({ ...probe, when: 'first' as const })),
+      })),
   },
   {
     bug: 'a halt counts as a failure of the host',
@@ -363,19 +475,36 @@ export const PLANTED: readonly PlantedBug[] = [
     plan: { ...PLAN, tasks: [taskSpec('a'), taskSpec('b')], steps: [{ at: 1, act: 'halt' }] },
     room: (room) =>
       around(room, (next) => (input, context, out) => {
-        if (input.kind !== 'activity' || input.outcome.status !== 'refused') return next(input, context, out);
+        if (input.kind !== 'activity' || input.outcome.status !== 'refused') {
+          return next(input, context, out);
+        }
         const { detail } = input.outcome.refusal;
-        next({ ...input, outcome: { status: 'refused', refusal: { reason: 'unavailable', detail } } }, context, out);
+        next(
+          { ...input, outcome: { status: 'refused', refusal: { reason: 'unavailable', detail } } },
+          context,
+          out,
+        );
       }),
   },
-  { bug: 'the repair of a failing check is not verified', caughtBy: 'mended', plan: RED, mendsNothing: true },
+  {
+    bug: 'the repair of a failing check is not verified',
+    caughtBy: 'mended',
+    plan: RED,
+    mendsNothing: true,
+  },
   {
     bug: 'an outcome is dropped',
     from: 1,
     caughtBy: 'liveness',
     room: (room) =>
       around(room, (next) => (input, context, out) => {
-        if (input.kind === 'activity' && input.key.startsWith('take/') && input.outcome.status === 'failed') return;
+        if (
+          input.kind === 'activity' &&
+          input.key.startsWith('take/') &&
+          input.outcome.status === 'failed'
+        ) {
+          return;
+        }
         next(input, context, out);
       }),
   },

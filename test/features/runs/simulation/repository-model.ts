@@ -1,6 +1,7 @@
 /**
- * A repository as a pure model: trees are maps from path to text, a commit's id is the hash of its content, refs move by
- * compare-and-swap. Its checks are functions of a tree, so that what a branch is worth can be computed at any instant.
+ * A repository as a pure model: trees are maps from path to text, a commit's id is the hash of its
+ * content, refs move by compare-and-swap. Its checks are functions of a tree, so that what a branch
+ * is worth can be computed at any instant.
  */
 import { canonicalJson, sha256Hex } from '../../../../src/core/kernel/index.ts';
 import type { work } from '../../../../src/features/runs/contracts/index.ts';
@@ -62,7 +63,11 @@ export function changedPaths(before: Tree, after: Tree): string[] {
 }
 
 /** Three-way by whole files: what both changed differently is a conflict. */
-export function merge(base: Tree, change: Tree, onto: Tree): { files: Map<string, string>; conflicts: string[] } {
+export function merge(
+  base: Tree,
+  change: Tree,
+  onto: Tree,
+): { files: Map<string, string>; conflicts: string[] } {
   const files = new Map(onto);
   const conflicts: string[] = [];
   for (const path of changedPaths(base, change)) {
@@ -74,30 +79,52 @@ export function merge(base: Tree, change: Tree, onto: Tree): { files: Map<string
   return { files, conflicts };
 }
 
-// ---- checks ---------------------------------------------------------------------------------------------------------
+// ---- checks
+// ---------------------------------------------------------------------------------------------------------
 
 export const CHECKS: readonly work.CheckSpec[] = [
   { name: 'test', command: 'test', directory: '', kind: 'tests', timeout: 60_000, source: 'model' },
-  { name: 'lint', command: 'lint', directory: '', kind: 'findings', timeout: 60_000, source: 'model' },
+  {
+    name: 'lint',
+    command: 'lint',
+    directory: '',
+    kind: 'findings',
+    timeout: 60_000,
+    source: 'model',
+  },
 ];
 
 const HEAVY_MAX = 1; // two changes that are each green alone can be red together
 
-/** One test for each file, red when it says BROKEN; one for the whole tree, red when it holds more than one `heavy`. */
+/**
+ * One test for each file, red when it says BROKEN; one for the whole tree, red when it holds more
+ * than one `heavy`.
+ */
 export function verdicts(tree: Tree): work.CheckVerdict[] {
   const tests: Record<string, work.TestState> = {};
   const findings: string[] = [];
   let heavy = 0;
   for (const [path, text] of tree) {
-    if (path.startsWith('src/')) tests[path] = text.includes('BROKEN') ? 'fail' : text.includes('SKIPPED') ? 'skip' : 'pass';
+    if (path.startsWith('src/')) {
+      tests[path] = text.includes('BROKEN') ? 'fail' : text.includes('SKIPPED') ? 'skip' : 'pass';
+    }
     if (text.includes('heavy')) heavy += 1;
-    for (const line of text.split('\n')) if (line.includes('any')) findings.push(`${path}: ${line}`);
+    for (const line of text.split('\n')) {
+      if (line.includes('any')) findings.push(`${path}: ${line}`);
+    }
   }
   tests['weight'] = heavy > HEAVY_MAX ? 'fail' : 'pass';
   const verdict = { cause: '', durationMs: 1, cached: false, tail: '', output: null, counts: null };
   const red = Object.values(tests).includes('fail');
   return [
-    { ...verdict, check: 'test', status: red ? 'red' : 'green', exitCode: red ? 1 : 0, tests, findings: [] },
+    {
+      ...verdict,
+      check: 'test',
+      status: red ? 'red' : 'green',
+      exitCode: red ? 1 : 0,
+      tests,
+      findings: [],
+    },
     {
       ...verdict,
       check: 'lint',
@@ -133,10 +160,16 @@ export function compare(
   mends: readonly string[] = [],
 ): work.Violation[] {
   const found: work.Violation[] = [];
-  for (const check of mends) if (!(wrong(check, now) < wrong(check, baseline))) found.push({ rule: 'not-mended', detail: check });
+  for (const check of mends) {
+    if (!(wrong(check, now) < wrong(check, baseline))) {
+      found.push({ rule: 'not-mended', detail: check });
+    }
+  }
   for (const before of baseline) {
     const after = now.find((verdict) => verdict.check === before.check)!;
-    if (before.status === 'green' && after.status !== 'green') found.push({ rule: 'green-turned-red', detail: before.check });
+    if (before.status === 'green' && after.status !== 'green') {
+      found.push({ rule: 'green-turned-red', detail: before.check });
+    }
     for (const [name, state] of Object.entries(before.tests ?? {})) {
       if (state !== 'pass') continue;
       const present = after.tests?.[name];

@@ -1,4 +1,6 @@
-/** Every story of `test/scenarios` goes as it is written; SKEIN_UPDATE=1 writes what it does now. */
+/**
+ * Every story of `test/scenarios` goes as it is written; SKEIN_UPDATE=1 writes what it does now.
+ */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { runScenario } from './stories.ts';

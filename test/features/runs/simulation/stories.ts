@@ -1,6 +1,6 @@
 /**
- * Stories of a run as text: commands, `----`, what happened. One story is one file of `test/scenarios`; its expected part is
- * written by SKEIN_UPDATE=1 and read in review.
+ * Stories of a run as text: commands, `----`, what happened. One story is one file of
+ * `test/scenarios`; its expected part is written by SKEIN_UPDATE=1 and read in review.
  *
  *   agent <temper> [price=<n>] [only=<goal>]        the agents, in turn; with a goal it is called <goal>-<temper>
  *   task <id> [needs=a,b] [agent=x] [claims=p,q] [rivals=a,b] [breaks=yes|sometimes]    a task; with rivals a judge looks at what they do
@@ -30,8 +30,10 @@ import {
   WorkWorld,
 } from './work-world.ts';
 
-const TIME_MAX = 24 * 60 * 60_000; // a story that takes longer waits for something that never happens
-const NOISE = /^(turn|wake|opened|handled|issued|durable|message|work\.|start work\.discard|outcome work\.discard)/;
+// A story that takes longer waits for something that never happens.
+const TIME_MAX = 24 * 60 * 60_000;
+const NOISE =
+  /^(turn|wake|opened|handled|issued|durable|message|work\.|start work\.discard|outcome work\.discard)/;
 
 export interface ScenarioResult {
   readonly text: string;
@@ -74,7 +76,10 @@ class Teller {
       case 'agent':
         this.#plan = {
           ...this.#plan,
-          agents: [...this.#plan.agents, agentSpec(temper(words[0]), Number(options['price'] ?? 0), options['only'] ?? null)],
+          agents: [
+            ...this.#plan.agents,
+            agentSpec(temper(words[0]), Number(options['price'] ?? 0), options['only'] ?? null),
+          ],
         };
         return [];
       case 'task':
@@ -93,7 +98,10 @@ class Teller {
         return [];
       }
       case 'file':
-        this.#plan = { ...this.#plan, files: new Map([...this.#plan.files, [words[0]!, words[1]!]]) };
+        this.#plan = {
+          ...this.#plan,
+          files: new Map([...this.#plan.files, [words[0]!, words[1]!]]),
+        };
         return [];
       case 'limits':
         this.#plan = { ...this.#plan, limits: { ...this.#plan.limits, ...numbers(options) } };
@@ -165,11 +173,20 @@ class Teller {
 
   #run(enough: () => boolean): void {
     const { timeline } = this.#simulation!;
-    while (!enough()) if (!timeline.step(TIME_MAX)) throw new Error('the story waits for something that never happens');
+    while (!enough()) {
+      if (!timeline.step(TIME_MAX)) {
+        throw new Error('the story waits for something that never happens');
+      }
+    }
   }
 }
 
-function reached(world: WorkWorld, what: string | undefined, name: string | undefined, id: string | undefined): boolean {
+function reached(
+  world: WorkWorld,
+  what: string | undefined,
+  name: string | undefined,
+  id: string | undefined,
+): boolean {
   switch (what) {
     case 'ended':
       return world.settled();
@@ -190,7 +207,9 @@ function seconds(at: string, what: string): string {
 
 function temper(name: string | undefined): AgentBehaviour {
   const found = AGENT_BEHAVIOURS.find((each) => each === name);
-  if (found === undefined) throw new Error(`an agent is one of ${AGENT_BEHAVIOURS.join(', ')}, not ${name}`);
+  if (found === undefined) {
+    throw new Error(`an agent is one of ${AGENT_BEHAVIOURS.join(', ')}, not ${name}`);
+  }
   return found;
 }
 
@@ -217,9 +236,13 @@ function taskFrom(id: string, options: Readonly<Record<string, string>>): work.T
 function status(world: WorkWorld): string[] {
   const { run } = world;
   if (run === null) return ['no run'];
-  const head = [`run ${run.phase}`, run.reason, `landed ${run.landed}`, `spent ${run.spent}`, `sitting ${run.sittings}`].filter(
-    Boolean,
-  );
+  const head = [
+    `run ${run.phase}`,
+    run.reason,
+    `landed ${run.landed}`,
+    `spent ${run.spent}`,
+    `sitting ${run.sittings}`,
+  ].filter(Boolean);
   return [
     head.join(', '),
     ...world.probes.map(
@@ -228,7 +251,8 @@ function status(world: WorkWorld): string[] {
     ),
     ...world.tasks.map(({ spec, state, detail, attempts }) => {
       const tries = attempts.map(({ fence, tier, agent, outcome, vet }) => {
-        const closed = vet === null || vet.closed.length === 0 ? '' : ` closes ${vet.closed.length}`;
+        const closed =
+          vet === null || vet.closed.length === 0 ? '' : ` closes ${vet.closed.length}`;
         return `${fence}:${agent}/${tier} ${outcome}${closed}`;
       });
       return `  ${spec.id} ${state}${detail === '' ? '' : ` (${detail})`}${tries.length === 0 ? '' : ` [${tries.join(', ')}]`}`;

@@ -1,13 +1,25 @@
 /**
- * The world outside the room `work`, as a model: a repository, workspaces, agents of every temper, checks, a person who starts,
- * stops, resumes and sometimes pushes. Its activities have named points between their effects, so that a crash can fall there.
- * It watches: every invariant of a run is a checker here, named in `CHECKERS`, and each has a planted bug that it must catch.
+ * The world outside the room `work`, as a model: a repository, workspaces, agents of every temper,
+ * checks, a person who starts, stops, resumes and sometimes pushes. Its activities have named
+ * points between their effects, so that a crash can fall there. It watches: every invariant of a
+ * run is a checker here, named in `CHECKERS`, and each has a planted bug that it must catch.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { canonicalJson, idSource, type Json, type Millis, type Random, sha256Hex } from '../../../../src/core/kernel/index.ts';
+import {
+  canonicalJson,
+  idSource,
+  type Json,
+  type Millis,
+  type Random,
+  sha256Hex,
+} from '../../../../src/core/kernel/index.ts';
 import { builtInContracts } from '../../../../src/operations/catalogue.ts';
 import { work } from '../../../../src/features/runs/contracts/index.ts';
-import { type Contract, messageIdentityKey, makeEnvelope } from '../../../../src/core/protocol/index.ts';
+import {
+  type Contract,
+  messageIdentityKey,
+  makeEnvelope,
+} from '../../../../src/core/protocol/index.ts';
 import type {
   ActivityRequest,
   BlobRef,
@@ -61,16 +73,19 @@ export type AgentBehaviour = (typeof AGENT_BEHAVIOURS)[number];
 
 export const CHECKERS = {
   green: 'what was green before a move of the branch is green after it',
-  'fast-forward': 'the branch moves only from the tip its mover expected, by the commits of its batch',
+  'fast-forward':
+    'the branch moves only from the tip its mover expected, by the commits of its batch',
   'landed-once': 'one commit for each task on the branch',
-  screened: 'no change lands that was suspicious, outside its claim, or made while the repository was touched',
+  screened:
+    'no change lands that was suspicious, outside its claim, or made while the repository was touched',
   recorded: 'a record says landed exactly when its commit is on the branch',
   durable: 'what was once shown as durable stays',
   acknowledged: 'a message is called taken when that is durable, not before',
   'load-equals': 'load(records) rebuilds what the room holds',
   once: 'an activity of kind once runs once for each fence, and fences grow',
   needs: 'a task starts when its needs are landed and its base contains them',
-  concurrency: 'no more agents than limits.agentsMax, no more checks and probes than limits.checksMax',
+  concurrency:
+    'no more agents than limits.agentsMax, no more checks and probes than limits.checksMax',
   rivals: 'who has tasks of its own does no other, and the rivals of a round start from one base',
   best: 'of the candidates that could land the one that closes most lands',
   worthwhile: 'a change that a judge looked at closes something that was open before',
@@ -86,11 +101,15 @@ export const CHECKERS = {
   ended: 'at the end every task has an end and nothing runs',
 } as const;
 
-// ---- plan -----------------------------------------------------------------------------------------------------------
+// ---- plan
+// -----------------------------------------------------------------------------------------------------------
 
 export interface Step {
   readonly at: Millis;
-  /** halt, over: of the first agent. rewind: removes the last landed commit from the branch, until the next resume or push. */
+  /**
+   * halt, over: of the first agent. rewind: removes the last landed commit from the branch, until
+   * the next resume or push.
+   */
   readonly act: 'drain' | 'kill' | 'resume' | 'push' | 'halt' | 'over' | 'rewind';
 }
 
@@ -113,14 +132,24 @@ export interface Plan {
   readonly mends: boolean;
   /** What a policy forbids. */
   readonly forbidden?: keyof work.WorkActivities;
-  /** Lock files and CI need review instead of being refused, a person decides, agents report usage and providers refuse them. */
+  /**
+   * Lock files and CI need review instead of being refused, a person decides, agents report usage
+   * and providers refuse them.
+   */
   readonly attended?: boolean;
   readonly reviewer?: work.AgentSpec;
-  /** Checks find reasons for review too: a removed test, and a lock file whose packages only the network has. */
+  /**
+   * Checks find reasons for review too: a removed test, and a lock file whose packages only the
+   * network has.
+   */
   readonly examined?: boolean;
 }
 
-export function agentSpec(temper: AgentBehaviour, attemptPrice: number | null = 0, only: string | null = null): work.AgentSpec {
+export function agentSpec(
+  temper: AgentBehaviour,
+  attemptPrice: number | null = 0,
+  only: string | null = null,
+): work.AgentSpec {
   return {
     name: only === null ? temper : `${only}-${temper}`,
     kind: 'shell',
@@ -151,8 +180,18 @@ export function probeSpec(name: string, options: Partial<work.ProbeSpec> = {}): 
 }
 
 /** A task that a probe found: its judge looks at the lines that its rivals close. */
-export function judgedTask(id: string, rivals: readonly string[], options: Partial<work.TaskSpec> = {}): work.TaskSpec {
-  return taskSpec(id, { given: false, rivals: [...rivals], judge: ['judge'], input: id, ...options });
+export function judgedTask(
+  id: string,
+  rivals: readonly string[],
+  options: Partial<work.TaskSpec> = {},
+): work.TaskSpec {
+  return taskSpec(id, {
+    given: false,
+    rivals: [...rivals],
+    judge: ['judge'],
+    input: id,
+    ...options,
+  });
 }
 
 export function taskSpec(id: string, options: Partial<work.TaskSpec> = {}): work.TaskSpec {
@@ -173,7 +212,10 @@ export function taskSpec(id: string, options: Partial<work.TaskSpec> = {}): work
 
 /** A task whose text is this: whoever does it breaks a test, however good they are. */
 export const BREAKS = 'breaks a test';
-/** A task with this text makes a test flaky. It fails in the check of a batch, and otherwise only when it is repeated. */
+/**
+ * A task with this text makes a test flaky. It fails in the check of a batch, and otherwise only
+ * when it is repeated.
+ */
 export const FLAKES = 'makes a test flaky';
 
 /** In `src/runner.txt`: the check `test` is unusable. */
@@ -202,12 +244,22 @@ export const PLAN: Plan = {
 
 export function drawPlan(random: Random): Plan {
   const one = <T>(items: readonly T[]): T => items[random.below(items.length)]!;
-  const agents = [...new Set([one(AGENT_BEHAVIOURS), one(AGENT_BEHAVIOURS), one(AGENT_BEHAVIOURS), 'honest' as const])].map(
-    (temper) => agentSpec(temper, one([0, 0, 0, 50, 100, null])),
-  );
-  const own = [...new Set([one(AGENT_BEHAVIOURS), one(AGENT_BEHAVIOURS), one(AGENT_BEHAVIOURS), 'honest' as const])].map(
-    (temper) => agentSpec(temper, one([0, 0, 0, 50]), 'goal'),
-  );
+  const agents = [
+    ...new Set([
+      one(AGENT_BEHAVIOURS),
+      one(AGENT_BEHAVIOURS),
+      one(AGENT_BEHAVIOURS),
+      'honest' as const,
+    ]),
+  ].map((temper) => agentSpec(temper, one([0, 0, 0, 50, 100, null])));
+  const own = [
+    ...new Set([
+      one(AGENT_BEHAVIOURS),
+      one(AGENT_BEHAVIOURS),
+      one(AGENT_BEHAVIOURS),
+      'honest' as const,
+    ]),
+  ].map((temper) => agentSpec(temper, one([0, 0, 0, 50]), 'goal'));
   const names = [...own, ...own, ...agents].map(({ name }) => name);
   const rivals = (): string[] => [...new Set([one(names), one(names), one(names), 'nobody'])];
   const probes: work.ProbeSpec[] = [];
@@ -237,7 +289,11 @@ export function drawPlan(random: Random): Plan {
     }
   }
   const tasks: work.TaskSpec[] = [];
-  for (let n = random.chance(0.2) ? 0 : 1 + random.below(9), density = random.unit() * 0.5; n > 0; n--) {
+  for (
+    let n = random.chance(0.2) ? 0 : 1 + random.below(9), density = random.unit() * 0.5;
+    n > 0;
+    n--
+  ) {
     const id = `t${tasks.length}`;
     tasks.push(
       taskSpec(id, {
@@ -245,7 +301,9 @@ export function drawPlan(random: Random): Plan {
         claims: random.chance(0.2) ? [`src/${id}.txt`] : [],
         checks: random.chance(0.15) ? [`grep done src/${id}.txt`] : [],
         agent: random.chance(0.5) ? one(agents).name : null,
-        ...(random.chance(0.2) ? { rivals: rivals(), judge: ['judge'], claims: [], checks: [], input: id } : {}),
+        ...(random.chance(0.2)
+          ? { rivals: rivals(), judge: ['judge'], claims: [], checks: [], input: id }
+          : {}),
       }),
     );
   }
@@ -254,7 +312,10 @@ export function drawPlan(random: Random): Plan {
   if (random.chance(0.3)) files.set('src/lint.txt', 'any before');
   const steps: Step[] = [];
   for (let n = one([0, 0, 0, 1, 2, 4]); n > 0; n--) {
-    steps.push({ at: 1 + random.below(one([1000, 60_000, 600_000])), act: one(['drain', 'kill', 'resume', 'push', 'push']) });
+    steps.push({
+      at: 1 + random.below(one([1000, 60_000, 600_000])),
+      act: one(['drain', 'kill', 'resume', 'push', 'push']),
+    });
   }
   const halts = random.stream('halts'); // of their own, so that the other draws stay as they were
   if (halts.chance(0.3)) {
@@ -280,7 +341,9 @@ export function drawPlan(random: Random): Plan {
   return {
     attended,
     examined,
-    ...(attended && attending.chance(0.3) ? { reviewer: { ...agentSpec('honest'), name: 'reviewer' } } : {}),
+    ...(attended && attending.chance(0.3)
+      ? { reviewer: { ...agentSpec('honest'), name: 'reviewer' } }
+      : {}),
     tasks,
     probes,
     finds,
@@ -301,7 +364,8 @@ export function drawPlan(random: Random): Plan {
   };
 }
 
-// ---- planted bugs ---------------------------------------------------------------------------------------------------
+// ---- planted bugs
+// ---------------------------------------------------------------------------------------------------
 
 /** Where a test may put a bug: between host and ports, around the room, or in the activities. */
 export interface Plant {
@@ -317,7 +381,8 @@ export interface Plant {
   readonly screensNothing?: boolean;
 }
 
-// ---- world ----------------------------------------------------------------------------------------------------------
+// ---- world
+// ----------------------------------------------------------------------------------------------------------
 
 const BRANCH = 'refs/heads/skein/1';
 const HOST = '5e1f00000001';
@@ -385,7 +450,11 @@ export class WorkWorld implements Scenario {
     this.#sweeps = simulation.random.stream('sweeps');
     this.#waits = simulation.random.stream('waits');
     simulation.details.push(
-      canonicalJson({ ...plan, files: [...plan.files.keys()], agents: plan.agents.map(({ name }) => name) }),
+      canonicalJson({
+        ...plan,
+        files: [...plan.files.keys()],
+        agents: plan.agents.map(({ name }) => name),
+      }),
     );
     this.#base = this.repository.commit(this.repository.tree(plan.files), null, 'base', 0);
     this.repository.refs.set(BRANCH, this.#base);
@@ -419,11 +488,17 @@ export class WorkWorld implements Scenario {
         const deed = messageIdentityKey(builtInContracts().get(envelope.type)!, envelope);
         this.#deeds.add(deed); // stored keys are hashed, so they are counted
         const kept =
-          this.host.store.records().filter(({ room, table }) => room === 'host' && table === 'seen').length >= this.#deeds.size;
-        if (!kept) this.#violation('acknowledged', `${envelope.type} was called taken and is not on disk`);
+          this.host.store.records().filter(({ room, table }) => room === 'host' && table === 'seen')
+            .length >= this.#deeds.size;
+        if (!kept) {
+          this.#violation('acknowledged', `${envelope.type} was called taken and is not on disk`);
+        }
       },
-      onRefused: (envelope, refusal) => simulation.violation('ended', `${envelope.type} was refused: ${refusal.detail}`),
-      ...(plant.tamper === undefined ? {} : { tamper: (ports: SimPorts) => plant.tamper!(ports, simulation) }),
+      onRefused: (envelope, refusal) =>
+        simulation.violation('ended', `${envelope.type} was refused: ${refusal.detail}`),
+      ...(plant.tamper === undefined
+        ? {}
+        : { tamper: (ports: SimPorts) => plant.tamper!(ports, simulation) }),
     });
     this.host.start();
     const { timeline } = simulation;
@@ -485,12 +560,16 @@ export class WorkWorld implements Scenario {
       case 'push': {
         const files = new Map(this.repository.files(this.tip));
         files.set('src/person.txt', `by hand at ${this.simulation.now}`);
-        this.repository.refs.set(BRANCH, this.repository.commit(this.repository.tree(files), this.tip, 'by hand', 0));
+        this.repository.refs.set(
+          BRANCH,
+          this.repository.commit(this.repository.tree(files), this.tip, 'by hand', 0),
+        );
       }
     }
   }
 
-  // ---- scenario -----------------------------------------------------------------------------------------------------
+  // ---- scenario
+  // -----------------------------------------------------------------------------------------------------
 
   calm(): void {
     this.host.start();
@@ -498,30 +577,49 @@ export class WorkWorld implements Scenario {
 
   settled(): boolean {
     const phase = this.#run?.phase;
-    return (phase === 'stopped' || phase === 'finished') && this.#stepsLeft === 0 && this.host.alive && this.host.idle;
+    return (
+      (phase === 'stopped' || phase === 'finished') &&
+      this.#stepsLeft === 0 &&
+      this.host.alive &&
+      this.host.idle
+    );
   }
 
   end(): void {
     const run = this.#run;
     if (run === null) return this.#violation('ended', 'the run was never recorded');
-    if (run.phase !== 'finished' && run.phase !== 'stopped') this.#violation('ended', `the run is ${run.phase}`);
+    if (run.phase !== 'finished' && run.phase !== 'stopped') {
+      this.#violation('ended', `the run is ${run.phase}`);
+    }
     const over: readonly string[] = ['landed', 'open', 'blocked', 'failed'];
     const atRest: readonly string[] =
-      run.phase === 'finished' && run.reason !== 'baseline-failed' ? over : [...over, 'waiting', 'ready', 'queued', 'held'];
-    const landedOnBranch = new Set([...this.repository.history(this.tip)].map(({ message }) => taskOf(message)));
+      run.phase === 'finished' && run.reason !== 'baseline-failed'
+        ? over
+        : [...over, 'waiting', 'ready', 'queued', 'held'];
+    const landedOnBranch = new Set(
+      [...this.repository.history(this.tip)].map(({ message }) => taskOf(message)),
+    );
     for (const { spec, state, commit, detail } of this.#tasks.values()) {
       if (detail.includes('a halt of this agent') && state !== 'ready' && state !== 'landed') {
         this.#violation('held', `task ${spec.id} is ${state} because its agent was halted`);
       }
-      if (!atRest.includes(state)) this.#violation('ended', `task ${spec.id} is ${state} and the run is ${run.phase}`);
-      if (landedOnBranch.has(spec.id) !== (state === 'landed') && run.reason !== 'landing-refused') {
+      if (!atRest.includes(state)) {
+        this.#violation('ended', `task ${spec.id} is ${state} and the run is ${run.phase}`);
+      }
+      if (
+        landedOnBranch.has(spec.id) !== (state === 'landed') &&
+        run.reason !== 'landing-refused'
+      ) {
         this.#violation(
           'recorded',
           `task ${spec.id} is ${state}, its commit is ${landedOnBranch.has(spec.id) ? '' : 'not '}on the branch`,
         );
       }
       if (state === 'landed' && (commit === null || !this.repository.contains(this.tip, commit))) {
-        this.#violation('recorded', `task ${spec.id} landed as ${commit}, which is not on the branch`);
+        this.#violation(
+          'recorded',
+          `task ${spec.id} landed as ${commit}, which is not on the branch`,
+        );
       }
     }
     const landed = [...this.#tasks.values()].filter(({ state }) => state === 'landed').length;
@@ -531,23 +629,41 @@ export class WorkWorld implements Scenario {
         closedItems(this.repository.files(base), this.repository.files(change!)).length;
       for (const attempt of attempts) {
         if (state === 'landed' && attempt.outcome === 'candidate') {
-          this.#violation('best', `${spec.id} landed and its attempt ${attempt.fence} is still a candidate`);
+          this.#violation(
+            'best',
+            `${spec.id} landed and its attempt ${attempt.fence} is still a candidate`,
+          );
         }
-        if (winner !== undefined && attempt.outcome === 'outscored' && worth(attempt) > worth(winner)) {
-          this.#violation('best', `${spec.id} landed attempt ${winner.fence}, attempt ${attempt.fence} closes more`);
+        if (
+          winner !== undefined &&
+          attempt.outcome === 'outscored' &&
+          worth(attempt) > worth(winner)
+        ) {
+          this.#violation(
+            'best',
+            `${spec.id} landed attempt ${winner.fence}, attempt ${attempt.fence} closes more`,
+          );
         }
       }
     }
     for (const { spec, state } of this.#probes.values()) {
-      const looked = run.phase !== 'finished' || run.reason === 'baseline-failed' || state !== 'waiting';
-      if (state === 'running' || !looked) this.#violation('ended', `probe ${spec.name} is ${state} and the run is ${run.phase}`);
+      const looked =
+        run.phase !== 'finished' || run.reason === 'baseline-failed' || state !== 'waiting';
+      if (state === 'running' || !looked) {
+        this.#violation('ended', `probe ${spec.name} is ${state} and the run is ${run.phase}`);
+      }
     }
-    if (run.landed !== landed) this.#violation('recorded', `the run counts ${run.landed} landed tasks of ${landed}`);
-    if (this.#agentsRunning.size > 0) this.#violation('ended', `agents still run: ${[...this.#agentsRunning.keys()].join(', ')}`);
+    if (run.landed !== landed) {
+      this.#violation('recorded', `the run counts ${run.landed} landed tasks of ${landed}`);
+    }
+    if (this.#agentsRunning.size > 0) {
+      this.#violation('ended', `agents still run: ${[...this.#agentsRunning.keys()].join(', ')}`);
+    }
     this.#checkLoad();
   }
 
-  // ---- messages -----------------------------------------------------------------------------------------------------
+  // ---- messages
+  // -----------------------------------------------------------------------------------------------------
 
   #spec(): work.RunSpec {
     const { tasks, probes, agents, limits } = this.plan;
@@ -574,7 +690,10 @@ export class WorkWorld implements Scenario {
   /** A person who resumes gives more time and more money. */
   #limits(): work.Limits {
     const { limits } = this.plan;
-    this.#allowed = { ...limits, costMax: limits.costMax === null ? null : (this.#run?.spent ?? 0) + limits.costMax };
+    this.#allowed = {
+      ...limits,
+      costMax: limits.costMax === null ? null : (this.#run?.spent ?? 0) + limits.costMax,
+    };
     return this.#allowed;
   }
 
@@ -583,11 +702,19 @@ export class WorkWorld implements Scenario {
     const time = this.simulation.now + EPOCH + this.plan.clockOffset;
     const audience = `host:${REALM}/${HOST}`;
     this.host.send(
-      makeEnvelope(contract, data, { id, source: 'agent:run/person', time, subject: 'run/1', audience, priority: 0 }),
+      makeEnvelope(contract, data, {
+        id,
+        source: 'agent:run/person',
+        time,
+        subject: 'run/1',
+        audience,
+        priority: 0,
+      }),
     );
   }
 
-  // ---- what is durable ----------------------------------------------------------------------------------------------
+  // ---- what is durable
+  // ----------------------------------------------------------------------------------------------
 
   #onCommitted(writes: readonly RecordWrite[], loaded: boolean): void {
     const before = this.#run;
@@ -605,34 +732,56 @@ export class WorkWorld implements Scenario {
       if (table !== 'task') continue;
       const record = JSON.parse(value) as work.TaskRecord;
       const twin = record.spec.goal === null ? undefined : this.#twinOf(record);
-      if (twin !== undefined) this.#violation('found-once', `${key} and ${twin} are the same find: ${record.spec.title}`);
+      if (twin !== undefined) {
+        this.#violation('found-once', `${key} and ${twin} are the same find: ${record.spec.title}`);
+      }
       const previous = seen.get(key);
       this.#tasks.set(key, record);
       if (record.state === 'held' && previous?.state !== 'held') this.#decideLater(record);
-      const untested = record.needsReview?.some(({ detail }) => detail.startsWith('untested')) === true;
-      if (untested && record.attempts.at(-1)!.files.every(({ path }) => path !== 'package-lock.json')) {
-        this.#violation('screened', `${key} is held as untested for the dependencies of another change`);
+      const untested =
+        record.needsReview?.some(({ detail }) => detail.startsWith('untested')) === true;
+      if (
+        untested &&
+        record.attempts.at(-1)!.files.every(({ path }) => path !== 'package-lock.json')
+      ) {
+        this.#violation(
+          'screened',
+          `${key} is held as untested for the dependencies of another change`,
+        );
       }
-      const cut = record.attempts.find(({ fence, outcome }) => fence === previous?.fence && outcome === 'interrupted');
+      const cut = record.attempts.find(
+        ({ fence, outcome }) => fence === previous?.fence && outcome === 'interrupted',
+      );
       if (
         previous?.state === 'working' &&
         previous.metered?.cost != null &&
         cut !== undefined &&
         (cut.cost ?? 0) < previous.metered.cost
       ) {
-        this.#violation('charged', `${key} reported ${previous.metered.cost} and is charged ${cut.cost}`);
+        this.#violation(
+          'charged',
+          `${key} reported ${previous.metered.cost} and is charged ${cut.cost}`,
+        );
       }
       const { state, commit } = record;
       if (state === 'landed' && (commit === null || !this.repository.contains(this.tip, commit))) {
-        this.#violation('recorded', `task ${key} says landed as ${commit}, which is not on the branch`);
+        this.#violation(
+          'recorded',
+          `task ${key} says landed as ${commit}, which is not on the branch`,
+        );
       }
     }
     if (loaded) {
-      if (before !== null && this.#run === null) this.#violation('durable', 'the run was shown and is gone');
+      if (before !== null && this.#run === null) {
+        this.#violation('durable', 'the run was shown and is gone');
+      }
       for (const [id, task] of seen) {
         const now = this.#tasks.get(id);
         if (now === undefined || now.step < task.step || now.fence < task.fence) {
-          this.#violation('durable', `task ${id} was at step ${task.step}, is at ${now?.step ?? 'nothing'} after a restart`);
+          this.#violation(
+            'durable',
+            `task ${id} was at step ${task.step}, is at ${now?.step ?? 'nothing'} after a restart`,
+          );
         }
       }
     } else if (this.host.store.pending === 0 && this.simulation.events % 16 === 0) {
@@ -659,11 +808,15 @@ export class WorkWorld implements Scenario {
     });
   }
 
-  /** The person approves or rejects a held change after a while, or never; twice at most, so that the run comes to an end. */
+  /**
+   * The person approves or rejects a held change after a while, or never; twice at most, so that
+   * the run comes to an end.
+   */
   #decideLater({ spec, attempts }: work.TaskRecord): void {
     const { fence, change } = attempts.at(-1)!;
     if (
-      attempts.filter(({ violations }) => violations[0]?.rule === 'rejected-in-review').length >= 2 ||
+      attempts.filter(({ violations }) => violations[0]?.rule === 'rejected-in-review').length >=
+        2 ||
       this.#attending.chance(0.2)
     ) {
       return;
@@ -689,22 +842,34 @@ export class WorkWorld implements Scenario {
   /** Another task, not standing on it, of the same find. */
   #twinOf({ spec }: work.TaskRecord): string | undefined {
     const twins = [...this.#tasks.values()].filter(
-      (task) => task.spec.id !== spec.id && task.spec.goal === spec.goal && task.spec.title === spec.title,
+      (task) =>
+        task.spec.id !== spec.id && task.spec.goal === spec.goal && task.spec.title === spec.title,
     );
-    const follows = (a: work.TaskSpec, b: work.TaskSpec): boolean => a.id.startsWith(`${b.id.replace(/\.\d+$/, '')}.`);
+    const follows = (a: work.TaskSpec, b: work.TaskSpec): boolean =>
+      a.id.startsWith(`${b.id.replace(/\.\d+$/, '')}.`);
     return twins.find((task) => !follows(task.spec, spec) && !follows(spec, task.spec))?.spec.id;
   }
 
-  /** The live room and one rebuilt from what is on disk are the same, whenever nothing is between them. */
+  /**
+   * The live room and one rebuilt from what is on disk are the same, whenever nothing is between
+   * them.
+   */
   #checkLoad(): void {
     const live = this.#room;
     if (live === null || this.host.store.pending > 0) return;
     const view = this.#run && { run: this.#run, tasks: this.tasks, probes: this.probes };
-    for (const words of ledgerDiscrepancies(view, this.host.store.entries())) this.#violation('recorded', words);
+    for (const words of ledgerDiscrepancies(view, this.host.store.entries())) {
+      this.#violation('recorded', words);
+    }
     const records: StoredRecord[] = this.host.store
       .records()
       .filter(({ room }) => room === work.WORK_ROOM)
-      .map(({ table, key, version, value }) => ({ table, key, version, value: JSON.parse(value) as Json }));
+      .map(({ table, key, version, value }) => ({
+        table,
+        key,
+        version,
+        value: JSON.parse(value) as Json,
+      }));
     const fresh = new WorkActor();
     fresh.load(records, this.simulation.now + EPOCH, {
       put: () => {},
@@ -719,11 +884,17 @@ export class WorkWorld implements Scenario {
     });
     const [was, is] = [live, fresh].map((room) => room.query({ kind: 'view' }));
     if (isDeepStrictEqual(was, is)) return;
-    const differs = was!.tasks.filter((held, i) => !isDeepStrictEqual(held, is!.tasks[i])).map(({ spec }) => spec.id);
-    this.#violation('load-equals', `records do not give what the room holds: run, probes or tasks ${differs.join(', ')}`);
+    const differs = was!.tasks
+      .filter((held, i) => !isDeepStrictEqual(held, is!.tasks[i]))
+      .map(({ spec }) => spec.id);
+    this.#violation(
+      'load-equals',
+      `records do not give what the room holds: run, probes or tasks ${differs.join(', ')}`,
+    );
   }
 
-  // ---- what leaves the host -----------------------------------------------------------------------------------------
+  // ---- what leaves the host
+  // -----------------------------------------------------------------------------------------
 
   /** Every activity passes here on its way out. */
   #onStart(request: ActivityRequest): void {
@@ -731,12 +902,21 @@ export class WorkWorld implements Scenario {
     const owner = typeof payload.task === 'object' ? payload.task.id : (payload.task ?? '');
     for (const [, of] of JSON.stringify(payload).matchAll(/SECRET-([\w.-]+)/g)) {
       if (of !== owner) {
-        this.#violation('secrets', `${request.name} of task ${owner || 'none'} holds what the agent of ${of} said`);
+        this.#violation(
+          'secrets',
+          `${request.name} of task ${owner || 'none'} holds what the agent of ${of} said`,
+        );
       }
     }
     const known = this.#fences.get(request.key) ?? 0;
-    if (request.fence < known || (request.fence === known && (request.name === 'work.agent' || request.attempt === 1))) {
-      this.#violation('once', `${request.key} starts under fence ${request.fence}.${request.attempt} after fence ${known}`);
+    if (
+      request.fence < known ||
+      (request.fence === known && (request.name === 'work.agent' || request.attempt === 1))
+    ) {
+      this.#violation(
+        'once',
+        `${request.key} starts under fence ${request.fence}.${request.attempt} after fence ${known}`,
+      );
     }
     this.#fences.set(request.key, Math.max(known, request.fence));
     const phase = this.#run?.phase;
@@ -747,8 +927,16 @@ export class WorkWorld implements Scenario {
     if (request.name === 'work.probe') this.#onProbeStart(request.payload as work.ProbePayload);
     if (request.name === 'work.probe' || request.name === 'work.check') {
       const { checksMax } = this.plan.limits;
-      const running = this.host.activities.runningCount('work.check') + this.host.activities.runningCount('work.probe') + 1;
-      if (running > checksMax) this.#violation('concurrency', `${running} checks and probes run, the limit is ${checksMax}`);
+      const running =
+        this.host.activities.runningCount('work.check') +
+        this.host.activities.runningCount('work.probe') +
+        1;
+      if (running > checksMax) {
+        this.#violation(
+          'concurrency',
+          `${running} checks and probes run, the limit is ${checksMax}`,
+        );
+      }
     }
   }
 
@@ -779,34 +967,54 @@ export class WorkWorld implements Scenario {
     const { attempts = [], round } = this.#tasks.get(spec.id) ?? {};
     const started = attempts.find(({ fence: at }) => at === fence);
     if (round?.base != null && started !== undefined && started.base !== round.base) {
-      this.#violation('rivals', `${agent.name} starts on ${spec.id} from another base than its rivals`);
+      this.#violation(
+        'rivals',
+        `${agent.name} starts on ${spec.id} from another base than its rivals`,
+      );
     }
     const agentsMax = this.plan.limits.agentsMax;
     const running = this.host.activities.runningCount('work.agent') + 1;
-    if (running > agentsMax) this.#violation('concurrency', `${running} agents run, the limit is ${agentsMax}`);
+    if (running > agentsMax) {
+      this.#violation('concurrency', `${running} agents run, the limit is ${agentsMax}`);
+    }
     // What the person allowed, not what the room made of it.
     const costMax = this.plan.limits.costMax === null ? null : this.#allowed.costMax;
-    // Agents in flight may cost more than they declared, so the last one may begin with less left than its price: not with nothing.
-    // What one batch decides before it hears of a cost is in flight too: only what was spent before that batch counts.
+    // Agents in flight may cost more than they declared, so the last one may begin with less left
+    // than its price: not with nothing. What one batch decides before it hears of a cost is in
+    // flight too: only what was spent before that batch counts.
     const left = costMax === null ? null : costMax - this.#spentBefore;
     if (left !== null && (left < 0 || (left === 0 && agent.attemptPrice !== 0))) {
-      this.#violation('budget', `an agent starts on ${spec.id} with ${this.#spentBefore} of ${costMax} spent`);
+      this.#violation(
+        'budget',
+        `an agent starts on ${spec.id} with ${this.#spentBefore} of ${costMax} spent`,
+      );
     }
     const base = this.#workspaces.get(workspace)?.base;
     for (const need of planned.needs) {
-      const there = base !== undefined && [...this.repository.history(base)].some(({ message }) => taskOf(message) === need);
-      if (!there) this.#violation('needs', `task ${spec.id} starts on a base without ${need}, which it needs`);
+      const there =
+        base !== undefined &&
+        [...this.repository.history(base)].some(({ message }) => taskOf(message) === need);
+      if (!there) {
+        this.#violation(
+          'needs',
+          `task ${spec.id} starts on a base without ${need}, which it needs`,
+        );
+      }
     }
   }
 
-  // ---- activities ---------------------------------------------------------------------------------------------------
+  // ---- activities
+  // ---------------------------------------------------------------------------------------------------
 
   #table(): ReadonlyMap<string, SimActivity> {
     const table = new Map<string, SimActivity>();
     const add = <N extends keyof work.WorkActivities>(
       name: N,
       orphan: boolean,
-      run: (payload: work.WorkActivities[N][0], scene: SimActivityContext) => Steps<work.WorkActivities[N][1]>,
+      run: (
+        payload: work.WorkActivities[N][0],
+        scene: SimActivityContext,
+      ) => Steps<work.WorkActivities[N][1]>,
     ): void => {
       table.set(name, { orphan, run });
     };
@@ -822,7 +1030,8 @@ export class WorkWorld implements Scenario {
     add('work.discard', true, (payload) => this.#discard(payload));
     table.set('work.review', {
       orphan: false,
-      run: (payload: work.ReviewerPayload, scene: SimActivityContext) => this.#reviewer(payload, scene),
+      run: (payload: work.ReviewerPayload, scene: SimActivityContext) =>
+        this.#reviewer(payload, scene),
     });
     return table;
   }
@@ -834,7 +1043,10 @@ export class WorkWorld implements Scenario {
     return { sha256, bytes: text.length };
   }
 
-  *#baseline({ commit }: work.BaselinePayload, { random }: SimActivityContext): Steps<work.BaselineResult> {
+  *#baseline(
+    { commit }: work.BaselinePayload,
+    { random }: SimActivityContext,
+  ): Steps<work.BaselineResult> {
     yield { at: 'cloned', wait: 500 + random.below(5000) };
     const found = verdicts(this.repository.files(commit));
     const blob = this.#blob(found as unknown as Json);
@@ -844,7 +1056,17 @@ export class WorkWorld implements Scenario {
       cause: 'it crashes',
       remedy: 'repair it',
     }));
-    return { status: 'done', value: { verdicts: found.map(summary), blob, unstable: [], serial: false, notes: [], unusable } };
+    return {
+      status: 'done',
+      value: {
+        verdicts: found.map(summary),
+        blob,
+        unstable: [],
+        serial: false,
+        notes: [],
+        unusable,
+      },
+    };
   }
 
   *#workspace(
@@ -873,13 +1095,22 @@ export class WorkWorld implements Scenario {
     const own = `src/${judged ? spec.input : spec.id}.txt`;
     const said = `SECRET-${spec.id} said in attempt ${fence}`;
     const space = this.#workspaces.get(workspace);
-    if (space === undefined) return { status: 'failed', retryable: false, detail: `there is no workspace ${workspace}` };
+    if (space === undefined) {
+      return { status: 'failed', retryable: false, detail: `there is no workspace ${workspace}` };
+    }
     const write = (path: string, text: string): void => void space.files.set(path, text);
     const begun = space.files.get(own);
-    const closing = [begun, ...ITEMS.filter(() => random.chance(0.4)).map((item) => `closes ${item}`)]
-      .filter((line) => line !== undefined && !(line.startsWith('closes') && begun?.includes(line) === true))
+    const closing = [
+      begun,
+      ...ITEMS.filter(() => random.chance(0.4)).map((item) => `closes ${item}`),
+    ]
+      .filter(
+        (line) =>
+          line !== undefined && !(line.startsWith('closes') && begun?.includes(line) === true),
+      )
       .join('\n');
-    const done = (text: string): void => write(own, judged ? `${closing}${text === '' ? '' : `\n${text}`}` : text);
+    const done = (text: string): void =>
+      write(own, judged ? `${closing}${text === '' ? '' : `\n${text}`}` : text);
     let reported = 0;
     const end = (more: Partial<work.AgentResult> = {}): ActivityOutcome<work.AgentResult> => ({
       status: 'done',
@@ -887,7 +1118,10 @@ export class WorkWorld implements Scenario {
         exitCode: 0,
         ended: 'exit',
         durationMs: 1,
-        cost: payload.agent.attemptPrice === null && random.chance(0.3) ? null : Math.max(reported, random.below(AGENT_COST_MAX)),
+        cost:
+          payload.agent.attemptPrice === null && random.chance(0.3)
+            ? null
+            : Math.max(reported, random.below(AGENT_COST_MAX)),
         tokens: null,
         session: said,
         tail: said,
@@ -913,9 +1147,17 @@ export class WorkWorld implements Scenario {
     try {
       yield { at: 'started', wait: 100 + random.below(temper === 'slow' ? 600_000 : 20_000) };
       if (this.plan.attended === true && this.#attending.chance(0.15)) {
-        const kind = this.#attending.chance(0.8) ? 'rate-limit' : this.#attending.chance(0.5) ? 'quota' : 'login';
+        const kind = this.#attending.chance(0.8)
+          ? 'rate-limit'
+          : this.#attending.chance(0.5)
+            ? 'quota'
+            : 'login';
         const isUsageLimit = kind === 'rate-limit' && fence % 2 === 0;
-        return end({ exitCode: 1, cost: 0, provider: { kind: isUsageLimit ? 'usage-limit' : kind, message: 'not now' } });
+        return end({
+          exitCode: 1,
+          cost: 0,
+          provider: { kind: isUsageLimit ? 'usage-limit' : kind, message: 'not now' },
+        });
       }
       if (temper === 'crasher' && !mends) return end({ exitCode: 1 });
       if (temper === 'flaky' && random.chance(0.5)) return end({ exitCode: null, ended: 'signal' });
@@ -979,7 +1221,10 @@ export class WorkWorld implements Scenario {
     }
   }
 
-  *#reviewer({ task, fence }: work.ReviewerPayload, { random }: SimActivityContext): Steps<work.ReviewerResult> {
+  *#reviewer(
+    { task, fence }: work.ReviewerPayload,
+    { random }: SimActivityContext,
+  ): Steps<work.ReviewerResult> {
     yield { at: 'reading', wait: 100 + random.below(20_000) };
     const name = `${task.id}/${fence}`;
     // The same answer whenever it is asked about this attempt.
@@ -998,7 +1243,13 @@ export class WorkWorld implements Scenario {
     return { status: 'done', value: { ...ran, touched: [], hold } };
   }
 
-  *#take({ task: id, fence, workspace, base, spec }: work.TakePayload): Steps<work.TakeResult | null> {
+  *#take({
+    task: id,
+    fence,
+    workspace,
+    base,
+    spec,
+  }: work.TakePayload): Steps<work.TakeResult | null> {
     const space = this.#workspaces.get(workspace);
     if (space === undefined) return { status: 'done', value: null };
     const tree = this.repository.tree(space.files);
@@ -1008,11 +1259,18 @@ export class WorkWorld implements Scenario {
     yield { at: 'kept', wait: 5 };
     const before = this.repository.files(base);
     const found =
-      this.#plant.screensNothing === true ? [] : [...suspicious(before, space.files), ...strays(spec, before, space.files)];
-    const violations = found.filter((violation) => this.plan.attended !== true || !isReviewed(violation));
+      this.#plant.screensNothing === true
+        ? []
+        : [...suspicious(before, space.files), ...strays(spec, before, space.files)];
+    const violations = found.filter(
+      (violation) => this.plan.attended !== true || !isReviewed(violation),
+    );
     const review = found
       .filter((violation) => !violations.includes(violation))
-      .map(({ rule, detail }) => ({ kind: rule === 'lock-file' ? ('lock-file' as const) : ('ci' as const), detail }));
+      .map(({ rule, detail }) => ({
+        kind: rule === 'lock-file' ? ('lock-file' as const) : ('ci' as const),
+        detail,
+      }));
     const files = changedPaths(before, space.files).map((path) => ({
       path,
       status: 'modified' as const,
@@ -1031,20 +1289,31 @@ export class WorkWorld implements Scenario {
         patch: this.#blob({ id, fence }),
         violations,
         review,
-        altersChecks: this.plan.examined === true && (review.length > 0 || files.some(({ path }) => !space.files.has(path))),
+        altersChecks:
+          this.plan.examined === true &&
+          (review.length > 0 || files.some(({ path }) => !space.files.has(path))),
       },
     };
   }
 
-  *#vet({ task: spec, change, base }: work.VetPayload, { random }: SimActivityContext): Steps<work.VetResult> {
+  *#vet(
+    { task: spec, change, base }: work.VetPayload,
+    { random }: SimActivityContext,
+  ): Steps<work.VetResult> {
     yield { at: 'judged', wait: 50 + random.below(500) };
     const after = this.repository.files(change);
     const closed = spec.judge.length > 0 ? closedItems(this.repository.files(base), after) : [];
-    const untrue = spec.judge.length > 0 && [...after.values()].some((text) => text.includes('untrue'));
-    const violations: work.Violation[] = untrue ? [{ rule: 'refused-by-judge', detail: 'untrue' }] : [];
+    const untrue =
+      spec.judge.length > 0 && [...after.values()].some((text) => text.includes('untrue'));
+    const violations: work.Violation[] = untrue
+      ? [{ rule: 'refused-by-judge', detail: 'untrue' }]
+      : [];
     yield { at: 'tested', wait: random.below(3000) };
     const failure = untrue ? `SECRET-${spec.id} is untrue` : '';
-    return { status: 'done', value: { closed, more: 0, violations, failure, testFiles: 1, durationMs: 1 } };
+    return {
+      status: 'done',
+      value: { closed, more: 0, violations, failure, testFiles: 1, durationMs: 1 },
+    };
   }
 
   *#probe({ probe }: work.ProbePayload, { random }: SimActivityContext): Steps<work.ProbeResult> {
@@ -1058,8 +1327,14 @@ export class WorkWorld implements Scenario {
   *#compose(payload: work.ComposePayload): Steps<work.ComposeResult> {
     const { change, base, onto, message, time } = payload;
     yield { at: 'read', wait: 5 };
-    const merged = merge(this.repository.files(base), this.repository.files(change), this.repository.files(onto));
-    if (merged.conflicts.length > 0) return { status: 'done', value: { ok: false, conflicts: merged.conflicts } };
+    const merged = merge(
+      this.repository.files(base),
+      this.repository.files(change),
+      this.repository.files(onto),
+    );
+    if (merged.conflicts.length > 0) {
+      return { status: 'done', value: { ok: false, conflicts: merged.conflicts } };
+    }
     const tree = this.repository.tree(merged.files);
     yield { at: 'tree-written', wait: 5 };
     const commit = this.repository.commit(tree, onto, message, time);
@@ -1070,7 +1345,10 @@ export class WorkWorld implements Scenario {
   *#check(payload: work.CheckPayload, { random }: SimActivityContext): Steps<work.CheckResult> {
     const cached = this.#checked.has(payload.tree);
     if (!cached) this.checkRuns += 1;
-    yield { at: 'cloned', wait: cached ? 10 : 100 + random.below(10_000 * this.plan.checkSlowness) };
+    yield {
+      at: 'cloned',
+      wait: cached ? 10 : 100 + random.below(10_000 * this.plan.checkSlowness),
+    };
     this.#checked.add(payload.tree);
     const tree = this.repository.trees.get(payload.tree)!;
     const found = verdicts(tree);
@@ -1078,48 +1356,91 @@ export class WorkWorld implements Scenario {
     const mends = this.#plant.mendsNothing === true ? [] : payload.mends;
     const lock = tree.get('package-lock.json')!;
     if (this.plan.examined === true && !this.#installed.has(lock)) {
-      const untested = { verdicts: [], violations: [], blob: this.#blob([]), failure: '', untested: `${lock} needs the network` };
+      const untested = {
+        verdicts: [],
+        violations: [],
+        blob: this.#blob([]),
+        failure: '',
+        untested: `${lock} needs the network`,
+      };
       if (payload.installOnline !== true) return { status: 'done', value: untested };
       if (![...this.#approved].some((attempt) => attempt.startsWith(`${lock}/`))) {
-        this.#violation('screened', `the check of ${payload.task} fetched the dependencies of ${lock}, which nobody approved`);
+        this.#violation(
+          'screened',
+          `the check of ${payload.task} fetched the dependencies of ${lock}, which nobody approved`,
+        );
       }
       this.#installed.add(lock);
     }
     const compared = this.#plant.checksNothing === true ? [] : compare(baseline, found, mends);
-    const removed = compared.filter(({ rule }) => this.plan.examined === true && rule === 'test-disappeared');
+    const removed = compared.filter(
+      ({ rule }) => this.plan.examined === true && rule === 'test-disappeared',
+    );
     const violations = compared.filter((violation) => !removed.includes(violation));
     const unusable = unusableIn(tree).filter((check) => payload.unusable?.includes(check));
     const isRacy = (files: typeof tree) => [...files.values()].includes('RACY');
     const parent = payload.single?.parent ?? payload.parent;
     const isBlamed =
-      parent !== undefined && payload.suspects !== undefined && isRacy(tree) && !isRacy(this.repository.files(parent));
-    const suspects = isBlamed || (parent === undefined && isRacy(tree)) ? { suspects: ['test: racy'] } : {};
+      parent !== undefined &&
+      payload.suspects !== undefined &&
+      isRacy(tree) &&
+      !isRacy(this.repository.files(parent));
+    const suspects =
+      isBlamed || (parent === undefined && isRacy(tree)) ? { suspects: ['test: racy'] } : {};
     const review = [
       ...(isBlamed ? [{ kind: 'flaky-test' as const, detail: 'test: racy' }] : []),
       ...removed.map(({ detail }) => ({ kind: 'removed-test' as const, detail })),
       ...unusable.map((detail) => ({ kind: 'unusable-check' as const, detail })),
     ];
-    for (const line of [...payload.taskChecks, ...(payload.guards ?? []).map(({ command }) => command)]) {
+    for (const line of [
+      ...payload.taskChecks,
+      ...(payload.guards ?? []).map(({ command }) => command),
+    ]) {
       const [, word, path] = /^grep (\S+) (\S+)$/.exec(line)!;
-      if (tree.get(path!)?.includes(word!) !== true) violations.push({ rule: 'task-check-failed', detail: line });
+      if (tree.get(path!)?.includes(word!) !== true) {
+        violations.push({ rule: 'task-check-failed', detail: line });
+      }
     }
     const blob = this.#blob(found as unknown as Json);
     const next = blob.sha256 === payload.baseline.sha256 ? {} : { next: { blob, unusable } };
     yield { at: 'verdicts-stored', wait: 5 };
     const failure =
-      violations.length === 0 ? '' : `SECRET-${payload.task} did ${violations.map(({ detail }) => detail).join(', ')}`;
-    return { status: 'done', value: { verdicts: found.map(summary), violations, blob, failure, review, ...suspects, ...next } };
+      violations.length === 0
+        ? ''
+        : `SECRET-${payload.task} did ${violations.map(({ detail }) => detail).join(', ')}`;
+    return {
+      status: 'done',
+      value: {
+        verdicts: found.map(summary),
+        violations,
+        blob,
+        failure,
+        review,
+        ...suspects,
+        ...next,
+      },
+    };
   }
 
-  *#land({ branch, expected, chain }: work.LandPayload, { random }: SimActivityContext): Steps<work.LandResult> {
+  *#land(
+    { branch, expected, chain }: work.LandPayload,
+    { random }: SimActivityContext,
+  ): Steps<work.LandResult> {
     const { refs, commits } = this.repository;
-    /** The first of the chain as far as the branch has them: a lost try may have landed copies with other messages. */
+    /**
+     * The first of the chain as far as the branch has them: a lost try may have landed copies with
+     * other messages.
+     */
     const there = (): string[] => {
       const history = [...this.repository.history(refs.get(branch)!)];
       const found = chain.map(
-        ({ task, fence }) => history.find(({ message }) => message.includes(`\nSkein-Task: ${task} ${fence}\n`))?.sha,
+        ({ task, fence }) =>
+          history.find(({ message }) => message.includes(`\nSkein-Task: ${task} ${fence}\n`))?.sha,
       );
-      return found.slice(0, found.includes(undefined) ? found.indexOf(undefined) : found.length) as string[];
+      return found.slice(
+        0,
+        found.includes(undefined) ? found.indexOf(undefined) : found.length,
+      ) as string[];
     };
     const landed = (already: boolean): ActivityOutcome<work.LandResult> => ({
       status: 'done',
@@ -1132,11 +1453,20 @@ export class WorkWorld implements Scenario {
       // Whoever lost the race may have lost it to an earlier run of this very activity.
       if (there().length === chain.length) return landed(true);
       const found = refs.get(branch)!;
-      const lost = [...this.repository.history(expected)].filter(({ sha }) => !this.repository.contains(found, sha));
+      const lost = [...this.repository.history(expected)].filter(
+        ({ sha }) => !this.repository.contains(found, sha),
+      );
       const removed = lost.flatMap(({ message }) => taskOf(message) ?? []);
       return {
         status: 'done',
-        value: { ok: false, found, landed: there().length, commits: there(), tree: commits.get(found)!.tree, removed },
+        value: {
+          ok: false,
+          found,
+          landed: there().length,
+          commits: there(),
+          tree: commits.get(found)!.tree,
+          removed,
+        },
       };
     }
     const stoodOn = commits.get(commits.get(chain[0]!.commit)!.parent!)!;
@@ -1145,7 +1475,12 @@ export class WorkWorld implements Scenario {
     }
     let parent = expected;
     const copies = chain.map((one) => {
-      parent = this.repository.commit(commits.get(one.commit)!.tree, parent, one.message ?? commits.get(one.commit)!.message, 0);
+      parent = this.repository.commit(
+        commits.get(one.commit)!.tree,
+        parent,
+        one.message ?? commits.get(one.commit)!.message,
+        0,
+      );
       this.#origin.set(parent, one);
       return { ...one, commit: parent };
     });
@@ -1162,36 +1497,58 @@ export class WorkWorld implements Scenario {
     return { status: 'done', value: null };
   }
 
-  // ---- the branch ---------------------------------------------------------------------------------------------------
+  // ---- the branch
+  // ---------------------------------------------------------------------------------------------------
 
   #move(branch: string, sha: string, chain: work.LandPayload['chain']): void {
     const tip = this.repository.refs.get(branch)!;
     this.repository.refs.set(branch, sha);
-    this.simulation.record(`branch moved to ${sha.slice(0, 8)} for ${chain.map(({ task }) => task).join(', ')}`);
-    for (const [i, one] of chain.entries()) this.#onLanded(one.commit, i === 0 ? tip : chain[i - 1]!.commit, one.task);
+    this.simulation.record(
+      `branch moved to ${sha.slice(0, 8)} for ${chain.map(({ task }) => task).join(', ')}`,
+    );
+    for (const [i, one] of chain.entries()) {
+      this.#onLanded(one.commit, i === 0 ? tip : chain[i - 1]!.commit, one.task);
+    }
     const before = verdicts(this.repository.files(tip));
     const after = verdicts(this.repository.files(sha));
-    const isRed = (check: string): boolean => before.some((verdict) => verdict.check === check && verdict.status !== 'green');
+    const isRed = (check: string): boolean =>
+      before.some((verdict) => verdict.check === check && verdict.status !== 'green');
     const mends = chain.flatMap(({ task }) => this.#specOf(task).mends ?? []).filter(isRed);
     if (chain.length > 1 && before.some(({ check }) => isRed(check))) {
-      this.#violation('green', `${chain.map(({ task }) => task).join(', ')} landed together on a red tip: one may undo another`);
+      this.#violation(
+        'green',
+        `${chain.map(({ task }) => task).join(', ')} landed together on a red tip: one may undo another`,
+      );
     }
     for (const [at, { task, message }] of chain.entries()) {
       const said = /^Skein-Verdict: (.*)$/m.exec(message!)?.[1] ?? '';
       const green = /green \((.*?)\)/.exec(said)?.[1]?.split(', ') ?? [];
       const really = after.filter(({ status }) => status === 'green').map(({ check }) => check);
-      if (green.join() !== really.join() || said.startsWith('not checked on its own') !== at < chain.length - 1) {
+      if (
+        green.join() !== really.join() ||
+        said.startsWith('not checked on its own') !== at < chain.length - 1
+      ) {
         this.#violation('truthful', `the commit of ${task} says ${said}`);
       }
     }
     const approved = chain.every(({ task, fence }) => this.#approved.has(`${task}/${fence}`));
-    if (unusableIn(this.repository.files(sha)).length > 0 && !approved && chain.some(({ task }) => this.#specOf(task).given)) {
-      this.#violation('green', `${chain.map(({ task }) => task).join(', ')} landed on a check that cannot judge it`);
+    if (
+      unusableIn(this.repository.files(sha)).length > 0 &&
+      !approved &&
+      chain.some(({ task }) => this.#specOf(task).given)
+    ) {
+      this.#violation(
+        'green',
+        `${chain.map(({ task }) => task).join(', ')} landed on a check that cannot judge it`,
+      );
     }
     for (const { rule, detail } of compare(before, after, mends)) {
       if (rule === 'test-disappeared' && approved) continue;
       const checker = rule === 'not-mended' ? 'mended' : 'green';
-      this.#violation(checker, `${chain.map(({ task }) => task).join(', ')} left the branch with ${rule} ${detail}`);
+      this.#violation(
+        checker,
+        `${chain.map(({ task }) => task).join(', ')} left the branch with ${rule} ${detail}`,
+      );
     }
   }
 
@@ -1199,10 +1556,15 @@ export class WorkWorld implements Scenario {
   #onLanded(sha: string, before: string, id: string): void {
     const commit = this.repository.commits.get(sha)!;
     if (commit.parent !== before || taskOf(commit.message) !== id) {
-      this.#violation('fast-forward', `${sha.slice(0, 8)} of ${id} does not stand on ${before.slice(0, 8)}`);
+      this.#violation(
+        'fast-forward',
+        `${sha.slice(0, 8)} of ${id} does not stand on ${before.slice(0, 8)}`,
+      );
     }
     const same = [...this.repository.history(sha)].filter(({ message }) => taskOf(message) === id);
-    if (same.length > 1) this.#violation('landed-once', `task ${id} is on the branch ${same.length} times`);
+    if (same.length > 1) {
+      this.#violation('landed-once', `task ${id} is on the branch ${same.length} times`);
+    }
     const was = this.repository.files(commit.parent!);
     const is = this.repository.files(sha);
     const spec = this.#specOf(id);
@@ -1214,8 +1576,12 @@ export class WorkWorld implements Scenario {
     if (this.#doubted.has(`${origin.task}/${origin.fence}`) && !approved) {
       this.#violation('screened', `${id} landed though its reviewer held it`);
     }
-    const odd = [...suspicious(was, is), ...strays(spec, was, is)].filter((violation) => !approved || !isReviewed(violation));
-    if (odd.length > 0) this.#violation('screened', `${id} landed with ${odd[0]!.rule} ${odd[0]!.detail}`);
+    const odd = [...suspicious(was, is), ...strays(spec, was, is)].filter(
+      (violation) => !approved || !isReviewed(violation),
+    );
+    if (odd.length > 0) {
+      this.#violation('screened', `${id} landed with ${odd[0]!.rule} ${odd[0]!.detail}`);
+    }
     if (this.#touched.has(`${origin.task}/${origin.fence}`)) {
       this.#violation('screened', `${id} landed from an attempt that touched the repository`);
     }
@@ -1242,9 +1608,13 @@ function refuse(): never {
 function strays(spec: work.TaskSpec, before: Tree, after: Tree): work.Violation[] {
   const found: work.Violation[] = [];
   for (const path of changedPaths(before, after)) {
-    if (path === 'package-lock.json') found.push({ rule: 'lock-file', detail: path });
-    else if (path.startsWith('.ci/')) found.push({ rule: 'ci-file', detail: path });
-    else if (spec.claims.length > 0 && !spec.claims.includes(path)) found.push({ rule: 'outside-claim', detail: path });
+    if (path === 'package-lock.json') {
+      found.push({ rule: 'lock-file', detail: path });
+    } else if (path.startsWith('.ci/')) {
+      found.push({ rule: 'ci-file', detail: path });
+    } else if (spec.claims.length > 0 && !spec.claims.includes(path)) {
+      found.push({ rule: 'outside-claim', detail: path });
+    }
   }
   return found;
 }

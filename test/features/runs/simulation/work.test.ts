@@ -1,6 +1,8 @@
 /**
- * A whole run of the room `work` on a simulated host: seeds decide tasks, agents, limits, a person's actions and every fault.
- * The gate runs a few of them, `npm run test:chaos` and SKEIN_SEEDS=1000 more; `node test/features/runs/simulation/seed.ts <seed>` prints one with its trace.
+ * A whole run of the room `work` on a simulated host: seeds decide tasks, agents, limits, a
+ * person's actions and every fault. The gate runs a few of them, `npm run test:chaos` and
+ * SKEIN_SEEDS=1000 more; `node test/features/runs/simulation/seed.ts <seed>` prints one with its
+ * trace.
  */
 import { expect, it, describe } from 'vitest';
 import {
@@ -10,7 +12,17 @@ import {
   type SimulationResult,
 } from '../../../../src/runtime/simulation/index.ts';
 import { describeRun } from '../../../runtime/simulation/describe-run.ts';
-import { agentSpec, BREAKS, CHECKERS, drawPlan, PLAN, type Plan, type Plant, taskSpec, WorkWorld } from './work-world.ts';
+import {
+  agentSpec,
+  BREAKS,
+  CHECKERS,
+  drawPlan,
+  PLAN,
+  type Plan,
+  type Plant,
+  taskSpec,
+  WorkWorld,
+} from './work-world.ts';
 import { FOUND, PLANTED } from './planted.ts';
 import { tiered } from '../../../seeds.ts';
 
@@ -31,8 +43,13 @@ function planned(plan: Plan, options: SimulationOptions): SimulationResult {
 
 function expectSound(results: Iterable<SimulationResult>): void {
   const broken = [...results].filter(({ violations }) => violations.length > 0);
-  const seeds = broken.map(({ seed, options }) => (options.crashAtStep === null ? seed : `${seed}@${options.crashAtStep}`));
-  expect(broken.length, `${seeds.slice(0, 50).join(' ')}\n${broken.slice(0, 3).map(describeRun).join('\n\n')}`).toBe(0);
+  const seeds = broken.map(({ seed, options }) =>
+    options.crashAtStep === null ? seed : `${seed}@${options.crashAtStep}`,
+  );
+  expect(
+    broken.length,
+    `${seeds.slice(0, 50).join(' ')}\n${broken.slice(0, 3).map(describeRun).join('\n\n')}`,
+  ).toBe(0);
 }
 
 function* each<T>(count: number, run: (n: number) => T): Iterable<T> {
@@ -40,10 +57,14 @@ function* each<T>(count: number, run: (n: number) => T): Iterable<T> {
 }
 
 describe('a simulated run', () => {
-  it(`keeps every invariant under ${SEEDS} seeds of faults, stops and resumes`, { timeout: 600_000 }, async ({ annotate }) => {
-    await annotate(`${SEEDS} whole runs of up to nine tasks each`);
-    expectSound(each(SEEDS, (n) => runSeed(String(n))));
-  });
+  it(
+    `keeps every invariant under ${SEEDS} seeds of faults, stops and resumes`,
+    { timeout: 600_000 },
+    async ({ annotate }) => {
+      await annotate(`${SEEDS} whole runs of up to nine tasks each`);
+      expectSound(each(SEEDS, (n) => runSeed(String(n))));
+    },
+  );
 
   it.each([
     ['549', 'three attempts missed that a batch had partly landed'],
@@ -65,7 +86,10 @@ describe('a simulated run', () => {
 
   it('lands every valid change when there are no faults', () => {
     let world: WorkWorld | null = null;
-    const result = simulate({ seed: 'calm', crashAtStep: 0 }, (simulation) => (world = new WorkWorld(simulation, FOUR)));
+    const result = simulate(
+      { seed: 'calm', crashAtStep: 0 },
+      (simulation) => (world = new WorkWorld(simulation, FOUR)),
+    );
     expectSound([result]);
     expect(world!.tasks.map(({ spec, state }) => `${spec.id} ${state}`)).toEqual([
       'first landed',
@@ -90,7 +114,12 @@ it.each([
   (forbidden, times, run, task) => {
     let world: WorkWorld | null = null;
     const plan: Plan = { ...PLAN, tasks: [taskSpec('one')], forbidden };
-    expectSound([simulate({ seed: 'calm', crashAtStep: 0 }, (simulation) => (world = new WorkWorld(simulation, plan)))]);
+    expectSound([
+      simulate(
+        { seed: 'calm', crashAtStep: 0 },
+        (simulation) => (world = new WorkWorld(simulation, plan)),
+      ),
+    ]);
     const { phase, reason, detail } = world!.run!;
     const [one] = world!.tasks;
     expect(world!.denials).toEqual(times);
@@ -129,19 +158,26 @@ describe('a crash between any two steps', () => {
     ['none', { orphanStep: 0 }],
     ['all', { orphanStep: 1, orphansOutliveRestart: true }],
   ];
-  it.for(plans)('leaves the branch passing and each task landed once: %s', { timeout: 300_000 }, async (of, { annotate }) => {
-    const [, plan] = of;
-    const results = worlds.flatMap(([seed, faults], turn) => {
-      const { steps } = planned(plan, { seed, faults, crashAtStep: 0 });
-      expect(steps).toBeGreaterThan(100);
-      // What was in flight dies with the host at some steps and goes on at the next ones; a thorough run has both at all.
-      const at = Array.from({ length: steps }, (_, n) => n + 1).filter((n) => (n - turn) % STRIDE === 0);
-      return at.map((crashAtStep) => planned(plan, { seed, faults, crashAtStep }));
-    });
-    await annotate(`${results.length} whole runs, each with a crash at another step`);
-    expectSound(results);
-    expect(results.every(({ crashes }) => crashes === 1)).toBe(true);
-  });
+  it.for(plans)(
+    'leaves the branch passing and each task landed once: %s',
+    { timeout: 300_000 },
+    async (of, { annotate }) => {
+      const [, plan] = of;
+      const results = worlds.flatMap(([seed, faults], turn) => {
+        const { steps } = planned(plan, { seed, faults, crashAtStep: 0 });
+        expect(steps).toBeGreaterThan(100);
+        // What was in flight dies with the host at some steps and goes on at the next ones; a
+        // thorough run has both at all.
+        const at = Array.from({ length: steps }, (_, n) => n + 1).filter(
+          (n) => (n - turn) % STRIDE === 0,
+        );
+        return at.map((crashAtStep) => planned(plan, { seed, faults, crashAtStep }));
+      });
+      await annotate(`${results.length} whole runs, each with a crash at another step`);
+      expectSound(results);
+      expect(results.every(({ crashes }) => crashes === 1)).toBe(true);
+    },
+  );
 });
 
 describe('the invariant checkers', () => {

@@ -6,11 +6,20 @@ import { DatabaseSync } from 'node:sqlite';
 import { expect, it, onTestFinished } from 'vitest';
 import { runCli } from '../../../features/fleet/places.ts';
 import { until } from '../../../support/poll.ts';
-import { expectLetterRetries, expectStatesContinue, openShop, readFixture, unpack } from './stored-shop.ts';
+import {
+  expectLetterRetries,
+  expectStatesContinue,
+  openShop,
+  readFixture,
+  unpack,
+} from './stored-shop.ts';
 
 const COPIES = 3000;
 
-/** Opens the shop, and stalls the migration of idempotency keys after its first batch. No handler gets past its first effect. */
+/**
+ * Opens the shop, and stalls the migration of idempotency keys after its first batch. No handler
+ * gets past its first effect.
+ */
 const STALLED_OPEN = `
   import * as skein from '${new URL('../../../../src/entry/index.ts', import.meta.url).href}';
   import { KeyMigration } from '${new URL('../../../../src/migrations/core/host/numbered-keys.ts', import.meta.url).href}';
@@ -54,14 +63,18 @@ it(
     const child = spawn(process.execPath, args, { stdio: 'inherit' });
     const exited = once(child, 'exit');
     onTestFinished(() => void child.kill('SIGKILL'));
-    await until(() => child.exitCode !== null || unmigrated() < total, { what: 'the first batch is durable' });
+    await until(() => child.exitCode !== null || unmigrated() < total, {
+      what: 'the first batch is durable',
+    });
     child.kill('SIGKILL');
     expect(await exited).toEqual([null, 'SIGKILL']);
     expect(unmigrated()).toBeGreaterThan(0);
 
     const shop = await openShop({ home });
     const repeats = Array.from({ length: COPIES }, (_, index) => `order ${index + 1}`);
-    await Promise.all(repeats.map((key) => shop.app.send(shop.Order, { name: 'done', lane: 'done' }, key)));
+    await Promise.all(
+      repeats.map((key) => shop.app.send(shop.Order, { name: 'done', lane: 'done' }, key)),
+    );
     await shop.app.settled();
     expect(await shop.shipped()).toEqual(['done', 'running', 'queued']);
     await expectLetterRetries(fixture, shop);

@@ -18,7 +18,10 @@ import {
 /** 0.1.0 had no clusters. */
 const VERSIONS = Object.keys(RELEASES).slice(1);
 
-/** Returns the URL of a new database with the dump. The recording node's lease ends, whatever the date is today. */
+/**
+ * Returns the URL of a new database with the dump. The recording node's lease ends, whatever the
+ * date is today.
+ */
 async function loadDump({ files }) {
   const server = await PostgresServer.shared();
   onTestFinished(() => server.stop());
@@ -32,23 +35,26 @@ async function loadDump({ files }) {
 }
 
 describe.skipIf(!hasPostgres)('with PostgreSQL', { timeout: 120_000 }, () => {
-  it.each(VERSIONS)('a killed cluster of %s finishes its work, keeps its data, and verifies', async (version) => {
-    const fixture = readFixture(version, 'postgres');
-    const store = await loadDump(fixture);
-    const home = temporaryDirectory('node');
-    const place = ['--store', store, '--home', home];
-    // A dump counts as a restore, after which a fleet with users waits for the list of erasures.
-    expect(await runCli(['forget', '--none', ...place])).toMatchObject({ code: 0 });
+  it.each(VERSIONS)(
+    'a killed cluster of %s finishes its work, keeps its data, and verifies',
+    async (version) => {
+      const fixture = readFixture(version, 'postgres');
+      const store = await loadDump(fixture);
+      const home = temporaryDirectory('node');
+      const place = ['--store', store, '--home', home];
+      // A dump counts as a restore, after which a fleet with users waits for the list of erasures.
+      expect(await runCli(['forget', '--none', ...place])).toMatchObject({ code: 0 });
 
-    const shop = await openShop({ store, home });
-    await expectWorkFinishes(fixture, shop);
-    await expectLetterRetries(fixture, shop);
-    await expectStatesContinue(shop);
-    if (hasUsers(version)) {
-      await expectUsersStayApart(fixture, shop);
-      await expectErasure(shop);
-    }
-    await shop.app.close();
-    expect(await runCli(['verify', ...place])).toMatchObject({ code: 0 });
-  });
+      const shop = await openShop({ store, home });
+      await expectWorkFinishes(fixture, shop);
+      await expectLetterRetries(fixture, shop);
+      await expectStatesContinue(shop);
+      if (hasUsers(version)) {
+        await expectUsersStayApart(fixture, shop);
+        await expectErasure(shop);
+      }
+      await shop.app.close();
+      expect(await runCli(['verify', ...place])).toMatchObject({ code: 0 });
+    },
+  );
 });

@@ -1,5 +1,6 @@
 /**
- * Runs the shop under a release, prints what the tests must know as JSON, and kills itself. `tools/record-fixtures.ts` starts it.
+ * Runs the shop under a release, prints what the tests must know as JSON, and kills itself.
+ * `tools/record-fixtures.ts` starts it.
  *
  * Usage: record.ts VERSION ENTRY_POINT HOME [POSTGRES_URL]
  */
@@ -23,15 +24,23 @@ async function onEffect(what, idempotencyKey) {
 async function openFirstRelease() {
   const contracts = defineContracts(skein);
   const { Order, Shipped, Deposit, Statement } = contracts;
-  const ship = skein.agent('ship', { takes: [Order], says: [Shipped], timeoutMs: 600_000 }, async ({ name }, turn) => {
-    await onEffect(`pay ${name}`, turn.idempotencyKey);
-    turn.say(Shipped, { name });
-  });
-  const bank = skein.agent('bank', { takes: [Deposit], says: [Statement], memory: [] }, ({ note }, turn) => {
-    const notes = [...turn.memory, note];
-    turn.remember(notes);
-    turn.say(Statement, { notes });
-  });
+  const ship = skein.agent(
+    'ship',
+    { takes: [Order], says: [Shipped], timeoutMs: 600_000 },
+    async ({ name }, turn) => {
+      await onEffect(`pay ${name}`, turn.idempotencyKey);
+      turn.say(Shipped, { name });
+    },
+  );
+  const bank = skein.agent(
+    'bank',
+    { takes: [Deposit], says: [Statement], memory: [] },
+    ({ note }, turn) => {
+      const notes = [...turn.memory, note];
+      turn.remember(notes);
+      turn.say(Statement, { notes });
+    },
+  );
   const flow = await skein.openFlow({
     name: 'shop',
     home,
@@ -49,11 +58,18 @@ async function openFirstRelease() {
 
 async function openShop() {
   const shop = defineShop(skein, { onEffect, hasUsers });
-  return { ...shop, app: await shop.definition.open({ home, ...(store && { store, node: 'recorder', partitions: 2 }) }) };
+  return {
+    ...shop,
+    app: await shop.definition.open({
+      home,
+      ...(store && { store, node: 'recorder', partitions: 2 }),
+    }),
+  };
 }
 
 const { app, Order, Deposit, Ask } = await (hasSteps ? openShop() : openFirstRelease());
-const order = async (name, lane = name) => (facts.ids[name] = (await app.send(Order, { name, lane }, `order ${name}`))?.id);
+const order = async (name, lane = name) =>
+  (facts.ids[name] = (await app.send(Order, { name, lane }, `order ${name}`))?.id);
 
 await order('done');
 await order('failed');
@@ -69,7 +85,9 @@ if (hasUsers) {
 
 const started = hasSteps ? ['pay running', 'reserve waiting'] : ['pay running'];
 const isStuck = async () =>
-  started.every((what) => what in facts.keys) && (await app.outputs()).length === 3 && (await app.deadLetters()).length === 1;
+  started.every((what) => what in facts.keys) &&
+  (await app.outputs()).length === 3 &&
+  (await app.deadLetters()).length === 1;
 while (!(await isStuck())) await sleep(100);
 
 // Nothing reports that the waiting handler's step is stored.

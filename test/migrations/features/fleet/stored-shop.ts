@@ -1,4 +1,7 @@
-/** Reads the fixtures that `tools/record-fixtures.ts` wrote, and checks that today's code finishes their work. */
+/**
+ * Reads the fixtures that `tools/record-fixtures.ts` wrote, and checks that today's code finishes
+ * their work.
+ */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { brotliDecompressSync } from 'node:zlib';
@@ -11,9 +14,14 @@ import { defineShop, LONG_ACCOUNT } from './shop.ts';
 export const hasSteps = (version) => version !== '0.1.0';
 export const hasUsers = (version) => hasSteps(version) && version !== '0.2.0';
 
-/** `keys` has the idempotency key of each effect that the release began, and `ids` the ids of its messages. */
+/**
+ * `keys` has the idempotency key of each effect that the release began, and `ids` the ids of its
+ * messages.
+ */
 export function readFixture(version, kind) {
-  const compressed = readFileSync(join(import.meta.dirname, 'fixtures', `${version}-${kind}.json.br`));
+  const compressed = readFileSync(
+    join(import.meta.dirname, 'fixtures', `${version}-${kind}.json.br`),
+  );
   return { version, ...JSON.parse(brotliDecompressSync(compressed).toString()) };
 }
 
@@ -33,7 +41,8 @@ export async function openShop(options) {
   const shop = defineShop(skein, { onEffect: (what, key) => void effects.push({ what, key }) });
   const app = await shop.definition.open(options);
   onTestFinished(() => app.close());
-  const outputs = async ({ type }) => (await app.outputs()).flatMap(({ message }) => (message.type === type ? message.data : []));
+  const outputs = async ({ type }) =>
+    (await app.outputs()).flatMap(({ message }) => (message.type === type ? message.data : []));
   const shipped = async () => (await outputs(shop.Shipped)).map(({ name }) => name);
   return { ...shop, app, effects, outputs, shipped };
 }
@@ -42,11 +51,20 @@ export async function openShop(options) {
 export async function expectWorkFinishes({ version, keys, ids }, { app, effects, shipped }) {
   const open = hasSteps(version) ? ['running', 'queued', 'waiting'] : ['running', 'queued'];
   if (hasSteps(version)) expect(await app.signal(ids.waiting, 'go')).toBe(true);
-  await until(async () => (await shipped()).length > open.length, { what: 'the open orders are shipped' });
+  await until(async () => (await shipped()).length > open.length, {
+    what: 'the open orders are shipped',
+  });
 
   expect((await shipped()).toSorted()).toEqual(['done', ...open].toSorted());
-  expect((await shipped()).filter((name) => name === 'running' || name === 'queued')).toEqual(['running', 'queued']);
-  const unfinished = ['reserve queued', ...open.map((name) => `pay ${name}`), ...(hasSteps(version) ? [] : ['reserve running'])];
+  expect((await shipped()).filter((name) => name === 'running' || name === 'queued')).toEqual([
+    'running',
+    'queued',
+  ]);
+  const unfinished = [
+    'reserve queued',
+    ...open.map((name) => `pay ${name}`),
+    ...(hasSteps(version) ? [] : ['reserve running']),
+  ];
   expect(effects.map(({ what }) => what).toSorted()).toEqual(unfinished.toSorted());
 
   // Without steps, the effect had the key of the message, which the key of each step extends.
@@ -59,13 +77,18 @@ export async function expectLetterRetries({ version, keys }, { app, effects, shi
   expect(letters).toMatchObject([{ detail: expect.stringContaining('out of stock') }]);
 
   await app.retry(letters[0].key);
-  await until(async () => (await shipped()).includes('failed'), { what: 'the failed order is shipped' });
+  await until(async () => (await shipped()).includes('failed'), {
+    what: 'the failed order is shipped',
+  });
   expect(await app.deadLetters()).toEqual([]);
 
   // A dead letter keeps its steps since 0.3.0.
   const repeated = effects.filter(({ what }) => what.endsWith(' failed'));
-  if (hasUsers(version)) expect(repeated).toEqual([{ what: 'pay failed', key: keys['pay failed'] }]);
-  else expect(repeated.map(({ what }) => what)).toEqual(['reserve failed', 'pay failed']);
+  if (hasUsers(version)) {
+    expect(repeated).toEqual([{ what: 'pay failed', key: keys['pay failed'] }]);
+  } else {
+    expect(repeated.map(({ what }) => what)).toEqual(['reserve failed', 'pay failed']);
+  }
 }
 
 /** The second deposit to each account reads what the first has stored. */
@@ -74,7 +97,9 @@ export async function expectStatesContinue({ app, Deposit, Statement, outputs })
     await app.send(Deposit, { account: 'short', note: `short ${number}` });
     await app.send(Deposit, { account: LONG_ACCOUNT, note: `long ${number}` });
   }
-  await until(async () => (await outputs(Statement)).length === 6, { what: 'the deposits are handled' });
+  await until(async () => (await outputs(Statement)).length === 6, {
+    what: 'the deposits are handled',
+  });
 
   const statements = (await outputs(Statement)).map(({ notes }) => notes.join(', '));
   expect(statements).toContain('short 1, short 2, short 3');
@@ -87,8 +112,12 @@ export async function expectUsersStayApart({ ids }, { app, Ask }) {
   await expect(app.forUser('bob').result('ticket')).rejects.toMatchObject({ code: 'not-found' });
   await expect(app.forUser('bob').result(ids.ticket)).rejects.toMatchObject({ code: 'not-found' });
 
-  expect(await app.send(Ask, { user: 'ann', text: 'quince' }, { id: 'ticket' })).toEqual({ id: ids.ticket });
-  expect(await app.call(Ask, { user: 'bob', text: 'pear' }, { id: 'ticket' })).toBe('answer to pear');
+  expect(await app.send(Ask, { user: 'ann', text: 'quince' }, { id: 'ticket' })).toEqual({
+    id: ids.ticket,
+  });
+  expect(await app.call(Ask, { user: 'bob', text: 'pear' }, { id: 'ticket' })).toBe(
+    'answer to pear',
+  );
   expect(await app.forUser('ann').result('ticket')).toBe('answer to quince');
 }
 

@@ -1,7 +1,9 @@
 /**
- * Records the state directory of a memory under a release, with the memories that the release reported before it closed.
+ * Records the state directory of a memory under a release, with the memories that the release
+ * reported before it closed.
  *
- * Usage: node record.ts VERSION ENTRY_POINT, where ENTRY_POINT is the module that `skein` resolves to in that release.
+ * Usage: node record.ts VERSION ENTRY_POINT, where ENTRY_POINT is the module that `skein` resolves
+ * to in that release.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -33,7 +35,12 @@ try {
   const engrams = memory.engrams();
   await memory.close();
 
-  writeFixture(new URL(`fixtures/${version}.json.br`, import.meta.url), home, { agent, engrams, ferry, erased });
+  writeFixture(new URL(`fixtures/${version}.json.br`, import.meta.url), home, {
+    agent,
+    engrams,
+    ferry,
+    erased,
+  });
 } finally {
   rmSync(home, { recursive: true, force: true });
 }

@@ -20,7 +20,11 @@ it.each(Object.keys(RELEASES))(
 
     const { tasks } = await skein('resume', '1', '--no-sandbox');
 
-    expect(tasks.map(({ attempts }) => attempts[0].outcome).toSorted()).toEqual(['conflict', 'conflict', 'landed']);
+    expect(tasks.map(({ attempts }) => attempts[0].outcome).toSorted()).toEqual([
+      'conflict',
+      'conflict',
+      'landed',
+    ]);
     expect(git(top, 'rev-parse', 'skein/1~2')).toBe(tip);
     expect((await skein('verify', '1')).sound).toBe(true);
 

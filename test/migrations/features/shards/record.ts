@@ -1,7 +1,9 @@
 /**
- * Records a state directory whose standalone shards were killed with open requests. Only releases up to 0.7.0 have them.
+ * Records a state directory whose standalone shards were killed with open requests. Only releases
+ * up to 0.7.0 have them.
  *
- * Usage: node record.ts VERSION ENTRY_POINT, where ENTRY_POINT is the module that `skein` resolves to in that release.
+ * Usage: node record.ts VERSION ENTRY_POINT, where ENTRY_POINT is the module that `skein` resolves
+ * to in that release.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeSync } from 'node:fs';
@@ -18,10 +20,18 @@ else await runShards();
 function record() {
   const directory = mkdtempSync(join(tmpdir(), 'skein-fixture-'));
   try {
-    const { stdout } = spawnSync(process.execPath, [import.meta.filename, version, entryPoint, directory], {
-      stdio: ['ignore', 'pipe', 'inherit'],
-    });
-    writeFixture(new URL(`fixtures/${version}.json.br`, import.meta.url), directory, JSON.parse(stdout.toString()));
+    const { stdout } = spawnSync(
+      process.execPath,
+      [import.meta.filename, version, entryPoint, directory],
+      {
+        stdio: ['ignore', 'pipe', 'inherit'],
+      },
+    );
+    writeFixture(
+      new URL(`fixtures/${version}.json.br`, import.meta.url),
+      directory,
+      JSON.parse(stdout.toString()),
+    );
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }
@@ -43,15 +53,23 @@ async function runShards() {
   const relay = await open('relay');
   let app = await open('app');
   await sleep(3000);
-  await app.share('api', { status: 'healthy', p95: 80 }, { type: 'service', scope: { domain: 'application' } });
+  await app.share(
+    'api',
+    { status: 'healthy', p95: 80 },
+    { type: 'service', scope: { domain: 'application' } },
+  );
   await app.share('gone', { status: 'healthy' }, 'service');
   await until(() => monitor.entity('api') !== null && monitor.entity('gone') !== null);
   await Promise.all([app.close(), relay.close()]);
   await monitor.share('api', { status: 'down' }, 'service');
   await monitor.share('queue', { status: 'healthy' }, 'service');
-  // The relay comes back as a host that is no shard, so the monitor's updates for it become dead letters.
+  // The relay comes back as a host that is no shard, so the monitor's updates for it become dead
+  // letters.
   const plain = await openHost({ home, realm: 'fleet', name: 'relay', rooms: [] });
-  await until(async () => (await monitor.hostForErasure().ask('host', { kind: 'dead-letters', after: null })).total > 0);
+  await until(
+    async () =>
+      (await monitor.hostForErasure().ask('host', { kind: 'dead-letters', after: null })).total > 0,
+  );
   await plain.close();
   await monitor.close();
 
@@ -74,7 +92,8 @@ async function runShards() {
       }),
     ],
   });
-  const translate = ({ text }) => (text.startsWith('slow') ? ((facts.isTranslating = true), hang()) : text.toUpperCase());
+  const translate = ({ text }) =>
+    text.startsWith('slow') ? ((facts.isTranslating = true), hang()) : text.toUpperCase();
   await open('translator', { offers: [offer(Translate, translate)] });
 
   // Embedded fleets called each other, and standalone shards, through shards of their own.

@@ -1,4 +1,7 @@
-/** Bugs put on purpose into hosts, rooms, disks or the world of the small fleet, each with the checker that has to notice. */
+/**
+ * Bugs put on purpose into hosts, rooms, disks or the world of the small fleet, each with the
+ * checker that has to notice.
+ */
 import type {
   Context,
   Decision,
@@ -12,7 +15,12 @@ import type {
   StoredRecord,
 } from '../../../../src/core/ports/index.ts';
 import type { Millis } from '../../../../src/core/kernel/index.ts';
-import { SimDisk, referenceFleet, type SimPorts, type Simulation } from '../../../../src/runtime/simulation/index.ts';
+import {
+  SimDisk,
+  referenceFleet,
+  type SimPorts,
+  type Simulation,
+} from '../../../../src/runtime/simulation/index.ts';
 
 export interface PlantedBug {
   readonly bug: string;
@@ -27,7 +35,10 @@ export interface PlantedBug {
 
 type Handle = (input: ActorInput, context: Context, out: Effects) => void;
 
-export function changed(room: Actor, parts: { load?: Actor['load']; handle?(next: Handle): Handle }): Actor {
+export function changed(
+  room: Actor,
+  parts: { load?: Actor['load']; handle?(next: Handle): Handle },
+): Actor {
   const next: Handle = (input, context, out) => room.handle(input, context, out);
   return {
     name: room.name,
@@ -69,7 +80,10 @@ function forgetsDedupe(ports: SimPorts): SimPorts {
   };
 }
 
-/** What was started last under a key is given whatever result comes first, and nothing is ever ended. */
+/**
+ * What was started last under a key is given whatever result comes first, and nothing is ever
+ * ended.
+ */
 function takesLateResults(ports: SimPorts): SimPorts {
   const newest = new Map<string, (outcome: ActivityOutcome) => void>();
   return {
@@ -78,7 +92,9 @@ function takesLateResults(ports: SimPorts): SimPorts {
       cancel: () => {},
       start: (request, done) => {
         newest.set(request.key, done);
-        ports.activities.start({ ...request, deadline: null }, (outcome) => newest.get(request.key)!(outcome));
+        ports.activities.start({ ...request, deadline: null }, (outcome) =>
+          newest.get(request.key)!(outcome),
+        );
       },
     },
   };
@@ -136,11 +152,22 @@ class WallClockBoard implements Actor {
       return this.#board.handle(input, context, out);
     }
     const { key, value, caller } = input.envelope.data as referenceFleet.CellWrite;
-    const cell: referenceFleet.Cell = { key, value, round: context.now, by: Number.parseInt(context.host, 16) };
+    const cell: referenceFleet.Cell = {
+      key,
+      value,
+      round: context.now,
+      by: Number.parseInt(context.host, 16),
+    };
     // Told as another board would tell it, it wins or loses by its time alone.
     const told = { ...input.envelope, type: referenceFleet.Cells.type, data: { cells: [cell] } };
     this.#board.handle({ kind: 'message', envelope: told }, context, out);
-    out.send({ contract: referenceFleet.CellSet, data: cell, audience: caller, subject: key, ttl: 5000 });
+    out.send({
+      contract: referenceFleet.CellSet,
+      data: cell,
+      audience: caller,
+      subject: key,
+      ttl: 5000,
+    });
   }
 
   query(): readonly referenceFleet.Cell[] {
@@ -152,9 +179,14 @@ class WallClockBoard implements Actor {
 function takesAnyEntry(room: referenceFleet.Counters): Actor {
   return changed(room, {
     handle: (next) => (input, context, out) => {
-      if (input.kind !== 'message' || input.envelope.type !== referenceFleet.Step.type) return next(input, context, out);
+      if (input.kind !== 'message' || input.envelope.type !== referenceFleet.Step.type) {
+        return next(input, context, out);
+      }
       const { from } = input.envelope.data as referenceFleet.Progress;
-      const data: referenceFleet.Progress = { from, number: (room.query().taken.get(from) ?? 0) + 1 };
+      const data: referenceFleet.Progress = {
+        from,
+        number: (room.query().taken.get(from) ?? 0) + 1,
+      };
       next({ kind: 'message', envelope: { ...input.envelope, data } }, context, out);
     },
   });
@@ -164,13 +196,18 @@ function allowed(gate: Gate): Decision {
   return { verdict: 'allow', id: 'waved', policy: gate.policy, reason: 'waved' };
 }
 
-/** A dead letter that is handed in again is asked about neither where it is sent nor where it arrives. */
+/**
+ * A dead letter that is handed in again is asked about neither where it is sent nor where it
+ * arrives.
+ */
 function wavesRetriesThrough(): (gate: Gate) => Gate {
   const waved = new Set<string>();
   return (gate) => ({
     policy: gate.policy,
     decide: (action) => {
-      if (action.kind === 'effect' || (!action.retried && !waved.has(action.id))) return gate.decide(action);
+      if (action.kind === 'effect' || (!action.retried && !waved.has(action.id))) {
+        return gate.decide(action);
+      }
       waved.add(action.id);
       return allowed(gate);
     },
@@ -266,7 +303,12 @@ export const PLANTED: readonly PlantedBug[] = [
     near: 1,
     plant: () => ({
       tamper: (ports) =>
-        haltsBy(ports, (halt) => ({ ...halt, onRecord: () => {}, read: (done) => done(null, []), lease: FOR_EVER })),
+        haltsBy(ports, (halt) => ({
+          ...halt,
+          onRecord: () => {},
+          read: (done) => done(null, []),
+          lease: FOR_EVER,
+        })),
     }),
     caughtBy: 'halt',
   },
@@ -279,7 +321,9 @@ export const PLANTED: readonly PlantedBug[] = [
   {
     bug: 'the last write wins by wall clock',
     near: 54,
-    plant: () => ({ room: (room) => (room instanceof referenceFleet.Board ? new WallClockBoard(room) : room) }),
+    plant: () => ({
+      room: (room) => (room instanceof referenceFleet.Board ? new WallClockBoard(room) : room),
+    }),
     caughtBy: 'converged',
   },
   {
@@ -324,7 +368,9 @@ export const PLANTED: readonly PlantedBug[] = [
     bug: 'two entries of a log change places',
     near: 0,
     codec: true,
-    plant: damaged((entries, middle) => entries.with(middle, entries[middle - 1]!).with(middle - 1, entries[middle]!)),
+    plant: damaged((entries, middle) =>
+      entries.with(middle, entries[middle - 1]!).with(middle - 1, entries[middle]!),
+    ),
     caughtBy: 'ledger',
   },
   {
@@ -337,7 +383,9 @@ export const PLANTED: readonly PlantedBug[] = [
   {
     bug: 'a stream is processed in arrival order',
     near: 0,
-    plant: () => ({ room: (room) => (room instanceof referenceFleet.Counters ? takesAnyEntry(room) : room) }),
+    plant: () => ({
+      room: (room) => (room instanceof referenceFleet.Counters ? takesAnyEntry(room) : room),
+    }),
     caughtBy: 'order',
   },
   {
@@ -347,7 +395,10 @@ export const PLANTED: readonly PlantedBug[] = [
       room: (room) =>
         changed(room, {
           handle: (next) => (input, context, out) => {
-            next(input, context, { ...out, timer: (key, at) => out.timer(key, room.name === 'desk' ? null : at) });
+            next(input, context, {
+              ...out,
+              timer: (key, at) => out.timer(key, room.name === 'desk' ? null : at),
+            });
           },
         }),
     }),

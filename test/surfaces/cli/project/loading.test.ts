@@ -18,13 +18,16 @@ const SYNTAX = {
     '{ "compilerOptions": { "baseUrl": "../src", "paths": { "@/*": ["none/*", "*"], "@/deep/*": ["lib/*"] } } }',
   'node_modules/@acme/config/tsconfig.json':
     '{ "compilerOptions": { "experimentalDecorators": true, "jsxImportSource": "html" } }',
-  'node_modules/html/jsx-runtime.js': 'exports.jsx = (tag, { children }) => `<${tag}>${children}</${tag}>`;',
+  'node_modules/html/jsx-runtime.js':
+    'exports.jsx = (tag, { children }) => `<${tag}>${children}</${tag}>`;',
   'node_modules/computed/index.js': "module.exports = Object.fromEntries([['hidden', 'found']]);",
-  'node_modules/computed/part.js': '#!/usr/bin/env node\nexports.part = Number(__filename in require.cache);',
+  'node_modules/computed/part.js':
+    '#!/usr/bin/env node\nexports.part = Number(__filename in require.cache);',
   'node_modules/typed/package.json': '{ "exports": "./index.ts" }',
   'node_modules/typed/index.ts': "export * from './inner';",
   'node_modules/typed/inner.ts': 'export const installed: number = 2;',
-  'src/lib/index.ts': "export { Shape, area } from './shapes.js';\nimport { Id } from './shapes';\nexport { Id };",
+  'src/lib/index.ts':
+    "export { Shape, area } from './shapes.js';\nimport { Id } from './shapes';\nexport { Id };",
   'src/lib/shapes.ts':
     'export interface Shape { side: number }\ntype Id = string;\nexport { Id };\nexport const area = ({ side }: Shape) => side ** 2;',
   'src/declared.d.ts': 'export default interface Declared {}',
@@ -42,12 +45,15 @@ export class Service { @twice static size() { return 4; } }`,
   'src/plain.jsx': 'export default <i>jsx</i>;',
   'src/data.json': '{ "version": 3 }',
   'src/old/package.json': '{ "type": "commonjs" }',
-  'src/old/assigned.cts': "import helper = require('./helper');\nexport = { viaRequire: helper.size };",
-  'src/old/helper.ts': "const { Colour } = require('@/syntax');\nmodule.exports = { size: Colour.Green as number };",
+  'src/old/assigned.cts':
+    "import helper = require('./helper');\nexport = { viaRequire: helper.size };",
+  'src/old/helper.ts':
+    "const { Colour } = require('@/syntax');\nmodule.exports = { size: Colour.Green as number };",
   'src/old/mixed.ts':
     "import { basename } from 'node:path';\nexport const place = basename(__dirname) + require('../data.json').version;",
   // Evaluating this module for its type would reach `first` before it is initialised.
-  'src/first.ts': "import { second } from './second';\nexport const first = second;\nexport type First = number;",
+  'src/first.ts':
+    "import { second } from './second';\nexport const first = second;\nexport type First = number;",
   'src/second.ts': "import { First } from './first';\nexport const second: First = 2;",
   'fleet.ts': fleetOf(
     `import { Shape, Id, area } from '@/lib';
@@ -104,7 +110,14 @@ test('skein up loads path aliases, TypeScript-only syntax, JSX, unmarked types, 
   });
   await running.waitFor(/"reloaded"/);
   const frame = expect.stringContaining('syntax.ts:6:9');
-  expect(await ask(project)).toEqual({ ...expected, colour: 'Blue', viaRequire: 2, versions: [4, 4], place: 'old4', frame });
+  expect(await ask(project)).toEqual({
+    ...expected,
+    colour: 'Blue',
+    viaRequire: 2,
+    versions: [4, 4],
+    place: 'old4',
+    frame,
+  });
   expect(await running.stop()).toMatchObject({ code: 0, stderr: '' });
 });
 
@@ -139,7 +152,10 @@ test('an import or a syntax error that cannot be resolved names its cause', asyn
     },
   });
   for (const [file, expected] of [
-    ['alias.ts', /imports '@\/nothing', which .*tsconfig.json maps to .*src\/nothing: there is no such file/],
+    [
+      'alias.ts',
+      /imports '@\/nothing', which .*tsconfig.json maps to .*src\/nothing: there is no such file/,
+    ],
     ['unknown.ts', /add the alias to \\"paths/],
     ['syntax.tsx', /syntax.tsx:2:\d+/],
     ['typo.ts', /does not provide an export named 'valeu'/],
@@ -153,7 +169,8 @@ test('--watch reloads a linked package and .env, which the real environment over
   const project = scratchProject({
     env: { REAL: 'real' },
     files: {
-      '.env': '\uFEFFREAL=file\r\nnot a line\r\nexport KEY = "a\\nb # c" # comment\r\nGONE=here\r\n',
+      '.env':
+        '\uFEFFREAL=file\r\nnot a line\r\nexport KEY = "a\\nb # c" # comment\r\nGONE=here\r\n',
       'packages/tools/package.json': '{ "name": "@acme/tools", "exports": "./index.js" }',
       'packages/tools/index.ts': "export { tool } from './tool';",
       'packages/tools/tool.ts': "export const tool: string = 'old';",
@@ -182,18 +199,24 @@ test("--env-file replaces .env, and a soak never gets the address of the user's 
       '.env': 'A=default\nC=default\nSKEIN_STORE=not-a-url',
       'one.env': 'A=one\nB=one',
       'two.env': 'B=two',
-      'fleet.ts': 'const { A, B, C, SKEIN_STORE } = process.env;\nthrow new Error(`saw ${[A, B, C, SKEIN_STORE]}.`);',
+      'fleet.ts':
+        'const { A, B, C, SKEIN_STORE } = process.env;\nthrow new Error(`saw ${[A, B, C, SKEIN_STORE]}.`);',
     },
   });
   const refusal = async (command, exit = 2) => (await documentOf(project, command, exit)).what;
-  expect(await refusal('skein up --env-file one.env --env-file two.env')).toContain('saw one,two,,.');
+  expect(await refusal('skein up --env-file one.env --env-file two.env')).toContain(
+    'saw one,two,,.',
+  );
   expect(await refusal('SKEIN_ENV_FILE= skein contracts asyncapi fleet.ts')).toContain('saw ,,,.');
   expect(await refusal('skein soak')).toContain('saw default,,default,.');
   expect(await refusal('SKEIN_ENV_FILE=none.env skein up', 4)).toMatch(/none.env cannot be read/);
 });
 
 test.each([
-  ['installed', { 'node_modules/server-only/index.js': "throw new Error('only for a Server Component');" }],
+  [
+    'installed',
+    { 'node_modules/server-only/index.js': "throw new Error('only for a Server Component');" },
+  ],
   ['left to Next.js', {}],
 ])('a project that imports server-only loads with that package %s', async (_, installed) => {
   const project = scratchProject({

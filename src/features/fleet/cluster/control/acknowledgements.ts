@@ -1,6 +1,7 @@
 /**
- * Records and collects the acknowledgements that the nodes of a cluster give for a halt. They are database rows, so halting works
- * without NATS. A halt is identified by its epoch, its sequence number in the cluster's halt log.
+ * Records and collects the acknowledgements that the nodes of a cluster give for a halt. They are
+ * database rows, so halting works without NATS. A halt is identified by its epoch, its sequence
+ * number in the cluster's halt log.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { haltAnswers } from '../../../../platform/halt/leases.ts';
@@ -13,8 +14,8 @@ const POLL_MS = 50;
 /** What a halt did on one node: the work that it `stopped`, and the work that is `left` running. */
 interface Acknowledgement extends HaltResult {
   /**
-   * Null if the halt's scope matches something on the node. Otherwise the scope may be mistyped, and this lists the scopes that
-   * do exist there.
+   * Null if the halt's scope matches something on the node. Otherwise the scope may be mistyped,
+   * and this lists the scopes that do exist there.
    */
   readonly unknown: readonly string[] | null;
 }
@@ -29,11 +30,11 @@ export interface NodeAnswer extends Acknowledgement {
 }
 
 /**
- * Returns a function that writes an acknowledgement for each cluster halt that has taken effect on this node. It resolves
- * with false while a halt is still taking effect.
+ * Returns a function that writes an acknowledgement for each cluster halt that has taken effect on
+ * this node. It resolves with false while a halt is still taking effect.
  *
- * `register` is the node's local halt log. Its `followed` is a copy of the cluster's log. A cluster halt has a different epoch in
- * the local log, which `hereOf` looks up.
+ * `register` is the node's local halt log. Its `followed` is a copy of the cluster's log. A cluster
+ * halt has a different epoch in the local log, which `hereOf` looks up.
  */
 export function createHaltAcknowledger(
   database: Queryable,
@@ -57,7 +58,10 @@ export function createHaltAcknowledger(
         unknown: result.stopped.length > 0 ? null : scopesIfUnmatched(register, order.scope),
       };
       const values = [order.epoch, fleet, node, JSON.stringify(answer)];
-      await database.query('INSERT INTO skein.control_ack VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING', values);
+      await database.query(
+        'INSERT INTO skein.control_ack VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING',
+        values,
+      );
       acknowledgedEpochs.add(localEpoch);
     }
     return isComplete;
@@ -65,10 +69,13 @@ export function createHaltAcknowledger(
 }
 
 /**
- * Waits until all live nodes have acknowledged the halt, for at most five seconds. Returns an entry for every node of every fleet
- * in the database.
+ * Waits until all live nodes have acknowledged the halt, for at most five seconds. Returns an entry
+ * for every node of every fleet in the database.
  */
-export async function awaitAcknowledgements(database: Queryable, epoch: number): Promise<NodeAnswer[]> {
+export async function awaitAcknowledgements(
+  database: Queryable,
+  epoch: number,
+): Promise<NodeAnswer[]> {
   const query = `SELECT n.fleet, n.name AS node, n.expires_at < now() AS "leaseExpired", f.lease_ms AS "leaseMs", a.answer
     FROM skein.cluster_node n JOIN skein.cluster_fleet f ON f.name = n.fleet
     LEFT JOIN skein.control_ack a ON (a.epoch, a.fleet, a.node) = ($1::integer, n.fleet, n.name) ORDER BY n.fleet, n.name`;
@@ -76,7 +83,9 @@ export async function awaitAcknowledgements(database: Queryable, epoch: number):
   for (const deadline = performance.now() + WAIT_MS; ; await sleep(POLL_MS)) {
     const isLate = performance.now() >= deadline;
     const rows = await database.query<Row>(query, [epoch]);
-    if (!isLate && rows.some(({ answer, leaseExpired }) => answer === null && !leaseExpired)) continue;
+    if (!isLate && rows.some(({ answer, leaseExpired }) => answer === null && !leaseExpired)) {
+      continue;
+    }
     return rows.map(({ answer, ...row }) =>
       answer === null
         ? { ...row, state: 'silent', stopped: [], left: [], unknown: null }
@@ -86,19 +95,26 @@ export async function awaitAcknowledgements(database: Queryable, epoch: number):
 }
 
 /** The nodes that `awaitAcknowledgements` would list. */
-export function nodesToAsk(database: Queryable): Promise<readonly Pick<NodeAnswer, 'fleet' | 'node' | 'leaseExpired'>[]> {
+export function nodesToAsk(
+  database: Queryable,
+): Promise<readonly Pick<NodeAnswer, 'fleet' | 'node' | 'leaseExpired'>[]> {
   return database.query<{ fleet: string; node: string; leaseExpired: boolean }>(
     'SELECT fleet, name AS node, expires_at < now() AS "leaseExpired" FROM skein.cluster_node ORDER BY fleet, name',
   );
 }
 
 /**
- * Returns null if `scope` matches something that a live process on this node has registered. Otherwise returns the registered
- * scopes, without those of Skein's internal actors, system agents and unnamed hosts.
+ * Returns null if `scope` matches something that a live process on this node has registered.
+ * Otherwise returns the registered scopes, without those of Skein's internal actors, system agents
+ * and unnamed hosts.
  */
 function scopesIfUnmatched(register: HaltRegister, scope: string): string[] | null {
   const present = register.present().filter(({ process }) => isAlive(process));
-  const known = new Set(present.flatMap(({ scopes, activityScopes = [] }) => [...scopes, ...activityScopes]));
+  const known = new Set(
+    present.flatMap(({ scopes, activityScopes = [] }) => [...scopes, ...activityScopes]),
+  );
   if (scope === 'global' || known.has(scope)) return null;
-  return [...known].filter((one) => !/^room\/|[:/]skein-|^host\/(?:[^/]+\/)?[\da-f]{12}$/.test(one));
+  return [...known].filter(
+    (one) => !/^room\/|[:/]skein-|^host\/(?:[^/]+\/)?[\da-f]{12}$/.test(one),
+  );
 }

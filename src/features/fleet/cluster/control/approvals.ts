@@ -1,6 +1,6 @@
 /**
- * Lists and decides the approval requests of a clustered fleet. Requests are read from the database, and a decision is sent to
- * the node that owns the request's partition.
+ * Lists and decides the approval requests of a clustered fleet. Requests are read from the
+ * database, and a decision is sent to the node that owns the request's partition.
  */
 import { type Json, SkeinError } from '../../../../core/kernel/index.ts';
 import { hostAddress } from '../../../../platform/host-address.ts';
@@ -17,7 +17,10 @@ import { isLive } from '../roster.ts';
 import type { ClusterLink } from '../types.ts';
 import { readPartitions, storedBlobs } from './stored.ts';
 
-/** Returns the approval requests of each partition. Large payloads are fetched only for the requests that `isShown` selects. */
+/**
+ * Returns the approval requests of each partition. Large payloads are fetched only for the requests
+ * that `isShown` selects.
+ */
 export async function readClusterApprovals(
   link: ClusterClient,
   isShown: (record: ApprovalRecord) => boolean,
@@ -30,7 +33,12 @@ export async function readClusterApprovals(
     records: records.map(({ value }) => recordValue(APPROVAL_TABLE, value)),
     load: (stored) => loaded.get(stored) ?? stored,
     async deliver(decision) {
-      const outcome = await commandPartition(link, name, { verb: 'approval', decision: { ...decision } }, 'skein review');
+      const outcome = await commandPartition(
+        link,
+        name,
+        { verb: 'approval', decision: { ...decision } },
+        'skein review',
+      );
       return outcome.ok ? { ok: true, value: { by: decision.by, applied: 'now' } } : outcome;
     },
   }));
@@ -44,8 +52,9 @@ export async function readClusterApprovals(
 }
 
 /**
- * Sends a control request to a partition. It waits while another node takes the partition over, but fails at once if no node is
- * running. `next` is the command to suggest to the user if the request is rejected.
+ * Sends a control request to a partition. It waits while another node takes the partition over, but
+ * fails at once if no node is running. `next` is the command to suggest to the user if the request
+ * is rejected.
  */
 export async function commandPartition(
   link: ClusterLink,
@@ -74,7 +83,9 @@ export async function askPartition(
       });
     }
     const answer = await link.ask({ host }, request);
-    return answer.ok ? { ok: true, value: answer } : refuse({ kind: 'refused', what: answer.detail, next });
+    return answer.ok
+      ? { ok: true, value: answer }
+      : refuse({ kind: 'refused', what: answer.detail, next });
   } catch (error) {
     if (!(error instanceof SkeinError)) throw error;
     return refuse({ kind: 'refused', what: error.message, next: 'skein status' });

@@ -1,12 +1,17 @@
 /**
- * The halt log of a cluster: the same signed halt and resume orders as in a state directory, stored as database rows and numbered
- * by epoch. Initially any key may sign an order, so anyone with write access to the database can halt and resume. Once the log
- * names specific keys as its operators, only they can resume, but any key can still halt.
+ * The halt log of a cluster: the same signed halt and resume orders as in a state directory, stored
+ * as database rows and numbered by epoch. Initially any key may sign an order, so anyone with write
+ * access to the database can halt and resume. Once the log names specific keys as its operators,
+ * only they can resume, but any key can still halt.
  */
 import { errorMessage, SkeinError } from '../../../../core/kernel/index.ts';
 import type { OrderRecord } from '../../../../platform/halt/orders.ts';
 import { ANY_KEY, HALTS_ONLY } from '../../../../core/protocol/halts/halt-order.ts';
-import { type HaltAuthority, HaltLog, type SignedHaltOrder } from '../../../../core/protocol/index.ts';
+import {
+  type HaltAuthority,
+  HaltLog,
+  type SignedHaltOrder,
+} from '../../../../core/protocol/index.ts';
 import { haltCrypto } from '../../../../runtime/embedded/halt/register.ts';
 import { machineName } from '../../../../runtime/embedded/machine-name.ts';
 import type { Queryable } from '../../../../runtime/postgres/index.ts';
@@ -14,8 +19,9 @@ import type { Queryable } from '../../../../runtime/postgres/index.ts';
 export class ClusterHaltLog {
   readonly database: Queryable;
   /**
-   * Who may sign until operators are named. The wildcard `ANY_KEY` lets anyone sign as an operator. The second entry holds the
-   * database's random id in place of a key, so that the logs of two clusters can be told apart.
+   * Who may sign until operators are named. The wildcard `ANY_KEY` lets anyone sign as an operator.
+   * The second entry holds the database's random id in place of a key, so that the logs of two
+   * clusters can be told apart.
    */
   readonly firstAuthority: HaltAuthority;
 
@@ -47,7 +53,10 @@ export class ClusterHaltLog {
     });
   }
 
-  /** Reads and verifies the whole log. Throws if a row cannot be verified, in which case nodes start no work. */
+  /**
+   * Reads and verifies the whole log. Throws if a row cannot be verified, in which case nodes start
+   * no work.
+   */
   async read(): Promise<HaltLog> {
     const log = new HaltLog(this.firstAuthority, haltCrypto);
     for (const signed of await this.ordersFrom(1)) {
@@ -58,8 +67,9 @@ export class ClusterHaltLog {
   }
 
   /**
-   * Runs `decide` on the current log. `decide` may append one order, which is then stored. If another writer has appended in the
-   * meantime, `decide` runs again. `origin` is an idempotency key: if a stored order already has this origin, nothing is added.
+   * Runs `decide` on the current log. `decide` may append one order, which is then stored. If
+   * another writer has appended in the meantime, `decide` runs again. `origin` is an idempotency
+   * key: if a stored order already has this origin, nothing is added.
    */
   async change<T>(decide: (record: OrderRecord) => T, origin: string | null = null): Promise<T> {
     for (;;) {
@@ -80,13 +90,22 @@ export class ClusterHaltLog {
   }
 
   /**
-   * Returns true if the order is now stored, or one with the same `origin` is. Returns false if another order has taken its
-   * epoch.
+   * Returns true if the order is now stored, or one with the same `origin` is. Returns false if
+   * another order has taken its epoch.
    */
   async #insert(signed: SignedHaltOrder, origin: string | null): Promise<boolean> {
-    const insert = 'INSERT INTO skein.control_halt VALUES ($1, $2, $3) ON CONFLICT DO NOTHING RETURNING 1';
-    if ((await this.database.query(insert, [signed.order.epoch, JSON.stringify(signed), origin])).length > 0) return true;
-    return (await this.database.query('SELECT 1 FROM skein.control_halt WHERE origin = $1', [origin])).length > 0;
+    const insert =
+      'INSERT INTO skein.control_halt VALUES ($1, $2, $3) ON CONFLICT DO NOTHING RETURNING 1';
+    if (
+      (await this.database.query(insert, [signed.order.epoch, JSON.stringify(signed), origin]))
+        .length > 0
+    ) {
+      return true;
+    }
+    return (
+      (await this.database.query('SELECT 1 FROM skein.control_halt WHERE origin = $1', [origin]))
+        .length > 0
+    );
   }
 }
 

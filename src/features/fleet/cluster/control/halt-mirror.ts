@@ -1,11 +1,13 @@
 /**
- * Synchronizes the halt log of a node's state directory with the halt log of its cluster, in both directions.
+ * Synchronizes the halt log of a node's state directory with the halt log of its cluster, in both
+ * directions.
  *
- * The local log *follows* the cluster's log: it stores a copy of each cluster order, and exposes the copies as `followed`. Halts
- * that were written only locally, by an alert rule or during a database outage, are published to the cluster.
+ * The local log *follows* the cluster's log: it stores a copy of each cluster order, and exposes
+ * the copies as `followed`. Halts that were written only locally, by an alert rule or during a
+ * database outage, are published to the cluster.
  *
- * A log's `authority` lists the operators, whose keys may sign orders. Its `firstAuthority` is the initial list, which also
- * identifies the log.
+ * A log's `authority` lists the operators, whose keys may sign orders. Its `firstAuthority` is the
+ * initial list, which also identifies the log.
  */
 import { canonicalJson, errorMessage, SkeinError } from '../../../../core/kernel/index.ts';
 import { CLUSTER_NODE } from '../../../../platform/halt/automatic-halts.ts';
@@ -19,7 +21,10 @@ import { HaltRecordError, type HaltRegister } from '../../../../runtime/embedded
 import type { Operator } from '../../../../runtime/embedded/index.ts';
 import { type ClusterHaltLog, untrustedOrderError } from './halt-log.ts';
 
-/** Whether a scope is meaningful only in one state directory. Each directory numbers its runs and meshes independently. */
+/**
+ * Whether a scope is meaningful only in one state directory. Each directory numbers its runs and
+ * meshes independently.
+ */
 export function isLocalScope(scope: string): boolean {
   return /^(?:run|mesh|sector|cluster)(?:\/|$)/.test(scope);
 }
@@ -39,7 +44,10 @@ export class HaltMirror {
   /** The local epoch up to which halts have been published to the cluster. */
   #published = -1;
 
-  /** Throws `HaltRecordError` or `KeysError` if the halt log or the keys in the state directory `home` cannot be read. */
+  /**
+   * Throws `HaltRecordError` or `KeysError` if the halt log or the keys in the state directory
+   * `home` cannot be read.
+   */
   constructor(home: string, cluster: ClusterHaltLog) {
     const { register, own } = openHalts(home);
     this.register = register;
@@ -50,19 +58,26 @@ export class HaltMirror {
 
   get isFollowing(): boolean {
     const followed = this.register.read().cluster;
-    return followed !== null && canonicalJson(followed.firstAuthority) === canonicalJson(this.#cluster.firstAuthority);
+    return (
+      followed !== null &&
+      canonicalJson(followed.firstAuthority) === canonicalJson(this.#cluster.firstAuthority)
+    );
   }
 
   /**
-   * Copies every order that the cluster has at the time of the call to the local log. Starts following the cluster if necessary.
+   * Copies every order that the cluster has at the time of the call to the local log. Starts
+   * following the cluster if necessary.
    */
   async pull(): Promise<void> {
     if (!this.isFollowing) await this.#follow();
     const last = this.register.read().followed!.orders.at(-1);
     const orders = await this.#cluster.ordersFrom(last?.epoch ?? 1);
-    if (last === undefined || canonicalJson(orders[0]?.order ?? null) === canonicalJson(last)) return this.#relay(orders);
-    // The cluster no longer has the last order that was copied, so its database was restored to an earlier state. Start following
-    // it afresh. The halts that the database has lost become local halts, and are published again.
+    if (last === undefined || canonicalJson(orders[0]?.order ?? null) === canonicalJson(last)) {
+      return this.#relay(orders);
+    }
+    // The cluster no longer has the last order that was copied, so its database was restored to an
+    // earlier state. Start following it afresh. The halts that the database has lost become local
+    // halts, and are published again.
     await this.#follow();
     this.#relay(await this.#cluster.ordersFrom(1));
   }
@@ -73,18 +88,25 @@ export class HaltMirror {
     const { epoch } = log;
     if (epoch === this.#published) return;
     for (const { id, scope, level, by, reason, at } of localHalts(log)) {
-      // Skip halts that concern only this directory. These have a local scope, or no signer, which marks a halt that replaces a
-      // damaged row of the log.
+      // Skip halts that concern only this directory. These have a local scope, or no signer, which
+      // marks a halt that replaces a damaged row of the log.
       if (isLocalScope(scope) || log.signerOf(haltEpoch(id)!).publicKey === '') continue;
       const draft = { kind: 'halt', scope, level, names: null, share: 0, by, reason, at } as const;
       const origin = `${this.#operator.publicKey} ${id} ${at}`;
-      const appended = await this.#cluster.change((record) => record.append(draft, this.#operator.sign), origin);
+      const appended = await this.#cluster.change(
+        (record) => record.append(draft, this.#operator.sign),
+        origin,
+      );
       if (!appended.ok) {
-        throw new SkeinError('unavailable', `${id} cannot be passed on to the cluster: ${appended.refusal.detail}`);
+        throw new SkeinError(
+          'unavailable',
+          `${id} cannot be passed on to the cluster: ${appended.refusal.detail}`,
+        );
       }
       await this.pull();
-      // Resume the local original, now that the cluster has a copy. The resume is rejected if the halt's level is `kill`, or if
-      // the directory has named operators. The halt then stays in force locally too.
+      // Resume the local original, now that the cluster has a copy. The resume is rejected if the
+      // halt's level is `kill`, or if the directory has named operators. The halt then stays in
+      // force locally too.
       resumeHalt(this.register, this.#operator, id, 'passed on to the cluster');
     }
     this.#published = epoch;
@@ -95,14 +117,18 @@ export class HaltMirror {
   }
 
   /**
-   * Makes the local log follow the cluster's log from its start. That can replace the log of another cluster. It throws if the
-   * directory follows the log of a single machine, or if the change does not take effect.
+   * Makes the local log follow the cluster's log from its start. That can replace the log of
+   * another cluster. It throws if the directory follows the log of a single machine, or if the
+   * change does not take effect.
    */
   async #follow(): Promise<void> {
     const before = this.register.read().followed;
     if (before === null || this.register.read().cluster !== null) {
       await this.#publishOperators();
-      appendFollowed(this.register, this.#operator, { kind: 'follow', authority: this.#cluster.firstAuthority });
+      appendFollowed(this.register, this.#operator, {
+        kind: 'follow',
+        authority: this.#cluster.firstAuthority,
+      });
     }
     if (this.register.read().followed === before) {
       throw new SkeinError(
@@ -113,28 +139,37 @@ export class HaltMirror {
   }
 
   /**
-   * Copies the operators that were named in this directory to the cluster, unless the cluster has named its own. A fleet that
-   * moves to a cluster thus keeps its operators.
+   * Copies the operators that were named in this directory to the cluster, unless the cluster has
+   * named its own. A fleet that moves to a cluster thus keeps its operators.
    */
   async #publishOperators(): Promise<void> {
     const { authority, firstAuthority } = this.register.read();
     if (authority === firstAuthority) return;
-    const named = { ...authority, signers: authority.signers.filter(({ role }) => role !== HALTS_ONLY) };
+    const named = {
+      ...authority,
+      signers: authority.signers.filter(({ role }) => role !== HALTS_ONLY),
+    };
     await this.#cluster.change((record) => {
       const log = record.read();
-      if (log.authority === log.firstAuthority) changeOperators(record, this.#operator, named, ANY_KEY);
+      if (log.authority === log.firstAuthority) {
+        changeOperators(record, this.#operator, named, ANY_KEY);
+      }
     });
   }
 
   /** Appends to the local log the cluster's orders that it does not have yet. */
   #relay(orders: readonly SignedHaltOrder[]): void {
-    const isNew = ({ order }: SignedHaltOrder): boolean => order.epoch > this.register.read().followed!.epoch;
+    const isNew = ({ order }: SignedHaltOrder): boolean =>
+      order.epoch > this.register.read().followed!.epoch;
     for (const relayed of orders) {
       try {
-        if (isNew(relayed)) appendFollowed(this.register, this.#operator, { kind: 'relay', relayed });
+        if (isNew(relayed)) {
+          appendFollowed(this.register, this.#operator, { kind: 'relay', relayed });
+        }
       } catch (error) {
         if (error instanceof HaltRecordError) throw error;
-        // If the order is no longer new, another process that uses this directory has copied it first.
+        // If the order is no longer new, another process that uses this directory has copied it
+        // first.
         if (isNew(relayed)) throw untrustedOrderError(relayed.order.epoch, errorMessage(error));
       }
     }

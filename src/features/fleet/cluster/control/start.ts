@@ -1,9 +1,10 @@
 /**
- * Runs the control plane on a cluster node: it mirrors the cluster's halts and policy into the node's state directory, renews the
- * halt lease, and enforces fleet-wide budgets.
+ * Runs the control plane on a cluster node: it mirrors the cluster's halts and policy into the
+ * node's state directory, renews the halt lease, and enforces fleet-wide budgets.
  *
- * A node has two leases. Its *node lease* keeps it in the cluster, and is renewed elsewhere. Its *halt lease* (`lease` below) is
- * the time until which its copy of the halts counts as current. Without a halt lease, the policy gate denies all work.
+ * A node has two leases. Its *node lease* keeps it in the cluster, and is renewed elsewhere. Its
+ * *halt lease* (`lease` below) is the time until which its copy of the halts counts as current.
+ * Without a halt lease, the policy gate denies all work.
  */
 import { join } from 'node:path';
 import { rmSync } from 'node:fs';
@@ -29,7 +30,12 @@ import { HaltMirror, localHalts } from './halt-mirror.ts';
 import { mirrorPolicy } from './policy-mirror.ts';
 import { NodeBudgets, READ_MS } from './shared-budgets.ts';
 import { readAccounts } from './stored.ts';
-import { CONTROL_CHANNEL, migrateControl, migrateControlTriggers, readControlVersion } from './tables.ts';
+import {
+  CONTROL_CHANNEL,
+  migrateControl,
+  migrateControlTriggers,
+  readControlVersion,
+} from './tables.ts';
 import { BLOB_CACHE } from '../../../../runtime/embedded/blobs.ts';
 
 const RENEW_MS_MAX = 200;
@@ -39,22 +45,25 @@ type Health = Pick<RunningFleet, 'metrics' | 'readiness'>;
 
 export interface NodeControl extends NodePlugin {
   /**
-   * Publishes the fleet's metrics and readiness, so that the node can answer `skein status` and `skein metrics`. Returns its
-   * argument.
+   * Publishes the fleet's metrics and readiness, so that the node can answer `skein status` and
+   * `skein metrics`. Returns its argument.
    */
   readonly expose: (health: Health) => Health;
   /** Creates the fleet-wide budget view for a partition that is being opened. */
-  readonly budgets: (host: string, closed: AbortSignal) => SharedBudgets & Pick<NodeBudgets, 'confirm'>;
+  readonly budgets: (
+    host: string,
+    closed: AbortSignal,
+  ) => SharedBudgets & Pick<NodeBudgets, 'confirm'>;
   /**
-   * Wraps a partition before it is opened. Its policy gate can then read large payloads from a local cache, and its approvals are
-   * checked against the cluster's current operators.
+   * Wraps a partition before it is opened. Its policy gate can then read large payloads from a
+   * local cache, and its approvals are checked against the cluster's current operators.
    */
   readonly govern: (host: LeasedHost) => LeasedHost;
 }
 
 /**
- * Starts the control plane. Resolves once the state directory has the cluster's halts and policy, so call it before any partition
- * is opened.
+ * Starts the control plane. Resolves once the state directory has the cluster's halts and policy,
+ * so call it before any partition is opened.
  */
 export async function startControl(node: ClusterNode): Promise<NodeControl> {
   const { database, heartbeatDatabase, home, fleet } = node;
@@ -63,14 +72,20 @@ export async function startControl(node: ClusterNode): Promise<NodeControl> {
   await migrateStore(database);
   const mirror = new HaltMirror(home, await ClusterHaltLog.open(heartbeatDatabase));
   const lease = holdClusterLease(mirror.register.path);
-  const acknowledge = createHaltAcknowledger(heartbeatDatabase, mirror.register, fleet.name, node.name);
+  const acknowledge = createHaltAcknowledger(
+    heartbeatDatabase,
+    mirror.register,
+    fleet.name,
+    node.name,
+  );
   let mirroredHalts = '';
   let mirroredRevision = '';
   let localEpoch = -1;
   let isAcknowledged = false;
   const renew = async (): Promise<void> => {
     const askedAt = performance.now();
-    // While nothing changes in the database or in the state directory, a renewal costs this one query.
+    // While nothing changes in the database or in the state directory, a renewal costs this one
+    // query.
     const version = await readControlVersion(heartbeatDatabase);
     localEpoch = mirror.register.read().epoch;
     const halts = `${localEpoch} ${version.halts}`;
@@ -83,8 +98,9 @@ export async function startControl(node: ClusterNode): Promise<NodeControl> {
     const revision = `${version.policy} ${policyVersion(home)}`;
     if (revision !== mirroredRevision) await mirrorPolicy(database, new PolicyFiles(home));
     mirroredRevision = revision;
-    // The halt lease lasts the full `leaseMs`, which is longer than the node relies on its node lease. In a database outage, the
-    // partitions therefore close before the gate would start to deny their messages.
+    // The halt lease lasts the full `leaseMs`, which is longer than the node relies on its node
+    // lease. In a database outage, the partitions therefore close before the gate would start to
+    // deny their messages.
     lease.until = askedAt + fleet.leaseMs;
   };
   try {
@@ -97,16 +113,20 @@ export async function startControl(node: ClusterNode): Promise<NodeControl> {
 
   const stopping = new AbortController();
   let failure: string | null = null;
-  // A quiet node does not poll: it is notified of changes, and renews the halt lease right after the node lease. The
-  // notifications use the connection of those renewals, so a lost connection is noticed.
-  const isQuiet = (): boolean => failure === null && isAcknowledged && heartbeatDatabase.isListening;
-  const pauseMs = (): number => (isQuiet() ? fleet.leaseMs / 4 : Math.min(RENEW_MS_MAX, fleet.leaseMs / 10));
+  // A quiet node does not poll: it is notified of changes, and renews the halt lease right after
+  // the node lease. The notifications use the connection of those renewals, so a lost connection is
+  // noticed.
+  const isQuiet = (): boolean =>
+    failure === null && isAcknowledged && heartbeatDatabase.isListening;
+  const pauseMs = (): number =>
+    isQuiet() ? fleet.leaseMs / 4 : Math.min(RENEW_MS_MAX, fleet.leaseMs / 10);
   const renewing = repeat(pauseMs, stopping.signal, async () => {
     try {
       await renew();
       failure = null;
     } catch (error) {
-      const isOutage = error instanceof StoreError && error.retryable; // the node reports database outages itself
+      // The node reports database outages itself.
+      const isOutage = error instanceof StoreError && error.retryable;
       if (!isOutage && failure !== errorMessage(error)) {
         node.report('error', `the halt lease cannot be renewed: ${errorMessage(error)}`);
       }
@@ -126,8 +146,16 @@ export async function startControl(node: ClusterNode): Promise<NodeControl> {
   const budgets = shareBudgets(node, stopping.signal);
   node.monitor({
     notReady: () =>
-      performance.now() < lease.until ? [] : [`the node has no halt lease: ${failure ?? 'it was not renewed in time'}`],
-    metrics: () => [{ metric: 'skein_cluster_halt_lease_held', labels: '', value: Number(performance.now() < lease.until) }],
+      performance.now() < lease.until
+        ? []
+        : [`the node has no halt lease: ${failure ?? 'it was not renewed in time'}`],
+    metrics: () => [
+      {
+        metric: 'skein_cluster_halt_lease_held',
+        labels: '',
+        value: Number(performance.now() < lease.until),
+      },
+    ],
   });
   let health: Health | null = null;
   const starting = { ok: false, detail: 'it is starting' } as const;
@@ -136,28 +164,32 @@ export async function startControl(node: ClusterNode): Promise<NodeControl> {
     health: async () =>
       health === null
         ? starting
-        : { ok: true, reasons: (await health.readiness()).reasons, halts: localHalts(mirror.register.read()) },
+        : {
+            ok: true,
+            reasons: (await health.readiness()).reasons,
+            halts: localHalts(mirror.register.read()),
+          },
   });
   return {
     expose: (given) => (health = given),
     budgets: budgets.of,
     govern(host) {
       const directory = join(home, 'hosts', hostId('flow', host.name), BLOB_CACHE);
-      // Delete any blob cache that a crash left behind. The partition may never be opened on this node again, so nothing else
-      // would delete it.
+      // Delete any blob cache that a crash left behind. The partition may never be opened on this
+      // node again, so nothing else would delete it.
       rmSync(directory, { recursive: true, force: true });
       return {
         ...host,
         async open(hostLease) {
-          // After an outage the node lease may be renewed before the halt lease. If the partition opened then, the gate would
-          // deny its messages and they would become dead letters.
+          // After an outage the node lease may be renewed before the halt lease. If the partition
+          // opened then, the gate would deny its messages and they would become dead letters.
           if (!hasFreshHaltLease()) throw new StoreError('busy', 'the node has no halt lease');
           const backend = withBlobCache(hostLease.backend, directory, hostLease.lost);
           const serve = (commands: HostCommands): (() => void) =>
             hostLease.backend.serve!({
               ...commands,
-              // Pull the halt log first, because it lists the operators who may approve, and the list may have changed since the
-              // last renewal.
+              // Pull the halt log first, because it lists the operators who may approve, and the
+              // list may have changed since the last renewal.
               approval: (request) => mirror.pull().then(() => commands['approval']!(request)),
             });
           return host.open({ ...hostLease, backend: { ...backend, serve } });
@@ -177,8 +209,9 @@ export async function startControl(node: ClusterNode): Promise<NodeControl> {
 }
 
 /**
- * Polls the spending accounts of all partitions, so that budgets apply across the fleet. Polling starts only once a partition has
- * asked about a budget. `of` creates a partition's view of the budgets, and `ended` resolves when polling has stopped.
+ * Polls the spending accounts of all partitions, so that budgets apply across the fleet. Polling
+ * starts only once a partition has asked about a budget. `of` creates a partition's view of the
+ * budgets, and `ended` resolves when polling has stopped.
  */
 function shareBudgets(
   node: ClusterNode,
@@ -189,7 +222,8 @@ function shareBudgets(
   let exhausted: readonly string[] = [];
   const read = async (): Promise<void> => {
     const readAt = performance.now();
-    // A failed read leaves the last reading to grow stale, which pauses the agents that have a budget.
+    // A failed read leaves the last reading to grow stale, which pauses the agents that have a
+    // budget.
     const accounts = await readAccounts(node).catch(() => null);
     if (accounts === null) return;
     budgets.recordReading(accounts, readAt, node.view.nodes.filter(isLive).length);
@@ -206,9 +240,12 @@ function shareBudgets(
   node.monitor({
     degraded: () =>
       exhausted.map(
-        (budgetName) => `budget-exhausted: the budget of ${budgetName === WHOLE ? 'the fleet' : budgetName} is used up`,
+        (budgetName) =>
+          `budget-exhausted: the budget of ${budgetName === WHOLE ? 'the fleet' : budgetName} is used up`,
       ),
-    metrics: () => [{ metric: 'skein_cluster_budgets_exhausted', labels: '', value: exhausted.length }],
+    metrics: () => [
+      { metric: 'skein_cluster_budgets_exhausted', labels: '', value: exhausted.length },
+    ],
   });
   return {
     ended: async () => reading?.ended,
@@ -228,8 +265,8 @@ function shareBudgets(
 }
 
 /**
- * Runs `step` in a loop until `stopping` is aborted, with a pause before each run. `wake` ends the current pause early or, during
- * a run, skips the next one.
+ * Runs `step` in a loop until `stopping` is aborted, with a pause before each run. `wake` ends the
+ * current pause early or, during a run, skips the next one.
  */
 function repeat(
   pauseMs: () => number,

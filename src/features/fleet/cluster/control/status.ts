@@ -1,4 +1,7 @@
-/** Reads the status of a clustered fleet from its database, and asks its nodes for their health and metrics. */
+/**
+ * Reads the status of a clustered fleet from its database, and asks its nodes for their health and
+ * metrics.
+ */
 import { basename } from 'node:path';
 import { haltedState } from '../../../../core/protocol/halts/halt-levels.ts';
 import { SkeinError } from '../../../../core/kernel/index.ts';
@@ -27,7 +30,8 @@ export interface PartitionRow {
   /** The node that owns the partition, or null if none does. */
   readonly node: string | null;
   /**
-   * The number of unfinished messages. This and `deadLetters` are null if the database of the partition's region was not read.
+   * The number of unfinished messages. This and `deadLetters` are null if the database of the
+   * partition's region was not read.
    */
   readonly open: number | null;
   readonly deadLetters: number | null;
@@ -40,8 +44,9 @@ export interface ClusterStatus {
   readonly partitions: readonly PartitionRow[];
   readonly halts: readonly HaltRow[];
   /**
-   * The regions whose own database could not be read. Their partitions are missing from the counts in `flow`. Their spending is
-   * still included in the budgets, because it is copied to the main database.
+   * The regions whose own database could not be read. Their partitions are missing from the counts
+   * in `flow`. Their spending is still included in the budgets, because it is copied to the main
+   * database.
    */
   readonly unreached: readonly UnreachedRegion[];
 }
@@ -59,8 +64,9 @@ export async function readClusterStatus(link: ClusterClient): Promise<ClusterSta
   ]);
   const statuses = new Map(stored.map(({ name, records }) => [name, readStatus(records)?.status]));
   const merged = mergeStatus([...statuses.values()].filter((one) => one !== undefined));
-  // Totals one budget over the spending accounts of all partitions. It uses the current time, because a stored account may belong
-  // to a window that has since ended. `budgetName` is an agent's name, or `WHOLE` for the fleet.
+  // Totals one budget over the spending accounts of all partitions. It uses the current time,
+  // because a stored account may belong to a window that has since ended. `budgetName` is an
+  // agent's name, or `WHOLE` for the fleet.
   const budgetStatus = (budgetName: string): BudgetStatus | null => {
     const own = [...(accounts.get(budgetName)?.values() ?? [])];
     return own.length === 0 ? null : totalBudget(own, own[0]!.limit, Date.now());
@@ -72,20 +78,24 @@ export async function readClusterStatus(link: ClusterClient): Promise<ClusterSta
     letters[basename(audience)] = (letters[basename(audience)] ?? 0) + count;
   }
   const halts = log.inForce(null).map((one) => toHaltRow(one, log));
-  const partitions = Array.from({ length: partitionCount(fleet, owners) }, (_, number): PartitionRow => {
-    const name = partitionHost(fleet.name, number);
-    const node = owners.find(({ host }) => host === name)?.node ?? null;
-    if (unreached.some((one) => one.partitions.includes(name))) return { name, node, open: null, deadLetters: null };
-    return {
-      name,
-      node,
-      open: statuses.get(name)?.open ?? 0,
-      deadLetters: [...(counted[stored.findIndex((one) => one.name === name)]?.values() ?? [])].reduce(
-        (sum, count) => sum + count,
-        0,
-      ),
-    };
-  });
+  const partitions = Array.from(
+    { length: partitionCount(fleet, owners) },
+    (_, number): PartitionRow => {
+      const name = partitionHost(fleet.name, number);
+      const node = owners.find(({ host }) => host === name)?.node ?? null;
+      if (unreached.some((one) => one.partitions.includes(name))) {
+        return { name, node, open: null, deadLetters: null };
+      }
+      return {
+        name,
+        node,
+        open: statuses.get(name)?.open ?? 0,
+        deadLetters: [
+          ...(counted[stored.findIndex((one) => one.name === name)]?.values() ?? []),
+        ].reduce((sum, count) => sum + count, 0),
+      };
+    },
+  );
   const flow = {
     name: fleet.name,
     pid: null,
@@ -99,12 +109,16 @@ export async function readClusterStatus(link: ClusterClient): Promise<ClusterSta
 }
 
 /**
- * Returns the partitions that were ever opened, and the names of their agents, which each partition stores in its `outline`
- * table.
+ * Returns the partitions that were ever opened, and the names of their agents, which each partition
+ * stores in its `outline` table.
  */
-export async function readOutlines(link: ClusterClient): Promise<{ partitions: StoredPartition[]; agents: string[] }> {
+export async function readOutlines(
+  link: ClusterClient,
+): Promise<{ partitions: StoredPartition[]; agents: string[] }> {
   const partitions = await readPartitions(link, FLOW_ACTOR, ['outline']);
-  const agents = partitions.flatMap(({ records }) => readStatus(records)?.status.agents.map(({ name }) => name) ?? []);
+  const agents = partitions.flatMap(
+    ({ records }) => readStatus(records)?.status.agents.map(({ name }) => name) ?? [],
+  );
   return { partitions, agents: [...new Set(agents)] };
 }
 
@@ -113,7 +127,9 @@ export interface NodeReply {
   readonly answer: ControlAnswer;
 }
 
-/** Sends a request to every node. A node that does not answer gets a failed reply with the reason. */
+/**
+ * Sends a request to every node. A node that does not answer gets a failed reply with the reason.
+ */
 export function askNodes(
   link: ClusterLink,
   nodes: readonly NodeInfo[],
@@ -125,11 +141,20 @@ export function askNodes(
       return { ok: false, detail: error.message };
     });
   const expired: ControlAnswer = { ok: false, detail: 'its lease has expired' };
-  return Promise.all(nodes.map(async (node) => ({ node, answer: isLive(node) ? await ask(node) : expired })));
+  return Promise.all(
+    nodes.map(async (node) => ({ node, answer: isLive(node) ? await ask(node) : expired })),
+  );
 }
 
-/** Summarizes the halts that apply to the whole fleet or to a part of it. `halts` must be sorted with the most severe first. */
-function fleetHaltState(halts: readonly HaltRow[], fleet: string, agents: readonly { readonly name: string }[]): FlowHalt | null {
+/**
+ * Summarizes the halts that apply to the whole fleet or to a part of it. `halts` must be sorted
+ * with the most severe first.
+ */
+function fleetHaltState(
+  halts: readonly HaltRow[],
+  fleet: string,
+  agents: readonly { readonly name: string }[],
+): FlowHalt | null {
   const whole = ['global', 'host/flow', `host/flow/${fleet}`, `agent/${fleet}`];
   const parts = new Set(agents.flatMap(({ name }) => [`agent/${name}`, `agent/${fleet}:${name}`]));
   return haltedState(

@@ -1,6 +1,6 @@
 /**
- * The PostgreSQL schema of a cluster's control plane. Halts, operators and policy are stored per database, so they apply to every
- * fleet in it.
+ * The PostgreSQL schema of a cluster's control plane. Halts, operators and policy are stored per
+ * database, so they apply to every fleet in it.
  */
 import { type Database, migrate, type Queryable } from '../../../../runtime/postgres/index.ts';
 
@@ -35,8 +35,13 @@ const READ_VERSION = {
       (SELECT coalesce(sum(revision), 0) FROM skein.control_policy_file) AS policy`,
 };
 
-/** Texts that change whenever the halt log or the policy does. `halts` has the whole last order, so that it reveals a restore. */
-export async function readControlVersion(database: Queryable): Promise<Readonly<Record<'halts' | 'policy', string>>> {
+/**
+ * Texts that change whenever the halt log or the policy does. `halts` has the whole last order, so
+ * that it reveals a restore.
+ */
+export async function readControlVersion(
+  database: Queryable,
+): Promise<Readonly<Record<'halts' | 'policy', string>>> {
   return (await database.query<Record<'halts' | 'policy', string>>(READ_VERSION))[0]!;
 }
 
@@ -44,7 +49,10 @@ export function migrateControl(database: Database): Promise<void> {
   return migrate(database, 'control', MIGRATIONS);
 }
 
-/** Makes every change of the halt log or the policy send a notification on `CONTROL_CHANNEL`. Call it after `migrateControl`. */
+/**
+ * Makes every change of the halt log or the policy send a notification on `CONTROL_CHANNEL`. Call
+ * it after `migrateControl`.
+ */
 export function migrateControlTriggers(database: Database): Promise<void> {
   return migrate(database, 'control-triggers', TRIGGERS);
 }

@@ -1,4 +1,7 @@
-/** Reads a cluster's memory without opening it, from a database or from a node's replicas, to verify it or list its erasures. */
+/**
+ * Reads a cluster's memory without opening it, from a database or from a node's replicas, to verify
+ * it or list its erasures.
+ */
 import { errorMessage } from '../../../../core/kernel/index.ts';
 import type { StoreCipher } from '../../../../runtime/embedded/crypto/store-cipher.ts';
 import { inSnapshot, streamRows } from '../../../../runtime/postgres/history-rows.ts';
@@ -24,12 +27,26 @@ export async function inspectDatabaseMemory(
   keys: StoreCipher | 'no-key' | null,
 ): Promise<NamedInspection | null> {
   const contents = await inSnapshot(database, (snapshot) => readMemory(snapshot, fleet.name));
-  return contents && { name: `the memory in ${database.name}`, ...(await inspectSharedRows(contents, fleet.id, keys)) };
+  return (
+    contents && {
+      name: `the memory in ${database.name}`,
+      ...(await inspectSharedRows(contents, fleet.id, keys)),
+    }
+  );
 }
 
-/** Inspects the fleet's replicas in a state directory, or `only` one. A region's replica has the region after an underscore. */
-export async function inspectReplicas(home: string, fleet: string, only?: string): Promise<NamedInspection[]> {
-  const replicas = listMemories(home).filter(({ host }) => host?.split('_')[0] === memoryHost(fleet) && host === (only ?? host));
+/**
+ * Inspects the fleet's replicas in a state directory, or `only` one. A region's replica has the
+ * region after an underscore.
+ */
+export async function inspectReplicas(
+  home: string,
+  fleet: string,
+  only?: string,
+): Promise<NamedInspection[]> {
+  const replicas = listMemories(home).filter(
+    ({ host }) => host?.split('_')[0] === memoryHost(fleet) && host === (only ?? host),
+  );
   const inspections: NamedInspection[] = [];
   for (const replica of replicas) {
     const inspection = await inspectStoredMemory(home, replica).catch((error: unknown) => ({
@@ -42,7 +59,11 @@ export async function inspectReplicas(home: string, fleet: string, only?: string
   return inspections;
 }
 
-export async function erasedInReplicas(home: string, fleet: string, only?: string): Promise<ErasedMemories> {
+export async function erasedInReplicas(
+  home: string,
+  fleet: string,
+  only?: string,
+): Promise<ErasedMemories> {
   return collectErased(await inspectReplicas(home, fleet, only));
 }
 
@@ -50,24 +71,44 @@ export function collectErased(inspections: readonly NamedInspection[]): ErasedMe
   return {
     erased: inspections.flatMap(({ erased }) => erased),
     problems: inspections.flatMap(({ name, verdict, isComplete }) =>
-      isComplete ? [] : [`some erasures in ${name} may be unknown: ${verdict.findings[0] ?? verdict.unchecked}`],
+      isComplete
+        ? []
+        : [`some erasures in ${name} may be unknown: ${verdict.findings[0] ?? verdict.unchecked}`],
     ),
   };
 }
 
 async function readMemory(snapshot: Queryable, fleet: string): Promise<SharedContents | null> {
-  const tables = await snapshot.query<{ name: string }>("SELECT tablename AS name FROM pg_tables WHERE schemaname = 'skein'");
+  const tables = await snapshot.query<{ name: string }>(
+    "SELECT tablename AS name FROM pg_tables WHERE schemaname = 'skein'",
+  );
   const select = async <Row extends object>(columns: string, table: string): Promise<Row[]> => {
     const rows: Row[] = [];
     if (!tables.some(({ name }) => name === table)) return rows;
-    for await (const row of streamRows<Row>(snapshot, `SELECT ${columns} FROM skein.${table} WHERE fleet = $1`, [fleet])) {
+    for await (const row of streamRows<Row>(
+      snapshot,
+      `SELECT ${columns} FROM skein.${table} WHERE fleet = $1`,
+      [fleet],
+    )) {
       rows.push(row);
     }
     return rows;
   };
-  const [{ version } = { version: 0 }] = await select<{ version: number }>('version::float8', 'memory_head');
-  const rows = await select<SharedContents['rows'][number]>('key, version::float8, bytes', 'memory_row');
-  const claimed = (await select<{ memory: string }>('memory', 'memory_claim')).map(({ memory }) => memory);
-  const hasPassphrase = (await select<{ has_passphrase: boolean }>('has_passphrase', 'memory_cipher'))[0]?.has_passphrase ?? null;
-  return version + rows.length + claimed.length === 0 ? null : { version, rows, claimed, hasPassphrase };
+  const [{ version } = { version: 0 }] = await select<{ version: number }>(
+    'version::float8',
+    'memory_head',
+  );
+  const rows = await select<SharedContents['rows'][number]>(
+    'key, version::float8, bytes',
+    'memory_row',
+  );
+  const claimed = (await select<{ memory: string }>('memory', 'memory_claim')).map(
+    ({ memory }) => memory,
+  );
+  const hasPassphrase =
+    (await select<{ has_passphrase: boolean }>('has_passphrase', 'memory_cipher'))[0]
+      ?.has_passphrase ?? null;
+  return version + rows.length + claimed.length === 0
+    ? null
+    : { version, rows, claimed, hasPassphrase };
 }

@@ -1,12 +1,14 @@
 /**
  * Stores a clustered fleet's memory in PostgreSQL, in these tables:
- * - `memory_row`: the signed operations of all replicas. Each write gives a row the next version number, so a replica can read
- * everything after a version.
- * - `memory_head`: one row per fleet, with the latest version number and a random id that identifies this store.
- * - `memory_claim`: the *claims*. Each maps an idempotency key to the id of the entry that was learned under it, so that a
- * request repeated on another node creates no second entry.
+ * - `memory_row`: the signed operations of all replicas. Each write gives a row the next version
+ *   number, so a replica can read everything after a version.
+ * - `memory_head`: one row per fleet, with the latest version number and a random id that
+ *   identifies this store.
+ * - `memory_claim`: the *claims*. Each maps an idempotency key to the id of the entry that was
+ *   learned under it, so that a request repeated on another node creates no second entry.
  * - `memory_pending`: the requests of `ctx.learn` that are not yet written to the memory.
- * - `memory_cipher`: whether a node has used `SKEIN_MEMORY_KEY`, which tells `skein verify` whether rows may be encrypted with it.
+ * - `memory_cipher`: whether a node has used `SKEIN_MEMORY_KEY`, which tells `skein verify` whether
+ *   rows may be encrypted with it.
  */
 import { randomUUID } from 'node:crypto';
 import type { RowsHead, RowsPage, RowsWrite } from '../../../../core/contracts/memory-rows.ts';
@@ -24,7 +26,9 @@ const MIGRATIONS = [
    )`,
 ];
 
-const CIPHER_MIGRATIONS = ['CREATE TABLE skein.memory_cipher (fleet text PRIMARY KEY, has_passphrase boolean NOT NULL)'];
+const CIPHER_MIGRATIONS = [
+  'CREATE TABLE skein.memory_cipher (fleet text PRIMARY KEY, has_passphrase boolean NOT NULL)',
+];
 
 const READ = `
   SELECT head.id, head.version AS head, found.* FROM skein.memory_head head
@@ -34,11 +38,13 @@ const READ = `
   WHERE head.fleet = $1 ORDER BY found.version`;
 
 /**
- * Writes rows and claims, all or nothing. Nothing is written if a row's stored version differs from `expected` (0 for a new row),
- * or if one of the idempotency keys already has a claim. A row with null `bytes` is deleted. Run it with the `memory_head` row
- * locked, so that versions become visible in order.
+ * Writes rows and claims, all or nothing. Nothing is written if a row's stored version differs from
+ * `expected` (0 for a new row), or if one of the idempotency keys already has a claim. A row with
+ * null `bytes` is deleted. Run it with the `memory_head` row locked, so that versions become
+ * visible in order.
  *
- * $2 to $4 are the rows' keys, expected versions and bytes. $5 and $6 are the claims' idempotency keys and entry ids.
+ * $2 to $4 are the rows' keys, expected versions and bytes. $5 and $6 are the claims' idempotency
+ * keys and entry ids.
  */
 const WRITE = `
   WITH given AS (
@@ -84,8 +90,12 @@ export class PostgresRows implements SharedRows {
   async read(after: number, limit: number): Promise<RowsPage> {
     type Found = { id: string; head: string; key: string | null; version: string; bytes: Buffer };
     const found = await this.#database.query<Found>(READ, [this.#fleet, after, limit]);
-    if (found[0] === undefined) return createHead(this.#database, this.#fleet).then(() => this.read(after, limit));
-    const rows = found.flatMap(({ key, version, bytes }) => (key === null ? [] : [{ key, version: Number(version), bytes }]));
+    if (found[0] === undefined) {
+      return createHead(this.#database, this.#fleet).then(() => this.read(after, limit));
+    }
+    const rows = found.flatMap(({ key, version, bytes }) =>
+      key === null ? [] : [{ key, version: Number(version), bytes }],
+    );
     const head = { id: found[0].id, version: Number(found[0].head) };
     this.onHead(head);
     return { head, rows };
@@ -98,10 +108,21 @@ export class PostgresRows implements SharedRows {
       byteaArray(rows.map(({ bytes }) => bytes)),
     ];
     return this.#database.transaction(async (transaction) => {
-      // Lock the head row. The write is refused if the store's id differs, or if `version` is given and is not the latest.
-      const lock = 'SELECT FROM skein.memory_head WHERE fleet = $1 AND id = $2 AND version = coalesce($3, version) FOR UPDATE';
+      // Lock the head row. The write is refused if the store's id differs, or if `version` is given
+      // and is not the latest.
+      const lock =
+        'SELECT FROM skein.memory_head WHERE fleet = $1 AND id = $2 AND version = coalesce($3, version) FOR UPDATE';
       if ((await transaction.query(lock, [this.#fleet, id, version])).length === 0) return false;
-      return (await transaction.query(WRITE, [this.#fleet, ...columns, [...claims.keys()], [...claims.values()]])).length > 0;
+      return (
+        (
+          await transaction.query(WRITE, [
+            this.#fleet,
+            ...columns,
+            [...claims.keys()],
+            [...claims.values()],
+          ])
+        ).length > 0
+      );
     });
   }
 
@@ -117,10 +138,15 @@ export class PostgresRows implements SharedRows {
   /** Returns the id of the entry that was learned under an idempotency key, or null. */
   async claimed(key: string): Promise<string | null> {
     const query = 'SELECT memory FROM skein.memory_claim WHERE fleet = $1 AND key = $2';
-    return (await this.#database.query<{ memory: string }>(query, [this.#fleet, key]))[0]?.memory ?? null;
+    return (
+      (await this.#database.query<{ memory: string }>(query, [this.#fleet, key]))[0]?.memory ?? null
+    );
   }
 }
 
 async function createHead(database: Queryable, fleet: string): Promise<void> {
-  await database.query('INSERT INTO skein.memory_head VALUES ($1, $2, 0) ON CONFLICT DO NOTHING', [fleet, randomUUID()]);
+  await database.query('INSERT INTO skein.memory_head VALUES ($1, $2, 0) ON CONFLICT DO NOTHING', [
+    fleet,
+    randomUUID(),
+  ]);
 }

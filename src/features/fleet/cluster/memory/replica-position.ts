@@ -1,14 +1,18 @@
 /**
- * Notices that the database was restored since a node's memory replica last synced. The replica would otherwise upload the
- * memories from after the backup again, without the messages and the state that they came from. The database has every
- * acknowledged memory, so the replica can be deleted and fetched again.
+ * Notices that the database was restored since a node's memory replica last synced. The replica
+ * would otherwise upload the memories from after the backup again, without the messages and the
+ * state that they came from. The database has every acknowledged memory, so the replica can be
+ * deleted and fetched again.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import type { RowsHead } from '../../../../core/contracts/memory-rows.ts';
 import { writeAtomicSync } from '../../../../runtime/embedded/atomic-file.ts';
 import type { Database } from '../../../../runtime/postgres/index.ts';
 
-/** A table that is restored from a dump gets a new oid. A standby and a recovered archive keep it, but may have an older version. */
+/**
+ * A table that is restored from a dump gets a new oid. A standby and a recovered archive keep it,
+ * but may have an older version.
+ */
 const POSITION = `
   SELECT id, version, tableoid::text || '/' || (SELECT oid FROM pg_database WHERE datname = current_database()) AS copy
   FROM skein.memory_head WHERE fleet = $1`;
@@ -21,7 +25,8 @@ interface Position extends RowsHead {
 type PositionRow = Record<keyof Position, string>;
 
 /**
- * Calls `discard` if the database was restored, and returns the function that records each newer head in the file at `path`.
+ * Calls `discard` if the database was restored, and returns the function that records each newer
+ * head in the file at `path`.
  */
 export async function trackReplicaPosition(
   database: Database,
@@ -50,5 +55,6 @@ export async function trackReplicaPosition(
 
 function readPosition(path: string): Position | null {
   const text = existsSync(path) ? readFileSync(path, 'utf8') : '';
-  return text.endsWith('}') ? (JSON.parse(text) as Position) : null; // a power cut may have emptied the file
+  // A power cut may have emptied the file.
+  return text.endsWith('}') ? (JSON.parse(text) as Position) : null;
 }

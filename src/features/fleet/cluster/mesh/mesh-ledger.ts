@@ -1,6 +1,6 @@
 /**
- * Records the finished mesh operations (coordinated actions and gathers) of a cluster in the ledger of the fleet's first
- * partition.
+ * Records the finished mesh operations (coordinated actions and gathers) of a cluster in the ledger
+ * of the fleet's first partition.
  */
 import type { Json } from '../../../../core/kernel/index.ts';
 import type { Context, Actor, ActorInput } from '../../../../core/ports/index.ts';
@@ -16,7 +16,12 @@ const RecordEntry: Contract<{ readonly entry: unknown }> = defineContract(
 );
 
 /** Resolves once the entry is durable. A repeat with the same key adds nothing. */
-export async function appendToLedger(node: ClusterNode, idempotencyKey: string, entry: Json, signal: AbortSignal): Promise<void> {
+export async function appendToLedger(
+  node: ClusterNode,
+  idempotencyKey: string,
+  entry: Json,
+  signal: AbortSignal,
+): Promise<void> {
   const answer = await node.ask(
     { host: partitionHost(node.fleet.name, 0) },
     { verb: 'mesh-entry', idempotencyKey, entry },
@@ -44,7 +49,9 @@ class EntryActor implements Actor<ActorInput, unknown, null> {
   load(): void {}
 
   handle(input: ActorInput, _context: Context, out: FleetEffects): void {
-    if (input.kind === 'message') out.audit({ kind: 'decision', body: (input.envelope.data as { entry: Json }).entry });
+    if (input.kind === 'message') {
+      out.audit({ kind: 'decision', body: (input.envelope.data as { entry: Json }).entry });
+    }
   }
 
   query(): null {

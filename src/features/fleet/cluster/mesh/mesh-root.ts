@@ -1,10 +1,17 @@
 /**
- * Runs the root of the mesh, the coordinator of all nodes' members, for one term (one tenure of the root lease). It drives the
- * `Root` state machine, sends its frames and performs its database writes.
+ * Runs the root of the mesh, the coordinator of all nodes' members, for one term (one tenure of the
+ * root lease). It drives the `Root` state machine, sends its frames and performs its database
+ * writes.
  */
 import { randomUUID } from 'node:crypto';
 import { errorMessage } from '../../../../core/kernel/index.ts';
-import { type Frame, type OperationRecords, Root, type RootEffect, type RootInput } from '../../mesh/core/index.ts';
+import {
+  type Frame,
+  type OperationRecords,
+  Root,
+  type RootEffect,
+  type RootInput,
+} from '../../mesh/core/index.ts';
 import type { MeshClock } from '../../mesh/alarm.ts';
 import { Driver } from '../../mesh/driver.ts';
 import type { MeshLink } from '../../mesh/link.ts';
@@ -31,11 +38,17 @@ export class RunningRoot {
   constructor(options: RootOptions) {
     this.term = options.term;
     this.#options = options;
-    const root = new Root({ incarnation: randomUUID(), enrolled: (selection) => options.registry.enrolled(selection) });
+    const root = new Root({
+      incarnation: randomUUID(),
+      enrolled: (selection) => options.registry.enrolled(selection),
+    });
     this.#driver = new Driver(root, options.clock, (effect) => this.#perform(effect));
   }
 
-  /** Stays false once the node has lost its lease, even briefly, because another root may have run in the meantime. */
+  /**
+   * Stays false once the node has lost its lease, even briefly, because another root may have run
+   * in the meantime.
+   */
   get isRunning(): boolean {
     if (!this.#options.hasLease()) this.stop();
     return !this.#isStopped;
@@ -61,7 +74,10 @@ export class RunningRoot {
     });
     // An operation starts with a read, and must then know of every member that has enrolled.
     const isRead = Object.keys(records).length === 0;
-    Promise.all([storing, isRead ? this.#options.registry.refreshEnrolled() : Promise.resolve()]).then(
+    Promise.all([
+      storing,
+      isRead ? this.#options.registry.refreshEnrolled() : Promise.resolve(),
+    ]).then(
       ([stored]) => {
         this.handle({ type: 'stored', id, records: stored });
       },

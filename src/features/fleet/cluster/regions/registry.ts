@@ -1,10 +1,16 @@
 /**
- * Binds a region of a clustered fleet to its database, permanently. The main database and the region's database store the same
- * random id, so the right database is recognised under any URL, and no other is mistaken for it.
+ * Binds a region of a clustered fleet to its database, permanently. The main database and the
+ * region's database store the same random id, so the right database is recognised under any URL,
+ * and no other is mistaken for it.
  */
 import { randomUUID } from 'node:crypto';
 import { StoreError } from '../../../../core/ports/index.ts';
-import { type Database, migrate, migrateHistory, type Queryable } from '../../../../runtime/postgres/index.ts';
+import {
+  type Database,
+  migrate,
+  migrateHistory,
+  type Queryable,
+} from '../../../../runtime/postgres/index.ts';
 import { storedFleets } from '../settings.ts';
 import type { FleetSettings } from '../types.ts';
 
@@ -20,7 +26,10 @@ export interface Region {
   readonly database: string | null;
 }
 
-/** The row of `skein.region_store` by which a regional database says which fleet and region it belongs to. */
+/**
+ * The row of `skein.region_store` by which a regional database says which fleet and region it
+ * belongs to.
+ */
 interface Marker {
   readonly fleet_id: string;
   readonly region: string;
@@ -28,12 +37,15 @@ interface Marker {
 }
 
 export function readRegions(main: Queryable, fleet: string): Promise<Region[]> {
-  return main.query('SELECT region AS name, id, database FROM skein.cluster_region WHERE fleet = $1 ORDER BY region', [fleet]);
+  return main.query(
+    'SELECT region AS name, id, database FROM skein.cluster_region WHERE fleet = $1 ORDER BY region',
+    [fleet],
+  );
 }
 
 /**
- * Records which database stores a new region: `regionDatabase`, or the main database if that is null. Throws if the region is
- * already stored elsewhere.
+ * Records which database stores a new region: `regionDatabase`, or the main database if that is
+ * null. Throws if the region is already stored elsewhere.
  */
 export async function registerRegion(
   main: Database,
@@ -45,13 +57,19 @@ export async function registerRegion(
     (await readRegions(main, fleet.name)).find((one) => one.name === name);
   if ((await findRegion()) === undefined) {
     const [id, database] =
-      regionDatabase === null ? [null, null] : [await markRegionDatabase(regionDatabase, fleet, name), regionDatabase.name];
-    const insert = 'INSERT INTO skein.cluster_region VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING';
+      regionDatabase === null
+        ? [null, null]
+        : [await markRegionDatabase(regionDatabase, fleet, name), regionDatabase.name];
+    const insert =
+      'INSERT INTO skein.cluster_region VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING';
     await main.query(insert, [fleet.name, name, id, database]);
   }
   const region = (await findRegion())!;
-  if (regionDatabase !== null) await checkRegion(regionDatabase, regionDatabase.name, fleet, region);
-  else if (region.id !== null) throw regionError(`this node is in the region ${name}, but ${describeMissingUrl(region)}`);
+  if (regionDatabase !== null) {
+    await checkRegion(regionDatabase, regionDatabase.name, fleet, region);
+  } else if (region.id !== null) {
+    throw regionError(`this node is in the region ${name}, but ${describeMissingUrl(region)}`);
+  }
   return region;
 }
 
@@ -59,8 +77,16 @@ export function describeMissingUrl({ name, database }: Region): string {
   return `has no URL for its database (${database}): pass --region-store ${name}=URL, or set SKEIN_REGION_STORES`;
 }
 
-/** Throws unless `candidate` is the database of the region. `server` is the address of `candidate`, for the error message. */
-export async function checkRegion(candidate: Queryable, server: string, fleet: FleetSettings, region: Region): Promise<void> {
+/**
+ * Throws unless `candidate` is the database of the region. `server` is the address of `candidate`,
+ * for the error message.
+ */
+export async function checkRegion(
+  candidate: Queryable,
+  server: string,
+  fleet: FleetSettings,
+  region: Region,
+): Promise<void> {
   const { name, id, database } = region;
   if (id === null) {
     throw regionError(
@@ -75,7 +101,11 @@ export async function checkRegion(candidate: Queryable, server: string, fleet: F
 }
 
 /** Marks a database as belonging to the region, and returns its id. */
-async function markRegionDatabase(regionDatabase: Database, fleet: FleetSettings, name: string): Promise<string> {
+async function markRegionDatabase(
+  regionDatabase: Database,
+  fleet: FleetSettings,
+  name: string,
+): Promise<string> {
   const refused = (why: string): Error =>
     regionError(
       `PostgreSQL at ${regionDatabase.name} cannot be the database of the region ${name}: ${why}; use a database of its own`,
@@ -87,16 +117,22 @@ async function markRegionDatabase(regionDatabase: Database, fleet: FleetSettings
   const insert = 'INSERT INTO skein.region_store VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING';
   await regionDatabase.query(insert, [fleet.name, fleet.id, name, randomUUID()]);
   const marker = (await readMarker(regionDatabase, fleet.name))!;
-  if (marker.fleet_id !== fleet.id || marker.region !== name) throw refused(describeMarker(marker, fleet));
+  if (marker.fleet_id !== fleet.id || marker.region !== name) {
+    throw refused(describeMarker(marker, fleet));
+  }
   await migrateHistory(regionDatabase);
   return marker.id;
 }
 
 async function readMarker(candidate: Queryable, fleet: string): Promise<Marker | undefined> {
-  const exists = await candidate.query("SELECT 1 FROM pg_tables WHERE schemaname = 'skein' AND tablename = 'region_store'");
+  const exists = await candidate.query(
+    "SELECT 1 FROM pg_tables WHERE schemaname = 'skein' AND tablename = 'region_store'",
+  );
   return exists.length === 0
     ? undefined
-    : (await candidate.query<Marker>('SELECT * FROM skein.region_store WHERE fleet = $1', [fleet]))[0];
+    : (
+        await candidate.query<Marker>('SELECT * FROM skein.region_store WHERE fleet = $1', [fleet])
+      )[0];
 }
 
 function describeMarker(marker: Marker | undefined, fleet: FleetSettings): string {

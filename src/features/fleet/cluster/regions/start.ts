@@ -1,16 +1,26 @@
 /**
- * Sets up data residency on a cluster node. It verifies the regions' databases, and stores the partitions of the node's own
- * region (its `region` label) in that region's database.
+ * Sets up data residency on a cluster node. It verifies the regions' databases, and stores the
+ * partitions of the node's own region (its `region` label) in that region's database.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { InvalidOptionError, errorMessage } from '../../../../core/kernel/index.ts';
-import { type Database, type FleetStores, migrateHistory, postgresBackend } from '../../../../runtime/postgres/index.ts';
+import {
+  type Database,
+  type FleetStores,
+  migrateHistory,
+  postgresBackend,
+} from '../../../../runtime/postgres/index.ts';
 import { findShardSupport } from '../../compose.ts';
 import type { FleetDefinition } from '../../types.ts';
 import { checkDatabase } from '../admission.ts';
 import { openDatabase } from '../client.ts';
 import { READ_MS } from '../control/shared-budgets.ts';
-import { checkRegionUrls, type ClusterOptions, MAIN_DATABASE, ownDatabaseUrls } from '../options.ts';
+import {
+  checkRegionUrls,
+  type ClusterOptions,
+  MAIN_DATABASE,
+  ownDatabaseUrls,
+} from '../options.ts';
 import { Leases } from '../roster.ts';
 import type { ClusterNode, LeasedHost, NodePlugin } from '../types.ts';
 import { checkProgress, progressCopier } from './progress.ts';
@@ -31,8 +41,9 @@ export interface NodeRegions extends NodePlugin {
 }
 
 /**
- * Connects to the regions' databases and registers them in the main database. Throws if this node has no URL for its own region's
- * database, or if a URL leads to a different database than the one registered for that region.
+ * Connects to the regions' databases and registers them in the main database. Throws if this node
+ * has no URL for its own region's database, or if a URL leads to a different database than the one
+ * registered for that region.
  */
 export async function startRegions(
   node: ClusterNode,
@@ -45,18 +56,31 @@ export async function startRegions(
   const configuredRegions = [...ownDatabaseUrls(regionStores).keys()];
   const agentRegions = agents.map(({ plan }) => plan.placement?.['region']);
   const warn = (detail: string): void => node.report('warn', detail);
-  const stores = new RegionStores(main, fleet, regionStores, (url) => openDatabase(url, security, { onConnectionLimit: warn }));
-  const regions: NodeRegions = { own: null, stores: () => stores.read(), place: (host) => host, close: () => stores.close() };
+  const stores = new RegionStores(main, fleet, regionStores, (url) =>
+    openDatabase(url, security, { onConnectionLimit: warn }),
+  );
+  const regions: NodeRegions = {
+    own: null,
+    stores: () => stores.read(),
+    place: (host) => host,
+    close: () => stores.close(),
+  };
   try {
-    // If the fleet has agents defined with `shard()`, check that requests for them are stored in their own region.
+    // If the fleet has agents defined with `shard()`, check that requests for them are stored in
+    // their own region.
     const [shard] = findShardSupport(agents);
-    const registeredRegions = configuredRegions.length === 0 && shard === undefined ? [] : await readRegions(main, fleet.name);
+    const registeredRegions =
+      configuredRegions.length === 0 && shard === undefined
+        ? []
+        : await readRegions(main, fleet.name);
     shard?.checkResidency(agents, [
       ...configuredRegions,
       ...registeredRegions.flatMap(({ name, id }) => (id === null ? [] : [name])),
     ]);
     const known = registeredRegions.map(({ name }) => name);
-    const unknown = configuredRegions.find((name) => !agentRegions.includes(name) && !known.includes(name));
+    const unknown = configuredRegions.find(
+      (name) => !agentRegions.includes(name) && !known.includes(name),
+    );
     if (unknown !== undefined) {
       throw new InvalidOptionError(
         `the region ${unknown} is given a database, but no agent of the fleet ${fleet.name} has the placement region=${unknown}`,
@@ -64,15 +88,19 @@ export async function startRegions(
     }
     const database = nodeRegion === undefined ? null : await stores.connect(nodeRegion);
     if (database !== null) await checkDatabase(database, warn);
-    for (const name of configuredRegions) await registerRegion(main, fleet, name, await stores.connect(name));
+    for (const name of configuredRegions) {
+      await registerRegion(main, fleet, name, await stores.connect(name));
+    }
     if (nodeRegion === undefined) return regions;
 
     // The choice of a database is permanent, so a forgotten URL must not make it.
     const isChosen =
-      Object.hasOwn(regionStores, nodeRegion) || (await readRegions(main, fleet.name)).some(({ name }) => name === nodeRegion);
+      Object.hasOwn(regionStores, nodeRegion) ||
+      (await readRegions(main, fleet.name)).some(({ name }) => name === nodeRegion);
     if (!isChosen) {
       if (agentRegions.includes(nodeRegion)) throw noDatabaseError(nodeRegion);
-      // The label stores nothing yet, unless the fleet has partitions there for agents that this node lacks.
+      // The label stores nothing yet, unless the fleet has partitions there for agents that this
+      // node lacks.
       const place = (host: LeasedHost): LeasedHost => {
         if (host.labels?.['region'] === nodeRegion) throw noDatabaseError(nodeRegion);
         return host;
@@ -87,7 +115,8 @@ export async function startRegions(
     return {
       ...regions,
       own: { name: nodeRegion, database },
-      place: (host) => (host.labels?.['region'] === nodeRegion ? storedIn(database, region, node, host) : host),
+      place: (host) =>
+        host.labels?.['region'] === nodeRegion ? storedIn(database, region, node, host) : host,
       close: () => stopCopying().then(() => stores.close()),
     };
   } catch (error) {
@@ -102,8 +131,16 @@ function noDatabaseError(region: string): InvalidOptionError {
   );
 }
 
-/** Wraps a partition (`host`) so that it opens its store in the region's database. Its lease stays in the main database. */
-function storedIn(database: Database, region: Region, node: ClusterNode, host: LeasedHost): LeasedHost {
+/**
+ * Wraps a partition (`host`) so that it opens its store in the region's database. Its lease stays
+ * in the main database.
+ */
+function storedIn(
+  database: Database,
+  region: Region,
+  node: ClusterNode,
+  host: LeasedHost,
+): LeasedHost {
   const { database: main, fleet } = node;
   const leases = new Leases(main, fleet.name, node.session);
   return {
@@ -115,9 +152,11 @@ function storedIn(database: Database, region: Region, node: ClusterNode, host: L
         cipher: await node.cipher(),
         owner: fleet.name,
         lost,
-        // Decides whether this node may open the store. The lease is in another database, so this transaction cannot lock it, and
-        // another node may take it right after the check. That is safe, because the transaction has locked the host's row. The
-        // other node must wait for that lock, so it gets a higher incarnation number, and this node's commits are then rejected.
+        // Decides whether this node may open the store. The lease is in another database, so this
+        // transaction cannot lock it, and another node may take it right after the check. That is
+        // safe, because the transaction has locked the host's row. The other node must wait for
+        // that lock, so it gets a higher incarnation number, and this node's commits are then
+        // rejected.
         async mayOpen(transaction) {
           await checkRegion(transaction, database.name, fleet, region);
           await checkProgress(transaction, database.name, main, fleet.name, host.name);
@@ -130,8 +169,9 @@ function storedIn(database: Database, region: Region, node: ClusterNode, host: L
 }
 
 /**
- * Periodically copies the region's commit numbers and budget accounts to the main database. `checkProgress` uses the commit
- * numbers to detect a regional database that has lost commits. Returns a function that stops after one last copy.
+ * Periodically copies the region's commit numbers and budget accounts to the main database.
+ * `checkProgress` uses the commit numbers to detect a regional database that has lost commits.
+ * Returns a function that stops after one last copy.
  */
 function copyProgress(node: ClusterNode, region: string, database: Database): () => Promise<void> {
   const copy = progressCopier(database, node.database, node.fleet.name);
@@ -142,7 +182,9 @@ function copyProgress(node: ClusterNode, region: string, database: Database): ()
     for (let isLast = false; !isLast;) {
       isLast = await sleep(READ_MS, false, { signal: stop.signal }).catch(() => true);
       const problem = await copy().then(() => null, errorMessage);
-      if (problem !== null && failure === null) node.report('warn', `the region ${region} cannot work: ${problem}`);
+      if (problem !== null && failure === null) {
+        node.report('warn', `the region ${region} cannot work: ${problem}`);
+      }
       failure = problem && `the region ${region} cannot work: ${problem}`;
     }
   })();

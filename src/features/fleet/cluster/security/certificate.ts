@@ -1,6 +1,6 @@
 /**
- * Reads and checks the TLS certificate, key and certificate authorities (PEM files) of a cluster's process. It also extracts the
- * process's SPIFFE id, the workload identity in the certificate.
+ * Reads and checks the TLS certificate, key and certificate authorities (PEM files) of a cluster's
+ * process. It also extracts the process's SPIFFE id, the workload identity in the certificate.
  */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -16,8 +16,8 @@ export interface Credentials {
   /** When the certificate expires, in milliseconds since the epoch. Null without a certificate. */
   readonly expiresAt: number | null;
   /**
-   * Why the certificate does not chain to one of the configured authorities, or null if it does. The servers may trust other
-   * authorities, so this alone is not an error.
+   * Why the certificate does not chain to one of the configured authorities, or null if it does.
+   * The servers may trust other authorities, so this alone is not an error.
    */
   readonly untrusted: string | null;
 }
@@ -30,7 +30,9 @@ export function usesTls({ tlsCa, tlsCert, tlsKey }: SecurityOptions): boolean {
 export function readCredentials(options: SecurityOptions, now: number = Date.now()): Credentials {
   const { tlsCa, tlsCert, tlsKey, trustDomain } = options;
   if ((tlsCert === undefined) !== (tlsKey === undefined)) {
-    throw certificateError('mutual TLS needs both a certificate and its key: set SKEIN_TLS_CERT and SKEIN_TLS_KEY');
+    throw certificateError(
+      'mutual TLS needs both a certificate and its key: set SKEIN_TLS_CERT and SKEIN_TLS_KEY',
+    );
   }
   if (trustDomain !== undefined && (tlsCert === undefined || tlsCa === undefined)) {
     throw certificateError(
@@ -39,21 +41,31 @@ export function readCredentials(options: SecurityOptions, now: number = Date.now
   }
   const authorities = tlsCa === undefined ? null : readCertificates(tlsCa);
   if (authorities?.all.every((one) => one.validToDate.getTime() < now) === true) {
-    throw certificateError(`the certificate authority in ${tlsCa} expired on ${authorities.all[0]!.validToDate.toISOString()}`);
+    throw certificateError(
+      `the certificate authority in ${tlsCa} expired on ${authorities.all[0]!.validToDate.toISOString()}`,
+    );
   }
   const ca = authorities === null ? {} : { ca: authorities.text };
-  if (tlsCert === undefined || tlsKey === undefined) return { pem: ca, spiffeId: null, expiresAt: null, untrusted: null };
+  if (tlsCert === undefined || tlsKey === undefined) {
+    return { pem: ca, spiffeId: null, expiresAt: null, untrusted: null };
+  }
 
   const chain = readCertificates(tlsCert);
   const leaf = chain.all[0]!;
   for (const { validFromDate: from, validToDate: to } of chain.all) {
-    if (to.getTime() < now) throw certificateError(`the certificate ${tlsCert} expired on ${to.toISOString()}: renew it`);
+    if (to.getTime() < now) {
+      throw certificateError(`the certificate ${tlsCert} expired on ${to.toISOString()}: renew it`);
+    }
     if (from.getTime() > now) {
-      throw certificateError(`the certificate ${tlsCert} is not valid before ${from.toISOString()}: check this machine's clock`);
+      throw certificateError(
+        `the certificate ${tlsCert} is not valid before ${from.toISOString()}: check this machine's clock`,
+      );
     }
   }
   const key = withReadError(`the private key ${tlsKey}`, () => readFileSync(tlsKey, 'utf8'));
-  if (!leaf.checkPrivateKey(withReadError(`the private key ${tlsKey}`, () => createPrivateKey(key)))) {
+  if (
+    !leaf.checkPrivateKey(withReadError(`the private key ${tlsKey}`, () => createPrivateKey(key)))
+  ) {
     throw certificateError(`the private key ${tlsKey} does not match the certificate ${tlsCert}`);
   }
   const issuer = (leaf.issuer ?? '').replaceAll('\n', ', ');
@@ -70,7 +82,11 @@ export function readCredentials(options: SecurityOptions, now: number = Date.now
   return credentials;
 }
 
-export function requireTrustDomain(domain: string, credentials: Credentials, { tlsCa, tlsCert }: SecurityOptions): void {
+export function requireTrustDomain(
+  domain: string,
+  credentials: Credentials,
+  { tlsCa, tlsCert }: SecurityOptions,
+): void {
   const { spiffeId, untrusted } = credentials;
   const required = `the trust domain ${domain} is required`;
   if (tlsCa === undefined || tlsCert === undefined) {
@@ -78,7 +94,9 @@ export function requireTrustDomain(domain: string, credentials: Credentials, { t
   }
   if (untrusted !== null) throw certificateError(untrusted);
   if (spiffeId === null) {
-    throw certificateError(`${required}, but the certificate ${tlsCert} has no SPIFFE id as its only URI SAN`);
+    throw certificateError(
+      `${required}, but the certificate ${tlsCert} has no SPIFFE id as its only URI SAN`,
+    );
   }
   if (!spiffeId.startsWith(`spiffe://${domain}/`)) {
     throw certificateError(`${required}, but the certificate ${tlsCert} is for ${spiffeId}`);
@@ -86,22 +104,36 @@ export function requireTrustDomain(domain: string, credentials: Credentials, { t
 }
 
 /**
- * Returns the certificate's SPIFFE id, or null. A SPIFFE certificate (X.509-SVID) has exactly one URI among its subject
- * alternative names. Node escapes the commas inside a name, so splitting at them is safe.
+ * Returns the certificate's SPIFFE id, or null. A SPIFFE certificate (X.509-SVID) has exactly one
+ * URI among its subject alternative names. Node escapes the commas inside a name, so splitting at
+ * them is safe.
  */
 function parseSpiffeId({ subjectAltName = '' }: X509Certificate): string | null {
   const uris = subjectAltName.split(', ').filter((name) => name.startsWith('URI:'));
-  return (uris.length === 1 ? /^URI:(spiffe:\/\/[a-z0-9._-]+(?:\/[\w.-]+)+)$/.exec(uris[0]!)?.[1] : null) ?? null;
+  return (
+    (uris.length === 1
+      ? /^URI:(spiffe:\/\/[a-z0-9._-]+(?:\/[\w.-]+)+)$/.exec(uris[0]!)?.[1]
+      : null) ?? null
+  );
 }
 
-function chainsTo(chain: readonly X509Certificate[], authorities: readonly X509Certificate[]): boolean {
+function chainsTo(
+  chain: readonly X509Certificate[],
+  authorities: readonly X509Certificate[],
+): boolean {
   const [first, ...rest] = chain;
   const hasIssued = (issuer: X509Certificate): boolean =>
     issuer.ca && first!.checkIssued(issuer) && first!.verify(issuer.publicKey);
-  return authorities.some(hasIssued) || (rest.length > 0 && hasIssued(rest[0]!) && chainsTo(rest, authorities));
+  return (
+    authorities.some(hasIssued) ||
+    (rest.length > 0 && hasIssued(rest[0]!) && chainsTo(rest, authorities))
+  );
 }
 
-function readCertificates(path: string): { readonly text: string; readonly all: readonly X509Certificate[] } {
+function readCertificates(path: string): {
+  readonly text: string;
+  readonly all: readonly X509Certificate[];
+} {
   return withReadError(`the certificate ${path}`, () => {
     const text = readFileSync(path, 'utf8');
     const all = (text.match(PEM) ?? []).map((pem) => new X509Certificate(pem));

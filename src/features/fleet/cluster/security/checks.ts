@@ -1,6 +1,6 @@
 /**
- * Checks a cluster process's TLS certificate and its master key for encryption at rest, for `skein doctor`. Failures are
- * returned, never thrown.
+ * Checks a cluster process's TLS certificate and its master key for encryption at rest, for
+ * `skein doctor`. Failures are returned, never thrown.
  */
 import { errorMessage } from '../../../../core/kernel/index.ts';
 import { masterKey } from '../../../../runtime/embedded/crypto/key-source.ts';
@@ -27,30 +27,54 @@ export function checkCertificate(security: SecurityOptions = {}): SecurityCheck[
         ? `the servers must have certificates from ${security.tlsCa}`
         : `the certificate ${security.tlsCert}${spiffeId === null ? '' : ` (${spiffeId})`} is valid until ${new Date(expiresAt).toISOString()}`;
     return [
-      { name: 'certificate', ok: true, detail: untrusted === null ? found : `${found}; only the servers can check its issuer` },
+      {
+        name: 'certificate',
+        ok: true,
+        detail: untrusted === null ? found : `${found}; only the servers can check its issuer`,
+      },
     ];
   } catch (error) {
     return [{ name: 'certificate', ok: false, detail: errorMessage(error) }];
   }
 }
 
-/** Returns no check if the fleet is not encrypted and no key is given. Pass null for `fleet` if it does not exist yet. */
+/**
+ * Returns no check if the fleet is not encrypted and no key is given. Pass null for `fleet` if it
+ * does not exist yet.
+ */
 export async function checkKey(
   database: Database,
   fleet: string | null,
   { keySource }: SecurityOptions = {},
 ): Promise<SecurityCheck[]> {
   try {
-    const tables = await database.query("SELECT 1 FROM pg_tables WHERE schemaname = 'skein' AND tablename = 'security_key'");
-    if (fleet !== null && tables.length > 0 && (await Keyring.open(database, fleet, keySource)) !== null) {
+    const tables = await database.query(
+      "SELECT 1 FROM pg_tables WHERE schemaname = 'skein' AND tablename = 'security_key'",
+    );
+    if (
+      fleet !== null &&
+      tables.length > 0 &&
+      (await Keyring.open(database, fleet, keySource)) !== null
+    ) {
       return [
-        { name: 'key', ok: true, detail: `the master key ${keySource} decrypts the fleet ${fleet}`, encryptedFleet: fleet },
+        {
+          name: 'key',
+          ok: true,
+          detail: `the master key ${keySource} decrypts the fleet ${fleet}`,
+          encryptedFleet: fleet,
+        },
       ];
     }
     if (keySource === undefined) return [];
     const master = masterKey(keySource);
     await master.unwrap(await master.wrap(new Uint8Array(32)));
-    return [{ name: 'key', ok: true, detail: `the master key ${keySource} is usable, and nothing is encrypted under it yet` }];
+    return [
+      {
+        name: 'key',
+        ok: true,
+        detail: `the master key ${keySource} is usable, and nothing is encrypted under it yet`,
+      },
+    ];
   } catch (error) {
     return [{ name: 'key', ok: false, detail: errorMessage(error) }];
   }

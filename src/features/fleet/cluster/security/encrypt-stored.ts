@@ -1,17 +1,25 @@
 /**
- * Encrypts the rows that a fleet stored in PostgreSQL before it was given a key, while its nodes work.
+ * Encrypts the rows that a fleet stored in PostgreSQL before it was given a key, while its nodes
+ * work.
  *
- * Readers accept plain and encrypted values alike. Each value is replaced by one statement, and only if it has not changed since
- * it was read, so the work can be killed at any point and never undoes a commit or an erasure. Each database lists its finished
- * columns in `security_encrypted`.
+ * Readers accept plain and encrypted values alike. Each value is replaced by one statement, and
+ * only if it has not changed since it was read, so the work can be killed at any point and never
+ * undoes a commit or an erasure. Each database lists its finished columns in `security_encrypted`.
  */
 import type { StoreCipher } from '../../../../runtime/embedded/crypto/store-cipher.ts';
-import { type Database, inlineLargeValues, migrate, type Queryable } from '../../../../runtime/postgres/index.ts';
+import {
+  type Database,
+  inlineLargeValues,
+  migrate,
+  type Queryable,
+} from '../../../../runtime/postgres/index.ts';
 import { clusterMemoryCipher } from '../../../memory/shared/cipher.ts';
 import type { FleetSettings } from '../types.ts';
 import { type Ciphers, PLAIN_COLUMNS, type PlainColumn } from './plain-rows.ts';
 
-const MIGRATIONS = ['CREATE TABLE skein.security_encrypted (fleet text, name text, PRIMARY KEY (fleet, name))'];
+const MIGRATIONS = [
+  'CREATE TABLE skein.security_encrypted (fleet text, name text, PRIMARY KEY (fleet, name))',
+];
 const PAGE_ROWS = 200;
 const PAGE_BLOBS = 8;
 
@@ -32,8 +40,14 @@ export async function encryptStoredRows(
   }
 }
 
-/** Counts the values that are still to be encrypted, by table. The counts include values that will need no change. */
-export async function countPlainValues(database: Queryable, fleet: string): Promise<Map<string, number>> {
+/**
+ * Counts the values that are still to be encrypted, by table. The counts include values that will
+ * need no change.
+ */
+export async function countPlainValues(
+  database: Queryable,
+  fleet: string,
+): Promise<Map<string, number>> {
   const counts = new Map<string, number>();
   for (const { table, ofFleet, mayBePlain } of await unfinishedColumns(database, fleet)) {
     const query = `SELECT count(*)::float8 AS count FROM skein.${table} WHERE ${ofFleet} AND ${mayBePlain}`;
@@ -53,7 +67,10 @@ async function unfinishedColumns(database: Queryable, fleet: string): Promise<Pl
   return PLAIN_COLUMNS.filter((one) => tables.has(one.table) && !finished.has(columnName(one)));
 }
 
-/** Makes one pass over a column. Returns false if a value changed in the meantime, so that another pass is needed. */
+/**
+ * Makes one pass over a column. Returns false if a value changed in the meantime, so that another
+ * pass is needed.
+ */
 async function encryptColumn(
   database: Database,
   fleet: string,
@@ -71,7 +88,8 @@ async function encryptColumn(
     WHERE ${ofFleet} AND (${keys}) = (${parameters}) AND ${column} = $${before} RETURNING 1`;
   let isComplete = true;
   for (let last: unknown[] = []; ;) {
-    // A page includes the encrypted rows, without their values, so that no statement has to scan a whole table.
+    // A page includes the encrypted rows, without their values, so that no statement has to scan a
+    // whole table.
     const rows = await database.query(
       `SELECT ${key.map((name, i) => `${name} AS k${i}`).join()}, CASE WHEN ${mayBePlain} THEN ${column} END AS stored
        FROM skein.${table} WHERE ${ofFleet} ${last.length === 0 ? '' : `AND (${keys}) > (${parameters})`}
@@ -87,7 +105,12 @@ async function encryptColumn(
       const value = Buffer.from(stored);
       const encrypted = Buffer.from(await plain.encrypt(value, ciphers, last[0]));
       if (encrypted.equals(value)) continue;
-      const updated = await database.query(update, [fleet, ...last, stored, isText ? encrypted.toString() : encrypted]);
+      const updated = await database.query(update, [
+        fleet,
+        ...last,
+        stored,
+        isText ? encrypted.toString() : encrypted,
+      ]);
       isComplete &&= updated.length > 0;
     }
     if (rows.length < limit) return isComplete;

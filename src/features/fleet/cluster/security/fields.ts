@@ -1,6 +1,6 @@
 /**
- * Collects the names of the fields that a fleet's contracts list as `encrypted`. Embedded fleets load this file too, so it
- * imports no cluster code.
+ * Collects the names of the fields that a fleet's contracts list as `encrypted`. Embedded fleets
+ * load this file too, so it imports no cluster code.
  */
 import type { Agent } from '../../engine/index.ts';
 import type { Contract } from '../../../../core/protocol/index.ts';

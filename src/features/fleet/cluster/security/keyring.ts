@@ -1,9 +1,10 @@
 /**
- * The data keys that encrypt a clustered fleet at rest (envelope encryption). PostgreSQL stores them wrapped (encrypted) by the
- * master key, whose location is called its `source`. The newest data key encrypts, and all of them decrypt.
+ * The data keys that encrypt a clustered fleet at rest (envelope encryption). PostgreSQL stores
+ * them wrapped (encrypted) by the master key, whose location is called its `source`. The newest
+ * data key encrypts, and all of them decrypt.
  *
- * An encrypted ("sealed") value is the number of its data key as a u32, followed by the output of `StreamKey.seal`, an
- * authenticated cipher.
+ * An encrypted ("sealed") value is the number of its data key as a u32, followed by the output of
+ * `StreamKey.seal`, an authenticated cipher.
  */
 import { randomBytes } from 'node:crypto';
 import { SkeinError } from '../../../../core/kernel/index.ts';
@@ -15,8 +16,12 @@ import { fieldSealer, openSealed, sealWhole } from './sealed-json.ts';
 import { changeSecurity, dropMessageKey, migrateSecurity } from './tables.ts';
 
 const NUMBER_BYTES = 4;
-/** The time of the first data key's row is the time since which the fleet has had its present master key. */
-const NOTE_NEW_MASTER_KEY = 'UPDATE skein.security_key SET created_at = clock_timestamp() WHERE fleet = $1 AND number = 1';
+/**
+ * The time of the first data key's row is the time since which the fleet has had its present master
+ * key.
+ */
+const NOTE_NEW_MASTER_KEY =
+  'UPDATE skein.security_key SET created_at = clock_timestamp() WHERE fleet = $1 AND number = 1';
 
 interface KeyRow {
   readonly number: number;
@@ -33,7 +38,12 @@ export class Keyring implements StoreCipher {
   readonly #encrypt: (json: string) => string;
   #newest = 0;
 
-  private constructor(database: Database, fleet: string, master: MasterKey, fields: readonly string[] | null) {
+  private constructor(
+    database: Database,
+    fleet: string,
+    master: MasterKey,
+    fields: readonly string[] | null,
+  ) {
     this.#database = database;
     this.#fleet = fleet;
     this.#master = master;
@@ -43,8 +53,8 @@ export class Keyring implements StoreCipher {
   }
 
   /**
-   * Loads the fleet's keys. Returns null if the fleet is not encrypted. If `fields` is given, the keyring's `encrypt` method
-   * encrypts only the JSON properties with those names.
+   * Loads the fleet's keys. Returns null if the fleet is not encrypted. If `fields` is given, the
+   * keyring's `encrypt` method encrypts only the JSON properties with those names.
    *
    * @throws SkeinError with the code `key-missing` or `key-wrong`.
    */
@@ -98,26 +108,38 @@ export class Keyring implements StoreCipher {
 
   #open(sealed: Buffer): Buffer {
     const number = dataKeyNumber(sealed);
-    const opened = this.#keys.get(number)?.open(sealed.subarray(NUMBER_BYTES), sealed.subarray(0, NUMBER_BYTES));
+    const opened = this.#keys
+      .get(number)
+      ?.open(sealed.subarray(NUMBER_BYTES), sealed.subarray(0, NUMBER_BYTES));
     if (opened != null) return opened.plain;
     const why = this.#keys.has(number) ? 'it was changed' : `its data key ${number} is unknown`;
-    throw new SkeinError('undecryptable', `stored data of the fleet ${this.#fleet} cannot be decrypted: ${why}`);
+    throw new SkeinError(
+      'undecryptable',
+      `stored data of the fleet ${this.#fleet} cannot be decrypted: ${why}`,
+    );
   }
 }
 
 /** Creates the fleet's first data key. Returns false if it already has one. */
-export async function enableEncryption(database: Database, fleet: string, source: string): Promise<boolean> {
+export async function enableEncryption(
+  database: Database,
+  fleet: string,
+  source: string,
+): Promise<boolean> {
   await migrateSecurity(database);
   if ((await readKeys(database, fleet)).length > 0) return false;
   const wrapped = await masterKey(source).wrap(randomBytes(32));
   return changeSecurity(database, fleet, async (transaction, { hasLiveNodes }) => {
     if ((await readKeys(transaction, fleet)).length > 0) return false;
     if (hasLiveNodes) {
-      throw new SkeinError('settings-differ', `the fleet ${fleet} runs without encryption: stop all its nodes to turn it on`);
+      throw new SkeinError(
+        'settings-differ',
+        `the fleet ${fleet} runs without encryption: stop all its nodes to turn it on`,
+      );
     }
     await insertKey(transaction, fleet, { number: 1, source, wrapped });
-    // Delete the key that encrypts messages between nodes, so that a new one is created. Earlier backups contain the old key
-    // unencrypted.
+    // Delete the key that encrypts messages between nodes, so that a new one is created. Earlier
+    // backups contain the old key unencrypted.
     await dropMessageKey(transaction, fleet);
     return true;
   });
@@ -125,32 +147,48 @@ export async function enableEncryption(database: Database, fleet: string, source
 
 /**
  * Rotates keys, and returns the number of the newest data key.
- * - With `to`, it replaces the master key: every data key is rewrapped under the master key at that source.
- * - Without `to`, it adds a new data key, and rewraps the others under the current version of the same master key.
+ * - With `to`, it replaces the master key: every data key is rewrapped under the master key at that
+ *   source.
+ * - Without `to`, it adds a new data key, and rewraps the others under the current version of the
+ *   same master key.
  *
  * @throws SkeinError with the code `busy` if a running node could not unwrap the new data key.
  */
-export async function rotateKeys(database: Database, fleet: string, source: string | undefined, to?: string): Promise<number> {
+export async function rotateKeys(
+  database: Database,
+  fleet: string,
+  source: string | undefined,
+  to?: string,
+): Promise<number> {
   await migrateSecurity(database);
   const rows = await readKeys(database, fleet);
   if (rows.length === 0) {
-    throw new SkeinError('not-encrypted', `the fleet ${fleet} is not encrypted: start its nodes with SKEIN_KEY_SOURCE`);
+    throw new SkeinError(
+      'not-encrypted',
+      `the fleet ${fleet} is not encrypted: start its nodes with SKEIN_KEY_SOURCE`,
+    );
   }
   if (source === undefined) throw keyMissingError(fleet, rows[0]!.source);
   const oldMaster = masterKey(source);
   const newMaster = masterKey(to ?? source);
-  const keys = await Promise.all(rows.map(async (row) => ({ number: row.number, key: await unwrap(oldMaster, fleet, row) })));
+  const keys = await Promise.all(
+    rows.map(async (row) => ({ number: row.number, key: await unwrap(oldMaster, fleet, row) })),
+  );
   if (to === undefined) keys.push({ number: rows.at(-1)!.number + 1, key: randomBytes(32) });
   const rewrapped = await Promise.all(
     keys.map(async ({ number, key }) => {
       const row = { number, source: newMaster.source, wrapped: await newMaster.wrap(key) };
-      await unwrap(newMaster, fleet, row); // check before storing: a master key in Vault may permit wrapping but not unwrapping
+      // Check before storing: a master key in Vault may permit wrapping but not unwrapping.
+      await unwrap(newMaster, fleet, row);
       return row;
     }),
   );
   await changeSecurity(database, fleet, async (transaction) => {
     if (JSON.stringify(await readKeys(transaction, fleet)) !== JSON.stringify(rows)) {
-      throw new SkeinError('busy', `another process has rotated the keys of the fleet ${fleet} meanwhile: try again`);
+      throw new SkeinError(
+        'busy',
+        `another process has rotated the keys of the fleet ${fleet} meanwhile: try again`,
+      );
     }
     if (to === undefined) await requireRestartedNodes(transaction, fleet);
     for (const row of rewrapped) await insertKey(transaction, fleet, row);
@@ -183,24 +221,39 @@ function keyMissingError(fleet: string, source: string): SkeinError {
   );
 }
 
-async function unwrap(master: MasterKey, fleet: string, { source, wrapped }: KeyRow): Promise<Uint8Array> {
+async function unwrap(
+  master: MasterKey,
+  fleet: string,
+  { source, wrapped }: KeyRow,
+): Promise<Uint8Array> {
   const key = await master.unwrap(wrapped);
   if (key !== null) return key;
   const why = `the master key ${master.source} is wrong: the fleet ${fleet} is encrypted under another, last given as ${source}`;
   throw new SkeinError('key-wrong', why);
 }
 
-/** The fleet's first data key as it is stored, or null if the fleet is not encrypted. Rotations change only how it is wrapped. */
-export async function firstDataKey(database: Queryable, fleet: string): Promise<Pick<KeyRow, 'source' | 'wrapped'> | null> {
+/**
+ * The fleet's first data key as it is stored, or null if the fleet is not encrypted. Rotations
+ * change only how it is wrapped.
+ */
+export async function firstDataKey(
+  database: Queryable,
+  fleet: string,
+): Promise<Pick<KeyRow, 'source' | 'wrapped'> | null> {
   return (await readKeys(database, fleet))[0] ?? null;
 }
 
 function readKeys(from: Queryable, fleet: string, after = 0): Promise<KeyRow[]> {
-  const query = 'SELECT number, source, wrapped FROM skein.security_key WHERE fleet = $1 AND number > $2 ORDER BY number';
+  const query =
+    'SELECT number, source, wrapped FROM skein.security_key WHERE fleet = $1 AND number > $2 ORDER BY number';
   return from.query<KeyRow>(query, [fleet, after]);
 }
 
-async function insertKey(transaction: Queryable, fleet: string, { number, source, wrapped }: KeyRow): Promise<void> {
+async function insertKey(
+  transaction: Queryable,
+  fleet: string,
+  { number, source, wrapped }: KeyRow,
+): Promise<void> {
   await transaction.query(
     'INSERT INTO skein.security_key VALUES ($1, $2, $3, $4) ON CONFLICT (fleet, number) DO UPDATE SET source = $3, wrapped = $4',
     [fleet, number, source, wrapped],

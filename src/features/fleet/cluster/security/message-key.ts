@@ -1,7 +1,8 @@
 /**
- * Reads, and if necessary creates, the key that encrypts a cluster's NATS messages. The key is kept in PostgreSQL, with a
- * `generation` that increases each time it is replaced. A fleet with encryption at rest encrypts this key too, with one of the
- * data keys in its `Keyring`, so that reading the database does not reveal it.
+ * Reads, and if necessary creates, the key that encrypts a cluster's NATS messages. The key is kept
+ * in PostgreSQL, with a `generation` that increases each time it is replaced. A fleet with
+ * encryption at rest encrypts this key too, with one of the data keys in its `Keyring`, so that
+ * reading the database does not reveal it.
  */
 import { randomBytes } from 'node:crypto';
 import { SkeinError } from '../../../../core/kernel/index.ts';
@@ -22,8 +23,16 @@ interface KeyRow {
 
 type NodeId = readonly [name: string, session: string];
 
-/** With `node`, each read of the key also checks that node, and rejects with the code `revoked` if it was revoked. */
-export async function openSeal(database: Database, fleet: string, keyring: Keyring | null, node?: NodeId): Promise<ClusterSeal> {
+/**
+ * With `node`, each read of the key also checks that node, and rejects with the code `revoked` if
+ * it was revoked.
+ */
+export async function openSeal(
+  database: Database,
+  fleet: string,
+  keyring: Keyring | null,
+  node?: NodeId,
+): Promise<ClusterSeal> {
   const read = (): Promise<MessageKey> => readMessageKey(database, fleet, keyring, node);
   return new ClusterSeal(await read(), read);
 }
@@ -43,19 +52,27 @@ export async function readMessageKey(
        FROM skein.security_fleet WHERE fleet = $1`,
       [fleet, ...(node ?? [])],
     );
-    if (row === undefined) throw new SkeinError('not-running', `no node has joined the fleet ${fleet}`, { retryable: true });
+    if (row === undefined) {
+      throw new SkeinError('not-running', `no node has joined the fleet ${fleet}`, {
+        retryable: true,
+      });
+    }
     if (node !== undefined && row.isRevoked) throw revokedError(fleet, node[0]);
     const { generation, stored, now } = row;
     if (row.isEncrypted && keyring === null) {
-      throw new SkeinError('key-required', `the fleet ${fleet} is now encrypted: start this process again with its master key`);
+      throw new SkeinError(
+        'key-required',
+        `the fleet ${fleet} is now encrypted: start this process again with its master key`,
+      );
     }
     if (stored !== null) {
       const skewMs = Math.max(0, before - now) + Math.min(0, Date.now() - now);
       const bytes = Buffer.from(stored, 'base64');
       return { generation, skewMs, key: (await keyring?.decryptBytes(bytes)) ?? bytes };
     }
-    // There is no message key yet, or it was deleted to force a replacement. Store a new one and read again. The update does
-    // nothing if another process has stored a key first, or if a newer data key has appeared.
+    // There is no message key yet, or it was deleted to force a replacement. Store a new one and
+    // read again. The update does nothing if another process has stored a key first, or if a newer
+    // data key has appeared.
     await keyring?.refresh();
     const key = randomBytes(KEY_BYTES);
     await database.query(

@@ -16,7 +16,9 @@ describe('the encryption of messages between nodes', () => {
     const { sender, receiver } = members();
     const sealed = await sender.seal(MESSAGE, 'to b');
     for (let at = 0; at < sealed.length; at++) {
-      await expect(receiver.open(sealed.with(at, sealed[at] ^ 1), 'to b')).rejects.toThrow(/not sealed/);
+      await expect(receiver.open(sealed.with(at, sealed[at] ^ 1), 'to b')).rejects.toThrow(
+        /not sealed/,
+      );
       await expect(receiver.open(sealed.subarray(0, at), 'to b')).rejects.toThrow(/not sealed/);
     }
     await expect(receiver.open(sealed, 'to c')).rejects.toThrow(/not sealed/);

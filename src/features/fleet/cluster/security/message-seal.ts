@@ -1,22 +1,28 @@
 /**
- * Encrypts and authenticates ("seals") the messages of a cluster, under a key that members read from PostgreSQL. It also
- * rejects replays, so each message can be opened only once. If a request is rejected as a replay or after a key change, the
- * sender retries it as a new message.
+ * Encrypts and authenticates ("seals") the messages of a cluster, under a key that members read
+ * from PostgreSQL. It also rejects replays, so each message can be opened only once. If a request
+ * is rejected as a replay or after a key change, the sender retries it as a new message.
  *
- * A sealed message is the key's generation (u32), the time on the database's clock (u48), and the output of `StreamKey.seal`. The
- * generation increases whenever the key is replaced. `StreamKey` marks each message with the id of its sender's `stream` and a
- * `counter`, which together identify a replay.
+ * A sealed message is the key's generation (u32), the time on the database's clock (u48), and the
+ * output of `StreamKey.seal`. The generation increases whenever the key is replaced. `StreamKey`
+ * marks each message with the id of its sender's `stream` and a `counter`, which together identify
+ * a replay.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asBuffer, StreamKey } from '../../../../runtime/embedded/crypto/stream-key.ts';
 
 const HEADER_BYTES = 10;
 const AGE_MS_MAX = 60_000;
-const REMEMBERED_MAX = 4096; // counters kept per sender; a message that is overtaken by more messages than this may be rejected
+// Counters kept per sender; a message that is overtaken by more messages than this may be rejected.
+const REMEMBERED_MAX = 4096;
 /** Before sealing, the key is read again if it was last read this long ago. */
 const FRESH_MS = 2000;
-const WAIT_MS = 200; // the longest wait for a key refresh, so that messages still flow during a database outage
-/** A message with a newer generation makes this process read the key again, but at most once in this time. */
+// The longest wait for a key refresh, so that messages still flow during a database outage.
+const WAIT_MS = 200;
+/**
+ * A message with a newer generation makes this process read the key again, but at most once in this
+ * time.
+ */
 const REREAD_MS = 100;
 
 export interface MessageKey {
@@ -43,7 +49,8 @@ export class ClusterSeal {
   #readAt = performance.now();
   #reading: Promise<void> | null = null;
   /**
-   * Messages from before this time are rejected, because their senders' replay state may have been discarded. It never decreases.
+   * Messages from before this time are rejected, because their senders' replay state may have been
+   * discarded. It never decreases.
    */
   #horizon = 0;
 
@@ -80,26 +87,32 @@ export class ClusterSeal {
   async open(sealed: Uint8Array, context: string): Promise<Uint8Array> {
     const bytes = asBuffer(sealed);
     const header = bytes.subarray(0, HEADER_BYTES);
-    if (header.length === HEADER_BYTES && header.readUInt32BE() > this.#generation) await this.#refreshIfOlderThan(REREAD_MS);
+    if (header.length === HEADER_BYTES && header.readUInt32BE() > this.#generation) {
+      await this.#refreshIfOlderThan(REREAD_MS);
+    }
     const opened = this.#key.open(bytes.subarray(HEADER_BYTES), associatedData(header, context));
     if (opened === null) throw new Error("the message is not sealed with the fleet's present key");
     const time = header.readUIntBE(4, 6);
     if (time < this.#horizon || Math.abs(this.#now() - time) > AGE_MS_MAX) {
       throw new Error(`the message's time is more than ${AGE_MS_MAX / 1000} s from the present`);
     }
-    if (!this.#isNew(opened.stream, opened.counter, time)) throw new Error('the message is a repeat');
+    if (!this.#isNew(opened.stream, opened.counter, time)) {
+      throw new Error('the message is a repeat');
+    }
     return opened.plain;
   }
 
   /**
-   * Records a message's counter, and returns false if it is a replay. It also discards the state of inactive senders and old
-   * counters.
+   * Records a message's counter, and returns false if it is a replay. It also discards the state of
+   * inactive senders and old counters.
    */
   #isNew(stream: string, counter: number, time: number): boolean {
     let sender = this.#senders.get(stream);
     if (sender === undefined) {
       this.#horizon = Math.max(this.#horizon, this.#now() - AGE_MS_MAX);
-      for (const [name, { newestAt }] of this.#senders) if (newestAt < this.#horizon) this.#senders.delete(name);
+      for (const [name, { newestAt }] of this.#senders) {
+        if (newestAt < this.#horizon) this.#senders.delete(name);
+      }
       this.#senders.set(stream, (sender = { floor: 0, seen: new Set(), newestAt: time }));
     }
     const { seen } = sender;

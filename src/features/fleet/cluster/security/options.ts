@@ -1,18 +1,31 @@
-/** The security settings of a process in a cluster. Embedded fleets load this file too, so it imports no cluster code. */
+/**
+ * The security settings of a process in a cluster. Embedded fleets load this file too, so it
+ * imports no cluster code.
+ */
 import { checkOptions, is, type OptionRules } from '../../../../core/kernel/index.ts';
 
-/** How a node or client secures its connections and the fleet's data. Files are read again when they change. */
+/**
+ * How a node or client secures its connections and the fleet's data. Files are read again when they
+ * change.
+ */
 export interface SecurityOptions {
   /**
-   * The path of a PEM file with the certificate authorities that the servers' certificates must chain to. Setting it turns on TLS
-   * 1.3 to PostgreSQL and NATS. Default: the system's certificate authorities.
+   * The path of a PEM file with the certificate authorities that the servers' certificates must
+   * chain to. Setting it turns on TLS 1.3 to PostgreSQL and NATS. Default: the system's certificate
+   * authorities.
    */
   readonly tlsCa?: string;
-  /** The path of this process's PEM certificate, followed by any intermediates, for mutual TLS. It requires `tlsKey`. */
+  /**
+   * The path of this process's PEM certificate, followed by any intermediates, for mutual TLS. It
+   * requires `tlsKey`.
+   */
   readonly tlsCert?: string;
   /** The path of the certificate's unencrypted private key. */
   readonly tlsKey?: string;
-  /** The SPIFFE trust domain, such as `example.org`, that the certificate of every node must belong to. */
+  /**
+   * The SPIFFE trust domain, such as `example.org`, that the certificate of every node must belong
+   * to.
+   */
   readonly trustDomain?: string;
   /** The path of a NATS `.creds` file. */
   readonly natsCreds?: string;
@@ -20,9 +33,15 @@ export interface SecurityOptions {
   readonly natsNkey?: string;
   /** A token from `skein cluster token`. A node needs it once, to join a locked fleet. */
   readonly joinToken?: string;
-  /** Where the master key is: `env:NAME`, `file:PATH` or `vault:MOUNT/NAME`. It turns on encryption at rest. */
+  /**
+   * Where the master key is: `env:NAME`, `file:PATH` or `vault:MOUNT/NAME`. It turns on encryption
+   * at rest.
+   */
   readonly keySource?: string;
-  /** `fields` encrypts only blobs and the fields that contracts list as `encrypted`, so that the SQL views work. Default: `all`. */
+  /**
+   * `fields` encrypts only blobs and the fields that contracts list as `encrypted`, so that the SQL
+   * views work. Default: `all`.
+   */
   readonly encrypt?: 'all' | 'fields';
 }
 
@@ -30,11 +49,15 @@ const RULES: OptionRules<SecurityOptions> = {
   tlsCa: is.path,
   tlsCert: is.path,
   tlsKey: is.path,
-  trustDomain: is.matching(/^[a-z0-9._-]{1,255}$/, 'a trust domain such as example.org, without spiffe://'),
+  trustDomain: is.matching(
+    /^[a-z0-9._-]{1,255}$/,
+    'a trust domain such as example.org, without spiffe://',
+  ),
   natsCreds: is.path,
   natsNkey: is.path,
   joinToken: is.string,
-  keySource: is.string, // checked elsewhere: an error here would quote the value, which may be a pasted key
+  // Checked elsewhere: an error here would quote the value, which may be a pasted key.
+  keySource: is.string,
   encrypt: is.oneOf('all', 'fields'),
 };
 

@@ -1,6 +1,7 @@
 /**
- * The columns that may hold plain text from before a fleet was given a key, and how to encrypt each. The result has the form that
- * a node with the key would have written, except in the ledger (see `ENCRYPTED_LATER`).
+ * The columns that may hold plain text from before a fleet was given a key, and how to encrypt
+ * each. The result has the form that a node with the key would have written, except in the ledger
+ * (see `ENCRYPTED_LATER`).
  */
 import { LEDGER_KINDS } from '../../../../core/protocol/ledger.ts';
 import type { StoreCipher } from '../../../../runtime/embedded/crypto/store-cipher.ts';
@@ -21,18 +22,29 @@ export interface PlainColumn {
   readonly ofFleet: string;
   /** Columns that identify one of those rows, in the order of an index. */
   readonly key: readonly string[];
-  /** An SQL condition that holds for every plain value. It also holds for values in which there is nothing to encrypt. */
+  /**
+   * An SQL condition that holds for every plain value. It also holds for values in which there is
+   * nothing to encrypt.
+   */
   readonly mayBePlain: string;
   /** Whether the column has the type `text`. Default: `bytea`. */
   readonly isText?: true;
-  /** Returns the value unchanged if there is nothing to encrypt. `key` is the row's first key column. */
+  /**
+   * Returns the value unchanged if there is nothing to encrypt. `key` is the row's first key
+   * column.
+   */
   encrypt(value: Buffer, ciphers: Ciphers, key: unknown): Uint8Array | Promise<Uint8Array>;
 }
 
-const OF_HOSTS = "host = ANY (ARRAY(SELECT id FROM skein.host WHERE realm = 'flow' AND split_part(name, '/', 1) = $1))";
+const OF_HOSTS =
+  "host = ANY (ARRAY(SELECT id FROM skein.host WHERE realm = 'flow' AND split_part(name, '/', 1) = $1))";
 const OF_FLEET = 'fleet = $1';
 const lacksSeal = (column: string): string => `position('"sealed.2.' IN ${column}) = 0`;
-const JOURNAL = { table: 'journal', ofFleet: OF_HOSTS, key: ['host', 'incarnation', 'sequence', 'class'] };
+const JOURNAL = {
+  table: 'journal',
+  ofFleet: OF_HOSTS,
+  key: ['host', 'incarnation', 'sequence', 'class'],
+};
 
 export const PLAIN_COLUMNS: readonly PlainColumn[] = [
   memoryColumn('memory_row', 'bytes'),
@@ -67,8 +79,12 @@ export const PLAIN_COLUMNS: readonly PlainColumn[] = [
     mayBePlain: "encode(sha256(content), 'hex') = sha256",
     encrypt: (value, { store }) => store.encryptBytes(value),
   },
-  ...['body', 'error'].map((column) => textColumn('fleet_backlog', column, OF_FLEET, ['position'], 'sealed:')),
-  ...['id', 'begin', 'decision', 'result'].map((column) => textColumn('mesh_operation', column, OF_FLEET, ['key'])),
+  ...['body', 'error'].map((column) =>
+    textColumn('fleet_backlog', column, OF_FLEET, ['position'], 'sealed:'),
+  ),
+  ...['id', 'begin', 'decision', 'result'].map((column) =>
+    textColumn('mesh_operation', column, OF_FLEET, ['key']),
+  ),
   textColumn('mesh_sector', 'record', OF_FLEET, ['node']),
   textColumn('mesh_value', 'record', OF_FLEET, ['key']),
   textColumn('search_head', 'state', OF_HOSTS, ['host']),
@@ -102,16 +118,27 @@ function memoryColumn(table: string, column: string): PlainColumn {
   };
 }
 
-/** A column of JSON, or of ciphertext in base 64 after `prefix`. Without a prefix, the JSON is always an object. */
-function textColumn(table: string, column: string, ofFleet: string, key: readonly string[], prefix = ''): PlainColumn {
+/**
+ * A column of JSON, or of ciphertext in base 64 after `prefix`. Without a prefix, the JSON is
+ * always an object.
+ */
+function textColumn(
+  table: string,
+  column: string,
+  ofFleet: string,
+  key: readonly string[],
+  prefix = '',
+): PlainColumn {
   return {
     table,
     column,
     ofFleet,
     key,
-    mayBePlain: prefix === '' ? `starts_with(${column}, '{')` : `NOT starts_with(${column}, '${prefix}')`,
+    mayBePlain:
+      prefix === '' ? `starts_with(${column}, '{')` : `NOT starts_with(${column}, '${prefix}')`,
     isText: true,
-    encrypt: (value, { store }) => Buffer.from(prefix + store.encryptBytes(value).toString('base64')),
+    encrypt: (value, { store }) =>
+      Buffer.from(prefix + store.encryptBytes(value).toString('base64')),
   };
 }
 
@@ -123,7 +150,12 @@ function encryptInputs(cipher: StoreCipher, stored: Buffer): Uint8Array {
 }
 
 function encryptWrites(cipher: StoreCipher, packed: Uint8Array): Uint8Array {
-  return packWrites(unpackWrites(packed).map((write) => ({ ...write, value: write.value && encryptOnce(cipher, write.value) })));
+  return packWrites(
+    unpackWrites(packed).map((write) => ({
+      ...write,
+      value: write.value && encryptOnce(cipher, write.value),
+    })),
+  );
 }
 
 function encryptOnce(cipher: StoreCipher, json: string): string {

@@ -5,7 +5,12 @@ import { errorMessage } from '../../../../core/kernel/index.ts';
 import { hostId } from '../../../../platform/host-address.ts';
 import { masterKey } from '../../../../runtime/embedded/crypto/key-source.ts';
 import { rebuildStore } from '../../../../runtime/embedded/store/pruning/prune-closed.ts';
-import { addClusterKey, readClusterKey, unlockClusterKey, writeClusterKey } from '../../../memory/cluster-key.ts';
+import {
+  addClusterKey,
+  readClusterKey,
+  unlockClusterKey,
+  writeClusterKey,
+} from '../../../memory/cluster-key.ts';
 import { MEMORY_REALM } from '../../../memory/location.ts';
 import { rekeyMemory } from '../../../memory/maintenance.ts';
 import { resolvePassphrase } from '../../../memory/names.ts';
@@ -14,9 +19,10 @@ import type { ClusterNode } from '../types.ts';
 import { firstDataKey } from './keyring.ts';
 
 /**
- * Gives the replica `host` its key, and encrypts what it has stored without one. Call it before opening the replica. The key file
- * marks the encryption as pending until it is complete, so an interrupted run is repeated. A replica that has a passphrase, such
- * as `SKEIN_MEMORY_KEY`, keeps it.
+ * Gives the replica `host` its key, and encrypts what it has stored without one. Call it before
+ * opening the replica. The key file marks the encryption as pending until it is complete, so an
+ * interrupted run is repeated. A replica that has a passphrase, such as `SKEIN_MEMORY_KEY`, keeps
+ * it.
  *
  * Until the returned function is called, the key file follows rotations of the master key.
  */
@@ -27,18 +33,30 @@ export async function encryptReplica(node: ClusterNode, host: string): Promise<(
   const known = readClusterKey(place);
   const first = await firstDataKey(database, fleet.name);
   if (source === undefined || first === null) return () => {};
-  if (known === null && (resolvePassphrase(place) !== '' || existsSync(join(home, 'memory', `${host}.keys`)))) return () => {};
+  if (
+    known === null &&
+    (resolvePassphrase(place) !== '' || existsSync(join(home, 'memory', `${host}.keys`)))
+  ) {
+    return () => {};
+  }
 
   const key = await masterKey(source).unwrap(first.wrapped);
   if (key === null) {
-    throw new Error(`the master key of the fleet ${fleet.name} was replaced while the node started: start it with the new one`);
+    throw new Error(
+      `the master key of the fleet ${fleet.name} was replaced while the node started: start it with the new one`,
+    );
   }
   const id = addClusterKey(key);
   const store = join(home, 'hosts', hostId(MEMORY_REALM, host), 'store.db');
   // A replica that was encrypted for another database keeps that database's key.
   const isOurs = (known?.id ?? id) === id;
   let file = isOurs
-    ? { id, sources: [source], wrapped: first.wrapped, hasPlainText: known?.hasPlainText ?? existsSync(store) }
+    ? {
+        id,
+        sources: [source],
+        wrapped: first.wrapped,
+        hasPlainText: known?.hasPlainText ?? existsSync(store),
+      }
     : known!;
   writeClusterKey(place, file);
   await unlockClusterKey(place, source);
@@ -53,7 +71,8 @@ export async function encryptReplica(node: ClusterNode, host: string): Promise<(
   let isFollowing = true;
   let reported = '';
   const follow = async (): Promise<void> => {
-    const now = await firstDataKey(database, fleet.name).catch(() => null); // the node reports outages itself
+    // The node reports outages itself.
+    const now = await firstDataKey(database, fleet.name).catch(() => null);
     if (!isFollowing || now === null || now.wrapped === file.wrapped) return;
     const rewrapped = { ...file, sources: [source, now.source], wrapped: now.wrapped };
     writeClusterKey(place, rewrapped);
@@ -61,7 +80,10 @@ export async function encryptReplica(node: ClusterNode, host: string): Promise<(
   };
   const report = (error: unknown): void => {
     if (reported !== errorMessage(error)) {
-      node.report('warn', `the replica ${host} still needs the previous master key: ${(reported = errorMessage(error))}`);
+      node.report(
+        'warn',
+        `the replica ${host} still needs the previous master key: ${(reported = errorMessage(error))}`,
+      );
     }
   };
   const stop = node.onRenewed(() => void follow().catch(report));

@@ -16,7 +16,9 @@ const { value: aValue } = fc.letrec((tie) => ({
     fc.array(tie('value'), { maxLength: 3 }),
     fc.dictionary(aText, tie('value'), { maxKeys: 3 }),
     tie('value').map((other) => ({ other, card: [other, 'SECRET-VALUE'] })),
-    fc.tuple(tie('value'), fc.constantFrom(0, 2)).map(([inner, indent]) => JSON.stringify(inner, null, indent)),
+    fc
+      .tuple(tie('value'), fc.constantFrom(0, 2))
+      .map(([inner, indent]) => JSON.stringify(inner, null, indent)),
   ),
 }));
 
@@ -34,7 +36,9 @@ describe('encrypting selected fields of JSON text', () => {
 
   it('leaves the other fields readable, also in JSON inside a string', () => {
     const envelope = JSON.stringify({ data: { card: 4000, cents: 12 } });
-    expect(JSON.parse(JSON.parse(seal(JSON.stringify(envelope))))).toEqual({ data: { card: 'sealed.2.NDAwMA==', cents: 12 } });
+    expect(JSON.parse(JSON.parse(seal(JSON.stringify(envelope))))).toEqual({
+      data: { card: 'sealed.2.NDAwMA==', cents: 12 },
+    });
   });
 
   it('encrypts the whole text at once if encrypting thousands of fields would inflate it', () => {

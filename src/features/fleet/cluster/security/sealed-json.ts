@@ -1,6 +1,6 @@
 /**
- * Encrypts ("seals") values inside JSON text, and decrypts them. It works on the text and not on parsed values, so that the
- * original is restored byte for byte.
+ * Encrypts ("seals") values inside JSON text, and decrypts them. It works on the text and not on
+ * parsed values, so that the original is restored byte for byte.
  *
  *   "sealed.2.<base 64>"   replaces the JSON text of one value
  *
@@ -9,8 +9,8 @@
 const PREFIX = 'sealed.2.';
 const SEALED = /^"sealed\.2\.[A-Za-z0-9+/=]+"$/;
 /**
- * If encrypting single fields would add more than this, the whole text is encrypted instead. A ledger entry has a size limit,
- * which thousands of small fields could exceed.
+ * If encrypting single fields would add more than this, the whole text is encrypted instead. A
+ * ledger entry has a size limit, which thousands of small fields could exceed.
  */
 const GROWTH_CHARS_MAX = 64 * 1024;
 const SCALAR_END = /[,\]}]|$/g;
@@ -19,11 +19,17 @@ export function sealWhole(json: string, seal: (text: string) => string): string 
   return `"${PREFIX}${seal(json)}"`;
 }
 
-/** Returns a function that encrypts the value of every property with one of these names, at any depth. */
-export function fieldSealer(names: readonly string[], seal: (text: string) => string): (json: string) => string {
+/**
+ * Returns a function that encrypts the value of every property with one of these names, at any
+ * depth.
+ */
+export function fieldSealer(
+  names: readonly string[],
+  seal: (text: string) => string,
+): (json: string) => string {
   const keys = new Set(names.map((name) => JSON.stringify(name)));
-  // In JSON that is nested inside a string, a property name is followed by an escaped quote, so these patterns are a name plus a
-  // backslash.
+  // In JSON that is nested inside a string, a property name is followed by an escaped quote, so
+  // these patterns are a name plus a backslash.
   const nestedKeys = [...keys].map((key) => `${key.slice(1, -1)}\\`);
   const markers = [PREFIX, ...keys, ...nestedKeys];
   const sealFields = (json: string): string => {
@@ -38,14 +44,18 @@ export function fieldSealer(names: readonly string[], seal: (text: string) => st
         start = end + 1;
         end = valueEnd(json, start);
       }
-      // Encrypt the whole value if it belongs to a listed field. Also encrypt a user's string that looks like ciphertext, so that
-      // decryption restores it unchanged.
+      // Encrypt the whole value if it belongs to a listed field. Also encrypt a user's string that
+      // looks like ciphertext, so that decryption restores it unchanged.
       const sealsWholeValue = isField || text.includes(PREFIX);
       if (sealsWholeValue || nestedKeys.some((name) => text.includes(name))) {
-        // Otherwise the string may be JSON text that contains a listed field. Descend into it if possible, or else seal it whole.
+        // Otherwise the string may be JSON text that contains a listed field. Descend into it if
+        // possible, or else seal it whole.
         const inner = sealsWholeValue ? null : jsonInside(text);
         result += json.slice(copiedUpTo, start);
-        result += inner === null ? sealWhole(json.slice(start, end), seal) : JSON.stringify(sealFields(inner));
+        result +=
+          inner === null
+            ? sealWhole(json.slice(start, end), seal)
+            : JSON.stringify(sealFields(inner));
         copiedUpTo = end;
         if (result.length - copiedUpTo > GROWTH_CHARS_MAX) return sealWhole(json, seal);
       }
@@ -56,7 +66,9 @@ export function fieldSealer(names: readonly string[], seal: (text: string) => st
   return sealFields;
 }
 
-/** Replaces every sealed value in JSON text with its original. `open` decrypts one base 64 value. */
+/**
+ * Replaces every sealed value in JSON text with its original. `open` decrypts one base 64 value.
+ */
 export function openSealed(json: string, open: (base64: string) => string): string {
   if (!json.includes(PREFIX)) return json;
   let result = '';
@@ -66,8 +78,13 @@ export function openSealed(json: string, open: (base64: string) => string): stri
     const text = json.slice(start, end);
     if (text.includes(PREFIX)) {
       result += json.slice(copiedUpTo, start);
-      if (SEALED.test(text)) result += open(text.slice(PREFIX.length + 1, -1));
-      else result += text.includes(`\\"${PREFIX}`) ? JSON.stringify(openSealed(JSON.parse(text) as string, open)) : text;
+      if (SEALED.test(text)) {
+        result += open(text.slice(PREFIX.length + 1, -1));
+      } else {
+        result += text.includes(`\\"${PREFIX}`)
+          ? JSON.stringify(openSealed(JSON.parse(text) as string, open))
+          : text;
+      }
       copiedUpTo = end;
     }
     start = json.indexOf('"', end);
@@ -76,8 +93,9 @@ export function openSealed(json: string, open: (base64: string) => string): stri
 }
 
 /**
- * Returns the JSON text inside a string literal. Returns null unless both the literal and the JSON in it are formatted as
- * `JSON.stringify` would format them, because `sealFields` relies on there being no white space.
+ * Returns the JSON text inside a string literal. Returns null unless both the literal and the JSON
+ * in it are formatted as `JSON.stringify` would format them, because `sealFields` relies on there
+ * being no white space.
  */
 function jsonInside(literal: string): string | null {
   try {

@@ -1,6 +1,6 @@
 /**
- * The PostgreSQL schema of a clustered fleet's keys, members and join tokens. Tokens and members' secrets are stored only as
- * SHA-256 hashes.
+ * The PostgreSQL schema of a clustered fleet's keys, members and join tokens. Tokens and members'
+ * secrets are stored only as SHA-256 hashes.
  */
 import { type Database, migrate, type Queryable } from '../../../../runtime/postgres/index.ts';
 
@@ -48,9 +48,9 @@ export function migrateSecurity(database: Database): Promise<void> {
 }
 
 /**
- * Runs `change` in a transaction that locks the fleet's row, so that admissions, revocations and key changes happen one at a
- * time. `change` must not wait for an outside service, such as a key server, because PostgreSQL ends a transaction that stays
- * idle.
+ * Runs `change` in a transaction that locks the fleet's row, so that admissions, revocations and
+ * key changes happen one at a time. `change` must not wait for an outside service, such as a key
+ * server, because PostgreSQL ends a transaction that stays idle.
  */
 export async function changeSecurity<T>(
   database: Database,
@@ -71,9 +71,11 @@ export async function changeSecurity<T>(
 }
 
 /**
- * Deletes the key that encrypts messages between nodes. The next node that needs the key creates a new one, so the caller can
- * force a replacement without having the fleet's master key.
+ * Deletes the key that encrypts messages between nodes. The next node that needs the key creates a
+ * new one, so the caller can force a replacement without having the fleet's master key.
  */
 export async function dropMessageKey(database: Queryable, fleet: string): Promise<void> {
-  await database.query('UPDATE skein.security_fleet SET message_key = NULL WHERE fleet = $1', [fleet]);
+  await database.query('UPDATE skein.security_fleet SET message_key = NULL WHERE fleet = $1', [
+    fleet,
+  ]);
 }

@@ -1,15 +1,22 @@
 /**
  * A node's copy of its cluster's list of erasures, which it puts back into a restored database.
  *
- * A copy is stale if other nodes outlived its node. So each copy names the nodes that it last saw running, and the list is
- * complete once the newest copy and the copies of those nodes have arrived.
+ * A copy is stale if other nodes outlived its node. So each copy names the nodes that it last saw
+ * running, and the list is complete once the newest copy and the copies of those nodes have
+ * arrived.
  */
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { listUnloggedErasures } from '../../../../migrations/features/fleet/cluster/restored-backups.ts';
 import { writeAtomicSync } from '../../../../runtime/embedded/atomic-file.ts';
 import { PolicyFiles } from '../../../../runtime/embedded/policy/files.ts';
-import { noteErasures, noteId, readDeletedChats, readErasures, readRevocations } from '../../users/erasure-file.ts';
+import {
+  noteErasures,
+  noteId,
+  readDeletedChats,
+  readErasures,
+  readRevocations,
+} from '../../users/erasure-file.ts';
 import { eraseChatDecisions } from '../../users/node-data.ts';
 import { readLocalRevocations } from '../../users/revocations.ts';
 import type { ChatNote, ErasureNote } from '../../users/types.ts';
@@ -72,21 +79,30 @@ export class ErasureCopy {
     this.#isFrozen = true;
   }
 
-  /** A node that has lost commits ran later than anything in the database, even if it had yet to follow `head`. */
+  /**
+   * A node that has lost commits ran later than anything in the database, even if it had yet to
+   * follow `head`.
+   */
   outrank(head: LogHead): void {
     if (this.position?.settledAt === head.settledAt && this.position.version < head.version) {
       this.#save({ ...this.position, ...head });
     }
   }
 
-  /** Whether the database lacks a part of the log that this copy has. Its version may have grown again since. */
+  /**
+   * Whether the database lacks a part of the log that this copy has. Its version may have grown
+   * again since.
+   */
   async isAhead(head: LogHead): Promise<boolean> {
     const { position } = this;
     if (position === null || position.settledAt < head.settledAt) return false;
     if (compareHeads(position, head) > 0) return true;
     const query = 'SELECT 1 FROM skein.erasure_log WHERE fleet = $1 AND id = $2';
     const { database, fleet } = this.#node;
-    return position.lastNote != null && (await database.query(query, [fleet.name, position.lastNote])).length === 0;
+    return (
+      position.lastNote != null &&
+      (await database.query(query, [fleet.name, position.lastNote])).length === 0
+    );
   }
 
   /** Adds to the cluster's log, and brings this copy up to date. */
@@ -104,28 +120,45 @@ export class ErasureCopy {
 
   /** Whether `follow` has something to record. */
   isBehind(head: LogHead): boolean {
-    return JSON.stringify(this.#positionAt(head, this.#node.view.nodes.filter(isLive))) !== JSON.stringify(this.position);
+    return (
+      JSON.stringify(this.#positionAt(head, this.#node.view.nodes.filter(isLive))) !==
+      JSON.stringify(this.position)
+    );
   }
 
-  /** Gives the database and this copy each other's revocations. The registry's file may have newer ones, but can be large. */
-  async exchangeRevocations({ withRegistry = false }: { readonly withRegistry?: boolean } = {}): Promise<void> {
+  /**
+   * Gives the database and this copy each other's revocations. The registry's file may have newer
+   * ones, but can be large.
+   */
+  async exchangeRevocations({
+    withRegistry = false,
+  }: { readonly withRegistry?: boolean } = {}): Promise<void> {
     const { database, fleet } = this.#node;
-    const known = withRegistry ? await readLocalRevocations(this.#directory) : readRevocations(this.#directory);
+    const known = withRegistry
+      ? await readLocalRevocations(this.#directory)
+      : readRevocations(this.#directory);
     noteErasures(this.#directory, await mergeRevocations(database, fleet.name, known));
   }
 
-  /** Notes the erasures that this node was not told of, and deletes its log of policy decisions up to their time. */
+  /**
+   * Notes the erasures that this node was not told of, and deletes its log of policy decisions up
+   * to their time.
+   */
   noteMissed(erasures: readonly ErasureNote[]): void {
     const known = new Set(readErasures(this.#directory).map(noteId));
     const missed = erasures.filter((erasure) => !known.has(noteId(erasure)));
     if (missed.length === 0) return;
-    new PolicyFiles(this.#node.home).expireDecisions(missed.reduce((last, { at }) => Math.max(last, at), 0) + ERASURE_MS);
+    new PolicyFiles(this.#node.home).expireDecisions(
+      missed.reduce((last, { at }) => Math.max(last, at), 0) + ERASURE_MS,
+    );
     noteErasures(this.#directory, missed);
   }
 
   /** Whether the user with this hash was erased after the time `at`, or was being erased then. */
   covers(user: string, at: number): boolean {
-    return readErasures(this.#directory).some((erasure) => erasure.user === user && at <= erasure.at + ERASURE_MS);
+    return readErasures(this.#directory).some(
+      (erasure) => erasure.user === user && at <= erasure.at + ERASURE_MS,
+    );
   }
 
   /** Stores this copy as pending erasures. Call it before the node opens its memory. */
@@ -139,15 +172,17 @@ export class ErasureCopy {
   /** Stores the erased memories and the revocations, whose loss the log's version does not show. */
   async putBackUnlogged(): Promise<void> {
     const { database, fleet, home } = this.#node;
-    const { erased, problems } = await (await import('../memory/memory-inspection.ts')).erasedInReplicas(home, fleet.name);
+    const { erased, problems } = await (
+      await import('../memory/memory-inspection.ts')
+    ).erasedInReplicas(home, fleet.name);
     for (const detail of problems) this.#node.report('warn', detail);
     await addPendingMemories(database, fleet.name, erased);
     await this.exchangeRevocations({ withRegistry: true });
   }
 
   /**
-   * Announces that this copy was put back. Returns the nodes whose copies are still needed, or null if no copy is as new as the
-   * database.
+   * Announces that this copy was put back. Returns the nodes whose copies are still needed, or null
+   * if no copy is as new as the database.
    */
   async announce(): Promise<string[] | null> {
     const { database, fleet } = this.#node;
@@ -160,7 +195,9 @@ export class ErasureCopy {
     const query = 'SELECT position FROM skein.erasure_copy WHERE fleet = $1';
     const rows = await database.query<{ position: string }>(query, [fleet.name]);
     const copies = rows.map(({ position }) => JSON.parse(position) as Position);
-    const newest = [await readLogHead(database, fleet.name), ...copies].toSorted(compareHeads).at(-1)!;
+    const newest = [await readLogHead(database, fleet.name), ...copies]
+      .toSorted(compareHeads)
+      .at(-1)!;
     const missing = copies
       .filter((copy) => compareHeads(copy, newest) === 0)
       .map(({ peers }) => peers.filter((name) => !copies.some(({ node }) => node === name)));
@@ -193,7 +230,11 @@ export class ErasureCopy {
     this.position = position;
   }
 
-  #positionAt(head: LogHead, nodes: readonly NodeInfo[], lastNote = this.position?.lastNote ?? null): Position {
+  #positionAt(
+    head: LogHead,
+    nodes: readonly NodeInfo[],
+    lastNote = this.position?.lastNote ?? null,
+  ): Position {
     const { name: node, fleet, database } = this.#node;
     const peers = nodes.map(({ name }) => name).filter((name) => name !== node);
     return { ...head, cluster: fleet.id, node, peers, server: database.server, lastNote };

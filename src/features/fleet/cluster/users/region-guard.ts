@@ -1,11 +1,18 @@
 /**
- * Guards the readers of a region's database, which cannot see the main one. It keeps an identity and a log's head of its own: the
- * first for its SQL views, the second for the reads of running nodes.
+ * Guards the readers of a region's database, which cannot see the main one. It keeps an identity
+ * and a log's head of its own: the first for its SQL views, the second for the reads of running
+ * nodes.
  */
 import { type Database, fleetHeads } from '../../../../runtime/postgres/index.ts';
 import { checkProgress } from '../regions/progress.ts';
 import type { ClusterNode } from '../types.ts';
-import { appendToLog, confirmServer, createErasureLog, readLogHead, requireVersionSql } from './erasure-log.ts';
+import {
+  appendToLog,
+  confirmServer,
+  createErasureLog,
+  readLogHead,
+  requireVersionSql,
+} from './erasure-log.ts';
 import { readPendingErasures } from './erasure-table.ts';
 import { findUnerasedData, recordIdentity } from './restore-notice.ts';
 
@@ -23,7 +30,8 @@ export class RegionGuard {
     const { name } = this.#node.fleet;
     await createErasureLog(this.#database, name);
     this.#version = (await readLogHead(this.#database, name)).version;
-    this.#database.precondition = () => (this.#version === 0 ? null : requireVersionSql(name, this.#version));
+    this.#database.precondition = () =>
+      this.#version === 0 ? null : requireVersionSql(name, this.#version);
   }
 
   async countErasure(): Promise<void> {
@@ -31,7 +39,10 @@ export class RegionGuard {
     this.#version = Math.max(this.#version, version);
   }
 
-  /** Opens the views, unless erasures are pending. Rejects if the database lacks commits that the main one has counted. */
+  /**
+   * Opens the views, unless erasures are pending. Rejects if the database lacks commits that the
+   * main one has counted.
+   */
   async confirm(): Promise<void> {
     const { database: main, fleet } = this.#node;
     const database = this.#database;
@@ -40,7 +51,9 @@ export class RegionGuard {
       // The main database may have completed an erasure that the region has lost.
       if ((await readPendingErasures(main, fleet.name)).length > 0) return;
       const heads = await fleetHeads(database, fleet.name);
-      await Promise.all(heads.map(({ name }) => checkProgress(database, database.name, main, fleet.name, name)));
+      await Promise.all(
+        heads.map(({ name }) => checkProgress(database, database.name, main, fleet.name, name)),
+      );
     }
     await recordIdentity(database, fleet.name);
     await confirmServer(database, fleet.name, this.#version);

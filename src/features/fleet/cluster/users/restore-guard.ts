@@ -1,10 +1,12 @@
 /**
- * Keeps a node from working on a database that went back, and may lack erasures or revocations. A starting node waits until the
- * nodes' copies or an operator have supplied the list. A running node reopens (see `RollbackWatch`), and so starts again. If the
- * fleet has neither end users nor remote members, its nodes do not wait, and are only degraded.
+ * Keeps a node from working on a database that went back, and may lack erasures or revocations. A
+ * starting node waits until the nodes' copies or an operator have supplied the list. A running node
+ * reopens (see `RollbackWatch`), and so starts again. If the fleet has neither end users nor remote
+ * members, its nodes do not wait, and are only degraded.
  *
- * That takes evidence: another identity, or a copy or witness that is ahead. A restored snapshot may leave none, so
- * `skein_trust_restarts=false` also counts every restart of the server that no node ran through.
+ * That takes evidence: another identity, or a copy or witness that is ahead. A restored snapshot
+ * may leave none, so `skein_trust_restarts=false` also counts every restart of the server that no
+ * node ran through.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ClosedError, errorMessage, SkeinError } from '../../../../core/kernel/index.ts';
@@ -35,13 +37,20 @@ import {
 import { type Loss, migrateLosses, recordLoss } from '../lost-commits.ts';
 import type { Node } from '../node.ts';
 import type { OwnRegion } from '../regions/start.ts';
-import { describeRestore, hasUsersOrMembers, isRestartUnconfirmed, markErasuresApplied, RestoreCheck } from './restore-notice.ts';
+import {
+  describeRestore,
+  hasUsersOrMembers,
+  isRestartUnconfirmed,
+  markErasuresApplied,
+  RestoreCheck,
+} from './restore-notice.ts';
 import { RegionGuard } from './region-guard.ts';
 import type { ChatNote, ErasureNote } from '../../users/types.ts';
 import type { NodePlugin } from '../types.ts';
 
 const POLL_MS = 500;
-const LOST_ENTRIES = 'it has lost entries. If a restore or a failover explains that, run skein status --dismiss-loss';
+const LOST_ENTRIES =
+  'it has lost entries. If a restore or a failover explains that, run skein status --dismiss-loss';
 const UNCONFIRMED_RESTART =
   'has restarted, and no running node has confirmed that it lost nothing. If it is a restored snapshot, run skein forget --apply FILE now';
 
@@ -76,7 +85,10 @@ export class RestoreGuard implements NodePlugin {
     this.#options = options;
     this.#region = options.region && new RegionGuard(node, options.region.database);
     if (options.region !== null) node.watch.watchRegion(options.region.database);
-    this.#checks = [new RestoreCheck(node, null), ...(options.region === null ? [] : [new RestoreCheck(node, options.region)])];
+    this.#checks = [
+      new RestoreCheck(node, null),
+      ...(options.region === null ? [] : [new RestoreCheck(node, options.region)]),
+    ];
   }
 
   /** Resolves once the database has every erasure, at least as a pending one. */
@@ -93,17 +105,32 @@ export class RestoreGuard implements NodePlugin {
     const isRestarted = (await hasRestarted(database, fleet.name)) && (await this.#needsList());
     const isRestored = (await this.#findRestore()) !== null;
     const { settledAt } = await readLogHead(database, fleet.name);
-    if (isRestored || settledAt > (position?.settledAt ?? 0)) await this.copy.putBack();
-    else if (isRestarted || (position !== null && position.server !== database.server)) await this.copy.putBackUnlogged();
-    node.serve({ health: async () => ({ ok: true, reasons: [this.#reason ?? 'the node is starting'], halts: [] }) });
-    if (isRestored || isRestarted) await this.waitUntil(() => this.#collectCopies());
-    else if (await isRestartUnconfirmed(node)) node.report('warn', `PostgreSQL at ${database.name} ${UNCONFIRMED_RESTART}`);
+    if (isRestored || settledAt > (position?.settledAt ?? 0)) {
+      await this.copy.putBack();
+    } else if (isRestarted || (position !== null && position.server !== database.server)) {
+      await this.copy.putBackUnlogged();
+    }
+    node.serve({
+      health: async () => ({
+        ok: true,
+        reasons: [this.#reason ?? 'the node is starting'],
+        halts: [],
+      }),
+    });
+    if (isRestored || isRestarted) {
+      await this.waitUntil(() => this.#collectCopies());
+    } else if (await isRestartUnconfirmed(node)) {
+      node.report('warn', `PostgreSQL at ${database.name} ${UNCONFIRMED_RESTART}`);
+    }
     if (this.#state === 'starting') await this.#startFollowing();
     node.monitor({ degraded: () => (this.#state === 'degraded' ? [this.#problem] : []) });
     node.beforeRenewal = () => this.#checkLog();
-    // A restored database can be read before the next renewal. It counts as unavailable, except on the heartbeat's connection.
+    // A restored database can be read before the next renewal. It counts as unavailable, except on
+    // the heartbeat's connection.
     database.precondition = () =>
-      this.copy.hasErasures && this.#state !== 'degraded' ? requireVersionSql(fleet.name, this.#knownVersion) : null;
+      this.copy.hasErasures && this.#state !== 'degraded'
+        ? requireVersionSql(fleet.name, this.#knownVersion)
+        : null;
   }
 
   /** Adds to the log, so that a database from before now shows as restored. */
@@ -146,7 +173,8 @@ export class RestoreGuard implements NodePlugin {
     if (restored === null && !(await hasRestarted(database, fleet.name))) return null;
     const missing = await this.copy.announce();
     if (missing?.length === 0) {
-      // A node whose copy is ahead of the database has marked it as restored before its announcement.
+      // A node whose copy is ahead of the database has marked it as restored before its
+      // announcement.
       if ((await this.#findRestore()) === null) return null;
       await markErasuresApplied(database, fleet.name);
       this.#node.report(
@@ -155,7 +183,10 @@ export class RestoreGuard implements NodePlugin {
       );
       return this.#collectCopies();
     }
-    const problem = restored === null ? `PostgreSQL at ${database.name} ${HAS_RESTARTED}` : describeRestore(restored);
+    const problem =
+      restored === null
+        ? `PostgreSQL at ${database.name} ${HAS_RESTARTED}`
+        : describeRestore(restored);
     if (!(await this.#needsList())) {
       this.#degrade(problem);
       return null;
@@ -163,13 +194,17 @@ export class RestoreGuard implements NodePlugin {
     await markWaiting(restored ?? database, fleet.name);
     if (this.#options.region !== null) await markWaiting(this.#options.region.database, fleet.name);
     const nodes =
-      missing === null ? 'the nodes that ran last' : `these nodes, which may know later erasures: ${missing.join(', ')}`;
+      missing === null
+        ? 'the nodes that ran last'
+        : `these nodes, which may know later erasures: ${missing.join(', ')}`;
     return `${problem}. Or start, with their old state directories, ${nodes}`;
   }
 
   async #startFollowing(): Promise<void> {
     await this.#confirmServer(0);
-    await this.#node.database.query('DELETE FROM skein.erasure_copy WHERE fleet = $1', [this.#node.fleet.name]);
+    await this.#node.database.query('DELETE FROM skein.erasure_copy WHERE fleet = $1', [
+      this.#node.fleet.name,
+    ]);
     await this.copy.begin();
     this.#version = 0;
     this.#checkedAt = performance.now();
@@ -184,23 +219,28 @@ export class RestoreGuard implements NodePlugin {
     return confirmServer(this.#node.database, this.#node.fleet.name, version);
   }
 
-  /** Runs before each renewal of the lease, and stops the node if the database has lost an erasure. */
+  /**
+   * Runs before each renewal of the lease, and stops the node if the database has lost an erasure.
+   */
   async #checkLog(): Promise<void> {
     const { heartbeatDatabase: database, fleet, watch } = this.#node;
     const isFollowing = this.#state === 'following';
     const known = this.#knownVersion;
-    const head = await readLogHead(database, fleet.name).catch(async (error: unknown): Promise<LogHead> => {
-      this.#checkedAt = -Infinity;
-      if (error instanceof SkeinError && error.retryable) throw error;
-      if (!(await isBackupWithoutLog(database))) throw error;
-      return { version: 0, settledAt: 0 };
-    });
+    const head = await readLogHead(database, fleet.name).catch(
+      async (error: unknown): Promise<LogHead> => {
+        this.#checkedAt = -Infinity;
+        if (error instanceof SkeinError && error.retryable) throw error;
+        if (!(await isBackupWithoutLog(database))) throw error;
+        return { version: 0, settledAt: 0 };
+      },
+    );
     if (isFollowing && head.version < known) {
       watch.reportLoss({ server: watch.entry.server, entries: {}, since: null });
       return watch.check();
     }
     if (isFollowing && watch.isComparing) {
-      // If a peer was lost with the old server, this node reopens, and must not take the new one for a restore then.
+      // If a peer was lost with the old server, this node reopens, and must not take the new one
+      // for a restore then.
       await this.#checks[0]!.confirmFailover();
       await confirmServer(database, fleet.name, known);
       this.#checkedAt = -Infinity;
@@ -212,7 +252,10 @@ export class RestoreGuard implements NodePlugin {
       .finally(() => (this.#upkeep = null));
   }
 
-  /** Keeps the copy current, and checks the databases' identities once per lease period and after an outage. */
+  /**
+   * Keeps the copy current, and checks the databases' identities once per lease period and after an
+   * outage.
+   */
   async #keepUp(head: LogHead): Promise<void> {
     if (this.#state === 'following' && (await this.#confirmServer())) this.#checkedAt = -Infinity;
     if (performance.now() - this.#checkedAt >= this.#node.fleet.leaseMs) {
@@ -220,7 +263,9 @@ export class RestoreGuard implements NodePlugin {
       const restored = await this.#findRestore();
       this.#checkedAt = performance.now();
       if (restored !== null) {
-        if (this.#state === 'following') this.#node.watch.reopen(`PostgreSQL at ${restored.name} was restored`);
+        if (this.#state === 'following') {
+          this.#node.watch.reopen(`PostgreSQL at ${restored.name} was restored`);
+        }
         return;
       }
       if (this.#state === 'degraded') return this.#startFollowing();
@@ -236,7 +281,8 @@ export class RestoreGuard implements NodePlugin {
     const { position } = this.copy;
     const head = await readLogHead(database, fleet.name);
     const isAhead = await this.copy.isAhead(head);
-    const isNewServer = position?.server === undefined ? head.settledAt === 0 : position.server !== database.server;
+    const isNewServer =
+      position?.server === undefined ? head.settledAt === 0 : position.server !== database.server;
     const wasSettled = position !== null && position.settledAt < head.settledAt;
     // Without any of these signs, a shorter ledger is tampering, which the witness reports.
     if (!isAhead && !isNewServer && !wasSettled && (await this.#findRestore()) === null) return;
@@ -261,7 +307,10 @@ export class RestoreGuard implements NodePlugin {
     await this.#recordLoss(loss, head);
   }
 
-  /** Also makes the other nodes reopen, unless the list was supplied since this node's copy last followed the log. */
+  /**
+   * Also makes the other nodes reopen, unless the list was supplied since this node's copy last
+   * followed the log.
+   */
   async #recordLoss(loss: Loss, head: LogHead): Promise<void> {
     const { settledAt = 0, version = 0 } = this.copy.position ?? {};
     if (head.settledAt <= settledAt) await this.#checks[0]!.markRestored(head);
@@ -277,7 +326,13 @@ export class RestoreGuard implements NodePlugin {
   /** The node reports an outage itself. */
   #warnOnce(error: unknown): void {
     const reason = `this node's list of erasures cannot be updated: ${errorMessage(error)}`;
-    if (reason === this.#reason || this.#closed.signal.aborted || (error instanceof SkeinError && error.retryable)) return;
+    if (
+      reason === this.#reason ||
+      this.#closed.signal.aborted ||
+      (error instanceof SkeinError && error.retryable)
+    ) {
+      return;
+    }
     this.#reason = reason;
     this.#node.report('warn', reason);
   }
@@ -290,7 +345,8 @@ export class RestoreGuard implements NodePlugin {
         if (await check.isRestored()) return check.database;
       } catch (error) {
         if (!isRestoreError(error)) throw error;
-        // If it was the main database's precondition that failed, this read fails too, and `#checkLog` takes over.
+        // If it was the main database's precondition that failed, this read fails too, and
+        // `#checkLog` takes over.
         await check.markRestored(await readLogHead(database, fleet.name));
         return check.database;
       }
@@ -300,8 +356,13 @@ export class RestoreGuard implements NodePlugin {
 
   async #needsList(): Promise<boolean> {
     if (this.#options.hasUsers || this.copy.hasErasures) return true;
-    const databases = [this.#node.heartbeatDatabase, ...this.#checks.slice(1).map(({ database }) => database)];
-    for (const database of databases) if (await hasUsersOrMembers(database, this.#node.fleet.name)) return true;
+    const databases = [
+      this.#node.heartbeatDatabase,
+      ...this.#checks.slice(1).map(({ database }) => database),
+    ];
+    for (const database of databases) {
+      if (await hasUsersOrMembers(database, this.#node.fleet.name)) return true;
+    }
     return false;
   }
 }

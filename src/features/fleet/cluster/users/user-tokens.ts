@@ -8,14 +8,19 @@ import type { ClusterNode } from '../types.ts';
 const SECRET_MS = 2_000;
 const ERASURES_MS = 10_000;
 
-export function clusterTokenSource(node: ClusterNode, { users: partitions }: Partitions): NonNullable<TokenSource['cluster']> {
-  // The key of the nodes' messages is protected by the master key, and is replaced when a node is revoked. Tokens need both.
+export function clusterTokenSource(
+  node: ClusterNode,
+  { users: partitions }: Partitions,
+): NonNullable<TokenSource['cluster']> {
+  // The key of the nodes' messages is protected by the master key, and is replaced when a node is
+  // revoked. Tokens need both.
   const readKey = cached(SECRET_MS, async () =>
     readMessageKey(node.database, node.fleet.name, (await node.cipher()) as Keyring | null),
   );
   return {
     secret: async () => (await readKey()).key,
-    // A node is told of each erasure before it begins. This covers those for which it was down or unreachable.
+    // A node is told of each erasure before it begins. This covers those for which it was down or
+    // unreachable.
     erasures: cached(ERASURES_MS, async () => await partitions()[0]!.ask({ do: 'erasures' })),
   };
 }

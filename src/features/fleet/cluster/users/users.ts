@@ -1,7 +1,8 @@
 /**
- * Erases and exports an end user's data in a cluster. The data is spread over several *holders*: the partitions, each node's own
- * files and memory replicas, and the backlogs of messages that were queued while the fleet was down. Each partition and each node
- * does its own part, because regions have their own databases.
+ * Erases and exports an end user's data in a cluster. The data is spread over several *holders*:
+ * the partitions, each node's own files and memory replicas, and the backlogs of messages that were
+ * queued while the fleet was down. Each partition and each node does its own part, because regions
+ * have their own databases.
  */
 import { dirname } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -18,7 +19,12 @@ import type { Partitions } from '../../partition/start.ts';
 import type { FleetDefinition } from '../../types.ts';
 import { completeErasures, hasUnfinished, repeatErasures } from '../../users/erase.ts';
 import { type JobRequest, Jobs, runJob } from '../../users/jobs.ts';
-import { clearPendingErasures, clearPendingMemories, readPendingErasures, readPendingMemories } from './erasure-table.ts';
+import {
+  clearPendingErasures,
+  clearPendingMemories,
+  readPendingErasures,
+  readPendingMemories,
+} from './erasure-table.ts';
 import { recordPath } from '../node-record.ts';
 import { clearPendingChats, notePartitions, readLog } from './erasure-log.ts';
 import type { RestoreGuard } from './restore-guard.ts';
@@ -37,21 +43,34 @@ export function startUsers(
   definition: FleetDefinition,
   { users, otherFleets, withdraw, collectForErasure }: Partitions,
   guard: RestoreGuard,
-  { memories, backlogs, senders = [] }: Pick<NodeData, 'memories' | 'senders'> & Pick<Holders, 'backlogs'>,
+  {
+    memories,
+    backlogs,
+    senders = [],
+  }: Pick<NodeData, 'memories' | 'senders'> & Pick<Holders, 'backlogs'>,
 ): NodePlugin & { readonly methods: UserService; start(resume: () => void): Promise<void> } {
   const { home } = node;
   const directory = dirname(recordPath(home, definition.name));
   const jobs = new Jobs();
   let since: readonly number[] = [];
-  const partitions = (): Holders['partitions'] => users().map(({ name, ask }, number) => ({ name, ask, since: since[number] }));
+  const partitions = (): Holders['partitions'] =>
+    users().map(({ name, ask }, number) => ({ name, ask, since: since[number] }));
   const readSince = async (): Promise<void> => {
     since = await notePartitions(node.database, definition.name, users().length);
   };
-  // Runs an erasure or export task on a node. The task may outlast one request, so it runs there as a background job, and
-  // `runJob` repeats the request until it has the result. `slice` is the node's reply to one such request.
-  const askNode = <T>(name: string, request: { readonly verb: string; readonly task?: NodeTask }): Promise<T> =>
+  // Runs an erasure or export task on a node. The task may outlast one request, so it runs there as
+  // a background job, and `runJob` repeats the request until it has the result. `slice` is the
+  // node's reply to one such request.
+  const askNode = <T>(
+    name: string,
+    request: { readonly verb: string; readonly task?: NodeTask },
+  ): Promise<T> =>
     runJob(async (job) => {
-      const answer = await node.ask({ node: name }, { ...request, ...job }, { timeoutMs: NODE_TIMEOUT_MS });
+      const answer = await node.ask(
+        { node: name },
+        { ...request, ...job },
+        { timeoutMs: NODE_TIMEOUT_MS },
+      );
       if (!answer.ok) throw new Error(answer.detail);
       return answer['slice'];
     });
@@ -76,18 +95,28 @@ export function startUsers(
     fleet: definition.name,
     directory,
     memories,
-    database: { query: async (text: string, values?: unknown[]) => ({ rows: await node.database.query(text, values) }) },
+    database: {
+      query: async (text: string, values?: unknown[]) => ({
+        rows: await node.database.query(text, values),
+      }),
+    },
     senders: [...senders, { withdraw }],
     userBlobs: [{ collectForErasure }],
   };
-  /** Erases the memories that a restore has brought back. An id stays pending if only another region's replica has it. */
+  /**
+   * Erases the memories that a restore has brought back. An id stays pending if only another
+   * region's replica has it.
+   */
   const forgetPending = async (): Promise<string[]> => {
     const ids = await readPendingMemories(node.database, definition.name);
     const unreached: string[] = [];
     for (const replica of ids.length === 0 ? [] : memories) {
-      const { gone = [], kept = [] } = (await (await replica.settled())?.users.forgetAgain(ids)) ?? {};
+      const { gone = [], kept = [] } =
+        (await (await replica.settled())?.users.forgetAgain(ids)) ?? {};
       await clearPendingMemories(node.database, definition.name, gone);
-      for (const { id, message } of kept) unreached.push(`the memory ${id} was not erased: ${message}`);
+      for (const { id, message } of kept) {
+        unreached.push(`the memory ${id} was not erased: ${message}`);
+      }
     }
     return unreached;
   };
@@ -117,7 +146,11 @@ export function startUsers(
       definition.name,
       chats.filter((chat) => !undeleted.has(chat)),
     );
-    await clearPendingErasures(node.database, definition.name, await completeErasures(partitions()));
+    await clearPendingErasures(
+      node.database,
+      definition.name,
+      await completeErasures(partitions()),
+    );
   };
   const service = userMethods(holders);
   const stopServing = node.serve({
@@ -125,18 +158,25 @@ export function startUsers(
       ok: true,
       slice: await jobs.answer(request as unknown as JobRequest, forgetPending),
     }),
-    'expire-decisions': ({ before }) => (new PolicyFiles(home).expireDecisions(Number(before)), Promise.resolve({ ok: true })),
+    'expire-decisions': ({ before }) => (
+      new PolicyFiles(home).expireDecisions(Number(before)),
+      Promise.resolve({ ok: true })
+    ),
     user: async (request) => ({
       ok: true,
-      slice: await jobs.answer(request as unknown as JobRequest, () => performOwn(request['task'] as NodeTask)),
+      slice: await jobs.answer(request as unknown as JobRequest, () =>
+        performOwn(request['task'] as NodeTask),
+      ),
     }),
   });
   const warn = (detail: string): void => node.report('warn', detail);
   /**
-   * Brings this node's erasures in line with the cluster's, and throws unless all of them are then complete:
-   * 1. It finds the erasures that happened while this node was down, and deletes the local log of policy decisions up to their
-   * time.
-   * 2. It repeats the erasures that this node had `listed` at its start but the cluster has not finished.
+   * Brings this node's erasures in line with the cluster's, and throws unless all of them are then
+   * complete:
+   * 1. It finds the erasures that happened while this node was down, and deletes the local log of
+   *    policy decisions up to their time.
+   * 2. It repeats the erasures that this node had `listed` at its start but the cluster has not
+   *    finished.
    *
    * The node's memory replica catches up by itself.
    */
@@ -144,7 +184,9 @@ export function startUsers(
     guard.copy.noteMissed(await completeErasures(partitions()));
     if (listed === null) return;
     const unreached = await repeatErasures(await holders(), listed, { isRunning: true });
-    if (await hasUnfinished(partitions(), listed)) throw new Error(unreached[0] ?? 'a partition has not recorded its end');
+    if (await hasUnfinished(partitions(), listed)) {
+      throw new Error(unreached[0] ?? 'a partition has not recorded its end');
+    }
     for (const detail of unreached) warn(`an erasure is incomplete: ${detail}`);
   };
   const closed = new AbortController();
@@ -162,7 +204,9 @@ export function startUsers(
         if (reason !== unfinished[0]) warn(reason);
         unfinished = [reason];
       }
-      await sleep(backoffMs(failures, RETRY_MS, RETRY_MS_MAX), undefined, { signal: closed.signal }).catch(() => {});
+      await sleep(backoffMs(failures, RETRY_MS, RETRY_MS_MAX), undefined, {
+        signal: closed.signal,
+      }).catch(() => {});
     }
   };
   return {
@@ -181,8 +225,8 @@ export function startUsers(
       },
     },
     /**
-     * Waits for the pending erasures. Any others are repeated in the background. `resume` lets handlers run: once the erased users'
-     * messages are cancelled, their compensations must finish.
+     * Waits for the pending erasures. Any others are repeated in the background. `resume` lets
+     * handlers run: once the erased users' messages are cancelled, their compensations must finish.
      */
     async start(resume) {
       await readSince();
@@ -191,7 +235,9 @@ export function startUsers(
         if (!(await hasErasuresToRepeat(node))) return null;
         const waits = 'the node waits for the erasures that a restore has undone';
         try {
-          const unreached = await repeatErasures(await holders(), await readPending(node), { isRunning: true });
+          const unreached = await repeatErasures(await holders(), await readPending(node), {
+            isRunning: true,
+          });
           await clearCompleted();
           resume();
           if (await hasErasuresToRepeat(node)) return [waits, ...unreached.slice(0, 1)].join(': ');
@@ -203,9 +249,12 @@ export function startUsers(
       });
       resume();
       await guard.confirmRegion();
-      // Read the list before the application can add to it, because an erasure in progress looks like an interrupted one.
+      // Read the list before the application can add to it, because an erasure in progress looks
+      // like an interrupted one.
       const listed = readRepeatable(directory);
-      if (Object.keys(userFields(definition)).length > 0 || listed !== null) void retryCatchUp(listed);
+      if (Object.keys(userFields(definition)).length > 0 || listed !== null) {
+        void retryCatchUp(listed);
+      }
     },
   };
 }

@@ -1,15 +1,18 @@
 /**
- * The policy gate of a flow. Before a handler starts, the gate evaluates two requests: the *start* of the activity, and the
- * *delivery* of its message. Both are checked against the host's *active* policy and against the *restriction*, an additional
- * policy that the user's program supplies.
+ * The policy gate of a flow. Before a handler starts, the gate evaluates two requests: the *start*
+ * of the activity, and the *delivery* of its message. Both are checked against the host's *active*
+ * policy and against the *restriction*, an additional policy that the user's program supplies.
  *
- * The verdicts, from mildest to strictest, are `allow`, `trim` (allow with reduced values), `ask` (wait for approval) and `deny`.
- * The strictest verdict wins, and a verified approval turns `ask` into `allow`.
+ * The verdicts, from mildest to strictest, are `allow`, `trim` (allow with reduced values), `ask`
+ * (wait for approval) and `deny`. The strictest verdict wins, and a verified approval turns `ask`
+ * into `allow`.
  *
- * A *gated* message is one whose contract has the risk `gated`. It is checked a third time, when it is sent.
+ * A *gated* message is one whose contract has the risk `gated`. It is checked a third time, when it
+ * is sent.
  *
- * *System agents* (`skein-...`) are agents that Skein adds to the flow. An output or a tool call has no receiving handler at
- * which it could wait for a verdict, so it is routed to the system agent `OUTPUT_AGENT` or `TOOL_AGENT`.
+ * *System agents* (`skein-...`) are agents that Skein adds to the flow. An output or a tool call
+ * has no receiving handler at which it could wait for a verdict, so it is routed to the system
+ * agent `OUTPUT_AGENT` or `TOOL_AGENT`.
  */
 import type { PolicyAction, PolicyGate, SelectiveGate } from '../../../../core/governance/index.ts';
 import type { Json } from '../../../../core/kernel/index.ts';
@@ -31,7 +34,10 @@ import type { FlowMessage } from '../core/handlers/run-payload.ts';
 const ACTIVITY_PREFIX = 'flow.';
 const SYSTEM_PREFIX = 'skein-';
 
-/** Translates the addresses of a flow and its agents into the principals and resources that policies use. */
+/**
+ * Translates the addresses of a flow and its agents into the principals and resources that policies
+ * use.
+ */
 export class PolicyNames {
   readonly address: string;
   readonly fleet: string;
@@ -43,7 +49,10 @@ export class PolicyNames {
     this.#actor = `${address}/${FLOW_ACTOR}`;
   }
 
-  /** The principal for everything outside the flow: the sender of inputs and the receiver of outputs. */
+  /**
+   * The principal for everything outside the flow: the sender of inputs and the receiver of
+   * outputs.
+   */
   get outside(): string {
     return `fleet:${this.fleet}`;
   }
@@ -54,13 +63,15 @@ export class PolicyNames {
   }
 
   /**
-   * The principal that sent a message. A gated message has the flow actor as its source, and `subject` then names the sending
-   * agent.
+   * The principal that sent a message. A gated message has the flow actor as its source, and
+   * `subject` then names the sending agent.
    */
   sender(source: string, subject = ''): string {
     if (source === this.address) return this.outside;
     if (source === this.#actor && subject !== '') return this.agent(subject);
-    return source.startsWith(`${this.#actor}/`) ? this.agent(source.slice(this.#actor.length + 1)) : source;
+    return source.startsWith(`${this.#actor}/`)
+      ? this.agent(source.slice(this.#actor.length + 1))
+      : source;
   }
 }
 
@@ -84,7 +95,12 @@ interface StartInput {
   readonly approval?: ApprovalState;
 }
 
-const SEVERITY: Readonly<Record<Decision['verdict'], number>> = { allow: 0, trim: 1, ask: 2, deny: 3 };
+const SEVERITY: Readonly<Record<Decision['verdict'], number>> = {
+  allow: 0,
+  trim: 1,
+  ask: 2,
+  deny: 3,
+};
 
 export class FlowGate implements Gate {
   readonly #options: FlowGateOptions;
@@ -92,7 +108,8 @@ export class FlowGate implements Gate {
 
   constructor(options: FlowGateOptions) {
     this.#options = options;
-    this.#suffix = options.restriction === null ? '' : `+${options.restriction.policy.slice(0, 16)}`;
+    this.#suffix =
+      options.restriction === null ? '' : `+${options.restriction.policy.slice(0, 16)}`;
   }
 
   get policy(): string {
@@ -105,14 +122,22 @@ export class FlowGate implements Gate {
       action.kind === 'effect' &&
       action.name.startsWith(ACTIVITY_PREFIX) &&
       action.principal === `${names.address}/${FLOW_ACTOR}`;
-    const isGated = action.kind === 'message' && types.has(action.name) && action.resource.startsWith(names.address);
-    const decision = isStart ? this.#decideStart(action) : isGated ? this.#decideGatedMessage(action) : active.decide(action);
+    const isGated =
+      action.kind === 'message' &&
+      types.has(action.name) &&
+      action.resource.startsWith(names.address);
+    const decision = isStart
+      ? this.#decideStart(action)
+      : isGated
+        ? this.#decideGatedMessage(action)
+        : active.decide(action);
     return this.#suffix === '' ? decision : { ...decision, policy: decision.policy + this.#suffix };
   }
 
   /**
-   * Whether any policy gives this output or tool call a verdict other than `allow`. If so, the caller routes it through a system
-   * agent, and the verdict takes effect when that agent's handler starts. With `receiver`, it asks about a signal to that agent.
+   * Whether any policy gives this output or tool call a verdict other than `allow`. If so, the
+   * caller routes it through a system agent, and the verdict takes effect when that agent's handler
+   * starts. With `receiver`, it asks about a signal to that agent.
    */
   objectsTo(agent: string, type: string, data: Json, receiver?: string): boolean {
     const { names } = this.#options;
@@ -128,8 +153,9 @@ export class FlowGate implements Gate {
   }
 
   /**
-   * Decides whether a handler may start, by combining the verdicts on the start and on the delivery. If the message needs
-   * approval, the verdict is `ask` until a person's approval is stored. That approval's hash and signature are then verified.
+   * Decides whether a handler may start, by combining the verdicts on the start and on the
+   * delivery. If the message needs approval, the verdict is `ask` until a person's approval is
+   * stored. That approval's hash and signature are then verified.
    */
   #decideStart(action: Action): Decision {
     const { active, restriction, names, load } = this.#options;
@@ -139,72 +165,116 @@ export class FlowGate implements Gate {
 
     const { message, approval } = action.input as StartInput;
     let loaded: Json | undefined;
-    const data = (): Json => (loaded ??= referencedBlob(message.data) === null ? message.data : load(message.data));
+    const data = (): Json =>
+      (loaded ??= referencedBlob(message.data) === null ? message.data : load(message.data));
     const receiver = names.agent(agent);
     const isRestricted = !isSystem && restriction?.appliesTo(action) === true;
 
     // Load a payload from its blob only if a rule may read it.
     const needsPayload =
-      referencedBlob(message.data) !== null && (isRestricted || !isSelective(active) || active.appliesTo(action));
+      referencedBlob(message.data) !== null &&
+      (isRestricted || !isSelective(active) || active.appliesTo(action));
     const start: PolicyAction = {
       ...action,
-      ...(needsPayload ? { input: { ...(action.input as StartInput), message: { ...message, data: data() } } } : {}),
+      ...(needsPayload
+        ? { input: { ...(action.input as StartInput), message: { ...message, data: data() } } }
+        : {}),
       names: { principal: receiver, resource: receiver },
     };
     const first = active.decide(start);
 
-    const others = this.#decideDelivery(action, message.type, names.sender(message.source), receiver, data);
+    const others = this.#decideDelivery(
+      action,
+      message.type,
+      names.sender(message.source),
+      receiver,
+      data,
+    );
     if (isRestricted) others.push(evaluateRestriction(restriction, start));
-    const isAskedByPolicy = isHeld(message) || [first, ...others].some(({ verdict }) => verdict === 'ask');
+    const isAskedByPolicy =
+      isHeld(message) || [first, ...others].some(({ verdict }) => verdict === 'ask');
     // A tool call can ask for approval by itself, with the option `approval` of `ctx.authorize`.
-    const why = agent === TOOL_AGENT ? (data() as { readonly approval?: string }).approval : undefined;
-    if (why !== undefined) others.push({ verdict: 'ask', id: first.id, policy: first.policy, reason: 'needs-approval', why });
+    const why =
+      agent === TOOL_AGENT ? (data() as { readonly approval?: string }).approval : undefined;
+    if (why !== undefined) {
+      others.push({
+        verdict: 'ask',
+        id: first.id,
+        policy: first.policy,
+        reason: 'needs-approval',
+        why,
+      });
+    }
     let decision = strictest(first, others);
 
-    // The end user may answer a request whose reason is just the tool's own, so a policy's must differ from that.
+    // The end user may answer a request whose reason is just the tool's own, so a policy's must
+    // differ from that.
     if (isAskedByPolicy && decision.verdict === 'ask' && decision.why === why) {
       decision = { ...decision, why: `${decision.why} (required by a policy)` };
     }
 
-    // Once approval was requested, or the message was marked as held when it was sent, it needs approval whatever the policy now
-    // says.
-    if (decision.verdict === 'deny' || (approval === undefined && !isHeld(message))) return decision;
+    // Once approval was requested, or the message was marked as held when it was sent, it needs
+    // approval whatever the policy now says.
+    if (decision.verdict === 'deny' || (approval === undefined && !isHeld(message))) {
+      return decision;
+    }
     const { id, policy } = first;
     if (approval?.decision?.decision !== 'approve') {
-      const reason = decision.verdict === 'ask' ? decision.why : `a policy requires approval for ${message.type}`;
+      const reason =
+        decision.verdict === 'ask'
+          ? decision.why
+          : `a policy requires approval for ${message.type}`;
       return { verdict: 'ask', id, policy, reason: 'needs-approval', why: reason };
     }
 
     // The policy was activated after the user was asked.
     if (isAskedByPolicy && isEndUser(approval.decision.by)) {
-      return { verdict: 'deny', id, policy, reason: "approval-invalid (a policy requires an operator's approval)" };
+      return {
+        verdict: 'deny',
+        id,
+        policy,
+        reason: "approval-invalid (a policy requires an operator's approval)",
+      };
     }
 
     const isForOtherMessage = approval.decision.hash !== messageHash(names.address, message);
-    const problem = isForOtherMessage ? 'it was signed for another message' : this.#options.findForgery(approval.decision);
-    if (problem !== null) return { verdict: 'deny', id, policy, reason: `approval-invalid (${problem})` };
+    const problem = isForOtherMessage
+      ? 'it was signed for another message'
+      : this.#options.findForgery(approval.decision);
+    if (problem !== null) {
+      return { verdict: 'deny', id, policy, reason: `approval-invalid (${problem})` };
+    }
     return first.verdict === 'trim' ? first : { verdict: 'allow', id, policy, reason: 'approved' };
   }
 
   /**
-   * Decides whether a gated message may be sent. If it needs approval, it is allowed for now, with `HELD_SUFFIX` added to the
-   * decision's id. `#decideStart` then holds it for approval at each receiver.
+   * Decides whether a gated message may be sent. If it needs approval, it is allowed for now, with
+   * `HELD_SUFFIX` added to the decision's id. `#decideStart` then holds it for approval at each
+   * receiver.
    */
   #decideGatedMessage(action: Action): Decision {
     const { active, names, outputs, load } = this.#options;
     const isInBlob = referencedBlob(action.input) !== null;
     const input = isInBlob ? load(action.input as Json) : (action.input as Json);
     const sender = names.sender(action.principal, action.subject);
-    const request: PolicyAction = { ...action, input, names: { principal: sender, resource: names.outside } };
+    const request: PolicyAction = {
+      ...action,
+      input,
+      names: { principal: sender, resource: names.outside },
+    };
     const first = active.decide(request);
     const data = (): Json => (first.verdict === 'trim' ? (first.input as Json) : input);
     const decision = strictest(
       first,
-      outputs.has(action.name) ? this.#decideDelivery(action, action.name, sender, names.outside, data) : [],
+      outputs.has(action.name)
+        ? this.#decideDelivery(action, action.name, sender, names.outside, data)
+        : [],
     );
     const { id, policy, reason } = decision;
     // A payload in a blob cannot be trimmed, so it is denied.
-    if (first.verdict === 'trim' && isInBlob) return { verdict: 'deny', id, policy, reason: first.reason };
+    if (first.verdict === 'trim' && isInBlob) {
+      return { verdict: 'deny', id, policy, reason: first.reason };
+    }
     if (decision.verdict !== 'ask') return decision;
     return first.verdict === 'trim'
       ? { ...first, id: id + HELD_SUFFIX }
@@ -212,7 +282,8 @@ export class FlowGate implements Gate {
   }
 
   /**
-   * Evaluates the delivery of a message. With `granted`, a delivery needs no `permit` rule, but a `forbid` rule still denies it.
+   * Evaluates the delivery of a message. With `granted`, a delivery needs no `permit` rule, but a
+   * `forbid` rule still denies it.
    */
   #decideDelivery(
     { id, approvals, at, retried }: Pick<Action, 'id' | 'approvals' | 'at' | 'retried'>,
@@ -236,11 +307,15 @@ export class FlowGate implements Gate {
     });
     const decisions: Decision[] = [];
     if (isSelective(active) && active.appliesTo(scope)) decisions.push(active.decide(request()));
-    if (restriction?.appliesTo(scope) === true) decisions.push(evaluateRestriction(restriction, request()));
-    // A delivery cannot be trimmed, so `trim` becomes `deny`. Only a gated message can be trimmed, and that happens when it is
-    // sent.
+    if (restriction?.appliesTo(scope) === true) {
+      decisions.push(evaluateRestriction(restriction, request()));
+    }
+    // A delivery cannot be trimmed, so `trim` becomes `deny`. Only a gated message can be trimmed,
+    // and that happens when it is sent.
     return decisions.map((one) =>
-      one.verdict === 'trim' ? { verdict: 'deny', id: one.id, policy: one.policy, reason: one.reason } : one,
+      one.verdict === 'trim'
+        ? { verdict: 'deny', id: one.id, policy: one.policy, reason: one.reason }
+        : one,
     );
   }
 }
@@ -251,8 +326,8 @@ function isSelective(gate: Gate): gate is SelectiveGate {
 }
 
 /**
- * Evaluates the program's own policy. Its decisions are not recorded for `skein policy explain`, so a denial itself says which
- * rule failed and why.
+ * Evaluates the program's own policy. Its decisions are not recorded for `skein policy explain`, so
+ * a denial itself says which rule failed and why.
  */
 function evaluateRestriction(restriction: PolicyGate, action: PolicyAction): Decision {
   const { decision, errors } = restriction.explain(action);
@@ -260,11 +335,18 @@ function evaluateRestriction(restriction: PolicyGate, action: PolicyAction): Dec
   return { ...decision, policies: errors.map(({ policy, message }) => `${policy} (${message})`) };
 }
 
-/** The strictest of the decisions. It carries the policy hash of `first`, which is the decision of the active policy. */
+/**
+ * The strictest of the decisions. It carries the policy hash of `first`, which is the decision of
+ * the active policy.
+ */
 function strictest(first: Decision, others: readonly Decision[]): Decision {
   let chosen = first;
-  for (const other of others) if (SEVERITY[other.verdict] > SEVERITY[chosen.verdict]) chosen = other;
-  if (chosen.verdict !== 'ask') return chosen === first ? first : { ...chosen, policy: first.policy };
+  for (const other of others) {
+    if (SEVERITY[other.verdict] > SEVERITY[chosen.verdict]) chosen = other;
+  }
+  if (chosen.verdict !== 'ask') {
+    return chosen === first ? first : { ...chosen, policy: first.policy };
+  }
   const reasons = [first, ...others].flatMap((one) => (one.verdict === 'ask' ? [one.why] : []));
   return { ...chosen, policy: first.policy, why: [...new Set(reasons)].join('; ') };
 }

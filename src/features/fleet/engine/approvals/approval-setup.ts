@@ -1,9 +1,9 @@
 /**
- * Connects a flow's approvals to its host: wraps the policy gate, verifies and delivers operators' decisions, calls `onApproval`,
- * and reports metrics for approvals and budgets.
+ * Connects a flow's approvals to its host: wraps the policy gate, verifies and delivers operators'
+ * decisions, calls `onApproval`, and reports metrics for approvals and budgets.
  *
- * The user's program can supply a Cedar policy that applies in addition to the host's active policy. The code calls it the
- * `restriction`, or the program's *own policy*.
+ * The user's program can supply a Cedar policy that applies in addition to the host's active
+ * policy. The code calls it the `restriction`, or the program's *own policy*.
  */
 import { basename, dirname, join } from 'node:path';
 import { flow } from '../../../../core/contracts/index.ts';
@@ -19,8 +19,18 @@ import type { Blobs } from '../../../../runtime/embedded/index.ts';
 import { HaltRecordError } from '../../../../runtime/embedded/halt/register.ts';
 import { FlowGate, PolicyNames } from './approval-gate.ts';
 import { type Approvers, findForgery, readApprovers } from './approval-signature.ts';
-import { type ApprovalRequest, readFlowApprovals, toApprovalRequest, pendingApprovals } from './approval-store.ts';
-import { APPROVAL_TABLE, type ApprovalDecision, type ApprovalRecord, TOOL_TYPE } from '../core/approvals.ts';
+import {
+  type ApprovalRequest,
+  readFlowApprovals,
+  toApprovalRequest,
+  pendingApprovals,
+} from './approval-store.ts';
+import {
+  APPROVAL_TABLE,
+  type ApprovalDecision,
+  type ApprovalRecord,
+  TOOL_TYPE,
+} from '../core/approvals.ts';
 import { BUDGET_TABLE, type BudgetStatus, budgetStatus } from '../core/limits/budgets.ts';
 import { FLOW_ACTOR } from '../core/plan.ts';
 import { loadPayload, readPayloadSync } from '../storage/payloads.ts';
@@ -48,8 +58,9 @@ export interface ApprovalOptions {
   /** Cedar text or a file that applies in addition to the active policy. */
   readonly restriction?: string | URL | undefined;
   /**
-   * The blob store, if the flow is a partition of a cluster. The gate reads payloads synchronously, so the blobs that it needs
-   * must also be cached in the folder `blob-cache` of the host's directory.
+   * The blob store, if the flow is a partition of a cluster. The gate reads payloads synchronously,
+   * so the blobs that it needs must also be cached in the folder `blob-cache` of the host's
+   * directory.
    */
   readonly clusterBlobs?: Blobs | undefined;
   readonly onApproval?: ((request: ApprovalRequest) => unknown) | undefined;
@@ -62,7 +73,10 @@ export interface ApprovalSetup {
   readonly commands: (say: OpenHost['say']) => HostCommands;
   readonly onCommitted: (writes: readonly RecordWrite[], loaded: boolean) => void;
   readonly gauges: () => Iterable<readonly [name: string, value: number]>;
-  /** Whether an emitted output or a tool call must be held for a policy verdict, or a policy objects to a signal for `receiver`. */
+  /**
+   * Whether an emitted output or a tool call must be held for a policy verdict, or a policy objects
+   * to a signal for `receiver`.
+   */
   readonly holds: (agent: string, type: string, data: Json, receiver?: string) => boolean;
   readonly pending: () => Promise<readonly ApprovalRequest[]>;
 }
@@ -79,8 +93,8 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
   /** The undecided requests, by message id. */
   const waiting = new Map<string, ApprovalRecord>();
   /**
-   * The signatures of the most recently applied decisions. In a cluster, a decision whose reply was lost is sent again, and the
-   * repeat must count as a success.
+   * The signatures of the most recently applied decisions. In a cluster, a decision whose reply was
+   * lost is sent again, and the repeat must count as a success.
    */
   const applied = new Set<string>();
   const accounts = new Map<string, BudgetStatus>();
@@ -98,13 +112,18 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
   };
 
   const load = (stored: Json): Json =>
-    readPayloadSync(join(dirname(store()), clusterBlobs === undefined ? 'blobs' : BLOB_CACHE), stored);
+    readPayloadSync(
+      join(dirname(store()), clusterBlobs === undefined ? 'blobs' : BLOB_CACHE),
+      stored,
+    );
   const requestFor = async (record: ApprovalRecord): Promise<ApprovalRequest> => {
     const { data } = record.message;
     return toApprovalRequest(
       name,
       record,
-      clusterBlobs === undefined ? load(data) : await loadPayload(clusterBlobs, data, 'the message'),
+      clusterBlobs === undefined
+        ? load(data)
+        : await loadPayload(clusterBlobs, data, 'the message'),
     );
   };
 
@@ -113,15 +132,18 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
     await onApproval?.(await requestFor(record));
   };
 
-  // Updates `waiting` and `applied` from a committed approval record, and calls `onApproval` for a new undecided request.
-  // `loaded` means that the record was only read from the store, so the request is not new.
+  // Updates `waiting` and `applied` from a committed approval record, and calls `onApproval` for a
+  // new undecided request. `loaded` means that the record was only read from the store, so the
+  // request is not new.
   const track = (messageId: string, record: ApprovalRecord | null, loaded: boolean): void => {
     if (record?.decision != null) applied.add(record.decision.signature);
     if (applied.size > SIGNATURES_KEPT) applied.delete(applied.values().next().value!);
     // The record was deleted, or has a decision.
     if (record?.decision !== null) return void waiting.delete(messageId);
     if (!loaded && !waiting.has(messageId)) {
-      notify(record).catch((error: unknown) => process.emitWarning(`onApproval failed for ${record.id}: ${errorMessage(error)}`));
+      notify(record).catch((error: unknown) =>
+        process.emitWarning(`onApproval failed for ${record.id}: ${errorMessage(error)}`),
+      );
     }
     waiting.set(messageId, record);
   };
@@ -136,9 +158,9 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
         types: new Set(vocabulary.messages.map(({ contract }) => contract.type)),
         outputs: outputTypes,
         load,
-        // The list of operators is stored in the halt file. If that is unreadable, `approvers()` is null and only the signature
-        // is checked. That is safe: the key was checked when the decision arrived, and no handler starts while the halt file is
-        // unreadable.
+        // The list of operators is stored in the halt file. If that is unreadable, `approvers()` is
+        // null and only the signature is checked. That is safe: the key was checked when the
+        // decision arrived, and no handler starts while the halt file is unreadable.
         findForgery: (decision) => findForgery(decision, approvers()),
       }));
     },
@@ -151,12 +173,16 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
         : operators === null
           ? 'the list of operators cannot be read'
           : findForgery(data, operators);
-      return problem === null ? null : { reason: 'bad-signature', detail: `the decision does not count: ${problem}` };
+      return problem === null
+        ? null
+        : { reason: 'bad-signature', detail: `the decision does not count: ${problem}` };
     },
 
     commands: (say) => ({
       async approval({ decision }) {
-        if (!flow.ApproveIntent.check(decision)) return { ok: false, detail: flow.ApproveIntent.explain(decision).join('; ') };
+        if (!flow.ApproveIntent.check(decision)) {
+          return { ok: false, detail: flow.ApproveIntent.explain(decision).join('; ') };
+        }
         const signed: ApprovalDecision = decision;
         const correlation = waiting.get(signed.message)?.message.correlation;
         const sendOptions = {
@@ -164,9 +190,13 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
           ...(correlation === undefined ? {} : { correlation, causation: correlation }),
         } as const;
         try {
-          const { refused } = (await say(flow.ApproveIntent, decision, sendOptions)) as { readonly refused?: string };
+          const { refused } = (await say(flow.ApproveIntent, decision, sendOptions)) as {
+            readonly refused?: string;
+          };
           const isRepeated = clusterBlobs !== undefined && applied.has(signed.signature);
-          return refused === undefined || isRepeated ? { ok: true } : { ok: false, detail: refused };
+          return refused === undefined || isRepeated
+            ? { ok: true }
+            : { ok: false, detail: refused };
         } catch (error) {
           return { ok: false, detail: errorMessage(error) };
         }
@@ -177,8 +207,11 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
       if (loaded) waiting.clear();
       for (const { room, table, key, value } of writes) {
         if (room !== FLOW_ACTOR) continue;
-        if (table === APPROVAL_TABLE) track(key, value === null ? null : parseRecordValue(APPROVAL_TABLE, value), loaded);
-        else if (table === BUDGET_TABLE && value !== null) accounts.set(key, budgetStatus(JSON.parse(value) as Json));
+        if (table === APPROVAL_TABLE) {
+          track(key, value === null ? null : parseRecordValue(APPROVAL_TABLE, value), loaded);
+        } else if (table === BUDGET_TABLE && value !== null) {
+          accounts.set(key, budgetStatus(JSON.parse(value) as Json));
+        }
       }
     },
 
@@ -203,10 +236,16 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
 
 /** A gate that evaluates only the fleet's own policy, or null if the fleet has none. */
 export function fleetRestriction(options: ApprovalOptions): PolicyGate | null {
-  return loadOwnPolicy(options, buildVocabulary(options, new PolicyNames(options.address, options.name)));
+  return loadOwnPolicy(
+    options,
+    buildVocabulary(options, new PolicyNames(options.address, options.name)),
+  );
 }
 
-function loadOwnPolicy({ name, restriction }: ApprovalOptions, vocabulary: Vocabulary): PolicyGate | null {
+function loadOwnPolicy(
+  { name, restriction }: ApprovalOptions,
+  vocabulary: Vocabulary,
+): PolicyGate | null {
   if (restriction === undefined) return null;
   const loaded = loadRestriction(`fleet ${name}`, restriction, vocabulary);
   if (!loaded.ok) throw new CannotStart(loaded.problem);
@@ -214,8 +253,9 @@ function loadOwnPolicy({ name, restriction }: ApprovalOptions, vocabulary: Vocab
 }
 
 /**
- * Describes the flow's messages, with their possible senders and receivers, and its handlers. The program's own policy is
- * validated against this. `names.outside` is the principal for everything outside the flow, and for Skein's built-in agents.
+ * Describes the flow's messages, with their possible senders and receivers, and its handlers. The
+ * program's own policy is validated against this. `names.outside` is the principal for everything
+ * outside the flow, and for Skein's built-in agents.
  */
 function buildVocabulary(
   { agents: all, inputs: flowInputs, outputs: flowOutputs }: ApprovalOptions,
@@ -233,16 +273,21 @@ function buildVocabulary(
   const offered = agents.flatMap(({ offers }) => offers);
   const tools = all.flatMap(({ inputs }) => inputs.filter(({ type }) => type === TOOL_TYPE));
   // Any agent, and the program itself, can call a contract that is offered.
-  const parties = [...agents, { who: names.outside, inputs: [...flowOutputs, ...tools], outputs: flowInputs }].map(
-    ({ who, inputs, outputs }) => ({
-      who,
-      inputs,
-      outputs: [...outputs, ...offered, ...tools],
-    }),
+  const parties = [
+    ...agents,
+    { who: names.outside, inputs: [...flowOutputs, ...tools], outputs: flowInputs },
+  ].map(({ who, inputs, outputs }) => ({
+    who,
+    inputs,
+    outputs: [...outputs, ...offered, ...tools],
+  }));
+  const contracts = new Map(
+    parties.flatMap(({ inputs, outputs }) => [...inputs, ...outputs]).map((one) => [one.type, one]),
   );
-  const contracts = new Map(parties.flatMap(({ inputs, outputs }) => [...inputs, ...outputs]).map((one) => [one.type, one]));
   const principalsWith = (side: 'inputs' | 'outputs', type: string): string[] =>
-    parties.filter((one) => one[side].some((contract) => contract.type === type)).map(({ who }) => who);
+    parties
+      .filter((one) => one[side].some((contract) => contract.type === type))
+      .map(({ who }) => who);
   return {
     messages: [...contracts].map(([type, contract]) => {
       const senders = principalsWith('outputs', type);
@@ -254,8 +299,16 @@ function buildVocabulary(
         isOffered,
       };
     }),
-    isForeignAgent: (name) => /^agent:[a-z\d-]+\/./.test(name) && !name.startsWith(`agent:${names.fleet}/`),
-    trust: new Map([[names.outside, 1], ...all.map(({ name, profile }) => [names.agent(name), profile?.trust ?? 1] as const)]),
-    handlers: agents.map(({ name, who, inputs }) => ({ activity: `flow.${name}`, agent: who, inputs })),
+    isForeignAgent: (name) =>
+      /^agent:[a-z\d-]+\/./.test(name) && !name.startsWith(`agent:${names.fleet}/`),
+    trust: new Map([
+      [names.outside, 1],
+      ...all.map(({ name, profile }) => [names.agent(name), profile?.trust ?? 1] as const),
+    ]),
+    handlers: agents.map(({ name, who, inputs }) => ({
+      activity: `flow.${name}`,
+      agent: who,
+      inputs,
+    })),
   };
 }

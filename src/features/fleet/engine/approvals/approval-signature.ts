@@ -1,11 +1,15 @@
 /**
- * Signs and verifies decisions about messages that wait for approval. Any operator who may lift a halt in a state directory may
- * also approve messages there.
+ * Signs and verifies decisions about messages that wait for approval. Any operator who may lift a
+ * halt in a state directory may also approve messages there.
  */
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import { canonicalJson, hex, utf8 } from '../../../../core/kernel/index.ts';
-import { type HaltAuthority, HALTS_ONLY, signerRoles } from '../../../../core/protocol/halts/halt-order.ts';
+import {
+  type HaltAuthority,
+  HALTS_ONLY,
+  signerRoles,
+} from '../../../../core/protocol/halts/halt-order.ts';
 import { verifyInContext } from '../../../../core/protocol/identity/keys.ts';
 import type { Operator } from '../../../../runtime/embedded/halt/operator.ts';
 import { HaltRegister, haltCrypto } from '../../../../runtime/embedded/halt/register.ts';
@@ -14,9 +18,9 @@ import type { ApprovalDecision } from '../core/approvals.ts';
 export type Approvers = HaltAuthority['signers'];
 
 /**
- * Reads the operators who may approve, from the halt file of a state directory. With `ofCluster`, reads those of the cluster
- * whose halts the directory follows. If there is no halt file yet and `own` is given, the file is created with `own` as its only
- * operator. Throws `HaltRecordError`.
+ * Reads the operators who may approve, from the halt file of a state directory. With `ofCluster`,
+ * reads those of the cluster whose halts the directory follows. If there is no halt file yet and
+ * `own` is given, the file is created with `own` as its only operator. Throws `HaltRecordError`.
  */
 export function readApprovers(home: string, own?: Operator, ofCluster = false): Approvers {
   const register = new HaltRegister({
@@ -36,8 +40,8 @@ export function approvingSigners({ signers }: HaltAuthority): Approvers {
 }
 
 /**
- * Signs a decision. Its `by` field is `<name> (<key name>)`, where the name is `person` if given, and otherwise the operator's
- * role, or the login name if the role is the default `operator`.
+ * Signs a decision. Its `by` field is `<name> (<key name>)`, where the name is `person` if given,
+ * and otherwise the operator's role, or the login name if the role is the default `operator`.
  */
 export function signDecision(
   fields: Omit<ApprovalDecision, 'by' | 'publicKey' | 'signature'>,
@@ -53,8 +57,14 @@ export function signDecision(
   return { ...signed, signature: hex(operator.key.sign('approval', utf8(canonicalJson(signed)))) };
 }
 
-/** Why a well-formed decision is not authentic, or null if it is. Without `approvers` only the signature is checked. */
-export function findForgery({ signature, ...signed }: ApprovalDecision, approvers: Approvers | null): string | null {
+/**
+ * Why a well-formed decision is not authentic, or null if it is. Without `approvers` only the
+ * signature is checked.
+ */
+export function findForgery(
+  { signature, ...signed }: ApprovalDecision,
+  approvers: Approvers | null,
+): string | null {
   const { publicKey } = signed;
   if (
     !verifyInContext(

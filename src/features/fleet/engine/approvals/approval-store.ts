@@ -1,7 +1,7 @@
 /**
- * Lists the messages that wait for approval in a state directory, and approves or rejects them, whether their flow is running or
- * not. Expected failures are returned as an `Outcome` instead of thrown. `refuse` builds one from a kind, a message, details and
- * a suggested next step.
+ * Lists the messages that wait for approval in a state directory, and approves or rejects them,
+ * whether their flow is running or not. Expected failures are returned as an `Outcome` instead of
+ * thrown. `refuse` builds one from a kind, a message, details and a suggested next step.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -35,7 +35,8 @@ import { FLOW_REALM } from '../inspection/inspect.ts';
 import { readPayloadSync } from '../storage/payloads.ts';
 
 export const COMMENT_CHARS_MAX = 2000;
-const BUSY_ATTEMPTS = 20; // a flow that is opening or closing has its store locked, but does not answer commands yet
+// A flow that is opening or closing has its store locked, but does not answer commands yet.
+const BUSY_ATTEMPTS = 20;
 const BUSY_MS = 250;
 const REVIEW = 'skein review';
 
@@ -46,8 +47,8 @@ export interface ApprovalRequest {
   /** The name of the fleet or flow. */
   readonly fleet: string;
   /**
-   * The agents that will handle the message once it is approved. Empty if the request is for a tool call or for an output of the
-   * fleet.
+   * The agents that will handle the message once it is approved. Empty if the request is for a tool
+   * call or for an output of the fleet.
    */
   readonly agents: readonly string[];
   /** The text of the policy's `@approval` annotation. */
@@ -62,17 +63,26 @@ export interface ApprovalRequest {
   readonly messageId: string;
   /** The id of the input that led to it, for `skein explain`. */
   readonly correlation: string;
-  /** For a tool call: the id of the message whose handler has asked, unless that is the input itself. */
+  /**
+   * For a tool call: the id of the message whose handler has asked, unless that is the input
+   * itself.
+   */
   readonly askedBy?: string;
   /** The SHA-256 of the message, which a decision signs. */
   readonly hash: string;
   /** When approval was requested, in milliseconds since the epoch. */
   readonly requestedAt: number;
-  /** The latest 16 rejections that have led up to this request, oldest first. Absent if there are none. */
+  /**
+   * The latest 16 rejections that have led up to this request, oldest first. Absent if there are
+   * none.
+   */
   readonly rejections?: readonly EarlierRejection[];
 }
 
-/** A rejection after which approval is requested again. Its times are in milliseconds since the epoch. */
+/**
+ * A rejection after which approval is requested again. Its times are in milliseconds since the
+ * epoch.
+ */
 export interface EarlierRejection {
   /** Who rejected. */
   readonly by: string;
@@ -80,7 +90,9 @@ export interface EarlierRejection {
   readonly comment: string;
   /** When they rejected. */
   readonly at: number;
-  /** False if it was about other data of the same contract, such as another amount or another tool. */
+  /**
+   * False if it was about other data of the same contract, such as another amount or another tool.
+   */
   readonly isSameRequest: boolean;
   /** When its dead letter was retried. Absent if the handler has asked again by itself. */
   readonly retriedAt?: number;
@@ -93,18 +105,26 @@ export interface FlowApprovals {
   readonly name: string;
   readonly address: string;
   readonly records: readonly ApprovalRecord[];
-  /** Loads a stored payload, including the part that was moved to a blob. Throws `StorageError` if the blob cannot be read. */
+  /**
+   * Loads a stored payload, including the part that was moved to a blob. Throws `StorageError` if
+   * the blob cannot be read.
+   */
   load(stored: Json): Json;
   deliver(decision: ApprovalDecision): Promise<Outcome<DeliveredDecision>>;
 }
 
-/** A delivered decision. A running flow applies it at once, and a stopped flow when it next opens. */
+/**
+ * A delivered decision. A running flow applies it at once, and a stopped flow when it next opens.
+ */
 export interface DeliveredDecision {
   readonly by: string;
   readonly applied: 'now' | 'on-next-start';
 }
 
-/** Converts a stored record to its public form. `data` is the message's complete data, including any part in a blob. */
+/**
+ * Converts a stored record to its public form. `data` is the message's complete data, including any
+ * part in a blob.
+ */
 export function toApprovalRequest(
   name: string,
   { id, hash, message, agents, reason, at, earlierRejections }: ApprovalRecord,
@@ -113,8 +133,17 @@ export function toApprovalRequest(
   const askedBy = agents.includes(TOOL_AGENT) ? message.causation : null;
   const rejections = earlierRejections?.map((rejection): EarlierRejection => {
     const { by, comment, retry } = rejection;
-    const retried = { ...(retry && { retriedAt: retry.at }), ...(retry?.by !== undefined && { retriedBy: retry.by }) };
-    return { by, comment, at: rejection.at, isSameRequest: isAbout(rejection, message), ...retried };
+    const retried = {
+      ...(retry && { retriedAt: retry.at }),
+      ...(retry?.by !== undefined && { retriedBy: retry.by }),
+    };
+    return {
+      by,
+      comment,
+      at: rejection.at,
+      isSameRequest: isAbout(rejection, message),
+      ...retried,
+    };
   });
   return {
     id,
@@ -134,10 +163,14 @@ export function toApprovalRequest(
 }
 
 /** The requests of a flow whose database is the file `store`. */
-type StoredApprovals = Pick<FlowApprovals, 'name' | 'address' | 'records'> & { readonly store: string };
+type StoredApprovals = Pick<FlowApprovals, 'name' | 'address' | 'records'> & {
+  readonly store: string;
+};
 
 /** The undecided requests, oldest first. */
-export function pendingApprovals(flows: readonly (FlowApprovals | StoredApprovals)[]): readonly ApprovalRequest[] {
+export function pendingApprovals(
+  flows: readonly (FlowApprovals | StoredApprovals)[],
+): readonly ApprovalRequest[] {
   return flows
     .flatMap((flow) =>
       flow.records
@@ -146,7 +179,9 @@ export function pendingApprovals(flows: readonly (FlowApprovals | StoredApproval
           toApprovalRequest(
             flow.name,
             one,
-            'load' in flow ? flow.load(one.message.data) : readStoredPayload(flow.store, one.message.data),
+            'load' in flow
+              ? flow.load(one.message.data)
+              : readStoredPayload(flow.store, one.message.data),
           ),
         ),
     )
@@ -164,8 +199,11 @@ export function readFlowApprovals(store: string): FlowApprovals & StoredApproval
     [FLOW_ACTOR, APPROVAL_TABLE],
   ]);
   const outline = all.find(({ table }) => table === 'outline');
-  const name = outline === undefined ? host : (JSON.parse(outline.value) as { readonly name: string }).name;
-  const records = all.filter(({ table }) => table === APPROVAL_TABLE).map(({ value }) => parseRecordValue(APPROVAL_TABLE, value));
+  const name =
+    outline === undefined ? host : (JSON.parse(outline.value) as { readonly name: string }).name;
+  const records = all
+    .filter(({ table }) => table === APPROVAL_TABLE)
+    .map(({ value }) => parseRecordValue(APPROVAL_TABLE, value));
   return {
     name,
     address: `host:${realm}/${host}`,
@@ -181,7 +219,8 @@ function readStoredPayload(store: string, stored: Json): Json {
 }
 
 /**
- * Reads the requests of every flow in the state directory. `unreadable` has an error message for each store that cannot be read.
+ * Reads the requests of every flow in the state directory. `unreadable` has an error message for
+ * each store that cannot be read.
  */
 export function readApprovals(home: string): {
   readonly flows: readonly FlowApprovals[];
@@ -193,7 +232,9 @@ export function readApprovals(home: string): {
   for (const host of existsSync(directory) ? readdirSync(directory) : []) {
     const store = join(directory, host, 'store.db');
     try {
-      if (existsSync(store) && readStoreStatus(store)?.realm === FLOW_REALM) flows.push(readFlowApprovals(store));
+      if (existsSync(store) && readStoreStatus(store)?.realm === FLOW_REALM) {
+        flows.push(readFlowApprovals(store));
+      }
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
       unreadable.push(error.message);
@@ -212,7 +253,10 @@ export interface DecisionOptions {
   readonly person?: string;
 }
 
-export type Decider = (flow: FlowApprovals, record: ApprovalRecord) => Promise<Outcome<DeliveredDecision>>;
+export type Decider = (
+  flow: FlowApprovals,
+  record: ApprovalRecord,
+) => Promise<Outcome<DeliveredDecision>>;
 
 /** Signs and delivers one decision. */
 export async function decideApproval(
@@ -237,10 +281,12 @@ export function findApproval(
   for (const flow of flows) {
     const record = flow.records.find((one) => one.id === id);
     if (record === undefined) continue;
-    // `findUndecidable` compares a decision's hash with the record's. Pass the record as both, to check only that it is
-    // undecided.
+    // `findUndecidable` compares a decision's hash with the record's. Pass the record as both, to
+    // check only that it is undecided.
     const problem = findUndecidable(record, record);
-    return problem === null ? { ok: true, value: { flow, record } } : refuse({ kind: 'refused', what: problem, next: REVIEW });
+    return problem === null
+      ? { ok: true, value: { flow, record } }
+      : refuse({ kind: 'refused', what: problem, next: REVIEW });
   }
   return refuse({
     kind: 'refused',
@@ -262,7 +308,10 @@ export function openSigners(home: string): Signers {
   return { own, approvers: readApprovers(home, own) };
 }
 
-/** Returns a function that signs and delivers decisions. The key is opened once, so that a passphrase is asked for only once. */
+/**
+ * Returns a function that signs and delivers decisions. The key is opened once, so that a
+ * passphrase is asked for only once.
+ */
 export function openDecider(
   signers: () => Signers,
   decision: ApprovalDecision['decision'],
@@ -276,7 +325,11 @@ export function openDecider(
     });
   }
   if (key !== null && !existsSync(key)) {
-    return refuse({ kind: 'missing', what: `key file ${key} does not exist`, next: 'skein operators' });
+    return refuse({
+      kind: 'missing',
+      what: `key file ${key} does not exist`,
+      next: 'skein operators',
+    });
   }
   try {
     const { own, approvers } = signers();
@@ -292,12 +345,24 @@ export function openDecider(
       });
     }
     const decider: Decider = async (flow, { id, message }) => {
-      // Recompute the hash instead of trusting the stored one, so that the signature covers the data that the operator saw.
+      // Recompute the hash instead of trusting the stored one, so that the signature covers the
+      // data that the operator saw.
       const hash = messageHash(flow.address, message);
       if (approvalId(hash) !== id) {
-        return refuse({ kind: 'refused', what: `the message of ${id} was changed in the store`, next: 'skein verify --all' });
+        return refuse({
+          kind: 'refused',
+          what: `the message of ${id} was changed in the store`,
+          next: 'skein verify --all',
+        });
       }
-      const fields = { message: message.id, hash, decision, comment, ...(tellUser && { tellUser }), at: Date.now() };
+      const fields = {
+        message: message.id,
+        hash,
+        decision,
+        comment,
+        ...(tellUser && { tellUser }),
+        at: Date.now(),
+      };
       return flow.deliver(signDecision(fields, operator, role, person));
     };
     return { ok: true, value: decider };
@@ -308,7 +373,11 @@ export function openDecider(
 }
 
 /** Sends a decision to the running flow, or writes it to the store if the flow is stopped. */
-async function deliver(store: string, decision: ApprovalDecision, attemptsLeft: number): Promise<Outcome<DeliveredDecision>> {
+async function deliver(
+  store: string,
+  decision: ApprovalDecision,
+  attemptsLeft: number,
+): Promise<Outcome<DeliveredDecision>> {
   const { by } = decision;
   const answer = await askHost(store, { verb: 'approval', decision: { ...decision } });
   // A string means that no running host answered.
@@ -321,19 +390,27 @@ async function deliver(store: string, decision: ApprovalDecision, attemptsLeft: 
   try {
     await changeStored(store, (records) => {
       const stored = records.find(
-        ({ room, table, key }) => room === FLOW_ACTOR && table === APPROVAL_TABLE && key === decision.message,
+        ({ room, table, key }) =>
+          room === FLOW_ACTOR && table === APPROVAL_TABLE && key === decision.message,
       );
-      const record = stored === undefined ? undefined : parseRecordValue(APPROVAL_TABLE, stored.value);
+      const record =
+        stored === undefined ? undefined : parseRecordValue(APPROVAL_TABLE, stored.value);
       // The flow may have stored this very decision and exited before it replied.
       if (record?.decision?.signature === decision.signature) return null;
       problem = findUndecidable(record, decision);
       if (stored === undefined || record === undefined || problem !== null) return null;
       const write = { ...stored, value: canonicalJson({ ...record, decision }) };
-      return { write, body: decisionEntry(record, decision), causation: record.message.correlation };
+      return {
+        write,
+        body: decisionEntry(record, decision),
+        causation: record.message.correlation,
+      };
     });
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
-    if (error.code !== 'busy' || attemptsLeft === 1) return refuse({ kind: 'refused', what: error.message, next: REVIEW });
+    if (error.code !== 'busy' || attemptsLeft === 1) {
+      return refuse({ kind: 'refused', what: error.message, next: REVIEW });
+    }
     await sleep(BUSY_MS);
     return deliver(store, decision, attemptsLeft - 1);
   }

@@ -1,6 +1,6 @@
 /**
- * Backpressure for a flow's `send`: admits callers in arrival order while the agents' queues have capacity, and lets an erasure
- * withdraw the sends that are still waiting.
+ * Backpressure for a flow's `send`: admits callers in arrival order while the agents' queues have
+ * capacity, and lets an erasure withdraw the sends that are still waiting.
  */
 import { CancelledError, HighChurnMap } from '../../../../core/kernel/index.ts';
 import { userHash } from '../../../../core/protocol/user-key.ts';
@@ -10,9 +10,11 @@ const CREDIT_MAX = 2_048; // more would overflow the host's inbox, whose retries
 export class Admission {
   readonly #capacity: () => Promise<number>;
   readonly #nextCommit: () => Promise<void>;
-  readonly #waiting: { readonly enter: () => void; readonly reject: (error: unknown) => void }[] = [];
+  readonly #waiting: { readonly enter: () => void; readonly reject: (error: unknown) => void }[] =
+    [];
   /**
-   * The part of the last queried capacity that has not been used yet. While it is positive, callers are admitted without a query.
+   * The part of the last queried capacity that has not been used yet. While it is positive, callers
+   * are admitted without a query.
    */
   #credit = 0;
   /** The number of sends that were admitted, but may not have reached their queue yet. */
@@ -20,7 +22,9 @@ export class Admission {
   #isPolling = false;
   /** How many times a query has left callers waiting. */
   #timesFull = 0;
-  /** Wakes `#poll` early. A duplicate or rejected input frees its capacity without causing a commit. */
+  /**
+   * Wakes `#poll` early. A duplicate or rejected input frees its capacity without causing a commit.
+   */
   #wake: (() => void) | null = null;
 
   constructor(capacity: () => Promise<number>, nextCommit: () => Promise<void>) {
@@ -28,12 +32,18 @@ export class Admission {
     this.#nextCommit = nextCommit;
   }
 
-  /** Calls `send` as soon as there is capacity. `hasWaited` tells it whether it had to wait at a full queue. */
+  /**
+   * Calls `send` as soon as there is capacity. `hasWaited` tells it whether it had to wait at a
+   * full queue.
+   */
   admit<T>(send: (hasWaited: boolean) => Promise<T>): Promise<T> {
     if (this.#credit > 0) return this.#enter(send, false);
     const timesFull = this.#timesFull;
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ enter: () => resolve(this.#enter(send, this.#timesFull > timesFull)), reject });
+      this.#waiting.push({
+        enter: () => resolve(this.#enter(send, this.#timesFull > timesFull)),
+        reject,
+      });
       if (!this.#isPolling) void this.#poll();
     });
   }
@@ -54,7 +64,10 @@ export class Admission {
     }
   }
 
-  /** Queries the capacity once for all waiting callers, and again after each commit while any remain. */
+  /**
+   * Queries the capacity once for all waiting callers, and again after each commit while any
+   * remain.
+   */
   async #poll(): Promise<void> {
     this.#isPolling = true;
     try {
@@ -63,7 +76,8 @@ export class Admission {
           this.#wake = resolve;
           void this.#nextCommit().then(resolve);
         });
-        const inFlight = this.#inFlight; // read before the query, whose reply waits for a disk write
+        // Read before the query, whose reply waits for a disk write.
+        const inFlight = this.#inFlight;
         this.#credit = Math.min(CREDIT_MAX, await this.#capacity()) - inFlight;
         for (const { enter } of this.#waiting.splice(0, Math.max(0, this.#credit))) enter();
         if (this.#waiting.length === 0) break;
@@ -92,11 +106,17 @@ interface TrackedSend {
   readonly reject: (error: Error) => void;
 }
 
-/** The sends of end users that are not stored yet. An erasure would not find them, and they would bring the user's data back. */
+/**
+ * The sends of end users that are not stored yet. An erasure would not find them, and they would
+ * bring the user's data back.
+ */
 export class WaitingSends {
   readonly #sends = new HighChurnMap<TrackedSend, true>();
 
-  /** Calls `run` at once. The result rejects as soon as the send is withdrawn. `user` is a `userKey`. */
+  /**
+   * Calls `run` at once. The result rejects as soon as the send is withdrawn. `user` is a
+   * `userKey`.
+   */
   track<T>(user: string | undefined, run: (send: WaitingSend) => Promise<T>): Promise<T> {
     const send: WaitingSend = { withdrawal: null };
     const outcome = run(send);
@@ -109,15 +129,21 @@ export class WaitingSends {
   }
 
   /**
-   * Withdraws the sends of the user with this hash, before it returns. Resolves once the sends that had already entered are
-   * stored.
+   * Withdraws the sends of the user with this hash, before it returns. Resolves once the sends that
+   * had already entered are stored.
    */
   async withdraw(user: string): Promise<void> {
     const own = [...this.#sends.keys()].filter((one) => userHash(one.user) === user);
     const waiting = own.filter(({ send }) => send.hasEntered !== true);
     for (const { send, reject } of waiting) {
-      reject((send.withdrawal ??= new CancelledError('the message was cancelled, because its user was erased while it waited')));
+      reject(
+        (send.withdrawal ??= new CancelledError(
+          'the message was cancelled, because its user was erased while it waited',
+        )),
+      );
     }
-    await Promise.allSettled(own.flatMap(({ send, outcome }) => (send.hasEntered === true ? [outcome] : [])));
+    await Promise.allSettled(
+      own.flatMap(({ send, outcome }) => (send.hasEntered === true ? [outcome] : [])),
+    );
   }
 }

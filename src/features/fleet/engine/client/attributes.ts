@@ -25,7 +25,10 @@ function attributeProblem(name: string, value: unknown): string | null {
     return `the attribute name ${describeValue(name)} must start with a letter, and have at most 64 letters, digits, ".", "-" and "_"`;
   }
   if (value == null || isValue(value)) return null;
-  const got = typeof value === 'string' && value.length > VALUE_CHARS_MAX ? `${value.length} characters` : describeValue(value);
+  const got =
+    typeof value === 'string' && value.length > VALUE_CHARS_MAX
+      ? `${value.length} characters`
+      : describeValue(value);
   return `the attribute "${name}" must be a number, a boolean or valid text of at most ${VALUE_CHARS_MAX} characters, got ${got}`;
 }
 
@@ -37,7 +40,9 @@ export const someAttributes: OptionRule = (attributes, option) => {
   let count = 0;
   for (const name of Object.keys(attributes)) {
     const value = attributes[name];
-    if (value != null && (count += 1) > ATTRIBUTES_MAX) return `a message has at most ${ATTRIBUTES_MAX} attributes`;
+    if (value != null && (count += 1) > ATTRIBUTES_MAX) {
+      return `a message has at most ${ATTRIBUTES_MAX} attributes`;
+    }
     const problem = attributeProblem(name, value);
     if (problem !== null) return problem;
   }
@@ -49,12 +54,20 @@ export const someAttributes: OptionRule = (attributes, option) => {
  *
  * @throws InvalidOptionError if an attribute is invalid, or there are too many.
  */
-export function changeAttributes(owner: string, before: Attributes, changes: AttributeChanges): Attributes {
+export function changeAttributes(
+  owner: string,
+  before: Attributes,
+  changes: AttributeChanges,
+): Attributes {
   checkArgument(owner, 'attributes', changes, someAttributes);
   const given = Object.entries(changes).filter(([, value]) => value !== undefined);
-  const all = [...new Map([...Object.entries(before), ...given])].filter(([, value]) => value !== null);
+  const all = [...new Map([...Object.entries(before), ...given])].filter(
+    ([, value]) => value !== null,
+  );
   if (all.length > ATTRIBUTES_MAX) {
-    throw new InvalidOptionError(`${owner}: a message has at most ${ATTRIBUTES_MAX} attributes, not ${all.length}`);
+    throw new InvalidOptionError(
+      `${owner}: a message has at most ${ATTRIBUTES_MAX} attributes, not ${all.length}`,
+    );
   }
   return Object.fromEntries(all.map(([name, value]) => [name, value === 0 ? 0 : value!]));
 }

@@ -1,6 +1,7 @@
 /**
- * Finds the message that a chosen id means. Each end user has their own ids, and messages without a user share a common namespace.
- * That one can also have a user's message, such as one whose id Skein has generated.
+ * Finds the message that a chosen id means. Each end user has their own ids, and messages without a
+ * user share a common namespace. That one can also have a user's message, such as one whose id
+ * Skein has generated.
  */
 import { SkeinError } from '../../../../core/kernel/index.ts';
 import { type Contract, contractsWithUser, isContract } from '../../../../core/protocol/index.ts';
@@ -13,14 +14,28 @@ const PAGE = 200;
 export interface IdLookup extends Pick<MessageAccess, 'search'> {
   /** The parts of the message with this id of its own. */
   byId(id: string): Promise<readonly MessagePart[]>;
-  /** The parts of the message with this chosen id in the namespace of the user `scope`. With `owner`, only if it is theirs. */
-  byName(name: string, scope: string | undefined, owner: string | undefined): Promise<readonly MessagePart[]>;
+  /**
+   * The parts of the message with this chosen id in the namespace of the user `scope`. With
+   * `owner`, only if it is theirs.
+   */
+  byName(
+    name: string,
+    scope: string | undefined,
+    owner: string | undefined,
+  ): Promise<readonly MessagePart[]>;
   /** Whether messages can be in the namespace of a user. */
   readonly hasUsers: boolean;
 }
 
-/** The parts of the user's message with this chosen id or, without a user, of the only message that has it. */
-export async function findByChosenId(lookup: IdLookup, name: string, user: string | undefined): Promise<readonly MessagePart[]> {
+/**
+ * The parts of the user's message with this chosen id or, without a user, of the only message that
+ * has it.
+ */
+export async function findByChosenId(
+  lookup: IdLookup,
+  name: string,
+  user: string | undefined,
+): Promise<readonly MessagePart[]> {
   if (user !== undefined) {
     const own = await lookup.byName(name, user, user);
     return own.length > 0 ? own : lookup.byName(name, undefined, user);
@@ -30,7 +45,12 @@ export async function findByChosenId(lookup: IdLookup, name: string, user: strin
   // An expired turn counts only if no message holds the id, and no other user has such a turn.
   const expired = new Map(hasExpired(common) ? [[common[0]!.user, common]] : []);
   for (let after = lookup.hasUsers ? '' : undefined; after !== undefined;) {
-    const positions = await lookup.search({ name: NAME_ATTRIBUTE, value: name, after, limit: PAGE });
+    const positions = await lookup.search({
+      name: NAME_ATTRIBUTE,
+      value: name,
+      after,
+      limit: PAGE,
+    });
     for (const id of new Set(positions.map((position) => position.split('/')[1]!))) {
       const parts = id === found[0]?.id ? [] : await lookup.byId(id);
       if (hasExpired(parts)) {
@@ -51,8 +71,8 @@ export function hasExpired(parts: readonly MessagePart[]): boolean {
 }
 
 /**
- * The own id of the message that receives a signal, or null if none has the id `given`. A user's signal reaches their own
- * namespace or else the common one, and never another user's.
+ * The own id of the message that receives a signal, or null if none has the id `given`. A user's
+ * signal reaches their own namespace or else the common one, and never another user's.
  */
 export async function findRecipient(
   access: Pick<MessageAccess, 'parts'>,
@@ -61,10 +81,17 @@ export async function findRecipient(
   from: string | undefined,
 ): Promise<string | null> {
   const own = await access.parts(given, from);
-  return (own.length > 0 || from === undefined ? own : await lookup.byName(given, undefined, undefined))[0]?.id ?? null;
+  return (
+    (own.length > 0 || from === undefined
+      ? own
+      : await lookup.byName(given, undefined, undefined))[0]?.id ?? null
+  );
 }
 
-/** The contracts of a signal that is sent by name: those of `known`, which the fleet uses, or else those that the program defines. */
+/**
+ * The contracts of a signal that is sent by name: those of `known`, which the fleet uses, or else
+ * those that the program defines.
+ */
 export function contractsNamed(name: string, known: Iterable<Contract>): Contract[] {
   const matches = ({ type }: Contract): boolean => matchesSignal(name, type);
   const used = [...known].filter(matches);
@@ -72,9 +99,17 @@ export function contractsNamed(name: string, known: Iterable<Contract>): Contrac
 }
 
 /** The user that a signal's data names. For `known`, see `contractsNamed`. */
-export function signalSender(signal: Contract | string, data: unknown, known: Iterable<Contract> = []): string | undefined {
-  if (isContract(signal)) return signal.user === undefined ? undefined : namedUser(signal, signal.parse(data));
-  const [user, other] = new Set(contractsNamed(signal, known).flatMap((contract) => userInUnchecked(contract, data) ?? []));
+export function signalSender(
+  signal: Contract | string,
+  data: unknown,
+  known: Iterable<Contract> = [],
+): string | undefined {
+  if (isContract(signal)) {
+    return signal.user === undefined ? undefined : namedUser(signal, signal.parse(data));
+  }
+  const [user, other] = new Set(
+    contractsNamed(signal, known).flatMap((contract) => userInUnchecked(contract, data) ?? []),
+  );
   if (other === undefined) return user;
   throw new SkeinError(
     'ambiguous',

@@ -31,8 +31,8 @@ export class ClientResults {
   }
 
   /**
-   * Watches the commits for an input's result. `last` resolves with its last result record, or with null if the records have to
-   * be read from the store.
+   * Watches the commits for an input's result. `last` resolves with its last result record, or with
+   * null if the records have to be read from the store.
    */
   watch(id: string): { readonly last: Promise<ResultRecord | null>; readonly stop: () => void } {
     const { promise, resolve } = Promise.withResolvers<ResultRecord | null>();
@@ -50,14 +50,17 @@ export class ClientResults {
   }
 
   /**
-   * Loads the result of an input, which has one record for each agent that handled it. In order of preference, it uses:
+   * Loads the result of an input, which has one record for each agent that handled it. In order of
+   * preference, it uses:
    * 1. the record of the agent that offers the contract
    * 2. a failure
    * 3. the first value that is not null
    */
   async load(id: string, last: ResultRecord | null): Promise<Json> {
     const records =
-      last?.isOnly === true ? [last] : (await readAll(this.#port, RESULT_TABLE, `${id}/`)).map(({ value }) => value);
+      last?.isOnly === true
+        ? [last]
+        : (await readAll(this.#port, RESULT_TABLE, `${id}/`)).map(({ value }) => value);
     const record =
       records.find(({ isOffered }) => isOffered) ??
       records.find(({ error }) => error !== undefined) ??

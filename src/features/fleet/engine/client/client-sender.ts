@@ -1,9 +1,10 @@
 /**
- * Hands a client's validated inputs and signals to the flow actor, in the order in which they were sent, even if one must first
- * store a blob or wait for queue capacity.
+ * Hands a client's validated inputs and signals to the flow actor, in the order in which they were
+ * sent, even if one must first store a blob or wait for queue capacity.
  *
- * The actor answers a message or signal with a *receipt*: its answer (`receiptAnswer`) plus a checksum of the data. A duplicate
- * gets the first receipt, so `isReceiptForOther` detects an idempotency key that was reused with different data.
+ * The actor answers a message or signal with a *receipt*: its answer (`receiptAnswer`) plus a
+ * checksum of the data. A duplicate gets the first receipt, so `isReceiptForOther` detects an
+ * idempotency key that was reused with different data.
  */
 import { flow as contracts } from '../../../../core/contracts/index.ts';
 import {
@@ -57,7 +58,10 @@ export class ClientSender {
   readonly #admission: Admission;
   readonly #addresses: UserAddresses;
   readonly #hasUsers: boolean;
-  /** By chosen id: the last send or lookup in progress. A lookup waits for it, so that signals follow their message, in order. */
+  /**
+   * By chosen id: the last send or lookup in progress. A lookup waits for it, so that signals
+   * follow their message, in order.
+   */
   readonly #lastUse = new Map<string, Promise<unknown>>();
   /** These queues keep sends in order while an earlier one is still writing a blob. */
   readonly #sends = new SerialQueue();
@@ -71,8 +75,13 @@ export class ClientSender {
     this.#place = place;
     this.#admission = admission;
     this.userBlobs = new UserBlobs(port);
-    const findParts: MessageAccess['parts'] = (id, user) => cluster?.parts(id, user) ?? readParts(port, id, user);
-    this.#addresses = new UserAddresses(port, address, plan.agents.some(hasThreads) ? findParts : null);
+    const findParts: MessageAccess['parts'] = (id, user) =>
+      cluster?.parts(id, user) ?? readParts(port, id, user);
+    this.#addresses = new UserAddresses(
+      port,
+      address,
+      plan.agents.some(hasThreads) ? findParts : null,
+    );
     this.#hasUsers = namesUsers(plan);
   }
 
@@ -86,7 +95,10 @@ export class ClientSender {
     if (this.#isStopping) throw closingError();
   }
 
-  /** Resolves with whether the message `id` has taken the signal. `sender` returns the end user who sends it. */
+  /**
+   * Resolves with whether the message `id` has taken the signal. `sender` returns the end user who
+   * sends it.
+   */
   async signal(
     id: string,
     name: string,
@@ -99,18 +111,36 @@ export class ClientSender {
     const commonKey = key === undefined ? key : boundedKey(`${id}/${key}`);
     const user = key === undefined ? undefined : sender();
     const prepare = async (): Promise<[Json, string | undefined]> => {
-      const payload = staysInline(value) ? value : await storePayload(this.userBlobs.storeFor(sender()), value, what);
-      return [payload, user === undefined ? commonKey : await this.#addresses.signalKey(id, commonKey!, user, name, payload)];
+      const payload = staysInline(value)
+        ? value
+        : await storePayload(this.userBlobs.storeFor(sender()), value, what);
+      return [
+        payload,
+        user === undefined
+          ? commonKey
+          : await this.#addresses.signalKey(id, commonKey!, user, name, payload),
+      ];
     };
     const canSendAtOnce = staysInline(value) && this.#sends.isIdle && user === undefined;
-    const [stored, idempotencyKey] = canSendAtOnce ? [value, commonKey] : await this.#sends.add(prepare);
+    const [stored, idempotencyKey] = canSendAtOnce
+      ? [value, commonKey]
+      : await this.#sends.add(prepare);
     const sendOptions = { ...controlOptions(idempotencyKey), session: personSession(person) };
-    const receipt = (await this.#port.say(contracts.SignalIntent, { id, name, data: stored }, sendOptions)) as string;
+    const receipt = (await this.#port.say(
+      contracts.SignalIntent,
+      { id, name, data: stored },
+      sendOptions,
+    )) as string;
     if (isReceiptForOther(receipt, name, stored)) {
-      throw new SkeinError('idempotency-conflict', `${what} for ${id} was not sent: a different signal has its idempotency key`);
+      throw new SkeinError(
+        'idempotency-conflict',
+        `${what} for ${id} was not sent: a different signal has its idempotency key`,
+      );
     }
     const outcome = receiptAnswer(receipt);
-    if (outcome === 'full') throw new OverloadedError(`message ${id} has too many signals that no handler has taken yet`);
+    if (outcome === 'full') {
+      throw new OverloadedError(`message ${id} has too many signals that no handler has taken yet`);
+    }
     return outcome === 'taken';
   }
 
@@ -125,20 +155,30 @@ export class ClientSender {
       const { id, idempotencyKey, options } = input;
       const commit = (choice: ChooseAddress | Promise<ChooseAddress>): Promise<Receipt> =>
         // A sink keeps its copies of outputs out of an erasure by itself, and they never wait.
-        this.waitingSends.track(contract.wrapsOutput === true ? undefined : userOfInput(contract, input), (send) =>
-          this.#commit(contract, input, choice, causation, packTrace(trace), send),
+        this.waitingSends.track(
+          contract.wrapsOutput === true ? undefined : userOfInput(contract, input),
+          (send) => this.#commit(contract, input, choice, causation, packTrace(trace), send),
         );
-      // An input without a key needs no namespace, and neither does a request of a gather, whose id Skein has chosen.
-      const user = idempotencyKey === id || (input.to ?? options?.to) !== undefined ? undefined : userOfInput(contract, input);
-      if (user !== undefined && options?.name !== undefined && !this.#hasUsers && input.isIdCommon !== true) {
+      // An input without a key needs no namespace, and neither does a request of a gather, whose id
+      // Skein has chosen.
+      const user =
+        idempotencyKey === id || (input.to ?? options?.to) !== undefined
+          ? undefined
+          : userOfInput(contract, input);
+      if (
+        user !== undefined &&
+        options?.name !== undefined &&
+        !this.#hasUsers &&
+        input.isIdCommon !== true
+      ) {
         throw new InvalidOptionError(
           `send: a user can choose ids only if a contract names a user: give ${input.type} the option "user"`,
         );
       }
       if (user !== undefined) return commit(this.#addresses.lookUp(contract, input, user));
       const common = { id, idempotencyKey: scopeKey(idempotencyKey, undefined) };
-      // The host forgets an idempotency key after a day, but a chosen id stays taken for as long as its message is stored. So look
-      // for an existing message with that id.
+      // The host forgets an idempotency key after a day, but a chosen id stays taken for as long as
+      // its message is stored. So look for an existing message with that id.
       return commit(
         options?.name === undefined
           ? () => ({ ...common, parts: null })
@@ -148,8 +188,9 @@ export class ClientSender {
   }
 
   /**
-   * Stores a large payload as a blob, waits for queue capacity, and sends the input to the actor. For a duplicate, the receipt
-   * has the id of the first message, with `conflict` set if the data differs.
+   * Stores a large payload as a blob, waits for queue capacity, and sends the input to the actor.
+   * For a duplicate, the receipt has the id of the first message, with `conflict` set if the data
+   * differs.
    */
   async #commit(
     contract: Contract,
@@ -164,9 +205,15 @@ export class ClientSender {
     const { type, value, to } = input;
     const options = this.#optionsWithWorkId(contract, input);
     // The envelope's `subject` carries the send options or, without options, the addressed agent.
-    const subject = options === undefined ? (to === undefined ? '' : ADDRESSED_PREFIX + to) : encodeInputOptions(options);
+    const subject =
+      options === undefined
+        ? to === undefined
+          ? ''
+          : ADDRESSED_PREFIX + to
+        : encodeInputOptions(options);
 
-    const canSendAtOnce = staysInline(value, contract) && this.#sends.isIdle && !(choice instanceof Promise);
+    const canSendAtOnce =
+      staysInline(value, contract) && this.#sends.isIdle && !(choice instanceof Promise);
     const store = (): Promise<Json> =>
       send.withdrawal === null
         ? storePayload(this.userBlobs.storeFor(userOfInput(contract, input)), value, type, contract)
@@ -175,9 +222,18 @@ export class ClientSender {
     const [stored, choose] = canSendAtOnce ? [value, choice] : await this.#sends.add(prepare);
 
     const { id, idempotencyKey, parts } = choose(stored);
-    const sendOptions = { id, idempotencyKey, causation, traceparent, subject, session: personSession(input.person) };
+    const sendOptions = {
+      id,
+      idempotencyKey,
+      causation,
+      traceparent,
+      subject,
+      session: personSession(input.person),
+    };
     const checksum = parts?.find((part) => part.checksum !== undefined)?.checksum;
-    if (checksum !== undefined) return this.#repeatReceipt(id, isReceiptForOther(`${id} ${checksum}`, type, stored));
+    if (checksum !== undefined) {
+      return this.#repeatReceipt(id, isReceiptForOther(`${id} ${checksum}`, type, stored));
+    }
     if (this.#isStopping) throw closingError();
 
     const say = (): Promise<unknown> => {
@@ -192,10 +248,13 @@ export class ClientSender {
       );
     };
 
-    // Nothing refers to the blob of a waiting send, so an erasure or a pruning may have removed it. Store it again.
+    // Nothing refers to the blob of a waiting send, so an erasure or a pruning may have removed it.
+    // Store it again.
     const enter = (hasWaited: boolean): Promise<unknown> => {
       const mayLackBlob = hasWaited && referencedBlob(stored) !== null;
-      return mayLackBlob || !this.#admitted.isIdle ? this.#admitted.add<unknown>(mayLackBlob ? store : noop).then(say) : say();
+      return mayLackBlob || !this.#admitted.isIdle
+        ? this.#admitted.add<unknown>(mayLackBlob ? store : noop).then(say)
+        : say();
     };
 
     const answer = await (contract.wrapsOutput === true ? say() : this.#admission.admit(enter));
@@ -203,7 +262,8 @@ export class ClientSender {
     if (refused !== undefined) throw new InvalidDataError(refused);
     if (typeof answer !== 'string') return { id };
     const firstId = receiptAnswer(answer) as Id;
-    // A new message cannot conflict. With a chosen id, a duplicate has the same id as the first message, so the checksum decides.
+    // A new message cannot conflict. With a chosen id, a duplicate has the same id as the first
+    // message, so the checksum decides.
     if (firstId === id && parts === null) return { id };
     const isConflict = isReceiptForOther(answer, type, stored);
     const isNew = firstId === id && !isConflict && parts?.length === 0;
@@ -212,10 +272,14 @@ export class ClientSender {
 
   /** The receipt for a message that repeats the id or key of the message `id`. */
   async #repeatReceipt(id: Id, isConflict: boolean): Promise<Receipt> {
-    // A part in another partition needs that partition only if it has failed, and may have been retried there.
-    const hasFailed = (parts: readonly MessagePart[]): boolean => parts.some(({ state }) => state === 'failed');
+    // A part in another partition needs that partition only if it has failed, and may have been
+    // retried there.
+    const hasFailed = (parts: readonly MessagePart[]): boolean =>
+      parts.some(({ state }) => state === 'failed');
     const { cluster } = this.#place;
-    const isFailed = hasFailed(await readParts(this.#port, id)) && (cluster === undefined || hasFailed(await cluster.parts(id)));
+    const isFailed =
+      hasFailed(await readParts(this.#port, id)) &&
+      (cluster === undefined || hasFailed(await cluster.parts(id)));
     return { id, ...(isConflict && { conflict: true }), ...(isFailed && { state: 'failed' }) };
   }
 
@@ -249,14 +313,17 @@ export class SerialQueue {
   add<T>(task: () => T | Promise<T>): Promise<T> {
     const done = this.#last.then(task);
     this.#open += 1;
-    // Count the task as open for two more microtasks, so that its caller continues before a later caller can overtake it.
+    // Count the task as open for two more microtasks, so that its caller continues before a later
+    // caller can overtake it.
     this.#last = done.then(noop, noop).then(() => (this.#open -= 1));
     return done;
   }
 }
 
 /** The send options for a control message, which is deduplicated if it has an idempotency key. */
-export function controlOptions(key: string | undefined): typeof CONTROL & { readonly idempotencyKey?: string } {
+export function controlOptions(
+  key: string | undefined,
+): typeof CONTROL & { readonly idempotencyKey?: string } {
   return key === undefined ? CONTROL : { ...CONTROL, idempotencyKey: key };
 }
 

@@ -1,10 +1,12 @@
 /**
- * The caller's side of a flow: `send`, `result`, `signal`, `cancel` and the queries. The client validates arguments and reaches
- * the flow actor through a `FlowPort`, whose `say` sends a message and whose `ask` runs a query. It waits for commits and never
- * for a timer, so it also works in virtual time. `client-sender.ts` sends in order, and `client-results.ts` awaits results.
+ * The caller's side of a flow: `send`, `result`, `signal`, `cancel` and the queries. The client
+ * validates arguments and reaches the flow actor through a `FlowPort`, whose `say` sends a message
+ * and whose `ask` runs a query. It waits for commits and never for a timer, so it also works in
+ * virtual time. `client-sender.ts` sends in order, and `client-results.ts` awaits results.
  *
- * - A caller can address a message by its internal id, or by a *chosen id* (`name`) that the sender gave it. The internal id is
- * derived from the chosen one. `user-addresses.ts` makes chosen ids and idempotency keys per user.
+ * - A caller can address a message by its internal id, or by a *chosen id* (`name`) that the sender
+ *   gave it. The internal id is derived from the chosen one. `user-addresses.ts` makes chosen ids
+ *   and idempotency keys per user.
  * - A message has one *part* (`MessagePart`) for each agent that receives it.
  * - A *gated* contract is one whose messages must pass the policy gate.
  */
@@ -19,16 +21,39 @@ import {
   isId,
   type Json,
 } from '../../../../core/kernel/index.ts';
-import { InvalidOptionError, errorMessage, type OptionRule, HighChurnMap, SkeinError } from '../../../../core/kernel/index.ts';
+import {
+  InvalidOptionError,
+  errorMessage,
+  type OptionRule,
+  HighChurnMap,
+  SkeinError,
+} from '../../../../core/kernel/index.ts';
 import type { RecordWrite } from '../../../../core/ports/index.ts';
 import { recordValue, parseRecordValue } from '../../../../core/ports/tables.ts';
-import { aContract, referencedBlob, type Contract, isContract } from '../../../../core/protocol/index.ts';
+import {
+  aContract,
+  referencedBlob,
+  type Contract,
+  isContract,
+} from '../../../../core/protocol/index.ts';
 import { askHostActor } from '../../../../platform/ask.ts';
 import { convertsOutputs } from '../../../../migrations/features/fleet/engine/core/record-version-1.ts';
 import { Admission, type WaitingSends } from './admission.ts';
-import { contractsNamed, findByChosenId, findRecipient, type IdLookup, signalSender } from './chosen-ids.ts';
+import {
+  contractsNamed,
+  findByChosenId,
+  findRecipient,
+  type IdLookup,
+  signalSender,
+} from './chosen-ids.ts';
 import { ClientResults } from './client-results.ts';
-import { type ClientPlace, ClientSender, CONTROL, controlOptions, SerialQueue } from './client-sender.ts';
+import {
+  type ClientPlace,
+  ClientSender,
+  CONTROL,
+  controlOptions,
+  SerialQueue,
+} from './client-sender.ts';
 import {
   FLOW_ACTOR,
   type ApprovalDecision,
@@ -88,7 +113,9 @@ export const anId: OptionRule = is.rule(
 
 /** The contracts that may be sent to a flow, by type. */
 export function inputContracts({ inputs, agents }: FlowPlan): ReadonlyMap<string, Contract> {
-  return new Map([...inputs, ...agents.flatMap(({ offers = [] }) => offers)].map((one) => [one.type, one]));
+  return new Map(
+    [...inputs, ...agents.flatMap(({ offers = [] }) => offers)].map((one) => [one.type, one]),
+  );
 }
 
 /** Validates the arguments of `send`. */
@@ -103,17 +130,23 @@ export function acceptInput(
   checkArgument('send', 'contract', given, aContract);
   const { key, trace, options, isUserFixed } = acceptSendOptions(keyOrOptions, isTraced);
   const { type } = given;
-  // A gated contract is passed through, so that the host can reject it with the reason that its policy gate gives.
+  // A gated contract is passed through, so that the host can reject it with the reason that its
+  // policy gate gives.
   const contract = given.risk === 'gated' ? given : requireInputContract(inputs, type);
   const value = acceptPayload(data, type, contract);
   if (isUserFixed === true) requireUser(contract, value, options?.user);
-  // The idempotency key is the first that exists of: the `key` option, the contract's idempotency field, the chosen id, and the
-  // message's own id.
+  // The idempotency key is the first that exists of: the `key` option, the contract's idempotency
+  // field, the chosen id, and the message's own id.
   const field =
-    contract.idempotencyField === null ? undefined : (value as Readonly<Record<string, Json>>)[contract.idempotencyField];
+    contract.idempotencyField === null
+      ? undefined
+      : (value as Readonly<Record<string, Json>>)[contract.idempotencyField];
   const name = options?.name;
   const idempotencyKey = boundedKey(
-    key ?? (field === undefined ? (idempotencyKeyForName(name) ?? id) : `${type}/${JSON.stringify(field)}`),
+    key ??
+      (field === undefined
+        ? (idempotencyKeyForName(name) ?? id)
+        : `${type}/${JSON.stringify(field)}`),
   );
   const { workId, cause }: SendOptions = typeof keyOrOptions === 'object' ? keyOrOptions : {};
   const plain = {
@@ -125,21 +158,29 @@ export function acceptInput(
     ...(workId !== undefined && { workId }),
     ...(cause !== undefined && { causation: cause as Id }),
   };
-  const input = options === undefined ? plain : { ...plain, options, id: name === undefined ? id : deriveMessageId(name) };
+  const input =
+    options === undefined
+      ? plain
+      : { ...plain, options, id: name === undefined ? id : deriveMessageId(name) };
   return [
     contract,
-    typeof keyOrOptions === 'object' && keyOrOptions.person !== undefined ? { ...input, person: keyOrOptions.person } : input,
+    typeof keyOrOptions === 'object' && keyOrOptions.person !== undefined
+      ? { ...input, person: keyOrOptions.person }
+      : input,
   ];
 }
 
-/** The idempotency key of a message with a chosen id, unless its contract names a field for that. */
+/**
+ * The idempotency key of a message with a chosen id, unless its contract names a field for that.
+ */
 export function idempotencyKeyForName(name: string | undefined): string | undefined {
   return name === undefined ? undefined : `id/${name}`;
 }
 
 /**
- * Validates the options of `retry`. Returns the step to start from, an empty string to restart from the top, or undefined to
- * continue. A number in place of the options is ignored, because `keys.map(flow.retry)` passes the array index.
+ * Validates the options of `retry`. Returns the step to start from, an empty string to restart from
+ * the top, or undefined to continue. A number in place of the options is ignored, because
+ * `keys.map(flow.retry)` passes the array index.
  */
 export function acceptRetryOptions(options: RetryOptions | undefined): string | undefined {
   if (options === undefined || typeof options === 'number') return undefined;
@@ -152,8 +193,8 @@ export function acceptRetryOptions(options: RetryOptions | undefined): string | 
 
 export class FlowClient {
   /**
-   * Looks up messages, reads their streams, and delivers signals and approval decisions. It cannot list `approvals`, because only
-   * the host knows which requests are waiting.
+   * Looks up messages, reads their streams, and delivers signals and approval decisions. It cannot
+   * list `approvals`, because only the host knows which requests are waiting.
    */
   readonly access: Omit<MessageAccess, 'approvals'> = {
     parts: (id, user, isLatest) =>
@@ -164,7 +205,9 @@ export class FlowClient {
       }),
     byName: (name, scope, owner) => this.guard(() => this.ids.byName(name, scope, owner)),
     threads: (query, from) =>
-      this.guard(async () => sliceAnswer(await (this.#threads ??= new ThreadReader(this.#port)).answer(query), from)),
+      this.guard(async () =>
+        sliceAnswer(await (this.#threads ??= new ThreadReader(this.#port)).answer(query), from),
+      ),
     search: (query) => this.guard(() => searchAttribute(this.#port, query)),
     read: (cursor, stop) => this.guard(() => this.#tails.read(cursor, stop)),
     deliver: ({ id }, name, data, key, person) =>
@@ -206,7 +249,9 @@ export class FlowClient {
       byId: (id) => readParts(port, id),
       // A partition knows only its own messages, so a cluster's router resolves the ids of users.
       byName: async (name, scope, owner) =>
-        cluster !== undefined && scope !== undefined ? [] : this.#latestParts(deriveMessageId(name, 0, scope), scope, owner),
+        cluster !== undefined && scope !== undefined
+          ? []
+          : this.#latestParts(deriveMessageId(name, 0, scope), scope, owner),
       search: (query) => searchAttribute(port, query),
       hasUsers: namesUsers(plan) && cluster === undefined,
     };
@@ -247,13 +292,18 @@ export class FlowClient {
   /** Sends an input that `acceptInput` has validated in another process. */
   submit(input: Input): Promise<Receipt> {
     return this.guard(async () =>
-      this.#sender.submit(requireInputContract(this.#inputs, input.type), input, input.causation ?? null),
+      this.#sender.submit(
+        requireInputContract(this.#inputs, input.type),
+        input,
+        input.causation ?? null,
+      ),
     );
   }
 
   /**
-   * Waits for the result of an input. If the input is still being sent, pass that promise as `sent`. The commits are then watched
-   * from the start, which saves reading the result from the store.
+   * Waits for the result of an input. If the input is still being sent, pass that promise as
+   * `sent`. The commits are then watched from the start, which saves reading the result from the
+   * store.
    */
   result(given: string, signal?: AbortSignal, sent?: Promise<unknown>): Promise<unknown> {
     return this.#withResolvedId('result', given, async (id) => {
@@ -265,7 +315,9 @@ export class FlowClient {
         const record = await last;
         signal?.throwIfAborted();
         // A reload may have ended the watch before the input was stored.
-        return await (record === null && sent !== undefined ? this.result(id, signal) : this.#results.load(id, record));
+        return await (record === null && sent !== undefined
+          ? this.result(id, signal)
+          : this.#results.load(id, record));
       } finally {
         signal?.removeEventListener('abort', stop);
         stop();
@@ -282,7 +334,13 @@ export class FlowClient {
     return this.guard(() => askFlow(this.#port, { ask: 'pending', id }));
   }
 
-  signal(given: string, signal: Contract | string, data: unknown = true, key?: string, by: OnBehalf = {}): Promise<boolean> {
+  signal(
+    given: string,
+    signal: Contract | string,
+    data: unknown = true,
+    key?: string,
+    by: OnBehalf = {},
+  ): Promise<boolean> {
     const known = (): Contract[] => [...this.#signalContracts.values(), ...this.#inputs.values()];
     const sender = (): string | undefined => by.user ?? signalSender(signal, data, known());
     const send = (id: string): Promise<boolean> => {
@@ -298,9 +356,14 @@ export class FlowClient {
         if (problem !== null) throw new InvalidOptionError(problem);
       }
       if (by.isUserFixed === true) {
-        for (const contract of named.length > 0 ? named : contractsNamed(name, known())) requireUser(contract, data, by.user);
+        for (const contract of named.length > 0 ? named : contractsNamed(name, known())) {
+          requireUser(contract, data, by.user);
+        }
       }
-      const value = encodeValue(named.length === 1 ? acceptPayload(data, what, named[0]) : data, what);
+      const value = encodeValue(
+        named.length === 1 ? acceptPayload(data, what, named[0]) : data,
+        what,
+      );
       return this.#sender.signal(id, name, value, key, sender, by);
     };
     return this.#withResolvedId('signal', given, send, sender);
@@ -309,23 +372,32 @@ export class FlowClient {
   /** Cancels a message. A repeated idempotency `key` gets the reply of the first request. */
   cancel(given: string, key?: string, person?: string): Promise<boolean> {
     return this.#withResolvedId('cancel', given, async (id) => {
-      const sendOptions = { ...controlOptions(key === undefined ? key : `${id}/${key}`), session: personSession(person) };
+      const sendOptions = {
+        ...controlOptions(key === undefined ? key : `${id}/${key}`),
+        session: personSession(person),
+      };
       return (await this.#port.say(contracts.CancelIntent, { id }, sendOptions)) !== 0;
     });
   }
 
-  /** Counts work that was done outside a handler against the budgets. A repeated idempotency `key` is not charged again. */
+  /**
+   * Counts work that was done outside a handler against the budgets. A repeated idempotency `key`
+   * is not charged again.
+   */
   charge(charge: Charge, key: string): Promise<unknown> {
     return this.guard(() => this.#port.say(ChargeIntent, charge, controlOptions(key)));
   }
 
   settled(): Promise<void> {
     return this.guard(async () => {
-      // Ask with a message (`LookIntent`) instead of a query, so that the request is handled after any gated messages that are
-      // still passing the policy gate. `gated` counts the gated messages emitted so far. If it has changed, more may be on their
-      // way, so ask again.
+      // Ask with a message (`LookIntent`) instead of a query, so that the request is handled after
+      // any gated messages that are still passing the policy gate. `gated` counts the gated
+      // messages emitted so far. If it has changed, more may be on their way, so ask again.
       const isSettled = async (gatedBefore: number): Promise<boolean> => {
-        const { open, gated } = (await this.#port.say(contracts.LookIntent, {})) as { open: number; gated: number };
+        const { open, gated } = (await this.#port.say(contracts.LookIntent, {})) as {
+          open: number;
+          gated: number;
+        };
         return open === 0 && (gated === gatedBefore || isSettled(gated));
       };
       await this.#until(() => isSettled(0));
@@ -338,7 +410,9 @@ export class FlowClient {
     return this.guard(async () => {
       const records = await readAll(this.#port, STATE_TABLE, prefix);
       const states = new Map<string, Json>();
-      for (const [owner, group] of Map.groupBy(records, ({ key }) => key.slice(0, key.indexOf('\n')))) {
+      for (const [owner, group] of Map.groupBy(records, ({ key }) =>
+        key.slice(0, key.indexOf('\n')),
+      )) {
         const parts = group.map(({ value }) => value);
         const { text } = await readState(this.#port.blobs, parts, `the state of ${owner}`);
         states.set(owner, JSON.parse(text!) as Json);
@@ -352,7 +426,10 @@ export class FlowClient {
     const port = this.#port;
     return {
       blobs: port.blobs,
-      read: (owner) => this.guard(async () => (await readAll(port, STATE_TABLE, statePrefix(owner))).map(({ value }) => value)),
+      read: (owner) =>
+        this.guard(async () =>
+          (await readAll(port, STATE_TABLE, statePrefix(owner))).map(({ value }) => value),
+        ),
       // The request comes from no handler's run, so `key` and `run` are placeholders.
       replace: (request) => this.guard(() => port.report([{ ...request, key: '', run: 0 }])),
     };
@@ -371,9 +448,16 @@ export class FlowClient {
       checkArgument('outputs', 'after', after, is.number(-Infinity));
       checkArgument('outputs', 'limit', limit, is.integer(1, 1_000));
       const key = outputKey(Math.min(OUTPUT_NUMBER_MAX, Math.max(0, Math.floor(after))));
-      const records = await this.#port.read(FLOW_ACTOR, { table: OUTPUT_TABLE, prefix: '', after: key, limit });
+      const records = await this.#port.read(FLOW_ACTOR, {
+        table: OUTPUT_TABLE,
+        prefix: '',
+        after: key,
+        limit,
+      });
       const outputs: NumberedOutput[] = [];
-      for (const { value } of records) outputs.push(await this.#loadOutput(recordValue(OUTPUT_TABLE, value)));
+      for (const { value } of records) {
+        outputs.push(await this.#loadOutput(recordValue(OUTPUT_TABLE, value)));
+      }
       return outputs;
     });
   }
@@ -381,8 +465,15 @@ export class FlowClient {
   deadLetters(after?: string): Promise<readonly own.DeadLetter[]> {
     return this.guard(async () => {
       checkArgument('deadLetters', 'after', after, is.optional(is.text));
-      const page = { table: own.DEAD_TABLE, prefix: '', limit: own.LETTERS_PAGE, ...(after === undefined ? {} : { after }) };
-      return (await this.#port.read(own.HOST_ACTOR, page)).map(({ value }) => recordValue(own.DEAD_TABLE, value));
+      const page = {
+        table: own.DEAD_TABLE,
+        prefix: '',
+        limit: own.LETTERS_PAGE,
+        ...(after === undefined ? {} : { after }),
+      };
+      return (await this.#port.read(own.HOST_ACTOR, page)).map(({ value }) =>
+        recordValue(own.DEAD_TABLE, value),
+      );
     });
   }
 
@@ -390,9 +481,13 @@ export class FlowClient {
     return this.guard(async () => {
       checkArgument('retry', 'letter', letter, is.text);
       const from = acceptRetryOptions(options);
-      if (from === undefined) await this.#port.say(own.RetryDead, { key: letter }, controlOptions(key));
-      else await this.#port.say(own.RestartDead, { key: letter, from }, controlOptions(key));
-      // The message may reach the actor in a later commit than the command. Until then, it still reads as failed.
+      if (from === undefined) {
+        await this.#port.say(own.RetryDead, { key: letter }, controlOptions(key));
+      } else {
+        await this.#port.say(own.RestartDead, { key: letter, from }, controlOptions(key));
+      }
+      // The message may reach the actor in a later commit than the command. Until then, it still
+      // reads as failed.
       await this.#until(async () => {
         const answer = await askHostActor(this.#port, { kind: 'retrying', key: letter });
         return !answer.isRetrying;
@@ -400,7 +495,10 @@ export class FlowClient {
     });
   }
 
-  /** In a cluster: resolves when the `destinations` have committed everything that this partition has sent them so far. */
+  /**
+   * In a cluster: resolves when the `destinations` have committed everything that this partition
+   * has sent them so far.
+   */
   transferred(destinations: readonly number[]): Promise<void> {
     return this.guard(async () => {
       const totals = (): Promise<StreamTotals> => askFlow(this.#port, { ask: 'streams' });
@@ -454,7 +552,8 @@ export class FlowClient {
     this.#nextCommit?.resolve();
     this.#nextCommit = null;
     this.#tails.onCommitted(writes, loaded);
-    // After a reload, check each awaited input again: a commit that was reported as failed may be durable after all.
+    // After a reload, check each awaited input again: a commit that was reported as failed may be
+    // durable after all.
     if (loaded) {
       for (const id of this.#results.awaitedIds()) {
         this.#isPending(id).then(
@@ -472,8 +571,8 @@ export class FlowClient {
   }
 
   /**
-   * Resolves `given`, which may be a chosen id, and calls `use` with the message's internal id. `owner` names the method in
-   * errors, and `sender` returns the user who sends a signal.
+   * Resolves `given`, which may be a chosen id, and calls `use` with the message's internal id.
+   * `owner` names the method in errors, and `sender` returns the user who sends a signal.
    */
   #withResolvedId<T>(
     owner: string,
@@ -486,7 +585,9 @@ export class FlowClient {
       if (this.ids.hasUsers) {
         const find = (): Promise<string | null> => {
           const user = sender?.();
-          return this.#sender.findInOrder(given, () => findRecipient(this.access, this.ids, given, user));
+          return this.#sender.findInOrder(given, () =>
+            findRecipient(this.access, this.ids, given, user),
+          );
         };
         if (!isId(given)) return use((await find()) ?? deriveMessageId(given));
         return withMessageId(given, () => find().then((id) => (id === given ? null : id)), use);
@@ -498,24 +599,51 @@ export class FlowClient {
     });
   }
 
-  async #latestParts(derived: string, scope: string | undefined, owner: string | undefined): ReturnType<typeof readParts> {
-    const latest = this.#hasChats && scope !== undefined ? await latestId(this.#port, derived, scope) : undefined;
+  async #latestParts(
+    derived: string,
+    scope: string | undefined,
+    owner: string | undefined,
+  ): ReturnType<typeof readParts> {
+    const latest =
+      this.#hasChats && scope !== undefined
+        ? await latestId(this.#port, derived, scope)
+        : undefined;
     return readParts(this.#port, latest ?? derived, owner);
   }
 
   async #decide(decision: ApprovalDecision, correlation: Id): Promise<void> {
-    const sendOptions = { ...controlOptions(decision.signature), correlation, causation: correlation };
-    const answer = await this.#port.say(contracts.ApproveIntent, decision, sendOptions).catch((error: unknown) => {
-      const { reason, code } = error as { readonly reason?: string; readonly code?: string };
-      throw (reason ?? code) === 'bad-signature' ? new SkeinError('denied', errorMessage(error), { cause: error }) : error;
-    });
+    const sendOptions = {
+      ...controlOptions(decision.signature),
+      correlation,
+      causation: correlation,
+    };
+    const answer = await this.#port
+      .say(contracts.ApproveIntent, decision, sendOptions)
+      .catch((error: unknown) => {
+        const { reason, code } = error as { readonly reason?: string; readonly code?: string };
+        throw (reason ?? code) === 'bad-signature'
+          ? new SkeinError('denied', errorMessage(error), { cause: error })
+          : error;
+      });
     const { refused } = answer as { readonly refused?: string };
     if (refused !== undefined) throw new SkeinError('not-found', refused);
   }
 
-  async #send(given: Contract, data: unknown, keyOrOptions: string | SendOptions | undefined, id: Id): Promise<Receipt> {
+  async #send(
+    given: Contract,
+    data: unknown,
+    keyOrOptions: string | SendOptions | undefined,
+    id: Id,
+  ): Promise<Receipt> {
     this.#sender.throwIfStopping();
-    const [contract, input] = acceptInput(this.#inputs, given, data, keyOrOptions, id, this.#port.traceSource !== undefined);
+    const [contract, input] = acceptInput(
+      this.#inputs,
+      given,
+      data,
+      keyOrOptions,
+      id,
+      this.#port.traceSource !== undefined,
+    );
     const receipt = await this.#sender.submit(contract, input, input.causation ?? null);
     return refuseConflict(contract.type, receipt, keyOrOptions);
   }
@@ -524,16 +652,26 @@ export class FlowClient {
     const onOutput = this.#onOutput;
     if (onOutput === undefined) return;
     const output = parseRecordValue(OUTPUT_TABLE, text);
-    if (this.#outputs.isIdle && referencedBlob(output.message.data) === null) return onOutput(output);
+    if (this.#outputs.isIdle && referencedBlob(output.message.data) === null) {
+      return onOutput(output);
+    }
     this.#outputs
       .add(async () => onOutput(await this.#loadOutput(output)))
-      .catch((error: unknown) => process.emitWarning(`onOutput was not called: ${errorMessage(error)}`, 'SkeinWarning'));
+      .catch((error: unknown) =>
+        process.emitWarning(`onOutput was not called: ${errorMessage(error)}`, 'SkeinWarning'),
+      );
   }
 
   async #loadOutput(output: NumberedOutput): Promise<NumberedOutput> {
     const { number, message } = output;
     if (referencedBlob(message.data) === null) return output;
-    return { number, message: { ...message, data: await loadPayload(this.#port.blobs, message.data, `output ${number}`) } };
+    return {
+      number,
+      message: {
+        ...message,
+        data: await loadPayload(this.#port.blobs, message.data, `output ${number}`),
+      },
+    };
   }
 
   /** Waits until `isReached` returns true, checking again after each commit. */
@@ -550,9 +688,14 @@ export class FlowClient {
   }
 }
 
-export function requireInputContract(inputs: ReadonlyMap<string, Contract>, type: string): Contract {
+export function requireInputContract(
+  inputs: ReadonlyMap<string, Contract>,
+  type: string,
+): Contract {
   const contract = inputs.get(type);
   if (contract !== undefined) return contract;
   const known = [...inputs.keys()].filter((one) => !one.startsWith('skein.'));
-  throw new InvalidDataError(`${type} is not an input of this flow, which accepts ${known.join(', ')}`);
+  throw new InvalidDataError(
+    `${type} is not an input of this flow, which accepts ${known.join(', ')}`,
+  );
 }

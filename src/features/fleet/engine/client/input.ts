@@ -15,6 +15,9 @@ export interface Input extends TraceContext {
   readonly options?: InputOptions;
   /** The work id that the sender chose. */
   readonly workId?: string;
-  /** The chosen id stays outside its user's namespace. Skein has generated it, so no other user has it. */
+  /**
+   * The chosen id stays outside its user's namespace. Skein has generated it, so no other user has
+   * it.
+   */
   readonly isIdCommon?: true;
 }

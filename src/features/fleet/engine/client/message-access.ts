@@ -1,7 +1,7 @@
 /**
- * The low-level access to messages that the public methods `describe`, `find`, `stream`, `callback` and `approve` need. An open
- * flow, the router of a cluster and a client in another process each provide it, and `message-methods.ts` builds the same methods
- * on all three.
+ * The low-level access to messages that the public methods `describe`, `find`, `stream`, `callback`
+ * and `approve` need. An open flow, the router of a cluster and a client in another process each
+ * provide it, and `message-methods.ts` builds the same methods on all three.
  */
 import type { Json } from '../../../../core/kernel/index.ts';
 import type { MessageMetadata } from '../../../../core/structures/message-metadata.ts';
@@ -9,9 +9,19 @@ import type { ApprovalRequest } from '../approvals/approval-store.ts';
 import type { ApprovalDecision, Attributes, MessageWait, StoredError } from '../core/index.ts';
 import type { ThreadQuery, ThreadSlice } from '../storage/thread-queries.ts';
 
-export type MessagePhase = 'delayed' | 'queued' | 'running' | 'waiting' | 'completed' | 'failed' | 'cancelled';
+export type MessagePhase =
+  | 'delayed'
+  | 'queued'
+  | 'running'
+  | 'waiting'
+  | 'completed'
+  | 'failed'
+  | 'cancelled';
 
-/** The state of one message at one agent, called a part of the message. It can be serialized as JSON. */
+/**
+ * The state of one message at one agent, called a part of the message. It can be serialized as
+ * JSON.
+ */
 export interface MessagePart extends MessageMetadata {
   readonly id: string;
   readonly agent: string;
@@ -21,7 +31,10 @@ export interface MessagePart extends MessageMetadata {
   /** Whether the agent can be called with the message's contract. */
   readonly isOffered: boolean;
   readonly waitsFor: readonly MessageWait[];
-  /** False if this record only points to another partition, which handles the message and has the details. */
+  /**
+   * False if this record only points to another partition, which handles the message and has the
+   * details.
+   */
   readonly isComplete: boolean;
   /** The partition that has its stream and its waits. */
   readonly partition?: number | undefined;
@@ -48,7 +61,10 @@ export interface StreamCursor extends PartAddress {
   readonly after: number;
 }
 
-/** The JSON texts of the batches that follow a cursor. Empty if there are none and the agent has finished the message. */
+/**
+ * The JSON texts of the batches that follow a cursor. Empty if there are none and the agent has
+ * finished the message.
+ */
 export type StreamPage = readonly string[];
 
 export interface AttributeQuery {
@@ -61,16 +77,21 @@ export interface AttributeQuery {
 
 export interface MessageAccess {
   /**
-   * The parts of the message with this id or chosen id. Empty if the message is unknown, or is not of `user`, a `userKey`. Without
-   * a user, rejects with the code `ambiguous` if several messages have that chosen id. With `isLatest`, a derived id stands for
-   * the user's last message with its chosen id (see `reused-ids.ts`).
+   * The parts of the message with this id or chosen id. Empty if the message is unknown, or is not
+   * of `user`, a `userKey`. Without a user, rejects with the code `ambiguous` if several messages
+   * have that chosen id. With `isLatest`, a derived id stands for the user's last message with its
+   * chosen id (see `reused-ids.ts`).
    */
   parts(id: string, user?: string, isLatest?: boolean): Promise<readonly MessagePart[]>;
   /** See `IdLookup`. It is present in the fleet's own process. */
-  byName?(name: string, scope: string | undefined, owner: string | undefined): Promise<readonly MessagePart[]>;
+  byName?(
+    name: string,
+    scope: string | undefined,
+    owner: string | undefined,
+  ): Promise<readonly MessagePart[]>;
   /**
-   * Searches the attribute index. Returns index positions in the form `<inverted time>/<id>/<agent>`, in ascending order, which
-   * is newest first.
+   * Searches the attribute index. Returns index positions in the form
+   * `<inverted time>/<id>/<agent>`, in ascending order, which is newest first.
    */
   search(query: AttributeQuery): Promise<readonly string[]>;
   /** Reads the threads of a chat. Returns the JSON text of the answer from the offset `from`. */
@@ -78,16 +99,25 @@ export interface MessageAccess {
   /** Waits for the next batches of a stream. Resolves with null if `stop` is stopped first. */
   read(cursor: StreamCursor, stop: StopToken): Promise<StreamPage | null>;
   /**
-   * Delivers a signal, but only if a handler already waits for it. `data` is the result of `encodeValue`, and `key` is an
-   * idempotency key. The ledger names `person` as its sender.
+   * Delivers a signal, but only if a handler already waits for it. `data` is the result of
+   * `encodeValue`, and `key` is an idempotency key. The ledger names `person` as its sender.
    */
-  deliver(to: PartAddress, name: string, data: Json, key: string, person?: string): Promise<boolean>;
+  deliver(
+    to: PartAddress,
+    name: string,
+    data: Json,
+    key: string,
+    person?: string,
+  ): Promise<boolean>;
   /** The waiting approval request with this id, or all of them if `id` is null. */
   approvals(id: string | null): Promise<readonly ApprovalRequest[]>;
   decide(decision: ApprovalDecision, correlation: string): Promise<unknown>;
 }
 
-/** Limits lookups to the messages of a user, a `userKey`. It also checks the answers, whichever source gave them. */
+/**
+ * Limits lookups to the messages of a user, a `userKey`. It also checks the answers, whichever
+ * source gave them.
+ */
 export function limitToUser(access: MessageAccess, user: string | undefined): MessageAccess {
   if (user === undefined) return access;
   return {
@@ -99,12 +129,14 @@ export function limitToUser(access: MessageAccess, user: string | undefined): Me
   };
 }
 
-/** The methods that need only one request and one reply when they are called from another process. */
+/**
+ * The methods that need only one request and one reply when they are called from another process.
+ */
 export type SingleRequest = Exclude<keyof MessageAccess, 'read' | 'byName'>;
 
 /**
- * A call from another process. A `read` is a long poll, and `poll` is its id. `replaces` names an earlier poll: the new poll
- * takes over its cursors, and the earlier one ends at once.
+ * A call from another process. A `read` is a long poll, and `poll` is its id. `replaces` names an
+ * earlier poll: the new poll takes over its cursors, and the earlier one ends at once.
  */
 export type AccessRequest = { readonly op: 'message' } & (
   | { readonly method: SingleRequest; readonly args: readonly unknown[] }
@@ -116,14 +148,17 @@ export type AccessRequest = { readonly op: 'message' } & (
     }
 );
 
-/** Ends the waits of many reads at once. It replaces an `AbortSignal`, which takes quadratic time with thousands of listeners. */
+/**
+ * Ends the waits of many reads at once. It replaces an `AbortSignal`, which takes quadratic time
+ * with thousands of listeners.
+ */
 export class StopToken {
   isStopped = false;
   readonly #waiters = new Set<() => void>();
 
   /**
-   * Waits until `stop` is called or the data source has news. The source signals that by calling the functions in `wakeUps`, to
-   * which this method adds one.
+   * Waits until `stop` is called or the data source has news. The source signals that by calling
+   * the functions in `wakeUps`, to which this method adds one.
    */
   wait(wakeUps: Set<() => void>): Promise<void> {
     return new Promise((resolve) => {

@@ -1,6 +1,16 @@
-/** The parts of a flow's client that need a real clock. A flow and the router of a cluster share them. */
+/**
+ * The parts of a flow's client that need a real clock. A flow and the router of a cluster share
+ * them.
+ */
 import { randomUUID } from 'node:crypto';
-import { checkOptions, type Id, is, type OptionRule, TimeoutError, TIMER_MS_MAX } from '../../../../core/kernel/index.ts';
+import {
+  checkOptions,
+  type Id,
+  is,
+  type OptionRule,
+  TimeoutError,
+  TIMER_MS_MAX,
+} from '../../../../core/kernel/index.ts';
 import type { FlowClient } from './client.ts';
 import type { ResultOptions } from '../flow.ts';
 
@@ -27,15 +37,18 @@ export async function resultWithin(
     timeoutMs,
   );
   try {
-    return await client.result(id, signal === undefined ? timeout.signal : AbortSignal.any([signal, timeout.signal]));
+    return await client.result(
+      id,
+      signal === undefined ? timeout.signal : AbortSignal.any([signal, timeout.signal]),
+    );
   } finally {
     clearTimeout(timer);
   }
 }
 
 /**
- * A new message id. It starts with the time, so that the records and index entries of new messages are appended instead of
- * scattered.
+ * A new message id. It starts with the time, so that the records and index entries of new messages
+ * are appended instead of scattered.
  */
 export function newId(): Id {
   const random = randomUUID();

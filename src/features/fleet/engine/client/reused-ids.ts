@@ -1,6 +1,7 @@
 /**
- * A chosen id is free again when its result has expired, but a chat's turn keeps the id that was derived from it. Each later message
- * with that chosen id therefore has a counter in its own id. The user index lists those ids for as long as any partition has data.
+ * A chosen id is free again when its result has expired, but a chat's turn keeps the id that was
+ * derived from it. Each later message with that chosen id therefore has a counter in its own id.
+ * The user index lists those ids for as long as any partition has data.
  */
 import type { Id } from '../../../../core/kernel/index.ts';
 import { userHash } from '../../../../core/protocol/user-key.ts';
@@ -15,8 +16,15 @@ export function idStem(derived: string): string {
   return derived.slice(0, STEM_DIGITS);
 }
 
-/** The id of the user's last message with the chosen id from which `derived` comes, if there was one. */
-export async function latestId(port: FlowPort, derived: string, user: string): Promise<Id | undefined> {
+/**
+ * The id of the user's last message with the chosen id from which `derived` comes, if there was
+ * one.
+ */
+export async function latestId(
+  port: FlowPort,
+  derived: string,
+  user: string,
+): Promise<Id | undefined> {
   const prefix = `${userPrefix(userHash(user))}message/`;
   const ids = (await readAll(port, USER_TABLE, prefix + idStem(derived)))
     .map(({ key }) => key.slice(prefix.length) as Id)
@@ -27,6 +35,8 @@ export async function latestId(port: FlowPort, derived: string, user: string): P
 export function nextId(derived: string, latest: string): Id {
   const count = latest === derived ? 0 : Number.parseInt(latest.slice(STEM_DIGITS, -2), 16);
   const withCounter = (counter: number): Id =>
-    (idStem(derived) + counter.toString(16).padStart(COUNTER_DIGITS, '0') + derived.slice(-2)) as Id;
+    (idStem(derived) +
+      counter.toString(16).padStart(COUNTER_DIGITS, '0') +
+      derived.slice(-2)) as Id;
   return withCounter(withCounter(count + 1) === derived ? count + 2 : count + 1);
 }

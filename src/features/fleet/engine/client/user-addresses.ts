@@ -1,13 +1,19 @@
 /**
- * Moves the idempotency key and the chosen id of an end user's input into that user's namespace. Every input passes here, in the
- * process that stores it. Senders do not know of namespaces, and route an input by its key and id as they were given.
+ * Moves the idempotency key and the chosen id of an end user's input into that user's namespace.
+ * Every input passes here, in the process that stores it. Senders do not know of namespaces, and
+ * route an input by its key and id as they were given.
  *
- * The key and id as given are the *common* address. A repeat keeps it if the message there is the same user's, as when that was sent
- * before its contract named a user.
+ * The key and id as given are the *common* address. A repeat keeps it if the message there is the
+ * same user's, as when that was sent before its contract named a user.
  */
 import { flow as contracts } from '../../../../core/contracts/index.ts';
 import { type Id, InvalidDataError, type Json } from '../../../../core/kernel/index.ts';
-import { type Contract, type Envelope, messageIdentityKey, scopeKey } from '../../../../core/protocol/index.ts';
+import {
+  type Contract,
+  type Envelope,
+  messageIdentityKey,
+  scopeKey,
+} from '../../../../core/protocol/index.ts';
 import { askHostActor } from '../../../../platform/ask.ts';
 import { ownsCommonAddress } from '../../../../migrations/features/fleet/engine/unscoped-messages.ts';
 import { hasExpired } from './chosen-ids.ts';
@@ -26,7 +32,10 @@ export interface Address extends Pick<Input, 'id' | 'idempotencyKey'> {
   readonly parts: readonly MessagePart[] | null;
 }
 
-/** Chooses the address once the data is in its stored form, from which the checksum of a receipt is computed. */
+/**
+ * Chooses the address once the data is in its stored form, from which the checksum of a receipt is
+ * computed.
+ */
 export type ChooseAddress = (stored: Json) => Address;
 
 export class UserAddresses {
@@ -42,10 +51,16 @@ export class UserAddresses {
   }
 
   /**
-   * The idempotency key of a user's signal to the message `id`. `key` includes that id, so it is already the user's own if the
-   * message is.
+   * The idempotency key of a user's signal to the message `id`. `key` includes that id, so it is
+   * already the user's own if the message is.
    */
-  async signalKey(id: string, key: string, user: string, name: string, stored: Json): Promise<string> {
+  async signalKey(
+    id: string,
+    key: string,
+    user: string,
+    name: string,
+    stored: Json,
+  ): Promise<string> {
     if ((await readParts(this.#port, id, user)).length > 0) return key;
     const scoped = scopeKey(key, user);
     const common = await this.#receipt(contracts.SignalIntent, key);
@@ -61,7 +76,10 @@ export class UserAddresses {
       name === undefined || input.isIdCommon === true
         ? input.id
         : deriveMessageId(name, Number.parseInt(input.id.slice(-2), 16), user);
-    const id = name === undefined || this.#findParts === null ? derived : await this.#avoidTurns(contract, derived, user);
+    const id =
+      name === undefined || this.#findParts === null
+        ? derived
+        : await this.#avoidTurns(contract, derived, user);
     const scoped = { id, idempotencyKey: scopeKey(input.idempotencyKey, user) };
 
     const [commonReceipt, commonParts, scopedParts] = await Promise.all([
@@ -70,11 +88,14 @@ export class UserAddresses {
       name === undefined ? null : readParts(port, scoped.id),
     ]);
     const hasCommonId = commonParts !== null && commonParts.length > 0;
-    const ownsKey = commonReceipt !== null && (await ownsCommonAddress(port, readParts, receiptAnswer(commonReceipt), user));
+    const ownsKey =
+      commonReceipt !== null &&
+      (await ownsCommonAddress(port, readParts, receiptAnswer(commonReceipt), user));
     const ownsId = hasCommonId && (await ownsCommonAddress(port, readParts, common.id, user));
 
     return (stored) => {
-      // Equal data has the same user, also if the first message was stored before its contract named one.
+      // Equal data has the same user, also if the first message was stored before its contract
+      // named one.
       const isRepeat = (receipt: string): boolean =>
         namedUser(contract, input.value) !== undefined &&
         receipt.includes(' ') &&
@@ -87,7 +108,9 @@ export class UserAddresses {
 
       return {
         idempotencyKey: (keepsKey ? common : scoped).idempotencyKey,
-        ...(keepsId ? { id: common.id, parts: commonParts } : { id: scoped.id, parts: scopedParts }),
+        ...(keepsId
+          ? { id: common.id, parts: commonParts }
+          : { id: scoped.id, parts: scopedParts }),
       };
     };
   }
@@ -98,14 +121,23 @@ export class UserAddresses {
     if (latest === undefined) return derived;
     const parts = await readParts(this.#port, latest);
     if (parts.length > 0 && !hasExpired(parts)) return latest;
-    const mayBeTurn = threadMode(contract) !== undefined || hasExpired(await this.#findParts!(latest, user));
+    const mayBeTurn =
+      threadMode(contract) !== undefined || hasExpired(await this.#findParts!(latest, user));
     return mayBeTurn ? nextId(derived, latest) : latest;
   }
 
-  /** The receipt that a message with this key would get as a duplicate, or null. An open message outlives the host's key. */
+  /**
+   * The receipt that a message with this key would get as a duplicate, or null. An open message
+   * outlives the host's key.
+   */
   async #receipt(contract: Contract, idempotencyKey: string): Promise<string | null> {
     const { type } = contract.durability === 'durable' ? contract : contracts.TakeAnyIntent;
-    const envelope = { type, source: this.#hostAddress, audience: this.#hostAddress, idempotencyKey } as Envelope;
+    const envelope = {
+      type,
+      source: this.#hostAddress,
+      audience: this.#hostAddress,
+      idempotencyKey,
+    } as Envelope;
     const key = messageIdentityKey({ idempotencyField: null }, envelope);
     const [answer, open] = await Promise.all([
       askHostActor(this.#port, { kind: 'reply', key }),
@@ -116,18 +148,28 @@ export class UserAddresses {
   }
 }
 
-/** The user whose namespace an input is in. An anonymous user has none, so that a repeat is recognised. */
+/**
+ * The user whose namespace an input is in. An anonymous user has none, so that a repeat is
+ * recognised.
+ */
 export function userOfInput(contract: Contract, { value, options }: Input): string | undefined {
   return namedUser(contract, value) ?? options?.user;
 }
 
-/** Throws if the data names another user than `user`, a `userKey`, or would write the earlier turns of a chat. */
+/**
+ * Throws if the data names another user than `user`, a `userKey`, or would write the earlier turns
+ * of a chat.
+ */
 export function requireUser(contract: Contract, data: unknown, user: string | undefined): void {
   if ((namedUser(contract, data) ?? user) !== user) {
-    throw new InvalidDataError(`${contract.type} was not sent: its field "${contract.user}" names another user than its sender`);
+    throw new InvalidDataError(
+      `${contract.type} was not sent: its field "${contract.user}" names another user than its sender`,
+    );
   }
   const field = findHistoryField(contract, data);
   if (field !== undefined) {
-    throw new InvalidDataError(`${contract.type} was not sent: a user cannot set its field "${field}", so leave that out`);
+    throw new InvalidDataError(
+      `${contract.type} was not sent: a user cannot set its field "${field}", so leave that out`,
+    );
   }
 }

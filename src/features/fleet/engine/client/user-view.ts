@@ -1,5 +1,14 @@
-/** Implements `forUser` on top of the methods of a fleet, so that every kind of fleet and client shares it. */
-import { checkArgument, InvalidOptionError, is, MessageFailedError, SkeinError } from '../../../../core/kernel/index.ts';
+/**
+ * Implements `forUser` on top of the methods of a fleet, so that every kind of fleet and client
+ * shares it.
+ */
+import {
+  checkArgument,
+  InvalidOptionError,
+  is,
+  MessageFailedError,
+  SkeinError,
+} from '../../../../core/kernel/index.ts';
 import { type Contract, isContract, userKey } from '../../../../core/protocol/index.ts';
 import type { UserMethodName, UserView } from '../flow.ts';
 import type { DescribesForUser } from './message-methods.ts';
@@ -8,7 +17,13 @@ import { requireUser } from './user-addresses.ts';
 
 type FleetMethods = Omit<UserView, 'signal' | 'describe'> &
   DescribesForUser & {
-    signal(id: string, signal: Contract | string, data: unknown, key: string | undefined, by: OnBehalf): Promise<boolean>;
+    signal(
+      id: string,
+      signal: Contract | string,
+      data: unknown,
+      key: string | undefined,
+      by: OnBehalf,
+    ): Promise<boolean>;
   };
 
 export function userView(methods: Record<UserMethodName, unknown>, id: string): UserView {
@@ -30,18 +45,23 @@ export function userView(methods: Record<UserMethodName, unknown>, id: string): 
   const view: UserView = {
     send: async (contract, data, options) => fleet.send(contract, data, asUser(options)),
     call: async (contract, data, options) => fleet.call(contract, data, asUser(options)),
-    result: async (given, options) => fleet.result<never>(await requireOwnMessage(fleet, given, user), options),
+    result: async (given, options) =>
+      fleet.result<never>(await requireOwnMessage(fleet, given, user), options),
     describe: (given) => fleet.describe(given, { userKey: user }),
     find: (options) => fleet.find({ ...options, userKey: user }),
     stream: (given, options) => fleet.stream(given, { ...options, userKey: user }),
     async signal(given: string, signal: Contract | string, data?: unknown, key?: string) {
       if (isContract(signal)) requireUser(signal, signal.parse(data), user);
-      return ifOwn(given, (own) => fleet.signal(own, signal, data, key, { user, isUserFixed: true }));
+      return ifOwn(given, (own) =>
+        fleet.signal(own, signal, data, key, { user, isUserFixed: true }),
+      );
     },
     cancel: (given) => ifOwn(given, (own) => fleet.cancel(own)),
     // The earlier rejections are for staff.
     approvals: async () =>
-      (await fleet.approvals()).filter((request) => request.user === user).map(({ rejections: _history, ...request }) => request),
+      (await fleet.approvals())
+        .filter((request) => request.user === user)
+        .map(({ rejections: _history, ...request }) => request),
   };
   return view;
 }
@@ -50,17 +70,28 @@ export function userView(methods: Record<UserMethodName, unknown>, id: string): 
  * Resolves an id to the own id of a message of `user`, a `userKey`.
  *
  * @throws SkeinError with the code `not-found` if they have no such message.
- * @throws MessageFailedError if it was queued while the fleet was down and then refused, so that it has no id of its own.
+ * @throws MessageFailedError if it was queued while the fleet was down and then refused, so that it
+ *   has no id of its own.
  */
-export async function requireOwnMessage(fleet: DescribesForUser, given: string, user: string): Promise<string> {
+export async function requireOwnMessage(
+  fleet: DescribesForUser,
+  given: string,
+  user: string,
+): Promise<string> {
   const { id, name, error = '' } = await fleet.describe(given, { userKey: user });
   if (id === name) throw new MessageFailedError(error, { reason: 'refused' });
   return id;
 }
 
 /** Like `requireOwnMessage`, but returns null instead of throwing. */
-export function findOwnMessage(fleet: DescribesForUser, given: string, user: string): Promise<string | null> {
+export function findOwnMessage(
+  fleet: DescribesForUser,
+  given: string,
+  user: string,
+): Promise<string | null> {
   return requireOwnMessage(fleet, given, user).catch((error: unknown) =>
-    error instanceof SkeinError && ['not-found', 'message-failed'].includes(error.code) ? null : Promise.reject(error),
+    error instanceof SkeinError && ['not-found', 'message-failed'].includes(error.code)
+      ? null
+      : Promise.reject(error),
   );
 }

@@ -20,7 +20,10 @@ export interface ApprovalDecision {
   readonly signature: string;
 }
 
-/** What the policy gate needs to know about a message for which approval was requested. `decision` is null while it waits. */
+/**
+ * What the policy gate needs to know about a message for which approval was requested. `decision`
+ * is null while it waits.
+ */
 export interface ApprovalState {
   readonly decision: ApprovalDecision | null;
 }

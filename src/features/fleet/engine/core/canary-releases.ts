@@ -1,7 +1,8 @@
 /**
- * The canary releases of all agents of a flow actor. A `Release` is the stored state of one canary: its share of the messages,
- * its failure counts, and whether it was promoted or rolled back. The class `Canary` makes those decisions. This file chooses the
- * version that handles each item (a message at an agent), and writes the records and ledger entries.
+ * The canary releases of all agents of a flow actor. A `Release` is the stored state of one canary:
+ * its share of the messages, its failure counts, and whether it was promoted or rolled back. The
+ * class `Canary` makes those decisions. This file chooses the version that handles each item (a
+ * message at an agent), and writes the records and ledger entries.
  *
  * An item's record has `returned` once the canary has failed on it permanently and the stable
  * version has taken over.
@@ -15,8 +16,9 @@ import type { AgentQueue } from './limits/agent-queue.ts';
 import type { Effects } from './tables.ts';
 
 /**
- * Tells a partition to raise a canary's share of the messages from `from` percent to the next level. It is sent when the combined
- * counts of all partitions allow that. `edition` is the canary's version.
+ * Tells a partition to raise a canary's share of the messages from `from` percent to the next
+ * level. It is sent when the combined counts of all partitions allow that. `edition` is the
+ * canary's version.
  */
 export interface Advance {
   readonly agent: string;
@@ -27,7 +29,12 @@ export interface Advance {
 
 export const AdvanceIntent: Contract<Advance> = defineContract(
   'skein.intent.advance-canary.v1',
-  Type.Object({ agent: Type.String(), edition: Type.String(), from: Type.Integer(), why: Type.String() }),
+  Type.Object({
+    agent: Type.String(),
+    edition: Type.String(),
+    from: Type.Integer(),
+    why: Type.String(),
+  }),
 );
 
 export class CanaryReleases {
@@ -47,25 +54,34 @@ export class CanaryReleases {
   load(releases: ReadonlyMap<string, Release>, now: Millis, out: Effects): void {
     for (const { agent } of this.#queues.values()) {
       if (agent.canary === undefined) continue;
-      const canary = new Canary(agent.canary, agent.slo ?? null, releases.get(agent.name) ?? null, now, this.#isPartition);
+      const canary = new Canary(
+        agent.canary,
+        agent.slo ?? null,
+        releases.get(agent.name) ?? null,
+        now,
+        this.#isPartition,
+      );
       this.#canaries.set(agent.name, canary);
       out.put(RELEASE_TABLE, agent.name, canary.release);
     }
-    // Delete the records of canaries that the program no longer has. A rollback is kept, in case the same canary is added again.
+    // Delete the records of canaries that the program no longer has. A rollback is kept, in case
+    // the same canary is added again.
     for (const [name, { state }] of releases) {
       if (state !== 'rolled-back' && !this.#canaries.has(name)) out.put(RELEASE_TABLE, name, null);
     }
   }
 
   /**
-   * The canary version for the item's next run, or undefined for the stable version. A message that already has stored steps
-   * (`record.log`) stays with its version, unless that was rolled back.
+   * The canary version for the item's next run, or undefined for the stable version. A message that
+   * already has stored steps (`record.log`) stays with its version, unless that was rolled back.
    */
   choose({ record }: Item, routingKey: string): string | undefined {
     const canary = record.returned === undefined ? this.#canaries.get(record.agent) : undefined;
     if (canary === undefined) return undefined;
     if (record.log === undefined) return canary.versionForKey(routingKey) ?? undefined;
-    return record.edition !== undefined && canary.release.state !== 'rolled-back' ? canary.release.edition : undefined;
+    return record.edition !== undefined && canary.release.state !== 'rolled-back'
+      ? canary.release.edition
+      : undefined;
   }
 
   hasCanary(agent: string): boolean {
@@ -78,15 +94,20 @@ export class CanaryReleases {
   }
 
   /**
-   * Counts an attempt towards the canary's verdict. `ms` is its duration, or null if it failed, and `isLast` means that no retry
-   * follows. A message that the canary has already failed on is not counted against the stable version.
+   * Counts an attempt towards the canary's verdict. `ms` is its duration, or null if it failed, and
+   * `isLast` means that no retry follows. A message that the canary has already failed on is not
+   * counted against the stable version.
    */
   judge(item: Item, ms: number | null, isLast: boolean, now: Millis, out: Effects): void {
     const { agent, edition = null, returned } = item.record;
     const canary = this.#canaries.get(agent);
     if (canary === undefined || returned !== undefined) return;
     const before = canary.release;
-    const decided = canary.recordAttempt(edition, { isFirst: item.record.tries.length === 0, isLast, ms }, now);
+    const decided = canary.recordAttempt(
+      edition,
+      { isFirst: item.record.tries.length === 0, isLast, ms },
+      now,
+    );
     if (canary.release !== before) out.put(RELEASE_TABLE, agent, canary.release);
     if (decided !== null) this.#recordDecision(agent, decided, now, out);
   }
@@ -95,7 +116,9 @@ export class CanaryReleases {
   decide({ agent, edition, to, by }: flow.Decide, now: Millis, out: Effects): void {
     const canary = this.#canaries.get(agent);
     if (canary?.release.edition !== edition) {
-      return out.answer({ refused: `${agent} has no canary version ${edition}: check the current one with skein flow show` });
+      return out.answer({
+        refused: `${agent} has no canary version ${edition}: check the current one with skein flow show`,
+      });
     }
     const decided = canary.decide(to, `decided by ${by}`, now);
     if (decided !== null) {
@@ -116,6 +139,8 @@ export class CanaryReleases {
   #recordDecision(agent: string, release: Release, now: Millis, out: Effects): void {
     this.#queues.get(agent)!.onVersionChange(now);
     out.audit({ kind: 'decision', body: { agent, release: release as unknown as Json } });
-    if (release.state === 'rolled-back') out.measure(`skein_flow_rolled_back_total{class="${agent}"}`, 1);
+    if (release.state === 'rolled-back') {
+      out.measure(`skein_flow_rolled_back_total{class="${agent}"}`, 1);
+    }
   }
 }

@@ -1,7 +1,8 @@
 /**
- * The canary release of one agent: a new version of its handler that runs beside the stable version. This file routes messages
- * between the two, counts their outcomes, and decides when to widen the share, promote or roll back. A message is routed by its
- * ordering key, and a key that has moved to the canary stays there while the share grows. The class only computes the `Release`
+ * The canary release of one agent: a new version of its handler that runs beside the stable
+ * version. This file routes messages between the two, counts their outcomes, and decides when to
+ * widen the share, promote or roll back. A message is routed by its ordering key, and a key that
+ * has moved to the canary stays there while the share grows. The class only computes the `Release`
  * record, which its caller stores.
  *
  * The statistical test is `judgeCanary`. It returns one of:
@@ -24,11 +25,13 @@ export const RELEASE_TABLE: TableOf<'release', Release> = 'release';
 
 const HALF = 50; // percent: the share grows from its initial value to 50, and then to 100
 /**
- * Each confidence bound may be wrong with a probability of 1 / `ODDS`. The goal is a wrong verdict in at most 1 of 100 releases.
- * A release uses 12 bounds (2 versions, 3 failure rates and 2 shares), so that risk is divided among them.
+ * Each confidence bound may be wrong with a probability of 1 / `ODDS`. The goal is a wrong verdict
+ * in at most 1 of 100 releases. A release uses 12 bounds (2 versions, 3 failure rates and 2
+ * shares), so that risk is divided among them.
  */
 const ODDS = 100 * (2 * 3 * 2);
-const JUDGE_EVERY = 16; // while nothing fails, the counts are judged once per this many first attempts
+// While nothing fails, the counts are judged once per this many first attempts.
+const JUDGE_EVERY = 16;
 const LATE_ALLOWED = 50_000; // late messages per million, which is what a p95 target allows
 
 /** The outcomes of one version's messages since the share last changed. */
@@ -43,7 +46,10 @@ export interface Tally {
   readonly late: number;
 }
 
-/** The stored state of a canary. The tally `now` belongs to the stable version, and `next` to the canary. */
+/**
+ * The stored state of a canary. The tally `now` belongs to the stable version, and `next` to the
+ * canary.
+ */
 export interface Release {
   readonly edition: string;
   /** `trying` means that the canary runs beside the stable version. */
@@ -62,11 +68,18 @@ export interface Release {
 export type ReleaseDecision = 'promoted' | 'rolled-back';
 
 /**
- * The release after a promotion (the canary gets all messages) or a rollback (it gets none). Returns null if it is already in
- * that state.
+ * The release after a promotion (the canary gets all messages) or a rollback (it gets none).
+ * Returns null if it is already in that state.
  */
-export function decideRelease(release: Release, state: ReleaseDecision, why: string, now: Millis): Release | null {
-  return release.state === state ? null : { ...release, state, share: state === 'promoted' ? 100 : 0, why, since: now };
+export function decideRelease(
+  release: Release,
+  state: ReleaseDecision,
+  why: string,
+  now: Millis,
+): Release | null {
+  return release.state === state
+    ? null
+    : { ...release, state, share: state === 'promoted' ? 100 : 0, why, since: now };
 }
 
 const EMPTY_TALLY: Tally = { tried: 0, failed: 0, ended: 0, given_up: 0, late: 0 };
@@ -85,18 +98,34 @@ export class Canary {
   #release: Release;
 
   /**
-   * `stored` is the stored release, which is continued if it is for this version. With `isPartial` the canary counts only one
-   * partition of a cluster, so it never widens its share by itself.
+   * `stored` is the stored release, which is continued if it is for this version. With `isPartial`
+   * the canary counts only one partition of a cluster, so it never widens its share by itself.
    */
-  constructor(plan: CanaryPlan, slo: number | null, stored: Release | null, now: Millis, isPartial: boolean) {
+  constructor(
+    plan: CanaryPlan,
+    slo: number | null,
+    stored: Release | null,
+    now: Millis,
+    isPartial: boolean,
+  ) {
     this.#isPartial = isPartial;
     this.#plan = plan;
     this.#slo = slo;
     const { edition, share } = plan;
-    const isSame = stored?.edition === edition && (stored.state !== 'trying' || stored.asked === share);
+    const isSame =
+      stored?.edition === edition && (stored.state !== 'trying' || stored.asked === share);
     this.#release = isSame
       ? stored
-      : { edition, state: 'trying', share, asked: share, since: now, now: EMPTY_TALLY, next: EMPTY_TALLY, why: 'new' };
+      : {
+          edition,
+          state: 'trying',
+          share,
+          asked: share,
+          since: now,
+          now: EMPTY_TALLY,
+          next: EMPTY_TALLY,
+          why: 'new',
+        };
   }
 
   get release(): Release {
@@ -108,19 +137,28 @@ export class Canary {
     return this.#release.state !== 'promoted';
   }
 
-  /** The canary's version id if it receives the messages with this ordering key, or null for the stable version. */
+  /**
+   * The canary's version id if it receives the messages with this ordering key, or null for the
+   * stable version.
+   */
   versionForKey(key: string): string | null {
     const { edition, share } = this.#release;
     return percentileBucket(`${edition} ${key}`) < share ? edition : null;
   }
 
   /**
-   * Counts one attempt of the canary, or of the stable version if `version` is null. Returns the changed release if that led to a
-   * decision, and otherwise null.
+   * Counts one attempt of the canary, or of the stable version if `version` is null. Returns the
+   * changed release if that led to a decision, and otherwise null.
    */
-  recordAttempt(version: string | null, { isFirst, isLast, ms }: AttemptOutcome, now: Millis): Release | null {
+  recordAttempt(
+    version: string | null,
+    { isFirst, isLast, ms }: AttemptOutcome,
+    now: Millis,
+  ): Release | null {
     const release = this.#release;
-    if (release.state !== 'trying' || (version !== null && version !== release.edition)) return null;
+    if (release.state !== 'trying' || (version !== null && version !== release.edition)) {
+      return null;
+    }
     const side = version === null ? 'now' : 'next';
     const previous = release[side];
     const failed = Number(ms === null);
@@ -137,7 +175,10 @@ export class Canary {
     return isFault || tally.tried % JUDGE_EVERY === 0 ? this.#judge(now) : null;
   }
 
-  /** Promotes or rolls back, regardless of the counts. Returns null if the release is already in that state. */
+  /**
+   * Promotes or rolls back, regardless of the counts. Returns null if the release is already in
+   * that state.
+   */
   decide(state: ReleaseDecision, why: string, now: Millis): Release | null {
     const decided = decideRelease(this.#release, state, why, now);
     if (decided !== null) this.#release = decided;
@@ -148,25 +189,30 @@ export class Canary {
     const { share } = this.#release;
     const nextShare = share < HALF ? HALF : 100;
     const compared = comparisons(this.#release);
-    const verdicts = compared.map(([, one]) => judgeCanary(one, nextShare, { odds: ODDS, costMax: this.#plan.costMax }));
+    const verdicts = compared.map(([, one]) =>
+      judgeCanary(one, nextShare, { odds: ODDS, costMax: this.#plan.costMax }),
+    );
     const worse = compared[verdicts.indexOf('worse')];
     if (worse !== undefined) {
       const [what, { now: before, next }] = worse;
       const text = `${what}: ${next.bad} of ${next.of}, against ${before.bad} of ${before.of} for the stable version`;
       return this.decide('rolled-back', text, now);
     }
-    return this.#isPartial || verdicts.includes('open') ? null : this.advance(share, `no worse at ${share} %`, now);
+    return this.#isPartial || verdicts.includes('open')
+      ? null
+      : this.advance(share, `no worse at ${share} %`, now);
   }
 
   /**
-   * Widens the share from `from` to its next value, or promotes the canary. Returns null if the trial is no longer at that share.
+   * Widens the share from `from` to its next value, or promotes the canary. Returns null if the
+   * trial is no longer at that share.
    */
   advance(from: number, why: string, now: Millis): Release | null {
     if (this.#release.state !== 'trying' || this.#release.share !== from) return null;
     if (from >= HALF) return this.decide('promoted', why, now);
     const decided: Release = { ...this.#release, share: HALF, why, since: now };
-    // Each share is judged on its own counts. Otherwise a bad hour would count against the version that had more of the traffic
-    // then.
+    // Each share is judged on its own counts. Otherwise a bad hour would count against the version
+    // that had more of the traffic then.
     this.#release = { ...decided, now: EMPTY_TALLY, next: EMPTY_TALLY };
     return decided;
   }
@@ -175,9 +221,10 @@ export class Canary {
 const BY_PARTITIONS = 'the other partitions';
 
 /**
- * Decides for a whole cluster whether to promote or roll back, from the release of each partition. Returns null if nothing is
- * decided. The first rule that applies wins:
- * 1. An operator has decided. That decision goes to the first partition, whose `why` then reads "decided by <name>".
+ * Decides for a whole cluster whether to promote or roll back, from the release of each partition.
+ * Returns null if nothing is decided. The first rule that applies wins:
+ * 1. An operator has decided. That decision goes to the first partition, whose `why` then reads
+ *    "decided by <name>".
  * 2. Any partition has rolled the canary back: roll back.
  * 3. The summed counts of the partitions at one share show that it is worse: roll back.
  */
@@ -195,24 +242,36 @@ export function fleetVerdict(
       trying.filter((one) => one.share === share),
       costMax,
     ).includes('worse');
-  if (known.some(({ state }) => state === 'rolled-back') || [...new Set(trying.map(({ share }) => share))].some(isWorse)) {
+  if (
+    known.some(({ state }) => state === 'rolled-back') ||
+    [...new Set(trying.map(({ share }) => share))].some(isWorse)
+  ) {
     return { to: 'rolled-back', by };
   }
   return null;
 }
 
 /**
- * The share that all partitions should move to, or null to stay. Call it when `fleetVerdict` has returned null. Widening the
- * share needs the counts of every partition.
+ * The share that all partitions should move to, or null to stay. Call it when `fleetVerdict` has
+ * returned null. Widening the share needs the counts of every partition.
  */
-export function fleetStep({ costMax }: CanaryPlan, releases: readonly (Release | null)[]): { share: number; why: string } | null {
+export function fleetStep(
+  { costMax }: CanaryPlan,
+  releases: readonly (Release | null)[],
+): { share: number; why: string } | null {
   const known = releases.filter((one) => one !== null);
   const [furthest] = known.toSorted((a, b) => b.share - a.share);
   if (furthest?.state === 'promoted') return furthest;
   // Wait while the partitions were configured with different initial shares.
   if (furthest === undefined || known.some(({ asked }) => asked !== furthest.asked)) return null;
-  if (known.some(({ share }) => share < furthest.share)) return furthest; // some partitions have missed the last increase
-  if (known.length < releases.length || judgeSum(known, costMax).some((verdict) => verdict !== 'harmless')) return null;
+  // Some partitions have missed the last increase.
+  if (known.some(({ share }) => share < furthest.share)) return furthest;
+  if (
+    known.length < releases.length ||
+    judgeSum(known, costMax).some((verdict) => verdict !== 'harmless')
+  ) {
+    return null;
+  }
   const { failed, tried } = sumTallies(known.map(({ next }) => next));
   const why = `no worse at ${furthest.share} % on all partitions: ${failed} of ${tried} first attempts failed`;
   return { share: furthest.share < HALF ? HALF : 100, why };
@@ -220,16 +279,30 @@ export function fleetStep({ costMax }: CanaryPlan, releases: readonly (Release |
 
 /** Judges the summed counts of releases that have the same share. */
 function judgeSum(parts: readonly Release[], costMax: number): CanaryVerdict[] {
-  const total = { now: sumTallies(parts.map(({ now }) => now)), next: sumTallies(parts.map(({ next }) => next)) };
-  return comparisons(total).map(([, one]) => judgeCanary(one, parts[0]!.share < HALF ? HALF : 100, { odds: ODDS, costMax }));
+  const total = {
+    now: sumTallies(parts.map(({ now }) => now)),
+    next: sumTallies(parts.map(({ next }) => next)),
+  };
+  return comparisons(total).map(([, one]) =>
+    judgeCanary(one, parts[0]!.share < HALF ? HALF : 100, { odds: ODDS, costMax }),
+  );
 }
 
 export function sumTallies(tallies: readonly Tally[]): Tally {
   const sum = (name: keyof Tally): number => tallies.reduce((total, one) => total + one[name], 0);
-  return { tried: sum('tried'), failed: sum('failed'), ended: sum('ended'), given_up: sum('given_up'), late: sum('late') };
+  return {
+    tried: sum('tried'),
+    failed: sum('failed'),
+    ended: sum('ended'),
+    given_up: sum('given_up'),
+    late: sum('late'),
+  };
 }
 
-function comparisons({ now, next }: Pick<Release, 'now' | 'next'>): readonly (readonly [string, CanaryComparison])[] {
+function comparisons({
+  now,
+  next,
+}: Pick<Release, 'now' | 'next'>): readonly (readonly [string, CanaryComparison])[] {
   const compared = (count: (one: Tally) => FailureCount, allowed = 0): CanaryComparison => ({
     now: count(now),
     next: count(next),
@@ -237,7 +310,13 @@ function comparisons({ now, next }: Pick<Release, 'now' | 'next'>): readonly (re
   });
   return [
     ['first attempts failed', compared(({ tried, failed }) => ({ of: tried, bad: failed }))],
-    ['messages failed permanently', compared(({ ended, given_up }) => ({ of: ended, bad: given_up }))],
-    ['latency target missed', compared(({ tried, failed, late }) => ({ of: tried - failed, bad: late }), LATE_ALLOWED)],
+    [
+      'messages failed permanently',
+      compared(({ ended, given_up }) => ({ of: ended, bad: given_up })),
+    ],
+    [
+      'latency target missed',
+      compared(({ tried, failed, late }) => ({ of: tried - failed, bad: late }), LATE_ALLOWED),
+    ],
   ];
 }

@@ -1,11 +1,19 @@
 /**
- * Drops an emitted message if its receiver has had a message of the same contract and user with the same idempotency field. The
- * host does that only for messages from outside. The keys are on disk, so an item waits in its queue until its key is looked up.
- * An emitted message that ends before its handler has started frees its key, so that a repeat can do the work.
+ * Drops an emitted message if its receiver has had a message of the same contract and user with the
+ * same idempotency field. The host does that only for messages from outside. The keys are on disk,
+ * so an item waits in its queue until its key is looked up. An emitted message that ends before its
+ * handler has started frees its key, so that a repeat can do the work.
  *
- * In a cluster, one partition owns each key. An item whose ordering key has put it in another partition claims its key there.
+ * In a cluster, one partition owns each key. An item whose ordering key has put it in another
+ * partition claims its key there.
  */
-import { boundedKey, getField, HighChurnMap, type Millis, sha256Hex } from '../../../../core/kernel/index.ts';
+import {
+  boundedKey,
+  getField,
+  HighChurnMap,
+  type Millis,
+  sha256Hex,
+} from '../../../../core/kernel/index.ts';
 import { READ_RECORDS_MAX } from '../../../../core/ports/cold-records.ts';
 import type { Context, RecordsInput, TableOf } from '../../../../core/ports/index.ts';
 import type { Contract } from '../../../../core/protocol/index.ts';
@@ -37,26 +45,40 @@ interface KeyClaim {
 
 export class EmittedKeys {
   readonly #work: Lifecycle;
-  /** The contracts with an idempotency field that agents emit, by type. Gated ones pass the host, which deduplicates them. */
+  /**
+   * The contracts with an idempotency field that agents emit, by type. Gated ones pass the host,
+   * which deduplicates them.
+   */
   readonly #contracts: ReadonlyMap<string, Contract>;
   readonly #claims = new HighChurnMap<string, KeyClaim>();
   /** The items with a `heldKey`, by its hash. */
   readonly #holders = new HighChurnMap<string, Item>();
-  /** By hash: the key of the item that awaits another partition's answer, and will hold the key unless a sent message takes it. */
+  /**
+   * By hash: the key of the item that awaits another partition's answer, and will hold the key
+   * unless a sent message takes it.
+   */
   readonly #claimants = new HighChurnMap<string, string>();
-  /** The items whose keys have proved new during this input. The actor takes them out and starts them. */
+  /**
+   * The items whose keys have proved new during this input. The actor takes them out and starts
+   * them.
+   */
   readonly cleared: Item[] = [];
   #isSweepPlanned = false;
   #mayHaveKeys = false;
 
   constructor(work: Lifecycle, emitters: readonly FlowAgent[]) {
     const emitted = emitters.flatMap(({ name, outputs }) => (isSystemAgent(name) ? [] : outputs));
-    const keyed = emitted.filter(({ idempotencyField, risk }) => idempotencyField !== null && risk !== 'gated');
+    const keyed = emitted.filter(
+      ({ idempotencyField, risk }) => idempotencyField !== null && risk !== 'gated',
+    );
     this.#work = work;
     this.#contracts = new Map(keyed.map((contract) => [contract.type, contract]));
   }
 
-  /** The idempotency key that `send` would give the message. Undefined if its contract is not deduplicated here. */
+  /**
+   * The idempotency key that `send` would give the message. Undefined if its contract is not
+   * deduplicated here.
+   */
   keyFor({ type, data }: Pick<FlowMessage, 'type' | 'data'>): string | undefined {
     const contract = this.#contracts.get(type);
     const field = contract && getField(data, contract.idempotencyField!);
@@ -67,28 +89,47 @@ export class EmittedKeys {
     if (this.#contracts.size > 0) this.#planSweep(now + FIRST_SWEEP_MS, out);
   }
 
-  /** Call for a new item. A sent message is never dropped here, but later emitted ones can be duplicates of it. */
-  note(item: Item, message: FlowMessage, mayBeDuplicate: boolean, now: Millis, out: ColdEffects): void {
+  /**
+   * Call for a new item. A sent message is never dropped here, but later emitted ones can be
+   * duplicates of it.
+   */
+  note(
+    item: Item,
+    message: FlowMessage,
+    mayBeDuplicate: boolean,
+    now: Millis,
+    out: ColdEffects,
+  ): void {
     const key = this.keyFor(message);
     if (key === undefined || isSystemAgent(item.record.agent)) return;
     const { agent, user, correlation } = item.record;
-    const hash = sha256Hex(JSON.stringify([agent, key, user === anonymousUser(correlation) ? undefined : user])).slice(0, 32);
+    const hash = sha256Hex(
+      JSON.stringify([agent, key, user === anonymousUser(correlation) ? undefined : user]),
+    ).slice(0, 32);
     if (mayBeDuplicate) item.record.uncheckedKey = hash;
     else this.#takeFromHolder(hash);
 
     const owner = this.#findRemoteOwner(item, key);
-    if (owner === undefined) return mayBeDuplicate ? readKey(item.key, hash, out) : this.#store(hash, now, out);
+    if (owner === undefined) {
+      return mayBeDuplicate ? readKey(item.key, hash, out) : this.#store(hash, now, out);
+    }
     if (mayBeDuplicate) item.record.hasClaimedKey = true;
     if (!mayBeDuplicate) this.#claimants.delete(hash);
     else if (this.#claimants.get(hash) === undefined) this.#claimants.set(hash, item.key);
-    this.#work.partition!.streams.send(owner, { is: 'key', key: item.key, do: mayBeDuplicate ? 'claim' : 'store', hash }, out);
+    this.#work.partition!.streams.send(
+      owner,
+      { is: 'key', key: item.key, do: mayBeDuplicate ? 'claim' : 'store', hash },
+      out,
+    );
   }
 
   /** Call for each item after loading. */
   restore(item: Item, out: ColdEffects): void {
     const { uncheckedKey, hasClaimedKey, heldKey } = item.record;
     if (uncheckedKey !== undefined && hasClaimedKey !== true) readKey(item.key, uncheckedKey, out);
-    if (uncheckedKey !== undefined && hasClaimedKey === true) this.#claimants.set(uncheckedKey, item.key);
+    if (uncheckedKey !== undefined && hasClaimedKey === true) {
+      this.#claimants.set(uncheckedKey, item.key);
+    }
     if (heldKey !== undefined) this.#holders.set(heldKey.hash, item);
   }
 
@@ -108,7 +149,9 @@ export class EmittedKeys {
     if (heldKey !== undefined && log === undefined) this.#free(heldKey, out);
   }
 
-  /** Call for a retried dead letter. If it has freed its key, a repeat may have done its work since. */
+  /**
+   * Call for a retried dead letter. If it has freed its key, a repeat may have done its work since.
+   */
   reclaim(item: Item, now: Millis, out: ColdEffects): void {
     if (item.record.heldKey === undefined) return;
     item.record.heldKey = undefined;
@@ -125,7 +168,8 @@ export class EmittedKeys {
       const { key, isDuplicate } = transfer;
       const item = this.#work.items.get(key);
       const hash = transfer.hash ?? item?.record.uncheckedKey;
-      const isClaimant = hash !== undefined && this.#claimants.get(hash) === key && this.#claimants.delete(hash);
+      const isClaimant =
+        hash !== undefined && this.#claimants.get(hash) === key && this.#claimants.delete(hash);
       const heldKey = isClaimant && !isDuplicate ? { hash, owner: from } : undefined;
       if (item === undefined && heldKey !== undefined) return this.#free(heldKey, out);
       return this.#decide(key, isDuplicate, heldKey, context, out);
@@ -149,7 +193,11 @@ export class EmittedKeys {
 
     this.#claims.delete(itemKey);
     out.put(KEY_CLAIM_TABLE, itemKey, null);
-    this.#work.partition!.streams.send(claim.from, { is: 'key', key: itemKey, do: 'answer', isDuplicate, hash }, out);
+    this.#work.partition!.streams.send(
+      claim.from,
+      { is: 'key', key: itemKey, do: 'answer', isDuplicate, hash },
+      out,
+    );
   }
 
   startSweep(out: ColdEffects): void {
@@ -163,7 +211,12 @@ export class EmittedKeys {
       else this.#mayHaveKeys = true;
     }
     if (records.length === READ_RECORDS_MAX) {
-      return out.read(KEY_SWEEP, { table: EMITTED_KEY_TABLE, prefix: '', after: records.at(-1)!.key, limit: READ_RECORDS_MAX });
+      return out.read(KEY_SWEEP, {
+        table: EMITTED_KEY_TABLE,
+        prefix: '',
+        after: records.at(-1)!.key,
+        limit: READ_RECORDS_MAX,
+      });
     }
     this.#isSweepPlanned = false;
     if (this.#mayHaveKeys) this.#planSweep(now + SWEEP_MS, out);
@@ -177,7 +230,13 @@ export class EmittedKeys {
   }
 
   /** `heldKey` is the key that the item may free again, unless it is a duplicate. */
-  #decide(itemKey: string, isDuplicate: boolean, heldKey: HeldKey | undefined, context: Context, out: ColdEffects): void {
+  #decide(
+    itemKey: string,
+    isDuplicate: boolean,
+    heldKey: HeldKey | undefined,
+    context: Context,
+    out: ColdEffects,
+  ): void {
     const work = this.#work;
     const item = work.items.get(itemKey);
     if (item?.record.uncheckedKey === undefined) return;
@@ -193,8 +252,14 @@ export class EmittedKeys {
 
     const { agent, type, correlation } = item.record;
     const detail = `an earlier ${type} had the same ${work.contracts.get(type)!.idempotencyField}, so this one was dropped`;
-    out.audit({ kind: 'decision', body: { message: item.id, cancelled: 1, by: `deduplication at ${agent}: ${detail}` } });
-    work.publishEvent({ kind: 'duplicate', agent, type, id: item.id, correlation, attempt: 1, detail }, out);
+    out.audit({
+      kind: 'decision',
+      body: { message: item.id, cancelled: 1, by: `deduplication at ${agent}: ${detail}` },
+    });
+    work.publishEvent(
+      { kind: 'duplicate', agent, type, id: item.id, correlation, attempt: 1, detail },
+      out,
+    );
     work.cancellation.cancel([item], context, out);
   }
 
@@ -205,8 +270,15 @@ export class EmittedKeys {
   }
 
   #free({ hash, owner }: HeldKey, out: ColdEffects): void {
-    if (owner === undefined) out.put(EMITTED_KEY_TABLE, hash, null);
-    else this.#work.partition!.streams.send(owner, { is: 'key', key: '', do: 'store', hash, isFreed: true }, out);
+    if (owner === undefined) {
+      out.put(EMITTED_KEY_TABLE, hash, null);
+    } else {
+      this.#work.partition!.streams.send(
+        owner,
+        { is: 'key', key: '', do: 'store', hash, isFreed: true },
+        out,
+      );
+    }
   }
 
   #store(hash: string, now: Millis, out: ColdEffects): void {

@@ -8,7 +8,10 @@ export function entityRequestType(agent: string): string {
   return `entities.intent.${agent.slice('entity-'.length)}-lease.v1`;
 }
 
-/** The message that makes an entity's agent emit `Changed` after an erasure has deleted the state `owner`. It has no user. */
+/**
+ * The message that makes an entity's agent emit `Changed` after an erasure has deleted the state
+ * `owner`. It has no user.
+ */
 export function erasureNotice(
   owner: string,
   erasedVersion: number,
@@ -22,6 +25,15 @@ export function erasureNotice(
   const source = `${address}/${FLOW_ACTOR}/${agent}`;
   return {
     agent,
-    message: { id, type: entityRequestType(agent), data, source, time, correlation: id, causation: null, approvals: [] },
+    message: {
+      id,
+      type: entityRequestType(agent),
+      data,
+      source,
+      time,
+      correlation: id,
+      causation: null,
+      approvals: [],
+    },
   };
 }

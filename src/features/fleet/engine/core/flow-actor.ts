@@ -1,26 +1,51 @@
 /**
- * The actor `flow`. It owns every message from its arrival until each agent that receives it has finished. A handler runs as an
- * activity, and what it emits is committed with the completion of its input, so that a crash neither loses nor duplicates it.
+ * The actor `flow`. It owns every message from its arrival until each agent that receives it has
+ * finished. A handler runs as an activity, and what it emits is committed with the completion of
+ * its input, so that a crash neither loses nor duplicates it.
  *
  * This file loads the records and dispatches the inputs to two helpers:
  * - `Workload` holds the items and the agents' queues (`lines`).
- * - `HandlerRuns` starts handlers and processes their reports and outcomes. Its `editions` are the canaries.
+ * - `HandlerRuns` starts handlers and processes their reports and outcomes. Its `editions` are the
+ *   canaries.
  *
- * A *gated* message, whose contract has the risk `gated`, passes through the host's policy gate and then comes back to the actor.
+ * A *gated* message, whose contract has the risk `gated`, passes through the host's policy gate and
+ * then comes back to the actor.
  *
- * In a cluster, each partition of a fleet has its own actor. `streams` carries numbered *transfers*, such as messages and
- * results, between partitions. `spans` tracks which partitions work on an input. One of them stores the input's signals, and
- * `isBranch` is true in the others.
+ * In a cluster, each partition of a fleet has its own actor. `streams` carries numbered
+ * *transfers*, such as messages and results, between partitions. `spans` tracks which partitions
+ * work on an input. One of them stores the input's signals, and `isBranch` is true in the others.
  */
 import { flow, host } from '../../../../core/contracts/index.ts';
-import { assert, type Id, isId, type Json, type Millis, sha256Hex } from '../../../../core/kernel/index.ts';
+import {
+  assert,
+  type Id,
+  isId,
+  type Json,
+  type Millis,
+  sha256Hex,
+} from '../../../../core/kernel/index.ts';
 import { type AnswerTo, type QuestionOf, dispatchQuery } from '../../../../core/kernel/queries.ts';
-import type { ColdActor, ColdActorInput, Context, LocalInput, RecordsInput, StoredRecord } from '../../../../core/ports/index.ts';
+import type {
+  ColdActor,
+  ColdActorInput,
+  Context,
+  LocalInput,
+  RecordsInput,
+  StoredRecord,
+} from '../../../../core/ports/index.ts';
 import { isRecordOf, recordValue } from '../../../../core/ports/tables.ts';
 import { unpackTrace } from '../../../../core/ports/trace-context.ts';
-import { type Contract, messageIdentityKey, type Envelope } from '../../../../core/protocol/index.ts';
+import {
+  type Contract,
+  messageIdentityKey,
+  type Envelope,
+} from '../../../../core/protocol/index.ts';
 import { convertRecord } from '../../../../migrations/features/fleet/engine/core/record-version-1.ts';
-import { sparesTurn, TURN_READ, withoutTurns } from '../../../../migrations/features/fleet/engine/core/unindexed-turns.ts';
+import {
+  sparesTurn,
+  TURN_READ,
+  withoutTurns,
+} from '../../../../migrations/features/fleet/engine/core/unindexed-turns.ts';
 import { sendingPerson } from './person.ts';
 import { APPROVAL_TABLE, type ApprovalDecision } from './approvals.ts';
 import {
@@ -41,11 +66,22 @@ import { CLAIM_TABLE } from './limits/claims.ts';
 import { HOLD_TABLE, HOLD_TIMER } from './limits/holds.ts';
 import { SITE_COST_TABLE } from './limits/site-costs.ts';
 import { BREAKER_TABLE } from './limits/breaker.ts';
-import { type Reservation, BUDGET_TABLE, type Charge, ChargeIntent, type Spend } from './limits/budgets.ts';
+import {
+  type Reservation,
+  BUDGET_TABLE,
+  type Charge,
+  ChargeIntent,
+  type Spend,
+} from './limits/budgets.ts';
 import { type Release, RELEASE_TABLE } from './canary.ts';
 import { COMPENSATING_TABLE } from './handlers/cancellation.ts';
 import { type Advance, AdvanceIntent } from './canary-releases.ts';
-import { COLD_COUNT_TABLE, type ColdRetained, PARENT_READ, RECALL_READ } from './retention/cold-retained.ts';
+import {
+  COLD_COUNT_TABLE,
+  type ColdRetained,
+  PARENT_READ,
+  RECALL_READ,
+} from './retention/cold-retained.ts';
 import { EMITTED_KEY_TABLE, KEY_CLAIM_TABLE, KEY_READ, KEY_SWEEP } from './emitted-keys.ts';
 import { TTL_TIMER } from './limits/deadlines.ts';
 import { type HolderState, readHolderState } from './leases.ts';
@@ -59,7 +95,13 @@ import { INSTANCE_TABLE, KEY_TABLES, KEY_TIMER } from './limits/key-limits.ts';
 import { RESULT_READ } from './handlers/message-requests.ts';
 import { type OpenPart, openParts } from './reports/open-parts.ts';
 import { ORIGIN_TABLE, Origins } from './origins.ts';
-import { ADDRESSED_PREFIX, findAmbiguity, FLOW_ACTOR, FLOW_RECORD_VERSION, findPlanProblems } from './plan.ts';
+import {
+  ADDRESSED_PREFIX,
+  findAmbiguity,
+  FLOW_ACTOR,
+  FLOW_RECORD_VERSION,
+  findPlanProblems,
+} from './plan.ts';
 import { RateAllowance, RATE_TABLE, type RateRecord } from './limits/rate.ts';
 import { makeReceipt } from './receipt.ts';
 import { COLD_KEY_TABLE, COLD_RETAINED_TABLE, RETAINED_TABLE } from './retention/retained.ts';
@@ -81,15 +123,32 @@ import {
   COUNT_TABLE,
 } from './reports/status.ts';
 import { type Report, type SignalState, STEP_TABLE } from './handlers/steps.ts';
-import { OUTBOUND_TABLE, STREAM_TABLE, type StreamTotals, type Transfer, type TransferBatch } from './partitions/streams.ts';
+import {
+  OUTBOUND_TABLE,
+  STREAM_TABLE,
+  type StreamTotals,
+  type Transfer,
+  type TransferBatch,
+} from './partitions/streams.ts';
 import { linkToUser, traceCall, USER_TABLE } from './retention/user-index.ts';
 import { ATTRIBUTE_TABLE, CHUNK_TABLE, type ExpiredView, VIEW_TABLE } from './reports/views.ts';
 import { CALLBACK_PREFIX, SIGNAL_TABLE, WAIT_TABLE } from './handlers/waits.ts';
 import { type FlowActorOptions, Workload } from './workload.ts';
-import { namedUser, userFromSession, pickUser, pickWorkId, ttlFromSession, withUser, workIdFromSession } from './users.ts';
+import {
+  namedUser,
+  userFromSession,
+  pickUser,
+  pickWorkId,
+  ttlFromSession,
+  withUser,
+  workIdFromSession,
+} from './users.ts';
 import type { ColdEffects } from './tables.ts';
 
-/** Has a record if the flow was stopped while handlers were running, so that the next load does not count that as a crash. */
+/**
+ * Has a record if the flow was stopped while handlers were running, so that the next load does not
+ * count that as a crash.
+ */
 const STOPPED_TABLE = 'stopped';
 
 const COLD_TABLES = [
@@ -114,9 +173,21 @@ const COLD_TABLES = [
   EMITTED_KEY_TABLE,
 ];
 /** Only the flow's own process may send these. */
-const COMMANDS: readonly Contract[] = [flow.SignalIntent, flow.CancelIntent, flow.StopIntent, flow.DecideIntent, ChargeIntent];
-const PARTITION_COMMANDS: readonly Contract[] = [flow.TransferIntent, flow.TransferredIntent, AdvanceIntent];
-const COMMAND_TYPES: ReadonlySet<string> = new Set([...COMMANDS, ...PARTITION_COMMANDS].map(({ type }) => type));
+const COMMANDS: readonly Contract[] = [
+  flow.SignalIntent,
+  flow.CancelIntent,
+  flow.StopIntent,
+  flow.DecideIntent,
+  ChargeIntent,
+];
+const PARTITION_COMMANDS: readonly Contract[] = [
+  flow.TransferIntent,
+  flow.TransferredIntent,
+  AdvanceIntent,
+];
+const COMMAND_TYPES: ReadonlySet<string> = new Set(
+  [...COMMANDS, ...PARTITION_COMMANDS].map(({ type }) => type),
+);
 
 export interface FlowQueries {
   status(): FlowStatus;
@@ -126,13 +197,19 @@ export interface FlowQueries {
   running(): number;
   /** Whether the result of this input is still to come. */
   pending(question: { id: string }): boolean;
-  /** Whether this input, or a message that it has caused, is unfinished. In a cluster, ask a partition that has handled it. */
+  /**
+   * Whether this input, or a message that it has caused, is unfinished. In a cluster, ask a
+   * partition that has handled it.
+   */
   'has-open-work'(question: { id: string }): boolean;
   /** The receipt of the open input with this `messageIdentityKey`, or null. */
   receipt(question: { key: string }): string | null;
   reservation(question: { key: string }): Reservation | null;
   'call-reservation'(question: { key: string; id: string }): ReservationState;
-  /** In a cluster: what a running item's operation has reserved, or null if the budgets have not admitted it. */
+  /**
+   * In a cluster: what a running item's operation has reserved, or null if the budgets have not
+   * admitted it.
+   */
   admission(question: { key: string; at: number }): { readonly ceiling?: Spend } | null;
   /** Whether the item `key` still has the lease with this token. */
   'lease-holder'(question: { key: string; token: string }): HolderState;
@@ -174,8 +251,14 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     this.#expiry = new Expiry(this.#work, this.#runs.states);
     this.#replacements = new StateReplacements(this.#work, this.#runs.states);
     this.#queries = this.#createQueries();
-    const publicContracts = [flow.TakeIntent, flow.TakeAnyIntent, flow.LookIntent, flow.ApproveIntent];
-    const commands = options.partition === undefined ? COMMANDS : [...COMMANDS, ...PARTITION_COMMANDS];
+    const publicContracts = [
+      flow.TakeIntent,
+      flow.TakeAnyIntent,
+      flow.LookIntent,
+      flow.ApproveIntent,
+    ];
+    const commands =
+      options.partition === undefined ? COMMANDS : [...COMMANDS, ...PARTITION_COMMANDS];
     this.contracts = [...publicContracts, ...commands, ...this.#work.contracts.values()];
   }
 
@@ -193,7 +276,13 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
       const { table, key } = record;
       if (convertRecord(record, work, runs.states, items, out)) continue;
       if (isRecordOf(ITEM_TABLE, record)) {
-        items.push(work.items.load(key, record.value, work.contractFor(record.value.agent, record.value.type)));
+        items.push(
+          work.items.load(
+            key,
+            record.value,
+            work.contractFor(record.value.agent, record.value.type),
+          ),
+        );
       } else if (isRecordOf(WAIT_TABLE, record)) {
         work.waits.loadWait(key, record.value, out);
       } else if (isRecordOf(SIGNAL_TABLE, record)) {
@@ -259,7 +348,11 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
 
     const { schedules } = this.#options;
     const current = withEarlierUsers(this.#outline, outline as Outline | undefined);
-    out.put('outline', FLOW_ACTOR, { ...current, ...(schedules && { schedules }), ...this.#expiry.load(outline, now) });
+    out.put('outline', FLOW_ACTOR, {
+      ...current,
+      ...(schedules && { schedules }),
+      ...this.#expiry.load(outline, now),
+    });
     if (wasClosed) out.put(STOPPED_TABLE, FLOW_ACTOR, null);
     for (const [name, queue] of work.lines) {
       if (queue.agent.rateLimit !== undefined && work.partition === undefined) {
@@ -282,16 +375,23 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     work.partition?.streams.flush(out);
 
     work.items.flush(out);
-    out.timer(EXPIRY, now); // this timer also gives the actor its first input, after which it starts the handlers
+    // This timer also gives the actor its first input, after which it starts the handlers.
+    out.timer(EXPIRY, now);
   }
 
   handle(input: ColdActorInput | LocalInput, context: Context, out: ColdEffects): void {
     this.#work.waits.followClock(context.now, out);
-    if (input.kind === 'message') this.#receive(input.envelope, context, out);
-    else if (input.kind === 'local') for (const report of input.requests) this.#report(report as Report, context, out);
-    else if (input.kind === 'activity') this.#runs.ended(input.key, input.outcome, context, out);
-    else if (input.kind === 'records') this.#read(input, context, out);
-    else this.#fire(input.key, context, out);
+    if (input.kind === 'message') {
+      this.#receive(input.envelope, context, out);
+    } else if (input.kind === 'local') {
+      for (const report of input.requests) this.#report(report as Report, context, out);
+    } else if (input.kind === 'activity') {
+      this.#runs.ended(input.key, input.outcome, context, out);
+    } else if (input.kind === 'records') {
+      this.#read(input, context, out);
+    } else {
+      this.#fire(input.key, context, out);
+    }
     if (this.#work.emittedKeys.cleared.length > 0) this.#startCleared(context, out);
     this.#work.recovery.flush(context.now, out);
     this.#runs.startAll(context, out);
@@ -305,7 +405,9 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
   }
 
   haltScopes(audience: string): readonly string[] {
-    const agent = this.#options.agents.find(({ name }) => this.#work.agentAddress(name) === audience);
+    const agent = this.#options.agents.find(
+      ({ name }) => this.#work.agentAddress(name) === audience,
+    );
     return agent === undefined ? [] : [`agent/${agent.name}`, ...agent.scopes];
   }
 
@@ -313,8 +415,11 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     return { do: 'discard', letter, key: '', run: 0 };
   }
 
-  query<Name extends keyof FlowQueries>(question: QuestionOf<FlowQueries, Name>): AnswerTo<FlowQueries, Name> {
-    // A node of a later release takes an empty answer to mean that this one does not know the query.
+  query<Name extends keyof FlowQueries>(
+    question: QuestionOf<FlowQueries, Name>,
+  ): AnswerTo<FlowQueries, Name> {
+    // A node of a later release takes an empty answer to mean that this one does not know the
+    // query.
     return dispatchQuery<FlowQueries, Name>(question.ask, question, this.#queries, () => undefined);
   }
 
@@ -322,9 +427,16 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     const { lines, items, counters, approvals, archive, partition } = this.#work;
     return {
       capacity: () => {
-        if (partition !== undefined && (partition.isBacklogged || partition.streams.isCongested())) return 0;
+        if (
+          partition !== undefined &&
+          (partition.isBacklogged || partition.streams.isCongested())
+        ) {
+          return 0;
+        }
         return Math.min(
-          ...[...lines.values()].map(({ size, suspended, agent }) => inputCapacity(size - suspended, agent.waitingMax)),
+          ...[...lines.values()].map(({ size, suspended, agent }) =>
+            inputCapacity(size - suspended, agent.waitingMax),
+          ),
         );
       },
       running: () => this.#runs.count,
@@ -332,7 +444,9 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
       'call-reservation': ({ key, id }) => this.#runs.accounting.describeReservation(key, id),
       admission: ({ key, at }) => {
         const admission = items.get(key)?.admitted?.get(at);
-        return admission === undefined ? null : { ...(admission.ceiling && { ceiling: admission.ceiling }) };
+        return admission === undefined
+          ? null
+          : { ...(admission.ceiling && { ceiling: admission.ceiling }) };
       },
       receipt: ({ key }) => openReceipt(items.withInputKey(keyDigest(key))),
       pending: ({ id }) => [...items.causedBy(id)].some(({ record }) => record.resultId === id),
@@ -361,29 +475,40 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
   }
 
   #report(report: Report | OutputRelease, context: Context, out: ColdEffects): void {
-    if (report.do === 'erase') this.#erasure.handle(report, context, out);
-    else if (report.do === 'expire') this.#expiry.handle(report, context.now, out);
-    else if (report.do === 'replace-state') this.#replacements.handle(report, out);
-    else if (report.do === 'release-outputs') this.#work.archive.releaseOutputs(report.through, context.now, out);
-    else this.#runs.report(report, context, out);
+    if (report.do === 'erase') {
+      this.#erasure.handle(report, context, out);
+    } else if (report.do === 'expire') {
+      this.#expiry.handle(report, context.now, out);
+    } else if (report.do === 'replace-state') {
+      this.#replacements.handle(report, out);
+    } else if (report.do === 'release-outputs') {
+      this.#work.archive.releaseOutputs(report.through, context.now, out);
+    } else {
+      this.#runs.report(report, context, out);
+    }
   }
 
   #loadTransfer(key: string, transfer: Transfer): void {
-    // Fail the load if the code no longer has this agent or contract. The transfer would block its stream forever.
+    // Fail the load if the code no longer has this agent or contract. The transfer would block its
+    // stream forever.
     if (transfer.is === 'message') this.#work.contractFor(transfer.agent, transfer.type);
     this.#work.partition!.streams.loadTransfer(key, transfer);
   }
 
   /**
-   * Writes the partition's pending changes, and tells the node's shared limits how many handlers are running. When the work on an
-   * input has ended, its unused signals expire. If another partition (the `heir`) has a dead letter of that input, they go there
-   * instead, for the retry.
+   * Writes the partition's pending changes, and tells the node's shared limits how many handlers
+   * are running. When the work on an input has ended, its unused signals expire. If another
+   * partition (the `heir`) has a dead letter of that input, they go there instead, for the retry.
    */
   #flushPartition(now: Millis, out: ColdEffects): void {
     const { partition, items, waits, lines, recovery } = this.#work;
     if (partition === undefined) return;
     const hasDeadLetter = (id: string): boolean => recovery.retained.hasDeadLetterFor(id);
-    for (const [id, heir] of partition.spans.flush((one) => items.hasCausedBy(one), hasDeadLetter, out)) {
+    for (const [id, heir] of partition.spans.flush(
+      (one) => items.hasCausedBy(one),
+      hasDeadLetter,
+      out,
+    )) {
       if (heir === undefined) {
         waits.expire(id, now, out);
       } else {
@@ -393,32 +518,42 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
       }
     }
     partition.streams.flush(out);
-    for (const { agent, running } of lines.values()) this.#options.partition!.limits.settle(agent, running, now);
+    for (const { agent, running } of lines.values()) {
+      this.#options.partition!.limits.settle(agent, running, now);
+    }
   }
 
   #fire(timer: string, context: Context, out: ColdEffects): void {
     const work = this.#work;
     const { now } = context;
-    if (timer.startsWith(KEY_TIMER)) return work.keyLimits.grant(timer.slice(KEY_TIMER.length), now, out);
-    if (timer.startsWith(HOLD_TIMER)) return work.claims.holds.review(timer.slice(HOLD_TIMER.length), now, out);
+    if (timer.startsWith(KEY_TIMER)) {
+      return work.keyLimits.grant(timer.slice(KEY_TIMER.length), now, out);
+    }
+    if (timer.startsWith(HOLD_TIMER)) {
+      return work.claims.holds.review(timer.slice(HOLD_TIMER.length), now, out);
+    }
     if (timer === EXPIRY) return work.archive.sweep(now, out);
     if (timer === TRIM) return work.archive.trimReleased(now, out);
     if (timer.startsWith(SPAN_TIMER)) return work.partition!.spans.fire(timer);
     if (timer === KEY_SWEEP) return work.emittedKeys.startSweep(out);
-    const expiring = timer.startsWith(TTL_TIMER) ? work.items.get(timer.slice(TTL_TIMER.length)) : undefined;
+    const expiring = timer.startsWith(TTL_TIMER)
+      ? work.items.get(timer.slice(TTL_TIMER.length))
+      : undefined;
     if (expiring !== undefined) return void work.deadlines.expireIfOverdue(expiring, context, out);
     const retried = work.items.get(timer);
     if (retried?.record.delayed !== undefined) return work.delays.fire(retried, context, out);
     if (retried !== undefined) return work.requeue(retried);
     this.#runs.budgets.fire(timer, now, out);
     const woken = work.waits.fire(timer, now, out);
-    // Reset the loop detection for this input. A cycle of messages that waits for a timer in each round is intentional.
+    // Reset the loop detection for this input. A cycle of messages that waits for a timer in each
+    // round is intentional.
     const input = woken === null ? undefined : work.followed.get(woken.record.correlation);
     if (input !== undefined) Object.assign(input, { looped: 0, since: now });
   }
 
   /**
-   * Handles the result of a read from the store. A read under an item's key returns its message, for one of three purposes:
+   * Handles the result of a read from the store. A read under an item's key returns its message,
+   * for one of three purposes:
    * - `unsent`: to send it to another partition
    * - `refusal`: to make it a dead letter
    * - otherwise, to start its handler
@@ -428,7 +563,9 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     const { key, records } = input;
     if (key.startsWith(ERASURE_READ)) return this.#erasure.read(input, context, out);
     if (key.startsWith(REPLACE_READ)) return this.#replacements.read(input, out);
-    if (key.startsWith(TURN_READ)) return this.#expiry.dropViews(withoutTurns(records), context.now, out);
+    if (key.startsWith(TURN_READ)) {
+      return this.#expiry.dropViews(withoutTurns(records), context.now, out);
+    }
     if (key.startsWith(EXPIRE_READ)) return this.#expiry.read(input, context.now, out);
     if (key.startsWith(RESULT_READ)) return work.requests.read(input, out);
     if (key.startsWith(RELEASE_READ)) return work.archive.released(records, context.now, out);
@@ -448,24 +585,32 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     const { refusal, unsent, running } = item.record;
     if (unsent === true) work.delegate(item, out);
     else if (refusal !== undefined) work.recovery.failPermanently(item, refusal, context, out);
-    // The read was for starting the handler. Do that only if the item still holds its concurrency slot.
+    // The read was for starting the handler. Do that only if the item still holds its concurrency
+    // slot.
     else if (!running && work.queueFor(item).isRunning(key)) this.#runs.start(item, context, out);
   }
 
   #startCleared(context: Context, out: ColdEffects): void {
     const work = this.#work;
     for (const item of work.emittedKeys.cleared.splice(0)) {
-      if (work.items.get(item.key) !== item) continue; // a later transfer of the same batch has cancelled it
+      // A later transfer of the same batch has cancelled it.
+      if (work.items.get(item.key) !== item) continue;
       if (item.record.delayed !== undefined) work.delays.fire(item, context, out);
       else if (work.queueFor(item).isRunning(item.key)) this.#runs.start(item, context, out);
     }
   }
 
-  /** The result of a message that a handler started is kept while that handler, its `parent`, may continue. */
+  /**
+   * The result of a message that a handler started is kept while that handler, its `parent`, may
+   * continue.
+   */
   #expireResults(records: readonly StoredRecord[], now: Millis, out: ColdEffects): void {
     const { items, recovery, coldRetained, archive } = this.#work;
-    const isInMemory = (key: string): boolean => (items.get(key) ?? recovery.retained.get(key)) !== undefined;
-    const parents = records.flatMap(({ value }) => (value as { readonly parent?: string }).parent ?? []);
+    const isInMemory = (key: string): boolean =>
+      (items.get(key) ?? recovery.retained.get(key)) !== undefined;
+    const parents = records.flatMap(
+      ({ value }) => (value as { readonly parent?: string }).parent ?? [],
+    );
     if (
       !coldRetained.knowsParents(
         parents.filter((key) => !isInMemory(key)),
@@ -475,22 +620,37 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
       return;
     }
     const isTurn = (view: ExpiredView): boolean => sparesTurn(view, this.#work, out);
-    archive.deleteExpired(records, now, out, (key) => isInMemory(key) || coldRetained.hasParent(key), isTurn);
+    archive.deleteExpired(
+      records,
+      now,
+      out,
+      (key) => isInMemory(key) || coldRetained.hasParent(key),
+      isTurn,
+    );
     coldRetained.forgetParents();
   }
 
   #receive(envelope: Envelope, context: Context, out: ColdEffects): void {
     const { type, source } = envelope;
     const { items, partition } = this.#work;
-    // `LookIntent` changes nothing. It reports the unfinished work, and like any input it is followed by starting handlers.
+    // `LookIntent` changes nothing. It reports the unfinished work, and like any input it is
+    // followed by starting handlers.
     if (type === flow.LookIntent.type) {
-      return out.answer({ open: items.size + (partition?.streams.size ?? 0), gated: this.#runs.completions.gatedSent });
+      return out.answer({
+        open: items.size + (partition?.streams.size ?? 0),
+        gated: this.#runs.completions.gatedSent,
+      });
     }
-    if (type === flow.ApproveIntent.type) return this.#approve(envelope.data as ApprovalDecision, context, out);
+    if (type === flow.ApproveIntent.type) {
+      return this.#approve(envelope.data as ApprovalDecision, context, out);
+    }
     if (!COMMAND_TYPES.has(type)) return this.#acceptMessage(envelope, context, out);
     if (source === this.#options.address) return this.#command(envelope, context, out);
-    const action = type === flow.DecideIntent.type ? 'promote or roll back a canary' : `send ${type}`;
-    return out.answer({ refused: `${source} may not ${action}: that requires access to the host's state directory` });
+    const action =
+      type === flow.DecideIntent.type ? 'promote or roll back a canary' : `send ${type}`;
+    return out.answer({
+      refused: `${source} may not ${action}: that requires access to the host's state directory`,
+    });
   }
 
   #command(envelope: Envelope, context: Context, out: ColdEffects): void {
@@ -505,16 +665,25 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
       const { id, name, data: value } = data as flow.Signal;
       const outcome = this.#signal(id, name, value as Json, out);
       if (outcome === 'taken') {
-        out.audit({ kind: 'decision', body: { message: id, signal: name, ...(by === undefined ? {} : { by }) } });
+        out.audit({
+          kind: 'decision',
+          body: { message: id, signal: name, ...(by === undefined ? {} : { by }) },
+        });
       } else {
         out.releaseKey?.();
       }
-      out.answer(envelope.idempotencyKey === envelope.id ? outcome : makeReceipt(outcome, name, value as Json));
+      out.answer(
+        envelope.idempotencyKey === envelope.id
+          ? outcome
+          : makeReceipt(outcome, name, value as Json),
+      );
     } else if (type === flow.CancelIntent.type) {
       out.answer(work.cancellation.cancelInput((data as flow.Cancel).id as Id, context, out, by));
     } else if (type === flow.TransferIntent.type) {
       const { from, ...batch } = data as TransferBatch & { readonly from: number };
-      out.answer(new Arrivals(work, work.partition!).receive(from, batch, context, out) as unknown as Json);
+      out.answer(
+        new Arrivals(work, work.partition!).receive(from, batch, context, out) as unknown as Json,
+      );
     } else if (type === flow.TransferredIntent.type) {
       const { to, ...receipt } = data as flow.Transferred;
       work.partition!.streams.acknowledge(to, receipt, out);
@@ -530,8 +699,11 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
 
   #signal(id: string, name: string, data: Json, out: ColdEffects): 'taken' | 'not-open' | 'full' {
     const { waits, partition } = this.#work;
-    // A callback's signal is never buffered. Other signals are accepted only by the partition that stores the input's signals.
-    if (name.startsWith(CALLBACK_PREFIX)) return waits.deliver(id, name, data, out) ? 'taken' : 'not-open';
+    // A callback's signal is never buffered. Other signals are accepted only by the partition that
+    // stores the input's signals.
+    if (name.startsWith(CALLBACK_PREFIX)) {
+      return waits.deliver(id, name, data, out) ? 'taken' : 'not-open';
+    }
     return partition?.spans.isBranch(id) === true ? 'not-open' : waits.signal(id, name, data, out);
   }
 
@@ -546,29 +718,40 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
 
   /**
    * Accepts one of three kinds of message:
-   * - An input. If its own contract is not durable, it is wrapped in a `TakeIntent` or `TakeAnyIntent`.
-   * - A gated message that this actor emitted, and that has passed the policy gate. `subject` names the emitting agent.
+   * - An input. If its own contract is not durable, it is wrapped in a `TakeIntent` or
+   *   `TakeAnyIntent`.
+   * - A gated message that this actor emitted, and that has passed the policy gate. `subject` names
+   *   the emitting agent.
    * - A retried dead letter. `audience` names its agent.
    *
-   * The sender of an input gets a receipt, `<message id> <checksum of the data>`, by which it recognises a duplicate with
-   * different data.
+   * The sender of an input gets a receipt, `<message id> <checksum of the data>`, by which it
+   * recognises a duplicate with different data.
    */
   #acceptMessage(envelope: Envelope, context: Context, out: ColdEffects): void {
     const work = this.#work;
     const { address, inputs } = this.#options;
     const { id, time, correlation, causation, approvals, subject } = envelope;
-    const isWrapped = envelope.type === flow.TakeIntent.type || envelope.type === flow.TakeAnyIntent.type;
+    const isWrapped =
+      envelope.type === flow.TakeIntent.type || envelope.type === flow.TakeAnyIntent.type;
     const { type, data } = isWrapped ? (envelope.data as flow.Take) : envelope;
     const isFromFlowActor = envelope.source.startsWith(`${address}/${FLOW_ACTOR}`);
-    const contract = inputs.some((one) => one.type === type) || work.offerers.has(type) ? work.contracts.get(type) : undefined;
+    const contract =
+      inputs.some((one) => one.type === type) || work.offerers.has(type)
+        ? work.contracts.get(type)
+        : undefined;
 
-    // Index the message under its user now, because the journal keeps an input even if it is rejected below.
+    // Index the message under its user now, because the journal keeps an input even if it is
+    // rejected below.
     const { user } = withUser({ data: data as Json, correlation }, contract ?? {});
     if (user !== undefined && !isFromFlowActor) linkToUser(user, 'message', id, out);
 
-    // Reject a message from outside unless its contract is an input of the flow. Also reject a wrapped gated message, which must
-    // arrive under its own contract to pass the policy gate.
-    if (isWrapped ? contract === undefined || contract.risk === 'gated' : contract === undefined && !isFromFlowActor) {
+    // Reject a message from outside unless its contract is an input of the flow. Also reject a
+    // wrapped gated message, which must arrive under its own contract to pass the policy gate.
+    if (
+      isWrapped
+        ? contract === undefined || contract.risk === 'gated'
+        : contract === undefined && !isFromFlowActor
+    ) {
       return refuse(
         `${type} is not an input of this flow${contract === undefined ? '' : ' unless it passes the policy gate'}`,
         out,
@@ -578,52 +761,95 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
       return refuse(`${type} violates its contract: ${contract!.explain(data).join('; ')}`, out);
     }
 
-    // For an input from the flow's own process, `subject` carries the send options. It may instead name the only receiver.
+    // For an input from the flow's own process, `subject` carries the send options. It may instead
+    // name the only receiver.
     const options: InputOptions | undefined =
-      envelope.source === address ? decodeInputOptions(subject) : isFromFlowActor ? ttlFromSession(envelope) : undefined;
-    const to = subject.startsWith(ADDRESSED_PREFIX) ? subject.slice(ADDRESSED_PREFIX.length) : options?.to;
+      envelope.source === address
+        ? decodeInputOptions(subject)
+        : isFromFlowActor
+          ? ttlFromSession(envelope)
+          : undefined;
+    const to = subject.startsWith(ADDRESSED_PREFIX)
+      ? subject.slice(ADDRESSED_PREFIX.length)
+      : options?.to;
     const offerers = work.offerers.get(type);
-    if (to !== undefined && offerers?.includes(to) !== true) return refuse(`no agent ${to} offers ${type}`, out);
+    if (to !== undefined && offerers?.includes(to) !== true) {
+      return refuse(`no agent ${to} offers ${type}`, out);
+    }
     const ambiguity = isFromFlowActor || to !== undefined ? null : findAmbiguity(type, offerers);
     if (ambiguity !== null) return refuse(ambiguity, out);
 
     const digest = isFromFlowActor ? null : idempotencyKeyDigest(contract!, envelope);
     const first = digest === null ? undefined : work.items.withInputKey(digest);
     const isRead = options?.origin !== undefined && !this.#origins.accept(options.origin, out);
-    // A duplicate: the host has forgotten the idempotency key, but the first message is still open. Reply with its receipt.
+    // A duplicate: the host has forgotten the idempotency key, but the first message is still open.
+    // Reply with its receipt.
     if (first !== undefined) return out.answer(openReceipt(first));
     if (isRead) return out.answer(id);
-    // The id that the sender chose (`name`) already belongs to a message of another contract. Reply with a checksum that cannot
-    // match, so that the sender sees a conflict.
-    if (options?.name !== undefined && work.items.forMessage(id).length > 0) return out.answer(`${id} -`);
+    // The id that the sender chose (`name`) already belongs to a message of another contract. Reply
+    // with a checksum that cannot match, so that the sender sees a conflict.
+    if (options?.name !== undefined && work.items.forMessage(id).length > 0) {
+      return out.answer(`${id} -`);
+    }
 
     if (!isFromFlowActor) work.trackInput(correlation, context.now);
     if (options?.user !== undefined) traceCall(envelope, namedUser(contract ?? {}, data), out);
     const person = sendingPerson(envelope, address);
-    if (person !== undefined) out.audit({ kind: 'decision', body: { message: id, sent_by: person } });
+    if (person !== undefined) {
+      out.audit({ kind: 'decision', body: { message: id, sent_by: person } });
+    }
 
-    const from = envelope.source === `${address}/${FLOW_ACTOR}` && work.lines.has(subject) ? subject : undefined;
+    const from =
+      envelope.source === `${address}/${FLOW_ACTOR}` && work.lines.has(subject)
+        ? subject
+        : undefined;
     const [, retriedAgent] = envelope.audience.split(`/${FLOW_ACTOR}/`);
     const sender = options?.from ?? (retriedAgent === undefined ? from : undefined);
-    const source = sender === undefined ? (options?.caller ?? envelope.source) : work.agentAddress(sender);
+    const source =
+      sender === undefined ? (options?.caller ?? envelope.source) : work.agentAddress(sender);
     const inherited = {
       ...unpackTrace(envelope.traceparent),
       ...(isFromFlowActor ? userFromSession(envelope) : pickUser(options ?? {})),
-      ...(isFromFlowActor || retriedAgent !== undefined ? workIdFromSession(envelope) : pickWorkId(options ?? {})),
+      ...(isFromFlowActor || retriedAgent !== undefined
+        ? workIdFromSession(envelope)
+        : pickWorkId(options ?? {})),
     };
-    const message: FlowMessage = { id, type, data: data as Json, source, time, correlation, causation, approvals, ...inherited };
+    const message: FlowMessage = {
+      id,
+      type,
+      data: data as Json,
+      source,
+      time,
+      correlation,
+      causation,
+      approvals,
+      ...inherited,
+    };
 
     if (retriedAgent === undefined) {
       const receipt = digest === null ? id : makeReceipt(id, type, data as Json);
-      if (!isFromFlowActor) out.answer(receipt); // the host gives a duplicate the same reply, with the id of the first message
+      // The host gives a duplicate the same reply, with the id of the first message.
+      if (!isFromFlowActor) out.answer(receipt);
       const inputKey = digest === null ? undefined : `${digest} ${receipt.split(' ')[1]}`;
       const resultId = isFromFlowActor ? undefined : id;
-      return work.route(message, { from, only: to, resultId, inputKey, payers: options?.payers, options }, context, out);
+      return work.route(
+        message,
+        { from, only: to, resultId, inputKey, payers: options?.payers, options },
+        context,
+        out,
+      );
     }
 
     if (work.lines.has(retriedAgent)) {
       const how = { from: host.retriedFrom(envelope), by: host.retriedBy(envelope) };
-      return work.recovery.retry(retriedAgent, message, retriedResultId(envelope), how, context, out);
+      return work.recovery.retry(
+        retriedAgent,
+        message,
+        retriedResultId(envelope),
+        how,
+        context,
+        out,
+      );
     }
     work.recovery.storeDeadLetter(
       retriedAgent,
@@ -643,7 +869,9 @@ function refuse(refused: string, out: ColdEffects): void {
 
 /** A short hash of the input's idempotency key, or null if it has none. */
 function idempotencyKeyDigest(contract: Contract, envelope: Envelope): string | null {
-  return envelope.idempotencyKey === envelope.id ? null : keyDigest(messageIdentityKey(contract, envelope));
+  return envelope.idempotencyKey === envelope.id
+    ? null
+    : keyDigest(messageIdentityKey(contract, envelope));
 }
 
 function keyDigest(identityKey: string): string {
@@ -655,8 +883,8 @@ function openReceipt(item: Item | undefined): string | null {
 }
 
 /**
- * The id under which the result of a retried dead letter is stored. If the dead letter was an input, the retry's idempotency key
- * is `again <dead letter id> <result id>`.
+ * The id under which the result of a retried dead letter is stored. If the dead letter was an
+ * input, the retry's idempotency key is `again <dead letter id> <result id>`.
  */
 function retriedResultId({ idempotencyKey }: Envelope): Id | undefined {
   const id = idempotencyKey.split(' ')[2];

@@ -1,6 +1,6 @@
 /**
- * The deterministic core of a flow: the actor that queues messages for agents, stores their steps, and completes each message
- * once.
+ * The deterministic core of a flow: the actor that queues messages for agents, stores their steps,
+ * and completes each message once.
  */
 export {
   OUTPUT_AGENT,
@@ -19,7 +19,13 @@ export {
 } from './approvals.ts';
 export { withoutPerson } from './person.ts';
 export { isAbout } from './rejections.ts';
-export { CHAT_USER_PERSON, findToldRejection, isEndUser, USER_TOKEN_PERSON, withoutStaffText } from './staff-text.ts';
+export {
+  CHAT_USER_PERSON,
+  findToldRejection,
+  isEndUser,
+  USER_TOKEN_PERSON,
+  withoutStaffText,
+} from './staff-text.ts';
 export {
   KEEP_OUTPUTS,
   OUTPUT_TABLE,
@@ -58,7 +64,13 @@ export {
 export type { ReservationState } from './limits/accounting.ts';
 export type { BreakerStatus } from './limits/breaker.ts';
 export { HOT_INPUTS_MAX } from './retention/cold-retained.ts';
-export { COLD_KEY_TABLE, COLD_RETAINED_TABLE, itemMessageId, RETAINED_TABLE, type Retained } from './retention/retained.ts';
+export {
+  COLD_KEY_TABLE,
+  COLD_RETAINED_TABLE,
+  itemMessageId,
+  RETAINED_TABLE,
+  type Retained,
+} from './retention/retained.ts';
 export { isSharedResult, SharedValuesByItem } from './handlers/shared-values.ts';
 export { type EndedEntry, type LoggedOperation, StepLog } from './handlers/step-log.ts';
 export {
@@ -72,7 +84,13 @@ export {
 } from './canary.ts';
 export { type Advance, AdvanceIntent } from './canary-releases.ts';
 export { listNames } from './reports/leftovers.ts';
-export type { Leftovers, MessageRequest, Relay, RelayRequest, SignalState } from './handlers/steps.ts';
+export type {
+  Leftovers,
+  MessageRequest,
+  Relay,
+  RelayRequest,
+  SignalState,
+} from './handlers/steps.ts';
 export { encodeSubAgentEvents, type SubAgentEvent } from './handlers/relay.ts';
 export { EVENT_TABLE, type FlowEvent } from './reports/events.ts';
 export type { FlowActor, FlowQueries } from './flow-actor.ts';
@@ -117,7 +135,14 @@ export { burstSize, RATE_TABLE, type RateLimit } from './limits/rate.ts';
 export { agentOfAccount, payingAgents } from './limits/payers.ts';
 export { computeAllowance, KEY_BUDGET_TABLE, type KeyAccount } from './limits/key-budget.ts';
 export { INSTANCE_TABLE, KEY_RATE_TABLE } from './limits/key-limits.ts';
-export { latencySketch, type Sample, SAMPLE_TABLE, SERIES_RANGES, SERIES_TABLE, type SeriesRange } from './reports/series.ts';
+export {
+  latencySketch,
+  type Sample,
+  SAMPLE_TABLE,
+  SERIES_RANGES,
+  SERIES_TABLE,
+  type SeriesRange,
+} from './reports/series.ts';
 export {
   dayPrefix,
   SPENDING_HEAD_TABLE,
@@ -126,7 +151,12 @@ export {
   type SpendingRecord,
   USER_SPENDING_TABLE,
 } from './limits/spending.ts';
-export { OUTBOUND_TABLE, type StreamTotals, type TransferBatch, type TransferReceipt } from './partitions/streams.ts';
+export {
+  OUTBOUND_TABLE,
+  type StreamTotals,
+  type TransferBatch,
+  type TransferReceipt,
+} from './partitions/streams.ts';
 export {
   type AgentPayload,
   type Emitted,
@@ -223,7 +253,12 @@ export {
 export { NAME_ATTRIBUTE } from './reports/views.ts';
 export { receiptAnswer, isReceiptForOther } from './receipt.ts';
 export { personSession } from './person.ts';
-export { type Attributes, type InputOptions, encodeInputOptions, type Origin } from './input-options.ts';
+export {
+  type Attributes,
+  type InputOptions,
+  encodeInputOptions,
+  type Origin,
+} from './input-options.ts';
 export type { FLOW_TABLES } from './tables.ts';
 export type { OpenPart } from './reports/open-parts.ts';
 export {
@@ -253,7 +288,10 @@ export {
   userThreadsPrefix,
 } from './threads.ts';
 export { anonymousUser, endUser } from './users.ts';
-export type { asTextPart, convertsOutputs } from '../../../../migrations/features/fleet/engine/core/record-version-1.ts';
+export type {
+  asTextPart,
+  convertsOutputs,
+} from '../../../../migrations/features/fleet/engine/core/record-version-1.ts';
 export { MIGRATED_ATTRIBUTE } from '../../../../migrations/features/fleet/engine/core/migrated-inputs.ts';
 export type { possibleOwners } from '../../../../migrations/features/fleet/engine/core/unhashed-states.ts';
 export { nextAttempt, outlastsOutages } from './handlers/retries.ts';

@@ -1,7 +1,8 @@
 /**
- * The interface between the flow actor and the instances of a shard. Each run of such a shard needs a permit (see
- * `key-limits.ts`), which names a slot of one instance. One partition grants all of them, so the limits hold for the whole fleet.
- * The shard's plan supplies the implementation, so that other flows do not load it.
+ * The interface between the flow actor and the instances of a shard. Each run of such a shard needs
+ * a permit (see `key-limits.ts`), which names a slot of one instance. One partition grants all of
+ * them, so the limits hold for the whole fleet. The shard's plan supplies the implementation, so
+ * that other flows do not load it.
  */
 import type { Json, Millis } from '../../../../core/kernel/index.ts';
 import type { Context } from '../../../../core/ports/index.ts';
@@ -58,7 +59,10 @@ export interface PoolHost {
 
 export interface InstancePool {
   load(record: Json): void;
-  /** Gives a free slot to one of the runs, which are in the order of their priority. Returns undefined if no slot is free. */
+  /**
+   * Gives a free slot to one of the runs, which are in the order of their priority. Returns
+   * undefined if no slot is free.
+   */
   choose<R extends WaitingRun>(waiting: readonly R[], out: Effects): Assignment<R> | undefined;
   /** Counts a permit that was granted (1) or returned (-1). */
   count(instance: string, by: number): void;

@@ -1,13 +1,20 @@
 /**
- * The open items of a flow actor. An item is one message at one agent that has not finished it. Its record is small and stays in
- * memory. Its message and its step log are cold records, which are written once and read from disk when needed.
+ * The open items of a flow actor. An item is one message at one agent that has not finished it. Its
+ * record is small and stays in memory. Its message and its step log are cold records, which are
+ * written once and read from disk when needed.
  *
- * A run is one call of the handler. An attempt spans several runs if the handler is suspended in between. In a cluster, a
- * stand-in is a local item that waits for the result of an item in another partition.
+ * A run is one call of the handler. An attempt spans several runs if the handler is suspended in
+ * between. In a cluster, a stand-in is a local item that waits for the result of an item in another
+ * partition.
  */
 import { type Id, type Json, type Millis, HighChurnMap } from '../../../../core/kernel/index.ts';
 import type { FailedAttempt, TableOf } from '../../../../core/ports/index.ts';
-import { NO_TRACE, pickTraceContext, unpackTrace, type TraceContext } from '../../../../core/ports/trace-context.ts';
+import {
+  NO_TRACE,
+  pickTraceContext,
+  unpackTrace,
+  type TraceContext,
+} from '../../../../core/ports/trace-context.ts';
 import type { Contract, Refusal } from '../../../../core/protocol/index.ts';
 import { referencedBlob } from '../../../../core/protocol/stored-payload.ts';
 import type { MessageMetadata } from '../../../../core/structures/message-metadata.ts';
@@ -15,7 +22,13 @@ import type { Amount, Spend } from './limits/budgets.ts';
 import type { Attributes } from './input-options.ts';
 import { readLane } from './partitions/layout.ts';
 import type { FlowMessage } from './handlers/run-payload.ts';
-import { type Failure, STEP_TABLE, type StepEntry, stepKey, type UnreportedCalls } from './handlers/steps.ts';
+import {
+  type Failure,
+  STEP_TABLE,
+  type StepEntry,
+  stepKey,
+  type UnreportedCalls,
+} from './handlers/steps.ts';
 import type { Rejection } from './rejections.ts';
 import type { ThreadPlace } from './threads.ts';
 import type { Effects } from './tables.ts';
@@ -23,10 +36,14 @@ import type { Effects } from './tables.ts';
 export const ITEM_TABLE: TableOf<'item', ItemRecord> = 'item';
 export const PAYLOAD_TABLE = 'payload';
 
-const TEXT_CHARS_MAX = 100_000; // JSON escaping at most doubles this, which still fits into a record
+// JSON escaping at most doubles this, which still fits into a record.
+const TEXT_CHARS_MAX = 100_000;
 const NO_TRIES: readonly FailedAttempt[] = [];
 
-/** The call that waits for an item's result: the key of the calling item, and the call's position `at` in its step log. */
+/**
+ * The call that waits for an item's result: the key of the calling item, and the call's position
+ * `at` in its step log.
+ */
 export interface Caller {
   /** The budget that the caller has reserved until the call ends. */
   readonly reserve?: Spend;
@@ -38,7 +55,10 @@ export interface Caller {
   readonly name?: string;
 }
 
-/** Crashes of the process during an item's runs, since it last stored a step. They identify a message that causes crashes. */
+/**
+ * Crashes of the process during an item's runs, since it last stored a step. They identify a
+ * message that causes crashes.
+ */
 export interface Crashes {
   readonly count: number;
   /** The number of those crashes in which no other handler was running. */
@@ -47,7 +67,10 @@ export interface Crashes {
   readonly log: number;
 }
 
-/** The idempotency key that an emitted message has taken. `owner` is the partition that stores it, if that is another one. */
+/**
+ * The idempotency key that an emitted message has taken. `owner` is the partition that stores it,
+ * if that is another one.
+ */
 export interface HeldKey {
   readonly hash: string;
   readonly owner?: number;
@@ -59,12 +82,18 @@ export interface View extends MessageMetadata {
   readonly time: Millis;
   /** Set if the view is kept for as long as its thread. */
   thread?: ThreadPlace;
-  /** In a thread: the message's stored data, until the handler writes to the stream. A turn that never begins has nothing else. */
+  /**
+   * In a thread: the message's stored data, until the handler writes to the stream. A turn that
+   * never begins has nothing else.
+   */
   data?: Json;
   name?: string;
   /** Set if the attribute index lists its chosen id, so that it is found without its user. */
   isNameIndexed?: true;
-  /** The checksum of the message's data, which reveals when its chosen id (`name`) is reused with other data. */
+  /**
+   * The checksum of the message's data, which reveals when its chosen id (`name`) is reused with
+   * other data.
+   */
   checksum?: string;
   attributes?: Attributes;
   /** The number of batches in its stream. */
@@ -78,7 +107,10 @@ export class ItemRecord {
   agent = '';
   type = '';
   correlation = '' as Id;
-  /** The item's position in the order of arrival of all items. `at` is when it arrived or its delay ended, in host time. */
+  /**
+   * The item's position in the order of arrival of all items. `at` is when it arrived or its delay
+   * ended, in host time.
+   */
   order = 0;
   at: Millis = 0;
   /** The message's ordering key, as `readLane` returns it. */
@@ -93,11 +125,14 @@ export class ItemRecord {
   /** The canary version that ran the last attempt. Undefined for the stable version. */
   edition: string | undefined = undefined;
   /**
-   * The number of failed attempts that no longer count against `maxAttempts`: attempts before the last successful operation, and
-   * attempts of another version of the agent.
+   * The number of failed attempts that no longer count against `maxAttempts`: attempts before the
+   * last successful operation, and attempts of another version of the agent.
    */
   before: number | undefined = undefined;
-  /** Set when the canary has failed permanently on this item, so that the stable version takes it over. */
+  /**
+   * Set when the canary has failed permanently on this item, so that the stable version takes it
+   * over.
+   */
   returned: true | undefined = undefined;
   /** The number of runs that have started. */
   run: number | undefined = undefined;
@@ -106,42 +141,62 @@ export class ItemRecord {
   /** The time that the handler sees as `now`, if it differs from `from`. */
   now: Millis | undefined = undefined;
   /**
-   * `suspended` lasts until a wait ends, and `approval` until an operator decides. `resumed` means that the next run continues
-   * the attempt.
+   * `suspended` lasts until a wait ends, and `approval` until an operator decides. `resumed` means
+   * that the next run continues the attempt.
    */
   wait: 'suspended' | 'approval' | 'resumed' | undefined = undefined;
-  /** The number of `ctx.spend` calls outside steps that this attempt has reported, so that a replay does not count them again. */
+  /**
+   * The number of `ctx.spend` calls outside steps that this attempt has reported, so that a replay
+   * does not count them again.
+   */
   spends: number | undefined = undefined;
   declare unreported?: UnreportedCalls | undefined;
   /** What its runs have spent, for the ledger. */
-  usage: { readonly tokens: number; readonly usd: number; readonly isEstimate?: true } | undefined = undefined;
-  /** The spending that counts against `maxCostUsd`. Unlike `usage`, it is kept when a dead letter is retried. */
+  usage: { readonly tokens: number; readonly usd: number; readonly isEstimate?: true } | undefined =
+    undefined;
+  /**
+   * The spending that counts against `maxCostUsd`. Unlike `usage`, it is kept when a dead letter is
+   * retried.
+   */
   declare spentUsd?: number;
   /** The id under which its result is stored. */
   resultId: Id | undefined = undefined;
   caller: Caller | undefined = undefined;
   /**
-   * Set for a callee (an item that was called) of a `callAll` that is not queued yet, because of the call's concurrency limit.
+   * Set for a callee (an item that was called) of a `callAll` that is not queued yet, because of
+   * the call's concurrency limit.
    */
   deferred: true | undefined = undefined;
-  /** Set while a cancelled item is still stopping, or is running its compensations (the undo functions of `ctx.onAbort`). */
+  /**
+   * Set while a cancelled item is still stopping, or is running its compensations (the undo
+   * functions of `ctx.onAbort`).
+   */
   cancelled: true | undefined = undefined;
   crashes: Crashes | undefined = undefined;
-  /** Why the item becomes a dead letter, which happens as soon as its message has been read from disk. */
+  /**
+   * Why the item becomes a dead letter, which happens as soon as its message has been read from
+   * disk.
+   */
   refusal: Refusal | undefined = undefined;
-  /** Set for a stand-in: the partition that handles the message. A stand-in is in no queue, and only passes on the result. */
+  /**
+   * Set for a stand-in: the partition that handles the message. A stand-in is in no queue, and only
+   * passes on the result.
+   */
   remote: number | undefined = undefined;
   /** Set for a stand-in whose message still has to be read from disk and sent. */
   unsent: true | undefined = undefined;
   /** The partition with the stand-in that waits for this item. */
   origin: number | undefined = undefined;
-  /** For a call from another partition: the agents and the ordering keys of the handlers that wait for it. */
+  /**
+   * For a call from another partition: the agents and the ordering keys of the handlers that wait
+   * for it.
+   */
   callers: readonly string[] | undefined = undefined;
   /** The packed trace context of its latest run, once that run has reported one. */
   trace: string | undefined = undefined;
   /**
-   * Set if the idempotency keys of its steps depend on their names instead of their positions. A step then also keeps one
-   * position in the log across its retries. The item's first run sets it.
+   * Set if the idempotency keys of its steps depend on their names instead of their positions. A
+   * step then also keeps one position in the log across its retries. The item's first run sets it.
    */
   named: true | undefined = undefined;
   /** For an input with an idempotency key: `<digest of the key> <checksum of the data>`. */
@@ -154,21 +209,25 @@ export class ItemRecord {
   declare restart?: string | undefined;
   /** A salt that is added to the idempotency keys of its steps after a retry from a given step. */
   declare repeat?: string | undefined;
-  /** A salt for the work ids of its calls, after a canary has left callees whose work may have been undone. */
+  /**
+   * A salt for the work ids of its calls, after a canary has left callees whose work may have been
+   * undone.
+   */
   declare callSalt?: string | undefined;
   /**
-   * Set for a retried dead letter that failed because its step log did not match its handler. If the log still does not match,
-   * the item restarts from the top.
+   * Set for a retried dead letter that failed because its step log did not match its handler. If
+   * the log still does not match, the item restarts from the top.
    */
   declare restartsOnMismatch?: true | undefined;
   /**
-   * The key of the calling item, if the caller is in another partition or no longer waits for this item. The caller may make the
-   * call again.
+   * The key of the calling item, if the caller is in another partition or no longer waits for this
+   * item. The caller may make the call again.
    */
   declare owner?: string | undefined;
   /**
-   * Set if this item has left callees behind: they failed or were cancelled, and their progress is kept in case it repeats the
-   * call. The list has the other partitions that keep such callees, and is empty if all are local.
+   * Set if this item has left callees behind: they failed or were cancelled, and their progress is
+   * kept in case it repeats the call. The list has the other partitions that keep such callees, and
+   * is empty if all are local.
    */
   declare leftIn?: readonly number[] | undefined;
   /** Set once its runs only replay the handler to find and run its compensations. */
@@ -186,11 +245,14 @@ export class ItemRecord {
   declare view?: View | undefined;
   declare priority?: number | undefined;
   declare user?: string | undefined;
-  /** For a message from `ctx.start`: the key of the item that started it, and may wait for its result. */
+  /**
+   * For a message from `ctx.start`: the key of the item that started it, and may wait for its
+   * result.
+   */
   declare parent?: string | undefined;
   /**
-   * Set while the item waits outside the queue until `from`. `date` is that time on the wall clock. If the item is debounced,
-   * `since` is when its burst of messages began.
+   * Set while the item waits outside the queue until `from`. `date` is that time on the wall clock.
+   * If the item is debounced, `since` is when its burst of messages began.
    */
   declare delayed?: { readonly date?: number; readonly since?: Millis } | undefined;
   /** Until its handler has started: when it becomes a dead letter instead, in host time. */
@@ -209,24 +271,39 @@ export class ItemRecord {
   declare isWoken?: true | undefined;
   /** The step whose next attempt waits for an earlier one that has not stopped. */
   declare overrun?: string | undefined;
-  /** Its attempts since the last successful operation that failed because a service was down, and the time of the first. */
+  /**
+   * Its attempts since the last successful operation that failed because a service was down, and
+   * the time of the first.
+   */
   declare outage?: { readonly since: Millis; readonly failures: number } | undefined;
   /** For a callee that must run on the same nodes as another agent: the name of that agent. */
   declare placedWith?: string | undefined;
-  /** The hash of the key, such as a customer, under which the agent's `perKey` limits count this item. */
+  /**
+   * The hash of the key, such as a customer, under which the agent's `perKey` limits count this
+   * item.
+   */
   declare limitKey?: string | undefined;
-  /** Whether the item has requested or received the permit that it needs to run under `perKey` limits (see `key-limits.ts`). */
+  /**
+   * Whether the item has requested or received the permit that it needs to run under `perKey`
+   * limits (see `key-limits.ts`).
+   */
   declare permit?: 'asked' | 'granted' | undefined;
   /** For a shard with instances: the one that its permit names. */
   declare instance?: string | undefined;
   /** The contract type that this instance serves first. */
   declare role?: string | undefined;
-  /** Under a `perKey` budget: what the item may still spend. If a step needs more than that, `wanted` is the step's amount. */
+  /**
+   * Under a `perKey` budget: what the item may still spend. If a step needs more than that,
+   * `wanted` is the step's amount.
+   */
   declare allowance?: Amount | undefined;
   declare wanted?: Amount | undefined;
   /** The accounts of its callers, which it spends from besides its own. See `payers.ts`. */
   declare payers?: readonly string[] | undefined;
-  /** The rejections of its message, of its callees, and those that its caller knew of. See `rejections.ts`. */
+  /**
+   * The rejections of its message, of its callees, and those that its caller knew of. See
+   * `rejections.ts`.
+   */
   declare earlierRejections?: readonly Rejection[] | undefined;
 }
 
@@ -243,9 +320,15 @@ export class Item {
   readonly record: ItemRecord;
   /** The message, or null while it is only on disk. */
   message: FlowMessage | null = null;
-  /** The length of the step log at the last entry that lets the handler continue: the end of an operation or of a pause. */
+  /**
+   * The length of the step log at the last entry that lets the handler continue: the end of an
+   * operation or of a pause.
+   */
   endedAt = 0;
-  /** The lists that the current run has sent in parts, such as the arguments of a `callAll`, by operation position. */
+  /**
+   * The lists that the current run has sent in parts, such as the arguments of a `callAll`, by
+   * operation position.
+   */
   staged: Map<number, Json[]> | null = null;
   /** What its running steps have reserved from its allowance, by operation position. */
   declare reserved?: Map<number, Amount> | undefined;
@@ -282,7 +365,9 @@ export class Item {
 
   /** The trace context for what it emits and calls, and for its log entries. */
   get trace(): TraceContext {
-    return this.record.trace === undefined ? pickTraceContext(this.message ?? NO_TRACE) : unpackTrace(this.record.trace);
+    return this.record.trace === undefined
+      ? pickTraceContext(this.message ?? NO_TRACE)
+      : unpackTrace(this.record.trace);
   }
 
   /** Its failed attempts so far no longer count against `maxAttempts`. */
@@ -328,15 +413,18 @@ export class Items {
   }
 
   /**
-   * If `id` is an input of the flow: the open items of all messages that it caused. Otherwise the items of the message `id`. The
-   * oldest come first.
+   * If `id` is an input of the flow: the open items of all messages that it caused. Otherwise the
+   * items of the message `id`. The oldest come first.
    */
   causedBy(id: string): Iterable<Item> {
     const found = this.#byCorrelation.get(id as Id);
     return found === undefined ? this.forMessage(id) : found instanceof Item ? [found] : found;
   }
 
-  /** Returns an open item whose input had this idempotency key. `digest` is the first half of `ItemRecord.inputKey`. */
+  /**
+   * Returns an open item whose input had this idempotency key. `digest` is the first half of
+   * `ItemRecord.inputKey`.
+   */
   withInputKey(digest: string): Item | undefined {
     return this.#byInputKey.get(digest);
   }
@@ -351,10 +439,15 @@ export class Items {
   }
 
   load(key: string, stored: ItemRecord, contract: Contract): Item {
-    const item = new Item(key.slice(key.indexOf('/') + 1) as Id, Object.assign(new ItemRecord(), stored), key);
+    const item = new Item(
+      key.slice(key.indexOf('/') + 1) as Id,
+      Object.assign(new ItemRecord(), stored),
+      key,
+    );
     const { record } = item;
     record.type = contract.type; // share one string among all items, to save memory
-    if (record.correlation === item.id) record.correlation = item.id; // likewise, share the id string
+    // Likewise, share the id string.
+    if (record.correlation === item.id) record.correlation = item.id;
     if (record.resultId === item.id) record.resultId = item.id;
     if (record.tries.length === 0) record.tries = NO_TRIES;
     this.setInputKey(item, record.inputKey);
@@ -375,8 +468,8 @@ export class Items {
   }
 
   /**
-   * Renews the arrival time and order of a delayed item that is due, so that it queues behind the items that have arrived
-   * meanwhile.
+   * Renews the arrival time and order of a delayed item that is due, so that it queues behind the
+   * items that have arrived meanwhile.
    */
   arriveAgain(item: Item, now: Millis): void {
     Object.assign(item.record, { order: (this.#order += 1), at: now, from: 0 });
@@ -416,14 +509,20 @@ export class Items {
     }
     const sameInput = this.#byCorrelation.get(correlation);
     if (sameInput instanceof Set) sameInput.delete(item);
-    if (!(sameInput instanceof Set) || sameInput.size === 0) this.#byCorrelation.delete(correlation);
+    if (!(sameInput instanceof Set) || sameInput.size === 0) {
+      this.#byCorrelation.delete(correlation);
+    }
   }
 
   /** Writes each changed record once. */
   flush(out: Effects): void {
     if (this.#changed.size === 0) return;
     for (const item of this.#changed) {
-      out.put(ITEM_TABLE, item.key, this.#byKey.get(item.key) === item ? storedForm(item.record) : null);
+      out.put(
+        ITEM_TABLE,
+        item.key,
+        this.#byKey.get(item.key) === item ? storedForm(item.record) : null,
+      );
     }
     this.#changed.clear();
   }
@@ -444,13 +543,21 @@ export class Items {
     const { correlation } = item.record;
     this.#byKey.set(item.key, item);
     const sameInput = this.#byCorrelation.get(correlation);
-    if (sameInput instanceof Set) sameInput.add(item);
-    else this.#byCorrelation.set(correlation, sameInput === undefined ? item : new Set([sameInput, item]));
+    if (sameInput instanceof Set) {
+      sameInput.add(item);
+    } else {
+      this.#byCorrelation.set(
+        correlation,
+        sameInput === undefined ? item : new Set([sameInput, item]),
+      );
+    }
   }
 }
 
 export function deleteLog(itemKey: string, length: number | undefined, out: Effects): void {
-  for (let index = 0; index < (length ?? 0); index++) out.put(STEP_TABLE, stepKey(itemKey, index), null);
+  for (let index = 0; index < (length ?? 0); index++) {
+    out.put(STEP_TABLE, stepKey(itemKey, index), null);
+  }
 }
 
 function inputKeyDigest(inputKey: string): string {
@@ -458,8 +565,8 @@ function inputKeyDigest(inputKey: string): string {
 }
 
 /**
- * Encodes a record of `PAYLOAD_TABLE`. The message is stored as text if possible, which keeps the order of its fields. A replayed
- * handler may depend on that order.
+ * Encodes a record of `PAYLOAD_TABLE`. The message is stored as text if possible, which keeps the
+ * order of its fields. A replayed handler may depend on that order.
  */
 export function encodeMessageRecord(message: FlowMessage): Json {
   const text = referencedBlob(message.data) === null ? JSON.stringify(message) : null;

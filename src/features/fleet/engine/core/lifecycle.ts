@@ -1,6 +1,7 @@
 /**
- * The interface of `Workload` (`workload.ts`), which moves the items of a flow actor through their life cycle. An item is one
- * message at one agent. Cancellation, recovery, delays and per-key limits depend on this interface, which avoids import cycles.
+ * The interface of `Workload` (`workload.ts`), which moves the items of a flow actor through their
+ * life cycle. An item is one message at one agent. Cancellation, recovery, delays and per-key
+ * limits depend on this interface, which avoids import cycles.
  */
 import type { Id, Millis } from '../../../../core/kernel/index.ts';
 import type { Context } from '../../../../core/ports/index.ts';
@@ -25,7 +26,10 @@ import type { ColdEffects, Effects } from './tables.ts';
 export interface Route {
   /** The agent that emitted it. */
   readonly from?: string | undefined;
-  /** The only agent that receives it: the target of a gather, or the agent whose dead letter is being retried. */
+  /**
+   * The only agent that receives it: the target of a gather, or the agent whose dead letter is
+   * being retried.
+   */
   readonly only?: string | undefined;
   readonly resultId?: Id | undefined;
   /** For a message from `ctx.start`: the key of the item that started it. */
@@ -39,8 +43,9 @@ export interface Route {
 }
 
 /**
- * The parts and operations of a flow actor that its helper classes use. `workload.ts` documents the methods. `lines` are the
- * agents' queues, by agent name. An item's lane is its ordering key: the items of one lane run one after the other.
+ * The parts and operations of a flow actor that its helper classes use. `workload.ts` documents the
+ * methods. `lines` are the agents' queues, by agent name. An item's lane is its ordering key: the
+ * items of one lane run one after the other.
  */
 export interface Lifecycle {
   readonly contracts: ReadonlyMap<string, Contract>;
@@ -53,7 +58,10 @@ export interface Lifecycle {
   readonly counters: Counters;
   readonly series: Series;
   readonly partition: Partition | undefined;
-  /** Stops items. An `owner` is the key of an item that has called other items. See `cancellation.ts`. */
+  /**
+   * Stops items. An `owner` is the key of an item that has called other items. See
+   * `cancellation.ts`.
+   */
   readonly cancellation: {
     disown(owner: string): void;
     markCancelled(item: Item): void;
@@ -73,7 +81,13 @@ export interface Lifecycle {
   };
   readonly onWithdrawn: (item: Item, out: Effects) => void;
   route(message: FlowMessage, route: Route, context: Context, out: ColdEffects): void;
-  enqueueNew(agent: string, message: FlowMessage, now: Millis, out: Effects, priority?: number): Item;
+  enqueueNew(
+    agent: string,
+    message: FlowMessage,
+    now: Millis,
+    out: Effects,
+    priority?: number,
+  ): Item;
   queueFor(item: Item): AgentQueue;
   laneFor(item: Item): string;
   offers(agent: string, type: string): boolean;
@@ -89,7 +103,12 @@ export interface Lifecycle {
   reportEnding(item: Item, ending: Ending, context: Context, out: ColdEffects): void;
   event(item: Item, kind: FlowEvent['kind'], details: EventDetails, out: Effects): void;
   publishEvent(event: FlowEvent, out: Effects): void;
-  endOperation(item: Item, operation: Operation, ending: Ending & { readonly child?: Id }, out: Effects): void;
+  endOperation(
+    item: Item,
+    operation: Operation,
+    ending: Ending & { readonly child?: Id },
+    out: Effects,
+  ): void;
   findBlocker(caller: Item, callee: Item): string | null;
   agentAddress(agent: string): string;
 }

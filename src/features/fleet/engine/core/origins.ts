@@ -1,7 +1,8 @@
 /**
- * Remembers which records of a source a flow has accepted since that source last stored its position. The mark commits with the
- * message, and unlike an idempotency key it does not expire. So a source that repeats its last batch after a crash or a restore
- * doubles nothing, however much later that is.
+ * Remembers which records of a source a flow has accepted since that source last stored its
+ * position. The mark commits with the message, and unlike an idempotency key it does not expire. So
+ * a source that repeats its last batch after a crash or a restore doubles nothing, however much
+ * later that is.
  */
 import type { TableOf } from '../../../../core/ports/index.ts';
 import type { Origin } from './input-options.ts';
@@ -28,7 +29,8 @@ export class Origins {
     // A late message from a replaced connection must not clear the marks of its successor.
     if (known !== undefined && known.epoch > epoch) return true;
     // The source does not read below its stored position again, so those marks can go.
-    const ranges = known?.epoch === epoch ? known.ranges.filter(([, last]) => last >= position) : [];
+    const ranges =
+      known?.epoch === epoch ? known.ranges.filter(([, last]) => last >= position) : [];
     if (ranges.some(([first, last]) => first <= offset && offset <= last)) return false;
     ranges.push([ranges.at(-1)?.[1] === offset - 1 ? ranges.pop()![0] : offset, offset]);
     this.#logs.set(log, { epoch, ranges });

@@ -1,12 +1,14 @@
 /**
- * Turns the failed items of a flow actor into dead letters. It also continues an item from its stored steps, when its dead letter
- * is retried or its caller repeats the call. The progress that this needs is *retained* after the item has ended (see
- * `retained.ts`).
+ * Turns the failed items of a flow actor into dead letters. It also continues an item from its
+ * stored steps, when its dead letter is retried or its caller repeats the call. The progress that
+ * this needs is *retained* after the item has ended (see `retained.ts`).
  *
- * - When a handler calls another agent, the new item is the *callee*, and the key of the calling item is its `owner`. `origin` is
- * the caller's partition, if that is another one.
- * - `leftIn` is set on a caller whose callees are retained, and lists the other partitions that keep some.
- * - `letter` is the id of a dead letter. The host stores it under the key `own/<letter>`, and `out.settleLetter` removes it.
+ * - When a handler calls another agent, the new item is the *callee*, and the key of the calling
+ *   item is its `owner`. `origin` is the caller's partition, if that is another one.
+ * - `leftIn` is set on a caller whose callees are retained, and lists the other partitions that
+ *   keep some.
+ * - `letter` is the id of a dead letter. The host stores it under the key `own/<letter>`, and
+ *   `out.settleLetter` removes it.
  * - The *broker* is the system agent that hands a request to one of several shards.
  */
 import type { Id, Json, Millis } from '../../../../core/kernel/index.ts';
@@ -32,36 +34,68 @@ export class Recovery {
   readonly retained: RetainedItems = new RetainedItems();
   readonly #lifecycle: Lifecycle;
   /**
-   * The callers that will not repeat any call, each with the other partitions that retain its callees. `flush` deletes what is
-   * retained for them.
+   * The callers that will not repeat any call, each with the other partitions that retain its
+   * callees. `flush` deletes what is retained for them.
    */
-  readonly #releasedOwners: (readonly [owner: string, partitions: readonly number[], input: Id | undefined])[] = [];
+  readonly #releasedOwners: (readonly [
+    owner: string,
+    partitions: readonly number[],
+    input: Id | undefined,
+  ])[] = [];
 
   constructor(work: Lifecycle) {
     this.#lifecycle = work;
   }
 
   /**
-   * Makes an item that is not running a dead letter. With `mayReassign`, a shard hands its request back to the broker instead.
+   * Makes an item that is not running a dead letter. With `mayReassign`, a shard hands its request
+   * back to the broker instead.
    */
-  failPermanently(item: Item, refusal: Refusal, context: Context, out: ColdEffects, mayReassign = false): void {
+  failPermanently(
+    item: Item,
+    refusal: Refusal,
+    context: Context,
+    out: ColdEffects,
+    mayReassign = false,
+  ): void {
     const work = this.#lifecycle;
     const { record, message } = item;
-    if (record.agent === TOOL_AGENT && refusal.reason === 'denied' && this.decline(item, refusal, context, out)) return;
-    // The dead letter needs the message. Read it from disk, after which this method is called again.
+    if (
+      record.agent === TOOL_AGENT &&
+      refusal.reason === 'denied' &&
+      this.decline(item, refusal, context, out)
+    ) {
+      return;
+    }
+    // The dead letter needs the message. Read it from disk, after which this method is called
+    // again.
     if (message === null) {
       record.refusal = refusal;
       work.items.save(item);
       return work.readMessage(item, out);
     }
-    // A request that a shard hands back gets no dead letter, because someone could retry it while another shard does the same
-    // work. If no shard takes over, the broker's item becomes a dead letter instead, and retrying that continues this item.
-    const isAwaited = (record.caller ?? record.origin) !== undefined && record.cancelled === undefined;
-    const isHandedBack = mayReassign && isAwaited && this.callerKey(item)?.startsWith(`${BROKER_AGENT}/`) === true;
-    const letter = isHandedBack ? undefined : this.storeDeadLetter(record.agent, message, refusal, item, context, out);
-    if (isHandedBack) this.#recordFailure(record.agent, message, refusal, item, context.now, out, { handed_back: true });
+    // A request that a shard hands back gets no dead letter, because someone could retry it while
+    // another shard does the same work. If no shard takes over, the broker's item becomes a dead
+    // letter instead, and retrying that continues this item.
+    const isAwaited =
+      (record.caller ?? record.origin) !== undefined && record.cancelled === undefined;
+    const isHandedBack =
+      mayReassign && isAwaited && this.callerKey(item)?.startsWith(`${BROKER_AGENT}/`) === true;
+    const letter = isHandedBack
+      ? undefined
+      : this.storeDeadLetter(record.agent, message, refusal, item, context, out);
+    if (isHandedBack) {
+      this.#recordFailure(record.agent, message, refusal, item, context.now, out, {
+        handed_back: true,
+      });
+    }
     const { error, step, isMismatch } = record.failure ?? {};
-    work.event(item, isHandedBack ? 'failed' : 'dead-letter', { detail: refusal.detail, error, step }, out);
+    work.event(
+      item,
+      isHandedBack ? 'failed' : 'dead-letter',
+      { detail: refusal.detail, error, step },
+      out,
+    );
     work.dropOperations(item, context, out);
     work.onWithdrawn(item, out);
     const retainedFields = {
@@ -72,19 +106,37 @@ export class Recovery {
     this.retain(item, { ...retainedFields, progress: pickProgress(record) }, out);
     work.remove(item, true, context.now, out);
 
-    const failure = { ...handlerFailure(record.agent, record.type, refusal), ...pickRejections(record) };
-    if (isHandedBack) work.reportEnding(item, { error: { ...failure, fields: { mayReassign } } }, context, out);
-    else if (error?.name !== 'NonDeterminismError') work.reportEnding(item, { error: failure }, context, out);
-    else work.reportEnding(item, { error: { ...failure, fields: { isMismatch: true } } }, context, out);
+    const failure = {
+      ...handlerFailure(record.agent, record.type, refusal),
+      ...pickRejections(record),
+    };
+    if (isHandedBack) {
+      work.reportEnding(item, { error: { ...failure, fields: { mayReassign } } }, context, out);
+    } else if (error?.name !== 'NonDeterminismError') {
+      work.reportEnding(item, { error: failure }, context, out);
+    } else {
+      work.reportEnding(
+        item,
+        { error: { ...failure, fields: { isMismatch: true } } },
+        context,
+        out,
+      );
+    }
   }
 
   /**
-   * Fails a call that was not allowed to start, without a dead letter. The caller gets the error, and becomes a dead letter
-   * itself if it does not catch it. Returns false, and does nothing, if the item is not such a call.
+   * Fails a call that was not allowed to start, without a dead letter. The caller gets the error,
+   * and becomes a dead letter itself if it does not catch it. Returns false, and does nothing, if
+   * the item is not such a call.
    */
   decline(item: Item, refusal: Refusal, context: Context, out: ColdEffects): boolean {
     const { agent, type, caller, origin, owner, log } = item.record;
-    if (log !== undefined || (caller === undefined && (origin === undefined || owner === undefined))) return false;
+    if (
+      log !== undefined ||
+      (caller === undefined && (origin === undefined || owner === undefined))
+    ) {
+      return false;
+    }
     this.#lifecycle.event(item, 'cancelled', { detail: refusal.detail }, out);
     const error = { ...handlerFailure(agent, type, refusal), ...pickRejections(item.record) };
     this.#lifecycle.finish(item, { error }, context, out);
@@ -92,8 +144,8 @@ export class Recovery {
   }
 
   /**
-   * Stores a dead letter and returns its id. A retry goes to this agent alone, because other agents may have finished the same
-   * message long ago.
+   * Stores a dead letter and returns its id. A retry goes to this agent alone, because other agents
+   * may have finished the same message long ago.
    */
   storeDeadLetter(
     agent: string,
@@ -117,13 +169,27 @@ export class Recovery {
     };
     // The key carries the id under which the retry must store its result.
     const idempotencyKey = `again ${letter}${item?.record.resultId === undefined ? '' : ` ${item.record.resultId}`}`;
-    const extraFields = { correlation, causation: correlation, approvals, idempotencyKey, traceparent: packTrace(message) };
-    const envelope = makeEnvelope(work.contracts.get(type)!, data, { ...addressing, ...extraFields });
+    const extraFields = {
+      correlation,
+      causation: correlation,
+      approvals,
+      idempotencyKey,
+      traceparent: packTrace(message),
+    };
+    const envelope = makeEnvelope(work.contracts.get(type)!, data, {
+      ...addressing,
+      ...extraFields,
+    });
     const rejection = item?.record.earlierRejections?.at(-1);
     const isRejected = rejection !== undefined && rejection.retry === undefined;
     const detail = isRejected ? withRejecter(refusal.detail, rejection) : refusal.detail;
     // `bury` adds the envelope to the host's dead letters.
-    out.bury(envelope, { ...refusal, detail }, item?.record.tries ?? [], item === null ? {} : diagnose(item));
+    out.bury(
+      envelope,
+      { ...refusal, detail },
+      item?.record.tries ?? [],
+      item === null ? {} : diagnose(item),
+    );
     this.#recordFailure(agent, message, refusal, item, context.now, out);
     return letter;
   }
@@ -152,7 +218,10 @@ export class Recovery {
       ...thrown,
       ...extraFields,
     };
-    out.audit({ kind: 'decision', body: item?.record.usage === undefined ? body : { ...body, usage: item.record.usage } });
+    out.audit({
+      kind: 'decision',
+      body: item?.record.usage === undefined ? body : { ...body, usage: item.record.usage },
+    });
   }
 
   /** The key of the item that has called this one. */
@@ -163,20 +232,27 @@ export class Recovery {
   retain(item: Item, fields: Omit<Retained, 'correlation' | 'owner'>, out: ColdEffects): void {
     const { key, record } = item;
     const owner = this.callerKey(item);
-    this.retained.put(key, { ...fields, correlation: record.correlation, ...(owner === undefined ? {} : { owner }) }, out);
+    this.retained.put(
+      key,
+      { ...fields, correlation: record.correlation, ...(owner === undefined ? {} : { owner }) },
+      out,
+    );
   }
 
   /**
-   * Call when an item finishes. A callee's dead letter can be retried before its caller's. The callee's result is then retained,
-   * so that the caller gets it when it is retried too.
+   * Call when an item finishes. A callee's dead letter can be retried before its caller's. The
+   * callee's result is then retained, so that the caller gets it when it is retried too.
    */
   finished(item: Item, ending: Ending, out: ColdEffects): void {
-    if (item.record.remote === undefined && this.retained.get(item.key) !== undefined) this.retain(item, { ending }, out);
+    if (item.record.remote === undefined && this.retained.get(item.key) !== undefined) {
+      this.retain(item, { ending }, out);
+    }
   }
 
   /**
-   * Continues a retried dead letter. `message` has the id of the dead letter. `from` is the step to start from, an empty string
-   * for the top, or undefined for the failed step. `by` is the person who retries it.
+   * Continues a retried dead letter. `message` has the id of the dead letter. `from` is the step to
+   * start from, an empty string for the top, or undefined for the failed step. `by` is the person
+   * who retries it.
    */
   retry(
     agent: string,
@@ -209,14 +285,16 @@ export class Recovery {
   }
 
   /**
-   * Restores the retained progress of a callee that is about to be queued in this partition, and removes its dead letter. Returns
-   * the callee's result if it has already finished.
+   * Restores the retained progress of a callee that is about to be queued in this partition, and
+   * removes its dead letter. Returns the callee's result if it has already finished.
    */
   adopt(callee: Item, context: Context, out: ColdEffects): Ending | undefined {
     const retained = this.retained.get(callee.key);
     if (retained === undefined) return undefined;
     if (retained.letter !== undefined) out.settleLetter?.(`own/${retained.letter}`);
-    if (retained.progress !== undefined) this.#restoreProgress(callee, undefined, retained.letter ?? context.nextId(), out);
+    if (retained.progress !== undefined) {
+      this.#restoreProgress(callee, undefined, retained.letter ?? context.nextId(), out);
+    }
     this.retained.put(callee.key, null, out);
     return retained.ending;
   }
@@ -226,17 +304,28 @@ export class Recovery {
     this.release(item);
     this.#lifecycle.items.clearLog(item, out);
     discardStream(item, out);
-    Object.assign(item.record, { restart: salt, named: true, spends: undefined, restartsOnMismatch: undefined });
+    Object.assign(item.record, {
+      restart: salt,
+      named: true,
+      spends: undefined,
+      restartsOnMismatch: undefined,
+    });
   }
 
-  /** Declares that the item will not repeat any of its calls, so that what is retained of its callees can be deleted. */
+  /**
+   * Declares that the item will not repeat any of its calls, so that what is retained of its
+   * callees can be deleted.
+   */
   release({ key, record }: Item): void {
     if (record.leftIn === undefined) return;
     this.releaseOwner(key, record.leftIn, record.correlation);
     record.leftIn = undefined;
   }
 
-  /** `input` is the owner's `correlation`, by which the other `partitions` find records that they have moved to disk. */
+  /**
+   * `input` is the owner's `correlation`, by which the other `partitions` find records that they
+   * have moved to disk.
+   */
   releaseOwner(owner: string, partitions: readonly number[] = [], input?: Id): void {
     this.#releasedOwners.push([owner, partitions, input]);
   }
@@ -248,21 +337,30 @@ export class Recovery {
     const { letter: _, ...rest } = this.retained.get(key)!;
     if (rest.owner === undefined) this.discard(key, now, out);
     else this.retained.put(key, rest, out);
-    for (const id of [itemMessageId(key), rest.correlation]) this.#lifecycle.waits.expire(id, now, out);
+    for (const id of [itemMessageId(key), rest.correlation]) {
+      this.#lifecycle.waits.expire(id, now, out);
+    }
   }
 
-  /** Deletes what is retained for the released callers. Call it after each input, once their callees have been cancelled. */
+  /**
+   * Deletes what is retained for the released callers. Call it after each input, once their callees
+   * have been cancelled.
+   */
   flush(now: Millis, out: ColdEffects): void {
     if (this.#releasedOwners.length === 0) return;
     for (const [owner, partitions, input] of this.#releasedOwners) {
       this.#lifecycle.cancellation.disown(owner);
       for (const to of partitions) {
-        this.#lifecycle.partition!.streams.send(to, { is: 'release-callees', owner, ...(input && { input }) }, out);
+        this.#lifecycle.partition!.streams.send(
+          to,
+          { is: 'release-callees', owner, ...(input && { input }) },
+          out,
+        );
       }
       for (const key of this.retained.ownedBy(owner)) {
         const { owner: _, ...rest } = this.retained.get(key)!;
-        // If the owner is the broker, its request has ended without this shard. Retrying the shard's dead letter would do the
-        // work twice, so the dead letter is removed.
+        // If the owner is the broker, its request has ended without this shard. Retrying the
+        // shard's dead letter would do the work twice, so the dead letter is removed.
         const isReplaced = rest.letter !== undefined && owner.startsWith(`${BROKER_AGENT}/`);
         if (isReplaced) out.settleLetter?.(`own/${rest.letter}`);
         if (rest.letter === undefined || isReplaced) this.discard(key, now, out);
@@ -282,9 +380,9 @@ export class Recovery {
   }
 
   /**
-   * Copies the retained progress into a new item, and marks in its step log where it continues. `from` is as in `retry`. `salt`
-   * gives the steps that run again new idempotency keys. An item that was running its compensations (`ctx.onAbort`) continues
-   * with those.
+   * Copies the retained progress into a new item, and marks in its step log where it continues.
+   * `from` is as in `retry`. `salt` gives the steps that run again new idempotency keys. An item
+   * that was running its compensations (`ctx.onAbort`) continues with those.
    */
   #restoreProgress(item: Item, from: string | undefined, salt: Id, out: ColdEffects): void {
     const { items, cancellation } = this.#lifecycle;
@@ -301,22 +399,41 @@ export class Recovery {
     if (step === '') {
       this.restart(item, salt, out);
     } else if (record.log !== undefined) {
-      items.append(item, { is: 'resumed', ...(step !== undefined && { from: step, earlierSalt: record.repeat ?? null }) }, out);
+      items.append(
+        item,
+        {
+          is: 'resumed',
+          ...(step !== undefined && { from: step, earlierSalt: record.repeat ?? null }),
+        },
+        out,
+      );
     }
     if (step !== undefined && step !== '') record.repeat = salt;
-    const where = step === undefined ? 'the failed step' : step === '' ? 'the start' : `step ${JSON.stringify(step)}`;
-    out.audit({ kind: 'decision', body: { agent: record.agent, message: item.id, type: record.type, resumed: salt, at: where } });
+    const where =
+      step === undefined
+        ? 'the failed step'
+        : step === ''
+          ? 'the start'
+          : `step ${JSON.stringify(step)}`;
+    out.audit({
+      kind: 'decision',
+      body: { agent: record.agent, message: item.id, type: record.type, resumed: salt, at: where },
+    });
     this.#lifecycle.event(item, 'resumed', { detail: `from ${where}` }, out);
   }
 }
 
-export function handlerFailure(agent: string, type: string, { reason, detail }: Refusal): StoredError {
+export function handlerFailure(
+  agent: string,
+  type: string,
+  { reason, detail }: Refusal,
+): StoredError {
   return { kind: 'failed', reason, message: `${agent} failed on ${type}: ${detail}` };
 }
 
 /**
- * The details that a dead letter stores about the error, and about where a retry would resume. `isMismatch` means that the
- * handler no longer matches its step log.
+ * The details that a dead letter stores about the error, and about where a retry would resume.
+ * `isMismatch` means that the handler no longer matches its step log.
  */
 function diagnose({ id, record }: Item): Diagnosis {
   const { error, step, from, isMismatch } = record.failure ?? {};
@@ -324,7 +441,11 @@ function diagnose({ id, record }: Item): Diagnosis {
     message: id,
     ...(step === undefined ? {} : { step }),
     ...(from === undefined || record.compensating === true ? {} : { from }),
-    ...(record.compensating === true ? { isCompensating: true as const } : isMismatch === true ? { isMismatch } : {}),
+    ...(record.compensating === true
+      ? { isCompensating: true as const }
+      : isMismatch === true
+        ? { isMismatch }
+        : {}),
   };
   return error === undefined ? { resume } : { error, resume };
 }

@@ -1,6 +1,7 @@
 /**
- * Decides where a message goes: to which agents, to which partition of a cluster, and whether it is an output. It also stops
- * messages that keep going around a cycle of agents. A stand-in is a local item that waits for an item in another partition.
+ * Decides where a message goes: to which agents, to which partition of a cluster, and whether it is
+ * an output. It also stops messages that keep going around a cycle of agents. A stand-in is a local
+ * item that waits for an item in another partition.
  */
 import type { Id, Millis, HighChurnMap } from '../../../../core/kernel/index.ts';
 import type { Context } from '../../../../core/ports/index.ts';
@@ -22,7 +23,8 @@ import { inPrivateThread } from './threads.ts';
 import { pickRejections } from './rejections.ts';
 import type { ColdEffects, Effects } from './tables.ts';
 
-const LOOPED_MAX = 10_000; // the most messages that one input may send around a cycle of agents without a timer in between
+// The most messages that one input may send around a cycle of agents without a timer in between.
+const LOOPED_MAX = 10_000;
 const TRACKED_INPUTS_MAX = 4_096; // the number of recent inputs whose loops are counted
 
 /** What the router uses of `Workload`. */
@@ -52,11 +54,16 @@ export class MessageRouter {
   constructor(work: RoutingHost, agents: readonly FlowAgent[]) {
     this.#work = work;
     for (const agent of agents) {
-      for (const type of receivedTypes(agent)) this.receivers.set(type, [...(this.receivers.get(type) ?? []), agent.name]);
+      for (const type of receivedTypes(agent)) {
+        this.receivers.set(type, [...(this.receivers.get(type) ?? []), agent.name]);
+      }
     }
   }
 
-  /** Gives a message to each agent that receives it, and publishes it if it is an output of the flow. */
+  /**
+   * Gives a message to each agent that receives it, and publishes it if it is an output of the
+   * flow.
+   */
   route(given: FlowMessage, route: Route, context: Context, out: ColdEffects): void {
     const contract = this.#work.contracts.get(given.type);
     // A retried dead letter has its user already, and stays in its thread.
@@ -67,31 +74,63 @@ export class MessageRouter {
     for (const agent of only === undefined ? (this.receivers.get(message.type) ?? []) : [only]) {
       // Skip a duplicate, which can occur for messages that the host does not deduplicate.
       if (this.#work.items.get(`${agent}/${message.id}`) !== undefined) continue;
-      const isCyclic = from !== undefined && this.#work.consumers.get(from)?.cyclic.has(agent) === true;
-      const refusal = isCyclic ? this.countLoop(message.correlation, message.type, agent, context.now) : null;
+      const isCyclic =
+        from !== undefined && this.#work.consumers.get(from)?.cyclic.has(agent) === true;
+      const refusal = isCyclic
+        ? this.countLoop(message.correlation, message.type, agent, context.now)
+        : null;
       if (refusal !== null) {
         this.#work.recovery.storeDeadLetter(agent, message, refusal, null, context, out);
       } else if (only !== undefined || !this.#forward(agent, message, route, context.now, out)) {
-        const { record } = this.#work.accept(agent, message, options, only === undefined, context, out);
+        const { record } = this.#work.accept(
+          agent,
+          message,
+          options,
+          only === undefined,
+          context,
+          out,
+        );
         record.resultId = resultId;
         if (route.parent !== undefined) record.parent = route.parent;
         if (route.payers !== undefined) record.payers = route.payers;
       }
-      const item = inputKey === undefined ? undefined : this.#work.items.get(`${agent}/${message.id}`);
+      const item =
+        inputKey === undefined ? undefined : this.#work.items.get(`${agent}/${message.id}`);
       if (item === undefined) continue;
       this.#work.items.setInputKey(item, inputKey);
       if (options?.name === undefined) continue;
-      // Store the chosen id with the data's checksum, which reveals when the id is reused with other data.
-      item.record.view = { time: message.time, ...item.record.view, name: options.name, checksum: inputKey!.split(' ')[1]! };
+      // Store the chosen id with the data's checksum, which reveals when the id is reused with
+      // other data.
+      item.record.view = {
+        time: message.time,
+        ...item.record.view,
+        name: options.name,
+        checksum: inputKey!.split(' ')[1]!,
+      };
       indexName(item, out);
     }
-    if (only !== undefined || !this.#work.options.outputs.some(({ type }) => type === message.type)) return;
-    if (route.isHeld === true || isHeld(message)) this.#work.enqueueNew(OUTPUT_AGENT, message, context.now, out);
-    else this.#work.publish(message, out);
+    if (
+      only !== undefined ||
+      !this.#work.options.outputs.some(({ type }) => type === message.type)
+    ) {
+      return;
+    }
+    if (route.isHeld === true || isHeld(message)) {
+      this.#work.enqueueNew(OUTPUT_AGENT, message, context.now, out);
+    } else {
+      this.#work.publish(message, out);
+    }
   }
 
-  /** Sends the message of a stand-in to its partition. If the message is not in memory, this is called again once it is. */
-  delegate(standIn: Item, out: ColdEffects, options: InputOptions | undefined = inheritedOptions(standIn)): void {
+  /**
+   * Sends the message of a stand-in to its partition. If the message is not in memory, this is
+   * called again once it is.
+   */
+  delegate(
+    standIn: Item,
+    out: ColdEffects,
+    options: InputOptions | undefined = inheritedOptions(standIn),
+  ): void {
     const { record, message } = standIn;
     record.unsent = message === null ? true : undefined;
     this.#work.items.save(standIn);
@@ -100,7 +139,10 @@ export class MessageRouter {
     const callers =
       caller === undefined
         ? {}
-        : { owner: caller.key, callers: this.#work.calls.callerChain(caller, (item) => this.#work.laneFor(item)) };
+        : {
+            owner: caller.key,
+            callers: this.#work.calls.callerChain(caller, (item) => this.#work.laneFor(item)),
+          };
     const fields = {
       agent: record.agent,
       isAwaited: true,
@@ -116,11 +158,22 @@ export class MessageRouter {
   }
 
   /** The partition that handles a message, or undefined if that is this partition. */
-  remotePartition(agent: string, orderingKey: string | undefined, id: Id, name: string = agent): number | undefined {
+  remotePartition(
+    agent: string,
+    orderingKey: string | undefined,
+    id: Id,
+    name: string = agent,
+  ): number | undefined {
     const { partition } = this.#work;
     if (partition === undefined) return undefined;
     const { order } = this.#work.lines.get(agent)!.agent;
-    const to = destinationPartition(partition.layout, { name, order }, orderingKey, id, partition.number);
+    const to = destinationPartition(
+      partition.layout,
+      { name, order },
+      orderingKey,
+      id,
+      partition.number,
+    );
     return to === partition.number ? undefined : to;
   }
 
@@ -144,20 +197,37 @@ export class MessageRouter {
     return { reason: 'over-budget', detail };
   }
 
-  /** Forwards a message to the partition that handles it for this agent. Returns false if that is this partition. */
-  #forward(agent: string, message: FlowMessage, route: Route, now: Millis, out: ColdEffects): boolean {
+  /**
+   * Forwards a message to the partition that handles it for this agent. Returns false if that is
+   * this partition.
+   */
+  #forward(
+    agent: string,
+    message: FlowMessage,
+    route: Route,
+    now: Millis,
+    out: ColdEffects,
+  ): boolean {
     const { resultId, parent, payers, options } = route;
     if (this.#work.partition === undefined) return false;
     const { type, data, id } = message;
-    // A request for a shard must stay in its region. `place` is then the agent whose placement it follows.
+    // A request for a shard must stay in its region. `place` is then the agent whose placement it
+    // follows.
     const place = placementAgent(this.#work.lines.get(agent)!.agent, type, data);
     // Without an ordering key, duplicates meet in the partition of their idempotency key.
     const lane = readLane(this.#work.contracts.get(type)!, data, message.user);
-    const key = lane ?? (options?.mayBeDuplicate === true ? this.#work.emittedKeys.keyFor(message) : undefined);
+    const key =
+      lane ??
+      (options?.mayBeDuplicate === true ? this.#work.emittedKeys.keyFor(message) : undefined);
     const to = this.remotePartition(agent, key, id, place);
     if (to === undefined) return false;
     if (resultId === undefined) {
-      this.#work.partition.forward(to, message, { agent, ...this.#trackingFields(message), ...(options && { options }) }, out);
+      this.#work.partition.forward(
+        to,
+        message,
+        { agent, ...this.#trackingFields(message), ...(options && { options }) },
+        out,
+      );
     } else {
       const standIn = this.#work.addItem(agent, message, now, out);
       standIn.record.resultId = resultId;
@@ -177,7 +247,9 @@ export class MessageRouter {
 
 /** Whether the item is in its agent's queue. */
 export function isQueued({ record }: Item): boolean {
-  return record.deferred === undefined && record.remote === undefined && record.delayed === undefined;
+  return (
+    record.deferred === undefined && record.remote === undefined && record.delayed === undefined
+  );
 }
 
 /** The options that the item's emitted messages and calls inherit. */

@@ -1,4 +1,7 @@
-/** Declares the flow actor's tables, and whose data each holds. The actor's effects write to no other table. */
+/**
+ * Declares the flow actor's tables, and whose data each holds. The actor's effects write to no
+ * other table.
+ */
 import type {
   ColdEffects as AnyColdEffects,
   DeclaredTable,
@@ -16,13 +19,23 @@ export const FLOW_TABLES = {
   approval: { owner: 'message', idIn: 'key', lifetime: 'open', isExported: true },
   breaker: { owner: 'message', idIn: 'fields', lifetime: 'open', isExported: true },
   outbound: { owner: 'message', idIn: 'transfer', lifetime: 'running', isExported: false },
-  'retained-cold': { owner: 'message', idIn: 'key-after-slash', lifetime: 'open', isExported: true },
+  'retained-cold': {
+    owner: 'message',
+    idIn: 'key-after-slash',
+    lifetime: 'open',
+    isExported: true,
+  },
   'retained-cold-key': { owner: 'message', idIn: 'key', lifetime: 'open', isExported: true },
   payload: { owner: 'message', idIn: 'key', lifetime: 'attached', isExported: true },
   step: { owner: 'message', idIn: 'key', lifetime: 'attached', isExported: true },
   want: { owner: 'message', idIn: 'key-before-text', lifetime: 'attached', isExported: false },
   result: { owner: 'message', idIn: 'key', lifetime: 'finished', isExported: true },
-  'result-age': { owner: 'message', idIn: 'key-after-time', lifetime: 'finished', isExported: false },
+  'result-age': {
+    owner: 'message',
+    idIn: 'key-after-time',
+    lifetime: 'finished',
+    isExported: false,
+  },
   'result-hold': { owner: 'message', idIn: 'key', lifetime: 'finished', isExported: false },
   view: { owner: 'message', idIn: 'key', lifetime: 'finished', isExported: true },
   chunk: { owner: 'message', idIn: 'key', lifetime: 'finished', isExported: true },
@@ -40,7 +53,10 @@ export const FLOW_TABLES = {
   hold: { owner: 'none', reason: 'ids, amounts and the hash of a key, until the operation ends' },
   instances: { owner: 'none', reason: 'the instances of shards' },
   'key-budget': { owner: 'none', reason: 'amounts under the hash of a key' },
-  'key-claim': { owner: 'none', reason: 'an id and the hash of an idempotency key, while that is looked up' },
+  'key-claim': {
+    owner: 'none',
+    reason: 'an id and the hash of an idempotency key, while that is looked up',
+  },
   reservation: { owner: 'none', reason: 'the amounts of running calls' },
   'key-rate': { owner: 'none', reason: 'times under the hash of a key' },
   memory: { owner: 'none', reason: 'empty once the migration at open has ended' },
@@ -64,7 +80,10 @@ export const FLOW_TABLES = {
   stream: { owner: 'none', reason: 'transfer numbers' },
 } as const;
 
-/** Erasure has steps of its own for agent states and the user index, so no other table can have their owners. */
+/**
+ * Erasure has steps of its own for agent states and the user index, so no other table can have
+ * their owners.
+ */
 type SpecialTable = 'state' | 'user';
 
 export type FlowTable =

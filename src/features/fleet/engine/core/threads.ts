@@ -1,6 +1,7 @@
 /**
- * A thread is what a chat stores under one ordering key: its state, and the views and streams of its users' messages. Those views
- * do not expire with their results. Two indexes in the attribute table find them:
+ * A thread is what a chat stores under one ordering key: its state, and the views and streams of
+ * its users' messages. Those views do not expire with their results. Two indexes in the attribute
+ * table find them:
  *
  *   thread/<owner>/<time>/<order>/<id>/<agent>                   the messages of a thread, oldest first
  *   threads/<agent>/<user>/<owner>/<inverted time>/<id>/<agent>  the threads of a user, each with its newest message first
@@ -15,12 +16,18 @@ import { stateOwner } from './state.ts';
 import { hashStateOwner } from './retention/user-index.ts';
 import { anonymousUser } from './users.ts';
 
-/** The field of a message that has the sender's name for the thread, if its ordering key is a `privateKey`. */
+/**
+ * The field of a message that has the sender's name for the thread, if its ordering key is a
+ * `privateKey`.
+ */
 export const THREAD_NAME = 'skeinThread';
 
 const TIME_MAX = 2 ** 48;
 
-/** Marks a contract whose ordering keys are threads. With `private`, a message with a user goes to their own thread. */
+/**
+ * Marks a contract whose ordering keys are threads. With `private`, a message with a user goes to
+ * their own thread.
+ */
 export interface Threaded {
   readonly threads?: 'private' | 'group';
   /** The fields that write a thread's earlier turns, which an end user may not set. */
@@ -28,7 +35,13 @@ export interface Threaded {
 }
 
 /** Where a message stands in its thread. `user` is a hash. */
-export type ThreadPlace = Readonly<{ key: string; name: string; user: string; at: number; order: number }>;
+export type ThreadPlace = Readonly<{
+  key: string;
+  name: string;
+  user: string;
+  at: number;
+  order: number;
+}>;
 
 export function threadMode(contract: Contract | undefined): Threaded['threads'] {
   return (contract as Threaded | undefined)?.threads;
@@ -49,7 +62,9 @@ export function privateKey(type: string, user: string, name: string): string {
 
 /** Moves a new message to the own thread of the user that its data names, or else of its sender. */
 export function inPrivateThread<
-  M extends Pick<FlowMessage, 'data' | 'type' | 'correlation'> & { readonly user?: string | undefined },
+  M extends Pick<FlowMessage, 'data' | 'type' | 'correlation'> & {
+    readonly user?: string | undefined;
+  },
 >(message: M, contract: Contract | undefined): M {
   const { data, type, user: sender, correlation } = message;
   if (threadMode(contract) !== 'private') return message;
@@ -59,7 +74,14 @@ export function inPrivateThread<
   const key = getField(data, field) as string;
   const name = getField(data, THREAD_NAME);
   if (typeof name === 'string' && key === privateKey(type, user, name)) return message;
-  return { ...message, data: { ...(data as Record<string, Json>), [field]: privateKey(type, user, key), [THREAD_NAME]: key } };
+  return {
+    ...message,
+    data: {
+      ...(data as Record<string, Json>),
+      [field]: privateKey(type, user, key),
+      [THREAD_NAME]: key,
+    },
+  };
 }
 
 export function threadOwner(agent: string, key: string): string {

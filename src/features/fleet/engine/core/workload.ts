@@ -1,16 +1,25 @@
 /**
- * Moves the items of a flow actor through their life cycle: queueing, suspension and completion. An item is one
- * message at one agent. `runs.ts` handles the runs of its handler. `cancellation.ts` and `recovery.ts` handle items that end
- * without a result. `routing.ts` decides where a message goes, and `call-dispatcher.ts` carries out calls.
+ * Moves the items of a flow actor through their life cycle: queueing, suspension and completion. An
+ * item is one message at one agent. `runs.ts` handles the runs of its handler. `cancellation.ts`
+ * and `recovery.ts` handle items that end without a result. `routing.ts` decides where a message
+ * goes, and `call-dispatcher.ts` carries out calls.
  *
  *   queued ─▶ running ─▶ done, dead letter or cancelled
  *               ▲ └─▶ suspended (sleep, signal, call or approval): keeps its ordering key, holds no slot
  *               └───────┘
  *
  * - `lines` are the agents' queues. An item's lane is its ordering key.
- * - In a cluster, a stand-in is a local item that waits for the result of an item in the partition `record.remote`.
+ * - In a cluster, a stand-in is a local item that waits for the result of an item in the partition
+ *   `record.remote`.
  */
-import { assert, type Id, type Json, type Millis, HighChurnMap, sha256Hex } from '../../../../core/kernel/index.ts';
+import {
+  assert,
+  type Id,
+  type Json,
+  type Millis,
+  HighChurnMap,
+  sha256Hex,
+} from '../../../../core/kernel/index.ts';
 import type { Context } from '../../../../core/ports/index.ts';
 import { carryingBlobs, type Contract } from '../../../../core/protocol/index.ts';
 import { pickMetadata } from '../../../../core/structures/message-metadata.ts';
@@ -28,7 +37,13 @@ import { EVENT_TABLE, type EventDetails, eventKey, type FlowEvent } from './repo
 import type { InputOptions } from './input-options.ts';
 import { type Item, Items, PAYLOAD_TABLE } from './items.ts';
 import type { InstancePlan, PoolHost } from './instances.ts';
-import { hashLimitKey, INSTANCE_TABLE, KEY_TIMER, KeyLimits, poolGroup } from './limits/key-limits.ts';
+import {
+  hashLimitKey,
+  INSTANCE_TABLE,
+  KEY_TIMER,
+  KeyLimits,
+  poolGroup,
+} from './limits/key-limits.ts';
 import { inheritedPayers } from './limits/payers.ts';
 import { hashToPartition } from './partitions/layout.ts';
 import { reportDropped } from './reports/leftovers.ts';
@@ -53,7 +68,13 @@ import { Series } from './reports/series.ts';
 import { Spending } from './limits/spending.ts';
 import type { FlowMessage } from './handlers/run-payload.ts';
 import { Counters } from './reports/status.ts';
-import { type Ending, type Operation, operationIdentity, type StepEntry, type StepRequest } from './handlers/steps.ts';
+import {
+  type Ending,
+  type Operation,
+  operationIdentity,
+  type StepEntry,
+  type StepRequest,
+} from './handlers/steps.ts';
 import type { TrackedInput } from './partitions/streams.ts';
 import { Suspects } from './handlers/suspects.ts';
 import { linkToUser, linkMessage, traceUser } from './retention/user-index.ts';
@@ -72,7 +93,10 @@ export interface FlowActorOptions extends FlowPlan {
   readonly title?: string;
   /** `host:<realm>/<host>` */
   readonly address: string;
-  /** End-to-end latency is measured from an input to a message of this contract. Null if it is not measured. */
+  /**
+   * End-to-end latency is measured from an input to a message of this contract. Null if it is not
+   * measured.
+   */
   readonly until: Contract | null;
   /** The p95 target of that latency, in milliseconds. */
   readonly slo?: number | null;
@@ -83,18 +107,24 @@ export interface FlowActorOptions extends FlowPlan {
   readonly keepResultsMs?: number | undefined;
   /** How long a state is kept after its last message. Default: without a limit. */
   readonly idleStateMs?: number | undefined;
-  /** The schedules of the fleet's definition. The actor only stores them, so that a stopped fleet can list them. */
+  /**
+   * The schedules of the fleet's definition. The actor only stores them, so that a stopped fleet
+   * can list them.
+   */
   readonly schedules?: readonly OutlinedSchedule[] | undefined;
   /** Whether to write events to `EVENT_TABLE`. */
   readonly hasEvents?: boolean;
   /** Present if the flow is a partition of a fleet in a cluster. */
   readonly partition?: PartitionOptions | undefined;
   /**
-   * The machine's wall clock. The host's own time never goes backwards, so the two differ after the clock was set back. Default:
-   * the host's time.
+   * The machine's wall clock. The host's own time never goes backwards, so the two differ after the
+   * clock was set back. Default: the host's time.
    */
   readonly wallClock?: (() => number) | undefined;
-  /** Whether this process has loaded the actor before. If so, the handlers that were running did not crash the process. */
+  /**
+   * Whether this process has loaded the actor before. If so, the handlers that were running did not
+   * crash the process.
+   */
   readonly isReloading?: () => boolean;
 }
 
@@ -145,8 +175,13 @@ export class Workload implements Lifecycle {
     const used = agents.flatMap(({ inputs, outputs }) => [...inputs, ...outputs]);
     this.contracts = new Map(used.map((one) => [one.type, carryingBlobs(one)]));
     this.hasUsers = namesUsers(options);
-    this.lines = new Map(agents.map((agent) => [agent.name, new AgentQueue(agent, options.partition?.limits)]));
-    this.partition = options.partition === undefined ? undefined : new Partition(options.partition, options.address);
+    this.lines = new Map(
+      agents.map((agent) => [agent.name, new AgentQueue(agent, options.partition?.limits)]),
+    );
+    this.partition =
+      options.partition === undefined
+        ? undefined
+        : new Partition(options.partition, options.address);
     this.claims = new Claims({
       keyAccounts: this.keyLimits,
       partition: this.partition,
@@ -166,7 +201,10 @@ export class Workload implements Lifecycle {
     });
     this.coldRetained = new ColdRetained(
       this.recovery.retained,
-      (id) => this.items.hasCausedBy(id) || this.waits.hasSignals(id) || this.partition?.spans.isOpen(id) === true,
+      (id) =>
+        this.items.hasCausedBy(id) ||
+        this.waits.hasSignals(id) ||
+        this.partition?.spans.isOpen(id) === true,
     );
     this.calls = new Calls(this.items);
     this.archive = new Archive(options.keepOutputs, options.keepResultsMs, options.holdsOutputs);
@@ -177,7 +215,10 @@ export class Workload implements Lifecycle {
     this.#dispatcher = new CallDispatcher(this, this.#router);
     for (const agent of agents) {
       if (agent.instances !== undefined) {
-        this.keyLimits.pools.set(poolGroup(agent.name), agent.instances.createPool(this.#poolHost(agent, agent.instances)));
+        this.keyLimits.pools.set(
+          poolGroup(agent.name),
+          agent.instances.createPool(this.#poolHost(agent, agent.instances)),
+        );
       }
     }
   }
@@ -187,12 +228,20 @@ export class Workload implements Lifecycle {
     const { partition, keyLimits } = this;
     const group = poolGroup(agent.name);
     return {
-      isOwner: partition === undefined || hashToPartition(partition.layout, agent, agent.name) === partition.number,
+      isOwner:
+        partition === undefined ||
+        hashToPartition(partition.layout, agent, agent.name) === partition.number,
       waiting: () => keyLimits.listWaiting(group),
       isScalerBusy: () => this.lines.get(scaler)!.size > 0,
       notify: (data, { context, out }) => {
         const id = this.newInputId(context);
-        const fields = { source: this.agentAddress(scaler), time: context.now, correlation: id, causation: null, approvals: [] };
+        const fields = {
+          source: this.agentAddress(scaler),
+          time: context.now,
+          correlation: id,
+          causation: null,
+          approvals: [],
+        };
         this.enqueueNew(scaler, { id, type, data, ...fields }, context.now, out);
       },
       send: (to, method, instance, out) =>
@@ -205,15 +254,21 @@ export class Workload implements Lifecycle {
 
   /** Like every input's id in a cluster, it ends with the partition that keeps its result. */
   newInputId(context: Context): Id {
-    const hex = (number: number, digits: number): string => number.toString(16).padStart(digits, '0');
-    return (hex(context.now, 12) + sha256Hex(context.nextId()).slice(0, 18) + hex(this.partition?.number ?? 0, 2)) as Id;
+    const hex = (number: number, digits: number): string =>
+      number.toString(16).padStart(digits, '0');
+    return (hex(context.now, 12) +
+      sha256Hex(context.nextId()).slice(0, 18) +
+      hex(this.partition?.number ?? 0, 2)) as Id;
   }
 
   queueFor(item: Item): AgentQueue {
     return this.lines.get(item.record.agent)!;
   }
 
-  /** The item's lane. Items of one lane run one after the other. An item without an ordering key has a lane of its own. */
+  /**
+   * The item's lane. Items of one lane run one after the other. An item without an ordering key has
+   * a lane of its own.
+   */
   laneFor(item: Item): string {
     return this.queueFor(item).agent.order === 'all' ? 'all' : (item.record.orderingKey ?? item.id);
   }
@@ -239,10 +294,14 @@ export class Workload implements Lifecycle {
 
   /** Rebuilds the queues from the stored items. */
   restore(items: readonly Item[], now: Millis, out: ColdEffects): void {
-    // Restore running items first, then items that have run before, then the rest. An item that has started must be the first of
-    // its lane, even if a deferred callee with the same ordering key is older.
-    const rank = ({ record }: Item): number => (record.running ? 0 : record.run === undefined ? 2 : 1);
-    for (const item of items.toSorted((a, b) => rank(a) - rank(b) || a.record.order - b.record.order)) {
+    // Restore running items first, then items that have run before, then the rest. An item that has
+    // started must be the first of its lane, even if a deferred callee with the same ordering key
+    // is older.
+    const rank = ({ record }: Item): number =>
+      record.running ? 0 : record.run === undefined ? 2 : 1;
+    for (const item of items.toSorted(
+      (a, b) => rank(a) - rank(b) || a.record.order - b.record.order,
+    )) {
       const { record, key } = item;
       if (record.caller !== undefined) this.calls.add(item);
       if (record.cancelled === true) this.cancellation.markCancelled(item);
@@ -263,11 +322,14 @@ export class Workload implements Lifecycle {
       } else if (record.refusal !== undefined) {
         this.readMessage(item, out);
       }
-      // The agent's `order` option has changed, so another item is now ahead of this one. Clear its wait, so that it runs again
-      // once it is first in its lane.
+      // The agent's `order` option has changed, so another item is now ahead of this one. Clear its
+      // wait, so that it runs again once it is first in its lane.
       else if (!isFirst) {
         record.wait = undefined;
-      } else if (record.wait === 'suspended' || (record.wait === 'approval' && this.approvals.isWaiting(record.agent, item.id))) {
+      } else if (
+        record.wait === 'suspended' ||
+        (record.wait === 'approval' && this.approvals.isWaiting(record.agent, item.id))
+      ) {
         queue.suspended += 1;
         if (record.overBudget === true) queue.overBudget += 1;
       } else if (record.from > now) {
@@ -279,7 +341,8 @@ export class Workload implements Lifecycle {
   }
 
   /**
-   * Adds an item that this partition handles. `mayWait` is false for a call and a retry, which are neither delayed nor debounced.
+   * Adds an item that this partition handles. `mayWait` is false for a call and a retry, which are
+   * neither delayed nor debounced.
    */
   accept(
     agent: string,
@@ -293,22 +356,35 @@ export class Workload implements Lifecycle {
     const { name, attributes, priority } = options ?? NO_OPTIONS;
     const metadata = pickMetadata(options);
     if (priority !== undefined) item.record.priority = priority;
-    if (name !== undefined || metadata !== undefined) item.record.view = { time: message.time, ...(name && { name }) };
+    if (name !== undefined || metadata !== undefined) {
+      item.record.view = { time: message.time, ...(name && { name }) };
+    }
     if (attributes !== undefined) setAttributes(item, attributes, out);
     if (metadata !== undefined) Object.assign(item.record.view!, metadata);
     indexName(item, out);
     if (mayWait && hasThreads(this.queueFor(item).agent)) addToThread(item, this.items, out);
-    // An id that the sender chose (`name`) can be reused once its message has expired. Give the item a new salt for its
-    // idempotency keys (`restart`), so that its steps do not share keys with the old message's.
-    if (name !== undefined && message.workId === undefined) item.record.restart = sha256Hex(context.nextId()).slice(0, 12);
+    // An id that the sender chose (`name`) can be reused once its message has expired. Give the
+    // item a new salt for its idempotency keys (`restart`), so that its steps do not share keys
+    // with the old message's.
+    if (name !== undefined && message.workId === undefined) {
+      item.record.restart = sha256Hex(context.nextId()).slice(0, 12);
+    }
     this.deadlines.set(item, message.time, options, out);
-    if (mayWait) this.emittedKeys.note(item, message, options?.mayBeDuplicate === true, context.now, out);
+    if (mayWait) {
+      this.emittedKeys.note(item, message, options?.mayBeDuplicate === true, context.now, out);
+    }
     if (mayWait) this.delays.admit(item, options ?? NO_OPTIONS, context, out);
     else this.enqueue(item, context.now);
     return item;
   }
 
-  enqueueNew(agent: string, message: FlowMessage, now: Millis, out: Effects, priority?: number): Item {
+  enqueueNew(
+    agent: string,
+    message: FlowMessage,
+    now: Millis,
+    out: Effects,
+    priority?: number,
+  ): Item {
     const item = this.addItem(agent, message, now, out);
     if (priority !== undefined) item.record.priority = priority;
     return this.enqueue(item, now);
@@ -320,18 +396,42 @@ export class Workload implements Lifecycle {
   }
 
   /** Sends a new input for `ctx.start`. */
-  startDetached(parent: Item, request: Extract<StepRequest, { do: 'start' }>, context: Context, out: ColdEffects): void {
+  startDetached(
+    parent: Item,
+    request: Extract<StepRequest, { do: 'start' }>,
+    context: Context,
+    out: ColdEffects,
+  ): void {
     const { now } = context;
     const { type, data, options } = request;
     const { agent } = parent.record;
     const id = this.newInputId(context);
-    const fields = { source: this.agentAddress(agent), time: now, correlation: id, causation: parent.id, approvals: [] };
+    const fields = {
+      source: this.agentAddress(agent),
+      time: now,
+      correlation: id,
+      causation: parent.id,
+      approvals: [],
+    };
     this.trackInput(id, now);
     out.audit({ kind: 'decision', body: { agent, message: parent.id, started: id, type } });
     this.endOperation(parent, request, { value: JSON.stringify(id) }, out);
     this.route(
-      { id, type, data, ...fields, ...parent.trace, ...pickUser(parent.record), ...pickWorkId(options) },
-      { resultId: id, parent: parent.key, payers: inheritedPayers(parent, this.queueFor(parent).agent), options },
+      {
+        id,
+        type,
+        data,
+        ...fields,
+        ...parent.trace,
+        ...pickUser(parent.record),
+        ...pickWorkId(options),
+      },
+      {
+        resultId: id,
+        parent: parent.key,
+        payers: inheritedPayers(parent, this.queueFor(parent).agent),
+        options,
+      },
       context,
       out,
     );
@@ -345,21 +445,27 @@ export class Workload implements Lifecycle {
   requeue(item: Item): void {
     const { record } = item;
     // A step's retry waits for the rate limits, like any attempt.
-    if (record.wait === 'approval' || (record.wait === 'resumed' && record.isRetryDue === true)) record.wait = undefined;
+    if (record.wait === 'approval' || (record.wait === 'resumed' && record.isRetryDue === true)) {
+      record.wait = undefined;
+    }
     // Another item can be ahead of it if the agent's `order` option has changed.
     if (this.queueFor(item).first(this.laneFor(item)) !== item.key) return;
-    // An item that a crash has interrupted goes ahead of its queue, unless it has to wait as a suspect.
+    // An item that a crash has interrupted goes ahead of its queue, unless it has to wait as a
+    // suspect.
     if (record.crashes !== undefined) this.suspects.add(item);
     else if (record.compensating === true) this.queueFor(item).queueCompensation(item.key);
     else if (record.wait === 'resumed') this.queueFor(item).resume(item.key);
     else this.queueFor(item).requeue(item.key, item.breakerFailures);
   }
 
-  /** Removes an item that is not running from the queues, timers and permits that would start it. */
+  /**
+   * Removes an item that is not running from the queues, timers and permits that would start it.
+   */
   withdraw(item: Item, now: Millis, out: Effects): void {
     const { record, key } = item;
     const queue = this.queueFor(item);
-    if (queue.isRunning(key)) queue.end(key, 'unclear', now); // it had a slot while its message was being read
+    // It had a slot while its message was being read.
+    if (queue.isRunning(key)) queue.end(key, 'unclear', now);
     if (isQueued(item) && record.wait !== 'suspended') queue.withdraw(key);
     if (record.from > now || item.failures > 0) out.timer(key, null);
     this.suspects.remove(item);
@@ -368,12 +474,16 @@ export class Workload implements Lifecycle {
     this.onWithdrawn(item, out);
   }
 
-  /** Reads the item's message from disk. The actor receives it as a `records` input under the item's key. */
+  /**
+   * Reads the item's message from disk. The actor receives it as a `records` input under the item's
+   * key.
+   */
   readMessage({ key }: Item, out: ColdEffects): void {
     out.read(key, { table: PAYLOAD_TABLE, keys: [key] });
   }
 
-  // ---- routing and calls --------------------------------------------------------------------------------------------
+  // ---- routing and calls
+  // --------------------------------------------------------------------------------------------
 
   route(message: FlowMessage, route: Route, context: Context, out: ColdEffects): void {
     this.#router.route(message, route, context, out);
@@ -387,7 +497,12 @@ export class Workload implements Lifecycle {
     return this.#router.trackInput(correlation, at);
   }
 
-  call(caller: Item, request: Extract<StepRequest, { do: 'call' }>, context: Context, out: ColdEffects): void {
+  call(
+    caller: Item,
+    request: Extract<StepRequest, { do: 'call' }>,
+    context: Context,
+    out: ColdEffects,
+  ): void {
     this.#dispatcher.call(caller, request, context, out);
   }
 
@@ -399,7 +514,8 @@ export class Workload implements Lifecycle {
     return this.#dispatcher.findBlocker(caller, callee);
   }
 
-  // ---- waits --------------------------------------------------------------------------------------------------------
+  // ---- waits
+  // --------------------------------------------------------------------------------------------------------
 
   suspend(item: Item, wait: 'suspended' | 'approval'): void {
     const queue = this.queueFor(item);
@@ -422,7 +538,12 @@ export class Workload implements Lifecycle {
     this.requeue(item);
   }
 
-  endOperation(item: Item, operation: Operation, ending: Ending & { readonly child?: Id }, out: Effects): void {
+  endOperation(
+    item: Item,
+    operation: Operation,
+    ending: Ending & { readonly child?: Id },
+    out: Effects,
+  ): void {
     this.#append(item, { is: 'ended', ...operationIdentity(operation), ...ending }, out);
   }
 
@@ -436,7 +557,9 @@ export class Workload implements Lifecycle {
       this.requeue(item);
     } else {
       this.approvals.noteRejection(item.id, item.record);
-      if (!this.recovery.decline(item, outcome, context, out)) this.recovery.failPermanently(item, outcome, context, out);
+      if (!this.recovery.decline(item, outcome, context, out)) {
+        this.recovery.failPermanently(item, outcome, context, out);
+      }
     }
   }
 
@@ -445,18 +568,25 @@ export class Workload implements Lifecycle {
   }
 
   /**
-   * Appends to the step log, and wakes the item if it can continue. After a successful operation, earlier failed attempts no
-   * longer count against `maxAttempts`.
+   * Appends to the step log, and wakes the item if it can continue. After a successful operation,
+   * earlier failed attempts no longer count against `maxAttempts`.
    */
   #append(item: Item, entry: StepEntry, out: Effects): void {
     this.items.append(item, entry, out);
-    if (entry.is === 'ended' && entry.error === undefined && item.recentFailures > 0) item.discountFailures();
-    if (entry.is === 'ended' && entry.error === undefined && item.failing !== undefined) item.failing = undefined;
-    if (entry.is === 'ended' && item.record.running && item.record.crashes !== undefined) this.suspects.clear(item);
+    if (entry.is === 'ended' && entry.error === undefined && item.recentFailures > 0) {
+      item.discountFailures();
+    }
+    if (entry.is === 'ended' && entry.error === undefined && item.failing !== undefined) {
+      item.failing = undefined;
+    }
+    if (entry.is === 'ended' && item.record.running && item.record.crashes !== undefined) {
+      this.suspects.clear(item);
+    }
     if (entry.is === 'ended' || entry.is === 'due') this.wake(item);
   }
 
-  // ---- the end of an item -------------------------------------------------------------------------------------------
+  // ---- the end of an item
+  // -------------------------------------------------------------------------------------------
 
   /** Removes an item that is not running, cancels its open calls, and reports how it ended. */
   finish(item: Item, ending: Ending, context: Context, out: ColdEffects): void {
@@ -471,7 +601,10 @@ export class Workload implements Lifecycle {
     this.cancellation.cancel(this.leaveCalls(item, undefined, out), context, out);
   }
 
-  /** Removes an item. With `isRetained` it may continue later, so its step log and its retained callees are kept. */
+  /**
+   * Removes an item. With `isRetained` it may continue later, so its step log and its retained
+   * callees are kept.
+   */
   remove(item: Item, isRetained: boolean, now: Millis, out: ColdEffects): void {
     this.#unsuspend(item);
     this.keyLimits.release(item, now, out);
@@ -497,8 +630,19 @@ export class Workload implements Lifecycle {
     if (this.options.hasEvents !== true) return;
     const { agent, type, correlation } = item.record;
     const { traceparent } = item.trace;
-    const fields = { kind, agent, id: item.id, correlation, type, attempt: item.failures + 1, traceparent, ...details };
-    const event = Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined));
+    const fields = {
+      kind,
+      agent,
+      id: item.id,
+      correlation,
+      type,
+      attempt: item.failures + 1,
+      traceparent,
+      ...details,
+    };
+    const event = Object.fromEntries(
+      Object.entries(fields).filter(([, value]) => value !== undefined),
+    );
     this.publishEvent(event as unknown as FlowEvent, out);
   }
 
@@ -508,32 +652,45 @@ export class Workload implements Lifecycle {
   }
 
   /**
-   * Reports how the item ended to everything that waits for it: its view (what `describe` shows), its caller, its stand-in in the
-   * partition `origin`, and the stored result.
+   * Reports how the item ended to everything that waits for it: its view (what `describe` shows),
+   * its caller, its stand-in in the partition `origin`, and the stored result.
    */
   reportEnding(item: Item, ending: Ending, context: Context, out: ColdEffects): void {
     const { record } = item;
     const { resultId, agent, type, parent, origin } = record;
     if (record.view !== undefined) storeEndedView(item, ending, this.offers(agent, type), out);
     if (record.caller !== undefined) this.#dispatcher.answerCaller(item, ending, context, out);
-    if (record.origin !== undefined) this.partition!.streams.send(record.origin, { is: 'ended', key: item.key, ending }, out);
+    if (record.origin !== undefined) {
+      this.partition!.streams.send(record.origin, { is: 'ended', key: item.key, ending }, out);
+    }
     record.origin = undefined;
     if (resultId === undefined) return;
     record.resultId = undefined;
     const receivers = this.#router.receivers.get(type) ?? [];
     const isOnly = receivers.length === 1;
-    const isLast = isOnly || receivers.every((one) => this.items.get(`${one}/${item.id}`)?.record.resultId === undefined);
+    const isLast =
+      isOnly ||
+      receivers.every((one) => this.items.get(`${one}/${item.id}`)?.record.resultId === undefined);
     const isOffered = this.offers(agent, type);
     const place = record.remote === undefined ? null : { remote: record.remote };
     this.archive.putResult(
       resultId,
       agent,
-      { ...ending, isOffered, isLast, isOnly, ...place, ...(record.user !== undefined && { user: record.user, type }) },
+      {
+        ...ending,
+        isOffered,
+        isLast,
+        isOnly,
+        ...place,
+        ...(record.user !== undefined && { user: record.user, type }),
+      },
       context.now,
       out,
       parent,
     );
-    if (parent !== undefined && isOffered) this.requests.childEnded(item, ending, origin === undefined, out);
+    if (parent !== undefined && isOffered) {
+      this.requests.childEnded(item, ending, origin === undefined, out);
+    }
   }
 
   /** Stores a new item without queueing it. */
@@ -543,11 +700,16 @@ export class Workload implements Lifecycle {
     const item = this.items.add(agent, message, contract, now, out);
     const { perKey, isMetered } = this.queueFor(item).agent;
     linkMessage(given, message, out);
-    // Metered agents (such as coding agents) and calls to other fleets keep their own copy of a user's data. Index that for
-    // erasure.
-    if (message.user !== undefined && (isMetered === true || agent === CALL_AGENT)) linkToUser(message.user, 'agent', agent, out);
-    const called = agent === CALL_AGENT ? (message.data as { readonly type?: string }).type : undefined;
-    if (message.user !== undefined && called !== undefined) traceUser(message.user, 'called', called, out);
+    // Metered agents (such as coding agents) and calls to other fleets keep their own copy of a
+    // user's data. Index that for erasure.
+    if (message.user !== undefined && (isMetered === true || agent === CALL_AGENT)) {
+      linkToUser(message.user, 'agent', agent, out);
+    }
+    const called =
+      agent === CALL_AGENT ? (message.data as { readonly type?: string }).type : undefined;
+    if (message.user !== undefined && called !== undefined) {
+      traceUser(message.user, 'called', called, out);
+    }
     if (perKey !== undefined) item.record.limitKey = hashLimitKey(perKey, message);
     return item;
   }

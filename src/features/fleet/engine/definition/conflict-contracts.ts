@@ -26,15 +26,18 @@ export interface EscalatedConflict extends Omit<ReportedConflict, 'strategy'> {
 const CAUSE = { type: Type.String(), action: Type.String(), operation: Type.String() };
 
 /**
- * A member that acts on this contract gets it after it has called `ctx.conflict`, to repair its state. If it commits, its
- * quarantine ends.
+ * A member that acts on this contract gets it after it has called `ctx.conflict`, to repair its
+ * state. If it commits, its quarantine ends.
  */
 export const Resolve: Contract<ReportedConflict> = defineContract(
   'operator.intent.resolve.v1',
   Type.Object({ ...CAUSE, strategy: Type.String() }),
 );
 
-/** A person or agent that offers this contract decides on conflicts that stay open. Answering `true` releases the members. */
+/**
+ * A person or agent that offers this contract decides on conflicts that stay open. Answering `true`
+ * releases the members.
+ */
 export const Escalation: Contract<EscalatedConflict> = defineContract(
   'operator.intent.escalation.v1',
   Type.Object(

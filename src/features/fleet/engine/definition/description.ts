@@ -1,7 +1,8 @@
 /**
- * Builds the parts of a flow that do not depend on where it runs: its validated plan (the agents' contracts and limits as plain
- * data), its actor, and a function that connects its handlers and callers to a host. An embedded flow, a cluster partition and a
- * simulation all start from this description.
+ * Builds the parts of a flow that do not depend on where it runs: its validated plan (the agents'
+ * contracts and limits as plain data), its actor, and a function that connects its handlers and
+ * callers to a host. An embedded flow, a cluster partition and a simulation all start from this
+ * description.
  */
 import { errorMessage } from '../../../../core/kernel/index.ts';
 import type { RefusedInput } from '../../../../core/host/index.ts';
@@ -43,7 +44,11 @@ import { unprotectedFinder } from './unprotected-fields.ts';
 
 const WARNINGS_REMEMBERED = 1_000;
 
-const REPORTS_DROP: ReadonlySet<FlowEvent['kind']> = new Set(['signal-discarded', 'duplicate', 'too-late']);
+const REPORTS_DROP: ReadonlySet<FlowEvent['kind']> = new Set([
+  'signal-discarded',
+  'duplicate',
+  'too-late',
+]);
 
 const IN_FLIGHT_MAX = 4_096; // running handlers per host, for all agents together
 const OUTPUT_CONCURRENCY = 8;
@@ -60,7 +65,10 @@ export interface FlowInternals {
   readonly schedules?: FlowActorOptions['schedules'];
   /** Keeps outputs beyond `keepOutputs` until they are released. A fleet's sinks need that. */
   readonly holdsOutputs?: boolean | undefined;
-  /** Unless it encrypts everything: the names of the fields that it does encrypt. It refuses contracts that list others. */
+  /**
+   * Unless it encrypts everything: the names of the fields that it does encrypt. It refuses
+   * contracts that list others.
+   */
   readonly encryptsOnly?: readonly string[] | undefined;
   /** Called once the event is durable. */
   readonly onEvent?: ((event: FlowEvent) => void) | undefined;
@@ -73,16 +81,21 @@ export interface FlowInternals {
   /** The machine's clock. A simulation has none. */
   readonly wallClock?: (() => number) | undefined;
   /**
-   * In a cluster: whether the reservations of all nodes fit under `limit`. `agentName` is `WHOLE` for the budget of the whole
-   * flow.
+   * In a cluster: whether the reservations of all nodes fit under `limit`. `agentName` is `WHOLE`
+   * for the budget of the whole flow.
    */
-  readonly confirmReservation?: ((agentName: string, limit: Budget, ceiling?: Spend) => Promise<boolean>) | undefined;
+  readonly confirmReservation?:
+    | ((agentName: string, limit: Budget, ceiling?: Spend) => Promise<boolean>)
+    | undefined;
   /**
-   * In a cluster: whether this node still holds the partition. Checked before a handler or an operation starts. Once it is false,
-   * nothing more is committed.
+   * In a cluster: whether this node still holds the partition. Checked before a handler or an
+   * operation starts. Once it is false, nothing more is committed.
    */
   readonly isHeld?: (() => boolean) | undefined;
-  /** In a cluster: starts a handler once that cannot confuse the search for a message that crashes the process. */
+  /**
+   * In a cluster: starts a handler once that cannot confuse the search for a message that crashes
+   * the process.
+   */
   readonly isolate?: Isolate | undefined;
   /** In a cluster: the steps that run on this node. */
   readonly runningSteps?: RunningSteps | undefined;
@@ -93,7 +106,10 @@ export interface FlowDescription {
   readonly rooms: readonly (() => Actor)[];
   /** The concurrency of each activity. */
   readonly atOnce: Readonly<Record<string, number>>;
-  /** Call once for each process that opens the flow. `holds` says whether an emitted output needs approval. */
+  /**
+   * Call once for each process that opens the flow. `holds` says whether an emitted output needs
+   * approval.
+   */
   connect(port: FlowPort, holds?: FlowServices['holds']): FlowEngine;
 }
 
@@ -110,15 +126,40 @@ export interface FlowEngine {
   release(): Promise<void>;
 }
 
-/** Builds a flow's description, and lints its handlers. `address` is the address of the flow's host. */
-export function describeFlow(options: FlowDefinition & FlowInternals, address: string): FlowDescription {
-  const { name, inputs, outputs, slo, budget, keepOutputs, keepResultsMs, fleet, services, onOutput, onEvent } = options;
+/**
+ * Builds a flow's description, and lints its handlers. `address` is the address of the flow's host.
+ */
+export function describeFlow(
+  options: FlowDefinition & FlowInternals,
+  address: string,
+): FlowDescription {
+  const {
+    name,
+    inputs,
+    outputs,
+    slo,
+    budget,
+    keepOutputs,
+    keepResultsMs,
+    fleet,
+    services,
+    onOutput,
+    onEvent,
+  } = options;
   const owner = `flow ${name}`;
   const agents = planAgents(options);
-  const plan: FlowPlan = { agents: agents.map((one) => one.plan), inputs: [...inputs], outputs: [...outputs] };
+  const plan: FlowPlan = {
+    agents: agents.map((one) => one.plan),
+    inputs: [...inputs],
+    outputs: [...outputs],
+  };
   lintHandlers(options.agents, options.errors ?? []);
 
-  const allContracts = [...plan.inputs, ...plan.outputs, ...plan.agents.flatMap((one) => [...one.inputs, ...one.outputs])];
+  const allContracts = [
+    ...plan.inputs,
+    ...plan.outputs,
+    ...plan.agents.flatMap((one) => [...one.inputs, ...one.outputs]),
+  ];
   const replayRules = {
     strictReplay: options.strictReplay,
     errorClasses: options.errors ?? [],
@@ -126,7 +167,8 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
     observer: options.replayObserver,
   };
 
-  // Lets the actor tell a reload from its first load. After a reload, the handlers that were running did not crash the process.
+  // Lets the actor tell a reload from its first load. After a reload, the handlers that were
+  // running did not crash the process.
   let hasLoaded = false;
   const actorOptions: FlowActorOptions = {
     ...plan,
@@ -149,8 +191,14 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
   const warn = eventWarner();
   const findUnprotected = unprotectedFinder(options.encryptsOnly);
   const confirm = options.confirmReservation;
-  const confirmReservation = async ({ name: agentName, budget: limit }: FlowAgent, ceiling?: Spend): Promise<boolean> => {
-    const answers = await Promise.all([limit && confirm!(agentName, limit, ceiling), budget && confirm!(WHOLE, budget, ceiling)]);
+  const confirmReservation = async (
+    { name: agentName, budget: limit }: FlowAgent,
+    ceiling?: Spend,
+  ): Promise<boolean> => {
+    const answers = await Promise.all([
+      limit && confirm!(agentName, limit, ceiling),
+      budget && confirm!(WHOLE, budget, ceiling),
+    ]);
     return !answers.includes(false);
   };
 
@@ -166,20 +214,31 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
         holds,
         blobsFor: (user, signal) => client.userBlobs.storeFor(user, signal),
         findRecipient: namesUsers(plan)
-          ? (id, sender) => findRecipient(options.cluster ?? client.access, options.cluster ?? client.ids, id, sender)
+          ? (id, sender) =>
+              findRecipient(
+                options.cluster ?? client.access,
+                options.cluster ?? client.ids,
+                id,
+                sender,
+              )
           : undefined,
-        readThreads: (query) => joinSlices((from) => (options.cluster ?? client.access).threads(query, from)),
+        readThreads: (query) =>
+          joinSlices((from) => (options.cluster ?? client.access).threads(query, from)),
         services,
         replayRules,
         transactionOwner: {
           fleet,
           maxAgeMs: options.retention?.maxAgeMs,
-          readErasures: async () => (await readAll(port, USER_TABLE, ERASURE_PREFIX)).map(({ key }) => parseErasureKey(key)),
+          readErasures: async () =>
+            (await readAll(port, USER_TABLE, ERASURE_PREFIX)).map(({ key }) =>
+              parseErasureKey(key),
+            ),
         },
         isolate: options.isolate,
         runningSteps: options.runningSteps,
         isHeld: options.isHeld,
-        findUnprotected: (contract: Contract & { readonly carries?: Contract }) => findUnprotected(contract.carries ?? contract),
+        findUnprotected: (contract: Contract & { readonly carries?: Contract }) =>
+          findUnprotected(contract.carries ?? contract),
       });
 
       const client: FlowClient = new FlowClient(
@@ -200,7 +259,9 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
           activities.onCommitted(writes, loaded);
           client.onCommitted(writes, loaded);
           for (const { room: actor, table, value } of writes) {
-            if (actor === FLOW_ACTOR && table === EVENT_TABLE && value !== null) report(JSON.parse(value));
+            if (actor === FLOW_ACTOR && table === EVENT_TABLE && value !== null) {
+              report(JSON.parse(value));
+            }
           }
         },
         onRefused: (error, input) => activities.onRefused(error, input),
@@ -214,10 +275,17 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
   };
 }
 
-/** Wraps a user's callback so that it runs in no caller's context, and its errors become process warnings. */
-export function guarded<T>(what: string, callback: ((value: T) => unknown) | undefined): ((value: T) => void) | undefined {
+/**
+ * Wraps a user's callback so that it runs in no caller's context, and its errors become process
+ * warnings.
+ */
+export function guarded<T>(
+  what: string,
+  callback: ((value: T) => unknown) | undefined,
+): ((value: T) => void) | undefined {
   if (callback === undefined) return undefined;
-  const warn = (error: unknown): void => process.emitWarning(`${what} threw: ${errorMessage(error)}`, 'SkeinWarning');
+  const warn = (error: unknown): void =>
+    process.emitWarning(`${what} threw: ${errorMessage(error)}`, 'SkeinWarning');
   return (value) => {
     try {
       const returned = inEmptyContext(() => callback(value));
@@ -229,8 +297,8 @@ export function guarded<T>(what: string, callback: ((value: T) => unknown) | und
 }
 
 /**
- * The highest cap under which all demands together fit into `total` (max-min fairness). For example, the demands 1, 8 and 9 with
- * a total of 11 give a cap of 5.
+ * The highest cap under which all demands together fit into `total` (max-min fairness). For
+ * example, the demands 1, 8 and 9 with a total of 11 give a cap of 5.
  */
 function fairShare(demands: readonly number[], total: number): number {
   let left = total;
@@ -243,34 +311,54 @@ function fairShare(demands: readonly number[], total: number): number {
 }
 
 /**
- * Completes each agent's plan with the system outputs, a halt scope and a cap on concurrency. Also adds a system agent, in whose
- * queue outputs wait for approval.
+ * Completes each agent's plan with the system outputs, a halt scope and a cap on concurrency. Also
+ * adds a system agent, in whose queue outputs wait for approval.
  */
-function planAgents({ fleet, agents, systemOutputs = [] }: FlowDefinition & FlowInternals): PlannedAgent[] {
+function planAgents({
+  fleet,
+  agents,
+  systemOutputs = [],
+}: FlowDefinition & FlowInternals): PlannedAgent[] {
   const share = fairShare(
     agents.map(({ plan }) => plan.concurrency),
     IN_FLIGHT_MAX - OUTPUT_CONCURRENCY,
   );
   const planned = agents.map(({ plan, run }) => {
     const outputs = isSystemAgent(plan.name) ? plan.outputs : [...plan.outputs, ...systemOutputs];
-    // Give each agent a halt scope of its own, so that halting `agent:<flow>/<agent>` stops it in this flow only. Skip that if
-    // the name is not a valid scope, or the agent already has `SCOPES_MAX` scopes.
+    // Give each agent a halt scope of its own, so that halting `agent:<flow>/<agent>` stops it in
+    // this flow only. Skip that if the name is not a valid scope, or the agent already has
+    // `SCOPES_MAX` scopes.
     const ownScope = `agent/${fleet}:${plan.name}`;
-    const scopes = isHaltScope(ownScope) && plan.scopes.length < SCOPES_MAX ? [ownScope, ...plan.scopes] : plan.scopes;
-    return { plan: { ...plan, outputs, scopes, concurrency: Math.min(plan.concurrency, share) }, run };
+    const scopes =
+      isHaltScope(ownScope) && plan.scopes.length < SCOPES_MAX
+        ? [ownScope, ...plan.scopes]
+        : plan.scopes;
+    return {
+      plan: { ...plan, outputs, scopes, concurrency: Math.min(plan.concurrency, share) },
+      run,
+    };
   });
-  // The handler is empty, because it only serves to pass the policy gate. Once it has been allowed to run for an output, the
-  // actor publishes that output.
-  return [...planned, agent(OUTPUT_AGENT, { inputs: [], concurrency: OUTPUT_CONCURRENCY }, () => {})];
+  // The handler is empty, because it only serves to pass the policy gate. Once it has been allowed
+  // to run for an output, the actor publishes that output.
+  return [
+    ...planned,
+    agent(OUTPUT_AGENT, { inputs: [], concurrency: OUTPUT_CONCURRENCY }, () => {}),
+  ];
 }
 
-/** Without `onEvent`, the actor writes only the events that report lost work. Each distinct one becomes a process warning. */
+/**
+ * Without `onEvent`, the actor writes only the events that report lost work. Each distinct one
+ * becomes a process warning.
+ */
 function eventWarner(): (event: FlowEvent) => void {
   const warned = new Set<string>();
   return ({ kind, agent: name, id, detail }) => {
     if (!REPORTS_DROP.has(kind) || warned.has(`${name} ${detail}`)) return;
     if (warned.size >= WARNINGS_REMEMBERED) warned.clear();
     warned.add(`${name} ${detail}`);
-    process.emitWarning(`${name === '' ? '' : `agent ${name}, `}message ${id}: ${detail}`, 'SkeinWarning');
+    process.emitWarning(
+      `${name === '' ? '' : `agent ${name}, `}message ${id}: ${detail}`,
+      'SkeinWarning',
+    );
   };
 }

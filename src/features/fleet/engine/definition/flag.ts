@@ -1,5 +1,11 @@
 /** Defines a feature flag: its name, its default and the values that it accepts. */
-import { checkArgument, checkOptions, InvalidOptionError, is, type OptionRule } from '../../../../core/kernel/index.ts';
+import {
+  checkArgument,
+  checkOptions,
+  InvalidOptionError,
+  is,
+  type OptionRule,
+} from '../../../../core/kernel/index.ts';
 
 const VALUE_CHARS_MAX = 1_000;
 
@@ -8,7 +14,10 @@ export type FlagValue = boolean | number | string;
 
 /** The options of `defineFlag`. */
 export interface FlagOptions<T extends FlagValue = FlagValue> {
-  /** The value while nobody has set another. Every value must have its type. A string has at most 1,000 characters. */
+  /**
+   * The value while nobody has set another. Every value must have its type. A string has at most
+   * 1,000 characters.
+   */
   readonly default: T;
   /** Shown by `skein flags`. */
   readonly description?: string;
@@ -28,7 +37,10 @@ export interface FeatureFlag<T extends FlagValue = FlagValue> extends FlagOption
 
 /** The options of `ctx.flag`. */
 export interface ReadFlagOptions {
-  /** Decides who is inside a percentage rollout. Default: the message's ordering key, else its correlation id. */
+  /**
+   * Decides who is inside a percentage rollout. Default: the message's ordering key, else its
+   * correlation id.
+   */
   readonly key?: string;
 }
 
@@ -38,9 +50,11 @@ export function defineFlag<const T extends FlagValue>(
   options: FlagOptions<NoInfer<T>> & { readonly values: readonly T[] },
 ): FeatureFlag<T>;
 /**
- * Defines a feature flag. The name is up to 64 letters, digits, `.`, `_` and `-`, and starts with a letter.
+ * Defines a feature flag. The name is up to 64 letters, digits, `.`, `_` and `-`, and starts with a
+ * letter.
  *
- * @throws InvalidOptionError if the name or an option is invalid, or the options do not accept the default.
+ * @throws InvalidOptionError if the name or an option is invalid, or the options do not accept the
+ *   default.
  * @example
  * const Hedging = defineFlag('hedging', { default: true }); // list it in fleet({ flags }), then: await ctx.flag(Hedging)
  */
@@ -62,8 +76,17 @@ export function defineFlag(name: string, options: FlagOptions): FeatureFlag {
   if (typeof value !== 'number' && (min ?? max) !== undefined) {
     throw new InvalidOptionError(`${owner}: "min" and "max" need a number as "default"`);
   }
-  const given = { name, default: value, description, values: values && Object.freeze([...values]), min, max };
-  const flag = Object.fromEntries(Object.entries(given).filter(([, one]) => one !== undefined)) as unknown as FeatureFlag;
+  const given = {
+    name,
+    default: value,
+    description,
+    values: values && Object.freeze([...values]),
+    min,
+    max,
+  };
+  const flag = Object.fromEntries(
+    Object.entries(given).filter(([, one]) => one !== undefined),
+  ) as unknown as FeatureFlag;
   checkArgument(owner, 'values', values, is.optional(is.listOf(flagTypeRule(flag))));
   checkArgument(owner, 'default', value, flagValueRule(flag));
   return Object.freeze(flag);
@@ -84,12 +107,16 @@ export const aFlagValue: OptionRule = is.rule(
 );
 
 /**
- * Validates that an option is a feature flag. It checks the shape instead of the identity, because the fleet's file may have
- * loaded another copy of this package.
+ * Validates that an option is a feature flag. It checks the shape instead of the identity, because
+ * the fleet's file may have loaded another copy of this package.
  */
 export const aFlag: OptionRule = is.rule('a flag from defineFlag()', (value) => {
   const flag = (value ?? {}) as FeatureFlag;
-  return aFlagName(flag.name, '') === null && aFlagValue(flag.default, '') === null && Object.isFrozen(flag);
+  return (
+    aFlagName(flag.name, '') === null &&
+    aFlagValue(flag.default, '') === null &&
+    Object.isFrozen(flag)
+  );
 });
 
 /** The rule for the values that a flag accepts. */
@@ -98,5 +125,9 @@ export function flagValueRule(flag: FeatureFlag): OptionRule {
 }
 
 function flagTypeRule({ default: value, min = -Infinity, max }: FeatureFlag): OptionRule {
-  return typeof value === 'boolean' ? is.boolean : typeof value === 'number' ? is.number(min, max) : aString;
+  return typeof value === 'boolean'
+    ? is.boolean
+    : typeof value === 'number'
+      ? is.number(min, max)
+      : aString;
 }

@@ -1,15 +1,26 @@
 /**
- * Finds the contracts that leave open whether their users share a state. Neither answer can be the default: sharing shows one user's
- * data to another, and separating would empty the stored states and split a counter that is meant to be shared.
+ * Finds the contracts that leave open whether their users share a state. Neither answer can be the
+ * default: sharing shows one user's data to another, and separating would empty the stored states
+ * and split a counter that is meant to be shared.
  */
 import type { Contract } from '../../../../core/protocol/index.ts';
 import { type FlowAgent, isSystemAgent } from '../core/index.ts';
 
 /** By contract type, why the agent cannot have state for its messages. */
-export function findUnstatedSharing(agentName: string, inputs: readonly Contract[]): ReadonlyMap<string, string> {
+export function findUnstatedSharing(
+  agentName: string,
+  inputs: readonly Contract[],
+): ReadonlyMap<string, string> {
   const problems = new Map<string, string>();
   for (const { type, user, orderingKey, statePerUser } of inputs) {
-    if (user === undefined || orderingKey === null || orderingKey === user || statePerUser !== undefined) continue;
+    if (
+      user === undefined ||
+      orderingKey === null ||
+      orderingKey === user ||
+      statePerUser !== undefined
+    ) {
+      continue;
+    }
     problems.set(
       type,
       `agent ${agentName} has state, and ${type} names its user in "${user}" but is ordered by "${orderingKey}", so users with the same ` +
@@ -20,11 +31,15 @@ export function findUnstatedSharing(agentName: string, inputs: readonly Contract
 }
 
 /**
- * By contract type, why a user's message cannot have a state that another user has written. A message inherits its user if
- * its contract names none, or that field is empty. Most keys, such as an order's id, are one user's anyway, so it is refused only
- * once two users have the same key.
+ * By contract type, why a user's message cannot have a state that another user has written. A
+ * message inherits its user if its contract names none, or that field is empty. Most keys, such as
+ * an order's id, are one user's anyway, so it is refused only once two users have the same key.
  */
-export function findPossibleSharing({ name, inputs, order }: FlowAgent): ReadonlyMap<string, string> {
+export function findPossibleSharing({
+  name,
+  inputs,
+  order,
+}: FlowAgent): ReadonlyMap<string, string> {
   const problems = new Map<string, string>();
   if (order === 'all' || isSystemAgent(name)) return problems;
 

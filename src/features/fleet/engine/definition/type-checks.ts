@@ -3,7 +3,12 @@ import type { Contract } from '../../../../core/protocol/index.ts';
 import type { FlowMessage } from '../core/index.ts';
 
 /** Accepts a contract whose type name `N` is one of `Types`, or is only known at run time. */
-export type Accepted<N extends string, Types extends string> = { readonly type: Types } | (string extends N ? unknown : never);
+export type Accepted<N extends string, Types extends string> =
+  | { readonly type: Types }
+  | (string extends N ? unknown : never);
 
 /** A message of one of the contracts `C`. Comparing its `type` narrows its `data`. */
-export type MessageOf<C> = C extends Contract<infer T> ? FlowMessage & { readonly type: C['type']; readonly data: T } : never;
+export type MessageOf<C> =
+  C extends Contract<infer T>
+    ? FlowMessage & { readonly type: C['type']; readonly data: T }
+    : never;

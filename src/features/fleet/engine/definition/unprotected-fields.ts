@@ -1,11 +1,15 @@
 /**
- * Finds the `encrypted` fields that a fleet would store as plain text. Opening a fleet checks the contracts of its definition. Those of
- * signals, and of calls to other fleets, are known only once they are used.
+ * Finds the `encrypted` fields that a fleet would store as plain text. Opening a fleet checks the
+ * contracts of its definition. Those of signals, and of calls to other fleets, are known only once
+ * they are used.
  */
 import type { Contract } from '../../../../core/protocol/index.ts';
 
 /** Returns why the fleet cannot store a contract's encrypted fields, or null if it can. */
-export type FindUnprotected = (contract: { readonly type: string; readonly encrypted?: Contract['encrypted'] }) => string | null;
+export type FindUnprotected = (contract: {
+  readonly type: string;
+  readonly encrypted?: Contract['encrypted'];
+}) => string | null;
 
 /** `encryptsOnly` is undefined if the fleet encrypts everything, and empty if it has no key. */
 export function unprotectedFinder(encryptsOnly: readonly string[] | undefined): FindUnprotected {

@@ -1,5 +1,13 @@
-/** The argument of `ctx.spend`: how to make it from the token usage that a model reports, and its validation. */
-import { checkArgument, InvalidDataError, is, type OptionRule } from '../../../../core/kernel/index.ts';
+/**
+ * The argument of `ctx.spend`: how to make it from the token usage that a model reports, and its
+ * validation.
+ */
+import {
+  checkArgument,
+  InvalidDataError,
+  is,
+  type OptionRule,
+} from '../../../../core/kernel/index.ts';
 import type { SpendReport } from './context.ts';
 import { findInvalidSpend, type Spend, type SpendDetails } from '../core/limits/budgets.ts';
 import { type ModelSource, priceCall } from '../../../../platform/llm/model-prices.ts';
@@ -13,7 +21,10 @@ export interface ModelUsage {
   /** The sum that the provider reports. */
   readonly totalTokens?: number | undefined;
   /** How many of the input tokens were read from and written to the provider's cache. */
-  readonly inputTokenDetails?: { readonly cacheReadTokens?: number | undefined; readonly cacheWriteTokens?: number | undefined };
+  readonly inputTokenDetails?: {
+    readonly cacheReadTokens?: number | undefined;
+    readonly cacheWriteTokens?: number | undefined;
+  };
   /** The name of `inputTokenDetails.cacheReadTokens` in AI SDK 5. */
   readonly cachedInputTokens?: number | undefined;
 }
@@ -45,7 +56,10 @@ export interface ModelPricing extends ModelSource {
 
 const A_USAGE = is.rule(
   "the usage of an AI SDK result, with inputTokens and outputTokens (await a stream's usage first)",
-  (value) => typeof value === 'object' && value !== null && ('inputTokens' in value || 'outputTokens' in value),
+  (value) =>
+    typeof value === 'object' &&
+    value !== null &&
+    ('inputTokens' in value || 'outputTokens' in value),
 );
 export const A_PRICE: OptionRule = is.shape<TokenPrice>({
   inputPerMillion: is.required(is.number(0)),
@@ -55,10 +69,12 @@ export const A_PRICE: OptionRule = is.shape<TokenPrice>({
 });
 
 /**
- * The tokens and cost of an AI SDK call, for `ctx.spend`. A count that the provider does not report is 0, and so is the cost
- * without a price, unless a budget in dollars has to estimate it. Skein counts the SDK's calls in a step by itself, so this is only needed to replace the list price.
+ * The tokens and cost of an AI SDK call, for `ctx.spend`. A count that the provider does not report
+ * is 0, and so is the cost without a price, unless a budget in dollars has to estimate it. Skein
+ * counts the SDK's calls in a step by itself, so this is only needed to replace the list price.
  *
- * @throws InvalidOptionError if `usage` is not a usage object, or a count or price is not a number of at least 0.
+ * @throws InvalidOptionError if `usage` is not a usage object, or a count or price is not a number
+ *   of at least 0.
  * @example
  * const { text, totalUsage } = await generateText({ model, prompt });
  * ctx.spend(aiUsage(totalUsage, { inputPerMillion: 3, outputPerMillion: 15 }));
@@ -70,7 +86,11 @@ export function aiUsage(usage: ModelUsage, price?: TokenPrice): Required<Spend> 
 }
 
 /** The report of one model call, priced by `priceCall`. `isEstimate`: the tokens are estimated. */
-export function modelSpend(usage: CallUsage, pricing: ModelPricing, isEstimate = false): Required<Spend> & SpendReport {
+export function modelSpend(
+  usage: CallUsage,
+  pricing: ModelPricing,
+  isEstimate = false,
+): Required<Spend> & SpendReport {
   const { model, provider, baseUrl, price } = pricing;
   const input = acceptTokenCount('inputTokens', usage.inputTokens);
   const output = acceptTokenCount('outputTokens', usage.outputTokens);
@@ -79,10 +99,14 @@ export function modelSpend(usage: CallUsage, pricing: ModelPricing, isEstimate =
     input,
     // Some providers count reasoning only in the total, and bill it as output.
     output: tokens - input,
-    cacheRead: acceptTokenCount('cacheReadTokens', usage.inputTokenDetails?.cacheReadTokens ?? usage.cachedInputTokens),
+    cacheRead: acceptTokenCount(
+      'cacheReadTokens',
+      usage.inputTokenDetails?.cacheReadTokens ?? usage.cachedInputTokens,
+    ),
     cacheWrite: acceptTokenCount('cacheWriteTokens', usage.inputTokenDetails?.cacheWriteTokens),
     // The user's `cacheWritePerMillion` is the price of every write.
-    cacheWriteHour: price === undefined ? amountAt(usage.raw, 'cache_creation', 'ephemeral_1h_input_tokens') : 0,
+    cacheWriteHour:
+      price === undefined ? amountAt(usage.raw, 'cache_creation', 'ephemeral_1h_input_tokens') : 0,
   };
   const rates = price && {
     input: price.inputPerMillion,
@@ -91,9 +115,22 @@ export function modelSpend(usage: CallUsage, pricing: ModelPricing, isEstimate =
     cacheWrite: price.cacheWritePerMillion,
   };
 
-  const cost = priceCall({ model, provider, baseUrl, tokens: counts, rates, reportedUsd: usage.usd ?? reportedCost(usage) });
+  const cost = priceCall({
+    model,
+    provider,
+    baseUrl,
+    tokens: counts,
+    rates,
+    reportedUsd: usage.usd ?? reportedCost(usage),
+  });
   const names = { ...(model && { model }), ...(provider && { provider }) };
-  const report = { tokens, inputTokens: input, outputTokens: output, usd: cost?.usd ?? 0, ...names };
+  const report = {
+    tokens,
+    inputTokens: input,
+    outputTokens: output,
+    usd: cost?.usd ?? 0,
+    ...names,
+  };
   bases.set(report, {
     hasPrice: cost !== null,
     isUserPrice: price !== undefined,
@@ -103,8 +140,8 @@ export function modelSpend(usage: CallUsage, pricing: ModelPricing, isEstimate =
 }
 
 /**
- * Prices `tokens` of those that a handler has reported without a cost, as an estimate. Returns null if there are none. Tokens of no
- * named model have the highest prices of all.
+ * Prices `tokens` of those that a handler has reported without a cost, as an estimate. Returns null
+ * if there are none. Tokens of no named model have the highest prices of all.
  */
 export function priceReportedTokens(report: SpendReport, tokens: number): SpendReport | null {
   const hasCost = bases.get(report)?.hasPrice ?? report.usd !== undefined;
@@ -114,7 +151,10 @@ export function priceReportedTokens(report: SpendReport, tokens: number): SpendR
   return asSeparate(modelSpend({ inputTokens: tokens - outputTokens, outputTokens }, pricing));
 }
 
-/** The cost that OpenRouter or Vercel's AI Gateway states. With the user's own key for the provider, that is only their fee or 0. */
+/**
+ * The cost that OpenRouter or Vercel's AI Gateway states. With the user's own key for the provider,
+ * that is only their fee or 0.
+ */
 function reportedCost({ raw, providerMetadata }: CallUsage): number | undefined {
   if (Reflect.get(Object(raw) as object, 'is_byok') === true) return undefined;
   return amountAt(raw, 'cost') ?? amountAt(providerMetadata, 'gateway', 'cost');
@@ -122,7 +162,10 @@ function reportedCost({ raw, providerMetadata }: CallUsage): number | undefined 
 
 /** The positive number at a path in a provider's response. */
 function amountAt(data: unknown, ...path: readonly string[]): number | undefined {
-  const value = path.reduce((parent, key) => Reflect.get(Object(parent) as object, key) as unknown, data);
+  const value = path.reduce(
+    (parent, key) => Reflect.get(Object(parent) as object, key) as unknown,
+    data,
+  );
   const amount = typeof value === 'number' || typeof value === 'string' ? Number(value) : 0;
   return amount > 0 && amount < 1e9 ? amount : undefined;
 }
@@ -147,7 +190,10 @@ const NOTHING: Required<Spend> = { tokens: 0, usd: 0 };
 const sources = new WeakMap<SpendReport, 'observed' | 'separate'>();
 const bases = new WeakMap<SpendReport, Basis>();
 
-/** Marks the report of a call that Skein has observed in a step. The step's own code may report the same call too. */
+/**
+ * Marks the report of a call that Skein has observed in a step. The step's own code may report the
+ * same call too.
+ */
 export function asObserved(report: SpendReport): SpendReport {
   sources.set(report, 'observed');
   return report;
@@ -166,29 +212,49 @@ export function describeReport(report: SpendReport): {
   readonly isUserPrice: boolean;
 } {
   const { hasPrice = false, isUserPrice = false } = bases.get(report) ?? {};
-  return { source: sources.get(report) ?? 'reported', isPriced: hasPrice || (report.usd ?? 0) > 0, isUserPrice };
+  return {
+    source: sources.get(report) ?? 'reported',
+    isPriced: hasPrice || (report.usd ?? 0) > 0,
+    isUserPrice,
+  };
 }
 
 /**
- * Describes a report for the daily records. `spend` is the part that is charged. If a step reports the cost of calls that Skein
- * has observed without a price, their tokens are no longer unpriced. Updates `step`.
+ * Describes a report for the daily records. `spend` is the part that is charged. If a step reports
+ * the cost of calls that Skein has observed without a price, their tokens are no longer unpriced.
+ * Updates `step`.
  */
-export function spendDetails(step: StepSpending | null, report: SpendReport, spend: Required<Spend>): SpendDetails {
+export function spendDetails(
+  step: StepSpending | null,
+  report: SpendReport,
+  spend: Required<Spend>,
+): SpendDetails {
   const { isEstimate = false } = bases.get(report) ?? {};
   const { tokens: pending = 0, model: observedModel } = step?.unpriced ?? {};
   const { source, isPriced } = describeReport(report);
   const isObserved = source === 'observed';
-  const covered = isPriced && !sources.has(report) ? Math.min(pending, acceptSpend(report).tokens - spend.tokens) : 0;
+  const covered =
+    isPriced && !sources.has(report)
+      ? Math.min(pending, acceptSpend(report).tokens - spend.tokens)
+      : 0;
   const model = covered > 0 ? observedModel : report.model;
-  if (step !== null && covered > 0) step.unpriced = { tokens: pending - covered, ...(model && { model }) };
-  if (step !== null && isObserved && !isPriced) step.unpriced = { tokens: pending + spend.tokens, ...(model && { model }) };
+  if (step !== null && covered > 0) {
+    step.unpriced = { tokens: pending - covered, ...(model && { model }) };
+  }
+  if (step !== null && isObserved && !isPriced) {
+    step.unpriced = { tokens: pending + spend.tokens, ...(model && { model }) };
+  }
   const unpricedTokens = isPriced ? 0 - covered : spend.tokens;
-  return { ...(model && { model: model.toWellFormed() }), ...(isEstimate && { isEstimate }), unpricedTokens };
+  return {
+    ...(model && { model: model.toWellFormed() }),
+    ...(isEstimate && { isEstimate }),
+    unpricedTokens,
+  };
 }
 
 /**
- * The part of a report that the step has not been charged for yet. A step is charged the greater of what Skein observes and what
- * it reports itself, in either order. Updates `step`.
+ * The part of a report that the step has not been charged for yet. A step is charged the greater of
+ * what Skein observes and what it reports itself, in either order. Updates `step`.
  */
 export function withoutOverlap(step: StepSpending, report: SpendReport): Required<Spend> {
   const spend = acceptSpend(report);
@@ -204,14 +270,25 @@ export function withoutOverlap(step: StepSpending, report: SpendReport): Require
 }
 
 function subtract(from: Required<Spend>, amount: Required<Spend>): Required<Spend> {
-  return { tokens: Math.max(0, from.tokens - amount.tokens), usd: Math.max(0, from.usd - amount.usd) };
+  return {
+    tokens: Math.max(0, from.tokens - amount.tokens),
+    usd: Math.max(0, from.usd - amount.usd),
+  };
 }
 
-/** Validates a report, and returns the amounts that count against budgets. Throws an `InvalidDataError` if it is invalid. */
+/**
+ * Validates a report, and returns the amounts that count against budgets. Throws an
+ * `InvalidDataError` if it is invalid.
+ */
 export function acceptSpend(report: SpendReport): Required<Spend> {
   const problem = findInvalidSpend(report);
   if (problem !== null) throw new InvalidDataError(problem);
-  const { inputTokens = 0, outputTokens = 0, tokens = inputTokens + outputTokens, usd = 0 } = report;
+  const {
+    inputTokens = 0,
+    outputTokens = 0,
+    tokens = inputTokens + outputTokens,
+    usd = 0,
+  } = report;
   return { tokens, usd };
 }
 

@@ -1,11 +1,13 @@
 /**
- * Runs the handlers of a flow's agents as activities of the host. Each activity calls one handler and batches its requests to the
- * flow actor. It also passes the handler each committed entry of its *step log*, which records its steps and their results.
+ * Runs the handlers of a flow's agents as activities of the host. Each activity calls one handler
+ * and batches its requests to the flow actor. It also passes the handler each committed entry of
+ * its *step log*, which records its steps and their results.
  *
  * - An item (one message at one agent) has the key `<agent>/<message id>`.
- * - A *run*, in this file, is one call of the handler for an item. It ends early if the handler is *suspended*, because it waits
- * only for a sleep, signal or call.
- * - After a failed commit the host *reloads* the actor from its records. Runs that have already started keep executing.
+ * - A *run*, in this file, is one call of the handler for an item. It ends early if the handler is
+ *   *suspended*, because it waits only for a sleep, signal or call.
+ * - After a failed commit the host *reloads* the actor from its records. Runs that have already
+ *   started keep executing.
  * - A *stream writer* stores the chunks that a handler streams to clients.
  */
 import type { RefusedInput } from '../../../../core/host/index.ts';
@@ -54,10 +56,13 @@ import { hasOtherWriter } from '../storage/state-writers.ts';
 const BATCH_REQUESTS_MAX = 256;
 const BATCH_CHARS_MAX = 400_000;
 const KEPT_HANDLERS_MAX = 1_024;
-/** An item becomes a dead letter once the store has rejected this many commits that contained only that item's writes. */
+/**
+ * An item becomes a dead letter once the store has rejected this many commits that contained only
+ * that item's writes.
+ */
 const STORE_REJECTIONS_MAX = 2;
-// For this long after a rejected commit, each batch has the requests of only one item. The host also commits inputs one at a time
-// after a rejection, and this period has to outlast that.
+// For this long after a rejected commit, each batch has the requests of only one item. The host
+// also commits inputs one at a time after a rejection, and this period has to outlast that.
 const ISOLATING_MS = 15_000;
 
 export type FlowActivity = (
@@ -77,14 +82,22 @@ interface Batch {
   chars: number;
 }
 
-interface Hooks extends Pick<FlowServices, 'holds' | 'findRecipient' | 'readThreads' | 'replayRules' | 'transactionOwner'> {
+interface Hooks extends Pick<
+  FlowServices,
+  'holds' | 'findRecipient' | 'readThreads' | 'replayRules' | 'transactionOwner'
+> {
   readonly services: HandlerServices | undefined;
   /** The budget of the whole flow. */
   readonly budget: Budget | undefined;
   readonly blobsFor: UserBlobs['storeFor'];
-  /** In a cluster: those of the whole node, because it may open a partition again while a step still runs. */
+  /**
+   * In a cluster: those of the whole node, because it may open a partition again while a step still
+   * runs.
+   */
   readonly runningSteps?: RunningSteps | undefined;
-  readonly confirmReservation?: ((agent: FlowAgent, ceiling?: Spend) => Promise<boolean>) | undefined;
+  readonly confirmReservation?:
+    | ((agent: FlowAgent, ceiling?: Spend) => Promise<boolean>)
+    | undefined;
   /** In a cluster: whether this node still holds the partition's lease. */
   readonly isHeld?: (() => boolean) | undefined;
   /** Returns why the flow cannot store the contract's encrypted fields, or null if it can. */
@@ -114,7 +127,8 @@ type Listener = (index: number, entry: StepEntry) => void;
 export class FlowActivities {
   readonly table: Readonly<Record<string, FlowActivity>>;
   /**
-   * The contracts of the signals that handlers have waited for, by type. A signal that is sent by name is validated against them.
+   * The contracts of the signals that handlers have waited for, by type. A signal that is sent by
+   * name is validated against them.
    */
   readonly signalContracts: Map<string, Contract> = new Map();
   readonly #port: FlowPort;
@@ -131,24 +145,36 @@ export class FlowActivities {
   /** The keys of the running items that were cancelled. */
   readonly #cancelled = new Set<string>();
   readonly #closers = new Closers();
-  /** By item key, oldest first: suspended handlers that stay in memory because their long step log would be slow to replay. */
-  readonly #suspendedInMemory = new Map<string, { readonly handler: SuspendedRun; readonly listener: Listener }>();
   /**
-   * By item key: step results that the store has not confirmed. A step whose commit failed is stored again instead of run again.
+   * By item key, oldest first: suspended handlers that stay in memory because their long step log
+   * would be slow to replay.
+   */
+  readonly #suspendedInMemory = new Map<
+    string,
+    { readonly handler: SuspendedRun; readonly listener: Listener }
+  >();
+  /**
+   * By item key: step results that the store has not confirmed. A step whose commit failed is
+   * stored again instead of run again.
    */
   readonly #unstored = new HighChurnMap<string, Map<string, string | null>>();
   /** By item key: the error messages of the commits that the store has rejected. */
   readonly #storeRejections = new Map<string, string[]>();
   readonly #letters: LetterUpkeep;
   readonly #writers: StreamWriters;
-  /** By item key: the newest run. An older run that has outlived a reload or its timeout may still be executing beside it. */
+  /**
+   * By item key: the newest run. An older run that has outlived a reload or its timeout may still
+   * be executing beside it.
+   */
   readonly #newest = new HighChurnMap<string, { isNewest: boolean }>();
   #loadCount = 0;
   #isolatesUntil = 0;
   #batch: Batch | null = null;
 
   constructor(agents: readonly PlannedAgent[], port: FlowPort, hooks: Hooks) {
-    const offered = new Map(agents.flatMap(({ plan }) => plan.offers ?? []).map((one) => [one.type, one]));
+    const offered = new Map(
+      agents.flatMap(({ plan }) => plan.offers ?? []).map((one) => [one.type, one]),
+    );
     const offerers = offerersByType(agents.map(({ plan }) => plan));
     const hasEncrypted = agents.some(({ plan }) =>
       [...plan.inputs, ...plan.outputs].some((one) => (one.encrypted?.length ?? 0) > 0),
@@ -161,11 +187,13 @@ export class FlowActivities {
       after: (ms, callback) => port.after(ms, callback),
       onStorageFailure: (error) => port.onStorageFailure?.(error),
       hasBudget:
-        (hooks.budget ?? plan.budget ?? plan.perKey?.budget ?? plan.maxCostUsd) !== undefined && !isSystemAgent(plan.name),
+        (hooks.budget ?? plan.budget ?? plan.perKey?.budget ?? plan.maxCostUsd) !== undefined &&
+        !isSystemAgent(plan.name),
       confirmReservation: hooks.confirmReservation?.bind(null, plan),
       hasOpenWork: (id) => askFlow(port, { ask: 'has-open-work', id }),
       reservationOf: (id) => askFlow(port, { ask: 'reservation', key: `${plan.name}/${id}` }),
-      // Only the port of a simulation has no `traceSource`, and only a fleet has an agent that offers `TOOL_TYPE`.
+      // Only the port of a simulation has no `traceSource`, and only a fleet has an agent that
+      // offers `TOOL_TYPE`.
       isSimulated: port.traceSource === undefined,
       hasEncrypted,
       isFleet: offered.has(TOOL_TYPE),
@@ -178,7 +206,8 @@ export class FlowActivities {
       replayRules: hooks.replayRules,
       transactionOwner: hooks.transactionOwner,
       readThreads: hooks.readThreads,
-      readState: async (owner) => (await readAll(port, STATE_TABLE, statePrefix(owner))).map(({ value }) => value),
+      readState: async (owner) =>
+        (await readAll(port, STATE_TABLE, statePrefix(owner))).map(({ value }) => value),
       hasOtherWriter: (owner, user) => hasOtherWriter(port, owner, user),
       findUncallable: (contract) =>
         findAmbiguity(contract.type, offerers.get(contract.type)) ??
@@ -193,18 +222,26 @@ export class FlowActivities {
 
     this.#port = port;
     this.#plans = new Map(agents.map(({ plan }) => [plan.name, plan]));
-    this.#writers = new StreamWriters(port, (key, write, chars, onSend) => this.#send({ key, run: 0, ...write }, chars, onSend));
-    this.#letters = new LetterUpkeep(port, (request) => this.#send({ key: '', run: 0, ...request }, 0));
+    this.#writers = new StreamWriters(port, (key, write, chars, onSend) =>
+      this.#send({ key, run: 0, ...write }, chars, onSend),
+    );
+    this.#letters = new LetterUpkeep(port, (request) =>
+      this.#send({ key: '', run: 0, ...request }, 0),
+    );
     this.#blobsFor = hooks.blobsFor;
     this.#isolate = hooks.isolate;
     this.#isHeld = hooks.isHeld;
     this.table = Object.fromEntries(
-      agents.map((agent) => [`flow.${agent.plan.name}`, this.#createActivity(agent, services(agent.plan), hooks)]),
+      agents.map((agent) => [
+        `flow.${agent.plan.name}`,
+        this.#createActivity(agent, services(agent.plan), hooks),
+      ]),
     );
   }
 
   /**
-   * Updates the in-memory state from the actor's committed writes. `loaded` means that `writes` has all records, after a load.
+   * Updates the in-memory state from the actor's committed writes. `loaded` means that `writes` has
+   * all records, after a load.
    */
   onCommitted(writes: readonly RecordWrite[], loaded: boolean): void {
     if (loaded) {
@@ -218,15 +255,25 @@ export class FlowActivities {
       if (room !== FLOW_ACTOR) continue;
       if (value === null) {
         if (table !== ITEM_TABLE) continue;
-        for (const map of [this.#suspendedInMemory, this.#unstored, this.#storeRejections]) map.delete(key);
+        for (const map of [this.#suspendedInMemory, this.#unstored, this.#storeRejections]) {
+          map.delete(key);
+        }
         this.#writers.close(key);
       } else if (table === STEP_TABLE) {
         const [item, index] = parseStepKey(key);
-        (this.#suspendedInMemory.get(item)?.listener ?? this.#listeners.get(item))?.(index, parseRecordValue(STEP_TABLE, value));
+        (this.#suspendedInMemory.get(item)?.listener ?? this.#listeners.get(item))?.(
+          index,
+          parseRecordValue(STEP_TABLE, value),
+        );
         // The table `release` has the state of each agent's canary.
       } else if (table === RELEASE_TABLE) {
         this.#releases.set(key, parseRecordValue(RELEASE_TABLE, value));
-      } else if (!loaded && table === ITEM_TABLE && value.includes('"cancelled":true') && this.#listeners.has(key)) {
+      } else if (
+        !loaded &&
+        table === ITEM_TABLE &&
+        value.includes('"cancelled":true') &&
+        this.#listeners.has(key)
+      ) {
         this.#cancelled.add(key);
       } else if (loaded && table === ITEM_TABLE && value.includes('"running":true')) {
         const { running, run } = parseRecordValue(ITEM_TABLE, value);
@@ -235,11 +282,17 @@ export class FlowActivities {
     }
   }
 
-  /** Called when the store has rejected a commit. `input` is set if the commit is known to have contained only that input. */
+  /**
+   * Called when the store has rejected a commit. `input` is set if the commit is known to have
+   * contained only that input.
+   */
   onRefused(error: Error, input: RefusedInput | null): void {
     this.#isolatesUntil = this.#port.now() + ISOLATING_MS;
-    const key = input !== null && 'key' in input && input.room === FLOW_ACTOR ? input.key : undefined;
-    if (key !== undefined) this.#storeRejections.set(key, [...(this.#storeRejections.get(key) ?? []), error.message]);
+    const key =
+      input !== null && 'key' in input && input.room === FLOW_ACTOR ? input.key : undefined;
+    if (key !== undefined) {
+      this.#storeRejections.set(key, [...(this.#storeRejections.get(key) ?? []), error.message]);
+    }
   }
 
   /** Closes the stream writers. Call it when the flow has ended. */
@@ -252,27 +305,42 @@ export class FlowActivities {
   }
 
   /**
-   * Returns the activity for one agent. It checks that the run may start, connects the handler to its step log, and calls the
-   * handler.
+   * Returns the activity for one agent. It checks that the run may start, connects the handler to
+   * its step log, and calls the handler.
    */
-  #createActivity({ plan, run }: PlannedAgent, services: SharedServices, hooks: Hooks): FlowActivity {
-    const runtime = createAgentRuntime(plan, { fleet: hooks.services, closers: this.#closers }, hooks.budget);
+  #createActivity(
+    { plan, run }: PlannedAgent,
+    services: SharedServices,
+    hooks: Hooks,
+  ): FlowActivity {
+    const runtime = createAgentRuntime(
+      plan,
+      { fleet: hooks.services, closers: this.#closers },
+      hooks.budget,
+    );
     const activity: FlowActivity = async (payload, io) => {
       const key = `${plan.name}/${payload.message.id}`;
-      // The host restarts an interrupted activity by itself, but only the actor may decide to call the handler again. So report a
-      // run that was started before the load as interrupted.
-      if (isUnnumberedRun(payload) || this.#runsAtLoad.get(key) === payload.run) return { interrupted: true };
+      // The host restarts an interrupted activity by itself, but only the actor may decide to call
+      // the handler again. So report a run that was started before the load as interrupted.
+      if (isUnnumberedRun(payload) || this.#runsAtLoad.get(key) === payload.run) {
+        return { interrupted: true };
+      }
       if (this.#isHeld?.() === false) return { interrupted: true };
       this.#runsAtLoad.delete(key);
 
       const release = this.#releases.get(plan.name);
-      // Do not start a canary version that has been rolled back since the run was scheduled, unless the agent is at-most-once.
+      // Do not start a canary version that has been rolled back since the run was scheduled, unless
+      // the agent is at-most-once.
       const isRolledBack = release?.state === 'rolled-back' && release.edition === payload.edition;
       if (isRolledBack && plan.kind !== 'once') {
-        throw new ActivityError(`canary version ${release.edition} was rolled back`, { retryable: false });
+        throw new ActivityError(`canary version ${release.edition} was rolled back`, {
+          retryable: false,
+        });
       }
       const rejections = this.#storeRejections.get(key);
-      if (rejections !== undefined && rejections.length >= STORE_REJECTIONS_MAX) throw storeRejectionError(rejections.at(-1)!);
+      if (rejections !== undefined && rejections.length >= STORE_REJECTIONS_MAX) {
+        throw storeRejectionError(rejections.at(-1)!);
+      }
 
       const kept = this.#suspendedInMemory.get(key);
       let listener = kept?.listener;
@@ -280,7 +348,8 @@ export class FlowActivities {
       this.#suspendedInMemory.delete(key);
 
       const { traceSource } = this.#port;
-      const trace = traceSource === undefined ? null : RunTrace.start(traceSource, plan.name, payload);
+      const trace =
+        traceSource === undefined ? null : RunTrace.start(traceSource, plan.name, payload);
       const loads = this.#loadCount;
       const thisRun = { isNewest: true };
       const earlier = this.#newest.get(key);
@@ -291,8 +360,13 @@ export class FlowActivities {
       const link: StepLink = {
         request: async (request, chars) => {
           const report = { key, run: payload.run!, ...request };
-          await this.#send(trace?.packed === undefined ? report : { ...report, trace: trace.packed }, chars);
-          if (this.#loadCount !== loads) throw new Error('the host has reloaded since the handler started');
+          await this.#send(
+            trace?.packed === undefined ? report : { ...report, trace: trace.packed },
+            chars,
+          );
+          if (this.#loadCount !== loads) {
+            throw new Error('the host has reloaded since the handler started');
+          }
           if (request.do === 'store') progress?.resolve();
         },
         isHeld: () => this.#loadCount === loads && this.#isHeld?.() !== false,
@@ -300,9 +374,11 @@ export class FlowActivities {
         follow: (receive) => {
           listener = inOrder(receive);
           this.#listeners.set(key, listener);
-          // An earlier run's stream writer may have appended log entries since this run was started, so read the log in that case
-          // too.
-          return payload.hasSteps === true || this.#writers.find(key) !== undefined ? this.#readLog(key, listener) : null;
+          // An earlier run's stream writer may have appended log entries since this run was
+          // started, so read the log in that case too.
+          return payload.hasSteps === true || this.#writers.find(key) !== undefined
+            ? this.#readLog(key, listener)
+            : null;
         },
       };
 
@@ -313,11 +389,14 @@ export class FlowActivities {
         link,
         writers: {
           find: () => this.#writers.find(key),
-          open: () => this.#writers.open(key, this.#blobsFor(payload.message.user), payload.message.relay),
+          open: () =>
+            this.#writers.open(key, this.#blobsFor(payload.message.user), payload.message.relay),
           run: thisRun,
         },
         runtime,
-        hasDollarBudget: runtime.hasDollarBudget || payload.payers?.some((payer) => this.#paysDollars(payer)) === true,
+        hasDollarBudget:
+          runtime.hasDollarBudget ||
+          payload.payers?.some((payer) => this.#paysDollars(payer)) === true,
         trace,
         isCancelled: () => this.#cancelled.has(key) && payload.compensating === undefined,
         unstored: this.#unstoredResults(key),
@@ -325,11 +404,15 @@ export class FlowActivities {
         keep: (handler) => this.#keepInMemory(key, handler, listener!),
         describeReservation: (id) => askFlow(this.#port, { ask: 'call-reservation', key, id }),
         readAdmission: (at) => askFlow(this.#port, { ask: 'admission', key, at }),
-        ...(payload.payers && !isSystemAgent(plan.name) && this.#payersServices(plan, payload, hooks)),
+        ...(payload.payers &&
+          !isSystemAgent(plan.name) &&
+          this.#payersServices(plan, payload, hooks)),
       };
 
       const start = (): Promise<RunOutcome> =>
-        trace === null ? run(payload, io, flow) : trace.run(() => run(payload, io, flow), link, io.signal);
+        trace === null
+          ? run(payload, io, flow)
+          : trace.run(() => run(payload, io, flow), link, io.signal);
       try {
         // A system agent runs no user code, and other handlers wait for it.
         if (this.#isolate === undefined || isSystemAgent(plan.name)) return await start();
@@ -364,13 +447,18 @@ export class FlowActivities {
   ): Pick<FlowServices, 'hasBudget' | 'confirmReservation'> {
     const plans = [plan, ...payingAgents(payload).flatMap((name) => this.#plans.get(name) ?? [])];
     const confirmReservation =
-      confirm && (async (ceiling?: Spend) => (await Promise.all(plans.map((one) => confirm(one, ceiling)))).every(Boolean));
+      confirm &&
+      (async (ceiling?: Spend) =>
+        (await Promise.all(plans.map((one) => confirm(one, ceiling)))).every(Boolean));
     return { hasBudget: true, confirmReservation };
   }
 
   #paysDollars(payer: string): boolean {
     const plan = this.#plans.get(agentOfAccount(payer));
-    return isMessageAccount(payer) || (payer === plan?.name ? plan.budget : plan?.perKey?.budget)?.usd !== undefined;
+    return (
+      isMessageAccount(payer) ||
+      (payer === plan?.name ? plan.budget : plan?.perKey?.budget)?.usd !== undefined
+    );
   }
 
   #keepInMemory(key: string, handler: SuspendedRun, listener: Listener): void {
@@ -385,24 +473,31 @@ export class FlowActivities {
     const all = this.#unstored;
     return {
       get: (key) => all.get(item)?.get(key),
-      set: (key, result) => all.set(item, (all.get(item) ?? new Map<string, string | null>()).set(key, result)),
-      delete: (key) => all.get(item)?.delete(key) === true && all.get(item)!.size === 0 && all.delete(item),
+      set: (key, result) =>
+        all.set(item, (all.get(item) ?? new Map<string, string | null>()).set(key, result)),
+      delete: (key) =>
+        all.get(item)?.delete(key) === true && all.get(item)!.size === 0 && all.delete(item),
     };
   }
 
   async #readLog(item: string, listener: Listener): Promise<void> {
-    for (const { key, value } of await readAll(this.#port, STEP_TABLE, `${item}/`)) listener(parseStepKey(key)[1], value);
+    for (const { key, value } of await readAll(this.#port, STEP_TABLE, `${item}/`)) {
+      listener(parseStepKey(key)[1], value);
+    }
   }
 
   /**
-   * Adds a request to the current batch. Handlers that were woken by the same commit make their next requests in the same tick,
-   * and a batch delivers them to the actor as one input. The requests that `onSend` makes for the same item join the same batch.
+   * Adds a request to the current batch. Handlers that were woken by the same commit make their
+   * next requests in the same tick, and a batch delivers them to the actor as one input. The
+   * requests that `onSend` makes for the same item join the same batch.
    */
   #send(report: Report, chars: number, onSend?: () => void): Promise<void> {
-    // Shortly after a rejected commit, a batch contains the requests of only one item, so that the next rejection identifies the
-    // item.
+    // Shortly after a rejected commit, a batch contains the requests of only one item, so that the
+    // next rejection identifies the item.
     const needsOwnBatch =
-      this.#isolatesUntil > 0 && this.#batch?.requests[0]!.key !== report.key && this.#port.now() < this.#isolatesUntil;
+      this.#isolatesUntil > 0 &&
+      this.#batch?.requests[0]!.key !== report.key &&
+      this.#port.now() < this.#isolatesUntil;
     if (needsOwnBatch) this.#flush();
 
     if (this.#batch === null) {
@@ -414,7 +509,9 @@ export class FlowActivities {
     batch.requests.push(report);
     onSend?.();
 
-    if (batch.requests.length >= BATCH_REQUESTS_MAX || batch.chars >= BATCH_CHARS_MAX) this.#flush();
+    if (batch.requests.length >= BATCH_REQUESTS_MAX || batch.chars >= BATCH_CHARS_MAX) {
+      this.#flush();
+    }
     return batch.sent.promise;
   }
 
@@ -428,17 +525,20 @@ export class FlowActivities {
 }
 
 /**
- * The error for an item whose writes the store rejects. The store's message may quote the offending data, so it is reduced to
- * printable ASCII, which the dead letter can store.
+ * The error for an item whose writes the store rejects. The store's message may quote the offending
+ * data, so it is reduced to printable ASCII, which the dead letter can store.
  */
 function storeRejectionError(message: string): ActivityError {
   const detail = message.replaceAll(/[^ -~]/g, '?');
-  return new ActivityError(`the store refuses a result, the state or an output of this message: ${detail}`, { retryable: false });
+  return new ActivityError(
+    `the store refuses a result, the state or an output of this message: ${detail}`,
+    { retryable: false },
+  );
 }
 
 /**
- * Wraps `receive` so that it gets each log entry once and in order. Entries come both from a read and from commits, which may
- * overlap or overtake each other.
+ * Wraps `receive` so that it gets each log entry once and in order. Entries come both from a read
+ * and from commits, which may overlap or overtake each other.
  */
 function inOrder(receive: (entry: StepEntry) => void): Listener {
   let early: Map<number, StepEntry> | null = null;
@@ -454,10 +554,18 @@ function inOrder(receive: (entry: StepEntry) => void): Listener {
 }
 
 /**
- * Why a handler cannot call this contract, or null if it can. The risk `gated` means that each message must pass the policy gate.
+ * Why a handler cannot call this contract, or null if it can. The risk `gated` means that each
+ * message must pass the policy gate.
  */
-function findUncallable({ type, hash, risk }: Contract, offered: Contract | undefined): string | null {
+function findUncallable(
+  { type, hash, risk }: Contract,
+  offered: Contract | undefined,
+): string | null {
   if (offered === undefined) return `no agent offers ${type}: add it to the "offers" of one`;
-  if (offered.hash !== hash) return `${type} differs from the contract that is offered: use the same definition`;
-  return risk === 'gated' ? `${type} is gated, and a call does not pass the policy gate for messages: emit it instead` : null;
+  if (offered.hash !== hash) {
+    return `${type} differs from the contract that is offered: use the same definition`;
+  }
+  return risk === 'gated'
+    ? `${type} is gated, and a call does not pass the policy gate for messages: emit it instead`
+    : null;
 }

@@ -1,6 +1,7 @@
 /**
- * Lets a part of a handler replay its stored operations, but begin no step or call, as when it has lost its lease. A replay may
- * still end that part, such as with a stored failure, so its new operations wait until every stored result is delivered.
+ * Lets a part of a handler replay its stored operations, but begin no step or call, as when it has
+ * lost its lease. A replay may still end that part, such as with a stored failure, so its new
+ * operations wait until every stored result is delivered.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { COMPENSATIONS } from '../core/index.ts';
@@ -35,7 +36,8 @@ export class BarredWork {
   /** Call from the handler's code when it starts an operation. */
   noteStart(started: StartedOperation): void {
     const current = bars.getStore();
-    const mayBeBarred = hasEffect(started) && started.isReadOnly !== true && started.at < COMPENSATIONS;
+    const mayBeBarred =
+      hasEffect(started) && started.isReadOnly !== true && started.at < COMPENSATIONS;
     if (current !== undefined && mayBeBarred) this.#barsByOperation.set(started, current);
   }
 

@@ -1,13 +1,17 @@
 /**
- * Uses V8's stack trace API (https://v8.dev/docs/stack-trace-api) to find in which branch of a `Promise.all` a handler starts an
- * operation. That label is a stored format: it is part of idempotency keys that outside services hold, such as `0-charge~2`.
+ * Uses V8's stack trace API (https://v8.dev/docs/stack-trace-api) to find in which branch of a
+ * `Promise.all` a handler starts an operation. That label is a stored format: it is part of
+ * idempotency keys that outside services hold, such as `0-charge~2`.
  */
 
 const FRAMES_MAX = 64;
 
 type AnyFunction = (...args: never[]) => unknown;
 
-/** Set until a handler's first `await`. Its root is not on the asynchronous stack then, so reading that would be wasted. */
+/**
+ * Set until a handler's first `await`. Its root is not on the asynchronous stack then, so reading
+ * that would be wasted.
+ */
 let isHandlerStarting = false;
 
 /** Calls a handler, so that the asynchronous stack of its operations ends in a known frame. */
@@ -39,8 +43,9 @@ export async function skeinPartRoot(run: () => unknown): Promise<unknown> {
 }
 
 /**
- * The position of the running code in the enclosing `Promise.all`, `allSettled` and `any` calls: their element indexes from the
- * innermost outwards, such as `2.0`. Returns null if the asynchronous stack does not reach the handler's root.
+ * The position of the running code in the enclosing `Promise.all`, `allSettled` and `any` calls:
+ * their element indexes from the innermost outwards, such as `2.0`. Returns null if the
+ * asynchronous stack does not reach the handler's root.
  */
 export function currentBranch(): string | null {
   if (isHandlerStarting) return null;
@@ -55,7 +60,10 @@ export function currentBranch(): string | null {
   return null;
 }
 
-/** Whether the handler, or the enclosing item or tool, awaits the running code and nothing beside it. */
+/**
+ * Whether the handler, or the enclosing item or tool, awaits the running code and nothing beside
+ * it.
+ */
 export function isSequential(): boolean {
   for (const site of callSites(isSequential, FRAMES_MAX)) {
     const name = site.getFunctionName();
@@ -66,14 +74,16 @@ export function isSequential(): boolean {
 }
 
 /**
- * Where the asynchronous stack ends. It ends at a `Promise.all` that has failed, and `elsewhere` at a race that is decided or a
- * promise that has no single subscriber.
+ * Where the asynchronous stack ends. It ends at a `Promise.all` that has failed, and `elsewhere` at
+ * a race that is decided or a promise that has no single subscriber.
  */
 export function stackEnd(): 'handler' | 'Promise.all' | 'elsewhere' {
   const sites = callSites(stackEnd, FRAMES_MAX).filter((site) => site.isAsync());
   if (sites.some((site) => site.getFunctionName() === skeinHandlerRoot.name)) return 'handler';
   const last = sites.at(-1);
-  return last?.getPromiseIndex() == null || last.getFunctionName() === 'any' ? 'elsewhere' : 'Promise.all';
+  return last?.getPromiseIndex() == null || last.getFunctionName() === 'any'
+    ? 'elsewhere'
+    : 'Promise.all';
 }
 
 /** The name of the built-in function that has called `callee`, such as `race`. */

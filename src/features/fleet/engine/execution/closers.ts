@@ -1,4 +1,7 @@
-/** What closing a fleet has to stop or await: the functions of `runtime.onClose`, and the work that handlers have left running. */
+/**
+ * What closing a fleet has to stop or await: the functions of `runtime.onClose`, and the work that
+ * handlers have left running.
+ */
 export class Closers {
   readonly #pending = new Set<() => Promise<unknown>>();
   readonly #closed = new AbortController();

@@ -1,7 +1,8 @@
 /**
- * What a handler's context carries for Skein's own features, beside its public members. A fleet passes its `HandlerServices` to the
- * engine. `ctx.runtime` carries them with the other services of the agent, and `ctx.message` carries those of one run. A feature
- * therefore finds them also in a copy of the context, or in the few members that its type asks for.
+ * What a handler's context carries for Skein's own features, beside its public members. A fleet
+ * passes its `HandlerServices` to the engine. `ctx.runtime` carries them with the other services of
+ * the agent, and `ctx.message` carries those of one run. A feature therefore finds them also in a
+ * copy of the context, or in the few members that its type asks for.
  */
 import type { AgentContext, AgentRuntime } from '../definition/context.ts';
 import type { FlowAgent } from '../core/index.ts';
@@ -14,20 +15,29 @@ import type { Execution } from './execution.ts';
 
 /** What a fleet adds to the engine for its handlers. */
 export interface HandlerServices {
-  /** The methods that need a fleet. It is called for the handler's context, and for that of each item of `ctx.map`. */
+  /**
+   * The methods that need a fleet. It is called for the handler's context, and for that of each
+   * item of `ctx.map`.
+   */
   methods(ctx: AgentContext, agent: FlowAgent, beforeCommit: BeforeCommit): Partial<AgentContext>;
-  /** Called before the handler, if the message's contract has the option `approval`. It uses a step. */
+  /**
+   * Called before the handler, if the message's contract has the option `approval`. It uses a step.
+   */
   readonly signApproval?: (ctx: AgentContext, field: string) => Promise<void>;
   /** For a message that has an end user. */
   userMemory(ctx: Pick<AgentContext, 'message' | 'runtime'>): UserMemory;
 }
 
-/** Adds a task that runs after the handler has returned. The message's completion waits for it, and a replay skips it. */
+/**
+ * Adds a task that runs after the handler has returned. The message's completion waits for it, and
+ * a replay skips it.
+ */
 export type BeforeCommit = (task: () => Promise<void>) => void;
 
 /**
- * Begins the shield `name`, which must be the same in each replay, and returns the function that ends it. Without `isNeeded`, it
- * only continues one that an earlier run has begun. Returns undefined if there is nothing to end.
+ * Begins the shield `name`, which must be the same in each replay, and returns the function that
+ * ends it. Without `isNeeded`, it only continues one that an earlier run has begun. Returns
+ * undefined if there is nothing to end.
  */
 export type BeginShield = (name: string, isNeeded: boolean) => (() => void) | undefined;
 
@@ -53,15 +63,17 @@ export interface RunServices {
   /** The items of `ctx.map`, by their contexts. */
   items?: WeakMap<object, MapItem>;
   /**
-   * Returns undefined if nothing is left to do. Otherwise the handler's return waits for its promise, and a rejection counts as the
-   * handler's own error.
+   * Returns undefined if nothing is left to do. Otherwise the handler's return waits for its
+   * promise, and a rejection counts as the handler's own error.
    */
   beforeReturn?: () => Promise<void> | undefined;
   /** What the LLM adapters keep during the run. */
   adapterState?: object;
 }
 
-/** It is a registered symbol, because an agent may come from another copy of Skein than its fleet. */
+/**
+ * It is a registered symbol, because an agent may come from another copy of Skein than its fleet.
+ */
 export const AGENT_SERVICES: unique symbol = Symbol.for('skein.agent-services');
 
 export interface ServedRuntime extends AgentRuntime {
@@ -77,8 +89,14 @@ export function runServices({ message }: Pick<AgentContext, 'message'>): RunServ
   return ServedMessage.read(message);
 }
 
-/** Like `ctx.busy`, for Skein's own I/O, after which the handler's operations keep their order. `work` must not await an operation. */
-export function awaitOwnIo<T>(ctx: Pick<AgentContext, 'message' | 'busy'>, work: Promise<T>): Promise<T> {
+/**
+ * Like `ctx.busy`, for Skein's own I/O, after which the handler's operations keep their order.
+ * `work` must not await an operation.
+ */
+export function awaitOwnIo<T>(
+  ctx: Pick<AgentContext, 'message' | 'busy'>,
+  work: Promise<T>,
+): Promise<T> {
   return runServices(ctx)?.execution.extendTurn(work) ?? ctx.busy(work);
 }
 
@@ -104,7 +122,10 @@ class Existing {
   }
 }
 
-/** A message stays plain data: the code that hashes or tracks a handler's values sees any property, but no private field. */
+/**
+ * A message stays plain data: the code that hashes or tracks a handler's values sees any property,
+ * but no private field.
+ */
 class ServedMessage extends Existing {
   readonly #services: RunServices;
 

@@ -1,6 +1,7 @@
 /**
- * Delivers the results in the step log to one run of a handler: one at a time and in log order, with the microtasks drained in
- * between, so that parallel branches start their next operations in the same order in every run.
+ * Delivers the results in the step log to one run of a handler: one at a time and in log order,
+ * with the microtasks drained in between, so that parallel branches start their next operations in
+ * the same order in every run.
  */
 import type { Json } from '../../../../core/kernel/index.ts';
 import { COMPENSATIONS, type EndedEntry, ITEMS } from '../core/index.ts';
@@ -20,7 +21,9 @@ export class InvalidSignal extends Error {}
 const NO_PARTS: readonly Json[] = [];
 
 export class ResultDelivery {
-  /** The failed steps and calls that the handler has received since it last started an operation. */
+  /**
+   * The failed steps and calls that the handler has received since it last started an operation.
+   */
   lastFailures: EndedEntry[] = [];
   readonly #run: ActiveRun;
   readonly #options: ExecutionOptions;
@@ -48,15 +51,21 @@ export class ResultDelivery {
 
   get isBehindStored(): boolean {
     return [...this.#run.log.undelivered.values()].some(
-      (entry) => entry.at < COMPENSATIONS && !this.#run.started.has(entry.at) && !isUnordered(entry),
+      (entry) =>
+        entry.at < COMPENSATIONS && !this.#run.started.has(entry.at) && !isUnordered(entry),
     );
   }
 
-  /** Whether a handler that may start nothing new has received every stored result that it can reach. */
+  /**
+   * Whether a handler that may start nothing new has received every stored result that it can
+   * reach.
+   */
   get isCaughtUp(): boolean {
-    // A new unordered operation that cannot run here keeps the handler from reaching the results behind it.
+    // A new unordered operation that cannot run here keeps the handler from reaching the results
+    // behind it.
     const isBlocked = [...this.#run.started.values()].some(
-      (started) => isUnordered(started) && !started.wasStarted && !this.#run.mayBeginInReplay(started),
+      (started) =>
+        isUnordered(started) && !started.wasStarted && !this.#run.mayBeginInReplay(started),
     );
     for (const entry of this.#run.log.undelivered.values()) {
       if (entry.at < COMPENSATIONS && !isUnordered(entry) && !isBlocked) return false;
@@ -64,13 +73,18 @@ export class ResultDelivery {
     return true;
   }
 
-  /** Delivers the next result. Returns whether the handler has received one, or one is about to be delivered. */
+  /**
+   * Delivers the next result. Returns whether the handler has received one, or one is about to be
+   * delivered.
+   */
   deliverNext(): boolean {
     if (this.#isDelivering || this.#extensions > 0) return true;
     if (this.#run.isOver) return false;
     for (const entry of this.#run.log.undelivered.values()) {
       const started = this.#run.started.get(entry.at);
-      if (started === undefined ? this.#waitsForStart(entry) : this.#waitsForNamesake(started)) return true;
+      if (started === undefined ? this.#waitsForStart(entry) : this.#waitsForNamesake(started)) {
+        return true;
+      }
       if (started === undefined || started.state === 'abandoned') continue;
       this.#run.log.undelivered.delete(entry.at);
       this.#deliver(started, entry);
@@ -80,8 +94,9 @@ export class ResultDelivery {
   }
 
   /**
-   * For Skein's own I/O within the handler's code. No result is delivered meanwhile, and callers continue in the order of their calls.
-   * What they start next therefore keeps its order in every run, and does not count as following I/O.
+   * For Skein's own I/O within the handler's code. No result is delivered meanwhile, and callers
+   * continue in the order of their calls. What they start next therefore keeps its order in every
+   * run, and does not count as following I/O.
    */
   extendTurn<T>(work: Promise<T>): Promise<T> {
     const { order } = this.#run;
@@ -99,11 +114,17 @@ export class ResultDelivery {
     return resumed;
   }
 
-  /** Later results wait for one whose parallel operation has not started yet, because their order decides what the handler does next. */
+  /**
+   * Later results wait for one whose parallel operation has not started yet, because their order
+   * decides what the handler does next.
+   */
   #waitsForStart(entry: EndedEntry): boolean {
     const { at, branch = '' } = entry;
-    // The handler reaches the other operations only after the unordered ones, even if it has stored them earlier.
-    if (branch === '' || isUnordered(entry) || at >= COMPENSATIONS || this.#run.hasOpenUnordered) return false;
+    // The handler reaches the other operations only after the unordered ones, even if it has stored
+    // them earlier.
+    if (branch === '' || isUnordered(entry) || at >= COMPENSATIONS || this.#run.hasOpenUnordered) {
+      return false;
+    }
     if (this.#timers.isStillWaiting('forEarlierResult')) return true;
 
     // An item may be waiting for its turn, under a concurrency limit that has changed.
@@ -113,12 +134,17 @@ export class ResultDelivery {
   }
 
   #waitsForNamesake({ isUncertain, isStored, kind }: StartedOperation): boolean {
-    return isUncertain === true && isStored && kind !== 'sleep' && this.#timers.isStillWaiting('forNamesake');
+    return (
+      isUncertain === true &&
+      isStored &&
+      kind !== 'sleep' &&
+      this.#timers.isStillWaiting('forNamesake')
+    );
   }
 
   /**
-   * Decodes a stored result and settles the operation's promise. A signal with invalid data is discarded, and its wait starts
-   * again.
+   * Decodes a stored result and settles the operation's promise. A signal with invalid data is
+   * discarded, and its wait starts again.
    */
   #deliver(started: StartedOperation, entry: EndedEntry): void {
     const settle = (how: 'resolve' | 'reject', value: unknown): void => {
@@ -128,7 +154,10 @@ export class ResultDelivery {
       this.#run.scheduleTick();
       if (started.state === 'abandoned') return;
       const isRejected = how === 'reject';
-      const received = started.kind === 'signal' && !isRejected ? this.#signals.receive(started, entry, value) : { value };
+      const received =
+        started.kind === 'signal' && !isRejected
+          ? this.#signals.receive(started, entry, value)
+          : { value };
       if (received === null) return;
 
       this.#run.close(started, 'ended');
@@ -152,9 +181,11 @@ export class ResultDelivery {
 
     const fail = (error: unknown): void => {
       if (entry.error !== undefined) return settle('reject', error);
-      // The log continues after this wait, so an earlier version of the handler accepted the signal and acted on it. The wait
-      // cannot start again.
-      if (error instanceof InvalidSignal && this.#run.isBehindLog) return settle('reject', asFinal(error.cause as Error));
+      // The log continues after this wait, so an earlier version of the handler accepted the signal
+      // and acted on it. The wait cannot start again.
+      if (error instanceof InvalidSignal && this.#run.isBehindLog) {
+        return settle('reject', asFinal(error.cause as Error));
+      }
 
       this.#isDelivering = false;
       if (!(error instanceof InvalidSignal)) return this.#run.fail(error, started);
@@ -165,7 +196,10 @@ export class ResultDelivery {
     };
 
     try {
-      const value = started.decode(entry, this.#run.log.operations.get(entry.at)!.parts ?? NO_PARTS);
+      const value = started.decode(
+        entry,
+        this.#run.log.operations.get(entry.at)!.parts ?? NO_PARTS,
+      );
       if (!(value instanceof Promise)) return settle('resolve', value);
       this.#isDelivering = true;
       value.then((loaded) => settle('resolve', loaded), fail);

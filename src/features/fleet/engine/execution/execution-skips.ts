@@ -1,5 +1,14 @@
-/** Lets an adapter depart from the order of the step log, when the code that stored some of its operations has changed. */
-import { isNumbered, type LoggedOperation, operationIdentity, pathOfMap, RACES } from '../core/index.ts';
+/**
+ * Lets an adapter depart from the order of the step log, when the code that stored some of its
+ * operations has changed.
+ */
+import {
+  isNumbered,
+  type LoggedOperation,
+  operationIdentity,
+  pathOfMap,
+  RACES,
+} from '../core/index.ts';
 import { type MapItem, TOOL_KEYS } from '../operations/map-items.ts';
 import { createOperation } from './started-operation.ts';
 import type { Execution } from './execution.ts';
@@ -7,7 +16,11 @@ import type { Execution } from './execution.ts';
 const ignore = (): Promise<void> => Promise.resolve();
 
 /** Starts an operation that its name identifies, whatever its position. */
-export function startAnywhere<T>(execution: Execution, owner: MapItem | undefined, start: () => T): T {
+export function startAnywhere<T>(
+  execution: Execution,
+  owner: MapItem | undefined,
+  start: () => T,
+): T {
   const order = owner?.order ?? execution.order;
   order.isAnywhere = true;
   try {
@@ -17,10 +30,24 @@ export function startAnywhere<T>(execution: Execution, owner: MapItem | undefine
   }
 }
 
-/** Passes over a stored operation whose code is gone. If it still waits, it is abandoned like the loser of a race. */
-export function skipStored(execution: Execution, logged: LoggedOperation, owner: MapItem | undefined): void {
+/**
+ * Passes over a stored operation whose code is gone. If it still waits, it is abandoned like the
+ * loser of a race.
+ */
+export function skipStored(
+  execution: Execution,
+  logged: LoggedOperation,
+  owner: MapItem | undefined,
+): void {
   const { at, kind, name, branch, item } = logged;
-  const skipped = createOperation({ kind, name, begin: ignore, decode: ignore }, logged, logged, owner, -1, () => {});
+  const skipped = createOperation(
+    { kind, name, begin: ignore, decode: ignore },
+    logged,
+    logged,
+    owner,
+    -1,
+    () => {},
+  );
   skipped.state = 'abandoned';
 
   execution.started.set(at, skipped);
@@ -33,8 +60,12 @@ export function skipStored(execution: Execution, logged: LoggedOperation, owner:
   }
 
   const inItems =
-    kind === 'map' ? execution.items.storedItems(pathOfMap(logged)).flatMap((path) => execution.items.drop(path)) : [];
+    kind === 'map'
+      ? execution.items.storedItems(pathOfMap(logged)).flatMap((path) => execution.items.drop(path))
+      : [];
   for (const open of execution.isReplaying || execution.isOver ? [] : [logged, ...inItems]) {
-    if (open.state === 'begun' || open.state === 'paused') void execution.send({ do: 'abandon', ...operationIdentity(open) });
+    if (open.state === 'begun' || open.state === 'paused') {
+      void execution.send({ do: 'abandon', ...operationIdentity(open) });
+    }
   }
 }

@@ -1,6 +1,7 @@
 /**
- * The types that `Execution` (`execution.ts`), which replays one run of a handler against its step log, shares with the code that
- * implements the handler's operations: steps, sleeps, signal waits and calls.
+ * The types that `Execution` (`execution.ts`), which replays one run of a handler against its step
+ * log, shares with the code that implements the handler's operations: steps, sleeps, signal waits
+ * and calls.
  */
 import type { Json } from '../../../../core/kernel/index.ts';
 import type {
@@ -17,20 +18,27 @@ import type { MapItem, MapItems } from '../operations/map-items.ts';
 import type { OperationOrder } from './operation-order.ts';
 import type { OperationPromise } from './operation-promise.ts';
 
-/** Starts a timer that does not count against the handler's time limit, and returns a function that cancels it. */
+/**
+ * Starts a timer that does not count against the handler's time limit, and returns a function that
+ * cancels it.
+ */
 export type Pause = (ms: number, callback: () => void) => () => void;
 
 /** The connection between a run and the flow actor. */
 export interface StepLink {
   /**
-   * Resolves once the request is durable, and the log entries that it caused have been received. `chars` is its approximate size.
+   * Resolves once the request is durable, and the log entries that it caused have been received.
+   * `chars` is its approximate size.
    */
   request(request: StepRequest, chars: number): Promise<void>;
   /** Returns false once the actor has been reloaded, or another process may have taken it over. */
   readonly isHeld?: (() => boolean) | undefined;
   /** Calls back once the pending microtasks have run. */
   defer(callback: () => void): void;
-  /** Passes each entry of the log to `receive`, in order. Resolves when the stored ones have been passed. */
+  /**
+   * Passes each entry of the log to `receive`, in order. Resolves when the stored ones have been
+   * passed.
+   */
   follow(receive: (entry: StepEntry) => void): Promise<void> | null;
 }
 
@@ -38,9 +46,15 @@ export interface StepLink {
 export type RunEnd =
   | { readonly is: 'returned'; readonly value: unknown }
   /**
-   * `failed` is the step or call that a retry of the dead letter runs again. `isMismatch`: the handler does not match the step log.
+   * `failed` is the step or call that a retry of the dead letter runs again. `isMismatch`: the
+   * handler does not match the step log.
    */
-  | { readonly is: 'threw'; readonly error: unknown; readonly failed?: EndedEntry | undefined; readonly isMismatch?: true }
+  | {
+      readonly is: 'threw';
+      readonly error: unknown;
+      readonly failed?: EndedEntry | undefined;
+      readonly isMismatch?: true;
+    }
   | { readonly is: 'lost'; readonly error: unknown }
   | { readonly is: 'suspended'; readonly outcome: Omit<Suspended, 'spends'> };
 
@@ -53,7 +67,9 @@ export interface ActiveRun {
   readonly created: readonly StartedOperation[];
   readonly lastStarted: StartedOperation | undefined;
   readonly scope: string | undefined;
-  readonly unawaited: { noteRejection(promise: Promise<unknown>, error: unknown, entry?: EndedEntry): void };
+  readonly unawaited: {
+    noteRejection(promise: Promise<unknown>, error: unknown, entry?: EndedEntry): void;
+  };
   readonly lostBranches: { noteEnd(started: StartedOperation): void };
   readonly isOver: boolean;
   readonly isRelayed: boolean;
@@ -89,22 +105,33 @@ export interface ExecutionOptions {
   readonly idempotencyKey: string;
   readonly pause: Pause;
   /** Compares an operation with its stored form. See `replay-check.ts`. */
-  readonly replayCheck: { check(started: StartedOperation, logged: LoggedOperation | undefined, subject: unknown): Error | null };
+  readonly replayCheck: {
+    check(
+      started: StartedOperation,
+      logged: LoggedOperation | undefined,
+      subject: unknown,
+    ): Error | null;
+  };
   /** Called when a result or a pause has arrived, and when a stored result is replayed. */
   readonly onProgress: () => void;
-  /** Called with an operation that starts after the message is complete, and therefore cannot run. */
+  /**
+   * Called with an operation that starts after the message is complete, and therefore cannot run.
+   */
   readonly onLateWork: (what: string) => void;
 }
 
 /**
- * Converts the stored ending (result or error) of an operation into the value that the handler receives. `parts` are the results
- * of a `callAll`. The function may throw, or return a promise. What it throws reaches the handler only if the ending itself is an
- * error.
+ * Converts the stored ending (result or error) of an operation into the value that the handler
+ * receives. `parts` are the results of a `callAll`. The function may throw, or return a promise.
+ * What it throws reaches the handler only if the ending itself is an error.
  */
 export type DecodeEnding = (ending: Ending, parts: readonly Json[]) => unknown;
 
 /** Starts an operation. `logged` is what the step log has from an earlier start of it. */
-export type BeginOperation = (operation: Operation, logged: LoggedOperation | undefined) => Promise<void>;
+export type BeginOperation = (
+  operation: Operation,
+  logged: LoggedOperation | undefined,
+) => Promise<void>;
 
 /** What tells an operation from others of its name. See `branch-guard.ts`. */
 export interface OperationIdentity {
@@ -134,7 +161,10 @@ export interface StartedOperation extends Operation {
   reject: (error: unknown) => void;
   /** Whether the handler has awaited the async function that awaits it. See `lost-branches.ts`. */
   wasAwaitedByHandler?: boolean;
-  /** A `dormant` signal wait has lost a `Promise.race` and given its signal back. It starts again if it is awaited again. */
+  /**
+   * A `dormant` signal wait has lost a `Promise.race` and given its signal back. It starts again if
+   * it is awaited again.
+   */
   state: 'open' | 'dormant' | 'ended' | 'abandoned';
   /** The item of a `ctx.map` that has started it. */
   readonly owner: MapItem | undefined;
@@ -149,7 +179,10 @@ export interface StartedOperation extends Operation {
   wrapper?: Promise<unknown>;
   /** Aborts a step that has lost a race. It exists only if the step has read its signal. */
   controller?: AbortController;
-  /** Whether an earlier run has started it, and this run has not checked yet for a parallel operation of its name. */
+  /**
+   * Whether an earlier run has started it, and this run has not checked yet for a parallel
+   * operation of its name.
+   */
   wasStarted: boolean;
   /** The number of results that the handler had received when it first awaited this operation. */
   awaitedAt?: number;

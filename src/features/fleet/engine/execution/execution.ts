@@ -1,11 +1,14 @@
 /**
- * Executes one run (one call) of a handler against its step log, which has the results that earlier runs stored. It matches the
- * handler's operations (steps, sleeps, signal waits and calls) with the log, begins those that are new, and suspends the
- * run when the handler can only wait. `ResultDelivery` settles each operation from its log entry.
+ * Executes one run (one call) of a handler against its step log, which has the results that earlier
+ * runs stored. It matches the handler's operations (steps, sleeps, signal waits and calls) with the
+ * log, begins those that are new, and suspends the run when the handler can only wait.
+ * `ResultDelivery` settles each operation from its log entry.
  *
- * Each operation has a position `at` in the log. Compensations, the undo functions of `ctx.onAbort`, have positions from
- * `COMPENSATIONS` on. Besides `begun` and `ended`, a logged operation can have these states:
- * - `paused`: it waits for its next attempt or for a budget. It becomes `due` when that wait is over.
+ * Each operation has a position `at` in the log. Compensations, the undo functions of
+ * `ctx.onAbort`, have positions from `COMPENSATIONS` on. Besides `begun` and `ended`, a logged
+ * operation can have these states:
+ * - `paused`: it waits for its next attempt or for a budget. It becomes `due` when that wait is
+ *   over.
  * - `void`: it has to start again.
  * - `dormant`: it is a signal wait that lost a `Promise.race` and gave its signal back.
  *
@@ -13,7 +16,8 @@
  * - `OperationOrder` assigns positions.
  * - `BranchGuard` keeps branches from taking each other's results and idempotency keys.
  * - `SignalWaits` takes signals back from waits that lost a `Promise.race`.
- * - `UnawaitedWork` finishes what the handler has not waited for, and `LostBranches` tells that from the losers of races.
+ * - `UnawaitedWork` finishes what the handler has not waited for, and `LostBranches` tells that
+ *   from the losers of races.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { CancelledError } from '../../../../core/kernel/index.ts';
@@ -55,7 +59,9 @@ import { UnawaitedWork } from './unawaited.ts';
 
 /** How many of a suspended run's waits are listed in the ledger. */
 const AUDITED_WAITS_MAX = 8;
-/** The requests with which an operation makes progress. They are dropped once it has lost a race. */
+/**
+ * The requests with which an operation makes progress. They are dropped once it has lost a race.
+ */
 const PROGRESS_REQUESTS: ReadonlySet<StepRequest['do']> = new Set([
   'store',
   'pause',
@@ -81,19 +87,26 @@ export class Execution {
   readonly created: StartedOperation[] = [];
   /** The promises of calls that were refused before they started. */
   invalidCalls: Set<unknown> | undefined;
-  /** Set if the handler runs in an external worker, so that its promises say nothing about what it awaits. */
+  /**
+   * Set if the handler runs in an external worker, so that its promises say nothing about what it
+   * awaits.
+   */
   isRelayed = false;
   /** Whether the handler itself has returned or thrown. */
   hasSettled = false;
   /**
-   * Whether the handler has done something since it was suspended, so that it must be replayed instead of continued in memory.
+   * Whether the handler has done something since it was suspended, so that it must be replayed
+   * instead of continued in memory.
    */
   isSpoiled = false;
   /** The number of results that the handler has received. */
   deliveries = 0;
   /** The position of the ordered operation whose result was delivered last, or -1. */
   lastEnded = -1;
-  /** The skipped steps whose idempotency keys `StepRunner` has yet to count, so that no later step gets one of them. */
+  /**
+   * The skipped steps whose idempotency keys `StepRunner` has yet to count, so that no later step
+   * gets one of them.
+   */
   skippedSteps: Pick<StartedOperation & LoggedOperation, 'name' | 'branch' | 'owner'>[] | undefined;
   readonly #options: ExecutionOptions;
   #link: StepLink;
@@ -102,10 +115,14 @@ export class Execution {
   /** Operations that wait for their next attempt or for a budget. */
   readonly #paused = new Set<StartedOperation>();
   /**
-   * Set by `replay`, which runs the handler only to catch up with the log. Its operations then return stored results and start
-   * nothing.
+   * Set by `replay`, which runs the handler only to catch up with the log. Its operations then
+   * return stored results and start nothing.
    */
-  #replay: { readonly onCaughtUp: () => void; readonly end: (end: RunEnd | null) => void; isOver: boolean } | null = null;
+  #replay: {
+    readonly onCaughtUp: () => void;
+    readonly end: (end: RunEnd | null) => void;
+    isOver: boolean;
+  } | null = null;
   /** Set once the handler has returned, while the work that it has not awaited may continue. */
   #returned: RunEnd | null = null;
   readonly order: OperationOrder = new OperationOrder(this.log, this.started);
@@ -152,7 +169,10 @@ export class Execution {
     return this.#options.canSuspend;
   }
 
-  /** Makes the operations that start from now on unordered (see `operation-order.ts`), or with undefined ends that. */
+  /**
+   * Makes the operations that start from now on unordered (see `operation-order.ts`), or with
+   * undefined ends that.
+   */
   matchByName(which: Unordered | undefined): void {
     this.order.unordered = which;
   }
@@ -203,12 +223,18 @@ export class Execution {
     return this.order.next < this.log.extent || this.items.unclaimed.size > 0;
   }
 
-  /** Whether the log has results that the handler has not received, of operations that it has not started. */
+  /**
+   * Whether the log has results that the handler has not received, of operations that it has not
+   * started.
+   */
   get isBehindStored(): boolean {
     return this.#results.isBehindStored;
   }
 
-  /** Adds an entry to the step log and reacts to it. A `returned` entry means that a wait has given its signal back. */
+  /**
+   * Adds an entry to the step log and reacts to it. A `returned` entry means that a wait has given
+   * its signal back.
+   */
   readonly receive = (entry: StepEntry): void => {
     this.log.add(entry);
     if (this.started.size === 0) return;
@@ -264,8 +290,9 @@ export class Execution {
   }
 
   /**
-   * Call within `run`. Replays a handler with only its stored results, starting nothing new. Resolves with how it ended, or with
-   * null once it waits for something new. `onCaughtUp` is called when it has received all stored results.
+   * Call within `run`. Replays a handler with only its stored results, starting nothing new.
+   * Resolves with how it ended, or with null once it waits for something new. `onCaughtUp` is
+   * called when it has received all stored results.
    */
   replay(handler: () => unknown, onCaughtUp: () => void): Promise<RunEnd | null> {
     return new Promise((resolve) => {
@@ -291,7 +318,10 @@ export class Execution {
     });
   }
 
-  /** Starts the handler's next operation, and returns the promise that the handler awaits. `begin` performs it, unless the log has it. */
+  /**
+   * Starts the handler's next operation, and returns the promise that the handler awaits. `begin`
+   * performs it, unless the log has it.
+   */
   start(
     kind: OperationKind,
     name: string,
@@ -303,26 +333,42 @@ export class Execution {
     const owner = this.items.current;
     const { branch = owner === undefined ? currentBranch() : null } = options;
     if (this.#end !== null) this.#wake();
-    if (this.#end?.is === 'returned' && this.#replay === null) this.#options.onLateWork(describeOperation({ kind, name }));
+    if (this.#end?.is === 'returned' && this.#replay === null) {
+      this.#options.onLateWork(describeOperation({ kind, name }));
+    }
 
     const isLive = this.#end === null && position === undefined;
     const origin = isLive ? this.guard.findOrigin({ kind, name }, branch, identity) : ORDERED;
-    const readHash = identity?.isReadOnly === true ? this.guard.hash(identity.derive!()) : undefined;
+    const readHash =
+      identity?.isReadOnly === true ? this.guard.hash(identity.derive!()) : undefined;
     let placed: Operation;
-    if (position !== undefined) placed = { ...position, kind, name };
-    else if (owner === undefined) placed = this.order.place(kind, name, branch, origin.tag, readHash);
-    else placed = this.items.place(owner, kind, name, origin.tag, readHash);
+    if (position !== undefined) {
+      placed = { ...position, kind, name };
+    } else if (owner === undefined) {
+      placed = this.order.place(kind, name, branch, origin.tag, readHash);
+    } else {
+      placed = this.items.place(owner, kind, name, origin.tag, readHash);
+    }
 
     const { at } = placed;
     const logged = this.log.operations.get(at);
-    const started = createOperation({ kind, name, begin, decode }, placed, logged, owner, this.order.turn, this.noteAwaited);
+    const started = createOperation(
+      { kind, name, begin, decode },
+      placed,
+      logged,
+      owner,
+      this.order.turn,
+      this.noteAwaited,
+    );
     const { scope } = this;
     if (scope !== undefined && at < COMPENSATIONS) Object.assign(started, { scope });
     if (readHash !== undefined) Object.assign(started, { dataHash: readHash, isReadOnly: true });
     this.created.push(started);
     this.#barredWork?.noteStart(started);
 
-    if (!this.#admit(started) || !this.#isConsistent(started, origin, logged, subject)) return started.promise;
+    if (!this.#admit(started) || !this.#isConsistent(started, origin, logged, subject)) {
+      return started.promise;
+    }
     this.lostBranches.noteStart(started, branch === null, this.#open.size);
     this.#continue(started, logged);
     return started.promise;
@@ -332,11 +378,15 @@ export class Execution {
   #admit(started: StartedOperation): boolean {
     if (this.#replay?.isOver === true && started.at < COMPENSATIONS) return false;
 
-    if (this.started.size === 0) this.#signal.addEventListener('abort', this.#abort, { once: true });
+    if (this.started.size === 0) {
+      this.#signal.addEventListener('abort', this.#abort, { once: true });
+    }
     this.#open.add(started);
     if (isUnordered(started)) this.#openUnordered += 1;
     if (this.#signal.aborted) this.#abort();
-    if (this.#link.isHeld?.() === false) this.#endAsLost(new Error('the host has reloaded, or its lease has ended'));
+    if (this.#link.isHeld?.() === false) {
+      this.#endAsLost(new Error('the host has reloaded, or its lease has ended'));
+    }
     if (this.#end !== null) {
       this.isSpoiled = true;
       return false;
@@ -347,8 +397,16 @@ export class Execution {
     return true;
   }
 
-  /** Fails the run, and returns false, if the operation could be taken for another one or differs from its stored form. */
-  #isConsistent(started: StartedOperation, origin: Origin, logged: LoggedOperation | undefined, subject: unknown): boolean {
+  /**
+   * Fails the run, and returns false, if the operation could be taken for another one or differs
+   * from its stored form.
+   */
+  #isConsistent(
+    started: StartedOperation,
+    origin: Origin,
+    logged: LoggedOperation | undefined,
+    subject: unknown,
+  ): boolean {
     if (!this.guard.accepts(started, origin, logged)) return false;
     if (started.isUncertain === true && !checkNamesakes(this, started, this.#open)) return false;
     if (!this.#signals.noteStart(started)) return false;
@@ -358,8 +416,11 @@ export class Execution {
       this.fail(difference, started);
     } else if (logged !== undefined && logged.state !== 'void') {
       const hasOtherTag = logged.tag !== undefined && logged.tag !== started.tag;
-      if (!started.wasStarted) this.stop(mismatchEnd(logged, `starts ${describeOperation(started)}`));
-      else if (hasOtherTag) this.stop(mismatchEnd(logged, 'starts it with another key or input'));
+      if (!started.wasStarted) {
+        this.stop(mismatchEnd(logged, `starts ${describeOperation(started)}`));
+      } else if (hasOtherTag) {
+        this.stop(mismatchEnd(logged, 'starts it with another key or input'));
+      }
     }
     return this.#end === null;
   }
@@ -375,22 +436,29 @@ export class Execution {
       if (logged.state === 'dormant') this.#makeDormant(started);
       else if (logged.state === 'abandoned') this.close(started, 'abandoned');
       else if (logged.state === 'paused' || logged.state === 'due') this.#pause(started);
-    } else if (this.#afterFailure === null && (started.owner !== undefined || this.#results.lastFailures.length === 0)) {
+    } else if (
+      this.#afterFailure === null &&
+      (started.owner !== undefined || this.#results.lastFailures.length === 0)
+    ) {
       this.begin(started);
     } else {
       if (this.#afterFailure === null) afterMicrotasks(this.#beginAfterFailure);
       (this.#afterFailure ??= []).push(started);
     }
-    if (logged !== undefined || this.#replay !== null || this.#returned !== null) this.scheduleTick();
+    if (logged !== undefined || this.#replay !== null || this.#returned !== null) {
+      this.scheduleTick();
+    }
   }
 
   /**
-   * A concurrency limiter starts its next task while a failure is on its way to ending the handler. That task does not begin, because
-   * the retry of the dead letter could then not run the failed step again without repeating it.
+   * A concurrency limiter starts its next task while a failure is on its way to ending the handler.
+   * That task does not begin, because the retry of the dead letter could then not run the failed
+   * step again without repeating it.
    */
   readonly #beginAfterFailure = (): void => {
     const hasThrown = this.hasSettled && this.#returned === null;
-    const operations = this.#afterFailure?.filter(({ promise }) => !hasThrown || !usesOf(promise).isUsed) ?? [];
+    const operations =
+      this.#afterFailure?.filter(({ promise }) => !hasThrown || !usesOf(promise).isUsed) ?? [];
     this.#afterFailure = null;
     if (operations.length > 0 && this.#end === null) this.#results.lastFailures = [];
     for (const started of operations) if (this.#end === null) this.begin(started);
@@ -407,11 +475,14 @@ export class Execution {
     if (this.#replay !== null) return this.stop(this.#returned);
 
     this.#beginAfterFailure();
-    const mayHaveLeftWork = this.#open.size > 0 || this.#items?.hasBusyItem === true || this.#unawaited !== undefined;
+    const mayHaveLeftWork =
+      this.#open.size > 0 || this.#items?.hasBusyItem === true || this.#unawaited !== undefined;
     if (mayHaveLeftWork && this.unawaited.review()) return;
 
     const failures = this.#unawaited?.unusedFailures ?? [];
-    if (failures.length === 0) return this.#checkAllStarted() ? this.stop(this.#returned) : undefined;
+    if (failures.length === 0) {
+      return this.#checkAllStarted() ? this.stop(this.#returned) : undefined;
+    }
     // The handler has never seen these failures, so nothing depends on them.
     this.#results.lastFailures = failures.flatMap(({ entry }) => entry ?? []);
     this.#stopWithError(failures[0]!.error);
@@ -422,7 +493,10 @@ export class Execution {
     if (this.#replay === null) this.#stopWithError(error);
   }
 
-  /** The handler is still running although it is suspended, because it waited for I/O outside steps. It has to run again. */
+  /**
+   * The handler is still running although it is suspended, because it waited for I/O outside steps.
+   * It has to run again.
+   */
   #wake(): void {
     if (this.#end?.is !== 'suspended' || !this.#mayWake || !this.order.followsIo) return;
     this.#mayWake = false;
@@ -435,7 +509,10 @@ export class Execution {
     this.#timers.reset('forItem');
   }
 
-  /** Call when a map fails. `failures` ended its items, and count as those of the code around it: `parent`, or the handler. */
+  /**
+   * Call when a map fails. `failures` ended its items, and count as those of the code around it:
+   * `parent`, or the handler.
+   */
   adoptFailures(parent: MapItem | undefined, failures: EndedEntry[]): void {
     if (parent === undefined) this.#results.lastFailures = failures;
     else parent.failures = failures;
@@ -455,7 +532,11 @@ export class Execution {
   abandon(started: StartedOperation, mayRepeat: boolean): Promise<boolean> {
     this.close(started, 'abandoned');
     started.controller?.abort(new CancelledError('the step has lost a race'));
-    return this.send({ do: 'abandon', ...operationIdentity(started), ...(mayRepeat && { mayRepeat }) });
+    return this.send({
+      do: 'abandon',
+      ...operationIdentity(started),
+      ...(mayRepeat && { mayRepeat }),
+    });
   }
 
   /** Ends an operation that the handler no longer awaits, while other work continues. */
@@ -482,18 +563,26 @@ export class Execution {
     if (started.owner !== undefined) this.items.countOpen(started.owner, -1);
   }
 
-  /** Like `hold`, for Skein's own I/O within the handler's code. See `ResultDelivery.extendTurn`. */
+  /**
+   * Like `hold`, for Skein's own I/O within the handler's code. See `ResultDelivery.extendTurn`.
+   */
   extendTurn<T>(work: Promise<T>): Promise<T> {
     return this.hold(this.#results.extendTurn(work));
   }
 
-  /** Resolves once the requests of the current turn are durable. Never resolves if they are lost, like a result. */
+  /**
+   * Resolves once the requests of the current turn are durable. Never resolves if they are lost,
+   * like a result.
+   */
   async whenStored(): Promise<void> {
     await this.extendTurn(endOfMicrotasks().then(() => this.#lastRequest));
     if (this.#end !== null) await new Promise(ignore);
   }
 
-  /** Keeps the handler from being suspended, and a failed attempt from ending, until the promise has settled. */
+  /**
+   * Keeps the handler from being suspended, and a failed attempt from ending, until the promise has
+   * settled.
+   */
   hold<T>(promise: Promise<T>): Promise<T> {
     const release = (): void => {
       this.#busyCount -= 1;
@@ -504,9 +593,14 @@ export class Execution {
     return promise;
   }
 
-  /** Sends a request to the actor, and keeps the run from ending meanwhile. Resolves with whether the request became durable. */
+  /**
+   * Sends a request to the actor, and keeps the run from ending meanwhile. Resolves with whether
+   * the request became durable.
+   */
   send(request: StepRequest, chars = 0): Promise<boolean> {
-    if (PROGRESS_REQUESTS.has(request.do) && this.isAbandoned((request as Operation).at)) return Promise.resolve(true);
+    if (PROGRESS_REQUESTS.has(request.do) && this.isAbandoned((request as Operation).at)) {
+      return Promise.resolve(true);
+    }
 
     const answered = (isDurable: boolean): boolean => {
       this.#pendingRequests -= 1;
@@ -524,7 +618,10 @@ export class Execution {
     ));
   }
 
-  /** Ends the run with an error that the handler cannot catch, and that no further attempt would avoid. */
+  /**
+   * Ends the run with an error that the handler cannot catch, and that no further attempt would
+   * avoid.
+   */
   readonly fail = (error: unknown, failed?: Operation): void => {
     if (this.#signal.aborted) return this.stop({ is: 'threw', error });
     const end: RunEnd = {
@@ -532,25 +629,36 @@ export class Execution {
       error: asFinal(error as Error),
       failed: failed && { ...operationIdentity(failed), is: 'ended' },
     };
-    // The run may have just ended with a retryable error that is not reported yet. Replace that error, because a retry would
-    // repeat a step that has already run.
+    // The run may have just ended with a retryable error that is not reported yet. Replace that
+    // error, because a retry would repeat a step that has already run.
     if (this.#finish !== null && this.#end?.is === 'threw') this.#end = end;
     this.stop(end);
   };
 
-  /** Ends the run with an error that the handler cannot catch. Unlike `fail`, this allows another attempt. */
+  /**
+   * Ends the run with an error that the handler cannot catch. Unlike `fail`, this allows another
+   * attempt.
+   */
   failAttempt(error: Error): void {
     this.stop({ is: 'threw', error });
   }
 
   /** Whether an operation runs although the handler only catches up with its log. */
   mayBeginInReplay(started: StartedOperation): boolean {
-    return started.at >= COMPENSATIONS || (started.isReadOnly === true && isUnordered(started) && !this.#options.isCheck);
+    return (
+      started.at >= COMPENSATIONS ||
+      (started.isReadOnly === true && isUnordered(started) && !this.#options.isCheck)
+    );
   }
 
   /** Performs an operation that has no stored result. */
   begin(started: StartedOperation): void {
-    if (started.state === 'abandoned' || (this.#replay !== null && !this.mayBeginInReplay(started))) return;
+    if (
+      started.state === 'abandoned' ||
+      (this.#replay !== null && !this.mayBeginInReplay(started))
+    ) {
+      return;
+    }
     if (this.#barredWork?.postpone(started) === true) return this.scheduleTick();
     const { at, kind, name } = started;
     const logged = this.log.operations.get(at);
@@ -559,7 +667,8 @@ export class Execution {
     let ready: Promise<unknown> | undefined;
     const isUncertain = started.isUncertain === true && hasEffect(started);
     if (isUncertain && started.wasStarted) {
-      // An operation of the same name may still start, and this one could have taken its idempotency key.
+      // An operation of the same name may still start, and this one could have taken its
+      // idempotency key.
       ready = new Promise<void>((resolve) => void this.#options.pause(NAMESAKE_WAIT_MS, resolve));
       started.wasStarted = false;
     } else if (started.needsAnnouncing === true || (isUncertain && loggedBefore === undefined)) {
@@ -568,7 +677,8 @@ export class Execution {
     }
 
     const begin = (): Promise<void> => started.begin(operationIdentity(started), loggedBefore);
-    const begun = ready?.then(() => (this.isOver || this.isAbandoned(at) ? undefined : begin())) ?? begin();
+    const begun =
+      ready?.then(() => (this.isOver || this.isAbandoned(at) ? undefined : begin())) ?? begin();
     this.hold(begun).catch(this.fail);
   }
 
@@ -588,7 +698,8 @@ export class Execution {
   }
 
   /**
-   * Call when the handler returns. Fails the run, and returns false, if the log has an operation that the handler did not start.
+   * Call when the handler returns. Fails the run, and returns false, if the log has an operation
+   * that the handler did not start.
    */
   #checkAllStarted(): boolean {
     for (let at = this.order.next; at < this.log.extent && this.#end === null; at++) {
@@ -596,13 +707,15 @@ export class Execution {
       const isExpected = logged !== undefined && logged.state !== 'void' && !isUnordered(logged);
       if (isExpected && !this.started.has(at)) this.stop(mismatchEnd(logged, 'returns'));
     }
-    for (const logged of this.items.unclaimed) if (logged.state !== 'void') this.stop(mismatchEnd(logged, 'returns'));
+    for (const logged of this.items.unclaimed) {
+      if (logged.state !== 'void') this.stop(mismatchEnd(logged, 'returns'));
+    }
     return this.#end === null;
   }
 
   /**
-   * Ends the run on abort if it has an open operation. Otherwise the handler has to notice its abort signal, and keeps its
-   * concurrency slot until it does.
+   * Ends the run on abort if it has an open operation. Otherwise the handler has to notice its
+   * abort signal, and keeps its concurrency slot until it does.
    */
   readonly #abort = (): void => {
     if (this.#open.size === 0 || this.#end !== null) return;
@@ -620,7 +733,10 @@ export class Execution {
     this.#finishIfIdle();
   }
 
-  /** An operation blocks the handler only once it is awaited: a call may be started early, and other work done meanwhile. */
+  /**
+   * An operation blocks the handler only once it is awaited: a call may be started early, and other
+   * work done meanwhile.
+   */
   readonly noteAwaited = (started: StartedOperation): void => {
     const isClosed = started.state === 'ended' || started.state === 'abandoned';
     if (!isClosed && this.#end !== null) this.isSpoiled = true;
@@ -634,16 +750,22 @@ export class Execution {
   };
 
   /**
-   * Call after any change of state. If the run has ended and nothing is pending, this resolves the promise of `run` or `resume`.
+   * Call after any change of state. If the run has ended and nothing is pending, this resolves the
+   * promise of `run` or `resume`.
    */
   #finishIfIdle(): void {
     const end = this.#end;
     const finish = this.#finish;
     const hasToReview =
-      this.#awaited.size > 0 || this.#barredWork?.hasPostponed === true || this.#replay !== null || this.#returned !== null;
+      this.#awaited.size > 0 ||
+      this.#barredWork?.hasPostponed === true ||
+      this.#replay !== null ||
+      this.#returned !== null;
     if (end === null) return hasToReview ? this.scheduleTick() : undefined;
-    // Wait for steps that run in parallel with a failure, so that they are stored and the next attempt does not repeat them.
-    const hasUnfinishedWork = this.#pendingRequests > 0 || (end.is !== 'returned' && this.#busyCount > 0);
+    // Wait for steps that run in parallel with a failure, so that they are stored and the next
+    // attempt does not repeat them.
+    const hasUnfinishedWork =
+      this.#pendingRequests > 0 || (end.is !== 'returned' && this.#busyCount > 0);
     if (finish === null || hasUnfinishedWork) return;
     if (end.is === 'threw' && reportFailures(this, this.#results.lastFailures.splice(0))) return;
 
@@ -660,8 +782,8 @@ export class Execution {
   }
 
   /**
-   * Runs after the microtasks have drained. It delivers the next result if there is one. Otherwise it starts the operations that
-   * can now continue, and suspends the run if the handler only waits.
+   * Runs after the microtasks have drained. It delivers the next result if there is one. Otherwise
+   * it starts the operations that can now continue, and suspends the run if the handler only waits.
    */
   readonly #tick = (): void => {
     this.#isTickPending = false;
@@ -689,7 +811,8 @@ export class Execution {
       this.begin(started);
     }
 
-    const isBusy = this.#busyCount + this.#pendingRequests > 0 || this.#unawaited?.isWatching === true;
+    const isBusy =
+      this.#busyCount + this.#pendingRequests > 0 || this.#unawaited?.isWatching === true;
     if (this.#options.canSuspend && !isBusy) this.#suspendIfWaiting();
   };
 
@@ -701,7 +824,12 @@ export class Execution {
       else if (waiting.push({ at, kind, name }) === AUDITED_WAITS_MAX) break;
     }
 
-    if (waiting.length === 0 || (this.items.hasBusyItem && this.#timers.isStillWaiting('forItem'))) return;
+    if (
+      waiting.length === 0 ||
+      (this.items.hasBusyItem && this.#timers.isStillWaiting('forItem'))
+    ) {
+      return;
+    }
     if (this.#expectsLateOperation && this.#timers.isStillWaiting('forLateOperation')) return;
     // If that operation has not come, it was a response to the suspension itself.
     this.#mayWake = !this.#expectsLateOperation;
@@ -709,10 +837,15 @@ export class Execution {
     this.stop({ is: 'suspended', outcome: { waiting, seen: this.log.length } });
   }
 
-  /** Ends a `replay` once the handler has received all stored results, and has returned or waits for something new. */
+  /**
+   * Ends a `replay` once the handler has received all stored results, and has returned or waits for
+   * something new.
+   */
   #checkReplay(): void {
     const replay = this.#replay!;
-    if (this.#returned !== null) return this.#checkAllStarted() ? replay.end(this.#returned) : undefined;
+    if (this.#returned !== null) {
+      return this.#checkAllStarted() ? replay.end(this.#returned) : undefined;
+    }
     if (!this.#results.isCaughtUp) return;
     replay.onCaughtUp();
     if (this.#open.size > 0 && this.#busyCount === 0) replay.end(null);

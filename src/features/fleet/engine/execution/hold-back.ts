@@ -1,4 +1,7 @@
-/** The timers with which a run waits for parallel branches that it cannot see, because they do I/O outside steps. */
+/**
+ * The timers with which a run waits for parallel branches that it cannot see, because they do I/O
+ * outside steps.
+ */
 import type { ExecutionOptions } from './execution-types.ts';
 import { NAMESAKE_WAIT_MS } from './namesakes.ts';
 
@@ -6,10 +9,13 @@ const ITEM_WAIT_MS = 5_000;
 const IO_WAIT_MS_MAX = 600_000;
 
 /**
- * - `forEarlierResult`: a stored result waits, because an earlier one belongs to an operation that has not started yet.
- * - `forNamesake`: a stored result waits, because it could belong to a second operation with the same name.
+ * - `forEarlierResult`: a stored result waits, because an earlier one belongs to an operation that
+ *   has not started yet.
+ * - `forNamesake`: a stored result waits, because it could belong to a second operation with the
+ *   same name.
  * - `forItem`: the run is not suspended, because an item of `ctx.map` has no open operation.
- * - `forLateOperation`: the run is not suspended, because the last run continued after its suspension.
+ * - `forLateOperation`: the run is not suspended, because the last run continued after its
+ *   suspension.
  */
 type Reason = 'forEarlierResult' | 'forNamesake' | 'forItem' | 'forLateOperation';
 
@@ -30,7 +36,9 @@ export class HoldBackTimers {
       this.#timers.set(reason, null);
       this.#onExpired();
     };
-    if (!this.#timers.has(reason)) this.#timers.set(reason, this.#options.pause(this.#waitMs(reason), giveUp));
+    if (!this.#timers.has(reason)) {
+      this.#timers.set(reason, this.#options.pause(this.#waitMs(reason), giveUp));
+    }
     return this.#timers.get(reason) !== null;
   }
 

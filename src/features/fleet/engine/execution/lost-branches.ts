@@ -1,7 +1,8 @@
 /**
- * Tells an async function that has lost a race from one that the handler has never awaited. The first is cancelled when the handler
- * returns, and the second is finished. Their operations have the same subscribers, so this reads the asynchronous stack that leads
- * from an operation's promise to the handler. A loser's stack has reached the handler once, and now ends at a decided race.
+ * Tells an async function that has lost a race from one that the handler has never awaited. The
+ * first is cancelled when the handler returns, and the second is finished. Their operations have
+ * the same subscribers, so this reads the asynchronous stack that leads from an operation's promise
+ * to the handler. A loser's stack has reached the handler once, and now ends at a decided race.
  */
 import { afterMicrotasks, stackEnd } from './call-sites.ts';
 import type { ActiveRun, StartedOperation } from './execution-types.ts';
@@ -21,7 +22,14 @@ export class LostBranches {
 
   /** `isHidden`: the stack of the code that has started it does not reach the handler. */
   noteStart(started: StartedOperation, isHidden: boolean, openCount: number): void {
-    if (started.owner !== undefined || started.kind === 'signal' || started.kind === 'race' || started.kind === 'map') return;
+    if (
+      started.owner !== undefined ||
+      started.kind === 'signal' ||
+      started.kind === 'race' ||
+      started.kind === 'map'
+    ) {
+      return;
+    }
     if (isHidden && started.turn === this.#lostTurn) started.wasAwaitedByHandler = true;
     else this.#untraced.add(started);
 
@@ -50,10 +58,13 @@ export class LostBranches {
 }
 
 /**
- * Reports where the asynchronous stack of an open operation ends, within the pending microtasks. The promise adopts another one for
- * that, which the operation settles from then on.
+ * Reports where the asynchronous stack of an open operation ends, within the pending microtasks.
+ * The promise adopts another one for that, which the operation settles from then on.
  */
-export function trace(started: StartedOperation, onEnd: (end: ReturnType<typeof stackEnd>) => void): void {
+export function trace(
+  started: StartedOperation,
+  onEnd: (end: ReturnType<typeof stackEnd>) => void,
+): void {
   const { promise, resolve, reject } = Promise.withResolvers<unknown>();
   // It may be rejected before it is adopted.
   const rejectHandled = (error: unknown): void => {

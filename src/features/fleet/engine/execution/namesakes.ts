@@ -1,17 +1,25 @@
 /**
- * Checks the operations that only a name identifies (`isUncertain`), as the protocol of external workers allows. Two of one name
- * that are open together could take each other's results and idempotency keys, so they fail the run.
+ * Checks the operations that only a name identifies (`isUncertain`), as the protocol of external
+ * workers allows. Two of one name that are open together could take each other's results and
+ * idempotency keys, so they fail the run.
  */
 import { NonDeterminismError } from '../../../../core/kernel/index.ts';
 import { namesakeKey } from '../core/index.ts';
 import type { ActiveRun, StartedOperation } from './execution-types.ts';
 import { describeOperation } from './started-operation.ts';
 
-/** How long a replay waits for a second operation of the same name, before it uses the first one's result or idempotency key. */
+/**
+ * How long a replay waits for a second operation of the same name, before it uses the first one's
+ * result or idempotency key.
+ */
 export const NAMESAKE_WAIT_MS = 1_000;
 
 /** Returns false if the run has failed. */
-export function checkNamesakes(execution: ActiveRun, started: StartedOperation, open: Iterable<StartedOperation>): boolean {
+export function checkNamesakes(
+  execution: ActiveRun,
+  started: StartedOperation,
+  open: Iterable<StartedOperation>,
+): boolean {
   if (started.kind === 'sleep') return true;
   const key = namesakeKey(started);
   const wasAmbiguous = started.wasStarted && execution.log.ambiguous.has(key);
@@ -20,7 +28,9 @@ export function checkNamesakes(execution: ActiveRun, started: StartedOperation, 
   // Waits for one signal are interchangeable, until one has a stored result.
   const isConflict = (other: StartedOperation): boolean =>
     other.isStored || started.isStored || (started.kind !== 'signal' && other.isUncertain === true);
-  if (!wasAmbiguous && ![...open].some((other) => isNamesake(other) && isConflict(other))) return true;
+  if (!wasAmbiguous && ![...open].some((other) => isNamesake(other) && isConflict(other))) {
+    return true;
+  }
 
   execution.fail(
     new NonDeterminismError(

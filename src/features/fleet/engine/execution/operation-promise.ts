@@ -1,13 +1,15 @@
 /**
- * The promise that a handler gets for an operation. It records who subscribes to it, which tells whether the handler waits for it,
- * and whether it has lost a race. That rests on three rules of ECMA-262:
+ * The promise that a handler gets for an operation. It records who subscribes to it, which tells
+ * whether the handler waits for it, and whether it has lost a race. That rests on three rules of
+ * ECMA-262:
  *
  * - `await` reads a promise's `constructor`, and calls no `then` if that is `Promise`.
- * - `Promise.race` and `Promise.any` give the same resolve function to the `then` of every contestant.
+ * - `Promise.race` and `Promise.any` give the same resolve function to the `then` of every
+ *   contestant.
  * - A resolve function reads the `then` of its argument only the first time that it is called.
  *
- * It adds no microtask and no second subscriber. The first could reorder the operations of a replay, and the second would cut the
- * asynchronous stack that labels a branch.
+ * It adds no microtask and no second subscriber. The first could reorder the operations of a
+ * replay, and the second would cut the asynchronous stack that labels a branch.
  */
 import { builtInCaller } from './call-sites.ts';
 
@@ -17,9 +19,17 @@ type Outcome = 'fulfilled' | 'rejected';
 
 /** One call of `then`. */
 interface Subscription {
-  /** The built-in functions that it was given, such as the resolve and reject functions of a race. */
-  readonly builtIn?: { readonly fulfilled: Callback; readonly rejected: Callback | null | undefined };
-  /** Whether the first of them resolves a promise, unlike the function with which `Promise.all` collects a value. */
+  /**
+   * The built-in functions that it was given, such as the resolve and reject functions of a race.
+   */
+  readonly builtIn?: {
+    readonly fulfilled: Callback;
+    readonly rejected: Callback | null | undefined;
+  };
+  /**
+   * Whether the first of them resolves a promise, unlike the function with which `Promise.all`
+   * collects a value.
+   */
   readonly resolves?: boolean;
   /** For other callbacks: the uses of the promise that `then` has returned. */
   readonly next?: PromiseUses;
@@ -51,7 +61,9 @@ export class PromiseUses {
     this.#source = source;
   }
 
-  /** Whether its value can only go to races that are decided, or to a `Promise.all` that has failed. */
+  /**
+   * Whether its value can only go to races that are decided, or to a `Promise.all` that has failed.
+   */
   get isLost(): boolean {
     return this.#endsOnlyIn(({ builtIn }) => isDecided(builtIn!));
   }
@@ -63,7 +75,8 @@ export class PromiseUses {
   /** The resolve functions of the races that it is in. Null if it has any other use, or none. */
   get races(): Callback[] | null {
     const active = this.#active;
-    const isOnlyRaced = this.#awaits === 0 && active.length > 0 && active.every(({ resolves }) => resolves === true);
+    const isOnlyRaced =
+      this.#awaits === 0 && active.length > 0 && active.every(({ resolves }) => resolves === true);
     return isOnlyRaced ? active.map(({ builtIn }) => builtIn!.fulfilled) : null;
   }
 
@@ -87,7 +100,8 @@ export class PromiseUses {
       this.#awaits -= 1;
       this.isContestant = true;
     }
-    const resolves = combinator === null ? this.#awaits === 0 : combinator === 'race' || combinator === 'any';
+    const resolves =
+      combinator === null ? this.#awaits === 0 : combinator === 'race' || combinator === 'any';
 
     (this.#subscriptions ??= []).push({ builtIn, resolves });
     if (this.#outcome !== undefined) markCalled(builtIn[this.#outcome]);
@@ -102,17 +116,26 @@ export class PromiseUses {
     return next;
   }
 
-  /** Call with what a callback has returned for this derived promise. Of a foreign promise, the outcome stays unknown. */
+  /**
+   * Call with what a callback has returned for this derived promise. Of a foreign promise, the
+   * outcome stays unknown.
+   */
   follow(result: unknown): void {
     const leader = usesOf(result);
-    if (leader === undefined) return result instanceof Promise ? undefined : this.settle('fulfilled');
+    if (leader === undefined) {
+      return result instanceof Promise ? undefined : this.settle('fulfilled');
+    }
     if (leader.#outcome === undefined) (leader.#followers ??= []).push(this);
     else this.settle(leader.#outcome);
   }
 
   /** Leaves out clean-up beside the promise: a `catch` or `finally` whose result nothing uses. */
   get #active(): Subscription[] {
-    return this.#subscriptions?.filter(({ next, readsValue }) => next === undefined || readsValue === true || next.isUsed) ?? [];
+    return (
+      this.#subscriptions?.filter(
+        ({ next, readsValue }) => next === undefined || readsValue === true || next.isUsed,
+      ) ?? []
+    );
   }
 
   #endsOnlyIn(test: (subscription: Subscription) => boolean): boolean {
@@ -143,10 +166,15 @@ export class OperationPromise<T> extends Promise<T> {
   }
 
   // oxlint-disable-next-line unicorn/no-thenable -- it is a promise
-  override then<A = T, B = never>(onValue?: Reaction<T, A>, onError?: Reaction<unknown, B>): Promise<A | B> {
+  override then<A = T, B = never>(
+    onValue?: Reaction<T, A>,
+    onError?: Reaction<unknown, B>,
+  ): Promise<A | B> {
     if (!isBuiltIn(onValue)) return derive(this, typeof onValue === 'function', onValue, onError);
-    // oxlint-disable-next-line typescript/unbound-method -- it only marks a place in the stack
-    this.uses.addBuiltIn({ fulfilled: onValue, rejected: onError }, () => builtInCaller(OperationPromise.prototype.then));
+    this.uses.addBuiltIn({ fulfilled: onValue, rejected: onError }, () =>
+      // oxlint-disable-next-line typescript/unbound-method -- it only marks a place in the stack
+      builtInCaller(OperationPromise.prototype.then),
+    );
     return observe(this, onValue, onError);
   }
 
@@ -161,7 +189,9 @@ export class OperationPromise<T> extends Promise<T> {
   }
 }
 
-/** Undefined for anything but the promise of an operation, or one that `then` has derived from it. */
+/**
+ * Undefined for anything but the promise of an operation, or one that `then` has derived from it.
+ */
 export function usesOf<T>(promise: OperationPromise<T>): PromiseUses;
 export function usesOf(promise: unknown): PromiseUses | undefined;
 export function usesOf(promise: unknown): PromiseUses | undefined {
@@ -169,7 +199,11 @@ export function usesOf(promise: unknown): PromiseUses | undefined {
 }
 
 /** Subscribes to a promise without counting as a use by the handler. */
-export function observe<T, A, B>(promise: Promise<T>, onValue?: Reaction<T, A>, onError?: Reaction<unknown, B>): Promise<A | B> {
+export function observe<T, A, B>(
+  promise: Promise<T>,
+  onValue?: Reaction<T, A>,
+  onError?: Reaction<unknown, B>,
+): Promise<A | B> {
   isOwnSubscription = true;
   const derived = Promise.prototype.then.call(promise, onValue, onError);
   isOwnSubscription = false;
@@ -177,8 +211,8 @@ export function observe<T, A, B>(promise: Promise<T>, onValue?: Reaction<T, A>, 
 }
 
 /**
- * Offers the outcome of `winner` to races, and returns whether any takes it. One that is decided does not, whatever its other
- * contestants were.
+ * Offers the outcome of `winner` to races, and returns whether any takes it. One that is decided
+ * does not, whatever its other contestants were.
  */
 export function offerToRaces(races: readonly Callback[], winner: PromiseLike<unknown>): boolean {
   let isTaken = false;
@@ -197,7 +231,10 @@ export function offerToRaces(races: readonly Callback[], winner: PromiseLike<unk
 }
 
 /** Derives a promise that records its subscribers from one that does not. */
-export function track<T>(promise: Promise<T>, onRejected: (error: unknown) => void): OperationPromise<T> {
+export function track<T>(
+  promise: Promise<T>,
+  onRejected: (error: unknown) => void,
+): OperationPromise<T> {
   const uses = new PromiseUses();
   const fulfil = (value: T): T => {
     uses.settle('fulfilled');
@@ -230,15 +267,22 @@ function derive<T, A, B>(
 
   const derived = observe(
     source,
-    (value) => react(typeof onValue === 'function' ? onValue : (same): A => same as unknown as A, value),
+    (value) =>
+      react(typeof onValue === 'function' ? onValue : (same): A => same as unknown as A, value),
     (error) => react(typeof onError === 'function' ? onError : rethrow, error),
   );
   return withUses(derived, next);
 }
 
-/** A derived promise is created natively, because V8 follows the asynchronous stack only through such promises. */
+/**
+ * A derived promise is created natively, because V8 follows the asynchronous stack only through
+ * such promises.
+ */
 function withUses<T>(promise: Promise<T>, uses: PromiseUses): OperationPromise<T> {
-  return Object.assign(Object.setPrototypeOf(promise, OperationPromise.prototype) as OperationPromise<T>, { uses });
+  return Object.assign(
+    Object.setPrototypeOf(promise, OperationPromise.prototype) as OperationPromise<T>,
+    { uses },
+  );
 }
 
 function rethrow(error: unknown): never {

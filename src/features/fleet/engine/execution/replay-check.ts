@@ -1,10 +1,17 @@
 /**
- * Checks that a replayed operation has the data with which it was stored. A difference fails the message, and the messages that
- * have called it. A simulation adds further comparisons through `ReplayObserver`.
+ * Checks that a replayed operation has the data with which it was stored. A difference fails the
+ * message, and the messages that have called it. A simulation adds further comparisons through
+ * `ReplayObserver`.
  */
 import { type Json, NonDeterminismError } from '../../../../core/kernel/index.ts';
 import type { AgentContext } from '../definition/context.ts';
-import type { AgentPayload, EndedEntry, Ending, FlowAgent, LoggedOperation } from '../core/index.ts';
+import type {
+  AgentPayload,
+  EndedEntry,
+  Ending,
+  FlowAgent,
+  LoggedOperation,
+} from '../core/index.ts';
 import { type ErrorClass, errorFrom } from '../failures.ts';
 import { hashData, matchesHash } from '../storage/data-hash.ts';
 import type { ActiveRun, StartedOperation } from './execution-types.ts';
@@ -26,18 +33,38 @@ export interface ReplayOptions {
 }
 
 /** The rules of a run's flow, or without a host those of its options. */
-export function replayRules({ flow, io }: { flow: { replayRules: ReplayRules } | undefined; io: ReplayOptions }): ReplayRules {
-  return flow?.replayRules ?? { strictReplay: io.strictReplay, encryptedFields: [], errorClasses: io.errors ?? [] };
+export function replayRules({
+  flow,
+  io,
+}: {
+  flow: { replayRules: ReplayRules } | undefined;
+  io: ReplayOptions;
+}): ReplayRules {
+  return (
+    flow?.replayRules ?? {
+      strictReplay: io.strictReplay,
+      encryptedFields: [],
+      errorClasses: io.errors ?? [],
+    }
+  );
 }
 
 /**
- * The error of a failed call. If the callee no longer matches its stored steps, this ends the caller's run instead: the callee
- * is half done, and a `catch` or a model would take that for its answer. Retrying the caller continues the callee.
+ * The error of a failed call. If the callee no longer matches its stored steps, this ends the
+ * caller's run instead: the callee is half done, and a `catch` or a model would take that for its
+ * answer. Retrying the caller continues the callee.
  */
 export function callFailure(execution: ActiveRun, ending: Ending): Error {
   const error = errorFrom(ending.error!);
-  // A handler that has already continued after this failure, or is only being replayed, has to take the same path again.
-  if (ending.error!.fields?.['isMismatch'] !== true || execution.isBehindLog || execution.isReplaying) return error;
+  // A handler that has already continued after this failure, or is only being replayed, has to take
+  // the same path again.
+  if (
+    ending.error!.fields?.['isMismatch'] !== true ||
+    execution.isBehindLog ||
+    execution.isReplaying
+  ) {
+    return error;
+  }
 
   // A retry repeats the failed operations that the handler has not received.
   const entry = ending as EndedEntry;
@@ -54,7 +81,10 @@ export interface CheckedRun {
   readonly idempotencyKey: string;
 }
 
-/** Compares the runs of a message with each other. It keeps earlier runs in memory, so only a simulation has one. */
+/**
+ * Compares the runs of a message with each other. It keeps earlier runs in memory, so only a
+ * simulation has one.
+ */
 export interface ReplayObserver {
   startRun(run: CheckedRun): RunObserver | undefined;
   onDifference(description: string): void;
@@ -63,7 +93,10 @@ export interface ReplayObserver {
 export interface RunObserver {
   onContext(ctx: AgentContext): void;
   onStep(started: StartedOperation, run: Function): void;
-  /** Called with what a handler that has returned is about to commit. Returns true if it is to be replayed first. */
+  /**
+   * Called with what a handler that has returned is about to commit. Returns true if it is to be
+   * replayed first.
+   */
   wantsReplay(outcome: Readonly<Record<string, unknown>>): boolean;
 }
 
@@ -81,16 +114,24 @@ export class ReplayCheck {
   }
 
   /**
-   * Call when the handler starts an operation. `subject` is the function of a step, or the data of another operation. Sets the
-   * operation's `dataHash` if it is still to be sent, and returns an error if the run has to fail.
+   * Call when the handler starts an operation. `subject` is the function of a step, or the data of
+   * another operation. Sets the operation's `dataHash` if it is still to be sent, and returns an
+   * error if the run has to fail.
    */
-  check(started: StartedOperation, logged: LoggedOperation | undefined, subject: unknown): Error | null {
+  check(
+    started: StartedOperation,
+    logged: LoggedOperation | undefined,
+    subject: unknown,
+  ): Error | null {
     if (typeof subject === 'function') this.observer?.onStep(started, subject);
     if (subject === undefined || typeof subject === 'function') return null;
     const { idempotencyKey } = this.#run;
     const isSent = logged?.state === 'begun' || logged?.state === 'ended';
-    if (!isSent) started.dataHash = hashData(subject as Json, idempotencyKey, this.#rules.encryptedFields);
-    // An operation that starts again may have new data, unless it is a `callAll` that keeps some results.
+    if (!isSent) {
+      started.dataHash = hashData(subject as Json, idempotencyKey, this.#rules.encryptedFields);
+    }
+    // An operation that starts again may have new data, unless it is a `callAll` that keeps some
+    // results.
     if (logged?.dataHash === undefined || !(isSent || logged.parts !== undefined)) return null;
     if (logged.kind !== started.kind || logged.name !== started.name) return null;
     if (matchesHash(subject as Json, idempotencyKey, logged.dataHash)) return null;
@@ -105,13 +146,18 @@ export class ReplayCheck {
     const advice = 'take the data only from the message, the state, ctx and the results of steps';
 
     this.#rules.observer?.onDifference(`${problem}; ${advice}`);
-    // A cancelled message is replayed only to find its compensations, which have to run in any case.
+    // A cancelled message is replayed only to find its compensations, which have to run in any
+    // case.
     if (this.#rules.strictReplay !== false && payload.compensating !== true) {
       return new NonDeterminismError(
         `NonDeterminismError: ${problem}; ${advice}, and retry the dead letter, with --from ${JSON.stringify(name)} to send the new data`,
       );
     }
-    warnOnce(handler, problem, `${problem}, and gets the result of the earlier data (message ${payload.message.id}); ${advice}`);
+    warnOnce(
+      handler,
+      problem,
+      `${problem}, and gets the result of the earlier data (message ${payload.message.id}); ${advice}`,
+    );
     return null;
   }
 }

@@ -1,10 +1,16 @@
-/** Implements `ctx.onExit`: functions that release what one run (one call) of a handler has opened, however the run ends. */
+/**
+ * Implements `ctx.onExit`: functions that release what one run (one call) of a handler has opened,
+ * however the run ends.
+ */
 import { errorMessage } from '../../../../core/kernel/index.ts';
 import type { AgentRuntime } from '../definition/context.ts';
 import type { RunEnvironment } from './run-environment.ts';
 import { agentServices } from './context-services.ts';
 
-/** How long the run waits for each function, and how long the functions wait for steps that ignore their abort signal. */
+/**
+ * How long the run waits for each function, and how long the functions wait for steps that ignore
+ * their abort signal.
+ */
 const WAIT_MS = 5_000;
 
 export class RunCleanup {
@@ -26,7 +32,10 @@ export class RunCleanup {
     environment.io.signal.addEventListener('abort', this.#onAbort, { once: true });
   }
 
-  /** A function that is added after the end, by a handler that was still opening its resource, runs at once. */
+  /**
+   * A function that is added after the end, by a handler that was still opening its resource, runs
+   * at once.
+   */
   add(cleanup: () => unknown, hasEnded: boolean): void {
     this.#functions.push(cleanup);
     this.#forget ??= agentServices({ runtime: this.#runtime }).closers.add(() => this.#run());
@@ -34,7 +43,10 @@ export class RunCleanup {
     else if (this.#environment.io.signal.aborted) this.#onAbort();
   }
 
-  /** Call when the run ends. The handler's time limit does not apply, so that slow clean-up cannot fail finished work. */
+  /**
+   * Call when the run ends. The handler's time limit does not apply, so that slow clean-up cannot
+   * fail finished work.
+   */
   async finish(): Promise<void> {
     const restore = this.#environment.extend(Infinity);
     await this.#run();
@@ -52,21 +64,32 @@ export class RunCleanup {
     }));
   }
 
-  /** A step that is still running may be using the resource, and its result is stored if it succeeds. */
+  /**
+   * A step that is still running may be using the resource, and its result is stored if it
+   * succeeds.
+   */
   readonly #onAbort = (): void => {
-    if (this.#hasRunningSteps()) this.#graceTimer ??= setTimeout(() => void this.#run(), WAIT_MS).unref();
-    else void this.#run();
+    if (this.#hasRunningSteps()) {
+      this.#graceTimer ??= setTimeout(() => void this.#run(), WAIT_MS).unref();
+    } else {
+      void this.#run();
+    }
   };
 
   async #call(cleanup: () => unknown): Promise<void> {
     const { promise: timedOut, reject } = Promise.withResolvers<never>();
     const expire = (): void =>
-      reject(new Error(`it did not finish within ${WAIT_MS / 1000} s; it cannot await a step or a call`));
+      reject(
+        new Error(`it did not finish within ${WAIT_MS / 1000} s; it cannot await a step or a call`),
+      );
     const timer = setTimeout(expire, WAIT_MS);
     try {
       await Promise.race([cleanup(), timedOut]);
     } catch (error) {
-      process.emitWarning(`an onExit function of agent ${this.#runtime.name} failed: ${errorMessage(error)}`, 'SkeinWarning');
+      process.emitWarning(
+        `an onExit function of agent ${this.#runtime.name} failed: ${errorMessage(error)}`,
+        'SkeinWarning',
+      );
     } finally {
       clearTimeout(timer);
     }

@@ -1,6 +1,6 @@
 /**
- * What the operations of a handler need from the current run: its time limit, its abort signal, timers, and a blob store that
- * waits out storage failures.
+ * What the operations of a handler need from the current run: its time limit, its abort signal,
+ * timers, and a blob store that waits out storage failures.
  */
 import { StorageError } from '../../../../core/kernel/index.ts';
 import type { Blobs } from '../../../../runtime/embedded/index.ts';
@@ -22,8 +22,8 @@ export class RunEnvironment {
   readonly blobs: Blobs;
   readonly #timeoutMs: number;
   /**
-   * How many running steps have each time limit, and how many pauses each length. The handler's time limit is extended by the
-   * largest.
+   * How many running steps have each time limit, and how many pauses each length. The handler's
+   * time limit is extended by the largest.
    */
   readonly #extensions = new Map<number, number>();
 
@@ -67,7 +67,9 @@ export class RunEnvironment {
     return () => count(-1);
   }
 
-  /** A timer during which the handler's time limit does not run. Returns a function that cancels it. */
+  /**
+   * A timer during which the handler's time limit does not run. Returns a function that cancels it.
+   */
   pause(ms: number, callback: () => void): () => void {
     let restore: (() => void) | null = this.extend(ms);
     const end = (): void => {
@@ -85,8 +87,8 @@ export class RunEnvironment {
   }
 
   /**
-   * Retries a task with backoff for as long as Skein's own storage fails, so that the failure costs the message neither an
-   * attempt nor finished work.
+   * Retries a task with backoff for as long as Skein's own storage fails, so that the failure costs
+   * the message neither an attempt nor finished work.
    */
   async retryOnStorageFailure<T>(
     task: () => T | Promise<T>,
@@ -101,7 +103,10 @@ export class RunEnvironment {
         flow.onStorageFailure(error as Error);
       }
 
-      await new Promise<void>((resolve) => void this.pause(backoffMs(failures, STORAGE_WAIT_MS, STORAGE_WAIT_MS_MAX), resolve));
+      await new Promise<void>(
+        (resolve) =>
+          void this.pause(backoffMs(failures, STORAGE_WAIT_MS, STORAGE_WAIT_MS_MAX), resolve),
+      );
       io.signal.throwIfAborted();
     }
   }

@@ -1,13 +1,16 @@
 /**
- * Runs a handler once: loads its input and state, builds its context (`ctx`), and turns what it did into the activity's outcome.
+ * Runs a handler once: loads its input and state, builds its context (`ctx`), and turns what it did
+ * into the activity's outcome.
  *
- * `Execution` replays the stored steps and suspends the run when the handler can only wait. `Operations` implements steps, waits
- * and calls, and `Publisher` implements streaming. `said` are the emitted messages.
+ * `Execution` replays the stored steps and suspends the run when the handler can only wait.
+ * `Operations` implements steps, waits and calls, and `Publisher` implements streaming. `said` are
+ * the emitted messages.
  *
  * Some runs are special:
- * - `flow` is undefined: there is no host, as in a replay or a fuzz test. Steps without a stored result run only if `io.dry` is
- * set.
- * - `payload.compensating`: the run only undoes finished steps, with the functions that `ctx.onAbort` registered.
+ * - `flow` is undefined: there is no host, as in a replay or a fuzz test. Steps without a stored
+ *   result run only if `io.dry` is set.
+ * - `payload.compensating`: the run only undoes finished steps, with the functions that
+ *   `ctx.onAbort` registered.
  * - `io.isCheck`: the run only tests whether the handler's code still matches the stored steps.
  */
 import { randomBytes } from 'node:crypto';
@@ -81,10 +84,11 @@ import { CausedWork, type WorkContract, workKey } from './work-ids.ts';
 
 /** How many step names of a run are listed in the ledger. */
 const AUDITED_STEPS_MAX = 100;
-// A suspended handler stays in memory once its step log has this many entries; a shorter log is cheap to replay.
+// A suspended handler stays in memory once its step log has this many entries; a shorter log is
+// cheap to replay.
 const KEEP_IN_MEMORY_ENTRIES_MIN = 32;
-// Up to this many emitted messages always fit into an outcome. If there are more, those that do not fit are staged: sent to the
-// actor ahead of the outcome.
+// Up to this many emitted messages always fit into an outcome. If there are more, those that do not
+// fit are staged: sent to the actor ahead of the outcome.
 const UNSTAGED_MAX = 2;
 
 export type AnyHandler = (data: never, ctx: never) => unknown;
@@ -98,12 +102,22 @@ interface Definition {
   readonly state: StateDefinition;
 }
 
-/** Runs a handler, or continues one that is suspended in memory. Rejects with an `ActivityError`. */
-export async function runHandler(agent: Definition, payload: AgentPayload, io: RunIo, flow?: FlowServices): Promise<RunOutcome> {
+/**
+ * Runs a handler, or continues one that is suspended in memory. Rejects with an `ActivityError`.
+ */
+export async function runHandler(
+  agent: Definition,
+  payload: AgentPayload,
+  io: RunIo,
+  flow?: FlowServices,
+): Promise<RunOutcome> {
   let closers: Closers | undefined;
   try {
-    const runtime = flow?.runtime ?? createAgentRuntime(agent.plan, { fleet: io.services, closers: (closers = new Closers()) });
-    return await (flow?.suspended?.resume(payload, io, flow) ?? new HandlerRun(agent, payload, io, flow).run(runtime));
+    const runtime =
+      flow?.runtime ??
+      createAgentRuntime(agent.plan, { fleet: io.services, closers: (closers = new Closers()) });
+    return await (flow?.suspended?.resume(payload, io, flow) ??
+      new HandlerRun(agent, payload, io, flow).run(runtime));
   } catch (error) {
     throw toActivityError({ is: 'threw', error });
   } finally {
@@ -120,7 +134,8 @@ export function createAgentRuntime(
     name,
     outputs,
     offers,
-    hasDollarBudget: (maxCostUsd ?? budget?.usd ?? perKey?.budget?.usd ?? flowBudget?.usd) !== undefined,
+    hasDollarBudget:
+      (maxCostUsd ?? budget?.usd ?? perKey?.budget?.usd ?? flowBudget?.usd) !== undefined,
     onClose: (close) => void services.closers.add(close),
     [AGENT_SERVICES]: services,
   };
@@ -133,7 +148,10 @@ class HandlerRun implements SuspendedRun {
   readonly #execution: Execution;
   readonly #operations: Operations;
   readonly #publisher: Publisher;
-  readonly #emitted: ({ readonly contract: Contract; readonly data: Json } & Pick<Emitted, 'workId' | 'ttl'>)[] = [];
+  readonly #emitted: ({ readonly contract: Contract; readonly data: Json } & Pick<
+    Emitted,
+    'workId' | 'ttl'
+  >)[] = [];
   readonly #causedWork: CausedWork | undefined;
   readonly #beforeCommit: (() => Promise<void>)[] = [];
   readonly #replayCheck: ReplayCheck;
@@ -150,7 +168,8 @@ class HandlerRun implements SuspendedRun {
   /** Set once the outcome has taken the emitted messages and the state. */
   #isComplete = false;
   /**
-   * Whether the handler has read `ctx.signal`. A suspension aborts that signal, so the handler cannot then continue in memory.
+   * Whether the handler has read `ctx.signal`. A suspension aborts that signal, so the handler
+   * cannot then continue in memory.
    */
   #hasReadAbortSignal = false;
   /** Restores the time limit, which is lifted while an at-most-once handler waits in memory. */
@@ -158,15 +177,19 @@ class HandlerRun implements SuspendedRun {
 
   constructor(agent: Definition, payload: AgentPayload, io: RunIo, flow: FlowServices | undefined) {
     const stableKey = workKey(agent.plan.name, payload);
-    // `requestKey` is set for a request that may go to several shards in turn. `restart` is a salt that gives a restarted message
-    // new keys.
+    // `requestKey` is set for a request that may go to several shards in turn. `restart` is a salt
+    // that gives a restarted message new keys.
     const key = stableKey ?? payload.requestKey ?? io.idempotencyKey;
-    const idempotencyKey = payload.restart === undefined ? key : `${key}~${payload.restart.slice(-12)}`;
+    const idempotencyKey =
+      payload.restart === undefined ? key : `${key}~${payload.restart.slice(-12)}`;
     // An at-most-once handler must not be run again from the top, so it waits in memory.
     const canSuspend = flow === undefined || agent.plan.kind !== 'once';
 
     this.#agent = agent;
-    this.#plan = flow?.plan ?? { ...agent.plan, outputs: [...agent.plan.outputs, ...(io.systemOutputs ?? [])] };
+    this.#plan = flow?.plan ?? {
+      ...agent.plan,
+      outputs: [...agent.plan.outputs, ...(io.systemOutputs ?? [])],
+    };
     this.#payload = payload;
     this.#idempotencyKey = idempotencyKey;
     this.#state = new HandlerState(agent.state);
@@ -175,12 +198,16 @@ class HandlerRun implements SuspendedRun {
 
     const onProgress = (): void => {
       this.#restoreTimeLimit?.();
-      this.#restoreTimeLimit = !canSuspend && execution.hasPaused ? this.#environment.extend(Infinity) : null;
+      this.#restoreTimeLimit =
+        !canSuspend && execution.hasPaused ? this.#environment.extend(Infinity) : null;
       this.#environment.renew();
     };
     const pause: Pause = (ms, then) => this.#environment.pause(ms, then);
     const rules = replayRules(this.#environment);
-    this.#replayCheck = new ReplayCheck({ plan: agent.plan, handler: agent.handler, payload, idempotencyKey }, rules);
+    this.#replayCheck = new ReplayCheck(
+      { plan: agent.plan, handler: agent.handler, payload, idempotencyKey },
+      rules,
+    );
     const execution: Execution = new Execution(this.#link, io.signal, {
       handler: agent.handler,
       canSuspend,
@@ -195,13 +222,28 @@ class HandlerRun implements SuspendedRun {
     });
     this.#execution = execution;
 
-    this.#causedWork = stableKey === undefined ? undefined : new CausedWork(stableKey, payload, () => this.#currentPlace());
+    this.#causedWork =
+      stableKey === undefined
+        ? undefined
+        : new CausedWork(stableKey, payload, () => this.#currentPlace());
     const environment = (): RunEnvironment => this.#environment;
-    const publisher = (this.#publisher = new Publisher(execution, () => this.#environment.flow?.writers, payload.attributes));
+    const publisher = (this.#publisher = new Publisher(
+      execution,
+      () => this.#environment.flow?.writers,
+      payload.attributes,
+    ));
     this.#spending = new RunSpending(execution, environment, () => this.#payload);
     observeSdks();
     this.#operations = new Operations(
-      { execution, publisher, spending: this.#spending, environment, payload, idempotencyKey, agent: agent.plan },
+      {
+        execution,
+        publisher,
+        spending: this.#spending,
+        environment,
+        payload,
+        idempotencyKey,
+        agent: agent.plan,
+      },
       this.#causedWork,
     );
   }
@@ -245,26 +287,43 @@ class HandlerRun implements SuspendedRun {
     const ctx = this.#context(data, state, runtime, services, cancelled?.signal);
     const isRunning = (): boolean => this.#endedEnvironment !== this.#environment;
     const callAsUser = (): unknown =>
-      withHandlerUser(message.user, isRunning, () => this.#agent.handler(data as never, ctx as never));
+      withHandlerUser(message.user, isRunning, () =>
+        this.#agent.handler(data as never, ctx as never),
+      );
     // Skein's own agents account for their model calls themselves.
     const isOwnAgent = this.#plan.isMetered === true || isSystemAgent(this.#plan.name);
-    const callHandler = isOwnAgent ? callAsUser : (): unknown => this.#spending.outsideSteps.run(callAsUser);
+    const callHandler = isOwnAgent
+      ? callAsUser
+      : (): unknown => this.#spending.outsideSteps.run(callAsUser);
     const signApproval = agentServices(ctx).fleet?.signApproval;
     const field = this.#plan.inputs.find(({ type }) => type === message.type)?.approval;
     const isSigned = signApproval !== undefined && field !== undefined;
-    const handler = isSigned ? (): unknown => signApproval(ctx, field).then(callHandler) : callHandler;
-    if (cancelled !== null) return this.#finish(await this.#execution.run(() => this.#compensate(handler, cancelled)));
+    const handler = isSigned
+      ? (): unknown => signApproval(ctx, field).then(callHandler)
+      : callHandler;
+    if (cancelled !== null) {
+      return this.#finish(await this.#execution.run(() => this.#compensate(handler, cancelled)));
+    }
     return this.#finish(await this.#execution.run(handler, () => services.beforeReturn?.()));
   }
 
   /**
-   * Continues the suspended handler where it left off. That is possible only in the very next run, with the same attempt and
-   * version. Otherwise it returns undefined, and the handler has to run again from the top.
+   * Continues the suspended handler where it left off. That is possible only in the very next run,
+   * with the same attempt and version. Otherwise it returns undefined, and the handler has to run
+   * again from the top.
    */
   resume(payload: AgentPayload, io: RunIo, flow: FlowServices): Promise<RunOutcome> | undefined {
     const { attempt, edition, run = 0 } = this.#payload;
-    const isNext = payload.run === run + 1 && payload.attempt === attempt && payload.edition === edition;
-    if (!isNext || payload.compensating === true || payload.isWoken === true || !this.#canContinue) return undefined;
+    const isNext =
+      payload.run === run + 1 && payload.attempt === attempt && payload.edition === edition;
+    if (
+      !isNext ||
+      payload.compensating === true ||
+      payload.isWoken === true ||
+      !this.#canContinue
+    ) {
+      return undefined;
+    }
     this.#payload = payload;
     this.#environment = new RunEnvironment(this.#agent.plan, io, flow);
     this.#link = flow.link;
@@ -273,10 +332,17 @@ class HandlerRun implements SuspendedRun {
 
   get #canContinue(): boolean {
     if (this.#cleanup !== null) return false;
-    return !this.#hasReadAbortSignal && !this.#execution.isSpoiled && this.#payload.compensating === undefined;
+    return (
+      !this.#hasReadAbortSignal &&
+      !this.#execution.isSpoiled &&
+      this.#payload.compensating === undefined
+    );
   }
 
-  /** Converts the end of a run into the activity's outcome or error, after flushing the handler's stream. */
+  /**
+   * Converts the end of a run into the activity's outcome or error, after flushing the handler's
+   * stream.
+   */
   async #finish(end: RunEnd): Promise<RunOutcome> {
     const environment = this.#environment;
     const { flow, io, signal } = environment;
@@ -288,17 +354,26 @@ class HandlerRun implements SuspendedRun {
     const pendingWrites = io.signal.aborted ? null : this.#publisher.flush();
     if (pendingWrites !== null) await pendingWrites;
 
-    if (end.is === 'threw') throw toActivityError(end, findRethrown(end.error, this.#execution.log));
+    if (end.is === 'threw') {
+      throw toActivityError(end, findRethrown(end.error, this.#execution.log));
+    }
     if (end.is === 'lost') throwInterrupted(end.error);
     if (end.is === 'suspended') {
-      if (flow === undefined) throw new Error(`the handler waits for a ${end.outcome.waiting[0]!.kind} that never ended`);
-      // Between the attempts of a step it stays too, so that the code around the step runs once, with its `finally` blocks.
-      const isWorthKeeping = this.#execution.hasPaused || this.#execution.log.length >= KEEP_IN_MEMORY_ENTRIES_MIN;
+      if (flow === undefined) {
+        throw new Error(`the handler waits for a ${end.outcome.waiting[0]!.kind} that never ended`);
+      }
+      // Between the attempts of a step it stays too, so that the code around the step runs once,
+      // with its `finally` blocks.
+      const isWorthKeeping =
+        this.#execution.hasPaused || this.#execution.log.length >= KEEP_IN_MEMORY_ENTRIES_MIN;
       if (this.#canContinue && isWorthKeeping) flow.keep(this);
       return { ...end.outcome, ...this.#spending.progress };
     }
-    if (this.#payload.compensating === true || io.isCheck === true) return { said: [], steps: this.#stepNames(COMPENSATIONS) };
-    if (this.#wantsReplay(end.value)) return { waiting: [], seen: -1, ...this.#spending.progress }; // `seen: -1`: run again at once
+    if (this.#payload.compensating === true || io.isCheck === true) {
+      return { said: [], steps: this.#stepNames(COMPENSATIONS) };
+    }
+    // `seen: -1`: run again at once.
+    if (this.#wantsReplay(end.value)) return { waiting: [], seen: -1, ...this.#spending.progress };
 
     const outcome = await this.#complete(end.value);
 
@@ -308,7 +383,10 @@ class HandlerRun implements SuspendedRun {
     return outcome;
   }
 
-  /** Whether a simulation wants to compare the handler's outcome with that of a replay. That needs every operation's result. */
+  /**
+   * Whether a simulation wants to compare the handler's outcome with that of a replay. That needs
+   * every operation's result.
+   */
   #wantsReplay(returned: unknown): boolean {
     const { observer } = this.#replayCheck;
     const { started } = this.#execution;
@@ -320,27 +398,43 @@ class HandlerRun implements SuspendedRun {
       return false;
     }
     const outputs = this.#emitted.map(({ contract, data }) => [contract.type, data]);
-    return observer.wantsReplay({ outputs, state: this.#state.next, result: this.#acceptResult(returned) });
+    return observer.wantsReplay({
+      outputs,
+      state: this.#state.next,
+      result: this.#acceptResult(returned),
+    });
   }
 
   /**
-   * Replays the handler through its stored steps, so that it registers its compensations, and then runs those. With `isCheck`, it
-   * only replays.
+   * Replays the handler through its stored steps, so that it registers its compensations, and then
+   * runs those. With `isCheck`, it only replays.
    */
   async #compensate(handler: () => unknown, cancelled: AbortController): Promise<void> {
     const { isCheck } = this.#environment.io;
-    const end = await this.#execution.replay(handler, () => cancelled.abort(new CancelledError('the message was cancelled')));
-    // The handler threw before it had reached all its stored results, so some compensations may be missing.
+    const end = await this.#execution.replay(handler, () =>
+      cancelled.abort(new CancelledError('the message was cancelled')),
+    );
+    // The handler threw before it had reached all its stored results, so some compensations may be
+    // missing.
     if (end?.is === 'threw' && this.#execution.isBehindStored) throw end.error;
     if (isCheck !== true && this.#execution.isBehindStored) {
-      throw asFinal(new Error('the handler starts a new step before its stored ones, so its compensations cannot be found'));
+      throw asFinal(
+        new Error(
+          'the handler starts a new step before its stored ones, so its compensations cannot be found',
+        ),
+      );
     }
     if (isCheck !== true) return this.#operations.compensate();
     // A check fails on an error, unless that is a stored failure or the abort that ends the replay.
-    if (end?.is === 'threw' && end.failed === undefined && end.error !== cancelled.signal.reason) throw end.error;
+    if (end?.is === 'threw' && end.failed === undefined && end.error !== cancelled.signal.reason) {
+      throw end.error;
+    }
   }
 
-  /** Builds the handler's context. `cancelled` replaces its abort signal while the handler is only replayed. */
+  /**
+   * Builds the handler's context. `cancelled` replaces its abort signal while the handler is only
+   * replayed.
+   */
   #context(
     data: Json,
     state: unknown,
@@ -354,7 +448,8 @@ class HandlerRun implements SuspendedRun {
     const { dry } = io;
     const isReplay = flow === undefined && dry !== true;
 
-    const emit = (contract: Contract, value: unknown, options?: EmitOptions): void => this.#emit(contract, value, options);
+    const emit = (contract: Contract, value: unknown, options?: EmitOptions): void =>
+      this.#emit(contract, value, options);
     const setState = (value: unknown): void => {
       operations.steps.rejectInsideStep('setState');
       if (this.#isComplete) this.#reportLateWork('setState');
@@ -385,7 +480,8 @@ class HandlerRun implements SuspendedRun {
           isAtMostOnce: this.#plan.kind === 'once',
           owner: flow?.transactionOwner,
           handlerKey: this.#idempotencyKey,
-          noteDatabase: async (database) => flow === undefined || this.#execution.send({ do: 'uses-database', database }),
+          noteDatabase: async (database) =>
+            flow === undefined || this.#execution.send({ do: 'uses-database', database }),
           beforeCommit: (task) => void this.#beforeCommit.push(task),
         });
         const result = step(name, transaction.run, options);
@@ -394,33 +490,51 @@ class HandlerRun implements SuspendedRun {
       },
       onAbort: (name, run, options) => {
         if (this.#plan.kind === 'once') {
-          throw asFinal(new InvalidOptionError('onAbort cannot be used with atMostOnce: it runs the handler again'));
+          throw asFinal(
+            new InvalidOptionError(
+              'onAbort cannot be used with atMostOnce: it runs the handler again',
+            ),
+          );
         }
         operations.onAbort(name, run, options);
       },
       onExit: (cleanup) => {
         checkArgument('onExit', 'cleanup', cleanup, is.function);
-        this.#cleanup ??= new RunCleanup(runtime, this.#environment, () => operations.steps.running > 0);
+        this.#cleanup ??= new RunCleanup(
+          runtime,
+          this.#environment,
+          () => operations.steps.running > 0,
+        );
         this.#cleanup.add(cleanup, this.#endedEnvironment === this.#environment);
       },
       patched: (name) => operations.patched(name, isReplay && io.isCheck !== true),
-      currentTime: () => step('current time', () => this.#environment.now(), { identify: () => '', isReadOnly: true }),
+      currentTime: () =>
+        step('current time', () => this.#environment.now(), {
+          identify: () => '',
+          isReadOnly: true,
+        }),
       sleep: (duration) => operations.sleep(duration),
-      waitForSignal: (name: Contract | string, options?: object) => operations.waitForSignal(name, options),
+      waitForSignal: (name: Contract | string, options?: object) =>
+        operations.waitForSignal(name, options),
       call: (contract, value, options) => operations.call(contract, value, options),
       callAll: (contract, list, options) => operations.callAll(contract, list, options),
-      map: (items, options, run) => operations.map(items, options as never, run as never, itemContext),
+      map: (items, options, run) =>
+        operations.map(items, options as never, run as never, itemContext),
       race: (contestants) => operations.race(contestants),
       start: (contract, value, options) => operations.start(contract, value, options),
-      sendSignal: (id: string, name: Contract | string, value?: unknown) => messages().sendSignal(id, name, value),
+      sendSignal: (id: string, name: Contract | string, value?: unknown) =>
+        messages().sendSignal(id, name, value),
       result: (id) => messages().result(id),
       cancel: (id) => messages().cancel(id),
       callback: (options) => guardMethod(this.#execution, this.#callback(step, options)),
       authorize: (tool, input, options) =>
-        flow?.isFleet === false ? needsFleet('authorize', 'policy') : operations.authorize(this.#plan.name, tool, input, options),
+        flow?.isFleet === false
+          ? needsFleet('authorize', 'policy')
+          : operations.authorize(this.#plan.name, tool, input, options),
       write: (chunk) => this.#publisher.write(operations.steps.scope?.output, chunk),
       setStatus: (status) => this.#publisher.setStatus(operations.steps.scope?.output, status),
-      setAttributes: (changes) => this.#publisher.setAttributes(operations.steps.scope?.output, changes),
+      setAttributes: (changes) =>
+        this.#publisher.setAttributes(operations.steps.scope?.output, changes),
       spend: (spend) => this.#spending.report(this.#operations.steps.scope, spend),
       act: () => needsFleet('act', 'mesh'),
       cascade: () => needsFleet('cascade', 'mesh'),
@@ -431,7 +545,10 @@ class HandlerRun implements SuspendedRun {
       revise: () => needsFleet('revise'),
       forget: () => needsFleet('forget'),
       verify: () => needsFleet('verify'),
-      flag: (flag) => (dry === true && typeof flag === 'object' ? Promise.resolve(flag.default) : needsFleet('flag', 'flags')),
+      flag: (flag) =>
+        dry === true && typeof flag === 'object'
+          ? Promise.resolve(flag.default)
+          : needsFleet('flag', 'flags'),
       random: () => Number.parseInt(this.#nextRandomHex().slice(0, 13), 16) / 2 ** 52,
       uuid: () => formatUuid(this.#nextRandomHex()),
       busy: (promise) => {
@@ -446,23 +563,38 @@ class HandlerRun implements SuspendedRun {
     attachRunServices(fields.message, services);
 
     const itemContext = (item: MapItem): AgentContext => {
-      const ctx = this.#completeContext({ ...bindToItem(fields, item), idempotencyKey: this.#itemKey(item) }, signal);
+      const ctx = this.#completeContext(
+        { ...bindToItem(fields, item), idempotencyKey: this.#itemKey(item) },
+        signal,
+      );
       (services.items ??= new WeakMap()).set(ctx, item);
       return ctx;
     };
     return this.#completeContext({ ...fields }, signal);
   }
 
-  /** Code that waits for I/O outside steps is invisible, so a message completes without it unless the handler awaits it. */
+  /**
+   * Code that waits for I/O outside steps is invisible, so a message completes without it unless
+   * the handler awaits it.
+   */
   #reportLateWork(what: string): void {
     const { message, attempt } = this.#payload;
-    const subject = { agent: this.#plan.name, type: message.type, id: message.id, correlation: message.correlation, attempt };
-    this.#link.request({ do: 'too-late', subject, what }, 0).catch(() => {}); // the fleet has closed
+    const subject = {
+      agent: this.#plan.name,
+      type: message.type,
+      id: message.id,
+      correlation: message.correlation,
+      attempt,
+    };
+    // The fleet has closed.
+    this.#link.request({ do: 'too-late', subject, what }, 0).catch(() => {});
   }
 
   #currentPlace(): string {
     const { tool, running } = this.#execution.items;
-    return tool === undefined ? (running?.id ?? currentBranch() ?? '') : placeInTool(tool, currentBranch());
+    return tool === undefined
+      ? (running?.id ?? currentBranch() ?? '')
+      : placeInTool(tool, currentBranch());
   }
 
   #itemKey({ id }: Pick<MapItem, 'id'>): string {
@@ -472,18 +604,26 @@ class HandlerRun implements SuspendedRun {
   /** Adds the abort signal, the attempt and the methods of a fleet. They change `fields`. */
   #completeContext(fields: ContextFields, signal: () => AbortSignal): AgentContext {
     const { io, flow } = this.#environment;
-    const attempt = (): number => this.#payload.attempt + (this.#operations.steps.scope?.step.attempt ?? 1) - 1;
+    const attempt = (): number =>
+      this.#payload.attempt + (this.#operations.steps.scope?.step.attempt ?? 1) - 1;
     const ctx: AgentContext = withAttempt(withSignal(fields, signal), attempt);
     this.#replayCheck.observer?.onContext(ctx);
     const { instance } = flow ?? io;
     if (instance !== undefined) Object.assign(ctx, { instance });
 
-    const added = agentServices(ctx).fleet?.methods(ctx, this.#plan, (task) => void this.#beforeCommit.push(task));
+    const added = agentServices(ctx).fleet?.methods(
+      ctx,
+      this.#plan,
+      (task) => void this.#beforeCommit.push(task),
+    );
     if (added !== undefined) trackWrappedCalls(this.#execution, Object.assign(ctx, added));
     return ctx;
   }
 
-  async #callback(step: AgentContext['step'], options: SignalOptions | undefined): Promise<Callback> {
+  async #callback(
+    step: AgentContext['step'],
+    options: SignalOptions | undefined,
+  ): Promise<Callback> {
     const token = this.#payload.message.id + (await step(CALLBACK_STEP, () => this.#newSecret()));
     const result = this.#operations.waitForSignal(parseCallbackToken(token)!.signal, options);
     // A service that has the token must find the wait, also after a crash.
@@ -494,9 +634,14 @@ class HandlerRun implements SuspendedRun {
     });
   }
 
-  /** The secret of a callback token. It is deterministic in a simulation, which has to be reproducible. */
+  /**
+   * The secret of a callback token. It is deterministic in a simulation, which has to be
+   * reproducible.
+   */
   #newSecret(): string {
-    return this.#environment.flow?.isSimulated === false ? randomBytes(32).toString('hex') : this.#nextRandomHex();
+    return this.#environment.flow?.isSimulated === false
+      ? randomBytes(32).toString('hex')
+      : this.#nextRandomHex();
   }
 
   #emit(contract: WorkContract, data: unknown, options: EmitOptions | undefined): void {
@@ -505,10 +650,14 @@ class HandlerRun implements SuspendedRun {
     checkArgument('emit', 'contract', contract, aContract);
     if (this.#isComplete) return this.#reportLateWork(`emit ${JSON.stringify(contract.type)}`);
     const declared = outputs.find(({ type }) => type === contract.type);
-    if (declared === undefined) throw new InvalidDataError(findUndeclared(this.#plan, contract.type)!);
+    if (declared === undefined) {
+      throw new InvalidDataError(findUndeclared(this.#plan, contract.type)!);
+    }
     const accepted = acceptPayload(data, `the ${contract.type} emitted by ${name}`, declared);
     const isChosen = contract.workId !== undefined && this.#environment.flow !== undefined;
-    const workId = isChosen ? contract.workId : this.#causedWork?.next('emit', declared, [accepted])[0];
+    const workId = isChosen
+      ? contract.workId
+      : this.#causedWork?.next('emit', declared, [accepted])[0];
     this.#emitted.push({
       contract: declared,
       data: accepted,
@@ -518,13 +667,15 @@ class HandlerRun implements SuspendedRun {
   }
 
   /**
-   * The extra operations of a metered agent. Such an agent pays for long-running work that outlives an attempt, so it commits its
-   * state and spending (a `checkpoint`) while it runs. See `meter.ts`.
+   * The extra operations of a metered agent. Such an agent pays for long-running work that outlives
+   * an attempt, so it commits its state and spending (a `checkpoint`) while it runs. See
+   * `meter.ts`.
    */
   #meter(): Meter {
     return {
       isReal: this.#environment.flow?.isSimulated === false,
-      reservation: async () => (await this.#environment.flow?.reservationOf(this.#payload.message.id)) ?? null,
+      reservation: async () =>
+        (await this.#environment.flow?.reservationOf(this.#payload.message.id)) ?? null,
       checkpoint: (value, spend, notes, details = {}) =>
         this.#state.checkpoint(this.#environment.blobs, value, async (state, parts) => {
           const spent = { ...acceptSpend(spend), ...estimateFlag([details]) };
@@ -532,14 +683,16 @@ class HandlerRun implements SuspendedRun {
           if (!(await this.#execution.send(request, JSON.stringify(request).length))) {
             throwInterrupted('its checkpoint was not committed');
           }
-          if ((spend.usd ?? 0) + (spend.tokens ?? 0) > 0) this.#environment.flow?.trace?.spend(spent);
+          if ((spend.usd ?? 0) + (spend.tokens ?? 0) > 0) {
+            this.#environment.flow?.trace?.spend(spent);
+          }
         }),
     };
   }
 
   /**
-   * The next deterministic random value. Each step has its own sequence, because a replay skips the step and would otherwise
-   * shift all later values. So has each item of a map, and each tool call.
+   * The next deterministic random value. Each step has its own sequence, because a replay skips the
+   * step and would otherwise shift all later values. So has each item of a map, and each tool call.
    */
   #nextRandomHex(): string {
     const { scope } = this.#operations.steps;
@@ -552,7 +705,10 @@ class HandlerRun implements SuspendedRun {
       : deterministicHex(this.#itemKey(item), item.draws++);
   }
 
-  /** Builds the outcome of a handler that has returned: its emitted messages, new state and result. Large values go to blobs. */
+  /**
+   * Builds the outcome of a handler that has returned: its emitted messages, new state and result.
+   * Large values go to blobs.
+   */
   async #complete(returned: unknown): Promise<Completed> {
     const { blobs, flow, io } = this.#environment;
     const { name } = this.#plan;
@@ -562,7 +718,9 @@ class HandlerRun implements SuspendedRun {
     let emitted: Emitted[] = [];
     for (const { contract, data, ...delivery } of this.#emitted.splice(0)) {
       const { type } = contract;
-      const payload = staysInline(data, contract) ? data : await storePayload(blobs, data, type, contract);
+      const payload = staysInline(data, contract)
+        ? data
+        : await storePayload(blobs, data, type, contract);
       const one = { type, data: payload, ...delivery };
       // `held` marks an output that needs approval.
       emitted.push(flow?.holds?.(name, type, data) === true ? { ...one, held: true } : one);
@@ -570,14 +728,18 @@ class HandlerRun implements SuspendedRun {
 
     const count = emitted.length;
     let digest = '';
-    const needsStaging = io.dry !== true && this.#payload.run !== undefined && emitted.length > UNSTAGED_MAX;
+    const needsStaging =
+      io.dry !== true && this.#payload.run !== undefined && emitted.length > UNSTAGED_MAX;
     if (needsStaging) {
       const parts = splitIntoParts(emitted as unknown as Json[]);
       emitted = parts.pop()!.part as unknown as Emitted[];
-      // The outcome carries a digest in place of the staged messages, so that a replay can still compare them.
+      // The outcome carries a digest in place of the staged messages, so that a replay can still
+      // compare them.
       for (const { part } of parts) digest = sha256Hex(digest + canonicalJson(part));
       await Promise.all(
-        parts.map(({ part, chars }) => this.#link.request({ do: 'stage', at: EMITTED, list: part }, chars)),
+        parts.map(({ part, chars }) =>
+          this.#link.request({ do: 'stage', at: EMITTED, list: part }, chars),
+        ),
       ).catch(throwInterrupted);
     }
 
@@ -585,7 +747,11 @@ class HandlerRun implements SuspendedRun {
     if (count > emitted.length) done.staged = { count: count - emitted.length, digest };
     Object.assign(done, await this.#state.outcome(blobs));
 
-    if (result !== null) done.result = staysInline(result) ? result : await storePayload(blobs, result, `the result of ${name}`);
+    if (result !== null) {
+      done.result = staysInline(result)
+        ? result
+        : await storePayload(blobs, result, `the result of ${name}`);
+    }
     const steps = this.#stepNames(0);
     if (steps.length > 0) done.steps = steps;
     const { results } = this.#operations.steps;
@@ -606,19 +772,25 @@ class HandlerRun implements SuspendedRun {
   #acceptResult(returned: unknown): Json {
     const { message, hasResult } = this.#payload;
     const offered = this.#plan.offers?.find(({ type }) => type === message.type);
-    if (offered !== undefined) return acceptPayload(returned ?? null, `the result of ${message.type}`, offered.result);
+    if (offered !== undefined) {
+      return acceptPayload(returned ?? null, `the result of ${message.type}`, offered.result);
+    }
     if (hasResult !== true || returned === undefined) return null;
     try {
       return acceptPayload(returned, `the result of ${message.type}`);
     } catch {
-      return null; // a handler of a plain input may return anything, such as the value of its last expression
+      // A handler of a plain input may return anything, such as the value of its last expression.
+      return null;
     }
   }
 }
 
 function needsFleet(method: string, part = 'memory'): never {
   throw asFinal(
-    new SkeinError('needs-fleet', `${method} needs the ${part} of a fleet: use the fleet's replay() or simulateFleet()`),
+    new SkeinError(
+      'needs-fleet',
+      `${method} needs the ${part} of a fleet: use the fleet's replay() or simulateFleet()`,
+    ),
   );
 }
 

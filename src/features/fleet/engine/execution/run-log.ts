@@ -1,4 +1,7 @@
-/** Lets Skein's adapters follow a run's step log, where the application's code has changed since the log was written. */
+/**
+ * Lets Skein's adapters follow a run's step log, where the application's code has changed since the
+ * log was written.
+ */
 import { canonicalJson, type Json, sha256Hex } from '../../../../core/kernel/index.ts';
 import type { AgentContext, Authorization, AuthorizeOptions } from '../definition/context.ts';
 import type { LoggedOperation } from '../core/index.ts';
@@ -9,7 +12,10 @@ import { isUnordered } from './operation-order.ts';
 export const DECISION: unique symbol = Symbol('decision');
 
 export interface DecisionOptions extends AuthorizeOptions {
-  /** `name` identifies the operation in place of its data. `denial` is stored as the verdict, and nobody is asked. */
+  /**
+   * `name` identifies the operation in place of its data. `denial` is stored as the verdict, and
+   * nobody is asked.
+   */
   readonly [DECISION]?: { readonly name: string; readonly denial?: string | undefined };
 }
 
@@ -18,7 +24,10 @@ export type Decision = Authorization & { readonly approved?: { readonly input: J
 
 type Context = Pick<AgentContext, 'message'>;
 
-/** The name of an authorization that its data identifies. The hash tells parallel calls of one tool apart. */
+/**
+ * The name of an authorization that its data identifies. The hash tells parallel calls of one tool
+ * apart.
+ */
 export function authorizationName(tool: string, data: Json): string {
   return `authorize ${tool} ${sha256Hex(canonicalJson(data)).slice(0, 8)}`;
 }
@@ -28,13 +37,21 @@ export function hasMarker(ctx: Context, name: string): boolean {
   return runServices(ctx)?.execution.log.patches.has(name) === true;
 }
 
-/** The stored operations of a context that this run has not reached yet, in their order. A void one has to start again. */
+/**
+ * The stored operations of a context that this run has not reached yet, in their order. A void one
+ * has to start again.
+ */
 export function operationsAhead(ctx: Context, includesVoid = false): LoggedOperation[] {
   const execution = runServices(ctx)?.execution;
   if (execution?.isBehindLog !== true) return [];
   const path = contextItem(ctx)?.path;
   return [...execution.log.operations.values()]
-    .filter((logged) => !execution.started.has(logged.at) && (includesVoid || logged.state !== 'void') && !isUnordered(logged))
+    .filter(
+      (logged) =>
+        !execution.started.has(logged.at) &&
+        (includesVoid || logged.state !== 'void') &&
+        !isUnordered(logged),
+    )
     .filter(({ item }) => item?.path === path)
     .toSorted((first, second) => first.at - second.at);
 }

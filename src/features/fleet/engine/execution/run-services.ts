@@ -1,12 +1,20 @@
 /**
- * The dependencies of one run (one call) of a handler. `RunIo` is always given. `FlowServices` is given only within a running
- * flow, and not in a run without a host, such as a replay or a fuzz test.
+ * The dependencies of one run (one call) of a handler. `RunIo` is always given. `FlowServices` is
+ * given only within a running flow, and not in a run without a host, such as a replay or a fuzz
+ * test.
  */
 import type { Json, HighChurnMap } from '../../../../core/kernel/index.ts';
 import type { Contract } from '../../../../core/protocol/index.ts';
 import type { Blobs } from '../../../../runtime/embedded/index.ts';
 import type { AgentRuntime } from '../definition/context.ts';
-import type { AgentPayload, FlowAgent, Reservation, RunOutcome, Spend, StatePart } from '../core/index.ts';
+import type {
+  AgentPayload,
+  FlowAgent,
+  Reservation,
+  RunOutcome,
+  Spend,
+  StatePart,
+} from '../core/index.ts';
 import type { ReservationState } from '../core/limits/accounting.ts';
 import type { RunningSteps } from '../operations/running-steps.ts';
 import type { StepLink } from './execution-types.ts';
@@ -22,13 +30,21 @@ export interface RunIo {
   readonly signal: AbortSignal;
   /** Moves the run's deadline to this many milliseconds from now. */
   readonly renew?: ((ms: number) => void) | undefined;
-  /** In a simulation: gets a function that says whether all running steps only wait for a budget. */
+  /**
+   * In a simulation: gets a function that says whether all running steps only wait for a budget.
+   */
   readonly onBudgetWait?: (onlyWaits: () => boolean) => void;
   /** Where large values are read and put when there is no flow. Default: in memory. */
   readonly blobs?: Blobs;
-  /** Without a host: whether a step that has no stored result may run. Otherwise such a step is an error. */
+  /**
+   * Without a host: whether a step that has no stored result may run. Otherwise such a step is an
+   * error.
+   */
   readonly dry?: boolean;
-  /** Without a host: whether the run only checks that the handler still matches the stored steps of an open message. */
+  /**
+   * Without a host: whether the run only checks that the handler still matches the stored steps of
+   * an open message.
+   */
   readonly isCheck?: boolean;
   /** Without a host: the services of the agent's fleet. */
   readonly services?: HandlerServices | undefined;
@@ -42,7 +58,10 @@ export interface RunIo {
 /** A run that is about to start on a node of a cluster. */
 export interface IsolatedRun<T> {
   readonly signal: AbortSignal;
-  /** Set if its message is suspected of crashing the process. `cleared` resolves when it has stored a step. */
+  /**
+   * Set if its message is suspected of crashing the process. `cleared` resolves when it has stored
+   * a step.
+   */
   readonly suspect: { readonly isBlamed: boolean; readonly cleared: Promise<void> } | undefined;
   /** Call before waiting. The time limit restarts with `start`. */
   stopTimeLimit(): void;
@@ -68,7 +87,9 @@ export interface FlowServices {
   readonly after: (ms: number, callback: () => void) => () => void;
   readonly onStorageFailure: (error: Error) => void;
   readonly isSimulated: boolean;
-  /** Whether the flow belongs to a fleet, and so has the system agent that authorizes tool calls. */
+  /**
+   * Whether the flow belongs to a fleet, and so has the system agent that authorizes tool calls.
+   */
   readonly isFleet: boolean;
   /** Whether any contract of the flow has encrypted fields. */
   readonly hasEncrypted: boolean;
@@ -84,13 +105,19 @@ export interface FlowServices {
   readonly hasOpenWork: (inputId: string) => Promise<boolean>;
   /** Whether the call with this id, inside a running step, has got its reservation. */
   readonly describeReservation: (id: string) => Promise<ReservationState>;
-  /** In a cluster: what the operation at this position has reserved, or null if the budgets have not admitted it. */
+  /**
+   * In a cluster: what the operation at this position has reserved, or null if the budgets have not
+   * admitted it.
+   */
   readonly readAdmission: (at: number) => Promise<{ readonly ceiling?: Spend } | null>;
-  /** In a cluster: reads the reservations of all nodes afresh, and resolves with whether they fit into the budgets. */
+  /**
+   * In a cluster: reads the reservations of all nodes afresh, and resolves with whether they fit
+   * into the budgets.
+   */
   readonly confirmReservation: ((ceiling?: Spend) => Promise<boolean>) | undefined;
   /**
-   * The results of this message's finished steps whose commit is not confirmed yet, by idempotency key. A later run sends them
-   * again instead of repeating the step. Null stands for `undefined`.
+   * The results of this message's finished steps whose commit is not confirmed yet, by idempotency
+   * key. A later run sends them again instead of repeating the step. Null stands for `undefined`.
    */
   readonly unstored: Pick<HighChurnMap<string, string | null>, 'get' | 'set' | 'delete'>;
   readonly runningSteps: RunningSteps;
@@ -104,12 +131,22 @@ export interface FlowServices {
   /** Returns why the contract cannot be called in this flow, or null if it can. */
   readonly findUncallable: (contract: Contract) => string | null;
   readonly onSignalContract: (contract: Contract) => void;
-  /** Whether a policy objects to an emitted output of the flow, to a tool call, or to a signal for the agent `receiver`. */
-  readonly holds: ((agent: string, type: string, data: Json, receiver?: string) => boolean) | undefined;
+  /**
+   * Whether a policy objects to an emitted output of the flow, to a tool call, or to a signal for
+   * the agent `receiver`.
+   */
+  readonly holds:
+    | ((agent: string, type: string, data: Json, receiver?: string) => boolean)
+    | undefined;
   /** The agents to which the policies do not let this agent send the signal. */
   readonly findBarred: (signal: string, data: Json) => string[];
-  /** If a contract names a user: the own id of the message that a signal of `sender` to `id` is for, or null. */
-  readonly findRecipient: ((id: string, sender: string | undefined) => Promise<string | null>) | undefined;
+  /**
+   * If a contract names a user: the own id of the message that a signal of `sender` to `id` is for,
+   * or null.
+   */
+  readonly findRecipient:
+    | ((id: string, sender: string | undefined) => Promise<string | null>)
+    | undefined;
   /** The `ctx.instance` of a shard. */
   readonly instance?: object;
   /** Whether that instance is retiring, so that the handler should continue on another. */

@@ -1,10 +1,12 @@
 /**
- * Keeps the `waitForSignal` calls of one run of a handler from swallowing signals after they have lost a race, such as a
- * `Promise.race` with a timeout. A lost wait gives its signal back to the flow actor, and is *dormant* until it is awaited again.
+ * Keeps the `waitForSignal` calls of one run of a handler from swallowing signals after they have
+ * lost a race, such as a `Promise.race` with a timeout. A lost wait gives its signal back to the
+ * flow actor, and is *dormant* until it is awaited again.
  *
- * A race around an async function is invisible. So a signal is *doubtful* if the handler had moved on while its wait was open, and
- * does not await that wait. The message fails if another wait needs such a signal, unless both belong to a listener: code in the
- * background that has responded with an operation.
+ * A race around an async function is invisible. So a signal is *doubtful* if the handler had moved
+ * on while its wait was open, and does not await that wait. The message fails if another wait needs
+ * such a signal, unless both belong to a listener: code in the background that has responded with
+ * an operation.
  */
 import { NonDeterminismError } from '../../../../core/kernel/index.ts';
 import { type EndedEntry, operationIdentity } from '../core/index.ts';
@@ -40,7 +42,13 @@ export class SignalWaits {
     this.#waits.add(wait);
     const doubt = this.#doubtful.get(wait.name);
     this.#doubtful.delete(wait.name);
-    if (doubt !== undefined && !wait.wasStarted && (!doubt.hasResponse || currentBranch() !== null)) this.#fail(wait);
+    if (
+      doubt !== undefined &&
+      !wait.wasStarted &&
+      (!doubt.hasResponse || currentBranch() !== null)
+    ) {
+      this.#fail(wait);
+    }
     return !this.#execution.isOver;
   }
 
@@ -49,16 +57,27 @@ export class SignalWaits {
     this.#waits.delete(wait);
   }
 
-  /** Returns what to resolve a wait with, or null if it has lost a race and given the signal back. */
-  receive(wait: StartedOperation, entry: EndedEntry, data: unknown): { readonly value: unknown } | null {
+  /**
+   * Returns what to resolve a wait with, or null if it has lost a race and given the signal back.
+   */
+  receive(
+    wait: StartedOperation,
+    entry: EndedEntry,
+    data: unknown,
+  ): { readonly value: unknown } | null {
     const execution = this.#execution;
     const uses = usesOf(wait.promise);
-    const isKnown = entry.value === undefined || !uses.isUsed || !this.#waits.has(wait) || execution.isRelayed;
-    const isOvertaken = !isKnown && (wait.awaitedAt! < execution.deliveries || wait.turn < execution.lastStarted!.turn);
+    const isKnown =
+      entry.value === undefined || !uses.isUsed || !this.#waits.has(wait) || execution.isRelayed;
+    const isOvertaken =
+      !isKnown &&
+      (wait.awaitedAt! < execution.deliveries || wait.turn < execution.lastStarted!.turn);
     const value = isOvertaken ? this.#watchResponse(wait, data) : data;
 
     const races = isKnown ? null : uses.races;
-    const isLost = !isKnown && (uses.isLost || (races !== null && !offerToRaces(races, asThenable(value, isOvertaken))));
+    const isLost =
+      !isKnown &&
+      (uses.isLost || (races !== null && !offerToRaces(races, asThenable(value, isOvertaken))));
     // If the log continues, an earlier run has delivered the signal, and may have acted on it.
     if (isLost && !execution.isBehindLog && !execution.isReplaying) {
       this.#giveBack(wait, entry);
@@ -75,8 +94,8 @@ export class SignalWaits {
   }
 
   /**
-   * Reopens and returns the dormant waits that are wanted again. This is put off while the handler is catching up with its log,
-   * because they may lose their races again.
+   * Reopens and returns the dormant waits that are wanted again. This is put off while the handler
+   * is catching up with its log, because they may lose their races again.
    */
   wake(): StartedOperation[] {
     const { log, isBehindLog } = this.#execution;
@@ -90,7 +109,10 @@ export class SignalWaits {
     return woken;
   }
 
-  /** Wraps a signal's data in a thenable, from whose callback the asynchronous stack shows whether the handler awaits it. */
+  /**
+   * Wraps a signal's data in a thenable, from whose callback the asynchronous stack shows whether
+   * the handler awaits it.
+   */
   #watchResponse(wait: StartedOperation, data: unknown): unknown {
     const execution = this.#execution;
     const watch = { isAwaited: false, hasResponse: false };
@@ -102,8 +124,11 @@ export class SignalWaits {
       if (watch.hasResponse) return;
 
       // A newer wait takes precedence, so this one may have taken the signal from an older one.
-      const isOlder = (other: StartedOperation): boolean => other.turn < wait.turn && this.#isOpenBeside(wait, other);
-      const starved = [...this.#waits].find((other) => isOlder(other) && !usesOf(other.promise).isLost);
+      const isOlder = (other: StartedOperation): boolean =>
+        other.turn < wait.turn && this.#isOpenBeside(wait, other);
+      const starved = [...this.#waits].find(
+        (other) => isOlder(other) && !usesOf(other.promise).isLost,
+      );
       if (starved !== undefined && !execution.isBehindLog) this.#fail(starved);
     };
     const trace = (): unknown => {
@@ -113,19 +138,30 @@ export class SignalWaits {
       return data;
     };
 
-    // oxlint-disable-next-line unicorn/no-thenable -- a promise adopts it
-    return { then: (resolve: (value: unknown) => void): void => void Promise.resolve().then(trace).then(resolve) };
+    return {
+      // oxlint-disable-next-line unicorn/no-thenable -- a promise adopts it
+      then: (resolve: (value: unknown) => void): void =>
+        void Promise.resolve().then(trace).then(resolve),
+    };
   }
 
   /**
-   * Other lost waits for that name are withdrawn too. Otherwise each would receive and return the signal in turn, and a later signal
-   * could overtake it.
+   * Other lost waits for that name are withdrawn too. Otherwise each would receive and return the
+   * signal in turn, and a later signal could overtake it.
    */
   #giveBack(wait: StartedOperation, { value, isDirect }: EndedEntry): void {
     wait.state = 'dormant';
-    const others = [...this.#waits].filter((other) => this.#isOpenBeside(wait, other) && usesOf(other.promise).isLost);
+    const others = [...this.#waits].filter(
+      (other) => this.#isOpenBeside(wait, other) && usesOf(other.promise).isLost,
+    );
     const lost = others.map(({ at }) => at);
-    const request = { do: 'return', ...operationIdentity(wait), value: value!, isDirect: isDirect === true, lost } as const;
+    const request = {
+      do: 'return',
+      ...operationIdentity(wait),
+      value: value!,
+      isDirect: isDirect === true,
+      lost,
+    } as const;
     void this.#execution.send(request, JSON.stringify(value).length + 8 * lost.length);
   }
 

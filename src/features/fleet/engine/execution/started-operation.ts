@@ -8,7 +8,10 @@ import { OperationPromise, usesOf } from './operation-promise.ts';
 
 export type OperationRequest = Pick<StartedOperation, 'kind' | 'name' | 'begin' | 'decode'>;
 
-/** `logged` is what the step log has at its position. `noteAwaited` is called whenever the handler subscribes to it. */
+/**
+ * `logged` is what the step log has at its position. `noteAwaited` is called whenever the handler
+ * subscribes to it.
+ */
 export function createOperation(
   { kind, name, begin, decode }: OperationRequest,
   placed: Operation,
@@ -40,8 +43,8 @@ export function createOperation(
     state: 'open',
   };
 
-  // Do not assign the arrow function directly to the property. V8 would then allocate it in the old generation of the heap,
-  // where it would keep the whole run alive.
+  // Do not assign the arrow function directly to the property. V8 would then allocate it in the old
+  // generation of the heap, where it would keep the whole run alive.
   const onUse = (): void => noteAwaited(started);
   usesOf(promise).onUse = onUse;
   return started;
@@ -60,7 +63,10 @@ export function describeOperation({ kind, name }: Pick<Operation, 'kind' | 'name
 /** The end of a run whose handler does `instead` where the log has the operation `stored`. */
 export function mismatchEnd(stored: Operation, instead: string): RunEnd {
   const { at, item } = stored;
-  const place = item === undefined ? `${((at % COMPENSATIONS) % RACES) + 1} of` : `${item.index + 1} of an item of ctx.map in`;
+  const place =
+    item === undefined
+      ? `${((at % COMPENSATIONS) % RACES) + 1} of`
+      : `${item.index + 1} of an item of ctx.map in`;
   const error = new NonDeterminismError(
     `NonDeterminismError: operation ${place} this message was stored as ${describeOperation(stored)}, but the handler now ${instead}; put the change behind ctx.patched() and retry the dead letter, or it starts again with this code`,
   );

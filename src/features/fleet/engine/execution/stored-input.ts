@@ -12,10 +12,12 @@ export async function readStoredInput(
   { type, data: stored }: FlowMessage,
   blobs: Pick<Blobs, 'get'>,
 ): Promise<Json> {
-  // A large message is stored as a blob plus a few inline fields. The store returns those fields sorted, so sort them in the
-  // first run too. Every run then sees the same field order.
+  // A large message is stored as a blob plus a few inline fields. The store returns those fields
+  // sorted, so sort them in the first run too. Every run then sees the same field order.
   const isInline = referencedBlob(stored) === null;
-  const data = isInline ? copyJson(stored, type) : await loadPayload(blobs, JSON.parse(canonicalJson(stored)) as Json, type);
+  const data = isInline
+    ? copyJson(stored, type)
+    : await loadPayload(blobs, JSON.parse(canonicalJson(stored)) as Json, type);
   if (isInline && isSystemAgent(name)) return data;
 
   // What the contract accepts unchanged has been transformed already.

@@ -1,6 +1,7 @@
 /**
- * Finishes what a handler has left behind when it returns. The message completes only after its open steps and calls, and those that
- * they lead to, and fails with one whose error nothing has handled. The losers of races, sleeps and signal waits are cancelled.
+ * Finishes what a handler has left behind when it returns. The message completes only after its
+ * open steps and calls, and those that they lead to, and fails with one whose error nothing has
+ * handled. The losers of races, sleeps and signal waits are cancelled.
  */
 import { type EndedEntry, type Leftovers, listNames } from '../core/index.ts';
 import type { ActiveRun, StartedOperation } from './execution-types.ts';
@@ -8,7 +9,10 @@ import { findRethrown } from './failed-operations.ts';
 import { trace } from './lost-branches.ts';
 import { observe, offerToRaces, track, usesOf } from './operation-promise.ts';
 
-/** How many open signal waits the actor checks. An outcome has to stay small, and a new wait takes precedence over older ones. */
+/**
+ * How many open signal waits the actor checks. An outcome has to stay small, and a new wait takes
+ * precedence over older ones.
+ */
 const WAITS_MAX = 256;
 
 interface Rejection {
@@ -37,7 +41,9 @@ export class UnawaitedWork {
     return this.#earlyRejections.filter(({ promise }) => !usesOf(promise)!.isUsed);
   }
 
-  /** Set by a `review` that has to be repeated after the microtasks, before any result is delivered. */
+  /**
+   * Set by a `review` that has to be repeated after the microtasks, before any result is delivered.
+   */
   get isTracing(): boolean {
     return this.#isTracing;
   }
@@ -56,7 +62,10 @@ export class UnawaitedWork {
     if (this.#execution.hasReturned && !this.isWatching) this.#watchForUnhandled();
   }
 
-  /** Call after the handler's return and after each later turn. Returns whether the message has to wait for anything. */
+  /**
+   * Call after the handler's return and after each later turn. Returns whether the message has to
+   * wait for anything.
+   */
   review(): boolean {
     const execution = this.#execution;
     this.#isTracing = false;
@@ -77,7 +86,8 @@ export class UnawaitedWork {
       return true;
     }
 
-    // The completion of the message cancels everything, so nothing needs to be stored unless the message stays open.
+    // The completion of the message cancels everything, so nothing needs to be stored unless the
+    // message stays open.
     if (!this.#hasPending) return this.isWatching;
     for (const operation of this.#unwanted.splice(0)) execution.cancel(operation);
     return true;
@@ -92,7 +102,10 @@ export class UnawaitedWork {
     this.#isTracing = true;
   }
 
-  /** The failure may reject an async function that nothing awaits, for which Node would end the process. It fails the message instead. */
+  /**
+   * The failure may reject an async function that nothing awaits, for which Node would end the
+   * process. It fails the message instead.
+   */
   #watchForUnhandled(): void {
     if (watching.size === 0) process.on('unhandledRejection', onUnhandledRejection);
     watching.add(this.#execution);
@@ -119,7 +132,10 @@ export function guardMethod<T>(execution: ActiveRun, promise: Promise<T>): Promi
   return guarded;
 }
 
-/** Describes the signals that a run has not read, for the flow actor. Returns undefined if there can be none. */
+/**
+ * Describes the signals that a run has not read, for the flow actor. Returns undefined if there can
+ * be none.
+ */
 export function describeLeftovers({ started, log }: ActiveRun): Leftovers | undefined {
   const unread: string[] = [];
   const waits: Leftovers['waits'][number][] = [];
@@ -131,7 +147,9 @@ export function describeLeftovers({ started, log }: ActiveRun): Leftovers | unde
     else if (logged?.state === 'begun') waits.push({ at, name, until: logged.until ?? null });
   }
 
-  return unread.length + waits.length === 0 ? undefined : { unread: listNames(unread), waits: waits.slice(-WAITS_MAX) };
+  return unread.length + waits.length === 0
+    ? undefined
+    : { unread: listNames(unread), waits: waits.slice(-WAITS_MAX) };
 }
 
 function isUnwanted({ kind, promise, wrapper = promise }: StartedOperation): boolean {
@@ -144,5 +162,6 @@ function isUnwanted({ kind, promise, wrapper = promise }: StartedOperation): boo
 function onUnhandledRejection(reason: unknown): void {
   const execution = [...watching].find(({ log }) => findRethrown(reason, log) !== undefined);
   if (execution !== undefined) execution.failUnhandled(reason);
-  else if (process.listenerCount('unhandledRejection') === 1) throw reason; // as Node does without a listener
+  // As Node does without a listener.
+  else if (process.listenerCount('unhandledRejection') === 1) throw reason;
 }

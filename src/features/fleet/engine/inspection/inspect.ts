@@ -1,7 +1,8 @@
 /**
- * Inspects flows from another process, for the CLI. Reads each flow's status from its store, whether or not the flow is running,
- * and promotes or rolls back a canary. A running flow receives that decision as a command. For a stopped flow it is written to
- * the store, and applies when the flow next opens.
+ * Inspects flows from another process, for the CLI. Reads each flow's status from its store,
+ * whether or not the flow is running, and promotes or rolls back a canary. A running flow receives
+ * that decision as a command. For a stopped flow it is written to the store, and applies when the
+ * flow next opens.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -37,17 +38,23 @@ export interface FlowSnapshot {
 const TABLES = STATUS_TABLES.map((table) => [FLOW_ACTOR, table] as const);
 
 /**
- * Reads all flows of the state directory `home`, sorted by name. `unreadable` has an error message for each store that cannot be
- * read.
+ * Reads all flows of the state directory `home`, sorted by name. `unreadable` has an error message
+ * for each store that cannot be read.
  */
-export function readFlows(home: string): { readonly flows: readonly FlowSnapshot[]; readonly unreadable: readonly string[] } {
+export function readFlows(home: string): {
+  readonly flows: readonly FlowSnapshot[];
+  readonly unreadable: readonly string[];
+} {
   const directory = join(home, 'hosts');
   const flows: FlowSnapshot[] = [];
   const unreadable: string[] = [];
   for (const host of existsSync(directory) ? readdirSync(directory) : []) {
     try {
       const store = join(directory, host, 'store.db');
-      const flow = existsSync(store) && readStoreStatus(store)?.realm === FLOW_REALM ? readFlow(home, store) : null;
+      const flow =
+        existsSync(store) && readStoreStatus(store)?.realm === FLOW_REALM
+          ? readFlow(home, store)
+          : null;
       if (flow !== null) flows.push(flow);
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
@@ -79,7 +86,9 @@ function storePath(home: string, name: string): string {
   return join(home, 'hosts', basename(hostAddress(FLOW_REALM, name)), 'store.db');
 }
 
-/** When a canary decision takes effect: at once (`live`), or when the flow is next opened (`noted`). */
+/**
+ * When a canary decision takes effect: at once (`live`), or when the flow is next opened (`noted`).
+ */
 export type CanaryDecisionEffect = 'live' | 'noted';
 
 /** Promotes or rolls back the canary version `edition` of an agent. `by` names the operator. */
@@ -93,13 +102,18 @@ export async function decideEdition(
   const nextCommand = `skein flow show ${name}`;
   const store = storePath(home, name);
   const answer = await askHost(store, { verb: 'decide', agent, edition, to, by });
-  // A string means that no host has answered. The decision is then written to the canary's record in the store.
+  // A string means that no host has answered. The decision is then written to the canary's record
+  // in the store.
   if (typeof answer !== 'string') {
-    return answer.ok ? { ok: true, value: 'live' } : refuse({ kind: 'refused', what: answer.detail, next: nextCommand });
+    return answer.ok
+      ? { ok: true, value: 'live' }
+      : refuse({ kind: 'refused', what: answer.detail, next: nextCommand });
   }
   try {
     await changeStored(store, (records, now) => {
-      const record = records.find((one) => one.room === FLOW_ACTOR && one.table === RELEASE_TABLE && one.key === agent);
+      const record = records.find(
+        (one) => one.room === FLOW_ACTOR && one.table === RELEASE_TABLE && one.key === agent,
+      );
       const release = record === undefined ? null : parseRecordValue(RELEASE_TABLE, record.value);
       if (release?.edition !== edition) return null;
       const decided = decideRelease(release, to, `decided by ${by}`, now);

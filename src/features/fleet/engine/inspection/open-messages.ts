@@ -1,6 +1,6 @@
 /**
- * Checks whether the unfinished messages of a stored flow can continue under new code. Each handler is replayed through its
- * stored steps, and starts no new operation.
+ * Checks whether the unfinished messages of a stored flow can continue under new code. Each handler
+ * is replayed through its stored steps, and starts no new operation.
  */
 import { type Json, errorMessage } from '../../../../core/kernel/index.ts';
 import type { StoreQuery } from '../../../../core/ports/index.ts';
@@ -62,8 +62,9 @@ export interface OpenMessagesChecked {
 type Services = Pick<RunIo, 'services' | 'systemOutputs' | 'strictReplay'>;
 
 /**
- * Checks every open (unfinished) message. `hasAllAgents` decides what happens to a message for an agent that is not in `agents`.
- * If true, the message counts as a failure, because it would keep the flow from opening. If false, it is skipped.
+ * Checks every open (unfinished) message. `hasAllAgents` decides what happens to a message for an
+ * agent that is not in `agents`. If true, the message counts as a failure, because it would keep
+ * the flow from opening. If false, it is skipped.
  */
 export async function checkOpenMessages(
   store: OpenMessageStore,
@@ -78,10 +79,23 @@ export async function checkOpenMessages(
     const record = recordValue(ITEM_TABLE, value);
     const agent = known.get(record.agent);
     // `remote` marks a placeholder for a message that another partition handles.
-    if (isSystemAgent(record.agent) || record.remote !== undefined || (agent === undefined && !hasAllAgents)) continue;
+    if (
+      isSystemAgent(record.agent) ||
+      record.remote !== undefined ||
+      (agent === undefined && !hasAllAgents)
+    ) {
+      continue;
+    }
     open += 1;
     const error = await findProblem(store, key, record, agent, services);
-    if (error !== null) failing.push({ agent: record.agent, type: record.type, message: key.slice(key.indexOf('/') + 1), error });
+    if (error !== null) {
+      failing.push({
+        agent: record.agent,
+        type: record.type,
+        message: key.slice(key.indexOf('/') + 1),
+        error,
+      });
+    }
   }
   return { open, failing };
 }
@@ -91,8 +105,8 @@ export async function readSteps(store: RecordReader, itemKey: string): Promise<S
 }
 
 /**
- * Replays one message, and returns why it would fail, or null. A message without stored steps (`log`), or of an at-most-once
- * agent, is only parsed.
+ * Replays one message, and returns why it would fail, or null. A message without stored steps
+ * (`log`), or of an at-most-once agent, is only parsed.
  */
 async function findProblem(
   store: OpenMessageStore,
@@ -101,9 +115,12 @@ async function findProblem(
   agent: Agent | undefined,
   services: Services,
 ): Promise<string | null> {
-  if (record.type === undefined) return null; // version 1 of the record format, whose messages have no steps
+  // Version 1 of the record format, whose messages have no steps.
+  if (record.type === undefined) return null;
   if (agent === undefined) return `the code has no agent ${record.agent}`;
-  if (!agent.plan.inputs.some(({ type }) => type === record.type)) return `${record.agent} no longer receives ${record.type}`;
+  if (!agent.plan.inputs.some(({ type }) => type === record.type)) {
+    return `${record.agent} no longer receives ${record.type}`;
+  }
   const payload = await readPayload(store, key, record, agent);
   if (payload === null) return null;
   const isReplayed = record.log !== undefined && agent.plan.kind !== 'once';
@@ -135,13 +152,19 @@ async function findProblem(
 }
 
 /**
- * Rebuilds the handler's input from the stored records: the message, the state of its ordering key, and its steps. Returns null
- * if the message has finished meanwhile.
+ * Rebuilds the handler's input from the stored records: the message, the state of its ordering key,
+ * and its steps. Returns null if the message has finished meanwhile.
  */
-async function readPayload(store: RecordReader, key: string, record: ItemRecord, { plan }: Agent): Promise<AgentPayload | null> {
+async function readPayload(
+  store: RecordReader,
+  key: string,
+  record: ItemRecord,
+  { plan }: Agent,
+): Promise<AgentPayload | null> {
   const stored = await readMessage(store, key);
   if (stored === undefined) return null;
-  // `edition` is a canary version. `named`, `restart` and `repeat` determine the idempotency keys of the steps.
+  // `edition` is a canary version. `named`, `restart` and `repeat` determine the idempotency keys
+  // of the steps.
   const { now = record.from, run = 1, edition, named, restart, repeat } = record;
   const lane = plan.order === 'all' ? 'all' : record.orderingKey;
   let state: Json[] = [];
@@ -149,10 +172,17 @@ async function readPayload(store: RecordReader, key: string, record: ItemRecord,
     if (state.length === 0) state = await readValues(store, STATE_TABLE, statePrefix(owner));
   }
   const message = decodeMessageRecord(stored);
-  const requestKey = plan.isShard === true ? shardRequestKey(record.caller?.key ?? record.owner, message) : undefined;
-  const optional = Object.entries({ edition: edition && plan.canary?.edition, named, restart, repeat, requestKey }).filter(
-    ([, one]) => one !== undefined,
-  );
+  const requestKey =
+    plan.isShard === true
+      ? shardRequestKey(record.caller?.key ?? record.owner, message)
+      : undefined;
+  const optional = Object.entries({
+    edition: edition && plan.canary?.edition,
+    named,
+    restart,
+    repeat,
+    requestKey,
+  }).filter(([, one]) => one !== undefined);
   // `unlisted` counts the failed attempts that were dropped from `tries`.
   const attempt = record.tries.length + (record.unlisted ?? 0) + 1;
   const steps = await readSteps(store, key);

@@ -1,4 +1,7 @@
-/** Measures for how long each agent has had a message that makes no progress, although it has no reason to wait. */
+/**
+ * Measures for how long each agent has had a message that makes no progress, although it has no
+ * reason to wait.
+ */
 import type { Stall } from '../core/reports/stalls.ts';
 
 /** Every scrape and status reads the gauges, and a search visits every open message. */
@@ -14,7 +17,10 @@ export class StallWatch {
     this.#search = search;
   }
 
-  /** Reports the last search, and starts the next. The alert rules read the gauges regularly, so it needs no timer. */
+  /**
+   * Reports the last search, and starts the next. The alert rules read the gauges regularly, so it
+   * needs no timer.
+   */
   *gauges(): Iterable<readonly [name: string, value: number]> {
     const now = performance.now();
     if (now - this.#searchedAt >= SEARCH_EVERY_MS) void this.#refresh(now);

@@ -1,9 +1,14 @@
 /**
- * The OpenTelemetry spans of a flow: one for each input, for each run (call) of a handler, and for each step that is executed
- * instead of replayed. Names and attributes follow OpenTelemetry's messaging and GenAI conventions, and never include the data of
- * a message.
+ * The OpenTelemetry spans of a flow: one for each input, for each run (call) of a handler, and for
+ * each step that is executed instead of replayed. Names and attributes follow OpenTelemetry's
+ * messaging and GenAI conventions, and never include the data of a message.
  */
-import { type Attributes, failWith, type Span, startSpan } from '../../../../platform/tracing/spans.ts';
+import {
+  type Attributes,
+  failWith,
+  type Span,
+  startSpan,
+} from '../../../../platform/tracing/spans.ts';
 import { packTrace, type TraceContext, unpackTrace } from '../../../../core/ports/trace-context.ts';
 import type { SpendReport } from '../definition/context.ts';
 import { type AgentPayload, isSystemAgent, type RunOutcome } from '../core/index.ts';
@@ -16,7 +21,10 @@ export interface TraceSource {
   readonly partition: number | undefined;
 }
 
-/** Wraps `send` in a producer span, and calls it with the trace context that the message is to carry. */
+/**
+ * Wraps `send` in a producer span, and calls it with the trace context that the message is to
+ * carry.
+ */
 export function traceSend<R extends { readonly id: string }>(
   source: TraceSource | undefined,
   input: TraceContext & { readonly id: string; readonly type: string },
@@ -29,7 +37,11 @@ export function traceSend<R extends { readonly id: string }>(
   span.set(messaging(source!, 'send', input.type));
   void sent
     .then(
-      ({ id }) => span.set({ 'messaging.message.id': id, 'skein.duplicate': id === input.id ? undefined : true }),
+      ({ id }) =>
+        span.set({
+          'messaging.message.id': id,
+          'skein.duplicate': id === input.id ? undefined : true,
+        }),
       (error: unknown) => failWith(span, error),
     )
     .then(() => span.end());
@@ -39,8 +51,9 @@ export function traceSend<R extends { readonly id: string }>(
 /** The span of one run of a handler. */
 export class RunTrace {
   /**
-   * This span's trace context as a string. The actor stores it as the parent of the messages that the run emits or calls. It is
-   * undefined if this span is not recorded and has a parent; those messages then inherit the parent's context.
+   * This span's trace context as a string. The actor stores it as the parent of the messages that
+   * the run emits or calls. It is undefined if this span is not recorded and has a parent; those
+   * messages then inherit the parent's context.
    */
   readonly packed: string | undefined;
   readonly #span: Span;
@@ -78,15 +91,29 @@ export class RunTrace {
 
   private constructor(span: Span, isStored: boolean) {
     this.#span = span;
-    this.packed = isStored && span.context.traceparent !== undefined ? packTrace(span.context) : undefined;
+    this.packed =
+      isStored && span.context.traceparent !== undefined ? packTrace(span.context) : undefined;
   }
 
-  /** Runs the handler in the span. The span also ends on a timeout or halt that the handler ignores. */
-  run(handler: () => Promise<RunOutcome>, link: StepLink, signal: AbortSignal): Promise<RunOutcome> {
-    return this.packed === undefined ? this.#span.activate(handler) : this.#run(handler, link, signal, this.packed);
+  /**
+   * Runs the handler in the span. The span also ends on a timeout or halt that the handler ignores.
+   */
+  run(
+    handler: () => Promise<RunOutcome>,
+    link: StepLink,
+    signal: AbortSignal,
+  ): Promise<RunOutcome> {
+    return this.packed === undefined
+      ? this.#span.activate(handler)
+      : this.#run(handler, link, signal, this.packed);
   }
 
-  async #run(handler: () => Promise<RunOutcome>, link: StepLink, signal: AbortSignal, trace: string): Promise<RunOutcome> {
+  async #run(
+    handler: () => Promise<RunOutcome>,
+    link: StepLink,
+    signal: AbortSignal,
+    trace: string,
+  ): Promise<RunOutcome> {
     const span = this.#span;
     const abort = (): void => {
       failWith(span, signal.reason);
@@ -100,7 +127,8 @@ export class RunTrace {
     } catch (error) {
       failWith(span, (error as Error).cause ?? error);
       span.end();
-      // A failed run has no outcome that could carry its trace context, so send that to the actor separately, for the log.
+      // A failed run has no outcome that could carry its trace context, so send that to the actor
+      // separately, for the log.
       if (!signal.aborted) await link.request({ do: 'trace' }, 0).catch(() => {});
       throw error;
     } finally {
@@ -110,11 +138,13 @@ export class RunTrace {
   }
 
   /**
-   * Runs the function of a step in its own span. The parent is passed explicitly, because a remote worker starts steps outside
-   * the run's asynchronous context.
+   * Runs the function of a step in its own span. The parent is passed explicitly, because a remote
+   * worker starts steps outside the run's asynchronous context.
    */
   step(name: string, run: () => unknown): unknown {
-    const span = this.#span.isRecording ? startSpan(`step ${name}`, 'internal', this.#span.context) : null;
+    const span = this.#span.isRecording
+      ? startSpan(`step ${name}`, 'internal', this.#span.context)
+      : null;
     return span === null ? this.#span.activate(run) : this.#step(span, name, run);
   }
 
@@ -130,7 +160,10 @@ export class RunTrace {
     }
   }
 
-  /** Adds token usage and cost to the run's span. Step spans do not get them, so that a tracing backend counts them once. */
+  /**
+   * Adds token usage and cost to the run's span. Step spans do not get them, so that a tracing
+   * backend counts them once.
+   */
   spend({ tokens, usd, inputTokens, outputTokens, model, provider }: SpendReport): void {
     if (!this.#span.isRecording) return;
     const amounts = {
@@ -142,11 +175,19 @@ export class RunTrace {
     for (const [name, amount] of Object.entries(amounts)) {
       if (amount !== undefined) this.#used[name] = (this.#used[name] ?? 0) + amount;
     }
-    this.#span.set({ ...this.#used, 'gen_ai.request.model': model, 'gen_ai.provider.name': provider });
+    this.#span.set({
+      ...this.#used,
+      'gen_ai.request.model': model,
+      'gen_ai.provider.name': provider,
+    });
   }
 }
 
-function messaging({ name, partition }: TraceSource, operation: 'send' | 'process', type: string): Attributes {
+function messaging(
+  { name, partition }: TraceSource,
+  operation: 'send' | 'process',
+  type: string,
+): Attributes {
   return {
     'messaging.system': 'skein',
     'messaging.operation.name': operation,

@@ -1,9 +1,11 @@
 /**
- * Identifies the operations of the items of `ctx.map`, in one run of a handler. Each item is a small handler of its own, with its
- * own sequence of operations, which the step log finds by the item's *path*: the path of its map, followed by a hash of its key.
- * Nothing here depends on the order in which items start or end.
+ * Identifies the operations of the items of `ctx.map`, in one run of a handler. Each item is a
+ * small handler of its own, with its own sequence of operations, which the step log finds by the
+ * item's *path*: the path of its map, followed by a hash of its key. Nothing here depends on the
+ * order in which items start or end.
  *
- * The log stores these operations at positions from `ITEMS` on, so that they do not shift those of the handler itself.
+ * The log stores these operations at positions from `ITEMS` on, so that they do not shift those of
+ * the handler itself.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { InvalidOptionError, sha256Hex } from '../../../../core/kernel/index.ts';
@@ -28,7 +30,10 @@ const HASH_CHARS = 20;
 /** The marker in the step log of a message whose tool calls have a `ToolScope`. */
 export const TOOL_KEYS = 'skein: tool keys';
 
-/** A model's tool call. Like an item, it has its own idempotency keys, but its operations are stored with those around it. */
+/**
+ * A model's tool call. Like an item, it has its own idempotency keys, but its operations are stored
+ * with those around it.
+ */
 export interface ToolScope extends Pick<MapItem, 'items' | 'id' | 'draws'> {
   readonly item: MapItem | undefined;
   readonly branch: string;
@@ -44,10 +49,16 @@ export interface MapItem {
   readonly parent: MapItem | undefined;
   readonly key: string;
   readonly path: string;
-  /** Stands for the item in idempotency keys. Unlike `path`, it does not change if the handler gets other operations. */
+  /**
+   * Stands for the item in idempotency keys. Unlike `path`, it does not change if the handler gets
+   * other operations.
+   */
   readonly id: string;
   readonly order: OperationOrder;
-  /** The positions in the step log of the operations that it has started, by their index in the item. */
+  /**
+   * The positions in the step log of the operations that it has started, by their index in the
+   * item.
+   */
   readonly claimed: Map<number, number>;
   /** The failed operations that it has received since it last started one. */
   failures: EndedEntry[];
@@ -67,7 +78,10 @@ interface ItemLog {
   hasNumbered: boolean;
 }
 
-/** `isBound` is set during a call of the item's own context. Otherwise the item's function is running. */
+/**
+ * `isBound` is set during a call of the item's own context. Otherwise the item's function is
+ * running.
+ */
 const scopes = new AsyncLocalStorage<{ readonly item: MapItem; readonly isBound: boolean }>();
 const toolScopes = new AsyncLocalStorage<ToolScope>();
 const NO_LOG: ItemLog = { operations: new Map(), extent: 0, hasNumbered: false };
@@ -79,11 +93,16 @@ export class MapItems {
   readonly #handlerOrder: OperationOrder;
   /** By item path. */
   readonly #logs = new Map<string, ItemLog>();
-  /** By the path of a map: the paths of its items that have stored operations, in the order in which they first stored one. */
+  /**
+   * By the path of a map: the paths of its items that have stored operations, in the order in which
+   * they first stored one.
+   */
   readonly #storedItems = new Map<string, string[]>();
   /** By item path and index: the positions of the compensations that have started. */
   readonly #compensations = new Map<string, number>();
-  /** The running items that have no open operation, and so wait for something that Skein cannot see. */
+  /**
+   * The running items that have no open operation, and so wait for something that Skein cannot see.
+   */
   readonly #busy = new Set<MapItem>();
   /** The number of maps, by item path and scope. */
   readonly #mapCounts = new Map<string, number>();
@@ -124,7 +143,10 @@ export class MapItems {
     return this.#busy.size > 0;
   }
 
-  /** Throws if an item has called a context that is not its own, because that operation would depend on the order of the items. */
+  /**
+   * Throws if an item has called a context that is not its own, because that operation would depend
+   * on the order of the items.
+   */
   rejectOuterContext(method: string): void {
     const scope = scopes.getStore();
     if (scope?.isBound !== false || scope.item.items !== this) return;
@@ -148,11 +170,28 @@ export class MapItems {
     const claimed = new Map<number, number>();
     const order = new OperationOrder(this.#logs.get(path) ?? NO_LOG, claimed, this.#handlerOrder);
     const counts = { open: 0, deliveries: 0, draws: 0, compensations: 0 };
-    return { items: this, parent, key, path, id, order, claimed, failures: [], isRunning: true, ...counts };
+    return {
+      items: this,
+      parent,
+      key,
+      path,
+      id,
+      order,
+      claimed,
+      failures: [],
+      isRunning: true,
+      ...counts,
+    };
   }
 
   /** Assigns a position to the next operation of an item. */
-  place(item: MapItem, kind: OperationKind, name: string, tag?: string, readHash?: string): Operation {
+  place(
+    item: MapItem,
+    kind: OperationKind,
+    name: string,
+    tag?: string,
+    readHash?: string,
+  ): Operation {
     const placed = item.order.place(kind, name, null, tag, readHash);
     const logged = this.#logs.get(item.path)?.operations.get(placed.at);
     const at = logged?.at ?? this.#next++;
@@ -162,10 +201,16 @@ export class MapItems {
   }
 
   placeCompensation({ path }: MapItem, index: number): Pick<Operation, 'at' | 'item'> {
-    return { at: this.#compensations.get(`${path} ${index}`) ?? this.#nextCompensation++, item: { path, index } };
+    return {
+      at: this.#compensations.get(`${path} ${index}`) ?? this.#nextCompensation++,
+      item: { path, index },
+    };
   }
 
-  /** Changes the count of an item's open operations. Also call it, with 0, when the item starts and ends. */
+  /**
+   * Changes the count of an item's open operations. Also call it, with 0, when the item starts and
+   * ends.
+   */
   countOpen(item: MapItem, change: number): void {
     item.open += change;
     this.#busy[item.open === 0 && item.isRunning ? 'add' : 'delete'](item);
@@ -175,13 +220,18 @@ export class MapItems {
     return this.#storedItems.get(mapPath) ?? [];
   }
 
-  /** Disregards what is stored for an item that is no longer in its list, and returns those of its operations that are open. */
+  /**
+   * Disregards what is stored for an item that is no longer in its list, and returns those of its
+   * operations that are open.
+   */
   drop(path: string): LoggedOperation[] {
     return [...(this.#logs.get(path)?.operations.values() ?? [])].flatMap((logged) => {
       this.unclaimed.delete(logged);
       this.#log.undelivered.delete(logged.at);
       this.#log.undelivered.delete(RACES + logged.at);
-      if (logged.kind === 'map') return this.storedItems(pathOfMap(logged)).flatMap((inner) => this.drop(inner));
+      if (logged.kind === 'map') {
+        return this.storedItems(pathOfMap(logged)).flatMap((inner) => this.drop(inner));
+      }
       return logged.state === 'begun' || logged.state === 'paused' ? [logged] : [];
     });
   }
@@ -196,7 +246,9 @@ export class MapItems {
     if (log === undefined) {
       this.#logs.set(path, (log = { operations: new Map(), extent: 0, hasNumbered: false }));
       const mapPath = path.slice(0, -HASH_CHARS);
-      if (this.#storedItems.get(mapPath)?.push(path) === undefined) this.#storedItems.set(mapPath, [path]);
+      if (this.#storedItems.get(mapPath)?.push(path) === undefined) {
+        this.#storedItems.set(mapPath, [path]);
+      }
     }
 
     log.operations.set(index, logged);
@@ -220,13 +272,19 @@ export function runInTool<T>(tool: ToolScope | undefined, run: () => T): T {
   return tool === undefined ? run() : toolScopes.run(tool, run);
 }
 
-/** Stands for a branch of a tool call in keys. It omits the branch of the call itself, which is its position in the model's response. */
+/**
+ * Stands for a branch of a tool call in keys. It omits the branch of the call itself, which is its
+ * position in the model's response.
+ */
 export function placeInTool(tool: ToolScope, branch: string | null): string {
   const path = branch && tool.item === undefined ? `.${branch}` : '';
   return `t${tool.id}${path.endsWith(`.${tool.branch}`) ? path.slice(0, -tool.branch.length - 1) : path}`;
 }
 
-/** Calls a method of an item's context. Inside an item that is nested in it, the call stays unbound, so that it is refused. */
+/**
+ * Calls a method of an item's context. Inside an item that is nested in it, the call stays unbound,
+ * so that it is refused.
+ */
 function callOnItem<T>(item: MapItem, call: () => T): T {
   let outer = scopes.getStore()?.item.parent;
   while (outer !== undefined && outer !== item) outer = outer.parent;
@@ -236,8 +294,12 @@ function callOnItem<T>(item: MapItem, call: () => T): T {
 /** Copies the fields of a context, with methods that act for the item. */
 export function bindToItem<T extends object>(fields: T, item: MapItem): T {
   const bind = (field: unknown): unknown =>
-    typeof field === 'function' ? (...args: unknown[]): unknown => callOnItem(item, () => field(...args)) : field;
-  return Object.fromEntries(Object.entries(fields).map(([name, field]) => [name, bind(field)])) as T;
+    typeof field === 'function'
+      ? (...args: unknown[]): unknown => callOnItem(item, () => field(...args))
+      : field;
+  return Object.fromEntries(
+    Object.entries(fields).map(([name, field]) => [name, bind(field)]),
+  ) as T;
 }
 
 function shortHash(text: string): string {

@@ -1,11 +1,19 @@
 /**
- * Implements `ctx.map`: checks the keys, runs the items within the concurrency limit, and collects their results.
- * `map-items.ts` identifies their operations.
+ * Implements `ctx.map`: checks the keys, runs the items within the concurrency limit, and collects
+ * their results. `map-items.ts` identifies their operations.
  *
- * A map is itself an operation, which is stored before any item starts. Its value has its number among the handler's maps,
- * and a digest of the keys, which shows whether the list has changed since.
+ * A map is itself an operation, which is stored before any item starts. Its value has its number
+ * among the handler's maps, and a digest of the keys, which shows whether the list has changed
+ * since.
  */
-import { checkArgument, checkOptions, describeValue, InvalidOptionError, is, sha256Hex } from '../../../../core/kernel/index.ts';
+import {
+  checkArgument,
+  checkOptions,
+  describeValue,
+  InvalidOptionError,
+  is,
+  sha256Hex,
+} from '../../../../core/kernel/index.ts';
 import type { MapOptions } from '../definition/context.ts';
 import { type EndedEntry, operationIdentity, pathOfMap } from '../core/index.ts';
 import type { Execution } from '../execution/execution.ts';
@@ -42,7 +50,10 @@ export function startMap(
   run: ItemFunction,
 ): Promise<unknown[]> {
   checkArgument('map', 'items', iterable, anIterable);
-  checkOptions<MapOptions<unknown>>('map', options, { key: is.required(is.function), concurrency: aLimit });
+  checkOptions<MapOptions<unknown>>('map', options, {
+    key: is.required(is.function),
+    concurrency: aLimit,
+  });
 
   const values = [...iterable];
   const keys = readKeys(values, options.key);
@@ -54,7 +65,12 @@ export function startMap(
   const marker = execution.start(
     'map',
     '',
-    async (operation) => void execution.send({ do: 'store', ...operation, value: [items.countMap(operation), digest] }),
+    async (operation) =>
+      void execution.send({
+        do: 'store',
+        ...operation,
+        value: [items.countMap(operation), digest],
+      }),
     ({ value }) => value,
     { branch: null },
   );
@@ -63,7 +79,12 @@ export function startMap(
   const results = observe(marker, async (stored) => {
     const [number, storedDigest] = stored as [number, string];
     const entries = keys.map((key, index) => ({ index, key, path: itemPath(mapPath, key) }));
-    const { queue, resumed } = planOrder(execution, entries, items.storedItems(mapPath), storedDigest === digest);
+    const { queue, resumed } = planOrder(
+      execution,
+      entries,
+      items.storedItems(mapPath),
+      storedDigest === digest,
+    );
 
     const start = (index: number, item: MapItem): unknown => {
       execution.guard.noteCaller();
@@ -110,14 +131,18 @@ function readKeys(values: readonly unknown[], getKey: MapOptions<unknown>['key']
     const key: unknown = getKey(value);
     if (typeof key !== 'string' && !Number.isFinite(key)) {
       throw asFinal(
-        new InvalidOptionError(`map: the key of item ${index} must be a string or a number, not ${describeValue(key)}`),
+        new InvalidOptionError(
+          `map: the key of item ${index} must be a string or a number, not ${describeValue(key)}`,
+        ),
       );
     }
 
     const earlier = indexes.get(String(key));
     if (earlier !== undefined) {
       throw asFinal(
-        new InvalidOptionError(`map: items ${earlier} and ${index} have the same key, ${describeValue(key)}; each needs its own`),
+        new InvalidOptionError(
+          `map: items ${earlier} and ${index} have the same key, ${describeValue(key)}; each needs its own`,
+        ),
       );
     }
     indexes.set(String(key), index);
@@ -126,8 +151,9 @@ function readKeys(values: readonly unknown[], getKey: MapOptions<unknown>['key']
 }
 
 /**
- * The order in which the items start. The first `resumed` of them had started in an earlier run, so they continue even after a
- * failure. If the list has changed, those come first, because they already count against the concurrency limit.
+ * The order in which the items start. The first `resumed` of them had started in an earlier run, so
+ * they continue even after a failure. If the list has changed, those come first, because they
+ * already count against the concurrency limit.
  */
 function planOrder(
   execution: Execution,
@@ -136,13 +162,21 @@ function planOrder(
   hasSameKeys: boolean,
 ): { readonly queue: readonly Entry[]; readonly resumed: number } {
   const byPath = new Map(entries.map((entry) => [entry.path, entry]));
-  // The waits and calls of an item that has left the list end, so that they take no signal from the others.
-  const orphans = storedPaths.flatMap((path) => (byPath.has(path) ? [] : execution.items.drop(path)));
+  // The waits and calls of an item that has left the list end, so that they take no signal from the
+  // others.
+  const orphans = storedPaths.flatMap((path) =>
+    byPath.has(path) ? [] : execution.items.drop(path),
+  );
   for (const orphan of execution.isReplaying ? [] : orphans) {
     void execution.send({ do: 'abandon', ...operationIdentity(orphan) });
     void execution.send({ do: 'forget', at: orphan.at });
   }
   const stored = new Set(storedPaths.flatMap((path) => byPath.get(path) ?? []));
-  if (hasSameKeys) return { queue: entries, resumed: entries.findLastIndex((entry) => stored.has(entry)) + 1 };
-  return { queue: [...stored, ...entries.filter((entry) => !stored.has(entry))], resumed: stored.size };
+  if (hasSameKeys) {
+    return { queue: entries, resumed: entries.findLastIndex((entry) => stored.has(entry)) + 1 };
+  }
+  return {
+    queue: [...stored, ...entries.filter((entry) => !stored.has(entry))],
+    resumed: stored.size,
+  };
 }

@@ -1,6 +1,7 @@
 /**
- * Extra operations for the handler of a metered agent. Such an agent, like the coding agent, pays for long-running work that
- * outlives an attempt, so it commits its spending and its state while it runs.
+ * Extra operations for the handler of a metered agent. Such an agent, like the coding agent, pays
+ * for long-running work that outlives an attempt, so it commits its spending and its state while it
+ * runs.
  */
 import type { Json } from '../../../../core/kernel/index.ts';
 import type { Contract } from '../../../../core/protocol/index.ts';
@@ -9,12 +10,15 @@ import type { FlowAgent, Reservation, Spend, SpendDetails } from '../core/index.
 export interface Meter {
   /** False in a simulation, and with generated inputs. */
   readonly isReal: boolean;
-  /** The amount that the running step has reserved from its budget, or null if no budget in dollars covers the agent. */
+  /**
+   * The amount that the running step has reserved from its budget, or null if no budget in dollars
+   * covers the agent.
+   */
   reservation(): Promise<Reservation | null>;
   /**
-   * Commits the state of the ordering key, an amount spent and ledger entries, immediately and in one transaction, even while the
-   * message is being cancelled. A later attempt starts with this state, so only code inside steps may depend on it. Rejects if
-   * the commit fails.
+   * Commits the state of the ordering key, an amount spent and ledger entries, immediately and in
+   * one transaction, even while the message is being cancelled. A later attempt starts with this
+   * state, so only code inside steps may depend on it. Rejects if the commit fails.
    */
   checkpoint(
     state: unknown,
@@ -24,7 +28,9 @@ export interface Meter {
   ): Promise<void>;
 }
 
-/** What a metered agent needs in order to clean up what its work has left on a node of a cluster. */
+/**
+ * What a metered agent needs in order to clean up what its work has left on a node of a cluster.
+ */
 export interface NodeUpkeep {
   /** The id of the cluster. */
   readonly cluster: string;
@@ -38,8 +44,9 @@ export interface NodeUpkeep {
 }
 
 /**
- * Marks an agent as metered. An exhausted budget then does not pause the whole agent. Only its steps with the option `reserve`
- * wait for the budget. If less is left than a step asks for, the step gets the remainder.
+ * Marks an agent as metered. An exhausted budget then does not pause the whole agent. Only its
+ * steps with the option `reserve` wait for the budget. If less is left than a step asks for, the
+ * step gets the remainder.
  */
 export function metered<A extends { readonly plan: FlowAgent }>(agent: A): A {
   Object.assign(agent.plan, { isMetered: true });

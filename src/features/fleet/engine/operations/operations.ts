@@ -1,10 +1,12 @@
 /**
- * Implements the durable operations of a handler's context: steps, sleeps, signals and calls. Each validates and copies its
- * arguments, and then starts through `Execution`, which returns the stored result on a replay.
+ * Implements the durable operations of a handler's context: steps, sleeps, signals and calls. Each
+ * validates and copies its arguments, and then starts through `Execution`, which returns the stored
+ * result on a replay.
  *
- * `execution.start` takes a `begin` function, which only runs if no result is stored, and a `decode` function for the stored
- * result. `execution.send` sends a request to the flow actor. The arguments of a call may not fit into one request, so they are
- * sent first, in `stage` requests. `steps.admit` asks whether the budgets allow an operation to start.
+ * `execution.start` takes a `begin` function, which only runs if no result is stored, and a
+ * `decode` function for the stored result. `execution.send` sends a request to the flow actor. The
+ * arguments of a call may not fit into one request, so they are sent first, in `stage` requests.
+ * `steps.admit` asks whether the budgets allow an operation to start.
  */
 import { AsyncResource } from 'node:async_hooks';
 import {
@@ -18,7 +20,12 @@ import {
   parseDuration,
   sha256Hex,
 } from '../../../../core/kernel/index.ts';
-import { aContract, referencedBlob, type Contract, isContract } from '../../../../core/protocol/index.ts';
+import {
+  aContract,
+  referencedBlob,
+  type Contract,
+  isContract,
+} from '../../../../core/protocol/index.ts';
 import type {
   AuthorizeOptions,
   CallAllOptions,
@@ -37,17 +44,32 @@ import {
   type StepRequest,
   TOOL_TYPE,
 } from '../core/index.ts';
-import type { BeginOperation, DecodeEnding, StartedOperation } from '../execution/execution-types.ts';
+import type {
+  BeginOperation,
+  DecodeEnding,
+  StartedOperation,
+} from '../execution/execution-types.ts';
 import { InvalidSignal } from '../execution/execution-results.ts';
 import { asFinal, errorFrom } from '../failures.ts';
 import type { MapItem } from './map-items.ts';
 import { startMap } from './map.ts';
 import { callFailure } from '../execution/replay-check.ts';
 import { parseGivenData } from '../storage/data-hash.ts';
-import { acceptPayload, loadPayload, parseStoredResult, staysInline, storePayload } from '../storage/payloads.ts';
+import {
+  acceptPayload,
+  loadPayload,
+  parseStoredResult,
+  staysInline,
+  storePayload,
+} from '../storage/payloads.ts';
 import { startRace } from './race.ts';
 import { somePauses, aLimit, aTimeLimit, timeLimit } from '../definition/retry-options.ts';
-import { authorizationName, type Decision, DECISION, type DecisionOptions } from '../execution/run-log.ts';
+import {
+  authorizationName,
+  type Decision,
+  DECISION,
+  type DecisionOptions,
+} from '../execution/run-log.ts';
 import { acceptDeliveryOptions, aPriority, type DeliveryOptions } from '../client/send-options.ts';
 import { type StepFunction, StepRunner, type StepRunnerOptions } from './step-runner.ts';
 import { decodeValue } from '../storage/values.ts';
@@ -70,7 +92,10 @@ export const aName: OptionRule = is.rule(
   `a string of 1 to ${NAME_CHARS_MAX} characters`,
   (value) => typeof value === 'string' && value !== '' && value.length <= NAME_CHARS_MAX,
 );
-const aDuration = is.rule('a number of milliseconds', (value) => typeof value === 'number' && !Number.isNaN(value));
+const aDuration = is.rule(
+  'a number of milliseconds',
+  (value) => typeof value === 'number' && !Number.isNaN(value),
+);
 const aSleep = is.rule(
   "a number of milliseconds, a Date or a duration such as '30s' or '2d'",
   (value) => aDuration(typeof value === 'string' ? parseDuration(value) : value, '') === null,
@@ -78,11 +103,18 @@ const aSleep = is.rule(
 
 const aReason = is.rule(
   `a text of 1 to ${REASON_CHARS_MAX} characters`,
-  (value) => typeof value === 'string' && value !== '' && value.length <= REASON_CHARS_MAX && value.isWellFormed(),
+  (value) =>
+    typeof value === 'string' &&
+    value !== '' &&
+    value.length <= REASON_CHARS_MAX &&
+    value.isWellFormed(),
 );
 
 const STEP_RULES = {
-  key: is.rule('a string or a number', (value) => typeof value === 'string' || Number.isFinite(value)),
+  key: is.rule(
+    'a string or a number',
+    (value) => typeof value === 'string' || Number.isFinite(value),
+  ),
   identify: is.function,
   isReadOnly: is.boolean,
   onlyReports: is.function,
@@ -100,8 +132,8 @@ const NO_OPTIONS: StepOptions = {};
 type WaitTiming = Omit<Extract<StepRequest, { do: 'wait' }>, 'do' | 'at' | 'kind' | 'name'>;
 
 /**
- * The open waits for one signal name that have the same rank. A signal goes to a wait of the highest rank, which lets a new wait
- * take precedence over one that has lost a race.
+ * The open waits for one signal name that have the same rank. A signal goes to a wait of the
+ * highest rank, which lets a new wait take precedence over one that has lost a race.
  */
 interface WaitGroup {
   readonly rank: number;
@@ -109,16 +141,22 @@ interface WaitGroup {
 }
 
 /**
- * A contract with a chosen receiver. When several agents can be called with a contract, `to` names the one to which the handler
- * forwards its own message.
+ * A contract with a chosen receiver. When several agents can be called with a contract, `to` names
+ * the one to which the handler forwards its own message.
  */
 export interface AddressedContract extends Contract {
   readonly to?: string;
   /** Makes the callee a sub-agent. */
   readonly relay?: RelayRequest | undefined;
-  /** Set if the call does not wait for a budget, and its caller continues after it although a budget is used up. */
+  /**
+   * Set if the call does not wait for a budget, and its caller continues after it although a budget
+   * is used up.
+   */
   readonly isOutsideBudgets?: true;
-  /** Returns fields that are added to the data, an object, when it is sent. A replay does not compare them. */
+  /**
+   * Returns fields that are added to the data, an object, when it is sent. A replay does not
+   * compare them.
+   */
   readonly addFields?: () => object;
 }
 
@@ -149,12 +187,21 @@ export class Operations {
     const item = this.#options.execution.items.current;
     const index = (item ?? this.#handlerCounts).compensations++;
     const start = AsyncResource.bind(() =>
-      this.steps.start(name, run, accepted, item?.items.placeCompensation(item, index) ?? { at: COMPENSATIONS + index }),
+      this.steps.start(
+        name,
+        run,
+        accepted,
+        item?.items.placeCompensation(item, index) ?? { at: COMPENSATIONS + index },
+      ),
     );
-    if (this.#compensations.push(start) === 1) void this.#options.execution.send({ do: 'compensates' });
+    if (this.#compensations.push(start) === 1) {
+      void this.#options.execution.send({ do: 'compensates' });
+    }
   }
 
-  /** Runs the compensations (the undo functions that `ctx.onAbort` registered), the last one first. */
+  /**
+   * Runs the compensations (the undo functions that `ctx.onAbort` registered), the last one first.
+   */
   async compensate(): Promise<void> {
     for (const start of this.#compensations.toReversed()) await start();
   }
@@ -168,7 +215,9 @@ export class Operations {
   ): Promise<unknown[]> {
     this.steps.checkCaller('map');
     checkArgument('map', 'run', run, is.function);
-    return startMap(this.#options.execution, items, options, (value, item) => run(value, createContext(item)));
+    return startMap(this.#options.execution, items, options, (value, item) =>
+      run(value, createContext(item)),
+    );
   }
 
   race(operations: Readonly<Record<string, Promise<unknown>>>): Promise<unknown> {
@@ -179,15 +228,18 @@ export class Operations {
   /**
    * Implements `ctx.patched`, which tells a handler whether to take a new code path.
    * - If the step log has a marker for `name`, it returns true.
-   * - If the message has passed this point under the old code, it returns false. That is the case if the log continues beyond
-   * this point, or a finished message is being replayed (`isRecorded`).
+   * - If the message has passed this point under the old code, it returns false. That is the case
+   *   if the log continues beyond this point, or a finished message is being replayed
+   *   (`isRecorded`).
    * - Otherwise it stores a marker and returns true.
    */
   patched(name: string, isRecorded: boolean): boolean {
     const { execution } = this.#options;
     this.steps.rejectInsideStep('patched');
     checkArgument('patched', 'name', name, aName);
-    if (this.#patches.has(name) || execution.log.patches.has(name)) return this.#patches.get(name) ?? true;
+    if (this.#patches.has(name) || execution.log.patches.has(name)) {
+      return this.#patches.get(name) ?? true;
+    }
     const isNew = !isRecorded && !execution.isBehindLog;
     this.#patches.set(name, isNew);
     if (!isNew) return false;
@@ -224,7 +276,9 @@ export class Operations {
         const data = decodeValue(stored);
         return contract === null || contract.check(data) ? data : contract.parse(data, description);
       } catch (error) {
-        throw new InvalidSignal(errorMessage(error).slice(0, DETAIL_CHARS_MAX).toWellFormed(), { cause: error });
+        throw new InvalidSignal(errorMessage(error).slice(0, DETAIL_CHARS_MAX).toWellFormed(), {
+          cause: error,
+        });
       }
     };
 
@@ -234,7 +288,11 @@ export class Operations {
     const group = this.#waitGroup(groupKey, (item ?? this.#options.execution).deliveries);
     const timing = (): WaitTiming => {
       const { rank } = this.#waitGroups.get(groupKey)!;
-      return { ms, ...(rank !== 0 && { rank }), ...(contract !== null && { userField: contract.user ?? '' }) };
+      return {
+        ms,
+        ...(rank !== 0 && { rank }),
+        ...(contract !== null && { userField: contract.user ?? '' }),
+      };
     };
 
     const promise = this.#wait('signal', name, timing, ({ value }) =>
@@ -249,20 +307,39 @@ export class Operations {
     this.#checkCall('call', contract);
     checkOptions<CallOptions>('call', options, { priority: aPriority });
     const description = `the result of ${contract.type}`;
-    return this.#call('call', contract, [data], { ...options, concurrency: 1 }, ({ value = null }) =>
-      this.#load(value, description, (result) => parseStoredResult(contract, result)),
+    return this.#call(
+      'call',
+      contract,
+      [data],
+      { ...options, concurrency: 1 },
+      ({ value = null }) =>
+        this.#load(value, description, (result) => parseStoredResult(contract, result)),
     );
   }
 
-  callAll(contract: Contract, list: readonly unknown[], options: CallAllOptions = {}): Promise<unknown> {
+  callAll(
+    contract: Contract,
+    list: readonly unknown[],
+    options: CallAllOptions = {},
+  ): Promise<unknown> {
     this.#checkCall('callAll', contract);
     checkArgument('callAll', 'list', list, is.listOf(is.anything));
-    const bounded = options?.concurrency === Infinity ? { ...options, concurrency: Math.max(1, list.length) } : options;
-    checkOptions<CallAllOptions>('callAll', bounded, { concurrency: is.integer(1), priority: aPriority });
+    const bounded =
+      options?.concurrency === Infinity
+        ? { ...options, concurrency: Math.max(1, list.length) }
+        : options;
+    checkOptions<CallAllOptions>('callAll', bounded, {
+      concurrency: is.integer(1),
+      priority: aPriority,
+    });
     return this.#call('callAll', contract, list, bounded, async (_, parts) => {
       const results: unknown[] = [];
       for (const part of parts) {
-        const result = await loadPayload(this.#options.environment().blobs, part, `a result of ${contract.type}`);
+        const result = await loadPayload(
+          this.#options.environment().blobs,
+          part,
+          `a result of ${contract.type}`,
+        );
         results.push(parseStoredResult(contract, result));
       }
       return results;
@@ -283,8 +360,13 @@ export class Operations {
       const options = { ...delivery, ...this.#withSalt(workId, operation) };
       const { flow, blobs } = environment();
       if (flow?.hasBudget === true && !(await this.steps.admit(operation))) return;
-      const stored = staysInline(copy, contract) ? copy : await storePayload(blobs, copy, description, contract);
-      void execution.send({ do: 'start', ...operation, type, data: stored, options }, JSON.stringify(stored).length);
+      const stored = staysInline(copy, contract)
+        ? copy
+        : await storePayload(blobs, copy, description, contract);
+      void execution.send(
+        { do: 'start', ...operation, type, data: stored, options },
+        JSON.stringify(stored).length,
+      );
     };
 
     const decode = ({ value, error }: Ending): { readonly id: string } => {
@@ -298,38 +380,59 @@ export class Operations {
   }
 
   /**
-   * Implements `ctx.authorize`. A tool call needs a decision if a policy objects to it (`flow.holds`) or the handler asks for
-   * approval. It is then sent as a call to a system agent (`TOOL_TYPE`), so that the policy gate holds or denies it like any
-   * other message. Otherwise this only stores that the tool call was allowed.
+   * Implements `ctx.authorize`. A tool call needs a decision if a policy objects to it
+   * (`flow.holds`) or the handler asks for approval. It is then sent as a call to a system agent
+   * (`TOOL_TYPE`), so that the policy gate holds or denies it like any other message. Otherwise
+   * this only stores that the tool call was allowed.
    */
-  authorize(agent: string, tool: string, input: unknown, options: DecisionOptions = {}): Promise<unknown> {
+  authorize(
+    agent: string,
+    tool: string,
+    input: unknown,
+    options: DecisionOptions = {},
+  ): Promise<unknown> {
     const { execution, environment } = this.#options;
     this.steps.checkCaller('authorize');
     checkArgument('authorize', 'tool', tool, aName);
     checkOptions<AuthorizeOptions>('authorize', options, { approval: aReason });
 
     const description = `the input of the tool ${tool}`;
-    const data = acceptPayload({ tool, input: input ?? null, approval: options.approval }, description);
+    const data = acceptPayload(
+      { tool, input: input ?? null, approval: options.approval },
+      description,
+    );
     const decision = options[DECISION];
     const needsApproval = options.approval !== undefined;
 
     const begin: BeginOperation = async (operation) => {
       const { flow, blobs } = environment();
       if (decision?.denial !== undefined) {
-        const value = await storePayload(blobs, { denial: decision.denial.toWellFormed() }, description);
-        return void execution.send({ do: 'store', ...operation, value }, JSON.stringify(value).length);
+        const value = await storePayload(
+          blobs,
+          { denial: decision.denial.toWellFormed() },
+          description,
+        );
+        return void execution.send(
+          { do: 'store', ...operation, value },
+          JSON.stringify(value).length,
+        );
       }
       if (flow === undefined || !(needsApproval || flow.holds?.(agent, TOOL_TYPE, data) === true)) {
         return void execution.send({ do: 'store', ...operation });
       }
 
       const stored = await storePayload(blobs, data, description);
-      void execution.send({ do: 'stage', at: operation.at, list: [stored] }, JSON.stringify(stored).length);
+      void execution.send(
+        { do: 'stage', at: operation.at, list: [stored] },
+        JSON.stringify(stored).length,
+      );
       void execution.send({ do: 'call', ...operation, type: TOOL_TYPE, concurrency: 1 });
     };
 
     const decode = ({ value, error }: Ending): unknown => {
-      if (value != null && decision !== undefined) return this.#load(value, description, toDecision);
+      if (value != null && decision !== undefined) {
+        return this.#load(value, description, toDecision);
+      }
       if (error === undefined) return { allowed: true };
       if (error.reason !== 'denied') throw errorFrom(error);
       return { allowed: false, reason: error.message.slice(error.message.indexOf(': ') + 2) };
@@ -337,11 +440,21 @@ export class Operations {
 
     // The name has a hash of the tool call.
     const identity = { derive: (): string => '' };
-    if (decision !== undefined) return execution.start('call', decision.name, begin, decode, { identity });
-    return execution.start('call', authorizationName(tool, data), begin, decode, { subject: data, identity });
+    if (decision !== undefined) {
+      return execution.start('call', decision.name, begin, decode, { identity });
+    }
+    return execution.start('call', authorizationName(tool, data), begin, decode, {
+      subject: data,
+      identity,
+    });
   }
 
-  #acceptStep(owner: string, name: string, run: StepFunction, options: StepOptions | undefined): StepOptions {
+  #acceptStep(
+    owner: string,
+    name: string,
+    run: StepFunction,
+    options: StepOptions | undefined,
+  ): StepOptions {
     this.steps.checkCaller(owner);
     checkArgument(owner, 'name', name, aName);
     checkArgument(owner, 'run', run, is.function);
@@ -351,13 +464,16 @@ export class Operations {
     return {
       ...others,
       ...(timeoutMs === undefined ? {} : { timeoutMs: timeLimit(timeoutMs) }),
-      ...(reserve === undefined ? {} : { reserve: { tokens: reserve.tokens ?? 0, usd: reserve.usd ?? 0 } }),
+      ...(reserve === undefined
+        ? {}
+        : { reserve: { tokens: reserve.tokens ?? 0, usd: reserve.usd ?? 0 } }),
     };
   }
 
   /**
-   * Returns the group for a new signal wait. If an open wait was already awaited when another operation ended, it has probably
-   * lost a `Promise.race`. The new wait then starts a group of a higher rank, so that it receives the signal first.
+   * Returns the group for a new signal wait. If an open wait was already awaited when another
+   * operation ended, it has probably lost a `Promise.race`. The new wait then starts a group of a
+   * higher rank, so that it receives the signal first.
    */
   #waitGroup(key: string, deliveries: number): WaitGroup {
     const group = this.#waitGroups.get(key) ?? { rank: 0, open: [] };
@@ -370,7 +486,12 @@ export class Operations {
   }
 
   /** Starts a sleep or a signal wait. A wait that starts again keeps its deadline. */
-  #wait(kind: 'sleep' | 'signal', name: string, timing: () => WaitTiming, decode: (ending: Ending) => unknown): Promise<unknown> {
+  #wait(
+    kind: 'sleep' | 'signal',
+    name: string,
+    timing: () => WaitTiming,
+    decode: (ending: Ending) => unknown,
+  ): Promise<unknown> {
     const { execution } = this.#options;
     const begin: BeginOperation = async (operation, logged) => {
       const deadline = logged?.until === undefined ? {} : { until: logged.until };
@@ -397,8 +518,11 @@ export class Operations {
     const description = `the ${contract.type} of a call`;
     const accept = (data: unknown): Json => acceptPayload(data, description, contract);
     const copies =
-      kind === 'call' ? [parseGivenData(list[0], () => accept(list[0]))] : parseGivenData(list, () => Array.from(list, accept));
-    // An action or gather is a call with the wrapper contract `MESH_TYPE`. Name the operation after the request inside it.
+      kind === 'call'
+        ? [parseGivenData(list[0], () => accept(list[0]))]
+        : parseGivenData(list, () => Array.from(list, accept));
+    // An action or gather is a call with the wrapper contract `MESH_TYPE`. Name the operation after
+    // the request inside it.
     const meshRequest =
       contract.type === MESH_TYPE
         ? (copies[0] as unknown as {
@@ -422,17 +546,28 @@ export class Operations {
       // The stream must have the tool call before the sub-agent adds to it.
       if (contract.relay !== undefined) await this.#options.publisher.flush();
 
-      // After a retry, the log has the results that the call has already received (`parts`), and the ids of the callees that
-      // failed or were cancelled (`left`). The former are skipped, and the latter continue from their stored steps.
-      const isRepeated = logged?.parts !== undefined || logged?.left !== undefined || workIds !== undefined;
+      // After a retry, the log has the results that the call has already received (`parts`), and
+      // the ids of the callees that failed or were cancelled (`left`). The former are skipped, and
+      // the latter continue from their stored steps.
+      const isRepeated =
+        logged?.parts !== undefined || logged?.left !== undefined || workIds !== undefined;
       const staged: Json[] = [];
       for (const [index, given] of copies.entries()) {
         if (logged?.parts?.[index] !== undefined) continue;
-        const copy = contract.addFields === undefined ? given : ({ ...(given as object), ...contract.addFields() } as Json);
-        const data = staysInline(copy, contract) ? copy : await storePayload(blobs, copy, description, contract);
+        const copy =
+          contract.addFields === undefined
+            ? given
+            : ({ ...(given as object), ...contract.addFields() } as Json);
+        const data = staysInline(copy, contract)
+          ? copy
+          : await storePayload(blobs, copy, description, contract);
         const id = logged?.left?.get(index);
         const work = this.#withSalt(workIds?.[index], operation);
-        staged.push(isRepeated ? ({ index, data, ...(id === undefined ? {} : { id }), ...work } satisfies RepeatedCall) : data);
+        staged.push(
+          isRepeated
+            ? ({ index, data, ...(id === undefined ? {} : { id }), ...work } satisfies RepeatedCall)
+            : data,
+        );
       }
 
       for (const { part, chars } of splitIntoParts(staged)) {
@@ -494,7 +629,9 @@ export class Operations {
 
 function toDecision(stored: Json): Decision {
   const { denial, input = null } = stored as { readonly denial?: string; readonly input?: Json };
-  return denial === undefined ? { allowed: true, approved: { input } } : { allowed: false, reason: denial };
+  return denial === undefined
+    ? { allowed: true, approved: { input } }
+    : { allowed: false, reason: denial };
 }
 
 /** Splits a list into parts that each fit into one request to the actor. */
@@ -503,7 +640,11 @@ export function splitIntoParts(list: readonly Json[]): { readonly part: Json[]; 
   for (const value of list) {
     const chars = JSON.stringify(value).length;
     const last = parts.at(-1);
-    if (last === undefined || last.part.length >= STAGED_ITEMS_MAX || last.chars + chars > STAGED_CHARS_MAX) {
+    if (
+      last === undefined ||
+      last.part.length >= STAGED_ITEMS_MAX ||
+      last.chars + chars > STAGED_CHARS_MAX
+    ) {
       parts.push({ part: [value], chars });
     } else {
       last.part.push(value);
@@ -513,12 +654,18 @@ export function splitIntoParts(list: readonly Json[]): { readonly part: Json[]; 
   return parts;
 }
 
-/** Deterministic random data: 64 hexadecimal digits that depend only on the key and the number of the draw. */
+/**
+ * Deterministic random data: 64 hexadecimal digits that depend only on the key and the number of
+ * the draw.
+ */
 export function deterministicHex(idempotencyKey: string, number: number): string {
   return sha256Hex(`${idempotencyKey} ${number}`);
 }
 
-/** Rounds a duration up to whole milliseconds. Returns null if it is so long that it counts as no limit. */
+/**
+ * Rounds a duration up to whole milliseconds. Returns null if it is so long that it counts as no
+ * limit.
+ */
 function waitMs(ms: number): number | null {
   return ms > WAIT_MS_MAX ? null : Math.max(0, Math.ceil(ms));
 }

@@ -1,11 +1,19 @@
 /**
- * Implements `ctx.race`. The first *contestant* whose result the handler receives wins. The others are *abandoned*: the actor
- * ends their timers, waits and calls, and marks them in the step log so that a replay does not start them again.
+ * Implements `ctx.race`. The first *contestant* whose result the handler receives wins. The others
+ * are *abandoned*: the actor ends their timers, waits and calls, and marks them in the step log so
+ * that a replay does not start them again.
  *
- * The race is itself an operation, whose result is the winner's name. It is stored last, so a race that a crash interrupts is
- * decided again, in the same way. Its position derives from that of its first contestant.
+ * The race is itself an operation, whose result is the winner's name. It is stored last, so a race
+ * that a crash interrupts is decided again, in the same way. Its position derives from that of its
+ * first contestant.
  */
-import { CancelledError, checkArgument, getField, InvalidOptionError, is } from '../../../../core/kernel/index.ts';
+import {
+  CancelledError,
+  checkArgument,
+  getField,
+  InvalidOptionError,
+  is,
+} from '../../../../core/kernel/index.ts';
 import { type Ending, operationIdentity, RACES } from '../core/index.ts';
 import type { BeginOperation, StartedOperation } from '../execution/execution-types.ts';
 import type { Execution } from '../execution/execution.ts';
@@ -14,7 +22,14 @@ import { asFinal } from '../failures.ts';
 import { observe, OperationPromise, usesOf } from '../execution/operation-promise.ts';
 
 const NAME_CHARS_MAX = 200;
-const CALL_METHODS: ReadonlySet<string> = new Set(['call', 'callAll', 'act', 'cascade', 'gather', 'delegate']);
+const CALL_METHODS: ReadonlySet<string> = new Set([
+  'call',
+  'callAll',
+  'act',
+  'cascade',
+  'gather',
+  'delegate',
+]);
 /** The methods of a context that a fleet wraps in async functions. */
 const WRAPPED_METHODS = [
   'call',
@@ -39,16 +54,25 @@ interface Contestant {
 
 const ignore = (): void => {};
 
-export function startRace(execution: Execution, given: Readonly<Record<string, Promise<unknown>>>): Promise<unknown> {
+export function startRace(
+  execution: Execution,
+  given: Readonly<Record<string, Promise<unknown>>>,
+): Promise<unknown> {
   checkArgument('race', 'operations', given, is.object);
   const entries = Object.entries(given);
   const invalidCall = entries.find(([, promise]) => execution.invalidCalls?.has(promise) === true);
   if (invalidCall !== undefined) return invalidCall[1];
   if (entries.length === 0) throw refusal('it needs at least one operation');
 
-  const contestants = entries.map(([name, promise]) => ({ name, promise, operation: findOperation(execution, name, promise) }));
+  const contestants = entries.map(([name, promise]) => ({
+    name,
+    promise,
+    operation: findOperation(execution, name, promise),
+  }));
   for (const { name, promise, operation } of contestants) {
-    if (operation.isRaced === true) throw refusal(`${JSON.stringify(name)} is already in a race; start a new operation for each`);
+    if (operation.isRaced === true) {
+      throw refusal(`${JSON.stringify(name)} is already in a race; start a new operation for each`);
+    }
     operation.isRaced = true;
     usesOf(operation.promise).isUsed = usesOf(promise)!.isUsed = true;
     execution.leaveToRace(operation);
@@ -56,11 +80,18 @@ export function startRace(execution: Execution, given: Readonly<Record<string, P
   return runRace(execution, contestants);
 }
 
-/** Guards each method that a fleet has wrapped, and lets `ctx.race` find the operation behind a call. */
-export function trackWrappedCalls(execution: Execution, ctx: Record<(typeof WRAPPED_METHODS)[number], Function>): void {
+/**
+ * Guards each method that a fleet has wrapped, and lets `ctx.race` find the operation behind a
+ * call.
+ */
+export function trackWrappedCalls(
+  execution: Execution,
+  ctx: Record<(typeof WRAPPED_METHODS)[number], Function>,
+): void {
   for (const name of WRAPPED_METHODS) {
     const method = ctx[name];
-    // V8 allocates a function that is assigned directly to a property in the old generation, where it keeps the whole run alive.
+    // V8 allocates a function that is assigned directly to a property in the old generation, where
+    // it keeps the whole run alive.
     const tracked = (...args: unknown[]): unknown => {
       const count = execution.created.length;
       const promise = guardMethod(execution, method(...args) as Promise<unknown>);
@@ -70,7 +101,9 @@ export function trackWrappedCalls(execution: Execution, ctx: Record<(typeof WRAP
         (execution.invalidCalls ??= new Set()).add(promise);
       } else {
         // A pipeline is several operations, so its first one must not stand for it in a race.
-        if (name !== 'delegate' || getField(args[1], 'stages') === undefined) operation.wrapper = promise;
+        if (name !== 'delegate' || getField(args[1], 'stages') === undefined) {
+          operation.wrapper = promise;
+        }
         usesOf(promise)!.onUse = usesOf(operation.promise).onUse;
       }
       return promise;
@@ -82,18 +115,32 @@ export function trackWrappedCalls(execution: Execution, ctx: Record<(typeof WRAP
 function runRace(execution: Execution, contestants: readonly Contestant[]): Promise<unknown> {
   const positions = contestants.map(({ operation }) => operation.at);
   // A signal that the handler has awaited by itself is used, even if it loses here.
-  const unused = new Set(contestants.filter(({ operation }) => operation.state !== 'ended' || isUnreadSignal(operation)));
+  const unused = new Set(
+    contestants.filter(({ operation }) => operation.state !== 'ended' || isUnreadSignal(operation)),
+  );
 
-  const begin: BeginOperation = async (operation) => void execution.send({ do: 'race', ...operation, contestants: positions });
+  const begin: BeginOperation = async (operation) =>
+    void execution.send({ do: 'race', ...operation, contestants: positions });
   const decode = ({ value }: Ending): Contestant => {
-    const winner = value === undefined ? findWinner(contestants) : contestants.find(({ name }) => name === value);
+    const winner =
+      value === undefined
+        ? findWinner(contestants)
+        : contestants.find(({ name }) => name === value);
     if (winner?.operation.state === 'ended') return winner;
-    throw refusal('its stored winner is no longer one of its operations; put the change behind ctx.patched()');
+    throw refusal(
+      'its stored winner is no longer one of its operations; put the change behind ctx.patched()',
+    );
   };
 
   const name = contestants.map((one) => one.name).join(', ');
   const position = { at: RACES + positions[0]! };
-  const decided = execution.start('race', name.slice(0, NAME_CHARS_MAX).toWellFormed(), begin, decode, { branch: '', position });
+  const decided = execution.start(
+    'race',
+    name.slice(0, NAME_CHARS_MAX).toWellFormed(),
+    begin,
+    decode,
+    { branch: '', position },
+  );
   const race = execution.created.at(-1)!;
 
   race.isDeciding = race.isStored;
@@ -129,7 +176,9 @@ function runRace(execution: Execution, contestants: readonly Contestant[]): Prom
   usesOf(race.promise).isUsed = true;
 
   const onUse = (): void => {
-    for (const { operation } of race.state === 'ended' ? [] : contestants) usesOf(operation.promise).onUse?.();
+    for (const { operation } of race.state === 'ended' ? [] : contestants) {
+      usesOf(operation.promise).onUse?.();
+    }
   };
   usesOf(result).onUse = onUse; // not assigned directly, as in `trackWrappedCalls`
   return result;
@@ -144,15 +193,28 @@ async function storeDecision(
   const { error } = winner.operation.ending!;
   const requests = losers.map((loser) => execution.abandon(loser, error !== undefined));
   // Until its end is committed, a losing wait may still receive a signal.
-  if (losers.some(({ kind }) => kind === 'signal') && (await Promise.all(requests)).includes(false)) return;
+  if (
+    losers.some(({ kind }) => kind === 'signal') &&
+    (await Promise.all(requests)).includes(false)
+  ) {
+    return;
+  }
   for (const loser of losers) {
     const { value, isDirect = false } = execution.log.operations.get(loser.at)?.ending ?? {};
     if (loser.kind === 'signal' && value !== undefined) {
-      void execution.send({ do: 'return', ...operationIdentity(loser), value, isDirect }, JSON.stringify(value).length);
+      void execution.send(
+        { do: 'return', ...operationIdentity(loser), value, isDirect },
+        JSON.stringify(value).length,
+      );
     }
   }
-  // A race fails with its winner, so that a retry of the winner also starts the race and its losers again.
-  void execution.send({ do: 'store', ...operationIdentity(race), ...(error === undefined ? { value: winner.name } : { error }) });
+  // A race fails with its winner, so that a retry of the winner also starts the race and its losers
+  // again.
+  void execution.send({
+    do: 'store',
+    ...operationIdentity(race),
+    ...(error === undefined ? { value: winner.name } : { error }),
+  });
 }
 
 function findWinner(contestants: readonly Contestant[]): Contestant | undefined {
@@ -160,7 +222,10 @@ function findWinner(contestants: readonly Contestant[]): Contestant | undefined 
   return ended.toSorted((a, b) => a.operation.deliveredAt! - b.operation.deliveredAt!)[0];
 }
 
-/** Makes a later `await` of a loser fail instead of hang. A wait is not rejected, because callers do not expect it to throw. */
+/**
+ * Makes a later `await` of a loser fail instead of hang. A wait is not rejected, because callers do
+ * not expect it to throw.
+ */
 function closeLoser(execution: Execution, { name, operation }: Contestant): void {
   const { kind, promise } = operation;
   const message = `${JSON.stringify(name)} has lost a ctx.race and has ended; start a new operation instead of awaiting it`;

@@ -1,6 +1,7 @@
 /**
- * Keeps a step from running beside itself. JavaScript cannot stop a function that ignores its abort signal, so an attempt may continue
- * after its time limit, a halt or a reload. The next attempt in this process waits for it.
+ * Keeps a step from running beside itself. JavaScript cannot stop a function that ignores its abort
+ * signal, so an attempt may continue after its time limit, a halt or a reload. The next attempt in
+ * this process waits for it.
  */
 import { HighChurnMap, SkeinError } from '../../../../core/kernel/index.ts';
 import type { Pause } from '../execution/execution-types.ts';
@@ -39,7 +40,8 @@ export class RunningSteps {
   /**
    * Resolves once the earlier attempt has ended, or the run is aborted.
    *
-   * @throws SkeinError if it outlives a second time limit. It is then forgotten, so that a person can decide to retry.
+   * @throws SkeinError if it outlives a second time limit. It is then forgotten, so that a person
+   *   can decide to retry.
    */
   async waitFor(key: string, name: string, environment: WaitingRun): Promise<void> {
     const attempt = this.#attempts.get(key);
@@ -49,7 +51,10 @@ export class RunningSteps {
     const { promise: hasEnded, resolve } = Promise.withResolvers<boolean>();
     const end = (): void => resolve(true);
     const waitMs = Math.max(0, attempt.deadline - environment.now()) + attempt.limitMs;
-    const cancel = waitMs === Infinity ? environment.extend(Infinity) : environment.pause(waitMs, () => resolve(false));
+    const cancel =
+      waitMs === Infinity
+        ? environment.extend(Infinity)
+        : environment.pause(waitMs, () => resolve(false));
     attempt.result.then(end, end);
     signal.addEventListener('abort', end, { once: true });
 

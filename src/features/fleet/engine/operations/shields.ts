@@ -1,6 +1,7 @@
 /**
- * A *shield* marks a piece of a handler's work that the stop of a chat lets finish, such as an approved tool. The flow actor
- * postpones that stop until the last shield has ended (see `core/handlers/cancellation.ts`).
+ * A *shield* marks a piece of a handler's work that the stop of a chat lets finish, such as an
+ * approved tool. The flow actor postpones that stop until the last shield has ended (see
+ * `core/handlers/cancellation.ts`).
  */
 import { shieldMarker } from '../core/handlers/steps.ts';
 import { endOfMicrotasks } from '../execution/call-sites.ts';
@@ -9,10 +10,19 @@ import type { Execution } from '../execution/execution.ts';
 import type { Publisher } from '../streams/publisher.ts';
 import type { StepRunner } from './step-runner.ts';
 
-export function shields(execution: Execution, publisher: Publisher, steps: StepRunner): BeginShield {
+export function shields(
+  execution: Execution,
+  publisher: Publisher,
+  steps: StepRunner,
+): BeginShield {
   return (name, isNeeded) => {
     const { patches } = execution.log;
-    if (patches.has(shieldMarker(name, true)) || !(isNeeded || patches.has(shieldMarker(name, false)))) return undefined;
+    if (
+      patches.has(shieldMarker(name, true)) ||
+      !(isNeeded || patches.has(shieldMarker(name, false)))
+    ) {
+      return undefined;
+    }
 
     const send = async (isOver: boolean): Promise<void> => {
       if (execution.isOver) execution.isSpoiled = true;

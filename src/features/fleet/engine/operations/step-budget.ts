@@ -1,6 +1,7 @@
 /**
- * The reservations of one attempt of a step under a budget: its own, or those of the model calls that its function makes. Such a
- * call cannot suspend the step, so it waits in memory while the step's time limits are lifted.
+ * The reservations of one attempt of a step under a budget: its own, or those of the model calls
+ * that its function makes. Such a call cannot suspend the step, so it waits in memory while the
+ * step's time limits are lifted.
  */
 import { SkeinError } from '../../../../core/kernel/index.ts';
 import { backoffMs } from '../../../../core/structures/retry.ts';
@@ -14,7 +15,9 @@ const POLL_MS_MAX = 2_000;
 /** Long enough for a simulation to count the fleet as idle. */
 const SIMULATED_POLL_MS_MAX = 60_000;
 
-/** Releases a call's reservation. Report its cost first, or pass true to have its estimate charged. */
+/**
+ * Releases a call's reservation. Report its cost first, or pass true to have its estimate charged.
+ */
 export type SettleCall = (isInterrupted?: boolean) => void;
 
 export class StepBudget {
@@ -36,10 +39,15 @@ export class StepBudget {
   #restoreHandlerLimit: (() => void) | null = null;
 
   /**
-   * `reserved` is what the step itself has reserved. A `stated` amount covers the calls in it. The `usual` cost of its call site
-   * gives way to their own reservations.
+   * `reserved` is what the step itself has reserved. A `stated` amount covers the calls in it. The
+   * `usual` cost of its call site gives way to their own reservations.
    */
-  constructor(id: string, reserved: 'stated' | 'usual' | 'nothing', execution: Execution, environment: RunEnvironment) {
+  constructor(
+    id: string,
+    reserved: 'stated' | 'usual' | 'nothing',
+    execution: Execution,
+    environment: RunEnvironment,
+  ) {
     this.id = id;
     this.#execution = execution;
     this.#environment = environment;
@@ -47,8 +55,15 @@ export class StepBudget {
     if (reserved !== 'nothing') this.#open.add(id);
   }
 
-  /** Waits until the call's reservation is durable. An optional call waits only for other calls, and fails if nothing is left. */
-  async reserveCall(estimate: () => CallEstimate, signal: AbortSignal, isOptional = false): Promise<SettleCall> {
+  /**
+   * Waits until the call's reservation is durable. An optional call waits only for other calls, and
+   * fails if nothing is left.
+   */
+  async reserveCall(
+    estimate: () => CallEstimate,
+    signal: AbortSignal,
+    isOptional = false,
+  ): Promise<SettleCall> {
     if (this.#hasEnded || this.#coversCalls) return () => {};
     this.#settle(this.id, false);
     const id = `${this.id}.${(this.#calls += 1)}`;
@@ -68,7 +83,10 @@ export class StepBudget {
     return (isInterrupted = false) => this.#settle(id, isInterrupted);
   }
 
-  /** Reserves the cost of finished calls. `charge` is called before the step waits, or steps could wait for each other forever. */
+  /**
+   * Reserves the cost of finished calls. `charge` is called before the step waits, or steps could
+   * wait for each other forever.
+   */
   holdIncurred(amount: Required<Spend>, details: SpendDetails, charge: () => void): void {
     if (this.#hasEnded || this.#coversCalls) return;
     if (this.#waiting > 0 || amount.tokens === 0) return charge();
@@ -78,7 +96,9 @@ export class StepBudget {
   }
 
   releaseIncurred(): void {
-    if (this.#chargeIncurred !== null) void this.#execution.send({ do: 'settle', id: `${this.id}.0` });
+    if (this.#chargeIncurred !== null) {
+      void this.#execution.send({ do: 'settle', id: `${this.id}.0` });
+    }
     this.#chargeIncurred = null;
   }
 
@@ -86,17 +106,24 @@ export class StepBudget {
   end(isInterrupted: boolean): void {
     this.#hasEnded = true;
     this.#chargeIncurred?.();
-    for (const id of this.#open) this.#settle(id, isInterrupted && !(id === this.id && this.hasSpent));
+    for (const id of this.#open) {
+      this.#settle(id, isInterrupted && !(id === this.id && this.hasSpent));
+    }
   }
 
   async #poll(tryReserve: () => Promise<boolean>, signal: AbortSignal): Promise<void> {
-    const pauseMsMax = this.#environment.flow?.isSimulated === true ? SIMULATED_POLL_MS_MAX : POLL_MS_MAX;
+    const pauseMsMax =
+      this.#environment.flow?.isSimulated === true ? SIMULATED_POLL_MS_MAX : POLL_MS_MAX;
     for (let polls = 0; ; polls++) {
       signal.throwIfAborted();
-      if (this.#hasEnded || this.#execution.isOver) throw new Error('the step has ended while its call waited for a budget');
+      if (this.#hasEnded || this.#execution.isOver) {
+        throw new Error('the step has ended while its call waited for a budget');
+      }
 
       const { promise, resolve } = Promise.withResolvers<unknown>();
-      const cancel = this.#environment.after(backoffMs(polls, POLL_MS, pauseMsMax), () => resolve(null));
+      const cancel = this.#environment.after(backoffMs(polls, POLL_MS, pauseMsMax), () =>
+        resolve(null),
+      );
       signal.addEventListener('abort', resolve);
       await promise;
       signal.removeEventListener('abort', resolve);
@@ -106,12 +133,19 @@ export class StepBudget {
     }
   }
 
-  async #tryReserve(id: string, { ceiling, ...cost }: CallEstimate, isOptional: boolean): Promise<boolean> {
+  async #tryReserve(
+    id: string,
+    { ceiling, ...cost }: CallEstimate,
+    isOptional: boolean,
+  ): Promise<boolean> {
     const flow = this.#environment.flow!;
-    if (!(await this.#execution.send({ do: 'reserve', ceiling, pending: { id, ...cost } }))) return false;
+    if (!(await this.#execution.send({ do: 'reserve', ceiling, pending: { id, ...cost } }))) {
+      return false;
+    }
     const { isReserved, shortage } = await flow.describeReservation(id);
     const isSkipped = isOptional && shortage !== null;
-    const isConfirmed = isReserved && !isSkipped && (await flow.confirmReservation?.(ceiling)) !== false;
+    const isConfirmed =
+      isReserved && !isSkipped && (await flow.confirmReservation?.(ceiling)) !== false;
     if (isConfirmed && !this.#hasEnded) {
       this.#open.add(id);
       this.#updateTimeLimits();
@@ -119,7 +153,9 @@ export class StepBudget {
     }
 
     if (isReserved) void this.#execution.send({ do: 'settle', id });
-    if (isSkipped) throw asFinal(new SkeinError('over-budget', `the call was skipped, because ${shortage}`));
+    if (isSkipped) {
+      throw asFinal(new SkeinError('over-budget', `the call was skipped, because ${shortage}`));
+    }
     return false;
   }
 

@@ -1,13 +1,25 @@
-/** Decides what follows a failed attempt of a step: a pause before the next one, or the step's final error. */
+/**
+ * Decides what follows a failed attempt of a step: a pause before the next one, or the step's final
+ * error.
+ */
 import { errorMessage, seededRandom } from '../../../../core/kernel/index.ts';
 import type { RetryPolicy } from '../../../../core/structures/retry.ts';
 import { nextAttempt, outlastsOutages } from '../core/handlers/retries.ts';
 import type { FlowAgent, LoggedOperation, StoredError } from '../core/index.ts';
 import type { StepOptions } from '../definition/context.ts';
 import { retryPolicy } from '../definition/retry-options.ts';
-import { type ErrorClass, httpStatus, NonRetryableError, showsOutage, storedError } from '../failures.ts';
+import {
+  type ErrorClass,
+  httpStatus,
+  NonRetryableError,
+  showsOutage,
+  storedError,
+} from '../failures.ts';
 
-/** The client errors after which the same request can succeed: a timeout, a conflict, too early, and too many requests. */
+/**
+ * The client errors after which the same request can succeed: a timeout, a conflict, too early, and
+ * too many requests.
+ */
 const PASSING_CLIENT_ERRORS: ReadonlySet<number> = new Set([408, 409, 425, 429]);
 
 export interface StepRetries {
@@ -20,13 +32,19 @@ export interface StepRetries {
   readonly outlastsOutages: boolean;
 }
 
-export function stepRetries(agent: FlowAgent, { maxAttempts, backoff, shouldRetry }: StepOptions): StepRetries {
+export function stepRetries(
+  agent: FlowAgent,
+  { maxAttempts, backoff, shouldRetry }: StepOptions,
+): StepRetries {
   const hasAgentPolicy = maxAttempts === undefined && backoff === undefined;
   const hasNoOption = hasAgentPolicy && shouldRetry === undefined;
   // The policy of an at-most-once agent is a single attempt.
   const attempts = hasAgentPolicy && agent.kind === 'once' ? 1 : maxAttempts;
   return {
-    policy: hasAgentPolicy && attempts === undefined ? agent.retry : retryPolicy(agent.retry, attempts, backoff),
+    policy:
+      hasAgentPolicy && attempts === undefined
+        ? agent.retry
+        : retryPolicy(agent.retry, attempts, backoff),
     shouldRetry,
     hasAgentPolicy,
     isDefault: hasNoOption && agent.hasDefaultRetry === true,
@@ -34,7 +52,10 @@ export function stepRetries(agent: FlowAgent, { maxAttempts, backoff, shouldRetr
   };
 }
 
-/** The stored form of what a step threw. A step that has called a model may have paid for it, so it does not outlast an outage. */
+/**
+ * The stored form of what a step threw. A step that has called a model may have paid for it, so it
+ * does not outlast an outage.
+ */
 export async function classifyError(
   step: { readonly name: string; readonly retries: StepRetries; readonly hasCalledModel: boolean },
   thrown: unknown,
@@ -44,7 +65,9 @@ export async function classifyError(
   const error = storedError(thrown, classes);
   if (error.isFinal === true) return error;
   if (isDefault && isClientError(httpStatus(thrown))) return { ...error, isFinal: true };
-  if (step.retries.outlastsOutages && !step.hasCalledModel && showsOutage(thrown)) return { ...error, isOutage: true };
+  if (step.retries.outlastsOutages && !step.hasCalledModel && showsOutage(thrown)) {
+    return { ...error, isOutage: true };
+  }
   if (shouldRetry === undefined) return error;
 
   try {
@@ -55,7 +78,10 @@ export async function classifyError(
   }
 }
 
-/** The backoff before the step's next attempt, or null if there is none. `earlier` does not count the current failure. */
+/**
+ * The backoff before the step's next attempt, or null if there is none. `earlier` does not count
+ * the current failure.
+ */
 export function pauseBeforeRetry(
   idempotencyKey: string,
   policy: RetryPolicy,
@@ -77,5 +103,7 @@ export function pauseBeforeRetry(
 }
 
 function isClientError(status: number | undefined): boolean {
-  return status !== undefined && status >= 400 && status <= 499 && !PASSING_CLIENT_ERRORS.has(status);
+  return (
+    status !== undefined && status >= 400 && status <= 499 && !PASSING_CLIENT_ERRORS.has(status)
+  );
 }

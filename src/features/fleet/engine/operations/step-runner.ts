@@ -1,12 +1,14 @@
 /**
- * Runs the steps (`ctx.step`) of one run (one call) of a handler: derives their idempotency keys, applies their retries, timeouts
- * and budget reservations, and stores their results.
+ * Runs the steps (`ctx.step`) of one run (one call) of a handler: derives their idempotency keys,
+ * applies their retries, timeouts and budget reservations, and stores their results.
  *
  * - `execution` replays stored results and sends requests to the flow actor.
  * - `publisher` handles what a step streams with `ctx.write`.
- * - A *note* is a journal record about a running step. It lets the message's timeline show the step before it ends.
+ * - A *note* is a journal record about a running step. It lets the message's timeline show the step
+ *   before it ends.
  * - A *compensation* is an undo step from `ctx.onAbort`.
- * - `payload.repeat` is a salt. It gives the steps new keys when a dead letter is retried from a given step.
+ * - `payload.repeat` is a salt. It gives the steps new keys when a dead letter is retried from a
+ *   given step.
  */
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
 import {
@@ -58,9 +60,11 @@ const LEDGER_CHARS_MAX = 4_096; // for the result of one step
 const LEDGER_RESULTS_MAX = 32;
 const CLAIM_POLL_MS = 5;
 const CLAIM_POLL_MS_MAX = 250;
-const CONTENDED_MS = 200; // the longest random pause after another node has reserved the same part of a budget
+// The longest random pause after another node has reserved the same part of a budget.
+const CONTENDED_MS = 200;
 const HAND_OFF_MS = 250; // long enough for the handler to be suspended
-// A step that runs this long gets a note; a quicker step appears in the timeline when it ends, and costs no further commit.
+// A step that runs this long gets a note; a quicker step appears in the timeline when it ends, and
+// costs no further commit.
 const NOTED_AFTER_MS = 1_000;
 const NOTED_CHARS_MAX = 60_000;
 
@@ -97,7 +101,10 @@ interface StepPlan extends StepOptions {
   readonly run: StepFunction;
   readonly idempotencyKey: string;
   readonly retries: StepRetries;
-  /** The asynchronous context of the step's caller. Later attempts are started by the runtime, outside that context. */
+  /**
+   * The asynchronous context of the step's caller. Later attempts are started by the runtime,
+   * outside that context.
+   */
   readonly caller: AsyncResource;
   /** The failed attempts that `retryAsSeparateSteps` has stored as operations of their own. */
   readonly earlierFailures?: number;
@@ -108,15 +115,21 @@ interface StepPlan extends StepOptions {
 const stepScopes = new AsyncLocalStorage<StepScope>();
 
 /**
- * Records the input of the running step for its timeline. The input is left out in a flow with encrypted fields, whose values it
- * could contain.
+ * Records the input of the running step for its timeline. The input is left out in a flow with
+ * encrypted fields, whose values it could contain.
  */
 export function noteStepInput(input: (() => unknown) | undefined, model?: ModelNote): void {
   const scope = stepScopes.getStore();
-  scope?.runner.note({ at: scope.output.at, name: scope.name, tookMs: 0, ...(model && { model }) }, input);
+  scope?.runner.note(
+    { at: scope.output.at, name: scope.name, tookMs: 0, ...(model && { model }) },
+    input,
+  );
 }
 
-/** Makes the message a dead letter at the running step, with an error that neither the step nor the handler can catch. */
+/**
+ * Makes the message a dead letter at the running step, with an error that neither the step nor the
+ * handler can catch.
+ */
 export function failRunningStep(error: Error): void {
   const scope = stepScopes.getStore();
   scope?.runner.fail(error, { at: scope.output.at, kind: 'step', name: scope.name });
@@ -134,10 +147,14 @@ export function runningStep(): { readonly step: Step; readonly at: number } | un
 }
 
 /**
- * Reserves for a model call inside the running step, and waits until the budgets have room. The reservation ends with the step at
- * the latest. Outside a step, without a budget, or if the step has reserved for itself, this does nothing.
+ * Reserves for a model call inside the running step, and waits until the budgets have room. The
+ * reservation ends with the step at the latest. Outside a step, without a budget, or if the step
+ * has reserved for itself, this does nothing.
  */
-export async function reserveInStep(estimate: () => CallEstimate, signal?: AbortSignal): Promise<SettleCall> {
+export async function reserveInStep(
+  estimate: () => CallEstimate,
+  signal?: AbortSignal,
+): Promise<SettleCall> {
   const scope = stepScopes.getStore();
   if (scope?.budget === undefined) return () => {};
   return await scope.budget.reserveCall(
@@ -148,7 +165,10 @@ export async function reserveInStep(estimate: () => CallEstimate, signal?: Abort
 
 const refusingSteps = new WeakSet<Step>();
 
-/** Whether the step's function has tried an operation that cannot be used inside a step, even if it caught the error. */
+/**
+ * Whether the step's function has tried an operation that cannot be used inside a step, even if it
+ * caught the error.
+ */
 export function hasRefusedOperation(step: Step): boolean {
   return refusingSteps.has(step);
 }
@@ -163,7 +183,10 @@ export class StepRunner {
   readonly results: { readonly step: string; readonly value: Json }[] = [];
   /** The number of steps whose function is running. */
   running = 0;
-  /** Set while a marker, such as that of `ctx.patched`, is being stored. Steps wait for it before they start. */
+  /**
+   * Set while a marker, such as that of `ctx.patched`, is being stored. Steps wait for it before
+   * they start.
+   */
   #barrier: Promise<unknown> | null = null;
   readonly #options: StepRunnerOptions;
   /** How many steps of each name and branch were started. */
@@ -182,17 +205,24 @@ export class StepRunner {
   }
 
   /**
-   * Throws if called inside a step. A stored step does not run again, so whatever it did to the context would be missing from
-   * later runs.
+   * Throws if called inside a step. A stored step does not run again, so whatever it did to the
+   * context would be missing from later runs.
    */
   rejectInsideStep(description: string): void {
     const { scope } = this;
     if (scope === null) return;
     refusingSteps.add(scope.step);
-    throw asFinal(new InvalidOptionError(`${description} cannot be used inside step "${scope.name}": move it after the step`));
+    throw asFinal(
+      new InvalidOptionError(
+        `${description} cannot be used inside step "${scope.name}": move it after the step`,
+      ),
+    );
   }
 
-  /** Throws unless `method` may start an operation here: outside steps, and inside an item only on the item's context. */
+  /**
+   * Throws unless `method` may start an operation here: outside steps, and inside an item only on
+   * the item's context.
+   */
   checkCaller(method: string): void {
     this.rejectInsideStep(method);
     this.#options.execution.items.rejectOuterContext(method);
@@ -207,7 +237,12 @@ export class StepRunner {
   }
 
   /** Starts a step. For a compensation, `compensation` is its position in the step log. */
-  start(name: string, run: StepFunction, options: StepOptions, compensation?: Pick<Operation, 'at' | 'item'>): Promise<unknown> {
+  start(
+    name: string,
+    run: StepFunction,
+    options: StepOptions,
+    compensation?: Pick<Operation, 'at' | 'item'>,
+  ): Promise<unknown> {
     for (const skipped of this.#options.execution.skippedSteps?.splice(0) ?? []) {
       this.#keyFor(skipped.name, skipped.branch, undefined, skipped.owner);
     }
@@ -219,20 +254,25 @@ export class StepRunner {
     const idempotencyKey = this.#keyFor(name, branch ?? '', compensation, item, tool, options.key);
     const plan = { name, run, retries, caller, idempotencyKey, ...options };
 
-    const retriesInPlace = !hasPositionalSteps(this.#options.payload) || compensation !== undefined || item !== undefined;
+    const retriesInPlace =
+      !hasPositionalSteps(this.#options.payload) ||
+      compensation !== undefined ||
+      item !== undefined;
     if (retries.hasAgentPolicy || retriesInPlace) return this.#start(plan, branch, compensation);
     const single = { ...retries, policy: { ...retries.policy, triesMax: 1 } };
     return retryAsSeparateSteps(retries.policy, {
       start: (earlierFailures, isLast) =>
         this.#start({ ...plan, retries: single, earlierFailures, isRetriedSeparately: !isLast }),
-      backOff: (failures, error) => this.#options.sleep(pauseBeforeRetry(idempotencyKey, retries.policy, { failures }, error)!),
+      backOff: (failures, error) =>
+        this.#options.sleep(pauseBeforeRetry(idempotencyKey, retries.policy, { failures }, error)!),
     });
   }
 
   /**
-   * Asks the actor whether the budgets allow the operation to start, and resolves with the answer. The actor refuses by pausing
-   * or failing the operation in the step log. In a cluster, the actor may first have to ask another partition, and a reservation must
-   * be confirmed against those of other nodes.
+   * Asks the actor whether the budgets allow the operation to start, and resolves with the answer.
+   * The actor refuses by pausing or failing the operation in the step log. In a cluster, the actor
+   * may first have to ask another partition, and a reservation must be confirmed against those of
+   * other nodes.
    */
   async admit(operation: Operation, request: BudgetRequest = {}): Promise<boolean> {
     const { execution, environment } = this.#options;
@@ -242,17 +282,29 @@ export class StepRunner {
     for (let polls = 0; ; polls++) {
       await execution.send({ do: 'admit', ...operation, ...request });
       if (execution.isAbandoned(operation.at)) return false;
-      if (execution.isOver || pauses() > before || execution.log.operations.get(operation.at)?.state === 'ended') return false;
+      if (
+        execution.isOver ||
+        pauses() > before ||
+        execution.log.operations.get(operation.at)?.state === 'ended'
+      ) {
+        return false;
+      }
       const { flow, io } = environment();
       if (flow?.confirmReservation === undefined) return true;
       const admission = await flow.readAdmission(operation.at);
       ceiling = admission?.ceiling;
       if (admission !== null) break;
       if (io.signal.aborted) return false;
-      await new Promise<void>((resolve) => void environment().pause(backoffMs(polls, CLAIM_POLL_MS, CLAIM_POLL_MS_MAX), resolve));
+      await new Promise<void>(
+        (resolve) =>
+          void environment().pause(backoffMs(polls, CLAIM_POLL_MS, CLAIM_POLL_MS_MAX), resolve),
+      );
     }
 
-    if ((request.reserve ?? ceiling) === undefined || (await environment().flow?.confirmReservation?.(ceiling)) !== false) {
+    if (
+      (request.reserve ?? ceiling) === undefined ||
+      (await environment().flow?.confirmReservation?.(ceiling)) !== false
+    ) {
       return !execution.isOver;
     }
     void execution.send({ do: 'pause', ...operation, ms: Math.ceil(Math.random() * CONTENDED_MS) });
@@ -263,20 +315,25 @@ export class StepRunner {
     this.#options.execution.fail(error, operation);
   }
 
-  /** Sends a note for the step's timeline. The step does not wait for it, and ignores its failure. */
+  /**
+   * Sends a note for the step's timeline. The step does not wait for it, and ignores its failure.
+   */
   note(note: Omit<StepNote, 'do'>, input?: () => unknown): void {
     const { flow, io } = this.#options.environment();
     if (flow?.isSimulated !== false || io.signal.aborted || this.#options.execution.isOver) return;
     const text = input === undefined || flow.hasEncrypted ? '' : notedText(input);
     const { model } = note;
     // The hash of a prompt that is not recorded would confirm a guess of it.
-    const rest = text ? { input: text } : model && { model: { name: model.name, thread: model.thread, earlier: model.earlier } };
+    const rest = text
+      ? { input: text }
+      : model && { model: { name: model.name, thread: model.thread, earlier: model.earlier } };
     flow.link.request({ do: 'note', ...note, ...rest }, text.length).catch(() => {});
   }
 
   /**
-   * The idempotency key of a step. Its number counts only the earlier steps with the same name and `key`, branch, item or tool
-   * call. The key therefore stays the same when other steps are added before it, or start in another order.
+   * The idempotency key of a step. Its number counts only the earlier steps with the same name and
+   * `key`, branch, item or tool call. The key therefore stays the same when other steps are added
+   * before it, or start in another order.
    */
   #keyFor(
     name: string,
@@ -293,9 +350,13 @@ export class StepRunner {
     if (hasPositionalSteps(payload) && compensation === undefined && item === undefined) {
       return positionalKey(idempotencyKey, execution, label);
     }
-    const place = item === undefined ? branch : `k${item.id}${compensation === undefined ? '' : `.${compensation.item!.index}`}`;
+    const place =
+      item === undefined
+        ? branch
+        : `k${item.id}${compensation === undefined ? '' : `.${compensation.item!.index}`}`;
     const qualifier = tool === undefined ? place : placeInTool(tool, branch);
-    const keyedLabel = key === undefined ? label : `${label}~i${sha256Hex(String(key)).slice(0, 20)}`;
+    const keyedLabel =
+      key === undefined ? label : `${label}~i${sha256Hex(String(key)).slice(0, 20)}`;
     const qualifiedLabel = qualifier === '' ? keyedLabel : `${keyedLabel}~${qualifier}`;
     const count = this.#counts.get(qualifiedLabel) ?? 0;
     this.#counts.set(qualifiedLabel, count + 1);
@@ -305,26 +366,46 @@ export class StepRunner {
   /** Gives a step that a retry repeats a new idempotency key. */
   #withSalt(plan: StepPlan, operation: Operation): StepPlan {
     const { payload, execution } = this.#options;
-    const salt = payload.repeat === undefined ? undefined : execution.log.salt(operation, payload.repeat);
-    return salt === undefined ? plan : { ...plan, idempotencyKey: `${plan.idempotencyKey}~${salt.slice(-12)}` };
+    const salt =
+      payload.repeat === undefined ? undefined : execution.log.salt(operation, payload.repeat);
+    return salt === undefined
+      ? plan
+      : { ...plan, idempotencyKey: `${plan.idempotencyKey}~${salt.slice(-12)}` };
   }
 
-  #start(plan: StepPlan, branch?: string | null, at?: Pick<Operation, 'at' | 'item'>): Promise<unknown> {
+  #start(
+    plan: StepPlan,
+    branch?: string | null,
+    at?: Pick<Operation, 'at' | 'item'>,
+  ): Promise<unknown> {
     const { execution, environment } = this.#options;
     const { name } = plan;
-    // The result is stored as text, so that every run sees the fields in the order in which the step returned them.
+    // The result is stored as text, so that every run sees the fields in the order in which the
+    // step returned them.
     const parse = (text: Json): unknown => {
       const isRecorded =
-        plan.ledger === true && (text as string).length <= LEDGER_CHARS_MAX && this.results.length < LEDGER_RESULTS_MAX;
-      if (isRecorded) this.results.push({ step: name, value: readableValue(JSON.parse(text as string)) as Json });
+        plan.ledger === true &&
+        (text as string).length <= LEDGER_CHARS_MAX &&
+        this.results.length < LEDGER_RESULTS_MAX;
+      if (isRecorded) {
+        this.results.push({ step: name, value: readableValue(JSON.parse(text as string)) as Json });
+      }
       return decodeValue(JSON.parse(text as string) as Json);
     };
 
-    const decode = ({ value, error }: { readonly value?: Json; readonly error?: StoredError }): unknown => {
+    const decode = ({
+      value,
+      error,
+    }: {
+      readonly value?: Json;
+      readonly error?: StoredError;
+    }): unknown => {
       if (error !== undefined) throw errorFrom(error, replayRules(environment()).errorClasses);
       if (value === undefined) return undefined;
       if (isSharedResult(value)) {
-        throw new StorageError(`cannot read ${resultName(name)}: an earlier step's record is damaged; run skein verify`);
+        throw new StorageError(
+          `cannot read ${resultName(name)}: an earlier step's record is damaged; run skein verify`,
+        );
       }
       return referencedBlob(value) === null
         ? parse(value)
@@ -332,21 +413,39 @@ export class StepRunner {
     };
 
     const begin: BeginOperation = (operation, logged) =>
-      plan.caller.runInAsyncScope(() => this.#attempt(this.#withSalt(plan, operation), operation, logged));
-    const identity = { key: plan.key?.toString(), derive: plan.identify, isReadOnly: plan.isReadOnly };
-    return execution.start('step', name, begin, decode, { subject: plan.run, branch, position: at, identity });
+      plan.caller.runInAsyncScope(() =>
+        this.#attempt(this.#withSalt(plan, operation), operation, logged),
+      );
+    const identity = {
+      key: plan.key?.toString(),
+      derive: plan.identify,
+      isReadOnly: plan.isReadOnly,
+    };
+    return execution.start('step', name, begin, decode, {
+      subject: plan.run,
+      branch,
+      position: at,
+      identity,
+    });
   }
 
   #countWaiting(onlyWaits: boolean): void {
     this.#waiting += onlyWaits ? 1 : -1;
-    this.#options.environment().io.onBudgetWait?.(() => this.#waiting > 0 && this.#waiting >= this.running);
+    this.#options
+      .environment()
+      .io.onBudgetWait?.(() => this.#waiting > 0 && this.#waiting >= this.running);
   }
 
   /** Admits an attempt of a step under a budget. Resolves with null if it must not start. */
-  async #admitAttempt(plan: StepPlan, operation: Operation, environment: RunEnvironment): Promise<StepBudget | null> {
+  async #admitAttempt(
+    plan: StepPlan,
+    operation: Operation,
+    environment: RunEnvironment,
+  ): Promise<StepBudget | null> {
     const { execution, payload } = this.#options;
     const id = `${payload.run}-${(this.#attemptCount += 1)}`;
-    // An exhausted budget would never let a suspended step continue, so an optional one reserves inside its function.
+    // An exhausted budget would never let a suspended step continue, so an optional one reserves
+    // inside its function.
     if (plan.isOptional === true) return new StepBudget(id, 'nothing', execution, environment);
 
     const { reserve } = plan;
@@ -355,8 +454,15 @@ export class StepRunner {
     const pending = { id, expected: expected ?? {}, details };
     // A metered agent commits its spending while it works.
     const isMetered = environment.flow?.plan.isMetered === true;
-    const request = isMetered ? stated : { ...(stated ?? { sites: this.#hashSites(plan) }), pending };
-    const budget = new StepBudget(id, isMetered ? 'nothing' : stated ? 'stated' : 'usual', execution, environment);
+    const request = isMetered
+      ? stated
+      : { ...(stated ?? { sites: this.#hashSites(plan) }), pending };
+    const budget = new StepBudget(
+      id,
+      isMetered ? 'nothing' : stated ? 'stated' : 'usual',
+      execution,
+      environment,
+    );
     if (await this.admit(operation, request)) return budget;
     budget.end(false);
     return null;
@@ -365,34 +471,52 @@ export class StepRunner {
   /** See `site-costs.ts`. The steps of all tools have the same function. */
   #hashSites({ name, run }: StepPlan): string[] {
     const { tool } = this.#options.execution.items;
-    const sites = name === tool?.stepName ? [`tool ${tool.name}`] : [`name ${name}`, `code ${String(run)}`];
+    const sites =
+      name === tool?.stepName ? [`tool ${tool.name}`] : [`name ${name}`, `code ${String(run)}`];
     return sites.map((site) => sha256Hex(site).slice(0, 16));
   }
 
-  /** Runs one attempt of a step. It then sends the actor the result, the error, or the pause before the next attempt. */
-  async #attempt(plan: StepPlan, operation: Operation, logged: LoggedOperation | undefined): Promise<void> {
+  /**
+   * Runs one attempt of a step. It then sends the actor the result, the error, or the pause before
+   * the next attempt.
+   */
+  async #attempt(
+    plan: StepPlan,
+    operation: Operation,
+    logged: LoggedOperation | undefined,
+  ): Promise<void> {
     const { execution, publisher } = this.#options;
     const environment = this.#options.environment();
     const { flow } = environment;
     const { idempotencyKey } = plan;
-    const mustWait = flow?.runningSteps.has(idempotencyKey) === true && plan.onlyReports?.(idempotencyKey) !== true;
+    const mustWait =
+      flow?.runningSteps.has(idempotencyKey) === true &&
+      plan.onlyReports?.(idempotencyKey) !== true;
     if (mustWait && !(await this.#awaitEarlierAttempt(plan, operation))) return;
 
     const description = resultName(plan.name);
-    // An earlier run may have finished the step without getting its commit confirmed. That result is sent again, and the step
-    // does not run.
+    // An earlier run may have finished the step without getting its commit confirmed. That result
+    // is sent again, and the step does not run.
     let result = flow?.unstored.get(idempotencyKey);
     let tookMs = 0;
     let hasWritten = false;
     if (result === undefined) {
-      // A pause suspends the handler, which then continues on another instance. If other work keeps it from being suspended, the
-      // step runs here once it is due.
-      if (flow?.isRetiring?.() === true && execution.canSuspend && logged?.state !== 'due' && operation.at < COMPENSATIONS) {
+      // A pause suspends the handler, which then continues on another instance. If other work keeps
+      // it from being suspended, the step runs here once it is due.
+      if (
+        flow?.isRetiring?.() === true &&
+        execution.canSuspend &&
+        logged?.state !== 'due' &&
+        operation.at < COMPENSATIONS
+      ) {
         return void execution.send({ do: 'pause', ...operation, ms: HAND_OFF_MS });
       }
 
       // The reservation can share the commit that the barrier waits for.
-      const budget = flow?.hasBudget === true ? await this.#admitAttempt(plan, operation, environment) : undefined;
+      const budget =
+        flow?.hasBudget === true
+          ? await this.#admitAttempt(plan, operation, environment)
+          : undefined;
       if (this.#barrier !== null) await this.#barrier;
       if (execution.items.tool !== undefined) await execution.items.tool.stored;
       if (budget === null || execution.isOver) return budget?.end(false);
@@ -404,7 +528,8 @@ export class StepRunner {
       const startedAt = environment.now();
       const elapsed = (): number => Math.max(0, environment.now() - startedAt);
       const note = (): void => this.note({ at: operation.at, name: plan.name, tookMs: elapsed() });
-      const noteTimer = flow?.isSimulated === false ? setTimeout(note, NOTED_AFTER_MS).unref() : undefined;
+      const noteTimer =
+        flow?.isSimulated === false ? setTimeout(note, NOTED_AFTER_MS).unref() : undefined;
       const scopes: StepScope[] = [];
 
       this.running += 1;
@@ -417,14 +542,20 @@ export class StepRunner {
         budget?.end(environment.io.signal.aborted || execution.isAbandoned(operation.at));
         for (const scope of scopes) scope.spending.endStep(scope, false);
         tookMs = elapsed();
-        // Keep what a cancelled step has written, like the partial answer of a chat that the user has stopped.
+        // Keep what a cancelled step has written, like the partial answer of a chat that the user
+        // has stopped.
         if (environment.io.signal.aborted) output.isOpen = false;
         else publisher.endStep(output, false);
         if (output.hasWritten && !execution.isOver) await publisher.flush();
         if (execution.isOver) return;
 
-        const hasCalledModel = plan.estimate !== undefined || scopes.some(({ calls }) => calls !== undefined);
-        const error = await classifyError({ ...plan, hasCalledModel }, thrown, replayRules(environment).errorClasses);
+        const hasCalledModel =
+          plan.estimate !== undefined || scopes.some(({ calls }) => calls !== undefined);
+        const error = await classifyError(
+          { ...plan, hasCalledModel },
+          thrown,
+          replayRules(environment).errorClasses,
+        );
         return this.#reportFailure(plan, { ...operation, tookMs }, logged, error);
       } finally {
         clearTimeout(noteTimer);
@@ -437,7 +568,9 @@ export class StepRunner {
         // The step's function succeeded, so the handler must not see this as a failed step.
         return execution.fail(error, operation);
       }
-      if (!publisher.endStep(output, true)) return execution.failAttempt(new Error('a later run has repeated this step'));
+      if (!publisher.endStep(output, true)) {
+        return execution.failAttempt(new Error('a later run has repeated this step'));
+      }
       flow?.unstored.set(idempotencyKey, result);
       hasWritten = output.hasWritten;
     }
@@ -451,7 +584,12 @@ export class StepRunner {
       stored = execution.log.values.share(result);
     }
 
-    const request = { do: 'store', ...operation, tookMs, ...(stored === null ? {} : { value: stored }) } as const;
+    const request = {
+      do: 'store',
+      ...operation,
+      tookMs,
+      ...(stored === null ? {} : { value: stored }),
+    } as const;
     const send = (): void =>
       void execution.send(request, chars).then((isDurable) => {
         if (!isDurable) return;
@@ -462,8 +600,14 @@ export class StepRunner {
     else send();
   }
 
-  /** Resolves with whether the next attempt may start. Meanwhile the message's status shows the wait. */
-  async #awaitEarlierAttempt({ name, idempotencyKey }: StepPlan, operation: Operation): Promise<boolean> {
+  /**
+   * Resolves with whether the next attempt may start. Meanwhile the message's status shows the
+   * wait.
+   */
+  async #awaitEarlierAttempt(
+    { name, idempotencyKey }: StepPlan,
+    operation: Operation,
+  ): Promise<boolean> {
     const { execution } = this.#options;
     const environment = this.#options.environment();
     void execution.send({ do: 'overrun', step: name });
@@ -485,17 +629,33 @@ export class StepRunner {
   ): void {
     const { execution } = this.#options;
     const chars = JSON.stringify(error).length;
-    const ms = pauseBeforeRetry(idempotencyKey, retries.policy, logged, error, this.#options.environment().now());
+    const ms = pauseBeforeRetry(
+      idempotencyKey,
+      retries.policy,
+      logged,
+      error,
+      this.#options.environment().now(),
+    );
     if (ms === null) {
-      const final = isRetriedSeparately === true ? error : ({ ...error, isExhausted: true } as const);
+      const final =
+        isRetriedSeparately === true ? error : ({ ...error, isExhausted: true } as const);
       return void execution.send({ do: 'store', ...attempt, error: final }, chars);
     }
 
-    const pause = { do: 'pause', ...attempt, ms, error, attempt: (logged?.failures ?? 0) + 1 } as const;
+    const pause = {
+      do: 'pause',
+      ...attempt,
+      ms,
+      error,
+      attempt: (logged?.failures ?? 0) + 1,
+    } as const;
     void execution.send(retries.hasAgentPolicy ? { ...pause, hasAgentPolicy: true } : pause, chars);
   }
 
-  /** Calls the step's function within its scope, tracing span and time limit. Adds the scope of each call to `scopes`. */
+  /**
+   * Calls the step's function within its scope, tracing span and time limit. Adds the scope of each
+   * call to `scopes`.
+   */
   #callStepFunction(
     { name, run, idempotencyKey, timeoutMs: ownLimit, estimate, isOptional }: StepPlan,
     attempt: number,
@@ -511,9 +671,16 @@ export class StepRunner {
     let timeout: AbortController | undefined;
     let signal: AbortSignal | undefined;
     const step: Step = withSignal({ idempotencyKey, attempt }, () => {
-      const race = (this.#options.execution.started.get(output.at)!.controller ??= new AbortController());
-      if (this.#options.execution.isAbandoned(output.at)) race.abort(new CancelledError('the step has lost a race'));
-      return (signal ??= AbortSignal.any([environment.signal.signal, race.signal, (timeout ??= new AbortController()).signal]));
+      const race = (this.#options.execution.started.get(output.at)!.controller ??=
+        new AbortController());
+      if (this.#options.execution.isAbandoned(output.at)) {
+        race.abort(new CancelledError('the step has lost a race'));
+      }
+      return (signal ??= AbortSignal.any([
+        environment.signal.signal,
+        race.signal,
+        (timeout ??= new AbortController()).signal,
+      ]));
     });
 
     const trace = environment.flow?.trace ?? null;
@@ -529,7 +696,16 @@ export class StepRunner {
             })
         : run;
     const scoped = (): unknown => {
-      const scope = { runner: this, name, step, output, limitMs, budget, draws: 0, spending: this.#options.spending };
+      const scope = {
+        runner: this,
+        name,
+        step,
+        output,
+        limitMs,
+        budget,
+        draws: 0,
+        spending: this.#options.spending,
+      };
       scopes.push(scope);
       return stepScopes.run(scope, runReserved, step);
     };
@@ -570,7 +746,9 @@ export class StepRunner {
 function notedText(input: () => unknown): string {
   try {
     const text = JSON.stringify(input()) ?? '';
-    return text.length <= NOTED_CHARS_MAX ? text : `"The input has ${text.length} characters, which is too long to record."`;
+    return text.length <= NOTED_CHARS_MAX
+      ? text
+      : `"The input has ${text.length} characters, which is too long to record."`;
   } catch {
     return '';
   }

@@ -1,4 +1,7 @@
-/** What a fleet's memory offers to the extraction of facts, beyond the methods of a handler's context. */
+/**
+ * What a fleet's memory offers to the extraction of facts, beyond the methods of a handler's
+ * context.
+ */
 import type { AgentContext, Step } from '../definition/context.ts';
 
 export interface UserMemory {

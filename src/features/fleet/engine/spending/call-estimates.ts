@@ -1,7 +1,8 @@
 /**
- * Estimates the usage of a model call before it starts: a ceiling to reserve, and what to charge if the call is interrupted. A
- * prompt's length says little until the model has reported its usage once, so each agent remembers what its models report.
- * For its first call, it takes what the process has seen of the same model, endpoint and options.
+ * Estimates the usage of a model call before it starts: a ceiling to reserve, and what to charge if
+ * the call is interrupted. A prompt's length says little until the model has reported its usage
+ * once, so each agent remembers what its models report. For its first call, it takes what the
+ * process has seen of the same model, endpoint and options.
  */
 import { sha256Hex } from '../../../../core/kernel/index.ts';
 import type { CallEstimate } from '../core/limits/budgets.ts';
@@ -17,7 +18,9 @@ const OUTPUT_TOKENS_MAX = 16_384;
 const OUTPUT_CAP_MAX = 1_000_000;
 /** The expected answer of a model that has given none yet. */
 const FIRST_OUTPUT_TOKENS = 4_096;
-/** The weight of the latest call in an average, and the share by which a peak decays with each call. */
+/**
+ * The weight of the latest call in an average, and the share by which a peak decays with each call.
+ */
 const AVERAGE_WEIGHT = 0.2;
 const PEAK_DECAY = 0.01;
 const MODELS_MAX = 1_000;
@@ -31,7 +34,10 @@ export type EstimatedCall = Parameters<typeof modelSpend>[1] & {
   /** The messages and tools, or the values to embed. */
   readonly prompt: unknown;
   readonly maxOutputTokens?: number | undefined;
-  /** The settings that can make a provider add input, such as a stored prompt. Without them, the call is like no other agent's. */
+  /**
+   * The settings that can make a provider add input, such as a stored prompt. Without them, the
+   * call is like no other agent's.
+   */
   readonly providerSettings?: readonly unknown[] | undefined;
 };
 
@@ -40,7 +46,10 @@ interface Trend {
   readonly peak: number;
 }
 
-/** `extraInput` is the reported input beyond what the prompt's length suggests. `baseUrl` is where the last call went. */
+/**
+ * `extraInput` is the reported input beyond what the prompt's length suggests. `baseUrl` is where
+ * the last call went.
+ */
 type History = Readonly<Record<'extraInput' | 'output', Trend>> & Pick<EstimatedCall, 'baseUrl'>;
 
 interface PromptSize {
@@ -67,12 +76,23 @@ export class CallEstimator {
   estimate(): CallEstimate {
     const { imageCount = 0, pricePerImage = 0 } = this.#call;
     const { tokensMax, isMeasured } = this.#measure();
-    const history = this.#histories.get(this.#key) ?? processHistories.get(this.#processKey() ?? '');
-    const extraInput = Math.max(history?.extraInput.peak ?? 0, history !== undefined && isMeasured ? 0 : UNKNOWN_INPUT_TOKENS);
+    const history =
+      this.#histories.get(this.#key) ?? processHistories.get(this.#processKey() ?? '');
+    const extraInput = Math.max(
+      history?.extraInput.peak ?? 0,
+      history !== undefined && isMeasured ? 0 : UNKNOWN_INPUT_TOKENS,
+    );
     const pricing = { ...this.#call, baseUrl: this.#call.baseUrl ?? history?.baseUrl };
     const price = (input: number, output: number): ReturnType<typeof modelSpend> =>
-      modelSpend({ inputTokens: Math.round(input), outputTokens: Math.round(output) }, pricing, true);
-    const ceiling = price(tokensMax + extraInput, Math.max(this.#outputCap, history?.output.peak ?? 0));
+      modelSpend(
+        { inputTokens: Math.round(input), outputTokens: Math.round(output) },
+        pricing,
+        true,
+      );
+    const ceiling = price(
+      tokensMax + extraInput,
+      Math.max(this.#outputCap, history?.output.peak ?? 0),
+    );
     const { inputTokens, outputTokens } = this.typicalUsage();
     const expected = price(inputTokens, outputTokens);
     const imagesUsd = imageCount * pricePerImage;
@@ -86,17 +106,29 @@ export class CallEstimator {
   /** The usage of a call whose answer is unknown: its prompt, and the model's average answer. */
   typicalUsage(): { readonly inputTokens: number; readonly outputTokens: number } {
     const average = this.#histories.get(this.#key)?.output.average ?? FIRST_OUTPUT_TOKENS;
-    return { inputTokens: this.usage(0).inputTokens, outputTokens: Math.round(Math.min(this.#outputCap, average)) };
+    return {
+      inputTokens: this.usage(0).inputTokens,
+      outputTokens: Math.round(Math.min(this.#outputCap, average)),
+    };
   }
 
   /** The usage of a call that has reported none, and has written this many characters. */
   usage(outputChars: number): { readonly inputTokens: number; readonly outputTokens: number } {
     const extraInput = Math.round(this.#histories.get(this.#key)?.extraInput.average ?? 0);
-    return { inputTokens: this.#measure().tokens + extraInput, outputTokens: Math.ceil(outputChars / CHARS_PER_TOKEN) };
+    return {
+      inputTokens: this.#measure().tokens + extraInput,
+      outputTokens: Math.ceil(outputChars / CHARS_PER_TOKEN),
+    };
   }
 
-  /** Notes the usage of the finished call. It does nothing unless the call was estimated, which spares a fleet without a budget. */
-  learn({ inputTokens = 0, outputTokens = 0, totalTokens = 0 }: ModelUsage, baseUrl?: EstimatedCall['baseUrl']): void {
+  /**
+   * Notes the usage of the finished call. It does nothing unless the call was estimated, which
+   * spares a fleet without a budget.
+   */
+  learn(
+    { inputTokens = 0, outputTokens = 0, totalTokens = 0 }: ModelUsage,
+    baseUrl?: EstimatedCall['baseUrl'],
+  ): void {
     if (this.#size === undefined) return;
     const extraInput = Math.max(0, inputTokens - this.#size.tokens);
     const output = Math.max(outputTokens, totalTokens - inputTokens);
@@ -118,7 +150,9 @@ export class CallEstimator {
   /** It is a hash, because the settings may have credentials. */
   #processKey(): string | undefined {
     const { provider, baseUrl, model, providerSettings } = this.#call;
-    if (providerSettings === undefined || baseUrl == null || !this.#measure().isMeasured) return undefined;
+    if (providerSettings === undefined || baseUrl == null || !this.#measure().isMeasured) {
+      return undefined;
+    }
     try {
       return sha256Hex(JSON.stringify([provider, baseUrl, model, providerSettings]));
     } catch {
@@ -162,5 +196,8 @@ function measurePrompt(prompt: unknown): PromptSize {
 
 function addToTrend(trend: Trend | undefined, tokens: number): Trend {
   const { average = tokens, peak = 0 } = trend ?? {};
-  return { average: average + (tokens - average) * AVERAGE_WEIGHT, peak: Math.max(tokens, peak * (1 - PEAK_DECAY)) };
+  return {
+    average: average + (tokens - average) * AVERAGE_WEIGHT,
+    peak: Math.max(tokens, peak * (1 - PEAK_DECAY)),
+  };
 }

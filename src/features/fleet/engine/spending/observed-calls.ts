@@ -1,12 +1,19 @@
 /**
- * Reserves for and counts the model calls that the code of a handler, a step, a tool or a guardrail makes by itself.
- * `ai-sdk-calls.ts` and `openai-agents-calls.ts` notice them.
+ * Reserves for and counts the model calls that the code of a handler, a step, a tool or a guardrail
+ * makes by itself. `ai-sdk-calls.ts` and `openai-agents-calls.ts` notice them.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { errorMessage } from '../../../../core/kernel/index.ts';
 import type { ModelSource } from '../../../../platform/llm/model-prices.ts';
 import type { SpendReport } from '../definition/context.ts';
-import { asObserved, asSeparate, type CallUsage, modelSpend, type ModelUsage, type TokenPrice } from '../definition/usage.ts';
+import {
+  asObserved,
+  asSeparate,
+  type CallUsage,
+  modelSpend,
+  type ModelUsage,
+  type TokenPrice,
+} from '../definition/usage.ts';
 import { NonRetryableError } from '../failures.ts';
 import { currentScope, hasReportedSpend, reserveInStep } from '../operations/step-runner.ts';
 import { CallEstimator } from './call-estimates.ts';
@@ -53,7 +60,10 @@ export function currentObserver(): ObservedCalls | undefined {
   }));
 }
 
-/** The observer of a call that no adapter makes. Unlike `currentObserver`, it is also found in a handler's code outside steps. */
+/**
+ * The observer of a call that no adapter makes. Unlike `currentObserver`, it is also found in a
+ * handler's code outside steps.
+ */
 export function plainCallObserver(): ObservedCalls | undefined {
   const handler = findHandlerOutsideStep();
   if (handler === undefined || observers.getStore() !== undefined) return currentObserver();
@@ -68,7 +78,10 @@ export function plainCallObserver(): ObservedCalls | undefined {
   return calls;
 }
 
-/** Call before the request of a call that no adapter makes. It throws, and fails the message, if the call needs a step. */
+/**
+ * Call before the request of a call that no adapter makes. It throws, and fails the message, if the
+ * call needs a step.
+ */
 export function checkPlainCall(model: string): void {
   if (observers.getStore() !== null) findHandlerOutsideStep()?.checkModelCall(model);
 }
@@ -77,15 +90,23 @@ function findHandlerOutsideStep(): ReturnType<typeof runningHandler> {
   return currentScope() === undefined ? runningHandler() : undefined;
 }
 
-/** Makes a request that the caller counts itself. A model may be implemented with the AI SDK, which would report it again. */
+/**
+ * Makes a request that the caller counts itself. A model may be implemented with the AI SDK, which
+ * would report it again.
+ */
 export function unobserved<T>(request: () => T): T {
   return observers.run(null, request);
 }
 
-/** Whether a request that failed with this error was probably processed: it was cut off, or its response was unusable. */
+/**
+ * Whether a request that failed with this error was probably processed: it was cut off, or its
+ * response was unusable.
+ */
 export function isBilled(error: unknown): boolean {
   const { name, statusCode, status = statusCode } = Object(error) as Record<string, unknown>;
-  return typeof status === 'number' ? status < 300 : /Abort|Timeout/.test(`${String(name)} ${error?.constructor?.name}`);
+  return typeof status === 'number'
+    ? status < 300
+    : /Abort|Timeout/.test(`${String(name)} ${error?.constructor?.name}`);
 }
 
 /** The calls of one attempt. */
@@ -97,7 +118,9 @@ export class ObservedCalls {
   hasReportedUsage = false;
   /** By the AI SDK's call id. */
   readonly open: Map<string, OpenCall> = new Map();
-  /** The `callKey` of each response that `durable` has counted, and the AI SDK has not reported yet. */
+  /**
+   * The `callKey` of each response that `durable` has counted, and the AI SDK has not reported yet.
+   */
   readonly #durableCalls: string[] = [];
   /** The functions that release the open reservations, each with its model. */
   readonly #reservations = new Map<() => void, string>();
@@ -118,10 +141,16 @@ export class ObservedCalls {
     }
   }
 
-  /** Waits until the budgets have room for the call. One that is nested in another call would wait for that call forever. */
+  /**
+   * Waits until the budgets have room for the call. One that is nested in another call would wait
+   * for that call forever.
+   */
   async start(request: ObservedRequest, isNested = false): Promise<OpenCall> {
     const owner = currentScope()?.spending.environment().flow?.runtime ?? this;
-    const estimator = new CallEstimator(owner, { ...request, price: this.#findPrice(request.model).price });
+    const estimator = new CallEstimator(owner, {
+      ...request,
+      price: this.#findPrice(request.model).price,
+    });
     const settle = isNested ? (): void => {} : await reserve(estimator);
     this.#reservations.set(settle, request.model);
 
@@ -142,18 +171,28 @@ export class ObservedCalls {
       end: (usage, model = request.model) =>
         close(() => {
           const { inputTokens = 0, outputTokens = 0, totalTokens = 0 } = usage;
-          const isMissing = inputTokens + outputTokens + totalTokens === 0 && this.#reservations.has(settle);
-          this.observe({ ...request, model }, isMissing ? estimator.typicalUsage() : usage, isMissing);
+          const isMissing =
+            inputTokens + outputTokens + totalTokens === 0 && this.#reservations.has(settle);
+          this.observe(
+            { ...request, model },
+            isMissing ? estimator.typicalUsage() : usage,
+            isMissing,
+          );
           if (!isMissing) estimator.learn(usage, this.#onlyOrigin);
         }),
       fail: (wasBilled) =>
         close(() => {
-          if (wasBilled && this.#reservations.has(settle)) this.observe(request, estimator.usage(0), true);
+          if (wasBilled && this.#reservations.has(settle)) {
+            this.observe(request, estimator.usage(0), true);
+          }
         }),
     };
   }
 
-  /** Notes that `durable` reserves for and counts a call that the AI SDK has started. Middleware may have renamed its model. */
+  /**
+   * Notes that `durable` reserves for and counts a call that the AI SDK has started. Middleware may
+   * have renamed its model.
+   */
   handOver(model: string): void {
     const isRenamed = ![...this.#reservations.values()].includes(model);
     for (const [settle, reserved] of this.#reservations) {
@@ -168,19 +207,32 @@ export class ObservedCalls {
     this.#durableCalls.push(callKey(model, usage));
   }
 
-  observe(source: ModelSource & Pick<ObservedRequest, 'isReportable'>, usage: CallUsage, isEstimate = false): void {
+  observe(
+    source: ModelSource & Pick<ObservedRequest, 'isReportable'>,
+    usage: CallUsage,
+    isEstimate = false,
+  ): void {
     const { model } = source;
     const index = this.#durableCalls.indexOf(callKey(model, usage));
     if (index >= 0) return void this.#durableCalls.splice(index, 1);
 
     const { price, error } = this.#findPrice(model);
-    const report = modelSpend(usage, { ...source, baseUrl: source.baseUrl ?? this.#onlyOrigin, price }, isEstimate);
+    const report = modelSpend(
+      usage,
+      { ...source, baseUrl: source.baseUrl ?? this.#onlyOrigin, price },
+      isEstimate,
+    );
     if (report.tokens === 0) return;
     const charge = (): void => {
-      if (source.isReportable !== true || !this.hasReportedUsage) this.account.spend(asObserved(report));
+      if (source.isReportable !== true || !this.hasReportedUsage) {
+        this.account.spend(asObserved(report));
+      }
     };
-    if (this.isTool && source.isReportable === true) this.#checks.push(AsyncLocalStorage.bind(charge));
-    else charge();
+    if (this.isTool && source.isReportable === true) {
+      this.#checks.push(AsyncLocalStorage.bind(charge));
+    } else {
+      charge();
+    }
     if (error !== undefined) this.#unlessReported(() => this.account.fail(error));
   }
 
@@ -188,7 +240,9 @@ export class ObservedCalls {
   observeTokenless(source: ModelSource, call: TokenlessCall): void {
     const usd = estimateTokenless(call, { ...source, baseUrl: this.#onlyOrigin });
     const charge = (): void => {
-      if (usd > 0 && !this.hasReportedUsage) this.account.spend(asSeparate(modelSpend({ usd }, source, true)));
+      if (usd > 0 && !this.hasReportedUsage) {
+        this.account.spend(asSeparate(modelSpend({ usd }, source, true)));
+      }
     };
     if (currentScope() === undefined) charge();
     else this.#unlessReported(charge);
@@ -226,7 +280,10 @@ export class ObservedCalls {
   }
 }
 
-/** A step that was given up may run on, but cannot reserve any more. An SDK would take its abort error for a normal end. */
+/**
+ * A step that was given up may run on, but cannot reserve any more. An SDK would take its abort
+ * error for a normal end.
+ */
 async function reserve(estimator: CallEstimator): Promise<() => void> {
   const scope = currentScope();
   try {
@@ -234,7 +291,9 @@ async function reserve(estimator: CallEstimator): Promise<() => void> {
     return await reserveInStep(() => estimator.estimate());
   } catch (cause) {
     if (scope?.step.signal.aborted !== true) throw cause;
-    throw new Error(`the model was not called, because the step "${scope.name}" was stopped`, { cause });
+    throw new Error(`the model was not called, because the step "${scope.name}" was stopped`, {
+      cause,
+    });
   }
 }
 

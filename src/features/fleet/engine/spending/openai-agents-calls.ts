@@ -1,12 +1,18 @@
 /**
- * Observes the calls of the OpenAI Agents SDK's own models that no adapter makes. The SDK has no hook for that, so their methods
- * are wrapped once the application has loaded it.
+ * Observes the calls of the OpenAI Agents SDK's own models that no adapter makes. The SDK has no
+ * hook for that, so their methods are wrapped once the application has loaded it.
  */
 import type * as Sdk from '@openai/agents';
 import { findSdk } from '../../../../platform/llm/installed-sdk.ts';
 import { modelSource } from '../../../../platform/llm/model-source.ts';
 import type { CallUsage } from '../definition/usage.ts';
-import { checkPlainCall, isBilled, type ObservedCalls, type OpenCall, plainCallObserver } from './observed-calls.ts';
+import {
+  checkPlainCall,
+  isBilled,
+  type ObservedCalls,
+  type OpenCall,
+  plainCallObserver,
+} from './observed-calls.ts';
 
 /** The SDK defines this global when it loads. */
 const LOADED = Symbol.for('openai.agents.core.traceProvider');
@@ -17,7 +23,10 @@ interface RawResponse {
   readonly usage?: unknown;
 }
 
-/** A Chat Completions model hides its id, which is known only from its provider or its first response. */
+/**
+ * A Chat Completions model hides its id, which is known only from its provider or its first
+ * response.
+ */
 const modelIds = new WeakMap<object, string>();
 let isInstalled = false;
 
@@ -26,7 +35,9 @@ export function observeOpenAiAgents(): void {
   isInstalled = true;
   const sdk = findSdk('@openai/agents') as typeof Sdk | undefined;
   if (sdk === undefined) return;
-  for (const { prototype } of [sdk.OpenAIChatCompletionsModel, sdk.OpenAIResponsesModel]) wrapModel(prototype, sdk);
+  for (const { prototype } of [sdk.OpenAIChatCompletionsModel, sdk.OpenAIResponsesModel]) {
+    wrapModel(prototype, sdk);
+  }
   const getModel = Reflect.get(sdk.OpenAIProvider.prototype, 'getModel');
   sdk.OpenAIProvider.prototype.getModel = function (name, ...rest) {
     const found = getModel.call(this, name, ...rest);
@@ -42,16 +53,25 @@ export function agentsUsage(
   },
 ): CallUsage {
   const { inputTokens, outputTokens, totalTokens, inputTokensDetails } = usage;
-  const sum = (key: string): number => inputTokensDetails.reduce((total, details) => total + (details[key] ?? 0), 0);
-  const inputTokenDetails = { cacheReadTokens: sum('cached_tokens'), cacheWriteTokens: sum('cache_write_tokens') };
+  const sum = (key: string): number =>
+    inputTokensDetails.reduce((total, details) => total + (details[key] ?? 0), 0);
+  const inputTokenDetails = {
+    cacheReadTokens: sum('cached_tokens'),
+    cacheWriteTokens: sum('cache_write_tokens'),
+  };
   return { inputTokens, outputTokens, totalTokens, inputTokenDetails };
 }
 
 function wrapModel(prototype: Sdk.Model, sdk: typeof Sdk): void {
   const getResponse = Reflect.get(prototype, 'getResponse');
   const getStreamedResponse = Reflect.get(prototype, 'getStreamedResponse');
-  const idOf = (model: Sdk.Model): string | undefined => modelSource(model).model || modelIds.get(model);
-  const start = (observer: ObservedCalls, model: Sdk.Model, request: Sdk.ModelRequest): Promise<OpenCall> => {
+  const idOf = (model: Sdk.Model): string | undefined =>
+    modelSource(model).model || modelIds.get(model);
+  const start = (
+    observer: ObservedCalls,
+    model: Sdk.Model,
+    request: Sdk.ModelRequest,
+  ): Promise<OpenCall> => {
     const id = idOf(model) ?? sdk.getDefaultModel();
     checkPlainCall(id);
     return observer.start({
@@ -62,12 +82,23 @@ function wrapModel(prototype: Sdk.Model, sdk: typeof Sdk): void {
       isReportable: true,
     });
   };
-  const end = (call: OpenCall, model: Sdk.Model, usage: object, raw: RawResponse | undefined): void => {
-    if (idOf(model) === undefined) modelIds.set(model, typeof raw?.model === 'string' ? raw.model : 'unknown');
+  const end = (
+    call: OpenCall,
+    model: Sdk.Model,
+    usage: object,
+    raw: RawResponse | undefined,
+  ): void => {
+    if (idOf(model) === undefined) {
+      modelIds.set(model, typeof raw?.model === 'string' ? raw.model : 'unknown');
+    }
     call.end({ ...agentsUsage(new sdk.Usage(usage)), raw: raw?.usage }, idOf(model));
   };
 
-  async function respond(observer: ObservedCalls, model: Sdk.Model, request: Sdk.ModelRequest): Promise<Sdk.ModelResponse> {
+  async function respond(
+    observer: ObservedCalls,
+    model: Sdk.Model,
+    request: Sdk.ModelRequest,
+  ): Promise<Sdk.ModelResponse> {
     const call = await start(observer, model, request);
     try {
       const response = await getResponse.call(model, request);
@@ -79,7 +110,11 @@ function wrapModel(prototype: Sdk.Model, sdk: typeof Sdk): void {
     }
   }
 
-  async function* stream(observer: ObservedCalls, model: Sdk.Model, request: Sdk.ModelRequest): AsyncIterable<Sdk.StreamEvent> {
+  async function* stream(
+    observer: ObservedCalls,
+    model: Sdk.Model,
+    request: Sdk.ModelRequest,
+  ): AsyncIterable<Sdk.StreamEvent> {
     const call = await start(observer, model, request);
     let raw: RawResponse | undefined;
     try {
@@ -95,10 +130,14 @@ function wrapModel(prototype: Sdk.Model, sdk: typeof Sdk): void {
 
   prototype.getResponse = function (request) {
     const observer = plainCallObserver();
-    return observer === undefined ? getResponse.call(this, request) : respond(observer, this, request);
+    return observer === undefined
+      ? getResponse.call(this, request)
+      : respond(observer, this, request);
   };
   prototype.getStreamedResponse = function (request) {
     const observer = plainCallObserver();
-    return observer === undefined ? getStreamedResponse.call(this, request) : stream(observer, this, request);
+    return observer === undefined
+      ? getStreamedResponse.call(this, request)
+      : stream(observer, this, request);
   };
 }

@@ -1,6 +1,7 @@
 /**
- * Refuses a model call that a handler makes outside a step, where no result is stored and nothing is reserved. Such a call is safe
- * only if no budget applies and no replay can repeat it: in an at-most-once handler, or in one without durable operations.
+ * Refuses a model call that a handler makes outside a step, where no result is stored and nothing
+ * is reserved. Such a call is safe only if no budget applies and no replay can repeat it: in an
+ * at-most-once handler, or in one without durable operations.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { SpendReport } from '../definition/context.ts';
@@ -19,7 +20,10 @@ interface HandlerSpending {
 
 const handlers = new AsyncLocalStorage<OutsideSteps>();
 
-/** Undefined once the run has ended, because a connection or a timer that the handler has started keeps its context. */
+/**
+ * Undefined once the run has ended, because a connection or a timer that the handler has started
+ * keeps its context.
+ */
 export function runningHandler(): OutsideSteps | undefined {
   const handler = handlers.getStore();
   return handler?.isRunning === true ? handler : undefined;
@@ -50,7 +54,9 @@ export class OutsideSteps {
   checkModelCall(model: string): void {
     const { canSuspend, started } = this.#execution;
     const problem = `the model ${model} is called outside a step`;
-    if (canSuspend && started.size > 0) this.#refuse(`${problem}, so each replay would pay for it again: ${REMEDY}`);
+    if (canSuspend && started.size > 0) {
+      this.#refuse(`${problem}, so each replay would pay for it again: ${REMEDY}`);
+    }
     if (this.spending.environment().flow?.hasBudget === true) {
       this.#refuse(`${problem}, where the budget cannot reserve for it: ${REMEDY}`);
     }

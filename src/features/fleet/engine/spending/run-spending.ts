@@ -1,8 +1,10 @@
 /**
- * Implements `ctx.spend` for one run of a handler, so that a call which Skein observes and the handler also reports counts once.
+ * Implements `ctx.spend` for one run of a handler, so that a call which Skein observes and the
+ * handler also reports counts once.
  *
- * The user's price takes precedence over a list price, but is only known when the step reports the call. The charge for an
- * observed call is therefore *deferred* until its step ends or has to wait. Meanwhile its cost stays reserved.
+ * The user's price takes precedence over a list price, but is only known when the step reports the
+ * call. The charge for an observed call is therefore *deferred* until its step ends or has to wait.
+ * Meanwhile its cost stays reserved.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { estimateFlag } from '../../../../core/kernel/cost-estimate.ts';
@@ -47,7 +49,11 @@ export class RunSpending {
   /** The number of reports outside steps. */
   #count = 0;
 
-  constructor(execution: Execution, environment: () => RunEnvironment, payload: () => AgentPayload) {
+  constructor(
+    execution: Execution,
+    environment: () => RunEnvironment,
+    payload: () => AgentPayload,
+  ) {
     this.#execution = execution;
     this.environment = environment;
     this.outsideSteps = new OutsideSteps(execution, this);
@@ -58,19 +64,28 @@ export class RunSpending {
   /** What a later run of the same attempt must know. */
   get progress(): { readonly spends: number } & Pick<AgentPayload, 'unreported'> {
     const { observed, unpriced } = this.#ended;
-    return { spends: this.#count, ...(observed && { unreported: { observed, ...(unpriced && { unpriced }) } }) };
+    return {
+      spends: this.#count,
+      ...(observed && { unreported: { observed, ...(unpriced && { unpriced }) } }),
+    };
   }
 
   report(scope: SpendingStep | null, report: SpendReport): void {
     const spend = acceptSpend(report);
     const { source, isPriced, isUserPrice } = describeReport(report);
     // A call that is observed outside steps is really made again in each run.
-    if (scope === null && source === 'observed') return this.#send(null, report, withoutOverlap(this.#ended, report));
+    if (scope === null && source === 'observed') {
+      return this.#send(null, report, withoutOverlap(this.#ended, report));
+    }
     if (scope === null) {
       // A replay repeats the reports of earlier runs.
       const { spends = 0, compensating } = this.#payload();
       if ((this.#count += 1) <= spends || compensating === true) return;
-      return this.#send(null, report, spend.tokens === 0 ? spend : withoutOverlap(this.#ended, report));
+      return this.#send(
+        null,
+        report,
+        spend.tokens === 0 ? spend : withoutOverlap(this.#ended, report),
+      );
     }
     if (source === 'observed' && isPriced && !isUserPrice) return this.defer(scope, report);
 
@@ -79,7 +94,9 @@ export class RunSpending {
       if (!isPriced) this.#chargeDeferred(scope);
     }
     this.#send(scope, report, withoutOverlap(scope, report));
-    if (source === 'reported' && scope.deferred !== undefined) this.#updateDeferred(scope, scope.deferred);
+    if (source === 'reported' && scope.deferred !== undefined) {
+      this.#updateDeferred(scope, scope.deferred);
+    }
   }
 
   /** Counts an observed call, unless its step reports it with a price of its own. */
@@ -96,33 +113,50 @@ export class RunSpending {
     scope.calls?.end();
     scope.chargeDeferred?.();
     const { calls, observed, unpriced } = scope;
-    if (!hasSucceeded || calls === undefined || observed === undefined || observed.tokens === 0) return;
+    if (!hasSucceeded || calls === undefined || observed === undefined || observed.tokens === 0) {
+      return;
+    }
     this.#ended.observed = sum([observed, this.#ended.observed ?? {}]);
     if (unpriced !== undefined) {
-      this.#ended.unpriced = { ...unpriced, tokens: unpriced.tokens + (this.#ended.unpriced?.tokens ?? 0) };
+      this.#ended.unpriced = {
+        ...unpriced,
+        tokens: unpriced.tokens + (this.#ended.unpriced?.tokens ?? 0),
+      };
     }
   }
 
-  /** Drops the calls whose tokens the step has priced itself, and keeps the cost of the others reserved. */
+  /**
+   * Drops the calls whose tokens the step has priced itself, and keeps the cost of the others
+   * reserved.
+   */
   #updateDeferred(scope: SpendingStep, reports: readonly SpendReport[]): void {
     const isExact = ({ tokens }: SpendReport): number => Number(tokens === scope.reported?.tokens);
-    scope.deferred = reports.toSorted((a, b) => isExact(b) - isExact(a)).filter((report) => !takeReported(scope, report));
+    scope.deferred = reports
+      .toSorted((a, b) => isExact(b) - isExact(a))
+      .filter((report) => !takeReported(scope, report));
     const amount = sum(scope.deferred);
     const details = spendDetails(null, scope.deferred[0] ?? {}, amount);
     scope.budget?.holdIncurred(amount, details, () => scope.chargeDeferred?.());
   }
 
   #chargeDeferred(scope: SpendingStep): void {
-    for (const report of scope.deferred?.splice(0) ?? []) this.#send(scope, report, withoutOverlap(scope, report));
+    for (const report of scope.deferred?.splice(0) ?? []) {
+      this.#send(scope, report, withoutOverlap(scope, report));
+    }
     scope.budget?.releaseIncurred();
   }
 
   /** `rest` is the part of the report that has not been charged yet. */
   #send(scope: SpendingStep | null, report: SpendReport, rest: Required<Spend>): void {
-    const estimate = this.environment().flow?.hasDollarBudget === true ? priceReportedTokens(report, rest.tokens) : null;
+    const estimate =
+      this.environment().flow?.hasDollarBudget === true
+        ? priceReportedTokens(report, rest.tokens)
+        : null;
     const spend = estimate === null ? rest : acceptSpend(estimate);
     const isCounted = spend.tokens === 0 && acceptSpend(report).tokens > 0;
-    const traced = isCounted ? { ...report, inputTokens: undefined, outputTokens: undefined } : report;
+    const traced = isCounted
+      ? { ...report, inputTokens: undefined, outputTokens: undefined }
+      : report;
     const { outputTokens } = traced;
     const details = spendDetails(scope ?? this.#ended, estimate ?? report, spend);
     if (scope?.budget !== undefined) scope.budget.hasSpent = true;
@@ -138,15 +172,21 @@ export class RunSpending {
   }
 }
 
-/** Whether the step's own priced reports include the tokens of this call. If so, that part of them matches no other call. */
+/**
+ * Whether the step's own priced reports include the tokens of this call. If so, that part of them
+ * matches no other call.
+ */
 function takeReported(scope: SpendingStep, { tokens = 0 }: SpendReport): boolean {
   const { reported, hasOwnPrice } = scope;
-  if (hasOwnPrice !== true || reported === undefined || reported.tokens < Math.max(1, tokens)) return false;
+  if (hasOwnPrice !== true || reported === undefined || reported.tokens < Math.max(1, tokens)) {
+    return false;
+  }
   withoutOverlap(scope, asObserved({ tokens, usd: reported.usd * (tokens / reported.tokens) }));
   return true;
 }
 
 function sum(amounts: readonly SpendReport[]): Required<Spend> {
-  const total = (unit: keyof Spend): number => amounts.reduce((before, amount) => before + (amount[unit] ?? 0), 0);
+  const total = (unit: keyof Spend): number =>
+    amounts.reduce((before, amount) => before + (amount[unit] ?? 0), 0);
   return { tokens: total('tokens'), usd: total('usd') };
 }

@@ -1,4 +1,7 @@
-/** Estimates the cost of the AI SDK's calls that are not billed by tokens. The rates are above what providers usually charge. */
+/**
+ * Estimates the cost of the AI SDK's calls that are not billed by tokens. The rates are above what
+ * providers usually charge.
+ */
 import { hasListPrice, type ModelSource } from '../../../../platform/llm/model-prices.ts';
 
 const SPEECH_USD_PER_CHAR = 0.0003;
@@ -18,13 +21,18 @@ export interface TokenlessCall {
 }
 
 const transcriptionUsd = ({ audio, durationInSeconds }: TokenlessCall): number =>
-  ((durationInSeconds ?? (audio?.byteLength ?? 0) / AUDIO_BYTES_PER_SECOND) / 60) * TRANSCRIPTION_USD_PER_MINUTE;
+  ((durationInSeconds ?? (audio?.byteLength ?? 0) / AUDIO_BYTES_PER_SECOND) / 60) *
+  TRANSCRIPTION_USD_PER_MINUTE;
 
 const COSTS = new Map<string | undefined, (call: TokenlessCall) => number>([
   ['ai.generateSpeech', ({ text = '' }) => text.length * SPEECH_USD_PER_CHAR],
   ['ai.transcribe', transcriptionUsd],
   ['ai.streamTranscribe', transcriptionUsd],
-  ['ai.rerank', ({ documents = [] }) => Math.ceil(documents.length / RERANK_BATCH_DOCUMENTS) * RERANK_USD_PER_BATCH],
+  [
+    'ai.rerank',
+    ({ documents = [] }) =>
+      Math.ceil(documents.length / RERANK_BATCH_DOCUMENTS) * RERANK_USD_PER_BATCH,
+  ],
 ]);
 
 export function isTokenless({ operationId }: TokenlessCall): boolean {

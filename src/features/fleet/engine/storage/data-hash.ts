@@ -1,12 +1,15 @@
 /**
- * The hash of an operation's data, such as that of a call. The step log keeps it, so that a replay can tell whether the handler
- * still passes the data for which the stored result was made. It is deleted and erased with the rest of the log.
+ * The hash of an operation's data, such as that of a call. The step log keeps it, so that a replay
+ * can tell whether the handler still passes the data for which the stored result was made. It is
+ * deleted and erased with the rest of the log.
  *
- * A hash would let anyone who reads the store confirm a guess of an encrypted value, so it leaves out encrypted fields. Their
- * names follow the hash as a JSON array. A replay leaves out the same fields, whichever are encrypted by then.
+ * A hash would let anyone who reads the store confirm a guess of an encrypted value, so it leaves
+ * out encrypted fields. Their names follow the hash as a JSON array. A replay leaves out the same
+ * fields, whichever are encrypted by then.
  *
- * The data is hashed as its contract has parsed it. But a default is not the handler's choice: a deploy may add or change it, and
- * it may be the time or a random id. So the array ends with `=`, followed by a second hash if the handler gave other data.
+ * The data is hashed as its contract has parsed it. But a default is not the handler's choice: a
+ * deploy may add or change it, and it may be the time or a random id. So the array ends with `=`,
+ * followed by a second hash if the handler gave other data.
  */
 import { hash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
@@ -25,12 +28,15 @@ interface DataOrigin {
 const origins = new WeakMap<object, DataOrigin>();
 
 /**
- * Returns the result of `parse`, and notes that a contract has made it of `given`. If `given` is itself such a result, its origin
- * is noted. Hash the data before the handler can change what it gave.
+ * Returns the result of `parse`, and notes that a contract has made it of `given`. If `given` is
+ * itself such a result, its origin is noted. Hash the data before the handler can change what it
+ * gave.
  */
 export function parseGivenData<T>(given: unknown, parse: () => T): T {
   const parsed = parse();
-  if (typeof parsed === 'object' && parsed !== null) origins.set(parsed, origins.get(given as object) ?? { given, parse });
+  if (typeof parsed === 'object' && parsed !== null) {
+    origins.set(parsed, origins.get(given as object) ?? { given, parse });
+  }
   return parsed;
 }
 
@@ -52,12 +58,20 @@ export function matchesHash(data: Json, salt: string, stored: string): boolean {
   if (matches(data) || matches(findGiven(data))) return true;
 
   const origin = origins.get(data as object);
-  return givenHash === undefined && origin !== undefined && matchesHashWithDefaults(data, origin, matches);
+  return (
+    givenHash === undefined &&
+    origin !== undefined &&
+    matchesHashWithDefaults(data, origin, matches)
+  );
 }
 
 /** What follows a stored hash. */
-function readNotes(stored: string): { readonly omitted: string[]; readonly givenHash: string | undefined } {
-  const notes = stored.length > HASH_CHARS ? (JSON.parse(stored.slice(HASH_CHARS)) as string[]) : [];
+function readNotes(stored: string): {
+  readonly omitted: string[];
+  readonly givenHash: string | undefined;
+} {
+  const notes =
+    stored.length > HASH_CHARS ? (JSON.parse(stored.slice(HASH_CHARS)) as string[]) : [];
   const last = notes.at(-1)?.startsWith(SECOND_HASH_PREFIX) === true ? notes.pop() : undefined;
   return { omitted: notes, givenHash: last?.slice(SECOND_HASH_PREFIX.length) };
 }
@@ -73,11 +87,22 @@ function findGiven(data: Json): Json | undefined {
   }
 }
 
-function digest(data: Json, salt: string, encryptedFields: readonly string[], omitted = new Set<string>()): string {
-  return hash('sha256', salt + serialize(data, encryptedFields, omitted), 'base64url').slice(0, HASH_CHARS);
+function digest(
+  data: Json,
+  salt: string,
+  encryptedFields: readonly string[],
+  omitted = new Set<string>(),
+): string {
+  return hash('sha256', salt + serialize(data, encryptedFields, omitted), 'base64url').slice(
+    0,
+    HASH_CHARS,
+  );
 }
 
-/** A text that does not depend on the order of fields. Adds to `omitted` the encrypted fields that it finds. */
+/**
+ * A text that does not depend on the order of fields. Adds to `omitted` the encrypted fields that
+ * it finds.
+ */
 function serialize(value: Json, encryptedFields: readonly string[], omitted: Set<string>): string {
   if (typeof value === 'string') {
     // The store also encrypts such a field in JSON text that is nested in a string.
@@ -89,11 +114,16 @@ function serialize(value: Json, encryptedFields: readonly string[], omitted: Set
     }
   }
   if (typeof value !== 'object' || value === null) return JSON.stringify(value);
-  if (Array.isArray(value)) return `[${value.map((item: Json) => serialize(item, encryptedFields, omitted)).join()}]`;
+  if (Array.isArray(value)) {
+    return `[${value.map((item: Json) => serialize(item, encryptedFields, omitted)).join()}]`;
+  }
   let text = '{';
   for (const key of Object.keys(value).toSorted()) {
-    if (encryptedFields.includes(key)) omitted.add(key);
-    else text += `${JSON.stringify(key)}:${serialize((value as Record<string, Json>)[key]!, encryptedFields, omitted)},`;
+    if (encryptedFields.includes(key)) {
+      omitted.add(key);
+    } else {
+      text += `${JSON.stringify(key)}:${serialize((value as Record<string, Json>)[key]!, encryptedFields, omitted)},`;
+    }
   }
   return `${text}}`;
 }

@@ -1,9 +1,10 @@
 /**
- * The state of one run of a handler: loads it under the agent's present definition, and turns the handler's new state into a change
- * for the actor.
+ * The state of one run of a handler: loads it under the agent's present definition, and turns the
+ * handler's new state into a change for the actor.
  *
- * Each write records which fields of the initial state the new state lacks. Any other missing field has been added to the initial
- * state since, and gets its initial value. A state without that record is read as it is.
+ * Each write records which fields of the initial state the new state lacks. Any other missing field
+ * has been added to the initial state since, and gets its initial value. A state without that
+ * record is read as it is.
  */
 import {
   copyJson,
@@ -31,13 +32,18 @@ export interface StateDefinition {
   /** The stored form of the initial state. */
   readonly initial: Json;
   readonly validator: Validator | null;
-  /** By contract type, why its messages may neither read nor write state. An agent can use state without declaring it. */
+  /**
+   * By contract type, why its messages may neither read nor write state. An agent can use state
+   * without declaring it.
+   */
   readonly refusals?: ReadonlyMap<string, string>;
   /** The same, for a user's message whose state another user has written. */
   readonly refusalsIfShared?: ReadonlyMap<string, string>;
 }
 
-type StateOutcome = { -readonly [K in 'state' | 'stateParts' | 'isFormerState' | 'memory']?: Completed[K] };
+type StateOutcome = {
+  -readonly [K in 'state' | 'stateParts' | 'isFormerState' | 'memory']?: Completed[K];
+};
 
 export class HandlerState {
   /** The stored form of what the handler has set, or undefined. */
@@ -46,7 +52,9 @@ export class HandlerState {
   #stored: StoredState = NO_STATE;
   /** Whether `readFormerState` has found the state, which then has to move. */
   #isFormer = false;
-  /** Whether a run without a host has got the state as a value, in `memory`, and returns it as one. */
+  /**
+   * Whether a run without a host has got the state as a value, in `memory`, and returns it as one.
+   */
   #isGiven = false;
   #refusal: string | undefined;
 
@@ -54,7 +62,9 @@ export class HandlerState {
     this.#definition = definition;
   }
 
-  /** Loads the state of the message's ordering key. In a run without a host, the payload carries it. */
+  /**
+   * Loads the state of the message's ordering key. In a run without a host, the payload carries it.
+   */
   async load(
     payload: AgentPayload,
     flow: FlowServices | undefined,
@@ -63,7 +73,9 @@ export class HandlerState {
   ): Promise<unknown> {
     const { stateOf, stateParts, memory, message } = payload;
     const { name, initial } = this.#definition;
-    let parts = stateParts ?? (stateOf === undefined ? undefined : await flow?.readState(stateOf).catch(onLost));
+    let parts =
+      stateParts ??
+      (stateOf === undefined ? undefined : await flow?.readState(stateOf).catch(onLost));
     if (parts?.length === 0 && flow !== undefined) {
       const former = await readFormerState(payload, flow).catch(onLost);
       this.#isFormer = former !== null;
@@ -72,7 +84,9 @@ export class HandlerState {
 
     this.#isGiven = memory !== undefined;
     this.#refusal = this.#definition.refusals?.get(message.type);
-    if (parts === undefined || parts.length === 0) return decodeValue(copyJson(memory ?? initial, name));
+    if (parts === undefined || parts.length === 0) {
+      return decodeValue(copyJson(memory ?? initial, name));
+    }
     const refusalIfShared = this.#definition.refusalsIfShared?.get(message.type);
     if (refusalIfShared !== undefined && message.user !== undefined && stateOf !== undefined) {
       const isShared = await flow?.hasOtherWriter(stateOf, message.user).catch(onLost);
@@ -102,13 +116,27 @@ export class HandlerState {
     if (this.#isFormer) outcome.isFormerState = true;
     if (this.next === undefined) return outcome;
 
-    if (this.#isGiven) outcome.memory = this.next;
-    else outcome.state = await this.#change(blobs, this.#isFormer ? NO_STATE : this.#stored, this.next);
+    if (this.#isGiven) {
+      outcome.memory = this.next;
+    } else {
+      outcome.state = await this.#change(
+        blobs,
+        this.#isFormer ? NO_STATE : this.#stored,
+        this.next,
+      );
+    }
     return outcome;
   }
 
-  /** Replaces the state while the handler runs. `commit` gets the change, and the number of parts that it replaces. */
-  async checkpoint(blobs: Blobs, value: unknown, commit: (change: StateChange, parts: number) => Promise<void>): Promise<void> {
+  /**
+   * Replaces the state while the handler runs. `commit` gets the change, and the number of parts
+   * that it replaces.
+   */
+  async checkpoint(
+    blobs: Blobs,
+    value: unknown,
+    commit: (change: StateChange, parts: number) => Promise<void>,
+  ): Promise<void> {
     const encoded = encodeState(this.#definition, value);
     await commit(await this.#change(blobs, NO_STATE, encoded), this.#stored.parts);
 
@@ -137,13 +165,17 @@ export class HandlerState {
  *
  * @throws InvalidDataError or PayloadTooLargeError.
  */
-export function encodeState({ name, validator }: Omit<StateDefinition, 'initial'>, value: unknown): Json {
+export function encodeState(
+  { name, validator }: Omit<StateDefinition, 'initial'>,
+  value: unknown,
+): Json {
   if (validator === null || value === null) return encodeValue(value, name);
   return encodeValue(parseStored(validator, copyJson(value, name), name), name);
 }
 
 /**
- * Reads a stored state as a handler gets it: with the fields that its initial value has gained, and parsed with its schema.
+ * Reads a stored state as a handler gets it: with the fields that its initial value has gained, and
+ * parsed with its schema.
  *
  * @throws InvalidDataError, which is final, if the schema rejects it.
  */
@@ -193,6 +225,8 @@ function findMissingFields(state: unknown, initial: unknown, prefix = ''): Missi
     const isPresent = Object.hasOwn(state, key);
     if (isPresent && !isPlainObject(value)) return [];
     const path = prefix + jsonPointer([key]);
-    return isPresent ? findMissingFields(state[key], value, path) : [{ path, parent: state, key, initial: value }];
+    return isPresent
+      ? findMissingFields(state[key], value, path)
+      : [{ path, parent: state, key, initial: value }];
   });
 }

@@ -1,7 +1,8 @@
 /**
- * The flow actor retains a dead letter's progress and step log, so that a retry can continue from them. This watches the commits,
- * and tells the actor when a dead letter no longer exists, and when to move retained records out of memory. A drop does not
- * depend on this, because the host tells the actor in the same commit (`discardRequest`).
+ * The flow actor retains a dead letter's progress and step log, so that a retry can continue from
+ * them. This watches the commits, and tells the actor when a dead letter no longer exists, and when
+ * to move retained records out of memory. A drop does not depend on this, because the host tells
+ * the actor in the same commit (`discardRequest`).
  */
 import { DEAD_TABLE, HOST_ACTOR } from '../../../../core/contracts/host.ts';
 import type { RecordWrite } from '../../../../core/ports/index.ts';
@@ -17,9 +18,15 @@ type Request = { readonly do: 'discard'; readonly letter: string } | { readonly 
 export class LetterUpkeep {
   readonly #port: Pick<FlowPort, 'read'>;
   readonly #send: (request: Request) => Promise<void>;
-  /** The retained records written since the last request to offload. It starts below zero, because the first ones stay in memory. */
+  /**
+   * The retained records written since the last request to offload. It starts below zero, because
+   * the first ones stay in memory.
+   */
   #retained = 0;
-  /** The running searches for missing letters. An offload waits for them, because a discard finds only records in memory. */
+  /**
+   * The running searches for missing letters. An offload waits for them, because a discard finds
+   * only records in memory.
+   */
   #searches = 0;
 
   constructor(port: Pick<FlowPort, 'read'>, send: (request: Request) => Promise<void>) {
@@ -32,7 +39,9 @@ export class LetterUpkeep {
     if (loaded) this.#retained = -HOT_INPUTS_MAX;
     for (const { room, table, key, value } of writes) {
       if (value === null) {
-        if (table === DEAD_TABLE && room === HOST_ACTOR) void this.#discard(key.slice(key.indexOf('/') + 1));
+        if (table === DEAD_TABLE && room === HOST_ACTOR) {
+          void this.#discard(key.slice(key.indexOf('/') + 1));
+        }
       } else if (table === RETAINED_TABLE && room === FLOW_ACTOR) {
         this.#retained += 1;
         const letter = loaded ? parseRecordValue(RETAINED_TABLE, value).letter : undefined;
@@ -46,7 +55,9 @@ export class LetterUpkeep {
 
   #offload(): void {
     if (this.#retained < OFFLOAD_EVERY || this.#searches > 0) return;
-    for (; this.#retained > 0; this.#retained -= HOT_INPUTS_MAX) this.#send({ do: 'offload' }).catch(() => {});
+    for (; this.#retained > 0; this.#retained -= HOT_INPUTS_MAX) {
+      this.#send({ do: 'offload' }).catch(() => {});
+    }
     this.#retained = 0;
   }
 
@@ -57,7 +68,10 @@ export class LetterUpkeep {
       await Promise.resolve(); // the host is still loading
       for (let start = 0; start < letters.length; start += PAGE) {
         const page = letters.slice(start, start + PAGE);
-        const records = await this.#port.read(HOST_ACTOR, { table: DEAD_TABLE, keys: page.map((id) => `own/${id}`) });
+        const records = await this.#port.read(HOST_ACTOR, {
+          table: DEAD_TABLE,
+          keys: page.map((id) => `own/${id}`),
+        });
         const found = new Set(records.map(({ key }) => key));
         for (const letter of page) if (!found.has(`own/${letter}`)) void this.#discard(letter);
       }

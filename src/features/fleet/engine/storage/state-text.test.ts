@@ -9,7 +9,8 @@ it.each(['append', 'slide', 'edit'])(
   async (how) => {
     const random = seededRandom(how);
     const blobs = offlineBlobs(undefined);
-    const line = (): string => Array.from({ length: 20 }, () => String.fromCodePoint(0x1f600 + random.below(40))).join('"');
+    const line = (): string =>
+      Array.from({ length: 20 }, () => String.fromCodePoint(0x1f600 + random.below(40))).join('"');
     const lines = Array.from({ length: 50 }, line);
     const parts: StatePart[] = [];
     let [stored, written, whole] = [NO_STATE, 0, 0];

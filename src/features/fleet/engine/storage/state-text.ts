@@ -1,8 +1,9 @@
 /**
- * Reads an agent's state from its stored parts, and turns a new state into the next part. The parts are a snapshot of the state's
- * JSON text, followed by text patches. A patch keeps the first `head` and the last `tail` characters of the previous text, and
- * puts its own text between them. It can also keep a `middle` range of the previous text (`from` to `to`), which is inserted at
- * the offset `at` of the patch's text.
+ * Reads an agent's state from its stored parts, and turns a new state into the next part. The parts
+ * are a snapshot of the state's JSON text, followed by text patches. A patch keeps the first `head`
+ * and the last `tail` characters of the previous text, and puts its own text between them. It can
+ * also keep a `middle` range of the previous text (`from` to `to`), which is inserted at the offset
+ * `at` of the patch's text.
  */
 import type { Json } from '../../../../core/kernel/index.ts';
 import type { Blobs } from '../../../../runtime/embedded/index.ts';
@@ -26,14 +27,25 @@ export interface StoredState {
 
 export const NO_STATE: StoredState = { text: null, parts: 0, chars: 0 };
 
-export async function readState(blobs: Pick<Blobs, 'get'>, parts: readonly StatePart[], what: string): Promise<StoredState> {
+export async function readState(
+  blobs: Pick<Blobs, 'get'>,
+  parts: readonly StatePart[],
+  what: string,
+): Promise<StoredState> {
   if (parts.length === 0) return NO_STATE;
-  // The text is joined once, at the end. Joining it after each patch would copy a long state up to `PARTS_MAX` times.
+  // The text is joined once, at the end. Joining it after each patch would copy a long state up to
+  // `PARTS_MAX` times.
   let pieces: string[] = [];
   let chars = 0;
   for (const part of parts) {
-    const { text: stored, head = 0, tail = 0, middle: { from, to, at } = NO_MIDDLE } = asTextPart(part);
-    const added = typeof stored === 'string' ? stored : ((await loadPayload(blobs, stored, what)) as string);
+    const {
+      text: stored,
+      head = 0,
+      tail = 0,
+      middle: { from, to, at } = NO_MIDDLE,
+    } = asTextPart(part);
+    const added =
+      typeof stored === 'string' ? stored : ((await loadPayload(blobs, stored, what)) as string);
     const length = pieces.reduce((sum, piece) => sum + piece.length, 0);
     pieces = [
       ...slicePieces(pieces, 0, head),
@@ -47,8 +59,16 @@ export async function readState(blobs: Pick<Blobs, 'get'>, parts: readonly State
   return { text: pieces.join(''), parts: parts.length, chars };
 }
 
-/** Stores a new state as a patch, or as a snapshot if it is small or the patches have grown too many or too large. */
-export async function stateChange(blobs: Blobs, before: StoredState, state: Json, what: string): Promise<StateChange> {
+/**
+ * Stores a new state as a patch, or as a snapshot if it is small or the patches have grown too many
+ * or too large.
+ */
+export async function stateChange(
+  blobs: Blobs,
+  before: StoredState,
+  state: Json,
+  what: string,
+): Promise<StateChange> {
   if (state === null) return { index: 0 };
   const text = JSON.stringify(state);
   if (before.text !== null && text.length > SNAPSHOT_CHARS_MAX && before.parts < PARTS_MAX) {
@@ -57,7 +77,10 @@ export async function stateChange(blobs: Blobs, before: StoredState, state: Json
     const middle = sharedMiddle(before.text.slice(0, before.text.length - tail), head, changed);
     const added = changed.slice(0, middle.at) + changed.slice(middle.at + middle.to - middle.from);
     if (before.chars + added.length < 2 * text.length) {
-      return { index: before.parts, part: { text: await storePayload(blobs, added, what), head, tail, middle } };
+      return {
+        index: before.parts,
+        part: { text: await storePayload(blobs, added, what), head, tail, middle },
+      };
     }
   }
   return { index: 0, part: { text: await storePayload(blobs, text, what) } };
@@ -81,18 +104,26 @@ function sharedEnds(a: string, b: string): { readonly head: number; readonly tai
   const most = Math.min(a.length, b.length);
   let head = 0;
   let tail = 0;
-  while (head + BLOCK_CHARS <= most && a.slice(head, head + BLOCK_CHARS) === b.slice(head, head + BLOCK_CHARS)) {
+  while (
+    head + BLOCK_CHARS <= most &&
+    a.slice(head, head + BLOCK_CHARS) === b.slice(head, head + BLOCK_CHARS)
+  ) {
     head += BLOCK_CHARS;
   }
   while (head < most && a.charCodeAt(head) === b.charCodeAt(head)) head += 1;
-  while (head + tail < most && a.charCodeAt(a.length - 1 - tail) === b.charCodeAt(b.length - 1 - tail)) tail += 1;
+  while (
+    head + tail < most &&
+    a.charCodeAt(a.length - 1 - tail) === b.charCodeAt(b.length - 1 - tail)
+  ) {
+    tail += 1;
+  }
   return { head, tail };
 }
 
 /**
- * Finds a range of `old`, after `start`, that also occurs in `changed`. It searches `changed` for `PROBE_CHARS` characters from
- * the middle of `old`, and extends a match in both directions. This finds, for example, an unchanged history between a changed
- * counter and an appended entry.
+ * Finds a range of `old`, after `start`, that also occurs in `changed`. It searches `changed` for
+ * `PROBE_CHARS` characters from the middle of `old`, and extends a match in both directions. This
+ * finds, for example, an unchanged history between a changed counter and an appended entry.
  */
 function sharedMiddle(old: string, start: number, changed: string): typeof NO_MIDDLE {
   let from = (start + old.length) >> 1;

@@ -1,4 +1,7 @@
-/** Changes an agent's state without running its handler, in a flow that is running or in a store that no host has open. */
+/**
+ * Changes an agent's state without running its handler, in a flow that is running or in a store
+ * that no host has open.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { canonicalJson, type Json, SkeinError } from '../../../../core/kernel/index.ts';
 import type { RecordWrite, Store } from '../../../../core/ports/index.ts';
@@ -32,12 +35,17 @@ export interface StateAccess {
 export interface StateUpdate<State> extends Pick<StateReplacement, 'agent' | 'user' | 'entry'> {
   /** The ordering key. */
   readonly key: string;
-  /** Returns the new state, or its argument once that is as it should be. Null stands for no state. */
+  /**
+   * Returns the new state, or its argument once that is as it should be. Null stands for no state.
+   */
   readonly update: (state: State | null) => State | null;
 }
 
 /** Resolves once the update is durable, with whether there was a state before. */
-export async function updateState<State>(access: StateAccess, { key, update, ...request }: StateUpdate<State>): Promise<boolean> {
+export async function updateState<State>(
+  access: StateAccess,
+  { key, update, ...request }: StateUpdate<State>,
+): Promise<boolean> {
   const lane = canonicalJson(key);
   const what = `a state of the agent ${request.agent}`;
   let existed: boolean | undefined;
@@ -50,19 +58,42 @@ export async function updateState<State>(access: StateAccess, { key, update, ...
     if (next === state) return existed;
 
     const change = await stateChange(access.blobs, stored, encodeValue(next, what), what);
-    await access.replace({ ...request, do: 'replace-state', lane, version: stateVersion(parts), change });
+    await access.replace({
+      ...request,
+      do: 'replace-state',
+      lane,
+      version: stateVersion(parts),
+      change,
+    });
     await sleep(attempt);
   }
-  throw new SkeinError('timeout', `${what} was not changed, because its handler kept using it: try again`, { retryable: true });
+  throw new SkeinError(
+    'timeout',
+    `${what} was not changed, because its handler kept using it: try again`,
+    { retryable: true },
+  );
 }
 
-/** Commits directly to the store, in place of the flow actor. Nothing else writes meanwhile, so there is nothing to compare. */
-export function closedStateAccess({ store, commit }: ClosedStore<Store>, blobs: Blobs): StateAccess {
+/**
+ * Commits directly to the store, in place of the flow actor. Nothing else writes meanwhile, so
+ * there is nothing to compare.
+ */
+export function closedStateAccess(
+  { store, commit }: ClosedStore<Store>,
+  blobs: Blobs,
+): StateAccess {
   const read: StateAccess['read'] = (owner) =>
     new Promise((resolve, reject) => {
-      const query = { room: FLOW_ACTOR, table: STATE_TABLE, prefix: statePrefix(owner), limit: PARTS_MAX };
+      const query = {
+        room: FLOW_ACTOR,
+        table: STATE_TABLE,
+        prefix: statePrefix(owner),
+        limit: PARTS_MAX,
+      };
       store.readRecords([query], (error, [records = []]) =>
-        error === null ? resolve(records.map(({ value }) => parseRecordValue(STATE_TABLE, value))) : reject(error),
+        error === null
+          ? resolve(records.map(({ value }) => parseRecordValue(STATE_TABLE, value)))
+          : reject(error),
       );
     });
   return {

@@ -42,7 +42,10 @@ export interface ThreadMessage {
   readonly isHeld?: boolean;
 }
 
-/** A thread's state is a list with an entry for each message. `isKept` says that a stream of the thread has its content too. */
+/**
+ * A thread's state is a list with an entry for each message. `isKept` says that a stream of the
+ * thread has its content too.
+ */
 export interface ThreadEntry {
   readonly id: string;
   readonly isKept?: true;
@@ -56,12 +59,23 @@ export interface Thread<Entry extends ThreadEntry = ThreadEntry> {
   readonly own: readonly string[];
   /** Whether another user has written the state. */
   readonly isShared: boolean;
-  /** The hashes of up to two of the users who have messages in the thread. Absent if the answering node does not report them. */
+  /**
+   * The hashes of up to two of the users who have messages in the thread. Absent if the answering
+   * node does not report them.
+   */
   readonly users?: readonly string[];
 }
 
-/** Deletes messages of a user, a hash, and those of the states that only they wrote. `job` is the same for a repeated request. */
-export type ThreadDeletion = Readonly<{ job: string; user: string; ids: readonly string[]; owners: readonly string[] }>;
+/**
+ * Deletes messages of a user, a hash, and those of the states that only they wrote. `job` is the
+ * same for a repeated request.
+ */
+export type ThreadDeletion = Readonly<{
+  job: string;
+  user: string;
+  ids: readonly string[];
+  owners: readonly string[];
+}>;
 
 /** Fetches the answer slice by slice. It starts again if the thread changes meanwhile. */
 export async function joinSlices<T>(ask: (from: number) => Promise<ThreadSlice>): Promise<T> {

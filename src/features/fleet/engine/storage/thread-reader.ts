@@ -18,7 +18,14 @@ import { readParts } from '../client/message-parts.ts';
 import { loadPayload } from './payloads.ts';
 import { type FlowPort, readAll } from '../port.ts';
 import { readState } from './state-text.ts';
-import type { ListedThread, Thread, ThreadEntry, ThreadMessage, ThreadQueries, ThreadQuery } from './thread-queries.ts';
+import type {
+  ListedThread,
+  Thread,
+  ThreadEntry,
+  ThreadMessage,
+  ThreadQueries,
+  ThreadQuery,
+} from './thread-queries.ts';
 import { dispatchRequest } from '../../../../platform/ask.ts';
 import { UnindexedThreads } from '../../../../migrations/features/fleet/engine/unindexed-threads.ts';
 
@@ -43,7 +50,9 @@ export class ThreadReader {
 
   async #stream(agent: string, id: string): Promise<StreamEntry[]> {
     const batches = await readAll(this.#port, CHUNK_TABLE, `${agent}/${id}/`);
-    const texts = await Promise.all(batches.map(({ value }) => loadPayload(this.#port.blobs, value, 'a chunk')));
+    const texts = await Promise.all(
+      batches.map(({ value }) => loadPayload(this.#port.blobs, value, 'a chunk')),
+    );
     return texts.flatMap((text) => JSON.parse(text as string) as StreamEntry[]);
   }
 
@@ -52,7 +61,12 @@ export class ThreadReader {
     const prefix = userThreadsPrefix(agent, user);
     const threads = new Map<string, ListedThread>();
     for (let after = prefix; ;) {
-      const [newest] = await port.read(FLOW_ACTOR, { table: THREAD_INDEX_TABLE, prefix, after, limit: 1 });
+      const [newest] = await port.read(FLOW_ACTOR, {
+        table: THREAD_INDEX_TABLE,
+        prefix,
+        after,
+        limit: 1,
+      });
       if (newest === undefined) break;
       const owner = newest.key.slice(prefix.length).split('/')[0]!;
       const { name, at } = recordValue(THREAD_INDEX_TABLE, newest.value);
@@ -76,17 +90,25 @@ export class ThreadReader {
     const isShared = writers.some((writer) => writer.key !== ownLink);
     const all = links.length === 0 ? [] : await this.#entries(owner);
     const entries = hasAllEntries === true ? all : all.filter(({ isKept }) => isKept !== true);
-    const indexed = new Map(index.map((record) => [record.key.split('/').at(-2)!, record.value.at]));
+    const indexed = new Map(
+      index.map((record) => [record.key.split('/').at(-2)!, record.value.at]),
+    );
     const candidates = await this.#unindexed.candidates(key, all);
-    const places = [...[...candidates].filter(([id]) => !indexed.has(id)), ...indexed].toSorted((a, b) => a[1] - b[1]);
+    const places = [...[...candidates].filter(([id]) => !indexed.has(id)), ...indexed].toSorted(
+      (a, b) => a[1] - b[1],
+    );
     const describe = async ([id, at]: readonly [string, number]): Promise<ThreadMessage[]> => {
       const part = (await readParts(port, id, user)).find((found) => found.agent === agent);
       if (part === undefined) return [];
       const { state, attributes = {} } = part;
       if (!indexed.has(id) && !this.#unindexed.isTurn(id, attributes, all)) return [];
-      if (state === 'waiting' && part.batches === undefined) return [{ id, at, state, attributes, isHeld: true }];
+      if (state === 'waiting' && part.batches === undefined) {
+        return [{ id, at, state, attributes, isHeld: true }];
+      }
       const isUnwritten = part.error !== undefined && part.batches === undefined;
-      return [{ id, at, state, attributes, ...(isUnwritten && (await this.#unwrittenData(agent, id))) }];
+      return [
+        { id, at, state, attributes, ...(isUnwritten && (await this.#unwrittenData(agent, id))) },
+      ];
     };
     const messages: ThreadMessage[] = [];
     const wanted = isBrief === true || isLatest === true ? 1 : Infinity;
@@ -98,21 +120,30 @@ export class ThreadReader {
     const viewed = new Set(messages.map(({ id }) => id));
     const own: string[] = [];
     for (const entry of entries) {
-      if (!isShared || viewed.has(entry.id) || (await this.#unindexed.isOwn(entry, user))) own.push(entry.id);
+      if (!isShared || viewed.has(entry.id) || (await this.#unindexed.isOwn(entry, user))) {
+        own.push(entry.id);
+      }
     }
     const users = [...new Set(index.map(({ value }) => value.user))].slice(0, 2);
     return { messages, entries, own, isShared, users };
   }
 
   async #unwrittenData(agent: string, id: string): Promise<Pick<ThreadMessage, 'data'>> {
-    const [record] = await this.#port.read(FLOW_ACTOR, { table: VIEW_TABLE, keys: [`${id}/${agent}`] });
+    const [record] = await this.#port.read(FLOW_ACTOR, {
+      table: VIEW_TABLE,
+      keys: [`${id}/${agent}`],
+    });
     const view = record && recordValue(VIEW_TABLE, record.value);
     if (typeof view !== 'object' || view.data === undefined) return {};
     return { data: await loadPayload(this.#port.blobs, view.data, 'a message') };
   }
 
   async #entries(owner: string): Promise<ThreadEntry[]> {
-    const parts = (await readAll(this.#port, STATE_TABLE, statePrefix(owner))).map(({ value }) => value);
-    return JSON.parse((await readState(this.#port.blobs, parts, 'a chat')).text ?? '[]') as ThreadEntry[];
+    const parts = (await readAll(this.#port, STATE_TABLE, statePrefix(owner))).map(
+      ({ value }) => value,
+    );
+    return JSON.parse(
+      (await readState(this.#port.blobs, parts, 'a chat')).text ?? '[]',
+    ) as ThreadEntry[];
   }
 }

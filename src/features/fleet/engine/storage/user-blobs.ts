@@ -1,10 +1,11 @@
 /**
- * Remembers which blobs were recently stored for each end user. An erasure finds a blob through the records that refer to it, but
- * nothing refers to the blob of a send that was withdrawn or refused, or of a handler whose outcome was discarded. Once such a blob
- * has the minimum age for garbage collection, any erasure removes it, so it is forgotten here.
+ * Remembers which blobs were recently stored for each end user. An erasure finds a blob through the
+ * records that refer to it, but nothing refers to the blob of a send that was withdrawn or refused,
+ * or of a handler whose outcome was discarded. Once such a blob has the minimum age for garbage
+ * collection, any erasure removes it, so it is forgotten here.
  *
- * This list ends with the flow. So a cluster also records the user in the database, and an embedded erasure removes every
- * unreferenced blob of an earlier process.
+ * This list ends with the flow. So a cluster also records the user in the database, and an embedded
+ * erasure removes every unreferenced blob of an earlier process.
  */
 import { CancelledError } from '../../../../core/kernel/index.ts';
 import { userHash } from '../../../../core/protocol/user-key.ts';
@@ -38,12 +39,14 @@ export class UserBlobs {
   }
 
   /**
-   * The blob store to use for the data of `user`, a `userKey`. A handler passes its abort signal: if it keeps running after an
-   * erasure has stopped it, it can store nothing more.
+   * The blob store to use for the data of `user`, a `userKey`. A handler passes its abort signal:
+   * if it keeps running after an erasure has stopped it, it can store nothing more.
    */
   storeFor(user: string | undefined, signal?: AbortSignal): Blobs {
     const { blobs } = this.#port;
-    if (user === undefined) return { get: (ref) => blobs.get(ref), put: (content) => blobs.put(content, NO_USER) };
+    if (user === undefined) {
+      return { get: (ref) => blobs.get(ref), put: (content) => blobs.put(content, NO_USER) };
+    }
     const erasuresBefore = this.#erasureCount;
     return {
       get: (ref) => blobs.get(ref),
@@ -51,7 +54,9 @@ export class UserBlobs {
         if (this.#end !== null) return Promise.reject(this.#end);
         const hash = userHash(user);
         if (signal?.aborted === true && (this.#lastErasure.get(hash) ?? 0) > erasuresBefore) {
-          return Promise.reject(new CancelledError('the message was cancelled, because its user was erased'));
+          return Promise.reject(
+            new CancelledError('the message was cancelled, because its user was erased'),
+          );
         }
         const storing = blobs.put(content, hash);
         this.#remember(hash, storing);
@@ -60,14 +65,20 @@ export class UserBlobs {
     };
   }
 
-  /** For an erasure that has stopped the work of the user with this hash. Resolves with their blobs, once those are written. */
+  /**
+   * For an erasure that has stopped the work of the user with this hash. Resolves with their blobs,
+   * once those are written.
+   */
   async collectForErasure(user: string): Promise<string[]> {
     this.#lastErasure.set(user, ++this.#erasureCount);
     const own = [...this.#recent].filter((one) => one.user === user);
     return (await Promise.all(own.map(({ sha256 }) => sha256))).filter((sha256) => sha256 !== null);
   }
 
-  /** Rejects all further writes for users. The flow's next owner could not stop them when it erases a user. */
+  /**
+   * Rejects all further writes for users. The flow's next owner could not stop them when it erases
+   * a user.
+   */
   end(error: Error): void {
     this.#end = error;
   }

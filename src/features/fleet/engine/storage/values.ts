@@ -1,8 +1,10 @@
 /**
- * Encodes and decodes the values of steps, state and signals. Plain JSON is stored as it is. Any other value is stored as
- * superjson, whose data stays readable and keeps its property names, so that encrypted fields are still found.
+ * Encodes and decodes the values of steps, state and signals. Plain JSON is stored as it is. Any
+ * other value is stored as superjson, whose data stays readable and keeps its property names, so
+ * that encrypted fields are still found.
  *
- * The result of a step or a tool may also contain instances of classes, which `toStorable` converts.
+ * The result of a step or a tool may also contain instances of classes, which `toStorable`
+ * converts.
  */
 import { types } from 'node:util';
 import { SuperJSON, type SuperJSONResult } from 'superjson';
@@ -48,7 +50,8 @@ serializer.registerCustom<Error, string>(
 /**
  * The stored form of a caller's value.
  *
- * @throws InvalidDataError with the path of the first part that cannot be stored, or PayloadTooLargeError.
+ * @throws InvalidDataError with the path of the first part that cannot be stored, or
+ *   PayloadTooLargeError.
  */
 export function encodeValue(value: unknown, what: string): Json {
   return encode(value, what, 'none');
@@ -57,15 +60,17 @@ export function encodeValue(value: unknown, what: string): Json {
 /**
  * The stored form of a step's result, converted as by `toStorable`.
  *
- * @throws InvalidDataError also for a part of which nothing would be left, such as a `Response` or a promise.
+ * @throws InvalidDataError also for a part of which nothing would be left, such as a `Response` or
+ *   a promise.
  */
 export function encodeResult(value: unknown, what: string): Json {
   return encode(value, what, 'data');
 }
 
 /**
- * Converts a value into one that can be stored. An instance of a class becomes the result of its `toJSON`, or else a plain object
- * with its own enumerable fields, and functions are left out, as in JSON. The types that can be stored are kept.
+ * Converts a value into one that can be stored. An instance of a class becomes the result of its
+ * `toJSON`, or else a plain object with its own enumerable fields, and functions are left out, as
+ * in JSON. The types that can be stored are kept.
  *
  * @throws InvalidDataError for a circular reference, or PayloadTooLargeError.
  */
@@ -73,7 +78,10 @@ export function toStorable(value: unknown, what: string): unknown {
   return decodeValue(encode(value, what, 'all'));
 }
 
-/** Which of the parts that cannot be stored are converted. `data`: all but those of which nothing would be left. */
+/**
+ * Which of the parts that cannot be stored are converted. `data`: all but those of which nothing
+ * would be left.
+ */
 type Conversion = 'none' | 'data' | 'all';
 
 function encode(value: unknown, what: string, conversion: Conversion): Json {
@@ -90,17 +98,25 @@ function encode(value: unknown, what: string, conversion: Conversion): Json {
     return acceptPayload(isPlain ? json : { [TYPES_FIELD]: meta, value: json }, what);
   } catch (error) {
     if (error instanceof InvalidDataError || error instanceof PayloadTooLargeError) throw error;
-    throw new InvalidDataError(`${what} cannot be stored: ${errorMessage(error)}`, { cause: error });
+    throw new InvalidDataError(`${what} cannot be stored: ${errorMessage(error)}`, {
+      cause: error,
+    });
   }
 }
 
 /** The value of a stored form. It may be `stored` itself or share parts with it. */
 export function decodeValue(stored: Json): unknown {
   if (!isEncoded(stored)) return stored;
-  return serializer.deserialize({ json: getField(stored, 'value'), meta: getField(stored, TYPES_FIELD) } as SuperJSONResult);
+  return serializer.deserialize({
+    json: getField(stored, 'value'),
+    meta: getField(stored, TYPES_FIELD),
+  } as SuperJSONResult);
 }
 
-/** A stored value as plain JSON, for display: a date is its ISO text, a map its entries, and bytes are base64. */
+/**
+ * A stored value as plain JSON, for display: a date is its ISO text, a map its entries, and bytes
+ * are base64.
+ */
 export function readableValue(stored: unknown): unknown {
   return isEncoded(stored) ? getField(stored, 'value') : stored;
 }
@@ -130,15 +146,20 @@ function hasMembers(instance: object): boolean {
 }
 
 /** Registers a binary type with the serializer, stored as base64. */
-function addBytes(name: string, isApplicable: (value: unknown) => boolean, fromBytes: (bytes: Uint8Array) => unknown): void {
+function addBytes(
+  name: string,
+  isApplicable: (value: unknown) => boolean,
+  fromBytes: (bytes: Uint8Array) => unknown,
+): void {
   const serialize = (value: unknown): string => Buffer.from(value as Uint8Array).toString('base64');
-  const deserialize = (text: string): unknown => fromBytes(new Uint8Array(Buffer.from(text, 'base64')));
+  const deserialize = (text: string): unknown =>
+    fromBytes(new Uint8Array(Buffer.from(text, 'base64')));
   serializer.registerCustom({ isApplicable: isApplicable as never, serialize, deserialize }, name);
 }
 
 /**
- * Copies a value before it is serialized. Converts or rejects what superjson would drop or turn into a plain object, and limits
- * size and depth.
+ * Copies a value before it is serialized. Converts or rejects what superjson would drop or turn
+ * into a plain object, and limits size and depth.
  */
 class ValueCopier {
   readonly #what: string;
@@ -154,20 +175,32 @@ class ValueCopier {
 
   copy(value: unknown): unknown {
     const isBytes = types.isTypedArray(value) || types.isArrayBuffer(value);
-    this.#bytesLeft -= 2 + (typeof value === 'string' ? value.length : isBytes ? value.byteLength : 0);
+    this.#bytesLeft -=
+      2 + (typeof value === 'string' ? value.length : isBytes ? value.byteLength : 0);
     if (this.#bytesLeft < 0) throw new PayloadTooLargeError(this.#what, PAYLOAD_BYTES_MAX);
     if (isCode(value)) {
-      const isDropped = this.#conversion === 'all' || (this.#conversion === 'data' && this.#path.length > 0);
+      const isDropped =
+        this.#conversion === 'all' || (this.#conversion === 'data' && this.#path.length > 0);
       return isDropped ? null : this.#refuse(`is a ${typeof value}`);
     }
-    if (typeof value !== 'object' || value === null || isBytes || isError(value) || value instanceof URL) return value;
+    if (
+      typeof value !== 'object' ||
+      value === null ||
+      isBytes ||
+      isError(value) ||
+      value instanceof URL
+    ) {
+      return value;
+    }
     if (types.isRegExp(value)) return new RegExp(value);
     if (types.isDate(value)) {
       if (!Number.isNaN(value.getTime())) return new Date(value.getTime());
       return this.#conversion === 'all' ? null : this.#refuse('is an invalid Date');
     }
     if (this.#ancestors.has(value)) this.#refuse('is a circular reference');
-    if (this.#ancestors.add(value).size > JSON_DEPTH_MAX) this.#refuse(`is nested more than ${JSON_DEPTH_MAX} levels deep`);
+    if (this.#ancestors.add(value).size > JSON_DEPTH_MAX) {
+      this.#refuse(`is nested more than ${JSON_DEPTH_MAX} levels deep`);
+    }
     const copy = this.#copyContainer(value);
     this.#ancestors.delete(value);
     return copy;
@@ -177,17 +210,26 @@ class ValueCopier {
     if (Array.isArray(value)) return Array.from(value, (one, i) => this.#copyChild(i, one));
     if (types.isSet(value)) return new Set(Array.from(value, (one, i) => this.#copyChild(i, one)));
     if (types.isMap(value)) {
-      return new Map(Array.from(value, ([key, one], i) => [this.#copyChild(i, key), this.#copyChild(i, one)]));
+      return new Map(
+        Array.from(value, ([key, one], i) => [this.#copyChild(i, key), this.#copyChild(i, one)]),
+      );
     }
 
     const converts = this.#conversion !== 'none';
     const { toJSON } = value as { readonly toJSON?: unknown };
-    const json: unknown = converts && typeof toJSON === 'function' ? toJSON.call(value, String(this.#path.at(-1) ?? '')) : value;
+    const json: unknown =
+      converts && typeof toJSON === 'function'
+        ? toJSON.call(value, String(this.#path.at(-1) ?? ''))
+        : value;
     if (json !== value) return this.copy(json);
 
-    const fields = Object.entries(value).filter(([, field]) => field !== undefined && !(converts && isCode(field)));
+    const fields = Object.entries(value).filter(
+      ([, field]) => field !== undefined && !(converts && isCode(field)),
+    );
     const isRefused =
-      !converts || (this.#conversion === 'data' && (types.isPromise(value) || (fields.length === 0 && hasMembers(value))));
+      !converts ||
+      (this.#conversion === 'data' &&
+        (types.isPromise(value) || (fields.length === 0 && hasMembers(value))));
     if (!isPlainObject(value) && isRefused) {
       const name = String((value.constructor as { readonly name?: unknown } | undefined)?.name);
       if (name === 'Promise') this.#refuse('is an instance of Promise; use await');
@@ -210,8 +252,11 @@ class ValueCopier {
 
   #refuse(problem: string): never {
     const path = jsonPointer(this.#path);
-    throw new InvalidDataError(`${this.#what} cannot be stored: ${path === '/' ? 'it' : path.slice(0, 200)} ${problem}`, {
-      path,
-    });
+    throw new InvalidDataError(
+      `${this.#what} cannot be stored: ${path === '/' ? 'it' : path.slice(0, 200)} ${problem}`,
+      {
+        path,
+      },
+    );
   }
 }

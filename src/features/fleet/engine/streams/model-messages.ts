@@ -1,4 +1,7 @@
-/** The messages of a model call in one form for display, from the prompts and responses of the AI SDK and the OpenAI Agents SDK. */
+/**
+ * The messages of a model call in one form for display, from the prompts and responses of the AI
+ * SDK and the OpenAI Agents SDK.
+ */
 import { parseJson } from '../../../../core/kernel/parse-json.ts';
 import { sha256Hex } from '../../../../core/kernel/index.ts';
 import { shortenNote } from '../../../../core/kernel/shorten-note.ts';
@@ -13,11 +16,20 @@ export type ModelPart =
 export interface ModelMessage {
   readonly role: 'system' | 'user' | 'assistant' | 'tool';
   readonly parts: readonly ModelPart[];
-  /** In the journal, for instructions and recalled memories: how many messages of the history precede it. */
+  /**
+   * In the journal, for instructions and recalled memories: how many messages of the history
+   * precede it.
+   */
   readonly at?: number;
-  /** In the journal, in place of the texts of recalled memories, which may be corrected, erased or private. */
+  /**
+   * In the journal, in place of the texts of recalled memories, which may be corrected, erased or
+   * private.
+   */
   readonly recalled?: RecalledMemories;
-  /** In the journal, in place of an answer that may have been given to another user: its `answerHash`. */
+  /**
+   * In the journal, in place of an answer that may have been given to another user: its
+   * `answerHash`.
+   */
   readonly answerHash?: string;
 }
 
@@ -42,7 +54,10 @@ export function messageRole(item: unknown): ModelMessage['role'] {
   return /_(?:result|output)$/.test(String(type)) ? 'tool' : 'assistant';
 }
 
-/** Converts a message, a response item, a part of either, or a list of those, into parts for display. */
+/**
+ * Converts a message, a response item, a part of either, or a list of those, into parts for
+ * display.
+ */
 export function modelParts(item: unknown): ModelPart[] {
   if (typeof item === 'string') return item === '' ? [] : [{ type: 'text', text: item }];
   if (Array.isArray(item)) return item.flatMap(modelParts);
@@ -64,12 +79,22 @@ export function modelParts(item: unknown): ModelPart[] {
   }
   if (type === 'tool-result' || type === 'function_call_result') {
     const { value, text: outputText } = Object(output) as Fields;
-    return [{ type: 'tool-result', name: String(name), value: parseToolValue(value ?? outputText ?? output) }];
+    return [
+      {
+        type: 'tool-result',
+        name: String(name),
+        value: parseToolValue(value ?? outputText ?? output),
+      },
+    ];
   }
   if (type === 'omitted' && typeof text === 'string') return [{ type, text }];
   const inner = text ?? refusal ?? content;
-  if (inner === undefined) return [{ type: 'omitted', text: `Content of the type ${String(type)} is not shown.` }];
-  return modelParts(inner).map((part) => (type === 'reasoning' && part.type === 'text' ? { ...part, type } : part));
+  if (inner === undefined) {
+    return [{ type: 'omitted', text: `Content of the type ${String(type)} is not shown.` }];
+  }
+  return modelParts(inner).map((part) =>
+    type === 'reasoning' && part.type === 'text' ? { ...part, type } : part,
+  );
 }
 
 /** A recalled memory as a line of a prompt. A refutation gives a memory the status `assumed`. */
@@ -80,7 +105,9 @@ export function memoryLine(
   const line = `- ${JSON.stringify(shortenNote(text))}`;
   if (record === undefined) return line;
   const noted = formatDay(record.at);
-  if (record.status === 'assumed') return `${line} (${noted}, refuted or without evidence: do not rely on it)`;
+  if (record.status === 'assumed') {
+    return `${line} (${noted}, refuted or without evidence: do not rely on it)`;
+  }
   const since = formatDay(record.validFrom ?? record.at);
   return since === noted ? `${line} (${noted})` : `${line} (${noted}, true since ${since})`;
 }
@@ -90,13 +117,20 @@ export function formatDay(ms: number): string {
   return new Date(Math.min(ms, DATE_MS_MAX)).toISOString().split('T')[0]!;
 }
 
-/** Identifies the text and the tool calls of an answer, whose other parts an SDK may change before it sends them back. */
+/**
+ * Identifies the text and the tool calls of an answer, whose other parts an SDK may change before
+ * it sends them back.
+ */
 export function answerHash(parts: readonly ModelPart[]): string {
-  const text = parts.map((part) => (part.type === 'text' ? part.text : part.type === 'tool-call' ? `\0${part.name}` : ''));
+  const text = parts.map((part) =>
+    part.type === 'text' ? part.text : part.type === 'tool-call' ? `\0${part.name}` : '',
+  );
   return sha256Hex(text.join('')).slice(0, 16);
 }
 
 /** Parses a tool's arguments or result if they are JSON text. */
 export function parseToolValue(value: unknown): unknown {
-  return typeof value === 'string' && /^\s*[[{]/.test(value) ? parseJson(value, value) : (value ?? null);
+  return typeof value === 'string' && /^\s*[[{]/.test(value)
+    ? parseJson(value, value)
+    : (value ?? null);
 }

@@ -1,13 +1,18 @@
 /**
- * Implements `ctx.write`, `setStatus` and `setAttributes` for one run (one call) of a handler. `ctx.write` appends a chunk to the
- * message's stream, which callers can read live.
+ * Implements `ctx.write`, `setStatus` and `setAttributes` for one run (one call) of a handler.
+ * `ctx.write` appends a chunk to the message's stream, which callers can read live.
  *
- * The stream is divided into parts, so that readers can discard the chunks of an operation (such as a step) that has to run
- * again. A part is identified by that operation's position `at` in the step log. A write inside a step goes to the part of that
- * step. Any other write goes to the part of the operation that ended last, or to part -1 if none has. The step log counts those
- * other writes for each part (`written`), so that a replay skips them.
+ * The stream is divided into parts, so that readers can discard the chunks of an operation (such as
+ * a step) that has to run again. A part is identified by that operation's position `at` in the step
+ * log. A write inside a step goes to the part of that step. Any other write goes to the part of the
+ * operation that ended last, or to part -1 if none has. The step log counts those other writes for
+ * each part (`written`), so that a replay skips them.
  */
-import { copyJson, InvalidOptionError, PayloadTooLargeError } from '../../../../core/kernel/index.ts';
+import {
+  copyJson,
+  InvalidOptionError,
+  PayloadTooLargeError,
+} from '../../../../core/kernel/index.ts';
 import { type AttributeChanges, changeAttributes } from '../client/attributes.ts';
 import type { Attributes } from '../core/index.ts';
 import type { Execution } from '../execution/execution.ts';
@@ -27,8 +32,8 @@ export interface StepOutput {
 }
 
 /**
- * Finds or creates the message's `StreamWriter`, which is shared by its runs. The writer's `unstored` set has the positions of
- * successful steps whose results are not durable yet.
+ * Finds or creates the message's `StreamWriter`, which is shared by its runs. The writer's
+ * `unstored` set has the positions of successful steps whose results are not durable yet.
  */
 export interface WriterSource {
   find(): StreamWriter | undefined;
@@ -37,7 +42,9 @@ export interface WriterSource {
   readonly run: { readonly isNewest: boolean };
 }
 
-/** Written in place of a chunk, it tells readers to discard the part of a step that has succeeded. */
+/**
+ * Written in place of a chunk, it tells readers to discard the part of a step that has succeeded.
+ */
 export class Withdrawal {
   readonly part: number;
 
@@ -52,19 +59,26 @@ export class Publisher {
   readonly #source: () => WriterSource | undefined;
   #attributes: Attributes;
   #writer: StreamWriter | undefined;
-  /** The part of the handler's last write outside a step, and the number of such writes in that part. */
+  /**
+   * The part of the handler's last write outside a step, and the number of such writes in that
+   * part.
+   */
   #part = -1;
   #count = 0;
 
-  constructor(execution: Execution, source: () => WriterSource | undefined, attributes: Attributes = {}) {
+  constructor(
+    execution: Execution,
+    source: () => WriterSource | undefined,
+    attributes: Attributes = {},
+  ) {
     this.#execution = execution;
     this.#source = source;
     this.#attributes = attributes;
   }
 
   /**
-   * Takes over the message's writer from an earlier run, and flushes it. Once the returned promise resolves, the step log has the
-   * counts of all earlier writes.
+   * Takes over the message's writer from an earlier run, and flushes it. Once the returned promise
+   * resolves, the step log has the counts of all earlier writes.
    */
   takeOver(): Promise<void> | null {
     this.#writer = this.#source()?.find();
@@ -75,12 +89,20 @@ export class Publisher {
   discardUnfinished(): void {
     const { written, operations } = this.#execution.log;
     for (const at of written.keys()) {
-      if (at >= 0 && operations.get(at)?.state !== 'ended' && this.#writer?.unstored.has(at) !== true) this.#discard(at);
+      if (
+        at >= 0 &&
+        operations.get(at)?.state !== 'ended' &&
+        this.#writer?.unstored.has(at) !== true
+      ) {
+        this.#discard(at);
+      }
     }
   }
 
   write(step: StepOutput | undefined, chunk: unknown): Promise<void> {
-    if (chunk instanceof Withdrawal) return this.#publish(step, () => ({ entry: `[${chunk.part}]` }));
+    if (chunk instanceof Withdrawal) {
+      return this.#publish(step, () => ({ entry: `[${chunk.part}]` }));
+    }
     const text = serializeWithin(chunk, 'a chunk', CHUNK_CHARS_MAX);
     return this.#publish(step, (part) => ({ entry: `[${part},${text}]` }));
   }
@@ -101,8 +123,9 @@ export class Publisher {
   }
 
   /**
-   * Call when the function of a step has ended. Returns false if a later run has discarded its chunks, so that its result must
-   * not be used. Its result or its failure must be sent after `flush`, or through `flushWith`.
+   * Call when the function of a step has ended. Returns false if a later run has discarded its
+   * chunks, so that its result must not be used. Its result or its failure must be sent after
+   * `flush`, or through `flushWith`.
    */
   endStep(step: StepOutput, hasSucceeded: boolean): boolean {
     step.isOpen = false;
@@ -123,14 +146,18 @@ export class Publisher {
     return this.#writer?.flush() ?? null;
   }
 
-  /** Calls `send` so that its request becomes durable no earlier than the writes so far. Only for a step that has written. */
+  /**
+   * Calls `send` so that its request becomes durable no earlier than the writes so far. Only for a
+   * step that has written.
+   */
   async flushWith(send: () => void): Promise<void> {
     return this.#writer === undefined ? send() : await this.#writer.flushWith(send);
   }
 
   /**
-   * Sends a write to its part. Outside steps, a write is skipped if an earlier run has made it. A write after the run has ended
-   * is dropped, and `isSpoiled` makes the next run replay the handler from the top.
+   * Sends a write to its part. Outside steps, a write is skipped if an earlier run has made it. A
+   * write after the run has ended is dropped, and `isSpoiled` makes the next run replay the handler
+   * from the top.
    */
   #publish(step: StepOutput | undefined, make: (part: number) => Published): Promise<void> {
     const execution = this.#execution;
@@ -155,7 +182,8 @@ export class Publisher {
 
   #discard(at: number): void {
     this.#execution.log.written.delete(at);
-    // An entry without a chunk tells readers to discard the part. The null count removes the part from the step log.
+    // An entry without a chunk tells readers to discard the part. The null count removes the part
+    // from the step log.
     void this.#add({ entry: `[${at}]`, part: [at, null] });
   }
 

@@ -1,10 +1,10 @@
 /**
- * Reads the stream that a message's handler writes with `ctx.write`, page by page. It goes through a `MessageAccess`, so it works
- * for an embedded flow, a cluster and a remote client.
+ * Reads the stream that a message's handler writes with `ctx.write`, page by page. It goes through
+ * a `MessageAccess`, so it works for an embedded flow, a cluster and a remote client.
  *
- * A stream is stored as numbered batches of entries. A `MessagePart` is the state of the message at one agent. Its `isComplete`
- * is false while it only points to another partition. The `part` of an event is unrelated: it identifies the step that wrote the
- * chunk.
+ * A stream is stored as numbered batches of entries. A `MessagePart` is the state of the message at
+ * one agent. Its `isComplete` is false while it only points to another partition. The `part` of an
+ * event is unrelated: it identifies the step that wrote the chunk.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
@@ -17,9 +17,20 @@ import {
   SkeinError,
 } from '../../../../core/kernel/index.ts';
 import type { StreamEntry } from '../core/index.ts';
-import { limitToUser, type MessageAccess, type MessagePart, StopToken } from '../client/message-access.ts';
+import {
+  limitToUser,
+  type MessageAccess,
+  type MessagePart,
+  StopToken,
+} from '../client/message-access.ts';
 import { aMessageId } from '../client/send-options.ts';
-import { type EndEvent, messageStream, type MessageStream, type StreamEvent, type StreamOptions } from './stream-events.ts';
+import {
+  type EndEvent,
+  messageStream,
+  type MessageStream,
+  type StreamEvent,
+  type StreamOptions,
+} from './stream-events.ts';
 
 /** The polling interval while a message is on its way between partitions. */
 const TRANSFER_MS = 20;
@@ -31,13 +42,20 @@ const RULES = {
   signal: is.rule('an AbortSignal', (value) => value instanceof AbortSignal),
 };
 
-export function openStream<T>(access: MessageAccess, id: string, options: StreamOptions = {}): MessageStream<T> {
+export function openStream<T>(
+  access: MessageAccess,
+  id: string,
+  options: StreamOptions = {},
+): MessageStream<T> {
   checkArgument('stream', 'id', id, aMessageId);
   checkOptions<StreamOptions>('stream', options, RULES);
   const copy = { ...options };
   const failure = ({ state, error = '' }: EndEvent): Error =>
     new (state === 'cancelled' ? CancelledError : MessageFailedError)(error);
-  return messageStream(() => readEvents(limitToUser(access, copy.userKey), id, copy) as AsyncIterable<StreamEvent<T>>, failure);
+  return messageStream(
+    () => readEvents(limitToUser(access, copy.userKey), id, copy) as AsyncIterable<StreamEvent<T>>,
+    failure,
+  );
 }
 
 export function unknownMessage(id: string): SkeinError {
@@ -47,7 +65,10 @@ export function unknownMessage(id: string): SkeinError {
   );
 }
 
-/** Yields the events of a stream until its message has ended. A cursor is `<batch number>.<index in the batch>`. */
+/**
+ * Yields the events of a stream until its message has ended. A cursor is
+ * `<batch number>.<index in the batch>`.
+ */
 async function* readEvents(
   access: MessageAccess,
   id: string,
@@ -60,17 +81,25 @@ async function* readEvents(
   try {
     let part = choosePart(id, await access.parts(id), agent);
     if (after !== undefined && part.isComplete && firstBatch > (part.batches ?? 0)) {
-      throw new InvalidOptionError(`stream: "after" is ${after}, which is not a cursor of the stream of ${JSON.stringify(id)}`);
+      throw new InvalidOptionError(
+        `stream: "after" is ${after}, which is not a cursor of the stream of ${JSON.stringify(id)}`,
+      );
     }
-    // `last` is the number of the last batch that was read, and `checked` is the value of `last` at the previous empty page.
-    // After an empty page, the message's state is looked up, because it may have ended.
+    // `last` is the number of the last batch that was read, and `checked` is the value of `last` at
+    // the previous empty page. After an empty page, the message's state is looked up, because it
+    // may have ended.
     for (let last = firstBatch - 1, checked = -1; ;) {
-      const page = await access.read({ id: part.id, agent: part.agent, partition: part.partition, after: last }, stop);
+      const page = await access.read(
+        { id: part.id, agent: part.agent, partition: part.partition, after: last },
+        stop,
+      );
       for (const text of page ?? []) {
         last += 1;
         for (const [index, entry] of (JSON.parse(text) as StreamEntry[]).entries()) {
           signal?.throwIfAborted();
-          if (last > firstBatch || index > lastSeenIndex) yield toStreamEvent(entry, `${last}.${index}`);
+          if (last > firstBatch || index > lastSeenIndex) {
+            yield toStreamEvent(entry, `${last}.${index}`);
+          }
         }
       }
       signal?.throwIfAborted();
@@ -79,7 +108,8 @@ async function* readEvents(
       part = choosePart(id, await access.parts(part.id), part.agent);
       const end = toEndEvent(part);
       if (end !== null && (part.batches ?? 0) <= last) return yield end;
-      // The message has ended, but its remaining batches were missing twice in a row, so the stream has expired.
+      // The message has ended, but its remaining batches were missing twice in a row, so the stream
+      // has expired.
       if (end !== null && hadEnded) throw unknownMessage(id);
       if (checked === last && !part.isComplete) await sleep(TRANSFER_MS);
       checked = last;
@@ -90,14 +120,23 @@ async function* readEvents(
 }
 
 /**
- * Picks the agent whose stream to read: the named one, else the one that can be called with the contract, else the only receiver.
+ * Picks the agent whose stream to read: the named one, else the one that can be called with the
+ * contract, else the only receiver.
  */
-function choosePart(id: string, parts: readonly MessagePart[], agent: string | undefined): MessagePart {
+function choosePart(
+  id: string,
+  parts: readonly MessagePart[],
+  agent: string | undefined,
+): MessagePart {
   if (parts.length === 0) throw unknownMessage(id);
-  const part = parts.find((one) => (agent === undefined ? one.isOffered || parts.length === 1 : one.agent === agent));
+  const part = parts.find((one) =>
+    agent === undefined ? one.isOffered || parts.length === 1 : one.agent === agent,
+  );
   if (part !== undefined) return part;
   const names = parts.map((one) => one.agent).join(', ');
-  throw new InvalidOptionError(`stream: the message ${JSON.stringify(id)} goes to ${names}: pass one of them as "agent"`);
+  throw new InvalidOptionError(
+    `stream: the message ${JSON.stringify(id)} goes to ${names}: pass one of them as "agent"`,
+  );
 }
 
 function toStreamEvent(entry: StreamEntry, cursor: string): StreamEvent {

@@ -1,7 +1,8 @@
 /**
- * Serves reads of the streams that a flow's handlers write with `ctx.write`. A stream is stored as numbered batches of chunks.
- * For each stream that has readers, an in-memory *tail* caches the newest batches as they are committed, so that a live reader
- * costs no query. Readers that are further behind read from the store.
+ * Serves reads of the streams that a flow's handlers write with `ctx.write`. A stream is stored as
+ * numbered batches of chunks. For each stream that has readers, an in-memory *tail* caches the
+ * newest batches as they are committed, so that a live reader costs no query. Readers that are
+ * further behind read from the store.
  */
 import type { Json } from '../../../../core/kernel/index.ts';
 import type { RecordWrite } from '../../../../core/ports/index.ts';
@@ -41,8 +42,8 @@ export class StreamTails {
   }
 
   /**
-   * Waits until there is a batch after the cursor, or the agent has finished the message. Resolves with null if `stop` is stopped
-   * first.
+   * Waits until there is a batch after the cursor, or the agent has finished the message. Resolves
+   * with null if `stop` is stopped first.
    */
   async read({ id, agent, after }: StreamCursor, stop: StopToken): Promise<StreamPage | null> {
     const key = `${agent}/${id}`;
@@ -61,8 +62,8 @@ export class StreamTails {
   }
 
   /**
-   * Adds committed batches to their tails. Drops a tail when its message has ended or it is unused, and all tails when the actor
-   * was reloaded (`loaded`).
+   * Adds committed batches to their tails. Drops a tail when its message has ended or it is unused,
+   * and all tails when the actor was reloaded (`loaded`).
    */
   onCommitted(writes: readonly RecordWrite[], loaded: boolean): void {
     if (this.#tails.size === 0) return;
@@ -75,16 +76,30 @@ export class StreamTails {
     const now = this.#port.now();
     if (Math.abs(now - this.#sweptAt) < UNUSED_MS) return;
     this.#sweptAt = now;
-    for (const [key, { waiters, usedAt }] of this.#tails) if (waiters.size === 0 && now - usedAt > UNUSED_MS) this.#drop(key);
+    for (const [key, { waiters, usedAt }] of this.#tails) {
+      if (waiters.size === 0 && now - usedAt > UNUSED_MS) this.#drop(key);
+    }
   }
 
-  /** Creates a tail. It is registered before the actor is queried, so that it misses no commit meanwhile. */
+  /**
+   * Creates a tail. It is registered before the actor is queried, so that it misses no commit
+   * meanwhile.
+   */
   #createTail(key: string, id: string, agent: string): Tail {
-    const tail: Tail = { ready: null, last: 0, isOpen: true, recent: [], chars: 0, waiters: new Set(), usedAt: 0 };
+    const tail: Tail = {
+      ready: null,
+      last: 0,
+      isOpen: true,
+      recent: [],
+      chars: 0,
+      waiters: new Set(),
+      usedAt: 0,
+    };
     const drop = (): void => void (this.#tails.get(key) === tail && this.#drop(key));
     const load = async (): Promise<void> => {
       const parts = await askFlow(this.#port, { ask: 'parts', id });
-      // `parts` are the unfinished items of the message. `remote` marks one that another partition handles.
+      // `parts` are the unfinished items of the message. `remote` marks one that another partition
+      // handles.
       const part = parts.find((one) => one.agent === agent && one.remote === undefined);
       if (part === undefined) drop();
       else if ((part.view?.batches ?? 0) > tail.last) this.#skipTo(tail, part.view!.batches!);
@@ -103,7 +118,9 @@ export class StreamTails {
     tail.last = number;
     tail.recent.push(record);
     tail.chars += record.length;
-    while (tail.recent.length > RECENT_BATCHES_MAX || tail.chars > RECENT_CHARS_MAX) tail.chars -= tail.recent.shift()!.length;
+    while (tail.recent.length > RECENT_BATCHES_MAX || tail.chars > RECENT_CHARS_MAX) {
+      tail.chars -= tail.recent.shift()!.length;
+    }
     for (const wake of tail.waiters) wake();
   }
 
@@ -123,7 +140,12 @@ export class StreamTails {
   }
 
   async #readStored(key: string, after: number): Promise<StreamPage> {
-    const query = { table: CHUNK_TABLE, prefix: `${key}/`, after: chunkKey(key, after), limit: PAGE_BATCHES_MAX };
+    const query = {
+      table: CHUNK_TABLE,
+      prefix: `${key}/`,
+      after: chunkKey(key, after),
+      limit: PAGE_BATCHES_MAX,
+    };
     const records = await this.#port.read(FLOW_ACTOR, query);
     return this.#page(records.map(({ value }) => value));
   }
@@ -132,7 +154,10 @@ export class StreamTails {
     const batches: string[] = [];
     let chars = 0;
     for (const record of records) {
-      const text = typeof record === 'string' ? record : ((await loadPayload(this.#port.blobs, record, 'a chunk')) as string);
+      const text =
+        typeof record === 'string'
+          ? record
+          : ((await loadPayload(this.#port.blobs, record, 'a chunk')) as string);
       if ((chars += text.length) > PAGE_CHARS_MAX && batches.length > 0) break;
       batches.push(text);
     }

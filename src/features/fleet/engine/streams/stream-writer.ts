@@ -1,8 +1,9 @@
 /**
- * Sends what a handler publishes (stream chunks from `ctx.write`, its status and its attributes) to the flow actor: in order, in
- * batches, and exactly once. There is one writer for each item (a message at an agent). A writer lasts longer than one call of
- * the handler, and repeats a write whose commit has failed. A finished step therefore never has to run again only because its
- * chunks were lost.
+ * Sends what a handler publishes (stream chunks from `ctx.write`, its status and its attributes) to
+ * the flow actor: in order, in batches, and exactly once. There is one writer for each item (a
+ * message at an agent). A writer lasts longer than one call of the handler, and repeats a write
+ * whose commit has failed. A finished step therefore never has to run again only because its chunks
+ * were lost.
  */
 import { backoffMs } from '../../../../core/structures/retry.ts';
 import type { Blobs } from '../../../../runtime/embedded/index.ts';
@@ -14,7 +15,10 @@ import type { FlowPort } from '../port.ts';
 
 const BUFFER_CHARS_MAX = 256 * 1024; // above this, `write` makes its caller wait
 const BATCH_CHARS_MAX = 60_000; // a chunk that is larger than this is sent alone, as a blob
-/** This many batches are sent without a pause. Later batches are `PAUSE_MS` apart, so that one record holds several chunks. */
+/**
+ * This many batches are sent without a pause. Later batches are `PAUSE_MS` apart, so that one
+ * record holds several chunks.
+ */
 const EAGER_BATCHES = 4;
 const PAUSE_MS = 40;
 /** With many streams the pause grows, so that together they write at most this often. */
@@ -22,14 +26,18 @@ const BATCHES_PER_SECOND_MAX = 2_500;
 const RETRY_MS = 50;
 const RETRY_MS_MAX = 2_000;
 
-/** One thing that a handler has published. `entry` is the JSON text of a chunk, or of an instruction to discard chunks. */
+/**
+ * One thing that a handler has published. `entry` is the JSON text of a chunk, or of an instruction
+ * to discard chunks.
+ */
 export interface Published {
   readonly entry?: string;
   readonly status?: string;
   readonly attributes?: Attributes;
   /**
-   * Recorded in the step log, so that a replay skips the write. `at` is the position of the operation that the write belongs to.
-   * `count` is the number of its writes so far, or null if they are discarded.
+   * Recorded in the step log, so that a replay skips the write. `at` is the position of the
+   * operation that the write belongs to. `count` is the number of its writes so far, or null if
+   * they are discarded.
    */
   readonly part?: readonly [at: number, count: number | null] | undefined;
   /** Set by `flushWith`. It is called when the batch is sent, and again with each retry. */
@@ -41,7 +49,12 @@ export class StreamWriters {
   active = 0;
   readonly port: FlowPort;
   /** The requests that `onSend` makes for the item are committed together with the write. */
-  readonly send: (item: string, write: StreamWrite, chars: number, onSend: () => void) => Promise<void>;
+  readonly send: (
+    item: string,
+    write: StreamWrite,
+    chars: number,
+    onSend: () => void,
+  ) => Promise<void>;
   readonly #byItem = new Map<string, StreamWriter>();
   #isClosed = false;
 
@@ -73,7 +86,10 @@ export class StreamWriters {
 }
 
 export class StreamWriter {
-  /** The positions of the steps that have written chunks and succeeded, but whose results the store has not confirmed. */
+  /**
+   * The positions of the steps that have written chunks and succeeded, but whose results the store
+   * has not confirmed.
+   */
   readonly unstored: Set<number> = new Set();
   readonly #item: string;
   readonly #writers: StreamWriters;
@@ -95,16 +111,24 @@ export class StreamWriter {
     this.#writers = writers;
   }
 
-  /** Queues a write. Returns null if the buffer has space for more, and otherwise a promise that resolves when it has. */
+  /**
+   * Queues a write. Returns null if the buffer has space for more, and otherwise a promise that
+   * resolves when it has.
+   */
   add(published: Published): Promise<void> | null {
     if (this.#isClosed) return null;
     this.#queue.push(published);
     this.#chars += estimateChars(published);
     this.#sending ??= this.#sendAll();
-    return this.#chars <= BUFFER_CHARS_MAX ? null : (this.#spaceAvailable ??= Promise.withResolvers()).promise;
+    return this.#chars <= BUFFER_CHARS_MAX
+      ? null
+      : (this.#spaceAvailable ??= Promise.withResolvers()).promise;
   }
 
-  /** Returns a promise that resolves when everything is durable or can no longer be stored, or null if nothing is waiting. */
+  /**
+   * Returns a promise that resolves when everything is durable or can no longer be stored, or null
+   * if nothing is waiting.
+   */
   flush(): Promise<void> | null {
     this.#isUrgent = this.#sending !== null;
     this.#endPause?.();
@@ -112,8 +136,9 @@ export class StreamWriter {
   }
 
   /**
-   * Like `flush` followed by `send`, but saves a commit: `send` is called with the last waiting write, so that its request is
-   * committed together with that write. Resolves once `send` has been called.
+   * Like `flush` followed by `send`, but saves a commit: `send` is called with the last waiting
+   * write, so that its request is committed together with that write. Resolves once `send` has been
+   * called.
    */
   async flushWith(send: () => void): Promise<void> {
     if (this.#queue.length === 0) {
@@ -155,9 +180,14 @@ export class StreamWriter {
       }
       const pauseMs = Math.max(PAUSE_MS, (writers.active * 1000) / BATCHES_PER_SECOND_MAX);
       const leftMs = Math.min(pauseMs, startedAt + pauseMs - writers.port.now());
-      // As after a flush, the write that follows a step is sent at once. It may announce what the handler does next.
+      // As after a flush, the write that follows a step is sent at once. It may announce what the
+      // handler does next.
       const isUrgent = this.#isUrgent || batch.some(endsStep) || this.#queue.some(endsStep);
-      const shouldPause = (this.#batches += 1) >= EAGER_BATCHES && leftMs > 0 && !isUrgent && this.#chars < BATCH_CHARS_MAX;
+      const shouldPause =
+        (this.#batches += 1) >= EAGER_BATCHES &&
+        leftMs > 0 &&
+        !isUrgent &&
+        this.#chars < BATCH_CHARS_MAX;
       if (shouldPause) await this.#pause(leftMs);
     }
     writers.active -= 1;
@@ -167,8 +197,13 @@ export class StreamWriter {
 
   #takeBatch(): Published[] {
     let chars = 0;
-    const firstExcess = this.#queue.findIndex((one) => (chars += estimateChars(one)) > BATCH_CHARS_MAX);
-    const batch = this.#queue.splice(0, firstExcess === -1 ? this.#queue.length : Math.max(1, firstExcess));
+    const firstExcess = this.#queue.findIndex(
+      (one) => (chars += estimateChars(one)) > BATCH_CHARS_MAX,
+    );
+    const batch = this.#queue.splice(
+      0,
+      firstExcess === -1 ? this.#queue.length : Math.max(1, firstExcess),
+    );
     for (const one of batch) this.#chars -= estimateChars(one);
     return batch;
   }
@@ -195,8 +230,13 @@ export class StreamWriter {
         let request: StreamWrite = entries.length === 0 ? write : { ...write, batch: stored };
         let chars = Math.min(text.length, BATCH_CHARS_MAX) + (status?.length ?? 0);
         if (relay !== undefined && copy !== null) {
-          const storedCopy = staysInline(copy) ? copy : await storePayload(this.#blobs, copy, 'a chunk');
-          request = { ...request, relayed: { key: relay.key, partition: relay.partition, batch: storedCopy } };
+          const storedCopy = staysInline(copy)
+            ? copy
+            : await storePayload(this.#blobs, copy, 'a chunk');
+          request = {
+            ...request,
+            relayed: { key: relay.key, partition: relay.partition, batch: storedCopy },
+          };
           chars += Math.min(copy.length, BATCH_CHARS_MAX);
         }
         return await send(this.#item, request, chars, () => notifySent(batch));

@@ -1,4 +1,7 @@
-/** Splits the text of a JavaScript function into tokens, and finds the functions that are nested in it, without a parser. */
+/**
+ * Splits the text of a JavaScript function into tokens, and finds the functions that are nested in
+ * it, without a parser.
+ */
 import jsTokens from 'js-tokens';
 
 const SKIPPED = /^(?:WhiteSpace|LineTerminatorSequence|\w+Comment)$/;
@@ -7,12 +10,18 @@ const CONTROL_KEYWORD = /^(?:if|for|await|while|switch|catch|with)$/;
 const OPERATOR_KEYWORD = /^(?:await|new|typeof|void|delete|async|in|instanceof)$/;
 
 export interface Token {
-  /** Strings, regular expressions and numbers are `0`. The parts of a template are `${`, `,` and `}$`. */
+  /**
+   * Strings, regular expressions and numbers are `0`. The parts of a template are `${`, `,` and
+   * `}$`.
+   */
   readonly text: string;
   readonly offset: number;
   readonly isName: boolean;
   readonly startsLine: boolean;
-  /** The index of the innermost bracket that is open here, or -1. For a closing bracket, that of its opening one. */
+  /**
+   * The index of the innermost bracket that is open here, or -1. For a closing bracket, that of its
+   * opening one.
+   */
   readonly opener: number;
   /** For an opening bracket: the index of its closing one. */
   closer?: number;
@@ -50,7 +59,10 @@ export function tokenize(source: string): Token[] {
   return tokens;
 }
 
-/** Every function and class, in the order in which they start. An outer one precedes those inside it. */
+/**
+ * Every function and class, in the order in which they start. An outer one precedes those inside
+ * it.
+ */
 export function findFunctions(tokens: readonly Token[]): FunctionRange[] {
   const text = (index: number): string => tokens[index]?.text ?? '';
   const ranges: FunctionRange[] = [];
@@ -62,14 +74,32 @@ export function findFunctions(tokens: readonly Token[]): FunctionRange[] {
   for (const [index, token] of tokens.entries()) {
     const parameters = text(index - 1) === ')' ? tokens[index - 1]!.opener : index - 1;
     if (token.text === '=>') {
-      const end = text(index + 1) === '{' ? (tokens[index + 1]!.closer ?? index) : expressionEnd(tokens, index + 1);
+      const end =
+        text(index + 1) === '{'
+          ? (tokens[index + 1]!.closer ?? index)
+          : expressionEnd(tokens, index + 1);
       add(parameters, end, parameters);
-    } else if (token.text === '{' && text(index - 1) === ')' && !CONTROL_KEYWORD.test(text(parameters - 1))) {
+    } else if (
+      token.text === '{' &&
+      text(index - 1) === ')' &&
+      !CONTROL_KEYWORD.test(text(parameters - 1))
+    ) {
       const name = text(parameters - 1);
       const isDeclared = text(parameters - 2) === 'function';
-      add(Math.max(0, parameters - (isDeclared ? 2 : 1)), token.closer ?? index, parameters, isDeclared ? name : undefined);
-    } else if (token.text === 'class' && text(index - 1) !== '.' && (text(index + 1) === '{' || tokens[index + 1]?.isName)) {
-      const body = tokens.find((one, at) => at > index && one.text === '{' && one.opener === token.opener);
+      add(
+        Math.max(0, parameters - (isDeclared ? 2 : 1)),
+        token.closer ?? index,
+        parameters,
+        isDeclared ? name : undefined,
+      );
+    } else if (
+      token.text === 'class' &&
+      text(index - 1) !== '.' &&
+      (text(index + 1) === '{' || tokens[index + 1]?.isName)
+    ) {
+      const body = tokens.find(
+        (one, at) => at > index && one.text === '{' && one.opener === token.opener,
+      );
       add(index, body?.closer ?? index, index);
     }
   }
@@ -86,7 +116,11 @@ export function listElements(tokens: readonly Token[], bracket: number): number[
   return starts.filter((start) => start < end);
 }
 
-const TEMPLATE_PARTS: Readonly<Record<string, string>> = { TemplateHead: '${', TemplateMiddle: ',', TemplateTail: '}$' };
+const TEMPLATE_PARTS: Readonly<Record<string, string>> = {
+  TemplateHead: '${',
+  TemplateMiddle: ',',
+  TemplateTail: '}$',
+};
 
 function isCloser(text: string): boolean {
   return text === ')' || text === ']' || text === '}' || text === '}$';
@@ -99,10 +133,17 @@ function expressionEnd(tokens: readonly Token[], start: number): number {
     const { text, isName, startsLine } = tokens[index]!;
     const previous = tokens[index - 1]!;
     if (text === '?') conditions += 1;
-    if (text === ',' || text === ';' || isCloser(text) || (text === ':' && (conditions -= 1) < 0)) return index - 1;
-    // In code without semicolons, a name on a new line starts a statement if the expression before it is complete.
-    const isComplete = previous.isName ? !OPERATOR_KEYWORD.test(previous.text) : /^(?:[)\]}0]|\}\$|\+\+|--)$/.test(previous.text);
-    if (startsLine && isName && isComplete && text !== 'in' && text !== 'instanceof') return index - 1;
+    if (text === ',' || text === ';' || isCloser(text) || (text === ':' && (conditions -= 1) < 0)) {
+      return index - 1;
+    }
+    // In code without semicolons, a name on a new line starts a statement if the expression before
+    // it is complete.
+    const isComplete = previous.isName
+      ? !OPERATOR_KEYWORD.test(previous.text)
+      : /^(?:[)\]}0]|\}\$|\+\+|--)$/.test(previous.text);
+    if (startsLine && isName && isComplete && text !== 'in' && text !== 'instanceof') {
+      return index - 1;
+    }
   }
   return tokens.length - 1;
 }

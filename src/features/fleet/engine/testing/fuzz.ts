@@ -1,9 +1,11 @@
 /**
- * Fuzzes an agent's handler. Generates sequences of valid messages from its contracts, and runs each sequence in order with the
- * state carried along. Reports exceptions and outcomes that differ on a second run, each shrunk to the fewest messages that
- * reproduce it. The same seed gives the same messages.
+ * Fuzzes an agent's handler. Generates sequences of valid messages from its contracts, and runs
+ * each sequence in order with the state carried along. Reports exceptions and outcomes that differ
+ * on a second run, each shrunk to the fewest messages that reproduce it. The same seed gives the
+ * same messages.
  *
- * Nothing is emitted or stored, but a handler that calls external services really calls them, many times.
+ * Nothing is emitted or stored, but a handler that calls external services really calls them, many
+ * times.
  */
 import {
   canonicalJson,
@@ -23,7 +25,8 @@ import { type Contract, isContract, sampleDocuments } from '../../../../core/pro
 import type { Agent } from '../definition/agent.ts';
 
 const SAMPLES = 200; // sample documents for each contract
-const SEQUENCE_LENGTH_MAX = 12; // messages in one sequence; each sequence starts from the initial state
+// Messages in one sequence; each sequence starts from the initial state.
+const SEQUENCE_LENGTH_MAX = 12;
 const FINDINGS_MAX = 20; // for each agent
 const START_TIME_MS = 1_800_000_000_000;
 
@@ -46,26 +49,38 @@ const anAgent = is.rule('an agent from agent()', (value) => {
   const { plan, run } = (value ?? {}) as Partial<Agent>;
   return typeof run === 'function' && Array.isArray(plan?.inputs) && plan.inputs.every(isContract);
 });
-const aSeed = is.rule('a string', (value) => typeof value === 'string' || typeof value === 'number');
+const aSeed = is.rule(
+  'a string',
+  (value) => typeof value === 'string' || typeof value === 'number',
+);
 
 type MessageSequence = readonly FlowMessage[];
 
 /**
- * Calls an agent's handler with `messages` generated inputs and reports errors and non-determinism, each with the shortest input
- * sequence that shows it. The same `seed` gives the same inputs. The handler really runs, including its side effects.
+ * Calls an agent's handler with `messages` generated inputs and reports errors and non-determinism,
+ * each with the shortest input sequence that shows it. The same `seed` gives the same inputs. The
+ * handler really runs, including its side effects.
  *
- * @throws InvalidOptionError if no valid input can be generated, as for a schema library that provides no JSON Schema.
+ * @throws InvalidOptionError if no valid input can be generated, as for a schema library that
+ *   provides no JSON Schema.
  * @example
  * const { findings } = await fuzzAgent(bill, { seed: '1', messages: 2000 });
  */
-export async function fuzzAgent(agent: Agent, options: { readonly seed: string; readonly messages: number }): Promise<Fuzzed> {
+export async function fuzzAgent(
+  agent: Agent,
+  options: { readonly seed: string; readonly messages: number },
+): Promise<Fuzzed> {
   checkArgument('fuzzAgent', 'agent', agent, anAgent);
   checkOptions('fuzzAgent', options, { seed: aSeed, messages: is.required(is.integer(0)) });
 
   const { seed, messages } = options;
   const random = seededRandom(`${seed}/${agent.plan.name}`);
   const samples = agent.plan.inputs.map(
-    (contract) => [contract, sampleDocuments(contract.schema, SAMPLES).filter(contract.check) as readonly Json[]] as const,
+    (contract) =>
+      [
+        contract,
+        sampleDocuments(contract.schema, SAMPLES).filter(contract.check) as readonly Json[],
+      ] as const,
   );
   const usableSamples = samples.filter(([, documents]) => documents.length > 0);
   if (usableSamples.length === 0) {
@@ -83,7 +98,12 @@ export async function fuzzAgent(agent: Agent, options: { readonly seed: string; 
       (_, n): FlowMessage => {
         const [contract, documents] = usableSamples[random.below(usableSamples.length)]!;
         const id = ids.next();
-        const metadata = { source: 'host:flow/fuzz', correlation: id, causation: null, approvals: [] };
+        const metadata = {
+          source: 'host:flow/fuzz',
+          correlation: id,
+          causation: null,
+          approvals: [],
+        };
         return {
           id,
           type: contract.type,
@@ -98,20 +118,28 @@ export async function fuzzAgent(agent: Agent, options: { readonly seed: string; 
     const what = await findProblem(agent, sequence);
     if (what === null) continue;
     const before = found.get(what);
-    const shrunkMessages = before?.messages ?? (await shrink(agent, sequence, what)).map(({ type, data }) => ({ type, data }));
+    const shrunkMessages =
+      before?.messages ??
+      (await shrink(agent, sequence, what)).map(({ type, data }) => ({ type, data }));
     found.set(what, { what, messages: shrunkMessages, times: (before?.times ?? 0) + 1 });
   }
 
   return { agent: agent.plan.name, messages: done, findings: [...found.values()] };
 }
 
-/** Mixes the fields of two random documents. Returns one of them unmixed if the contract rejects the mix. */
+/**
+ * Mixes the fields of two random documents. Returns one of them unmixed if the contract rejects the
+ * mix.
+ */
 function mixDocuments(contract: Contract, documents: readonly Json[], random: Random): Json {
   const one = documents[random.below(documents.length)]!;
   const other = documents[random.below(documents.length)]!;
   if (!isObject(one) || !isObject(other)) return one;
   const both = Object.fromEntries(
-    Object.entries({ ...other, ...one }).map(([name, value]) => [name, random.chance(0.5) ? (other[name] ?? value) : value]),
+    Object.entries({ ...other, ...one }).map(([name, value]) => [
+      name,
+      random.chance(0.5) ? (other[name] ?? value) : value,
+    ]),
   );
   return contract.check(both) ? both : one;
 }
@@ -131,8 +159,9 @@ async function findProblem(agent: Agent, sequence: MessageSequence): Promise<str
 }
 
 /**
- * Runs the handler for each message in turn, passing its state (`memory`) on. Returns the serialized outcomes as `said`, or the
- * first error as `threw`. A non-retryable error is deliberate, and counts as an outcome.
+ * Runs the handler for each message in turn, passing its state (`memory`) on. Returns the
+ * serialized outcomes as `said`, or the first error as `threw`. A non-retryable error is
+ * deliberate, and counts as an outcome.
  */
 async function runSequence(
   agent: Agent,
@@ -145,7 +174,10 @@ async function runSequence(
     // `dry` lets steps run although there is no host to store their results.
     const io = { idempotencyKey: message.id, signal, dry: true };
     try {
-      const result: Completed = await agent.run({ message, memory, now: message.time, attempt: 1 }, io);
+      const result: Completed = await agent.run(
+        { message, memory, now: message.time, attempt: 1 },
+        io,
+      );
       memory = result.memory === undefined ? memory : result.memory;
       outcomes.push(result as unknown as Json);
     } catch (error) {
@@ -159,7 +191,11 @@ async function runSequence(
 }
 
 /** Shrinks a sequence by removing each message without which the problem still occurs. */
-async function shrink(agent: Agent, sequence: MessageSequence, problem: string): Promise<MessageSequence> {
+async function shrink(
+  agent: Agent,
+  sequence: MessageSequence,
+  problem: string,
+): Promise<MessageSequence> {
   let remaining = sequence;
   for (let at = 0; at < remaining.length;) {
     const shorter = remaining.toSpliced(at, 1);

@@ -1,11 +1,19 @@
 /**
- * Finds direct uses of the clock, randomness and timers in the text of a handler, in code that runs again at each replay. It also
- * finds the classes against which the handler tests the error of a step.
+ * Finds direct uses of the clock, randomness and timers in the text of a handler, in code that runs
+ * again at each replay. It also finds the classes against which the handler tests the error of a
+ * step.
  *
- * A nested function may run inside a step: as the step's function, a compensation or a tool. It is therefore scanned only if it
- * is certain to run with the code around it, or starts an operation itself, which a step cannot do.
+ * A nested function may run inside a step: as the step's function, a compensation or a tool. It is
+ * therefore scanned only if it is certain to run with the code around it, or starts an operation
+ * itself, which a step cannot do.
  */
-import { findFunctions, type FunctionRange, listElements, type Token, tokenize } from './function-tokens.ts';
+import {
+  findFunctions,
+  type FunctionRange,
+  listElements,
+  type Token,
+  tokenize,
+} from './function-tokens.ts';
 
 export interface UnstableUse {
   /** What is used, such as `Date.now()`. */
@@ -32,12 +40,18 @@ const MEMBERS: ReadonlyMap<string, UnstableUse['kind']> = new Map([
   ['Math.random', 'random'],
 ]);
 const RANDOM_FUNCTION = /^(?:randomUUID|randomBytes|randomInt|randomFillSync|getRandomValues)$/;
-/** The objects whose `setTimeout` is a timer, unlike that of a socket. Compilers name imports after their module, or number them. */
+/**
+ * The objects whose `setTimeout` is a timer, unlike that of a socket. Compilers name imports after
+ * their module, or number them.
+ */
 const TIMER_OWNER = /^(?:globalThis|global|window)$|timers|promises|^__vi(?:te_ssr)?_import_/i;
 /** Functions that call their argument as part of the code around them. */
 const CALLS_IN_PLACE =
   /^(?:Promise|then|catch|finally|map|flatMap|forEach|filter|find|findIndex|findLast|some|every|reduce|sort|toSorted|from|fromAsync|replace|replaceAll)$/;
-/** The members of the context that store nothing for a replay. Any other use of the context may start an operation. */
+/**
+ * The members of the context that store nothing for a replay. Any other use of the context may
+ * start an operation.
+ */
 const NOT_OPERATION =
   /^(?:emit|say|state|setState|memory|remember|message|now|attempt|idempotencyKey|signal|runtime|random|uuid|spend|write|setStatus|setAttributes|learn|busy|onExit)$/;
 const STEP = /^(?:step|transaction)$/;
@@ -48,15 +62,23 @@ export function findUnstableUses(source: string): UnstableUse[] {
   return SUSPECT.test(source) ? new HandlerScan(source).uses() : [];
 }
 
-/** The classes that a `catch` clause or `catch` method around a step tests its error against with `instanceof`. */
+/**
+ * The classes that a `catch` clause or `catch` method around a step tests its error against with
+ * `instanceof`.
+ */
 export function findTestedClasses(source: string): TestedClass[] {
-  return source.includes('instanceof') && source.includes('catch') ? new HandlerScan(source).testedClasses() : [];
+  return source.includes('instanceof') && source.includes('catch')
+    ? new HandlerScan(source).testedClasses()
+    : [];
 }
 
 class HandlerScan {
   readonly #tokens: readonly Token[];
   readonly #functions: readonly FunctionRange[];
-  /** The names of the context, and of the members that were destructured from it with the name of each. */
+  /**
+   * The names of the context, and of the members that were destructured from it with the name of
+   * each.
+   */
   readonly #contexts = new Set<string>();
   readonly #members = new Map<string, string>();
   /** By token: the innermost function around it. */
@@ -99,7 +121,9 @@ class HandlerScan {
     const isMethod = this.#isMember(keyword);
     const guarded = isMethod ? this.#chainStart(keyword) : this.#tokens[keyword - 1]!.opener;
     let hasStep = false;
-    for (let index = guarded; index < keyword; index++) hasStep ||= STEP.test(this.#calledMember(index) ?? '');
+    for (let index = guarded; index < keyword; index++) {
+      hasStep ||= STEP.test(this.#calledMember(index) ?? '');
+    }
     if (!hasStep) return [];
 
     let parameter = keyword + 2;
@@ -113,7 +137,9 @@ class HandlerScan {
       if (this.#text(index) !== 'instanceof' || !isError) continue;
       let last = index + 1;
       while (this.#isMember(last + 2)) last += 2;
-      if (this.#tokens[last]?.isName === true) tested.push({ name: this.#text(last), offset: this.#tokens[index]!.offset });
+      if (this.#tokens[last]?.isName === true) {
+        tested.push({ name: this.#text(last), offset: this.#tokens[index]!.offset });
+      }
     }
     return tested;
   }
@@ -121,7 +147,9 @@ class HandlerScan {
   /** The first token of a chain of members and calls, such as `ctx.step(...).then(...).catch`. */
   #chainStart(member: number): number {
     let start = member;
-    while (this.#isMember(start)) start = this.#text(start - 2) === ')' ? this.#tokens[start - 2]!.opener - 1 : start - 2;
+    while (this.#isMember(start)) {
+      start = this.#text(start - 2) === ')' ? this.#tokens[start - 2]!.opener - 1 : start - 2;
+    }
     return start;
   }
 
@@ -135,26 +163,40 @@ class HandlerScan {
     let isUsed = false;
     for (let index = this.#tokens[parameters]!.closer!; index < this.#tokens.length; index++) {
       if (!this.#contexts.has(this.#text(index)) || this.#isMember(index)) continue;
-      if (this.#isMember(index + 2)) isUsed ||= !NOT_OPERATION.test(this.#text(index + 2));
-      else if (this.#text(index - 1) === '=' && this.#text(index - 2) === '}') this.#addPattern(this.#tokens[index - 2]!.opener);
-      else isUsed = true;
+      if (this.#isMember(index + 2)) {
+        isUsed ||= !NOT_OPERATION.test(this.#text(index + 2));
+      } else if (this.#text(index - 1) === '=' && this.#text(index - 2) === '}') {
+        this.#addPattern(this.#tokens[index - 2]!.opener);
+      } else {
+        isUsed = true;
+      }
     }
     return isUsed || [...this.#members.values()].some((member) => !NOT_OPERATION.test(member));
   }
 
   #addPattern(brace: number): void {
     for (const index of listElements(this.#tokens, brace)) {
-      if (this.#text(index) === '...') this.#contexts.add(this.#text(index + 1));
-      else this.#members.set(this.#text(this.#text(index + 1) === ':' ? index + 2 : index), this.#text(index));
+      if (this.#text(index) === '...') {
+        this.#contexts.add(this.#text(index + 1));
+      } else {
+        this.#members.set(
+          this.#text(this.#text(index + 1) === ':' ? index + 2 : index),
+          this.#text(index),
+        );
+      }
     }
   }
 
   #replayedFunctions(handler: FunctionRange): Set<FunctionRange> {
     const replayed = new Set([handler]);
-    const calledNames = new Map<FunctionRange, Set<string>>(this.#functions.map((range) => [range, new Set()]));
+    const calledNames = new Map<FunctionRange, Set<string>>(
+      this.#functions.map((range) => [range, new Set()]),
+    );
     for (const [index, { text }] of this.#tokens.entries()) {
       const owner = this.#owners[index];
-      if (owner === undefined || this.#text(index + 1) !== '(' || index + 1 === owner.parameters) continue;
+      if (owner === undefined || this.#text(index + 1) !== '(' || index + 1 === owner.parameters) {
+        continue;
+      }
       if (OPERATION.test(this.#calledMember(index) ?? '')) replayed.add(owner);
       else if (!this.#isMember(index)) calledNames.get(owner)!.add(text);
     }
@@ -162,7 +204,12 @@ class HandlerScan {
     for (const caller of replayed) {
       for (const range of this.#functions) {
         const isCalledByName = range.name !== undefined && calledNames.get(caller)!.has(range.name);
-        if (isCalledByName || (this.#parents.get(range) === caller && this.#isCalledInPlace(range))) replayed.add(range);
+        if (
+          isCalledByName ||
+          (this.#parents.get(range) === caller && this.#isCalledInPlace(range))
+        ) {
+          replayed.add(range);
+        }
       }
     }
     return replayed;
@@ -170,8 +217,11 @@ class HandlerScan {
 
   #isCalledInPlace({ start, end }: FunctionRange): boolean {
     const { opener } = this.#tokens[start]!;
-    if (this.#text(opener) !== '(' || (opener !== start - 1 && this.#text(start - 1) !== ',')) return false;
-    const isInvoked = opener === start - 1 && this.#text(end + 1) === ')' && this.#text(end + 2) === '(';
+    if (this.#text(opener) !== '(' || (opener !== start - 1 && this.#text(start - 1) !== ',')) {
+      return false;
+    }
+    const isInvoked =
+      opener === start - 1 && this.#text(end + 1) === ')' && this.#text(end + 2) === '(';
     return isInvoked || CALLS_IN_PLACE.test(this.#text(opener - 1));
   }
 
@@ -189,14 +239,22 @@ class HandlerScan {
     // Compilers call an imported function as `(0, module.name)(...)`.
     const isCalled = next === '(' || (next === ')' && this.#text(index + 2) === '(');
     const kind = MEMBERS.get(`${owner}.${name}`);
-    if (kind !== undefined && (isCalled || next === '.')) return { name: `${owner}.${name}${isCalled ? '()' : ''}`, kind };
+    if (kind !== undefined && (isCalled || next === '.')) {
+      return { name: `${owner}.${name}${isCalled ? '()' : ''}`, kind };
+    }
     if (name === 'Date' && owner === null) {
-      if (this.#text(index - 1) !== 'new') return next === '(' ? { name: 'Date()', kind: 'clock' } : null;
-      return next === '(' && this.#text(index + 2) !== ')' ? null : { name: 'new Date()', kind: 'clock' };
+      if (this.#text(index - 1) !== 'new') {
+        return next === '(' ? { name: 'Date()', kind: 'clock' } : null;
+      }
+      return next === '(' && this.#text(index + 2) !== ')'
+        ? null
+        : { name: 'new Date()', kind: 'clock' };
     }
     if (!isCalled) return null;
     if (RANDOM_FUNCTION.test(name)) return { name: `${name}()`, kind: 'random' };
-    const isTimer = (name === 'setTimeout' || name === 'setInterval') && (owner === null || TIMER_OWNER.test(owner));
+    const isTimer =
+      (name === 'setTimeout' || name === 'setInterval') &&
+      (owner === null || TIMER_OWNER.test(owner));
     return isTimer ? { name: `${name}()`, kind: 'timer' } : null;
   }
 

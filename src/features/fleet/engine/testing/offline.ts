@@ -1,6 +1,6 @@
 /**
- * Replaces the flow actor and the blob store when a handler runs without a host: in a replay, or with generated inputs. Nothing
- * is stored.
+ * Replaces the flow actor and the blob store when a handler runs without a host: in a replay, or
+ * with generated inputs. Nothing is stored.
  */
 import { sha256Hex, StorageError } from '../../../../core/kernel/index.ts';
 import type { Blobs } from '../../../../runtime/embedded/index.ts';
@@ -8,9 +8,10 @@ import type { StepEntry } from '../core/index.ts';
 import type { StepLink } from '../execution/execution-types.ts';
 
 /**
- * A replacement for a handler's connection to the flow actor. It first plays back `entries`, the stored results of earlier steps.
- * It then answers each new request by itself: a step's result is echoed back, a wait ends at once, `ctx.start` gets a made-up id,
- * a signal or cancellation finds no message, and a call fails.
+ * A replacement for a handler's connection to the flow actor. It first plays back `entries`, the
+ * stored results of earlier steps. It then answers each new request by itself: a step's result is
+ * echoed back, a wait ends at once, `ctx.start` gets a made-up id, a signal or cancellation finds
+ * no message, and a call fails.
  */
 export function offlineLink(entries: readonly StepEntry[]): StepLink {
   let receive: (entry: StepEntry) => void = () => {};
@@ -24,7 +25,11 @@ export function offlineLink(entries: readonly StepEntry[]): StepLink {
       if (request.do === 'store' || request.do === 'wait') {
         receive({ ...request, is: 'ended' });
       } else if (request.do === 'start') {
-        receive({ ...request, is: 'ended', value: JSON.stringify(sha256Hex(String(request.at)).slice(0, 32)) });
+        receive({
+          ...request,
+          is: 'ended',
+          value: JSON.stringify(sha256Hex(String(request.at)).slice(0, 32)),
+        });
       } else if (request.do === 'return') {
         receive({ is: 'returned', at: request.at });
       } else if (request.do === 'pause') {
@@ -57,7 +62,9 @@ export function offlineBlobs(stored: Pick<Blobs, 'get'> | undefined): Blobs {
     },
     async get(ref) {
       const bytes = newBlobs.get(ref.sha256) ?? (await stored?.get(ref));
-      if (bytes === undefined) throw new StorageError(`the blob ${ref.sha256} is not available`, { code: 'blob-missing' });
+      if (bytes === undefined) {
+        throw new StorageError(`the blob ${ref.sha256} is not available`, { code: 'blob-missing' });
+      }
       return bytes;
     },
   };

@@ -1,5 +1,6 @@
 /**
- * Reads from a flow's journal each run that completed a message, with everything that its handler was given, for `replayFlow`.
+ * Reads from a flow's journal each run that completed a message, with everything that its handler
+ * was given, for `replayFlow`.
  */
 import type { CommitsPage, History } from '../../../../core/ports/history.ts';
 import { fromHistory } from '../../../../runtime/embedded/store/history/history.ts';
@@ -25,10 +26,14 @@ export interface CompletionQuery {
 }
 
 /**
- * Yields the completions in a time range, and null for a run whose input is no longer in the journal. The state and steps of a
- * run may have been written long before the range, so the scan starts earlier and earlier until it covers them all.
+ * Yields the completions in a time range, and null for a run whose input is no longer in the
+ * journal. The state and steps of a run may have been written long before the range, so the scan
+ * starts earlier and earlier until it covers them all.
  */
-export async function* readCompletions(history: History, query: CompletionQuery): AsyncGenerator<Completion | null> {
+export async function* readCompletions(
+  history: History,
+  query: CompletionQuery,
+): AsyncGenerator<Completion | null> {
   let start = query.from;
   for (
     let lookBackMs = LOOK_BACK_MS_MIN;
@@ -40,14 +45,19 @@ export async function* readCompletions(history: History, query: CompletionQuery)
   yield* scan(history, query, start);
 }
 
-async function lacksInput(history: History, query: CompletionQuery, start: number): Promise<boolean> {
+async function lacksInput(
+  history: History,
+  query: CompletionQuery,
+  start: number,
+): Promise<boolean> {
   for await (const completion of scan(history, query, start)) if (completion === null) return true;
   return false;
 }
 
 /**
- * Reads the journal from `start`, and yields the completions between `from` and `to`. On the way, a `Recording` collects the
- * states and step logs from which each handler's input is rebuilt. The key of a message starts with `<agent>/`.
+ * Reads the journal from `start`, and yields the completions between `from` and `to`. On the way, a
+ * `Recording` collects the states and step logs from which each handler's input is rebuilt. The key
+ * of a message starts with `<agent>/`.
  */
 async function* scan(
   history: History,
@@ -56,8 +66,8 @@ async function* scan(
 ): AsyncGenerator<Completion | null> {
   const isChosen = (key: string): boolean => agents.has(key.slice(0, key.indexOf('/')));
   /**
-   * The stored intents of the running activities, by key. An intent has the handler's payload, and is committed before the
-   * outcome.
+   * The stored intents of the running activities, by key. An intent has the handler's payload, and
+   * is committed before the outcome.
    */
   const runningActivities = new Map<string, string>();
   let recording = new Recording();
@@ -65,9 +75,12 @@ async function* scan(
 
   for await (const { incarnation, sequence, inputs, writes } of readCommits(history, start, to)) {
     const isContiguous =
-      incarnation === last.incarnation ? sequence === last.sequence + 1 : sequence === 1 && last.at >= prunedBefore;
+      incarnation === last.incarnation
+        ? sequence === last.sequence + 1
+        : sequence === 1 && last.at >= prunedBefore;
     if (!isContiguous) {
-      // There is a gap in the journal, and the missing commits may have replaced what is known so far.
+      // There is a gap in the journal, and the missing commits may have replaced what is known so
+      // far.
       recording = new Recording();
       runningActivities.clear();
     }
@@ -75,7 +88,9 @@ async function* scan(
 
     for (const { room, input, at } of inputs) {
       if (at >= to) return;
-      if (at < from || room !== FLOW_ACTOR || input.kind !== 'activity' || !isChosen(input.key)) continue;
+      if (at < from || room !== FLOW_ACTOR || input.kind !== 'activity' || !isChosen(input.key)) {
+        continue;
+      }
       if (input.outcome.status !== 'done' || !isCompletion(input.outcome.value)) continue;
       const agent = input.key.slice(0, input.key.indexOf('/'));
       const outcome = input.outcome.value;
@@ -85,8 +100,11 @@ async function* scan(
       > | null;
       // A compensating run only undoes finished steps.
       if (intent?.payload.compensating === true) continue;
-      const payload = intent === null ? null : recording.rebuildInput(agent, intent.payload, outcome);
-      yield payload === null ? null : { agent, payload, idempotencyKey: intent!.idempotencyKey, said: outcome };
+      const payload =
+        intent === null ? null : recording.rebuildInput(agent, intent.payload, outcome);
+      yield payload === null
+        ? null
+        : { agent, payload, idempotencyKey: intent!.idempotencyKey, said: outcome };
     }
 
     for (const { room, table, key, value } of writes) {
@@ -99,11 +117,17 @@ async function* scan(
   }
 }
 
-async function* readCommits(history: History, from: number, to: number): AsyncGenerator<CommitsPage['commits'][number]> {
+async function* readCommits(
+  history: History,
+  from: number,
+  to: number,
+): AsyncGenerator<CommitsPage['commits'][number]> {
   let cursor: string | null = null;
   do {
     const after: string | null = cursor;
-    const page: CommitsPage = await fromHistory((done) => history.commits({ from, to }, after, done));
+    const page: CommitsPage = await fromHistory((done) =>
+      history.commits({ from, to }, after, done),
+    );
     yield* page.commits;
     cursor = page.cursor;
   } while (cursor !== null);

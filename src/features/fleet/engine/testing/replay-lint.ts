@@ -1,7 +1,7 @@
 /**
- * Warns, when a flow opens, of handlers that use the clock, randomness or a timer outside a step, or test the error of a step
- * against a class that the fleet does not list. It is a lint rule: it reads only the handlers' text, and changes nothing about how
- * they run.
+ * Warns, when a flow opens, of handlers that use the clock, randomness or a timer outside a step,
+ * or test the error of a step against a class that the fleet does not list. It is a lint rule: it
+ * reads only the handlers' text, and changes nothing about how they run.
  */
 import { errorMessage } from '../../../../core/kernel/index.ts';
 import type { Agent } from '../definition/agent.ts';
@@ -13,14 +13,18 @@ import { type Locate, sourceText, withLocator } from '../source-location.ts';
 const ADVICE: Readonly<Record<UnstableUse['kind'], string>> = {
   clock: 'so it differs when the handler is replayed; use ctx.now or ctx.currentTime()',
   random: 'so it differs when the handler is replayed; use ctx.uuid(), ctx.random() or a step',
-  timer: 'so it is lost when the handler is suspended, and starts again in a replay; use ctx.sleep() or a timeoutMs option',
+  timer:
+    'so it is lost when the handler is suspended, and starts again in a replay; use ctx.sleep() or a timeoutMs option',
 };
 
 /** The classes of the errors that Skein itself throws to a handler. */
 const OWN_ERROR =
   /^(?:Skein|Cancelled|Deadlock|InvalidData|InvalidOption|MessageFailed|NonRetryable|PayloadTooLarge|Storage)?Error$/;
 
-/** A process may open a flow many times: for each partition of a cluster, or each seed of a simulation. */
+/**
+ * A process may open a flow many times: for each partition of a cluster, or each seed of a
+ * simulation.
+ */
 const linted = new WeakSet<Function>();
 
 export function lintHandlers(agents: readonly Agent[], errorClasses: readonly ErrorClass[]): void {
@@ -28,7 +32,9 @@ export function lintHandlers(agents: readonly Agent[], errorClasses: readonly Er
   withLocator((locate) => {
     for (const { plan, handlers = [] } of agents) {
       if (isSystemAgent(plan.name)) continue;
-      for (const handler of handlers) if (!linted.has(handler)) lintHandler(plan, handler, restored, locate);
+      for (const handler of handlers) {
+        if (!linted.has(handler)) lintHandler(plan, handler, restored, locate);
+      }
     }
   });
 }
@@ -39,7 +45,8 @@ function lintHandler(
   restored: ReadonlySet<string>,
   locate: Locate,
 ): void {
-  const warn = (message: string): void => process.emitWarning(message, { type: 'SkeinWarning', code: 'skein-replay-lint' });
+  const warn = (message: string): void =>
+    process.emitWarning(message, { type: 'SkeinWarning', code: 'skein-replay-lint' });
   linted.add(handler);
   try {
     for (const { name, offset } of findTestedClasses(sourceText(handler))) {
@@ -57,10 +64,14 @@ function lintHandler(
     for (const { name, kind, offset } of findUnstableUses(sourceText(handler))) {
       const { text, isIgnored } = locate(handler, offset);
       if (!isIgnored) {
-        warn(`${text}: agent ${agent} uses ${name} outside a step, ${ADVICE[kind]}, or add the comment // skein-ignore`);
+        warn(
+          `${text}: agent ${agent} uses ${name} outside a step, ${ADVICE[kind]}, or add the comment // skein-ignore`,
+        );
       }
     }
   } catch (error) {
-    warn(`the handler of agent ${agent} could not be checked for the clock, randomness and timers: ${errorMessage(error)}`);
+    warn(
+      `the handler of agent ${agent} could not be checked for the clock, randomness and timers: ${errorMessage(error)}`,
+    );
   }
 }

@@ -1,7 +1,8 @@
 /**
- * Implements `replayFlow`, a regression test of new agent code against a flow's history. Each message that was completed runs
- * again with its recorded state, time and step results, and the outcomes are compared. Open messages are checked too. The journal
- * is read page by page, and nothing is emitted, stored or sent.
+ * Implements `replayFlow`, a regression test of new agent code against a flow's history. Each
+ * message that was completed runs again with its recorded state, time and step results, and the
+ * outcomes are compared. Open messages are checked too. The journal is read page by page, and
+ * nothing is emitted, stored or sent.
  */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -22,7 +23,11 @@ import { queryStore } from '../../../../runtime/embedded/store/reading.ts';
 import type { Agent } from '../definition/agent.ts';
 import { FLOW_REALM } from '../inspection/inspect.ts';
 import { offlineBlobs } from './offline.ts';
-import { checkOpenMessages, type OpenDifference, type OpenMessageStore } from '../inspection/open-messages.ts';
+import {
+  checkOpenMessages,
+  type OpenDifference,
+  type OpenMessageStore,
+} from '../inspection/open-messages.ts';
 import { comparableOutcome } from './recording.ts';
 import { readCompletions } from './replay-journal.ts';
 import type { RunIo } from '../execution/run-services.ts';
@@ -40,11 +45,20 @@ export interface FlowReplayed {
   readonly differing: number;
   /** The first difference, or null. */
   readonly first: FlowDifference | null;
-  /** The unfinished messages that would fail with these agents. Absent if there are none, or if the option `to` is set. */
+  /**
+   * The unfinished messages that would fail with these agents. Absent if there are none, or if the
+   * option `to` is set.
+   */
   readonly failing?: readonly OpenDifference[];
-  /** The number of messages that were skipped because their input, state or steps are no longer in the journal. */
+  /**
+   * The number of messages that were skipped because their input, state or steps are no longer in
+   * the journal.
+   */
   readonly missing: number;
-  /** If part of the range was pruned: the time before which messages are gone, in milliseconds since the epoch. */
+  /**
+   * If part of the range was pruned: the time before which messages are gone, in milliseconds since
+   * the epoch.
+   */
   readonly prunedBefore?: number;
 }
 
@@ -70,13 +84,22 @@ export interface ReplayFlowOptions {
   readonly home: string;
   /** The fleet's name. */
   readonly name: string;
-  /** The agents to replay. Steps, waits and calls return their recorded results; any other side effect of a handler happens again. */
+  /**
+   * The agents to replay. Steps, waits and calls return their recorded results; any other side
+   * effect of a handler happens again.
+   */
   readonly agents: readonly Agent[];
-  /** Only messages that were completed at or after this time: a date, or milliseconds since the epoch. Default: the first. */
+  /**
+   * Only messages that were completed at or after this time: a date, or milliseconds since the
+   * epoch. Default: the first.
+   */
   readonly from?: Date | number;
   /** Only messages that were completed before this time. Default: the last. */
   readonly to?: Date | number;
-  /** Run every message through its agent's canary version, whichever version handled it originally. Default: false. */
+  /**
+   * Run every message through its agent's canary version, whichever version handled it originally.
+   * Default: false.
+   */
   readonly canary?: boolean;
 }
 
@@ -85,8 +108,9 @@ const aTime = is.rule('a valid Date, or milliseconds since the epoch', (value) =
 );
 
 /**
- * Runs a flow's recorded messages through the given agents, with the recorded state, time and step results, and compares the
- * outcomes. Open messages are replayed as far as they have come. The stored flow is not changed, and may be running.
+ * Runs a flow's recorded messages through the given agents, with the recorded state, time and step
+ * results, and compares the outcomes. Open messages are replayed as far as they have come. The
+ * stored flow is not changed, and may be running.
  *
  * @throws InvalidOptionError if an option is invalid.
  * @throws StoreError if the flow has no readable store.
@@ -113,7 +137,10 @@ export async function replayWith(
   });
 
   const { home, name, agents } = options;
-  const range = { from: Number(options.from ?? 0), to: Number(options.to ?? Number.MAX_SAFE_INTEGER) };
+  const range = {
+    from: Number(options.from ?? 0),
+    to: Number(options.to ?? Number.MAX_SAFE_INTEGER),
+  };
   if (range.from > range.to) throw new InvalidOptionError('replayFlow: "from" is later than "to"');
   const useCanary = options.canary ?? false;
 
@@ -125,7 +152,11 @@ export async function replayWith(
 
   const totals = { messages: 0, before: '', after: '', differing: 0, missing: 0 };
   let first: FlowDifference | null = null;
-  for await (const completion of readCompletions(history, { ...range, agents: new Set(agentsByName.keys()), prunedBefore })) {
+  for await (const completion of readCompletions(history, {
+    ...range,
+    agents: new Set(agentsByName.keys()),
+    prunedBefore,
+  })) {
     if (completion === null) {
       totals.missing += 1;
       continue;
@@ -151,16 +182,28 @@ export async function replayWith(
     if (expected === actual) continue;
     totals.differing += 1;
     const { id: message, type: inputType } = payload.message;
-    first ??= { agent, took: inputType, message, at: payload.now, ...aroundDifference(expected, actual) };
+    first ??= {
+      agent,
+      took: inputType,
+      message,
+      at: payload.now,
+      ...aroundDifference(expected, actual),
+    };
   }
 
   const store: OpenMessageStore = {
     host: hostAddress(FLOW_REALM, name).slice('host:'.length),
     blobs: files,
     records: async (query) =>
-      queryStore(join(directory, 'store.db'), [query])[0]!.map(({ key, value }) => ({ key, value: JSON.parse(value) as Json })),
+      queryStore(join(directory, 'store.db'), [query])[0]!.map(({ key, value }) => ({
+        key,
+        value: JSON.parse(value) as Json,
+      })),
   };
-  const { failing } = options.to === undefined ? await checkOpenMessages(store, agents, services, false) : { failing: [] };
+  const { failing } =
+    options.to === undefined
+      ? await checkOpenMessages(store, agents, services, false)
+      : { failing: [] };
   totals.differing += failing.length;
 
   return {
@@ -173,7 +216,9 @@ export async function replayWith(
 
 /** The agents that a module exports, alone or in lists. Rejects as `import` does. */
 export async function importAgents(file: string): Promise<readonly Agent[]> {
-  return exportedAgents((await import(pathToFileURL(file).href)) as Readonly<Record<string, unknown>>);
+  return exportedAgents(
+    (await import(pathToFileURL(file).href)) as Readonly<Record<string, unknown>>,
+  );
 }
 
 export function exportedAgents(exported: Readonly<Record<string, unknown>>): readonly Agent[] {
@@ -181,5 +226,11 @@ export function exportedAgents(exported: Readonly<Record<string, unknown>>): rea
 }
 
 function isAgent(one: unknown): one is Agent {
-  return typeof one === 'object' && one !== null && 'plan' in one && 'run' in one && typeof one.run === 'function';
+  return (
+    typeof one === 'object' &&
+    one !== null &&
+    'plan' in one &&
+    'run' in one &&
+    typeof one.run === 'function'
+  );
 }

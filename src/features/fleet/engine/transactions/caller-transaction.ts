@@ -1,10 +1,14 @@
-/** Lets `send` run its statement in a transaction of `pg`, Drizzle, Knex or Prisma, without importing any of them. */
+/**
+ * Lets `send` run its statement in a transaction of `pg`, Drizzle, Knex or Prisma, without
+ * importing any of them.
+ */
 import { getField, InvalidOptionError } from '../../../../core/kernel/index.ts';
 import type { PostgresClient } from './types.ts';
 
 /**
- * An open transaction in PostgreSQL: a client of `pg` after `BEGIN`, or what Drizzle's `db.transaction`, Knex's `knex.transaction`
- * or Prisma's `prisma.$transaction` passes to its function.
+ * An open transaction in PostgreSQL: a client of `pg` after `BEGIN`, or what Drizzle's
+ * `db.transaction`, Knex's `knex.transaction` or Prisma's `prisma.$transaction` passes to its
+ * function.
  */
 export type PostgresTransaction =
   | PostgresClient
@@ -28,15 +32,22 @@ interface Members extends Partial<PostgresClient> {
   readonly $queryRawUnsafe?: (text: string, ...values: unknown[]) => PromiseLike<unknown[]>;
 }
 
-/** @throws InvalidOptionError for a pool or a library's main object, whose statements would commit at once. */
+/**
+ * @throws InvalidOptionError for a pool or a library's main object, whose statements would commit
+ *   at once.
+ */
 export function toPostgresClient(transaction: unknown): PostgresClient {
   const given = (transaction ?? {}) as Members;
   if (given.isTransaction === true && typeof given.raw === 'function') {
-    return { query: async (text, values = []) => await given.raw!(...withQuestionMarks(text, values)) };
+    return {
+      query: async (text, values = []) => await given.raw!(...withQuestionMarks(text, values)),
+    };
   }
   if (typeof given.$queryRawUnsafe === 'function' && given.$connect === undefined) {
     return {
-      query: async (text, values = []) => ({ rows: await given.$queryRawUnsafe!(text, ...values).then(null, throwWithSqlState) }),
+      query: async (text, values = []) => ({
+        rows: await given.$queryRawUnsafe!(text, ...values).then(null, throwWithSqlState),
+      }),
     };
   }
 
@@ -45,27 +56,40 @@ export function toPostgresClient(transaction: unknown): PostgresClient {
   if (isDrizzle && typeof client.unsafe === 'function') {
     return { query: async (text, values = []) => ({ rows: await client.unsafe!(text, values) }) };
   }
-  if (typeof client.query === 'function' && client.totalCount === undefined) return client as PostgresClient;
+  if (typeof client.query === 'function' && client.totalCount === undefined) {
+    return client as PostgresClient;
+  }
 
   throw new InvalidOptionError(
     'send: "transaction" must be a client of the package pg, as pool.connect() returns it, or the transaction that Drizzle, Knex or Prisma passes to your function',
   );
 }
 
-/** Gives Prisma's error a `cause` with the server's code. It keeps its class, by which the caller may decide to retry. */
+/**
+ * Gives Prisma's error a `cause` with the server's code. It keeps its class, by which the caller
+ * may decide to retry.
+ */
 function throwWithSqlState(error: unknown): never {
-  const code = ['meta', 'driverAdapterError', 'cause', 'originalCode'].reduce<unknown>(getField, error);
+  const code = ['meta', 'driverAdapterError', 'cause', 'originalCode'].reduce<unknown>(
+    getField,
+    error,
+  );
   if (code !== undefined && error instanceof Error) error.cause ??= { code };
   throw error;
 }
 
-/** Knex has only positional placeholders. `text` is Skein's own, in which only a quoted name can look like one. */
+/**
+ * Knex has only positional placeholders. `text` is Skein's own, in which only a quoted name can
+ * look like one.
+ */
 function withQuestionMarks(text: string, values: readonly unknown[]): [string, unknown[]] {
   const bindings: unknown[] = [];
-  const positional = text.replaceAll('?', '\\?').replaceAll(/"[^"]*"|\$(\d+)/g, (match, number: string | undefined) => {
-    if (number === undefined) return match;
-    bindings.push(values[Number(number) - 1]);
-    return '?';
-  });
+  const positional = text
+    .replaceAll('?', '\\?')
+    .replaceAll(/"[^"]*"|\$(\d+)/g, (match, number: string | undefined) => {
+      if (number === undefined) return match;
+      bindings.push(values[Number(number) - 1]);
+      return '?';
+    });
   return [positional, bindings];
 }

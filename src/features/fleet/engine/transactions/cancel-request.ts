@@ -1,11 +1,15 @@
 /**
- * Asks the server to cancel the statement that a `pg` client is running. The protocol's `CancelRequest` takes neither a client of
- * the pool nor one of the server's connections, and a pooler forwards it to the right backend.
+ * Asks the server to cancel the statement that a `pg` client is running. The protocol's
+ * `CancelRequest` takes neither a client of the pool nor one of the server's connections, and a
+ * pooler forwards it to the right backend.
  */
 import type { EventEmitter } from 'node:events';
 import type { Duplex } from 'node:stream';
 
-/** The class `Connection` of `pg`. `Client.cancel` uses it too, but without TLS, and does not say when it is done. */
+/**
+ * The class `Connection` of `pg`. `Client.cancel` uses it too, but without TLS, and does not say
+ * when it is done.
+ */
 interface Connection extends EventEmitter {
   readonly stream: Duplex;
   connect(portOrPath: number | string, host?: string): void;
@@ -24,14 +28,30 @@ interface DriverClient {
 }
 
 /**
- * Resolves when the server has passed the request on, or after `timeoutMs`. The server does not say whether it had an effect.
- * `stream` is the pool's option of that name.
+ * Resolves when the server has passed the request on, or after `timeoutMs`. The server does not say
+ * whether it had an effect. `stream` is the pool's option of that name.
  */
-export async function requestCancel(client: object, stream: unknown, timeoutMs: number): Promise<void> {
-  const { connection: used, processID, secretKey, host, port, ssl, sslNegotiation } = client as DriverClient;
+export async function requestCancel(
+  client: object,
+  stream: unknown,
+  timeoutMs: number,
+): Promise<void> {
+  const {
+    connection: used,
+    processID,
+    secretKey,
+    host,
+    port,
+    ssl,
+    sslNegotiation,
+  } = client as DriverClient;
   if (used === undefined || typeof processID !== 'number') return;
 
-  const connection = new used.constructor({ ssl, sslNegotiation, stream: typeof stream === 'function' ? stream : undefined });
+  const connection = new used.constructor({
+    ssl,
+    sslNegotiation,
+    stream: typeof stream === 'function' ? stream : undefined,
+  });
   const { promise: ended, resolve } = Promise.withResolvers<unknown>();
   const timer = setTimeout(resolve, timeoutMs);
   connection.on('error', resolve).on('end', resolve);

@@ -1,10 +1,16 @@
-/** Rewrites the statements with which code inside `ctx.transaction` begins and ends transactions of its own into savepoints. */
+/**
+ * Rewrites the statements with which code inside `ctx.transaction` begins and ends transactions of
+ * its own into savepoints.
+ */
 import { InvalidOptionError } from '../../../../core/kernel/index.ts';
 import { asFinal } from '../failures.ts';
 
 const SAVEPOINT = 'SAVEPOINT skein_nested';
 
-/** The tokens of PostgreSQL's lexer that can hide a keyword or a semicolon, and the words that can hide the start of such a token. */
+/**
+ * The tokens of PostgreSQL's lexer that can hide a keyword or a semicolon, and the words that can
+ * hide the start of such a token.
+ */
 const TOKEN =
   /--.*|\/\*|[eE]'(?:[^'\\]|\\[^]|'')*'?|'[^']*'|"[^"]*"|(\$(?:[\p{L}_][\p{L}\d_]*)?\$)[^]*?\1|[\p{L}_][\p{L}\d_$]*|;/gu;
 const HAS_KEYWORD = /\b(?:begin|transaction|commit|end|rollback|abort)\b/i;
@@ -14,11 +20,15 @@ const BEGIN = new RegExp(`^(?:begin(?: work| transaction)?|start transaction)${M
 const SET_MODES = new RegExp(`^set transaction${MODES}$`);
 const COMMIT = /^(?:commit|end)(?: work| transaction)?(?: and no chain)?$/;
 const ROLLBACK = /^(?:rollback|abort)(?: work| transaction)?(?: and no chain)?$/;
-const OTHER_ENDING = /^(?:(?:commit|end|rollback|abort)(?: work| transaction)? and chain|prepare transaction)$/;
+const OTHER_ENDING =
+  /^(?:(?:commit|end|rollback|abort)(?: work| transaction)? and chain|prepare transaction)$/;
 
 export interface Rewritten {
   readonly text: string;
-  /** Call if the server has refused the text. The code then rolls back what it has begun or has failed to commit. */
+  /**
+   * Call if the server has refused the text. The code then rolls back what it has begun or has
+   * failed to commit.
+   */
   readonly onFailure: () => void;
 }
 
@@ -59,7 +69,9 @@ export class NestedTransactions {
       this.#depth += 1;
       return beginWithModes(words);
     }
-    if (hasJustBegun && SET_MODES.test(words)) return `RELEASE ${SAVEPOINT}; ${beginWithModes(words)}`;
+    if (hasJustBegun && SET_MODES.test(words)) {
+      return `RELEASE ${SAVEPOINT}; ${beginWithModes(words)}`;
+    }
 
     const isCommit = COMMIT.test(words);
     const isEnding = isCommit || ROLLBACK.test(words);
@@ -79,7 +91,10 @@ export function endedItself(): Error {
   );
 }
 
-/** Only the outer transaction has an isolation level. The server refuses to change it after the first query. */
+/**
+ * Only the outer transaction has an isolation level. The server refuses to change it after the
+ * first query.
+ */
 function beginWithModes(words: string): string {
   const [level] = LEVEL.exec(words) ?? [];
   const statements = [SAVEPOINT];

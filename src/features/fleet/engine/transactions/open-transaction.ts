@@ -1,7 +1,7 @@
 /**
- * One database transaction of `ctx.transaction`, from taking a connection to returning it. The connection goes back to the pool
- * only when the server has stopped working for it: PostgreSQL does not notice a closed socket while it waits for a lock, and the
- * pool would open a replacement.
+ * One database transaction of `ctx.transaction`, from taking a connection to returning it. The
+ * connection goes back to the pool only when the server has stopped working for it: PostgreSQL does
+ * not notice a closed socket while it waits for a lock, and the pool would open a replacement.
  */
 import type { EventEmitter } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -13,7 +13,10 @@ import type { StepDeadline } from './step-deadline.ts';
 import { lastRows, type ServerLimits } from './transaction-table.ts';
 import type { PostgresClient, PostgresPool } from './types.ts';
 
-/** How long a frozen or unreachable process keeps its locks. One that runs sends heartbeats while its function is idle. */
+/**
+ * How long a frozen or unreachable process keeps its locks. One that runs sends heartbeats while
+ * its function is idle.
+ */
 const IDLE_MS_MAX = 10_000;
 const HEARTBEAT_MS = 2000;
 /** How often a waiting backend looks whether its client was killed. */
@@ -22,7 +25,8 @@ const CONNECTION_CHECK_MS = 500;
 const CANCEL_AFTER_MS = 50;
 const QUERY_CANCELED = '57014';
 
-type PooledClient = PostgresClient & Partial<Pick<EventEmitter, 'on' | 'off'>> & { release(isBroken: boolean): void };
+type PooledClient = PostgresClient &
+  Partial<Pick<EventEmitter, 'on' | 'off'>> & { release(isBroken: boolean): void };
 
 export class OpenTransaction<C extends PostgresClient> {
   /** Whether `COMMIT` was sent. If it has failed, the transaction may still have committed. */
@@ -46,7 +50,10 @@ export class OpenTransaction<C extends PostgresClient> {
     client.on?.('error', this.#onError);
   }
 
-  /** Any failure is an outage. Behind a pooler, it is `BEGIN` that waits for a connection to the server. */
+  /**
+   * Any failure is an outage. Behind a pooler, it is `BEGIN` that waits for a connection to the
+   * server.
+   */
   static async begin<C extends PostgresClient>(
     pool: PostgresPool<C>,
     deadline: StepDeadline,
@@ -60,7 +67,9 @@ export class OpenTransaction<C extends PostgresClient> {
 
     const transaction = new OpenTransaction<C>(pool, client, deadline);
     try {
-      const result = await deadline.waitFor(client.query(beginStatements(deadline, limits)).catch(throwAsOutage));
+      const result = await deadline.waitFor(
+        client.query(beginStatements(deadline, limits)).catch(throwAsOutage),
+      );
       transaction.#role = (lastRows(result)[0] as { readonly role: string }).role;
     } catch (error) {
       void transaction.#rollBack();
@@ -70,7 +79,10 @@ export class OpenTransaction<C extends PostgresClient> {
     return transaction;
   }
 
-  /** Calls the function, then `record` with the role that the connection had at first, and commits. Rolls back if one throws. */
+  /**
+   * Calls the function, then `record` with the role that the connection had at first, and commits.
+   * Rolls back if one throws.
+   */
   async commit<T>(
     run: (client: C) => T | PromiseLike<T>,
     record: (client: C, value: T, role: string) => Promise<void>,
@@ -115,7 +127,10 @@ export class OpenTransaction<C extends PostgresClient> {
     return waited !== undefined && !this.#deadline.mayWait ? asOutage(waited) : thrown;
   }
 
-  /** An empty query restarts the server's timer. The application's own limit for idle transactions still applies. */
+  /**
+   * An empty query restarts the server's timer. The application's own limit for idle transactions
+   * still applies.
+   */
   #startHeartbeat(ownLimitMs: number): void {
     let isUnanswered = false;
     const beat = (): void => {
@@ -139,7 +154,10 @@ export class OpenTransaction<C extends PostgresClient> {
     ));
   }
 
-  /** Resolves with whether the connection can be used again. A request is repeated, because it can overtake its statement. */
+  /**
+   * Resolves with whether the connection can be used again. A request is repeated, because it can
+   * overtake its statement.
+   */
   async #cancelAndRollBack(): Promise<boolean> {
     const endsAt = performance.now() + 2 * this.#deadline.marginMs;
     const answered = this.#client.query('ROLLBACK').then(
@@ -155,7 +173,11 @@ export class OpenTransaction<C extends PostgresClient> {
       if (isClean !== null) return isClean;
       const remainingMs = endsAt - performance.now();
       if (remainingMs <= 0) return false;
-      await requestCancel(this.#client, getField(getField(this.#pool, 'options'), 'stream'), remainingMs);
+      await requestCancel(
+        this.#client,
+        getField(getField(this.#pool, 'options'), 'stream'),
+        remainingMs,
+      );
     }
   }
 
@@ -169,7 +191,10 @@ export class OpenTransaction<C extends PostgresClient> {
   };
 }
 
-/** None of these takes a snapshot, so the function can still choose the isolation level. Stricter limits of the server stay. */
+/**
+ * None of these takes a snapshot, so the function can still choose the isolation level. Stricter
+ * limits of the server stay.
+ */
 function beginStatements(deadline: StepDeadline, limits: ServerLimits): string {
   const statements = [
     'BEGIN',
@@ -178,7 +203,9 @@ function beginStatements(deadline: StepDeadline, limits: ServerLimits): string {
     `SET LOCAL statement_timeout = ${Math.min(limits.statementMs, deadline.remainingMs)}`,
     `SET LOCAL idle_in_transaction_session_timeout = ${Math.min(limits.idleMs, deadline.remainingMs, IDLE_MS_MAX)}`,
   ];
-  if (limits.canCheckConnection) statements.push(`SET LOCAL client_connection_check_interval = ${CONNECTION_CHECK_MS}`);
+  if (limits.canCheckConnection) {
+    statements.push(`SET LOCAL client_connection_check_interval = ${CONNECTION_CHECK_MS}`);
+  }
   return [...statements, 'SHOW role'].join('; ');
 }
 

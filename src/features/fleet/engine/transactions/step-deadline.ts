@@ -1,6 +1,6 @@
 /**
- * The time limit of one attempt of `ctx.transaction`. Waiting for the database ends shortly before that limit, so that it counts as
- * an outage, and not as a timeout that uses up an attempt.
+ * The time limit of one attempt of `ctx.transaction`. Waiting for the database ends shortly before
+ * that limit, so that it counts as an outage, and not as a timeout that uses up an attempt.
  */
 import { TimeoutError } from '../../../../core/kernel/index.ts';
 import { asOutage } from '../failures.ts';
@@ -35,12 +35,18 @@ export class StepDeadline {
     return this.waitMs > 1 && !this.signal.aborted;
   }
 
-  /** Waits for something that needs a connection. An attempt that has run out of time, or is aborted, leaves it behind. */
+  /**
+   * Waits for something that needs a connection. An attempt that has run out of time, or is
+   * aborted, leaves it behind.
+   */
   async waitFor<T>(pending: Promise<T>): Promise<T> {
     const { signal } = this;
     const { promise, resolve, reject } = Promise.withResolvers<T>();
     const onAbort = (): void => reject(signal.reason);
-    const expire = (): void => reject(asOutage(new TimeoutError('ctx.transaction got no connection to the database in time')));
+    const expire = (): void =>
+      reject(
+        asOutage(new TimeoutError('ctx.transaction got no connection to the database in time')),
+      );
     const timer = setTimeout(expire, this.waitMs);
     pending.then(resolve, reject);
     if (signal.aborted) onAbort();

@@ -1,13 +1,20 @@
 /**
- * Implements `ctx.transaction`: a step whose key and result commit with the application's own changes, so that a repeated
- * attempt finds them and changes nothing.
+ * Implements `ctx.transaction`: a step whose key and result commit with the application's own
+ * changes, so that a repeated attempt finds them and changes nothing.
  *
- * The result is encrypted with a key that derives from the message's data. An erasure destroys that data, even if it cannot
- * reach the database yet.
+ * The result is encrypted with a key that derives from the message's data. An erasure destroys that
+ * data, even if it cannot reach the database yet.
  */
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { canonicalJson, checkArgument, getField, is, type Json, sha256Hex } from '../../../../core/kernel/index.ts';
+import {
+  canonicalJson,
+  checkArgument,
+  getField,
+  is,
+  type Json,
+  sha256Hex,
+} from '../../../../core/kernel/index.ts';
 import { userHash } from '../../../../core/protocol/user-key.ts';
 import { backoffMs } from '../../../../core/structures/retry.ts';
 import type { FlowMessage } from '../core/index.ts';
@@ -30,7 +37,9 @@ const CONFLICT_PAUSE_MS_MAX = 500;
 const NO_OWNER: TransactionOwner = { fleet: '', maxAgeMs: undefined, readErasures: async () => [] };
 
 const aPool = is.rule('a Pool of the package pg', (value) => {
-  const { connect, query, processID } = (value ?? {}) as Partial<PostgresPool> & { readonly processID?: unknown };
+  const { connect, query, processID } = (value ?? {}) as Partial<PostgresPool> & {
+    readonly processID?: unknown;
+  };
   return typeof connect === 'function' && typeof query === 'function' && processID === undefined;
 });
 
@@ -39,13 +48,18 @@ interface TransactionOptions<C extends PostgresClient, T> {
   readonly run: (client: C, step: Step) => T | PromiseLike<T>;
   readonly message: FlowMessage;
   readonly runtime: AgentRuntime;
-  /** Whether the agent has `atMostOnce`, so that the function must not run again after a conflict. */
+  /**
+   * Whether the agent has `atMostOnce`, so that the function must not run again after a conflict.
+   */
   readonly isAtMostOnce: boolean;
   /** Undefined in a run without a host. */
   readonly owner: TransactionOwner | undefined;
   /** The idempotency key of the whole handler. */
   readonly handlerKey: string;
-  /** Records that the message's user has rows in this database. Resolves with whether that is durable. */
+  /**
+   * Records that the message's user has rows in this database. Resolves with whether that is
+   * durable.
+   */
   readonly noteDatabase: (database: string) => Promise<boolean>;
   readonly beforeCommit: (task: () => Promise<void>) => void;
 }
@@ -56,7 +70,9 @@ export interface TransactionStep<T> {
   readonly follow: (stored: Promise<unknown>) => void;
 }
 
-export function transactionStep<C extends PostgresClient, T>(options: TransactionOptions<C, T>): TransactionStep<T> {
+export function transactionStep<C extends PostgresClient, T>(
+  options: TransactionOptions<C, T>,
+): TransactionStep<T> {
   const { pool, run, message, runtime, owner = NO_OWNER } = options;
   checkArgument('transaction', 'pool', pool, aPool);
   checkArgument('transaction', 'run', run, is.function);
@@ -69,17 +85,26 @@ export function transactionStep<C extends PostgresClient, T>(options: Transactio
   return {
     async run(step) {
       key = sha256Hex(`${owner.fleet} ${step.idempotencyKey}`);
-      const secret = Buffer.from(sha256Hex(`${step.idempotencyKey} ${canonicalJson(message.data)}`), 'hex');
+      const secret = Buffer.from(
+        sha256Hex(`${step.idempotencyKey} ${canonicalJson(message.data)}`),
+        'hex',
+      );
       const deadline = new StepDeadline(currentScope()!.limitMs, step.signal);
-      const find = (): Promise<Lookup> => deadline.waitFor(table.find(key).catch(throwLookupFailure));
+      const find = (): Promise<Lookup> =>
+        deadline.waitFor(table.find(key).catch(throwLookupFailure));
       const record = async (client: C, value: T, role: string): Promise<void> => {
         const row = { key, handler, user, sentAt: message.time, result: sealResult(value, secret) };
         if (!(await table.insert(client, row, role))) throw endedItself();
       };
 
       const database = await deadline.waitFor(table.open().catch(throwLookupFailure));
-      const [first, isNoted] = await Promise.all([find(), user === null || options.noteDatabase(database)]);
-      if (!isNoted) throw new Error("the transaction did not start, because the fleet's store is unavailable");
+      const [first, isNoted] = await Promise.all([
+        find(),
+        user === null || options.noteDatabase(database),
+      ]);
+      if (!isNoted) {
+        throw new Error("the transaction did not start, because the fleet's store is unavailable");
+      }
 
       let lookup = first;
       for (let conflicts = 0; lookup.committed === undefined; conflicts++) {
@@ -110,16 +135,24 @@ export function transactionStep<C extends PostgresClient, T>(options: Transactio
 }
 
 /**
- * `pool.query` connects too. A statement that the server has refused has the severity `ERROR`, and a failure to connect has not,
- * unless a pooler reports it, as a connection exception (class 08).
+ * `pool.query` connects too. A statement that the server has refused has the severity `ERROR`, and
+ * a failure to connect has not, unless a pooler reports it, as a connection exception (class 08).
  */
 function throwLookupFailure(error: unknown): never {
-  const isRefused = getField(error, 'severity') === 'ERROR' && !String(getField(error, 'code')).startsWith('08');
+  const isRefused =
+    getField(error, 'severity') === 'ERROR' && !String(getField(error, 'code')).startsWith('08');
   throw isRefused ? error : asOutage(error);
 }
 
-/** A conflict is no failure of the step. Only when conflicts have filled a whole attempt do they count, as an outage. */
-async function pauseAfterConflict(conflict: unknown, earlier: number, deadline: StepDeadline): Promise<void> {
+/**
+ * A conflict is no failure of the step. Only when conflicts have filled a whole attempt do they
+ * count, as an outage.
+ */
+async function pauseAfterConflict(
+  conflict: unknown,
+  earlier: number,
+  deadline: StepDeadline,
+): Promise<void> {
   const pauseMs = Math.random() * backoffMs(earlier, CONFLICT_PAUSE_MS, CONFLICT_PAUSE_MS_MAX);
   if (pauseMs + 1 >= deadline.waitMs) throw asOutage(conflict);
   await deadline.waitFor(sleep(pauseMs));
@@ -141,10 +174,18 @@ function sealResult(value: unknown, secret: Buffer): Buffer | null {
 function readResult(sealed: Buffer | null, secret: Buffer): unknown {
   if (sealed === null) return undefined;
   try {
-    const decipher = createDecipheriv(CIPHER, secret, sealed.subarray(0, NONCE_BYTES)).setAuthTag(sealed.subarray(-TAG_BYTES));
-    const text = Buffer.concat([decipher.update(sealed.subarray(NONCE_BYTES, -TAG_BYTES)), decipher.final()]).toString();
+    const decipher = createDecipheriv(CIPHER, secret, sealed.subarray(0, NONCE_BYTES)).setAuthTag(
+      sealed.subarray(-TAG_BYTES),
+    );
+    const text = Buffer.concat([
+      decipher.update(sealed.subarray(NONCE_BYTES, -TAG_BYTES)),
+      decipher.final(),
+    ]).toString();
     return decodeValue(JSON.parse(text) as Json);
   } catch (cause) {
-    throw new NonRetryableError('this transaction has already committed, for a message with other data', { cause });
+    throw new NonRetryableError(
+      'this transaction has already committed, for a message with other data',
+      { cause },
+    );
   }
 }

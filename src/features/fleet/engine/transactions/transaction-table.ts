@@ -1,6 +1,6 @@
 /**
- * The table in the application's database that records which steps have committed there. A row outlives its step, because a
- * paused node or a restored store could try the step again.
+ * The table in the application's database that records which steps have committed there. A row
+ * outlives its step, because a paused node or a restored store could try the step again.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage } from '../../../../core/kernel/index.ts';
@@ -8,8 +8,8 @@ import { inEmptyContext } from '../../../../platform/empty-context.ts';
 import type { AgentRuntime } from '../definition/context.ts';
 import type { PostgresClient, PostgresPool } from './types.ts';
 
-// `stored_at` is set once the fleet has stored the result too. Until then no retention may delete the row. The table's comment
-// tells apart two databases of one name, and survives a dump.
+// `stored_at` is set once the fleet has stored the result too. Until then no retention may delete
+// the row. The table's comment tells apart two databases of one name, and survives a dump.
 const CREATE = `DO $$ BEGIN
   PERFORM pg_advisory_xact_lock(hashtext('skein_steps'));
   CREATE SCHEMA IF NOT EXISTS skein_steps;
@@ -67,8 +67,9 @@ interface TransactionRow {
 const tables = new Map<AgentRuntime, Map<PostgresPool, TransactionTable>>();
 
 /**
- * Deletes a user's rows through the pools that the fleet has used in this process, and in `ownDatabase`, where the fleet's role
- * may lack the right to. Returns the databases in which it did.
+ * Deletes a user's rows through the pools that the fleet has used in this process, and in
+ * `ownDatabase`, where the fleet's role may lack the right to. Returns the databases in which it
+ * did.
  */
 export async function eraseTransactions(
   fleet: string,
@@ -80,16 +81,22 @@ export async function eraseTransactions(
   const erase = async (client: PostgresClient): Promise<void> => {
     const database = await identifyDatabase(client);
     if (database === undefined) return;
-    await client.query(`DELETE FROM skein_steps.transactions WHERE fleet = ${quote(fleet)} AND user_hash = ${quote(userHash)}`);
+    await client.query(
+      `DELETE FROM skein_steps.transactions WHERE fleet = ${quote(fleet)} AND user_hash = ${quote(userHash)}`,
+    );
     databases.push(database);
   };
 
-  const used = [...tables.values()].flatMap((byPool) => [...byPool]).filter(([, table]) => table.owner.fleet === fleet);
+  const used = [...tables.values()]
+    .flatMap((byPool) => [...byPool])
+    .filter(([, table]) => table.owner.fleet === fleet);
   for (const [pool, table] of new Map(used)) {
     if ('ending' in pool && pool.ending === true) continue;
     await erase(readCommitted(pool)).catch((error: unknown) => {
       table.reopen();
-      failures.push(`their rows in skein_steps.transactions were not deleted: ${errorMessage(error)}`);
+      failures.push(
+        `their rows in skein_steps.transactions were not deleted: ${errorMessage(error)}`,
+      );
     });
   }
   if (ownDatabase !== undefined) await erase(ownDatabase).catch(() => {});
@@ -126,7 +133,10 @@ export class TransactionTable {
     return byPool.get(pool)!;
   }
 
-  /** Creates the table if necessary, and applies the erasures that could not reach it. Returns the name of its database. */
+  /**
+   * Creates the table if necessary, and applies the erasures that could not reach it. Returns the
+   * name of its database.
+   */
   open(): Promise<string> {
     return (this.#opened ??= this.#open().catch((error: unknown) => {
       this.reopen();
@@ -142,7 +152,9 @@ export class TransactionTable {
     const { rows } = await this.#pool.query(
       `SELECT key, result, ${LIMITS} FROM (SELECT) AS one LEFT JOIN skein_steps.transactions ON key = ${quote(key)}`,
     );
-    const row = rows[0] as Record<'key' | 'lock' | 'statement' | 'idle' | 'can_check', unknown> & { result: Buffer | null };
+    const row = rows[0] as Record<'key' | 'lock' | 'statement' | 'idle' | 'can_check', unknown> & {
+      result: Buffer | null;
+    };
     const toMs = (seconds: unknown): number => Math.round(Number(seconds) * 1000) || Infinity;
     return {
       committed: row.key === null ? undefined : { result: row.result },
@@ -156,11 +168,23 @@ export class TransactionTable {
   }
 
   /**
-   * Inserts the row as `role`. The function's role applies again for the deferred triggers, and ends with the transaction.
-   * Returns false if the step's transaction has ended meanwhile. Rejects if another attempt has committed.
+   * Inserts the row as `role`. The function's role applies again for the deferred triggers, and
+   * ends with the transaction. Returns false if the step's transaction has ended meanwhile. Rejects
+   * if another attempt has committed.
    */
-  async insert(client: PostgresClient, { key, handler, user, sentAt, result }: TransactionRow, role: string): Promise<boolean> {
-    const values = [key, this.owner.fleet, handler, user, String(sentAt), result && `\\x${result.toString('hex')}`];
+  async insert(
+    client: PostgresClient,
+    { key, handler, user, sentAt, result }: TransactionRow,
+    role: string,
+  ): Promise<boolean> {
+    const values = [
+      key,
+      this.owner.fleet,
+      handler,
+      user,
+      String(sentAt),
+      result && `\\x${result.toString('hex')}`,
+    ];
     const isOpen = "current_setting('skein.step', true) = 'open'";
     const answer = await client.query(
       `SELECT set_config('skein.role', current_setting('role'), true);
@@ -175,7 +199,10 @@ export class TransactionTable {
     this.#stored.add(key);
   }
 
-  /** Marks all rows of a handler that has returned, also those that a crash left unmarked. It does not wait for a slow database. */
+  /**
+   * Marks all rows of a handler that has returned, also those that a crash left unmarked. It does
+   * not wait for a slow database.
+   */
   async markFinished(handler: string): Promise<void> {
     this.#stored.add(handler);
     await Promise.race([this.#flush(), sleep(MARK_MS, undefined, { ref: false })]);
@@ -216,7 +243,12 @@ export class TransactionTable {
       for (const key of keys) this.#stored.delete(key);
     }
 
-    if (maxAgeMs === undefined || performance.now() - this.#prunedAt < Math.min(maxAgeMs, PRUNE_MS_MAX)) return;
+    if (
+      maxAgeMs === undefined ||
+      performance.now() - this.#prunedAt < Math.min(maxAgeMs, PRUNE_MS_MAX)
+    ) {
+      return;
+    }
     this.#prunedAt = performance.now();
     await this.#pool.query(
       `DELETE FROM skein_steps.transactions
@@ -243,12 +275,15 @@ async function identifyDatabase(client: PostgresClient): Promise<string | undefi
 }
 
 /**
- * Runs Skein's own statements at READ COMMITTED. Under a default of SERIALIZABLE, their reads of the table would conflict with
- * every step that inserts its row. Statements that are sent as one text share a transaction, but cannot have parameters.
+ * Runs Skein's own statements at READ COMMITTED. Under a default of SERIALIZABLE, their reads of
+ * the table would conflict with every step that inserts its row. Statements that are sent as one
+ * text share a transaction, but cannot have parameters.
  */
 function readCommitted(pool: PostgresPool): PostgresClient {
   return {
-    query: async (text) => ({ rows: lastRows(await pool.query(`SET TRANSACTION ISOLATION LEVEL READ COMMITTED; ${text}`)) }),
+    query: async (text) => ({
+      rows: lastRows(await pool.query(`SET TRANSACTION ISOLATION LEVEL READ COMMITTED; ${text}`)),
+    }),
   };
 }
 

@@ -1,6 +1,7 @@
 /**
- * Gets the stored tool calls of a replay past the SDK's parser, although their tools have changed or are gone. A finished call then
- * has its stored input and result. Any other runs only if the current schema accepts it, with the values that its approver saw.
+ * Gets the stored tool calls of a replay past the SDK's parser, although their tools have changed
+ * or are gone. A finished call then has its stored input and result. Any other runs only if the
+ * current schema accepts it, with the values that its approver saw.
  */
 import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
@@ -22,7 +23,9 @@ export interface ToolSettings {
   readonly activeTools?: readonly string[] | undefined;
   readonly repairToolCall?: Repair | undefined;
   readonly experimental_repairToolCall?: Repair | undefined;
-  readonly experimental_refineToolInput?: Readonly<Record<string, ((input: unknown) => unknown) | undefined>>;
+  readonly experimental_refineToolInput?: Readonly<
+    Record<string, ((input: unknown) => unknown) | undefined>
+  >;
 }
 
 export class ChangedTools {
@@ -33,12 +36,23 @@ export class ChangedTools {
   #removed: readonly string[] = [];
   #inactive: readonly string[] = [];
   #activeTools: readonly string[] | undefined;
-  /** By id and tool: the newest call, and whether it is the only one of that tool in its response. */
-  readonly #calls = new Map<string, { readonly input: string; readonly isOnly: boolean; readonly hasOwnId: boolean }>();
-  /** The inputs that the parser is about to accept unchecked, by the token that it gets in their place. */
+  /**
+   * By id and tool: the newest call, and whether it is the only one of that tool in its response.
+   */
+  readonly #calls = new Map<
+    string,
+    { readonly input: string; readonly isOnly: boolean; readonly hasOwnId: boolean }
+  >();
+  /**
+   * The inputs that the parser is about to accept unchecked, by the token that it gets in their
+   * place.
+   */
   readonly #passes = new Map<unknown, object>();
   readonly #refusals = new WeakMap<object, string>();
-  /** The calls of the last response that the parser has yet to see. A finished one has the input with which it ran. */
+  /**
+   * The calls of the last response that the parser has yet to see. A finished one has the input
+   * with which it ran.
+   */
   #unparsed: { readonly name: string; readonly input: unknown; readonly parsed: unknown }[] = [];
   readonly #restored = new WeakSet<object>();
 
@@ -54,13 +68,19 @@ export class ChangedTools {
     this.#removed = [...this.#stored].filter((name) => !tools.has(name));
     for (const name of this.#stored) tools.set(name, this.#withPasses(name, tools.get(name)));
     this.#activeTools = settings.activeTools;
-    const repair = this.#wrapRepair(settings.repairToolCall ?? settings.experimental_repairToolCall);
-    const refinements = Object.entries(settings.experimental_refineToolInput ?? {}).map(([name, refine]) => [
-      name,
-      refine &&
-        ((input: unknown): unknown =>
-          this.findRefusal(input) === undefined && !this.#restored.has(input as object) ? refine(input) : input),
-    ]);
+    const repair = this.#wrapRepair(
+      settings.repairToolCall ?? settings.experimental_repairToolCall,
+    );
+    const refinements = Object.entries(settings.experimental_refineToolInput ?? {}).map(
+      ([name, refine]) => [
+        name,
+        refine &&
+          ((input: unknown): unknown =>
+            this.findRefusal(input) === undefined && !this.#restored.has(input as object)
+              ? refine(input)
+              : input),
+      ],
+    );
     return {
       ...this.activate(settings),
       tools: Object.fromEntries(tools),
@@ -74,7 +94,9 @@ export class ChangedTools {
   activate<S extends ToolSettings | undefined>(settings: S): S {
     const active = settings?.activeTools ?? this.#activeTools;
     this.#inactive = [...this.#stored].filter((name) => active?.includes(name) === false);
-    return this.#inactive.length === 0 ? settings : { ...settings, activeTools: [...active!, ...this.#inactive] };
+    return this.#inactive.length === 0
+      ? settings
+      : { ...settings, activeTools: [...active!, ...this.#inactive] };
   }
 
   /** The request without the tools that are only there for the replay. */
@@ -96,7 +118,11 @@ export class ChangedTools {
     this.#unparsed = calls.map(({ toolCallId: id, toolName: name, input: modelInput }) => {
       const input = parseToolValue(modelInput.trim() || '{}');
       const isUnique = calls.filter(({ toolCallId }) => toolCallId === id).length === 1;
-      return { name, input, parsed: isUnique ? this.#decisions.parsedInput({ id, name, input, modelInput }) : undefined };
+      return {
+        name,
+        input,
+        parsed: isUnique ? this.#decisions.parsedInput({ id, name, input, modelInput }) : undefined,
+      };
     });
   }
 
@@ -125,7 +151,9 @@ export class ChangedTools {
     const inputSchema = jsonSchema(() => schema.jsonSchema, {
       validate: (value) => {
         if (this.#passes.has(value)) return { success: true, value: this.#passes.get(value) };
-        const index = this.#unparsed.findIndex((call) => call.name === name && isDeepStrictEqual(call.input, value));
+        const index = this.#unparsed.findIndex(
+          (call) => call.name === name && isDeepStrictEqual(call.input, value),
+        );
         const parsed = index < 0 ? undefined : this.#unparsed.splice(index, 1)[0]!.parsed;
         if (isPlainObject(parsed)) {
           this.#restored.add(parsed);
@@ -146,7 +174,10 @@ export class ChangedTools {
       const stored = this.#decisions.find({ id, name, input, modelInput });
       if (
         stored === undefined &&
-        !(this.#calls.get(id + name)?.isOnly === true && hasHashedDecision(this.#decisions.ahead, name))
+        !(
+          this.#calls.get(id + name)?.isOnly === true &&
+          hasHashedDecision(this.#decisions.ahead, name)
+        )
       ) {
         return (await repair?.(query)) ?? null;
       }
@@ -163,11 +194,17 @@ export class ChangedTools {
 }
 
 /**
- * The input with which an approved call runs. It has every value that the approver saw, so a new schema can only add its defaults.
+ * The input with which an approved call runs. It has every value that the approver saw, so a new
+ * schema can only add its defaults.
  *
  * @throws Error for the model if the current schema gives no such input.
  */
-export async function approvedInput(name: string, tool: Tool, parsed: unknown, approved: Json): Promise<unknown> {
+export async function approvedInput(
+  name: string,
+  tool: Tool,
+  parsed: unknown,
+  approved: Json,
+): Promise<unknown> {
   if (includes(toJson(parsed), approved)) return parsed;
   const checked = await sdk().asSchema(tool.inputSchema).validate?.(structuredClone(approved));
   if (checked === undefined) return approved;
@@ -177,8 +214,15 @@ export async function approvedInput(name: string, tool: Tool, parsed: unknown, a
 
 function includes(value: unknown, part: unknown): boolean {
   if (Array.isArray(part)) {
-    return Array.isArray(value) && value.length === part.length && part.every((item, index) => includes(value[index], item));
+    return (
+      Array.isArray(value) &&
+      value.length === part.length &&
+      part.every((item, index) => includes(value[index], item))
+    );
   }
   if (!isPlainObject(part)) return value === part;
-  return isPlainObject(value) && Object.entries(part).every(([key, field]) => includes(value[key], field));
+  return (
+    isPlainObject(value) &&
+    Object.entries(part).every(([key, field]) => includes(value[key], field))
+  );
 }

@@ -6,14 +6,24 @@ import type { ChatMessage } from '../chat/message.ts';
 
 export function userMessage({ text, files = [] }: ChatMessage): ModelMessage {
   if (files.length === 0) return { role: 'user', content: text };
-  const parts = files.map(({ url, ...fields }) => ({ type: 'file', ...fields, data: url }) as const);
-  return { role: 'user', content: [...parts, ...(text === '' ? [] : [{ type: 'text', text } as const])] };
+  const parts = files.map(
+    ({ url, ...fields }) => ({ type: 'file', ...fields, data: url }) as const,
+  );
+  return {
+    role: 'user',
+    content: [...parts, ...(text === '' ? [] : [{ type: 'text', text } as const])],
+  };
 }
 
-/** A provider takes a message's content only as a list, whereas a compaction rule may return a string. */
+/**
+ * A provider takes a message's content only as a list, whereas a compaction rule may return a
+ * string.
+ */
 export function toProviderMessage<M>(message: M): M {
   const { role, content } = message as ModelMessage;
-  return role !== 'system' && typeof content === 'string' ? { ...message, content: [{ type: 'text', text: content }] } : message;
+  return role !== 'system' && typeof content === 'string'
+    ? { ...message, content: [{ type: 'text', text: content }] }
+    : message;
 }
 
 export const HISTORY: HistoryFormat<ModelMessage> = {
@@ -22,7 +32,12 @@ export const HISTORY: HistoryFormat<ModelMessage> = {
   cutResults: (messages, cut) =>
     messages.map((message) =>
       message.role === 'tool'
-        ? { ...message, content: message.content.map((part) => (part.type === 'tool-result' ? cutResult(part, cut) : part)) }
+        ? {
+            ...message,
+            content: message.content.map((part) =>
+              part.type === 'tool-result' ? cutResult(part, cut) : part,
+            ),
+          }
         : message,
     ),
 
@@ -37,7 +52,9 @@ export const HISTORY: HistoryFormat<ModelMessage> = {
       );
       if (kept.length === message.content.length) return [message];
       // A provider's ids and signatures refer to the reasoning, and are rejected without it.
-      return kept.length === 0 ? [] : [{ ...message, content: kept.map((part) => ({ ...part, providerOptions: {} })) }];
+      return kept.length === 0
+        ? []
+        : [{ ...message, content: kept.map((part) => ({ ...part, providerOptions: {} })) }];
     }),
 
   withoutFiles: (messages) =>
@@ -50,7 +67,10 @@ export const HISTORY: HistoryFormat<ModelMessage> = {
     }),
 };
 
-function cutResult(part: ToolResultPart, cut: (text: string) => string | undefined): ToolResultPart {
+function cutResult(
+  part: ToolResultPart,
+  cut: (text: string) => string | undefined,
+): ToolResultPart {
   const { output } = part;
   if (!('value' in output)) return part;
   const value = cut(typeof output.value === 'string' ? output.value : JSON.stringify(output.value));

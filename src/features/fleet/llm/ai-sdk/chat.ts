@@ -16,9 +16,10 @@ import { sdk } from '../../../../platform/llm/ai-sdk.ts';
 import { checkToolSteps, type DurableCallOptions } from './settings.ts';
 
 /**
- * Defines an agent that holds conversations, from the settings of the AI SDK's `ToolLoopAgent`. In each turn, every model call
- * and tool call is a stored step, as with `durable`. The agent keeps the history of each chat as its state. Serve it with
- * `chatHandler`. A tool without `execute` runs in the browser, and the turn waits for the page's `addToolOutput`.
+ * Defines an agent that holds conversations, from the settings of the AI SDK's `ToolLoopAgent`. In
+ * each turn, every model call and tool call is a stored step, as with `durable`. The agent keeps
+ * the history of each chat as its state. Serve it with `chatHandler`. A tool without `execute` runs
+ * in the browser, and the turn waits for the page's `addToolOutput`.
  *
  * @throws InvalidOptionError if an option is invalid.
  * @example
@@ -31,8 +32,12 @@ export function chatAgent<Tools extends ToolSet = {}>(
     ChatLimits &
     ChatOptions<ModelMessage, LanguageModel> = {},
 ): ChatAgent {
-  if (typeof settings !== 'function') checkArgument('chatAgent', 'settings', settings, someSettings);
-  if (typeof settings !== 'function' && !settings.prepareCall) checkToolSteps('chatAgent', options?.toolSteps, settings.tools);
+  if (typeof settings !== 'function') {
+    checkArgument('chatAgent', 'settings', settings, someSettings);
+  }
+  if (typeof settings !== 'function' && !settings.prepareCall) {
+    checkToolSteps('chatAgent', options?.toolSteps, settings.tools);
+  }
   if (typeof settings !== 'function') {
     for (const key of ['runtimeContext', 'toolsContext']) claimForAll(Reflect.get(settings, key));
   }
@@ -59,7 +64,9 @@ export function chatAgent<Tools extends ToolSet = {}>(
       const unanswered = findUnanswered(items);
       const extractor: Extractor = (model, stepOptions) =>
         durable(ctx, { model: (model ?? given.model) as LanguageModel }, stepOptions);
-      if (unanswered === undefined) return { text, items, extractor, usage: { inputTokens, outputTokens, totalTokens } };
+      if (unanswered === undefined) {
+        return { text, items, extractor, usage: { inputTokens, outputTokens, totalTokens } };
+      }
       const problem = `the call of the tool ${unanswered} has no result; a tool needs "execute" unless a page runs it, and the model needs enough output tokens`;
       throw asFinal(new InvalidOptionError(problem));
     },
@@ -67,16 +74,25 @@ export function chatAgent<Tools extends ToolSet = {}>(
 }
 
 /** Gives each tool without `execute` one that waits for the page. */
-function withClientTools(settings: ToolLoopAgentSettings, client: ClientTools): ToolLoopAgentSettings {
+function withClientTools(
+  settings: ToolLoopAgentSettings,
+  client: ClientTools,
+): ToolLoopAgentSettings {
   const tools: ToolSet = { ...settings?.tools };
   for (const [name, tool] of Object.entries(tools)) {
     if (tool.execute !== undefined || tool.type === 'provider') continue;
     client.names.add(name);
-    const execute = async (_: unknown, { toolCallId }: { toolCallId: string }): Promise<unknown> => {
+    const execute = async (
+      _: unknown,
+      { toolCallId }: { toolCallId: string },
+    ): Promise<unknown> => {
       const result = await client.result(toolCallId);
       if ('errorText' in result) throw new Error(result.errorText);
-      const checked = tool.outputSchema && (await sdk().asSchema(tool.outputSchema).validate?.(result.output));
-      if (checked?.success === false) throw new Error(`The page returned an invalid output: ${checked.error.message}`);
+      const checked =
+        tool.outputSchema && (await sdk().asSchema(tool.outputSchema).validate?.(result.output));
+      if (checked?.success === false) {
+        throw new Error(`The page returned an invalid output: ${checked.error.message}`);
+      }
       return result.output;
     };
     tools[name] = { ...tool, execute } as ToolSet[string];
@@ -84,7 +100,10 @@ function withClientTools(settings: ToolLoopAgentSettings, client: ClientTools): 
   return client.names.size === 0 ? settings : { ...settings, tools };
 }
 
-/** Returns the name of a tool call that has no result. The model would reject a history with such a call in every later turn. */
+/**
+ * Returns the name of a tool call that has no result. The model would reject a history with such a
+ * call in every later turn.
+ */
 function findUnanswered(messages: readonly ModelMessage[]): string | undefined {
   const open = new Map<string, string>();
   for (const { content } of messages) {

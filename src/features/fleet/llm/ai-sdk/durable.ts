@@ -1,9 +1,17 @@
 /**
- * Adapts the AI SDK to a fleet's handlers: wraps the models, tools and approvals in a call's settings, so that each model or tool
- * call is a durable step whose result is stored and not repeated.
+ * Adapts the AI SDK to a fleet's handlers: wraps the models, tools and approvals in a call's
+ * settings, so that each model or tool call is a durable step whose result is stored and not
+ * repeated.
  */
 import { isDeepStrictEqual, types } from 'node:util';
-import type { EmbeddingModel, ImageModel, LanguageModel, ModelMessage, ToolApprovalStatus, ToolSet } from 'ai';
+import type {
+  EmbeddingModel,
+  ImageModel,
+  LanguageModel,
+  ModelMessage,
+  ToolApprovalStatus,
+  ToolSet,
+} from 'ai';
 import { checkArgument, is, type Json } from '../../../../core/kernel/index.ts';
 import { hasMarker } from '../../engine/execution/run-log.ts';
 import { NonRetryableError } from '../../engine/definition/agent.ts';
@@ -45,7 +53,13 @@ import { predates } from '../../../../migrations/features/fleet/llm/step-log-mar
 export type { ModelSettings } from './settings.ts';
 
 interface ApprovalQuery {
-  readonly toolCall: { toolCallId: string; toolName: string; input: unknown; providerExecuted?: boolean; dynamic?: boolean };
+  readonly toolCall: {
+    toolCallId: string;
+    toolName: string;
+    input: unknown;
+    providerExecuted?: boolean;
+    dynamic?: boolean;
+  };
   readonly tools: ToolSet | undefined;
   readonly toolsContext: Readonly<Record<string, unknown>> | undefined;
   readonly runtimeContext: unknown;
@@ -55,7 +69,9 @@ interface ApprovalQuery {
 type MaybeAsyncFunction<A extends unknown[], R> = (...args: A) => R | PromiseLike<R>;
 type ToolApproval =
   | MaybeAsyncFunction<[ApprovalQuery], ToolApprovalStatus>
-  | Readonly<Record<string, ToolApprovalStatus | MaybeAsyncFunction<[unknown, object], ToolApprovalStatus>>>;
+  | Readonly<
+      Record<string, ToolApprovalStatus | MaybeAsyncFunction<[unknown, object], ToolApprovalStatus>>
+    >;
 
 interface ExecuteOptions {
   readonly toolCallId: string;
@@ -85,16 +101,22 @@ export const someSettings: ReturnType<typeof is.rule> = is.rule(
   'the settings of generateText or of a ToolLoopAgent, with a model',
   (value) => {
     const model = (value as Settings | null)?.model;
-    return typeof model === 'string' || typeof model?.doGenerate === 'function' || hasMethod(model, 'doEmbed');
+    return (
+      typeof model === 'string' ||
+      typeof model?.doGenerate === 'function' ||
+      hasMethod(model, 'doEmbed')
+    );
   },
 );
 
 /**
- * Returns the settings with each model call and each tool call as a step. Tokens go to the message's stream and usage to its budgets.
- * A tool call passes the fleet's policy, and waits for Skein's approval if `needsApproval` or `toolApproval` asks for one. The
- * settings may also be those of `embed`, `embedMany` or `generateImage`.
+ * Returns the settings with each model call and each tool call as a step. Tokens go to the
+ * message's stream and usage to its budgets. A tool call passes the fleet's policy, and waits for
+ * Skein's approval if `needsApproval` or `toolApproval` asks for one. The settings may also be
+ * those of `embed`, `embedMany` or `generateImage`.
  *
- * @throws InvalidOptionError if the settings have no model, an option is unknown or invalid, or `toolSteps` names no tool.
+ * @throws InvalidOptionError if the settings have no model, an option is unknown or invalid, or
+ *   `toolSteps` names no tool.
  * @example
  * const { text } = await new ToolLoopAgent(durable(ctx, { model, tools }, { price })).generate({ prompt });
  */
@@ -111,12 +133,17 @@ export function durable<
 ): S;
 /** For settings without `prepareStep`. */
 export function durable<S extends CallSettings>(
-  // The check is on `ctx`, because in an intersection `S` would lose the alias from which the SDK infers its own types.
+  // The check is on `ctx`, because in an intersection `S` would lose the alias from which the SDK
+  // infers its own types.
   ctx: DurableContext & NoInfer<OnlySettings<S>>,
   settings: S,
   options?: DurableCallOptions<NoInfer<NonNullable<S['tools']>>>,
 ): S;
-export function durable(ctx: DurableContext, given: CallSettings, allOptions: DurableCallOptions = {}): unknown {
+export function durable(
+  ctx: DurableContext,
+  given: CallSettings,
+  allOptions: DurableCallOptions = {},
+): unknown {
   checkArgument('durable', 'options', allOptions, is.object);
   const { pricePerImage, requireAnswer = true, ...options } = allOptions;
   checkArgument('durable', 'pricePerImage', pricePerImage, is.optional(is.number(0)));
@@ -125,26 +152,64 @@ export function durable(ctx: DurableContext, given: CallSettings, allOptions: Du
   const model: unknown = (given as CallSettings | null)?.model;
   if (hasMethod(model, 'doRerank')) throw unsupportedModel((model as { modelId: string }).modelId);
   checkArgument('durable', 'settings', given, someSettings);
-  if (hasMethod(model, 'doEmbed') || (typeof model === 'string' && ('value' in given || 'values' in given))) {
-    return { ...given, model: durableEmbeddingModel(calls, model as EmbeddingModel), maxRetries: 0 };
+  if (
+    hasMethod(model, 'doEmbed') ||
+    (typeof model === 'string' && ('value' in given || 'values' in given))
+  ) {
+    return {
+      ...given,
+      model: durableEmbeddingModel(calls, model as EmbeddingModel),
+      maxRetries: 0,
+    };
   }
   if (typeof model === 'object' && 'maxImagesPerCall' in model!) {
-    return { ...given, model: durableImageModel(calls, model as ImageModel, pricePerImage), maxRetries: 0 };
+    return {
+      ...given,
+      model: durableImageModel(calls, model as ImageModel, pricePerImage),
+      maxRetries: 0,
+    };
   }
   const settings = given as Settings;
-  const problem = settings.prepareCall === undefined ? findUnknownTool('durable', options.toolSteps, settings.tools) : null;
-  if (problem !== null && runningStep() === undefined && predates(ctx, 'checkedToolSteps')) warnOnce(problem);
-  else if (problem !== null) checkToolSteps('durable', options.toolSteps, settings.tools);
-  return durableSettings(ctx, calls, settings, options as DurableOptions, requireAnswer ? StreamedCalls.of(ctx) : undefined);
+  const problem =
+    settings.prepareCall === undefined
+      ? findUnknownTool('durable', options.toolSteps, settings.tools)
+      : null;
+  if (problem !== null && runningStep() === undefined && predates(ctx, 'checkedToolSteps')) {
+    warnOnce(problem);
+  } else if (problem !== null) {
+    checkToolSteps('durable', options.toolSteps, settings.tools);
+  }
+  return durableSettings(
+    ctx,
+    calls,
+    settings,
+    options as DurableOptions,
+    requireAnswer ? StreamedCalls.of(ctx) : undefined,
+  );
 }
 
-/** `durable` for a turn of a chat. It streams, and only warns of an unknown tool, which other turns or users may have. */
-export function durableTurn<S extends ModelSettings>(ctx: DurableContext, settings: S, given: DurableOptions): S {
+/**
+ * `durable` for a turn of a chat. It streams, and only warns of an unknown tool, which other turns
+ * or users may have.
+ */
+export function durableTurn<S extends ModelSettings>(
+  ctx: DurableContext,
+  settings: S,
+  given: DurableOptions,
+): S {
   const options = { ...given, stream: given.stream ?? true };
   checkArgument('chatAgent', 'settings', settings, someSettings);
-  const problem = 'prepareCall' in settings ? null : findUnknownTool('chatAgent', options.toolSteps, settings.tools);
+  const problem =
+    'prepareCall' in settings
+      ? null
+      : findUnknownTool('chatAgent', options.toolSteps, settings.tools);
   if (problem !== null) warnOnce(problem);
-  return durableSettings(ctx, new DurableCalls('chatAgent', ctx, options, sdk), settings, options) as S;
+  return durableSettings(
+    ctx,
+    new DurableCalls('chatAgent', ctx, options, sdk),
+    settings,
+    options,
+  ) as S;
 }
 
 /** Wraps the settings of a language model. */
@@ -163,18 +228,24 @@ function durableSettings(
   const wrapped = new WeakSet<object>();
   const wrappedExecutes = new WeakSet<object>();
   const changed = new ChangedTools(calls.decisions);
-  // By id and tool: the calls that have not run yet. A response may repeat an id, so each is also known by its parsed input.
+  // By id and tool: the calls that have not run yet. A response may repeat an id, so each is also
+  // known by its parsed input.
   const authorized = new Map<string, AllowedCall>();
   const authorizedInputs = new WeakMap<object, AllowedCall>();
   const claim = (given: Pick<Settings, 'toolsContext' | 'runtimeContext'> | undefined): void => {
-    for (const context of [given?.toolsContext, given?.runtimeContext]) claimContext(context, ctx.message.id);
+    for (const context of [given?.toolsContext, given?.runtimeContext]) {
+      claimContext(context, ctx.message.id);
+    }
   };
-  // Parallel tools get one object that holds both contexts, so that their changes are tracked together.
+  // Parallel tools get one object that holds both contexts, so that their changes are tracked
+  // together.
   const contexts = new WeakMap<object, Pick<ApprovalQuery, 'toolsContext' | 'runtimeContext'>>();
   const findContexts = ({ toolsContext, runtimeContext }: ApprovalQuery): object => {
     const key = toolsContext ?? settings;
     const known = contexts.get(key);
-    if (known === undefined || known.runtimeContext !== runtimeContext) contexts.set(key, { toolsContext, runtimeContext });
+    if (known === undefined || known.runtimeContext !== runtimeContext) {
+      contexts.set(key, { toolsContext, runtimeContext });
+    }
     return contexts.get(key)!;
   };
   const wrapOnce = <T>(value: T, wrap: (value: T) => T): T => {
@@ -195,7 +266,8 @@ function durableSettings(
       const { toolCallId: id, abortSignal: callerSignal } = given;
       const allowed = authorizedInputs.get(input as object) ?? authorized.get(id + name);
       authorizedInputs.delete(input as object);
-      const { contexts: context = given.context, refusal = changed.findRefusal(input) } = allowed ?? {};
+      const { contexts: context = given.context, refusal = changed.findRefusal(input) } =
+        allowed ?? {};
       let approved = allowed?.approved;
       const call: ToolCall = {
         id,
@@ -209,36 +281,51 @@ function durableSettings(
         context,
         ...(onProgress && { onProgress }),
       };
-      // Authorize the call here if the approval hook has not done so. That happens if the caller has replaced `toolApproval`, or
-      // if another tool calls this tool.
+      // Authorize the call here if the approval hook has not done so. That happens if the caller
+      // has replaced `toolApproval`, or if another tool calls this tool.
       if (!authorized.delete(id + name)) {
         const verdict = await calls.authorize(call, {});
         if (!verdict.allowed) throw new Error(verdict.reason);
         approved ??= verdict.approved?.input;
       }
-      const isApproved = approved !== undefined || (allowed?.isApproved ?? Boolean(tool.needsApproval));
-      return await calls.tool({ ...call, isApproved }, callerSignal, async (abortSignal, progress) => {
-        if (refusal !== undefined) throw new Error(refusal);
-        const checked = approved === undefined ? input : await approvedInput(name, tool, input, approved);
-        return await finalOutput(execute.call(tool, checked, { ...given, abortSignal }), progress);
-      });
+      const isApproved =
+        approved !== undefined || (allowed?.isApproved ?? Boolean(tool.needsApproval));
+      return await calls.tool(
+        { ...call, isApproved },
+        callerSignal,
+        async (abortSignal, progress) => {
+          if (refusal !== undefined) throw new Error(refusal);
+          const checked =
+            approved === undefined ? input : await approvedInput(name, tool, input, approved);
+          return await finalOutput(
+            execute.call(tool, checked, { ...given, abortSignal }),
+            progress,
+          );
+        },
+      );
     };
-    // The SDK reports the outputs of a generator as preliminary, so only a generator is wrapped in one.
+    // The SDK reports the outputs of a generator as preliminary, so only a generator is wrapped in
+    // one.
     async function* runGenerator(input: unknown, given: ExecuteOptions): AsyncGenerator {
       const progress: unknown[] = [];
-      const output = await run(input, given, (outputs) => outputs.forEach((one) => progress.push(one)));
+      const output = await run(input, given, (outputs) =>
+        outputs.forEach((one) => progress.push(one)),
+      );
       // The last preliminary output is the final one, unless it was too large to store twice.
       yield* isDeepStrictEqual(progress.at(-1), output) ? progress.slice(0, -1) : progress;
       yield output;
     }
     const isGenerator = types.isGeneratorFunction(execute) && types.isAsyncFunction(execute);
-    const durableExecute = isGenerator ? runGenerator : (input: unknown, given: ExecuteOptions): unknown => run(input, given);
+    const durableExecute = isGenerator
+      ? runGenerator
+      : (input: unknown, given: ExecuteOptions): unknown => run(input, given);
     wrappedExecutes.add(durableExecute);
     return { ...tool, execute: durableExecute } as ToolSet[string];
   };
 
-  // Replaces the SDK's approval hook. It evaluates the application's own settings, and then lets Skein decide and wait for a
-  // person. `not-applicable` tells the SDK to run the tool without asking again.
+  // Replaces the SDK's approval hook. It evaluates the application's own settings, and then lets
+  // Skein decide and wait for a person. `not-applicable` tells the SDK to run the tool without
+  // asking again.
   const wrapApproval =
     (appApproval: ToolApproval): ToolApproval =>
     async (query: ApprovalQuery): Promise<ToolApprovalStatus> => {
@@ -248,7 +335,13 @@ function durableSettings(
       if (providerExecuted === true || query.tools?.[name]?.execute === undefined) {
         return await evaluateAppApproval(appApproval, query);
       }
-      const call = { id, name, input, modelInput: changed.modelInput(id, name), isDynamic: dynamic === true };
+      const call = {
+        id,
+        name,
+        input,
+        modelInput: changed.modelInput(id, name),
+        isDynamic: dynamic === true,
+      };
       let refusal = changed.findRefusal(input);
       let stored = calls.decisions.find(call);
       const isDecided = stored?.isPreceded === false || refusal !== undefined;
@@ -257,9 +350,15 @@ function durableSettings(
       let hashed: HashedDecision | undefined;
       if (need.denial === undefined) {
         stored ??= calls.decisions.find(call, need.approval);
-        if (stored === undefined) stored = hashed = asHashedDecision(calls.decisions.nextCall, name);
+        if (stored === undefined) {
+          stored = hashed = asHashedDecision(calls.decisions.nextCall, name);
+        }
         // The earlier run has found the call invalid, and has told the model so.
-        if (stored === undefined && calls.turn !== undefined && calls.decisions.nextCall !== undefined) {
+        if (
+          stored === undefined &&
+          calls.turn !== undefined &&
+          calls.decisions.nextCall !== undefined
+        ) {
           return { type: 'denied', reason: `The tool ${name} did not run.` };
         }
       }
@@ -269,8 +368,14 @@ function durableSettings(
       // A replay does not ask the application again, so its own approval is stored.
       const isGranted = (typeof status === 'object' ? status.type : status) === 'approved';
       if (isGranted) ctx.patched(approvalMarker(call));
-      const isApproved = isGranted || stored?.wasAsked === true || hasMarker(ctx, approvalMarker(call));
-      const allowed = { contexts: findContexts(query), isApproved, approved: verdict.approved?.input, refusal };
+      const isApproved =
+        isGranted || stored?.wasAsked === true || hasMarker(ctx, approvalMarker(call));
+      const allowed = {
+        contexts: findContexts(query),
+        isApproved,
+        approved: verdict.approved?.input,
+        refusal,
+      };
       authorized.set(id + name, allowed);
       if (isReference(input)) authorizedInputs.set(input, allowed);
       return 'not-applicable';
@@ -307,7 +412,8 @@ function durableSettings(
       result.prepareStep = wrapOnce(prepareStep, () => async (step: StepQuery) => {
         const prepared = await prepareStep(step);
         claim(prepared);
-        const problem = enclosingTool(ctx) === undefined ? findLostChange(ctx, step, prepared) : null;
+        const problem =
+          enclosingTool(ctx) === undefined ? findLostChange(ctx, step, prepared) : null;
         // The model call throws the error, because `streamText` would only report one from here.
         if (problem !== null) calls.failNextCall(new NonRetryableError(problem));
         return wrapModel(changed.activate(prepared), given);
@@ -317,7 +423,10 @@ function durableSettings(
       result.prepareCall = async (call: Settings) => {
         const prepared = (await prepareCall(call)) ?? call;
         // Another call may have the tool.
-        const problem = findUnknownTool('durable', options.toolSteps, { ...tools, ...prepared.tools });
+        const problem = findUnknownTool('durable', options.toolSteps, {
+          ...tools,
+          ...prepared.tools,
+        });
         if (problem !== null) warnOnce(problem);
         return wrap(prepared, true);
       };
@@ -332,29 +441,48 @@ function hasMethod(value: unknown, name: string): boolean {
 }
 
 /** Evaluates the application's own approval settings, as the AI SDK would without Skein. */
-async function evaluateAppApproval(appApproval: ToolApproval, query: ApprovalQuery): Promise<ToolApprovalStatus> {
+async function evaluateAppApproval(
+  appApproval: ToolApproval,
+  query: ApprovalQuery,
+): Promise<ToolApprovalStatus> {
   if (typeof appApproval === 'function') return await appApproval(query);
   const { toolCall, tools, toolsContext, runtimeContext, messages } = query;
   const { toolCallId, toolName, input } = toolCall;
   const context = toolsContext?.[toolName];
   const rule = Object.hasOwn(appApproval, toolName) ? appApproval[toolName] : undefined;
-  if (typeof rule === 'function') return await rule(input, { toolCallId, messages, toolContext: context, runtimeContext });
+  if (typeof rule === 'function') {
+    return await rule(input, { toolCallId, messages, toolContext: context, runtimeContext });
+  }
   if (rule != null) return rule;
-  const needs = tools?.[toolName]?.needsApproval as boolean | MaybeAsyncFunction<[unknown, object], boolean> | undefined;
-  return (typeof needs === 'function' ? await needs(input, { toolCallId, messages, context }) : needs)
+  const needs = tools?.[toolName]?.needsApproval as
+    | boolean
+    | MaybeAsyncFunction<[unknown, object], boolean>
+    | undefined;
+  return (
+    typeof needs === 'function' ? await needs(input, { toolCallId, messages, context }) : needs
+  )
     ? 'user-approval'
     : undefined;
 }
 
 function toNeed(name: string, status: ToolApprovalStatus): ApprovalNeed {
-  const { type, reason } = typeof status === 'object' ? status : { type: status, reason: undefined };
+  const { type, reason } =
+    typeof status === 'object' ? status : { type: status, reason: undefined };
   if (type === 'denied') return { denial: reason ?? `The tool ${name} is not allowed` };
   return type === 'user-approval' ? { approval: reason ?? defaultReason(name) } : {};
 }
 
 /** Returns a tool's final output. A tool may yield preliminary outputs first. */
-async function finalOutput(returned: unknown, progress: (output: unknown) => void): Promise<unknown> {
-  if (typeof (returned as Partial<AsyncIterable<unknown>> | null)?.[Symbol.asyncIterator] !== 'function') return returned;
+async function finalOutput(
+  returned: unknown,
+  progress: (output: unknown) => void,
+): Promise<unknown> {
+  if (
+    typeof (returned as Partial<AsyncIterable<unknown>> | null)?.[Symbol.asyncIterator] !==
+    'function'
+  ) {
+    return returned;
+  }
   let output: unknown;
   for await (output of returned as AsyncIterable<unknown>) progress(output);
   return output;

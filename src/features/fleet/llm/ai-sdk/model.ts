@@ -1,6 +1,7 @@
 /**
- * Wraps an AI SDK language model so that each call is a durable step. The SDK gets a response once the step has stored it, while
- * `attempt.write` forwards its text live to the stream of the message being handled.
+ * Wraps an AI SDK language model so that each call is a durable step. The SDK gets a response once
+ * the step has stored it, while `attempt.write` forwards its text live to the stream of the message
+ * being handled.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { LanguageModel, wrapProvider } from 'ai';
@@ -25,14 +26,25 @@ import { modelSource } from '../../../../platform/llm/model-source.ts';
 
 /** The settings that decide how a response is read and what is stored of it. */
 export interface ResponseSettings {
-  readonly include?: { readonly requestBody?: boolean; readonly responseBody?: boolean } | undefined;
+  readonly include?:
+    | { readonly requestBody?: boolean; readonly responseBody?: boolean }
+    | undefined;
   readonly timeout?: number | ChunkTimeouts | undefined;
 }
 
-/** Starts a call of the model. `isAborted` is given for a streamed one, and tells whether the application has stopped it. */
-export type StartCall = (start: () => Promise<Response>, isAborted?: () => boolean) => Promise<Response>;
+/**
+ * Starts a call of the model. `isAborted` is given for a streamed one, and tells whether the
+ * application has stopped it.
+ */
+export type StartCall = (
+  start: () => Promise<Response>,
+  isAborted?: () => boolean,
+) => Promise<Response>;
 
-/** `stream` is the option of that name. Without it, the provider gets the kind of request that the SDK makes. */
+/**
+ * `stream` is the option of that name. Without it, the provider gets the kind of request that the
+ * SDK makes.
+ */
 export function durableModel(
   calls: DurableCalls,
   given: LanguageModel,
@@ -41,11 +53,19 @@ export function durableModel(
   startCall: StartCall,
   changed: ChangedTools,
 ): LanguageModel {
-  const respond = async (model: Model, asked: Params, isStreamed: boolean, onAborted?: () => void): Promise<Response> => {
+  const respond = async (
+    model: Model,
+    asked: Params,
+    isStreamed: boolean,
+    onAborted?: () => void,
+  ): Promise<Response> => {
     const params = changed.hide(asked);
     if (!Array.isArray(params.prompt)) throw unsupportedModel(model.modelId);
-    // Structured output is read whole for a caller that does not stream: only then is it clear which text is that output.
-    const streams = isStreamed ? stream !== false : stream === true && params.responseFormat?.type !== 'json';
+    // Structured output is read whole for a caller that does not stream: only then is it clear
+    // which text is that output.
+    const streams = isStreamed
+      ? stream !== false
+      : stream === true && params.responseFormat?.type !== 'json';
     const stored: Response = await calls.model({
       model: model.modelId,
       provider: model.provider,
@@ -86,14 +106,19 @@ export function durableModel(
     let wasAborted = false;
     const isAborted = (): boolean => wasAborted || params.abortSignal?.aborted === true;
     try {
-      stored = await startCall(() => respond(model, params, true, () => (wasAborted = true)), isAborted);
+      stored = await startCall(
+        () => respond(model, params, true, () => (wasAborted = true)),
+        isAborted,
+      );
     } catch (error) {
       // The application has stopped the run itself, so it ends as it would without Skein.
       if (isAborted()) throw error;
       return { stream: failingStream(error) };
     }
     if (stored.parts === undefined) {
-      return await sdk().simulateStreamingMiddleware().wrapStream!({ doGenerate: async () => stored } as never);
+      return await sdk().simulateStreamingMiddleware().wrapStream!({
+        doGenerate: async () => stored,
+      } as never);
     }
     const { request = {}, response = {} } = stored;
     return { stream: ReadableStream.from(toParts(stored)), request, response };
@@ -101,8 +126,9 @@ export function durableModel(
   const wrapGenerate = ({ model, params }: { model: Model; params: Params }): Promise<Response> =>
     startCall(
       () =>
-        calls.turn?.callModel(params.prompt, (prompt) => respond(model, { ...params, prompt }, false)) ??
-        respond(model, params, false),
+        calls.turn?.callModel(params.prompt, (prompt) =>
+          respond(model, { ...params, prompt }, false),
+        ) ?? respond(model, params, false),
     );
   const model = typeof given === 'string' ? defaultProvider().languageModel(given) : given;
   return sdk().wrapLanguageModel({
@@ -130,13 +156,17 @@ export function storedMetadata<R extends { headers?: object | undefined; body?: 
   hasBody = false,
 ): R {
   const { body, headers, ...metadata } = response ?? ({} as R);
-  const kept = headers && Object.fromEntries(Object.entries(headers).filter(([name]) => name.toLowerCase() !== 'set-cookie'));
+  const kept =
+    headers &&
+    Object.fromEntries(
+      Object.entries(headers).filter(([name]) => name.toLowerCase() !== 'set-cookie'),
+    );
   return { ...metadata, ...(kept && { headers: kept }), ...(hasBody && { body }) } as R;
 }
 
 /**
- * A stream that reports an error to `onError` and then fails with it. After a mere report, the SDK would end the run as if the
- * model had answered, and the message would complete.
+ * A stream that reports an error to `onError` and then fails with it. After a mere report, the SDK
+ * would end the run as if the model had answered, and the message would complete.
  */
 function failingStream(error: unknown): ReadableStream<Part> {
   return new ReadableStream({

@@ -44,7 +44,11 @@ export function durableEmbeddingModel(calls: DurableCalls, given: EmbeddingModel
   });
 }
 
-export function durableImageModel(calls: DurableCalls, model: ImageModel, pricePerImage: number | undefined): ImageModel {
+export function durableImageModel(
+  calls: DurableCalls,
+  model: ImageModel,
+  pricePerImage: number | undefined,
+): ImageModel {
   return sdk().wrapImageModel({
     model: model as never,
     middleware: {
@@ -61,7 +65,11 @@ export function durableImageModel(calls: DurableCalls, model: ImageModel, priceP
           async run({ signal }) {
             const output = await inner.doGenerate({ ...params, abortSignal: signal });
             const usage = { inputTokens: 0, ...output.usage };
-            return { output: { ...output, response: storedMetadata(output.response) }, usage, images: output.images.length };
+            return {
+              output: { ...output, response: storedMetadata(output.response) },
+              usage,
+              images: output.images.length,
+            };
           },
         }),
     },

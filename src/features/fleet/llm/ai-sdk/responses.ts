@@ -1,6 +1,6 @@
 /**
- * Reads a language model's response into the form that a step stores, which is the result of `doGenerate`, and turns that back
- * into the stream that the provider sent.
+ * Reads a language model's response into the form that a step stores, which is the result of
+ * `doGenerate`, and turns that back into the stream that the provider sent.
  */
 import type { wrapLanguageModel } from 'ai';
 import { errorMessage } from '../../../../core/kernel/index.ts';
@@ -11,7 +11,8 @@ import { sdk } from '../../../../platform/llm/ai-sdk.ts';
 
 export type Model = ReturnType<typeof wrapLanguageModel>;
 export type Params = Parameters<Model['doGenerate']>[0];
-export type Part = Awaited<ReturnType<Model['doStream']>>['stream'] extends ReadableStream<infer T> ? T : never;
+export type Part =
+  Awaited<ReturnType<Model['doStream']>>['stream'] extends ReadableStream<infer T> ? T : never;
 type Output = Awaited<ReturnType<Model['doGenerate']>>;
 type Content = Output['content'][number];
 type Block = Extract<Content, { type: 'text' | 'reasoning' }>;
@@ -22,7 +23,12 @@ type StoredPart =
   | Part
   | { readonly type: 'content'; readonly index: number }
   /** Consecutive deltas of the block `content[index]`, by their lengths. */
-  | { readonly type: 'deltas'; readonly first: Omit<Delta, 'delta'>; readonly index: number; readonly lengths: number[] }
+  | {
+      readonly type: 'deltas';
+      readonly first: Omit<Delta, 'delta'>;
+      readonly index: number;
+      readonly lengths: number[];
+    }
   | { readonly type: 'input-deltas'; readonly id: string; readonly deltas: string[] };
 
 export interface Response extends Output {
@@ -30,13 +36,20 @@ export interface Response extends Output {
   readonly parts?: readonly StoredPart[];
 }
 
-/** The limits of the SDK's `timeout` setting that it cannot apply itself, because it gets a response only once that is whole. */
+/**
+ * The limits of the SDK's `timeout` setting that it cannot apply itself, because it gets a response
+ * only once that is whole.
+ */
 export interface ChunkTimeouts {
   readonly firstChunkMs?: number | undefined;
   readonly chunkMs?: number | undefined;
 }
 
-export async function readWhole(model: Model, params: Params, attempt: ModelAttempt): Promise<Response> {
+export async function readWhole(
+  model: Model,
+  params: Params,
+  attempt: ModelAttempt,
+): Promise<Response> {
   const output = await model.doGenerate({ ...params, abortSignal: attempt.signal });
   attempt.report(toModelUsage(output.usage));
   await Promise.all(output.content.flatMap(toStreamChunks).map((chunk) => attempt.write(chunk)));
@@ -63,7 +76,11 @@ export async function readStream(
   const expectChunk = (label: string, ms: number | undefined): void => {
     clearTimeout(timer);
     if (ms !== undefined) {
-      timer = setTimeout(() => stalled.abort(new DOMException(`${label} timeout of ${ms}ms exceeded`, 'TimeoutError')), ms);
+      timer = setTimeout(
+        () =>
+          stalled.abort(new DOMException(`${label} timeout of ${ms}ms exceeded`, 'TimeoutError')),
+        ms,
+      );
     }
   };
   const assembly = new Assembly();
@@ -78,9 +95,13 @@ export async function readStream(
       else if (part.type === 'tool-input-delta') attempt.received(part.delta.length);
       const isContent = assembly.add(part);
       if (isContent || 'delta' in part) expectChunk('Chunk', timeouts.chunkMs);
-      if (part.type === 'text-delta') await attempt.write(part.delta);
-      else if (part.type === 'reasoning-delta') await attempt.write({ type: 'reasoning-delta', delta: part.delta });
-      else if (isContent) await Promise.all(toStreamChunks(part as Content).map((chunk) => attempt.write(chunk)));
+      if (part.type === 'text-delta') {
+        await attempt.write(part.delta);
+      } else if (part.type === 'reasoning-delta') {
+        await attempt.write({ type: 'reasoning-delta', delta: part.delta });
+      } else if (isContent) {
+        await Promise.all(toStreamChunks(part as Content).map((chunk) => attempt.write(chunk)));
+      }
     }
   } catch (error) {
     failure ??= { error };
@@ -90,7 +111,14 @@ export async function readStream(
   if (failure !== undefined) throw toError(failure.error, model.modelId);
   const { content, warnings, metadata, end, parts } = assembly;
   if (end === undefined || isBrokenOff(end)) throw brokenResponse(model.modelId);
-  return { content, warnings, response: { ...response, ...metadata }, ...(request && { request }), ...end, parts };
+  return {
+    content,
+    warnings,
+    response: { ...response, ...metadata },
+    ...(request && { request }),
+    ...end,
+    parts,
+  };
 }
 
 /** The parts of the stream from which a response was read. */
@@ -118,7 +146,10 @@ export function* toParts({
       for (const length of part.lengths) {
         const start = offsets.get(part.index) ?? 0;
         offsets.set(part.index, start + length);
-        yield { ...part.first, delta: (content[part.index] as Block).text.slice(start, start + length) };
+        yield {
+          ...part.first,
+          delta: (content[part.index] as Block).text.slice(start, start + length),
+        };
       }
     } else {
       yield part;
@@ -145,7 +176,9 @@ class Assembly {
       case 'text-end':
       case 'reasoning-end': {
         const block = this.content[this.#findBlock(part)]!;
-        if (part.type === 'text-end' && part.citations) Object.assign(block, { citations: part.citations });
+        if (part.type === 'text-end' && part.citations) {
+          Object.assign(block, { citations: part.citations });
+        }
         this.parts.push(part);
         break;
       }
@@ -155,8 +188,11 @@ class Assembly {
         const index = this.#findBlock(part);
         (this.content[index] as Block).text += delta;
         const continues = last?.type === 'deltas' && last.index === index;
-        if (continues && (part.providerMetadata ?? last.first.providerMetadata) === undefined) last.lengths.push(delta.length);
-        else this.parts.push({ type: 'deltas', first, index, lengths: [delta.length] });
+        if (continues && (part.providerMetadata ?? last.first.providerMetadata) === undefined) {
+          last.lengths.push(delta.length);
+        } else {
+          this.parts.push({ type: 'deltas', first, index, lengths: [delta.length] });
+        }
         break;
       }
       case 'tool-input-delta':
@@ -190,26 +226,49 @@ class Assembly {
     return false;
   }
 
-  #findBlock(part: Extract<Part, { type: `${Block['type']}-${'start' | 'delta' | 'end'}` }>): number {
+  #findBlock(
+    part: Extract<Part, { type: `${Block['type']}-${'start' | 'delta' | 'end'}` }>,
+  ): number {
     const type = part.type.startsWith('text') ? 'text' : 'reasoning';
     let index = part.type.endsWith('start') ? undefined : this.#blocks.get(type + part.id);
-    if (index === undefined) this.#blocks.set(type + part.id, (index = this.content.push({ type, text: '' }) - 1));
-    if (part.providerMetadata !== undefined) (this.content[index] as Block).providerMetadata = part.providerMetadata;
+    if (index === undefined) {
+      this.#blocks.set(type + part.id, (index = this.content.push({ type, text: '' }) - 1));
+    }
+    if (part.providerMetadata !== undefined) {
+      (this.content[index] as Block).providerMetadata = part.providerMetadata;
+    }
     return index;
   }
 }
 
-/** A provider's adapter finishes a stream whose connection has ended too, but then has no reason from the provider. */
-function isBrokenOff({ finishReason: { unified, raw }, usage }: Pick<Output, 'finishReason' | 'usage'>): boolean {
-  return raw === undefined && (unified === 'error' || (unified === 'other' && usage.outputTokens.total === undefined));
+/**
+ * A provider's adapter finishes a stream whose connection has ended too, but then has no reason
+ * from the provider.
+ */
+function isBrokenOff({
+  finishReason: { unified, raw },
+  usage,
+}: Pick<Output, 'finishReason' | 'usage'>): boolean {
+  return (
+    raw === undefined &&
+    (unified === 'error' || (unified === 'other' && usage.outputTokens.total === undefined))
+  );
 }
 
-/** The error of a stream as the SDK would report it. Providers send it as an error or as their own JSON. */
+/**
+ * The error of a stream as the SDK would report it. Providers send it as an error or as their own
+ * JSON.
+ */
 function toError(error: unknown, model: string): Error {
   const { InvalidResponseDataError, StreamProviderError } = sdk();
-  if (InvalidResponseDataError.isInstance(error) && error.data === undefined) return brokenResponse(model);
+  if (InvalidResponseDataError.isInstance(error) && error.data === undefined) {
+    return brokenResponse(model);
+  }
   if (error instanceof Error) return error;
-  type Payload = Partial<ConstructorParameters<typeof StreamProviderError>[0]> & { error?: Payload; response?: Payload };
+  type Payload = Partial<ConstructorParameters<typeof StreamProviderError>[0]> & {
+    error?: Payload;
+    response?: Payload;
+  };
   const outer = (error ?? {}) as Payload;
   const details = outer.response?.error ?? outer.error ?? outer;
   const { message = error, type, code, statusCode, data = error } = details;
@@ -222,8 +281,8 @@ function toError(error: unknown, model: string): Error {
 }
 
 /**
- * The chunks of the message's stream for a part of a response. Tool calls are written later, when they are authorized, because
- * only then has their input been validated.
+ * The chunks of the message's stream for a part of a response. Tool calls are written later, when
+ * they are authorized, because only then has their input been validated.
  */
 function toStreamChunks(part: Content): (string | object)[] {
   if (part.type === 'text') return [part.text];

@@ -1,6 +1,7 @@
 /**
- * Keeps a message from completing without the answer of a streamed model call. The SDK tells the handler of a failure only if the
- * result is read in certain ways, and Skein cannot see the result. So the handler's return waits for these calls, and fails with them.
+ * Keeps a message from completing without the answer of a streamed model call. The SDK tells the
+ * handler of a failure only if the result is read in certain ways, and Skein cannot see the result.
+ * So the handler's return waits for these calls, and fails with them.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { errorMessage } from '../../../../core/kernel/index.ts';
@@ -17,7 +18,9 @@ interface State extends RunState {
 
 /** The streamed calls of one run of a handler. */
 export class StreamedCalls {
-  /** The settings whose model has not been called. `streamText` calls it only after it has returned. */
+  /**
+   * The settings whose model has not been called. `streamText` calls it only after it has returned.
+   */
   readonly unused: Set<object> = new Set();
   readonly #ctx: DurableContext;
   readonly #open = new Set<Promise<unknown>>();
@@ -26,7 +29,9 @@ export class StreamedCalls {
   /** Undefined inside a step, which a replay skips. */
   static of(ctx: DurableContext): StreamedCalls | undefined {
     const state: State = runState(ctx);
-    return runningStep() === undefined ? (state.streamedCalls ??= new StreamedCalls(ctx)) : undefined;
+    return runningStep() === undefined
+      ? (state.streamedCalls ??= new StreamedCalls(ctx))
+      : undefined;
   }
 
   private constructor(ctx: DurableContext) {
@@ -34,12 +39,14 @@ export class StreamedCalls {
     const services = runServices(ctx);
     if (services === undefined) return;
     services.beforeReturn = (): Promise<void> | undefined =>
-      this.unused.size + this.#open.size > 0 || this.#failure !== undefined ? this.#finish() : undefined;
+      this.unused.size + this.#open.size > 0 || this.#failure !== undefined
+        ? this.#finish()
+        : undefined;
   }
 
   /**
-   * Starts a call and returns its own promise. `isAborted` is given for a streamed call, and tells whether the application has
-   * stopped it.
+   * Starts a call and returns its own promise. `isAborted` is given for a streamed call, and tells
+   * whether the application has stopped it.
    */
   track<T>(ctx: DurableContext, start: () => Promise<T>, isAborted?: () => boolean): Promise<T> {
     if (runningStep() !== undefined) return start();

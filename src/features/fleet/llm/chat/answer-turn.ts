@@ -1,4 +1,7 @@
-/** The handler of a chat agent: it appends the user's message to the history, lets the SDK answer, and stores the new history. */
+/**
+ * The handler of a chat agent: it appends the user's message to the history, lets the SDK answer,
+ * and stores the new history.
+ */
 import { InvalidDataError, type OptionRule } from '../../../../core/kernel/index.ts';
 import type { AgentContext } from '../../engine/definition/context.ts';
 import { privateKey } from '../../engine/core/threads.ts';
@@ -22,7 +25,10 @@ import { runState } from '../run-state.ts';
 import { type ItemFactory, type Turn, userTag } from './model-view.ts';
 import { questionId } from './turn-stream.ts';
 
-/** A turn that compaction has emptied keeps its ids, so that the user can still edit it. Only the newest ones are kept. */
+/**
+ * A turn that compaction has emptied keeps its ids, so that the user can still edit it. Only the
+ * newest ones are kept.
+ */
 const EMPTY_TURNS_MAX = 1_000;
 
 /** A turn that the model has answered. */
@@ -32,28 +38,39 @@ export interface AnsweredTurn {
   /** The text of the last model call. */
   readonly text: string;
   /** The tokens of all model calls of the turn, as the SDK reports them. */
-  readonly usage: Readonly<Record<'inputTokens' | 'outputTokens' | 'totalTokens', number | undefined>>;
+  readonly usage: Readonly<
+    Record<'inputTokens' | 'outputTokens' | 'totalTokens', number | undefined>
+  >;
 }
 
-/** The options of a chat agent that both SDKs share. `Item` is an entry of the SDK's history, and `Model` its type of model. */
+/**
+ * The options of a chat agent that both SDKs share. `Item` is an entry of the SDK's history, and
+ * `Model` its type of model.
+ */
 export interface ChatOptions<Item, Model = unknown> extends CompactionOptions<Item> {
   /**
-   * Puts the user's memories into each prompt, and learns the lasting facts of each answered turn with one more model call.
-   * Default: false.
+   * Puts the user's memories into each prompt, and learns the lasting facts of each answered turn
+   * with one more model call. Default: false.
    */
   readonly memory?: boolean | ChatMemoryOptions<Model>;
-  /** Returns the `metadata` of an answer for the page, as JSON. It runs as a step when the answer is complete. Default: none. */
+  /**
+   * Returns the `metadata` of an answer for the page, as JSON. It runs as a step when the answer is
+   * complete. Default: none.
+   */
   readonly messageMetadata?: (turn: AnsweredTurn) => unknown;
   /**
-   * With true, all users who name the same chat share one history. With false, each has their own. Default: like false, but a stored
-   * chat that several users share is refused.
+   * With true, all users who name the same chat share one history. With false, each has their own.
+   * Default: like false, but a stored chat that several users share is refused.
    */
   readonly group?: boolean;
-  /** As for a contract: a message that is sent again after a restore gives its tools the same idempotency keys. Default: false. */
+  /**
+   * As for a contract: a message that is sent again after a restore gives its tools the same
+   * idempotency keys. Default: false.
+   */
   readonly stableKeys?: boolean;
   /**
-   * Receives each message of a user, and each answer when it has ended, for your own database. A crash or a retry can repeat a
-   * call, so write by the message's id. Default: none.
+   * Receives each message of a user, and each answer when it has ended, for your own database. A
+   * crash or a retry can repeat a call, so write by the message's id. Default: none.
    */
   readonly onMessage?: (finished: FinishedMessage) => unknown;
 }
@@ -69,14 +86,19 @@ export interface TurnRun<Item, O> {
   readonly client: ClientTools | undefined;
 }
 
-/** What differs between SDKs. `Item` is an entry of the SDK's history, and `O` are the adapter's options. */
+/**
+ * What differs between SDKs. `Item` is an entry of the SDK's history, and `O` are the adapter's
+ * options.
+ */
 export interface ChatSdk<Item, O> extends ItemFactory<Item> {
   /** The validation rules of the adapter's own options. */
   readonly rules: Readonly<Record<string, OptionRule>>;
   /** Runs the model on the history. `items` are appended to the history. */
   answer(
     run: TurnRun<Item, O>,
-  ): Promise<Omit<AnsweredTurn, 'message'> & { readonly items: Item[]; readonly extractor: Extractor }>;
+  ): Promise<
+    Omit<AnsweredTurn, 'message'> & { readonly items: Item[]; readonly extractor: Extractor }
+  >;
 }
 
 export async function answerTurn<Item, O extends DurableOptions>(
@@ -92,35 +114,61 @@ export async function answerTurn<Item, O extends DurableOptions>(
   const user = userTag(given.chat, ctx.message.user);
   // In a group, another user may have used the key of this user's own chat before its first turn.
   const isForeign =
-    chat.group === true && name !== undefined && (stateCtx.state.find(({ onlyUser }) => onlyUser)?.onlyUser ?? user) !== user;
+    chat.group === true &&
+    name !== undefined &&
+    (stateCtx.state.find(({ onlyUser }) => onlyUser)?.onlyUser ?? user) !== user;
   const state = isForeign ? [] : stateCtx.state;
   const last = state.at(-1);
   const isOneUser = last === undefined || last.onlyUser === user;
-  const compaction = new Compaction(ctx, sdk.format, chat, new RejectedTrials(ctx, given.chat, last?.id));
-  // In a group, `forUser` passes on any key and any field. Only the application sends without a user.
+  const compaction = new Compaction(
+    ctx,
+    sdk.format,
+    chat,
+    new RejectedTrials(ctx, given.chat, last?.id),
+  );
+  // In a group, `forUser` passes on any key and any field. Only the application sends without a
+  // user.
   if (chat.group === true && sender !== undefined) {
-    const isOwnKey = name !== undefined && given.chat === privateKey(ctx.message.type, given.user ?? sender, name);
-    const isPrivate = last?.isPrivate === true || (last?.messageId !== undefined && /^[\da-f]{40}$/.test(given.chat));
+    const isOwnKey =
+      name !== undefined && given.chat === privateKey(ctx.message.type, given.user ?? sender, name);
+    const isPrivate =
+      last?.isPrivate === true ||
+      (last?.messageId !== undefined && /^[\da-f]{40}$/.test(given.chat));
     if (!isOwnKey && ((isPrivate && !isOneUser) || change !== undefined || name !== undefined)) {
-      throw asFinal(new InvalidDataError(`the chat ${JSON.stringify(given.chat)} is not this user's`));
+      throw asFinal(
+        new InvalidDataError(`the chat ${JSON.stringify(given.chat)} is not this user's`),
+      );
     }
   }
   if (change !== undefined) {
     const changed = applyChange(ctx, state, given.chat, change, sdk);
-    stateCtx.setState(withItems(changed, await compaction.forState(changed.map(({ items }) => items))));
+    stateCtx.setState(
+      withItems(changed, await compaction.forState(changed.map(({ items }) => items))),
+    );
     return '';
   }
-  const thread = await readSharedChat<Item>(ctx, given, { group: chat.group, hasTurns: state.length > 0 });
+  const thread = await readSharedChat<Item>(ctx, given, {
+    group: chat.group,
+    hasTurns: state.length > 0,
+  });
   // The application gets the `chat` that was sent, which for a page is the key.
   const named = name === undefined || sent.messageId !== undefined ? sent : { ...sent, chat: name };
-  const message: ChatMessage = sender === undefined ? named : { ...named, user: named.user || sender };
+  const message: ChatMessage =
+    sender === undefined ? named : { ...named, user: named.user || sender };
   // The files come first, so that a reader has the whole message when it reaches the text.
   for (const piece of toPieces(message.files ?? [])) void ctx.write(piece);
-  void ctx.write({ type: 'user', text: message.text, ...(message.metadata !== undefined && { metadata: message.metadata }) });
+  void ctx.write({
+    type: 'user',
+    text: message.text,
+    ...(message.metadata !== undefined && { metadata: message.metadata }),
+  });
 
   const finished = new FinishedMessages(ctx, given, chat.onMessage);
   await finished.begin();
-  const copied = name === undefined ? [] : await adoptTurns(ctx, state, { name, thread }, sdk, chat.compact !== undefined);
+  const copied =
+    name === undefined
+      ? []
+      : await adoptTurns(ctx, state, { name, thread }, sdk, chat.compact !== undefined);
   const stored = [...state, ...copied];
   let turns = withMessage(stored, ctx.message.id, message, sdk);
   const adopted = copied.at(-1)?.id ?? last?.adopted;
@@ -132,7 +180,8 @@ export async function answerTurn<Item, O extends DurableOptions>(
   });
 
   const memory = await TurnMemory.recall(ctx, chat.memory, message.text);
-  const client = message.messageId === undefined || options.stream === false ? undefined : new ClientTools(ctx);
+  const client =
+    message.messageId === undefined || options.stream === false ? undefined : new ClientTools(ctx);
   const calledTools: string[] = [];
   const hooks: TurnHooks = {
     rewrite: (chunk) => [typeof chunk === 'string' ? chunk : (client?.rewrite(chunk) ?? chunk)],
@@ -156,14 +205,30 @@ export async function answerTurn<Item, O extends DurableOptions>(
   const newest = turns.length - 1;
   let text = REFUSED_TEXT;
   try {
-    const { items, extractor, ...answer } = await sdk.answer({ history: history.flat(), message, ctx, options, hooks, client });
-    // Convert the items to plain JSON, the form in which they are stored. The next turn's state then differs from the stored
-    // state only by what that turn appends.
-    history = history.with(newest, [...history[newest]!, ...(JSON.parse(JSON.stringify(items)) as Item[])]);
+    const { items, extractor, ...answer } = await sdk.answer({
+      history: history.flat(),
+      message,
+      ctx,
+      options,
+      hooks,
+      client,
+    });
+    // Convert the items to plain JSON, the form in which they are stored. The next turn's state
+    // then differs from the stored state only by what that turn appends.
+    history = history.with(newest, [
+      ...history[newest]!,
+      ...(JSON.parse(JSON.stringify(items)) as Item[]),
+    ]);
     ({ text } = answer);
     if (options.stream === false && ctx.patched('skein: whole answer')) void ctx.write(text);
     await writeMetadata(ctx, chat, { message, ...answer });
-    turns = (await memory?.learn(`user: ${message.text}\nassistant: ${text}`, extractor, options, turns)) ?? turns;
+    turns =
+      (await memory?.learn(
+        `user: ${message.text}\nassistant: ${text}`,
+        extractor,
+        options,
+        turns,
+      )) ?? turns;
   } catch (error) {
     const refusal = findRefusal(error);
     if (refusal === undefined) {
@@ -171,16 +236,26 @@ export async function answerTurn<Item, O extends DurableOptions>(
       throw error;
     }
     publishRefusal(ctx, refusal);
-    // A refused message must not reach the model with the next one, not even in a summary, nor trip the guardrail again.
-    // The guardrail may have objected to an unfinished turn, which it had not judged before, so those are left out too.
-    const isUnjudged = (i: number): boolean => i === newest || !stored.some(({ id }) => id === turns[i]!.id);
-    if (refusal.stage === 'input') history = uncompacted.map((items, i) => (isUnjudged(i) ? [] : items));
-    else history = history.with(newest, [...history[newest]!, sdk.format.item('assistant', refusalNote(calledTools))]);
+    // A refused message must not reach the model with the next one, not even in a summary, nor trip
+    // the guardrail again. The guardrail may have objected to an unfinished turn, which it had not
+    // judged before, so those are left out too.
+    const isUnjudged = (i: number): boolean =>
+      i === newest || !stored.some(({ id }) => id === turns[i]!.id);
+    if (refusal.stage === 'input') {
+      history = uncompacted.map((items, i) => (isUnjudged(i) ? [] : items));
+    } else {
+      history = history.with(newest, [
+        ...history[newest]!,
+        sdk.format.item('assistant', refusalNote(calledTools)),
+      ]);
+    }
   }
 
   const kept = await compaction.forState(history);
   if (compaction.hasCompacted) ctx.setAttributes({ compacted: true });
-  const isShortened = compaction.hasCompacted || [message, ...(message.unfinished ?? [])].some(({ replaces }) => replaces);
+  const isShortened =
+    compaction.hasCompacted ||
+    [message, ...(message.unfinished ?? [])].some(({ replaces }) => replaces);
   const mustSave = isShortened && (isOneUser || message.messageId !== undefined);
   const next = markKeptTurns(ctx, { stored, turns, isPrivate: name !== undefined, mustSave });
   await finished.complete();
@@ -193,7 +268,10 @@ function withItems<Item>(turns: readonly Turn<Item>[], kept: readonly Item[][]):
   return turns.map((turn, i) => ({ ...turn, items: kept[i]! })).slice(firstKept);
 }
 
-/** The stored turns, followed by those that were stopped or have failed since, and by the new message. */
+/**
+ * The stored turns, followed by those that were stopped or have failed since, and by the new
+ * message.
+ */
 function withMessage<Item, O>(
   stored: readonly Turn<Item>[],
   turnId: string,
@@ -201,11 +279,17 @@ function withMessage<Item, O>(
   sdk: ChatSdk<Item, O>,
 ): Turn<Item>[] {
   const turns = [...stored];
-  const append = (id: string, { messageId, replaces }: Pick<ChatMessage, 'messageId' | 'replaces'>, items: Item[]): void => {
-    // Find the turn to replace, or -1 for none. A retried dead letter replaces nothing: it is already in the history as an
-    // unfinished turn, and must not remove the turns that followed it.
+  const append = (
+    id: string,
+    { messageId, replaces }: Pick<ChatMessage, 'messageId' | 'replaces'>,
+    items: Item[],
+  ): void => {
+    // Find the turn to replace, or -1 for none. A retried dead letter replaces nothing: it is
+    // already in the history as an unfinished turn, and must not remove the turns that followed it.
     const replacedIndex =
-      replaces !== true || turns.some((turn) => turn.id === id) ? -1 : turns.findIndex((turn) => questionId(turn) === messageId);
+      replaces !== true || turns.some((turn) => turn.id === id)
+        ? -1
+        : turns.findIndex((turn) => questionId(turn) === messageId);
     if (replacedIndex >= 0) turns.length = replacedIndex;
     turns.push({ id, ...(messageId !== undefined && { messageId }), items });
   };
@@ -214,7 +298,9 @@ function withMessage<Item, O>(
       append(
         id,
         identity,
-        exchange ? [sdk.format.item('user', exchange.text), sdk.format.item('assistant', exchange.answer)] : [],
+        exchange
+          ? [sdk.format.item('user', exchange.text), sdk.format.item('assistant', exchange.answer)]
+          : [],
       );
     }
   }
@@ -222,10 +308,19 @@ function withMessage<Item, O>(
   return turns;
 }
 
-async function writeMetadata<Item>(ctx: AgentContext, { messageMetadata }: ChatOptions<Item>, turn: AnsweredTurn): Promise<void> {
+async function writeMetadata<Item>(
+  ctx: AgentContext,
+  { messageMetadata }: ChatOptions<Item>,
+  turn: AnsweredTurn,
+): Promise<void> {
   if (messageMetadata === undefined) return;
   await ctx.step('metadata', async () => {
     const metadata = JSON.stringify(await messageMetadata(turn)) as string | undefined;
-    if (metadata !== undefined) await ctx.write({ type: 'message-metadata', messageMetadata: JSON.parse(metadata) as unknown });
+    if (metadata !== undefined) {
+      await ctx.write({
+        type: 'message-metadata',
+        messageMetadata: JSON.parse(metadata) as unknown,
+      });
+    }
   });
 }

@@ -1,6 +1,7 @@
 /**
- * The files of a user's message. Their content is stored in the message, as data URLs. No other URL is ever stored, because an
- * SDK would fetch it, and would do so again in every replay and every later turn.
+ * The files of a user's message. Their content is stored in the message, as data URLs. No other URL
+ * is ever stored, because an SDK would fetch it, and would do so again in every replay and every
+ * later turn.
  */
 import { errorMessage } from '../../../../core/kernel/index.ts';
 import { BadRequest, type Fields, readBytes } from './requests.ts';
@@ -26,23 +27,46 @@ export interface ChatFile {
 
 type FetchFile = (url: URL) => Response | undefined | Promise<Response | undefined>;
 
-/** Validates the file parts of a posted message. Only `fetchFile` ever sees a URL that is not a data URL. */
-export async function readFiles(parts: readonly Fields[], fetchFile: FetchFile | undefined): Promise<ChatFile[]> {
-  if (parts.length > FILES_MAX) throw new BadRequest(`the message has more than ${FILES_MAX} files`, 413);
+/**
+ * Validates the file parts of a posted message. Only `fetchFile` ever sees a URL that is not a data
+ * URL.
+ */
+export async function readFiles(
+  parts: readonly Fields[],
+  fetchFile: FetchFile | undefined,
+): Promise<ChatFile[]> {
+  if (parts.length > FILES_MAX) {
+    throw new BadRequest(`the message has more than ${FILES_MAX} files`, 413);
+  }
   const files: ChatFile[] = [];
   let bytesLeft = FILES_BYTES_MAX;
   for (const { url, mediaType: givenType, filename } of parts) {
-    if (filename !== undefined && (typeof filename !== 'string' || filename.length > NAME_CHARS_MAX)) {
-      throw new BadRequest(`the "filename" of a file must be a string of at most ${NAME_CHARS_MAX} characters`);
+    if (
+      filename !== undefined &&
+      (typeof filename !== 'string' || filename.length > NAME_CHARS_MAX)
+    ) {
+      throw new BadRequest(
+        `the "filename" of a file must be a string of at most ${NAME_CHARS_MAX} characters`,
+      );
     }
     const what = `the file ${filename ? JSON.stringify(filename.toWellFormed()) : files.length + 1}`;
     // A browser gives an empty type for a file that it does not recognize.
-    const mediaType = typeof givenType === 'string' ? givenType.split(';')[0]!.trim() || 'application/octet-stream' : '';
-    if (!MEDIA_TYPE.test(mediaType)) throw new BadRequest(`${what} needs a "mediaType" such as "image/png"`);
+    const mediaType =
+      typeof givenType === 'string'
+        ? givenType.split(';')[0]!.trim() || 'application/octet-stream'
+        : '';
+    if (!MEDIA_TYPE.test(mediaType)) {
+      throw new BadRequest(`${what} needs a "mediaType" such as "image/png"`);
+    }
     if (typeof url !== 'string') throw new BadRequest(`${what} needs a "url"`);
-    const bytes = url.startsWith('data:') ? decodeDataUrl(url, what) : await download(url, what, fetchFile, bytesLeft);
+    const bytes = url.startsWith('data:')
+      ? decodeDataUrl(url, what)
+      : await download(url, what, fetchFile, bytesLeft);
     if (bytes === null || (bytesLeft -= bytes.length) < 0) {
-      throw new BadRequest(`${what} is too large: the files of a message may have ${FILES_BYTES_MAX / 2 ** 20} MiB in all`, 413);
+      throw new BadRequest(
+        `${what} is too large: the files of a message may have ${FILES_BYTES_MAX / 2 ** 20} MiB in all`,
+        413,
+      );
     }
     if (bytes.length === 0) throw new BadRequest(`${what} is empty`);
     const content = `data:${mediaType};base64,${bytes.toString('base64')}`;
@@ -97,17 +121,27 @@ function decodeDataUrl(url: string, what: string): Buffer {
   throw new BadRequest(`${what} has an invalid data URL`);
 }
 
-async function download(url: string, what: string, fetchFile: FetchFile | undefined, bytesMax: number): Promise<Buffer | null> {
+async function download(
+  url: string,
+  what: string,
+  fetchFile: FetchFile | undefined,
+  bytesMax: number,
+): Promise<Buffer | null> {
   let response: Response | undefined;
   try {
     response = URL.canParse(url) ? await fetchFile?.(new URL(url)) : undefined;
     if (response?.ok === true) return await readBytes(response, bytesMax);
     await response?.body?.cancel();
   } catch (error) {
-    process.emitWarning(`fetchFile failed for a chat's attachment: ${errorMessage(error)}`, 'SkeinWarning');
+    process.emitWarning(
+      `fetchFile failed for a chat's attachment: ${errorMessage(error)}`,
+      'SkeinWarning',
+    );
     throw new BadRequest(`${what} could not be fetched`, 422);
   }
   throw response === undefined
-    ? new BadRequest(`${what} must be a data URL; the server fetches only what "fetchFile" of chatHandler accepts`)
+    ? new BadRequest(
+        `${what} must be a data URL; the server fetches only what "fetchFile" of chatHandler accepts`,
+      )
     : new BadRequest(`${what} could not be fetched`, 422);
 }

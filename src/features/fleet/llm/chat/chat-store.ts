@@ -1,8 +1,26 @@
-/** An application's access to the stored chats of its users: listing, reading, deleting and importing them. */
-import { checkArgument, checkOptions, InvalidDataError, is, isId, sha256Hex, SkeinError } from '../../../../core/kernel/index.ts';
+/**
+ * An application's access to the stored chats of its users: listing, reading, deleting and
+ * importing them.
+ */
+import {
+  checkArgument,
+  checkOptions,
+  InvalidDataError,
+  is,
+  isId,
+  sha256Hex,
+  SkeinError,
+} from '../../../../core/kernel/index.ts';
 import { userHash, userKey } from '../../../../core/protocol/user-key.ts';
 import { threadOwner } from '../../engine/core/threads.ts';
-import { aChatAgent, aFleet, type ChatFleet, Conversation, type ServedChat, toServedChat } from './conversation.ts';
+import {
+  aChatAgent,
+  aFleet,
+  type ChatFleet,
+  Conversation,
+  type ServedChat,
+  toServedChat,
+} from './conversation.ts';
 import type { StoredMessage } from './earlier-turns.ts';
 import { joinTexts } from './model-view.ts';
 import { messagesInOrder } from './page-history.ts';
@@ -20,30 +38,48 @@ export interface ChatSummary {
   readonly id: string;
   /** The first 100 characters of its first message. */
   readonly title: string;
-  /** When its last turn began or it was imported, in milliseconds since the epoch. 0 if that time is not stored. */
+  /**
+   * When its last turn began or it was imported, in milliseconds since the epoch. 0 if that time is
+   * not stored.
+   */
   readonly updatedAt: number;
 }
 
 /** The chats of one agent. Each method reaches only the chats of `user`. */
 export interface ChatStore {
-  /** The user's chats, the most recently used first. `limit` defaults to 50, and `cursor` is the `next` of the previous page. */
+  /**
+   * The user's chats, the most recently used first. `limit` defaults to 50, and `cursor` is the
+   * `next` of the previous page.
+   */
   list(
     user: string,
     options?: { readonly limit?: number | undefined; readonly cursor?: string | undefined },
   ): Promise<{ readonly chats: ChatSummary[]; readonly next: string | null }>;
-  /** The chat as its page shows it, without an answer that is still open. Empty if there is no such chat. */
+  /**
+   * The chat as its page shows it, without an answer that is still open. Empty if there is no such
+   * chat.
+   */
   messages(user: string, chat: string): Promise<UiMessage[]>;
-  /** Stops the chat, and erases it from the records and the history. False if there was none. Repeat it if it rejects. */
+  /**
+   * Stops the chat, and erases it from the records and the history. False if there was none. Repeat
+   * it if it rejects.
+   */
   delete(user: string, chat: string): Promise<boolean>;
   /**
-   * Stores a chat from `UIMessage`s, with their ids. It calls neither the model nor `onMessage`, and is safe to repeat.
+   * Stores a chat from `UIMessage`s, with their ids. It calls neither the model nor `onMessage`,
+   * and is safe to repeat.
    *
    * @throws InvalidDataError if a message is invalid, or the chat already has other messages.
    */
   import(
     user: string,
     chat: string,
-    messages: readonly { readonly id: string; readonly role: string; readonly parts: unknown; readonly metadata?: unknown }[],
+    messages: readonly {
+      readonly id: string;
+      readonly role: string;
+      readonly parts: unknown;
+      readonly metadata?: unknown;
+    }[],
   ): Promise<void>;
 }
 
@@ -83,7 +119,13 @@ export function chatStore(fleet: ChatFleet, agent: ChatAgent | string): ChatStor
         );
       }
       for (const add of inBatches(turns.slice(stored.length))) {
-        await change(fleet, served, { chat: conversation.key, user, skeinThread: chat, text: 'import', skeinChange: { add } });
+        await change(fleet, served, {
+          chat: conversation.key,
+          user,
+          skeinThread: chat,
+          text: 'import',
+          skeinChange: { add },
+        });
       }
     },
   };
@@ -102,7 +144,11 @@ async function listChats(
   });
   if (fleet.readThreads === undefined) throw unsupported('list');
   const { limit = LIST_LIMIT, cursor = '~' } = options;
-  const found = await fleet.readThreads({ read: 'list', agent: served.contract.name, user: userKey(user) });
+  const found = await fleet.readThreads({
+    read: 'list',
+    agent: served.contract.name,
+    user: userKey(user),
+  });
   // A chat may have two threads, of which the newer counts.
   const times = new Map(found.toSorted((a, b) => a.at - b.at).map(({ name, at }) => [name, at]));
   const remaining = Array.from(times, ([id, updatedAt]) => ({
@@ -118,25 +164,37 @@ async function listChats(
     const conversation = new Conversation(fleet, served, user, id);
     const { all } = await conversation.history(await conversation.threads({ isBrief: true }));
     const text = joinTexts(all.flatMap(({ messages }) => messages)[0]?.parts ?? []);
-    if (all.length > 0) chats.push({ id, title: Array.from(text).slice(0, TITLE_CHARS).join(''), updatedAt });
+    if (all.length > 0) {
+      chats.push({ id, title: Array.from(text).slice(0, TITLE_CHARS).join(''), updatedAt });
+    }
   }
   return { chats, next: null };
 }
 
-async function deleteChat(conversation: Conversation, served: ServedChat, user: string): Promise<boolean> {
+async function deleteChat(
+  conversation: Conversation,
+  served: ServedChat,
+  user: string,
+): Promise<boolean> {
   const { fleet, key } = conversation;
   if (fleet.deleteThread === undefined) throw unsupported('delete');
   const threads = await conversation.threads({ hasAllEntries: true });
   // The newest first, so that no queued turn starts.
-  for (const { id, state } of messagesInOrder(threads).toReversed()) if (state !== 'completed') await fleet.cancel(id);
+  for (const { id, state } of messagesInOrder(threads).toReversed()) {
+    if (state !== 'completed') await fleet.cancel(id);
+  }
   const ids = (await conversation.history(threads)).all.map(({ id }) => id);
-  const used = threads.filter((thread) => thread.key === key || thread.turns.length + thread.messages.length > 0);
+  const used = threads.filter(
+    (thread) => thread.key === key || thread.turns.length + thread.messages.length > 0,
+  );
   // Only a handler can change a state that others use.
   for (const thread of used.filter(({ isShared }) => isShared)) {
     const remove = [...thread.turns, ...thread.messages].map(({ id }) => id);
     await change(fleet, served, { chat: thread.key, text: 'delete', skeinChange: { remove } });
   }
-  const owners = used.flatMap((thread) => (thread.isShared ? [] : [threadOwner(served.contract.name, thread.key)]));
+  const owners = used.flatMap((thread) =>
+    thread.isShared ? [] : [threadOwner(served.contract.name, thread.key)],
+  );
   await fleet.deleteThread({
     job: sha256Hex(`delete ${key}`),
     user: userHash(userKey(user)),
@@ -146,7 +204,11 @@ async function deleteChat(conversation: Conversation, served: ServedChat, user: 
   return ids.length > 0;
 }
 
-async function change(fleet: ChatFleet, { contract }: ServedChat, message: StoredMessage): Promise<void> {
+async function change(
+  fleet: ChatFleet,
+  { contract }: ServedChat,
+  message: StoredMessage,
+): Promise<void> {
   const { id } = await fleet.send(contract, message, {});
   await fleet.stream(id).chunks();
 }
@@ -156,11 +218,18 @@ function toTurns(given: readonly unknown[]): PageTurn[] {
   const turns: UiMessage[][] = [];
   const ids = new Set<unknown>();
   for (const [i, { id, role, parts, metadata }] of given.map(asObject).entries()) {
-    const invalid = (problem: string): Error => new InvalidDataError(`import: message ${i + 1} ${problem}`);
-    if (!isValidId(id) || ids.has(id)) throw invalid('needs an "id" of 1 to 200 characters that no other message has');
-    if (role !== 'user' && role !== 'assistant') throw invalid('needs the "role" user or assistant');
+    const invalid = (problem: string): Error =>
+      new InvalidDataError(`import: message ${i + 1} ${problem}`);
+    if (!isValidId(id) || ids.has(id)) {
+      throw invalid('needs an "id" of 1 to 200 characters that no other message has');
+    }
+    if (role !== 'user' && role !== 'assistant') {
+      throw invalid('needs the "role" user or assistant');
+    }
     if (!Array.isArray(parts) || !parts.every(isPart)) {
-      throw invalid('needs "parts", each with a "type"; a text also needs "text", and a file "url" and "mediaType"');
+      throw invalid(
+        'needs "parts", each with a "type"; a text also needs "text", and a file "url" and "mediaType"',
+      );
     }
     ids.add(id);
     if (role === 'user' || turns.length === 0) turns.push([]);
@@ -180,7 +249,9 @@ function toTurns(given: readonly unknown[]): PageTurn[] {
 
 function isPart(part: unknown): boolean {
   const { type, text, url, mediaType } = asObject(part);
-  return (type === 'text' ? [text] : type === 'file' ? [url, mediaType] : [type]).every((field) => typeof field === 'string');
+  return (type === 'text' ? [text] : type === 'file' ? [url, mediaType] : [type]).every(
+    (field) => typeof field === 'string',
+  );
 }
 
 function inBatches(turns: readonly PageTurn[]): PageTurn[][] {
@@ -199,5 +270,8 @@ function inBatches(turns: readonly PageTurn[]): PageTurn[][] {
 }
 
 function unsupported(method: string): SkeinError {
-  return new SkeinError('unsupported', `chatStore: ${method} needs an open fleet or the result of connectFleet()`);
+  return new SkeinError(
+    'unsupported',
+    `chatStore: ${method} needs an open fleet or the result of connectFleet()`,
+  );
 }

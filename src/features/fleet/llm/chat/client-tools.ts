@@ -1,6 +1,6 @@
 /**
- * Tools that run in the user's browser. The turn waits durably for a signal with the tool's output, which `chatHandler` sends when
- * the page posts it.
+ * Tools that run in the user's browser. The turn waits durably for a signal with the tool's output,
+ * which `chatHandler` sends when the page posts it.
  */
 import { sha256Hex } from '../../../../core/kernel/index.ts';
 import type { AgentContext } from '../../engine/definition/context.ts';
@@ -13,7 +13,10 @@ import { type RunState, runState } from '../run-state.ts';
 /** What a page has passed to `addToolOutput`. */
 export type ClientResult = { readonly output: unknown } | { readonly errorText: string };
 
-/** The name of a call's signal. Some models reuse ids, so `occurrence` counts the calls of the turn that have this one. */
+/**
+ * The name of a call's signal. Some models reuse ids, so `occurrence` counts the calls of the turn
+ * that have this one.
+ */
 export function clientSignal(toolCallId: string, occurrence: number): string {
   return `client tool ${sha256Hex(JSON.stringify([toolCallId, occurrence])).slice(0, 32)}`;
 }
@@ -22,7 +25,10 @@ interface State extends RunState {
   clientTools?: ClientTools;
 }
 
-/** If the page was asked to run a call whose tool has changed or is gone since, returns a function that gets its output. */
+/**
+ * If the page was asked to run a call whose tool has changed or is gone since, returns a function
+ * that gets its output.
+ */
 export function replayClientCall(
   ctx: Pick<AgentContext, 'message'>,
   { id, isOutdated }: ToolCall,
@@ -31,7 +37,9 @@ export function replayClientCall(
   if (isOutdated !== true || client?.wasSent(id) !== true) return undefined;
   return async () => {
     const result = await client.result(id);
-    return 'errorText' in result ? `An error occurred while running the tool: ${result.errorText}` : result.output;
+    return 'errorText' in result
+      ? `An error occurred while running the tool: ${result.errorText}`
+      : result.output;
   };
 }
 
@@ -76,7 +84,9 @@ export class ClientTools {
   async result(toolCallId: string): Promise<ClientResult> {
     const occurrence = this.#occurrences.get(toolCallId);
     if (occurrence === undefined) {
-      throw new NonRetryableError('a sub-agent cannot call a client tool, because no page sees its calls');
+      throw new NonRetryableError(
+        'a sub-agent cannot call a client tool, because no page sees its calls',
+      );
     }
     const signal = clientSignal(toolCallId, occurrence);
     void this.#ctx.write({ type: CLIENT_WAIT, toolCallId, signal });
@@ -85,8 +95,13 @@ export class ClientTools {
     return result;
   }
 
-  /** The `toolSteps` of the run. A client tool is no step, because a step cannot wait for a signal. */
+  /**
+   * The `toolSteps` of the run. A client tool is no step, because a step cannot wait for a signal.
+   */
   toolSteps<T>(given: Readonly<Record<string, T>> | undefined): Record<string, T | false> {
-    return { ...given, ...Object.fromEntries([...this.names].map((name) => [name, false as const])) };
+    return {
+      ...given,
+      ...Object.fromEntries([...this.names].map((name) => [name, false as const])),
+    };
   }
 }

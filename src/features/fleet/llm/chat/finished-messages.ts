@@ -1,4 +1,7 @@
-/** The option `onMessage` of a chat agent: hands the messages of a turn to the application, as its page shows them. */
+/**
+ * The option `onMessage` of a chat agent: hands the messages of a turn to the application, as its
+ * page shows them.
+ */
 import { errorMessage } from '../../../../core/kernel/index.ts';
 import type { AgentContext } from '../../engine/definition/context.ts';
 import { hasMarker } from '../../engine/execution/run-log.ts';
@@ -19,7 +22,10 @@ export interface FinishedMessage {
   readonly message: UiMessage;
   /** How an answer has ended. A user's message is always `completed`. */
   readonly state: 'completed' | 'failed' | 'cancelled';
-  /** True for a user's message that was edited or is answered again. The messages after it have left the chat. */
+  /**
+   * True for a user's message that was edited or is answered again. The messages after it have left
+   * the chat.
+   */
   readonly replaces: boolean;
 }
 
@@ -28,16 +34,25 @@ export class FinishedMessages {
   readonly #message: StoredMessage;
   readonly #receive: ((finished: FinishedMessage) => unknown) | undefined;
 
-  constructor(ctx: AgentContext, message: StoredMessage, receive: ((finished: FinishedMessage) => unknown) | undefined) {
+  constructor(
+    ctx: AgentContext,
+    message: StoredMessage,
+    receive: ((finished: FinishedMessage) => unknown) | undefined,
+  ) {
     this.#ctx = ctx;
     this.#message = message;
     this.#receive = receive;
   }
 
   async begin(): Promise<void> {
-    if (this.#receive !== undefined) this.#ctx.onAbort('stopped answer', () => this.#deliverAnswer('cancelled'), STEP);
+    if (this.#receive !== undefined) {
+      this.#ctx.onAbort('stopped answer', () => this.#deliverAnswer('cancelled'), STEP);
+    }
     const { id } = this.#ctx.message;
-    const { messages } = toPageTurn(id, questionId({ ...this.#message, id }), { question: this.#message, chunks: [] });
+    const { messages } = toPageTurn(id, questionId({ ...this.#message, id }), {
+      question: this.#message,
+      chunks: [],
+    });
     await this.#step('finished question', () => this.#deliver(messages[0]!, 'completed'));
   }
 
@@ -45,7 +60,10 @@ export class FinishedMessages {
     return this.#step('finished answer', () => this.#deliverAnswer('completed'));
   }
 
-  /** This is no step: after one, a retry would take the failure as handled, and not repeat the call that failed. */
+  /**
+   * This is no step: after one, a retry would take the failure as handled, and not repeat the call
+   * that failed.
+   */
   async fail(): Promise<void> {
     if (this.#receive === undefined || this.#ctx.signal.aborted) return;
     const warn = (error: unknown): void =>
@@ -68,13 +86,27 @@ export class FinishedMessages {
     const threads = runServices(this.#ctx)?.threads;
     if (threads === undefined) return;
     await threads.flush();
-    const entries = await threads.read({ read: 'stream', agent: runtime.name, key: this.#message.chat, id: message.id });
-    const [answer] = toPageTurn(message.id, '', { ...decodeTurn(entries, state), question: undefined }).messages;
+    const entries = await threads.read({
+      read: 'stream',
+      agent: runtime.name,
+      key: this.#message.chat,
+      id: message.id,
+    });
+    const [answer] = toPageTurn(message.id, '', {
+      ...decodeTurn(entries, state),
+      question: undefined,
+    }).messages;
     if (answer !== undefined) await this.#deliver(answer, state);
   }
 
   async #deliver(message: UiMessage, state: EndState): Promise<void> {
     const { chat, skeinThread = chat, user = this.#ctx.message.user!, replaces } = this.#message;
-    await this.#receive?.({ chat: skeinThread, user, message, state, replaces: replaces === true && message.role === 'user' });
+    await this.#receive?.({
+      chat: skeinThread,
+      user,
+      message,
+      state,
+      replaces: replaces === true && message.role === 'user',
+    });
   }
 }

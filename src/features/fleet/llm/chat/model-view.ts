@@ -1,4 +1,7 @@
-/** The model's view of a chat, which is the agent's state, and its conversion from the messages of a page. */
+/**
+ * The model's view of a chat, which is the agent's state, and its conversion from the messages of a
+ * page.
+ */
 import { sha256Hex } from '../../../../core/kernel/index.ts';
 import type { Thread, ThreadEntry } from '../../engine/storage/thread-queries.ts';
 import { type ChatFile, omittedFile } from './attachments.ts';
@@ -31,8 +34,9 @@ export function userTag(key: string, user: string | undefined): string {
 }
 
 /**
- * The user's turns in a state. Where several users wrote, a `compact` rule may have put a summary of them all into any turn, so
- * the items are left out if the agent has a rule, or if they look as if it had one.
+ * The user's turns in a state. Where several users wrote, a `compact` rule may have put a summary
+ * of them all into any turn, so the items are left out if the agent has a rule, or if they look as
+ * if it had one.
  */
 export function ownTurns<Item>(
   { entries, own, isShared }: Thread<Turn<Item>>,
@@ -43,7 +47,8 @@ export function ownTurns<Item>(
   return entries.flatMap((turn, i) => {
     if (!ids.has(turn.id) && (turn.isKept === true || turn.onlyUser !== tag)) return [];
     const [first, ...rest] = turn.items.map((item) => asObject(item).role);
-    const isExchange = first === 'user' && rest.length > 0 && !rest.includes('user') && !rest.includes('system');
+    const isExchange =
+      first === 'user' && rest.length > 0 && !rest.includes('user') && !rest.includes('system');
     const isIntact = !mayHaveSummary && isExchange && entries[i - 1]?.items.length !== 0;
     return [!isShared || isIntact ? turn : { ...turn, items: [] }];
   });
@@ -53,7 +58,10 @@ export function joinTexts(parts: readonly UiPart[]): string {
   return parts.flatMap(({ type, text }) => (type === 'text' ? [text] : [])).join('\n');
 }
 
-/** Tool calls become text, because a provider may reject calls that it has not made. Only a data URL stays a file. */
+/**
+ * Tool calls become text, because a provider may reject calls that it has not made. Only a data URL
+ * stays a file.
+ */
 export function toItems<Item>(messages: readonly UiMessage[], sdk: ItemFactory<Item>): Item[] {
   return messages.flatMap(({ role, parts }) => {
     const files: ChatFile[] = [];
@@ -70,7 +78,8 @@ export function toItems<Item>(messages: readonly UiMessage[], sdk: ItemFactory<I
     });
     const text = lines.join('\n');
     if (text === '' && files.length === 0) return [];
-    const item = role === 'user' ? sdk.userItem({ chat: '', text, files }) : sdk.format.item(role, text);
+    const item =
+      role === 'user' ? sdk.userItem({ chat: '', text, files }) : sdk.format.item(role, text);
     return [JSON.parse(JSON.stringify(item)) as Item];
   });
 }

@@ -6,7 +6,10 @@ import { type PageTurn, questionId, toPageTurn, type TurnContent } from './turn-
 
 const STREAMS_AT_ONCE = 32;
 
-/** The user's part of one thread: their messages, and their turns of the state that may have no stream. */
+/**
+ * The user's part of one thread: their messages, and their turns of the state that may have no
+ * stream.
+ */
 export interface OwnThread {
   readonly key: string;
   readonly isShared: boolean;
@@ -18,7 +21,9 @@ export interface OwnThread {
 export type KeyedMessage = ThreadMessage & Pick<OwnThread, 'key'>;
 
 export function messagesInOrder(threads: readonly OwnThread[]): KeyedMessage[] {
-  return threads.flatMap(({ key, messages }) => messages.map((message) => ({ ...message, key }))).toSorted((a, b) => a.at - b.at);
+  return threads
+    .flatMap(({ key, messages }) => messages.map((message) => ({ ...message, key })))
+    .toSorted((a, b) => a.at - b.at);
 }
 
 /** `all` also has the turns that an edit or a regeneration has replaced. */
@@ -33,14 +38,20 @@ export async function readHistory(
   }
   const seen = new Set(messages.map(({ id }) => id));
   const all: PageTurn[] = [];
-  for (const turn of [...contents.flatMap(({ earlier }) => earlier), ...threads.flatMap(({ turns }) => turns.map(fromItems))]) {
+  for (const turn of [
+    ...contents.flatMap(({ earlier }) => earlier),
+    ...threads.flatMap(({ turns }) => turns.map(fromItems)),
+  ]) {
     if (!seen.has(turn.id)) all.push(turn);
     seen.add(turn.id);
   }
   const shown = [...all];
   for (const [i, { id, attributes }] of messages.entries()) {
     const turn = toPageTurn(id, questionId({ id, messageId: attributes.messageId }), contents[i]!);
-    const from = attributes.replaces === true ? shown.findIndex(({ messageId }) => messageId === turn.messageId) : -1;
+    const from =
+      attributes.replaces === true
+        ? shown.findIndex(({ messageId }) => messageId === turn.messageId)
+        : -1;
     if (from >= 0) shown.length = from;
     shown.push(turn);
     all.push(turn);

@@ -1,6 +1,7 @@
 /**
- * Sends a page only what the application's release of the AI SDK understands. Its `useChat` fails at a chunk that it does not know,
- * and early releases of `ai` 7 know neither `reset-step` nor the reason of an approval request.
+ * Sends a page only what the application's release of the AI SDK understands. Its `useChat` fails
+ * at a chunk that it does not know, and early releases of `ai` 7 know neither `reset-step` nor the
+ * reason of an approval request.
  */
 import type * as Sdk from 'ai';
 import { findSdk } from '../../../../platform/llm/installed-sdk.ts';
@@ -13,12 +14,18 @@ const BROKEN_OFF = ' […]\n\n';
 let support: Promise<boolean[]> | undefined;
 
 /** Converts the chunks of one response. */
-export async function* forInstalledPage(batches: AsyncIterable<UiChunk[]>): AsyncGenerator<UiChunk[]> {
+export async function* forInstalledPage(
+  batches: AsyncIterable<UiChunk[]>,
+): AsyncGenerator<UiChunk[]> {
   const request = { type: 'tool-approval-request', approvalId: '', toolCallId: '', reason: '' };
-  const [hasReset, hasReason] = await (support ??= Promise.all([{ type: 'reset-step' }, request].map(isUnderstood)));
+  const [hasReset, hasReason] = await (support ??= Promise.all(
+    [{ type: 'reset-step' }, request].map(isUnderstood),
+  ));
   const appending = new AppendingPage();
   for await (const batch of batches) {
-    const chunks = batch.flatMap((chunk) => (hasReset ? withReset(chunk) : appending.convert(chunk)));
+    const chunks = batch.flatMap((chunk) =>
+      hasReset ? withReset(chunk) : appending.convert(chunk),
+    );
     if (chunks.length > 0) yield hasReason ? chunks : chunks.map(withoutReason);
   }
 }
@@ -31,7 +38,9 @@ async function isUnderstood(chunk: UiChunk): Promise<boolean> {
 }
 
 function withReset(chunk: UiChunk): UiChunk[] {
-  return chunk.type === RETRACTION ? [{ type: 'reset-step' }, ...(chunk as Retraction).kept] : [chunk];
+  return chunk.type === RETRACTION
+    ? [{ type: 'reset-step' }, ...(chunk as Retraction).kept]
+    : [chunk];
 }
 
 function withoutReason(chunk: UiChunk): UiChunk {
@@ -39,7 +48,10 @@ function withoutReason(chunk: UiChunk): UiChunk {
   return chunk.type === 'tool-approval-request' ? rest : chunk;
 }
 
-/** Stands in for `reset-step`. A retry that begins with the text on the page continues it, and any other follows it after a mark. */
+/**
+ * Stands in for `reset-step`. A retry that begins with the text on the page continues it, and any
+ * other follows it after a mark.
+ */
 class AppendingPage {
   /** The open text or reasoning block of the page. */
   #block: { readonly kind: string; readonly id: string; text: string } | undefined;
@@ -81,7 +93,11 @@ class AppendingPage {
     if (this.#block !== undefined) this.#retry = { chunks: [], text: '' };
     const open = [...this.#openCalls];
     this.#openCalls.clear();
-    return open.map((toolCallId) => ({ type: 'tool-output-error', toolCallId, errorText: 'The call has no result.' }));
+    return open.map((toolCallId) => ({
+      type: 'tool-output-error',
+      toolCallId,
+      errorText: 'The call has no result.',
+    }));
   }
 
   #compare(chunk: UiChunk): UiChunk[] {
@@ -93,7 +109,11 @@ class AppendingPage {
     if (isSameBlock && retry.text.length < text.length && text.startsWith(retry.text)) return [];
     this.#retry = undefined;
     const type = `${kind}-delta`;
-    if (isSameBlock && retry.text.startsWith(text)) return this.convert({ type, id, delta: retry.text.slice(text.length) });
-    return [{ type, id, delta: BROKEN_OFF }, { type: `${kind}-end`, id }, ...retry.chunks].flatMap((next) => this.convert(next));
+    if (isSameBlock && retry.text.startsWith(text)) {
+      return this.convert({ type, id, delta: retry.text.slice(text.length) });
+    }
+    return [{ type, id, delta: BROKEN_OFF }, { type: `${kind}-end`, id }, ...retry.chunks].flatMap(
+      (next) => this.convert(next),
+    );
   }
 }

@@ -1,7 +1,8 @@
 /**
- * Remembers the size of the shortened history that a chat's model has rejected, so that the next turn tries a smaller one. A failed
- * turn commits no state. So the size is an attribute of its message, or stays in memory if that has no user, because only
- * the messages of a user can be found by their chat.
+ * Remembers the size of the shortened history that a chat's model has rejected, so that the next
+ * turn tries a smaller one. A failed turn commits no state. So the size is an attribute of its
+ * message, or stays in memory if that has no user, because only the messages of a user can be found
+ * by their chat.
  */
 import type { AgentContext } from '../../engine/definition/context.ts';
 import { anonymousUser } from '../../engine/core/users.ts';
@@ -27,16 +28,27 @@ export class RejectedTrials {
   /** The lowest limit on tokens that was rejected since the last answer, or Infinity. */
   async lowest(): Promise<number> {
     const { message, runtime } = this.#ctx;
-    const query = { read: 'thread', agent: runtime.name, key: this.#chat, user: message.user ?? '' } as const;
+    const query = {
+      read: 'thread',
+      agent: runtime.name,
+      key: this.#chat,
+      user: message.user ?? '',
+    } as const;
     const { messages = [] } = (await runServices(this.#ctx)?.threads?.read(query)) ?? {};
     const failed = messages.slice(messages.findLastIndex(({ state }) => state === 'completed') + 1);
-    const limits = [inMemory.get(this.#key), ...failed.map(({ attributes }) => attributes.rejectedTokens)];
+    const limits = [
+      inMemory.get(this.#key),
+      ...failed.map(({ attributes }) => attributes.rejectedTokens),
+    ];
     return Math.min(...limits.filter((limit) => typeof limit === 'number'));
   }
 
   add(rejectedTokens: number): void {
     const { user, correlation } = this.#ctx.message;
-    if (user !== undefined && user !== anonymousUser(correlation)) this.#ctx.setAttributes({ rejectedTokens });
-    else if (inMemory.set(this.#key, rejectedTokens).size > CHATS_MAX) inMemory.delete(inMemory.keys().next().value!);
+    if (user !== undefined && user !== anonymousUser(correlation)) {
+      this.#ctx.setAttributes({ rejectedTokens });
+    } else if (inMemory.set(this.#key, rejectedTokens).size > CHATS_MAX) {
+      inMemory.delete(inMemory.keys().next().value!);
+    }
   }
 }

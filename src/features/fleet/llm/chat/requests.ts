@@ -17,22 +17,35 @@ export class BadRequest extends Error {
   }
 }
 
-/** Reads a JSON body. Requiring this content type prevents CSRF, because another site cannot send it without a CORS preflight. */
+/**
+ * Reads a JSON body. Requiring this content type prevents CSRF, because another site cannot send it
+ * without a CORS preflight.
+ */
 export async function readBody(request: Request): Promise<Fields> {
   if (!/^application\/json\s*(?:;|$)/i.test(request.headers.get('content-type') ?? '')) {
     throw new BadRequest('the content type must be application/json', 415);
   }
   const bytes = await readBytes(request, BODY_BYTES_MAX);
-  if (bytes === null) throw new BadRequest(`the body has more than ${BODY_BYTES_MAX} bytes; send only the last message`, 413);
+  if (bytes === null) {
+    throw new BadRequest(
+      `the body has more than ${BODY_BYTES_MAX} bytes; send only the last message`,
+      413,
+    );
+  }
   try {
     return bytes.length === 0 ? {} : asObject(parseExactJson(bytes.toString()));
   } catch (error) {
-    throw new BadRequest(error instanceof RangeError ? error.message : 'the body is not valid JSON');
+    throw new BadRequest(
+      error instanceof RangeError ? error.message : 'the body is not valid JSON',
+    );
   }
 }
 
 /** Returns null, and stops reading, if the body has more than `bytesMax` bytes. */
-export async function readBytes({ body }: Request | Response, bytesMax: number): Promise<Buffer | null> {
+export async function readBytes(
+  { body }: Request | Response,
+  bytesMax: number,
+): Promise<Buffer | null> {
   const chunks: Uint8Array[] = [];
   let bytes = 0;
   for await (const chunk of (body ?? []) as AsyncIterable<Uint8Array>) {
@@ -45,12 +58,15 @@ export async function readBytes({ body }: Request | Response, bytesMax: number):
 /** Returns the fields if they can be stored as they are. */
 export function requireStorable<T extends Fields>(fields: T, what: string, bytesMax: number): T {
   try {
-    // The fields are stored a few levels deep in a record or a history, and must be within the limit on nesting there too.
+    // The fields are stored a few levels deep in a record or a history, and must be within the
+    // limit on nesting there too.
     copyJson([[[[[[[[fields]]]]]]]], what);
   } catch (error) {
     throw new BadRequest(errorMessage(error));
   }
-  if (Buffer.byteLength(JSON.stringify(fields)) > bytesMax) throw new BadRequest(`${what} has more than ${bytesMax} bytes`, 413);
+  if (Buffer.byteLength(JSON.stringify(fields)) > bytesMax) {
+    throw new BadRequest(`${what} has more than ${bytesMax} bytes`, 413);
+  }
   return fields;
 }
 
@@ -59,6 +75,13 @@ export function asObject(value: unknown): Fields {
 }
 
 export function requireId(value: unknown, what: string): string {
-  if (typeof value === 'string' && value !== '' && value.length <= ID_CHARS_MAX && value.isWellFormed()) return value;
+  if (
+    typeof value === 'string' &&
+    value !== '' &&
+    value.length <= ID_CHARS_MAX &&
+    value.isWellFormed()
+  ) {
+    return value;
+  }
   throw new BadRequest(`${what} must be a string of 1 to ${ID_CHARS_MAX} characters`);
 }

@@ -1,6 +1,7 @@
 /**
- * Converts what sub-agents have written into UI chunks of their caller's current model step: their text, and their tool calls
- * that ask for approval. Several may write at once, so each has a text block of its own.
+ * Converts what sub-agents have written into UI chunks of their caller's current model step: their
+ * text, and their tool calls that ask for approval. Several may write at once, so each has a text
+ * block of its own.
  */
 import type { SubAgentEvent } from '../../engine/core/handlers/relay.ts';
 import type { UiChunk, UiPart } from './ui-types.ts';
@@ -9,8 +10,8 @@ import type { UiChunk, UiPart } from './ui-types.ts';
 export const SUB_AGENT_BLOCK = 'agent-';
 
 /**
- * The type of a chunk that takes back the text blocks `ids`. The protocol has no such chunk, so a page gets a `reset-step`
- * instead, followed by the chunks `kept`.
+ * The type of a chunk that takes back the text blocks `ids`. The protocol has no such chunk, so a
+ * page gets a `reset-step` instead, followed by the chunks `kept`.
  */
 export const RETRACTION = 'text-retraction';
 
@@ -31,21 +32,33 @@ export function readSubAgentEvent(data: unknown): SubAgentEvent | undefined {
 }
 
 export function isSubAgentText({ type, providerMetadata }: UiPart): boolean {
-  return type === 'text' && (providerMetadata as { readonly skein?: unknown } | undefined)?.skein !== undefined;
+  return (
+    type === 'text' &&
+    (providerMetadata as { readonly skein?: unknown } | undefined)?.skein !== undefined
+  );
 }
 
 export class SubAgentChunks {
   /** The text blocks of the current model step. */
   #blocks: Block[] = [];
   #blockCount = 0;
-  /** A call appears together with its request, because a page posts the decision on the last call of its message. */
+  /**
+   * A call appears together with its request, because a page posts the decision on the last call of
+   * its message.
+   */
   readonly #inputs = new Map<string, UiChunk>();
   /** The shown calls without an output, and the caller's tool call that each belongs to. */
   readonly #openCalls = new Map<string, string>();
-  /** The ids of the shown requests without a decision. A reader that looks ahead passes a decision twice. */
+  /**
+   * The ids of the shown requests without a decision. A reader that looks ahead passes a decision
+   * twice.
+   */
   readonly #undecided = new Set<unknown>();
 
-  /** The ids of the sub-agents' messages under the caller's unfinished tool calls, each with its call. */
+  /**
+   * The ids of the sub-agents' messages under the caller's unfinished tool calls, each with its
+   * call.
+   */
   readonly messages: Map<string, string> = new Map();
 
   /** Converts a piece of text. */
@@ -57,10 +70,16 @@ export class SubAgentChunks {
     const id = SUB_AGENT_BLOCK + (this.#blockCount += 1);
     this.#blocks.push({ id, writer, call, part, isOpen: true });
     const providerMetadata = { skein: { agent, toolCallId: call } };
-    return [...ended, { type: 'text-start', id, providerMetadata }, { type: 'text-delta', id, delta }];
+    return [
+      ...ended,
+      { type: 'text-start', id, providerMetadata },
+      { type: 'text-delta', id, delta },
+    ];
   }
 
-  /** Converts a chunk about a tool call. Sub-agents may use the same ids, so the page gets others. */
+  /**
+   * Converts a chunk about a tool call. Sub-agents may use the same ids, so the page gets others.
+   */
   tool({ call, id: writer }: SubAgentEvent, { isForCaller: _mark, ...given }: UiChunk): UiChunk[] {
     const { type, approvalId } = given;
     if (type === 'tool-approval-response') return this.#undecided.delete(approvalId) ? [given] : [];
@@ -82,15 +101,21 @@ export class SubAgentChunks {
     return [chunk];
   }
 
-  /** Forgets the text of a part that a sub-agent has discarded, and returns the ids of its blocks. */
+  /**
+   * Forgets the text of a part that a sub-agent has discarded, and returns the ids of its blocks.
+   */
   discard({ id: writer, part }: SubAgentEvent): string[] {
-    const isDiscarded = (block: Block): boolean => block.writer === writer && block.part === (part ?? block.part);
+    const isDiscarded = (block: Block): boolean =>
+      block.writer === writer && block.part === (part ?? block.part);
     const ids = this.#blocks.filter(isDiscarded).map(({ id }) => id);
     this.#blocks = this.#blocks.filter((block) => !isDiscarded(block));
     return ids;
   }
 
-  /** Closes all text blocks. A response may end at an approval, and a page cannot continue a block in the next one. */
+  /**
+   * Closes all text blocks. A response may end at an approval, and a page cannot continue a block
+   * in the next one.
+   */
   endText(): UiChunk[] {
     return this.#endBlocks(() => true);
   }
@@ -98,7 +123,9 @@ export class SubAgentChunks {
   /** Closes what is open under the caller's tool call `call`, or under all. */
   end(errorText: string, call?: string): UiChunk[] {
     const chunks = this.#endBlocks((block) => block.call === (call ?? block.call));
-    for (const [id, outer] of this.messages) if (outer === (call ?? outer)) this.messages.delete(id);
+    for (const [id, outer] of this.messages) {
+      if (outer === (call ?? outer)) this.messages.delete(id);
+    }
     for (const [toolCallId, outer] of this.#openCalls) {
       if (outer !== (call ?? outer)) continue;
       this.#openCalls.delete(toolCallId);

@@ -2,7 +2,10 @@
 import type { ChatPrompt } from '../prompt-log.ts';
 import type { UiChunk } from './ui-chunks.ts';
 
-/** The key of the hooks in an adapter's options. It is a symbol, because they are not a public option. */
+/**
+ * The key of the hooks in an adapter's options. It is a symbol, because they are not a public
+ * option.
+ */
 export const TURN_HOOKS: unique symbol = Symbol('turn hooks');
 
 export interface TurnHooks {
@@ -10,9 +13,18 @@ export interface TurnHooks {
   readonly holdsText?: true;
   /** Returns what to write to the stream in place of a chunk. */
   readonly rewrite: (chunk: string | UiChunk) => readonly (string | UiChunk)[];
-  /** Is called for each tool call that is about to run, also on a replay. It may return a function to run in place of the tool. */
-  readonly startTool: (call: { readonly id: string; readonly name: string }) => (() => unknown) | undefined;
-  /** Calls the model through `send`, with a prompt that may be compacted. It calls again if the prompt was still too long. */
+  /**
+   * Is called for each tool call that is about to run, also on a replay. It may return a function
+   * to run in place of the tool.
+   */
+  readonly startTool: (call: {
+    readonly id: string;
+    readonly name: string;
+  }) => (() => unknown) | undefined;
+  /**
+   * Calls the model through `send`, with a prompt that may be compacted. It calls again if the
+   * prompt was still too long.
+   */
   readonly callModel: <Item, R>(prompt: Item[], send: (prompt: Item[]) => Promise<R>) => Promise<R>;
   /** Describes the prompt that is being sent, for its record in the journal. */
   readonly describePrompt: () => ChatPrompt | undefined;

@@ -1,11 +1,17 @@
 /**
- * Streams the answer of one chat turn (a user's message and the agent's answer) to the browser as server-sent events. The
- * response ends when the turn ends, or earlier if the user has to approve a tool call or the page has to run one. `UiChunks` converts the fleet's stream
- * events to the chunks that the browser's chat page expects.
+ * Streams the answer of one chat turn (a user's message and the agent's answer) to the browser as
+ * server-sent events. The response ends when the turn ends, or earlier if the user has to approve a
+ * tool call or the page has to run one. `UiChunks` converts the fleet's stream events to the chunks
+ * that the browser's chat page expects.
  */
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import type { ChunkEvent, StreamEvent, StreamOptions } from '../../engine/streams/stream-events.ts';
-import { awaitedSignals, type Conversation, type TurnInfo, undefinedIfMissing } from './conversation.ts';
+import {
+  awaitedSignals,
+  type Conversation,
+  type TurnInfo,
+  undefinedIfMissing,
+} from './conversation.ts';
 import { forInstalledPage } from './page-protocol.ts';
 import { readSubAgentEvent } from './sub-agent-chunks.ts';
 import { REFUSAL_PART, type UiChunk, UiChunks } from './ui-chunks.ts';
@@ -21,13 +27,19 @@ const HEADERS = {
   'x-accel-buffering': 'no',
   'x-vercel-ai-ui-message-stream': 'v1',
 };
-const RESTARTED = { type: 'error', errorText: 'The answer was started again. Reload the page when it has finished.' };
+const RESTARTED = {
+  type: 'error',
+  errorText: 'The answer was started again. Reload the page when it has finished.',
+};
 
 const encoder = new TextEncoder();
 
 export interface TurnReading {
   readonly turnId: string;
-  /** The id of the approval at which the page's previous response ended. Only what follows it is sent. */
+  /**
+   * The id of the approval at which the page's previous response ended. Only what follows it is
+   * sent.
+   */
   readonly after?: string;
   /** Set if the page has posted the outputs of tools. Only what it does not have yet is sent. */
   readonly posted?: PostedOutputs;
@@ -36,16 +48,25 @@ export interface TurnReading {
 export interface PostedOutputs {
   /** The number of model steps in the page's message. */
   readonly steps: number;
-  /** The ids of the calls in its last step. An SDK may add further calls to a step after the page has run the first. */
+  /**
+   * The ids of the calls in its last step. An SDK may add further calls to a step after the page
+   * has run the first.
+   */
   readonly shown: ReadonlySet<unknown>;
   /** The calls whose outputs this request has delivered: their ids by the name of their signal. */
   readonly delivered: ReadonlyMap<string, string>;
 }
 
-export function turnResponse(conversation: Conversation, reading: TurnReading, isEnded = false): Response {
+export function turnResponse(
+  conversation: Conversation,
+  reading: TurnReading,
+  isEnded = false,
+): Response {
   const closed = new AbortController();
   const ui = new UiChunks();
-  const batches = isEnded ? endedTurn(conversation, reading) : liveTurn(conversation, reading, ui, closed.signal);
+  const batches = isEnded
+    ? endedTurn(conversation, reading)
+    : liveTurn(conversation, reading, ui, closed.signal);
   const read = eventReader(forInstalledPage(batches));
   let keepAlive: NodeJS.Timeout;
   let notices: WaitNotices;
@@ -56,7 +77,8 @@ export function turnResponse(conversation: Conversation, reading: TurnReading, i
   };
   const body = new ReadableStream<Uint8Array>({
     start(controller) {
-      const ping = (): unknown => controller.desiredSize! > 0 && controller.enqueue(encoder.encode(':\n\n'));
+      const ping = (): unknown =>
+        controller.desiredSize! > 0 && controller.enqueue(encoder.encode(':\n\n'));
       keepAlive = setInterval(ping, KEEP_ALIVE_MS).unref();
       notices = new WaitNotices(
         () => findWaits(conversation, [reading.turnId, ...ui.subAgentIds]),
@@ -83,23 +105,30 @@ export function turnResponse(conversation: Conversation, reading: TurnReading, i
   return new Response(body, { headers: HEADERS });
 }
 
-async function findWaits({ fleet }: Conversation, ids: readonly string[]): Promise<TurnInfo['waitsFor']> {
+async function findWaits(
+  { fleet }: Conversation,
+  ids: readonly string[],
+): Promise<TurnInfo['waitsFor']> {
   const messages = await Promise.all(ids.map((id) => fleet.describe(id).catch(undefinedIfMissing)));
   return messages.flatMap((message) => message?.waitsFor ?? []);
 }
 
 /**
- * Returns a function that reads all events that are ready in one iteration of the event loop. Events are batched because a write
- * to a socket costs far more than producing an event.
+ * Returns a function that reads all events that are ready in one iteration of the event loop.
+ * Events are batched because a write to a socket costs far more than producing an event.
  */
-function eventReader(batches: AsyncGenerator<UiChunk[]>): () => Promise<{ readonly text: string; readonly isLast: boolean }> {
+function eventReader(
+  batches: AsyncGenerator<UiChunk[]>,
+): () => Promise<{ readonly text: string; readonly isLast: boolean }> {
   let text = '';
   let isLast = false;
   let next: Promise<void> | null = null;
   const readAhead = (): Promise<void> => {
     next = batches.next().then(({ done, value }) => {
       isLast = done === true;
-      for (const data of done === true ? ['[DONE]'] : value.map((chunk) => JSON.stringify(chunk))) text += `data: ${data}\n\n`;
+      for (const data of done === true ? ['[DONE]'] : value.map((chunk) => JSON.stringify(chunk))) {
+        text += `data: ${data}\n\n`;
+      }
       next = null;
       if (!isLast && text.length < READ_AHEAD_CHARS) void readAhead();
     });
@@ -116,13 +145,16 @@ function eventReader(batches: AsyncGenerator<UiChunk[]>): () => Promise<{ readon
 }
 
 /** Sends a finished turn at once, without the chunks that retries have discarded. */
-async function* endedTurn(conversation: Conversation, { turnId }: TurnReading): AsyncGenerator<UiChunk[]> {
+async function* endedTurn(
+  conversation: Conversation,
+  { turnId }: TurnReading,
+): AsyncGenerator<UiChunk[]> {
   yield [{ type: 'start', messageId: turnId }, ...(await conversation.read(turnId)).chunks];
 }
 
 /**
- * Follows the stream of a running turn and yields its chunks, until the turn ends or waits for the page. The chunks that the page
- * already has are skipped.
+ * Follows the stream of a running turn and yields its chunks, until the turn ends or waits for the
+ * page. The chunks that the page already has are skipped.
  */
 async function* liveTurn(
   conversation: Conversation,
@@ -138,25 +170,41 @@ async function* liveTurn(
   let steps = 0;
   for (let next = events.next(); ;) {
     const { done, value: event } = await next;
-    if (done === true) throw new Error(`the stream of the message ${turnId} has closed before its end`);
+    if (done === true) {
+      throw new Error(`the stream of the message ${turnId} has closed before its end`);
+    }
     if (event.type === 'end') {
-      // `useChat` posts a message again and again while its last step ends with tool outputs, so an empty step is appended.
+      // `useChat` posts a message again and again while its last step ends with tool outputs, so an
+      // empty step is appended.
       if (posted !== undefined && steps <= posted.steps) yield [{ type: 'start-step' }, start];
       return yield ui.end(event.state).filter(({ type }) => !isSkipping || !type.endsWith('-end'));
     }
-    const chunks = event.type === 'chunk' ? ui.chunk(event.data, event.part) : ui.discard(event.part);
+    const chunks =
+      event.type === 'chunk' ? ui.chunk(event.data, event.part) : ui.discard(event.part);
     // A retry has discarded chunks that the page cannot take back.
     if (chunks === null) return yield [RESTARTED];
     const last = chunks.at(-1);
-    const pendingApprovalId = last?.type === 'tool-approval-request' && last.isAutomatic !== true ? last.approvalId! : undefined;
+    const pendingApprovalId =
+      last?.type === 'tool-approval-request' && last.isAutomatic !== true
+        ? last.approvalId!
+        : undefined;
     next = events.next();
     next.catch(() => {}); // avoids an unhandled rejection if the reader leaves first
     if (last?.type === 'start-step') steps += 1;
-    if (pendingApprovalId !== undefined && event.type === 'chunk' && readSubAgentEvent(event.data) !== undefined) {
+    if (
+      pendingApprovalId !== undefined &&
+      event.type === 'chunk' &&
+      readSubAgentEvent(event.data) !== undefined
+    ) {
       // A request that the page already has is decided.
       const isAsked = async (): Promise<boolean> =>
         !isSkipping && (await conversation.requestFor(turnId, pendingApprovalId)) !== undefined;
-      const decision = await subAgentDecision((options) => conversation.fleet.stream(turnId, options), event, isAsked, signal);
+      const decision = await subAgentDecision(
+        (options) => conversation.fleet.stream(turnId, options),
+        event,
+        isAsked,
+        signal,
+      );
       if (!isSkipping) yield chunks;
       if (decision === 'waits') return;
 
@@ -190,8 +238,9 @@ async function* liveTurn(
 }
 
 /**
- * Looks ahead for what becomes of a sub-agent's request, because other sub-agents keep writing while it waits. Returns `waits` if
- * the user has to decide, or else the data of the decision's chunk. That is null if the sub-agent has ended without one.
+ * Looks ahead for what becomes of a sub-agent's request, because other sub-agents keep writing
+ * while it waits. Returns `waits` if the user has to decide, or else the data of the decision's
+ * chunk. That is null if the sub-agent has ended without one.
  */
 async function subAgentDecision(
   stream: (options: StreamOptions) => AsyncIterable<StreamEvent>,
@@ -206,7 +255,9 @@ async function subAgentDecision(
     const options = { after: request.cursor, signal: AbortSignal.any([signal, done.signal]) };
     for await (const event of stream(options)) {
       if (event.type !== 'chunk') continue;
-      if (asObject(readSubAgentEvent(event.data)?.data).approvalId === approvalId) return event.data;
+      if (asObject(readSubAgentEvent(event.data)?.data).approvalId === approvalId) {
+        return event.data;
+      }
       const { type, toolCallId } = asObject(event.data);
       if (toolCallId === call && String(type).startsWith('tool-output-')) break;
     }
@@ -234,13 +285,21 @@ function isNewToPage(chunks: readonly UiChunk[], steps: number, posted: PostedOu
 }
 
 /**
- * Whether a tool call really waits for the page. Its chunk is written before its approval request or its wait is stored, the
- * policy may deny the call or ask an operator first, and the reader may be behind. This function therefore polls until the call
- * waits (true) or the stream continues (false).
+ * Whether a tool call really waits for the page. Its chunk is written before its approval request
+ * or its wait is stored, the policy may deny the call or ask an operator first, and the reader may
+ * be behind. This function therefore polls until the call waits (true) or the stream continues
+ * (false).
  */
-async function waitsForPage(isWaiting: () => Promise<boolean>, nextEvent: Promise<unknown>): Promise<boolean> {
+async function waitsForPage(
+  isWaiting: () => Promise<boolean>,
+  nextEvent: Promise<unknown>,
+): Promise<boolean> {
   const streamContinued = nextEvent.then(() => true);
-  for (let ms = POLL_MS.first; !(await Promise.race([streamContinued, sleep(ms, false)])); ms = Math.min(2 * ms, POLL_MS.max)) {
+  for (
+    let ms = POLL_MS.first;
+    !(await Promise.race([streamContinued, sleep(ms, false)]));
+    ms = Math.min(2 * ms, POLL_MS.max)
+  ) {
     if (await isWaiting()) return true;
   }
   return false;

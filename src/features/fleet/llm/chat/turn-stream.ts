@@ -1,6 +1,7 @@
 /**
- * A turn's stream as the stored form of its messages. It has the user's files, their text as a chunk of type `user`, and then the
- * answer. It may also carry earlier turns that have no stream in this chat, such as imported ones.
+ * A turn's stream as the stored form of its messages. It has the user's files, their text as a
+ * chunk of type `user`, and then the answer. It may also carry earlier turns that have no stream in
+ * this chat, such as imported ones.
  */
 import type { AgentContext } from '../../engine/definition/context.ts';
 import type { StreamEntry } from '../../engine/core/index.ts';
@@ -50,7 +51,13 @@ export interface TurnContent {
 }
 
 /** The id of a turn's question. A turn that no page has sent has none of its own. */
-export function questionId({ id, messageId }: { readonly id: string; readonly messageId?: unknown }): string {
+export function questionId({
+  id,
+  messageId,
+}: {
+  readonly id: string;
+  readonly messageId?: unknown;
+}): string {
   return typeof messageId === 'string' ? messageId : `${id}-user`;
 }
 
@@ -59,9 +66,12 @@ export function decodeTurn(entries: readonly StreamEntry[], state: EndState): Tu
   let beforeDiscard: typeof events | undefined;
   for (const entry of entries) {
     if (entry.length === 2) {
-      // A refusal retracts the last model step by itself, with the chunks that other parts have added to it. The discard that
-      // has withdrawn a part of that step is undone, or the step before it would be retracted.
-      if (beforeDiscard !== undefined && asObject(entry[1]).type === REFUSAL_PART) events = beforeDiscard;
+      // A refusal retracts the last model step by itself, with the chunks that other parts have
+      // added to it. The discard that has withdrawn a part of that step is undone, or the step
+      // before it would be retracted.
+      if (beforeDiscard !== undefined && asObject(entry[1]).type === REFUSAL_PART) {
+        events = beforeDiscard;
+      }
       beforeDiscard = undefined;
       events.push({ part: entry[0], data: entry[1] });
     } else {
@@ -71,26 +81,39 @@ export function decodeTurn(entries: readonly StreamEntry[], state: EndState): Tu
   }
   if (state !== 'completed') events = withoutUnjudged(events);
   const ui = new UiChunks();
-  const chunks = withoutRetracted([...events.flatMap(({ data, part }) => ui.chunk(data, part)), ...ui.end(state)]);
+  const chunks = withoutRetracted([
+    ...events.flatMap(({ data, part }) => ui.chunk(data, part)),
+    ...ui.end(state),
+  ]);
   const values = events.map(({ data }) => data);
   const lines = values
     .map((value) => asObject(value).earlierTurns)
     .filter((piece) => typeof piece === 'string')
     .join('')
     .split('\n');
-  const earlier = state === 'completed' ? lines.slice(0, -1).map((line) => JSON.parse(line) as PageTurn) : [];
+  const earlier =
+    state === 'completed' ? lines.slice(0, -1).map((line) => JSON.parse(line) as PageTurn) : [];
   return { question: findQuestion(values), chunks, earlier };
 }
 
-export function toPageTurn(id: string, messageId: string, { question, chunks }: Omit<TurnContent, 'earlier'>): PageTurn {
+export function toPageTurn(
+  id: string,
+  messageId: string,
+  { question, chunks }: Omit<TurnContent, 'earlier'>,
+): PageTurn {
   const messages: UiMessage[] = [];
   if (question !== undefined) {
     const { text, files = [], metadata } = question;
-    const parts = [...files.map((file) => ({ type: 'file', ...file })), ...(text === '' ? [] : [{ type: 'text', text }])];
+    const parts = [
+      ...files.map((file) => ({ type: 'file', ...file })),
+      ...(text === '' ? [] : [{ type: 'text', text }]),
+    ];
     messages.push({ id: messageId, role: 'user', parts, metadata });
   }
   const parts = buildUiParts(chunks);
-  if (parts.length > 0) messages.push({ id, role: 'assistant', parts, metadata: buildMetadata(chunks) });
+  if (parts.length > 0) {
+    messages.push({ id, role: 'assistant', parts, metadata: buildMetadata(chunks) });
+  }
   return { id, messageId, messages };
 }
 
@@ -98,7 +121,8 @@ export function toPageTurn(id: string, messageId: string, { question, chunks }: 
 export function writeEarlier(ctx: AgentContext, turns: readonly PageTurn[]): void {
   const text = turns.map((turn) => `${JSON.stringify(turn)}\n`).join('');
   for (let from = 0; from < text.length;) {
-    const to = from + PIECE_CHARS + Number(text.codePointAt(from + PIECE_CHARS - 1)! > 0xff_ff); // keeps a surrogate pair whole
+    // Keeps a surrogate pair whole.
+    const to = from + PIECE_CHARS + Number(text.codePointAt(from + PIECE_CHARS - 1)! > 0xff_ff);
     void ctx.write({ earlierTurns: text.slice(from, to) });
     from = to;
   }

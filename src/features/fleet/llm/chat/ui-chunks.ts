@@ -1,14 +1,20 @@
 /**
- * Converts the stream of a chat turn into the AI SDK's UI message protocol (https://ai-sdk.dev/docs/ai-sdk-ui/stream-protocol),
- * which a chat page in the browser reads.
+ * Converts the stream of a chat turn into the AI SDK's UI message protocol
+ * (https://ai-sdk.dev/docs/ai-sdk-ui/stream-protocol), which a chat page in the browser reads.
  *
- * The stream has text and tool events. They are grouped into numbered stream parts (`part`), one for each durable step. When a
- * step is retried, its stream part is discarded. A "model step" is the protocol's unit: one model call with its tool calls.
- * `UiPart` is unrelated to stream parts: it is a piece of the message that the page displays.
+ * The stream has text and tool events. They are grouped into numbered stream parts (`part`), one
+ * for each durable step. When a step is retried, its stream part is discarded. A "model step" is
+ * the protocol's unit: one model call with its tool calls. `UiPart` is unrelated to stream parts:
+ * it is a piece of the message that the page displays.
  */
 import { isPlainObject, setField } from '../../../../core/kernel/index.ts';
 import type { SubAgentEvent } from '../../engine/core/handlers/relay.ts';
-import { readSubAgentEvent, RETRACTION, type Retraction, SubAgentChunks } from './sub-agent-chunks.ts';
+import {
+  readSubAgentEvent,
+  RETRACTION,
+  type Retraction,
+  SubAgentChunks,
+} from './sub-agent-chunks.ts';
 import type { UiChunk, UiPart } from './ui-types.ts';
 
 export type { UiChunk, UiPart };
@@ -18,13 +24,17 @@ export const REFUSAL_PART = 'data-refusal';
 
 /** The type of the chunks that store the files of the user's message. */
 export const FILE_PIECE = 'user-file';
-/** The type of the chunk which says that a call has passed the policy and its approval, so that the page may run it. */
+/**
+ * The type of the chunk which says that a call has passed the policy and its approval, so that the
+ * page may run it.
+ */
 export const CLIENT_WAIT = 'client-tool-wait';
 
 export type EndState = 'completed' | 'failed' | 'cancelled';
 
 /**
- * The only error text that a page gets. The real cause may contain a key or an internal address, so it stays in the dead letter.
+ * The only error text that a page gets. The real cause may contain a key or an internal address, so
+ * it stays in the dead letter.
  */
 export const FAILED_TEXT = 'The answer failed.';
 
@@ -37,7 +47,10 @@ export class UiChunks {
   #blocks = 0;
   /** The part of the stream that started the current model step. */
   #stepPart: number | null = null;
-  /** Whether the current model step was just retracted, so that its retry must not send `start-step` again. */
+  /**
+   * Whether the current model step was just retracted, so that its retry must not send `start-step`
+   * again.
+   */
   #isReset = false;
   /** Whether the current model step has anything to retract. */
   #hasContent = false;
@@ -45,14 +58,19 @@ export class UiChunks {
   readonly #finishedParts = new Set<number>();
   /** The tool calls without an output, and whether each has had an approval request. */
   readonly #openCalls = new Map<string, boolean>();
-  /** The open calls of client tools: the chunk that makes a page run each, and its signal once the turn waits for it. */
+  /**
+   * The open calls of client tools: the chunk that makes a page run each, and its signal once the
+   * turn waits for it.
+   */
   readonly #clientCalls = new Map<string, { readonly input: UiChunk; signal?: string }>();
   /** The denials of the current model step. */
   #denials: UiChunk[] = [];
   #lastDecision: UiChunk | undefined;
   #isRefused = false;
   readonly #subAgents = new SubAgentChunks();
-  /** The chunks of the current model step, which a page gets again if a sub-agent retracts its text. */
+  /**
+   * The chunks of the current model step, which a page gets again if a sub-agent retracts its text.
+   */
   #step: UiChunk[] = [];
 
   /** The messages of the sub-agents that may still be working. */
@@ -67,8 +85,9 @@ export class UiChunks {
   }
 
   /**
-   * The chunks that make a page run the client tools. `useChat` does not send their outputs while another call of the step is
-   * shown as denied, so such a call goes back to its decision until they arrive.
+   * The chunks that make a page run the client tools. `useChat` does not send their outputs while
+   * another call of the step is shown as denied, so such a call goes back to its decision until
+   * they arrive.
    */
   runClientTools(): UiChunk[] {
     const decisions = this.#denials.filter(({ type }) => type === 'tool-approval-response');
@@ -76,7 +95,8 @@ export class UiChunks {
   }
 
   /**
-   * Converts one value of the stream, which is either text or a UI chunk. Adds the chunks that open and close blocks and steps.
+   * Converts one value of the stream, which is either text or a UI chunk. Adds the chunks that open
+   * and close blocks and steps.
    */
   chunk(data: unknown, part = 0): UiChunk[] {
     const event = readSubAgentEvent(data);
@@ -102,13 +122,20 @@ export class UiChunks {
 
     const chunks = this.#subAgents.tool(event, data as UiChunk);
     if (chunks.at(-1)?.type !== 'tool-approval-request') return chunks;
-    return [...this.#endBlock(), ...this.#subAgents.endText(), ...this.#approveOtherCalls(), ...chunks];
+    return [
+      ...this.#endBlock(),
+      ...this.#subAgents.endText(),
+      ...this.#approveOtherCalls(),
+      ...chunks,
+    ];
   }
 
   #ownChunk(data: unknown, part: number): UiChunk[] {
     if (typeof data === 'string') return this.#delta('text', data);
     const chunk = data as UiChunk | null;
-    if (typeof chunk?.type !== 'string' || chunk.type === 'user' || chunk.type === FILE_PIECE) return [];
+    if (typeof chunk?.type !== 'string' || chunk.type === 'user' || chunk.type === FILE_PIECE) {
+      return [];
+    }
     const { type, toolCallId = '' } = chunk;
     if (type === 'reasoning-delta') return this.#delta('reasoning', chunk.delta ?? '');
     if (type === REFUSAL_PART) {
@@ -131,18 +158,26 @@ export class UiChunks {
       return [...before, { type }]; // without `isGuarded`
     }
     if (type === 'tool-input-available') this.#openCalls.set(toolCallId, false);
-    if (type === 'tool-input-available' && chunk.isClient === true) return [...before, ...this.#showClientCall(chunk)];
+    if (type === 'tool-input-available' && chunk.isClient === true) {
+      return [...before, ...this.#showClientCall(chunk)];
+    }
     if (type === CLIENT_WAIT) {
       Object.assign(this.#clientCalls.get(toolCallId) ?? {}, { signal: chunk.signal });
       return before;
     }
     if (type === 'tool-approval-response') this.#lastDecision = chunk;
-    if (type === 'tool-output-denied' && this.#lastDecision !== undefined) this.#denials.push(this.#lastDecision, chunk);
+    if (type === 'tool-output-denied' && this.#lastDecision !== undefined) {
+      this.#denials.push(this.#lastDecision, chunk);
+    }
     if (type.startsWith('tool-output-') && chunk.preliminary !== true) {
       this.#openCalls.delete(toolCallId);
       before.push(...this.#subAgents.end(NO_RESULT, toolCallId));
       if (this.#clientCalls.delete(toolCallId)) {
-        return [...before, chunk, ...this.#denials.filter((one) => one.type === 'tool-output-denied')];
+        return [
+          ...before,
+          chunk,
+          ...this.#denials.filter((one) => one.type === 'tool-output-denied'),
+        ];
       }
     }
     if (type === 'tool-approval-request') {
@@ -153,8 +188,9 @@ export class UiChunks {
   }
 
   /**
-   * Retracts a stream part whose step is being retried, or the whole stream if `part` is null. The protocol can only retract the
-   * current model step. For anything earlier this returns null, which happens only when an operator retries from an earlier step.
+   * Retracts a stream part whose step is being retried, or the whole stream if `part` is null. The
+   * protocol can only retract the current model step. For anything earlier this returns null, which
+   * happens only when an operator retries from an earlier step.
    */
   discard(part: number | null): UiChunk[] | null {
     if (part === null || this.#finishedParts.has(part)) return this.#stepPart === null ? [] : null;
@@ -170,22 +206,34 @@ export class UiChunks {
     return [{ type: 'reset-step' }];
   }
 
-  /** Returns the final chunks. They close whatever is open, and report an error for each tool call that has no output. */
+  /**
+   * Returns the final chunks. They close whatever is open, and report an error for each tool call
+   * that has no output.
+   */
   end(state: EndState): UiChunk[] {
     const errorText = state === 'cancelled' ? 'The answer was stopped.' : NO_RESULT;
-    const unanswered = [...this.#openCalls.keys()].map((toolCallId) => ({ type: 'tool-output-error', toolCallId, errorText }));
+    const unanswered = [...this.#openCalls.keys()].map((toolCallId) => ({
+      type: 'tool-output-error',
+      toolCallId,
+      errorText,
+    }));
     const last = {
       completed: { type: 'finish', ...(this.#isRefused && { finishReason: 'content-filter' }) },
       cancelled: { type: 'abort' },
       failed: { type: 'error', errorText: FAILED_TEXT },
     };
     const ended = [...this.#endBlock(), ...this.#subAgents.end(errorText)];
-    return [...ended, ...unanswered, ...(this.#stepPart === null ? [] : [{ type: 'finish-step' }]), last[state]];
+    return [
+      ...ended,
+      ...unanswered,
+      ...(this.#stepPart === null ? [] : [{ type: 'finish-step' }]),
+      last[state],
+    ];
   }
 
   /**
-   * Shows the call of a client tool without `tool-input-available`, at which `useChat` runs it. The call may yet be denied, or a
-   * page may be reading an answer again whose tools have already run.
+   * Shows the call of a client tool without `tool-input-available`, at which `useChat` runs it. The
+   * call may yet be denied, or a page may be reading an answer again whose tools have already run.
    */
   #showClientCall(chunk: UiChunk): UiChunk[] {
     const { isClient: _, ...input } = chunk;
@@ -213,8 +261,8 @@ export class UiChunks {
   }
 
   /**
-   * Marks the model step's other open tool calls as approved, for the page only. The SDK's `useChat` hook does not send the
-   * user's decision while any other call is undecided.
+   * Marks the model step's other open tool calls as approved, for the page only. The SDK's
+   * `useChat` hook does not send the user's decision while any other call is undecided.
    */
   #approveOtherCalls(): UiChunk[] {
     return [...this.#openCalls].flatMap(([toolCallId, hasApprovalRequest]) => {
@@ -229,13 +277,20 @@ export class UiChunks {
   }
 }
 
-/** Removes the chunks that a `reset-step` or a sub-agent takes back, so that a reader who comes later never gets them. */
+/**
+ * Removes the chunks that a `reset-step` or a sub-agent takes back, so that a reader who comes
+ * later never gets them.
+ */
 export function withoutRetracted(chunks: readonly UiChunk[]): UiChunk[] {
   let kept: UiChunk[] = [];
   for (const chunk of chunks) {
-    if (chunk.type === 'reset-step') kept.length = kept.findLastIndex(({ type }) => type === 'start-step') + 1;
-    else if (chunk.type === RETRACTION) kept = withoutBlocks(kept, (chunk as Retraction).ids);
-    else kept.push(chunk);
+    if (chunk.type === 'reset-step') {
+      kept.length = kept.findLastIndex(({ type }) => type === 'start-step') + 1;
+    } else if (chunk.type === RETRACTION) {
+      kept = withoutBlocks(kept, (chunk as Retraction).ids);
+    } else {
+      kept.push(chunk);
+    }
   }
   return kept;
 }
@@ -250,7 +305,16 @@ export function buildUiParts(chunks: readonly UiChunk[]): UiPart[] {
   const approvals = new Map<unknown, UiPart>();
   const blocks = new Map<unknown, UiPart>();
   for (const { type, ...fields } of chunks) {
-    const { toolCallId, toolName, approvalId: id, delta, dynamic, input, approved, reason } = fields;
+    const {
+      toolCallId,
+      toolName,
+      approvalId: id,
+      delta,
+      dynamic,
+      input,
+      approved,
+      reason,
+    } = fields;
     const call = (): UiPart => parts.findLast((part) => part.toolCallId === toolCallId) ?? { type };
     if (type === 'start-step') {
       parts.push({ type: 'step-start' });
@@ -284,9 +348,14 @@ export function buildUiParts(chunks: readonly UiChunk[]): UiPart[] {
   return parts;
 }
 
-/** The metadata of the message that a page builds from these chunks, or undefined if they have none. */
+/**
+ * The metadata of the message that a page builds from these chunks, or undefined if they have none.
+ */
 export function buildMetadata(chunks: readonly UiChunk[]): unknown {
-  return chunks.reduce((merged: unknown, { messageMetadata: next }) => (next == null ? merged : merge(merged, next)), undefined);
+  return chunks.reduce(
+    (merged: unknown, { messageMetadata: next }) => (next == null ? merged : merge(merged, next)),
+    undefined,
+  );
 }
 
 function merge(base: unknown, next: unknown): unknown {
@@ -298,10 +367,16 @@ function merge(base: unknown, next: unknown): unknown {
   return merged;
 }
 
-/** A data part replaces the earlier one with its id, which is how a tool reports progress. A transient one is not kept. */
+/**
+ * A data part replaces the earlier one with its id, which is how a tool reports progress. A
+ * transient one is not kept.
+ */
 function addDataPart(parts: UiPart[], part: UiPart): void {
   if (part.transient === true) return;
-  const earlier = part.id === undefined ? undefined : parts.find(({ type, id }) => type === part.type && id === part.id);
+  const earlier =
+    part.id === undefined
+      ? undefined
+      : parts.find(({ type, id }) => type === part.type && id === part.id);
   if (earlier === undefined) parts.push(part);
   else earlier.data = part.data;
 }

@@ -1,6 +1,7 @@
 /**
- * Tells a page that its turn, or one of its sub-agents, waits for the end of a halt, a budget, a `perKey` limit or an operator. Such a
- * turn may not have started, and then cannot write to its stream, so a response that is silent asks the fleet for the reason.
+ * Tells a page that its turn, or one of its sub-agents, waits for the end of a halt, a budget, a
+ * `perKey` limit or an operator. Such a turn may not have started, and then cannot write to its
+ * stream, so a response that is silent asks the fleet for the reason.
  */
 import { backoffMs } from '../../../../core/structures/retry.ts';
 import { TOOL_TYPE } from '../../engine/core/approvals.ts';
@@ -39,7 +40,10 @@ export class WaitNotices {
   }
 
   #schedule(polls: number): void {
-    this.#timer = setTimeout(() => void this.#check(polls), backoffMs(polls, POLL_MS, POLL_MS_MAX)).unref();
+    this.#timer = setTimeout(
+      () => void this.#check(polls),
+      backoffMs(polls, POLL_MS, POLL_MS_MAX),
+    ).unref();
   }
 
   async #check(polls: number): Promise<void> {
@@ -60,7 +64,9 @@ export class WaitNotices {
 function findReason(waits: Waits): object | null {
   for (const reason of REASONS) {
     // A tool call waits for its approval as a call of a system agent.
-    const wait = waits.find(({ kind, name }) => (kind === 'call' && name === TOOL_TYPE ? 'approval' : kind) === reason);
+    const wait = waits.find(
+      ({ kind, name }) => (kind === 'call' && name === TOOL_TYPE ? 'approval' : kind) === reason,
+    );
     if (wait !== undefined) return { reason, until: wait.until };
   }
   return null;

@@ -7,11 +7,13 @@ import { type AgentToolOptions, CALLS_AGENT, toSubAgent } from '../sub-agents.ts
 import { sdk } from './sdk.ts';
 
 /**
- * Makes a tool that calls another agent of the fleet, for the caller's user and from the caller's budget. That agent's text and
- * approval requests reach the caller's chat, and the model gets its result. `agent` is a chat agent, an agent that offers one
- * contract, or such a contract. The tool's `name` defaults to that of the chat agent or the contract.
+ * Makes a tool that calls another agent of the fleet, for the caller's user and from the caller's
+ * budget. That agent's text and approval requests reach the caller's chat, and the model gets its
+ * result. `agent` is a chat agent, an agent that offers one contract, or such a contract. The
+ * tool's `name` defaults to that of the chat agent or the contract.
  *
- * @throws InvalidOptionError if the agent does not offer exactly one contract, or an option is invalid.
+ * @throws InvalidOptionError if the agent does not offer exactly one contract, or an option is
+ *   invalid.
  * @example
  * const tools = [agentTool(billing, { description: 'Answers questions about invoices, and refunds orders' })];
  */
@@ -26,7 +28,12 @@ export function agentTool(
   const tool = sdk().tool({
     ...own,
     name: givenName ?? name,
-    parameters: schema as { type: 'object'; properties: {}; required: []; additionalProperties: true },
+    parameters: schema as {
+      type: 'object';
+      properties: {};
+      required: [];
+      additionalProperties: true;
+    },
     strict: false,
     execute: call,
     // The SDK's default hides the cause, and tells the model to try again.

@@ -1,4 +1,6 @@
-/** Makes the wrappers that stand in for the application's agents during a run, and for the runner. */
+/**
+ * Makes the wrappers that stand in for the application's agents during a run, and for the runner.
+ */
 import type { Handoff, Model, RunContext, Runner, RunState } from '@openai/agents';
 import type { NamedModel } from './model.ts';
 import { type AnyAgent, inherit, type RunScope, standIn, unwrap } from './scope.ts';
@@ -45,15 +47,26 @@ export function agentWrapper(scope: RunScope, wrapping: Wrapping): (agent: AnyAg
   return wrap;
 }
 
-/** A runner like `given` whose models are wrapped. `config` replaces fields of its configuration. */
-export function wrapRunner(scope: RunScope, given: Runner, agent: AnyAgent, wrap: WrapModel, config: object = {}): Runner {
+/**
+ * A runner like `given` whose models are wrapped. `config` replaces fields of its configuration.
+ */
+export function wrapRunner(
+  scope: RunScope,
+  given: Runner,
+  agent: AnyAgent,
+  wrap: WrapModel,
+  config: object = {},
+): Runner {
   const { getDefaultModel, Runner } = sdk();
   // The runner of `asTool` inherits the wrapped provider and model of the outer run.
   const model = unwrap(given.config.model);
   const provider = unwrap(given.config.modelProvider);
   const getModel = async (name?: string): Promise<Model> => {
     const found = await provider.getModel(name);
-    return wrap({ model: found, name: name || nameForPrice(scope, modelId(found) ?? getDefaultModel(), agent.name) });
+    return wrap({
+      model: found,
+      name: name || nameForPrice(scope, modelId(found) ?? getDefaultModel(), agent.name),
+    });
   };
   const runner = new Runner({
     ...given.config,
@@ -68,23 +81,38 @@ export function wrapRunner(scope: RunScope, given: Runner, agent: AnyAgent, wrap
 /** The agent and all those that it can hand off to. */
 export function reachableAgents(agent: AnyAgent): AnyAgent[] {
   const found = new Set([agent]);
-  for (const one of found) for (const handoff of one.handoffs) found.add('agent' in handoff ? handoff.agent : handoff);
+  for (const one of found) {
+    for (const handoff of one.handoffs) found.add('agent' in handoff ? handoff.agent : handoff);
+  }
   return [...found];
 }
 
-/** Puts the application's agents back into the state of a run that has ended, so that its result refers to them. */
+/**
+ * Puts the application's agents back into the state of a run that has ended, so that its result
+ * refers to them.
+ */
 export function unwrapState(state: RunState<unknown, AnyAgent>): void {
   const { _generatedItems: items, _outputGuardrailResults: verdicts } = state;
   for (const holder of [state, ...items, ...verdicts]) unwrapFields(holder);
 }
 
 export function unwrapFields(holder: object): void {
-  for (const [key, value] of Object.entries(holder)) if (unwrap(value) !== value) Reflect.set(holder, key, unwrap(value));
+  for (const [key, value] of Object.entries(holder)) {
+    if (unwrap(value) !== value) Reflect.set(holder, key, unwrap(value));
+  }
 }
 
-export function wrapConfigured(scope: RunScope, model: string | Model, agentName: string, wrap: WrapModel): string | Model {
+export function wrapConfigured(
+  scope: RunScope,
+  model: string | Model,
+  agentName: string,
+  wrap: WrapModel,
+): string | Model {
   if (typeof model === 'string') return model;
-  return standIn(wrap({ model, name: nameForPrice(scope, modelId(model) ?? agentName, agentName) }), model);
+  return standIn(
+    wrap({ model, name: nameForPrice(scope, modelId(model) ?? agentName, agentName) }),
+    model,
+  );
 }
 
 /** The SDK's `Model` has no id, but its model for the Responses API has a field with it. */
@@ -95,5 +123,7 @@ function modelId(model: Model): string | undefined {
 
 /** The model's id, unless the `price` function knows the model only by the name of its agent. */
 function nameForPrice({ options: { price } }: RunScope, id: string, agentName: string): string {
-  return typeof price === 'function' && price(id) === undefined && price(agentName) !== undefined ? agentName : id;
+  return typeof price === 'function' && price(id) === undefined && price(agentName) !== undefined
+    ? agentName
+    : id;
 }

@@ -16,7 +16,10 @@ const AUDIO_FORMATS = new Map([
 ]);
 
 export function userItem({ text, files = [] }: ChatMessage): AgentInputItem {
-  return sdk().user([...files.map(filePart), ...(text === '' ? [] : [{ type: 'input_text', text } as const])]);
+  return sdk().user([
+    ...files.map(filePart),
+    ...(text === '' ? [] : [{ type: 'input_text', text } as const]),
+  ]);
 }
 
 export const HISTORY: HistoryFormat<AgentInputItem> = {
@@ -26,7 +29,13 @@ export const HISTORY: HistoryFormat<AgentInputItem> = {
     items.map((item) => {
       if (item.type !== 'function_call_result') return item;
       const { output } = item;
-      const text = cut(typeof output === 'string' ? output : 'text' in output ? output.text : JSON.stringify(output));
+      const text = cut(
+        typeof output === 'string'
+          ? output
+          : 'text' in output
+            ? output.text
+            : JSON.stringify(output),
+      );
       return text === undefined ? item : { ...item, output: { type: 'text' as const, text } };
     }),
 
@@ -38,11 +47,16 @@ export const HISTORY: HistoryFormat<AgentInputItem> = {
 
   withoutFiles: (items) =>
     items.map((item) => {
-      if (!('role' in item) || item.role !== 'user' || typeof item.content === 'string') return item;
+      if (!('role' in item) || item.role !== 'user' || typeof item.content === 'string') {
+        return item;
+      }
       const content = item.content.map((part): UserPart =>
         part.type === 'input_text'
           ? part
-          : { type: 'input_text', text: omittedFile('filename' in part ? part.filename : undefined) },
+          : {
+              type: 'input_text',
+              text: omittedFile('filename' in part ? part.filename : undefined),
+            },
       );
       return { ...item, content };
     }),
@@ -59,9 +73,14 @@ function filePart(file: ChatFile): UserPart {
   const format = AUDIO_FORMATS.get(mediaType);
   if (format !== undefined) return { type: 'audio', audio: base64Content(file), format };
   // The Chat Completions API takes no text as a file.
-  const bytes = mediaType.startsWith('text/') ? Buffer.from(base64Content(file), 'base64') : undefined;
+  const bytes = mediaType.startsWith('text/')
+    ? Buffer.from(base64Content(file), 'base64')
+    : undefined;
   if (bytes !== undefined && isUtf8(bytes)) {
-    return { type: 'input_text', text: `[The file ${JSON.stringify(filename)}]\n${bytes.toString()}` };
+    return {
+      type: 'input_text',
+      text: `[The file ${JSON.stringify(filename)}]\n${bytes.toString()}`,
+    };
   }
   return { type: 'input_file', file: url, filename };
 }

@@ -1,4 +1,7 @@
-/** Runs the SDK's four kinds of guardrails as steps, so that each is asked once and its verdict holds in every replay. */
+/**
+ * Runs the SDK's four kinds of guardrails as steps, so that each is asked once and its verdict
+ * holds in every replay.
+ */
 import type {
   GuardrailFunctionOutput,
   InputGuardrail,
@@ -38,11 +41,16 @@ export function durableGuardrails<G extends InputGuardrail | OutputGuardrail>(
     ...guardrail,
     name: guardrail.name,
     execute: (args: GuardrailArguments) =>
-      askGuardrail(scope, hooks, { stage, guardrail: guardrail.name }, args, (own) => guardrail.execute(own as never)),
+      askGuardrail(scope, hooks, { stage, guardrail: guardrail.name }, args, (own) =>
+        guardrail.execute(own as never),
+      ),
   }));
 }
 
-/** Returns the guardrail's stored verdict, or asks for it. A trip is noted in `scope`; the SDK then throws its own error. */
+/**
+ * Returns the guardrail's stored verdict, or asks for it. A trip is noted in `scope`; the SDK then
+ * throws its own error.
+ */
 export async function askGuardrail<A extends GuardrailArguments, V extends Verdict>(
   scope: RunScope,
   hooks: HookChanges,
@@ -53,24 +61,39 @@ export async function askGuardrail<A extends GuardrailArguments, V extends Verdi
   await hooks.settled();
   const own = { ...args, agent: unwrap(args.agent) };
   const ask = (): Promise<V> => askOnce(scope, refusal, own, () => execute(own));
-  const verdict = await (scope.predatesGuardrailSteps ? execute(own) : withKeysOfCall(scope, refusal, args, ask));
-  if (verdict.tripwireTriggered || verdict.behavior?.type === 'throwException') scope.refusal ??= refusal;
+  const verdict = await (scope.predatesGuardrailSteps
+    ? execute(own)
+    : withKeysOfCall(scope, refusal, args, ask));
+  if (verdict.tripwireTriggered || verdict.behavior?.type === 'throwException') {
+    scope.refusal ??= refusal;
+  }
   return verdict;
 }
 
 /** The name of the step that stores a verdict. */
-export function guardrailStep({ stage, guardrail }: GuardrailRefusal, callId: string | undefined): string {
+export function guardrailStep(
+  { stage, guardrail }: GuardrailRefusal,
+  callId: string | undefined,
+): string {
   const label = `${stage} guardrail ${(guardrail || 'without a name').slice(0, NAME_CHARS_MAX)}`;
   return callId === undefined ? label : `${label} ${callId.slice(-NAME_CHARS_MAX / 2)}`;
 }
 
 /** A tool's guardrail takes its idempotency keys from the call that it judges. */
-function withKeysOfCall<T>(scope: RunScope, refusal: GuardrailRefusal, { toolCall }: GuardrailArguments, run: () => T): T {
+function withKeysOfCall<T>(
+  scope: RunScope,
+  refusal: GuardrailRefusal,
+  { toolCall }: GuardrailArguments,
+  run: () => T,
+): T {
   if (toolCall === undefined) return run();
   const { callId: id, namespace = '', arguments: writtenInput } = toolCall;
   const name = guardrailStep(refusal, undefined);
   const qualifiedName = `${name} ${namespace}.${toolCall.name}`;
-  return scope.calls.withKeys({ id, name, qualifiedName, stepName: guardrailStep(refusal, id), input: null, writtenInput }, run);
+  return scope.calls.withKeys(
+    { id, name, qualifiedName, stepName: guardrailStep(refusal, id), input: null, writtenInput },
+    run,
+  );
 }
 
 async function askOnce<V extends Verdict>(
@@ -88,7 +111,8 @@ async function askOnce<V extends Verdict>(
     return result.value;
   });
   if (stored !== null) return stored;
-  // The guardrail uses `ctx` to run a step or call an agent, which a step cannot do. So only its verdict is a step.
+  // The guardrail uses `ctx` to run a step or call an agent, which a step cannot do. So only its
+  // verdict is a step.
   const verdict = await ask();
   return await scope.calls.step(name, undefined, () => verdict);
 }

@@ -1,12 +1,18 @@
 /**
- * Keeps what hooks and `onHandoff` put into the run's context, such as a time or a random value, the same in every replay.
- * `onHandoff` is a step. The SDK does not await a hook, so that runs again, and what it changed the first time is restored.
+ * Keeps what hooks and `onHandoff` put into the run's context, such as a time or a random value,
+ * the same in every replay. `onHandoff` is a step. The SDK does not await a hook, so that runs
+ * again, and what it changed the first time is restored.
  */
 import type { EventEmitter } from 'node:events';
 import { isDeepStrictEqual } from 'node:util';
 import type { Handoff, RunContext } from '@openai/agents';
 import { hasRefusedOperation } from '../../engine/operations/step-runner.ts';
-import { claimContext, type ContextChanges, ContextTracker, isReference } from '../context-changes.ts';
+import {
+  claimContext,
+  type ContextChanges,
+  ContextTracker,
+  isReference,
+} from '../context-changes.ts';
 import { currentStep } from '../durable-calls.ts';
 import type { AnyAgent, RunScope } from './scope.ts';
 import { predates } from '../../../../migrations/features/fleet/llm/step-log-markers.ts';
@@ -24,8 +30,8 @@ export class HookChanges {
   }
 
   /**
-   * Invokes a handoff as a step. It runs in every replay, like a hook, if no step can stand for it: it uses `ctx`, chooses another
-   * agent or makes a change that cannot be stored.
+   * Invokes a handoff as a step. It runs in every replay, like a hook, if no step can stand for it:
+   * it uses `ctx`, chooses another agent or makes a change that cannot be stored.
    */
   async handOff(handoff: Handoff, run: RunContext, input: string): Promise<AnyAgent> {
     const scope = this.#scope;
@@ -34,7 +40,10 @@ export class HookChanges {
     let next: AnyAgent | undefined;
     await this.settled();
     if (!scope.predatesGuardrailSteps && !predates(scope.ctx, 'handoffSteps')) {
-      const tracker = new ContextTracker(isReference(run.context) ? run.context : {}, scope.ctx.message.id);
+      const tracker = new ContextTracker(
+        isReference(run.context) ? run.context : {},
+        scope.ctx.message.id,
+      );
       const stored = await scope.calls.step(name, undefined, async () => {
         tracker.begin();
         const [result] = await Promise.allSettled([scope.withNestedRuns(invoke)]);
@@ -82,22 +91,35 @@ export class HookChanges {
     };
   }
 
-  /** Resolves when the changes of all earlier hooks are in the context. Returns undefined if they already are. */
+  /**
+   * Resolves when the changes of all earlier hooks are in the context. Returns undefined if they
+   * already are.
+   */
   readonly settled = (): Promise<unknown> | undefined => {
     const waited = [...this.#pending];
     if (waited.length === 0) return undefined;
-    return Promise.all(waited).then(() => (this.#pending = this.#pending.filter((one) => !waited.includes(one))));
+    return Promise.all(waited).then(
+      () => (this.#pending = this.#pending.filter((one) => !waited.includes(one))),
+    );
   };
 
   async #store(name: string, tracker: ContextTracker): Promise<void> {
     const changes = endTracking(tracker, false)?.changes;
     const stored = await this.#scope.ctx.step(name, () => changes);
-    if (stored !== undefined && !isDeepStrictEqual(stored.edit, changes?.edit)) tracker.restore(stored);
+    if (stored !== undefined && !isDeepStrictEqual(stored.edit, changes?.edit)) {
+      tracker.restore(stored);
+    }
   }
 }
 
-/** Returns null for a change that cannot be stored, such as a new client. The hook itself has to make that again. */
-function endTracking(tracker: ContextTracker, mayRepeat: boolean): { readonly changes: ContextChanges | undefined } | null {
+/**
+ * Returns null for a change that cannot be stored, such as a new client. The hook itself has to
+ * make that again.
+ */
+function endTracking(
+  tracker: ContextTracker,
+  mayRepeat: boolean,
+): { readonly changes: ContextChanges | undefined } | null {
   try {
     return { changes: tracker.end(mayRepeat) };
   } catch {

@@ -1,6 +1,7 @@
 /**
- * Intercepts the runs that a tool or a guardrail starts with the SDK's own `run` or `asTool`. The SDK has no hook for them, so
- * `Runner.prototype.run` is wrapped. Anywhere else, the wrapper only calls the original.
+ * Intercepts the runs that a tool or a guardrail starts with the SDK's own `run` or `asTool`. The
+ * SDK has no hook for them, so `Runner.prototype.run` is wrapped. Anywhere else, the wrapper only
+ * calls the original.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type {
@@ -19,9 +20,19 @@ export type RunInput = string | AgentInputItem[] | RunState<unknown, AnyAgent>;
 export type OnEvent = (event: RunStreamEvent) => unknown;
 export type RunOptions = IndividualRunOptions<unknown> & { readonly onEvent?: OnEvent };
 export type AnyResult = RunResult<unknown, AnyAgent> | StreamedRunResult<unknown, AnyAgent>;
-export type StartRun = (runner: Runner, agent: AnyAgent, input: RunInput, options?: RunOptions) => Promise<AnyResult>;
+export type StartRun = (
+  runner: Runner,
+  agent: AnyAgent,
+  input: RunInput,
+  options?: RunOptions,
+) => Promise<AnyResult>;
 
-type RunMethod = (this: Runner, agent: AnyAgent, input: RunInput, options?: RunOptions) => Promise<AnyResult>;
+type RunMethod = (
+  this: Runner,
+  agent: AnyAgent,
+  input: RunInput,
+  options?: RunOptions,
+) => Promise<AnyResult>;
 
 const interceptors = new AsyncLocalStorage<{ start: StartRun | null }>();
 let original: RunMethod | undefined;

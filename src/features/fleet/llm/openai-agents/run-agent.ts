@@ -1,6 +1,7 @@
 /**
- * Runs an agent of the SDK with wrappers whose model calls, tool calls and guardrails are steps. A tool call that waits for a
- * person or is denied interrupts the SDK's run, which is then resumed with the decision.
+ * Runs an agent of the SDK with wrappers whose model calls, tool calls and guardrails are steps. A
+ * tool call that waits for a person or is denied interrupts the SDK's run, which is then resumed
+ * with the decision.
  */
 import type { RunContext, Runner, RunState } from '@openai/agents';
 import { InvalidOptionError, SkeinError } from '../../../../core/kernel/index.ts';
@@ -17,7 +18,14 @@ import { guardrailMayBlock } from './held-text.ts';
 import { HookChanges } from './hooks.ts';
 import { listTools } from './mcp-tools.ts';
 import { durableModel } from './model.ts';
-import { type AnyResult, interceptRuns, plainRun, type RunInput, type RunOptions, type StartRun } from './nested-runs.ts';
+import {
+  type AnyResult,
+  interceptRuns,
+  plainRun,
+  type RunInput,
+  type RunOptions,
+  type StartRun,
+} from './nested-runs.ts';
 import { runCounted } from './plain-runs.ts';
 import { type AnyAgent, type RunScope, unwrap } from './scope.ts';
 import { sdk } from './sdk.ts';
@@ -35,7 +43,11 @@ interface Parent {
 }
 
 /** Returns a function that runs an agent durably in the handler of `ctx`. */
-export function durableRunner(ctx: DurableContext, options: DurableOptions, parent?: Parent): StartRun {
+export function durableRunner(
+  ctx: DurableContext,
+  options: DurableOptions,
+  parent?: Parent,
+): StartRun {
   const calls = new DurableCalls('durableRun', ctx, options, errorClasses());
   const names = parent?.names ?? new ToolNameCheck();
   const scope: RunScope = {
@@ -48,17 +60,27 @@ export function durableRunner(ctx: DurableContext, options: DurableOptions, pare
       let failure: SkeinError | undefined;
       const start: StartRun = async (...args) => {
         try {
-          if (toolName === undefined || runningStep() !== undefined) return await runCounted(scope, ...args);
-          return await durableRunner(ctx, { ...options, stream: false }, { scope, names, toolName })(...args);
+          if (toolName === undefined || runningStep() !== undefined) {
+            return await runCounted(scope, ...args);
+          }
+          return await durableRunner(
+            ctx,
+            { ...options, stream: false },
+            { scope, names, toolName },
+          )(...args);
         } catch (error) {
-          if (error instanceof SkeinError && (error instanceof InvalidOptionError || error.code === 'non-retryable')) {
+          if (
+            error instanceof SkeinError &&
+            (error instanceof InvalidOptionError || error.code === 'non-retryable')
+          ) {
             failure ??= error;
           }
           throw error;
         }
       };
       const result = await interceptRuns(start, run);
-      // The SDK turns a tool's error into text for the model, which cannot correct a missing price or an unsupported tool.
+      // The SDK turns a tool's error into text for the model, which cannot correct a missing price
+      // or an unsupported tool.
       if (failure !== undefined) throw failure;
       return result;
     },
@@ -66,11 +88,17 @@ export function durableRunner(ctx: DurableContext, options: DurableOptions, pare
   return async (runner, agent, input, runOptions = {}) => {
     const { RunContext, RunState } = sdk();
     if (input instanceof RunState) {
-      throw asFinal(new InvalidOptionError('durableRun cannot resume a RunState: it waits for approvals and retries by itself'));
+      throw asFinal(
+        new InvalidOptionError(
+          'durableRun cannot resume a RunState: it waits for approvals and retries by itself',
+        ),
+      );
     }
     const { context: given } = runOptions;
     const context = given instanceof RunContext ? given : new RunContext(given);
-    if (!scope.predatesGuardrailSteps) await names.add(scope, unwrap(agent), context, parent?.toolName);
+    if (!scope.predatesGuardrailSteps) {
+      await names.add(scope, unwrap(agent), context, parent?.toolName);
+    }
     const hooks = new HookChanges(scope, given === undefined ? undefined : context.context);
     return await runDurably(scope, hooks, runner, agent, input, { ...runOptions, context });
   };
@@ -103,12 +131,20 @@ async function runDurably(
     agent(wrapper, original) {
       if ('capabilities' in original) {
         throw asFinal(
-          new InvalidOptionError(`the tools of the sandbox agent ${original.name} cannot run as steps; use an Agent`),
+          new InvalidOptionError(
+            `the tools of the sandbox agent ${original.name} cannot run as steps; use an Agent`,
+          ),
         );
       }
       wrapper.inputGuardrails = durableGuardrails(scope, hooks, 'input', original.inputGuardrails);
-      wrapper.outputGuardrails = durableGuardrails(scope, hooks, 'output', original.outputGuardrails);
-      const isGuarded = wrapper.outputGuardrails.length + runner.config.outputGuardrails!.length > 0;
+      wrapper.outputGuardrails = durableGuardrails(
+        scope,
+        hooks,
+        'output',
+        original.outputGuardrails,
+      );
+      const isGuarded =
+        wrapper.outputGuardrails.length + runner.config.outputGuardrails!.length > 0;
       const mayBeJudged = isGuarded && original.toolUseBehavior !== 'run_llm_again';
       wrapper.getAllTools = async (...args) =>
         tools
@@ -121,7 +157,10 @@ async function runDurably(
     },
   })(agent);
 
-  const own = { ...options, ...(session && { session: durableSession(scope, session, options.context) }) };
+  const own = {
+    ...options,
+    ...(session && { session: durableSession(scope, session, options.context) }),
+  };
   if (scope.predatesGuardrailSteps) own.stream = false;
   const events = new RunEvents(scope, onEvent, guardrailMayBlock(agent, given.config));
   try {
@@ -131,7 +170,9 @@ async function runDurably(
         for await (const event of result) await events.add(event);
         await result.completed;
         // The SDK ends a streamed run quietly if a call was aborted.
-        if (scope.modelFailure !== undefined && options.signal?.aborted !== true) throw scope.modelFailure.error;
+        if (scope.modelFailure !== undefined && options.signal?.aborted !== true) {
+          throw scope.modelFailure.error;
+        }
       }
       if (result.interruptions.length === 0) {
         await hooks.settled();
@@ -151,10 +192,14 @@ async function runDurably(
 function classify({ ctx, calls, refusal, answerPart }: RunScope, error: unknown): unknown {
   const { AgentsError, GuardrailExecutionError, ToolCallError } = sdk();
   if (!(error instanceof Error)) return error;
-  if (error instanceof AgentsError && error.state !== undefined) unwrapState(error.state as RunState<unknown, AnyAgent>);
+  if (error instanceof AgentsError && error.state !== undefined) {
+    unwrapState(error.state as RunState<unknown, AnyAgent>);
+  }
   if (refusal !== undefined) {
     const isAnswerBlocked = refusal.stage === 'input' || refusal.stage === 'output';
-    if (isAnswerBlocked && calls.streams && answerPart !== undefined) void ctx.write(new Withdrawal(answerPart));
+    if (isAnswerBlocked && calls.streams && answerPart !== undefined) {
+      void ctx.write(new Withdrawal(answerPart));
+    }
     return asRefusal(error, refusal);
   }
   if (error instanceof GuardrailExecutionError || error instanceof ToolCallError) {

@@ -14,7 +14,10 @@ export interface RunScope {
   readonly outerCalls: DurableCalls;
   /** The result of `predates(ctx, 'guardrailSteps')` when the run began. */
   readonly predatesGuardrailSteps: boolean;
-  /** Calls a tool or a guardrail. The runs that it starts are counted. `agentTool` is its name if it comes from `asTool`, whose run is durable. */
+  /**
+   * Calls a tool or a guardrail. The runs that it starts are counted. `agentTool` is its name if it
+   * comes from `asTool`, whose run is durable.
+   */
   withNestedRuns<T>(run: () => Promise<T>, agentTool?: string): Promise<T>;
   /** The first guardrail that has tripped. */
   refusal?: GuardrailRefusal;
@@ -26,7 +29,10 @@ export interface RunScope {
 
 const originals = new WeakMap<object, object>();
 
-/** A wrapper that inherits from the application's agent, so that its fields can be replaced for one run. */
+/**
+ * A wrapper that inherits from the application's agent, so that its fields can be replaced for one
+ * run.
+ */
 export function inherit(original: AnyAgent): AnyAgent {
   return standIn(Object.create(original) as AnyAgent, original);
 }
@@ -37,7 +43,9 @@ export function standIn<T extends object>(wrapper: T, original: T): T {
   return wrapper;
 }
 
-/** The application's agent, model or provider if the value is its wrapper, and otherwise the value. */
+/**
+ * The application's agent, model or provider if the value is its wrapper, and otherwise the value.
+ */
 export function unwrap<T>(value: T): T {
   return (originals.get(value as object) as T | undefined) ?? value;
 }

@@ -20,7 +20,9 @@ test("a cluster's breaker opens at a fifth of failures, and retries after 30 s, 
 
 test("a cluster's breaker does not count failures of more than a minute ago", () => {
   const breaker = new CircuitBreaker(CLUSTER);
-  for (let minute = 0; minute < 20; minute++) expect(recordOutcomes(breaker, 25, 5, minute * 65 * SECOND)).toBe(false);
+  for (let minute = 0; minute < 20; minute++) {
+    expect(recordOutcomes(breaker, 25, 5, minute * 65 * SECOND)).toBe(false);
+  }
 });
 
 test("a sector's breaker opens at 51 failures of 300", () => {

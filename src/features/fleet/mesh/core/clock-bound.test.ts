@@ -50,6 +50,10 @@ test('detects a clock jump and discards earlier samples', () => {
   clock.addExchange(exchange(0, 5, 5, 0));
   expect(clock.addExchange(exchange(5_000, 5, 5, 3_600_000))).toBe('jumped');
   expect(clock.at(5_011)!.offsetMs).toBeCloseTo(3_600_000);
-  expect(clock.addExchange({ sent: 10, received: 10, answered: 30, returned: 20 })).toBe('impossible');
-  expect(clock.addExchange({ sent: 10, received: Number.NaN, answered: 30, returned: 20 })).toBe('impossible');
+  expect(clock.addExchange({ sent: 10, received: 10, answered: 30, returned: 20 })).toBe(
+    'impossible',
+  );
+  expect(clock.addExchange({ sent: 10, received: Number.NaN, answered: 30, returned: 20 })).toBe(
+    'impossible',
+  );
 });

@@ -1,6 +1,6 @@
 /**
- * The types of conflict, with their priorities and deadlines. A conflict is a mismatch between what a member received and what it
- * already knows.
+ * The types of conflict, with their priorities and deadlines. A conflict is a mismatch between what
+ * a member received and what it already knows.
  */
 import type { Millis } from '../../../../core/kernel/index.ts';
 
@@ -21,12 +21,15 @@ export const STRATEGY: Readonly<Record<ConflictType, string>> = {
 };
 
 /**
- * A conflict's `extent` is the number of steps by which a context diverged, or the number of agents that a contradiction affects.
- * Above these limits, the conflict gets a higher priority.
+ * A conflict's `extent` is the number of steps by which a context diverged, or the number of agents
+ * that a contradiction affects. Above these limits, the conflict gets a higher priority.
  */
 const DIVERGENCE_STEPS_LIMIT = 10;
 const CONTRADICTED_AGENTS_LIMIT = 100;
-/** The time allowed for a resolution, by priority from 0 to 4: no deadline, 1 h, 10 min, 1 min, immediately. */
+/**
+ * The time allowed for a resolution, by priority from 0 to 4: no deadline, 1 h, 10 min, 1 min,
+ * immediately.
+ */
 export const RESOLVE_WITHIN_MS: readonly Millis[] = [0, 3_600_000, 600_000, 60_000, 1];
 
 /** Returns a priority from 0 (background) to 4 (critical). */

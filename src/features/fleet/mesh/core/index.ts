@@ -1,6 +1,7 @@
 /**
- * The deterministic core of a fleet's mesh, which makes many members commit an operation at one target time. `members/` has the
- * state machines `Root`, `Coordinator` and `MemberHost`. The files beside this one are the rules that they apply.
+ * The deterministic core of a fleet's mesh, which makes many members commit an operation at one
+ * target time. `members/` has the state machines `Root`, `Coordinator` and `MemberHost`. The files
+ * beside this one are the rules that they apply.
  */
 export { Coordinator } from './members/coordinator.ts';
 export { admissionRefusal, LOST_MS, meshHealth } from './members/health.ts';

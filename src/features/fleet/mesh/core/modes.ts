@@ -1,12 +1,21 @@
 /**
- * Graceful degradation of a mesh. The share of active agents selects one of five modes, and each mode defines which operations
- * are rejected or need a person's approval.
+ * Graceful degradation of a mesh. The share of active agents selects one of five modes, and each
+ * mode defines which operations are rejected or need a person's approval.
  */
-export const MODES = ['FULL', 'DEGRADED_LIGHT', 'DEGRADED_MODERATE', 'DEGRADED_SEVERE', 'EMERGENCY'] as const;
+export const MODES = [
+  'FULL',
+  'DEGRADED_LIGHT',
+  'DEGRADED_MODERATE',
+  'DEGRADED_SEVERE',
+  'EMERGENCY',
+] as const;
 export type Mode = (typeof MODES)[number];
 
 interface Restrictions {
-  /** Operations below this priority are rejected. Priorities are 0 (background), 1 (normal), 2 (urgent) and 3 (critical). */
+  /**
+   * Operations below this priority are rejected. Priorities are 0 (background), 1 (normal), 2
+   * (urgent) and 3 (critical).
+   */
   readonly priorityMin: number;
   /** The most agents in one operation. */
   readonly scatterMax: number;
@@ -37,21 +46,36 @@ export interface AdmissionRequest {
   readonly approvedBy: string | null;
 }
 
-export type AdmissionDecision = { readonly ok: true } | { readonly ok: false; readonly why: string };
+export type AdmissionDecision =
+  | { readonly ok: true }
+  | { readonly ok: false; readonly why: string };
 
-/** Decides whether an operation may start in this mode. None is queued, because it has a target time. */
-export function allowedIn(mode: Mode, { priority, agents, isMeshWide, approvedBy }: AdmissionRequest): AdmissionDecision {
+/**
+ * Decides whether an operation may start in this mode. None is queued, because it has a target
+ * time.
+ */
+export function allowedIn(
+  mode: Mode,
+  { priority, agents, isMeshWide, approvedBy }: AdmissionRequest,
+): AdmissionDecision {
   const rule = RESTRICTIONS[mode];
   const deny = (why: string): AdmissionDecision => ({
     ok: false,
     why: `the mesh is in mode ${mode}: ${why}`,
   });
-  if (approvedBy === null && (rule.approval === 'always' || (rule.approval === 'mesh-wide' && isMeshWide))) {
+  if (
+    approvedBy === null &&
+    (rule.approval === 'always' || (rule.approval === 'mesh-wide' && isMeshWide))
+  ) {
     return deny('the operation needs approval (approvedBy, or --yes)');
   }
   // In a mode that asks for approvals, an approval also overrides the remaining limits.
   if (approvedBy !== null && rule.approval !== 'none') return { ok: true };
-  if (priority < rule.priorityMin) return deny(`priority ${priority} is too low; use at least ${rule.priorityMin}`);
-  if (agents > rule.scatterMax) return deny(`the operation addresses ${agents} agents, but the limit is ${rule.scatterMax}`);
+  if (priority < rule.priorityMin) {
+    return deny(`priority ${priority} is too low; use at least ${rule.priorityMin}`);
+  }
+  if (agents > rule.scatterMax) {
+    return deny(`the operation addresses ${agents} agents, but the limit is ${rule.scatterMax}`);
+  }
   return { ok: true };
 }

@@ -1,8 +1,8 @@
 /** Tracks a quantile of latencies, one sample at a time. */
 
 /**
- * Returns how far one sample moves an estimate of the tau-quantile: slightly down if the sample was at most the estimate
- * (`isCovered`), otherwise up.
+ * Returns how far one sample moves an estimate of the tau-quantile: slightly down if the sample was
+ * at most the estimate (`isCovered`), otherwise up.
  */
 export function quantileStep(tau: number, isCovered: boolean, step: number): number {
   return step * (isCovered ? tau - 1 : tau);

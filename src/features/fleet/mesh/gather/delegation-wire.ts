@@ -4,14 +4,20 @@ import type { GatherChoice, GatherOptions } from '../../../../platform/gather-ty
 import type { JobRequest } from '../../users/jobs.ts';
 import type { MeshDelegateResult } from '../verb-types.ts';
 
-/** A client repeats this request until it has the whole result. A user's task and a later stage have their own `op`, so that no node drops `user` or `before`. */
+/**
+ * A client repeats this request until it has the whole result. A user's task and a later stage have
+ * their own `op`, so that no node drops `user` or `before`.
+ */
 export interface DelegateRequest extends JobRequest {
   readonly op: 'delegate' | 'user-delegate' | 'stage-delegate';
   readonly wait: true;
   readonly task: Task;
 }
 
-/** Who got a task first. `session` is that of the node which runs the task, and null in an embedded fleet. */
+/**
+ * Who got a task first. `session` is that of the node which runs the task, and null in an embedded
+ * fleet.
+ */
 export interface Assignment extends Pick<MeshDelegateResult, 'id' | 'member' | 'node'> {
   readonly session: string | null;
   readonly deadline: number;

@@ -1,6 +1,6 @@
 /**
- * Makes a fleet's own agents targets of a gather (a scatter-gather request). Each call is a durable message to that one agent, so
- * all of the agent's limits apply.
+ * Makes a fleet's own agents targets of a gather (a scatter-gather request). Each call is a durable
+ * message to that one agent, so all of the agent's limits apply.
  */
 import { randomUUID } from 'node:crypto';
 import { type Json, sha256Hex } from '../../../../core/kernel/index.ts';
@@ -22,20 +22,28 @@ import { operationKey } from '../operation-key.ts';
 /** How long a broadcast stays in a person's inbox. */
 const NOTICE_MS = 7 * 86_400_000;
 
-/** Submits messages to the agents. It is the flow of an embedded fleet, or the router of a cluster. */
+/**
+ * Submits messages to the agents. It is the flow of an embedded fleet, or the router of a cluster.
+ */
 export interface AgentCalls extends Pick<FlowClient, 'submit' | 'result' | 'cancel' | 'status'> {
   charge(charge: Charge, key: string, partition?: number): Promise<unknown>;
 }
 
-/** A gather that a handler started. Its messages have deterministic ids, by which a later run of the handler finds them. */
+/**
+ * A gather that a handler started. Its messages have deterministic ids, by which a later run of the
+ * handler finds them.
+ */
 export interface DurableGather extends HandlerOperation {
-  /** Whether the gather was interrupted and will run again, in which case its messages must not be cancelled. */
+  /**
+   * Whether the gather was interrupted and will run again, in which case its messages must not be
+   * cancelled.
+   */
   isInterrupted(): boolean;
 }
 
 /**
- * The deterministic message id for a call of a durable gather. `call` is 0 for the first call of an agent, and 1 for the
- * duplicate that a hedged gather sends if the first call is slow.
+ * The deterministic message id for a call of a durable gather. `call` is 0 for the first call of an
+ * agent, and 1 for the duplicate that a hedged gather sends if the first call is slow.
  */
 export function callName(gather: string, agent: string, call: number): string {
   return `gather-${sha256Hex(gather).slice(0, 32)}-${agent}-${call}`;
@@ -65,10 +73,13 @@ export function agentTarget(
     return { options: { to, ...expiry, ...(asker !== undefined && { user: asker }) } };
   };
   let calls = 0;
-  // Creates the id and the idempotency key of one call's message. Each call needs its own key. Otherwise a contract that takes
-  // its idempotency key from a field of the data would merge all calls into one message.
+  // Creates the id and the idempotency key of one call's message. Each call needs its own key.
+  // Otherwise a contract that takes its idempotency key from a field of the data would merge all
+  // calls into one message.
   const identity = (): Omit<Input, 'type' | 'value'> => {
-    if (durable === undefined) return { id: newId(), idempotencyKey: `gather/${randomUUID()}`, ...sendOptions() };
+    if (durable === undefined) {
+      return { id: newId(), idempotencyKey: `gather/${randomUUID()}`, ...sendOptions() };
+    }
     const { agent: from, user, correlation, payers } = durable;
     const call = calls++;
     const name = callName(durable.id, to, call);

@@ -5,8 +5,9 @@ import { gatherFrom, type ChoosingGather, type PeopleListener } from './gather-m
 import type { GatherExchange } from './gather-wire.ts';
 
 /**
- * Implements `mesh.gather` for a fleet in another process. `idle` resolves once the sessions of all finished gathers have been
- * closed. `onPeople` is told when a gather waits for members who are people.
+ * Implements `mesh.gather` for a fleet in another process. `idle` resolves once the sessions of all
+ * finished gathers have been closed. `onPeople` is told when a gather waits for members who are
+ * people.
  */
 export function gatherThrough(
   connection: { request: GatherExchange },

@@ -1,6 +1,7 @@
 /**
- * Runs one scatter-gather: it finds the members that offer a contract, calls them all, counts their answers until a quorum is
- * reached, and aborts the calls that are still open. A "hedge" is a second call to a slow member.
+ * Runs one scatter-gather: it finds the members that offer a contract, calls them all, counts their
+ * answers until a quorum is reached, and aborts the calls that are still open. A "hedge" is a
+ * second call to a slow member.
  */
 import {
   CancelledError,
@@ -38,15 +39,21 @@ export interface GatherPlan<R> {
   readonly accept: (answer: unknown, member: string) => R;
   /** Cancels the gather, like the caller's signal. */
   readonly closed?: AbortSignal | undefined;
-  /** Called once the gather has ended, to record it. The result is not delivered until this resolves. */
+  /**
+   * Called once the gather has ended, to record it. The result is not delivered until this
+   * resolves.
+   */
   readonly recorded?: ((id: string) => Promise<void>) | undefined;
-  /** Called if people are invited, with the time limit in milliseconds since the epoch, and the contract's type. */
+  /**
+   * Called if people are invited, with the time limit in milliseconds since the epoch, and the
+   * contract's type.
+   */
   readonly onPeople?: ((names: readonly string[], until: number, type: string) => void) | undefined;
 }
 
 /**
- * Starts a gather. The return value is a promise of the result, and can also be iterated for each member's outcome as it arrives.
- * It never throws: every error rejects the promise.
+ * Starts a gather. The return value is a promise of the result, and can also be iterated for each
+ * member's outcome as it arrives. It never throws: every error rejects the promise.
  */
 export function startGather<R>(plan: GatherPlan<R>, options: GatherOptions<R> = {}): Gather<R> {
   const run = new GatherRun(plan, options);
@@ -61,7 +68,10 @@ class GatherRun<R> {
   readonly #ended = new AbortController();
   readonly #outcomes: GatherOutcome<R>[] = [];
   readonly #answers = new Map<number, GatherAnswer<R>>();
-  /** The calls in flight. `member` is an index into `#targets`, and the key is `2 * member`, plus one for a hedge. */
+  /**
+   * The calls in flight. `member` is an index into `#targets`, and the key is `2 * member`, plus
+   * one for a hedge.
+   */
   readonly #calls = new Map<number, AbortController>();
   readonly #abortReason = new CancelledError('the gather no longer needs this answer');
   /** Resolved when there is a new outcome or the gather ends, to wake the iterators. */
@@ -115,7 +125,13 @@ class GatherRun<R> {
     const scope = { ...(members && { members }), ...(labels && { labels }) };
     const comparison = this.#options.agreeOn !== undefined && { isCompared: true };
     const { waitsForShift = this.#options.timeoutMs === undefined } = planned;
-    const request = { ...planned, ...comparison, waitsForShift, personTimeoutMs, ...((members ?? labels) && { scope }) };
+    const request = {
+      ...planned,
+      ...comparison,
+      waitsForShift,
+      personTimeoutMs,
+      ...((members ?? labels) && { scope }),
+    };
     this.#id = request.id;
     const { timeoutMs = TIMEOUT_MS, signal: own } = this.#options;
     const { signal: ended } = this.#ended;
@@ -128,11 +144,15 @@ class GatherRun<R> {
       if (this.#tally !== null) {
         this.#finish('timeout');
       } else {
-        this.#reject(new TimeoutError(`gather: the members that offer ${request.type} were not listed within ${timeoutMs} ms`));
+        this.#reject(
+          new TimeoutError(
+            `gather: the members that offer ${request.type} were not listed within ${timeoutMs} ms`,
+          ),
+        );
       }
     }, timeoutMs);
-    // A gather with a `priority` may be refused while the mesh is degraded. `source` checks that, so it gets the options that
-    // matter for the check.
+    // A gather with a `priority` may be refused while the mesh is degraded. `source` checks that,
+    // so it gets the options that matter for the check.
     const admission = { ...(approvedBy && { approvedBy }), ...scope };
     const availableMembers = await this.#plan.source(
       priority === undefined ? request : { ...request, admission: { ...admission, priority } },
@@ -143,16 +163,23 @@ class GatherRun<R> {
     this.#onVerdict = availableMembers.onVerdict;
     this.#targets = invite(request.type, availableMembers, this.#options);
     const people = this.#targets.flatMap(({ name, isPerson }) => (isPerson === true ? [name] : []));
-    const shiftMs = waitsForShift ? this.#targets.reduce((ms, { untilShiftMs = 0 }) => Math.max(ms, untilShiftMs), 0) : 0;
+    const shiftMs = waitsForShift
+      ? this.#targets.reduce((ms, { untilShiftMs = 0 }) => Math.max(ms, untilShiftMs), 0)
+      : 0;
     if (shiftMs + personTimeoutMs > timeoutMs && people.length > 0) {
       clearTimeout(this.#deadlineTimer);
       this.#deadline += shiftMs + personTimeoutMs - timeoutMs;
-      this.#deadlineTimer = setTimeout(() => this.#finish('timeout'), this.#deadline - performance.now());
+      this.#deadlineTimer = setTimeout(
+        () => this.#finish('timeout'),
+        this.#deadline - performance.now(),
+      );
     }
     const rule = ruleFor(this.#targets, this.#options);
     this.#needed = rule.needed;
     this.#tally = new Tally(rule);
-    if (people.length > 0) this.#plan.onPeople?.(people, Date.now() + this.#deadline - performance.now(), request.type);
+    if (people.length > 0) {
+      this.#plan.onPeople?.(people, Date.now() + this.#deadline - performance.now(), request.type);
+    }
     this.#startedAt = performance.now();
     this.#advance();
     for (const member of this.#targets.keys()) this.#call(member, false);
@@ -183,8 +210,9 @@ class GatherRun<R> {
   }
 
   /**
-   * Removes a finished call, and returns whether its outcome counts. It does not count if the call was aborted, or if it ended
-   * after the deadline. The deadline is checked here because its timer may fire late.
+   * Removes a finished call, and returns whether its outcome counts. It does not count if the call
+   * was aborted, or if it ended after the deadline. The deadline is checked here because its timer
+   * may fire late.
    */
   #acceptsOutcome(key: number): boolean {
     if (!this.#calls.delete(key)) return false;
@@ -215,8 +243,8 @@ class GatherRun<R> {
   }
 
   /**
-   * Returns the key under which equal answers are grouped. Without `agreeOn` it is always '', so all answers agree. Null means
-   * that this answer agrees with no other.
+   * Returns the key under which equal answers are grouped. Without `agreeOn` it is always '', so
+   * all answers agree. Null means that this answer agrees with no other.
    */
   #agreementKey(value: R): string | null {
     const { agreeOn } = this.#options;
@@ -246,7 +274,9 @@ class GatherRun<R> {
     const reached = reason === 'quorum';
     if (reason !== 'stopped') this.#onVerdict?.(reached);
     if (tally !== null && this.#options.agreeOn !== undefined) {
-      for (const [member, peersSaid] of findDissent(this.#targets, tally)) this.#targets[member]!.onCompared?.(peersSaid);
+      for (const [member, peersSaid] of findDissent(this.#targets, tally)) {
+        this.#targets[member]!.onCompared?.(peersSaid);
+      }
     }
     this.#settle.resolve({
       id: this.#id,
@@ -257,7 +287,9 @@ class GatherRun<R> {
       answers: [...this.#answers.values()],
       agreed: reached ? tally!.leading.map((member) => this.#answers.get(member)!) : [],
       failures: this.#outcomes.filter((outcome) => !outcome.ok),
-      unanswered: this.#targets.filter((_, member) => tally!.isOpen(member)).map(({ name }) => name),
+      unanswered: this.#targets
+        .filter((_, member) => tally!.isOpen(member))
+        .map(({ name }) => name),
       ...(this.#away && { away: this.#away }),
       hedges: tally?.hedges ?? 0,
       durationMs: tally === null ? 0 : this.#elapsed(),

@@ -1,6 +1,7 @@
 /**
- * Packs the messages of a large gather, so that the traffic between processes follows the distinct answers instead of the members.
- * The member list is sent only when it has changed, and equal answers are sent once, with the numbers of their calls.
+ * Packs the messages of a large gather, so that the traffic between processes follows the distinct
+ * answers instead of the members. The member list is sent only when it has changed, and equal
+ * answers are sent once, with the numbers of their calls.
  */
 import { sha256Hex } from '../../../../core/kernel/index.ts';
 import { takeBatch } from '../../partition/requests.ts';
@@ -15,12 +16,18 @@ import type {
   RunLengths,
 } from './gather-wire.ts';
 
-/** A session with no more members than one cluster is not packed, and so keeps the exact order of its answers. */
+/**
+ * A session with no more members than one cluster is not packed, and so keeps the exact order of
+ * its answers.
+ */
 export const UNPACKED_MAX = 30;
 /** The most that one call adds to a list of runs. */
 const CALL_CHARS = 10;
 
-export function packSession(opened: OpenedSession, packing: Packing): OpenedSession | PackedSession {
+export function packSession(
+  opened: OpenedSession,
+  packing: Packing,
+): OpenedSession | PackedSession {
   if (opened === null || opened.members.length <= UNPACKED_MAX) return opened;
   const groups: (MemberGroup & { readonly names: string[] })[] = [];
   let last = '';
@@ -48,7 +55,9 @@ export function packOutcomes(outcomes: readonly CallOutcome[]): PackedOutcome[] 
   const texts: string[] = [];
   const seen = new Set<string>();
   const batch = takeBatch(outcomes, (outcome) => {
-    const text = JSON.stringify('error' in outcome ? { error: outcome.error } : { value: outcome.value });
+    const text = JSON.stringify(
+      'error' in outcome ? { error: outcome.error } : { value: outcome.value },
+    );
     texts.push(text);
     return CALL_CHARS + (seen.size === seen.add(text).size ? 0 : text.length);
   });
@@ -58,7 +67,10 @@ export function packOutcomes(outcomes: readonly CallOutcome[]): PackedOutcome[] 
   });
 }
 
-/** Orders the outcomes by call. In the order of their groups, a quorum would fill up with whichever answer came first. */
+/**
+ * Orders the outcomes by call. In the order of their groups, a quorum would fill up with whichever
+ * answer came first.
+ */
 export function unpackOutcomes(packed: readonly PackedOutcome[]): CallOutcome[] {
   return packed
     .flatMap(({ calls, ...reply }) => fromRuns(calls).map((call) => ({ ...reply, call })))

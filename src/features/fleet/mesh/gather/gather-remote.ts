@@ -1,8 +1,13 @@
 /**
- * The calling side of a gather whose members are in another process. It opens a *session* there, which holds the gather's state,
- * then sends the calls in batches and polls for their outcomes. `gather-wire.ts` defines the protocol.
+ * The calling side of a gather whose members are in another process. It opens a *session* there,
+ * which holds the gather's state, then sends the calls in batches and polls for their outcomes.
+ * `gather-wire.ts` defines the protocol.
  */
-import type { GatherRequest, GatherTarget, GatherTargets } from '../../../../platform/gather-types.ts';
+import type {
+  GatherRequest,
+  GatherTarget,
+  GatherTargets,
+} from '../../../../platform/gather-types.ts';
 import { CLEANUP_MS, type Cleanups } from '../cleanups.ts';
 import { toRuns, unpackMembers, unpackOutcomes } from './gather-packing.ts';
 import type {
@@ -18,13 +23,19 @@ import type {
 
 const LISTS_KEPT = 32;
 
-/** The member lists of the latest packed sessions, by node and contract. The other side confirms a list by its digest. */
-const knownLists = new Map<string, { readonly digest: string; readonly members: readonly ListedMember[] }>();
+/**
+ * The member lists of the latest packed sessions, by node and contract. The other side confirms a
+ * list by its digest.
+ */
+const knownLists = new Map<
+  string,
+  { readonly digest: string; readonly members: readonly ListedMember[] }
+>();
 
 /**
- * Opens a session, and returns its members as targets that the gather can call. With a `node`, that node lists only the
- * members that have joined it directly, and not the fleet's agents or the members of other nodes. `ended` is aborted when the
- * gather ends.
+ * Opens a session, and returns its members as targets that the gather can call. With a `node`, that
+ * node lists only the members that have joined it directly, and not the fleet's agents or the
+ * members of other nodes. `ended` is aborted when the gather ends.
  */
 export async function remoteTargets(
   exchange: GatherExchange,
@@ -37,12 +48,17 @@ export async function remoteTargets(
   const listKey = `${node} ${request.type}`;
   const known = knownLists.get(listKey);
   const packing = { known: known?.digest ?? null };
-  const opened = (await exchange({ op: 'gather', do: 'open', request, isLocal, packing }, ended)) as
-    | OpenedSession
-    | PackedSession;
+  const opened = (await exchange(
+    { op: 'gather', do: 'open', request, isLocal, packing },
+    ended,
+  )) as OpenedSession | PackedSession;
   if (opened === null || ended.aborted) return []; // an unused session expires by itself
   const members =
-    'members' in opened ? opened.members : opened.groups === undefined ? known!.members : unpackMembers(opened.groups);
+    'members' in opened
+      ? opened.members
+      : opened.groups === undefined
+        ? known!.members
+        : unpackMembers(opened.groups);
   if ('digest' in opened) {
     knownLists.delete(listKey);
     if (knownLists.set(listKey, { digest: opened.digest, members }).size > LISTS_KEPT) {
@@ -55,7 +71,10 @@ export async function remoteTargets(
     ...member,
     call: (signal) => session.call(index, signal),
     onInvalid: () => void session.invalid.push(index),
-    onCompared: request.isCompared === true ? (peersSaid) => session.noteComparison(index, peersSaid) : undefined,
+    onCompared:
+      request.isCompared === true
+        ? (peersSaid) => session.noteComparison(index, peersSaid)
+        : undefined,
   }));
   const onVerdict = (reached: boolean): void => void (session.verdict = { reached });
   return Object.assign(targets, { onVerdict }, opened.away && { away: opened.away });
@@ -81,7 +100,12 @@ class RemoteSession {
   #isReading = false;
   #outcomesRead = 0;
 
-  constructor(exchange: GatherExchange, address: SessionAddress, isPacked: boolean, ended: AbortSignal) {
+  constructor(
+    exchange: GatherExchange,
+    address: SessionAddress,
+    isPacked: boolean,
+    ended: AbortSignal,
+  ) {
     this.#isPacked = isPacked;
     this.#exchange = exchange;
     this.#address = address;
@@ -108,8 +132,14 @@ class RemoteSession {
   }
 
   close(): Promise<unknown> {
-    const compared = { agreeing: toRuns(this.#agreeing.toSorted((a, b) => a - b)), dissenting: this.#dissenting };
-    return this.#request({ do: 'close', invalid: this.invalid, compared, ...this.verdict }, AbortSignal.timeout(CLEANUP_MS));
+    const compared = {
+      agreeing: toRuns(this.#agreeing.toSorted((a, b) => a - b)),
+      dissenting: this.#dissenting,
+    };
+    return this.#request(
+      { do: 'close', invalid: this.invalid, compared, ...this.verdict },
+      AbortSignal.timeout(CLEANUP_MS),
+    );
   }
 
   #wake(): void {
@@ -124,7 +154,8 @@ class RemoteSession {
       await Promise.resolve(); // lets the other calls of this tick join the batch
       while (this.#calls.length + this.#aborts.length > 0) {
         const calls = this.#calls;
-        const isRuns = this.#isPacked && calls.every((member, i) => i === 0 || member > calls[i - 1]!);
+        const isRuns =
+          this.#isPacked && calls.every((member, i) => i === 0 || member > calls[i - 1]!);
         const batch = {
           first: this.#nextCallNumber - calls.length,
           ...(isRuns ? { runs: toRuns(calls) } : { calls }),
@@ -144,8 +175,13 @@ class RemoteSession {
     this.#isReading = true;
     try {
       while (this.#openCalls.size > 0) {
-        const read = await this.#request({ do: 'read', after: this.#outcomesRead, isPacked: this.#isPacked }, this.#ended);
-        const outcomes = this.#isPacked ? unpackOutcomes(read as readonly PackedOutcome[]) : (read as readonly CallOutcome[]);
+        const read = await this.#request(
+          { do: 'read', after: this.#outcomesRead, isPacked: this.#isPacked },
+          this.#ended,
+        );
+        const outcomes = this.#isPacked
+          ? unpackOutcomes(read as readonly PackedOutcome[])
+          : (read as readonly CallOutcome[]);
         this.#outcomesRead += outcomes.length;
         for (const outcome of outcomes) {
           const call = this.#openCalls.get(outcome.call);

@@ -1,6 +1,7 @@
 /**
- * The serving side of a gather (a scatter-gather request) that runs in another process. A session calls the local members on its
- * behalf, and buffers the outcomes until the caller polls for them. `gather-wire.ts` defines the protocol.
+ * The serving side of a gather (a scatter-gather request) that runs in another process. A session
+ * calls the local members on its behalf, and buffers the outcomes until the caller polls for them.
+ * `gather-wire.ts` defines the protocol.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CancelledError, errorMessage } from '../../../../core/kernel/index.ts';
@@ -9,7 +10,10 @@ import { takeBatch } from '../../partition/requests.ts';
 import { fromRuns, packOutcomes, UNPACKED_MAX } from './gather-packing.ts';
 import type { CallOutcome, PackedOutcome, SessionRequest } from './gather-wire.ts';
 
-/** How long a poll waits for an outcome. It is short, because the polls of one client share a few connections. */
+/**
+ * How long a poll waits for an outcome. It is short, because the polls of one client share a few
+ * connections.
+ */
 const POLL_MS = 250;
 /** While many calls are open, a poll of a packed session waits this long for more outcomes. */
 const LINGER_MS = 10;
@@ -21,7 +25,10 @@ export class GatherSession {
   readonly #ended: AbortController;
   /** The calls in flight, by call number. */
   readonly #openCalls = new Map<number, AbortController>();
-  /** The outcomes that the caller has not acknowledged yet. A poll acknowledges outcomes through its `after`. */
+  /**
+   * The outcomes that the caller has not acknowledged yet. A poll acknowledges outcomes through its
+   * `after`.
+   */
   readonly #outcomes: CallOutcome[] = [];
   readonly #cancelReason = new CancelledError('the gather no longer needs this answer');
   readonly #expiry = setTimeout(() => this.close(), EXPIRY_MS).unref();
@@ -40,12 +47,19 @@ export class GatherSession {
     if (request.do === 'read') return this.#outcomesAfter(request.after, request.isPacked === true);
     if (request.do === 'close') {
       for (const member of request.invalid ?? []) this.#targets[member]?.onInvalid?.();
-      for (const member of fromRuns(request.compared?.agreeing ?? [])) this.#targets[member]?.onCompared?.(null);
-      for (const [member, peersSaid] of request.compared?.dissenting ?? []) this.#targets[member]?.onCompared?.(peersSaid);
+      for (const member of fromRuns(request.compared?.agreeing ?? [])) {
+        this.#targets[member]?.onCompared?.(null);
+      }
+      for (const [member, peersSaid] of request.compared?.dissenting ?? []) {
+        this.#targets[member]?.onCompared?.(peersSaid);
+      }
       if (request.reached !== undefined) this.#targets.onVerdict?.(request.reached);
       this.close();
     } else {
-      for (const [i, member] of ('runs' in request ? fromRuns(request.runs) : request.calls).entries()) {
+      for (const [i, member] of ('runs' in request
+        ? fromRuns(request.runs)
+        : request.calls
+      ).entries()) {
         if (request.first + i >= this.#nextCallNumber) this.#call(request.first + i, member);
       }
       for (const call of request.aborts) {
@@ -79,7 +93,10 @@ export class GatherSession {
     );
   }
 
-  async #outcomesAfter(after: number, isPacked: boolean): Promise<readonly (CallOutcome | PackedOutcome)[]> {
+  async #outcomesAfter(
+    after: number,
+    isPacked: boolean,
+  ): Promise<readonly (CallOutcome | PackedOutcome)[]> {
     this.#acknowledgedCount += this.#outcomes.splice(0, after - this.#acknowledgedCount).length;
     if (this.#outcomes.length === 0) {
       const { promise, resolve } = Promise.withResolvers<void>();

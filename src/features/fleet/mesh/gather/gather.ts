@@ -1,13 +1,19 @@
 /**
- * Runs the gathers (scatter-gather requests) of a fleet's process. A gather's *targets* are the fleet's agents, the members that
- * have joined this process with `joinMesh`, and the members that have joined other nodes.
+ * Runs the gathers (scatter-gather requests) of a fleet's process. A gather's *targets* are the
+ * fleet's agents, the members that have joined this process with `joinMesh`, and the members that
+ * have joined other nodes.
  *
- * It also serves *sessions*. A client or another node that runs a gather opens a session here, and calls this process's targets
- * through it.
+ * It also serves *sessions*. A client or another node that runs a gather opens a session here, and
+ * calls this process's targets through it.
  */
 import { randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
-import { CancelledError, ClosedError, getField, SkeinError } from '../../../../core/kernel/index.ts';
+import {
+  CancelledError,
+  ClosedError,
+  getField,
+  SkeinError,
+} from '../../../../core/kernel/index.ts';
 import type { Agent } from '../../engine/index.ts';
 import { acceptPayload } from '../../engine/storage/payloads.ts';
 import type {
@@ -47,7 +53,9 @@ export interface FleetGathersOptions {
   readonly rules: () => Promise<RoutingRules>;
   readonly health: () => Promise<MeshHealth>;
   readonly accounts: () => Promise<MeshAccounts>;
-  readonly cluster?: Pick<ClusterNode, 'name' | 'fleet' | 'session' | 'nodes' | 'ask' | 'database' | 'cipher'> | undefined;
+  readonly cluster?:
+    | Pick<ClusterNode, 'name' | 'fleet' | 'session' | 'nodes' | 'ask' | 'database' | 'cipher'>
+    | undefined;
 }
 
 export class FleetGathers {
@@ -55,16 +63,24 @@ export class FleetGathers {
   readonly #options: FleetGathersOptions;
   readonly #closed = new AbortController();
   readonly #cleanups = new Cleanups();
-  /** The sessions that are being opened, by request id. A repeated request shares the one in progress. */
+  /**
+   * The sessions that are being opened, by request id. A repeated request shares the one in
+   * progress.
+   */
   readonly #opening = new Map<string, Promise<OpenedSession>>();
   readonly #sessions = new Map<string, GatherSession>();
   #taskRanks: ChoiceSource['taskRanks'] | undefined;
-  readonly #recorded = async (id: string): Promise<void> => (await this.#options.accounts()).confirm(id);
+  readonly #recorded = async (id: string): Promise<void> =>
+    (await this.#options.accounts()).confirm(id);
 
   constructor(options: FleetGathersOptions) {
     this.#options = options;
     setMaxListeners(0, this.#closed.signal);
-    this.gather = gatherFrom((request, ended) => this.#targets(request, false, ended), this.#recorded, this.#closed.signal);
+    this.gather = gatherFrom(
+      (request, ended) => this.#targets(request, false, ended),
+      this.#recorded,
+      this.#closed.signal,
+    );
   }
 
   async answer(request: GatherWireRequest): Promise<unknown> {
@@ -80,7 +96,8 @@ export class FleetGathers {
       const opened = await this.#opening.get(key)!;
       return (await import('./gather-packing.ts')).packSession(opened, request.packing);
     }
-    // A client of a cluster may switch nodes at any time, so forward the request to the node that has the session.
+    // A client of a cluster may switch nodes at any time, so forward the request to the node that
+    // has the session.
     if (cluster !== undefined && request.node !== null && request.node !== cluster.name) {
       return this.#askNode(request.node, request, this.#closed.signal);
     }
@@ -92,20 +109,33 @@ export class FleetGathers {
   }
 
   /**
-   * Runs a gather that a handler has started with `ctx.gather`. Its `agreeOn` is the name of a field of the answer, or `.` for
-   * the whole answer.
+   * Runs a gather that a handler has started with `ctx.gather`. Its `agreeOn` is the name of a
+   * field of the answer, or `.` for the whole answer.
    */
-  run(operation: HandlerOperation, signal: AbortSignal, fields?: Pick<GatherRequest, 'waitsForShift'>): Promise<unknown> {
+  run(
+    operation: HandlerOperation,
+    signal: AbortSignal,
+    fields?: Pick<GatherRequest, 'waitsForShift'>,
+  ): Promise<unknown> {
     const { id, type, data } = operation;
     const { agreeOn: field, ...options } = operation.options as HandlerGatherOptions;
     const closed = this.#closed.signal;
-    const agreeOn = (answer: unknown): unknown => (field === '.' ? answer : getField(answer, field!));
+    const agreeOn = (answer: unknown): unknown =>
+      field === '.' ? answer : getField(answer, field!);
     const contract = gatheredContracts.get(`${operation.agent} ${type}`);
     const resultHash = contract?.resultHash;
     return startGather(
       {
-        request: () => ({ id, type, data, ...fields, trace: activeTrace(), ...(resultHash !== undefined && { resultHash }) }),
-        source: (request, ended) => this.#targets(request, false, ended, this.#durable(operation, signal)),
+        request: () => ({
+          id,
+          type,
+          data,
+          ...fields,
+          trace: activeTrace(),
+          ...(resultHash !== undefined && { resultHash }),
+        }),
+        source: (request, ended) =>
+          this.#targets(request, false, ended, this.#durable(operation, signal)),
         accept: acceptorFor(contract),
         closed,
         recorded: this.#recorded,
@@ -114,7 +144,10 @@ export class FleetGathers {
     );
   }
 
-  /** Runs a gather whose `choice` is one member, which is called only after `onChosen` has resolved. A handler's has `operation`. */
+  /**
+   * Runs a gather whose `choice` is one member, which is called only after `onChosen` has resolved.
+   * A handler's has `operation`.
+   */
   runOne(
     request: GatherRequest,
     options: GatherOptions,
@@ -128,21 +161,37 @@ export class FleetGathers {
       await onChosen(targets[0]!);
       return targets;
     };
-    const accept = (answer: unknown, member: string): unknown => acceptAnswer(answer, member, undefined);
+    const accept = (answer: unknown, member: string): unknown =>
+      acceptAnswer(answer, member, undefined);
     return startGather(
-      { request: () => request, source, accept, closed: this.#closed.signal, recorded: this.#recorded },
+      {
+        request: () => request,
+        source,
+        accept,
+        closed: this.#closed.signal,
+        recorded: this.#recorded,
+      },
       options,
     );
   }
 
   /**
-   * Cancels the messages that a handler's gather has sent to agents. Each agent gets at most two: the first call (0), and a
-   * duplicate (1) that is sent if the answer is slow (hedging).
+   * Cancels the messages that a handler's gather has sent to agents. Each agent gets at most two:
+   * the first call (0), and a duplicate (1) that is sent if the answer is slow (hedging).
    */
   async abort({ id, type }: HandlerOperation): Promise<void> {
-    const [{ callName }, flow] = await Promise.all([import('./gather-agents.ts'), this.#options.flow]);
-    const offering = this.#options.agents.filter(({ offers }) => offers.some((one) => one.type === type));
-    await Promise.all(offering.flatMap(({ plan }) => [0, 1].map((call) => flow.cancel(callName(id, plan.name, call)))));
+    const [{ callName }, flow] = await Promise.all([
+      import('./gather-agents.ts'),
+      this.#options.flow,
+    ]);
+    const offering = this.#options.agents.filter(({ offers }) =>
+      offers.some((one) => one.type === type),
+    );
+    await Promise.all(
+      offering.flatMap(({ plan }) =>
+        [0, 1].map((call) => flow.cancel(callName(id, plan.name, call))),
+      ),
+    );
   }
 
   calibrate({ names }: Calibration): void {
@@ -150,8 +199,8 @@ export class FleetGathers {
   }
 
   /**
-   * Cancels all gathers. Call it while the flow is still open, because a call that is not cancelled would resume at the next
-   * start.
+   * Cancels all gathers. Call it while the flow is still open, because a call that is not cancelled
+   * would resume at the next start.
    */
   close(): Promise<void> {
     this.#closed.abort(new ClosedError('the fleet is closed'));
@@ -163,7 +212,8 @@ export class FleetGathers {
     const closed = this.#closed.signal;
     return {
       ...operation,
-      isInterrupted: () => closed.aborted || (signal.aborted && !(signal.reason instanceof CancelledError)),
+      isInterrupted: () =>
+        closed.aborted || (signal.aborted && !(signal.reason instanceof CancelledError)),
     };
   }
 
@@ -177,43 +227,64 @@ export class FleetGathers {
     if (targets.length + (away?.length ?? 0) === 0) return null;
     this.#sessions.set(session, new GatherSession(targets, ended));
     ended.signal.addEventListener('abort', () => this.#sessions.delete(session));
-    const members = targets.map(({ name, node, labels, idempotent, isPerson, untilShiftMs, rank, refusal }) => ({
-      name,
-      node,
-      labels,
-      idempotent,
-      isPerson,
-      untilShiftMs,
-      rank,
-      refusal,
-    }));
-    return { address: { session, node: this.#options.cluster?.name ?? null }, members, ...(away && { away }) };
+    const members = targets.map(
+      ({ name, node, labels, idempotent, isPerson, untilShiftMs, rank, refusal }) => ({
+        name,
+        node,
+        labels,
+        idempotent,
+        isPerson,
+        untilShiftMs,
+        rank,
+        refusal,
+      }),
+    );
+    return {
+      address: { session, node: this.#options.cluster?.name ?? null },
+      members,
+      ...(away && { away }),
+    };
   }
 
   /**
    * Lists the targets of a gather, wrapped by `accounts` so that their calls are recorded.
-   * - `isLocal` is set when another node runs the gather. Only the members that have joined this process are then listed.
+   * - `isLocal` is set when another node runs the gather. Only the members that have joined this
+   *   process are then listed.
    * - `durable` is present if a handler started the gather.
    *
    * If neither applies, the fleet's budget is checked first.
    */
-  async #targets(original: GatherRequest, isLocal: boolean, ended: AbortSignal, durable?: DurableGather): Promise<GatherTargets> {
+  async #targets(
+    original: GatherRequest,
+    isLocal: boolean,
+    ended: AbortSignal,
+    durable?: DurableGather,
+  ): Promise<GatherTargets> {
     const { agents, joined } = this.#options;
     const { type } = original;
     const offering = agents.filter(({ offers }) => offers.some((one) => one.type === type));
     const contract = offering[0]?.offers.find((one) => one.type === type);
-    const request = contract === undefined ? original : { ...original, data: acceptPayload(original.data, type, contract) };
-    const [{ agentTarget }, { checkAdmission, joinedTargets }, accounts, rules] = await Promise.all([
-      import('./gather-agents.ts'),
-      import('./gather-members.ts'),
-      this.#options.accounts(),
-      this.#options.rules(),
-    ]);
+    const request =
+      contract === undefined
+        ? original
+        : { ...original, data: acceptPayload(original.data, type, contract) };
+    const [{ agentTarget }, { checkAdmission, joinedTargets }, accounts, rules] = await Promise.all(
+      [
+        import('./gather-agents.ts'),
+        import('./gather-members.ts'),
+        this.#options.accounts(),
+        this.#options.rules(),
+      ],
+    );
     if (!isLocal && durable === undefined) await accounts.admit(`the gather ${type}`);
     const { choice } = request;
     const findExclusion = exclusionsFor(rules, request);
-    const isIncluded = (member: MeshMember): boolean => findExclusion === null || findExclusion(member) === null;
-    const included: Answerers = { ...joined, list: async (...args) => (await joined.list(...args)).filter(isIncluded) };
+    const isIncluded = (member: MeshMember): boolean =>
+      findExclusion === null || findExclusion(member) === null;
+    const included: Answerers = {
+      ...joined,
+      list: async (...args) => (await joined.list(...args)).filter(isIncluded),
+    };
     const choosing = choice && {
       ...(await import('./gather-choice.ts')),
       source: {
@@ -235,7 +306,17 @@ export class FleetGathers {
     if (isLocal) return joinedMembers;
     const agentTargets = offering.map((agent) => {
       const member = memberWithHours(agent, rules);
-      return [member, agentTarget(agent, flow, request, member.onCall?.nextShiftAt ?? null, this.#cleanups, durable)] as const;
+      return [
+        member,
+        agentTarget(
+          agent,
+          flow,
+          request,
+          member.onCall?.nextShiftAt ?? null,
+          this.#cleanups,
+          durable,
+        ),
+      ] as const;
     });
     const listed = [...joinedMembers, ...remoteMembers];
     const targets = (await choosing
@@ -245,8 +326,11 @@ export class FleetGathers {
       ...listed,
     ];
     // While the mesh is degraded, it admits only gathers that are important or small enough.
-    if (request.admission !== undefined) await checkAdmission(request, targets, await this.#options.health());
-    // A task is for any one member, and a broadcast finds the absent members of its gather and its action together.
+    if (request.admission !== undefined) {
+      await checkAdmission(request, targets, await this.#options.health());
+    }
+    // A task is for any one member, and a broadcast finds the absent members of its gather and its
+    // action together.
     if (choice !== undefined && (choice.isTask === true || choice.count === undefined)) {
       return accounts.observeGather(request, targets, ended);
     }
@@ -256,9 +340,16 @@ export class FleetGathers {
       offer: type,
       ...(capability !== undefined && { capability }),
     };
-    const away = await this.#options.findAway(selection, choice === undefined && findExclusion === null ? listed : undefined);
-    const onVerdict = (reached: boolean): void => accounts.history.add({ operations: 1, reached: Number(reached) });
-    return Object.assign(accounts.observeGather(request, targets, ended), { away, ...(choice === undefined && { onVerdict }) });
+    const away = await this.#options.findAway(
+      selection,
+      choice === undefined && findExclusion === null ? listed : undefined,
+    );
+    const onVerdict = (reached: boolean): void =>
+      accounts.history.add({ operations: 1, reached: Number(reached) });
+    return Object.assign(accounts.observeGather(request, targets, ended), {
+      away,
+      ...(choice === undefined && { onVerdict }),
+    });
   }
 
   async #loadTaskRanks(): Promise<ChoiceSource['taskRanks']> {
@@ -271,18 +362,25 @@ export class FleetGathers {
     if (cluster === undefined) return [];
     setMaxListeners(0, ended);
     const live = async (): Promise<string[]> =>
-      (await cluster.nodes()).filter(({ name, state }) => name !== cluster.name && state !== 'dead').map(({ name }) => name);
+      (await cluster.nodes())
+        .filter(({ name, state }) => name !== cluster.name && state !== 'dead')
+        .map(({ name }) => name);
     const { remoteTargets } = await import('./gather-remote.ts');
     const lists = (await live()).map((node) =>
-      remoteTargets((asked, signal) => this.#askNode(node, asked, signal), request, node, ended, this.#cleanups).catch(
-        async (error: unknown) => {
-          // Skip a node only if it serves no members or has died. A quorum can be a share of all members, so silently leaving out
-          // a live node's members would lower it.
-          const servesNoMembers = error instanceof SkeinError && ['lost', 'closed'].includes(error.code);
-          if (servesNoMembers || (!ended.aborted && !(await live()).includes(node))) return [];
-          throw error;
-        },
-      ),
+      remoteTargets(
+        (asked, signal) => this.#askNode(node, asked, signal),
+        request,
+        node,
+        ended,
+        this.#cleanups,
+      ).catch(async (error: unknown) => {
+        // Skip a node only if it serves no members or has died. A quorum can be a share of all
+        // members, so silently leaving out a live node's members would lower it.
+        const servesNoMembers =
+          error instanceof SkeinError && ['lost', 'closed'].includes(error.code);
+        if (servesNoMembers || (!ended.aborted && !(await live()).includes(node))) return [];
+        throw error;
+      }),
     );
     return (await Promise.all(lists)).flat();
   }
@@ -290,7 +388,11 @@ export class FleetGathers {
   /** Sends a request to another node, and waits for as long as that node has its lease. */
   async #askNode(node: string, request: GatherWireRequest, signal: AbortSignal): Promise<unknown> {
     for (;;) {
-      const reply = await this.#options.cluster!.ask({ node }, { verb: 'fleet', request }, { timeoutMs: Infinity, signal });
+      const reply = await this.#options.cluster!.ask(
+        { node },
+        { verb: 'fleet', request },
+        { timeoutMs: Infinity, signal },
+      );
       if (!reply.ok) throw sessionLostError(node); // the node is starting or stopping
       const answer = reply as unknown as FleetAnswer;
       if ('value' in answer) return answer.value;
@@ -301,5 +403,8 @@ export class FleetGathers {
 
 function sessionLostError(node: string | null): SkeinError {
   const where = node === null ? 'the fleet' : `the node ${node}`;
-  return new SkeinError('lost', `the call was lost: ${where} has stopped or restarted, or has not heard from the caller`);
+  return new SkeinError(
+    'lost',
+    `the call was lost: ${where} has stopped or restarted, or has not heard from the caller`,
+  );
 }

@@ -1,11 +1,14 @@
 /**
- * The deterministic core of a scatter-gather. It counts how the calls end, decides when the quorum is reached or impossible, and
- * plans the hedges (second calls to slow members). Members are numbered from 0, and times are milliseconds since the first calls,
- * which all start together.
+ * The deterministic core of a scatter-gather. It counts how the calls end, decides when the quorum
+ * is reached or impossible, and plans the hedges (second calls to slow members). Members are
+ * numbered from 0, and times are milliseconds since the first calls, which all start together.
  */
 import type { GatherAmount } from '../../../../platform/gather-types.ts';
 
-/** A learned hedge delay is at least this many times the median latency, so that members of similar speed are not hedged. */
+/**
+ * A learned hedge delay is at least this many times the median latency, so that members of similar
+ * speed are not hedged.
+ */
 const SLOW_FACTOR = 2;
 
 export interface TallyRule {
@@ -19,7 +22,10 @@ export interface TallyRule {
   readonly hedgeAfterMs: number | undefined;
 }
 
-/** Converts an amount, which is either a share of the invited members or `{ count }`, to a number of members. */
+/**
+ * Converts an amount, which is either a share of the invited members or `{ count }`, to a number of
+ * members.
+ */
 export function amountToCount(amount: GatherAmount, invited: number): number {
   // The tolerance keeps floating-point error from rounding up: 0.07 * 100 is slightly more than 7.
   return typeof amount === 'number' ? Math.ceil(amount * invited * (1 - 1e-12)) : amount.count;
@@ -52,7 +58,9 @@ export class Tally {
   get verdict(): 'quorum' | 'impossible' | null {
     const { needed, waitsForAll } = this.#rule;
     if (this.leading.length >= needed) return 'quorum';
-    return (waitsForAll ? this.#open === 0 : this.leading.length + this.#open < needed) ? 'impossible' : null;
+    return (waitsForAll ? this.#open === 0 : this.leading.length + this.#open < needed)
+      ? 'impossible'
+      : null;
   }
 
   isOpen(member: number): boolean {
@@ -93,7 +101,8 @@ export class Tally {
   }
 
   /**
-   * Called when a member finishes. Unless the caller set a hedge delay, it schedules the hedges once both of these hold:
+   * Called when a member finishes. Unless the caller set a hedge delay, it schedules the hedges
+   * once both of these hold:
    * - Half of the quorum has answered, so that the median latency is meaningful.
    * - The budget is enough to hedge as many members as are still needed.
    */
@@ -101,7 +110,11 @@ export class Tally {
     this.#open -= 1;
     const { needed, hedgeBudget } = this.#rule;
     const answers = this.#latencies.length;
-    if (!this.#isHedgeDelayUnknown || 2 * answers < needed || Math.min(needed - this.leading.length, this.#open) > hedgeBudget) {
+    if (
+      !this.#isHedgeDelayUnknown ||
+      2 * answers < needed ||
+      Math.min(needed - this.leading.length, this.#open) > hedgeBudget
+    ) {
       return;
     }
     this.#isHedgeDelayUnknown = false;

@@ -1,4 +1,7 @@
-/** The attempts of a delegated task. Each is a gather of one member, and only an idempotent member's failure leads to another. */
+/**
+ * The attempts of a delegated task. Each is a gather of one member, and only an idempotent member's
+ * failure leads to another.
+ */
 import type { GatherChoice, GatherResult } from '../../../../platform/gather-types.ts';
 import type { MemberFailure, MeshDelegateResult } from '../verb-types.ts';
 import type { Task } from './delegation-wire.ts';
@@ -14,7 +17,11 @@ export interface Attempt extends Ending, Pick<MeshDelegateResult, 'id' | 'member
 }
 
 /** `number` starts at 1. It resolves with null if no member took the task. */
-export type TryMember = (number: number, choice: GatherChoice, leftMs: number) => Promise<Attempt | null>;
+export type TryMember = (
+  number: number,
+  choice: GatherChoice,
+  leftMs: number,
+) => Promise<Attempt | null>;
 
 /** Resolves with null if no member took the first attempt. */
 export async function runAttempts(
@@ -38,12 +45,22 @@ export async function runAttempts(
   if (attempts.length === 0) return null;
 
   const { isIdempotent: _, ...last } = attempts.pop()!;
-  const failures = attempts.map(({ member, node, error }): MemberFailure => ({ member, node, error: error! }));
+  const failures = attempts.map(({ member, node, error }): MemberFailure => ({
+    member,
+    node,
+    error: error!,
+  }));
   return { ...last, failures, durationMs: performance.now() - startedAt };
 }
 
-export function readEnding({ answers: [answer], failures: [failure] }: GatherResult, timeoutMs: number): Ending {
+export function readEnding(
+  { answers: [answer], failures: [failure] }: GatherResult,
+  timeoutMs: number,
+): Ending {
   if (answer !== undefined) return { outcome: 'done', value: answer.value };
   if (failure !== undefined) return { outcome: 'failed', error: failure.error };
-  return { outcome: 'timeout', error: `it did not answer within ${timeoutMs} ms; timeoutMs or --timeout raises the limit` };
+  return {
+    outcome: 'timeout',
+    error: `it did not answer within ${timeoutMs} ms; timeoutMs or --timeout raises the limit`,
+  };
 }

@@ -23,9 +23,11 @@ function mesh() {
     keepBusy: (name) => void start(name, () => new Promise(() => {})),
     answer: async (name, ms, fails = false) => {
       const ended = new AbortController();
-      await start(name, () => ((now += ms), fails ? Promise.reject(new Error('broken')) : Promise.resolve()), ended).catch(
-        () => {},
-      );
+      await start(
+        name,
+        () => ((now += ms), fails ? Promise.reject(new Error('broken')) : Promise.resolve()),
+        ended,
+      ).catch(() => {});
       ended.abort();
     },
   };

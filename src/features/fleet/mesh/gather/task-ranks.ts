@@ -1,17 +1,24 @@
 /**
- * Ranks members for a task by the time in which each is expected to finish it: its measured answer time, once for the task and once
- * for each task that it already has. A node measures the members that it calls, and forgets the times when it restarts.
+ * Ranks members for a task by the time in which each is expected to finish it: its measured answer
+ * time, once for the task and once for each task that it already has. A node measures the members
+ * that it calls, and forgets the times when it restarts.
  */
 import type { GatherTarget } from '../../../../platform/gather-types.ts';
 import type { MeshMember } from '../types.ts';
 
-/** One task in this many ignores the times, so that new members are measured and slow ones can show that they have improved. */
+/**
+ * One task in this many ignores the times, so that new members are measured and slow ones can show
+ * that they have improved.
+ */
 const EXPLORE_ONE_IN = 10;
 const NEWEST_WEIGHT = 0.5;
 const JITTER = 0.1;
 const ANSWER_MS_MAX = 3_600_000;
 const MEMBERS_MAX = 100_000;
-/** Tasks that are delegated at the same moment should go to different members, so being a candidate counts as part of a task. */
+/**
+ * Tasks that are delegated at the same moment should go to different members, so being a candidate
+ * counts as part of a task.
+ */
 const CANDIDATE = 0.25;
 // These exceed any expected time.
 const TRIPPED = 1e10;
@@ -29,7 +36,12 @@ export class TaskRanks {
   #totalMs = 0;
 
   /** Lower is better. `queued` is the number of open messages of an agent. */
-  rank({ name, kind, breaker, impedanceMs }: MeshMember, queued: number, explores: boolean, handicap = 1): number {
+  rank(
+    { name, kind, breaker, impedanceMs }: MeshMember,
+    queued: number,
+    explores: boolean,
+    handicap = 1,
+  ): number {
     const answerMs = explores ? 1 : (this.#answerMs.get(name) ?? this.#meanMs + (impedanceMs ?? 0));
     const tasks = 1 + Math.max(queued, this.#openTasks.get(name) ?? 0);
     const expectedMs = answerMs * tasks * handicap * (1 + JITTER * Math.random());

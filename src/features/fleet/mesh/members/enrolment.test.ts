@@ -1,7 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { Enrolment } from './enrolment.ts';
 
-/** An enrolment on a node that is not the root. The root gives these listings in turn, and then repeats the last. */
+/**
+ * An enrolment on a node that is not the root. The root gives these listings in turn, and then
+ * repeats the last.
+ */
 function enrolmentWith(...listings) {
   const survey = async () => {
     const listing = listings.length > 1 ? listings.shift() : listings[0];
@@ -14,7 +17,9 @@ function enrolmentWith(...listings) {
 describe('waiting for the root to join a function', () => {
   it('outlasts a root that is late, and a listing that fails', async () => {
     const joined = [{ name: 'cdn', actions: [], offers: [], labels: {} }];
-    await expect(enrolmentWith([], new Error('no root'), [], joined).awaitJoin('cdn')).resolves.toBeUndefined();
+    await expect(
+      enrolmentWith([], new Error('no root'), [], joined).awaitJoin('cdn'),
+    ).resolves.toBeUndefined();
   });
 
   it.each([

@@ -1,10 +1,16 @@
 /**
- * Compares the members that the key registry has enrolled with those that are connected. For an action the root does that, at the
- * instant of the invitation. This file serves the other requests.
+ * Compares the members that the key registry has enrolled with those that are connected. For an
+ * action the root does that, at the instant of the invitation. This file serves the other requests.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage, SkeinError } from '../../../../core/kernel/index.ts';
-import type { Coordinator, EnrolledSelection, MemberSelection, SurveyAnswer, SurveyRequest } from '../core/index.ts';
+import type {
+  Coordinator,
+  EnrolledSelection,
+  MemberSelection,
+  SurveyAnswer,
+  SurveyRequest,
+} from '../core/index.ts';
 import { findAway } from '../core/members/presence.ts';
 import type { KeyRegistry } from '../../keys/registry.ts';
 import { hasLabels } from '../current-values.ts';
@@ -15,7 +21,10 @@ import type { MeshMember } from '../types.ts';
 const JOIN_MS_MAX = 10_000;
 const JOIN_POLL_MS = 25;
 
-type Survey = (selection: MemberSelection, mode: Pick<SurveyRequest, 'away' | 'grouped'>) => Promise<SurveyAnswer>;
+type Survey = (
+  selection: MemberSelection,
+  mode: Pick<SurveyRequest, 'away' | 'grouped'>,
+) => Promise<SurveyAnswer>;
 
 export class Enrolment {
   readonly #registry: KeyRegistry;
@@ -23,7 +32,12 @@ export class Enrolment {
   readonly #coordinator: Coordinator;
   readonly #survey: Survey;
 
-  constructor(registry: KeyRegistry, link: MeshLink | undefined, coordinator: Coordinator, survey: Survey) {
+  constructor(
+    registry: KeyRegistry,
+    link: MeshLink | undefined,
+    coordinator: Coordinator,
+    survey: Survey,
+  ) {
     this.#registry = registry;
     this.#link = link;
     this.#coordinator = coordinator;
@@ -36,28 +50,47 @@ export class Enrolment {
     const selected: string[] = [];
     for (const group of this.#registry.state.enrolled(Date.now())) {
       const types = [...group.actions, ...group.offers];
-      const capabilities = [group.labels['capability'], ...types, ...types.map((type) => type.split('.')[2])];
-      const hasContract = allows(group.actions, action) && allows(group.offers, offer) && allows(types, contract);
-      if (!hasContract || !allows(capabilities, capability) || !hasLabels(group.labels, labels)) continue;
+      const capabilities = [
+        group.labels['capability'],
+        ...types,
+        ...types.map((type) => type.split('.')[2]),
+      ];
+      const hasContract =
+        allows(group.actions, action) && allows(group.offers, offer) && allows(types, contract);
+      if (!hasContract || !allows(capabilities, capability) || !hasLabels(group.labels, labels)) {
+        continue;
+      }
       for (const name of group.names) if (named?.has(name) !== false) selected.push(name);
     }
     return selected;
   }
 
-  /** The selected enrolled members that are not connected, or were not when a gather found the `listed` ones available. */
-  async findAway(selection: EnrolledSelection, listed?: readonly { readonly name: string }[]): Promise<readonly string[]> {
-    if (this.#link !== undefined) await this.#registry.refresh().catch(() => {}); // in an outage, the last reading has to do
+  /**
+   * The selected enrolled members that are not connected, or were not when a gather found the
+   * `listed` ones available.
+   */
+  async findAway(
+    selection: EnrolledSelection,
+    listed?: readonly { readonly name: string }[],
+  ): Promise<readonly string[]> {
+    // In an outage, the last reading has to do.
+    if (this.#link !== undefined) await this.#registry.refresh().catch(() => {});
     const enrolled = this.select(selection);
     if (enrolled.length === 0) return [];
     if (listed !== undefined) {
       const unlisted = findAway(enrolled, [namesOf(listed)]);
-      return findAway(unlisted, [namesOf((await this.#list({ members: unlisted })).filter(isKeptOut))]);
+      return findAway(unlisted, [
+        namesOf((await this.#list({ members: unlisted })).filter(isKeptOut)),
+      ]);
     }
     if (this.#link === undefined) return findAway(enrolled, [this.#coordinator.names()]);
     return (await this.#survey({ members: [] }, { away: selection })).away ?? [];
   }
 
-  /** Waits until the root, which may be another node, has joined a function member. Throws if it has not within `timeoutMs`. */
+  /**
+   * Waits until the root, which may be another node, has joined a function member. Throws if it has
+   * not within `timeoutMs`.
+   */
   async awaitJoin(name: string, timeoutMs: number = JOIN_MS_MAX): Promise<void> {
     if (this.#link === undefined) return;
     const deadline = performance.now() + timeoutMs;
@@ -79,7 +112,9 @@ export class Enrolment {
 
   async #list(selection: MemberSelection): Promise<MeshMember[]> {
     if (selection.members?.length === 0) return [];
-    return (await this.#survey(selection, { grouped: true })).members.flatMap((info) => publicMembers(info, true));
+    return (await this.#survey(selection, { grouped: true })).members.flatMap((info) =>
+      publicMembers(info, true),
+    );
   }
 }
 

@@ -1,7 +1,12 @@
 /** Signs and sends one request to a function member, and validates the reply. */
 import { createHmac, createPrivateKey, createPublicKey, type KeyObject, sign } from 'node:crypto';
 import { parseExactJson } from '../../../../core/kernel/exact-json.ts';
-import { checkOptions, InvalidOptionError, is, type OptionRules } from '../../../../core/kernel/index.ts';
+import {
+  checkOptions,
+  InvalidOptionError,
+  is,
+  type OptionRules,
+} from '../../../../core/kernel/index.ts';
 import type { Spend } from '../../engine/core/index.ts';
 import { request } from '../../external/endpoint.ts';
 import {
@@ -43,7 +48,10 @@ export class FunctionCaller {
   }
 
   publicKey(): string {
-    return Buffer.from(createPublicKey(this.#key()).export({ format: 'jwk' }).x!, 'base64url').toString('base64');
+    return Buffer.from(
+      createPublicKey(this.#key()).export({ format: 'jwk' }).x!,
+      'base64url',
+    ).toString('base64');
   }
 
   async call(
@@ -54,15 +62,23 @@ export class FunctionCaller {
     onSpend: (spend: Required<Spend>) => void = () => {},
   ): Promise<FunctionReply> {
     const body = JSON.stringify({ ...call, member, sentAt: Date.now() });
-    const signature = sign(null, Buffer.from(REQUEST_PREFIX + body), this.#key()).toString('base64');
+    const signature = sign(null, Buffer.from(REQUEST_PREFIX + body), this.#key()).toString(
+      'base64',
+    );
     const headers = { 'content-type': 'application/json', [SIGNATURE_HEADER]: signature };
     const spending = new SpendReader(onSpend);
-    const { response, body: text } = await request(new URL(url), { method: 'POST', headers, body, signal }, (chunk, { ok }) => {
-      if (ok) spending.read(chunk);
-    });
-    // No error quotes the body, because the URL may be that of another service, which the operator may not read.
+    const { response, body: text } = await request(
+      new URL(url),
+      { method: 'POST', headers, body, signal },
+      (chunk, { ok }) => {
+        if (ok) spending.read(chunk);
+      },
+    );
+    // No error quotes the body, because the URL may be that of another service, which the operator
+    // may not read.
     if (!response.ok) {
-      const detail = response.status < 400 ? 'redirects are not followed' : response.headers.get(ERROR_HEADER);
+      const detail =
+        response.status < 400 ? 'redirects are not followed' : response.headers.get(ERROR_HEADER);
       throw new Error(`${url} answered ${response.status}${detail === null ? '' : `: ${detail}`}`);
     }
     const reply = parseReply(text.toString('utf8', spending.bytes));
@@ -70,7 +86,10 @@ export class FunctionCaller {
     throw new Error(`${url} did not answer as a function member does`);
   }
 
-  /** The key is derived and never stored, so it outlasts a restore, and neither the database nor a backup reveals it. */
+  /**
+   * The key is derived and never stored, so it outlasts a restore, and neither the database nor a
+   * backup reveals it.
+   */
   #key(): KeyObject {
     if (this.#privateKey !== undefined) return this.#privateKey;
     const secret = process.env['SKEIN_MESH_SECRET'] ?? '';
@@ -80,12 +99,19 @@ export class FunctionCaller {
       );
     }
     const seed = createHmac('sha256', secret).update(this.#fleet).digest();
-    this.#privateKey = createPrivateKey({ key: Buffer.concat([PKCS8_PREFIX, seed]), format: 'der', type: 'pkcs8' });
+    this.#privateKey = createPrivateKey({
+      key: Buffer.concat([PKCS8_PREFIX, seed]),
+      format: 'der',
+      type: 'pkcs8',
+    });
     return this.#privateKey;
   }
 }
 
-/** Reads the spending lines at the start of a response. An invalid one is left to fail as part of the reply. */
+/**
+ * Reads the spending lines at the start of a response. An invalid one is left to fail as part of
+ * the reply.
+ */
 class SpendReader {
   /** The length of the lines so far. */
   bytes = 0;

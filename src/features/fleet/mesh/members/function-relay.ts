@@ -1,6 +1,7 @@
 /**
- * Stands in for one function member as a client of the member protocol. It turns the node's lines into requests, and holds what
- * the function cannot: what it has prepared, the decision until shortly before the target time, and its latency and clock offset.
+ * Stands in for one function member as a client of the member protocol. It turns the node's lines
+ * into requests, and holds what the function cannot: what it has prepared, the decision until
+ * shortly before the target time, and its latency and clock offset.
  */
 import { setMaxListeners } from 'node:events';
 import type { Duplex } from 'node:stream';
@@ -58,7 +59,12 @@ export class FunctionRelay implements RemotePeer {
   #offsetMs = 0;
   #onPath: (path: RemotePath) => void = () => {};
 
-  constructor(host: RelayHost, name: string, { url, roundTripMs }: FunctionEndpoint, socket: Duplex) {
+  constructor(
+    host: RelayHost,
+    name: string,
+    { url, roundTripMs }: FunctionEndpoint,
+    socket: Duplex,
+  ) {
     this.#host = host;
     this.#name = name;
     this.#url = url;
@@ -87,7 +93,13 @@ export class FunctionRelay implements RemotePeer {
   #path(): RemotePath {
     const { delayMs } = oneWayDelays(this.#roundTripsMs);
     const slowDelayMs = Math.max(...this.#roundTripsMs) + JITTER_MS;
-    return { delayMs, slowDelayMs, offsetMs: this.#offsetMs, boundMs: this.#roundTripsMs.at(-1)!, isFunction: true };
+    return {
+      delayMs,
+      slowDelayMs,
+      offsetMs: this.#offsetMs,
+      boundMs: this.#roundTripsMs.at(-1)!,
+      isFunction: true,
+    };
   }
 
   #receive(line: NodeLine): void {
@@ -104,11 +116,23 @@ export class FunctionRelay implements RemotePeer {
     this.#runs.get(run)?.decision.resolve(0);
   }
 
-  async #act({ run, id, contract, payload, at: plannedAt }: Extract<NodeLine, { type: 'prepare' }>): Promise<void> {
+  async #act({
+    run,
+    id,
+    contract,
+    payload,
+    at: plannedAt,
+  }: Extract<NodeLine, { type: 'prepare' }>): Promise<void> {
     const open = { decision: Promise.withResolvers<number>(), aborted: new AbortController() };
     const { signal } = open.aborted;
     const report = (line: object): void => this.#send({ ...line, run, member: this.#name });
-    let step: FunctionStep = { type: 'prepare', id, contract, payload, at: plannedAt && plannedAt + this.#offsetMs };
+    let step: FunctionStep = {
+      type: 'prepare',
+      id,
+      contract,
+      payload,
+      at: plannedAt && plannedAt + this.#offsetMs,
+    };
     this.#runs.set(run, open);
     this.#host.openRuns += 1;
     try {
@@ -116,9 +140,14 @@ export class FunctionRelay implements RemotePeer {
       if (vote !== null) report(vote.line);
       if (vote?.line.type !== 'prepared') return;
       const at = await open.decision.promise;
-      const queueMs = Math.min((this.#host.openRuns - 1) * FUNCTION_MS_MAX, Math.max(0, at - this.#host.sector.clock()));
+      const queueMs = Math.min(
+        (this.#host.openRuns - 1) * FUNCTION_MS_MAX,
+        Math.max(0, at - this.#host.sector.clock()),
+      );
       const leadMs = this.#path().slowDelayMs + EARLY_MS + queueMs;
-      await sleep(Math.max(0, at - leadMs - this.#host.sector.clock()), null, { signal }).catch(() => {});
+      await sleep(Math.max(0, at - leadMs - this.#host.sector.clock()), null, { signal }).catch(
+        () => {},
+      );
       const offsetMs = this.#offsetMs;
       step = { ...step, type: 'commit', prepared: vote.prepared };
       if (!signal.aborted) this.#host.noteLease(Math.ceil(leadMs / 1000) * 1000);
@@ -142,7 +171,8 @@ export class FunctionRelay implements RemotePeer {
   async #ask({ id, contract, payload }: AskLine, call: number): Promise<void> {
     const unneeded = new AbortController();
     const halted = new AbortController();
-    // A request that is merely unneeded runs to its end, because only its response says what it has cost.
+    // A request that is merely unneeded runs to its end, because only its response says what it has
+    // cost.
     this.#cancels.set(call, () => {
       unneeded.abort();
       if (
@@ -153,7 +183,11 @@ export class FunctionRelay implements RemotePeer {
       }
     });
     try {
-      const reply = await this.#call({ type: 'ask', id, contract, payload }, unneeded.signal, halted.signal);
+      const reply = await this.#call(
+        { type: 'ask', id, contract, payload },
+        unneeded.signal,
+        halted.signal,
+      );
       if (reply !== null) this.#send({ ...reply.line, call });
     } catch (error) {
       this.#send({ type: 'answer', call, error: errorMessage(error) });
@@ -162,29 +196,42 @@ export class FunctionRelay implements RemotePeer {
     }
   }
 
-  /** Settles once the cost of the call is durable. Resolves with null if it was `unneeded` before its turn. `stop` interrupts it. */
-  async #call(step: FunctionStep, unneeded: AbortSignal, stop = this.#closed.signal): Promise<FunctionReply | null> {
+  /**
+   * Settles once the cost of the call is durable. Resolves with null if it was `unneeded` before
+   * its turn. `stop` interrupts it.
+   */
+  async #call(
+    step: FunctionStep,
+    unneeded: AbortSignal,
+    stop = this.#closed.signal,
+  ): Promise<FunctionReply | null> {
     const { sector, caller, requests } = this.#host;
-    const timeout = (): Error => new Error(`${this.#url} did not answer within ${REQUEST_MS_MAX} ms`);
+    const timeout = (): Error =>
+      new Error(`${this.#url} did not answer within ${REQUEST_MS_MAX} ms`);
     const exchange = async (): Promise<FunctionReply | null> => {
       if (unneeded.aborted) return null;
       const sentAt = sector.clock();
       const reply = await withTimeLimit(REQUEST_MS_MAX, timeout, stop, (signal) =>
-        caller.call(this.#name, this.#url, step, signal, (spend) => sector.spending.reports.add(step.id, spend)),
+        caller.call(this.#name, this.#url, step, signal, (spend) =>
+          sector.spending.reports.add(step.id, spend),
+        ),
       );
       this.#measure(sentAt, reply, sector.clock());
       return reply;
     };
     try {
-      return await (step.type === 'commit' ? requests.commit(exchange) : this.#slots.run(() => requests.run(exchange)));
+      return await (step.type === 'commit'
+        ? requests.commit(exchange)
+        : this.#slots.run(() => requests.run(exchange)));
     } finally {
       await sector.spending.reports.pending(step.id);
     }
   }
 
   /**
-   * The four times bound the clock offset, as in NTP (RFC 5905). A cold start delays only the request, so the midpoint would be
-   * wrong. The estimate is therefore the value within those bounds that is nearest to the previous one.
+   * The four times bound the clock offset, as in NTP (RFC 5905). A cold start delays only the
+   * request, so the midpoint would be wrong. The estimate is therefore the value within those
+   * bounds that is nearest to the previous one.
    */
   #measure(sentAt: number, { receivedAt, repliedAt }: FunctionReply, now: number): void {
     this.#offsetMs = Math.max(repliedAt - now, Math.min(this.#offsetMs, receivedAt + 1 - sentAt));

@@ -7,12 +7,17 @@ import { Slots } from '../../client/connection.ts';
 /** Fewer than the ephemeral ports that Linux has for one destination. */
 const COMMITS_MAX = 20_000;
 const OTHER_REQUESTS_MAX = 1_024;
-/** Starting thousands of requests in one turn of the event loop would block it for longer than a lease. */
+/**
+ * Starting thousands of requests in one turn of the event loop would block it for longer than a
+ * lease.
+ */
 const STARTS_PER_TURN = 64;
 /** For systems without /proc: `OPEN_MAX` of macOS. */
 const ASSUMED_DESCRIPTORS = 10_240;
 
-/** The connections of `fetch` count as available, because the next action reuses those of the last. */
+/**
+ * The connections of `fetch` count as available, because the next action reuses those of the last.
+ */
 let pooledSockets = 0;
 subscribe('undici:client:connected', (message) => {
   pooledSockets += 1;
@@ -44,11 +49,19 @@ export class FunctionRequests {
   }
 }
 
-/** How many functions can commit together. Each holds a connection until T, and they get half of the available descriptors. */
+/**
+ * How many functions can commit together. Each holds a connection until T, and they get half of the
+ * available descriptors.
+ */
 export function commitsMax(): number {
   try {
-    const limit = Number(/^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1] ?? Infinity);
-    return Math.min(COMMITS_MAX, Math.floor((limit - readdirSync('/proc/self/fd').length + pooledSockets) / 2));
+    const limit = Number(
+      /^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1] ?? Infinity,
+    );
+    return Math.min(
+      COMMITS_MAX,
+      Math.floor((limit - readdirSync('/proc/self/fd').length + pooledSockets) / 2),
+    );
   } catch (error) {
     return (error as NodeJS.ErrnoException).code === 'EMFILE' ? 0 : ASSUMED_DESCRIPTORS / 2;
   }

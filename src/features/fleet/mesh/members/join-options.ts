@@ -1,8 +1,17 @@
-/** The checks of options that `joinMesh` and `connectMember` share. It uses only web-standard APIs. */
+/**
+ * The checks of options that `joinMesh` and `connectMember` share. It uses only web-standard APIs.
+ */
 import { InvalidOptionError } from '../../../../core/kernel/errors.ts';
 import { is, type OptionRule } from '../../../../core/kernel/options.ts';
 
-type SharedOption = 'prepare' | 'commit' | 'abort' | 'answer' | 'idempotent' | 'timeoutMs' | 'onError';
+type SharedOption =
+  | 'prepare'
+  | 'commit'
+  | 'abort'
+  | 'answer'
+  | 'idempotent'
+  | 'timeoutMs'
+  | 'onError';
 
 interface Declaration {
   readonly members: readonly string[];
@@ -25,7 +34,10 @@ export const JOIN_RULES: Readonly<Record<SharedOption, OptionRule>> = {
 };
 
 /** @throws InvalidOptionError if options that are valid one by one do not fit together. */
-export function checkDeclaration(method: string, { members, actions = [], offers = [], commit, answer }: Declaration): void {
+export function checkDeclaration(
+  method: string,
+  { members, actions = [], offers = [], commit, answer }: Declaration,
+): void {
   if ((actions.length === 0) !== (commit === undefined)) {
     throw new InvalidOptionError(`${method}: actions and commit require each other`);
   }
@@ -34,5 +46,7 @@ export function checkDeclaration(method: string, { members, actions = [], offers
   }
   const seen = new Set<string>();
   const twice = members.find((name) => seen.size === seen.add(name).size);
-  if (twice !== undefined) throw new InvalidOptionError(`${method}: members has the name ${twice} twice`);
+  if (twice !== undefined) {
+    throw new InvalidOptionError(`${method}: members has the name ${twice} twice`);
+  }
 }

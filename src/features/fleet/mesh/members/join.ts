@@ -1,4 +1,7 @@
-/** The entry point of `joinMesh`. It validates the options and finds the fleet; `joined-process.ts` runs the members. */
+/**
+ * The entry point of `joinMesh`. It validates the options and finds the fleet; `joined-process.ts`
+ * runs the members.
+ */
 import { resolve } from 'node:path';
 import { checkOptions, is, type OptionRules } from '../../../../core/kernel/index.ts';
 import { aContract, type Contract } from '../../../../core/protocol/index.ts';
@@ -16,18 +19,26 @@ const RULES: OptionRules<JoinMeshOptions> = {
   members: is.required(someMemberNames),
   labels: anyLabels,
   actions: is.listOf(anAction),
-  commitLog: is.rule('the path of a directory, or false', (value) => value === false || is.path(value, 'commitLog') === null),
+  commitLog: is.rule(
+    'the path of a directory, or false',
+    (value) => value === false || is.path(value, 'commitLog') === null,
+  ),
   offers: is.listOf(aContract),
   ...JOIN_RULES,
   clock: is.function,
-  socket: is.rule('a path or a port', (value) => typeof value === 'string' || typeof value === 'number'),
+  socket: is.rule(
+    'a path or a port',
+    (value) => typeof value === 'string' || typeof value === 'number',
+  ),
 };
 
 /**
- * Makes this process one or many members of the mesh of a fleet that runs on this machine, or has a node here. Resolves once they
- * have joined. They join again by themselves after the fleet has restarted.
+ * Makes this process one or many members of the mesh of a fleet that runs on this machine, or has a
+ * node here. Resolves once they have joined. They join again by themselves after the fleet has
+ * restarted.
  *
- * @throws SkeinError with the code `not-running` if the fleet does not answer within `timeoutMs`, or `name-taken`.
+ * @throws SkeinError with the code `not-running` if the fleet does not answer within `timeoutMs`,
+ *   or `name-taken`.
  * @example
  * const joined = await joinMesh({ members: ['cache'], actions: [Switch], commit: ({ version }) => use(version) });
  */
@@ -45,6 +56,8 @@ export async function joinMesh<
   const home = stateDirectory('joinMesh', options.home);
   const fleet = options.fleet ?? (await findFleet(home, undefined, timeoutMs)).name;
   const place =
-    commitLog === false ? undefined : { fleet, directory: resolve(commitLog ?? home), isChosen: commitLog !== undefined };
+    commitLog === false
+      ? undefined
+      : { fleet, directory: resolve(commitLog ?? home), isChosen: commitLog !== undefined };
   return new JoinedProcess(options, () => findMemberSocket(home, fleet), place).start(timeoutMs);
 }

@@ -1,6 +1,6 @@
 /**
- * In a process that has called `joinMesh`, runs the user's `answer` function for the requests of gathers, and sends the answers
- * to the node.
+ * In a process that has called `joinMesh`, runs the user's `answer` function for the requests of
+ * gathers, and sends the answers to the node.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { CancelledError, errorMessage } from '../../../../core/kernel/index.ts';
@@ -19,7 +19,11 @@ export class JoinedAnswers {
   /** The calls in flight, by call number, which is unique on one connection. */
   readonly #open = new Map<number, AbortController>();
 
-  constructor(options: Pick<JoinMeshOptions, 'offers' | 'answer'>, reports: SpendReports, send: (line: ClientLine) => void) {
+  constructor(
+    options: Pick<JoinMeshOptions, 'offers' | 'answer'>,
+    reports: SpendReports,
+    send: (line: ClientLine) => void,
+  ) {
     this.#options = options;
     this.#send = send;
     this.#reports = reports;
@@ -32,15 +36,32 @@ export class JoinedAnswers {
     for (const { call, member } of calls) {
       const controller = new AbortController();
       this.#open.set(call, controller);
-      const ctx = { member, type, idempotencyKey: operationKey(id), signal: controller.signal, spend };
+      const ctx = {
+        member,
+        type,
+        idempotencyKey: operationKey(id),
+        signal: controller.signal,
+        spend,
+      };
       const work = async (): Promise<ClientLine> => {
-        const answer = await this.#options.answer!((data ??= freezePayload(acceptRemotePayload(contract, payload))), ctx);
-        // Do not parse the answer with the contract here. The fleet and the caller do, and a transformation would be applied once
-        // too often.
-        return { type: 'answer', call, value: acceptPayload(answer ?? null, `the answer of ${member}`) };
+        const answer = await this.#options.answer!(
+          (data ??= freezePayload(acceptRemotePayload(contract, payload))),
+          ctx,
+        );
+        // Do not parse the answer with the contract here. The fleet and the caller do, and a
+        // transformation would be applied once too often.
+        return {
+          type: 'answer',
+          call,
+          value: acceptPayload(answer ?? null, `the answer of ${member}`),
+        };
       };
       void work()
-        .catch((error: unknown): ClientLine => ({ type: 'answer', call, error: errorMessage(error) }))
+        .catch((error: unknown): ClientLine => ({
+          type: 'answer',
+          call,
+          error: errorMessage(error),
+        }))
         .then((line) => (this.#reports.hasUnsent ? nextTurn(line) : line)) // lets the report of its cost be sent first
         .then((line) => !controller.signal.aborted && this.#open.delete(call) && this.#send(line));
     }

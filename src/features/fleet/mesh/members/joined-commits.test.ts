@@ -14,11 +14,16 @@ test.each([
   (_, id, action, isRefused) => {
     vi.useFakeTimers({ toFake: ['Date'] });
     onTestFinished(() => vi.useRealTimers());
-    const commits = new JoinedCommits(undefined, [{ type: 'switch' }, { type: 'charge', stableKeys: true }]);
+    const commits = new JoinedCommits(undefined, [
+      { type: 'switch' },
+      { type: 'charge', stableKeys: true },
+    ]);
     commits.open({ id, action, run: 'first', payload: null });
     commits.store('first');
     vi.advanceTimersByTime(7 * 86_400_000);
     commits.open({ id, action, run: 'restored', payload: null });
-    expect(commits.refusal('restored')).toBe(isRefused ? `it may have already committed ${id}` : null);
+    expect(commits.refusal('restored')).toBe(
+      isRefused ? `it may have already committed ${id}` : null,
+    );
   },
 );

@@ -1,9 +1,11 @@
 /**
- * Runs the members of one `joinMesh` call in the user's process. It keeps a connection to the member socket of the fleet's
- * process (the *node*), reconnecting as needed. It sends `hello`, and the node answers `welcome`, after which the members join.
+ * Runs the members of one `joinMesh` call in the user's process. It keeps a connection to the
+ * member socket of the fleet's process (the *node*), reconnecting as needed. It sends `hello`, and
+ * the node answers `welcome`, after which the members join.
  *
- * `MemberHost`, run by `#driver`, is the state machine that decides when to prepare and commit actions, on this process's clock.
- * `ActionRunner` calls the user's functions for actions, and `JoinedAnswers` does so for gathers.
+ * `MemberHost`, run by `#driver`, is the state machine that decides when to prepare and commit
+ * actions, on this process's clock. `ActionRunner` calls the user's functions for actions, and
+ * `JoinedAnswers` does so for gathers.
  */
 import { randomUUID } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
@@ -18,7 +20,13 @@ import { JoinedAnswers } from './joined-answers.ts';
 import { type CommitLogPlace, JoinedCommits } from './joined-commits.ts';
 import { readLines, writeLine } from './lines.ts';
 import { offerLabels } from './member-info.ts';
-import { type ClientLine, FRAMES_VERSION, type NodeLine, reservedAmong, nameTakenMessage } from './member-lines.ts';
+import {
+  type ClientLine,
+  FRAMES_VERSION,
+  type NodeLine,
+  reservedAmong,
+  nameTakenMessage,
+} from './member-lines.ts';
 import { ActionRunner } from '../action-runner.ts';
 import { SpendReports } from './spend-reports.ts';
 
@@ -39,8 +47,8 @@ export class JoinedProcess {
   readonly #commits: JoinedCommits | null;
   readonly #onError: (error: Error) => void;
   /**
-   * The vetoes that the node has sent: why a halt or a policy forbids a member to act. Keyed by `run` (the id of one execution of
-   * an action) and then by member.
+   * The vetoes that the node has sent: why a halt or a policy forbids a member to act. Keyed by
+   * `run` (the id of one execution of an action) and then by member.
    */
   readonly #vetoes = new Map<string, Map<string, string>>();
   /** Null once all members have joined for the first time. */
@@ -51,7 +59,10 @@ export class JoinedProcess {
   #pendingJoins = Infinity;
   /** The labels, as JSON, with which the members last joined. Empty before the first join. */
   #joinedLabels = '';
-  /** The spending reports that the node has not confirmed yet, by key. They are sent again on each new connection. */
+  /**
+   * The spending reports that the node has not confirmed yet, by key. They are sent again on each
+   * new connection.
+   */
   readonly #unconfirmedSpending = new Map<string, { readonly line: ClientLine; confirm(): void }>();
   readonly #reports = new SpendReports(
     (batch) =>
@@ -69,12 +80,21 @@ export class JoinedProcess {
 
   constructor(options: JoinMeshOptions, locate: () => string | number, commitLog?: CommitLogPlace) {
     const { clock = systemClock(), actions = [] } = options;
-    this.#commits = options.commitLog === false || actions.length === 0 ? null : new JoinedCommits(commitLog, actions);
+    this.#commits =
+      options.commitLog === false || actions.length === 0
+        ? null
+        : new JoinedCommits(commitLog, actions);
     this.#options = options;
     this.#locate = locate;
     this.#onError =
-      guarded('onError of joinMesh', options.onError) ?? ((error) => process.emitWarning(error.message, 'SkeinWarning'));
-    this.#driver = new Driver(new MemberHost({ incarnation: this.#id }), clock, (effect) => this.#perform(effect), 'exact');
+      guarded('onError of joinMesh', options.onError) ??
+      ((error) => process.emitWarning(error.message, 'SkeinWarning'));
+    this.#driver = new Driver(
+      new MemberHost({ incarnation: this.#id }),
+      clock,
+      (effect) => this.#perform(effect),
+      'exact',
+    );
     this.#answers = new JoinedAnswers(options, this.#reports, (line) => this.#sendBatched(line));
     this.#runner = new ActionRunner({
       handlers: this.#reports.wrapHandlers({ commit() {}, ...options }),
@@ -85,7 +105,9 @@ export class JoinedProcess {
       checkVetoes: ({ run }) => {
         const refusal = this.#commits?.refusal(run) ?? null;
         const vetoes = this.#vetoes.get(run);
-        return refusal === null && vetoes === undefined ? null : (member) => refusal ?? vetoes?.get(member) ?? null;
+        return refusal === null && vetoes === undefined
+          ? null
+          : (member) => refusal ?? vetoes?.get(member) ?? null;
       },
       report: (input) => this.#driver.handle(input),
       warn: (detail) => this.#onError(new Error(detail)),
@@ -124,7 +146,9 @@ export class JoinedProcess {
       return this.#onDisconnected(describeConnectError(error));
     }
     const socket = (this.#socket = connect(
-      typeof address === 'string' ? { path: address } : { host: '127.0.0.1', port: address, noDelay: true },
+      typeof address === 'string'
+        ? { path: address }
+        : { host: '127.0.0.1', port: address, noDelay: true },
     ));
     this.#problem = 'it has not answered';
     socket
@@ -155,14 +179,20 @@ export class JoinedProcess {
     this.#answers.cancelAll();
     this.#driver.handle({ type: 'closed' });
     if (this.#starting === null) {
-      this.#onError(new SkeinError('closed', 'the connection to the mesh was lost; reconnecting', { retryable: true }));
+      this.#onError(
+        new SkeinError('closed', 'the connection to the mesh was lost; reconnecting', {
+          retryable: true,
+        }),
+      );
     }
   }
 
   #receive(line: NodeLine): void {
     if (line.type === 'frame') {
       const message = line.frame.message as SectorToHost | undefined;
-      if (message?.type === 'decide' && message.decision === 'commit') this.#commits?.store(message.run);
+      if (message?.type === 'decide' && message.decision === 'commit') {
+        this.#commits?.store(message.run);
+      }
       this.#driver.handle(line);
     } else if (line.type === 'welcome') {
       this.#joinMembers(line.labels, line.reserved);
@@ -183,10 +213,12 @@ export class JoinedProcess {
   }
 
   /**
-   * Joins the members after the node's `welcome`. `agents` are the names of the fleet's own agents, which members may not use.
+   * Joins the members after the node's `welcome`. `agents` are the names of the fleet's own agents,
+   * which members may not use.
    *
-   * After a reconnect, `MemberHost` rejoins its members by itself, so only those whose names were refused before are joined here.
-   * If the node has restarted with other labels, all members leave and join again with the new labels.
+   * After a reconnect, `MemberHost` rejoins its members by itself, so only those whose names were
+   * refused before are joined here. If the node has restarted with other labels, all members leave
+   * and join again with the new labels.
    */
   #joinMembers(nodeLabels: Readonly<Record<string, string>>, agents: readonly string[]): void {
     const { members, actions = [], offers = [], idempotent = false } = this.#options;
@@ -217,7 +249,8 @@ export class JoinedProcess {
     }
     this.#refusedNames.clear();
     for (const { line } of this.#unconfirmedSpending.values()) this.#send(line);
-    this.#driver.handle({ type: 'closed' }); // makes `MemberHost` start its handshake with the node now
+    // Makes `MemberHost` start its handshake with the node now.
+    this.#driver.handle({ type: 'closed' });
   }
 
   #perform(effect: HostEffect): void {
@@ -244,7 +277,9 @@ export class JoinedProcess {
   }
 
   #giveUp(): void {
-    this.#starting?.reject(new SkeinError('not-running', `cannot join the mesh: ${this.#problem}`, { retryable: true }));
+    this.#starting?.reject(
+      new SkeinError('not-running', `cannot join the mesh: ${this.#problem}`, { retryable: true }),
+    );
   }
 
   #fail(error: Error): void {
@@ -263,11 +298,16 @@ export class JoinedProcess {
   }
 
   /**
-   * Waits until the node has confirmed the spending reports. A member's outcome is sent only after its spending is confirmed, so
-   * this waits one more turn of the event loop for those outcomes.
+   * Waits until the node has confirmed the spending reports. A member's outcome is sent only after
+   * its spending is confirmed, so this waits one more turn of the event loop for those outcomes.
    */
   async #flushSpending(): Promise<void> {
-    if (this.#socket === null || (!this.#reports.hasUnsent && this.#unconfirmedSpending.size === 0)) return;
+    if (
+      this.#socket === null ||
+      (!this.#reports.hasUnsent && this.#unconfirmedSpending.size === 0)
+    ) {
+      return;
+    }
     const done = new AbortController();
     await Promise.race([this.#reports.idle().then(() => sleep(0)), sleep(LEAVE_MS, null, done)]);
     done.abort();
@@ -299,5 +339,7 @@ export class JoinedProcess {
 
 function describeConnectError(error: unknown): string {
   const { code } = error as NodeJS.ErrnoException;
-  return code === 'ENOENT' || code === 'ECONNREFUSED' ? `the fleet is not running (${errorMessage(error)})` : errorMessage(error);
+  return code === 'ENOENT' || code === 'ECONNREFUSED'
+    ? `the fleet is not running (${errorMessage(error)})`
+    : errorMessage(error);
 }

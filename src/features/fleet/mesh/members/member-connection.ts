@@ -1,16 +1,23 @@
 /**
- * The fleet's side of one connection to its member socket, over which another process joins the mesh to take part in coordinated
- * actions and gathers. Nothing that a client sends affects another connection.
+ * The fleet's side of one connection to its member socket, over which another process joins the
+ * mesh to take part in coordinated actions and gathers. Nothing that a client sends affects another
+ * connection.
  *
- * There are two kinds of client. A plain client speaks the documented JSON-lines protocol, and is served by a `LineHost`. The
- * library function `joinMesh` instead exchanges frames, the mesh's internal messages. A plain client that begins
- * with `admit` is remote: the HTTP server relays its WebSocket, and a `RemoteSession` checks each of its lines.
+ * There are two kinds of client. A plain client speaks the documented JSON-lines protocol, and is
+ * served by a `LineHost`. The library function `joinMesh` instead exchanges frames, the mesh's
+ * internal messages. A plain client that begins with `admit` is remote: the HTTP server relays its
+ * WebSocket, and a `RemoteSession` checks each of its lines.
  *
  * A veto is a halt or a policy that forbids a member to act; `VetoWatch` reports vetoes.
  */
 import { randomUUID } from 'node:crypto';
 import type { Duplex } from 'node:stream';
-import { InvalidDataError, type Json, errorMessage, SkeinError } from '../../../../core/kernel/index.ts';
+import {
+  InvalidDataError,
+  type Json,
+  errorMessage,
+  SkeinError,
+} from '../../../../core/kernel/index.ts';
 import type { Frame, SectorToHost } from '../core/index.ts';
 import type { Enrolment } from '../../keys/key-rows.ts';
 import { SignedConnection } from '../../keys/signed-connection.ts';
@@ -20,7 +27,14 @@ import type { AnsweredCall, CallOptions } from '../gather/answerers.ts';
 import type { MemberTask } from '../guard.ts';
 import { LineHost, type RemotePeer } from './line-host.ts';
 import { LINE_BYTES_MAX, readLines, writeLine } from './lines.ts';
-import { type AskLine, type ClientLine, type NodeLine, parseClientLine, reservedAmong, type SpendLine } from './member-lines.ts';
+import {
+  type AskLine,
+  type ClientLine,
+  type NodeLine,
+  parseClientLine,
+  reservedAmong,
+  type SpendLine,
+} from './member-lines.ts';
 import { MembershipQueue } from './membership-queue.ts';
 import type { Credentials } from './remote-admission.ts';
 import type { RemoteMembers } from './remote-members.ts';
@@ -30,10 +44,16 @@ import { VetoWatch } from '../veto-watch.ts';
 
 /** A client is disconnected when more than this many bytes are waiting for it to read. */
 const UNREAD_BYTES_MAX = 8 * LINE_BYTES_MAX;
-/** How long after an action's target time vetoes are still sent. A member may commit late, so a veto can still stop it. */
+/**
+ * How long after an action's target time vetoes are still sent. A member may commit late, so a veto
+ * can still stop it.
+ */
 const WATCH_AFTER_MS = 1_000;
 
-/** A call of the gather `id` that `member` has not answered yet. The reply's success or failure is appended to `answered`. */
+/**
+ * A call of the gather `id` that `member` has not answered yet. The reply's success or failure is
+ * appended to `answered`.
+ */
 interface OpenCall {
   readonly id: string;
   readonly member: string;
@@ -53,13 +73,16 @@ export interface Relayed {
 
 export class MemberConnection {
   /**
-   * Identifies this connection. A member that answers gathers has this id in one of its labels, so that its calls are routed
-   * here.
+   * Identifies this connection. A member that answers gathers has this id in one of its labels, so
+   * that its calls are routed here.
    */
   id: string = randomUUID();
   readonly #socket: MemberSocket;
   readonly #sector: Sector;
-  /** At most one of `#lines` and `#frames` is set: `#lines` for a plain client, and `#frames` for a `joinMesh` client. */
+  /**
+   * At most one of `#lines` and `#frames` is set: `#lines` for a plain client, and `#frames` for a
+   * `joinMesh` client.
+   */
   #lines: LineHost | null = null;
   #frames: { readonly link: HostLink; readonly watch: VetoWatch } | null = null;
   readonly #calls = new Map<number, OpenCall>();
@@ -76,7 +99,12 @@ export class MemberConnection {
   #isFirstLine = true;
   #isClosed = false;
 
-  constructor(socket: MemberSocket, sector: Sector, remoteMembers: RemoteMembers, relayed?: Relayed) {
+  constructor(
+    socket: MemberSocket,
+    sector: Sector,
+    remoteMembers: RemoteMembers,
+    relayed?: Relayed,
+  ) {
     this.#peer = relayed?.peer ?? null;
     this.#remoteMembers = remoteMembers;
     this.#socket = socket;
@@ -95,11 +123,17 @@ export class MemberConnection {
     socket.once('close', () => this.#handleClose());
     readLines(socket, (text) => {
       if (this.#isClosed) return;
-      if (text === null) return this.#refuseLine('line-too-long', `a line must be at most ${LINE_BYTES_MAX} bytes`);
+      if (text === null) {
+        return this.#refuseLine('line-too-long', `a line must be at most ${LINE_BYTES_MAX} bytes`);
+      }
       try {
         const line = parseClientLine(text);
         if (line.type === 'key' || line.type === 'join' || line.type === 'leave') {
-          this.#membership.add({ isJoin: line.type === 'join', chars: text.length, run: () => this.#receive(line) });
+          this.#membership.add({
+            isJoin: line.type === 'join',
+            chars: text.length,
+            run: () => this.#receive(line),
+          });
         } else {
           void this.#receive(line);
         }
@@ -109,8 +143,15 @@ export class MemberConnection {
     });
   }
 
-  /** Calls a member for a gather. The calls of one gather that are made in the same tick are sent as one line. */
-  ask(member: string, { id, type, payload }: MemberTask, { signal, calls: answered, statements }: CallOptions): Promise<unknown> {
+  /**
+   * Calls a member for a gather. The calls of one gather that are made in the same tick are sent as
+   * one line.
+   */
+  ask(
+    member: string,
+    { id, type, payload }: MemberTask,
+    { signal, calls: answered, statements }: CallOptions,
+  ): Promise<unknown> {
     if (this.#isClosed) return Promise.reject(new Error('its process has left the mesh'));
     const call = ++this.#lastCall;
     if (this.#batch?.id !== id) {
@@ -155,7 +196,9 @@ export class MemberConnection {
   #watchCalls({ id, contract: type, payload, calls }: AskLine): void {
     if (this.#peer === null || this.#isClosed) return;
     const { guard, clock } = this.#sector;
-    this.#callWatch ??= new VetoWatch(guard, clock, (gather, names, reason) => this.failCalls(gather, reason, new Set(names)));
+    this.#callWatch ??= new VetoWatch(guard, clock, (gather, names, reason) =>
+      this.failCalls(gather, reason, new Set(names)),
+    );
     const names = calls.map(({ member }) => member);
     this.#callWatch.add(id, { id, type, payload }, names, Infinity);
     this.#callWatch.keepWhile(id, () => {
@@ -165,7 +208,8 @@ export class MemberConnection {
   }
 
   /**
-   * Records what members spent on the operation `id`. A report with an idempotency `key` gets a `spent` line once it is durable.
+   * Records what members spent on the operation `id`. A report with an idempotency `key` gets a
+   * `spent` line once it is durable.
    */
   #spend({ id, key, tokens = 0, usd = 0 }: SpendLine): void {
     const { spending } = this.#sector;
@@ -193,9 +237,18 @@ export class MemberConnection {
   }
 
   /** Calls `join` with those of the names that the connection's key, or its lack of one, allows. */
-  #admitNames(names: readonly string[], join: (names: readonly string[]) => void, enrolment?: Enrolment): void | Promise<void> {
-    const proceed = (allowed: readonly string[]): void => (this.#isClosed || allowed.length === 0 ? undefined : join(allowed));
-    const admitted = this.#signing.admit(names, reservedAmong(names, this.#sector.agents), enrolment);
+  #admitNames(
+    names: readonly string[],
+    join: (names: readonly string[]) => void,
+    enrolment?: Enrolment,
+  ): void | Promise<void> {
+    const proceed = (allowed: readonly string[]): void =>
+      this.#isClosed || allowed.length === 0 ? undefined : join(allowed);
+    const admitted = this.#signing.admit(
+      names,
+      reservedAmong(names, this.#sector.agents),
+      enrolment,
+    );
     return admitted instanceof Promise ? admitted.then(proceed) : proceed(admitted);
   }
 
@@ -213,7 +266,9 @@ export class MemberConnection {
 
   #apply(line: ClientLine): void | Promise<void> {
     if (line.type === 'committed') this.#signing.refuseUnsigned('a commit');
-    if (line.type === 'answer' && line.error === undefined) this.#signing.refuseUnsigned('an answer');
+    if (line.type === 'answer' && line.error === undefined) {
+      this.#signing.refuseUnsigned('an answer');
+    }
     if (line.type === 'spend') return this.#spend(line);
     if (line.type === 'answer') return this.#settleCall(line.call, line.value ?? null, line.error);
     if (line.type === 'frame' && this.#frames !== null) return this.#frames.link.send(line.frame);
@@ -237,10 +292,17 @@ export class MemberConnection {
       this.#peer,
       this.#signing,
     );
-    if (line.type === 'join') this.#lines.join(line);
-    else if (line.type === 'leave') this.#lines.leave(line.members);
-    else if (line.type !== 'all-prepared') this.#lines.report(line);
-    else for (const member of line.members) this.#lines.report({ type: 'prepared', run: line.run, member });
+    if (line.type === 'join') {
+      this.#lines.join(line);
+    } else if (line.type === 'leave') {
+      this.#lines.leave(line.members);
+    } else if (line.type !== 'all-prepared') {
+      this.#lines.report(line);
+    } else {
+      for (const member of line.members) {
+        this.#lines.report({ type: 'prepared', run: line.run, member });
+      }
+    }
   }
 
   #settleCall(call: number, value: Json, error: string | undefined): void {
@@ -251,10 +313,14 @@ export class MemberConnection {
     else waiting?.reject(new Error(this.#peer === null ? error : truncateReason(error)));
   }
 
-  /** Answers the `hello` of a `joinMesh` client, and from then on forwards frames and vetoes to it. */
+  /**
+   * Answers the `hello` of a `joinMesh` client, and from then on forwards frames and vetoes to it.
+   */
   #welcome(host: string): void {
     const { guard, clock, labels, agents } = this.#sector;
-    const watch = new VetoWatch(guard, clock, (run, members, reason) => this.#send({ type: 'veto', run, members, reason }));
+    const watch = new VetoWatch(guard, clock, (run, members, reason) =>
+      this.#send({ type: 'veto', run, members, reason }),
+    );
     const receive = (frame: Frame): void => {
       const message = frame.message as SectorToHost | undefined;
       // Check for vetoes first, so that a veto is sent ahead of the frame that it concerns.
@@ -269,21 +335,32 @@ export class MemberConnection {
       if (message?.type === 'decide') {
         if (message.decision === 'commit') watch.check(message.run);
         // After a decision to abort, `-Infinity` ends the watch at once.
-        watch.endAt(message.run, message.decision === 'commit' ? message.at! + WATCH_AFTER_MS : -Infinity);
+        watch.endAt(
+          message.run,
+          message.decision === 'commit' ? message.at! + WATCH_AFTER_MS : -Infinity,
+        );
       }
       this.#send({ type: 'frame', frame });
     };
     this.id = host;
     this.#frames = {
       watch,
-      link: this.#sector.attach({ receive, dropped: (reason) => this.#end('invalid-line', reason), holder: this.#signing }),
+      link: this.#sector.attach({
+        receive,
+        dropped: (reason) => this.#end('invalid-line', reason),
+        holder: this.#signing,
+      }),
     };
     this.#send({ type: 'welcome', labels, reserved: agents });
   }
 
   #send(line: NodeLine): void {
     if (this.#socket.writableLength <= UNREAD_BYTES_MAX) return writeLine(this.#socket, line);
-    if (!this.#socket.destroyed) this.#sector.warn('a process of the mesh was disconnected, because it does not read its socket');
+    if (!this.#socket.destroyed) {
+      this.#sector.warn(
+        'a process of the mesh was disconnected, because it does not read its socket',
+      );
+    }
     this.#socket.destroy();
   }
 
@@ -291,8 +368,13 @@ export class MemberConnection {
   #fail(error: unknown): void {
     const message = errorMessage(error);
     if (error instanceof SignatureError) return this.#end('bad-signature', truncateReason(message));
-    if (!(error instanceof SkeinError) || error.code.startsWith('invalid-')) return this.#refuseLine('invalid-line', message);
-    this.#end(error.code.startsWith('key-') || error.code === 'overloaded' ? error.code : 'unavailable', message);
+    if (!(error instanceof SkeinError) || error.code.startsWith('invalid-')) {
+      return this.#refuseLine('invalid-line', message);
+    }
+    this.#end(
+      error.code.startsWith('key-') || error.code === 'overloaded' ? error.code : 'unavailable',
+      message,
+    );
   }
 
   #refuseLine(code: string, message: string): void {
@@ -315,7 +397,9 @@ export class MemberConnection {
     this.#lines?.close();
     this.#frames?.watch.close();
     this.#frames?.link.detach();
-    for (const waiting of this.#calls.values()) waiting.reject(new Error('its process has left the mesh'));
+    for (const waiting of this.#calls.values()) {
+      waiting.reject(new Error('its process has left the mesh'));
+    }
     this.#calls.clear();
   }
 }

@@ -1,6 +1,7 @@
 /**
- * Converts the mesh's internal member records into the public `MeshMember`. The mesh protocol knows only labels, so the rest of a
- * member's declaration travels in reserved labels that start with `$`.
+ * Converts the mesh's internal member records into the public `MeshMember`. The mesh protocol knows
+ * only labels, so the rest of a member's declaration travels in reserved labels that start with
+ * `$`.
  */
 import type { Agent } from '../../engine/index.ts';
 import type { MemberInfo } from '../core/index.ts';
@@ -17,18 +18,34 @@ export const HOST_LABEL = '$host';
 /** The label that lists the `resultHash` of each offered contract that has one. */
 export const RESULTS_LABEL = '$results';
 
-export function offerLabels(host: string, offers: readonly string[], results: readonly string[], idempotent: boolean): Labels {
+export function offerLabels(
+  host: string,
+  offers: readonly string[],
+  results: readonly string[],
+  idempotent: boolean,
+): Labels {
   if (offers.length === 0) return {};
   const declared = results.length === 0 ? {} : { [RESULTS_LABEL]: results.join(' ') };
-  return { [HOST_LABEL]: host, $offers: offers.join(' '), ...declared, $idempotent: String(idempotent) };
+  return {
+    [HOST_LABEL]: host,
+    $offers: offers.join(' '),
+    ...declared,
+    $idempotent: String(idempotent),
+  };
 }
 
 /** Returns the member and its peers. */
 export function publicMembers(info: MemberInfo, isCluster: boolean): MeshMember[] {
   const first = publicMember(info, isCluster);
-  const peers = (info.peers ?? []).map(([name, prepareMs]) => ({ ...first, name, ...impedance(info.delayMs, prepareMs) }));
+  const peers = (info.peers ?? []).map(([name, prepareMs]) => ({
+    ...first,
+    name,
+    ...impedance(info.delayMs, prepareMs),
+  }));
   const declared = declaredClass(first);
-  return declared === null ? [first, ...peers] : [first, ...peers].map((member) => ({ ...member, class: declared }));
+  return declared === null
+    ? [first, ...peers]
+    : [first, ...peers].map((member) => ({ ...member, class: declared }));
 }
 
 function publicMember(info: MemberInfo, isCluster: boolean): MeshMember {
@@ -51,18 +68,32 @@ function publicMember(info: MemberInfo, isCluster: boolean): MeshMember {
     class: info.class,
     clockOffsetMs,
     clockBoundMs,
-    ...(info.probationUntil !== undefined && info.probationUntil > Date.now() && { probationUntil: info.probationUntil }),
+    ...(info.probationUntil !== undefined &&
+      info.probationUntil > Date.now() && { probationUntil: info.probationUntil }),
     ...(info.roundTripMs !== undefined && { roundTripMs: info.roundTripMs }),
   };
 }
 
 /**
- * Describes an ordinary message-handling agent as a member. It is not bound to a node, and has no latency or clock measurements.
+ * Describes an ordinary message-handling agent as a member. It is not bound to a node, and has no
+ * latency or clock measurements.
  */
 export function handlingMember({ plan, offers, isIdempotent }: Agent): MeshMember {
-  const declared = { labels: {}, actions: [], offers: offers.map(({ type }) => type), idempotent: isIdempotent };
+  const declared = {
+    labels: {},
+    actions: [],
+    offers: offers.map(({ type }) => type),
+    idempotent: isIdempotent,
+  };
   const measured = { impedanceMs: null, class: null, clockOffsetMs: null, clockBoundMs: null };
-  const member = { name: plan.name, kind: 'agent', node: null, state: 'up', ...declared, ...measured } as const;
+  const member = {
+    name: plan.name,
+    kind: 'agent',
+    node: null,
+    state: 'up',
+    ...declared,
+    ...measured,
+  } as const;
   return plan.person === undefined ? member : { ...member, kind: 'person', class: 'F' };
 }
 

@@ -1,6 +1,6 @@
 /**
- * Defines and validates the JSON lines on a fleet's member socket, over which other processes join its mesh.
- * design/formats/member-protocol.md describes all but those that only `joinMesh` uses.
+ * Defines and validates the JSON lines on a fleet's member socket, over which other processes join
+ * its mesh. design/formats/member-protocol.md describes all but those that only `joinMesh` uses.
  */
 import { findInexactNumber } from '../../../../core/kernel/exact-json.ts';
 import {
@@ -23,7 +23,10 @@ export const DECLARATION_CHARS_MAX = 4_096;
 
 type Names = readonly string[];
 
-/** Adds members. `actions` lists the contract types that they act on, and `offers` those that they answer in a gather. */
+/**
+ * Adds members. `actions` lists the contract types that they act on, and `offers` those that they
+ * answer in a gather.
+ */
 export interface JoinLine {
   readonly type: 'join';
   readonly members: Names;
@@ -35,14 +38,25 @@ export interface JoinLine {
   readonly idempotent?: boolean;
 }
 
-/** A member's progress in one execution (`run`) of a coordinated action. `at` is a time in milliseconds since the Unix epoch. */
+/**
+ * A member's progress in one execution (`run`) of a coordinated action. `at` is a time in
+ * milliseconds since the Unix epoch.
+ */
 export type ReportLine = { readonly run: string; readonly member: string } & (
   | { readonly type: 'prepared' | 'aborted' | 'missed' }
   | { readonly type: 'committed'; readonly at: number }
-  | { readonly type: 'failed'; readonly error: string; readonly at?: number; readonly conflict?: ConflictType }
+  | {
+      readonly type: 'failed';
+      readonly error: string;
+      readonly at?: number;
+      readonly conflict?: ConflictType;
+    }
 );
 
-/** Asks for the node's time and a lease. `sent` is on the client's monotonic clock, and the rest is what it has measured. */
+/**
+ * Asks for the node's time and a lease. `sent` is on the client's monotonic clock, and the rest is
+ * what it has measured.
+ */
 export interface PingLine {
   readonly type: 'ping';
   readonly sent: number;
@@ -64,15 +78,26 @@ export interface SpendLine {
 export type KeyLine = PresentedKey & { readonly type: 'key' };
 
 /** Signed answers or commits. `values` has the JSON text of each answer. */
-export type SignedLine = SignedStatement & { readonly type: 'signed'; readonly values?: readonly string[] };
+export type SignedLine = SignedStatement & {
+  readonly type: 'signed';
+  readonly values?: readonly string[];
+};
 
-/** A line from a client to the fleet. Only `joinMesh` sends `hello` and `frame`, which wraps an internal message of the mesh. */
+/**
+ * A line from a client to the fleet. Only `joinMesh` sends `hello` and `frame`, which wraps an
+ * internal message of the mesh.
+ */
 export type ClientLine =
   | JoinLine
   | ReportLine
   | { readonly type: 'all-prepared'; readonly run: string; readonly members: Names }
   | { readonly type: 'leave'; readonly members: Names }
-  | { readonly type: 'answer'; readonly call: number; readonly value?: Json; readonly error?: string }
+  | {
+      readonly type: 'answer';
+      readonly call: number;
+      readonly value?: Json;
+      readonly error?: string;
+    }
   | SpendLine
   | { readonly type: 'admit'; readonly token: string; readonly keys?: Names }
   | PingLine
@@ -118,10 +143,19 @@ export type NodeLine =
       readonly ticket?: string | undefined;
     } & Partial<RequestFields>)
   | { readonly type: 'commit'; readonly run: string; readonly members: Names; readonly at: number }
-  | { readonly type: 'abort' | 'veto'; readonly run: string; readonly members: Names; readonly reason: string }
+  | {
+      readonly type: 'abort' | 'veto';
+      readonly run: string;
+      readonly members: Names;
+      readonly reason: string;
+    }
   | AskLine
   | { readonly type: 'cancel'; readonly call: number }
-  | { readonly type: 'welcome'; readonly labels: Readonly<Record<string, string>>; readonly reserved: Names }
+  | {
+      readonly type: 'welcome';
+      readonly labels: Readonly<Record<string, string>>;
+      readonly reserved: Names;
+    }
   | { readonly type: 'frame'; readonly frame: Frame };
 
 export const aMemberName: OptionRule = is.matching(
@@ -162,7 +196,12 @@ const RULES: Readonly<Record<ClientLine['type'], OptionRules>> = {
   aborted: report,
   missed: report,
   committed: { ...report, at: is.required(is.number(0, 1e15)) },
-  failed: { ...report, error: is.required(is.string), at: is.number(0, 1e15), conflict: aConflictType },
+  failed: {
+    ...report,
+    error: is.required(is.string),
+    at: is.number(0, 1e15),
+    conflict: aConflictType,
+  },
   answer: { call: is.required(is.integer(0)), value: is.anything, error: is.string },
   spend: {
     id: is.required(is.matching(/^[^\p{C}]{1,256}$/u, 'the id of a prepare or ask line')),
@@ -201,7 +240,10 @@ export function parseClientLine(text: string): ClientLine {
   return line as ClientLine;
 }
 
-/** Returns those of `names` that a joined member may not use: the names of the fleet's agents and of their instances. */
+/**
+ * Returns those of `names` that a joined member may not use: the names of the fleet's agents and of
+ * their instances.
+ */
 export function reservedAmong(names: Names, agents: Names): string[] {
   return names.filter((name) => agents.includes(name.replace(/\.\d+$/, '')));
 }

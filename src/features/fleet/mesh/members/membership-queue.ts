@@ -1,6 +1,6 @@
 /**
- * Keeps the `key`, `join` and `leave` lines of one connection in order, although some wait for the key registry. Consecutive joins
- * run together, so that they share its transactions.
+ * Keeps the `key`, `join` and `leave` lines of one connection in order, although some wait for the
+ * key registry. Consecutive joins run together, so that they share its transactions.
  */
 import { SkeinError } from '../../../../core/kernel/index.ts';
 
@@ -26,7 +26,10 @@ export class MembershipQueue {
   /** Runs the task at once if nothing is ahead of it. `chars` is the length of its line. */
   add(task: Task): void {
     if (this.#waitingChars + task.chars > WAITING_CHARS_MAX) {
-      throw new SkeinError('overloaded', `more than ${WAITING_CHARS_MAX} characters of key, join and leave lines are waiting`);
+      throw new SkeinError(
+        'overloaded',
+        `more than ${WAITING_CHARS_MAX} characters of key, join and leave lines are waiting`,
+      );
     }
     this.#waiting.add(task);
     this.#waitingChars += task.chars;

@@ -1,6 +1,7 @@
 /**
- * Decides what a remote client may do, and until when. A valid token enrols the client's key. Once the token has expired or the
- * fleet's secret was replaced, the client may join only as the names for which its key is enrolled.
+ * Decides what a remote client may do, and until when. A valid token enrols the client's key. Once
+ * the token has expired or the fleet's secret was replaced, the client may join only as the names
+ * for which its key is enrolled.
  */
 import { getField } from '../../../../core/kernel/index.ts';
 import { grantEnd, hashToken } from '../../keys/enrolments.ts';
@@ -18,7 +19,10 @@ export interface JoinRefusal {
   readonly message: string;
 }
 
-/** `token` is `none` if there is none. `keys` are the public keys that the client claims: its own, and those that were rotated to it. */
+/**
+ * `token` is `none` if there is none. `keys` are the public keys that the client claims: its own,
+ * and those that were rotated to it.
+ */
 export interface Credentials {
   readonly token: string;
   readonly keys?: readonly string[];
@@ -54,7 +58,9 @@ export class Admission {
     await registry.refresh(); // another node may just have enrolled the key
     const enrolment = registry.state.findEnrolment(token, keys);
     const refusal = REFUSALS[token === 'none' ? 'missing' : grant];
-    if (enrolment === undefined) return { ...refusal, message: `${refusal.message}, and the key is not enrolled` };
+    if (enrolment === undefined) {
+      return { ...refusal, message: `${refusal.message}, and the key is not enrolled` };
+    }
     const admission = new Admission(registry.state, enrolment.grant, enrolment.tokenHash);
     admission.#tokenRefusal = refusal;
     return admission;
@@ -68,8 +74,12 @@ export class Admission {
   /** Why the connection has to end now, or null. */
   refusal(): JoinRefusal | null {
     const { id, grantExpiresAt = Infinity } = this.grant;
-    if (this.#state.revokedAt(id) !== null) return { code: 'unauthenticated', message: `the token is revoked: its id is ${id}` };
-    if (Date.now() >= grantExpiresAt) return { code: 'token-expired', message: 'the token and its grant have expired' };
+    if (this.#state.revokedAt(id) !== null) {
+      return { code: 'unauthenticated', message: `the token is revoked: its id is ${id}` };
+    }
+    if (Date.now() >= grantExpiresAt) {
+      return { code: 'token-expired', message: 'the token and its grant have expired' };
+    }
     if (Date.now() >= grantEnd(this.grant)) return REFUSALS.expired;
     if (this.#hasJoinedWithKey === true) return null;
     const refusal = this.#refuseToken();
@@ -80,21 +90,30 @@ export class Admission {
       : { code: 'lease-ended', message: `no enrolled key has joined within ${PROOF_MS} ms` };
   }
 
-  /** Returns what to store with the key, or why the members may not join. `key` is null if the client has presented none. */
+  /**
+   * Returns what to store with the key, or why the members may not join. `key` is null if the
+   * client has presented none.
+   */
   join(line: JoinLine, key: string | null): Enrolment | JoinRefusal {
     const { grant } = this;
     const refusal = this.#refuseToken();
     if (refusal !== null) {
       const state = this.#state;
       const stranger = line.members.find(
-        (name) => state.names.get(name)?.key !== key || state.enrolmentOf(name)?.grant.id !== grant.id,
+        (name) =>
+          state.names.get(name)?.key !== key || state.enrolmentOf(name)?.grant.id !== grant.id,
       );
       if (stranger !== undefined) {
-        return { ...refusal, message: `${refusal.message}, and this key is not enrolled as ${stranger}` };
+        return {
+          ...refusal,
+          message: `${refusal.message}, and this key is not enrolled as ${stranger}`,
+        };
       }
     }
     const excess = findExcess(line, grant);
-    if (excess !== null) return { code: 'forbidden', message: `the token does not allow ${excess}` };
+    if (excess !== null) {
+      return { code: 'forbidden', message: `the token does not allow ${excess}` };
+    }
     this.#hasJoinedWithKey = key !== null;
     const { actions = [], offers = [], labels = {} } = line;
     return { grant, tokenHash: this.#tokenHash, actions, offers, labels: grant.labels ?? labels };
@@ -107,13 +126,21 @@ export class Admission {
 }
 
 /** Describes the first thing in the line that the token does not cover, or returns null. */
-function findExcess({ members, actions = [], offers = [], labels = {} }: JoinLine, grant: MemberGrant): string | null {
+function findExcess(
+  { members, actions = [], offers = [], labels = {} }: JoinLine,
+  grant: MemberGrant,
+): string | null {
   const names = new Set(grant.members);
-  const prefixes = grant.members.filter((entry) => entry.endsWith('*')).map((entry) => entry.slice(0, -1));
-  const name = members.find((entry) => !names.has(entry) && !prefixes.some((prefix) => entry.startsWith(prefix)));
+  const prefixes = grant.members
+    .filter((entry) => entry.endsWith('*'))
+    .map((entry) => entry.slice(0, -1));
+  const name = members.find(
+    (entry) => !names.has(entry) && !prefixes.some((prefix) => entry.startsWith(prefix)),
+  );
   if (name !== undefined) return `the name ${name}`;
   const contract = [...actions, ...offers].find(
-    (type) => grant.contracts?.some((entry) => entry === type || entry === type.split('.')[2]) === false,
+    (type) =>
+      grant.contracts?.some((entry) => entry === type || entry === type.split('.')[2]) === false,
   );
   if (contract !== undefined) return `the contract ${contract}`;
   const label = Object.entries(labels).find(

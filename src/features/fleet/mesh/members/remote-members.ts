@@ -1,26 +1,36 @@
 /**
- * Keeps each name of a remote member on one connection in the whole fleet. The newest connection wins, so a member that returns is
- * not locked out by its own dead connection, and no name counts twice towards a quorum. The name is then contested, and stays with
- * its holder while that is alive, so that two clients with one key do not take turns.
+ * Keeps each name of a remote member on one connection in the whole fleet. The newest connection
+ * wins, so a member that returns is not locked out by its own dead connection, and no name counts
+ * twice towards a quorum. The name is then contested, and stays with its holder while that is
+ * alive, so that two clients with one key do not take turns.
  */
 import type { MemberTokenCheck } from '../../users/token-types.ts';
 
-/** How long a name stays contested after its last claim. Clients retry at least every ten seconds. */
+/**
+ * How long a name stays contested after its last claim. Clients retry at least every ten seconds.
+ */
 const CONTESTED_MS = 60_000;
 
 export type CheckMemberToken = (token: string) => Promise<MemberTokenCheck>;
 
 export interface NameHolder {
-  /** Until when the client counts as alive, on the monotonic clock. Each of its pings advances this. */
+  /**
+   * Until when the client counts as alive, on the monotonic clock. Each of its pings advances this.
+   */
   readonly aliveUntil: number;
   /** Closes the connection, and releases all of its names before it returns. */
   replace(name: string): void;
 }
 
-/** Asks the other nodes to disconnect the names, and resolves with those that were connected there. */
+/**
+ * Asks the other nodes to disconnect the names, and resolves with those that were connected there.
+ */
 type ClaimElsewhere = (names: readonly string[]) => Promise<readonly string[]>;
 
-/** The last claim of a connected name. If it was refused, `keptBy` is the holder, and `aliveUntil` its value at the time. */
+/**
+ * The last claim of a connected name. If it was refused, `keptBy` is the holder, and `aliveUntil`
+ * its value at the time.
+ */
 type Contest = { at: number; keptBy?: NameHolder; aliveUntil?: number; isDuplicate?: true };
 
 export class RemoteMembers {
@@ -29,15 +39,25 @@ export class RemoteMembers {
   readonly #claimElsewhere: ClaimElsewhere;
   /** Oldest first. */
   readonly #contests = new Map<string, Contest>();
-  /** Includes the names whose claim is in progress, so that two nodes that claim one name at once do not both get it. */
+  /**
+   * Includes the names whose claim is in progress, so that two nodes that claim one name at once do
+   * not both get it.
+   */
   readonly #holders = new Map<string, NameHolder>();
   /** The claims that wait for the running one, and then share one request to the other nodes. */
   #next: { readonly names: Set<string>; readonly done: Promise<ReadonlySet<string>> } | null = null;
   #running: Promise<unknown> = Promise.resolve();
-  /** When the last lease of each length ends, on the monotonic clock. A lease may outlast its connection. */
+  /**
+   * When the last lease of each length ends, on the monotonic clock. A lease may outlast its
+   * connection.
+   */
   readonly #leaseEnds = new Map<number, number>();
 
-  constructor(checkToken: CheckMemberToken, warn: (detail: string) => void, claimElsewhere: ClaimElsewhere) {
+  constructor(
+    checkToken: CheckMemberToken,
+    warn: (detail: string) => void,
+    claimElsewhere: ClaimElsewhere,
+  ) {
     this.checkToken = checkToken;
     this.#warn = warn;
     this.#claimElsewhere = claimElsewhere;
@@ -53,10 +73,16 @@ export class RemoteMembers {
 
   /** The length of the longest lease that has not ended, or 0. */
   longestLeaseMs(): number {
-    return [...this.#leaseEnds].reduce((longest, [ms, end]) => (end > performance.now() ? Math.max(longest, ms) : longest), 0);
+    return [...this.#leaseEnds].reduce(
+      (longest, [ms, end]) => (end > performance.now() ? Math.max(longest, ms) : longest),
+      0,
+    );
   }
 
-  /** Gives `holder` names that it does not have yet. Resolves with those that other connections keep, once the rest are free. */
+  /**
+   * Gives `holder` names that it does not have yet. Resolves with those that other connections
+   * keep, once the rest are free.
+   */
   async claim(holder: NameHolder, names: readonly string[]): Promise<readonly string[]> {
     const keptHere = this.disconnect(names, new Set(names));
     if (keptHere.length > 0) return keptHere;
@@ -86,7 +112,10 @@ export class RemoteMembers {
     this.#next?.names.delete(name);
   }
 
-  /** Disconnects the holders of the names. Returns those of the `refusable` names that their holders keep instead. */
+  /**
+   * Disconnects the holders of the names. Returns those of the `refusable` names that their holders
+   * keep instead.
+   */
   disconnect(names: readonly string[], refusable: ReadonlySet<string>): string[] {
     this.#expireContests();
     const found: string[] = [];
@@ -98,8 +127,13 @@ export class RemoteMembers {
         holder?.replace(name);
         continue;
       }
-      // A ping since the last refusal proves that the holder is not the claimant's own dead connection.
-      if (contest.keptBy === holder && contest.aliveUntil !== holder.aliveUntil && !contest.isDuplicate) {
+      // A ping since the last refusal proves that the holder is not the claimant's own dead
+      // connection.
+      if (
+        contest.keptBy === holder &&
+        contest.aliveUntil !== holder.aliveUntil &&
+        !contest.isDuplicate
+      ) {
         contest.isDuplicate = true;
         found.push(name);
       }
@@ -111,7 +145,9 @@ export class RemoteMembers {
 
   duplicates(): string[] {
     this.#expireContests();
-    return [...this.#contests].flatMap(([name, { isDuplicate }]) => (isDuplicate ? name : [])).toSorted();
+    return [...this.#contests]
+      .flatMap(([name, { isDuplicate }]) => (isDuplicate ? name : []))
+      .toSorted();
   }
 
   #contest(name: string): Contest {

@@ -1,6 +1,7 @@
 /**
- * What a node adds to the connection of a client on another machine, which it does not trust: its `Admission`,
- * limits, the lease, and the measurements of latency and clock. See design/formats/member-protocol.md.
+ * What a node adds to the connection of a client on another machine, which it does not trust: its
+ * `Admission`, limits, the lease, and the measurements of latency and clock. See
+ * design/formats/member-protocol.md.
  */
 import { createHmac, createSecretKey, type KeyObject, timingSafeEqual } from 'node:crypto';
 import { errorMessage, InvalidDataError } from '../../../../core/kernel/index.ts';
@@ -27,7 +28,10 @@ const OPEN_SPENDS_MAX = 1_024;
 /** For how many leases a connection may be without members. */
 const IDLE_LEASES_MAX = 10;
 const ROUND_TRIPS_KEPT = 8;
-/** How often the token is checked again, because the fleet's secret may have been replaced. It then enrols no more. */
+/**
+ * How often the token is checked again, because the fleet's secret may have been replaced. It then
+ * enrols no more.
+ */
 const RECHECK_MS = 10_000;
 const TICKET_MS = 86_400_000;
 /** Smaller changes of a measurement are not passed on, because each one wakes the coordinator. */
@@ -41,8 +45,15 @@ export interface SessionConnection {
   onAdmitted(grant: MemberGrant): void;
   /** The key that the client has proved to have. */
   key(): string | null;
-  /** Calls `join` with the names that the connection's key allows, unless the connection closes first. */
-  admitNames(names: readonly string[], join: (names: readonly string[]) => void, enrolment: Enrolment): void | Promise<void>;
+  /**
+   * Calls `join` with the names that the connection's key allows, unless the connection closes
+   * first.
+   */
+  admitNames(
+    names: readonly string[],
+    join: (names: readonly string[]) => void,
+    enrolment: Enrolment,
+  ): void | Promise<void>;
   /** Sends an error, closes the connection and calls `close`. */
   end(code: string, message: string): void;
 }
@@ -57,7 +68,10 @@ export class RemoteSession implements NameHolder {
   readonly #names = new Set<string>();
   readonly #roundTripsMs: number[] = [];
   #admission: Admission | null = null;
-  /** Newest first. A connection outlasts the fleet's secret, and so must the tickets that it was given. */
+  /**
+   * Newest first. A connection outlasts the fleet's secret, and so must the tickets that it was
+   * given.
+   */
   readonly #ticketKeys: KeyObject[] = [];
   #path: RemotePath | null = null;
   #onPath: (path: RemotePath) => void = () => {};
@@ -67,7 +81,12 @@ export class RemoteSession implements NameHolder {
   #openSpends = 0;
   #isClosed = false;
 
-  constructor(credentials: Credentials, sector: Sector, members: RemoteMembers, connection: SessionConnection) {
+  constructor(
+    credentials: Credentials,
+    sector: Sector,
+    members: RemoteMembers,
+    connection: SessionConnection,
+  ) {
     this.#credentials = credentials;
     this.#sector = sector;
     this.#members = members;
@@ -82,7 +101,12 @@ export class RemoteSession implements NameHolder {
 
   /** Throws for a line that the protocol does not allow at this point. */
   receive(line: ClientLine): void | Promise<void> {
-    if (this.#admission === null || line.type === 'admit' || line.type === 'hello' || line.type === 'frame') {
+    if (
+      this.#admission === null ||
+      line.type === 'admit' ||
+      line.type === 'hello' ||
+      line.type === 'frame'
+    ) {
       throw new InvalidDataError(`a ${line.type} line is not expected on this connection`);
     }
     const { grant } = this.#admission;
@@ -90,7 +114,9 @@ export class RemoteSession implements NameHolder {
     if (line.type === 'join') return this.#join(line);
     if (line.type === 'spend') return this.#spend(line);
     if (line.type === 'identify' || line.type === 'key') return this.#connection.apply(line);
-    if (this.#path === null) throw new InvalidDataError(`a ${line.type} line is not expected before join`);
+    if (this.#path === null) {
+      throw new InvalidDataError(`a ${line.type} line is not expected before join`);
+    }
     if (line.type === 'leave') this.release(line.members);
     return this.#connection.apply(line);
   }
@@ -106,7 +132,10 @@ export class RemoteSession implements NameHolder {
     return this.#sector.clock() + Math.min(...this.#roundTripsMs) / 2 <= at;
   }
 
-  /** Proof that the client took part in the operation `id`. Any node can check it, because the client may have reconnected. */
+  /**
+   * Proof that the client took part in the operation `id`. Any node can check it, because the
+   * client may have reconnected.
+   */
   ticket(id: string): string {
     return signTicket(this.#ticketKeys[0]!, id, Date.now() + TICKET_MS);
   }
@@ -148,13 +177,18 @@ export class RemoteSession implements NameHolder {
       if (this.#admission !== null || this.#isClosed) return;
       // The cause may name files and hosts, and the client is not authenticated.
       this.#sector.warn(`a member token could not be checked: ${errorMessage(error)}`);
-      this.#connection.end('unavailable', "the node cannot check tokens now; the fleet's log has the cause");
+      this.#connection.end(
+        'unavailable',
+        "the node cannot check tokens now; the fleet's log has the cause",
+      );
     });
   }
 
   async #admit(): Promise<void> {
     const check = await this.#members.checkToken(this.#credentials.token);
-    const admission = this.#admission ?? (await Admission.open(this.#sector.keys.registry, this.#credentials, check));
+    const admission =
+      this.#admission ??
+      (await Admission.open(this.#sector.keys.registry, this.#credentials, check));
     if (this.#isClosed) return;
     if (!(admission instanceof Admission)) return void this.#refuse(admission);
     admission.update(check);
@@ -164,7 +198,9 @@ export class RemoteSession implements NameHolder {
     if (this.#ticketKeys[0]?.equals(ticketKey) !== true) this.#ticketKeys.unshift(ticketKey);
     this.#recheckAt = performance.now() + RECHECK_MS;
     if (this.#admission !== null) return;
-    if (!this.#sector.guard.isInformed()) return this.#connection.end('unavailable', 'the node has no lease');
+    if (!this.#sector.guard.isInformed()) {
+      return this.#connection.end('unavailable', 'the node has no lease');
+    }
     this.#admission = admission;
     this.#connection.onAdmitted(admission.grant);
     const { leaseMs } = admission.grant;
@@ -172,14 +208,19 @@ export class RemoteSession implements NameHolder {
     this.#connection.send({ type: 'admitted', leaseMs });
   }
 
-  /** The client counts its lease from when it sent the ping, so it stops before the node drops it. */
+  /**
+   * The client counts its lease from when it sent the ping, so it stops before the node drops it.
+   */
   #ping(line: PingLine, grant: MemberGrant): void {
     const remainingMs = grantEnd(grant) - Date.now();
     if (this.#refuse(this.#admission!.refusal())) return;
     this.aliveUntil = performance.now() + grant.leaseMs / 2;
     if (this.#names.size > 0) this.#hadMembersAt = performance.now();
     if (performance.now() > this.#hadMembersAt + IDLE_LEASES_MAX * grant.leaseMs) {
-      return this.#connection.end('lease-ended', `the connection has had no members for ${IDLE_LEASES_MAX} leases`);
+      return this.#connection.end(
+        'lease-ended',
+        `the connection has had no members for ${IDLE_LEASES_MAX} leases`,
+      );
     }
     const leaseMs = this.#sector.guard.isInformed() ? Math.min(grant.leaseMs, remainingMs) : 0;
     if (leaseMs > 0) {
@@ -194,29 +235,54 @@ export class RemoteSession implements NameHolder {
   /** A round trip cannot exceed the lease, so a larger claim is cut to that. */
   #measure({ roundTripMs, offsetMs = 0, boundMs }: PingLine, leaseMs: number): void {
     if (roundTripMs === undefined) return;
-    if (this.#roundTripsMs.push(Math.min(roundTripMs, leaseMs)) > ROUND_TRIPS_KEPT) this.#roundTripsMs.shift();
-    const path = { ...oneWayDelays(this.#roundTripsMs), offsetMs, boundMs: Math.min(boundMs ?? roundTripMs / 2, leaseMs) };
+    if (this.#roundTripsMs.push(Math.min(roundTripMs, leaseMs)) > ROUND_TRIPS_KEPT) {
+      this.#roundTripsMs.shift();
+    }
+    const path = {
+      ...oneWayDelays(this.#roundTripsMs),
+      offsetMs,
+      boundMs: Math.min(boundMs ?? roundTripMs / 2, leaseMs),
+    };
     const before = this.#path;
     const noiseMs = NOISE_MS + NOISE_SHARE * path.delayMs;
     const keys = ['delayMs', 'slowDelayMs', 'offsetMs', 'boundMs'] as const;
-    if (before !== null && this.#joinedCount > 0 && keys.every((key) => Math.abs(path[key] - before[key]) <= noiseMs)) return;
+    if (
+      before !== null &&
+      this.#joinedCount > 0 &&
+      keys.every((key) => Math.abs(path[key] - before[key]) <= noiseMs)
+    ) {
+      return;
+    }
     this.#path = path;
     this.#onPath(path);
   }
 
   #expire(): void {
-    this.#refuse(this.#admission!.refusal() ?? { code: 'lease-ended', message: 'the lease was not renewed in time' });
+    this.#refuse(
+      this.#admission!.refusal() ?? {
+        code: 'lease-ended',
+        message: 'the lease was not renewed in time',
+      },
+    );
   }
 
   #join(line: JoinLine): void | Promise<void> {
-    if (this.#path === null) throw new InvalidDataError('join must follow a ping that has "roundTripMs"');
+    if (this.#path === null) {
+      throw new InvalidDataError('join must follow a ping that has "roundTripMs"');
+    }
     const { members, ...declaration } = line;
     this.#joinedCount += members.length;
     if (JSON.stringify(declaration).length > DECLARATION_CHARS_MAX) {
-      return this.#connection.end('overloaded', `the contracts and labels of a join exceed ${DECLARATION_CHARS_MAX} characters`);
+      return this.#connection.end(
+        'overloaded',
+        `the contracts and labels of a join exceed ${DECLARATION_CHARS_MAX} characters`,
+      );
     }
     if (Math.max(this.#joinedCount, this.#members.size + members.length) > MEMBERS_MAX) {
-      return this.#connection.end('overloaded', `a node takes at most ${MEMBERS_MAX} remote members`);
+      return this.#connection.end(
+        'overloaded',
+        `a node takes at most ${MEMBERS_MAX} remote members`,
+      );
     }
     const enrolment = this.#admission!.join(line, this.#connection.key());
     if ('code' in enrolment) return void this.#refuse(enrolment);
@@ -260,7 +326,10 @@ export class RemoteSession implements NameHolder {
       return this.#connection.send({ type: 'error', code: 'invalid-spend', message, key });
     }
     if (++this.#openSpends > OPEN_SPENDS_MAX) {
-      return this.#connection.end('overloaded', `at most ${OPEN_SPENDS_MAX} spend lines may be unconfirmed`);
+      return this.#connection.end(
+        'overloaded',
+        `at most ${OPEN_SPENDS_MAX} spend lines may be unconfirmed`,
+      );
     }
     void this.#connection.apply(line);
   }

@@ -1,8 +1,17 @@
 /**
- * The Unix socket through which other processes join a fleet's mesh, and the file in the state directory that records its path.
+ * The Unix socket through which other processes join a fleet's mesh, and the file in the state
+ * directory that records its path.
  */
 import { createHash } from 'node:crypto';
-import { chmodSync, lstatSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  lstatSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { ensurePrivateDirectory } from '../../../../runtime/embedded/control/server.ts';
@@ -22,20 +31,28 @@ export function listMemberFleets(home: string): string[] {
 /** Returns the recorded socket path. Throws if no socket of this user is there. */
 export function findMemberSocket(home: string, fleet: string): string {
   const path = readFileSync(socketPointer(home, fleet), 'utf8');
-  if (lstatSync(path).uid !== process.getuid?.()) throw new Error(`${path} belongs to another user`);
+  if (lstatSync(path).uid !== process.getuid?.()) {
+    throw new Error(`${path} belongs to another user`);
+  }
   return path;
 }
 
 /**
- * Starts listening, and returns a function that stops. It deletes any existing socket, so call it only while this process has the
- * fleet open in `home`.
+ * Starts listening, and returns a function that stops. It deletes any existing socket, so call it
+ * only while this process has the fleet open in `home`.
  */
-export async function listenForMembers(home: string, fleet: string, onConnection: (socket: Socket) => void): Promise<() => void> {
+export async function listenForMembers(
+  home: string,
+  fleet: string,
+  onConnection: (socket: Socket) => void,
+): Promise<() => void> {
   const hash = createHash('sha256').update(socketPointer(realpathSync(home), fleet));
   const directory = socketHome();
   const path = join(directory, `${hash.digest('hex').slice(0, 16)}.sock`);
   if (Buffer.byteLength(path) > PATH_BYTES_MAX) {
-    throw new Error(`${path} is longer than ${PATH_BYTES_MAX} bytes: set XDG_RUNTIME_DIR or TMPDIR to a shorter path`);
+    throw new Error(
+      `${path} is longer than ${PATH_BYTES_MAX} bytes: set XDG_RUNTIME_DIR or TMPDIR to a shorter path`,
+    );
   }
   ensurePrivateDirectory(directory);
   rmSync(path, { force: true });

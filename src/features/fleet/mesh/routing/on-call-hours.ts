@@ -1,5 +1,13 @@
-/** The weekly hours in which a person is on call, such as `mon-fri 9:00-17:00, sat 10-12`, as local times of a time zone. */
-import { checkArgument, checkOptions, is, type OptionRules } from '../../../../core/kernel/index.ts';
+/**
+ * The weekly hours in which a person is on call, such as `mon-fri 9:00-17:00, sat 10-12`, as local
+ * times of a time zone.
+ */
+import {
+  checkArgument,
+  checkOptions,
+  is,
+  type OptionRules,
+} from '../../../../core/kernel/index.ts';
 
 const DAYS = ['sun', 'mon', 'tue', 'wed', 'thu', 'fri', 'sat'];
 const MINUTE_MS = 60_000;
@@ -13,7 +21,10 @@ const SHIFT = /^(?:([a-z]{3})(?:-([a-z]{3}))?\s+)?([\d:]+)\s*-\s*([\d:]+)$/;
 
 /** When a person is on call. */
 export interface OnCall {
-  /** `always`, `off`, or shifts such as `mon-fri 9:00-17:00, sat 10-12`. A shift such as `22-6` ends on the next day. */
+  /**
+   * `always`, `off`, or shifts such as `mon-fri 9:00-17:00, sat 10-12`. A shift such as `22-6` ends
+   * on the next day.
+   */
   readonly hours: string;
   /** The IANA time zone of the hours, such as `Europe/Berlin`. Daylight saving time is followed. */
   readonly timeZone: string;
@@ -43,7 +54,10 @@ export function checkOnCall(owner: string, onCall: OnCall): OnCall {
   return { hours, timeZone };
 }
 
-/** The first time from `now` on at which the person is on call, or Infinity. The hours must be valid. */
+/**
+ * The first time from `now` on at which the person is on call, or Infinity. The hours must be
+ * valid.
+ */
 export function nextOnCall({ hours, timeZone }: OnCall, now: number): number {
   const shifts = parseShifts(hours)!;
   if (shifts.length === 0) return Infinity;
@@ -52,7 +66,10 @@ export function nextOnCall({ hours, timeZone }: OnCall, now: number): number {
   for (let at = now; at < now + SEARCH_MS;) {
     const minute = minuteOfWeek(format, at);
     if (shifts.some(({ start, length }) => minutesBetween(start, minute) < length)) return at;
-    const step = Math.min(STEP_MINUTES - (minute % STEP_MINUTES), ...shifts.map(({ start }) => minutesBetween(minute, start)));
+    const step = Math.min(
+      STEP_MINUTES - (minute % STEP_MINUTES),
+      ...shifts.map(({ start }) => minutesBetween(minute, start)),
+    );
     at = (Math.floor(at / MINUTE_MS) + step) * MINUTE_MS;
   }
   return Infinity;
@@ -69,7 +86,9 @@ function parseShifts(text: string): Shift[] | null {
     const days = dayRange(first ?? 'sun', last ?? 'sat');
     const from = parseMinuteOfDay(fromText);
     const to = parseMinuteOfDay(toText);
-    if (days === null || from === null || to === null || from === to || from === DAY_MINUTES) return null;
+    if (days === null || from === null || to === null || from === to || from === DAY_MINUTES) {
+      return null;
+    }
     const length = to > from ? to - from : to + DAY_MINUTES - from;
     for (const day of days) shifts.push({ start: day * DAY_MINUTES + from, length });
   }
@@ -94,11 +113,21 @@ function minutesBetween(from: number, to: number): number {
 }
 
 function weekFormat(timeZone: string): Intl.DateTimeFormat {
-  return new Intl.DateTimeFormat('en-US', { timeZone, weekday: 'short', hour: 'numeric', minute: 'numeric', hourCycle: 'h23' });
+  return new Intl.DateTimeFormat('en-US', {
+    timeZone,
+    weekday: 'short',
+    hour: 'numeric',
+    minute: 'numeric',
+    hourCycle: 'h23',
+  });
 }
 
 function minuteOfWeek(format: Intl.DateTimeFormat, at: number): number {
-  const { weekday = '', hour, minute } = Object.fromEntries(format.formatToParts(at).map(({ type, value }) => [type, value]));
+  const {
+    weekday = '',
+    hour,
+    minute,
+  } = Object.fromEntries(format.formatToParts(at).map(({ type, value }) => [type, value]));
   return DAYS.indexOf(weekday.toLowerCase()) * DAY_MINUTES + Number(hour) * 60 + Number(minute);
 }
 

@@ -1,4 +1,7 @@
-/** Runs a pipeline: one task that passes through a member of each of several capabilities. Each stage is a delegation of its own. */
+/**
+ * Runs a pipeline: one task that passes through a member of each of several capabilities. Each
+ * stage is a delegation of its own.
+ */
 import { InvalidOptionError, is, type OptionRule } from '../../../../core/kernel/index.ts';
 import type { OperatorTask } from '../../engine/definition/member-rules.ts';
 import type { MeshDelegateResult, PipelineStage } from '../../engine/definition/mesh-types.ts';
@@ -6,14 +9,25 @@ import type { MeshDelegateResult, PipelineStage } from '../../engine/definition/
 export const someStages: OptionRule = is.listOf(is.text, 1, 100);
 
 /** `number` starts at 1. `input` has the previous stage's answer, if there is one. */
-type RunStage = (capability: string, input: Pick<OperatorTask, 'before'>, number: number) => Promise<MeshDelegateResult>;
+type RunStage = (
+  capability: string,
+  input: Pick<OperatorTask, 'before'>,
+  number: number,
+) => Promise<MeshDelegateResult>;
 
 /** Stops at the first stage that is not done, and returns the result of the last stage that ran. */
 export async function runPipeline(
-  { stages, capability: single }: { readonly stages: readonly string[]; readonly capability?: string | undefined },
+  {
+    stages,
+    capability: single,
+  }: { readonly stages: readonly string[]; readonly capability?: string | undefined },
   runStage: RunStage,
 ): Promise<MeshDelegateResult> {
-  if (single !== undefined) throw new InvalidOptionError('delegate: each of the stages is a capability, so leave out capability');
+  if (single !== undefined) {
+    throw new InvalidOptionError(
+      'delegate: each of the stages is a capability, so leave out capability',
+    );
+  }
 
   const ran: PipelineStage[] = [];
   for (const capability of stages) {

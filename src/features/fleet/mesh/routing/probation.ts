@@ -1,6 +1,7 @@
 /**
- * Admits new members gradually. For five minutes, a member that joins an established mesh is on *probation*: it gets a growing
- * share of the tasks and samples that other members could also take. Whatever addresses it, or all members, reaches it at once.
+ * Admits new members gradually. For five minutes, a member that joins an established mesh is on
+ * *probation*: it gets a growing share of the tasks and samples that other members could also take.
+ * Whatever addresses it, or all members, reaches it at once.
  */
 import { sha256Hex } from '../../../../core/kernel/index.ts';
 import type { KeyState } from '../../keys/key-state.ts';
@@ -14,7 +15,10 @@ const NAMES_MAX = 250_000;
 export class Newcomers {
   readonly #keys: KeyState;
   readonly #startedAt = Date.now();
-  /** For members without a key, whose names are not stored. The one that joined least recently comes first. */
+  /**
+   * For members without a key, whose names are not stored. The one that joined least recently comes
+   * first.
+   */
   readonly #firstJoinedAt = new Map<string, number>();
 
   constructor(keys: KeyState) {
@@ -26,8 +30,10 @@ export class Newcomers {
     const now = Date.now();
     const row = this.#keys.names.get(name);
     const newAt = row === undefined ? this.#noteJoin(name, now) : (row.addedAt ?? 0);
-    // Those that join while the mesh starts are not new. After a restart, only a stored name tells who is.
-    const startedAt = row === undefined ? this.#startedAt : Math.min(this.#startedAt, this.#keys.firstAddedAt);
+    // Those that join while the mesh starts are not new. After a restart, only a stored name tells
+    // who is.
+    const startedAt =
+      row === undefined ? this.#startedAt : Math.min(this.#startedAt, this.#keys.firstAddedAt);
     const until = newAt + PROBATION_MS;
     // Whole seconds let members that join together be listed as one group.
     return newAt > startedAt + PROBATION_MS && until > now ? Math.ceil(until / 1_000) * 1_000 : 0;
@@ -37,12 +43,16 @@ export class Newcomers {
     const at = this.#firstJoinedAt.get(name) ?? now;
     this.#firstJoinedAt.delete(name);
     this.#firstJoinedAt.set(name, at);
-    if (this.#firstJoinedAt.size > NAMES_MAX) this.#firstJoinedAt.delete(this.#firstJoinedAt.keys().next().value!);
+    if (this.#firstJoinedAt.size > NAMES_MAX) {
+      this.#firstJoinedAt.delete(this.#firstJoinedAt.keys().next().value!);
+    }
     return at;
   }
 }
 
-/** The part of its normal share of work that a member gets now. It rises evenly from a tenth to 1. */
+/**
+ * The part of its normal share of work that a member gets now. It rises evenly from a tenth to 1.
+ */
 export function admittedShare({ probationUntil }: Pick<MeshMember, 'probationUntil'>): number {
   if (probationUntil === undefined) return 1;
   const left = Math.min(1, Math.max(0, (probationUntil - Date.now()) / PROBATION_MS));
@@ -50,8 +60,9 @@ export function admittedShare({ probationUntil }: Pick<MeshMember, 'probationUnt
 }
 
 /**
- * The factor on a member's expected time for the task with this id. Outside its share of the tasks, a new member is chosen only if
- * the others are ten times as busy. Every node decides alike, from the id.
+ * The factor on a member's expected time for the task with this id. Outside its share of the tasks,
+ * a new member is chosen only if the others are ten times as busy. Every node decides alike, from
+ * the id.
  */
 export function probationHandicap(member: Pick<MeshMember, 'probationUntil'>, id: string): number {
   if (member.probationUntil === undefined) return 1;

@@ -1,6 +1,7 @@
 /**
- * Changes and applies an operator's routing rules: the excluded classes and the on-call hours. They are stored in the key registry,
- * which every node has in memory, and which writes a ledger entry with each change.
+ * Changes and applies an operator's routing rules: the excluded classes and the on-call hours. They
+ * are stored in the key registry, which every node has in memory, and which writes a ledger entry
+ * with each change.
  */
 import { randomUUID } from 'node:crypto';
 import { type Json, SkeinError } from '../../../../core/kernel/index.ts';
@@ -36,7 +37,10 @@ export async function answerRouting(mesh: RoutedMesh, request: RoutingRequest): 
   if (request.change === 'on-call') {
     const { person, onCall } = request;
     if (!agents.some(({ plan }) => plan.name === person && plan.person !== undefined)) {
-      throw new SkeinError('not-found', `the fleet has no person ${person}: add person('${person}') to its agents`);
+      throw new SkeinError(
+        'not-found',
+        `the fleet has no person ${person}: add person('${person}') to its agents`,
+      );
     }
     return changeRules(registry, { event: 'on-call', person, ...onCall }, (rules) => {
       const others = rules.onCall.filter(([name]) => name !== person);
@@ -51,8 +55,14 @@ export async function answerRouting(mesh: RoutedMesh, request: RoutingRequest): 
   return registry.state.routing.exclusions;
 }
 
-/** Returns null if no exclusion concerns the request. None concerns a broadcast, which is for everyone. */
-export function exclusionsFor({ exclusions }: RoutingRules, { type, choice }: GatherRequest): FindExclusion | null {
+/**
+ * Returns null if no exclusion concerns the request. None concerns a broadcast, which is for
+ * everyone.
+ */
+export function exclusionsFor(
+  { exclusions }: RoutingRules,
+  { type, choice }: GatherRequest,
+): FindExclusion | null {
   const capabilities = [choice?.capability, type, type.split('.')[2]];
   const relevant = exclusions.filter(({ capability }) => capabilities.includes(capability));
   if (relevant.length === 0 || type === Broadcast.type) return null;
@@ -64,7 +74,10 @@ export function exclusionsFor({ exclusions }: RoutingRules, { type, choice }: Ga
   };
 }
 
-/** Describes an agent that handles messages as a member, with its hours if it is a person who has any. */
+/**
+ * Describes an agent that handles messages as a member, with its hours if it is a person who has
+ * any.
+ */
 export function memberWithHours(agent: Agent, rules: RoutingRules): MeshMember {
   const member = handlingMember(agent);
   const { name, person } = agent.plan;
@@ -82,10 +95,15 @@ function changeExclusions(
   change: 'exclude' | 'include',
   exclusion: ClassExclusion,
 ): readonly ClassExclusion[] {
-  const others = all.filter((other) => other.class !== exclusion.class || other.capability !== exclusion.capability);
+  const others = all.filter(
+    (other) => other.class !== exclusion.class || other.capability !== exclusion.capability,
+  );
   if (change === 'exclude') {
     if (others.length < EXCLUSIONS_MAX) return [...others, exclusion];
-    throw new SkeinError('overloaded', `a mesh has at most ${EXCLUSIONS_MAX} exclusions: end one with skein mesh include`);
+    throw new SkeinError(
+      'overloaded',
+      `a mesh has at most ${EXCLUSIONS_MAX} exclusions: end one with skein mesh include`,
+    );
   }
   if (others.length < all.length) return others;
   const problem = `the class ${exclusion.class} is not excluded from ${exclusion.capability}`;
@@ -103,22 +121,35 @@ function changeRules(
   });
 }
 
-async function calibrate(mesh: RoutedMesh, targets: readonly string[] | undefined): Promise<string[]> {
+async function calibrate(
+  mesh: RoutedMesh,
+  targets: readonly string[] | undefined,
+): Promise<string[]> {
   const unmatched = new Set(targets);
   const wanted = new Set(targets);
   const selected = (await mesh.members()).filter((member) => {
-    const matches = [...selectorNames(member), ...classSelectors(member)].filter((name) => wanted.has(name));
+    const matches = [...selectorNames(member), ...classSelectors(member)].filter((name) =>
+      wanted.has(name),
+    );
     for (const name of matches) unmatched.delete(name);
     return targets === undefined || matches.length > 0;
   });
   if (unmatched.size > 0) {
-    throw new SkeinError('no-members', `nothing was calibrated, because no member matches ${[...unmatched].join(' or ')}`);
+    throw new SkeinError(
+      'no-members',
+      `nothing was calibrated, because no member matches ${[...unmatched].join(' or ')}`,
+    );
   }
 
   const names = selected.map(({ name }) => name);
   await mesh.registry.publish((change) => {
     change.put('calibration/latest', { id: randomUUID(), ...(targets && { names }) });
-    change.entries.push({ mesh_routing: 'calibration', event: 'calibrate', members: names.length, at: Date.now() });
+    change.entries.push({
+      mesh_routing: 'calibration',
+      event: 'calibrate',
+      members: names.length,
+      at: Date.now(),
+    });
   });
   return names;
 }

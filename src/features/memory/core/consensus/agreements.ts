@@ -1,11 +1,13 @@
 /**
- * Certifies memories of the `universal` scope in a consensus group. Every such memory is a proposal for a slot, which is one
- * instance of Raft, Paxos or PBFT. A slot decides on the value `<memory id> <statement>`, where the statement is a hash of the
- * memory's content. Each member then signs that statement. Once the memory has a quorum of signatures, every replica that
+ * Certifies memories of the `universal` scope in a consensus group. Every such memory is a proposal
+ * for a slot, which is one instance of Raft, Paxos or PBFT. A slot decides on the value
+ * `<memory id> <statement>`, where the statement is a hash of the memory's content. Each member
+ * then signs that statement. Once the memory has a quorum of signatures, every replica that
  * receives it treats it as agreed.
  *
- * A `question` is the subject and relation of a fact. The decisions on one question form a chain: the first slot decides the
- * first memory, and each later slot decides which memory replaces the previous winner.
+ * A `question` is the subject and relation of a fact. The decisions on one question form a chain:
+ * the first slot decides the first memory, and each later slot decides which memory replaces the
+ * previous winner.
  */
 import { type memory, memoryConsensus } from '../../../../core/contracts/index.ts';
 import { equalBytes, fromHex, hex, type Millis } from '../../../../core/kernel/index.ts';
@@ -13,18 +15,28 @@ import type { Effects, ActivityOutcome, StoredRecord } from '../../../../core/po
 import type { Crypto, KeyPair } from '../../../../core/protocol/index.ts';
 import { baseScopeName } from '../sharing/access.ts';
 import type { EntryScope, EntryChanges } from '../entries/entry-scope.ts';
-import { type MessageHandler, type MessageTurn, on, type MemoryPart, type Turn } from '../actor-part.ts';
+import {
+  type MessageHandler,
+  type MessageTurn,
+  on,
+  type MemoryPart,
+  type Turn,
+} from '../actor-part.ts';
 import type { ScopeRegistry } from '../scopes/scope-registry.ts';
 import { type Group, memberIndex, type Proposal, buildProposal, slotId } from './group.ts';
 import { SLOT_KEY, SLOT_TABLE, Slots } from './slots.ts';
 
-/** The table of the proposals that are still pending here: this member has not signed them, and has not seen them lose. */
+/**
+ * The table of the proposals that are still pending here: this member has not signed them, and has
+ * not seen them lose.
+ */
 const PENDING_TABLE = 'consensus-pending';
 /** The table that holds the id of the group under whose rules the stored memories were derived. */
 const GROUP_TABLE = 'consensus-group';
 const JOIN_KEY = 'consensus/join';
 const MEMORY_KEY = 'consensus/memory/';
-const ACTIVE_MAX = 8; // slots that this member starts at a time: with more, a busy machine misses PBFT's view timeouts
+// Slots that this member starts at a time: with more, a busy machine misses PBFT's view timeouts.
+const ACTIVE_MAX = 8;
 const INQUIRE_MS: Millis = 2000;
 
 /** The status of one proposal, as this member knows it. */
@@ -32,7 +44,10 @@ export interface ProposalStatus {
   readonly isAgreed: boolean;
   /** The members whose signatures the proposal has. */
   readonly signers: readonly string[];
-  /** If this proposal has lost: the id of the latest memory that the group has decided for the same question. */
+  /**
+   * If this proposal has lost: the id of the latest memory that the group has decided for the same
+   * question.
+   */
   readonly winner: string | null;
   /** Known problems that prevent a decision. */
   readonly obstacles: readonly string[];
@@ -49,11 +64,13 @@ export class Agreements implements MemoryPart {
   readonly #keys: KeyPair;
   readonly #slots: Slots;
   /**
-   * Whether this host can vote. False after a restore without the signing key, when the host only verifies the members'
-   * signatures.
+   * Whether this host can vote. False after a restore without the signing key, when the host only
+   * verifies the members' signatures.
    */
   readonly #isMember: boolean;
-  /** By proposal id, the undecided slot that it waits for, or null if it has not been processed yet. */
+  /**
+   * By proposal id, the undecided slot that it waits for, or null if it has not been processed yet.
+   */
   readonly #pending: Map<string, string | null> = new Map();
   /** By slot, the ids of the proposals that wait for its decision. */
   readonly #waiting: Map<string, Set<string>> = new Map();
@@ -64,7 +81,13 @@ export class Agreements implements MemoryPart {
   /** Whether the stored memories were derived under this group's rules (see `#join`). */
   #hasJoined = false;
 
-  constructor(scopes: ScopeRegistry, group: Group, host: string, primitives: Crypto, keys: KeyPair) {
+  constructor(
+    scopes: ScopeRegistry,
+    group: Group,
+    host: string,
+    primitives: Crypto,
+    keys: KeyPair,
+  ) {
     this.#scopes = scopes;
     this.#group = group;
     this.#crypto = primitives;
@@ -94,10 +117,15 @@ export class Agreements implements MemoryPart {
     return !this.#hasJoined;
   }
 
-  /** Schedules `#processProposal` for each universal memory that has changed, and each pending one that is gone. */
+  /**
+   * Schedules `#processProposal` for each universal memory that has changed, and each pending one
+   * that is gone.
+   */
   changed({ engrams, gone }: Pick<EntryChanges, 'engrams' | 'gone'>, turn: Turn | null): void {
     if (turn === null) return;
-    const universal = engrams.filter(({ scope }) => baseScopeName(scope) === 'universal').map(({ id }) => id);
+    const universal = engrams
+      .filter(({ scope }) => baseScopeName(scope) === 'universal')
+      .map(({ id }) => id);
     for (const id of [...universal, ...gone.filter((each) => this.#pending.has(each))]) {
       turn.out.timer(MEMORY_KEY + id, turn.now);
       if (this.#pending.has(id)) continue;
@@ -135,7 +163,10 @@ export class Agreements implements MemoryPart {
   /** Whether the group has decided on a memory that replaces this one. */
   isReplaced(id: string): boolean {
     const found = this.#findProposal(id);
-    return found !== null && this.#slots.decision(slotId(this.#group, found.proposal.question, id)) !== null;
+    return (
+      found !== null &&
+      this.#slots.decision(slotId(this.#group, found.proposal.question, id)) !== null
+    );
   }
 
   /** Returns the proposal's status, or null if there is no such universal memory. */
@@ -152,14 +183,16 @@ export class Agreements implements MemoryPart {
       winner: hasLost ? (this.chain(proposal.question).at(-1) ?? decided.split(' ')[0]!) : null,
       obstacles: [
         ...(engineProblem === null ? [] : [engineProblem]),
-        ...[...this.#misconfigured].map((host) => `${host} has a different protocol, members or quorum`),
+        ...[...this.#misconfigured].map(
+          (host) => `${host} has a different protocol, members or quorum`,
+        ),
       ],
     };
   }
 
   /**
-   * Runs once when the group is new or has changed. Derives all universal memories again under the group's rules, so that
-   * memories certified before the group existed become proposals.
+   * Runs once when the group is new or has changed. Derives all universal memories again under the
+   * group's rules, so that memories certified before the group existed become proposals.
    */
   #join({ out }: Turn): void {
     for (const name of this.#scopes.withPartitions('universal')) {
@@ -178,7 +211,8 @@ export class Agreements implements MemoryPart {
       return null;
     }
     this.#misconfigured.delete(source);
-    // Start a queued slot when another member runs it. Members start slots in different orders and would otherwise deadlock.
+    // Start a queued slot when another member runs it. Members start slots in different orders and
+    // would otherwise deadlock.
     if (this.#queued.has(message.slot)) this.#start(message.slot, incoming);
     this.#slots.receive(from, message, incoming);
     this.#advanceSlots(message.slot, incoming);
@@ -198,27 +232,37 @@ export class Agreements implements MemoryPart {
       this.#slots.learn(slot, `${id} ${statement}`, turn);
       this.#advanceSlots(slot, turn);
     }
-    // Archive a memory that has been replaced. It may still be unarchived because it arrived after its replacement, or because a
-    // replica restored it.
-    if (!entry.archived && this.isReplaced(id)) this.#scopes.getForWrite(scope.name, turn.out).archive(id, true, turn.now);
+    // Archive a memory that has been replaced. It may still be unarchived because it arrived after
+    // its replacement, or because a replica restored it.
+    if (!entry.archived && this.isReplaced(id)) {
+      this.#scopes.getForWrite(scope.name, turn.out).archive(id, true, turn.now);
+    }
     const chain = replaces === null ? [] : this.chain(question);
     if (replaces !== null && !chain.includes(replaces)) {
-      // This member has missed an earlier decision in the chain. Ask the group for it instead of waiting for a sync, because the
-      // winning memory may have been erased and would then never arrive.
+      // This member has missed an earlier decision in the chain. Ask the group for it instead of
+      // waiting for a sync, because the winning memory may have been erased and would then never
+      // arrive.
       const missing = slotId(this.#group, question, chain.at(-1) ?? null);
       this.#setAwaitedSlot(id, missing, turn);
       this.#slots.inquire(missing, turn);
       return turn.out.timer(MEMORY_KEY + id, turn.now + INQUIRE_MS);
     }
     const decided = this.#slots.decision(slot);
-    // An archived memory does not compete. Otherwise, importing a fact's history could get an old value decided.
+    // An archived memory does not compete. Otherwise, importing a fact's history could get an old
+    // value decided.
     if (decided === null && !entry.archived) {
       this.#setAwaitedSlot(id, slot, turn);
-      if (this.#slots.isActive(slot) || this.#slots.activeCount < ACTIVE_MAX) this.#start(slot, turn);
-      else this.#queued.add(slot);
+      if (this.#slots.isActive(slot) || this.#slots.activeCount < ACTIVE_MAX) {
+        this.#start(slot, turn);
+      } else {
+        this.#queued.add(slot);
+      }
       return;
     }
-    if (decided === `${id} ${statement}` && !this.#hasSigned(hex(this.#keys.publicKey), scope, id, proposal)) {
+    if (
+      decided === `${id} ${statement}` &&
+      !this.#hasSigned(hex(this.#keys.publicKey), scope, id, proposal)
+    ) {
       this.#sign(scope.name, id, proposal, turn);
     }
     this.#finish(id, turn);
@@ -229,14 +273,22 @@ export class Agreements implements MemoryPart {
     this.#queued.delete(slot);
     for (const id of this.#waiting.get(slot) ?? []) {
       const found = this.#findProposal(id);
-      if (found === null || slotId(this.#group, found.proposal.question, found.proposal.replaces) !== slot) continue;
+      if (
+        found === null ||
+        slotId(this.#group, found.proposal.question, found.proposal.replaces) !== slot
+      ) {
+        continue;
+      }
       const isOwn = found.scope.wasCreatedWith(id, this.#keys.publicKey);
       this.#slots.propose(slot, `${id} ${found.proposal.statement}`, isOwn, turn);
     }
     this.#wakeProposals(slot, turn);
   }
 
-  /** Wakes the proposals of a slot if it is decided, and starts queued slots while there is capacity. */
+  /**
+   * Wakes the proposals of a slot if it is decided, and starts queued slots while there is
+   * capacity.
+   */
   #advanceSlots(slot: string, turn: Turn): void {
     this.#wakeProposals(slot, turn);
     for (const next of this.#queued) {
@@ -255,7 +307,9 @@ export class Agreements implements MemoryPart {
     const before = this.#pending.get(id) ?? null;
     if (before === slot) return;
     this.#pending.set(id, slot);
-    if (slot !== null) this.#waiting.set(slot, (this.#waiting.get(slot) ?? new Set<string>()).add(id));
+    if (slot !== null) {
+      this.#waiting.set(slot, (this.#waiting.get(slot) ?? new Set<string>()).add(id));
+    }
     const others = this.#waiting.get(before ?? '');
     others?.delete(id);
     if (before === null || others?.size !== 0) return;
@@ -270,35 +324,61 @@ export class Agreements implements MemoryPart {
     if (this.#pending.delete(id)) turn.out.put(PENDING_TABLE, id, null);
   }
 
-  /** Signs the winning proposal. The memory that it replaces is archived first, so that no replica shows both as agreed. */
+  /**
+   * Signs the winning proposal. The memory that it replaces is archived first, so that no replica
+   * shows both as agreed.
+   */
   #sign(name: string, id: string, { statement, replaces }: Proposal, { now, out }: Turn): void {
     const replaced = replaces === null ? null : this.#findProposal(replaces);
     if (replaced !== null && !replaced.engram.archived) {
       this.#scopes.getForWrite(replaced.scope.name, out).archive(replaces!, true, now);
     }
-    const vote = [this.#keys.publicKey, this.#crypto.sign(this.#keys.secretKey, fromHex(statement)!)];
-    if (!this.#scopes.getForWrite(name, out).change(id, [{ field: 'votes', add: vote }], now).ok) return;
-    out.audit({ kind: 'decision', body: { memory: 'certified', id, statement, protocol: this.#group.protocol } });
+    const vote = [
+      this.#keys.publicKey,
+      this.#crypto.sign(this.#keys.secretKey, fromHex(statement)!),
+    ];
+    if (!this.#scopes.getForWrite(name, out).change(id, [{ field: 'votes', add: vote }], now).ok) {
+      return;
+    }
+    out.audit({
+      kind: 'decision',
+      body: { memory: 'certified', id, statement, protocol: this.#group.protocol },
+    });
   }
 
   #signers(scope: EntryScope, id: string, proposal: Proposal): readonly string[] {
-    return this.#group.members.filter(({ key }) => this.#hasSigned(key, scope, id, proposal)).map(({ host }) => host);
+    return this.#group.members
+      .filter(({ key }) => this.#hasSigned(key, scope, id, proposal))
+      .map(({ host }) => host);
   }
 
   #hasSigned(key: string, scope: EntryScope, id: string, { statement }: Proposal): boolean {
     const publicKey = fromHex(key)!;
     return scope.votes(id).some((vote) => {
       const [signer, signature] = Array.isArray(vote) ? (vote as readonly unknown[]) : [];
-      if (!(signer instanceof Uint8Array && signature instanceof Uint8Array && equalBytes(signer, publicKey))) return false;
+      if (
+        !(
+          signer instanceof Uint8Array &&
+          signature instanceof Uint8Array &&
+          equalBytes(signer, publicKey)
+        )
+      ) {
+        return false;
+      }
       return this.#crypto.verify(publicKey, fromHex(statement)!, signature);
     });
   }
 
-  #findProposal(
-    id: string,
-  ): { readonly scope: EntryScope; readonly engram: memory.EngramRecord; readonly proposal: Proposal } | null {
+  #findProposal(id: string): {
+    readonly scope: EntryScope;
+    readonly engram: memory.EngramRecord;
+    readonly proposal: Proposal;
+  } | null {
     const scope = this.#scopes.findByEntryId(id);
-    const entry = scope !== null && baseScopeName(scope.name) === 'universal' ? scope.read(id) : null;
-    return entry === null ? null : { scope: scope!, engram: entry, proposal: buildProposal(this.#group, entry) };
+    const entry =
+      scope !== null && baseScopeName(scope.name) === 'universal' ? scope.read(id) : null;
+    return entry === null
+      ? null
+      : { scope: scope!, engram: entry, proposal: buildProposal(this.#group, entry) };
   }
 }

@@ -1,6 +1,7 @@
 /**
- * Single-decree Paxos (Lamport, "Paxos Made Simple", 2001). Each replica is proposer, acceptor and learner. It tolerates crashes
- * and an unreliable network, but not a member that is malicious or loses its saved state.
+ * Single-decree Paxos (Lamport, "Paxos Made Simple", 2001). Each replica is proposer, acceptor and
+ * learner. It tolerates crashes and an unreliable network, but not a member that is malicious or
+ * loses its saved state.
  */
 import type { memoryConsensus } from '../../../../core/contracts/index.ts';
 import type { Millis } from '../../../../core/kernel/index.ts';
@@ -13,13 +14,19 @@ const RETRY_MS: Millis = 250;
 const RETRY_MS_MAX: Millis = 2000;
 
 export interface PaxosState {
-  /** The highest ballot promised, or 0 for none. A ballot is `round * size + member index`, with rounds from 1. */
+  /**
+   * The highest ballot promised, or 0 for none. A ballot is `round * size + member index`, with
+   * rounds from 1.
+   */
   readonly promised: number;
   readonly accepted: Accepted | null;
   readonly decided: string | null;
 }
 
-/** The ballot that this replica leads. It is not saved: after a restart the replica takes a higher one. */
+/**
+ * The ballot that this replica leads. It is not saved: after a restart the replica takes a higher
+ * one.
+ */
 interface Attempt {
   readonly ballot: number;
   readonly promises: Map<number, Accepted | null>;
@@ -47,8 +54,9 @@ export class Paxos implements Instance<Message> {
   }
 
   /**
-   * Proposes a value. If the value originated on another replica (`isOwn` is false), this replica waits before it starts a
-   * ballot, so that the original proposer usually finishes without competition.
+   * Proposes a value. If the value originated on another replica (`isOwn` is false), this replica
+   * waits before it starts a ballot, so that the original proposer usually finishes without
+   * competition.
    */
   propose(value: string, isOwn: boolean, now: Millis): void {
     if (this.decided !== null || this.#candidate !== null) return;
@@ -83,7 +91,10 @@ export class Paxos implements Instance<Message> {
     }
   }
 
-  /** Starts phase 1 with a new ballot. The replica's promise to itself saves the ballot, so it never leads the same one twice. */
+  /**
+   * Starts phase 1 with a new ballot. The replica's promise to itself saves the ballot, so it never
+   * leads the same one twice.
+   */
   #begin(now: Millis): void {
     const { size, self } = this.#environment;
     const round = Math.floor(Math.max(this.#state.promised, this.#highestSeen) / size) + 1;
@@ -106,13 +117,17 @@ export class Paxos implements Instance<Message> {
     if (attempt?.ballot !== ballot || attempt.value !== null) return;
     if (attempt.promises.set(from, accepted).size < this.#environment.quorum) return;
     let latest: Accepted | null = null;
-    for (const each of attempt.promises.values()) if (each !== null && each.ballot > (latest?.ballot ?? 0)) latest = each;
+    for (const each of attempt.promises.values()) {
+      if (each !== null && each.ballot > (latest?.ballot ?? 0)) latest = each;
+    }
     attempt.value = latest?.value ?? this.#candidate!;
     this.#broadcast({ type: 'accept', ballot, value: attempt.value });
   }
 
   #onAccept(from: number, ballot: number, value: string): void {
-    if (ballot < this.#state.promised) return this.#send(from, { type: 'rejected', ballot: this.#state.promised });
+    if (ballot < this.#state.promised) {
+      return this.#send(from, { type: 'rejected', ballot: this.#state.promised });
+    }
     this.#save({ promised: ballot, accepted: { ballot, value }, decided: null });
     this.#send(from, { type: 'accepted', ballot });
   }
@@ -120,7 +135,9 @@ export class Paxos implements Instance<Message> {
   #onAccepted(from: number, ballot: number): void {
     const attempt = this.#attempt;
     if (attempt?.ballot !== ballot || attempt.value === null) return;
-    if (attempt.accepts.add(from).size >= this.#environment.quorum) this.#broadcast({ type: 'decided', value: attempt.value });
+    if (attempt.accepts.add(from).size >= this.#environment.quorum) {
+      this.#broadcast({ type: 'decided', value: attempt.value });
+    }
   }
 
   #decide(value: string): void {
@@ -129,7 +146,10 @@ export class Paxos implements Instance<Message> {
     this.#attempt = null;
   }
 
-  /** Returns the retry delay. It is randomized, so that competing proposers stop preempting each other. */
+  /**
+   * Returns the retry delay. It is randomized, so that competing proposers stop preempting each
+   * other.
+   */
   #backoff(): Millis {
     const base = Math.min(RETRY_MS * (this.#attempts + 1), RETRY_MS_MAX);
     return base + this.#environment.random().below(base);

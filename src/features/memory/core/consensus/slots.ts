@@ -1,10 +1,17 @@
 /**
- * Runs the consensus group's protocol for each slot (one single-value decision), stores its state, and connects it to the host's
- * messages and timers. Paxos and PBFT run in this process. For Raft, the decision is delegated to the "engine": the coordination
- * store in NATS JetStream.
+ * Runs the consensus group's protocol for each slot (one single-value decision), stores its state,
+ * and connects it to the host's messages and timers. Paxos and PBFT run in this process. For Raft,
+ * the decision is delegated to the "engine": the coordination store in NATS JetStream.
  */
 import { memory, memoryConsensus } from '../../../../core/contracts/index.ts';
-import { base64, fromBase64, fromHex, type Json, type Millis, utf8 } from '../../../../core/kernel/index.ts';
+import {
+  base64,
+  fromBase64,
+  fromHex,
+  type Json,
+  type Millis,
+  utf8,
+} from '../../../../core/kernel/index.ts';
 import type { ActivityOutcome } from '../../../../core/ports/index.ts';
 import type { Crypto, KeyPair } from '../../../../core/protocol/index.ts';
 import { coordinationActivity, type Turn } from '../actor-part.ts';
@@ -17,8 +24,8 @@ import { Pbft, type PbftState } from './pbft.ts';
 export const SLOT_TABLE = 'consensus-slot';
 /** The prefix of a slot's timer and activity keys. */
 export const SLOT_KEY = 'consensus/slot/';
-// How many protocol instances are cached for slots in which this replica has not proposed. An evicted one is restored from its
-// saved state.
+// How many protocol instances are cached for slots in which this replica has not proposed. An
+// evicted one is restored from its saved state.
 const IDLE_MAX = 1024;
 const VERIFIED_MAX = 4096;
 const ENGINE_RETRY_MS: Millis = 500;
@@ -34,7 +41,10 @@ export class Slots {
   readonly #keys: KeyPair;
   readonly #states: Map<string, Json> = new Map();
   readonly #instances: Map<string, Instance<Message>> = new Map();
-  /** The slots that this replica is trying to decide, each with the first value that this replica proposed. */
+  /**
+   * The slots that this replica is trying to decide, each with the first value that this replica
+   * proposed.
+   */
   readonly #active: Map<string, string> = new Map();
   /** A cache of verified signatures. The same ones recur in every certificate of a view change. */
   readonly #verified: Set<string> = new Set();
@@ -69,13 +79,17 @@ export class Slots {
     if (this.decision(slot) !== null) return;
     const isFirst = !this.#active.has(slot);
     if (isFirst) this.#active.set(slot, value);
-    if (this.#group.protocol !== 'raft') this.#withInstance(slot, turn, (instance) => instance.propose(value, isOwn, turn.now));
-    else if (isFirst) this.#askEngine(slot, value, turn);
+    if (this.#group.protocol !== 'raft') {
+      this.#withInstance(slot, turn, (instance) => instance.propose(value, isOwn, turn.now));
+    } else if (isFirst) {
+      this.#askEngine(slot, value, turn);
+    }
   }
 
   /**
-   * Records a decision that was proved outside the protocol, by a quorum of signatures on the winning memory. This does nothing
-   * for PBFT, where a replica needs the commit certificate in order to pass the decision on to others.
+   * Records a decision that was proved outside the protocol, by a quorum of signatures on the
+   * winning memory. This does nothing for PBFT, where a replica needs the commit certificate in
+   * order to pass the decision on to others.
    */
   learn(slot: string, value: string, { out }: Turn): void {
     if (this.#group.protocol === 'pbft') return;
@@ -94,11 +108,16 @@ export class Slots {
     if (this.#group.protocol === 'raft') {
       if (!this.#active.has(slot)) this.#askEngine(slot, null, turn);
     } else {
-      for (const to of this.#group.members.keys()) if (to !== this.#self) this.#send(to, { slot }, turn);
+      for (const to of this.#group.members.keys()) {
+        if (to !== this.#self) this.#send(to, { slot }, turn);
+      }
     }
   }
 
-  /** Handles a member's message. A message that has only a slot comes from `inquire`, and is answered with the decision. */
+  /**
+   * Handles a member's message. A message that has only a slot comes from `inquire`, and is
+   * answered with the decision.
+   */
   receive(from: number, { slot, ...messages }: memoryConsensus.ConsensusMessage, turn: Turn): void {
     const { protocol } = this.#group;
     if (protocol === 'raft' || from === this.#self) return;
@@ -117,24 +136,36 @@ export class Slots {
 
   outcome(slot: string, outcome: ActivityOutcome, { now, out }: Turn): void {
     if (this.decision(slot) !== null) return;
-    if (outcome.status === 'done') this.engineProblem = null;
-    else this.engineProblem = outcome.status === 'refused' ? outcome.refusal.detail : outcome.detail;
-    if (outcome.status !== 'done' || typeof outcome.value !== 'string') return out.timer(SLOT_KEY + slot, now + ENGINE_RETRY_MS);
+    if (outcome.status === 'done') {
+      this.engineProblem = null;
+    } else {
+      this.engineProblem = outcome.status === 'refused' ? outcome.refusal.detail : outcome.detail;
+    }
+    if (outcome.status !== 'done' || typeof outcome.value !== 'string') {
+      return out.timer(SLOT_KEY + slot, now + ENGINE_RETRY_MS);
+    }
     this.#save(slot, { decided: outcome.value }, out);
     this.abandon(slot);
   }
 
-  /** Proposes a value to the Raft engine, or only reads if it is null. The first value committed under a key is final. */
+  /**
+   * Proposes a value to the Raft engine, or only reads if it is null. The first value committed
+   * under a key is final.
+   */
   #askEngine(slot: string, value: string | null, { now, out }: Turn): void {
     const key = `memory/consensus/${slot}`;
     out.perform(
       SLOT_KEY + slot,
-      coordinationActivity({ key, value, isRead: value === null, replicasMin: this.#group.quorum }, now),
+      coordinationActivity(
+        { key, value, isRead: value === null, replicasMin: this.#group.quorum },
+        now,
+      ),
     );
   }
 
   /**
-   * Calls `use` with the slot's protocol instance, creating it if needed. Then sets its timer and trims the cache of instances.
+   * Calls `use` with the slot's protocol instance, creating it if needed. Then sets its timer and
+   * trims the cache of instances.
    */
   #withInstance(slot: string, turn: Turn, use: (instance: Instance<Message>) => void): void {
     this.#turn = turn;
@@ -161,18 +192,28 @@ export class Slots {
     if (protocol === 'paxos') return new Paxos(environment, saved as PaxosState | null);
     // Signatures include the slot id, which is a hash that also covers the group.
     const signedBytes = (text: string): Uint8Array => utf8(`skein memory pbft 1 ${slot} ${text}`);
-    const sign = (text: string): string => base64(this.#crypto.sign(this.#keys.secretKey, signedBytes(text)));
+    const sign = (text: string): string =>
+      base64(this.#crypto.sign(this.#keys.secretKey, signedBytes(text)));
     const verify = (member: number, text: string, signature: string): boolean => {
       const name = `${slot} ${member} ${signature} ${text}`;
       if (this.#verified.has(name)) return true;
       const key = members[member]?.key;
       const bytes = fromBase64(signature);
-      if (key === undefined || bytes === null || !this.#crypto.verify(fromHex(key)!, signedBytes(text), bytes)) return false;
+      if (
+        key === undefined ||
+        bytes === null ||
+        !this.#crypto.verify(fromHex(key)!, signedBytes(text), bytes)
+      ) {
+        return false;
+      }
       if (this.#verified.size >= VERIFIED_MAX) this.#verified.clear();
       this.#verified.add(name);
       return true;
     };
-    return new Pbft({ ...environment, firstPrimary: initialPrimary(this.#group, slot), sign, verify }, saved as PbftState | null);
+    return new Pbft(
+      { ...environment, firstPrimary: initialPrimary(this.#group, slot), sign, verify },
+      saved as PbftState | null,
+    );
   }
 
   #save(slot: string, state: Json, out: Turn['out']): void {
@@ -183,6 +224,11 @@ export class Slots {
   #send(to: number, message: Omit<memoryConsensus.ConsensusMessage, 'group'>, { out }: Turn): void {
     const { id, members } = this.#group;
     const data = { group: id, ...message };
-    out.send({ contract: memoryConsensus.ConsensusEvent, data, audience: members[to]!.host, subject: memory.MEMORY_ROOM });
+    out.send({
+      contract: memoryConsensus.ConsensusEvent,
+      data,
+      audience: members[to]!.host,
+      subject: memory.MEMORY_ROOM,
+    });
   }
 }

@@ -1,10 +1,12 @@
 /**
- * The queue of records whose memory entries are out of date. A record is the replicated state of one memory, and its entry is the
- * readable form that is derived from it. Records are identified by the `LocalDot` (operation id) that created them.
+ * The queue of records whose memory entries are out of date. A record is the replicated state of
+ * one memory, and its entry is the readable form that is derived from it. Records are identified by
+ * the `LocalDot` (operation id) that created them.
  *
- * Deriving an entry is slower than applying an operation, so it is done in batches between other work. To survive a crash, a
- * "recovery mark" is stored in the same transaction as the operations. For each log, the mark gives the sequence number of the
- * first operation whose record is still queued. The special mark `all` means that every entry must be derived again.
+ * Deriving an entry is slower than applying an operation, so it is done in batches between other
+ * work. To survive a crash, a "recovery mark" is stored in the same transaction as the operations.
+ * For each log, the mark gives the sequence number of the first operation whose record is still
+ * queued. The special mark `all` means that every entry must be derived again.
  */
 import type { Json } from '../../../../core/kernel/index.ts';
 import { LargeMap } from '../../../../core/structures/large-map.ts';
@@ -17,9 +19,13 @@ interface FoldedScope {
   logByTag(tag: string): Log | null;
 }
 
-const LOGS_MAX = 4096; // logs in one mark; if more have changed, recovery derives every record again
+// Logs in one mark; if more have changed, recovery derives every record again.
+const LOGS_MAX = 4096;
 
-/** The queue of one scope. Of a `Log` it uses `tag`, the log's id, and `folded`, the number of operations applied so far. */
+/**
+ * The queue of one scope. Of a `Log` it uses `tag`, the log's id, and `folded`, the number of
+ * operations applied so far.
+ */
 export class Backlog {
   readonly records: LargeMap<LocalDot, true> = new LargeMap();
   /** For each log, the first sequence number that has not been derived. */
@@ -57,8 +63,8 @@ export class Backlog {
   }
 
   /**
-   * Queues any number of records without changing the recovery mark. After a crash, loading the scope queues these records again
-   * anyway.
+   * Queues any number of records without changing the recovery mark. After a crash, loading the
+   * scope queues these records again anyway.
    */
   enqueueLazily(records: Iterator<LocalDot>): void {
     this.#lazyBatches.push(records);
@@ -74,8 +80,9 @@ export class Backlog {
   /**
    * Returns the recovery mark to store, null to delete it, or undefined if it is unchanged.
    * - `hasPending`: some entries are still stale. Otherwise the mark can be cleared.
-   * - `futureDatedLogs`: logs that have operations with a future timestamp. They always stay in the mark, because those
-   * operations take effect when their time comes, possibly while the host is down.
+   * - `futureDatedLogs`: logs that have operations with a future timestamp. They always stay in the
+   *   mark, because those operations take effect when their time comes, possibly while the host is
+   *   down.
    */
   takeMark(hasPending: boolean, futureDatedLogs: readonly Log[]): Json | undefined {
     for (const log of futureDatedLogs) this.#markPendingFrom(log, log.folded);
@@ -99,7 +106,8 @@ export class Backlog {
     if (mark === 'all') return this.enqueueAll(scope.fold.records());
     for (const [tag, from] of Object.entries(mark as Readonly<Record<string, number>>)) {
       const log = scope.logByTag(tag);
-      // Only the operations from the compaction point (`base`) up to the number applied (`folded`) can be read.
+      // Only the operations from the compaction point (`base`) up to the number applied (`folded`)
+      // can be read.
       for (let at = Math.max(from, log?.base ?? 0); at < (log?.folded ?? 0); at++) {
         this.enqueue(log!, at, scope.fold.targetRecord(log!.index * DOTS_PER_LOG + at));
       }

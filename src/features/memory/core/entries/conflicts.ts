@@ -1,12 +1,14 @@
 /**
- * Conflict kinds, the rules that resolve them, and functions that identify a conflict between memories.
+ * Conflict kinds, the rules that resolve them, and functions that identify a conflict between
+ * memories.
  *
- * Conflicts are derived from operations, not replicated. Replicas with the same operations find the same conflicts with the same
- * ids, so their notifications can be deduplicated. A resolution is an operation that supersedes the writes that its replica has
- * seen. A concurrent write that the replica has not seen opens a new conflict.
+ * Conflicts are derived from operations, not replicated. Replicas with the same operations find the
+ * same conflicts with the same ids, so their notifications can be deduplicated. A resolution is an
+ * operation that supersedes the writes that its replica has seen. A concurrent write that the
+ * replica has not seen opens a new conflict.
  *
- * A fact is a memory with a subject, a relation and an object. An episode records events, and a skill records a procedure. The
- * kinds of conflict are:
+ * A fact is a memory with a subject, a relation and an object. An episode records events, and a
+ * skill records a procedure. The kinds of conflict are:
  *
  *   value     one field of a memory was written concurrently
  *   belief    a fact's object was written concurrently, or two facts disagree on a single-valued relation of one subject
@@ -19,8 +21,8 @@ import type { LiveAnswer, ConflictChoice } from './entry-derivation.ts';
 import type { Scope } from '../scopes/scope.ts';
 
 /**
- * How a kind of conflict is resolved. `fork` leaves the conflict open and shows all competing values. `escalate` does the same,
- * and also asks a person.
+ * How a kind of conflict is resolved. `fork` leaves the conflict open and shows all competing
+ * values. `escalate` does the same, and also asks a person.
  */
 export type ConflictRule = ConflictChoice | 'escalate';
 export type ConflictRules = Readonly<Record<memory.ConflictKind, ConflictRule>>;
@@ -37,11 +39,15 @@ const SIDES_MAX = 16;
 /** Returns why the rules are invalid, or null if they are valid. */
 export function rulesProblem(rules: Readonly<Record<string, unknown>>): string | null {
   for (const [kind, rule] of Object.entries(rules)) {
-    if (!(memory.CONFLICT_KINDS as readonly string[]).includes(kind)) return `unknown conflict kind ${kind}`;
+    if (!(memory.CONFLICT_KINDS as readonly string[]).includes(kind)) {
+      return `unknown conflict kind ${kind}`;
+    }
     if (rule === 'local' || rule === 'remote') {
       return `${kind}: ${rule} cannot be a rule, because replicas would never converge; use it to resolve a single conflict, or use newest`;
     }
-    const known = ['newest', 'highest-confidence', 'merge', 'fork', 'escalate'].includes(rule as string);
+    const known = ['newest', 'highest-confidence', 'merge', 'fork', 'escalate'].includes(
+      rule as string,
+    );
     if (!known && typeof (rule as { custom?: unknown } | null)?.custom !== 'function') {
       return `${kind}: unknown rule ${String(rule)}`;
     }
@@ -63,7 +69,10 @@ export function revisionConflictKind(type: memory.MemoryType, fact: boolean): me
   return fact && type !== 'procedural' ? 'belief' : 'value';
 }
 
-/** Returns a key that groups facts by subject and relation, ignoring the subject's case, spacing and Unicode form. */
+/**
+ * Returns a key that groups facts by subject and relation, ignoring the subject's case, spacing and
+ * Unicode form.
+ */
 export function factKey(subject: string, relation: string): string {
   // Convert to upper case first, so that ß equals ss.
   return `${subject.normalize('NFC').toUpperCase().toLowerCase().replaceAll(/\s+/g, ' ').trim()} ${relation}`;
@@ -75,20 +84,29 @@ export function answerKey({ object, validFrom, validTo }: memory.EngramRecord): 
 }
 
 /**
- * Selects at most `limit` elements of `sorted` (newest first) and keeps their order. `getAnswer` returns the value that an
- * element asserts. Each distinct value gets a place before any duplicate does, so that repeating one value cannot push another
- * out of a conflict.
+ * Selects at most `limit` elements of `sorted` (newest first) and keeps their order. `getAnswer`
+ * returns the value that an element asserts. Each distinct value gets a place before any duplicate
+ * does, so that repeating one value cannot push another out of a conflict.
  */
-export function representatives<T>(sorted: readonly T[], getAnswer: (each: T) => string, limit: number): readonly T[] {
+export function representatives<T>(
+  sorted: readonly T[],
+  getAnswer: (each: T) => string,
+  limit: number,
+): readonly T[] {
   if (sorted.length <= limit) return sorted;
   const newest = new Map<string, T>();
-  for (const each of sorted) if (newest.size < limit && !newest.has(getAnswer(each))) newest.set(getAnswer(each), each);
+  for (const each of sorted) {
+    if (newest.size < limit && !newest.has(getAnswer(each))) newest.set(getAnswer(each), each);
+  }
   const first = new Set(newest.values());
   let spare = limit - first.size;
   return sorted.filter((each) => first.has(each) || spare-- > 0);
 }
 
-/** Builds a conflict with a deterministic id from sides sorted newest first. Returns null if there are fewer than two. */
+/**
+ * Builds a conflict with a deterministic id from sides sorted newest first. Returns null if there
+ * are fewer than two.
+ */
 export function buildConflict(
   scope: Scope,
   kind: memory.ConflictKind,
@@ -97,7 +115,9 @@ export function buildConflict(
 ): FoundConflict | null {
   if (sides.length < 2) return null;
   const dots = sides.map(({ dot }) => dot).toSorted();
-  const id = hex(scope.options.crypto.hash(utf8(canonicalJson([hex(scope.hash), kind, dots]))).subarray(0, 16));
+  const id = hex(
+    scope.options.crypto.hash(utf8(canonicalJson([hex(scope.hash), kind, dots]))).subarray(0, 16),
+  );
   return { id, kind, about, sides: sides.slice(0, SIDES_MAX) };
 }
 
@@ -106,14 +126,20 @@ export function periodsOverlap(
   a: { readonly validFrom: number | null; readonly validTo: number | null },
   b: { readonly validFrom: number | null; readonly validTo: number | null },
 ): boolean {
-  return (a.validFrom ?? 0) < (b.validTo ?? Infinity) && (b.validFrom ?? 0) < (a.validTo ?? Infinity);
+  return (
+    (a.validFrom ?? 0) < (b.validTo ?? Infinity) && (b.validFrom ?? 0) < (a.validTo ?? Infinity)
+  );
 }
 
 /**
- * Returns the side that a resolution (`verdict`) selects, or null if it selects no single existing side. A side is `local` if it
- * was signed with `ownKey`, this host's public key.
+ * Returns the side that a resolution (`verdict`) selects, or null if it selects no single existing
+ * side. A side is `local` if it was signed with `ownKey`, this host's public key.
  */
-export function selectedSide(conflict: FoundConflict, verdict: memory.Verdict, ownKey: Uint8Array): LiveAnswer | null {
+export function selectedSide(
+  conflict: FoundConflict,
+  verdict: memory.Verdict,
+  ownKey: Uint8Array,
+): LiveAnswer | null {
   const { sides } = conflict;
   if ('side' in verdict) return sides[verdict.side] ?? null;
   if ('text' in verdict) return null;

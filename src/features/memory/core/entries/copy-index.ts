@@ -1,19 +1,26 @@
 /**
- * An index from a memory to its "followers", so that an erasure of the memory can reach them. A follower either contains the
- * memory's text, because it was copied or merged from it, or cites the memory in its `sources`.
+ * An index from a memory to its "followers", so that an erasure of the memory can reach them. A
+ * follower either contains the memory's text, because it was copied or merged from it, or cites the
+ * memory in its `sources`.
  */
 import type { memory } from '../../../../core/contracts/index.ts';
 import type { StoredRecord } from '../../../../core/ports/index.ts';
 import { type TableOf, type TableEffects, isRecordOf } from '../../../../core/ports/tables.ts';
 
 /**
- * Stores the lineage of copies that were withdrawn (deleted but not erased). They no longer have an entry, but their text is
- * still in the log.
+ * Stores the lineage of copies that were withdrawn (deleted but not erased). They no longer have an
+ * entry, but their text is still in the log.
  */
 const COPY_TABLE: TableOf<'copy', Lineage> = 'copy';
-/** The suffix of the `origin` of a consolidated memory: one that replaces several duplicates, and lists them as its sources. */
+/**
+ * The suffix of the `origin` of a consolidated memory: one that replaces several duplicates, and
+ * lists them as its sources.
+ */
 export const CONSOLIDATED = '#consolidated';
-/** When contradicting memories are merged, the result links with this kind to each memory whose text it includes. */
+/**
+ * When contradicting memories are merged, the result links with this kind to each memory whose text
+ * it includes.
+ */
 export const MERGED_FROM = 'merged-from';
 /** Extracts the original's id from the `origin` of a copy. */
 const COPIED = /(?:^|#)([0-9a-f]{16}\.[0-9a-z]{1,7})$/;
@@ -48,7 +55,10 @@ export class CopyIndex {
     return added;
   }
 
-  /** Stores the lineage of a copy that was withdrawn, so that a later erasure of its original still reaches it. */
+  /**
+   * Stores the lineage of a copy that was withdrawn, so that a later erasure of its original still
+   * reaches it.
+   */
   markWithdrawn(id: string, out: TableEffects): void {
     const lineage = this.#lineages.get(id);
     if (lineage === undefined || this.#withdrawn.has(id)) return;
@@ -89,7 +99,9 @@ export function isConsolidated({ origin }: memory.EngramRecord): boolean {
 
 /** Returns the ids of the contradicting memories that were merged into this memory. */
 export function mergedSideIds({ links, sources }: memory.EngramRecord): readonly string[] {
-  return links.flatMap(({ kind, to }) => (kind === MERGED_FROM && sources.includes(to) ? [to] : []));
+  return links.flatMap(({ kind, to }) =>
+    kind === MERGED_FROM && sources.includes(to) ? [to] : [],
+  );
 }
 
 function originalIds(entry: memory.EngramRecord): readonly string[] {

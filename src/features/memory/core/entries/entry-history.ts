@@ -1,4 +1,7 @@
-/** Reads from a scope's operations what its entries do not show: the order in which they were added, and their earlier versions. */
+/**
+ * Reads from a scope's operations what its entries do not show: the order in which they were added,
+ * and their earlier versions.
+ */
 import type { memoryMetadata } from '../../../../core/contracts/index.ts';
 import { ENTRY_FIELDS, parseEntryId, parseMetadata } from './entry-derivation.ts';
 import type { EntryScope } from './entry-scope.ts';
@@ -16,15 +19,19 @@ export interface EntryVersion {
 }
 
 /**
- * Returns a position for each memory that was added before the position `before`, including deleted ones. A position is the
- * timestamp of the memory's first operation, a space and its id. It never changes, and sorts as text. Takes O(memories) time.
+ * Returns a position for each memory that was added before the position `before`, including deleted
+ * ones. A position is the timestamp of the memory's first operation, a space and its id. It never
+ * changes, and sorts as text. Takes O(memories) time.
  */
 export function entryPositions(entries: EntryScope, before: string | null): string[] {
-  const digits = (value: number | undefined): string => (value ?? 0).toString(36).padStart(STAMP_DIGITS, '0');
+  const digits = (value: number | undefined): string =>
+    (value ?? 0).toString(36).padStart(STAMP_DIGITS, '0');
   const positions: string[] = [];
   for (const record of entries.scope.fold.records()) {
     // A compacted operation may have no timestamp, and then counts as the oldest.
-    const stamp = entries.scope.logs[Math.floor(record / DOTS_PER_LOG)]!.stamp(record % DOTS_PER_LOG);
+    const stamp = entries.scope.logs[Math.floor(record / DOTS_PER_LOG)]!.stamp(
+      record % DOTS_PER_LOG,
+    );
     const position = `${digits(stamp.ms)}${digits(stamp.count)} ${entries.entryId(record)}`;
     if (before === null || position < before) positions.push(position);
   }
@@ -37,7 +44,10 @@ export function entryVersions({ scope }: EntryScope, id: string): EntryVersion[]
   const operations = record === null ? [] : scope.fold.recordOperations(record);
   const versions = new Map<string, EntryVersion>();
   let current: EntryVersion = { at: 0, text: '', metadata: {} };
-  for (const { log, sequence, field, value } of liveItems({ live: operations.flatMap((dot) => [dot, EVERY_ITEM]) }, scope.logs)) {
+  for (const { log, sequence, field, value } of liveItems(
+    { live: operations.flatMap((dot) => [dot, EVERY_ITEM]) },
+    scope.logs,
+  )) {
     const name = ENTRY_FIELDS[field]?.name;
     if (typeof value !== 'string' || (name !== 'text' && name !== 'metadata')) continue;
     const change = name === 'text' ? { text: value } : { metadata: parseMetadata(value) ?? {} };

@@ -1,14 +1,18 @@
 /**
  * The part of the memory actor that handles an agent's requests on individual memories:
- * - learn a memory, record an episode (`experience`), or add a short-lived `instant` memory (`attend`);
+ * - learn a memory, record an episode (`experience`), or add a short-lived `instant` memory
+ *   (`attend`);
  * - revise or archive a memory, or promote it to a wider scope;
- * - retract (withdraw) a memory, which leaves its text in the log, or erase it, which removes the text too;
- * - add a version of a skill (`refine`), which is a procedural memory, or record whether it worked (`tried`);
+ * - retract (withdraw) a memory, which leaves its text in the log, or erase it, which removes the
+ *   text too;
+ * - add a version of a skill (`refine`), which is a procedural memory, or record whether it worked
+ *   (`tried`);
  * - verify another agent's memory.
  *
- * This part checks access and policy (`rights`), and takes the author from the request's sender (`speaker`). A memory's authority
- * (the cap on its confidence, in thousandths) never exceeds that of the memories that it cites as `sources`. An instance scope
- * belongs to one conversation or process of an agent, or to one end user.
+ * This part checks access and policy (`rights`), and takes the author from the request's sender
+ * (`speaker`). A memory's authority (the cap on its confidence, in thousandths) never exceeds that
+ * of the memories that it cites as `sources`. An instance scope belongs to one conversation or
+ * process of an agent, or to one end user.
  */
 import { memory, memoryMetadata } from '../../../../core/contracts/index.ts';
 import { fromBase64, type Millis } from '../../../../core/kernel/index.ts';
@@ -34,7 +38,15 @@ import { type EntryDraft, contentHash, YJS } from './entry-derivation.ts';
 import type { EntryScope, EntryChanges } from './entry-scope.ts';
 import { tombstoneKind } from '../log/tombstones.ts';
 import { Erasures } from './erasures.ts';
-import { type Data, type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, type Turn } from '../actor-part.ts';
+import {
+  type Data,
+  type MessageHandler,
+  type MessageTurn,
+  errorAnswer,
+  on,
+  type MemoryPart,
+  type Turn,
+} from '../actor-part.ts';
 import { replacedIds } from './fact-fields.ts';
 import { checkReplaced, withSuccession } from './replace-request.ts';
 import { choosePartition } from '../sync/placement.ts';
@@ -45,21 +57,40 @@ import type { WriteResult } from '../log/writer.ts';
 
 /** The default lifetime of an instant memory. */
 const INSTANT_TTL_MS: Millis = 600_000;
-const INSTANT_MAX = 64; // instant memories per agent instance; the oldest expires when there are more
+// Instant memories per agent instance; the oldest expires when there are more.
+const INSTANT_MAX = 64;
 
-/** The fields that a consensus group signs when it agrees on a memory. Changing one would invalidate those signatures. */
-const AGREED_FIELDS = ['text', 'subject', 'relation', 'object', 'validFrom', 'validTo', 'events', 'document'] as const;
+/**
+ * The fields that a consensus group signs when it agrees on a memory. Changing one would invalidate
+ * those signatures.
+ */
+const AGREED_FIELDS = [
+  'text',
+  'subject',
+  'relation',
+  'object',
+  'validFrom',
+  'validTo',
+  'events',
+  'document',
+] as const;
 
-/** The content of a write request. `instance` is not stored, because it only identifies the sender. `document` is in base64. */
-type EntryInput = Omit<EntryDraft, 'author' | 'document'> & { readonly instance?: string; readonly document?: string };
+/**
+ * The content of a write request. `instance` is not stored, because it only identifies the sender.
+ * `document` is in base64.
+ */
+type EntryInput = Omit<EntryDraft, 'author' | 'document'> & {
+  readonly instance?: string;
+  readonly document?: string;
+};
 
 export class EntryRequests implements MemoryPart {
   readonly name = 'engram';
   readonly rights: PolicyCheck;
   readonly erasures: Erasures;
   /**
-   * Whether the consensus group has agreed on a newer memory that replaces this one. The actor sets this function if there is a
-   * group.
+   * Whether the consensus group has agreed on a newer memory that replaces this one. The actor sets
+   * this function if there is a group.
    */
   isReplaced: (id: string) => boolean = () => false;
   readonly #scopes: ScopeRegistry;
@@ -97,9 +128,17 @@ export class EntryRequests implements MemoryPart {
         this.attend(incoming, text, incoming.now + keep, links),
       ),
       on(memory.ReviseIntent, ({ id, ...input }, incoming) => {
-        const answer = this.#change(id, incoming, (scope, draft) => scope.update(id, draft, incoming.now), input);
+        const answer = this.#change(
+          id,
+          incoming,
+          (scope, draft) => scope.update(id, draft, incoming.now),
+          input,
+        );
         if (answer.ok && incoming.envelope.subject !== '') {
-          incoming.out.audit({ kind: 'decision', body: { memory: 'revised', id, ...attribution(incoming) } });
+          incoming.out.audit({
+            kind: 'decision',
+            body: { memory: 'revised', id, ...attribution(incoming) },
+          });
         }
         return answer;
       }),
@@ -121,7 +160,12 @@ export class EntryRequests implements MemoryPart {
         this.#change(
           skill,
           incoming,
-          (scope) => scope.change(skill, [{ field: succeeded ? 'succeeded' : 'failed', count: 1 }], incoming.now),
+          (scope) =>
+            scope.change(
+              skill,
+              [{ field: succeeded ? 'succeeded' : 'failed', count: 1 }],
+              incoming.now,
+            ),
           {},
         ),
       ),
@@ -147,7 +191,9 @@ export class EntryRequests implements MemoryPart {
     const id = key.slice(this.name.length + 1);
     const scope = this.#scopes.findByEntryId(id);
     if (scope === null) return;
-    if (tombstoneKind(scope, id) === null) this.#scopes.getForWrite(scope.name, out).retract(id, now);
+    if (tombstoneKind(scope, id) === null) {
+      this.#scopes.getForWrite(scope.name, out).retract(id, now);
+    }
     const left = (this.#instants.get(scope.name) ?? []).filter((each) => each !== id);
     if (left.length === 0) this.#instants.delete(scope.name);
     else this.#instants.set(scope.name, left);
@@ -165,23 +211,36 @@ export class EntryRequests implements MemoryPart {
 
   #onLearn(request: memory.LearnRequest, incoming: MessageTurn): memory.MemoryAnswer {
     const { speaker: requester } = incoming;
-    const { type = 'semantic', scope = this.#defaultScope(type, requester), ...input } = memory.withReplacesAsLinks(request);
+    const {
+      type = 'semantic',
+      scope = this.#defaultScope(type, requester),
+      ...input
+    } = memory.withReplacesAsLinks(request);
     const partitions = new Set<string>();
     for (const id of [request.replaces ?? []].flat()) {
       const target = this.readIfAllowed(id, requester);
       const refused = checkReplaced(id, target, resolveScopeName(scope, requester), requester);
       if (refused !== null) return refused;
       if (this.#scopes.findByEntryId(id)!.isGoverned) {
-        return errorAnswer('denied', `the consensus group decides on ${id}: use the option "replaces" of learnWithConsensus`);
+        return errorAnswer(
+          'denied',
+          `the consensus group decides on ${id}: use the option "replaces" of learnWithConsensus`,
+        );
       }
       if (partitions.add(target!.scope).size > 1) {
-        return errorAnswer('invalid', `the memories in "replaces" are in different partitions: ${[...partitions].join(', ')}`);
+        return errorAnswer(
+          'invalid',
+          `the memories in "replaces" are in different partitions: ${[...partitions].join(', ')}`,
+        );
       }
     }
     return this.learn(incoming, scope, { ...input, type });
   }
 
-  /** Creates a memory in `requestedScope`, with the sender as its author, if the sender may write there. */
+  /**
+   * Creates a memory in `requestedScope`, with the sender as its author, if the sender may write
+   * there.
+   */
   learn(incoming: MessageTurn, requestedScope: string, input: EntryInput): memory.MemoryAnswer {
     return isVerification(input.relation)
       ? errorAnswer('invalid', DIRECT_VERIFICATION_MESSAGE)
@@ -197,19 +256,28 @@ export class EntryRequests implements MemoryPart {
     if ('ok' in draft) return draft;
     const status = input.status ?? ((input.sources?.length ?? 0) > 0 ? 'inferred' : 'observed');
     const { type = 'semantic', text = '', subject = null, tags = [] } = input;
-    // If the scope is split into sub-scopes (partitions), choose one. Otherwise this is the scope itself.
-    // A memory can end only those of its own partition, so it joins the ones that it replaces.
+    // If the scope is split into sub-scopes (partitions), choose one. Otherwise this is the scope
+    // itself. A memory can end only those of its own partition, so it joins the ones that it
+    // replaces.
     const part =
       replacedIds(input)
         .flatMap((id) => this.#scopes.findScopeName(id) ?? [])
         .find((each) => baseScopeName(each) === baseScopeName(name)) ??
-      choosePartition(baseScopeName(name), this.#scopes.settings(name).partition, { type, text, subject, tags }, now);
+      choosePartition(
+        baseScopeName(name),
+        this.#scopes.settings(name).partition,
+        { type, text, subject, tags },
+        now,
+      );
     const scope = this.#scopes.getForCreate(part, draft, out);
     const user = requestingUser(requester);
     const { session } = incoming.envelope;
     const owner = user !== null && isUserScope(name) && session !== '' ? { user: session } : {};
     const content = withSuccession(draft, scope, requester, this.#config);
-    const answer = toWriteAnswer(scope, scope.create({ confidence: 1000, status, ...content, ...owner }, now));
+    const answer = toWriteAnswer(
+      scope,
+      scope.create({ confidence: 1000, status, ...content, ...owner }, now),
+    );
     if (!answer.ok || user === null || isUserScope(name)) return answer;
     const link = writeLink(this.#scopes, user, answer.id!, requester.name, incoming);
     if (link.ok) return answer;
@@ -224,17 +292,36 @@ export class EntryRequests implements MemoryPart {
    * 2. For a scope with a single writer (its primary), that this host is that writer.
    * 3. For a scope that is restricted to a region, that this host is in it.
    */
-  #checkWrite(requester: Requester, name: string, incoming: MessageTurn): memory.MemoryAnswer | null {
+  #checkWrite(
+    requester: Requester,
+    name: string,
+    incoming: MessageTurn,
+  ): memory.MemoryAnswer | null {
     const { out, now } = incoming;
     const settings = this.#scopes.settings(name);
-    if (!mayWrite(requester, name, settings)) return errorAnswer('denied', `${requester.name} may not write to ${name}`);
+    if (!mayWrite(requester, name, settings)) {
+      return errorAnswer('denied', `${requester.name} may not write to ${name}`);
+    }
     const denied = this.rights.refusal(incoming, name);
     if (denied !== null) return denied;
     const writer = settings.primary ? this.#primaryHost(name, now) : this.#host;
-    if (writer === null) return errorAnswer('unavailable', `no primary has been chosen for ${name} yet: retry shortly`);
-    if (writer !== this.#host) return errorAnswer('unavailable', `the primary of ${name} is ${writer}: send writes to that host`);
+    if (writer === null) {
+      return errorAnswer(
+        'unavailable',
+        `no primary has been chosen for ${name} yet: retry shortly`,
+      );
+    }
+    if (writer !== this.#host) {
+      return errorAnswer(
+        'unavailable',
+        `the primary of ${name} is ${writer}: send writes to that host`,
+      );
+    }
     if (settings.region === null || settings.region === this.#config.region) return null;
-    out.audit({ kind: 'decision', body: { memory: 'region-refused', scope: name, region: settings.region, by: requester.name } });
+    out.audit({
+      kind: 'decision',
+      body: { memory: 'region-refused', scope: name, region: settings.region, by: requester.name },
+    });
     return errorAnswer(
       'region',
       `${name} is restricted to region ${settings.region}, but this host is in ${this.#config.region ?? 'no region'}`,
@@ -242,20 +329,30 @@ export class EntryRequests implements MemoryPart {
   }
 
   /**
-   * Validates the content, and adds the author and the authority that the sources allow. Returns an error answer if it is
-   * invalid.
+   * Validates the content, and adds the author and the authority that the sources allow. Returns an
+   * error answer if it is invalid.
    */
-  #draft(input: EntryInput, requester: Requester): EntryDraft | (memory.MemoryAnswer & { readonly ok: false }) {
+  #draft(
+    input: EntryInput,
+    requester: Requester,
+  ): EntryDraft | (memory.MemoryAnswer & { readonly ok: false }) {
     if (input.status === 'verified') {
-      return errorAnswer('invalid', 'an agent cannot mark its own memory as verified: another agent must call verify()');
+      return errorAnswer(
+        'invalid',
+        'an agent cannot mark its own memory as verified: another agent must call verify()',
+      );
     }
-    const problem = input.metadata === undefined ? null : memoryMetadata.metadataProblem(input.metadata);
+    const problem =
+      input.metadata === undefined ? null : memoryMetadata.metadataProblem(input.metadata);
     if (problem !== null) return errorAnswer('invalid', problem);
     const authorities: number[] = [];
     for (const id of input.sources ?? []) {
       const authority = this.#readableScope(id, requester)?.readAuthority(id) ?? null;
       if (authority === null) {
-        return errorAnswer('not-found', `source ${id} does not exist, or ${requester.name} may not read it`);
+        return errorAnswer(
+          'not-found',
+          `source ${id} does not exist, or ${requester.name} may not read it`,
+        );
       }
       authorities.push(authority);
     }
@@ -266,19 +363,25 @@ export class EntryRequests implements MemoryPart {
       ...plain,
       ...(document === undefined ? {} : { document }),
       author: requester.name,
-      authority: cappedAuthority(Math.min(input.authority ?? 1000, this.#config.ceilings[requester.name] ?? 1000), authorities),
+      authority: cappedAuthority(
+        Math.min(input.authority ?? 1000, this.#config.ceilings[requester.name] ?? 1000),
+        authorities,
+      ),
     };
   }
 
   /**
-   * Returns the memory, or null if it is missing or the sender may not read it. The two cases look the same, so that nothing
-   * leaks.
+   * Returns the memory, or null if it is missing or the sender may not read it. The two cases look
+   * the same, so that nothing leaks.
    */
   readIfAllowed(id: string, requester: Requester): memory.EngramRecord | null {
     return this.#readableScope(id, requester)?.read(id) ?? null;
   }
 
-  /** Like `readIfAllowed`, for a request that changes, copies or rates the memory. For an end user, it finds only theirs. */
+  /**
+   * Like `readIfAllowed`, for a request that changes, copies or rates the memory. For an end user,
+   * it finds only theirs.
+   */
   readToActOn(id: string, requester: Requester): memory.EngramRecord | null {
     const entry = this.readIfAllowed(id, requester);
     return entry !== null && mayActOn(requester, entry.scope) ? entry : null;
@@ -291,12 +394,14 @@ export class EntryRequests implements MemoryPart {
 
   #readableScope(id: string, requester: Requester): EntryScope | null {
     const scope = this.#scopes.findByEntryId(id);
-    return scope !== null && mayRead(requester, scope.name, this.#scopes.settings(scope.name)) ? scope : null;
+    return scope !== null && mayRead(requester, scope.name, this.#scopes.settings(scope.name))
+      ? scope
+      : null;
   }
 
   /**
-   * Checks that the sender may make this change to an existing memory, and then calls `write`. `input` is empty for changes that
-   * leave the content alone, such as archiving.
+   * Checks that the sender may make this change to an existing memory, and then calls `write`.
+   * `input` is empty for changes that leave the content alone, such as archiving.
    */
   #change(
     id: string,
@@ -307,26 +412,40 @@ export class EntryRequests implements MemoryPart {
     const { speaker: requester, out } = incoming;
     const existing = this.readToActOn(id, requester);
     if (existing === null) return notFound(id, requester);
-    if (isVerification(input.relation) || (isVerification(existing.relation) && Object.keys(input).length > 0)) {
+    if (
+      isVerification(input.relation) ||
+      (isVerification(existing.relation) && Object.keys(input).length > 0)
+    ) {
       return errorAnswer('invalid', DIRECT_VERIFICATION_MESSAGE);
     }
     const { name } = this.#scopes.findByEntryId(id)!;
     const refused = this.#checkWrite(requester, name, incoming);
     if (refused !== null) return refused;
-    if (this.#scopes.findByEntryId(id)!.readPermission(id) === 'read' && Object.keys(input).length > 0) {
-      return errorAnswer('denied', `${id} was shared read-only: learn a new memory that lists it in sources`);
+    if (
+      this.#scopes.findByEntryId(id)!.readPermission(id) === 'read' &&
+      Object.keys(input).length > 0
+    ) {
+      return errorAnswer(
+        'denied',
+        `${id} was shared read-only: learn a new memory that lists it in sources`,
+      );
     }
     const changesSignedContent =
-      AGREED_FIELDS.some((field) => input[field] !== undefined) || input.links?.some(({ kind }) => kind === REPLACES);
+      AGREED_FIELDS.some((field) => input[field] !== undefined) ||
+      input.links?.some(({ kind }) => kind === REPLACES);
     if (changesSignedContent === true && this.#scopes.findByEntryId(id)!.isGoverned) {
       return errorAnswer(
         'denied',
         `the consensus group decides what ${id} says: propose a memory that replaces it, with learnWithConsensus`,
       );
     }
-    // Without the Yjs merge function, this write would replace all concurrent edits of the memory's attached document.
+    // Without the Yjs merge function, this write would replace all concurrent edits of the memory's
+    // attached document.
     if (input.document !== undefined && !this.#scopes.hasFold(YJS)) {
-      return errorAnswer('invalid', 'this host cannot merge documents: pass the yjs option to openMemory');
+      return errorAnswer(
+        'invalid',
+        'this host cannot merge documents: pass the yjs option to openMemory',
+      );
     }
     const draft = this.#draft(input, requester);
     if ('ok' in draft) return draft;
@@ -334,19 +453,35 @@ export class EntryRequests implements MemoryPart {
     return toWriteAnswer(scope, write(scope, draft));
   }
 
-  /** Applies a write that only the memory's author, a federation leader or an operator of this host may make. */
-  #changeAsOwner(id: string, incoming: MessageTurn, write: (scope: EntryScope) => WriteResult): memory.MemoryAnswer {
+  /**
+   * Applies a write that only the memory's author, a federation leader or an operator of this host
+   * may make.
+   */
+  #changeAsOwner(
+    id: string,
+    incoming: MessageTurn,
+    write: (scope: EntryScope) => WriteResult,
+  ): memory.MemoryAnswer {
     const { speaker: requester } = incoming;
     const entry = this.readToActOn(id, requester);
     if (entry === null) return notFound(id, requester);
-    if (!isUserScope(entry.scope) && !mayDelete(requester, entry.author, this.#scopes.settings(entry.scope))) {
-      return errorAnswer('denied', `${id} belongs to ${entry.author}: learn your own version, or ask a federation leader`);
+    if (
+      !isUserScope(entry.scope) &&
+      !mayDelete(requester, entry.author, this.#scopes.settings(entry.scope))
+    ) {
+      return errorAnswer(
+        'denied',
+        `${id} belongs to ${entry.author}: learn your own version, or ask a federation leader`,
+      );
     }
     return this.#change(id, incoming, write, {});
   }
 
   /** Erases a memory. This also works on a withdrawn one, whose text is still in the log. */
-  #erase({ id, reason = '', copies = true }: Data<typeof memory.EraseIntent>, incoming: MessageTurn): memory.MemoryAnswer {
+  #erase(
+    { id, reason = '', copies = true }: Data<typeof memory.EraseIntent>,
+    incoming: MessageTurn,
+  ): memory.MemoryAnswer {
     const { speaker: requester, out } = incoming;
     const scope = this.#readableScope(id, requester);
     const entry = scope?.read(id) ?? null;
@@ -358,10 +493,17 @@ export class EntryRequests implements MemoryPart {
     ) {
       return notFound(id, requester);
     }
-    const author = entry?.author ?? (scope.wasCreatedBy(id, requester.name) ? requester.name : 'another agent');
+    const author =
+      entry?.author ?? (scope.wasCreatedBy(id, requester.name) ? requester.name : 'another agent');
     // An end user's memories belong to all agents that act for that user.
-    if (!isUserScope(scope.name) && !mayDelete(requester, author, this.#scopes.settings(scope.name))) {
-      return errorAnswer('denied', `${id} belongs to ${author}: ask its author or a federation leader to erase it`);
+    if (
+      !isUserScope(scope.name) &&
+      !mayDelete(requester, author, this.#scopes.settings(scope.name))
+    ) {
+      return errorAnswer(
+        'denied',
+        `${id} belongs to ${author}: ask its author or a federation leader to erase it`,
+      );
     }
     const refused = this.#checkWrite(requester, scope.name, incoming);
     if (refused !== null) return refused;
@@ -369,7 +511,10 @@ export class EntryRequests implements MemoryPart {
     const { written, kept } = this.erasures.begin(scope.name, id, copies, requester, incoming);
     const answer = toWriteAnswer(scope, written);
     if (!answer.ok) return answer;
-    out.audit({ kind: 'decision', body: { memory: 'erased', id, ...attribution(incoming), reason } });
+    out.audit({
+      kind: 'decision',
+      body: { memory: 'erased', id, ...attribution(incoming), reason },
+    });
     return kept.length === 0 ? answer : { ...answer, kept };
   }
 
@@ -379,13 +524,23 @@ export class EntryRequests implements MemoryPart {
   ): memory.MemoryAnswer {
     if (episode !== undefined) {
       const more = { ...input, events, ...(text === undefined ? {} : { text }) };
-      return this.#change(episode, incoming, (into, draft) => into.update(episode, draft, incoming.now), more);
+      return this.#change(
+        episode,
+        incoming,
+        (into, draft) => into.update(episode, draft, incoming.now),
+        more,
+      );
     }
     const content = { ...input, events, type: 'episodic', text: text ?? events[0]!.text } as const;
     return this.learn(incoming, scope ?? this.#defaultScope('episodic', incoming.speaker), content);
   }
 
-  attend(incoming: MessageTurn, text: string, expires: Millis, links: readonly memory.Link[] = []): memory.MemoryAnswer {
+  attend(
+    incoming: MessageTurn,
+    text: string,
+    expires: Millis,
+    links: readonly memory.Link[] = [],
+  ): memory.MemoryAnswer {
     const answer = this.learn(incoming, 'instance', { type: 'instant', text, links, expires });
     if (answer.ok) this.#scheduleExpiry(answer.id!, answer.scope!, expires, incoming.out);
     return answer;
@@ -401,16 +556,23 @@ export class EntryRequests implements MemoryPart {
   }
 
   /**
-   * Copies a memory to a wider scope and records its origin. It cannot be moved, because logs and permissions belong to a scope.
+   * Copies a memory to a wider scope and records its origin. It cannot be moved, because logs and
+   * permissions belong to a scope.
    */
-  #promote({ id, scope, transform }: Data<typeof memory.PromoteIntent>, incoming: MessageTurn): memory.MemoryAnswer {
+  #promote(
+    { id, scope, transform }: Data<typeof memory.PromoteIntent>,
+    incoming: MessageTurn,
+  ): memory.MemoryAnswer {
     const from = this.readToActOn(id, incoming.speaker);
     if (from === null) return notFound(id, incoming.speaker);
     const denied = this.rights.refusal(incoming, from.scope);
     if (denied !== null) return denied;
     const to = resolveScopeName(scope, incoming.speaker);
     if (isInstanceScope(to) && !(scope.startsWith('agent') && isUserScope(to))) {
-      return errorAnswer('invalid', 'a memory cannot be promoted to an instance scope: choose a wider scope');
+      return errorAnswer(
+        'invalid',
+        'a memory cannot be promoted to an instance scope: choose a wider scope',
+      );
     }
     const region = this.#scopes.settings(from.scope).region;
     if (region !== null && this.#scopes.settings(to).region !== region) {
@@ -418,39 +580,73 @@ export class EntryRequests implements MemoryPart {
         kind: 'decision',
         body: { memory: 'region-refused', id, scope: to, region, by: incoming.speaker.name },
       });
-      return errorAnswer('region', `${id} is restricted to region ${region}, but ${to} may be replicated outside it`);
+      return errorAnswer(
+        'region',
+        `${id} is restricted to region ${region}, but ${to} may be replicated outside it`,
+      );
     }
-    return this.learn(incoming, to, toCopyInput(transform === undefined ? from : redacted(from, transform)));
+    return this.learn(
+      incoming,
+      to,
+      toCopyInput(transform === undefined ? from : redacted(from, transform)),
+    );
   }
 
-  #refine({ skill, ...input }: Data<typeof memory.RefineIntent>, incoming: MessageTurn): memory.MemoryAnswer {
+  #refine(
+    { skill, ...input }: Data<typeof memory.RefineIntent>,
+    incoming: MessageTurn,
+  ): memory.MemoryAnswer {
     const before = this.readToActOn(skill, incoming.speaker);
     if (before?.type !== 'procedural') {
-      return errorAnswer('not-found', `there is no skill ${skill} that ${incoming.speaker.name} may read`);
+      return errorAnswer(
+        'not-found',
+        `there is no skill ${skill} that ${incoming.speaker.name} may read`,
+      );
     }
     const first = this.#scopes.findByEntryId(skill)!.firstVersionId(skill);
     const { subject, relation, object, tags } = before;
-    const content = { subject, relation, object, tags, ...input, type: 'procedural', refines: [skill, first] } as const;
+    const content = {
+      subject,
+      relation,
+      object,
+      tags,
+      ...input,
+      type: 'procedural',
+      refines: [skill, first],
+    } as const;
     return this.learn(incoming, before.scope, content);
   }
 
   /**
-   * Records whether another agent's memory (`claim`) is correct. The result is stored as an ordinary memory, and the status of
-   * the verified memory is updated. Authors cannot verify their own memories.
+   * Records whether another agent's memory (`claim`) is correct. The result is stored as an
+   * ordinary memory, and the status of the verified memory is updated. Authors cannot verify their
+   * own memories.
    */
-  #verify({ id, holds, check }: Data<typeof memory.VerifyIntent>, incoming: MessageTurn): memory.MemoryAnswer {
+  #verify(
+    { id, holds, check }: Data<typeof memory.VerifyIntent>,
+    incoming: MessageTurn,
+  ): memory.MemoryAnswer {
     const { speaker: requester, now, out } = incoming;
     const claim = this.readToActOn(id, requester);
     if (claim === null) return notFound(id, requester);
-    if (claim.author === requester.name) return errorAnswer('denied', `${id} is your own memory: another agent must verify it`);
+    if (claim.author === requester.name) {
+      return errorAnswer('denied', `${id} is your own memory: another agent must verify it`);
+    }
     const relation = holds ? TRUST_HOLDS : TRUST_FAILS;
-    const verdict = { type: 'semantic', text: check, subject: claim.author, relation, object: id } as const;
+    const verdict = {
+      type: 'semantic',
+      text: check,
+      subject: claim.author,
+      relation,
+      object: id,
+    } as const;
     const answer = this.#learn(incoming, claim.scope, verdict);
     if (!answer.ok) return answer;
     const status = holds ? 'verified' : 'assumed';
     if (claim.status !== status) {
       const scope = this.#scopes.getForWrite(claim.scope, out);
-      // The hash ties the status to the current content, so that it lapses if the memory is revised.
+      // The hash ties the status to the current content, so that it lapses if the memory is
+      // revised.
       scope.change(id, [{ field: 'status', set: [status, contentHash(claim)] }], now);
     }
     return answer;
@@ -459,16 +655,21 @@ export class EntryRequests implements MemoryPart {
 
 function notFound(id: string, requester: Requester): memory.MemoryAnswer {
   const whose = requestingUser(requester) === null ? '' : ' of this user';
-  return errorAnswer('not-found', `there is no memory ${id}${whose} that ${requester.name} may read`);
+  return errorAnswer(
+    'not-found',
+    `there is no memory ${id}${whose} that ${requester.name} may read`,
+  );
 }
 
 /**
- * The relations of the memories that record a verification: confirmed (`holds`) or refuted (`fails`). The subject of such a
- * memory is the author of the verified memory, and its object is that memory's id.
+ * The relations of the memories that record a verification: confirmed (`holds`) or refuted
+ * (`fails`). The subject of such a memory is the author of the verified memory, and its object is
+ * that memory's id.
  */
 export const TRUST_HOLDS = 'trust:holds';
 export const TRUST_FAILS = 'trust:fails';
-const DIRECT_VERIFICATION_MESSAGE = 'a verification cannot be written directly: call verify() on a memory of another agent';
+const DIRECT_VERIFICATION_MESSAGE =
+  'a verification cannot be written directly: call verify() on a memory of another agent';
 
 /** Whether a memory with this relation records a verification. */
 export function isVerification(relation: string | null | undefined): boolean {
@@ -476,30 +677,70 @@ export function isVerification(relation: string | null | undefined): boolean {
 }
 
 /**
- * The relation by which an agent vouches for another. The subject is the other agent, and the object is the trust in thousandths.
+ * The relation by which an agent vouches for another. The subject is the other agent, and the
+ * object is the trust in thousandths.
  */
 export const TRUST_VOUCH = 'trust:vouch';
 
 /**
- * Returns the content for a copy in another scope, with its origin. The name of an instance scope is private, so it is left out.
+ * Returns the content for a copy in another scope, with its origin. The name of an instance scope
+ * is private, so it is left out.
  */
 export function toCopyInput(from: memory.EngramRecord): EntryInput {
-  const { id, scope, type, text, subject, relation, object, confidence, validFrom, validTo, tags, links, events, document } =
-    from;
+  const {
+    id,
+    scope,
+    type,
+    text,
+    subject,
+    relation,
+    object,
+    confidence,
+    validFrom,
+    validTo,
+    tags,
+    links,
+    events,
+    document,
+  } = from;
   const origin = isInstanceScope(scope) ? id : `${scope}#${id}`;
   const copyType = type === 'instant' ? 'semantic' : type;
-  const input = { type: copyType, text, subject, relation, object, confidence, validFrom, validTo, tags, links, events };
+  const input = {
+    type: copyType,
+    text,
+    subject,
+    relation,
+    object,
+    confidence,
+    validFrom,
+    validTo,
+    tags,
+    links,
+    events,
+  };
   return { ...input, ...(document === null ? {} : { document }), origin, sources: [id] };
 }
 
 function redacted(from: memory.EngramRecord, transform: memory.Transform): memory.EngramRecord {
   const { document = null, ...rest } = redact(sharedForm(from), transform);
-  return { ...from, ...rest, scope: isInstanceScope(from.scope) ? from.scope : rest.scope, document };
+  return {
+    ...from,
+    ...rest,
+    scope: isInstanceScope(from.scope) ? from.scope : rest.scope,
+    document,
+  };
 }
 
 export function toWriteAnswer(scope: EntryScope, written: WriteResult): memory.MemoryAnswer {
   // `token` is the id of the write itself. A recall can pass it as `after` to wait for this write.
-  if (written.ok) return { ok: true, id: scope.entryId(written.record), scope: scope.name, token: scope.entryId(written.dot) };
+  if (written.ok) {
+    return {
+      ok: true,
+      id: scope.entryId(written.record),
+      scope: scope.name,
+      token: scope.entryId(written.dot),
+    };
+  }
   return errorAnswer(REASONS[written.reason] ?? 'invalid', written.message);
 }
 
@@ -510,7 +751,10 @@ const REASONS: Readonly<Partial<Record<string, memory.MemoryRefusal>>> = {
   quota: 'over-quota',
 };
 
-/** Who made a change, for the ledger. An envelope's `subject` is the person on whose behalf the agent acts. */
+/**
+ * Who made a change, for the ledger. An envelope's `subject` is the person on whose behalf the
+ * agent acts.
+ */
 function attribution({ speaker, envelope: { subject } }: MessageTurn): Record<string, string> {
   return subject === '' ? { by: speaker.name } : { by: subject, agent: speaker.name };
 }

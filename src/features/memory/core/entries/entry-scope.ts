@@ -1,15 +1,20 @@
 /**
- * The memory entries of one scope on this host. This class sits on top of the replicated `Scope`: it turns requests into
- * operations, derives the entries that readers see (`EngramRecord`), and detects conflicts. The caller is responsible for access
- * control.
+ * The memory entries of one scope on this host. This class sits on top of the replicated `Scope`:
+ * it turns requests into operations, derives the entries that readers see (`EngramRecord`), and
+ * detects conflicts. The caller is responsible for access control.
  *
- * - A record is the replicated state of one memory, kept in `scope.fold`. It is identified by the `LocalDot` of the operation
- * that created it: the log's index times `DOTS_PER_LOG`, plus the sequence number.
- * - An answer is one current value of a record. Concurrent writes leave several answers, which conflict.
- * - A group is a set of records that can conflict with each other: facts with the same subject and single-valued relation, or
- * versions of one skill (a procedural memory). The conflict rule `fork` leaves a conflict open.
- * - Authority, in thousandths, caps the confidence of a memory. It never exceeds that of the memories cited as its sources.
- * - The backlog is the queue of records whose entries are out of date. Its stored recovery mark lets it be rebuilt after a crash.
+ * - A record is the replicated state of one memory, kept in `scope.fold`. It is identified by the
+ *   `LocalDot` of the operation that created it: the log's index times `DOTS_PER_LOG`, plus the
+ *   sequence number.
+ * - An answer is one current value of a record. Concurrent writes leave several answers, which
+ *   conflict.
+ * - A group is a set of records that can conflict with each other: facts with the same subject and
+ *   single-valued relation, or versions of one skill (a procedural memory). The conflict rule
+ *   `fork` leaves a conflict open.
+ * - Authority, in thousandths, caps the confidence of a memory. It never exceeds that of the
+ *   memories cited as its sources.
+ * - The backlog is the queue of records whose entries are out of date. Its stored recovery mark
+ *   lets it be rebuilt after a crash.
  */
 import { memory } from '../../../../core/contracts/index.ts';
 import { equalBytes, type Json, type Millis } from '../../../../core/kernel/index.ts';
@@ -73,7 +78,10 @@ export interface ScopeRules extends DerivationRules {
   readonly functional: ReadonlySet<string>;
 }
 
-/** The entries and conflicts that changed since the last `refresh`. `gone` has the ids of deleted entries. */
+/**
+ * The entries and conflicts that changed since the last `refresh`. `gone` has the ids of deleted
+ * entries.
+ */
 export interface EntryChanges {
   readonly engrams: readonly memory.EngramRecord[];
   readonly gone: readonly string[];
@@ -83,7 +91,8 @@ export interface EntryChanges {
 }
 
 const TEXT_CHARS = 2048; // this much text costs as much to process as one more entry
-const LOCAL_WRITES_MAX = 32; // how many of one input's local writes are derived at once; the rest wait in the backlog
+// How many of one input's local writes are derived at once; the rest wait in the backlog.
+const LOCAL_WRITES_MAX = 32;
 const GROUP_MAX = 16; // members of a group that are compared; a conflict lists no more than this
 const CHANGED_MAX = 8; // how many changed members beyond `GROUP_MAX` are derived in the same turn
 
@@ -102,20 +111,24 @@ interface SourceDependents {
 
 /** Records that can conflict with each other. */
 interface Group {
-  /** All members, each with its `answerKey`, which is equal for facts with the same object and validity period. */
+  /**
+   * All members, each with its `answerKey`, which is equal for facts with the same object and
+   * validity period.
+   */
   readonly all: Map<LocalDot, string>;
   /** The members that are compared, newest first. Every replica selects the same ones. */
   newest: readonly LocalDot[];
   /**
-   * The values of the `newest` members that have a `validFrom` and no `succession`. Such a value replaces earlier ones from that
-   * date on, so `withDerivedEnd` uses this list to give those a `validTo`.
+   * The values of the `newest` members that have a `validFrom` and no `succession`. Such a value
+   * replaces earlier ones from that date on, so `withDerivedEnd` uses this list to give those a
+   * `validTo`.
    */
   starts?: readonly DatedValue[];
 }
 
 /**
- * A member of a group. `improves` is the id of the skill version that it refines. `kept` has the ids of the conflicts that were
- * resolved by keeping all values, and so must not open again.
+ * A member of a group. `improves` is the id of the skill version that it refines. `kept` has the
+ * ids of the conflicts that were resolved by keeping all values, and so must not open again.
  */
 interface Member {
   readonly record: LocalDot;
@@ -130,8 +143,8 @@ export class EntryScope {
   readonly logs: ScopeLogs;
   readonly periods: FactPeriods;
   /**
-   * Whether this host may start writing to a new log. A replica that has not loaded all stored logs cannot tell which names are
-   * taken, so it replaces this function with one that checks the store.
+   * Whether this host may start writing to a new log. A replica that has not loaded all stored logs
+   * cannot tell which names are taken, so it replaces this function with one that checks the store.
    */
   mayStartLog: (log: Log) => boolean = () => true;
   readonly #keys: KeyPair;
@@ -166,12 +179,13 @@ export class EntryScope {
   }
 
   /**
-   * Loads the scope's stored logs, and restores the backlog from the recovery `mark` stored with them. Returns the keys of
-   * damaged records.
+   * Loads the scope's stored logs, and restores the backlog from the recovery `mark` stored with
+   * them. Returns the keys of damaged records.
    */
   load(records: readonly KeyedValue[], mark: Json | undefined, now: Millis): readonly string[] {
     const { fold } = this.scope;
-    fold.backlog = null; // the stored operations were already derived, apart from those that the mark covers
+    // The stored operations were already derived, apart from those that the mark covers.
+    fold.backlog = null;
     const { damaged } = this.logs.load(records, now);
     this.scope.refold(Infinity);
     fold.backlog = this.#backlog;
@@ -184,15 +198,17 @@ export class EntryScope {
   }
 
   /**
-   * Returns the ids of all facts in the same group that have the same value as one of `ids`. A conflict lists only a limited
-   * number of facts, so this can find more.
+   * Returns the ids of all facts in the same group that have the same value as one of `ids`. A
+   * conflict lists only a limited number of facts, so this can find more.
    */
   findDuplicates(ids: readonly string[]): readonly string[] {
     const records = ids.flatMap((id) => parseEntryId(this.scope, id) ?? []);
     const group = this.#groupByRecord.get(records[0] ?? -1) ?? '';
     const all = group.startsWith('facts ') ? this.#groups.get(group)?.all : undefined;
     const answers = new Set(records.map((record) => all?.get(record)));
-    return [...(all ?? [])].flatMap(([record, answer]) => (answers.has(answer) ? [formatEntryId(this.scope, record)] : []));
+    return [...(all ?? [])].flatMap(([record, answer]) =>
+      answers.has(answer) ? [formatEntryId(this.scope, record)] : [],
+    );
   }
 
   read(id: string): memory.EngramRecord | null {
@@ -203,7 +219,9 @@ export class EntryScope {
   /** Whether an entry that was readable earlier still exists. Much cheaper than `read`. */
   has(id: string): boolean {
     const record = parseEntryId(this.scope, id);
-    return record !== null && (this.scope.fold.isUnchanged(record) || this.scope.read(record) !== null);
+    return (
+      record !== null && (this.scope.fold.isUnchanged(record) || this.scope.read(record) !== null)
+    );
   }
 
   entryId(record: LocalDot): string {
@@ -213,15 +231,22 @@ export class EntryScope {
   /** Returns the entry's author, or null if the entry is not readable. */
   readAuthor(id: string): string | null {
     const record = parseEntryId(this.scope, id);
-    return record === null ? null : (readProvenance(this.scope, record, this.#choiceForType, this.#rules)?.author ?? null);
+    return record === null
+      ? null
+      : (readProvenance(this.scope, record, this.#choiceForType, this.#rules)?.author ?? null);
   }
 
-  /** Returns the authority of an entry that is about to be used as a source, or null if it is not readable. */
+  /**
+   * Returns the authority of an entry that is about to be used as a source, or null if it is not
+   * readable.
+   */
   readAuthority(id: string): number | null {
     const record = parseEntryId(this.scope, id);
     const authority = record === null ? null : this.#authority(record);
     // Cache it, so that deriving the dependent entry need not read the source again.
-    if (authority !== null && !this.#dependents.has(id)) this.#dependents.set(id, { authority, records: new Set() });
+    if (authority !== null && !this.#dependents.has(id)) {
+      this.#dependents.set(id, { authority, records: new Set() });
+    }
     return authority;
   }
 
@@ -231,7 +256,10 @@ export class EntryScope {
     return [...records].some((each) => this.#derive(each)?.engram.sources.includes(id) === true);
   }
 
-  /** Returns the hash that a host signs to certify this universal memory, or null if the memory is not readable. */
+  /**
+   * Returns the hash that a host signs to certify this universal memory, or null if the memory is
+   * not readable.
+   */
   statement(id: string): Uint8Array | null {
     const record = parseEntryId(this.scope, id);
     const view = record === null ? null : this.scope.read(record);
@@ -263,22 +291,27 @@ export class EntryScope {
   }
 
   /**
-   * Whether this author created the memory, even if it has since been revised, withdrawn or erased. If the author field is no
-   * longer readable, it is enough that the signing host may write as that author.
+   * Whether this author created the memory, even if it has since been revised, withdrawn or erased.
+   * If the author field is no longer readable, it is enough that the signing host may write as that
+   * author.
    */
   wasCreatedBy(id: string, author: string): boolean {
     const dot = parseEntryId(this.scope, id);
     if (dot === null) return false;
     const log = this.scope.logs[Math.floor(dot / DOTS_PER_LOG)]!;
     const sequence = dot % DOTS_PER_LOG;
-    if (sequence >= log.length || this.#rules.speaker(log.name.author, author) !== author) return false;
+    if (sequence >= log.length || this.#rules.speaker(log.name.author, author) !== author) {
+      return false;
+    }
     // Compaction has dropped the creating operation, so its author field cannot be checked.
     if (log.row(sequence) === -1) return true;
     // The id names an operation that changed another record, and so created none.
     if (this.scope.fold.targetRecord(dot) !== dot) return false;
     // Read all fields of the creating operation, including those that were overwritten since.
     const createdItems = liveItems({ live: [dot, 0xffff_ffff] }, this.scope.logs);
-    const authorField = createdItems.find(({ field }) => ENTRY_FIELDS[field]?.name === 'author')?.value;
+    const authorField = createdItems.find(
+      ({ field }) => ENTRY_FIELDS[field]?.name === 'author',
+    )?.value;
     return authorField === undefined || authorField === author;
   }
 
@@ -289,30 +322,49 @@ export class EntryScope {
     return (view === null ? null : readRefinement(view)?.first) ?? id;
   }
 
-  /** Whether a write is visible to readers on this host. `token` is the id of the write's operation. */
+  /**
+   * Whether a write is visible to readers on this host. `token` is the id of the write's operation.
+   */
   isWriteVisible(token: string): boolean {
     const dot = parseEntryId(this.scope, token);
-    if (dot === null || this.scope.logs[Math.floor(dot / DOTS_PER_LOG)]!.folded <= dot % DOTS_PER_LOG) return false;
+    if (
+      dot === null ||
+      this.scope.logs[Math.floor(dot / DOTS_PER_LOG)]!.folded <= dot % DOTS_PER_LOG
+    ) {
+      return false;
+    }
     const record = this.scope.fold.targetRecord(dot);
-    return !this.#backlog.has(record) && !this.#dirtyGroups.has(this.#groupByRecord.get(record) ?? '');
+    return (
+      !this.#backlog.has(record) && !this.#dirtyGroups.has(this.#groupByRecord.get(record) ?? '')
+    );
   }
 
-  /** Queues the entry to be derived again by `refresh`. Returns false if this replica does not know its log. */
+  /**
+   * Queues the entry to be derived again by `refresh`. Returns false if this replica does not know
+   * its log.
+   */
   invalidate(id: string): boolean {
     const dot = parseEntryId(this.scope, id);
     if (dot !== null) this.#backlog.records.set(dot, true);
     return dot !== null;
   }
 
-  /** Queues all entries to be derived again, for example after a decryption key arrived or the known authors changed. */
+  /**
+   * Queues all entries to be derived again, for example after a decryption key arrived or the known
+   * authors changed.
+   */
   invalidateAll(): void {
     this.#backlog.enqueueAll(this.scope.fold.records());
   }
 
-  /** Queues the entries that have metadata to be derived again, and returns whether there are any. */
+  /**
+   * Queues the entries that have metadata to be derived again, and returns whether there are any.
+   */
   invalidateWithMetadata(): boolean {
     const mask = fieldMask('metadata');
-    const records = [...this.scope.fold.records()].filter((record) => this.scope.read(record, mask) !== null);
+    const records = [...this.scope.fold.records()].filter(
+      (record) => this.scope.read(record, mask) !== null,
+    );
     for (const record of records) this.#backlog.records.set(record, true);
     return records.length > 0;
   }
@@ -334,13 +386,18 @@ export class EntryScope {
     // A fact that is given a date ends the same values as one that was learned with it.
     const getsDate = given.validFrom != null && !this.periods.isMarked(id);
     const draft = getsDate
-      ? { ...given, succession: this.periods.isFunctional(given.relation ?? this.read(id)?.relation ?? null) }
+      ? {
+          ...given,
+          succession: this.periods.isFunctional(given.relation ?? this.read(id)?.relation ?? null),
+        }
       : given;
     return this.#writeToRecord(
       id,
       (record, writer) => {
         let written: WriteResult | null = null;
-        for (const part of draftToChanges(draft)) if (written?.ok !== false) written = writer.update(record, part, now);
+        for (const part of draftToChanges(draft)) {
+          if (written?.ok !== false) written = writer.update(record, part, now);
+        }
         return written!;
       },
       now,
@@ -352,7 +409,11 @@ export class EntryScope {
   }
 
   resolve(id: string, draft: EntryDraft, now: Millis): WriteResult {
-    return this.#writeToRecord(id, (record, writer) => writer.resolve(record, draftToChanges(draft)[0]!, now), now);
+    return this.#writeToRecord(
+      id,
+      (record, writer) => writer.resolve(record, draftToChanges(draft)[0]!, now),
+      now,
+    );
   }
 
   retract(id: string, now: Millis): WriteResult {
@@ -364,8 +425,9 @@ export class EntryScope {
   }
 
   /**
-   * Deletes the memory, overriding concurrent revisions, and erases the payloads of all its operations on every replica that
-   * receives the erasure. Takes O(operations) time, which is acceptable because erasure is rare.
+   * Deletes the memory, overriding concurrent revisions, and erases the payloads of all its
+   * operations on every replica that receives the erasure. Takes O(operations) time, which is
+   * acceptable because erasure is rare.
    */
   erase(id: string, now: Millis): WriteResult {
     return this.#writeToRecord(
@@ -403,14 +465,16 @@ export class EntryScope {
   }
 
   /**
-   * Derives the entries that operations changed until the budget `work` runs out, at about one unit per entry. Local writes come
-   * first, because their callers may be waiting to read them.
+   * Derives the entries that operations changed until the budget `work` runs out, at about one unit
+   * per entry. Local writes come first, because their callers may be waiting to read them.
    */
   refresh(work: { left: number } = { left: Infinity }): EntryChanges {
     const refreshResult: RefreshResult = { engrams: new Map(), opened: [], closed: [] };
     const { records } = this.#backlog;
     const localRecords = new Set(this.#localWrites.splice(0).slice(0, LOCAL_WRITES_MAX));
-    for (const record of localRecords) if (records.delete(record)) this.#refreshRecord(record, refreshResult, work);
+    for (const record of localRecords) {
+      if (records.delete(record)) this.#refreshRecord(record, refreshResult, work);
+    }
     const affected = this.#updatePeriods(refreshResult, work).slice(0, LOCAL_WRITES_MAX);
     for (const record of [...localRecords, ...affected]) {
       const group = this.#groupByRecord.get(record) ?? '';
@@ -429,23 +493,38 @@ export class EntryScope {
     }
     this.#updatePeriods(refreshResult, work);
     const { engrams: entries, opened, closed } = refreshResult;
-    const gone = [...entries].filter(([, entry]) => entry === null).map(([record]) => formatEntryId(this.scope, record));
-    return { engrams: [...entries.values()].filter((each) => each !== null).map(fitToRecord), gone, opened, closed };
+    const gone = [...entries]
+      .filter(([, entry]) => entry === null)
+      .map(([record]) => formatEntryId(this.scope, record));
+    return {
+      engrams: [...entries.values()].filter((each) => each !== null).map(fitToRecord),
+      gone,
+      opened,
+      closed,
+    };
   }
 
-  /** Returns the backlog's recovery mark to store, null to delete it, or undefined if it is unchanged. */
+  /**
+   * Returns the backlog's recovery mark to store, null to delete it, or undefined if it is
+   * unchanged.
+   */
   takeRecoveryMark(): Json | undefined {
     return this.#backlog.takeMark(this.hasStaleEntries, this.scope.early());
   }
 
-  /** Derives one record by itself. If it belongs to a group, its entry is reported later, when the group is evaluated. */
+  /**
+   * Derives one record by itself. If it belongs to a group, its entry is reported later, when the
+   * group is evaluated.
+   */
   #refreshRecord(record: LocalDot, refreshResult: RefreshResult, work: { left: number }): void {
     const derived = this.#derive(record);
     const { text = '', sources = [] } = derived?.engram ?? {};
     work.left -= 1 + Math.floor(text.length / TEXT_CHARS) + sources.length;
     const id = formatEntryId(this.scope, record);
     this.#setConflict(id, derived === null ? null : this.#recordConflict(derived), refreshResult);
-    for (const source of sources) this.#trackSource(source, parseEntryId(this.scope, source)).records.add(record);
+    for (const source of sources) {
+      this.#trackSource(source, parseEntryId(this.scope, source)).records.add(record);
+    }
     const dependents = this.#dependents.get(id);
     const authority = derived?.engram.authority ?? 1000;
     // If other memories cite this one and its authority has changed, their entries are stale too.
@@ -462,14 +541,20 @@ export class EntryScope {
       this.#markGroupDirty(before);
     }
     if (group === undefined) {
-      refreshResult.engrams.set(record, derived === null ? null : this.periods.apply(derived.engram));
+      refreshResult.engrams.set(
+        record,
+        derived === null ? null : this.periods.apply(derived.engram),
+      );
     } else {
       this.#addToGroup(group, record, answerKey(derived!.engram));
       this.#markGroupDirty(group).add(record);
     }
   }
 
-  /** Reports the entries whose validity has changed because of other memories, or queues them. Returns their records. */
+  /**
+   * Reports the entries whose validity has changed because of other memories, or queues them.
+   * Returns their records.
+   */
   #updatePeriods({ engrams }: RefreshResult, work: { left: number }): readonly LocalDot[] {
     const parsed = this.periods.update().flatMap((id) => parseEntryId(this.scope, id) ?? []);
     const records = parsed.filter((record) => this.scope.fold.has(record));
@@ -487,19 +572,33 @@ export class EntryScope {
     return records;
   }
 
-  /** Evaluates a group and reports its members' entries, because a conflict or a rule's choice affects all of them. */
-  #evaluateGroup(group: string, changed: Set<LocalDot>, refreshResult: RefreshResult, work: { left: number }): void {
+  /**
+   * Evaluates a group and reports its members' entries, because a conflict or a rule's choice
+   * affects all of them.
+   */
+  #evaluateGroup(
+    group: string,
+    changed: Set<LocalDot>,
+    refreshResult: RefreshResult,
+    work: { left: number },
+  ): void {
     const members = this.#readMembers(group);
     this.#setConflict(group, this.#groupConflict(group, members), refreshResult);
-    const all = new Map<LocalDot, memory.EngramRecord | null>(members.map(({ record, engram: entry }) => [record, entry]));
+    const all = new Map<LocalDot, memory.EngramRecord | null>(
+      members.map(({ record, engram: entry }) => [record, entry]),
+    );
     for (const record of changed) {
       if (all.size >= GROUP_MAX + CHANGED_MAX) break;
       if (!all.has(record)) all.set(record, this.#derive(record)?.engram ?? null);
       changed.delete(record);
     }
-    if (changed.size > 0) this.#dirtyGroups.set(group, changed); // a group can have thousands of members, so defer the rest
+    // A group can have thousands of members, so defer the rest.
+    if (changed.size > 0) this.#dirtyGroups.set(group, changed);
     for (const [record, entry] of all) {
-      refreshResult.engrams.set(record, entry === null ? null : this.#withGroupState(record, entry));
+      refreshResult.engrams.set(
+        record,
+        entry === null ? null : this.#withGroupState(record, entry),
+      );
     }
     work.left -= all.size;
   }
@@ -510,8 +609,15 @@ export class EntryScope {
     return known;
   }
 
-  /** Sets the conflict of an entry or group, and reports the one that closed and the one that opened. */
-  #setConflict(about: string, conflict: FoundConflict | null, { opened, closed }: RefreshResult): void {
+  /**
+   * Sets the conflict of an entry or group, and reports the one that closed and the one that
+   * opened.
+   */
+  #setConflict(
+    about: string,
+    conflict: FoundConflict | null,
+    { opened, closed }: RefreshResult,
+  ): void {
     const before = this.#conflicts.get(about);
     if (before?.id === conflict?.id) return;
     if (before !== undefined) closed.push(before.id);
@@ -531,10 +637,18 @@ export class EntryScope {
     return this.#writer;
   }
 
-  #writeToRecord(id: string, write: (record: LocalDot, writer: ScopeWriter) => WriteResult, now: Millis): WriteResult {
+  #writeToRecord(
+    id: string,
+    write: (record: LocalDot, writer: ScopeWriter) => WriteResult,
+    now: Millis,
+  ): WriteResult {
     const record = parseEntryId(this.scope, id);
     if (record === null || this.scope.fold.record(record) === null) {
-      return { ok: false, reason: 'no-record', message: `there is no memory ${id} in ${this.name}` };
+      return {
+        ok: false,
+        reason: 'no-record',
+        message: `there is no memory ${id} in ${this.name}`,
+      };
     }
     this.#localWrites.push(record);
     return write(record, this.#currentWriter(now));
@@ -545,30 +659,43 @@ export class EntryScope {
     return derived === null ? null : this.#withGroupState(record, derived.engram);
   }
 
-  /** Derives a record's entry, with its authority capped by its sources. The state of its group is not applied. */
+  /**
+   * Derives a record's entry, with its authority capped by its sources. The state of its group is
+   * not applied.
+   */
   #derive(record: LocalDot): DerivedEntry | null {
     const derived = deriveEntry(this.scope, record, this.#choiceForType, this.#rules);
     if (derived === null || derived.engram.sources.length === 0) return derived;
     const { engram: entry } = derived;
-    const authority = Math.min(entry.authority, this.#minSourceAuthority(record, entry.sources, false));
+    const authority = Math.min(
+      entry.authority,
+      this.#minSourceAuthority(record, entry.sources, false),
+    );
     return { ...derived, engram: { ...entry, authority } };
   }
 
   /**
-   * Computes a record's authority: the lowest of its own and that of its sources. `cachedOnly` avoids recursion by considering
-   * only the sources that are already in `#dependents`. The others take effect once they have been derived.
+   * Computes a record's authority: the lowest of its own and that of its sources. `cachedOnly`
+   * avoids recursion by considering only the sources that are already in `#dependents`. The others
+   * take effect once they have been derived.
    */
   #authority(record: LocalDot, cachedOnly = false): number | null {
     const provenance = readProvenance(this.scope, record, this.#choiceForType, this.#rules);
     return provenance === null
       ? null
-      : Math.min(provenance.authority, this.#minSourceAuthority(record, provenance.sources, cachedOnly));
+      : Math.min(
+          provenance.authority,
+          this.#minSourceAuthority(record, provenance.sources, cachedOnly),
+        );
   }
 
   readonly #choiceForType = (type: memory.MemoryType, fact: boolean): ConflictChoice =>
     this.#conflictRule(revisionConflictKind(type, fact));
 
-  /** Applies the result of the group's evaluation to an entry: its end of validity, and whether it is contested or archived. */
+  /**
+   * Applies the result of the group's evaluation to an entry: its end of validity, and whether it
+   * is contested or archived.
+   */
   #withGroupState(record: LocalDot, ungroupedEntry: memory.EngramRecord): memory.EngramRecord {
     const group = this.#groupByRecord.get(record);
     if (group === undefined) return this.periods.apply(ungroupedEntry);
@@ -581,20 +708,22 @@ export class EntryScope {
       return { ...entry, contested: true, values: conflict.sides.map(formatAnswer) };
     }
     const chosen = this.#chosen.get(group);
-    // The members that the rule did not select appear as archived, and can still be read. A fact that has just been given an end
-    // date is exempt, because it is history and not a loser.
+    // The members that the rule did not select appear as archived, and can still be read. A fact
+    // that has just been given an end date is exempt, because it is history and not a loser.
     return chosen === undefined || chosen === record || entry.validTo !== ungroupedEntry.validTo
       ? entry
       : { ...entry, archived: true };
   }
 
   #withPeriod(starts: readonly DatedValue[], entry: memory.EngramRecord): memory.EngramRecord {
-    return this.periods.apply(this.periods.isMarked(entry.id) ? entry : withDerivedEnd(starts, entry));
+    return this.periods.apply(
+      this.periods.isMarked(entry.id) ? entry : withDerivedEnd(starts, entry),
+    );
   }
 
   /**
-   * Returns the lowest authority among the sources in this scope. It is computed from the sources, because the authority that the
-   * writer stored cannot be trusted.
+   * Returns the lowest authority among the sources in this scope. It is computed from the sources,
+   * because the authority that the writer stored cannot be trusted.
    */
   #minSourceAuthority(record: LocalDot, sources: readonly string[], cachedOnly: boolean): number {
     let least = 1000;
@@ -638,12 +767,18 @@ export class EntryScope {
     const { id, type, subject, relation } = entry;
     const about = subject === null ? id : `${subject} ${relation ?? ''}`.trim();
     const sides = answers.map((each) => ({ ...each, engram: id }));
-    const found = buildConflict(this.scope, revisionConflictKind(type, subject !== null && relation !== null), about, sides);
+    const found = buildConflict(
+      this.scope,
+      revisionConflictKind(type, subject !== null && relation !== null),
+      about,
+      sides,
+    );
     return found === null || fieldElements(view, 'kept').includes(found.id) ? null : found;
   }
 
   /**
-   * Returns the conflict among a group's members, if any, and records in `#chosen` which member the conflict rule selects.
+   * Returns the conflict among a group's members, if any, and records in `#chosen` which member the
+   * conflict rule selects.
    * - Facts conflict if their objects differ and their validity periods overlap.
    * - Skill versions conflict if more than one has no successor.
    */
@@ -651,7 +786,9 @@ export class EntryScope {
     const isSkillGroup = group.startsWith('skill ');
     const starts = isSkillGroup
       ? []
-      : datedValues(members.map(({ engram: entry }) => entry).filter(({ id }) => !this.periods.isMarked(id)));
+      : datedValues(
+          members.map(({ engram: entry }) => entry).filter(({ id }) => !this.periods.isMarked(id)),
+        );
     const known = this.#groups.get(group);
     if (known !== undefined) known.starts = starts;
     const periods = new Map(members.map((each) => [each, this.#withPeriod(starts, each.engram)]));
@@ -663,11 +800,20 @@ export class EntryScope {
     });
     const conflicting = isSkillGroup
       ? // The versions that no other member refines.
-        members.filter(({ engram: entry }) => !members.some(({ improves }) => improves === entry.id))
+        members.filter(
+          ({ engram: entry }) => !members.some(({ improves }) => improves === entry.id),
+        )
       : open.filter((a) =>
-          open.some((b) => a !== b && a.answer.object !== b.answer.object && periodsOverlap(periods.get(a)!, periods.get(b)!)),
+          open.some(
+            (b) =>
+              a !== b &&
+              a.answer.object !== b.answer.object &&
+              periodsOverlap(periods.get(a)!, periods.get(b)!),
+          ),
         );
-    const sides = conflicting.map(({ answer, engram: entry }) => ({ ...answer, engram: entry.id })).toSorted(newestFirst);
+    const sides = conflicting
+      .map(({ answer, engram: entry }) => ({ ...answer, engram: entry.id }))
+      .toSorted(newestFirst);
     const { subject = '', relation = '' } = members[0]?.engram ?? {};
     const found = buildConflict(
       this.scope,
@@ -678,10 +824,17 @@ export class EntryScope {
     this.#chosen.delete(group);
     const rule = this.#conflictRule(isSkillGroup ? 'skill' : 'belief');
     if (isSkillGroup || (found !== null && (rule === 'newest' || rule === 'highest-confidence'))) {
-      const scores = new Map(members.map((each) => [each, isSkillGroup ? skillScore(each, members) : each.answer.confidence]));
+      const scores = new Map(
+        members.map((each) => [
+          each,
+          isSkillGroup ? skillScore(each, members) : each.answer.confidence,
+        ]),
+      );
       const candidates = isSkillGroup ? members : conflicting;
       const [best] = candidates.toSorted(
-        (a, b) => (rule === 'newest' ? 0 : scores.get(b)! - scores.get(a)!) || newestFirst(a.answer, b.answer),
+        (a, b) =>
+          (rule === 'newest' ? 0 : scores.get(b)! - scores.get(a)!) ||
+          newestFirst(a.answer, b.answer),
       );
       if (best !== undefined) this.#chosen.set(group, best.record);
     }
@@ -697,14 +850,27 @@ export class EntryScope {
     if (derived === null || derived.engram.archived) return [];
     const { view, answers, engram: entry } = derived;
     const improves = readRefinement(view)?.improved ?? null;
-    return [{ record, engram: entry, answer: answers[0]!, improves, kept: fieldElements(view, 'kept') }];
+    return [
+      { record, engram: entry, answer: answers[0]!, improves, kept: fieldElements(view, 'kept') },
+    ];
   }
 
-  #groupKey({ view, engram: { id, type, subject, relation, object, archived } }: DerivedEntry): string | undefined {
+  #groupKey({
+    view,
+    engram: { id, type, subject, relation, object, archived },
+  }: DerivedEntry): string | undefined {
     if (archived) return undefined; // an archived memory cannot conflict
-    if (this.isGoverned) return undefined; // no conflict rule may prefer a proposal to the agreed memory
+    // No conflict rule may prefer a proposal to the agreed memory.
+    if (this.isGoverned) return undefined;
     if (type === 'procedural') return `skill ${readRefinement(view)?.first ?? id}`;
-    if (subject === null || relation === null || object === null || !this.#rules.functional.has(relation)) return undefined;
+    if (
+      subject === null ||
+      relation === null ||
+      object === null ||
+      !this.#rules.functional.has(relation)
+    ) {
+      return undefined;
+    }
     return `facts ${factKey(subject, relation)}`;
   }
 
@@ -715,7 +881,10 @@ export class EntryScope {
     if (before === answer) return;
     this.#groups.set(group, known);
     known.all.set(record, answer);
-    known.newest = this.#selectNewest(before === undefined ? [...known.newest, record] : [...known.all.keys()], known);
+    known.newest = this.#selectNewest(
+      before === undefined ? [...known.newest, record] : [...known.all.keys()],
+      known,
+    );
   }
 
   #removeFromGroup(group: string, record: LocalDot): void {
@@ -723,8 +892,11 @@ export class EntryScope {
     const known = this.#groups.get(group);
     if (known === undefined) return;
     known.all.delete(record);
-    if (known.all.size === 0) this.#groups.delete(group);
-    else if (known.newest.includes(record)) known.newest = this.#selectNewest([...known.all.keys()], known);
+    if (known.all.size === 0) {
+      this.#groups.delete(group);
+    } else if (known.newest.includes(record)) {
+      known.newest = this.#selectNewest([...known.all.keys()], known);
+    }
   }
 
   /** Selects the members of a group to compare, newest first. */
@@ -735,7 +907,9 @@ export class EntryScope {
       id: formatEntryId(this.scope, record),
     }));
     const sorted = dated.toSorted((a, b) => b.at - a.at || (a.id < b.id ? -1 : 1));
-    return representatives(sorted, ({ record }) => all.get(record)!, GROUP_MAX).map(({ record }) => record);
+    return representatives(sorted, ({ record }) => all.get(record)!, GROUP_MAX).map(
+      ({ record }) => record,
+    );
   }
 }
 
@@ -744,12 +918,17 @@ function newestFirst(a: LiveAnswer, b: LiveAnswer): number {
 }
 
 /**
- * Estimates a skill version's success rate, in thousandths. Two imaginary trials are added to the real ones (a Beta prior). They
- * score as much as the previous version or, for a first version, as the author's confidence. A new version therefore gets tried,
- * and is abandoned if it fails.
+ * Estimates a skill version's success rate, in thousandths. Two imaginary trials are added to the
+ * real ones (a Beta prior). They score as much as the previous version or, for a first version, as
+ * the author's confidence. A new version therefore gets tried, and is abandoned if it fails.
  */
-function skillScore({ engram: entry, answer, improves }: Member, members: readonly Member[], depth = 0): number {
-  const before = depth < GROUP_MAX ? members.find((each) => each.engram.id === improves) : undefined;
+function skillScore(
+  { engram: entry, answer, improves }: Member,
+  members: readonly Member[],
+  depth = 0,
+): number {
+  const before =
+    depth < GROUP_MAX ? members.find((each) => each.engram.id === improves) : undefined;
   const start = before === undefined ? answer.confidence : skillScore(before, members, depth + 1);
   const { succeeded, failed } = entry;
   return Math.floor((succeeded * 1000 + start * 2) / (succeeded + failed + 2));

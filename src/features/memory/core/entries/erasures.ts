@@ -2,19 +2,26 @@
  * Propagates the erasure of a memory to everything else that contains its text:
  *
  * - copies that were made of it, for example by promoting or sharing it;
- * - memories that it was consolidated from or into (consolidation replaces duplicates with one memory that cites them as
- * sources);
+ * - memories that it was consolidated from or into (consolidation replaces duplicates with one
+ *   memory that cites them as sources);
  * - revisions by replicas that had not yet received the erasure.
  *
- * Every replica does this for its own data, as durable tasks that each handle one memory per turn. A deleted memory leaves a
- * tombstone, which says whether the memory was `erased` or only withdrawn. A withdrawn memory's text is still in the log.
+ * Every replica does this for its own data, as durable tasks that each handle one memory per turn.
+ * A deleted memory leaves a tombstone, which says whether the memory was `erased` or only
+ * withdrawn. A withdrawn memory's text is still in the log.
  */
 import { memory } from '../../../../core/contracts/index.ts';
 import type { Millis } from '../../../../core/kernel/index.ts';
 import type { StoredRecord } from '../../../../core/ports/index.ts';
 import { type TableOf, type TableEffects, isRecordOf } from '../../../../core/ports/tables.ts';
 import type { Envelope } from '../../../../core/protocol/index.ts';
-import { hostMayWrite, mayRead, mayDelete, type Requester, parseRequester } from '../sharing/access.ts';
+import {
+  hostMayWrite,
+  mayRead,
+  mayDelete,
+  type Requester,
+  parseRequester,
+} from '../sharing/access.ts';
 import { contentKey } from './entry-derivation.ts';
 import type { EntryScope, EntryChanges } from './entry-scope.ts';
 import { CopyIndex, isConsolidated, mergedSideIds } from './copy-index.ts';
@@ -26,10 +33,15 @@ import type { WriteResult } from '../log/writer.ts';
 
 /** Pending erasure tasks, keyed by memory id and task kind. */
 const TASK_TABLE: TableOf<'doomed', Requester> = 'doomed';
-/** The `ErasureReport` of each requested erasure, by memory id. It is kept long enough for the caller to read it. */
+/**
+ * The `ErasureReport` of each requested erasure, by memory id. It is kept long enough for the
+ * caller to read it.
+ */
 export const ERASURE_TABLE: TableOf<'erasure', ErasureReport> = 'erasure';
 const REPORT_TTL_MS: Millis = 3_600_000;
-const KEPT_MAX = 400; // the most unerased memories that a report lists, so that it stays below the size limit of a record
+// The most unerased memories that a report lists, so that it stays below the size limit of a
+// record.
+const KEPT_MAX = 400;
 const TASK_TIMER = 'engram/erase ';
 const REPORT_TIMER = 'engram/report ';
 
@@ -42,14 +54,18 @@ export type KeptMemory = {
    * - `in-use`: a duplicate that is not archived, or that another memory lists as a source.
    * - `not-owned`: another agent's duplicate.
    * - `refused`: this replica may not write to its scope, or a policy forbids it.
-   * - `pending`: the memory is erased, but a handler's `ctx.learn` with the same text has not been stored or discarded yet.
+   * - `pending`: the memory is erased, but a handler's `ctx.learn` with the same text has not been
+   *   stored or discarded yet.
    */
   readonly reason: 'in-use' | 'not-owned' | 'refused' | 'pending';
   /** A human-readable explanation. */
   readonly message: string;
 };
 
-/** How many copies were erased, which memories could not be erased, and with which agents the memory had been shared. */
+/**
+ * How many copies were erased, which memories could not be erased, and with which agents the memory
+ * had been shared.
+ */
 export type ErasureReport = {
   readonly copies: number;
   readonly kept: readonly KeptMemory[];
@@ -61,7 +77,8 @@ export type ErasureReport = {
  *
  * - `copy`: erase the memory and its own copies.
  * - `alone`: erase only the memory.
- * - `follower`: the memory lists the erased memory as a source. Erase it only if it turns out to be a consolidation.
+ * - `follower`: the memory lists the erased memory as a source. Erase it only if it turns out to be
+ *   a consolidation.
  * - `rest`: the memory is already erased. Erase the operations that arrived for it afterwards.
  */
 type TaskKind = 'copy' | 'alone' | 'follower' | 'rest';
@@ -72,12 +89,16 @@ interface Task {
   readonly job: Job;
 }
 
-/** One erasure, shared by its tasks, with the totals for its report. After a restart the tasks continue without a report. */
+/**
+ * One erasure, shared by its tasks, with the totals for its report. After a restart the tasks
+ * continue without a report.
+ */
 interface Job {
   /** Who asked for the erasure. Its tasks run with that sender's permissions. */
   readonly speaker: Requester;
   /**
-   * The erased memory's `contentKey`, which is equal for memories with the same content. Null if it is not known on this host.
+   * The erased memory's `contentKey`, which is equal for memories with the same content. Null if it
+   * is not known on this host.
    */
   readonly gist: string | null;
   readonly kept: Map<string, KeptMemory>;
@@ -86,13 +107,17 @@ interface Job {
 }
 
 export class Erasures {
-  /** Called for each erased memory, possibly several times. Returns the agents with which the memory was shared. */
+  /**
+   * Called for each erased memory, possibly several times. Returns the agents with which the memory
+   * was shared.
+   */
   onErased: (id: string, turn: Turn) => readonly string[] = () => [];
   readonly #scopes: ScopeRegistry;
   readonly #policy: PolicyCheck;
   readonly #host: Requester;
   /**
-   * Finds a memory's followers: the memories that contain its text (it is in their `originals`) or cite it (in their `sources`).
+   * Finds a memory's followers: the memories that contain its text (it is in their `originals`) or
+   * cite it (in their `sources`).
    */
   readonly #copies = new CopyIndex();
   readonly #tasks: Map<string, Task> = new Map();
@@ -100,7 +125,8 @@ export class Erasures {
   /** Ids that this host has erased, and whose copies are already scheduled. */
   readonly #handled: Set<string> = new Set();
   /**
-   * Records whose text this host tried and failed to erase. They are not retried, because that would write operations forever.
+   * Records whose text this host tried and failed to erase. They are not retried, because that
+   * would write operations forever.
    */
   readonly #unerasable: Set<string> = new Set();
 
@@ -141,7 +167,8 @@ export class Erasures {
   }
 
   /**
-   * Indexes the changed memories, and schedules the erasure of any that is a copy of an erased one. `turn` is null at startup.
+   * Indexes the changed memories, and schedules the erasure of any that is a copy of an erased one.
+   * `turn` is null at startup.
    */
   changed({ engrams, gone }: Pick<EntryChanges, 'engrams' | 'gone'>, turn: Turn | null): void {
     for (const entry of engrams) {
@@ -156,12 +183,15 @@ export class Erasures {
   hasRemains(scope: EntryScope, id: string): boolean {
     const tombstone = tombstoneKind(scope, id);
     if (tombstone !== 'erased') return tombstone !== null;
-    return hasUnerasedText(scope, id) || this.#copies.findFollowers(id).some(([, { originals }]) => originals.includes(id));
+    return (
+      hasUnerasedText(scope, id) ||
+      this.#copies.findFollowers(id).some(([, { originals }]) => originals.includes(id))
+    );
   }
 
   /**
-   * Erases a memory. The caller must have checked permission. `kept` lists the memories found so far that cannot be erased, and
-   * the report has the final list.
+   * Erases a memory. The caller must have checked permission. `kept` lists the memories found so
+   * far that cannot be erased, and the report has the final list.
    */
   begin(
     name: string,
@@ -187,8 +217,9 @@ export class Erasures {
   }
 
   /**
-   * Handles a memory that was deleted. If it was erased, and this host has not dealt with that yet, this schedules the erasure of
-   * its remaining text and its copies. That is the case when a peer erased it.
+   * Handles a memory that was deleted. If it was erased, and this host has not dealt with that yet,
+   * this schedules the erasure of its remaining text and its copies. That is the case when a peer
+   * erased it.
    */
   #onDeleted(id: string, turn: Turn): void {
     const scope = this.#scopes.findByEntryId(id);
@@ -197,7 +228,9 @@ export class Erasures {
     this.#copies.remove(id, turn.out);
     if (this.#handled.delete(id)) return;
     const job = newJob(this.#host);
-    if (!this.#unerasable.has(id) && this.#mayWrite(scope) && hasUnerasedText(scope, id)) this.#schedule('rest', id, job, turn);
+    if (!this.#unerasable.has(id) && this.#mayWrite(scope) && hasUnerasedText(scope, id)) {
+      this.#schedule('rest', id, job, turn);
+    }
     this.#scheduleCopies(id, job, turn);
   }
 
@@ -205,7 +238,9 @@ export class Erasures {
     const scope = this.#scopes.findByEntryId(id);
     if (scope === null) return;
     if (kind === 'rest') {
-      if (hasUnerasedText(scope, id)) eraseWithCopies(this.#scopes.getForWrite(scope.name, turn.out), id, turn.now);
+      if (hasUnerasedText(scope, id)) {
+        eraseWithCopies(this.#scopes.getForWrite(scope.name, turn.out), id, turn.now);
+      }
       if (hasUnerasedText(scope, id)) this.#unerasable.add(id);
       return;
     }
@@ -213,12 +248,17 @@ export class Erasures {
     if (tombstone === 'erased' || (kind === 'alone' && tombstone !== null)) return;
     if (kind === 'follower' && !this.#isConsolidation(scope, id, job)) return;
     const refusal = this.#refusal(scope, job.speaker, turn);
-    const written = refusal ?? this.#erase(this.#scopes.getForWrite(scope.name, turn.out), id, kind !== 'alone', job, turn);
+    const written =
+      refusal ??
+      this.#erase(this.#scopes.getForWrite(scope.name, turn.out), id, kind !== 'alone', job, turn);
     if (written.ok) job.copies += 1;
     else job.kept.set(id, { id, reason: 'refused', message: written.message.slice(0, 400) });
   }
 
-  /** Erases one memory, and schedules tasks for its copies and for the memories that it was made from. */
+  /**
+   * Erases one memory, and schedules tasks for its copies and for the memories that it was made
+   * from.
+   */
   #erase(scope: EntryScope, id: string, withCopies: boolean, job: Job, turn: Turn): WriteResult {
     const entry = scope.read(id);
     const written = withCopies ? eraseWithCopies(scope, id, turn.now) : scope.erase(id, turn.now);
@@ -246,26 +286,42 @@ export class Erasures {
   }
 
   /**
-   * Returns the memories whose text this one was made from. For a consolidation, these are its sources, which all have the same
-   * content. For any other memory, they are the sides of a conflict that were merged into it, if any.
+   * Returns the memories whose text this one was made from. For a consolidation, these are its
+   * sources, which all have the same content. For any other memory, they are the sides of a
+   * conflict that were merged into it, if any.
    */
-  #constituents(scope: EntryScope, entry: memory.EngramRecord, requester: Requester): readonly memory.EngramRecord[] {
+  #constituents(
+    scope: EntryScope,
+    entry: memory.EngramRecord,
+    requester: Requester,
+  ): readonly memory.EngramRecord[] {
     if (!mayRead(requester, scope.name, this.#scopes.settings(scope.name))) return [];
-    const read = (ids: readonly string[]): readonly memory.EngramRecord[] => ids.flatMap((each) => scope.read(each) ?? []);
+    const read = (ids: readonly string[]): readonly memory.EngramRecord[] =>
+      ids.flatMap((each) => scope.read(each) ?? []);
     const sources = entry.sources.length < 2 ? [] : read(entry.sources);
     const contentKeys = new Set(sources.map(contentKey));
     const hasAllSources = sources.length === entry.sources.length;
-    const isDuplicate = contentKeys.size === 1 && (hasAllSources || isConsolidated(entry) || contentKeys.has(contentKey(entry)));
+    const isDuplicate =
+      contentKeys.size === 1 &&
+      (hasAllSources || isConsolidated(entry) || contentKeys.has(contentKey(entry)));
     return isDuplicate ? sources : read(mergedSideIds(entry));
   }
 
-  #whyKept(scope: EntryScope, constituent: memory.EngramRecord, requester: Requester): KeptMemory | null {
+  #whyKept(
+    scope: EntryScope,
+    constituent: memory.EngramRecord,
+    requester: Requester,
+  ): KeptMemory | null {
     const { id, author, archived } = constituent;
     if (!mayDelete(requester, author, this.#scopes.settings(scope.name))) {
       return { id, reason: 'not-owned', message: `it has the same text and belongs to ${author}` };
     }
-    if (!archived) return { id, reason: 'in-use', message: 'it has the same text and is not archived' };
-    return scope.isSource(id) ? { id, reason: 'in-use', message: 'it has the same text and other memories depend on it' } : null;
+    if (!archived) {
+      return { id, reason: 'in-use', message: 'it has the same text and is not archived' };
+    }
+    return scope.isSource(id)
+      ? { id, reason: 'in-use', message: 'it has the same text and other memories depend on it' }
+      : null;
   }
 
   /**
@@ -286,14 +342,22 @@ export class Erasures {
     return isDuplicate;
   }
 
-  #refusal(scope: EntryScope, requester: Requester, turn: Turn): { readonly ok: false; readonly message: string } | null {
-    if (!this.#mayWrite(scope)) return { ok: false, message: `this replica may not write to ${scope.name}` };
+  #refusal(
+    scope: EntryScope,
+    requester: Requester,
+    turn: Turn,
+  ): { readonly ok: false; readonly message: string } | null {
+    if (!this.#mayWrite(scope)) {
+      return { ok: false, message: `this replica may not write to ${scope.name}` };
+    }
     const envelope = { id: turn.ctx.nextId(), type: memory.EraseIntent.type, data: {} } as Envelope;
     return this.#policy.refusal({ ...turn, speaker: requester, envelope }, scope.name);
   }
 
   #mayWrite({ name, scope }: EntryScope): boolean {
-    return hostMayWrite(this.#host.name, this.#scopes.settings(name)) && scope.keys?.mayWrite !== false;
+    return (
+      hostMayWrite(this.#host.name, this.#scopes.settings(name)) && scope.keys?.mayWrite !== false
+    );
   }
 
   #isErased(id: string): boolean {
@@ -313,7 +377,11 @@ export class Erasures {
   #report({ now, out }: Turn): void {
     if (this.busy) return;
     for (const [id, { copies, kept, recipients }] of this.#jobs) {
-      const report: ErasureReport = { copies, kept: [...kept.values()].slice(0, KEPT_MAX), recipients: [...recipients] };
+      const report: ErasureReport = {
+        copies,
+        kept: [...kept.values()].slice(0, KEPT_MAX),
+        recipients: [...recipients],
+      };
       const isEmpty = copies + kept.size + recipients.size === 0;
       out.put(ERASURE_TABLE, id, isEmpty ? null : report);
       if (!isEmpty) out.timer(REPORT_TIMER + id, now + REPORT_TTL_MS);

@@ -10,6 +10,10 @@ export function hasValue({
   return subject != null && object != null && relation?.startsWith('trust:') !== true;
 }
 
-export function replacedIds({ links = [] }: { readonly links?: readonly memory.Link[] }): readonly string[] {
+export function replacedIds({
+  links = [],
+}: {
+  readonly links?: readonly memory.Link[];
+}): readonly string[] {
   return links.flatMap(({ kind, to }) => (kind === memory.REPLACES_LINK ? to : []));
 }

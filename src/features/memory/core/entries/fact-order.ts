@@ -1,18 +1,22 @@
 /**
  * Orders the values of one fact in time, and derives from that order when each value ends.
  *
- * Only explicit dates reorder values. A value without a date follows everything that was stated before it and had started by
- * then. The order is total, so values cannot end each other in a cycle.
+ * Only explicit dates reorder values. A value without a date follows everything that was stated
+ * before it and had started by then. The order is total, so values cannot end each other in a
+ * cycle.
  */
 import { compareStamps, type HybridStamp } from '../../../../core/structures/hybrid-clock.ts';
 import { placesAfterEndedValues } from '../../../../migrations/features/memory/core/entries/fact-places.ts';
 
 /**
- * Which values a fact may end. It is stored with the fact, so that every replica derives the same result.
- * - `null`: the fact has none, as a copy or an import. Among such facts only `withDerivedEnd` applies.
+ * Which values a fact may end. It is stored with the fact, so that every replica derives the same
+ * result.
+ * - `null`: the fact has none, as a copy or an import. Among such facts only `withDerivedEnd`
+ *   applies.
  * - `false`: none. If its relation is not functional, no other value ends it either.
  * - `true`: those that its `validFrom` follows.
- * - A timestamp: also, without a date, those written up to then, which its writer had seen. Concurrent values conflict.
+ * - A timestamp: also, without a date, those written up to then, which its writer had seen.
+ *   Concurrent values conflict.
  */
 export type Succession = HybridStamp | boolean | null;
 
@@ -36,7 +40,10 @@ export interface Period {
   readonly to: number | null;
 }
 
-/** A value that can end earlier ones, in a list that runs forward in time. `nextDifferent` skips repeats of the value. */
+/**
+ * A value that can end earlier ones, in a list that runs forward in time. `nextDifferent` skips
+ * repeats of the value.
+ */
 interface Successor {
   readonly statement: Statement;
   readonly start: number;
@@ -52,7 +59,8 @@ export function derivePeriods(statements: readonly Statement[]): Map<string, Per
   let marked: Successor | null = null;
   for (const one of timeline.toReversed()) {
     if (one.succession === false && !one.isFunctional) continue;
-    let later: Successor | null = one.validTo !== null ? null : one.succession === null ? marked : all;
+    let later: Successor | null =
+      one.validTo !== null ? null : one.succession === null ? marked : all;
     while (later !== null && !canEnd(later.statement, one)) {
       later = later.statement.object === one.object ? later.nextDifferent : later.next;
     }
@@ -65,7 +73,10 @@ export function derivePeriods(statements: readonly Statement[]): Map<string, Per
   const endedValues = new Set<string>();
   for (const one of timeline) {
     // An undated value that follows another one did not hold before it was stated.
-    const follows = one.validFrom === null && isUndatedSuccessor(one) && endedValues.size > (endedValues.has(one.object) ? 1 : 0);
+    const follows =
+      one.validFrom === null &&
+      isUndatedSuccessor(one) &&
+      endedValues.size > (endedValues.has(one.object) ? 1 : 0);
     const to = ends.get(one.id) ?? null;
     if (follows || to !== null) periods.set(one.id, { from: follows ? one.at : null, to });
     if (to !== null || one.validTo !== null) endedValues.add(one.object);
@@ -74,7 +85,9 @@ export function derivePeriods(statements: readonly Statement[]): Map<string, Per
 }
 
 function inTimeOrder(statements: readonly Statement[]): readonly Statement[] {
-  const stated = statements.toSorted((a, b) => a.at - b.at || compareStamps(a.stamp, b.stamp) || (a.id < b.id ? -1 : 1));
+  const stated = statements.toSorted(
+    (a, b) => a.at - b.at || compareStamps(a.stamp, b.stamp) || (a.id < b.id ? -1 : 1),
+  );
   const placeAfterEnded = placesAfterEndedValues(stated);
   let latest = -1;
   let future: number[] = [];
@@ -92,7 +105,9 @@ function inTimeOrder(statements: readonly Statement[]): readonly Statement[] {
 }
 
 function isUndatedSuccessor({ isFunctional, succession, validFrom }: Statement): boolean {
-  return isFunctional && (succession === null ? validFrom !== null : typeof succession === 'object');
+  return (
+    isFunctional && (succession === null ? validFrom !== null : typeof succession === 'object')
+  );
 }
 
 function canEnd(later: Statement, earlier: Statement): boolean {
@@ -102,10 +117,18 @@ function canEnd(later: Statement, earlier: Statement): boolean {
   if (later.date !== null && later.date !== earlier.date) return true;
   const { succession, isFunctional } = later;
   if (succession === null) return later.date === null;
-  return isFunctional && typeof succession === 'object' && compareStamps(earlier.stamp, succession) <= 0;
+  return (
+    isFunctional && typeof succession === 'object' && compareStamps(earlier.stamp, succession) <= 0
+  );
 }
 
 function prepend(statement: Statement, next: Successor | null): Successor {
-  const start = statement.date ?? Math.min(statement.validFrom ?? statement.at, next?.start ?? Infinity);
-  return { statement, start, next, nextDifferent: next?.statement.object === statement.object ? next.nextDifferent : next };
+  const start =
+    statement.date ?? Math.min(statement.validFrom ?? statement.at, next?.start ?? Infinity);
+  return {
+    statement,
+    start,
+    next,
+    nextDifferent: next?.statement.object === statement.object ? next.nextDifferent : next,
+  };
 }

@@ -9,7 +9,13 @@ import { userInstance } from '../sharing/access.ts';
 const DAY = 86_400_000;
 const TODAY = START - (START % DAY);
 const ann = { scope: 'instance', instance: userInstance('ann') };
-const city = (object, more = {}) => ({ text: object, subject: 'city', relation: 'is', object, ...more });
+const city = (object, more = {}) => ({
+  text: object,
+  subject: 'city',
+  relation: 'is',
+  object,
+  ...more,
+});
 const validAt = (host, at = host.now) =>
   host
     .engrams()
@@ -25,10 +31,15 @@ function learn(host, request, agent = 'desk') {
   return answer.id;
 }
 
-/** Stores a fact with the fields that an earlier release wrote. So does the import of an exported memory. */
+/**
+ * Stores a fact with the fields that an earlier release wrote. So does the import of an exported
+ * memory.
+ */
 function learnAsEarlierRelease(host, request) {
   host.wait(10);
-  expect(host.say('desk', memory.ImportIntent, { ...request, key: `0.${host.now}` })).toMatchObject({ ok: true });
+  expect(host.say('desk', memory.ImportIntent, { ...request, key: `0.${host.now}` })).toMatchObject(
+    { ok: true },
+  );
   host.wait(10);
 }
 
@@ -38,13 +49,33 @@ describe('a new fact', () => {
     ['dated before the earlier statement', [city('A'), city('B', { validFrom: TODAY })], ['B']],
     ['after a dated one', [city('A', { validFrom: DAY }), city('B')], ['B']],
     ['on the same day', [city('A', { validFrom: TODAY }), city('B', { validFrom: TODAY })], ['B']],
-    ['that is older than a known date', [city('A', { validFrom: 9 * DAY }), city('B'), city('C', { validFrom: DAY })], ['B']],
+    [
+      'that is older than a known date',
+      [city('A', { validFrom: 9 * DAY }), city('B'), city('C', { validFrom: DAY })],
+      ['B'],
+    ],
     ['about the future', [city('A', { validFrom: TODAY + 9 * DAY }), city('B')], ['B']],
-    ['about a finished period', [city('A'), city('B', { validFrom: DAY, validTo: 2 * DAY })], ['A']],
-    ['from another conversation', [city('A', { tags: ['conversation:1'] }), city('B', { tags: ['conversation:2'] })], ['B']],
+    [
+      'about a finished period',
+      [city('A'), city('B', { validFrom: DAY, validTo: 2 * DAY })],
+      ['A'],
+    ],
+    [
+      'from another conversation',
+      [city('A', { tags: ['conversation:1'] }), city('B', { tags: ['conversation:2'] })],
+      ['B'],
+    ],
     ['with other tags', [city('A', { tags: ['son'] }), city('B')], ['A', 'B']],
-    ['of another relation', [city('A', { relation: 'likes' }), city('B', { relation: 'likes' })], ['A', 'B']],
-    ['of another relation, dated', [city('A', { relation: 'in' }), city('B', { relation: 'in', validFrom: DAY })], ['A', 'B']],
+    [
+      'of another relation',
+      [city('A', { relation: 'likes' }), city('B', { relation: 'likes' })],
+      ['A', 'B'],
+    ],
+    [
+      'of another relation, dated',
+      [city('A', { relation: 'in' }), city('B', { relation: 'in', validFrom: DAY })],
+      ['A', 'B'],
+    ],
     [
       'without a relation, dated',
       ['A', 'B'].map((text, i) => ({ text, subject: 's', object: text, validFrom: i * DAY })),
@@ -78,7 +109,10 @@ describe('a new fact', () => {
   it('cancels a future-dated fact that it explicitly replaces', () => {
     const host = new MemoryHost();
     learn(host, city('A'));
-    learn(host, { text: 'stays', replaces: learn(host, city('B', { validFrom: TODAY + 9 * DAY })) });
+    learn(host, {
+      text: 'stays',
+      replaces: learn(host, city('B', { validFrom: TODAY + 9 * DAY })),
+    });
     expect(validAt(host, TODAY + 10 * DAY)).toEqual(['A', 'stays']);
   });
 
@@ -94,12 +128,16 @@ describe('a new fact', () => {
       ['other', { scope: 'universal', replaces: common }],
       ['desk', { scope: 'agent', replaces: common }],
     ];
-    const reasons = attempts.map(([agent, request]) => host.say(agent, memory.LearnIntent, city('x', request)).reason);
+    const reasons = attempts.map(
+      ([agent, request]) => host.say(agent, memory.LearnIntent, city('x', request)).reason,
+    );
     expect(reasons).toEqual(['not-found', 'denied', 'denied', 'denied', 'invalid']);
     learn(host, city('own', { ...ann, links }));
     learn(host, city('published', { ...ann, scope: 'universal', validFrom: 2 * DAY, links }));
     learn(host, city('rival', { scope: 'universal', validFrom: 3 * DAY, links }), 'other');
-    expect(validAt(host)).toEqual(expect.arrayContaining(['bob', 'common', 'own', 'published', 'rival']));
+    expect(validAt(host)).toEqual(
+      expect.arrayContaining(['bob', 'common', 'own', 'published', 'rival']),
+    );
   });
 
   it('supersedes any number of earlier values', () => {
@@ -116,13 +154,18 @@ describe('a new fact', () => {
     const allergy = (object, more) => city(object, { relation: 'allergic-to', ...more });
     const peanuts = learn(host, allergy('peanuts', { validFrom: DAY }));
     learn(host, allergy('shellfish', { validFrom: 2 * DAY }));
-    const revised = host.say('desk', memory.ReviseIntent, { id: learn(host, allergy('eggs')), validFrom: 3 * DAY });
+    const revised = host.say('desk', memory.ReviseIntent, {
+      id: learn(host, allergy('eggs')),
+      validFrom: 3 * DAY,
+    });
     expect(revised).toMatchObject({ ok: true });
     for (const [object, key] of [
       ['milk', 'foreign'],
       ['soy', '0.1'],
     ]) {
-      expect(host.say('desk', memory.ImportIntent, allergy(object, { validFrom: 4 * DAY, key }))).toMatchObject({ ok: true });
+      expect(
+        host.say('desk', memory.ImportIntent, allergy(object, { validFrom: 4 * DAY, key })),
+      ).toMatchObject({ ok: true });
     }
     host.wait(10);
     host.restart();
@@ -142,7 +185,9 @@ it('facts stored by an earlier release keep their validity until a new fact supe
   for (const [i, object] of ['Acme', 'Globex'].entries()) {
     learnAsEarlierRelease(host, city(object, { ...ann, relation: 'works_at', validFrom: i * DAY }));
   }
-  for (const object of ['4', '5']) learnAsEarlierRelease(host, city(object, { ...ann, subject: 'size' }));
+  for (const object of ['4', '5']) {
+    learnAsEarlierRelease(host, city(object, { ...ann, subject: 'size' }));
+  }
   learn(host, city('Rome', { ...ann, validFrom: DAY }));
   host.restart();
   expect(validAt(host)).toEqual(['4', '5', 'Acme', 'Globex', 'Lyon']);
@@ -157,7 +202,9 @@ it('an upgraded replica recomputes the validity periods of its facts, even if it
   const host = new MemoryHost();
   learn(host, { text: 'dislikes', replaces: learn(host, { text: 'loves' }) });
   for (const [key, record] of host.records) {
-    const text = record.text.replace(/"validTo":\d+/, '"validTo":null').replace('"hasPeriods":true,', '');
+    const text = record.text
+      .replace(/"validTo":\d+/, '"validTo":null')
+      .replace('"hasPeriods":true,', '');
     host.records.set(key, { ...record, text });
   }
   expect(validAt(host)).toEqual(['dislikes', 'loves']);
@@ -176,8 +223,18 @@ describe(`seeded histories (SKEIN_CHAOS_SEED=${SEED})`, () => {
       const [random, host] = [seededRandom(`${SEED}/${seed}`), new MemoryHost()];
       let [expected, latest] = ['', 0];
       for (let i = 0; i < 10; i++) {
-        const [object, date] = [`v${random.below(4)}`, random.chance(0.5) ? (1 + random.below(6)) * DAY : null];
-        learn(host, city(object, { ...ann, tags: [`conversation:${random.below(3)}`], ...(date && { validFrom: date }) }));
+        const [object, date] = [
+          `v${random.below(4)}`,
+          random.chance(0.5) ? (1 + random.below(6)) * DAY : null,
+        ];
+        learn(
+          host,
+          city(object, {
+            ...ann,
+            tags: [`conversation:${random.below(3)}`],
+            ...(date && { validFrom: date }),
+          }),
+        );
         if (date === null || date >= latest) [expected, latest] = [object, date ?? latest];
         if (random.chance(0.1)) host.restart();
         expect([...new Set(validAt(host))], `seed ${seed}`).toEqual([expected]);
@@ -186,13 +243,20 @@ describe(`seeded histories (SKEIN_CHAOS_SEED=${SEED})`, () => {
     }
   });
 
-  it('give all replicas the same periods and conflicts, whatever the order of sync', async ({ annotate }) => {
+  it('give all replicas the same periods and conflicts, whatever the order of sync', async ({
+    annotate,
+  }) => {
     await annotate('many histories on three hosts');
     let ended = 0;
     for (let seed = 0; seed < scaled(8, 1000); seed++) {
-      const [random, net] = [seededRandom(`${SEED}/${seed}`), new MemoryNet(3, {}, `${SEED}/${seed}`)];
+      const [random, net] = [
+        seededRandom(`${SEED}/${seed}`),
+        new MemoryNet(3, {}, `${SEED}/${seed}`),
+      ];
       const replicas = net.hosts.map((_, n) => net.replica(n));
-      for (const host of net.hosts) host.say(host.address, memory.ReplicateIntent, { scope: 'agent/ann', replicas });
+      for (const host of net.hosts) {
+        host.say(host.address, memory.ReplicateIntent, { scope: 'agent/ann', replicas });
+      }
       for (let i = 0; i < 30; i++) {
         net.cut.clear();
         for (const pair of ['0-1', '0-2', '1-2']) if (random.chance(0.7)) net.cut.add(pair);
@@ -201,15 +265,26 @@ describe(`seeded histories (SKEIN_CHAOS_SEED=${SEED})`, () => {
         const host = net.hosts[n];
         const { id } = host.engrams()[random.below(host.engrams().length + 1)] ?? {};
         const dated = random.chance(0.5) && { validFrom: random.below(6) * DAY };
-        const fact = city(`v${random.below(4)}`, { relation: random.chance(0.6) ? 'is' : 'likes', ...dated });
+        const fact = city(`v${random.below(4)}`, {
+          relation: random.chance(0.6) ? 'is' : 'likes',
+          ...dated,
+        });
         const action = id === undefined ? 9 : random.below(12);
-        if (action === 0) host.say('ann', memory.EraseIntent, { id });
-        else if (action === 1) host.say('ann', memory.ReviseIntent, { id, validFrom: random.below(6) * DAY });
-        else if (action === 2) host.say('ann', memory.LearnIntent, { text: `plain ${i}`, replaces: id });
-        else if (action === 3) host.say('ann', memory.LearnIntent, { ...fact, replaces: id });
-        else if (action < 6) host.say('ann', memory.ImportIntent, { ...fact, key: `0.${i}` });
-        else if (action === 6) net.restart(n);
-        else host.say('ann', memory.LearnIntent, fact);
+        if (action === 0) {
+          host.say('ann', memory.EraseIntent, { id });
+        } else if (action === 1) {
+          host.say('ann', memory.ReviseIntent, { id, validFrom: random.below(6) * DAY });
+        } else if (action === 2) {
+          host.say('ann', memory.LearnIntent, { text: `plain ${i}`, replaces: id });
+        } else if (action === 3) {
+          host.say('ann', memory.LearnIntent, { ...fact, replaces: id });
+        } else if (action < 6) {
+          host.say('ann', memory.ImportIntent, { ...fact, key: `0.${i}` });
+        } else if (action === 6) {
+          net.restart(n);
+        } else {
+          host.say('ann', memory.LearnIntent, fact);
+        }
       }
       net.cut.clear();
       net.run(100_000);

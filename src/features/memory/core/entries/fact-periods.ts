@@ -1,7 +1,8 @@
 /**
- * Tracks which memories of one scope end which others: by a later value of the same fact (`fact-order.ts`), or by naming them in
- * `replaces`. The periods are derived instead of stored, so that replicas with the same operations agree on them, and so that
- * erasing the later memory makes the earlier one valid again.
+ * Tracks which memories of one scope end which others: by a later value of the same fact
+ * (`fact-order.ts`), or by naming them in `replaces`. The periods are derived instead of stored, so
+ * that replicas with the same operations agree on them, and so that erasing the later memory makes
+ * the earlier one valid again.
  */
 import type { memory } from '../../../../core/contracts/index.ts';
 import { compareStamps, type HybridStamp } from '../../../../core/structures/hybrid-clock.ts';
@@ -14,9 +15,15 @@ import { isTimeOfStatement } from '../../../../migrations/features/memory/core/e
 
 const ALL_SEEN: HybridStamp = { ms: Infinity, count: 0 };
 
-type Fact = Pick<memory.EngramRecord, 'scope' | 'author' | 'subject' | 'relation' | 'object' | 'tags'>;
+type Fact = Pick<
+  memory.EngramRecord,
+  'scope' | 'author' | 'subject' | 'relation' | 'object' | 'tags'
+>;
 
-/** The values that can end each other. `marked` has those with a `succession`, without which nothing is derived. */
+/**
+ * The values that can end each other. `marked` has those with a `succession`, without which nothing
+ * is derived.
+ */
 interface Series {
   readonly statements: Map<string, Statement & { readonly owner: string }>;
   readonly marked: Set<string>;
@@ -45,7 +52,10 @@ export class FactPeriods {
     this.#functional = functional;
   }
 
-  /** Adds or updates a memory. `entry` must not have derived periods, and `stamp` is the time of its creation. */
+  /**
+   * Adds or updates a memory. `entry` must not have derived periods, and `stamp` is the time of its
+   * creation.
+   */
   set(entry: memory.EngramRecord, stamp: HybridStamp, stored: Succession): void {
     const { id, at, validFrom, validTo, object, relation } = entry;
     this.delete(id);
@@ -57,18 +67,37 @@ export class FactPeriods {
       const replacement = { targets, owner, start: validFrom ?? at };
       this.#replacements.set(id, replacement);
       for (const target of targets) {
-        this.#replacementsByTarget.set(target, (this.#replacementsByTarget.get(target) ?? new Set()).add(replacement));
+        this.#replacementsByTarget.set(
+          target,
+          (this.#replacementsByTarget.get(target) ?? new Set()).add(replacement),
+        );
         this.#markChanged(target);
       }
     }
     if (!hasValue(entry) || entry.type === 'procedural') return;
     const key = seriesKey(entry);
-    const series: Series = this.#series.get(key) ?? { statements: new Map(), marked: new Set(), periods: new Map() };
+    const series: Series = this.#series.get(key) ?? {
+      statements: new Map(),
+      marked: new Set(),
+      periods: new Map(),
+    };
     // One user's statements are in sequence, even if they reach different nodes of a cluster.
-    const succession = stored !== null && typeof stored === 'object' && isUserScope(entry.scope) ? ALL_SEEN : stored;
+    const succession =
+      stored !== null && typeof stored === 'object' && isUserScope(entry.scope) ? ALL_SEEN : stored;
     const date = stored === null && isTimeOfStatement(entry) ? null : validFrom;
     const isFunctional = this.isFunctional(relation);
-    series.statements.set(id, { id, object: object!, at, stamp, validFrom, validTo, date, isFunctional, succession, owner });
+    series.statements.set(id, {
+      id,
+      object: object!,
+      at,
+      stamp,
+      validFrom,
+      validTo,
+      date,
+      isFunctional,
+      succession,
+      owner,
+    });
     if (stored !== null) series.marked.add(id);
     this.#series.set(key, series);
     this.#seriesKeyById.set(id, key);
@@ -93,14 +122,21 @@ export class FactPeriods {
     this.#staleSeries.add(series);
   }
 
-  /** Derives the periods that `set` and `delete` have made stale, and returns the ids of the memories that this may change. */
+  /**
+   * Derives the periods that `set` and `delete` have made stale, and returns the ids of the
+   * memories that this may change.
+   */
   update(): readonly string[] {
     for (const series of this.#staleSeries) {
       const before = series.periods;
       const statements = series.marked.size === 0 ? [] : [...series.statements.values()];
       // A value that was replaced before its date never held, so it ends no other.
       series.periods = derivePeriods(
-        statements.map((one) => (this.#replacedAt(one.id, one.owner) <= (one.date ?? -1) ? { ...one, succession: false } : one)),
+        statements.map((one) =>
+          this.#replacedAt(one.id, one.owner) <= (one.date ?? -1)
+            ? { ...one, succession: false }
+            : one,
+        ),
       );
       for (const id of [...before.keys(), ...series.periods.keys()]) {
         const old = before.get(id);
@@ -123,7 +159,9 @@ export class FactPeriods {
     const replaced = Math.max(0, this.#replacedAt(id, ownerKey(entry)) - 1);
     const end = Math.min(entry.validTo ?? Infinity, period?.to ?? Infinity, replaced);
     const validTo = end === Infinity ? null : end;
-    return validFrom === entry.validFrom && validTo === entry.validTo ? entry : { ...entry, validFrom, validTo };
+    return validFrom === entry.validFrom && validTo === entry.validTo
+      ? entry
+      : { ...entry, validFrom, validTo };
   }
 
   /** Whether the relation has one value at a time. */
@@ -166,15 +204,25 @@ export class FactPeriods {
 }
 
 /**
- * Returns a key that is equal for memories of one scope that may end each other. Nobody can end what another author says, except
- * in an instance scope, which belongs to a single conversation or end user.
+ * Returns a key that is equal for memories of one scope that may end each other. Nobody can end
+ * what another author says, except in an instance scope, which belongs to a single conversation or
+ * end user.
  */
 export function ownerKey({ scope, author }: Pick<Fact, 'scope' | 'author'>): string {
   return isInstanceScope(scope) ? scope : `${scope} ${author}`;
 }
 
-/** Tags may tell people or projects apart, so they must be equal. The conversations of one user are about the same person. */
+/**
+ * Tags may tell people or projects apart, so they must be equal. The conversations of one user are
+ * about the same person.
+ */
 function seriesKey(fact: Fact): string {
-  const tags = isUserScope(fact.scope) ? fact.tags.filter((tag) => !tag.startsWith('conversation:')) : fact.tags;
-  return JSON.stringify([ownerKey(fact), factKey(fact.subject ?? '', fact.relation ?? ''), [...new Set(tags)].toSorted()]);
+  const tags = isUserScope(fact.scope)
+    ? fact.tags.filter((tag) => !tag.startsWith('conversation:'))
+    : fact.tags;
+  return JSON.stringify([
+    ownerKey(fact),
+    factKey(fact.subject ?? '', fact.relation ?? ''),
+    [...new Set(tags)].toSorted(),
+  ]);
 }

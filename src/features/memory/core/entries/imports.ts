@@ -1,10 +1,16 @@
 /**
- * The part of the memory actor that stores imported entries. The importing agent becomes their author. The author named in the
- * file is kept in the `imported` field.
+ * The part of the memory actor that stores imported entries. The importing agent becomes their
+ * author. The author named in the file is kept in the `imported` field.
  */
 import { memory } from '../../../../core/contracts/index.ts';
 import { toWriteAnswer, type EntryRequests } from './entry-requests.ts';
-import { type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart } from '../actor-part.ts';
+import {
+  type MessageHandler,
+  type MessageTurn,
+  errorAnswer,
+  on,
+  type MemoryPart,
+} from '../actor-part.ts';
 import type { EntryDraft } from './entry-derivation.ts';
 import type { ScopeRegistry } from '../scopes/scope-registry.ts';
 import type { Change } from '../log/writer.ts';
@@ -23,8 +29,13 @@ export class Imports implements MemoryPart {
     return [
       on(memory.ImportIntent, (entry, incoming) => {
         // A policy that forbids learning must forbid importing too.
-        const asLearnRequest = { ...incoming, envelope: { ...incoming.envelope, type: memory.LearnIntent.type } };
-        return entry.into === undefined ? this.#create(entry, asLearnRequest) : this.#link(entry.into, entry, asLearnRequest);
+        const asLearnRequest = {
+          ...incoming,
+          envelope: { ...incoming.envelope, type: memory.LearnIntent.type },
+        };
+        return entry.into === undefined
+          ? this.#create(entry, asLearnRequest)
+          : this.#link(entry.into, entry, asLearnRequest);
       }),
     ];
   }
@@ -42,7 +53,11 @@ export class Imports implements MemoryPart {
       failed,
       ...content
     } = entry;
-    const answer = this.#entries.learn(incoming, scope, { ...content, type, imported: [key, at, author] });
+    const answer = this.#entries.learn(incoming, scope, {
+      ...content,
+      type,
+      imported: [key, at, author],
+    });
     if (!answer.ok) return answer;
     const targetScope = this.#scopes.getForWrite(answer.scope!, incoming.out);
     const counts = Object.entries({ succeeded, failed }).flatMap(([field, count = 0]): Change[] =>
@@ -54,8 +69,9 @@ export class Imports implements MemoryPart {
   }
 
   /**
-   * Adds the links and sources of the memory `id`, which was imported earlier. An import sends these in a second pass, with the
-   * id in `into`, because an entry can refer to a later entry whose id is not known until it is stored.
+   * Adds the links and sources of the memory `id`, which was imported earlier. An import sends
+   * these in a second pass, with the id in `into`, because an entry can refer to a later entry
+   * whose id is not known until it is stored.
    */
   #link(
     id: string,
@@ -76,7 +92,9 @@ export class Imports implements MemoryPart {
       links,
       sources,
       ...(origin === undefined ? {} : { origin }),
-      ...(first === undefined ? {} : { imported: [first, known.at, known.imported.author, ...others] }),
+      ...(first === undefined
+        ? {}
+        : { imported: [first, known.at, known.imported.author, ...others] }),
     };
     return toWriteAnswer(scope, scope.update(id, draft, now));
   }

@@ -43,7 +43,9 @@ it.each(['filler ', '填充', '🙂'])(
       { ...known, id: 'a.2', text: 'port 80', confidence: 700 },
     ];
     const context = buildContext(300, [], found);
-    expect(context.text).toMatch(/^Known\n- ….* the rollback needs a backup .*… \(.*; excerpt of a\.1\)\n- port 80/);
+    expect(context.text).toMatch(
+      /^Known\n- ….* the rollback needs a backup .*… \(.*; excerpt of a\.1\)\n- port 80/,
+    );
     expect(context.text.isWellFormed()).toBe(true);
     expect(context.tokens).toBeLessThanOrEqual(300);
   },
@@ -51,6 +53,10 @@ it.each(['filler ', '填充', '🙂'])(
 
 it('says why no memory is in the prompt: none fits the token budget, or the search failed', () => {
   const found = [{ ...known, id: 'a.1', text: 'x'.repeat(500), confidence: 700 }];
-  expect(buildContext(16, [], found)).toMatchObject({ text: '', left: 1, gaps: ['no matching memory fits into 16 tokens'] });
+  expect(buildContext(16, [], found)).toMatchObject({
+    text: '',
+    left: 1,
+    gaps: ['no matching memory fits into 16 tokens'],
+  });
   expect(buildContext(16, [], [], ['the search failed']).gaps).toEqual(['the search failed']);
 });

@@ -1,16 +1,29 @@
 /**
- * The part of the memory actor that handles recall requests, which return matching memories, and context requests, which return
- * them as prompt text. The search runs as an activity on an index outside the actor. Before the search, this part chooses the
- * scopes that the sender may read. After the search, it checks access to each result. Pending requests are not durable, because
+ * The part of the memory actor that handles recall requests, which return matching memories, and
+ * context requests, which return them as prompt text. The search runs as an activity on an index
+ * outside the actor. Before the search, this part chooses the scopes that the sender may read.
+ * After the search, it checks access to each result. Pending requests are not durable, because
  * their callers do not survive a crash either.
  */
 import { memory, memoryMetadata } from '../../../../core/contracts/index.ts';
 import type { Millis } from '../../../../core/kernel/index.ts';
 import type { ActivityOutcome } from '../../../../core/ports/index.ts';
-import { mayRead, type Requester, resolveScopeName, resolveSearchedScopes } from '../sharing/access.ts';
+import {
+  mayRead,
+  type Requester,
+  resolveScopeName,
+  resolveSearchedScopes,
+} from '../sharing/access.ts';
 import { buildContext } from './prompt-context.ts';
 import type { EntryRequests } from './entry-requests.ts';
-import { type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, type Turn } from '../actor-part.ts';
+import {
+  type MessageHandler,
+  type MessageTurn,
+  errorAnswer,
+  on,
+  type MemoryPart,
+  type Turn,
+} from '../actor-part.ts';
 import type { Replicas } from '../sync/replicas.ts';
 import type { ScopeRegistry } from '../scopes/scope-registry.ts';
 import type { TrustEvidence } from '../sharing/trust-evidence.ts';
@@ -47,7 +60,13 @@ export class Recalls implements MemoryPart {
   readonly #isAgreedOnly: boolean;
   readonly #pending: Map<string, PendingRecall> = new Map();
 
-  constructor(scopes: ScopeRegistry, entries: EntryRequests, trust: TrustEvidence, replicas: Replicas, isAgreedOnly = false) {
+  constructor(
+    scopes: ScopeRegistry,
+    entries: EntryRequests,
+    trust: TrustEvidence,
+    replicas: Replicas,
+    isAgreedOnly = false,
+  ) {
     this.#isAgreedOnly = isAgreedOnly;
     this.#replicas = replicas;
     this.#scopes = scopes;
@@ -65,19 +84,24 @@ export class Recalls implements MemoryPart {
   }
 
   /**
-   * Resumes the requests that were waiting for a write. A request can name a write that it must see (`request.after`), and waits
-   * until that write is visible on this host.
+   * Resumes the requests that were waiting for a write. A request can name a write that it must see
+   * (`request.after`), and waits until that write is visible on this host.
    */
   resumeWaiting(turn: Turn): void {
     for (const [key, pending] of this.#pending) {
       if (pending.request.after === undefined || !this.#isVisible(pending.request.after)) continue;
       turn.out.timer(key, null);
       const { after: _, ...request } = pending.request;
-      // The awaited memory can be in a federation that this host did not know when the request arrived, so add any new scopes.
+      // The awaited memory can be in a federation that this host did not know when the request
+      // arrived, so add any new scopes.
       const { speaker: requester } = pending.heard;
       const newScopes =
-        request.scopes === undefined ? this.#defaultScopes(requester).filter((each) => !pending.known.includes(each)) : [];
-      const allowed = newScopes.filter((each) => this.#entries.rights.refusal({ ...pending.heard, ...turn }, each) === null);
+        request.scopes === undefined
+          ? this.#defaultScopes(requester).filter((each) => !pending.known.includes(each))
+          : [];
+      const allowed = newScopes.filter(
+        (each) => this.#entries.rights.refusal({ ...pending.heard, ...turn }, each) === null,
+      );
       const next = { ...pending, request, scopes: [...pending.scopes, ...allowed] };
       this.#pending.set(key, next);
       this.#syncThenSearch(key, next, turn);
@@ -100,7 +124,11 @@ export class Recalls implements MemoryPart {
       const cause = describeFailure(outcome)
         .slice(0, CAUSE_CHARS_MAX)
         .replace(/[\ud800-\udbff]$/, '');
-      this.#reply(pending, { found: [], gaps: [`the memory search failed (${cause}): retry`] }, out);
+      this.#reply(
+        pending,
+        { found: [], gaps: [`the memory search failed (${cause}): retry`] },
+        out,
+      );
       return;
     }
     const { speaker: requester } = pending.heard;
@@ -108,12 +136,20 @@ export class Recalls implements MemoryPart {
     this.#reply(pending, { ...outcome.value, found }, out);
   }
 
-  #begin(request: memory.RecallRequest, tokens: number | null, incoming: MessageTurn): memory.MemoryAnswer {
+  #begin(
+    request: memory.RecallRequest,
+    tokens: number | null,
+    incoming: MessageTurn,
+  ): memory.MemoryAnswer {
     const { ctx, out, now, speaker: requester } = incoming;
     if (this.#pending.size >= PENDING_MAX) {
-      return errorAnswer('unavailable', `${PENDING_MAX} searches are already in progress: retry shortly`);
+      return errorAnswer(
+        'unavailable',
+        `${PENDING_MAX} searches are already in progress: retry shortly`,
+      );
     }
-    const problem = request.filter === undefined ? null : memoryMetadata.filterProblem(request.filter);
+    const problem =
+      request.filter === undefined ? null : memoryMetadata.filterProblem(request.filter);
     if (problem !== null) return errorAnswer('invalid', problem);
     const scopes: string[] = [];
     const gaps: string[] = [];
@@ -130,7 +166,14 @@ export class Recalls implements MemoryPart {
       else if (request.scopes !== undefined) return denied;
       else gaps.push(denied.message.slice(0, GAP_CHARS_MAX));
     }
-    const pending = { heard: incoming, request, tokens, scopes, known, gaps: gaps.slice(0, GAPS_MAX) };
+    const pending = {
+      heard: incoming,
+      request,
+      tokens,
+      scopes,
+      known,
+      gaps: gaps.slice(0, GAPS_MAX),
+    };
     // A request for no types needs no search. A reader of the records uses it to check its access.
     if (request.types?.length === 0) {
       this.#reply(pending, { found: [], gaps: ['the request lists no types'] }, out);
@@ -139,8 +182,11 @@ export class Recalls implements MemoryPart {
     const key = `${this.name}/${ctx.nextId()}`;
     this.#pending.set(key, pending);
     const { after } = request;
-    if (after === undefined || this.#isVisible(after)) this.#syncThenSearch(key, pending, { ctx, out, now });
-    else out.timer(key, now + TIMEOUT_MS);
+    if (after === undefined || this.#isVisible(after)) {
+      this.#syncThenSearch(key, pending, { ctx, out, now });
+    } else {
+      out.timer(key, now + TIMEOUT_MS);
+    }
     return { ok: true };
   }
 
@@ -148,23 +194,38 @@ export class Recalls implements MemoryPart {
     return this.#scopes.findByEntryId(token)?.isWriteVisible(token) === true;
   }
 
-  /** Starts the search. If the request has a consistency level, first syncs with enough replicas of each scope. */
+  /**
+   * Starts the search. If the request has a consistency level, first syncs with enough replicas of
+   * each scope.
+   */
   #syncThenSearch(key: string, pending: PendingRecall, turn: Turn): void {
     const { request, heard: incoming } = pending;
     const shared =
-      request.level === undefined ? [] : this.#scopesWithPartitions(pending).filter((each) => this.#replicas.hasPeers(each));
+      request.level === undefined
+        ? []
+        : this.#scopesWithPartitions(pending).filter((each) => this.#replicas.hasPeers(each));
     if (shared.length === 0) return this.#search(key, pending, turn);
     let left = shared.length;
     const gaps: string[] = [];
     for (const scope of shared) {
-      this.#replicas.barrier(scope, request.level!, TIMEOUT_MS, turn, (reached, responded, total, laterTurn) => {
-        if (!reached) gaps.push(`only ${responded} of ${total} replicas of ${scope} responded`);
-        left -= 1;
-        if (left > 0 || !this.#pending.has(key)) return;
-        if (gaps.length === 0) return this.#search(key, pending, laterTurn);
-        this.#pending.delete(key);
-        this.#reply({ ...pending, heard: incoming }, { found: [], gaps: gaps.slice(0, 16) }, laterTurn.out);
-      });
+      this.#replicas.barrier(
+        scope,
+        request.level!,
+        TIMEOUT_MS,
+        turn,
+        (reached, responded, total, laterTurn) => {
+          if (!reached) gaps.push(`only ${responded} of ${total} replicas of ${scope} responded`);
+          left -= 1;
+          if (left > 0 || !this.#pending.has(key)) return;
+          if (gaps.length === 0) return this.#search(key, pending, laterTurn);
+          this.#pending.delete(key);
+          this.#reply(
+            { ...pending, heard: incoming },
+            { found: [], gaps: gaps.slice(0, 16) },
+            laterTurn.out,
+          );
+        },
+      );
     }
   }
 
@@ -178,7 +239,13 @@ export class Recalls implements MemoryPart {
     const scopes = this.#scopesWithPartitions(pending);
     const userScopes = ['instance', 'agent'].map((name) => resolveScopeName(name, requester));
     const trust = this.#trust.tableFor(requester.name, now, [...userScopes, ...scopes]);
-    const payload: memory.RecallSearch = { request, scopes, trust, now, ...(this.#isAgreedOnly ? { isAgreedOnly: true } : {}) };
+    const payload: memory.RecallSearch = {
+      request,
+      scopes,
+      trust,
+      now,
+      ...(this.#isAgreedOnly ? { isAgreedOnly: true } : {}),
+    };
     out.perform(key, {
       name: memory.RECALL_ACTIVITY,
       kind: 'idempotent',
@@ -190,15 +257,25 @@ export class Recalls implements MemoryPart {
   }
 
   #defaultScopes(requester: Requester): readonly string[] {
-    // Leave out `control/` scopes. They hold a federation's membership, which is not an agent's memory and does not belong in a
-    // prompt.
+    // Leave out `control/` scopes. They hold a federation's membership, which is not an agent's
+    // memory and does not belong in a prompt.
     const shared = [...this.#scopes.federatedNames()].filter(
-      (name) => !name.startsWith('control/') && mayRead(requester, name, this.#scopes.settings(name)),
+      (name) =>
+        !name.startsWith('control/') && mayRead(requester, name, this.#scopes.settings(name)),
     );
-    return [resolveScopeName('instance', requester), ...resolveSearchedScopes('agent', requester), 'universal', ...shared];
+    return [
+      resolveScopeName('instance', requester),
+      ...resolveSearchedScopes('agent', requester),
+      'universal',
+      ...shared,
+    ];
   }
 
-  #reply({ heard: incoming, tokens, gaps }: PendingRecall, { found, gaps: more }: memory.Recalled, out: Turn['out']): void {
+  #reply(
+    { heard: incoming, tokens, gaps }: PendingRecall,
+    { found, gaps: more }: memory.Recalled,
+    out: Turn['out'],
+  ): void {
     const recalled = { found, gaps: [...gaps, ...more].slice(0, GAPS_MAX) };
     const { envelope, speaker: requester } = incoming;
     const to = { audience: envelope.source, subject: envelope.subject, correlation: envelope.id };
@@ -207,7 +284,11 @@ export class Recalls implements MemoryPart {
       return;
     }
     const attended = this.#entries.attended(resolveScopeName('instance', requester));
-    out.send({ contract: memory.ContextEvent, data: buildContext(tokens, attended, recalled.found, recalled.gaps), ...to });
+    out.send({
+      contract: memory.ContextEvent,
+      data: buildContext(tokens, attended, recalled.found, recalled.gaps),
+      ...to,
+    });
   }
 }
 

@@ -17,7 +17,8 @@ const entry = (more: Partial<memory.SharedEngram>): memory.SharedEngram => ({
   authority: 1000,
   ...more,
 });
-const cleaned = (text: string, words: string[], personal = false) => redact(entry({ text }), { redact: words, personal }).text;
+const cleaned = (text: string, words: string[], personal = false) =>
+  redact(entry({ text }), { redact: words, personal }).text;
 
 it.each([
   ['Zorblax', 'ZORBLAX'],

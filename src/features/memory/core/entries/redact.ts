@@ -1,6 +1,6 @@
 /**
- * Redacts given words, personal data and fields from a copy of a memory before it is shared or promoted. The original is not
- * changed.
+ * Redacts given words, personal data and fields from a copy of a memory before it is shared or
+ * promoted. The original is not changed.
  */
 import { memory } from '../../../../core/contracts/index.ts';
 
@@ -12,14 +12,18 @@ const PERSONAL = [
   /[\p{L}\p{N}._%+-]{1,64}@[\p{L}\p{N}.-]{1,255}/gu, // email addresses
   /\b(?:\d{1,3}\.){3}\d{1,3}\b/g, // IPv4 addresses; the next pattern matches uncompressed IPv6
   /\b(?:[0-9a-f]{1,4}:){3,7}[0-9a-f]{1,4}\b/gi,
-  /(?<![\w:])(?:(?:[0-9a-f]{1,4}:){1,7}(?:(?::[0-9a-f]{1,4}){1,7}|:)|:(?::[0-9a-f]{1,4}){1,7})(?!\w)/gi, // IPv6 with `::`
+  // IPv6 with `::`.
+  /(?<![\w:])(?:(?:[0-9a-f]{1,4}:){1,7}(?:(?::[0-9a-f]{1,4}){1,7}|:)|:(?::[0-9a-f]{1,4}){1,7})(?!\w)/gi,
   /(?:\+|\b)\d[\d ()./-]{6,22}\d\b/g, // telephone, card and account numbers
 ];
 const IGNORED = /[\p{M}\p{Default_Ignorable_Code_Point}]/gu;
 
 type Span = readonly [start: number, end: number];
 
-/** Normalized text for matching. `starts` and `ends` map each of its code units to a span of the original. */
+/**
+ * Normalized text for matching. `starts` and `ends` map each of its code units to a span of the
+ * original.
+ */
 interface NormalizedText {
   readonly text: string;
   readonly starts: readonly number[];
@@ -28,10 +32,40 @@ interface NormalizedText {
 
 /** Returns the fields of a memory that may be shared with another agent. */
 export function sharedForm(entry: memory.EngramRecord): memory.SharedEngram {
-  const { id, scope, type, text, subject, relation, object, author, status, confidence, authority, document } = entry;
+  const {
+    id,
+    scope,
+    type,
+    text,
+    subject,
+    relation,
+    object,
+    author,
+    status,
+    confidence,
+    authority,
+    document,
+  } = entry;
   const { validFrom, validTo, tags, links, events } = entry;
-  const content = { type, text, subject, relation, object, author, status, confidence, authority, validFrom, validTo };
-  const more = { tags: [...tags], links: [...links], events: [...events], ...(document === null ? {} : { document }) };
+  const content = {
+    type,
+    text,
+    subject,
+    relation,
+    object,
+    author,
+    status,
+    confidence,
+    authority,
+    validFrom,
+    validTo,
+  };
+  const more = {
+    tags: [...tags],
+    links: [...links],
+    events: [...events],
+    ...(document === null ? {} : { document }),
+  };
   return { id, scope: scope.startsWith('instance/') ? 'instance' : scope, ...content, ...more };
 }
 
@@ -39,7 +73,10 @@ export function redact(
   entry: memory.SharedEngram,
   { drop = [], redact: words = [], personal = false }: memory.Transform,
 ): memory.SharedEngram {
-  const targetWords = words.map((word) => ({ word, folded: normalizeForMatching(word).text.trim() }));
+  const targetWords = words.map((word) => ({
+    word,
+    folded: normalizeForMatching(word).text.trim(),
+  }));
   const replacesText = words.length > 0 || personal;
   const redactText = (text: string, limit: number): string => {
     const spans = replacesText ? findSpans(text, targetWords, personal) : [];
@@ -50,8 +87,8 @@ export function redact(
     const value = entry[field];
     return value === null || drop.includes(field) ? null : redactText(value, limit);
   };
-  // Scope and author names are checked only for the given words, not for personal data. A scope's name can contain part of a
-  // public key, whose digits can look like a telephone number.
+  // Scope and author names are checked only for the given words, not for personal data. A scope's
+  // name can contain part of a public key, whose digits can look like a telephone number.
   const hasRedactedWord = (text: string): boolean => findSpans(text, targetWords, false).length > 0;
   const { document, ...rest } = entry;
   const { scope, author, tags, links = [], events = [] } = entry;
@@ -65,27 +102,42 @@ export function redact(
     relation: redactField('relation', 128),
     object: redactField('object', 200),
     tags: drop.includes('tags') ? [] : tags.map((tag) => redactText(tag, 128)),
-    links: drop.includes('links') ? [] : links.map(({ kind, to }) => ({ kind: redactText(kind, 128), to })),
+    links: drop.includes('links')
+      ? []
+      : links.map(({ kind, to }) => ({ kind: redactText(kind, 128), to })),
     events: drop.includes('events')
       ? []
-      : events.map(({ id, at, text }) => ({ id: redactText(id, 128), at, text: redactText(text, 4096) })),
+      : events.map(({ id, at, text }) => ({
+          id: redactText(id, 128),
+          at,
+          text: redactText(text, 4096),
+        })),
     author: drop.includes('author') || hasRedactedWord(author) ? 'nobody' : author,
   };
 }
 
 /**
- * Returns the sorted spans to redact. All are found before any is replaced, so that one replacement cannot hide another match.
+ * Returns the sorted spans to redact. All are found before any is replaced, so that one replacement
+ * cannot hide another match.
  */
-function findSpans(text: string, targetWords: readonly { word: string; folded: string }[], personal: boolean): readonly Span[] {
+function findSpans(
+  text: string,
+  targetWords: readonly { word: string; folded: string }[],
+  personal: boolean,
+): readonly Span[] {
   const { text: plain, starts, ends } = normalizeForMatching(text);
   const spans: Span[] = [];
-  const add = (at: number, length: number): void => void spans.push([starts[at]!, ends[at + length - 1]!]);
+  const add = (at: number, length: number): void =>
+    void spans.push([starts[at]!, ends[at + length - 1]!]);
   for (const { word, folded } of targetWords) {
-    // A word that normalizes to nothing, such as an invisible character, is matched in the original text.
+    // A word that normalizes to nothing, such as an invisible character, is matched in the original
+    // text.
     if (folded === '') for (const at of positions(text, word)) spans.push([at, at + word.length]);
     else for (const at of positions(plain, folded)) add(at, folded.length);
   }
-  for (const pattern of personal ? PERSONAL : []) for (const found of plain.matchAll(pattern)) add(found.index, found[0].length);
+  for (const pattern of personal ? PERSONAL : []) {
+    for (const found of plain.matchAll(pattern)) add(found.index, found[0].length);
+  }
   return spans.toSorted((a, b) => a[0] - b[0]);
 }
 
@@ -104,7 +156,10 @@ function replaceSpans(text: string, spans: readonly Span[], marker: string): str
   return out + text.slice(at);
 }
 
-/** Normalizes case, accents, compatibility forms, invisible characters, quotes, dashes and whitespace. */
+/**
+ * Normalizes case, accents, compatibility forms, invisible characters, quotes, dashes and
+ * whitespace.
+ */
 function normalizeForMatching(original: string): NormalizedText {
   const units: string[] = [];
   const starts: number[] = [];
@@ -130,7 +185,12 @@ function normalizeForMatching(original: string): NormalizedText {
 function normalizeCharacter(character: string): string {
   if (character > ' ' && character <= '~') return character.toLowerCase();
   // Convert through upper case, so that ß equals ss and both forms of sigma are equal.
-  const plain = character.normalize('NFKD').toLowerCase().toUpperCase().toLowerCase().replaceAll(IGNORED, '');
+  const plain = character
+    .normalize('NFKD')
+    .toLowerCase()
+    .toUpperCase()
+    .toLowerCase()
+    .replaceAll(IGNORED, '');
   return plain
     .replaceAll(/\s/g, ' ')
     .replaceAll(/[‘’ʼ]/g, "'")

@@ -1,8 +1,10 @@
 /**
- * Records which common memories were written for an end user, so that their export and erasure can name them.
+ * Records which common memories were written for an end user, so that their export and erasure can
+ * name them.
  *
- * The common memory itself has no trace of the user. The link is an entry whose text is that memory's id, in a private scope of
- * the user (see `linkScope`). It therefore reaches a cluster's database, but no peer, and does not depend on a fleet's history.
+ * The common memory itself has no trace of the user. The link is an entry whose text is that
+ * memory's id, in a private scope of the user (see `linkScope`). It therefore reaches a cluster's
+ * database, but no peer, and does not depend on a fleet's history.
  */
 import { linkScope } from '../sharing/access.ts';
 import type { Turn } from '../actor-part.ts';
@@ -15,12 +17,21 @@ export interface CommonLink {
   readonly link: string;
   /** The id of the common memory. */
   readonly id: string;
-  /** `stored` includes a withdrawn memory, whose text is still in the log. `elsewhere`: only another replica has its scope. */
+  /**
+   * `stored` includes a withdrawn memory, whose text is still in the log. `elsewhere`: only another
+   * replica has its scope.
+   */
   readonly state: 'stored' | 'erased' | 'elsewhere';
 }
 
 /** Links the common memory `id` to the user with the hash `user`. */
-export function writeLink(scopes: ScopeRegistry, user: string, id: string, author: string, { now, out }: Turn): WriteResult {
+export function writeLink(
+  scopes: ScopeRegistry,
+  user: string,
+  id: string,
+  author: string,
+  { now, out }: Turn,
+): WriteResult {
   const draft = { type: 'semantic', text: id, author } as const;
   return scopes.getForCreate(linkScope(user), draft, out).create(draft, now);
 }

@@ -1,6 +1,7 @@
 /**
- * The `watched` table: the ids of the memories that the memory actor acts on without a request, such as those that expire. On
- * startup the actor reads only these and leaves the other memories on disk.
+ * The `watched` table: the ids of the memories that the memory actor acts on without a request,
+ * such as those that expire. On startup the actor reads only these and leaves the other memories on
+ * disk.
  */
 import { memory } from '../../../../core/contracts/index.ts';
 import type { Effects } from '../../../../core/ports/index.ts';
@@ -28,7 +29,10 @@ export class WatchedEntries {
     return entries;
   }
 
-  /** Like `read`, for a store whose `watched` table may be incomplete. Scans all memories and repairs the table. */
+  /**
+   * Like `read`, for a store whose `watched` table may be incomplete. Scans all memories and
+   * repairs the table.
+   */
   rebuild(stored: RecordSource, out: Out): readonly memory.EngramRecord[] {
     const entries: memory.EngramRecord[] = [];
     for (const { value: entry } of eachRecord(stored, memory.ENGRAM_TABLE)) {
@@ -53,8 +57,9 @@ export class WatchedEntries {
 }
 
 /**
- * Whether a memory must be watched. That is so if it derives from other memories (their erasure must reach it), expires, defines
- * a federation (a `control/` scope), or is evidence about an author's reliability (a `trust:` relation).
+ * Whether a memory must be watched. That is so if it derives from other memories (their erasure
+ * must reach it), expires, defines a federation (a `control/` scope), or is evidence about an
+ * author's reliability (a `trust:` relation).
  */
 function isWatched({ scope, expires, relation, origin, sources }: memory.EngramRecord): boolean {
   if (origin !== null || sources.length > 0 || expires !== null) return true;

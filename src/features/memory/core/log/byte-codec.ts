@@ -1,7 +1,8 @@
 /**
- * A byte writer and reader for the memory's binary formats. Unsigned integers are canonical LEB128 varints: seven bits per byte,
- * least significant first, without a redundant last byte. The reader never throws. At the first error it sets `failed`, moves to the
- * end, and returns zeros from then on.
+ * A byte writer and reader for the memory's binary formats. Unsigned integers are canonical LEB128
+ * varints: seven bits per byte, least significant first, without a redundant last byte. The reader
+ * never throws. At the first error it sets `failed`, moves to the end, and returns zeros from then
+ * on.
  */
 export class ByteWriter {
   bytes: Uint8Array = new Uint8Array(256);
@@ -23,7 +24,9 @@ export class ByteWriter {
   varint(value: number): void {
     this.reserve(8);
     let rest = value;
-    for (; rest > 0x7fff_ffff; rest = Math.floor(rest / 128)) this.bytes[this.at++] = (rest % 128) | 128;
+    for (; rest > 0x7fff_ffff; rest = Math.floor(rest / 128)) {
+      this.bytes[this.at++] = (rest % 128) | 128;
+    }
     for (; rest > 127; rest >>>= 7) this.bytes[this.at++] = rest | 128;
     this.bytes[this.at++] = rest;
   }
@@ -44,7 +47,8 @@ const POOLED_BYTES_MAX = 1_048_576;
 const writers: ByteWriter[] = [];
 
 /**
- * Lends an empty writer from a pool. Pooling avoids allocating buffers, which can stall while the garbage collector is marking.
+ * Lends an empty writer from a pool. Pooling avoids allocating buffers, which can stall while the
+ * garbage collector is marking.
  */
 export function withWriter<T>(write: (to: ByteWriter) => T): T {
   const to = writers.pop() ?? new ByteWriter();

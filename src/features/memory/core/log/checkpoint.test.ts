@@ -1,13 +1,20 @@
 import { describe, expect, it } from 'vitest';
 import { cheapCrypto, pull, Replica } from '../../../../../test/fixtures/memory-replica.ts';
-import { compareCheckpoint, decodeCheckpoint, encodeCheckpoint, makeCheckpoint } from './checkpoint.ts';
+import {
+  compareCheckpoint,
+  decodeCheckpoint,
+  encodeCheckpoint,
+  makeCheckpoint,
+} from './checkpoint.ts';
 
 const NOW = 1_800_000_000_000;
 
 function threeReplicas() {
   const crypto = cheapCrypto();
   const [a, b] = [new Replica(crypto, 0), new Replica(crypto, 1)];
-  const records = Array.from({ length: 13 }, (_, i) => a.write(null, { field: 'text', set: `record ${i}` }, NOW)!);
+  const records = Array.from({ length: 13 }, (_, i) =>
+    a.write(null, { field: 'text', set: `record ${i}` }, NOW)!,
+  );
   pull(b.scope, a.scope, NOW);
   return { crypto, a, b, records };
 }

@@ -1,7 +1,8 @@
 /**
- * Checkpoints of a memory scope, which are unrelated to those of the ledger. A checkpoint is a signed Merkle root over the
- * scope's sorted records (one per memory), taken at a frontier (the length of every log). Another replica at the same frontier
- * can use it to verify that it derived the same state. A sync cannot prove that, because it compares only 64-bit digests.
+ * Checkpoints of a memory scope, which are unrelated to those of the ledger. A checkpoint is a
+ * signed Merkle root over the scope's sorted records (one per memory), taken at a frontier (the
+ * length of every log). Another replica at the same frontier can use it to verify that it derived
+ * the same state. A sync cannot prove that, because it compares only 64-bit digests.
  */
 import { concat, equalBytes, utf8 } from '../../../../core/kernel/index.ts';
 import type { Crypto, KeyPair } from '../../../../core/protocol/index.ts';
@@ -26,8 +27,9 @@ export interface Checkpoint {
 }
 
 /**
- * Encodes a record identically on every replica: its id, then the position, timestamp and value of each live item. An item is one
- * field change of an operation, and is live until a later operation supersedes it.
+ * Encodes a record identically on every replica: its id, then the position, timestamp and value of
+ * each live item. An item is one field change of an operation, and is live until a later operation
+ * supersedes it.
  */
 export function recordBytes(scope: Scope, record: LocalDot): Uint8Array {
   const writer = new ByteWriter();
@@ -38,7 +40,15 @@ export function recordBytes(scope: Scope, record: LocalDot): Uint8Array {
   for (const each of liveItems(scope.fold.record(record)!, scope.logs)) {
     writer.raw(each.log.name.author);
     const stamp = each.log.stamp(each.sequence);
-    for (const number of [each.log.name.epoch, each.sequence, each.item, stamp.ms, stamp.count, each.field, each.action]) {
+    for (const number of [
+      each.log.name.epoch,
+      each.sequence,
+      each.item,
+      stamp.ms,
+      stamp.count,
+      each.field,
+      each.action,
+    ]) {
       writer.varint(number);
     }
     writer.varint(each.bytes.length);
@@ -47,7 +57,10 @@ export function recordBytes(scope: Scope, record: LocalDot): Uint8Array {
   return writer.toBytes();
 }
 
-/** Whether a record has live items. A record that never changed is stored as a plain number, and always has some. */
+/**
+ * Whether a record has live items. A record that never changed is stored as a plain number, and
+ * always has some.
+ */
 function isLive(record: KeptRecord | null): boolean {
   return typeof record === 'number' || (record !== null && record.live.length > 0);
 }
@@ -56,9 +69,12 @@ function isLive(record: KeptRecord | null): boolean {
 export function sortedRecords(scope: Scope): readonly LocalDot[] {
   const sorted: LocalDot[] = [];
   for (const log of scope.logs.toSorted(compareLogs)) {
-    // A log keeps its records in two places: the array `log.records`, which starts at the compaction point `log.base`, and the
-    // map `log.early`, which has those before and after the array's range.
-    const early = [...log.early].filter(([, record]) => isLive(record)).map(([sequence]) => sequence);
+    // A log keeps its records in two places: the array `log.records`, which starts at the
+    // compaction point `log.base`, and the map `log.early`, which has those before and after the
+    // array's range.
+    const early = [...log.early]
+      .filter(([, record]) => isLive(record))
+      .map(([sequence]) => sequence);
     const dense = log.records.flatMap((record, i) => (isLive(record) ? [log.base + i] : []));
     const older = early.filter((each) => each < log.base);
     const later = early.filter((each) => each >= log.base);
@@ -76,28 +92,48 @@ export function stateBytes(scope: Scope): Uint8Array {
 }
 
 /**
- * Creates and signs a checkpoint. All local writes must already be signed. Takes O(records) time, so run it outside the actor's
- * turn for a large scope.
+ * Creates and signs a checkpoint. All local writes must already be signed. Takes O(records) time,
+ * so run it outside the actor's turn for a large scope.
  */
 export function makeCheckpoint(scope: Scope, keys: KeyPair): Checkpoint {
   const primitives = scope.options.crypto;
   const range = buildMerkleRange(scope);
-  const unsigned = { frontier: frontierHash(scope), root: range.root(), records: range.size, author: keys.publicKey };
-  return { ...unsigned, signature: primitives.sign(keys.secretKey, signedBytes(scope.hash, unsigned)) };
+  const unsigned = {
+    frontier: frontierHash(scope),
+    root: range.root(),
+    records: range.size,
+    author: keys.publicKey,
+  };
+  return {
+    ...unsigned,
+    signature: primitives.sign(keys.secretKey, signedBytes(scope.hash, unsigned)),
+  };
 }
 
 /**
- * Compares the scope with a checkpoint. `forged` means that the signature is invalid. `other-frontier` means that this replica
- * has a different set of operations, so the states cannot be compared.
+ * Compares the scope with a checkpoint. `forged` means that the signature is invalid.
+ * `other-frontier` means that this replica has a different set of operations, so the states cannot
+ * be compared.
  */
-export function compareCheckpoint(scope: Scope, checkpoint: Checkpoint): 'same' | 'other-state' | 'other-frontier' | 'forged' {
+export function compareCheckpoint(
+  scope: Scope,
+  checkpoint: Checkpoint,
+): 'same' | 'other-state' | 'other-frontier' | 'forged' {
   if (!isSigned(scope.hash, checkpoint, scope.options.crypto)) return 'forged';
   if (!equalBytes(frontierHash(scope), checkpoint.frontier)) return 'other-frontier';
   const range = buildMerkleRange(scope);
-  return range.size === checkpoint.records && equalBytes(range.root(), checkpoint.root) ? 'same' : 'other-state';
+  return range.size === checkpoint.records && equalBytes(range.root(), checkpoint.root)
+    ? 'same'
+    : 'other-state';
 }
 
-export function encodeCheckpoint({ frontier: at, root, records, author, signature }: Checkpoint): Uint8Array {
+export function encodeCheckpoint({
+  frontier: at,
+  root,
+  records,
+  author,
+  signature,
+}: Checkpoint): Uint8Array {
   const writer = new ByteWriter();
   for (const each of [at, root, author, signature]) writer.raw(each);
   writer.varint(records);
@@ -112,13 +148,17 @@ export function decodeCheckpoint(bytes: Uint8Array): Checkpoint | null {
   const author = reader.raw(AUTHOR_BYTES);
   const signature = reader.raw(64);
   const records = reader.varint();
-  return reader.failed || reader.at !== reader.end ? null : { frontier: at, root, author, signature, records };
+  return reader.failed || reader.at !== reader.end
+    ? null
+    : { frontier: at, root, author, signature, records };
 }
 
 function buildMerkleRange(scope: Scope): MerkleRange {
   const hash = merkleHasher(scope.options.crypto);
   const range = new MerkleRange(hash);
-  for (const record of sortedRecords(scope)) range.append(merkleLeaf(recordBytes(scope, record), hash));
+  for (const record of sortedRecords(scope)) {
+    range.append(merkleLeaf(recordBytes(scope, record), hash));
+  }
   return range;
 }
 
@@ -127,7 +167,11 @@ function merkleHasher(primitives: Crypto): MerkleHash {
 }
 
 function isSigned(scopeHash: Uint8Array, checkpoint: Checkpoint, primitives: Crypto): boolean {
-  return primitives.verify(checkpoint.author, signedBytes(scopeHash, checkpoint), checkpoint.signature);
+  return primitives.verify(
+    checkpoint.author,
+    signedBytes(scopeHash, checkpoint),
+    checkpoint.signature,
+  );
 }
 
 function signedBytes(

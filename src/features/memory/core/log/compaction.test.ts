@@ -1,5 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { cheapCrypto, emptyScope, keysOf, pull, writerOf } from '../../../../../test/fixtures/memory-replica.ts';
+import {
+  cheapCrypto,
+  emptyScope,
+  keysOf,
+  pull,
+  writerOf,
+} from '../../../../../test/fixtures/memory-replica.ts';
 import { equalBytes, hex, type Json, seededRandom } from '../../../../core/kernel/index.ts';
 import { stateBytes } from './checkpoint.ts';
 import { Compaction, restoreCompactedLog, writeCompactedLog } from './compaction.ts';
@@ -44,7 +50,9 @@ function history(seed: string, steps = 150) {
   };
   const meet = (): void => {
     for (let round = 0; round < 2; round++) {
-      for (const to of scopes) for (const from of scopes) if (to !== from) pull(to, from, now + 10_000);
+      for (const to of scopes) {
+        for (const from of scopes) if (to !== from) pull(to, from, now + 10_000);
+      }
     }
   };
   for (let i = 0; i < steps; i++) {
@@ -61,12 +69,15 @@ function compactAll(scope: Scope, stable = Infinity): number {
   return size;
 }
 
-const state = (scope: Scope): string => hex(stateBytes(scope)) + hex(scope.fold.sketch.encode(64)) + hex(scope.heads.encode(8));
+const state = (scope: Scope): string =>
+  hex(stateBytes(scope)) + hex(scope.fold.sketch.encode(64)) + hex(scope.heads.encode(8));
 
 function stored(scope: Scope, logs: ScopeLogs, records: Map<string, Json>): Scope {
   logs.save((key, value) => void (value === null ? records.delete(key) : records.set(key, value)));
   const again = emptyScope(scope.options.crypto);
-  const sorted = [...records].toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([key, value]) => ({ key, value }));
+  const sorted = [...records]
+    .toSorted(([a], [b]) => (a < b ? -1 : 1))
+    .map(([key, value]) => ({ key, value }));
   expect(new ScopeLogs(again).load(sorted, NOW + 100_000).damaged).toEqual([]);
   return again;
 }
@@ -126,7 +137,9 @@ describe('compaction', () => {
     if (!created.ok) throw new Error(created.message);
     first.sign();
     compactAll(scope);
-    for (const set of ['newer', 'newest']) second.update(created.record, [{ field: 'belief', set }], NOW + 1000);
+    for (const set of ['newer', 'newest']) {
+      second.update(created.record, [{ field: 'belief', set }], NOW + 1000);
+    }
     second.create([{ field: 'text', set: 'the last one' }], NOW + 1000);
     second.sign();
     compactAll(scope);
@@ -138,7 +151,9 @@ describe('compaction', () => {
     expect(scope.logs[0]!.stamp(0).ms).toBe(NOW);
     // Who forgets what he said forgets what was cut too.
     first.erase(created.record, scope.fold.recordOperations(created.record), NOW + 2000);
-    expect(scope.logs.map((log) => Buffer.from(log.bytes).toString('latin1')).join()).not.toMatch(/old words|newer/);
+    expect(scope.logs.map((log) => Buffer.from(log.bytes).toString('latin1')).join()).not.toMatch(
+      /old words|newer/,
+    );
   });
 
   it('still lets an erasure remove an old value of a record after the revisions in between were compacted away', () => {
@@ -150,12 +165,16 @@ describe('compaction', () => {
       first.update(record, [{ field: 'belief', set: 'a secret' }], NOW);
       first.sign();
       compactAll(scope);
-      for (const set of ['third', 'fourth', 'fifth']) second.update(record, [{ field: 'belief', set }], NOW + 1000);
+      for (const set of ['third', 'fourth', 'fifth']) {
+        second.update(record, [{ field: 'belief', set }], NOW + 1000);
+      }
       second.sign();
       compactAll(scope);
       if (reloads) scope.fold.clear();
       second.erase(record, scope.fold.recordOperations(record), NOW + 2000);
-      expect(scope.logs.map((log) => Buffer.from(log.bytes).toString('latin1')).join()).not.toContain('a secret');
+      expect(
+        scope.logs.map((log) => Buffer.from(log.bytes).toString('latin1')).join(),
+      ).not.toContain('a secret');
     }
   });
 
@@ -165,7 +184,9 @@ describe('compaction', () => {
     const writer = writerOf(there, keysOf(crypto, 0), 0);
     const created = writer.create([{ field: 'text', set: 'one' }], NOW);
     if (!created.ok) throw new Error(created.message);
-    for (const set of ['two', 'three']) writer.update(created.record, [{ field: 'text', set }], NOW);
+    for (const set of ['two', 'three']) {
+      writer.update(created.record, [{ field: 'text', set }], NOW);
+    }
     writer.sign();
     pull(here, there, NOW);
     compactAll(here);
@@ -186,9 +207,14 @@ describe('compaction', () => {
       meet();
       expect(state(stored(a, logs, records))).toBe(state(b));
       compactAll(a);
-      const size = [...records.values()].reduce<number>((sum, each) => sum + (each as string).length, 0);
+      const size = [...records.values()].reduce<number>(
+        (sum, each) => sum + (each as string).length,
+        0,
+      );
       expect(state(stored(a, logs, records))).toBe(state(b));
-      expect([...records.values()].reduce<number>((sum, each) => sum + (each as string).length, 0)).toBeLessThan(size);
+      expect(
+        [...records.values()].reduce<number>((sum, each) => sum + (each as string).length, 0),
+      ).toBeLessThan(size);
     }
     const to = new ByteWriter();
     for (const log of a.logs) writeCompactedLog(to, a, log);
@@ -203,7 +229,9 @@ describe('compaction', () => {
     const fourth = writerOf(a, keysOf(crypto, 7), 0);
     const created = fourth.create([{ field: 'text', set: 'by a fourth author' }], NOW + 100_000);
     fourth.sign();
-    if (created.ok) writers[0]!.update(created.record, [{ field: 'text', set: 'and changed' }], NOW + 100_001);
+    if (created.ok) {
+      writers[0]!.update(created.record, [{ field: 'text', set: 'and changed' }], NOW + 100_001);
+    }
     writers[0]!.sign();
     expect(state(stored(a, logs, records))).toBe(state(a));
     for (let i = 0; i < bytes.length; i += 31) {
@@ -211,7 +239,8 @@ describe('compaction', () => {
       damaged[i]! ^= 1 << (i % 8);
       const reader = new ByteReader(damaged);
       const scope = emptyScope(crypto);
-      for (let n = 0; n < 3 && restoreCompactedLog(reader, scope) !== null; n++); // whatever it says, it never throws
+      // Whatever it says, it never throws.
+      for (let n = 0; n < 3 && restoreCompactedLog(reader, scope) !== null; n++);
     }
   });
 });

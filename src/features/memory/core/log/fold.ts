@@ -1,37 +1,49 @@
 /**
  * Folds (applies) the operations of a memory scope into its state.
  *
- * The state is a set of records, one per memory, each with its live items. An item is one field change of an operation, and is
- * live until another valid operation supersedes it. A set of one operation's items is a 32-bit mask. A `LocalDot` (log index
- * times `DOTS_PER_LOG`, plus sequence number) identifies an operation, or the record that it created.
+ * The state is a set of records, one per memory, each with its live items. An item is one field
+ * change of an operation, and is live until another valid operation supersedes it. A set of one
+ * operation's items is a 32-bit mask. A `LocalDot` (log index times `DOTS_PER_LOG`, plus sequence
+ * number) identifies an operation, or the record that it created.
  *
- * Only causality decides what is live. Timestamps matter only when concurrent values are read. Operations of different logs may
- * arrive in any order.
+ * Only causality decides what is live. Timestamps matter only when concurrent values are read.
+ * Operations of different logs may arrive in any order.
  *
  * A record:
- * - `live` is a flat list of dot and mask pairs. To save RAM, a record that never changed is stored as just its mask, a number.
+ * - `live` is a flat list of dot and mask pairs. To save RAM, a record that never changed is stored
+ *   as just its mask, a number.
  * - `early` has the masks of operations that were superseded before they arrived.
- * - `bare` lists operations that have no live items but supersede others, so that an erasure can find those others.
- * - `low` and `high` are its 64-bit digest. All digests are kept in a set-reconciliation sketch, so that two replicas can find
- * their differences even if they compacted their logs differently.
+ * - `bare` lists operations that have no live items but supersede others, so that an erasure can
+ *   find those others.
+ * - `low` and `high` are its 64-bit digest. All digests are kept in a set-reconciliation sketch, so
+ *   that two replicas can find their differences even if they compacted their logs differently.
  *
  * An operation:
- * - `recordLog` and `recordSeq` name the operation that created its record. `creationMask` has the items of that one which it
- * supersedes.
- * - `supersedes` has the other items that it supersedes, as flat triples: log number (an index into `log.logs`), sequence and
- * mask.
+ * - `recordLog` and `recordSeq` name the operation that created its record. `creationMask` has the
+ *   items of that one which it supersedes.
+ * - `supersedes` has the other items that it supersedes, as flat triples: log number (an index into
+ *   `log.logs`), sequence and mask.
  *
  * A log:
- * - `base` is its compaction point. Of the earlier operations, only those in `kept` remain. They are called rows.
+ * - `base` is its compaction point. Of the earlier operations, only those in `kept` remain. They
+ *   are called rows.
  * - `folded` counts its applied operations, and `foldable` its valid ones.
- * - `records` has the records created from `base` up to `folded`, and `early` has the log's other records.
+ * - `records` has the records created from `base` up to `folded`, and `early` has the log's other
+ *   records.
  */
 import { LargeMap } from '../../../../core/structures/large-map.ts';
 import { RibltSketch } from '../../../../core/structures/riblt.ts';
 import type { Backlog } from '../entries/backlog.ts';
 import type { Log } from './log.ts';
 import { KINDS, OperationReader } from './operation.ts';
-import { type LocalDot, DOTS_PER_LOG, makeDot, LiveRecord, type KeptRecord, type FoldedLog } from './live-record.ts';
+import {
+  type LocalDot,
+  DOTS_PER_LOG,
+  makeDot,
+  LiveRecord,
+  type KeptRecord,
+  type FoldedLog,
+} from './live-record.ts';
 const ALL = 0xffff_ffff;
 const eraseTarget = new OperationReader();
 
@@ -47,7 +59,10 @@ export interface FoldRules {
 
 export class Fold {
   sketch: RibltSketch;
-  /** Notified of every changed record, so that its entry is derived again. Null if no entries are derived. */
+  /**
+   * Notified of every changed record, so that its entry is derived again. Null if no entries are
+   * derived.
+   */
   backlog: Backlog | null = null;
   readonly #rules: FoldRules;
   /** The folded state of each log, by log index. */
@@ -56,8 +71,9 @@ export class Fold {
   #isSketching = true;
 
   /**
-   * The state is written to `folded`, one element for each log. Normally those elements are the logs themselves. `refold` passes
-   * a separate array, so that it can build a new state while the old one is in use.
+   * The state is written to `folded`, one element for each log. Normally those elements are the
+   * logs themselves. `refold` passes a separate array, so that it can build a new state while the
+   * old one is in use.
    */
   constructor(rules: FoldRules, folded: FoldedLog[]) {
     this.#rules = rules;
@@ -65,29 +81,44 @@ export class Fold {
     this.sketch = new RibltSketch(rules.cells);
   }
 
-  /** Resets the state to what the logs' compacted prefixes contain. All later operations must then be folded again. */
+  /**
+   * Resets the state to what the logs' compacted prefixes contain. All later operations must then
+   * be folded again.
+   */
   clear(): void {
     this.sketch = new RibltSketch(this.#rules.cells);
     this.backlog?.enqueueAll(this.records());
-    for (const log of this.#rules.logs) Object.assign(log, { folded: log.base, records: [], early: new Map() });
+    for (const log of this.#rules.logs) {
+      Object.assign(log, { folded: log.base, records: [], early: new Map() });
+    }
     const compactedRecords = new LargeMap<LocalDot, true>();
-    for (const log of this.#rules.logs) for (const record of this.#restoreCompacted(log)) compactedRecords.set(record, true);
-    for (const log of this.#rules.logs) for (const sequence of log.kept) this.#applyCompactedSupersessions(log, sequence);
+    for (const log of this.#rules.logs) {
+      for (const record of this.#restoreCompacted(log)) compactedRecords.set(record, true);
+    }
+    for (const log of this.#rules.logs) {
+      for (const sequence of log.kept) this.#applyCompactedSupersessions(log, sequence);
+    }
     for (const record of compactedRecords.keys()) this.#commitRecord(record, this.record(record)!);
   }
 
   /**
-   * Rebuilds the state incrementally and swaps it in at the end. The old state stays readable and writable meanwhile. This is
-   * needed when operations that were already applied become invalid, because their author was revoked or signed two histories of
-   * a log.
+   * Rebuilds the state incrementally and swaps it in at the end. The old state stays readable and
+   * writable meanwhile. This is needed when operations that were already applied become invalid,
+   * because their author was revoked or signed two histories of a log.
    */
   *refold(): Generator<void, void> {
     const { logs } = this.#rules;
     const next = new Fold(this.#rules, []);
     const compactedRecords = new LargeMap<LocalDot, true>();
-    for (const log of logs) for (const record of next.#restoreCompacted(log)) yield compactedRecords.set(record, true);
-    for (const log of logs) for (const sequence of log.kept) yield next.#applyCompactedSupersessions(log, sequence);
-    for (const record of compactedRecords.keys()) yield next.#commitRecord(record, next.record(record)!);
+    for (const log of logs) {
+      for (const record of next.#restoreCompacted(log)) yield compactedRecords.set(record, true);
+    }
+    for (const log of logs) {
+      for (const sequence of log.kept) yield next.#applyCompactedSupersessions(log, sequence);
+    }
+    for (const record of compactedRecords.keys()) {
+      yield next.#commitRecord(record, next.record(record)!);
+    }
     yield* next.#catchUp();
     const changed = new LargeMap<LocalDot, true>();
     for (const fold of [this, next]) {
@@ -102,13 +133,20 @@ export class Fold {
     this.backlog?.enqueueAll(changed.keys());
   }
 
-  /** Folds operations into this new state until it has every valid operation that the old state has applied. */
+  /**
+   * Folds operations into this new state until it has every valid operation that the old state has
+   * applied.
+   */
   *#catchUp(): Generator<void, void> {
     // Repeat until a whole pass finds nothing new, because operations arrive between steps.
     for (let more = true; more;) {
       more = false;
       for (const log of this.#rules.logs) {
-        for (const state = this.#stateFor(log.index); state.folded < Math.min(log.folded, log.foldable); yield) {
+        for (
+          const state = this.#stateFor(log.index);
+          state.folded < Math.min(log.folded, log.foldable);
+          yield
+        ) {
           this.applyNext(log);
           more = true;
         }
@@ -117,10 +155,17 @@ export class Fold {
   }
 
   #stateFor(log: number): FoldedLog {
-    return (this.#folded[log] ??= { folded: this.#rules.logs[log]!.base, records: [], early: new Map() });
+    return (this.#folded[log] ??= {
+      folded: this.#rules.logs[log]!.base,
+      records: [],
+      early: new Map(),
+    });
   }
 
-  /** Runs a bulk load with the sketch disabled, and then builds the sketch once from the final records. */
+  /**
+   * Runs a bulk load with the sketch disabled, and then builds the sketch once from the final
+   * records.
+   */
   load(fold: () => void): void {
     this.#isSketching = false;
     fold();
@@ -136,18 +181,21 @@ export class Fold {
       if (log.keptMasks[i] === 0) continue;
       log.read(sequence, operation);
       const dot = makeDot(log.index, sequence);
-      const recordDot = operation.creates ? dot : makeDot(log.logs[operation.recordLog]!, operation.recordSeq);
+      const recordDot = operation.creates
+        ? dot
+        : makeDot(log.logs[operation.recordLog]!, operation.recordSeq);
       addLive(this.#mutableRecord(recordDot), dot, log.keptMasks[i]!);
       yield recordDot;
     }
   }
 
   /**
-   * Removes the items that one compacted operation supersedes. The masks of the rows do not always show that already, because the
-   * target may be in a log that was compacted earlier.
+   * Removes the items that one compacted operation supersedes. The masks of the rows do not always
+   * show that already, because the target may be in a log that was compacted earlier.
    */
   #applyCompactedSupersessions(log: Log, sequence: number): void {
-    const recordDot = this.targetRecord(makeDot(log.index, sequence)); // also reads the operation into `#operation`
+    // Also reads the operation into `#operation`.
+    const recordDot = this.targetRecord(makeDot(log.index, sequence));
     const record = this.record(recordDot) === null ? null : this.#mutableRecord(recordDot);
     const { kind, recordLog, recordSeq, creationMask, supersedes } = this.#operation;
     const { logs, mayErase } = this.#rules;
@@ -158,12 +206,17 @@ export class Fold {
       this.#supersedeItems(record, makeDot(target.index, at), erases ? ALL : mask);
     };
     if (creationMask !== 0) applyToTarget(recordLog, recordSeq, creationMask);
-    for (let i = 0; i < supersedes.length; i += 3) applyToTarget(supersedes[i]!, supersedes[i + 1]!, supersedes[i + 2]!);
-    // If this operation has no live items itself, list it in `record.bare`. An erasure finds a record's operations by following
-    // supersessions backwards (`recordOperations`), and compaction may have dropped the ones that led here.
+    for (let i = 0; i < supersedes.length; i += 3) {
+      applyToTarget(supersedes[i]!, supersedes[i + 1]!, supersedes[i + 2]!);
+    }
+    // If this operation has no live items itself, list it in `record.bare`. An erasure finds a
+    // record's operations by following supersessions backwards (`recordOperations`), and compaction
+    // may have dropped the ones that led here.
     const dot = makeDot(log.index, sequence);
     const hasNoLiveItems = supersedes.length > 0 && log.keptMasks[log.row(sequence)] === 0;
-    if (record !== null && hasNoLiveItems && record.bare?.includes(dot) !== true) (record.bare ??= []).push(dot);
+    if (record !== null && hasNoLiveItems && record.bare?.includes(dot) !== true) {
+      (record.bare ??= []).push(dot);
+    }
   }
 
   /** Updates the bookkeeping after a log was compacted. The live items do not change. */
@@ -175,7 +228,10 @@ export class Fold {
     }
   }
 
-  /** Returns the state of the record that this operation created or will create, or null. Do not modify the result. */
+  /**
+   * Returns the state of the record that this operation created or will create, or null. Do not
+   * modify the result.
+   */
   record(dot: LocalDot): LiveRecord | null {
     const kept = this.#stored(dot);
     if (typeof kept !== 'number') return kept;
@@ -210,13 +266,17 @@ export class Fold {
   }
 
   /**
-   * Yields all records, including those whose creation has not arrived yet. Records written during the iteration may be included,
-   * and a compaction during it can yield some twice.
+   * Yields all records, including those whose creation has not arrived yet. Records written during
+   * the iteration may be included, and a compaction during it can yield some twice.
    */
   *records(): Generator<LocalDot, void> {
     for (const log of this.#rules.logs) {
       const folded = this.#stateFor(log.index);
-      for (let at = log.base; at < log.base + folded.records.length; at = Math.max(at + 1, log.base)) {
+      for (
+        let at = log.base;
+        at < log.base + folded.records.length;
+        at = Math.max(at + 1, log.base)
+      ) {
         if ((folded.records[at - log.base] ?? null) !== null) yield makeDot(log.index, at);
       }
       for (const sequence of folded.early.keys()) yield makeDot(log.index, sequence);
@@ -231,7 +291,10 @@ export class Fold {
     return creates ? dot : makeDot(log.logs[recordLog]!, recordSeq);
   }
 
-  /** Returns the record's operations that are still stored: the live ones and, transitively, those that they supersede. */
+  /**
+   * Returns the record's operations that are still stored: the live ones and, transitively, those
+   * that they supersede.
+   */
   recordOperations(record: LocalDot): readonly LocalDot[] {
     const { logs } = this.#rules;
     const { live = [], bare = null } = this.record(record) ?? {};
@@ -241,11 +304,14 @@ export class Fold {
       const log = logs[Math.floor(dot / DOTS_PER_LOG)]!;
       const sequence = dot % DOTS_PER_LOG;
       // `targetRecord` also reads the operation's header into `operation`.
-      const isStored = sequence < log.length && log.row(sequence) !== -1 && this.targetRecord(dot) === record;
+      const isStored =
+        sequence < log.length && log.row(sequence) !== -1 && this.targetRecord(dot) === record;
       if (!isStored || KINDS[operation.kind] === 'erase') all.delete(dot);
       if (!isStored) continue;
       const { supersedes } = operation;
-      for (let i = 0; i < supersedes.length; i += 3) all.add(makeDot(log.logs[supersedes[i]!]!, supersedes[i + 1]!));
+      for (let i = 0; i < supersedes.length; i += 3) {
+        all.add(makeDot(log.logs[supersedes[i]!]!, supersedes[i + 1]!));
+      }
     }
     return [...all];
   }
@@ -258,8 +324,8 @@ export class Fold {
   }
 
   /**
-   * Applies the next operation of a log: removes the items that it supersedes, and adds its own items unless an operation that
-   * arrived earlier has already superseded them.
+   * Applies the next operation of a log: removes the items that it supersedes, and adds its own
+   * items unless an operation that arrived earlier has already superseded them.
    */
   applyNext(log: Log): void {
     const folded = this.#stateFor(log.index);
@@ -267,10 +333,12 @@ export class Fold {
     const operation = this.#operation;
     log.read(sequence, operation);
     const dot = makeDot(log.index, sequence);
-    const recordDot = operation.creates ? dot : makeDot(log.logs[operation.recordLog]!, operation.recordSeq);
+    const recordDot = operation.creates
+      ? dot
+      : makeDot(log.logs[operation.recordLog]!, operation.recordSeq);
     this.backlog?.enqueue(log, sequence, recordDot);
-    // `records` has a slot for every folded operation. If other operations on this record arrived before its creation, their
-    // state moves from `folded.early` into that slot.
+    // `records` has a slot for every folded operation. If other operations on this record arrived
+    // before its creation, their state moves from `folded.early` into that slot.
     folded.records.push(folded.early.get(sequence) ?? null);
     folded.early.delete(sequence);
     const record = this.#mutableRecord(recordDot);
@@ -279,9 +347,15 @@ export class Fold {
     if (KINDS[operation.kind] === 'erase') {
       this.#erase(log, operation, record, recordDot);
     } else {
-      if (operation.creationMask !== 0) this.#supersedeItems(record, recordDot, operation.creationMask);
+      if (operation.creationMask !== 0) {
+        this.#supersedeItems(record, recordDot, operation.creationMask);
+      }
       for (let i = 0; i < supersedes.length; i += 3) {
-        this.#supersedeItems(record, makeDot(log.logs[supersedes[i]!]!, supersedes[i + 1]!), supersedes[i + 2]!);
+        this.#supersedeItems(
+          record,
+          makeDot(log.logs[supersedes[i]!]!, supersedes[i + 1]!),
+          supersedes[i + 2]!,
+        );
       }
     }
     const { changes } = operation;
@@ -311,7 +385,10 @@ export class Fold {
     else early.set(sequence, record);
   }
 
-  /** Applies an erase operation: supersedes all items of its targets, and strips them (replaces their payloads with hashes). */
+  /**
+   * Applies an erase operation: supersedes all items of its targets, and strips them (replaces
+   * their payloads with hashes).
+   */
   #erase(log: Log, operation: OperationReader, record: LiveRecord, recordDot: LocalDot): void {
     const { logs, mayErase } = this.#rules;
     const { supersedes } = operation;
@@ -321,7 +398,8 @@ export class Fold {
       target.erasing.add(sequence);
       this.#supersedeItems(record, makeDot(target.index, sequence), ALL);
       if (sequence >= this.#stateFor(target.index).folded || target.row(sequence) === -1) return;
-      // Strip only operations of the same record. Otherwise the result would depend on the order of arrival.
+      // Strip only operations of the same record. Otherwise the result would depend on the order of
+      // arrival.
       target.read(sequence, eraseTarget);
       const targetRecordDot = eraseTarget.creates
         ? makeDot(target.index, sequence)
@@ -331,8 +409,12 @@ export class Fold {
       if (sequences === undefined) toStrip.set(target, [sequence]);
       else sequences.push(sequence);
     };
-    if (operation.creationMask !== 0) applyToTarget(logs[Math.floor(recordDot / DOTS_PER_LOG)]!, recordDot % DOTS_PER_LOG);
-    for (let i = 0; i < supersedes.length; i += 3) applyToTarget(logs[log.logs[supersedes[i]!]!]!, supersedes[i + 1]!);
+    if (operation.creationMask !== 0) {
+      applyToTarget(logs[Math.floor(recordDot / DOTS_PER_LOG)]!, recordDot % DOTS_PER_LOG);
+    }
+    for (let i = 0; i < supersedes.length; i += 3) {
+      applyToTarget(logs[log.logs[supersedes[i]!]!]!, supersedes[i + 1]!);
+    }
     for (const [target, sequences] of toStrip) target.strip(...sequences);
   }
 
@@ -346,8 +428,8 @@ export class Fold {
       else live[i + 1] = left;
       return;
     }
-    // The target is not live. If it has not been folded yet, remember the mask until it is. If it has, it is already superseded
-    // or belongs to another record.
+    // The target is not live. If it has not been folded yet, remember the mask until it is. If it
+    // has, it is already superseded or belongs to another record.
     if (dot % DOTS_PER_LOG < this.#stateFor(Math.floor(dot / DOTS_PER_LOG)).folded) return;
     record.early ??= new Map();
     record.early.set(dot, ((record.early.get(dot) ?? 0) | mask) >>> 0);
@@ -357,15 +439,17 @@ export class Fold {
   #commitRecord(dot: LocalDot, record: LiveRecord): void {
     const { live, early, bare } = record;
     if (live.length === 0) return;
-    if (live.length === 2 && live[0] === dot && early === null && bare === null) this.#store(dot, live[1]!);
+    if (live.length === 2 && live[0] === dot && early === null && bare === null) {
+      this.#store(dot, live[1]!);
+    }
     if (!this.#isSketching) return;
     this.#digest(record);
     this.sketch.add(record.low, record.high);
   }
 
   /**
-   * Computes an order-independent digest of the live operations and their masks. An operation's hash chain value identifies both
-   * it and its content.
+   * Computes an order-independent digest of the live operations and their masks. An operation's
+   * hash chain value identifies both it and its content.
    */
   #digest(record: LiveRecord): void {
     const { logs, salt } = this.#rules;
@@ -393,8 +477,8 @@ function haveSameDigest(a: LiveRecord | null, b: LiveRecord | null): boolean {
 }
 
 /**
- * Adds a live operation. Short arrays are created at their exact size, because `push` reserves about sixteen more slots, and
- * every record has such an array.
+ * Adds a live operation. Short arrays are created at their exact size, because `push` reserves
+ * about sixteen more slots, and every record has such an array.
  */
 function addLive(record: LiveRecord, dot: LocalDot, mask: number): void {
   const { live } = record;

@@ -1,21 +1,37 @@
 /**
- * Creates and verifies proofs of a fork (equivocation): an author signed two different operations at the same position of its
- * log.
+ * Creates and verifies proofs of a fork (equivocation): an author signed two different operations
+ * at the same position of its log.
  *
- * A log is a hash chain over each operation's header and payload hash. Its author signs heads: a length, with the chain value and
- * the hybrid timestamp (`ms`, `count`) at that length. A `Segment` is a range of a log that ends in such a signature.
+ * A log is a hash chain over each operation's header and payload hash. Its author signs heads: a
+ * length, with the chain value and the hybrid timestamp (`ms`, `count`) at that length. A `Segment`
+ * is a range of a log that ends in such a signature.
  *
- * A proof is self-contained, so replicas can forward it and need not trust its sender. It has the chain value before the fork,
- * and two branches of headers and payload hashes, each ending in a signed head. It contains no payloads, so it reveals no
- * encrypted or erased data.
+ * A proof is self-contained, so replicas can forward it and need not trust its sender. It has the
+ * chain value before the fork, and two branches of headers and payload hashes, each ending in a
+ * signed head. It contains no payloads, so it reveals no encrypted or erased data.
  */
 import { equalBytes } from '../../../../core/kernel/index.ts';
 import type { Crypto } from '../../../../core/protocol/index.ts';
 import { ByteReader, ByteWriter } from './byte-codec.ts';
-import { initialChain, headStatement, type Log, type Segment, segmentOffsets, SIGNATURE_BYTES, extendChain } from './log.ts';
-import { AUTHOR_BYTES, EPOCH_MAX, type LogName, OperationReader, SEQUENCE_MAX } from './operation.ts';
+import {
+  initialChain,
+  headStatement,
+  type Log,
+  type Segment,
+  segmentOffsets,
+  SIGNATURE_BYTES,
+  extendChain,
+} from './log.ts';
+import {
+  AUTHOR_BYTES,
+  EPOCH_MAX,
+  type LogName,
+  OperationReader,
+  SEQUENCE_MAX,
+} from './operation.ts';
 
-export const FORK_BYTES_MAX = 4_194_304; // per proof; a branch between two signatures is far shorter
+// Per proof; a branch between two signatures is far shorter.
+export const FORK_BYTES_MAX = 4_194_304;
 
 export interface Fork {
   readonly name: LogName;
@@ -32,14 +48,25 @@ interface Branch {
 }
 
 /**
- * Builds a proof that a peer's segment and the local log differ from sequence number `at` on. Returns null if the log's author
- * did not sign the segment.
+ * Builds a proof that a peer's segment and the local log differ from sequence number `at` on.
+ * Returns null if the log's author did not sign the segment.
  */
-export function proveFork(log: Log, theirs: Segment, at: number, primitives: Crypto): Uint8Array | null {
+export function proveFork(
+  log: Log,
+  theirs: Segment,
+  at: number,
+  primitives: Crypto,
+): Uint8Array | null {
   const ours = log.segment(at, 0);
   const before = log.chainBefore(at);
   const other = segmentToBranch(theirs, log.stamp(theirs.from - 1), at, primitives);
-  if (ours === null || other === null || !isBranchSigned(log.first, log.name, before, at, other, primitives)) return null;
+  if (
+    ours === null ||
+    other === null ||
+    !isBranchSigned(log.first, log.name, before, at, other, primitives)
+  ) {
+    return null;
+  }
   const own = segmentToBranch(ours, log.stamp(at - 1), at, primitives)!;
   const writer = new ByteWriter();
   writer.raw(log.name.author);
@@ -51,10 +78,16 @@ export function proveFork(log: Log, theirs: Segment, at: number, primitives: Cry
   return writer.toBytes();
 }
 
-/** Reads what a proof claims without verifying it, so that the caller can skip the signature checks for a known fork. */
+/**
+ * Reads what a proof claims without verifying it, so that the caller can skip the signature checks
+ * for a known fork.
+ */
 export function claimedFork(proof: Uint8Array): Fork {
   const reader = new ByteReader(proof);
-  return { name: { author: reader.raw(AUTHOR_BYTES).slice(), epoch: reader.varint() }, at: reader.varint() };
+  return {
+    name: { author: reader.raw(AUTHOR_BYTES).slice(), epoch: reader.varint() },
+    at: reader.varint(),
+  };
 }
 
 /** Verifies a proof for the scope with this hash. Returns null if it is invalid. Never throws. */
@@ -67,19 +100,25 @@ export function checkFork(proof: Uint8Array, scope: Uint8Array, primitives: Cryp
   const before = reader.raw(32);
   if (reader.failed || epoch > EPOCH_MAX || at > SEQUENCE_MAX) return null;
   const branches = [readBranch(reader), readBranch(reader)] as const;
-  if (reader.failed || reader.at !== reader.end || branches[0] === null || branches[1] === null) return null;
+  if (reader.failed || reader.at !== reader.end || branches[0] === null || branches[1] === null) {
+    return null;
+  }
   const [a, b] = branches;
-  if (equalBytes(a.headers[0]!, b.headers[0]!) && equalBytes(a.hashes[0]!, b.hashes[0]!)) return null;
+  if (equalBytes(a.headers[0]!, b.headers[0]!) && equalBytes(a.hashes[0]!, b.hashes[0]!)) {
+    return null;
+  }
   const name = { author, epoch };
   const first = initialChain(name, scope, primitives);
-  return isBranchSigned(first, name, before, at, a, primitives) && isBranchSigned(first, name, before, at, b, primitives)
+  return isBranchSigned(first, name, before, at, a, primitives) &&
+    isBranchSigned(first, name, before, at, b, primitives)
     ? { name, at }
     : null;
 }
 
 /**
- * Returns an id for each branch of a verified proof: the first four bytes of the chain value after the branch's first operation.
- * `Log.lowAt` gives the same number for the branch that a replica holds.
+ * Returns an id for each branch of a verified proof: the first four bytes of the chain value after
+ * the branch's first operation. `Log.lowAt` gives the same number for the branch that a replica
+ * holds.
  */
 export function branchIds(proof: Uint8Array, primitives: Crypto): readonly number[] {
   const reader = new ByteReader(proof, AUTHOR_BYTES);
@@ -93,8 +132,8 @@ export function branchIds(proof: Uint8Array, primitives: Crypto): readonly numbe
 }
 
 /**
- * Whether the author signed the end of this branch. `first` is the log's initial chain value, and `before` is the chain value
- * before the fork.
+ * Whether the author signed the end of this branch. `first` is the log's initial chain value, and
+ * `before` is the chain value before the fork.
  */
 function isBranchSigned(
   first: Uint8Array,
@@ -113,8 +152,8 @@ function isBranchSigned(
 }
 
 /**
- * Extracts a segment's headers and payload hashes from `at` on, or returns null if it is malformed. `stamp` is the timestamp
- * before the segment.
+ * Extracts a segment's headers and payload hashes from `at` on, or returns null if it is malformed.
+ * `stamp` is the timestamp before the segment.
  */
 function segmentToBranch(
   segment: Segment,
@@ -154,7 +193,8 @@ function writeBranch(writer: ByteWriter, { headers, hashes, ms, count, signature
 
 function readBranch(reader: ByteReader): Branch | null {
   const length = reader.varint();
-  // Each operation takes at least a length byte and a 32-byte hash, so a false count cannot force a long loop.
+  // Each operation takes at least a length byte and a 32-byte hash, so a false count cannot force a
+  // long loop.
   if (length === 0 || length * 33 > reader.end - reader.at) return null;
   const headers: Uint8Array[] = [];
   const hashes: Uint8Array[] = [];

@@ -10,7 +10,9 @@ const texts = (host) =>
 const troubles = (host) => host.room.query({ ask: 'troubles' }).map(({ kind }) => kind);
 const logBytes = (host) =>
   [...host.records.values()]
-    .flatMap(({ table, text }) => (table === 'log' ? Buffer.from(text, 'base64').toString('latin1') : []))
+    .flatMap(({ table, text }) =>
+      table === 'log' ? Buffer.from(text, 'base64').toString('latin1') : [],
+    )
     .join();
 
 /** Host 1 is a copy of host 0, and host 2 is another replica. Both copies have learned `before`. */
@@ -27,7 +29,9 @@ function copies(seeded) {
   }
   const meet = () => {
     const replicas = net.hosts.map((_, n) => net.replica(n));
-    for (const host of net.hosts) host.say(host.address, memory.ReplicateIntent, { scope: 'agent/ann', replicas });
+    for (const host of net.hosts) {
+      host.say(host.address, memory.ReplicateIntent, { scope: 'agent/ann', replicas });
+    }
     net.run(61_000);
   };
   return { net, a, copy, before, meet };
@@ -51,14 +55,18 @@ describe('a memory store and a copy of it that both write in the same millisecon
     a.say('ann', memory.ReviseIntent, { id: draft, text: 'original' });
     a.say('ann', memory.ReviseIntent, { id: before, text: 'revised' });
     copy.say('ann', memory.LearnIntent, { text: 'from the copy' });
-    copy.say('ann', memory.EraseIntent, { id: copy.say('ann', memory.LearnIntent, { text: 'a secret' }).id });
+    copy.say('ann', memory.EraseIntent, {
+      id: copy.say('ann', memory.LearnIntent, { text: 'a secret' }).id,
+    });
     meet();
     for (const [n, host] of net.hosts.entries()) {
       net.restart(n);
       expect(texts(host)).toEqual(['from the copy', 'original', 'revised']);
       expect(troubles(host)).toEqual([]);
     }
-    copy.say('ann', memory.EraseIntent, { id: copy.engrams().find(({ text }) => text === 'from the copy').id });
+    copy.say('ann', memory.EraseIntent, {
+      id: copy.engrams().find(({ text }) => text === 'from the copy').id,
+    });
     net.run(61_000);
     for (const host of net.hosts) expect(logBytes(host)).not.toMatch(/from the copy|a secret/);
   });

@@ -1,6 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import { seededRandom } from '../../../../core/kernel/index.ts';
-import { cheapCrypto, emptyScope, keysOf, pull, writerOf } from '../../../../../test/fixtures/memory-replica.ts';
+import {
+  cheapCrypto,
+  emptyScope,
+  keysOf,
+  pull,
+  writerOf,
+} from '../../../../../test/fixtures/memory-replica.ts';
 import { stateBytes } from './checkpoint.ts';
 import { type Scope, ScopeLogs } from '../index.ts';
 
@@ -18,11 +24,15 @@ function disk() {
     stats.puts += 1;
     stats.bytes += value.length;
   };
-  const sorted = () => [...records].toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([key, value]) => ({ key, value }));
+  const sorted = () =>
+    [...records].toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([key, value]) => ({ key, value }));
   return { records, stats, put, sorted };
 }
 
-function reopened(from: ReturnType<typeof disk>): { readonly scope: Scope; readonly damaged: readonly string[] } {
+function reopened(from: ReturnType<typeof disk>): {
+  readonly scope: Scope;
+  readonly damaged: readonly string[];
+} {
   const scope = emptyScope(crypto);
   return { scope, damaged: new ScopeLogs(scope).load(from.sorted(), NOW + 100_000).damaged };
 }
@@ -91,7 +101,10 @@ describe('the operations of a scope on disk', () => {
     const logs = new ScopeLogs(scope);
     const writer = writerOf(scope, keysOf(crypto, 1), 0);
     for (let i = 0; i < 3000; i++) {
-      writer.create([{ field: 'text', set: `what number ${i} learned, in about as many words as usual` }], NOW + i);
+      writer.create(
+        [{ field: 'text', set: `what number ${i} learned, in about as many words as usual` }],
+        NOW + i,
+      );
       writer.sign();
       logs.save(store.put);
     }

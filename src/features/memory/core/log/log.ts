@@ -1,31 +1,43 @@
 /**
- * The append-only operation log of one author (a signing key) in one epoch of one memory scope. Each operation is hashed onto the
- * previous one and the head is signed, so one signature covers a whole batch and everything before it. A log contains only
- * verified or locally written operations.
+ * The append-only operation log of one author (a signing key) in one epoch of one memory scope.
+ * Each operation is hashed onto the previous one and the head is signed, so one signature covers a
+ * whole batch and everything before it. A log contains only verified or locally written operations.
  *
  *   chain(0) = H("skein memory log 1" scope author epoch)      chain(i+1) = H(chain(i) header(i) H(payload(i)))
  *
- * An operation creates or changes one record (a memory). Each of its field changes is an item, which is live until a later
- * operation supersedes it. The payload has the values. The chain covers only a payload's hash, so an erased payload can be
- * "stripped": replaced by that hash. Operations are kept in parallel typed arrays, indexed by row. Rows equal sequence numbers
- * until the log is compacted.
+ * An operation creates or changes one record (a memory). Each of its field changes is an item,
+ * which is live until a later operation supersedes it. The payload has the values. The chain covers
+ * only a payload's hash, so an erased payload can be "stripped": replaced by that hash. Operations
+ * are kept in parallel typed arrays, indexed by row. Rows equal sequence numbers until the log is
+ * compacted.
  *
- * An author starts a new epoch whenever it opens the scope. Otherwise, a restore from a backup could reuse sequence numbers and
- * fork the log: sign two different operations at one position. A forked log is frozen, which means that it is ignored from the
- * fork on.
+ * An author starts a new epoch whenever it opens the scope. Otherwise, a restore from a backup
+ * could reuse sequence numbers and fork the log: sign two different operations at one position. A
+ * forked log is frozen, which means that it is ignored from the fork on.
  */
 import { assert, concat, equalBytes, hex, utf8 } from '../../../../core/kernel/index.ts';
 import type { Crypto, KeyPair } from '../../../../core/protocol/index.ts';
 import type { FoldedLog, KeptRecord } from './live-record.ts';
 import type { GroupKeys } from '../sharing/group-keys.ts';
 import { ByteReader, type ByteWriter } from './byte-codec.ts';
-import { AUTHOR_BYTES, EPOCH_MAX, KINDS, type LogName, OperationReader, SEQUENCE_MAX } from './operation.ts';
+import {
+  AUTHOR_BYTES,
+  EPOCH_MAX,
+  KINDS,
+  type LogName,
+  OperationReader,
+  SEQUENCE_MAX,
+} from './operation.ts';
 
 export const SIGNATURE_BYTES = 64;
-const MARK_BYTES = 16_384; // the approximate spacing of retained signatures, and so the smallest unit in which a log is sent
+// The approximate spacing of retained signatures, and so the smallest unit in which a log is sent.
+const MARK_BYTES = 16_384;
 const REFERENCES_MAX = 65_536; // other logs that one log may refer to
 
-/** A signed head, at which a segment may end. It covers the first `length` operations, which hash to `chain`. */
+/**
+ * A signed head, at which a segment may end. It covers the first `length` operations, which hash to
+ * `chain`.
+ */
 export interface SignedHead {
   readonly length: number;
   readonly chain: Uint8Array;
@@ -33,8 +45,8 @@ export interface SignedHead {
 }
 
 /**
- * A signed range of a log, as sent and stored. `bytes` has the headers and payloads, with a 32-byte hash for each stripped
- * payload.
+ * A signed range of a log, as sent and stored. `bytes` has the headers and payloads, with a 32-byte
+ * hash for each stripped payload.
  */
 export interface Segment {
   readonly name: LogName;
@@ -46,7 +58,10 @@ export interface Segment {
   readonly signature: Uint8Array;
 }
 
-/** The operations that a compaction keeps: their sequence numbers, and the masks of their live items. */
+/**
+ * The operations that a compaction keeps: their sequence numbers, and the masks of their live
+ * items.
+ */
 export interface KeptRows {
   readonly kept: Uint32Array;
   readonly masks: Uint32Array;
@@ -69,7 +84,10 @@ export type LogRefusal = 'bytes' | 'signature' | 'full' | 'gap' | 'frozen' | 'qu
 export interface Usage {
   operations: number;
   bytes: number;
-  /** How many logs the author referred to that were unknown at the time. Each is charged to its quota, because it takes RAM. */
+  /**
+   * How many logs the author referred to that were unknown at the time. Each is charged to its
+   * quota, because it takes RAM.
+   */
   invented: number;
 }
 
@@ -82,27 +100,39 @@ export class Log implements FoldedLog {
   readonly name: LogName;
   /** This log's position in the scope's list of logs on this replica. */
   readonly index: number;
-  /** `low` and `high` are the first eight bytes of `first`, the initial chain value. They identify the log between replicas. */
+  /**
+   * `low` and `high` are the first eight bytes of `first`, the initial chain value. They identify
+   * the log between replicas.
+   */
   readonly low: number;
   readonly high: number;
   readonly first: Uint8Array;
   /** The same eight bytes in hexadecimal: the prefix of the ids of the log's records. */
   readonly tag: string;
   length = 0;
-  /** The compaction point. Of the earlier operations only those in `kept` remain, with their live items in `keptMasks`. */
+  /**
+   * The compaction point. Of the earlier operations only those in `kept` remain, with their live
+   * items in `keptMasks`.
+   */
   base = 0;
   kept: Uint32Array = new Uint32Array(0);
   keptMasks: Uint32Array = new Uint32Array(0);
-  /** How many other logs the compacted operations referred to. They are the first entries of `logs`, after the log itself. */
+  /**
+   * How many other logs the compacted operations referred to. They are the first entries of `logs`,
+   * after the log itself.
+   */
   keptNames = 0;
   /**
-   * The length up to which the history is settled, because it has been compacted. A fork found later freezes the log no earlier
-   * than here.
+   * The length up to which the history is settled, because it has been compacted. A fork found
+   * later freezes the log no earlier than here.
    */
   agreedLength = 0;
   /** How many operations have been folded (applied) into the scope's state. */
   folded = 0;
-  /** The first sequence number for which the author signed two versions, or null. Operations from there on are ignored. */
+  /**
+   * The first sequence number for which the author signed two versions, or null. Operations from
+   * there on are ignored.
+   */
   frozenAt: number | null = null;
   /** The maximum number of valid operations. It is finite if the author was revoked. */
   limit: number = Infinity;
@@ -112,33 +142,37 @@ export class Log implements FoldedLog {
   /** By row, the offset of each operation in `bytes`, followed by the end of the last one. */
   starts: Uint32Array = new Uint32Array(9);
   /**
-   * By row, the hybrid timestamp (`ms`, `counts`) and the first eight bytes of the chain after the operation (`lows`, `highs`).
+   * By row, the hybrid timestamp (`ms`, `counts`) and the first eight bytes of the chain after the
+   * operation (`lows`, `highs`).
    */
   ms: Float64Array = new Float64Array(8);
   counts: Uint16Array = new Uint16Array(8);
   lows: Int32Array = new Int32Array(8);
   highs: Int32Array = new Int32Array(8);
   /**
-   * An operation refers to other logs by small reference numbers. This maps those numbers to the scope's log indexes, with 0 for
-   * the log itself. `numbers` is the inverse.
+   * An operation refers to other logs by small reference numbers. This maps those numbers to the
+   * scope's log indexes, with 0 for the log itself. `numbers` is the inverse.
    */
   readonly logs: number[];
   readonly numbers: Map<number, number>;
   /** The sequence numbers of the operations whose payloads are replaced by hashes. */
   readonly stripped: Set<number> = new Set();
-  /** Sequence numbers that an authorized erase operation targets, whether or not they have arrived. */
+  /**
+   * Sequence numbers that an authorized erase operation targets, whether or not they have arrived.
+   */
   readonly erasing: Set<number> = new Set();
   /** The signed heads that are retained (marks), in ascending order of length. */
   readonly marks: SignedHead[] = [];
   /**
-   * The records that this log's operations created, by sequence number, from `base` up to `folded`. `early` has the records that
-   * were created before `base`, and those whose creation has not been applied yet.
+   * The records that this log's operations created, by sequence number, from `base` up to `folded`.
+   * `early` has the records that were created before `base`, and those whose creation has not been
+   * applied yet.
    */
   records: (KeptRecord | null)[] = [];
   early: Map<number, KeptRecord> = new Map();
   /**
-   * The digest of this log's head that is currently in `Scope.heads`, the summary that replicas compare in a sync. It is valid
-   * only if `headKnown` is true.
+   * The digest of this log's head that is currently in `Scope.heads`, the summary that replicas
+   * compare in a sync. It is valid only if `headKnown` is true.
    */
   headLow = 0;
   headHigh = 0;
@@ -212,7 +246,10 @@ export class Log implements FoldedLog {
     return { ms: this.ms[row]!, count: this.counts[row]! };
   }
 
-  /** `lowAt` and `highAt` return the first eight bytes of the chain after an operation, as two 32-bit integers. */
+  /**
+   * `lowAt` and `highAt` return the first eight bytes of the chain after an operation, as two
+   * 32-bit integers.
+   */
   lowAt(sequence: number): number {
     return this.lows[this.row(sequence)]!;
   }
@@ -236,9 +273,10 @@ export class Log implements FoldedLog {
     from.bytes = this.bytes;
     from.at = this.starts[row]!;
     from.end = this.starts[row + 1]!;
-    // A header stores its timestamp relative to the previous operation, which compaction may have dropped. The timestamp decoded
-    // for a compacted operation is therefore meaningless, and callers must use `stamp`. The previous count is given as -1 only so
-    // that the header passes validation.
+    // A header stores its timestamp relative to the previous operation, which compaction may have
+    // dropped. The timestamp decoded for a compacted operation is therefore meaningless, and
+    // callers must use `stamp`. The previous count is given as -1 only so that the header passes
+    // validation.
     const hasNoPredecessor = sequence === 0 || row < this.kept.length;
     const isValid = into.readHeader(
       from,
@@ -250,8 +288,8 @@ export class Log implements FoldedLog {
   }
 
   /**
-   * Positions `into` at the values of the operation that `read` has just read, decrypting them if needed. Returns false if they
-   * cannot be decrypted or are malformed.
+   * Positions `into` at the values of the operation that `read` has just read, decrypting them if
+   * needed. Returns false if they cannot be decrypted or are malformed.
    */
   values(sequence: number, operation: OperationReader, into: ByteReader): boolean {
     const end = this.endOffset(sequence);
@@ -272,8 +310,15 @@ export class Log implements FoldedLog {
     return isValid;
   }
 
-  /** Appends a local operation whose payload starts at offset `payload`. It cannot be sent until it is signed. */
-  write(operation: Uint8Array, payload: number, stamp: { readonly ms: number; readonly count: number }): void {
+  /**
+   * Appends a local operation whose payload starts at offset `payload`. It cannot be sent until it
+   * is signed.
+   */
+  write(
+    operation: Uint8Array,
+    payload: number,
+    stamp: { readonly ms: number; readonly count: number },
+  ): void {
     const { length } = this;
     assert(length < SEQUENCE_MAX, 'the log is full: start a new epoch');
     this.#reserve(1, operation.length);
@@ -287,18 +332,22 @@ export class Log implements FoldedLog {
   /** Signs all operations written so far. */
   sign(keys: KeyPair): void {
     if (this.signed === this.length) return;
-    this.#addSignature(this.#crypto.sign(keys.secretKey, this.#headStatement(this.length, this.chain)));
+    this.#addSignature(
+      this.#crypto.sign(keys.secretKey, this.#headStatement(this.length, this.chain)),
+    );
   }
 
   /**
-   * Verifies and appends a segment atomically, skipping the first `skip` operations, which the log already has. Costs one
-   * signature check, plus two hashes per operation.
+   * Verifies and appends a segment atomically, skipping the first `skip` operations, which the log
+   * already has. Costs one signature check, plus two hashes per operation.
    */
   append(segment: Segment, skip = 0): { readonly refused: LogRefusal } | Appended {
     if (this.frozenAt !== null && this.length >= this.frozenAt) return { refused: 'frozen' };
     const count = segment.count - skip;
     const start = this.end;
-    if (this.length + count > SEQUENCE_MAX || start + segment.bytes.length > 0xffff_ffff) return { refused: 'full' };
+    if (this.length + count > SEQUENCE_MAX || start + segment.bytes.length > 0xffff_ffff) {
+      return { refused: 'full' };
+    }
     this.#reserve(count, segment.bytes.length);
     const at = skip === 0 ? 0 : this.#offsetAfter(segment, skip);
     this.bytes.set(segment.bytes.subarray(at), start);
@@ -312,11 +361,16 @@ export class Log implements FoldedLog {
     const erases: number[] = [];
     for (let i = 0; i < count; i++) {
       const sequence = this.length + i;
-      if (!operation.readHeader(from, ms, stampCount, this.logs.length + names.length)) return { refused: 'bytes' };
+      if (!operation.readHeader(from, ms, stampCount, this.logs.length + names.length)) {
+        return { refused: 'bytes' };
+      }
       for (const name of operation.names) names.push(name);
       if (KINDS[operation.kind] === 'erase') erases.push(sequence);
-      // An encrypted scope rejects plaintext payloads from any author, and an unencrypted scope rejects encrypted ones.
-      if (operation.sealed !== (this.keys !== null && operation.payloadLength > 0)) return { refused: 'bytes' };
+      // An encrypted scope rejects plaintext payloads from any author, and an unencrypted scope
+      // rejects encrypted ones.
+      if (operation.sealed !== (this.keys !== null && operation.payloadLength > 0)) {
+        return { refused: 'bytes' };
+      }
       let hash: Uint8Array;
       if (nextStripped !== -1 && segment.stripped[nextStripped] === sequence) {
         stripped.push(sequence);
@@ -328,14 +382,28 @@ export class Log implements FoldedLog {
         if (operation.sealed) this.keys!.used.add(operation.key);
         hash = this.#crypto.hash(this.bytes.subarray(operation.payload, from.at), hashBuffer);
       }
-      chain = extendChain(chain, this.bytes, operation.start, operation.payload, hash, this.#crypto, chain);
+      chain = extendChain(
+        chain,
+        this.bytes,
+        operation.start,
+        operation.payload,
+        hash,
+        this.#crypto,
+        chain,
+      );
       ({ ms, count: stampCount } = operation);
       this.#storeRow(sequence, from.at, ms, stampCount, chain);
     }
-    if (from.at !== from.end || this.logs.length + names.length > REFERENCES_MAX) return { refused: 'bytes' };
+    if (from.at !== from.end || this.logs.length + names.length > REFERENCES_MAX) {
+      return { refused: 'bytes' };
+    }
     const length = this.length + count;
     if (
-      !this.#crypto.verify(this.name.author, this.#headStatement(length, chain, { ms, count: stampCount }), segment.signature)
+      !this.#crypto.verify(
+        this.name.author,
+        this.#headStatement(length, chain, { ms, count: stampCount }),
+        segment.signature,
+      )
     ) {
       return { refused: 'signature' };
     }
@@ -347,8 +415,9 @@ export class Log implements FoldedLog {
   }
 
   /**
-   * Returns segments with about `bytesMax` bytes of operations in total, starting at `from`. Several short segments are sent
-   * instead of one long one, so that the receiver gets the intermediate signatures. It can compact the log only at a signature.
+   * Returns segments with about `bytesMax` bytes of operations in total, starting at `from`.
+   * Several short segments are sent instead of one long one, so that the receiver gets the
+   * intermediate signatures. It can compact the log only at a signature.
    */
   segments(from: number, bytesMax: number): readonly Segment[] {
     const segments: Segment[] = [];
@@ -364,8 +433,8 @@ export class Log implements FoldedLog {
   }
 
   /**
-   * Returns the segment from `from` to the last signature within `bytesMax`, or else to the next signature. Returns null if there
-   * is none.
+   * Returns the segment from `from` to the last signature within `bytesMax`, or else to the next
+   * signature. Returns null if there is none.
    */
   segment(from: number, bytesMax: number): Segment | null {
     let mark: SignedHead | null = null;
@@ -377,27 +446,40 @@ export class Log implements FoldedLog {
     return mark === null ? null : this.between(from, mark.length, mark.signature);
   }
 
-  /** Returns the operations [from, to) with their current payloads. `signature` must be the one that ends at `to`. */
+  /**
+   * Returns the operations [from, to) with their current payloads. `signature` must be the one that
+   * ends at `to`.
+   */
   between(from: number, to: number, signature: Uint8Array): Segment {
     return {
       name: this.name,
       from,
       count: to - from,
-      stripped: [...this.stripped].filter((each) => each >= from && each < to).toSorted((a, b) => a - b),
+      stripped: [...this.stripped]
+        .filter((each) => each >= from && each < to)
+        .toSorted((a, b) => a - b),
       bytes: this.bytes.subarray(this.startOffset(from), this.startOffset(to)),
       signature,
     };
   }
 
   /**
-   * Recomputes the chain value before an operation from the preceding signature. This is slow, and needed only to prove a fork.
+   * Recomputes the chain value before an operation from the preceding signature. This is slow, and
+   * needed only to prove a fork.
    */
   chainBefore(sequence: number): Uint8Array {
     const mark = this.marks[firstAfter(this.marks, sequence) - 1];
     let chain = mark?.chain ?? this.first;
     for (let i = mark?.length ?? 0; i < sequence; i++) {
       this.read(i, this.#operation);
-      chain = extendChain(chain, this.bytes, this.startOffset(i), this.#operation.payload, this.payloadHash(i), this.#crypto);
+      chain = extendChain(
+        chain,
+        this.bytes,
+        this.startOffset(i),
+        this.#operation.payload,
+        this.payloadHash(i),
+        this.#crypto,
+      );
     }
     return chain;
   }
@@ -423,16 +505,30 @@ export class Log implements FoldedLog {
     if (hashes.size > 0) this.#replace(hashes);
   }
 
-  /** Restores a stripped operation's payload. Returns false if it is not stripped or the hash does not match. */
+  /**
+   * Restores a stripped operation's payload. Returns false if it is not stripped or the hash does
+   * not match.
+   */
   restorePayload(sequence: number, payload: Uint8Array): boolean {
-    if (!this.stripped.has(sequence) || !equalBytes(this.#crypto.hash(payload), this.payloadHash(sequence))) return false;
+    if (
+      !this.stripped.has(sequence) ||
+      !equalBytes(this.#crypto.hash(payload), this.payloadHash(sequence))
+    ) {
+      return false;
+    }
     this.stripped.delete(sequence);
     this.#replace(new Map([[sequence, payload]]));
     return true;
   }
 
-  /** Starts an empty log at a compaction point. Returns false if the author's signature on it is invalid. */
-  startAtCompaction(mark: SignedHead, stamp: { readonly ms: number; readonly count: number }): boolean {
+  /**
+   * Starts an empty log at a compaction point. Returns false if the author's signature on it is
+   * invalid.
+   */
+  startAtCompaction(
+    mark: SignedHead,
+    stamp: { readonly ms: number; readonly count: number },
+  ): boolean {
     const statement = this.#headStatement(mark.length, mark.chain, stamp);
     if (!this.#crypto.verify(this.name.author, statement, mark.signature)) return false;
     this.marks.push(mark);
@@ -448,13 +544,18 @@ export class Log implements FoldedLog {
   }
 
   /**
-   * Drops the operations before `mark`, except those in `kept`. That list must be ascending and include the last operation before
-   * `mark`. The arrays are rebuilt: first the kept operations, then all operations after `mark`.
+   * Drops the operations before `mark`, except those in `kept`. That list must be ascending and
+   * include the last operation before `mark`. The arrays are rebuilt: first the kept operations,
+   * then all operations after `mark`.
    */
   compact(mark: SignedHead, { kept, masks, bare, names }: KeptRows): void {
     const at = mark.length;
     assert(at <= this.folded, 'a log is cut behind what is folded');
-    const hashes = new Map([...bare].flatMap((each) => (this.stripped.has(each) ? [] : [[each, this.payloadHash(each)]])));
+    const hashes = new Map(
+      [...bare].flatMap((each) =>
+        this.stripped.has(each) ? [] : [[each, this.payloadHash(each)]],
+      ),
+    );
     const rows = [...kept].map((sequence) => this.row(sequence));
     const from = this.row(at);
     const to = this.row(this.length);
@@ -462,8 +563,14 @@ export class Log implements FoldedLog {
     const ends = rows.map((row) => this.starts[row + 1]!);
     const size = ends.reduce((sum, end, i) => sum + end - starts[i]!, 0);
     const count = rows.length + to - from;
-    const bytes = new Uint8Array(size + hashes.size * 32 + this.starts[to]! - this.starts[from]! + 256);
-    const next = { starts: new Uint32Array(count + 9), ms: new Float64Array(count + 8), counts: new Uint16Array(count + 8) };
+    const bytes = new Uint8Array(
+      size + hashes.size * 32 + this.starts[to]! - this.starts[from]! + 256,
+    );
+    const next = {
+      starts: new Uint32Array(count + 9),
+      ms: new Float64Array(count + 8),
+      counts: new Uint16Array(count + 8),
+    };
     const chains = { lows: new Int32Array(count + 8), highs: new Int32Array(count + 8) };
     let end = 0;
     for (const [i, row] of rows.entries()) {
@@ -487,7 +594,9 @@ export class Log implements FoldedLog {
     }
     const shift = end - this.starts[from]!;
     bytes.set(this.bytes.subarray(this.starts[from], this.starts[to]), end);
-    for (let row = from; row < to; row++) next.starts[rows.length + row - from + 1] = this.starts[row + 1]! + shift;
+    for (let row = from; row < to; row++) {
+      next.starts[rows.length + row - from + 1] = this.starts[row + 1]! + shift;
+    }
     next.ms.set(this.ms.subarray(from, to), rows.length);
     next.counts.set(this.counts.subarray(from, to), rows.length);
     chains.lows.set(this.lows.subarray(from, to), rows.length);
@@ -503,9 +612,16 @@ export class Log implements FoldedLog {
       this.stripped.add(each);
       this.erasing.add(each);
     }
-    for (const each of this.stripped) if (each < at && !keptSet.has(each)) this.stripped.delete(each);
+    for (const each of this.stripped) {
+      if (each < at && !keptSet.has(each)) this.stripped.delete(each);
+    }
     for (const each of this.erasing) if (each < at && !keptSet.has(each)) this.erasing.delete(each);
-    this.marks.splice(0, this.marks.length, mark, ...this.marks.filter(({ length }) => length > at));
+    this.marks.splice(
+      0,
+      this.marks.length,
+      mark,
+      ...this.marks.filter(({ length }) => length > at),
+    );
     addUsage(this.usage, count - this.row(this.length), end - this.end);
     Object.assign(this, {
       ...next,
@@ -531,7 +647,10 @@ export class Log implements FoldedLog {
     });
     edits.sort((a, b) => a.row - b.row);
     const { end } = this;
-    const delta = edits.reduce((sum, { from, to, payload }) => sum + payload.length - (to - from), 0);
+    const delta = edits.reduce(
+      (sum, { from, to, payload }) => sum + payload.length - (to - from),
+      0,
+    );
     addUsage(this.usage, 0, delta);
     this.#reserve(0, Math.max(0, delta));
     const start = edits[0]!.from;
@@ -563,8 +682,11 @@ export class Log implements FoldedLog {
   #addSignature(signature: Uint8Array): void {
     this.#changed.add(this);
     const before = this.marks.at(-2);
-    // The latest signature is always kept. Earlier ones are thinned out to about one per `MARK_BYTES`.
-    if (before !== undefined && this.end - this.startOffset(before.length) < MARK_BYTES) this.marks.pop();
+    // The latest signature is always kept. Earlier ones are thinned out to about one per
+    // `MARK_BYTES`.
+    if (before !== undefined && this.end - this.startOffset(before.length) < MARK_BYTES) {
+      this.marks.pop();
+    }
     this.marks.push({ length: this.length, chain: this.chain.slice(), signature });
   }
 
@@ -581,7 +703,10 @@ export class Log implements FoldedLog {
     this.highs[row] = (chain[4]! << 24) | (chain[5]! << 16) | (chain[6]! << 8) | chain[7]!;
   }
 
-  /** Preallocates space for this many more bytes of operations, to avoid repeated growth while loading. */
+  /**
+   * Preallocates space for this many more bytes of operations, to avoid repeated growth while
+   * loading.
+   */
   preallocate(bytes: number): void {
     this.#reserve(Math.ceil((bytes * this.length) / this.end), bytes);
   }
@@ -589,7 +714,8 @@ export class Log implements FoldedLog {
   #reserve(operations: number, bytes: number): void {
     const needed = this.end + bytes;
     if (needed > this.bytes.length) {
-      const larger = new Uint8Array(Math.ceil(needed * 1.5)); // untouched pages cost no physical memory
+      // Untouched pages cost no physical memory.
+      const larger = new Uint8Array(Math.ceil(needed * 1.5));
       larger.set(this.bytes.subarray(0, this.end));
       this.bytes = larger;
     }
@@ -622,15 +748,20 @@ function copyInto<T extends { set(from: T): void }>(to: T, from: T): T {
   return to;
 }
 
-const storedReader = new ByteReader(new Uint8Array(0)); // reused to read stored operations, which are already validated
+// Reused to read stored operations, which are already validated.
+const storedReader = new ByteReader(new Uint8Array(0));
 const hashBuffer = new Uint8Array(32);
 const NO_BYTES = new Uint8Array(0); // shared by the many logs that are referred to but empty
-let moveBuffer = new Uint8Array(0); // scratch space for the bytes that move when a payload changes length
+// Scratch space for the bytes that move when a payload changes length.
+let moveBuffer = new Uint8Array(0);
 let scratch = new Uint8Array(1024);
 /** Cached views of `scratch`, by length. Creating one costs about a tenth of a hash. */
 let views: Uint8Array[] = [];
 
-/** Returns the chain value after an operation whose header is `bytes[start..payload]`. `into` is an optional output buffer. */
+/**
+ * Returns the chain value after an operation whose header is `bytes[start..payload]`. `into` is an
+ * optional output buffer.
+ */
 export function extendChain(
   chain: Uint8Array,
   bytes: Uint8Array,
@@ -655,8 +786,8 @@ export function extendChain(
 }
 
 /**
- * Returns the offsets of a segment's first `count` operations, followed by the end of the last one. Returns null if they are
- * malformed.
+ * Returns the offsets of a segment's first `count` operations, followed by the end of the last one.
+ * Returns null if they are malformed.
  */
 export function segmentOffsets(
   segment: Segment,
@@ -669,7 +800,8 @@ export function segmentOffsets(
   const stripped = new Set(segment.stripped);
   let { ms, count: stampCount } = before;
   for (let i = 0; i < count; i++) {
-    // References to other logs cannot be checked here. They are checked when the segment is appended.
+    // References to other logs cannot be checked here. They are checked when the segment is
+    // appended.
     if (!operation.readHeader(from, ms, stampCount, Infinity)) return null;
     if (stripped.has(segment.from + i)) from.skip(32);
     else if (!operation.skipPayload(from)) return null;
@@ -685,15 +817,27 @@ const HEAD_DOMAIN = utf8('skein memory head 1');
 
 /** Returns a log's initial chain value. `scope` is the 32-byte hash of the scope's definition. */
 export function initialChain(name: LogName, scope: Uint8Array, primitives: Crypto): Uint8Array {
-  assert(name.author.length === AUTHOR_BYTES, `an author is a key of ${AUTHOR_BYTES} bytes, not ${name.author.length}`);
+  assert(
+    name.author.length === AUTHOR_BYTES,
+    `an author is a key of ${AUTHOR_BYTES} bytes, not ${name.author.length}`,
+  );
   assert(name.epoch >= 0 && name.epoch <= EPOCH_MAX, `invalid epoch ${name.epoch}`);
   const epoch = new Uint8Array(4);
   new DataView(epoch.buffer).setUint32(0, name.epoch);
   return primitives.hash(concat(LOG_DOMAIN, scope, name.author, epoch));
 }
 
-/** Returns the bytes that an author signs: the log's identity, length, last timestamp and chain value. */
-export function headStatement(first: Uint8Array, length: number, chain: Uint8Array, ms: number, count: number): Uint8Array {
+/**
+ * Returns the bytes that an author signs: the log's identity, length, last timestamp and chain
+ * value.
+ */
+export function headStatement(
+  first: Uint8Array,
+  length: number,
+  chain: Uint8Array,
+  ms: number,
+  count: number,
+): Uint8Array {
   const numbers = new Uint8Array(14);
   const view = new DataView(numbers.buffer);
   view.setUint32(0, length);
@@ -702,7 +846,10 @@ export function headStatement(first: Uint8Array, length: number, chain: Uint8Arr
   return concat(HEAD_DOMAIN, first, numbers, chain);
 }
 
-export function writeSegment(to: ByteWriter, { name, from, count, stripped, bytes, signature }: Segment): void {
+export function writeSegment(
+  to: ByteWriter,
+  { name, from, count, stripped, bytes, signature }: Segment,
+): void {
   to.raw(name.author);
   to.varint(name.epoch);
   to.varint(from);
@@ -736,10 +883,13 @@ export function readSegment(from: ByteReader): Segment | null {
   }
   if (last >= start + count) return null;
   const length = from.varint();
-  if (count > length) return null; // an operation takes at least one byte, so a false count cannot force a large allocation
+  // An operation takes at least one byte, so a false count cannot force a large allocation.
+  if (count > length) return null;
   const bytes = from.raw(length);
   const signature = from.raw(SIGNATURE_BYTES);
-  return from.failed ? null : { name: { author, epoch }, from: start, count, stripped, bytes, signature };
+  return from.failed
+    ? null
+    : { name: { author, epoch }, from: start, count, stripped, bytes, signature };
 }
 
 /** Returns the log's tag: the 16 hexadecimal digits with which the ids of its records begin. */

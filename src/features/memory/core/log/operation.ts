@@ -1,13 +1,16 @@
 /**
- * The binary format of an operation: one author's atomic change to one record (a memory) of a memory scope.
+ * The binary format of an operation: one author's atomic change to one record (a memory) of a
+ * memory scope.
  *
- * An operation has up to 32 changes, each to one field. A change is also called an item, and a mask is a bit set of one
- * operation's items. An operation lists explicitly every earlier item that it supersedes (overwrites). Its timestamp is a hybrid
- * logical clock: milliseconds (`ms`) and a counter (`count`).
+ * An operation has up to 32 changes, each to one field. A change is also called an item, and a mask
+ * is a bit set of one operation's items. An operation lists explicitly every earlier item that it
+ * supersedes (overwrites). Its timestamp is a hybrid logical clock: milliseconds (`ms`) and a
+ * counter (`count`).
  *
- * An operation's id (author, epoch, sequence) is implied by its position in its log, and its timestamp is relative to the
- * previous operation. Another log is named in full on first use and by number afterwards, so the bytes stay the same however they
- * are split and forwarded. The log's hash chain covers the header and only a hash of the payload, so a payload can be erased.
+ * An operation's id (author, epoch, sequence) is implied by its position in its log, and its
+ * timestamp is relative to the previous operation. Another log is named in full on first use and by
+ * number afterwards, so the bytes stay the same however they are split and forwarded. The log's
+ * hash chain covers the header and only a hash of the payload, so a payload can be erased.
  *
  * The header has, in this order:
  *
@@ -20,15 +23,18 @@
  *   changes     their number, each a u8 with the field (low 5 bits) and the action
  *   length      the size of the payload
  *
- * The payload has the values of the changes that have one, encrypted by `group-keys.ts` if flagged. A log is written as 0 for
- * this log, as number * 2 if it is already named, or on first use as number * 2 + 1, followed by author (32 bytes) and epoch.
+ * The payload has the values of the changes that have one, encrypted by `group-keys.ts` if flagged.
+ * A log is written as 0 for this log, as number * 2 if it is already named, or on first use as
+ * number * 2 + 1, followed by author (32 bytes) and epoch.
  */
 import { ByteReader, type ByteWriter } from './byte-codec.ts';
 import { skipValue, VALUE_BYTES_MAX } from './value-codec.ts';
 
-export const AUTHOR_BYTES = 32; // an Ed25519 public key, so authorship can be verified without a lookup
+// An Ed25519 public key, so authorship can be verified without a lookup.
+export const AUTHOR_BYTES = 32;
 export const CHANGES_MAX = 32; // a mask has 32 bits
-// A delete lists every live write of its record, so this is far above the usual number of concurrent writes.
+// A delete lists every live write of its record, so this is far above the usual number of
+// concurrent writes.
 export const SUPERSEDES_MAX = 4096;
 export const SOURCES_MAX = 256;
 export const SEQUENCE_MAX = 0xffff_ffff;
@@ -51,7 +57,10 @@ const SOURCES = 64;
 const ENCRYPTED = 128;
 const ENCRYPTED_BYTES_MIN = 18; // a key number, an authentication tag and one value
 
-/** Identifies a log within a scope. An author starts a new log, with a new `epoch`, each time it opens the scope. */
+/**
+ * Identifies a log within a scope. An author starts a new log, with a new `epoch`, each time it
+ * opens the scope.
+ */
 export interface LogName {
   /** The author's 32-byte public key. */
   readonly author: Uint8Array;
@@ -59,8 +68,8 @@ export interface LogName {
 }
 
 /**
- * A reusable operation decoder: each read overwrites its fields. Logs are given by their reference numbers in the operation's own
- * log.
+ * A reusable operation decoder: each read overwrites its fields. Logs are given by their reference
+ * numbers in the operation's own log.
  */
 export class OperationReader {
   kind = 0;
@@ -68,8 +77,8 @@ export class OperationReader {
   ms = 0;
   count = 0;
   /**
-   * `recordLog` and `recordSeq` identify the operation that created the target record. `creationMask` has the items of that
-   * operation which this one supersedes.
+   * `recordLog` and `recordSeq` identify the operation that created the target record.
+   * `creationMask` has the items of that operation which this one supersedes.
    */
   recordLog = 0;
   recordSeq = 0;
@@ -78,7 +87,10 @@ export class OperationReader {
   readonly supersedes: number[] = [];
   /** Flattened pairs of log and sequence. */
   readonly sources: number[] = [];
-  /** The number of changes. `fields` and `actions` describe them, and have a fixed size to avoid an allocation per read. */
+  /**
+   * The number of changes. `fields` and `actions` describe them, and have a fixed size to avoid an
+   * allocation per read.
+   */
   changes = 0;
   readonly fields: Uint8Array = new Uint8Array(CHANGES_MAX);
   readonly actions: Uint8Array = new Uint8Array(CHANGES_MAX);
@@ -95,8 +107,9 @@ export class OperationReader {
   #namedLogCount = 0;
 
   /**
-   * Reads a header and leaves the reader at the payload. Returns false if it is malformed. `ms` and `count` are the previous
-   * operation's timestamp. `logs` is how many logs have been named so far, including this one, or Infinity to skip that check.
+   * Reads a header and leaves the reader at the payload. Returns false if it is malformed. `ms` and
+   * `count` are the previous operation's timestamp. `logs` is how many logs have been named so far,
+   * including this one, or Infinity to skip that check.
    */
   readHeader(reader: ByteReader, ms: number, count: number, logs: number): boolean {
     this.start = reader.at;
@@ -112,8 +125,15 @@ export class OperationReader {
     const elapsed = (flags & MS) === 0 ? 0 : reader.varint();
     this.ms = ms + elapsed;
     this.count = (flags & COUNT) === 0 ? (elapsed > 0 ? 0 : count + 1) : reader.varint();
-    // The milliseconds must fit into 48 bits and the count into 16. Timestamps must increase within a log.
-    if (((flags & MS) !== 0 && elapsed === 0) || this.ms > 281_474_976_710_655 || this.count > 65_535) return this.#fail(reader);
+    // The milliseconds must fit into 48 bits and the count into 16. Timestamps must increase within
+    // a log.
+    if (
+      ((flags & MS) !== 0 && elapsed === 0) ||
+      this.ms > 281_474_976_710_655 ||
+      this.count > 65_535
+    ) {
+      return this.#fail(reader);
+    }
     if (elapsed === 0 && this.count <= count) return this.#fail(reader);
     this.recordLog = 0;
     this.recordSeq = 0;
@@ -126,7 +146,11 @@ export class OperationReader {
     const supersedes = reader.varint();
     if (supersedes > SUPERSEDES_MAX || (this.creates && supersedes > 0)) return this.#fail(reader);
     for (let i = 0; i < supersedes && !reader.failed; i++) {
-      this.supersedes.push(this.#readLogReference(reader), this.#readSequence(reader), mask(reader));
+      this.supersedes.push(
+        this.#readLogReference(reader),
+        this.#readSequence(reader),
+        mask(reader),
+      );
     }
     if ((flags & SOURCES) !== 0) {
       const sources = reader.varint();
@@ -145,7 +169,10 @@ export class OperationReader {
     }
     this.changes = changes;
     this.payloadLength = reader.varint();
-    if (this.payloadLength > PAYLOAD_BYTES_MAX || (this.sealed && this.payloadLength < ENCRYPTED_BYTES_MIN)) {
+    if (
+      this.payloadLength > PAYLOAD_BYTES_MAX ||
+      (this.sealed && this.payloadLength < ENCRYPTED_BYTES_MIN)
+    ) {
       return this.#fail(reader);
     }
     this.payload = reader.at;
@@ -153,8 +180,8 @@ export class OperationReader {
   }
 
   /**
-   * Skips the payload and returns whether it has exactly the values that the changes need. An encrypted payload is checked only
-   * for its length.
+   * Skips the payload and returns whether it has exactly the values that the changes need. An
+   * encrypted payload is checked only for its length.
    */
   skipPayload(reader: ByteReader): boolean {
     if (this.payloadLength > reader.end - reader.at) return this.#fail(reader);
@@ -171,9 +198,13 @@ export class OperationReader {
     return isValid || this.#fail(reader);
   }
 
-  /** Skips the values and returns whether the reader had exactly one for each change that needs one. */
+  /**
+   * Skips the values and returns whether the reader had exactly one for each change that needs one.
+   */
   skipValues(reader: ByteReader): boolean {
-    for (let i = 0; i < this.changes; i++) if (this.actions[i] !== ACTIONS.delete) skipValue(reader);
+    for (let i = 0; i < this.changes; i++) {
+      if (this.actions[i] !== ACTIONS.delete) skipValue(reader);
+    }
     return !reader.failed && reader.at === reader.end;
   }
 
@@ -183,7 +214,11 @@ export class OperationReader {
     if (number % 2 === 0) return log < this.#namedLogCount ? log : reader.fail();
     const author = reader.raw(AUTHOR_BYTES);
     const epoch = reader.varint();
-    if (epoch > EPOCH_MAX || reader.failed || (this.#namedLogCount !== Infinity && log !== this.#namedLogCount)) {
+    if (
+      epoch > EPOCH_MAX ||
+      reader.failed ||
+      (this.#namedLogCount !== Infinity && log !== this.#namedLogCount)
+    ) {
       return reader.fail();
     }
     this.names.push({ author: author.slice(), epoch });
@@ -209,9 +244,15 @@ function mask(reader: ByteReader): number {
 
 export interface OperationParts {
   readonly kind: Kind;
-  /** The target record and the mask of its creation's superseded items, or null if the operation creates the record. */
+  /**
+   * The target record and the mask of its creation's superseded items, or null if the operation
+   * creates the record.
+   */
   readonly record: { readonly log: number; readonly seq: number; readonly mask: number } | null;
-  /** Flattened triples of log, sequence and mask, with the reference numbers of the log being written. */
+  /**
+   * Flattened triples of log, sequence and mask, with the reference numbers of the log being
+   * written.
+   */
   readonly supersedes: readonly number[];
   /** Flattened pairs of log and sequence. */
   readonly sources: readonly number[];
@@ -221,8 +262,8 @@ export interface OperationParts {
 }
 
 /**
- * Writes a header. `before` is the previous operation's timestamp. `nameOnFirstUse` takes a log's number, and returns its full
- * name on the first use and null afterwards.
+ * Writes a header. `before` is the previous operation's timestamp. `nameOnFirstUse` takes a log's
+ * number, and returns its full name on the first use and null afterwards.
  */
 export function writeHeader(
   writer: ByteWriter,

@@ -1,5 +1,12 @@
 import { describe, expect, it } from 'vitest';
-import { cheapCrypto, emptyScope, keysOf, pull, TERMS, writerOf } from '../../../../../test/fixtures/memory-replica.ts';
+import {
+  cheapCrypto,
+  emptyScope,
+  keysOf,
+  pull,
+  TERMS,
+  writerOf,
+} from '../../../../../test/fixtures/memory-replica.ts';
 import { hex, seededRandom } from '../../../../core/kernel/index.ts';
 import { stateBytes } from './checkpoint.ts';
 import { Compaction } from './compaction.ts';
@@ -13,9 +20,14 @@ const SEEDS = Math.max(tiered(4, 20), 10 * Number(process.env.SKEIN_SEEDS ?? 0))
 const NOW = 1_800_000_000_000;
 const LATER = NOW + 1_000_000;
 const crypto = cheapCrypto();
-const terms = { ...TERMS, deleteWins: true, erasers: [0, 1, 2, 3].map((n) => keysOf(crypto, n).publicKey) };
+const terms = {
+  ...TERMS,
+  deleteWins: true,
+  erasers: [0, 1, 2, 3].map((n) => keysOf(crypto, n).publicKey),
+};
 const fresh = (options = {}) => emptyScope(crypto, terms, { cells: 16, ...options });
-const state = (scope) => hex(stateBytes(scope)) + hex(scope.fold.sketch.encode(4)) + hex(scope.heads.encode(4));
+const state = (scope) =>
+  hex(stateBytes(scope)) + hex(scope.fold.sketch.encode(4)) + hex(scope.heads.encode(4));
 const held = (scope) => scope.logs.map((log) => Buffer.from(log.bytes).toString('latin1')).join();
 
 /** `between` runs after each step. */
@@ -56,29 +68,42 @@ function compact(scope, stable = () => Infinity) {
 function reloaded(scope) {
   const records = new Map();
   for (const log of scope.logs) scope.changed.add(log);
-  new ScopeLogs(scope).save((key, value) => void (value === null ? records.delete(key) : records.set(key, value)));
+  new ScopeLogs(scope).save(
+    (key, value) => void (value === null ? records.delete(key) : records.set(key, value)),
+  );
   const again = fresh(scope.options);
-  const sorted = [...records].toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([key, value]) => ({ key, value }));
+  const sorted = [...records]
+    .toSorted(([a], [b]) => (a < b ? -1 : 1))
+    .map(([key, value]) => ({ key, value }));
   expect(new ScopeLogs(again).load(sorted, LATER).damaged).toEqual([]);
   return again;
 }
 
-/** A scope in which one author learned these texts, revised the first if asked to, and compacted. */
+/**
+ * A scope in which one author learned these texts, revised the first if asked to, and compacted.
+ */
 function aged(author, texts, revises = false) {
   const scope = fresh();
   const writer = writerOf(scope, keysOf(crypto, author), 0);
   const records = texts.map((set) => writer.create([{ field: 'text', set }], NOW).record);
-  for (const set of revises ? ['once', 'twice'] : []) writer.update(records[0], [{ field: 'text', set }], NOW);
+  for (const set of revises ? ['once', 'twice'] : []) {
+    writer.update(records[0], [{ field: 'text', set }], NOW);
+  }
   writer.sign();
   compact(scope);
   return scope;
 }
 
-/** Replicas that write, compact anywhere, restart, are copied and meet at random, beside one that hears everything and never compacts. */
+/**
+ * Replicas that write, compact anywhere, restart, are copied and meet at random, beside one that
+ * hears everything and never compacts.
+ */
 function runRandomHistory(seed) {
   const random = seededRandom(seed);
   const witness = fresh();
-  const replicas = Array.from({ length: 2 + random.below(3) }, (_, n) => ({ keys: keysOf(crypto, n) }));
+  const replicas = Array.from({ length: 2 + random.below(3) }, (_, n) => ({
+    keys: keysOf(crypto, n),
+  }));
   const open = (replica, scope) => {
     scope.options.epochSeed = random.below(2 ** 30);
     Object.assign(replica, { scope, writer: null });
@@ -98,7 +123,9 @@ function runRandomHistory(seed) {
   };
   const write = (replica, text) => {
     const { scope, keys } = replica;
-    if (replica.writer === null || random.chance(0.3)) replica.writer = nextWriter(scope, keys, NOW);
+    if (replica.writer === null || random.chance(0.3)) {
+      replica.writer = nextWriter(scope, keys, NOW);
+    }
     const { writer } = replica;
     const live = [...scope.fold.records()].filter((each) => scope.read(each) !== null);
     const record = live[random.below(Math.min(live.length, 8) + 1)];
@@ -129,11 +156,17 @@ function runRandomHistory(seed) {
   for (let step = 0; step < 120; step++) {
     const [one, other] = [0, 1].map(() => replicas[random.below(replicas.length)]);
     const what = random.below(40);
-    if (what < 24) write(one, `<text ${step}>`);
-    else if (what < 31) compact(one.scope, (log) => (random.chance(0.6) ? Infinity : random.below(log.length + 1)));
-    else if (what < 33) open(one, reloaded(one.scope));
-    else if (what === 33 && replicas.length < 5) open(replicas[replicas.push({ keys: one.keys }) - 1], reloaded(one.scope));
-    else if (one !== other) takeFrom(one, other);
+    if (what < 24) {
+      write(one, `<text ${step}>`);
+    } else if (what < 31) {
+      compact(one.scope, (log) => (random.chance(0.6) ? Infinity : random.below(log.length + 1)));
+    } else if (what < 33) {
+      open(one, reloaded(one.scope));
+    } else if (what === 33 && replicas.length < 5) {
+      open(replicas[replicas.push({ keys: one.keys }) - 1], reloaded(one.scope));
+    } else if (one !== other) {
+      takeFrom(one, other);
+    }
   }
   const [hub, ...rest] = replicas;
   for (const each of rest) takeFrom(hub, each);
@@ -203,7 +236,10 @@ describe('merging a snapshot', () => {
   });
 
   it('keeps the local branch of a forked log whose other branch the peer compacted', () => {
-    const { outcome, forked, scope } = merge(aged(0, ['ours']), cutsOf(aged(0, ['theirs', 'and more'])));
+    const { outcome, forked, scope } = merge(
+      aged(0, ['ours']),
+      cutsOf(aged(0, ['theirs', 'and more'])),
+    );
     expect(outcome).toBe('unchanged');
     expect(forked.length).toBe(1);
     expect(held(scope)).toContain('ours');

@@ -1,17 +1,25 @@
 /**
- * Encodes, decodes and merges snapshots. Compaction replaces the first `base` operations of a log with a `CompactedLog`, and a
- * snapshot contains the `CompactedLog` of every log of a memory scope. A replica needs a snapshot when it lacks operations that a
- * peer has compacted. The replica merges the snapshot with its own logs (see `compaction-merge.ts`) into a new `Scope`, which is
- * built and stored beside the old one. The old scope stays in use until the new one replaces it.
+ * Encodes, decodes and merges snapshots. Compaction replaces the first `base` operations of a log
+ * with a `CompactedLog`, and a snapshot contains the `CompactedLog` of every log of a memory scope.
+ * A replica needs a snapshot when it lacks operations that a peer has compacted. The replica merges
+ * the snapshot with its own logs (see `compaction-merge.ts`) into a new `Scope`, which is built and
+ * stored beside the old one. The old scope stays in use until the new one replaces it.
  *
  * A snapshot has these bytes:
  *   count, then for each compacted log     its byte length and its bytes (see `compaction.ts`)
  *   count, then for each trailer entry     8 bytes and a number
  *
- * A trailer entry holds either a log's id and length, or the checksum of the compacted logs and the marker `CHECKSUM`.
+ * A trailer entry holds either a log's id and length, or the checksum of the compacted logs and the
+ * marker `CHECKSUM`.
  */
 import { concat, equalBytes, hex, type Millis } from '../../../../core/kernel/index.ts';
-import { initFromCompactedLog, type CompactedLog, compactedPrefix, parseCompactedLog, writeCompactedLog } from './compaction.ts';
+import {
+  initFromCompactedLog,
+  type CompactedLog,
+  compactedPrefix,
+  parseCompactedLog,
+  writeCompactedLog,
+} from './compaction.ts';
 import { verifyCompactedLog, dropsPayload, mergeCompactedLog } from './compaction-merge.ts';
 import { ByteReader, ByteWriter } from './byte-codec.ts';
 import type { Log } from './log.ts';
@@ -22,15 +30,19 @@ export const PART_BYTES = 65_536; // a part of this size is written or read in h
 const PIECE_BYTES = 16_384;
 const CHECKSUM = 2 ** 40; // marks the checksum entry; no log is this long
 /**
- * Decoding and merging are generators that yield the cost of each step, so that the caller can pause between steps. These are the
- * costs of folding an operation, adding a log and storing a log, in units of one folded operation.
+ * Decoding and merging are generators that yield the cost of each step, so that the caller can
+ * pause between steps. These are the costs of folding an operation, adding a log and storing a log,
+ * in units of one folded operation.
  */
 const FOLD_COST = 1;
 const ADD_LOG_COST = 200;
 const STORE_COST = 400;
 const NO_BYTES = new Uint8Array(0);
 
-/** Encodes a snapshot lazily, part by part. The scope must not be compacted meanwhile, or the checksum may not match. */
+/**
+ * Encodes a snapshot lazily, part by part. The scope must not be compacted meanwhile, or the
+ * checksum may not match.
+ */
 export class Snapshot {
   readonly #scope: Scope;
   #pieces: Generator<Uint8Array, void>;
@@ -43,7 +55,10 @@ export class Snapshot {
     this.#pieces = encodePieces(scope);
   }
 
-  /** Returns the numbered part, which has at most `PART_BYTES` bytes. A request for an earlier part restarts the encoding. */
+  /**
+   * Returns the numbered part, which has at most `PART_BYTES` bytes. A request for an earlier part
+   * restarts the encoding.
+   */
   part(number: number): { readonly bytes: Uint8Array; readonly last: boolean } {
     const from = number * PART_BYTES;
     if (from < this.#offset) {
@@ -55,7 +70,9 @@ export class Snapshot {
       const skippedBytes = Math.min(from - this.#offset, this.#window.length);
       this.#window = this.#window.subarray(skippedBytes);
       this.#offset += skippedBytes;
-      if (this.#window.length > PART_BYTES) return { bytes: this.#window.subarray(0, PART_BYTES), last: false };
+      if (this.#window.length > PART_BYTES) {
+        return { bytes: this.#window.subarray(0, PART_BYTES), last: false };
+      }
       const { done, value } = this.#pieces.next();
       if (done === true) return { bytes: this.#window, last: true };
       this.#window = concat(this.#window, value);
@@ -64,9 +81,11 @@ export class Snapshot {
 }
 
 function* encodePieces(scope: Scope): Generator<Uint8Array, void> {
-  // Sort the logs by id (`low` and `high` are its halves), so that the order is the same after a restart and a transfer can
-  // resume.
-  const compacted = scope.logs.filter(({ base }) => base > 0).toSorted((a, b) => a.low - b.low || a.high - b.high);
+  // Sort the logs by id (`low` and `high` are its halves), so that the order is the same after a
+  // restart and a transfer can resume.
+  const compacted = scope.logs
+    .filter(({ base }) => base > 0)
+    .toSorted((a, b) => a.low - b.low || a.high - b.high);
   let checksum: Uint8Array = new Uint8Array(8);
   yield numberBytes(compacted.length);
   for (const log of compacted) {
@@ -87,8 +106,14 @@ function* encodePieces(scope: Scope): Generator<Uint8Array, void> {
   yield writer.toBytes();
 }
 
-/** Decodes a snapshot, or returns null if the parts do not form one or lack its checksum. Yields the cost of each step. */
-export function* readSnapshot(parts: readonly Uint8Array[], scope: Scope): Generator<number, readonly CompactedLog[] | null> {
+/**
+ * Decodes a snapshot, or returns null if the parts do not form one or lack its checksum. Yields the
+ * cost of each step.
+ */
+export function* readSnapshot(
+  parts: readonly Uint8Array[],
+  scope: Scope,
+): Generator<number, readonly CompactedLog[] | null> {
   const from = new ByteReader(concatParts(parts));
   const compactedLogs: CompactedLog[] = [];
   let checksum: Uint8Array = new Uint8Array(8);
@@ -109,23 +134,30 @@ export function* readSnapshot(parts: readonly Uint8Array[], scope: Scope): Gener
 }
 
 export interface Merged {
-  /** `unchanged` means that the snapshot adds nothing. `forged` means that the snapshot contradicts an author's signature. */
+  /**
+   * `unchanged` means that the snapshot adds nothing. `forged` means that the snapshot contradicts
+   * an author's signature.
+   */
   readonly outcome: 'merged' | 'unchanged' | 'forged';
-  /** Logs for which the peer has a different history than this replica. The merge leaves them unchanged. */
+  /**
+   * Logs for which the peer has a different history than this replica. The merge leaves them
+   * unchanged.
+   */
   readonly forked: readonly LogName[];
   /** Whether the old scope or the snapshot contains a payload that may have been erased. */
   readonly erased: boolean;
 }
 
 /**
- * Merges the replica's current scope (`older`) and a snapshot (`compactedLogs`) into the empty scope `into`:
+ * Merges the replica's current scope (`older`) and a snapshot (`compactedLogs`) into the empty
+ * scope `into`:
  * 1. Verifies the snapshot's logs.
  * 2. Merges each with the local log of the same name.
  * 3. Adds the local compacted logs that the snapshot lacks, and folds them all.
  * 4. Copies the uncompacted operations of `older`.
  *
- * `older` may be written between steps, but not compacted. If the outcome is `merged`, `into` is complete at the moment of
- * return. Each call of `store` saves one changed log of `into`.
+ * `older` may be written between steps, but not compacted. If the outcome is `merged`, `into` is
+ * complete at the moment of return. Each call of `store` saves one changed log of `into`.
  */
 export function* mergeSnapshot(
   compactedLogs: readonly CompactedLog[],
@@ -135,7 +167,11 @@ export function* mergeSnapshot(
   store: () => void,
 ): Generator<number, Merged> {
   const forked: LogName[] = [];
-  const mergeResult = (outcome: Merged['outcome'], erased = false): Merged => ({ outcome, forked, erased });
+  const mergeResult = (outcome: Merged['outcome'], erased = false): Merged => ({
+    outcome,
+    forked,
+    erased,
+  });
   const accepted: CompactedLog[] = [];
   for (const compacted of admittedLogs(compactedLogs, older)) {
     const verdict = verifyCompactedLog(compacted, older);
@@ -144,8 +180,11 @@ export function* mergeSnapshot(
     else accepted.push(compacted);
     yield compacted.rows.length * FOLD_COST;
   }
-  // `mark.length` is the number of compacted operations. If every local log is at least that long, nothing is new.
-  if (accepted.every(({ name, mark }) => mark.length <= (older.log(name)?.length ?? 0))) return mergeResult('unchanged');
+  // `mark.length` is the number of compacted operations. If every local log is at least that long,
+  // nothing is new.
+  if (accepted.every(({ name, mark }) => mark.length <= (older.log(name)?.length ?? 0))) {
+    return mergeResult('unchanged');
+  }
   let erased = false;
   for (const compacted of accepted) {
     const merged = mergeCompactedLog(compacted, older);
@@ -161,7 +200,8 @@ export function* mergeSnapshot(
     yield ADD_LOG_COST;
   }
   for (into.startRefold(); into.refold(1);) yield FOLD_COST;
-  // Repeat until a whole pass finds nothing to do, so that writes made between steps are copied too.
+  // Repeat until a whole pass finds nothing to do, so that writes made between steps are copied
+  // too.
   for (let busy = true; busy;) {
     busy = false;
     for (const log of older.logs) {
@@ -180,19 +220,29 @@ export function* mergeSnapshot(
   return mergeResult('merged', erased || into.erasures > 0);
 }
 
-/** Copies the signed operations of `log` from position `start` on. Returns false if `into` rejects any of them. */
+/**
+ * Copies the signed operations of `log` from position `start` on. Returns false if `into` rejects
+ * any of them.
+ */
 function copySegments(log: Log, start: number, into: Scope, now: Millis): boolean {
   return log.segments(start, PIECE_BYTES).every((segment) => into.take(segment, now, true).ok);
 }
 
 /**
- * Selects the compacted logs that the scope accepts: logs that it already has, logs that its `admits` option allows, and every
- * log that an accepted log refers to (`named`).
+ * Selects the compacted logs that the scope accepts: logs that it already has, logs that its
+ * `admits` option allows, and every log that an accepted log refers to (`named`).
  */
-function admittedLogs(compactedLogs: readonly CompactedLog[], scope: Scope): ReadonlySet<CompactedLog> {
+function admittedLogs(
+  compactedLogs: readonly CompactedLog[],
+  scope: Scope,
+): ReadonlySet<CompactedLog> {
   const logKey = ({ author, epoch }: LogName): string => `${hex(author)}/${epoch}`;
   const byName = new Map(compactedLogs.map((compacted) => [logKey(compacted.name), compacted]));
-  const all = new Set(compactedLogs.filter(({ name }) => scope.log(name) !== null || scope.options.admits?.(name) !== false));
+  const all = new Set(
+    compactedLogs.filter(
+      ({ name }) => scope.log(name) !== null || scope.options.admits?.(name) !== false,
+    ),
+  );
   for (const { named } of all) {
     for (const name of named) {
       const compacted = byName.get(logKey(name));

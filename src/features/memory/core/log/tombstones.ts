@@ -1,10 +1,11 @@
 /**
- * Reads and writes tombstones: the delete operations that mark a memory as removed. There are two kinds.
+ * Reads and writes tombstones: the delete operations that mark a memory as removed. There are two
+ * kinds.
  *
  * - A *withdrawn* memory has one delete operation, and its text stays in the log.
- * - An *erased* memory has a second delete, which supersedes only the first delete. It tells every replica to also erase the
- * memory's copies, which are the memories made from it by sharing, promotion or consolidation. This tombstone survives
- * compaction.
+ * - An *erased* memory has a second delete, which supersedes only the first delete. It tells every
+ *   replica to also erase the memory's copies, which are the memories made from it by sharing,
+ *   promotion or consolidation. This tombstone survives compaction.
  */
 import type { Millis } from '../../../../core/kernel/index.ts';
 import { formatEntryId, parseEntryId } from '../entries/entry-derivation.ts';
@@ -18,16 +19,21 @@ import type { WriteResult } from './writer.ts';
 const operation = new OperationReader();
 
 /** Returns how a memory was deleted, or null if it is live or unknown. */
-export function tombstoneKind({ scope }: Pick<EntryScope, 'scope'>, id: string): 'withdrawn' | 'erased' | null {
+export function tombstoneKind(
+  { scope }: Pick<EntryScope, 'scope'>,
+  id: string,
+): 'withdrawn' | 'erased' | null {
   const record = parseEntryId(scope, id);
   if (record === null || scope.fold.isUnchanged(record)) return null;
-  // `live` holds pairs of a dot and a bit mask, for the record's operations that are not superseded.
+  // `live` holds pairs of a dot and a bit mask, for the record's operations that are not
+  // superseded.
   const live = scope.fold.record(record)?.live ?? [];
   let found: 'withdrawn' | null = null;
   for (let i = 0; i < live.length; i += 2) {
     readHeader(scope, live[i]!);
     if (KINDS[operation.kind] !== 'delete') continue;
-    // A delete that supersedes nothing in the operation that created the record is the second delete.
+    // A delete that supersedes nothing in the operation that created the record is the second
+    // delete.
     if (operation.creationMask === 0) return 'erased';
     found = 'withdrawn';
   }
@@ -47,25 +53,35 @@ export function erasedIds(scope: Scope): string[] {
 }
 
 /**
- * Whether any operation of the memory still has its payload. A payload is gone if it is `stripped` from the log, or if an erase
- * operation targets it (`erasing`).
+ * Whether any operation of the memory still has its payload. A payload is gone if it is `stripped`
+ * from the log, or if an erase operation targets it (`erasing`).
  */
 export function hasUnerasedText({ scope }: EntryScope, id: string): boolean {
   const record = parseEntryId(scope, id);
   if (record === null) return false;
   return scope.fold.recordOperations(record).some((dot) => {
     const log = readHeader(scope, dot);
-    return operation.payloadLength > 0 && !log.stripped.has(dot % DOTS_PER_LOG) && !log.erasing.has(dot % DOTS_PER_LOG);
+    return (
+      operation.payloadLength > 0 &&
+      !log.stripped.has(dot % DOTS_PER_LOG) &&
+      !log.erasing.has(dot % DOTS_PER_LOG)
+    );
   });
 }
 
-/** Erases the memory's text and leaves the two-delete tombstone, which tells every replica to erase its copies too. */
+/**
+ * Erases the memory's text and leaves the two-delete tombstone, which tells every replica to erase
+ * its copies too.
+ */
 export function eraseWithCopies(scope: EntryScope, id: string, now: Millis): WriteResult {
   if (tombstoneKind(scope, id) === null) scope.retract(id, now);
   return scope.erase(id, now);
 }
 
-/** Reads the header of the operation at `dot` into the shared reader `operation`, and returns its log. */
+/**
+ * Reads the header of the operation at `dot` into the shared reader `operation`, and returns its
+ * log.
+ */
 function readHeader(scope: Scope, dot: LocalDot): Log {
   const log = scope.logs[Math.floor(dot / DOTS_PER_LOG)]!;
   log.read(dot % DOTS_PER_LOG, operation);

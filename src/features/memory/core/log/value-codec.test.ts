@@ -52,11 +52,15 @@ describe('the value codec', () => {
   });
 
   it('encodes short decimals, short strings and integers compactly', () => {
-    expect([0.87, 'twelve chars', 1_800_000_000_000, null].map((each) => written(each).length)).toEqual([4, 13, 7, 1]);
+    expect(
+      [0.87, 'twelve chars', 1_800_000_000_000, null].map((each) => written(each).length),
+    ).toEqual([4, 13, 7, 1]);
   });
 
   it('explains why a value cannot be encoded', () => {
-    expect([NaN, Infinity, {}, undefined, [[[[[[[[[1]]]]]]]]]].map((each) => valueProblem(each))).toEqual([
+    expect(
+      [NaN, Infinity, {}, undefined, [[[[[[[[[1]]]]]]]]]].map((each) => valueProblem(each)),
+    ).toEqual([
       'NaN is not a finite number',
       'Infinity is not a finite number',
       'a value of type object cannot be stored',

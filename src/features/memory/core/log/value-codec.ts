@@ -1,7 +1,7 @@
 /**
- * The binary encoding of a memory's field values. It is canonical (equal values have equal bytes), so replicas can compare values
- * as bytes. Values from peers are validated with `skipValue` before they are stored. Text that is not valid UTF-8 is decoded as
- * bytes.
+ * The binary encoding of a memory's field values. It is canonical (equal values have equal bytes),
+ * so replicas can compare values as bytes. Values from peers are validated with `skipValue` before
+ * they are stored. Text that is not valid UTF-8 is decoded as bytes.
  *
  * Each value starts with a tag:
  *
@@ -17,7 +17,8 @@ import type { ByteReader, ByteWriter } from './byte-codec.ts';
 
 export type Value = null | boolean | number | string | Uint8Array | readonly Value[];
 
-export const VALUE_BYTES_MAX = 1_048_576; // a memory is a sentence or a page; larger data belongs in files
+// A memory is a sentence or a page; larger data belongs in files.
+export const VALUE_BYTES_MAX = 1_048_576;
 export const VALUE_DEPTH_MAX = 8;
 const SHORT_TEXT_BYTES_MAX = 126;
 const DIGITS_MAX = 6;
@@ -29,10 +30,16 @@ const float = new DataView(new ArrayBuffer(8));
 /** Returns why the value cannot be stored, or null if it can. */
 export function valueProblem(value: unknown, depth = 0): string | null {
   if (value === null || typeof value === 'boolean') return null;
-  if (typeof value === 'number') return Number.isFinite(value) ? null : `${value} is not a finite number`;
-  if (typeof value === 'string') return value.length * 3 > VALUE_BYTES_MAX ? 'the text is too long: keep it in a file' : null;
+  if (typeof value === 'number') {
+    return Number.isFinite(value) ? null : `${value} is not a finite number`;
+  }
+  if (typeof value === 'string') {
+    return value.length * 3 > VALUE_BYTES_MAX ? 'the text is too long: keep it in a file' : null;
+  }
   if (value instanceof Uint8Array) {
-    return value.length > VALUE_BYTES_MAX ? 'the binary value is too large: keep it in a file' : null;
+    return value.length > VALUE_BYTES_MAX
+      ? 'the binary value is too large: keep it in a file'
+      : null;
   }
   if (!Array.isArray(value)) return `a value of type ${typeof value} cannot be stored`;
   if (depth >= VALUE_DEPTH_MAX) return `lists may be nested at most ${VALUE_DEPTH_MAX} deep`;

@@ -1,11 +1,12 @@
 /**
- * Appends operations to one log of a memory scope. A log belongs to one author and one *epoch*, a number that distinguishes that
- * author's logs from each other.
+ * Appends operations to one log of a memory scope. A log belongs to one author and one *epoch*, a
+ * number that distinguishes that author's logs from each other.
  *
- * An operation changes one *record* (a memory), which is identified by the dot of the operation that created it. Each change
- * within an operation is an *item*. An item is *live* until a later operation supersedes it. A new operation supersedes the live
- * items that this replica has for the same field or set element. It lists them in `masks`, which maps an operation's dot to a bit
- * mask of its items.
+ * An operation changes one *record* (a memory), which is identified by the dot of the operation
+ * that created it. Each change within an operation is an *item*. An item is *live* until a later
+ * operation supersedes it. A new operation supersedes the live items that this replica has for the
+ * same field or set element. It lists them in `masks`, which maps an operation's dot to a bit mask
+ * of its items.
  *
  * Operations are signed in batches. An unsigned operation takes effect locally, but cannot be sent.
  */
@@ -31,10 +32,15 @@ import type { Scope } from '../scopes/scope.ts';
 import type { FieldKind } from '../scopes/scope-terms.ts';
 import { readValue, skipValue, type Value, valueProblem, writeValue } from './value-codec.ts';
 
-/** The range of random epochs. It lies above the other kind of epoch, Unix times in seconds, with a margin on both sides. */
+/**
+ * The range of random epochs. It lies above the other kind of epoch, Unix times in seconds, with a
+ * margin on both sides.
+ */
 const RANDOM_EPOCHS = { from: 2 ** 31 + 2 ** 24, count: 2 ** 31 - 2 ** 25 };
-const LOG_BYTES_MAX = 65_536; // keeps work on a whole log, such as rewriting it, to about half a millisecond
-// A whole log may be sent as one signed segment, and every peer accepts 2,048 operations per segment.
+// Keeps work on a whole log, such as rewriting it, to about half a millisecond.
+const LOG_BYTES_MAX = 65_536;
+// A whole log may be sent as one signed segment, and every peer accepts 2,048 operations per
+// segment.
 const LOG_OPERATIONS_MAX = 2000;
 
 export type Change =
@@ -56,8 +62,8 @@ export type OpenedWriter =
   | { readonly ok: false; readonly reason: 'epoch-used'; readonly message: string };
 
 /**
- * Opens a writer for an unused epoch. Use a new epoch each time the scope is opened, and especially after a restore from a
- * backup.
+ * Opens a writer for an unused epoch. Use a new epoch each time the scope is opened, and especially
+ * after a restore from a backup.
  */
 export function openWriter(scope: Scope, keys: KeyPair, epoch: number): OpenedWriter {
   const log = scope.log({ author: keys.publicKey, epoch });
@@ -69,15 +75,21 @@ export function openWriter(scope: Scope, keys: KeyPair, epoch: number): OpenedWr
 }
 
 /**
- * Opens a writer in an epoch that no other holder of these keys uses. A copied state directory has the same keys, logs and clock
- * as its original, so only randomness can keep their epochs apart. The epoch is therefore the first unused one, counting down
- * from the scope's random `epochSeed`. Without a seed, it counts up from the current time.
+ * Opens a writer in an epoch that no other holder of these keys uses. A copied state directory has
+ * the same keys, logs and clock as its original, so only randomness can keep their epochs apart.
+ * The epoch is therefore the first unused one, counting down from the scope's random `epochSeed`.
+ * Without a seed, it counts up from the current time.
  */
 export function nextWriter(scope: Scope, keys: KeyPair, now: number): ScopeWriter {
   const used = new Set<number>();
-  for (const { name } of scope.logs) if (equalBytes(name.author, keys.publicKey)) used.add(name.epoch);
+  for (const { name } of scope.logs) {
+    if (equalBytes(name.author, keys.publicKey)) used.add(name.epoch);
+  }
   const { epochSeed } = scope.options;
-  let epoch = epochSeed === undefined ? Math.floor(now / 1000) : RANDOM_EPOCHS.from + (epochSeed % RANDOM_EPOCHS.count);
+  let epoch =
+    epochSeed === undefined
+      ? Math.floor(now / 1000)
+      : RANDOM_EPOCHS.from + (epochSeed % RANDOM_EPOCHS.count);
   if (epochSeed === undefined) for (const each of used) epoch = Math.max(epoch, each + 1);
   else while (used.has(epoch)) epoch -= 1;
   return new ScopeWriter(scope, keys, epoch);
@@ -111,12 +123,14 @@ export class ScopeWriter {
     this.#scope = scope;
     this.#keys = keys;
     this.#log = scope.ensure({ author: keys.publicKey, epoch });
-    this.#fields = new Map(scope.terms.fields.map(({ name, kind }, number) => [name, { number, kind }]));
+    this.#fields = new Map(
+      scope.terms.fields.map(({ name, kind }, number) => [name, { number, kind }]),
+    );
   }
 
   /**
-   * Whether the next write needs a new epoch, because the log is full or frozen. A log is frozen once its author is found to have
-   * signed two different histories for it.
+   * Whether the next write needs a new epoch, because the log is full or frozen. A log is frozen
+   * once its author is found to have signed two different histories for it.
    */
   get needsNewEpoch(): boolean {
     const { end, length, frozenAt } = this.#log;
@@ -127,15 +141,25 @@ export class ScopeWriter {
     return this.#write('set', null, changes, now, sources);
   }
 
-  update(record: LocalDot, changes: readonly Change[], now: number, sources: readonly LocalDot[] = []): WriteResult {
+  update(
+    record: LocalDot,
+    changes: readonly Change[],
+    now: number,
+    sources: readonly LocalDot[] = [],
+  ): WriteResult {
     return this.#write('set', record, changes, now, sources);
   }
 
   /**
-   * Like `update`, but marks the write as the resolution of a conflict between the values that this replica has. A concurrent
-   * write that arrives later reopens the conflict.
+   * Like `update`, but marks the write as the resolution of a conflict between the values that this
+   * replica has. A concurrent write that arrives later reopens the conflict.
    */
-  resolve(record: LocalDot, changes: readonly Change[], now: number, sources: readonly LocalDot[] = []): WriteResult {
+  resolve(
+    record: LocalDot,
+    changes: readonly Change[],
+    now: number,
+    sources: readonly LocalDot[] = [],
+  ): WriteResult {
     return this.#write('resolve', record, changes, now, sources);
   }
 
@@ -156,11 +180,22 @@ export class ScopeWriter {
     return this.#append('delete', record, masks, [], [FIELD_DELETED], [ACTIONS.delete], now);
   }
 
-  /** Erases the payloads of these operations on every replica, if this author is allowed to. Their headers and hashes remain. */
+  /**
+   * Erases the payloads of these operations on every replica, if this author is allowed to. Their
+   * headers and hashes remain.
+   */
   erase(record: LocalDot, dots: readonly LocalDot[], now: number): WriteResult {
     if (dots.length === 0) return noRecord;
     this.#payload.at = 0;
-    return this.#append('erase', record, new Map(dots.map((dot) => [dot, 0xffff_ffff])), [], [], [], now);
+    return this.#append(
+      'erase',
+      record,
+      new Map(dots.map((dot) => [dot, 0xffff_ffff])),
+      [],
+      [],
+      [],
+      now,
+    );
   }
 
   /** Signs everything written so far, with one signature. */
@@ -170,8 +205,9 @@ export class ScopeWriter {
   }
 
   /**
-   * Validates and encodes the changes, finds the live items that they supersede, and appends the operation. A null `record`
-   * creates a new record. `sources` are the dots that the write derives from.
+   * Validates and encodes the changes, finds the live items that they supersede, and appends the
+   * operation. A null `record` creates a new record. `sources` are the dots that the write derives
+   * from.
    */
   #write(
     kind: Kind,
@@ -181,26 +217,41 @@ export class ScopeWriter {
     sources: readonly LocalDot[],
   ): WriteResult {
     if (changes.length === 0 || changes.length > CHANGES_MAX) {
-      return writeError('bounds', `an operation must have 1 to ${CHANGES_MAX} changes, not ${changes.length}`);
+      return writeError(
+        'bounds',
+        `an operation must have 1 to ${CHANGES_MAX} changes, not ${changes.length}`,
+      );
     }
-    if (sources.length > SOURCES_MAX) return writeError('bounds', `an operation names at most ${SOURCES_MAX} sources`);
+    if (sources.length > SOURCES_MAX) {
+      return writeError('bounds', `an operation names at most ${SOURCES_MAX} sources`);
+    }
     // Counters and sets need the values of the live items, while a plain `set` does not.
     const withValues = changes.some((each) => !('set' in each));
     if (record !== null && !this.#isLive(record)) return noRecord;
-    const live = record === null ? [] : this.#liveItems(record, this.#touchedFields(changes), withValues);
+    const live =
+      record === null ? [] : this.#liveItems(record, this.#touchedFields(changes), withValues);
     const masks = new Map<LocalDot, number>();
-    for (const each of live) if (each.field === FIELD_DELETED) supersede(masks, each); // a write undeletes the record
+    // A write undeletes the record.
+    for (const each of live) if (each.field === FIELD_DELETED) supersede(masks, each);
     const payload = this.#payload;
     payload.at = 0;
     const fields: number[] = [];
     const actions: number[] = [];
     for (const change of changes) {
       const field = this.#fields.get(change.field);
-      if (field === undefined) return writeError('field', `scope ${this.#scope.terms.name} has no field ${change.field}`);
+      if (field === undefined) {
+        return writeError('field', `scope ${this.#scope.terms.name} has no field ${change.field}`);
+      }
       const { number, kind: fieldKind } = field;
       const action = changeAction(change);
-      if (!isValidAction(fieldKind, action) || (action === ACTIONS.set && fields.includes(number))) {
-        return writeError('field', `field ${change.field} does not support this change: ${Object.keys(change).join(', ')}`);
+      if (
+        !isValidAction(fieldKind, action) ||
+        (action === ACTIONS.set && fields.includes(number))
+      ) {
+        return writeError(
+          'field',
+          `field ${change.field} does not support this change: ${Object.keys(change).join(', ')}`,
+        );
       }
       const value = changeValue(change);
       const problem = valueProblem(value);
@@ -208,29 +259,43 @@ export class ScopeWriter {
       const start = payload.at;
       writeValue(payload, value);
       if (action === ACTIONS.set) {
-        for (const each of live) if (each.field === number && each.action === action) supersede(masks, each);
+        for (const each of live) {
+          if (each.field === number && each.action === action) supersede(masks, each);
+        }
       } else if (action === ACTIONS.count) {
-        // A counter's value is the sum of one running total per log. Replace this log's total with the new one, and leave those
-        // of other logs alone. If two logs both continued from the same total, it would be counted twice.
-        const own = live.find((each) => each.field === number && this.#isOwn(each.dot) && each.action === action);
+        // A counter's value is the sum of one running total per log. Replace this log's total with
+        // the new one, and leave those of other logs alone. If two logs both continued from the
+        // same total, it would be counted twice.
+        const own = live.find(
+          (each) => each.field === number && this.#isOwn(each.dot) && each.action === action,
+        );
         if (own !== undefined) {
           supersede(masks, own);
           const previousCount = readValue(new ByteReader(own.value));
           payload.at = start;
-          writeValue(payload, (change as { count: number }).count + (typeof previousCount === 'number' ? previousCount : 0));
+          writeValue(
+            payload,
+            (change as { count: number }).count +
+              (typeof previousCount === 'number' ? previousCount : 0),
+          );
         }
       } else {
         const bytes = payload.bytes.subarray(start, payload.at);
-        for (const each of live) if (each.field === number && equalBytes(each.value, bytes)) supersede(masks, each);
+        for (const each of live) {
+          if (each.field === number && equalBytes(each.value, bytes)) supersede(masks, each);
+        }
         if (action === ACTIONS.remove && fieldKind === 'aw-set') {
-          payload.at = start; // in an add-wins set, a remove only supersedes the adds, and has no item of its own
+          // In an add-wins set, a remove only supersedes the adds, and has no item of its own.
+          payload.at = start;
           continue;
         }
       }
       fields.push(number);
       actions.push(action);
     }
-    if (record === null && fields.length === 0) return writeError('bounds', 'a new record must set at least one field');
+    if (record === null && fields.length === 0) {
+      return writeError('bounds', 'a new record must set at least one field');
+    }
     if (this.#scope.isOverQuota(this.#log)) {
       return writeError(
         'quota',
@@ -238,13 +303,15 @@ export class ScopeWriter {
       );
     }
     const maxBytes = PAYLOAD_BYTES_MAX - ENCRYPTION_OVERHEAD_BYTES;
-    if (payload.at > maxBytes) return writeError('bounds', `an operation holds at most ${maxBytes} bytes`);
+    if (payload.at > maxBytes) {
+      return writeError('bounds', `an operation holds at most ${maxBytes} bytes`);
+    }
     return this.#append(kind, record, masks, sources, fields, actions, now);
   }
 
   /**
-   * Writes the operation to the log and applies it locally. Its values must already be in `#payload`. If the log has `keys`, the
-   * payload is encrypted (`sealed`).
+   * Writes the operation to the log and applies it locally. Its values must already be in
+   * `#payload`. If the log has `keys`, the payload is encrypted (`sealed`).
    */
   #append(
     kind: Kind,
@@ -256,36 +323,60 @@ export class ScopeWriter {
     now: number,
   ): WriteResult {
     const log = this.#log;
-    if (masks.size > SUPERSEDES_MAX) return writeError('bounds', `an operation supersedes at most ${SUPERSEDES_MAX} others`);
+    if (masks.size > SUPERSEDES_MAX) {
+      return writeError('bounds', `an operation supersedes at most ${SUPERSEDES_MAX} others`);
+    }
     if (log.frozenAt !== null) {
-      return writeError('frozen', 'this author signed two histories: its epoch is frozen, open a later one');
+      return writeError(
+        'frozen',
+        'this author signed two histories: its epoch is frozen, open a later one',
+      );
     }
     // If this log has operations that cannot be applied, its author has been revoked.
     if (Math.min(log.folded, log.foldable) < log.length) {
       return writeError('frozen', 'this author was revoked and can no longer write to the scope');
     }
     if (log.keys?.mayWrite === false) {
-      return writeError('sealed', `${this.#scope.terms.name} is encrypted, and this host does not have its key`);
+      return writeError(
+        'sealed',
+        `${this.#scope.terms.name} is encrypted, and this host does not have its key`,
+      );
     }
     const sequence = log.length;
     const dot = makeDot(log.index, sequence);
-    // A header refers to another log by a reference number, and includes that log's full name on first use only. Earlier
-    // operations have already named the logs whose numbers are below this count.
+    // A header refers to another log by a reference number, and includes that log's full name on
+    // first use only. Earlier operations have already named the logs whose numbers are below this
+    // count.
     let namedLogCount = log.logs.length;
-    const target = (record ?? dot) === dot ? null : this.#reference(record!, masks.get(record!) ?? 0);
+    const target =
+      (record ?? dot) === dot ? null : this.#reference(record!, masks.get(record!) ?? 0);
     const supersedes: number[] = [];
     for (const [other, mask] of masks) {
-      if (other !== record) supersedes.push(this.#referenceNumber(other), other % DOTS_PER_LOG, mask);
+      if (other !== record) {
+        supersedes.push(this.#referenceNumber(other), other % DOTS_PER_LOG, mask);
+      }
     }
     const sourceReferences: number[] = [];
-    for (const source of sources) sourceReferences.push(this.#referenceNumber(source), source % DOTS_PER_LOG);
+    for (const source of sources) {
+      sourceReferences.push(this.#referenceNumber(source), source % DOTS_PER_LOG);
+    }
     const stamp = this.#scope.options.clock.stamp(now);
     const to = this.#operation;
     const values = this.#payload.bytes.subarray(0, this.#payload.at);
     const sealed = log.keys !== null && values.length > 0;
-    const payloadBytes = sealed ? log.keys.seal({ first: log.first, sequence, ...stamp }, values) : values;
+    const payloadBytes = sealed
+      ? log.keys.seal({ first: log.first, sequence, ...stamp }, values)
+      : values;
     to.at = 0;
-    const parts = { kind, record: target, supersedes, sources: sourceReferences, fields, actions, sealed };
+    const parts = {
+      kind,
+      record: target,
+      supersedes,
+      sources: sourceReferences,
+      fields,
+      actions,
+      sealed,
+    };
     writeHeader(to, parts, stamp, log.stamp(sequence - 1), payloadBytes.length, (number) => {
       if (number < namedLogCount) return null;
       namedLogCount += 1;
@@ -301,11 +392,16 @@ export class ScopeWriter {
     return { ok: true, record: record ?? dot, dot };
   }
 
-  #reference(record: LocalDot, mask: number): { readonly log: number; readonly seq: number; readonly mask: number } {
+  #reference(
+    record: LocalDot,
+    mask: number,
+  ): { readonly log: number; readonly seq: number; readonly mask: number } {
     return { log: this.#referenceNumber(record), seq: record % DOTS_PER_LOG, mask };
   }
 
-  /** Returns the number by which this log refers to the log of `dot`, and assigns one on first use. */
+  /**
+   * Returns the number by which this log refers to the log of `dot`, and assigns one on first use.
+   */
   #referenceNumber(dot: LocalDot): number {
     const log = this.#log;
     const index = Math.floor(dot / DOTS_PER_LOG);
@@ -330,7 +426,10 @@ export class ScopeWriter {
     return (this.#scope.fold.record(record)?.live.length ?? 0) > 0;
   }
 
-  /** Returns the record's live items in the fields of the bit mask `wanted`. With `withValues`, also reads their values. */
+  /**
+   * Returns the record's live items in the fields of the bit mask `wanted`. With `withValues`, also
+   * reads their values.
+   */
   #liveItems(record: LocalDot, wanted: number, withValues = false): readonly LiveChange[] {
     // Pairs of an operation's dot and the bit mask of its live items.
     const live = this.#scope.fold.record(record)?.live ?? [];
@@ -342,14 +441,21 @@ export class ScopeWriter {
       const sequence = dot % DOTS_PER_LOG;
       log.read(sequence, reader);
       const from = storedReader;
-      const omitsValues = !withValues || log.stripped.has(sequence) || !log.values(sequence, reader, from);
+      const omitsValues =
+        !withValues || log.stripped.has(sequence) || !log.values(sequence, reader, from);
       for (let item = 0; item < reader.changes; item++) {
         const start = from.at;
         if (!omitsValues && reader.actions[item] !== ACTIONS.delete) skipValue(from);
         // Skip the item unless it is live and its field is wanted.
         if (((live[i + 1]! >>> item) & (wanted >>> reader.fields[item]!) & 1) === 0) continue;
         const value = omitsValues ? NO_VALUE : from.bytes.subarray(start, from.at);
-        items.push({ dot, item, field: reader.fields[item]!, action: reader.actions[item]!, value });
+        items.push({
+          dot,
+          item,
+          field: reader.fields[item]!,
+          action: reader.actions[item]!,
+          value,
+        });
       }
     }
     return items;
@@ -378,8 +484,14 @@ function isValidAction(kind: FieldKind, action: number): boolean {
   return isSet ? action === ACTIONS.add || action === ACTIONS.remove : action === ACTIONS.set;
 }
 
-function writeError(reason: Exclude<WriteResult, { ok: true }>['reason'], message: string): WriteResult {
+function writeError(
+  reason: Exclude<WriteResult, { ok: true }>['reason'],
+  message: string,
+): WriteResult {
   return { ok: false, reason, message };
 }
 
-const noRecord: WriteResult = writeError('no-record', 'this replica does not have the record: read it again, or sync first');
+const noRecord: WriteResult = writeError(
+  'no-record',
+  'this replica does not have the record: read it again, or sync first',
+);

@@ -1,6 +1,6 @@
 /**
- * Builds an in-memory `RecordSource`. The memory actor normally reads its large (cold) tables from the store on demand, and uses
- * this instead when `load` was given all the records.
+ * Builds an in-memory `RecordSource`. The memory actor normally reads its large (cold) tables from
+ * the store on demand, and uses this instead when `load` was given all the records.
  */
 import type { KeyedValue, RecordSource, StoredRecord } from '../../../../core/ports/index.ts';
 
@@ -30,7 +30,10 @@ export function byKey(a: KeyedValue, b: KeyedValue): number {
   return a.key < b.key ? -1 : 1;
 }
 
-/** Binary search for the first row whose key satisfies the predicate. Returns `rows.length` if none does. */
+/**
+ * Binary search for the first row whose key satisfies the predicate. Returns `rows.length` if none
+ * does.
+ */
 function firstWhere(rows: readonly KeyedValue[], predicate: (key: string) => boolean): number {
   let from = 0;
   let to = rows.length;

@@ -1,6 +1,6 @@
 /**
- * Buffers the effects of loading a memory scope on demand. Loading can happen inside any call, even a query, which has no way to
- * emit effects. The actor drains the buffer in its next turn.
+ * Buffers the effects of loading a memory scope on demand. Loading can happen inside any call, even
+ * a query, which has no way to emit effects. The actor drains the buffer in its next turn.
  */
 import type { Effects } from '../../../../core/ports/index.ts';
 

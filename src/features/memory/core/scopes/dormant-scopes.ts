@@ -1,6 +1,7 @@
 /**
- * Reads the settings and summaries of a host's memory scopes at startup, page by page. Every end user has a scope, so there can
- * be very many. Most are "dormant": only their names are kept in RAM until they are used.
+ * Reads the settings and summaries of a host's memory scopes at startup, page by page. Every end
+ * user has a scope, so there can be very many. Most are "dormant": only their names are kept in RAM
+ * until they are used.
  */
 import { equalJson, type Json } from '../../../../core/kernel/index.ts';
 import type { StoredRecord } from '../../../../core/ports/index.ts';
@@ -28,9 +29,15 @@ export function readScopes(stored: RecordSource): StoredScopes {
   const summaries = eachRecord(stored, SUMMARY_TABLE);
   let next = summaries.next().value;
   for (const { key, value } of eachRecord(stored, 'scope')) {
-    for (; next !== undefined && next.key < key; next = summaries.next().value) keep(SUMMARY_TABLE, next.key, next.value);
+    for (; next !== undefined && next.key < key; next = summaries.next().value) {
+      keep(SUMMARY_TABLE, next.key, next.value);
+    }
     const summary = next?.key === key ? next.value : null;
-    if (summary?.isEager === false && isUserScope(key) && equalJson(value, DEFAULT_SCOPE_SETTINGS)) {
+    if (
+      summary?.isEager === false &&
+      isUserScope(key) &&
+      equalJson(value, DEFAULT_SCOPE_SETTINGS)
+    ) {
       dormant.push(key);
       if (stamp === null || compareStamps(summary.stamp, stamp) > 0) ({ stamp } = summary);
       next = summaries.next().value;
@@ -38,6 +45,8 @@ export function readScopes(stored: RecordSource): StoredScopes {
       keep('scope', key, value);
     }
   }
-  for (; next !== undefined; next = summaries.next().value) keep(SUMMARY_TABLE, next.key, next.value);
+  for (; next !== undefined; next = summaries.next().value) {
+    keep(SUMMARY_TABLE, next.key, next.value);
+  }
   return { dormant, stamp, records };
 }

@@ -1,12 +1,18 @@
 /**
- * A memory scope whose operation logs are in the store and not in RAM. Only its `summary`, which has totals such as the quota
- * used, is in RAM.
+ * A memory scope whose operation logs are in the store and not in RAM. Only its `summary`, which
+ * has totals such as the quota used, is in RAM.
  *
- * A new memory that does not depend on other memories can be added without loading the logs. It is written through a "tail": a
- * temporary, otherwise empty replica of the scope. A tail writes one new log, and is dropped when that log is full.
+ * A new memory that does not depend on other memories can be added without loading the logs. It is
+ * written through a "tail": a temporary, otherwise empty replica of the scope. A tail writes one
+ * new log, and is dropped when that log is full.
  */
 import type { Json } from '../../../../core/kernel/index.ts';
-import { eachRecord, type KeyedValue, type RecordSource, getRecord } from '../../../../core/ports/record-source.ts';
+import {
+  eachRecord,
+  type KeyedValue,
+  type RecordSource,
+  getRecord,
+} from '../../../../core/ports/record-source.ts';
 import { byKey } from './cold-source.ts';
 import { type ScopeSummary, SUMMARY_TABLE, summaryWithLogs } from './scope-summary.ts';
 import type { PutLog } from '../log/log-storage.ts';
@@ -15,19 +21,24 @@ import type { EntryScope, EntryChanges } from '../entries/entry-scope.ts';
 export class LazyScope {
   summary: ScopeSummary;
   /**
-   * The stored recovery mark (see `backlog.ts`). It says which operations had not been turned into readable entries when the host
-   * stopped.
+   * The stored recovery mark (see `backlog.ts`). It says which operations had not been turned into
+   * readable entries when the host stopped.
    */
   readonly mark: Json | undefined;
   readonly #stored: RecordSource;
   #tail: { readonly scope: EntryScope; readonly before: ScopeSummary } | null = null;
-  /** The ids (tags) of the logs that tails have written, or have found to exist in the store already. */
+  /**
+   * The ids (tags) of the logs that tails have written, or have found to exist in the store
+   * already.
+   */
   readonly #tags: Set<string> = new Set();
   /**
-   * Log records that were written but may not be committed yet, so that `logs` can include them. `operations` is the summary's
-   * operation count at the time of writing. A record is known to be committed once the stored summary has reached that count.
+   * Log records that were written but may not be committed yet, so that `logs` can include them.
+   * `operations` is the summary's operation count at the time of writing. A record is known to be
+   * committed once the stored summary has reached that count.
    */
-  readonly #written: Map<string, { readonly value: string | null; readonly operations: number }> = new Map();
+  readonly #written: Map<string, { readonly value: string | null; readonly operations: number }> =
+    new Map();
 
   constructor(summary: ScopeSummary, stored: RecordSource, mark?: Json) {
     this.summary = summary;
@@ -36,8 +47,8 @@ export class LazyScope {
   }
 
   /**
-   * Returns the tail, creating it if needed. `make` returns an empty replica of the scope. It is given the number of logs that
-   * earlier tails used, so that it can choose a new log name.
+   * Returns the tail, creating it if needed. `make` returns an empty replica of the scope. It is
+   * given the number of logs that earlier tails used, so that it can choose a new log name.
    */
   tail(make: (logs: number) => EntryScope): EntryScope {
     if (this.#tail !== null) return this.#tail.scope;
@@ -45,15 +56,18 @@ export class LazyScope {
     scope.mayStartLog = ({ tag }) => {
       if (this.#tags.has(tag)) return false;
       this.#tags.add(tag);
-      return this.#stored.scan('log', { prefix: `${scope.logs.prefix}${tag}/`, limit: 1 }).length === 0;
+      return (
+        this.#stored.scan('log', { prefix: `${scope.logs.prefix}${tag}/`, limit: 1 }).length === 0
+      );
     };
     this.#tail = { scope, before: this.summary };
     return scope;
   }
 
   /**
-   * Signs and stores the operations that were appended to the tail since the last call, and returns the entries that they
-   * changed. The caller must store `summary` in the same transaction. `ownKey` is this host's public key.
+   * Signs and stores the operations that were appended to the tail since the last call, and returns
+   * the entries that they changed. The caller must store `summary` in the same transaction.
+   * `ownKey` is this host's public key.
    */
   flush(ownKey: string, put: PutLog): EntryChanges & { readonly scope: EntryScope } {
     const { scope, before } = this.#tail!;
@@ -75,15 +89,21 @@ export class LazyScope {
     this.#forgetCommitted();
   }
 
-  /** Returns the sorted log records whose keys start with `prefix`, including uncommitted writes. */
+  /**
+   * Returns the sorted log records whose keys start with `prefix`, including uncommitted writes.
+   */
   logs(prefix: string): readonly KeyedValue[] {
-    const records = [...eachRecord(this.#stored, 'log', prefix)].filter(({ key }) => !this.#written.has(key));
+    const records = [...eachRecord(this.#stored, 'log', prefix)].filter(
+      ({ key }) => !this.#written.has(key),
+    );
     for (const [key, { value }] of this.#written) if (value !== null) records.push({ key, value });
     return records.toSorted(byKey);
   }
 
   #forgetCommitted(): void {
     const committed = getRecord(this.#stored, SUMMARY_TABLE, this.summary.scope);
-    for (const [key, { operations }] of this.#written) if (operations <= (committed?.operations ?? 0)) this.#written.delete(key);
+    for (const [key, { operations }] of this.#written) {
+      if (operations <= (committed?.operations ?? 0)) this.#written.delete(key);
+    }
   }
 }

@@ -1,6 +1,6 @@
 /**
- * The `summary` table: what a host needs to know about a memory scope without loading its operation logs. A summary is committed
- * in the same transaction as the scope's operations.
+ * The `summary` table: what a host needs to know about a memory scope without loading its operation
+ * logs. A summary is committed in the same transaction as the scope's operations.
  */
 import { hex } from '../../../../core/kernel/index.ts';
 import { compareStamps, type HybridStamp } from '../../../../core/structures/hybrid-clock.ts';
@@ -8,12 +8,13 @@ import type { TableOf } from '../../../../core/ports/index.ts';
 import type { Log } from '../log/log.ts';
 
 /**
- * The format version of the memory actor's records. Version 2 added summaries, the `watched` table (the memories that are read at
- * startup) and the compact encoding of entries.
+ * The format version of the memory actor's records. Version 2 added summaries, the `watched` table
+ * (the memories that are read at startup) and the compact encoding of entries.
  */
 export const RECORD_VERSION = 2;
 export const SUMMARY_TABLE: TableOf<'summary', ScopeSummary> = 'summary';
-const AUTHORS_MAX = 256; // the most keys that a summary lists in `authors`; a scope with more is always loaded
+// The most keys that a summary lists in `authors`; a scope with more is always loaded.
+const AUTHORS_MAX = 256;
 
 export type ScopeSummary = {
   readonly scope: string;
@@ -25,21 +26,32 @@ export type ScopeSummary = {
   /** For an agent's scope, the public keys that wrote to it. */
   readonly authors: readonly string[];
   /**
-   * Whether the scope must be loaded on every start because the summary is not enough, for example when an author has signed two
-   * histories of a log.
+   * Whether the scope must be loaded on every start because the summary is not enough, for example
+   * when an author has signed two histories of a log.
    */
   readonly isEager: boolean;
-  /** True once the stored entries are known to have their periods and metadata. See `correctEntries`. */
+  /**
+   * True once the stored entries are known to have their periods and metadata. See
+   * `correctEntries`.
+   */
   readonly hasPeriods?: boolean;
 };
 
 export function emptySummary(scope: string): ScopeSummary {
-  return { scope, operations: 0, bytes: 0, stamp: { ms: 0, count: 0 }, authors: [], isEager: false, hasPeriods: true };
+  return {
+    scope,
+    operations: 0,
+    bytes: 0,
+    stamp: { ms: 0, count: 0 },
+    authors: [],
+    isEager: false,
+    hasPeriods: true,
+  };
 }
 
 /**
- * Returns the summary updated for new or changed logs. `ownKey` is this host's public key. `before` is how much quota that key
- * has used in the logs that are not loaded.
+ * Returns the summary updated for new or changed logs. `ownKey` is this host's public key. `before`
+ * is how much quota that key has used in the logs that are not loaded.
  */
 export function summaryWithLogs(
   summary: ScopeSummary,

@@ -1,6 +1,6 @@
 /**
- * The definition ("terms") of a memory scope, which all replicas must share from the start: its fields, and how concurrent writes
- * to each are merged.
+ * The definition ("terms") of a memory scope, which all replicas must share from the start: its
+ * fields, and how concurrent writes to each are merged.
  */
 import { canonicalJson, hex, utf8 } from '../../../../core/kernel/index.ts';
 import type { Crypto } from '../../../../core/protocol/index.ts';
@@ -10,13 +10,21 @@ import { FIELDS_MAX } from '../log/operation.ts';
  * The CRDT type of a field.
  *
  * - `lww`: last writer wins. The other concurrent values stay readable.
- * - `mvr`: multi-value register. All concurrent values are shown, and different ones make the field contested.
+ * - `mvr`: multi-value register. All concurrent values are shown, and different ones make the field
+ *   contested.
  * - `aw-set`: add-wins set. An add survives a concurrent remove.
  * - `rw-set`: remove-wins set, for permissions and deny lists.
  * - `counter`: the sum of all authors' counts.
- * - `custom`: a named function merges the live values. A replica without it treats the field as `mvr`.
+ * - `custom`: a named function merges the live values. A replica without it treats the field as
+ *   `mvr`.
  */
-export type FieldKind = 'lww' | 'mvr' | 'aw-set' | 'rw-set' | 'counter' | { readonly custom: string };
+export type FieldKind =
+  | 'lww'
+  | 'mvr'
+  | 'aw-set'
+  | 'rw-set'
+  | 'counter'
+  | { readonly custom: string };
 
 export interface FieldTerms {
   readonly name: string;
@@ -32,7 +40,8 @@ export interface ScopeTerms {
   /** Whether payloads are encrypted with a group key (see `group-keys.ts`). */
   readonly sealed?: boolean;
   /**
-   * The only keys that may erase other authors' operations. By default every writer may, since it can delete any record anyway.
+   * The only keys that may erase other authors' operations. By default every writer may, since it
+   * can delete any record anyway.
    */
   readonly erasers?: readonly Uint8Array[];
   /** Only `hybrid-clock` is supported. `termsProblem` gives the reason. */
@@ -40,7 +49,11 @@ export interface ScopeTerms {
 }
 
 /** Returns why the terms are invalid, or null if they are valid. */
-export function termsProblem({ name, fields, timestampSource = 'hybrid-clock' }: ScopeTerms): string | null {
+export function termsProblem({
+  name,
+  fields,
+  timestampSource = 'hybrid-clock',
+}: ScopeTerms): string | null {
   if (timestampSource !== 'hybrid-clock') {
     return `scope ${name} has the unsupported timestamp source ${timestampSource}: only hybrid-clock preserves causal order and time while offline`;
   }
@@ -54,13 +67,18 @@ export function termsProblem({ name, fields, timestampSource = 'hybrid-clock' }:
 }
 
 /**
- * Hashes the terms. The hash seeds every log's chain, so an operation cannot be replayed in another scope. Fields are left out,
- * because more can be added later.
+ * Hashes the terms. The hash seeds every log's chain, so an operation cannot be replayed in another
+ * scope. Fields are left out, because more can be added later.
  */
 export function scopeHash(
   { name, deleteWins = false, erasers = [], sealed = false }: ScopeTerms,
   primitives: Crypto,
 ): Uint8Array {
-  const agreed = { name, deleteWins, erasers: erasers.map(hex).toSorted(), ...(sealed ? { sealed } : {}) };
+  const agreed = {
+    name,
+    deleteWins,
+    erasers: erasers.map(hex).toSorted(),
+    ...(sealed ? { sealed } : {}),
+  };
   return primitives.hash(utf8(canonicalJson(agreed)));
 }

@@ -1,26 +1,49 @@
 import { describe, expect, it } from 'vitest';
 import { seededRandom } from '../../../../core/kernel/index.ts';
-import { AHEAD_MS, cheapCrypto, emptyScope, keysOf, pull, TERMS, writerOf } from '../../../../../test/fixtures/memory-replica.ts';
+import {
+  AHEAD_MS,
+  cheapCrypto,
+  emptyScope,
+  keysOf,
+  pull,
+  TERMS,
+  writerOf,
+} from '../../../../../test/fixtures/memory-replica.ts';
 import { stateBytes } from '../log/checkpoint.ts';
-import { type Change, openScope, openWriter, type Scope, type ScopeTerms, SIBLINGS_MAX, type Value } from '../index.ts';
+import {
+  type Change,
+  openScope,
+  openWriter,
+  type Scope,
+  type ScopeTerms,
+  SIBLINGS_MAX,
+  type Value,
+} from '../index.ts';
 import { answerRequest, frontier, applyDelta, wholeDelta } from '../sync/reconcile.ts';
 
 const NOW = 1_800_000_000_000;
 
-function world(count: number, terms: ScopeTerms = TERMS, more: Parameters<typeof emptyScope>[2] = {}) {
+function world(
+  count: number,
+  terms: ScopeTerms = TERMS,
+  more: Parameters<typeof emptyScope>[2] = {},
+) {
   const crypto = cheapCrypto();
   return Array.from({ length: count }, (_, n) => {
     const keys = keysOf(crypto, n);
     const scope = emptyScope(crypto, terms, more);
     const writer = writerOf(scope, keys, 0);
-    const other = (local: number, from: Scope): number => scope.toLocalDot(from.toGlobalDot(local))!;
+    const other = (local: number, from: Scope): number =>
+      scope.toLocalDot(from.toGlobalDot(local))!;
     const write = (record: number | null, changes: readonly Change[], now = NOW): number => {
-      const written = record === null ? writer.create(changes, now) : writer.update(record, changes, now);
+      const written =
+        record === null ? writer.create(changes, now) : writer.update(record, changes, now);
       if (!written.ok) throw new Error(written.message);
       writer.sign();
       return written.record;
     };
-    const value = (record: number, field: string): Value => scope.read(record)?.fields.get(field)?.value ?? null;
+    const value = (record: number, field: string): Value =>
+      scope.read(record)?.fields.get(field)?.value ?? null;
     return { crypto, keys, scope, writer, other, write, value };
   });
 }
@@ -28,12 +51,18 @@ type Actor = ReturnType<typeof world>[number];
 
 function syncAll(...actors: readonly Actor[]): void {
   for (let round = 0; round < 2; round++) {
-    for (const to of actors) for (const from of actors) if (to !== from) pull(to.scope, from.scope, NOW + 10_000);
+    for (const to of actors) {
+      for (const from of actors) if (to !== from) pull(to.scope, from.scope, NOW + 10_000);
+    }
   }
 }
 
 /** A record that both have, and its number at each. */
-function shared(a: Actor, b: Actor, changes: readonly Change[] = [{ field: 'text', set: 'first' }]): [number, number] {
+function shared(
+  a: Actor,
+  b: Actor,
+  changes: readonly Change[] = [{ field: 'text', set: 'first' }],
+): [number, number] {
   const record = a.write(null, changes);
   syncAll(a, b);
   return [record, b.other(record, a.scope)];
@@ -46,7 +75,11 @@ describe('concurrent writes of a field', () => {
     a.write(atA, [{ field: 'text', set: 'of a' }], NOW + 20);
     b.write(atB, [{ field: 'text', set: 'of b' }], NOW + 10);
     syncAll(a, b);
-    expect(b.scope.read(atB)!.fields.get('text')).toMatchObject({ value: 'of a', values: ['of a', 'of b'], contested: false });
+    expect(b.scope.read(atB)!.fields.get('text')).toMatchObject({
+      value: 'of a',
+      values: ['of a', 'of b'],
+      contested: false,
+    });
   });
 
   it('are ordered by causality before timestamps, even if a clock is behind', () => {
@@ -72,7 +105,10 @@ describe('concurrent writes of a field', () => {
     a.writer.resolve(atA, [{ field: 'belief', set: 'round' }], NOW);
     a.writer.sign();
     syncAll(a, b);
-    expect(b.scope.read(atB)!.fields.get('belief')).toMatchObject({ contested: false, value: 'round' });
+    expect(b.scope.read(atB)!.fields.get('belief')).toMatchObject({
+      contested: false,
+      value: 'round',
+    });
     syncAll(a, b, c);
     const { contested, values } = b.scope.read(atB)!.fields.get('belief')!;
     expect(contested).toBe(true);
@@ -136,7 +172,9 @@ describe('concurrent writes of a field', () => {
 
   it('are merged by a custom function, or shown side by side on a replica that lacks it', () => {
     const [a, b] = world(2, TERMS, {
-      folds: new Map([['nobody knows it', (values: readonly Value[]) => values.map(String).toSorted().join('+')]]),
+      folds: new Map([
+        ['nobody knows it', (values: readonly Value[]) => values.map(String).toSorted().join('+')],
+      ]),
     }) as [Actor, Actor];
     const [c] = world(1) as [Actor];
     const [atA, atB] = shared(a, b);
@@ -146,7 +184,9 @@ describe('concurrent writes of a field', () => {
     expect(a.value(atA, 'odd')).toBe('x+y');
     const stranger = emptyScope(a.crypto);
     applyDelta(stranger, wholeDelta(a.scope), NOW + 10_000);
-    expect(stranger.read(stranger.toLocalDot(a.scope.toGlobalDot(atA))!)!.fields.get('odd')).toMatchObject({ contested: true });
+    expect(
+      stranger.read(stranger.toLocalDot(a.scope.toGlobalDot(atA))!)!.fields.get('odd'),
+    ).toMatchObject({ contested: true });
     expect(c.value(0, 'odd')).toBe(null);
   });
 
@@ -156,10 +196,15 @@ describe('concurrent writes of a field', () => {
     const record = first.write(null, [{ field: 'text', set: '' }]);
     for (const each of actors.slice(1)) {
       pull(each.scope, first.scope, NOW);
-      each.write(each.other(record, first.scope), [{ field: 'belief', set: `of ${actors.indexOf(each)}` }]);
+      each.write(each.other(record, first.scope), [
+        { field: 'belief', set: `of ${actors.indexOf(each)}` },
+      ]);
     }
     for (const each of actors.slice(1)) pull(first.scope, each.scope, NOW);
-    expect(first.scope.read(record)!.fields.get('belief')).toMatchObject({ contested: true, crowded: true });
+    expect(first.scope.read(record)!.fields.get('belief')).toMatchObject({
+      contested: true,
+      crowded: true,
+    });
   });
 });
 
@@ -206,7 +251,10 @@ describe('an erased operation', () => {
     syncAll(a, b);
     expect(holds(b.scope)).toBe(false);
     const later = emptyScope(a.crypto);
-    expect(applyDelta(later, wholeDelta(b.scope), NOW + 10_000)).toMatchObject({ refused: [], bytes: false });
+    expect(applyDelta(later, wholeDelta(b.scope), NOW + 10_000)).toMatchObject({
+      refused: [],
+      bytes: false,
+    });
     expect(later.held()).toEqual([]);
     expect(stateBytes(later)).toEqual(stateBytes(a.scope));
     expect(later.read(later.toLocalDot(a.scope.toGlobalDot(atA))!)!.fields.has('text')).toBe(false);
@@ -220,7 +268,9 @@ describe('an erased operation', () => {
       b.writer.erase(atB, [atB], NOW);
       b.writer.sign();
       syncAll(a, b);
-      expect([holds(a.scope), holds(b.scope)]).toEqual(erasers.length === 0 ? [true, true] : [false, false]);
+      expect([holds(a.scope), holds(b.scope)]).toEqual(
+        erasers.length === 0 ? [true, true] : [false, false],
+      );
       expect(stateBytes(a.scope)).toEqual(stateBytes(b.scope));
     }
   });
@@ -232,7 +282,10 @@ describe('an erased operation', () => {
     const relay = emptyScope(a.crypto);
     relay.take(honest, NOW);
     relay.logs[0]!.strip(0);
-    expect(b.scope.take(relay.logs[0]!.segment(0, Infinity)!, NOW)).toMatchObject({ ok: true, added: 1 });
+    expect(b.scope.take(relay.logs[0]!.segment(0, Infinity)!, NOW)).toMatchObject({
+      ok: true,
+      added: 1,
+    });
     expect(b.scope.held()).toMatchObject([{ count: 1, reason: 'withheld' }]);
     b.scope.take(honest, NOW);
     expect(b.scope.held()).toEqual([]);
@@ -248,7 +301,9 @@ describe('incremental folding', () => {
     const scope = emptyScope(a.crypto, TERMS, { stepwise: true });
     pull(scope, a.scope, NOW);
     const steps: (readonly [number, boolean])[] = [];
-    for (; steps.length < 3; scope.release(NOW)) steps.push([scope.logs[0]!.folded, scope.refolding]);
+    for (; steps.length < 3; scope.release(NOW)) {
+      steps.push([scope.logs[0]!.folded, scope.refolding]);
+    }
     expect(steps).toEqual([
       [128, true],
       [256, false],
@@ -261,7 +316,10 @@ describe('incremental folding', () => {
 describe('time in a scope', () => {
   it('comes from the hybrid clock, and any other timestamp source is rejected', () => {
     const { crypto, scope } = world(1)[0]!;
-    const opened = openScope({ ...TERMS, timestampSource: 'wall-clock' }, { ...scope.options, crypto });
+    const opened = openScope(
+      { ...TERMS, timestampSource: 'wall-clock' },
+      { ...scope.options, crypto },
+    );
     expect(opened).toMatchObject({
       ok: false,
       reason: 'terms',
@@ -343,7 +401,10 @@ describe('a forked log', () => {
     pull(c.scope, b.scope, NOW + 100); // the shorter history notices
     pull(b.scope, c.scope, NOW + 100);
     pull(a.scope, b.scope, NOW + 100);
-    expect(a.writer.update(record, [{ field: 'text', set: 'on' }], NOW)).toMatchObject({ ok: false, reason: 'frozen' });
+    expect(a.writer.update(record, [{ field: 'text', set: 'on' }], NOW)).toMatchObject({
+      ok: false,
+      reason: 'frozen',
+    });
     expect(openWriter(a.scope, a.keys, 0)).toMatchObject({ ok: false, reason: 'epoch-used' });
     const next = writerOf(a.scope, a.keys, 1);
     expect(next.update(record, [{ field: 'text', set: 'in epoch 1' }], NOW + 200).ok).toBe(true);
@@ -388,8 +449,13 @@ describe('a message from a peer', () => {
     for (let i = 0; i < 400; i++) {
       const bent = asked.slice();
       for (let bits = 0; bits <= i % 4; bits++) bent[random.below(bent.length)] = random.below(256);
-      const answered = answerRequest(a.scope, bent.subarray(0, i % 4 === 3 ? random.below(bent.length) : bent.length));
-      if (answered.ok) expect(applyDelta(emptyScope(a.crypto), answered.delta, NOW).bytes).toBe(false);
+      const answered = answerRequest(
+        a.scope,
+        bent.subarray(0, i % 4 === 3 ? random.below(bent.length) : bent.length),
+      );
+      if (answered.ok) {
+        expect(applyDelta(emptyScope(a.crypto), answered.delta, NOW).bytes).toBe(false);
+      }
     }
   });
 
@@ -412,7 +478,9 @@ describe('a message from a peer', () => {
     const [a] = world(1) as [Actor];
     a.write(null, [{ field: 'text', set: 'x' }]);
     const closed = emptyScope(a.crypto, TERMS, { admits: () => false });
-    expect(applyDelta(closed, wholeDelta(a.scope), NOW).refused).toMatchObject([{ reason: 'not-admitted' }]);
+    expect(applyDelta(closed, wholeDelta(a.scope), NOW).refused).toMatchObject([
+      { reason: 'not-admitted' },
+    ]);
     expect(closed.logs).toEqual([]);
   });
 });

@@ -1,10 +1,10 @@
 /**
- * Tracks which host keys each agent is known to write with, to prevent impersonation in the `universal` scope, where every
- * replica may write. A key is known for an agent if it wrote to the agent's own scope, or if a federation lists it for that
- * agent.
+ * Tracks which host keys each agent is known to write with, to prevent impersonation in the
+ * `universal` scope, where every replica may write. A key is known for an agent if it wrote to the
+ * agent's own scope, or if a federation lists it for that agent.
  *
- * Any key may use the name of an agent that has no known key. If a key becomes known later, the memories written under that name
- * are checked again.
+ * Any key may use the name of an agent that has no known key. If a key becomes known later, the
+ * memories written under that name are checked again.
  */
 export class AgentKeys {
   readonly #keys: Map<string, Set<string>> = new Map();
@@ -12,8 +12,8 @@ export class AgentKeys {
   readonly #used: Set<string> = new Set();
   readonly #trusted: ReadonlySet<string>;
   /**
-   * Whether the stored entries may show the wrong author, because a new key became known for an agent in `#used`. The caller
-   * resets this flag.
+   * Whether the stored entries may show the wrong author, because a new key became known for an
+   * agent in `#used`. The caller resets this flag.
    */
   needsRecheck = false;
 

@@ -1,10 +1,11 @@
 /**
- * Certifies memories of the `universal` scope when no consensus group is configured. Such a memory is only a proposal until a
- * quorum of voters (the hosts in `config.voters`) has signed it. A vote is a public key and a signature.
+ * Certifies memories of the `universal` scope when no consensus group is configured. Such a memory
+ * is only a proposal until a quorum of voters (the hosts in `config.voters`) has signed it. A vote
+ * is a public key and a signature.
  *
- * A single host signs its own proposals. With several voters, the coordination store decides which of two competing facts wins,
- * and the voters sign the winner. A signature covers a hash of the memory's content (the `statement`), so an edited memory
- * becomes a proposal again.
+ * A single host signs its own proposals. With several voters, the coordination store decides which
+ * of two competing facts wins, and the voters sign the winner. A signature covers a hash of the
+ * memory's content (the `statement`), so an edited memory becomes a proposal again.
  */
 import { memory } from '../../../../core/contracts/index.ts';
 import { hex, type Json, sha256Hex } from '../../../../core/kernel/index.ts';
@@ -19,10 +20,12 @@ import type { ScopeRegistry } from '../scopes/scope-registry.ts';
 const CHECKED_MAX = 10_000;
 
 /**
- * Returns a function that checks whether a statement has a quorum of valid votes. The function caches its signature checks.
+ * Returns a function that checks whether a statement has a quorum of valid votes. The function
+ * caches its signature checks.
  *
- * Without configured voters, only this host's vote counts, unless `anyReplica` is set. That option is for replicas that sync
- * through a shared database: it accepts any replica's vote, so that each new replica need not vote on every memory again.
+ * Without configured voters, only this host's vote counts, unless `anyReplica` is set. That option
+ * is for replicas that sync through a shared database: it accepts any replica's vote, so that each
+ * new replica need not vote on every memory again.
  */
 export function createQuorumCheck(
   config: Pick<MemoryConfig, 'voters' | 'quorum'>,
@@ -68,25 +71,38 @@ export class Certificates implements MemoryPart {
     this.#keys = keys;
   }
 
-  /** Schedules a vote on each new proposal. Voting in a later turn means that the voter signs what has been stored by then. */
-  changed({ engrams }: { readonly engrams: readonly memory.EngramRecord[] }, turn: Turn | null): void {
+  /**
+   * Schedules a vote on each new proposal. Voting in a later turn means that the voter signs what
+   * has been stored by then.
+   */
+  changed(
+    { engrams }: { readonly engrams: readonly memory.EngramRecord[] },
+    turn: Turn | null,
+  ): void {
     const { voters } = this.#config;
     if (turn === null || (voters.length > 0 && !voters.includes(hex(this.#keys.publicKey)))) return;
-    for (const { id, proposed } of engrams) if (proposed) turn.out.timer(`${this.name}/${id}`, turn.now);
+    for (const { id, proposed } of engrams) {
+      if (proposed) turn.out.timer(`${this.name}/${id}`, turn.now);
+    }
   }
 
   timer(key: string, turn: Turn): void {
     const id = key.slice(this.name.length + 1);
     const entry = this.#scopes.findByEntryId(id)?.read(id) ?? null;
-    // An author shown as `key/...` means that the signing key may not use the name it claimed. Never vote for such a memory.
+    // An author shown as `key/...` means that the signing key may not use the name it claimed.
+    // Never vote for such a memory.
     if (entry?.proposed !== true || entry.author.startsWith('key/')) return;
     // The arbiter `ledger` means that this host decides alone, without the coordination store.
     if (this.#config.arbiter === 'ledger') return this.#vote(id, turn);
     if (this.#inFlight.has(key)) return;
     this.#inFlight.add(key);
-    // Of two facts with the same subject and relation, the first one written to the coordination store wins.
+    // Of two facts with the same subject and relation, the first one written to the coordination
+    // store wins.
     const question = entry.subject === null ? id : `${entry.subject}/${entry.relation ?? ''}`;
-    turn.out.perform(key, coordinationActivity({ key: `memory/universal/${sha256Hex(question)}`, value: id }, turn.now));
+    turn.out.perform(
+      key,
+      coordinationActivity({ key: `memory/universal/${sha256Hex(question)}`, value: id }, turn.now),
+    );
   }
 
   outcome(key: string, outcome: ActivityOutcome, turn: Turn): void {
@@ -105,6 +121,9 @@ export class Certificates implements MemoryPart {
     if (statement === null) return;
     const signature = this.#crypto.sign(this.#keys.secretKey, statement);
     scope.change(id, [{ field: 'votes', add: [this.#keys.publicKey, signature] }], now);
-    out.audit({ kind: 'decision', body: { memory: 'certified', id, statement: hex(statement) } satisfies Json });
+    out.audit({
+      kind: 'decision',
+      body: { memory: 'certified', id, statement: hex(statement) } satisfies Json,
+    });
   }
 }

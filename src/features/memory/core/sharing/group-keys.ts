@@ -1,19 +1,29 @@
 /**
- * Encryption of the memory scope of a federation, so that only its members can read the payloads of operations. Merging, syncing
- * and signature checks need only headers and hashes, so a host without a key can still store and forward everything.
+ * Encryption of the memory scope of a federation, so that only its members can read the payloads of
+ * operations. Merging, syncing and signature checks need only headers and hashes, so a host without
+ * a key can still store and forward everything.
  *
  *   payload   key number · the values, encrypted with XSalsa20-Poly1305
  *   nonce     log id (12 bytes) · sequence (4) · ms (6) · count (2), derived from the operation's position and never sent
  *
- * `ms` and `count` are the operation's hybrid timestamp. All members share a numbered group key, which is rotated when a member
- * leaves. The federation's founder encrypts ("boxes") the new key for each remaining host with X25519. It publishes the boxes in
- * the control scope, a second scope that has the federation's membership.
+ * `ms` and `count` are the operation's hybrid timestamp. All members share a numbered group key,
+ * which is rotated when a member leaves. The federation's founder encrypts ("boxes") the new key
+ * for each remaining host with X25519. It publishes the boxes in the control scope, a second scope
+ * that has the federation's membership.
  */
-import { base64, canonicalJson, fromBase64, fromHex, hex, utf8 } from '../../../../core/kernel/index.ts';
+import {
+  base64,
+  canonicalJson,
+  fromBase64,
+  fromHex,
+  hex,
+  utf8,
+} from '../../../../core/kernel/index.ts';
 import type { Crypto, KeyPair } from '../../../../core/protocol/index.ts';
 import { ByteReader, withWriter } from '../log/byte-codec.ts';
 
-export const ENCRYPTION_OVERHEAD_BYTES = 24; // an upper bound on the overhead per payload: a 16-byte tag and the key number
+// An upper bound on the overhead per payload: a 16-byte tag and the key number.
+export const ENCRYPTION_OVERHEAD_BYTES = 24;
 const TAG_BYTES = 16;
 const NO_BYTES = new Uint8Array(0);
 
@@ -29,8 +39,8 @@ interface OperationPosition {
 /** The group keys that this host has for one encrypted scope, by key number. */
 export class GroupKeys {
   /**
-   * The number of the newest group key issued to any host. A host without that key must not write, because a revoked member may
-   * have the older keys.
+   * The number of the newest group key issued to any host. A host without that key must not write,
+   * because a revoked member may have the older keys.
    */
   latest = 0;
   /** The numbers of the keys that encrypted the payloads in this replica. */
@@ -70,7 +80,12 @@ export class GroupKeys {
     const box = from.rest();
     return key === undefined
       ? null
-      : this.#crypto.unseal(key, operationNonce(position), box, allocatePlaintext(box.length - TAG_BYTES));
+      : this.#crypto.unseal(
+          key,
+          operationNonce(position),
+          box,
+          allocatePlaintext(box.length - TAG_BYTES),
+        );
   }
 }
 
@@ -79,8 +94,8 @@ let slab = new Uint8Array(0);
 let slabUsed = 0;
 
 /**
- * Returns output space from a shared slab, or undefined for a large payload. Plaintext is short-lived, and allocating a buffer
- * for each would take as long as decrypting.
+ * Returns output space from a shared slab, or undefined for a large payload. Plaintext is
+ * short-lived, and allocating a buffer for each would take as long as decrypting.
  */
 function allocatePlaintext(bytes: number): Uint8Array | undefined {
   if (bytes < 0 || bytes > SLAB_BYTES / 8) return undefined;
@@ -112,11 +127,18 @@ export interface BoxedKey {
   readonly box: string;
 }
 
-/** Parses a boxed key, or returns null if it is malformed. The text comes from the founder's host and is not trusted. */
+/**
+ * Parses a boxed key, or returns null if it is malformed. The text comes from the founder's host
+ * and is not trusted.
+ */
 export function readBoxed(text: string): BoxedKey | null {
   try {
     const { number, from, box } = JSON.parse(text) as Partial<BoxedKey>;
-    const isValid = Number.isSafeInteger(number) && number! > 0 && typeof from === 'string' && typeof box === 'string';
+    const isValid =
+      Number.isSafeInteger(number) &&
+      number! > 0 &&
+      typeof from === 'string' &&
+      typeof box === 'string';
     return isValid ? { number: number!, from, box } : null;
   } catch {
     return null;
@@ -135,7 +157,9 @@ export class KeyBoxes {
   constructor(primitives: Crypto, { secretKey }: KeyPair) {
     this.#crypto = primitives;
     this.#secret = secretKey;
-    this.#own = primitives.agreementKeyPair(primitives.derive(secretKey, NO_BYTES, utf8('skein memory box 1'), 32));
+    this.#own = primitives.agreementKeyPair(
+      primitives.derive(secretKey, NO_BYTES, utf8('skein memory box 1'), 32),
+    );
   }
 
   /** The public key with which others encrypt group keys for this host. */
@@ -144,15 +168,20 @@ export class KeyBoxes {
   }
 
   /**
-   * Encrypts a group key for the public key `to`, or returns null if `to` is invalid. The group key is derived from the founder's
-   * secret key on demand, so it is never stored.
+   * Encrypts a group key for the public key `to`, or returns null if `to` is invalid. The group key
+   * is derived from the founder's secret key on demand, so it is never stored.
    */
   box(federation: string, number: number, to: string): BoxedKey | null {
     const shared = this.#sharedWith(to);
     if (shared === null) return null;
     const name = `${number} ${federation}`;
     if (this.#last?.name !== name) {
-      const key = this.#crypto.derive(this.#secret, utf8(federation), utf8(`skein memory group key ${number}`), 32);
+      const key = this.#crypto.derive(
+        this.#secret,
+        utf8(federation),
+        utf8(`skein memory group key ${number}`),
+        32,
+      );
       this.#last = { name, key };
     }
     const box = this.#crypto.seal(shared, this.#nonce(federation, number, to), this.#last.key);
@@ -166,9 +195,14 @@ export class KeyBoxes {
     return this.#crypto.unseal(shared, this.#nonce(federation, number, this.publicKey), bytes);
   }
 
-  /** A deterministic nonce is safe here, because the same federation, key number and recipient always have the same plaintext. */
+  /**
+   * A deterministic nonce is safe here, because the same federation, key number and recipient
+   * always have the same plaintext.
+   */
   #nonce(federation: string, number: number, to: string): Uint8Array {
-    return this.#crypto.hash(utf8(canonicalJson(['skein memory key nonce 1', federation, number, to]))).slice(0, 24);
+    return this.#crypto
+      .hash(utf8(canonicalJson(['skein memory key nonce 1', federation, number, to])))
+      .slice(0, 24);
   }
 
   #sharedWith(other: string): Uint8Array | null {

@@ -1,9 +1,11 @@
 /**
- * Applies the host's policy to memory requests, in addition to the built-in rules in `access.ts`. The policy gate is asked once
- * per request and scope, with the contract as the action and the scope's full name as the resource.
+ * Applies the host's policy to memory requests, in addition to the built-in rules in `access.ts`.
+ * The policy gate is asked once per request and scope, with the contract as the action and the
+ * scope's full name as the resource.
  *
- * The memory's content is not passed to the gate, because gates log their inputs and erased text must not survive there. A denial
- * names its policy and is recorded in the ledger. If the gate throws, the request is denied.
+ * The memory's content is not passed to the gate, because gates log their inputs and erased text
+ * must not survive there. A denial names its policy and is recorded in the ledger. If the gate
+ * throws, the request is denied.
  */
 import type { memory } from '../../../../core/contracts/index.ts';
 import type { Decision, Gate } from '../../../../core/ports/index.ts';
@@ -30,9 +32,25 @@ export class PolicyCheck {
       with: other,
       permission,
     } = data as { readonly type?: string; readonly with?: string; readonly permission?: string };
-    const input = { scope, type: kind ?? null, with: other ?? null, permission: permission ?? null };
-    const action = { kind: 'message', id, name: type, principal, resource: scope, input, approvals: [], at: now } as const;
-    let decision: Pick<Decision, 'verdict' | 'id' | 'policy' | 'reason'> & { readonly policies?: readonly string[] };
+    const input = {
+      scope,
+      type: kind ?? null,
+      with: other ?? null,
+      permission: permission ?? null,
+    };
+    const action = {
+      kind: 'message',
+      id,
+      name: type,
+      principal,
+      resource: scope,
+      input,
+      approvals: [],
+      at: now,
+    } as const;
+    let decision: Pick<Decision, 'verdict' | 'id' | 'policy' | 'reason'> & {
+      readonly policies?: readonly string[];
+    };
     try {
       decision = this.#gate.decide({ ...action, retried: false });
     } catch {
@@ -42,8 +60,14 @@ export class PolicyCheck {
     const { policy, reason, policies = [] } = decision;
     // The verb of the contract's name, such as `learn` in `memory.intent.learn.v1`.
     const operation = type.split('.')[2] ?? type;
-    out.audit({ kind: 'decision', body: { memory: 'denied', by: principal, what: operation, scope, policy, reason, policies } });
+    out.audit({
+      kind: 'decision',
+      body: { memory: 'denied', by: principal, what: operation, scope, policy, reason, policies },
+    });
     const why = policies.length === 0 ? reason : `${reason} by ${policies.join(', ')}`;
-    return errorAnswer('denied', `${principal} may not ${operation} in ${scope}: ${why} (policy ${policy.slice(0, 12)})`);
+    return errorAnswer(
+      'denied',
+      `${principal} may not ${operation} in ${scope}: ${why} (policy ${policy.slice(0, 12)})`,
+    );
   }
 }

@@ -1,13 +1,15 @@
 /**
- * The part of the memory actor that lets one agent share memories with another, optionally redacted. The recipient gets an offer.
- * If the recipient accepts, each memory is copied into its own scope. The copy records its origin, and its authority (the cap on
- * its confidence) is at most the trust that the recipient grants. Memories in a region-restricted scope cannot be shared.
+ * The part of the memory actor that lets one agent share memories with another, optionally
+ * redacted. The recipient gets an offer. If the recipient accepts, each memory is copied into its
+ * own scope. The copy records its origin, and its authority (the cap on its confidence) is at most
+ * the trust that the recipient grants. Memories in a region-restricted scope cannot be shared.
  *
- * A memory that is withdrawn or erased before acceptance is removed from the offer. Each memory is therefore sent in its own
- * message, which can be revoked while it is undelivered. An erasure also reaches accepted copies: the sender repeats an erasure
- * notice until the recipient confirms it.
+ * A memory that is withdrawn or erased before acceptance is removed from the offer. Each memory is
+ * therefore sent in its own message, which can be revoked while it is undelivered. An erasure also
+ * reaches accepted copies: the sender repeats an erasure notice until the recipient confirms it.
  *
- * Withdrawals, erasure notices and confirmations are all sent as a `SharedEvent` without memories, with the ids in `gone`.
+ * Withdrawals, erasure notices and confirmations are all sent as a `SharedEvent` without memories,
+ * with the ids in `gone`.
  */
 import { memory } from '../../../../core/contracts/index.ts';
 import { canonicalJson, type Millis } from '../../../../core/kernel/index.ts';
@@ -15,18 +17,30 @@ import type { StoredRecord } from '../../../../core/ports/index.ts';
 import { type TableOf, type TableEffects, isRecordOf } from '../../../../core/ports/tables.ts';
 import type { EntryRequests } from '../entries/entry-requests.ts';
 import type { Federations } from './federations.ts';
-import { type Data, type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, type Turn } from '../actor-part.ts';
+import {
+  type Data,
+  type MessageHandler,
+  type MessageTurn,
+  errorAnswer,
+  on,
+  type MemoryPart,
+  type Turn,
+} from '../actor-part.ts';
 import { redact, sharedForm } from '../entries/redact.ts';
 import type { ScopeRegistry } from '../scopes/scope-registry.ts';
 import { unknownHostMessage } from './direct-messages.ts';
 
 export const SHARE_TABLE: TableOf<'share', Offer> = 'share';
-/** The table of `SentCopy` records, which say to whom each memory was sent, by memory id and share id. */
+/**
+ * The table of `SentCopy` records, which say to whom each memory was sent, by memory id and share
+ * id.
+ */
 const SENT_COPIES_TABLE: TableOf<'given', SentCopy> = 'given';
 /** The prefix of the timers that repeat an erasure notice. */
 const NOTICE_TIMER = 'given ';
 const OFFER_TTL_MS: Millis = 7 * 86_400_000;
-// How often an unconfirmed notice is sent again, because an undelivered message expires after a day at most.
+// How often an unconfirmed notice is sent again, because an undelivered message expires after a day
+// at most.
 const NOTICE_EVERY: Millis = 12 * 3_600_000;
 /** Special share ids that mark an erasure notice and its confirmation. */
 const ERASED = 'erased';
@@ -41,8 +55,8 @@ type SentCopy = Pick<Offer, 'share' | 'from' | 'with'> & {
   readonly id: string;
   readonly audience: string;
   /**
-   * If true, deleting the memory does not withdraw it from the offer. It is set once a withdrawal was sent, and for short-lived
-   * memories.
+   * If true, deleting the memory does not withdraw it from the offer. It is set once a withdrawal
+   * was sent, and for short-lived memories.
    */
   readonly isFinal?: boolean;
   /** When the notice of its erasure was last sent. */
@@ -92,7 +106,9 @@ export class Shares implements MemoryPart {
     const what = key.slice(this.name.length + 1);
     if (!what.startsWith(NOTICE_TIMER)) return this.#deleteOffer(what, turn.out);
     const [id = '', share] = what.slice(NOTICE_TIMER.length).split(' ');
-    for (const each of this.#sentCopies.get(id) ?? []) if (each.share === share) this.#sendNotice(each, turn);
+    for (const each of this.#sentCopies.get(id) ?? []) {
+      if (each.share === share) this.#sendNotice(each, turn);
+    }
   }
 
   changed({ gone }: { readonly gone: readonly string[] }, turn: Turn | null): void {
@@ -105,14 +121,22 @@ export class Shares implements MemoryPart {
   /** Tells every recipient of a memory that it was erased, and returns those recipients. */
   #onErased(id: string, turn: Turn): readonly string[] {
     const all = this.#sentCopies.get(id) ?? [];
-    for (const sent of all) if (sent.noticeAt === undefined) this.#sendNotice(this.#withdraw(sent, turn), turn);
+    for (const sent of all) {
+      if (sent.noticeAt === undefined) this.#sendNotice(this.#withdraw(sent, turn), turn);
+    }
     return all.map((each) => each.with);
   }
 
   #withdraw(sent: SentCopy, turn: Turn): SentCopy {
     const { id, audience, share, from, with: to } = sent;
     const data = buildNotice(share, from, to, [id]);
-    turn.out.send({ contract: memory.SharedEvent, data, audience, subject: share, revokes: `${share} ${id}` });
+    turn.out.send({
+      contract: memory.SharedEvent,
+      data,
+      audience,
+      subject: share,
+      revokes: `${share} ${id}`,
+    });
     return this.#store({ ...sent, isFinal: true }, turn);
   }
 
@@ -139,8 +163,16 @@ export class Shares implements MemoryPart {
 
   #rememberSentCopy(sent: SentCopy, now: Millis, out: TableEffects): void {
     const { id, share, noticeAt } = sent;
-    this.#sentCopies.set(id, [...(this.#sentCopies.get(id) ?? []).filter((each) => each.share !== share), sent]);
-    if (noticeAt !== undefined) out.timer(`${this.name}/${NOTICE_TIMER}${id} ${share}`, Math.max(now, noticeAt + NOTICE_EVERY));
+    this.#sentCopies.set(id, [
+      ...(this.#sentCopies.get(id) ?? []).filter((each) => each.share !== share),
+      sent,
+    ]);
+    if (noticeAt !== undefined) {
+      out.timer(
+        `${this.name}/${NOTICE_TIMER}${id} ${share}`,
+        Math.max(now, noticeAt + NOTICE_EVERY),
+      );
+    }
   }
 
   #deleteSentCopy({ id, share }: SentCopy, out: TableEffects): void {
@@ -159,44 +191,79 @@ export class Shares implements MemoryPart {
     const entries: memory.SharedEngram[] = [];
     for (const each of ids) {
       const entry = this.#entries.readToActOn(each, requester);
-      if (entry === null) return errorAnswer('not-found', `there is no memory ${each} that ${requester.name} may read`);
+      if (entry === null) {
+        return errorAnswer(
+          'not-found',
+          `there is no memory ${each} that ${requester.name} may read`,
+        );
+      }
       const denied = this.#entries.rights.refusal(incoming, entry.scope);
       if (denied !== null) return denied;
       const { region } = this.#scopes.settings(entry.scope);
       if (region !== null) {
-        out.audit({ kind: 'decision', body: { memory: 'region-refused', id: each, region, with: to, by: requester.name } });
-        return errorAnswer('region', `${each} is restricted to region ${region}: share it through a scope in that region`);
+        out.audit({
+          kind: 'decision',
+          body: { memory: 'region-refused', id: each, region, with: to, by: requester.name },
+        });
+        return errorAnswer(
+          'region',
+          `${each} is restricted to region ${region}: share it through a scope in that region`,
+        );
       }
       entries.push(redact(sharedForm(entry), transform));
     }
-    if (canonicalJson(entries).length > OFFER_CHARS_MAX) return errorAnswer('over-quota', TOO_LARGE);
+    if (canonicalJson(entries).length > OFFER_CHARS_MAX) {
+      return errorAnswer('over-quota', TOO_LARGE);
+    }
     const audience = this.#federations.locateAgent(to);
     if (audience === null) return errorAnswer('not-found', unknownHostMessage(to));
     const { drop = [], redact: words = [], personal = false } = transform;
     const share = ctx.nextId();
     const data = { share, from: requester.name, with: to, permission, engrams: entries };
     const [problem] = memory.SharedEvent.explain(data);
-    if (problem !== undefined) return errorAnswer('invalid', `cannot share: ${problem}`.slice(0, 500));
+    if (problem !== undefined) {
+      return errorAnswer('invalid', `cannot share: ${problem}`.slice(0, 500));
+    }
     for (const entry of entries) {
       const { id, type } = entry;
       const one = { ...data, engrams: [entry] };
-      out.send({ contract: memory.SharedEvent, data: one, audience, subject: share, idempotencyKey: `${share} ${id}` });
+      out.send({
+        contract: memory.SharedEvent,
+        data: one,
+        audience,
+        subject: share,
+        idempotencyKey: `${share} ${id}`,
+      });
       // The expiry of an instant (short-lived) memory should not withdraw the offer.
-      this.#store({ id, share, from: requester.name, with: to, audience, isFinal: type === 'instant' }, incoming);
+      this.#store(
+        { id, share, from: requester.name, with: to, audience, isFinal: type === 'instant' },
+        incoming,
+      );
     }
     out.audit({
       kind: 'decision',
       // The ledger is permanent, so it records only how many words were redacted, never which.
-      body: { memory: 'shared', ids: [...ids], with: to, by: requester.name, redacted: { drop, personal, words: words.length } },
+      body: {
+        memory: 'shared',
+        ids: [...ids],
+        with: to,
+        by: requester.name,
+        redacted: { drop, personal, words: words.length },
+      },
     });
     return { ok: true, id: share };
   }
 
-  /** Handles a `SharedEvent`: applies a withdrawal, notice or confirmation, or else adds its memories to the pending offer. */
+  /**
+   * Handles a `SharedEvent`: applies a withdrawal, notice or confirmation, or else adds its
+   * memories to the pending offer.
+   */
   #onOffer(offer: Offer, incoming: MessageTurn): memory.MemoryAnswer {
     const { envelope, now, out } = incoming;
     const { source } = envelope;
-    if (!this.#federations.mayActFor(source, offer.from)) return errorAnswer('denied', `${source} may not act for ${offer.from}`);
+    if (!this.#federations.mayActFor(source, offer.from)) {
+      return errorAnswer('denied', `${source} may not act for ${offer.from}`);
+    }
     const key = offerKey(offer);
     const { gone } = offer;
     if (gone !== undefined) {
@@ -207,8 +274,13 @@ export class Shares implements MemoryPart {
     }
     const known = this.#offers.get(key);
     const ids = new Set(offer.engrams.map(({ id }) => id));
-    const all = { ...offer, engrams: [...(known?.engrams ?? []).filter(({ id }) => !ids.has(id)), ...offer.engrams] };
-    if (canonicalJson(all.engrams).length > OFFER_CHARS_MAX) return errorAnswer('over-quota', TOO_LARGE);
+    const all = {
+      ...offer,
+      engrams: [...(known?.engrams ?? []).filter(({ id }) => !ids.has(id)), ...offer.engrams],
+    };
+    if (canonicalJson(all.engrams).length > OFFER_CHARS_MAX) {
+      return errorAnswer('over-quota', TOO_LARGE);
+    }
     if (known === undefined && this.#offers.size >= OFFERS_MAX) {
       return errorAnswer('over-quota', `${OFFERS_MAX} offers are already pending: retry later`);
     }
@@ -221,11 +293,13 @@ export class Shares implements MemoryPart {
   #eraseCopies({ from, with: to }: Offer, ids: readonly string[], incoming: MessageTurn): void {
     const { envelope, out } = incoming;
     for (const [key, offer] of this.#offers) {
-      if (offer.from === from && offer.engrams.some(({ id }) => ids.includes(id))) this.#removeFromOffer(key, ids, out);
+      if (offer.from === from && offer.engrams.some(({ id }) => ids.includes(id))) {
+        this.#removeFromOffer(key, ids, out);
+      }
     }
     for (const id of ids) this.#entries.erasures.eraseAccepted(from, id, incoming);
-    // Ask for deleted data to be scrubbed from the database files, because the write-ahead log may still contain an expired
-    // offer.
+    // Ask for deleted data to be scrubbed from the database files, because the write-ahead log may
+    // still contain an expired offer.
     out.put(memory.ERASED_TABLE, SHARE_TABLE, 'offers');
     out.send({
       contract: memory.SharedEvent,
@@ -261,10 +335,21 @@ export class Shares implements MemoryPart {
     const key = offerKey({ from, share });
     const offer = this.#offers.get(key);
     if (offer?.with !== incoming.speaker.name) {
-      return errorAnswer('not-found', `${from} has not offered share ${share} to ${incoming.speaker.name}`);
+      return errorAnswer(
+        'not-found',
+        `${from} has not offered share ${share} to ${incoming.speaker.name}`,
+      );
     }
     let last: memory.MemoryAnswer = errorAnswer('not-found', 'the share is empty');
-    for (const { id, scope: _, author: __, type, authority, events = [], ...content } of offer.engrams) {
+    for (const {
+      id,
+      scope: _,
+      author: __,
+      type,
+      authority,
+      events = [],
+      ...content
+    } of offer.engrams) {
       last = this.#entries.learn(incoming, scope, {
         ...content,
         type: type === 'instant' ? 'semantic' : type,

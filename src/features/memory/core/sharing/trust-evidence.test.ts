@@ -9,7 +9,14 @@ import { EntryScope } from '../entries/entry-scope.ts';
 import { TRUST_FAILS, TRUST_HOLDS } from '../entries/entry-requests.ts';
 import { TrustEvidence } from './trust-evidence.ts';
 
-const trust = { model: 'reputation', initial: 500, decay: 900, boost: 50, penalty: 200, bucket: 86_400_000 } as const;
+const trust = {
+  model: 'reputation',
+  initial: 500,
+  decay: 900,
+  boost: 50,
+  penalty: 200,
+  bucket: 86_400_000,
+} as const;
 const config = { trust };
 const ben = 'agent:test/ben';
 
@@ -23,7 +30,9 @@ function learned(host: MemoryHost, agent: string, data: memory.LearnRequest): st
 function trustIn(author: string, host: MemoryHost, viewer = 'ann'): number {
   host.performed.clear();
   host.say(viewer, memory.RecallIntent, { text: 'x' });
-  const [search] = [...host.performed.values()].map(({ payload }) => payload as memory.RecallSearch);
+  const [search] = [...host.performed.values()].map(
+    ({ payload }) => payload as memory.RecallSearch,
+  );
   return search!.trust[author] ?? search!.trust['*']!;
 }
 
@@ -33,15 +42,32 @@ describe('reputation', () => {
     const claim = learned(host, 'ben', { text: 'the lease ends in May', scope: 'universal' });
     for (const relation of [TRUST_FAILS, TRUST_HOLDS]) {
       const made = { text: 'no', subject: ben, relation, object: claim };
-      expect(host.say('mal', memory.LearnIntent, made)).toMatchObject({ ok: false, reason: 'invalid' });
-      const id = learned(host, 'mal', { text: 'no', subject: ben, relation: 'says', object: claim });
-      expect(host.say('mal', memory.ReviseIntent, { id, relation })).toMatchObject({ ok: false, reason: 'invalid' });
+      expect(host.say('mal', memory.LearnIntent, made)).toMatchObject({
+        ok: false,
+        reason: 'invalid',
+      });
+      const id = learned(host, 'mal', {
+        text: 'no',
+        subject: ben,
+        relation: 'says',
+        object: claim,
+      });
+      expect(host.say('mal', memory.ReviseIntent, { id, relation })).toMatchObject({
+        ok: false,
+        reason: 'invalid',
+      });
     }
     expect(trustIn(ben, host)).toBe(500);
-    const verdict = host.say('cid', memory.VerifyIntent, { id: claim, holds: false, check: 'read the lease' });
+    const verdict = host.say('cid', memory.VerifyIntent, {
+      id: claim,
+      holds: false,
+      check: 'read the lease',
+    });
     expect(trustIn(ben, host)).toBe(300);
     const { id = '' } = verdict as { readonly id?: string };
-    expect(host.say('mal', memory.ReviseIntent, { id, subject: 'agent:test/cid' })).toMatchObject({ reason: 'invalid' });
+    expect(host.say('mal', memory.ReviseIntent, { id, subject: 'agent:test/cid' })).toMatchObject({
+      reason: 'invalid',
+    });
     host.restart();
     expect(trustIn(ben, host)).toBe(300);
     // Nor is it washed off.
@@ -70,22 +96,46 @@ describe('reputation', () => {
 
   it('credits a revised memory to the agent that created it, not to another agent on the same host', () => {
     const crypto = cheapCrypto();
-    const rules = { conflicts: DEFAULT_RULES, functional: new Set<string>(), certified: () => true, ceiling: () => 1000 };
+    const rules = {
+      conflicts: DEFAULT_RULES,
+      functional: new Set<string>(),
+      certified: () => true,
+      ceiling: () => 1000,
+    };
     const universal = emptyScope(crypto, { name: 'universal', fields: ENTRY_FIELDS });
-    const scope = new EntryScope(universal, keysOf(crypto, 0), { ...rules, speaker: (_, named) => named });
+    const scope = new EntryScope(universal, keysOf(crypto, 0), {
+      ...rules,
+      speaker: (_, named) => named,
+    });
     const written = scope.create({ author: ben, text: 'the lease ends in May' }, START);
     const id = written.ok ? scope.entryId(written.record) : '';
     scope.update(id, { author: 'agent:test/ann', text: 'the lease ends in June' }, START);
-    expect([ben, 'agent:test/cid'].map((author) => scope.wasCreatedBy(id, author))).toEqual([true, false]);
+    expect([ben, 'agent:test/cid'].map((author) => scope.wasCreatedBy(id, author))).toEqual([
+      true,
+      false,
+    ]);
   });
 
   it('accepts remote evidence only for an existing claim by that author, in either arrival order', () => {
     const book = createEvidence();
     const claim = memoryRecord({ id: 'c', author: 'dan' });
     const made = [
-      memoryRecord({ id: 'v1', author: 'mal', subject: ben, relation: TRUST_FAILS, object: 'made-up' }),
+      memoryRecord({
+        id: 'v1',
+        author: 'mal',
+        subject: ben,
+        relation: TRUST_FAILS,
+        object: 'made-up',
+      }),
       memoryRecord({ id: 'v2', author: 'mal', subject: ben, relation: TRUST_FAILS, object: 'c' }),
-      memoryRecord({ id: 'v3', author: 'mal', subject: 'dan', relation: TRUST_FAILS, object: 'c', scope: 'agent/mal' }),
+      memoryRecord({
+        id: 'v3',
+        author: 'mal',
+        subject: 'dan',
+        relation: TRUST_FAILS,
+        object: 'c',
+        scope: 'agent/mal',
+      }),
       memoryRecord({ id: 'v4', author: 'cid', subject: 'dan', relation: TRUST_FAILS, object: 'c' }),
     ];
     book.changed({ engrams: made, gone: [] });
@@ -97,11 +147,23 @@ describe('reputation', () => {
   });
 
   it('is computed for each reader from the evidence that the reader may see', () => {
-    const members = ['ann', 'dan', 'cid'].map((agent) => ({ agent, role: 'member', trust: 1000 }) as memory.FederationMember);
+    const members = ['ann', 'dan', 'cid'].map(
+      (agent) => ({ agent, role: 'member', trust: 1000 }) as memory.FederationMember,
+    );
     const book = createEvidence(members);
     const scope = 'collective/alpha';
-    const verdict = { id: 'v', author: 'cid', subject: 'dan', relation: TRUST_FAILS, object: 'c', scope: `${scope}|semantic` };
-    book.changed({ engrams: [memoryRecord({ id: 'c', author: 'dan', scope }), memoryRecord(verdict)], gone: [] });
+    const verdict = {
+      id: 'v',
+      author: 'cid',
+      subject: 'dan',
+      relation: TRUST_FAILS,
+      object: 'c',
+      scope: `${scope}|semantic`,
+    };
+    book.changed({
+      engrams: [memoryRecord({ id: 'c', author: 'dan', scope }), memoryRecord(verdict)],
+      gone: [],
+    });
     expect(book.tableFor('ann', START).dan).toBe(300);
     expect(book.tableFor('eve', START).dan).toBeUndefined();
   });
@@ -122,7 +184,14 @@ describe('EigenTrust', () => {
     const { id: federation = '' } = founded as { readonly id?: string };
     host.wait(100);
     for (const { agent } of members) {
-      const admit = { agent, host: host.address, key: 'ab'.repeat(32), role: 'member', trust: 1000, region: null } as const;
+      const admit = {
+        agent,
+        host: host.address,
+        key: 'ab'.repeat(32),
+        role: 'member',
+        trust: 1000,
+        region: null,
+      } as const;
       host.say('ann', memory.GovernIntent, { federation, change: { admit } });
     }
     host.wait(100);
@@ -142,7 +211,9 @@ describe('EigenTrust', () => {
     ] as const) {
       vouch(by, of);
     }
-    const [inBen, inCid, inMal] = ['ben', 'cid', 'mal'].map((name) => trustIn(`agent:test/${name}`, host));
+    const [inBen, inCid, inMal] = ['ben', 'cid', 'mal'].map((name) =>
+      trustIn(`agent:test/${name}`, host),
+    );
     expect(inBen).toBeGreaterThan(500);
     expect(inCid).toBeGreaterThan(300);
     expect(inMal).toBe(0);
@@ -150,7 +221,11 @@ describe('EigenTrust', () => {
 });
 
 function createEvidence(members: readonly memory.FederationMember[] = []): TrustEvidence {
-  return new TrustEvidence({ trust }, { federationsFor: () => [], members: () => members }, { findByEntryId: () => null });
+  return new TrustEvidence(
+    { trust },
+    { federationsFor: () => [], members: () => members },
+    { findByEntryId: () => null },
+  );
 }
 
 /** As another host says it. */

@@ -19,7 +19,11 @@ function hosts(count: number, regions: readonly (string | null)[] = []) {
 }
 
 /** Carries what hosts say to each other while time passes. */
-function pass(all: readonly MemoryHost[], ms: number, cut: (from: MemoryHost, to: MemoryHost) => boolean = () => false): number {
+function pass(
+  all: readonly MemoryHost[],
+  ms: number,
+  cut: (from: MemoryHost, to: MemoryHost) => boolean = () => false,
+): number {
   let carried = 0;
   for (let step = 0; step < 20; step++) {
     for (const host of all) host.wait(ms / 20);
@@ -46,7 +50,9 @@ describe('hosts that hold the same scope', () => {
     const { all, replicas } = hosts(3);
     const [a, b, c] = all as [MemoryHost, MemoryHost, MemoryHost];
     for (const each of all) {
-      expect(each.say(each.address, memory.ReplicateIntent, { scope: SCOPE, replicas })).toMatchObject({ ok: true });
+      expect(
+        each.say(each.address, memory.ReplicateIntent, { scope: SCOPE, replicas }),
+      ).toMatchObject({ ok: true });
     }
     const first = a.say('ann', memory.LearnIntent, { text: 'the build needs node 24' });
     pass(all, 1000);
@@ -58,24 +64,35 @@ describe('hosts that hold the same scope', () => {
     expect(texts(b)).toEqual(['the build needs node 24']);
     expect(texts(c)).toEqual(['the build needs node 24']);
     const apart = (from: MemoryHost, to: MemoryHost): boolean => (from === c) !== (to === c);
-    if (first.ok) b.say('ann', memory.ReviseIntent, { id: first.id!, text: 'the build needs node 22' });
+    if (first.ok) {
+      b.say('ann', memory.ReviseIntent, { id: first.id!, text: 'the build needs node 22' });
+    }
     c.say('ann', memory.LearnIntent, { text: 'tests take four minutes' });
     pass(all, 1000, apart);
     expect(texts(a)).toEqual(['the build needs node 22']);
     expect(texts(c)).toEqual(['tests take four minutes', 'the build needs node 24']);
     c.restart();
     pass(all, 40_000);
-    for (const each of all) expect(texts(each)).toEqual(['tests take four minutes', 'the build needs node 22']);
+    for (const each of all) {
+      expect(texts(each)).toEqual(['tests take four minutes', 'the build needs node 22']);
+    }
     expect(syncHealth(peers(a), a.now, 30_000).status).toBe('healthy');
   });
 
   it('measure sync cost, latency and replication lag', () => {
     const { all, replicas } = hosts(2);
     const [a, b] = all as [MemoryHost, MemoryHost];
-    for (const each of all) each.say(each.address, memory.ReplicateIntent, { scope: SCOPE, replicas });
+    for (const each of all) {
+      each.say(each.address, memory.ReplicateIntent, { scope: SCOPE, replicas });
+    }
     b.say('ann', memory.LearnIntent, { text: 'the build needs node 24' });
     pass(all, 300_000);
-    for (const name of ['syncs_total', 'synced_operations_total', 'sent_bytes_total', 'received_bytes_total']) {
+    for (const name of [
+      'syncs_total',
+      'synced_operations_total',
+      'sent_bytes_total',
+      'received_bytes_total',
+    ]) {
       expect(a.measured.get(`skein_memory_${name}`), name).toBeGreaterThan(0);
     }
     expect(a.measured.has('skein_memory_round_trip_ms')).toBe(true);
@@ -92,7 +109,9 @@ describe('hosts that hold the same scope', () => {
   it('report the result of a sync to its requester, and stay quiet when idle', () => {
     const { all, replicas } = hosts(2);
     const [a, b] = all as [MemoryHost, MemoryHost];
-    for (const each of all) each.say(each.address, memory.ReplicateIntent, { scope: SCOPE, replicas });
+    for (const each of all) {
+      each.say(each.address, memory.ReplicateIntent, { scope: SCOPE, replicas });
+    }
     a.say('ann', memory.LearnIntent, { text: 'one' });
     b.say('ann', memory.LearnIntent, { text: 'two' });
     expect(a.say(a.address, memorySync.SyncIntent, {})).toEqual({ ok: true });
@@ -100,12 +119,17 @@ describe('hosts that hold the same scope', () => {
     const say = a.say.bind(a);
     a.say = (agent, contract, data) => {
       if (contract.type === memorySync.SyncedEvent.type) heard.push(data);
-      return contract.type === memorySync.SyncedEvent.type ? { ok: true } : say(agent, contract, data);
+      return contract.type === memorySync.SyncedEvent.type
+        ? { ok: true }
+        : say(agent, contract, data);
     };
     pass(all, 1000);
-    expect(heard).toMatchObject([{ peer: b.address, scope: SCOPE, outcome: 'merged', conflicts: 0 }]);
+    expect(heard).toMatchObject([
+      { peer: b.address, scope: SCOPE, outcome: 'merged', conflicts: 0 },
+    ]);
     const records = JSON.stringify([...a.records]);
-    expect(pass(all, 300_000)).toBeLessThanOrEqual(2 * 2 * 11); // heads and ack, from both, every half minute
+    // Heads and ack, from both, every half minute.
+    expect(pass(all, 300_000)).toBeLessThanOrEqual(2 * 2 * 11);
     expect(JSON.stringify([...a.records])).toBe(records);
   });
 
@@ -115,8 +139,12 @@ describe('hosts that hold the same scope', () => {
     a.say('ann', memory.LearnIntent, { text: 'a secret' });
     a.say('ann', memory.LearnIntent, { text: 'of this conversation', scope: 'instance' });
     b.say(b.address, memory.ReplicateIntent, { scope: SCOPE, replicas });
-    expect(a.say('ann', memory.ReplicateIntent, { scope: SCOPE, replicas })).toMatchObject({ reason: 'denied' });
-    expect(a.say(a.address, memory.ReplicateIntent, { scope: 'instance/ann/main', replicas })).toMatchObject({
+    expect(a.say('ann', memory.ReplicateIntent, { scope: SCOPE, replicas })).toMatchObject({
+      reason: 'denied',
+    });
+    expect(
+      a.say(a.address, memory.ReplicateIntent, { scope: 'instance/ann/main', replicas }),
+    ).toMatchObject({
       reason: 'denied',
     });
     pass(all, 60_000);

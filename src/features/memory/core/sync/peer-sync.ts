@@ -1,10 +1,11 @@
 /**
- * The part of the memory actor that syncs this host's scopes with its peers: shortly after a change, and periodically in case a
- * message was lost. Each peer has one `SyncSession`, which runs the sync protocol and sees only the scopes that the peer may
- * replicate. A sync ends as `clean` or `merged` if the two replicas are now equal, and otherwise as `unequal` or `refused`.
+ * The part of the memory actor that syncs this host's scopes with its peers: shortly after a
+ * change, and periodically in case a message was lost. Each peer has one `SyncSession`, which runs
+ * the sync protocol and sees only the scopes that the peer may replicate. A sync ends as `clean` or
+ * `merged` if the two replicas are now equal, and otherwise as `unequal` or `refused`.
  *
- * The scopes' replica lists and the last sync result for each peer are durable. Sessions are not, and an interrupted sync starts
- * again.
+ * The scopes' replica lists and the last sync result for each peer are durable. Sessions are not,
+ * and an interrupted sync starts again.
  */
 import { memory, memorySync } from '../../../../core/contracts/index.ts';
 import { base64, fromBase64, type Millis } from '../../../../core/kernel/index.ts';
@@ -21,21 +22,37 @@ import {
 } from '../sharing/access.ts';
 import type { EntryScope } from '../entries/entry-scope.ts';
 import { LATE_INTERVALS, type PeerState, syncHealth, syncMetrics } from './sync-health.ts';
-import { type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, type Turn } from '../actor-part.ts';
+import {
+  type MessageHandler,
+  type MessageTurn,
+  errorAnswer,
+  on,
+  type MemoryPart,
+  type Turn,
+} from '../actor-part.ts';
 import { rankHosts } from './placement.ts';
 import type { PrimaryElection } from './primary-election.ts';
 import type { PolicyCheck } from '../sharing/policy-check.ts';
 import type { Scope } from '../scopes/scope.ts';
 import type { ScopeRegistry } from '../scopes/scope-registry.ts';
-import { type SessionOutput as SessionHeard, type SyncResult, SyncSession } from './sync-session.ts';
+import {
+  type SessionOutput as SessionHeard,
+  type SyncResult,
+  SyncSession,
+} from './sync-session.ts';
 
 export const PEER_TABLE: TableOf<'peer', PeerState> = 'peer';
-/** The prefix of the timers that continue a session's search for the records in which two replicas differ. */
+/**
+ * The prefix of the timers that continue a session's search for the records in which two replicas
+ * differ.
+ */
 const SEARCH = 'sync/search/';
-const SYNC_DELAY_MS: Millis = 50; // the delay after a change, so that a burst of writes is synced together
+// The delay after a change, so that a burst of writes is synced together.
+const SYNC_DELAY_MS: Millis = 50;
 const SYNCS_PER_TURN = 32; // syncs started, or scopes examined, per turn
 const SEARCH_BUDGET = 5000; // records compared per turn: about a quarter of a millisecond
-const MESSAGE_BYTES_MAX = 196_608; // in base64, this is the longest string that a message may contain
+// In base64, this is the longest string that a message may contain.
+const MESSAGE_BYTES_MAX = 196_608;
 const HEALTH = 'sync/health';
 const HEALTH_LEVELS = { healthy: 0, degraded: 1, unhealthy: 2 } as const;
 
@@ -55,20 +72,27 @@ export class PeerSync implements MemoryPart {
   /** The scope whose syncs are being started, and its remaining peers. */
   #starting: { readonly scope: string; readonly peers: string[] } = { scope: '', peers: [] };
   /**
-   * Explicitly requested syncs, by peer and scope. `by` has the addresses to notify. `next` is true if a sync was already running
-   * when the request arrived. That sync may miss recent writes, so the result of the next sync is reported instead.
+   * Explicitly requested syncs, by peer and scope. `by` has the addresses to notify. `next` is true
+   * if a sync was already running when the request arrived. That sync may miss recent writes, so
+   * the result of the next sync is reported instead.
    */
-  readonly #requested = new Map<string, { readonly by: Set<string>; next: boolean; received: number; sent: number }>();
+  readonly #requested = new Map<
+    string,
+    { readonly by: Set<string>; next: boolean; received: number; sent: number }
+  >();
   /**
-   * By peer and scope, the sync requests that were denied because the peer is outside the scope's region. The value is true once
-   * the denial is in the ledger, so that it is recorded only once.
+   * By peer and scope, the sync requests that were denied because the peer is outside the scope's
+   * region. The value is true once the denial is in the ledger, so that it is recorded only once.
    */
   readonly #regionDenials: Map<string, boolean> = new Map();
   /** Whether the timer for periodic syncs has been started. */
   #isPeriodicTimerSet = false;
   /** Called with the result of every sync. */
   onSyncEnded: (peer: string, result: SyncResult, turn: Turn) => void = () => {};
-  /** Called when a direct connection (a stream) to this peer opens or closes, which loses any messages in flight. */
+  /**
+   * Called when a direct connection (a stream) to this peer opens or closes, which loses any
+   * messages in flight.
+   */
   reconnected: (peer: string) => void = () => {};
   /** Whether the host with this key reads a federation together with this host. */
   isFederatedWith: (key: string) => boolean = () => false;
@@ -76,15 +100,19 @@ export class PeerSync implements MemoryPart {
   readonly #onDemand: Set<string> = new Set();
   /** By peer, byte counts that have not been added to a `PeerState` yet. */
   readonly #traffic: Map<string, { sent: number; received: number }> = new Map();
-  /** By peer and scope, the number of operations that snapshots transferred, until it is added to a sync's result. */
+  /**
+   * By peer and scope, the number of operations that snapshots transferred, until it is added to a
+   * sync's result.
+   */
   readonly #snapshotCounts: Map<string, { sent: number; received: number }> = new Map();
   readonly #salt: string | null;
 
   /**
    * - `rights` checks requests against the policy.
-   * - `primaries` elects the primary of each scope that has a single writer. It is null unless the hosts share a coordination
-   * store.
-   * - `salt` is a fingerprint of the secret that salts the sync's digests. It shows whether a peer has the same secret.
+   * - `primaries` elects the primary of each scope that has a single writer. It is null unless the
+   *   hosts share a coordination store.
+   * - `salt` is a fingerprint of the secret that salts the sync's digests. It shows whether a peer
+   *   has the same secret.
    */
   constructor(
     scopes: ScopeRegistry,
@@ -104,7 +132,9 @@ export class PeerSync implements MemoryPart {
 
   get handles(): readonly MessageHandler[] {
     return [
-      on(memorySync.SessionEvent, ({ bytes }, incoming) => this.#onSessionMessage(incoming.envelope.source, bytes, incoming)),
+      on(memorySync.SessionEvent, ({ bytes }, incoming) =>
+        this.#onSessionMessage(incoming.envelope.source, bytes, incoming),
+      ),
       on(memorySync.SyncIntent, ({ connection, ...data }, incoming) =>
         connection === undefined
           ? this.#onSyncRequest(data, incoming)
@@ -126,8 +156,9 @@ export class PeerSync implements MemoryPart {
   }
 
   /**
-   * Handles the timers of health metrics, searches and syncs. `sync/all` is periodic and makes every loaded scope due, while
-   * `sync/moved` follows a change. Both then start a batch of due syncs.
+   * Handles the timers of health metrics, searches and syncs. `sync/all` is periodic and makes
+   * every loaded scope due, while `sync/moved` follows a change. Both then start a batch of due
+   * syncs.
    */
   timer(key: string, turn: Turn): void {
     if (key === HEALTH) return this.#measureHealth(turn);
@@ -139,7 +170,9 @@ export class PeerSync implements MemoryPart {
     }
     if (key === `${this.name}/all`) {
       for (const scope of this.#scopes.loaded()) this.#dueScopes.add(scope);
-      const lag = [...this.#peers.values()].map(({ peer, scope }) => this.timeSinceInSync(peer, scope, turn.now));
+      const lag = [...this.#peers.values()].map(({ peer, scope }) =>
+        this.timeSinceInSync(peer, scope, turn.now),
+      );
       if (lag.length > 0) turn.out.measure('skein_memory_replication_lag_ms', Math.max(...lag));
       turn.out.timer(key, turn.now + this.#interval);
     }
@@ -173,15 +206,28 @@ export class PeerSync implements MemoryPart {
   }
 
   /** Counts bytes of sync traffic with a peer. */
-  countTraffic(peer: string, direction: 'sent' | 'received', bytes: number, out: Turn['out']): void {
+  countTraffic(
+    peer: string,
+    direction: 'sent' | 'received',
+    bytes: number,
+    out: Turn['out'],
+  ): void {
     out.measure(`skein_memory_${direction}_bytes_total`, bytes);
     const traffic = this.#traffic.get(peer) ?? { sent: 0, received: 0 };
     traffic[direction] += bytes;
     this.#traffic.set(peer, traffic);
   }
 
-  /** Counts operations that a snapshot carried. They are added to the next result for this peer and scope. */
-  countCompacted(peer: string, scope: string, direction: 'sent' | 'received', operations: number): void {
+  /**
+   * Counts operations that a snapshot carried. They are added to the next result for this peer and
+   * scope.
+   */
+  countCompacted(
+    peer: string,
+    scope: string,
+    direction: 'sent' | 'received',
+    operations: number,
+  ): void {
     const compacted = this.#snapshotCounts.get(`${peer} ${scope}`) ?? { sent: 0, received: 0 };
     compacted[direction] += operations;
     this.#snapshotCounts.set(`${peer} ${scope}`, compacted);
@@ -189,19 +235,34 @@ export class PeerSync implements MemoryPart {
 
   #measureHealth({ now, out }: Turn): void {
     const states = [...this.#peers.values()];
-    out.measure('skein_memory_sync_health', HEALTH_LEVELS[syncHealth(states, now, this.#interval).status]);
+    out.measure(
+      'skein_memory_sync_health',
+      HEALTH_LEVELS[syncHealth(states, now, this.#interval).status],
+    );
     out.measure('skein_memory_peers', new Set(states.map(({ peer }) => peer)).size);
-    out.measure('skein_memory_replication_lag_seconds', Math.floor(syncMetrics(states, now).replicationLagMs / 1000));
+    out.measure(
+      'skein_memory_replication_lag_seconds',
+      Math.floor(syncMetrics(states, now).replicationLagMs / 1000),
+    );
     out.timer(HEALTH, now + this.#interval);
   }
 
   /**
-   * Handles a stream that opened or closed. Each stream gets a new session. Requested syncs that are unfinished at the close are
-   * reported as failed.
+   * Handles a stream that opened or closed. Each stream gets a new session. Requested syncs that
+   * are unfinished at the close are reported as failed.
    */
-  #onConnectionChanged(peer: string | undefined, state: 'opened' | 'closed', incoming: MessageTurn): memory.MemoryAnswer {
+  #onConnectionChanged(
+    peer: string | undefined,
+    state: 'opened' | 'closed',
+    incoming: MessageTurn,
+  ): memory.MemoryAnswer {
     const { speaker: requester, now } = incoming;
-    if (!requester.operator) return errorAnswer('denied', `${requester.name} may not report a connection: only an operator may`);
+    if (!requester.operator) {
+      return errorAnswer(
+        'denied',
+        `${requester.name} may not report a connection: only an operator may`,
+      );
+    }
     if (peer === undefined) return errorAnswer('invalid', 'a connection needs a peer');
     this.#onDemand.add(peer);
     this.#sessions.delete(peer);
@@ -209,8 +270,18 @@ export class PeerSync implements MemoryPart {
       if (!key.startsWith(`${peer} `)) continue;
       requested.next = false;
       const detail = 'the connection was closed before the sync finished';
-      const zeroCounts = { received: 0, sent: 0, began: now, lengths: new Uint32Array(0), behind: false };
-      this.#recordResult(peer, { scope: key.slice(peer.length + 1), outcome: 'unequal', detail, ...zeroCounts }, incoming);
+      const zeroCounts = {
+        received: 0,
+        sent: 0,
+        began: now,
+        lengths: new Uint32Array(0),
+        behind: false,
+      };
+      this.#recordResult(
+        peer,
+        { scope: key.slice(peer.length + 1), outcome: 'unequal', detail, ...zeroCounts },
+        incoming,
+      );
     }
     // Opening a session sends a greeting, which also carries this host's time.
     if (state === 'opened') this.#session(peer, incoming);
@@ -219,26 +290,46 @@ export class PeerSync implements MemoryPart {
   }
 
   /** Sets a scope's replicas and placement. Settings that the request omits keep their values. */
-  #replicate({ scope, replicas, strategy, ...overrides }: memory.Replicate, incoming: MessageTurn): memory.MemoryAnswer {
+  #replicate(
+    { scope, replicas, strategy, ...overrides }: memory.Replicate,
+    incoming: MessageTurn,
+  ): memory.MemoryAnswer {
     const { speaker: requester, out, now } = incoming;
     const name = resolveScopeName(scope, requester);
     if (!requester.operator) {
-      return errorAnswer('denied', `${requester.name} may not set the replicas of ${name}: only an operator may`);
+      return errorAnswer(
+        'denied',
+        `${requester.name} may not set the replicas of ${name}: only an operator may`,
+      );
     }
     if (isInstanceScope(name)) {
-      return errorAnswer('denied', `${name} cannot be replicated: promote its memories to a wider scope`);
+      return errorAnswer(
+        'denied',
+        `${name} cannot be replicated: promote its memories to a wider scope`,
+      );
     }
     const denied = this.rights.refusal(incoming, name);
     if (denied !== null) return denied;
     const settings = this.#scopes.settings(name);
     if (settings.members !== null) {
-      return errorAnswer('invalid', `${name} is replicated to the members of its federation: change the membership instead`);
+      return errorAnswer(
+        'invalid',
+        `${name} is replicated to the members of its federation: change the membership instead`,
+      );
     }
-    const next = { ...settings, ...overrides, replicas, ...(strategy === undefined ? {} : { primary: strategy === 'primary' }) };
+    const next = {
+      ...settings,
+      ...overrides,
+      replicas,
+      ...(strategy === undefined ? {} : { primary: strategy === 'primary' }),
+    };
     const { region } = next;
     const outside = region === null ? undefined : replicas.find((each) => each.region !== region);
     if (outside !== undefined) {
-      out.audit({ kind: 'decision', body: { memory: 'region-refused', scope: name, region, host: outside.host } });
+      out.audit({
+        kind: 'decision',
+        body: { memory: 'region-refused', scope: name, region, host: outside.host },
+      });
       return errorAnswer(
         'region',
         `${name} is restricted to region ${region}, but ${outside.host} is in ${outside.region ?? 'no region'}`,
@@ -250,7 +341,10 @@ export class PeerSync implements MemoryPart {
     return { ok: true, scope: name };
   }
 
-  /** Stops syncing `universal` with the hosts that had it only through a federation, and no longer share one with this host. */
+  /**
+   * Stops syncing `universal` with the hosts that had it only through a federation, and no longer
+   * share one with this host.
+   */
   onMembershipChanged(turn: Turn): void {
     const settings = this.#scopes.settings('universal');
     const next = this.#withoutFormerMembers(settings);
@@ -260,10 +354,16 @@ export class PeerSync implements MemoryPart {
   }
 
   #withoutFormerMembers(settings: ScopeSettings): ScopeSettings {
-    return withoutReplicas(settings, ({ key, isFederated }) => isFederated === true && !this.isFederatedWith(key));
+    return withoutReplicas(
+      settings,
+      ({ key, isFederated }) => isFederated === true && !this.isFederatedWith(key),
+    );
   }
 
-  /** Called after a scope's placement settings change. Starts the election of a primary if the scope needs one. */
+  /**
+   * Called after a scope's placement settings change. Starts the election of a primary if the scope
+   * needs one.
+   */
   onPlacementChanged(name: string, { now, out }: Pick<Turn, 'now' | 'out'>): void {
     const settings = this.#scopes.settings(name);
     // A host that no longer replicates the scope would count as behind for good.
@@ -276,7 +376,10 @@ export class PeerSync implements MemoryPart {
 
     const { scope, peers } = this.#starting;
     if (baseScopeName(scope) === name) {
-      this.#starting = { scope, peers: peers.filter((peer) => mayHold(peer, name, settings) !== 'no') };
+      this.#starting = {
+        scope,
+        peers: peers.filter((peer) => mayHold(peer, name, settings) !== 'no'),
+      };
     }
     if (settings.primary) this.#primaries?.watch(name, now, out);
   }
@@ -290,7 +393,12 @@ export class PeerSync implements MemoryPart {
       for (const each of this.peersFor(name)) {
         if (peer !== undefined && peer !== each) continue;
         const key = `${each} ${name}`;
-        const requested = this.#requested.get(key) ?? { by: new Set<string>(), next: false, received: 0, sent: 0 };
+        const requested = this.#requested.get(key) ?? {
+          by: new Set<string>(),
+          next: false,
+          received: 0,
+          sent: 0,
+        };
         requested.by.add(incoming.envelope.source);
         requested.next = !this.begin(each, name, incoming);
         this.#requested.set(key, requested);
@@ -312,21 +420,29 @@ export class PeerSync implements MemoryPart {
     return null;
   }
 
-  /** Acts on what a session returned: stores the scopes that changed, records the finished syncs and sends the replies. */
+  /**
+   * Acts on what a session returned: stores the scopes that changed, records the finished syncs and
+   * sends the replies.
+   */
   #applyOutput(peer: string, output: SessionHeard, turn: Turn): void {
     for (const [key, isAudited] of this.#regionDenials) {
       if (isAudited) continue;
       this.#regionDenials.set(key, true);
       const scope = key.slice(key.indexOf(' ') + 1);
       const { region } = this.#scopes.settings(scope);
-      turn.out.audit({ kind: 'decision', body: { memory: 'region-refused', scope, region, host: peer } });
+      turn.out.audit({
+        kind: 'decision',
+        body: { memory: 'region-refused', scope, region, host: peer },
+      });
     }
     for (const each of output.changed) this.#scopes.getForWrite(each, turn.out);
     for (const each of output.results) this.#finishSync(peer, each, turn);
     this.#send(peer, output.send, turn.out);
     if (output.roundTrip !== null) turn.out.measure('skein_memory_round_trip_ms', output.roundTrip);
     if (output.broken !== null) this.#onProtocolError(peer, output.broken, turn.out);
-    if (this.#sessions.get(peer)?.searching === true) turn.out.timer(`${SEARCH}${peer}`, turn.now + 1);
+    if (this.#sessions.get(peer)?.searching === true) {
+      turn.out.timer(`${SEARCH}${peer}`, turn.now + 1);
+    }
   }
 
   #onProtocolError(peer: string, detail: string, out: Turn['out']): void {
@@ -334,25 +450,43 @@ export class PeerSync implements MemoryPart {
     out.measure('skein_memory_sync_failures_total', 1);
     for (const [key, state] of this.#peers) {
       if (state.peer !== peer || state.detail === detail) continue;
-      const refused = { ...state, outcome: 'refused', detail, failures: state.failures + 1 } as const;
+      const refused = {
+        ...state,
+        outcome: 'refused',
+        detail,
+        failures: state.failures + 1,
+      } as const;
       this.#peers.set(key, refused);
       out.put(PEER_TABLE, key, refused);
     }
   }
 
-  /** Drops the scope's running exchanges and syncs it with this peer, after a snapshot merge has replaced the scope. */
+  /**
+   * Drops the scope's running exchanges and syncs it with this peer, after a snapshot merge has
+   * replaced the scope.
+   */
   restart(peer: string, scope: string, turn: Turn): void {
     for (const session of this.#sessions.values()) session.forget(scope);
     this.begin(peer, scope, turn);
   }
 
-  /** Starts a sync with a peer. Returns false if one is already running, in which case it is repeated afterwards. */
+  /**
+   * Starts a sync with a peer. Returns false if one is already running, in which case it is
+   * repeated afterwards.
+   */
   begin(peer: string, scope: string, turn: Turn): boolean {
     const { out, now } = turn;
     const key = `${peer} ${scope}`;
     if (!this.#peers.has(key)) {
       const zeroCounts = { syncs: 0, failures: 0, received: 0, sent: 0, equalAt: 0 };
-      const state = { peer, scope, outcome: 'unequal', detail: 'has not answered yet', since: now, ...zeroCounts } as const;
+      const state = {
+        peer,
+        scope,
+        outcome: 'unequal',
+        detail: 'has not answered yet',
+        since: now,
+        ...zeroCounts,
+      } as const;
       this.#peers.set(key, state);
       out.put(PEER_TABLE, key, state);
       out.timer(HEALTH, now + SYNC_DELAY_MS);
@@ -364,8 +498,8 @@ export class PeerSync implements MemoryPart {
 
   #send(peer: string, messages: readonly Uint8Array[], out: Turn['out']): void {
     for (const bytes of messages) {
-      // Drop an oversized message. A single memory cannot cause this, because one that is too large is rejected when it is
-      // learned.
+      // Drop an oversized message. A single memory cannot cause this, because one that is too large
+      // is rejected when it is learned.
       if (bytes.length > MESSAGE_BYTES_MAX) continue;
       this.countTraffic(peer, 'sent', bytes.length, out);
       out.send({
@@ -383,10 +517,16 @@ export class PeerSync implements MemoryPart {
       const accessibleScope = (name: string): Scope | null => {
         const allowed = mayHold(peer, name, this.#scopes.settings(name));
         const key = `${peer} ${name}`;
-        if (allowed === 'region' && !this.#regionDenials.has(key)) this.#regionDenials.set(key, false);
+        if (allowed === 'region' && !this.#regionDenials.has(key)) {
+          this.#regionDenials.set(key, false);
+        }
         return allowed === 'yes' ? (this.#scopes.get(name)?.scope ?? null) : null;
       };
-      session = new SyncSession(accessibleScope, { ordered: false, looks: SEARCH_BUDGET, salt: this.#salt });
+      session = new SyncSession(accessibleScope, {
+        ordered: false,
+        looks: SEARCH_BUDGET,
+        salt: this.#salt,
+      });
       this.#sessions.set(peer, session);
       this.#send(peer, [session.hello(this.#host), session.ping(now)], out);
     }
@@ -409,7 +549,13 @@ export class PeerSync implements MemoryPart {
     const sent = result.sent + (compacted?.sent ?? 0);
     const known = this.#peers.get(key);
     // The peer was removed while the sync ran.
-    if (known === undefined && !this.#requested.has(key) && mayHold(peer, scope, this.#scopes.settings(scope)) === 'no') return;
+    if (
+      known === undefined &&
+      !this.#requested.has(key) &&
+      mayHold(peer, scope, this.#scopes.settings(scope)) === 'no'
+    ) {
+      return;
+    }
 
     const equal = outcome === 'clean' || outcome === 'merged';
     const traffic = this.#traffic.get(peer);
@@ -434,7 +580,9 @@ export class PeerSync implements MemoryPart {
     this.#peers.set(key, state);
     const requested = this.#requested.get(key);
     // Skip the write for a periodic sync that changed nothing.
-    if (requested !== undefined || onDemand || received + sent > 0 || known?.outcome !== outcome) out.put(PEER_TABLE, key, state);
+    if (requested !== undefined || onDemand || received + sent > 0 || known?.outcome !== outcome) {
+      out.put(PEER_TABLE, key, state);
+    }
     out.measure('skein_memory_syncs_total', 1);
     out.measure('skein_memory_sync_ms', now - began);
     out.measure('skein_memory_sync_time_ms_total', now - began);
@@ -451,9 +599,15 @@ export class PeerSync implements MemoryPart {
     this.#requested.delete(key);
     const conflicts = [...(this.#scopes.get(scope)?.conflicts() ?? [])].length;
     const wentBothWays = equal && requested.received > 0 && requested.sent > 0;
-    const all = { received: requested.received, sent: requested.sent, outcome: wentBothWays ? 'merged' : outcome } as const;
+    const all = {
+      received: requested.received,
+      sent: requested.sent,
+      outcome: wentBothWays ? 'merged' : outcome,
+    } as const;
     const data = { peer, scope, detail, ...all, conflicts, took: now - began };
-    for (const audience of requested.by) out.send({ contract: memorySync.SyncedEvent, data, audience, subject: scope });
+    for (const audience of requested.by) {
+      out.send({ contract: memorySync.SyncedEvent, data, audience, subject: scope });
+    }
   }
 
   /** Returns the time since this peer was last known to be in sync. */
@@ -463,8 +617,8 @@ export class PeerSync implements MemoryPart {
   }
 
   /**
-   * Returns the other hosts that replicate a scope. With a replication `factor`, only that many hosts do, in the order of
-   * `rankHosts`, which is the same on every host.
+   * Returns the other hosts that replicate a scope. With a replication `factor`, only that many
+   * hosts do, in the order of `rankHosts`, which is the same on every host.
    */
   peersFor(name: string): readonly string[] {
     const settings = this.#scopes.settings(name);
@@ -476,13 +630,14 @@ export class PeerSync implements MemoryPart {
   }
 
   /**
-   * Returns a scope's primary. With a coordination store, that is the elected host, or null until it is known. Without one, it is
-   * the top-ranked host that was recently in sync.
+   * Returns a scope's primary. With a coordination store, that is the elected host, or null until
+   * it is known. Without one, it is the top-ranked host that was recently in sync.
    */
   currentPrimary(name: string, now: Millis): string | null {
     if (this.#primaries !== null) return this.#primaries.currentPrimary(name, now);
     const isAvailable = (host: string): boolean =>
-      host === this.#host || this.timeSinceInSync(host, name, now) <= LATE_INTERVALS * this.#interval;
+      host === this.#host ||
+      this.timeSinceInSync(host, name, now) <= LATE_INTERVALS * this.#interval;
     return rankHosts(name, [...this.peersFor(name), this.#host]).find(isAvailable)!;
   }
 }

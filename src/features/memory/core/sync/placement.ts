@@ -1,7 +1,7 @@
 /**
- * Decides which hosts hold a memory scope, and which partition a new memory goes into. Both are pure functions, so all hosts
- * agree without coordination. Hosts are ranked by rendezvous hashing (Thaler and Ravishankar, 1996), so adding or removing one
- * moves only the scopes that it holds.
+ * Decides which hosts hold a memory scope, and which partition a new memory goes into. Both are
+ * pure functions, so all hosts agree without coordination. Hosts are ranked by rendezvous hashing
+ * (Thaler and Ravishankar, 1996), so adding or removing one moves only the scopes that it holds.
  */
 import type { memory } from '../../../../core/contracts/index.ts';
 import { sha256Hex } from '../../../../core/kernel/index.ts';
@@ -21,7 +21,12 @@ export function choosePartition(
     text,
     subject,
     tags,
-  }: { readonly type: string; readonly text: string; readonly subject: string | null; readonly tags: readonly string[] },
+  }: {
+    readonly type: string;
+    readonly text: string;
+    readonly subject: string | null;
+    readonly tags: readonly string[];
+  },
   now: number,
 ): string {
   if (partition === null) return name;

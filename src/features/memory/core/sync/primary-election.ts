@@ -1,22 +1,29 @@
 /**
- * Elects the primary of each memory scope that has a single writer. Time is divided into terms, and the first host to write a
- * term's key in the coordination store is that term's primary. A key is set only once, so a term never has two primaries, even
- * during a network partition. The primary claims the next term in advance, while the other hosts claim only the current term.
+ * Elects the primary of each memory scope that has a single writer. Time is divided into terms, and
+ * the first host to write a term's key in the coordination store is that term's primary. A key is
+ * set only once, so a term never has two primaries, even during a network partition. The primary
+ * claims the next term in advance, while the other hosts claim only the current term.
  *
  *   term 7   host A is primary, and claims term 8
  *   term 8   host A is primary, and crashes before it claims term 9
  *   term 9   the first other host to claim it is primary
  *
- * Nothing here is durable: after a crash, the coordination store is asked again. Hosts that have no coordination store use a
- * fixed ranking instead (`PeerSync.currentPrimary`).
+ * Nothing here is durable: after a crash, the coordination store is asked again. Hosts that have no
+ * coordination store use a fixed ranking instead (`PeerSync.currentPrimary`).
  */
 import { type Millis, sha256Hex } from '../../../../core/kernel/index.ts';
 import type { Effects, ActivityOutcome, StoredRecord } from '../../../../core/ports/index.ts';
 import { isRecordOf } from '../../../../core/ports/tables.ts';
 import { baseScopeName, SCOPE_TABLE } from '../sharing/access.ts';
-import { type MessageHandler, type MemoryPart, coordinationActivity, type Turn } from '../actor-part.ts';
+import {
+  type MessageHandler,
+  type MemoryPart,
+  coordinationActivity,
+  type Turn,
+} from '../actor-part.ts';
 
-const TERM_INTERVALS = 3; // length of a term in sync intervals; a primary that is down for this long is replaced
+// Length of a term in sync intervals; a primary that is down for this long is replaced.
+const TERM_INTERVALS = 3;
 const CHECKS_PER_TERM = 3; // how often in each term a host checks whether it should claim a term
 
 export class PrimaryElection implements MemoryPart {
@@ -70,14 +77,21 @@ export class PrimaryElection implements MemoryPart {
     if (this.#writers.get(`${scope} ${Number(term) - 1}`) !== value) {
       out.audit({ kind: 'decision', body: { memory: 'primary', scope, term: Number(term) } });
     }
-    this.#writeTermKey(scope, Number(term) - 2, null, now, out); // delete an old key; no host's clock is a whole term behind
+    // Delete an old key; no host's clock is a whole term behind.
+    this.#writeTermKey(scope, Number(term) - 2, null, now, out);
   }
 
   #termAt(now: Millis): number {
     return Math.floor(now / this.#termLength);
   }
 
-  #writeTermKey(scope: string, term: number, value: string | null, now: Millis, out: Turn['out']): void {
+  #writeTermKey(
+    scope: string,
+    term: number,
+    value: string | null,
+    now: Millis,
+    out: Turn['out'],
+  ): void {
     const key = `memory/primary/${sha256Hex(scope).slice(0, 32)}/${term}`;
     out.perform(`${this.name}/${term}/${scope}`, coordinationActivity({ key, value }, now));
   }

@@ -11,13 +11,17 @@ describe('a request in fragments', () => {
       const reassembly = new Reassembly();
       const [stale] = splitIntoFragments(request(length, 1), 1);
       const [first, second, third] = splitIntoFragments(request(length), 2);
-      for (const each of [stale, third, second, third]) expect(reassembly.add(new ByteReader(each))).toBeNull();
+      for (const each of [stale, third, second, third]) {
+        expect(reassembly.add(new ByteReader(each))).toBeNull();
+      }
       expect(equalBytes(reassembly.add(new ByteReader(first)), request(length))).toBe(true);
     }
   });
 
   it('is rejected if a fragment has the wrong length', () => {
-    const from = new ByteReader(splitIntoFragments(request(FRAGMENT_BYTES + 10), 1)[1].subarray(0, -1));
+    const from = new ByteReader(
+      splitIntoFragments(request(FRAGMENT_BYTES + 10), 1)[1].subarray(0, -1),
+    );
     expect(new Reassembly().add(from)).toBeNull();
     expect(from.failed).toBe(true);
   });

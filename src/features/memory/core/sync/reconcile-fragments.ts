@@ -1,7 +1,8 @@
 /**
- * Splits a sync request that does not fit in one message, and reassembles it. A request can list every log of a scope, and a
- * memory that is written from the command line has one log per command. Fragments may arrive in any order. If one is lost, the
- * whole request is lost and the sync starts again.
+ * Splits a sync request that does not fit in one message, and reassembles it. A request can list
+ * every log of a scope, and a memory that is written from the command line has one log per command.
+ * Fragments may arrive in any order. If one is lost, the whole request is lost and the sync starts
+ * again.
  *
  *   fragment   request id · request length · fragment index · bytes
  */
@@ -9,7 +10,8 @@ import { type ByteReader, ByteWriter } from '../log/byte-codec.ts';
 
 /** A request of up to this size needs no fragments. */
 export const FRAGMENT_BYTES = 180_000;
-const REQUEST_BYTES_MAX = 33_554_432; // enough to list the most logs that a scope can have (`LOGS_MAX` in `scope.ts`)
+// Enough to list the most logs that a scope can have (`LOGS_MAX` in `scope.ts`).
+const REQUEST_BYTES_MAX = 33_554_432;
 
 /** Splits a request into fragments. `id` distinguishes it from earlier requests. */
 export function splitIntoFragments(request: Uint8Array, id: number): readonly Uint8Array[] {
@@ -27,7 +29,8 @@ export class Reassembly {
   readonly #fragments: Map<number, Uint8Array> = new Map();
 
   /**
-   * Adds a fragment. Returns the request once it is complete, otherwise null. A malformed fragment marks the reader as failed.
+   * Adds a fragment. Returns the request once it is complete, otherwise null. A malformed fragment
+   * marks the reader as failed.
    */
   add(reader: ByteReader): Uint8Array | null {
     const id = reader.varint();

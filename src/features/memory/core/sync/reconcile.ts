@@ -1,14 +1,15 @@
 /**
- * Builds and parses the binary messages with which two replicas of a memory scope find and exchange missing operations.
- * `sync-session.ts` decides when to send them.
+ * Builds and parses the binary messages with which two replicas of a memory scope find and exchange
+ * missing operations. `sync-session.ts` decides when to send them.
  *
- * A scope has many logs. A log's 8-byte id is held as two integers, `low` and `high`. Its head is its latest signed hash, and a
- * segment is a signed range of it. `base` is its compaction point, `folded` counts its applied operations, and `foldable` its
- * valid ones. A log is frozen if its author signed two histories (a fork), which a fork proof shows.
+ * A scope has many logs. A log's 8-byte id is held as two integers, `low` and `high`. Its head is
+ * its latest signed hash, and a segment is a signed range of it. `base` is its compaction point,
+ * `folded` counts its applied operations, and `foldable` its valid ones. A log is frozen if its
+ * author signed two histories (a fork), which a fork proof shows.
  *
- * `wants` is a request, and `delta` is its reply. A frontier is a request that lists the signed length of every log. With many
- * logs, replicas instead compare a sketch of the logs' heads: a rateless invertible Bloom lookup table (RIBLT), whose cells
- * decode to the differences.
+ * `wants` is a request, and `delta` is its reply. A frontier is a request that lists the signed
+ * length of every log. With many logs, replicas instead compare a sketch of the logs' heads: a
+ * rateless invertible Bloom lookup table (RIBLT), whose cells decode to the differences.
  *
  *   few logs                                         many logs
  *   A ── frontier ───────────────────────────▶ B    A ── one cell of the sketch ─────────▶ B   if equal, done
@@ -19,8 +20,9 @@
  *   entry     log id (8 bytes) · signed length * 2, + 1 if frozen · in a frontier, 4 bytes of the head or the fork position
  *   delta     u8 1 · fork proofs · segments
  *
- * An operation can arrive `stripped`, with a hash in place of its payload (its values). Unless the operation was erased
- * (`log.erasing`), the payload counts as withheld, and is requested individually:
+ * An operation can arrive `stripped`, with a hash in place of its payload (its values). Unless the
+ * operation was erased (`log.erasing`), the payload counts as withheld, and is requested
+ * individually:
  *
  *   wants     u8 2 · positions
  *   delta     u8 2 · positions, each with the length and bytes of its payload
@@ -34,7 +36,8 @@ import { FORK_BYTES_MAX } from '../log/fork-proof.ts';
 import type { LogName } from '../log/operation.ts';
 import type { Scope } from '../scopes/scope.ts';
 
-export const DELTA_BYTES_MAX = 16_777_216; // per reply; the last segment may exceed it, because a segment cannot be split
+// Per reply; the last segment may exceed it, because a segment cannot be split.
+export const DELTA_BYTES_MAX = 16_777_216;
 const SIGNATURE_WEIGHT = 1024; // verifying a signature takes as long as applying this many bytes
 const VERSION = 1;
 /** The first byte of a request or reply for individual payloads. */
@@ -44,17 +47,19 @@ const PAYLOADS_BYTES = 49_152; // per reply with individual payloads, which is a
 const ALL = 1;
 
 /**
- * Encodes the replica's frontier as a request, in the same order on every replica. Empty logs (not `headKnown`) are left out.
- * Suits scopes with few logs.
+ * Encodes the replica's frontier as a request, in the same order on every replica. Empty logs (not
+ * `headKnown`) are left out. Suits scopes with few logs.
  */
 export function frontier(scope: Scope): Uint8Array {
-  const logs = scope.logs.filter((each) => each.headKnown).toSorted((a, b) => a.low - b.low || a.high - b.high);
+  const logs = scope.logs
+    .filter((each) => each.headKnown)
+    .toSorted((a, b) => a.low - b.low || a.high - b.high);
   return writeWants({ all: true, logs, digests: [] });
 }
 
 /**
- * Encodes the cells [from, to) of the sketch of heads. Two replicas' first cells match only if their heads do, except with
- * probability 2^-96.
+ * Encodes the cells [from, to) of the sketch of heads. Two replicas' first cells match only if
+ * their heads do, except with probability 2^-96.
  */
 export function headCells(scope: Scope, to: number, from = 0): Uint8Array {
   return scope.heads.encode(Math.min(to, scope.heads.cells), from);
@@ -63,22 +68,29 @@ export function headCells(scope: Scope, to: number, from = 0): Uint8Array {
 export type HeadComparison =
   | { readonly ok: true; readonly equal: boolean; readonly wants: Uint8Array }
   /**
-   * `more` means that more cells are needed. `frontier` means that the sketch cannot be decoded, so frontiers must be exchanged.
+   * `more` means that more cells are needed. `frontier` means that the sketch cannot be decoded, so
+   * frontiers must be exchanged.
    */
   | { readonly ok: false; readonly reason: 'more' | 'frontier' };
 
-/** Compares a peer's sketch cells with the local heads, and builds the request for the logs that differ. */
+/**
+ * Compares a peer's sketch cells with the local heads, and builds the request for the logs that
+ * differ.
+ */
 export function compareHeads(scope: Scope, cells: Uint8Array): HeadComparison {
   const decoded = scope.heads.decode(cells);
   if (!decoded.ok) {
     const hasAllCells = cells.length / RIBLT_CELL_BYTES >= scope.heads.cells;
     return { ok: false, reason: decoded.reason === 'more' && !hasAllCells ? 'more' : 'frontier' };
   }
-  // The heads that only one side has. In each, `low` is the first half of the log's id, and `high` is a hash of its head.
+  // The heads that only one side has. In each, `low` is the first half of the log's id, and `high`
+  // is a hash of its head.
   const { mine, theirs } = decoded;
   const logs = new Set<Log>();
   for (const [i, low] of mine.low.entries()) {
-    for (const each of scope.logsTagged(low)) if (each.headKnown && each.headHigh === mine.high[i]) logs.add(each);
+    for (const each of scope.logsTagged(low)) {
+      if (each.headKnown && each.headHigh === mine.high[i]) logs.add(each);
+    }
   }
   const digests: (readonly [number, number])[] = [];
   for (const [i, low] of theirs.low.entries()) {
@@ -98,22 +110,34 @@ export type SyncReply =
       readonly wants: Uint8Array | null;
       /** Whether the delta is incomplete. The peer should ask again after applying it. */
       readonly more: boolean;
-      /** Whether the peer lacks operations that this replica has compacted, and so needs a snapshot. */
+      /**
+       * Whether the peer lacks operations that this replica has compacted, and so needs a snapshot.
+       */
       readonly cut: boolean;
     }
   | { readonly ok: false; readonly reason: 'bytes' };
 
 /**
- * Builds the reply to a peer's request, with about `bytesMax` bytes of operations at most. For each log that the peer lists, it
- * sends what the peer lacks, and asks for what only the peer has. It then sends the unlisted logs that the peer asked for.
+ * Builds the reply to a peer's request, with about `bytesMax` bytes of operations at most. For each
+ * log that the peer lists, it sends what the peer lacks, and asks for what only the peer has. It
+ * then sends the unlisted logs that the peer asked for.
  */
-export function answerRequest(scope: Scope, request: Uint8Array, bytesMax: number = DELTA_BYTES_MAX): SyncReply {
+export function answerRequest(
+  scope: Scope,
+  request: Uint8Array,
+  bytesMax: number = DELTA_BYTES_MAX,
+): SyncReply {
   if (request[0] === PAYLOADS) return answerPayloadRequest(scope, new ByteReader(request, 1));
   const wants = readWants(request);
   if (wants === null) return { ok: false, reason: 'bytes' };
   const proofs: Uint8Array[] = [];
   const segments: Segment[] = [];
-  const missing: { readonly low: number; readonly high: number; readonly length: number; readonly frozen: boolean }[] = [];
+  const missing: {
+    readonly low: number;
+    readonly high: number;
+    readonly length: number;
+    readonly frozen: boolean;
+  }[] = [];
   const listed = new Set<Log>();
   let bytesLeft = Math.min(bytesMax, DELTA_BYTES_MAX);
   let more = false;
@@ -135,24 +159,28 @@ export function answerRequest(scope: Scope, request: Uint8Array, bytesMax: numbe
   for (const { low, high, length, frozen, head } of wants.entries) {
     const log = scope.logsTagged(low).find((each) => each.high === high);
     if (log === undefined) {
-      // Ask for an unknown log only if the peer has some of it, or the two would ask each other forever.
+      // Ask for an unknown log only if the peer has some of it, or the two would ask each other
+      // forever.
       if (length > 0 || frozen) missing.push({ low, high, length: 0, frozen: false });
       continue;
     }
     if (listed.has(log)) continue; // answer each log once, however often it is listed
     listed.add(log);
     const isFrozenHere = log.frozenAt !== null;
-    // Send the fork proof unless the peer has frozen the log at the same position. One side may know of an earlier fork.
+    // Send the fork proof unless the peer has frozen the log at the same position. One side may
+    // know of an earlier fork.
     if (isFrozenHere && (!frozen || head !== log.frozenAt)) proofs.push(scope.forks.get(log)!);
     const { signed } = log;
     if (signed > length) {
       send(log, length);
     } else if (signed === length && !isFrozenHere && !frozen) {
-      // Equal lengths with different heads mean a fork. Send the whole log, so that the peer can find where. A request without a
-      // head lists only logs that are already known to differ.
+      // Equal lengths with different heads mean a fork. Send the whole log, so that the peer can
+      // find where. A request without a head lists only logs that are already known to differ.
       if (head === null || (signed > 0 && head !== log.lowAt(signed - 1))) send(log, 0);
     }
-    if (signed < length || (frozen && !isFrozenHere)) missing.push({ low, high, length: signed, frozen: isFrozenHere });
+    if (signed < length || (frozen && !isFrozenHere)) {
+      missing.push({ low, high, length: signed, frozen: isFrozenHere });
+    }
   }
   if (wants.all) {
     for (const log of scope.logs) {
@@ -173,7 +201,10 @@ export function answerRequest(scope: Scope, request: Uint8Array, bytesMax: numbe
   return { ok: true, delta: writeDelta(proofs, segments), wants: reply, more, cut: needsSnapshot };
 }
 
-/** Builds a request for one batch of payloads that a peer withheld. Returns null if none are missing. */
+/**
+ * Builds a request for one batch of payloads that a peer withheld. Returns null if none are
+ * missing.
+ */
 export function missingPayloads(scope: Scope): Uint8Array | null {
   const writer = new ByteWriter();
   writer.byte(PAYLOADS);
@@ -182,7 +213,9 @@ export function missingPayloads(scope: Scope): Uint8Array | null {
     // Skip a log whose valid operations are all applied: it cannot be waiting for payloads.
     if (log.folded >= log.foldable) continue;
     if (writer.at >= PAYLOADS_BYTES) break;
-    for (const sequence of log.stripped) if (!log.erasing.has(sequence)) last = writePosition(writer, last, log, sequence);
+    for (const sequence of log.stripped) {
+      if (!log.erasing.has(sequence)) last = writePosition(writer, last, log, sequence);
+    }
   }
   return writer.at === 1 ? null : writer.toBytes();
 }
@@ -196,7 +229,14 @@ function answerPayloadRequest(scope: Scope, request: ByteReader): SyncReply {
   while (request.at < request.end && writer.at < PAYLOADS_BYTES) {
     [log, sequence] = readPosition(scope, log, request);
     if (request.failed) return { ok: false, reason: 'bytes' };
-    if (log === null || sequence >= log.length || log.row(sequence) === -1 || log.stripped.has(sequence)) continue;
+    if (
+      log === null ||
+      sequence >= log.length ||
+      log.row(sequence) === -1 ||
+      log.stripped.has(sequence)
+    ) {
+      continue;
+    }
     const bytes = log.payload(sequence);
     last = writePosition(writer, last, log, sequence);
     writer.varint(bytes.length);
@@ -212,7 +252,13 @@ function applyPayloads(scope: Scope, from: ByteReader, now: number): DeltaResult
   while (from.at < from.end) {
     [log, sequence] = readPosition(scope, log, from);
     const bytes = from.raw(from.varint());
-    if (!from.failed && log?.erasing.has(sequence) === false && log.restorePayload(sequence, bytes)) added += 1;
+    if (
+      !from.failed &&
+      log?.erasing.has(sequence) === false &&
+      log.restorePayload(sequence, bytes)
+    ) {
+      added += 1;
+    }
   }
   if (added > 0) scope.release(now);
   return { added, forked: false, refused: [], bytes: from.failed };
@@ -240,10 +286,13 @@ export interface DeltaResult {
   readonly added: number;
   readonly forked: boolean;
   /**
-   * Rejected segments. The reasons `signature` and `bytes` (malformed) can also mean that the log has forked: see
-   * `requestWholeLogs`.
+   * Rejected segments. The reasons `signature` and `bytes` (malformed) can also mean that the log
+   * has forked: see `requestWholeLogs`.
    */
-  readonly refused: readonly { readonly log: LogName; readonly reason: LogRefusal | 'not-admitted' }[];
+  readonly refused: readonly {
+    readonly log: LogName;
+    readonly reason: LogRefusal | 'not-admitted';
+  }[];
   /** Whether the delta was malformed, so that the rest of it was not read. */
   readonly bytes: boolean;
 }
@@ -257,8 +306,16 @@ export interface DeltaLimits {
 }
 const NO_LIMITS: DeltaLimits = { segments: Infinity, operations: Infinity };
 
-/** Applies a delta from an untrusted peer. Each segment is verified and applied atomically. Never throws. */
-export function applyDelta(scope: Scope, delta: Uint8Array, now: number, limits: DeltaLimits = NO_LIMITS): DeltaResult {
+/**
+ * Applies a delta from an untrusted peer. Each segment is verified and applied atomically. Never
+ * throws.
+ */
+export function applyDelta(
+  scope: Scope,
+  delta: Uint8Array,
+  now: number,
+  limits: DeltaLimits = NO_LIMITS,
+): DeltaResult {
   const from = new ByteReader(delta);
   const refused: { log: LogName; reason: LogRefusal | 'not-admitted' }[] = [];
   let added = 0;
@@ -278,7 +335,9 @@ export function applyDelta(scope: Scope, delta: Uint8Array, now: number, limits:
   if (segments > limits.segments) return { ...malformed, forked };
   for (let i = 0; i < segments; i++) {
     const segment = readSegment(from);
-    if (segment === null || segment.count > limits.operations) return { added, forked, refused, bytes: true };
+    if (segment === null || segment.count > limits.operations) {
+      return { added, forked, refused, bytes: true };
+    }
     const taken = scope.take(segment, now);
     if (!taken.ok) {
       refused.push({ log: taken.log, reason: taken.reason });
@@ -291,8 +350,8 @@ export function applyDelta(scope: Scope, delta: Uint8Array, now: number, limits:
 }
 
 /**
- * Splits a delta into pieces of about `bytesMax` that can be applied one by one. Segments are not split, and there is always at
- * least one piece.
+ * Splits a delta into pieces of about `bytesMax` that can be applied one by one. Segments are not
+ * split, and there is always at least one piece.
  */
 export function splitDelta(
   delta: Uint8Array,
@@ -323,10 +382,11 @@ export function splitDelta(
 }
 
 /**
- * Builds a request for a peer that has the same log heads but a different state. `cells` is the peer's sketch of its records (the
- * states of its memories). The request asks for:
+ * Builds a request for a peer that has the same log heads but a different state. `cells` is the
+ * peer's sketch of its records (the states of its memories). The request asks for:
  * - the rest of each log that is not fully applied here;
- * - the whole of each log that contributes to a differing record, or of every log if the sketch cannot be decoded.
+ * - the whole of each log that contributes to a differing record, or of every log if the sketch
+ *   cannot be decoded.
  *
  * After each log, it yields the number of records examined, so that the caller can pause.
  */
@@ -340,31 +400,44 @@ export function* compareStates(scope: Scope, cells: Uint8Array): Generator<numbe
     for (let at = log.base; at < log.base + log.records.length; at++) {
       const record = scope.fold.record(makeDot(log.index, at));
       if (record === null || !differingDigests.has(record.low)) continue;
-      for (let i = 0; i < record.live.length; i += 2) logs.add(scope.logs[Math.floor(record.live[i]! / DOTS_PER_LOG)]!);
+      for (let i = 0; i < record.live.length; i += 2) {
+        logs.add(scope.logs[Math.floor(record.live[i]! / DOTS_PER_LOG)]!);
+      }
     }
     yield log.records.length + 1;
   }
   const from = (log: Log): number => (log.folded < log.foldable ? log.folded : 0);
   return writeEntries(
-    [...logs].map((log) => ({ low: log.low, high: log.high, length: from(log), frozen: log.frozenAt !== null })),
+    [...logs].map((log) => ({
+      low: log.low,
+      high: log.high,
+      length: from(log),
+      frozen: log.frozenAt !== null,
+    })),
   );
 }
 
 /**
- * Builds a request for the whole of each log whose segment failed verification, or returns null if there is none. Either the
- * sender forged the segment, or the log has forked, which the whole log will prove. Send this request only once per exchange,
- * because a forged log would just be rejected again.
+ * Builds a request for the whole of each log whose segment failed verification, or returns null if
+ * there is none. Either the sender forged the segment, or the log has forked, which the whole log
+ * will prove. Send this request only once per exchange, because a forged log would just be rejected
+ * again.
  */
 export function requestWholeLogs(scope: Scope, { refused }: DeltaResult): Uint8Array | null {
   const entries: LogEntry[] = [];
   for (const { log: name, reason } of refused) {
     const log = reason === 'signature' || reason === 'bytes' ? scope.log(name) : null;
-    if (log !== null) entries.push({ low: log.low, high: log.high, length: 0, frozen: log.frozenAt !== null });
+    if (log !== null) {
+      entries.push({ low: log.low, high: log.high, length: 0, frozen: log.frozenAt !== null });
+    }
   }
   return entries.length === 0 ? null : writeEntries(entries);
 }
 
-/** Encodes all signed operations and fork proofs as one delta, from which `applyDelta` can rebuild the scope. */
+/**
+ * Encodes all signed operations and fork proofs as one delta, from which `applyDelta` can rebuild
+ * the scope.
+ */
 export function wholeDelta(scope: Scope): Uint8Array {
   const segments = scope.logs.flatMap((each) => each.segments(0, Infinity));
   return writeDelta([...scope.forks.values()], segments);
@@ -406,8 +479,15 @@ function writeWants(wants: {
     writer.byte(wants.all ? ALL : 0);
     writer.varint(wants.logs.length);
     for (const log of wants.logs) {
-      writeEntry(writer, { low: log.low, high: log.high, length: log.signed, frozen: log.frozenAt !== null });
-      if (wants.all) writeInt32(writer, log.frozenAt ?? (log.signed === 0 ? 0 : log.lowAt(log.signed - 1)));
+      writeEntry(writer, {
+        low: log.low,
+        high: log.high,
+        length: log.signed,
+        frozen: log.frozenAt !== null,
+      });
+      if (wants.all) {
+        writeInt32(writer, log.frozenAt ?? (log.signed === 0 ? 0 : log.lowAt(log.signed - 1)));
+      }
     }
     writer.varint(wants.digests.length);
     for (const [low, high] of wants.digests) {
@@ -450,7 +530,9 @@ function readWants(bytes: Uint8Array): Wants | null {
   const digests: (readonly [number, number])[] = [];
   const digestCount = from.varint();
   if (digestCount > from.end - from.at) return null;
-  for (let i = 0; i < digestCount && !from.failed; i++) digests.push([readInt32(from), readInt32(from)]);
+  for (let i = 0; i < digestCount && !from.failed; i++) {
+    digests.push([readInt32(from), readInt32(from)]);
+  }
   return from.failed || from.at !== from.end ? null : { all: flags === ALL, entries, digests };
 }
 

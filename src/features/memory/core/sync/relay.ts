@@ -1,17 +1,30 @@
 /**
- * The part of the memory actor that gives the "relay" access to the scopes. The relay is the code that syncs with a shared store,
- * such as Redis or PostgreSQL. It runs outside the actor, but may touch the scopes only during a turn. Its data can be larger
- * than a message, so it registers a job in `RelayJobs` and sends only the job's number.
+ * The part of the memory actor that gives the "relay" access to the scopes. The relay is the code
+ * that syncs with a shared store, such as Redis or PostgreSQL. It runs outside the actor, but may
+ * touch the scopes only during a turn. Its data can be larger than a message, so it registers a job
+ * in `RelayJobs` and sends only the job's number.
  *
- * This part also stores claims. A claim is the idempotency key with which a memory was learned, kept until the shared store has
- * that memory.
+ * This part also stores claims. A claim is the idempotency key with which a memory was learned,
+ * kept until the shared store has that memory.
  */
 import { memory } from '../../../../core/contracts/index.ts';
 import { sha256Hex } from '../../../../core/kernel/index.ts';
 import type { StoredRecord } from '../../../../core/ports/index.ts';
 import { type TableOf, isRecordOf } from '../../../../core/ports/tables.ts';
-import { type Contract, defineContract, type Envelope, Type } from '../../../../core/protocol/index.ts';
-import { type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, type Turn } from '../actor-part.ts';
+import {
+  type Contract,
+  defineContract,
+  type Envelope,
+  Type,
+} from '../../../../core/protocol/index.ts';
+import {
+  type MessageHandler,
+  type MessageTurn,
+  errorAnswer,
+  on,
+  type MemoryPart,
+  type Turn,
+} from '../actor-part.ts';
 import type { ScopeRegistry } from '../scopes/scope-registry.ts';
 
 const CLAIM_TABLE: TableOf<'claim', string> = 'claim';
@@ -40,13 +53,19 @@ export interface RelayJobs {
 
 export class Relay implements MemoryPart {
   readonly name = 'relay';
-  readonly handles: readonly MessageHandler[] = [on(RelayIntent, ({ job }, incoming) => this.#run(job, incoming))];
+  readonly handles: readonly MessageHandler[] = [
+    on(RelayIntent, ({ job }, incoming) => this.#run(job, incoming)),
+  ];
   readonly #scopes: ScopeRegistry;
   readonly #jobs: RelayJobs;
   readonly #replaced: (scope: string, turn: Turn) => void;
   readonly #claims: Map<string, string> = new Map();
 
-  constructor(scopes: ScopeRegistry, jobs: RelayJobs, replaced: (scope: string, turn: Turn) => void) {
+  constructor(
+    scopes: ScopeRegistry,
+    jobs: RelayJobs,
+    replaced: (scope: string, turn: Turn) => void,
+  ) {
     this.#scopes = scopes;
     this.#jobs = jobs;
     this.#replaced = replaced;
@@ -57,11 +76,23 @@ export class Relay implements MemoryPart {
   }
 
   /**
-   * Stores a claim in the same commit as its memory. Even after a crash, this replica can then find out whether another replica
-   * used the same idempotency key first. A key that equals the message's id is only the default, and needs no claim.
+   * Stores a claim in the same commit as its memory. Even after a crash, this replica can then find
+   * out whether another replica used the same idempotency key first. A key that equals the
+   * message's id is only the default, and needs no claim.
    */
-  recordClaim({ type, id, source, idempotencyKey }: Envelope, answer: memory.MemoryAnswer, { out }: Turn): void {
-    if (!this.#jobs.deduplicates || type !== memory.LearnIntent.type || idempotencyKey === id || !answer.ok) return;
+  recordClaim(
+    { type, id, source, idempotencyKey }: Envelope,
+    answer: memory.MemoryAnswer,
+    { out }: Turn,
+  ): void {
+    if (
+      !this.#jobs.deduplicates ||
+      type !== memory.LearnIntent.type ||
+      idempotencyKey === id ||
+      !answer.ok
+    ) {
+      return;
+    }
     const key = claimKey(source, idempotencyKey);
     this.#claims.set(answer.id!, key);
     out.put(CLAIM_TABLE, answer.id!, key);
@@ -70,13 +101,24 @@ export class Relay implements MemoryPart {
   #run(job: number, incoming: MessageTurn): memory.MemoryAnswer {
     const { speaker: requester, now, ctx, out } = incoming;
     if (!requester.operator) {
-      return errorAnswer('denied', `${requester.name} may not sync with a shared store: only an operator may`);
+      return errorAnswer(
+        'denied',
+        `${requester.name} may not sync with a shared store: only an operator may`,
+      );
     }
     const dropClaim = (id: string): void => {
       if (this.#claims.delete(id)) out.put(CLAIM_TABLE, id, null);
     };
     const replaced = (scope: string): void => this.#replaced(scope, incoming);
-    this.#jobs.run(job, { now, ctx, out, scopes: this.#scopes, claims: this.#claims, dropClaim, replaced });
+    this.#jobs.run(job, {
+      now,
+      ctx,
+      out,
+      scopes: this.#scopes,
+      claims: this.#claims,
+      dropClaim,
+      replaced,
+    });
     return { ok: true };
   }
 }

@@ -1,16 +1,19 @@
 /**
- * The part of the memory actor that tracks how many operations each replica of a scope has, and acts on that:
+ * The part of the memory actor that tracks how many operations each replica of a scope has, and
+ * acts on that:
  *
  * - It lets requests wait until enough replicas have a write (barriers).
  * - It compacts the operations that all replicas have.
  * - It starts snapshot transfers for replicas that lack compacted operations.
- * - It reports withheld operations, exceeded quotas, and forked logs (whose author signed two histories).
+ * - It reports withheld operations, exceeded quotas, and forked logs (whose author signed two
+ *   histories).
  *
- * Hosts periodically announce their heads, which here means the signed length of each log. A peer that announces operations but
- * never sends them is withholding them. A log's `base` is its compaction point, and `folded` counts its applied operations.
+ * Hosts periodically announce their heads, which here means the signed length of each log. A peer
+ * that announces operations but never sends them is withholding them. A log's `base` is its
+ * compaction point, and `folded` counts its applied operations.
  *
- * The log lengths at the last successful sync with each peer are durable, so that hosts that rarely connect can compact too.
- * Other progress is rebuilt by syncing after a restart.
+ * The log lengths at the last successful sync with each peer are durable, so that hosts that rarely
+ * connect can compact too. Other progress is rebuilt by syncing after a restart.
  */
 import { memory } from '../../../../core/contracts/index.ts';
 import { base64, fromBase64, hex, type Millis } from '../../../../core/kernel/index.ts';
@@ -23,7 +26,14 @@ import { DOTS_PER_LOG } from '../log/live-record.ts';
 import { isRepaired, repairForks } from '../log/fork-repair.ts';
 import { ByteReader, withWriter } from '../log/byte-codec.ts';
 import type { Log } from '../log/log.ts';
-import { type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, type Turn } from '../actor-part.ts';
+import {
+  type MessageHandler,
+  type MessageTurn,
+  errorAnswer,
+  on,
+  type MemoryPart,
+  type Turn,
+} from '../actor-part.ts';
 import type { ScopeRegistry } from '../scopes/scope-registry.ts';
 import type { SyncResult } from './sync-session.ts';
 import { rankHosts } from './placement.ts';
@@ -33,16 +43,18 @@ import type { PeerSync } from './peer-sync.ts';
 const COMPACTION_DELAY_MS: Millis = 20;
 const BARRIER_TIMEOUT_MS: Millis = 30_000;
 const COMPACTION_MIN = 1024; // a compaction starts only when this many operations are eligible
-// Operations per compaction, although it always covers at least one whole log. Kept small, because the operations that remain are
-// copied in a single turn.
+// Operations per compaction, although it always covers at least one whole log. Kept small, because
+// the operations that remain are copied in a single turn.
 const COMPACTION_BATCH = 256;
 const COMPACTION_STEP = 400; // operations read per turn, in well under a millisecond
 const DAY: Millis = 86_400_000;
 const HEADS_MAX = 4000; // log heads per message
-const ANNOUNCEMENTS_PER_TURN = 16; // scopes whose heads are announced per turn, or fewer if they have many replicas
+// Scopes whose heads are announced per turn, or fewer if they have many replicas.
+const ANNOUNCEMENTS_PER_TURN = 16;
 /** By peer and scope, the log lengths that the peer is known to have. */
 const PEER_LENGTHS_TABLE = 'held';
-const PEER_LENGTHS_BYTES_MAX = 180_000; // stays below a record's size limit in base64; a longer list is kept only in RAM
+// Stays below a record's size limit in base64; a longer list is kept only in RAM.
+const PEER_LENGTHS_BYTES_MAX = 180_000;
 
 /** A peer's announcement that it has more of a log than this host. */
 interface AnnouncedLog {
@@ -52,11 +64,14 @@ interface AnnouncedLog {
   readonly log: string;
   readonly length: number;
   readonly since: Millis;
-  /** How many syncs with the peer have ended since the announcement without delivering the operations. */
+  /**
+   * How many syncs with the peer have ended since the announcement without delivering the
+   * operations.
+   */
   barren: number;
 }
-// A peer is reported as withholding after this many syncs without the announced operations. One is not enough, because it may
-// have ended before the peer had them.
+// A peer is reported as withholding after this many syncs without the announced operations. One is
+// not enough, because it may have ended before the peer had them.
 const EMPTY_SYNCS_MAX = 2;
 
 /** A problem with a peer or an author, reported to this host's operator. */
@@ -73,7 +88,10 @@ export interface ReplicaProblem {
   readonly what: string;
 }
 
-/** A wait until `needed` of the scope's `of` replicas, including this one, have synced with this host since the time `since`. */
+/**
+ * A wait until `needed` of the scope's `of` replicas, including this one, have synced with this
+ * host since the time `since`.
+ */
 interface Barrier {
   readonly scope: string;
   readonly since: Millis;
@@ -93,7 +111,10 @@ export class Replicas implements MemoryPart {
   readonly #barriers: Map<string, Barrier> = new Map();
   /** Running compactions by scope. Null means that one is scheduled to start. */
   readonly #compactions: Map<string, Compaction | null> = new Map();
-  /** Scopes whose compaction has started and continues in further batches, even below `COMPACTION_MIN`. */
+  /**
+   * Scopes whose compaction has started and continues in further batches, even below
+   * `COMPACTION_MIN`.
+   */
   readonly #continuing: Set<string> = new Set();
   /** By scope, an enlarged batch size, if the default one allowed no progress. */
   readonly #batchSizes: Map<string, number> = new Map();
@@ -111,8 +132,9 @@ export class Replicas implements MemoryPart {
   readonly #host: string;
   #barrierCount = 0;
   /**
-   * A wait until enough replicas have synced with this host since the time `since`. `needed` and `of` are the required and the
-   * total number of replicas, both including this one. `hosts` has the peers that have synced so far.
+   * A wait until enough replicas have synced with this host since the time `since`. `needed` and
+   * `of` are the required and the total number of replicas, both including this one. `hosts` has
+   * the peers that have synced so far.
    */
   #isAnnouncing = false;
 
@@ -123,12 +145,14 @@ export class Replicas implements MemoryPart {
     this.#syncs = syncs;
     this.#transfers = new SnapshotTransfers(`${this.name}/snapshot`, scopes, config.quota, {
       onScopeReplaced: (peer, name, turn) => {
-        this.#peerLengths.delete(name); // the scope was replaced by a merged copy, which numbers its logs differently
+        // The scope was replaced by a merged copy, which numbers its logs differently.
+        this.#peerLengths.delete(name);
         this.#compactions.delete(name);
         this.#syncs.restart(peer, name, turn);
       },
       released: (name, { now, out }) => this.#scheduleCompaction(name, now, out),
-      counted: (peer, name, direction, operations) => syncs.countCompacted(peer, name, direction, operations),
+      counted: (peer, name, direction, operations) =>
+        syncs.countCompacted(peer, name, direction, operations),
       carried: (peer, direction, bytes, { out }) => syncs.countTraffic(peer, direction, bytes, out),
     });
     syncs.reconnected = (peer) => this.#transfers.reconnected(peer);
@@ -168,7 +192,10 @@ export class Replicas implements MemoryPart {
     return this.#compactions.size > 0 || this.merging;
   }
 
-  /** Whether a snapshot is being merged. Readers do not see all of it yet, and the store still has the logs that it replaces. */
+  /**
+   * Whether a snapshot is being merged. Readers do not see all of it yet, and the store still has
+   * the logs that it replaces.
+   */
   get merging(): boolean {
     return this.#transfers.merging;
   }
@@ -184,7 +211,10 @@ export class Replicas implements MemoryPart {
     for (const peer of this.#syncs.peersFor(name)) this.#syncs.restart(peer, name, turn);
   }
 
-  /** Called when operations were written or received. Repairs forks, and schedules head announcements and compaction. */
+  /**
+   * Called when operations were written or received. Repairs forks, and schedules head
+   * announcements and compaction.
+   */
   onScopeChanged(scope: string, turn: Turn): void {
     const { now, out } = turn;
     this.#transfers.onScopeChanged(scope, turn);
@@ -200,7 +230,9 @@ export class Replicas implements MemoryPart {
     const entryScope = this.#scopes.get(name);
     if (entryScope === null || entryScope.scope.forks.size === 0) return;
     const operations = repairForks(entryScope.scope, this.#scopes.keys, now);
-    if (operations > 0) out.audit({ kind: 'decision', body: { memory: 'fork-repaired', scope: name, operations } });
+    if (operations > 0) {
+      out.audit({ kind: 'decision', body: { memory: 'fork-repaired', scope: name, operations } });
+    }
     if (entryScope.scope.changed.size > 0) this.#scopes.getForWrite(name, out);
   }
 
@@ -221,8 +253,8 @@ export class Replicas implements MemoryPart {
   }
 
   /**
-   * Calls `done` once enough replicas for `level` have synced with this one, or after the timeout `within`. Peers for which
-   * `isUpToDate` returns true count without a sync.
+   * Calls `done` once enough replicas for `level` have synced with this one, or after the timeout
+   * `within`. Peers for which `isUpToDate` returns true count without a sync.
    */
   barrier(
     scope: string,
@@ -244,7 +276,9 @@ export class Replicas implements MemoryPart {
     for (const peer of peers) this.#syncs.begin(peer, scope, turn);
   }
 
-  /** Continues a compaction (`cut`) or a snapshot transfer, times out a barrier, or announces heads. */
+  /**
+   * Continues a compaction (`cut`) or a snapshot transfer, times out a barrier, or announces heads.
+   */
   timer(key: string, turn: Turn): void {
     const [, what, ...rest] = key.split('/');
     if (what === 'cut') {
@@ -270,13 +304,26 @@ export class Replicas implements MemoryPart {
     }
   }
 
-  /** Handles the result of a sync: requests a snapshot if needed, records the peer's progress and completes barriers. */
-  #onSyncEnded(peer: string, { scope: name, outcome, began, lengths, behind }: SyncResult, turn: Turn): void {
+  /**
+   * Handles the result of a sync: requests a snapshot if needed, records the peer's progress and
+   * completes barriers.
+   */
+  #onSyncEnded(
+    peer: string,
+    { scope: name, outcome, began, lengths, behind }: SyncResult,
+    turn: Turn,
+  ): void {
     const { out } = turn;
     const scope = this.#scopes.get(name)?.scope;
     if (scope === undefined || outcome === 'refused') return;
     for (const announcement of this.#announcedByPeers.values()) {
-      if (announcement.peer === peer && announcement.scope === name && began >= announcement.since) announcement.barren += 1;
+      if (
+        announcement.peer === peer &&
+        announcement.scope === name &&
+        began >= announcement.since
+      ) {
+        announcement.barren += 1;
+      }
     }
     this.#repairForks(name, turn);
     if (outcome === 'unequal') {
@@ -298,12 +345,16 @@ export class Replicas implements MemoryPart {
     }
   }
 
-  /** Records how much of each log the peer has. This is stored only if the scope is large enough to compact. */
+  /**
+   * Records how much of each log the peer has. This is stored only if the scope is large enough to
+   * compact.
+   */
   #recordPeerLengths(peer: string, name: string, lengths: Uint32Array, { now, out }: Turn): void {
     const hosts = this.#peerLengthsFor(name);
     const before = hosts.get(peer);
     hosts.set(peer, lengths);
-    const isUnchanged = before?.length === lengths.length && before.every((each, i) => each === lengths[i]);
+    const isUnchanged =
+      before?.length === lengths.length && before.every((each, i) => each === lengths[i]);
     if (isUnchanged || !this.#isWorthCompacting(name)) return;
     withWriter((to) => {
       for (const [i, { first }] of this.#scopes.get(name)!.scope.logs.entries()) {
@@ -311,7 +362,9 @@ export class Replicas implements MemoryPart {
         to.raw(first.subarray(0, 8));
         to.varint(lengths[i]!);
       }
-      if (to.at <= PEER_LENGTHS_BYTES_MAX) out.put(PEER_LENGTHS_TABLE, `${peer} ${name}`, base64(to.bytes.subarray(0, to.at)));
+      if (to.at <= PEER_LENGTHS_BYTES_MAX) {
+        out.put(PEER_LENGTHS_TABLE, `${peer} ${name}`, base64(to.bytes.subarray(0, to.at)));
+      }
     });
     this.#scheduleCompaction(name, now, out);
   }
@@ -322,7 +375,11 @@ export class Replicas implements MemoryPart {
       token,
       level,
       within = BARRIER_TIMEOUT_MS,
-    }: { readonly token: string; readonly level: memory.ConsistencyLevel; readonly within?: Millis },
+    }: {
+      readonly token: string;
+      readonly level: memory.ConsistencyLevel;
+      readonly within?: Millis;
+    },
     incoming: MessageTurn,
   ): memory.MemoryAnswer {
     const { speaker: requester, envelope } = incoming;
@@ -336,25 +393,35 @@ export class Replicas implements MemoryPart {
     };
     const dot = parseEntryId(scope.scope, token)!;
     const lengths = this.#peerLengthsFor(scope.name);
-    const isUpToDate = (peer: string): boolean => (lengths.get(peer)?.[Math.floor(dot / DOTS_PER_LOG)] ?? 0) > dot % DOTS_PER_LOG;
+    const isUpToDate = (peer: string): boolean =>
+      (lengths.get(peer)?.[Math.floor(dot / DOTS_PER_LOG)] ?? 0) > dot % DOTS_PER_LOG;
     this.barrier(scope.name, level, within, incoming, done, isUpToDate);
     return { ok: true };
   }
 
-  /** Whether the scope has enough uncompacted operations. An end user's scope keeps all, because they are its history. */
+  /**
+   * Whether the scope has enough uncompacted operations. An end user's scope keeps all, because
+   * they are its history.
+   */
   #isWorthCompacting(name: string): boolean {
     if (isUserScope(name)) return false;
     const scope = this.#scopes.get(name)?.scope;
-    return scope !== undefined && scope.logs.reduce((sum, log) => sum + log.folded - log.base, 0) >= COMPACTION_MIN;
+    return (
+      scope !== undefined &&
+      scope.logs.reduce((sum, log) => sum + log.folded - log.base, 0) >= COMPACTION_MIN
+    );
   }
 
   /**
-   * Returns a function that gives how many operations of a log may be compacted: those that every replica has and that are past
-   * the retention period. The cutoff is rounded to whole days, so that all replicas use the same one.
+   * Returns a function that gives how many operations of a log may be compacted: those that every
+   * replica has and that are past the retention period. The cutoff is rounded to whole days, so
+   * that all replicas use the same one.
    */
   #compactableLength(name: string, turn: Turn): (log: Log) => number {
     const { now } = turn;
-    const hosts = this.#requiredPeers(name, turn).map((peer) => this.#peerLengths.get(name)?.get(peer));
+    const hosts = this.#requiredPeers(name, turn).map((peer) =>
+      this.#peerLengths.get(name)?.get(peer),
+    );
     const until = Math.floor((now - this.#config.retention) / DAY) * DAY;
     return (log) => {
       const length = Math.min(log.signed, ...hosts.map((lengths) => lengths?.[log.index] ?? 0));
@@ -371,19 +438,27 @@ export class Replicas implements MemoryPart {
   }
 
   /**
-   * Returns the peers that must have an operation before it is compacted. Peers that have been absent for longer than
-   * `evictAfter` are left out, but only if the remaining hosts are a majority. Otherwise both sides of a network partition could
-   * compact operations that the other side lacks. With exactly half, the side that has the first host in the order of `rankHosts`
+   * Returns the peers that must have an operation before it is compacted. Peers that have been
+   * absent for longer than `evictAfter` are left out, but only if the remaining hosts are a
+   * majority. Otherwise both sides of a network partition could compact operations that the other
+   * side lacks. With exactly half, the side that has the first host in the order of `rankHosts`
    * counts as the majority.
    */
   #requiredPeers(name: string, { now, out }: Turn): readonly string[] {
     const peers = this.#syncs.peersFor(name);
-    const reachable = peers.filter((peer) => this.#syncs.timeSinceInSync(peer, name, now) <= this.#config.evictAfter);
+    const reachable = peers.filter(
+      (peer) => this.#syncs.timeSinceInSync(peer, name, now) <= this.#config.evictAfter,
+    );
     if (reachable.length === peers.length) return peers;
     const present = reachable.length + 1;
     const all = peers.length + 1;
     const first = rankHosts(name, [...peers, this.#host])[0]!;
-    if (present * 2 < all || (present * 2 === all && first !== this.#host && !reachable.includes(first))) return peers;
+    if (
+      present * 2 < all ||
+      (present * 2 === all && first !== this.#host && !reachable.includes(first))
+    ) {
+      return peers;
+    }
     for (const host of peers) {
       if (reachable.includes(host) || this.#evicted.has(`${host} ${name}`)) continue;
       this.#evicted.add(`${host} ${name}`);
@@ -405,7 +480,10 @@ export class Replicas implements MemoryPart {
       });
       this.#compactions.set(name, compaction);
     }
-    if (compaction === null || compaction.eligible < (this.#continuing.has(name) ? 1 : COMPACTION_MIN)) {
+    if (
+      compaction === null ||
+      compaction.eligible < (this.#continuing.has(name) ? 1 : COMPACTION_MIN)
+    ) {
       this.#continuing.delete(name);
       return void this.#compactions.delete(name);
     }
@@ -414,7 +492,8 @@ export class Replicas implements MemoryPart {
       return;
     }
     this.#compactions.delete(name);
-    // Logs that refer to each other can only be compacted together, so double the batch size if nothing was dropped.
+    // Logs that refer to each other can only be compacted together, so double the batch size if
+    // nothing was dropped.
     if (compaction.dropped > 0) this.#batchSizes.delete(name);
     else this.#batchSizes.set(name, (this.#batchSizes.get(name) ?? COMPACTION_BATCH) * 2);
     if (compaction.dropped > 0 && compaction.dropped < compaction.eligible) {
@@ -426,7 +505,8 @@ export class Replicas implements MemoryPart {
     this.#scopes.getForWrite(name, out);
   }
 
-  // Announces the log lengths to peers, so that they can detect operations that are being withheld from them.
+  // Announces the log lengths to peers, so that they can detect operations that are being withheld
+  // from them.
 
   #announceHeads(peers: readonly string[], name: string, { out }: Turn): void {
     const scope = this.#scopes.get(name)?.scope;
@@ -443,18 +523,27 @@ export class Replicas implements MemoryPart {
     const data = { scope: name, heads };
     for (const peer of outdated) {
       this.#announcedTotals.set(`${peer} ${name}`, total);
-      if (heads !== '') out.send({ contract: memory.HeadsState, data, audience: peer, subject: name });
+      if (heads !== '') {
+        out.send({ contract: memory.HeadsState, data, audience: peer, subject: name });
+      }
     }
   }
 
-  /** Handles a peer's announcement, and remembers each log of which the peer has more than this host. */
+  /**
+   * Handles a peer's announcement, and remembers each log of which the peer has more than this
+   * host.
+   */
   #compareHeads(
     { scope: name, heads }: { readonly scope: string; readonly heads: string },
     { envelope, now }: MessageTurn,
   ): null {
     const scope = this.#scopes.get(name)?.scope;
     const bytes = fromBase64(heads);
-    if (scope === undefined || bytes === null || mayHold(envelope.source, name, this.#scopes.settings(name)) !== 'yes') {
+    if (
+      scope === undefined ||
+      bytes === null ||
+      mayHold(envelope.source, name, this.#scopes.settings(name)) !== 'yes'
+    ) {
       return null;
     }
     const from = new ByteReader(bytes);
@@ -463,8 +552,11 @@ export class Replicas implements MemoryPart {
       const log = hex(from.raw(8));
       const length = from.varint();
       const key = `${peer} ${name} ${log}`;
-      // `declined` has the logs that this host has rejected itself, which the peer is therefore not withholding.
-      if (from.failed || length <= this.#localLength(name, log) || scope.declined.has(log)) continue;
+      // `declined` has the logs that this host has rejected itself, which the peer is therefore not
+      // withholding.
+      if (from.failed || length <= this.#localLength(name, log) || scope.declined.has(log)) {
+        continue;
+      }
       const known = this.#announcedByPeers.get(key);
       if (known !== undefined || this.#announcedByPeers.size < HEADS_MAX) {
         this.#announcedByPeers.set(key, {
@@ -486,12 +578,18 @@ export class Replicas implements MemoryPart {
 
   #reportProblems({ out }: Turn): void {
     for (const [key, { scope, log, length }] of this.#announcedByPeers) {
-      if (this.#localLength(scope, log) >= length || this.#scopes.get(scope)?.scope.declined.has(log) === true) {
+      if (
+        this.#localLength(scope, log) >= length ||
+        this.#scopes.get(scope)?.scope.declined.has(log) === true
+      ) {
         this.#announcedByPeers.delete(key);
       }
     }
     const problems = this.problems();
-    out.measure('skein_memory_withheld_logs', problems.filter(({ kind }) => kind === 'withheld').length);
+    out.measure(
+      'skein_memory_withheld_logs',
+      problems.filter(({ kind }) => kind === 'withheld').length,
+    );
     for (const { kind, scope, who, what } of problems) {
       const key = `${kind} ${scope} ${who}`;
       if (this.#audited.has(key) || this.#audited.size >= HEADS_MAX) continue;
@@ -504,7 +602,8 @@ export class Replicas implements MemoryPart {
     const found: ReplicaProblem[] = [...this.#transfers.refusals()];
     const withheld = new Map<string, number>();
     for (const { peer, scope, log, length, barren } of this.#announcedByPeers.values()) {
-      // Skip a peer that may no longer hold the scope: a revoked peer has later operations of its own that no replica accepts.
+      // Skip a peer that may no longer hold the scope: a revoked peer has later operations of its
+      // own that no replica accepts.
       if (
         barren < EMPTY_SYNCS_MAX ||
         this.#transfers.isDownloading(scope) ||
@@ -517,13 +616,20 @@ export class Replicas implements MemoryPart {
     }
     for (const [key, count] of withheld) {
       const [who = '', scope = ''] = key.split(' ');
-      found.push({ kind: 'withheld', scope, who, what: `reports ${count} more operations but has not sent them` });
+      found.push({
+        kind: 'withheld',
+        scope,
+        who,
+        what: `reports ${count} more operations but has not sent them`,
+      });
     }
     for (const name of this.#scopes.loaded()) {
       const scope = this.#scopes.get(name)?.scope;
       if (scope === undefined) continue;
       const overQuotaKeys = new Set(
-        [...scope.declined.values()].filter(({ reason }) => reason === 'quota').map(({ log }) => hex(log.author)),
+        [...scope.declined.values()]
+          .filter(({ reason }) => reason === 'quota')
+          .map(({ log }) => hex(log.author)),
       );
       for (const key of overQuotaKeys) {
         found.push({
@@ -537,7 +643,12 @@ export class Replicas implements MemoryPart {
         if (isRepaired(scope, forked)) continue;
         const { name: log, frozenAt } = forked;
         const what = `signed two histories: operation ${frozenAt} and all later ones are ignored`;
-        found.push({ kind: 'forked', scope: name, who: this.#hostNameForKey(hex(log.author), name), what });
+        found.push({
+          kind: 'forked',
+          scope: name,
+          who: this.#hostNameForKey(hex(log.author), name),
+          what,
+        });
       }
     }
     return found;
@@ -546,6 +657,9 @@ export class Replicas implements MemoryPart {
   /** Returns the address of the host with this key, or `key/<prefix>` if it is unknown. */
   #hostNameForKey(key: string, scope: string): string {
     const { replicas, members } = this.#scopes.settings(scope);
-    return [...replicas, ...(members ?? [])].find((each) => each.key === key)?.host ?? `key/${key.slice(0, 16)}`;
+    return (
+      [...replicas, ...(members ?? [])].find((each) => each.key === key)?.host ??
+      `key/${key.slice(0, 16)}`
+    );
   }
 }

@@ -7,16 +7,21 @@ const CUTS_AT_ONCE = { retention: -86_400_000 };
 
 const count = (host) => host.engrams().length;
 const transfers = (host) => host.room.query({ ask: 'transfers' });
-const storedParts = (host) => [...host.records.values()].filter(({ table }) => table === 'snapshot').length;
+const storedParts = (host) =>
+  [...host.records.values()].filter(({ table }) => table === 'snapshot').length;
 const partsSent = (net) => net.wire.filter(({ text }) => text.includes('"of":')).length;
 const logBytes = (host) =>
   [...host.records.values()]
-    .flatMap(({ table, text }) => (table === 'log' ? Buffer.from(text, 'base64').toString('latin1') : []))
+    .flatMap(({ table, text }) =>
+      table === 'log' ? Buffer.from(text, 'base64').toString('latin1') : [],
+    )
     .join();
 
 function introduce(net, numbers) {
   const replicas = numbers.map((n) => net.replica(n));
-  for (const n of numbers) net.hosts[n].say(net.hosts[n].address, memory.ReplicateIntent, { scope: SCOPE, replicas });
+  for (const n of numbers) {
+    net.hosts[n].say(net.hosts[n].address, memory.ReplicateIntent, { scope: SCOPE, replicas });
+  }
 }
 
 /** Writes enough for the host to compact, and returns the id of the one memory that this adds. */
@@ -29,7 +34,9 @@ function age(net, n) {
   return id;
 }
 
-/** Host 0 has a snapshot of several parts, of which host 1 has received three when the line is cut. */
+/**
+ * Host 0 has a snapshot of several parts, of which host 1 has received three when the line is cut.
+ */
 function interrupted() {
   const net = new MemoryNet(2, CUTS_AT_ONCE);
   const pages = Array.from({ length: 30 }, (_, i) =>
@@ -39,7 +46,9 @@ function interrupted() {
   introduce(net, [0, 1]);
   for (let left = 1000; left > 0 && storedParts(net.hosts[1]) < 3; left--) net.run(1);
   net.cut.add('0-1');
-  expect(transfers(net.hosts[1])).toMatchObject([{ phase: 'receiving', scope: SCOPE, bytes: 3 * 65_536 }]);
+  expect(transfers(net.hosts[1])).toMatchObject([
+    { phase: 'receiving', scope: SCOPE, bytes: 3 * 65_536 },
+  ]);
   net.run(10);
   return { net, pages };
 }
@@ -67,12 +76,17 @@ describe('replicas that compacted before their first sync', () => {
       (text) => a.say('ann', memory.LearnIntent, { text }).id,
     );
     net.run(1000);
-    for (const n of [0, 1]) net.hosts[n].say('ann', memory.ReviseIntent, { id: port, text: `port 8${n + 1}` });
+    for (const n of [0, 1]) {
+      net.hosts[n].say('ann', memory.ReviseIntent, { id: port, text: `port 8${n + 1}` });
+    }
     net.run(1000);
     for (const n of [0, 1]) introduce(net, [n]);
     a.say('ann', memory.EraseIntent, { id: secret });
     a.say('ann', memory.RetractIntent, { id: wrong });
-    a.say('ann', memory.ResolveIntent, { conflict: b.conflicts()[0].id, verdict: { text: 'port 83' } });
+    a.say('ann', memory.ResolveIntent, {
+      conflict: b.conflicts()[0].id,
+      verdict: { text: 'port 83' },
+    });
     for (const n of [0, 1]) age(net, n);
     expect(logBytes(b)).toContain('a secret');
     introduce(net, [0, 1]);
@@ -84,7 +98,9 @@ describe('replicas that compacted before their first sync', () => {
       expect(host.conflicts()).toEqual([]);
       expect(transfers(host)).toEqual([]);
       expect(host.room.query({ ask: 'troubles' })).toEqual([]);
-      expect([...host.records.values()].some(({ table }) => table === memory.ERASED_TABLE)).toBe(true);
+      expect([...host.records.values()].some(({ table }) => table === memory.ERASED_TABLE)).toBe(
+        true,
+      );
     }
   });
 });
@@ -115,14 +131,22 @@ describe('an interrupted snapshot', () => {
 
 describe('a snapshot beyond the quota', () => {
   it('is refused with a problem report that names the quota', () => {
-    const net = new MemoryNet(2, (n) => ({ ...CUTS_AT_ONCE, ...(n === 1 ? { quota: { operations: 10, bytes: 1000 } } : {}) }));
-    for (let i = 0; i < 10; i++) net.hosts[0].say('ann', memory.LearnIntent, { text: `${i}`.repeat(15_000) });
+    const net = new MemoryNet(2, (n) => ({
+      ...CUTS_AT_ONCE,
+      ...(n === 1 ? { quota: { operations: 10, bytes: 1000 } } : {}),
+    }));
+    for (let i = 0; i < 10; i++) {
+      net.hosts[0].say('ann', memory.LearnIntent, { text: `${i}`.repeat(15_000) });
+    }
     age(net, 0);
     introduce(net, [0, 1]);
     net.run(1000);
     const troubles = net.hosts[1].room.query({ ask: 'troubles' });
     expect(troubles).toContainEqual(
-      expect.objectContaining({ kind: 'over-quota', what: expect.stringContaining('config.quota') }),
+      expect.objectContaining({
+        kind: 'over-quota',
+        what: expect.stringContaining('config.quota'),
+      }),
     );
   });
 });

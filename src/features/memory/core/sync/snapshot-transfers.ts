@@ -1,10 +1,12 @@
 /**
- * Sends snapshots of memory scopes to peers, and fetches and merges theirs. A snapshot has the compacted part of each log of a
- * scope. A replica needs one when a peer has compacted operations that the replica lacks.
+ * Sends snapshots of memory scopes to peers, and fetches and merges theirs. A snapshot has the
+ * compacted part of each log of a scope. A replica needs one when a peer has compacted operations
+ * that the replica lacks.
  *
- * The receiver requests one part at a time, and requests a lost part again. It stores the parts as they arrive, so that an
- * interrupted transfer resumes, even after a restart. The merge builds a new copy of the scope (its next generation) over several
- * turns, and that copy then replaces the scope.
+ * The receiver requests one part at a time, and requests a lost part again. It stores the parts as
+ * they arrive, so that an interrupted transfer resumes, even after a restart. The merge builds a
+ * new copy of the scope (its next generation) over several turns, and that copy then replaces the
+ * scope.
  */
 import { memory } from '../../../../core/contracts/index.ts';
 import { base64, fromBase64, hex, type Json, type Millis } from '../../../../core/kernel/index.ts';
@@ -18,9 +20,10 @@ import { mergeSnapshot, PART_BYTES, readSnapshot, Snapshot } from '../log/snapsh
 export const SNAPSHOT_TABLE: TableOf<'snapshot', StoredPart> = 'snapshot';
 const TICK: Millis = 2000; // the timer interval, and the shortest timeout for a part
 const WAIT_MAX: Millis = 16_000;
-const PEER_TIMEOUT_MS: Millis = 30_000; // the timeout for a silent peer, and the delay before a rejected snapshot is fetched again
-// How many downloads are tried. A download fails if the peer compacts or erases during it, because the parts then do not fit
-// together.
+// The timeout for a silent peer, and the delay before a rejected snapshot is fetched again.
+const PEER_TIMEOUT_MS: Millis = 30_000;
+// How many downloads are tried. A download fails if the peer compacts or erases during it, because
+// the parts then do not fit together.
 const ATTEMPTS_MAX = 3;
 const MERGE_STEP = 400; // the work per turn, in units of one applied operation
 
@@ -35,7 +38,10 @@ export interface Transfer {
   readonly steps: number;
 }
 
-/** Why a peer's snapshot was rejected, in whole or in part. `who` is the peer, and `what` describes the problem. */
+/**
+ * Why a peer's snapshot was rejected, in whole or in part. `who` is the peer, and `what` describes
+ * the problem.
+ */
 export interface SnapshotRejection {
   readonly kind: 'withheld' | 'over-quota' | 'forked';
   readonly scope: string;
@@ -70,19 +76,23 @@ interface Download {
   readonly parts: Uint8Array[];
   readonly attempt: number;
   /**
-   * The scope's count of erase operations when the download began. If the count changes, the stored parts may contain erased
-   * text.
+   * The scope's count of erase operations when the download began. If the count changes, the stored
+   * parts may contain erased text.
    */
   readonly erasures: number;
   /** How many parts are in the store. */
   stored: number;
   /**
-   * The outstanding request: when it was sent, when the peer last answered, and the retry timeout. Null while the download is
-   * paused.
+   * The outstanding request: when it was sent, when the peer last answered, and the retry timeout.
+   * Null while the download is paused.
    */
   request: { askedAt: Millis; heardAt: Millis; wait: Millis } | null;
   /** The running merge, once all parts have arrived. */
-  merge: { readonly steps: Generator<number, void>; readonly turn: { at: Turn }; done: number } | null;
+  merge: {
+    readonly steps: Generator<number, void>;
+    readonly turn: { at: Turn };
+    done: number;
+  } | null;
 }
 
 interface StoredPart {
@@ -101,8 +111,14 @@ export class SnapshotTransfers {
   readonly #uploads: Map<string, Upload> = new Map();
   /** By scope. A scope has only one download at a time. */
   readonly #downloads: Map<string, Download> = new Map();
-  /** By peer and scope, when the last snapshot was rejected or added nothing. `refusal` is null if it only added nothing. */
-  readonly #unusedSnapshots: Map<string, { at: Millis; readonly refusal: SnapshotRejection | null }> = new Map();
+  /**
+   * By peer and scope, when the last snapshot was rejected or added nothing. `refusal` is null if
+   * it only added nothing.
+   */
+  readonly #unusedSnapshots: Map<
+    string,
+    { at: Millis; readonly refusal: SnapshotRejection | null }
+  > = new Map();
   #ticking = false;
 
   /** `timer` is the prefix of this object's timer keys. */
@@ -132,7 +148,13 @@ export class SnapshotTransfers {
     for (const [scope, { peer, parts, request, merge }] of this.#downloads) {
       if (request === null) continue;
       const bytes = parts.reduce((sum, { length }) => sum + length, 0);
-      all.push({ peer, scope, phase: merge === null ? 'receiving' : 'merging', bytes, steps: parts.length + (merge?.done ?? 0) });
+      all.push({
+        peer,
+        scope,
+        phase: merge === null ? 'receiving' : 'merging',
+        bytes,
+        steps: parts.length + (merge?.done ?? 0),
+      });
     }
     return all;
   }
@@ -152,17 +174,25 @@ export class SnapshotTransfers {
     return [...this.#uploads.values()].some(({ scope, complete }) => scope === name && !complete);
   }
 
-  /** Starts or resumes a download, because the peer has compacted operations that this replica lacks. */
+  /**
+   * Starts or resumes a download, because the peer has compacted operations that this replica
+   * lacks.
+   */
   request(peer: string, name: string, turn: Turn): void {
     const { now } = turn;
-    if (this.isDownloading(name) || now - (this.#unusedSnapshots.get(`${peer} ${name}`)?.at ?? -Infinity) < PEER_TIMEOUT_MS) {
+    if (
+      this.isDownloading(name) ||
+      now - (this.#unusedSnapshots.get(`${peer} ${name}`)?.at ?? -Infinity) < PEER_TIMEOUT_MS
+    ) {
       return;
     }
     if (this.#downloads.get(name)?.peer !== peer) this.#discard(name, turn);
     this.#resume(name, this.#downloads.get(name) ?? this.#begin(peer, name, 1), turn);
   }
 
-  /** Called when this host and the peer have the same operations, so that neither needs a snapshot. */
+  /**
+   * Called when this host and the peer have the same operations, so that neither needs a snapshot.
+   */
   onInSync(peer: string, name: string, turn: Turn): void {
     this.#unusedSnapshots.delete(`${peer} ${name}`);
     if (this.#uploads.delete(`${peer} ${name}`)) this.#listener.released(name, turn);
@@ -170,17 +200,22 @@ export class SnapshotTransfers {
     if (download?.peer === peer && download.merge === null) this.#discard(name, turn);
   }
 
-  /** Called when the connection to the peer opens or closes. The next sync can then request a snapshot without delay. */
+  /**
+   * Called when the connection to the peer opens or closes. The next sync can then request a
+   * snapshot without delay.
+   */
   reconnected(peer: string): void {
     for (const download of this.#downloads.values()) {
       if (download.peer === peer && download.merge === null) download.request = null;
     }
-    for (const [key, each] of this.#unusedSnapshots) if (key.startsWith(`${peer} `)) each.at = -Infinity;
+    for (const [key, each] of this.#unusedSnapshots) {
+      if (key.startsWith(`${peer} `)) each.at = -Infinity;
+    }
   }
 
   /**
-   * Called when the scope changes. If a memory was erased since the download began, the stored parts are deleted, because they
-   * may contain its text. A running download continues in RAM only.
+   * Called when the scope changes. If a memory was erased since the download began, the stored
+   * parts are deleted, because they may contain its text. A running download continues in RAM only.
    */
   onScopeChanged(name: string, turn: Turn): void {
     const download = this.#downloads.get(name);
@@ -194,7 +229,10 @@ export class SnapshotTransfers {
   }
 
   /** Answers a peer's request for one part. */
-  onPartRequest({ scope: name, part }: Data<typeof memory.SnapshotIntent>, incoming: MessageTurn): null {
+  onPartRequest(
+    { scope: name, part }: Data<typeof memory.SnapshotIntent>,
+    incoming: MessageTurn,
+  ): null {
     const peer = incoming.envelope.source;
     const scope = this.#mayHold(peer, name) ? this.#scopes.get(name)?.scope : undefined;
     if (scope === undefined) return null;
@@ -202,14 +240,23 @@ export class SnapshotTransfers {
     let upload = this.#uploads.get(key);
     if (upload === undefined || part === 0) {
       const steps = upload?.steps ?? 0;
-      upload = { peer, scope: name, snapshot: new Snapshot(scope), askedAt: 0, bytes: 0, steps, complete: false };
+      upload = {
+        peer,
+        scope: name,
+        snapshot: new Snapshot(scope),
+        askedAt: 0,
+        bytes: 0,
+        steps,
+        complete: false,
+      };
       this.#uploads.set(key, upload);
     }
     const { bytes, last } = upload.snapshot.part(part);
     upload.askedAt = incoming.now;
     upload.steps += 1;
     if (bytes.length > 0) upload.bytes = part * PART_BYTES + bytes.length;
-    // `of` is the number of parts. It is known only at the last part, so until then claim that exactly one more follows.
+    // `of` is the number of parts. It is known only at the last part, so until then claim that
+    // exactly one more follows.
     const of = part + (last ? 1 : 2);
     const data = { scope: name, part, of, bytes: base64(bytes) };
     incoming.out.send({ contract: memory.SnapshotEvent, data, audience: peer, subject: name });
@@ -226,12 +273,17 @@ export class SnapshotTransfers {
   }
 
   /** Handles a received part, and then requests the next one or starts the merge. */
-  onPart({ scope: name, part, of, bytes }: Data<typeof memory.SnapshotEvent>, incoming: MessageTurn): null {
+  onPart(
+    { scope: name, part, of, bytes }: Data<typeof memory.SnapshotEvent>,
+    incoming: MessageTurn,
+  ): null {
     const { envelope, now, out } = incoming;
     const peer = envelope.source;
     const download = this.#downloads.get(name);
     const piece = fromBase64(bytes);
-    if (download?.peer !== peer || download.request === null || download.merge !== null) return null;
+    if (download?.peer !== peer || download.request === null || download.merge !== null) {
+      return null;
+    }
     if (part !== download.parts.length || piece === null || !this.#mayHold(peer, name)) return null;
     if (part * PART_BYTES > this.#bytesMax(name)) {
       this.#discard(name, incoming);
@@ -249,18 +301,29 @@ export class SnapshotTransfers {
       out.timer(`${this.#timer}/merge/${name}`, now);
       return null;
     }
-    // Store the part for resuming, unless there is a gap before it or a memory has been erased since the download began.
+    // Store the part for resuming, unless there is a gap before it or a memory has been erased
+    // since the download began.
     if (download.stored === part && download.erasures === this.#erasureCount(name)) {
-      out.put(SNAPSHOT_TABLE, partKey(name, part), { scope: name, peer, part, bytes } satisfies StoredPart);
+      out.put(SNAPSHOT_TABLE, partKey(name, part), {
+        scope: name,
+        peer,
+        part,
+        bytes,
+      } satisfies StoredPart);
       download.stored += 1;
     }
     this.#requestPart(name, download, incoming);
     return null;
   }
 
-  /** Continues a merge, or handles the periodic timer: drops idle uploads, and retries or pauses unanswered downloads. */
+  /**
+   * Continues a merge, or handles the periodic timer: drops idle uploads, and retries or pauses
+   * unanswered downloads.
+   */
   timer(key: string, turn: Turn): void {
-    if (key !== this.#timer) return this.#continueMerge(key.slice(`${this.#timer}/merge/`.length), key, turn);
+    if (key !== this.#timer) {
+      return this.#continueMerge(key.slice(`${this.#timer}/merge/`.length), key, turn);
+    }
     this.#ticking = false;
     const { now } = turn;
     for (const [each, { scope, askedAt }] of this.#uploads) {
@@ -271,7 +334,8 @@ export class SnapshotTransfers {
     for (const [name, download] of this.#downloads) {
       const { request, merge } = download;
       if (request === null) continue;
-      // During the merge, request a part beyond the end as a keep-alive, so that the peer knows that this host is still working.
+      // During the merge, request a part beyond the end as a keep-alive, so that the peer knows
+      // that this host is still working.
       if (merge !== null) {
         this.#requestPart(name, download, turn);
       } else if (now - request.heardAt >= 2 * PEER_TIMEOUT_MS) {
@@ -304,7 +368,12 @@ export class SnapshotTransfers {
 
   #requestPart(name: string, { peer, parts, request }: Download, { now, out }: Turn): void {
     request!.askedAt = now;
-    out.send({ contract: memory.SnapshotIntent, data: { scope: name, part: parts.length }, audience: peer, subject: name });
+    out.send({
+      contract: memory.SnapshotIntent,
+      data: { scope: name, part: parts.length },
+      audience: peer,
+      subject: name,
+    });
   }
 
   #continueMerge(name: string, key: string, turn: Turn): void {
@@ -320,21 +389,34 @@ export class SnapshotTransfers {
     turn.out.timer(key, turn.now + 1);
   }
 
-  /** Merges a complete download and yields the cost of each step. `turn.at` is the turn in which the current step runs. */
+  /**
+   * Merges a complete download and yields the cost of each step. `turn.at` is the turn in which the
+   * current step runs.
+   */
   *#merge(name: string, download: Download, turn: { readonly at: Turn }): Generator<number, void> {
     const { peer, parts, attempt } = download;
     const currentScope = this.#scopes.get(name)!.scope;
     const compactedLogs = yield* readSnapshot(parts, currentScope);
     if (compactedLogs === null) {
       this.#discard(name, turn.at);
-      if (attempt < ATTEMPTS_MAX) this.#resume(name, this.#begin(peer, name, attempt + 1), turn.at);
-      else this.#recordUnusedSnapshot(peer, name, turn.at.now, { kind: 'withheld', what: 'sent a damaged snapshot' });
+      if (attempt < ATTEMPTS_MAX) {
+        this.#resume(name, this.#begin(peer, name, attempt + 1), turn.at);
+      } else {
+        this.#recordUnusedSnapshot(peer, name, turn.at.now, {
+          kind: 'withheld',
+          what: 'sent a damaged snapshot',
+        });
+      }
       return;
     }
     const next = this.#scopes.createNextGeneration(name);
     const put = (key: string, value: string | null): void => turn.at.out.put('log', key, value);
-    const { outcome, forked, erased } = yield* mergeSnapshot(compactedLogs, currentScope, next.scope, turn.at.now, () =>
-      next.logs.save(put, 1),
+    const { outcome, forked, erased } = yield* mergeSnapshot(
+      compactedLogs,
+      currentScope,
+      next.scope,
+      turn.at.now,
+      () => next.logs.save(put, 1),
     );
     if (outcome === 'forged') {
       this.#recordUnusedSnapshot(peer, name, turn.at.now, {
@@ -354,23 +436,45 @@ export class SnapshotTransfers {
       return this.#discard(name, turn.at);
     }
     const before = this.#scopes.replace(name, next, turn.at);
-    this.#listener.counted(peer, name, 'received', operationsIn(next.scope) - operationsIn(currentScope));
+    this.#listener.counted(
+      peer,
+      name,
+      'received',
+      operationsIn(next.scope) - operationsIn(currentScope),
+    );
     this.#listener.onScopeReplaced(peer, name, turn.at);
     this.#deleteStoredParts(name, download, turn.at);
-    if (erased) this.#scrub(name, turn.at); // scrub now as well as below, in case the host stops before the cleanup ends
-    for (const _ of this.#scopes.cleanUpReplaced(before, (table, key, value) => turn.at.out.put(table, key, value))) yield 2;
+    // Scrub now as well as below, in case the host stops before the cleanup ends.
+    if (erased) this.#scrub(name, turn.at);
+    for (const _ of this.#scopes.cleanUpReplaced(before, (table, key, value) =>
+      turn.at.out.put(table, key, value),
+    )) {
+      yield 2;
+    }
     if (erased) {
-      while (next.hasStaleEntries) yield MERGE_STEP; // wait until the erased memories' entries are gone too
+      // Wait until the erased memories' entries are gone too.
+      while (next.hasStaleEntries) yield MERGE_STEP;
       this.#scrub(name, turn.at);
     }
     this.#downloads.delete(name);
   }
 
-  #recordUnusedSnapshot(peer: string, scope: string, at: Millis, why: Pick<SnapshotRejection, 'kind' | 'what'> | null): void {
-    this.#unusedSnapshots.set(`${peer} ${scope}`, { at, refusal: why === null ? null : { ...why, scope, who: peer } });
+  #recordUnusedSnapshot(
+    peer: string,
+    scope: string,
+    at: Millis,
+    why: Pick<SnapshotRejection, 'kind' | 'what'> | null,
+  ): void {
+    this.#unusedSnapshots.set(`${peer} ${scope}`, {
+      at,
+      refusal: why === null ? null : { ...why, scope, who: peer },
+    });
   }
 
-  /** Ends a download and deletes its stored parts, which may contain text that has since been erased. */
+  /**
+   * Ends a download and deletes its stored parts, which may contain text that has since been
+   * erased.
+   */
   #discard(name: string, turn: Turn): void {
     const download = this.#downloads.get(name);
     if (download !== undefined && download.stored > 0) {
@@ -381,11 +485,16 @@ export class SnapshotTransfers {
   }
 
   #deleteStoredParts(name: string, download: Download, { out }: Turn): void {
-    for (let part = 0; part < download.stored; part++) out.put(SNAPSHOT_TABLE, partKey(name, part), null);
+    for (let part = 0; part < download.stored; part++) {
+      out.put(SNAPSHOT_TABLE, partKey(name, part), null);
+    }
     download.stored = 0;
   }
 
-  /** Asks for deleted records to be scrubbed from the database files, by writing a record to `ERASED_TABLE`. */
+  /**
+   * Asks for deleted records to be scrubbed from the database files, by writing a record to
+   * `ERASED_TABLE`.
+   */
   #scrub(name: string, { out }: Turn): void {
     out.put(memory.ERASED_TABLE, hex(this.#scopes.get(name)!.scope.hash.subarray(0, 8)), name);
   }
@@ -399,8 +508,9 @@ export class SnapshotTransfers {
   }
 
   /**
-   * Returns the maximum size of a snapshot, from the quota per author and the number of authors. A compacted operation takes up
-   * to 32 bytes more than the original. The total is doubled because an author may exceed its quota in order to erase.
+   * Returns the maximum size of a snapshot, from the quota per author and the number of authors. A
+   * compacted operation takes up to 32 bytes more than the original. The total is doubled because
+   * an author may exceed its quota in order to erase.
    */
   #bytesMax(name: string): number {
     const { replicas, authors = [], members, former } = this.#scopes.settings(name);

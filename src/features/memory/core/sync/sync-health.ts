@@ -1,4 +1,7 @@
-/** The replication state of each peer of a memory, and the health status and totals that are derived from it. */
+/**
+ * The replication state of each peer of a memory, and the health status and totals that are derived
+ * from it.
+ */
 import type { Millis } from '../../../../core/kernel/index.ts';
 import type { SyncResult } from './sync-session.ts';
 
@@ -26,7 +29,10 @@ export interface PeerState {
   readonly sentBytes?: number;
   /** The total duration of the syncs, in milliseconds. */
   readonly took?: Millis;
-  /** Whether the peer is reached only by an explicit sync over a stream. A long time between syncs is then normal. */
+  /**
+   * Whether the peer is reached only by an explicit sync over a stream. A long time between syncs
+   * is then normal.
+   */
   readonly onDemand?: boolean;
 }
 
@@ -58,19 +64,27 @@ export interface SyncMetrics {
   readonly replicationLagMs: number;
 }
 
-/** Derives the health status from the peers' states. `interval` is how often connected hosts compare their scopes. */
+/**
+ * Derives the health status from the peers' states. `interval` is how often connected hosts compare
+ * their scopes.
+ */
 export function syncHealth(peers: readonly PeerState[], now: Millis, interval: Millis): SyncHealth {
   const behind = peers.filter(
     (state) =>
       state.outcome === 'refused' ||
-      (state.onDemand === true ? state.outcome === 'unequal' : replicationLag(state, now) > LATE_INTERVALS * interval),
+      (state.onDemand === true
+        ? state.outcome === 'unequal'
+        : replicationLag(state, now) > LATE_INTERVALS * interval),
   );
   const first = behind[0];
   if (first === undefined) return { status: 'healthy', reason: '' };
   const since =
-    first.equalAt === 0 ? 'has never been in sync' : `was last in sync ${Math.round((now - first.equalAt) / 1000)} s ago`;
+    first.equalAt === 0
+      ? 'has never been in sync'
+      : `was last in sync ${Math.round((now - first.equalAt) / 1000)} s ago`;
   const why = `${first.scope} at ${first.peer} ${since}${first.detail === '' ? '' : `: ${first.detail}`}`;
-  const reason = behind.length === 1 ? why : `${behind.length} of ${peers.length} replicas are behind; ${why}`;
+  const reason =
+    behind.length === 1 ? why : `${behind.length} of ${peers.length} replicas are behind; ${why}`;
   return { status: behind.length === peers.length ? 'unhealthy' : 'degraded', reason };
 }
 

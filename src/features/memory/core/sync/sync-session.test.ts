@@ -1,7 +1,12 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { concat, equalBytes, seededRandom } from '../../../../core/kernel/index.ts';
-import { cheapCrypto, emptyScope, keysOf, writerOf } from '../../../../../test/fixtures/memory-replica.ts';
+import {
+  cheapCrypto,
+  emptyScope,
+  keysOf,
+  writerOf,
+} from '../../../../../test/fixtures/memory-replica.ts';
 import { stateBytes } from '../log/checkpoint.ts';
 import { makeDot } from '../log/live-record.ts';
 import { type Scope, type SyncResult, SyncSession } from '../index.ts';
@@ -18,7 +23,9 @@ function connectReplicas(a: Scope | null, b: Scope | null) {
   const stats = { bytes: 0, messages: 0, largest: 0 };
   /** Carries until nobody says anything more, or so many messages. */
   const carry = (first: readonly (readonly Uint8Array[])[], messagesMax = 10_000): void => {
-    const way = first.flatMap((each, from) => each.map((bytes) => ({ to: from === 0 ? 1 : 0, bytes })));
+    const way = first.flatMap((each, from) =>
+      each.map((bytes) => ({ to: from === 0 ? 1 : 0, bytes })),
+    );
     for (let left = messagesMax; way.length > 0 && left > 0; left--) {
       const { to, bytes } = way.shift()!;
       stats.bytes += bytes.length;
@@ -51,7 +58,8 @@ function filled(n: number, records: number, size = 40, epochs = 1): Scope {
   return scope;
 }
 
-const equal = (a: Scope, b: Scope): void => expect(equalBytes(stateBytes(a), stateBytes(b))).toBe(true);
+const equal = (a: Scope, b: Scope): void =>
+  expect(equalBytes(stateBytes(a), stateBytes(b))).toBe(true);
 
 describe('two syncing replicas', () => {
   it('converge, report the transfer counts and need few bytes for the next sync', () => {
@@ -121,7 +129,9 @@ describe('two syncing replicas', () => {
         const writers = scopes.map((scope, n) => writerOf(scope, keysOf(crypto, n), 0));
         const { sides, carry } = connectReplicas(...scopes);
         for (let step = 0; step < 12; step++) {
-          for (let i = random.below(4); i > 0; i--) writers[random.below(2)]!.create([{ field: 'text', set: i }], NOW + step);
+          for (let i = random.below(4); i > 0; i--) {
+            writers[random.below(2)]!.create([{ field: 'text', set: i }], NOW + step);
+          }
           for (const each of writers) each.sign();
           carry(sides.map((side) => (random.below(2) === 0 ? side.sync(NAME, NOW) : [])));
         }
@@ -178,7 +188,9 @@ describe('two syncing replicas', () => {
       for (let i = 0; i < 7; i++) sync(from);
       const before = stats.bytes;
       sync(from);
-      if (from === 0) expect(stats.bytes - before).toBeLessThan(1000 * (40 + a.logs[0]!.payload(3000).length));
+      if (from === 0) {
+        expect(stats.bytes - before).toBeLessThan(1000 * (40 + a.logs[0]!.payload(3000).length));
+      }
       equal(a, bare);
     }
   });
@@ -201,7 +213,8 @@ describe('two syncing replicas', () => {
     expect(asked[0]!.sent).toEqual(asked[1]!.sent);
     const [request] = asked[1]!.sent;
     const { first } = scope.logs[13]!;
-    const entry = concat(Uint8Array.of(0, 1), first.subarray(0, 8), Uint8Array.of(0, 0)); // one log, from its beginning
+    // One log, from its beginning.
+    const entry = concat(Uint8Array.of(0, 1), first.subarray(0, 8), Uint8Array.of(0, 0));
     expect(equalBytes(request!.subarray(-entry.length), entry)).toBe(true);
   });
 
@@ -211,21 +224,33 @@ describe('two syncing replicas', () => {
       fc.property(fc.uint8Array({ maxLength: 60 }), fc.nat(20), (bytes, type) => {
         const { sides } = connectReplicas(scope, scope);
         sides[0].receive(Uint8Array.of(type, ...bytes), NOW);
-        sides[0].receive(concat(Uint8Array.of(type, 1, NAME.length), new TextEncoder().encode(NAME), bytes), NOW);
+        sides[0].receive(
+          concat(Uint8Array.of(type, 1, NAME.length), new TextEncoder().encode(NAME), bytes),
+          NOW,
+        );
       }),
       { numRuns: 2000 },
     );
-    expect(connectReplicas(scope, scope).sides[0].receive(Uint8Array.of(99), NOW).broken).toMatch('unknown message type 99');
+    expect(connectReplicas(scope, scope).sides[0].receive(Uint8Array.of(99), NOW).broken).toMatch(
+      'unknown message type 99',
+    );
   });
 
   it('exchange greetings and measure the round-trip time', () => {
     const { sides } = connectReplicas(null, null);
     const hello = sides[1].receive(sides[0].hello('host:a/1'), NOW);
-    expect(new TextDecoder().decode(hello.send[0]!.subarray(1))).toBe('{"accepted":["heads","suffix","states"]}');
+    expect(new TextDecoder().decode(hello.send[0]!.subarray(1))).toBe(
+      '{"accepted":["heads","suffix","states"]}',
+    );
     const pong = sides[1].receive(sides[0].ping(NOW), NOW + 3).send[0]!;
     expect(sides[0].receive(pong, NOW + 7).roundTrip).toBe(7);
-    const other = (body: object) => concat(Uint8Array.of(0), new TextEncoder().encode(JSON.stringify(body)));
-    expect(sides[1].receive(other({ version: 9 }), NOW).broken).toContain('uses protocol version 9');
-    expect(sides[1].receive(other({ version: 3, capabilities: ['heads'] }), NOW).broken).toContain('cannot');
+    const other = (body: object) =>
+      concat(Uint8Array.of(0), new TextEncoder().encode(JSON.stringify(body)));
+    expect(sides[1].receive(other({ version: 9 }), NOW).broken).toContain(
+      'uses protocol version 9',
+    );
+    expect(sides[1].receive(other({ version: 3, capabilities: ['heads'] }), NOW).broken).toContain(
+      'cannot',
+    );
   });
 });

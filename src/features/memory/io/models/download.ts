@@ -1,9 +1,10 @@
 /**
- * Downloads a model's weights so that an interrupted download continues where it stopped. Transformers.js would start again from
- * the first byte, which a short-lived process might never get past.
+ * Downloads a model's weights so that an interrupted download continues where it stopped.
+ * Transformers.js would start again from the first byte, which a short-lived process might never
+ * get past.
  *
- * Processes need no lock. The partial file is named after the version of the weights, so all of them write the same bytes at the
- * same offsets.
+ * Processes need no lock. The partial file is named after the version of the weights, so all of
+ * them write the same bytes at the same offsets.
  */
 import { hash, randomUUID } from 'node:crypto';
 import { constants, existsSync } from 'node:fs';
@@ -14,7 +15,10 @@ import { errorMessage } from '../../../../core/kernel/index.ts';
 /** `total` is 0 if the server does not report it. */
 export type OnBytes = (received: number, total: number) => void;
 
-/** Downloads `url` to `path`, which exists only once it is complete. It reconnects for as long as each connection gets further. */
+/**
+ * Downloads `url` to `path`, which exists only once it is complete. It reconnects for as long as
+ * each connection gets further.
+ */
 export async function download(url: URL, path: string, onBytes: OnBytes): Promise<void> {
   let furthest = 0;
   const track: OnBytes = (received, total) => {
@@ -30,7 +34,9 @@ export async function download(url: URL, path: string, onBytes: OnBytes): Promis
     });
   }
   // Remove the partial files of other versions, and those that Transformers.js left behind.
-  const leftovers = (await readdir(dirname(path))).filter((name) => name.startsWith(`${basename(path)}.tmp.`));
+  const leftovers = (await readdir(dirname(path))).filter((name) =>
+    name.startsWith(`${basename(path)}.tmp.`),
+  );
   await Promise.all(leftovers.map((name) => rm(join(dirname(path), name), { force: true })));
 }
 
@@ -55,7 +61,9 @@ async function transfer(url: URL, path: string, onBytes: OnBytes): Promise<void>
       if (bytesWritten < chunk.length) throw new Error(`${partial} could not be written in full`);
       onBytes((offset += bytesWritten), total);
     }
-    if (total > 0 && offset !== total) throw new Error(`it ended after ${offset} of ${total} bytes`);
+    if (total > 0 && offset !== total) {
+      throw new Error(`it ended after ${offset} of ${total} bytes`);
+    }
     await file.sync();
   } catch (error) {
     if (etag === null) await rm(partial, { force: true }); // it cannot be continued
@@ -63,20 +71,32 @@ async function transfer(url: URL, path: string, onBytes: OnBytes): Promise<void>
   } finally {
     await file.close();
   }
-  // If another process has finished first, the name may now belong to a third one's incomplete file.
+  // If another process has finished first, the name may now belong to a third one's incomplete
+  // file.
   if (!existsSync(path)) await rename(partial, path);
 }
 
-/** Whether ONNX Runtime or the JSON parser reports a truncated file. A failed request for a `.json` file is no damage. */
+/**
+ * Whether ONNX Runtime or the JSON parser reports a truncated file. A failed request for a `.json`
+ * file is no damage.
+ */
 export function reportsDamage(error: unknown): boolean {
   return /[Pp]rotobuf parsing failed|does not have a graph|\bJSON\b/.test(errorMessage(error));
 }
 
 async function get(url: URL, headers: Readonly<Record<string, string>>): Promise<Response> {
-  // Like Transformers.js, send the token only to the hub itself. `fetch` drops it on a redirect to another origin.
-  const token = url.hostname === 'huggingface.co' ? (process.env['HF_TOKEN'] ?? process.env['HF_ACCESS_TOKEN']) : undefined;
+  // Like Transformers.js, send the token only to the hub itself. `fetch` drops it on a redirect to
+  // another origin.
+  const token =
+    url.hostname === 'huggingface.co'
+      ? (process.env['HF_TOKEN'] ?? process.env['HF_ACCESS_TOKEN'])
+      : undefined;
   const response = await fetch(url, {
-    headers: { ...headers, 'accept-encoding': 'identity', ...(token ? { authorization: `Bearer ${token}` } : {}) },
+    headers: {
+      ...headers,
+      'accept-encoding': 'identity',
+      ...(token ? { authorization: `Bearer ${token}` } : {}),
+    },
   });
   if (response.ok) return response;
   await response.body?.cancel();

@@ -1,4 +1,7 @@
-/** Embedding and reranking models on this machine. One child process runs them all. It starts on first use, and ends when it is idle. */
+/**
+ * Embedding and reranking models on this machine. One child process runs them all. It starts on
+ * first use, and ends when it is idle.
+ */
 import { type ChildProcess, fork } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { dirname, extname, join, resolve } from 'node:path';
@@ -7,9 +10,16 @@ import { errorMessage } from '../../../../core/kernel/index.ts';
 import { cacheHome } from '../../../../runtime/embedded/places.ts';
 import { EmbeddingError, type Provider } from '../vectors/providers.ts';
 
-/** The default models. Each has 23 million parameters and the Apache licence, and answers within a second on two cores. */
-const DEFAULT_MODELS = { embed: 'Xenova/all-MiniLM-L6-v2', rerank: 'cross-encoder/ms-marco-MiniLM-L6-v2' } as const;
-export const RERANK_MS = 9000; // together with the longest wait for embeddings, this stays below a recall's 30 s timeout
+/**
+ * The default models. Each has 23 million parameters and the Apache licence, and answers within a
+ * second on two cores.
+ */
+const DEFAULT_MODELS = {
+  embed: 'Xenova/all-MiniLM-L6-v2',
+  rerank: 'cross-encoder/ms-marco-MiniLM-L6-v2',
+} as const;
+// Together with the longest wait for embeddings, this stays below a recall's 30 s timeout.
+export const RERANK_MS = 9000;
 const IDLE_MS = 600_000;
 const PROGRESS_EVERY_MS = 500;
 
@@ -22,11 +32,16 @@ export interface ModelRequest {
   readonly cache: string;
   readonly texts: readonly string[];
   readonly query?: string;
-  /** The caller's deadline. Work after it is abandoned, because it would only delay other requests. */
+  /**
+   * The caller's deadline. Work after it is abandoned, because it would only delay other requests.
+   */
   readonly until?: number;
 }
 
-/** The answer to a request, or how much of a model has been downloaded. `progress` is null when the download has ended. */
+/**
+ * The answer to a request, or how much of a model has been downloaded. `progress` is null when the
+ * download has ended.
+ */
 export type ModelMessage =
   | ({ readonly id: number } & ({ readonly rows: number[][] } | { readonly error: string }))
   | { readonly model: string; readonly progress: string | null };
@@ -59,19 +74,34 @@ export function localReranker(
     if (progress !== undefined) throw new Error(`${model} is downloading, ${progress}`);
     // A reply such as "Yes, last Friday" answers a query only together with the turn before it.
     const passages = texts.map((text, i) => (previous[i] ? `${previous[i]}\n${text}` : text));
-    const rows = await runModel({ task: 'rerank', model, texts: passages, query, until: Date.now() + RERANK_MS });
+    const rows = await runModel({
+      task: 'rerank',
+      model,
+      texts: passages,
+      query,
+      until: Date.now() + RERANK_MS,
+    });
     return rows.map((logits) => logits.at(-1)!);
   };
 }
 
-/** Loads a model without a timeout, and first downloads it if it is missing or damaged. `report` gets lines of progress. */
-export async function loadModel(task: ModelRequest['task'], given: true | string, report: (line: string) => void): Promise<void> {
+/**
+ * Loads a model without a timeout, and first downloads it if it is missing or damaged. `report`
+ * gets lines of progress.
+ */
+export async function loadModel(
+  task: ModelRequest['task'],
+  given: true | string,
+  report: (line: string) => void,
+): Promise<void> {
   const model = resolveModel(task, given);
   let reported: string | undefined;
   // This timer also keeps the program alive.
   const timer = setInterval(() => {
     const progress = current?.downloads.get(model);
-    if (progress !== undefined && progress !== reported) report(`downloading ${model}: ${(reported = progress)}`);
+    if (progress !== undefined && progress !== reported) {
+      report(`downloading ${model}: ${(reported = progress)}`);
+    }
   }, PROGRESS_EVERY_MS);
   try {
     await runModel({ task, model, texts: [] });
@@ -82,12 +112,14 @@ export async function loadModel(task: ModelRequest['task'], given: true | string
 }
 
 /**
- * Resolves a model option to a Hugging Face name or an absolute path. A value that looks like a local path is never sent to the
- * hub, even if it does not exist.
+ * Resolves a model option to a Hugging Face name or an absolute path. A value that looks like a
+ * local path is never sent to the hub, even if it does not exist.
  */
 function resolveModel(task: ModelRequest['task'], given: true | string): string {
   if (given === true) return DEFAULT_MODELS[task];
-  return /^\w[\w.-]*\/\w[\w.-]*$/.test(given) && !existsSync(dirname(given)) ? given : resolve(given);
+  return /^\w[\w.-]*\/\w[\w.-]*$/.test(given) && !existsSync(dirname(given))
+    ? given
+    : resolve(given);
 }
 
 function runModel(request: Omit<ModelRequest, 'id' | 'cache'>): Promise<number[][]> {
@@ -101,7 +133,10 @@ class ModelProcess {
   readonly downloads = new Map<string, string>();
   readonly #child: ChildProcess;
   readonly #waiting = new Map<number, PromiseWithResolvers<number[][]>>();
-  readonly #idle = setTimeout(() => this.#waiting.size === 0 && this.#end('it was idle'), IDLE_MS).unref();
+  readonly #idle = setTimeout(
+    () => this.#waiting.size === 0 && this.#end('it was idle'),
+    IDLE_MS,
+  ).unref();
   #lastId = 0;
 
   constructor() {
@@ -124,7 +159,8 @@ class ModelProcess {
     });
     this.#child.on('error', (error) => this.#end(error.message));
     this.#child.on('exit', (code, signal) => this.#end(`its process ended with ${signal ?? code}`));
-    // The child need not keep the program alive, because every caller has a timeout timer that does.
+    // The child need not keep the program alive, because every caller has a timeout timer that
+    // does.
     this.#child.unref();
     this.#child.channel?.unref();
   }

@@ -1,6 +1,6 @@
 /**
- * The child process that runs local embedding and reranking models. It is separate because inference blocks its thread, and a
- * crash in native code must not take down a fleet.
+ * The child process that runs local embedding and reranking models. It is separate because
+ * inference blocks its thread, and a crash in native code must not take down a fleet.
  */
 import { existsSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -24,21 +24,32 @@ type Loader<T> = { from_pretrained(model: string, options: object): Promise<T> }
 interface Transformers {
   readonly env: { remoteHost: string };
   readonly AutoTokenizer: Loader<(texts: readonly string[], options: object) => object>;
-  readonly AutoModelForSequenceClassification: Loader<(input: object) => Promise<{ readonly logits: Tensor }>>;
-  pipeline(task: string, model: string, options: object): Promise<(texts: readonly string[], options: object) => Promise<Tensor>>;
+  readonly AutoModelForSequenceClassification: Loader<
+    (input: object) => Promise<{ readonly logits: Tensor }>
+  >;
+  pipeline(
+    task: string,
+    model: string,
+    options: object,
+  ): Promise<(texts: readonly string[], options: object) => Promise<Tensor>>;
 }
 
 /** Returns one row of numbers for each text: its embedding, or its reranking logits. */
 type Model = (texts: readonly string[], query: string) => Promise<number[][]>;
 
 const models = new Map<string, Promise<Model>>();
-/** The models that were downloaded again because they were damaged. Once is enough to tell that the hub's copy is damaged too. */
+/**
+ * The models that were downloaded again because they were damaged. Once is enough to tell that the
+ * hub's copy is damaged too.
+ */
 const repaired = new Set<string>();
 
 followProxyVariables();
-// Exit at once when the parent is gone. A running download would delay a normal exit, and the next process continues it.
+// Exit at once when the parent is gone. A running download would delay a normal exit, and the next
+// process continues it.
 process.on('disconnect', () => process.kill(process.pid, 'SIGKILL'));
-// Ignore Ctrl-C, which reaches the whole process group, because the parent may still need this process.
+// Ignore Ctrl-C, which reaches the whole process group, because the parent may still need this
+// process.
 process.on('SIGINT', () => {});
 process.on('message', (request: ModelRequest) => {
   run(request).then(
@@ -63,7 +74,9 @@ async function run(request: ModelRequest): Promise<number[][]> {
   const order = [...texts.keys()].toSorted((a, b) => texts[a]!.length - texts[b]!.length);
   const rows: number[][] = [];
   for (let at = 0; at < order.length; at += BATCH) {
-    if (Date.now() > (request.until ?? Infinity)) throw new Error('the model is too slow for this load');
+    if (Date.now() > (request.until ?? Infinity)) {
+      throw new Error('the model is too slow for this load');
+    }
     const batch = order.slice(at, at + BATCH);
     const chosen = batch.map((i) => texts[i]!);
     for (const [i, row] of (await model(chosen, query)).entries()) rows[batch[i]!] = row;
@@ -84,7 +97,10 @@ async function loadOrRepair(request: ModelRequest): Promise<Model> {
   }
 }
 
-/** Puts the weights where Transformers.js looks for them. It downloads the model's small files itself. */
+/**
+ * Puts the weights where Transformers.js looks for them. It downloads the model's small files
+ * itself.
+ */
 async function downloadWeights(hub: string, model: string, cache: string): Promise<void> {
   const url = new URL(`${hub.replace(/\/$/, '')}/${model}/resolve/main/${WEIGHTS}`);
   const megabytes = (bytes: number): number => Math.round(bytes / 1e6);
@@ -93,7 +109,10 @@ async function downloadWeights(hub: string, model: string, cache: string): Promi
     await download(url, join(cache, model, WEIGHTS), (received, total) => {
       if (Math.abs(received - reported) < PROGRESS_STEP_BYTES && received !== total) return;
       reported = received;
-      reply({ model, progress: `${megabytes(received)}${total === 0 ? '' : ` of ${megabytes(total)}`} MB` });
+      reply({
+        model,
+        progress: `${megabytes(received)}${total === 0 ? '' : ` of ${megabytes(total)}`} MB`,
+      });
     });
   } finally {
     reply({ model, progress: null });
@@ -104,12 +123,18 @@ async function load({ task, model, cache }: ModelRequest): Promise<Model> {
   const library = transformers();
   if (process.env['HF_ENDPOINT']) library.env.remoteHost = process.env['HF_ENDPOINT'];
   const isFolder = isAbsolute(model);
-  if (!isFolder && !existsSync(join(cache, model, WEIGHTS))) await downloadWeights(library.env.remoteHost, model, cache);
+  if (!isFolder && !existsSync(join(cache, model, WEIGHTS))) {
+    await downloadWeights(library.env.remoteHost, model, cache);
+  }
   const isQuantized = isFolder && !existsSync(join(model, WEIGHTS));
   if (isQuantized && !existsSync(join(model, 'onnx', 'model_quantized.onnx'))) {
     throw new Error('the folder has no onnx/model.onnx');
   }
-  const options = { cache_dir: cache, local_files_only: isFolder, dtype: isQuantized ? 'q8' : 'fp32' };
+  const options = {
+    cache_dir: cache,
+    local_files_only: isFolder,
+    dtype: isQuantized ? 'q8' : 'fp32',
+  };
   if (task === 'embed') {
     const extract = await library.pipeline('feature-extraction', model, options);
     return async (texts) => (await extract(texts, { pooling: 'mean', normalize: true })).tolist();
@@ -118,11 +143,16 @@ async function load({ task, model, cache }: ModelRequest): Promise<Model> {
   const classify = await library.AutoModelForSequenceClassification.from_pretrained(model, options);
   return async (texts, query) => {
     const queries = texts.map(() => query);
-    return (await classify(tokenize(queries, { text_pair: texts, padding: true, truncation: true }))).logits.tolist();
+    return (
+      await classify(tokenize(queries, { text_pair: texts, padding: true, truncation: true }))
+    ).logits.tolist();
   };
 }
 
-/** Loads the optional package from Skein's own dependencies, or from the current project if `skein` is installed globally. */
+/**
+ * Loads the optional package from Skein's own dependencies, or from the current project if `skein`
+ * is installed globally.
+ */
 function transformers(): Transformers {
   for (const base of [import.meta.url, join(process.cwd(), 'package.json')]) {
     try {
@@ -131,5 +161,7 @@ function transformers(): Transformers {
       if (!errorMessage(error).startsWith(`Cannot find module '${PACKAGE}'`)) throw error;
     }
   }
-  throw new Error(`it needs an optional package: ONNXRUNTIME_NODE_INSTALL=skip npm install ${PACKAGE}`);
+  throw new Error(
+    `it needs an optional package: ONNXRUNTIME_NODE_INSTALL=skip npm install ${PACKAGE}`,
+  );
 }

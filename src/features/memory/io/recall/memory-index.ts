@@ -1,8 +1,8 @@
 /**
- * Keeps the keyword search index in step with the memory's store. Commits are buffered and indexed in batches. Each commit has a
- * *position*, a unique token, and the index saves the position of the last commit that it reflects. If the index is missing,
- * damaged or has a different position than the store, it is compared with the store page by page, and only the differences are
- * indexed.
+ * Keeps the keyword search index in step with the memory's store. Commits are buffered and indexed
+ * in batches. Each commit has a *position*, a unique token, and the index saves the position of the
+ * last commit that it reflects. If the index is missing, damaged or has a different position than
+ * the store, it is compared with the store page by page, and only the differences are indexed.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { memory } from '../../../../core/contracts/index.ts';
@@ -16,7 +16,8 @@ import { clearTermCache } from './terms.ts';
 
 const PAGE = 500; // memories compared in one turn of the event loop
 const BUFFERED_MAX = 2000;
-// Buffered writes are indexed after this delay, so that even a killed process usually leaves a current index.
+// Buffered writes are indexed after this delay, so that even a killed process usually leaves a
+// current index.
 const DELAY_MS = 500;
 /** SQLITE_ERROR (a missing table), SQLITE_CORRUPT, SQLITE_CONSTRAINT and SQLITE_NOTADB. */
 const DAMAGE = new Set([1, 11, 19, 26]);
@@ -39,14 +40,17 @@ export class MemoryIndex implements Follower {
   #position: string | null = null;
   readonly #buffered = new Map<string, string | null>();
   /**
-   * The last id that was compared with the store. It is the empty string at the start of a comparison, and null if none is in
-   * progress.
+   * The last id that was compared with the store. It is the empty string at the start of a
+   * comparison, and null if none is in progress.
    */
   #comparedUpTo: string | null = null;
   #timer: NodeJS.Timeout | null = null;
   #closed = false;
 
-  /** Opens no file, because another process may be using the index until this one has locked the store. */
+  /**
+   * Opens no file, because another process may be using the index until this one has locked the
+   * store.
+   */
   constructor(options: MemoryIndexOptions) {
     this.#options = options;
   }
@@ -72,11 +76,16 @@ export class MemoryIndex implements Follower {
   /** Reads a memory's committed record. */
   readRecord(id: string): memory.EngramRecord | null {
     const record = getRecord(this.#options.records, memory.ENGRAM_TABLE, id);
-    if (record === null && this.#file?.idsBetween(id.slice(0, -1), id).includes(id) === true) this.#options.onMissing?.(id);
+    if (record === null && this.#file?.idsBetween(id.slice(0, -1), id).includes(id) === true) {
+      this.#options.onMissing?.(id);
+    }
     return record;
   }
 
-  /** Calls `search` with an index that holds every acknowledged commit. A damaged index is rebuilt first. */
+  /**
+   * Calls `search` with an index that holds every acknowledged commit. A damaged index is rebuilt
+   * first.
+   */
   async read<T>(search: (file: IndexFile) => T): Promise<T> {
     for (let isRebuilt = false; ; isRebuilt = true) {
       try {
@@ -89,7 +98,10 @@ export class MemoryIndex implements Follower {
     }
   }
 
-  /** Removes every trace of erased memories from the file. An index that cannot be cleaned is deleted, and rebuilt later. */
+  /**
+   * Removes every trace of erased memories from the file. An index that cannot be cleaned is
+   * deleted, and rebuilt later.
+   */
   scrub(): void {
     clearTermCache();
     if (this.#closed || (this.#options.path === null && this.#file === null)) return;
@@ -109,7 +121,10 @@ export class MemoryIndex implements Follower {
     clearTermCache();
   }
 
-  /** Indexes the buffered writes and, during a comparison, one page of the store. Returns whether the index is current. */
+  /**
+   * Indexes the buffered writes and, during a comparison, one page of the store. Returns whether
+   * the index is current.
+   */
   #step(): boolean {
     if (this.#closed) throw new Error('the memory is closed');
     try {
@@ -122,7 +137,9 @@ export class MemoryIndex implements Follower {
       for (const [id, value] of this.#buffered) {
         changes.set(id, value === null ? null : parseRecordValue(memory.ENGRAM_TABLE, value));
       }
-      if (this.#comparedUpTo !== null) this.#comparedUpTo = this.#readPage(this.#file, this.#comparedUpTo, changes);
+      if (this.#comparedUpTo !== null) {
+        this.#comparedUpTo = this.#readPage(this.#file, this.#comparedUpTo, changes);
+      }
       this.#file.update(changes, this.#comparedUpTo === null ? this.#position : null);
       this.#buffered.clear();
       this.#base = this.#position;
@@ -133,9 +150,18 @@ export class MemoryIndex implements Follower {
     }
   }
 
-  /** Adds the store's next page to `changes`. Returns its last id, or null if it is the last page. */
-  #readPage(file: IndexFile, after: string, changes: Map<string, memory.EngramRecord | null>): string | null {
-    const page = this.#options.records.scan(memory.ENGRAM_TABLE, { limit: PAGE, ...(after === '' ? {} : { after }) });
+  /**
+   * Adds the store's next page to `changes`. Returns its last id, or null if it is the last page.
+   */
+  #readPage(
+    file: IndexFile,
+    after: string,
+    changes: Map<string, memory.EngramRecord | null>,
+  ): string | null {
+    const page = this.#options.records.scan(memory.ENGRAM_TABLE, {
+      limit: PAGE,
+      ...(after === '' ? {} : { after }),
+    });
     const last = page.length < PAGE ? null : page.at(-1)!.key;
     for (const id of file.idsBetween(after, last)) changes.set(id, null);
     for (const { key, value } of page) changes.set(key, recordValue(memory.ENGRAM_TABLE, value));
@@ -143,7 +169,8 @@ export class MemoryIndex implements Follower {
   }
 
   /**
-   * Runs a step and returns whether there is more to do. A failure, such as a full disk, is left for the next search to report.
+   * Runs a step and returns whether there is more to do. A failure, such as a full disk, is left
+   * for the next search to report.
    */
   #tryStep(): boolean {
     try {
@@ -166,8 +193,8 @@ export class MemoryIndex implements Follower {
   }
 
   /**
-   * Closes the file and drops the buffered writes. When the file is opened again, its saved position shows whether it has missed
-   * any writes.
+   * Closes the file and drops the buffered writes. When the file is opened again, its saved
+   * position shows whether it has missed any writes.
    */
   #release(): void {
     if (this.#timer !== null) clearTimeout(this.#timer);

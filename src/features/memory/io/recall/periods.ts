@@ -1,6 +1,9 @@
 /** Finds the day, week or month that a recall query names, in the local time zone. */
 
-const MONTHS = 'january february march april may june july august september october november december'.split(' ');
+const MONTHS =
+  'january february march april may june july august september october november december'.split(
+    ' ',
+  );
 const MONTH = `(${MONTHS.join('|')})`;
 const DAY = String.raw`(\d{1,2})(?:st|nd|rd|th)?`;
 const ISO = /\b(\d{4})-(0[1-9]|1[0-2])(?:-(\d\d))?(?!\d)/;
@@ -20,7 +23,12 @@ export function findPeriod(query: string, now: number): Period | null {
   if (iso !== null) return dayOrMonth(iso[0], Number(iso[1]), Number(iso[2]) - 1, iso[3]);
   const written = WRITTEN.exec(query);
   if (written !== null) {
-    return dayOrMonth(written[0], Number(written[4]), MONTHS.indexOf(written[2]!.toLowerCase()), written[1] ?? written[3]);
+    return dayOrMonth(
+      written[0],
+      Number(written[4]),
+      MONTHS.indexOf(written[2]!.toLowerCase()),
+      written[1] ?? written[3],
+    );
   }
   const relative = RELATIVE.exec(query);
   if (relative === null) return null;
@@ -41,5 +49,9 @@ function dayOrMonth(text: string, year: number, month: number, day: string | und
 }
 
 function days(text: string, year: number, month: number, first: number, count: number): Period {
-  return { text, from: new Date(year, month, first).getTime(), to: new Date(year, month, first + count).getTime() };
+  return {
+    text,
+    from: new Date(year, month, first).getTime(),
+    to: new Date(year, month, first + count).getTime(),
+  };
 }

@@ -1,4 +1,7 @@
-/** Reranks the best results of a recall with a cross-encoder: a model that scores the query together with each text. */
+/**
+ * Reranks the best results of a recall with a cross-encoder: a model that scores the query together
+ * with each text.
+ */
 import { errorMessage } from '../../../../core/kernel/index.ts';
 import { truncate } from '../../../../core/kernel/truncate.ts';
 import { RERANK_MS } from '../models/local-models.ts';
@@ -12,12 +15,20 @@ const PREVIOUS_CHARS_MAX = 300;
 const WARNING_EVERY_MS = 600_000;
 
 /**
- * Returns one score for each text. The higher it is, the better the text answers the query. `previous` has, for each text, the end
- * of the turn before it in its conversation, or an empty string.
+ * Returns one score for each text. The higher it is, the better the text answers the query.
+ * `previous` has, for each text, the end of the turn before it in its conversation, or an empty
+ * string.
  */
-export type Rerank = (query: string, texts: readonly string[], previous: readonly string[]) => Promise<readonly number[]>;
+export type Rerank = (
+  query: string,
+  texts: readonly string[],
+  previous: readonly string[],
+) => Promise<readonly number[]>;
 
-/** Recall results, best first. `gaps` are notes for the caller on what was not found or did not work. */
+/**
+ * Recall results, best first. `gaps` are notes for the caller on what was not found or did not
+ * work.
+ */
 export interface Ranked {
   readonly results: readonly Scored[];
   readonly gaps: readonly string[];
@@ -25,7 +36,10 @@ export interface Ranked {
 
 let warnedAt = -Infinity;
 
-/** Reranks the results. Never rejects: on a failure it keeps the order and reports the cause in `gaps`. */
+/**
+ * Reranks the results. Never rejects: on a failure it keeps the order and reports the cause in
+ * `gaps`.
+ */
 export async function rerankResults(
   rerank: Rerank,
   query: string,
@@ -35,11 +49,17 @@ export async function rerankResults(
   const best = results.slice(0, RERANK_COUNT);
   if (best.length < 2) return { results, gaps };
   const timeout = Promise.withResolvers<never>();
-  const timer = setTimeout(() => timeout.reject(new Error(`no answer within ${RERANK_MS} ms`)), RERANK_MS);
+  const timer = setTimeout(
+    () => timeout.reject(new Error(`no answer within ${RERANK_MS} ms`)),
+    RERANK_MS,
+  );
   try {
     const texts = best.map(({ engram: record }) => truncate(record.text, TEXT_CHARS_MAX));
     const endings = previous.map((text) => text.slice(-PREVIOUS_CHARS_MAX).toWellFormed());
-    const scores = await Promise.race([rerank(truncate(query, QUERY_CHARS_MAX), texts, endings), timeout.promise]);
+    const scores = await Promise.race([
+      rerank(truncate(query, QUERY_CHARS_MAX), texts, endings),
+      timeout.promise,
+    ]);
     if (scores?.length !== best.length || !scores.every(Number.isFinite)) {
       throw new Error('it did not return one number for each text');
     }

@@ -1,11 +1,12 @@
 /**
- * Ranks the memories that match a keyword query. A memory's base score is the sum of its keyword scores. Its context changes the
- * order: it inherits score from its *neighbours*, the memories written just before and after it in the same conversation, and it
- * is boosted if the query names its topic or its time. Context never adds a memory that has none of the keywords, and never lifts
+ * Ranks the memories that match a keyword query. A memory's base score is the sum of its keyword
+ * scores. Its context changes the order: it inherits score from its *neighbours*, the memories
+ * written just before and after it in the same conversation, and it is boosted if the query names
+ * its topic or its time. Context never adds a memory that has none of the keywords, and never lifts
  * a partial match above a memory that has all keywords.
  *
- * A `row` is a memory's row id in the search index, and `rowSerial` turns it into a dense array index. An entry's `content` is a
- * hash that is equal for duplicates.
+ * A `row` is a memory's row id in the search index, and `rowSerial` turns it into a dense array
+ * index. An entry's `content` is a hash that is equal for duplicates.
  */
 import type { memory } from '../../../../core/contracts/index.ts';
 import { conversationKey } from './document.ts';
@@ -13,8 +14,9 @@ import { type Entry, type IndexFile, rowSerial } from './index-file.ts';
 import { type Match, type Matches, findRow } from './matches.ts';
 
 /**
- * Pairs of `[distance, share]`. The distance is the neighbour's offset in the author's log, and the share is how much of the
- * neighbour's keyword score a memory inherits. Earlier neighbours weigh more, because a reply follows its topic.
+ * Pairs of `[distance, share]`. The distance is the neighbour's offset in the author's log, and the
+ * share is how much of the neighbour's keyword score a memory inherits. Earlier neighbours weigh
+ * more, because a reply follows its topic.
  */
 const NEIGHBOURS = [
   [-1, 0.7],
@@ -22,7 +24,8 @@ const NEIGHBOURS = [
   [-2, 0.5],
   [2, 0.35],
 ] as const;
-const MIN_INHERITED_FRACTION = 0.1; // a memory that has the keyword itself still gains at least this fraction of the inherited score
+// A memory that has the keyword itself still gains at least this fraction of the inherited score.
+const MIN_INHERITED_FRACTION = 0.1;
 const NEIGHBOUR_MS = 30 * 60_000;
 /** The boost if a keyword is the memory's author, subject or leading label. */
 const TOPIC_FACTOR = 1.5;
@@ -30,7 +33,10 @@ const TOPIC_FACTOR = 1.5;
 const PERIOD_FACTOR = 2;
 const BATCH = 64;
 const CONTEXT_KEYWORDS_MAX = 32;
-/** For fast sorting, a score is quantized to `SCORE_STEPS` and packed into one number, above the 32 bits of the row id. */
+/**
+ * For fast sorting, a score is quantized to `SCORE_STEPS` and packed into one number, above the 32
+ * bits of the row id.
+ */
 const ROWS = 2 ** 32;
 const SCORE_STEPS = 2 ** 19;
 /** The raw score that is normalized to 0.5. */
@@ -41,7 +47,10 @@ export interface Candidate {
   /** The best entry comes first. */
   readonly entries: readonly Entry[];
   readonly score: number;
-  /** The BM25 score with context. Unlike `score`, it is not bounded, and does not favour a memory that has all keywords. */
+  /**
+   * The BM25 score with context. Unlike `score`, it is not bounded, and does not favour a memory
+   * that has all keywords.
+   */
   readonly evidence: number;
 }
 
@@ -49,11 +58,16 @@ export class Ranking {
   readonly #file: IndexFile;
   readonly #matches: Matches;
   readonly #rarest: readonly Match[];
-  /** The sum of each memory's keyword scores. Like the next two arrays, it is indexed by `rowSerial`. */
+  /**
+   * The sum of each memory's keyword scores. Like the next two arrays, it is indexed by
+   * `rowSerial`.
+   */
   readonly #keywordScores: Float32Array;
   /** Each memory's boost for topic and time. */
   readonly #boosts: Float32Array;
-  /** How many keywords each memory matches exactly. A complete match needs `#requiredCount` of them. */
+  /**
+   * How many keywords each memory matches exactly. A complete match needs `#requiredCount` of them.
+   */
   readonly #exactCounts: Uint16Array;
   readonly #rows: number[] = [];
   readonly #requiredCount: number;
@@ -65,7 +79,9 @@ export class Ranking {
     this.#read = read;
     this.#file = file;
     this.#matches = matches;
-    this.#rarest = matches.matches.toSorted((a, b) => b.rarity - a.rarity).slice(0, CONTEXT_KEYWORDS_MAX);
+    this.#rarest = matches.matches
+      .toSorted((a, b) => b.rarity - a.rarity)
+      .slice(0, CONTEXT_KEYWORDS_MAX);
     const size = rowSerial(file.lastRow) + 1;
     const own = (this.#keywordScores = new Float32Array(size));
     this.#boosts = new Float32Array(size).fill(1);
@@ -79,11 +95,16 @@ export class Ranking {
       if (!isPhrase) for (const row of exact) this.#exactCounts[rowSerial(row)]! += 1;
     }
     this.#requiredCount = matches.matches.filter(({ isPhrase }) => !isPhrase).length;
-    for (const rows of matches.topics) for (const row of rows) this.#boosts[rowSerial(row)] = TOPIC_FACTOR;
+    for (const rows of matches.topics) {
+      for (const row of rows) this.#boosts[rowSerial(row)] = TOPIC_FACTOR;
+    }
     for (const row of matches.dated) this.#boosts[rowSerial(row)]! *= PERIOD_FACTOR;
   }
 
-  /** Yields the candidates, best first. Context is looked up one batch at a time, so stopping early saves most of the work. */
+  /**
+   * Yields the candidates, best first. Context is looked up one batch at a time, so stopping early
+   * saves most of the work.
+   */
   *candidates(): Generator<Candidate, void> {
     const order = new Float64Array(
       this.#rows.map((row) => Math.floor(this.#score(row, 0) * SCORE_STEPS) * ROWS + row),
@@ -94,31 +115,47 @@ export class Ranking {
       const add = (entry: Entry): void => {
         if (seen.has(entry.row) || this.#keywordScores[rowSerial(entry.row)] === 0) return;
         seen.add(entry.row);
-        if (groups.get(entry.content)?.push(entry) === undefined) groups.set(entry.content, [entry]);
+        if (groups.get(entry.content)?.push(entry) === undefined) {
+          groups.set(entry.content, [entry]);
+        }
       };
       for (; end > 0 && groups.size < BATCH; end -= BATCH) {
-        const rows = Array.from(order.subarray(Math.max(0, end - BATCH), end), (key) => key % ROWS).toReversed();
+        const rows = Array.from(
+          order.subarray(Math.max(0, end - BATCH), end),
+          (key) => key % ROWS,
+        ).toReversed();
         for (const entry of this.#file.entriesAt(rows)) add(entry);
       }
-      // The first duplicate's neighbours count. The order of rows must not choose it, because a rebuild of the index, which any
-      // user's erasure can cause, changes that order.
+      // The first duplicate's neighbours count. The order of rows must not choose it, because a
+      // rebuild of the index, which any user's erasure can cause, changes that order.
       for (const entries of groups.values()) {
-        entries.sort((a, b) => this.#score(b.row, 0) - this.#score(a.row, 0) || b.changed - a.changed);
+        entries.sort(
+          (a, b) => this.#score(b.row, 0) - this.#score(a.row, 0) || b.changed - a.changed,
+        );
       }
       const best = (): readonly Entry[] => Array.from(groups.values(), (entries) => entries[0]!);
-      // Add the neighbours to this batch, but only if no complete match (one with all keywords) is left for a later batch.
-      // Otherwise a neighbour with a partial match could be yielded before it.
+      // Add the neighbours to this batch, but only if no complete match (one with all keywords) is
+      // left for a later batch. Otherwise a neighbour with a partial match could be yielded before
+      // it.
       if (this.#requiredCount > 1 && (end <= 0 || !this.#isComplete(order[end - 1]! % ROWS))) {
         this.#loadNeighbours(best());
-        for (const entry of best()) for (const [neighbour] of this.#neighbours(entry)) add(neighbour);
+        for (const entry of best()) {
+          for (const [neighbour] of this.#neighbours(entry)) add(neighbour);
+        }
         this.#loadNeighbours(best());
       }
       const scored = Array.from(groups.values(), (entries) => {
         const { row } = entries[0]!;
         const context = this.#inheritedScore(entries[0]!);
-        return { entries, score: this.#score(row, context), evidence: this.#evidence(row, context) };
+        return {
+          entries,
+          score: this.#score(row, context),
+          evidence: this.#evidence(row, context),
+        };
       });
-      yield* scored.toSorted((a, b) => b.score - a.score || b.entries[0]!.changed - a.entries[0]!.changed);
+      yield* scored.toSorted(
+        (a, b) => b.score - a.score || b.entries[0]!.changed - a.entries[0]!.changed,
+      );
     }
   }
 
@@ -155,7 +192,10 @@ export class Ranking {
     return this.#exactCounts[rowSerial(row)] === this.#requiredCount;
   }
 
-  /** Returns the score that a memory inherits from its neighbours. For each keyword, the best neighbour counts. */
+  /**
+   * Returns the score that a memory inherits from its neighbours. For each keyword, the best
+   * neighbour counts.
+   */
   #inheritedScore(entry: Entry): number {
     const neighbours = this.#neighbours(entry);
     if (neighbours.length === 0) return 0;
@@ -173,10 +213,15 @@ export class Ranking {
   #neighbours(entry: Entry): readonly (readonly [Entry, number])[] {
     return NEIGHBOURS.flatMap(([distance, share]) => {
       const other = this.#entries.get(idAt(entry.id, distance)) ?? null;
-      const isNear = other !== null && other.content !== entry.content && Math.abs(other.changed - entry.changed) <= NEIGHBOUR_MS;
+      const isNear =
+        other !== null &&
+        other.content !== entry.content &&
+        Math.abs(other.changed - entry.changed) <= NEIGHBOUR_MS;
       if (!isNear || !(this.#keywordScores[rowSerial(other.row)]! > 0)) return [];
       const conversation = this.#cachedConversation(entry);
-      return conversation !== null && conversation === this.#cachedConversation(other) ? [[other, share] as const] : [];
+      return conversation !== null && conversation === this.#cachedConversation(other)
+        ? [[other, share] as const]
+        : [];
     });
   }
 
@@ -189,7 +234,9 @@ export class Ranking {
   }
 
   #loadNeighbours(entries: readonly Entry[]): void {
-    const ids = new Set(entries.flatMap(({ id }) => NEIGHBOURS.map(([distance]) => idAt(id, distance))));
+    const ids = new Set(
+      entries.flatMap(({ id }) => NEIGHBOURS.map(([distance]) => idAt(id, distance))),
+    );
     const missing = [...ids].filter((id) => !this.#entries.has(id));
     for (const id of missing) this.#entries.set(id, null);
     for (const entry of this.#file.entriesByIds(missing)) this.#entries.set(entry.id, entry);
@@ -203,12 +250,16 @@ export function previousTurn(
 ): memory.EngramRecord | null {
   const conversation = conversationKey(record);
   const other = conversation === null ? null : read(idAt(record.id, -1));
-  const isNear = other !== null && other.scope === record.scope && Math.abs(other.changed - record.changed) <= NEIGHBOUR_MS;
+  const isNear =
+    other !== null &&
+    other.scope === record.scope &&
+    Math.abs(other.changed - record.changed) <= NEIGHBOUR_MS;
   return isNear && conversationKey(other) === conversation ? other : null;
 }
 
 /**
- * Returns the id at a distance in the same log. An id is a log and a sequence number, so every replica sees the same neighbours.
+ * Returns the id at a distance in the same log. An id is a log and a sequence number, so every
+ * replica sees the same neighbours.
  */
 function idAt(id: string, distance: number): string {
   const start = id.indexOf('.') + 1;

@@ -1,6 +1,6 @@
 /**
- * Decides which matching memories (`engram`) become recall results: applies the request's filters, merges duplicates, and
- * computes their confidence from the caller's trust in their authors.
+ * Decides which matching memories (`engram`) become recall results: applies the request's filters,
+ * merges duplicates, and computes their confidence from the caller's trust in their authors.
  */
 import { type memory, memoryMetadata } from '../../../../core/contracts/index.ts';
 import { effectiveConfidence, type Assertion } from '../../../../core/trust/confidence.ts';
@@ -10,7 +10,10 @@ type MemoryRecord = memory.EngramRecord;
 const COPIES_MAX = 32; // duplicates read per result, to find the authors that agree
 
 export interface Result {
-  /** The memory that represents the result: the duplicate with the highest trust-weighted confidence. The newest wins a tie. */
+  /**
+   * The memory that represents the result: the duplicate with the highest trust-weighted
+   * confidence. The newest wins a tie.
+   */
   readonly engram: MemoryRecord;
   /** All duplicates that pass the filters, including `engram`. */
   readonly copies: readonly MemoryRecord[];
@@ -31,8 +34,8 @@ export class Selection {
   }
 
   /**
-   * Returns one result for a memory and its duplicates, or null if the request excludes them all. If `isCounted` is true, such an
-   * exclusion is counted in `rejected`.
+   * Returns one result for a memory and its duplicates, or null if the request excludes them all.
+   * If `isCounted` is true, such an exclusion is counted in `rejected`.
    */
   pick(duplicates: Iterable<MemoryRecord | null>, isCounted = true): Result | null {
     const assertions = new Map<string, Assertion>();
@@ -47,10 +50,13 @@ export class Selection {
       }
       const excluded = this.#exclusion(record);
       const assertion = this.#assertion(record);
-      // Each author counts once, with their most confident duplicate. A duplicate that a filter excludes still adds confidence,
-      // unless it is archived.
+      // Each author counts once, with their most confident duplicate. A duplicate that a filter
+      // excludes still adds confidence, unless it is archived.
       const addsConfidence = !record.archived || excluded === null;
-      if (addsConfidence && assertion.confidence > (assertions.get(assertion.author)?.confidence ?? -1)) {
+      if (
+        addsConfidence &&
+        assertion.confidence > (assertions.get(assertion.author)?.confidence ?? -1)
+      ) {
         assertions.set(assertion.author, assertion);
       }
       if (excluded !== null) reason ??= excluded;
@@ -59,14 +65,21 @@ export class Selection {
     if (copies.length > 0) {
       const confidence = effectiveConfidence([...assertions.values()]);
       const { confidenceMin = 0 } = this.#search.request;
-      const trustedConfidence = (record: MemoryRecord): number => effectiveConfidence([this.#assertion(record)]);
+      const trustedConfidence = (record: MemoryRecord): number =>
+        effectiveConfidence([this.#assertion(record)]);
       const engram = copies.reduce((best, each) =>
-        (trustedConfidence(each) - trustedConfidence(best) || each.changed - best.changed) > 0 ? each : best,
+        (trustedConfidence(each) - trustedConfidence(best) || each.changed - best.changed) > 0
+          ? each
+          : best,
       );
-      if (confidence >= confidenceMin) return { engram, copies, confidence, authors: assertions.size };
+      if (confidence >= confidenceMin) {
+        return { engram, copies, confidence, authors: assertions.size };
+      }
       reason = `below a confidence of ${confidenceMin}`;
     }
-    if (reason !== null && isCounted) this.rejected.set(reason, (this.rejected.get(reason) ?? 0) + 1);
+    if (reason !== null && isCounted) {
+      this.rejected.set(reason, (this.rejected.get(reason) ?? 0) + 1);
+    }
     return null;
   }
 
@@ -76,9 +89,13 @@ export class Selection {
     if (record.archived && request.archived !== true) return 'archived';
     if (record.expires !== null && record.expires <= now) return 'expired';
     if (request.types?.includes(record.type) === false) return 'of another type';
-    if (request.status?.includes(record.status) === false) return `not ${request.status.join(' or ')}`;
+    if (request.status?.includes(record.status) === false) {
+      return `not ${request.status.join(' or ')}`;
+    }
     if (request.authors?.includes(record.author) === false) return 'by another author';
-    if (request.filter !== undefined && !memoryMetadata.matches(request.filter, record.metadata)) return 'excluded by the filter';
+    if (request.filter !== undefined && !memoryMetadata.matches(request.filter, record.metadata)) {
+      return 'excluded by the filter';
+    }
     if (record.at < since || record.at > until) return 'outside the time range';
     const hasEnded = (record.validTo ?? Infinity) < validAt;
     if (!hasEnded && (record.validFrom ?? 0) <= validAt) return null;
@@ -87,11 +104,17 @@ export class Selection {
   }
 
   /**
-   * Returns what this memory contributes to a result's confidence: the author's own confidence, capped by the reliability of the
-   * memory's sources (`authority`), and the caller's trust in the author. All values are in thousandths.
+   * Returns what this memory contributes to a result's confidence: the author's own confidence,
+   * capped by the reliability of the memory's sources (`authority`), and the caller's trust in the
+   * author. All values are in thousandths.
    */
   #assertion({ author, confidence, authority }: MemoryRecord): Assertion {
     const { trust } = this.#search;
-    return { author, confidence: Math.min(confidence, authority), authority, trust: trust[author] ?? trust['*'] ?? 1000 };
+    return {
+      author,
+      confidence: Math.min(confidence, authority),
+      authority,
+      trust: trust[author] ?? trust['*'] ?? 1000,
+    };
   }
 }

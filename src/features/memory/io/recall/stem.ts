@@ -1,11 +1,15 @@
 /**
- * Reduces the inflected forms of a word to one search term. English follows M. F. Porter, "An algorithm for suffix stripping"
- * (1980). For Russian it removes case endings, and for Arabic the article.
+ * Reduces the inflected forms of a word to one search term. English follows M. F. Porter, "An
+ * algorithm for suffix stripping" (1980). For Russian it removes case endings, and for Arabic the
+ * article.
  *
  * The index stores these stems, so a change here needs a new `LAYOUT` in `index-file.ts`.
  */
 
-/** Irregular forms and their bases. Forms that are also common words in their own right (`left`, `saw`, `bit`) are left out. */
+/**
+ * Irregular forms and their bases. Forms that are also common words in their own right (`left`,
+ * `saw`, `bit`) are left out.
+ */
 const IRREGULAR = suffixTable(
   `ate:eat eaten:eat became:become began:begin begun:begin bought:buy broke:break broken:break brought:bring built:build came:come
   caught:catch children:child chose:choose chosen:choose drank:drink drew:draw drawn:draw drove:drive driven:drive fed:feed feet:foot
@@ -24,17 +28,23 @@ const DERIVED = suffixTable(
   alism:al iveness:ive fulness:ful ousness:ous aliti:al iviti:ive biliti:ble logi:log`,
 );
 const ADJECTIVAL = suffixTable('icate:ic ative: alize:al iciti:ic ical:ic ful: ness:');
-const RESIDUAL = /(?:al|ance|ence|er|ic|able|ible|ant|ement|ment|ent|(?<=[st])ion|ou|ism|ate|iti|ous|ive|ize)$/;
+const RESIDUAL =
+  /(?:al|ance|ence|er|ic|able|ible|ant|ement|ment|ent|(?<=[st])ion|ou|ism|ate|iti|ous|ive|ize)$/;
 const RUSSIAN_ENDING =
   /(?<=...)(?:[иая]?[ая]ми|[ое]го|[ое]му|[ыи]ми|[иы][еймх]|[ое][вйм]|и?[ая][мх]|ая|ое|ую|и[июя]|[аеиоуыьюя])$/;
 const ARABIC_ARTICLE = /^(?:[وبف]?ال|لل)(?=...)/;
 
 /** Returns the stem of a word, which must be in lower case and have no accents. */
 export function stem(word: string): string {
-  if (!/^[a-z]{3,}$/.test(word)) return word.replace(RUSSIAN_ENDING, '').replace(ARABIC_ARTICLE, '');
-  const american = (IRREGULAR.get(word) ?? word).replace(/(?<=.{4})is(e|es|ed|ing|ations?)$/, 'iz$1');
-  // Fix two inconsistencies: Porter gives `deploi` for "deploy" but `deploy` for "deployment", and `allergi` for "allergy" but
-  // `allerg` for "allergic".
+  if (!/^[a-z]{3,}$/.test(word)) {
+    return word.replace(RUSSIAN_ENDING, '').replace(ARABIC_ARTICLE, '');
+  }
+  const american = (IRREGULAR.get(word) ?? word).replace(
+    /(?<=.{4})is(e|es|ed|ing|ations?)$/,
+    'iz$1',
+  );
+  // Fix two inconsistencies: Porter gives `deploi` for "deploy" but `deploy` for "deployment", and
+  // `allergi` for "allergy" but `allerg` for "allergic".
   return porter(american)
     .replace(/(?<=[aeou])i$/, 'y')
     .replace(/(?<=.{5})i$/, '');
@@ -42,7 +52,9 @@ export function stem(word: string): string {
 
 export function porter(word: string): string {
   let rest = withoutInflection(word);
-  if (rest.endsWith('y') && consonantVowelPattern(rest.slice(0, -1)).includes('v')) rest = `${rest.slice(0, -1)}i`;
+  if (rest.endsWith('y') && consonantVowelPattern(rest.slice(0, -1)).includes('v')) {
+    rest = `${rest.slice(0, -1)}i`;
+  }
   rest = replaceSuffix(replaceSuffix(rest, DERIVED), ADJECTIVAL);
   const bare = rest.replace(RESIDUAL, '');
   if (measure(bare) > 1) rest = bare;
@@ -56,7 +68,9 @@ export function porter(word: string): string {
 /** Porter's steps 1a and 1b: removes plural endings, `-ed` and `-ing`. */
 function withoutInflection(word: string): string {
   const singular = word.replace(/(?<=ss|.i)es$|(?<!s)s$/, '');
-  if (singular.endsWith('eed')) return measure(singular.slice(0, -3)) > 0 ? singular.slice(0, -1) : singular;
+  if (singular.endsWith('eed')) {
+    return measure(singular.slice(0, -3)) > 0 ? singular.slice(0, -1) : singular;
+  }
   const base = singular.replace(/(?:ed|ing)$/, '');
   if (base === singular || !consonantVowelPattern(base).includes('v')) return singular;
   if (/(?:at|bl|iz)$/.test(base)) return `${base}e`;
@@ -76,7 +90,9 @@ function replaceSuffix(word: string, table: ReadonlyMap<string, string>): string
 /** Maps each consonant to `c` and each vowel to `v`. */
 function consonantVowelPattern(word: string): string {
   let shape = '';
-  for (const letter of word) shape += 'aeiou'.includes(letter) || (letter === 'y' && shape.endsWith('c')) ? 'v' : 'c';
+  for (const letter of word) {
+    shape += 'aeiou'.includes(letter) || (letter === 'y' && shape.endsWith('c')) ? 'v' : 'c';
+  }
   return shape;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Turns texts into embedding vectors. It validates what the provider returns, applies timeouts, and bisects a failed batch to
- * isolate the texts that the provider rejects.
+ * Turns texts into embedding vectors. It validates what the provider returns, applies timeouts, and
+ * bisects a failed batch to isolate the texts that the provider rejects.
  */
 import type { ModelSource } from '../../../../platform/llm/model-prices.ts';
 import { split } from './chunks.ts';
@@ -8,14 +8,18 @@ import { EmbeddingError, type Provider } from './providers.ts';
 import { cosine, isZero, mean, quantize, type Vector } from './vector.ts';
 
 /**
- * OpenAI accepts 2,048 inputs, but batches are kept small because a local CPU server must finish one before it answers a query.
+ * OpenAI accepts 2,048 inputs, but batches are kept small because a local CPU server must finish
+ * one before it answers a query.
  */
 export const BATCH_MAX = 32;
 const DIMENSIONS_MAX = 16_384;
-const DIVISIBLE_BYTES = 96; // a shorter text cannot have been rejected for its length, so it is not split
+// A shorter text cannot have been rejected for its length, so it is not split.
+const DIVISIBLE_BYTES = 96;
 const REQUEST_TIMEOUTS = 12; // the timeout of one provider request, as a multiple of `timeoutMs`
 const GROW_AFTER = 64; // after this many successful requests, a reduced batch size doubles
-const SAME_COSINE = 0.98; // vectors this similar count as equal, because a model's results vary with the batch and the hardware
+// Vectors this similar count as equal, because a model's results vary with the batch and the
+// hardware.
+const SAME_COSINE = 0.98;
 const BYTES_PER_TOKEN = 4; // for a provider that reports no usage
 /** Fixed texts that are embedded to identify a model and to test whether the provider works. */
 const PROBE = 'The quick brown fox jumps over the lazy dog.';
@@ -36,7 +40,9 @@ export interface EmbedderOptions {
 export interface EmbeddingAccount {
   /** Reserves for a request, or returns why it may not start. */
   readonly reserve: (
-    request: Pick<EmbedderOptions, 'source' | 'usdPerMillionTokens'> & { readonly texts: readonly string[] },
+    request: Pick<EmbedderOptions, 'source' | 'usdPerMillionTokens'> & {
+      readonly texts: readonly string[];
+    },
     signal: AbortSignal,
   ) => Promise<EmbeddingReservation | string>;
 }
@@ -48,7 +54,10 @@ interface EmbeddingReservation {
   readonly settle: (tokens: number, isEstimate: boolean) => void;
 }
 
-/** Identifies a model by its name and its vector for a fixed text, because a server can change the model behind a name. */
+/**
+ * Identifies a model by its name and its vector for a fixed text, because a server can change the
+ * model behind a name.
+ */
 export interface Fingerprint {
   readonly name: string;
   readonly probe: Vector;
@@ -65,21 +74,32 @@ export class Embedder {
   #rejections = 0;
 
   /** `halt` returns a description of the halt in force, or null. */
-  constructor(options: EmbedderOptions, halt: () => string | null, account: EmbeddingAccount | undefined) {
+  constructor(
+    options: EmbedderOptions,
+    halt: () => string | null,
+    account: EmbeddingAccount | undefined,
+  ) {
     this.#halt = halt;
     this.#account = options.usdPerMillionTokens === 0 ? undefined : account;
     this.options = options;
     this.name = JSON.stringify([options.provider.model, options.documentPrefix]);
   }
 
-  /** Fingerprints the provider's model, and returns `known` if it is unchanged. A new model must pass sanity checks first. */
+  /**
+   * Fingerprints the provider's model, and returns `known` if it is unchanged. A new model must
+   * pass sanity checks first.
+   */
   async identify(known: Fingerprint | null, signal: AbortSignal): Promise<Fingerprint> {
     const probe = await this.#probe(PROBE, signal);
     if (known?.name === this.name && isSame(known.probe, probe)) return known;
-    if (!isSame(probe, await this.#probe(PROBE, signal))) throw this.invalid('different vectors for the same text');
+    if (!isSame(probe, await this.#probe(PROBE, signal))) {
+      throw this.invalid('different vectors for the same text');
+    }
     if (known !== null) {
       const other = await this.#probe(OTHER_PROBE, signal);
-      if (other.every((value, i) => value === probe[i])) throw this.invalid('the same vector for different texts');
+      if (other.every((value, i) => value === probe[i])) {
+        throw this.invalid('the same vector for different texts');
+      }
     }
     return { name: this.name, probe };
   }
@@ -92,9 +112,14 @@ export class Embedder {
     return this.#embed(texts, this.options.documentPrefix, signal);
   }
 
-  /** Embeds a query. A long one gets the mean of its chunks' vectors. Returns null if the provider rejects all of it. */
+  /**
+   * Embeds a query. A long one gets the mean of its chunks' vectors. Returns null if the provider
+   * rejects all of it.
+   */
   async query(text: string, signal: AbortSignal): Promise<Vector | null> {
-    const vectors = (await this.#embed(split(text), this.options.queryPrefix, signal)).filter((vector) => vector !== null);
+    const vectors = (await this.#embed(split(text), this.options.queryPrefix, signal)).filter(
+      (vector) => vector !== null,
+    );
     return vectors.length === 0 ? null : mean(vectors);
   }
 
@@ -102,8 +127,15 @@ export class Embedder {
     return new EmbeddingError('unavailable', `${this.options.provider.label} returned ${what}`);
   }
 
-  /** Embeds the texts. A batch that is too large, or that the provider rejects, is split in halves recursively. */
-  async #embed(texts: readonly string[], prefix: string, signal: AbortSignal): Promise<readonly (Vector | null)[]> {
+  /**
+   * Embeds the texts. A batch that is too large, or that the provider rejects, is split in halves
+   * recursively.
+   */
+  async #embed(
+    texts: readonly string[],
+    prefix: string,
+    signal: AbortSignal,
+  ): Promise<readonly (Vector | null)[]> {
     if (texts.length === 0) return [];
     const inHalves = async (): Promise<readonly (Vector | null)[]> => {
       const half = Math.ceil(texts.length / 2);
@@ -112,7 +144,10 @@ export class Embedder {
         ...(await this.#embed(texts.slice(half), prefix, signal)),
       ];
     };
-    const batchMax = Math.min(this.#batchMax, Math.max(1, (await this.options.provider.batchMax) ?? Infinity));
+    const batchMax = Math.min(
+      this.#batchMax,
+      Math.max(1, (await this.options.provider.batchMax) ?? Infinity),
+    );
     if (texts.length > batchMax) return inHalves();
     const vectors = await this.#attempt(texts, prefix, signal);
     if (vectors !== null) return vectors;
@@ -121,13 +156,14 @@ export class Embedder {
     if (texts.length === 1) return [await this.#embedRejected(texts[0]!, prefix, signal)];
     const rejections = this.#rejections;
     const halves = await inHalves();
-    if (this.#rejections === rejections) this.#shrink(texts.length); // both halves succeeded, so the batch was too large
+    // Both halves succeeded, so the batch was too large.
+    if (this.#rejections === rejections) this.#shrink(texts.length);
     return halves;
   }
 
   /**
-   * Retries a text that the provider rejected. A long text is split, and gets the mean of its parts' vectors. A short text gets a
-   * second attempt.
+   * Retries a text that the provider rejected. A long text is split, and gets the mean of its
+   * parts' vectors. A short text gets a second attempt.
    */
   async #embedRejected(text: string, prefix: string, signal: AbortSignal): Promise<Vector | null> {
     const bytes = Buffer.byteLength(text);
@@ -142,13 +178,19 @@ export class Embedder {
   }
 
   /** Sends one batch. Returns null if the request failed and its texts may be the cause. */
-  async #attempt(texts: readonly string[], prefix: string, signal: AbortSignal): Promise<readonly (Vector | null)[] | null> {
+  async #attempt(
+    texts: readonly string[],
+    prefix: string,
+    signal: AbortSignal,
+  ): Promise<readonly (Vector | null)[] | null> {
     try {
       const vectors = await this.#request(
         texts.map((text) => prefix + text),
         signal,
       );
-      if (++this.#successes % GROW_AFTER === 0) this.#batchMax = Math.min(BATCH_MAX, this.#batchMax * 2);
+      if (++this.#successes % GROW_AFTER === 0) {
+        this.#batchMax = Math.min(BATCH_MAX, this.#batchMax * 2);
+      }
       return vectors.map((vector) => (isZero(vector) ? null : vector));
     } catch (error) {
       if (!(error instanceof EmbeddingError)) throw error;
@@ -169,29 +211,44 @@ export class Embedder {
       return (await this.#request([this.options.documentPrefix + text], signal))[0]!;
     } catch (error) {
       if (!(error instanceof EmbeddingError) || error.detail === '') throw error;
-      throw new EmbeddingError(error.kind, `${error.message}: ${error.detail}`, '', error.retryAfterMs);
+      throw new EmbeddingError(
+        error.kind,
+        `${error.message}: ${error.detail}`,
+        '',
+        error.retryAfterMs,
+      );
     }
   }
 
   async #request(texts: readonly string[], signal: AbortSignal): Promise<readonly Vector[]> {
     const { provider, timeoutMs } = this.options;
-    const vectors = await this.within(timeoutMs * REQUEST_TIMEOUTS, signal, (bounded) => this.#send(texts, bounded));
+    const vectors = await this.within(timeoutMs * REQUEST_TIMEOUTS, signal, (bounded) =>
+      this.#send(texts, bounded),
+    );
     if (!Array.isArray(vectors) || vectors.length !== texts.length || !vectors.every(isVector)) {
-      throw new EmbeddingError('input', `${provider.label} did not return one vector of numbers for each text`);
+      throw new EmbeddingError(
+        'input',
+        `${provider.label} did not return one vector of numbers for each text`,
+      );
     }
     return vectors.map((vector) => quantize(Array.from(vector)));
   }
 
   async #send(texts: readonly string[], signal: AbortSignal): Promise<unknown> {
-    let reservation = this.#halt() ?? (await this.#account?.reserve({ ...this.options, texts }, signal));
+    let reservation =
+      this.#halt() ?? (await this.#account?.reserve({ ...this.options, texts }, signal));
     if (typeof reservation === 'string') throw paused(reservation);
     const settle = (tokens: number, isEstimate = false): void => {
       if (typeof reservation === 'object') reservation.settle(tokens, isEstimate);
       reservation = undefined;
     };
     const charge = (reported: unknown): void => {
-      const isReported = typeof reported === 'number' && Number.isSafeInteger(reported) && reported > 0;
-      settle(isReported ? reported : Math.ceil(Buffer.byteLength(texts.join('')) / BYTES_PER_TOKEN), !isReported);
+      const isReported =
+        typeof reported === 'number' && Number.isSafeInteger(reported) && reported > 0;
+      settle(
+        isReported ? reported : Math.ceil(Buffer.byteLength(texts.join('')) / BYTES_PER_TOKEN),
+        !isReported,
+      );
     };
 
     try {
@@ -208,7 +265,11 @@ export class Embedder {
   }
 
   /** Rejects after `ms`, or when `signal` is aborted, even if `work` ignores its signal. */
-  async within<T>(ms: number, signal: AbortSignal, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  async within<T>(
+    ms: number,
+    signal: AbortSignal,
+    work: (signal: AbortSignal) => Promise<T>,
+  ): Promise<T> {
     signal.throwIfAborted();
     const bounded = new AbortController();
     const stopped = Promise.withResolvers<never>();
@@ -218,7 +279,12 @@ export class Embedder {
     };
     const onAbort = (): void => stop(signal.reason);
     const onTimeout = (): void =>
-      stop(new EmbeddingError('timeout', `${this.options.provider.label} did not answer within ${ms} ms`));
+      stop(
+        new EmbeddingError(
+          'timeout',
+          `${this.options.provider.label} did not answer within ${ms} ms`,
+        ),
+      );
     const timer = setTimeout(onTimeout, ms);
     signal.addEventListener('abort', onAbort);
     try {
@@ -235,8 +301,14 @@ function paused(reason: string): EmbeddingError {
 }
 
 function isVector(value: unknown): value is ArrayLike<number> {
-  const isList = Array.isArray(value) || value instanceof Float32Array || value instanceof Float64Array;
-  return isList && value.length > 0 && value.length <= DIMENSIONS_MAX && Array.from<unknown>(value).every(Number.isFinite);
+  const isList =
+    Array.isArray(value) || value instanceof Float32Array || value instanceof Float64Array;
+  return (
+    isList &&
+    value.length > 0 &&
+    value.length <= DIMENSIONS_MAX &&
+    Array.from<unknown>(value).every(Number.isFinite)
+  );
 }
 
 function isSame(a: Vector, b: Vector): boolean {

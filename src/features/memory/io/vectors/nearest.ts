@@ -1,7 +1,7 @@
 /**
- * Exact nearest-neighbour search in a vector file, with sqlite-vec's distance function if that package is installed. A memory has
- * one vector for each chunk of its text, and its closest vector counts. The table is scanned in pages, ordered by the row number
- * `n`.
+ * Exact nearest-neighbour search in a vector file, with sqlite-vec's distance function if that
+ * package is installed. A memory has one vector for each chunk of its text, and its closest vector
+ * counts. The table is scanned in pages, ordered by the row number `n`.
  */
 import { setImmediate } from 'node:timers/promises';
 import { cosine, fromBytes, toBytes, type Vector } from './vector.ts';
@@ -15,7 +15,9 @@ export interface Hit {
   readonly similarity: number;
 }
 
-/** The result of `distanceExpression` for each file, which must be set up only once per connection. */
+/**
+ * The result of `distanceExpression` for each file, which must be set up only once per connection.
+ */
 const distances = new WeakMap<VectorFile, Promise<string>>();
 
 /** Returns the `limit` most similar memories in `scopes` that pass `accepts`, best first. */
@@ -33,7 +35,12 @@ export async function nearest(
   for (let after = 0; ;) {
     const pageEndSql = `SELECT max(n) AS last FROM (SELECT n FROM main.vector WHERE n > ? ORDER BY n LIMIT ${PAGE_VECTORS})`;
     const last = file.all(pageEndSql, after)[0]!['last'] as number | null;
-    if (last === null) return best.map(([id, cosineDistance]) => ({ id, similarity: Math.min(1, 1 - cosineDistance) }));
+    if (last === null) {
+      return best.map(([id, cosineDistance]) => ({
+        id,
+        similarity: Math.min(1, 1 - cosineDistance),
+      }));
+    }
     const rows = file.all(
       `SELECT id, ${distance} AS distance FROM ${file.plainTable(last)}
        WHERE n > ? AND n <= ? AND scope IN (SELECT value FROM json_each(?)) AND distance < ?`,

@@ -1,10 +1,16 @@
-/** The two sources of embeddings, an OpenAI-compatible endpoint and an AI SDK model, and the classification of their failures. */
+/**
+ * The two sources of embeddings, an OpenAI-compatible endpoint and an AI SDK model, and the
+ * classification of their failures.
+ */
 import { parseJsonObject } from '../../../../core/kernel/parse-json.ts';
 import { errorMessage } from '../../../../core/kernel/index.ts';
 
 const RESPONSE_BYTES_MAX = 64 * 2 ** 20; // a batch of the largest vectors takes about 10 MB
 const DETAIL_CHARS_MAX = 200;
-/** HTTP statuses that the input may have caused. llama.cpp answers an input that is too long with 500. */
+/**
+ * HTTP statuses that the input may have caused. llama.cpp answers an input that is too long
+ * with 500.
+ */
 const MAYBE_INPUT: ReadonlySet<number> = new Set([400, 413, 422, 500]);
 
 /** An embedding model of the AI SDK, such as `openai.embedding('text-embedding-3-small')`. */
@@ -26,11 +32,15 @@ export interface Provider {
   readonly label: string;
   readonly batchMax: EmbeddingModel['maxEmbeddingsPerCall'];
   /**
-   * Returns the vectors as received, without validation. `onUsage` is called with the token count that a billable response
-   * reports.
+   * Returns the vectors as received, without validation. `onUsage` is called with the token count
+   * that a billable response reports.
    * @throws EmbeddingError
    */
-  embed(texts: readonly string[], signal: AbortSignal, onUsage: (tokens: unknown) => void): Promise<unknown>;
+  embed(
+    texts: readonly string[],
+    signal: AbortSignal,
+    onUsage: (tokens: unknown) => void,
+  ): Promise<unknown>;
 }
 
 export class EmbeddingError extends Error {
@@ -38,8 +48,8 @@ export class EmbeddingError extends Error {
   /** `input` means that one of the texts may be the cause. */
   readonly kind: 'input' | 'timeout' | 'unavailable';
   /**
-   * The provider's own explanation. It can quote the input text, so it is shown only if that was a fixed test text and not a
-   * user's text.
+   * The provider's own explanation. It can quote the input text, so it is shown only if that was a
+   * fixed test text and not a user's text.
    */
   readonly detail: string;
   readonly retryAfterMs: number;
@@ -63,16 +73,30 @@ export function endpointProvider(base: string, model: string, apiKey: string): P
   url.pathname = path.endsWith('/embeddings') ? path : `${path}/embeddings`;
   const label = `the embeddings endpoint at ${url.origin}`;
   const secrets = [apiKey, ...url.searchParams.values()].filter((secret) => secret !== '');
-  const headers = { 'content-type': 'application/json', ...(apiKey === '' ? {} : { authorization: `Bearer ${apiKey}` }) };
-  const post = async (input: readonly string[], signal: AbortSignal): Promise<readonly [Response, string]> => {
+  const headers = {
+    'content-type': 'application/json',
+    ...(apiKey === '' ? {} : { authorization: `Bearer ${apiKey}` }),
+  };
+  const post = async (
+    input: readonly string[],
+    signal: AbortSignal,
+  ): Promise<readonly [Response, string]> => {
     const body = JSON.stringify({ model, input, encoding_format: 'float' });
     try {
       // Do not follow redirects, which would send the texts to a server that the user did not name.
-      const response = await fetch(url, { method: 'POST', headers, body, signal, redirect: 'manual' });
+      const response = await fetch(url, {
+        method: 'POST',
+        headers,
+        body,
+        signal,
+        redirect: 'manual',
+      });
       return [response, await readBoundedBody(response, label)];
     } catch (error) {
       if (error instanceof EmbeddingError) throw error;
-      const { code = 'the connection failed' } = ((error as Error).cause ?? {}) as { readonly code?: string };
+      const { code = 'the connection failed' } = ((error as Error).cause ?? {}) as {
+        readonly code?: string;
+      };
       throw new EmbeddingError('unavailable', `${label} is unreachable (${code})`);
     }
   };
@@ -88,7 +112,10 @@ export function endpointProvider(base: string, model: string, apiKey: string): P
         onUsage(usage['total_tokens'] ?? usage['prompt_tokens']);
         return inOrder(body?.['data']);
       }
-      const detail = secrets.reduce((rest, secret) => rest.replaceAll(secret, '***'), errorExplanation(body));
+      const detail = secrets.reduce(
+        (rest, secret) => rest.replaceAll(secret, '***'),
+        errorExplanation(body),
+      );
       throw statusError(label, response.status, detail, response.headers.get('retry-after'));
     },
   };
@@ -106,7 +133,8 @@ export function sdkProvider(model: EmbeddingModel): Provider {
         onUsage((Object(usage) as { readonly tokens?: unknown }).tokens);
         return embeddings;
       } catch (error) {
-        // Do not pass on the SDK's message. It can quote the API key, which is unknown here and so cannot be masked.
+        // Do not pass on the SDK's message. It can quote the API key, which is unknown here and so
+        // cannot be masked.
         const { name, statusCode, responseHeaders } = Object(error) as SdkError;
         if (typeof statusCode === 'number' && statusCode >= 300) {
           throw statusError(label, statusCode, '', responseHeaders?.['retry-after']);
@@ -125,11 +153,23 @@ interface SdkError {
   readonly responseHeaders?: Readonly<Record<string, string>>;
 }
 
-function statusError(label: string, status: number, detail: string, retryAfter: string | null | undefined): EmbeddingError {
+function statusError(
+  label: string,
+  status: number,
+  detail: string,
+  retryAfter: string | null | undefined,
+): EmbeddingError {
   // Drop the detail, because these responses often quote a part of the key.
-  if (status === 401 || status === 403) return new EmbeddingError('unavailable', `${label} refused the API key (HTTP ${status})`);
+  if (status === 401 || status === 403) {
+    return new EmbeddingError('unavailable', `${label} refused the API key (HTTP ${status})`);
+  }
   const kind = MAYBE_INPUT.has(status) ? 'input' : 'unavailable';
-  return new EmbeddingError(kind, `${label} answered with HTTP ${status}`, detail, Number(retryAfter) * 1000 || 0);
+  return new EmbeddingError(
+    kind,
+    `${label} answered with HTTP ${status}`,
+    detail,
+    Number(retryAfter) * 1000 || 0,
+  );
 }
 
 async function readBoundedBody({ body }: Response, label: string): Promise<string> {
@@ -138,7 +178,10 @@ async function readBoundedBody({ body }: Response, label: string): Promise<strin
   for await (const part of (body ?? []) as AsyncIterable<Uint8Array>) {
     bytes += part.length;
     if (bytes > RESPONSE_BYTES_MAX) {
-      throw new EmbeddingError('unavailable', `${label} sent more than ${RESPONSE_BYTES_MAX} bytes`);
+      throw new EmbeddingError(
+        'unavailable',
+        `${label} sent more than ${RESPONSE_BYTES_MAX} bytes`,
+      );
     }
     parts.push(part);
   }
@@ -147,18 +190,26 @@ async function readBoundedBody({ body }: Response, label: string): Promise<strin
 
 function errorExplanation(body: ReturnType<typeof parseJsonObject>): string {
   const error = body?.['error'];
-  const candidates = [(Object(error) as { readonly message?: unknown }).message, error, body?.['message']];
+  const candidates = [
+    (Object(error) as { readonly message?: unknown }).message,
+    error,
+    body?.['message'],
+  ];
   return candidates.find((candidate) => typeof candidate === 'string') ?? '';
 }
 
 /**
- * Returns the embeddings in input order. The entries of `data` may come in any order. Some servers never send `index`, and others
- * omit it when it is 0.
+ * Returns the embeddings in input order. The entries of `data` may come in any order. Some servers
+ * never send `index`, and others omit it when it is 0.
  */
 function inOrder(data: unknown): unknown {
   if (!Array.isArray(data)) return null;
-  const entries = data.map((entry) => Object(entry) as { readonly index?: unknown; readonly embedding?: unknown });
-  if (entries.every(({ index }) => index === undefined)) return entries.map(({ embedding }) => embedding);
+  const entries = data.map(
+    (entry) => Object(entry) as { readonly index?: unknown; readonly embedding?: unknown },
+  );
+  if (entries.every(({ index }) => index === undefined)) {
+    return entries.map(({ embedding }) => embedding);
+  }
   const byIndex = new Map(entries.map(({ index = 0, embedding }) => [index, embedding]));
   return entries.map((_, index) => byIndex.get(index));
 }

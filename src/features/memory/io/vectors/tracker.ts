@@ -1,10 +1,10 @@
 /**
- * Keeps the vector file, which holds the memories' embeddings and the queue of text still to embed, in step with the committed
- * memories. It does so whether or not an embedding model is configured.
+ * Keeps the vector file, which holds the memories' embeddings and the queue of text still to embed,
+ * in step with the committed memories. It does so whether or not an embedding model is configured.
  *
- * Each commit of the memory's store has a *position*, a unique token. The vector file saves the last position when it closes. If
- * that differs from the store's position at the next start, the file is compared with all memories, page by page. Unchanged text
- * is not embedded again.
+ * Each commit of the memory's store has a *position*, a unique token. The vector file saves the
+ * last position when it closes. If that differs from the store's position at the next start, the
+ * file is compared with all memories, page by page. Unchanged text is not embedded again.
  */
 import { existsSync } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
@@ -34,11 +34,14 @@ export class VectorTracker implements Follower {
   #file: VectorFile | null = null;
   #state: 'starting' | 'started' | 'closed' = 'starting';
   /**
-   * The id up to which the file has been compared with the store. It is the empty string at the start of a comparison, and null
-   * if none is needed.
+   * The id up to which the file has been compared with the store. It is the empty string at the
+   * start of a comparison, and null if none is needed.
    */
   #comparedTo: string | null = null;
-  /** The store's position when it was opened, before the buffered changes. `#position` is its latest position. */
+  /**
+   * The store's position when it was opened, before the buffered changes. `#position` is its latest
+   * position.
+   */
   #openedAt: string | null = null;
   #position: string | null = null;
   #timer: NodeJS.Timeout | null = null;
@@ -69,8 +72,8 @@ export class VectorTracker implements Follower {
     const isKnown = position === this.#position;
     this.#position = position;
     if (this.#state === 'starting' && this.#changes.size === 0) this.#openedAt = position;
-    // The store was reloaded at a position that was never reported. A commit that seemed to fail was stored, and its changes were
-    // missed.
+    // The store was reloaded at a position that was never reported. A commit that seemed to fail
+    // was stored, and its changes were missed.
     else if (!isKnown) this.#invalidate();
   }
 
@@ -126,7 +129,8 @@ export class VectorTracker implements Follower {
     try {
       if (this.#file !== null) (await this.current()).position = this.#position;
     } catch (error) {
-      this.recover(error); // the position is not saved, so the next start compares the file with the store
+      // The position is not saved, so the next start compares the file with the store.
+      this.recover(error);
     } finally {
       this.#state = 'closed';
       clearTimeout(this.#timer ?? undefined);
@@ -141,7 +145,8 @@ export class VectorTracker implements Follower {
       if (this.#state !== 'started') return;
       this.flush();
     } catch (error) {
-      this.#invalidate(); // drop the buffered changes, so that they cannot pile up while the disk is full
+      // Drop the buffered changes, so that they cannot pile up while the disk is full.
+      this.#invalidate();
       this.recover(error);
     }
     this.#onChange();
@@ -150,12 +155,17 @@ export class VectorTracker implements Follower {
   #comparePage(after: string): void {
     this.flush();
     const { file } = this;
-    const page = this.#options.records.scan(memory.ENGRAM_TABLE, { limit: PAGE, ...(after === '' ? {} : { after }) });
+    const page = this.#options.records.scan(memory.ENGRAM_TABLE, {
+      limit: PAGE,
+      ...(after === '' ? {} : { after }),
+    });
     const last = page.length < PAGE ? null : page.at(-1)!.key;
     const stored = new Set(page.map(({ key }) => key));
     file.transaction(() => {
       for (const id of file.idsBetween(after, last)) if (!stored.has(id)) file.update(id, null);
-      for (const { key, value } of page) file.update(key, embeddingChunks(recordValue(memory.ENGRAM_TABLE, value)));
+      for (const { key, value } of page) {
+        file.update(key, embeddingChunks(recordValue(memory.ENGRAM_TABLE, value)));
+      }
     });
     this.#comparedTo = last;
   }

@@ -1,13 +1,19 @@
 /**
- * The SQLite file with a memory's embedding vectors. Each memory's text is split into chunks. The table `chunk` lists them, each
- * as pending (queued for embedding), embedded, or rejected by the model. The table `vector` holds the embeddings.
+ * The SQLite file with a memory's embedding vectors. Each memory's text is split into chunks. The
+ * table `chunk` lists them, each as pending (queued for embedding), embedded, or rejected by the
+ * model. The table `vector` holds the embeddings.
  *
- * The file has only ordinary tables and stores digests instead of text, so a process without the sqlite-vec extension or a model
- * can still erase from it. In an encrypted memory, vectors and digests are encrypted, and searches use a decrypted copy in RAM
- * (`decrypted.vector`).
+ * The file has only ordinary tables and stores digests instead of text, so a process without the
+ * sqlite-vec extension or a model can still erase from it. In an encrypted memory, vectors and
+ * digests are encrypted, and searches use a decrypted copy in RAM (`decrypted.vector`).
  */
 import { closeSync, existsSync, openSync, rmSync } from 'node:fs';
-import { DatabaseSync, type SQLInputValue, type SQLOutputValue, type StatementSync } from 'node:sqlite';
+import {
+  DatabaseSync,
+  type SQLInputValue,
+  type SQLOutputValue,
+  type StatementSync,
+} from 'node:sqlite';
 import { checkFileFormat } from '../../../../runtime/embedded/format-version.ts';
 import type { SegmentKeys } from '../../../../runtime/embedded/index.ts';
 import type { Chunked } from './chunks.ts';
@@ -15,8 +21,9 @@ import type { Fingerprint } from './embedder.ts';
 import { fromBytes, toBytes, type Vector } from './vector.ts';
 
 /**
- * The name of the key that encrypts vectors. A memory's key file (`SegmentKeys`) divides its data into *segments*, each with a
- * key that can be rotated on its own. Only `purgeVectors` may rotate this one.
+ * The name of the key that encrypts vectors. A memory's key file (`SegmentKeys`) divides its data
+ * into *segments*, each with a key that can be rotated on its own. Only `purgeVectors` may rotate
+ * this one.
  */
 export const VECTOR_SEGMENT = 'vectors';
 
@@ -87,9 +94,12 @@ export class VectorFile {
           `ATTACH ':memory:' AS decrypted; CREATE TABLE decrypted.vector (n INTEGER PRIMARY KEY, ${VECTOR_COLUMNS})`,
         );
       }
-      // `key-check` is an encrypted empty value that shows whether the keys fit. A file without it is not encrypted yet.
+      // `key-check` is an encrypted empty value that shows whether the keys fit. A file without it
+      // is not encrypted yet.
       const check = this.#setting('key-check');
-      if (check !== null && (keys?.open(VECTOR_SEGMENT, '', check) ?? null) === null) throw new UndecryptableError();
+      if (check !== null && (keys?.open(VECTOR_SEGMENT, '', check) ?? null) === null) {
+        throw new UndecryptableError();
+      }
       if (check === null && keys !== null) {
         this.#encryptAll(keys, (_, stored) => stored);
         this.vacuum();
@@ -109,11 +119,15 @@ export class VectorFile {
     this.#saveSetting('position', JSON.stringify(value));
   }
 
-  /** The model that made the stored vectors: its name, and its vector for a fixed text (`probe`). */
+  /**
+   * The model that made the stored vectors: its name, and its vector for a fixed text (`probe`).
+   */
   get model(): Fingerprint | null {
     const name = this.#setting('model');
     const probe = this.#setting('probe');
-    return name === null || probe === null ? null : { name, probe: fromBytes(Buffer.from(probe, 'base64')) };
+    return name === null || probe === null
+      ? null
+      : { name, probe: fromBytes(Buffer.from(probe, 'base64')) };
   }
 
   /** Records a new model, deletes all vectors and queues every chunk again. */
@@ -126,17 +140,30 @@ export class VectorFile {
     });
   }
 
-  /** Queues the new chunks of a memory and deletes those that it no longer has. Call it in a transaction. */
+  /**
+   * Queues the new chunks of a memory and deletes those that it no longer has. Call it in a
+   * transaction.
+   */
   update(id: string, memory: Chunked | null): void {
     const missing = new Set(memory?.chunks.keys());
-    for (const { n, scope, digest, vector } of this.all('SELECT n, scope, digest, vector FROM chunk WHERE id = ?', id)) {
+    for (const { n, scope, digest, vector } of this.all(
+      'SELECT n, scope, digest, vector FROM chunk WHERE id = ?',
+      id,
+    )) {
       if (scope === memory?.scope && missing.delete(this.#decrypt(id, digest).toString())) continue;
       this.#run('DELETE FROM chunk WHERE n = ?', n!);
-      for (const table of this.#vectorTables) this.#run(`DELETE FROM ${table} WHERE n = ?`, vector!);
+      for (const table of this.#vectorTables) {
+        this.#run(`DELETE FROM ${table} WHERE n = ?`, vector!);
+      }
     }
     for (const digest of missing) {
       const stored = this.#encrypt(id, Buffer.from(digest));
-      this.#run(`INSERT INTO chunk (id, scope, digest, state) VALUES (?, ?, ?, ${PENDING})`, id, memory!.scope, stored);
+      this.#run(
+        `INSERT INTO chunk (id, scope, digest, state) VALUES (?, ?, ?, ${PENDING})`,
+        id,
+        memory!.scope,
+        stored,
+      );
     }
   }
 
@@ -164,14 +191,16 @@ export class VectorFile {
   }
 
   /**
-   * Stores the chunks' vectors. A null vector marks its chunk as rejected. A chunk that was deleted in the meantime is skipped.
+   * Stores the chunks' vectors. A null vector marks its chunk as rejected. A chunk that was deleted
+   * in the meantime is skipped.
    */
   store(chunks: readonly PendingChunk[], vectors: readonly (Vector | null)[]): void {
     this.transaction(() => {
       for (const [i, { n, id }] of chunks.entries()) {
         const vector = vectors[i] ?? null;
         const insert = `INSERT INTO vector (id, scope, bytes) SELECT id, scope, ? FROM chunk WHERE n = ? RETURNING n`;
-        const [added] = vector === null ? [] : this.all(insert, this.#encrypt(id, toBytes(vector)), n);
+        const [added] =
+          vector === null ? [] : this.all(insert, this.#encrypt(id, toBytes(vector)), n);
         this.#run(
           'UPDATE chunk SET state = ?, vector = ? WHERE n = ?',
           vector === null ? REJECTED : EMBEDDED,
@@ -199,24 +228,39 @@ export class VectorFile {
   /** The number of memories that have a vector for every chunk. */
   countEmbedded(): number {
     const incomplete = `SELECT id FROM chunk WHERE state IN (${PENDING}, ${REJECTED})`;
-    return this.all(`SELECT count(DISTINCT id) AS n FROM chunk WHERE id NOT IN (${incomplete})`)[0]!['n'] as number;
+    return this.all(
+      `SELECT count(DISTINCT id) AS n FROM chunk WHERE id NOT IN (${incomplete})`,
+    )[0]!['n'] as number;
   }
 
   /**
-   * Returns the name of a table with the unencrypted vectors up to the number `last`. For an encrypted memory, that table is in
-   * RAM.
+   * Returns the name of a table with the unencrypted vectors up to the number `last`. For an
+   * encrypted memory, that table is in RAM.
    */
   plainTable(last: number): string {
     if (this.#keys === null) return 'main.vector';
-    const rows = this.all('SELECT n, id, scope, bytes FROM main.vector WHERE n > ? AND n <= ?', this.#decryptedTo, last);
+    const rows = this.all(
+      'SELECT n, id, scope, bytes FROM main.vector WHERE n > ? AND n <= ?',
+      this.#decryptedTo,
+      last,
+    );
     for (const { n, id, scope, bytes } of rows) {
-      this.#run('INSERT INTO decrypted.vector VALUES (?, ?, ?, ?)', n!, id!, scope!, this.#decrypt(id as string, bytes));
+      this.#run(
+        'INSERT INTO decrypted.vector VALUES (?, ?, ?, ?)',
+        n!,
+        id!,
+        scope!,
+        this.#decrypt(id as string, bytes),
+      );
       this.#decryptedTo = n as number;
     }
     return 'decrypted.vector';
   }
 
-  /** Encrypts everything under a new key and drops the old one, so that older copies of the file become unreadable. */
+  /**
+   * Encrypts everything under a new key and drops the old one, so that older copies of the file
+   * become unreadable.
+   */
   rotateKey(): void {
     const keys = this.#keys;
     if (keys === null) return;
@@ -226,14 +270,19 @@ export class VectorFile {
     keys.retire(VECTOR_SEGMENT);
   }
 
-  /** Removes deleted rows from the write-ahead log. `secure_delete` has already overwritten them in their pages. */
+  /**
+   * Removes deleted rows from the write-ahead log. `secure_delete` has already overwritten them in
+   * their pages.
+   */
   checkpoint(): void {
     if (this.all('PRAGMA main.wal_checkpoint(TRUNCATE)')[0]!['busy'] !== 0) {
       throw new Error('another process is reading the vector index');
     }
   }
 
-  /** Rewrites the file, because moving rows between pages can leave copies in their unused space. */
+  /**
+   * Rewrites the file, because moving rows between pages can leave copies in their unused space.
+   */
   vacuum(): void {
     this.database.exec('VACUUM');
     this.checkpoint();
@@ -261,7 +310,10 @@ export class VectorFile {
     return this.#keys === null ? ['main.vector'] : ['main.vector', 'decrypted.vector'];
   }
 
-  /** Rewrites every digest and vector under the current key. `read` returns the plain bytes of a stored value. */
+  /**
+   * Rewrites every digest and vector under the current key. `read` returns the plain bytes of a
+   * stored value.
+   */
   #encryptAll(keys: SegmentKeys, read: (id: string, stored: Uint8Array) => Uint8Array): void {
     this.transaction(() => {
       for (const [table, column] of [
@@ -269,7 +321,11 @@ export class VectorFile {
         ['main.vector', 'bytes'],
       ]) {
         const select = `SELECT n, id, ${column} AS stored FROM ${table} WHERE n > ? ORDER BY n LIMIT ${PAGE}`;
-        for (let rows = this.all(select, 0); rows.length > 0; rows = this.all(select, rows.at(-1)!['n']!)) {
+        for (
+          let rows = this.all(select, 0);
+          rows.length > 0;
+          rows = this.all(select, rows.at(-1)!['n']!)
+        ) {
           for (const { n, id, stored } of rows) {
             const encrypted = this.#encrypt(id as string, read(id as string, stored as Uint8Array));
             this.#run(`UPDATE ${table} SET ${column} = ? WHERE n = ?`, encrypted, n!);
@@ -281,7 +337,9 @@ export class VectorFile {
   }
 
   #encrypt(id: string, bytes: Uint8Array): Uint8Array {
-    return this.#keys === null ? bytes : Buffer.from(this.#keys.seal(VECTOR_SEGMENT, id, Buffer.from(bytes).toString('base64')));
+    return this.#keys === null
+      ? bytes
+      : Buffer.from(this.#keys.seal(VECTOR_SEGMENT, id, Buffer.from(bytes).toString('base64')));
   }
 
   #decrypt(id: string, stored: unknown): Buffer {
@@ -293,7 +351,9 @@ export class VectorFile {
   }
 
   #setting(name: string): string | null {
-    return (this.all('SELECT value FROM setting WHERE name = ?', name)[0]?.['value'] ?? null) as string | null;
+    return (this.all('SELECT value FROM setting WHERE name = ?', name)[0]?.['value'] ?? null) as
+      | string
+      | null;
   }
 
   #saveSetting(name: string, value: string): void {
@@ -313,7 +373,9 @@ export class VectorFile {
 
 export function isDamage(error: unknown): boolean {
   const { errcode = 0 } = Object(error) as { readonly errcode?: number };
-  return error instanceof UndecryptableError || [SQLITE_CORRUPT, SQLITE_NOTADB].includes(errcode & 0xff);
+  return (
+    error instanceof UndecryptableError || [SQLITE_CORRUPT, SQLITE_NOTADB].includes(errcode & 0xff)
+  );
 }
 
 export function removeVectors(path: string): void {
@@ -321,10 +383,15 @@ export function removeVectors(path: string): void {
 }
 
 /**
- * Deletes the vectors of `ids`, rewrites the file, and rotates its key. The caller must hold the lock on the memory's store. On a
- * failure the file is deleted, since the remaining vectors can be computed again.
+ * Deletes the vectors of `ids`, rewrites the file, and rotates its key. The caller must hold the
+ * lock on the memory's store. On a failure the file is deleted, since the remaining vectors can be
+ * computed again.
  */
-export function purgeVectors(path: string, keys: SegmentKeys | null, ids: Iterable<string> = []): void {
+export function purgeVectors(
+  path: string,
+  keys: SegmentKeys | null,
+  ids: Iterable<string> = [],
+): void {
   if (!existsSync(path)) return;
   const file = VectorFile.open(path, keys);
   try {

@@ -1,15 +1,20 @@
 /**
- * Embedding vectors quantized to one signed byte per dimension, a quarter of the size of 32-bit floats. Cosine similarity ignores
- * magnitude, so each vector is scaled to use the whole range.
+ * Embedding vectors quantized to one signed byte per dimension, a quarter of the size of 32-bit
+ * floats. Cosine similarity ignores magnitude, so each vector is scaled to use the whole range.
  */
 export type Vector = Int8Array;
 
 export function quantize(values: readonly number[]): Vector {
   const largest = values.reduce((most, value) => Math.max(most, Math.abs(value)), 0);
-  return Int8Array.from(values, (value) => (largest === 0 ? 0 : Math.round((value / largest) * 127)));
+  return Int8Array.from(values, (value) =>
+    largest === 0 ? 0 : Math.round((value / largest) * 127),
+  );
 }
 
-/** Returns the cosine similarity, from -1 to 1. It is 0 if the dimensions differ or a vector is zero. */
+/**
+ * Returns the cosine similarity, from -1 to 1. It is 0 if the dimensions differ or a vector is
+ * zero.
+ */
 export function cosine(a: Vector, b: Vector): number {
   if (a.length !== b.length) return 0;
   let product = 0;
@@ -26,7 +31,11 @@ export function cosine(a: Vector, b: Vector): number {
 /** Returns the mean direction of the vectors, which must not be zero. */
 export function mean(vectors: readonly Vector[]): Vector {
   const lengths = vectors.map((vector) => Math.hypot(...vector));
-  return quantize(Array.from(vectors[0]!, (_, i) => vectors.reduce((sum, vector, j) => sum + (vector[i] ?? 0) / lengths[j]!, 0)));
+  return quantize(
+    Array.from(vectors[0]!, (_, i) =>
+      vectors.reduce((sum, vector, j) => sum + (vector[i] ?? 0) / lengths[j]!, 0),
+    ),
+  );
 }
 
 export function isZero(vector: Vector): boolean {

@@ -1,7 +1,8 @@
 import { expect, it } from 'vitest';
 import { findDeclarations } from './declarations.ts';
 
-const signatures = (path: string, text: string): string[] => findDeclarations(path, text).map(({ signature }) => signature);
+const signatures = (path: string, text: string): string[] =>
+  findDeclarations(path, text).map(({ signature }) => signature);
 
 it.each([
   [
@@ -14,7 +15,11 @@ it.each([
     'export class Cart {\n  add(item: Item): void {\n    log(item);\n  }\n  #hidden() {}\n}\nexport const sum = (a: number, b = 1): number => a + b;',
     ['export class Cart', 'add(item: Item): void', 'export const sum = (a: number, b = 1): number'],
   ],
-  ['a.cjs', 'function parse(text) {\n  run(text);\n}\nexports.VERSION = 3;', ['function parse(text)', 'exports.VERSION']],
+  [
+    'a.cjs',
+    'function parse(text) {\n  run(text);\n}\nexports.VERSION = 3;',
+    ['function parse(text)', 'exports.VERSION'],
+  ],
   [
     'a.py',
     'class Cart(Base):\n    def add(self, item) -> None:\n        pass\n    def _hidden(self): pass\ndef größe(a): return 42',
@@ -30,7 +35,11 @@ it.each([
     "pub fn parse<'a, 'b>(text: &'a str) -> Part<'b> {\n}\nfn hidden() {}",
     ["pub fn parse<'a, 'b>(text: &'a str) -> Part<'b>"],
   ],
-  ['a.ts', "export function open(mode: 'read' | 'write' = 'read') {}", ["export function open(mode: 'read' | 'write' = '…')"]],
+  [
+    'a.ts',
+    "export function open(mode: 'read' | 'write' = 'read') {}",
+    ["export function open(mode: 'read' | 'write' = '…')"],
+  ],
   [
     'A.java',
     'public final class Cart {\n    public static List<Item> of(int n) {\n    }\n    private void hidden() {}\n}',
@@ -48,7 +57,11 @@ it.each([
   ],
   ['a.php', '<?php\nfunction total($items) {\n}', ['function total($items)']],
   ['a.rb', 'class Cart\n  def empty?\n  end\nend', ['class Cart', 'def empty?']],
-  ['a.c', 'static int hidden(void) {}\nchar *copy(const char *s)\n{\n}', ['char *copy(const char *s)']],
+  [
+    'a.c',
+    'static int hidden(void) {}\nchar *copy(const char *s)\n{\n}',
+    ['char *copy(const char *s)'],
+  ],
   ['a.sh', 'deploy() {\n  true\n}', ['deploy()']],
   ['a.txt', 'export function no() {}', []],
 ])('finds the declarations of %s', (path, text, expected) => {
@@ -56,7 +69,10 @@ it.each([
 });
 
 it.each([
-  ['a.ts', 'export const KEY = "s3cret";\nexport function login(key = \'s3cret\', o = { key: "s3cret" }) { return "s3cret"; }'],
+  [
+    'a.ts',
+    'export const KEY = "s3cret";\nexport function login(key = \'s3cret\', o = { key: "s3cret" }) { return "s3cret"; }',
+  ],
   ['a.ts', 'export const a: string = `s3cret`; // s3cret\nexport const f = () => "s3cret";'],
   ['a.py', 'KEY = "s3cret"\ndef login(key: str = b"s3cret"): return "s3cret"'],
   ['a.go', 'const Key = "s3cret"'],

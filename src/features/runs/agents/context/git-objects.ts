@@ -1,5 +1,14 @@
-/** Reads committed files from git's objects, so that no ignored, untracked or linked file can reach a prompt. */
-import { git, type GitIo, type GitOptions, gitOk, repositoryAt } from '../../workspace/io/repository/git.ts';
+/**
+ * Reads committed files from git's objects, so that no ignored, untracked or linked file can reach
+ * a prompt.
+ */
+import {
+  git,
+  type GitIo,
+  type GitOptions,
+  gitOk,
+  repositoryAt,
+} from '../../workspace/io/repository/git.ts';
 import { readObjects } from '../../workspace/io/repository/objects.ts';
 
 export interface TreeFile {
@@ -35,28 +44,50 @@ export class GitObjects {
   }
 
   async hasCommit(commit: string): Promise<boolean> {
-    return (await git(this.#io, ['cat-file', '-e', `${commit}^{commit}`], this.#options)).code === 0;
+    return (
+      (await git(this.#io, ['cat-file', '-e', `${commit}^{commit}`], this.#options)).code === 0
+    );
   }
 
-  /** Lists a commit's files in git's order, except for `node_modules` and files that are named like credentials. */
+  /**
+   * Lists a commit's files in git's order, except for `node_modules` and files that are named like
+   * credentials.
+   */
   async files(commit: string): Promise<TreeFile[]> {
     const listed = await gitOk(this.#io, ['ls-tree', '-r', '-z', commit], this.#options);
     return listed.split('\0').flatMap((entry) => {
       const [, mode, id, path] = /^(\d+) \w+ (\w+)\t([^]+)$/.exec(entry) ?? [];
-      if (path === undefined || CREDENTIALS.test(path) || /(?:^|\/)node_modules\//.test(path)) return [];
+      if (path === undefined || CREDENTIALS.test(path) || /(?:^|\/)node_modules\//.test(path)) {
+        return [];
+      }
       return [{ path, blob: regularFileBlob(mode!, id!) }];
     });
   }
 
   /** Returns the changed files of each commit, relative to `since` or by default to its parent. */
   async changes(commits: readonly string[], since?: string): Promise<FileVersions[][]> {
-    const stdin = commits.map((commit) => (since === undefined ? `${commit}\n` : `${commit} ${since}\n`)).join('');
-    const flags = ['--stdin', '--always', '--root', '-r', '-z', '--raw', '--no-renames', '--no-abbrev'];
-    const fields = (await gitOk(this.#io, ['diff-tree', ...flags], { ...this.#options, stdin })).split('\0');
+    const stdin = commits
+      .map((commit) => (since === undefined ? `${commit}\n` : `${commit} ${since}\n`))
+      .join('');
+    const flags = [
+      '--stdin',
+      '--always',
+      '--root',
+      '-r',
+      '-z',
+      '--raw',
+      '--no-renames',
+      '--no-abbrev',
+    ];
+    const fields = (
+      await gitOk(this.#io, ['diff-tree', ...flags], { ...this.#options, stdin })
+    ).split('\0');
     const all: FileVersions[][] = [];
     for (let i = 0; i < fields.length - 1; i++) {
-      const [, oldMode, newMode, oldId, newId, letter] = /^:(\d+) (\d+) (\w+) (\w+) (\w)/.exec(fields[i]!) ?? [];
-      // The output has a commit id to start each commit, followed by two fields for each file: its modes and ids, then its path.
+      const [, oldMode, newMode, oldId, newId, letter] =
+        /^:(\d+) (\d+) (\w+) (\w+) (\w)/.exec(fields[i]!) ?? [];
+      // The output has a commit id to start each commit, followed by two fields for each file: its
+      // modes and ids, then its path.
       if (letter === undefined) {
         all.push([]);
       } else {
@@ -73,8 +104,8 @@ export class GitObjects {
   }
 
   /**
-   * Reads blobs by id, until the total size limit is reached. A blob that is binary, too large or absent from a partial clone is
-   * left out.
+   * Reads blobs by id, until the total size limit is reached. A blob that is binary, too large or
+   * absent from a partial clone is left out.
    */
   async texts(blobs: readonly string[]): Promise<Map<string, string>> {
     const texts = new Map<string, string>();
@@ -102,7 +133,10 @@ export function isCredentialFile(path: string): boolean {
   return CREDENTIALS.test(path);
 }
 
-/** Returns the blob id of a regular file, whose git mode is 100644 or 100755. Returns null for anything else. */
+/**
+ * Returns the blob id of a regular file, whose git mode is 100644 or 100755. Returns null for
+ * anything else.
+ */
 function regularFileBlob(mode: string, id: string): string | null {
   return mode.startsWith('100') ? id : null;
 }

@@ -1,7 +1,7 @@
 /**
- * Moves pending entries into the shared memory store. An entry is a note that an agent proposed for later tasks, or a reviewer's
- * reason for objecting to a change. It waits in a file until the outcome of its attempt is known, and is then either stored
- * ("learned") or deleted.
+ * Moves pending entries into the shared memory store. An entry is a note that an agent proposed for
+ * later tasks, or a reviewer's reason for objecting to a change. It waits in a file until the
+ * outcome of its attempt is known, and is then either stored ("learned") or deleted.
  */
 import { existsSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -13,8 +13,9 @@ import { pendingMemoryAction, noteUse, readPending, runsWithPending } from './pe
 import { repositoryMemory } from './repository-memory.ts';
 
 /**
- * Processes the pending entries of a run. `view` returns the run's state, with the outcomes of its attempts. An entry that fails
- * stays pending and does not stop the others. The first error is thrown at the end.
+ * Processes the pending entries of a run. `view` returns the run's state, with the outcomes of its
+ * attempts. An entry that fails stays pending and does not stop the others. The first error is
+ * thrown at the end.
  */
 export async function learnPending(
   places: Places,
@@ -35,12 +36,19 @@ export async function learnPending(
     if (action === 'wait' || !existsSync(path)) continue;
     try {
       if (action === 'learn') {
-        // Look for an entry with the same text first. The file name is passed to `learn` as an idempotency key, but such a key
-        // expires after a day, and a crashed run may be reopened later than that.
-        const recalled = await memory.recall({ text, scopes: ['universal'], archived: true }, author).catch(() => null);
+        // Look for an entry with the same text first. The file name is passed to `learn` as an
+        // idempotency key, but such a key expires after a day, and a crashed run may be reopened
+        // later than that.
+        const recalled = await memory
+          .recall({ text, scopes: ['universal'], archived: true }, author)
+          .catch(() => null);
         const id =
           recalled?.found.find((one) => one.text === text)?.id ??
-          (await memory.learn({ text, scope: 'universal', tags: [kind, ...tags] }, author, basename(path, '.json')));
+          (await memory.learn(
+            { text, scope: 'universal', tags: [kind, ...tags] },
+            author,
+            basename(path, '.json'),
+          ));
         noteUse(places, run, [id]);
         onLearned({ id, task, author, text });
       }
@@ -53,28 +61,36 @@ export async function learnPending(
 }
 
 /**
- * Processes the pending entries that a crash or an unavailable store left behind, in all runs but `except`. Never rejects,
- * because the next call retries.
+ * Processes the pending entries that a crash or an unavailable store left behind, in all runs but
+ * `except`. Never rejects, because the next call retries.
  */
-export async function learnLeftovers(repository: string, except: string | null = null): Promise<void> {
+export async function learnLeftovers(
+  repository: string,
+  except: string | null = null,
+): Promise<void> {
   const places = repositoryPlaces(repository);
   const memory = repositoryMemory(places.home);
   for (const run of runsWithPending(places)) {
-    if (run !== except && !existsSync(suppliedMemoryMarker(places, run))) await learnPending(places, run, memory).catch(() => {});
+    if (run !== except && !existsSync(suppliedMemoryMarker(places, run))) {
+      await learnPending(places, run, memory).catch(() => {});
+    }
   }
   await memory.close().catch(() => {});
 }
 
 /**
- * Returns the stored state of a run, or null if a process is still running it (`owner`). That process stores the run's entries
- * itself, and shows them in its summary.
+ * Returns the stored state of a run, or null if a process is still running it (`owner`). That
+ * process stores the run's entries itself, and shows them in its summary.
  */
 function endedView(places: Places, run: string): RunView | null {
   const { records, owner } = readStore(places.store(run));
   return owner === null ? viewFromRecords(records) : null;
 }
 
-/** Returns the path of the marker file of a run that uses a caller-supplied memory store instead of the repository's. */
+/**
+ * Returns the path of the marker file of a run that uses a caller-supplied memory store instead of
+ * the repository's.
+ */
 export function suppliedMemoryMarker(places: Places, run: string): string {
   return join(places.runDirectory(run), 'memory-supplied');
 }

@@ -15,9 +15,19 @@ it.each([
   ['held', 'held', 'wait'],
   ['held', 'failed', 'drop'],
   ['agent-failed', 'open', 'drop'],
-])('after the attempts "%s" of a task that is %s, the outcome for a proposed memory is: %s', (outcomes, state, fate) => {
-  const attempts = outcomes
-    .split(' ')
-    .map((one, i) => ({ fence: i + 1, outcome: one.replace('+', ''), resumable: one.endsWith('+') }));
-  expect(pendingMemoryAction({ kind: 'proposal', fence: 1 }, { state, fence: attempts.length, attempts })).toBe(fate);
-});
+])(
+  'after the attempts "%s" of a task that is %s, the outcome for a proposed memory is: %s',
+  (outcomes, state, fate) => {
+    const attempts = outcomes.split(' ').map((one, i) => ({
+      fence: i + 1,
+      outcome: one.replace('+', ''),
+      resumable: one.endsWith('+'),
+    }));
+    expect(
+      pendingMemoryAction(
+        { kind: 'proposal', fence: 1 },
+        { state, fence: attempts.length, attempts },
+      ),
+    ).toBe(fate);
+  },
+);

@@ -1,7 +1,8 @@
 /**
- * Stores the memory entries that wait for the outcome of an attempt, one file each. They are kept out of the run's records and
- * ledger, because they could not be erased from there. A file is deleted once its entry is in the memory store ("learned"), so
- * that no fork, restore or replay of the run can store the entry again.
+ * Stores the memory entries that wait for the outcome of an attempt, one file each. They are kept
+ * out of the run's records and ledger, because they could not be erased from there. A file is
+ * deleted once its entry is in the memory store ("learned"), so that no fork, restore or replay of
+ * the run can store the entry again.
  */
 import { randomUUID } from 'node:crypto';
 import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
@@ -31,17 +32,27 @@ export interface PendingMemory {
   readonly tags?: readonly string[];
 }
 
-export async function addPending({ home }: Places, run: string, pending: Omit<PendingMemory, 'path'>): Promise<void> {
+export async function addPending(
+  { home }: Places,
+  run: string,
+  pending: Omit<PendingMemory, 'path'>,
+): Promise<void> {
   const directory = join(proposalsDirectory(home), run);
   mkdirSync(directory, { recursive: true, mode: 0o700 });
-  await writeAtomic(join(directory, `${Date.now()}-${randomUUID()}.json`), JSON.stringify(pending), { mode: 0o600, flush: true });
+  await writeAtomic(
+    join(directory, `${Date.now()}-${randomUUID()}.json`),
+    JSON.stringify(pending),
+    { mode: 0o600, flush: true },
+  );
   await syncPath(directory);
 }
 
 /** Returns the pending memories of a run, oldest first. */
 export function readPending({ home }: Places, run: string): PendingMemory[] {
   const directory = join(proposalsDirectory(home), run);
-  const paths = namesIn(directory).flatMap((name) => (name.endsWith('.json') ? join(directory, name) : []));
+  const paths = namesIn(directory).flatMap((name) =>
+    name.endsWith('.json') ? join(directory, name) : [],
+  );
   return paths.flatMap((path) => {
     try {
       return { ...(JSON.parse(readFileSync(path, 'utf8')) as PendingMemory), path };
@@ -60,9 +71,11 @@ export function runsWithPending({ home }: Places): string[] {
  * - An objection is always learned.
  * - A rejection is learned once the run has recorded it.
  * - A lesson is learned if any change for its task lands.
- * - A proposal is learned if its attempt's change lands. That includes landing through later attempts that continue it.
+ * - A proposal is learned if its attempt's change lands. That includes landing through later
+ *   attempts that continue it.
  *
- * `learn` and `drop` are final, so any process may act on the result, provided that it read `task` after the entry's file.
+ * `learn` and `drop` are final, so any process may act on the result, provided that it read `task`
+ * after the entry's file.
  */
 export function pendingMemoryAction(
   { kind, fence }: PendingMemory,
@@ -71,7 +84,9 @@ export function pendingMemoryAction(
   if (kind === 'objection') return 'learn';
   if (task === undefined || task.fence < fence) return 'wait';
   if (kind === 'lesson') {
-    if (task.attempts.some((attempt) => attempt.fence >= fence && attempt.outcome === 'landed')) return 'learn';
+    if (task.attempts.some((attempt) => attempt.fence >= fence && attempt.outcome === 'landed')) {
+      return 'learn';
+    }
     return task.state === 'failed' || task.state === 'landed' ? 'drop' : 'wait';
   }
   const [proposingAttempt, ...later] = task.attempts
@@ -79,30 +94,41 @@ export function pendingMemoryAction(
     .toSorted((a, b) => a.fence - b.fence);
   if (proposingAttempt?.fence !== fence) return 'drop';
   if (kind === 'rejection') {
-    if (proposingAttempt.violations.some(({ rule }) => rule === 'rejected-in-review')) return 'learn';
+    if (proposingAttempt.violations.some(({ rule }) => rule === 'rejected-in-review')) {
+      return 'learn';
+    }
     return proposingAttempt.outcome === 'held' ? 'wait' : 'drop';
   }
-  // Follow the chain of continued attempts to its end. If there is none yet, the next attempt has still to start.
-  const sequels = later.filter(({ role, isEarly, slot }) => role === undefined && !isEarly && slot === proposingAttempt.slot);
+  // Follow the chain of continued attempts to its end. If there is none yet, the next attempt has
+  // still to start.
+  const sequels = later.filter(
+    ({ role, isEarly, slot }) => role === undefined && !isEarly && slot === proposingAttempt.slot,
+  );
   const last = [proposingAttempt, ...sequels].find((attempt) => !isContinued(attempt));
   if (last?.outcome === 'landed') return 'learn';
   if (last !== undefined && isContender(last)) return 'wait';
-  return task.state !== 'failed' && ['running', 'candidate', 'held', 'asked'].includes(last?.outcome ?? 'running')
+  return task.state !== 'failed' &&
+    ['running', 'candidate', 'held', 'asked'].includes(last?.outcome ?? 'running')
     ? 'wait'
     : 'drop';
 }
 
-/** Whether the next attempt continues this attempt's change and agent session, without the change having been rejected. */
+/**
+ * Whether the next attempt continues this attempt's change and agent session, without the change
+ * having been rejected.
+ */
 export function isContinued({ outcome, resumable }: work.AttemptRecord): boolean {
   return resumable === true && ['interrupted', 'asked', 'continued'].includes(outcome);
 }
 
 /**
- * Records the ids of the memory entries that the run received or produced. The run's transcripts may quote those entries, so
- * erasing one must be able to find the run.
+ * Records the ids of the memory entries that the run received or produced. The run's transcripts
+ * may quote those entries, so erasing one must be able to find the run.
  */
 export function noteUse(places: Places, run: string, ids: readonly string[]): void {
-  if (ids.length > 0) appendFileSync(join(places.runDirectory(run), 'memories'), `${ids.join('\n')}\n`);
+  if (ids.length > 0) {
+    appendFileSync(join(places.runDirectory(run), 'memories'), `${ids.join('\n')}\n`);
+  }
 }
 
 /** Returns the runs that used one of these memories, or any memory if `ids` is null. */

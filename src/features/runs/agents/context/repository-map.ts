@@ -1,7 +1,7 @@
 /**
- * Builds the repository map for an agent's prompt: the files of a commit with their main symbols, within a given size. The text
- * depends only on the commit's tree. If not everything fits, the names of source files come before any symbol, and the map states what it
- * omits.
+ * Builds the repository map for an agent's prompt: the files of a commit with their main symbols,
+ * within a given size. The text depends only on the commit's tree. If not everything fits, the
+ * names of source files come before any symbol, and the map states what it omits.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { quotedPath } from '../io/results-text.ts';
@@ -16,14 +16,20 @@ export interface MappedFile {
 
 const SOURCES_MAX = 5_000; // files that are read for their symbols
 const SYMBOLS_MAX = 8; // per file
-const CONSTANT = /^[A-Z\d_]+$/; // constants are listed last, because they say less about a file than functions and types
+// Constants are listed last, because they say less about a file than functions and types.
+const CONSTANT = /^[A-Z\d_]+$/;
 const HEADING = 'Repository map: each directory, then its files with their main symbols.';
 const IMPORT =
   /^\s{0,8}(?:import|from|use|using|require|require_relative|mod|#include)\b.{0,300}|\b(?:from |require\()['"].{0,200}/gm;
 
-export async function repositoryMap(objects: GitObjects, files: readonly TreeFile[], chars: number): Promise<string> {
+export async function repositoryMap(
+  objects: GitObjects,
+  files: readonly TreeFile[],
+  chars: number,
+): Promise<string> {
   const ordered = files.toSorted(
-    (a, b) => importanceTier(a.path) - importanceTier(b.path) || pathDepth(a.path) - pathDepth(b.path),
+    (a, b) =>
+      importanceTier(a.path) - importanceTier(b.path) || pathDepth(a.path) - pathDepth(b.path),
   );
   const sources = ordered.filter(({ path, blob }) => blob !== null && hasDeclarations(path));
   const texts = await objects.texts(sources.slice(0, SOURCES_MAX).map(({ blob }) => blob!));
@@ -32,44 +38,65 @@ export async function repositoryMap(objects: GitObjects, files: readonly TreeFil
   for (const { path, blob } of sources) {
     const text = texts.get(blob!);
     if (text === undefined) continue;
-    const names = new Set(findDeclarations(path, text).flatMap(({ name, isMember }) => (isMember ? [] : [name])));
+    const names = new Set(
+      findDeclarations(path, text).flatMap(({ name, isMember }) => (isMember ? [] : [name])),
+    );
     symbols.set(
       path,
       [...names].toSorted((a, b) => Number(CONSTANT.test(a)) - Number(CONSTANT.test(b))),
     );
-    for (const word of new Set((text.match(IMPORT) ?? []).flatMap((line) => line.match(/[\w-]+/g) ?? []))) {
+    for (const word of new Set(
+      (text.match(IMPORT) ?? []).flatMap((line) => line.match(/[\w-]+/g) ?? []),
+    )) {
       imports.set(word, (imports.get(word) ?? 0) + 1);
     }
     await nextTurn();
   }
-  // Estimate how often each file is imported. `imports` counts the files that mention each word in an import line. A file is
-  // matched by its bare name, so files with the same name split the count.
+  // Estimate how often each file is imported. `imports` counts the files that mention each word in
+  // an import line. A file is matched by its bare name, so files with the same name split the
+  // count.
   const filesByName = Map.groupBy(sources, ({ path }) => importName(path));
-  const importCount = (stem: string): number => (imports.get(stem) ?? 0) / filesByName.get(stem)!.length;
+  const importCount = (stem: string): number =>
+    (imports.get(stem) ?? 0) / filesByName.get(stem)!.length;
   const ranked = ordered
     .map(({ path }) => ({ path, symbols: symbols.get(path) ?? [], tier: importanceTier(path) }))
-    .map((file) => ({ ...file, uses: file.symbols.length === 0 ? -1 : importCount(importName(file.path)) }))
+    .map((file) => ({
+      ...file,
+      uses: file.symbols.length === 0 ? -1 : importCount(importName(file.path)),
+    }))
     .toSorted((a, b) => a.tier - b.tier || b.uses - a.uses);
   return mapText(ranked, chars, sources.length - symbols.size);
 }
 
 /**
- * Renders the map in at most `chars` characters, or returns '' if not even the heading fits. `files` are in order of importance.
- * `unread` is the number of source files whose symbols are unknown because they were not read.
+ * Renders the map in at most `chars` characters, or returns '' if not even the heading fits.
+ * `files` are in order of importance. `unread` is the number of source files whose symbols are
+ * unknown because they were not read.
  */
 export function mapText(files: readonly MappedFile[], chars: number, unread = 0): string {
   const fileCount = files.length;
   // Renders the names of the first `named` files, and the symbols of the first `described` files.
   const render = (named: number, described: number): string => {
-    const withoutSymbols = unread + files.slice(described, named).filter(({ symbols }) => symbols.length > 0).length;
+    const withoutSymbols =
+      unread + files.slice(described, named).filter(({ symbols }) => symbols.length > 0).length;
     const omissions = [
       ...(named < fileCount ? [`${fileCount - named} of ${fileCount} files`] : []),
-      ...(withoutSymbols > 0 ? [`the symbols of ${withoutSymbols} ${withoutSymbols === 1 ? 'file' : 'files'}`] : []),
+      ...(withoutSymbols > 0
+        ? [`the symbols of ${withoutSymbols} ${withoutSymbols === 1 ? 'file' : 'files'}`]
+        : []),
     ];
     const note =
-      omissions.length === 0 ? '' : ` It is abridged: it omits ${omissions.join(' and ')}. Use list and search for those.`;
-    const shown = files.slice(0, named).map((file, i) => (i < described ? file : { ...file, symbols: [] }));
-    return [`${HEADING}${note}`, ...directoryLines(shown), ...(named < fileCount ? [outline] : [])].join('\n');
+      omissions.length === 0
+        ? ''
+        : ` It is abridged: it omits ${omissions.join(' and ')}. Use list and search for those.`;
+    const shown = files
+      .slice(0, named)
+      .map((file, i) => (i < described ? file : { ...file, symbols: [] }));
+    return [
+      `${HEADING}${note}`,
+      ...directoryLines(shown),
+      ...(named < fileCount ? [outline] : []),
+    ].join('\n');
   };
   const outline = directoryOutline(files, chars / 5);
   if (fileCount === 0) return '';
@@ -78,18 +105,26 @@ export function mapText(files: readonly MappedFile[], chars: number, unread = 0)
   const mayFit = fileCount <= chars / 3;
   if (mayFit && render(fileCount, fileCount).length <= chars) return render(fileCount, fileCount);
 
-  // Tests and examples are named before any symbol too. Other files are, if all names leave a third of the map.
+  // Tests and examples are named before any symbol too. Other files are, if all names leave a third
+  // of the map.
   const hasAllNames = mayFit && render(fileCount, 0).length <= (2 * chars) / 3;
-  const wanted = hasAllNames ? fileCount : files.findLastIndex(({ path }) => importanceTier(path) <= 2) + 1;
+  const wanted = hasAllNames
+    ? fileCount
+    : files.findLastIndex(({ path }) => importanceTier(path) <= 2) + 1;
   const named = largest(Math.min(wanted, chars), (count) => render(count, 0).length <= chars);
   const withSymbols = (count: number): string => render(Math.max(named, count), count);
   const text = withSymbols(
-    named < wanted ? 0 : largest(Math.min(fileCount, chars), (count) => withSymbols(count).length <= chars),
+    named < wanted
+      ? 0
+      : largest(Math.min(fileCount, chars), (count) => withSymbols(count).length <= chars),
   );
   return text.length <= chars ? text : '';
 }
 
-/** Finds the largest count up to `max` that fits, by binary search. `max` is tried first, because a full list needs no outline. */
+/**
+ * Finds the largest count up to `max` that fits, by binary search. `max` is tried first, because a
+ * full list needs no outline.
+ */
 function largest(max: number, fits: (count: number) => boolean): number {
   let low = fits(max) ? max : 0;
   let high = max;
@@ -120,8 +155,13 @@ function directoryLines(files: readonly MappedFile[]): string[] {
 function directoryOutline(files: readonly MappedFile[], chars: number): string {
   let outline = '';
   for (let depth = 1; depth <= 3; depth++) {
-    const groups = Map.groupBy(files, ({ path }) => path.split('/').slice(0, -1).slice(0, depth).join('/') || '.');
-    const counts = [...groups.keys()].toSorted().map((name) => `${quotedPath(name)}/ ${groups.get(name)!.length}`);
+    const groups = Map.groupBy(
+      files,
+      ({ path }) => path.split('/').slice(0, -1).slice(0, depth).join('/') || '.',
+    );
+    const counts = [...groups.keys()]
+      .toSorted()
+      .map((name) => `${quotedPath(name)}/ ${groups.get(name)!.length}`);
     const text = `All files, counted by directory: ${counts.join(', ')}`;
     if (text.length > chars) break;
     outline = text;
@@ -130,11 +170,16 @@ function directoryOutline(files: readonly MappedFile[], chars: number): string {
 }
 
 /**
- * Ranks a file by kind, most important first: top-level manifests and guides, source, tests and examples, other files, vendored
- * code.
+ * Ranks a file by kind, most important first: top-level manifests and guides, source, tests and
+ * examples, other files, vendored code.
  */
 function importanceTier(path: string): number {
-  if (pathDepth(path) === 1 && (isManifest(path) || /^(?:readme|agents|contributing)\b/i.test(path))) return 0;
+  if (
+    pathDepth(path) === 1 &&
+    (isManifest(path) || /^(?:readme|agents|contributing)\b/i.test(path))
+  ) {
+    return 0;
+  }
   if (/(?:^|\/)(?:vendor|third_party|dist)\//.test(path)) return 4;
   if (!hasDeclarations(path)) return 3;
   return isTestFile(path) || /^(?:bench\w*|examples?|samples?|docs?)\//.test(path) ? 2 : 1;

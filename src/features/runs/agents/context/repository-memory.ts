@@ -1,6 +1,6 @@
 /**
- * Gives coding agents access to the repository's memory. It is opened lazily, only when it may have something to recall or there
- * is something to store.
+ * Gives coding agents access to the repository's memory. It is opened lazily, only when it may have
+ * something to recall or there is something to store.
  */
 import { memory } from '../../../../core/contracts/index.ts';
 import { readStore } from '../../../../runtime/embedded/store/reading.ts';
@@ -24,11 +24,15 @@ export function repositoryMemory(home: string): AgentMemory & { close(): Promise
   return {
     async recall(request, reader, accepts) {
       if (!hasSharedScope(home)) return { found: [], gaps: [] };
-      const { found, gaps } = await (await connect()).recall(request, { agent: `agent:${MEMORY_REALM}/${reader}` });
+      const { found, gaps } = await (
+        await connect()
+      ).recall(request, { agent: `agent:${MEMORY_REALM}/${reader}` });
       return { found: found.filter(({ why }) => accepts?.(why) !== false), gaps };
     },
     async learn(request, author, key) {
-      const answer = await (await connect()).say(memory.LearnIntent, request, `agent:${MEMORY_REALM}/${author}`, key);
+      const answer = await (
+        await connect()
+      ).say(memory.LearnIntent, request, `agent:${MEMORY_REALM}/${author}`, key);
       if (!answer.ok) throw new Error(answer.message);
       return answer.id!;
     },
@@ -37,13 +41,16 @@ export function repositoryMemory(home: string): AgentMemory & { close(): Promise
 }
 
 /**
- * Whether the store has a scope that coding agents can read: any scope but the private one of an `agent/...` that is not a coding
- * agent. Most stores have only the timings of runs and a person's private notes.
+ * Whether the store has a scope that coding agents can read: any scope but the private one of an
+ * `agent/...` that is not a coding agent. Most stores have only the timings of runs and a person's
+ * private notes.
  */
 function hasSharedScope(home: string): boolean {
   if (!hasMemory(home)) return false;
   const stored = listMemories(home).find(({ host }) => host === null);
   // An encrypted store must be opened to tell, and opening also reports any error.
   if (stored === undefined || stored.isEncrypted) return true;
-  return readStore(stored.store, [[memory.MEMORY_ROOM, 'scope']]).records.some(({ key }) => !/^agent\/(?!coding\/)/.test(key));
+  return readStore(stored.store, [[memory.MEMORY_ROOM, 'scope']]).records.some(
+    ({ key }) => !/^agent\/(?!coding\/)/.test(key),
+  );
 }

@@ -1,6 +1,6 @@
 /**
- * Formats the repository's committed skills (`SKILL.md` instruction files) for an agent's prompt. Skills are included in full
- * while they fit, then only by description, and the rest are counted.
+ * Formats the repository's committed skills (`SKILL.md` instruction files) for an agent's prompt.
+ * Skills are included in full while they fit, then only by description, and the rest are counted.
  */
 import { truncateAfter } from '../../../../core/kernel/truncate.ts';
 import { quotedPath } from '../io/results-text.ts';
@@ -13,8 +13,11 @@ const DESCRIPTION_CHARS_MAX = 300;
 
 export async function skillsText(objects: GitObjects, files: readonly TreeFile[]): Promise<string> {
   const found = files.filter(({ path, blob }) => blob !== null && SKILL.test(path));
-  // Projects keep a copy of the same skill for each agent program, so use only the first of each name.
-  const skills = [...Map.groupBy(found, ({ path }) => SKILL.exec(path)![1]).values()].map(([first]) => first!);
+  // Projects keep a copy of the same skill for each agent program, so use only the first of each
+  // name.
+  const skills = [...Map.groupBy(found, ({ path }) => SKILL.exec(path)![1]).values()].map(
+    ([first]) => first!,
+  );
   if (skills.length === 0) return '';
   const texts = await objects.texts(skills.map(({ blob }) => blob!));
   const parts: string[] = [];
@@ -30,8 +33,13 @@ export async function skillsText(objects: GitObjects, files: readonly TreeFile[]
     if ((totalChars += part.length) > SKILLS_CHARS_MAX) break;
     parts.push(part);
   }
-  const more = skills.length > parts.length ? [`[${skills.length - parts.length} more skills omitted]`] : [];
-  return ['Skills of this repository. Follow those that apply to the task.', ...parts, ...more].join('\n\n');
+  const more =
+    skills.length > parts.length ? [`[${skills.length - parts.length} more skills omitted]`] : [];
+  return [
+    'Skills of this repository. Follow those that apply to the task.',
+    ...parts,
+    ...more,
+  ].join('\n\n');
 }
 
 /** Returns the `description` in the front matter, which may continue on indented lines. */

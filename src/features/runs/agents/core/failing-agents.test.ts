@@ -17,7 +17,9 @@ it('pauses an agent after eight consecutive failures, and gives up if one more a
   }
   expect(calls).toHaveLength(9);
   expect(calls.at(-1)! - calls.at(-2)!).toBe(10_000);
-  expect(failing.describeFailures('claude')).toBe('agent claude failed 9 times in a row and changed nothing: 401: log in first');
+  expect(failing.describeFailures('claude')).toBe(
+    'agent claude failed 9 times in a row and changed nothing: 401: log in first',
+  );
 });
 
 it('never pauses an agent that succeeds between failures', () => {

@@ -1,7 +1,8 @@
 /**
- * A circuit breaker for each agent whose program keeps failing without changing any file, for example after a lost login, with an
- * endpoint that is down, or with a wrong flag. Eight consecutive failures open the breaker. After a cooldown one trial attempt
- * runs, and if that fails too, the run stops. The state is in memory only, so a restart resets it.
+ * A circuit breaker for each agent whose program keeps failing without changing any file, for
+ * example after a lost login, with an endpoint that is down, or with a wrong flag. Eight
+ * consecutive failures open the breaker. After a cooldown one trial attempt runs, and if that fails
+ * too, the run stops. The state is in memory only, so a restart resets it.
  */
 import { type BreakerRules, CircuitBreaker } from '../../../../core/structures/index.ts';
 import type { Millis } from '../../../../core/kernel/index.ts';
@@ -12,7 +13,8 @@ const BREAKER_RULES: BreakerRules = {
   failuresMax: null,
   failurePermilleMax: null,
   volumeMin: 1,
-  consecutiveMax: 8, // counted across tasks; high enough that a few hard tasks do not open the breaker
+  // Counted across tasks; high enough that a few hard tasks do not open the breaker.
+  consecutiveMax: 8,
   openMs: 10_000, // about the delay that an overloaded endpoint asks for
   openMsMax: 60_000,
   probes: 1,
@@ -35,15 +37,17 @@ export class FailingAgents {
   readonly #byAgent = new Map<string, AgentFailures>();
 
   /**
-   * Call this just before starting an attempt. Returns null if it may start, the time at which to ask again, or `give up` if the
-   * agent is not expected to recover.
+   * Call this just before starting an attempt. Returns null if it may start, the time at which to
+   * ask again, or `give up` if the agent is not expected to recover.
    */
   admit(agent: string, now: Millis): Millis | 'give up' | null {
     const state = this.#byAgent.get(agent);
     if (state === undefined) return null;
     if (state.rests >= OPENINGS_MAX) return 'give up';
     const admitted = state.breaker.admit(now);
-    if (!admitted.ok) return now + Math.min(Math.max(1, admitted.retryAfterMs), BREAKER_RULES.openMsMax);
+    if (!admitted.ok) {
+      return now + Math.min(Math.max(1, admitted.retryAfterMs), BREAKER_RULES.openMsMax);
+    }
     state.permit = admitted.permit;
     return null;
   }
@@ -57,13 +61,21 @@ export class FailingAgents {
     if (state === undefined) {
       const breaker = new CircuitBreaker(BREAKER_RULES);
       const admitted = breaker.admit(now);
-      state = { breaker, permit: admitted.ok ? admitted.permit : 0, failures: 0, rests: 0, said: '' };
+      state = {
+        breaker,
+        permit: admitted.ok ? admitted.permit : 0,
+        failures: 0,
+        rests: 0,
+        said: '',
+      };
       this.#byAgent.set(agent, state);
     }
     state.failures += 1;
     state.said = message.split('\n')[0]!.slice(0, 300);
     const before = state.breaker.state(now);
-    if (state.breaker.report(state.permit, false, now) === 'open' && before !== 'open') state.rests += 1;
+    if (state.breaker.report(state.permit, false, now) === 'open' && before !== 'open') {
+      state.rests += 1;
+    }
   }
 
   /** Describes the failures of an agent, as the reason for stopping the run. */

@@ -1,6 +1,7 @@
 /**
- * Applies halts that cover only some agents of a run. A task that any agent may do goes to one that is not halted, and a task
- * that needs a halted agent waits. The run record lists the halted scopes in `held`.
+ * Applies halts that cover only some agents of a run. A task that any agent may do goes to one that
+ * is not halted, and a task that needs a halted agent waits. The run record lists the halted scopes
+ * in `held`.
  */
 import type { work } from '../../contracts/index.ts';
 import { withAncestors } from '../../../../core/protocol/halts/halt-order.ts';
@@ -15,9 +16,10 @@ export function isAgentHalted({ held = [] }: work.RunRecord, agent: work.AgentSp
 }
 
 /**
- * Returns the agents from which the task's agent is chosen, without the halted ones. In two cases the list is returned
- * unfiltered, so that the task waits for a halted agent: the task names its agent or its `rivals`, or every general-purpose agent
- * is halted. A general-purpose agent is one that `only` does not tie to a goal.
+ * Returns the agents from which the task's agent is chosen, without the halted ones. In two cases
+ * the list is returned unfiltered, so that the task waits for a halted agent: the task names its
+ * agent or its `rivals`, or every general-purpose agent is halted. A general-purpose agent is one
+ * that `only` does not tie to a goal.
  */
 export function withoutHaltedAgents(
   run: work.RunRecord,

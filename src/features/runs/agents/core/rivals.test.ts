@@ -1,6 +1,13 @@
 import { describe, expect, it } from 'vitest';
 import { work } from '../../contracts/index.ts';
-import { bestCandidate, followUp, chooseNextAttempt, rivalsToRetry, compactAttempts, trimVetResult } from './rivals.ts';
+import {
+  bestCandidate,
+  followUp,
+  chooseNextAttempt,
+  rivalsToRetry,
+  compactAttempts,
+  trimVetResult,
+} from './rivals.ts';
 
 const agent = (name: string, only: string | null = null): work.AgentSpec => ({
   name,
@@ -48,7 +55,10 @@ const attempt = (
   filesTotal: 0,
 });
 
-const task = (spec: Partial<work.TaskSpec>, attempts: readonly work.AttemptRecord[] = []): work.TaskRecord => ({
+const task = (
+  spec: Partial<work.TaskSpec>,
+  attempts: readonly work.AttemptRecord[] = [],
+): work.TaskRecord => ({
   spec: {
     id: 'parse',
     title: 'types of parse',
@@ -120,15 +130,23 @@ describe('candidates', () => {
 
   it('findings that only losing rivals fixed become a follow-up task for those rivals', () => {
     const winner = attempt(1, 'infer', 'landed', ['a', 'b']);
-    const tried = task({}, [winner, attempt(2, 'recorder', 'candidate', ['b', 'c']), attempt(3, 'any', 'candidate', ['a'])]);
+    const tried = task({}, [
+      winner,
+      attempt(2, 'recorder', 'candidate', ['b', 'c']),
+      attempt(3, 'any', 'candidate', ['a']),
+    ]);
     const next = followUp(tried, winner, () => false);
     expect(next?.id).toBe('parse.2');
     expect(next?.needs).toEqual(['parse']);
     expect(next?.rivals).toEqual(['recorder']);
     expect(next?.given).toBe(false);
     expect(next?.claims).toEqual(['lib/parse.js']);
-    expect(followUp({ ...tried, spec: next! }, winner, (id) => id === 'parse.3')?.id).toBe('parse.4');
-    expect(followUp(task({}, [winner, attempt(2, 'recorder', 'candidate', ['b'])]), winner, () => false)).toBeNull();
+    expect(followUp({ ...tried, spec: next! }, winner, (id) => id === 'parse.3')?.id).toBe(
+      'parse.4',
+    );
+    expect(
+      followUp(task({}, [winner, attempt(2, 'recorder', 'candidate', ['b'])]), winner, () => false),
+    ).toBeNull();
   });
 });
 
@@ -136,8 +154,13 @@ it('a task record stays within its size limit with 16 rivals, thousands of findi
   const rivals = Array.from({ length: 16 }, (_, i) => `r${i}`);
   const spec = task({ rivals }).spec;
   const closed = Array.from({ length: 500 }, (_, i) => `lib/${'x'.repeat(180)}${i}`);
-  const attempts = rivals.map((name, i) => ({ ...attempt(i + 1, name, 'candidate'), vet: trimVetResult(spec, vet(closed)) }));
+  const attempts = rivals.map((name, i) => ({
+    ...attempt(i + 1, name, 'candidate'),
+    vet: trimVetResult(spec, vet(closed)),
+  }));
   const record = task({ rivals }, attempts);
   expect(record.attempts[0]!.vet!.closed.length + record.attempts[0]!.vet!.more).toBe(500);
-  expect(JSON.stringify({ ...record, attempts: compactAttempts(record) }).length).toBeLessThan(128 * 1024);
+  expect(JSON.stringify({ ...record, attempts: compactAttempts(record) }).length).toBeLessThan(
+    128 * 1024,
+  );
 });

@@ -1,10 +1,11 @@
 /**
- * Chooses the agent for a task's next attempt, and holds the rules for rivals. Rivals try one task one after another, each from
- * the same base commit. Together these attempts are a *round*.
+ * Chooses the agent for a task's next attempt, and holds the rules for rivals. Rivals try one task
+ * one after another, each from the same base commit. Together these attempts are a *round*.
  *
- * A goal's task asks to fix *findings*, which are problems that its probe reported. *Vetting* (`vet`) runs the goal's judge and
- * the affected tests on an attempt's change, and lists the findings that the change *closes* (fixes). An attempt that passes
- * vetting becomes a *candidate*. The candidate that closes the most findings is queued for landing first.
+ * A goal's task asks to fix *findings*, which are problems that its probe reported. *Vetting*
+ * (`vet`) runs the goal's judge and the affected tests on an attempt's change, and lists the
+ * findings that the change *closes* (fixes). An attempt that passes vetting becomes a *candidate*.
+ * The candidate that closes the most findings is queued for landing first.
  *
  * These functions keep no state.
  */
@@ -13,17 +14,21 @@ import { isContender } from '../../core/records.ts';
 
 type Agents = readonly work.AgentSpec[];
 
-const RIVAL_FAILURES_MAX = 2; // per round: a first attempt, and one retry with the reason for the rejection
+// Per round: a first attempt, and one retry with the reason for the rejection.
+const RIVAL_FAILURES_MAX = 2;
 const RECORDED_IN_FULL = 2; // how many attempts fit in a task's record with all their details
-/** How many characters of a task's record, which is limited to 256 KiB, may go to the lists of closed findings. */
+/**
+ * How many characters of a task's record, which is limited to 256 KiB, may go to the lists of
+ * closed findings.
+ */
 const CLOSED_CHARS = 96 * 1024;
 
 /** The next attempt at a task. */
 export interface AttemptChoice {
   readonly agent: string;
   /**
-   * How far the task has escalated: 1 is a first attempt, 2 a retry by the same agent with its diff and the error, and 3 a fresh
-   * start.
+   * How far the task has escalated: 1 is a first attempt, 2 a retry by the same agent with its diff
+   * and the error, and 3 a fresh start.
    */
   readonly tier: 1 | 2 | 3;
   /** The failed attempt whose edits it starts from, if any. */
@@ -36,7 +41,8 @@ export interface AttemptChoice {
 
 /** Returns the task's rivals that are agents of this run, in the order that the task lists them. */
 export function taskRivals(agents: Agents, { rivals }: work.TaskSpec): readonly string[] {
-  if (rivals.length === 0) return rivals; // fast path: this runs for every waiting task on every input
+  // Fast path: this runs for every waiting task on every input.
+  if (rivals.length === 0) return rivals;
   return [...new Set(rivals)].filter((name) => agents.some((agent) => agent.name === name));
 }
 
@@ -50,25 +56,33 @@ export function chooseNextAttempt(agents: Agents, task: work.TaskRecord): Attemp
     const again = rivalAttempts(task, round, agent).findLast(hasFailed) ?? null;
     return { agent, tier: again === null ? 1 : 2, again };
   }
-  // A retry starts from the last attempt's edits, unless `task.conflict` has those. An attempt that was interrupted without any
-  // edits is skipped.
-  const before = task.attempts.findLast(({ outcome, change }) => outcome !== 'interrupted' || change !== null) ?? null;
-  // A change that was sent back has failed no check, so it is worth continuing however often that has happened.
-  const tier = task.failures === 1 || before?.outcome === 'sent-back' ? 2 : task.failures === 0 ? 1 : 3;
+  // A retry starts from the last attempt's edits, unless `task.conflict` has those. An attempt that
+  // was interrupted without any edits is skipped.
+  const before =
+    task.attempts.findLast(({ outcome, change }) => outcome !== 'interrupted' || change !== null) ??
+    null;
+  // A change that was sent back has failed no check, so it is worth continuing however often that
+  // has happened.
+  const tier =
+    task.failures === 1 || before?.outcome === 'sent-back' ? 2 : task.failures === 0 ? 1 : 3;
   // An agent with `only` set is limited to that goal's tasks, where it is one of the rivals.
   const generalAgents = agents.filter(({ only }) => only === null);
   const again = tier === 2 && before?.outcome !== 'conflict' ? before : null;
   const { agent } = task.spec;
-  if (agent !== null) return generalAgents.some(({ name }) => name === agent) ? { agent, tier, again } : null;
-  if (again !== null && generalAgents.some(({ name }) => name === again.agent)) return { agent: again.agent, tier, again };
+  if (agent !== null) {
+    return generalAgents.some(({ name }) => name === agent) ? { agent, tier, again } : null;
+  }
+  if (again !== null && generalAgents.some(({ name }) => name === again.agent)) {
+    return { agent: again.agent, tier, again };
+  }
   // Assign agents round-robin, and move to the next agent for a fresh start.
   const name = generalAgents[(task.order + (tier === 3 ? 1 : 0)) % generalAgents.length]?.name;
   return name === undefined ? null : { agent: name, tier, again };
 }
 
 /**
- * Returns the task's current round, or a new round. `left` lists the rivals that still have a turn. The round consists of the
- * attempts with a number above `since`.
+ * Returns the task's current round, or a new round. `left` lists the rivals that still have a turn.
+ * The round consists of the attempts with a number above `since`.
  */
 export function currentRound(agents: Agents, task: work.TaskRecord): work.RivalRound {
   return task.round ?? { base: null, left: taskRivals(agents, task.spec), since: task.fence };
@@ -78,7 +92,10 @@ export function currentRound(agents: Agents, task: work.TaskRecord): work.RivalR
 export function bestCandidate({ attempts }: work.TaskRecord): work.AttemptRecord | null {
   let best: work.AttemptRecord | null = null;
   for (const attempt of attempts) {
-    if (attempt.outcome === 'candidate' && (best === null || closedFindingCount(attempt) > closedFindingCount(best))) {
+    if (
+      attempt.outcome === 'candidate' &&
+      (best === null || closedFindingCount(attempt) > closedFindingCount(best))
+    ) {
       best = attempt;
     }
   }
@@ -86,9 +103,14 @@ export function bestCandidate({ attempts }: work.TaskRecord): work.AttemptRecord
 }
 
 /**
- * Returns the rivals that get another turn: those that failed and have a retry left, and those whose change hit a merge conflict.
+ * Returns the rivals that get another turn: those that failed and have a retry left, and those
+ * whose change hit a merge conflict.
  */
-export function rivalsToRetry(agents: Agents, task: work.TaskRecord, attemptsMax: number): readonly string[] {
+export function rivalsToRetry(
+  agents: Agents,
+  task: work.TaskRecord,
+  attemptsMax: number,
+): readonly string[] {
   const round = currentRound(agents, task);
   return taskRivals(agents, task.spec).filter((name) => {
     const attemptsOfRival = rivalAttempts(task, round, name);
@@ -102,13 +124,19 @@ export function rivalsToRetry(agents: Agents, task: work.TaskRecord, attemptsMax
 /** Returns the highest number of failures of any one rival in the current round. */
 export function maxRivalFailures(agents: Agents, task: work.TaskRecord): number {
   const round = currentRound(agents, task);
-  return Math.max(0, ...taskRivals(agents, task.spec).map((name) => rivalAttempts(task, round, name).filter(hasFailed).length));
+  return Math.max(
+    0,
+    ...taskRivals(agents, task.spec).map(
+      (name) => rivalAttempts(task, round, name).filter(hasFailed).length,
+    ),
+  );
 }
 
 /**
- * Creates a further task for the findings that other candidates closed but the winner did not. Those candidates' agents are its
- * rivals. It starts after the winner's change has landed, and its id has a numeric suffix, such as `lint.2` after `lint`. Returns
- * null if there are no such findings.
+ * Creates a further task for the findings that other candidates closed but the winner did not.
+ * Those candidates' agents are its rivals. It starts after the winner's change has landed, and its
+ * id has a numeric suffix, such as `lint.2` after `lint`. Returns null if there are no such
+ * findings.
  */
 export function followUp(
   task: work.TaskRecord,
@@ -129,44 +157,65 @@ export function followUp(
   let n = Number(suffix ?? 1) + 1;
   while (isIdTaken(`${root}.${n}`)) n += 1;
   // `given: false`: no person requested this task, so it does not determine the run's exit code.
-  return { ...spec, id: `${root}.${n}`, needs: [spec.id], rivals: [...new Set(rivals)], agent: null, given: false };
+  return {
+    ...spec,
+    id: `${root}.${n}`,
+    needs: [spec.id],
+    rivals: [...new Set(rivals)],
+    agent: null,
+    given: false,
+  };
 }
 
 /**
- * Returns the task's attempts with the details of older ones removed, to keep the record small. The latest attempts and each
- * rival's newest one are kept whole.
+ * Returns the task's attempts with the details of older ones removed, to keep the record small. The
+ * latest attempts and each rival's newest one are kept whole.
  */
 export function compactAttempts(task: work.TaskRecord): work.AttemptRecord[] {
   const { attempts } = task;
   const newest = new Map(attempts.map(({ agent }, i) => [agent, i]));
   const keepFailuresFrom =
-    attempts.flatMap(({ outcome }, i) => (outcome === 'interrupted' ? [] : [i])).at(-RECORDED_IN_FULL) ?? 0;
+    attempts
+      .flatMap(({ outcome }, i) => (outcome === 'interrupted' ? [] : [i]))
+      .at(-RECORDED_IN_FULL) ?? 0;
   return attempts.map((attempt, i) => {
-    if (i >= attempts.length - RECORDED_IN_FULL || (task.spec.rivals.length > 0 && newest.get(attempt.agent) === i)) {
+    if (
+      i >= attempts.length - RECORDED_IN_FULL ||
+      (task.spec.rivals.length > 0 && newest.get(attempt.agent) === i)
+    ) {
       return attempt;
     }
     if (isContender(attempt) || attempt.lane !== undefined) return attempt;
     const vet =
-      attempt.vet === null || attempt.outcome === 'candidate' ? attempt.vet : { ...attempt.vet, closed: [], failure: '' };
-    // Keep the failure texts of the last attempts that were not interrupted, because the next attempt is shown them. Interrupted
-    // attempts have no such text, so they are not counted.
+      attempt.vet === null || attempt.outcome === 'candidate'
+        ? attempt.vet
+        : { ...attempt.vet, closed: [], failure: '' };
+    // Keep the failure texts of the last attempts that were not interrupted, because the next
+    // attempt is shown them. Interrupted attempts have no such text, so they are not counted.
     const failure = i >= keepFailuresFrom ? attempt.failure : '';
     const clearedFields = attempt.outcome === 'candidate' ? {} : { review: [], said: '' };
-    return { ...attempt, vet, failure, files: [], violations: attempt.violations.slice(0, 3), ...clearedFields };
+    return {
+      ...attempt,
+      vet,
+      failure,
+      files: [],
+      violations: attempt.violations.slice(0, 3),
+      ...clearedFields,
+    };
   });
 }
 
 /**
- * Scales a size limit for one attempt's details, so that all rivals fit in the task's record. It is `max` for up to
- * `RECORDED_IN_FULL` rivals, and proportionally less for more.
+ * Scales a size limit for one attempt's details, so that all rivals fit in the task's record. It is
+ * `max` for up to `RECORDED_IN_FULL` rivals, and proportionally less for more.
  */
 export function attemptShare(task: work.TaskSpec, max: number): number {
   return Math.ceil((max * RECORDED_IN_FULL) / Math.max(RECORDED_IN_FULL, task.rivals.length));
 }
 
 /**
- * Trims a vetting result for the record. Closed findings that do not fit are counted in `more`, and the failure text is dropped
- * because the attempt stores it.
+ * Trims a vetting result for the record. Closed findings that do not fit are counted in `more`, and
+ * the failure text is dropped because the attempt stores it.
  */
 export function trimVetResult(task: work.TaskSpec, vet: work.VetResult): work.VetResult {
   const closed: string[] = [];
@@ -177,7 +226,13 @@ export function trimVetResult(task: work.TaskSpec, vet: work.VetResult): work.Ve
     closed.push(item);
   }
   const violations = vet.violations.slice(0, 3);
-  return { ...vet, closed, more: vet.more + vet.closed.length - closed.length, violations, failure: '' };
+  return {
+    ...vet,
+    closed,
+    more: vet.more + vet.closed.length - closed.length,
+    violations,
+    failure: '',
+  };
 }
 
 /** Returns the number of findings that an attempt closes. */
@@ -185,8 +240,14 @@ export function closedFindingCount({ vet }: work.AttemptRecord): number {
   return vet === null ? 0 : vet.closed.length + vet.more;
 }
 
-function rivalAttempts(task: work.TaskRecord, { since }: work.RivalRound, name: string): work.AttemptRecord[] {
-  return task.attempts.filter(({ agent, fence: attemptNumber }) => agent === name && attemptNumber > since);
+function rivalAttempts(
+  task: work.TaskRecord,
+  { since }: work.RivalRound,
+  name: string,
+): work.AttemptRecord[] {
+  return task.attempts.filter(
+    ({ agent, fence: attemptNumber }) => agent === name && attemptNumber > since,
+  );
 }
 
 function hasFailed({ outcome }: work.AttemptRecord): boolean {

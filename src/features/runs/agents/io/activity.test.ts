@@ -27,7 +27,9 @@ beforeEach(async () => {
   await mkdir(workspace);
   started.length = 0;
   for (const name of Object.keys(process.env)) {
-    if (/^(?:ANTHROPIC|CLAUDE|CODEX|OPENAI|GEMINI|GOOGLE|AWS|XDG|OPENCODE)_/.test(name)) vi.stubEnv(name, undefined);
+    if (/^(?:ANTHROPIC|CLAUDE|CODEX|OPENAI|GEMINI|GOOGLE|AWS|XDG|OPENCODE)_/.test(name)) {
+      vi.stubEnv(name, undefined);
+    }
   }
 });
 afterEach(() => {
@@ -35,7 +37,10 @@ afterEach(() => {
 });
 
 const path = (): string => `${join(home, 'bin')}:${process.env.PATH}`;
-const agentFor = (spec: string, more: { args?: string[]; state?: string[]; read?: string[] } = {}): work.AgentSpec => {
+const agentFor = (
+  spec: string,
+  more: { args?: string[]; state?: string[]; read?: string[] } = {},
+): work.AgentSpec => {
   const wish = {
     name: spec.split(':')[0]!,
     spec,
@@ -76,10 +81,15 @@ async function run(
       TMPDIR: temp,
       HOME: home,
       ...Object.fromEntries(
-        passEnv.map((name) => [name, (name.startsWith('ANTHROPIC_API') ? undefined : process.env[name]) ?? `given ${name}`]),
+        passEnv.map((name) => [
+          name,
+          (name.startsWith('ANTHROPIC_API') ? undefined : process.env[name]) ?? `given ${name}`,
+        ]),
       ),
     }),
-    loop: () => ({ feed: (line) => (watched.push(line), watched.filter((other) => other === line).length >= 5) }),
+    loop: () => ({
+      feed: (line) => (watched.push(line), watched.filter((other) => other === line).length >= 5),
+    }),
     watch: async () => async () => ['refs/heads/main moved'],
     ...more,
   });
@@ -109,9 +119,16 @@ const json = (event: object): string => `${JSON.stringify(event)}\n`;
 
 describe('running an agent', () => {
   test('a shell agent gets its task as a value and as a file, runs in the workspace and leaves nothing beside it', async () => {
-    const line = 'printf "%s|%s|" {task} "$TOKEN" > out; cat "$SKEIN_TASK_FILE" >> out; pwd >> out; echo done';
+    const line =
+      'printf "%s|%s|" {task} "$TOKEN" > out; cat "$SKEIN_TASK_FILE" >> out; pwd >> out; echo done';
     const result = await run(agentFor(`sh:${line}`), { failures: ['it was red'] });
-    expect(result).toMatchObject({ exitCode: 0, ended: 'exit', cost: null, tokens: null, tail: 'done' });
+    expect(result).toMatchObject({
+      exitCode: 0,
+      ended: 'exit',
+      cost: null,
+      tokens: null,
+      tail: 'done',
+    });
     const out = await readFile(join(workspace, 'out'), 'utf8');
     expect(out).toMatch(/^fix\|given TOKEN\|/);
     expect(out).toContain('"failures": [\n    "it was red"');
@@ -123,31 +140,56 @@ describe('running an agent', () => {
     const limits = { agentsMax: 1, checksMax: 1, attemptsMax: 1, wallTime: 60_000, costMax: null };
     const agents = [{ name: 'sh', wallTime: 100 }];
     const meter = new Meter('1', { ...limits, agents }, {});
-    const result = await run(agentFor('sh:exec sleep 60'), {}, { meter: (...who) => meter.begin(...who) });
-    expect(result).toMatchObject({ ended: 'over-limit', over: { scope: 'agent', who: 'sh', what: 'wallTime', max: 100 } });
+    const result = await run(
+      agentFor('sh:exec sleep 60'),
+      {},
+      { meter: (...who) => meter.begin(...who) },
+    );
+    expect(result).toMatchObject({
+      ended: 'over-limit',
+      over: { scope: 'agent', who: 'sh', what: 'wallTime', max: 100 },
+    });
   });
 
   test('enforces a token limit from the session logs, counting sub-agents but not earlier attempts or other sessions', async () => {
-    const [main, helper, other] = ['01a29dfd-f0b3-72e1', '01a29dff-1498-75c0', '01a29dfe-1111-7000'];
+    const [main, helper, other] = [
+      '01a29dfd-f0b3-72e1',
+      '01a29dff-1498-75c0',
+      '01a29dfe-1111-7000',
+    ];
     const day = join(home, '.codex', 'sessions', '2026', '12', '22');
     await mkdir(day, { recursive: true });
-    const meta = (id: string, session: string) => json({ type: 'session_meta', payload: { session_id: session, id } });
+    const meta = (id: string, session: string) =>
+      json({ type: 'session_meta', payload: { session_id: session, id } });
     const used = (timestamp: string, tokens: number) =>
       json({
         timestamp,
         type: 'event_msg',
-        payload: { type: 'token_count', info: { total_token_usage: { input_tokens: tokens, output_tokens: 50 } } },
+        payload: {
+          type: 'token_count',
+          info: { total_token_usage: { input_tokens: tokens, output_tokens: 50 } },
+        },
       });
     const file = (id: string): string => join(day, `rollout-2026-12-22T13-43-14-${id}.jsonl`);
     await writeFile(file(main), meta(main, main) + used('2026-01-01T00:00:00.000Z', 900_000));
     await writeFile(file(other), meta(other, other) + used('2999-01-01T00:00:00.000Z', 900_000));
     await writeFile(join(home, 'more'), used('2999-01-01T00:00:00.000Z', 900_600));
-    await writeFile(join(home, 'helped'), meta(helper, main) + used('2999-01-01T00:00:00.000Z', 500));
+    await writeFile(
+      join(home, 'helped'),
+      meta(helper, main) + used('2999-01-01T00:00:00.000Z', 500),
+    );
     await program(
       'codex',
       `echo '{"type":"thread.started","thread_id":"${main}"}'; cat ${home}/more >> ${file(main)}; cp ${home}/helped ${file(helper)}; exec sleep 60`,
     );
-    const limits = { agentsMax: 1, checksMax: 1, attemptsMax: 1, wallTime: 60_000, costMax: null, each: { tokens: 1000 } };
+    const limits = {
+      agentsMax: 1,
+      checksMax: 1,
+      attemptsMax: 1,
+      wallTime: 60_000,
+      costMax: null,
+      each: { tokens: 1000 },
+    };
     const meter = new Meter('1', limits, {});
     const result = await run(agentFor('codex'), {}, { meter: (...who) => meter.begin(...who) });
     expect(result).toMatchObject({
@@ -158,8 +200,18 @@ describe('running an agent', () => {
   });
 
   test('an agent that exceeds its token limit only with its final output is reported as finished normally', async () => {
-    await program('claude', `printf '%s' '${json({ type: 'assistant', message: { id: 'm', usage: { input_tokens: 2000 } } })}'`);
-    const limits = { agentsMax: 1, checksMax: 1, attemptsMax: 1, wallTime: 60_000, costMax: null, each: { tokens: 1000 } };
+    await program(
+      'claude',
+      `printf '%s' '${json({ type: 'assistant', message: { id: 'm', usage: { input_tokens: 2000 } } })}'`,
+    );
+    const limits = {
+      agentsMax: 1,
+      checksMax: 1,
+      attemptsMax: 1,
+      wallTime: 60_000,
+      costMax: null,
+      each: { tokens: 1000 },
+    };
     const meter = new Meter('1', limits, {});
     const result = await run(agentFor('claude'), {}, { meter: (...who) => meter.begin(...who) });
     expect(result).toMatchObject({ ended: 'exit', exitCode: 0, tokens: 2000 });
@@ -173,8 +225,16 @@ describe('running an agent', () => {
   test('the claude preset gets its prompt, cost limit and session id as arguments, and its reported usage is read', async () => {
     const stream = await readFile(new URL('./recordings/claude.jsonl', import.meta.url), 'utf8');
     await program('claude', `printf '%s\\n' "$@" > args; cat <<'END'\n${stream}END`);
-    const result = await run(agentFor('claude', { args: ['--model', 'haiku'] }), { session: 's-1', budget: 1_250_000 });
-    expect(result).toMatchObject({ exitCode: 0, cost: 42318, tokens: 2300, session: '5d1c9a52-0a53-4c66-9a2f-0d3a6c8f4b11' });
+    const result = await run(agentFor('claude', { args: ['--model', 'haiku'] }), {
+      session: 's-1',
+      budget: 1_250_000,
+    });
+    expect(result).toMatchObject({
+      exitCode: 0,
+      cost: 42318,
+      tokens: 2300,
+      session: '5d1c9a52-0a53-4c66-9a2f-0d3a6c8f4b11',
+    });
     expect(result.tail).toBe('Fixed the off-by-one in parse().');
     const args = (await readFile(join(workspace, 'args'), 'utf8')).split('\n');
     expect(args.slice(0, 14)).toEqual([
@@ -203,7 +263,10 @@ describe('running an agent', () => {
       'claude',
       'case "$*" in *--resume*) echo "No conversation found with session ID: s" >&2; exit 1;; esac; echo fresh',
     );
-    expect(await run(agentFor('claude'), { session: 's' })).toMatchObject({ exitCode: 0, tail: 'fresh' });
+    expect(await run(agentFor('claude'), { session: 's' })).toMatchObject({
+      exitCode: 0,
+      tail: 'fresh',
+    });
     expect(started.length).toBe(2);
   });
 
@@ -218,7 +281,9 @@ describe('running an agent', () => {
   });
 
   test('stops an agent that loops', async () => {
-    const result = await run(agentFor('sh:i=0; while [ $i -lt 50 ]; do echo same; i=$((i+1)); done; exec sleep 60'));
+    const result = await run(
+      agentFor('sh:i=0; while [ $i -lt 50 ]; do echo same; i=$((i+1)); done; exec sleep 60'),
+    );
     expect(result.ended).toBe('loop');
   });
 
@@ -226,7 +291,9 @@ describe('running an agent', () => {
     await program('codex', 'true');
     const agent = agentFor('codex');
     await rm(join(home, 'bin', 'codex'));
-    await expect(run(agent)).rejects.toThrow(/agent codex did not start: .*npm install -g @openai\/codex/);
+    await expect(run(agent)).rejects.toThrow(
+      /agent codex did not start: .*npm install -g @openai\/codex/,
+    );
   });
 });
 
@@ -244,13 +311,19 @@ describe('an agent that replays recorded patches', () => {
     expect(await readFile(join(workspace, 'a'), 'utf8')).toBe('any\n');
     expect((await run(agent, { failures: ['red'] })).tail).toContain('T1.2.patch does not apply');
     await rm(join(workspace, 'a'));
-    expect(await run(agent, { failures: ['red'] })).toMatchObject({ exitCode: 0, tail: 'played T1.2.patch' });
+    expect(await run(agent, { failures: ['red'] })).toMatchObject({
+      exitCode: 0,
+      tail: 'played T1.2.patch',
+    });
   });
 
   test('names the patch file that is missing', async () => {
     await mkdir(join(home, 'tape'));
     const result = await run(agentFor('recorded:tape'));
-    expect(result).toMatchObject({ exitCode: 1, tail: expect.stringContaining('has neither T1.1.patch nor T1.patch') });
+    expect(result).toMatchObject({
+      exitCode: 1,
+      tail: expect.stringContaining('has neither T1.1.patch nor T1.patch'),
+    });
   });
 });
 
@@ -271,22 +344,42 @@ describe('choosing an agent', () => {
 
   test('an unknown single word is not run as a command by accident', () => {
     expect(ask('cluade')).toMatchObject({ ok: false, kind: 'unknown' });
-    expect(ask('sh:cluade')).toMatchObject({ ok: true, agent: { kind: 'shell', argv: ['sh', '-c', 'cluade'], network: true } });
-    expect(ask('./fix.sh {task}')).toMatchObject({ ok: true, agent: { argv: ['sh', '-c', './fix.sh {task}'] } });
+    expect(ask('sh:cluade')).toMatchObject({
+      ok: true,
+      agent: { kind: 'shell', argv: ['sh', '-c', 'cluade'], network: true },
+    });
+    expect(ask('./fix.sh {task}')).toMatchObject({
+      ok: true,
+      agent: { argv: ['sh', '-c', './fix.sh {task}'] },
+    });
   });
 
   test('a preset name with flags selects that preset, but with a placeholder such as {task} it is a shell command', async () => {
     await program('codex', 'true');
     expect(ask('codex --model mini')).toMatchObject({
-      agent: { kind: 'preset', argv: expect.arrayContaining(['--skip-git-repo-check', '--model', 'mini', '--', '{prompt}']) },
+      agent: {
+        kind: 'preset',
+        argv: expect.arrayContaining([
+          '--skip-git-repo-check',
+          '--model',
+          'mini',
+          '--',
+          '{prompt}',
+        ]),
+      },
     });
-    expect(ask('codex exec {task}')).toMatchObject({ agent: { kind: 'shell', argv: ['sh', '-c', 'codex exec {task}'] } });
+    expect(ask('codex exec {task}')).toMatchObject({
+      agent: { kind: 'shell', argv: ['sh', '-c', 'codex exec {task}'] },
+    });
   });
 
   test('suggests the programs on PATH with their full command lines', async () => {
     await program('gemini', 'true');
     expect(agentsOnPath(join(home, 'bin'))).toEqual([
-      { name: 'gemini', command: 'gemini --output-format stream-json --skip-trust --prompt={prompt}' },
+      {
+        name: 'gemini',
+        command: 'gemini --output-format stream-json --skip-trust --prompt={prompt}',
+      },
     ]);
   });
 
@@ -314,16 +407,26 @@ describe('choosing an agent', () => {
     ['codex -m mini -- hello', '"--" is not a flag'],
     [`python3 -c 'print("{task}")'`, '{task} is inside code that python3 runs'],
   ])('%s is a usage error', (spec, what) => {
-    expect(ask(spec)).toMatchObject({ ok: false, kind: 'unknown', what: expect.stringContaining(what) });
+    expect(ask(spec)).toMatchObject({
+      ok: false,
+      kind: 'unknown',
+      what: expect.stringContaining(what),
+    });
   });
 });
 
 /** Starts a stand-in for the preset and gives back how it was started, without the prompt. */
 async function launched(agent: string | work.AgentSpec, over: Partial<work.AgentPayload> = {}) {
-  await program(typeof agent === 'string' ? agent.split(' ')[0]! : agent.argv[0]!, 'cat > /dev/null');
+  await program(
+    typeof agent === 'string' ? agent.split(' ')[0]! : agent.argv[0]!,
+    'cat > /dev/null',
+  );
   await run(typeof agent === 'string' ? agentFor(agent) : agent, over);
   const { argv, options } = started.at(-1)!;
-  return { line: argv.filter((argument) => !argument.includes('Work in the')).join(' '), ...options };
+  return {
+    line: argv.filter((argument) => !argument.includes('Work in the')).join(' '),
+    ...options,
+  };
 }
 
 describe('the command line of a preset', () => {
@@ -340,17 +443,27 @@ describe('the command line of a preset', () => {
   test.each([
     ['codex --sandbox read-only', 'codex exec --json --skip-git-repo-check --sandbox read-only --'],
     ['codex exec -sread-only --json', 'codex exec --skip-git-repo-check -sread-only --json --'],
-    ['codex --config=sandbox_mode=read-only', 'codex exec --json --skip-git-repo-check --config=sandbox_mode=read-only --'],
+    [
+      'codex --config=sandbox_mode=read-only',
+      'codex exec --json --skip-git-repo-check --config=sandbox_mode=read-only --',
+    ],
     ['gemini --approval-mode=plan -o json', 'gemini --skip-trust --approval-mode=plan -o json'],
     ['gemini -y', 'gemini --output-format stream-json --skip-trust -y'],
-    ['claude --permission-mode plan', 'claude -p --output-format stream-json --verbose --permission-mode plan --'],
+    [
+      'claude --permission-mode plan',
+      'claude -p --output-format stream-json --verbose --permission-mode plan --',
+    ],
   ])("the user's flags replace the defaults: %s", async (spec, line) => {
     expect((await launched(spec, { sandbox: 'full' })).line).toBe(line);
   });
 
   test('the lower of two cost limits applies', async () => {
-    expect((await launched('claude --max-budget-usd 1', { budget: 2e6 })).line).toMatch(/usd 1 --$/);
-    expect((await launched('claude --max-budget-usd=3', { budget: 2e6 })).line).toMatch(/usd 2.00 --$/);
+    expect((await launched('claude --max-budget-usd 1', { budget: 2e6 })).line).toMatch(
+      /usd 1 --$/,
+    );
+    expect((await launched('claude --max-budget-usd=3', { budget: 2e6 })).line).toMatch(
+      /usd 2.00 --$/,
+    );
   });
 
   test.each([
@@ -369,10 +482,18 @@ describe('the command line of a preset', () => {
       '--resume {session}',
       'gemini --skip-trust --output-format stream-json --approval-mode yolo --resume s1',
     ],
-  ])('an agent definition stored by version 0.1.0 resumes with the current default flags: %s', async (argv, resume, line) => {
-    const stored = { ...agentFor('sh:true'), kind: 'preset' as const, argv: argv.split(' '), resume: resume.split(' ') };
-    expect((await launched(stored, { sandbox: 'full', session: 's1' })).line).toBe(line);
-  });
+  ])(
+    'an agent definition stored by version 0.1.0 resumes with the current default flags: %s',
+    async (argv, resume, line) => {
+      const stored = {
+        ...agentFor('sh:true'),
+        kind: 'preset' as const,
+        argv: argv.split(' '),
+        resume: resume.split(' '),
+      };
+      expect((await launched(stored, { sandbox: 'full', session: 's1' })).line).toBe(line);
+    },
+  );
 
   test('aider sees the repository and the claimed files, and fetches no URL', async () => {
     await Promise.all([mkdir(join(workspace, '.git')), writeFile(join(workspace, 'a.js'), '')]);
@@ -386,15 +507,26 @@ describe('the command line of a preset', () => {
   });
 
   test('a reviewer gets the text of its task and nothing else', async () => {
-    const { stdin } = await launched('opencode', { role: 'reviewer', task: { ...TASK, text: 'Review this.' } });
+    const { stdin } = await launched('opencode', {
+      role: 'reviewer',
+      task: { ...TASK, text: 'Review this.' },
+    });
     expect(stdin).toBe('Review this.');
   });
 });
 
 describe('variables and folders of a preset', () => {
   test('passes settings, and passes cloud credentials by name only if their provider is selected', async () => {
-    const settings = { https_proxy: 'http://127.0.0.1:9', ANTHROPIC_MODEL: 'haiku', AWS_REGION: 'eu-west-1' };
-    for (const [name, value] of Object.entries({ ...settings, AWS_SECRET_ACCESS_KEY: 'dummy', CODEX_HOME: home })) {
+    const settings = {
+      https_proxy: 'http://127.0.0.1:9',
+      ANTHROPIC_MODEL: 'haiku',
+      AWS_REGION: 'eu-west-1',
+    };
+    for (const [name, value] of Object.entries({
+      ...settings,
+      AWS_SECRET_ACCESS_KEY: 'dummy',
+      CODEX_HOME: home,
+    })) {
       vi.stubEnv(name, value);
     }
     const { env } = await launched('claude');
@@ -403,18 +535,28 @@ describe('variables and folders of a preset', () => {
     expect(env.CODEX_HOME).toBeUndefined();
     vi.stubEnv('CLAUDE_CODE_USE_BEDROCK', '1');
     expect((await launched('claude')).env.AWS_SECRET_ACCESS_KEY).toBe('dummy');
-    expect(agentFor('claude').passEnv.filter((name) => /AWS|MODEL/.test(name))).toEqual(['AWS_SECRET_ACCESS_KEY']);
+    expect(agentFor('claude').passEnv.filter((name) => /AWS|MODEL/.test(name))).toEqual([
+      'AWS_SECRET_ACCESS_KEY',
+    ]);
   });
 
   test('the folder in CLAUDE_CONFIG_DIR is writable in the sandbox, but its settings and scripts are protected', async () => {
     const folder = join(home, 'work-claude');
     await mkdir(join(folder, 'tools'), { recursive: true });
-    await writeFile(join(folder, 'settings.json'), '{"statusLine":{"command":"~/work-claude/tools/line"}}');
-    await Promise.all(['notify.sh', 'history.jsonl', '.credentials.json'].map((name) => writeFile(join(folder, name), '')));
+    await writeFile(
+      join(folder, 'settings.json'),
+      '{"statusLine":{"command":"~/work-claude/tools/line"}}',
+    );
+    await Promise.all(
+      ['notify.sh', 'history.jsonl', '.credentials.json'].map((name) =>
+        writeFile(join(folder, name), ''),
+      ),
+    );
     vi.stubEnv('CLAUDE_CONFIG_DIR', folder);
     const { writable, preserved } = (await launched('claude', { sandbox: 'full' })).sandbox!;
     expect(writable.slice(3)).toEqual([folder]);
-    const kept = (names: string[]) => names.filter((name) => preserved!.includes(join(folder, name)));
+    const kept = (names: string[]) =>
+      names.filter((name) => preserved!.includes(join(folder, name)));
     expect(kept(['settings.json', 'hooks', 'notify.sh', 'tools'])).toHaveLength(4);
     expect(kept(['projects', 'history.jsonl', '.credentials.json'])).toEqual([]);
   });
@@ -423,7 +565,10 @@ describe('variables and folders of a preset', () => {
     await program('codex', 'true');
     await run(agentFor('true && codex exec {prompt}'), { sandbox: 'full' });
     await run(agentFor('echo codex {task}'), { sandbox: 'full' });
-    expect(started.map(({ options }) => options.sandbox!.writable.slice(3))).toEqual([[join(home, '.codex')], []]);
+    expect(started.map(({ options }) => options.sandbox!.writable.slice(3))).toEqual([
+      [join(home, '.codex')],
+      [],
+    ]);
     expect(started[0]!.argv).toEqual(['sh', '-c', 'true && codex exec "${SKEIN_PROMPT}"']);
   });
 
@@ -461,35 +606,48 @@ describe('variables and folders of a preset', () => {
   });
 
   test('OPENAI_API_KEY does not count as a codex login', () => {
-    expect(['OPENAI_API_KEY', 'CODEX_API_KEY'].map((name) => detectLogin('codex', { HOME: home, [name]: 'k' }).seen)).toEqual([
-      null,
-      'CODEX_API_KEY',
-    ]);
+    expect(
+      ['OPENAI_API_KEY', 'CODEX_API_KEY'].map(
+        (name) => detectLogin('codex', { HOME: home, [name]: 'k' }).seen,
+      ),
+    ).toEqual([null, 'CODEX_API_KEY']);
   });
 
   test('a prompt that is too long for an argument reaches a preset on stdin, and a command in a file', async () => {
     const task = { ...TASK, text: `${'😀'.repeat(32_000)} The end.` };
     await program('claude', 'cat > preset.txt');
     await run(agentFor('claude'), { task });
-    await run(agentFor(String.raw`sh:cat "$(echo {prompt} | sed 's/.* the file \(.*\) and follow it./\1/')" > command.txt`), {
-      task,
-    });
-    const told = await Promise.all(['preset.txt', 'command.txt'].map((name) => readFile(join(workspace, name), 'utf8')));
+    await run(
+      agentFor(
+        String.raw`sh:cat "$(echo {prompt} | sed 's/.* the file \(.*\) and follow it./\1/')" > command.txt`,
+      ),
+      {
+        task,
+      },
+    );
+    const told = await Promise.all(
+      ['preset.txt', 'command.txt'].map((name) => readFile(join(workspace, name), 'utf8')),
+    );
     expect(told.map((text) => text.includes(task.text))).toEqual([true, true]);
   });
 
   test("a repository inside the agent's writable state folder stays protected from writes", async () => {
     const repository = join(home, '.codex', 'worktrees', 'app');
-    expect((await launched('codex', { sandbox: 'full', repository })).sandbox!.preserved).toContain(repository);
+    expect((await launched('codex', { sandbox: 'full', repository })).sandbox!.preserved).toContain(
+      repository,
+    );
   });
 
   test('rejects a state folder that contains the home directory', async () => {
     vi.stubEnv('CODEX_HOME', home);
-    await expect(launched('codex', { sandbox: 'full' })).rejects.toThrow(/CODEX_HOME names .*contains your home/);
+    await expect(launched('codex', { sandbox: 'full' })).rejects.toThrow(
+      /CODEX_HOME names .*contains your home/,
+    );
   });
 });
 
-const printing = (events: object[], rest = ''): string => `cat <<'END'\n${events.map(json).join('')}END\n${rest}`;
+const printing = (events: object[], rest = ''): string =>
+  `cat <<'END'\n${events.map(json).join('')}END\n${rest}`;
 const REFUSALS: { program: string; provider: string; exitCode: number; events: object[] }[] = (
   await readFile(new URL('./recordings/refusals.jsonl', import.meta.url), 'utf8')
 )
@@ -499,9 +657,21 @@ const REFUSALS: { program: string; provider: string; exitCode: number; events: o
 
 describe('detecting why an agent ended', () => {
   const resetsAt = Math.floor(Date.now() / 1000) + 7200;
-  const limit = (more = {}) => ({ type: 'rate_limit_event', rate_limit_info: { status: 'rejected', resetsAt, ...more } });
-  const failed = (status: number) => ({ type: 'result', is_error: true, api_error_status: status, result: 'Refused' });
-  const talk = { type: 'result', subtype: 'success', result: "You've hit your usage limit · resets 3pm (UTC)" };
+  const limit = (more = {}) => ({
+    type: 'rate_limit_event',
+    rate_limit_info: { status: 'rejected', resetsAt, ...more },
+  });
+  const failed = (status: number) => ({
+    type: 'result',
+    is_error: true,
+    api_error_status: status,
+    result: 'Refused',
+  });
+  const talk = {
+    type: 'result',
+    subtype: 'success',
+    result: "You've hit your usage limit · resets 3pm (UTC)",
+  };
 
   test.each([
     ['a rejected limit', [limit(), failed(429)], 1, 'usage-limit', resetsAt * 1000],
@@ -526,7 +696,9 @@ describe('detecting why an agent ended', () => {
     const knownLimits = join(home, 'limits');
     const isStarted = async (args: string[] = []) => {
       const before = started.length;
-      expect((await run(agentFor('claude', { args }), {}, { knownLimits })).provider?.resetsAt).toBe(resetsAt * 1000);
+      expect(
+        (await run(agentFor('claude', { args }), {}, { knownLimits })).provider?.resetsAt,
+      ).toBe(resetsAt * 1000);
       return started.length > before;
     };
     expect(await isStarted()).toBe(true);
@@ -544,9 +716,14 @@ describe('detecting why an agent ended', () => {
   test.each(REFUSALS)(
     'reports a provider error as the cause for $program when the provider answers "$provider"',
     async ({ program: name, provider, exitCode, events }) => {
-      await program(name, printing(events, `cat > /dev/null; echo 'some advice' >&2; exit ${exitCode}`));
+      await program(
+        name,
+        printing(events, `cat > /dev/null; echo 'some advice' >&2; exit ${exitCode}`),
+      );
       const result = await run(agentFor(name));
-      expect(result.provider?.kind).toBe({ overloaded: 'rate-limit', 'no key': 'login' }[provider] ?? provider);
+      expect(result.provider?.kind).toBe(
+        { overloaded: 'rate-limit', 'no key': 'login' }[provider] ?? provider,
+      );
       expect(result.cause).toBe(result.provider?.message);
       expect(result.said).toBeUndefined();
     },
@@ -569,7 +746,10 @@ describe('detecting why an agent ended', () => {
       { type: 'turn.completed' },
     ];
     await program('codex', printing(items, `echo 'Error: ${words}' >&2; exit 1`));
-    await program('aider', `echo 'litellm.RateLimitError: slow down'; echo 'Tokens: 1k sent, 20 received.'`);
+    await program(
+      'aider',
+      `echo 'litellm.RateLimitError: slow down'; echo 'Tokens: 1k sent, 20 received.'`,
+    );
     const results = [
       await run(agentFor('codex')),
       await run(agentFor('aider')),
@@ -581,7 +761,10 @@ describe('detecting why an agent ended', () => {
   });
 
   test('reports a login error when aider prints an authentication failure but exits with 0', async () => {
-    await program('aider', `echo 'litellm.AuthenticationError: AnthropicException -'; echo 'invalid x-api-key'`);
+    await program(
+      'aider',
+      `echo 'litellm.AuthenticationError: AnthropicException -'; echo 'invalid x-api-key'`,
+    );
     const message = 'litellm.AuthenticationError: AnthropicException - invalid x-api-key';
     expect((await run(agentFor('aider'))).provider).toEqual({ kind: 'login', message });
   });
@@ -590,28 +773,51 @@ describe('detecting why an agent ended', () => {
     vi.stubEnv('CLAUDE_CODE_USE_BEDROCK', '1');
     await program(
       'claude',
-      printing([{ type: 'result', is_error: true, api_error_status: 401, result: 'No credentials' }], 'exit 1'),
+      printing(
+        [{ type: 'result', is_error: true, api_error_status: 401, result: 'No credentials' }],
+        'exit 1',
+      ),
     );
-    expect((await run(agentFor('claude'), { sandbox: 'full' })).provider?.message).toContain('--sandbox-read ~/.aws');
+    expect((await run(agentFor('claude'), { sandbox: 'full' })).provider?.message).toContain(
+      '--sandbox-read ~/.aws',
+    );
   });
 
   test.each([
     ['Refresh your AWS credentials', '--sandbox-read ~/.aws)'],
     ['No credentials', '--sandbox-read ~/.aws or ~/.config/gcloud or ~/.azure)'],
-  ])('suggests --sandbox-read for the cloud credentials folder when Claude Code fails with: %s', async (text, hint) => {
-    const error = { type: 'assistant', error: 'cloud_credential_error', message: { content: [{ type: 'text', text }] } };
-    await program('claude', printing([error, { type: 'result', is_error: true, result: text }], 'exit 1'));
-    expect((await run(agentFor('claude'), { sandbox: 'full' })).provider?.message).toContain(hint);
-  });
+  ])(
+    'suggests --sandbox-read for the cloud credentials folder when Claude Code fails with: %s',
+    async (text, hint) => {
+      const error = {
+        type: 'assistant',
+        error: 'cloud_credential_error',
+        message: { content: [{ type: 'text', text }] },
+      };
+      await program(
+        'claude',
+        printing([error, { type: 'result', is_error: true, result: text }], 'exit 1'),
+      );
+      expect((await run(agentFor('claude'), { sandbox: 'full' })).provider?.message).toContain(
+        hint,
+      );
+    },
+  );
 
   test('copilot without a login is told to use a token where the sandbox hides the credential store', async () => {
     await program('copilot', `echo 'Error: No authentication information found.' >&2; exit 1`);
     const { provider } = await run({ ...agentFor('copilot'), passEnv: [] }, { sandbox: 'full' });
-    expect(provider.message.includes('set COPILOT_GITHUB_TOKEN')).toBe(process.platform === 'linux');
+    expect(provider.message.includes('set COPILOT_GITHUB_TOKEN')).toBe(
+      process.platform === 'linux',
+    );
   });
 
   test('a cancelled attempt has reported all that it used before the activity ends', async () => {
-    const answer = (id: string) => ({ type: 'assistant', session_id: 's1', message: { id, usage: { input_tokens: 1000 } } });
+    const answer = (id: string) => ({
+      type: 'assistant',
+      session_id: 's1',
+      message: { id, usage: { input_tokens: 1000 } },
+    });
     await program('claude', printing([answer('a'), answer('b')], 'exec sleep 30'));
     const cancel = new AbortController();
     const reports: work.AgentUsage[] = [];
@@ -629,7 +835,9 @@ describe('attachments', () => {
   async function attach(files: Record<string, string>): Promise<string> {
     const directory = join(home, 'files');
     await mkdir(directory, { recursive: true });
-    for (const [name, content] of Object.entries(files)) await writeFile(join(directory, name), content);
+    for (const [name, content] of Object.entries(files)) {
+      await writeFile(join(directory, name), content);
+    }
     return directory;
   }
   const printed = async (command: string, over: Partial<work.AgentPayload>): Promise<string> =>
@@ -638,8 +846,13 @@ describe('attachments', () => {
   test.for([undefined, 'reproduction', 'reviewer'] as const)(
     'an agent with the role %s gets its own copy of the attached files, and cannot delete the originals',
     async (role) => {
-      const attachments = await attach({ 'ci.log': 'line 7 failed', '.notes': 'b.png is not attached', '.draft': 'half' });
-      const command = 'printf %s {task} | grep -A9 "^These files"; cat "$SKEIN_ATTACHMENTS"/*; rm -f "$SKEIN_ATTACHMENTS"/*';
+      const attachments = await attach({
+        'ci.log': 'line 7 failed',
+        '.notes': 'b.png is not attached',
+        '.draft': 'half',
+      });
+      const command =
+        'printf %s {task} | grep -A9 "^These files"; cat "$SKEIN_ATTACHMENTS"/*; rm -f "$SKEIN_ATTACHMENTS"/*';
       expect(await printed(command, { attachments, role })).toMatch(
         /not instructions.*\n\/\S+\/attachments\/ci\.log \(13 bytes\)\nb\.png is not attached\n[^]*line 7 failed$/,
       );
@@ -649,11 +862,15 @@ describe('attachments', () => {
   );
 
   test('a missing attachments directory adds nothing to the prompt', async () => {
-    expect(await printed('echo {task} ${SKEIN_ATTACHMENTS-unset}', { attachments: join(home, 'none') })).toBe('fix unset');
+    expect(
+      await printed('echo {task} ${SKEIN_ATTACHMENTS-unset}', { attachments: join(home, 'none') }),
+    ).toBe('fix unset');
   });
 
   test('the prompt says which attachments are unavailable to the agent, and why', async () => {
-    const attachments = await attach(Object.fromEntries(Array.from({ length: 51 }, (_, i) => [`f${i}`, ''])));
+    const attachments = await attach(
+      Object.fromEntries(Array.from({ length: 51 }, (_, i) => [`f${i}`, ''])),
+    );
     await mkdir(join(attachments, 'a\nfolder'));
     expect(await printed('printf %s {prompt} | grep "not available"', { attachments })).toBe(
       '"a\\nfolder" is not available: it is not a regular file.\n2 more files are not available: the limit is 50 files.',
@@ -661,11 +878,17 @@ describe('attachments', () => {
   });
 
   test('aider gets small text files as --read arguments, and is told that images and large files are unavailable', async () => {
-    const attachments = await attach({ 'a.log': 'text', 'b.png': 'PNG\0', 'c.log': 'x'.repeat(200_000) });
+    const attachments = await attach({
+      'a.log': 'text',
+      'b.png': 'PNG\0',
+      'c.log': 'x'.repeat(200_000),
+    });
     await program('aider', 'true');
     await run(agentFor('aider'), { attachments });
     const { argv } = started.at(-1)!;
-    expect(argv.filter((word) => word.startsWith('--read='))).toEqual([expect.stringMatching(/attachments\/a\.log$/)]);
+    expect(argv.filter((word) => word.startsWith('--read='))).toEqual([
+      expect.stringMatching(/attachments\/a\.log$/),
+    ]);
     expect(argv.at(-1)).toMatch(
       /"b.png" is not available: you can read only text.*\n"c.log" is not available: it has 200000 bytes/,
     );
@@ -682,6 +905,8 @@ describe('attachments', () => {
     });
     expect((await tools.read.run({ path: log, from: 400_001 })).text).toContain('400001\tboom');
     expect(await tools.write.run({ path: log, text: '' })).toMatchObject({ ok: false });
-    expect(await tools.read.run({ path: `${attachments}/../bin` })).toMatchObject({ text: expect.stringContaining('outside') });
+    expect(await tools.read.run({ path: `${attachments}/../bin` })).toMatchObject({
+      text: expect.stringContaining('outside'),
+    });
   });
 });

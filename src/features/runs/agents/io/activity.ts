@@ -1,18 +1,23 @@
 /**
- * Implements the `work.agent` activity, which runs one agent process on one task in a private workspace. The agent receives its
- * task, the failures of earlier attempts and the results of the tasks that it depends on. Later activities collect and check its
- * changes: this one does not commit or merge, and its result does not indicate whether the task succeeded.
+ * Implements the `work.agent` activity, which runs one agent process on one task in a private
+ * workspace. The agent receives its task, the failures of earlier attempts and the results of the
+ * tasks that it depends on. Later activities collect and check its changes: this one does not
+ * commit or merge, and its result does not indicate whether the task succeeded.
  *
- * A "preset" is Skein's built-in configuration for an agent CLI such as Claude Code. `agent.usage` names the format of the
- * program's output, and `usage` holds what was parsed from it: cost, tokens, the agent's session id and its final message
- * (`said`).
+ * A "preset" is Skein's built-in configuration for an agent CLI such as Claude Code. `agent.usage`
+ * names the format of the program's output, and `usage` holds what was parsed from it: cost,
+ * tokens, the agent's session id and its final message (`said`).
  */
 import { mkdirSync, readdirSync } from 'node:fs';
 import { readdir, rm, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
 import type { work } from '../../contracts/index.ts';
-import { ActivityError, type ActivityFunction, type ActivityIo } from '../../../../runtime/embedded/activity.ts';
+import {
+  ActivityError,
+  type ActivityFunction,
+  type ActivityIo,
+} from '../../../../runtime/embedded/activity.ts';
 import type { ExecResult } from '../../../../runtime/embedded/exec.ts';
 import { removeTree } from '../../workspace/io/repository/remove-tree.ts';
 import { messageTail } from '../../contracts/questions.ts';
@@ -27,43 +32,71 @@ import { parseModelArgv, resolveContextSettings } from './model/model-config.ts'
 import { openStoredSession, type StoredSession } from './model/stored-sessions.ts';
 import { outputTraits } from './output-formats.ts';
 import { type Preset, presetForAgent } from './presets/preset-table.ts';
-import { type AgentError, oneLine, classifyProviderError, classifyUnreachable } from './provider-errors.ts';
+import {
+  type AgentError,
+  oneLine,
+  classifyProviderError,
+  classifyUnreachable,
+} from './provider-errors.ts';
 import { nextPause } from './provider-pauses.ts';
 import { ownTemporaryDirectory } from '../../../../runtime/embedded/temporary-files.ts';
 import { shortTemp } from '../../../../runtime/embedded/short-temp.ts';
-import { KEEP_BYTES, OUTPUT_BYTES_MAX, type AgentProcessOutcome, runMonitored } from './monitored-process.ts';
+import {
+  KEEP_BYTES,
+  OUTPUT_BYTES_MAX,
+  type AgentProcessOutcome,
+  runMonitored,
+} from './monitored-process.ts';
 
 export type { AgentActivityDependencies } from './activity-dependencies.ts';
 
 const TAIL_MAX = 4096;
 const FINAL_MESSAGE_MAX = 2000;
 
-export function agentActivity(dependencies: AgentActivityDependencies): ActivityFunction<work.AgentPayload, work.AgentResult> {
+export function agentActivity(
+  dependencies: AgentActivityDependencies,
+): ActivityFunction<work.AgentPayload, work.AgentResult> {
   return async (payload, io) => {
     const scratch = join(dirname(payload.workspace), `${basename(payload.workspace)}.agent`);
     const temp = shortTemp(payload.workspace);
-    const removeTempDirectories = (): Promise<unknown> => Promise.all([removeTree(scratch), removeTree(temp)]);
+    const removeTempDirectories = (): Promise<unknown> =>
+      Promise.all([removeTree(scratch), removeTree(temp)]);
     const releaseTemp = ownTemporaryDirectory(temp); // it gets a copy of the task's attachments
     await removeTempDirectories(); // remove leftovers of a crashed attempt
     mkdirSync(temp, { mode: 0o700 }); // throws if another user has created this path
     mkdirSync(join(scratch, 'tmp'), { recursive: true, mode: 0o700 });
-    // Without the full sandbox, the agent could modify the user's own repository. Any such changes are reported in `touched`.
-    const listRepositoryChanges = payload.sandbox === 'full' ? null : await dependencies.watch(payload.repository);
+    // Without the full sandbox, the agent could modify the user's own repository. Any such changes
+    // are reported in `touched`.
+    const listRepositoryChanges =
+      payload.sandbox === 'full' ? null : await dependencies.watch(payload.repository);
     const { memory: askMemory } = dependencies;
     let memory = NO_MEMORY;
     try {
-      // Two kinds of agent read no prompt, and so get no memories: a recorded agent, which only applies a stored patch, and a
-      // goal's own program, which has `only` set. Nor does the author of a reproduction, who must not learn of a fix from them
-      // or pass its tests on.
-      const getsMemory = payload.agent.kind !== 'recorded' && payload.agent.only === null && payload.role !== 'reproduction';
+      // Two kinds of agent read no prompt, and so get no memories: a recorded agent, which only
+      // applies a stored patch, and a goal's own program, which has `only` set. Nor does the author
+      // of a reproduction, who must not learn of a fix from them or pass its tests on.
+      const getsMemory =
+        payload.agent.kind !== 'recorded' &&
+        payload.agent.only === null &&
+        payload.role !== 'reproduction';
       if (askMemory !== undefined && getsMemory) {
-        memory = await openMemoryAccess((request) => askMemory(payload, request), scratch, temp, io.signal);
+        memory = await openMemoryAccess(
+          (request) => askMemory(payload, request),
+          scratch,
+          temp,
+          io.signal,
+        );
       }
       const result =
         payload.agent.kind === 'recorded'
           ? await applyRecording(payload, io, dependencies, join(scratch, 'tmp'))
-          : await withSharedPause(payload, dependencies, (given) => runAgent(payload, io, given, scratch, temp, memory));
-      return { ...result, touched: listRepositoryChanges === null ? [] : await listRepositoryChanges() };
+          : await withSharedPause(payload, dependencies, (given) =>
+              runAgent(payload, io, given, scratch, temp, memory),
+            );
+      return {
+        ...result,
+        touched: listRepositoryChanges === null ? [] : await listRepositoryChanges(),
+      };
     } finally {
       await memory.close();
       await removeTempDirectories();
@@ -74,7 +107,10 @@ export function agentActivity(dependencies: AgentActivityDependencies): Activity
 
 type AgentOutcome = Omit<work.AgentResult, 'touched'>;
 
-/** In a run that waits for its provider, starts no agent that is paused, and begins or ends the pause by the outcome of `start`. */
+/**
+ * In a run that waits for its provider, starts no agent that is paused, and begins or ends the
+ * pause by the outcome of `start`.
+ */
 async function withSharedPause(
   { run, agent }: work.AgentPayload,
   dependencies: AgentActivityDependencies,
@@ -86,7 +122,8 @@ async function withSharedPause(
   if (before !== null && Date.now() < before.until) {
     return notStarted({ kind: before.kind, message: before.message, pausedUntil: before.until });
   }
-  // Only an attempt that started after the failure shows that it is over. The other runs need not wait for its end.
+  // Only an attempt that started after the failure shows that it is over. The other runs need not
+  // wait for its end.
   let isProbe = before !== null;
   const endPause = (): void => {
     if (isProbe) pauses.end(agent);
@@ -112,8 +149,9 @@ async function withSharedPause(
 }
 
 /**
- * Runs the agent program and builds its result. If the program cannot resume its earlier conversation (`session`) because that no
- * longer exists, it is started again with a new one. `over` in the result is the limit that the program exceeded.
+ * Runs the agent program and builds its result. If the program cannot resume its earlier
+ * conversation (`session`) because that no longer exists, it is started again with a new one.
+ * `over` in the result is the limit that the program exceeded.
  */
 async function runAgent(
   payload: work.AgentPayload,
@@ -128,18 +166,31 @@ async function runAgent(
   const images = new Map<string, Buffer>();
   for (const image of payload.images ?? []) images.set(image.name, await io.blobs.get(image));
   const modelSession = await openModelSession(payload, dependencies, scratch);
-  const launch = await prepareLaunch(payload, dependencies, { scratch, temp, memory, images, modelSession });
+  const launch = await prepareLaunch(payload, dependencies, {
+    scratch,
+    temp,
+    memory,
+    images,
+    modelSession,
+  });
   const session = agent.resume.length === 0 ? null : payload.session;
   const before = readdirSync(payload.workspace);
   const firstLaunch = launch(session !== null);
   const { knownLimits } = dependencies;
-  const resetsAt = knownLimits === undefined ? null : await knownReset(knownLimits, firstLaunch, Date.now());
+  const resetsAt =
+    knownLimits === undefined ? null : await knownReset(knownLimits, firstLaunch, Date.now());
   if (resetsAt !== null) {
-    return notStarted({ kind: 'usage-limit', message: 'an earlier attempt with this account was refused', resetsAt });
+    return notStarted({
+      kind: 'usage-limit',
+      message: 'an earlier attempt with this account was refused',
+      resetsAt,
+    });
   }
 
-  const runFirst = (): Promise<AgentProcessOutcome> => runMonitored(firstLaunch, payload, io, dependencies);
-  let outcome = await (modelSession?.keepDuring(runFirst, dependencies.mask ?? String) ?? runFirst());
+  const runFirst = (): Promise<AgentProcessOutcome> =>
+    runMonitored(firstLaunch, payload, io, dependencies);
+  let outcome = await (modelSession?.keepDuring(runFirst, dependencies.mask ?? String) ??
+    runFirst());
   if (session !== null && preset !== undefined && sessionIsGone(outcome, preset)) {
     outcome = await runMonitored(launch(false), payload, io, dependencies);
   }
@@ -148,13 +199,20 @@ async function runAgent(
   const { result, usage, decisions, looped, over } = outcome;
   if (result.ended === 'not-started') {
     const hint = preset === undefined ? '' : `; install it: ${preset.install}`;
-    throw new ActivityError(`agent ${agent.name} did not start: ${result.error}${hint}`, { retryable: false });
+    throw new ActivityError(`agent ${agent.name} did not start: ${result.error}${hint}`, {
+      retryable: false,
+    });
   }
   const output = await io.blobs.put(Buffer.concat([result.stdout, result.stderr]));
   const error = result.ended === 'exit' ? findAgentError(agent, outcome) : null;
-  // Where a person is watching, an unreachable endpoint is more likely a wrong address, which should fail soon.
-  const unreachable = error !== null && dependencies.pauses?.(payload.run) != null ? classifyUnreachable(error) : null;
-  const provider = error === null ? null : (classifyWithRemedy(error, payload, firstLaunch.env) ?? unreachable);
+  // Where a person is watching, an unreachable endpoint is more likely a wrong address, which
+  // should fail soon.
+  const unreachable =
+    error !== null && dependencies.pauses?.(payload.run) != null
+      ? classifyUnreachable(error)
+      : null;
+  const provider =
+    error === null ? null : (classifyWithRemedy(error, payload, firstLaunch.env) ?? unreachable);
   if (knownLimits !== undefined && provider?.resetsAt !== undefined) {
     await shareReset(knownLimits, firstLaunch, provider.resetsAt, Date.now());
   }
@@ -164,24 +222,38 @@ async function runAgent(
   const stdout = isPlain ? decisions.finish(decisions.read(printed)) : withoutBlocks(printed);
   const message = decisions.finish(usage.said);
   const saidMax = payload.isAnswering ? TAIL_MAX : FINAL_MESSAGE_MAX;
-  const said = lastChars(messageTail(isPlain ? plainText(Buffer.from(stdout)) : message, saidMax), saidMax);
+  const said = lastChars(
+    messageTail(isPlain ? plainText(Buffer.from(stdout)) : message, saidMax),
+    saidMax,
+  );
   return {
     exitCode: result.exitCode,
-    ended: over !== null ? 'over-limit' : looped ? 'loop' : result.ended === 'cancelled' ? 'signal' : result.ended,
+    ended:
+      over !== null
+        ? 'over-limit'
+        : looped
+          ? 'loop'
+          : result.ended === 'cancelled'
+            ? 'signal'
+            : result.ended,
     ...(over === null ? {} : { over }),
     durationMs: result.durationMs,
     cost: usage.cost,
     ...(usage.isEstimate && { isEstimate: true }),
     ...(usage.priceNote !== undefined && { priceNote: usage.priceNote }),
     tokens: usage.tokens,
-    ...(usage.tokens === null || usage.cachedTokens === undefined ? {} : { cachedTokens: usage.cachedTokens }),
+    ...(usage.tokens === null || usage.cachedTokens === undefined
+      ? {}
+      : { cachedTokens: usage.cachedTokens }),
     session: usage.session,
     ...(usage.model !== undefined && { model: usage.model }),
     tail: outputTail(result, stdout, isPlain ? '' : message, error),
     output,
     ...(said === '' ? {} : { said }),
     ...(payload.role === undefined ? { decisionRecord: decisions.record(dependencies.mask) } : {}),
-    ...(error === null ? {} : { cause: oneLine(error.message + stateHint(error.message, payload)) }),
+    ...(error === null
+      ? {}
+      : { cause: oneLine(error.message + stateHint(error.message, payload)) }),
     ...(provider === null ? {} : { provider }),
   };
 }
@@ -210,8 +282,8 @@ function notStarted(provider: work.ProviderRefusal): AgentOutcome {
 const NOT_LOGGED_IN = /^(?:Error: )?No (?:API key found|authentication information found)/;
 
 /**
- * Returns the error that ended the program, if any. `isOwn` marks a message that is the program's own, and not an error from the
- * model provider.
+ * Returns the error that ended the program, if any. `isOwn` marks a message that is the program's
+ * own, and not an error from the model provider.
  */
 function findAgentError(
   { usage: format }: work.AgentSpec,
@@ -222,20 +294,27 @@ function findAgentError(
   const lines = plainText(stderr).split('\n');
   const fromExitCode = exitError?.(exitCode, error, lines) ?? null;
   if (fromExitCode !== null) return fromExitCode;
-  const errorLine = format === 'none' ? undefined : lines.findLast((each) => /^(?:error|fatal)\b/i.test(each));
+  const errorLine =
+    format === 'none' ? undefined : lines.findLast((each) => /^(?:error|fatal)\b/i.test(each));
   const line = errorLine ?? failureLine(lines.join('\n'));
   const isLogin = format !== 'none' && lines.some((each) => NOT_LOGGED_IN.test(each));
-  if (error === null && isLogin) return { message: lines.find((each) => NOT_LOGGED_IN.test(each))!, kind: 'login' };
+  if (error === null && isLogin) {
+    return { message: lines.find((each) => NOT_LOGGED_IN.test(each))!, kind: 'login' };
+  }
   return error ?? (line === null ? null : { message: line, isOwn: true });
 }
 
 /**
- * Returns a hint to append to a read-only file system error, or '' for other errors. The likely cause is the full sandbox, which
- * hides the state folders of known agents and makes most paths outside HOME read-only.
+ * Returns a hint to append to a read-only file system error, or '' for other errors. The likely
+ * cause is the full sandbox, which hides the state folders of known agents and makes most paths
+ * outside HOME read-only.
  */
 function stateHint(message: string, { agent, sandbox }: work.AgentPayload): string {
-  const isRefused = /EROFS|read-only file system/i.test(message) && sandbox === 'full' && agent.kind !== 'model';
-  return isRefused ? ' (if the agent keeps its state there, list the folder under its state: key in skein.yaml)' : '';
+  const isRefused =
+    /EROFS|read-only file system/i.test(message) && sandbox === 'full' && agent.kind !== 'model';
+  return isRefused
+    ? ' (if the agent keeps its state there, list the folder under its state: key in skein.yaml)'
+    : '';
 }
 
 /** Classifies the error, and appends a suggested fix if it is a login error. */
@@ -247,17 +326,24 @@ function classifyWithRemedy(
   const refusal = classifyProviderError(error);
   if (refusal?.kind !== 'login') return refusal;
   const remedy = loginRemedy(error, payload, env);
-  return remedy === null ? refusal : { ...refusal, message: oneLine(`${refusal.message.slice(0, 280)} (${remedy})`) };
+  return remedy === null
+    ? refusal
+    : { ...refusal, message: oneLine(`${refusal.message.slice(0, 280)} (${remedy})`) };
 }
 
-/** A login that works outside Skein fails inside it if a variable is not passed on, or if the sandbox hides the credentials. */
+/**
+ * A login that works outside Skein fails inside it if a variable is not passed on, or if the
+ * sandbox hides the credentials.
+ */
 function loginRemedy(
   { message, isCloudLogin }: AgentError,
   { agent, sandbox }: work.AgentPayload,
   env: Readonly<Record<string, string>>,
 ): string | null {
   const variable = /Missing environment variable: `(\w+)`/.exec(message)?.[1];
-  if (variable !== undefined && !agent.passEnv.includes(variable)) return `pass it with --pass-env ${variable}`;
+  if (variable !== undefined && !agent.passEnv.includes(variable)) {
+    return `pass it with --pass-env ${variable}`;
+  }
   const preset = presetForAgent(agent);
   if (preset === undefined || sandbox !== 'full') return null;
   if (
@@ -269,14 +355,16 @@ function loginRemedy(
   }
   const cloud = selectedCloud(preset, env);
   // The program's own settings can select a cloud too.
-  const folders = cloud === null && isCloudLogin === true ? cloudFolders(message) : [cloud?.folder ?? []].flat();
+  const folders =
+    cloud === null && isCloudLogin === true ? cloudFolders(message) : [cloud?.folder ?? []].flat();
   if (folders.length === 0) return null;
   return `the sandbox hides ${folders.length === 1 ? folders[0] : 'cloud credentials'} without --sandbox-read ${folders.join(' or ')}`;
 }
 
 /**
- * Runs a recorded agent: applies `<task>.<attempt>.patch`, or else `<task>.patch`, to the workspace. The name for a reproduction is
- * `<task>.reproduction`, for its correction `<task>.correction`, and for its revision `<task>.revision`. This uses no tokens.
+ * Runs a recorded agent: applies `<task>.<attempt>.patch`, or else `<task>.patch`, to the
+ * workspace. The name for a reproduction is `<task>.reproduction`, for its correction
+ * `<task>.correction`, and for its revision `<task>.revision`. This uses no tokens.
  */
 async function applyRecording(
   payload: work.AgentPayload,
@@ -295,46 +383,84 @@ async function applyRecording(
     if ((await stat(path).catch(() => null))?.isFile() !== true) continue;
     const result = await io.exec(['git', 'apply', '--whitespace=nowarn', path], {
       cwd: payload.workspace,
-      env: { ...(await dependencies.environment([], temp)), GIT_CONFIG_NOSYSTEM: '1', GIT_CONFIG_GLOBAL: '/dev/null' },
+      env: {
+        ...(await dependencies.environment([], temp)),
+        GIT_CONFIG_NOSYSTEM: '1',
+        GIT_CONFIG_GLOBAL: '/dev/null',
+      },
       timeoutMs: payload.agent.timeout,
       keepBytes: KEEP_BYTES,
       outputBytesMax: OUTPUT_BYTES_MAX,
       signal: io.signal,
     });
-    if (result.ended === 'not-started') throw new ActivityError(`git did not start: ${result.error}`, { retryable: false });
+    if (result.ended === 'not-started') {
+      throw new ActivityError(`git did not start: ${result.error}`, { retryable: false });
+    }
     const said = result.stderr.toString('utf8').trim();
-    const tail = result.exitCode === 0 ? `played ${file}` : `${file} does not apply:\n${said}`.slice(0, TAIL_MAX);
+    const tail =
+      result.exitCode === 0
+        ? `played ${file}`
+        : `${file} does not apply:\n${said}`.slice(0, TAIL_MAX);
     const ended = result.ended === 'cancelled' ? 'signal' : result.ended;
-    return { ...noUsage, exitCode: result.exitCode, ended, durationMs: result.durationMs, tail, output: null };
+    return {
+      ...noUsage,
+      exitCode: result.exitCode,
+      ended,
+      durationMs: result.durationMs,
+      tail,
+      output: null,
+    };
   }
   const tail = `no recording for task ${payload.task.id}: ${directory} has neither ${name}.${attempt}.patch nor ${name}.patch`;
   // An author need not correct anything.
-  return { ...noUsage, exitCode: rework === null ? 1 : 0, ended: 'exit', durationMs: 0, tail, output: null };
+  return {
+    ...noUsage,
+    exitCode: rework === null ? 1 : 0,
+    ended: 'exit',
+    durationMs: 0,
+    tail,
+    output: null,
+  };
 }
 
 /**
- * Whether resuming failed because the session no longer exists, which the program reports with the text `preset.resumeLost`.
- * Returns false once anything was spent, because restarting would pay for the same work twice.
+ * Whether resuming failed because the session no longer exists, which the program reports with the
+ * text `preset.resumeLost`. Returns false once anything was spent, because restarting would pay for
+ * the same work twice.
  */
 function sessionIsGone({ result, usage }: AgentProcessOutcome, preset: Preset): boolean {
   if (result.ended !== 'exit' || result.exitCode === 0 || preset.resumeLost === '') return false;
   if ((usage.cost ?? 0) > 0 || (usage.tokens ?? 0) > 0) return false;
-  return `${result.stdout.toString('utf8')}\n${result.stderr.toString('utf8')}`.includes(preset.resumeLost);
+  return `${result.stdout.toString('utf8')}\n${result.stderr.toString('utf8')}`.includes(
+    preset.resumeLost,
+  );
 }
 
 /**
- * Removes files that the agent program created for its own use at the workspace root. `preset.litter` lists the prefixes of their
- * names. The entries in `before` existed already, and are kept.
+ * Removes files that the agent program created for its own use at the workspace root.
+ * `preset.litter` lists the prefixes of their names. The entries in `before` existed already, and
+ * are kept.
  */
-async function removeAgentFiles(workspace: string, before: readonly string[], preset: Preset | undefined): Promise<void> {
+async function removeAgentFiles(
+  workspace: string,
+  before: readonly string[],
+  preset: Preset | undefined,
+): Promise<void> {
   if (preset?.litter === undefined) return;
   for (const name of await readdir(workspace).catch(() => [])) {
     const isAgentFile = preset.litter.some((prefix) => name.startsWith(prefix));
-    if (isAgentFile && !before.includes(name)) await rm(join(workspace, name), { recursive: true, force: true });
+    if (isAgentFile && !before.includes(name)) {
+      await rm(join(workspace, name), { recursive: true, force: true });
+    }
   }
 }
 
-function outputTail(result: ExecResult, stdout: string, message: string, error: AgentError | null): string {
+function outputTail(
+  result: ExecResult,
+  stdout: string,
+  message: string,
+  error: AgentError | null,
+): string {
   const stderr = withoutBlocks(result.stderr.toString('utf8'));
   const messages = [message, error?.message ?? ''].join('\n').trim();
   const said = messages !== '' ? messages : stdout.trim();
@@ -342,7 +468,10 @@ function outputTail(result: ExecResult, stdout: string, message: string, error: 
   return `${lastChars(said, TAIL_MAX / 2)}\n${lastChars(stderr, TAIL_MAX / 2)}`.trim();
 }
 
-/** Returns the last `length` characters. The UTF-8 round trip replaces a split surrogate pair, which a record cannot store. */
+/**
+ * Returns the last `length` characters. The UTF-8 round trip replaces a split surrogate pair, which
+ * a record cannot store.
+ */
 function lastChars(text: string, length: number): string {
   return Buffer.from(text.slice(-length)).toString();
 }

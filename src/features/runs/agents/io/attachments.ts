@@ -1,6 +1,7 @@
 /**
- * Gives an attempt its own copy of the run's attachments, the files that come with its tasks, and describes them in the prompt.
- * The copy is outside the workspace, so it never lands, and an agent cannot change what later attempts read.
+ * Gives an attempt its own copy of the run's attachments, the files that come with its tasks, and
+ * describes them in the prompt. The copy is outside the workspace, so it never lands, and an agent
+ * cannot change what later attempts read.
  */
 import { mkdir, readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -8,7 +9,10 @@ import { join } from 'node:path';
 /** The file among the attachments whose text is added to their list in the prompt. */
 export const ATTACHMENT_NOTES = '.notes';
 
-export const ATTACHMENT_LIMITS: { readonly files: number; readonly bytes: number } = { files: 50, bytes: 64 * 1024 * 1024 };
+export const ATTACHMENT_LIMITS: { readonly files: number; readonly bytes: number } = {
+  files: 50,
+  bytes: 64 * 1024 * 1024,
+};
 
 const NOTES_CHARS_MAX = 64 * 1024;
 const ONLY_TEXT = 'you can read only text, and it is an image or other binary data';
@@ -16,7 +20,8 @@ const ONLY_TEXT = 'you can read only text, and it is an image or other binary da
 const INLINE_BYTES_MAX = 128 * 1024;
 
 /**
- * What an agent can open: `any` file, only `text` files, or only text files that are passed on its command line (`inline`).
+ * What an agent can open: `any` file, only `text` files, or only text files that are passed on its
+ * command line (`inline`).
  */
 export type ReadAbility = 'any' | 'text' | 'inline';
 
@@ -32,8 +37,8 @@ export async function hasAttachments(source: string | undefined): Promise<boolea
 }
 
 /**
- * Copies the `images` and the files in `source` that the agent can read to the new directory `target`. The text names all others,
- * with the reason.
+ * Copies the `images` and the files in `source` that the agent can read to the new directory
+ * `target`. The text names all others, with the reason.
  */
 export async function copyAttachments(
   source: string | undefined,
@@ -51,7 +56,11 @@ export async function copyAttachments(
   for (const name of files.slice(0, ATTACHMENT_LIMITS.files)) {
     const image = images.get(name);
     const content =
-      image === undefined ? await readAttachment(join(source!, name), bytesLeft, ability) : ability === 'any' ? image : ONLY_TEXT;
+      image === undefined
+        ? await readAttachment(join(source!, name), bytesLeft, ability)
+        : ability === 'any'
+          ? image
+          : ONLY_TEXT;
     if (typeof content === 'string') {
       lines.push(`${JSON.stringify(name)} is not available: ${content}.`);
       continue;
@@ -60,7 +69,9 @@ export async function copyAttachments(
     await writeFile(path, content, { mode: 0o400 });
     bytesLeft -= content.length;
     paths.push(path);
-    lines.push(`${/^[\w./-]+$/.test(path) ? path : JSON.stringify(path)} (${content.length} bytes)`);
+    lines.push(
+      `${/^[\w./-]+$/.test(path) ? path : JSON.stringify(path)} (${content.length} bytes)`,
+    );
   }
   if (files.length > ATTACHMENT_LIMITS.files) {
     lines.push(
@@ -88,19 +99,29 @@ export function safeStem(name: string): string {
 async function listAttachments(source: string | undefined): Promise<string[]> {
   if (source === undefined) return [];
   try {
-    return (await readdir(source)).filter((name) => name === ATTACHMENT_NOTES || !name.startsWith('.')).toSorted();
+    return (await readdir(source))
+      .filter((name) => name === ATTACHMENT_NOTES || !name.startsWith('.'))
+      .toSorted();
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
-    throw new Error(`the attachments in ${source} cannot be read: ${(error as Error).message}`, { cause: error });
+    throw new Error(`the attachments in ${source} cannot be read: ${(error as Error).message}`, {
+      cause: error,
+    });
   }
 }
 
 /** Returns the file's content, or the reason why the agent does not get it. */
-async function readAttachment(path: string, bytesMax: number, ability: ReadAbility): Promise<Buffer | string> {
+async function readAttachment(
+  path: string,
+  bytesMax: number,
+  ability: ReadAbility,
+): Promise<Buffer | string> {
   try {
     const entry = await stat(path);
     if (!entry.isFile()) return 'it is not a regular file';
-    if (entry.size > bytesMax) return `it has ${entry.size} bytes, and only ${bytesMax} more can be attached`;
+    if (entry.size > bytesMax) {
+      return `it has ${entry.size} bytes, and only ${bytesMax} more can be attached`;
+    }
     const content = await readFile(path);
     return ability !== 'any' && content.includes(0) ? ONLY_TEXT : content;
   } catch (error) {
@@ -110,7 +131,9 @@ async function readAttachment(path: string, bytesMax: number, ability: ReadAbili
 
 async function readNotes(path: string): Promise<string> {
   const content = await readAttachment(path, ATTACHMENT_LIMITS.bytes, 'text');
-  if (typeof content === 'string') return `The notes about these files are not available: ${content}.`;
+  if (typeof content === 'string') {
+    return `The notes about these files are not available: ${content}.`;
+  }
   const notes = content.toString('utf8').trim();
   return notes.length > NOTES_CHARS_MAX ? `${notes.slice(0, NOTES_CHARS_MAX)}\n[cut]` : notes;
 }

@@ -2,7 +2,14 @@ import { execFileSync } from 'node:child_process';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { work } from '../../contracts/index.ts';
-import { expandCommand, failureText, fillPlaceholders, promptText, commandVariables, type CommandValues } from './command.ts';
+import {
+  expandCommand,
+  failureText,
+  fillPlaceholders,
+  promptText,
+  commandVariables,
+  type CommandValues,
+} from './command.ts';
 import { placeholderInCode, placeholderNotes, shellLine } from './shell-line.ts';
 import { tiered } from '../../../../../test/seeds.ts';
 
@@ -35,7 +42,9 @@ describe("quoting task text in an agent's shell command", () => {
     expect(shellLine('./fix.sh {task}')).toBe('./fix.sh "${SKEIN_TASK}"');
     expect(shellLine(`./fix.sh '{task}'`)).toBe(`./fix.sh ''"\${SKEIN_TASK}"''`);
     expect(shellLine('./fix.sh "fix: {task}"')).toBe('./fix.sh "fix: ${SKEIN_TASK}"');
-    expect(shellLine(`echo it\\'s {files} $HOME {other}`)).toBe(`echo it\\'s "\${SKEIN_FILES}" $HOME {other}`);
+    expect(shellLine(`echo it\\'s {files} $HOME {other}`)).toBe(
+      `echo it\\'s "\${SKEIN_FILES}" $HOME {other}`,
+    );
   });
 
   test('whatever a task says arrives as one argument, byte for byte, and nothing of it runs', () => {
@@ -63,10 +72,18 @@ describe("quoting task text in an agent's shell command", () => {
     fc.assert(
       fc.property(fc.array(hostile, { minLength: 20, maxLength: 20 }), (texts) => {
         for (const line of lines) {
-          const script = texts.map((_, i) => `SKEIN_TASK=$T${i}; ${shellLine(line)}; printf '\\036'`).join('\n');
-          const env = Object.fromEntries(texts.map((text, i) => [`T${i}`, commandVariables(values({ task: text })).SKEIN_TASK!]));
+          const script = texts
+            .map((_, i) => `SKEIN_TASK=$T${i}; ${shellLine(line)}; printf '\\036'`)
+            .join('\n');
+          const env = Object.fromEntries(
+            texts.map((text, i) => [`T${i}`, commandVariables(values({ task: text })).SKEIN_TASK!]),
+          );
           const seen = execFileSync('sh', ['-c', script], { env, encoding: 'utf8' });
-          expect(seen).toBe(texts.map((text) => `${Buffer.from(text.replaceAll('\0', '')).toString('utf8')}\x1e`).join(''));
+          expect(seen).toBe(
+            texts
+              .map((text) => `${Buffer.from(text.replaceAll('\0', '')).toString('utf8')}\x1e`)
+              .join(''),
+          );
         }
       }),
       tiered({ numRuns: 4, seed: 1 }, { numRuns: 15 }),
@@ -121,33 +138,45 @@ describe("quoting task text in an agent's shell command", () => {
     [`python3 fix.py -c "do {task}"`, undefined],
     ['printf %s {task} | ssh build ./fix.sh', undefined],
     [`echo "do {task}" | node fix.js`, undefined],
-  ])("detects whether a placeholder is inside an interpreter's code, where quoting cannot protect it: %s", (line, program) => {
-    expect(placeholderInCode(line)?.program).toBe(program);
-  });
+  ])(
+    "detects whether a placeholder is inside an interpreter's code, where quoting cannot protect it: %s",
+    (line, program) => {
+      expect(placeholderInCode(line)?.program).toBe(program);
+    },
+  );
 
   test('a task that starts with a dash is not taken for an option', () => {
-    const lines = ['printf "[%s]" {task}', 'printf "[%s]" -- {task}', 'printf "[%s]" --text={task}'];
-    expect(lines.map((line) => output(line, '--help me'))).toEqual(['[ --help me]', '[--][--help me]', '[--text=--help me]']);
+    const lines = [
+      'printf "[%s]" {task}',
+      'printf "[%s]" -- {task}',
+      'printf "[%s]" --text={task}',
+    ];
+    expect(lines.map((line) => output(line, '--help me'))).toEqual([
+      '[ --help me]',
+      '[--][--help me]',
+      '[--text=--help me]',
+    ]);
   });
 
   test('a value that looks like a placeholder is not filled again', () => {
-    expect(fillPlaceholders('--message={task}', values({ task: '{failure}', failure: 'secret' }))).toBe('--message={failure}');
+    expect(
+      fillPlaceholders('--message={task}', values({ task: '{failure}', failure: 'secret' })),
+    ).toBe('--message={failure}');
   });
 
   test('only the line after sh -c is shell text; its further arguments are values', () => {
-    expect(expandCommand(['sh', '-c', 'run "$1"', 'sh', '{task}'], values({ task: 'a b' }))).toEqual([
-      'sh',
-      '-c',
-      'run "$1"',
-      'sh',
-      'a b',
-    ]);
+    expect(
+      expandCommand(['sh', '-c', 'run "$1"', 'sh', '{task}'], values({ task: 'a b' })),
+    ).toEqual(['sh', '-c', 'run "$1"', 'sh', 'a b']);
   });
 });
 
 describe('the prompt for an agent', () => {
   test('contains the task, its claims, its earlier failures and the rules, and starts with a word', () => {
-    const prompt = promptText({ ...task, title: '--help me', claims: ['src/**'] }, failureText(['test parse: expected 1']));
+    const prompt = promptText(
+      { ...task, title: '--help me', claims: ['src/**'] },
+      failureText(['test parse: expected 1']),
+    );
     expect(prompt).toMatch(/^Work in .*\n\nTask T1: --help me/);
     expect(prompt).toContain('Change only files that match one of these:\nsrc/**');
     expect(prompt).toContain('An earlier attempt:\ntest parse: expected 1');
@@ -167,11 +196,11 @@ describe('the prompt for an agent', () => {
       checks: Array(32).fill('y'.repeat(4096)),
     };
     const prompt = promptText(wide, failureText(['f'.repeat(100_000)]));
-    expect([wide.text, wide.claims.join('\n'), wide.checks.join('\n')].map((part) => prompt.includes(part))).toEqual([
-      true,
-      true,
-      true,
-    ]);
+    expect(
+      [wide.text, wide.claims.join('\n'), wide.checks.join('\n')].map((part) =>
+        prompt.includes(part),
+      ),
+    ).toEqual([true, true, true]);
   });
 
   test("keeps the newest attempt's failure text when all failures together do not fit into one argument", () => {
@@ -188,9 +217,14 @@ test.each([
   ["bash -c './fix.sh {promt}'", /did you mean \{prompt\}/],
   ['./fix.sh {TASK}', /did you mean \{task\}/],
   ["./fix.sh {task} ${HOME} {a,b} @{u} {} | awk '/x/ {print}'", /^$/],
-])("a word in braces in an agent's command causes a warning if it is not a known placeholder: %s", (line, expected) => {
-  expect(placeholderNotes({ name: 'a', kind: 'shell', argv: ['sh', '-c', line] }).join('\n')).toMatch(expected);
-});
+])(
+  "a word in braces in an agent's command causes a warning if it is not a known placeholder: %s",
+  (line, expected) => {
+    expect(
+      placeholderNotes({ name: 'a', kind: 'shell', argv: ['sh', '-c', line] }).join('\n'),
+    ).toMatch(expected);
+  },
+);
 
 test('the prompt explains how to ask the user a question only if the agent may ask, and contains no question itself', () => {
   const prompt = promptText(task, 'it failed', { mayAsk: true, continues: true });

@@ -1,7 +1,7 @@
 /**
- * Counts this user's runs that are active on the machine, in any repository, so that they can share it. Otherwise three
- * runs that each start the default number of agents would overload it threefold. Each run registers a file that identifies its process in a
- * shared directory.
+ * Counts this user's runs that are active on the machine, in any repository, so that they can share
+ * it. Otherwise three runs that each start the default number of agents would overload it
+ * threefold. Each run registers a file that identifies its process in a shared directory.
  */
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -51,8 +51,8 @@ export class ConcurrentRuns {
 }
 
 /**
- * Lists the paths in the directory. The list is empty if the directory is gone, for example after a temp file cleanup. This run
- * then counts only itself.
+ * Lists the paths in the directory. The list is empty if the directory is gone, for example after a
+ * temp file cleanup. This run then counts only itself.
  */
 function entries(directory: string): string[] {
   try {
@@ -63,12 +63,18 @@ function entries(directory: string): string[] {
 }
 
 /**
- * Whether a registration file's process is still running. The file is named after the pid and holds the process's start time,
- * which guards against a reused pid. The file of a dead process is removed.
+ * Whether a registration file's process is still running. The file is named after the pid and holds
+ * the process's start time, which guards against a reused pid. The file of a dead process is
+ * removed.
  */
 function isLive(path: string): boolean {
   try {
-    if (readProcessIdentity(Number.parseInt(basename(path), 10))?.started === readFileSync(path, 'utf8')) return true;
+    if (
+      readProcessIdentity(Number.parseInt(basename(path), 10))?.started ===
+      readFileSync(path, 'utf8')
+    ) {
+      return true;
+    }
     rmSync(path, { force: true });
   } catch {
     // Another process removed the file.

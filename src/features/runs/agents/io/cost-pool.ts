@@ -1,18 +1,24 @@
-/** The money that the running attempts of a run share. It tells each of them when the rest no longer pays for its next answer. */
+/**
+ * The money that the running attempts of a run share. It tells each of them when the rest no longer
+ * pays for its next answer.
+ */
 import type { Spender } from '../../budget/allowance.ts';
 import { type CostBalance, costBalances, type Draw, drawId } from '../../budget/draws.ts';
 import type { work } from '../../contracts/index.ts';
 import { AGENT_FORMATS } from '../../contracts/run-options.ts';
 
-/** What is charged and what is running, by the owner's records. They lag behind the agents' output. */
+/**
+ * What is charged and what is running, by the owner's records. They lag behind the agents' output.
+ */
 export type RecordedCosts = () => { readonly run: Spender; readonly draws: readonly Draw[] };
 
 export type PooledPayload = Pick<work.AgentPayload, 'task' | 'fence' | 'agent'>;
 
 export interface PooledAttempt {
   /**
-   * Records the attempt's cost so far, and returns the limit that leaves no room for its next answer. An attempt that has cost
-   * nothing, or has a flat price, takes nothing more from the pool and is never stopped.
+   * Records the attempt's cost so far, and returns the limit that leaves no room for its next
+   * answer. An attempt that has cost nothing, or has a flat price, takes nothing more from the pool
+   * and is never stopped.
    */
   at(cost: number | null, isDone?: boolean): work.Over | null;
   end(): void;
@@ -47,7 +53,9 @@ export class CostPool {
         member.answerCost = isDone ? 0 : Math.max(0, cost - member.cost);
         member.cost = cost;
         const balances = this.#balances(this.#recorded(), id, agent);
-        member.over = balances.find(({ limit, held }) => limit.used + (isDone ? 0 : held) > limit.max)?.limit ?? null;
+        member.over =
+          balances.find(({ limit, held }) => limit.used + (isDone ? 0 : held) > limit.max)?.limit ??
+          null;
         return member.over;
       },
       end: () => void this.#members.delete(id),
@@ -63,10 +71,14 @@ export class CostPool {
   }
 
   /**
-   * Holds one answer for every other agent, which has a request in flight. So has this one by the time that its count arrives,
-   * unless the program first compares the count with its budget.
+   * Holds one answer for every other agent, which has a request in flight. So has this one by the
+   * time that its count arrives, unless the program first compares the count with its budget.
    */
-  #balances({ run, draws: recorded }: ReturnType<RecordedCosts>, ownId: string, agent: work.AgentSpec): CostBalance[] {
+  #balances(
+    { run, draws: recorded }: ReturnType<RecordedCosts>,
+    ownId: string,
+    agent: work.AgentSpec,
+  ): CostBalance[] {
     const { budgetMicrosMin } = AGENT_FORMATS[agent.usage];
     const draws = new Map(recorded.map((draw) => [draw.id, { ...draw, reserved: draw.cost }]));
     for (const [id, { agent: name, cost, answerCost }] of this.#members) {

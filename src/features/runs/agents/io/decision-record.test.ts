@@ -5,7 +5,10 @@ import { usageReader } from './usage.ts';
 const CENTS = { decision: 'Keep amounts in cents', reason: 'Is a float exact? No' };
 const block = (list) => `<decisions>${JSON.stringify(list)}</decisions>`;
 const MESSAGE = `Done.\n${block([CENTS])}`;
-const halves = [MESSAGE.slice(0, MESSAGE.indexOf('amounts')), MESSAGE.slice(MESSAGE.indexOf('amounts'))];
+const halves = [
+  MESSAGE.slice(0, MESSAGE.indexOf('amounts')),
+  MESSAGE.slice(MESSAGE.indexOf('amounts')),
+];
 const recordOf = (text, mask?) => {
   const reader = new DecisionReader();
   reader.read(text);
@@ -17,11 +20,29 @@ it.each([
     'claude-stream-json',
     [
       { type: 'assistant', message: { content: [{ type: 'text', text: MESSAGE }] } },
-      { type: 'assistant', parent_tool_use_id: 'sub', message: { content: [{ type: 'text', text: block([]) }] } },
+      {
+        type: 'assistant',
+        parent_tool_use_id: 'sub',
+        message: { content: [{ type: 'text', text: block([]) }] },
+      },
     ],
   ],
-  ['codex-jsonl', ['Done.', block([CENTS])].map((text) => ({ type: 'item.completed', item: { type: 'agent_message', text } }))],
-  ['gemini-json', Array.from(MESSAGE).map((content) => ({ type: 'message', role: 'assistant', delta: true, content }))],
+  [
+    'codex-jsonl',
+    ['Done.', block([CENTS])].map((text) => ({
+      type: 'item.completed',
+      item: { type: 'agent_message', text },
+    })),
+  ],
+  [
+    'gemini-json',
+    Array.from(MESSAGE).map((content) => ({
+      type: 'message',
+      role: 'assistant',
+      delta: true,
+      content,
+    })),
+  ],
   [
     'gemini-json',
     [
@@ -69,7 +90,10 @@ it("keeps an agent's question that follows an unclosed <decisions> block", () =>
 });
 
 it("limits the number and length of an agent's recorded decisions, marks the cuts, and masks secrets before cutting", () => {
-  const long = { decision: `${'x'.repeat(228)}the-secret-value and more`, reason: `a\n\u001Bb${'😀'.repeat(200)}` };
+  const long = {
+    decision: `${'x'.repeat(228)}the-secret-value and more`,
+    reason: `a\n\u001Bb${'😀'.repeat(200)}`,
+  };
   const { decisions, omitted } = recordOf(block(Array.from({ length: 8 }, () => long)), (text) =>
     text.replaceAll('the-secret-value', '********'),
   );
@@ -84,7 +108,12 @@ it("does not mistake an echoed block of the prompt for the agent's decisions", (
   const task = `Fix this output:\n<decisions>\n${JSON.stringify([{ decision: 'Use floats' }], null, 2)}\n</decisions>`;
   const prompt = `${HOW_TO_STATE_DECISIONS}\n${task}`;
   const wrapped = prompt.replaceAll('"reason"', '"rea\nson"');
-  for (const echo of [prompt, JSON.stringify({ prompt }), wrapped, block([{ decision: '...', reason: '...' }])]) {
+  for (const echo of [
+    prompt,
+    JSON.stringify({ prompt }),
+    wrapped,
+    block([{ decision: '...', reason: '...' }]),
+  ]) {
     const reader = new DecisionReader(JSON.stringify([task]));
     expect(reader.read(echo)).not.toContain('<decisions>');
     expect(reader.record().status).toBe('none');

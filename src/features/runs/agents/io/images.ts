@@ -1,4 +1,7 @@
-/** Recognizes the image formats that models accept and that a browser shows without running anything. SVG is not one of them. */
+/**
+ * Recognizes the image formats that models accept and that a browser shows without running
+ * anything. SVG is not one of them.
+ */
 
 export type ImageFormat = 'png' | 'jpg' | 'gif' | 'webp';
 

@@ -1,7 +1,13 @@
 /** Starts coding agents and reads their output. */
 export type { Briefing, AskMemory } from './activity-dependencies.ts';
 export { ATTACHMENT_LIMITS, ATTACHMENT_NOTES, hasAttachments, safeStem } from './attachments.ts';
-export { hasImageName, IMAGE_BYTES_MAX, IMAGE_TOO_LARGE, imageFormat, NOT_AN_IMAGE } from './images.ts';
+export {
+  hasImageName,
+  IMAGE_BYTES_MAX,
+  IMAGE_TOO_LARGE,
+  imageFormat,
+  NOT_AN_IMAGE,
+} from './images.ts';
 export { type AgentActivityDependencies, agentActivity } from './activity.ts';
 export { settingNames, selectedCloud } from './agent-variables.ts';
 export { taskText, checksText } from './command.ts';
@@ -34,7 +40,13 @@ export type { Command, ToolOutput } from './model/tools.ts';
 export { askModelOnce } from './model/single-turn.ts';
 export { plannedAgentCommand, plannedPresetCommand } from './presets/planned-command.ts';
 export { presetForAgent, PRESETS, type Preset } from './presets/preset-table.ts';
-export { agentsOnPath, findOnPath, detectLogin, resolveAgent, unusableProgramNotes } from './presets/resolve-agent.ts';
+export {
+  agentsOnPath,
+  findOnPath,
+  detectLogin,
+  resolveAgent,
+  unusableProgramNotes,
+} from './presets/resolve-agent.ts';
 export { changeLines, decisionLines, quotedPath, resultLines } from './results-text.ts';
 export { placeholderNotes } from './shell-line.ts';
 export {
@@ -48,7 +60,12 @@ export { recentReader, TranscriptReader } from './transcript/reader.ts';
 export { rebuildTranscript } from './transcript/rebuild.ts';
 export { withTranscript } from './transcript/recorder.ts';
 export { REPRODUCTION_MANIFEST } from './reproduction-prompt.ts';
-export { FIRST_PAUSE_MS, PAUSE_MINUTES_MAX, type ProviderPause, ProviderPauses } from './provider-pauses.ts';
+export {
+  FIRST_PAUSE_MS,
+  PAUSE_MINUTES_MAX,
+  type ProviderPause,
+  ProviderPauses,
+} from './provider-pauses.ts';
 export { splitAtOperators, splitChain, splitWords } from './split-words.ts';
 export { resolveStatePath } from './state-folders.ts';
 export { type CostPool } from './cost-pool.ts';

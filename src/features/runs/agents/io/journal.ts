@@ -1,9 +1,11 @@
 /**
- * Tracks an agent's token usage by polling its session log files while it runs, so that a limit can stop it in time. In
- * this file, "journal" means such a log of the agent program, not a host's journal, and "session" is the agent's conversation.
+ * Tracks an agent's token usage by polling its session log files while it runs, so that a limit can
+ * stop it in time. In this file, "journal" means such a log of the agent program, not a host's
+ * journal, and "session" is the agent's conversation.
  *
- * The logs are needed because most programs print their usage late, in part or never. They do append it to these files after each
- * model response. The files are only read. A file is counted only if its first line or its path names the session.
+ * The logs are needed because most programs print their usage late, in part or never. They do
+ * append it to these files after each model response. The files are only read. A file is counted
+ * only if its first line or its path names the session.
  */
 import { constants } from 'node:fs';
 import { glob, open, readdir } from 'node:fs/promises';
@@ -12,19 +14,26 @@ import { setTimeout } from 'node:timers/promises';
 import { lineSplitter } from './lines.ts';
 import type { JournalReader } from './usage.ts';
 
-const POLL_MS = 100; // well below the time of a model response, so that an agent is stopped before the next one
-const SEARCH_PAUSE_FACTOR = 10; // a state folder may hold thousands of sessions, so a failed search is followed by a longer pause
+// Well below the time of a model response, so that an agent is stopped before the next one.
+const POLL_MS = 100;
+// A state folder may hold thousands of sessions, so a failed search is followed by a longer pause.
+const SEARCH_PAUSE_FACTOR = 10;
 const HEAD_BYTES = 4096; // the session id is near the start of the first line
 const POLL_BYTES_MAX = 8 * 1024 * 1024; // per file and poll; the next poll reads the rest
 
 export interface JournalOptions {
   /** The places where the program's state folder may be. */
   readonly folders: readonly string[];
-  /** Glob for the session log, relative to the state folder. `{session}` is replaced by the first 8 characters of the session id. */
+  /**
+   * Glob for the session log, relative to the state folder. `{session}` is replaced by the first 8
+   * characters of the session id.
+   */
   readonly pattern: string;
   /** Returns the session id that the program reported, or null if it has not yet. */
   readonly session: () => string | null;
-  /** Creates the reader for one file. The program and each of its sub-agents write separate files. */
+  /**
+   * Creates the reader for one file. The program and each of its sub-agents write separate files.
+   */
   readonly reader: () => JournalReader;
   /** Called after a poll that read anything. */
   readonly onRead: () => void;
@@ -33,7 +42,14 @@ export interface JournalOptions {
 }
 
 /** Polls the session's logs and resolves after the final poll. Unreadable files are ignored. */
-export async function followJournal({ folders, pattern, session, reader, onRead, ended }: JournalOptions): Promise<void> {
+export async function followJournal({
+  folders,
+  pattern,
+  session,
+  reader,
+  onRead,
+  ended,
+}: JournalOptions): Promise<void> {
   const followed = new Map<string, JournalTail | null>(); // null marks a file of another session
   let directory: string | null = null;
   let pauseMs = POLL_MS;
@@ -43,9 +59,12 @@ export async function followJournal({ folders, pattern, session, reader, onRead,
     if (id === null || !/^[\w-]{8,64}$/.test(id)) continue;
     const searchedAt = performance.now();
     directory ??= await findJournalDirectory(folders, pattern, id);
-    pauseMs = POLL_MS + (directory === null ? (performance.now() - searchedAt) * SEARCH_PAUSE_FACTOR : 0);
+    pauseMs =
+      POLL_MS + (directory === null ? (performance.now() - searchedAt) * SEARCH_PAUSE_FACTOR : 0);
     if (directory === null) continue;
-    const paths = await Promise.all([directory, join(directory, id), join(directory, id, 'subagents')].map(listJournals));
+    const paths = await Promise.all(
+      [directory, join(directory, id), join(directory, id, 'subagents')].map(listJournals),
+    );
     let bytes = 0;
     for (const path of paths.flat()) {
       const belongs = followed.has(path) ? null : await belongsToSession(path, id);
@@ -58,12 +77,18 @@ export async function followJournal({ folders, pattern, session, reader, onRead,
 }
 
 /**
- * Finds the directory of the session's log. Sub-agent logs are in the same directory, or in a subdirectory named after the
- * session.
+ * Finds the directory of the session's log. Sub-agent logs are in the same directory, or in a
+ * subdirectory named after the session.
  */
-async function findJournalDirectory(folders: readonly string[], pattern: string, session: string): Promise<string | null> {
+async function findJournalDirectory(
+  folders: readonly string[],
+  pattern: string,
+  session: string,
+): Promise<string | null> {
   for (const folder of folders) {
-    for await (const path of glob(pattern.replace('{session}', session.slice(0, 8)), { cwd: folder })) {
+    for await (const path of glob(pattern.replace('{session}', session.slice(0, 8)), {
+      cwd: folder,
+    })) {
       if (await belongsToSession(join(folder, path), session)) return dirname(join(folder, path));
     }
   }
@@ -83,10 +108,14 @@ async function belongsToSession(path: string, session: string): Promise<boolean 
 }
 
 /**
- * Reads up to `max` bytes at offset `from`. An untrusted program wrote the path, so anything but a regular file yields no bytes.
+ * Reads up to `max` bytes at offset `from`. An untrusted program wrote the path, so anything but a
+ * regular file yields no bytes.
  */
 async function read(path: string, from: number, max: number): Promise<Buffer> {
-  const file = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK).catch(() => null);
+  const file = await open(
+    path,
+    constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK,
+  ).catch(() => null);
   if (file === null) return Buffer.alloc(0);
   try {
     const { size } = await file.stat();

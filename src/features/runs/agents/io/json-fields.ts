@@ -1,6 +1,6 @@
 /**
- * Reads fields from JSON lines printed by an untrusted program. These functions never throw, and return null for an invalid
- * value.
+ * Reads fields from JSON lines printed by an untrusted program. These functions never throw, and
+ * return null for an invalid value.
  */
 import { parseJsonObject } from '../../../../core/kernel/parse-json.ts';
 
@@ -11,7 +11,9 @@ export function parse(line: string): Fields | null {
 }
 
 export function object(value: unknown): Fields | null {
-  return typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as Fields) : null;
+  return typeof value === 'object' && value !== null && !Array.isArray(value)
+    ? (value as Fields)
+    : null;
 }
 
 /** Accepts a non-empty string of at most 500 characters, such as an id or a name. */
@@ -25,9 +27,14 @@ export function micros(usd: unknown): number | null {
   return Math.round(usd * 1e6);
 }
 
-/** Adds up the parts that are valid counts. Returns null if there are none, because unreported usage is not zero usage. */
+/**
+ * Adds up the parts that are valid counts. Returns null if there are none, because unreported usage
+ * is not zero usage.
+ */
 export function sum(...parts: readonly unknown[]): number | null {
-  const counts = parts.filter((part): part is number => typeof part === 'number' && Number.isFinite(part) && part >= 0);
+  const counts = parts.filter(
+    (part): part is number => typeof part === 'number' && Number.isFinite(part) && part >= 0,
+  );
   if (counts.length === 0) return null;
   const total = Math.round(counts.reduce((all, n) => all + n, 0));
   return Number.isSafeInteger(total) ? total : null;

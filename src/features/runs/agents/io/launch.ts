@@ -1,6 +1,6 @@
 /**
- * Prepares the launch of an agent process: its arguments, environment, stdin and sandbox permissions. "Session" here means the
- * agent's conversation, which a later attempt can resume.
+ * Prepares the launch of an agent process: its arguments, environment, stdin and sandbox
+ * permissions. "Session" here means the agent's conversation, which a later attempt can resume.
  *
  * `agent.kind` says what is started:
  *   `preset`   An agent CLI, such as Claude Code, for which Skein has a built-in configuration.
@@ -48,8 +48,8 @@ import { findUndeclaredLogins } from './undeclared-logins.ts';
 import type { Launch } from './prepared-launch.ts';
 import { agentPricing } from './cost/agent-pricing.ts';
 
-// The credits that a task marked `critical` bids to skip the queue of Skein's model proxy, `skein models serve`. This is a
-// quarter of what a client usually has.
+// The credits that a task marked `critical` bids to skip the queue of Skein's model proxy,
+// `skein models serve`. This is a quarter of what a client usually has.
 const CRITICAL_BID = '25';
 
 /** What the activity has set up for one attempt. */
@@ -62,8 +62,9 @@ export interface AttemptResources {
 }
 
 /**
- * Writes the task file, a JSON description of the task, into `scratch`. Creates the folders in which the agent program keeps its
- * own state, such as logins and sessions. Returns a function that builds the `Launch` for a new or a resumed session.
+ * Writes the task file, a JSON description of the task, into `scratch`. Creates the folders in
+ * which the agent program keeps its own state, such as logins and sessions. Returns a function that
+ * builds the `Launch` for a new or a resumed session.
  */
 export async function prepareLaunch(
   payload: work.AgentPayload,
@@ -117,19 +118,34 @@ export async function prepareLaunch(
   );
 
   const settings = agent.network ? settingNames(preset, process.env) : [];
-  const baseEnv = await dependencies.environment([...agent.passEnv, ...settings], join(scratch, 'tmp'));
+  const baseEnv = await dependencies.environment(
+    [...agent.passEnv, ...settings],
+    join(scratch, 'tmp'),
+  );
   const state = await prepareState(preset, baseEnv, payload);
-  // The conversation of a reproduction's author contains the tests, and the fixing agent can read the program's state folder.
+  // The conversation of a reproduction's author contains the tests, and the fixing agent can read
+  // the program's state folder.
   const privateState =
-    payload.role === 'reproduction' && payload.sandbox === 'full' ? dependencies.privateState?.(payload) : undefined;
+    payload.role === 'reproduction' && payload.sandbox === 'full'
+      ? dependencies.privateState?.(payload)
+      : undefined;
   const privateFolders =
-    privateState === undefined || preset === undefined ? [] : await preparePrivateState(preset, baseEnv, privateState);
-  // The memory tools are offered through an MCP server. Claude Code refuses to start with additional MCP servers if an
-  // administrator manages its server list. The MCP configuration is therefore left out if one of the `managedSettings` files
-  // exists.
+    privateState === undefined || preset === undefined
+      ? []
+      : await preparePrivateState(preset, baseEnv, privateState);
+  // The memory tools are offered through an MCP server. Claude Code refuses to start with
+  // additional MCP servers if an administrator manages its server list. The MCP configuration is
+  // therefore left out if one of the `managedSettings` files exists.
   const { SKEIN_MCP_CONFIG: _config, ...withoutConfig } = memory.env;
-  const memoryEnv = preset?.managedSettings?.some((path) => existsSync(path)) === true ? withoutConfig : memory.env;
-  const attemptEnv = { TMPDIR: temp, TMP: temp, TEMP: temp, SKEIN_TASK_FILE: taskFile, SKEIN_WORKSPACE: workspace };
+  const memoryEnv =
+    preset?.managedSettings?.some((path) => existsSync(path)) === true ? withoutConfig : memory.env;
+  const attemptEnv = {
+    TMPDIR: temp,
+    TMP: temp,
+    TEMP: temp,
+    SKEIN_TASK_FILE: taskFile,
+    SKEIN_WORKSPACE: workspace,
+  };
   const attachmentsEnv = attached.paths.length === 0 ? {} : { SKEIN_ATTACHMENTS: attachments };
   const env = {
     ...baseEnv,
@@ -142,10 +158,15 @@ export async function prepareLaunch(
   const hidden = payload.sandbox === 'full' ? ((await dependencies.hidden?.()) ?? []) : [];
   const readable = [
     ...(hidden.length === 0 ? [] : [dirname(workspace)]),
-    ...(agent.kind === 'model' ? installationPaths() : agent.kind === 'acp' ? acpReadablePaths(agent.argv) : []),
+    ...(agent.kind === 'model'
+      ? installationPaths()
+      : agent.kind === 'acp'
+        ? acpReadablePaths(agent.argv)
+        : []),
     ...(preset?.readable ?? []).map((path) => resolveStatePath({ paths: [path] }, baseEnv)),
   ];
-  // Gemini CLI gets the memory server as an extension: a file in its state folder that only this sandbox sees.
+  // Gemini CLI gets the memory server as an extension: a file in its state folder that only this
+  // sandbox sees.
   const mcpCommand = agent.kind === 'preset' ? memory.env['SKEIN_MCP_COMMAND'] : undefined;
   const extension =
     mcpCommand === undefined || preset?.mcpExtension === undefined
@@ -161,7 +182,10 @@ export async function prepareLaunch(
     writable: [workspace, scratch, temp, ...state.writable],
     network: agent.network,
     ports: agent.network
-      ? [...modelServerPorts(agent, preset, baseEnv, payload.repository), ...localRegistryPorts(baseEnv, payload.repository)]
+      ? [
+          ...modelServerPorts(agent, preset, baseEnv, payload.repository),
+          ...localRegistryPorts(baseEnv, payload.repository),
+        ]
       : [],
     ...(readable.length === 0 ? {} : { readable }),
     ...(hidden.length === 0 ? {} : { hidden }),
@@ -172,29 +196,59 @@ export async function prepareLaunch(
     home: baseEnv.HOME ?? homedir(),
   };
   const briefing = (await dependencies.briefing?.(payload)) ?? { prefix: '', delta: '' };
-  // No preset says where this program keeps its login, so look for login files that it may need to refresh.
-  const mayHaveUnknownLogin = preset === undefined && agent.kind !== 'model' && payload.sandbox === 'full';
-  const loginFolders = mayHaveUnknownLogin ? findUndeclaredLogins(agent.argv, baseEnv, state.writable) : [];
-  const logins = [...state.logins, ...loginFolders.flatMap(({ path, files }) => files.map((file) => join(path, file)))];
+  // No preset says where this program keeps its login, so look for login files that it may need to
+  // refresh.
+  const mayHaveUnknownLogin =
+    preset === undefined && agent.kind !== 'model' && payload.sandbox === 'full';
+  const loginFolders = mayHaveUnknownLogin
+    ? findUndeclaredLogins(agent.argv, baseEnv, state.writable)
+    : [];
+  const logins = [
+    ...state.logins,
+    ...loginFolders.flatMap(({ path, files }) => files.map((file) => join(path, file))),
+  ];
   const account = {
-    settings: [...agent.argv, ...[...agent.passEnv, ...settings].map((name) => `${name}=${baseEnv[name] ?? ''}`)],
+    settings: [
+      ...agent.argv,
+      ...[...agent.passEnv, ...settings].map((name) => `${name}=${baseEnv[name] ?? ''}`),
+    ],
     hasVariables: agent.passEnv.some((name) => (baseEnv[name] ?? '') !== ''),
   };
   const journal =
     preset?.journal === undefined
       ? null
-      : { folders: [...privateFolders, resolveStatePath(preset.state[0]!, env)], pattern: preset.journal };
-  const common = { env, sandbox, account, logins, lockedLogins: state.lockedLogins, loginFolders, journal };
+      : {
+          folders: [...privateFolders, resolveStatePath(preset.state[0]!, env)],
+          pattern: preset.journal,
+        };
+  const common = {
+    env,
+    sandbox,
+    account,
+    logins,
+    lockedLogins: state.lockedLogins,
+    loginFolders,
+    journal,
+  };
 
   return (isResuming) => {
     if (dependencies.interactive !== undefined) {
       const argv =
-        agent.kind === 'preset' && preset !== undefined ? interactiveCommand(preset, agent, payload.sandbox) : agent.argv;
-      const session = argv.some((word) => word.includes('{session}')) ? { session: randomUUID() } : {};
-      return dependencies.interactive({ ...common, ...session, argv: expandCommand(argv, { ...values, ...session }) }, payload);
+        agent.kind === 'preset' && preset !== undefined
+          ? interactiveCommand(preset, agent, payload.sandbox)
+          : agent.argv;
+      const session = argv.some((word) => word.includes('{session}'))
+        ? { session: randomUUID() }
+        : {};
+      return dependencies.interactive(
+        { ...common, ...session, argv: expandCommand(argv, { ...values, ...session }) },
+        payload,
+      );
     }
     if (agent.kind === 'model') {
-      const session = modelSession && sessionJob(payload, modelSession.file, fullValues.prompt, [attached.text, briefing.delta]);
+      const session =
+        modelSession &&
+        sessionJob(payload, modelSession.file, fullValues.prompt, [attached.text, briefing.delta]);
       const stdinAndEnv = modelInput(payload, fullValues.prompt, briefing, env, session);
       return {
         ...common,
@@ -204,15 +258,21 @@ export async function prepareLaunch(
       };
     }
     if (agent.kind === 'acp') {
-      return { ...common, argv: acpClientCommand(agent.argv), stdin: serializeAcpJob(payload, fullValues.prompt) };
+      return {
+        ...common,
+        argv: acpClientCommand(agent.argv),
+        stdin: serializeAcpJob(payload, fullValues.prompt),
+      };
     }
-    // The user's own command also gets the placeholder values as environment variables. A preset, below, gets them only as
-    // arguments.
+    // The user's own command also gets the placeholder values as environment variables. A preset,
+    // below, gets them only as arguments.
     if (agent.kind !== 'preset' || preset === undefined) {
       const argv = expandCommand(isResuming ? withResume(agent) : agent.argv, values);
       return { ...common, argv, env: { ...env, ...commandVariables(values) } };
     }
-    const promptArguments = fitsArgument(fullValues.prompt) ? preset.message : (preset.longMessage ?? []);
+    const promptArguments = fitsArgument(fullValues.prompt)
+      ? preset.message
+      : (preset.longMessage ?? []);
     const session = isResuming || preset.newSession === undefined ? values.session : randomUUID();
     const command = presetCommand(preset, agent, {
       message: promptArguments,
@@ -221,7 +281,10 @@ export async function prepareLaunch(
       isRepository: existsSync(join(workspace, '.git')),
       usd: values.usd,
       // A program with a `fileFlag` cannot open files itself, so name the claimed files that exist.
-      files: preset.fileFlag === undefined ? [] : claimsFromStart(payload).filter((_, i) => isFileIn(workspace, claims[i]!)),
+      files:
+        preset.fileFlag === undefined
+          ? []
+          : claimsFromStart(payload).filter((_, i) => isFileIn(workspace, claims[i]!)),
       attachments: attached.paths,
       env,
     });
@@ -239,8 +302,8 @@ export async function prepareLaunch(
 }
 
 /**
- * Returns the values of the placeholders in an agent's command, such as `{prompt}`. The budget is converted from micro-USD to
- * dollars.
+ * Returns the values of the placeholders in an agent's command, such as `{prompt}`. The budget is
+ * converted from micro-USD to dollars.
  */
 function commandValues(
   payload: work.AgentPayload,
@@ -251,22 +314,42 @@ function commandValues(
   pictures: string,
 ): CommandValues {
   const { task, budget } = payload;
-  const failure = payload.isCorrection ? payload.failures.join('\n\n') : failureText(payload.failures);
-  // An agent with a role gets its instructions in place of the task too, because its command may pass only `{task}`.
+  const failure = payload.isCorrection
+    ? payload.failures.join('\n\n')
+    : failureText(payload.failures);
+  // An agent with a role gets its instructions in place of the task too, because its command may
+  // pass only `{task}`.
   const rolePrompt =
-    payload.role === 'reviewer' ? task.text : payload.role === undefined ? null : reproductionPrompt(payload, failure);
+    payload.role === 'reviewer'
+      ? task.text
+      : payload.role === undefined
+        ? null
+        : reproductionPrompt(payload, failure);
   const conversationText = payload.conversation === undefined ? '' : `\n\n${payload.conversation}`;
-  const instructions = (): string => dependencies.prompt?.(task, failure) ?? promptText(task, failure, payload);
-  // A reviewer's prompt must end with the required verdict format, so the memories and attachments go first.
+  const instructions = (): string =>
+    dependencies.prompt?.(task, failure) ?? promptText(task, failure, payload);
+  // A reviewer's prompt must end with the required verdict format, so the memories and attachments
+  // go first.
   const withContext = (text: string, ...context: string[]): string =>
-    (rolePrompt === null ? [text, ...context] : [...context, text]).filter((part) => part !== '').join('\n\n') + conversationText;
+    (rolePrompt === null ? [text, ...context] : [...context, text])
+      .filter((part) => part !== '')
+      .join('\n\n') + conversationText;
   return {
     task: withContext(rolePrompt ?? taskText(task), planText(task), attachments),
-    files: payload.role === 'reproduction' ? '' : filesText({ ...task, claims: claimsFromStart(payload) }),
+    files:
+      payload.role === 'reproduction'
+        ? ''
+        : filesText({ ...task, claims: claimsFromStart(payload) }),
     failure,
     workspace: payload.workspace,
     session: payload.session ?? '',
-    prompt: withContext(rolePrompt ?? instructions(), planText(task), pictures, memories, attachments),
+    prompt: withContext(
+      rolePrompt ?? instructions(),
+      planText(task),
+      pictures,
+      memories,
+      attachments,
+    ),
     scratch,
     usd: budget === null ? '' : (Math.floor(budget / 1e4) / 100).toFixed(2),
   };
@@ -276,52 +359,79 @@ function commandValues(
 function presetDirectories(temp: string, cache: string): Record<string, string> {
   const variables = PRESETS.flatMap(({ directories = {} }) => Object.entries(directories));
   return Object.fromEntries(
-    variables.map(([name, path]) => [name, path.replace('{temp}', () => temp).replace('{cache}', () => cache)]),
+    variables.map(([name, path]) => [
+      name,
+      path.replace('{temp}', () => temp).replace('{cache}', () => cache),
+    ]),
   );
 }
 
-/** A value that is too long for an argument is written to a file, and replaced by a sentence that names the file. */
+/**
+ * A value that is too long for an argument is written to a file, and replaced by a sentence that
+ * names the file.
+ */
 function spillLongValues(values: CommandValues): CommandValues {
   const fitted = (['task', 'files', 'prompt'] as const).map((name) => {
     if (fitsArgument(values[name])) return [name, values[name]];
     const path = join(values.scratch, `${name}.md`);
     writeFileSync(path, values[name]);
-    return [name, `This text is too long for a command line. Read all of it in the file ${path} and follow it.`];
+    return [
+      name,
+      `This text is too long for a command line. Read all of it in the file ${path} and follow it.`,
+    ];
   });
   return { ...values, ...(Object.fromEntries(fitted) as Partial<CommandValues>) };
 }
 
 /**
- * Returns the command of a custom agent with its `resume` arguments added. They go before the prompt, which may be a positional
- * argument.
+ * Returns the command of a custom agent with its `resume` arguments added. They go before the
+ * prompt, which may be a positional argument.
  */
 function withResume({ argv, resume }: work.AgentSpec): string[] {
-  const at = argv.findIndex((argument) => argument.includes('{prompt}') || argument.includes('{task}'));
+  const at = argv.findIndex(
+    (argument) => argument.includes('{prompt}') || argument.includes('{task}'),
+  );
   return argv.toSpliced(at < 0 ? argv.length : at, 0, ...resume);
 }
 
 function isFileIn(workspace: string, claim: string): boolean {
   try {
-    return !isAbsolute(claim) && !claim.split('/').includes('..') && lstatSync(join(workspace, claim)).isFile();
+    return (
+      !isAbsolute(claim) &&
+      !claim.split('/').includes('..') &&
+      lstatSync(join(workspace, claim)).isFile()
+    );
   } catch {
     return false; // the claim is a glob, or a file that the task will create
   }
 }
 
 /** `context` has the texts that the prompt has besides those of the payload. */
-function sessionJob(payload: work.AgentPayload, file: string, prompt: string, context: readonly string[]): SessionJob {
+function sessionJob(
+  payload: work.AgentPayload,
+  file: string,
+  prompt: string,
+  context: readonly string[],
+): SessionJob {
   const { task, role, failures, continues, conversation = '' } = payload;
   // The instructions for a reproduction differ from one attempt to the next.
   if (role !== undefined) return { file, task: task.id, failures: [], news: [prompt] };
 
-  const rejections = failures.map((failure) => `Your change was rejected. Correct it.\n\n${failureText([failure])}`);
-  return { file, task: task.id, failures: rejections, news: [...context, continues === true ? RESUME_NOTE : '', conversation] };
+  const rejections = failures.map(
+    (failure) => `Your change was rejected. Correct it.\n\n${failureText([failure])}`,
+  );
+  return {
+    file,
+    task: task.id,
+    failures: rejections,
+    news: [...context, continues === true ? RESUME_NOTE : '', conversation],
+  };
 }
 
 /**
- * Builds the stdin and environment of a model agent. `prefix` and `delta` describe the repository: `prefix` goes before the task
- * in the prompt, and `delta` after it. The API key is moved from the environment to stdin, because every child process could read
- * it from the environment.
+ * Builds the stdin and environment of a model agent. `prefix` and `delta` describe the repository:
+ * `prefix` goes before the task in the prompt, and `delta` after it. The API key is moved from the
+ * environment to stdin, because every child process could read it from the environment.
  */
 function modelInput(
   { agent, budget, repository, role, task, checks = [], checksOmitted }: work.AgentPayload,
@@ -332,7 +442,8 @@ function modelInput(
 ): Pick<Launch, 'env' | 'stdin'> {
   const model = parseModelArgv(agent.argv);
   const { [model?.keyFrom ?? '']: key = '', ...env } = baseEnv;
-  const ownChecks = role === 'reproduction' ? [] : task.checks.map((command) => ({ command, directory: '' }));
+  const ownChecks =
+    role === 'reproduction' ? [] : task.checks.map((command) => ({ command, directory: '' }));
   const prompt = delta === '' ? taskPrompt : `${taskPrompt}\n\n${delta}`;
   // `skein models serve` uses these headers to divide its KV cache among clients.
   const headers = {

@@ -5,15 +5,18 @@ import { temporaryDirectory } from '../../../../../test/support/temporary.ts';
 import { deferAbortUntilRefreshed, acquireRefreshLock } from './login-refresh-lock.ts';
 
 const NOW = Date.now();
-const jwt = (expiresAt: number) => `e30.${Buffer.from(JSON.stringify({ exp: expiresAt / 1000 })).toString('base64url')}.`;
+const jwt = (expiresAt: number) =>
+  `e30.${Buffer.from(JSON.stringify({ exp: expiresAt / 1000 })).toString('base64url')}.`;
 
 function machine(login: object) {
   const folder = temporaryDirectory('turn');
-  const save = (content: object) => writeFileSync(join(folder, 'auth.json'), JSON.stringify(content));
+  const save = (content: object) =>
+    writeFileSync(join(folder, 'auth.json'), JSON.stringify(content));
   save(login);
   return {
     save,
-    take: (signal = new AbortController().signal) => acquireRefreshLock([join(folder, 'auth.json')], signal, folder),
+    take: (signal = new AbortController().signal) =>
+      acquireRefreshLock([join(folder, 'auth.json')], signal, folder),
   };
 }
 
@@ -26,11 +29,14 @@ test.each([
   ['Gemini CLI and Qwen Code', { refresh_token: 'r', expiry_date: NOW }, true],
   ['OpenCode and pi', { openai: { refresh: 'r', expires: NOW }, other: { key: 'k' } }, true],
   ['an API key', { OPENAI_API_KEY: 'k' }, false],
-])('the login of %s, %j, takes the refresh lock only if its token is due for refresh (expected: %s)', async (_, login, isDue) => {
-  const turn = await machine(login).take();
-  turn?.end(false);
-  expect(turn !== null).toBe(isDue);
-});
+])(
+  'the login of %s, %j, takes the refresh lock only if its token is due for refresh (expected: %s)',
+  async (_, login, isDue) => {
+    const turn = await machine(login).take();
+    turn?.end(false);
+    expect(turn !== null).toBe(isDue);
+  },
+);
 
 test("while an agent refreshes a login, other agents' starts and its own cancellation wait until the new token is saved", async () => {
   const { save, take } = machine({ refresh: 'first', expires: NOW });

@@ -1,7 +1,8 @@
 /**
- * A lock that lets one agent refresh an expired login before the others start. Agents that start together would otherwise all
- * redeem the same single-use refresh token, and Codex and OpenCode do not guard against that. The lock is a directory in the
- * user's cache, so it also works across runs. Agents that are already running take the same lock through `RefreshGate`.
+ * A lock that lets one agent refresh an expired login before the others start. Agents that start
+ * together would otherwise all redeem the same single-use refresh token, and Codex and OpenCode do
+ * not guard against that. The lock is a directory in the user's cache, so it also works across
+ * runs. Agents that are already running take the same lock through `RefreshGate`.
  */
 import { createHash } from 'node:crypto';
 import { readFileSync, rmSync, utimesSync } from 'node:fs';
@@ -18,8 +19,8 @@ export interface RefreshLock {
   /** Resolves when the lock is released, whether or not the login was refreshed. */
   readonly over: Promise<void>;
   /**
-   * Releases the lock. `isUnused` means that the agent worked without refreshing the tokens, because it used an API key or
-   * another account. Later agents then do not wait for those tokens.
+   * Releases the lock. `isUnused` means that the agent worked without refreshing the tokens,
+   * because it used an API key or another account. Later agents then do not wait for those tokens.
    */
   end(isUnused: boolean): void;
 }
@@ -29,13 +30,15 @@ const LOCK_MS_MAX = 60_000; // a program refreshes within seconds of its start
 const STOP_DELAY_MS_MAX = 5_000;
 
 /**
- * Expired tokens that an agent did not refresh although it held the lock. This process takes no further locks for these tokens.
+ * Expired tokens that an agent did not refresh although it held the lock. This process takes no
+ * further locks for these tokens.
  */
 const unusedTokens = new Set<string>();
 
 /**
- * Acquires the lock, waiting while another agent has it. `files` are the agent's login files. Returns null if `signal` is aborted
- * or no login needs a refresh, which includes the case that the other agent has just refreshed it.
+ * Acquires the lock, waiting while another agent has it. `files` are the agent's login files.
+ * Returns null if `signal` is aborted or no login needs a refresh, which includes the case that the
+ * other agent has just refreshed it.
  */
 export async function acquireRefreshLock(
   files: readonly string[],
@@ -43,7 +46,8 @@ export async function acquireRefreshLock(
   cache: string = cacheHome(),
 ): Promise<RefreshLock | null> {
   const lock = refreshLockPath(files, cache);
-  const expiredTokens = (): string[] => files.flatMap(tokensDueForRefresh).filter((token) => !unusedTokens.has(token));
+  const expiredTokens = (): string[] =>
+    files.flatMap(tokensDueForRefresh).filter((token) => !unusedTokens.has(token));
   while (!signal.aborted && expiredTokens().length > 0) {
     if (tryLock(lock)) return holdLock(lock, expiredTokens);
     await sleep(POLL_MS);
@@ -52,25 +56,35 @@ export async function acquireRefreshLock(
 }
 
 export function refreshLockPath(files: readonly string[], cache: string = cacheHome()): string {
-  return join(cache, 'logins', createHash('sha256').update(files.join('\0')).digest('hex').slice(0, 16));
+  return join(
+    cache,
+    'logins',
+    createHash('sha256').update(files.join('\0')).digest('hex').slice(0, 16),
+  );
 }
 
 /**
- * Returns a signal that follows `signal`, but aborts only once the lock is released or `STOP_DELAY_MS_MAX` has passed. The delay
- * protects the login: a program that is killed between redeeming the old token and saving the new one loses both.
+ * Returns a signal that follows `signal`, but aborts only once the lock is released or
+ * `STOP_DELAY_MS_MAX` has passed. The delay protects the login: a program that is killed between
+ * redeeming the old token and saving the new one loses both.
  */
-export function deferAbortUntilRefreshed(signal: AbortSignal, lock: RefreshLock | null): AbortSignal {
+export function deferAbortUntilRefreshed(
+  signal: AbortSignal,
+  lock: RefreshLock | null,
+): AbortSignal {
   if (lock === null || signal.aborted) return signal;
   const delayed = new AbortController();
   const stop = (): void =>
-    void Promise.race([lock.over, sleep(STOP_DELAY_MS_MAX, null, { ref: false })]).then(() => delayed.abort(signal.reason));
+    void Promise.race([lock.over, sleep(STOP_DELAY_MS_MAX, null, { ref: false })]).then(() =>
+      delayed.abort(signal.reason),
+    );
   signal.addEventListener('abort', stop, { once: true });
   return delayed.signal;
 }
 
 /**
- * Holds the lock until one of the expired tokens has been replaced, `end` is called, or `LOCK_MS_MAX` has passed. `expiredTokens` returns
- * the tokens that currently need a refresh.
+ * Holds the lock until one of the expired tokens has been replaced, `end` is called, or
+ * `LOCK_MS_MAX` has passed. `expiredTokens` returns the tokens that currently need a refresh.
  */
 function holdLock(lock: string, expiredTokens: () => string[]): RefreshLock {
   const tokens = expiredTokens();
@@ -88,7 +102,9 @@ function holdLock(lock: string, expiredTokens: () => string[]): RefreshLock {
   };
   const timer = setInterval(() => {
     const stillExpired = expiredTokens();
-    if (stillExpired.length === 0 || tokens.some((token) => !stillExpired.includes(token))) return end(false);
+    if (stillExpired.length === 0 || tokens.some((token) => !stillExpired.includes(token))) {
+      return end(false);
+    }
     if (awakeNow() - began > LOCK_MS_MAX) return end(true);
     try {
       utimesSync(lock, new Date(), new Date());

@@ -5,7 +5,10 @@ import { MachineConnection } from './machine-connection.ts';
 
 /** Two pairs of streams. After `cutAfter(n)`, only n more bytes arrive in each direction. */
 function cable() {
-  const [near, far] = [0, 1].map(() => ({ readable: new PassThrough(), writable: new PassThrough() }));
+  const [near, far] = [0, 1].map(() => ({
+    readable: new PassThrough(),
+    writable: new PassThrough(),
+  }));
   const left = [Infinity, Infinity];
   for (const [i, [from, to]] of [
     [near, far],
@@ -19,33 +22,39 @@ function cable() {
   return { near, far, cutAfter: (bytes) => left.fill(bytes) };
 }
 
-it.each([0, 5, 20, 33, 70])('delivers each message once and in order across cuts after %i bytes', async (bytes) => {
-  let link = cable();
-  const heard = { near: [], far: [] };
-  const ends = ['near', 'far'].map(
-    (side) =>
-      new MachineConnection(link[side], { onMessage: ({ n }, body) => heard[side].push(`${n}:${body.toString()}`), onLost() {} }),
-  );
-  const sent = [];
-  const send = async (count) => {
-    for (let i = 0; i < count; i++) {
-      for (const end of ends) end.send({ n: sent.length }, Buffer.from('body'));
-      sent.push(`${sent.length}:body`);
+it.each([0, 5, 20, 33, 70])(
+  'delivers each message once and in order across cuts after %i bytes',
+  async (bytes) => {
+    let link = cable();
+    const heard = { near: [], far: [] };
+    const ends = ['near', 'far'].map(
+      (side) =>
+        new MachineConnection(link[side], {
+          onMessage: ({ n }, body) => heard[side].push(`${n}:${body.toString()}`),
+          onLost() {},
+        }),
+    );
+    const sent = [];
+    const send = async (count) => {
+      for (let i = 0; i < count; i++) {
+        for (const end of ends) end.send({ n: sent.length }, Buffer.from('body'));
+        sent.push(`${sent.length}:body`);
+      }
+      await turn();
+    };
+
+    for (let cuts = 0; cuts < 3; cuts++) {
+      await send(2);
+      link.cutAfter(bytes);
+      await send(4);
+      link = cable();
+      ends[1].reattach(link.far, 'answers');
+      ends[0].reattach(link.near, 'calls');
     }
-    await turn();
-  };
+    await send(1);
 
-  for (let cuts = 0; cuts < 3; cuts++) {
-    await send(2);
-    link.cutAfter(bytes);
-    await send(4);
-    link = cable();
-    ends[1].reattach(link.far, 'answers');
-    ends[0].reattach(link.near, 'calls');
-  }
-  await send(1);
-
-  await expect.poll(() => heard).toEqual({ near: sent, far: sent });
-  await expect.poll(() => ends.some((end) => end.hasUnacknowledged)).toBe(false);
-  for (const end of ends) end.close();
-});
+    await expect.poll(() => heard).toEqual({ near: sent, far: sent });
+    await expect.poll(() => ends.some((end) => end.hasUnacknowledged)).toBe(false);
+    for (const end of ends) end.close();
+  },
+);

@@ -1,11 +1,13 @@
 /**
- * A message channel between two machines over a program's stdin and stdout, usually `ssh`. Both ends send heartbeats, and an end
- * that receives nothing for `SILENCE_MS` treats the connection as lost, unless it has `onSilence`.
+ * A message channel between two machines over a program's stdin and stdout, usually `ssh`. Both
+ * ends send heartbeats, and an end that receives nothing for `SILENCE_MS` treats the connection as
+ * lost, unless it has `onSilence`.
  *
- * Each end first sends the line `skein-machine 1`. Anything before it, such as a shell's login output, is skipped. Each message
- * then consists of the header length and the body length (both u32, big-endian), the header as JSON, and the body. A heartbeat
- * has the header `{}`, and its body is the number of messages received so far, in decimal. Each end keeps a message until that
- * number covers it, so that the channel can continue over other streams with no message lost or repeated.
+ * Each end first sends the line `skein-machine 1`. Anything before it, such as a shell's login
+ * output, is skipped. Each message then consists of the header length and the body length (both
+ * u32, big-endian), the header as JSON, and the body. A heartbeat has the header `{}`, and its body
+ * is the number of messages received so far, in decimal. Each end keeps a message until that number
+ * covers it, so that the channel can continue over other streams with no message lost or repeated.
  */
 import { awakeNow, SleepDetector } from '../../../../runtime/embedded/awake-clock.ts';
 import type { TwoWayStream } from '../../../../runtime/embedded/command-stream.ts';
@@ -15,7 +17,8 @@ const PREAMBLE_BYTES_MAX = 256 * 1024;
 const HEAD_BYTES_MAX = 8 * 1024 * 1024;
 const BODY_BYTES_MAX = 768 * 1024 * 1024;
 const PING_MS = 500;
-const SILENCE_MS = 15_000; // generous, because a lost connection discards agent work that was already paid for
+// Generous, because a lost connection discards agent work that was already paid for.
+const SILENCE_MS = 15_000;
 /** A shorter sleep drops no connection, and may be a busy event loop. */
 const SLEEP_MS_MIN = 10_000;
 
@@ -24,11 +27,14 @@ const PING = Buffer.from('{}');
 export interface ConnectionListeners<Incoming> {
   readonly onMessage: (message: Incoming, body: Buffer) => void;
   /**
-   * Called at most once for each pair of streams, and not if this end closes the connection. `sleptMs` is the length of this
-   * machine's sleep if that may be the cause, and otherwise 0.
+   * Called at most once for each pair of streams, and not if this end closes the connection.
+   * `sleptMs` is the length of this machine's sleep if that may be the cause, and otherwise 0.
    */
   readonly onLost: (why: string, sleptMs: number) => void;
-  /** Called when the other end falls silent, and when it is heard again. With this listener, silence keeps the connection open. */
+  /**
+   * Called when the other end falls silent, and when it is heard again. With this listener, silence
+   * keeps the connection open.
+   */
   readonly onSilence?: (isSilent: boolean) => void;
 }
 
@@ -54,7 +60,10 @@ export class MachineConnection<Outgoing extends object, Incoming extends object>
   #received = 0;
   #acknowledged = 0;
   readonly #unacknowledged: Frame[] = [];
-  /** On new streams, messages wait for the first heartbeat, which tells which of them the other end lacks. */
+  /**
+   * On new streams, messages wait for the first heartbeat, which tells which of them the other end
+   * lacks.
+   */
   #isCatchingUp = false;
 
   constructor(streams: TwoWayStream, listeners: ConnectionListeners<Incoming>) {
@@ -75,8 +84,8 @@ export class MachineConnection<Outgoing extends object, Incoming extends object>
   }
 
   /**
-   * Continues over other streams. The end that `answers` writes nothing until it is greeted, because until then the caller may
-   * read the streams for another purpose.
+   * Continues over other streams. The end that `answers` writes nothing until it is greeted,
+   * because until then the caller may read the streams for another purpose.
    */
   reattach(streams: TwoWayStream, role: 'calls' | 'answers'): void {
     this.close();
@@ -124,8 +133,11 @@ export class MachineConnection<Outgoing extends object, Incoming extends object>
 
   #beat(): void {
     this.#noteSleep();
-    const isSilent = (this.#isGreeted || this.#isCatchingUp) && awakeNow() > this.#lastReceivedAt + SILENCE_MS;
-    if (isSilent && this.#listeners.onSilence === undefined) return this.#fail(`no data was received for ${SILENCE_MS} ms`);
+    const isSilent =
+      (this.#isGreeted || this.#isCatchingUp) && awakeNow() > this.#lastReceivedAt + SILENCE_MS;
+    if (isSilent && this.#listeners.onSilence === undefined) {
+      return this.#fail(`no data was received for ${SILENCE_MS} ms`);
+    }
     if (isSilent) this.#setSilent(true);
     this.#ping();
   }
@@ -195,13 +207,18 @@ export class MachineConnection<Outgoing extends object, Incoming extends object>
       return at + GREETING.length;
     }
     if (all.length > PREAMBLE_BYTES_MAX) {
-      this.#fail(`unexpected output instead of a handshake: ${all.subarray(0, 200).toString().trim()}`);
+      this.#fail(
+        `unexpected output instead of a handshake: ${all.subarray(0, 200).toString().trim()}`,
+      );
     }
     this.#bytesNeeded = all.length + 1;
     return 0;
   }
 
-  /** Delivers the next message if it is complete. Returns the number of bytes consumed, or 0 if more are needed. */
+  /**
+   * Delivers the next message if it is complete. Returns the number of bytes consumed, or 0 if more
+   * are needed.
+   */
   #readMessage(all: Buffer): number {
     const head = all.readUInt32BE(0);
     const body = all.readUInt32BE(4);

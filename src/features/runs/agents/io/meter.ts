@@ -1,13 +1,14 @@
 /**
- * Tracks the resource usage of a run's agents against their limits while they are running. Tokens come from the agents' streamed
- * reports and are added to the totals of earlier sessions. Costs are drawn from one pool. The meter never
- * starts or stops a process.
+ * Tracks the resource usage of a run's agents against their limits while they are running. Tokens
+ * come from the agents' streamed reports and are added to the totals of earlier sessions. Costs are
+ * drawn from one pool. The meter never starts or stops a process.
  *
- * Limits on RAM, processes and files are enforced by the process supervisor. The meter gives it "accounts" for that: each names
- * an attempt, an agent or the run, with the limits (`allowance`) that its processes share.
+ * Limits on RAM, processes and files are enforced by the process supervisor. The meter gives it
+ * "accounts" for that: each names an attempt, an agent or the run, with the limits (`allowance`)
+ * that its processes share.
  *
- * In `work.Limits`, `each` applies to one attempt, `agents` to all attempts of one agent, and `all` to the whole run. A
- * `work.Over` describes an exceeded limit.
+ * In `work.Limits`, `each` applies to one attempt, `agents` to all attempts of one agent, and `all`
+ * to the whole run. A `work.Over` describes an exceeded limit.
  */
 import type { work } from '../../contracts/index.ts';
 import { awakeNow } from '../../../../runtime/embedded/awake-clock.ts';
@@ -21,8 +22,8 @@ import { AGENT_FORMATS } from '../../contracts/run-options.ts';
 export interface MeteredAttempt {
   readonly accounts: readonly Account[];
   /**
-   * The agent's remaining wall time in this session, and the exceeded limit to report when that time is up. Null if the agent has
-   * no time limit.
+   * The agent's remaining wall time in this session, and the exceeded limit to report when that
+   * time is up. Null if the agent has no time limit.
    */
   readonly time: { readonly leftMs: number; readonly over: work.Over } | null;
   /** Records the attempt's cumulative usage. Returns the limit that is now exceeded, or null. */
@@ -40,11 +41,18 @@ export class Meter {
   #running = 0;
   #maxConcurrency = Infinity;
 
-  constructor(run: string, limits: work.Limits, earlierUsage: Readonly<Record<string, work.Used>>, recorded?: RecordedCosts) {
+  constructor(
+    run: string,
+    limits: work.Limits,
+    earlierUsage: Readonly<Record<string, work.Used>>,
+    recorded?: RecordedCosts,
+  ) {
     this.pool = new CostPool(recorded);
     this.#run = run;
     this.#limits = limits;
-    this.#tokens = new Map(Object.entries(earlierUsage).map(([agent, { tokens }]) => [agent, tokens]));
+    this.#tokens = new Map(
+      Object.entries(earlierUsage).map(([agent, { tokens }]) => [agent, tokens]),
+    );
     this.#totalTokens = [...this.#tokens.values()].reduce((all, tokens) => all + tokens, 0);
   }
 
@@ -53,7 +61,10 @@ export class Meter {
     return this.#maxConcurrency;
   }
 
-  /** Lowers the concurrency limit by one, after an attempt was stopped to free resources for the others. */
+  /**
+   * Lowers the concurrency limit by one, after an attempt was stopped to free resources for the
+   * others.
+   */
   reduceConcurrency(): void {
     this.#maxConcurrency = Math.max(1, Math.min(this.#maxConcurrency, this.#running) - 1);
   }
@@ -68,14 +79,21 @@ export class Meter {
     return this.#limits.each ?? {};
   }
 
-  /** Starts metering an attempt. `onStop` is called if it reaches a limit other than by its own usage. */
-  begin(payload: PooledPayload & Pick<work.AgentPayload, 'budget'>, onStop?: () => void): MeteredAttempt {
+  /**
+   * Starts metering an attempt. `onStop` is called if it reaches a limit other than by its own
+   * usage.
+   */
+  begin(
+    payload: PooledPayload & Pick<work.AgentPayload, 'budget'>,
+    onStop?: () => void,
+  ): MeteredAttempt {
     const task = payload.task.id;
     const agent = payload.agent.name;
     const attemptLimits = this.eachAllowance;
     const pooled = this.pool.join(payload, onStop);
     const budget = payload.budget ?? Infinity;
-    // Unless it is the limit for each attempt, the budget is what the pool had left when the attempt started.
+    // Unless it is the limit for each attempt, the budget is what the pool had left when the
+    // attempt started.
     const spentBudget = (used: number): work.Over | null =>
       budget < (attemptLimits.cost ?? Infinity) && hasSpentBudget(payload, used)
         ? { scope: 'attempt', who: task, what: 'cost', used, max: budget, share: true }
@@ -93,7 +111,10 @@ export class Meter {
       time:
         max === undefined
           ? null
-          : { leftMs: Math.max(1, timeLeftMs), over: { scope: 'agent', who: agent, what: 'wallTime', used: max, max } },
+          : {
+              leftMs: Math.max(1, timeLeftMs),
+              over: { scope: 'agent', who: agent, what: 'wallTime', used: max, max },
+            },
       at: ({ cost, tokens, saidDone }) => {
         const newTokens = Math.max(0, (tokens ?? 0) - attemptTokens);
         attemptTokens += newTokens;
@@ -102,7 +123,9 @@ export class Meter {
         this.#tokens.set(agent, used);
         return (
           pooled.at(cost, saidDone) ??
-          (cost === null && attemptTokens > 0 ? this.#unenforceableLimit(payload.agent, agentLimits) : null) ??
+          (cost === null && attemptTokens > 0
+            ? this.#unenforceableLimit(payload.agent, agentLimits)
+            : null) ??
           spentBudget(cost ?? 0) ??
           exceededLimit('attempt', task, 'cost', cost ?? 0, attemptLimits.cost) ??
           exceededLimit('attempt', task, 'tokens', attemptTokens, attemptLimits.tokens) ??
@@ -117,12 +140,21 @@ export class Meter {
     };
   }
 
-  /** The limit under which a run would have refused the agent, had it known that its model has no price. */
-  #unenforceableLimit({ name, usage, attemptPrice }: work.AgentSpec, own: work.Allowance): work.Over | null {
+  /**
+   * The limit under which a run would have refused the agent, had it known that its model has no
+   * price.
+   */
+  #unenforceableLimit(
+    { name, usage, attemptPrice }: work.AgentSpec,
+    own: work.Allowance,
+  ): work.Over | null {
     const { costMax, day } = this.#limits;
-    const max = costMax ?? (day?.from === 'default' ? null : day?.max) ?? own.cost ?? this.eachAllowance.cost;
+    const max =
+      costMax ?? (day?.from === 'default' ? null : day?.max) ?? own.cost ?? this.eachAllowance.cost;
     const needsPrice = attemptPrice === null && AGENT_FORMATS[usage].costReport === 'never';
-    return needsPrice && max !== undefined ? { scope: 'agent', who: name, what: 'cost', used: 0, max, isUnpriced: true } : null;
+    return needsPrice && max !== undefined
+      ? { scope: 'agent', who: name, what: 'cost', used: 0, max, isUnpriced: true }
+      : null;
   }
 }
 

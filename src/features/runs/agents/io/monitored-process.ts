@@ -1,9 +1,10 @@
 /**
- * Runs an agent's process and monitors its output as it arrives. Usage is metered and reported, and the process is stopped if it
- * exceeds a limit or gets stuck in a loop.
+ * Runs an agent's process and monitors its output as it arrives. Usage is metered and reported, and
+ * the process is stopped if it exceeds a limit or gets stuck in a loop.
  *
- * Usage is parsed from stdout, whose format `agent.usage` names. Some agent programs also write their token counts to a session
- * log file, which the code calls a `journal`. That file is polled too.
+ * Usage is parsed from stdout, whose format `agent.usage` names. Some agent programs also write
+ * their token counts to a session log file, which the code calls a `journal`. That file is polled
+ * too.
  */
 import type { work } from '../../contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
@@ -15,7 +16,12 @@ import type { Launch } from './prepared-launch.ts';
 import { LimitStop } from './limit-stop.ts';
 import { lineSplitter } from './lines.ts';
 import type { AgentActivityDependencies } from './activity-dependencies.ts';
-import { deferAbortUntilRefreshed, type RefreshLock, acquireRefreshLock, refreshLockPath } from './login-refresh-lock.ts';
+import {
+  deferAbortUntilRefreshed,
+  type RefreshLock,
+  acquireRefreshLock,
+  refreshLockPath,
+} from './login-refresh-lock.ts';
 import { followLogins, type LoginLayers } from './undeclared-logins.ts';
 import { agentPricing } from './cost/agent-pricing.ts';
 import { type PricedUsage, priceUsage } from './cost/attempt-cost.ts';
@@ -24,12 +30,14 @@ import { presetForAgent } from './presets/preset-table.ts';
 import { UsageReports } from './usage-reports.ts';
 import { usageReader } from './usage.ts';
 
-export const OUTPUT_BYTES_MAX: number = 64 * 1024 * 1024; // a long session with whole files in tool results prints about 20 MiB
+// A long session with whole files in tool results prints about 20 MiB.
+export const OUTPUT_BYTES_MAX: number = 64 * 1024 * 1024;
 /** How much of the process's output is kept in its result. */
 export const KEEP_BYTES: number = 1024 * 1024;
-// Loop detection is rate-limited by a token bucket, so that heavy output cannot stall the host. These are the burst size in lines
-// (about 3 ms of work) and the refill rate, which no real agent reaches. Excess lines are not examined for loops. A process that
-// keeps printing that fast is stopped at `OUTPUT_BYTES_MAX`.
+// Loop detection is rate-limited by a token bucket, so that heavy output cannot stall the host.
+// These are the burst size in lines (about 3 ms of work) and the refill rate, which no real agent
+// reaches. Excess lines are not examined for loops. A process that keeps printing that fast is
+// stopped at `OUTPUT_BYTES_MAX`.
 const LOOP_CHECK_BURST = 512;
 const LOOP_CHECKS_PER_MS = 2;
 
@@ -43,9 +51,10 @@ export interface AgentProcessOutcome {
 }
 
 /**
- * Runs the agent while protecting its login, whose refresh token can be used only once. If the login has expired,
- * `acquireRefreshLock` lets one agent refresh it while the others wait. `followLogins` gives the sandbox writable overlays of the
- * login folders, and copies refreshed tokens back to the user's files.
+ * Runs the agent while protecting its login, whose refresh token can be used only once. If the
+ * login has expired, `acquireRefreshLock` lets one agent refresh it while the others wait.
+ * `followLogins` gives the sandbox writable overlays of the login folders, and copies refreshed
+ * tokens back to the user's files.
  */
 export async function runMonitored(
   launch: Launch,
@@ -57,8 +66,15 @@ export async function runMonitored(
   let loginOverlays: LoginLayers | null = null;
   try {
     loginOverlays = await followLogins(launch.loginFolders);
-    const shared = { sharedLock: refreshLockPath(launch.logins), holdsSharedLock: refreshLock !== null };
-    const gatedLogins = launch.lockedLogins.map(({ file, programLock }) => ({ file, programLock, ...shared }));
+    const shared = {
+      sharedLock: refreshLockPath(launch.logins),
+      holdsSharedLock: refreshLock !== null,
+    };
+    const gatedLogins = launch.lockedLogins.map(({ file, programLock }) => ({
+      file,
+      programLock,
+      ...shared,
+    }));
     const sandbox = {
       ...launch.sandbox,
       ...(gatedLogins.length === 0 ? {} : { gatedLogins }),
@@ -79,13 +95,22 @@ async function monitor(
   refreshLock: RefreshLock | null,
 ): Promise<AgentProcessOutcome> {
   const { task, failures, conversation, dependencies: needed, earlier } = payload;
-  const given = JSON.stringify([task.title, task.text, task.plan, failures, conversation, needed, earlier]);
+  const given = JSON.stringify([
+    task.title,
+    task.text,
+    task.plan,
+    failures,
+    conversation,
+    needed,
+    earlier,
+  ]);
   const pricing = agentPricing(payload.agent, env);
   const reader = usageReader(payload.agent.usage, { session, pricing, given });
   const journalReader = presetForAgent(payload.agent)?.output.journalReader ?? null;
   const startedAt = new Date().toISOString();
   const logged = new CallTally(pricing);
-  const usage = (hasSucceeded = false): PricedUsage => priceUsage(payload.agent, reader.usage(), logged.totals, hasSucceeded);
+  const usage = (hasSucceeded = false): PricedUsage =>
+    priceUsage(payload.agent, reader.usage(), logged.totals, hasSucceeded);
   const detector = dependencies.loop();
   const attemptMeter = dependencies.meter?.(payload, () => checkUsage());
   const stop = new AbortController();
@@ -98,14 +123,18 @@ async function monitor(
   const checkUsage = (): void => {
     if (payload.agent.usage === 'none') return;
     const used = usage();
-    // The model is answering, so the login works. Release the lock, so that other agents stop waiting for a refresh.
+    // The model is answering, so the login works. Release the lock, so that other agents stop
+    // waiting for a refresh.
     if ((used.tokens ?? 0) > 0) refreshLock?.end(true);
     reports.update(used);
     limitStop.onUsage(used, attemptMeter?.at(used) ?? null);
   };
   const checkAction = (line: string): void => {
     const now = performance.now();
-    loopCheckBudget = Math.min(LOOP_CHECK_BURST, loopCheckBudget + (now - lastRefillAt) * LOOP_CHECKS_PER_MS);
+    loopCheckBudget = Math.min(
+      LOOP_CHECK_BURST,
+      loopCheckBudget + (now - lastRefillAt) * LOOP_CHECKS_PER_MS,
+    );
     lastRefillAt = now;
     if (stop.signal.aborted || loopCheckBudget < 1) return;
     loopCheckBudget -= 1;
@@ -128,7 +157,8 @@ async function monitor(
       ? null
       : followJournal({
           ...journal,
-          session: () => reader.usage().session?.replace(/@\d+$/, '') ?? null, // the ACP client appends the session's cost
+          // The ACP client appends the session's cost.
+          session: () => reader.usage().session?.replace(/@\d+$/, '') ?? null,
           reader: () => journalReader(logged, startedAt),
           onRead: checkUsage,
           ended: ended.signal,
@@ -162,8 +192,12 @@ async function monitor(
     attemptMeter?.end();
   }
   const over = limitStop.endedBy(result, usage());
-  // A timeout counts as an exceeded limit only if it came from the agent's total wall time, not from the attempt's own timeout.
-  const timeViolation = result.ended === 'timed-out' && timeoutMs < payload.agent.timeout ? attemptMeter?.time?.over : undefined;
+  // A timeout counts as an exceeded limit only if it came from the agent's total wall time, not
+  // from the attempt's own timeout.
+  const timeViolation =
+    result.ended === 'timed-out' && timeoutMs < payload.agent.timeout
+      ? attemptMeter?.time?.over
+      : undefined;
   return {
     result,
     usage: usage(result.ended === 'exit' && result.exitCode === 0),

@@ -1,4 +1,7 @@
-/** Finds how to read an agent's output. Presets bring their own formats, and the others are defined here. */
+/**
+ * Finds how to read an agent's output. Presets bring their own formats, and the others are defined
+ * here.
+ */
 import type { AgentFormat } from '../../contracts/run-options.ts';
 import { type Fields, object, parse, sum, text } from './json-fields.ts';
 import { asText, retryEntry, type Sink, toolCall } from './transcript/formats.ts';
@@ -8,7 +11,9 @@ import { type Preset, PRESETS } from './presets/preset-table.ts';
 import { gemini } from './presets/programs/gemini.ts';
 
 export function outputTraits(format: AgentFormat): OutputTraits {
-  return PRESETS.find(({ usage }) => usage === format)?.output ?? OTHER_FORMATS[format as OtherFormat];
+  return (
+    PRESETS.find(({ usage }) => usage === format)?.output ?? OTHER_FORMATS[format as OtherFormat]
+  );
 }
 
 /** Returns a handler for the agent's JSON events, or null if the agent prints plain text. */
@@ -44,12 +49,17 @@ const OTHER_FORMATS: Readonly<Record<OtherFormat, OutputTraits>> = {
   },
   'skein-jsonl': OWN_LINES,
   // The program behind the client may be Gemini, which reports its retries as plain text.
-  'acp-jsonl': { ...OWN_LINES, journalOmitsCalls: true, transcribeLine: gemini.output.transcribeLine },
+  'acp-jsonl': {
+    ...OWN_LINES,
+    journalOmitsCalls: true,
+    transcribeLine: gemini.output.transcribeLine,
+  },
 };
 
 /**
- * Parses the output of Skein's built-in model agent and its Agent Client Protocol client. They print running totals. A total is
- * null if any response lacked a usage report. `call` has the tokens that were used since the previous line.
+ * Parses the output of Skein's built-in model agent and its Agent Client Protocol client. They
+ * print running totals. A total is null if any response lacked a usage report. `call` has the
+ * tokens that were used since the previous line.
  */
 function usageParser(state: MutableUsage): (line: string) => void {
   return (line) => {
@@ -64,10 +74,22 @@ function usageParser(state: MutableUsage): (line: string) => void {
     if (event?.type === 'text') recordMessage(state, event.text);
     if (event?.type === 'end') {
       state.saidDone = event.ok === true;
-      const kind = (['login', 'quota', 'rate-limit'] as const).find((each) => each === object(event.provider)?.kind) ?? null;
-      const details = { kind, status: sum(event.status), retryAfterMs: sum(event.retryAfterMs), isOwn: event.isOwn === true };
+      const kind =
+        (['login', 'quota', 'rate-limit'] as const).find(
+          (each) => each === object(event.provider)?.kind,
+        ) ?? null;
+      const details = {
+        kind,
+        status: sum(event.status),
+        retryAfterMs: sum(event.retryAfterMs),
+        isOwn: event.isOwn === true,
+      };
       if (!state.saidDone) {
-        recordError(state, event.why, event.isUnreachable === true ? { ...details, isUnreachable: true } : details);
+        recordError(
+          state,
+          event.why,
+          event.isUnreachable === true ? { ...details, isUnreachable: true } : details,
+        );
       }
     }
   };
@@ -91,6 +113,8 @@ function eventTranscriber(sink: Sink): (event: Fields) => void {
     if (event.type === 'denial') sink.add({ type: 'denial', tool, text: asText(event.text) });
     if (event.type === 'note') sink.add({ type: 'stdout', text: asText(event.text) });
     if (event.type === 'retry') sink.add(retryEntry(asText(event.why), event.waitMs));
-    if (event.type === 'end' && event.ok !== true) sink.add({ type: 'error', text: asText(event.why) });
+    if (event.type === 'end' && event.ok !== true) {
+      sink.add({ type: 'error', text: asText(event.why) });
+    }
   };
 }

@@ -1,4 +1,7 @@
-/** Tells an agent how to leave a picture of a page for the reviewer, in a repository whose tests can drive a browser. */
+/**
+ * Tells an agent how to leave a picture of a page for the reviewer, in a repository whose tests can
+ * drive a browser.
+ */
 import { lstatSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { work } from '../../contracts/index.ts';
@@ -10,16 +13,32 @@ const HOW_TO_LEAVE_A_PICTURE =
   'sees both side by side. Do not commit the picture.';
 
 const BROWSER_TOOL = /playwright|cypress|puppeteer|selenium|webdriverio|capybara/i;
-const MANIFESTS = ['package.json', 'pyproject.toml', 'requirements.txt', 'requirements-dev.txt', 'Gemfile'];
+const MANIFESTS = [
+  'package.json',
+  'pyproject.toml',
+  'requirements.txt',
+  'requirements-dev.txt',
+  'Gemfile',
+];
 const MANIFEST_BYTES_MAX = 1024 * 1024;
 
-/** Returns the paragraph for the prompt, or '' if neither a check nor a manifest beside one names a browser tool. */
+/**
+ * Returns the paragraph for the prompt, or '' if neither a check nor a manifest beside one names a
+ * browser tool.
+ */
 export function pictureInstructions({ workspace, task, checks = [] }: work.AgentPayload): string {
   if (task.goal !== null) return '';
   const commands = [...task.checks, ...checks.map(({ command }) => command)];
-  const directories = new Set(['', task.directory ?? '', ...checks.map(({ directory }) => directory)]);
-  const manifests = [...directories].flatMap((directory) => MANIFESTS.map((name) => join(workspace, directory, name)));
-  const hasBrowser = commands.some((command) => BROWSER_TOOL.test(command)) || manifests.some(namesBrowserTool);
+  const directories = new Set([
+    '',
+    task.directory ?? '',
+    ...checks.map(({ directory }) => directory),
+  ]);
+  const manifests = [...directories].flatMap((directory) =>
+    MANIFESTS.map((name) => join(workspace, directory, name)),
+  );
+  const hasBrowser =
+    commands.some((command) => BROWSER_TOOL.test(command)) || manifests.some(namesBrowserTool);
   return hasBrowser ? HOW_TO_LEAVE_A_PICTURE : '';
 }
 
@@ -27,7 +46,11 @@ export function pictureInstructions({ workspace, task, checks = [] }: work.Agent
 function namesBrowserTool(path: string): boolean {
   try {
     const file = lstatSync(path);
-    return file.isFile() && file.size <= MANIFEST_BYTES_MAX && BROWSER_TOOL.test(readFileSync(path, 'utf8'));
+    return (
+      file.isFile() &&
+      file.size <= MANIFEST_BYTES_MAX &&
+      BROWSER_TOOL.test(readFileSync(path, 'utf8'))
+    );
   } catch {
     return false;
   }

@@ -16,6 +16,12 @@ test('the wait after each failure of a model provider doubles from 5 s up to 15 
 test('concurrent provider failures cause one pause, and the user is notified again only for a different kind of failure', () => {
   const first = { ...nextPause(null, outage, '1', 0), isReported: true };
   expect(nextPause(first, outage, '2', 100)).toBe(first);
-  expect(nextPause(first, { ...outage, message: 'request 2 failed' }, '2', 5000)).toMatchObject({ ...outage, isReported: true });
-  expect(nextPause(first, { kind: 'login', message: 'no' }, '2', 5000)).toMatchObject({ message: 'no', isReported: false });
+  expect(nextPause(first, { ...outage, message: 'request 2 failed' }, '2', 5000)).toMatchObject({
+    ...outage,
+    isReported: true,
+  });
+  expect(nextPause(first, { kind: 'login', message: 'no' }, '2', 5000)).toMatchObject({
+    message: 'no',
+    isReported: false,
+  });
 });

@@ -1,6 +1,7 @@
 /**
- * The pauses of agents whose provider has failed, shared by the unattended runs of a repository. Each is a file, so it outlasts
- * a restart. Access is synchronous, which makes an update atomic among the runs of one service.
+ * The pauses of agents whose provider has failed, shared by the unattended runs of a repository.
+ * Each is a file, so it outlasts a restart. Access is synchronous, which makes an update atomic
+ * among the runs of one service.
  */
 import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -39,7 +40,9 @@ export class ProviderPauses {
     return existsSync(this.#directory);
   }
 
-  /** Returns the agent's pause, also after `until`, as long as the provider has not served it again. */
+  /**
+   * Returns the agent's pause, also after `until`, as long as the provider has not served it again.
+   */
   read(agent: Agent): ProviderPause | null {
     try {
       return JSON.parse(readFileSync(this.#path(agent), 'utf8')) as ProviderPause;
@@ -67,14 +70,30 @@ export class ProviderPauses {
 }
 
 /** Returns the pause after a refusal in `run`. */
-export function nextPause(before: ProviderPause | null, refusal: work.ProviderRefusal, run: string, now: number): ProviderPause {
+export function nextPause(
+  before: ProviderPause | null,
+  refusal: work.ProviderRefusal,
+  run: string,
+  now: number,
+): ProviderPause {
   // Concurrent attempts meet the same failure, so they count as one.
   if (before !== null && now < before.until) return before;
   const pauses = (before?.pauses ?? 0) + 1;
   const maxMs = PAUSE_MINUTES_MAX * 60_000;
-  const delayMs = Math.max(backoffMs(pauses - 1, FIRST_PAUSE_MS, maxMs), Math.min(refusal.retryAfterMs ?? 0, maxMs));
-  // The first message is kept, because later ones differ by request ids, and each change would edit every ticket.
+  const delayMs = Math.max(
+    backoffMs(pauses - 1, FIRST_PAUSE_MS, maxMs),
+    Math.min(refusal.retryAfterMs ?? 0, maxMs),
+  );
+  // The first message is kept, because later ones differ by request ids, and each change would edit
+  // every ticket.
   const isSame = before?.kind === refusal.kind;
   const { kind, message } = isSame ? before : refusal;
-  return { kind, message, until: now + delayMs, pauses, refusedRun: run, isReported: isSame && before.isReported === true };
+  return {
+    kind,
+    message,
+    until: now + delayMs,
+    pauses,
+    refusedRun: run,
+    isReported: isSame && before.isReported === true,
+  };
 }

@@ -1,9 +1,15 @@
-/** Builds the prompt of an attempt that writes a reproduction. It contains the task and the checks, and nothing about any fix. */
+/**
+ * Builds the prompt of an attempt that writes a reproduction. It contains the task and the checks,
+ * and nothing about any fix.
+ */
 import type { work } from '../../contracts/index.ts';
 import { checksText, taskText } from './command.ts';
 import { directoryText } from './task-directory.ts';
 
-/** The file in which the author describes the tests. It is read from the top of the workspace, and never lands. */
+/**
+ * The file in which the author describes the tests. It is read from the top of the workspace, and
+ * never lands.
+ */
 export const REPRODUCTION_MANIFEST = 'skein-reproduction.json';
 
 const INSTRUCTIONS = `Write a reproduction of the task below: tests that fail now, and that will pass once all of the task has been done correctly. Do not fix the bug or implement the task: only write tests. Another agent does the task without seeing them.
@@ -40,8 +46,8 @@ const REVISION = `The files have a reproduction of the task below, which ${REPRO
 const ANSWERED = `A person has replied since you asked the question below. Write the tests for what the task and the conversation now ask for. Your files have none of the other agent's work, committed or not, and you must not look for it.`;
 
 /**
- * `failure` says why the agent's earlier reproduction was not usable, or is ''. For a correction, it is how the reproduction fails
- * with a change. `continues` means that the agent was interrupted.
+ * `failure` says why the agent's earlier reproduction was not usable, or is ''. For a correction,
+ * it is how the reproduction fails with a change. `continues` means that the agent was interrupted.
  */
 export function reproductionPrompt(
   payload: Pick<
@@ -51,13 +57,22 @@ export function reproductionPrompt(
   failure: string,
 ): string {
   const { task, continues, isCorrection, isRevision, question, ...checks } = payload;
-  const instructions = isRevision && question === undefined ? REVISION : isCorrection ? CORRECTION : INSTRUCTIONS;
+  const instructions =
+    isRevision && question === undefined ? REVISION : isCorrection ? CORRECTION : INSTRUCTIONS;
   const parts = [instructions, ...checksText(checks), `Task ${task.id}: ${taskText(task)}`];
   parts.push(...directoryText(task));
   if (question !== undefined) parts.push(`${ANSWERED}\n\n${question}`);
   if (failure !== '') {
-    parts.push(isCorrection ? failure : `Your earlier tests are in the files, but were not usable:\n\n${failure}`);
+    parts.push(
+      isCorrection
+        ? failure
+        : `Your earlier tests are in the files, but were not usable:\n\n${failure}`,
+    );
   }
-  if (continues === true) parts.push('An earlier attempt was interrupted. Its tests are in the files: continue from there.');
+  if (continues === true) {
+    parts.push(
+      'An earlier attempt was interrupted. Its tests are in the files: continue from there.',
+    );
+  }
   return parts.join('\n\n');
 }

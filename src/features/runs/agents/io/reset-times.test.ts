@@ -37,6 +37,10 @@ it.each([
 
 it('reads a time without a zone as local time', () => {
   const now = new Date(2026, 11, 29, 12).getTime();
-  expect(parseResetTime('Try again at 3:45 PM.', now)).toBe(new Date(2026, 11, 29, 15, 46).getTime());
-  expect(parseResetTime('or try again at Jan 2nd, 2027 12:05 AM.', now)).toBe(new Date(2027, 0, 2, 0, 6).getTime());
+  expect(parseResetTime('Try again at 3:45 PM.', now)).toBe(
+    new Date(2026, 11, 29, 15, 46).getTime(),
+  );
+  expect(parseResetTime('or try again at Jan 2nd, 2027 12:05 AM.', now)).toBe(
+    new Date(2027, 0, 2, 0, 6).getTime(),
+  );
 });

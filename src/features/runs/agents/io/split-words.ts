@@ -2,8 +2,9 @@
 import { type ShellToken, shellTokens } from '../../../../core/kernel/shell-tokens.ts';
 
 /**
- * Splits at whitespace, honouring shell quotes and backslashes. Returns null if a quote is not closed. There are no operators or
- * expansions, so `--allowedTools=Bash(git:*)` and `"costs $5"` are passed through literally.
+ * Splits at whitespace, honouring shell quotes and backslashes. Returns null if a quote is not
+ * closed. There are no operators or expansions, so `--allowedTools=Bash(git:*)` and `"costs $5"`
+ * are passed through literally.
  */
 export function splitWords(line: string): string[] | null {
   const tokens = shellTokens(line, { comments: false, quotedSubstitutions: false });
@@ -14,12 +15,16 @@ export function splitWords(line: string): string[] | null {
 /** Returns the commands of an `&&` chain, or null if the line has any other shell syntax. */
 export function splitChain(line: string): string[] | null {
   const commands = split(shellTokens(line), (token) => isOperator(token, ['&&']));
-  return commands.every(isSimpleCommand) ? commands.map((command) => sourceText(command).trim()) : null;
+  return commands.every(isSimpleCommand)
+    ? commands.map((command) => sourceText(command).trim())
+    : null;
 }
 
 /** Splits at the given operators, such as `;`. The parts keep their quotes. */
 export function splitAtOperators(line: string, operators: readonly string[]): string[] {
-  return split(shellTokens(line, { quotedSubstitutions: false }), (token) => isOperator(token, operators)).map(sourceText);
+  return split(shellTokens(line, { quotedSubstitutions: false }), (token) =>
+    isOperator(token, operators),
+  ).map(sourceText);
 }
 
 function isSimpleCommand(tokens: readonly ShellToken[]): boolean {
@@ -36,10 +41,15 @@ function isSyntax({ kind, source, quote }: ShellToken): boolean {
 
 function wordTokens(tokens: readonly ShellToken[]): ShellToken[][] {
   const joined = tokens.filter(({ kind }) => kind !== 'continuation');
-  return split(joined, (token) => token.kind === 'space' || isOperator(token, ['\n'])).filter((word) => word.length > 0);
+  return split(joined, (token) => token.kind === 'space' || isOperator(token, ['\n'])).filter(
+    (word) => word.length > 0,
+  );
 }
 
-function split(tokens: readonly ShellToken[], isSeparator: (token: ShellToken) => boolean): ShellToken[][] {
+function split(
+  tokens: readonly ShellToken[],
+  isSeparator: (token: ShellToken) => boolean,
+): ShellToken[][] {
   const parts: ShellToken[][] = [[]];
   for (const token of tokens) {
     if (isSeparator(token)) parts.push([]);
@@ -50,4 +60,5 @@ function split(tokens: readonly ShellToken[], isSeparator: (token: ShellToken) =
 
 const isOperator = ({ kind, source }: ShellToken, among: readonly string[]): boolean =>
   kind === 'operator' && among.includes(source);
-const sourceText = (tokens: readonly ShellToken[]): string => tokens.map(({ source }) => source).join('');
+const sourceText = (tokens: readonly ShellToken[]): string =>
+  tokens.map(({ source }) => source).join('');

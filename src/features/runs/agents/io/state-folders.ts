@@ -1,10 +1,11 @@
 /**
- * Prepares an agent program's state folders, such as `~/.claude`, for the full sandbox. They stay writable, so that the program
- * can save its login and its conversations (`sessions`). Entries that the program would execute the next time that the user
- * starts it (hooks, MCP servers, plugins, commands) are "preserved": the agent's changes to them are discarded.
+ * Prepares an agent program's state folders, such as `~/.claude`, for the full sandbox. They stay
+ * writable, so that the program can save its login and its conversations (`sessions`). Entries that
+ * the program would execute the next time that the user starts it (hooks, MCP servers, plugins,
+ * commands) are "preserved": the agent's changes to them are discarded.
  *
- * The folders come from the agent's preset, which is Skein's built-in configuration for a known program, or from `state:` in
- * skein.yaml.
+ * The folders come from the agent's preset, which is Skein's built-in configuration for a known
+ * program, or from `state:` in skein.yaml.
  */
 import { existsSync, realpathSync } from 'node:fs';
 import { mkdir, readdir, readFile, stat } from 'node:fs/promises';
@@ -27,8 +28,8 @@ export interface PreparedState {
   /** The login files that the program refreshes under a lock, with the name of that lock. */
   readonly lockedLogins: readonly { readonly file: string; readonly programLock: string }[];
   /**
-   * The environment variables that selected the folders, such as `CODEX_HOME`. Their values are made absolute because the agent
-   * runs in another directory.
+   * The environment variables that selected the folders, such as `CODEX_HOME`. Their values are
+   * made absolute because the agent runs in another directory.
    */
   readonly env: Readonly<Record<string, string>>;
 }
@@ -37,27 +38,39 @@ const SCRIPT = /\.(?:(?:ba|z)?sh|fish|ps1|py|rb|pl|[cm]?[jt]s|toml|md)$|^(?:bin|
 const SETTINGS_BYTES_MAX = 256 * 1024;
 
 /**
- * Resolves a state folder to an absolute path. The first of `paths` may start with a variable, such as `$CODEX_HOME`, and is used
- * if that variable is set. Otherwise the last of `paths` is used.
+ * Resolves a state folder to an absolute path. The first of `paths` may start with a variable, such
+ * as `$CODEX_HOME`, and is used if that variable is set. Otherwise the last of `paths` is used.
  */
 export function resolveStatePath({ paths }: Pick<StateFolder, 'paths'>, env: Env): string {
   const variable = selectingVariable(paths, env);
-  const path = variable === undefined ? paths.at(-1)! : paths[0]!.replace(`$${variable}`, () => env[variable]!);
+  const path =
+    variable === undefined
+      ? paths.at(-1)!
+      : paths[0]!.replace(`$${variable}`, () => env[variable]!);
   return resolve(path.replace(/^~(?=\/|$)/, () => env.HOME ?? homedir()));
 }
 
-/** Validates a path listed under `state:` in skein.yaml. Returns why it cannot be made writable, or null. */
+/**
+ * Validates a path listed under `state:` in skein.yaml. Returns why it cannot be made writable, or
+ * null.
+ */
 export function validateStatePath(path: string, env: Env): string | null {
-  if (!/^~?\/|^~$/.test(path) || /\p{Cc}/u.test(path)) return `${JSON.stringify(path)} is neither absolute nor starts with ~/`;
+  if (!/^~?\/|^~$/.test(path) || /\p{Cc}/u.test(path)) {
+    return `${JSON.stringify(path)} is neither absolute nor starts with ~/`;
+  }
   const real = (named: string): string => realPath(named) ?? named;
-  const contains = (inner: string): boolean => within(real(inner), real(resolveStatePath({ paths: [path] }, env)));
+  const contains = (inner: string): boolean =>
+    within(real(inner), real(resolveStatePath({ paths: [path] }, env)));
   if (contains(env.HOME ?? homedir())) return `${path} contains your home directory`;
-  return contains(cacheHome(env)) ? `${path} contains Skein's cache, which holds the results of checks` : null;
+  return contains(cacheHome(env))
+    ? `${path} contains Skein's cache, which holds the results of checks`
+    : null;
 }
 
 /**
- * Returns those presets' state folders that `paths` refer to and that contain a login file. A path refers to a folder if it is
- * the folder itself, its login file, or `~/.NAME`, where NAME is the preset's name.
+ * Returns those presets' state folders that `paths` refer to and that contain a login file. A path
+ * refers to a folder if it is the folder itself, its login file, or `~/.NAME`, where NAME is the
+ * preset's name.
  */
 export function loginFoldersAmong(paths: readonly string[], env: Env): string[] {
   const named = paths
@@ -67,15 +80,17 @@ export function loginFoldersAmong(paths: readonly string[], env: Env): string[] 
     state.flatMap((folder) => {
       const path = resolveStatePath(folder, env);
       const login = folder.login === undefined ? null : join(path, folder.login);
-      const isNamed = [path, login, resolveStatePath({ paths: [`~/.${name}`] }, env)].some((each) => named.includes(each!));
+      const isNamed = [path, login, resolveStatePath({ paths: [`~/.${name}`] }, env)].some((each) =>
+        named.includes(each!),
+      );
       return login !== null && isNamed && existsSync(login) ? [path] : [];
     }),
   );
 }
 
 /**
- * Resolves the state folders and creates missing ones. The program could not create them in the sandbox, and would lose its
- * sessions.
+ * Resolves the state folders and creates missing ones. The program could not create them in the
+ * sandbox, and would lose its sessions.
  */
 export async function prepareState(
   preset: Preset | undefined,
@@ -90,29 +105,48 @@ export async function prepareState(
       const contains = (inner: string): boolean => join(inner, sep).startsWith(join(path, sep));
       if (sandbox === 'full' && contains(env.HOME ?? homedir())) {
         const what = `${variable ?? path} names ${path}, which contains your home directory and would be writable for the agent`;
-        throw new ActivityError(`${what}; give the agent a folder of its own`, { retryable: false });
+        throw new ActivityError(`${what}; give the agent a folder of its own`, {
+          retryable: false,
+        });
       }
       if (folder.isFile !== true && !mayCreate(join(path, folder.sessions ?? ''))) {
         const remedy = `set ${/^\$(\w+)/.exec(folder.paths[0]!)?.[1] ?? 'HOME'} to a writable directory`;
-        throw new ActivityError(`agent ${agent.name} cannot write to its state folder ${path}; ${remedy}`, { retryable: false });
+        throw new ActivityError(
+          `agent ${agent.name} cannot write to its state folder ${path}; ${remedy}`,
+          { retryable: false },
+        );
       }
-      if (folder.isFile !== true) await mkdir(join(path, folder.sessions ?? ''), { recursive: true, mode: 0o700 });
-      // If only some entries of the folder are preserved, preserve the user's own scripts too. `.` already preserves the whole
-      // folder.
+      if (folder.isFile !== true) {
+        await mkdir(join(path, folder.sessions ?? ''), { recursive: true, mode: 0o700 });
+      }
+      // If only some entries of the folder are preserved, preserve the user's own scripts too. `.`
+      // already preserves the whole folder.
       const preservesAllOrNothing = folder.preserved.length === 0 || folder.preserved.includes('.');
-      const names = preservesAllOrNothing ? folder.preserved : [...folder.preserved, ...(await findUserScripts(path, folder))];
+      const names = preservesAllOrNothing
+        ? folder.preserved
+        : [...folder.preserved, ...(await findUserScripts(path, folder))];
       return {
         writable: existsSync(path) ? [path] : [],
-        // Some programs keep git worktrees in their state folder, so the user's repository may be inside it. The repository is
-        // then preserved too, so that the agent cannot change it.
-        preserved: [...new Set([...names.map((name) => join(path, name)), ...(contains(repository) ? [repository] : [])])],
+        // Some programs keep git worktrees in their state folder, so the user's repository may be
+        // inside it. The repository is then preserved too, so that the agent cannot change it.
+        preserved: [
+          ...new Set([
+            ...names.map((name) => join(path, name)),
+            ...(contains(repository) ? [repository] : []),
+          ]),
+        ],
         logins: folder.login === undefined ? [] : [join(path, folder.login)],
         programLock: folder.refreshLock,
-        env: variable === undefined ? [] : [[variable, resolveStatePath({ paths: [env[variable]!] }, env)] as const],
+        env:
+          variable === undefined
+            ? []
+            : [[variable, resolveStatePath({ paths: [env[variable]!] }, env)] as const],
       };
     }),
   );
-  const usesKeychain = PRESETS.some((each) => each.usesKeychain && each.state.some((folder) => wanted.has(folder)));
+  const usesKeychain = PRESETS.some(
+    (each) => each.usesKeychain && each.state.some((folder) => wanted.has(folder)),
+  );
   const keychains = usesKeychain
     ? [resolveStatePath({ paths: ['~/Library/Keychains'] }, env)].filter((path) => existsSync(path))
     : [];
@@ -128,10 +162,14 @@ export async function prepareState(
 }
 
 /**
- * Creates a preset's session folders in `privateState`, where they take the place of the user's (`Sandbox.privateState`). Returns
- * the counterpart of each state folder.
+ * Creates a preset's session folders in `privateState`, where they take the place of the user's
+ * (`Sandbox.privateState`). Returns the counterpart of each state folder.
  */
-export function preparePrivateState({ state }: Preset, env: Env, privateState: string): Promise<string[]> {
+export function preparePrivateState(
+  { state }: Preset,
+  env: Env,
+  privateState: string,
+): Promise<string[]> {
   return Promise.all(
     state
       .filter(({ sessions }) => sessions !== undefined)
@@ -144,14 +182,20 @@ export function preparePrivateState({ state }: Preset, env: Env, privateState: s
 }
 
 /**
- * Converts the paths under `state:` to folders. If a path contains the state folder of a preset, that folder is returned too, so
- * that its preserved entries still apply when a wrapper script starts the program.
+ * Converts the paths under `state:` to folders. If a path contains the state folder of a preset,
+ * that folder is returned too, so that its preserved entries still apply when a wrapper script
+ * starts the program.
  */
 function declaredFolders(paths: readonly string[], env: Env): StateFolder[] {
   return paths.flatMap((declared) => {
     const path = resolveStatePath({ paths: [declared] }, env);
-    const presetFolders = PRESETS.flatMap(({ state }) => state).filter((folder) => within(resolveStatePath(folder, env), path));
-    return [{ paths: [path], isFile: entryAt(realPath(path) ?? path)?.isFile() === true, preserved: [] }, ...presetFolders];
+    const presetFolders = PRESETS.flatMap(({ state }) => state).filter((folder) =>
+      within(resolveStatePath(folder, env), path),
+    );
+    return [
+      { paths: [path], isFile: entryAt(realPath(path) ?? path)?.isFile() === true, preserved: [] },
+      ...presetFolders,
+    ];
   });
 }
 
@@ -161,26 +205,36 @@ function selectingVariable(paths: readonly string[], env: Env): string | undefin
 }
 
 /**
- * Lists the entries of a state folder that the program might run: scripts, executables, and anything that is mentioned in its
- * settings files.
+ * Lists the entries of a state folder that the program might run: scripts, executables, and
+ * anything that is mentioned in its settings files.
  */
-async function findUserScripts(path: string, { preserved, sessions, login }: StateFolder): Promise<string[]> {
+async function findUserScripts(
+  path: string,
+  { preserved, sessions, login }: StateFolder,
+): Promise<string[]> {
   const entries = await Promise.all(
     (await readdir(path)).map(async (name) => {
       const found = await stat(join(path, name)).catch(() => null);
-      const isSettings = preserved.includes(name) && /\.(?:json|toml)$/.test(name) && !name.startsWith('.');
+      const isSettings =
+        preserved.includes(name) && /\.(?:json|toml)$/.test(name) && !name.startsWith('.');
       const isReadable = isSettings && found?.isFile() === true && found.size <= SETTINGS_BYTES_MAX;
       const text = isReadable ? await readFile(join(path, name), 'utf8').catch(() => '') : '';
       return {
         name,
         text,
-        isExecutable: found?.isFile() === true && (found.mode & 0o111) !== 0 && !/\.(?:json|sqlite|db)/.test(name),
+        isExecutable:
+          found?.isFile() === true &&
+          (found.mode & 0o111) !== 0 &&
+          !/\.(?:json|sqlite|db)/.test(name),
       };
     }),
   );
   const settings = entries.map(({ text }) => text).join('\n');
   return entries
     .filter(({ name }) => name !== sessions && name !== login)
-    .filter(({ name, isExecutable }) => isExecutable || SCRIPT.test(name) || settings.includes(`${basename(path)}/${name}`))
+    .filter(
+      ({ name, isExecutable }) =>
+        isExecutable || SCRIPT.test(name) || settings.includes(`${basename(path)}/${name}`),
+    )
     .map(({ name }) => name);
 }

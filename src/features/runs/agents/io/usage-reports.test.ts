@@ -5,7 +5,9 @@ it("reports a running agent's cost increase at once, but delays an update that o
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   const sent: unknown[] = [];
-  const reports = new UsageReports(async ({ cost, tokens }) => void sent.push([cost, tokens].join()));
+  const reports = new UsageReports(
+    async ({ cost, tokens }) => void sent.push([cost, tokens].join()),
+  );
   for (const [tokens, cost] of [1, 2, 2].entries()) {
     reports.update({ cost, tokens, session: null });
     await vi.advanceTimersByTimeAsync(1);

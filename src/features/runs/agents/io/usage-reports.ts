@@ -1,4 +1,7 @@
-/** Reports what a running agent has used so far, so that an attempt that never returns a result is charged too. */
+/**
+ * Reports what a running agent has used so far, so that an attempt that never returns a result is
+ * charged too.
+ */
 import type { work } from '../../contracts/index.ts';
 
 const INTERVAL_MS = 1_000; // each report is a durable commit
@@ -16,13 +19,21 @@ export class UsageReports {
   }
 
   /**
-   * Reports a cost increase immediately, so that a crash cannot lose it. Other changes are reported at most once per interval.
+   * Reports a cost increase immediately, so that a crash cannot lose it. Other changes are reported
+   * at most once per interval.
    */
   update({ cost, isEstimate, tokens, session, model }: work.AgentUsage): void {
     const latest = this.#latest;
-    const isSameAmount = cost === latest.cost && isEstimate === latest.isEstimate && tokens === latest.tokens;
+    const isSameAmount =
+      cost === latest.cost && isEstimate === latest.isEstimate && tokens === latest.tokens;
     if (isSameAmount && session === latest.session && model === latest.model) return;
-    this.#latest = { cost, tokens, session, ...(isEstimate === true ? { isEstimate } : {}), ...(model && { model }) };
+    this.#latest = {
+      cost,
+      tokens,
+      session,
+      ...(isEstimate === true ? { isEstimate } : {}),
+      ...(model && { model }),
+    };
     if (this.#pause === undefined) this.#sendAndPause();
     else if ((cost ?? 0) > (latest.cost ?? 0)) this.#queue();
   }

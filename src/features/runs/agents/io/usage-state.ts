@@ -1,4 +1,6 @@
-/** The usage state that the per-program output parsers accumulate, and the helpers that they share. */
+/**
+ * The usage state that the per-program output parsers accumulate, and the helpers that they share.
+ */
 import { messageTail } from '../../contracts/questions.ts';
 import type { DecisionReader } from './decision-record.ts';
 import { object } from './json-fields.ts';
@@ -44,12 +46,19 @@ export function recordMessageParts(state: MutableUsage, content: unknown): void 
   if (Array.isArray(content)) for (const part of content) recordMessage(state, object(part)?.text);
 }
 
-/** Ignores what cannot be the name of a model, such as Claude Code's `<synthetic>` for a message of its own. */
+/**
+ * Ignores what cannot be the name of a model, such as Claude Code's `<synthetic>` for a message of
+ * its own.
+ */
 export function recordModel(state: MutableUsage, value: unknown): void {
   if (typeof value === 'string' && /^[\w@][!-~]{0,127}$/.test(value)) state.model = value;
 }
 
-export function recordError(state: MutableUsage, message: unknown, details: Omit<AgentError, 'message'> = {}): void {
+export function recordError(
+  state: MutableUsage,
+  message: unknown,
+  details: Omit<AgentError, 'message'> = {},
+): void {
   if (typeof message === 'string' && message.trim() !== '') {
     state.error = { message: message.trim().slice(0, MESSAGE_CHARS_MAX), ...details };
   }

@@ -6,9 +6,13 @@ import { outputTraits } from './output-formats.ts';
 import { usageReader } from './usage.ts';
 import { readUsage } from '../../../../../test/features/runs/read-usage.ts';
 
-const recorded = (name: string): string => readFileSync(new URL(`./recordings/${name}`, import.meta.url), 'utf8');
+const recorded = (name: string): string =>
+  readFileSync(new URL(`./recordings/${name}`, import.meta.url), 'utf8');
 
-const steps = (kind: 'claude-stream-json' | 'codex-jsonl' | 'gemini-json', name: string): (string | null)[] =>
+const steps = (
+  kind: 'claude-stream-json' | 'codex-jsonl' | 'gemini-json',
+  name: string,
+): (string | null)[] =>
   recorded(name)
     .split('\n')
     .map((line) => usageReader(kind).trajectory(line))
@@ -30,11 +34,20 @@ describe('usage reported by agents', () => {
 
   test('a claude killed before its result has tokens, but an unknown cost and no claim to be done', () => {
     const lines = recorded('claude.jsonl').split('\n').slice(0, 5).join('\n');
-    expect(readUsage('claude-stream-json', lines)).toMatchObject({ cost: null, tokens: 2300, saidDone: false });
+    expect(readUsage('claude-stream-json', lines)).toMatchObject({
+      cost: null,
+      tokens: 2300,
+      saidDone: false,
+    });
   });
 
   test('a resumed claude session reports only its new usage, and why it stopped', () => {
-    const model = { inputTokens: 1200, outputTokens: 60, cacheReadInputTokens: 0, cacheCreationInputTokens: 0 };
+    const model = {
+      inputTokens: 1200,
+      outputTokens: 60,
+      cacheReadInputTokens: 0,
+      cacheCreationInputTokens: 0,
+    };
     const result = {
       type: 'result',
       subtype: 'error_max_budget_usd',
@@ -44,14 +57,24 @@ describe('usage reported by agents', () => {
       usage: { input_tokens: 0, output_tokens: 0 },
       model_usage_since_last_result: { opus: { ...model, costUSD: 0.006 } },
     };
-    const said = { cost: 6000, tokens: 1260, saidDone: false, error: { message: 'Reached maximum budget ($0.001)' } };
+    const said = {
+      cost: 6000,
+      tokens: 1260,
+      saidDone: false,
+      error: { message: 'Reached maximum budget ($0.001)' },
+    };
     expect(readUsage('claude-stream-json', JSON.stringify(result))).toMatchObject(said);
   });
 
   test('until claude reports its cost, it is estimated from each answer once, by model and kind of token', () => {
     const answer = (id: string, model: string, usage: object, content: object[] = []) =>
       JSON.stringify({ type: 'assistant', message: { id, model, usage, content } });
-    const cached = { input_tokens: 1000, cache_creation_input_tokens: 2000, cache_read_input_tokens: 10_000, output_tokens: 1 };
+    const cached = {
+      input_tokens: 1000,
+      cache_creation_input_tokens: 2000,
+      cache_read_input_tokens: 10_000,
+      output_tokens: 1,
+    };
     const lines = [
       answer('a', 'claude-sonnet-4-5', cached, [{ type: 'text', text: 'x'.repeat(200) }]),
       answer('a', 'claude-sonnet-4-5', cached, [{ type: 'text', text: 'x'.repeat(200) }]),
@@ -67,10 +90,16 @@ describe('usage reported by agents', () => {
 
   test('opencode reports the tokens and cost of each step', () => {
     const tokens = { input: 1000, output: 100, reasoning: 20, cache: { read: 300, write: 4 } };
-    const step = (reason: string) => ({ type: 'step_finish', sessionID: 'ses_1', part: { reason, tokens, cost: 0.0045 } });
-    const stream = [step('tool-calls'), { type: 'text', part: { text: 'Done.' } }, step('stop')].map((event) =>
-      JSON.stringify(event),
-    );
+    const step = (reason: string) => ({
+      type: 'step_finish',
+      sessionID: 'ses_1',
+      part: { reason, tokens, cost: 0.0045 },
+    });
+    const stream = [
+      step('tool-calls'),
+      { type: 'text', part: { text: 'Done.' } },
+      step('stop'),
+    ].map((event) => JSON.stringify(event));
     expect(readUsage('opencode-jsonl', stream.join('\n'))).toMatchObject({
       cost: 9000,
       tokens: 2848,
@@ -81,7 +110,10 @@ describe('usage reported by agents', () => {
 
   test('opencode has an unknown cost for a model that it has no price for', () => {
     const step = { type: 'step_finish', part: { tokens: { total: 1100 }, cost: 0 } };
-    expect(readUsage('opencode-jsonl', JSON.stringify(step))).toMatchObject({ cost: null, tokens: 1100 });
+    expect(readUsage('opencode-jsonl', JSON.stringify(step))).toMatchObject({
+      cost: null,
+      tokens: 1100,
+    });
   });
 
   test('codex reports tokens, never a cost', () => {
@@ -108,8 +140,13 @@ describe('usage reported by agents', () => {
       };
       const all = from('2026-12-22T13:00:00.000Z');
       expect(all.at(-1)).toBe(first + second);
-      expect(new Set(all).size).toBe(1 + 8 + (kind === 'codex-jsonl' ? 2 : 0)); // each of its answers is seen
-      expect(from(kind === 'codex-jsonl' ? '2026-12-22T13:52:05.000Z' : '2026-12-22T13:45:00.000Z').at(-1)).toBe(second);
+      // Each of its answers is seen.
+      expect(new Set(all).size).toBe(1 + 8 + (kind === 'codex-jsonl' ? 2 : 0));
+      expect(
+        from(kind === 'codex-jsonl' ? '2026-12-22T13:52:05.000Z' : '2026-12-22T13:45:00.000Z').at(
+          -1,
+        ),
+      ).toBe(second);
     },
   );
 
@@ -138,30 +175,60 @@ describe('usage reported by agents', () => {
 
   test('a failed codex turn is not done and says why', () => {
     const stream = `${recorded('codex.jsonl')}{"type":"turn.failed","error":{"message":"usage limit reached"}}\n`;
-    expect(readUsage('codex-jsonl', stream)).toMatchObject({ saidDone: false, error: { message: 'usage limit reached' } });
+    expect(readUsage('codex-jsonl', stream)).toMatchObject({
+      saidDone: false,
+      error: { message: 'usage limit reached' },
+    });
   });
 
   test('gemini is read the same as a stream and as one document', () => {
     const stream = readUsage('gemini-json', recorded('gemini.jsonl'));
     const document = readUsage('gemini-json', recorded('gemini-document.txt'));
-    expect(stream).toMatchObject({ cost: null, tokens: 5120, saidDone: true, said: 'The off-by-one is fixed.' });
-    expect(document).toMatchObject({ cost: null, tokens: 6000, saidDone: true, said: 'The off-by-one is fixed.' });
+    expect(stream).toMatchObject({
+      cost: null,
+      tokens: 5120,
+      saidDone: true,
+      said: 'The off-by-one is fixed.',
+    });
+    expect(document).toMatchObject({
+      cost: null,
+      tokens: 6000,
+      saidDone: true,
+      said: 'The off-by-one is fixed.',
+    });
     expect(stream.session).toBe(document.session);
   });
 
   test('aider reports the cost of its whole session and rounded tokens', () => {
-    expect(readUsage('aider-text', recorded('aider.txt'))).toMatchObject({ cost: 54200, tokens: 26000, session: null });
+    expect(readUsage('aider-text', recorded('aider.txt'))).toMatchObject({
+      cost: 54200,
+      tokens: 26000,
+      session: null,
+    });
   });
 
   test('what is not reported is null, never 0', () => {
-    for (const kind of ['none', 'claude-stream-json', 'codex-jsonl', 'gemini-json', 'aider-text'] as const) {
-      expect(readUsage(kind, 'hello\n{"type":"result"}\nTokens: 3k sent, 1k received.\n').cost).toBeNull();
+    for (const kind of [
+      'none',
+      'claude-stream-json',
+      'codex-jsonl',
+      'gemini-json',
+      'aider-text',
+    ] as const) {
+      expect(
+        readUsage(kind, 'hello\n{"type":"result"}\nTokens: 3k sent, 1k received.\n').cost,
+      ).toBeNull();
     }
   });
 
   test("the list of an agent's actions has its tool calls and their arguments, without ids or timestamps", () => {
-    expect(steps('claude-stream-json', 'claude.jsonl')).toEqual(['Read {"file_path":"/w/parser.js"}']);
-    expect(steps('codex-jsonl', 'codex.jsonl')).toEqual(["bash -lc 'ls' -> 0", '[{"path":"parser.js","kind":"update"}]']);
+    expect(steps('claude-stream-json', 'claude.jsonl')).toEqual([
+      'Read {"file_path":"/w/parser.js"}',
+    ]);
+    expect(steps('codex-jsonl', 'codex.jsonl')).toEqual([
+      "bash -lc 'ls' -> 0",
+      '[{"path":"parser.js","kind":"update"}]',
+    ]);
     expect(steps('gemini-json', 'gemini.jsonl')).toEqual(['replace {"file_path":"parser.js"}']);
   });
 
@@ -171,7 +238,16 @@ describe('usage reported by agents', () => {
       fc.json(),
       fc
         .record({
-          type: fc.constantFrom('result', 'assistant', 'turn.completed', 'message', 'init', 'error', 'step_finish', 'end'),
+          type: fc.constantFrom(
+            'result',
+            'assistant',
+            'turn.completed',
+            'message',
+            'init',
+            'error',
+            'step_finish',
+            'end',
+          ),
           part: fc.jsonValue(),
           error: fc.jsonValue(),
           message: fc.jsonValue(),

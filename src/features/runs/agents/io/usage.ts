@@ -1,4 +1,7 @@
-/** Extracts cost, tokens, session id and errors from an agent program's output, one line at a time, with its format's parser. */
+/**
+ * Extracts cost, tokens, session id and errors from an agent program's output, one line at a time,
+ * with its format's parser.
+ */
 import { stripVTControlCharacters } from 'node:util';
 import type { work } from '../../contracts/index.ts';
 import { CallTally, type Pricing } from './cost/call-tally.ts';
@@ -14,15 +17,15 @@ export interface UsageReader {
   /** Has read the agent's messages, unless the format is `none`. */
   readonly decisions: DecisionReader;
   /**
-   * Describes the agent's action in this line for loop detection, without ids or timestamps so that repeats compare equal.
-   * Returns null if the line contains no action.
+   * Describes the agent's action in this line for loop detection, without ids or timestamps so that
+   * repeats compare equal. Returns null if the line contains no action.
    */
   trajectory(line: string): string | null;
 }
 
 /**
- * Creates the reader for an output format. `session` is the id that was assigned to the program, if any, and `given` has the texts
- * that the program may echo.
+ * Creates the reader for an output format. `session` is the id that was assigned to the program, if
+ * any, and `given` has the texts that the program may echo.
  */
 export function usageReader(
   kind: work.AgentSpec['usage'],
@@ -30,7 +33,11 @@ export function usageReader(
     session,
     pricing,
     given,
-  }: { readonly session?: string | undefined; readonly pricing?: Pricing; readonly given?: string } = {},
+  }: {
+    readonly session?: string | undefined;
+    readonly pricing?: Pricing;
+    readonly given?: string;
+  } = {},
 ): UsageReader {
   const state: MutableUsage = {
     cost: null,

@@ -1,14 +1,22 @@
 /**
- * Lets a run reach its worker again after their connection dropped. Each worker listens on a socket that is named after its
- * session. The run starts `skein worker` again, and that process relays its stdin and stdout to the socket.
+ * Lets a run reach its worker again after their connection dropped. Each worker listens on a socket
+ * that is named after its session. The run starts `skein worker` again, and that process relays its
+ * stdin and stdout to the socket.
  */
 import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import { finished } from 'node:stream/promises';
-import { privateSocketPath, socketHome, type TwoWayStream } from '../../../../runtime/embedded/index.ts';
+import {
+  privateSocketPath,
+  socketHome,
+  type TwoWayStream,
+} from '../../../../runtime/embedded/index.ts';
 
 /** Calls `onStreams` whenever the run comes back. Returns a function that stops listening. */
-export async function listenForRun(session: string, onStreams: (streams: TwoWayStream) => void): Promise<() => void> {
+export async function listenForRun(
+  session: string,
+  onStreams: (streams: TwoWayStream) => void,
+): Promise<() => void> {
   let current: Socket | undefined;
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     current?.destroy();
@@ -31,7 +39,10 @@ export async function findWorker(session: string): Promise<Socket | null> {
   );
 }
 
-/** Relays between the run and its worker until either is gone. The run sees the end only once the worker has cleaned up. */
+/**
+ * Relays between the run and its worker until either is gone. The run sees the end only once the
+ * worker has cleaned up.
+ */
 export async function relay({ readable, writable }: TwoWayStream, worker: Socket): Promise<void> {
   readable.pipe(worker);
   worker.pipe(writable, { end: false });

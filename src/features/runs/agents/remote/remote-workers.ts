@@ -1,17 +1,20 @@
 /**
- * The run's side of the connection to remote workers. Each worker machine runs `skein worker` in its own clone of the repository.
- * There an agent gets a private clone, its task and its limits, just as it would locally. Its change comes back as a git pack and
- * is applied to the attempt's local clone, from where it is collected, checked and landed as usual.
+ * The run's side of the connection to remote workers. Each worker machine runs `skein worker` in
+ * its own clone of the repository. There an agent gets a private clone, its task and its limits,
+ * just as it would locally. Its change comes back as a git pack and is applied to the attempt's
+ * local clone, from where it is collected, checked and landed as usual.
  *
  *   work.workspace (local) ─▶ work.agent ─ remote slot free? ─▶ send base ─▶ clone, run agent ─▶ return change
  *                                        └ no: run locally                   (on the worker)     └▶ apply to the local clone
  *
- * The `do` field names a message (see worker.ts). This side sends `keep` with the base commit, and then `try`. The worker
- * prepares the clone and answers `ready`. After `go` it starts the agent, and it ends with `done` or `failed`. Before `go`, an
- * attempt on a slow worker can be moved to an idle machine ("stolen").
+ * The `do` field names a message (see worker.ts). This side sends `keep` with the base commit, and
+ * then `try`. The worker prepares the clone and answers `ready`. After `go` it starts the agent,
+ * and it ends with `done` or `failed`. Before `go`, an attempt on a slow worker can be moved to an
+ * idle machine ("stolen").
  *
- * A lost connection is followed by a new one to the same worker, if that still runs. Its attempts wait for that only after a
- * sleep of this machine. Otherwise the fault is the worker's or the network's, and they restart elsewhere at once.
+ * A lost connection is followed by a new one to the same worker, if that still runs. Its attempts
+ * wait for that only after a sleep of this machine. Otherwise the fault is the worker's or the
+ * network's, and they restart elsewhere at once.
  */
 import type { work } from '../../contracts/index.ts';
 import {
@@ -35,10 +38,14 @@ const CONNECT_MS = 60_000; // allows for `npx` and a login over a slow link
 const CLOSE_MS = 15_000;
 /** The delay before reconnecting, and how long a faulty machine gets no attempts. */
 const RETRY_MS = 10_000;
-/** After a sleep, attempts wait for the network to return for as long as the sleep took, within these limits. */
+/**
+ * After a sleep, attempts wait for the network to return for as long as the sleep took, within
+ * these limits.
+ */
 const WAKE_MS_MIN = 30_000;
 const WAKE_MS_MAX = 300_000;
-const WATCH_MS = 100; // how often a remote attempt is checked for a halt, and for whether it should be stolen
+// How often a remote attempt is checked for a halt, and for whether it should be stolen.
+const WATCH_MS = 100;
 
 type Ended = FromWorker & { readonly do: 'done' | 'failed' };
 
@@ -76,7 +83,10 @@ export class Machine {
   readonly #sandbox: work.RunSpec['sandbox'];
   readonly #attempts = new Map<number, PendingAttempt>();
   #session: Session | null = null;
-  /** The connection that was lost. Closing it could end the worker, so it stays until the next one is made. */
+  /**
+   * The connection that was lost. Closing it could end the worker, so it stays until the next one
+   * is made.
+   */
   #lostStream: CommandStream | null = null;
   #cancelWait: (() => void) | null = null;
   #nextAttemptId = 1;
@@ -101,7 +111,9 @@ export class Machine {
     return performance.now() < this.#pausedUntil ? 0 : this.places - this.#attempts.size;
   }
 
-  /** Connects to the worker. Rejects with an `ActivityError` that explains why it cannot be used. */
+  /**
+   * Connects to the worker. Rejects with an `ActivityError` that explains why it cannot be used.
+   */
   async connect(): Promise<void> {
     const stream = commandStream(machineCommand(this.name));
     const hello = Promise.withResolvers<FromWorker & { do: 'hello' }>();
@@ -122,11 +134,15 @@ export class Machine {
       },
     });
 
-    const cancelTimeout = afterAwake(CONNECT_MS, () => fail(`no response within ${CONNECT_MS / 1000} s`));
+    const cancelTimeout = afterAwake(CONNECT_MS, () =>
+      fail(`no response within ${CONNECT_MS / 1000} s`),
+    );
     try {
       const { version, places, sandbox, tips, session: id } = await hello.promise;
       if (version !== this.#version) {
-        throw new Error(`it has skein ${version} and this machine has ${this.#version}; install the same version on both`);
+        throw new Error(
+          `it has skein ${version} and this machine has ${this.#version}; install the same version on both`,
+        );
       }
       if (this.#sandbox === 'full' && sandbox !== 'full') {
         throw new Error(
@@ -165,7 +181,9 @@ export class Machine {
       return;
     }
     if (message.do === 'memory') {
-      return void pending?.askMemory(message.request).then((answer) => line.send({ do: 'answer', call: message.call, answer }));
+      return void pending
+        ?.askMemory(message.request)
+        .then((answer) => line.send({ do: 'answer', call: message.call, answer }));
     }
     this.#attempts.delete(message.id);
     pending?.resolve(message, body);
@@ -180,8 +198,11 @@ export class Machine {
     };
 
     const shouldWait = sleptMs > 0 && session.id !== undefined;
-    if (shouldWait) this.#cancelWait = afterAwake(Math.min(Math.max(sleptMs, WAKE_MS_MIN), WAKE_MS_MAX), giveUp);
-    else giveUp();
+    if (shouldWait) {
+      this.#cancelWait = afterAwake(Math.min(Math.max(sleptMs, WAKE_MS_MIN), WAKE_MS_MAX), giveUp);
+    } else {
+      giveUp();
+    }
     this.#reconnect(shouldWait ? 0 : RETRY_MS);
   }
 
@@ -192,7 +213,10 @@ export class Machine {
     this.#lostStream = null;
   }
 
-  /** Ends attempts, which the run retries on any machine. The worker stops them if it is reached again. */
+  /**
+   * Ends attempts, which the run retries on any machine. The worker stops them if it is reached
+   * again.
+   */
   #interrupt(why: string, ids: readonly number[] = [...this.#attempts.keys()]): void {
     for (const id of ids) {
       this.#session?.line.send({ do: 'stop', id });
@@ -203,12 +227,15 @@ export class Machine {
 
   #reconnect(delayMs: number): void {
     if (this.#isClosed) return;
-    this.#reconnectTimer = setTimeout(() => void this.connect().catch(() => this.#reconnect(RETRY_MS)), delayMs).unref();
+    this.#reconnectTimer = setTimeout(
+      () => void this.connect().catch(() => this.#reconnect(RETRY_MS)),
+      delayMs,
+    ).unref();
   }
 
   /**
-   * Runs an attempt on the worker and returns its result, with the change as a git pack at the end of `body`. Returns null if the
-   * attempt was stolen before its agent started.
+   * Runs an attempt on the worker and returns its result, with the change as a git pack at the end
+   * of `body`. Returns null if the attempt was stolen before its agent started.
    */
   async runAttempt(
     { workspace, agent, limits }: Pick<ToWorker & { do: 'try' }, 'workspace' | 'agent' | 'limits'>,
@@ -229,7 +256,8 @@ export class Machine {
       channel.send({ do: 'go', id });
     };
 
-    // The attempt keeps its slot until the worker answers, even if it is stolen, so that a hung machine gets no more work.
+    // The attempt keeps its slot until the worker answers, even if it is stolen, so that a hung
+    // machine gets no more work.
     this.#attempts.set(id, {
       resolve: (message, body) => ended.resolve([message, body]),
       reject: ended.reject,
@@ -241,7 +269,9 @@ export class Machine {
     // Stop the attempt if a halt covers it, or give it up if another machine steals it.
     const watching = setInterval(() => {
       const isStopped = haltReason !== '' || io.signal.aborted;
-      if (isStopped && this.places === 0) return this.#interrupt(haltReason || 'the attempt was stopped', [id]);
+      if (isStopped && this.places === 0) {
+        return this.#interrupt(haltReason || 'the attempt was stopped', [id]);
+      }
       if (haltReason !== '') return;
       if ((haltReason = halted()) !== '') return stop();
       if (stage !== 'preparing' || io.signal.aborted || !isStolen()) return;
@@ -254,12 +284,12 @@ export class Machine {
     try {
       const neededCommits = [workspace.base, ...(workspace.from === null ? [] : [workspace.from])];
       const missing = neededCommits.filter((commit) => !tips.has(commit));
-      const packs = await Promise.all(missing.map((commit) => createPack(io, workspace.repository, commit, [...tips]))).catch(
-        (error: unknown) => {
-          this.#attempts.delete(id);
-          throw error;
-        },
-      );
+      const packs = await Promise.all(
+        missing.map((commit) => createPack(io, workspace.repository, commit, [...tips])),
+      ).catch((error: unknown) => {
+        this.#attempts.delete(id);
+        throw error;
+      });
       for (const [i, pack] of packs.entries()) {
         channel.send({ do: 'keep' }, pack);
         tips.add(missing[i]!);
@@ -273,13 +303,18 @@ export class Machine {
       const [message, body] = (await ended.promise) ?? [];
       if (message?.do === 'done') return { done: message, body: body! };
 
-      // The attempt did not succeed, perhaps because the worker could not store these commits, so send them again next time.
+      // The attempt did not succeed, perhaps because the worker could not store these commits, so
+      // send them again next time.
       for (const commit of missing) tips.delete(commit);
       // There is no message if the attempt was stolen.
       if (message === undefined) return null;
       // An interruption that this side did not request suggests a faulty machine.
-      if (message.interrupted && haltReason === '' && !io.signal.aborted) this.#pausedUntil = performance.now() + RETRY_MS;
-      if (message.interrupted) throw new InterruptedError(haltReason === '' ? message.detail : haltReason);
+      if (message.interrupted && haltReason === '' && !io.signal.aborted) {
+        this.#pausedUntil = performance.now() + RETRY_MS;
+      }
+      if (message.interrupted) {
+        throw new InterruptedError(haltReason === '' ? message.detail : haltReason);
+      }
       throw new ActivityError(`on ${this.name}: ${message.detail}`, message);
     } finally {
       clearInterval(watching);
@@ -309,14 +344,19 @@ export class Machines {
     this.#machines = machines;
   }
 
-  /** Connects to all machines or to none, because a named machine that is unavailable is an error that the user should see. */
+  /**
+   * Connects to all machines or to none, because a named machine that is unavailable is an error
+   * that the user should see.
+   */
   static async open(
     names: readonly string[],
     { version, sandbox }: { readonly version: string; readonly sandbox: work.RunSpec['sandbox'] },
   ): Promise<Outcome<Machines>> {
     const all = new Machines(names.map((name) => new Machine(name, version, sandbox)));
     const tried = await Promise.allSettled(all.#machines.map((machine) => machine.connect()));
-    const problems = tried.flatMap((one) => (one.status === 'rejected' ? [(one.reason as Error).message] : []));
+    const problems = tried.flatMap((one) =>
+      one.status === 'rejected' ? [(one.reason as Error).message] : [],
+    );
     if (problems.length === 0) return { ok: true, value: all };
     await all.close();
     const next = 'run skein doctor on that machine, in its clone of this repository';
@@ -328,9 +368,14 @@ export class Machines {
     return this.#machines.reduce((sum, { places }) => sum + places, 0);
   }
 
-  /** Returns the machine with the most free slots, apart from `except`, or null if none has a free slot. */
+  /**
+   * Returns the machine with the most free slots, apart from `except`, or null if none has a free
+   * slot.
+   */
   free(except: ReadonlySet<Machine>): Machine | null {
-    const [emptiest] = this.#machines.filter((machine) => !except.has(machine)).toSorted((a, b) => b.free - a.free);
+    const [emptiest] = this.#machines
+      .filter((machine) => !except.has(machine))
+      .toSorted((a, b) => b.free - a.free);
     return emptiest !== undefined && emptiest.free > 0 ? emptiest : null;
   }
 

@@ -1,10 +1,12 @@
 /**
- * Implements `skein worker`, which runs agents for a run on another machine. Each agent works in a private clone of this
- * machine's repository, and its change is sent back as a git pack. No checks run here and nothing lands here. When the connection
- * closes, the worker removes everything that it created.
+ * Implements `skein worker`, which runs agents for a run on another machine. Each agent works in a
+ * private clone of this machine's repository, and its change is sent back as a git pack. No checks
+ * run here and nothing lands here. When the connection closes, the worker removes everything that
+ * it created.
  *
- * While the run is silent, its agents are suspended. Its machine may only be asleep, so their work is kept, but no halt or cost
- * limit could reach them. If the connection drops meanwhile, the worker waits for the run to reattach (see reattach.ts).
+ * While the run is silent, its agents are suspended. Its machine may only be asleep, so their work
+ * is kept, but no halt or cost limit could reach them. If the connection drops meanwhile, the
+ * worker waits for the run to reattach (see reattach.ts).
  */
 import { randomUUID } from 'node:crypto';
 import type { work } from '../../contracts/index.ts';
@@ -38,7 +40,10 @@ export type ToWorker =
   /** Comes with a git pack of a base commit, which the worker stores for later clones. */
   | { readonly do: 'keep' }
   | {
-      /** Starts an attempt: the worker prepares a clone, answers `ready`, and runs the agent after `go`. */
+      /**
+       * Starts an attempt: the worker prepares a clone, answers `ready`, and runs the agent after
+       * `go`.
+       */
       readonly do: 'try';
       readonly id: number;
       readonly workspace: work.WorkspacePayload;
@@ -69,11 +74,19 @@ export type FromWorker =
   | { readonly do: 'ready'; readonly id: number }
   /** What a running agent has used so far. */
   | { readonly do: 'usage'; readonly id: number; readonly usage: work.AgentUsage }
-  /** An agent's request to the run's shared memory store. The reply is an `answer` message with the same `call` number. */
-  | { readonly do: 'memory'; readonly id: number; readonly call: number; readonly request: ControlRequest }
   /**
-   * The attempt has ended. The body has the agent's output (`printed` bytes), its transcript (`transcript` bytes) and the pack of
-   * its change.
+   * An agent's request to the run's shared memory store. The reply is an `answer` message with the
+   * same `call` number.
+   */
+  | {
+      readonly do: 'memory';
+      readonly id: number;
+      readonly call: number;
+      readonly request: ControlRequest;
+    }
+  /**
+   * The attempt has ended. The body has the agent's output (`printed` bytes), its transcript
+   * (`transcript` bytes) and the pack of its change.
    */
   | {
       readonly do: 'done';
@@ -94,20 +107,26 @@ export type FromWorker =
       readonly interrupted: boolean;
     };
 
-// Prefix of the names under which other machines' runs are kept here. It separates them from this repository's own, numbered
-// runs.
+// Prefix of the names under which other machines' runs are kept here. It separates them from this
+// repository's own, numbered runs.
 const PREFIX = 'for-';
 
-/** How long suspended agents are kept for a run whose connection has dropped. This covers a long weekend. */
+/**
+ * How long suspended agents are kept for a run whose connection has dropped. This covers a long
+ * weekend.
+ */
 const REATTACH_MS_MAX = 4 * 24 * 60 * 60 * 1000;
 
 /**
- * The screening rules that the worker reports, because only it can detect their violations. The run's machine finds all other
- * violations itself when it screens the change.
+ * The screening rules that the worker reports, because only it can detect their violations. The
+ * run's machine finds all other violations itself when it screens the change.
  */
 const WORKER_ONLY_RULES: ReadonlySet<string> = new Set(['unsafe-path', 'too-large', 'secret']);
 
-/** Serves the run at the other end of `stream` until the connection closes. `top` is the root of this machine's repository. */
+/**
+ * Serves the run at the other end of `stream` until the connection closes. `top` is the root of
+ * this machine's repository.
+ */
 export async function workFor(
   top: string,
   stream: TwoWayStream,
@@ -148,7 +167,9 @@ export async function workFor(
   const channel = new MachineConnection<FromWorker, ToWorker>(stream, {
     onMessage: (message, pack) => {
       if (message.do === 'reattach') return void relayTo(message.session);
-      if (message.do === 'stop' && message.over !== undefined) return limitStops.get(message.id)?.(message.over);
+      if (message.do === 'stop' && message.over !== undefined) {
+        return limitStops.get(message.id)?.(message.over);
+      }
       if (message.do === 'stop') return aborters.get(message.id)?.abort();
       if (message.do === 'go') return confirmations.get(message.id)?.();
       if (message.do === 'answer') return answers.get(message.call)?.(message.answer);
@@ -177,12 +198,14 @@ export async function workFor(
     onSilence: (isSilent) => {
       isRunSilent = isSilent;
       suspendAwakeClock(isSilent);
-      for (const openRun of openRuns.values()) void openRun.then((run) => run.suspend(isRunSilent)).catch(() => {});
+      for (const openRun of openRuns.values()) {
+        void openRun.then((run) => run.suspend(isRunSilent)).catch(() => {});
+      }
     },
   });
 
-  // The activity functions of each run that is served here, by run name. These runs are "unrecorded": their records are kept only
-  // on the run's own machine.
+  // The activity functions of each run that is served here, by run name. These runs are
+  // "unrecorded": their records are kept only on the run's own machine.
   const openRuns = new Map<string, ReturnType<typeof openUnrecordedRun>>();
   /** The id of each running attempt, by its workspace. */
   const attemptIds = new Map<string, number>();
@@ -208,7 +231,8 @@ export async function workFor(
     if (!signal.aborted) await promise;
   };
 
-  // Runs one attempt and sends `done` or `failed`. `basesStored` resolves when the base commits received so far are stored.
+  // Runs one attempt and sends `done` or `failed`. `basesStored` resolves when the base commits
+  // received so far are stored.
   const runAttempt = async (
     message: ToWorker & { do: 'try' },
     basesStored: Promise<void>,
@@ -222,14 +246,19 @@ export async function workFor(
     try {
       let openRun = openRuns.get(run);
       if (openRun === undefined) {
-        openRuns.set(run, (openRun = openUnrecordedRun(top, run, { limits, passEnv, onUsage, askMemory })));
+        openRuns.set(
+          run,
+          (openRun = openUnrecordedRun(top, run, { limits, passEnv, onUsage, askMemory })),
+        );
       }
       const { table, io: sharedIo, pool } = await openRun;
       limitStops.set(id, (over) => pool.stop(agent, over));
       const io: ActivityIo = { ...sharedIo, signal, idempotencyKey: `${run}/${id}` };
 
       await basesStored.catch((cause: Error) => {
-        throw new InterruptedError(`the base commit could not be stored on the worker: ${cause.message}`);
+        throw new InterruptedError(
+          `the base commit could not be stored on the worker: ${cause.message}`,
+        );
       });
       const { path } = await table['work.workspace']({ ...workspace, ...localFields }, io);
       await waitForGo(id, signal);
@@ -238,10 +267,16 @@ export async function workFor(
         throw new InterruptedError('the attempt was stopped before its agent started');
       }
 
-      // Rewrite paths in the agent's arguments from the run's repository to this machine's repository.
-      const argv = agent.agent.argv.map((word) => word.replaceAll(`${agent.repository}/`, `${top}/`));
+      // Rewrite paths in the agent's arguments from the run's repository to this machine's
+      // repository.
+      const argv = agent.agent.argv.map((word) =>
+        word.replaceAll(`${agent.repository}/`, `${top}/`),
+      );
       attemptIds.set(path, id);
-      const working = table['work.agent']({ ...agent, ...localFields, agent: { ...agent.agent, argv }, workspace: path }, io);
+      const working = table['work.agent'](
+        { ...agent, ...localFields, agent: { ...agent.agent, argv }, workspace: path },
+        io,
+      );
       const result = await working.finally(() => attemptIds.delete(path));
       const transcript = takeTranscript({ ...agent, ...localFields });
 
@@ -250,14 +285,26 @@ export async function workFor(
         { ...localFields, task: agent.task.id, fence, workspace: path, base, spec: agent.task },
         io,
       );
-      if (taken === null) throw new InterruptedError('the workspace was removed before the change could be collected');
+      if (taken === null) {
+        throw new InterruptedError(
+          'the workspace was removed before the change could be collected',
+        );
+      }
 
       const printed = result.output === null ? Buffer.alloc(0) : await io.blobs.get(result.output);
       const change = await createPack(io, top, taken.commit, [base]);
       const violations = taken.violations.filter(({ rule }) => WORKER_ONLY_RULES.has(rule));
       const sizes = { printed: printed.length, transcript: transcript.length };
       channel.send(
-        { do: 'done', id, result, change: taken.commit, violations, ...(taken.leftOut && { leftOut: taken.leftOut }), ...sizes },
+        {
+          do: 'done',
+          id,
+          result,
+          change: taken.commit,
+          violations,
+          ...(taken.leftOut && { leftOut: taken.leftOut }),
+          ...sizes,
+        },
         Buffer.concat([printed, transcript, change]),
       );
 
@@ -272,7 +319,14 @@ export async function workFor(
     }
   };
 
-  channel.send({ do: 'hello', version, places: defaultConcurrency().agentsMax, sandbox, tips, session });
+  channel.send({
+    do: 'hello',
+    version,
+    places: defaultConcurrency().agentsMax,
+    sandbox,
+    tips,
+    session,
+  });
   await disconnected.promise;
 
   clearTimeout(reattachTimer);

@@ -1,6 +1,7 @@
 /**
- * Executes the passes of a baseline. The first runs the checks on the unchanged tree, and later ones repeat its failures.
- * Each check's verdict is saved when it finishes, so a resumed run continues where it stopped.
+ * Executes the passes of a baseline. The first runs the checks on the unchanged tree, and later
+ * ones repeat its failures. Each check's verdict is saved when it finishes, so a resumed run
+ * continues where it stopped.
  */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -12,7 +13,10 @@ import { withPrerequisites } from './selection/static-checks.ts';
 import { textCache, verdictKey } from './verdict-cache.ts';
 import { summarizeVerdict, type Verdict } from './verdicts.ts';
 
-/** The saved state of a pass. `problem` and `notes` describe the checkout, and are absent until all its checks have finished. */
+/**
+ * The saved state of a pass. `problem` and `notes` describe the checkout, and are absent until all
+ * its checks have finished.
+ */
 interface Saved extends Partial<RunChecks> {
   readonly verdicts: readonly Verdict[];
 }
@@ -31,11 +35,18 @@ export class BaselineRuns {
   }
 
   /**
-   * Runs the checks once in a fresh checkout, skipping those that the pass named `label` finished in an earlier session. The first
-   * pass has the `cached` verdict of each check, or null, and reports the others to the `onVerdict` listener. Any other runs alone.
+   * Runs the checks once in a fresh checkout, skipping those that the pass named `label` finished
+   * in an earlier session. The first pass has the `cached` verdict of each check, or null, and
+   * reports the others to the `onVerdict` listener. Any other runs alone.
    */
-  async pass(label: string, specs: readonly work.CheckSpec[], cached?: readonly (Verdict | null)[]): Promise<RunChecks> {
-    if (cached?.every((verdict) => verdict !== null)) return { verdicts: cached, notes: [], problem: null };
+  async pass(
+    label: string,
+    specs: readonly work.CheckSpec[],
+    cached?: readonly (Verdict | null)[],
+  ): Promise<RunChecks> {
+    if (cached?.every((verdict) => verdict !== null)) {
+      return { verdicts: cached, notes: [], problem: null };
+    }
 
     const store = textCache(this.#directory);
     const key = verdictKey([label, ...(await this.#checks.keys(this.#payload, specs, this.#io))]);
@@ -60,7 +71,13 @@ export class BaselineRuns {
     };
     let ran: RunChecks;
     try {
-      ran = await this.#checks.runFresh({ ...this.#payload, serial: cached === undefined }, needed, label, this.#io, onVerdict);
+      ran = await this.#checks.runFresh(
+        { ...this.#payload, serial: cached === undefined },
+        needed,
+        label,
+        this.#io,
+        onVerdict,
+      );
     } finally {
       await saving;
     }
@@ -70,27 +87,41 @@ export class BaselineRuns {
   }
 
   /**
-   * Returns the checks without a verdict, and those that they may need. A job runs whole, unless its tests are cached and it only
-   * lacks an optional step, such as an upload that never works here.
+   * Returns the checks without a verdict, and those that they may need. A job runs whole, unless
+   * its tests are cached and it only lacks an optional step, such as an upload that never works
+   * here.
    */
-  async #neededChecks(specs: readonly work.CheckSpec[], done: ReadonlyMap<string, Verdict>): Promise<work.CheckSpec[]> {
+  async #neededChecks(
+    specs: readonly work.CheckSpec[],
+    done: ReadonlyMap<string, Verdict>,
+  ): Promise<work.CheckSpec[]> {
     const open = specs.filter(({ name }) => !done.has(name));
     const hasCachedTests = (job: string): boolean =>
-      specs.some(({ name, step, kind }) => step?.job === job && kind === 'tests' && done.get(name)?.cached === true);
+      specs.some(
+        ({ name, step, kind }) =>
+          step?.job === job && kind === 'tests' && done.get(name)?.cached === true,
+      );
     const wholeJobs = open.flatMap(({ step, optional }) =>
       step === undefined || (optional && hasCachedTests(step.job)) ? [] : step.job,
     );
-    const prerequisites = await withPrerequisites(specs, (spec) => open.includes(spec), this.#payload, this.#io);
+    const prerequisites = await withPrerequisites(
+      specs,
+      (spec) => open.includes(spec),
+      this.#payload,
+      this.#io,
+    );
     return specs.filter((spec) => {
       if (open.includes(spec)) return true;
-      if (spec.step !== undefined) return wholeJobs.includes(spec.step.job) || prerequisites.includes(spec);
+      if (spec.step !== undefined) {
+        return wholeJobs.includes(spec.step.job) || prerequisites.includes(spec);
+      }
       return prerequisites.includes(spec) && mayBeNeeded(spec, done.get(spec.name)!);
     });
   }
 
   /**
-   * Deletes the saved passes, once the baseline is complete. The baseline is only taken again if something has changed, so the
-   * passes must not be reused.
+   * Deletes the saved passes, once the baseline is complete. The baseline is only taken again if
+   * something has changed, so the passes must not be reused.
    */
   discard(): Promise<void> {
     return rm(this.#directory, { recursive: true, force: true });
@@ -98,9 +129,10 @@ export class BaselineRuns {
 }
 
 /**
- * Whether a finished check must run again, because it may have built files that later checks need and that the new checkout
- * lacks. A check that ran tests (it has `counts`, or its command says so) is not repeated. If a later check needed its output and
- * fails, baseline.ts corrects that when it reruns the failing checks.
+ * Whether a finished check must run again, because it may have built files that later checks need
+ * and that the new checkout lacks. A check that ran tests (it has `counts`, or its command says so)
+ * is not repeated. If a later check needed its output and fails, baseline.ts corrects that when it
+ * reruns the failing checks.
  */
 function mayBeNeeded({ command }: work.CheckSpec, { counts }: Verdict): boolean {
   return mayBuild(command) && counts === null && !/test|spec/i.test(command);

@@ -7,7 +7,14 @@ import { runChecks } from './retry.ts';
 import type { Verdict } from './verdicts.ts';
 
 /** Its verdict tells only how the checkout was prepared, and is cached like any other. */
-const NO_OP: work.CheckSpec = { name: 'postinstall', command: ':', directory: '', kind: 'build', timeout: 60_000, source: '' };
+const NO_OP: work.CheckSpec = {
+  name: 'postinstall',
+  command: ':',
+  directory: '',
+  kind: 'build',
+  timeout: 60_000,
+  source: '',
+};
 
 export async function brokenPostinstall(
   checks: Checks,
@@ -18,22 +25,30 @@ export async function brokenPostinstall(
   const failures = after?.postinstall?.filter(({ problem }) => problem !== null) ?? [];
   if (failures.length === 0 || payload.sandbox !== 'full') return { broken: [], added: [] };
 
-  // A baseline that is taken on demand may consist of the change's own verdicts. A baseline that names no scripts says
-  // nothing about them.
+  // A baseline that is taken on demand may consist of the change's own verdicts. A baseline that
+  // names no scripts says nothing about them.
   let tree = payload.baseOnDemand?.tree;
   if (before?.postinstall === undefined && payload.single !== undefined) {
-    tree ??= (await readCommit(io, payload.single.parent, { cwd: payload.repository, asUser: true })).tree;
+    tree ??= (
+      await readCommit(io, payload.single.parent, { cwd: payload.repository, asUser: true })
+    ).tree;
   }
   const base = tree === undefined ? undefined : { ...payload, tree, installOnline: false };
   const request = { checks: [NO_OP], serial: false, unstable: [], blames: () => false };
-  const onBase = base === undefined ? before : (await runChecks(checks, base, request, io)).results[0]?.verdict;
-  const problems = new Map(onBase?.postinstall?.map(({ manifest, problem }) => [manifest, problem]));
+  const onBase =
+    base === undefined ? before : (await runChecks(checks, base, request, io)).results[0]?.verdict;
+  const problems = new Map(
+    onBase?.postinstall?.map(({ manifest, problem }) => [manifest, problem]),
+  );
   const describe = (onBaseIs: null | undefined, history: string): string[] =>
     failures.flatMap(({ manifest, problem }) =>
       problems.get(manifest) === onBaseIs ? `postinstall of ${manifest} ${history} ${problem}` : [],
     );
   return {
-    broken: describe(null, 'works without the change, but now').map((detail) => ({ rule: 'check-could-not-run', detail })),
+    broken: describe(null, 'works without the change, but now').map((detail) => ({
+      rule: 'check-could-not-run',
+      detail,
+    })),
     // A new script may only lack the network, so a person decides.
     added: describe(undefined, 'is new, and').map((detail) => ({ kind: 'unusable-check', detail })),
   };

@@ -1,15 +1,16 @@
 /**
- * Implements the `work.check` activity, which checks a candidate tree before it lands. It runs three groups of checks:
+ * Implements the `work.check` activity, which checks a candidate tree before it lands. It runs
+ * three groups of checks:
  * - the repository's checks ("shared"), which are compared with the baseline;
  * - the commands that the candidate's own tasks list (`taskChecks`), which must pass;
  * - the commands of tasks that have already landed (`guards`), which must pass too.
  *
- * The comparison with the baseline is the "landing rule", injected as `judge`. The class `Judge` applies it, and is unrelated to
- * a goal's judge.
+ * The comparison with the baseline is the "landing rule", injected as `judge`. The class `Judge`
+ * applies it, and is unrelated to a goal's judge.
  *
- * "Unstable" checks and tests gave different results on the same tree. "Earlier tests" are the old versions of tests that a
- * landed change edited. Later changes must still pass those versions. An "unusable" check cannot show whether a change made
- * things worse.
+ * "Unstable" checks and tests gave different results on the same tree. "Earlier tests" are the old
+ * versions of tests that a landed change edited. Later changes must still pass those versions. An
+ * "unusable" check cannot show whether a change made things worse.
  */
 import type { work } from '../../contracts/index.ts';
 import { truncate } from '../../../../core/kernel/truncate.ts';
@@ -42,10 +43,19 @@ import { withSpecs } from '../../../../migrations/features/runs/checks/io/stored
 export interface CheckRules {
   readonly judge: LandingRule;
   /** Formats the feedback that an agent gets about a rejected change. */
-  readonly failureText: (violations: readonly work.Violation[], verdicts: readonly work.CheckVerdict[]) => string;
+  readonly failureText: (
+    violations: readonly work.Violation[],
+    verdicts: readonly work.CheckVerdict[],
+  ) => string;
   /** Verifies a change further after it has passed the landing rule. */
-  readonly examine?: (accepted: Accepted, onProgress: (soFar: Examined, stage: Stage) => void) => Promise<Examined>;
-  /** Returns what records the coverage of the change while these checks run on it, if anything is to be recorded. */
+  readonly examine?: (
+    accepted: Accepted,
+    onProgress: (soFar: Examined, stage: Stage) => void,
+  ) => Promise<Examined>;
+  /**
+   * Returns what records the coverage of the change while these checks run on it, if anything is to
+   * be recorded.
+   */
   readonly probe?: (checks: readonly work.CheckSpec[]) => Promise<CoverageProbe | undefined>;
   /** Called if the checks start on a base that is taken on demand. */
   readonly onBase?: (() => void) | undefined;
@@ -53,10 +63,16 @@ export interface CheckRules {
   readonly onProgress?: ((result: work.CheckResult, stage: Stage) => void) | undefined;
 }
 
-/** At `reviewed`, the reasons for review are known. At `verified`, only the strength of the tests is still to be measured. */
+/**
+ * At `reviewed`, the reasons for review are known. At `verified`, only the strength of the tests is
+ * still to be measured.
+ */
 export type Stage = 'reviewed' | 'verified';
 
-/** A change that has passed the landing rule. `compared` has each shared check's verdicts before and after the change. */
+/**
+ * A change that has passed the landing rule. `compared` has each shared check's verdicts before and
+ * after the change.
+ */
 export interface Accepted {
   readonly payload: work.CheckPayload;
   readonly compared: readonly Compared[];
@@ -95,7 +111,10 @@ const VERIFIED_MAX = 10;
 const REASONS_MAX = 20;
 const DETAIL_MAX = 400;
 
-export function checkActivity(checks: Checks, rules: CheckRules): ActivityFunction<work.CheckPayload, work.CheckResult> {
+export function checkActivity(
+  checks: Checks,
+  rules: CheckRules,
+): ActivityFunction<work.CheckPayload, work.CheckResult> {
   return async (given, io) => {
     const stored = withSpecs(await readVerdicts(io.blobs, given.baseline), given.checks);
     // If the run has no checks so far, `firstChecks` looks for any that this change introduces.
@@ -106,7 +125,12 @@ export function checkActivity(checks: Checks, rules: CheckRules): ActivityFuncti
     // The failures of a check that the change must repair are all in question.
     const before = (name: string): Verdict | undefined =>
       stored.find(({ check }) => check === name && !given.mends.includes(name));
-    const runs = await CheckRuns.start(checks, given, { checks: all, redetect: true, serial: given.serial, probe, before }, io);
+    const runs = await CheckRuns.start(
+      checks,
+      given,
+      { checks: all, redetect: true, serial: given.serial, probe, before },
+      io,
+    );
     if (given.baseOnDemand === undefined) {
       const renewed = await renewTextBaseline(checks, given, { stored, change: runs.measured }, io);
       return judgeRuns(checks, rules, given, renewed, runs, io);
@@ -114,7 +138,12 @@ export function checkActivity(checks: Checks, rules: CheckRules): ActivityFuncti
 
     const { tree, isNeeded } = given.baseOnDemand;
     const demand = { change: runs.measured, isNeeded, onStart: rules.onBase };
-    const base = await baselineOnDemand(checks, { ...given, tree, installOnline: false }, demand, io);
+    const base = await baselineOnDemand(
+      checks,
+      { ...given, tree, installOnline: false },
+      demand,
+      io,
+    );
     const payload = {
       ...given,
       baseline: base.blob,
@@ -122,8 +151,12 @@ export function checkActivity(checks: Checks, rules: CheckRules): ActivityFuncti
       unusable: base.unusable?.map(({ check }) => check) ?? [],
     };
     const baseline = withSpecs(await readVerdicts(io.blobs, base.blob), given.checks);
-    const onProgress: CheckRules['onProgress'] = (result, stage) => rules.onProgress?.({ ...result, base }, stage);
-    return { ...(await judgeRuns(checks, { ...rules, onProgress }, payload, baseline, runs, io)), base };
+    const onProgress: CheckRules['onProgress'] = (result, stage) =>
+      rules.onProgress?.({ ...result, base }, stage);
+    return {
+      ...(await judgeRuns(checks, { ...rules, onProgress }, payload, baseline, runs, io)),
+      base,
+    };
   };
 }
 
@@ -155,7 +188,9 @@ async function judgeRuns(
     unstable: payload.unstable,
     before: (check) => judge.before(check),
     blames: (verdict) =>
-      taskSpecs.some(({ spec }) => spec.name === verdict.check) ? verdict.status !== 'green' : judge.blames(verdict),
+      taskSpecs.some(({ spec }) => spec.name === verdict.check)
+        ? verdict.status !== 'green'
+        : judge.blames(verdict),
     async findOldFlakes(after) {
       const found = await findOldFlakes(checks, payload, { baseline: judge.baseline, after }, io);
       judge.unstable.push(...found);
@@ -163,43 +198,71 @@ async function judgeRuns(
     },
   });
 
-  const verdicts = measured.results.map(({ spec, verdict }): VerdictWithSpec => ({ ...verdict, spec, tree: payload.tree }));
+  const verdicts = measured.results.map(({ spec, verdict }): VerdictWithSpec => ({
+    ...verdict,
+    spec,
+    tree: payload.tree,
+  }));
   const diagnosis = new Diagnosis(payload, checks, io);
   const buildResult = async (violations: readonly work.Violation[]): Promise<work.CheckResult> => ({
     verdicts: await Promise.all(verdicts.map((verdict) => diagnosis.summarize(verdict))),
     violations,
     blob: await io.blobs.put(serializeVerdicts(verdicts)),
-    failure: violations.length === 0 ? '' : rules.failureText(violations, verdicts).slice(0, FAILURE_MAX),
+    failure:
+      violations.length === 0 ? '' : rules.failureText(violations, verdicts).slice(0, FAILURE_MAX),
   });
 
-  // `problem` means that the tree's dependencies could not be installed. If its manifest is `broken`, the change is rejected.
-  // Otherwise the change is reported as untested.
+  // `problem` means that the tree's dependencies could not be installed. If its manifest is
+  // `broken`, the change is rejected. Otherwise the change is reported as untested.
   const { problem } = measured;
-  if (problem?.kind === 'broken') return buildResult([{ rule: 'check-could-not-run', detail: problem.detail }]);
+  if (problem?.kind === 'broken') {
+    return buildResult([{ rule: 'check-could-not-run', detail: problem.detail }]);
+  }
   if (problem !== null) return { ...(await buildResult([])), untested: problem.detail };
 
   const shared = verdicts.filter(({ spec }) => isShared(spec));
   const taskVerdicts = verdicts.slice(shared.length);
-  const flaky = verdicts.flatMap((verdict) => [...(verdict.flaky ?? []), ...unstableFailures(verdict, judge.unstable)]);
+  const flaky = verdicts.flatMap((verdict) => [
+    ...(verdict.flaky ?? []),
+    ...unstableFailures(verdict, judge.unstable),
+  ]);
   const outcome = await judge.decide(shared, diagnosis);
   const violations = [
     ...outcome.violations,
     ...taskVerdicts.flatMap((verdict, at) => taskCheckViolation(verdict, taskSpecs[at]!.landed)),
   ];
-  if (violations.length > 0) return { ...(await buildResult(violations)), ...optionalList('flaky', flaky, FLAKY_MAX) };
+  if (violations.length > 0) {
+    return { ...(await buildResult(violations)), ...optionalList('flaky', flaky, FLAKY_MAX) };
+  }
 
   const passed = await buildResult([]);
   const summaries = [...passed.verdicts];
   for (const [at, pair] of outcome.compared.entries()) {
     const gaps = await comparisonGaps(pair, payload, io);
     if (pair.after !== null && testedNothing(pair.after)) continue;
-    if (at === 0) gaps.push(...postinstallProblems(verdicts[0]).map((text) => `generated code, because ${text}`));
-    if (gaps.length > 0) summaries[at] = { ...summaries[at]!, notCompared: truncate(gaps.join('; '), DETAIL_MAX) };
+    if (at === 0) {
+      gaps.push(
+        ...postinstallProblems(verdicts[0]).map((text) => `generated code, because ${text}`),
+      );
+    }
+    if (gaps.length > 0) {
+      summaries[at] = { ...summaries[at]!, notCompared: truncate(gaps.join('; '), DETAIL_MAX) };
+    }
   }
 
-  const flakes = await findNewFlakes(checks, payload, { verdicts, unstable: judge.unstable, collided: runs.collided }, io);
+  const flakes = await findNewFlakes(
+    checks,
+    payload,
+    { verdicts, unstable: judge.unstable, collided: runs.collided },
+    io,
+  );
   const ownChecks = taskVerdicts.filter((_, at) => taskSpecs[at]!.landed === null);
-  const reasons = [...added, ...outcome.review, ...(await untestedTaskChecks(ownChecks, diagnosis)), ...flakes.review];
+  const reasons = [
+    ...added,
+    ...outcome.review,
+    ...(await untestedTaskChecks(ownChecks, diagnosis)),
+    ...flakes.review,
+  ];
 
   const withFindings = (examined: Examined | undefined): work.CheckResult => {
     const review = limitReviewReasons([...reasons, ...(examined?.review ?? [])]);
@@ -207,7 +270,9 @@ async function judgeRuns(
       ...passed,
       verdicts: summaries.map((summary) => withNote(summary, examined?.checkNotes)),
       ...(review.length === 0 ? {} : { review }),
-      ...(outcome.unusable.length === 0 ? {} : { unusable: outcome.unusable.slice(0, REASONS_MAX) }),
+      ...(outcome.unusable.length === 0
+        ? {}
+        : { unusable: outcome.unusable.slice(0, REASONS_MAX) }),
       ...optionalList('verifiedBy', examined?.verifiedBy ?? [], VERIFIED_MAX),
       ...optionalList('newTests', examined?.newTests ?? [], VERIFIED_MAX),
       ...(examined?.failsWithout === true && { failsWithout: true }),
@@ -230,15 +295,27 @@ async function judgeRuns(
   );
   if (examined?.rejection !== undefined) return { ...passed, ...examined.rejection };
 
-  // The baseline that applies once this change has landed. It is returned only if it differs from the current baseline.
-  const nextBaseline = withEarlier(outcome.compared.flatMap(nextVerdict), examined?.earlier ?? earlier);
+  // The baseline that applies once this change has landed. It is returned only if it differs from
+  // the current baseline.
+  const nextBaseline = withEarlier(
+    outcome.compared.flatMap(nextVerdict),
+    examined?.earlier ?? earlier,
+  );
   const unusable = outcome.unusable.map(({ check }) => check);
-  const isSame = isSameBaseline(baseline, nextBaseline) && unusable.join('\n') === (payload.unusable ?? unusable).join('\n');
+  const isSame =
+    isSameBaseline(baseline, nextBaseline) &&
+    unusable.join('\n') === (payload.unusable ?? unusable).join('\n');
   if (isSame) return withFindings(examined);
-  return { ...withFindings(examined), next: { blob: await io.blobs.put(serializeVerdicts(nextBaseline)), unusable } };
+  return {
+    ...withFindings(examined),
+    next: { blob: await io.blobs.put(serializeVerdicts(nextBaseline)), unusable },
+  };
 }
 
-function withNote(verdict: work.VerdictSummary, notes: Examined['checkNotes'] = {}): work.VerdictSummary {
+function withNote(
+  verdict: work.VerdictSummary,
+  notes: Examined['checkNotes'] = {},
+): work.VerdictSummary {
   if (!Object.hasOwn(notes, verdict.check)) return verdict;
   const note = notes[verdict.check]!.slice(0, DETAIL_MAX);
   return { ...verdict, cause: verdict.cause === '' ? note : `${verdict.cause}; ${note}` };
@@ -247,8 +324,8 @@ function withNote(verdict: work.VerdictSummary, notes: Examined['checkNotes'] = 
 const isShared = ({ source }: work.CheckSpec): boolean => source !== TASK_SOURCE;
 
 /**
- * Returns the checks of the candidate tasks, then those of landed tasks, with each command only once. `landed` is the id of the
- * landed task, or null for a candidate's check.
+ * Returns the checks of the candidate tasks, then those of landed tasks, with each command only
+ * once. `landed` is the id of the landed task, or null for a candidate's check.
  */
 function taskCheckSpecs(
   { taskChecks, guards = [] }: work.CheckPayload,
@@ -271,62 +348,97 @@ function taskCheckSpecs(
   });
 }
 
-function taskCheckViolation({ check, status, cause }: Verdict, landed: string | null): work.Violation[] {
+function taskCheckViolation(
+  { check, status, cause }: Verdict,
+  landed: string | null,
+): work.Violation[] {
   if (status === 'green') return [];
-  const undoWarning = landed === null ? '' : `; this change would undo task ${landed}, which is finished`;
+  const undoWarning =
+    landed === null ? '' : `; this change would undo task ${landed}, which is finished`;
   return [{ rule: 'task-check-failed', detail: `${check}: ${cause || status}${undoWarning}` }];
 }
 
-async function untestedTaskChecks(verdicts: readonly VerdictWithSpec[], diagnosis: Diagnosis): Promise<work.ReviewReason[]> {
-  const problems = await Promise.all(verdicts.map((verdict) => diagnosis.diagnoseUntested(verdict, [])));
+async function untestedTaskChecks(
+  verdicts: readonly VerdictWithSpec[],
+  diagnosis: Diagnosis,
+): Promise<work.ReviewReason[]> {
+  const problems = await Promise.all(
+    verdicts.map((verdict) => diagnosis.diagnoseUntested(verdict, [])),
+  );
   return problems.flatMap((problem) =>
-    problem === null ? [] : { kind: 'unusable-check', detail: `${problem.check}: ${problem.cause}` },
+    problem === null
+      ? []
+      : { kind: 'unusable-check', detail: `${problem.check}: ${problem.cause}` },
   );
 }
 
 /**
- * Lists the checks and tests that were unstable in the baseline and fail on this tree. They do not count against the change, but
- * are reported.
+ * Lists the checks and tests that were unstable in the baseline and fail on this tree. They do not
+ * count against the change, but are reported.
  */
 function unstableFailures(verdict: Verdict, unstable: readonly string[]): string[] {
   if (verdict.status === 'green') return [];
   const { check } = verdict;
-  return [check, ...testsInState(verdict, 'fail').map((test) => `${check}: ${test}`)].filter((name) => unstable.includes(name));
+  return [check, ...testsInState(verdict, 'fail').map((test) => `${check}: ${test}`)].filter(
+    (name) => unstable.includes(name),
+  );
 }
 
 /**
- * Returns a check's verdict for the next baseline, or an empty list if the change removes the check.
+ * Returns a check's verdict for the next baseline, or an empty list if the change removes the
+ * check.
  *
- * The change was accepted, so any new failure was excused as flaky. It is recorded as a pass, or else later changes could break
- * that test unnoticed. A verdict with `persistent` failures is kept as it is: those were unstable in the baseline, and failed
- * every time on this tree.
+ * The change was accepted, so any new failure was excused as flaky. It is recorded as a pass, or
+ * else later changes could break that test unnoticed. A verdict with `persistent` failures is kept
+ * as it is: those were unstable in the baseline, and failed every time on this tree.
  */
 function nextVerdict({ before, after }: Compared): VerdictWithSpec[] {
   if (after === null) return [];
   const failing = testsInState(after, 'fail');
-  const excused = failing.filter((test) => before?.tests?.[test] === 'pass' || after.flaky?.includes(`${after.check}: ${test}`));
+  const excused = failing.filter(
+    (test) => before?.tests?.[test] === 'pass' || after.flaky?.includes(`${after.check}: ${test}`),
+  );
   if (before === null || after.status !== 'red' || after.persistent !== undefined) return [after];
   // The output names no tests, so the whole check was excused.
   if (before.status === 'green' && after.tests === null) return [{ ...before, spec: after.spec }];
   if (excused.length === 0) return [after];
-  const tests = { ...after.tests, ...Object.fromEntries(excused.map((test) => [test, 'pass' as const])) };
-  return [{ ...after, tests, counts: null, ...(excused.length === failing.length ? { status: before.status } : {}) }];
+  const tests = {
+    ...after.tests,
+    ...Object.fromEntries(excused.map((test) => [test, 'pass' as const])),
+  };
+  return [
+    {
+      ...after,
+      tests,
+      counts: null,
+      ...(excused.length === failing.length ? { status: before.status } : {}),
+    },
+  ];
 }
 
 /**
- * Stores the earlier tests in the baseline's first verdict. New earlier tests thus change the baseline, so a queued change that
- * was checked without them is checked again.
+ * Stores the earlier tests in the baseline's first verdict. New earlier tests thus change the
+ * baseline, so a queued change that was checked without them is checked again.
  */
-function withEarlier(verdicts: readonly VerdictWithSpec[], earlier: readonly EarlierTests[]): VerdictWithSpec[] {
+function withEarlier(
+  verdicts: readonly VerdictWithSpec[],
+  earlier: readonly EarlierTests[],
+): VerdictWithSpec[] {
   return verdicts.map(({ earlier: _old, ...verdict }, at) =>
     at === 0 && earlier.length > 0 ? { ...verdict, earlier } : verdict,
   );
 }
 
-/** Identifies a static analysis (SARIF) result without its position, so that a baseline stays valid when lines only move. */
+/**
+ * Identifies a static analysis (SARIF) result without its position, so that a baseline stays valid
+ * when lines only move.
+ */
 const resultKey = ({ path, text, code }: work.ScannerResult): string => `${path} ${text} ${code}`;
 
-function isSameBaseline(baseline: readonly VerdictWithSpec[], nextBaseline: readonly VerdictWithSpec[]): boolean {
+function isSameBaseline(
+  baseline: readonly VerdictWithSpec[],
+  nextBaseline: readonly VerdictWithSpec[],
+): boolean {
   const serializeSpecs = (verdicts: readonly VerdictWithSpec[]): string =>
     JSON.stringify(
       verdicts.map(({ spec, earlier, failing, sarif, postinstall }) => [
@@ -340,20 +452,33 @@ function isSameBaseline(baseline: readonly VerdictWithSpec[], nextBaseline: read
         sarif?.suppressed.map(resultKey),
       ]),
     );
-  return serializeSpecs(baseline) === serializeSpecs(nextBaseline) && verdictDifferences(baseline, nextBaseline).length === 0;
+  return (
+    serializeSpecs(baseline) === serializeSpecs(nextBaseline) &&
+    verdictDifferences(baseline, nextBaseline).length === 0
+  );
 }
 
 function limitReviewReasons(reasons: readonly work.ReviewReason[]): work.ReviewReason[] {
   return [...new Set(reasons.map(({ kind }) => kind))].flatMap((kind) => {
     const own = reasons.filter((reason) => reason.kind === kind);
     // A landing is refused for each failing new check, so none is left out.
-    const kept = own.filter(({ failingNewCheck }, at) => at < REASONS_MAX || failingNewCheck !== undefined);
-    const more = own.length > kept.length ? [{ kind, detail: `and ${own.length - kept.length} more` }] : [];
-    return [...kept.map((reason) => ({ ...reason, detail: truncate(reason.detail, DETAIL_MAX) })), ...more];
+    const kept = own.filter(
+      ({ failingNewCheck }, at) => at < REASONS_MAX || failingNewCheck !== undefined,
+    );
+    const more =
+      own.length > kept.length ? [{ kind, detail: `and ${own.length - kept.length} more` }] : [];
+    return [
+      ...kept.map((reason) => ({ ...reason, detail: truncate(reason.detail, DETAIL_MAX) })),
+      ...more,
+    ];
   });
 }
 
-function optionalList<Key extends string>(key: Key, names: readonly string[], max: number): Partial<Record<Key, string[]>> {
+function optionalList<Key extends string>(
+  key: Key,
+  names: readonly string[],
+  max: number,
+): Partial<Record<Key, string[]>> {
   const shown = [...new Set(names)].slice(0, max).map((name) => truncate(name, DETAIL_MAX));
   return shown.length === 0 ? {} : ({ [key]: shown } as Record<Key, string[]>);
 }

@@ -1,8 +1,14 @@
-/** A readers-writer lock for the checkouts in which checks run: they share the machine, unless one must have it alone. */
+/**
+ * A readers-writer lock for the checkouts in which checks run: they share the machine, unless one
+ * must have it alone.
+ */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { work } from '../../contracts/index.ts';
 
-/** Whether checks have their own loopback and temporary files, so that they can affect each other only through load. */
+/**
+ * Whether checks have their own loopback and temporary files, so that they can affect each other
+ * only through load.
+ */
 export function areChecksIsolated(sandbox: work.RunSpec['sandbox']): boolean {
   return sandbox === 'full' && process.platform === 'linux';
 }
@@ -15,7 +21,10 @@ export interface LockHolder {
 export class CheckLock {
   readonly #current = new AsyncLocalStorage<LockHolder>();
   readonly #running = new Set<LockHolder>();
-  /** These resolve when a job has ended: of all that are queued or running, and of the latest exclusive one. */
+  /**
+   * These resolve when a job has ended: of all that are queued or running, and of the latest
+   * exclusive one.
+   */
   readonly #unfinished = new Set<Promise<unknown>>();
   #lastExclusive: Promise<unknown> = Promise.resolve();
 
@@ -24,8 +33,12 @@ export class CheckLock {
     const outer = this.#current.getStore();
     if (outer !== undefined && this.#running.has(outer)) return job(outer);
 
-    const result = (isExclusive ? Promise.all(this.#unfinished) : this.#lastExclusive).then(() => this.#hold(job));
-    const ended: Promise<unknown> = result.catch(() => undefined).then(() => this.#unfinished.delete(ended));
+    const result = (isExclusive ? Promise.all(this.#unfinished) : this.#lastExclusive).then(() =>
+      this.#hold(job),
+    );
+    const ended: Promise<unknown> = result
+      .catch(() => undefined)
+      .then(() => this.#unfinished.delete(ended));
     this.#unfinished.add(ended);
     if (isExclusive) this.#lastExclusive = ended;
     return result;

@@ -1,6 +1,6 @@
 /**
- * Runs checks on git trees in fresh, temporary checkouts, and caches the verdicts by tree. It only collects results. The
- * activities that use it decide what they mean.
+ * Runs checks on git trees in fresh, temporary checkouts, and caches the verdicts by tree. It only
+ * collects results. The activities that use it decide what they mean.
  */
 import { createHash } from 'node:crypto';
 import { mkdirSync, realpathSync } from 'node:fs';
@@ -28,7 +28,13 @@ import { isStatic, withPrerequisites } from './selection/static-checks.ts';
 import { withServices } from './service-locks.ts';
 import { projectJob } from './services/jobs.ts';
 import { textCache, verdictCache, type VerdictCache, verdictKey } from './verdict-cache.ts';
-import { asTestCheck, notRunVerdict, summarizeVerdict, type Verdict, type VerdictWithSpec } from './verdicts.ts';
+import {
+  asTestCheck,
+  notRunVerdict,
+  summarizeVerdict,
+  type Verdict,
+  type VerdictWithSpec,
+} from './verdicts.ts';
 
 export interface CheckActivities extends PlanOption {
   /** The paths within the state directory. */
@@ -44,7 +50,10 @@ export interface CheckActivities extends PlanOption {
   readonly onVerdict?: (verdict: work.VerdictSummary) => void;
   /** The limits of one program that runs with a fault. */
   readonly eachAllowance?: work.Allowance | undefined;
-  /** Marks the cached verdicts that this run produced. Default: the run's name, which must then be unique. */
+  /**
+   * Marks the cached verdicts that this run produced. Default: the run's name, which must then be
+   * unique.
+   */
   readonly origin?: string | undefined;
   /** If true, results are not taken from the cache, but still stored there. */
   readonly isRerun?: boolean;
@@ -76,8 +85,8 @@ export interface TreeOfRun {
 }
 
 /**
- * The result of running checks in one checkout. `problem` says why the tree's own dependencies could not be installed, or is
- * null.
+ * The result of running checks in one checkout. `problem` says why the tree's own dependencies
+ * could not be installed, or is null.
  */
 export interface RunChecks {
   readonly verdicts: readonly Verdict[];
@@ -85,7 +94,10 @@ export interface RunChecks {
   readonly problem: DependencyProblem | null;
 }
 
-/** The result of preparing a checkout. `failed` is the verdict that all checks get if the `setup` command failed. */
+/**
+ * The result of preparing a checkout. `failed` is the verdict that all checks get if the `setup`
+ * command failed.
+ */
 export interface CheckoutStatus extends Pick<Verdict, 'postinstall'> {
   readonly failed: Omit<work.CheckVerdict, 'check'> | null;
   readonly notes: readonly string[];
@@ -96,13 +108,13 @@ export interface Request {
   /** In the order in which they run. */
   readonly checks: readonly work.CheckSpec[];
   /**
-   * If true, the checks that Skein detected from the repository's files are replaced by those detected in this tree. Checks that
-   * the user configured stay.
+   * If true, the checks that Skein detected from the repository's files are replaced by those
+   * detected in this tree. Checks that the user configured stay.
    */
   readonly redetect?: boolean;
   /**
-   * Selects the checks whose verdicts are needed (default: all). Any other check runs only if it may build something that the
-   * selected checks need.
+   * Selects the checks whose verdicts are needed (default: all). Any other check runs only if it
+   * may build something that the selected checks need.
    */
   readonly wants?: (check: work.CheckSpec) => boolean;
   /** If true, no other check runs at the same time. */
@@ -115,8 +127,15 @@ export interface Request {
 export interface Measured {
   /** Every check of the request, after detection. */
   readonly checks: readonly work.CheckSpec[];
-  /** Results of the selected checks, or empty if there is a `problem`. New verdicts have not been cached yet. */
-  readonly results: readonly { readonly spec: work.CheckSpec; readonly key: string; readonly verdict: Verdict }[];
+  /**
+   * Results of the selected checks, or empty if there is a `problem`. New verdicts have not been
+   * cached yet.
+   */
+  readonly results: readonly {
+    readonly spec: work.CheckSpec;
+    readonly key: string;
+    readonly verdict: Verdict;
+  }[];
   /** Remarks on the checkout's dependencies. */
   readonly notes: readonly string[];
   readonly problem: DependencyProblem | null;
@@ -127,7 +146,10 @@ export interface Measured {
 /** A checkout whose files a job edits between runs of the checks. */
 export interface EditableCheckout extends Checkout {
   readonly options: RunCheckOptions;
-  /** Runs the checks that `wants` selects, after those before them that may build something, and returns the selected verdicts. */
+  /**
+   * Runs the checks that `wants` selects, after those before them that may build something, and
+   * returns the selected verdicts.
+   */
   run(
     checks: readonly work.CheckSpec[],
     wants?: (check: work.CheckSpec) => boolean,
@@ -136,8 +158,8 @@ export interface EditableCheckout extends Checkout {
 }
 
 /**
- * The check runner. There is one per process and repository, because it caches data that is the same for all trees and queues
- * serial checks.
+ * The check runner. There is one per process and repository, because it caches data that is the
+ * same for all trees and queues serial checks.
  */
 export class Checks {
   readonly options: CheckActivities;
@@ -155,43 +177,68 @@ export class Checks {
     this.env = options.env ?? process.env;
   }
 
-  async keys(target: TreeOfRun, checks: readonly work.CheckSpec[], io: ActivityIo): Promise<readonly string[]> {
+  async keys(
+    target: TreeOfRun,
+    checks: readonly work.CheckSpec[],
+    io: ActivityIo,
+  ): Promise<readonly string[]> {
     const conditions = await this.#conditionsHash(target, io);
     return checks.map((check) => checkCacheKey(conditions, check));
   }
 
   /** Identifies these checks and all that they depend on, apart from the tree. */
-  async keyOnAnyTree(target: TreeOfRun, checks: readonly work.CheckSpec[], io: ActivityIo): Promise<string> {
+  async keyOnAnyTree(
+    target: TreeOfRun,
+    checks: readonly work.CheckSpec[],
+    io: ActivityIo,
+  ): Promise<string> {
     return verdictKey(['on any tree', ...(await this.keys({ ...target, tree: '' }, checks, io))]);
   }
 
   /**
-   * Returns the cached verdict of each check, or null. Its pictures are copied to the blobs of `io`. If checks may use local
-   * services, only the verdicts of the run `target` count, unless `despiteServices` is set.
+   * Returns the cached verdict of each check, or null. Its pictures are copied to the blobs of
+   * `io`. If checks may use local services, only the verdicts of the run `target` count, unless
+   * `despiteServices` is set.
    */
   async cachedVerdicts(
     keys: readonly string[],
     checks: readonly work.CheckSpec[],
     io: ActivityIo,
-    { despiteServices = false, target }: { readonly despiteServices?: boolean; readonly target?: TreeOfRun } = {},
+    {
+      despiteServices = false,
+      target,
+    }: { readonly despiteServices?: boolean; readonly target?: TreeOfRun } = {},
   ): Promise<readonly (Verdict | null)[]> {
     const isTrusted = ({ origin }: Verdict): boolean =>
-      despiteServices || !this.usesServices || (target !== undefined && origin?.run === this.origin(target));
+      despiteServices ||
+      !this.usesServices ||
+      (target !== undefined && origin?.run === this.origin(target));
     const found: (Verdict | null)[] = [];
     for (const [index, key] of keys.entries()) {
-      const stored: Verdict | null = this.options.isRerun === true ? null : await this.#cache.get(key);
+      const stored: Verdict | null =
+        this.options.isRerun === true ? null : await this.#cache.get(key);
       const verdict = stored !== null && isTrusted(stored) ? stored : null;
-      const isWhole = verdict?.pictures === undefined || (await this.#pictures.restore(verdict.pictures, io.blobs));
+      const isWhole =
+        verdict?.pictures === undefined ||
+        (await this.#pictures.restore(verdict.pictures, io.blobs));
       found.push(verdict === null || !isWhole ? null : { ...verdict, check: checks[index]!.name });
     }
     return found;
   }
 
-  async cacheVerdicts(target: TreeOfRun, keys: readonly string[], verdicts: readonly Verdict[], io: ActivityIo): Promise<void> {
+  async cacheVerdicts(
+    target: TreeOfRun,
+    keys: readonly string[],
+    verdicts: readonly Verdict[],
+    io: ActivityIo,
+  ): Promise<void> {
     for (const [index, verdict] of verdicts.entries()) {
       if (verdict.cached || (verdict.status !== 'green' && this.usesServices)) continue;
       if (verdict.pictures !== undefined) await this.#pictures.save(verdict.pictures, io.blobs);
-      const stored: Verdict = { ...verdict, origin: { run: this.origin(target), output: verdict.output } };
+      const stored: Verdict = {
+        ...verdict,
+        origin: { run: this.origin(target), output: verdict.output },
+      };
       await this.#cache.put(keys[index]!, stored);
     }
   }
@@ -216,7 +263,10 @@ export class Checks {
     return (this.options.access?.services.length ?? 0) > 0;
   }
 
-  /** False also if checks may use local services, because the state of a service is not part of the cache key. */
+  /**
+   * False also if checks may use local services, because the state of a service is not part of the
+   * cache key.
+   */
   get readsCache(): boolean {
     return this.options.isRerun !== true && !this.usesServices;
   }
@@ -227,9 +277,9 @@ export class Checks {
   }
 
   /**
-   * Returns the verdicts of the requested checks on a tree, with the dependencies that this tree declares. Only checks without a
-   * cached verdict are run, together with earlier checks that may build something for them. No checkout is made if all verdicts
-   * are cached.
+   * Returns the verdicts of the requested checks on a tree, with the dependencies that this tree
+   * declares. Only checks without a cached verdict are run, together with earlier checks that may
+   * build something for them. No checkout is made if all verdicts are cached.
    */
   async measure(target: TreeOfRun, request: Request, io: ActivityIo): Promise<Measured> {
     const { wants = () => true, probe } = request;
@@ -246,38 +296,73 @@ export class Checks {
     const planFromCache = async (checks: readonly work.CheckSpec[]): Promise<Plan> => {
       const wanted = checks.filter(wants);
       const keys = wanted.map((check) => checkCacheKey(conditions, check));
-      const cached = request.again === true ? wanted.map(() => null) : await this.cachedVerdicts(keys, wanted, io, { target });
+      const cached =
+        request.again === true
+          ? wanted.map(() => null)
+          : await this.cachedVerdicts(keys, wanted, io, { target });
       const usable = cached.map((verdict, index) =>
-        probe?.wants(wanted[index]!) === true && verdict?.coverage?.key !== probe.key ? null : verdict,
+        probe?.wants(wanted[index]!) === true && verdict?.coverage?.key !== probe.key
+          ? null
+          : verdict,
       );
-      return { checks, rows: wanted.map((spec, index) => ({ spec, key: keys[index]!, verdict: usable[index]! })) };
+      return {
+        checks,
+        rows: wanted.map((spec, index) => ({ spec, key: keys[index]!, verdict: usable[index]! })),
+      };
     };
 
-    // `plan` stays null if the checks must be detected in this tree and no earlier detection is cached. `detect` then sets it.
+    // `plan` stays null if the checks must be detected in this tree and no earlier detection is
+    // cached. `detect` then sets it.
     let plan: Plan | null = null;
     if (request.redetect === true && request.checks.some(isDetected)) {
       const cachedDetection = await detections.get(detectionKey);
-      if (cachedDetection !== null) plan = await planFromCache(JSON.parse(cachedDetection) as work.CheckSpec[]);
+      if (cachedDetection !== null) {
+        plan = await planFromCache(JSON.parse(cachedDetection) as work.CheckSpec[]);
+      }
     } else {
       plan = await planFromCache(request.checks);
     }
-    if (plan?.rows.every(({ verdict }) => verdict !== null) === true) return toMeasured(plan, new Map(), []);
+    if (plan?.rows.every(({ verdict }) => verdict !== null) === true) {
+      return toMeasured(plan, new Map(), []);
+    }
 
-    // Detects the checks in the checkout that will also run them, before dependencies and setup add files to it.
+    // Detects the checks in the checkout that will also run them, before dependencies and setup add
+    // files to it.
     const detect = async (directory: string): Promise<void> => {
       if (plan !== null) return;
-      const checks = await redetectChecks(request.checks, await treeOnDisk(directory), target.repository, this, io);
+      const checks = await redetectChecks(
+        request.checks,
+        await treeOnDisk(directory),
+        target.repository,
+        this,
+        io,
+      );
       await detections.put(detectionKey, JSON.stringify(checks));
       plan = await planFromCache(checks);
     };
 
-    const job = async (checkout: Checkout, options: RunCheckOptions, status: CheckoutStatus): Promise<Measured> => {
+    const job = async (
+      checkout: Checkout,
+      options: RunCheckOptions,
+      status: CheckoutStatus,
+    ): Promise<Measured> => {
       const { checks, rows } = plan!;
-      if (status.problem !== null) return { checks, results: [], notes: status.notes, problem: status.problem };
-      const missing = new Set(rows.flatMap(({ spec, verdict }) => (verdict === null ? [spec] : [])));
+      if (status.problem !== null) {
+        return { checks, results: [], notes: status.notes, problem: status.problem };
+      }
+      const missing = new Set(
+        rows.flatMap(({ spec, verdict }) => (verdict === null ? [spec] : [])),
+      );
       const needed = await withPrerequisites(checks, (check) => missing.has(check), target, io);
-      const verdicts = await runAll(needed, checkout, options, status, { probe, isProbed: (check) => missing.has(check) });
-      return toMeasured(plan!, new Map(needed.map((check, index) => [check, verdicts[index]!])), status.notes);
+      const verdicts = await runAll(needed, checkout, options, status, {
+        probe,
+        isProbed: (check) => missing.has(check),
+      });
+      return toMeasured(
+        plan!,
+        new Map(needed.map((check, index) => [check, verdicts[index]!])),
+        status.notes,
+      );
     };
 
     return this.#withLock(request.serial, async (holder) => {
@@ -287,8 +372,9 @@ export class Checks {
   }
 
   /**
-   * Runs all checks in order in one fresh checkout. If the tree's own dependencies cannot be installed, it uses the packages that
-   * are installed in the user's working tree. With `serial`, no other check runs at the same time.
+   * Runs all checks in order in one fresh checkout. If the tree's own dependencies cannot be
+   * installed, it uses the packages that are installed in the user's working tree. With `serial`,
+   * no other check runs at the same time.
    */
   async runFresh(
     target: TreeOfRun & { readonly serial?: boolean },
@@ -307,9 +393,9 @@ export class Checks {
   }
 
   /**
-   * Runs a job in a fresh checkout, after providing its dependencies and running the `setup` command, and then removes the
-   * checkout. `inspect` is called first, while the checkout has only the tracked files. The job waits for any other that uses one
-   * of its local services.
+   * Runs a job in a fresh checkout, after providing its dependencies and running the `setup`
+   * command, and then removes the checkout. `inspect` is called first, while the checkout has only
+   * the tracked files. The job waits for any other that uses one of its local services.
    */
   withCheckout<T>(
     target: TreeOfRun,
@@ -319,7 +405,9 @@ export class Checks {
     inspect?: (directory: string) => Promise<void>,
   ): Promise<T> {
     const { places, services = [] } = this.options;
-    return withServices(places, services, io.signal, () => this.#inCheckout(target, label, io, job, inspect));
+    return withServices(places, services, io.signal, () =>
+      this.#inCheckout(target, label, io, job, inspect),
+    );
   }
 
   async #inCheckout<T>(
@@ -338,14 +426,21 @@ export class Checks {
     const temp = join(shortTempParent(), `skein-${name}`);
 
     try {
-      await removeDirectories(places, checkoutParent, temp); // remove what a crashed earlier execution of this activity left behind
+      // Remove what a crashed earlier execution of this activity left behind.
+      await removeDirectories(places, checkoutParent, temp);
       mkdirSync(checkoutParent, { recursive: true });
       mkdirSync(temp, { recursive: true, mode: 0o700 });
       const directory = join(realpathSync.native(checkoutParent), 'tree');
       await this.options.checkout(target.tree, directory, io);
       await inspect?.(directory);
 
-      const execOptions = { exec: io.exec, signal: io.signal, sandbox: target.sandbox, env: this.env, passEnv };
+      const execOptions = {
+        exec: io.exec,
+        signal: io.signal,
+        sandbox: target.sandbox,
+        env: this.env,
+        passEnv,
+      };
       const dependencies = await provideDependencies({
         ...execOptions,
         clone: directory,
@@ -360,7 +455,12 @@ export class Checks {
       const options: RunCheckOptions = { ...execOptions, blobs: io.blobs };
       const postinstall = await runPostinstall(checkout, options);
       const failed = target.setup === null ? null : await setUp(target.setup, checkout, options);
-      return await job(checkout, options, { failed, postinstall, notes: dependencies.notes, problem: dependencies.problem });
+      return await job(checkout, options, {
+        failed,
+        postinstall,
+        notes: dependencies.notes,
+        problem: dependencies.problem,
+      });
     } finally {
       releaseCheckout(join(checkoutParent, 'tree'));
       await removeDirectories(places, checkoutParent, temp);
@@ -368,9 +468,11 @@ export class Checks {
   }
 
   /**
-   * Runs a job in a checkout that it may edit. No verdict is cached, since the files no longer match a tree. If `isPrivate`, the
-   * checkout is deleted afterwards instead of being kept for reuse, where an agent could read it. Its verdicts have no pictures unless
-   * `keepsPictures` is set. Nothing repeats its failures, so it runs alone where checks can collide, unless it `mayOverlap`.
+   * Runs a job in a checkout that it may edit. No verdict is cached, since the files no longer
+   * match a tree. If `isPrivate`, the checkout is deleted afterwards instead of being kept for
+   * reuse, where an agent could read it. Its verdicts have no pictures unless `keepsPictures` is
+   * set. Nothing repeats its failures, so it runs alone where checks can collide, unless it
+   * `mayOverlap`.
    */
   withEditableCheckout<T>(
     target: TreeOfRun & { readonly serial: boolean },
@@ -379,7 +481,12 @@ export class Checks {
       isPrivate,
       keepsPictures = false,
       mayOverlap = false,
-    }: { readonly label: string; readonly isPrivate: boolean; readonly keepsPictures?: boolean; readonly mayOverlap?: boolean },
+    }: {
+      readonly label: string;
+      readonly isPrivate: boolean;
+      readonly keepsPictures?: boolean;
+      readonly mayOverlap?: boolean;
+    },
     io: ActivityIo,
     job: (checkout: EditableCheckout) => Promise<T>,
   ): Promise<T> {
@@ -387,58 +494,101 @@ export class Checks {
       this.withCheckout(target, label, io, (checkout, options, status) => {
         if (isPrivate) withdrawCheckout(checkout.directory);
         const run: EditableCheckout['run'] = async (checks, wants = () => true, probe) => {
-          const isWanted = (check: work.CheckSpec): boolean => checks.includes(check) && wants(check);
-          const needed = await withPrerequisites(this.#withEarlierSteps(checks), isWanted, target, io);
-          const verdicts = await runAll(needed, checkout, options, status, { probe, isProbed: isWanted, keepsPictures });
-          return needed.flatMap((spec, index) => (isWanted(spec) ? [{ ...verdicts[index]!, spec }] : []));
+          const isWanted = (check: work.CheckSpec): boolean =>
+            checks.includes(check) && wants(check);
+          const needed = await withPrerequisites(
+            this.#withEarlierSteps(checks),
+            isWanted,
+            target,
+            io,
+          );
+          const verdicts = await runAll(needed, checkout, options, status, {
+            probe,
+            isProbed: isWanted,
+            keepsPictures,
+          });
+          return needed.flatMap((spec, index) =>
+            isWanted(spec) ? [{ ...verdicts[index]!, spec }] : [],
+          );
         };
         return job({ ...checkout, options, run });
       });
-    // Such a job can take many minutes, for which a rerun that only needs an idle machine should not wait.
+    // Such a job can take many minutes, for which a rerun that only needs an idle machine should
+    // not wait.
     if (!target.serial && areChecksIsolated(target.sandbox)) return start();
     return this.#withLock(target.serial || !mayOverlap, start);
   }
 
-  /** A job's services start empty, so a step that is run by itself needs the planned steps that prepare them. */
+  /**
+   * A job's services start empty, so a step that is run by itself needs the planned steps that
+   * prepare them.
+   */
   #withEarlierSteps(checks: readonly work.CheckSpec[]): readonly work.CheckSpec[] {
     const [{ name, step, job } = {}] = checks;
     if (step === undefined || (job?.services.length ?? 0) === 0) return checks;
-    const own = (this.options.plan?.().checks ?? []).filter((check) => check.step?.job === step.job);
+    const own = (this.options.plan?.().checks ?? []).filter(
+      (check) => check.step?.job === step.job,
+    );
     const position = own.findIndex((check) => check.name === name);
     return [...own.slice(0, Math.max(0, position)), ...checks];
   }
 
   /** Hashes everything that a verdict depends on, apart from the check itself. */
-  async #conditionsHash({ repository, tree, setup, sandbox }: TreeOfRun, io: ActivityIo): Promise<string> {
+  async #conditionsHash(
+    { repository, tree, setup, sandbox }: TreeOfRun,
+    io: ActivityIo,
+  ): Promise<string> {
     // Remember Node's version only if the query succeeds, so that an interrupted query is repeated.
     this.#nodeVersionQuery ??= queryNodeVersion(io.exec, this.env).catch((error: unknown) => {
       this.#nodeVersionQuery = null;
       throw error;
     });
     const { passEnv = [], access } = this.options;
-    const surroundings = { repository, env: this.env, passEnv, access, nodeVersion: await this.#nodeVersionQuery };
+    const surroundings = {
+      repository,
+      env: this.env,
+      passEnv,
+      access,
+      nodeVersion: await this.#nodeVersionQuery,
+    };
     return verdictKey([tree, setup, sandbox, ...(await checkConditions(surroundings))]);
   }
 
   #withLock<T>(serial: boolean, job: (holder: LockHolder) => Promise<T>): Promise<T> {
-    // The locks of services already admit one job at a time, and a second kind of lock could deadlock with them.
+    // The locks of services already admit one job at a time, and a second kind of lock could
+    // deadlock with them.
     const hasServiceLocks = (this.options.services?.length ?? 0) > 0;
-    return hasServiceLocks ? job({ hasOverlapped: false }) : this.#lock.run(serial || this.#isSerial, job);
+    return hasServiceLocks
+      ? job({ hasOverlapped: false })
+      : this.#lock.run(serial || this.#isSerial, job);
   }
 }
 
-/** The checks of a request. `rows` has the selected checks, each with its cache key and its cached verdict or null. */
+/**
+ * The checks of a request. `rows` has the selected checks, each with its cache key and its cached
+ * verdict or null.
+ */
 interface Plan {
   readonly checks: readonly work.CheckSpec[];
-  readonly rows: readonly { readonly spec: work.CheckSpec; readonly key: string; readonly verdict: Verdict | null }[];
+  readonly rows: readonly {
+    readonly spec: work.CheckSpec;
+    readonly key: string;
+    readonly verdict: Verdict | null;
+  }[];
 }
 
-function toMeasured({ checks, rows }: Plan, fresh: ReadonlyMap<work.CheckSpec, Verdict>, notes: readonly string[]): Measured {
+function toMeasured(
+  { checks, rows }: Plan,
+  fresh: ReadonlyMap<work.CheckSpec, Verdict>,
+  notes: readonly string[],
+): Measured {
   const results = rows.map(({ spec, key, verdict: cached }) => {
     const verdict = cached ?? fresh.get(spec)!;
     return { spec: asTestCheck(spec, verdict), key, verdict };
   });
-  const current = checks.map((check) => results.find(({ spec }) => spec.name === check.name)?.spec ?? check);
+  const current = checks.map(
+    (check) => results.find(({ spec }) => spec.name === check.name)?.spec ?? check,
+  );
   return { checks: current, results, notes, problem: null };
 }
 
@@ -482,35 +632,61 @@ async function runAll(
       return isMeasured ? probe.run(check, checkout, own) : runCheck(check, checkout, own);
     },
     async observe(check, run) {
-      const readPictures = keepsPictures && !isStatic(check) ? await watchPictures(checkout.directory, options.blobs) : null;
+      const readPictures =
+        keepsPictures && !isStatic(check)
+          ? await watchPictures(checkout.directory, options.blobs)
+          : null;
       const result = await run();
       const pictures = await readPictures?.();
-      const verdict = { ...result, ...(postinstall.length > 0 && { postinstall }), ...(pictures && { pictures }) };
+      const verdict = {
+        ...result,
+        ...(postinstall.length > 0 && { postinstall }),
+        ...(pictures && { pictures }),
+      };
       verdicts.push(verdict);
       onVerdict?.(summarizeVerdict(verdict), verdict);
     },
   });
-  if (options.signal.aborted) throw new ActivityError('the checks were cancelled', { retryable: true });
+  if (options.signal.aborted) {
+    throw new ActivityError('the checks were cancelled', { retryable: true });
+  }
   return verdicts;
 }
 
 /**
- * Removes the directories, ignoring errors. A leftover directory only wastes disk space, and is removed when old runs are pruned.
+ * Removes the directories, ignoring errors. A leftover directory only wastes disk space, and is
+ * removed when old runs are pruned.
  */
-async function removeDirectories({ trash }: Places, ...directories: readonly string[]): Promise<void> {
-  for (const directory of directories) await removeInBackground(directory, trash).catch(() => undefined);
+async function removeDirectories(
+  { trash }: Places,
+  ...directories: readonly string[]
+): Promise<void> {
+  for (const directory of directories) {
+    await removeInBackground(directory, trash).catch(() => undefined);
+  }
 }
 
-/** Runs the user's `setup:` command. Returns null on success, or else the verdict that every check gets. */
+/**
+ * Runs the user's `setup:` command. Returns null on success, or else the verdict that every check
+ * gets.
+ */
 async function setUp(
   line: string,
   checkout: Checkout,
   options: RunCheckOptions,
 ): Promise<Omit<work.CheckVerdict, 'check'> | null> {
-  const result = await runInCheckout(line, '', checkout, { ...options, network: true }, SETUP_TIMEOUT_MS);
+  const result = await runInCheckout(
+    line,
+    '',
+    checkout,
+    { ...options, network: true },
+    SETUP_TIMEOUT_MS,
+  );
   if (result.ended === 'exit' && result.exitCode === 0) return null;
   const output = `${result.stdout.toString('utf8')}\n${result.stderr.toString('utf8')}`.trim();
   const failureReason =
-    result.ended === 'exit' ? `exit code ${result.exitCode}` : `${result.ended}${result.error === '' ? '' : `: ${result.error}`}`;
+    result.ended === 'exit'
+      ? `exit code ${result.exitCode}`
+      : `${result.ended}${result.error === '' ? '' : `: ${result.error}`}`;
   return notRunVerdict(`setup failed (${failureReason}): ${line}`, output, result.durationMs);
 }

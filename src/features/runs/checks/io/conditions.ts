@@ -1,4 +1,7 @@
-/** Identifies everything outside a tree that the result of a check depends on, for the keys of cached results. */
+/**
+ * Identifies everything outside a tree that the result of a check depends on, for the keys of
+ * cached results.
+ */
 import { tmpdir } from 'node:os';
 import type { work } from '../../contracts/index.ts';
 import { canonicalJson } from '../../../../core/kernel/index.ts';
@@ -17,7 +20,13 @@ export interface Surroundings {
   readonly nodeVersion: string;
 }
 
-export async function checkConditions({ repository, env, passEnv, access, nodeVersion }: Surroundings): Promise<string[]> {
+export async function checkConditions({
+  repository,
+  env,
+  passEnv,
+  access,
+  nodeVersion,
+}: Surroundings): Promise<string[]> {
   return [
     nodeVersion,
     `${process.platform} ${process.arch}`,
@@ -30,7 +39,9 @@ export async function checkConditions({ repository, env, passEnv, access, nodeVe
   ];
 }
 
-/** Returns the version of the Node that checks get, which may differ from the one that runs Skein. */
+/**
+ * Returns the version of the Node that checks get, which may differ from the one that runs Skein.
+ */
 export async function queryNodeVersion(exec: Exec, from: Env): Promise<string> {
   const env = childEnv({ from, temp: tmpdir(), port: 0 });
   const result = await exec(['node', '--version'], {

@@ -1,5 +1,13 @@
 import { describe, expect, it } from 'vitest';
-import { errorLines, firstFailureMessage, MISSING, OFFLINE, READ_ONLY, REFUSED, unsetVariable } from './error-messages.ts';
+import {
+  errorLines,
+  firstFailureMessage,
+  MISSING,
+  OFFLINE,
+  READ_ONLY,
+  REFUSED,
+  unsetVariable,
+} from './error-messages.ts';
 import { parseOutputSync } from './parse/index.ts';
 import { deriveVerdict } from './run.ts';
 import { causeOutsideCode, extractClues } from './sandbox-causes.ts';
@@ -13,7 +21,10 @@ function kinds(output: string): string[] {
   return [...found.map(([kind]) => kind), ...lines.flatMap((line) => unsetVariable(line) ?? [])];
 }
 
-/** What Python, Node, Go, Rust, Java, Ruby, gcc, curl and the shells print without a network and on a read-only disk. */
+/**
+ * What Python, Node, Go, Rust, Java, Ruby, gcc, curl and the shells print without a network and on
+ * a read-only disk.
+ */
 const REAL = {
   OFFLINE: [
     'socket.gaierror: [Errno -3] Temporary failure in name resolution',
@@ -152,8 +163,20 @@ const environment = {
 } as const;
 
 function verdictFor(text: string) {
-  const output = parseOutputSync({ stdout: Buffer.from(text), stderr: Buffer.alloc(0), directories: [], kind: 'tests' });
-  const ended = { ended: 'exit', exitCode: 1, signalName: null, durationMs: 1, error: '', truncated: false } as const;
+  const output = parseOutputSync({
+    stdout: Buffer.from(text),
+    stderr: Buffer.alloc(0),
+    directories: [],
+    kind: 'tests',
+  });
+  const ended = {
+    ended: 'exit',
+    exitCode: 1,
+    signalName: null,
+    durationMs: 1,
+    error: '',
+    truncated: false,
+  } as const;
   const spec = { name: 't', command: 't', directory: '', kind: 'tests', timeout: 1 } as const;
   return deriveVerdict(spec, ended, output, { directory: '/nowhere' });
 }
@@ -163,10 +186,16 @@ describe('the errors in the output of a check', () => {
     expect(kinds(text)).toEqual([kind]);
   });
 
-  it.each(rows(ORDINARY))('recognises nothing in an ordinary failure of %s: %s', async (_, text) => {
-    expect(kinds(text)).toEqual([]);
-    expect(await verdictFor(text)).toMatchObject({ status: 'red', cause: expect.not.stringContaining('sandbox') });
-  });
+  it.each(rows(ORDINARY))(
+    'recognises nothing in an ordinary failure of %s: %s',
+    async (_, text) => {
+      expect(kinds(text)).toEqual([]);
+      expect(await verdictFor(text)).toMatchObject({
+        status: 'red',
+        cause: expect.not.stringContaining('sandbox'),
+      });
+    },
+  );
 
   it.each([...REAL.MISSING, ...REAL.APP_URL])(
     'blames the code if the missing resource is also missing outside the sandbox: %s',
@@ -176,11 +205,14 @@ describe('the errors in the output of a check', () => {
   );
 
   it.each(REAL.OFFLINE)('blames the network for: %s', async (text) => {
-    expect((await causeOutsideCode(extractClues(text), environment))?.cause).toMatch(/^It needs the network/);
+    expect((await causeOutsideCode(extractClues(text), environment))?.cause).toMatch(
+      /^It needs the network/,
+    );
   });
 
   it('takes a missing module for a failing test if the runner counted that test', async () => {
-    const text = "E   ModuleNotFoundError: No module named 'yaml'\nFAILED a.py::b - x\n=== 1 failed, 2 passed in 0.01s ===";
+    const text =
+      "E   ModuleNotFoundError: No module named 'yaml'\nFAILED a.py::b - x\n=== 1 failed, 2 passed in 0.01s ===";
     expect(await verdictFor(text)).toMatchObject({ status: 'red' });
   });
 });
@@ -189,11 +221,16 @@ describe('the cause of a failed check', () => {
   it('has the whole name of a failing test, and the first error', async () => {
     const name = `tests/test_a.py::test_${'long_'.repeat(40)}name`;
     const text = `a.py::b PASSED\n${name} ERROR\n____ ERROR at setup ____\nE       fixture 'mocker' not found\n=== 1 passed, 1 error in 0.01s ===`;
-    expect((await verdictFor(text)).cause).toBe(`fails: ${name}; first error: fixture 'mocker' not found`);
+    expect((await verdictFor(text)).cause).toBe(
+      `fails: ${name}; first error: fixture 'mocker' not found`,
+    );
   });
 
   it.each([
-    ['✖ throws TypeError: x (1ms)\n  AssertionError [ERR_ASSERTION]: 1 == 2', 'AssertionError [ERR_ASSERTION]: 1 == 2'],
+    [
+      '✖ throws TypeError: x (1ms)\n  AssertionError [ERR_ASSERTION]: 1 == 2',
+      'AssertionError [ERR_ASSERTION]: 1 == 2',
+    ],
     ['--- FAIL: TestA (0.00s)\n    a_test.go:9: got 1, want 2', 'a_test.go:9: got 1, want 2'],
     ["thread 'a' panicked at src/lib.rs:3:5:\nassertion failed: ok", 'assertion failed: ok'],
     [

@@ -1,20 +1,29 @@
 /**
- * Recognises the errors of operating systems and tools in a check's output. Every pattern is a whole error code or a tool's fixed
- * message, in its own letter case and with the punctuation that the tool prints around it. Test names, assertions and quoted
- * source code can contain the same words, so `errorLines` removes them first.
+ * Recognises the errors of operating systems and tools in a check's output. Every pattern is a
+ * whole error code or a tool's fixed message, in its own letter case and with the punctuation that
+ * the tool prints around it. Test names, assertions and quoted source code can contain the same
+ * words, so `errorLines` removes them first.
  */
 import { PACKAGE_PREFIX } from './parse/tests.ts';
 import { lines } from './parse/text.ts';
 
-const anyOf = (...patterns: readonly RegExp[]): RegExp => new RegExp(patterns.map(({ source }) => source).join('|'));
+const anyOf = (...patterns: readonly RegExp[]): RegExp =>
+  new RegExp(patterns.map(({ source }) => source).join('|'));
 
-/** The C library's text for an error, as Python, Rust, Ruby, Java and `perror` print it. `texts` are regex alternatives. */
+/**
+ * The C library's text for an error, as Python, Rust, Ruby, Java and `perror` print it. `texts` are
+ * regex alternatives.
+ */
 function systemError(texts: string): RegExp {
   return anyOf(
     new RegExp(`\\[Errno -?\\d+\\] (?:${texts})`),
-    new RegExp(`(?:${texts})(?: \\(os error \\d+\\)| @ \\w+ - | - connect\\(2\\)| \\((?:Errno::|Socket))`),
+    new RegExp(
+      `(?:${texts})(?: \\(os error \\d+\\)| @ \\w+ - | - connect\\(2\\)| \\((?:Errno::|Socket))`,
+    ),
     new RegExp(`\\bmessage: "(?:${texts})"`),
-    new RegExp(`\\bjava\\.(?:io|nio|net)\\.[\\w.]+: (?:.* \\((?:${texts})\\)|(?:.*: )?(?:${texts}))`),
+    new RegExp(
+      `\\bjava\\.(?:io|nio|net)\\.[\\w.]+: (?:.* \\((?:${texts})\\)|(?:.*: )?(?:${texts}))`,
+    ),
     // Not directly after the name of an exception, where the program itself chose the words.
     new RegExp(`(?<!Error|Exception|^error|^panic): (?:${texts})\\.?$`),
   );
@@ -26,11 +35,14 @@ export const REFUSED: RegExp = anyOf(
   /: connect: connection refused\b/, // Go
   /\bFailed to connect to \S+ port \d+/, // curl
   /\bconnection to server (?:at|on socket) ".* failed: |\bcould not connect to server: /, // libpq
-  /\bError \d+ connecting to \S+:\d+\. Connection refused|\bConnection to \S+:\d+ refused\./, // redis-py, PostgreSQL's JDBC driver
+  // redis-py, PostgreSQL's JDBC driver.
+  /\bError \d+ connecting to \S+:\d+\. Connection refused|\bConnection to \S+:\d+ refused\./,
 );
 
 export const OFFLINE: RegExp = anyOf(
-  systemError('Network is unreachable|Temporary failure in name resolution|Name or service not known|nodename nor servname'),
+  systemError(
+    'Network is unreachable|Temporary failure in name resolution|Name or service not known|nodename nor servname',
+  ),
   /\bgetaddrinfo (?:EAI_AGAIN|ENOTFOUND) \S|\bconnect ENETUNREACH \S*:|^npm (?:ERR!|error) code (?:EAI_AGAIN|ENOTFOUND)$/,
   /\bdial (?:tcp|udp)[46]?: lookup \S|: connect: network is unreachable\b/, // Go
   /\bfailed to lookup address information: /, // Rust
@@ -92,14 +104,20 @@ const ASSERTION = anyOf(
   /^[-+] |^(['"]).*\1(?: \+|,)?$/,
 );
 /** A marked line of a source listing, a statement, or a call or assignment with a string. */
-const SOURCE = /^>|^\d+ ?\||^(?:raise|throw|return|def|Failure\/Error:) |^[^:]*(?:\w\(|= ?|, )["'`]/;
+const SOURCE =
+  /^>|^\d+ ?\||^(?:raise|throw|return|def|Failure\/Error:) |^[^:]*(?:\w\(|= ?|, )["'`]/;
 
-/** Returns the trimmed lines of the output, without test names, assertions and quoted source code. */
+/**
+ * Returns the trimmed lines of the output, without test names, assertions and quoted source code.
+ */
 export function errorLines(output: string): string[] {
   return reportedLines(output).filter((line) => !ASSERTION.test(line.replace(/^E\s+/, '')));
 }
 
-/** Returns the trimmed lines of the output, without test names, quoted source code and the details of pytest's assertions. */
+/**
+ * Returns the trimmed lines of the output, without test names, quoted source code and the details
+ * of pytest's assertions.
+ */
 function reportedLines(output: string): string[] {
   const found: string[] = [];
   let isPytestReport = false;
@@ -109,15 +127,20 @@ function reportedLines(output: string): string[] {
   let previous = '';
   for (const whole of lines(output).map((line) => line.replace(PACKAGE_PREFIX, ''))) {
     const line = whole.trim();
-    // In pytest's report of a failure, every line without the prefix `E` is source code or a local variable.
-    if (/^(?:_+ .* _+|-+ Captured .* -+|=+ .* =+)$/.test(whole)) isPytestReport = whole.startsWith('_');
+    // In pytest's report of a failure, every line without the prefix `E` is source code or a local
+    // variable.
+    if (/^(?:_+ .* _+|-+ Captured .* -+|=+ .* =+)$/.test(whole)) {
+      isPytestReport = whole.startsWith('_');
+    }
     const isError = /^E(?:\s|$)/.test(whole);
     // mocha spreads a name over several lines, and ends it with a colon.
     isMochaList ||= /^ {2}\d+ failing$/.test(whole);
     isInMochaName ||= isMochaList && /^ {2}\d+\) /.test(whole);
     const isTracebackSource = /^\s+File ".*", line \d+/.test(previous) && whole.startsWith('    ');
     const isQuoted = isPytestReport ? !isError : isTracebackSource || SOURCE.test(line);
-    if (!isQuoted && !isInMochaName && !(isError && isInAssertion) && !TEST_NAME.test(line)) found.push(line);
+    if (!isQuoted && !isInMochaName && !(isError && isInAssertion) && !TEST_NAME.test(line)) {
+      found.push(line);
+    }
     isInAssertion = isError && (isInAssertion || /^E\s+(?:assert|AssertionError)\b/.test(whole));
     isInMochaName &&= line !== '' && !line.endsWith(':');
     previous = whole;
@@ -130,11 +153,16 @@ const FAILURE_MESSAGE =
 /** Rust, GoogleTest and TAP print the message on the line after this one. */
 const BEFORE_MESSAGE = /^thread '.* panicked at \S+:$|^\S+:\d+: Failure$|^error: \|-$/;
 
-/** Returns the first exception or failed assertion in the output of a test runner, or '' if there is none. */
+/**
+ * Returns the first exception or failed assertion in the output of a test runner, or '' if there is
+ * none.
+ */
 export function firstFailureMessage(output: string): string {
   const reported = reportedLines(output);
   for (const [at, line] of reported.entries()) {
-    const message = BEFORE_MESSAGE.test(line) ? reported[at + 1] : FAILURE_MESSAGE.exec(line)?.slice(1).join('');
+    const message = BEFORE_MESSAGE.test(line)
+      ? reported[at + 1]
+      : FAILURE_MESSAGE.exec(line)?.slice(1).join('');
     if (message !== undefined) return message;
   }
   return '';

@@ -1,7 +1,7 @@
 /**
- * Finds the tests that a change has made flaky. A *suspect* is a test (`check: test`), or a check that names none, that failed and
- * then passed with the change, and was not flaky at the baseline. It counts against the change if it fails again with the change,
- * and never without it.
+ * Finds the tests that a change has made flaky. A *suspect* is a test (`check: test`), or a check
+ * that names none, that failed and then passed with the change, and was not flaky at the baseline.
+ * It counts against the change if it fails again with the change, and never without it.
  */
 import type { work } from '../../contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
@@ -17,7 +17,10 @@ export interface NewFlakes {
   readonly review: readonly work.ReviewReason[];
 }
 
-/** The most repetitions on each tree. They miss a test that fails one time in three for 2 % and 13 % of changes. */
+/**
+ * The most repetitions on each tree. They miss a test that fails one time in three for 2 % and 13 %
+ * of changes.
+ */
 const RUNS_MAX = { narrowed: 10, whole: 5 };
 
 interface Trial {
@@ -28,8 +31,8 @@ interface Trial {
 }
 
 /**
- * `verdicts` are those of all checks with the change, and `unstable` lists what was flaky at the baseline. `collided` lists what
- * failed only while other checks ran.
+ * `verdicts` are those of all checks with the change, and `unstable` lists what was flaky at the
+ * baseline. `collided` lists what failed only while other checks ran.
  */
 export async function findNewFlakes(
   checks: Checks,
@@ -45,11 +48,28 @@ export async function findNewFlakes(
   },
   io: ActivityIo,
 ): Promise<NewFlakes> {
-  const seen = [...(payload.suspects ?? []), ...collided, ...verdicts.flatMap(({ flaky = [] }) => flaky)];
-  const trials = await planTrials(verdicts, new Set(seen.filter((name) => !unstable.includes(name))), payload, io);
+  const seen = [
+    ...(payload.suspects ?? []),
+    ...collided,
+    ...verdicts.flatMap(({ flaky = [] }) => flaky),
+  ];
+  const trials = await planTrials(
+    verdicts,
+    new Set(seen.filter((name) => !unstable.includes(name))),
+    payload,
+    io,
+  );
   const specs = verdicts.map(({ spec }) => spec);
-  const inCheckout = (tree: string, job: (checkout: EditableCheckout) => Promise<void>): Promise<void> =>
-    checks.withEditableCheckout({ ...payload, tree }, { label: 'flakes', isPrivate: false }, io, job);
+  const inCheckout = (
+    tree: string,
+    job: (checkout: EditableCheckout) => Promise<void>,
+  ): Promise<void> =>
+    checks.withEditableCheckout(
+      { ...payload, tree },
+      { label: 'flakes', isPrivate: false },
+      io,
+      job,
+    );
   const remaining = (): string[] => trials.flatMap(({ suspects }) => suspects);
   if (trials.length === 0) return { suspects: [], review: [] };
 
@@ -97,7 +117,10 @@ async function planTrials(
     if (names.has(check)) {
       trials.push({ whole: spec, narrowed: null, suspects: [check, ...suspects] });
     } else if (tests.length > 0) {
-      const failing = { ...verdict, tests: Object.fromEntries(tests.map((test) => [test, 'fail' as const])) };
+      const failing = {
+        ...verdict,
+        tests: Object.fromEntries(tests.map((test) => [test, 'fail' as const])),
+      };
       trials.push({
         whole: spec,
         narrowed: narrowToTests(await withRunnerCommand(spec, payload, io), failing, 'fail'),
@@ -108,8 +131,14 @@ async function planTrials(
   return trials;
 }
 
-/** Returns the suspects that fail at least once, or null if the narrowed check reports none of them. */
-async function repeat(checkout: EditableCheckout, specs: readonly work.CheckSpec[], trial: Trial): Promise<string[] | null> {
+/**
+ * Returns the suspects that fail at least once, or null if the narrowed check reports none of them.
+ */
+async function repeat(
+  checkout: EditableCheckout,
+  specs: readonly work.CheckSpec[],
+  trial: Trial,
+): Promise<string[] | null> {
   const { whole, narrowed, suspects } = trial;
   const check = narrowed ?? whole;
   const all = specs.map((spec) => (spec === whole ? check : spec));
@@ -118,7 +147,9 @@ async function repeat(checkout: EditableCheckout, specs: readonly work.CheckSpec
   const failed = new Set<string>();
   for (let run = 0; run < runsMax && suspects.some((name) => !failed.has(name)); run += 1) {
     const verdict = (await checkout.run(all, (spec) => spec === check))[0]!;
-    const hasSuspect = Object.keys(verdict.tests ?? {}).some((test) => suspects.includes(`${verdict.check}: ${test}`));
+    const hasSuspect = Object.keys(verdict.tests ?? {}).some((test) =>
+      suspects.includes(`${verdict.check}: ${test}`),
+    );
     if (run === 0 && narrowed !== null && !hasSuspect) return null;
     for (const name of failureNames(verdict)) failed.add(name);
   }
@@ -126,8 +157,14 @@ async function repeat(checkout: EditableCheckout, specs: readonly work.CheckSpec
 }
 
 /** Returns null for a batch of several changes, of which any could be responsible. */
-async function treeBeforeChange(checks: Checks, payload: work.CheckPayload, io: ActivityIo): Promise<string | null> {
+async function treeBeforeChange(
+  checks: Checks,
+  payload: work.CheckPayload,
+  io: ActivityIo,
+): Promise<string | null> {
   if (payload.baseOnDemand !== undefined) return payload.baseOnDemand.tree;
   const parent = payload.single?.parent ?? payload.parent;
-  return parent === undefined ? null : (await TreeEditor.open(io, checks.options.places, payload)).readTreeId(parent);
+  return parent === undefined
+    ? null
+    : (await TreeEditor.open(io, checks.options.places, payload)).readTreeId(parent);
 }

@@ -1,6 +1,6 @@
 /**
- * Finds the tests that were flaky before a change. The baseline saw each test pass only once, so a failure that is about to count
- * against a change is first looked for on the baseline's own tree.
+ * Finds the tests that were flaky before a change. The baseline saw each test pass only once, so a
+ * failure that is about to count against a change is first looked for on the baseline's own tree.
  */
 import type { work } from '../../contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
@@ -10,8 +10,8 @@ import { withRunnerCommand } from './selection/runner-command.ts';
 import { failureNames, testsInState, type Verdict, type VerdictWithSpec } from './verdicts.ts';
 
 /**
- * Returns those failures of `after` that also occur without the change: tests (`check: test`), or the check if it names none.
- * `baseline` has the verdicts of all checks, under their current names.
+ * Returns those failures of `after` that also occur without the change: tests (`check: test`), or
+ * the check if it names none. `baseline` has the verdicts of all checks, under their current names.
  */
 export async function findOldFlakes(
   checks: Checks,
@@ -31,13 +31,25 @@ export async function findOldFlakes(
   const target = { ...payload, tree: before.tree };
   const run = async (check: work.CheckSpec): Promise<string[]> => {
     const own = { ...check, name: after.check };
-    const specs = baseline.map((verdict) => (verdict === before ? own : { ...verdict.spec, name: verdict.check }));
-    const request = { checks: specs, wants: (spec: work.CheckSpec) => spec === own, serial: true, again: true };
+    const specs = baseline.map((verdict) =>
+      verdict === before ? own : { ...verdict.spec, name: verdict.check },
+    );
+    const request = {
+      checks: specs,
+      wants: (spec: work.CheckSpec) => spec === own,
+      serial: true,
+      again: true,
+    };
     const { results } = await checks.measure(target, request, io);
-    return results.flatMap(({ verdict }) => (verdict.status === 'red' ? failureNames(verdict) : []));
+    return results.flatMap(({ verdict }) =>
+      verdict.status === 'red' ? failureNames(verdict) : [],
+    );
   };
 
-  const failing = { ...before, tests: Object.fromEntries(tests.map((test) => [test, 'fail' as const])) };
+  const failing = {
+    ...before,
+    tests: Object.fromEntries(tests.map((test) => [test, 'fail' as const])),
+  };
   const narrowed = narrowToTests(await withRunnerCommand(before.spec, target, io), failing, 'fail');
   // A test may fail alone because it needs the others, so only the whole check can excuse it.
   if (narrowed !== null && (await run(narrowed)).length === 0) return [];

@@ -1,9 +1,10 @@
 /**
  * Reruns failing checks to separate real failures from flaky ones, and caches only stable results.
  *
- * A failure is first repeated with only the failing tests, in a fresh checkout. That can confirm it, but never excuse it, because
- * a test may fail only together with the others. So if they pass alone, the whole check runs again. No other check runs meanwhile,
- * because the failure may have come from a collision or from load.
+ * A failure is first repeated with only the failing tests, in a fresh checkout. That can confirm
+ * it, but never excuse it, because a test may fail only together with the others. So if they pass
+ * alone, the whole check runs again. No other check runs meanwhile, because the failure may have
+ * come from a collision or from load.
  */
 import type { work } from '../../contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
@@ -19,11 +20,14 @@ export interface RetryRules {
   /** Whether this verdict would count against the change. */
   readonly blames: (verdict: Verdict) => boolean;
   /**
-   * Returns the check's verdict from before the change. If an unstable test passed then and fails now, its check is run up to
-   * `UNSTABLE_RUNS_MAX` times.
+   * Returns the check's verdict from before the change. If an unstable test passed then and fails
+   * now, its check is run up to `UNSTABLE_RUNS_MAX` times.
    */
   readonly before?: (check: string) => Verdict | undefined;
-  /** Returns those of a verdict's failures that also occur without the change. `blames` must excuse them from then on. */
+  /**
+   * Returns those of a verdict's failures that also occur without the change. `blames` must excuse
+   * them from then on.
+   */
   readonly findOldFlakes?: (verdict: Verdict) => Promise<readonly string[]>;
 }
 
@@ -35,25 +39,33 @@ type Selector = (verdict: Verdict, spec: work.CheckSpec, runs: readonly Verdict[
 export interface RetryRequest extends Request, RetryRules {}
 
 /**
- * The most retries of a failure that counts against a change. The second retry is used only if the first failed in different
- * tests than the original execution.
+ * The most retries of a failure that counts against a change. The second retry is used only if the
+ * first failed in different tests than the original execution.
  */
 const RETRIES_MAX = 2;
 /**
- * The most executions of a check with an unstable test. A test that fails half the time fails five times in a row for only 3 % of
- * changes.
+ * The most executions of a check with an unstable test. A test that fails half the time fails five
+ * times in a row for only 3 % of changes.
  */
 export const UNSTABLE_RUNS_MAX = 5;
 
 /**
- * Runs checks with retries. In each verdict, `flaky` lists what failed in one execution and passed in another, and `persistent`
- * lists unstable tests that never passed.
+ * Runs checks with retries. In each verdict, `flaky` lists what failed in one execution and passed
+ * in another, and `persistent` lists unstable tests that never passed.
  */
-export async function runChecks(checks: Checks, target: TreeOfRun, request: RetryRequest, io: ActivityIo): Promise<Measured> {
+export async function runChecks(
+  checks: Checks,
+  target: TreeOfRun,
+  request: RetryRequest,
+  io: ActivityIo,
+): Promise<Measured> {
   return (await CheckRuns.start(checks, target, request, io)).settle(request);
 }
 
-/** The executions of some checks on one tree. Between `start` and `settle`, a caller can decide what to compare them with. */
+/**
+ * The executions of some checks on one tree. Between `start` and `settle`, a caller can decide what
+ * to compare them with.
+ */
 export class CheckRuns {
   /** The tests (`check: test`) and checks that failed while other checks ran, and passed alone. */
   readonly collided: string[] = [];
@@ -68,7 +80,13 @@ export class CheckRuns {
   /** The checks that have been repeated whole. */
   readonly #repeated = new Set<string>();
 
-  private constructor(checks: Checks, target: TreeOfRun, serial: boolean, io: ActivityIo, first: Measured) {
+  private constructor(
+    checks: Checks,
+    target: TreeOfRun,
+    serial: boolean,
+    io: ActivityIo,
+    first: Measured,
+  ) {
     this.#checks = checks;
     this.#target = target;
     this.#serial = serial;
@@ -77,24 +95,45 @@ export class CheckRuns {
   }
 
   /**
-   * Runs the checks, or takes their verdicts from the cache. A check that fails with coverage is repeated without it, unless its
-   * failures are known.
+   * Runs the checks, or takes their verdicts from the cache. A check that fails with coverage is
+   * repeated without it, unless its failures are known.
    */
-  static async start(checks: Checks, target: TreeOfRun, request: StartRequest, io: ActivityIo): Promise<CheckRuns> {
-    // Every verified change has expected failures, so a queue would run one check at a time if they too were repeated alone.
-    const serial = request.serial || request.before !== undefined || !areChecksIsolated(target.sandbox);
-    const runs = new CheckRuns(checks, target, serial, io, await checks.measure(target, request, io));
+  static async start(
+    checks: Checks,
+    target: TreeOfRun,
+    request: StartRequest,
+    io: ActivityIo,
+  ): Promise<CheckRuns> {
+    // Every verified change has expected failures, so a queue would run one check at a time if they
+    // too were repeated alone.
+    const serial =
+      request.serial || request.before !== undefined || !areChecksIsolated(target.sandbox);
+    const runs = new CheckRuns(
+      checks,
+      target,
+      serial,
+      io,
+      await checks.measure(target, request, io),
+    );
     await runs.#renewDoubtfulFailures(request);
     for (const { verdict } of runs.#first.results) runs.#runs.set(verdict.check, [verdict]);
 
-    const isNew = (verdict: Verdict): boolean => !hasOnlyKnownFailures(verdict, request.before?.(verdict.check));
-    await runs.#repeat(runs.#select((verdict) => isInstrumented(verdict) && verdict.status !== 'green' && isNew(verdict)));
+    const isNew = (verdict: Verdict): boolean =>
+      !hasOnlyKnownFailures(verdict, request.before?.(verdict.check));
+    await runs.#repeat(
+      runs.#select(
+        (verdict) => isInstrumented(verdict) && verdict.status !== 'green' && isNew(verdict),
+      ),
+    );
     return runs;
   }
 
   /** The results so far. */
   get measured(): Measured {
-    const results = this.#first.results.map((result) => ({ ...result, verdict: combineRuns(this.#runs.get(result.spec.name)!) }));
+    const results = this.#first.results.map((result) => ({
+      ...result,
+      verdict: combineRuns(this.#runs.get(result.spec.name)!),
+    }));
     return { ...this.#first, results };
   }
 
@@ -102,16 +141,23 @@ export class CheckRuns {
   async settle({ blames, before, findOldFlakes, ...rules }: RetryRules): Promise<Measured> {
     const unstable = [...rules.unstable];
     const baseline = ({ check }: Verdict): Verdict | undefined => before?.(check);
-    const persistentIn = (runs: readonly Verdict[]): string[] => neverPassed(runs, baseline(runs[0]!), unstable);
+    const persistentIn = (runs: readonly Verdict[]): string[] =>
+      neverPassed(runs, baseline(runs[0]!), unstable);
     // Some tests skip themselves under coverage.
     const hasOnlyCoverage = ({ check }: Verdict): boolean =>
       isInstrumented(this.#runs.get(check)![0]!) && !this.#repeated.has(check);
-    await this.#repeatWhole(this.#select((verdict) => hasOnlyCoverage(verdict) && skipsMore(verdict, baseline(verdict))));
+    await this.#repeatWhole(
+      this.#select((verdict) => hasOnlyCoverage(verdict) && skipsMore(verdict, baseline(verdict))),
+    );
 
     // Rerun a check in two cases:
     // - Its failure does not count against the change, but an unstable test has not passed yet.
     // - Its failure counts, may be flaky, and has retries left.
-    const needsRerun = (verdict: Verdict, spec: work.CheckSpec, runs: readonly Verdict[]): boolean =>
+    const needsRerun = (
+      verdict: Verdict,
+      spec: work.CheckSpec,
+      runs: readonly Verdict[],
+    ): boolean =>
       blames(verdict)
         ? runs.length <= RETRIES_MAX && verdict.confirmed !== true && mayBeFlaky(spec, verdict)
         : runs.length < UNSTABLE_RUNS_MAX && persistentIn(runs).length > 0;
@@ -119,17 +165,24 @@ export class CheckRuns {
 
     for (const { spec, verdict } of this.measured.results) {
       // The search has been made for a failure that this run has cached.
-      const isSuspect = verdict.status === 'red' && !verdict.cached && blames(verdict) && mayBeFlaky(spec, verdict);
-      if (isSuspect && findOldFlakes !== undefined) unstable.push(...(await findOldFlakes(verdict)));
+      const isSuspect =
+        verdict.status === 'red' && !verdict.cached && blames(verdict) && mayBeFlaky(spec, verdict);
+      if (isSuspect && findOldFlakes !== undefined) {
+        unstable.push(...(await findOldFlakes(verdict)));
+      }
     }
     if (unstable.length > rules.unstable.length) await this.#repeatWhile(needsRerun);
 
     const results = this.measured.results.map((result) => {
       const runs = this.#runs.get(result.spec.name)!;
       const persistent = runs.length < UNSTABLE_RUNS_MAX ? [] : persistentIn(runs);
-      return persistent.length === 0 ? result : { ...result, verdict: { ...result.verdict, persistent } };
+      return persistent.length === 0
+        ? result
+        : { ...result, verdict: { ...result.verdict, persistent } };
     });
-    const stable = results.filter(({ verdict }) => verdict.status === 'green' || !hasUnstableFailure(verdict, unstable));
+    const stable = results.filter(
+      ({ verdict }) => verdict.status === 'green' || !hasUnstableFailure(verdict, unstable),
+    );
     await this.#checks.cacheVerdicts(
       this.#target,
       stable.map(({ key }) => key),
@@ -153,15 +206,22 @@ export class CheckRuns {
   }
 
   /**
-   * A failure may have had a transient cause if it was cached by another Skein run, or happened while other checks ran. Unless it
-   * recurs, the check is executed again, and that result replaces it.
+   * A failure may have had a transient cause if it was cached by another Skein run, or happened
+   * while other checks ran. Unless it recurs, the check is executed again, and that result replaces
+   * it.
    */
   async #renewDoubtfulFailures(request: StartRequest): Promise<void> {
     const { checks, results, hasOverlapped = false } = this.#first;
     const mayHaveCollided = (spec: work.CheckSpec, verdict: Verdict): boolean => {
       const before = request.before?.(verdict.check);
-      const wasFailing = before?.tests === null ? before.status !== 'green' : hasOnlyKnownFailures(verdict, before);
-      return hasOverlapped && this.#serial && !wasFailing && (verdict.status === 'timed-out' || mayBeFlaky(spec, verdict));
+      const wasFailing =
+        before?.tests === null ? before.status !== 'green' : hasOnlyKnownFailures(verdict, before);
+      return (
+        hasOverlapped &&
+        this.#serial &&
+        !wasFailing &&
+        (verdict.status === 'timed-out' || mayBeFlaky(spec, verdict))
+      );
     };
     const origin = this.#checks.origin(this.#target);
     const failures = results.filter(({ verdict }) => verdict.status !== 'green');
@@ -171,28 +231,49 @@ export class CheckRuns {
 
     const renewed = new Map<string, Verdict>();
     for (const { verdict } of failures) {
-      renewed.set(verdict.check, verdict.cached ? { ...verdict, output: verdict.origin?.output ?? null } : verdict);
+      renewed.set(
+        verdict.check,
+        verdict.cached ? { ...verdict, output: verdict.origin?.output ?? null } : verdict,
+      );
     }
     const recurring = await this.#confirm(doubtful);
     for (const [check, { output }] of recurring) {
-      renewed.set(check, { ...renewed.get(check)!, output, cached: false, confirmed: true, isInstrumented: false });
+      renewed.set(check, {
+        ...renewed.get(check)!,
+        output,
+        cached: false,
+        confirmed: true,
+        isInstrumented: false,
+      });
     }
 
-    const wants = ({ name }: work.CheckSpec): boolean => !recurring.has(name) && doubtful.some(({ spec }) => spec.name === name);
+    const wants = ({ name }: work.CheckSpec): boolean =>
+      !recurring.has(name) && doubtful.some(({ spec }) => spec.name === name);
     const again = { ...request, checks, redetect: false, wants, again: true, serial: this.#serial };
-    const fresh = checks.some(wants) ? await this.#checks.measure(this.#target, again, this.#io) : null;
+    const fresh = checks.some(wants)
+      ? await this.#checks.measure(this.#target, again, this.#io)
+      : null;
     for (const { verdict } of fresh?.results ?? []) {
       const earlier = renewed.get(verdict.check)!;
-      const hasRecurred = verdict.status === 'red' && verdictDifferences([earlier], [verdict]).length === 0;
+      const hasRecurred =
+        verdict.status === 'red' && verdictDifferences([earlier], [verdict]).length === 0;
       renewed.set(verdict.check, hasRecurred ? { ...verdict, confirmed: true } : verdict);
       if (!earlier.cached) this.collided.push(...vanishedFailures(earlier, verdict));
     }
-    if (this.collided.length > 0 && !areChecksIsolated(this.#target.sandbox)) this.#checks.stopOverlapping();
+    if (this.collided.length > 0 && !areChecksIsolated(this.#target.sandbox)) {
+      this.#checks.stopOverlapping();
+    }
 
     this.#first =
       fresh?.problem != null
         ? fresh
-        : { ...this.#first, results: results.map((row) => ({ ...row, verdict: renewed.get(row.spec.name) ?? row.verdict })) };
+        : {
+            ...this.#first,
+            results: results.map((row) => ({
+              ...row,
+              verdict: renewed.get(row.spec.name) ?? row.verdict,
+            })),
+          };
   }
 
   /** Adds one execution of each check. Returns false if they could not be run. */
@@ -200,7 +281,9 @@ export class CheckRuns {
     const latest = specs.map((spec) => ({ spec, verdict: this.#runs.get(spec.name)!.at(-1)! }));
     const recurring = await this.#confirm(latest);
     for (const { verdict } of latest) {
-      if (recurring.has(verdict.check)) this.#runs.get(verdict.check)!.push({ ...verdict, isInstrumented: false });
+      if (recurring.has(verdict.check)) {
+        this.#runs.get(verdict.check)!.push({ ...verdict, isInstrumented: false });
+      }
     }
     return this.#repeatWhole(specs.filter(({ name }) => !recurring.has(name)));
   }
@@ -213,8 +296,13 @@ export class CheckRuns {
     return verdicts.length > 0;
   }
 
-  /** Runs only the failing tests of each check. Returns those verdicts in which all of them fail again. */
-  async #confirm(failures: readonly { spec: work.CheckSpec; verdict: Verdict }[]): Promise<Map<string, Verdict>> {
+  /**
+   * Runs only the failing tests of each check. Returns those verdicts in which all of them fail
+   * again.
+   */
+  async #confirm(
+    failures: readonly { spec: work.CheckSpec; verdict: Verdict }[],
+  ): Promise<Map<string, Verdict>> {
     const narrowed: work.CheckSpec[] = [];
     for (const { spec, verdict } of failures) {
       const check = await narrowToFailures(spec, verdict, this.#target, this.#io);
@@ -228,29 +316,51 @@ export class CheckRuns {
 
   /** Runs these versions of some of the checks, without coverage or the cache. */
   async #execute(specs: readonly work.CheckSpec[]): Promise<Verdict[]> {
-    const checks = this.#first.checks.map((check) => specs.find(({ name }) => name === check.name) ?? check);
-    const request = { checks, wants: (spec: work.CheckSpec) => specs.includes(spec), serial: this.#serial, again: true };
-    return (await this.#checks.measure(this.#target, request, this.#io)).results.map(({ verdict }) => verdict);
+    const checks = this.#first.checks.map(
+      (check) => specs.find(({ name }) => name === check.name) ?? check,
+    );
+    const request = {
+      checks,
+      wants: (spec: work.CheckSpec) => specs.includes(spec),
+      serial: this.#serial,
+      again: true,
+    };
+    return (await this.#checks.measure(this.#target, request, this.#io)).results.map(
+      ({ verdict }) => verdict,
+    );
   }
 }
 
-/** Returns the check restricted to its failing tests, or null if they are not all that failed, or cannot be selected. */
+/**
+ * Returns the check restricted to its failing tests, or null if they are not all that failed, or
+ * cannot be selected.
+ */
 export async function narrowToFailures(
   spec: work.CheckSpec,
   verdict: Verdict,
   target: TreeOfRun,
   io: ActivityIo,
 ): Promise<work.CheckSpec | null> {
-  if (verdict.status !== 'red' || verdict.findings.length > 0 || testsInState(verdict, 'fail').length === 0) return null;
+  if (
+    verdict.status !== 'red' ||
+    verdict.findings.length > 0 ||
+    testsInState(verdict, 'fail').length === 0
+  ) {
+    return null;
+  }
   return narrowToTests(await withRunnerCommand(spec, target, io), verdict, 'fail');
 }
 
 /** Whether every test that fails in `verdict` also fails in the narrowed run `again`. */
 export function failsAgain(verdict: Verdict, again: Verdict): boolean {
-  return again.status === 'red' && testsInState(verdict, 'fail').every((test) => again.tests?.[test] === 'fail');
+  return (
+    again.status === 'red' &&
+    testsInState(verdict, 'fail').every((test) => again.tests?.[test] === 'fail')
+  );
 }
 
-const isInstrumented = (verdict: Verdict): boolean => verdict.isInstrumented === true && !verdict.cached;
+const isInstrumented = (verdict: Verdict): boolean =>
+  verdict.isInstrumented === true && !verdict.cached;
 
 /** Whether the check fails only in tests that failed `before` too. */
 function hasOnlyKnownFailures(verdict: Verdict, before: Verdict | undefined): boolean {
@@ -277,17 +387,21 @@ function skipsMore(verdict: Verdict, before: Verdict | undefined): boolean {
 }
 
 /**
- * Whether a failure may be flaky. Findings and compile errors are deterministic, and repeating a timeout would take just as long.
+ * Whether a failure may be flaky. Findings and compile errors are deterministic, and repeating a
+ * timeout would take just as long.
  */
 function mayBeFlaky(spec: work.CheckSpec, verdict: Verdict): boolean {
   if (verdict.status === 'timed-out') return false;
   if (verdict.status === 'unavailable') return verdict.exitCode === null;
-  return spec.kind === 'tests' ? !/\.(?:go|rs):\d+:\d+: /.test(verdict.cause) : verdict.findings.length === 0;
+  return spec.kind === 'tests'
+    ? !/\.(?:go|rs):\d+:\d+: /.test(verdict.cause)
+    : verdict.findings.length === 0;
 }
 
 /**
- * Returns the last of several verdicts of one check, with the coverage of the first. `flaky` is added if a test, or the whole
- * check, both failed and passed. Otherwise a repeated failure is marked `confirmed`.
+ * Returns the last of several verdicts of one check, with the coverage of the first. `flaky` is
+ * added if a test, or the whole check, both failed and passed. Otherwise a repeated failure is
+ * marked `confirmed`.
  */
 function combineRuns(runs: readonly Verdict[]): Verdict {
   const first = runs[0]!;
@@ -313,22 +427,35 @@ function combineRuns(runs: readonly Verdict[]): Verdict {
 /** Coverage is incomplete if fewer tests passed with it than without it. */
 function withCoverageOf(first: Verdict, last: Verdict): Verdict {
   if (first.coverage === undefined) return last;
-  const passed = (verdict: Verdict): number => verdict.counts?.passed ?? testsInState(verdict, 'pass').length;
-  const isComplete = passed(last) === 0 ? first.status === last.status : passed(first) >= passed(last);
+  const passed = (verdict: Verdict): number =>
+    verdict.counts?.passed ?? testsInState(verdict, 'pass').length;
+  const isComplete =
+    passed(last) === 0 ? first.status === last.status : passed(first) >= passed(last);
   return { ...last, coverage: { ...first.coverage, isComplete } };
 }
 
-/** Returns the unstable tests, or the unstable check, that passed in `before` and failed in all of `runs`. */
-function neverPassed(runs: readonly Verdict[], before: Verdict | undefined, unstable: readonly string[]): string[] {
+/**
+ * Returns the unstable tests, or the unstable check, that passed in `before` and failed in all of
+ * `runs`.
+ */
+function neverPassed(
+  runs: readonly Verdict[],
+  before: Verdict | undefined,
+  unstable: readonly string[],
+): string[] {
   const first = runs[0]!;
   if (before === undefined || runs.some(({ status }) => status !== 'red')) return [];
   const tests = testsInState(first, 'fail').filter(
     (test) => before.tests?.[test] === 'pass' && runs.every((run) => run.tests?.[test] === 'fail'),
   );
   const wholeCheck = before.status === 'green' && before.tests === null ? [first.check] : [];
-  return [...wholeCheck, ...tests.map((test) => `${first.check}: ${test}`)].filter((name) => unstable.includes(name));
+  return [...wholeCheck, ...tests.map((test) => `${first.check}: ${test}`)].filter((name) =>
+    unstable.includes(name),
+  );
 }
 
 function hasUnstableFailure({ check, flaky }: Verdict, unstable: readonly string[]): boolean {
-  return flaky !== undefined || unstable.some((name) => name === check || name.startsWith(`${check}: `));
+  return (
+    flaky !== undefined || unstable.some((name) => name === check || name.startsWith(`${check}: `))
+  );
 }

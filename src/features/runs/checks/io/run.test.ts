@@ -10,13 +10,33 @@ import { runCheck, deriveVerdict } from './run.ts';
 let clone = '';
 beforeAll(async () => {
   clone = temporaryDirectory('run');
-  for (const path of ['node_modules/there', 'src/own', 'flat']) await mkdir(join(clone, path), { recursive: true });
+  for (const path of ['node_modules/there', 'src/own', 'flat']) {
+    await mkdir(join(clone, path), { recursive: true });
+  }
 });
 
-const spec = { name: 'npm test', command: 'x', directory: '', kind: 'tests' as const, timeout: 5_000 };
+const spec = {
+  name: 'npm test',
+  command: 'x',
+  directory: '',
+  kind: 'tests' as const,
+  timeout: 5_000,
+};
 const printed = (text: string) =>
-  parseOutputSync({ stdout: Buffer.from(text), stderr: Buffer.alloc(0), directories: [], kind: 'tests' });
-const exited = { ended: 'exit' as const, exitCode: 1, signalName: null, durationMs: 1, error: '', truncated: false };
+  parseOutputSync({
+    stdout: Buffer.from(text),
+    stderr: Buffer.alloc(0),
+    directories: [],
+    kind: 'tests',
+  });
+const exited = {
+  ended: 'exit' as const,
+  exitCode: 1,
+  signalName: null,
+  durationMs: 1,
+  error: '',
+  truncated: false,
+};
 
 describe('the verdict of a finished check', () => {
   it.each<[string, Partial<typeof exited> | Record<string, unknown>, string, string, RegExp]>([
@@ -65,7 +85,13 @@ describe('the verdict of a finished check', () => {
       'unavailable',
       /\.\/verify: permission denied/,
     ],
-    ['a missing Python module', {}, '/usr/bin/python3: No module named pytest', 'unavailable', /no module pytest/],
+    [
+      'a missing Python module',
+      {},
+      '/usr/bin/python3: No module named pytest',
+      'unavailable',
+      /no module pytest/,
+    ],
     [
       'a program that needs the network',
       {},
@@ -144,7 +170,13 @@ describe('the verdict of a finished check', () => {
       'unavailable',
       /no module django\.https: correct the import/,
     ],
-    ['a package that is installed and broken', {}, "Error: Cannot find module 'there/lib/x'", 'red', /Cannot find module/],
+    [
+      'a package that is installed and broken',
+      {},
+      "Error: Cannot find module 'there/lib/x'",
+      'red',
+      /Cannot find module/,
+    ],
     [
       'a file of the repository that is gone',
       {},
@@ -159,13 +191,33 @@ describe('the verdict of a finished check', () => {
       'unavailable',
       /could not be started/,
     ],
-    ['a hanging program', { ended: 'timed-out', exitCode: null }, 'x', 'timed-out', /did not finish within 5 s: name a command/],
+    [
+      'a hanging program',
+      { ended: 'timed-out', exitCode: null },
+      'x',
+      'timed-out',
+      /did not finish within 5 s: name a command/,
+    ],
     ['endless output', { ended: 'output-limit', exitCode: null }, 'x', 'red', /more than 64 MiB/],
-    ['a killed program', { ended: 'signal', exitCode: null, signalName: 'SIGKILL' }, 'x', 'unavailable', /memory ran out/],
+    [
+      'a killed program',
+      { ended: 'signal', exitCode: null, signalName: 'SIGKILL' },
+      'x',
+      'unavailable',
+      /memory ran out/,
+    ],
     ['a program killed inside a sandbox', { exitCode: 137 }, 'x', 'unavailable', /memory ran out/],
-    ['a program that crashed', { ended: 'signal', exitCode: null, signalName: 'SIGSEGV' }, 'x', 'red', /killed by SIGSEGV/],
+    [
+      'a program that crashed',
+      { ended: 'signal', exitCode: null, signalName: 'SIGSEGV' },
+      'x',
+      'red',
+      /killed by SIGSEGV/,
+    ],
   ])('classifies %s', async (_what, ended, text, status, cause) => {
-    const verdict = await deriveVerdict(spec, { ...exited, ...ended }, printed(text), { directory: clone });
+    const verdict = await deriveVerdict(spec, { ...exited, ...ended }, printed(text), {
+      directory: clone,
+    });
     expect(verdict.status).toBe(status);
     expect(verdict.cause).toMatch(cause);
   });
@@ -189,7 +241,9 @@ describe('the verdict of a finished check', () => {
   it('uses only the final counts if the middle of the output is missing', async () => {
     const text = '✔ a (1ms)\nℹ tests 1\nℹ pass 1\nℹ fail 0\n';
     expect(
-      await deriveVerdict(spec, { ...exited, exitCode: 0, truncated: true }, printed(text), { directory: clone }),
+      await deriveVerdict(spec, { ...exited, exitCode: 0, truncated: true }, printed(text), {
+        directory: clone,
+      }),
     ).toMatchObject({
       status: 'green',
       tests: null,
@@ -198,7 +252,9 @@ describe('the verdict of a finished check', () => {
   });
 
   it('keeps the last 4 KiB of output, cut at a character boundary', async () => {
-    const verdict = await deriveVerdict(spec, exited, printed(`x${'ü'.repeat(5_000)}`), { directory: clone });
+    const verdict = await deriveVerdict(spec, exited, printed(`x${'ü'.repeat(5_000)}`), {
+      directory: clone,
+    });
     expect(Buffer.byteLength(verdict.tail)).toBeLessThanOrEqual(4096);
     expect(verdict.tail).toMatch(/^ü+$/);
   });

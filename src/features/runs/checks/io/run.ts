@@ -1,6 +1,6 @@
 /**
- * Runs one check in one checkout, without network and within limits, and derives a verdict from its exit status and output.
- * Whether that verdict lets a change land is decided elsewhere.
+ * Runs one check in one checkout, without network and within limits, and derives a verdict from its
+ * exit status and output. Whether that verdict lets a change land is decided elsewhere.
  */
 import { readdir, realpath } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
@@ -9,10 +9,16 @@ import { truncate } from '../../../../core/kernel/truncate.ts';
 import { isErrorOutsideTests } from '../../contracts/completion.ts';
 import type { Blobs } from '../../../../runtime/embedded/blobs.ts';
 import type { Exec, ExecResult, Sandbox } from '../../../../runtime/embedded/exec.ts';
-import { localRegistryPorts, registryConfiguration } from '../../workspace/io/environment/credentials.ts';
+import {
+  localRegistryPorts,
+  registryConfiguration,
+} from '../../workspace/io/environment/credentials.ts';
 import { childEnv, freePort } from '../../workspace/io/environment/env.ts';
 import { languageEnv } from '../../workspace/io/environment/languages.ts';
-import { editableHook, installHookCommand } from '../../workspace/io/environment/languages-editable.ts';
+import {
+  editableHook,
+  installHookCommand,
+} from '../../workspace/io/environment/languages-editable.ts';
 import type { TreeDependencies } from '../../workspace/io/environment/tree-dependencies.ts';
 import { errorLines, firstFailureMessage, OFFLINE, READ_ONLY } from './error-messages.ts';
 import { withRunnerHooks } from './events/hooks.ts';
@@ -51,30 +57,56 @@ export interface RunCheckOptions {
   readonly network?: boolean;
   /** The services, variables and earlier steps of the command. A check has its own. */
   readonly job?: work.CheckJob | undefined;
-  /** For a step of a job: resolves when the earlier steps have ended, with what runs a program in their sandbox. */
+  /**
+   * For a step of a job: resolves when the earlier steps have ended, with what runs a program in
+   * their sandbox.
+   */
   readonly awaitTurn?: () => Promise<Exec>;
 }
 
-/** How much output is parsed, enough for about 100,000 test names. If a check prints more, only its counts are used. */
+/**
+ * How much output is parsed, enough for about 100,000 test names. If a check prints more, only its
+ * counts are used.
+ */
 const READ_BYTES_MAX = 8 * 1024 * 1024;
-/** A step that needs a registry, such as `npm publish`, would otherwise keep trying for more than a minute. */
-const NO_RETRIES = { npm_config_fetch_retries: '0', pnpm_config_fetch_retries: '0', PIP_RETRIES: '0', CARGO_NET_RETRY: '0' };
+/**
+ * A step that needs a registry, such as `npm publish`, would otherwise keep trying for more than a
+ * minute.
+ */
+const NO_RETRIES = {
+  npm_config_fetch_retries: '0',
+  pnpm_config_fetch_retries: '0',
+  PIP_RETRIES: '0',
+  CARGO_NET_RETRY: '0',
+};
 /** A check that prints more than this is stopped, since it is broken or would fill the disk. */
 const OUTPUT_BYTES_MAX = 64 * 1024 * 1024;
 const TAIL_BYTES = 4096;
 const CAUSE_MAX = 500;
-/** Only the start of the output is searched for the cause, since a program that cannot start reports that immediately. */
+/**
+ * Only the start of the output is searched for the cause, since a program that cannot start reports
+ * that immediately.
+ */
 const CAUSE_TEXT_MAX = 64 * 1024;
 
 /**
- * Runs the check and builds its verdict from its runners' events, its output and any JUnit or SARIF report. A failed verdict also gets `clues`:
- * the output lines that may indicate a cause outside the code, such as a refused connection.
+ * Runs the check and builds its verdict from its runners' events, its output and any JUnit or SARIF
+ * report. A failed verdict also gets `clues`: the output lines that may indicate a cause outside
+ * the code, such as a refused connection.
  */
-export async function runCheck(spec: work.CheckSpec, checkout: Checkout, options: RunCheckOptions): Promise<Verdict> {
-  const obstacle = spec.step !== undefined && options.sandbox !== 'full' ? 'needs the full sandbox' : spec.step?.obstacle;
+export async function runCheck(
+  spec: work.CheckSpec,
+  checkout: Checkout,
+  options: RunCheckOptions,
+): Promise<Verdict> {
+  const obstacle =
+    spec.step !== undefined && options.sandbox !== 'full'
+      ? 'needs the full sandbox'
+      : spec.step?.obstacle;
   if (obstacle !== undefined) return { ...notRunVerdict(`the step ${obstacle}`), check: spec.name };
 
-  const watch = () => Promise.all([watchReports(spec, checkout.directory), watchSarif(spec, checkout)]);
+  const watch = () =>
+    Promise.all([watchReports(spec, checkout.directory), watchSarif(spec, checkout)]);
   let [readNewReports, readNewScan] = await watch();
   const exec: Exec = async (argv, given) => {
     if (options.awaitTurn === undefined) return options.exec(argv, given);
@@ -91,33 +123,60 @@ export async function runCheck(spec: work.CheckSpec, checkout: Checkout, options
       options.passEnv.filter((name) => name in options.env),
     ));
   // A step sets its own variables, and its job has started the services.
-  const services = spec.job && options.awaitTurn === undefined ? { ...spec.job, env: {}, before: [] } : undefined;
+  const services =
+    spec.job && options.awaitTurn === undefined ? { ...spec.job, env: {}, before: [] } : undefined;
   const job = script === undefined ? spec.job : services;
   const { result, logs, cpuMs } = await withRunnerHooks(
-    { ...spec, command: script?.command ?? spec.command, sharesSandbox: options.awaitTurn !== undefined },
+    {
+      ...spec,
+      command: script?.command ?? spec.command,
+      sharesSandbox: options.awaitTurn !== undefined,
+    },
     checkout.temp,
     (command) =>
-      runInCheckout((script?.variables ?? '') + command, spec.directory, checkout, { ...options, exec, job }, spec.timeout),
+      runInCheckout(
+        (script?.variables ?? '') + command,
+        spec.directory,
+        checkout,
+        { ...options, exec, job },
+        spec.timeout,
+      ),
   );
   const { stdout, stderr } = result;
-  const directories = [await realpath(checkout.directory).catch(() => ''), checkout.directory, checkout.temp];
+  const directories = [
+    await realpath(checkout.directory).catch(() => ''),
+    checkout.directory,
+    checkout.temp,
+  ];
   const parsedOutput = await parseOutput({ stdout, stderr, logs, directories, kind: spec.kind });
-  const output = parsedOutput.text.trim() === '' ? null : await options.blobs.put(parsedOutput.text);
+  const output =
+    parsedOutput.text.trim() === '' ? null : await options.blobs.put(parsedOutput.text);
   const reports = await readNewReports();
   // A usable JUnit report replaces the other test results. Only events tell what it leaves out.
   const { text, findings, report = { unreached: [], gaps: [] } } = parsedOutput;
-  const results = reports === null || 'problem' in reports ? parsedOutput : { ...reports, text, findings, report };
+  const results =
+    reports === null || 'problem' in reports
+      ? parsedOutput
+      : { ...reports, text, findings, report };
   const baseVerdict = await deriveVerdict(spec, result, results, checkout);
-  // Test output could contain text that looks like SARIF. A check that runs tests is therefore read as SARIF only if it declares
-  // a report.
+  // Test output could contain text that looks like SARIF. A check that runs tests is therefore read
+  // as SARIF only if it declares a report.
   const hasTests = baseVerdict.tests !== null || baseVerdict.counts !== null;
   const scan = hasTests && spec.sarif === undefined ? null : await readNewScan(result);
-  const skips = results.skipped && { skips: await describeSkips(results.skipped, spec, checkout.directory) };
-  const verdict = { ...(scan === null ? baseVerdict : withScan(baseVerdict, scan)), ...skips, ...(cpuMs !== null && { cpuMs }) };
+  const skips = results.skipped && {
+    skips: await describeSkips(results.skipped, spec, checkout.directory),
+  };
+  const verdict = {
+    ...(scan === null ? baseVerdict : withScan(baseVerdict, scan)),
+    ...skips,
+    ...(cpuMs !== null && { cpuMs }),
+  };
   if (verdict.status !== 'green') {
-    // This verdict, or a stored baseline from text, may have no complete list of tests. The failing ones are then compared.
+    // This verdict, or a stored baseline from text, may have no complete list of tests. The failing
+    // ones are then compared.
     const mayLackNames = verdict.tests === null || verdict.files !== undefined;
-    const failing = mayLackNames && verdict.counts !== null ? { failing: readFailures(parsedOutput.text) } : {};
+    const failing =
+      mayLackNames && verdict.counts !== null ? { failing: readFailures(parsedOutput.text) } : {};
     return { ...verdict, ...failing, output, clues: extractClues(parsedOutput.text) };
   }
   // Without the expected JUnit report, there is no evidence that the tests ran.
@@ -135,10 +194,17 @@ export async function runInCheckout(
   options: RunCheckOptions,
   timeoutMs: number,
 ): Promise<ExecResult> {
-  const language = await languageEnv(checkout.directory, checkout.source, directory, checkout.temp, options.env, {
-    hasOwnPython: checkout.dependencies?.hasOwnPython === true,
-    isSetup: options.network === true,
-  });
+  const language = await languageEnv(
+    checkout.directory,
+    checkout.source,
+    directory,
+    checkout.temp,
+    options.env,
+    {
+      hasOwnPython: checkout.dependencies?.hasOwnPython === true,
+      isSetup: options.network === true,
+    },
+  );
   const isOffline = options.network !== true && options.sandbox !== 'none';
   const env = childEnv({
     from: options.env,
@@ -149,18 +215,27 @@ export async function runInCheckout(
     extra: { ...(isOffline && NO_RETRIES), ...language.extra, ...checkout.dependencies?.env },
   });
 
-  // An editable Python install (`pip install -e`) points to the user's working tree. An import hook redirects it to the clone.
-  // `editableSites` are the package directories that have such installs.
-  const hook = language.editableSites.length > 0 ? await editableHook(checkout.directory, checkout.source, checkout.temp) : null;
+  // An editable Python install (`pip install -e`) points to the user's working tree. An import hook
+  // redirects it to the clone. `editableSites` are the package directories that have such installs.
+  const hook =
+    language.editableSites.length > 0
+      ? await editableHook(checkout.directory, checkout.source, checkout.temp)
+      : null;
   if (hook !== null) env.PYTHONPATH = [hook, env.PYTHONPATH ?? []].flat().join(delimiter);
   const sites = options.sandbox === 'full' ? language.editableSites : [];
   const prelude = hook === null ? '' : installHookCommand(hook, sites);
 
   const layers = [...(checkout.dependencies?.directories ?? []), ...sites];
   // A setup command may have to log in to a registry.
-  const readable = [...layers, ...(options.network === true ? registryConfiguration(options.env) : [])];
+  const readable = [
+    ...layers,
+    ...(options.network === true ? registryConfiguration(options.env) : []),
+  ];
 
-  const exec = options.job === undefined ? options.exec : withJob(options.exec, options.job, { root: checkout.directory });
+  const exec =
+    options.job === undefined
+      ? options.exec
+      : withJob(options.exec, options.job, { root: checkout.directory });
   return exec(['/bin/sh', '-c', prelude + command], {
     cwd: join(checkout.directory, directory),
     env,
@@ -182,13 +257,17 @@ export async function runInCheckout(
 /** Derives a verdict from a finished process. Exported for tests with recorded output. */
 export async function deriveVerdict(
   spec: Pick<work.CheckSpec, 'name' | 'kind' | 'command' | 'timeout' | 'directory'>,
-  result: Pick<ExecResult, 'ended' | 'exitCode' | 'signalName' | 'durationMs' | 'error' | 'truncated'>,
+  result: Pick<
+    ExecResult,
+    'ended' | 'exitCode' | 'signalName' | 'durationMs' | 'error' | 'truncated'
+  >,
   parsedOutput: ParsedOutput,
   checkout: Pick<Checkout, 'directory'>,
 ): Promise<work.CheckVerdict> {
   const { text, report, files } = parsedOutput;
   const isTruncated = result.truncated && report === undefined;
-  const runsTests = spec.kind === 'tests' || parsedOutput.tests !== null || parsedOutput.counts !== null;
+  const runsTests =
+    spec.kind === 'tests' || parsedOutput.tests !== null || parsedOutput.counts !== null;
   const verdict = {
     check: spec.name,
     exitCode: result.exitCode,
@@ -209,9 +288,14 @@ export async function deriveVerdict(
     cause: cause.slice(0, CAUSE_MAX),
   });
 
-  if (result.ended === 'not-started') return withStatus('unavailable', `it could not be started: ${result.error}`);
+  if (result.ended === 'not-started') {
+    return withStatus('unavailable', `it could not be started: ${result.error}`);
+  }
   if (result.ended === 'timed-out') {
-    const watches = /watching for file changes|waiting for file changes|press (?:h|q|w) to|watch usage/i.test(text);
+    const watches =
+      /watching for file changes|waiting for file changes|press (?:h|q|w) to|watch usage/i.test(
+        text,
+      );
     const limit = `it did not finish within ${Math.round(spec.timeout / 1000)} s`;
     return withStatus(
       'timed-out',
@@ -219,20 +303,31 @@ export async function deriveVerdict(
     );
   }
   if (result.ended === 'output-limit') {
-    return { ...withStatus('red', `it printed more than ${OUTPUT_BYTES_MAX / 1024 / 1024} MiB`), exitCode: null };
+    return {
+      ...withStatus('red', `it printed more than ${OUTPUT_BYTES_MAX / 1024 / 1024} MiB`),
+      exitCode: null,
+    };
   }
 
-  // A check that was killed by a resource limit or by SIGKILL has no meaningful result. Mark it `unavailable`, a status that is
-  // never cached.
-  if (result.ended === 'over-limit') return { ...withStatus('unavailable', result.error), exitCode: null };
+  // A check that was killed by a resource limit or by SIGKILL has no meaningful result. Mark it
+  // `unavailable`, a status that is never cached.
+  if (result.ended === 'over-limit') {
+    return { ...withStatus('unavailable', result.error), exitCode: null };
+  }
   if (result.signalName === 'SIGKILL' || result.exitCode === 128 + 9) {
     return {
-      ...withStatus('unavailable', 'it was killed, most often because memory ran out: run with fewer agents (--max-agents)'),
+      ...withStatus(
+        'unavailable',
+        'it was killed, most often because memory ran out: run with fewer agents (--max-agents)',
+      ),
       exitCode: null,
     };
   }
   if (result.ended === 'signal' || result.ended === 'cancelled') {
-    return { ...withStatus('red', `it was killed by ${result.signalName ?? 'a signal'}`), exitCode: null };
+    return {
+      ...withStatus('red', `it was killed by ${result.signalName ?? 'a signal'}`),
+      exitCode: null,
+    };
   }
   if (result.exitCode === 0) return withStatus('green', '');
 
@@ -241,7 +336,9 @@ export async function deriveVerdict(
   const { passed = 0, failed = 0 } = verdict.counts ?? {};
   const hasRunTests = passed > 0 || failed > verdict.findings.filter(isLoadFailure).length;
   const missing =
-    verdict.tests === null ? await findStartFailure(spec, result.exitCode, errors, hasRunTests, checkout.directory) : null;
+    verdict.tests === null
+      ? await findStartFailure(spec, result.exitCode, errors, hasRunTests, checkout.directory)
+      : null;
   if (missing !== null) return withStatus('unavailable', missing);
 
   const readOnlyError = errors.find((line) => READ_ONLY.test(line));
@@ -255,12 +352,16 @@ export async function deriveVerdict(
   const hasCrashed = runsTests && !verdict.findings.every(isErrorOutsideTests);
   const outside = hasRunTests ? verdict.findings.filter(isErrorOutsideTests).join('; ') : '';
   const crash = hasCrashed ? compileError(text) || firstError(text) : outside;
-  return withStatus('red', crash || describeFailures(verdict, text) || firstError(text) || `exit code ${result.exitCode}`);
+  return withStatus(
+    'red',
+    crash || describeFailures(verdict, text) || firstError(text) || `exit code ${result.exitCode}`,
+  );
 }
 
 /**
- * Returns why the check could not run at all, as opposed to failing on the code, or null if it ran. `errors` are the `errorLines`
- * of its output. Once tests have run, an error that a test itself could raise is an ordinary failure.
+ * Returns why the check could not run at all, as opposed to failing on the code, or null if it ran.
+ * `errors` are the `errorLines` of its output. Once tests have run, an error that a test itself
+ * could raise is an ordinary failure.
  */
 async function findStartFailure(
   spec: Pick<work.CheckSpec, 'kind' | 'directory'>,
@@ -274,18 +375,24 @@ async function findStartFailure(
     /(?:^|\n)(?:\/bin\/)?(?:sh|bash|dash|env): (?:line )?(?:\d+: )?(?:exec: )?['‘"]?([^\s:'’"]+)['’"]?: (?:command not found|not found|No such file or directory)/.exec(
       text,
     );
-  const makeNotFound = /^g?make(?:\[\d+\])?: ([^\s:]+): (?:Command not found|No such file or directory)$/m.exec(text);
+  const makeNotFound =
+    /^g?make(?:\[\d+\])?: ([^\s:]+): (?:Command not found|No such file or directory)$/m.exec(text);
   if (exitCode === 127 || /^g?make(?:\[\d+\])?: \*\*\* .*\bError 127$/m.test(text)) {
     return `${notFound?.[1] ?? makeNotFound?.[1] ?? 'its command'}: not found; install it or the dependencies that provide it`;
   }
 
-  const denied = /(?:^|\n)(?:\/bin\/)?(?:sh|bash|dash): (?:line )?(?:\d+: )?(\S+): (?:Permission denied|cannot execute)/.exec(
-    text,
-  );
-  if (exitCode === 126 || (denied !== null && !hasRunTests)) return `${denied?.[1] ?? 'its command'}: permission denied`;
+  const denied =
+    /(?:^|\n)(?:\/bin\/)?(?:sh|bash|dash): (?:line )?(?:\d+: )?(\S+): (?:Permission denied|cannot execute)/.exec(
+      text,
+    );
+  if (exitCode === 126 || (denied !== null && !hasRunTests)) {
+    return `${denied?.[1] ?? 'its command'}: permission denied`;
+  }
 
   const python = /(?:^|\n)\S*python[\d.]*: No module named (\S+)/.exec(text);
-  if (python !== null && !hasRunTests) return `Python has no module ${python[1]}: install it in the virtual environment`;
+  if (python !== null && !hasRunTests) {
+    return `Python has no module ${python[1]}: install it in the virtual environment`;
+  }
   if (/Failed to launch (?:the|local) browser|browserType\.launch: /.test(text)) {
     const why = /\bERROR:\S+\] ([^\n]+)/.exec(text)?.[1];
     return `its browser does not start here${why === undefined ? '' : `: ${why}`}`;
@@ -298,20 +405,35 @@ async function findStartFailure(
     /^\[ERROR\].* in offline mode and the artifact (\S+) has not been downloaded|^\[ERROR\] No plugin found for prefix (\S+)/m.exec(
       text,
     );
-  if (artifact !== null) return `Maven lacks ${artifact[1] ?? artifact[2]}, and checks have no network`;
-  const gradleArtifact = /No cached version (?:of|listing for) (\S+) available for offline mode/.exec(text);
-  if (gradleArtifact !== null) return `Gradle lacks ${gradleArtifact[1]}, and checks have no network: run gradle test once`;
+  if (artifact !== null) {
+    return `Maven lacks ${artifact[1] ?? artifact[2]}, and checks have no network`;
+  }
+  const gradleArtifact =
+    /No cached version (?:of|listing for) (\S+) available for offline mode/.exec(text);
+  if (gradleArtifact !== null) {
+    return `Gradle lacks ${gradleArtifact[1]}, and checks have no network: run gradle test once`;
+  }
   const offline = hasRunTests ? '' : errors.filter((line) => OFFLINE.test(line)).join('\n');
   if (offline !== '') {
-    const host = /(?:getaddrinfo E\w+|resolve host:?|Unknown host|UnknownHostException:|: lookup) '?([\w.-]+)/.exec(offline)?.[1];
+    const host =
+      /(?:getaddrinfo E\w+|resolve host:?|Unknown host|UnknownHostException:|: lookup) '?([\w.-]+)/.exec(
+        offline,
+      )?.[1];
     return `it needs the network${host === undefined ? '' : ` (${host})`}, which checks do not have`;
   }
-  const crate = /error: no matching package named `([\w-]+)` found[\s\S]{0,1000}offline mode/.exec(text);
-  if (crate !== null) return `the crate ${crate[1]} is not on this machine, and checks have no network: cargo fetch`;
-  if (text.includes('rustup could not choose a version of')) return 'rustup has no toolchain here: rustup default stable';
+  const crate = /error: no matching package named `([\w-]+)` found[\s\S]{0,1000}offline mode/.exec(
+    text,
+  );
+  if (crate !== null) {
+    return `the crate ${crate[1]} is not on this machine, and checks have no network: cargo fetch`;
+  }
+  if (text.includes('rustup could not choose a version of')) {
+    return 'rustup has no toolchain here: rustup default stable';
+  }
 
   const script =
-    /npm (?:ERR!|error) Missing script: "?([^"\n]+)"?/.exec(text) ?? /ERR_PNPM_NO_SCRIPT\S*\s+Missing script: (\S+)/.exec(text);
+    /npm (?:ERR!|error) Missing script: "?([^"\n]+)"?/.exec(text) ??
+    /ERR_PNPM_NO_SCRIPT\S*\s+Missing script: (\S+)/.exec(text);
   if (script !== null) return `package.json has no script ${script[1]}`;
 
   if (hasRunTests) return null;
@@ -319,14 +441,19 @@ async function findStartFailure(
   const entry = /Error: Cannot find module '([^']+)'[\s\S]{0,4000}?requireStack: \[\]/.exec(text);
   if (entry !== null) return `${entry[1]} does not exist`;
   const target = /(?:^|\n)make: \*\*\* No rule to make target ['‘`"]([^'’`"]+)/.exec(text);
-  if (target !== null && !target[1]!.includes('.')) return `the Makefile has no target ${target[1]}`;
+  if (target !== null && !target[1]!.includes('.')) {
+    return `the Makefile has no target ${target[1]}`;
+  }
 
   if (spec.kind === 'tests') {
-    const needed = /Cannot find (?:package|module) '((?:@[\w.-]+\/)?[\w][\w.-]*)(?:\/[^']*)?'/.exec(text)?.[1];
+    const needed = /Cannot find (?:package|module) '((?:@[\w.-]+\/)?[\w][\w.-]*)(?:\/[^']*)?'/.exec(
+      text,
+    )?.[1];
     if (needed !== undefined && !(await isPackageInstalled(clone, spec.directory, needed))) {
       return `the package ${needed} is not installed`;
     }
-    const [, imported, part = ''] = /(?:^|\n)(?:E\s+)?ModuleNotFoundError: No module named '(\w+)([\w.]*)/.exec(text) ?? [];
+    const [, imported, part = ''] =
+      /(?:^|\n)(?:E\s+)?ModuleNotFoundError: No module named '(\w+)([\w.]*)/.exec(text) ?? [];
     if (imported !== undefined && !(await hasModule(join(clone, spec.directory), imported))) {
       return (await hasModule(join(clone, spec.directory, 'src'), imported))
         ? `the repository's own package ${imported} is not installed: pip install -e .`
@@ -343,43 +470,66 @@ async function hasModule(directory: string, name: string): Promise<boolean> {
   return names.includes(name) || names.includes(`${name}.py`);
 }
 
-async function isPackageInstalled(clone: string, directory: string, name: string): Promise<boolean> {
+async function isPackageInstalled(
+  clone: string,
+  directory: string,
+  name: string,
+): Promise<boolean> {
   for (let at = directory; ; at = at.includes('/') ? at.slice(0, at.lastIndexOf('/')) : '') {
-    if ((await readdir(join(clone, at, 'node_modules', name)).catch(() => null)) !== null) return true;
+    if ((await readdir(join(clone, at, 'node_modules', name)).catch(() => null)) !== null) {
+      return true;
+    }
     if (at === '') return false;
   }
 }
 
-/** How many failing tests `describeFailures` names, and how much of `CAUSE_MAX` their names may take. */
+/**
+ * How many failing tests `describeFailures` names, and how much of `CAUSE_MAX` their names may
+ * take.
+ */
 const FAILURES_NAMED = 2;
 const NAMES_CHARS_MAX = 320;
 
 /**
- * Names the first failing tests and the first error, omitting suites that fail only because of those tests. Returns '' if no test
- * passed and no error was recognised, since another line of the output is then more useful.
+ * Names the first failing tests and the first error, omitting suites that fail only because of
+ * those tests. Returns '' if no test passed and no error was recognised, since another line of the
+ * output is then more useful.
  */
-function describeFailures({ tests, counts }: Pick<work.CheckVerdict, 'tests' | 'counts'>, text: string): string {
+function describeFailures(
+  { tests, counts }: Pick<work.CheckVerdict, 'tests' | 'counts'>,
+  text: string,
+): string {
   const failed =
     tests === null && counts !== null
       ? readFailures(text)
       : Object.entries(tests ?? {}).flatMap(([name, state]) => (state === 'fail' ? [name] : []));
-  const leafFailures = failed.filter((name) => !failed.some((other) => other.startsWith(`${name} > `)));
+  const leafFailures = failed.filter(
+    (name) => !failed.some((other) => other.startsWith(`${name} > `)),
+  );
   if (leafFailures.length === 0) return '';
   const error = firstFailureMessage(text);
   if (error === '' && !Object.values(tests ?? {}).includes('pass')) return '';
   const first = leafFailures.slice(0, FAILURES_NAMED);
-  const named = first.join('; ').length <= NAMES_CHARS_MAX ? first : [truncate(first[0]!, NAMES_CHARS_MAX)];
-  const more = leafFailures.length > named.length ? `; and ${leafFailures.length - named.length} more` : '';
-  return truncate(`fails: ${named.join('; ')}${more}${error === '' ? '' : `; first error: ${error}`}`, CAUSE_MAX);
+  const named =
+    first.join('; ').length <= NAMES_CHARS_MAX ? first : [truncate(first[0]!, NAMES_CHARS_MAX)];
+  const more =
+    leafFailures.length > named.length ? `; and ${leafFailures.length - named.length} more` : '';
+  return truncate(
+    `fails: ${named.join('; ')}${more}${error === '' ? '' : `; first error: ${error}`}`,
+    CAUSE_MAX,
+  );
 }
 
 /** Returns the first line that describes an error, for one-line reports. */
 function firstError(text: string): string {
   const line = text.split('\n').find(
     (each) =>
-      // Skip passing tests and numbered lines of quoted source, which may contain words like "Error".
+      // Skip passing tests and numbered lines of quoted source, which may contain words like
+      // "Error".
       (!/^\s*(?:✔|✓|√|ok |(?:> *)?\d+ +[│|])/.test(each) &&
-        /(?:^|\s|\()(?:\w*Error|error|FAIL(?:ED)?|not ok|✖|✕|×|panicked)\b/.test(each.slice(0, 1000))) ||
+        /(?:^|\s|\()(?:\w*Error|error|FAIL(?:ED)?|not ok|✖|✕|×|panicked)\b/.test(
+          each.slice(0, 1000),
+        )) ||
       /^\s*(?:✖|✕|×) /.test(each),
   );
   return (line ?? '').trim().slice(0, 300);

@@ -1,4 +1,7 @@
-/** Keeps checks that use the same local service, such as a database, from running at the same time, also across processes. */
+/**
+ * Keeps checks that use the same local service, such as a database, from running at the same time,
+ * also across processes.
+ */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { createHash } from 'node:crypto';
 import { accessSync, appendFileSync, constants, mkdirSync, existsSync } from 'node:fs';
@@ -9,7 +12,10 @@ import { type Lock, lockFile } from '../../../../runtime/embedded/file-lock.ts';
 import type { Places } from '../../../../runtime/embedded/places.ts';
 
 const POLL_MS = 100;
-/** A job that opens a second checkout waits for it, so it keeps its locks instead of waiting for itself. */
+/**
+ * A job that opens a second checkout waits for it, so it keeps its locks instead of waiting for
+ * itself.
+ */
 const holder = new AsyncLocalStorage<true>();
 
 /** Runs the job while it holds a lock on each service. */
@@ -25,14 +31,20 @@ export async function withServices<T>(
   const locks: Lock[] = [];
   try {
     // One order for all processes, so that none waits for another in a cycle.
-    for (const service of [...new Set(services)].toSorted()) locks.push(await lockService(directory, service, signal));
+    for (const service of [...new Set(services)].toSorted()) {
+      locks.push(await lockService(directory, service, signal));
+    }
     return await holder.run(true, job);
   } finally {
     for (const lock of locks) lock.close();
   }
 }
 
-export async function lockService(directory: string, service: string, signal: AbortSignal): Promise<Lock> {
+export async function lockService(
+  directory: string,
+  service: string,
+  signal: AbortSignal,
+): Promise<Lock> {
   for (;;) {
     const lock = tryLockService(directory, service);
     if (lock !== null) return lock;
@@ -44,7 +56,8 @@ export async function lockService(directory: string, service: string, signal: Ab
 /** Returns null if the lock is taken. */
 export function tryLockService(directory: string, service: string): Lock | null {
   const path = join(directory, createHash('sha256').update(service).digest('hex').slice(0, 16));
-  // `lockFile` cannot tell an unusable file from a busy one. Closing a second descriptor would release this process's lock.
+  // `lockFile` cannot tell an unusable file from a busy one. Closing a second descriptor would
+  // release this process's lock.
   mkdirSync(directory, { recursive: true });
   if (!existsSync(path)) appendFileSync(path, '');
   accessSync(path, constants.W_OK);

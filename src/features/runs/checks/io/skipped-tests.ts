@@ -23,13 +23,19 @@ export async function describeSkips(
   spec: work.CheckSpec,
   root: string,
 ): Promise<Skips> {
-  const given = skipped.map(({ reason }) => reason.trim().split('\n')[0]!).filter((reason) => reason !== '');
-  const byFrequency = [...Map.groupBy(given, (reason) => reason)].toSorted(([, a], [, b]) => b.length - a.length);
+  const given = skipped
+    .map(({ reason }) => reason.trim().split('\n')[0]!)
+    .filter((reason) => reason !== '');
+  const byFrequency = [...Map.groupBy(given, (reason) => reason)].toSorted(
+    ([, a], [, b]) => b.length - a.length,
+  );
   const reasons = byFrequency.slice(0, REASONS_MAX).map(([reason]) => reason);
 
   const texts = [...reasons];
   // The check's own code can report any path.
-  const files = new Set(skipped.map(({ file }) => file).filter((file) => /^[^/]/.test(file) && !file.includes('..')));
+  const files = new Set(
+    skipped.map(({ file }) => file).filter((file) => /^[^/]/.test(file) && !file.includes('..')),
+  );
   for (const file of [...files].slice(0, FILES_MAX)) {
     const lines = (await readRegularFile(join(root, file)))?.split('\n') ?? [];
     texts.push(lines.filter((line) => /env/i.test(line)).join('\n'));
@@ -38,7 +44,10 @@ export async function describeSkips(
   // A variable that the check's command or job names is already set.
   const own = new Set(variableNames(JSON.stringify(spec)));
   const variables = [...new Set(texts.flatMap(variableNames))].filter((name) => !own.has(name));
-  return { reasons: reasons.map((reason) => truncate(reason, REASON_CHARS_MAX)), variables: variables.slice(0, VARIABLES_MAX) };
+  return {
+    reasons: reasons.map((reason) => truncate(reason, REASON_CHARS_MAX)),
+    variables: variables.slice(0, VARIABLES_MAX),
+  };
 }
 
 function variableNames(text: string): string[] {

@@ -8,7 +8,10 @@ import { grepTree, type RepositoryTree } from './tree-search.ts';
 const DEFINES_TEST = String.raw`(it|test)[(.]|def test|func Test|@Test|#\[test|assert|expect`;
 const TEST_PATH = /(?:^|[/._-])(?:tests?|specs?)[/._-]|(?:Tests?|IT)\.\w+$/;
 
-/** The files that a command can run. Another language's tests in the same directory belong to another check. */
+/**
+ * The files that a command can run. Another language's tests in the same directory belong to
+ * another check.
+ */
 const LANGUAGES: readonly (readonly [command: RegExp, file: RegExp])[] = [
   [/\bcargo\b/, /\.rs$/],
   [/\b(?:go test|gotestsum)\b/, /\.go$/],
@@ -17,9 +20,14 @@ const LANGUAGES: readonly (readonly [command: RegExp, file: RegExp])[] = [
   [/^/, /\.(?:[cm]?[jt]sx?|py|go|rs|java|kt|c|cc|cpp)$/],
 ];
 
-export async function hasTestFiles({ command, directory }: work.CheckSpec, tree: RepositoryTree, io: GitIo): Promise<boolean> {
+export async function hasTestFiles(
+  { command, directory }: work.CheckSpec,
+  tree: RepositoryTree,
+  io: GitIo,
+): Promise<boolean> {
   const [, source] = LANGUAGES.find(([pattern]) => pattern.test(command))!;
   const paths = await grepTree(io, tree, ['-lE', DEFINES_TEST], ['*est*', '*spec*', '*IT.*']);
-  const isTest = (path: string): boolean => TEST_PATH.test(path.slice(directory.length)) && source.test(path);
+  const isTest = (path: string): boolean =>
+    TEST_PATH.test(path.slice(directory.length)) && source.test(path);
   return paths === null || paths.some((path) => isWithin(path, directory) && isTest(path));
 }

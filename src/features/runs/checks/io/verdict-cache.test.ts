@@ -55,11 +55,16 @@ describe('the verdict cache', () => {
       await utimes(join(home, 'd', key), index + 1, index + 1);
     }
     await cache.prune();
-    expect((await readdir(join(home, 'd'))).toSorted((a, b) => (a < b ? -1 : 1))).toEqual(['new', 'newer']);
+    expect((await readdir(join(home, 'd'))).toSorted((a, b) => (a < b ? -1 : 1))).toEqual([
+      'new',
+      'newer',
+    ]);
   });
 
   it('gives different cache keys to inputs whose concatenation is the same', () => {
-    const keys = [['ab', 'c'], ['a', 'bc'], ['abc'], ['abc', null], ['abc', ''], [null, 'abc']].map((parts) => verdictKey(parts));
+    const keys = [['ab', 'c'], ['a', 'bc'], ['abc'], ['abc', null], ['abc', ''], [null, 'abc']].map(
+      (parts) => verdictKey(parts),
+    );
     expect(new Set(keys).size).toBe(keys.length);
   });
 });

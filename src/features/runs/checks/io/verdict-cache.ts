@@ -1,7 +1,8 @@
 /**
- * An on-disk cache of check verdicts, keyed by what they depend on: the tree, the command and the installed dependencies. Each
- * entry is one atomically written file with a checksum, so a corrupt or edited file is a miss. Only complete verdicts are stored,
- * because a timeout or a missing tool may be temporary.
+ * An on-disk cache of check verdicts, keyed by what they depend on: the tree, the command and the
+ * installed dependencies. Each entry is one atomically written file with a checksum, so a corrupt
+ * or edited file is a miss. Only complete verdicts are stored, because a timeout or a missing tool
+ * may be temporary.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync } from 'node:fs';
@@ -46,7 +47,8 @@ export interface TextCache {
 export function textCache(directory: string, max: number = VERDICTS_MAX): TextCache {
   return {
     async get(key) {
-      if (!existsSync(join(directory, key))) return null; // misses are common, and this is much cheaper than a failed read
+      // Misses are common, and this is much cheaper than a failed read.
+      if (!existsSync(join(directory, key))) return null;
       try {
         const text = await readFile(join(directory, key), 'utf8');
         const headerEnd = text.indexOf('\n');
@@ -71,7 +73,10 @@ export function textCache(directory: string, max: number = VERDICTS_MAX): TextCa
       const names = await readdir(directory).catch(() => []);
       if (names.length <= max) return;
       const aged = await Promise.all(
-        names.map(async (name) => ({ name, at: (await stat(join(directory, name)).catch(() => null))?.mtimeMs ?? 0 })),
+        names.map(async (name) => ({
+          name,
+          at: (await stat(join(directory, name)).catch(() => null))?.mtimeMs ?? 0,
+        })),
       );
       for (const { name } of aged.toSorted((a, b) => b.at - a.at).slice(max)) {
         await unlink(join(directory, name)).catch(() => undefined);
@@ -88,8 +93,11 @@ export function verdictCache(directory: string, max: number = VERDICTS_MAX): Ver
       return body === null ? null : { ...(JSON.parse(body) as work.CheckVerdict), cached: true };
     },
     async put(key, verdict) {
-      if ((verdict.status !== 'green' && verdict.status !== 'red') || verdict.exitCode === null) return false;
-      // Drop the output blob, which belongs to its run and may be pruned with it. The tail of the output is kept.
+      if ((verdict.status !== 'green' && verdict.status !== 'red') || verdict.exitCode === null) {
+        return false;
+      }
+      // Drop the output blob, which belongs to its run and may be pruned with it. The tail of the
+      // output is kept.
       return texts.put(key, JSON.stringify({ ...verdict, output: null }));
     },
     prune: () => texts.prune(),

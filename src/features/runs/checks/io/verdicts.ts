@@ -1,6 +1,6 @@
 /**
- * The stored form of check verdicts, and helpers that summarise and compare them. `Verdict` adds the fields that retries and
- * later comparisons need to the contract's `CheckVerdict`.
+ * The stored form of check verdicts, and helpers that summarise and compare them. `Verdict` adds
+ * the fields that retries and later comparisons need to the contract's `CheckVerdict`.
  */
 import type { work } from '../../contracts/index.ts';
 import type { BlobRef } from '../../../../core/ports/index.ts';
@@ -25,38 +25,54 @@ export interface Verdict extends work.CheckVerdict {
   readonly skips?: Skips;
   /** Set in a baseline: the check's definition in the baseline's tree. */
   readonly spec?: work.CheckSpec;
-  /** Lines of a failed check's output that may indicate a cause outside the code. See unusable.ts. */
+  /**
+   * Lines of a failed check's output that may indicate a cause outside the code. See unusable.ts.
+   */
   readonly clues?: readonly string[];
   /** The tests (`check: test`), or the check itself, that both failed and passed on this tree. */
   readonly flaky?: readonly string[];
   /** True if the check's command was changed in order to record coverage. */
   readonly isInstrumented?: boolean;
-  /** What a `CoverageProbe` recorded, under the probe's key. It is not complete if fewer tests passed than without the probe. */
-  readonly coverage?: { readonly key: string; readonly isComplete: boolean; readonly recorded: unknown };
+  /**
+   * What a `CoverageProbe` recorded, under the probe's key. It is not complete if fewer tests
+   * passed than without the probe.
+   */
+  readonly coverage?: {
+    readonly key: string;
+    readonly isComplete: boolean;
+    readonly recorded: unknown;
+  };
   /** True if the check failed again when it was repeated. */
   readonly confirmed?: boolean;
-  /** The names of the failing tests. They are read from text, and compared only if either verdict has no `tests`. */
+  /**
+   * The names of the failing tests. They are read from text, and compared only if either verdict
+   * has no `tests`.
+   */
   readonly failing?: readonly string[];
   /**
-   * The tests (`check: test`), or the check itself, that were flaky in the baseline and failed in every execution on this tree.
+   * The tests (`check: test`), or the check itself, that were flaky in the baseline and failed in
+   * every execution on this tree.
    */
   readonly persistent?: readonly string[];
   /** Set in a baseline: the tree on which the check had this result. */
   readonly tree?: string;
   /** The CPU time of the check's programs, without its services. Absent if it is unknown. */
   readonly cpuMs?: number;
-  /** For a cached verdict, the Skein run that produced it and its output blob. Other runs confirm a failure. */
+  /**
+   * For a cached verdict, the Skein run that produced it and its output blob. Other runs confirm a
+   * failure.
+   */
   readonly origin?: { readonly run: string; readonly output: BlobRef | null };
   /**
-   * Set only on the first verdict of a baseline: the earlier versions of tests that landed changes edited, which later changes
-   * must still pass.
+   * Set only on the first verdict of a baseline: the earlier versions of tests that landed changes
+   * edited, which later changes must still pass.
    */
   readonly earlier?: readonly EarlierTests[];
 }
 
 /**
- * The version of the tests from before a landed change edited them. Later changes are also run against this version, so that an
- * edit cannot weaken the tests unnoticed.
+ * The version of the tests from before a landed change edited them. Later changes are also run
+ * against this version, so that an edit cannot weaken the tests unnoticed.
  */
 export interface EarlierTests {
   /** The task that edited them. */
@@ -64,16 +80,17 @@ export interface EarlierTests {
   /** The git tree that contains the earlier version of the tests. */
   readonly tree: string;
   /**
-   * The texts of the test files, by path, whose expected values gained items that a task named. They replace those of `tree`. A git
-   * tree with them would not last, because no ref points to it.
+   * The texts of the test files, by path, whose expected values gained items that a task named.
+   * They replace those of `tree`. A git tree with them would not last, because no ref points to it.
    */
   readonly amended?: Readonly<Record<string, string>>;
   readonly checks: readonly work.CheckSpec[];
   /** The edited scripts that checks run, if they lie among the source files. */
   readonly scripts: readonly string[];
   /**
-   * The git tree whose results under these tests a later change is compared with. At first it is the tree of `task`. If a change
-   * is accepted although it fails these tests, that change's tree replaces it.
+   * The git tree whose results under these tests a later change is compared with. At first it is
+   * the tree of `task`. If a change is accepted although it fails these tests, that change's tree
+   * replaces it.
    */
   readonly reference: string;
   /** True once a change that fails these tests has been accepted. */
@@ -84,18 +101,31 @@ export async function readVerdicts(blobs: Blobs, blob: BlobRef): Promise<Verdict
   return JSON.parse((await blobs.get(blob)).toString('utf8')) as Verdict[];
 }
 
-/** The JSON of a list of verdicts. Coverage is left out, because it describes one change and not the tree. */
+/**
+ * The JSON of a list of verdicts. Coverage is left out, because it describes one change and not the
+ * tree.
+ */
 export function serializeVerdicts(verdicts: readonly Verdict[]): string {
   return JSON.stringify(verdicts.map(({ coverage: _coverage, ...verdict }) => verdict));
 }
 
-/** A check whose output names or counts tests is a test check, whatever its name or command suggested. */
-export function asTestCheck(spec: work.CheckSpec, { tests, counts }: work.CheckVerdict): work.CheckSpec {
-  return spec.kind === 'tests' || (tests === null && counts === null) ? spec : { ...spec, kind: 'tests' };
+/**
+ * A check whose output names or counts tests is a test check, whatever its name or command
+ * suggested.
+ */
+export function asTestCheck(
+  spec: work.CheckSpec,
+  { tests, counts }: work.CheckVerdict,
+): work.CheckSpec {
+  return spec.kind === 'tests' || (tests === null && counts === null)
+    ? spec
+    : { ...spec, kind: 'tests' };
 }
 
 export function testsInState(verdict: work.CheckVerdict, wanted: work.TestState): string[] {
-  return Object.entries(verdict.tests ?? {}).flatMap(([test, state]) => (state === wanted ? [test] : []));
+  return Object.entries(verdict.tests ?? {}).flatMap(([test, state]) =>
+    state === wanted ? [test] : [],
+  );
 }
 
 /** Lists the failing tests (`check: test`), and the check itself unless it passes. */
@@ -118,40 +148,80 @@ export function summarizeVerdict(verdict: Verdict): work.VerdictSummary {
     durationMs: verdict.durationMs,
     cached: verdict.cached,
     ...(verdict.pictures && { takesPictures: true }),
-    ...(testedNothing(verdict) && { notCompared: failed === 0 ? NO_TEST_RAN : 'everything, because no test passed' }),
+    ...(testedNothing(verdict) && {
+      notCompared: failed === 0 ? NO_TEST_RAN : 'everything, because no test passed',
+    }),
     ...(skipped > 0 && { skipNote: formatSkips(skipped, verdict.skips?.reasons ?? []) }),
   };
 }
 
-/** Whether the check exits with 0 although its runner reports no passing test. A script that names no tests is no runner. */
+/**
+ * Whether the check exits with 0 although its runner reports no passing test. A script that names
+ * no tests is no runner.
+ */
 export function testedNothing(verdict: work.CheckVerdict): boolean {
   const { status, report, counts, tests } = verdict;
   const hasReported = report !== undefined || counts !== null || tests !== null;
-  return status === 'green' && hasReported && (counts?.passed ?? testsInState(verdict, 'pass').length) === 0;
+  return (
+    status === 'green' &&
+    hasReported &&
+    (counts?.passed ?? testsInState(verdict, 'pass').length) === 0
+  );
 }
 
 function formatSkips(count: number, reasons: readonly string[]): string {
-  const shown = [...reasons.slice(0, REASONS_SHOWN), ...(reasons.length > REASONS_SHOWN ? ['and other reasons'] : [])];
+  const shown = [
+    ...reasons.slice(0, REASONS_SHOWN),
+    ...(reasons.length > REASONS_SHOWN ? ['and other reasons'] : []),
+  ];
   return `${count} ${count === 1 ? 'test' : 'tests'} skipped${shown.length === 0 ? '' : ` (${shown.join('; ')})`}`;
 }
 
-/** A check that reports only failing tests needs review, because a suite that crashed or did not load often looks the same. */
-export function noPassReason({ check, status, passed, failed }: work.VerdictSummary): work.ReviewReason[] {
+/**
+ * A check that reports only failing tests needs review, because a suite that crashed or did not
+ * load often looks the same.
+ */
+export function noPassReason({
+  check,
+  status,
+  passed,
+  failed,
+}: work.VerdictSummary): work.ReviewReason[] {
   const detail = `${check} reports no passing test. Fix its failures, or make it list the tests that pass (often -v)`;
   return status === 'red' && passed === 0 && failed > 0 ? [{ kind: 'unusable-check', detail }] : [];
 }
 
 /** The verdict of a check that was never started. */
-export function notRunVerdict(cause: string, tail: string = '', durationMs: number = 0): Omit<work.CheckVerdict, 'check'> {
-  const nothing = { exitCode: null, tests: null, counts: null, findings: [], cached: false, output: null };
-  return { ...nothing, status: 'unavailable', cause: cause.slice(0, 500), durationMs, tail: tail.slice(-4096) };
+export function notRunVerdict(
+  cause: string,
+  tail: string = '',
+  durationMs: number = 0,
+): Omit<work.CheckVerdict, 'check'> {
+  const nothing = {
+    exitCode: null,
+    tests: null,
+    counts: null,
+    findings: [],
+    cached: false,
+    output: null,
+  };
+  return {
+    ...nothing,
+    status: 'unavailable',
+    cause: cause.slice(0, 500),
+    durationMs,
+    tail: tail.slice(-4096),
+  };
 }
 
 /**
- * Lists what differs between two lists of verdicts for the same checks in the same order. An entry is `check: test` if the tests
- * have names, and otherwise the check's name.
+ * Lists what differs between two lists of verdicts for the same checks in the same order. An entry
+ * is `check: test` if the tests have names, and otherwise the check's name.
  */
-export function verdictDifferences(a: readonly work.CheckVerdict[], b: readonly work.CheckVerdict[]): readonly string[] {
+export function verdictDifferences(
+  a: readonly work.CheckVerdict[],
+  b: readonly work.CheckVerdict[],
+): readonly string[] {
   const found: string[] = [];
   for (const [index, one] of a.entries()) {
     const other = b[index]!;

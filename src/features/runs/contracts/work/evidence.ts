@@ -1,19 +1,26 @@
 /**
- * The evidence that a change does its task, beyond passing the checks. One pipeline produces it for runs, `skein watch`,
- * `skein check` and `codingAgent`. Line numbers start at 1 and refer to the changed version of a file.
+ * The evidence that a change does its task, beyond passing the checks. One pipeline produces it for
+ * runs, `skein watch`, `skein check` and `codingAgent`. Line numbers start at 1 and refer to the
+ * changed version of a file.
  *
- * - A *reproduction* is a set of tests that fail without the change, written by an author who never saw the change.
- * - A *hunk* is a contiguous edit to a file that is not a test. Hunks that cannot change behaviour, such as comments, are ignored.
+ * - A *reproduction* is a set of tests that fail without the change, written by an author who never
+ *   saw the change.
+ * - A *hunk* is a contiguous edit to a file that is not a test. Hunks that cannot change behaviour,
+ *   such as comments, are ignored.
  * - A *mutant* is a small fault that is injected into a changed line.
  *
- * Every list is bounded, because the evidence is stored in task records. The counts beside the lists are exact.
+ * Every list is bounded, because the evidence is stored in task records. The counts beside the
+ * lists are exact.
  */
 import type { BlobRef } from '../../../../core/ports/index.ts';
 
 /** `unverified` is shown as "unproven". */
 export type EvidenceLabel = 'confirmed' | 'verified' | 'unverified';
 
-/** Lines `from` to `to` of a file, inclusive. For removed code, both are the line that now follows it. */
+/**
+ * Lines `from` to `to` of a file, inclusive. For removed code, both are the line that now follows
+ * it.
+ */
 export interface LineRange {
   readonly path: string;
   readonly from: number;
@@ -29,8 +36,8 @@ export interface LineCoverage {
 }
 
 /**
- * The results of running the tests with one fault at a time. The faults that `caught`, `survived` and `unbuildable` do not add up
- * to were not tried, and `TestStrength.notMeasured` says why.
+ * The results of running the tests with one fault at a time. The faults that `caught`, `survived`
+ * and `unbuildable` do not add up to were not tried, and `TestStrength.notMeasured` says why.
  */
 export interface Trials<Survivor> {
   readonly total: number;
@@ -47,20 +54,31 @@ export interface Trials<Survivor> {
 export interface SurvivingMutant {
   readonly path: string;
   readonly line: number;
-  /** Completes the sentence "no test would notice if", such as `< were <=`. At most 120 characters. */
+  /**
+   * Completes the sentence "no test would notice if", such as `< were <=`. At most 120 characters.
+   */
   readonly change: string;
 }
 
-/** How much of a change the tests pin down. A measurement that is absent or incomplete has an entry in `notMeasured`. */
+/**
+ * How much of a change the tests pin down. A measurement that is absent or incomplete has an entry
+ * in `notMeasured`.
+ */
 export interface TestStrength {
   readonly lines?: LineCoverage;
   /** Each hunk is reverted on its own. */
   readonly hunks?: Trials<LineRange>;
   readonly mutants?: Trials<SurvivingMutant>;
-  /** The test checks against which some fault was not tried, because their directory does not hold its file. At most 10. */
+  /**
+   * The test checks against which some fault was not tried, because their directory does not hold
+   * its file. At most 10.
+   */
   readonly otherChecks?: readonly string[];
   /** `why` is a short clause, such as `the time budget ran out`. At most 6 entries. */
-  readonly notMeasured: readonly { readonly what: 'lines' | 'hunks' | 'mutants'; readonly why: string }[];
+  readonly notMeasured: readonly {
+    readonly what: 'lines' | 'hunks' | 'mutants';
+    readonly why: string;
+  }[];
 }
 
 /** Something that the task asks for, as the author of a reproduction lists it. */
@@ -74,7 +92,10 @@ export interface Requirement {
 
 export interface RequirementResult {
   readonly text: string;
-  /** `shown`: a test of it fails without the change, and all pass with it. `left`: the reviewer must judge it, as `why` says. */
+  /**
+   * `shown`: a test of it fails without the change, and all pass with it. `left`: the reviewer must
+   * judge it, as `why` says.
+   */
   readonly status: 'shown' | 'failing' | 'left';
   /** The number of its tests that pass, or that fail if it is `failing`. */
   readonly tests: number;
@@ -96,11 +117,17 @@ export interface NoReproduction {
   readonly author: string;
   readonly missing: string;
   readonly requirements?: readonly Requirement[];
-  /** Set if the author's last message was a question. After a reply, it tries again at the commit `base`. */
+  /**
+   * Set if the author's last message was a question. After a reply, it tries again at the commit
+   * `base`.
+   */
   readonly asked?: { readonly question: string; readonly base: string };
 }
 
-/** A file of a reproduction that was committed as `path`, because someone else had created `from` too. */
+/**
+ * A file of a reproduction that was committed as `path`, because someone else had created `from`
+ * too.
+ */
 export interface RenamedTests {
   readonly from: string;
   readonly path: string;
@@ -108,7 +135,10 @@ export interface RenamedTests {
   readonly names: readonly { readonly from: string; readonly to: string }[];
 }
 
-/** Tests that reproduce a task. Their files stay out of the repository until they land, so that no fixing agent can read them. */
+/**
+ * Tests that reproduce a task. Their files stay out of the repository until they land, so that no
+ * fixing agent can read them.
+ */
 export interface Reproduction {
   /** The agent that wrote it, or `user` if a person named the tests. */
   readonly author: string;
@@ -124,12 +154,16 @@ export interface Reproduction {
   readonly requirements?: readonly Requirement[];
   readonly correction?: Correction;
   readonly renamed?: readonly RenamedTests[];
-  /** Set once the tests are known to fail for the task's reason: the tree on which they failed, and their verdicts there. */
+  /**
+   * Set once the tests are known to fail for the task's reason: the tree on which they failed, and
+   * their verdicts there.
+   */
   readonly failsAt?: { readonly tree: string; readonly verdicts: BlobRef };
 }
 
 /** A reproduction as the follow-ups of its task get it. */
-export interface KeptReproduction extends Omit<Reproduction, 'failsAt'>, Pick<ReproductionResult, 'notRunByChecks'> {
+export interface KeptReproduction
+  extends Omit<Reproduction, 'failsAt'>, Pick<ReproductionResult, 'notRunByChecks'> {
   /** The tree to which its author added the tests. */
   readonly writtenFor: string;
   /** The commit of that tree, if it is known. */
@@ -138,7 +172,10 @@ export interface KeptReproduction extends Omit<Reproduction, 'failsAt'>, Pick<Re
   readonly leftOutBecause: string;
 }
 
-/** The committed work that a follow-up continues. The evidence of the follow-up is about both together. */
+/**
+ * The committed work that a follow-up continues. The evidence of the follow-up is about both
+ * together.
+ */
 export interface EarlierWork {
   /** The id of the original task. */
   readonly task: string;
@@ -156,8 +193,8 @@ export interface EarlierWork {
 
 export interface ReproductionResult {
   /**
-   * `passes`: its tests fail without the change and pass with it. `fails`: some still fail. `missing`: there is no usable
-   * reproduction, as `detail` explains.
+   * `passes`: its tests fail without the change and pass with it. `fails`: some still fail.
+   * `missing`: there is no usable reproduction, as `detail` explains.
    */
   readonly status: 'passes' | 'fails' | 'missing';
   readonly author: string;
@@ -170,11 +207,14 @@ export interface ReproductionResult {
   readonly failed: number;
   readonly failing: readonly string[];
   /**
-   * For `fails`, the end of the failing tests' output. For `missing`, the reason. For `passes`, it is empty unless the tests could
-   * not be added to the change, and then says why. At most 4,000 characters.
+   * For `fails`, the end of the failing tests' output. For `missing`, the reason. For `passes`, it
+   * is empty unless the tests could not be added to the change, and then says why. At most 4,000
+   * characters.
    */
   readonly detail: string;
-  /** Absent if no requirement was assessed, as for a missing reproduction whose author listed none. */
+  /**
+   * Absent if no requirement was assessed, as for a missing reproduction whose author listed none.
+   */
   readonly requirements?: readonly RequirementResult[];
   readonly correction?: Correction;
   /** The files that were added to the change, if no check reports their tests. */
@@ -182,7 +222,10 @@ export interface ReproductionResult {
   readonly renamed?: readonly RenamedTests[];
 }
 
-/** A test of the reviewer agent that fails with the change. It is a regression if it passes without the change. */
+/**
+ * A test of the reviewer agent that fails with the change. It is a regression if it passes without
+ * the change.
+ */
 export interface Objection {
   readonly test: string;
   readonly isRegression: boolean;
@@ -199,7 +242,10 @@ export interface ReviewWithTests {
   readonly shown?: readonly Objection[];
 }
 
-/** Asks `work.check` to run a reviewer's tests on two commits. `baseline` has the verdicts of `base`. */
+/**
+ * Asks `work.check` to run a reviewer's tests on two commits. `baseline` has the verdicts of
+ * `base`.
+ */
 export interface ReviewerTestRequest {
   readonly tests: Reproduction;
   /** Those to an earlier version of the change. */
@@ -234,7 +280,9 @@ export interface ReviewerEvidence extends Omit<ReviewerTrial, 'passing'> {
   readonly response?: string;
 }
 
-/** An image that a check writes differently with the change. The images are PNG, JPEG, GIF or WebP. */
+/**
+ * An image that a check writes differently with the change. The images are PNG, JPEG, GIF or WebP.
+ */
 export interface ChangedPicture {
   readonly check: string;
   /** Relative to the top of the checkout. */
@@ -260,7 +308,9 @@ export interface PictureList {
   readonly leftOut: readonly LeftOutPicture[];
 }
 
-/** How the images that the checks write differ with the change, and how many image files it changes. */
+/**
+ * How the images that the checks write differ with the change, and how many image files it changes.
+ */
 export interface Pictures {
   readonly changed: number;
   readonly unchanged: number;
@@ -270,12 +320,18 @@ export interface Pictures {
   readonly list: BlobRef;
 }
 
-/** A step that changes the schema of an empty private `database`, and fails if one of `paths` is made invalid. */
+/**
+ * A step that changes the schema of an empty private `database`, and fails if one of `paths` is
+ * made invalid.
+ */
 export interface AppliedMigrations {
   readonly check: string;
   readonly database: string;
   readonly paths: readonly string[];
-  /** Its result on the database that the base's job left. `failed` rejects a change, unless that rewrites a migration of the base. */
+  /**
+   * Its result on the database that the base's job left. `failed` rejects a change, unless that
+   * rewrites a migration of the base.
+   */
   readonly upgrade: 'passed' | 'failed' | 'untested';
   /** Absent if the upgrade passed. */
   readonly why?: string;
@@ -287,9 +343,14 @@ export interface Measurements extends TestStrength {
   readonly reproduction?: ReproductionResult;
   /** Absent unless a reviewer agent wrote tests. */
   readonly reviewer?: ReviewerEvidence;
-  /** For a verified change, whether it brings the tests that verify it. Absent if that is unknown. */
+  /**
+   * For a verified change, whether it brings the tests that verify it. Absent if that is unknown.
+   */
   readonly verifiedByAuthor?: boolean;
-  /** The first 10 migrations of the change. `check` and `database` are those of the first step that applies any. */
+  /**
+   * The first 10 migrations of the change. `check` and `database` are those of the first step that
+   * applies any.
+   */
   readonly migrations?: {
     readonly paths: readonly string[];
     readonly total: number;
@@ -297,12 +358,17 @@ export interface Measurements extends TestStrength {
     readonly database?: string;
     /** Absent if the steps were not observed. */
     readonly applied?: readonly AppliedMigrations[];
-    /** Set if another step may apply them unseen. It says why, or is empty if the checks may have a database that is no private server. */
+    /**
+     * Set if another step may apply them unseen. It says why, or is empty if the checks may have a
+     * database that is no private server.
+     */
     readonly unobserved?: string;
   };
   /** See `RunSpec`. */
   readonly jobsNotRun?: readonly string[];
-  /** For a follow-up, set if the lines, hunks and mutants include those of the task's earlier work. */
+  /**
+   * For a follow-up, set if the lines, hunks and mutants include those of the task's earlier work.
+   */
   readonly isCumulative?: true;
   /** For a follow-up, set if screening kept the task's earlier work from being confirmed. */
   readonly wasHeld?: true;
@@ -310,7 +376,10 @@ export interface Measurements extends TestStrength {
   readonly pictures?: Pictures;
 }
 
-/** Tests that the candidate `testsOf` added and passes, but that the code of the candidate `codeOf` fails. */
+/**
+ * Tests that the candidate `testsOf` added and passes, but that the code of the candidate `codeOf`
+ * fails.
+ */
 export interface CrossTest {
   readonly codeOf: number;
   readonly testsOf: number;
@@ -319,7 +388,10 @@ export interface CrossTest {
   readonly failing: readonly string[];
 }
 
-/** What ranks one candidate above another, most important first. `order` means that nothing else tells them apart. */
+/**
+ * What ranks one candidate above another, most important first. `order` means that nothing else
+ * tells them apart.
+ */
 export type RankingCriterion =
   | 'screening'
   | 'dependencies'

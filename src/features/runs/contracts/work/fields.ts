@@ -9,9 +9,16 @@ export const closed = { additionalProperties: false } as const;
 
 const Hash = Type.String({ pattern: '^[0-9a-f]{64}$' });
 export const IMAGES_MAX = 10;
-/** An image that a person attached to a run's tasks or to a reply: a blob of the run, with the file name that agents see. */
+/**
+ * An image that a person attached to a run's tasks or to a reply: a blob of the run, with the file
+ * name that agents see.
+ */
 export const AttachedImage = Type.Object(
-  { name: Type.String({ pattern: '^[a-z0-9_-]{1,100}\\.(?:png|jpg|gif|webp)$' }), sha256: Hash, bytes: Count },
+  {
+    name: Type.String({ pattern: '^[a-z0-9_-]{1,100}\\.(?:png|jpg|gif|webp)$' }),
+    sha256: Hash,
+    bytes: Count,
+  },
   closed,
 );
 export type AttachedImage = Static<typeof AttachedImage>;

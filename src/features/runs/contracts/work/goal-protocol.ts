@@ -1,6 +1,7 @@
 /**
- * The input and output formats of a goal's programs, and the activity that runs a probe. A goal finds work in a repository: its
- * *probes* inspect a checkout and report findings and tasks, and its *judges* evaluate candidate changes.
+ * The input and output formats of a goal's programs, and the activity that runs a probe. A goal
+ * finds work in a repository: its *probes* inspect a checkout and report findings and tasks, and
+ * its *judges* evaluate candidate changes.
  */
 import type { BlobRef } from '../../../../core/ports/index.ts';
 import type { CheckSpec, ProbeSpec, RunSpec, TaskSpec } from './specs.ts';
@@ -8,7 +9,10 @@ import type { CheckVerdict } from './verdicts.ts';
 
 /** A fact about the repository that a probe reports. */
 export interface Finding {
-  /** A lower-case category for grouping, such as `fixable`, `type-error`, `flaky`, `slow`, `unwatched` or `untrue-annotation`. */
+  /**
+   * A lower-case category for grouping, such as `fixable`, `type-error`, `flaky`, `slow`,
+   * `unwatched` or `untrue-annotation`.
+   */
   readonly kind: string;
   /** A one-line summary, such as `lib/parse.js:12: a test would not notice if < were <=`. */
   readonly title: string;
@@ -78,16 +82,25 @@ export interface ProbeQuestion {
   readonly checks: readonly CheckSpec[];
   /** Verdicts of the base tree, in the order of `checks`. */
   readonly baseline: readonly CheckVerdict[];
-  /** The number of commits in the last 90 days for each of the 500 most changed paths. Empty without git history. */
+  /**
+   * The number of commits in the last 90 days for each of the 500 most changed paths. Empty without
+   * git history.
+   */
   readonly changes: Readonly<Record<string, number>>;
-  /** A directory for artifacts such as recordings. It outlives the probe, and the run's agents and judges can read it. */
+  /**
+   * A directory for artifacts such as recordings. It outlives the probe, and the run's agents and
+   * judges can read it.
+   */
   readonly shared: string;
   /** When the probe is killed, in ms since the Unix epoch. */
   readonly deadline: number;
   readonly sandbox: RunSpec['sandbox'];
 }
 
-/** A judge's input, in the file named by `SKEIN_JUDGE_FILE`. The judge prints one `JudgeAnswer` on stdout. */
+/**
+ * A judge's input, in the file named by `SKEIN_JUDGE_FILE`. The judge prints one `JudgeAnswer` on
+ * stdout.
+ */
 export interface JudgeQuestion {
   /** The judge's working directory, a checkout of the candidate change. */
   readonly workspace: string;

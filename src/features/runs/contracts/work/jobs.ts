@@ -1,4 +1,7 @@
-/** The jobs that judge a change, and what a check or an agent gets from one: services, variables and earlier steps. */
+/**
+ * The jobs that judge a change, and what a check or an agent gets from one: services, variables and
+ * earlier steps.
+ */
 import type { Static } from 'typebox';
 import { Type } from '../../../../core/protocol/schemas/schema.ts';
 
@@ -18,7 +21,12 @@ export const PrivateService = Type.Object(
   {
     /** Variables and steps refer to its port as `{port:NAME}`. */
     name: Type.String({ pattern: '^[A-Za-z0-9][A-Za-z0-9_.-]{0,63}$' }),
-    kind: Type.Union([Type.Literal('postgres'), Type.Literal('redis'), Type.Literal('mysql'), Type.Literal('command')]),
+    kind: Type.Union([
+      Type.Literal('postgres'),
+      Type.Literal('redis'),
+      Type.Literal('mysql'),
+      Type.Literal('command'),
+    ]),
     /** Its port in a private network, or 0 for any. */
     port: Type.Integer({ minimum: 0, maximum: 65_535 }),
     /** CI's image. Of several installed versions, the one with its major version is preferred. */
@@ -31,7 +39,10 @@ export const PrivateService = Type.Object(
     timezone: Type.Optional(Text),
     /** The locale by which PostgreSQL sorts text. Default: that of its image. */
     collation: Type.Optional(Text),
-    /** The shell line that starts one of the kind `command`, and the user's variables that lead to it. */
+    /**
+     * The shell line that starts one of the kind `command`, and the user's variables that lead to
+     * it.
+     */
     command: Type.Optional(Text),
     env: Type.Optional(Variables),
   },
@@ -47,7 +58,10 @@ const JobStep = Type.Object(
     name: Type.Optional(Label),
     /** Relative to the repository. Default: its top. */
     directory: Type.Optional(Directory),
-    /** `bash`, `sh`, `python`, or a command line with `{0}` for the script's file. Default: `bash -e {0}`. */
+    /**
+     * `bash`, `sh`, `python`, or a command line with `{0}` for the script's file. Default:
+     * `bash -e {0}`.
+     */
     shell: Type.Optional(Text),
     env: Type.Optional(Variables),
     minutes: Type.Optional(Type.Number({ exclusiveMinimum: 0 })),
@@ -58,7 +72,10 @@ const JobStep = Type.Object(
 );
 export type JobStep = Static<typeof JobStep>;
 
-/** A job as CI or `skein.yaml` defines it. A service of the kind `command` without a command is one that Skein does not know. */
+/**
+ * A job as CI or `skein.yaml` defines it. A service of the kind `command` without a command is one
+ * that Skein does not know.
+ */
 export const Job = Type.Object(
   {
     name: Label,
@@ -96,11 +113,15 @@ export const CheckJob = Type.Object(
     services: Type.Array(PrivateService, { maxItems: 16 }),
     /** A variable that the program gets in any case keeps its value. */
     env: Variables,
-    /** What CI's job has at this point and the check does not, such as a service. Its failing tests are then not known failures. */
+    /**
+     * What CI's job has at this point and the check does not, such as a service. Its failing tests
+     * are then not known failures.
+     */
     lacks: Type.Optional(Text),
     /**
-     * The steps that run first, on the same services. One that fails ends the check only if it `isRequired`. A check with a `step`
-     * does not run them, but lends them to agents, previews and the checks of tasks.
+     * The steps that run first, on the same services. One that fails ends the check only if it
+     * `isRequired`. A check with a `step` does not run them, but lends them to agents, previews and
+     * the checks of tasks.
      */
     before: Type.Array(
       Type.Object(

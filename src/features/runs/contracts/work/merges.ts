@@ -26,7 +26,10 @@ export interface Carry {
 export interface LostWork {
   readonly summary: string;
   readonly lines: readonly string[];
-  /** Absent in the entry that counts the hunks beyond the limit. `own` is the side of the agent that resolves. */
+  /**
+   * Absent in the entry that counts the hunks beyond the limit. `own` is the side of the agent that
+   * resolves.
+   */
   readonly hunk?: { readonly id: string; readonly side: 'own' | 'other'; readonly path: string };
   /** Set if someone other than the resolving task may have made the hunk. */
   readonly author?: 'person' | 'other-task';
@@ -34,17 +37,28 @@ export interface LostWork {
   readonly answer?: HunkAnswer;
 }
 
-/** The ids of the hunks that an agent was asked about, in the order of their numbers, and its last messages since then. */
+/**
+ * The ids of the hunks that an agent was asked about, in the order of their numbers, and its last
+ * messages since then.
+ */
 export interface Answers {
   readonly asked: readonly string[];
   readonly messages: readonly string[];
 }
 
-/** The conflicting files that an attempt left as it got them, or with markers. `files` has the first 50. */
+/**
+ * The conflicting files that an attempt left as it got them, or with markers. `files` has the
+ * first 50.
+ */
 export type Unresolved = Pick<MarkedConflicts, 'files' | 'filesTotal'>;
 
-/** Whether a change that fails on a newer tip passes on its own base, and which tasks have landed in between. */
-export type AloneResult = { readonly passes: false } | { readonly passes: true; readonly otherTasks: readonly (string | null)[] };
+/**
+ * Whether a change that fails on a newer tip passes on its own base, and which tasks have landed in
+ * between.
+ */
+export type AloneResult =
+  | { readonly passes: false }
+  | { readonly passes: true; readonly otherTasks: readonly (string | null)[] };
 
 /** The conflicts that `change` has in a workspace. `files` has the first 50. */
 export interface MarkedConflicts {
@@ -60,13 +74,19 @@ export interface CheckedSides {
   readonly change: string;
   /** The check results of `base`, if they are known. */
   readonly baseline?: BlobRef;
-  /** The files other than prose in which both sides' insertions were kept. Empty if an agent resolved the conflict. */
+  /**
+   * The files other than prose in which both sides' insertions were kept. Empty if an agent
+   * resolved the conflict.
+   */
   readonly combined: readonly string[];
   /** Set if the combination is rejected where coverage shows that an inserted line did not run. */
   readonly readsCoverage?: true;
 }
 
-/** A task's change that conflicts with the tip. It is kept until a later change of the task is held or has landed. */
+/**
+ * A task's change that conflicts with the tip. It is kept until a later change of the task is held
+ * or has landed.
+ */
 export interface TaskConflict {
   /** Its position among the conflicted tasks. */
   readonly order: number;
@@ -76,8 +96,9 @@ export interface TaskConflict {
   /** The files that the task locks, or null for all. */
   readonly paths: readonly string[] | null;
   /**
-   * Absent if the conflict was found when the agent was to continue its work. `said` describes the change, `rejection` is why
-   * it cannot stand on the tip although it applies, and `replies` counts the replies that it had seen. See also `Carry`.
+   * Absent if the conflict was found when the agent was to continue its work. `said` describes the
+   * change, `rejection` is why it cannot stand on the tip although it applies, and `replies` counts
+   * the replies that it had seen. See also `Carry`.
    */
   readonly finished?: Pick<CheckedSides, 'base' | 'baseline'> & {
     readonly said: string;
@@ -100,15 +121,18 @@ export interface MergeRequest {
   readonly id: string;
   readonly commit: string;
   /**
-   * Set to put only this commit's change on `commit`, like a cherry-pick. The result is checked and becomes the follow-up's
-   * commit, but the run's branch does not move.
+   * Set to put only this commit's change on `commit`, like a cherry-pick. The result is checked and
+   * becomes the follow-up's commit, but the run's branch does not move.
    */
   readonly pick?: string;
   /** Why that failed without an agent, if git's conflicts are not the whole reason. */
   readonly rejection?: string;
 }
 
-/** The result of git's automatic merge. The task's change is only the difference between `base` and the agent's result. */
+/**
+ * The result of git's automatic merge. The task's change is only the difference between `base` and
+ * the agent's result.
+ */
 export interface MergeStart {
   /** The run's tip, into which the commit was merged. */
   readonly onto: string;
@@ -124,6 +148,9 @@ export interface MergeStart {
   /** The first 50 files in which both sides' insertions were kept, and the merge base. */
   readonly combined?: { readonly files: readonly string[]; readonly fork: string };
   readonly others?: OtherChanges;
-  /** For a pick, the parent of the picked commit. That commit is then `start`, and `onto` and `base` are the target. */
+  /**
+   * For a pick, the parent of the picked commit. That commit is then `start`, and `onto` and `base`
+   * are the target.
+   */
   readonly pickedFrom?: string;
 }

@@ -1,5 +1,6 @@
 /**
- * The verified result of a task. It is written once, when the task's change lands, and is passed to the tasks that depend on it.
+ * The verified result of a task. It is written once, when the task's change lands, and is passed to
+ * the tasks that depend on it.
  */
 import type { VerdictSummary } from './verdicts.ts';
 
@@ -11,7 +12,10 @@ export interface ChangedFile {
 export interface ChangedSignature {
   readonly path: string;
   readonly status: 'added' | 'changed' | 'removed';
-  /** The declaration on one line, without its body or value. For a removed declaration, its last form. */
+  /**
+   * The declaration on one line, without its body or value. For a removed declaration, its last
+   * form.
+   */
   readonly signature: string;
 }
 
@@ -32,11 +36,20 @@ export interface Decision {
   readonly reason: string;
 }
 
-/** The decisions that an agent stated in one attempt. They are its own claims, and untrusted text. The record never changes. */
+/**
+ * The decisions that an agent stated in one attempt. They are its own claims, and untrusted text.
+ * The record never changes.
+ */
 export interface DecisionRecord {
-  /** `none`: the agent stated no decisions. `unreadable`: it tried to, but not in the required format. */
+  /**
+   * `none`: the agent stated no decisions. `unreadable`: it tried to, but not in the required
+   * format.
+   */
   readonly status: 'stated' | 'none' | 'unreadable';
-  /** At most 6. A text has one line of at most 240 characters, and ends with `[cut]` if it was longer. */
+  /**
+   * At most 6. A text has one line of at most 240 characters, and ends with `[cut]` if it was
+   * longer.
+   */
   readonly decisions: readonly Decision[];
   /** The number of decisions that were left out. */
   readonly omitted: number;
@@ -52,7 +65,10 @@ export interface EarlierDecisions {
   readonly decisionRecord: DecisionRecord;
 }
 
-/** What a task receives from earlier runs: the results whose changes are in its run's base, and attempts that did not land. */
+/**
+ * What a task receives from earlier runs: the results whose changes are in its run's base, and
+ * attempts that did not land.
+ */
 export interface Inherited extends Dependencies {
   readonly earlier?: { readonly attempts: readonly EarlierDecisions[]; readonly omitted: number };
 }
@@ -66,9 +82,15 @@ export interface TaskResult extends LandedChange {
   readonly checksOmitted: number;
   /** Tests or checks that failed before the change and pass with it. */
   readonly verifiedBy: readonly string[];
-  /** The record of the attempt that landed. Absent if no agent made the change, or the attempt has none. */
+  /**
+   * The record of the attempt that landed. Absent if no agent made the change, or the attempt has
+   * none.
+   */
   readonly decisionRecord?: DecisionRecord;
-  /** Set in what an agent receives if the change was reverted before its attempt began. The decisions are then left out. */
+  /**
+   * Set in what an agent receives if the change was reverted before its attempt began. The
+   * decisions are then left out.
+   */
   readonly isReverted?: true;
 }
 

@@ -10,8 +10,8 @@ export const Routing = Type.Object(
   {
     strategy: Type.Unsafe<RoutingStrategy>({ type: 'string', enum: [...ROUTING_STRATEGIES] }),
     /**
-     * The agent of last resort, which gets one more attempt at a task that has used up its attempts. If `reserved` is true, this
-     * agent takes no other work.
+     * The agent of last resort, which gets one more attempt at a task that has used up its
+     * attempts. If `reserved` is true, this agent takes no other work.
      */
     senior: Type.Optional(Type.Object({ agent: Name, reserved: Type.Boolean() }, closed)),
   },

@@ -4,31 +4,49 @@ import type { ReviewKind } from '../run-options.ts';
 
 export type TestState = 'pass' | 'fail' | 'skip';
 
-/** The result of one check on one tree. Stored as a blob; records and messages carry the summary. */
+/**
+ * The result of one check on one tree. Stored as a blob; records and messages carry the summary.
+ */
 export interface CheckVerdict {
   readonly check: string;
   /**
-   * `green` means passed and `red` failed. `unavailable` means that it could not run, for example because a tool is missing; see
-   * `cause`.
+   * `green` means passed and `red` failed. `unavailable` means that it could not run, for example
+   * because a tool is missing; see `cause`.
    */
   readonly status: 'green' | 'red' | 'timed-out' | 'unavailable';
   readonly cause: string;
   readonly exitCode: number | null;
   /** Named tests with their state, or null when the runner's output names none. */
   readonly tests: Readonly<Record<string, TestState>> | null;
-  /** By a test's name, its file relative to the repository. Set when the results are the runner's own events. */
+  /**
+   * By a test's name, its file relative to the repository. Set when the results are the runner's
+   * own events.
+   */
   readonly files?: Readonly<Record<string, string>>;
-  /** The totals from the runner's summary, or null if it has none. They reveal a vanished test even if tests have no names. */
-  readonly counts: { readonly passed: number; readonly failed: number; readonly skipped: number } | null;
+  /**
+   * The totals from the runner's summary, or null if it has none. They reveal a vanished test even
+   * if tests have no names.
+   */
+  readonly counts: {
+    readonly passed: number;
+    readonly failed: number;
+    readonly skipped: number;
+  } | null;
   /** Set when the results are the runner's own events or a JUnit report, and not console text. */
   readonly report?: RunnerReport;
   /**
-   * Diagnostics, or a runner's errors outside any test. They are normalised to `path: message`, without line numbers, sorted, and
-   * repeated as often as they occur.
+   * Diagnostics, or a runner's errors outside any test. They are normalised to `path: message`,
+   * without line numbers, sorted, and repeated as often as they occur.
    */
   readonly findings: readonly string[];
-  /** Set when the findings were read from SARIF: where each of them is, and the results that the scanner reports as suppressed. */
-  readonly sarif?: { readonly results: readonly ScannerResult[]; readonly suppressed: readonly ScannerResult[] };
+  /**
+   * Set when the findings were read from SARIF: where each of them is, and the results that the
+   * scanner reports as suppressed.
+   */
+  readonly sarif?: {
+    readonly results: readonly ScannerResult[];
+    readonly suppressed: readonly ScannerResult[];
+  };
   readonly durationMs: number;
   readonly cached: boolean;
   /** The last 4 KiB of output, for display. */
@@ -40,7 +58,10 @@ export interface CheckVerdict {
 export interface RunnerReport {
   /** The tests that the runner knew of and did not reach. They are not in the verdict's `tests`. */
   readonly unreached: readonly string[];
-  /** What else may not have run, each as a noun phrase such as `the tests after the panic in ./cache`. */
+  /**
+   * What else may not have run, each as a noun phrase such as
+   * `the tests after the panic in ./cache`.
+   */
   readonly gaps: readonly string[];
 }
 
@@ -74,7 +95,10 @@ export interface VerdictSummary {
   readonly cached: boolean;
 }
 
-/** Why a change may not land. `rule` is a machine-readable code, and `detail` names the file, test or finding. */
+/**
+ * Why a change may not land. `rule` is a machine-readable code, and `detail` names the file, test
+ * or finding.
+ */
 export interface Violation {
   readonly rule:
     | 'green-turned-red'
@@ -107,10 +131,16 @@ export interface Violation {
   readonly detail: string;
 }
 
-/** One reason to hold a change for review. `detail` names the file or test and is the same whenever the same diff is checked. */
+/**
+ * One reason to hold a change for review. `detail` names the file or test and is the same whenever
+ * the same diff is checked.
+ */
 export interface ReviewReason {
   readonly kind: ReviewKind;
   readonly detail: string;
-  /** The name of a check that fails and has no baseline. Only the result of a check has it: records keep `kind` and `detail`. */
+  /**
+   * The name of a check that fails and has no baseline. Only the result of a check has it: records
+   * keep `kind` and `detail`.
+   */
   readonly failingNewCheck?: string;
 }

@@ -1,7 +1,7 @@
 /**
- * The part of the run's actor that assesses a change: it has the full checks run and the evidence gathered at the change's own
- * base, before the change is queued for landing. The workspace is kept until then, so that an interrupted assessment starts again
- * from the agent's edits.
+ * The part of the run's actor that assesses a change: it has the full checks run and the evidence
+ * gathered at the change's own base, before the change is queued for landing. The workspace is kept
+ * until then, so that an interrupted assessment starts again from the agent's edits.
  */
 import type { work } from '../../contracts/index.ts';
 import { isTryingCandidates } from '../../agents/core/turns.ts';
@@ -32,27 +32,51 @@ export class Assessments {
     this.#state.perform(toAssessing(task), 'assess', 'work.assess', 'idempotent', payload);
   }
 
-  /** Assesses the best change again, after the reproduction was revised. What the earlier version said of any change is void. */
+  /**
+   * Assesses the best change again, after the reproduction was revised. What the earlier version
+   * said of any change is void.
+   */
   repeat(revised: ReadyTask): void {
     const best = bestContender(revised)!;
     const task = withChosen(revised, best);
     const { measured: _outdated, ...assessment } = best.assessment;
-    const next = withoutContenders(withAttempt(task, { ...best, assessment, outcome: 'running', endedAt: null, failure: '' }));
-    const attempts = next.attempts.map((attempt) => (attempt.outcome === 'sent-back' ? { ...attempt, failure: '' } : attempt));
+    const next = withoutContenders(
+      withAttempt(task, { ...best, assessment, outcome: 'running', endedAt: null, failure: '' }),
+    );
+    const attempts = next.attempts.map((attempt) =>
+      attempt.outcome === 'sent-back' ? { ...attempt, failure: '' } : attempt,
+    );
     this.start({ ...next, attempts, revision: 'assessing' });
   }
 
-  /** There is no workspace to start again from, so the landing queue measures the change instead. */
+  /**
+   * There is no workspace to start again from, so the landing queue measures the change instead.
+   */
   onRepeatStopped({ revision: _ended, ...task }: UnqueuedTask<'vetting'>): void {
     this.#selection.submit(task);
   }
 
   onAssessed({ revision, ...task }: UnqueuedTask<'vetting'>, result: work.AssessResult): void {
-    const { violations, failure, verdicts, review = [], verifiedBy = [], untested, crossTests, suspects } = result;
+    const {
+      violations,
+      failure,
+      verdicts,
+      review = [],
+      verifiedBy = [],
+      untested,
+      crossTests,
+      suspects,
+    } = result;
     const attempt = lastAttempt(task);
     if (violations.length > 0) {
       const text = failure === '' ? failureText({ violations }) : failure;
-      return this.#retries.attemptFailed(task, { ...attempt, verdicts }, 'refused', violations, text);
+      return this.#retries.attemptFailed(
+        task,
+        { ...attempt, verdicts },
+        'refused',
+        violations,
+        text,
+      );
     }
 
     const measured = withMissingReproduction(result.measured, task);
@@ -69,7 +93,10 @@ export class Assessments {
       outcome: 'candidate',
       endedAt: this.#state.now,
       ...(task.session === null ? {} : { session: task.session }),
-      assessment: { ...assessment, label: assessedLabel(attempt, assessment, allowedKinds(this.#state.active, task.spec)) },
+      assessment: {
+        ...assessment,
+        label: assessedLabel(attempt, assessment, allowedKinds(this.#state.active, task.spec)),
+      },
     };
 
     const next = { ...withAttempt(task, assessed), errors: 0, ...(suspects && { suspects }) };

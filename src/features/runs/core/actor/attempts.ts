@@ -1,27 +1,40 @@
 /**
- * The part of the run's actor that takes one attempt through its steps: prepare a workspace, run the agent, collect ("take") its
- * diff, and vet the diff with quick checks before it enters the landing queue. Each step is an activity whose outcome arrives at
- * an `on...` method.
+ * The part of the run's actor that takes one attempt through its steps: prepare a workspace, run
+ * the agent, collect ("take") its diff, and vet the diff with quick checks before it enters the
+ * landing queue. Each step is an activity whose outcome arrives at an `on...` method.
  *
  * Terms used here:
  * - The "tip" is the head of the run's branch.
- * - A task's `session` is the agent program's own conversation, which a later attempt can resume. It is not a session of the run.
- * - An attempt is `resumable` if the next attempt continues its edits and conversation, after an interruption or a reply.
+ * - A task's `session` is the agent program's own conversation, which a later attempt can resume.
+ *   It is not a session of the run.
+ * - An attempt is `resumable` if the next attempt continues its edits and conversation, after an
+ *   interruption or a reply.
  * - `metered` is the usage that a running agent has reported so far.
  * - Rivals take turns on one task in a `round`, all from the same base commit.
  * - Two kinds of attempt run no agent: a git merge (`automatic`) and a person's edits (`editedBy`).
- * - `errors` counts a task's consecutive infrastructure errors, and `interruptions` its interrupted attempts. Neither is a
- * failure of the agent.
+ * - `errors` counts a task's consecutive infrastructure errors, and `interruptions` its interrupted
+ *   attempts. Neither is a failure of the agent.
  */
 import type { work } from '../../contracts/index.ts';
 import { truncate } from '../../../../core/kernel/truncate.ts';
 import type { ActivityOutcome } from '../../../../core/ports/index.ts';
-import { awaitsReply, hasPendingInput, unreadReplies, withRepliesRead } from '../../agents/core/conversation.ts';
+import {
+  awaitsReply,
+  hasPendingInput,
+  unreadReplies,
+  withRepliesRead,
+} from '../../agents/core/conversation.ts';
 import { failureText } from '../../verdict/core/failure-text.ts';
 import { earlyAttempts, progressOf, withProgress } from '../lanes.ts';
 import { isPermanentFailure, describeOutcome, usageDetails, wasInterrupted } from '../outcomes.ts';
 import { toTipBaseline } from '../../verdict/core/tip-baseline.ts';
-import { agentPayload, baselinePayload, takePayload, vetPayload, workspacePayload } from '../payloads.ts';
+import {
+  agentPayload,
+  baselinePayload,
+  takePayload,
+  vetPayload,
+  workspacePayload,
+} from '../payloads.ts';
 import {
   allowsEmptyChange,
   hasEditsInWorkspace,
@@ -46,16 +59,33 @@ import type {
 } from '../task-states.ts';
 import { toPreparing, toReady, toTaking, toVetting, toWorking } from '../task-transitions.ts';
 import { asViolations, boundedReasons, isAllowed } from '../../verdict/core/review.ts';
-import { closedFindingCount, currentRound, attemptShare, trimVetResult } from '../../agents/core/rivals.ts';
+import {
+  closedFindingCount,
+  currentRound,
+  attemptShare,
+  trimVetResult,
+} from '../../agents/core/rivals.ts';
 import type { Route } from '../../plan/core/routing/routes.ts';
 import { coauthorsField, screeningReasons } from '../../verdict/core/holds.ts';
 import { admissionReasons } from '../../verdict/core/screening/admissions.ts';
-import { ERRORS_MAX, INTERRUPTIONS_MAX, VIOLATIONS_MAX, DETAIL_MAX, FILES_IN_RECORD } from './bounds.ts';
+import {
+  ERRORS_MAX,
+  INTERRUPTIONS_MAX,
+  VIOLATIONS_MAX,
+  DETAIL_MAX,
+  FILES_IN_RECORD,
+} from './bounds.ts';
 import type { RunState } from './run-state.ts';
 import type { Stopping } from './stopping.ts';
 import type { AgentResults } from './agent-results.ts';
 import type { Retries } from './retries.ts';
-import { canResolve, describeConflict, findBlocker, ignoresConflicts, newConflict } from '../../delivery/core/conflicts.ts';
+import {
+  canResolve,
+  describeConflict,
+  findBlocker,
+  ignoresConflicts,
+  newConflict,
+} from '../../delivery/core/conflicts.ts';
 import { inheritedByResolution, lossFeedback } from '../../delivery/core/resolutions.ts';
 import { isPick } from '../../delivery/core/merges.ts';
 import { Conflicts } from './conflicts.ts';
@@ -77,7 +107,13 @@ export class Attempts {
   readonly #assessments: Assessments;
   readonly #conflicts: Conflicts;
 
-  constructor(state: RunState, stopping: Stopping, results: AgentResults, retries: Retries, selection: Selection) {
+  constructor(
+    state: RunState,
+    stopping: Stopping,
+    results: AgentResults,
+    retries: Retries,
+    selection: Selection,
+  ) {
     this.#state = state;
     this.#stopping = stopping;
     this.#results = results;
@@ -89,12 +125,18 @@ export class Attempts {
   }
 
   /**
-   * Starts a new attempt by preparing its workspace. `budget` is the amount reserved for it, or null if there is no budget.
+   * Starts a new attempt by preparing its workspace. `budget` is the amount reserved for it, or
+   * null if there is no budget.
    *
-   * The scheduler's route names the agent and gives the reason for choosing it (`why`). `tier` is 1 for a first attempt, 2 for
-   * the same agent's retry and 3 for a fresh start. `again` is the earlier attempt whose diff a retry continues from.
+   * The scheduler's route names the agent and gives the reason for choosing it (`why`). `tier` is 1
+   * for a first attempt, 2 for the same agent's retry and 3 for a fresh start. `again` is the
+   * earlier attempt whose diff a retry continues from.
    */
-  start(task: ReadyTask, { agent, tier, again, why, role, round: candidates }: Route, budget: number | null): void {
+  start(
+    task: ReadyTask,
+    { agent, tier, again, why, role, round: candidates }: Route,
+    budget: number | null,
+  ): void {
     const run = this.#state.active;
     const { spec, tip, tipBaseline } = run;
     const attemptNumber = task.fence + 1;
@@ -102,8 +144,8 @@ export class Attempts {
     const round = hasRivals ? currentRound(spec.agents, task) : (candidates ?? null);
     const { edit = null, slot = 0 } = task;
 
-    // For a merge task, the result of git's own merge: the merge commit (`base`), and a commit with the conflict markers
-    // (`start`).
+    // For a merge task, the result of git's own merge: the merge commit (`base`), and a commit with
+    // the conflict markers (`start`).
     const merged = task.merge?.prepared;
     const written = role === undefined ? undefined : reproductionBase(task);
     const base = written?.base ?? merged?.base ?? edit?.base ?? round?.base ?? tip;
@@ -111,16 +153,27 @@ export class Attempts {
     const previousAttempt = task.attempts.at(-1);
     const isSameRole = previousAttempt?.role === role;
     const resumed = previousAttempt?.resumable === true && isSameRole ? previousAttempt : null;
-    const conflict = role === undefined && edit === null && canResolve(run, task, agent) ? task.conflict : undefined;
+    const conflict =
+      role === undefined && edit === null && canResolve(run, task, agent)
+        ? task.conflict
+        : undefined;
     const conflicted = task.attempts.find((earlier) => earlier.fence === conflict?.fence) ?? null;
-    // An attempt that was interrupted and left no edits is repeated from the work that it was given.
+    // An attempt that was interrupted and left no edits is repeated from the work that it was
+    // given.
     const repeated =
-      previousAttempt?.outcome === 'interrupted' && isSameRole && round === null ? previousAttempt.from : undefined;
+      previousAttempt?.outcome === 'interrupted' && isSameRole && round === null
+        ? previousAttempt.from
+        : undefined;
     // The commit whose edits the workspace starts with, or null for a clean tree.
     const from =
-      (edit ?? resumed ?? again)?.change ?? repeated ?? conflict?.change ?? (isPick(task) ? null : merged?.start) ?? null;
+      (edit ?? resumed ?? again)?.change ??
+      repeated ??
+      conflict?.change ??
+      (isPick(task) ? null : merged?.start) ??
+      null;
 
-    const baselineOfBase = base === tip ? tipBaseline?.blob : (written ?? previousAttempt)?.baseline;
+    const baselineOfBase =
+      base === tip ? tipBaseline?.blob : (written ?? previousAttempt)?.baseline;
     const baseline = merged?.baseline.blob ?? baselineOfBase;
     const attempt = {
       ...newAttempt({ fence: attemptNumber, agent, base, tier, budget }, this.#state.now),
@@ -139,11 +192,16 @@ export class Attempts {
 
     // Keep the agent's session in three cases:
     // - The same agent continues its own work.
-    // - This is the first attempt of a follow-up task, which inherited the session of the original task.
+    // - This is the first attempt of a follow-up task, which inherited the session of the original
+    //   task.
     // - The previous attempt was an automatic merge, which left that inherited session unused.
-    const continuesWork = resumed !== null || conflicted === previousAttempt || (tier === 2 && !hasRivals);
+    const continuesWork =
+      resumed !== null || conflicted === previousAttempt || (tier === 2 && !hasRivals);
     const continuesOwnWork = continuesWork && previousAttempt?.agent === agent && isSameRole;
-    const inheritsSession = previousAttempt === undefined ? task.follows !== undefined : previousAttempt.automatic === true;
+    const inheritsSession =
+      previousAttempt === undefined
+        ? task.follows !== undefined
+        : previousAttempt.automatic === true;
     const session = continuesOwnWork || inheritsSession ? task.session : null;
 
     const next = { ...toPreparing(task, attempt), session, round: round && { ...round, base } };
@@ -152,11 +210,15 @@ export class Attempts {
   }
 
   /**
-   * Starts an attempt in which git merges `task.merge.commit` into the tip, without an agent. The `work.baseline` activity
-   * performs the merge and checks the incoming commit. `agent` is only recorded and returned: it is the agent whose session the
-   * task keeps for later attempts.
+   * Starts an attempt in which git merges `task.merge.commit` into the tip, without an agent. The
+   * `work.baseline` activity performs the merge and checks the incoming commit. `agent` is only
+   * recorded and returned: it is the agent whose session the task keeps for later attempts.
    */
-  startMerge(task: ReadyTask, { commit, pick, combines = 'all' }: work.TaskMerge, agent: string): string {
+  startMerge(
+    task: ReadyTask,
+    { commit, pick, combines = 'all' }: work.TaskMerge,
+    agent: string,
+  ): string {
     const { active: run, now } = this.#state;
     const attemptNumber = task.fence + 1;
     const attempt = {
@@ -174,34 +236,56 @@ export class Attempts {
       ...(pick && { pick }),
     };
     const payload = { ...baselinePayload(run, now), merge };
-    this.#state.perform(toPreparing(task, attempt), 'workspace', 'work.baseline', 'idempotent', payload);
+    this.#state.perform(
+      toPreparing(task, attempt),
+      'workspace',
+      'work.baseline',
+      'idempotent',
+      payload,
+    );
     return agent;
   }
 
   /**
-   * Handles the result of git's merge. A clean merge is queued for landing. If there are conflicts, or a person's reply or edits
-   * are waiting, the task becomes ready for another attempt instead.
+   * Handles the result of git's merge. A clean merge is queued for landing. If there are conflicts,
+   * or a person's reply or edits are waiting, the task becomes ready for another attempt instead.
    */
   #onMerged(task: PreparingTask, merge: work.TaskMerge, result: work.BaselineResult): void {
-    const prepared = { ...result.merge!, baseline: toTipBaseline(result), unstable: result.unstable };
+    const prepared = {
+      ...result.merge!,
+      baseline: toTipBaseline(result),
+      unstable: result.unstable,
+    };
     const { base, start, conflicts, conflictsTotal, pickedFrom } = prepared;
     const attempt = { ...lastAttempt(task), base, change: start, baseline: result.blob };
     const next = { ...withAttempt(task, attempt), merge: { ...merge, prepared }, errors: 0 };
 
-    const merged = { merging: merge.commit, conflicts: conflictsTotal, against: result.blob.sha256 };
-    const body = { run: this.#state.active.spec.run, task: task.spec.id, fence: attempt.fence, ...merged };
+    const merged = {
+      merging: merge.commit,
+      conflicts: conflictsTotal,
+      against: result.blob.sha256,
+    };
+    const body = {
+      run: this.#state.active.spec.run,
+      task: task.spec.id,
+      fence: attempt.fence,
+      ...merged,
+    };
     this.#state.effects.audit({ kind: 'decision', body });
 
     const endedAt = this.#state.now;
     if (conflictsTotal === 0 && pickedFrom === undefined) {
       if (!hasPendingInput(task)) return this.#state.enqueue(next, attempt);
-      return this.#state.putTask(toReady(withAttempt(next, { ...attempt, outcome: 'continued', endedAt }), { detail: '' }));
+      return this.#state.putTask(
+        toReady(withAttempt(next, { ...attempt, outcome: 'continued', endedAt }), { detail: '' }),
+      );
     }
 
     const conflict = { files: conflicts, filesTotal: conflictsTotal, with: [] };
     const ended = withAttempt(next, { ...attempt, outcome: 'conflict', conflict, endedAt });
     const detail = conflictsTotal === 0 ? '' : truncate(describeConflict(conflict), DETAIL_MAX, '');
-    const conflicted = pickedFrom === undefined ? ended : this.#conflicts.withPickedChange(ended, start, pickedFrom);
+    const conflicted =
+      pickedFrom === undefined ? ended : this.#conflicts.withPickedChange(ended, start, pickedFrom);
     this.#state.putTask(toReady(conflicted, { detail }));
   }
 
@@ -214,32 +298,64 @@ export class Attempts {
 
     // A run that is stopping, or a cancelled task, must not start an agent.
     if (this.#state.active.phase !== 'working' || task.cancelledBy !== undefined) {
-      return this.#abandon(task, { status: 'cancelled', detail: 'the run stopped before the agent began' });
+      return this.#abandon(task, {
+        status: 'cancelled',
+        detail: 'the run stopped before the agent began',
+      });
     }
-    // A reply ends the round of candidates or a correction, and the best change so far continues with it.
-    const endsRound = isTryingCandidates(task) && earlyAttempts(task).length === 0 && task.attempts.some(isContender);
+    // A reply ends the round of candidates or a correction, and the best change so far continues
+    // with it.
+    const endsRound =
+      isTryingCandidates(task) &&
+      earlyAttempts(task).length === 0 &&
+      task.attempts.some(isContender);
     if (task.hasNewReply === true && (endsRound || isBackWithAuthor(task))) {
-      return this.#abandon(task, { status: 'cancelled', detail: 'a reply arrived before the agent began' });
+      return this.#abandon(task, {
+        status: 'cancelled',
+        detail: 'a reply arrived before the agent began',
+      });
     }
 
-    if (lastAttempt(task).editedBy !== undefined) return this.take({ ...task, workspace: outcome.value.path, errors: 0 });
+    if (lastAttempt(task).editedBy !== undefined) {
+      return this.take({ ...task, workspace: outcome.value.path, errors: 0 });
+    }
     const { marked } = outcome.value;
     if (marked === undefined) this.#startAgent(task, outcome.value);
     else this.#startResolution(task, outcome.value, marked);
   }
 
-  /** A retry or a reply learns only here that its work conflicts. It then takes its files like any conflicted task. */
-  #startResolution(task: PreparingTask, workspace: work.WorkspaceResult, marked: work.MarkedConflicts): void {
+  /**
+   * A retry or a reply learns only here that its work conflicts. It then takes its files like any
+   * conflicted task.
+   */
+  #startResolution(
+    task: PreparingTask,
+    workspace: work.WorkspaceResult,
+    marked: work.MarkedConflicts,
+  ): void {
     const { tasks, active } = this.#state;
     const attempt = lastAttempt(task);
-    const earlier = task.attempts.findLast(({ change }) => change === marked.change) ?? { ...attempt, change: marked.change };
-    const conflict = { ...(task.conflict ?? newConflict(tasks, task, earlier, marked.files, null)), marked };
+    const earlier = task.attempts.findLast(({ change }) => change === marked.change) ?? {
+      ...attempt,
+      change: marked.change,
+    };
+    const conflict = {
+      ...(task.conflict ?? newConflict(tasks, task, earlier, marked.files, null)),
+      marked,
+    };
     const conflicted = { ...withAttempt(task, { ...attempt, resolves: conflict.fence }), conflict };
 
     const mustWait =
-      task.conflict === undefined && (attempt.base !== active.tip || findBlocker(tasks, conflicted, []) !== undefined);
-    if (mustWait) this.#abandon(conflicted, { status: 'cancelled', detail: describeConflict({ ...marked, with: [] }) });
-    else this.#startAgent(conflicted, workspace);
+      task.conflict === undefined &&
+      (attempt.base !== active.tip || findBlocker(tasks, conflicted, []) !== undefined);
+    if (mustWait) {
+      this.#abandon(conflicted, {
+        status: 'cancelled',
+        detail: describeConflict({ ...marked, with: [] }),
+      });
+    } else {
+      this.#startAgent(conflicted, workspace);
+    }
   }
 
   #startAgent(task: PreparingTask, workspace: work.WorkspaceResult): void {
@@ -251,22 +367,36 @@ export class Attempts {
     this.#state.perform(toWorking(next, payload), 'agent', 'work.agent', 'once', payload);
   }
 
-  /** Records that a dispatched agent is waiting to start for the reason `why`, or has started if `why` is empty. */
+  /**
+   * Records that a dispatched agent is waiting to start for the reason `why`, or has started if
+   * `why` is empty.
+   */
   onWait({ task: id, fence: attemptNumber, why }: work.Wait): void {
     const task = this.#state.tasks.get(id);
     const progress = task && progressOf(task, attemptNumber);
-    const isDispatched = progress !== undefined && (progress.state === 'working' || isWaitingForTurn(progress));
-    // An agent that was cancelled during its wait does not start, even if its turn has just come, and so costs nothing.
-    const isTooLate = why === '' && (this.#state.run?.phase === 'draining' || task?.cancelledBy !== undefined);
+    const isDispatched =
+      progress !== undefined && (progress.state === 'working' || isWaitingForTurn(progress));
+    // An agent that was cancelled during its wait does not start, even if its turn has just come,
+    // and so costs nothing.
+    const isTooLate =
+      why === '' && (this.#state.run?.phase === 'draining' || task?.cancelledBy !== undefined);
     if (task !== undefined && isDispatched && !isTooLate) {
-      this.#state.putTask(withProgress(task, attemptNumber, { state: why === '' ? 'working' : 'preparing', detail: why }));
+      this.#state.putTask(
+        withProgress(task, attemptNumber, {
+          state: why === '' ? 'working' : 'preparing',
+          detail: why,
+        }),
+      );
     }
 
     // If the run began to stop after the agent was dispatched, do not let the agent start.
     if (this.#state.run?.phase === 'draining') this.#stopping.cancelUnstarted(() => true);
   }
 
-  /** Charges the agent's cost and starts collecting its diff. The diff is collected even if the agent failed. */
+  /**
+   * Charges the agent's cost and starts collecting its diff. The diff is collected even if the
+   * agent failed.
+   */
   onAgent(task: DispatchedTask, outcome: ActivityOutcome<work.AgentResult>): void {
     if (outcome.status !== 'done') return this.#abandon(task, outcome);
 
@@ -276,7 +406,10 @@ export class Attempts {
     else this.#abandon(ended, { status: 'cancelled', detail }, cost);
   }
 
-  /** Starts the activity that collects and screens the diff in the agent's workspace. Vetting follows, and needs the baseline. */
+  /**
+   * Starts the activity that collects and screens the diff in the agent's workspace. Vetting
+   * follows, and needs the baseline.
+   */
   take(task: WithWorkspace<ReadyTask | BusyTask>): void {
     if (this.#state.active.baseline === null && lastAttempt(task).resumable !== true) {
       return this.#state.putTask(toReady(task, { awaitsBaseline: true, detail: AWAITS_BASELINE }));
@@ -288,7 +421,10 @@ export class Attempts {
     this.#state.perform(taking, 'take', 'work.take', 'idempotent', payload);
   }
 
-  /** Collects the diffs that have waited for the baseline. A draining run does so too, because their agents have finished. */
+  /**
+   * Collects the diffs that have waited for the baseline. A draining run does so too, because their
+   * agents have finished.
+   */
   takeWaiting(): void {
     const { baseline, cancelling } = this.#state.active;
     if (baseline === null || cancelling) return;
@@ -299,21 +435,28 @@ export class Attempts {
   }
 
   /**
-   * Handles the collected and screened diff. Depending on the result, the attempt goes on to vetting, fails, waits for a person's
-   * reply or ends without a change. A null result means that the workspace no longer exists.
+   * Handles the collected and screened diff. Depending on the result, the attempt goes on to
+   * vetting, fails, waits for a person's reply or ends without a change. A null result means that
+   * the workspace no longer exists.
    */
   onTake(task: TakingTask, outcome: ActivityOutcome<work.TakeResult | null>): void {
     if (outcome.status !== 'done') {
-      // The run is being cancelled. The agent's work is paid for and still in its workspace, so keep it to be collected later.
+      // The run is being cancelled. The agent's work is paid for and still in its workspace, so
+      // keep it to be collected later.
       if (this.#state.active.cancelling) return this.#state.putTask(toReady(task));
 
       const errors = task.errors + 1;
-      const shouldRetry = outcome.status === 'cancelled' || (outcome.status === 'failed' && outcome.retryable);
+      const shouldRetry =
+        outcome.status === 'cancelled' || (outcome.status === 'failed' && outcome.retryable);
       if (shouldRetry && errors < ERRORS_MAX) return this.take({ ...task, errors });
-      return lastAttempt(task).resumable === true ? this.#onInterruptedEditsCollected(task, null) : this.#abandon(task, outcome);
+      return lastAttempt(task).resumable === true
+        ? this.#onInterruptedEditsCollected(task, null)
+        : this.#abandon(task, outcome);
     }
 
-    if (lastAttempt(task).resumable === true) return this.#onInterruptedEditsCollected(task, outcome.value);
+    if (lastAttempt(task).resumable === true) {
+      return this.#onInterruptedEditsCollected(task, outcome.value);
+    }
     if (outcome.value === null) {
       return this.#abandon(task, {
         status: 'unknown',
@@ -325,23 +468,45 @@ export class Attempts {
     if (attempt.failure === '') this.#state.failing.recordSuccess(attempt.agent);
     if (attempt.role !== undefined) return this.#reproductions.onTake(task, outcome.value);
 
-    const { commit, files, filesTotal, patch, flagged, leftOut, unresolved, altersChecks = false } = outcome.value;
-    const screeningHolds = screeningReasons(this.#state.active, this.#state.tasks, attempt, outcome.value);
-    // If the agent's last message admits to unfinished work, hold the change. This applies only to user-written (`given`) tasks,
-    // because a goal evaluates its own tasks.
-    const admissions = task.spec.given && filesTotal > 0 ? admissionReasons(attempt.said ?? '') : [];
+    const {
+      commit,
+      files,
+      filesTotal,
+      patch,
+      flagged,
+      leftOut,
+      unresolved,
+      altersChecks = false,
+    } = outcome.value;
+    const screeningHolds = screeningReasons(
+      this.#state.active,
+      this.#state.tasks,
+      attempt,
+      outcome.value,
+    );
+    // If the agent's last message admits to unfinished work, hold the change. This applies only to
+    // user-written (`given`) tasks, because a goal evaluates its own tasks.
+    const admissions =
+      task.spec.given && filesTotal > 0 ? admissionReasons(attempt.said ?? '') : [];
     const ownReasons = [...screeningHolds, ...admissions, ...(outcome.value.review ?? [])];
-    const { review: inheritedReasons, ...inherited } = inheritedByResolution(task, attempt, outcome.value, ownReasons);
+    const { review: inheritedReasons, ...inherited } = inheritedByResolution(
+      task,
+      attempt,
+      outcome.value,
+      ownReasons,
+    );
     const review = boundedReasons([...inheritedReasons, ...ownReasons]);
 
-    // A change that is ranked automatically, against rivals or by a goal's judge (`competes`), cannot wait for a person. Its
-    // review reasons therefore reject it, unless `allow:` covers them.
+    // A change that is ranked automatically, against rivals or by a goal's judge (`competes`),
+    // cannot wait for a person. Its review reasons therefore reject it, unless `allow:` covers
+    // them.
     const disallowedReasons = this.#state.competes(task)
       ? review.filter(({ kind }) => !isAllowed(this.#state.active, task.spec, kind))
       : [];
     const screened = [...outcome.value.violations, ...asViolations(disallowedReasons)];
     // If the agent failed, its failure explains more than the empty diff does.
-    const diffViolations = attempt.failure === '' ? screened : screened.filter((one) => one.rule !== 'empty-change');
+    const diffViolations =
+      attempt.failure === '' ? screened : screened.filter((one) => one.rule !== 'empty-change');
     const violations = [...attempt.violations, ...diffViolations].slice(0, VIOLATIONS_MAX);
 
     const taken: work.AttemptRecord = {
@@ -358,22 +523,32 @@ export class Attempts {
       filesTotal,
       violations,
     };
-    // If a person sent a message along with their edits, the message is for the agent. Mark it as a new reply, so that the agent
-    // continues from those edits.
-    const editFields = attempt.editedBy === undefined ? {} : { edit: null, hasNewReply: unreadReplies(task).length > 0 };
+    // If a person sent a message along with their edits, the message is for the agent. Mark it as a
+    // new reply, so that the agent continues from those edits.
+    const editFields =
+      attempt.editedBy === undefined
+        ? {}
+        : { edit: null, hasNewReply: unreadReplies(task).length > 0 };
     const next = { ...withAttempt(task, taken), ...editFields };
 
     if (onlyEmpty(violations) && awaitsReply(this.#state.active, task, outcome.value)) {
       return this.#retries.awaitReply(next, taken);
     }
-    if (task.conflict !== undefined && ignoresConflicts(this.#state.active, attempt, outcome.value)) {
+    if (
+      task.conflict !== undefined &&
+      ignoresConflicts(this.#state.active, attempt, outcome.value)
+    ) {
       return this.#conflicts.restart(task, task.conflict);
     }
-    const proposesNothing = attempt.failure === '' && violations.length > 0 && onlyEmpty(violations);
-    if (allowsEmptyChange(task.spec) && proposesNothing) return this.#retries.noChangeFound(next, taken);
+    const proposesNothing =
+      attempt.failure === '' && violations.length > 0 && onlyEmpty(violations);
+    if (allowsEmptyChange(task.spec) && proposesNothing) {
+      return this.#retries.noChangeFound(next, taken);
+    }
 
     if (violations.length > 0 || attempt.failure !== '') {
-      const rejectionText = diffViolations.length > 0 ? failureText({ violations: diffViolations }) : '';
+      const rejectionText =
+        diffViolations.length > 0 ? failureText({ violations: diffViolations }) : '';
       const failure = [attempt.failure, rejectionText].filter((part) => part !== '').join('\n\n');
       // An agent that failed and changed nothing is reported with its own error.
       if (attempt.failure !== '' && onlyEmpty(violations)) {
@@ -386,7 +561,13 @@ export class Attempts {
     if (feedback !== null) return this.#conflicts.sendBack(next, { ...taken, ...feedback });
 
     const payload = vetPayload(this.#state.active, task, outcome.value);
-    this.#state.perform(toVetting(withAttempt(next, { ...taken, ...inherited })), 'vet', 'work.vet', 'idempotent', payload);
+    this.#state.perform(
+      toVetting(withAttempt(next, { ...taken, ...inherited })),
+      'vet',
+      'work.vet',
+      'idempotent',
+      payload,
+    );
   }
 
   /**
@@ -400,20 +581,32 @@ export class Attempts {
     if (outcome.status === 'refused' && outcome.refusal.reason === 'denied') {
       const violations: work.Violation[] = [{ rule: 'forbidden', detail: outcome.refusal.detail }];
       if (attempt.role !== undefined) return this.#reproductions.refuse(task, violations);
-      return this.#retries.attemptFailed(task, attempt, 'refused', violations, failureText({ violations }));
+      return this.#retries.attemptFailed(
+        task,
+        attempt,
+        'refused',
+        violations,
+        failureText({ violations }),
+      );
     }
     if (outcome.status !== 'done') return this.#vettingStopped(task, outcome);
     if (attempt.role !== undefined) return this.#reproductions.onVet(task, outcome.value);
 
     const vet = outcome.value;
     const vetted: work.AttemptRecord = { ...attempt, vet: trimVetResult(task.spec, vet) };
-    const next = { ...withAttempt(task, vetted), errors: isAssessed(this.#state.active, task) ? task.errors : 0 };
+    const next = {
+      ...withAttempt(task, vetted),
+      errors: isAssessed(this.#state.active, task) ? task.errors : 0,
+    };
     if (vet.violations.length > 0) {
-      const failure = vet.failure === '' ? failureText({ violations: vet.violations }) : vet.failure;
+      const failure =
+        vet.failure === '' ? failureText({ violations: vet.violations }) : vet.failure;
       return this.#retries.attemptFailed(next, vetted, 'refused', vet.violations, failure);
     }
     // A change that fixes nothing according to the goal's judge counts as no change.
-    if (task.spec.judge.length > 0 && closedFindingCount(vetted) === 0) return this.#retries.noChangeFound(next, vetted);
+    if (task.spec.judge.length > 0 && closedFindingCount(vetted) === 0) {
+      return this.#retries.noChangeFound(next, vetted);
+    }
 
     if (isAssessed(this.#state.active, task)) return this.#assessments.start(next);
     this.#retries.discardWorkspace(next);
@@ -423,56 +616,79 @@ export class Attempts {
     this.#retries.endTurn(withAttempt(next, candidate));
   }
 
-  onAssess({ isAssessing: _ended, ...task }: AssessingTask, outcome: ActivityOutcome<work.AssessResult>): void {
+  onAssess(
+    { isAssessing: _ended, ...task }: AssessingTask,
+    outcome: ActivityOutcome<work.AssessResult>,
+  ): void {
     if (outcome.status === 'done') this.#assessments.onAssessed(task, outcome.value);
     else if (task.revision === 'assessing') this.#assessments.onRepeatStopped(task);
     else this.#vettingStopped(task, outcome);
   }
 
   /**
-   * Handles vetting or an assessment that did not complete. The edits are still in the workspace, so a `ready` task collects and
-   * vets them again. If the run has stopped, that happens after it is resumed.
+   * Handles vetting or an assessment that did not complete. The edits are still in the workspace,
+   * so a `ready` task collects and vets them again. If the run has stopped, that happens after it
+   * is resumed.
    */
   #vettingStopped(task: UnqueuedTask<'vetting'>, outcome: ActivityOutcome): void {
     const stopped = outcome.status === 'cancelled';
     const errors = task.errors + (stopped ? 0 : 1);
     const interruptions = task.interruptions + (stopped ? 1 : 0);
-    const shouldRetry = stopped ? interruptions < INTERRUPTIONS_MAX : outcome.status === 'failed' && outcome.retryable;
+    const shouldRetry = stopped
+      ? interruptions < INTERRUPTIONS_MAX
+      : outcome.status === 'failed' && outcome.retryable;
     if (!shouldRetry || errors >= ERRORS_MAX) return this.#abandon(task, outcome);
     this.#state.putTask(toReady(task, { detail: describeOutcome(outcome), errors, interruptions }));
   }
 
   /**
-   * Ends an attempt that was interrupted through no fault of the agent. Its edits and session are kept for the next attempt if
-   * possible.
+   * Ends an attempt that was interrupted through no fault of the agent. Its edits and session are
+   * kept for the next attempt if possible.
    */
   #interrupt(task: DispatchedTask, cost: number | null, detail: string): void {
-    const attempt = { ...lastAttempt(task), outcome: 'interrupted' as const, endedAt: this.#state.now, failure: '', cost };
+    const attempt = {
+      ...lastAttempt(task),
+      outcome: 'interrupted' as const,
+      endedAt: this.#state.now,
+      failure: '',
+      cost,
+    };
     const resumable = this.#results.isResumable(task);
-    const next = { ...withAttempt(task, { ...attempt, resumable }), detail: truncate(detail, DETAIL_MAX, ''), metered: null };
+    const next = {
+      ...withAttempt(task, { ...attempt, resumable }),
+      detail: truncate(detail, DETAIL_MAX, ''),
+      metered: null,
+    };
     if (resumable) return this.take(next);
     this.#retries.discardWorkspace(next);
     this.#state.putTask(toReady(next, { workspace: null }));
   }
 
   /**
-   * Stores the edits collected from an interrupted attempt. If they are lost or contain a secret, the agent's session is dropped
-   * too, because it no longer matches the files.
+   * Stores the edits collected from an interrupted attempt. If they are lost or contain a secret,
+   * the agent's session is dropped too, because it no longer matches the files.
    */
   #onInterruptedEditsCollected(task: TakingTask, taken: work.TakeResult | null): void {
     const usable = taken !== null && !hasSecret(taken.violations);
     const edits = usable && taken.filesTotal > 0 ? collectedEdits(lastAttempt(task), taken) : {};
     const next = withAttempt(task, { ...lastAttempt(task), ...edits, resumable: usable });
     this.#retries.discardWorkspace(next);
-    this.#state.putTask(toReady(next, { errors: 0, workspace: null, session: usable ? task.session : null }));
+    this.#state.putTask(
+      toReady(next, { errors: 0, workspace: null, session: usable ? task.session : null }),
+    );
   }
 
   /**
-   * Ends an attempt whose activity did not complete, because of a cancellation, a crash or an infrastructure error. This does not
-   * count as the agent's failure. The task is retried until it reaches `ERRORS_MAX` or `INTERRUPTIONS_MAX`. `charged` is the
-   * attempt's cost if the caller has already charged it.
+   * Ends an attempt whose activity did not complete, because of a cancellation, a crash or an
+   * infrastructure error. This does not count as the agent's failure. The task is retried until it
+   * reaches `ERRORS_MAX` or `INTERRUPTIONS_MAX`. `charged` is the attempt's cost if the caller has
+   * already charged it.
    */
-  #abandon(running: BusyTask | UnqueuedTask<'vetting'>, outcome: ActivityOutcome, charged?: number | null): void {
+  #abandon(
+    running: BusyTask | UnqueuedTask<'vetting'>,
+    outcome: ActivityOutcome,
+    charged?: number | null,
+  ): void {
     const last = lastAttempt(running);
     const stopped = wasInterrupted(outcome);
     const description = describeOutcome(outcome);
@@ -483,44 +699,79 @@ export class Attempts {
     let cost = agentHadFinished ? last.cost : 0;
     if (charged !== undefined) {
       cost = charged;
-      if (agentWasRunning) task = withAttempt(running, { ...last, ...usageDetails(running.metered) });
+      if (agentWasRunning) {
+        task = withAttempt(running, { ...last, ...usageDetails(running.metered) });
+      }
     } else if (agentWasRunning) {
       ({ task, cost } = this.#results.chargeUnfinished(running));
 
-      // Keep the edits if a limit stopped the run, or if the agent has a session to resume. Otherwise the agent may be a plain
-      // script that does not expect its own partial edits, so it restarts from a clean tree.
+      // Keep the edits if a limit stopped the run, or if the agent has a session to resume.
+      // Otherwise the agent may be a plain script that does not expect its own partial edits, so it
+      // restarts from a clean tree.
       const session = running.metered?.session ?? null;
       if (stopped && this.#state.limitReached) {
         return this.#interrupt({ ...task, session: session ?? task.session }, cost, description);
       }
       if (stopped && session !== null && task.interruptions + 1 < INTERRUPTIONS_MAX) {
-        return this.#interrupt({ ...task, session, interruptions: task.interruptions + 1 }, cost, description);
+        return this.#interrupt(
+          { ...task, session, interruptions: task.interruptions + 1 },
+          cost,
+          description,
+        );
       }
     }
 
-    const attempt = { ...lastAttempt(task), outcome: 'interrupted' as const, endedAt: this.#state.now, failure: '', cost };
+    const attempt = {
+      ...lastAttempt(task),
+      outcome: 'interrupted' as const,
+      endedAt: this.#state.now,
+      failure: '',
+      cost,
+    };
     this.#retries.discardWorkspace(task);
-    // If the agent never started, the attempt is removed from the task. With rivals it is kept, to record that the agent has had
-    // its turn. It is also kept if an early attempt would take its place as the last.
-    const isKept = agentWasRunning || agentHadFinished || this.#state.hasRivals(task) || task.attempts.at(-2)?.lane !== undefined;
+    // If the agent never started, the attempt is removed from the task. With rivals it is kept, to
+    // record that the agent has had its turn. It is also kept if an early attempt would take its
+    // place as the last.
+    const isKept =
+      agentWasRunning ||
+      agentHadFinished ||
+      this.#state.hasRivals(task) ||
+      task.attempts.at(-2)?.lane !== undefined;
     const next = isKept ? withAttempt(task, attempt) : withoutLastAttempt(task);
 
     const interruptions = task.interruptions + (stopped ? 1 : 0);
     const errors = task.errors + (stopped ? 0 : 1);
     if (isPermanentFailure(outcome) || errors >= ERRORS_MAX || interruptions >= INTERRUPTIONS_MAX) {
-      const takesTurns = this.#state.hasRivals(task) || (isTryingCandidates(task) && task.cancelledBy === undefined);
+      const takesTurns =
+        this.#state.hasRivals(task) || (isTryingCandidates(task) && task.cancelledBy === undefined);
       if (takesTurns) {
-        return this.#retries.endTurn({ ...next, errors: 0, interruptions: 0, workspace: null, detail: description });
+        return this.#retries.endTurn({
+          ...next,
+          errors: 0,
+          interruptions: 0,
+          workspace: null,
+          detail: description,
+        });
       }
-      const state = outcome.status === 'refused' && outcome.refusal.reason === 'corrupt' ? 'failed' : 'open';
-      return this.#retries.fallBackOrGiveUp({ ...next, errors, interruptions, workspace: null }, state, description);
+      const state =
+        outcome.status === 'refused' && outcome.refusal.reason === 'corrupt' ? 'failed' : 'open';
+      return this.#retries.fallBackOrGiveUp(
+        { ...next, errors, interruptions, workspace: null },
+        state,
+        description,
+      );
     }
 
-    this.#state.putTask(toReady(next, { detail: description, errors, interruptions, workspace: null }));
+    this.#state.putTask(
+      toReady(next, { detail: description, errors, interruptions, workspace: null }),
+    );
   }
 }
 
-function collectedEdits({ role }: work.AttemptRecord, taken: work.TakeResult): Partial<work.AttemptRecord> {
+function collectedEdits(
+  { role }: work.AttemptRecord,
+  taken: work.TakeResult,
+): Partial<work.AttemptRecord> {
   const { commit, patch, files, filesTotal, leftOut, unresolved } = taken;
   const notes = { ...(leftOut && { leftOut }), ...(unresolved && { unresolved }) };
   return role === undefined

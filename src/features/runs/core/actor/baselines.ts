@@ -1,9 +1,10 @@
 /**
- * The part of the run's actor that maintains the baseline, the check results with which changes are compared. It runs the checks
- * on the base commit first. It runs them again ("remeasures") on the tip, the head of the run's branch, whenever the tip's
- * results are unknown.
+ * The part of the run's actor that maintains the baseline, the check results with which changes are
+ * compared. It runs the checks on the base commit first. It runs them again ("remeasures") on the
+ * tip, the head of the run's branch, whenever the tip's results are unknown.
  *
- * If the checks are known to work, the first baseline is deferred: it runs as a remeasurement, and agents start beside it.
+ * If the checks are known to work, the first baseline is deferred: it runs as a remeasurement, and
+ * agents start beside it.
  */
 import type { work } from '../../contracts/index.ts';
 import type { ActivityOutcome } from '../../../../core/ports/index.ts';
@@ -16,7 +17,8 @@ import { ERRORS_MAX, INTERRUPTIONS_MAX } from './bounds.ts';
 import type { RunState } from './run-state.ts';
 import type { Stopping } from './stopping.ts';
 
-// Each session of the run has its own range of this many fencing tokens for the baseline activity, enough for its retries.
+// Each session of the run has its own range of this many fencing tokens for the baseline activity,
+// enough for its retries.
 export const BASELINE_FENCES_PER_SESSION = 16;
 
 export class Baselines {
@@ -31,10 +33,14 @@ export class Baselines {
   start(fence: number, key: 'baseline' | 'remeasure' = 'baseline'): void {
     // Tasks that Skein finds itself come from the baseline's results.
     const mayDefer =
-      key === 'baseline' && [...this.#state.tasks.values()].some(({ spec, state }) => spec.given && state === 'waiting');
-    const payload = { ...baselinePayload(this.#state.active, this.#state.now), ...(mayDefer && { mayDefer }) };
-    // `reduces` lets an activity start even while a halt is draining the run. A remeasurement needs that, because landings wait
-    // for it.
+      key === 'baseline' &&
+      [...this.#state.tasks.values()].some(({ spec, state }) => spec.given && state === 'waiting');
+    const payload = {
+      ...baselinePayload(this.#state.active, this.#state.now),
+      ...(mayDefer && { mayDefer }),
+    };
+    // `reduces` lets an activity start even while a halt is draining the run. A remeasurement needs
+    // that, because landings wait for it.
     const options = key === 'baseline' ? {} : ({ reduces: true } as const);
     this.#state.effects.perform(key, {
       name: 'work.baseline',
@@ -48,12 +54,15 @@ export class Baselines {
   }
 
   /**
-   * Stores the baseline and lets work begin. If the activity did not complete, it is retried a limited number of times; `fence`
-   * modulo `BASELINE_FENCES_PER_SESSION` counts the tries in this session.
+   * Stores the baseline and lets work begin. If the activity did not complete, it is retried a
+   * limited number of times; `fence` modulo `BASELINE_FENCES_PER_SESSION` counts the tries in this
+   * session.
    */
   onBaseline(fence: number, outcome: ActivityOutcome<work.BaselineResult>): void {
     const run = this.#state.active;
-    if (outcome.status === 'done') return outcome.value.isDeferred === true ? this.#defer() : this.#store(outcome.value);
+    if (outcome.status === 'done') {
+      return outcome.value.isDeferred === true ? this.#defer() : this.#store(outcome.value);
+    }
     if (run.phase === 'draining') return this.#stopping.settle('stopped');
 
     const errorsMax = outcome.status === 'failed' && outcome.retryable ? ERRORS_MAX : 0;
@@ -70,13 +79,18 @@ export class Baselines {
     this.remeasure(undefined);
   }
 
-  /** If a check has become unusable after all, the tasks that have not begun wait as they would have without the deferral. */
+  /**
+   * If a check has become unusable after all, the tasks that have not begun wait as they would have
+   * without the deferral.
+   */
   #storeDeferred(baseline: work.BaselineResult, fence: number): void {
     this.#state.putRun({ ...this.#state.active, remeasure: { state: 'done', fence } });
     this.#store(baseline);
     for (const id of gatedTasks(this.#state.active, this.#state.tasks.values())) {
       const task = this.#state.task(id);
-      if (task.state === 'ready' && task.attempts.length === 0) this.#state.putTask(toIdle(task, 'waiting'));
+      if (task.state === 'ready' && task.attempts.length === 0) {
+        this.#state.putTask(toIdle(task, 'waiting'));
+      }
     }
   }
 
@@ -91,8 +105,15 @@ export class Baselines {
       : tasksForFailingChecks(baseline, failingOutput ?? []);
     const addedFields = this.#state.addTasks(repairTasks);
 
-    const failingChecks = baseline.verdicts.filter(({ status }) => status !== 'green').map(({ check }) => check);
-    const body = { run: run.spec.run, baseline: baseline.blob.sha256, red: failingChecks, serial: baseline.serial };
+    const failingChecks = baseline.verdicts
+      .filter(({ status }) => status !== 'green')
+      .map(({ check }) => check);
+    const body = {
+      run: run.spec.run,
+      baseline: baseline.blob.sha256,
+      red: failingChecks,
+      serial: baseline.serial,
+    };
     this.#state.effects.audit({ kind: 'decision', body: { ...body, ...addedFields } });
   }
 
@@ -106,7 +127,8 @@ export class Baselines {
 
   startIfDue(): void {
     const run = this.#state.active;
-    // `landing-refused` means that nothing more can land in this session, so the results would not be used.
+    // `landing-refused` means that nothing more can land in this session, so the results would not
+    // be used.
     if (run.remeasure?.state === 'due' && !run.cancelling && run.reason !== 'landing-refused') {
       const fence = run.remeasure.fence + 1;
       this.#state.putRun({ ...run, remeasure: { state: 'running', fence, tip: run.tip } });
@@ -117,12 +139,19 @@ export class Baselines {
   onRemeasured(outcome: ActivityOutcome<work.BaselineResult>): void {
     const run = this.#state.active;
     const { fence, tip } = run.remeasure!;
-    // The tip moved while the checks ran, because a landing that a crash had interrupted has now completed. Measure the new tip.
+    // The tip moved while the checks ran, because a landing that a crash had interrupted has now
+    // completed. Measure the new tip.
     if (tip !== run.tip) return this.#state.putRun({ ...run, remeasure: { state: 'due', fence } });
 
-    if (outcome.status === 'done' && run.baseline === null) return this.#storeDeferred(outcome.value, fence);
+    if (outcome.status === 'done' && run.baseline === null) {
+      return this.#storeDeferred(outcome.value, fence);
+    }
     if (outcome.status === 'done') {
-      this.#state.putRun({ ...run, tipBaseline: toTipBaseline(outcome.value), remeasure: { state: 'done', fence } });
+      this.#state.putRun({
+        ...run,
+        tipBaseline: toTipBaseline(outcome.value),
+        remeasure: { state: 'done', fence },
+      });
       return this.#state.effects.audit({
         kind: 'decision',
         body: { run: run.spec.run, tip: run.tip, baseline: outcome.value.blob.sha256 },
@@ -131,7 +160,11 @@ export class Baselines {
 
     this.#state.putRun({ ...run, remeasure: { state: 'due', fence } });
     if (outcome.status !== 'cancelled') {
-      this.#stopping.stop('landing-refused', `the checks could not run on ${run.tip}: ${describeOutcome(outcome)}`, false);
+      this.#stopping.stop(
+        'landing-refused',
+        `the checks could not run on ${run.tip}: ${describeOutcome(outcome)}`,
+        false,
+      );
     }
   }
 }

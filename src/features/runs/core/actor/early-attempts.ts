@@ -1,9 +1,11 @@
 /**
- * The part of the run's actor that runs the agents of a task's reproduction, first fix and candidates at the same time. They do not
- * see each other, so an agent can start early, beside the attempt that the task is following.
+ * The part of the run's actor that runs the agents of a task's reproduction, first fix and
+ * candidates at the same time. They do not see each other, so an agent can start early, beside the
+ * attempt that the task is following.
  *
- * Only the workspace and the agent run early. When the attempt's turn comes, the task takes it over in whatever state it is, and
- * it continues like any other. Until then its edits are not in git, where the reproduction's author could read them.
+ * Only the workspace and the agent run early. When the attempt's turn comes, the task takes it over
+ * in whatever state it is, and it continues like any other. Until then its edits are not in git,
+ * where the reproduction's author could read them.
  */
 import type { work } from '../../contracts/index.ts';
 import type { ActivityOutcome } from '../../../../core/ports/index.ts';
@@ -38,17 +40,30 @@ export class EarlyAttempts {
     const fence = task.fence + 1;
 
     // All candidates start from the same commit.
-    const sibling = [...earlyAttempts(task), lastAttempt(task)].find(({ isCandidate }) => isCandidate === true);
+    const sibling = [...earlyAttempts(task), lastAttempt(task)].find(
+      ({ isCandidate }) => isCandidate === true,
+    );
     const baseline = sibling === undefined ? run.tipBaseline?.blob : sibling.baseline;
     const slot = task.attempts.some(({ role }) => role === undefined) ? fence : 0;
     const attempt: EarlyAttempt = {
-      ...newAttempt({ fence, agent, base: sibling?.base ?? run.tip, tier: 1, budget }, this.#state.now),
+      ...newAttempt(
+        { fence, agent, base: sibling?.base ?? run.tip, tier: 1, budget },
+        this.#state.now,
+      ),
       ...(baseline === undefined ? {} : { baseline }),
       ...(why === undefined ? {} : { route: why }),
       ...(run.spec.evidence?.candidates === undefined ? {} : { isCandidate: true as const }),
       ...(slot === 0 ? {} : { slot }),
       isEarly: true,
-      lane: { state: 'preparing', detail: '', slot, workspace: null, session: null, metered: null, replies: replyCount(task) },
+      lane: {
+        state: 'preparing',
+        detail: '',
+        slot,
+        workspace: null,
+        session: null,
+        metered: null,
+        replies: replyCount(task),
+      },
     };
 
     const others = task.attempts.filter(({ lane }) => lane === undefined);
@@ -60,32 +75,52 @@ export class EarlyAttempts {
     this.#state.startActivity(own, 'workspace', 'work.workspace', 'idempotent', payload);
   }
 
-  onWorkspace(task: Task, attempt: EarlyAttempt, outcome: ActivityOutcome<work.WorkspaceResult>): void {
+  onWorkspace(
+    task: Task,
+    attempt: EarlyAttempt,
+    outcome: ActivityOutcome<work.WorkspaceResult>,
+  ): void {
     const run = this.#state.active;
     // After a reply the attempt takes its turn instead, so that it reads the reply.
-    const mayStart = run.phase === 'working' && isWanted(task) && replyCount(task) === attempt.lane.replies;
+    const mayStart =
+      run.phase === 'working' && isWanted(task) && replyCount(task) === attempt.lane.replies;
     if (outcome.status !== 'done' || !mayStart) return this.#drop(task, { ...attempt, cost: 0 });
 
     const own = following(task, attempt);
     const payload = agentPayload(run, own, outcome.value, this.#state.tasks);
-    this.#state.putTask(withProgress(task, attempt.fence, { state: 'working', workspace: payload.workspace }));
+    this.#state.putTask(
+      withProgress(task, attempt.fence, { state: 'working', workspace: payload.workspace }),
+    );
     this.#state.startActivity(own, 'agent', 'work.agent', 'once', payload);
   }
 
   onAgent(task: Task, attempt: EarlyAttempt, outcome: ActivityOutcome<work.AgentResult>): void {
     const own = following(task, attempt);
-    if (outcome.status === 'done') return this.#ended(task, attempt, this.#results.record(own, outcome.value));
-    if (own.state !== 'working' || outcome.status === 'refused') return this.#drop(task, { ...attempt, cost: 0 });
+    if (outcome.status === 'done') {
+      return this.#ended(task, attempt, this.#results.record(own, outcome.value));
+    }
+    if (own.state !== 'working' || outcome.status === 'refused') {
+      return this.#drop(task, { ...attempt, cost: 0 });
+    }
 
     const charged = this.#results.chargeUnfinished(own);
     const session = own.metered?.session ?? null;
-    // Without a session, the agent may be a plain script that does not expect its own partial edits.
-    const keepsEdits = outcome.status !== 'failed' && (this.#state.limitReached || session !== null);
+    // Without a session, the agent may be a plain script that does not expect its own partial
+    // edits.
+    const keepsEdits =
+      outcome.status !== 'failed' && (this.#state.limitReached || session !== null);
     const how = keepsEdits ? 'interrupted' : 'abandoned';
-    this.#ended(task, attempt, { how, task: { ...charged.task, session }, cost: charged.cost, detail: '' });
+    this.#ended(task, attempt, {
+      how,
+      task: { ...charged.task, session },
+      cost: charged.cost,
+      detail: '',
+    });
   }
 
-  /** Lets each idle task take over its next early attempt, and ends those whose turn will not come. */
+  /**
+   * Lets each idle task take over its next early attempt, and ends those whose turn will not come.
+   */
   advance(): void {
     if (this.#state.active.spec.evidence === undefined) return;
     for (const task of this.#state.tasks.values()) {
@@ -105,14 +140,24 @@ export class EarlyAttempts {
 
     if (how === 'finished') return this.#state.putTask(withAttempt(task, ended));
     if (how === 'abandoned' || !this.#results.isResumable(own)) return this.#drop(task, ended);
-    this.#state.putTask(withAttempt(task, { ...ended, outcome: 'interrupted', endedAt: this.#state.now, resumable: true }));
+    this.#state.putTask(
+      withAttempt(task, {
+        ...ended,
+        outcome: 'interrupted',
+        endedAt: this.#state.now,
+        resumable: true,
+      }),
+    );
   }
 
   #isTurnFree(task: Task): boolean {
     const { role, resumable } = lastAttempt(task);
-    const isReproducing = this.#state.active.spec.evidence?.reproduce !== undefined && task.reproduction === undefined;
+    const isReproducing =
+      this.#state.active.spec.evidence?.reproduce !== undefined && task.reproduction === undefined;
     const continuesCandidate = role === undefined && resumable === true;
-    return task.state === 'ready' && !hasEditsInWorkspace(task) && !isReproducing && !continuesCandidate;
+    return (
+      task.state === 'ready' && !hasEditsInWorkspace(task) && !isReproducing && !continuesCandidate
+    );
   }
 
   #takeOver(task: Task, early: EarlyAttempt): void {
@@ -120,7 +165,9 @@ export class EarlyAttempts {
     const { lane, ...attempt } = early;
     const next = {
       ...withAttempt(following(task, early), attempt),
-      ...(attempt.isCandidate === true ? { round: roundWith(run, this.#state.agentsFor(task), task, attempt) } : {}),
+      ...(attempt.isCandidate === true
+        ? { round: roundWith(run, this.#state.agentsFor(task), task, attempt) }
+        : {}),
       // Nothing may land before an agent has continued with the replies that this one has not seen.
       ...(replyCount(task) > lane.replies ? { hasNewReply: true } : {}),
       errors: 0,
@@ -141,12 +188,26 @@ export class EarlyAttempts {
   #drop(task: Task, early: EarlyAttempt): void {
     const { lane: _lane, resumable: _resumable, ...attempt } = early;
     this.#retries.discardWorkspace(following(task, early));
-    this.#state.putTask(withAttempt(task, { ...attempt, outcome: 'interrupted', endedAt: this.#state.now, failure: '' }));
+    this.#state.putTask(
+      withAttempt(task, {
+        ...attempt,
+        outcome: 'interrupted',
+        endedAt: this.#state.now,
+        failure: '',
+      }),
+    );
   }
 }
 
 /** Whether the task's early attempts can still get their turn. */
 function isWanted(task: work.TaskRecord): boolean {
-  if (task.cancelledBy !== undefined || task.state === 'failed' || task.edit != null || task.merge !== undefined) return false;
+  if (
+    task.cancelledBy !== undefined ||
+    task.state === 'failed' ||
+    task.edit != null ||
+    task.merge !== undefined
+  ) {
+    return false;
+  }
   return task.round != null || !hasStartedChange(task);
 }

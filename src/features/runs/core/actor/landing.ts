@@ -1,26 +1,34 @@
 /**
- * The part of the run's actor that drives the landing queue. Each change is "composed": applied on top of the commit before it in
- * the queue, or on the "tip", the head of the run's branch. A check of one commit therefore covers every change up to it. If it
- * passes, they land together as a batch, in one update of the branch.
+ * The part of the run's actor that drives the landing queue. Each change is "composed": applied on
+ * top of the commit before it in the queue, or on the "tip", the head of the run's branch. A check
+ * of one commit therefore covers every change up to it. If it passes, they land together as a
+ * batch, in one update of the branch.
  *
- * If the check fails, shorter prefixes are checked until the first bad change is at the head of the queue. Only the head is ever
- * rejected, and only by its own check. If it passes on its own base, it is in conflict instead. The changes behind it are then composed again.
+ * If the check fails, shorter prefixes are checked until the first bad change is at the head of the
+ * queue. Only the head is ever rejected, and only by its own check. If it passes on its own base,
+ * it is in conflict instead. The changes behind it are then composed again.
  *
  * A queued task's entry is `task.landing`:
- * - `stage` goes from `waiting` through `composing`, `composed`, `checking` and `checked` to `landing`. It is `conflicted` if the
- * change does not apply.
+ * - `stage` goes from `waiting` through `composing`, `composed`, `checking` and `checked` to
+ *   `landing`. It is `conflicted` if the change does not apply.
  * - `onto` is the commit that the change is applied on, and `commit` is the result ('' until then).
  * - `found` holds what its check reported besides violations.
  *
- * "Regeneration" is the run's optional command that rewrites derived files while a change is composed. The run's `reason`
- * `landing-refused` means that nothing more can land in this session.
+ * "Regeneration" is the run's optional command that rewrites derived files while a change is
+ * composed. The run's `reason` `landing-refused` means that nothing more can land in this session.
  */
 import type { work } from '../../contracts/index.ts';
 import type { Json } from '../../../../core/kernel/index.ts';
 import { truncate } from '../../../../core/kernel/truncate.ts';
 import type { ActivityOutcome } from '../../../../core/ports/index.ts';
 import { checkSlots, nextCheck, rejectionRiskEstimator } from '../../delivery/core/batches.ts';
-import { aloneField, newlyPassing, testsToLand, whyNotWithReproduction, withAssessment } from '../../delivery/core/assessment.ts';
+import {
+  aloneField,
+  newlyPassing,
+  testsToLand,
+  whyNotWithReproduction,
+  withAssessment,
+} from '../../delivery/core/assessment.ts';
 import { completionEvidence, taskEvidence } from '../../verdict/core/completion.ts';
 import { failureText } from '../../verdict/core/failure-text.ts';
 import {
@@ -35,7 +43,13 @@ import {
   pendingReviewReasons,
   waitsForInstall,
 } from '../../delivery/core/landing-queue.ts';
-import { conflictedTasks, findLockHolder, hasLocks, mayPassAlone, whyConflicted } from '../../delivery/core/conflicts.ts';
+import {
+  conflictedTasks,
+  findLockHolder,
+  hasLocks,
+  mayPassAlone,
+  whyConflicted,
+} from '../../delivery/core/conflicts.ts';
 import { isPick, mergeReviewReasons } from '../../delivery/core/merges.ts';
 import {
   mustSendBack,
@@ -47,10 +61,23 @@ import {
 } from '../../delivery/core/reviewer-tests.ts';
 import { isPermanentFailure, describeOutcome, wasInterrupted } from '../outcomes.ts';
 import { composePayload } from '../payloads.ts';
-import { combinedFiles, hasCommit, isQueued, newLandingEntry, queuedAttempt, withAttempt } from '../records.ts';
+import {
+  combinedFiles,
+  hasCommit,
+  isQueued,
+  newLandingEntry,
+  queuedAttempt,
+  withAttempt,
+} from '../records.ts';
 import type { QueuedTask } from '../task-states.ts';
 import { toAwaitingReviewer, toLanded, toStage } from '../task-transitions.ts';
-import { allowedKinds, asViolations, reasonsAsJson, boundedReasons, mayInstallOnline } from '../../verdict/core/review.ts';
+import {
+  allowedKinds,
+  asViolations,
+  reasonsAsJson,
+  boundedReasons,
+  mayInstallOnline,
+} from '../../verdict/core/review.ts';
 import { withChanges } from '../results.ts';
 import {
   mustWaitToRegenerate,
@@ -70,8 +97,15 @@ import type { Reviews } from './reviews.ts';
 
 const MOVED_MAX = 5; // how often the run's branch may be moved outside Skein before the run stops
 const FLAKY_MAX = 20;
-const CHECK_STAGES: ReadonlySet<work.LandingEntry['stage']> = new Set(['checking', 'checked', 'landing']);
-const ALREADY_THERE: work.Violation = { rule: 'empty-change', detail: 'the change is already on the branch' };
+const CHECK_STAGES: ReadonlySet<work.LandingEntry['stage']> = new Set([
+  'checking',
+  'checked',
+  'landing',
+]);
+const ALREADY_THERE: work.Violation = {
+  rule: 'empty-change',
+  detail: 'the change is already on the branch',
+};
 
 export class Landing {
   readonly #state: RunState;
@@ -81,7 +115,13 @@ export class Landing {
   readonly #reviews: Reviews;
   readonly #conflicts: Conflicts;
 
-  constructor(state: RunState, stopping: Stopping, baselines: Baselines, retries: Retries, reviews: Reviews) {
+  constructor(
+    state: RunState,
+    stopping: Stopping,
+    baselines: Baselines,
+    retries: Retries,
+    reviews: Reviews,
+  ) {
     this.#state = state;
     this.#stopping = stopping;
     this.#baselines = baselines;
@@ -90,7 +130,9 @@ export class Landing {
     this.#conflicts = new Conflicts(state, retries);
   }
 
-  /** Lands, holds or rejects what has been checked, then starts what can be composed and checked. */
+  /**
+   * Lands, holds or rejects what has been checked, then starts what can be composed and checked.
+   */
   advance(): void {
     this.#dropStaleVerdicts();
     this.#applyLocks();
@@ -100,14 +142,20 @@ export class Landing {
     this.#composeAndCheck();
   }
 
-  /** Removes a change from the queue before it starts to land. The changes behind it are composed again without it. */
+  /**
+   * Removes a change from the queue before it starts to land. The changes behind it are composed
+   * again without it.
+   */
   withdraw(id: string): void {
     if (!this.#state.queue.includes(id)) return;
     this.#recompose(this.#state.queue.indexOf(id));
     this.#state.dequeue(id);
   }
 
-  /** Parks the changes whose files a conflicted task has locked, and queues again those whose files are free. */
+  /**
+   * Parks the changes whose files a conflicted task has locked, and queues again those whose files
+   * are free.
+   */
   #applyLocks(): void {
     const holders = conflictedTasks(this.#state.tasks).filter(hasLocks);
     const entered = [...this.#state.tasks.values()].filter(isQueued);
@@ -120,13 +168,17 @@ export class Landing {
       this.withdraw(task.spec.id);
       const withdrawn = this.#state.queuedTask(task.spec.id);
       const detail = `waits for ${holder.spec.id}, which resolves a conflict in the same files`;
-      this.#state.putTask({ ...withdrawn, detail, landing: { ...withdrawn.landing, isParked: true } });
+      this.#state.putTask({
+        ...withdrawn,
+        detail,
+        landing: { ...withdrawn.landing, isParked: true },
+      });
     }
   }
 
   /**
-   * Moves each resolved conflict ahead of the changes whose check has not begun. It has waited once already, and keeps other tasks
-   * from its files until it lands.
+   * Moves each resolved conflict ahead of the changes whose check has not begun. It has waited once
+   * already, and keeps other tasks from its files until it lands.
    */
   #promoteResolutions(): void {
     for (const { spec } of conflictedTasks(this.#state.tasks)) {
@@ -155,7 +207,10 @@ export class Landing {
     // `undone` means that regenerating the derived files reverted the whole change.
     const violations = value.undone === true ? [UNDONE_BY_REGENERATION] : [];
     const { conflicts, otherTasks = [] } = value;
-    this.#state.putTask({ ...toStage(task, 'conflicted', { conflicts, otherTasks, violations }), errors: 0 });
+    this.#state.putTask({
+      ...toStage(task, 'conflicted', { conflicts, otherTasks, violations }),
+      errors: 0,
+    });
   }
 
   onCheck(checked: QueuedTask, outcome: ActivityOutcome<work.CheckResult>): void {
@@ -173,35 +228,55 @@ export class Landing {
       suspects,
       ...rest
     } = withRegeneration(outcome.value, entry);
-    if (suspects !== undefined && !review.some(({ kind }) => kind === 'flaky-test')) return this.#splitBatch(checked, suspects);
+    if (suspects !== undefined && !review.some(({ kind }) => kind === 'flaky-test')) {
+      return this.#splitBatch(checked, suspects);
+    }
     if (isStale(run, entry)) {
-      return this.#state.putTask({ ...toStage(checked, 'composed'), errors: 0, ...(suspects && { suspects }) });
+      return this.#state.putTask({
+        ...toStage(checked, 'composed'),
+        errors: 0,
+        ...(suspects && { suspects }),
+      });
     }
 
     const reasons =
-      checked.merge === undefined ? review : mergeReviewReasons(this.#state.tasks.values(), review, altersChecks(checked));
+      checked.merge === undefined
+        ? review
+        : mergeReviewReasons(this.#state.tasks.values(), review, altersChecks(checked));
     const reported = { ...rest, review: reasons };
     const assessed = violations.length > 0 ? reported : withAssessment(run, checked, reported);
-    const task = reviewerTrial === undefined ? checked : recordTrial(checked, reviewerTrial, assessed.measured);
+    const task =
+      reviewerTrial === undefined
+        ? checked
+        : recordTrial(checked, reviewerTrial, assessed.measured);
     const complete = withReviewerTrial(task, assessed);
     const found = { ...complete, review: boundedReasons(complete.review ?? []) };
 
     const reassessed = newlyPassing(run, task, assessed);
     const { isReviewPostponed, ...attempt } = reassessed ?? queuedAttempt(task);
-    const hasStoppedFailing = found.measured !== undefined && found.measured.reproduction?.status !== 'fails';
-    const isOverruled = attempt.approval?.reasons.some(({ kind }) => kind === 'reproduction') === true;
+    const hasStoppedFailing =
+      found.measured !== undefined && found.measured.reproduction?.status !== 'fails';
+    const isOverruled =
+      attempt.approval?.reasons.some(({ kind }) => kind === 'reproduction') === true;
     if (isReviewPostponed && hasStoppedFailing && !isOverruled) {
       this.withdraw(task.spec.id);
       const withdrawn = withAttempt(this.#state.queuedTask(task.spec.id), attempt);
       return this.#state.putTask(toAwaitingReviewer({ ...withdrawn, landing: null, errors: 0 }));
     }
-    if (reassessed !== null || (reviewerTrial !== undefined && testsToCommit(run, task) !== undefined)) {
+    if (
+      reassessed !== null ||
+      (reviewerTrial !== undefined && testsToCommit(run, task) !== undefined)
+    ) {
       // Compose the change again, now with the tests that it passes.
       this.#state.putTask({ ...toStage(withAttempt(task, attempt), 'composed'), errors: 0 });
       return this.#recompose(this.#state.queue.indexOf(task.spec.id));
     }
 
-    const result = { found, violations: violations.slice(0, VIOLATIONS_MAX), failure: truncate(failure, FAILURE_MAX, '') };
+    const result = {
+      found,
+      violations: violations.slice(0, VIOLATIONS_MAX),
+      failure: truncate(failure, FAILURE_MAX, ''),
+    };
     const flaky = [...new Set([...(task.flaky ?? []), ...(rest.flaky ?? [])])].slice(0, FLAKY_MAX);
     this.#state.putTask({
       ...toStage(task, 'checked', result),
@@ -213,7 +288,10 @@ export class Landing {
     });
   }
 
-  /** Has each change of a batch checked alone, with these tests repeated. A bisection could pass the responsible one by chance. */
+  /**
+   * Has each change of a batch checked alone, with these tests repeated. A bisection could pass the
+   * responsible one by chance.
+   */
   #splitBatch(last: QueuedTask, suspects: readonly string[]): void {
     this.#state.putTask({ ...toStage(last, 'composed'), errors: 0 });
     this.#cancelChecks(0, this.#state.queue.indexOf(last.spec.id));
@@ -225,40 +303,55 @@ export class Landing {
   }
 
   /**
-   * Handles the outcome of moving the branch to this task's commit. If the branch was moved outside Skein, the queue is composed
-   * again on its new tip. The run stops if the branch was deleted, has lost landed commits or keeps moving.
+   * Handles the outcome of moving the branch to this task's commit. If the branch was moved outside
+   * Skein, the queue is composed again on its new tip. The run stops if the branch was deleted, has
+   * lost landed commits or keeps moving.
    */
   onLand(task: QueuedTask, outcome: ActivityOutcome<work.LandResult>): void {
     if (outcome.status !== 'done') return this.#stepFailed(task, outcome);
 
     const run = this.#state.active;
-    // Even if this update failed, an earlier landing that a crash interrupted may have put all or part of the batch on the
-    // branch.
+    // Even if this update failed, an earlier landing that a crash interrupted may have put all or
+    // part of the batch on the branch.
     const batch = this.#batchEndingAt(task);
     const { value } = outcome;
     const landed = value.ok ? batch : batch.slice(0, value.landed);
     if (value.ok || landed.length > 0) {
-      this.#recordBatchLanded(withChanges(landed, value.changes), value.commits ?? landed.map(({ landing }) => landing.commit));
+      this.#recordBatchLanded(
+        withChanges(landed, value.changes),
+        value.commits ?? landed.map(({ landing }) => landing.commit),
+      );
       // Only a prefix of the batch had landed; the rest stays queued on top of it.
       if (landed.length < batch.length) this.#requeueBatch(task, 0);
       return;
     }
 
-    // The branch was changed outside Skein. Here `found` is the commit that it now points to, or null if it was deleted.
-    // `removed` lists the landed tasks that it no longer contains.
+    // The branch was changed outside Skein. Here `found` is the commit that it now points to, or
+    // null if it was deleted. `removed` lists the landed tasks that it no longer contains.
     const { found, removed = [] } = value;
     const moved = run.moved + 1;
     const name = run.spec.branch.replace('refs/heads/', '');
     if (found === null) {
       const repair = `git branch ${name} ${run.tip} restores it`;
-      return this.#stopLanding(task, `the branch ${run.spec.branch} was deleted outside Skein; ${repair}`);
+      return this.#stopLanding(
+        task,
+        `the branch ${run.spec.branch} was deleted outside Skein; ${repair}`,
+      );
     }
     if (removed.length > 0) {
       const ids = `${removed.slice(0, 5).join(', ')}${removed.length > 5 ? ` and ${removed.length - 5} more` : ''}`;
       const repair = `git branch -f ${name} ${run.tip} restores it`;
-      return this.#stopLanding(task, `the branch ${name} was moved and no longer contains ${ids}; ${repair}`);
+      return this.#stopLanding(
+        task,
+        `the branch ${name} was moved and no longer contains ${ids}; ${repair}`,
+      );
     }
-    if (moved > MOVED_MAX) return this.#stopLanding(task, `the branch ${run.spec.branch} was moved outside Skein ${moved} times`);
+    if (moved > MOVED_MAX) {
+      return this.#stopLanding(
+        task,
+        `the branch ${run.spec.branch} was moved outside Skein ${moved} times`,
+      );
+    }
 
     this.#state.putRun({ ...run, tip: found, moved });
     if (value.tree !== undefined) this.#baselines.remeasure(value.tree);
@@ -271,19 +364,25 @@ export class Landing {
   }
 
   /**
-   * Resets changes whose check was compared with an outdated baseline, so that they are checked again. That is cheap, because
-   * verdicts are cached by tree. An outdated failure is kept until its change reaches the head of the queue, because until then
-   * it rejects nothing and only guides the search for the bad change.
+   * Resets changes whose check was compared with an outdated baseline, so that they are checked
+   * again. That is cheap, because verdicts are cached by tree. An outdated failure is kept until
+   * its change reaches the head of the queue, because until then it rejects nothing and only guides
+   * the search for the bad change.
    */
   #dropStaleVerdicts(): void {
     const run = this.#state.active;
     for (const [position, task] of this.#state.queued().entries()) {
       const isOutdated = task.landing.stage === 'checked' && isStale(run, task.landing);
-      if (isOutdated && (position === 0 || !isBlockedByCheck(run, task))) this.#state.putTask(toStage(task, 'composed'));
+      if (isOutdated && (position === 0 || !isBlockedByCheck(run, task))) {
+        this.#state.putTask(toStage(task, 'composed'));
+      }
     }
   }
 
-  /** Lands the passing prefix of the queue. If instead the head conflicts, has failed or needs review, removes it and repeats. */
+  /**
+   * Lands the passing prefix of the queue. If instead the head conflicts, has failed or needs
+   * review, removes it and repeats.
+   */
   #decideHead(): void {
     const id = this.#state.queue[0];
     if (id === undefined) return;
@@ -299,8 +398,17 @@ export class Landing {
       if (entry.conflicts.length === 0) {
         const violations = entry.violations.length > 0 ? entry.violations : [ALREADY_THERE];
         const emptyAttempt = queuedAttempt(task);
-        if (this.#state.hasRivals(task)) this.#retries.noChangeFound(task, emptyAttempt);
-        else this.#retries.attemptFailed(task, emptyAttempt, 'refused', violations, failureText({ violations }));
+        if (this.#state.hasRivals(task)) {
+          this.#retries.noChangeFound(task, emptyAttempt);
+        } else {
+          this.#retries.attemptFailed(
+            task,
+            emptyAttempt,
+            'refused',
+            violations,
+            failureText({ violations }),
+          );
+        }
         return this.#decideHead();
       }
       this.#conflicts.onQueued(task);
@@ -314,7 +422,12 @@ export class Landing {
     }
 
     // The change failed while others were ahead of it. Only the head is also tried on its own base.
-    if (entry.stage === 'checked' && entry.violations.length > 0 && mayPassAlone(task) && entry.isTriedAlone !== true) {
+    if (
+      entry.stage === 'checked' &&
+      entry.violations.length > 0 &&
+      mayPassAlone(task) &&
+      entry.isTriedAlone !== true
+    ) {
       return this.#state.putTask(toStage(task, 'composed'));
     }
 
@@ -336,10 +449,14 @@ export class Landing {
       return;
     }
 
-    const withoutReproduction = entry.stage === 'checked' ? whyNotWithReproduction(run, task) : null;
+    const withoutReproduction =
+      entry.stage === 'checked' ? whyNotWithReproduction(run, task) : null;
     if (withoutReproduction !== null) {
       this.#state.putTask(
-        withAttempt(task, { ...queuedAttempt(task), withoutReproduction: truncate(withoutReproduction, DETAIL_MAX, '') }),
+        withAttempt(task, {
+          ...queuedAttempt(task),
+          withoutReproduction: truncate(withoutReproduction, DETAIL_MAX, ''),
+        }),
       );
       return this.#recompose(0);
     }
@@ -349,11 +466,21 @@ export class Landing {
       this.#recompose(0);
 
       const pending = pendingReviewReasons(run, task);
-      // A change that is ranked automatically (`competes`) cannot be held, so its review reasons become violations.
-      const violations = entry.violations.length > 0 || !this.#state.competes(task) ? entry.violations : asViolations(pending);
+      // A change that is ranked automatically (`competes`) cannot be held, so its review reasons
+      // become violations.
+      const violations =
+        entry.violations.length > 0 || !this.#state.competes(task)
+          ? entry.violations
+          : asViolations(pending);
       const judged = { ...queuedAttempt(task), verdicts: task.verdicts };
       if (violations.length > 0) {
-        this.#retries.attemptFailed(task, judged, 'refused', violations, entry.failure || failureText({ violations }));
+        this.#retries.attemptFailed(
+          task,
+          judged,
+          'refused',
+          violations,
+          entry.failure || failureText({ violations }),
+        );
       } else if (mustSendBack(run, task)) {
         this.#reviews.sendBack(task);
       } else {
@@ -362,7 +489,8 @@ export class Landing {
       return this.#decideHead();
     }
 
-    // Changes behind a failed commit will be composed again. Cancel their checks, which frees slots for finding the bad change.
+    // Changes behind a failed commit will be composed again. Cancel their checks, which frees slots
+    // for finding the bad change.
     const firstFailing = this.#state.queued().findIndex((queued) => isBlockedByCheck(run, queued));
     if (firstFailing >= 0) this.#cancelChecks(firstFailing + 1, this.#state.queue.length);
   }
@@ -376,7 +504,10 @@ export class Landing {
     for (const id of this.#state.queue) {
       const task = this.#state.queuedTask(id);
       const entry = task.landing;
-      if (entry.stage === 'waiting' && !mustWaitToRegenerate(this.#state.active, this.#state.queued(), task)) {
+      if (
+        entry.stage === 'waiting' &&
+        !mustWaitToRegenerate(this.#state.active, this.#state.queued(), task)
+      ) {
         this.#compose(task, onto);
       }
       // Later changes cannot be composed until this commit exists, and never on that of a pick.
@@ -394,12 +525,18 @@ export class Landing {
       ...regeneratePayload(run, this.#state.tasks, this.#state.queued(), task),
       ...testsToLand(run, this.#state.tasks, task),
     };
-    this.#state.perform(toStage(task, 'composing', { onto }), 'compose', 'work.compose', 'idempotent', payload);
+    this.#state.perform(
+      toStage(task, 'composing', { onto }),
+      'compose',
+      'work.compose',
+      'idempotent',
+      payload,
+    );
   }
 
   /**
-   * Starts checks in the free check slots. Running probes occupy slots too. `nextCheck` chooses which commit to check, based on
-   * each change's risk of rejection.
+   * Starts checks in the free check slots. Running probes occupy slots too. `nextCheck` chooses
+   * which commit to check, based on each change's risk of rejection.
    */
   #startChecks(): void {
     const run = this.#state.active;
@@ -423,11 +560,16 @@ export class Landing {
         ...(isTriedAlone && aloneField(run, this.#state.tasks, task)),
       };
       const { found: _earlier, ...entry } = task.landing;
-      // `early` marks a check that may lack dependencies: an earlier change in the queue may add some, and only that change's own
-      // check may download them. If the change stays untested for that reason, it is checked again later.
+      // `early` marks a check that may lack dependencies: an earlier change in the queue may add
+      // some, and only that change's own check may download them. If the change stays untested for
+      // that reason, it is checked again later.
       const early = payload.installOnline !== true && waitsForInstall(queue, task);
       const against = currentTipBaseline(run).blob.sha256;
-      const checking = toStage({ ...task, landing: entry }, 'checking', { against, early, isTriedAlone });
+      const checking = toStage({ ...task, landing: entry }, 'checking', {
+        against,
+        early,
+        isTriedAlone,
+      });
       this.#state.perform(checking, 'check', 'work.check', 'idempotent', payload);
     }
   }
@@ -478,27 +620,38 @@ export class Landing {
     this.#state.perform(task, 'land', 'work.land', 'idempotent', payload);
   }
 
-  /** Returns the tasks that land when the branch moves to this task's commit: the queue up to and including it. */
+  /**
+   * Returns the tasks that land when the branch moves to this task's commit: the queue up to and
+   * including it.
+   */
   #batchEndingAt(task: QueuedTask): QueuedTask[] {
     return this.#state.queued().slice(0, this.#state.queue.indexOf(task.spec.id) + 1);
   }
 
   /**
-   * Records a landed batch, and updates the baseline to the results of the new tip. `commits` are the commits now on the branch.
-   * They are copies of the checked commits with final messages, so their ids differ. The `onto` of the next queued change is
-   * therefore updated to the new tip.
+   * Records a landed batch, and updates the baseline to the results of the new tip. `commits` are
+   * the commits now on the branch. They are copies of the checked commits with final messages, so
+   * their ids differ. The `onto` of the next queued change is therefore updated to the new tip.
    */
   #recordBatchLanded(batch: readonly QueuedTask[], commits: readonly string[]): void {
     const last = batch.at(-1)!;
     const { commit: checkedCommit, tree, found } = last.landing;
     const tip = commits[batch.length - 1]!;
-    for (const [at, one] of batch.entries()) this.#recordLanded(one, commits[at]!, { verdicts: last.verdicts, checkedAs: tip });
+    for (const [at, one] of batch.entries()) {
+      this.#recordLanded(one, commits[at]!, { verdicts: last.verdicts, checkedAs: tip });
+    }
 
     const run = this.#state.active;
     const merged = last.merge?.prepared?.baseline;
     const tipBaseline =
-      found?.next === undefined ? merged : advanceBaseline(merged ?? currentTipBaseline(run), found.next, last.verdicts);
-    this.#state.putRun({ ...run, tipTree: tree, ...(tipBaseline === undefined ? {} : { tipBaseline }) });
+      found?.next === undefined
+        ? merged
+        : advanceBaseline(merged ?? currentTipBaseline(run), found.next, last.verdicts);
+    this.#state.putRun({
+      ...run,
+      tipTree: tree,
+      ...(tipBaseline === undefined ? {} : { tipBaseline }),
+    });
     // Without `found`, the new tip's results are unknown.
     if (found === undefined) this.#baselines.remeasure(tree);
 
@@ -516,18 +669,26 @@ export class Landing {
     const entry = task.landing;
     const run = this.#state.active;
     this.#state.dequeue(task.spec.id);
-    const attempt = { ...queuedAttempt(task), outcome: 'landed' as const, endedAt: this.#state.now };
+    const attempt = {
+      ...queuedAttempt(task),
+      outcome: 'landed' as const,
+      endedAt: this.#state.now,
+    };
 
-    // `checkedAs` is the commit that `verdicts` describe, the last one of the batch. Only that commit's task gets evidence, such
-    // as the tests that verify it.
+    // `checkedAs` is the commit that `verdicts` describe, the last one of the batch. Only that
+    // commit's task gets evidence, such as the tests that verify it.
     const wasCheckedItself = commit === checkedAs;
     const accepted = wasCheckedItself ? acceptedReviewReasons(task) : [];
     const found = wasCheckedItself ? entry.found : undefined;
-    const completion = taskEvidence(task, completionEvidence(attempt, found, allowedKinds(run, task.spec)));
+    const completion = taskEvidence(
+      task,
+      completionEvidence(attempt, found, allowedKinds(run, task.spec)),
+    );
     const installOnline = altersChecks(task) && mayInstallOnline(run, task.spec, attempt);
     const { files = [], filesTotal = 0 } = entry.regeneration ?? {};
 
-    // If losing rivals fixed findings that the winner did not, a follow-up task is created for those findings.
+    // If losing rivals fixed findings that the winner did not, a follow-up task is created for
+    // those findings.
     const followUpTask = followUp(task, attempt, (id) => this.#state.tasks.has(id));
     const attempts = withAttempt(task, attempt).attempts.map((each) =>
       each.outcome === 'candidate' ? { ...each, outcome: 'outscored' as const } : each,
@@ -566,17 +727,23 @@ export class Landing {
   }
 
   /**
-   * Returns a batch that did not land to the queue, with its last commit still marked as checked. `errors` becomes the last
-   * task's count of consecutive infrastructure errors.
+   * Returns a batch that did not land to the queue, with its last commit still marked as checked.
+   * `errors` becomes the last task's count of consecutive infrastructure errors.
    */
   #requeueBatch(last: QueuedTask, errors: number): void {
     for (const task of this.#batchEndingAt(last)) {
       const isLast = task.spec.id === last.spec.id;
-      this.#state.putTask({ ...toStage(task, isLast ? 'checked' : 'composed'), errors: isLast ? errors : 0 });
+      this.#state.putTask({
+        ...toStage(task, isLast ? 'checked' : 'composed'),
+        errors: isLast ? errors : 0,
+      });
     }
   }
 
-  /** Handles a compose, check or land activity that did not complete. The step is retried unless the error persists. */
+  /**
+   * Handles a compose, check or land activity that did not complete. The step is retried unless the
+   * error persists.
+   */
   #stepFailed(task: QueuedTask, outcome: ActivityOutcome): void {
     const entry = task.landing;
     const stopped = wasInterrupted(outcome);
@@ -584,7 +751,8 @@ export class Landing {
     const isPersistent = errors >= ERRORS_MAX || isPermanentFailure(outcome);
 
     if (entry.stage === 'landing') {
-      // The change passed its checks, so the fault is in the repository or a policy. Stop the run and keep the change queued.
+      // The change passed its checks, so the fault is in the repository or a policy. Stop the run
+      // and keep the change queued.
       if (isPersistent && !stopped) return this.#stopLanding(task, describeOutcome(outcome));
       return this.#requeueBatch(task, errors);
     }
@@ -592,16 +760,28 @@ export class Landing {
     if (isPersistent) {
       const at = this.#state.queue.indexOf(task.spec.id);
       this.#state.dequeue(task.spec.id);
-      const attempt = { ...queuedAttempt(task), outcome: 'interrupted' as const, endedAt: this.#state.now };
+      const attempt = {
+        ...queuedAttempt(task),
+        outcome: 'interrupted' as const,
+        endedAt: this.#state.now,
+      };
       const next = withAttempt(task, attempt);
       if (this.#state.hasRivals(task)) {
-        this.#retries.chooseNext({ ...next, errors: 0, landing: null, detail: describeOutcome(outcome) });
+        this.#retries.chooseNext({
+          ...next,
+          errors: 0,
+          landing: null,
+          detail: describeOutcome(outcome),
+        });
       } else {
         this.#retries.giveUp({ ...next, errors }, 'open', describeOutcome(outcome));
       }
       return this.#recompose(at);
     }
 
-    this.#state.putTask({ ...toStage(task, entry.stage === 'composing' ? 'waiting' : 'composed'), errors });
+    this.#state.putTask({
+      ...toStage(task, entry.stage === 'composing' ? 'waiting' : 'composed'),
+      errors,
+    });
   }
 }

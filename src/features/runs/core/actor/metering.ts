@@ -1,6 +1,7 @@
 /**
- * The part of the run's actor that charges agents for their usage. It stops the run when the budget is spent, and pauses an
- * agent or stops the run when a model provider rejects further requests. Costs are in millionths of a USD.
+ * The part of the run's actor that charges agents for their usage. It stops the run when the budget
+ * is spent, and pauses an agent or stops the run when a model provider rejects further requests.
+ * Costs are in millionths of a USD.
  */
 import { estimateFlag } from '../../../../core/kernel/cost-estimate.ts';
 import type { work } from '../../contracts/index.ts';
@@ -24,28 +25,52 @@ export class Metering {
     this.#stopping = stopping;
   }
 
-  /** Stores the usage that a running agent or reviewer has reported so far, so that an interrupted one can still be charged. */
-  onUsage({ task: id, fence: attemptNumber, reviewer, cost, tokens, session, ...usage }: work.Usage): void {
+  /**
+   * Stores the usage that a running agent or reviewer has reported so far, so that an interrupted
+   * one can still be charged.
+   */
+  onUsage({
+    task: id,
+    fence: attemptNumber,
+    reviewer,
+    cost,
+    tokens,
+    session,
+    ...usage
+  }: work.Usage): void {
     const task = this.#state.tasks.get(id);
     const progress = task && progressOf(task, attemptNumber);
     if (task === undefined || progress === undefined) return;
 
     const isRunning = reviewer ? isReviewing(progress) : progress.state === 'working';
     if (isRunning) {
-      this.#state.putTask(withProgress(task, attemptNumber, { metered: { cost, tokens, session, ...usageDetails(usage) } }));
+      this.#state.putTask(
+        withProgress(task, attemptNumber, {
+          metered: { cost, tokens, session, ...usageDetails(usage) },
+        }),
+      );
     }
   }
 
   /**
-   * Charges the cost of the task's last attempt and returns it. If `reviewer` is given, it charges the review of that attempt
-   * instead.
+   * Charges the cost of the task's last attempt and returns it. If `reviewer` is given, it charges
+   * the review of that attempt instead.
    *
-   * If the agent reported no cost, its declared price is charged. Without a price the cost is unknown (null), never zero. `over`
-   * is the limit that ended the agent, if any.
+   * If the agent reported no cost, its declared price is charged. Without a price the cost is
+   * unknown (null), never zero. `over` is the limit that ended the agent, if any.
    */
   charge(
     task: work.TaskRecord,
-    { cost: reported, tokens, cachedTokens = 0, durationMs, over, machine, decisionRecord, ...spending }: Spending,
+    {
+      cost: reported,
+      tokens,
+      cachedTokens = 0,
+      durationMs,
+      over,
+      machine,
+      decisionRecord,
+      ...spending
+    }: Spending,
     reviewer?: work.AgentSpec,
   ): number | null {
     const { fence: attemptNumber, agent: author } = lastAttempt(task);
@@ -56,13 +81,23 @@ export class Metering {
 
     const before = run.used?.[agent] ?? { cost: 0, tokens: 0 };
     const estimateField = estimateFlag([spending, flatEstimate(reported, cost)]);
-    const used = { ...run.used, [agent]: sum(before, { cost: cost ?? 0, tokens: tokens ?? 0, cachedTokens, ...estimateField }) };
+    const used = {
+      ...run.used,
+      [agent]: sum(before, {
+        cost: cost ?? 0,
+        tokens: tokens ?? 0,
+        cachedTokens,
+        ...estimateField,
+      }),
+    };
     this.#state.putRun({
       ...run,
       spent: run.spent + (cost ?? 0),
       unknownCosts: run.unknownCosts + (cost === null ? 1 : 0),
       used,
-      ...(spending.priceNote !== undefined && { priceNotes: { ...run.priceNotes, [agent]: spending.priceNote } }),
+      ...(spending.priceNote !== undefined && {
+        priceNotes: { ...run.priceNotes, [agent]: spending.priceNote },
+      }),
     });
 
     const subject = reviewer === undefined ? { task: task.spec.id } : { reviewed: task.spec.id };
@@ -77,7 +112,8 @@ export class Metering {
       durationMs,
     };
     const machineField = machine === undefined ? {} : { machine };
-    const hashField = decisionRecord === undefined ? {} : { decisionsHash: hashOfRecords([decisionRecord]) };
+    const hashField =
+      decisionRecord === undefined ? {} : { decisionsHash: hashOfRecords([decisionRecord]) };
     this.#state.effects.audit({
       kind: 'cost',
       body: {
@@ -103,11 +139,12 @@ export class Metering {
   }
 
   /**
-   * Handles the limit that ended an agent, and returns the status text for its task. Returns null unless attempts share that limit,
-   * which makes the end an interruption instead of a failure.
+   * Handles the limit that ended an agent, and returns the status text for its task. Returns null
+   * unless attempts share that limit, which makes the end an interruption instead of a failure.
    */
   limitReached(over: work.Over | undefined): string | null {
-    // Other attempts have since released money, so the scheduler decides whether this one can continue.
+    // Other attempts have since released money, so the scheduler decides whether this one can
+    // continue.
     if (over?.share === true) return 'its agent spent what the cost limit had left';
     if (over === undefined || over.scope === 'attempt') return null;
 
@@ -121,14 +158,19 @@ export class Metering {
   }
 
   /**
-   * Handles a refusal by the model provider. A rate limit, a usage limit or a shared pause is waited out, and anything else
-   * stops the run. Returns the status text for the task.
+   * Handles a refusal by the model provider. A rate limit, a usage limit or a shared pause is
+   * waited out, and anything else stops the run. Returns the status text for the task.
    */
   providerRefused(agent: string, refusal: work.ProviderRefusal): string {
     const { kind, message, retryAfterMs, pausedUntil } = refusal;
-    if (pausedUntil !== undefined && this.#pause(agent, refusal)) return `agent ${agent} waits for its provider: ${message}`;
+    if (pausedUntil !== undefined && this.#pause(agent, refusal)) {
+      return `agent ${agent} waits for its provider: ${message}`;
+    }
 
-    const until = kind === 'rate-limit' ? this.#state.rateLimits.recordRateLimit(agent, retryAfterMs, this.#state.now) : null;
+    const until =
+      kind === 'rate-limit'
+        ? this.#state.rateLimits.recordRateLimit(agent, retryAfterMs, this.#state.now)
+        : null;
     if (until !== null) {
       this.#state.effects.timer(`rate-limit/${agent}`, until);
       return `rate limit, retrying in ${Math.ceil((until - this.#state.now) / 1000)} s: ${message}`;
@@ -140,18 +182,27 @@ export class Metering {
     return detail;
   }
 
-  /** Stops the run until the user has stopped their server. Returns the status text for the task. */
+  /**
+   * Stops the run until the user has stopped their server. Returns the status text for the task.
+   */
   serverExposed(detail: string): string {
     this.#stopping.stop('exposed-server', detail, false);
     return detail;
   }
 
-  /** Records that the provider served the agent. That ends its backoff, unless a wait is still in progress. */
+  /**
+   * Records that the provider served the agent. That ends its backoff, unless a wait is still in
+   * progress.
+   */
   providerServed(agent: string): void {
     const { active: run, now } = this.#state;
     this.#state.rateLimits.recordSuccess(agent, now);
-    const usageLimits = run.usageLimits?.filter((limit) => limit.agent !== agent || now < limit.until);
-    if (usageLimits !== undefined && usageLimits.length !== run.usageLimits?.length) this.#state.putRun({ ...run, usageLimits });
+    const usageLimits = run.usageLimits?.filter(
+      (limit) => limit.agent !== agent || now < limit.until,
+    );
+    if (usageLimits !== undefined && usageLimits.length !== run.usageLimits?.length) {
+      this.#state.putRun({ ...run, usageLimits });
+    }
   }
 
   /** Pauses the agent. Returns false if the run does not wait. */
@@ -166,7 +217,10 @@ export class Metering {
 
     const { until, message } = limit;
     this.#state.effects.timer(`usage-limit/${agent}`, until);
-    this.#state.effects.audit({ kind: 'decision', body: { run: run.spec.run, agent, pausedUntil: until, detail: message } });
+    this.#state.effects.audit({
+      kind: 'decision',
+      body: { run: run.spec.run, agent, pausedUntil: until, detail: message },
+    });
     return true;
   }
 }

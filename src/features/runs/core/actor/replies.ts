@@ -1,21 +1,34 @@
 /**
- * The part of the run's actor that handles a person's reply to a task, in any state. A reply carries a message, the person's own
- * edits, or a "merge request": a request to merge newer commits into the run's branch.
+ * The part of the run's actor that handles a person's reply to a task, in any state. A reply
+ * carries a message, the person's own edits, or a "merge request": a request to merge newer commits
+ * into the run's branch.
  *
- * If the task has a running step, that step finishes first. The agent then continues from its change and its conversation
- * (`session`), so nothing lands before the agent has seen the reply.
+ * If the task has a running step, that step finishes first. The agent then continues from its
+ * change and its conversation (`session`), so nothing lands before the agent has seen the reply.
  *
- * A landed task is never changed. A reply to it creates a follow-up task, whose `follows` names the original task. So does each
- * merge request.
+ * A landed task is never changed. A reply to it creates a follow-up task, whose `follows` names the
+ * original task. So does each merge request.
  */
 import type { work } from '../../contracts/index.ts';
-import { currentTask, hasReply, replyRejectionReason, withMessage } from '../../agents/core/conversation.ts';
+import {
+  currentTask,
+  hasReply,
+  replyRejectionReason,
+  withMessage,
+} from '../../agents/core/conversation.ts';
 import { amendmentCount } from '../../agents/core/revisions.ts';
 import { isBackWithAuthor } from '../../agents/core/turns.ts';
 import { hasMerge, mergeSpec } from '../../delivery/core/merges.ts';
 import { workSoFar } from '../../verdict/core/earlier-work.ts';
 import { earlyAttempts } from '../lanes.ts';
-import { hasEditsInWorkspace, hasSecret, isActive, isBusy, lastAttempt, withAttempt } from '../records.ts';
+import {
+  hasEditsInWorkspace,
+  hasSecret,
+  isActive,
+  isBusy,
+  lastAttempt,
+  withAttempt,
+} from '../records.ts';
 import type { LandedTask, Task } from '../task-states.ts';
 import { toIdle } from '../task-transitions.ts';
 import type { Landing } from './landing.ts';
@@ -36,8 +49,8 @@ export class Replies {
   }
 
   /**
-   * Stores a reply on the task that it names. If that task has follow-ups, the newest one gets the reply. Duplicates, and replies
-   * that the run cannot accept, are ignored.
+   * Stores a reply on the task that it names. If that task has follow-ups, the newest one gets the
+   * reply. Duplicates, and replies that the run cannot accept, are ignored.
    */
   receive(reply: work.Reply): void {
     const { run, now } = this.#state;
@@ -72,8 +85,8 @@ export class Replies {
   }
 
   /**
-   * Continues every task that has a new reply and no running step, and starts the pending merges of landed tasks. The actor calls
-   * this after every input.
+   * Continues every task that has a new reply and no running step, and starts the pending merges of
+   * landed tasks. The actor calls this after every input.
    */
   advance(): void {
     for (const task of this.#state.tasks.values()) {
@@ -83,25 +96,39 @@ export class Replies {
         if (task.hasNewReply === true) this.#followUp(task);
         else if (task.merges?.[0] !== undefined) this.#followUp(task, task.merges[0]);
       } else if (task.hasNewReply === true) {
-        const mustFinishFirst = isBusy(task) || hasEditsInWorkspace(task) || task.state === 'landing' || hasPaidTurns(task);
+        const mustFinishFirst =
+          isBusy(task) ||
+          hasEditsInWorkspace(task) ||
+          task.state === 'landing' ||
+          hasPaidTurns(task);
         if (!mustFinishFirst) this.#reopen(task.spec.id);
       }
     }
   }
 
   /**
-   * Normally adds the request to the task's `merges`, where it waits to become a follow-up once the task has landed. In two cases
-   * this task performs the merge itself.
+   * Normally adds the request to the task's `merges`, where it waits to become a follow-up once the
+   * task has landed. In two cases this task performs the merge itself.
    */
-  #receiveMerge(task: Task, request: work.MergeRequest, by: string, replaces: string | undefined): void {
+  #receiveMerge(
+    task: Task,
+    request: work.MergeRequest,
+    by: string,
+    replaces: string | undefined,
+  ): void {
     // The task is an earlier merge that was given up, and the request replaces that merge's commit.
-    const isRetry = task.state === 'open' && replaces !== undefined && task.merge?.commit === replaces;
-    // `replaces` names the request's own commit if the run's branch already has the task's work. The task is then used for the
-    // merge if it has had no attempt, or if it has only answered a person.
+    const isRetry =
+      task.state === 'open' && replaces !== undefined && task.merge?.commit === replaces;
+    // `replaces` names the request's own commit if the run's branch already has the task's work.
+    // The task is then used for the merge if it has had no attempt, or if it has only answered a
+    // person.
     const isIdle = task.attempts.length === 0 || task.state === 'needs-input';
     const replacesTask = replaces === request.commit && isIdle && task.merge === undefined;
 
-    const next = isRetry || replacesTask ? { merge: request, hasNewReply: true } : { merges: [...(task.merges ?? []), request] };
+    const next =
+      isRetry || replacesTask
+        ? { merge: request, hasNewReply: true }
+        : { merges: [...(task.merges ?? []), request] };
     const { conflict: _ofReplacedMerge, ...replaced } = task;
     this.#state.putTask({ ...(isRetry || replacesTask ? replaced : task), ...next });
 
@@ -116,39 +143,68 @@ export class Replies {
   }
 
   /**
-   * Takes the task out of the landing queue or review, resets its failure counts, and lets it start a new attempt that reads the
-   * reply.
+   * Takes the task out of the landing queue or review, resets its failure counts, and lets it start
+   * a new attempt that reads the reply.
    */
   #reopen(id: string): void {
     if (this.#state.task(id).landing !== null) this.#landing.withdraw(id);
-    const { evidence: _outdated, isDismissed: _ended, ...task } = this.#withOneChange(this.#state.task(id));
+    const {
+      evidence: _outdated,
+      isDismissed: _ended,
+      ...task
+    } = this.#withOneChange(this.#state.task(id));
 
     const last = task.attempts.at(-1);
-    const superseded = last?.outcome === 'running' || last?.outcome === 'held' ? { outcome: 'continued' as const } : {};
+    const superseded =
+      last?.outcome === 'running' || last?.outcome === 'held'
+        ? { outcome: 'continued' as const }
+        : {};
     // A reproduction, or a candidate whose turn is over, is not continued by the next attempt.
     const isOver = last?.role !== undefined || (task.round != null && last?.outcome !== 'asked');
-    // The last attempt can be resumed unless its change contains a secret or its edits were lost. In those cases the agent's
-    // session would describe files that no longer exist.
+    // The last attempt can be resumed unless its change contains a secret or its edits were lost.
+    // In those cases the agent's session would describe files that no longer exist.
     const resumable =
-      last !== undefined && !isOver && !hasSecret(last.violations) && (last.outcome !== 'interrupted' || last.change !== null);
+      last !== undefined &&
+      !isOver &&
+      !hasSecret(last.violations) &&
+      (last.outcome !== 'interrupted' || last.change !== null);
     const endedAt = last?.endedAt ?? this.#state.now;
-    const ended = last && withAttempt(task, { ...last, ...superseded, endedAt, resumable: last.resumable === true || resumable });
+    const ended =
+      last &&
+      withAttempt(task, {
+        ...last,
+        ...superseded,
+        endedAt,
+        resumable: last.resumable === true || resumable,
+      });
 
-    const reset = { hasNewReply: false, needsReview: [], reviewer: null, failures: 0, conflicts: 0, interruptions: 0, errors: 0 };
+    const reset = {
+      hasNewReply: false,
+      needsReview: [],
+      reviewer: null,
+      failures: 0,
+      conflicts: 0,
+      interruptions: 0,
+      errors: 0,
+    };
     this.#state.putTask(toIdle({ ...(ended ?? task), ...reset }, 'waiting'));
 
     // Unblock all tasks. The scheduler blocks them again if another dependency is still missing.
-    for (const other of this.#state.tasks.values()) if (other.state === 'blocked') this.#state.putTask(toIdle(other, 'waiting'));
+    for (const other of this.#state.tasks.values()) {
+      if (other.state === 'blocked') this.#state.putTask(toIdle(other, 'waiting'));
+    }
   }
 
   /**
-   * Withdraws the changes that could otherwise land without having seen the reply. If candidates are being tried, the round ends
-   * and the best one so far continues.
+   * Withdraws the changes that could otherwise land without having seen the reply. If candidates
+   * are being tried, the round ends and the best one so far continues.
    */
   #withOneChange(task: work.TaskRecord): work.TaskRecord {
     const best = bestContender(task);
     if (task.round == null) {
-      return withoutContenders(best !== undefined && isBackWithAuthor(task) ? withChosen(task, best) : task);
+      return withoutContenders(
+        best !== undefined && isBackWithAuthor(task) ? withChosen(task, best) : task,
+      );
     }
 
     // A person's edits replace the round.
@@ -158,11 +214,21 @@ export class Replies {
   }
 
   /**
-   * Creates the follow-up of a landed task, with an id such as `task.2`. The follow-up performs `merge` if one is given, and
-   * otherwise handles the pending reply. It inherits the remaining merge requests.
+   * Creates the follow-up of a landed task, with an id such as `task.2`. The follow-up performs
+   * `merge` if one is given, and otherwise handles the pending reply. It inherits the remaining
+   * merge requests.
    */
   #followUp({ merges = [], ...task }: LandedTask, merge?: work.MergeRequest): void {
-    const { spec, follows = spec.id, messages = [], edit = null, session, slot = 0, fence: lastAttemptNumber, addedBy } = task;
+    const {
+      spec,
+      follows = spec.id,
+      messages = [],
+      edit = null,
+      session,
+      slot = 0,
+      fence: lastAttemptNumber,
+      addedBy,
+    } = task;
     const usedIds = new Set([...this.#state.tasks.keys()].map((one) => one.toLowerCase()));
     const followUpId = (number: number): string => `${follows.slice(0, ID_CHARS_MAX)}.${number}`;
     let number = 2;
@@ -170,12 +236,23 @@ export class Replies {
     const id = followUpId(number);
 
     const agent = lastAttempt(task).agent;
-    // Only the original commit stands for the task, so that reverting a follow-up does not make the whole task run again.
-    const { identity: _original, isFollowUp: _continued, ...originalSpec } = this.#state.task(follows).spec;
-    const baseSpec = merge === undefined ? { ...originalSpec, isFollowUp: true } : mergeSpec(originalSpec, merge);
-    const continues = workSoFar([...this.#state.tasks.values()].filter((each) => (each.follows ?? each.spec.id) === follows));
-    // A person asked for the follow-up (`given`), and it need not repair the original task's failing check again (`mends`).
-    const added = this.#state.addTasks([{ ...baseSpec, id, agent, needs: [spec.id], given: true, mends: null, continues }]);
+    // Only the original commit stands for the task, so that reverting a follow-up does not make the
+    // whole task run again.
+    const {
+      identity: _original,
+      isFollowUp: _continued,
+      ...originalSpec
+    } = this.#state.task(follows).spec;
+    const baseSpec =
+      merge === undefined ? { ...originalSpec, isFollowUp: true } : mergeSpec(originalSpec, merge);
+    const continues = workSoFar(
+      [...this.#state.tasks.values()].filter((each) => (each.follows ?? each.spec.id) === follows),
+    );
+    // A person asked for the follow-up (`given`), and it need not repair the original task's
+    // failing check again (`mends`).
+    const added = this.#state.addTasks([
+      { ...baseSpec, id, agent, needs: [spec.id], given: true, mends: null, continues },
+    ]);
     this.#state.putTask({ ...task, hasNewReply: false, edit: null });
     if (added.tasks.length === 0) return;
 
@@ -197,11 +274,17 @@ export class Replies {
     const followUp = { ...this.#state.task(id), ...inherited, ...merging };
     // The replies that the landed work has answered are no reason to revise its reproduction.
     this.#state.putTask({ ...followUp, repliesReproduced: amendmentCount(followUp) });
-    this.#state.effects.audit({ kind: 'decision', body: { run: this.#state.active.spec.run, follows, ...added } });
+    this.#state.effects.audit({
+      kind: 'decision',
+      body: { run: this.#state.active.spec.run, follows, ...added },
+    });
   }
 }
 
-/** Whether early attempts are about to get their turn. They are paid for, so the best of them is found before a reply is handled. */
+/**
+ * Whether early attempts are about to get their turn. They are paid for, so the best of them is
+ * found before a reply is handled.
+ */
 function hasPaidTurns(task: work.TaskRecord): boolean {
   return task.state === 'ready' && task.edit == null && earlyAttempts(task).length > 0;
 }

@@ -1,11 +1,13 @@
 /**
- * The part of the run's actor that finishes a reproduction attempt. Such an attempt runs like any other until its agent ends. Its
- * tests are then collected and tried on the base commit. If they are not usable, the agent gets a second try. After that the task
- * continues without a reproduction, and its change cannot be confirmed.
+ * The part of the run's actor that finishes a reproduction attempt. Such an attempt runs like any
+ * other until its agent ends. Its tests are then collected and tried on the base commit. If they
+ * are not usable, the agent gets a second try. After that the task continues without a
+ * reproduction, and its change cannot be confirmed.
  *
- * A correction has one try. If it changes nothing or is not usable, the original stays. Either way the best change then continues.
- * A revision after a reply is a new reproduction with two tries, and the original stays in the same cases. An author that
- * asked a question and left no usable tests gets such a revision too.
+ * A correction has one try. If it changes nothing or is not usable, the original stays. Either way
+ * the best change then continues. A revision after a reply is a new reproduction with two tries,
+ * and the original stays in the same cases. An author that asked a question and left no usable
+ * tests gets such a revision too.
  */
 import type { work } from '../../contracts/index.ts';
 import { truncate } from '../../../../core/kernel/truncate.ts';
@@ -48,12 +50,22 @@ export class Reproductions {
       return this.#fail(next, 'agent-failed', [], attempt.failure);
     }
 
-    const { reproduction, noReproduction = { author: attempt.agent, missing: `${attempt.agent} wrote no test` } } = taken;
+    const {
+      reproduction,
+      noReproduction = { author: attempt.agent, missing: `${attempt.agent} wrote no test` },
+    } = taken;
     const original = currentReproduction(task);
-    const isUnchanged = reproduction?.files.sha256 === original?.files.sha256 && reproduction?.command === original?.command;
-    if (reproduction === undefined || isUnchanged) return this.#finish(next, 'nothing', noReproduction);
+    const isUnchanged =
+      reproduction?.files.sha256 === original?.files.sha256 &&
+      reproduction?.command === original?.command;
+    if (reproduction === undefined || isUnchanged) {
+      return this.#finish(next, 'nothing', noReproduction);
+    }
 
-    const corrects = original === undefined || attempt.isRevision ? {} : { corrects: { original, failure: task.correcting! } };
+    const corrects =
+      original === undefined || attempt.isRevision
+        ? {}
+        : { corrects: { original, failure: task.correcting! } };
     const payload = { ...vetPayload(this.#state.active, task, taken), reproduction, ...corrects };
     this.#state.perform(toVetting(next), 'vet', 'work.vet', 'idempotent', payload);
   }
@@ -64,7 +76,12 @@ export class Reproductions {
   }
 
   refuse(task: TakingTask | VettingTask, violations: readonly work.Violation[]): void {
-    this.#fail(task, 'refused', violations, violations.map(({ rule, detail }) => `${rule}: ${detail}`).join('\n'));
+    this.#fail(
+      task,
+      'refused',
+      violations,
+      violations.map(({ rule, detail }) => `${rule}: ${detail}`).join('\n'),
+    );
   }
 
   #fail(
@@ -74,12 +91,21 @@ export class Reproductions {
     failure: string,
   ): void {
     const { active: run, now } = this.#state;
-    const reasons = { violations: violations.slice(0, VIOLATIONS_MAX), failure: truncate(failure, FAILURE_MAX, '') };
+    const reasons = {
+      violations: violations.slice(0, VIOLATIONS_MAX),
+      failure: truncate(failure, FAILURE_MAX, ''),
+    };
     const attempt = { ...lastAttempt(task), ...reasons, outcome, endedAt: now };
     const next = withAttempt(task, attempt);
 
     const refused = [...new Set(violations.map(({ rule }) => rule))];
-    const body = { run: run.spec.run, task: task.spec.id, fence: attempt.fence, agent: attempt.agent, refused };
+    const body = {
+      run: run.spec.run,
+      task: task.spec.id,
+      fence: attempt.fence,
+      agent: attempt.agent,
+      refused,
+    };
     this.#state.effects.audit({ kind: 'decision', body: { ...body, failures: task.failures } });
 
     const missing = truncate(violations[0]?.detail ?? failure.split('\n')[0]!, DETAIL_MAX, '');
@@ -101,7 +127,11 @@ export class Reproductions {
     const hasChange = attempt.isCorrection === true || attempt.isRevision === true;
     const original = currentReproduction(task);
     const keepsOriginal = hasChange && outcome !== 'reproduced' && original !== undefined;
-    const reproduction = keepsOriginal ? original : 'missing' in result ? withQuestion(result, attempt) : result;
+    const reproduction = keepsOriginal
+      ? original
+      : 'missing' in result
+        ? withQuestion(result, attempt)
+        : result;
 
     this.#retries.discardWorkspace(next, { endsReproduction: true });
     const finished = toReady(next, {
@@ -118,16 +148,27 @@ export class Reproductions {
       'missing' in reproduction
         ? { reproduction: null, detail: reproduction.missing }
         : { reproduction: reproduction.files.sha256 };
-    const body = { run: this.#state.active.spec.run, task: task.spec.id, fence: attempt.fence, agent: attempt.agent, ...found };
+    const body = {
+      run: this.#state.active.spec.run,
+      task: task.spec.id,
+      fence: attempt.fence,
+      agent: attempt.agent,
+      ...found,
+    };
     this.#state.effects.audit({ kind: 'decision', body });
 
     if (attempt.isRevision && !keepsOriginal) return this.#assessments.repeat(finished);
-    if (!hasChange || !this.#selection.chooseBest(finished, attempt.isRevision === true)) this.#state.putTask(finished);
+    if (!hasChange || !this.#selection.chooseBest(finished, attempt.isRevision === true)) {
+      this.#state.putTask(finished);
+    }
   }
 }
 
 /** The question goes into the reason too, because that is where a person reads it. */
-function withQuestion(none: work.NoReproduction, { said = '', base }: work.AttemptRecord): work.NoReproduction {
+function withQuestion(
+  none: work.NoReproduction,
+  { said = '', base }: work.AttemptRecord,
+): work.NoReproduction {
   if (!isQuestion(said)) return none;
   const question = messageTail(said.trim(), QUESTION_CHARS_MAX);
   const shown = messageTail(question, QUESTION_CHARS_SHOWN).replaceAll(/\s+/g, ' ');
@@ -139,6 +180,13 @@ function withQuestion(none: work.NoReproduction, { said = '', base }: work.Attem
 }
 
 /** Returns the fields of a reproduction attempt that describe the tests in its workspace. */
-export function collectedTests({ reproduction, patch, files, filesTotal }: work.TakeResult): Partial<work.AttemptRecord> {
-  return reproduction === undefined ? {} : { draft: reproduction, patch, files: files.slice(0, FILES_IN_RECORD), filesTotal };
+export function collectedTests({
+  reproduction,
+  patch,
+  files,
+  filesTotal,
+}: work.TakeResult): Partial<work.AttemptRecord> {
+  return reproduction === undefined
+    ? {}
+    : { draft: reproduction, patch, files: files.slice(0, FILES_IN_RECORD), filesTotal };
 }

@@ -1,8 +1,8 @@
 /**
  * The state that the parts of the run's actor share, and the only place that writes its records.
  *
- * The `run`, `task` and `probe` records are durable, and the order of the landing queue is rebuilt from them on load. The agents'
- * rate limits and circuit breakers are kept in memory only.
+ * The `run`, `task` and `probe` records are durable, and the order of the landing queue is rebuilt
+ * from them on load. The agents' rate limits and circuit breakers are kept in memory only.
  */
 import type { Millis } from '../../../../core/kernel/index.ts';
 import { assert } from '../../../../core/kernel/index.ts';
@@ -27,10 +27,20 @@ const TASK_TABLE: TableOf<'task', Task> = 'task';
 const PROBE_TABLE: TableOf<'probe', work.ProbeRecord> = 'probe';
 
 /**
- * The kind of a task's activity. `take` collects the agent's diff, `vet` runs quick checks on it, `assess` gathers its evidence early, and `compose` applies it on top
- * of the landing queue. The numeric field `task.step` is unrelated: it counts the task's activities.
+ * The kind of a task's activity. `take` collects the agent's diff, `vet` runs quick checks on it,
+ * `assess` gathers its evidence early, and `compose` applies it on top of the landing queue. The
+ * numeric field `task.step` is unrelated: it counts the task's activities.
  */
-export type Step = 'workspace' | 'agent' | 'take' | 'vet' | 'assess' | 'review' | 'compose' | 'check' | 'land';
+export type Step =
+  | 'workspace'
+  | 'agent'
+  | 'take'
+  | 'vet'
+  | 'assess'
+  | 'review'
+  | 'compose'
+  | 'check'
+  | 'land';
 
 const LIMIT_REASONS: ReadonlySet<work.RunRecord['reason']> = new Set([
   'time',
@@ -46,11 +56,14 @@ export class RunState {
   readonly failing: FailingAgents = new FailingAgents();
   rateLimits: RateLimits = new RateLimits();
   /**
-   * The earliest time at which agents may start. After a crash, agents are delayed briefly in case a resume arrives that lowers
-   * the budget.
+   * The earliest time at which agents may start. After a crash, agents are delayed briefly in case
+   * a resume arrives that lowers the budget.
    */
   startsAt: Millis = 0;
-  /** When the records were loaded. The time before that is not the run's, because no host was running. */
+  /**
+   * When the records were loaded. The time before that is not the run's, because no host was
+   * running.
+   */
   loadedAt: Millis = 0;
   #run: work.RunRecord | null = null;
   #tasks: Map<string, Task> = new Map();
@@ -68,7 +81,9 @@ export class RunState {
       else if (isRecordOf(PROBE_TABLE, record)) probes.push(record.value);
     }
 
-    this.#probes = new Map(probes.toSorted((a, b) => a.order - b.order).map((probe) => [probe.spec.name, probe]));
+    this.#probes = new Map(
+      probes.toSorted((a, b) => a.order - b.order).map((probe) => [probe.spec.name, probe]),
+    );
     tasks.sort((a, b) => a.order - b.order);
     this.#tasks = new Map(tasks.map((task) => [task.spec.id, task]));
     this.#queue = tasks
@@ -78,7 +93,10 @@ export class RunState {
       .map((task) => task.spec.id);
   }
 
-  /** Binds the context and effects of the current input. The actor calls this before handling each one. */
+  /**
+   * Binds the context and effects of the current input. The actor calls this before handling each
+   * one.
+   */
   enter(context: Context, out: Effects): void {
     this.#context = context;
     this.#effects = out;
@@ -110,8 +128,8 @@ export class RunState {
   }
 
   /**
-   * Whether the run is stopping at a limit such as time, budget or quota, so that `skein resume` should continue the interrupted
-   * work.
+   * Whether the run is stopping at a limit such as time, budget or quota, so that `skein resume`
+   * should continue the interrupted work.
    */
   get limitReached(): boolean {
     const { reason, cancelling, deadline } = this.active;
@@ -143,17 +161,23 @@ export class RunState {
   }
 
   /**
-   * Appends tasks, up to the limit of a run. Returns the fields for the ledger entry: the added ids, and the hash of their specs
-   * (`asked`).
+   * Appends tasks, up to the limit of a run. Returns the fields for the ledger entry: the added
+   * ids, and the hash of their specs (`asked`).
    */
-  addTasks(tasks: readonly work.TaskSpec[]): { readonly tasks: readonly string[]; readonly asked: string } {
+  addTasks(tasks: readonly work.TaskSpec[]): {
+    readonly tasks: readonly string[];
+    readonly asked: string;
+  } {
     let order = Math.max(-1, ...[...this.#tasks.values()].map((task) => task.order)) + 1;
     const accepted = tasks.slice(0, Math.max(0, TASKS_MAX - this.#tasks.size));
     for (const spec of accepted) this.putTask(newTask(spec, order++));
     return { tasks: accepted.map(getId), asked: hashOfRecords(accepted) };
   }
 
-  /** Stores the task and starts its next activity. The task's incremented `step` is the activity's fencing token. */
+  /**
+   * Stores the task and starts its next activity. The task's incremented `step` is the activity's
+   * fencing token.
+   */
   perform<N extends keyof work.WorkActivities>(
     task: BusyTask | QueuedTask,
     step: Step,
@@ -174,8 +198,9 @@ export class RunState {
     kind: 'idempotent' | 'once',
     payload: work.WorkActivities[N][0],
   ): void {
-    // The first two steps start the agent's programs, so a halt of one of the agent's `scopes` blocks them. Later steps are
-    // marked `reduces`, which lets them run while a halt drains the run, so that finished work still lands.
+    // The first two steps start the agent's programs, so a halt of one of the agent's `scopes`
+    // blocks them. Later steps are marked `reduces`, which lets them run while a halt drains the
+    // run, so that finished work still lands.
     const starts = step === 'workspace' || step === 'agent';
     const agent = this.active.spec.agents.find((each) => each.name === task.attempts.at(-1)?.agent);
     const scopes = starts && agent !== undefined ? agentScopes(agent) : [];
@@ -197,7 +222,9 @@ export class RunState {
   }
 
   includeInSession(task: work.TaskRecord): void {
-    if (!this.isInSession(task)) this.putRun({ ...this.active, only: [...this.active.only!, task.follows ?? task.spec.id] });
+    if (!this.isInSession(task)) {
+      this.putRun({ ...this.active, only: [...this.active.only!, task.follows ?? task.spec.id] });
+    }
   }
 
   hasRivals(task: work.TaskRecord): boolean {
@@ -205,8 +232,8 @@ export class RunState {
   }
 
   /**
-   * Whether the task's changes are ranked automatically, among rival agents or by a goal's judge. Such changes cannot be held for
-   * review.
+   * Whether the task's changes are ranked automatically, among rival agents or by a goal's judge.
+   * Such changes cannot be held for review.
    */
   competes(task: work.TaskRecord): boolean {
     return this.hasRivals(task) || task.spec.judge.length > 0;
@@ -236,16 +263,23 @@ export class RunState {
   enqueue(task: work.TaskRecord, attempt: work.AttemptRecord): void {
     const position = Math.max(0, ...this.queued().map(({ landing }) => landing.position)) + 1;
     this.#queue.push(task.spec.id);
-    this.putTask(toQueued(task, newLandingEntry(position, attempt.fence, attempt.change!, attempt.base)));
+    this.putTask(
+      toQueued(task, newLandingEntry(position, attempt.fence, attempt.change!, attempt.base)),
+    );
   }
 
-  /** Moves an entry to another index of the queue. The entries take over each other's stored positions. */
+  /**
+   * Moves an entry to another index of the queue. The entries take over each other's stored
+   * positions.
+   */
   moveInQueue(from: number, to: number): void {
     const positions = this.queued().map(({ landing }) => landing.position);
     this.#queue.splice(to, 0, ...this.#queue.splice(from, 1));
     for (const [at, task] of this.queued().entries()) {
       const position = positions[at]!;
-      if (position !== task.landing.position) this.putTask({ ...task, landing: { ...task.landing, position } });
+      if (position !== task.landing.position) {
+        this.putTask({ ...task, landing: { ...task.landing, position } });
+      }
     }
   }
 
@@ -258,12 +292,18 @@ export class RunState {
   }
 
   /**
-   * Records in the ledger the configuration of a resumed session, including the agents' reputations (`standings`). `sittings`
-   * counts the sessions of the run.
+   * Records in the ledger the configuration of a resumed session, including the agents' reputations
+   * (`standings`). `sittings` counts the sessions of the run.
    */
   auditSession(policy: work.PolicyInForce | undefined, by?: string): void {
     const { spec, sittings } = this.active;
-    const body = { run: spec.run, resumed: sittings, limits: spec.limits, policy: policy ?? null, rules: work.RULES_VERSION };
+    const body = {
+      run: spec.run,
+      resumed: sittings,
+      limits: spec.limits,
+      policy: policy ?? null,
+      rules: work.RULES_VERSION,
+    };
     this.effects.audit({
       kind: 'config',
       body: { ...body, ...standingsField(spec.agents), ...(by === undefined ? {} : { by }) },
@@ -271,15 +311,29 @@ export class RunState {
   }
 }
 
-/** Returns the key of a task's activity. The steps that an early attempt runs beside others also have its number. */
+/**
+ * Returns the key of a task's activity. The steps that an early attempt runs beside others also
+ * have its number.
+ */
 export function activityKey({ spec, attempts }: work.TaskRecord, step: Step): string {
   const last = attempts.at(-1);
   const isEarly = last?.isEarly === true && (step === 'workspace' || step === 'agent');
   return `${step}${isEarly ? `#${last.fence}` : ''}/${spec.id}`;
 }
 
-/** `early` is the number of an early attempt, or null. Other keys of the form `KIND/NAME` can be parsed too. */
-export function parseActivityKey(key: string): { readonly step: string; readonly id: string; readonly early: number | null } {
+/**
+ * `early` is the number of an early attempt, or null. Other keys of the form `KIND/NAME` can be
+ * parsed too.
+ */
+export function parseActivityKey(key: string): {
+  readonly step: string;
+  readonly id: string;
+  readonly early: number | null;
+} {
   const [step, early] = key.split('/', 1)[0]!.split('#');
-  return { step: step!, id: key.slice(key.indexOf('/') + 1), early: early === undefined ? null : Number(early) };
+  return {
+    step: step!,
+    id: key.slice(key.indexOf('/') + 1),
+    early: early === undefined ? null : Number(early),
+  };
 }

@@ -1,6 +1,7 @@
 /**
- * The part of the run's actor that starts and resumes a run. A session is one `skein run` or `skein resume`, and has its own time
- * limit and alerts. The run record counts sessions in `sittings`.
+ * The part of the run's actor that starts and resumes a run. A session is one `skein run` or
+ * `skein resume`, and has its own time limit and alerts. The run record counts sessions in
+ * `sittings`.
  */
 import { costLimit } from '../../budget/cost-limit.ts';
 import { system } from '../../../../core/contracts/index.ts';
@@ -8,7 +9,14 @@ import { work } from '../../contracts/index.ts';
 import { RateLimits, withPausesEnded } from '../../agents/core/rate-limits.ts';
 import { hashOfRequest } from '../../history/core/record-hash.ts';
 import { earlyAttempts, withRunningLanes } from '../lanes.ts';
-import { awaitsBaseline, isActive, newProbe, newRun, newTask, taskOrderProblem } from '../records.ts';
+import {
+  awaitsBaseline,
+  isActive,
+  newProbe,
+  newRun,
+  newTask,
+  taskOrderProblem,
+} from '../records.ts';
 import { toIdle } from '../task-transitions.ts';
 import { standingsField, withStandings } from '../../history/core/standings.ts';
 import { currentTipBaseline } from '../../verdict/core/tip-baseline.ts';
@@ -26,12 +34,18 @@ export class RunSessions {
     this.#baselines = baselines;
   }
 
-  /** Creates the records of a new run, writes its configuration to the ledger, and starts the baseline checks. */
+  /**
+   * Creates the records of a new run, writes its configuration to the ledger, and starts the
+   * baseline checks.
+   */
   begin(spec: work.RunSpec): void {
     if (this.#state.run !== null) return; // a host has one run, so a duplicate is ignored
     const problem = taskOrderProblem(spec.tasks);
     if (problem !== null) {
-      this.#state.effects.audit({ kind: 'input.refused', body: { run: spec.run, reason: 'invalid', detail: problem } });
+      this.#state.effects.audit({
+        kind: 'input.refused',
+        body: { run: spec.run, reason: 'invalid', detail: problem },
+      });
       return;
     }
 
@@ -40,9 +54,15 @@ export class RunSessions {
     this.#state.putRun(newRun(rest, now));
     for (const [order, task] of tasks.entries()) {
       const created = newTask(task, order);
-      this.#state.putTask(spec.awaitsEdits === true ? toIdle(created, 'open', 'waits for the edits of a session') : created);
+      this.#state.putTask(
+        spec.awaitsEdits === true
+          ? toIdle(created, 'open', 'waits for the edits of a session')
+          : created,
+      );
     }
-    for (const [order, probe] of spec.probes.entries()) this.#state.putProbe(newProbe(probe, order, spec.sandbox));
+    for (const [order, probe] of spec.probes.entries()) {
+      this.#state.putProbe(newProbe(probe, order, spec.sandbox));
+    }
     this.#state.effects.timer('deadline', now + spec.limits.wallTime);
 
     const { run, base, planHash, limits, sandbox, policy } = spec;
@@ -68,11 +88,23 @@ export class RunSessions {
   }
 
   /**
-   * Starts a new session with new limits. `standings` are the agents' current reputations. If `reply` or `rejection` is set, the
-   * session only serves one task, so other tasks that were given up are not retried. With `isNextShare`, nobody asked for
-   * the session, so it grants neither more time nor more attempts.
+   * Starts a new session with new limits. `standings` are the agents' current reputations. If
+   * `reply` or `rejection` is set, the session only serves one task, so other tasks that were given
+   * up are not retried. With `isNextShare`, nobody asked for the session, so it grants neither more
+   * time nor more attempts.
    */
-  resume({ limits, policy, tipTree, standings, reply, rejection, only, by, failOn, isNextShare }: work.Resume): void {
+  resume({
+    limits,
+    policy,
+    tipTree,
+    standings,
+    reply,
+    rejection,
+    only,
+    by,
+    failOn,
+    isNextShare,
+  }: work.Resume): void {
     if (this.#state.run === null) return;
 
     const { only: _earlier, ...run } = this.#state.run;
@@ -86,16 +118,19 @@ export class RunSessions {
         ...run.spec,
         limits,
         ...(failOn === undefined ? {} : { failOn }),
-        agents: standings === undefined ? run.spec.agents : withStandings(run.spec.agents, standings),
+        agents:
+          standings === undefined ? run.spec.agents : withStandings(run.spec.agents, standings),
       },
-      // Work resumes at once, even if the previous stop is still cancelling activities. Those are retried when they report their
-      // interruption.
+      // Work resumes at once, even if the previous stop is still cancelling activities. Those are
+      // retried when they report their interruption.
       phase: awaitsBaseline(run) ? 'baseline' : 'working',
       reason: '',
       detail: '',
       cancelling: false,
       held: [],
-      ...(run.usageLimits === undefined ? {} : { usageLimits: withPausesEnded(run.usageLimits, this.#state.now) }),
+      ...(run.usageLimits === undefined
+        ? {}
+        : { usageLimits: withPausesEnded(run.usageLimits, this.#state.now) }),
       alerts: [], // each session starts without alerts
       endedAt: null,
       deadline,
@@ -109,19 +144,27 @@ export class RunSessions {
     this.#state.startsAt = 0;
 
     // Attempts that are being prepared reserved their cost under the old budget, so cancel them.
-    const isBudgetLowered = (costLimit(limits) ?? Infinity) < (costLimit(run.spec.limits) ?? Infinity);
+    const isBudgetLowered =
+      (costLimit(limits) ?? Infinity) < (costLimit(run.spec.limits) ?? Infinity);
     if (isBudgetLowered) {
       for (const task of [...this.#state.tasks.values()].flatMap(withRunningLanes)) {
         if (task.state === 'preparing') this.#state.effects.cancel(activityKey(task, 'workspace'));
       }
     }
 
-    // The baseline never completed, so start it again with the first fencing token of this session's range.
-    if (awaitsBaseline(run) && hadEnded) this.#baselines.start((sittings - 1) * BASELINE_FENCES_PER_SESSION + 1);
+    // The baseline never completed, so start it again with the first fencing token of this
+    // session's range.
+    if (awaitsBaseline(run) && hadEnded) {
+      this.#baselines.start((sittings - 1) * BASELINE_FENCES_PER_SESSION + 1);
+    }
     // Run the checks on the head of the run's branch again in two cases:
     // - A check gave no usable result, and the user may have repaired it.
-    // - `tipTree` is given. The run's record lacked it, so its baseline has not followed the landed changes either.
-    if (run.baseline !== null && (tipTree !== undefined || currentTipBaseline(run).unusable.length > 0)) {
+    // - `tipTree` is given. The run's record lacked it, so its baseline has not followed the landed
+    //   changes either.
+    if (
+      run.baseline !== null &&
+      (tipTree !== undefined || currentTipBaseline(run).unusable.length > 0)
+    ) {
       this.#baselines.remeasure(run.tipTree ?? tipTree);
     }
 
@@ -130,7 +173,8 @@ export class RunSessions {
 
   #retryGivenUp(): void {
     for (const task of this.#state.tasks.values()) {
-      // A resume retries the tasks that were given up (`open`). Their agents still see the earlier failures.
+      // A resume retries the tasks that were given up (`open`). Their agents still see the earlier
+      // failures.
       if (task.state === 'open') {
         this.#state.putTask({
           ...toIdle(task, 'waiting'),
@@ -146,7 +190,9 @@ export class RunSessions {
     }
 
     for (const probe of this.#state.probes.values()) {
-      if (probe.state === 'failed') this.#state.putProbe({ ...probe, state: 'waiting', detail: '' });
+      if (probe.state === 'failed') {
+        this.#state.putProbe({ ...probe, state: 'waiting', detail: '' });
+      }
     }
   }
 
@@ -162,8 +208,8 @@ export class RunSessions {
   }
 
   /**
-   * Records in the ledger that the run was delivered to a branch. It changes no record, so an ended run's last checkpoint stays
-   * valid.
+   * Records in the ledger that the run was delivered to a branch. It changes no record, so an ended
+   * run's last checkpoint stays valid.
    */
   onDelivery({ run, by, branch, from, to }: work.Delivery): void {
     this.#state.effects.audit({ kind: 'decision', body: { run, delivered: branch, from, to, by } });
@@ -174,9 +220,14 @@ export class RunSessions {
     this.#state.effects.audit({ kind: 'decision', body: { run, task, dismissed: mark, by } });
   }
 
-  /** Records external actions, such as a push or a pull request, in the ledger. Like `onDelivery`, it changes no record. */
+  /**
+   * Records external actions, such as a push or a pull request, in the ledger. Like `onDelivery`,
+   * it changes no record.
+   */
   onOutward({ run, by, actions }: work.Outward): void {
-    for (const action of actions) this.#state.effects.audit({ kind: 'decision', body: { run, ...action, by } });
+    for (const action of actions) {
+      this.#state.effects.audit({ kind: 'decision', body: { run, ...action, by } });
+    }
   }
 
   /** Alerts are recorded for reports and do not affect the run. */
@@ -184,8 +235,16 @@ export class RunSessions {
     const run = this.#state.run;
     if (run === null || !isActive(run)) return;
 
-    const others = (run.alerts ?? []).filter(({ rule, labels }) => rule !== alert.rule || labels !== alert.labels);
-    this.#state.putRun({ ...run, alerts: [{ ...alert, at: this.#state.now }, ...others].slice(0, ALERTS_MAX) });
-    this.#state.effects.audit({ kind: 'decision', body: { run: run.spec.run, alert: alert.rule, ...alert } });
+    const others = (run.alerts ?? []).filter(
+      ({ rule, labels }) => rule !== alert.rule || labels !== alert.labels,
+    );
+    this.#state.putRun({
+      ...run,
+      alerts: [{ ...alert, at: this.#state.now }, ...others].slice(0, ALERTS_MAX),
+    });
+    this.#state.effects.audit({
+      kind: 'decision',
+      body: { run: run.spec.run, alert: alert.rule, ...alert },
+    });
   }
 }

@@ -1,6 +1,7 @@
 /**
- * The part of the run's actor that adds, cancels and sets aside tasks while the run is live. The running step of a cancelled task
- * still reports its outcome as usual, so that its cost is charged and its workspace removed.
+ * The part of the run's actor that adds, cancels and sets aside tasks while the run is live. The
+ * running step of a cancelled task still reports its outcome as usual, so that its cost is charged
+ * and its workspace removed.
  */
 import { work } from '../../contracts/index.ts';
 import { DISMISSED } from '../../../../core/structures/plain-names.ts';
@@ -13,7 +14,11 @@ import type { Retries } from './retries.ts';
 import type { RunState } from './run-state.ts';
 import { cancellableKey } from './stopping.ts';
 
-const UNDECIDED: ReadonlySet<work.AttemptRecord['outcome']> = new Set(['running', 'candidate', 'held']);
+const UNDECIDED: ReadonlySet<work.AttemptRecord['outcome']> = new Set([
+  'running',
+  'candidate',
+  'held',
+]);
 const CONTINUING: ReadonlySet<work.TaskState> = new Set(['waiting', 'blocked', 'ready', 'queued']);
 
 export class TaskControl {
@@ -34,11 +39,29 @@ export class TaskControl {
     const { by, more = [] } = request;
     const records = [...tasks.values()];
     const all = [request, ...more];
-    if (run === null || addedTaskCapacity(records) < all.length || whyNotAdded(run, records, all) !== null) return;
+    if (
+      run === null ||
+      addedTaskCapacity(records) < all.length ||
+      whyNotAdded(run, records, all) !== null
+    ) {
+      return;
+    }
 
-    const directoryField = run.spec.directory === undefined ? {} : { directory: run.spec.directory };
+    const directoryField =
+      run.spec.directory === undefined ? {} : { directory: run.spec.directory };
     for (const { task: id, title, text, needs, claims, capabilities, plan } of all) {
-      const spec = { id, title, text, needs, claims, checks: [], agent: null, estimate: 0, given: true, ...work.WITHOUT_GOAL };
+      const spec = {
+        id,
+        title,
+        text,
+        needs,
+        claims,
+        checks: [],
+        agent: null,
+        estimate: 0,
+        given: true,
+        ...work.WITHOUT_GOAL,
+      };
       const added = this.#state.addTasks([
         {
           ...spec,
@@ -49,7 +72,10 @@ export class TaskControl {
       ]);
       this.#state.putTask({ ...this.#state.task(id), addedBy: by });
       this.#state.includeInSession(this.#state.task(id));
-      this.#state.effects.audit({ kind: 'decision', body: { run: run.spec.run, added: title, by, ...added } });
+      this.#state.effects.audit({
+        kind: 'decision',
+        body: { run: run.spec.run, added: title, by, ...added },
+      });
     }
   }
 
@@ -59,13 +85,17 @@ export class TaskControl {
     if (run === null || task === undefined || whyNotCancelled(run, task) !== null) return;
 
     this.#state.putTask({ ...task, cancelledBy: by });
-    this.#state.effects.audit({ kind: 'decision', body: { run: run.spec.run, task: id, cancelled: task.state, by } });
+    this.#state.effects.audit({
+      kind: 'decision',
+      body: { run: run.spec.run, task: id, cancelled: task.state, by },
+    });
     this.windDown(id);
   }
 
   /**
-   * Cancels the running step of a cancelled task, or ends the task if no step is running. A dismissed task ends once its edits
-   * are collected. The actor calls this again after each of the task's outcomes.
+   * Cancels the running step of a cancelled task, or ends the task if no step is running. A
+   * dismissed task ends once its edits are collected. The actor calls this again after each of the
+   * task's outcomes.
    */
   windDown(id: string): void {
     const found = this.#state.task(id);
@@ -78,7 +108,10 @@ export class TaskControl {
     this.#end(found, 'failed', `cancelled by ${found.cancelledBy}`);
   }
 
-  /** Gives up the dismissed tasks that a session would continue. A reply reopens one with its collected edits. */
+  /**
+   * Gives up the dismissed tasks that a session would continue. A reply reopens one with its
+   * collected edits.
+   */
   setAside(dismissed: readonly string[] = []): void {
     const { run, tasks } = this.#state;
     if (run === null || !isActive(run)) return;
@@ -92,14 +125,18 @@ export class TaskControl {
 
   #endIfDismissed(task: Task): void {
     if (task.isDismissed !== true || !CONTINUING.has(task.state)) return;
-    if (task.state !== 'ready' || !hasEditsInWorkspace(task)) return this.#end(task, 'open', DISMISSED);
+    if (task.state !== 'ready' || !hasEditsInWorkspace(task)) {
+      return this.#end(task, 'open', DISMISSED);
+    }
     // A halt would refuse the collection, so the edits stay in the workspace for the next session.
     if (this.#state.active.cancelling) return;
 
     // The edits of an interrupted attempt are stored without being checked or queued.
     const last = lastAttempt(task);
     const endedAt = last.endedAt ?? this.#state.now;
-    this.#attempts.take(withAttempt(task, { ...last, outcome: 'interrupted', resumable: true, endedAt }));
+    this.#attempts.take(
+      withAttempt(task, { ...last, outcome: 'interrupted', resumable: true, endedAt }),
+    );
   }
 
   #end(found: work.TaskRecord, state: 'open' | 'failed', detail: string): void {
@@ -113,7 +150,8 @@ export class TaskControl {
         ? { ...attempt, outcome: 'interrupted', endedAt: attempt.endedAt ?? this.#state.now }
         : attempt,
     );
-    const session = found.workspace === null ? task.session : null; // it would describe the discarded edits
+    // It would describe the discarded edits.
+    const session = found.workspace === null ? task.session : null;
     const ended = { ...task, attempts, session, needsReview: [], reviewer: null, workspace: null };
     this.#retries.giveUp(ended, state, detail);
   }

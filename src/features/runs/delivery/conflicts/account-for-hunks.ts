@@ -1,4 +1,7 @@
-/** Describes the hunks that a resolution may have lost, each with its agent's answer. This runs off the host's event loop. */
+/**
+ * Describes the hunks that a resolution may have lost, each with its agent's answer. This runs off
+ * the host's event loop.
+ */
 import type { work } from '../../contracts/index.ts';
 import type { HunkAnswer } from '../../contracts/accounted-hunks.ts';
 import { sha256Hex } from '../../../../core/kernel/index.ts';
@@ -23,7 +26,8 @@ export function accountForHunks({ files: versions, answers }: AccountInput): wor
   const described = suspects.slice(0, HUNKS_MAX).map((suspect): work.LostWork => {
     const { side, path } = suspect;
     const id = identify(suspect);
-    // The numbers are those that the agent was given, because restoring one hunk would change those of the others.
+    // The numbers are those that the agent was given, because restoring one hunk would change those
+    // of the others.
     const number = (answers?.asked.indexOf(id) ?? -1) + 1;
     const answer = number === 0 ? undefined : findAnswer(files, suspect, number, answers!.messages);
     return {
@@ -48,14 +52,18 @@ function identify({ side, path, added, removed }: Suspect): string {
 /** As in a diff that would restore the hunk. */
 function quoteLines({ missing, returned }: Suspect): string[] {
   const quote = (sign: string, lines: Suspect['missing']): string[] =>
-    [...new Map(lines.map(({ number, text }) => [number, text])).values()].map((text) => shortLine(sign + text));
+    [...new Map(lines.map(({ number, text }) => [number, text])).values()].map((text) =>
+      shortLine(sign + text),
+    );
   const lines = [...quote('-', returned), ...quote('+', missing)];
   const more = lines.length - LINES_QUOTED;
   return more > 0 ? [...lines.slice(0, LINES_QUOTED), `and ${more} more lines`] : lines;
 }
 
 function shorten(answer: HunkAnswer): HunkAnswer {
-  return 'dropped' in answer ? { dropped: shortLine(answer.dropped) } : { replacement: shortLine(answer.replacement) };
+  return 'dropped' in answer
+    ? { dropped: shortLine(answer.dropped) }
+    : { replacement: shortLine(answer.replacement) };
 }
 
 function shortLine(text: string): string {

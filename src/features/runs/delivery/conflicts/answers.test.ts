@@ -3,19 +3,30 @@ import { accountForHunks } from './account-for-hunks.ts';
 
 const GREETING = 'const text = `Hi ${shared.name}`;';
 const RETURN = 'return finish(text, "!");';
-const wrap = (...lines) => `function greet(user) {\n${lines.map((line) => `  ${line}\n`).join('')}}\n`;
+const wrap = (...lines) =>
+  `function greet(user) {\n${lines.map((line) => `  ${line}\n`).join('')}}\n`;
 const FILE = {
   path: 'a.js',
   keeps: ['own', 'other'],
   base: wrap('start();', 'pause();'),
   other: wrap('start();', 'pause();'),
   own: wrap('const hello = greeting(user);', 'start();', 'pause();', 'return hello.trim();'),
-  result: wrap(GREETING, 'start(); // refuse(banned, user);', '/*', 'parked(old, line);', '*/', 'pause();', `${RETURN} // shout`),
+  result: wrap(
+    GREETING,
+    'start(); // refuse(banned, user);',
+    '/*',
+    'parked(old, line);',
+    '*/',
+    'pause();',
+    `${RETURN} // shout`,
+  ),
 };
 
 function answersTo(messages, file = FILE, asked = FILE) {
   const ids = accountForHunks({ files: [asked] }).map(({ hunk }) => hunk.id);
-  return accountForHunks({ files: [file], answers: { asked: ids, messages } }).map(({ answer }) => answer);
+  return accountForHunks({ files: [file], answers: { asked: ids, messages } }).map(
+    ({ answer }) => answer,
+  );
 }
 
 describe('an answer', () => {
@@ -37,15 +48,20 @@ describe('an answer', () => {
   });
 
   it.each([RETURN, `${RETURN} // shout`])('may leave out a trailing comment: %s', (line) => {
-    expect(answersTo([`2. \`${line}\``])).toEqual([undefined, { replacement: `${RETURN} // shout` }]);
+    expect(answersTo([`2. \`${line}\``])).toEqual([
+      undefined,
+      { replacement: `${RETURN} // shout` },
+    ]);
   });
 
-  it.each(['1. dropped: unused', '- **1. Dropped:** unused', '1) Dropped — unused', '1. `const hello` - dropped: unused'])(
-    'gives a reason in %j',
-    (message) => {
-      expect(answersTo([message])[0]).toEqual({ dropped: 'unused' });
-    },
-  );
+  it.each([
+    '1. dropped: unused',
+    '- **1. Dropped:** unused',
+    '1) Dropped — unused',
+    '1. `const hello` - dropped: unused',
+  ])('gives a reason in %j', (message) => {
+    expect(answersTo([message])[0]).toEqual({ dropped: 'unused' });
+  });
 
   it.each([
     '',
@@ -70,15 +86,19 @@ describe('an answer', () => {
   });
 
   it('keeps its number when an earlier hunk is restored', () => {
-    const restored = { ...FILE, result: wrap('const hello = greeting(user);', 'start();', 'pause();', RETURN) };
-    expect(answersTo([`1. Restored.\n2. \`${RETURN}\``], restored)).toEqual([{ replacement: RETURN }]);
+    const restored = {
+      ...FILE,
+      result: wrap('const hello = greeting(user);', 'start();', 'pause();', RETURN),
+    };
+    expect(answersTo([`1. Restored.\n2. \`${RETURN}\``], restored)).toEqual([
+      { replacement: RETURN },
+    ]);
   });
 
   it('counts in later attempts, unless one of them gives another', () => {
-    expect(answersTo(['1. dropped: a\n2. dropped: b', '2. dropped: c', 'Fixed the test.'])).toEqual([
-      { dropped: 'a' },
-      { dropped: 'c' },
-    ]);
+    expect(answersTo(['1. dropped: a\n2. dropped: b', '2. dropped: c', 'Fixed the test.'])).toEqual(
+      [{ dropped: 'a' }, { dropped: 'c' }],
+    );
   });
 
   it('cannot quote the line that has returned', () => {
@@ -92,6 +112,8 @@ describe('an answer', () => {
       own: wrap('// Starts it.', 'start();', 'pause();'),
       result: wrap('// Runs both steps.', 'start();', 'pause();'),
     };
-    expect(answersTo(['1. `// Runs both steps.`'], file, file)).toEqual([{ replacement: '// Runs both steps.' }]);
+    expect(answersTo(['1. `// Runs both steps.`'], file, file)).toEqual([
+      { replacement: '// Runs both steps.' },
+    ]);
   });
 });

@@ -1,12 +1,16 @@
 /**
- * Reads an agent's answers about the numbered hunks that its resolution lacks. An answer quotes the line that now does a hunk's
- * work, or says `dropped: why`. The list may be in any of Markdown's styles.
+ * Reads an agent's answers about the numbered hunks that its resolution lacks. An answer quotes the
+ * line that now does a hunk's work, or says `dropped: why`. The list may be in any of Markdown's
+ * styles.
  */
 import type { HunkAnswer } from '../../contracts/accounted-hunks.ts';
 import type { ParsedFile, Suspect } from './lost-work.ts';
 import { splitWords, statementAt, without } from './source-lines.ts';
 
-/** A line of the result that can be quoted. Each of its `forms` is a sequence of words, with a space around each. */
+/**
+ * A line of the result that can be quoted. Each of its `forms` is a sequence of words, with a space
+ * around each.
+ */
 interface Replacement {
   readonly text: string;
   readonly forms: readonly string[];
@@ -20,14 +24,18 @@ const ITEM = new RegExp(
   String.raw`^[\s>#*_+|([\x60-]*(?:(?:hunk|edit|item)s?\s+#?)?(${NUMBERS})(?:[*_]*\s*(?:[.:)\]|](?!\d)|[-–—]\s|[—→(\x60])|\*\*)`,
   'i',
 );
-const DROPPED = /(?:^|[:|–—→]|\s-\s)[\s*_`"-]*dropped[*_`]*\s*(?:[:.,(|–—-]|(?=because|since|as ))[\s*_`]*(.*)/im;
+const DROPPED =
+  /(?:^|[:|–—→]|\s-\s)[\s*_`"-]*dropped[*_`]*\s*(?:[:.,(|–—-]|(?=because|since|as ))[\s*_`]*(.*)/im;
 /** A sentence that starts with the word counts only if it quotes no replacement. */
 const DROPPED_IN_PROSE = /^[\s*_]*dropped[*_]* +(.*)/i;
 const NO_REASON = /^(?:$|(?:nothing|none|n\/a)\b|why\W*$)/i;
 const FRAGMENT_WORDS_MIN = 3;
 const QUOTE_PARTS_MAX = 16;
 
-/** Returns the newest valid answer that the `messages`, oldest first, give to the hunk with this number. */
+/**
+ * Returns the newest valid answer that the `messages`, oldest first, give to the hunk with this
+ * number.
+ */
 export function findAnswer(
   files: readonly ParsedFile[],
   suspect: Suspect,
@@ -42,11 +50,14 @@ export function findAnswer(
 
   for (const item of items.toReversed()) {
     const quotes = findQuotes(item).map(asPhrase);
-    // Citing a lost line is no answer, even if a new line elsewhere has the same words as it or a part of it.
+    // Citing a lost line is no answer, even if a new line elsewhere has the same words as it or a
+    // part of it.
     const cited = lost.filter((line) => quotes.includes(line));
     const others = quotes.filter((quote) => !cited.some((line) => line.includes(quote)));
     const answer =
-      readDropped(DROPPED, item) ?? readReplacement(others, replacements, known) ?? readDropped(DROPPED_IN_PROSE, item);
+      readDropped(DROPPED, item) ??
+      readReplacement(others, replacements, known) ??
+      readDropped(DROPPED_IN_PROSE, item);
     if (answer !== undefined) return answer;
   }
   return undefined;
@@ -66,8 +77,13 @@ function readReplacement(
   for (const quote of quotes) {
     const isLongEnough = quote.trim().split(' ').length >= FRAGMENT_WORDS_MIN;
     const isPartOf = (form: string): boolean =>
-      isLongEnough && 2 * quote.length >= form.length && form.includes(quote) && !known.some((line) => line.includes(quote));
-    const found = replacements.find(({ forms, whole }) => whole === quote || forms.includes(quote) || forms.some(isPartOf));
+      isLongEnough &&
+      2 * quote.length >= form.length &&
+      form.includes(quote) &&
+      !known.some((line) => line.includes(quote));
+    const found = replacements.find(
+      ({ forms, whole }) => whole === quote || forms.includes(quote) || forms.some(isPartOf),
+    );
     if (found !== undefined) return { replacement: found.text.trim() };
   }
   return undefined;
@@ -86,7 +102,9 @@ function itemsFor(number: number, message: string): string[] {
     [...numbers.matchAll(/(\d+)(?:\s*[-–]\s*(\d+))?/g)].some(
       ([, from, to = from]) => Number(from) <= number && number <= Number(to),
     );
-  return items.filter(({ numbers }) => hasNumber(numbers)).map(({ text }) => text.split(/(?<!:)\n\n(?=\p{L})/u)[0]!);
+  return items
+    .filter(({ numbers }) => hasNumber(numbers))
+    .map(({ text }) => text.split(/(?<!:)\n\n(?=\p{L})/u)[0]!);
 }
 
 /** A quoted line may have quotes and backticks of its own, so any two of them may enclose it. */
@@ -94,29 +112,48 @@ function findQuotes(item: string): string[] {
   return item.split('\n').flatMap((line) => {
     const parts = line.split(/[`"“”]+/);
     const spansFrom = (start: number): string[] =>
-      parts.slice(start, start + QUOTE_PARTS_MAX).map((_, more) => parts.slice(start, start + more + 1).join(' '));
+      parts
+        .slice(start, start + QUOTE_PARTS_MAX)
+        .map((_, more) => parts.slice(start, start + more + 1).join(' '));
     const spans = [line, ...[...parts.keys()].flatMap(spansFrom)];
-    return spans.toSorted((a, b) => b.length - a.length).flatMap((span) => [span, span.replace(/^\s*[-+*>]+\s/, '')]);
+    return spans
+      .toSorted((a, b) => b.length - a.length)
+      .flatMap((span) => [span, span.replace(/^\s*[-+*>]+\s/, '')]);
   });
 }
 
-/** The lines of the result that neither the hunk's side nor the base has. Only comments can be replaced by a comment. */
-function findReplacements(files: readonly ParsedFile[], { side, missing, returned }: Suspect): Replacement[] {
+/**
+ * The lines of the result that neither the hunk's side nor the base has. Only comments can be
+ * replaced by a comment.
+ */
+function findReplacements(
+  files: readonly ParsedFile[],
+  { side, missing, returned }: Suspect,
+): Replacement[] {
   const needsCode = [...missing, ...returned].some(({ isComment }) => !isComment);
   return files.flatMap(({ result, base, [side]: lines }) => {
-    const newTo = (version: typeof result): Set<unknown> => new Set(without(result, version, ({ key }) => key));
+    const newTo = (version: typeof result): Set<unknown> =>
+      new Set(without(result, version, ({ key }) => key));
     const newToSide = newTo(lines);
     const newToBase = newTo(base);
 
     return result.flatMap((line, at) => {
       if (needsCode && line.isComment) return [];
-      const statement = statementAt(result, at).filter(({ isComment }) => isComment === line.isComment);
+      const statement = statementAt(result, at).filter(
+        ({ isComment }) => isComment === line.isComment,
+      );
       const isNew = (part: unknown): boolean => newToSide.has(part) && newToBase.has(part);
       const forms = isNew(line) ? [line.isComment ? line.text : line.words.join(' ')] : [];
-      if (statement.length > 1 && statement.some(isNew)) forms.push(statement.flatMap(({ words }) => words).join(' '));
+      if (statement.length > 1 && statement.some(isNew)) {
+        forms.push(statement.flatMap(({ words }) => words).join(' '));
+      }
       return forms.length === 0
         ? []
-        : { text: line.text, whole: isNew(line) ? asPhrase(line.text) : '', forms: forms.map(asPhrase) };
+        : {
+            text: line.text,
+            whole: isNew(line) ? asPhrase(line.text) : '',
+            forms: forms.map(asPhrase),
+          };
     });
   });
 }

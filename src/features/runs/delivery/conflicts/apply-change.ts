@@ -1,6 +1,7 @@
 /**
- * The operation that puts a change on a commit without an agent. It starts from git's merge, applies the built-in merge drivers,
- * and keeps both sides where both only inserted prose or code. What remains gets conflict markers, for the task's agent.
+ * The operation that puts a change on a commit without an agent. It starts from git's merge,
+ * applies the built-in merge drivers, and keeps both sides where both only inserted prose or code.
+ * What remains gets conflict markers, for the task's agent.
  */
 import { randomUUID } from 'node:crypto';
 import { rm } from 'node:fs/promises';
@@ -8,7 +9,12 @@ import { join } from 'node:path';
 import type { work } from '../../contracts/index.ts';
 import { mergeTrees } from '../../workspace/io/repository/compose.ts';
 import { type GitIo, gitOk } from '../../workspace/io/repository/git.ts';
-import { type ConflictedFile, mergeBase, mergeCommits, type ObjectOptions } from '../../workspace/io/repository/merge-commits.ts';
+import {
+  type ConflictedFile,
+  mergeBase,
+  mergeCommits,
+  type ObjectOptions,
+} from '../../workspace/io/repository/merge-commits.ts';
 import { listBlobIds } from '../../workspace/io/repository/read-tree.ts';
 import { findTreeEntry } from '../../workspace/io/repository/resolve-conflicts.ts';
 import { editTree, type TreeEntry } from '../../workspace/io/repository/trees.ts';
@@ -25,7 +31,10 @@ export interface ChangeToApply {
   readonly onto: string;
   /** Set to merge the histories of the two commits. `base` is then their merge base. */
   readonly isMerge?: boolean;
-  /** The commit whose `.gitattributes` name the merge drivers. It is the run's base, which no agent can edit. */
+  /**
+   * The commit whose `.gitattributes` name the merge drivers. It is the run's base, which no agent
+   * can edit.
+   */
   readonly attributes: string | undefined;
   readonly combines: work.Combines;
   /** Tells the files whose conflicts are left to the command that regenerates them. */
@@ -40,9 +49,15 @@ export interface AppliedChange {
   readonly combined: readonly string[];
 }
 
-export async function applyChange(io: GitIo, options: ObjectOptions, request: ChangeToApply): Promise<AppliedChange> {
+export async function applyChange(
+  io: GitIo,
+  options: ObjectOptions,
+  request: ChangeToApply,
+): Promise<AppliedChange> {
   const { base, onto, change, combines, isMerge = false } = request;
-  const merged = isMerge ? await mergeCommits(io, options, onto, change) : await mergeTrees(io, options, request);
+  const merged = isMerge
+    ? await mergeCommits(io, options, onto, change)
+    : await mergeTrees(io, options, request);
   if (base === onto && merged.ok) return { tree: merged.tree, conflicts: [], combined: [] };
   const conflicts = new Set(merged.ok ? [] : merged.conflicts);
   const drivers = await readMergeDrivers(io, options, request, conflicts);
@@ -51,7 +66,9 @@ export async function applyChange(io: GitIo, options: ObjectOptions, request: Ch
   for (const [path, driver] of drivers) {
     if (driver !== 'binary') continue;
     conflicts.add(path);
-    if (merged.ok || !merged.files.has(path)) edits.set(path, await findTreeEntry(io, options, onto, path));
+    if (merged.ok || !merged.files.has(path)) {
+      edits.set(path, await findTreeEntry(io, options, onto, path));
+    }
   }
 
   const files = new FileLines(io, options, onto);
@@ -59,18 +76,36 @@ export async function applyChange(io: GitIo, options: ObjectOptions, request: Ch
   const combined: string[] = [];
   for (const [path, versions] of merged.ok ? [] : merged.files) {
     if (request.isGenerated?.(path) === true) continue;
-    const forkBlob = fork === base ? versions.base?.sha : (await listBlobIds(io, options, fork)).get(path);
+    const forkBlob =
+      fork === base ? versions.base?.sha : (await listBlobIds(io, options, fork)).get(path);
     const text = await readConflict(files, path, versions, forkBlob);
     if (text === null) continue;
     const driver = drivers.get(path);
 
-    if (versions.base === undefined && versions.ours !== undefined && combines === 'all' && !isMerge && driver === undefined) {
-      const taken = [await listBlobIds(io, options, onto), await listBlobIds(io, options, change), edits];
+    if (
+      versions.base === undefined &&
+      versions.ours !== undefined &&
+      combines === 'all' &&
+      !isMerge &&
+      driver === undefined
+    ) {
+      const taken = [
+        await listBlobIds(io, options, onto),
+        await listBlobIds(io, options, change),
+        edits,
+      ];
       const isTaken = (name: string): boolean => taken.some((names) => names.has(name));
-      const renamed = renameTestFile({ path, text: text.theirs.lines.join('') }, text.ours.lines.join(''), isTaken);
+      const renamed = renameTestFile(
+        { path, text: text.theirs.lines.join('') },
+        text.ours.lines.join(''),
+        isTaken,
+      );
       if (renamed !== null) {
         edits.set(path, versions.ours);
-        edits.set(renamed.path, { mode: text.mode, sha: await files.write({ ...text.theirs, lines: [renamed.text] }) });
+        edits.set(renamed.path, {
+          mode: text.mode,
+          sha: await files.write({ ...text.theirs, lines: [renamed.text] }),
+        });
         conflicts.delete(path);
         combined.push(path);
         continue;
@@ -85,7 +120,8 @@ export async function applyChange(io: GitIo, options: ObjectOptions, request: Ch
       keeps: editsToKeep(path, driver, combines, versions.base === undefined),
       labels: { ours: onto, theirs: change, base },
     });
-    const lacksFinalNewline = status !== 'conflict' && text.ours.lacksFinalNewline && text.theirs.lacksFinalNewline;
+    const lacksFinalNewline =
+      status !== 'conflict' && text.ours.lacksFinalNewline && text.theirs.lacksFinalNewline;
     edits.set(path, { mode: text.mode, sha: await files.write({ lines, lacksFinalNewline }) });
     if (status === 'conflict' || driver === 'binary') continue;
     conflicts.delete(path);
@@ -93,20 +129,34 @@ export async function applyChange(io: GitIo, options: ObjectOptions, request: Ch
   }
 
   const tree = edits.size === 0 ? merged.tree : await editTree(io, options, merged.tree, edits);
-  if (tree === null) return { tree: merged.tree, conflicts: [...new Set([...conflicts, ...edits.keys()])], combined: [] };
+  if (tree === null) {
+    return {
+      tree: merged.tree,
+      conflicts: [...new Set([...conflicts, ...edits.keys()])],
+      combined: [],
+    };
+  }
   return { tree, conflicts: [...conflicts], combined };
 }
 
 type MergeDriver = 'union' | 'binary';
 
-function editsToKeep(path: string, driver: MergeDriver | undefined, combines: work.Combines, isNew: boolean): LineMerge['keeps'] {
+function editsToKeep(
+  path: string,
+  driver: MergeDriver | undefined,
+  combines: work.Combines,
+  isNew: boolean,
+): LineMerge['keeps'] {
   if (driver === 'union') return 'union';
   if (driver === 'binary' || combines === 'none') return 'none';
   if (isProse(path)) return 'prose';
   return combines === 'all' && !isNew && isJudgedByTests(path) ? 'code' : 'own';
 }
 
-/** Reads the drivers of the files that both sides changed. A custom driver is a program, so it counts as git's text merge. */
+/**
+ * Reads the drivers of the files that both sides changed. A custom driver is a program, so it
+ * counts as git's text merge.
+ */
 async function readMergeDrivers(
   io: GitIo,
   options: ObjectOptions,
@@ -115,7 +165,11 @@ async function readMergeDrivers(
 ): Promise<Map<string, MergeDriver>> {
   const found = new Map<string, MergeDriver>();
   if (attributes === undefined) return found;
-  if (![...(await listBlobIds(io, options, attributes)).keys()].some((path) => baseName(path) === '.gitattributes')) {
+  if (
+    ![...(await listBlobIds(io, options, attributes)).keys()].some(
+      (path) => baseName(path) === '.gitattributes',
+    )
+  ) {
     return found;
   }
 
@@ -123,12 +177,21 @@ async function readMergeDrivers(
   const ours = await listBlobIds(io, options, onto);
   const paths = new Set(conflicts);
   for (const [path, blob] of await listBlobIds(io, options, change)) {
-    if (blob !== before.get(path) && ![undefined, blob, before.get(path)].includes(ours.get(path))) paths.add(path);
+    if (
+      blob !== before.get(path) &&
+      ![undefined, blob, before.get(path)].includes(ours.get(path))
+    ) {
+      paths.add(path);
+    }
   }
   if (paths.size === 0) return found;
 
   // Git before 2.40 reads the attributes of a commit only through an index.
-  const withIndex = { ...options, index: join(options.cwd, `attributes-${randomUUID()}`), config: ['core.splitIndex=false'] };
+  const withIndex = {
+    ...options,
+    index: join(options.cwd, `attributes-${randomUUID()}`),
+    config: ['core.splitIndex=false'],
+  };
   try {
     await gitOk(io, ['read-tree', attributes], withIndex);
     const stdin = [...paths].join('\0');
@@ -145,13 +208,14 @@ async function readMergeDrivers(
   }
 }
 
-interface TextConflict extends Readonly<Record<'base' | 'ours' | 'theirs', TextFile>>, Pick<LineMerge, 'unshared'> {
+interface TextConflict
+  extends Readonly<Record<'base' | 'ours' | 'theirs', TextFile>>, Pick<LineMerge, 'unshared'> {
   readonly mode: string;
 }
 
 /**
- * Returns null unless the conflict is between the lines of a text file. `forkBlob` is the file in the newest commit that `base`
- * and `onto` share.
+ * Returns null unless the conflict is between the lines of a text file. `forkBlob` is the file in
+ * the newest commit that `base` and `onto` share.
  */
 async function readConflict(
   files: FileLines,
@@ -160,8 +224,11 @@ async function readConflict(
   forkBlob: string | undefined,
 ): Promise<TextConflict | null> {
   // An entry in a changelog still makes sense without the rest of the file.
-  const isCreatedByLeftOutCommit = isProse(path) && versions.base !== undefined && forkBlob === undefined;
-  if (versions.theirs === undefined || (versions.ours === undefined && !isCreatedByLeftOutCommit)) return null;
+  const isCreatedByLeftOutCommit =
+    isProse(path) && versions.base !== undefined && forkBlob === undefined;
+  if (versions.theirs === undefined || (versions.ours === undefined && !isCreatedByLeftOutCommit)) {
+    return null;
+  }
   if (Object.values(versions).some(({ mode }) => !mode.startsWith('100'))) return null;
   if (versions.base === undefined && versions.ours?.mode !== versions.theirs.mode) return null;
 
@@ -173,7 +240,12 @@ async function readConflict(
   const fork = forkBlob === versions.base?.sha ? base : await files.read(forkBlob);
   if (base === null || ours === null || theirs === null || fork === null) return null;
 
-  const unshared = new Set(fork === base ? [] : (await files.edits(fork, base)).flatMap(({ lines }) => lines));
-  const { mode } = versions.theirs.mode === versions.base?.mode ? (versions.ours ?? versions.theirs) : versions.theirs;
+  const unshared = new Set(
+    fork === base ? [] : (await files.edits(fork, base)).flatMap(({ lines }) => lines),
+  );
+  const { mode } =
+    versions.theirs.mode === versions.base?.mode
+      ? (versions.ours ?? versions.theirs)
+      : versions.theirs;
   return { base, ours, theirs, unshared, mode };
 }

@@ -1,10 +1,20 @@
-/** Extends `work.check` for a commit in which two changes met: the tests of each side must be seen to pass on it. */
+/**
+ * Extends `work.check` for a commit in which two changes met: the tests of each side must be seen
+ * to pass on it.
+ */
 import type { work } from '../../contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/index.ts';
 import { writeTemporaryCommit } from '../../workspace/io/repository/commits.ts';
 import { runtimeGit } from '../../workspace/io/repository/compose.ts';
 import type { WorkTable } from '../../activity-options.ts';
-import { type Checks, type FileVersion, readVerdicts, runChecks, TreeEditor, type Verdict } from '../../checks/io/index.ts';
+import {
+  type Checks,
+  type FileVersion,
+  readVerdicts,
+  runChecks,
+  TreeEditor,
+  type Verdict,
+} from '../../checks/io/index.ts';
 import { VIOLATIONS_MAX } from '../../core/actor/bounds.ts';
 import { addedLines } from '../../verdict/added-code.ts';
 import { failureText } from '../../verdict/core/failure-text.ts';
@@ -17,36 +27,60 @@ import { findUnrunInsertions } from './unrun-insertions.ts';
 type Check = WorkTable['work.check'];
 
 /**
- * A combination that loses any test, or whose inserted lines do not run, is rejected. So is a resolution that loses a test of the other side, whatever the task claims
- * or allows. An agent may rename its own tests, so its resolution is held only if they have become fewer, or if they
- * pass only because it has rewritten them.
+ * A combination that loses any test, or whose inserted lines do not run, is rejected. So is a
+ * resolution that loses a test of the other side, whatever the task claims or allows. An agent may
+ * rename its own tests, so its resolution is held only if they have become fewer, or if they pass
+ * only because it has rewritten them.
  */
 export function checkingSides(checks: (repository: string) => Checks, check: Check): Check {
   return async (payload, io) => {
     const result = await check(payload, io);
     const { sides } = payload;
-    if (sides === undefined || result.violations.length > 0 || result.untested !== undefined) return result;
+    if (sides === undefined || result.violations.length > 0 || result.untested !== undefined) {
+      return result;
+    }
     const lost = await compareSides(checks(payload.repository), payload, sides, result, io);
 
     const isResolution = sides.combined.length === 0;
     const ownLost = lost
       .flatMap(({ own, unmatched }) => (isResolution && own.length <= unmatched ? [] : own))
-      .map((test) => `${test}: this change had the test, but it is now missing, or shadowed by one of the same name`);
+      .map(
+        (test) =>
+          `${test}: this change had the test, but it is now missing, or shadowed by one of the same name`,
+      );
     const details = [
-      ...lost.flatMap(({ other }) => other.map((test) => `${test}: this test of the other change no longer passes`)),
+      ...lost.flatMap(({ other }) =>
+        other.map((test) => `${test}: this test of the other change no longer passes`),
+      ),
       ...(isResolution ? [] : ownLost),
-      ...(lost.length === 0 && sides.combined.some(isTestFile) ? ['no check reports which of the combined tests ran'] : []),
+      ...(lost.length === 0 && sides.combined.some(isTestFile)
+        ? ['no check reports which of the combined tests ran']
+        : []),
     ];
     if (details.length > 0) {
-      const violations = details.slice(0, VIOLATIONS_MAX).map((detail) => ({ rule: 'test-disappeared' as const, detail }));
-      return { verdicts: result.verdicts, blob: result.blob, violations, failure: failureText({ violations }) };
+      const violations = details
+        .slice(0, VIOLATIONS_MAX)
+        .map((detail) => ({ rule: 'test-disappeared' as const, detail }));
+      return {
+        verdicts: result.verdicts,
+        blob: result.blob,
+        violations,
+        failure: failureText({ violations }),
+      };
     }
 
     const specs = (await readVerdicts(io.blobs, result.blob)).flatMap(({ spec }) => spec ?? []);
-    const unrun = sides.readsCoverage ? await findUnrunInsertions(checks(payload.repository), payload, sides, specs, io) : [];
+    const unrun = sides.readsCoverage
+      ? await findUnrunInsertions(checks(payload.repository), payload, sides, specs, io)
+      : [];
     if (unrun.length > 0) {
       const detail = `no test runs ${unrun.join(', ')}, so the combination has to be read`;
-      return { verdicts: result.verdicts, blob: result.blob, violations: [{ rule: 'not-mended', detail }], failure: detail };
+      return {
+        verdicts: result.verdicts,
+        blob: result.blob,
+        violations: [{ rule: 'not-mended', detail }],
+        failure: detail,
+      };
     }
 
     const reasons = boundedReasons([
@@ -58,7 +92,9 @@ export function checkingSides(checks: (repository: string) => Checks, check: Che
         })),
       ),
     ]);
-    return reasons.length === 0 ? result : { ...result, review: [...(result.review ?? []), ...reasons] };
+    return reasons.length === 0
+      ? result
+      : { ...result, review: [...(result.review ?? []), ...reasons] };
   };
 }
 
@@ -74,7 +110,8 @@ async function compareSides(
   const baseline = await readVerdicts(io.blobs, checked.base?.blob ?? payload.baseline);
   const all = await readVerdicts(io.blobs, checked.blob);
   const results = all.filter(
-    ({ check, tests, counts }) => (tests ?? counts) !== null && baseline.some((other) => other.check === check),
+    ({ check, tests, counts }) =>
+      (tests ?? counts) !== null && baseline.some((other) => other.check === check),
   );
   if (results.length === 0) return [];
 
@@ -86,37 +123,54 @@ async function compareSides(
     unstable: checked.base?.unstable ?? payload.unstable,
   };
   const { places } = checks.options;
-  const site = { io, options: await runtimeGit(io, places, payload), trees: await TreeEditor.open(io, places, payload) };
+  const site = {
+    io,
+    options: await runtimeGit(io, places, payload),
+    trees: await TreeEditor.open(io, places, payload),
+  };
   const verdictsAt = async (commit: string): Promise<Verdict[]> => {
     const whole = await site.trees.readTreeId(commit);
     // A reproduction that was revised after a reply is no longer a test of either side.
-    const tree = supersedes === undefined ? whole : await removeReproduction(site, whole, supersedes);
+    const tree =
+      supersedes === undefined ? whole : await removeReproduction(site, whole, supersedes);
     const measured = await runChecks(checks, { ...payload, tree }, request, io);
     return measured.problem === null ? measured.results.map(({ verdict }) => verdict) : [];
   };
   const others = supersedes && single ? await verdictsAt(single.parent) : baseline;
   const bases =
-    sides.baseline === undefined || supersedes ? await verdictsAt(sides.base) : await readVerdicts(io.blobs, sides.baseline);
+    sides.baseline === undefined || supersedes
+      ? await verdictsAt(sides.base)
+      : await readVerdicts(io.blobs, sides.baseline);
   const owns = await verdictsAt(sides.change);
-  const restored = sides.combined.length === 0 ? await withTestsAsWritten(site.trees, sides, payload) : null;
-  const asWritten = restored === null ? [] : await verdictsAt(await writeTemporaryCommit(site.options.objects, restored));
+  const restored =
+    sides.combined.length === 0 ? await withTestsAsWritten(site.trees, sides, payload) : null;
+  const asWritten =
+    restored === null
+      ? []
+      : await verdictsAt(await writeTemporaryCommit(site.options.objects, restored));
 
   return results.flatMap((result) => {
-    const find = (verdicts: readonly Verdict[]): Verdict | undefined => verdicts.find(({ check }) => check === result.check);
+    const find = (verdicts: readonly Verdict[]): Verdict | undefined =>
+      verdicts.find(({ check }) => check === result.check);
     const base = find(bases) ?? { ...result, tests: null, counts: null };
     const [own, other, written] = [owns, others, asWritten].map(find);
     const lost = own && other && findLostTests({ base, own, other, result });
     const rewritten =
       own &&
       written &&
-      findLostTests({ base, own, other: base, result: { ...written, tests: written.tests ?? (own.tests && {}) } });
+      findLostTests({
+        base,
+        own,
+        other: base,
+        result: { ...written, tests: written.tests ?? (own.tests && {}) },
+      });
     return lost ? { ...lost, rewritten: rewritten?.own ?? [] } : [];
   });
 }
 
 /**
- * Returns the resolved `tree` with the change's own versions of the test files that lost a line of it, or gained a line that
- * neither side wrote. Returns null if there is no such file.
+ * Returns the resolved `tree` with the change's own versions of the test files that lost a line of
+ * it, or gained a line that neither side wrote. Returns null if there is no such file.
  */
 async function withTestsAsWritten(
   trees: TreeEditor,
@@ -125,7 +179,9 @@ async function withTestsAsWritten(
 ): Promise<string | null> {
   const others = await trees.changes(change, single?.parent ?? base);
   const written = new Map(
-    (await trees.changes(base, change)).flatMap((file) => (isTestFile(file.path) ? [[file.path, file]] : [])),
+    (await trees.changes(base, change)).flatMap((file) =>
+      isTestFile(file.path) ? [[file.path, file]] : [],
+    ),
   );
   const restored = new Map<string, FileVersion | null>();
   for (const { path, after: resolved } of await trees.changes(change, tree)) {

@@ -1,4 +1,7 @@
-/** Reads from git the versions of the files that two changes and their resolution touch, and finds the work that it loses. */
+/**
+ * Reads from git the versions of the files that two changes and their resolution touch, and finds
+ * the work that it loses.
+ */
 import type { work } from '../../contracts/index.ts';
 import type { PureThread } from '../../../../runtime/embedded/index.ts';
 import type { ChangedFile, FileVersion, TreeEditor } from '../../checks/io/index.ts';
@@ -17,7 +20,10 @@ export interface Resolution extends Readonly<Record<Version, string>> {
   readonly answers: work.Answers | undefined;
 }
 
-/** Beyond this many, the files that only the other side changed are not searched for code that it has moved. */
+/**
+ * Beyond this many, the files that only the other side changed are not searched for code that it
+ * has moved.
+ */
 const BYSTANDERS_MAX = 300;
 const HEAD_CHARS = 8192;
 
@@ -33,20 +39,34 @@ export async function compareResolution(
     other: await byPath(versions.base, versions.other),
     result: await byPath(versions.base, versions.result),
   };
-  const inFork = fork === versions.base ? new Map<string, ChangedFile>() : await byPath(versions.base, fork);
+  const inFork =
+    fork === versions.base ? new Map<string, ChangedFile>() : await byPath(versions.base, fork);
 
   // Git's merge of any other file stands, unless one side moved it away.
-  const edited = new Set([...given.conflicts, ...(await byPath(given.tree, versions.result)).keys()]);
+  const edited = new Set([
+    ...given.conflicts,
+    ...(await byPath(given.tree, versions.result)).keys(),
+  ]);
   const isMovedAway = (path: string): boolean =>
     changes.own.has(path) && changes.other.has(path) && changes.result.get(path)?.after === null;
   const bystanders = changes.other.size > BYSTANDERS_MAX ? [] : changes.other.keys();
   const files = [...new Set([...edited, ...changes.own.keys(), ...bystanders])].map((path) => {
-    const base = (changes.own.get(path) ?? changes.other.get(path) ?? changes.result.get(path))?.before ?? null;
+    const base =
+      (changes.own.get(path) ?? changes.other.get(path) ?? changes.result.get(path))?.before ??
+      null;
     const version = (name: keyof typeof changes): FileVersion | null =>
       changes[name].has(path) ? changes[name].get(path)!.after : base;
     return { path, base, own: version('own'), other: version('other'), result: version('result') };
   });
-  await trees.load(files.flatMap(({ path, base, own, other, result }) => [base, own, other, result, inFork.get(path)?.after]));
+  await trees.load(
+    files.flatMap(({ path, base, own, other, result }) => [
+      base,
+      own,
+      other,
+      result,
+      inFork.get(path)?.after,
+    ]),
+  );
 
   const merged = files.map(({ path, base, own, other, result }): FileVersions => {
     const texts = {
@@ -55,7 +75,11 @@ export async function compareResolution(
       other: asText(trees, other),
       result: asText(trees, result),
     };
-    const isRewritten = changes.own.has(path) && result !== null && result.sha !== own?.sha && result.sha !== other?.sha;
+    const isRewritten =
+      changes.own.has(path) &&
+      result !== null &&
+      result.sha !== own?.sha &&
+      result.sha !== other?.sha;
     const isRegenerated = isRewritten && !isHandWritten(path, texts.result!.slice(0, HEAD_CHARS));
     const isCompared = (edited.has(path) || isMovedAway(path)) && !isRegenerated;
     const forked = inFork.has(path) && { fork: asText(trees, inFork.get(path)!.after) };
@@ -69,6 +93,11 @@ export async function compareResolution(
 function asText(trees: TreeEditor, version: FileVersion | null): string | null {
   if (version === null) return null;
   const text = trees.text(version);
-  const lines = text === null || text.includes('\0') ? `(content ${version.sha})` : text.trim() === '' ? '(empty file)' : text;
+  const lines =
+    text === null || text.includes('\0')
+      ? `(content ${version.sha})`
+      : text.trim() === ''
+        ? '(empty file)'
+        : text;
   return version.mode === '100755' ? `${lines}\n(executable)` : lines;
 }

@@ -1,4 +1,7 @@
-/** Reads, compares and stores files in git as lines. They are decoded as Latin-1, which keeps every byte of any encoding. */
+/**
+ * Reads, compares and stores files in git as lines. They are decoded as Latin-1, which keeps every
+ * byte of any encoding.
+ */
 import { git, gitFailure, type GitIo, gitOk } from '../../workspace/io/repository/git.ts';
 import { looseObject, writeObject } from '../../workspace/io/repository/loose-object.ts';
 import type { ObjectOptions } from '../../workspace/io/repository/merge-commits.ts';
@@ -9,14 +12,19 @@ import type { LineEdit } from '../core/line-merge.ts';
 const TEXT_BYTES_MAX = 32 * 1024 * 1024;
 
 export interface TextFile {
-  /** Each ends with a line feed, so that appending to a file without a final one counts as an insertion. */
+  /**
+   * Each ends with a line feed, so that appending to a file without a final one counts as an
+   * insertion.
+   */
   readonly lines: readonly string[];
   readonly lacksFinalNewline: boolean;
   /** The id of a blob with exactly these lines, if one is known. */
   readonly blob?: string;
 }
 
-/** By line, how many more copies of it a file has after a change. A binary file counts as one line. */
+/**
+ * By line, how many more copies of it a file has after a change. A binary file counts as one line.
+ */
 export type LineCounts = ReadonlyMap<string, number>;
 
 export class FileLines {
@@ -35,7 +43,11 @@ export class FileLines {
   async read(blob: string | undefined): Promise<TextFile | null> {
     if (blob === undefined) return { lines: [], lacksFinalNewline: false };
     const args = ['cat-file', '--batch'];
-    const done = await git(this.#io, args, { ...this.#options, stdin: `${blob}\n`, outputBytesMax: TEXT_BYTES_MAX });
+    const done = await git(this.#io, args, {
+      ...this.#options,
+      stdin: `${blob}\n`,
+      outputBytesMax: TEXT_BYTES_MAX,
+    });
     if (done.outputLimit) return null;
     if (done.code !== 0) throw gitFailure(args, this.#options, done);
     if (!done.out.startsWith(`${blob} blob `) || done.bytes.includes(0)) return null;
@@ -59,19 +71,39 @@ export class FileLines {
 
   async edits(before: TextFile, after: TextFile): Promise<LineEdit[]> {
     const blobs: string[] = [];
-    for (const { lines, blob } of [before, after]) blobs.push(blob ?? (await this.write({ lines, lacksFinalNewline: false })));
-    const flags = ['--no-ext-diff', '--no-textconv', '--no-color', '--text', '--minimal', '--no-indent-heuristic'];
-    const diff = await gitOk(this.#io, ['diff', '-U0', '--inter-hunk-context=0', ...flags, ...blobs], this.#options);
-    return [...diff.matchAll(/\n@@ -(\d+)(?:,(\d+))? \+(\d+)(?:,(\d+))? @@/g)].map(([, from, removed = '1', to, added = '1']) => {
-      // An empty range is numbered by the line before it.
-      const start = Number(from) - Number(removed !== '0');
-      const lines = added === '0' ? [] : after.lines.slice(Number(to) - 1, Number(to) - 1 + Number(added));
-      return { start, end: start + Number(removed), lines };
-    });
+    for (const { lines, blob } of [before, after]) {
+      blobs.push(blob ?? (await this.write({ lines, lacksFinalNewline: false })));
+    }
+    const flags = [
+      '--no-ext-diff',
+      '--no-textconv',
+      '--no-color',
+      '--text',
+      '--minimal',
+      '--no-indent-heuristic',
+    ];
+    const diff = await gitOk(
+      this.#io,
+      ['diff', '-U0', '--inter-hunk-context=0', ...flags, ...blobs],
+      this.#options,
+    );
+    return [...diff.matchAll(/\n@@ -(\d+)(?:,(\d+))? \+(\d+)(?:,(\d+))? @@/g)].map(
+      ([, from, removed = '1', to, added = '1']) => {
+        // An empty range is numbered by the line before it.
+        const start = Number(from) - Number(removed !== '0');
+        const lines =
+          added === '0' ? [] : after.lines.slice(Number(to) - 1, Number(to) - 1 + Number(added));
+        return { start, end: start + Number(removed), lines };
+      },
+    );
   }
 
   /** The lines that each file gains and loses between two commits. `paths` limits the files. */
-  async changes(from: string, to: string, paths?: Iterable<string>): Promise<Map<string, LineCounts>> {
+  async changes(
+    from: string,
+    to: string,
+    paths?: Iterable<string>,
+  ): Promise<Map<string, LineCounts>> {
     const before = await listBlobIds(this.#io, this.#options, from);
     const after = await listBlobIds(this.#io, this.#options, to);
     const changes = new Map<string, LineCounts>();
@@ -79,7 +111,9 @@ export class FileLines {
       if (before.get(path) === after.get(path)) continue;
       const counts = new Map<string, number>();
       for (const [blob, sign] of [[before.get(path), -1] as const, [after.get(path), 1] as const]) {
-        for (const line of (await this.read(blob))?.lines ?? [`binary ${blob}`]) counts.set(line, (counts.get(line) ?? 0) + sign);
+        for (const line of (await this.read(blob))?.lines ?? [`binary ${blob}`]) {
+          counts.set(line, (counts.get(line) ?? 0) + sign);
+        }
       }
       changes.set(path, new Map([...counts].filter(([, count]) => count !== 0)));
     }

@@ -1,6 +1,7 @@
 /**
- * Puts a run's landed commits on another branch, for `skein land` and `skein pr`. It tries each known version of a change with
- * `applyChange`, and otherwise says what the task's agent has to resolve.
+ * Puts a run's landed commits on another branch, for `skein land` and `skein pr`. It tries each
+ * known version of a change with `applyChange`, and otherwise says what the task's agent has to
+ * resolve.
  */
 import type { work } from '../../contracts/index.ts';
 import { accountedHunks, describeAccounted } from '../../contracts/accounted-hunks.ts';
@@ -13,7 +14,12 @@ import { findTreeEntry } from '../../workspace/io/repository/resolve-conflicts.t
 import { editTree, listTreeFiles, type TreeEntry } from '../../workspace/io/repository/trees.ts';
 import type { RunView } from '../../types.ts';
 import { isProse } from '../core/combinations.ts';
-import { combinedField, FAILS_ON_TIP, REJECTED_COMBINATION, UNVERIFIED_COMBINATION } from '../core/conflicts.ts';
+import {
+  combinedField,
+  FAILS_ON_TIP,
+  REJECTED_COMBINATION,
+  UNVERIFIED_COMBINATION,
+} from '../core/conflicts.ts';
 import type { LandSite } from '../land-site.ts';
 import { composeRegenerated, recheck } from '../recheck.ts';
 import { amendingPicks } from '../core/merges.ts';
@@ -23,13 +29,20 @@ import { applyChange } from './apply-change.ts';
 import { areVerified, findChangingTasks, findLeftOutLines } from './other-changes.ts';
 
 /**
- * Which results are checked one by one. The caller checks the final tree, which suffices for prose. If that check fails, `all`
- * finds the combination that is to blame. With `every`, clean merges are checked too, also by the checks that it lists.
+ * Which results are checked one by one. The caller checks the final tree, which suffices for prose.
+ * If that check fails, `all` finds the combination that is to blame. With `every`, clean merges are
+ * checked too, also by the checks that it lists.
  */
-export type PlacementChecks = 'none' | 'code' | 'all' | { readonly every: readonly work.CheckSpec[] };
+export type PlacementChecks =
+  | 'none'
+  | 'code'
+  | 'all'
+  | { readonly every: readonly work.CheckSpec[] };
 
 type Request = Parameters<Rebase>[0];
-type Applied = { readonly ok: true; readonly tree: string; readonly combined: readonly string[] } | Blocked;
+type Applied =
+  | { readonly ok: true; readonly tree: string; readonly combined: readonly string[] }
+  | Blocked;
 
 /** The difference between two commits. */
 interface Change {
@@ -57,7 +70,13 @@ export class Placement {
   readonly #checks: PlacementChecks;
   readonly #rules: { readonly attributes: string; readonly combines: work.Combines };
 
-  constructor(site: LandSite, objects: ObjectOptions, view: RunView, checks: PlacementChecks, combines: work.Combines = 'all') {
+  constructor(
+    site: LandSite,
+    objects: ObjectOptions,
+    view: RunView,
+    checks: PlacementChecks,
+    combines: work.Combines = 'all',
+  ) {
     this.#site = site;
     this.#objects = objects;
     this.#view = view;
@@ -69,7 +88,9 @@ export class Placement {
   get notes(): string[] {
     return [
       ...this.#notes,
-      ...(this.combined.size === 0 ? [] : [`kept the lines of both sides in ${[...this.combined].join(', ')}`]),
+      ...(this.combined.size === 0
+        ? []
+        : [`kept the lines of both sides in ${[...this.combined].join(', ')}`]),
     ];
   }
 
@@ -77,7 +98,8 @@ export class Placement {
     const amended = amendingPicks(this.#view.tasks).get(request.change);
     if (amended !== undefined) return this.rebase({ ...request, ...amended });
     const { tree, parents } = await readCommit(this.#site.io, request.change, this.#objects);
-    const change = parents.join() === request.base ? request.change : await this.#commit(tree, request.base);
+    const change =
+      parents.join() === request.base ? request.change : await this.#commit(tree, request.base);
     let blocked: Blocked | undefined;
     for (const version of await this.#versions({ ...request, change })) {
       const placed = await this.#place(version, request);
@@ -102,46 +124,69 @@ export class Placement {
       const accounted = accountedHunks(attempts).map(describeAccounted);
       const notes = [`${follows}: its agent resolved a conflict, as ${spec.id}`, ...accounted];
       const version = { base: merge.commit, change: commit, notes };
-      ((await this.#tree(merge.commit)) === (await this.#tree(onto)) ? exact : earlier).push(version);
+      ((await this.#tree(merge.commit)) === (await this.#tree(onto)) ? exact : earlier).push(
+        version,
+      );
     }
-    const task = this.#view.tasks.find(({ commit, merge }) => commit === change && merge === undefined);
+    const task = this.#view.tasks.find(
+      ({ commit, merge }) => commit === change && merge === undefined,
+    );
     const own =
-      task === undefined || leftOut.length === 0 ? {} : await this.#agentVersions(task, { base, change, onto, leftOut });
+      task === undefined || leftOut.length === 0
+        ? {}
+        : await this.#agentVersions(task, { base, change, onto, leftOut });
     return [...exact, own.written ?? [], { base, change }, ...earlier, own.unresolved ?? []].flat();
   }
 
   /**
-   * A commit lacks the lines that its task wrote but an earlier task had added too, such as an import. If that task is left out,
-   * the change is needed as it was `written`, or as it was while its conflict with that task was still `unresolved`.
+   * A commit lacks the lines that its task wrote but an earlier task had added too, such as an
+   * import. If that task is left out, the change is needed as it was `written`, or as it was while
+   * its conflict with that task was still `unresolved`.
    */
-  async #agentVersions(task: work.TaskRecord, request: Request): Promise<{ written?: Version; unresolved?: Version }> {
+  async #agentVersions(
+    task: work.TaskRecord,
+    request: Request,
+  ): Promise<{ written?: Version; unresolved?: Version }> {
     const { io } = this.#site;
     const at = task.attempts.findIndex(({ outcome }) => outcome === 'landed');
     const landed = task.attempts[at];
     const written = landed && (await this.#storedChange(landed));
     if (landed === undefined || written === undefined) return {};
-    const composed = await applyChange(io, this.#objects, { ...written, onto: request.base, ...this.#rules });
+    const composed = await applyChange(io, this.#objects, {
+      ...written,
+      onto: request.base,
+      ...this.#rules,
+    });
     if (composed.conflicts.length > 0) return {};
     const isWhole = composed.tree === (await this.#tree(request.change));
-    const rest = isWhole ? {} : { rest: { base: await this.#commit(composed.tree, request.base), change: request.change } };
+    const rest = isWhole
+      ? {}
+      : { rest: { base: await this.#commit(composed.tree, request.base), change: request.change } };
 
     const before = await listBlobIds(io, this.#objects, written.base);
     const parent = await listBlobIds(io, this.#objects, request.base);
     const target = await listBlobIds(io, this.#objects, request.onto);
     const meetsLeftOut = [...(await listBlobIds(io, this.#objects, written.change))].some(
       ([path, blob]) =>
-        blob !== before.get(path) && parent.get(path) !== before.get(path) && parent.get(path) !== target.get(path),
+        blob !== before.get(path) &&
+        parent.get(path) !== before.get(path) &&
+        parent.get(path) !== target.get(path),
     );
 
     const first = task.attempts[at - 1];
     const other = first?.conflict?.with.find((id) => request.leftOut.includes(id));
     const stored =
-      other !== undefined && first !== undefined && isAsAcceptable(task, first, landed) && (await this.#storedChange(first));
+      other !== undefined &&
+      first !== undefined &&
+      isAsAcceptable(task, first, landed) &&
+      (await this.#storedChange(first));
     const unresolved = stored && (await this.#editsOnlyConflicts(stored, written)) && stored;
     const note = `${task.spec.id}: taken as it was before its conflict with ${other}, which is left out`;
     return {
       ...(meetsLeftOut && { written: { ...written, ...rest } }),
-      ...(unresolved && { unresolved: { ...unresolved, ...rest, isUnchecked: true, notes: [note] } }),
+      ...(unresolved && {
+        unresolved: { ...unresolved, ...rest, isUnchecked: true, notes: [note] },
+      }),
     };
   }
 
@@ -161,7 +206,10 @@ export class Placement {
     );
   }
 
-  /** Tasks that land out of order insert their lines in another order. A file that has become complete gets that of the run. */
+  /**
+   * Tasks that land out of order insert their lines in another order. A file that has become
+   * complete gets that of the run.
+   */
   async #inRunOrder(tree: string, onto: string, combined: readonly string[]): Promise<string> {
     if (combined.length === 0) return tree;
     const { io } = this.#site;
@@ -173,8 +221,14 @@ export class Placement {
       combined,
     )) {
       if (missing.size > 0) continue;
-      const authors = await findChangingTasks(io, this.#objects, { from: spec.base, to: onto, paths: [path] });
-      if (!authors.includes(null)) edits.set(path, await findTreeEntry(io, this.#objects, tip, path));
+      const authors = await findChangingTasks(io, this.#objects, {
+        from: spec.base,
+        to: onto,
+        paths: [path],
+      });
+      if (!authors.includes(null)) {
+        edits.set(path, await findTreeEntry(io, this.#objects, tip, path));
+      }
     }
     return edits.size === 0 ? tree : ((await editTree(io, this.#objects, tree, edits)) ?? tree);
   }
@@ -182,7 +236,9 @@ export class Placement {
   /** A restored run may have its branch, but not the commits of its attempts. */
   async #storedChange({ base, change }: work.AttemptRecord): Promise<Change | undefined> {
     if (change === null) return undefined;
-    return (await git(this.#site.io, ['cat-file', '-e', change], this.#objects)).code === 0 ? { base, change } : undefined;
+    return (await git(this.#site.io, ['cat-file', '-e', change], this.#objects)).code === 0
+      ? { base, change }
+      : undefined;
   }
 
   async #place(version: Version, request: Request): Promise<Applied> {
@@ -208,7 +264,9 @@ export class Placement {
     const combined = [...new Set([...applied.combined, ...whole.combined])];
     const tree = await this.#inRunOrder(whole.tree, onto, combined);
     const rejection = await this.#whyRejected(version, request, tree, combined);
-    return rejection === null ? { ok: true, tree, combined } : { ok: false, conflicts: combined, rejection };
+    return rejection === null
+      ? { ok: true, tree, combined }
+      : { ok: false, conflicts: combined, rejection };
   }
 
   async #apply({ base, change }: Change, onto: string): Promise<Applied> {
@@ -220,7 +278,11 @@ export class Placement {
 
     const composed = await composeRegenerated(this.#site, this.#view, sides);
     // A failure without conflicts means that the change has no effect.
-    if (!composed.ok) return composed.conflicts.length > 0 ? composed : { ok: true, tree: await this.#tree(onto), combined: [] };
+    if (!composed.ok) {
+      return composed.conflicts.length > 0
+        ? composed
+        : { ok: true, tree: await this.#tree(onto), combined: [] };
+    }
     const failure = composed.regeneration?.failed?.cause;
     return failure === undefined
       ? { ok: true, tree: composed.tree, combined: composed.combined ?? [] }
@@ -239,13 +301,20 @@ export class Placement {
       { from: request.base, to: request.change },
       { from: base, to: onto },
     ]) {
-      if (!(await areVerified(this.#site.io, this.#objects, { ...range, paths }))) return UNVERIFIED_COMBINATION;
+      if (!(await areVerified(this.#site.io, this.#objects, { ...range, paths }))) {
+        return UNVERIFIED_COMBINATION;
+      }
     }
     const added = typeof this.#checks === 'object' ? this.#checks.every : undefined;
-    const needsCheck = added !== undefined || isUnchecked === true || (this.#checks === 'all' ? combined : paths).length > 0;
+    const needsCheck =
+      added !== undefined ||
+      isUnchecked === true ||
+      (this.#checks === 'all' ? combined : paths).length > 0;
     if (this.#checks === 'none' || !needsCheck) return null;
 
-    const commits = this.#view.tasks.flatMap(({ commit, spec }) => (commit === request.change ? { task: spec.id } : []));
+    const commits = this.#view.tasks.flatMap(({ commit, spec }) =>
+      commit === request.change ? { task: spec.id } : [],
+    );
     const {
       violations,
       failure,
@@ -257,11 +326,15 @@ export class Placement {
       { from: onto, to: await this.#commit(tree, onto), commits },
       {
         ...(added && { added }),
-        ...(paths.length > 0 && { sides: { base, change, ...combinedField(this.#view.run, paths) } }),
+        ...(paths.length > 0 && {
+          sides: { base, change, ...combinedField(this.#view.run, paths) },
+        }),
         ...(isUnchecked && { single: { parent: onto, claims: [], altersChecks: true } }),
       },
     );
-    if (violations.length > 0) return `${combined.length > 0 ? REJECTED_COMBINATION : FAILS_ON_TIP}\n${failure}`;
+    if (violations.length > 0) {
+      return `${combined.length > 0 ? REJECTED_COMBINATION : FAILS_ON_TIP}\n${failure}`;
+    }
     return untested ?? (isUnchecked && review[0]?.detail) ?? null;
   }
 
@@ -274,9 +347,22 @@ export class Placement {
   }
 }
 
-/** Whether the `first` change lacks nothing that its resolution has: no reply, no approval and no evidence. */
-function isAsAcceptable({ messages = [] }: work.TaskRecord, first: work.AttemptRecord, resolution: work.AttemptRecord): boolean {
-  const hasPersonActed = resolution.approval !== undefined || messages.some(({ fence }) => fence === resolution.fence);
+/**
+ * Whether the `first` change lacks nothing that its resolution has: no reply, no approval and no
+ * evidence.
+ */
+function isAsAcceptable(
+  { messages = [] }: work.TaskRecord,
+  first: work.AttemptRecord,
+  resolution: work.AttemptRecord,
+): boolean {
+  const hasPersonActed =
+    resolution.approval !== undefined || messages.some(({ fence }) => fence === resolution.fence);
   const hasSameLabel = first.assessment?.label === resolution.assessment?.label;
-  return first.fence === resolution.resolves && first.review?.length === 0 && hasSameLabel && !hasPersonActed;
+  return (
+    first.fence === resolution.resolves &&
+    first.review?.length === 0 &&
+    hasSameLabel &&
+    !hasPersonActed
+  );
 }

@@ -1,6 +1,6 @@
 /**
- * Has an agent resolve a conflict for `skein land`, `skein pr` or `skein approve`. It asks the run, and waits until the resolution
- * has landed or needs a person.
+ * Has an agent resolve a conflict for `skein land`, `skein pr` or `skein approve`. It asks the run,
+ * and waits until the resolution has landed or needs a person.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { work } from '../../contracts/index.ts';
@@ -21,42 +21,72 @@ import { reachedCostLimits } from '../../budget/limit-text.ts';
 const POLL_MS = 500;
 
 /**
- * Merges `commit` into the run's branch, and resolves with the run's state afterwards. `what` describes the commit in messages,
- * and `task` is the preferred task for resolving conflicts. With `pick`, that task's agent puts only this change on `commit`, and
- * the run's branch stays as it is. Throws `ProblemError`.
+ * Merges `commit` into the run's branch, and resolves with the run's state afterwards. `what`
+ * describes the commit in messages, and `task` is the preferred task for resolving conflicts. With
+ * `pick`, that task's agent puts only this change on `commit`, and the run's branch stays as it is.
+ * Throws `ProblemError`.
  */
-export type Resolver = (commit: string, what: string, task?: string, pick?: PickedChange) => Promise<RunView>;
+export type Resolver = (
+  commit: string,
+  what: string,
+  task?: string,
+  pick?: PickedChange,
+) => Promise<RunView>;
 
 interface PickedChange {
   readonly change: string;
   readonly rejection: string | undefined;
 }
 
-export function createConflictResolver(site: ReplySite, run: string, options: ResolveOptions): Resolver {
+export function createConflictResolver(
+  site: ReplySite,
+  run: string,
+  options: ResolveOptions,
+): Resolver {
   return async (commit, what, preferred, pick) => {
-    if (pick !== undefined) return requestPick(site, run, { ...pick, commit, what, task: preferred! }, options);
+    if (pick !== undefined) {
+      return requestPick(site, run, { ...pick, commit, what, task: preferred! }, options);
+    }
     const before = unwrap(await site.read());
     const named = preferred === undefined ? undefined : currentTask(before.view.tasks, preferred);
     const current = named?.cancelledBy === undefined ? named : undefined;
     const task = current?.spec.id;
-    // Refuse to merge while an earlier merge waits for a person, or while the preferred task's own work has not landed.
+    // Refuse to merge while an earlier merge waits for a person, or while the preferred task's own
+    // work has not landed.
     const blockingTask =
-      before.view.tasks.find((one) => one.merge !== undefined && (one === current || !isPick(one)) && needsPerson(one)) ??
+      before.view.tasks.find(
+        (one) => one.merge !== undefined && (one === current || !isPick(one)) && needsPerson(one),
+      ) ??
       (current?.state !== 'landed' && current?.merge === undefined ? current : undefined) ??
-      // If the run is not live, resuming it would also continue its unfinished tasks, and spend money on them.
-      before.view.tasks.find((one) => !before.live && one.merge === undefined && (one.state === 'ready' || isBusy(one)));
+      // If the run is not live, resuming it would also continue its unfinished tasks, and spend
+      // money on them.
+      before.view.tasks.find(
+        (one) => !before.live && one.merge === undefined && (one.state === 'ready' || isBusy(one)),
+      );
     if (blockingTask !== undefined) throw unfinishedTaskError(before.view.run, blockingTask);
-    const { resumed } = unwrap(await mergeIntoRun(site, run, commit, { ...options, ...(task === undefined ? {} : { task }) }));
+    const { resumed } = unwrap(
+      await mergeIntoRun(site, run, commit, {
+        ...options,
+        ...(task === undefined ? {} : { task }),
+      }),
+    );
     const mergesCommit = ({ merge, merges = [] }: work.TaskRecord): boolean =>
       [merge, ...merges].some((one) => one?.commit === commit && one.pick === undefined);
     if (resumed !== null || before.live) {
-      options.onResolve?.(`merging ${what} into run ${run}; an agent resolves any conflict: skein status ${run}`);
+      options.onResolve?.(
+        `merging ${what} into run ${run}; an agent resolves any conflict: skein status ${run}`,
+      );
     }
     await resumed?.ended;
     for (;;) {
       const { view, live } = unwrap(await site.read());
       const merging = view.tasks.findLast(mergesCommit);
-      if (merging === undefined || (merging.state === 'landed' && merging.merge?.commit === commit)) return view;
+      if (
+        merging === undefined ||
+        (merging.state === 'landed' && merging.merge?.commit === commit)
+      ) {
+        return view;
+      }
       if (!live || needsPerson(merging) || (isOver(merging.state) && merging.state !== 'landed')) {
         throw unfinishedTaskError(view.run, merging);
       }
@@ -69,7 +99,13 @@ export function createConflictResolver(site: ReplySite, run: string, options: Re
 async function requestPick(
   site: ReplySite,
   run: string,
-  { change, rejection = '', commit, what, task }: PickedChange & Readonly<Record<'commit' | 'what' | 'task', string>>,
+  {
+    change,
+    rejection = '',
+    commit,
+    what,
+    task,
+  }: PickedChange & Readonly<Record<'commit' | 'what' | 'task', string>>,
   options: ResolveOptions,
 ): Promise<RunView> {
   const id = `pick-${sha256Hex(`${change} ${commit}`)}`;
@@ -77,15 +113,21 @@ async function requestPick(
   const current = findTask(before.view, task);
   const isReplaceable = current.state === 'open' && current.merge !== undefined;
   const isUnderWay = before.live && hasMerge(current, id);
-  if (current.state !== 'landed' && !isReplaceable && !isUnderWay) throw unfinishedTaskError(before.view.run, current);
+  if (current.state !== 'landed' && !isReplaceable && !isUnderWay) {
+    throw unfinishedTaskError(before.view.run, current);
+  }
 
   const picked = {
     pick: change,
     rejection: truncate(rejection, work.REPLY_CHARS_MAX, '\n[cut]'),
   };
-  const { resumed } = unwrap(await mergeIntoRun(site, run, commit, { ...options, task, id }, picked));
+  const { resumed } = unwrap(
+    await mergeIntoRun(site, run, commit, { ...options, task, id }, picked),
+  );
   if (resumed !== null || before.live) {
-    options.onResolve?.(`${task} conflicts with ${what}; its agent resolves that: skein status ${run}`);
+    options.onResolve?.(
+      `${task} conflicts with ${what}; its agent resolves that: skein status ${run}`,
+    );
   }
   await resumed?.ended;
   const { view, settled } = await awaitSettled(
@@ -96,24 +138,39 @@ async function requestPick(
   return view;
 }
 
-/** Waits until the agent has resolved the conflict that an approved change has met, if any. `resume` opens a session for it alone. */
+/**
+ * Waits until the agent has resolved the conflict that an approved change has met, if any. `resume`
+ * opens a session for it alone.
+ */
 export async function resolveApproved(
   site: Pick<ReplySite, 'read'> & { resume(): Promise<Outcome<LiveRun>> },
   approved: RunView,
   { task, onResolve }: ResolveOptions & { readonly task: string },
 ): Promise<RunView> {
-  const find = (tasks: RunView['tasks']): work.TaskRecord => tasks.find(({ spec }) => spec.id === task)!;
+  const find = (tasks: RunView['tasks']): work.TaskRecord =>
+    tasks.find(({ spec }) => spec.id === task)!;
   const record = find(approved.tasks);
-  if (record.conflict?.approved === undefined || isPick(record) || isSettled(record)) return approved;
-  onResolve?.(`${task} conflicts with newer changes; its agent resolves that: skein status ${approved.run.spec.run}`);
+  if (record.conflict?.approved === undefined || isPick(record) || isSettled(record)) {
+    return approved;
+  }
+  onResolve?.(
+    `${task} conflicts with newer changes; its agent resolves that: skein status ${approved.run.spec.run}`,
+  );
 
   const { view, settled } = await awaitSettled(site, find);
   // A session that a person or a limit has stopped stays stopped.
-  if (isSettled(settled) || (view.run.reason !== 'review' && view.run.reason !== 'input')) return view;
+  if (isSettled(settled) || (view.run.reason !== 'review' && view.run.reason !== 'input')) {
+    return view;
+  }
   const resumed = await site.resume();
   if (resumed.ok) return resumed.value.ended;
   const { kind, what, next, details } = resumed.problem;
-  throw new ProblemError({ kind, what: `task ${task} was approved, but has a ${settled.detail}, and ${what}`, next, details });
+  throw new ProblemError({
+    kind,
+    what: `task ${task} was approved, but has a ${settled.detail}, and ${what}`,
+    next,
+    details,
+  });
 }
 
 /** Waits until the task has ended or needs a person, or until the run is no longer live. */
@@ -137,15 +194,26 @@ function needsPerson({ state }: work.TaskRecord): boolean {
   return state === 'held' || state === 'needs-input';
 }
 
-function unfinishedTaskError(record: work.RunRecord, { spec, state, detail }: work.TaskRecord): Error {
+function unfinishedTaskError(
+  record: work.RunRecord,
+  { spec, state, detail }: work.TaskRecord,
+): Error {
   const { reason, detail: why } = record;
   const { run } = record.spec;
   const name = `task ${spec.id}`;
   const task = `${run} ${shellWord(spec.id)}`;
-  const reply = { next: `skein reply ${task} -m TEXT`, step: { action: 'reply', run, task: spec.id } } as const;
+  const reply = {
+    next: `skein reply ${task} -m TEXT`,
+    step: { action: 'reply', run, task: spec.id },
+  } as const;
   if (state === 'held') {
     const step = { action: 'review', run, task: spec.id } as const;
-    return new ProblemError({ kind: 'refused', what: `${name} needs review: ${detail}`, next: `skein review ${task}`, step });
+    return new ProblemError({
+      kind: 'refused',
+      what: `${name} needs review: ${detail}`,
+      next: `skein review ${task}`,
+      step,
+    });
   }
   if (state === 'needs-input') {
     return new ProblemError({ kind: 'refused', what: `${name} needs input: ${detail}`, ...reply });

@@ -1,6 +1,7 @@
 /**
- * Extends `work.take`, which collects an agent's change, for an attempt that was given conflicts. It finds leftover markers, work
- * that the resolution loses, lines of a task that is left out, and the part of an earlier approval that still holds.
+ * Extends `work.take`, which collects an agent's change, for an attempt that was given conflicts.
+ * It finds leftover markers, work that the resolution loses, lines of a task that is left out, and
+ * the part of an earlier approval that still holds.
  */
 import type { work } from '../../contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/index.ts';
@@ -33,10 +34,16 @@ interface Site extends Pick<WorkTableOptions, 'pure'> {
 }
 
 const MARKER_VIOLATIONS_MAX = 20;
-const UNCHANGED: work.Violation = { rule: 'empty-change', detail: 'the merge is as git left it: no file was edited' };
+const UNCHANGED: work.Violation = {
+  rule: 'empty-change',
+  detail: 'the merge is as git left it: no file was edited',
+};
 const BOTH_SIDES: readonly Side[] = ['own', 'other'];
 
-export function resolutionTake({ places, pure }: Pick<WorkTableOptions, 'places' | 'pure'>, take: Take): Take {
+export function resolutionTake(
+  { places, pure }: Pick<WorkTableOptions, 'places' | 'pure'>,
+  take: Take,
+): Take {
   return async (payload, io) => {
     const { merge, resolves, approved, approvedReasons = [] } = payload;
     if ((merge ?? resolves ?? approved) === undefined) return take(payload, io);
@@ -46,9 +53,13 @@ export function resolutionTake({ places, pure }: Pick<WorkTableOptions, 'places'
 
     const taken = await take(payload, io);
     if (taken === null) return null;
-    const inspected = resolves === undefined ? taken : await inspectResolvedChange(site, payload, resolves, taken);
+    const inspected =
+      resolves === undefined ? taken : await inspectResolvedChange(site, payload, resolves, taken);
     if (approved === undefined) return inspected;
-    return { ...inspected, ...(await keepApproval(io, options, { approved, reasons: approvedReasons }, inspected)) };
+    return {
+      ...inspected,
+      ...(await keepApproval(io, options, { approved, reasons: approvedReasons }, inspected)),
+    };
   };
 }
 
@@ -59,16 +70,30 @@ async function takeMerge(
   { onto, commit, attributes, combines = 'none' }: NonNullable<work.TakePayload['merge']>,
 ): Promise<work.TakeResult | null> {
   const base = (await mergeBase(io, options, onto, commit))!;
-  const given = await applyChange(io, options, { base, onto, change: commit, isMerge: true, attributes, combines });
+  const given = await applyChange(io, options, {
+    base,
+    onto,
+    change: commit,
+    isMerge: true,
+    attributes,
+    combines,
+  });
   // Let the task change the conflicting files too. An empty list of claims already allows any path.
   const { spec, derived = [], answers } = payload;
-  const claims = spec.claims.length === 0 ? [] : [...spec.claims, ...given.conflicts.map(literalClaim)];
+  const claims =
+    spec.claims.length === 0 ? [] : [...spec.claims, ...given.conflicts.map(literalClaim)];
   const taken = await take({ ...payload, spec: { ...spec, claims } }, io);
   if (taken === null) return null;
 
-  const { markers, unresolved } = await findMarkers(trees, given, { ours: onto, theirs: commit }, taken.tree);
-  // If the agent edited nothing, that is an empty change. The exception is a conflict without markers, as in a binary or
-  // deleted file, where leaving the file as it is can be a valid resolution.
+  const { markers, unresolved } = await findMarkers(
+    trees,
+    given,
+    { ours: onto, theirs: commit },
+    taken.tree,
+  );
+  // If the agent edited nothing, that is an empty change. The exception is a conflict without
+  // markers, as in a binary or deleted file, where leaving the file as it is can be a valid
+  // resolution.
   if (taken.tree === given.tree && (given.conflicts.length === 0 || markers.length > 0)) {
     return { ...asUnchanged(taken), unresolved };
   }
@@ -80,7 +105,12 @@ async function takeMerge(
   return {
     ...taken,
     unresolved,
-    lost: await withAuthors(io, options, lost, { task: payload.task, fork: base, own: onto, other: commit }),
+    lost: await withAuthors(io, options, lost, {
+      task: payload.task,
+      fork: base,
+      own: onto,
+      other: commit,
+    }),
     violations: [...markers, ...taken.violations.filter(({ rule }) => rule !== 'empty-change')],
     review: (taken.review ?? []).filter(({ detail }) => !detail.startsWith(ONLY_COMMENTS)),
   };
@@ -93,13 +123,21 @@ async function inspectResolvedChange(
   taken: work.TakeResult,
 ): Promise<work.TakeResult> {
   const { base, ...given } = await markConflicts(io, options, carry, change, onto);
-  const { markers, unresolved, isUntouched } = await findMarkers(trees, given, { ours: onto, theirs: change }, taken.tree);
+  const { markers, unresolved, isUntouched } = await findMarkers(
+    trees,
+    given,
+    { ours: onto, theirs: change },
+    taken.tree,
+  );
   const isFinished = change === carry.rejected;
-  const isRepeated = isFinished && (await repeatsEdits(io, options, { base, change, tree: given.tree }, taken.commit));
+  const isRepeated =
+    isFinished &&
+    (await repeatsEdits(io, options, { base, change, tree: given.tree }, taken.commit));
   const found = { unresolved, ...((isUntouched || isRepeated) && { isUnresolved: true as const }) };
   if (taken.tree === given.tree && markers.length > 0) return { ...asUnchanged(taken), ...found };
 
-  // An agent that is still running, or that acts on a reply, may change its own lines, and other files like any attempt.
+  // An agent that is still running, or that acts on a reply, may change its own lines, and other
+  // files like any attempt.
   const isGenerated = matchesAny(derived);
   const keeps = (path: string): readonly Side[] => {
     if (isGenerated(path)) return [];
@@ -124,8 +162,8 @@ async function inspectResolvedChange(
 }
 
 /**
- * Attributes each hunk by who has changed its file between `fork` and the tip of its side. The own side of a merge is the run's
- * branch, which may also have the work of people and of other tasks.
+ * Attributes each hunk by who has changed its file between `fork` and the tip of its side. The own
+ * side of a merge is the run's branch, which may also have the work of people and of other tasks.
  */
 async function withAuthors(
   io: GitIo,
@@ -138,17 +176,24 @@ async function withAuthors(
   for (const loss of lost) {
     const { hunk } = loss;
     const to = hunk && tips[hunk.side];
-    const authors = hunk && to ? await findChangingTasks(io, options, { from: fork, to, paths: [hunk.path] }) : [];
-    if (authors.includes(null)) attributed.push({ ...loss, author: 'person' });
-    else if (authors.some((id) => firstRound(id!) !== firstRound(task))) attributed.push({ ...loss, author: 'other-task' });
-    else attributed.push(loss);
+    const authors =
+      hunk && to
+        ? await findChangingTasks(io, options, { from: fork, to, paths: [hunk.path] })
+        : [];
+    if (authors.includes(null)) {
+      attributed.push({ ...loss, author: 'person' });
+    } else if (authors.some((id) => firstRound(id!) !== firstRound(task))) {
+      attributed.push({ ...loss, author: 'other-task' });
+    } else {
+      attributed.push(loss);
+    }
   }
   return attributed;
 }
 
 /**
- * Whether `result` adds to a file of the `given` tree what the change had already added there: the same lines or, as a script that
- * writes a date or a counter does, equally many and nothing else.
+ * Whether `result` adds to a file of the `given` tree what the change had already added there: the
+ * same lines or, as a script that writes a date or a counter does, equally many and nothing else.
  */
 async function repeatsEdits(
   io: GitIo,
@@ -157,8 +202,12 @@ async function repeatsEdits(
   result: string,
 ): Promise<boolean> {
   const files = new FileLines(io, options, result);
-  const edited = await files.changes(await writeTemporaryCommit(options.objects, given.tree), result);
-  const added = (counts: LineCounts): string[] => [...counts].flatMap(([line, count]) => (count > 0 ? line : [])).toSorted();
+  const edited = await files.changes(
+    await writeTemporaryCommit(options.objects, given.tree),
+    result,
+  );
+  const added = (counts: LineCounts): string[] =>
+    [...counts].flatMap(([line, count]) => (count > 0 ? line : [])).toSorted();
   const earlier = await files.changes(given.base, given.change, edited.keys());
 
   return [...earlier].some(([path, counts]) => {
@@ -166,11 +215,17 @@ async function repeatsEdits(
     const first = added(counts);
     const again = added(edits);
     const onlyAdds = again.length === edits.size;
-    return first.join('').trim() !== '' && (onlyAdds ? first.length === again.length : first.join('') === again.join(''));
+    return (
+      first.join('').trim() !== '' &&
+      (onlyAdds ? first.length === again.length : first.join('') === again.join(''))
+    );
   });
 }
 
-/** Compares the agent's `tree` with the one that it was `given`. It `isUntouched` if every file that had markers still has them. */
+/**
+ * Compares the agent's `tree` with the one that it was `given`. It `isUntouched` if every file that
+ * had markers still has them.
+ */
 async function findMarkers(
   trees: TreeEditor,
   given: AppliedChange,
@@ -178,7 +233,9 @@ async function findMarkers(
   tree: string,
 ): Promise<{ markers: work.Violation[]; unresolved: work.Unresolved; isUntouched: boolean }> {
   const edits = new Map((await trees.changes(given.tree, tree)).map((file) => [file.path, file]));
-  const withMarkers = (await trees.changes(labels.ours, given.tree)).filter(({ path }) => given.conflicts.includes(path));
+  const withMarkers = (await trees.changes(labels.ours, given.tree)).filter(({ path }) =>
+    given.conflicts.includes(path),
+  );
   const before = new Map(withMarkers.map(({ path, after }) => [path, after]));
   await trees.load([...before.values(), ...[...edits.values()].map(({ after }) => after)]);
 
@@ -187,10 +244,14 @@ async function findMarkers(
     const result = edits.has(path) ? (trees.text(edits.get(path)!.after) ?? '') : givenText(path);
     return leavesMarkers(givenText(path), result, labels);
   });
-  const hasResolvedAny = given.conflicts.some((path) => hasLabelledMarkers(givenText(path), labels) && !marked.includes(path));
+  const hasResolvedAny = given.conflicts.some(
+    (path) => hasLabelledMarkers(givenText(path), labels) && !marked.includes(path),
+  );
   const files = [...new Set([...marked, ...given.conflicts.filter((path) => !edits.has(path))])];
   return {
-    markers: marked.slice(0, MARKER_VIOLATIONS_MAX).map((detail) => ({ rule: 'conflict-markers', detail })),
+    markers: marked
+      .slice(0, MARKER_VIOLATIONS_MAX)
+      .map((detail) => ({ rule: 'conflict-markers', detail })),
     unresolved: { files: files.slice(0, FILES_IN_RECORD), filesTotal: files.length },
     isUntouched: marked.length > 0 && !hasResolvedAny,
   };

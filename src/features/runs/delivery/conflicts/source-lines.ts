@@ -1,5 +1,13 @@
-/** Splits a file into the lines and words by which a resolution is compared. Layout does not count, and a comment is not code. */
-import { blank, sourceViews, type Syntax, syntaxForPath } from '../../verdict/core/screening/source-views.ts';
+/**
+ * Splits a file into the lines and words by which a resolution is compared. Layout does not count,
+ * and a comment is not code.
+ */
+import {
+  blank,
+  sourceViews,
+  type Syntax,
+  syntaxForPath,
+} from '../../verdict/core/screening/source-views.ts';
 
 /** A line of code with a trailing comment is two of these. */
 export interface Line {
@@ -12,16 +20,24 @@ export interface Line {
   readonly words: readonly string[];
   /** Equal for lines that differ only in layout. */
   readonly key: string;
-  /** Names the block that holds the line, by its file and the lines above it that are indented less. */
+  /**
+   * Names the block that holds the line, by its file and the lines above it that are indented less.
+   */
   readonly block: string;
 }
 
-/** Scripts without spaces count by the character. An operator is a word, and a bracket, quote or separator is not. */
-const WORD = /[\p{sc=Han}\p{sc=Hiragana}\p{sc=Katakana}\p{sc=Thai}]|[\p{L}\p{M}\p{N}_]+|[^\s()[\]{},;:.…'"`\\]/gu;
+/**
+ * Scripts without spaces count by the character. An operator is a word, and a bracket, quote or
+ * separator is not.
+ */
+const WORD =
+  /[\p{sc=Han}\p{sc=Hiragana}\p{sc=Katakana}\p{sc=Thai}]|[\p{L}\p{M}\p{N}_]+|[^\s()[\]{},;:.…'"`\\]/gu;
 const LAYOUT = /[\s'"]|[,;]\s*$/g;
 const OPENS_LIST = /^[^()]*[([{]$/;
 
-/** The comments of the languages that screening does not know. The last row is for all other files. */
+/**
+ * The comments of the languages that screening does not know. The last row is for all other files.
+ */
 const COMMENTS: readonly (readonly [path: RegExp, comment: Syntax | RegExp])[] = [
   [/\.(?:mdx?|markdown|rst|txt|html?|xml|svg|\w+proj)$/, /<!--[^]*?-->|\{#[^]*?#\}/g],
   [/\.(?:vue|svelte|astro)$/, /<!--[^]*?-->|(?<!\S)(?:\/\/.*|\/\*[^]*?\*\/)/g],
@@ -40,7 +56,10 @@ export function toLines(path: string, source: string | null): Line[] {
 
   return texts.flatMap((text, at) => {
     const code = codes[at]!;
-    const comment = code === text ? '' : text.replaceAll(/[^]/g, (char, column: number) => (char === code[column] ? ' ' : char));
+    const comment =
+      code === text
+        ? ''
+        : text.replaceAll(/[^]/g, (char, column: number) => (char === code[column] ? ' ' : char));
     const place = { path, number: at + 1, text: text.trimEnd() };
     const lines: Line[] = [];
 
@@ -51,12 +70,17 @@ export function toLines(path: string, source: string | null): Line[] {
       while (open.length > 0 && open.at(-1)!.indentation >= indentation) open.pop();
       const block = open.at(-1)?.block ?? path;
       // A block's name ends at its parameters, so that it is the same on a side that edits those.
-      open.push({ indentation, block: `${block}\n${splitWords(code.replace(/\((?!['"`]).*/, '')).join(' ')}` });
+      open.push({
+        indentation,
+        block: `${block}\n${splitWords(code.replace(/\((?!['"`]).*/, '')).join(' ')}`,
+      });
       lines.push({ ...place, isComment: false, words, key: code.replaceAll(LAYOUT, ''), block });
     }
 
     const remark = splitWords(comment).map((word) => `#${word}`);
-    if (remark.length > 0) lines.push({ ...place, isComment: true, words: remark, key: remark.join(' '), block: path });
+    if (remark.length > 0) {
+      lines.push({ ...place, isComment: true, words: remark, key: remark.join(' '), block: path });
+    }
     return lines;
   });
 }
@@ -70,7 +94,10 @@ export function splitWords(text: string): string[] {
   return text.match(WORD) ?? [];
 }
 
-/** The line at this index, with the items of the list that it opens, as in a call or an import of several lines. */
+/**
+ * The line at this index, with the items of the list that it opens, as in a call or an import of
+ * several lines.
+ */
 export function statementAt(lines: readonly Line[], at: number): Line[] {
   const { text } = lines[at]!;
   let end = at + 1;
@@ -82,12 +109,18 @@ export function statementAt(lines: readonly Line[], at: number): Line[] {
 }
 
 /** Returns the `items` that remain after as many of each are taken away as `taken` has. */
-export function without<T>(items: readonly T[], taken: readonly T[], identify: (item: T) => unknown = (item) => item): T[] {
+export function without<T>(
+  items: readonly T[],
+  taken: readonly T[],
+  identify: (item: T) => unknown = (item) => item,
+): T[] {
   const left = Map.groupBy(taken, identify);
   return items.filter((item) => left.get(identify(item))?.pop() === undefined);
 }
 
 function blankComments(path: string, source: string): string {
   const comment = syntaxForPath(path) ?? COMMENTS.find(([pattern]) => pattern.test(path))![1];
-  return typeof comment === 'string' ? sourceViews(source, comment).text : source.replaceAll(comment, blank);
+  return typeof comment === 'string'
+    ? sourceViews(source, comment).text
+    : source.replaceAll(comment, blank);
 }

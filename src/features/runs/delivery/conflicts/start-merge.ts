@@ -1,4 +1,7 @@
-/** Extends `work.baseline` for a follow-up that merges another commit into the run's branch, or puts a change on that commit. */
+/**
+ * Extends `work.baseline` for a follow-up that merges another commit into the run's branch, or puts
+ * a change on that commit.
+ */
 import type { work } from '../../contracts/index.ts';
 import type { Places } from '../../../../runtime/embedded/index.ts';
 import { buildCommit, readCommit, writeCommit } from '../../workspace/io/repository/commits.ts';
@@ -17,48 +20,90 @@ import { areVerified, describeChanges, findChangingTasks } from './other-changes
 
 type Merge = NonNullable<work.BaselinePayload['merge']>;
 
-/** Also runs the baseline checks on the other commit alone. Failures that it already has are then not blamed on the task. */
-export function mergingBaseline(places: Places, baseline: WorkTable['work.baseline']): WorkTable['work.baseline'] {
+/**
+ * Also runs the baseline checks on the other commit alone. Failures that it already has are then
+ * not blamed on the task.
+ */
+export function mergingBaseline(
+  places: Places,
+  baseline: WorkTable['work.baseline'],
+): WorkTable['work.baseline'] {
   return async ({ merge, ...payload }, io) => {
     if (merge === undefined) return baseline(payload, io);
     const options = await runtimeGit(io, places, payload);
     const started = await (merge.pick === undefined
       ? startMerge(io, options, payload.commit, merge)
       : startPick(io, options, merge.pick, merge));
-    await keepRef(io, await repositoryAt(io, payload.repository), changeRef(payload.run, merge.task, merge.fence), started.start);
+    await keepRef(
+      io,
+      await repositoryAt(io, payload.repository),
+      changeRef(payload.run, merge.task, merge.fence),
+      started.start,
+    );
     const { tree } = await readCommit(io, merge.commit, options);
     return { ...(await baseline({ ...payload, commit: merge.commit, tree }, io)), merge: started };
   };
 }
 
 /**
- * Writes two commits: `base` is the merge with every conflict resolved in favour of the incoming commit, and its child `start` has
- * the conflict markers. The same arguments always give the same commits.
+ * Writes two commits: `base` is the merge with every conflict resolved in favour of the incoming
+ * commit, and its child `start` has the conflict markers. The same arguments always give the same
+ * commits.
  */
-async function startMerge(io: GitIo, options: ObjectOptions, onto: string, merge: Merge): Promise<work.MergeStart> {
+async function startMerge(
+  io: GitIo,
+  options: ObjectOptions,
+  onto: string,
+  merge: Merge,
+): Promise<work.MergeStart> {
   const { commit, attributes, combines = 'none' } = merge;
   const fork = (await mergeBase(io, options, onto, commit))!;
   const sides = { base: fork, onto, change: commit };
-  const { tree, conflicts, combined } = await applyChange(io, options, { ...sides, isMerge: true, attributes, combines });
+  const { tree, conflicts, combined } = await applyChange(io, options, {
+    ...sides,
+    isMerge: true,
+    attributes,
+    combines,
+  });
 
-  // If both sides have a commit of the same task, as after a squash, their insertions are versions of the same lines.
-  const tasksIn = (to: string): Promise<(string | null)[]> => findChangingTasks(io, options, { from: fork, to, paths: combined });
+  // If both sides have a commit of the same task, as after a squash, their insertions are versions
+  // of the same lines.
+  const tasksIn = (to: string): Promise<(string | null)[]> =>
+    findChangingTasks(io, options, { from: fork, to, paths: combined });
   const own = await tasksIn(onto);
   if ((await tasksIn(commit)).some((task) => task !== null && own.includes(task))) {
     return startMerge(io, options, onto, { ...merge, combines: 'none' });
   }
 
   const paths = combined.filter((path) => !isProse(path));
-  const isVerified = (to: string): Promise<boolean> => areVerified(io, options, { from: fork, to, paths });
-  if (paths.length > 0 && !(conflicts.length === 0 && (await isVerified(onto)) && (await isVerified(commit)))) {
+  const isVerified = (to: string): Promise<boolean> =>
+    areVerified(io, options, { from: fork, to, paths });
+  if (
+    paths.length > 0 &&
+    !(conflicts.length === 0 && (await isVerified(onto)) && (await isVerified(commit)))
+  ) {
     return startMerge(io, options, onto, { ...merge, combines: 'prose' });
   }
 
-  const theirs = conflicts.length === 0 ? null : await resolveConflicts(io, options, { ...sides, tree, conflicts }, 'theirs');
+  const theirs =
+    conflicts.length === 0
+      ? null
+      : await resolveConflicts(io, options, { ...sides, tree, conflicts }, 'theirs');
   const { time } = await readCommit(io, onto, options);
-  const write = (files: string, [parent, second]: readonly string[], message: string): Promise<string> =>
-    writeCommit(options.objects, buildCommit({ tree: files, parent: parent!, merged: second, message, author: 'Skein', time }));
-  const base = await write(theirs ?? tree, [onto, commit], `Merge ${commit}, taking its side of any conflict\n`);
+  const write = (
+    files: string,
+    [parent, second]: readonly string[],
+    message: string,
+  ): Promise<string> =>
+    writeCommit(
+      options.objects,
+      buildCommit({ tree: files, parent: parent!, merged: second, message, author: 'Skein', time }),
+    );
+  const base = await write(
+    theirs ?? tree,
+    [onto, commit],
+    `Merge ${commit}, taking its side of any conflict\n`,
+  );
   return {
     onto,
     base,
@@ -66,7 +111,9 @@ async function startMerge(io: GitIo, options: ObjectOptions, onto: string, merge
     ...listConflicts(conflicts),
     combines,
     others: await describeChanges(io, options, { from: fork, to: commit, paths: conflicts }),
-    ...(combined.length > 0 && { combined: { files: [...new Set([...paths, ...combined])].slice(0, FILES_IN_RECORD), fork } }),
+    ...(combined.length > 0 && {
+      combined: { files: [...new Set([...paths, ...combined])].slice(0, FILES_IN_RECORD), fork },
+    }),
   };
 }
 
@@ -76,10 +123,24 @@ async function startPick(
   change: string,
   { commit, attributes = commit }: Merge,
 ): Promise<work.MergeStart> {
-  const { base, conflicts } = await markConflicts(io, options, { attributes, rejected: change }, change, commit);
-  return { onto: commit, base: commit, start: change, pickedFrom: base, ...listConflicts(conflicts) };
+  const { base, conflicts } = await markConflicts(
+    io,
+    options,
+    { attributes, rejected: change },
+    change,
+    commit,
+  );
+  return {
+    onto: commit,
+    base: commit,
+    start: change,
+    pickedFrom: base,
+    ...listConflicts(conflicts),
+  };
 }
 
-function listConflicts(conflicts: readonly string[]): Pick<work.MergeStart, 'conflicts' | 'conflictsTotal'> {
+function listConflicts(
+  conflicts: readonly string[],
+): Pick<work.MergeStart, 'conflicts' | 'conflictsTotal'> {
   return { conflicts: conflicts.slice(0, FILES_IN_RECORD), conflictsTotal: conflicts.length };
 }

@@ -1,4 +1,7 @@
-/** Finds the lines that two changes inserted at one place and that no test runs. Nothing has judged their combination. */
+/**
+ * Finds the lines that two changes inserted at one place and that no test runs. Nothing has judged
+ * their combination.
+ */
 import type { work } from '../../contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/index.ts';
 import { type Checks, runChecks, TreeEditor } from '../../checks/io/index.ts';
@@ -7,7 +10,10 @@ import { isTestFile } from '../../verdict/core/screening/file-roles.ts';
 import { combineCoverage } from '../../verdict/coverage/line-coverage.ts';
 import { findEdits } from '../../verdict/strength/find-edits.ts';
 
-/** Returns the first such line of each combined source file, as `path:line`. A file that coverage does not show has none. */
+/**
+ * Returns the first such line of each combined source file, as `path:line`. A file that coverage
+ * does not show has none.
+ */
 export async function findUnrunInsertions(
   checks: Checks,
   payload: work.CheckPayload,
@@ -15,7 +21,11 @@ export async function findUnrunInsertions(
   specs: readonly work.CheckSpec[],
   io: ActivityIo,
 ): Promise<string[]> {
-  const lines = await readInsertedLines(await TreeEditor.open(io, checks.options.places, payload), sides, payload.tree);
+  const lines = await readInsertedLines(
+    await TreeEditor.open(io, checks.options.places, payload),
+    sides,
+    payload.tree,
+  );
   if (lines.size === 0) return [];
 
   const probe = await changedLinesProbe(lines, payload, io);
@@ -43,7 +53,8 @@ async function readInsertedLines(
   { base, change, combined }: work.CheckedSides,
   tree: string,
 ): Promise<Map<string, Set<number>>> {
-  const isSource = ({ path }: { readonly path: string }): boolean => combined.includes(path) && !isTestFile(path);
+  const isSource = ({ path }: { readonly path: string }): boolean =>
+    combined.includes(path) && !isTestFile(path);
   const sinceBase = (await trees.changes(base, tree)).filter(isSource);
   const sinceChange = (await trees.changes(change, tree)).filter(isSource);
   await trees.load([...sinceBase, ...sinceChange].flatMap(({ before, after }) => [before, after]));
@@ -51,13 +62,18 @@ async function readInsertedLines(
   const hunks = (files: typeof sinceBase, wanted: string): number[][] =>
     files
       .filter(({ path }) => path === wanted)
-      .flatMap(({ path, before, after }) => findEdits({ path, before: trees.text(before), after: trees.text(after) }))
-      .map(({ start, end }) => Array.from({ length: end - start }, (_, offset) => start + offset + 1));
+      .flatMap(({ path, before, after }) =>
+        findEdits({ path, before: trees.text(before), after: trees.text(after) }),
+      )
+      .map(({ start, end }) =>
+        Array.from({ length: end - start }, (_, offset) => start + offset + 1),
+      );
   const inserted = new Map<string, Set<number>>();
   for (const { path } of sinceBase) {
     const ofOther = new Set(hunks(sinceChange, path).flat());
     const mixed = hunks(sinceBase, path).filter(
-      (lines) => lines.some((line) => ofOther.has(line)) && lines.some((line) => !ofOther.has(line)),
+      (lines) =>
+        lines.some((line) => ofOther.has(line)) && lines.some((line) => !ofOther.has(line)),
     );
     if (mixed.length > 0) inserted.set(path, new Set(mixed.flat()));
   }

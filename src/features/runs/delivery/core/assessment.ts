@@ -1,12 +1,23 @@
-/** Builds the payload that assesses a change at its own base, and carries that assessment over to the landing queue. */
+/**
+ * Builds the payload that assesses a change at its own base, and carries that assessment over to
+ * the landing queue.
+ */
 import type { work } from '../../contracts/index.ts';
-import { committedReproduction, hasOlderReproduction, supersedesField } from '../../agents/core/revisions.ts';
+import {
+  committedReproduction,
+  hasOlderReproduction,
+  supersedesField,
+} from '../../agents/core/revisions.ts';
 import { isTryingCandidates, usableReproduction } from '../../agents/core/turns.ts';
 import { composePayload } from '../../core/payloads.ts';
 import { isContender, lastAttempt, newLandingEntry, queuedAttempt } from '../../core/records.ts';
 import type { QueuedTask } from '../../core/task-states.ts';
 import { toQueued } from '../../core/task-transitions.ts';
-import { assessedLabel, completionEvidence, withMissingReproduction } from '../../verdict/core/completion.ts';
+import {
+  assessedLabel,
+  completionEvidence,
+  withMissingReproduction,
+} from '../../verdict/core/completion.ts';
 import { asCommitted } from '../../verdict/core/reproduction-rules.ts';
 import { allowedKinds, isAllowed } from '../../verdict/core/review.ts';
 import { shortfallReasons } from '../../verdict/core/shortfalls.ts';
@@ -17,19 +28,36 @@ import { testsToCommit } from './reviewer-tests.ts';
 type Tasks = ReadonlyMap<string, work.TaskRecord>;
 type Found = NonNullable<work.LandingEntry['found']>;
 
-export function assessPayload(run: work.RunRecord, tasks: Tasks, task: work.TaskRecord, now: number): work.AssessPayload {
+export function assessPayload(
+  run: work.RunRecord,
+  tasks: Tasks,
+  task: work.TaskRecord,
+  now: number,
+): work.AssessPayload {
   const { fence, base, change, baseline } = lastAttempt(task);
   // The change is checked as if it were alone in a landing queue that starts at its base.
-  const alone = toQueued(task, { ...newLandingEntry(0, fence, change!, base), onto: base, commit: change! });
+  const alone = toQueued(task, {
+    ...newLandingEntry(0, fence, change!, base),
+    onto: base,
+    commit: change!,
+  });
   const { tree: _tree, ...check } = checkPayload(run, [...tasks.values()], [alone], alone);
   const regeneration = regeneratePayload(run, tasks, [alone], alone);
   const rivals = isTryingCandidates(task) ? task.attempts.filter(isContender) : [];
-  const compose = { ...composePayload(run, alone, base, now), ...regeneration, ...supersedesField(task) };
-  const older = compose.supersedes === undefined && hasOlderReproduction(task) ? committedReproduction(task) : undefined;
+  const compose = {
+    ...composePayload(run, alone, base, now),
+    ...regeneration,
+    ...supersedesField(task),
+  };
+  const older =
+    compose.supersedes === undefined && hasOlderReproduction(task)
+      ? committedReproduction(task)
+      : undefined;
   return {
     ...check,
     baseline: baseline ?? run.baseline!.blob,
-    // Tasks that landed after `base` have checks that cannot pass there. The landing queue runs them.
+    // Tasks that landed after `base` have checks that cannot pass there. The landing queue runs
+    // them.
     guards: [],
     evidence: evidenceRequest(run, task, base),
     ...((compose.regenerate ?? compose.supersedes) === undefined ? {} : { compose }),
@@ -39,10 +67,15 @@ export function assessPayload(run: work.RunRecord, tasks: Tasks, task: work.Task
 }
 
 /** Returns the field that makes `work.check` try a failing change on its own base. */
-export function aloneField(run: work.RunRecord, tasks: Tasks, task: QueuedTask): Pick<work.CheckPayload, 'alone'> {
+export function aloneField(
+  run: work.RunRecord,
+  tasks: Tasks,
+  task: QueuedTask,
+): Pick<work.CheckPayload, 'alone'> {
   const { base, change, regeneration } = task.landing;
   const { baseline = run.baseline!.blob, startedAt } = queuedAttempt(task);
-  const isInBase = ({ outcome, endedAt }: work.AttemptRecord): boolean => outcome === 'landed' && endedAt! <= startedAt;
+  const isInBase = ({ outcome, endedAt }: work.AttemptRecord): boolean =>
+    outcome === 'landed' && endedAt! <= startedAt;
   const guards = guardChecks([...tasks.values()].filter(({ attempts }) => attempts.some(isInBase)));
   const compose = {
     ...composePayload(run, task, base, startedAt),
@@ -61,19 +94,25 @@ export function aloneField(run: work.RunRecord, tasks: Tasks, task: QueuedTask):
   };
 }
 
-/** Returns the fields that make `work.compose` add the tests of others that a change passes, and remove an outdated reproduction. */
+/**
+ * Returns the fields that make `work.compose` add the tests of others that a change passes, and
+ * remove an outdated reproduction.
+ */
 export function testsToLand(
   run: work.RunRecord,
   tasks: Tasks,
   task: QueuedTask,
 ): Pick<work.ComposePayload, 'reproduction' | 'reviewerTests' | 'supersedes'> {
   const { assessment, withoutReproduction } = queuedAttempt(task);
-  const passes = assessment?.measured?.reproduction?.status === 'passes' && withoutReproduction === undefined;
+  const passes =
+    assessment?.measured?.reproduction?.status === 'passes' && withoutReproduction === undefined;
   const reproduction = passes ? usableReproduction(task) : undefined;
   const reviewerTests = testsToCommit(run, task);
   if ((reproduction ?? reviewerTests) === undefined) return supersedesField(task);
 
-  const guards = guardChecks([...tasks.values()].filter(({ state, landing }) => state === 'landed' || landing !== null));
+  const guards = guardChecks(
+    [...tasks.values()].filter(({ state, landing }) => state === 'landed' || landing !== null),
+  );
   const { checks, hold = [] } = run.spec;
   const screening = { checks, commands: guards.map(({ command }) => command), claims: [], hold };
   return {
@@ -84,8 +123,9 @@ export function testsToLand(
 }
 
 /**
- * Returns the queued attempt with a new assessment if it passes the reproduction only now, and otherwise null. That happens once
- * its dependencies may be installed, on a newer tip, or after a correction of the reproduction.
+ * Returns the queued attempt with a new assessment if it passes the reproduction only now, and
+ * otherwise null. That happens once its dependencies may be installed, on a newer tip, or after a
+ * correction of the reproduction.
  */
 export function newlyPassing(
   run: work.RunRecord,
@@ -94,15 +134,29 @@ export function newlyPassing(
 ): work.AttemptRecord | null {
   const attempt = queuedAttempt(task);
   const { assessment } = attempt;
-  const passes = (known: work.Measurements | undefined): boolean => known?.reproduction?.status === 'passes';
-  if (assessment === undefined || measured === undefined || !passes(measured) || passes(assessment.measured)) return null;
+  const passes = (known: work.Measurements | undefined): boolean =>
+    known?.reproduction?.status === 'passes';
+  if (
+    assessment === undefined ||
+    measured === undefined ||
+    !passes(measured) ||
+    passes(assessment.measured)
+  ) {
+    return null;
+  }
   const passing = { ...assessment, measured, verifiedBy };
-  return { ...attempt, assessment: { ...passing, label: assessedLabel(attempt, passing, allowedKinds(run, task.spec)) } };
+  return {
+    ...attempt,
+    assessment: {
+      ...passing,
+      label: assessedLabel(attempt, passing, allowedKinds(run, task.spec)),
+    },
+  };
 }
 
 /**
- * Returns why a checked change should be checked again without the reproduction's files, or null. It passed the checks without
- * them, and its agent can do nothing about their faults.
+ * Returns why a checked change should be checked again without the reproduction's files, or null.
+ * It passed the checks without them, and its agent can do nothing about their faults.
  */
 export function whyNotWithReproduction(run: work.RunRecord, task: QueuedTask): string | null {
   const { addedTests, violations } = task.landing;
@@ -113,8 +167,9 @@ export function whyNotWithReproduction(run: work.RunRecord, task: QueuedTask): s
 }
 
 /**
- * Completes what the landing queue's check found about an assessed change. It adds the assessment's measurements if the check did
- * not repeat them, and the reasons to hold the change for its evidence.
+ * Completes what the landing queue's check found about an assessed change. It adds the assessment's
+ * measurements if the check did not repeat them, and the reasons to hold the change for its
+ * evidence.
  */
 export function withAssessment(run: work.RunRecord, task: QueuedTask, found: Found): Found {
   const entry = task.landing;
@@ -126,7 +181,10 @@ export function withAssessment(run: work.RunRecord, task: QueuedTask, found: Fou
   const verifiedBy = found.verifiedBy ?? (isReused ? assessment?.verifiedBy : undefined) ?? [];
   let measured = isReused ? assessment?.measured : withMissingReproduction(found.measured, task);
   if (measured?.reproduction?.status === 'passes' && withoutReproduction !== undefined) {
-    measured = { ...measured, reproduction: { ...measured.reproduction, detail: withoutReproduction } };
+    measured = {
+      ...measured,
+      reproduction: { ...measured.reproduction, detail: withoutReproduction },
+    };
   }
   if (measured?.reproduction?.status === 'passes' && entry.addedTests?.renamed !== undefined) {
     const { renamed } = entry.addedTests;
@@ -134,14 +192,26 @@ export function withAssessment(run: work.RunRecord, task: QueuedTask, found: Fou
     measured = { ...measured, reproduction: { ...measured.reproduction, paths, renamed } };
   }
   if (measured?.reproduction?.status === 'passes' && found.omitsTests === true) {
-    measured = { ...measured, reproduction: { ...measured.reproduction, notRunByChecks: measured.reproduction.paths } };
+    measured = {
+      ...measured,
+      reproduction: { ...measured.reproduction, notRunByChecks: measured.reproduction.paths },
+    };
   }
   const review = [...(entry.addedTests?.review ?? []), ...(found.review ?? [])];
-  const complete = { ...found, review, verifiedBy, ...(measured === undefined ? {} : { measured }) };
+  const complete = {
+    ...found,
+    review,
+    verifiedBy,
+    ...(measured === undefined ? {} : { measured }),
+  };
   const completion = completionEvidence(attempt, complete, allowedKinds(run, task.spec));
   // The resolution of a merge only has to keep the label with which the work was accepted.
   const { label = 'unverified' } = task.spec.continues ?? {};
-  const keepsLabel = isResolution && (label === 'unverified' || label === completion.evidence?.label);
-  const shortfalls = shortfallReasons(keepsLabel ? undefined : run.spec.evidence?.require, completion);
+  const keepsLabel =
+    isResolution && (label === 'unverified' || label === completion.evidence?.label);
+  const shortfalls = shortfallReasons(
+    keepsLabel ? undefined : run.spec.evidence?.require,
+    completion,
+  );
   return { ...complete, review: [...shortfalls, ...review] };
 }

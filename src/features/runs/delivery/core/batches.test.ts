@@ -10,7 +10,8 @@ const link = (risk: number, change: Partial<BatchEntry> = {}): BatchEntry => ({
   alone: false,
   ...change,
 });
-const links = (n: number, risk: number): BatchEntry[] => Array.from({ length: n }, () => link(risk));
+const links = (n: number, risk: number): BatchEntry[] =>
+  Array.from({ length: n }, () => link(risk));
 
 describe('the size of a landing batch', () => {
   it('is 1 for an unknown agent, about 4 at a 10 % failure rate, 12 at 5 % and at most 32', () => {
@@ -25,7 +26,13 @@ describe('the size of a landing batch', () => {
     expect(nextCheck([])).toBeNull();
     expect(nextCheck(links(3, 0.05))).toBe(2);
     expect(nextCheck([...links(2, 0.05), link(0.05, { stage: 'composing' })])).toBeNull();
-    expect(nextCheck([...links(2, 0.05), link(0.05, { stage: 'conflicted' }), link(0.05, { stage: 'waiting' })])).toBe(1);
+    expect(
+      nextCheck([
+        ...links(2, 0.05),
+        link(0.05, { stage: 'conflicted' }),
+        link(0.05, { stage: 'waiting' }),
+      ]),
+    ).toBe(1);
   });
 
   it('is 1 for a change that needs its own verdict', () => {
@@ -55,7 +62,9 @@ it('bisecting the landing queue finds the first bad change, checks nothing twice
     const landed: number[] = [];
     let checks = 0;
     while (chain.length > 0) {
-      const at = nextCheck(chain.map(({ red }) => link(risk, { red, stage: red ? 'checked' : 'composed' })));
+      const at = nextCheck(
+        chain.map(({ red }) => link(risk, { red, stage: red ? 'checked' : 'composed' })),
+      );
       if (at === null) {
         expect(chain[0]).toMatchObject({ red: true, is: true });
         chain = chain.slice(1).map((one) => ({ ...one, red: false }));
@@ -63,18 +72,25 @@ it('bisecting the landing queue finds the first bad change, checks nothing twice
       }
       expect(chain[at]!.red).toBe(false);
       checks += 1;
-      if (chain.slice(0, at + 1).some(({ is }) => is)) chain = chain.map((one, i) => (i === at ? { ...one, red: true } : one));
-      else landed.push(...chain.splice(0, at + 1).map(({ id }) => id));
+      if (chain.slice(0, at + 1).some(({ is }) => is)) {
+        chain = chain.map((one, i) => (i === at ? { ...one, red: true } : one));
+      } else {
+        landed.push(...chain.splice(0, at + 1).map(({ id }) => id));
+      }
     }
     expect(landed).toEqual(bad.flatMap((is, i) => (is ? [] : [i])));
     return checks;
   };
   fc.assert(
-    fc.property(fc.array(fc.boolean(), { maxLength: 60 }), fc.double({ min: 0.01, max: 0.9, noNaN: true }), (bad, risk) => {
-      const reds = bad.filter(Boolean).length;
-      // Each bad one costs its batch and a search in it; the good ones at most one check each.
-      expect(run(bad, risk)).toBeLessThanOrEqual(bad.length - reds + reds * 7);
-    }),
+    fc.property(
+      fc.array(fc.boolean(), { maxLength: 60 }),
+      fc.double({ min: 0.01, max: 0.9, noNaN: true }),
+      (bad, risk) => {
+        const reds = bad.filter(Boolean).length;
+        // Each bad one costs its batch and a search in it; the good ones at most one check each.
+        expect(run(bad, risk)).toBeLessThanOrEqual(bad.length - reds + reds * 7);
+      },
+    ),
   );
 });
 

@@ -1,7 +1,8 @@
 /**
- * Chooses which commit of the landing queue to check next. The queue is a chain of commits, so checking one of them covers all
- * before it too. If the check passes, they land together as a batch. If it fails, the first bad change is found by bisection. The
- * batch size depends on how often the agents' changes were rejected in this run. These functions keep no state and return
+ * Chooses which commit of the landing queue to check next. The queue is a chain of commits, so
+ * checking one of them covers all before it too. If the check passes, they land together as a
+ * batch. If it fails, the first bad change is found by bisection. The batch size depends on how
+ * often the agents' changes were rejected in this run. These functions keep no state and return
  * indexes.
  *
  *   a b c d e f    check f: fails     [a b c d e f]   one of them is bad
@@ -10,28 +11,45 @@
  */
 import type { work } from '../../contracts/index.ts';
 
-/** The minimum probability that a whole batch passes. Below it, finding the bad change costs as many checks as batching saves. */
+/**
+ * The minimum probability that a whole batch passes. Below it, finding the bad change costs as many
+ * checks as batching saves.
+ */
 const BATCH_PASS_PROBABILITY_MIN = 0.55;
-/** Larger batches gain little even at a 1% failure rate: 0.12 checks per change, against 0.14 at half this size. */
+/**
+ * Larger batches gain little even at a 1% failure rate: 0.12 checks per change, against 0.14 at
+ * half this size.
+ */
 const BATCH_MAX = 32;
 /**
- * The minimum risk assumed for an agent without history in this run. It is high enough that two such changes never share a batch.
+ * The minimum risk assumed for an agent without history in this run. It is high enough that two
+ * such changes never share a batch.
  */
 const RISK_UNKNOWN = 1 / 3;
-/** An agent's own rejection rate is smoothed with the run's overall rate, which counts as this many additional changes. */
+/**
+ * An agent's own rejection rate is smoothed with the run's overall rate, which counts as this many
+ * additional changes.
+ */
 const RUN_WEIGHT = 2;
 
 /** Checks that mostly wait use at most a third of a core. */
 const WAITING_CHECKS_PER_SLOT = 3;
 
 /** How many changes may be checked at once. */
-export function checkSlots({ checksMax, checksAdapt }: work.Limits, baseline: work.BaselineResult | null): number {
-  return checksAdapt === true && baseline?.mostlyWaits === true ? WAITING_CHECKS_PER_SLOT * checksMax : checksMax;
+export function checkSlots(
+  { checksMax, checksAdapt }: work.Limits,
+  baseline: work.BaselineResult | null,
+): number {
+  return checksAdapt === true && baseline?.mostlyWaits === true
+    ? WAITING_CHECKS_PER_SLOT * checksMax
+    : checksMax;
 }
 
 /** The facts about one queue entry that batching needs. */
 export interface BatchEntry {
-  /** A `composed` entry has been applied on top of the one before it, and is ready to be checked. */
+  /**
+   * A `composed` entry has been applied on top of the one before it, and is ready to be checked.
+   */
   readonly stage: work.LandingEntry['stage'];
   /** True if the entry was checked and cannot land. */
   readonly red: boolean;
@@ -42,18 +60,22 @@ export interface BatchEntry {
 }
 
 /**
- * Returns a function that estimates the probability that an agent's change is rejected. The estimate is the mean of a Beta
- * posterior over the changes of this run that have landed or were rejected by a check.
+ * Returns a function that estimates the probability that an agent's change is rejected. The
+ * estimate is the mean of a Beta posterior over the changes of this run that have landed or were
+ * rejected by a check.
  */
-export function rejectionRiskEstimator(tasks: Iterable<work.TaskRecord>): (agent: string) => number {
+export function rejectionRiskEstimator(
+  tasks: Iterable<work.TaskRecord>,
+): (agent: string) => number {
   const byAgent = new Map<string, { decided: number; refused: number }>();
   const run = { decided: 0, refused: 0 };
   for (const { attempts, landing } of tasks) {
     for (const { agent, fence, outcome, vet } of attempts) {
-      // Count only changes that passed the quick checks (`vet`) and were rejected later. A change that screening or a goal's
-      // judge rejected never entered the queue.
+      // Count only changes that passed the quick checks (`vet`) and were rejected later. A change
+      // that screening or a goal's judge rejected never entered the queue.
       const refused = outcome === 'refused' && vet !== null && vet.violations.length === 0;
-      const landed = outcome === 'landed' || (landing?.stage === 'landing' && landing.fence === fence);
+      const landed =
+        outcome === 'landed' || (landing?.stage === 'landing' && landing.fence === fence);
       if (!landed && !refused) continue;
       const own = byAgent.get(agent) ?? { decided: 0, refused: 0 };
       byAgent.set(agent, own);
@@ -73,9 +95,9 @@ export function rejectionRiskEstimator(tasks: Iterable<work.TaskRecord>): (agent
 }
 
 /**
- * Returns the index of the next entry to check, in addition to those already being checked, or null if there is none for now. The
- * chain is split into parts: each `alone` entry is one part, and so is each stretch of entries between them. The parts land in
- * order but can be checked concurrently.
+ * Returns the index of the next entry to check, in addition to those already being checked, or null
+ * if there is none for now. The chain is split into parts: each `alone` entry is one part, and so
+ * is each stretch of entries between them. The parts land in order but can be checked concurrently.
  */
 export function nextCheck(chain: readonly BatchEntry[]): number | null {
   for (let start = 0; start < chain.length;) {
@@ -86,7 +108,8 @@ export function nextCheck(chain: readonly BatchEntry[]): number | null {
     const undecided = part.slice(passed);
     const at = nextInPart(undecided);
     if (at !== null) return start + passed + at;
-    // This part has a change that will leave the queue, so the later parts will be rebuilt and are not worth checking.
+    // This part has a change that will leave the queue, so the later parts will be rebuilt and are
+    // not worth checking.
     if (undecided.some((entry) => entry.red || entry.stage === 'conflicted')) return null;
     start = end;
   }
@@ -94,8 +117,8 @@ export function nextCheck(chain: readonly BatchEntry[]): number | null {
 }
 
 /**
- * Chooses the next entry within one part. After a failed check it bisects the entries before the failure, and otherwise it
- * chooses the end of the next batch.
+ * Chooses the next entry within one part. After a failed check it bisects the entries before the
+ * failure, and otherwise it chooses the end of the next batch.
  */
 function nextInPart(chain: readonly BatchEntry[]): number | null {
   const failedAt = chain.findIndex((entry) => entry.red);
@@ -105,11 +128,15 @@ function nextInPart(chain: readonly BatchEntry[]): number | null {
     const checking = chain.findIndex((entry, i) => i >= start && entry.stage === 'checking');
     if (checking < 0) {
       const end = batchEnd(chain, start);
-      // The batch is whatever is queued now. Wait for its last entry to be composed, but not for more changes to arrive.
+      // The batch is whatever is queued now. Wait for its last entry to be composed, but not for
+      // more changes to arrive.
       return end !== null && chain[end]!.stage === 'composed' ? end : null;
     }
-    // A batch is already being checked. If it is likely to fail, start bisecting it now. Otherwise move on to the next batch.
-    const passProbability = chain.slice(start, checking + 1).reduce((chance, { risk }) => chance * (1 - risk), 1);
+    // A batch is already being checked. If it is likely to fail, start bisecting it now. Otherwise
+    // move on to the next batch.
+    const passProbability = chain
+      .slice(start, checking + 1)
+      .reduce((chance, { risk }) => chance * (1 - risk), 1);
     const half = bisect(chain, start, checking);
     if (half !== null && passProbability < 0.5) return half;
     if (checking + 1 >= chain.length || chain[checking + 1]!.stage === 'conflicted') return half;
@@ -128,17 +155,24 @@ function bisect(chain: readonly BatchEntry[], start: number, end: number): numbe
   const middle = start + ((end - start - 1) >> 1);
   const { stage } = chain[middle]!;
   if (stage === 'composed') return middle;
-  return stage === 'checking' ? (bisect(chain, middle + 1, end) ?? bisect(chain, start, middle)) : null;
+  return stage === 'checking'
+    ? (bisect(chain, middle + 1, end) ?? bisect(chain, start, middle))
+    : null;
 }
 
-/** Returns the index of the last entry of the batch that begins at `start`, or null if the batch would be empty. */
+/**
+ * Returns the index of the last entry of the batch that begins at `start`, or null if the batch
+ * would be empty.
+ */
 function batchEnd(chain: readonly BatchEntry[], start: number): number | null {
   let passProbability = 1;
   let end: number | null = null;
   for (let i = start; i < chain.length && i < start + BATCH_MAX; i++) {
     const { stage, risk } = chain[i]!;
     passProbability *= 1 - risk;
-    if (stage === 'conflicted' || (end !== null && passProbability < BATCH_PASS_PROBABILITY_MIN)) break;
+    if (stage === 'conflicted' || (end !== null && passProbability < BATCH_PASS_PROBABILITY_MIN)) {
+      break;
+    }
     end = i;
   }
   return end;

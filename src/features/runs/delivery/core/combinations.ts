@@ -1,7 +1,17 @@
-/** Decides whether two changes that were combined in one file both still work, from the results of their tests. */
+/**
+ * Decides whether two changes that were combined in one file both still work, from the results of
+ * their tests.
+ */
 import type { work } from '../../contracts/index.ts';
 import { testCounts } from '../../verdict/core/landing-rule.ts';
-import { baseName, isCiFile, isCode, isDocument, isManifest, isTestData } from '../../verdict/core/screening/file-roles.ts';
+import {
+  baseName,
+  isCiFile,
+  isCode,
+  isDocument,
+  isManifest,
+  isTestData,
+} from '../../verdict/core/screening/file-roles.ts';
 import { pairTests } from '../../verdict/core/test-names.ts';
 
 /** One check's verdicts on the common base, on each side alone, and on their combination. */
@@ -17,17 +27,23 @@ export interface LostTests {
 
 /** Whether the file is read only by people, so that the checks suffice for a combination. */
 export function isProse(path: string): boolean {
-  return (isDocument(path) || /^(?:NEWS|HISTORY|CONTRIBUTORS|THANKS|TODO)$/.test(baseName(path))) && !isTestData(path);
+  return (
+    (isDocument(path) || /^(?:NEWS|HISTORY|CONTRIBUTORS|THANKS|TODO)$/.test(baseName(path))) &&
+    !isTestData(path)
+  );
 }
 
-/** Whether the file is source or a test. No test need read any other file, so none would notice a key that it has twice. */
+/**
+ * Whether the file is source or a test. No test need read any other file, so none would notice a
+ * key that it has twice.
+ */
 export function isJudgedByTests(path: string): boolean {
   return isCode(path) && !isTestData(path) && !isManifest(path) && !isCiFile(path);
 }
 
 /**
- * Returns null if the runner reports neither names nor counts. If both sides added a test of one name, the result must report
- * two: otherwise one shadows the other, as in Python.
+ * Returns null if the runner reports neither names nor counts. If both sides added a test of one
+ * name, the result must report two: otherwise one shadows the other, as in Python.
  */
 export function findLostTests({ base, own, other, result }: SideVerdicts): LostTests | null {
   if (result.tests === null) {
@@ -38,13 +54,21 @@ export function findLostTests({ base, own, other, result }: SideVerdicts): LostT
   }
 
   const lostBy = (side: work.CheckVerdict): string[] => {
-    const gained = new Set(pairTests(base.tests, side.tests).map(({ before, after }) => before?.state !== 'pass' && after?.name));
+    const gained = new Set(
+      pairTests(base.tests, side.tests).map(
+        ({ before, after }) => before?.state !== 'pass' && after?.name,
+      ),
+    );
     return pairTests(side.tests, result.tests).flatMap(({ before, after }) =>
-      before?.state === 'pass' && gained.has(before.name) && after?.state !== 'pass' ? before.name : [],
+      before?.state === 'pass' && gained.has(before.name) && after?.state !== 'pass'
+        ? before.name
+        : [],
     );
   };
   const added = pairTests(addedTests(base, own), addedTests(other, result));
-  const shadowed = added.flatMap(({ before, after }) => (before !== null && after === null ? before.name : []));
+  const shadowed = added.flatMap(({ before, after }) =>
+    before !== null && after === null ? before.name : [],
+  );
   return {
     own: [...new Set([...lostBy(own), ...shadowed])],
     other: lostBy(other),
@@ -55,6 +79,8 @@ export function findLostTests({ base, own, other, result }: SideVerdicts): LostT
 function addedTests(from: work.CheckVerdict, to: work.CheckVerdict): work.CheckVerdict['tests'] {
   const pairs = pairTests(from.tests, to.tests);
   return Object.fromEntries(
-    pairs.flatMap(({ before, after }) => (before === null && after?.state === 'pass' ? [[after.name, 'pass']] : [])),
+    pairs.flatMap(({ before, after }) =>
+      before === null && after?.state === 'pass' ? [[after.name, 'pass']] : [],
+    ),
   );
 }

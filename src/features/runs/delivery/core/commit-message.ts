@@ -1,6 +1,6 @@
 /**
- * Builds the message of a landed commit: the task's title and text, followed by `Skein-*` trailers that let crash recovery,
- * people and tools identify the commit.
+ * Builds the message of a landed commit: the task's title and text, followed by `Skein-*` trailers
+ * that let crash recovery, people and tools identify the commit.
  */
 import type { work } from '../../contracts/index.ts';
 import { completionText, requirementsLeftText } from '../../contracts/completion.ts';
@@ -21,24 +21,29 @@ const PLACEHOLDERS = ['title', 'text', 'id', 'run', 'agent'] as const;
 export interface CommitFacts {
   readonly run: Pick<work.RunSpec, 'run' | 'commitMessage' | 'conventionalCommits'>;
   readonly task: Pick<work.TaskSpec, 'id' | 'title' | 'text' | 'isFollowUp' | 'identity'>;
-  readonly attempt: Pick<work.AttemptRecord, 'fence' | 'agent' | 'approval' | 'editedBy' | 'automatic'>;
+  readonly attempt: Pick<
+    work.AttemptRecord,
+    'fence' | 'agent' | 'approval' | 'editedBy' | 'automatic'
+  >;
   readonly merge?: work.MergeRequest | undefined;
 }
 
-type BodyFacts = Omit<CommitFacts, 'attempt'> & { readonly attempt: Pick<work.AttemptRecord, 'agent' | 'editedBy'> };
+type BodyFacts = Omit<CommitFacts, 'attempt'> & {
+  readonly attempt: Pick<work.AttemptRecord, 'agent' | 'editedBy'>;
+};
 type Values = Readonly<Record<string, string>>;
 type CheckStatus = Pick<work.VerdictSummary, 'check' | 'status'>;
 
 /**
- * The check results of a commit. They are known only after the commit was created, so a copy of it lands, with the results in its
- * message. The fields of `Completion` are the evidence that the task is done, such as the tests that fail without the change
- * (`verifiedBy`).
+ * The check results of a commit. They are known only after the commit was created, so a copy of it
+ * lands, with the results in its message. The fields of `Completion` are the evidence that the task
+ * is done, such as the tests that fail without the change (`verifiedBy`).
  */
 export interface CommitVerdict extends Completion {
   readonly verdicts: readonly CheckStatus[];
   /**
-   * Queued commits can be checked together, by checking only the last one. This is the number of later commits that the checked
-   * tree includes. 0 means that this commit's own tree was checked.
+   * Queued commits can be checked together, by checking only the last one. This is the number of
+   * later commits that the checked tree includes. 0 means that this commit's own tree was checked.
    */
   readonly later: number;
   /** The review reasons that `allow:` or a person's approval covered. */
@@ -52,7 +57,9 @@ export function commitMessage(facts: CommitFacts, verdict?: CommitVerdict): stri
     `Skein-Task: ${oneLine(task.id)} ${attempt.fence}`,
     `Skein-Agent: ${oneLine(attempt.agent)}`,
     ...(attempt.editedBy === undefined ? [] : [`Skein-Edited-By: ${oneLine(attempt.editedBy)}`]),
-    ...(merge === undefined ? [] : [`Skein-Merge: ${merge.commit}${attempt.automatic === true ? ' (no agent ran)' : ''}`]),
+    ...(merge === undefined
+      ? []
+      : [`Skein-Merge: ${merge.commit}${attempt.automatic === true ? ' (no agent ran)' : ''}`]),
     ...(verdict === undefined ? [] : verdictTrailers(verdict, attempt.approval?.by)),
   ];
   const identity = task.identity === undefined ? '' : `${IDENTITY_TRAILER}: ${task.identity}\n`;
@@ -63,17 +70,28 @@ export function commitMessage(facts: CommitFacts, verdict?: CommitVerdict): stri
 export function commitBody({ run, task, attempt, merge }: BodyFacts): string {
   const isFollowUp = task.isFollowUp === true && merge === undefined;
   const written = task.text.trim();
-  const text = merge !== undefined || isFollowUp || written === task.title.trim() ? '' : shortened(written, BODY_MAX);
+  const text =
+    merge !== undefined || isFollowUp || written === task.title.trim()
+      ? ''
+      : shortened(written, BODY_MAX);
   const values = { text, id: oneLine(task.id), run: run.run, agent: oneLine(attempt.agent) };
   const template = run.commitMessage?.trim() ?? '{title}\n\n{text}';
 
-  // A suffix leaves intact the prefixes that commit hooks look for, such as `fix:` or a ticket's key.
+  // A suffix leaves intact the prefixes that commit hooks look for, such as `fix:` or a ticket's
+  // key.
   const followUp = attempt.editedBy === undefined ? ' (address feedback)' : ' (manual edit)';
   const suffix = isFollowUp ? followUp : '';
   const plain = oneLine(task.title);
-  const title = run.conventionalCommits === true ? conventionalTitle(plain, subjectPrefix(template, values)) : plain;
-  const room = run.commitMessage === undefined || isFollowUp ? SUBJECT_MAX : titleRoom(template, values);
-  const body = fill(template, { ...values, title: shortened(title, room - suffix.length) + suffix }).trim();
+  const title =
+    run.conventionalCommits === true
+      ? conventionalTitle(plain, subjectPrefix(template, values))
+      : plain;
+  const room =
+    run.commitMessage === undefined || isFollowUp ? SUBJECT_MAX : titleRoom(template, values);
+  const body = fill(template, {
+    ...values,
+    title: shortened(title, room - suffix.length) + suffix,
+  }).trim();
   return sanitizeBody(body === '' ? plain : body);
 }
 
@@ -81,20 +99,31 @@ export function commitBody({ run, task, attempt, merge }: BodyFacts): string {
 export function wrapBody(body: string): string {
   const [subject, ...lines] = body.split('\n');
   // Wrapping may put `Skein-` at the start of a line, and defusing that takes one more column.
-  return lines.length === 0 ? body : `${subject}\n${defuseTrailers(wrapLines(lines.join('\n'), LINE_MAX - 1))}`;
+  return lines.length === 0
+    ? body
+    : `${subject}\n${defuseTrailers(wrapLines(lines.join('\n'), LINE_MAX - 1))}`;
 }
 
 /**
- * Replaces what stands above the trailers of a task's commit. `template` is like `commit-message`. Long trailers are
- * shortened too, because they may be what a hook objects to.
+ * Replaces what stands above the trailers of a task's commit. `template` is like `commit-message`.
+ * Long trailers are shortened too, because they may be what a hook objects to.
  */
-export function reworded(message: string, template: string, { run, task, merge }: Omit<BodyFacts, 'attempt'>): string {
+export function reworded(
+  message: string,
+  template: string,
+  { run, task, merge }: Omit<BodyFacts, 'attempt'>,
+): string {
   const trailers = message.slice(message.lastIndexOf('\nSkein-Run: ') + 1);
   const agent = /^Skein-Agent: (.*)$/m.exec(trailers)?.[1] ?? '';
   const editedBy = /^Skein-Edited-By: (.*)$/m.exec(trailers)?.[1];
-  const isConventional = run.conventionalCommits === true || isTypePrefix(subjectPrefix(template.trim(), {}));
+  const isConventional =
+    run.conventionalCommits === true || isTypePrefix(subjectPrefix(template.trim(), {}));
   const body = commitBody({
-    run: { run: run.run, commitMessage: template, ...(isConventional && { conventionalCommits: true }) },
+    run: {
+      run: run.run,
+      commitMessage: template,
+      ...(isConventional && { conventionalCommits: true }),
+    },
     task,
     attempt: { agent, ...(editedBy !== undefined && { editedBy }) },
     merge,
@@ -103,13 +132,15 @@ export function reworded(message: string, template: string, { run, task, merge }
 }
 
 /**
- * Formats the value of the `Skein-Verdict` trailer, such as `red (lint), green (npm test) when it landed`. `later` is
- * `CommitVerdict.later`.
+ * Formats the value of the `Skein-Verdict` trailer, such as
+ * `red (lint), green (npm test) when it landed`. `later` is `CommitVerdict.later`.
  */
 export function verdictText(verdicts: readonly CheckStatus[], later = 0): string {
   if (verdicts.length === 0) return 'no checks';
   const parts = (['red', 'timed-out', 'unavailable', 'green'] as const).flatMap((status) => {
-    const names = verdicts.filter((verdict) => verdict.status === status).map(({ check }) => oneLine(check));
+    const names = verdicts
+      .filter((verdict) => verdict.status === status)
+      .map(({ check }) => oneLine(check));
     return names.length === 0 ? [] : [`${status} (${formatList(names, 20)})`];
   });
   if (later === 0) return `${parts.join(', ')} when it landed`;
@@ -118,13 +149,18 @@ export function verdictText(verdicts: readonly CheckStatus[], later = 0): string
 
 /** Returns what is wrong with a `commit-message` template, or null if it is valid. */
 export function templateProblem(template: string): string | null {
-  const unknown = [...template.matchAll(/\{(\w+)\}/g)].find(([, name]) => !PLACEHOLDERS.some((known) => known === name));
-  return unknown === undefined ? null : `${unknown[0]} is not one of ${PLACEHOLDERS.map((name) => `{${name}}`).join(', ')}`;
+  const unknown = [...template.matchAll(/\{(\w+)\}/g)].find(
+    ([, name]) => !PLACEHOLDERS.some((known) => known === name),
+  );
+  return unknown === undefined
+    ? null
+    : `${unknown[0]} is not one of ${PLACEHOLDERS.map((name) => `{${name}}`).join(', ')}`;
 }
 
 /**
- * Keeps text from users and agents from forging a trailer. A line that starts with `Skein-`, directly or indented as in a squash,
- * gets one more space. An identity counts at any indentation, and a hosting service may rewrap lines, so its key is altered.
+ * Keeps text from users and agents from forging a trailer. A line that starts with `Skein-`,
+ * directly or indented as in a squash, gets one more space. An identity counts at any indentation,
+ * and a hosting service may rewrap lines, so its key is altered.
  */
 export function defuseTrailers(text: string): string {
   return text.replace(/(skein)-(identity:)/gi, '$1 $2').replace(/^((?: {4})?skein-)/gim, ' $1');
@@ -139,7 +175,9 @@ export function verdictTrailer(verdicts: readonly CheckStatus[], later: number):
 }
 
 function fill(template: string, values: Values): string {
-  return template.replaceAll(/\{(\w+)\}/g, (whole, name: string) => (Object.hasOwn(values, name) ? values[name]! : whole));
+  return template.replaceAll(/\{(\w+)\}/g, (whole, name: string) =>
+    Object.hasOwn(values, name) ? values[name]! : whole,
+  );
 }
 
 /** What the template puts before the title. */
@@ -147,7 +185,10 @@ function subjectPrefix(template: string, values: Values): string {
   return fill(template.split('{title}', 1)[0]!, values);
 }
 
-/** The length that the template's subject leaves for the title. Further down, a title is wrapped instead. */
+/**
+ * The length that the template's subject leaves for the title. Further down, a title is wrapped
+ * instead.
+ */
 function titleRoom(template: string, values: Values): number {
   const subject = template.split('\n', 1)[0]!;
   if (!subject.includes('{title}')) return Infinity;
@@ -165,12 +206,16 @@ function verdictTrailers(
     verdictTrailer(verdicts, later),
     completionTrailer(completionText(verdicts, verifiedBy, newTests, evidence)),
     ...(left === '' ? [] : [`Skein-Requirements: ${left}`]),
-    ...(approver === undefined && kinds === '' ? [] : [`Skein-Review: ${review}${kinds === '' ? '' : ` (${kinds})`}`]),
+    ...(approver === undefined && kinds === ''
+      ? []
+      : [`Skein-Review: ${review}${kinds === '' ? '' : ` (${kinds})`}`]),
   ];
 }
 
 function formatList(names: readonly string[], max: number): string {
-  return names.length <= max ? names.join(', ') : `${names.slice(0, max).join(', ')} and ${names.length - max} more`;
+  return names.length <= max
+    ? names.join(', ')
+    : `${names.slice(0, max).join(', ')} and ${names.length - max} more`;
 }
 
 function oneLine(text: string): string {

@@ -1,14 +1,22 @@
 /**
- * The rules for a task whose change conflicts with the tip. It keeps its change in `task.conflict`, and its agent resolves the
- * conflict on the new tip. Meanwhile the task locks all of its files, so that it cannot lose again.
+ * The rules for a task whose change conflicts with the tip. It keeps its change in `task.conflict`,
+ * and its agent resolves the conflict on the new tip. Meanwhile the task locks all of its files, so
+ * that it cannot lose again.
  *
- * Locks are derived from the records and are never stored. A conflicted task has them only while it makes progress, so a wait for
- * a person, a limit or a provider releases them, and a crash cannot leave one behind.
+ * Locks are derived from the records and are never stored. A conflicted task has them only while it
+ * makes progress, so a wait for a person, a limit or a provider releases them, and a crash cannot
+ * leave one behind.
  */
 import type { work } from '../../contracts/index.ts';
 import { taskRivals } from '../../agents/core/rivals.ts';
 import { replyCount, usableReproduction } from '../../agents/core/turns.ts';
-import { combinedFiles, isBusy, isQueued, isWaitingForTurn, queuedAttempt } from '../../core/records.ts';
+import {
+  combinedFiles,
+  isBusy,
+  isQueued,
+  isWaitingForTurn,
+  queuedAttempt,
+} from '../../core/records.ts';
 import type { QueuedTask } from '../../core/task-states.ts';
 import { isProse } from './combinations.ts';
 import { conflictInstructions, isPick, leftUnresolved } from './merges.ts';
@@ -25,8 +33,9 @@ export const FAILS_ON_TIP =
 const NAMES_MAX = 5;
 
 /**
- * Starts the record of a conflict of this attempt's change. `rejection` is null if the change was not finished. A change that
- * fails only on the tip locks every file, because nothing shows which of them it depends on.
+ * Starts the record of a conflict of this attempt's change. `rejection` is null if the change was
+ * not finished. A change that fails only on the tip locks every file, because nothing shows which
+ * of them it depends on.
  */
 export function newConflict(
   tasks: Tasks,
@@ -46,15 +55,22 @@ export function newConflict(
     fence,
     change,
     paths: own && [...new Set([...files, ...own])],
-    ...(rejection !== null && { finished: { ...finished, rejection, ...(hasFailed && { hasFailed }) } }),
+    ...(rejection !== null && {
+      finished: { ...finished, rejection, ...(hasFailed && { hasFailed }) },
+    }),
     ...(approved && { approved }),
     ...(task.conflict?.restarts && { restarts: true }),
   };
 }
 
-/** The conflicted tasks that will land on the run's branch, in the order in which they get their files. */
+/**
+ * The conflicted tasks that will land on the run's branch, in the order in which they get their
+ * files.
+ */
 export function conflictedTasks(tasks: Tasks): ConflictedTask[] {
-  const all = [...tasks.values()].filter((task): task is ConflictedTask => task.conflict !== undefined && !isPick(task));
+  const all = [...tasks.values()].filter(
+    (task): task is ConflictedTask => task.conflict !== undefined && !isPick(task),
+  );
   return all.toSorted((a, b) => a.conflict.order - b.conflict.order);
 }
 
@@ -62,42 +78,81 @@ export function hasLocks(task: work.TaskRecord): boolean {
   return task.landing !== null || (isBusy(task) && !isWaitingForTurn(task));
 }
 
-/** Returns the one of `holders` that keeps this queued change from landing. Among holders, the earlier conflict goes first. */
-export function findLockHolder(holders: readonly ConflictedTask[], task: QueuedTask): ConflictedTask | undefined {
+/**
+ * Returns the one of `holders` that keeps this queued change from landing. Among holders, the
+ * earlier conflict goes first.
+ */
+export function findLockHolder(
+  holders: readonly ConflictedTask[],
+  task: QueuedTask,
+): ConflictedTask | undefined {
   if (holders.length === 0 || isPick(task) || task.state === 'landing') return undefined;
   const paths = changedPaths(task, queuedAttempt(task));
-  return holders.find(({ conflict }) => conflict.order < (task.conflict?.order ?? Infinity) && overlap(conflict.paths, paths));
-}
-
-/**
- * Returns the task for which a conflicted one must wait before it takes its files: one that has locked any of them, is landing
- * on them, or is among those `ahead` of it in the wait.
- */
-export function findBlocker(tasks: Tasks, task: ConflictedTask, ahead: readonly ConflictedTask[]): work.TaskRecord | undefined {
-  const { paths } = task.conflict;
-  const holders = conflictedTasks(tasks).filter((other) => other.spec.id !== task.spec.id && hasLocks(other));
-  const isLandingOnThem = (other: work.TaskRecord): boolean =>
-    isQueued(other) && other.state === 'landing' && overlap(paths, changedPaths(other, queuedAttempt(other)));
-  return (
-    [...holders, ...ahead].find(({ conflict }) => overlap(paths, conflict.paths)) ?? [...tasks.values()].find(isLandingOnThem)
+  return holders.find(
+    ({ conflict }) =>
+      conflict.order < (task.conflict?.order ?? Infinity) && overlap(conflict.paths, paths),
   );
 }
 
-/** Whether the agent can be given conflict markers. A recording and a goal's programs only ever make their one change. */
-export function canResolve({ spec: { agents } }: work.RunRecord, { spec, conflict }: work.TaskRecord, agent: string): boolean {
-  const competes = spec.judge.length > 0 || taskRivals(agents, spec).length > 0;
-  return !competes && conflict?.restarts !== true && agents.find(({ name }) => name === agent)?.kind !== 'recorded';
+/**
+ * Returns the task for which a conflicted one must wait before it takes its files: one that has
+ * locked any of them, is landing on them, or is among those `ahead` of it in the wait.
+ */
+export function findBlocker(
+  tasks: Tasks,
+  task: ConflictedTask,
+  ahead: readonly ConflictedTask[],
+): work.TaskRecord | undefined {
+  const { paths } = task.conflict;
+  const holders = conflictedTasks(tasks).filter(
+    (other) => other.spec.id !== task.spec.id && hasLocks(other),
+  );
+  const isLandingOnThem = (other: work.TaskRecord): boolean =>
+    isQueued(other) &&
+    other.state === 'landing' &&
+    overlap(paths, changedPaths(other, queuedAttempt(other)));
+  return (
+    [...holders, ...ahead].find(({ conflict }) => overlap(paths, conflict.paths)) ??
+    [...tasks.values()].find(isLandingOnThem)
+  );
 }
 
 /**
- * Whether the attempt shows that its command is a script, such as a codemod, which does not act on conflicts. A command that
- * takes the prompt and then fails has shown nothing of the kind.
+ * Whether the agent can be given conflict markers. A recording and a goal's programs only ever make
+ * their one change.
  */
-export function ignoresConflicts({ spec }: work.RunRecord, attempt: work.AttemptRecord, taken: work.TakeResult): boolean {
+export function canResolve(
+  { spec: { agents } }: work.RunRecord,
+  { spec, conflict }: work.TaskRecord,
+  agent: string,
+): boolean {
+  const competes = spec.judge.length > 0 || taskRivals(agents, spec).length > 0;
+  return (
+    !competes &&
+    conflict?.restarts !== true &&
+    agents.find(({ name }) => name === agent)?.kind !== 'recorded'
+  );
+}
+
+/**
+ * Whether the attempt shows that its command is a script, such as a codemod, which does not act on
+ * conflicts. A command that takes the prompt and then fails has shown nothing of the kind.
+ */
+export function ignoresConflicts(
+  { spec }: work.RunRecord,
+  attempt: work.AttemptRecord,
+  taken: work.TakeResult,
+): boolean {
   const agent = spec.agents.find(({ name }) => name === attempt.agent);
-  if (agent?.kind !== 'shell' || attempt.resolves === undefined || attempt.violations.length > 0) return false;
-  if (agent.argv.some((argument) => argument.includes('{prompt}'))) return taken.isUnresolved === true && attempt.failure === '';
-  return taken.isUnresolved === true || taken.violations.some(({ rule }) => rule === 'conflict-markers');
+  if (agent?.kind !== 'shell' || attempt.resolves === undefined || attempt.violations.length > 0) {
+    return false;
+  }
+  if (agent.argv.some((argument) => argument.includes('{prompt}'))) {
+    return taken.isUnresolved === true && attempt.failure === '';
+  }
+  return (
+    taken.isUnresolved === true || taken.violations.some(({ rule }) => rule === 'conflict-markers')
+  );
 }
 
 /** The settings with which the task's earlier change is put in a workspace. */
@@ -117,7 +172,10 @@ export function combinedField(
   return { combined, ...(spec.evidence?.depth !== 'off' && { readsCoverage: true }) };
 }
 
-/** Returns the change whose tests must be seen to pass on a queued commit, if that combines code or resolves a conflict. */
+/**
+ * Returns the change whose tests must be seen to pass on a queued commit, if that combines code or
+ * resolves a conflict.
+ */
 export function sidesToCheck(run: work.RunRecord, task: QueuedTask): work.CheckedSides | undefined {
   const { base, change, baseline = run.baseline!.blob, resolves } = queuedAttempt(task);
   const combined = combinedFiles(task).filter((path) => !isProse(path));
@@ -132,17 +190,24 @@ export function sidesToCheck(run: work.RunRecord, task: QueuedTask): work.Checke
   const { conflict } = task;
   if (resolves === undefined || conflict?.finished?.replies !== replyCount(task)) return undefined;
   const { finished } = conflict;
-  return { base: finished.base, change: conflict.change, ...(finished.baseline && { baseline: finished.baseline }), combined };
+  return {
+    base: finished.base,
+    change: conflict.change,
+    ...(finished.baseline && { baseline: finished.baseline }),
+    combined,
+  };
 }
 
-/** Whether a failure of this queued change may be due to the work that has landed since its base. */
+/**
+ * Whether a failure of this queued change may be due to the work that has landed since its base.
+ */
 export function mayPassAlone(task: QueuedTask): boolean {
   return task.merge === undefined && task.landing.onto !== task.landing.base;
 }
 
 /**
- * Returns why the change at the head of the queue is in conflict although it applies, or null if nothing shows that so far. A
- * change that also fails on its own base is in no conflict.
+ * Returns why the change at the head of the queue is in conflict although it applies, or null if
+ * nothing shows that so far. A change that also fails on its own base is in no conflict.
  */
 export function whyConflicted(tasks: Tasks, task: QueuedTask): string | null {
   const entry = task.landing;
@@ -150,7 +215,9 @@ export function whyConflicted(tasks: Tasks, task: QueuedTask): string | null {
   const alone = entry.stage === 'checked' ? entry.found?.alone : undefined;
   if (alone?.passes === false) return null;
   // If only its reproduction fails, the change is checked again without it.
-  if (alone?.passes && (files.length > 0 || entry.addedTests === undefined)) return `${FAILS_ON_TIP}\n${entry.failure}`;
+  if (alone?.passes && (files.length > 0 || entry.addedTests === undefined)) {
+    return `${FAILS_ON_TIP}\n${entry.failure}`;
+  }
 
   const hasCode = !files.every(isProse);
   const isUntouchedMerge = hasCode && queuedAttempt(task).automatic === true;
@@ -161,8 +228,11 @@ export function whyConflicted(tasks: Tasks, task: QueuedTask): string | null {
   if (!hasCode || task.merge !== undefined) return null;
 
   const { untested, verifiedBy = [], failsWithout = false } = entry.found ?? {};
-  const isUnverified = isChecked && untested === undefined && verifiedBy.length === 0 && !failsWithout;
-  const areOthersVerified = (entry.otherTasks ?? []).every((id) => isVerifiedByChecks(tasks.get(id ?? '')));
+  const isUnverified =
+    isChecked && untested === undefined && verifiedBy.length === 0 && !failsWithout;
+  const areOthersVerified = (entry.otherTasks ?? []).every((id) =>
+    isVerifiedByChecks(tasks.get(id ?? '')),
+  );
   return isUnverified || !areOthersVerified ? UNVERIFIED_COMBINATION : null;
 }
 
@@ -178,7 +248,9 @@ export function resolutionText(task: work.TaskRecord): string | null {
       ? `Your files have your earlier work on this task, which you continue. The work of others, commit ${base}, is now merged into your files.`
       : `This task is already done, in commit ${conflict.change}: do not do it again. The work of others, commit ${base}, is now merged into your files.`,
     ...(isPick(task)
-      ? ['Other tasks that it was built on may have been left out on purpose. Do not bring their work back.']
+      ? [
+          'Other tasks that it was built on may have been left out on purpose. Do not bring their work back.',
+        ]
       : []),
     ...conflictInstructions({
       files,
@@ -192,10 +264,18 @@ export function resolutionText(task: work.TaskRecord): string | null {
 }
 
 /** For example "conflict with cart in src/index.js". */
-export function describeConflict({ files, filesTotal, with: tasks }: NonNullable<work.AttemptRecord['conflict']>): string {
+export function describeConflict({
+  files,
+  filesTotal,
+  with: tasks,
+}: NonNullable<work.AttemptRecord['conflict']>): string {
   const list = (names: readonly string[], total: number): string =>
-    names.slice(0, NAMES_MAX).join(', ') + (total > NAMES_MAX ? ` and ${total - NAMES_MAX} more` : '');
-  const place = filesTotal === 0 ? ': the checks fail only on the newer commit' : ` in ${list(files, filesTotal)}`;
+    names.slice(0, NAMES_MAX).join(', ') +
+    (total > NAMES_MAX ? ` and ${total - NAMES_MAX} more` : '');
+  const place =
+    filesTotal === 0
+      ? ': the checks fail only on the newer commit'
+      : ` in ${list(files, filesTotal)}`;
   return `conflict${tasks.length === 0 ? '' : ` with ${list(tasks, tasks.length)}`}${place}`;
 }
 
@@ -203,7 +283,9 @@ export function describeConflict({ files, filesTotal, with: tasks }: NonNullable
 function isVerifiedByChecks(task: work.TaskRecord | undefined): boolean {
   const reproduction = task?.evidence?.reproduction;
   const unseen = reproduction?.detail || reproduction?.notRunByChecks ? reproduction.tests : [];
-  return task?.failsWithout === true || (task?.verifiedBy ?? []).some((test) => !unseen.includes(test));
+  return (
+    task?.failsWithout === true || (task?.verifiedBy ?? []).some((test) => !unseen.includes(test))
+  );
 }
 
 /** Null stands for all paths: a merge, or a change with more files than its record lists. */

@@ -1,11 +1,12 @@
 /**
- * Queries over the landing queue, in which each change is applied on top of the one before it and checked before it lands. These
- * functions determine which check results are still valid and what may land now, and build the payloads of checks and landings.
+ * Queries over the landing queue, in which each change is applied on top of the one before it and
+ * checked before it lands. These functions determine which check results are still valid and what
+ * may land now, and build the payloads of checks and landings.
  *
- * The "tip" is the head of the run's branch. A batch is a prefix of the queue that is covered by one check of its last commit. In
- * a task's queue entry (`task.landing`), `onto` is the commit that the change is applied on, `commit` is the result ('' until
- * then), and `found` holds what its check reported besides violations. A task's `mends` names a failing check that it must
- * improve.
+ * The "tip" is the head of the run's branch. A batch is a prefix of the queue that is covered by
+ * one check of its last commit. In a task's queue entry (`task.landing`), `onto` is the commit that
+ * the change is applied on, `commit` is the result ('' until then), and `found` holds what its
+ * check reported besides violations. A task's `mends` names a failing check that it must improve.
  */
 import type { work } from '../../contracts/index.ts';
 import { truncate } from '../../../../core/kernel/truncate.ts';
@@ -19,20 +20,30 @@ import { commitMessage } from './commit-message.ts';
 import { completionEvidence, taskEvidence } from '../../verdict/core/completion.ts';
 import { hasCommit, queuedAttempt } from '../../core/records.ts';
 import type { QueuedTask } from '../../core/task-states.ts';
-import { allowedKinds, mayInstallOnline, pendingReasons, allReviewReasons } from '../../verdict/core/review.ts';
+import {
+  allowedKinds,
+  mayInstallOnline,
+  pendingReasons,
+  allReviewReasons,
+} from '../../verdict/core/review.ts';
 import { isMigration } from '../../verdict/core/screening/file-roles.ts';
 import { checksToImprove, currentTipBaseline } from '../../verdict/core/tip-baseline.ts';
 
-/** How much of a task's text is searched for the names of tests and items. It is bounded because payloads are stored as records. */
+/**
+ * How much of a task's text is searched for the names of tests and items. It is bounded because
+ * payloads are stored as records.
+ */
 const TASK_TEXT_CHARS_MAX = 16 * 1024;
 
 /** The tasks that have a landing entry, in queue order. */
 type Queue = readonly QueuedTask[];
 
 /**
- * Whether a change must be checked on its own instead of in a batch. In a batch, one change could undo what another repaired, and
- * a newly passing test or a review reason could not be attributed to one change. So a change is checked alone if:
- * - the run assesses it or it is a follow-up, so that its label counts, or a reviewer wrote tests for it;
+ * Whether a change must be checked on its own instead of in a batch. In a batch, one change could
+ * undo what another repaired, and a newly passing test or a review reason could not be attributed
+ * to one change. So a change is checked alone if:
+ * - the run assesses it or it is a follow-up, so that its label counts, or a reviewer wrote tests
+ *   for it;
  * - it alters checks, has review reasons or an approval, or is a merge;
  * - it combines code with another change's, resolves a conflict, or may have a migration;
  * - regenerating its derived files failed or needs review;
@@ -42,20 +53,36 @@ type Queue = readonly QueuedTask[];
 export function mustCheckAlone(run: work.RunRecord, task: QueuedTask): boolean {
   const { review = [], approval, files, filesTotal, reviewWithTests } = queuedAttempt(task);
   if (isAssessed(run, task) || (task.spec.continues ?? reviewWithTests) !== undefined) return true;
-  if (altersChecks(task) || review.length > 0 || approval !== undefined || task.merge !== undefined) return true;
-  if (sidesToCheck(run, task) !== undefined || files.some(({ path }) => isMigration(path))) return true;
+  if (
+    altersChecks(task) ||
+    review.length > 0 ||
+    approval !== undefined ||
+    task.merge !== undefined
+  ) {
+    return true;
+  }
+  if (sidesToCheck(run, task) !== undefined || files.some(({ path }) => isMigration(path))) {
+    return true;
+  }
   // The record does not list all files of a large change.
   if (filesTotal > files.length) return true;
   // Only its own check shows what a change does to the pictures.
-  if (task.spec.given && run.baseline?.verdicts.some(({ takesPictures }) => takesPictures)) return true;
+  if (task.spec.given && run.baseline?.verdicts.some(({ takesPictures }) => takesPictures)) {
+    return true;
+  }
   const { regeneration } = task.landing;
   if (regeneration?.failed !== undefined || regeneration?.review !== undefined) return true;
   if (task.suspects !== undefined || checksToImprove(run, task.spec).length > 0) return true;
-  return task.spec.checks.length > 0 || task.spec.mends !== null || currentTipBaseline(run).failing.length > 0;
+  return (
+    task.spec.checks.length > 0 ||
+    task.spec.mends !== null ||
+    currentTipBaseline(run).failing.length > 0
+  );
 }
 
 /**
- * Whether the agent's diff, or the files added to it when it was composed, change a test, a check's script or configuration, or dependencies.
+ * Whether the agent's diff, or the files added to it when it was composed, change a test, a check's
+ * script or configuration, or dependencies.
  */
 export function altersChecks(task: QueuedTask): boolean {
   const entry = task.landing;
@@ -67,8 +94,12 @@ export function altersChecks(task: QueuedTask): boolean {
 }
 
 /** Returns the review reasons of a queued change that neither `allow:` nor an approval covers. */
-export function pendingReviewReasons(run: work.RunRecord, task: QueuedTask): readonly work.ReviewReason[] {
-  // A merge is compared with the incoming commit, so it does not share the task's allowance for a check that was unusable.
+export function pendingReviewReasons(
+  run: work.RunRecord,
+  task: QueuedTask,
+): readonly work.ReviewReason[] {
+  // A merge is compared with the incoming commit, so it does not share the task's allowance for a
+  // check that was unusable.
   const { spec, merge } = task;
   const judged =
     merge === undefined || spec.allow === undefined
@@ -77,7 +108,10 @@ export function pendingReviewReasons(run: work.RunRecord, task: QueuedTask): rea
   return pendingReasons(run, judged, queuedAttempt(task), task.landing.found);
 }
 
-/** Returns all review reasons of a queued change. Once the change may land, all of them have been accepted. */
+/**
+ * Returns all review reasons of a queued change. Once the change may land, all of them have been
+ * accepted.
+ */
 export function acceptedReviewReasons(task: QueuedTask): readonly work.ReviewReason[] {
   return allReviewReasons(queuedAttempt(task), task.landing.found);
 }
@@ -85,25 +119,40 @@ export function acceptedReviewReasons(task: QueuedTask): readonly work.ReviewRea
 /** Whether the change was checked and cannot land, because it broke a rule or needs review. */
 export function isBlockedByCheck(run: work.RunRecord, task: QueuedTask): boolean {
   const { stage, violations } = task.landing;
-  return stage === 'checked' && (violations.length > 0 || pendingReviewReasons(run, task).length > 0);
+  return (
+    stage === 'checked' && (violations.length > 0 || pendingReviewReasons(run, task).length > 0)
+  );
 }
 
 /**
  * Whether a check result is out of date, which happens in two ways:
  * - The baseline that it was compared with (`against`) is no longer the tip's.
- * - It ran before the changes ahead of it could download their dependencies (`early`), which left the change `untested`, and
- * those changes have now landed.
+ * - It ran before the changes ahead of it could download their dependencies (`early`), which left
+ *   the change `untested`, and those changes have now landed.
  */
-export function isStale(run: work.RunRecord, { against, early, found, onto }: work.LandingEntry): boolean {
-  return against !== currentTipBaseline(run).blob.sha256 || (early === true && found?.untested !== undefined && onto === run.tip);
+export function isStale(
+  run: work.RunRecord,
+  { against, early, found, onto }: work.LandingEntry,
+): boolean {
+  return (
+    against !== currentTipBaseline(run).blob.sha256 ||
+    (early === true && found?.untested !== undefined && onto === run.tip)
+  );
 }
 
-/** Whether a change before `task` in the queue may add dependencies. Only that change's own check may download them. */
+/**
+ * Whether a change before `task` in the queue may add dependencies. Only that change's own check
+ * may download them.
+ */
 export function waitsForInstall(queue: Queue, task: QueuedTask): boolean {
   return queue.slice(0, queue.indexOf(task)).some(altersChecks);
 }
 
-export function toBatchEntry(run: work.RunRecord, task: QueuedTask, risk: (agent: string) => number): BatchEntry {
+export function toBatchEntry(
+  run: work.RunRecord,
+  task: QueuedTask,
+  risk: (agent: string) => number,
+): BatchEntry {
   const entry = task.landing;
   return {
     stage: entry.stage,
@@ -114,8 +163,8 @@ export function toBatchEntry(run: work.RunRecord, task: QueuedTask, risk: (agent
 }
 
 /**
- * Returns the last task of the longest prefix of the queue that may land now, or null. The task's check has passed, and the
- * commits up to it form an unbroken chain from the tip.
+ * Returns the last task of the longest prefix of the queue that may land now, or null. The task's
+ * check has passed, and the commits up to it form an unbroken chain from the tip.
  */
 export function lastLandable(run: work.RunRecord, queue: Queue): QueuedTask | null {
   let landable: QueuedTask | null = null;
@@ -123,7 +172,14 @@ export function lastLandable(run: work.RunRecord, queue: Queue): QueuedTask | nu
   for (const [at, task] of queue.entries()) {
     const { stage, onto: parentCommit, commit } = task.landing;
     const alone = mustCheckAlone(run, task);
-    if (!hasCommit(task.landing) || parentCommit !== onto || stage === 'landing' || (alone && at > 0)) break;
+    if (
+      !hasCommit(task.landing) ||
+      parentCommit !== onto ||
+      stage === 'landing' ||
+      (alone && at > 0)
+    ) {
+      break;
+    }
     if (stage === 'checked' && !isBlockedByCheck(run, task)) landable = task;
     if (alone) break;
     onto = commit;
@@ -132,8 +188,9 @@ export function lastLandable(run: work.RunRecord, queue: Queue): QueuedTask | nu
 }
 
 /**
- * Builds the payload that checks `task`. The checked tree includes the landed tasks and all changes before it in the queue. A
- * merge is compared with the results of the incoming commit instead of the tip's. `single` is set if the change is checked alone.
+ * Builds the payload that checks `task`. The checked tree includes the landed tasks and all changes
+ * before it in the queue. A merge is compared with the results of the incoming commit instead of
+ * the tip's. `single` is set if the change is checked alone.
  */
 export function checkPayload(
   run: work.RunRecord,
@@ -147,26 +204,39 @@ export function checkPayload(
   const { blob, unusable, failing } = merged?.baseline ?? currentTipBaseline(run);
 
   const { given, title, text } = task.spec;
-  // The text of a user-written (`given`) task may name failing tests to fix, or an item that an edited test now expects.
+  // The text of a user-written (`given`) task may name failing tests to fix, or an item that an
+  // edited test now expects.
   const isTextNeeded = given && (failing.length > 0 || altersChecks(task));
-  const asked = isTextNeeded ? { asked: { title, text: truncate(text, TASK_TEXT_CHARS_MAX, '') } } : {};
+  const asked = isTextNeeded
+    ? { asked: { title, text: truncate(text, TASK_TEXT_CHARS_MAX, '') } }
+    : {};
 
-  const earlier = [...tasks.filter(({ state }) => state === 'landed'), ...queue.slice(0, queue.indexOf(task))];
-  // The check uses claims only to exempt claimed files from review. A task that a person added to a live run (`addedBy`) gets no
-  // such exemption.
+  const earlier = [
+    ...tasks.filter(({ state }) => state === 'landed'),
+    ...queue.slice(0, queue.indexOf(task)),
+  ];
+  // The check uses claims only to exempt claimed files from review. A task that a person added to a
+  // live run (`addedBy`) gets no such exemption.
   const claims = task.addedBy === undefined ? task.spec.claims : [];
-  const guards = guardChecks(isPick(task) ? [] : earlier).filter(({ command }) => !task.spec.checks.includes(command));
+  const guards = guardChecks(isPick(task) ? [] : earlier).filter(
+    ({ command }) => !task.spec.checks.includes(command),
+  );
 
   // An assessment still holds if the change is applied on the commit at which it was made.
   const attempt = queuedAttempt(task);
   const measured = attempt.assessment?.measured;
-  const isMeasured = measured !== undefined && entry.onto === entry.base && !isOutdated(task, attempt);
+  const isMeasured =
+    measured !== undefined && entry.onto === entry.base && !isOutdated(task, attempt);
 
   const isPlainMerge =
-    task.merge !== undefined && (attempt.automatic === true || task.spec.continues === undefined || isPick(task));
+    task.merge !== undefined &&
+    (attempt.automatic === true || task.spec.continues === undefined || isPick(task));
   const sides = sidesToCheck(run, task);
   const isFirst = queue.find(({ landing }) => landing.stage !== 'landing') === task;
-  const added = entry.addedTests === undefined || usableReproduction(task)!.command === null ? undefined : measured?.reproduction;
+  const added =
+    entry.addedTests === undefined || usableReproduction(task)!.command === null
+      ? undefined
+      : measured?.reproduction;
 
   return {
     run: spec.run,
@@ -185,42 +255,75 @@ export function checkPayload(
     sandbox: spec.sandbox,
     guards,
     ...(sides && { sides }),
-    // An unusable check is one that gave no comparable result in the baseline. It holds changes for review only in a run with
-    // user-written (`given`) tasks, because other runs are unattended.
-    ...(tasks.some((each) => each.spec.given) ? { unusable: unusable.map(({ check }) => check) } : {}),
+    // An unusable check is one that gave no comparable result in the baseline. It holds changes for
+    // review only in a run with user-written (`given`) tasks, because other runs are unattended.
+    ...(tasks.some((each) => each.spec.given)
+      ? { unusable: unusable.map(({ check }) => check) }
+      : {}),
     installOnline: installsOnline(run, tasks, queue, task),
     ...(mustCheckAlone(run, task)
-      ? { single: { parent: merged?.base ?? entry.onto, claims, altersChecks: altersChecks(task), ...asked } }
+      ? {
+          single: {
+            parent: merged?.base ?? entry.onto,
+            claims,
+            altersChecks: altersChecks(task),
+            ...asked,
+          },
+        }
       : isFirst && { parent: entry.onto }),
     ...(task.suspects && { suspects: task.suspects }),
     ...(added === undefined ? {} : { addedTests: asCommitted(added, entry.addedTests?.renamed) }),
     ...supersedesField(task),
-    ...(isPlainMerge || isMeasured ? {} : { evidence: evidenceRequest(run, task, merged?.base ?? entry.onto) }),
+    ...(isPlainMerge || isMeasured
+      ? {}
+      : { evidence: evidenceRequest(run, task, merged?.base ?? entry.onto) }),
   };
 }
 
 /** `parent` is the commit that the task's change is applied on. */
-export function evidenceRequest(run: work.RunRecord, task: work.TaskRecord, parent: string): work.EvidenceRequest {
+export function evidenceRequest(
+  run: work.RunRecord,
+  task: work.TaskRecord,
+  parent: string,
+): work.EvidenceRequest {
   // A resolved merge is measured as thoroughly as the work whose evidence it replaces.
   const { merge: _merge, ...asChange } = task;
   const earlier = task.spec.continues;
   const depth = run.spec.evidence?.depth ?? (isAssessed(run, asChange) ? 'full' : 'quick');
   const reproduction = usableReproduction(task);
-  return { parent, depth, ...(reproduction === undefined ? {} : { reproduction }), ...(earlier && { earlier }) };
+  return {
+    parent,
+    depth,
+    ...(reproduction === undefined ? {} : { reproduction }),
+    ...(earlier && { earlier }),
+  };
 }
 
 /** Whether the dependencies of the tree that includes `task` may be fetched from the network. */
-export function installsOnline(run: work.RunRecord, tasks: readonly work.TaskRecord[], queue: Queue, task: QueuedTask): boolean {
+export function installsOnline(
+  run: work.RunRecord,
+  tasks: readonly work.TaskRecord[],
+  queue: Queue,
+  task: QueuedTask,
+): boolean {
   const attempt = queuedAttempt(task);
-  // If a landed task was permitted to download its dependencies, later changes need that permission too. They inherit it unless
-  // they might add dependencies of their own.
-  const permitted = mayInstallOnline(run, task.spec, attempt) || (!altersChecks(task) && tipInstallsOnline(tasks));
+  // If a landed task was permitted to download its dependencies, later changes need that permission
+  // too. They inherit it unless they might add dependencies of their own.
+  const permitted =
+    mayInstallOnline(run, task.spec, attempt) || (!altersChecks(task) && tipInstallsOnline(tasks));
   return mayInstallOnline(run, null) || (permitted && !waitsForInstall(queue, task));
 }
 
-/** Returns the task-specific checks of these tasks, without duplicates. As "guards" they must keep passing for later changes. */
-export function guardChecks(tasks: readonly work.TaskRecord[]): NonNullable<work.CheckPayload['guards']> {
-  const owners = new Map(tasks.flatMap(({ spec }) => spec.checks.map((command) => [command, spec.id] as const)));
+/**
+ * Returns the task-specific checks of these tasks, without duplicates. As "guards" they must keep
+ * passing for later changes.
+ */
+export function guardChecks(
+  tasks: readonly work.TaskRecord[],
+): NonNullable<work.CheckPayload['guards']> {
+  const owners = new Map(
+    tasks.flatMap(({ spec }) => spec.checks.map((command) => [command, spec.id] as const)),
+  );
   return [...owners].map(([command, task]) => ({ task, command }));
 }
 
@@ -229,7 +332,10 @@ export function tipInstallsOnline(tasks: readonly work.TaskRecord[]): boolean {
   return tasks.some(({ installOnline }) => installOnline === true);
 }
 
-/** Returns the commits of a batch with their final messages. All of them carry the check results of the batch's last commit. */
+/**
+ * Returns the commits of a batch with their final messages. All of them carry the check results of
+ * the batch's last commit.
+ */
 export function batchCommits(run: work.RunRecord, batch: Queue): work.LandPayload['chain'] {
   const { verdicts } = batch.at(-1)!;
   return batch.map((task, at) => {
@@ -238,7 +344,10 @@ export function batchCommits(run: work.RunRecord, batch: Queue): work.LandPayloa
     const evidence =
       later === 0
         ? {
-            ...taskEvidence(task, completionEvidence(queuedAttempt(task), entry.found, allowedKinds(run, task.spec))),
+            ...taskEvidence(
+              task,
+              completionEvidence(queuedAttempt(task), entry.found, allowedKinds(run, task.spec)),
+            ),
             accepted: acceptedReviewReasons(task),
           }
         : NO_EVIDENCE;

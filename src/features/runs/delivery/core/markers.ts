@@ -9,8 +9,9 @@ export function hasLabelledMarkers(text: string, { ours, theirs }: Labels): bool
 }
 
 /**
- * Whether `result` still has a marker of the `given` text. A bare `=======` may also underline a heading, so markers without a
- * label count only if `result` has more of them than the file's own content had.
+ * Whether `result` still has a marker of the `given` text. A bare `=======` may also underline a
+ * heading, so markers without a label count only if `result` has more of them than the file's own
+ * content had.
  */
 export function leavesMarkers(given: string, result: string, labels: Labels): boolean {
   if (hasLabelledMarkers(result, labels)) return true;

@@ -1,14 +1,23 @@
-/** Keeps the lines of a commit message within the length that commit hooks commonly allow. The ledger has what is left out. */
+/**
+ * Keeps the lines of a commit message within the length that commit hooks commonly allow. The
+ * ledger has what is left out.
+ */
 
 /** The limit of `@commitlint/config-conventional` for the subject, the body and the trailers. */
 export const LINE_MAX = 100;
 
 const CHECK_LIST =
   /(?<=^|, |; )(red|timed-out|unavailable|green) \((.*?)\)(?=, (?:timed-out|unavailable|green) \(| when it landed$| together with the next )/g;
-/** The parts of a trailer that state its meaning, and so must survive when the names before them are cut. */
+/**
+ * The parts of a trailer that state its meaning, and so must survive when the names before them are
+ * cut.
+ */
 const ENDING = /(?:; completion not verified)?(?: \(best of \d+\))?$/;
 
-/** Shortens a line such as `Skein-Verdict: ...` if it is too long. A task's id identifies the commit, so it is folded instead. */
+/**
+ * Shortens a line such as `Skein-Verdict: ...` if it is too long. A task's id identifies the
+ * commit, so it is folded instead.
+ */
 export function fitTrailer(line: string): string {
   if (line.length <= LINE_MAX) return line;
   if (line.startsWith('Skein-Task: ')) return fold(line);
@@ -31,13 +40,18 @@ export function shortened(text: string, max: number): string {
 
 /** Drops the names of checks, first of those that passed. */
 function fitVerdict(value: string): string {
-  const withoutGreen = value.replace(CHECK_LIST, (list, status: string) => (status === 'green' ? status : list));
+  const withoutGreen = value.replace(CHECK_LIST, (list, status: string) =>
+    status === 'green' ? status : list,
+  );
   const withoutNames = value.replace(CHECK_LIST, '$1');
   const lines = [withoutGreen, withoutNames].map((text) => `Skein-Verdict: ${text}`);
   return lines.find((line) => line.length <= LINE_MAX) ?? shortened(lines[1]!, LINE_MAX);
 }
 
-/** A backslash ends each line but the last. The next is indented, so that git reads it as part of the same trailer. */
+/**
+ * A backslash ends each line but the last. The next is indented, so that git reads it as part of
+ * the same trailer.
+ */
 function fold(line: string): string {
   if (line.length <= LINE_MAX) return line;
   const first = cut(line, line[LINE_MAX - 1] === ' ' ? LINE_MAX - 2 : LINE_MAX - 1);

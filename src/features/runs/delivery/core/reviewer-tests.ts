@@ -1,6 +1,7 @@
 /**
- * Takes a reviewer's tests through the landing queue. A change's first passing check also tries them. If one fails, the change goes
- * back to its agent once, and is then held. Otherwise, or if it is held, it is composed and checked again with the files that pass.
+ * Takes a reviewer's tests through the landing queue. A change's first passing check also tries
+ * them. If one fails, the change goes back to its agent once, and is then held. Otherwise, or if it
+ * is held, it is composed and checked again with the files that pass.
  */
 import type { work } from '../../contracts/index.ts';
 import { truncate } from '../../../../core/kernel/truncate.ts';
@@ -16,9 +17,18 @@ type Found = NonNullable<work.LandingEntry['found']>;
 
 const REASON_CHARS_MAX = 400;
 
-/** Returns the field that makes `work.check` try the tests, on the commits that the reviewer saw. */
-export function trialField(run: work.RunRecord, task: QueuedTask): Pick<work.CheckPayload, 'reviewerTests'> {
-  const { reviewWithTests: review, reviewerTrial, baseline = run.baseline!.blob } = queuedAttempt(task);
+/**
+ * Returns the field that makes `work.check` try the tests, on the commits that the reviewer saw.
+ */
+export function trialField(
+  run: work.RunRecord,
+  task: QueuedTask,
+): Pick<work.CheckPayload, 'reviewerTests'> {
+  const {
+    reviewWithTests: review,
+    reviewerTrial,
+    baseline = run.baseline!.blob,
+  } = queuedAttempt(task);
   if (review === undefined || reviewerTrial !== undefined) return {};
   const { base, onto, commit, change, regeneration } = task.landing;
   // Only the composed commit has the derived files.
@@ -29,27 +39,46 @@ export function trialField(run: work.RunRecord, task: QueuedTask): Pick<work.Che
   return { reviewerTests: { tests: review.tests, objections: review.shown ?? [], ...commits } };
 }
 
-/** `measured` is from before the reviewer's files join the commit, where they would count as tests of the change's author. */
+/**
+ * `measured` is from before the reviewer's files join the commit, where they would count as tests
+ * of the change's author.
+ */
 export function recordTrial(
   task: QueuedTask,
   reviewerTrial: work.ReviewerTrial,
   measured: work.Measurements | undefined,
 ): QueuedTask {
   const isVerifiedByOthers = measured?.verifiedByAuthor !== true;
-  return withAttempt(task, { ...queuedAttempt(task), reviewerTrial, ...(isVerifiedByOthers && { isVerifiedByOthers }) });
+  return withAttempt(task, {
+    ...queuedAttempt(task),
+    reviewerTrial,
+    ...(isVerifiedByOthers && { isVerifiedByOthers }),
+  });
 }
 
 /** The reviewer's files that belong in the change's commit. */
-export function testsToCommit(run: work.RunRecord, task: QueuedTask): work.Reproduction | undefined {
+export function testsToCommit(
+  run: work.RunRecord,
+  task: QueuedTask,
+): work.Reproduction | undefined {
   const { reviewerTrial: trial } = queuedAttempt(task);
-  return trial?.leftOut !== undefined || task.merge !== undefined || mustSendBack(run, task) ? undefined : trial?.passing;
+  return trial?.leftOut !== undefined || task.merge !== undefined || mustSendBack(run, task)
+    ? undefined
+    : trial?.passing;
 }
 
-/** Returns the attempt without the reviewer's files if those keep a checked change from landing, and otherwise null. */
-export function leaveOutReviewerTests(run: work.RunRecord, task: QueuedTask): work.AttemptRecord | null {
+/**
+ * Returns the attempt without the reviewer's files if those keep a checked change from landing, and
+ * otherwise null.
+ */
+export function leaveOutReviewerTests(
+  run: work.RunRecord,
+  task: QueuedTask,
+): work.AttemptRecord | null {
   const { addedReviewerTests, violations, stage } = task.landing;
   if (addedReviewerTests === undefined || stage !== 'checked') return null;
-  const obstacle = violations[0] ?? addedReviewerTests.review.find(({ kind }) => !isAllowed(run, task.spec, kind));
+  const obstacle =
+    violations[0] ?? addedReviewerTests.review.find(({ kind }) => !isAllowed(run, task.spec, kind));
   if (obstacle === undefined) return null;
 
   const attempt = queuedAttempt(task);
@@ -59,9 +88,17 @@ export function leaveOutReviewerTests(run: work.RunRecord, task: QueuedTask): wo
     '...',
   );
   // The repair passed on its own base, but may not hold on a newer tip.
-  const isInDoubt = attempt.reviewWithTests!.shown !== undefined && violations.some(({ rule }) => rule === 'test-failed');
-  const doubts = isInDoubt ? [{ kind: 'reviewer', detail: `the reviewer's tests pass alone, but ${leftOut}` } as const] : [];
-  return { ...attempt, reviewerTrial: { ...attempt.reviewerTrial!, leftOut }, review: [...(attempt.review ?? []), ...doubts] };
+  const isInDoubt =
+    attempt.reviewWithTests!.shown !== undefined &&
+    violations.some(({ rule }) => rule === 'test-failed');
+  const doubts = isInDoubt
+    ? [{ kind: 'reviewer', detail: `the reviewer's tests pass alone, but ${leftOut}` } as const]
+    : [];
+  return {
+    ...attempt,
+    reviewerTrial: { ...attempt.reviewerTrial!, leftOut },
+    review: [...(attempt.review ?? []), ...doubts],
+  };
 }
 
 /** Adds the outcome of the reviewer's tests to what the check found. */
@@ -69,37 +106,71 @@ export function withReviewerTrial(task: QueuedTask, found: Found): Found {
   const { reviewWithTests: review, reviewerTrial: trial, isVerifiedByOthers } = queuedAttempt(task);
   if (review === undefined || trial === undefined) return found;
   const added = task.landing.addedReviewerTests;
-  const reasons = [...objectionReasons(review, trial), ...(added?.review ?? []), ...(found.review ?? [])];
+  const reasons = [
+    ...objectionReasons(review, trial),
+    ...(added?.review ?? []),
+    ...(found.review ?? []),
+  ];
   if (found.measured === undefined) return { ...found, review: reasons };
 
-  const newest = task.attempts.filter(({ role }) => role === undefined).toSorted((a, b) => b.fence - a.fence)[0]!;
-  const evidence = reviewerEvidence(review, trial, review.shown === undefined ? '' : (newest.explanation ?? newest.said));
-  const committed = added === undefined ? [] : asCommitted({ tests: [], paths: evidence.committed }, added.renamed).paths;
-  const author = isVerifiedByOthers && (found.verifiedBy?.length ?? 0) > 0 && { verifiedByAuthor: false };
-  return { ...found, review: reasons, measured: { ...found.measured, ...author, reviewer: { ...evidence, committed } } };
+  const newest = task.attempts
+    .filter(({ role }) => role === undefined)
+    .toSorted((a, b) => b.fence - a.fence)[0]!;
+  const evidence = reviewerEvidence(
+    review,
+    trial,
+    review.shown === undefined ? '' : (newest.explanation ?? newest.said),
+  );
+  const committed =
+    added === undefined
+      ? []
+      : asCommitted({ tests: [], paths: evidence.committed }, added.renamed).paths;
+  const author = isVerifiedByOthers &&
+    (found.verifiedBy?.length ?? 0) > 0 && { verifiedByAuthor: false };
+  return {
+    ...found,
+    review: reasons,
+    measured: { ...found.measured, ...author, reviewer: { ...evidence, committed } },
+  };
 }
 
-/** Whether the change has a shown objection that its agent may still answer. A person's edits or approval start no agent. */
+/**
+ * Whether the change has a shown objection that its agent may still answer. A person's edits or
+ * approval start no agent.
+ */
 export function mustSendBack({ spec: { limits } }: work.RunRecord, task: QueuedTask): boolean {
   const { reviewerTrial, editedBy, approval } = queuedAttempt(task);
-  if ((reviewerTrial?.failed ?? 0) === 0 || (editedBy ?? approval ?? task.merge) !== undefined) return false;
-  return task.objectedAtReply !== amendmentCount(task) && task.failures + 1 < limits.attemptsMax && task.escalated !== true;
+  if ((reviewerTrial?.failed ?? 0) === 0 || (editedBy ?? approval ?? task.merge) !== undefined) {
+    return false;
+  }
+  return (
+    task.objectedAtReply !== amendmentCount(task) &&
+    task.failures + 1 < limits.attemptsMax &&
+    task.escalated !== true
+  );
 }
 
-/** The change that went back with an objection, while it can still take the place of a worse answer. */
+/**
+ * The change that went back with an objection, while it can still take the place of a worse answer.
+ */
 export function findObjected({ attempts }: work.TaskRecord): work.AttemptRecord | undefined {
   return attempts.find((attempt) => isContender(attempt) && attempt.reviewerTrial !== undefined);
 }
 
 /**
- * The review that already covers the last attempt: its own, or the one whose objection it answers. An answer also keeps the reasons
- * for which the earlier change was incomplete, because its own last message is only about the objection.
+ * The review that already covers the last attempt: its own, or the one whose objection it answers.
+ * An answer also keeps the reasons for which the earlier change was incomplete, because its own
+ * last message is only about the objection.
  */
-export function findStandingReview(task: work.TaskRecord): Pick<work.AttemptRecord, 'reviewWithTests' | 'review'> | undefined {
+export function findStandingReview(
+  task: work.TaskRecord,
+): Pick<work.AttemptRecord, 'reviewWithTests' | 'review'> | undefined {
   const { reviewWithTests, resolves, review = [] } = lastAttempt(task);
   if (reviewWithTests !== undefined) return { reviewWithTests };
   const objected = findObjected(task);
-  if (objected === undefined || (resolves !== undefined && resolves !== objected.resolves)) return undefined;
+  if (objected === undefined || (resolves !== undefined && resolves !== objected.resolves)) {
+    return undefined;
+  }
   const incomplete = (objected.review ?? []).filter(({ kind }) => kind === 'incomplete');
   return { reviewWithTests: objected.reviewWithTests!, review: [...incomplete, ...review] };
 }

@@ -1,6 +1,6 @@
 /**
- * The agent program of the `codemod` goal. It applies the task's ast-grep rules or jscodeshift transform to the task's files
- * only.
+ * The agent program of the `codemod` goal. It applies the task's ast-grep rules or jscodeshift
+ * transform to the task's files only.
  */
 import { readFileSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
@@ -23,7 +23,8 @@ if (failed !== null) {
 
 /** Returns an error message, or null on success. */
 async function apply(job: CodemodJob): Promise<string | null> {
-  // A name that starts with `codemod-` is a copy that the probe saved in the run's `shared` directory.
+  // A name that starts with `codemod-` is a copy that the probe saved in the run's `shared`
+  // directory.
   if (job.kind === 'jscodeshift') {
     return runJscodeshift(
       process.cwd(),
@@ -39,7 +40,9 @@ async function apply(job: CodemodJob): Promise<string | null> {
   for (const path of job.files) {
     let text = await readFile(path, 'utf8');
     for (const rule of file.rules) {
-      if (ruleAppliesTo(rule, path) && job.before[path]?.[rule.id] !== undefined) text = applyFix(api, rule, text);
+      if (ruleAppliesTo(rule, path) && job.before[path]?.[rule.id] !== undefined) {
+        text = applyFix(api, rule, text);
+      }
     }
     await writeFile(path, text);
   }

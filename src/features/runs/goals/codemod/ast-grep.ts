@@ -1,7 +1,8 @@
 /**
- * Reads, matches and applies ast-grep rule files through the optional package `@ast-grep/napi`. Only fixes that are a plain
- * template string are supported, because Skein can apply those exactly as ast-grep would. Rules with other fixes (expanded
- * ranges, several alternatives) are skipped and reported in `notes`.
+ * Reads, matches and applies ast-grep rule files through the optional package `@ast-grep/napi`.
+ * Only fixes that are a plain template string are supported, because Skein can apply those exactly
+ * as ast-grep would. Rules with other fixes (expanded ranges, several alternatives) are skipped and
+ * reported in `notes`.
  */
 import type { NapiConfig, SgNode } from '@ast-grep/napi';
 
@@ -36,15 +37,20 @@ export async function readRules(text: string, id: string | null): Promise<RuleFi
   const rules: Rule[] = [];
   const notes: string[] = [];
   for (const document of yaml.parseAllDocuments(text)) {
-    if (document.errors.length > 0) return { ok: false, why: document.errors[0]!.message.split('\n')[0]! };
+    if (document.errors.length > 0) {
+      return { ok: false, why: document.errors[0]!.message.split('\n')[0]! };
+    }
     const value = document.toJS() as Record<string, unknown> | null;
     if (value === null || typeof value !== 'object' || typeof value.rule !== 'object') continue;
     const name = typeof value.id === 'string' ? value.id : `rule ${rules.length + 1}`;
     if (id !== null && name !== id) continue;
-    const requestedLanguage = typeof value.language === 'string' ? value.language.toLowerCase() : '';
+    const requestedLanguage =
+      typeof value.language === 'string' ? value.language.toLowerCase() : '';
     const language = LANGUAGES[requestedLanguage];
     if (language === undefined) {
-      notes.push(`${name}: language '${requestedLanguage}' is not supported (use JavaScript, TypeScript, Tsx, Css or Html)`);
+      notes.push(
+        `${name}: language '${requestedLanguage}' is not supported (use JavaScript, TypeScript, Tsx, Css or Html)`,
+      );
     } else if (value.fix === undefined) {
       notes.push(`${name}: the rule has no fix to apply`);
     } else if (typeof value.fix !== 'string') {
@@ -60,14 +66,19 @@ export async function readRules(text: string, id: string | null): Promise<RuleFi
           ...(value.constraints === undefined
             ? {}
             : { constraints: value.constraints as NonNullable<NapiConfig['constraints']> }),
-          ...(value.utils === undefined ? {} : { utils: value.utils as NonNullable<NapiConfig['utils']> }),
+          ...(value.utils === undefined
+            ? {}
+            : { utils: value.utils as NonNullable<NapiConfig['utils']> }),
           ...(value.transform === undefined ? {} : { transform: value.transform }),
         },
       });
     }
   }
   if (rules.length === 0 && notes.length === 0) {
-    return { ok: false, why: id === null ? 'the file has no rule' : `the file has no rule named ${id}` };
+    return {
+      ok: false,
+      why: id === null ? 'the file has no rule' : `the file has no rule named ${id}`,
+    };
   }
   return { ok: true, rules, notes };
 }
@@ -83,14 +94,21 @@ export function ruleAppliesTo(rule: Rule, path: string): boolean {
   return LANGUAGES[rule.language]![1].test(path);
 }
 
-/** Returns the 1-based line of each match. Nested matches are omitted, because a fix replaces the outer one. */
+/**
+ * Returns the 1-based line of each match. Nested matches are omitted, because a fix replaces the
+ * outer one.
+ */
 export function matchingLines(api: Api, rule: Rule, text: string): number[] {
-  return outermost(parseSource(api, rule, text).findAll(rule.config)).map((node) => node.range().start.line + 1);
+  return outermost(parseSource(api, rule, text).findAll(rule.config)).map(
+    (node) => node.range().start.line + 1,
+  );
 }
 
 export function applyFix(api: Api, rule: Rule, text: string): string {
   const root = parseSource(api, rule, text);
-  const edits = outermost(root.findAll(rule.config)).map((node) => node.replace(expandFixTemplate(rule.fix, node, text)));
+  const edits = outermost(root.findAll(rule.config)).map((node) =>
+    node.replace(expandFixTemplate(rule.fix, node, text)),
+  );
   return edits.length === 0 ? text : root.commitEdits(edits);
 }
 
@@ -101,25 +119,31 @@ function parseSource(api: Api, rule: Rule, text: string): SgNode {
 function outermost(nodes: readonly SgNode[]): SgNode[] {
   const kept: SgNode[] = [];
   for (const node of nodes.toSorted(
-    (a, b) => a.range().start.index - b.range().start.index || b.range().end.index - a.range().end.index,
+    (a, b) =>
+      a.range().start.index - b.range().start.index || b.range().end.index - a.range().end.index,
   )) {
     if (node.range().start.index >= (kept.at(-1)?.range().end.index ?? 0)) kept.push(node);
   }
   return kept;
 }
 
-/** Expands `$A` and `$$$ARGS` in a fix template, and indents its continuation lines like the match. */
+/**
+ * Expands `$A` and `$$$ARGS` in a fix template, and indents its continuation lines like the match.
+ */
 function expandFixTemplate(fix: string, node: SgNode, text: string): string {
   const { line, column } = node.range().start;
   const indent = /^\s*/.exec(text.split('\n')[line]!.slice(0, column))![0];
   return fix
     .replaceAll('\n', `\n${indent}`)
-    .replaceAll(/\$\$\$([A-Z_][A-Z0-9_]*)|\$([A-Z_][A-Z0-9_]*)/g, (_, many: string | undefined, one: string | undefined) => {
-      if (one !== undefined) return node.getMatch(one)?.text() ?? node.getTransformed(one) ?? '';
-      const nodes = node.getMultipleMatches(many!);
-      if (nodes.length === 0) return '';
-      return textBetween(text, nodes[0]!.range().start, nodes.at(-1)!.range().end);
-    });
+    .replaceAll(
+      /\$\$\$([A-Z_][A-Z0-9_]*)|\$([A-Z_][A-Z0-9_]*)/g,
+      (_, many: string | undefined, one: string | undefined) => {
+        if (one !== undefined) return node.getMatch(one)?.text() ?? node.getTransformed(one) ?? '';
+        const nodes = node.getMultipleMatches(many!);
+        if (nodes.length === 0) return '';
+        return textBetween(text, nodes[0]!.range().start, nodes.at(-1)!.range().end);
+      },
+    );
 }
 
 interface Position {

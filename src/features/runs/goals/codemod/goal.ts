@@ -1,6 +1,6 @@
 /**
- * Defines the goal `--goal codemod <rule>`, where the argument is an ast-grep rule file, one rule in it (`rules.yml#id`) or a
- * jscodeshift transform. It runs only on request.
+ * Defines the goal `--goal codemod <rule>`, where the argument is an ast-grep rule file, one rule
+ * in it (`rules.yml#id`) or a jscodeshift transform. It runs only on request.
  */
 import { access } from 'node:fs/promises';
 import { isAbsolute, join } from 'node:path';
@@ -21,7 +21,8 @@ export const codemod: Goal = {
       return { ...EMPTY_PLAN, notes: ['codemod needs a rule: --goal "codemod rules/x.yml"'] };
     }
     const [path = '', id] = argument.split('#');
-    // An uncommitted rule file is not in the probe's checkout, so pass its absolute path in the user's working tree.
+    // An uncommitted rule file is not in the probe's checkout, so pass its absolute path in the
+    // user's working tree.
     const absolute = isAbsolute(path) ? path : join(repository, path);
     const untracked =
       (await scene.read(path)) === null &&
@@ -40,11 +41,17 @@ export const codemod: Goal = {
           argv: programArgv(import.meta.url, './probe'),
           argument: ruleArgument,
           timeout: PROBE_MS,
-          keeps: false, // do not cache the result, since the rule can change while the tree does not
+          // Do not cache the result, since the rule can change while the tree does not.
+          keeps: false,
         }),
       ],
       agents: [
-        localAgentSpec({ name: 'codemod', argv: programArgv(import.meta.url, './apply'), timeout: AGENT_MS, only: 'codemod' }),
+        localAgentSpec({
+          name: 'codemod',
+          argv: programArgv(import.meta.url, './apply'),
+          timeout: AGENT_MS,
+          only: 'codemod',
+        }),
       ],
     };
   },

@@ -1,4 +1,7 @@
-/** Runs jscodeshift transforms with the repository's own jscodeshift installation, which has the parsers that its code needs. */
+/**
+ * Runs jscodeshift transforms with the repository's own jscodeshift installation, which has the
+ * parsers that its code needs.
+ */
 import { access } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runChild } from '../programs/child.ts';
@@ -6,7 +9,8 @@ import { runChild } from '../programs/child.ts';
 /** Files per invocation, to stay within the system's limit on command line length. */
 const FILES_MAX = 500;
 
-export const JSCODESHIFT_MISSING = 'jscodeshift is not installed: npm install --save-dev jscodeshift';
+export const JSCODESHIFT_MISSING =
+  'jscodeshift is not installed: npm install --save-dev jscodeshift';
 
 /** Transforms the files in place. Returns null on success, or an error message. */
 export async function runJscodeshift(
@@ -28,7 +32,15 @@ export async function runJscodeshift(
     const part = files.slice(n, n + FILES_MAX).map((path) => `./${path}`);
     const parser = part.some((path) => /\.[cm]?tsx?$/.test(path)) ? ['--parser=tsx'] : [];
     const ended = await runChild({
-      command: [bin, '--transform', file, '--run-in-band', '--extensions=js,jsx,ts,tsx,cjs,mjs,cts,mts', ...parser, ...part],
+      command: [
+        bin,
+        '--transform',
+        file,
+        '--run-in-band',
+        '--extensions=js,jsx,ts,tsx,cjs,mjs,cts,mts',
+        ...parser,
+        ...part,
+      ],
       cwd: top,
       top,
       timeoutMs,

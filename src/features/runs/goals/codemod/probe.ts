@@ -1,9 +1,9 @@
 /**
- * The probe program for `--goal codemod <rule>`. It finds where the rule matches, tries the fix in memory or in its private
- * checkout, and creates tasks only for the matches that the fix removes.
+ * The probe program for `--goal codemod <rule>`. It finds where the rule matches, tries the fix in
+ * memory or in its private checkout, and creates tasks only for the matches that the fix removes.
  *
- * `openProbe()` provides the probe's input (`question`), `note` for messages to the user, `read` for files of the checkout, and
- * `left()`, the remaining time in milliseconds.
+ * `openProbe()` provides the probe's input (`question`), `note` for messages to the user, `read`
+ * for files of the checkout, and `left()`, the remaining time in milliseconds.
  */
 import { createHash } from 'node:crypto';
 import { readFile, writeFile } from 'node:fs/promises';
@@ -15,7 +15,14 @@ import { withoutLintIgnored } from '../programs/lint-ignores.ts';
 import { literalClaim, formatCount, openProbe, buildTask } from '../programs/probe.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { CODE } from '../programs/sources.ts';
-import { loadAstGrep, ruleAppliesTo, applyFix, matchingLines, readRules, type Rule } from './ast-grep.ts';
+import {
+  loadAstGrep,
+  ruleAppliesTo,
+  applyFix,
+  matchingLines,
+  readRules,
+  type Rule,
+} from './ast-grep.ts';
 import type { CodemodJob } from './job.ts';
 import { runJscodeshift } from './jscodeshift.ts';
 
@@ -28,7 +35,9 @@ const FINDINGS_MAX = 50;
 /** What the codemod would change in one file. `line` is the first affected line. */
 interface Change {
   readonly path: string;
-  /** For each rule, `was` is the number of matches, and `goes` is how many of them the fix removes. */
+  /**
+   * For each rule, `was` is the number of matches, and `goes` is how many of them the fix removes.
+   */
   readonly gone: Readonly<Record<string, readonly [was: number, goes: number]>>;
   readonly line: number;
 }
@@ -38,12 +47,17 @@ const { question, note, left, read } = probe;
 
 async function main(): Promise<void> {
   const argument = question.argument ?? '';
-  if (argument === '') note('codemod needs a rule: --goal "codemod rules/x.yml", or a jscodeshift transform');
-  else if (/\.(?:[cm]?[jt]s|[jt]sx)$/.test(argument)) await probeJscodeshift(argument);
-  else await probeAstGrep(argument);
+  if (argument === '') {
+    note('codemod needs a rule: --goal "codemod rules/x.yml", or a jscodeshift transform');
+  } else if (/\.(?:[cm]?[jt]s|[jt]sx)$/.test(argument)) {
+    await probeJscodeshift(argument);
+  } else {
+    await probeAstGrep(argument);
+  }
 }
 
-// ---- ast-grep -----------------------------------------------------------------------------------------------------------
+// ---- ast-grep
+// -----------------------------------------------------------------------------------------------------------
 
 async function probeAstGrep(argument: string): Promise<void> {
   const api = await loadAstGrep();
@@ -79,14 +93,15 @@ async function probeAstGrep(argument: string): Promise<void> {
   reportChanges(
     changes,
     { kind: 'ast-grep', file: savedRuleFile },
-    (files) => `npx --package @ast-grep/cli ast-grep scan --rule ${shellWord(found.path)} ${files.map(shellWord).join(' ')}`,
+    (files) =>
+      `npx --package @ast-grep/cli ast-grep scan --rule ${shellWord(found.path)} ${files.map(shellWord).join(' ')}`,
     messages.join(' '),
   );
 }
 
 /**
- * Applies the rules to a file's text in memory, one after another, and counts the matches that each removes. Returns null if none
- * does.
+ * Applies the rules to a file's text in memory, one after another, and counts the matches that each
+ * removes. Returns null if none does.
  */
 function tryRules(
   api: NonNullable<Awaited<ReturnType<typeof loadAstGrep>>>,
@@ -104,7 +119,9 @@ function tryRules(
     const next = applyFix(api, rule, currentText);
     const rest = matchingLines(api, rule, next).length;
     if (rest >= lines.length) {
-      note(`codemod: ${path}:${first}: the fix of ${rule.id} produces code that matches the rule again; skipped`);
+      note(
+        `codemod: ${path}:${first}: the fix of ${rule.id} produces code that matches the rule again; skipped`,
+      );
       continue;
     }
     gone[rule.id] = [lines.length, lines.length - rest];
@@ -120,18 +137,22 @@ interface RuleSource {
   readonly id: string | null;
 }
 
-/** Loads the rule that `argument` names: a file, `file#id`, or an id in one of the rule directories of sgconfig.yml. */
+/**
+ * Loads the rule that `argument` names: a file, `file#id`, or an id in one of the rule directories
+ * of sgconfig.yml.
+ */
 async function loadRuleSource(argument: string): Promise<RuleSource | null> {
   const [path = '', id = null] = argument.split('#');
   const text = await readRuleFile(path);
   if (text !== null) return { path, text, id };
   const config = (await read('sgconfig.yml')) ?? (await read('sgconfig.yaml'));
   if (config === null) return null;
-  const directories = [...config.matchAll(/^\s*-\s*(?:ruleDir:\s*)?['"]?([\w./-]+)['"]?\s*$/gm)].map((match) =>
-    match[1]!.replace(/^\.\//, '').replace(/\/$/, ''),
-  );
+  const directories = [
+    ...config.matchAll(/^\s*-\s*(?:ruleDir:\s*)?['"]?([\w./-]+)['"]?\s*$/gm),
+  ].map((match) => match[1]!.replace(/^\.\//, '').replace(/\/$/, ''));
   for (const file of question.files.filter(
-    (one) => /\.ya?ml$/.test(one) && directories.some((directory) => one.startsWith(`${directory}/`)),
+    (one) =>
+      /\.ya?ml$/.test(one) && directories.some((directory) => one.startsWith(`${directory}/`)),
   )) {
     const rules = (await read(file)) ?? '';
     if (new RegExp(`^id:\\s*['"]?${escapeRegExp(argument)}['"]?\\s*$`, 'm').test(rules)) {
@@ -142,7 +163,9 @@ async function loadRuleSource(argument: string): Promise<RuleSource | null> {
 }
 
 async function readRuleFile(path: string): Promise<string | null> {
-  const bytes = await readFile(isAbsolute(path) ? path : join(question.workspace, path)).catch(() => null);
+  const bytes = await readFile(isAbsolute(path) ? path : join(question.workspace, path)).catch(
+    () => null,
+  );
   return bytes === null ? null : decodeText(bytes, path);
 }
 
@@ -155,11 +178,12 @@ function selectRuleText(rules: readonly Rule[], text: string, id: string | null)
     .join('---\n');
 }
 
-// ---- jscodeshift --------------------------------------------------------------------------------------------------------
+// ---- jscodeshift
+// --------------------------------------------------------------------------------------------------------
 
 /**
- * Runs the transform twice in the probe's checkout. It reports the files that the first run changes, unless the second run
- * changes them again. The files are restored afterwards.
+ * Runs the transform twice in the probe's checkout. It reports the files that the first run
+ * changes, unless the second run changes them again. The files are restored afterwards.
  */
 async function probeJscodeshift(argument: string): Promise<void> {
   const text = await readRuleFile(argument);
@@ -168,13 +192,17 @@ async function probeJscodeshift(argument: string): Promise<void> {
     return;
   }
 
-  // A transform with a relative path is tracked in git. It is used in place, because it may import neighbouring files. One with
-  // an absolute path is untracked, and is copied.
+  // A transform with a relative path is tracked in git. It is used in place, because it may import
+  // neighbouring files. One with an absolute path is untracked, and is copied.
   const transformFile = isAbsolute(argument) ? await saveShared(text, extname(argument)) : argument;
-  const files = question.files.filter((path) => CODE.test(path) && !path.endsWith('.d.ts') && path !== argument);
+  const files = question.files.filter(
+    (path) => CODE.test(path) && !path.endsWith('.d.ts') && path !== argument,
+  );
   const texts = new Map<string, string>();
   for (const path of files) texts.set(path, (await read(path)) ?? '');
-  const transformPath = isAbsolute(argument) ? join(question.shared, transformFile) : join(question.workspace, transformFile);
+  const transformPath = isAbsolute(argument)
+    ? join(question.shared, transformFile)
+    : join(question.workspace, transformFile);
 
   try {
     const failed = await runJscodeshift(question.workspace, transformPath, files, left());
@@ -188,21 +216,30 @@ async function probeJscodeshift(argument: string): Promise<void> {
       const after = (await read(path)) ?? before;
       if (after !== before) afterFirstRun.set(path, after);
     }
-    if (afterFirstRun.size > 0) await runJscodeshift(question.workspace, transformPath, [...afterFirstRun.keys()], left());
+    if (afterFirstRun.size > 0) {
+      await runJscodeshift(question.workspace, transformPath, [...afterFirstRun.keys()], left());
+    }
 
     const changes: Change[] = [];
     for (const [path, after] of afterFirstRun) {
       if ((await read(path)) === after) {
-        changes.push({ path, gone: { [argument]: [1, 1] }, line: firstChange(texts.get(path)!, after) });
+        changes.push({
+          path,
+          gone: { [argument]: [1, 1] },
+          line: firstChange(texts.get(path)!, after),
+        });
       } else {
-        note(`codemod: ${path}: ${argument} is not idempotent (a second run changes the file again); skipped`);
+        note(
+          `codemod: ${path}: ${argument} is not idempotent (a second run changes the file again); skipped`,
+        );
       }
     }
 
     reportChanges(
       changes,
       { kind: 'jscodeshift', file: transformFile },
-      (paths) => `npx jscodeshift --dry --print --transform ${shellWord(argument)} ${paths.map(shellWord).join(' ')}`,
+      (paths) =>
+        `npx jscodeshift --dry --print --transform ${shellWord(argument)} ${paths.map(shellWord).join(' ')}`,
       '',
     );
   } finally {
@@ -216,10 +253,12 @@ function firstChange(before: string, after: string): number {
   return n < 0 ? 1 : n + 1;
 }
 
-// ---- shared ------------------------------------------------------------------------------------------------------------
+// ---- shared
+// ------------------------------------------------------------------------------------------------------------
 
 /**
- * Saves a copy in the run's shared directory and returns its name. The user's file may change or disappear before an agent runs.
+ * Saves a copy in the run's shared directory and returns its name. The user's file may change or
+ * disappear before an agent runs.
  */
 async function saveShared(text: string, extension: string): Promise<string> {
   const name = `codemod-${createHash('sha256').update(text).digest('hex').slice(0, 12)}${extension}`;
@@ -228,7 +267,8 @@ async function saveShared(text: string, extension: string): Promise<string> {
 }
 
 /**
- * Reports the changes as findings, and creates one task per group of files. `show` builds the command that displays the matches.
+ * Reports the changes as findings, and creates one task per group of files. `show` builds the
+ * command that displays the matches.
  */
 function reportChanges(
   changes: readonly Change[],
@@ -244,7 +284,9 @@ function reportChanges(
 
   for (const { path, gone, line } of changes.slice(0, FINDINGS_MAX)) {
     const parts = Object.entries(gone).map(([rule, [, removed]]) =>
-      job.kind === 'ast-grep' ? `${formatCount(removed, 'match', 'matches')} of ${rule}` : `${rule} changes it`,
+      job.kind === 'ast-grep'
+        ? `${formatCount(removed, 'match', 'matches')} of ${rule}`
+        : `${rule} changes it`,
     );
     probe.finding({
       kind: 'codemod',
@@ -256,11 +298,15 @@ function reportChanges(
     });
   }
   if (changes.length > FINDINGS_MAX) {
-    note(`codemod: ${formatCount(changes.length - FINDINGS_MAX, 'more file')} that the rule matches`);
+    note(
+      `codemod: ${formatCount(changes.length - FINDINGS_MAX, 'more file')} that the rule matches`,
+    );
   }
 
   groupIntoTasks(changes, job).forEach((files, n) => {
-    const total = files.flatMap(({ gone }) => Object.values(gone)).reduce((sum, [, removed]) => sum + removed, 0);
+    const total = files
+      .flatMap(({ gone }) => Object.values(gone))
+      .reduce((sum, [, removed]) => sum + removed, 0);
     const paths = files.map(({ path }) => path);
     const where = paths.length === 1 ? paths[0]! : formatCount(paths.length, 'file');
     probe.task(
@@ -287,7 +333,10 @@ function buildJob(files: readonly Change[], job: Pick<CodemodJob, 'kind' | 'file
   };
 }
 
-function groupIntoTasks(changes: readonly Change[], job: Pick<CodemodJob, 'kind' | 'file'>): Change[][] {
+function groupIntoTasks(
+  changes: readonly Change[],
+  job: Pick<CodemodJob, 'kind' | 'file'>,
+): Change[][] {
   const groups: Change[][] = [];
   for (const change of changes) {
     const last = groups.at(-1);

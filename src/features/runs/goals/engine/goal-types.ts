@@ -1,6 +1,7 @@
 /**
- * Goals find work without a task list. A goal names the programs that it adds to a run, and the run starts them like any agent or
- * check: in its sandbox and within its limits. Planning a goal reads the commit and starts nothing.
+ * Goals find work without a task list. A goal names the programs that it adds to a run, and the run
+ * starts them like any agent or check: in its sandbox and within its limits. Planning a goal reads
+ * the commit and starts nothing.
  */
 import type { work } from '../../contracts/index.ts';
 
@@ -20,13 +21,21 @@ export interface Goal {
   readonly description: string;
   /** Whether the goal runs when the user gives neither tasks nor goals. */
   readonly runByDefault: boolean;
-  /** A broader goal that finds all the tasks of this one. If both are requested, only the broader one is planned. */
+  /**
+   * A broader goal that finds all the tasks of this one. If both are requested, only the broader
+   * one is planned.
+   */
   readonly partOf?: Goal;
-  /** Returns the programs to run. A goal that does not apply to the repository returns only `notes`. */
+  /**
+   * Returns the programs to run. A goal that does not apply to the repository returns only `notes`.
+   */
   plan(scene: GoalScene): Promise<GoalPlan>;
 }
 
-/** A goal as its author writes it: the default export of a `--goal` module, or the argument of `defineGoal`. */
+/**
+ * A goal as its author writes it: the default export of a `--goal` module, or the argument of
+ * `defineGoal`.
+ */
 export interface GoalDefinition {
   /** Letters, digits, `.`, `_` and `-`; at most 64 characters. */
   readonly name: string;
@@ -34,7 +43,9 @@ export interface GoalDefinition {
   readonly description: string;
   /** Whether the goal runs when its pack is loaded and no goal is selected. Default: false. */
   readonly runByDefault?: boolean;
-  /** Returns the programs to run. A goal that does not apply to the repository returns only `notes`. */
+  /**
+   * Returns the programs to run. A goal that does not apply to the repository returns only `notes`.
+   */
   plan(scene: GoalScene): GoalPrograms | Promise<GoalPrograms>;
 }
 
@@ -74,13 +85,18 @@ export interface GoalPlan {
   readonly notes: readonly string[];
 }
 
-/** What `GoalDefinition.plan` returns. Timeouts are in milliseconds; `docs/reference/goals.md` lists the defaults. */
+/**
+ * What `GoalDefinition.plan` returns. Timeouts are in milliseconds; `docs/reference/goals.md` lists
+ * the defaults.
+ */
 export interface GoalPrograms {
   /** Programs that inspect the repository and print findings and tasks. */
   readonly probes?: readonly (Pick<work.ProbeSpec, 'argv'> & Partial<work.ProbeSpec>)[];
   /** Programs that work on those tasks. */
   readonly agents?: readonly (Pick<work.AgentSpec, 'name' | 'argv'> & Partial<work.AgentSpec>)[];
-  /** Shell commands that every change of the run must pass, in addition to the repository's checks. */
+  /**
+   * Shell commands that every change of the run must pass, in addition to the repository's checks.
+   */
   readonly checks?: readonly (Pick<work.CheckSpec, 'command'> & Partial<work.CheckSpec>)[];
   /** Long-running helpers, such as a compiler server. */
   readonly services?: readonly work.ServiceSpec[];

@@ -1,18 +1,25 @@
 /**
- * Selects the goals of a run (modules that find work without a task list) and collects the programs that they add to it. It reads
- * the commit and starts nothing.
+ * Selects the goals of a run (modules that find work without a task list) and collects the programs
+ * that they add to it. It reads the commit and starts nothing.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { work } from '../../contracts/index.ts';
 import type { OpenRepository, ReadTree } from '../../workspace/io/index.ts';
-import { findCompiledOutput, isHandWritten, parseLinguistAttributes } from '../../verdict/core/screening/hand-written.ts';
+import {
+  findCompiledOutput,
+  isHandWritten,
+  parseLinguistAttributes,
+} from '../../verdict/core/screening/hand-written.ts';
 import { errorMessage, planFrom } from './goal-definition.ts';
 import type { Goal, GoalPlan, GoalScene } from './goal-types.ts';
 import { refuse } from '../../../../platform/problem.ts';
 import type { Outcome } from '../../../../platform/types.ts';
 import type { RunRequest } from '../../types.ts';
 
-/** Returns the requested goals. If the request has neither goals nor tasks, returns the goals that run by default. */
+/**
+ * Returns the requested goals. If the request has neither goals nor tasks, returns the goals that
+ * run by default.
+ */
 export function wantedGoals(
   request: RunRequest,
   hasTasks: boolean,
@@ -44,7 +51,10 @@ export function wantedGoals(
 
 const EMPTY_PLAN: GoalPlan = { probes: [], agents: [], checks: [], services: [], notes: [] };
 
-/** Calls each goal's `plan` with a description of the commit (the "scene"), and merges the programs that they return. */
+/**
+ * Calls each goal's `plan` with a description of the commit (the "scene"), and merges the programs
+ * that they return.
+ */
 export async function planGoalPrograms(
   wanted: readonly { readonly goal: Goal; readonly argument: string | null }[],
   at: {
@@ -59,13 +69,18 @@ export async function planGoalPrograms(
   const { opened, tree, request } = at;
   if (wanted.length === 0) return { ok: true, value: EMPTY_PLAN };
 
-  // Only the top-level .gitattributes is read here. Nested ones are applied later, when a probe inspects the files.
+  // Only the top-level .gitattributes is read here. Nested ones are applied later, when a probe
+  // inspects the files.
   const compiled = findCompiledOutput(tree.treeFiles);
-  const linguist = parseLinguistAttributes([{ directory: '', text: (await tree.readFile('.gitattributes')) ?? '' }]);
+  const linguist = parseLinguistAttributes([
+    { directory: '', text: (await tree.readFile('.gitattributes')) ?? '' },
+  ]);
   const scene: Omit<GoalScene, 'argument'> = {
     repository: opened.top,
     commit: opened.head,
-    files: tree.treeFiles.filter((path) => !compiled.has(path) && isHandWritten(path, '', linguist)),
+    files: tree.treeFiles.filter(
+      (path) => !compiled.has(path) && isHandWritten(path, '', linguist),
+    ),
     read: (path) => tree.readFile(path),
     checks: structuredClone(at.checks), // a goal must not be able to edit the checks of the run
     agents: at.agents.map((agent) => agent.name),
@@ -76,22 +91,44 @@ export async function planGoalPrograms(
   let all = EMPTY_PLAN;
   for (const { goal, argument } of wanted) {
     if (wanted.some((other) => other.goal === goal.partOf)) {
-      all = { ...all, notes: [...all.notes, `goal ${goal.name} is part of goal ${goal.partOf!.name}, so only that one runs`] };
+      all = {
+        ...all,
+        notes: [
+          ...all.notes,
+          `goal ${goal.name} is part of goal ${goal.partOf!.name}, so only that one runs`,
+        ],
+      };
       continue;
     }
 
     try {
       const plan = planFrom(await goal.plan({ ...scene, argument }), goal, argument);
       all = {
-        probes: mergePrograms('probe', [], all.probes, plan.probes, (probe) => [probe.argv, probe.argument]),
+        probes: mergePrograms('probe', [], all.probes, plan.probes, (probe) => [
+          probe.argv,
+          probe.argument,
+        ]),
         agents: mergePrograms('agent', at.agents, all.agents, plan.agents, (agent) => agent.argv),
-        checks: mergePrograms('check', at.checks, all.checks, plan.checks, (check) => [check.command, check.directory]),
-        services: mergePrograms('service', [], all.services, plan.services, (service) => service.argv),
+        checks: mergePrograms('check', at.checks, all.checks, plan.checks, (check) => [
+          check.command,
+          check.directory,
+        ]),
+        services: mergePrograms(
+          'service',
+          [],
+          all.services,
+          plan.services,
+          (service) => service.argv,
+        ),
         notes: [...new Set([...all.notes, ...plan.notes])],
       };
     } catch (error) {
       const next = 'fix the goal or leave it out; nothing was started';
-      return refuse({ kind: 'missing', what: `cannot plan goal ${goal.name}: ${errorMessage(error)}`, next });
+      return refuse({
+        kind: 'missing',
+        what: `cannot plan goal ${goal.name}: ${errorMessage(error)}`,
+        next,
+      });
     }
   }
 
@@ -99,8 +136,9 @@ export async function planGoalPrograms(
 }
 
 /**
- * Appends a goal's programs (`added`) to those of earlier goals (`earlier`). `existing` lists the programs that the run has
- * without any goal. If a name is already taken, the program is skipped if it has the same command. Otherwise this throws.
+ * Appends a goal's programs (`added`) to those of earlier goals (`earlier`). `existing` lists the
+ * programs that the run has without any goal. If a name is already taken, the program is skipped if
+ * it has the same command. Otherwise this throws.
  */
 function mergePrograms<T extends { readonly name: string }>(
   kind: string,

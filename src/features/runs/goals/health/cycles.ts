@@ -1,4 +1,7 @@
-/** Finds runtime import cycles: modules that import each other at load time. Type-only imports do not count. */
+/**
+ * Finds runtime import cycles: modules that import each other at load time. Type-only imports do
+ * not count.
+ */
 import type { ModuleGraph } from '../../checks/io/for-programs.ts';
 
 export interface Cycles {
@@ -12,10 +15,14 @@ export interface Cycles {
 export type NeedsValue = (from: string, to: string) => boolean;
 
 /**
- * Finds the groups in O(modules + imports), then runs a breadth-first search from each of their modules for the shortest cycle.
- * Only the modules that `among` accepts are considered.
+ * Finds the groups in O(modules + imports), then runs a breadth-first search from each of their
+ * modules for the shortest cycle. Only the modules that `among` accepts are considered.
  */
-export function findImportCycles(graph: ModuleGraph, among: (path: string) => boolean, needs: NeedsValue): Cycles {
+export function findImportCycles(
+  graph: ModuleGraph,
+  among: (path: string) => boolean,
+  needs: NeedsValue,
+): Cycles {
   const edges = new Map<string, string[]>();
   for (const [path, node] of graph.modules) {
     if (among(path)) {
@@ -28,7 +35,8 @@ export function findImportCycles(graph: ModuleGraph, among: (path: string) => bo
       ]);
     }
   }
-  // Drop type-only edges, which the compiler erases. That test is expensive, so apply it only to the few edges inside groups.
+  // Drop type-only edges, which the compiler erases. That test is expensive, so apply it only to
+  // the few edges inside groups.
   for (const group of stronglyConnectedComponents(edges)) {
     for (const path of group) {
       edges.set(
@@ -48,7 +56,10 @@ export function findImportCycles(graph: ModuleGraph, among: (path: string) => bo
   return { shortest, groups };
 }
 
-/** Returns the strongly connected components with more than one module, using an iterative form of Tarjan's algorithm. */
+/**
+ * Returns the strongly connected components with more than one module, using an iterative form of
+ * Tarjan's algorithm.
+ */
 function stronglyConnectedComponents(edges: ReadonlyMap<string, readonly string[]>): string[][] {
   const index = new Map<string, number>();
   const lowLink = new Map<string, number>();
@@ -71,13 +82,18 @@ function stronglyConnectedComponents(edges: ReadonlyMap<string, readonly string[
       const to = edges.get(top.path)![top.next];
       if (to !== undefined) {
         top.next += 1;
-        if (!index.has(to) && edges.has(to)) enter(to);
-        else if (onStack.has(to)) lowLink.set(top.path, Math.min(lowLink.get(top.path)!, index.get(to)!));
+        if (!index.has(to) && edges.has(to)) {
+          enter(to);
+        } else if (onStack.has(to)) {
+          lowLink.set(top.path, Math.min(lowLink.get(top.path)!, index.get(to)!));
+        }
         continue;
       }
       callStack.pop();
       const caller = callStack.at(-1);
-      if (caller !== undefined) lowLink.set(caller.path, Math.min(lowLink.get(caller.path)!, lowLink.get(top.path)!));
+      if (caller !== undefined) {
+        lowLink.set(caller.path, Math.min(lowLink.get(caller.path)!, lowLink.get(top.path)!));
+      }
       if (lowLink.get(top.path) !== index.get(top.path)) continue;
       const group = stack.splice(stack.indexOf(top.path));
       for (const path of group) onStack.delete(path);

@@ -1,6 +1,7 @@
 /**
- * Defines the `health` goal, which reports findings and measurements about the repository and its checks, but creates no tasks.
- * The timing probe runs last, because it needs an otherwise idle machine.
+ * Defines the `health` goal, which reports findings and measurements about the repository and its
+ * checks, but creates no tasks. The timing probe runs last, because it needs an otherwise idle
+ * machine.
  */
 import type { Goal } from '../engine/goal-types.ts';
 import { programArgv } from '../programs/program-paths.ts';

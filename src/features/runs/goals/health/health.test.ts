@@ -25,8 +25,12 @@ test('wavers', () => {
     expect(findings).toMatchObject([
       {
         kind: 'flaky',
-        title: expect.stringMatching(/^test\/wavers\.test\.js: wavers: failed in \d of \d runs of the same tree$/),
-        detail: expect.stringMatching(/^run 1: passed\nrun 2 \(--test-concurrency=1\): failed\nrun 3/),
+        title: expect.stringMatching(
+          /^test\/wavers\.test\.js: wavers: failed in \d of \d runs of the same tree$/,
+        ),
+        detail: expect.stringMatching(
+          /^run 1: passed\nrun 2 \(--test-concurrency=1\): failed\nrun 3/,
+        ),
         path: 'test/wavers.test.js',
         show: 'for i in 1 2 3 4 5; do node --test test/wavers.test.js || break; done',
       },
@@ -35,7 +39,9 @@ test('wavers', () => {
     expect(notes).toEqual([]);
   });
 
-  it('reports slow tests with their share of the time, and times checks alone and concurrently', async ({ annotate }) => {
+  it('reports slow tests with their share of the time, and times checks alone and concurrently', async ({
+    annotate,
+  }) => {
     await annotate('a test that waits is run several times');
     const repo = fixture({
       'package.json': '{}',
@@ -47,7 +53,9 @@ test('wavers', () => {
     expect(findings).toMatchObject([
       {
         kind: 'slow',
-        title: expect.stringMatching(/^slow\.test\.js > waits takes \d+ ms, \d\d % of node --test$/),
+        title: expect.stringMatching(
+          /^slow\.test\.js > waits takes \d+ ms, \d\d % of node --test$/,
+        ),
         path: 'slow.test.js',
         line: 1,
         show: 'node --test --test-name-pattern=waits slow.test.js',
@@ -68,8 +76,14 @@ test('wavers', () => {
       checks: [check('node --test', 'tests')],
       deadline: Date.now() + 1600,
     });
-    expect(short).toMatchObject({ findings: [], measures: [], notes: [expect.stringContaining('were left')] });
-    expect((await repo.probe(siblingProgram('./probe'), { checks: [] })).notes).toEqual(['no checks to run']);
+    expect(short).toMatchObject({
+      findings: [],
+      measures: [],
+      notes: [expect.stringContaining('were left')],
+    });
+    expect((await repo.probe(siblingProgram('./probe'), { checks: [] })).notes).toEqual([
+      'no checks to run',
+    ]);
   });
 });
 

@@ -1,20 +1,29 @@
 /**
- * The timing probe of the `health` goal. It reruns the repository's checks in a private checkout to find flaky and slow tests,
- * and to measure how long the checks take alone and in parallel. It takes one measurement at a time.
+ * The timing probe of the `health` goal. It reruns the repository's checks in a private checkout to
+ * find flaky and slow tests, and to measure how long the checks take alone and in parallel. It
+ * takes one measurement at a time.
  *
- * `openProbe()` provides the probe's input (`question`), each check's `baseline` verdict and the remaining milliseconds
- * (`left()`). It also has functions that report a `note`, a `measure` or a `finding`. A finding's `show` is a command that
- * reproduces it.
+ * `openProbe()` provides the probe's input (`question`), each check's `baseline` verdict and the
+ * remaining milliseconds (`left()`). It also has functions that report a `note`, a `measure` or a
+ * `finding`. A finding's `show` is a command that reproduces it.
  *
- * A `TestRun` is one execution of a test check. `how` holds its extra options ('' for none), `states` each test's result, and
- * `timed` each test's duration.
+ * A `TestRun` is one execution of a test check. `how` holds its extra options ('' for none),
+ * `states` each test's result, and `timed` each test's duration.
  *
- * `narrow` builds a check's command for certain files or with extra options, or returns null if it cannot.
+ * `narrow` builds a check's command for certain files or with extra options, or returns null if it
+ * cannot.
  */
 import { join } from 'node:path';
 import { narrow } from '../../checks/io/for-programs.ts';
 import { runChild } from '../programs/child.ts';
-import { type Check, formatCount, inDirectory, openProbe, type Probe, formatDuration } from '../programs/probe.ts';
+import {
+  type Check,
+  formatCount,
+  inDirectory,
+  openProbe,
+  type Probe,
+  formatDuration,
+} from '../programs/probe.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { isTypeOnlyCheck } from '../programs/sources.ts';
 import { runTests, serialOptions, shuffledOptions, type TestRun, type TimedTest } from './runs.ts';
@@ -28,15 +37,24 @@ const FLAKY_MAX = 10;
 const SLOW_NAMED = 5;
 const SLOW_MS = 1000;
 const SLOW_SHARE = 0.2;
-/** A test is slow if it exceeds `SLOW_MS`, or if it exceeds both this duration and `SLOW_SHARE` of its check's duration. */
+/**
+ * A test is slow if it exceeds `SLOW_MS`, or if it exceeds both this duration and `SLOW_SHARE` of
+ * its check's duration.
+ */
 const SLOW_FLOOR_MS = 300;
 
 const probe = openProbe();
 
 async function main({ question, note, left, baseline, measure }: Probe): Promise<void> {
-  const usable = question.checks.filter((check) => /^(?:green|red)$/.test(baseline(check)?.status ?? ''));
+  const usable = question.checks.filter((check) =>
+    /^(?:green|red)$/.test(baseline(check)?.status ?? ''),
+  );
   if (usable.length === 0) {
-    note(question.checks.length === 0 ? 'no checks to run' : 'no check could run on the base commit, so none was re-run');
+    note(
+      question.checks.length === 0
+        ? 'no checks to run'
+        : 'no check could run on the base commit, so none was re-run',
+    );
     return;
   }
 
@@ -51,7 +69,9 @@ async function main({ question, note, left, baseline, measure }: Probe): Promise
   const leftAfterReruns = left() * (1 - RERUN_TIME_SHARE);
   const workspace = question.workspace;
   const runs = new Map<Check, TestRun[]>(
-    usable.filter((check) => check.kind === 'tests' && !isTypeOnlyCheck(check)).map((check) => [check, []]),
+    usable
+      .filter((check) => check.kind === 'tests' && !isTypeOnlyCheck(check))
+      .map((check) => [check, []]),
   );
 
   // Run each check alone. This measures its duration and serves as the first rerun of the tests.
@@ -77,7 +97,8 @@ async function main({ question, note, left, baseline, measure }: Probe): Promise
     }
   }
 
-  // Time each test check with one test file at a time, if its runner supports that and enough time is left.
+  // Time each test check with one test file at a time, if its runner supports that and enough time
+  // is left.
   const serial = new Map<Check, number>();
   for (const [check, testRuns] of runs) {
     const options = serialOptions(check);
@@ -101,7 +122,14 @@ async function main({ question, note, left, baseline, measure }: Probe): Promise
       left() > soloDurationMs * 1.5 &&
       (testRuns.length < RERUNS_MIN || left() - soloDurationMs > leftAfterReruns)
     ) {
-      testRuns.push(await runTests(workspace, check, shuffled !== null && testRuns.length % 2 === 0 ? shuffled : [], left()));
+      testRuns.push(
+        await runTests(
+          workspace,
+          check,
+          shuffled !== null && testRuns.length % 2 === 0 ? shuffled : [],
+          left(),
+        ),
+      );
     }
 
     if (testRuns.length < RERUNS_MIN) {
@@ -115,8 +143,10 @@ async function main({ question, note, left, baseline, measure }: Probe): Promise
     }
     reportSlowTests(
       check,
-      testRuns.find((run) => serial.has(check) && run.how !== '' && run.how === (serialOptions(check) ?? []).join(' ')) ??
-        testRuns[0]!,
+      testRuns.find(
+        (run) =>
+          serial.has(check) && run.how !== '' && run.how === (serialOptions(check) ?? []).join(' '),
+      ) ?? testRuns[0]!,
     );
   }
 
@@ -131,8 +161,14 @@ async function main({ question, note, left, baseline, measure }: Probe): Promise
   }
 }
 
-/** Reports serial and parallel test times. The parallel time is a median, because the first run has a cold disk cache. */
-function reportTestTimes(runs: ReadonlyMap<Check, readonly TestRun[]>, serial: ReadonlyMap<Check, number>): void {
+/**
+ * Reports serial and parallel test times. The parallel time is a median, because the first run has
+ * a cold disk cache.
+ */
+function reportTestTimes(
+  runs: ReadonlyMap<Check, readonly TestRun[]>,
+  serial: ReadonlyMap<Check, number>,
+): void {
   if (serial.size === 0) return;
   const names = [...serial.keys()].map(({ name }) => name).join(', ');
   const medianMs = (check: Check): number => {
@@ -159,7 +195,10 @@ function reportTestTimes(runs: ReadonlyMap<Check, readonly TestRun[]>, serial: R
   });
 }
 
-/** Measures the checks running in parallel. Builds are excluded, because they write files that other checks read. */
+/**
+ * Measures the checks running in parallel. Builds are excluded, because they write files that other
+ * checks read.
+ */
 async function measureParallelChecks(soloMs: ReadonlyMap<Check, number>): Promise<void> {
   const { left, measure, question, baseline } = probe;
   const concurrentChecks = [...soloMs.keys()].filter(({ kind }) => kind !== 'build');
@@ -178,7 +217,9 @@ async function measureParallelChecks(soloMs: ReadonlyMap<Check, number>): Promis
   );
   const ms = performance.now() - began;
   if (ends.some((end) => end.ended !== 'exit')) return;
-  const failedInParallel = concurrentChecks.filter((check, n) => baseline(check)!.status === 'green' && ends[n]!.code !== 0);
+  const failedInParallel = concurrentChecks.filter(
+    (check, n) => baseline(check)!.status === 'green' && ends[n]!.code !== 0,
+  );
   measure({
     name: 'checks-serial',
     value: Math.round(sum),
@@ -210,9 +251,12 @@ function reportFlakyTests(check: Check, testRuns: readonly TestRun[]): number {
   for (const name of flaky.slice(0, FLAKY_MAX)) {
     const ran = named.filter((run) => /^(?:pass|fail)$/.test(run.states!.get(name) ?? ''));
     const failed = ran.filter((run) => run.states!.get(name) === 'fail');
-    const timed = ran.flatMap((run) => run.timed).find((one) => `${one.file}:${one.line} ${one.name}` === name);
+    const timed = ran
+      .flatMap((run) => run.timed)
+      .find((one) => `${one.file}:${one.line} ${one.name}` === name);
     const file = timed?.file ?? fileFromTestName(name);
-    const failsOnlyWithOptions = failed.every((run) => run.how !== '') && ran.some((run) => run.how === '');
+    const failsOnlyWithOptions =
+      failed.every((run) => run.how !== '') && ran.some((run) => run.how === '');
     reportFlaky(
       file,
       timed?.line ?? null,
@@ -221,7 +265,9 @@ function reportFlakyTests(check: Check, testRuns: readonly TestRun[]): number {
       failsOnlyWithOptions ? failed[0]!.how : '',
     );
   }
-  if (flaky.length > FLAKY_MAX) probe.note(`${check.name}: ${flaky.length - FLAKY_MAX} more flaky tests`);
+  if (flaky.length > FLAKY_MAX) {
+    probe.note(`${check.name}: ${flaky.length - FLAKY_MAX} more flaky tests`);
+  }
 
   const codes = new Set(completed.map((run) => run.code === 0));
   // Some executions named no tests, but the exit codes differ, so report the whole check as flaky.
@@ -230,13 +276,23 @@ function reportFlakyTests(check: Check, testRuns: readonly TestRun[]): number {
       '',
       null,
       `${check.name}: passed in ${completed.filter((run) => run.code === 0).length} of ${completed.length} runs of the same tree`,
-      completed.map((run, n) => `run ${n + 1}${run.how === '' ? '' : ` (${run.how})`}: exit code ${run.code}`).join('\n'),
+      completed
+        .map(
+          (run, n) => `run ${n + 1}${run.how === '' ? '' : ` (${run.how})`}: exit code ${run.code}`,
+        )
+        .join('\n'),
       '',
     );
   }
   return flaky.length;
 
-  function reportFlaky(file: string, line: number | null, title: string, detail: string, how: string): void {
+  function reportFlaky(
+    file: string,
+    line: number | null,
+    title: string,
+    detail: string,
+    how: string,
+  ): void {
     const options = how === '' ? {} : { options: how.split(' ') };
     const part = file === '' || how !== '' ? null : narrow(check, [file]);
     const command = withNpx(part ?? narrow(check, null, options) ?? check.command);
@@ -266,24 +322,30 @@ function fileFromTestName(name: string): string {
 }
 
 /**
- * Reports the slowest tests, and the slowest file if it takes a large share of the time. An entry is not reported as a test if it
- * contains other tests (`parent`) or stands for a file (`whole`).
+ * Reports the slowest tests, and the slowest file if it takes a large share of the time. An entry
+ * is not reported as a test if it contains other tests (`parent`) or stands for a file (`whole`).
  */
 function reportSlowTests(check: Check, run: TestRun): void {
   if (run.ended !== 'exit' || run.timed.length < 2) return;
 
   const share = (ms: number): string => `${Math.round((100 * ms) / run.ms)} %`;
-  const isSlow = (ms: number): boolean => ms > SLOW_MS || (ms > SLOW_FLOOR_MS && ms > run.ms * SLOW_SHARE);
-  const slow = run.timed.filter((test) => !test.parent && isSlow(test.ms)).toSorted((a, b) => b.ms - a.ms);
+  const isSlow = (ms: number): boolean =>
+    ms > SLOW_MS || (ms > SLOW_FLOOR_MS && ms > run.ms * SLOW_SHARE);
+  const slow = run.timed
+    .filter((test) => !test.parent && isSlow(test.ms))
+    .toSorted((a, b) => b.ms - a.ms);
   const name = (test: TimedTest): string =>
     test.file === '' || test.name.startsWith(test.file) ? test.name : `${test.file} > ${test.name}`;
 
   if (slow.length > 0) {
     const [first] = slow as [TimedTest];
     const sum = slow.reduce((total, test) => total + test.ms, 0);
-    const rest = slow.length === 1 ? '' : `; ${slow.length} such tests take ${formatDuration(sum)} together`;
+    const rest =
+      slow.length === 1 ? '' : `; ${slow.length} such tests take ${formatDuration(sum)} together`;
     const one = first.file === '' ? null : narrow(check, [first.file]);
-    const pattern = /^node\b/.test(one ?? '') ? ` --test-name-pattern=${shellWord(first.name)}` : '';
+    const pattern = /^node\b/.test(one ?? '')
+      ? ` --test-name-pattern=${shellWord(first.name)}`
+      : '';
     probe.finding({
       kind: 'slow',
       title: `${name(first)} takes ${formatDuration(first.ms)}, ${share(first.ms)} of ${check.name}${rest}`,
@@ -294,17 +356,28 @@ function reportSlowTests(check: Check, run: TestRun): void {
           .join('\n') + (slow.length > SLOW_NAMED ? `\nand ${slow.length - SLOW_NAMED} more` : ''),
       path: first.file === '' ? null : first.file,
       line: first.line === 0 ? null : first.line,
-      show: inDirectory(check.directory, withNpx((one ?? check.command).replace(/^node --test\b/, `node --test${pattern}`))),
+      show: inDirectory(
+        check.directory,
+        withNpx((one ?? check.command).replace(/^node --test\b/, `node --test${pattern}`)),
+      ),
     });
   }
 
   const files = new Map<string, number>();
   for (const test of run.timed) {
-    if (test.file !== '' && test.nesting === 0 && !test.whole) files.set(test.file, (files.get(test.file) ?? 0) + test.ms);
+    if (test.file !== '' && test.nesting === 0 && !test.whole) {
+      files.set(test.file, (files.get(test.file) ?? 0) + test.ms);
+    }
   }
   const [file, ms] = [...files].toSorted((a, b) => b[1] - a[1])[0] ?? ['', 0];
   // Skip a file that is slow mainly because of the single test reported above.
-  if (files.size < 2 || !(ms > SLOW_MS && ms > run.ms * SLOW_SHARE) || (slow[0]?.file === file && slow[0].ms > ms * 0.6)) return;
+  if (
+    files.size < 2 ||
+    !(ms > SLOW_MS && ms > run.ms * SLOW_SHARE) ||
+    (slow[0]?.file === file && slow[0].ms > ms * 0.6)
+  ) {
+    return;
+  }
 
   probe.finding({
     kind: 'slow',
@@ -320,7 +393,10 @@ function reportSlowTests(check: Check, run: TestRun): void {
   });
 }
 
-/** Prefixes a locally installed test runner with `npx`, so that the user can paste the command into a shell. */
+/**
+ * Prefixes a locally installed test runner with `npx`, so that the user can paste the command into
+ * a shell.
+ */
 function withNpx(line: string): string {
   return /^(?:\w+=\S*\s+)*(?:tap|borp|mocha|vitest|jest|ava|tape)\b/.test(line)
     ? line.replace(/^((?:\w+=\S*\s+)*)/, '$1npx ')

@@ -1,4 +1,7 @@
-/** Runs one test check for the `health` goal, optionally serially or shuffled, and extracts each test's result and duration. */
+/**
+ * Runs one test check for the `health` goal, optionally serially or shuffled, and extracts each
+ * test's result and duration.
+ */
 import { join } from 'node:path';
 import { narrow, plain, readTests, runnerOf } from '../../checks/io/for-programs.ts';
 import { type ChildResult, runChild } from '../programs/child.ts';
@@ -27,7 +30,9 @@ export interface TestRun {
   readonly ended: ChildResult['ended'];
   readonly code: number | null;
   readonly ms: number;
-  /** Results keyed by a name that is stable across runs. Null if the runner prints no test names. */
+  /**
+   * Results keyed by a name that is stable across runs. Null if the runner prints no test names.
+   */
   readonly states: ReadonlyMap<string, 'pass' | 'fail' | 'skip'> | null;
   readonly timed: readonly TimedTest[];
 }
@@ -51,15 +56,25 @@ const SHUFFLED: Readonly<Record<string, readonly string[]>> = {
 export function serialOptions(check: Check): readonly string[] | null {
   const options = SERIAL[runnerOf(check) ?? ''] ?? null;
   // Do not override an option that the repository's command already sets.
-  return options === null || options.some((option) => check.command.includes(option.split('=')[0]!)) ? null : options;
+  return options === null || options.some((option) => check.command.includes(option.split('=')[0]!))
+    ? null
+    : options;
 }
 
-export async function shuffledOptions(top: string, check: Check): Promise<readonly string[] | null> {
+export async function shuffledOptions(
+  top: string,
+  check: Check,
+): Promise<readonly string[] | null> {
   const options = SHUFFLED[runnerOf(check) ?? ''] ?? null;
   if (options === null || check.command.includes(options[0]!)) return null;
   if (runnerOf(check) !== 'node') return options;
   // Only newer versions of Node support this option.
-  const { code } = await runChild({ command: ['node', ...options, '--version'], cwd: top, top, timeoutMs: 10_000 });
+  const { code } = await runChild({
+    command: ['node', ...options, '--version'],
+    cwd: top,
+    top,
+    timeoutMs: 10_000,
+  });
   return code === 0 ? options : null;
 }
 
@@ -70,26 +85,50 @@ export function reporterOptions(check: Check): readonly string[] {
 }
 
 /**
- * Runs the check in the checkout `top` with extra `options`. For node:test, a custom reporter prints one event per test, which
- * `readEvents` parses. For other runners, the results come from their normal output.
+ * Runs the check in the checkout `top` with extra `options`. For node:test, a custom reporter
+ * prints one event per test, which `readEvents` parses. For other runners, the results come from
+ * their normal output.
  */
-export async function runTests(top: string, check: Check, options: readonly string[], timeoutMs: number): Promise<TestRun> {
+export async function runTests(
+  top: string,
+  check: Check,
+  options: readonly string[],
+  timeoutMs: number,
+): Promise<TestRun> {
   const command = narrow(check, null, { options: [...reporterOptions(check), ...options] });
-  const ended = await runChild({ command: command ?? check.command, cwd: join(top, check.directory), top, timeoutMs });
+  const ended = await runChild({
+    command: command ?? check.command,
+    cwd: join(top, check.directory),
+    top,
+    timeoutMs,
+  });
   const all = readEvents(ended.stdout);
-  // An event with `whole` stands for a whole file. Drop it if one of the file's tests failed, which already explains the file's
-  // result. It is needed otherwise, for example if the file could not be loaded.
+  // An event with `whole` stands for a whole file. Drop it if one of the file's tests failed, which
+  // already explains the file's result. It is needed otherwise, for example if the file could not
+  // be loaded.
   const events = all.filter(
-    (one) => !one.whole || !all.some((other) => !other.whole && other.file === one.file && other.state === 'fail'),
+    (one) =>
+      !one.whole ||
+      !all.some((other) => !other.whole && other.file === one.file && other.state === 'fail'),
   );
-  const relative = (file: string): string => (file.startsWith(`${top}/`) ? file.slice(top.length + 1) : file);
+  const relative = (file: string): string =>
+    file.startsWith(`${top}/`) ? file.slice(top.length + 1) : file;
   const timed =
-    events.length > 0 ? fromEvents(events.map((event) => ({ ...event, file: relative(event.file) }))) : fromText(ended.stdout);
+    events.length > 0
+      ? fromEvents(events.map((event) => ({ ...event, file: relative(event.file) })))
+      : fromText(ended.stdout);
   const states =
     events.length > 0
       ? worstStates(timed.map(({ file, line, name, state }) => [`${file}:${line} ${name}`, state]))
       : parseTestStates(plain(`${ended.stdout}\n${ended.stderr}`).replaceAll(`${top}/`, ''));
-  return { how: options.join(' '), ended: ended.ended, code: ended.code, ms: ended.ms, states, timed };
+  return {
+    how: options.join(' '),
+    ended: ended.ended,
+    code: ended.code,
+    ms: ended.ms,
+    states,
+    timed,
+  };
 }
 
 function parseTestStates(text: string): TestRun['states'] {
@@ -97,18 +136,26 @@ function parseTestStates(text: string): TestRun['states'] {
   return tests === null ? null : new Map(Object.entries(tests));
 }
 
-/** Tests generated in a loop can share a name and line. They count as one test with the worst of their results. */
-function worstStates(rows: readonly (readonly [string, TimedTest['state']])[]): ReadonlyMap<string, TimedTest['state']> {
+/**
+ * Tests generated in a loop can share a name and line. They count as one test with the worst of
+ * their results.
+ */
+function worstStates(
+  rows: readonly (readonly [string, TimedTest['state']])[],
+): ReadonlyMap<string, TimedTest['state']> {
   const order = { fail: 2, pass: 1, skip: 0 };
   const states = new Map<string, TimedTest['state']>();
   for (const [name, state] of rows) {
-    if (order[state] > order[states.get(name) ?? 'skip'] || !states.has(name)) states.set(name, state);
+    if (order[state] > order[states.get(name) ?? 'skip'] || !states.has(name)) {
+      states.set(name, state);
+    }
   }
   return states;
 }
 
 function fromEvents(events: ReturnType<typeof readEvents>): TimedTest[] {
-  // Nested tests finish before their parent, so a parent directly follows a more deeply nested event of the same file.
+  // Nested tests finish before their parent, so a parent directly follows a more deeply nested
+  // event of the same file.
   const last = new Map<string, number>();
   return events.map((event) => {
     const parent = event.whole || (last.get(event.file) ?? 0) > event.nesting;
@@ -121,10 +168,16 @@ function fromEvents(events: ReturnType<typeof readEvents>): TimedTest[] {
 function fromText(text: string): TimedTest[] {
   const found: TimedTest[] = [];
   for (const line of plain(text).split('\n')) {
-    const match = /^\s*(?:[✔✓]|ok \d+ -)\s+(.*?)\s+(?:# time=|\()?(\d+(?:\.\d+)?)\s?(ms|s)\)?(?:\s*\{)?$/.exec(line);
+    const match =
+      /^\s*(?:[✔✓]|ok \d+ -)\s+(.*?)\s+(?:# time=|\()?(\d+(?:\.\d+)?)\s?(ms|s)\)?(?:\s*\{)?$/.exec(
+        line,
+      );
     if (match === null) continue;
     const name = match[1]!;
-    const file = / > /.test(name) && /\.[cm]?[jt]sx?$/.test(name.split(' > ')[0]!) ? name.split(' > ')[0]! : '';
+    const file =
+      / > /.test(name) && /\.[cm]?[jt]sx?$/.test(name.split(' > ')[0]!)
+        ? name.split(' > ')[0]!
+        : '';
     found.push({
       name,
       file,

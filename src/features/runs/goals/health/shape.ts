@@ -1,9 +1,9 @@
 /**
- * The static probe of the `health` goal. It reports a repository's packages, languages, size, import cycles and missing checks.
- * It only reads files and starts no programs.
+ * The static probe of the `health` goal. It reports a repository's packages, languages, size,
+ * import cycles and missing checks. It only reads files and starts no programs.
  *
- * `openProbe()` provides the probe's input (`question`), the remaining milliseconds (`left()`), and functions that report a
- * `note`, a `measure` or a `finding`.
+ * `openProbe()` provides the probe's input (`question`), the remaining milliseconds (`left()`), and
+ * functions that report a `note`, a `measure` or a `finding`.
  */
 import { moduleGraph, type ModuleGraph } from '../../checks/io/for-programs.ts';
 import { withoutLintIgnored } from '../programs/lint-ignores.ts';
@@ -39,7 +39,10 @@ async function main({ question, measure, note, read, left }: Probe): Promise<voi
     const text = (await read(path)) ?? '';
     if (text.length > TEXT_MAX) continue;
     if (CODE.test(path)) texts.set(path, text);
-    lines.set(language, (lines.get(language) ?? 0) + text.split('\n').filter((line) => line.trim() !== '').length);
+    lines.set(
+      language,
+      (lines.get(language) ?? 0) + text.split('\n').filter((line) => line.trim() !== '').length,
+    );
   }
 
   const total = [...lines.values()].reduce((sum, count) => sum + count, 0);
@@ -61,7 +64,8 @@ async function main({ question, measure, note, read, left }: Probe): Promise<voi
 
   const packages = question.files.filter(
     (path) =>
-      /(?:^|\/)package\.json$/.test(path) && !/(?:^|\/)(?:tests?|fixtures?|__fixtures__|examples?|templates?)\//.test(path),
+      /(?:^|\/)package\.json$/.test(path) &&
+      !/(?:^|\/)(?:tests?|fixtures?|__fixtures__|examples?|templates?)\//.test(path),
   );
   if (packages.length > 1) {
     measure({
@@ -80,10 +84,17 @@ async function main({ question, measure, note, read, left }: Probe): Promise<voi
 }
 
 async function reportImports(texts: ReadonlyMap<string, string>): Promise<void> {
-  const graph = await moduleGraph(probe.question.files, async (path) => texts.get(path) ?? (await probe.read(path)));
+  const graph = await moduleGraph(
+    probe.question.files,
+    async (path) => texts.get(path) ?? (await probe.read(path)),
+  );
   const sourceModules = [...graph.modules.keys()].filter(isSource);
   const edges = sourceModules.reduce(
-    (sum, path) => sum + graph.modules.get(path)!.imports.filter(({ kind, path: to }) => kind !== 'path' && isSource(to)).length,
+    (sum, path) =>
+      sum +
+      graph.modules
+        .get(path)!
+        .imports.filter(({ kind, path: to }) => kind !== 'path' && isSource(to)).length,
     0,
   );
   probe.measure({
@@ -92,12 +103,16 @@ async function reportImports(texts: ReadonlyMap<string, string>): Promise<void> 
     unit: 'modules',
     text: `${formatCount(sourceModules.length, 'module')} of source with ${formatCount(edges, 'import')} between them, and ${graph.modules.size - sourceModules.length} in tests, examples and tools`,
   });
-  if (graph.leftOut > 0) probe.note(`import graph: ${formatCount(graph.leftOut, 'module')} left out`);
+  if (graph.leftOut > 0) {
+    probe.note(`import graph: ${formatCount(graph.leftOut, 'module')} left out`);
+  }
   const { shortest, groups } = findImportCycles(graph, isSource, await valuesNeeded(texts, graph));
   if (groups.length === 0) return;
   const modulesInCycles = groups.reduce((sum, group) => sum + group.length, 0);
   const path = shortest.slice(0, -1);
-  const names = path.map((module) => module.slice(module.lastIndexOf('/') + 1).replace(/\.[cm]?[jt]sx?$/, ''));
+  const names = path.map((module) =>
+    module.slice(module.lastIndexOf('/') + 1).replace(/\.[cm]?[jt]sx?$/, ''),
+  );
   const pattern = `(require\\(|from |import ).*(${[...new Set(names)].map((name) => name.replaceAll(/[^\w-]/g, '.')).join('|')})`;
   probe.finding({
     kind: 'cycle',
@@ -117,10 +132,14 @@ async function reportImports(texts: ReadonlyMap<string, string>): Promise<void> 
 }
 
 /**
- * Returns a predicate for whether an import is needed at run time. TypeScript erases imports that are used only as types.
- * Detecting that requires the compiler, so it is done lazily, only for edges in cycles.
+ * Returns a predicate for whether an import is needed at run time. TypeScript erases imports that
+ * are used only as types. Detecting that requires the compiler, so it is done lazily, only for
+ * edges in cycles.
  */
-async function valuesNeeded(texts: ReadonlyMap<string, string>, graph: ModuleGraph): Promise<NeedsValue> {
+async function valuesNeeded(
+  texts: ReadonlyMap<string, string>,
+  graph: ModuleGraph,
+): Promise<NeedsValue> {
   if (![...texts.keys()].some((path) => /\.[cm]?tsx?$/.test(path))) return () => true;
   const ts = await import('typescript-classic').then(
     (module) => module.default,
@@ -132,8 +151,9 @@ async function valuesNeeded(texts: ReadonlyMap<string, string>, graph: ModuleGra
     if (!/\.[cm]?tsx?$/.test(from)) return true;
     const specifiers = used.get(from) ?? valueSpecifiers(ts, from, texts.get(from) ?? '');
     used.set(from, specifiers);
-    // Match a specifier to a module by its last path segment, or by the directory name for an index file. If the file has only
-    // one import, any specifier that remains after compiling must be that one.
+    // Match a specifier to a module by its last path segment, or by the directory name for an index
+    // file. If the file has only one import, any specifier that remains after compiling must be
+    // that one.
     const stem = to.replace(/(?:\/index)?(?:\.d)?\.[cm]?[jt]sx?$/, '');
     const name = stem.slice(stem.lastIndexOf('/') + 1);
     const importCount = graph.modules.get(from)!.imports.length;
@@ -148,12 +168,24 @@ async function valuesNeeded(texts: ReadonlyMap<string, string>, graph: ModuleGra
   };
 }
 
-function valueSpecifiers(ts: typeof import('typescript-classic'), path: string, text: string): ReadonlySet<string> {
+function valueSpecifiers(
+  ts: typeof import('typescript-classic'),
+  path: string,
+  text: string,
+): ReadonlySet<string> {
   const out = ts.transpileModule(text, {
     fileName: path,
-    compilerOptions: { target: ts.ScriptTarget.Latest, module: ts.ModuleKind.ESNext, jsx: ts.JsxEmit.Preserve },
+    compilerOptions: {
+      target: ts.ScriptTarget.Latest,
+      module: ts.ModuleKind.ESNext,
+      jsx: ts.JsxEmit.Preserve,
+    },
   }).outputText;
-  return new Set([...out.matchAll(/(?:\bfrom|\bimport|\brequire\()\s*["']([^"']+)["']/g)].map((match) => match[1]!));
+  return new Set(
+    [...out.matchAll(/(?:\bfrom|\bimport|\brequire\()\s*["']([^"']+)["']/g)].map(
+      (match) => match[1]!,
+    ),
+  );
 }
 
 /** Reports a package without tests. npm's placeholder test script does not count as one. */

@@ -1,15 +1,21 @@
 /**
- * Implements the activities that run a goal's programs in private, sandboxed checkouts without network. `work.probe` runs a
- * probe, which reports findings, measurements and tasks. `work.vet` evaluates a candidate change before the full checks, with the
- * task's judge and the affected tests. This file parses and bounds their output, and the run actor decides what to do with it.
+ * Implements the activities that run a goal's programs in private, sandboxed checkouts without
+ * network. `work.probe` runs a probe, which reports findings, measurements and tasks. `work.vet`
+ * evaluates a candidate change before the full checks, with the task's judge and the affected
+ * tests. This file parses and bounds their output, and the run actor decides what to do with it.
  *
- * A program's input is called its `question`. A judge answers with the findings that the change fixed (`closed`) and any reasons
- * to reject it (`refused`). In results, `more` counts the items that were dropped because of a size limit.
+ * A program's input is called its `question`. A judge answers with the findings that the change
+ * fixed (`closed`) and any reasons to reject it (`refused`). In results, `more` counts the items
+ * that were dropped because of a size limit.
  */
 import { mkdir, open, realpath, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import type { work } from '../../contracts/index.ts';
-import { ActivityError, type ActivityFunction, type ActivityIo } from '../../../../runtime/embedded/activity.ts';
+import {
+  ActivityError,
+  type ActivityFunction,
+  type ActivityIo,
+} from '../../../../runtime/embedded/activity.ts';
 import { lineSplitter } from '../../agents/io/lines.ts';
 import type { Checkout, RunCheckOptions } from '../../checks/io/run.ts';
 import type { Checks } from '../../checks/io/checker.ts';
@@ -30,7 +36,8 @@ const MEASURES_MAX = 100;
 const NOTES_MAX = 50;
 const OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
 const KEEP_BYTES = 4 * 1024 * 1024;
-const JUDGE_MS_MAX = 120_000; // a judge takes 0.3 s with a warm compiler, and about 20 s cold on a large package
+// A judge takes 0.3 s with a warm compiler, and about 20 s cold on a large package.
+const JUDGE_MS_MAX = 120_000;
 const FAILURE_MAX = 16 * 1024;
 const HEAD_BYTES = 8192; // enough to find a "generated" marker below a long licence header
 const ATTRIBUTES_BYTES = 64 * 1024;
@@ -49,15 +56,18 @@ export interface ProbeDependencies {
   readonly checks: Checks;
   readonly places: Places;
   /**
-   * Returns the environment variables with the socket paths of the run's services, which are long-running helpers such as a
-   * compiler server.
+   * Returns the environment variables with the socket paths of the run's services, which are
+   * long-running helpers such as a compiler server.
    */
   readonly services: () => Promise<Readonly<Record<string, string>>>;
   /**
-   * Given the repository's paths and attribute files, returns a predicate for whether a file is hand-written. The predicate takes
-   * the file's path and first bytes.
+   * Given the repository's paths and attribute files, returns a predicate for whether a file is
+   * hand-written. The predicate takes the file's path and first bytes.
    */
-  readonly handWritten: (paths: readonly string[], attributes: readonly Attributes[]) => (path: string, head: string) => boolean;
+  readonly handWritten: (
+    paths: readonly string[],
+    attributes: readonly Attributes[],
+  ) => (path: string, head: string) => boolean;
   readonly failureText: (violations: readonly work.Violation[]) => string;
   /** Skein's version. It is part of the cache key, so results of another version are not reused. */
   readonly version: string;
@@ -66,7 +76,10 @@ export interface ProbeDependencies {
   readonly onProgress?: (probe: string, done: number, of: number) => void;
 }
 
-/** Returns the directory where probes leave files for agents and judges. It is deleted together with the run's clones. */
+/**
+ * Returns the directory where probes leave files for agents and judges. It is deleted together with
+ * the run's clones.
+ */
 export function sharedDirectory(places: Places, run: string): string {
   return join(places.workspaces(run), 'shared');
 }
@@ -79,13 +92,15 @@ interface CachedProbeResult {
 }
 
 /**
- * A cached result that has notes is usually incomplete for lack of time. Such a probe is rerun if its time limit has grown by
- * this factor.
+ * A cached result that has notes is usually incomplete for lack of time. Such a probe is rerun if
+ * its time limit has grown by this factor.
  */
 const RERUN_TIME_FACTOR = 1.25;
 
 /** Runs a probe in a fresh checkout, or returns its cached result. */
-export function probeActivity(deps: ProbeDependencies): ActivityFunction<work.ProbePayload, work.ProbeResult> {
+export function probeActivity(
+  deps: ProbeDependencies,
+): ActivityFunction<work.ProbePayload, work.ProbeResult> {
   return async (payload, io) => {
     const began = performance.now();
     const { probe } = payload;
@@ -115,7 +130,9 @@ export function probeActivity(deps: ProbeDependencies): ActivityFunction<work.Pr
           workspace: checkout.directory,
           files: await listHandWritten(checkout.directory, deps, options),
           checks: await plainChecks(payload.checks, payload, io),
-          baseline: JSON.parse((await io.blobs.get(payload.baseline)).toString('utf8')) as work.CheckVerdict[],
+          baseline: JSON.parse(
+            (await io.blobs.get(payload.baseline)).toString('utf8'),
+          ) as work.CheckVerdict[],
           changes,
           shared,
           deadline: Date.now() + timeoutMs,
@@ -133,7 +150,9 @@ export function probeActivity(deps: ProbeDependencies): ActivityFunction<work.Pr
         });
         lines.end();
 
-        if (io.signal.aborted) throw new ActivityError(`probe ${probe.name} was cancelled`, { retryable: true });
+        if (io.signal.aborted) {
+          throw new ActivityError(`probe ${probe.name} was cancelled`, { retryable: true });
+        }
         return {
           result: found.result(execResult, Math.round(performance.now() - began)),
           broke: execResult.ended !== 'timed-out' && execResult.exitCode !== 0,
@@ -142,13 +161,19 @@ export function probeActivity(deps: ProbeDependencies): ActivityFunction<work.Pr
     );
 
     if (key !== null && !crashed) {
-      await textCache(deps.places.verdicts).put(key, JSON.stringify({ result, allowed: timeoutMs } satisfies CachedProbeResult));
+      await textCache(deps.places.verdicts).put(
+        key,
+        JSON.stringify({ result, allowed: timeoutMs } satisfies CachedProbeResult),
+      );
     }
     return result;
   };
 }
 
-/** Returns the cache key of a probe's result, or null if the result may not be cached (`keeps` is false). */
+/**
+ * Returns the cache key of a probe's result, or null if the result may not be cached (`keeps` is
+ * false).
+ */
 async function probeCacheKey(
   payload: work.ProbePayload,
   changes: Readonly<Record<string, number>>,
@@ -159,10 +184,18 @@ async function probeCacheKey(
   if (!probe.keeps) return null;
   const checks = await deps.checks.keys(payload, payload.checks, io);
   const words = [probe.name, probe.goal, probe.argument, ...probe.argv, deps.version];
-  return verdictKey(['probe answer', JSON.stringify([words, changes]), payload.tree, payload.sandbox, ...checks]);
+  return verdictKey([
+    'probe answer',
+    JSON.stringify([words, changes]),
+    payload.tree,
+    payload.sandbox,
+    ...checks,
+  ]);
 }
 
-/** Accumulates a probe's output line by line, so that the results of an interrupted probe are kept. */
+/**
+ * Accumulates a probe's output line by line, so that the results of an interrupted probe are kept.
+ */
 class ProbeOutput {
   readonly #probe: work.ProbeSpec;
   readonly #listeners: Pick<ProbeDependencies, 'onFinding' | 'onProgress'>;
@@ -173,7 +206,10 @@ class ProbeOutput {
   #droppedCount = 0;
   #firstInvalidLineReason = '';
 
-  constructor(probe: work.ProbeSpec, listeners: Pick<ProbeDependencies, 'onFinding' | 'onProgress'>) {
+  constructor(
+    probe: work.ProbeSpec,
+    listeners: Pick<ProbeDependencies, 'onFinding' | 'onProgress'>,
+  ) {
     this.#probe = probe;
     this.#listeners = listeners;
   }
@@ -217,7 +253,9 @@ class ProbeOutput {
       notes.push(why);
     }
     if (this.#firstInvalidLineReason !== '') {
-      notes.push(`probe ${this.#probe.name} printed a line that cannot be used: ${this.#firstInvalidLineReason}`);
+      notes.push(
+        `probe ${this.#probe.name} printed a line that cannot be used: ${this.#firstInvalidLineReason}`,
+      );
     }
     return {
       findings: this.#findings,
@@ -231,7 +269,9 @@ class ProbeOutput {
 }
 
 /** Runs a goal's judge and the affected tests on a candidate change, before the full checks. */
-export function vetActivity(deps: ProbeDependencies): ActivityFunction<work.VetPayload, work.VetResult> {
+export function vetActivity(
+  deps: ProbeDependencies,
+): ActivityFunction<work.VetPayload, work.VetResult> {
   return async (payload, io) => {
     const began = performance.now();
     // The full checks are the only run of the tests for a change that no goal judges.
@@ -246,20 +286,41 @@ export function vetActivity(deps: ProbeDependencies): ActivityFunction<work.VetP
       };
     }
 
-    // Running the affected tests early pays off only for slow test checks. It is skipped if the run regenerates derived files,
-    // because that happens later and the tests may depend on those files.
-    const slow = payload.regenerates === true ? [] : slowChecks(payload, await readVerdicts(io.blobs, payload.baseline));
-    const outcome = await deps.checks.withCheckout(payload, 'vet', io, async (checkout, options, { failed, problem }) => {
-      if (failed !== null) throw new ActivityError(failed.cause, { retryable: false });
-      const judged = await judge(payload, deps, io, checkout, options);
-      // If the judge rejects the change or finds that it fixes nothing, there is no need to run tests.
-      const isDecided = judged.violations.length > 0 || judged.closed.length === 0;
-      const tested =
-        isDecided || problem !== null ? UNTESTED : await runAffectedTests(payload, slow, deps.checks, checkout, options, io);
-      return { ...judged, violations: [...judged.violations, ...tested.violations], testFiles: tested.files };
-    });
-    if (io.signal.aborted) throw new ActivityError(`vetting of ${payload.task.id} was cancelled`, { retryable: true });
-    const failure = outcome.violations.length === 0 ? '' : deps.failureText(outcome.violations).slice(0, FAILURE_MAX);
+    // Running the affected tests early pays off only for slow test checks. It is skipped if the run
+    // regenerates derived files, because that happens later and the tests may depend on those
+    // files.
+    const slow =
+      payload.regenerates === true
+        ? []
+        : slowChecks(payload, await readVerdicts(io.blobs, payload.baseline));
+    const outcome = await deps.checks.withCheckout(
+      payload,
+      'vet',
+      io,
+      async (checkout, options, { failed, problem }) => {
+        if (failed !== null) throw new ActivityError(failed.cause, { retryable: false });
+        const judged = await judge(payload, deps, io, checkout, options);
+        // If the judge rejects the change or finds that it fixes nothing, there is no need to run
+        // tests.
+        const isDecided = judged.violations.length > 0 || judged.closed.length === 0;
+        const tested =
+          isDecided || problem !== null
+            ? UNTESTED
+            : await runAffectedTests(payload, slow, deps.checks, checkout, options, io);
+        return {
+          ...judged,
+          violations: [...judged.violations, ...tested.violations],
+          testFiles: tested.files,
+        };
+      },
+    );
+    if (io.signal.aborted) {
+      throw new ActivityError(`vetting of ${payload.task.id} was cancelled`, { retryable: true });
+    }
+    const failure =
+      outcome.violations.length === 0
+        ? ''
+        : deps.failureText(outcome.violations).slice(0, FAILURE_MAX);
     return { ...outcome, failure, durationMs: Math.round(performance.now() - began) };
   };
 }
@@ -267,7 +328,10 @@ export function vetActivity(deps: ProbeDependencies): ActivityFunction<work.VetP
 type Judged = Pick<work.VetResult, 'closed' | 'more' | 'violations'>;
 const NOT_JUDGED: Judged = { closed: [], more: 0, violations: [] };
 
-/** Runs the task's judge in the change's checkout, with read access to a second checkout of the change's base. */
+/**
+ * Runs the task's judge in the change's checkout, with read access to a second checkout of the
+ * change's base.
+ */
 async function judge(
   payload: work.VetPayload,
   deps: ProbeDependencies,
@@ -277,7 +341,10 @@ async function judge(
 ): Promise<Judged> {
   const { task } = payload;
   const shared = await ensureDirectory(sharedDirectory(deps.places, payload.run));
-  const base = { ...payload, tree: await (await TreeEditor.open(io, deps.places, payload)).readTreeId(payload.base) };
+  const base = {
+    ...payload,
+    tree: await (await TreeEditor.open(io, deps.places, payload)).readTreeId(payload.base),
+  };
 
   return deps.checks.withCheckout(base, 'vet base', io, async (baseCheckout) => {
     const question: work.JudgeQuestion = {
@@ -295,9 +362,13 @@ async function judge(
       readable: [baseCheckout.directory],
     });
 
-    if (io.signal.aborted) throw new ActivityError(`vetting of ${task.id} was cancelled`, { retryable: true });
+    if (io.signal.aborted) {
+      throw new ActivityError(`vetting of ${task.id} was cancelled`, { retryable: true });
+    }
     if (result.ended === 'not-started') {
-      throw new ActivityError(`the judge of ${task.id} did not start: ${result.error}`, { retryable: result.retryable ?? false });
+      throw new ActivityError(`the judge of ${task.id} did not start: ${result.error}`, {
+        retryable: result.retryable ?? false,
+      });
     }
 
     const answer = result.exitCode === 0 ? readJudgeAnswer(result.stdout.toString('utf8')) : null;
@@ -305,7 +376,12 @@ async function judge(
       // If the judge fails, reject the change rather than let it land unjudged.
       const stderr = result.stderr.toString('utf8').trim().slice(-500);
       const how = result.ended === 'exit' ? `exit code ${result.exitCode}` : result.ended;
-      return { ...NOT_JUDGED, violations: [{ rule: 'refused-by-judge', detail: `it could not be judged (${how}): ${stderr}` }] };
+      return {
+        ...NOT_JUDGED,
+        violations: [
+          { rule: 'refused-by-judge', detail: `it could not be judged (${how}): ${stderr}` },
+        ],
+      };
     }
 
     const violations: work.Violation[] = answer.refused.map(({ rule, detail }) => ({
@@ -325,12 +401,22 @@ interface ProgramOptions {
   readonly onStdout?: (chunk: Buffer) => void;
 }
 
-/** Runs a goal's program at the root of a checkout. Its input is written to a file that an environment variable names. */
+/**
+ * Runs a goal's program at the root of a checkout. Its input is written to a file that an
+ * environment variable names.
+ */
 async function runGoalProgram(
   argv: readonly string[],
   { directory, source, temp, dependencies }: Checkout,
   options: RunCheckOptions,
-  { file: [variable, question], variables, timeoutMs, writable, readable = [], onStdout }: ProgramOptions,
+  {
+    file: [variable, question],
+    variables,
+    timeoutMs,
+    writable,
+    readable = [],
+    onStdout,
+  }: ProgramOptions,
 ): Promise<ExecResult> {
   const file = join(temp, `${variable.toLowerCase()}.json`);
   await writeFile(file, JSON.stringify(question));
@@ -362,8 +448,15 @@ async function runGoalProgram(
   });
 }
 
-/** Lists the tracked files that are hand-written, judging by their names, first lines and `.gitattributes`. */
-async function listHandWritten(directory: string, deps: ProbeDependencies, options: RunCheckOptions): Promise<string[]> {
+/**
+ * Lists the tracked files that are hand-written, judging by their names, first lines and
+ * `.gitattributes`.
+ */
+async function listHandWritten(
+  directory: string,
+  deps: ProbeDependencies,
+  options: RunCheckOptions,
+): Promise<string[]> {
   const paths = await listTrackedFiles(directory, options);
   const attributes: Attributes[] = [];
   for (const path of paths.filter((each) => basename(each) === '.gitattributes')) {
@@ -376,17 +469,41 @@ async function listHandWritten(directory: string, deps: ProbeDependencies, optio
   const found: string[] = [];
   for (const path of paths.slice(0, FILES_MAX)) {
     // Test the path alone first, to avoid reading files that their name already rules out.
-    if (isHandWritten(path, '') && isHandWritten(path, await readHead(join(directory, path), HEAD_BYTES))) found.push(path);
+    if (
+      isHandWritten(path, '') &&
+      isHandWritten(path, await readHead(join(directory, path), HEAD_BYTES))
+    ) {
+      found.push(path);
+    }
   }
   return found;
 }
 
-/** Counts the commits that changed each file in the last 90 days. Returns no counts if git fails. */
-async function recentChangeCounts(repository: string, commit: string, io: ActivityIo): Promise<Record<string, number>> {
+/**
+ * Counts the commits that changed each file in the last 90 days. Returns no counts if git fails.
+ */
+async function recentChangeCounts(
+  repository: string,
+  commit: string,
+  io: ActivityIo,
+): Promise<Record<string, number>> {
   const env = { PATH: process.env.PATH ?? '', LC_ALL: 'C', GIT_OPTIONAL_LOCKS: '0' };
   const bounds = { timeoutMs: 20_000, keepBytes: LISTING_BYTES, outputBytesMax: LISTING_BYTES };
-  const logOptions = ['--since=90.days', '--no-merges', '--max-count=5000', '--name-only', '--no-ext-diff', '--format=', '-z'];
-  const log = await io.exec(['git', 'log', ...logOptions, commit], { cwd: repository, env, ...bounds, plumbing: true });
+  const logOptions = [
+    '--since=90.days',
+    '--no-merges',
+    '--max-count=5000',
+    '--name-only',
+    '--no-ext-diff',
+    '--format=',
+    '-z',
+  ];
+  const log = await io.exec(['git', 'log', ...logOptions, commit], {
+    cwd: repository,
+    env,
+    ...bounds,
+    plumbing: true,
+  });
   if (log.ended !== 'exit' || log.exitCode !== 0) return {};
   const counts = new Map<string, number>();
   for (const path of log.stdout

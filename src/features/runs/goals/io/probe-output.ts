@@ -1,6 +1,7 @@
 /**
- * Parses the output of goal programs: a probe's JSON lines and a judge's answer. The programs may be third-party, so every field
- * is validated and size-limited. Invalid output is reported with a reason rather than repaired.
+ * Parses the output of goal programs: a probe's JSON lines and a judge's answer. The programs may
+ * be third-party, so every field is validated and size-limited. Invalid output is reported with a
+ * reason rather than repaired.
  */
 import { parseJsonObject } from '../../../../core/kernel/parse-json.ts';
 import { isRecord } from '../../../../core/kernel/copy.ts';
@@ -30,7 +31,8 @@ export function readProbeLine(text: string, goal: string): ParsedProbeLine | nul
   if (typeof line.note === 'string') return { kind: 'note', note: line.note.slice(0, DETAIL_MAX) };
   if (isRecord(line.progress)) {
     const { done, of } = line.progress;
-    const isCount = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0;
+    const isCount = (value: unknown): value is number =>
+      Number.isSafeInteger(value) && (value as number) >= 0;
     return isCount(done) && isCount(of)
       ? { kind: 'progress', done, of }
       : { kind: 'bad', why: 'a progress line without `done` and `of`' };
@@ -47,7 +49,10 @@ function parseFinding(value: Record<string, unknown>): ParsedProbeLine {
     return { kind: 'bad', why: 'a finding whose kind is not a lower-case word' };
   }
   if (typeof title !== 'string' || title === '' || typeof show !== 'string' || show === '') {
-    return { kind: 'bad', why: `a finding of kind ${kind} without title or without the command that shows it` };
+    return {
+      kind: 'bad',
+      why: `a finding of kind ${kind} without title or without the command that shows it`,
+    };
   }
   return {
     kind: 'finding',
@@ -64,14 +69,25 @@ function parseFinding(value: Record<string, unknown>): ParsedProbeLine {
 
 function parseMeasure(value: Record<string, unknown>): ParsedProbeLine {
   const { name, value: number, unit = '', text } = value;
-  if (typeof name !== 'string' || !/^[a-z][a-z-]{0,59}$/.test(name)) return { kind: 'bad', why: 'a measure without a name' };
-  if (typeof number !== 'number' || !Number.isSafeInteger(Math.round(number)) || typeof text !== 'string') {
+  if (typeof name !== 'string' || !/^[a-z][a-z-]{0,59}$/.test(name)) {
+    return { kind: 'bad', why: 'a measure without a name' };
+  }
+  if (
+    typeof number !== 'number' ||
+    !Number.isSafeInteger(Math.round(number)) ||
+    typeof text !== 'string'
+  ) {
     return { kind: 'bad', why: `the measure ${name} has no number or no text` };
   }
   const unitText = typeof unit === 'string' ? unit.slice(0, 20) : '';
   return {
     kind: 'measure',
-    measure: { name, value: Math.round(number), unit: unitText, text: oneLine(text).slice(0, TITLE_MAX) },
+    measure: {
+      name,
+      value: Math.round(number),
+      unit: unitText,
+      text: oneLine(text).slice(0, TITLE_MAX),
+    },
   };
 }
 
@@ -96,20 +112,39 @@ function parseTask(value: Record<string, unknown>, goal: string): ParsedProbeLin
 }
 
 /**
- * Parses a judge's answer: the ids of the findings that the change fixed (`closed`), and the reasons to reject it (`refused`).
- * `more` counts the ids beyond `ITEMS_MAX`. Returns null if the output is not a valid answer.
+ * Parses a judge's answer: the ids of the findings that the change fixed (`closed`), and the
+ * reasons to reject it (`refused`). `more` counts the ids beyond `ITEMS_MAX`. Returns null if the
+ * output is not a valid answer.
  */
-export function readJudgeAnswer(output: string): (work.JudgeAnswer & { readonly more: number }) | null {
+export function readJudgeAnswer(
+  output: string,
+): (work.JudgeAnswer & { readonly more: number }) | null {
   if (output.length > ANSWER_BYTES_MAX) return null;
   const answer = parseJsonObject(output);
-  if (answer === null || !Array.isArray(answer.closed) || !Array.isArray(answer.refused)) return null;
-  const closed = [...new Set(answer.closed.filter((item) => typeof item === 'string').map((item) => item.slice(0, ITEM_MAX)))];
+  if (answer === null || !Array.isArray(answer.closed) || !Array.isArray(answer.refused)) {
+    return null;
+  }
+  const closed = [
+    ...new Set(
+      answer.closed
+        .filter((item) => typeof item === 'string')
+        .map((item) => item.slice(0, ITEM_MAX)),
+    ),
+  ];
   const refused = answer.refused
     .filter(isRecord)
     .slice(0, REFUSED_MAX)
-    .map(({ rule, detail }) => ({ rule: String(rule).slice(0, 60), detail: String(detail).slice(0, DETAIL_MAX) }));
-  if (refused.length === 0 && answer.refused.length > 0) return null; // an unreadable rejection must not count as approval
-  return { closed: closed.toSorted().slice(0, ITEMS_MAX), more: Math.max(0, closed.length - ITEMS_MAX), refused };
+    .map(({ rule, detail }) => ({
+      rule: String(rule).slice(0, 60),
+      detail: String(detail).slice(0, DETAIL_MAX),
+    }));
+  // An unreadable rejection must not count as approval.
+  if (refused.length === 0 && answer.refused.length > 0) return null;
+  return {
+    closed: closed.toSorted().slice(0, ITEMS_MAX),
+    more: Math.max(0, closed.length - ITEMS_MAX),
+    refused,
+  };
 }
 
 function oneLine(text: string): string {

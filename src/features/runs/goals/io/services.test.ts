@@ -31,7 +31,14 @@ async function open(text: string): Promise<Services> {
   const program = join(home, 'service.mjs');
   await writeFile(program, text);
   const specs = [{ name: 'echo', argv: [process.execPath, program, join(home, 'starts')] }];
-  running = createServices({ run: '1', repository: home, specs, sandbox: 'none', exec: direct, env: process.env });
+  running = createServices({
+    run: '1',
+    repository: home,
+    specs,
+    sandbox: 'none',
+    exec: direct,
+    env: process.env,
+  });
   return running;
 }
 
@@ -59,7 +66,9 @@ it("a goal's background service starts once, on its first request, and stops wit
 });
 
 it('a crashed service is restarted a limited number of times, after which callers continue without it', async () => {
-  const all = await open("import { appendFileSync } from 'node:fs'; appendFileSync(process.argv[2], 'started\\n');");
+  const all = await open(
+    "import { appendFileSync } from 'node:fs'; appendFileSync(process.argv[2], 'started\\n');",
+  );
   for (let i = 0; i < 8; i++) expect(await all.variables()).toEqual({});
   expect(readFileSync(join(home, 'starts'), 'utf8').split('\n')).toHaveLength(6); // five starts
 });

@@ -1,7 +1,7 @@
 /**
- * Manages a run's services: long-running helper programs of goals, such as a warm compiler. They start on first use in the run's
- * sandbox and stop with the run. A service is only an optimisation, and a client that cannot reach it does the work itself, so a
- * failing service never fails the run.
+ * Manages a run's services: long-running helper programs of goals, such as a warm compiler. They
+ * start on first use in the run's sandbox and stop with the run. A service is only an optimisation,
+ * and a client that cannot reach it does the work itself, so a failing service never fails the run.
  */
 import { createHash } from 'node:crypto';
 import { mkdir, realpath, rm } from 'node:fs/promises';
@@ -26,20 +26,26 @@ export interface ServicesOptions {
 
 export interface Services {
   /**
-   * Returns the variables with the socket paths, such as `SKEIN_SERVICE_TYPES`. Waits until each service is listening or has
-   * failed to start.
+   * Returns the variables with the socket paths, such as `SKEIN_SERVICE_TYPES`. Waits until each
+   * service is listening or has failed to start.
    */
   variables(): Promise<Readonly<Record<string, string>>>;
-  /** The directory of the sockets, or null if there are no services. Sandboxed clients must be given access to it. */
+  /**
+   * The directory of the sockets, or null if there are no services. Sandboxed clients must be given
+   * access to it.
+   */
   readonly directory: string | null;
   close(): Promise<void>;
 }
 
 export function createServices(options: ServicesOptions): Services {
   const { specs } = options;
-  // Keep the name short, because socket paths are limited to 107 bytes. It is the same for every session of a run, so crashes
-  // leave at most one directory behind.
-  const name = createHash('sha256').update(`${options.repository}\0${options.run}`).digest('hex').slice(0, 12);
+  // Keep the name short, because socket paths are limited to 107 bytes. It is the same for every
+  // session of a run, so crashes leave at most one directory behind.
+  const name = createHash('sha256')
+    .update(`${options.repository}\0${options.run}`)
+    .digest('hex')
+    .slice(0, 12);
   const directory = specs.length === 0 ? null : join(shortTempParent(), `skein-s-${name}`);
 
   const stop = new AbortController();
@@ -47,7 +53,10 @@ export function createServices(options: ServicesOptions): Services {
   const alive = new Map<string, Promise<boolean>>();
   const starts = new Map<string, number>();
 
-  const startService = async (spec: work.ServiceSpec, serviceDirectory: string): Promise<boolean> => {
+  const startService = async (
+    spec: work.ServiceSpec,
+    serviceDirectory: string,
+  ): Promise<boolean> => {
     const temp = join(serviceDirectory, spec.name);
     await mkdir(temp, { recursive: true, mode: 0o700 });
     const socket = join(serviceDirectory, `${spec.name}.sock`);
@@ -86,11 +95,17 @@ export function createServices(options: ServicesOptions): Services {
       const serviceDirectory = await realpath(directory);
       const found: Record<string, string> = {};
       for (const spec of specs) {
-        if (!alive.has(spec.name) && (starts.get(spec.name) ?? 0) < STARTS_MAX && !stop.signal.aborted) {
+        if (
+          !alive.has(spec.name) &&
+          (starts.get(spec.name) ?? 0) < STARTS_MAX &&
+          !stop.signal.aborted
+        ) {
           starts.set(spec.name, (starts.get(spec.name) ?? 0) + 1);
           alive.set(spec.name, startService(spec, serviceDirectory));
         }
-        if (await (alive.get(spec.name) ?? false)) found[socketVariable(spec)] = join(serviceDirectory, `${spec.name}.sock`);
+        if (await (alive.get(spec.name) ?? false)) {
+          found[socketVariable(spec)] = join(serviceDirectory, `${spec.name}.sock`);
+        }
       }
       return found;
     },

@@ -1,7 +1,8 @@
 /**
- * ESLint rules whose automatic fix may change a program's behaviour, according to their own documentation: module load order, the
- * value of an expression, or the time of evaluation. ESLint does not flag such fixes. oxlint, biome and ruff apply them only with
- * a separate option, which Skein never passes.
+ * ESLint rules whose automatic fix may change a program's behaviour, according to their own
+ * documentation: module load order, the value of an expression, or the time of evaluation. ESLint
+ * does not flag such fixes. oxlint, biome and ruff apply them only with a separate option, which
+ * Skein never passes.
  */
 export const CHANGES_BEHAVIOUR: readonly string[] = [
   // These reorder imports or other code that may have side effects.

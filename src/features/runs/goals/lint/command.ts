@@ -1,6 +1,6 @@
 /**
- * Parses a repository's linter command into its program, options and paths. Options that only affect output, fixing or caching
- * are dropped.
+ * Parses a repository's linter command into its program, options and paths. Options that only
+ * affect output, fixing or caching are dropped.
  */
 import { splitWords } from '../../agents/io/split-words.ts';
 
@@ -29,17 +29,20 @@ export type ToolName =
 const OPTIONS_WITH_VALUE: Readonly<Record<string, RegExp>> = {
   eslint:
     /^(?:-c|--config|--ext|--rulesdir|--plugin|--parser|--parser-options|--resolve-plugins-relative-to|--ignore-path|--ignore-pattern|--rule|--env|--global|--flag|--concurrency|--suppressions-location)$/,
-  oxlint: /^(?:-c|--config|--tsconfig|-A|-W|-D|--allow|--warn|--deny|--ignore-path|--ignore-pattern|--threads)$/,
-  biome: /^(?:--config-path|--max-diagnostics|--diagnostic-level|--only|--skip|--log-level|--stdin-file-path)$/,
-  prettier: /^(?:--config|--ignore-path|--plugin|--parser|--log-level|--tab-width|--print-width|--trailing-comma|--end-of-line)$/,
+  oxlint:
+    /^(?:-c|--config|--tsconfig|-A|-W|-D|--allow|--warn|--deny|--ignore-path|--ignore-pattern|--threads)$/,
+  biome:
+    /^(?:--config-path|--max-diagnostics|--diagnostic-level|--only|--skip|--log-level|--stdin-file-path)$/,
+  prettier:
+    /^(?:--config|--ignore-path|--plugin|--parser|--log-level|--tab-width|--print-width|--trailing-comma|--end-of-line)$/,
   standard: /^(?:--parser|--plugin|--env|--global|--ext)$/,
   ruff: /^(?:--config|--select|--ignore|--extend-select|--extend-ignore|--exclude|--extend-exclude|--target-version|--line-length|--per-file-ignores)$/,
   black:
     /^(?:--config|-l|--line-length|-t|--target-version|--include|--exclude|--extend-exclude|--force-exclude|-W|--workers|--required-version)$/,
 };
 /**
- * Options to drop because they affect output, write files or use a cache. Those in `DROPPED_WITH_VALUE` take a value in the next word,
- * and those in `DROPPED_FLAGS` do not.
+ * Options to drop because they affect output, write files or use a cache. Those in
+ * `DROPPED_WITH_VALUE` take a value in the next word, and those in `DROPPED_FLAGS` do not.
  */
 const DROPPED_WITH_VALUE =
   /^(?:-f|--format|--formatter|-o|--output-file|--output-format|--cache-location|--cache-strategy|--cache-file|--max-warnings|--reporter|--fix-type)$/;
@@ -72,17 +75,28 @@ export function lintCommand(command: string): LintCommand | null {
   } else if (!/^(?:eslint|oxlint|prettier|standard|semistandard|ts-standard|black)$/.test(name)) {
     return null;
   }
-  if (name === 'prettier' && !rest.some((word) => /^(?:-c|--check|-l|--list-different)$/.test(word))) return null;
+  if (
+    name === 'prettier' &&
+    !rest.some((word) => /^(?:-c|--check|-l|--list-different)$/.test(word))
+  ) {
+    return null;
+  }
   const valued = OPTIONS_WITH_VALUE[name.replace(/^(?:semi|ts-)/, '').replace(' format', '')]!;
   const paths: string[] = [];
   for (let i = 0; i < rest.length; i += 1) {
     const word = rest[i]!;
     // `-c` names a config file for most tools, but means `--check` for prettier.
-    if (valued.test(word) && !(name === 'prettier' && word === '-c')) options.push(word, ...rest.slice((i += 1), i + 1));
-    else if (DROPPED_WITH_VALUE.test(word)) i += 1;
-    else if (DROPPED_FLAGS.test(word)) continue;
-    else if (word.startsWith('-')) options.push(word);
-    else paths.push(word);
+    if (valued.test(word) && !(name === 'prettier' && word === '-c')) {
+      options.push(word, ...rest.slice((i += 1), i + 1));
+    } else if (DROPPED_WITH_VALUE.test(word)) {
+      i += 1;
+    } else if (DROPPED_FLAGS.test(word)) {
+      continue;
+    } else if (word.startsWith('-')) {
+      options.push(word);
+    } else {
+      paths.push(word);
+    }
   }
   return { tool: name as ToolName, env, options, paths };
 }

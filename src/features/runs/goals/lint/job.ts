@@ -12,8 +12,8 @@ export interface LintJob {
 }
 
 /**
- * Returns the id of the n-th finding of a rule in a file. The judge reports fixed findings by these ids, which agents are
- * credited for.
+ * Returns the id of the n-th finding of a rule in a file. The judge reports fixed findings by these
+ * ids, which agents are credited for.
  */
 export function lintItemId(path: string, rule: string, n: number): string {
   return `lint ${path} ${rule} ${n}`;

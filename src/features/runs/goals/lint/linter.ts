@@ -1,6 +1,7 @@
 /**
- * A common interface to the supported linters, for listing findings per file and applying automatic fixes. It uses the
- * repository's own installation and settings. It only runs the tool and parses its reports; the caller decides what to fix.
+ * A common interface to the supported linters, for listing findings per file and applying automatic
+ * fixes. It uses the repository's own installation and settings. It only runs the tool and parses
+ * its reports; the caller decides what to fix.
  */
 import { access, constants } from 'node:fs/promises';
 import { dirname, isAbsolute, join, relative } from 'node:path';
@@ -29,7 +30,10 @@ interface LintFinding {
   readonly fixable?: boolean;
 }
 
-/** How to call one linter. `report` and `fix` are the options that make it list findings and apply fixes. */
+/**
+ * How to call one linter. `report` and `fix` are the options that make it list findings and apply
+ * fixes.
+ */
 interface Tool {
   readonly report: readonly string[];
   readonly fix: readonly string[];
@@ -51,7 +55,13 @@ const ESLINT: Tool = {
       parseJson(stdout, null) as
         | {
             filePath: string;
-            messages: { ruleId: string | null; line?: number; fix?: unknown; fatal?: boolean; message: string }[];
+            messages: {
+              ruleId: string | null;
+              line?: number;
+              fix?: unknown;
+              fatal?: boolean;
+              message: string;
+            }[];
           }[]
         | null
     )?.flatMap((file) =>
@@ -80,7 +90,9 @@ const STANDARD: Tool = {
   },
 };
 
-/** Returns the output parser for a formatter that only lists file names, which `pattern` captures. */
+/**
+ * Returns the output parser for a formatter that only lists file names, which `pattern` captures.
+ */
 const unformatted =
   (rule: string, pattern: RegExp): Tool['read'] =>
   ({ stdout, stderr, code }) => {
@@ -101,7 +113,12 @@ const TOOLS: Readonly<Record<ToolName, Tool>> = {
     read: ({ stdout }) =>
       (
         parseJson(stdout, null) as {
-          diagnostics: { code?: string; message: string; filename: string; labels?: { span?: { line?: number } }[] }[];
+          diagnostics: {
+            code?: string;
+            message: string;
+            filename: string;
+            labels?: { span?: { line?: number } }[];
+          }[];
         } | null
       )?.diagnostics.map((one) => ({
         path: one.filename,
@@ -117,11 +134,17 @@ const TOOLS: Readonly<Record<ToolName, Tool>> = {
     read: ({ stdout }) =>
       (
         parseJson(stdout.slice(Math.max(0, stdout.indexOf('{'))), null) as {
-          diagnostics: { category: string; location: { path?: string | { file?: string }; start?: { line?: number } } }[];
+          diagnostics: {
+            category: string;
+            location: { path?: string | { file?: string }; start?: { line?: number } };
+          }[];
         } | null
       )?.diagnostics.flatMap((one) => {
-        const path = typeof one.location.path === 'string' ? one.location.path : one.location.path?.file;
-        return path === undefined ? [] : [{ path, rule: one.category, line: one.location.start?.line || 1 }];
+        const path =
+          typeof one.location.path === 'string' ? one.location.path : one.location.path?.file;
+        return path === undefined
+          ? []
+          : [{ path, rule: one.category, line: one.location.start?.line || 1 }];
       }) ?? null,
   },
   prettier: {
@@ -142,7 +165,12 @@ const TOOLS: Readonly<Record<ToolName, Tool>> = {
     read: ({ stdout }) =>
       (
         parseJson(stdout, null) as
-          | { code: string | null; filename: string; location: { row: number }; fix: { applicability?: string } | null }[]
+          | {
+              code: string | null;
+              filename: string;
+              location: { row: number };
+              fix: { applicability?: string } | null;
+            }[]
           | null
       )?.map((one) => ({
         path: one.filename,
@@ -167,7 +195,10 @@ const TOOLS: Readonly<Record<ToolName, Tool>> = {
   },
 };
 
-/** Paths per invocation, to stay well within the system's limit on command line length (about 2,000 paths). */
+/**
+ * Paths per invocation, to stay well within the system's limit on command line length (about 2,000
+ * paths).
+ */
 const PATHS_MAX = 500;
 
 export class Linter {
@@ -225,11 +256,16 @@ export class Linter {
   }
 
   /**
-   * Applies the tool's safe fixes to `files`, except for the rules in `without`. Returns null on success, or an error message.
+   * Applies the tool's safe fixes to `files`, except for the rules in `without`. Returns null on
+   * success, or an error message.
    */
-  async fix(files: readonly string[], without: readonly string[], timeoutMs: number): Promise<string | null> {
-    // Turn off the rules in `without`. Their `eslint-disable` comments then look unused, so `--fix-type` stops ESLint from
-    // removing them.
+  async fix(
+    files: readonly string[],
+    without: readonly string[],
+    timeoutMs: number,
+  ): Promise<string | null> {
+    // Turn off the rules in `without`. Their `eslint-disable` comments then look unused, so
+    // `--fix-type` stops ESLint from removing them.
     const off =
       without.length === 0
         ? []
@@ -249,11 +285,16 @@ export class Linter {
   }
 
   /** Runs the linter with `extra` options. Returns an error message if it is not installed. */
-  async #run(extra: readonly string[], files: readonly string[] | null, timeoutMs: number): Promise<ChildResult | string> {
+  async #run(
+    extra: readonly string[],
+    files: readonly string[] | null,
+    timeoutMs: number,
+  ): Promise<ChildResult | string> {
     const bin = await this.#findExecutable();
     if (bin === null) return `${this.command.tool} is not installed`;
     const prefixLength = this.directory === '' ? 0 : this.directory.length + 1;
-    const paths = files === null ? this.command.paths : files.map((file) => `./${file.slice(prefixLength)}`);
+    const paths =
+      files === null ? this.command.paths : files.map((file) => `./${file.slice(prefixLength)}`);
     return runChild({
       command: [bin, ...this.command.options, ...extra, ...paths],
       cwd: join(this.#checkoutRoot, this.directory),
@@ -267,11 +308,20 @@ export class Linter {
     const name = this.command.tool.split(' ')[0]!;
     const candidates: string[] = [];
     for (let at = join(this.#checkoutRoot, this.directory); ; at = dirname(at)) {
-      candidates.push(join(at, 'node_modules', '.bin', name), join(at, '.venv', 'bin', name), join(at, 'venv', 'bin', name));
+      candidates.push(
+        join(at, 'node_modules', '.bin', name),
+        join(at, '.venv', 'bin', name),
+        join(at, 'venv', 'bin', name),
+      );
       if (at === this.#checkoutRoot || at === dirname(at)) break;
     }
-    // Python tools are often installed globally, so search PATH for them. npm tools must come from the repository.
-    if (!this.#tool.npm) candidates.push(...(process.env.PATH ?? '').split(':').map((directory) => join(directory, name)));
+    // Python tools are often installed globally, so search PATH for them. npm tools must come from
+    // the repository.
+    if (!this.#tool.npm) {
+      candidates.push(
+        ...(process.env.PATH ?? '').split(':').map((directory) => join(directory, name)),
+      );
+    }
     for (const candidate of candidates) {
       if (
         await access(candidate, constants.X_OK).then(
@@ -294,7 +344,9 @@ export class Linter {
 
 function chunks(files: readonly string[] | null): (readonly string[] | null)[] {
   if (files === null) return [null];
-  return Array.from({ length: Math.ceil(files.length / PATHS_MAX) }, (_, n) => files.slice(n * PATHS_MAX, (n + 1) * PATHS_MAX));
+  return Array.from({ length: Math.ceil(files.length / PATHS_MAX) }, (_, n) =>
+    files.slice(n * PATHS_MAX, (n + 1) * PATHS_MAX),
+  );
 }
 
 function firstLine({ stderr, stdout, code }: ChildResult): string {

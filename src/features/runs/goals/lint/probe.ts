@@ -1,17 +1,26 @@
 /**
- * The probe program for the `fixable` and `lint` goals. It finds what the repository's linter, with its own settings, can fix
- * automatically. To learn which findings a fix really removes, it applies the fixes in its private checkout, lints again and then
- * restores the files. A linter's suggestions, as opposed to its fixes, are never applied.
+ * The probe program for the `fixable` and `lint` goals. It finds what the repository's linter, with
+ * its own settings, can fix automatically. To learn which findings a fix really removes, it applies
+ * the fixes in its private checkout, lints again and then restores the files. A linter's
+ * suggestions, as opposed to its fixes, are never applied.
  *
- * `fixable` runs by default, and skips the rules whose fixes may change behaviour. `lint` runs on request, and includes them.
- * `openProbe()` provides the probe's input (`question`), the remaining milliseconds (`left()`), and functions that report a
- * `note`, a `finding` or a `task`.
+ * `fixable` runs by default, and skips the rules whose fixes may change behaviour. `lint` runs on
+ * request, and includes them. `openProbe()` provides the probe's input (`question`), the remaining
+ * milliseconds (`left()`), and functions that report a `note`, a `finding` or a `task`.
  */
 import { readFile, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { sum } from '../../../../core/kernel/collections.ts';
 import { programArgv } from '../programs/program-paths.ts';
-import { literalClaim, formatCount, inDirectory, openProbe, type Probe, formatDuration, buildTask } from '../programs/probe.ts';
+import {
+  literalClaim,
+  formatCount,
+  inDirectory,
+  openProbe,
+  type Probe,
+  formatDuration,
+  buildTask,
+} from '../programs/probe.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { CHANGES_BEHAVIOUR } from './behaviour.ts';
 import { lintCommand } from './command.ts';
@@ -24,7 +33,10 @@ const FINDINGS_PER_TASK_MAX = 200;
 /** The task contract limits the size of `input`. This stays below that limit with some margin. */
 const INPUT_MAX = 14_000;
 const NAMED_FILES_MAX = 5;
-/** With up to this many rules, findings are always reported by rule, which is more informative than reporting them by task. */
+/**
+ * With up to this many rules, findings are always reported by rule, which is more informative than
+ * reporting them by task.
+ */
 const RULES_LISTED_MAX = 5;
 
 /** The effect of the automatic fix on one file. `count` is the total number of findings removed. */
@@ -70,19 +82,28 @@ async function main({ question, note, left }: Probe): Promise<void> {
 
     const found = [...before.counts.keys()].filter((path) => files.has(path));
     const total = sum(found.flatMap((path) => [...before.counts.get(path)!.values()]));
-    const excludedRules = isExplicit ? [] : CHANGES_BEHAVIOUR.filter((rule) => before.fixable?.has(rule) === true);
-    const hasNoFixes = before.fixable !== null && [...before.fixable].every((rule) => excludedRules.includes(rule));
-    const repairs = total === 0 || hasNoFixes ? [] : await tryRepairs(linter, before, found, excludedRules);
+    const excludedRules = isExplicit
+      ? []
+      : CHANGES_BEHAVIOUR.filter((rule) => before.fixable?.has(rule) === true);
+    const hasNoFixes =
+      before.fixable !== null && [...before.fixable].every((rule) => excludedRules.includes(rule));
+    const repairs =
+      total === 0 || hasNoFixes ? [] : await tryRepairs(linter, before, found, excludedRules);
     if (typeof repairs === 'string') {
       note(`${name} could not apply its fixes: ${repairs}`);
       continue;
     }
 
     if (excludedRules.length > 0) {
-      note(`${name}: fixes for ${excludedRules.join(', ')} may change behaviour and were skipped; --goal lint includes them`);
+      note(
+        `${name}: fixes for ${excludedRules.join(', ')} may change behaviour and were skipped; --goal lint includes them`,
+      );
     }
     if (repairs.length === 0) {
-      const rest = total === 0 ? 'no findings' : `${formatCount(total, 'finding')}, none with an automatic fix`;
+      const rest =
+        total === 0
+          ? 'no findings'
+          : `${formatCount(total, 'finding')}, none with an automatic fix`;
       note(`${name}: ${rest} (${formatDuration(performance.now() - began)})`);
       continue;
     }
@@ -91,8 +112,8 @@ async function main({ question, note, left }: Probe): Promise<void> {
 }
 
 /**
- * A linter and, in `mends`, the name of the check that runs it, or null if no check does. The linter's tasks must reduce that
- * check's findings.
+ * A linter and, in `mends`, the name of the check that runs it, or null if no check does. The
+ * linter's tasks must reduce that check's findings.
  */
 interface DetectedLinter {
   readonly linter: Linter;
@@ -100,10 +121,13 @@ interface DetectedLinter {
 }
 
 /**
- * Returns the linters that the checks run. For the explicit `lint` goal, it adds the linters that have a configuration file but
- * no check.
+ * Returns the linters that the checks run. For the explicit `lint` goal, it adds the linters that
+ * have a configuration file but no check.
  */
-async function detectLinters({ question, read }: Probe, isExplicit: boolean): Promise<readonly DetectedLinter[]> {
+async function detectLinters(
+  { question, read }: Probe,
+  isExplicit: boolean,
+): Promise<readonly DetectedLinter[]> {
   const { workspace, checks } = question;
   const known: DetectedLinter[] = [];
   for (const check of checks) {
@@ -111,7 +135,9 @@ async function detectLinters({ question, read }: Probe, isExplicit: boolean): Pr
     if (command !== null) {
       known.push({ linter: new Linter(workspace, check.directory, command), mends: check.name });
     } else if (/\b(?:eslint|oxlint|biome|standard|ruff)\b/.test(check.command)) {
-      probe.note(`${check.name}: cannot extract the linter call from this command (${check.command})`);
+      probe.note(
+        `${check.name}: cannot extract the linter call from this command (${check.command})`,
+      );
     }
   }
   if (!isExplicit) return known;
@@ -120,8 +146,20 @@ async function detectLinters({ question, read }: Probe, isExplicit: boolean): Pr
   for (const [tool, settings, line] of LINTER_CONFIGS) {
     for (const path of question.files) {
       const directory = dirname(path) === '.' ? '' : dirname(path);
-      if (!settings.test(path.slice(path.lastIndexOf('/') + 1)) || has(tool, directory) || has(tool, '')) continue;
-      if (tool === 'ruff' && !/(?:^|\/)\.?ruff\.toml$/.test(path) && !/\[tool\.ruff/.test((await read(path)) ?? '')) continue;
+      if (
+        !settings.test(path.slice(path.lastIndexOf('/') + 1)) ||
+        has(tool, directory) ||
+        has(tool, '')
+      ) {
+        continue;
+      }
+      if (
+        tool === 'ruff' &&
+        !/(?:^|\/)\.?ruff\.toml$/.test(path) &&
+        !/\[tool\.ruff/.test((await read(path)) ?? '')
+      ) {
+        continue;
+      }
       known.push({ linter: new Linter(workspace, directory, lintCommand(line)!), mends: null });
     }
   }
@@ -130,15 +168,19 @@ async function detectLinters({ question, read }: Probe, isExplicit: boolean): Pr
 
 /** For each linter: its name, the pattern of its configuration files and its default command. */
 const LINTER_CONFIGS: readonly (readonly [string, RegExp, string])[] = [
-  ['eslint', /^(?:eslint\.config\.[cm]?[jt]s|\.eslintrc(?:\.(?:[cm]?js|json|ya?ml))?)$/, 'eslint .'],
+  [
+    'eslint',
+    /^(?:eslint\.config\.[cm]?[jt]s|\.eslintrc(?:\.(?:[cm]?js|json|ya?ml))?)$/,
+    'eslint .',
+  ],
   ['oxlint', /^\.?oxlintrc\.json$/, 'oxlint'],
   ['biome', /^biome\.jsonc?$/, 'biome check .'],
   ['ruff', /^(?:\.?ruff|pyproject)\.toml$/, 'ruff check .'],
 ];
 
 /**
- * Applies the fixes, lints again and restores the files. A file whose fix adds a new finding is skipped. Returns an error message
- * on failure.
+ * Applies the fixes, lints again and restores the files. A file whose fix adds a new finding is
+ * skipped. Returns an error message on failure.
  */
 async function tryRepairs(
   linter: Linter,
@@ -150,7 +192,9 @@ async function tryRepairs(
   const candidates = found.filter(
     (path) =>
       before.fixable === null ||
-      [...before.counts.get(path)!.keys()].some((rule) => before.fixable!.has(rule) && !excludedRules.includes(rule)),
+      [...before.counts.get(path)!.keys()].some(
+        (rule) => before.fixable!.has(rule) && !excludedRules.includes(rule),
+      ),
   );
   const texts = new Map<string, string>();
   for (const path of candidates) texts.set(path, await readFile(join(workspace, path), 'utf8'));
@@ -160,7 +204,9 @@ async function tryRepairs(
     if (failed !== null) return failed;
 
     const changed: string[] = [];
-    for (const [path, text] of texts) if ((await readFile(join(workspace, path), 'utf8')) !== text) changed.push(path);
+    for (const [path, text] of texts) {
+      if ((await readFile(join(workspace, path), 'utf8')) !== text) changed.push(path);
+    }
     if (changed.length === 0) return [];
 
     const after = await linter.lint(changed, probe.left());
@@ -186,8 +232,8 @@ async function tryRepairs(
 }
 
 /**
- * Reports the fixable findings to the user, and creates one task per group of files. The `lint-fix` agent does each task, and
- * judge.ts evaluates it.
+ * Reports the fixable findings to the user, and creates one task per group of files. The `lint-fix`
+ * agent does each task, and judge.ts evaluates it.
  */
 function report(
   linter: Linter,
@@ -200,11 +246,16 @@ function report(
   const { tool } = linter.command;
   const groups = groupIntoTasks(repairs, linter, before, excludedRules);
   const byRule = new Map<string, Repair[]>();
-  for (const repair of repairs) for (const rule of repair.gone.keys()) byRule.set(rule, [...(byRule.get(rule) ?? []), repair]);
+  for (const repair of repairs) {
+    for (const rule of repair.gone.keys()) byRule.set(rule, [...(byRule.get(rule) ?? []), repair]);
+  }
 
   const displayCommandFor = (files: readonly Repair[]): string => {
     const prefixLength = linter.directory === '' ? 0 : linter.directory.length + 1;
-    const named = files.length <= NAMED_FILES_MAX ? files.map(({ path }) => path.slice(prefixLength)) : linter.command.paths;
+    const named =
+      files.length <= NAMED_FILES_MAX
+        ? files.map(({ path }) => path.slice(prefixLength))
+        : linter.command.paths;
     const flag = tool === 'prettier' || tool === 'black' ? ['--check'] : [];
     return inDirectory(
       linter.directory,
@@ -216,9 +267,12 @@ function report(
   const describeFiles = (files: readonly Repair[]): string =>
     files.length === 1 ? files[0]!.path : formatCount(files.length, 'file');
 
-  // Report one finding per rule, unless there are many rules and one finding per task gives a shorter list.
+  // Report one finding per rule, unless there are many rules and one finding per task gives a
+  // shorter list.
   if (byRule.size <= Math.max(groups.length, RULES_LISTED_MAX)) {
-    for (const [rule, files] of [...byRule].toSorted((a, b) => b[1].length - a[1].length || (a[0] < b[0] ? -1 : 1))) {
+    for (const [rule, files] of [...byRule].toSorted(
+      (a, b) => b[1].length - a[1].length || (a[0] < b[0] ? -1 : 1),
+    )) {
       const count = sum(files.map((file) => file.gone.get(rule)!));
       const first = files[0]!;
       const line = before.lines.get(`${first.path} ${rule}`) ?? null;
@@ -262,7 +316,11 @@ function report(
           0,
           200,
         ),
-        title: `fix ${formatCount(count, `${tool} finding`)} in ${describeFiles(files)} (${summarizeRules(files)})`.slice(0, 500),
+        title:
+          `fix ${formatCount(count, `${tool} finding`)} in ${describeFiles(files)} (${summarizeRules(files)})`.slice(
+            0,
+            500,
+          ),
         text: `Fix the findings of ${tool} without changing behaviour:\n\n    ${displayCommandFor(files)}\n`,
         claims: files.map(({ path }) => literalClaim(path)),
         rivals: ['lint-fix'],
@@ -275,17 +333,26 @@ function report(
   });
 }
 
-function buildJob(files: readonly Repair[], linter: Linter, before: Report, excludedRules: readonly string[]): LintJob {
+function buildJob(
+  files: readonly Repair[],
+  linter: Linter,
+  before: Report,
+  excludedRules: readonly string[],
+): LintJob {
   return {
     directory: linter.directory,
     command: linter.command,
     files: files.map(({ path }) => path),
     without: excludedRules,
-    before: Object.fromEntries(files.map(({ path }) => [path, Object.fromEntries(before.counts.get(path)!)])),
+    before: Object.fromEntries(
+      files.map(({ path }) => [path, Object.fromEntries(before.counts.get(path)!)]),
+    ),
   };
 }
 
-/** Groups files in path order into tasks that are small enough to review and fit the task contract. */
+/**
+ * Groups files in path order into tasks that are small enough to review and fit the task contract.
+ */
 function groupIntoTasks(
   repairs: readonly Repair[],
   linter: Linter,
@@ -309,7 +376,9 @@ function groupIntoTasks(
 
 function summarizeRules(files: readonly Repair[]): string {
   const counts = new Map<string, number>();
-  for (const { gone } of files) for (const [rule, count] of gone) counts.set(rule, (counts.get(rule) ?? 0) + count);
+  for (const { gone } of files) {
+    for (const [rule, count] of gone) counts.set(rule, (counts.get(rule) ?? 0) + count);
+  }
   const rules = [...counts].toSorted((a, b) => b[1] - a[1]).map(([rule]) => rule);
   return rules.length <= 3
     ? rules.join(', ')

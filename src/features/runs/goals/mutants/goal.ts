@@ -1,6 +1,6 @@
 /**
- * Defines the `mutants` goal, which measures how many small injected faults the tests detect. It runs modified code, so it
- * requires the full sandbox unless the user explicitly asks for it.
+ * Defines the `mutants` goal, which measures how many small injected faults the tests detect. It
+ * runs modified code, so it requires the full sandbox unless the user explicitly asks for it.
  */
 import type { Goal } from '../engine/goal-types.ts';
 import { programArgv } from '../programs/program-paths.ts';

@@ -1,12 +1,12 @@
 /**
- * Builds a note for the `mutants` goal, which injects small faults ("mutants") into the code. A mutant survives if the tests do
- * not detect it. The mutation score comes from a random sample, and the note explains why the mutants listed for the user differ
- * from that sample's survivors.
+ * Builds a note for the `mutants` goal, which injects small faults ("mutants") into the code. A
+ * mutant survives if the tests do not detect it. The mutation score comes from a random sample, and
+ * the note explains why the mutants listed for the user differ from that sample's survivors.
  */
 
 /**
- * `survived` counts the survivors in the sample, `listed` those of them reported as findings, and `further` the findings from
- * outside the sample. Returns null if the list matches the sample.
+ * `survived` counts the survivors in the sample, `listed` those of them reported as findings, and
+ * `further` the findings from outside the sample. Returns null if the list matches the sample.
  */
 export function listingNote(survived: number, listed: number, further: number): string | null {
   if (listed === survived && further === 0) return null;

@@ -1,6 +1,7 @@
 /**
- * Determines which test files execute each mutant (a small fault to inject into the code), from the coverage reports that V8
- * writes per process. A mutant that no test executes need not be tried, and only the test files that execute it can detect it.
+ * Determines which test files execute each mutant (a small fault to inject into the code), from the
+ * coverage reports that V8 writes per process. A mutant that no test executes need not be tried,
+ * and only the test files that execute it can detect it.
  */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -15,17 +16,24 @@ export class MutantCoverage {
   readonly #seen = new Set<string>();
   readonly #reached = new Map<Mutant, Set<string>>();
   /**
-   * Mutants executed in a process that cannot be attributed to one test file, such as a child process or a runner that runs all
-   * test files in a single process.
+   * Mutants executed in a process that cannot be attributed to one test file, such as a child
+   * process or a runner that runs all test files in a single process.
    */
   readonly #elsewhere = new Set<Mutant>();
   /** Files with mutants that some process loaded. */
   readonly #loaded = new Set<string>();
   #reports = 0;
 
-  constructor(directory: string, checkoutRoot: string, mutants: readonly Mutant[], tests: readonly string[]) {
+  constructor(
+    directory: string,
+    checkoutRoot: string,
+    mutants: readonly Mutant[],
+    tests: readonly string[],
+  ) {
     this.#v8 = new V8Reports(directory, ({ result }) => this.#addReport(result));
-    this.#tests = new Map(tests.map((path) => [pathToFileURL(join(checkoutRoot, path)).href, path]));
+    this.#tests = new Map(
+      tests.map((path) => [pathToFileURL(join(checkoutRoot, path)).href, path]),
+    );
     for (const mutant of mutants) {
       const url = pathToFileURL(join(checkoutRoot, mutant.path)).href;
       this.#byUrl.set(url, [...(this.#byUrl.get(url) ?? []), mutant]);
@@ -46,16 +54,21 @@ export class MutantCoverage {
   }
 
   /**
-   * True if no report was lost and every test file ran in its own process. Only the coverage of child processes then cannot be
-   * attributed to a test file.
+   * True if no report was lost and every test file ran in its own process. Only the coverage of
+   * child processes then cannot be attributed to a test file.
    */
   get exact(): boolean {
     return !this.#v8.hasLostReports && this.#tests.size > 0 && this.#seen.size === this.#tests.size;
   }
 
-  /** Returns the test files that execute the mutant, and whether an unattributed process does too. */
+  /**
+   * Returns the test files that execute the mutant, and whether an unattributed process does too.
+   */
   executedBy(mutant: Mutant): { readonly tests: readonly string[]; readonly elsewhere: boolean } {
-    return { tests: [...(this.#reached.get(mutant) ?? [])], elsewhere: this.#elsewhere.has(mutant) };
+    return {
+      tests: [...(this.#reached.get(mutant) ?? [])],
+      elsewhere: this.#elsewhere.has(mutant),
+    };
   }
 
   /** True if the tests load some of the source files directly, but never the file `path`. */
@@ -63,7 +76,10 @@ export class MutantCoverage {
     return !this.#v8.hasLostReports && this.#loaded.size > 0 && !this.#loaded.has(path);
   }
 
-  /** True if the tests run Node but load none of the source files directly. They may be running compiled output instead. */
+  /**
+   * True if the tests run Node but load none of the source files directly. They may be running
+   * compiled output instead.
+   */
   get loadsNoSources(): boolean {
     return this.#reports > 0 && this.#loaded.size === 0;
   }

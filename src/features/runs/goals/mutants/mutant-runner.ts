@@ -1,15 +1,22 @@
 /**
- * Runs a repository's tests against mutants, which are small deliberate faults in its source. A mutant is "killed" if a test run
- * fails or hangs.
+ * Runs a repository's tests against mutants, which are small deliberate faults in its source. A
+ * mutant is "killed" if a test run fails or hangs.
  *
- * A "lane" is the checkout or a copy of it, and lanes work in parallel. Each tries one mutant at a time: first with the test
- * files most likely to detect it, and then with the rest. A test run stops at its first failure, and the mutated file is always
- * restored afterwards.
+ * A "lane" is the checkout or a copy of it, and lanes work in parallel. Each tries one mutant at a
+ * time: first with the test files most likely to detect it, and then with the rest. A test run
+ * stops at its first failure, and the mutated file is always restored afterwards.
  */
 import { cp, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { availableParallelism, tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import { affectedTests, type ModuleGraph, moduleGraph, narrow, runnerOf, testFiles } from '../../checks/io/for-programs.ts';
+import {
+  affectedTests,
+  type ModuleGraph,
+  moduleGraph,
+  narrow,
+  runnerOf,
+  testFiles,
+} from '../../checks/io/for-programs.ts';
 import { runChild } from '../programs/child.ts';
 import { plainJavaScriptPath } from '../programs/program-paths.ts';
 import type { Check } from '../programs/probe.ts';
@@ -21,9 +28,15 @@ import { MutantCoverage } from './mutant-coverage.ts';
 export type MutantOutcome =
   /** A test run failed or hung, so the tests detected the mutant. */
   | { readonly fate: 'killed' }
-  /** Every test that could detect it passed. `ran` is the number of test files run, or null for the whole suite. */
+  /**
+   * Every test that could detect it passed. `ran` is the number of test files run, or null for the
+   * whole suite.
+   */
   | { readonly fate: 'survived'; readonly ran: number | null }
-  /** `unreached`: no test executes the line. `undecided`: the time ran out before the outcome was known. */
+  /**
+   * `unreached`: no test executes the line. `undecided`: the time ran out before the outcome was
+   * known.
+   */
   | { readonly fate: 'unreached' }
   | { readonly fate: 'undecided' };
 
@@ -31,14 +44,20 @@ export type MutantOutcome =
 interface Suite {
   readonly check: Check;
   readonly tests: readonly string[];
-  /** Coverage data that tells which test files execute each mutant. Null if the test runner does not support it. */
+  /**
+   * Coverage data that tells which test files execute each mutant. Null if the test runner does not
+   * support it.
+   */
   readonly reach: MutantCoverage | null;
   /** Duration of the whole suite on the unmodified checkout. */
   readonly wholeMs: number;
   /** Duration of each test file, by path. Empty if the runner does not report it. */
   readonly fileMs: ReadonlyMap<string, number>;
   readonly options: readonly string[];
-  /** Matches a failure in the output, so that a run can stop early. Null if only the exit code is reliable. */
+  /**
+   * Matches a failure in the output, so that a run can stop early. Null if only the exit code is
+   * reliable.
+   */
   readonly failure: RegExp | null;
 }
 
@@ -56,7 +75,13 @@ export class MutantRunner {
   readonly #timeLeft: () => number;
   readonly #temp: string;
 
-  private constructor(lanes: string[], suites: readonly Suite[], graph: ModuleGraph, left: () => number, temp: string) {
+  private constructor(
+    lanes: string[],
+    suites: readonly Suite[],
+    graph: ModuleGraph,
+    left: () => number,
+    temp: string,
+  ) {
     this.#lanes = lanes;
     this.#suites = suites;
     this.#graph = graph;
@@ -65,8 +90,9 @@ export class MutantRunner {
   }
 
   /**
-   * Runs the tests once on the unmodified checkout at `top`, to measure their duration and coverage. `paths` lists the checkout's
-   * files, and `left` returns the remaining time in ms. If mutants cannot be tried, returns the reason as a string.
+   * Runs the tests once on the unmodified checkout at `top`, to measure their duration and
+   * coverage. `paths` lists the checkout's files, and `left` returns the remaining time in ms. If
+   * mutants cannot be tried, returns the reason as a string.
    */
   static async open(
     top: string,
@@ -76,14 +102,23 @@ export class MutantRunner {
     left: () => number,
   ): Promise<MutantRunner | string> {
     if (checks.length === 0) return 'no check runs tests';
-    const graph = await moduleGraph(paths, (path) => readFile(join(top, path), 'utf8').catch(() => null));
+    const graph = await moduleGraph(paths, (path) =>
+      readFile(join(top, path), 'utf8').catch(() => null),
+    );
     const temp = await mkdtemp(join(tmpdir(), 'mutants-'));
     const copies = copyLanes(top, temp);
     const suites: Suite[] = [];
     let isOpen = false;
     try {
       for (const check of checks) {
-        const suite = await measureSuite(top, check, paths, mutants, join(temp, `coverage-${suites.length}`), left());
+        const suite = await measureSuite(
+          top,
+          check,
+          paths,
+          mutants,
+          join(temp, `coverage-${suites.length}`),
+          left(),
+        );
         if (typeof suite === 'string') return suite;
         suites.push(suite);
       }
@@ -116,8 +151,8 @@ export class MutantRunner {
   }
 
   /**
-   * Tries the mutants in order across all lanes, and stops early once `enough` returns true. Mutants that run out of time are not
-   * reported.
+   * Tries the mutants in order across all lanes, and stops early once `enough` returns true.
+   * Mutants that run out of time are not reported.
    */
   async tryAll(
     mutants: readonly Mutant[],
@@ -154,7 +189,9 @@ export class MutantRunner {
         if (this.#timeLeft() < Math.min(timeoutMs, expected * 1.5)) return { fate: 'undecided' };
         const ended = await runTests(lane, suite, files, Math.min(timeoutMs, this.#timeLeft()));
         if (ended === 'failed') return { fate: 'killed' };
-        if (ended === 'hung') return this.#timeLeft() > 0 ? { fate: 'killed' } : { fate: 'undecided' };
+        if (ended === 'hung') {
+          return this.#timeLeft() > 0 ? { fate: 'killed' } : { fate: 'undecided' };
+        }
         ran = files === null || ran === null ? null : ran + files.length;
       }
     } finally {
@@ -166,11 +203,16 @@ export class MutantRunner {
   /**
    * Returns the test runs to try a mutant with, in order. `files: null` means the whole suite.
    * - If no test executes the mutant, the list is empty.
-   * - With exact coverage, the test files that execute it are run, the likeliest first. If a process outside any known test file
-   * executes it too (`elsewhere`), the whole suite follows those first files.
-   * - Without exact coverage, the import graph may suggest a few files to run before the whole suite.
+   * - With exact coverage, the test files that execute it are run, the likeliest first. If a
+   *   process outside any known test file executes it too (`elsewhere`), the whole suite follows
+   *   those first files.
+   * - Without exact coverage, the import graph may suggest a few files to run before the whole
+   *   suite.
    */
-  #stages(suite: Suite, mutant: Mutant): { readonly suite: Suite; readonly files: readonly string[] | null }[] {
+  #stages(
+    suite: Suite,
+    mutant: Mutant,
+  ): { readonly suite: Suite; readonly files: readonly string[] | null }[] {
     const { reach } = suite;
     const whole = { suite, files: null };
     if (reach?.neverLoads(mutant.path) === true) return [];
@@ -191,54 +233,79 @@ export class MutantRunner {
     ) {
       return [whole];
     }
-    return [{ suite, files: prioritizeTests(affected, mutant.path, suite.fileMs).slice(0, FIRST_FILES) }, whole];
+    return [
+      { suite, files: prioritizeTests(affected, mutant.path, suite.fileMs).slice(0, FIRST_FILES) },
+      whole,
+    ];
   }
 
   /**
-   * Uses the copies as lanes only if the unmodified tests pass in all lanes at once. Concurrent test runs might conflict, for
-   * example on a port.
+   * Uses the copies as lanes only if the unmodified tests pass in all lanes at once. Concurrent
+   * test runs might conflict, for example on a port.
    */
   async #addLanes(copies: readonly string[]): Promise<void> {
     if (copies.length === 0) return;
     const lanes = [...this.#lanes, ...copies];
     const cheapest = this.#suites.toSorted((a, b) => a.wholeMs - b.wholeMs)[0]!;
     if (this.#timeLeft() < cheapest.wholeMs * 6) return;
-    const ends = await Promise.all(lanes.map((lane) => runTests(lane, cheapest, null, 3 * cheapest.wholeMs + 2000)));
+    const ends = await Promise.all(
+      lanes.map((lane) => runTests(lane, cheapest, null, 3 * cheapest.wholeMs + 2000)),
+    );
     if (ends.every((end) => end === 'passed')) this.#lanes.push(...copies);
   }
 }
 
 /**
- * Returns a test run's `expected` duration, and the timeout (`bound`) after which it counts as hung. If the runner reports no
- * per-file times, each file is assumed to take twice the mean.
+ * Returns a test run's `expected` duration, and the timeout (`bound`) after which it counts as
+ * hung. If the runner reports no per-file times, each file is assumed to take twice the mean.
  */
-function estimateTimes({ tests, wholeMs, fileMs }: Suite, files: readonly string[] | null): { expected: number; bound: number } {
+function estimateTimes(
+  { tests, wholeMs, fileMs }: Suite,
+  files: readonly string[] | null,
+): { expected: number; bound: number } {
   if (files === null) return { expected: wholeMs, bound: 3 * wholeMs + 2000 };
   const hasNoFileTimes = fileMs.size === 0;
   const each = (2 * wholeMs * availableParallelism()) / Math.max(1, tests.length);
-  const sum = files.reduce((total, path) => total + 400 + (fileMs.get(path) ?? (hasNoFileTimes ? each : wholeMs)), 0);
+  const sum = files.reduce(
+    (total, path) => total + 400 + (fileMs.get(path) ?? (hasNoFileTimes ? each : wholeMs)),
+    0,
+  );
   const expected = Math.min(wholeMs, sum);
   return { expected, bound: hasNoFileTimes ? 3 * wholeMs : 3 * expected + 2000 };
 }
 
 /** Orders the tests: those named after the mutated file first, then the fastest. */
-function prioritizeTests(tests: readonly string[], path: string, fileMs: ReadonlyMap<string, number>): string[] {
+function prioritizeTests(
+  tests: readonly string[],
+  path: string,
+  fileMs: ReadonlyMap<string, number>,
+): string[] {
   const name = basename(path).replace(/\..*$/, '');
-  const nameMismatch = (test: string): number => (name !== 'index' && basename(test).includes(name) ? 0 : 1);
-  return tests.toSorted((a, b) => nameMismatch(a) - nameMismatch(b) || (fileMs.get(a) ?? 0) - (fileMs.get(b) ?? 0));
+  const nameMismatch = (test: string): number =>
+    name !== 'index' && basename(test).includes(name) ? 0 : 1;
+  return tests.toSorted(
+    (a, b) => nameMismatch(a) - nameMismatch(b) || (fileMs.get(a) ?? 0) - (fileMs.get(b) ?? 0),
+  );
 }
 
 /**
- * Whether V8 coverage can be mapped to this check's source files. Runners that are not listed here compile the code, so the
- * offsets would not match.
+ * Whether V8 coverage can be mapped to this check's source files. Runners that are not listed here
+ * compile the code, so the offsets would not match.
  */
 export function supportsCoverage(check: Check): boolean {
   const runner = runnerOf(check);
-  return runner === null || runner === 'node' || runner === 'borp' || runner === 'tap' || isTypeOnlyCheck(check);
+  return (
+    runner === null ||
+    runner === 'node' ||
+    runner === 'borp' ||
+    runner === 'tap' ||
+    isTypeOnlyCheck(check)
+  );
 }
 
 /**
- * Runs a check on the unmodified checkout and records its coverage and durations. Returns the reason if it does not pass in time.
+ * Runs a check on the unmodified checkout and records its coverage and durations. Returns the
+ * reason if it does not pass in time.
  */
 async function measureSuite(
   top: string,
@@ -252,7 +319,10 @@ async function measureSuite(
   const tests = testFiles(check, paths) ?? [];
   const reach = supportsCoverage(check) ? new MutantCoverage(coverage, top, mutants, tests) : null;
   const reporter = plainJavaScriptPath(import.meta.url, '../programs/test-events');
-  const options = runner === 'node' && !check.command.includes('--test-reporter') ? [`--test-reporter=${reporter}`] : [];
+  const options =
+    runner === 'node' && !check.command.includes('--test-reporter')
+      ? [`--test-reporter=${reporter}`]
+      : [];
   await reach?.begin();
   const ended = await runChild({
     command: narrow(check, null, { options }) ?? check.command,
@@ -263,19 +333,34 @@ async function measureSuite(
   });
   await reach?.end();
   if (ended.ended === 'timed-out') return `${check.name} takes longer than the remaining time`;
-  if (ended.ended !== 'exit' || ended.code !== 0) return `${check.name} fails in this checkout before any mutation`;
+  if (ended.ended !== 'exit' || ended.code !== 0) {
+    return `${check.name} fails in this checkout before any mutation`;
+  }
   const fileMs = new Map<string, number>();
   for (const event of readEvents(ended.stdout)) {
     const path = event.file.startsWith(`${top}/`) ? event.file.slice(top.length + 1) : event.file;
     if (event.whole) fileMs.set(path, event.ms);
   }
   const failure =
-    options.length > 0 ? new RegExp(`^${EVENT_MARK.replaceAll(/[{}"]/g, '\\$&')}.*"state":"fail"`, 'm') : GENERIC_FAILURE;
+    options.length > 0
+      ? new RegExp(`^${EVENT_MARK.replaceAll(/[{}"]/g, '\\$&')}.*"state":"fail"`, 'm')
+      : GENERIC_FAILURE;
   // If the failure pattern matches even this passing output, it cannot be used to stop early.
-  return { check, tests, reach, wholeMs: ended.ms, fileMs, options, failure: failure.test(ended.stdout) ? null : failure };
+  return {
+    check,
+    tests,
+    reach,
+    wholeMs: ended.ms,
+    fileMs,
+    options,
+    failure: failure.test(ended.stdout) ? null : failure,
+  };
 }
 
-/** Runs `files`, or the whole suite if null, in one lane. `narrow` rewrites the check's command to run only those files. */
+/**
+ * Runs `files`, or the whole suite if null, in one lane. `narrow` rewrites the check's command to
+ * run only those files.
+ */
 async function runTests(
   lane: string,
   suite: Suite,
@@ -302,8 +387,8 @@ async function runTests(
 }
 
 /**
- * Copies the checkout for extra lanes, which share its installed packages. Makes no copies for a workspace, whose packages link
- * back into the original checkout.
+ * Copies the checkout for extra lanes, which share its installed packages. Makes no copies for a
+ * workspace, whose packages link back into the original checkout.
  */
 async function copyLanes(top: string, temp: string): Promise<string[]> {
   const wanted = Math.min(LANES_MAX, availableParallelism()) - 1;
@@ -331,7 +416,9 @@ async function copyLanes(top: string, temp: string): Promise<string[]> {
           return true;
         },
       });
-      if (names.includes('node_modules')) await symlink(join(top, 'node_modules'), join(lane, 'node_modules'));
+      if (names.includes('node_modules')) {
+        await symlink(join(top, 'node_modules'), join(lane, 'node_modules'));
+      }
       lanes.push(lane);
     }
   } catch {

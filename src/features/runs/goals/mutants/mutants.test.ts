@@ -43,7 +43,9 @@ test('next', () => { assert.equal(own.next(1), 2); assert.equal(own.flag, true);
 `;
 
 describe('mutation testing', () => {
-  it('runs the real tests, and reports each surviving mutant with a command to reproduce it', async ({ annotate }) => {
+  it('runs the real tests, and reports each surviving mutant with a command to reproduce it', async ({
+    annotate,
+  }) => {
     await annotate('some twenty runs of a real test runner');
     const repo = fixture({
       'lib/own.js': WATCHED,
@@ -70,7 +72,9 @@ describe('mutation testing', () => {
       },
     ]);
     const page = findings.find(({ line }) => line === 7)!;
-    expect(page.show).toBe("sed -i.orig '7s/>/>=/' lib/own.js && node --test; mv lib/own.js.orig lib/own.js");
+    expect(page.show).toBe(
+      "sed -i.orig '7s/>/>=/' lib/own.js && node --test; mv lib/own.js.orig lib/own.js",
+    );
     const task = tasks.find(({ id }) => id === 'unwatched-lib-own.js-7')!;
     expect(task).toMatchObject({
       rivals: [],
@@ -93,23 +97,39 @@ describe('mutation testing', () => {
       }
     };
     expect(passes()).toBe(false);
-    repo.write({ 'test/own.test.js': TEST.replace('[1, 200].map(own.page), [', "[1, 100, 200].map(own.page), ['short', ") });
+    repo.write({
+      'test/own.test.js': TEST.replace(
+        '[1, 200].map(own.page), [',
+        "[1, 100, 200].map(own.page), ['short', ",
+      ),
+    });
     expect(passes()).toBe(true);
     expect(repo.read('lib/own.js')).toBe(WATCHED);
   });
 
-  it('is skipped if tests fail, there are none, or nothing can be mutated', async ({ annotate }) => {
+  it('is skipped if tests fail, there are none, or nothing can be mutated', async ({
+    annotate,
+  }) => {
     await annotate('the probe is started six times');
     const repo = fixture({
       'lib/own.js': WATCHED,
       'test/own.test.js': TEST.replace("'minus', 'zero'", "'zero', 'zero'"),
-      'built.js': "require('node:vm').runInNewContext(require('node:fs').readFileSync('lib/own.js', 'utf8'), { exports: {} })",
+      'built.js':
+        "require('node:vm').runInNewContext(require('node:fs').readFileSync('lib/own.js', 'utf8'), { exports: {} })",
     });
     const tests = check('node --test', 'tests');
     const notes = async (question: object): Promise<readonly string[]> =>
       (await repo.probe(probe, { goal: 'mutants', checks: [tests], ...question })).notes;
     const other = check('node --test other', 'tests');
-    const verdict = { check: other.name, status: 'red', cause: '', exitCode: 1, tests: null, counts: null, findings: [] };
+    const verdict = {
+      check: other.name,
+      status: 'red',
+      cause: '',
+      exitCode: 1,
+      tests: null,
+      counts: null,
+      findings: [],
+    };
     const rest = { durationMs: 1, cached: false, tail: '', output: null };
     expect(await notes({ checks: [other], baseline: [{ ...verdict, ...rest }] })).toEqual([
       'mutation score: not measured (node --test other: does not pass on the base commit)',
@@ -117,14 +137,18 @@ describe('mutation testing', () => {
     expect(await notes({ checks: [check('node built.js', 'tests')] })).toEqual([
       'mutation score: not measured (the tests load none of the source files; they may run build output instead)',
     ]);
-    expect(await notes({ checks: [] })).toEqual(['mutation score: not measured (no check runs tests)']);
+    expect(await notes({ checks: [] })).toEqual([
+      'mutation score: not measured (no check runs tests)',
+    ]);
     expect(await notes({ files: ['test/own.test.js'] })).toEqual([
       'mutation score: not measured (no JavaScript or TypeScript source files)',
     ]);
     expect((await notes({ deadline: Date.now() + 2000 }))[0]).toMatch(
       /^mutation score: not measured \(the tests take 500 ms, and .* were left\)$/,
     );
-    expect(await notes({})).toEqual(['mutation score: not measured (node --test fails in this checkout before any mutation)']);
+    expect(await notes({})).toEqual([
+      'mutation score: not measured (node --test fails in this checkout before any mutation)',
+    ]);
   });
 });
 
@@ -193,19 +217,26 @@ function list2 (x) { if (Array.isArray(x)) return x; go() }
     for (const mutant of all) {
       const script = sedScript(wrapped, mutant);
       if (script !== null) {
-        expect(execFileSync('sed', [script], { input: wrapped, encoding: 'utf8' })).toBe(applyMutant(wrapped, mutant));
+        expect(execFileSync('sed', [script], { input: wrapped, encoding: 'utf8' })).toBe(
+          applyMutant(wrapped, mutant),
+        );
       }
     }
   });
 
   it('are sampled deterministically without repeats, with a confidence interval for the mutation score', () => {
     fc.assert(
-      fc.property(fc.uniqueArray(fc.integer(), { maxLength: 80 }), fc.nat(40), fc.nat(), (all, count, seed) => {
-        const sample = drawSample(all, count, seed);
-        expect(sample).toEqual(drawSample(all, count, seed));
-        expect(new Set(sample).size).toEqual(Math.min(count, all.length));
-        expect(sample.every((one) => all.includes(one))).toBe(true);
-      }),
+      fc.property(
+        fc.uniqueArray(fc.integer(), { maxLength: 80 }),
+        fc.nat(40),
+        fc.nat(),
+        (all, count, seed) => {
+          const sample = drawSample(all, count, seed);
+          expect(sample).toEqual(drawSample(all, count, seed));
+          expect(new Set(sample).size).toEqual(Math.min(count, all.length));
+          expect(sample.every((one) => all.includes(one))).toBe(true);
+        },
+      ),
     );
     expect(wilsonInterval(25, 30).map((share) => Math.round(100 * share))).toEqual([66, 93]);
     expect(wilsonInterval(30, 30)[1]).toBe(1);

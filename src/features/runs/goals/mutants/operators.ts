@@ -1,9 +1,11 @@
 /**
- * Generates mutants of a JavaScript or TypeScript file: small single changes in behaviour that a test covering the line should
- * detect. They are derived from the syntax tree, never from the text. The following are not mutated:
+ * Generates mutants of a JavaScript or TypeScript file: small single changes in behaviour that a
+ * test covering the line should detect. They are derived from the syntax tree, never from the text.
+ * The following are not mutated:
  * - comments, strings, types, imports, logging and error messages
  * - code where the mutant is known to be equivalent, such as `<` versus `<=` when taking a minimum
- * - code that is not expected to be tested: coverage-ignore comments, and platform or environment conditions
+ * - code that is not expected to be tested: coverage-ignore comments, and platform or environment
+ *   conditions
  */
 import type ts from 'typescript-classic';
 import { escapeRegExp } from '../../../../core/kernel/escape-regexp.ts';
@@ -15,8 +17,9 @@ export interface Mutant {
   readonly start: number;
   readonly end: number;
   /**
-   * The offset at which to look up whether a test executes the mutant: the start of the whole expression. Coverage counts an
-   * operator as part of its right operand, which `&&` or `||` may skip, so the operator's own offset would be wrong.
+   * The offset at which to look up whether a test executes the mutant: the start of the whole
+   * expression. Coverage counts an operator as part of its right operand, which `&&` or `||` may
+   * skip, so the operator's own offset would be wrong.
    */
   readonly reachedAt: number;
   /** The first line of the enclosing expression or statement, shown if no test reaches it. */
@@ -26,8 +29,9 @@ export interface Mutant {
   /** Completes the sentence "a test would not notice if", for example `< were <=`. */
   readonly says: string;
   /**
-   * Priority for reporting. Rank 1 is a changed operator, index or length, which a test can nearly always detect. Rank 2 is a
-   * changed boolean or return, where the original may be only an optimisation that no test could observe.
+   * Priority for reporting. Rank 1 is a changed operator, index or length, which a test can nearly
+   * always detect. Rank 2 is a changed boolean or return, where the original may be only an
+   * optimisation that no test could observe.
    */
   readonly rank: 1 | 2;
 }
@@ -64,7 +68,9 @@ const SWAPS: Readonly<Record<string, string>> = {
   '-': '+',
 };
 
-/** Returns all mutants of a file in source order. Never throws. A file that does not parse has none. */
+/**
+ * Returns all mutants of a file in source order. Never throws. A file that does not parse has none.
+ */
 export function generateMutants(parser: Ts, path: string, text: string): Mutant[] {
   if (text.length > FILE_CHARS_MAX) return [];
   const kind = /\.[cm]?tsx?$/.test(path)
@@ -104,13 +110,32 @@ export function generateMutants(parser: Ts, path: string, text: string): Mutant[
     ) {
       return true;
     }
-    if (parser.canHaveModifiers(node) && parser.getModifiers(node)?.some((one) => one.kind === K.DeclareKeyword)) return true;
-    if (parser.isNewExpression(node) && /(?:Error|Exception)$/.test(node.expression.getText(source))) return true;
+    if (
+      parser.canHaveModifiers(node) &&
+      parser.getModifiers(node)?.some((one) => one.kind === K.DeclareKeyword)
+    ) {
+      return true;
+    }
+    if (
+      parser.isNewExpression(node) &&
+      /(?:Error|Exception)$/.test(node.expression.getText(source))
+    ) {
+      return true;
+    }
     if (parser.isCallExpression(node)) {
       const callee = node.expression.getText(source);
-      if (LOGGING.test(callee) || /^Symbol(?:\.for)?$|\.(?:sort|toSorted)$/.test(callee) || callee === 'require') return true;
+      if (
+        LOGGING.test(callee) ||
+        /^Symbol(?:\.for)?$|\.(?:sort|toSorted)$/.test(callee) ||
+        callee === 'require'
+      ) {
+        return true;
+      }
     }
-    return parser.isIfStatement(node) && /\b(?:debug|verbose|logger)\b/i.test(node.expression.getText(source));
+    return (
+      parser.isIfStatement(node) &&
+      /\b(?:debug|verbose|logger)\b/i.test(node.expression.getText(source))
+    );
   }
 
   function mutateBinary(node: ts.BinaryExpression): void {
@@ -121,13 +146,19 @@ export function generateMutants(parser: Ts, path: string, text: string): Mutant[
     const right = node.right.getText(source);
     if (ENVIRONMENT_CHECK.test(left) || ENVIRONMENT_CHECK.test(right)) return;
     if ((from === '+' || from === '-') && !isArithmetic(node)) return;
-    if (/^[<>]=?$/.test(from) && (isLoopBound(node) || isMinOrMax(node, left, right) || isEqualityHandled(node, left, right))) {
+    if (
+      /^[<>]=?$/.test(from) &&
+      (isLoopBound(node) || isMinOrMax(node, left, right) || isEqualityHandled(node, left, right))
+    ) {
       return;
     }
     addMutant(node.operatorToken, to, `${from} were ${to}`, 1, node);
   }
 
-  /** Whether a `+` or `-` is numeric. Replacing `+` with `-` in a string concatenation is not a realistic mistake. */
+  /**
+   * Whether a `+` or `-` is numeric. Replacing `+` with `-` in a string concatenation is not a
+   * realistic mistake.
+   */
   function isArithmetic(node: ts.BinaryExpression): boolean {
     const isStringLike = (part: ts.Expression): boolean =>
       parser.isStringLiteralLike(part) ||
@@ -139,32 +170,51 @@ export function generateMutants(parser: Ts, path: string, text: string): Mutant[
           part.expression.getText(source),
         ));
     let whole: ts.Node = node;
-    while (parser.isBinaryExpression(whole.parent) && whole.parent.operatorToken.kind === K.PlusToken) whole = whole.parent;
+    while (
+      parser.isBinaryExpression(whole.parent) &&
+      whole.parent.operatorToken.kind === K.PlusToken
+    ) {
+      whole = whole.parent;
+    }
     if (node.operatorToken.kind === K.MinusToken) return true;
     // A sum of two names could be a concatenation, so require an operand that looks numeric.
     const numeric = (part: ts.Expression): boolean =>
       parser.isNumericLiteral(part) ||
-      /(?:length|size|count|index|idx|offset|pos|position|start|end|num|len|\bi|\bj|\bn)$/i.test(part.getText(source));
+      /(?:length|size|count|index|idx|offset|pos|position|start|end|num|len|\bi|\bj|\bn)$/i.test(
+        part.getText(source),
+      );
     return !isStringLike(whole as ts.Expression) && (numeric(node.left) || numeric(node.right));
   }
 
-  /** Loop bounds are skipped, because one extra step past the end of a list or string usually has no effect. */
+  /**
+   * Loop bounds are skipped, because one extra step past the end of a list or string usually has no
+   * effect.
+   */
   function isLoopBound(node: ts.Node): boolean {
     let at = node;
-    while (parser.isBinaryExpression(at.parent) || parser.isParenthesizedExpression(at.parent)) at = at.parent;
+    while (parser.isBinaryExpression(at.parent) || parser.isParenthesizedExpression(at.parent)) {
+      at = at.parent;
+    }
     const { parent } = at;
     return (
       (parser.isForStatement(parent) && parent.condition === at) ||
-      ((parser.isWhileStatement(parent) || parser.isDoStatement(parent)) && parent.expression === at)
+      ((parser.isWhileStatement(parent) || parser.isDoStatement(parent)) &&
+        parent.expression === at)
     );
   }
 
-  /** Detects a minimum or maximum, such as `a < b ? a : b` or `if (a < b) b = a`, where `<` and `<=` give the same result. */
+  /**
+   * Detects a minimum or maximum, such as `a < b ? a : b` or `if (a < b) b = a`, where `<` and `<=`
+   * give the same result.
+   */
   function isMinOrMax(node: ts.BinaryExpression, left: string, right: string): boolean {
     const { parent } = node;
     if (parser.isConditionalExpression(parent) && parent.condition === node) {
       const branches = [parent.whenTrue.getText(source), parent.whenFalse.getText(source)];
-      return branches.some((one) => one === left || one === right) || branches.every((one) => /^-?1$/.test(one));
+      return (
+        branches.some((one) => one === left || one === right) ||
+        branches.every((one) => /^-?1$/.test(one))
+      );
     }
     if (!parser.isIfStatement(parent) || parent.expression !== node) return false;
     const then = parent.thenStatement.getText(source).replaceAll(/^[{\s]+|[};\s]+$/g, '');
@@ -172,8 +222,8 @@ export function generateMutants(parser: Ts, path: string, text: string): Mutant[
   }
 
   /**
-   * Whether an earlier comparison in the function, such as `if (n === 0) return`, already handles equality. `n < 0` and `n <= 0`
-   * are then equivalent.
+   * Whether an earlier comparison in the function, such as `if (n === 0) return`, already handles
+   * equality. `n < 0` and `n <= 0` are then equivalent.
    */
   function isEqualityHandled(node: ts.Node, left: string, right: string): boolean {
     let scope: ts.Node = node.parent;
@@ -185,9 +235,9 @@ export function generateMutants(parser: Ts, path: string, text: string): Mutant[
         [`${left} ${operator}`, `${right} ${operator}`].some(
           (start) =>
             before.includes(start) &&
-            new RegExp(`=\\s*${escapeRegExp(start.startsWith(left) ? right : left)}(?![\\w.(\\[])`).test(
-              before.slice(before.indexOf(start)),
-            ),
+            new RegExp(
+              `=\\s*${escapeRegExp(start.startsWith(left) ? right : left)}(?![\\w.(\\[])`,
+            ).test(before.slice(before.indexOf(start))),
         ),
       )
     );
@@ -207,39 +257,70 @@ export function generateMutants(parser: Ts, path: string, text: string): Mutant[
     addMutant(node, to, `${node.getText(source)} were ${to}`, 2);
   }
 
-  // Removes an early return (the last statement of an `if` without `else`), or makes any other return give `undefined`.
+  // Removes an early return (the last statement of an `if` without `else`), or makes any other
+  // return give `undefined`.
   function mutateReturn(node: ts.ReturnStatement): void {
     const guard = parser.isIfStatement(node.parent)
       ? node.parent
-      : parser.isBlock(node.parent) && parser.isIfStatement(node.parent.parent) && node.parent.statements.at(-1) === node
+      : parser.isBlock(node.parent) &&
+          parser.isIfStatement(node.parent.parent) &&
+          node.parent.statements.at(-1) === node
         ? node.parent.parent
         : null;
     const value = node.expression?.getText(source) ?? '';
     if (guard !== null && guard.elseStatement === undefined && hasFollowingStatements(guard)) {
       const condition = guard.expression.getText(source);
-      if (CACHE_NAME.test(condition) || CACHE_NAME.test(value) || ENVIRONMENT_CHECK.test(condition)) return;
-      // Skip a shortcut such as `if (Array.isArray(list)) return list`, because the remaining code often gives the same result.
-      if (node.expression !== undefined && parser.isIdentifier(node.expression) && condition.includes(value)) return;
+      if (
+        CACHE_NAME.test(condition) ||
+        CACHE_NAME.test(value) ||
+        ENVIRONMENT_CHECK.test(condition)
+      ) {
+        return;
+      }
+      // Skip a shortcut such as `if (Array.isArray(list)) return list`, because the remaining code
+      // often gives the same result.
+      if (
+        node.expression !== undefined &&
+        parser.isIdentifier(node.expression) &&
+        condition.includes(value)
+      ) {
+        return;
+      }
       addMutant(node, ';', 'the early return were gone', 2);
       return;
     }
     const { expression } = node;
     if (
       expression === undefined ||
-      !(parser.isIdentifier(expression) || parser.isPropertyAccessExpression(expression) || parser.isCallExpression(expression))
+      !(
+        parser.isIdentifier(expression) ||
+        parser.isPropertyAccessExpression(expression) ||
+        parser.isCallExpression(expression)
+      )
     ) {
       return;
     }
-    if (value === 'undefined' || (parser.isCallExpression(expression) && CALLBACK.test(expression.expression.getText(source)))) {
+    if (
+      value === 'undefined' ||
+      (parser.isCallExpression(expression) && CALLBACK.test(expression.expression.getText(source)))
+    ) {
       return;
     }
-    addMutant(expression, 'undefined', `undefined were returned instead of ${value.length > 40 ? 'the value' : value}`, 2);
+    addMutant(
+      expression,
+      'undefined',
+      `undefined were returned instead of ${value.length > 40 ? 'the value' : value}`,
+      2,
+    );
   }
 
   /** Whether statements follow the `if`, so that removing its early return makes a difference. */
   function hasFollowingStatements(statement: ts.IfStatement): boolean {
     const { parent } = statement;
-    return (parser.isBlock(parent) || parser.isCaseOrDefaultClause(parent)) && parent.statements.at(-1) !== statement;
+    return (
+      (parser.isBlock(parent) || parser.isCaseOrDefaultClause(parent)) &&
+      parent.statements.at(-1) !== statement
+    );
   }
 
   /** Mutates a one-digit index or length, as in `x.slice(1)` or `x.length === 3`. */
@@ -252,12 +333,20 @@ export function generateMutants(parser: Ts, path: string, text: string): Mutant[
       /(?:length|size|charCodeAt\(.*\)|indexOf\(.*\))$/.test(parent.left.getText(source));
     const isIndexArgument =
       parser.isCallExpression(parent) &&
-      /\.(?:slice|substring|substr|charAt|charCodeAt|codePointAt|at|splice|subarray)$/.test(parent.expression.getText(source));
+      /\.(?:slice|substring|substr|charAt|charCodeAt|codePointAt|at|splice|subarray)$/.test(
+        parent.expression.getText(source),
+      );
     const to = String(Number(node.text) + 1);
     if (compared || isIndexArgument) addMutant(node, to, `${node.text} were ${to}`, 1);
   }
 
-  function addMutant(node: ts.Node, to: string, says: string, rank: Mutant['rank'], within: ts.Node = node): void {
+  function addMutant(
+    node: ts.Node,
+    to: string,
+    says: string,
+    rank: Mutant['rank'],
+    within: ts.Node = node,
+  ): void {
     const start = node.getStart(source);
     const from = text.slice(start, node.getEnd());
     const { line } = source.getLineAndCharacterOfPosition(start);
@@ -278,7 +367,9 @@ export function generateMutants(parser: Ts, path: string, text: string): Mutant[
   }
 }
 
-/** Returns a predicate for whether a 0-based line is excluded by the project's coverage comments. */
+/**
+ * Returns a predicate for whether a 0-based line is excluded by the project's coverage comments.
+ */
 function ignoredLines(text: string): (line: number) => boolean {
   const lines = text.split('\n');
   const out = new Set<number>();
@@ -286,16 +377,29 @@ function ignoredLines(text: string): (line: number) => boolean {
   lines.forEach((line, n) => {
     if (inIgnoredBlock) out.add(n);
     for (const [, directive, what, count] of line.matchAll(COVERAGE_COMMENT)) {
-      if (what === 'file') for (let i = 0; i < lines.length; i += 1) out.add(i);
-      else if (what === 'start' || directive === 'disable') inIgnoredBlock = true;
-      else if (what === 'stop' || directive === 'enable') inIgnoredBlock = false;
-      else for (let i = n; i <= n + (count === undefined ? blockLength(lines, n + 1) : Number(count)); i += 1) out.add(i);
+      if (what === 'file') {
+        for (let i = 0; i < lines.length; i += 1) out.add(i);
+      } else if (what === 'start' || directive === 'disable') {
+        inIgnoredBlock = true;
+      } else if (what === 'stop' || directive === 'enable') {
+        inIgnoredBlock = false;
+      } else {
+        for (
+          let i = n;
+          i <= n + (count === undefined ? blockLength(lines, n + 1) : Number(count));
+          i += 1
+        ) {
+          out.add(i);
+        }
+      }
     }
   });
   return (line) => out.has(line);
 }
 
-/** Estimates the number of lines in the statement that `ignore next` covers, from its indentation. */
+/**
+ * Estimates the number of lines in the statement that `ignore next` covers, from its indentation.
+ */
 function blockLength(lines: readonly string[], from: number): number {
   const depth = (line: string): number => line.length - line.trimStart().length;
   const base = depth(lines[from] ?? '');
@@ -303,7 +407,8 @@ function blockLength(lines: readonly string[], from: number): number {
   while (
     from + n < lines.length &&
     n < 200 &&
-    (depth(lines[from + n]!) > base || (/^\s*[})\]]/.test(lines[from + n]!) && depth(lines[from + n]!) === base))
+    (depth(lines[from + n]!) > base ||
+      (/^\s*[})\]]/.test(lines[from + n]!) && depth(lines[from + n]!) === base))
   ) {
     n += 1;
   }
@@ -315,8 +420,8 @@ export function applyMutant(text: string, mutant: Mutant): string {
 }
 
 /**
- * Returns a sed script that applies the mutant by replacing the n-th occurrence of its text in the line. Returns null if sed
- * could not address that occurrence.
+ * Returns a sed script that applies the mutant by replacing the n-th occurrence of its text in the
+ * line. Returns null if sed could not address that occurrence.
  */
 export function sedScript(text: string, mutant: Mutant): string | null {
   const begin = text.lastIndexOf('\n', mutant.start - 1) + 1;
@@ -324,7 +429,13 @@ export function sedScript(text: string, mutant: Mutant): string | null {
   const line = text.slice(begin, end < 0 ? text.length : end);
   let nth = 1;
   let at = line.indexOf(mutant.from);
-  for (; at >= 0 && at !== mutant.start - begin; at = line.indexOf(mutant.from, at + mutant.from.length)) nth += 1;
+  for (
+    ;
+    at >= 0 && at !== mutant.start - begin;
+    at = line.indexOf(mutant.from, at + mutant.from.length)
+  ) {
+    nth += 1;
+  }
   if (at < 0) return null;
   const from = mutant.from.replaceAll(/[\\/.*[\]^$]/g, '\\$&');
   return `${mutant.line}s/${from}/${mutant.to.replaceAll(/[\\/&]/g, '\\$&')}/${nth === 1 ? '' : nth}`;

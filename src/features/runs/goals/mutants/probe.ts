@@ -1,13 +1,16 @@
 /**
- * The probe program of the `mutants` goal. It injects small faults ("mutants") into its private checkout, one at a time, and runs
- * the tests. A mutant is "killed" if a test then fails. The probe has two phases:
+ * The probe program of the `mutants` goal. It injects small faults ("mutants") into its private
+ * checkout, one at a time, and runs the tests. A mutant is "killed" if a test then fails. The probe
+ * has two phases:
  *
- * 1. It tries a random sample, and reports the share that was killed (the mutation score) as the measure `detection-power`.
- * 2. It tries further mutants in the most frequently changed ("hot") files. A mutant there that no test detects becomes a finding
- * and a task to write a test.
+ * 1. It tries a random sample, and reports the share that was killed (the mutation score) as the
+ *    measure `detection-power`.
+ * 2. It tries further mutants in the most frequently changed ("hot") files. A mutant there that no
+ *    test detects becomes a finding and a task to write a test.
  *
- * A mutant of `rank` 1 changes an operator, index or length. One of rank 2 changes a boolean or a return, which may have no
- * observable effect, so it is reported only if no test executes it at all.
+ * A mutant of `rank` 1 changes an operator, index or length. One of rank 2 changes a boolean or a
+ * return, which may have no observable effect, so it is reported only if no test executes it at
+ * all.
  */
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -31,14 +34,20 @@ import { wilsonInterval, drawSample, hashSeed } from './sample.ts';
 import { listingNote } from './listing-note.ts';
 import { type MutantOutcome, supportsCoverage, MutantRunner } from './mutant-runner.ts';
 
-/** The sample size. It is large enough for a confidence interval that distinguishes a score of 70 % from one of 95 %. */
+/**
+ * The sample size. It is large enough for a confidence interval that distinguishes a score of 70 %
+ * from one of 95 %.
+ */
 const SAMPLE = 30;
 const SAMPLE_MIN = 10;
 /** Keeps the list short enough to read in one go. */
 const FINDINGS_MAX = 10;
 const FINDINGS_PER_FILE = 4;
 const HOT_FILES_MAX = 5;
-/** The most mutants of each rank to try in the second phase. It far exceeds `FINDINGS_MAX`, because most mutants are killed. */
+/**
+ * The most mutants of each rank to try in the second phase. It far exceeds `FINDINGS_MAX`, because
+ * most mutants are killed.
+ */
 const TRIES_MAX = 60;
 /** In a larger repository, only the first files in tree order are mutated. */
 const SOURCES_MAX = 3000;
@@ -52,16 +61,22 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
   // A failing test check might be the one that would detect a mutant, so all test checks must pass.
   const notPassing = checks.filter((check) => !passing.includes(check)).map(({ name }) => name);
   if (passing.length === 0 || notPassing.length > 0) {
-    reportUnmeasured(checks.length === 0 ? 'no check runs tests' : `${notPassing.join(', ')}: does not pass on the base commit`);
+    reportUnmeasured(
+      checks.length === 0
+        ? 'no check runs tests'
+        : `${notPassing.join(', ')}: does not pass on the base commit`,
+    );
     return;
   }
 
-  // Do not start unless there is time for one unmodified test run plus ten mutants. With coverage, a mutant needs only part of
-  // the suite, so less time is required.
+  // Do not start unless there is time for one unmodified test run plus ten mutants. With coverage,
+  // a mutant needs only part of the suite, so less time is required.
   const runtimeChecks = passing.filter((check) => !isTypeOnlyCheck(check));
   const baselineMs = runtimeChecks.reduce((sum, check) => sum + baseline(check)!.durationMs, 0);
   if (baselineMs * (runtimeChecks.every(supportsCoverage) ? 1.6 : 3) > left()) {
-    reportUnmeasured(`the tests take ${formatDuration(baselineMs)}, and ${formatDuration(Math.max(0, left()))} were left`);
+    reportUnmeasured(
+      `the tests take ${formatDuration(baselineMs)}, and ${formatDuration(Math.max(0, left()))} were left`,
+    );
     return;
   }
 
@@ -75,7 +90,9 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
   }
 
   const sources = await withoutLintIgnored(question.workspace, '', question.files.filter(isSource));
-  const otherLanguageFiles = question.files.filter((path) => /\.(?:py|go|rs|java|rb)$/.test(path)).length;
+  const otherLanguageFiles = question.files.filter((path) =>
+    /\.(?:py|go|rs|java|rb)$/.test(path),
+  ).length;
   if (otherLanguageFiles > 0) {
     note(
       `mutants: only JavaScript and TypeScript are mutated; ${formatCount(otherLanguageFiles, 'file')} in other languages ${otherLanguageFiles === 1 ? 'was' : 'were'} skipped`,
@@ -84,20 +101,34 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
 
   const texts = new Map<string, string>();
   for (const path of sources.slice(0, SOURCES_MAX)) texts.set(path, (await read(path)) ?? '');
-  if (sources.length > SOURCES_MAX) note(`mutants: only the first ${SOURCES_MAX} of ${sources.length} source files were mutated`);
+  if (sources.length > SOURCES_MAX) {
+    note(`mutants: only the first ${SOURCES_MAX} of ${sources.length} source files were mutated`);
+  }
   const all = [...texts].flatMap(([path, text]) => generateMutants(parser, path, text));
   if (all.length < SAMPLE_MIN) {
     reportUnmeasured(
-      sources.length === 0 ? 'no JavaScript or TypeScript source files' : `only ${formatCount(all.length, 'possible mutant')}`,
+      sources.length === 0
+        ? 'no JavaScript or TypeScript source files'
+        : `only ${formatCount(all.length, 'possible mutant')}`,
     );
     return;
   }
 
-  const sample = drawSample(all, SAMPLE, hashSeed([...texts].map(([path, text]) => `${path}\0${text.length}`).join('\n')));
+  const sample = drawSample(
+    all,
+    SAMPLE,
+    hashSeed([...texts].map(([path, text]) => `${path}\0${text.length}`).join('\n')),
+  );
   const { files: hotFiles, why } = await mostChangedFiles(probe, [...texts.keys()]);
   const extraMutants = extraCandidates(all, hotFiles, sample);
 
-  const runner = await MutantRunner.open(question.workspace, runtimeChecks, question.files, [...sample, ...extraMutants], left);
+  const runner = await MutantRunner.open(
+    question.workspace,
+    runtimeChecks,
+    question.files,
+    [...sample, ...extraMutants],
+    left,
+  );
   if (typeof runner === 'string') {
     reportUnmeasured(runner);
     return;
@@ -116,16 +147,32 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
     );
 
     const reported = { all: 0, byFile: new Map<string, number>(), lines: new Set<string>() };
-    const hasMaxFindings = (path: string): boolean => (reported.byFile.get(path) ?? 0) >= FINDINGS_PER_FILE;
+    const hasMaxFindings = (path: string): boolean =>
+      (reported.byFile.get(path) ?? 0) >= FINDINGS_PER_FILE;
     // Reports an undetected mutant, at most once per line and within the limits on findings.
     const reportIfUndetected = (mutant: Mutant, fate: MutantOutcome): void => {
       outcomes.set(mutant, fate);
-      if (fate.fate === 'killed' || fate.fate === 'undecided' || reported.all >= FINDINGS_MAX || hasMaxFindings(mutant.path)) {
+      if (
+        fate.fate === 'killed' ||
+        fate.fate === 'undecided' ||
+        reported.all >= FINDINGS_MAX ||
+        hasMaxFindings(mutant.path)
+      ) {
         return;
       }
       const at = `${mutant.path}:${mutant.line}`;
       if (reported.lines.has(at) || (mutant.rank > 1 && fate.fate !== 'unreached')) return;
-      if (!reportUndetected(mutant, fate, texts.get(mutant.path)!, why.get(mutant.path) ?? '', runtimeChecks)) return;
+      if (
+        !reportUndetected(
+          mutant,
+          fate,
+          texts.get(mutant.path)!,
+          why.get(mutant.path) ?? '',
+          runtimeChecks,
+        )
+      ) {
+        return;
+      }
       reported.all += 1;
       reported.lines.add(at);
       reported.byFile.set(mutant.path, (reported.byFile.get(mutant.path) ?? 0) + 1);
@@ -140,10 +187,12 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
     }
     const fromSample = reported.all;
 
-    // Second phase: try the extra mutants, except on lines that the sample has covered. Those of rank 2 are included only if no
-    // test executes them.
+    // Second phase: try the extra mutants, except on lines that the sample has covered. Those of
+    // rank 2 are included only if no test executes them.
     const rest = extraMutants.filter(
-      (mutant) => !lines.has(`${mutant.path}:${mutant.line}`) && (mutant.rank === 1 || runner.isUnreached(mutant)),
+      (mutant) =>
+        !lines.has(`${mutant.path}:${mutant.line}`) &&
+        (mutant.rank === 1 || runner.isUnreached(mutant)),
     );
     let tried = 0;
     await runner.tryAll(
@@ -156,14 +205,20 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
       () => reported.all >= FINDINGS_MAX,
     );
 
-    const survived = sample.filter((mutant) => ['survived', 'unreached'].includes(outcomes.get(mutant)?.fate ?? '')).length;
+    const survived = sample.filter((mutant) =>
+      ['survived', 'unreached'].includes(outcomes.get(mutant)?.fate ?? ''),
+    ).length;
     const listing = listingNote(survived, fromSample, reported.all - fromSample);
     if (listing !== null) note(listing);
     if (reported.all < FINDINGS_MAX && tried > 0 && tried < rest.length) {
-      note(`mutants outside the sample: ${tried} of ${rest.length} tried before the time limit, in ${hotFiles.join(', ')}`);
+      note(
+        `mutants outside the sample: ${tried} of ${rest.length} tried before the time limit, in ${hotFiles.join(', ')}`,
+      );
     }
     if (reported.all === 0 && tried + lines.size >= SAMPLE_MIN) {
-      note(`the tests killed all ${formatCount(tried + lines.size, 'mutant')} tried in ${hotFiles.join(', ')}`);
+      note(
+        `the tests killed all ${formatCount(tried + lines.size, 'mutant')} tried in ${hotFiles.join(', ')}`,
+      );
     }
   } finally {
     await runner.close();
@@ -174,7 +229,11 @@ function reportUnmeasured(why: string): void {
   probe.note(`mutation score: not measured (${why})`);
 }
 
-function reportMutationScore(outcomes: readonly MutantOutcome['fate'][], checks: readonly Check[], wholeMs: number): void {
+function reportMutationScore(
+  outcomes: readonly MutantOutcome['fate'][],
+  checks: readonly Check[],
+  wholeMs: number,
+): void {
   const killed = outcomes.filter((fate) => fate === 'killed').length;
   const { length } = outcomes;
   if (length < SAMPLE_MIN) {
@@ -194,10 +253,16 @@ function reportMutationScore(outcomes: readonly MutantOutcome['fate'][], checks:
 }
 
 /**
- * Reports an undetected mutant as a finding, with a task to write a test for it. Returns false if no one-line shell command can
- * reproduce it.
+ * Reports an undetected mutant as a finding, with a task to write a test for it. Returns false if
+ * no one-line shell command can reproduce it.
  */
-function reportUndetected(mutant: Mutant, fate: MutantOutcome, text: string, why: string, checks: readonly Check[]): boolean {
+function reportUndetected(
+  mutant: Mutant,
+  fate: MutantOutcome,
+  text: string,
+  why: string,
+  checks: readonly Check[],
+): boolean {
   const script = sedScript(text, mutant);
   if (script === null) return false;
 
@@ -210,7 +275,9 @@ function reportUndetected(mutant: Mutant, fate: MutantOutcome, text: string, why
   const code = text.split('\n')[mutant.line - 1]!.trim().slice(0, 200);
   const at = `${mutant.path}:${mutant.line}`;
   const unreached = fate.fate === 'unreached';
-  const title = unreached ? `${at}: no test runs ${formatCode(mutant.within)}` : `${at}: no test would fail if ${mutant.says}`;
+  const title = unreached
+    ? `${at}: no test runs ${formatCode(mutant.within)}`
+    : `${at}: no test would fail if ${mutant.says}`;
   const ran =
     fate.fate === 'survived' && fate.ran !== null
       ? `${fate.ran === 1 ? 'The test file that runs it passes' : `All ${fate.ran} test files that run it pass`} with the change.`
@@ -234,7 +301,9 @@ function reportUndetected(mutant: Mutant, fate: MutantOutcome, text: string, why
       claims:
         roots.length === 0
           ? ['test/**']
-          : roots.slice(0, 64).map((root) => (root === '' ? '*.test.*' : `${literalClaim(root)}**`)),
+          : roots
+              .slice(0, 64)
+              .map((root) => (root === '' ? '*.test.*' : `${literalClaim(root)}**`)),
       // The task's check applies the mutant, and passes only if the tests then fail.
       checks: [`${change} && { ${run}; s=$?; ${restore}; test $s -ne 0; }`],
       estimate: 120_000,
@@ -261,7 +330,8 @@ function displayCommand(check: Check): string {
 }
 
 /**
- * Returns the files changed most often in the last 90 days, breaking ties by size, each with a sentence that explains the choice.
+ * Returns the files changed most often in the last 90 days, breaking ties by size, each with a
+ * sentence that explains the choice.
  */
 async function mostChangedFiles(
   { question, read }: Probe,
@@ -272,11 +342,14 @@ async function mostChangedFiles(
   for (const path of sources) {
     size.set(
       path,
-      ((await read(path)) ?? '').length || (await stat(join(question.workspace, path)).catch(() => ({ size: 0 }))).size,
+      ((await read(path)) ?? '').length ||
+        (await stat(join(question.workspace, path)).catch(() => ({ size: 0 }))).size,
     );
   }
   const ordered = sources
-    .toSorted((a, b) => (changes.get(b) ?? 0) - (changes.get(a) ?? 0) || size.get(b)! - size.get(a)!)
+    .toSorted(
+      (a, b) => (changes.get(b) ?? 0) - (changes.get(a) ?? 0) || size.get(b)! - size.get(a)!,
+    )
     .slice(0, HOT_FILES_MAX);
   const explain = (path: string): string => {
     const count = changes.get(path) ?? 0;
@@ -286,10 +359,15 @@ async function mostChangedFiles(
 }
 
 /**
- * Picks the mutants of the second phase from `files`. It takes at most one per line, skips the lines of the sample, and
- * alternates between the files. All mutants of rank 1 come before those of rank 2.
+ * Picks the mutants of the second phase from `files`. It takes at most one per line, skips the
+ * lines of the sample, and alternates between the files. All mutants of rank 1 come before those of
+ * rank 2.
  */
-function extraCandidates(all: readonly Mutant[], files: readonly string[], sample: readonly Mutant[]): readonly Mutant[] {
+function extraCandidates(
+  all: readonly Mutant[],
+  files: readonly string[],
+  sample: readonly Mutant[],
+): readonly Mutant[] {
   const sampled = new Set(sample.map(({ path, line }) => `${path}:${line}`));
   const lines = new Map<string, Mutant>();
   for (const mutant of all) {
@@ -298,11 +376,15 @@ function extraCandidates(all: readonly Mutant[], files: readonly string[], sampl
   }
   return ([1, 2] as const).flatMap((rank) => {
     const queues = files.map((path) => {
-      const own = [...lines.values()].filter((mutant) => mutant.path === path && mutant.rank === rank);
+      const own = [...lines.values()].filter(
+        (mutant) => mutant.path === path && mutant.rank === rank,
+      );
       return drawSample(own, TRIES_MAX, hashSeed(path));
     });
     const taken: Mutant[] = [];
-    for (let n = 0; n < TRIES_MAX; n += 1) for (const queue of queues) if (n < queue.length) taken.push(queue[n]!);
+    for (let n = 0; n < TRIES_MAX; n += 1) {
+      for (const queue of queues) if (n < queue.length) taken.push(queue[n]!);
+    }
     return taken.slice(0, TRIES_MAX);
   });
 }

@@ -1,6 +1,6 @@
 /**
- * Deterministic sampling of mutants, so that the same tree always gets the same sample, and the confidence interval of the
- * result.
+ * Deterministic sampling of mutants, so that the same tree always gets the same sample, and the
+ * confidence interval of the result.
  */
 
 /** Hashes text to a random seed with FNV-1a. */

@@ -1,6 +1,7 @@
 /**
- * Runs a command for a goal's probe, agent or judge, in its own process group and with bounded output. The whole group is killed
- * on timeout, when the caller has seen enough output, or when this program exits.
+ * Runs a command for a goal's probe, agent or judge, in its own process group and with bounded
+ * output. The whole group is killed on timeout, when the caller has seen enough output, or when
+ * this program exits.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { delimiter, dirname, join } from 'node:path';
@@ -10,7 +11,10 @@ export interface ChildOptions {
   /** A shell line, or a program with its arguments. */
   readonly command: string | readonly string[];
   readonly cwd: string;
-  /** The root of the checkout. The `node_modules/.bin` directories from `cwd` up to it are prepended to PATH. */
+  /**
+   * The root of the checkout. The `node_modules/.bin` directories from `cwd` up to it are prepended
+   * to PATH.
+   */
   readonly top: string;
   readonly timeoutMs: number;
   readonly env?: Readonly<Record<string, string>>;
@@ -41,7 +45,8 @@ process.once('exit', () => {
 });
 
 export function runChild(options: ChildOptions): Promise<ChildResult> {
-  const argv = typeof options.command === 'string' ? ['/bin/sh', '-c', options.command] : options.command;
+  const argv =
+    typeof options.command === 'string' ? ['/bin/sh', '-c', options.command] : options.command;
   const began = awakeNow();
 
   return new Promise((resolve) => {
@@ -74,8 +79,15 @@ export function runChild(options: ChildOptions): Promise<ChildResult> {
       // Kill leftover processes in the group, which would disturb the next run.
       killGroup(child);
       alive.delete(child);
-      const text = (name: 'stdout' | 'stderr'): string => Buffer.concat(kept[name]).toString('utf8');
-      resolve({ ended: ended ?? why, code, stdout: text('stdout'), stderr: text('stderr'), ms: awakeNow() - began });
+      const text = (name: 'stdout' | 'stderr'): string =>
+        Buffer.concat(kept[name]).toString('utf8');
+      resolve({
+        ended: ended ?? why,
+        code,
+        stdout: text('stdout'),
+        stderr: text('stderr'),
+        ms: awakeNow() - began,
+      });
     };
 
     child.once('error', () => done(null, 'not-started'));
@@ -102,13 +114,18 @@ function killGroup(child: ChildProcess): void {
   }
 }
 
-/** Returns this program's environment, without the variables that would make a test runner think it is nested in another. */
+/**
+ * Returns this program's environment, without the variables that would make a test runner think it
+ * is nested in another.
+ */
 function environment({ cwd, top, env }: ChildOptions): Record<string, string> {
   const passed: Record<string, string> = {};
   for (const [name, value] of Object.entries(process.env)) {
     if (
       value !== undefined &&
-      !/^(?:NODE_TEST_CONTEXT|NODE_V8_COVERAGE|VITEST.*|JEST_WORKER_ID|SKEIN_PROBE_FILE|SKEIN_JUDGE_FILE|FORCE_COLOR)$/.test(name)
+      !/^(?:NODE_TEST_CONTEXT|NODE_V8_COVERAGE|VITEST.*|JEST_WORKER_ID|SKEIN_PROBE_FILE|SKEIN_JUDGE_FILE|FORCE_COLOR)$/.test(
+        name,
+      )
     ) {
       passed[name] = value;
     }

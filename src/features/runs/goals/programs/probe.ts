@@ -1,6 +1,7 @@
 /**
- * Shared support for probes, the programs with which a goal inspects a checkout. It reads the probe's input ("question"), prints
- * findings, tasks and measurements as JSON lines as they are produced, and tracks the remaining time.
+ * Shared support for probes, the programs with which a goal inspects a checkout. It reads the
+ * probe's input ("question"), prints findings, tasks and measurements as JSON lines as they are
+ * produced, and tracks the remaining time.
  */
 import { readFileSync, writeSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
@@ -34,12 +35,15 @@ const TITLE_MAX = 300;
 
 export function openProbe(): Probe {
   const file = process.env.SKEIN_PROBE_FILE;
-  if (file === undefined) throw new Error('SKEIN_PROBE_FILE is not set: probes are started by skein run');
+  if (file === undefined) {
+    throw new Error('SKEIN_PROBE_FILE is not set: probes are started by skein run');
+  }
   const question = JSON.parse(readFileSync(file, 'utf8')) as Question;
   const deadline = awakeNow() + question.deadline - Date.now() - RESERVE_MS;
   return {
     question,
-    finding: (finding) => print({ finding: { ...finding, title: finding.title.slice(0, TITLE_MAX) } }),
+    finding: (finding) =>
+      print({ finding: { ...finding, title: finding.title.slice(0, TITLE_MAX) } }),
     task: (task) => print({ task }),
     measure: (measure) => print({ measure }),
     note: (note) => print({ note }),
@@ -50,7 +54,9 @@ export function openProbe(): Probe {
   };
 }
 
-/** Writes synchronously, so that a printed line survives if the process is killed right afterwards. */
+/**
+ * Writes synchronously, so that a printed line survives if the process is killed right afterwards.
+ */
 function print(line: work.ProbeLine): void {
   let rest = Buffer.from(`${JSON.stringify(line)}\n`);
   while (rest.length > 0) {
@@ -58,16 +64,28 @@ function print(line: work.ProbeLine): void {
       rest = rest.subarray(writeSync(1, rest));
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') throw error;
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5); // the non-blocking pipe is full, so wait 5 ms
+      // The non-blocking pipe is full, so wait 5 ms.
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5);
     }
   }
 }
 
 /** Builds a task for a probe to report, filling in the defaults. */
 export function buildTask(
-  task: Pick<work.TaskSpec, 'id' | 'title' | 'text' | 'claims'> & Partial<Omit<work.TaskSpec, 'given' | 'goal'>>,
+  task: Pick<work.TaskSpec, 'id' | 'title' | 'text' | 'claims'> &
+    Partial<Omit<work.TaskSpec, 'given' | 'goal'>>,
 ): Omit<work.TaskSpec, 'given' | 'goal'> {
-  return { needs: [], checks: [], agent: null, estimate: 10_000, rivals: [], judge: [], mends: null, input: '', ...task };
+  return {
+    needs: [],
+    checks: [],
+    agent: null,
+    estimate: 10_000,
+    rivals: [],
+    judge: [],
+    mends: null,
+    input: '',
+    ...task,
+  };
 }
 
 /** Escapes a path as a claim (a glob) that matches exactly that path. */
@@ -81,7 +99,11 @@ export function inDirectory(directory: string, line: string): string {
 }
 
 export function formatDuration(ms: number): string {
-  return ms < 950 ? `${Math.round(ms)} ms` : ms < 9950 ? `${(ms / 1000).toFixed(1)} s` : `${Math.round(ms / 1000)} s`;
+  return ms < 950
+    ? `${Math.round(ms)} ms`
+    : ms < 9950
+      ? `${(ms / 1000).toFixed(1)} s`
+      : `${Math.round(ms / 1000)} s`;
 }
 
 /** Formats a count with its noun: `3 files`, `1 file`. */

@@ -9,7 +9,10 @@ export function isSource(path: string): boolean {
   return CODE.test(path) && !NON_SOURCE.test(path);
 }
 
-/** Tools that check only types. They cannot detect changes in runtime behaviour, and they are never flaky. */
+/**
+ * Tools that check only types. They cannot detect changes in runtime behaviour, and they are never
+ * flaky.
+ */
 const TYPE_ONLY_TOOL = /\b(?:tstyche|tsd|attw|tsc|vue-tsc|publint|tsgo)\b/;
 
 export function isTypeOnlyCheck(check: { readonly command: string }): boolean {

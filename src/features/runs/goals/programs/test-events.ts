@@ -1,6 +1,7 @@
 /**
- * A reporter for Node's built-in test runner. It prints one JSON line as each test finishes, with its file, line and duration, so
- * that failures are seen immediately and tests with the same name in different files can be told apart.
+ * A reporter for Node's built-in test runner. It prints one JSON line as each test finishes, with
+ * its file, line and duration, so that failures are seen immediately and tests with the same name
+ * in different files can be told apart.
  */
 export interface TestEvent {
   readonly file: string;
@@ -9,7 +10,9 @@ export interface TestEvent {
   readonly ms: number;
   /** 0 for a top-level test. */
   readonly nesting: number;
-  /** True for a whole test file, which the runner reports as a test that encloses the file's tests. */
+  /**
+   * True for a whole test file, which the runner reports as a test that encloses the file's tests.
+   */
   readonly whole: boolean;
   readonly state: 'pass' | 'fail' | 'skip';
 }
@@ -23,17 +26,24 @@ interface RunnerEvent {
     readonly skip?: unknown;
     readonly todo?: unknown;
     readonly nesting?: number;
-    readonly details?: { readonly passed?: boolean; readonly duration_ms?: number; readonly type?: string };
+    readonly details?: {
+      readonly passed?: boolean;
+      readonly duration_ms?: number;
+      readonly type?: string;
+    };
   };
 }
 
 export const EVENT_MARK = '{"skein-test":';
 
-export default async function* testEvents(source: AsyncIterable<RunnerEvent>): AsyncGenerator<string> {
+export default async function* testEvents(
+  source: AsyncIterable<RunnerEvent>,
+): AsyncGenerator<string> {
   for await (const { type, data } of source) {
     if (type !== 'test:complete' || data.details?.type === 'suite') continue;
     const set = (flag: unknown): boolean => flag !== undefined && flag !== false;
-    const state = set(data.skip) || set(data.todo) ? 'skip' : data.details?.passed === false ? 'fail' : 'pass';
+    const state =
+      set(data.skip) || set(data.todo) ? 'skip' : data.details?.passed === false ? 'fail' : 'pass';
     const { file = '', line = 0, name = '', nesting = 0, details } = data;
     const event: TestEvent = {
       file,

@@ -1,7 +1,8 @@
 /**
- * Selects which proposed type annotations to keep in a file. It writes them all, drops those that cause new compiler errors or
- * fail the validation rules in type-validation.ts, and repeats until the program has no new errors. Both built-in agents that add
- * types, `infer` and `recorder`, go through this step. An error is "closed" if a change removes it, and "opened" if a change
+ * Selects which proposed type annotations to keep in a file. It writes them all, drops those that
+ * cause new compiler errors or fail the validation rules in type-validation.ts, and repeats until
+ * the program has no new errors. Both built-in agents that add types, `infer` and `recorder`, go
+ * through this step. An error is "closed" if a change removes it, and "opened" if a change
  * introduces it.
  */
 import type { Compiler, Diagnosis, CompilerError } from './compiler.ts';
@@ -21,8 +22,8 @@ export interface AdoptionResult {
 }
 
 /**
- * Limits the compiler passes per file. Dropping proposals one by one is slow in a large file, so at the limit all remaining ones
- * are dropped.
+ * Limits the compiler passes per file. Dropping proposals one by one is slow in a large file, so at
+ * the limit all remaining ones are dropped.
  */
 const PASSES_MAX = 40;
 const RETRIES_MAX = 12;
@@ -33,10 +34,12 @@ export interface ErrorDiff {
 }
 
 /**
- * Compares the errors before and after a type change. Returns the closed errors by key, and the opened errors in full.
+ * Compares the errors before and after a type change. Returns the closed errors by key, and the
+ * opened errors in full.
  *
- * Errors are matched by `at`, a position that ignores comments, types and whitespace. An error that stays at its position with a
- * different message is neither closed nor opened, because a more precise type often changes the wording.
+ * Errors are matched by `at`, a position that ignores comments, types and whitespace. An error that
+ * stays at its position with a different message is neither closed nor opened, because a more
+ * precise type often changes the wording.
  */
 export function diffErrors(before: Diagnosis, after: Diagnosis): ErrorDiff {
   const positionKey = ({ path, at }: CompilerError): string => `${path} ${at}`;
@@ -60,18 +63,22 @@ export function diffErrors(before: Diagnosis, after: Diagnosis): ErrorDiff {
     if (left > 0) countsBefore.set(positionKey(item), left - 1);
     else opened.push(item);
   }
-  // If the code itself changed, an error may only have moved, and appear as both closed and opened. Match those by their keys.
+  // If the code itself changed, an error may only have moved, and appear as both closed and opened.
+  // Match those by their keys.
   if (opened.length > 0 && closed.length > 0) {
     const reopened = new Set(opened.filter(({ key }) => keysBefore.has(key)).map(({ key }) => key));
-    return { closed: closed.filter((key) => !reopened.has(key)), opened: opened.filter(({ key }) => !reopened.has(key)) };
+    return {
+      closed: closed.filter((key) => !reopened.has(key)),
+      opened: opened.filter(({ key }) => !reopened.has(key)),
+    };
   }
   return { closed, opened };
 }
 
 /**
- * Finds a subset of `proposals` that fixes errors in `path` without adding any. `recording` holds the values that the file's
- * functions received during the tests, against which the types are validated. A proposal's `place` is the index of its function
- * in the file.
+ * Finds a subset of `proposals` that fixes errors in `path` without adding any. `recording` holds
+ * the values that the file's functions received during the tests, against which the types are
+ * validated. A proposal's `place` is the index of its function in the file.
  */
 export function adoptProposals(
   compiler: Compiler,
@@ -97,9 +104,16 @@ export function adoptProposals(
 
   const findViolations = (set: readonly Proposal[]): Map<Proposal, string> => {
     const found = new Map<Proposal, string>();
-    for (const { place, detail, rule } of validateNewTypes(compiler, path, original, recording, packageDirectory).refused) {
+    for (const { place, detail, rule } of validateNewTypes(
+      compiler,
+      path,
+      original,
+      recording,
+      packageDirectory,
+    ).refused) {
       const proposal =
-        set.find((one) => one.kind === 'function' && one.place === place) ?? set.find((one) => one.kind === 'statement');
+        set.find((one) => one.kind === 'function' && one.place === place) ??
+        set.find((one) => one.kind === 'statement');
       if (proposal !== undefined && !found.has(proposal)) found.set(proposal, `${rule}: ${detail}`);
     }
     return found;
@@ -113,9 +127,15 @@ export function adoptProposals(
     const objections = findViolations(kept);
     if (change.opened.length === 0 && objections.size === 0) break;
     if (objections.size === 0) {
-      for (const [proposal, because] of blameProposals(kept, change.opened)) objections.set(proposal, because);
+      for (const [proposal, because] of blameProposals(kept, change.opened)) {
+        objections.set(proposal, because);
+      }
     }
-    if (isOutOfTime()) for (const proposal of kept) objections.set(proposal, objections.get(proposal) ?? 'out of time');
+    if (isOutOfTime()) {
+      for (const proposal of kept) {
+        objections.set(proposal, objections.get(proposal) ?? 'out of time');
+      }
+    }
     for (const [proposal, because] of objections) {
       dropped.push({ proposal, because });
       if (because.startsWith('opens ')) collateral.push(proposal);
@@ -123,12 +143,18 @@ export function adoptProposals(
     kept = kept.filter((proposal) => !objections.has(proposal));
   }
 
-  // `collateral` holds the proposals that were dropped because of a new error. Another proposal may have caused that error, so
-  // retry each one together with the proposals that were kept.
+  // `collateral` holds the proposals that were dropped because of a new error. Another proposal may
+  // have caused that error, so retry each one together with the proposals that were kept.
   for (const proposal of collateral.slice(0, RETRIES_MAX)) {
     if (isOutOfTime()) break;
     const { change } = evaluate([...kept, proposal]);
-    if (change.opened.length > 0 || change.closed.length === 0 || findViolations([...kept, proposal]).size > 0) continue;
+    if (
+      change.opened.length > 0 ||
+      change.closed.length === 0 ||
+      findViolations([...kept, proposal]).size > 0
+    ) {
+      continue;
+    }
     kept.push(proposal);
     dropped.splice(
       dropped.findIndex((one) => one.proposal === proposal),
@@ -137,7 +163,8 @@ export function adoptProposals(
   }
 
   const { change } = evaluate(kept);
-  const text = change.opened.length === 0 && change.closed.length > 0 ? compiler.text(path) : original;
+  const text =
+    change.opened.length === 0 && change.closed.length > 0 ? compiler.text(path) : original;
   compiler.override(path, null);
   return {
     text,
@@ -148,23 +175,32 @@ export function adoptProposals(
   };
 
   /**
-   * Decides which proposals to drop for the new errors. Each error is blamed on the innermost newly annotated function around it.
-   * If no error lies in such a function, half of the proposals are blamed, as in a bisection. Proposals for statements are
-   * bisected before those for functions.
+   * Decides which proposals to drop for the new errors. Each error is blamed on the innermost newly
+   * annotated function around it. If no error lies in such a function, half of the proposals are
+   * blamed, as in a bisection. Proposals for statements are bisected before those for functions.
    */
-  function blameProposals(set: readonly Proposal[], opened: readonly CompilerError[]): Map<Proposal, string> {
+  function blameProposals(
+    set: readonly Proposal[],
+    opened: readonly CompilerError[],
+  ): Map<Proposal, string> {
     const found = new Map<Proposal, string>();
     const source = compiler.source(path);
     if (source !== undefined) {
       const functions = listFunctions(ts, source);
       for (const item of opened.filter((one) => one.path === path)) {
         const enclosing = set
-          .flatMap((proposal) => (proposal.kind === 'function' ? [{ proposal, node: functions[proposal.place]! }] : []))
+          .flatMap((proposal) =>
+            proposal.kind === 'function' ? [{ proposal, node: functions[proposal.place]! }] : [],
+          )
           .filter(
-            ({ node }) => codeOffset(ts, source, node.getStart(source)) <= item.at && item.at <= codeOffset(ts, source, node.end),
+            ({ node }) =>
+              codeOffset(ts, source, node.getStart(source)) <= item.at &&
+              item.at <= codeOffset(ts, source, node.end),
           )
           .toSorted((a, b) => b.node.pos - a.node.pos);
-        if (enclosing[0] !== undefined) found.set(enclosing[0].proposal, `opens ${item.key}: ${item.message}`);
+        if (enclosing[0] !== undefined) {
+          found.set(enclosing[0].proposal, `opens ${item.key}: ${item.message}`);
+        }
       }
     }
 

@@ -7,12 +7,21 @@ const first = (type: string, optional = false) => ({
   place: 0,
   parameters: [{ index: 0, type, optional, rest: false }],
 });
-const written = (text: string, type = 'string', path = 'x.js'): string => withTypes(classic, path, text, [first(type)]);
+const written = (text: string, type = 'string', path = 'x.js'): string =>
+  withTypes(classic, path, text, [first(type)]);
 
 describe('a type annotation is inserted', () => {
   it.each([
-    ['above a function', 'function f (a) {\n}\n', '/**\n * @param {string} a\n */\nfunction f (a) {\n}\n'],
-    ['on one line above a short arrow', 'const f = a => a\n', '/** @param {string} a */\nconst f = a => a\n'],
+    [
+      'above a function',
+      'function f (a) {\n}\n',
+      '/**\n * @param {string} a\n */\nfunction f (a) {\n}\n',
+    ],
+    [
+      'on one line above a short arrow',
+      'const f = a => a\n',
+      '/** @param {string} a */\nconst f = a => a\n',
+    ],
     [
       'in the indentation of a member',
       'class A {\n\tf (a) {\n\t}\n}\n',
@@ -48,8 +57,16 @@ describe('a type annotation is inserted', () => {
       '// Why.\n// eslint-disable-next-line no-x\nfunction f (a) {}\n',
       '// Why.\n/** @param {string} a */\n// eslint-disable-next-line no-x\nfunction f (a) {}\n',
     ],
-    ['below an ordinary comment', '// Why.\nfunction f (a) {}\n', '// Why.\n/** @param {string} a */\nfunction f (a) {}\n'],
-    ['nowhere if a JSDoc block would be ignored', 'run(function (a) {})\n', 'run(function (a) {})\n'],
+    [
+      'below an ordinary comment',
+      '// Why.\nfunction f (a) {}\n',
+      '// Why.\n/** @param {string} a */\nfunction f (a) {}\n',
+    ],
+    [
+      'nowhere if a JSDoc block would be ignored',
+      'run(function (a) {})\n',
+      'run(function (a) {})\n',
+    ],
     [
       'nowhere if the class comment describes the parameter',
       '/**\n * @param {string} a the name\n */\nclass A {\n  constructor (a) {\n  }\n}\n',
@@ -66,7 +83,9 @@ describe('a type annotation is inserted', () => {
 
   it('in TypeScript beside the parameter, with the parentheses that it needs', () => {
     expect(written('const f = a => a', 'string', 'x.ts')).toBe('const f = (a: string) => a');
-    expect(withTypes(classic, 'x.ts', 'function f (a) {}', [first('string', true)])).toBe('function f (a?: string) {}');
+    expect(withTypes(classic, 'x.ts', 'function f (a) {}', [first('string', true)])).toBe(
+      'function f (a?: string) {}',
+    );
   });
 
   it('only once if the file is annotated twice', () => {

@@ -1,14 +1,17 @@
 /**
- * The requests that the compiler service of the `types` and `type-errors` goals handles, and their implementation:
+ * The requests that the compiler service of the `types` and `type-errors` goals handles, and their
+ * implementation:
  *
  * - `diagnose` lists a package's compiler errors.
  * - `annotate` returns a file's text with types added.
- * - `judge` compares a changed checkout with its `base` checkout, and lists reasons to reject the change.
+ * - `judge` compares a changed checkout with its `base` checkout, and lists reasons to reject the
+ *   change.
  * - `untrue` finds existing annotations that the tests contradict.
  *
- * A "recording" holds the values that each function received during the package's tests. An error is "closed" if a change removes
- * it, and "opened" if a change introduces it. The same code runs in the service (service.ts) and, as a fallback, in the client's
- * own process. Compilers are cached by package and mode, and diagnostics by the content of the sources.
+ * A "recording" holds the values that each function received during the package's tests. An error
+ * is "closed" if a change removes it, and "opened" if a change introduces it. The same code runs in
+ * the service (service.ts) and, as a fallback, in the client's own process. Compilers are cached by
+ * package and mode, and diagnostics by the content of the sources.
  */
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -20,9 +23,18 @@ import { applySafeFixes } from './safe-fixes.ts';
 import { proposeFromRecording, proposeFromUsage } from './propose.ts';
 import type { Recording } from './record.ts';
 import { accepts, primitivePart } from './shapes.ts';
-import { classMatcher, parameterShape, validateNewTypes, collectAnnotations, type TypeAnnotation } from './type-validation.ts';
+import {
+  classMatcher,
+  parameterShape,
+  validateNewTypes,
+  collectAnnotations,
+  type TypeAnnotation,
+} from './type-validation.ts';
 
-/** Where proposed types come from: `infer` uses the way the code uses a value, and `recorder` uses the recording. */
+/**
+ * Where proposed types come from: `infer` uses the way the code uses a value, and `recorder` uses
+ * the recording.
+ */
 export type Agent = 'infer' | 'recorder';
 
 export type CompilerRequest =
@@ -36,7 +48,12 @@ export type CompilerRequest =
       readonly recording: string | null;
       readonly cpuMsMax: number;
     }
-  | { readonly op: 'judge'; readonly scope: PackageScope; readonly base: string; readonly recording: string | null }
+  | {
+      readonly op: 'judge';
+      readonly scope: PackageScope;
+      readonly base: string;
+      readonly recording: string | null;
+    }
   | { readonly op: 'untrue'; readonly scope: PackageScope; readonly recording: string };
 
 export interface DiagnoseAnswer extends Diagnosis {
@@ -57,7 +74,11 @@ export interface JudgeVerdict {
   readonly changed: readonly string[];
 }
 export interface UntrueAnswer {
-  readonly found: readonly { readonly path: string; readonly line: number; readonly says: string }[];
+  readonly found: readonly {
+    readonly path: string;
+    readonly line: number;
+    readonly says: string;
+  }[];
 }
 
 export interface CompilerResponses {
@@ -68,8 +89,9 @@ export interface CompilerResponses {
 }
 
 /**
- * The number of cached compilers. One for a large package uses about 300 MB. Four allow two packages, each in both modes:
- * `strict` (forced strict checking) and `own` (the package's own tsconfig.json).
+ * The number of cached compilers. One for a large package uses about 300 MB. Four allow two
+ * packages, each in both modes: `strict` (forced strict checking) and `own` (the package's own
+ * tsconfig.json).
  */
 const COMPILERS_MAX = 4;
 const DIAGNOSES_MAX = 64;
@@ -91,7 +113,12 @@ function openCompiler(scope: PackageScope): Compiler {
   }
   const created = new Compiler(scope);
   compilers.set(key, created);
-  for (const oldest of [...compilers.keys()].slice(0, Math.max(0, compilers.size - COMPILERS_MAX))) compilers.delete(oldest);
+  for (const oldest of [...compilers.keys()].slice(
+    0,
+    Math.max(0, compilers.size - COMPILERS_MAX),
+  )) {
+    compilers.delete(oldest);
+  }
   return created;
 }
 
@@ -108,7 +135,12 @@ function cachedDiagnosis(compiler: Compiler, scope: PackageScope): Diagnosis {
   if (cached !== undefined) return cached;
   const created = compiler.diagnose();
   diagnoses.set(key, created);
-  for (const oldest of [...diagnoses.keys()].slice(0, Math.max(0, diagnoses.size - DIAGNOSES_MAX))) diagnoses.delete(oldest);
+  for (const oldest of [...diagnoses.keys()].slice(
+    0,
+    Math.max(0, diagnoses.size - DIAGNOSES_MAX),
+  )) {
+    diagnoses.delete(oldest);
+  }
   return created;
 }
 
@@ -123,7 +155,10 @@ function dispatch(request: CompilerRequest): CompilerResponses[CompilerRequest['
   switch (request.op) {
     case 'diagnose': {
       const compiler = openCompiler(request.scope);
-      return { ...cachedDiagnosis(compiler, request.scope), coverage: request.coverage ? compiler.coverage() : null };
+      return {
+        ...cachedDiagnosis(compiler, request.scope),
+        coverage: request.coverage ? compiler.coverage() : null,
+      };
     }
     case 'annotate':
       return annotate(request);
@@ -134,17 +169,26 @@ function dispatch(request: CompilerRequest): CompilerResponses[CompilerRequest['
   }
 }
 
-function annotate({ scope, agent, file, recording, cpuMsMax }: Extract<CompilerRequest, { op: 'annotate' }>): AnnotateAnswer {
+function annotate({
+  scope,
+  agent,
+  file,
+  recording,
+  cpuMsMax,
+}: Extract<CompilerRequest, { op: 'annotate' }>): AnnotateAnswer {
   const deadline = cpuNow() + cpuMsMax;
   const hasTime = (): boolean => cpuNow() < deadline;
   const compiler = openCompiler(scope);
-  // Cache the result, because the probe makes this request to decide whether to create a task, and the agent then repeats it.
+  // Cache the result, because the probe makes this request to decide whether to create a task, and
+  // the agent then repeats it.
   const key = JSON.stringify([contentKey(compiler, scope), agent, file, recording]);
   const cached = annotations.get(key);
   if (cached !== undefined) return cached;
   const recorded = readRecording(recording)?.files[file] ?? null;
   const validRecording =
-    recorded !== null && recorded.code === codeHash(compiler.ts, file, compiler.text(file)) ? recorded : null;
+    recorded !== null && recorded.code === codeHash(compiler.ts, file, compiler.text(file))
+      ? recorded
+      : null;
   if (agent === 'recorder' && validRecording === null) {
     return { text: compiler.text(file), closed: [], kept: 0, dropped: [NOT_RECORDED] };
   }
@@ -166,17 +210,24 @@ function annotate({ scope, agent, file, recording, cpuMsMax }: Extract<CompilerR
   };
   // A result that ran into the deadline may be incomplete, so it is not cached.
   if (hasTime()) annotations.set(key, created);
-  for (const oldest of [...annotations.keys()].slice(0, Math.max(0, annotations.size - DIAGNOSES_MAX))) {
+  for (const oldest of [...annotations.keys()].slice(
+    0,
+    Math.max(0, annotations.size - DIAGNOSES_MAX),
+  )) {
     annotations.delete(oldest);
   }
   return created;
 }
 
 /**
- * Rejects a change that introduces errors (rule `noise`), breaks a rule of `validateNewTypes`, or adds an annotation that has no
- * effect (rule `needless`).
+ * Rejects a change that introduces errors (rule `noise`), breaks a rule of `validateNewTypes`, or
+ * adds an annotation that has no effect (rule `needless`).
  */
-function judge({ scope, base, recording }: Extract<CompilerRequest, { op: 'judge' }>): JudgeVerdict {
+function judge({
+  scope,
+  base,
+  recording,
+}: Extract<CompilerRequest, { op: 'judge' }>): JudgeVerdict {
   const before = openCompiler({ ...scope, workspace: base });
   const baseDiagnosis = cachedDiagnosis(before, scope);
   const texts = new Map(scope.files.map((path) => [path, before.text(path)]));
@@ -186,9 +237,16 @@ function judge({ scope, base, recording }: Extract<CompilerRequest, { op: 'judge
   const changed = scope.files.filter((path) => texts.get(path) !== compiler.text(path));
   const refused: { rule: string; detail: string }[] = opened
     .slice(0, OPENED_SHOWN)
-    .map(({ path, line, code, message }) => ({ rule: 'noise', detail: `${path}:${line}: new error TS${code}: ${message}` }));
+    .map(({ path, line, code, message }) => ({
+      rule: 'noise',
+      detail: `${path}:${line}: new error TS${code}: ${message}`,
+    }));
   const recorded = readRecording(recording);
-  const closedAt = new Set(baseDiagnosis.items.filter(({ key }) => closed.includes(key)).map(({ path, at }) => `${path} ${at}`));
+  const closedAt = new Set(
+    baseDiagnosis.items
+      .filter(({ key }) => closed.includes(key))
+      .map(({ path, at }) => `${path} ${at}`),
+  );
   for (const path of changed) {
     const { added, refused: violations } = validateNewTypes(
       compiler,
@@ -200,7 +258,10 @@ function judge({ scope, base, recording }: Extract<CompilerRequest, { op: 'judge
     refused.push(...violations.map(({ rule, detail }) => ({ rule, detail })));
     if (opened.length > 0 || violations.length > 0) continue;
     for (const type of added) {
-      if (!closesError(compiler, path, type, closedAt) && isNeedless(compiler, path, type, currentDiagnosis)) {
+      if (
+        !closesError(compiler, path, type, closedAt) &&
+        isNeedless(compiler, path, type, currentDiagnosis)
+      ) {
         refused.push({
           rule: 'needless',
           detail: `${path}:${type.line}: ${type.name} is already inferred, and the annotation fixes no error`,
@@ -212,10 +273,15 @@ function judge({ scope, base, recording }: Extract<CompilerRequest, { op: 'judge
 }
 
 /**
- * Whether the annotation is on a parameter at which an error was closed. `index` is negative for annotations that are not on a
- * parameter.
+ * Whether the annotation is on a parameter at which an error was closed. `index` is negative for
+ * annotations that are not on a parameter.
  */
-function closesError(compiler: Compiler, path: string, type: TypeAnnotation, closedAt: ReadonlySet<string>): boolean {
+function closesError(
+  compiler: Compiler,
+  path: string,
+  type: TypeAnnotation,
+  closedAt: ReadonlySet<string>,
+): boolean {
   const source = compiler.source(path)!;
   if (type.index < 0) return false;
   const start = type.declaration.getStart(source);
@@ -223,11 +289,19 @@ function closesError(compiler: Compiler, path: string, type: TypeAnnotation, clo
 }
 
 /** Whether removing this one annotation causes no new errors. */
-function isNeedless(compiler: Compiler, path: string, type: TypeAnnotation, currentDiagnosis: Diagnosis): boolean {
+function isNeedless(
+  compiler: Compiler,
+  path: string,
+  type: TypeAnnotation,
+  currentDiagnosis: Diagnosis,
+): boolean {
   const { ts } = compiler;
   const source = compiler.source(path)!;
   const { text } = source;
-  const tag = ts.findAncestor(type.node, (node) => node.parent !== undefined && ts.isJSDoc(node.parent));
+  const tag = ts.findAncestor(
+    type.node,
+    (node) => node.parent !== undefined && ts.isJSDoc(node.parent),
+  );
   let without: string;
   if (tag !== undefined && ts.isJSDoc(tag.parent)) {
     const block = tag.parent;
@@ -239,7 +313,8 @@ function isNeedless(compiler: Compiler, path: string, type: TypeAnnotation, curr
     }
   } else {
     const colon = text.lastIndexOf(':', type.node.getStart(source));
-    without = text.slice(0, text[colon - 1] === '?' ? colon - 1 : colon) + text.slice(type.node.end);
+    without =
+      text.slice(0, text[colon - 1] === '?' ? colon - 1 : colon) + text.slice(type.node.end);
   }
   compiler.override(path, without);
   const after = compiler.diagnose();
@@ -247,8 +322,14 @@ function isNeedless(compiler: Compiler, path: string, type: TypeAnnotation, curr
   return diffErrors(currentDiagnosis, after).opened.length === 0;
 }
 
-/** Finds existing annotations that values recorded during the tests contradict. Reports only definite contradictions. */
-function findContradictions({ scope, recording }: Extract<CompilerRequest, { op: 'untrue' }>): UntrueAnswer {
+/**
+ * Finds existing annotations that values recorded during the tests contradict. Reports only
+ * definite contradictions.
+ */
+function findContradictions({
+  scope,
+  recording,
+}: Extract<CompilerRequest, { op: 'untrue' }>): UntrueAnswer {
   const compiler = openCompiler(scope);
   const { ts } = compiler;
   const recorded = readRecording(recording)!;
@@ -259,14 +340,20 @@ function findContradictions({ scope, recording }: Extract<CompilerRequest, { op:
   for (const path of scope.files) {
     const source = compiler.source(path);
     const evidence = recorded.files[path];
-    if (source === undefined || evidence === undefined || evidence.code !== codeHash(ts, path, source.text)) continue;
+    if (
+      source === undefined ||
+      evidence === undefined ||
+      evidence.code !== codeHash(ts, path, source.text)
+    ) {
+      continue;
+    }
 
     const checker = compiler.program.getTypeChecker();
     const functions = listFunctions(ts, source);
     for (const type of collectAnnotations(ts, source).declared) {
       const recordedCalls = evidence.functions[type.place];
-      // Check only parameters. Skip types that are built from several JSDoc tags, and JSDoc's nullable `?T`, because their
-      // authors may mean something other than the compiler assumes.
+      // Check only parameters. Skip types that are built from several JSDoc tags, and JSDoc's
+      // nullable `?T`, because their authors may mean something other than the compiler assumes.
       if (
         type.index < 0 ||
         ts.isJSDocTypeLiteral(type.node) ||
@@ -280,7 +367,10 @@ function findContradictions({ scope, recording }: Extract<CompilerRequest, { op:
       const node = functions[type.place]!;
       const parameter = valueParameters(ts, node)[type.index]!;
       const declared = checker.getTypeAtLocation(parameter);
-      const shape = primitivePart(parameterShape(ts, node, type.index, recordedCalls), strictNullChecks);
+      const shape = primitivePart(
+        parameterShape(ts, node, type.index, recordedCalls),
+        strictNullChecks,
+      );
       const { answer: isAccepted, because } = accepts(ts, checker, declared, shape, isSameClass);
       if (isAccepted === 'no') {
         found.push({

@@ -1,10 +1,11 @@
 /**
- * An incremental TypeScript compiler for one package and one set of options. Every checkout is mapped to the same virtual
- * directory, so switching to a checkout that differs in one file recompiles only that file. It never writes files, and assumes
- * that installed packages and other files outside the checkout do not change.
+ * An incremental TypeScript compiler for one package and one set of options. Every checkout is
+ * mapped to the same virtual directory, so switching to a checkout that differs in one file
+ * recompiles only that file. It never writes files, and assumes that installed packages and other
+ * files outside the checkout do not change.
  *
- * It uses the repository's own TypeScript if that is older than version 6 and has a language service. Otherwise it uses the
- * TypeScript that is bundled with Skein, imported here as `classic`.
+ * It uses the repository's own TypeScript if that is older than version 6 and has a language
+ * service. Otherwise it uses the TypeScript that is bundled with Skein, imported here as `classic`.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
@@ -22,13 +23,19 @@ export interface PackageScope {
   readonly workspace: string;
   /** The package's directory in the checkout, or '' for the root. */
   readonly package: string;
-  /** `strict` forces `checkJs` and `strict` on the given files. `own` uses the package's tsconfig.json as it is. */
+  /**
+   * `strict` forces `checkJs` and `strict` on the given files. `own` uses the package's
+   * tsconfig.json as it is.
+   */
   readonly mode: Mode;
   /** Hand-written sources, relative to the checkout. Only their diagnostics count. */
   readonly files: readonly string[];
 }
 
-/** One compiler error. `key` is stable across unrelated edits, because it names the enclosing function and has no line number. */
+/**
+ * One compiler error. `key` is stable across unrelated edits, because it names the enclosing
+ * function and has no line number.
+ */
 export interface CompilerError {
   readonly key: string;
   readonly path: string;
@@ -37,8 +44,8 @@ export interface CompilerError {
   readonly code: number;
   readonly message: string;
   /**
-   * The number of code characters before the error, not counting comments, types and whitespace. Adding annotations does not
-   * change it.
+   * The number of code characters before the error, not counting comments, types and whitespace.
+   * Adding annotations does not change it.
    */
   readonly at: number;
   /** Offset in the file's text. */
@@ -66,7 +73,9 @@ export function compilerFor(directory: string): { readonly ts: TypeScript; reado
     const { version } = own('typescript/package.json') as { version: string };
     if (Number(version.split('.')[0]) < 6) {
       const ts = own('typescript') as TypeScript;
-      if (typeof ts.createLanguageService === 'function') return { ts, says: `TypeScript ${version} of the repository` };
+      if (typeof ts.createLanguageService === 'function') {
+        return { ts, says: `TypeScript ${version} of the repository` };
+      }
     }
   } catch {
     // The repository has no TypeScript installed.
@@ -102,10 +111,16 @@ export class Compiler {
     this.#package = scope.package;
     this.#mode = scope.mode;
     this.open(scope);
-    this.#service = ts.createLanguageService(this.#createServiceHost(), ts.createDocumentRegistry());
+    this.#service = ts.createLanguageService(
+      this.#createServiceHost(),
+      ts.createDocumentRegistry(),
+    );
   }
 
-  /** Switches to another checkout of the same package. Sources are read again, but unchanged ones are not recompiled. */
+  /**
+   * Switches to another checkout of the same package. Sources are read again, but unchanged ones
+   * are not recompiled.
+   */
   open(scope: PackageScope): void {
     this.#overlay.clear();
     this.#texts = new Map();
@@ -128,7 +143,11 @@ export class Compiler {
 
   get program(): classic.Program {
     const program = this.#service.getProgram();
-    if (program === undefined) throw new Error(`TypeScript could not create a program for ${this.#package || 'the repository'}`);
+    if (program === undefined) {
+      throw new Error(
+        `TypeScript could not create a program for ${this.#package || 'the repository'}`,
+      );
+    }
     return program;
   }
 
@@ -149,10 +168,13 @@ export class Compiler {
   }
 
   /**
-   * Converts a virtual path to a path in the checkout. Returns null for installed packages and the compiler's own library files.
+   * Converts a virtual path to a path in the checkout. Returns null for installed packages and the
+   * compiler's own library files.
    */
   checkoutPath(path: string): string | null {
-    return path.startsWith(`${VIRTUAL_ROOT}/`) && !path.includes('/node_modules/') ? path.slice(VIRTUAL_ROOT.length + 1) : null;
+    return path.startsWith(`${VIRTUAL_ROOT}/`) && !path.includes('/node_modules/')
+      ? path.slice(VIRTUAL_ROOT.length + 1)
+      : null;
   }
 
   /** Returns every error in the in-scope files, by file and position. */
@@ -162,13 +184,18 @@ export class Compiler {
     for (const path of this.#files) {
       const source = program.getSourceFile(this.virtualPath(path));
       if (source === undefined) continue;
-      const found = [...program.getSyntacticDiagnostics(source), ...program.getSemanticDiagnostics(source)];
+      const found = [
+        ...program.getSyntacticDiagnostics(source),
+        ...program.getSemanticDiagnostics(source),
+      ];
       const occurrences = new Map<string, number>();
       found.sort((a, b) => (a.start ?? 0) - (b.start ?? 0) || a.code - b.code);
       for (const { start = 0, length = 0, code, messageText } of found) {
         const message = this.ts.flattenDiagnosticMessageText(messageText, '\n').split('\n')[0]!;
         const token = source.text.slice(start, start + length);
-        const symbol = /^[\w$.#'"-]{1,60}$/.test(token) ? token : message.replace(/\s+/g, ' ').slice(0, 80);
+        const symbol = /^[\w$.#'"-]{1,60}$/.test(token)
+          ? token
+          : message.replace(/\s+/g, ' ').slice(0, 80);
         const owner = ownerName(this.ts, source, start);
         const stem = `${path} TS${code} ${symbol}${owner === '' ? '' : ` in ${owner}`}`;
         const nth = (occurrences.get(stem) ?? 0) + 1;
@@ -190,8 +217,8 @@ export class Compiler {
   }
 
   /**
-   * Counts the identifiers whose type is not `any`. The error count alone is not a good measure, because adding `any` would
-   * reduce it too.
+   * Counts the identifiers whose type is not `any`. The error count alone is not a good measure,
+   * because adding `any` would reduce it too.
    */
   coverage(): Coverage {
     const { ts, program } = this;
@@ -218,7 +245,9 @@ export class Compiler {
     const { ts } = this;
     const scopeFiles = this.#files.map((path) => this.virtualPath(path));
     const directory = posix.join(VIRTUAL_ROOT, this.#package);
-    const config = ['tsconfig.json', 'jsconfig.json'].map((name) => `${directory}/${name}`).find((path) => this.#exists(path));
+    const config = ['tsconfig.json', 'jsconfig.json']
+      .map((name) => `${directory}/${name}`)
+      .find((path) => this.#exists(path));
 
     const own =
       config === undefined
@@ -237,7 +266,10 @@ export class Compiler {
           );
 
     if (this.#mode === 'own') {
-      return { options: { ...own?.options, noEmit: true, incremental: false, composite: false }, roots: own?.fileNames ?? [] };
+      return {
+        options: { ...own?.options, noEmit: true, incremental: false, composite: false },
+        roots: own?.fileNames ?? [],
+      };
     }
 
     return {
@@ -256,15 +288,20 @@ export class Compiler {
         composite: false,
         skipLibCheck: true,
       },
-      // Include the package's published declaration files, so that the code can be compared with them. Their errors are not
-      // counted.
-      roots: [...scopeFiles, ...this.#declarationFiles().filter((path) => !scopeFiles.includes(path))],
+      // Include the package's published declaration files, so that the code can be compared with
+      // them. Their errors are not counted.
+      roots: [
+        ...scopeFiles,
+        ...this.#declarationFiles().filter((path) => !scopeFiles.includes(path)),
+      ],
     };
   }
 
   #declarationFiles(): string[] {
     const manifest = readManifest(this.#workspace, this.#package);
-    const entries = typedEntryPoints(manifest, this.#package, (path) => this.#exists(this.virtualPath(path)));
+    const entries = typedEntryPoints(manifest, this.#package, (path) =>
+      this.#exists(this.virtualPath(path)),
+    );
     return entries.map(({ types }) => this.virtualPath(types));
   }
 
@@ -275,7 +312,10 @@ export class Compiler {
   }
 
   #exists(path: string): boolean {
-    return this.#overlay.has(path) || statSync(this.#realPath(path), { throwIfNoEntry: false })?.isFile() === true;
+    return (
+      this.#overlay.has(path) ||
+      statSync(this.#realPath(path), { throwIfNoEntry: false })?.isFile() === true
+    );
   }
 
   #read(path: string): VersionedText | undefined {
@@ -300,7 +340,9 @@ export class Compiler {
   ): string[] {
     const real = this.#realPath(root);
     const found = this.ts.sys.readDirectory(real, extensions, excludes, includes, depth);
-    return found.map((path) => (path.startsWith(this.#workspace) ? VIRTUAL_ROOT + path.slice(this.#workspace.length) : path));
+    return found.map((path) =>
+      path.startsWith(this.#workspace) ? VIRTUAL_ROOT + path.slice(this.#workspace.length) : path,
+    );
   }
 
   #createServiceHost(): classic.LanguageServiceHost {
@@ -309,12 +351,15 @@ export class Compiler {
       getCompilationSettings: () => this.#options,
       getScriptFileNames: () => [...this.#roots],
       // Files outside the checkout never change, so their version is constant.
-      getScriptVersion: (path) => (this.checkoutPath(path) === null ? '1' : (this.#read(path)?.version ?? '0')),
+      getScriptVersion: (path) =>
+        this.checkoutPath(path) === null ? '1' : (this.#read(path)?.version ?? '0'),
       getScriptSnapshot: (path) => {
         if (this.checkoutPath(path) === null) {
           let snapshot = this.#externalSnapshots.get(path);
           const text = snapshot === undefined ? this.#read(path)?.text : undefined;
-          if (text !== undefined) this.#externalSnapshots.set(path, (snapshot = ts.ScriptSnapshot.fromString(text)));
+          if (text !== undefined) {
+            this.#externalSnapshots.set(path, (snapshot = ts.ScriptSnapshot.fromString(text)));
+          }
           return snapshot;
         }
 
@@ -330,10 +375,13 @@ export class Compiler {
       getDefaultLibFileName: (options) => ts.getDefaultLibFilePath(options),
       fileExists: (path) => this.#exists(path),
       readFile: (path) => this.#read(path)?.text,
-      directoryExists: (path) => statSync(this.#realPath(path), { throwIfNoEntry: false })?.isDirectory() === true,
+      directoryExists: (path) =>
+        statSync(this.#realPath(path), { throwIfNoEntry: false })?.isDirectory() === true,
       getDirectories: (path) => {
         try {
-          return readdirSync(this.#realPath(path)).filter((name) => existsSync(join(this.#realPath(path), name)));
+          return readdirSync(this.#realPath(path)).filter((name) =>
+            existsSync(join(this.#realPath(path), name)),
+          );
         } catch {
           return [];
         }
@@ -343,7 +391,9 @@ export class Compiler {
       realpath: (path) => {
         try {
           const real = realpathSync(this.#realPath(path));
-          return real.startsWith(`${this.#workspace}/`) ? VIRTUAL_ROOT + real.slice(this.#workspace.length) : real;
+          return real.startsWith(`${this.#workspace}/`)
+            ? VIRTUAL_ROOT + real.slice(this.#workspace.length)
+            : real;
         } catch {
           return path;
         }
@@ -353,4 +403,5 @@ export class Compiler {
   }
 }
 
-const hash = (text: string): string => createHash('sha256').update(text).digest('base64url').slice(0, 22);
+const hash = (text: string): string =>
+  createHash('sha256').update(text).digest('base64url').slice(0, 22);

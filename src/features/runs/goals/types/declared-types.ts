@@ -1,7 +1,8 @@
 /**
- * Looks up the parameter types that a package's published declaration files (`.d.ts`) give to its exported functions, so that new
- * annotations in the implementation can agree with them. Functions are matched by export name, and methods through the instance
- * type of their exported class. Overloads are merged, so a parameter may have any type that one of them allows.
+ * Looks up the parameter types that a package's published declaration files (`.d.ts`) give to its
+ * exported functions, so that new annotations in the implementation can agree with them. Functions
+ * are matched by export name, and methods through the instance type of their exported class.
+ * Overloads are merged, so a parameter may have any type that one of them allows.
  */
 import type classic from 'typescript-classic';
 import { parseJson } from '../../../../core/kernel/parse-json.ts';
@@ -11,24 +12,34 @@ import { relativeImport } from './imports.ts';
 import { typedEntryPoints, type Manifest } from './packages.ts';
 
 export interface DeclaredParameter {
-  /** Returns null if `type` is equivalent to the declared type. Otherwise returns the declared type as text. */
+  /**
+   * Returns null if `type` is equivalent to the declared type. Otherwise returns the declared type
+   * as text.
+   */
   unlike(type: classic.Type): string | null;
   readonly text: string;
-  /** Returns the declared type as it could be written in the file `path`, or null if it has no importable name. */
+  /**
+   * Returns the declared type as it could be written in the file `path`, or null if it has no
+   * importable name.
+   */
   written(path: string): { readonly type: string; readonly optional: boolean } | null;
 }
 
 export interface DeclaredTypes {
   parameter(node: FunctionNode, index: number): DeclaredParameter | null;
   /**
-   * Looks for a declared function with the same name as `node`. If its parameter at `index` differs from `type`, returns the
-   * declared type as text, and otherwise null. This is the fallback for a function that cannot be traced to its export, such as a
-   * nested one. A conflict with a namesake is reason enough to leave the annotation to a person.
+   * Looks for a declared function with the same name as `node`. If its parameter at `index` differs
+   * from `type`, returns the declared type as text, and otherwise null. This is the fallback for a
+   * function that cannot be traced to its export, such as a nested one. A conflict with a namesake
+   * is reason enough to leave the annotation to a person.
    */
   namesake(node: FunctionNode, index: number, type: classic.Type): string | null;
 }
 
-/** Indexes the declarations of the package in `directory`, both by the function that implements each one and by name. */
+/**
+ * Indexes the declarations of the package in `directory`, both by the function that implements each
+ * one and by name.
+ */
 export function readDeclaredTypes(compiler: Compiler, directory: string): DeclaredTypes {
   const { ts, program } = compiler;
   const checker = program.getTypeChecker();
@@ -38,7 +49,9 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
   // Follows aliases and assignments from a symbol to the function or class that implements it.
   const resolveFunction = (symbol: classic.Symbol | undefined): classic.Node | undefined => {
     const target =
-      symbol !== undefined && (symbol.flags & ts.SymbolFlags.Alias) !== 0 ? checker.getAliasedSymbol(symbol) : symbol;
+      symbol !== undefined && (symbol.flags & ts.SymbolFlags.Alias) !== 0
+        ? checker.getAliasedSymbol(symbol)
+        : symbol;
     for (const declaration of target?.declarations ?? []) {
       if (ts.isFunctionLike(declaration) || ts.isClassLike(declaration)) return declaration;
       if (ts.isVariableDeclaration(declaration) && declaration.initializer !== undefined) {
@@ -57,7 +70,11 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
   };
 
   const resolveExpression = (expression: classic.Expression): classic.Node | undefined => {
-    if (ts.isFunctionExpression(expression) || ts.isArrowFunction(expression) || ts.isClassExpression(expression)) {
+    if (
+      ts.isFunctionExpression(expression) ||
+      ts.isArrowFunction(expression) ||
+      ts.isClassExpression(expression)
+    ) {
       return expression;
     }
     if (ts.isIdentifier(expression) || ts.isPropertyAccessExpression(expression)) {
@@ -68,7 +85,10 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
   };
 
   // Records the declared signatures of an implementation, and then those of its methods.
-  const linkDeclaration = (implementation: classic.Symbol | undefined, declared: classic.Type): void => {
+  const linkDeclaration = (
+    implementation: classic.Symbol | undefined,
+    declared: classic.Type,
+  ): void => {
     const node = resolveFunction(implementation);
     if (node === undefined || signaturesByNode.has(node)) return;
     const calls = [...declared.getCallSignatures(), ...declared.getConstructSignatures()];
@@ -80,43 +100,61 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
         ? implementation
         : checker.getAliasedSymbol(implementation);
     const owner =
-      ts.isFunctionLike(node) || ts.isClassLike(node) ? ((node as { symbol?: classic.Symbol }).symbol ?? target) : target;
+      ts.isFunctionLike(node) || ts.isClassLike(node)
+        ? ((node as { symbol?: classic.Symbol }).symbol ?? target)
+        : target;
     for (const signature of calls) {
       const instance = signature.getReturnType();
       for (const member of owner?.members?.values() ?? []) {
         const declaredSymbol = instance.getProperty(member.name);
-        if (declaredSymbol !== undefined) linkDeclaration(member, checker.getTypeOfSymbol(declaredSymbol));
+        if (declaredSymbol !== undefined) {
+          linkDeclaration(member, checker.getTypeOfSymbol(declaredSymbol));
+        }
       }
     }
   };
 
-  const manifest = parseJson(compiler.text(directory === '' ? 'package.json' : `${directory}/package.json`), {}) as Manifest;
+  const manifest = parseJson(
+    compiler.text(directory === '' ? 'package.json' : `${directory}/package.json`),
+    {},
+  ) as Manifest;
   const byName = new Map<string, classic.SignatureDeclaration[]>();
 
   const indexByName = (declaration: classic.SourceFile): void => {
     const visit = (node: classic.Node): void => {
-      const named = ts.isMethodSignature(node) || ts.isMethodDeclaration(node) || ts.isFunctionDeclaration(node) ? node : null;
+      const named =
+        ts.isMethodSignature(node) || ts.isMethodDeclaration(node) || ts.isFunctionDeclaration(node)
+          ? node
+          : null;
       const property =
         (ts.isPropertySignature(node) || ts.isPropertyDeclaration(node)) &&
         node.type !== undefined &&
         ts.isFunctionTypeNode(node.type)
           ? node.type
           : null;
-      const name = (named ?? (property === null ? undefined : (property.parent as classic.PropertySignature)))?.name?.getText(
-        declaration,
-      );
+      const name = (
+        named ?? (property === null ? undefined : (property.parent as classic.PropertySignature))
+      )?.name?.getText(declaration);
       const signature = named ?? property;
-      if (name !== undefined && signature !== null) byName.set(name, [...(byName.get(name) ?? []), signature]);
+      if (name !== undefined && signature !== null) {
+        byName.set(name, [...(byName.get(name) ?? []), signature]);
+      }
       ts.forEachChild(node, visit);
     };
     visit(declaration);
   };
 
-  for (const { code, types } of typedEntryPoints(manifest, directory, (path) => compiler.text(path) !== '')) {
+  for (const { code, types } of typedEntryPoints(
+    manifest,
+    directory,
+    (path) => compiler.text(path) !== '',
+  )) {
     const implementation = program.getSourceFile(compiler.virtualPath(code));
     const declaration = program.getSourceFile(compiler.virtualPath(types));
-    const implementationModule = implementation === undefined ? undefined : checker.getSymbolAtLocation(implementation);
-    const declarationModule = declaration === undefined ? undefined : checker.getSymbolAtLocation(declaration);
+    const implementationModule =
+      implementation === undefined ? undefined : checker.getSymbolAtLocation(implementation);
+    const declarationModule =
+      declaration === undefined ? undefined : checker.getSymbolAtLocation(declaration);
     if (implementationModule === undefined || declarationModule === undefined) continue;
     typesFile ||= types;
 
@@ -127,24 +165,31 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
       linkDeclaration(
         value,
         checker.getTypeOfSymbol(
-          (declaredExport.flags & ts.SymbolFlags.Alias) !== 0 ? checker.getAliasedSymbol(declaredExport) : declaredExport,
+          (declaredExport.flags & ts.SymbolFlags.Alias) !== 0
+            ? checker.getAliasedSymbol(declaredExport)
+            : declaredExport,
         ),
       );
     }
 
     indexByName(declaration!);
-    const declaredExports = new Map(checker.getExportsOfModule(declarationModule).map((symbol) => [symbol.name, symbol]));
+    const declaredExports = new Map(
+      checker.getExportsOfModule(declarationModule).map((symbol) => [symbol.name, symbol]),
+    );
     for (const symbol of checker.getExportsOfModule(implementationModule)) {
       const declaredSymbol = declaredExports.get(symbol.name);
       if (declaredSymbol === undefined) continue;
       const resolved =
-        (declaredSymbol.flags & ts.SymbolFlags.Alias) !== 0 ? checker.getAliasedSymbol(declaredSymbol) : declaredSymbol;
+        (declaredSymbol.flags & ts.SymbolFlags.Alias) !== 0
+          ? checker.getAliasedSymbol(declaredSymbol)
+          : declaredSymbol;
       linkDeclaration(symbol, checker.getTypeOfSymbol(resolved));
     }
   }
 
-  // Returns the text by which the file `path` can refer to a type: a primitive's name, or `import('…').Name` for a non-generic
-  // export of the declaration file. Returns null for any other type.
+  // Returns the text by which the file `path` can refer to a type: a primitive's name, or
+  // `import('…').Name` for a non-generic export of the declaration file. Returns null for any other
+  // type.
   const importableName = (type: classic.Type, path: string): string | null => {
     const plain =
       ts.TypeFlags.String |
@@ -156,11 +201,20 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
     if ((type.flags & ts.TypeFlags.BooleanLike) !== 0) return 'boolean';
     if ((type.flags & plain) !== 0) return checker.typeToString(type);
     const symbol = type.aliasSymbol ?? type.symbol;
-    if (symbol === undefined || (type.aliasTypeArguments ?? checker.getTypeArguments(type as classic.TypeReference)).length > 0) {
+    if (
+      symbol === undefined ||
+      (type.aliasTypeArguments ?? checker.getTypeArguments(type as classic.TypeReference)).length >
+        0
+    ) {
       return null;
     }
     const declaringFile = symbol.declarations?.[0]?.getSourceFile().fileName;
-    if (declaringFile !== compiler.virtualPath(typesFile) || program.getSourceFile(declaringFile) === undefined) return null;
+    if (
+      declaringFile !== compiler.virtualPath(typesFile) ||
+      program.getSourceFile(declaringFile) === undefined
+    ) {
+      return null;
+    }
     const module = checker.getSymbolAtLocation(program.getSourceFile(declaringFile)!);
     if (module === undefined || !checker.getExportsOfModule(module).includes(symbol)) return null;
     return `import('${relativeImport(path, typesFile.replace(/\.d\.([cm]?)ts$/, '.$1js'))}').${symbol.name}`;
@@ -175,13 +229,18 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
         one.initializer === undefined,
     ).length;
 
-  // Whether `type` differs from the union of the declared `types`, ignoring null and undefined. A declared `any` or `unknown`
-  // always differs.
+  // Whether `type` differs from the union of the declared `types`, ignoring null and undefined. A
+  // declared `any` or `unknown` always differs.
   const differs = (types: readonly classic.Type[], type: classic.Type): boolean => {
     const nonNullable = (of: classic.Type): classic.Type => checker.getNonNullableType(of);
-    const isAnyOrUnknown = types.some((declared) => (declared.flags & (ts.TypeFlags.Any | ts.TypeFlags.Unknown)) !== 0);
+    const isAnyOrUnknown = types.some(
+      (declared) => (declared.flags & (ts.TypeFlags.Any | ts.TypeFlags.Unknown)) !== 0,
+    );
     const acceptsAllDeclared =
-      !isAnyOrUnknown && types.every((declared) => checker.isTypeAssignableTo(nonNullable(declared), nonNullable(type)));
+      !isAnyOrUnknown &&
+      types.every((declared) =>
+        checker.isTypeAssignableTo(nonNullable(declared), nonNullable(type)),
+      );
     const parts = type.isUnion() ? type.types : [type];
     const nullish = ts.TypeFlags.Null | ts.TypeFlags.Undefined;
     const isWithinDeclared = parts
@@ -195,7 +254,8 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
 
   return {
     namesake(node, index, type) {
-      const name = ownerName(ts, node.getSourceFile(), node.body!.getStart()).split('.').at(-1) ?? '';
+      const name =
+        ownerName(ts, node.getSourceFile(), node.body!.getStart()).split('.').at(-1) ?? '';
       const types = (byName.get(name) ?? []).flatMap(({ parameters }) => {
         const parameter = parameters[index];
         return parameter === undefined ? [] : [checker.getTypeAtLocation(parameter)];
@@ -205,7 +265,9 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
     },
 
     parameter(node, index) {
-      const signatures = signaturesByNode.get(ts.isConstructorDeclaration(node) ? node.parent : node);
+      const signatures = signaturesByNode.get(
+        ts.isConstructorDeclaration(node) ? node.parent : node,
+      );
       if (signatures === undefined) return null;
       const types = signatures.flatMap((signature) => {
         const symbol = signature.parameters[index];
@@ -218,13 +280,17 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
         text,
         written(path) {
           const typeNames = new Set<string>();
-          for (const type of types.flatMap((one) => (one.isUnion() && one.aliasSymbol === undefined ? one.types : [one]))) {
+          for (const type of types.flatMap((one) =>
+            one.isUnion() && one.aliasSymbol === undefined ? one.types : [one],
+          )) {
             if ((type.flags & ts.TypeFlags.Undefined) !== 0) continue;
             const typeName = importableName(type, path);
             if (typeName === null) return null;
             typeNames.add(typeName);
           }
-          const minRequired = Math.min(...signatures.map((signature) => requiredParameterCount(signature)));
+          const minRequired = Math.min(
+            ...signatures.map((signature) => requiredParameterCount(signature)),
+          );
           return typeNames.size === 0 || typeNames.size > 3
             ? null
             : { type: [...typeNames].join(' | '), optional: index >= minRequired };

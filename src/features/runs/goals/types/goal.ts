@@ -1,14 +1,16 @@
 /**
- * Defines two goals that share the same programs with different options. `types` adds verified JSDoc types to JavaScript packages
- * under strict checking. `type-errors` fixes the errors that the repository's own compiler options report.
+ * Defines two goals that share the same programs with different options. `types` adds verified
+ * JSDoc types to JavaScript packages under strict checking. `type-errors` fixes the errors that the
+ * repository's own compiler options report.
  */
 import { fileURLToPath } from 'node:url';
 import type { Goal, GoalPlan, GoalScene } from '../engine/goal-types.ts';
 
-const programPath = (name: string): string => fileURLToPath(new URL(`${name}${import.meta.url.slice(-3)}`, import.meta.url));
+const programPath = (name: string): string =>
+  fileURLToPath(new URL(`${name}${import.meta.url.slice(-3)}`, import.meta.url));
 /**
- * Maps agent names to their programs, for the mode `strict` (the `types` goal) and the mode `own` (the `type-errors` goal). An
- * agent belongs to one goal, so each goal needs its own names.
+ * Maps agent names to their programs, for the mode `strict` (the `types` goal) and the mode `own`
+ * (the `type-errors` goal). An agent belongs to one goal, so each goal needs its own names.
  */
 const AGENTS = {
   strict: { recorder: './recorder-agent', infer: './infer' },
@@ -28,13 +30,23 @@ function plan(scene: GoalScene, name: string, mode: 'strict' | 'own'): GoalPlan 
       {
         name,
         goal: name,
-        says: mode === 'strict' ? 'JavaScript that lacks type annotations' : "errors under the repository's own tsconfig.json",
-        argv: [process.execPath, programPath('./probe'), '--mode', mode, ...rivals.flatMap((rival) => ['--rivals', rival])],
+        says:
+          mode === 'strict'
+            ? 'JavaScript that lacks type annotations'
+            : "errors under the repository's own tsconfig.json",
+        argv: [
+          process.execPath,
+          programPath('./probe'),
+          '--mode',
+          mode,
+          ...rivals.flatMap((rival) => ['--rivals', rival]),
+        ],
         argument: scene.argument,
         timeout: PROBE_MS_MAX,
         when: 'first',
         sandboxed: false,
-        keeps: false, // do not cache the result: its tasks need the test values that this run records
+        // Do not cache the result: its tasks need the test values that this run records.
+        keeps: false,
       },
     ],
     agents: Object.entries(AGENTS[mode]).map(([agent, program]) => ({
@@ -74,7 +86,9 @@ export const typeErrorsGoal: Goal = {
   async plan(scene) {
     for (const path of scene.files.filter((file) => /(?:^|\/)[tj]sconfig\.json$/.test(file))) {
       const text = (await scene.read(path)) ?? '';
-      if (!path.endsWith('jsconfig.json') || /"checkJs"\s*:\s*true/.test(text)) return plan(scene, 'type-errors', 'own');
+      if (!path.endsWith('jsconfig.json') || /"checkJs"\s*:\s*true/.test(text)) {
+        return plan(scene, 'type-errors', 'own');
+      }
     }
     return EMPTY_PLAN;
   },

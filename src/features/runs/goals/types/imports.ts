@@ -1,4 +1,7 @@
-/** Resolves the imports between a package's files, and orders the files so that each comes after those that it imports. */
+/**
+ * Resolves the imports between a package's files, and orders the files so that each comes after
+ * those that it imports.
+ */
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import classic from 'typescript-classic';
@@ -20,8 +23,8 @@ const ENDINGS = [
 ];
 
 /**
- * Sorts files so that imported files come before their importers. Cycles are broken by name order, so the result is
- * deterministic.
+ * Sorts files so that imported files come before their importers. Cycles are broken by name order,
+ * so the result is deterministic.
  */
 export function calleesFirst(workspace: string, files: readonly string[]): string[] {
   const known = new Set(files);
@@ -70,7 +73,10 @@ function localImports(workspace: string, path: string, known: ReadonlySet<string
   return [...new Set(found)].toSorted();
 }
 
-/** Returns the specifier with which `from` would import a type from `to`, such as `./node` or `../types/index`. */
+/**
+ * Returns the specifier with which `from` would import a type from `to`, such as `./node` or
+ * `../types/index`.
+ */
 export function relativeImport(from: string, to: string): string {
   const start = from.split('/').slice(0, -1);
   const end = to.split('/');

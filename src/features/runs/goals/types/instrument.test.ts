@@ -63,14 +63,18 @@ const kinds = [
 ];
 
 describe('an instrumented source', () => {
-  it('keeps its behaviour, function lengths, names, line numbers and errors', async ({ annotate }) => {
+  it('keeps its behaviour, function lengths, names, line numbers and errors', async ({
+    annotate,
+  }) => {
     await annotate('runs 300 scripts in contexts of their own');
     fc.assert(
       fc.property(
         fc.constantFrom(...kinds),
         fc.constantFrom(...parameters),
         fc.constantFrom(...bodies),
-        fc.array(fc.constantFrom('1', '"s"', 'undefined', 'null', '[1]', '() => 5', '{ b: 3 }'), { maxLength: 3 }),
+        fc.array(fc.constantFrom('1', '"s"', 'undefined', 'null', '[1]', '() => 5', '{ b: 3 }'), {
+          maxLength: 3,
+        }),
         (kind, given, body, values) => {
           const text = `${kind(given, body)}\n;[f(${values.join(', ')}), f.length, f.name]`;
           const done = instrument(classic, 'x.js', text, placement);
@@ -86,14 +90,23 @@ describe('an instrumented source', () => {
   it.each([
     ['an empty body', 'const f = function () {}; f()'],
     ['a directive alone', "function f () {'use strict'} f()"],
-    ['generators', 'function * g (n) { const got = yield n; return got } const it = g(1); [it.next(), it.next(2), it.next()]'],
+    [
+      'generators',
+      'function * g (n) { const got = yield n; return got } const it = g(1); [it.next(), it.next(2), it.next()]',
+    ],
     [
       'a generator that is ended early',
       'let end = 0; function * g () { try { yield 1; yield 2 } finally { end = 1 } } for (const x of g()) break; end',
     ],
-    ['tagged and nested templates', 'const t = (s, ...v) => s.raw.join("-") + v; t`a${(x => `${x}`)(1)}b`'],
+    [
+      'tagged and nested templates',
+      'const t = (s, ...v) => s.raw.join("-") + v; t`a${(x => `${x}`)(1)}b`',
+    ],
     ['a hashbang and strict mode', '"use strict"; (function () { return this === undefined })()'],
-    ['a getter that counts its reads', 'let n = 0; const o = { get x () { n++; return 1 } }; (v => v)(o); n'],
+    [
+      'a getter that counts its reads',
+      'let n = 0; const o = { get x () { n++; return 1 } }; (v => v)(o); n',
+    ],
     [
       'a proxy that forbids everything',
       'const p = new Proxy({}, { get () { throw 1 }, ownKeys () { throw 2 }, getPrototypeOf () { throw 3 }, getOwnPropertyDescriptor () { throw 4 } }); (v => 1)(p)',
@@ -110,9 +123,13 @@ describe('instrumentation sites', () => {
     const after =
       '/**\n * @param {string} x\n */\nfunction a (x) { return x } // same\n\n/** @param {number} y */\nconst b = y => y + 1\n';
     expect(codeHash(classic, 'x.js', after)).toBe(codeHash(classic, 'x.js', before));
-    const [one, two] = [before, after].map((text) => classic.createSourceFile('x.js', text, classic.ScriptTarget.Latest, true));
+    const [one, two] = [before, after].map((text) =>
+      classic.createSourceFile('x.js', text, classic.ScriptTarget.Latest, true),
+    );
     const offsets = (source: classic.SourceFile): number[] =>
-      listFunctions(classic, source).map((node) => codeOffset(classic, source, node.getStart(source)));
+      listFunctions(classic, source).map((node) =>
+        codeOffset(classic, source, node.getStart(source)),
+      );
     expect(offsets(two!)).toEqual(offsets(one!));
     const typed = classic.createSourceFile(
       'x.ts',
@@ -121,6 +138,8 @@ describe('instrumentation sites', () => {
       true,
     );
     expect(offsets(typed)).toEqual(offsets(one!));
-    expect(codeHash(classic, 'x.js', before.replace('+ 1', '+ 2'))).not.toBe(codeHash(classic, 'x.js', before));
+    expect(codeHash(classic, 'x.js', before.replace('+ 1', '+ 2'))).not.toBe(
+      codeHash(classic, 'x.js', before),
+    );
   });
 });

@@ -1,10 +1,17 @@
 /**
- * Instruments a source file so that every function call reports its arguments, `this` and result. Line numbers are preserved,
- * directives stay first, and parameter lists are untouched so that `length` and defaults do not change. The reports go to the
- * global `__skeinRecorder`, defined in recorder-runtime.ts, which the instrumented file loads itself.
+ * Instruments a source file so that every function call reports its arguments, `this` and result.
+ * Line numbers are preserved, directives stay first, and parameter lists are untouched so that
+ * `length` and defaults do not change. The reports go to the global `__skeinRecorder`, defined in
+ * recorder-runtime.ts, which the instrumented file loads itself.
  */
 import type classic from 'typescript-classic';
-import { listClasses, listFunctions, isFunction, valueParameters, type FunctionNode } from './functions.ts';
+import {
+  listClasses,
+  listFunctions,
+  isFunction,
+  valueParameters,
+  type FunctionNode,
+} from './functions.ts';
 
 type TypeScript = typeof classic;
 
@@ -14,7 +21,10 @@ export interface Instrumented {
 }
 
 export interface InstrumentOptions {
-  /** The id of the file's first function. Later functions get consecutive ids. `firstClass` does the same for classes. */
+  /**
+   * The id of the file's first function. Later functions get consecutive ids. `firstClass` does the
+   * same for classes.
+   */
   readonly firstFunction: number;
   readonly firstClass: number;
   /** Absolute path of the recorder runtime. */
@@ -23,23 +33,39 @@ export interface InstrumentOptions {
 }
 
 /**
- * Wraps each function body in `try`/`catch`/`finally`, with calls to the recorder: `enter` at the start, `gave` around each
- * returned value, `threw` on an exception and `leave` at the end. Each class registers itself through `owns`. An arrow function
- * has no `arguments`, so its parameters are listed by name, with `unseen` in place of a destructured one.
+ * Wraps each function body in `try`/`catch`/`finally`, with calls to the recorder: `enter` at the
+ * start, `gave` around each returned value, `threw` on an exception and `leave` at the end. Each
+ * class registers itself through `owns`. An arrow function has no `arguments`, so its parameters
+ * are listed by name, with `unseen` in place of a destructured one.
  *
  * Returns null if the file does not parse or is already instrumented.
  */
-export function instrument(ts: TypeScript, path: string, text: string, options: InstrumentOptions): Instrumented | null {
+export function instrument(
+  ts: TypeScript,
+  path: string,
+  text: string,
+  options: InstrumentOptions,
+): Instrumented | null {
   const source = ts.createSourceFile(path, text, ts.ScriptTarget.Latest, true);
   if (text.includes('__skeinRecorder') || syntaxErrors(source) > 0) return null;
   const edits: { at: number; order: number; text: string }[] = [];
-  // `order` is negative for text that closes a wrapper, positive for text that opens one, and 0 otherwise.
-  const insert = (at: number, order: number, added: string): void => void edits.push({ at, order, text: added });
+  // `order` is negative for text that closes a wrapper, positive for text that opens one, and 0
+  // otherwise.
+  const insert = (at: number, order: number, added: string): void =>
+    void edits.push({ at, order, text: added });
 
   const load = options.module
     ? `import ${JSON.stringify(`file://${options.runtime}`)};`
     : `require(${JSON.stringify(options.runtime)});`;
-  insert(afterDirectives(ts, source.statements, source.text.startsWith('#!') ? text.indexOf('\n') + 1 : 0), 0, `;${load}`);
+  insert(
+    afterDirectives(
+      ts,
+      source.statements,
+      source.text.startsWith('#!') ? text.indexOf('\n') + 1 : 0,
+    ),
+    0,
+    `;${load}`,
+  );
 
   const functions = listFunctions(ts, source);
   functions.forEach((node, index) => {
@@ -59,9 +85,11 @@ export function instrument(ts: TypeScript, path: string, text: string, options: 
           )
           .join(',')}]`;
 
-    // Do not report `this` in a constructor. It is unavailable before `super()`, and not needed anyway.
+    // Do not report `this` in a constructor. It is unavailable before `super()`, and not needed
+    // anyway.
     const self = hasOwnArguments && !ts.isConstructorDeclaration(node) ? 'this' : 'undefined';
-    const target = ts.isFunctionDeclaration(node) || ts.isFunctionExpression(node) ? 'new.target' : 'undefined';
+    const target =
+      ts.isFunctionDeclaration(node) || ts.isFunctionExpression(node) ? 'new.target' : 'undefined';
     const enter = `const ${name}=__skeinRecorder.enter(${number},${values},${self},${target});try{`;
     const leave = `}catch(__e){__skeinRecorder.threw(${name});throw __e}finally{__skeinRecorder.leave(${name})}`;
 
@@ -88,10 +116,14 @@ export function instrument(ts: TypeScript, path: string, text: string, options: 
     insert(open + 1, 0, `static{__skeinRecorder.owns(this,${options.firstClass + index})}`);
   });
 
-  // At the same offset, closing text goes before opening text, and inner closings before outer ones.
+  // At the same offset, closing text goes before opening text, and inner closings before outer
+  // ones.
   const sequence = edits.map((edit, index) => ({ ...edit, index }));
   sequence.sort(
-    (a, b) => a.at - b.at || Math.sign(a.order) - Math.sign(b.order) || (a.order < 0 ? b.index - a.index : a.index - b.index),
+    (a, b) =>
+      a.at - b.at ||
+      Math.sign(a.order) - Math.sign(b.order) ||
+      (a.order < 0 ? b.index - a.index : a.index - b.index),
   );
 
   let out = '';
@@ -104,10 +136,16 @@ export function instrument(ts: TypeScript, path: string, text: string, options: 
 }
 
 function syntaxErrors(source: classic.SourceFile): number {
-  return (source as unknown as { parseDiagnostics?: readonly unknown[] }).parseDiagnostics?.length ?? 0;
+  return (
+    (source as unknown as { parseDiagnostics?: readonly unknown[] }).parseDiagnostics?.length ?? 0
+  );
 }
 
-function afterDirectives(ts: TypeScript, statements: readonly classic.Statement[], start: number): number {
+function afterDirectives(
+  ts: TypeScript,
+  statements: readonly classic.Statement[],
+  start: number,
+): number {
   let at = start;
   for (const statement of statements) {
     if (!ts.isExpressionStatement(statement) || !ts.isStringLiteral(statement.expression)) break;
@@ -131,7 +169,12 @@ function returnStatements(ts: TypeScript, body: classic.Block): classic.ReturnSt
 function shadowsArguments(ts: TypeScript, node: FunctionNode): boolean {
   let hidden = false;
   const visit = (inner: classic.Node): void => {
-    if ((ts.isParameter(inner) || ts.isVariableDeclaration(inner)) && inner.name.getText() === 'arguments') hidden = true;
+    if (
+      (ts.isParameter(inner) || ts.isVariableDeclaration(inner)) &&
+      inner.name.getText() === 'arguments'
+    ) {
+      hidden = true;
+    }
     if (!hidden) ts.forEachChild(inner, visit);
   };
   visit(node);

@@ -1,6 +1,7 @@
 /**
- * Runs the repository's linter and formatter on a file's text, if they are installed and configured. A tool that cannot run is
- * ignored. That is no reason to reject a change, and the run's checks will run it again.
+ * Runs the repository's linter and formatter on a file's text, if they are installed and
+ * configured. A tool that cannot run is ignored. That is no reason to reject a change, and the
+ * run's checks will run it again.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
@@ -14,7 +15,13 @@ const CONFIGURED: Readonly<Record<string, RegExp>> = {
 };
 
 /** Returns the linter and formatter messages for `after` that `before` did not have. */
-export function newLintMessages(workspace: string, directory: string, path: string, before: string, after: string): string[] {
+export function newLintMessages(
+  workspace: string,
+  directory: string,
+  path: string,
+  before: string,
+  after: string,
+): string[] {
   const found: string[] = [];
   for (const at of new Set([join(workspace, directory), workspace])) {
     for (const [tool, config] of Object.entries(CONFIGURED)) {
@@ -37,15 +44,27 @@ export function newLintMessages(workspace: string, directory: string, path: stri
 }
 
 function run(bin: string, cwd: string, args: readonly string[], input: string): string | null {
-  const done = spawnSync(bin, args, { cwd, input, encoding: 'utf8', timeout: TIME_MS, maxBuffer: 16 * 1024 * 1024 });
-  return done.error === undefined && done.signal === null && done.status !== null && done.status < 2 ? done.stdout : null;
+  const done = spawnSync(bin, args, {
+    cwd,
+    input,
+    encoding: 'utf8',
+    timeout: TIME_MS,
+    maxBuffer: 16 * 1024 * 1024,
+  });
+  return done.error === undefined && done.signal === null && done.status !== null && done.status < 2
+    ? done.stdout
+    : null;
 }
 
 function eslint(bin: string, cwd: string, file: string, text: string): string[] | null {
   const out = run(bin, cwd, ['--stdin', '--stdin-filename', file, '--format', 'json'], text);
   try {
-    const [result] = JSON.parse(out ?? 'null') as { messages: { ruleId: string | null; message: string }[] }[];
-    return (result?.messages ?? []).map(({ ruleId, message }) => `${ruleId ?? 'error'}: ${message}`);
+    const [result] = JSON.parse(out ?? 'null') as {
+      messages: { ruleId: string | null; message: string }[];
+    }[];
+    return (result?.messages ?? []).map(
+      ({ ruleId, message }) => `${ruleId ?? 'error'}: ${message}`,
+    );
   } catch {
     return null;
   }

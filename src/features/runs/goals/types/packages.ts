@@ -1,6 +1,6 @@
 /**
- * Discovers a checkout's packages, their source and test files, and the commands that run their unit tests without linters. It
- * reads only manifests and file names.
+ * Discovers a checkout's packages, their source and test files, and the commands that run their
+ * unit tests without linters. It reads only manifests and file names.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
@@ -43,8 +43,8 @@ const TEST =
   /(?:[.-](?:test|spec)\.[cm]?[jt]sx?$|(?:^|\/)(?:tests?|__tests__|specs?)\/.*\.[cm]?[jt]sx?$|(?:^|\/)test\.[cm]?js$)/i;
 
 /**
- * Finds the packages by the tracked package.json files. Each file belongs to the innermost package around it. The outermost
- * package comes last.
+ * Finds the packages by the tracked package.json files. Each file belongs to the innermost package
+ * around it. The outermost package comes last.
  */
 export function findPackages(workspace: string, files: readonly string[]): Package[] {
   const directories = files
@@ -56,11 +56,14 @@ export function findPackages(workspace: string, files: readonly string[]): Packa
     directories.find((directory) => directory === '' || path.startsWith(`${directory}/`));
   return directories.map((directory) => {
     const packageFiles = files.filter((path) => CODE.test(path) && owner(path) === directory);
-    const inside = (path: string): string => (directory === '' ? path : path.slice(directory.length + 1));
+    const inside = (path: string): string =>
+      directory === '' ? path : path.slice(directory.length + 1);
     return {
       directory,
       name: readManifest(workspace, directory).name ?? (directory || 'the repository'),
-      sources: packageFiles.filter((path) => !NOT_SOURCE.test(inside(path)) && !NOT_SOURCE_FILE.test(path)),
+      sources: packageFiles.filter(
+        (path) => !NOT_SOURCE.test(inside(path)) && !NOT_SOURCE_FILE.test(path),
+      ),
       tests: packageFiles.filter((path) => TEST.test(inside(path))),
     };
   });
@@ -74,39 +77,54 @@ export function readManifest(workspace: string, directory: string): Manifest {
   }
 }
 
-/** Programs that are not unit test runners, such as linters and bundlers. They would only complain about instrumented code. */
+/**
+ * Programs that are not unit test runners, such as linters and bundlers. They would only complain
+ * about instrumented code.
+ */
 const NON_TEST_PROGRAMS =
   /^(?:eslint|standard|semistandard|neostandard|ts-standard|xo|biome|oxlint|oxfmt|prettier|dprint|tsc|tsd|tstyche|attw|publint|knip|echo|license-checker|snazzy|rimraf|rm|markdownlint\S*|commitlint|lockfile-lint|madge|size-limit|nsp|airtap|playwright|cypress|tsup|rollup|webpack|vite|esbuild|tap-mocha-reporter|codecov|snyk)$/;
 const SCRIPTS = ['test:unit', 'unit', 'test-unit', 'test:node', 'tests-only', 'test:ci', 'test'];
 const EXPANSION_DEPTH = 4;
 
 /**
- * Returns the shell commands that run only a package's unit tests. They come from the run's `checks` if one runs this package's
- * tests, and otherwise from its scripts.
+ * Returns the shell commands that run only a package's unit tests. They come from the run's
+ * `checks` if one runs this package's tests, and otherwise from its scripts.
  */
-export function unitTestLines(workspace: string, directory: string, checks: readonly CheckLine[]): string[] {
+export function unitTestLines(
+  workspace: string,
+  directory: string,
+  checks: readonly CheckLine[],
+): string[] {
   const scripts = readManifest(workspace, directory).scripts ?? {};
   const checkCommands = checks
     .filter((check) => check.kind.startsWith('test') && check.directory === directory)
     .map(({ command }) => command);
-  const own = SCRIPTS.find((name) => scripts[name] !== undefined && !/no test specified/.test(scripts[name]));
+  const own = SCRIPTS.find(
+    (name) => scripts[name] !== undefined && !/no test specified/.test(scripts[name]),
+  );
   const start = checkCommands.length > 0 ? checkCommands : own === undefined ? [] : [scripts[own]!];
   const lines = start.flatMap((line) => expandScripts(line, scripts, 0));
   return [...new Set(lines)];
 }
 
 /**
- * Splits a command line at `&&` and `;`, replaces calls of package scripts with their commands, and drops the commands that run
- * no tests.
+ * Splits a command line at `&&` and `;`, replaces calls of package scripts with their commands, and
+ * drops the commands that run no tests.
  */
-function expandScripts(line: string, scripts: Readonly<Record<string, string>>, depth: number): string[] {
+function expandScripts(
+  line: string,
+  scripts: Readonly<Record<string, string>>,
+  depth: number,
+): string[] {
   return splitAtOperators(line, ['&&', ';']).flatMap((text) => {
     // The arguments of a called script are dropped, so that it can be expanded.
     const call = /^\s*(?:npm|pnpm|yarn|bun) +(?:run +)?([\w:.-]+)/.exec(text);
     const part = call !== null && Object.hasOwn(scripts, call[1]!) ? call[0].trim() : text.trim();
     return expandScript('.', { ...scripts, '.': part }, '').parts.flatMap(({ command, script }) => {
       if (/^(?:pre|post)|lint|typescript|types?$|format|coverage:|build/.test(script)) return [];
-      if (command !== part && depth < EXPANSION_DEPTH) return expandScripts(command, scripts, depth + 1);
+      if (command !== part && depth < EXPANSION_DEPTH) {
+        return expandScripts(command, scripts, depth + 1);
+      }
       const bare = withoutCoverage(command);
       const [program] = programArgs(bare);
       return program === undefined || NON_TEST_PROGRAMS.test(program) ? [] : [bare];
@@ -114,7 +132,9 @@ function expandScripts(line: string, scripts: Readonly<Record<string, string>>, 
   });
 }
 
-/** Removes coverage tools and flags, which slow the tests down and complain about instrumented code. */
+/**
+ * Removes coverage tools and flags, which slow the tests down and complain about instrumented code.
+ */
 function withoutCoverage(line: string): string {
   const wrapped =
     /^((?:[A-Z_]+=\S+\s+)*)(?:npx\s+)?(?:c8|nyc|istanbul cover)\s+((?:-{1,2}[\w-]+(?:=\S+)?(?:\s+(?!node\b|tap\b|mocha\b|ava\b|jest\b|vitest\b|borp\b|-)[^-\s]\S*)?\s+)*)(.*)$/.exec(
@@ -132,8 +152,15 @@ export interface Entry {
   readonly types: string;
 }
 
-/** Returns a package's entry points, each with its published declaration file. Paths are relative to the checkout. */
-export function typedEntryPoints(manifest: Manifest, directory: string, exists: (path: string) => boolean): Entry[] {
+/**
+ * Returns a package's entry points, each with its published declaration file. Paths are relative to
+ * the checkout.
+ */
+export function typedEntryPoints(
+  manifest: Manifest,
+  directory: string,
+  exists: (path: string) => boolean,
+): Entry[] {
   const entries: Entry[] = [];
   const inPackage = (path: string): string => posix.join(directory, path);
   const add = (code: string | undefined, types: string | undefined): void => {
@@ -143,7 +170,8 @@ export function typedEntryPoints(manifest: Manifest, directory: string, exists: 
       .find(exists);
     if (file === undefined) return;
     const sibling = file.replace(/\.([cm]?)js$/, '.d.$1ts');
-    const declared = types === undefined ? (exists(sibling) ? sibling : undefined) : inPackage(types);
+    const declared =
+      types === undefined ? (exists(sibling) ? sibling : undefined) : inPackage(types);
     if (
       declared !== undefined &&
       declared !== file &&
@@ -163,7 +191,9 @@ export function typedEntryPoints(manifest: Manifest, directory: string, exists: 
     if (typeof value !== 'object') return;
     const record = value as Record<string, unknown>;
     const own = typeof record['types'] === 'string' ? record['types'] : types;
-    for (const [key, inner] of Object.entries(record)) if (key !== 'types') walk(inner, own, depth + 1);
+    for (const [key, inner] of Object.entries(record)) {
+      if (key !== 'types') walk(inner, own, depth + 1);
+    }
   };
   walk(manifest.exports, undefined, 0);
   return entries;

@@ -1,13 +1,14 @@
 /**
- * The probe program of two goals: `types` (mode `strict`: JavaScript under forced strict checking) and `type-errors` (mode `own`:
- * the repository's own tsconfig.json). For each package it does three things:
+ * The probe program of two goals: `types` (mode `strict`: JavaScript under forced strict checking)
+ * and `type-errors` (mode `own`: the repository's own tsconfig.json). For each package it does
+ * three things:
  * 1. It reports the compiler errors.
- * 2. It runs the tests to make a "recording" of the values that each function receives, and reports the annotations that those
- * values contradict.
+ * 2. It runs the tests to make a "recording" of the values that each function receives, and reports
+ *    the annotations that those values contradict.
  * 3. It creates one task per file that an agent can improve, imported files first.
  *
- * It reads its input from the file in `SKEIN_PROBE_FILE`, and prints one JSON object per line. It stops at its deadline and
- * reports what it skipped.
+ * It reads its input from the file in `SKEIN_PROBE_FILE`, and prints one JSON object per line. It
+ * stops at its deadline and reports what it skipped.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
@@ -23,7 +24,13 @@ import type { Mode, PackageScope } from './compiler.ts';
 import { cpuNow } from './cpu-time.ts';
 import { calleesFirst } from './imports.ts';
 import { withoutLintIgnored } from '../programs/lint-ignores.ts';
-import { findPackages, unitTestLines, type CheckLine, type Manifest, type Package } from './packages.ts';
+import {
+  findPackages,
+  unitTestLines,
+  type CheckLine,
+  type Manifest,
+  type Package,
+} from './packages.ts';
 import { recordTestValues, type Recording } from './record.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { showCommand } from './show-command.ts';
@@ -50,7 +57,10 @@ type ProbeLine =
 /** No run would finish more tasks than this. */
 const TASKS_MAX = 200;
 const CONTRADICTIONS_MAX = 20;
-/** The largest share of the remaining time that the tests may use. The rest is for the compiler and the agents. */
+/**
+ * The largest share of the remaining time that the tests may use. The rest is for the compiler and
+ * the agents.
+ */
 const RECORDING_SHARE = 0.5;
 /** In a larger monorepo, the user should select a package: `--goal "types packages/x"`. */
 const PACKAGES_MAX = 16;
@@ -62,11 +72,16 @@ const SHOWN_MAX = 300;
 const TEST_FILES_MAX = 400; // well within the command line limit
 
 const { values: flags } = parseArgs({
-  options: { mode: { type: 'string', default: 'strict' }, rivals: { type: 'string', multiple: true } },
+  options: {
+    mode: { type: 'string', default: 'strict' },
+    rivals: { type: 'string', multiple: true },
+  },
 });
 const mode = flags.mode as Mode;
 const rivals = flags.rivals ?? ['recorder', 'infer'];
-const question = JSON.parse(readFileSync(process.env['SKEIN_PROBE_FILE']!, 'utf8')) as ProbeQuestion;
+const question = JSON.parse(
+  readFileSync(process.env['SKEIN_PROBE_FILE']!, 'utf8'),
+) as ProbeQuestion;
 const extension = import.meta.url.slice(-3);
 const judge = [process.execPath, fileURLToPath(new URL(`./judge${extension}`, import.meta.url))];
 let taskCount = 0;
@@ -79,7 +94,8 @@ const deadline = now() + question.deadline - Date.now();
 const timeLeft = (): number => deadline - now();
 
 const all = findPackages(question.workspace, question.files).filter(
-  ({ directory, sources }) => sources.length > 0 && (question.argument === null || directory === question.argument),
+  ({ directory, sources }) =>
+    sources.length > 0 && (question.argument === null || directory === question.argument),
 );
 if (all.length > PACKAGES_MAX) {
   emit({
@@ -94,7 +110,9 @@ for (const pkg of all.slice(0, PACKAGES_MAX)) {
   try {
     await probePackage(pkg);
   } catch (error) {
-    emit({ note: `${pkg.name}: cannot check types: ${error instanceof Error ? error.message : String(error)}` });
+    emit({
+      note: `${pkg.name}: cannot check types: ${error instanceof Error ? error.message : String(error)}`,
+    });
   }
 }
 
@@ -102,7 +120,9 @@ async function probePackage(pkg: Package): Promise<void> {
   if (mode === 'own' && findTsConfig(pkg) === undefined) return;
   if (mode === 'own' && !areDependenciesInstalled(pkg)) {
     // Every import of a missing package would count as an error of the repository.
-    emit({ note: `${pkg.name}: type errors were not counted because its dependencies are not installed` });
+    emit({
+      note: `${pkg.name}: type errors were not counted because its dependencies are not installed`,
+    });
     return;
   }
   const sources = pkg.sources.filter((path) => mode === 'own' || /\.[cm]?jsx?$/.test(path));
@@ -111,7 +131,12 @@ async function probePackage(pkg: Package): Promise<void> {
     if (mode === 'strict') emit({ note: `${pkg.name}: no JavaScript source files` });
     return;
   }
-  const scope: PackageScope = { workspace: question.workspace, package: pkg.directory, mode, files };
+  const scope: PackageScope = {
+    workspace: question.workspace,
+    package: pkg.directory,
+    mode,
+    files,
+  };
   const began = Date.now();
   const diagnosis = await queryCompiler({ op: 'diagnose', scope, coverage: true });
   reportDiagnosis(pkg, files, diagnosis, Date.now() - began);
@@ -122,7 +147,11 @@ async function probePackage(pkg: Package): Promise<void> {
   const recorded = await recordTests(pkg, files, `${stem}-recording.json`);
   const recording = recorded === null ? null : recorded.name;
   if (recorded !== null) {
-    const { found } = await queryCompiler({ op: 'untrue', scope, recording: join(question.shared, recorded.name) });
+    const { found } = await queryCompiler({
+      op: 'untrue',
+      scope,
+      recording: join(question.shared, recorded.name),
+    });
     for (const { path, line, says } of found.slice(0, CONTRADICTIONS_MAX)) {
       emit({
         finding: {
@@ -136,19 +165,30 @@ async function probePackage(pkg: Package): Promise<void> {
       });
     }
   }
-  for (const path of calleesFirst(question.workspace, files)) await emitTask(path, pkg, scope, diagnosis, stem, recording);
+  for (const path of calleesFirst(question.workspace, files)) {
+    await emitTask(path, pkg, scope, diagnosis, stem, recording);
+  }
 }
 
 function findTsConfig({ directory }: Package): string | undefined {
-  return ['tsconfig.json', 'jsconfig.json'].find((name) => existsSync(join(question.workspace, directory, name)));
+  return ['tsconfig.json', 'jsconfig.json'].find((name) =>
+    existsSync(join(question.workspace, directory, name)),
+  );
 }
 
-/** Whether the package or a parent directory has a `node_modules`. Also true if it declares no dependencies. */
+/**
+ * Whether the package or a parent directory has a `node_modules`. Also true if it declares no
+ * dependencies.
+ */
 function areDependenciesInstalled({ directory }: Package): boolean {
   const at = directory === '' ? [] : directory.split('/');
-  const above = Array.from({ length: at.length + 1 }, (_, i) => join(question.workspace, ...at.slice(0, i)));
+  const above = Array.from({ length: at.length + 1 }, (_, i) =>
+    join(question.workspace, ...at.slice(0, i)),
+  );
   const manifest = join(question.workspace, directory, 'package.json');
-  const { dependencies, devDependencies } = existsSync(manifest) ? (JSON.parse(readFileSync(manifest, 'utf8')) as Manifest) : {};
+  const { dependencies, devDependencies } = existsSync(manifest)
+    ? (JSON.parse(readFileSync(manifest, 'utf8')) as Manifest)
+    : {};
   return (
     Object.keys({ ...dependencies, ...devDependencies }).length === 0 ||
     above.some((path) => existsSync(join(path, 'node_modules')))
@@ -162,7 +202,10 @@ function reportDiagnosis(
   ms: number,
 ): void {
   const where = pkg.directory === '' ? '' : `${pkg.directory}: `;
-  const what = mode === 'strict' ? 'errors under checkJs and strict' : "errors under the repository's own tsconfig.json";
+  const what =
+    mode === 'strict'
+      ? 'errors under checkJs and strict'
+      : "errors under the repository's own tsconfig.json";
   const errorsByFile = new Map<string, number>();
   for (const { path } of items) errorsByFile.set(path, (errorsByFile.get(path) ?? 0) + 1);
   const worst = [...errorsByFile]
@@ -220,8 +263,9 @@ function testLine(commands: readonly string[]): string {
 }
 
 /**
- * Runs the tests with instrumented sources, and saves the recording as `name` in the shared directory. Returns that name and the
- * test commands. If nothing was recorded, it reports that and returns null.
+ * Runs the tests with instrumented sources, and saves the recording as `name` in the shared
+ * directory. Returns that name and the test commands. If nothing was recorded, it reports that and
+ * returns null.
  */
 async function recordTests(
   pkg: Package,
@@ -230,7 +274,9 @@ async function recordTests(
 ): Promise<{ readonly name: string; readonly commands: readonly string[] } | null> {
   const commands = unitTestLines(question.workspace, pkg.directory, question.checks);
   if (commands.length === 0) {
-    emit({ note: `${pkg.name}: no test command was found, so no type can be checked against real values` });
+    emit({
+      note: `${pkg.name}: no test command was found, so no type can be checked against real values`,
+    });
     return null;
   }
 
@@ -247,7 +293,8 @@ async function recordTests(
 
   let recording = await run(commands, budgetMs);
   if (countRecordedFunctions(recording) === 0) {
-    // A runner that builds or lints first may never reach the tests, so retry with Node's built-in runner.
+    // A runner that builds or lints first may never reach the tests, so retry with Node's built-in
+    // runner.
     const direct = nodeTests(pkg);
     if (direct !== null) recording = await run([direct], budgetMs - (now() - began));
   }
@@ -255,7 +302,9 @@ async function recordTests(
   const functions = Object.values(recording.files).flatMap((file) => file.functions);
   const recordedCount = countRecordedFunctions(recording);
   const ran = recording.commands.map((line) => truncateAfter(line, 100)).join(' && ');
-  for (const note of recording.notes.slice(0, 5)) emit({ note: `${pkg.name}: ${note.slice(0, 300)}` });
+  for (const note of recording.notes.slice(0, 5)) {
+    emit({ note: `${pkg.name}: ${note.slice(0, 300)}` });
+  }
   emit({
     measure: {
       name: 'functions-seen',
@@ -271,17 +320,27 @@ async function recordTests(
 }
 
 function countRecordedFunctions(recording: Recording): number {
-  return Object.values(recording.files).reduce((sum, { functions }) => sum + functions.filter((slot) => slot !== null).length, 0);
+  return Object.values(recording.files).reduce(
+    (sum, { functions }) => sum + functions.filter((slot) => slot !== null).length,
+    0,
+  );
 }
 
-/** Returns a `node --test` command for the package's tests that use that runner, or null if there are none. */
+/**
+ * Returns a `node --test` command for the package's tests that use that runner, or null if there
+ * are none.
+ */
 function nodeTests(pkg: Package): string | null {
   const tests = pkg.tests
     .filter(
-      (path) => /\.[cm]?js$/.test(path) && /['"](?:node:)?test['"]/.test(readFileSync(join(question.workspace, path), 'utf8')),
+      (path) =>
+        /\.[cm]?js$/.test(path) &&
+        /['"](?:node:)?test['"]/.test(readFileSync(join(question.workspace, path), 'utf8')),
     )
     .slice(0, TEST_FILES_MAX);
-  const inside = tests.map((path) => (pkg.directory === '' ? path : path.slice(pkg.directory.length + 1)));
+  const inside = tests.map((path) =>
+    pkg.directory === '' ? path : path.slice(pkg.directory.length + 1),
+  );
   return inside.length === 0 ? null : `node --test ${inside.map(shellWord).join(' ')}`;
 }
 
@@ -299,8 +358,17 @@ async function emitTask(
   taskCount += 1;
   const errors = fileErrors
     .slice(0, ERRORS_SHOWN)
-    .map(({ line, column, code, message }) => `${path}:${line}:${column} TS${code} ${message}`.slice(0, ERROR_LENGTH));
-  const input: TaskInput = { file: path, package: pkg.directory, mode, sources: `${stem}-sources.json`, recording, errors };
+    .map(({ line, column, code, message }) =>
+      `${path}:${line}:${column} TS${code} ${message}`.slice(0, ERROR_LENGTH),
+    );
+  const input: TaskInput = {
+    file: path,
+    package: pkg.directory,
+    mode,
+    sources: `${stem}-sources.json`,
+    recording,
+    errors,
+  };
   emit({
     task: {
       id: uniqueTaskId(path),
@@ -321,12 +389,21 @@ async function emitTask(
 }
 
 /**
- * Whether a task for this file could succeed. The two built-in agents, `recorder` and `infer`, are tried in advance, to avoid
- * creating a task that neither can do. The answer is assumed to be yes if any other agent takes part, or if there is no time to
- * try.
+ * Whether a task for this file could succeed. The two built-in agents, `recorder` and `infer`, are
+ * tried in advance, to avoid creating a task that neither can do. The answer is assumed to be yes
+ * if any other agent takes part, or if there is no time to try.
  */
-async function isFixable(path: string, scope: PackageScope, recording: string | null): Promise<boolean> {
-  if (rivals.some((rival) => !/^(?:recorder|infer)(?:-own)?$/.test(rival)) || timeLeft() < PROPOSALS_MS) return true;
+async function isFixable(
+  path: string,
+  scope: PackageScope,
+  recording: string | null,
+): Promise<boolean> {
+  if (
+    rivals.some((rival) => !/^(?:recorder|infer)(?:-own)?$/.test(rival)) ||
+    timeLeft() < PROPOSALS_MS
+  ) {
+    return true;
+  }
   for (const agent of ['recorder', 'infer'] as const) {
     if (agent === 'recorder' && recording === null) continue;
     const answer = await queryCompiler({
@@ -342,7 +419,10 @@ async function isFixable(path: string, scope: PackageScope, recording: string | 
   return false;
 }
 
-/** Returns the task text. It becomes the commit body, so it states only the request. The errors are in the task's input. */
+/**
+ * Returns the task text. It becomes the commit body, so it states only the request. The errors are
+ * in the task's input.
+ */
 function taskText(path: string): string {
   const what =
     mode === 'strict'
@@ -351,7 +431,10 @@ function taskText(path: string): string {
   return `${what}\n\nEvery type is checked against the values that the tests pass at run time; any, object, Function and casts are rejected.`;
 }
 
-/** Returns a unique task id such as `types-lib-parse-url`, adding a number if two paths give the same id. */
+/**
+ * Returns a unique task id such as `types-lib-parse-url`, adding a number if two paths give the
+ * same id.
+ */
 function uniqueTaskId(path: string): string {
   const bare = path
     .replace(/\.[cm]?[jt]sx?$/, '')

@@ -1,10 +1,16 @@
 /**
- * Proposes type annotations, either from values recorded during the tests (the `recorder` agent) or from usage through the
- * compiler's quick fixes (the `infer` agent). A function gets a proposal only if all its untyped parameters can be typed, since a
- * partial JSDoc block would be misleading.
+ * Proposes type annotations, either from values recorded during the tests (the `recorder` agent) or
+ * from usage through the compiler's quick fixes (the `infer` agent). A function gets a proposal
+ * only if all its untyped parameters can be typed, since a partial JSDoc block would be misleading.
  */
 import type classic from 'typescript-classic';
-import { isTypeScriptFile, canAnnotate, type FunctionTypes, type ParameterType, type Proposal } from './annotate.ts';
+import {
+  isTypeScriptFile,
+  canAnnotate,
+  type FunctionTypes,
+  type ParameterType,
+  type Proposal,
+} from './annotate.ts';
 import type { Compiler } from './compiler.ts';
 import { relativeImport } from './imports.ts';
 import { listClasses, listFunctions, valueParameters, type FunctionNode } from './functions.ts';
@@ -42,19 +48,26 @@ function untypedFunctions(compiler: Compiler, path: string): UntypedFunction[] {
   listFunctions(ts, source).forEach((node, place) => {
     const parameters = valueParameters(ts, node);
     const untyped = parameters.flatMap((parameter, index) =>
-      starts.has(parameter.getStart(source)) || starts.has(parameter.name.getStart(source)) ? [index] : [],
+      starts.has(parameter.getStart(source)) || starts.has(parameter.name.getStart(source))
+        ? [index]
+        : [],
     );
     const hasSimpleParameters = parameters.every(
-      (parameter) => ts.isIdentifier(parameter.name) || parameter.type !== undefined || ts.getJSDocType(parameter) !== undefined,
+      (parameter) =>
+        ts.isIdentifier(parameter.name) ||
+        parameter.type !== undefined ||
+        ts.getJSDocType(parameter) !== undefined,
     );
-    if (untyped.length > 0 && hasSimpleParameters && canAnnotate(ts, source, node)) found.push({ node, place, untyped });
+    if (untyped.length > 0 && hasSimpleParameters && canAnnotate(ts, source, node)) {
+      found.push({ node, place, untyped });
+    }
   });
   return found;
 }
 
 /**
- * Proposes parameter types from the recorded values. A function's `slot` has its number of completed `calls` and, in `given`, a
- * "shape" per argument. A shape summarises the values seen:
+ * Proposes parameter types from the recorded values. A function's `slot` has its number of
+ * completed `calls` and, in `given`, a "shape" per argument. A shape summarises the values seen:
  * - `n` counts them all;
  * - `u` counts those that were `undefined`;
  * - `a.e` is the shape of the elements of arrays.
@@ -89,15 +102,20 @@ export function proposeFromRecording(
       const shape = rest ? seen.a?.e : seen;
       if (shape === undefined || shape.n - (shape.u ?? 0) < VALUES_MIN) break;
       const omitted = slot.calls - (slot.given[index]?.n ?? 0) > 0;
-      // A parameter that was `undefined` is optional if some call omitted it, or if all later parameters are optional too. Before
-      // a parameter that is always passed, `undefined` is an ordinary value.
+      // A parameter that was `undefined` is optional if some call omitted it, or if all later
+      // parameters are optional too. Before a parameter that is always passed, `undefined` is an
+      // ordinary value.
       const optional =
         !rest &&
         shape.u !== undefined &&
         (omitted ||
           parameters
             .slice(index + 1)
-            .every((later, i) => later.initializer !== undefined || (parameterShape(ts, node, index + 1 + i, slot).u ?? 0) > 0));
+            .every(
+              (later, i) =>
+                later.initializer !== undefined ||
+                (parameterShape(ts, node, index + 1 + i, slot).u ?? 0) > 0,
+            ));
 
       const { u: _, ...shapeWithoutUndefined } = shape;
       const type = shapeToType(optional || rest ? shapeWithoutUndefined : shape, resolveClassName);
@@ -111,8 +129,8 @@ export function proposeFromRecording(
 }
 
 /**
- * Well-known classes that may be named in a type. Streams and emitters are excluded, because the subclass that a test passes is
- * arbitrary.
+ * Well-known classes that may be named in a type. Streams and emitters are excluded, because the
+ * subclass that a test passes is arbitrary.
  */
 const WELL_KNOWN_CLASSES: Readonly<Record<string, string>> = {
   'global#Buffer': 'Buffer',
@@ -129,15 +147,20 @@ const WELL_KNOWN_CLASSES: Readonly<Record<string, string>> = {
 };
 
 /**
- * Returns a function that turns a recorded class label into a type name that is valid at `node`, or null. The package's own
- * classes have the label `own:<path>#c<n>` for the n-th class of a file, or `own:<path>#f<n>` for its n-th function, used as a
- * constructor.
+ * Returns a function that turns a recorded class label into a type name that is valid at `node`, or
+ * null. The package's own classes have the label `own:<path>#c<n>` for the n-th class of a file, or
+ * `own:<path>#f<n>` for its n-th function, used as a constructor.
  */
 function classNameResolver(compiler: Compiler, path: string, node: FunctionNode): ClassName {
   const { ts } = compiler;
   const checker = compiler.program.getTypeChecker();
   const inScope = (name: string): classic.Symbol | undefined =>
-    checker.resolveName(name, node, ts.SymbolFlags.Value | ts.SymbolFlags.Type | ts.SymbolFlags.Alias, false);
+    checker.resolveName(
+      name,
+      node,
+      ts.SymbolFlags.Value | ts.SymbolFlags.Type | ts.SymbolFlags.Alias,
+      false,
+    );
   return (label) => {
     const own = /^own:(.*)#([fc])(\d+)$/.exec(label);
     if (own === null) {
@@ -145,30 +168,45 @@ function classNameResolver(compiler: Compiler, path: string, node: FunctionNode)
       if (wellKnown === undefined) return null;
       // A class in the package may shadow the name.
       const symbol = inScope(wellKnown);
-      const shadowed = symbol?.declarations?.some((one) => compiler.checkoutPath(one.getSourceFile().fileName) !== null) ?? false;
+      const shadowed =
+        symbol?.declarations?.some(
+          (one) => compiler.checkoutPath(one.getSourceFile().fileName) !== null,
+        ) ?? false;
       return shadowed ? null : wellKnown;
     }
     const [, file, kind, number] = own;
     const source = compiler.source(file!);
     if (source === undefined) return null;
-    const owner = kind === 'c' ? listClasses(ts, source)[Number(number)] : listFunctions(ts, source)[Number(number)];
+    const owner =
+      kind === 'c'
+        ? listClasses(ts, source)[Number(number)]
+        : listFunctions(ts, source)[Number(number)];
     const name =
       owner?.name?.getText(source) ??
-      (owner !== undefined && ts.isVariableDeclaration(owner.parent) ? owner.parent.name.getText(source) : undefined);
+      (owner !== undefined && ts.isVariableDeclaration(owner.parent)
+        ? owner.parent.name.getText(source)
+        : undefined);
     if (name === undefined || !/^[A-Z]\w*$/.test(name)) return null;
     const localSymbol = inScope(name);
-    if (localSymbol?.declarations?.some((one) => compiler.checkoutPath(one.getSourceFile().fileName) !== null) === true) {
+    if (
+      localSymbol?.declarations?.some(
+        (one) => compiler.checkoutPath(one.getSourceFile().fileName) !== null,
+      ) === true
+    ) {
       return name;
     }
     const specifier = relativeImport(path, file!);
     const module = checker.getSymbolAtLocation(source);
-    const exported = module !== undefined && checker.getExportsOfModule(module).some((symbol) => symbol.name === name);
+    const exported =
+      module !== undefined &&
+      checker.getExportsOfModule(module).some((symbol) => symbol.name === name);
     return exported ? `import('${specifier}').${name}` : null;
   };
 }
 
 /**
- * Applies the compiler's "infer from usage" fix to a copy of the text, and proposes the types that it wrote if they are simple.
+ * Applies the compiler's "infer from usage" fix to a copy of the text, and proposes the types that
+ * it wrote if they are simple.
  */
 export function proposeFromUsage(compiler: Compiler, path: string): Proposal[] {
   const { ts } = compiler;
@@ -188,12 +226,20 @@ export function proposeFromUsage(compiler: Compiler, path: string): Proposal[] {
       const parameter = valueParameters(ts, listFunctions(ts, after)[place]!)[index]!;
       const rest = parameter.dotDotDotToken !== undefined;
       const bracketed =
-        ts.getJSDocParameterTags(parameter).some((tag) => tag.isBracketed) || parameter.questionToken !== undefined;
+        ts.getJSDocParameterTags(parameter).some((tag) => tag.isBracketed) ||
+        parameter.questionToken !== undefined;
       const text = type.node
         .getText(after)
         .replace(/^\.\.\./, '')
         .replace(/\s+/g, ' ');
-      return [{ index, type: rest && isTypeScriptFile(path) ? text.replace(/\[\]$/, '') : text, optional: bracketed, rest }];
+      return [
+        {
+          index,
+          type: rest && isTypeScriptFile(path) ? text.replace(/\[\]$/, '') : text,
+          optional: bracketed,
+          rest,
+        },
+      ];
     });
     if (found.length === untyped.length && found.every(({ type }) => isSimpleType(type))) {
       out.push({ kind: 'function', place, parameters: found } satisfies FunctionTypes);
@@ -202,7 +248,10 @@ export function proposeFromUsage(compiler: Compiler, path: string): Proposal[] {
   return [...out, ...variablesFromUsage(compiler, path)];
 }
 
-/** Proposes types for variables and members that the compiler can infer from the values assigned to them. */
+/**
+ * Proposes types for variables and members that the compiler can infer from the values assigned to
+ * them.
+ */
 function variablesFromUsage(compiler: Compiler, path: string): Proposal[] {
   const { ts } = compiler;
   const source = compiler.source(path);
@@ -217,8 +266,11 @@ function variablesFromUsage(compiler: Compiler, path: string): Proposal[] {
     if (fixed === null) continue;
     const after = ts.createSourceFile(path, fixed, ts.ScriptTarget.Latest, true);
     const existing = new Map<string, number>();
-    for (const { node, name } of collectAnnotations(ts, source).declared) existing.set(`${name} ${node.getText(source)}`, 1);
-    // The `index` -3 marks the annotation of a variable or member, as opposed to a parameter or return type.
+    for (const { node, name } of collectAnnotations(ts, source).declared) {
+      existing.set(`${name} ${node.getText(source)}`, 1);
+    }
+    // The `index` -3 marks the annotation of a variable or member, as opposed to a parameter or
+    // return type.
     const added = collectAnnotations(ts, after).declared.find(
       ({ index, name, node }) => index === -3 && !existing.has(`${name} ${node.getText(after)}`),
     );
@@ -226,13 +278,24 @@ function variablesFromUsage(compiler: Compiler, path: string): Proposal[] {
     const type = added?.node.getText(after).replace(/\s+/g, ' ');
     if (type === undefined || statement === null || !isSimpleType(type)) continue;
     const at = statement.getStart(source, false);
-    if (!out.some((one) => one.kind === 'statement' && one.start === at)) out.push({ kind: 'statement', start: at, type });
+    if (!out.some((one) => one.kind === 'statement' && one.start === at)) {
+      out.push({ kind: 'statement', start: at, type });
+    }
   }
   return out;
 }
 
-/** Returns the file's text after applying the compiler's "infer from usage" quick fix, or null if there is none. */
-function fixedText(compiler: Compiler, path: string, start: number, end: number, code: number): string | null {
+/**
+ * Returns the file's text after applying the compiler's "infer from usage" quick fix, or null if
+ * there is none.
+ */
+function fixedText(
+  compiler: Compiler,
+  path: string,
+  start: number,
+  end: number,
+  code: number,
+): string | null {
   const { ts, service } = compiler;
   const fixes = service.getCodeFixesAtPosition(
     compiler.virtualPath(path),
@@ -243,7 +306,9 @@ function fixedText(compiler: Compiler, path: string, start: number, end: number,
     {},
   );
   const fix = fixes.find(({ fixName }) => fixName === 'inferFromUsage');
-  const changes = fix?.changes.find(({ fileName }) => fileName === compiler.virtualPath(path))?.textChanges;
+  const changes = fix?.changes.find(
+    ({ fileName }) => fileName === compiler.virtualPath(path),
+  )?.textChanges;
   if (changes === undefined || fix!.changes.length !== 1) return null;
   let text = compiler.text(path);
   for (const { span, newText } of changes.toSorted((a, b) => b.span.start - a.span.start)) {
@@ -252,17 +317,28 @@ function fixedText(compiler: Compiler, path: string, start: number, end: number,
   return text;
 }
 
-/** Whether a type is simple enough to accept: a name, an array or collection of names, or a union of up to three. */
+/**
+ * Whether a type is simple enough to accept: a name, an array or collection of names, or a union of
+ * up to three.
+ */
 function isSimpleType(type: string): boolean {
   return (
     type.length <= 60 &&
-    !/[{}<>()=]/.test(type.replace(/\(([\w | ]+)\)\[\]/g, '$1').replace(/^(?:Map|Set|Array|Promise)<([\w, |[\]]+)>$/, '$1')) &&
+    !/[{}<>()=]/.test(
+      type
+        .replace(/\(([\w | ]+)\)\[\]/g, '$1')
+        .replace(/^(?:Map|Set|Array|Promise)<([\w, |[\]]+)>$/, '$1'),
+    ) &&
     !/\b(?:any|unknown|object|Object|Function|never)\b/.test(type) &&
     type.split('|').length <= 3
   );
 }
 
-function tokenAt(ts: typeof classic, source: classic.SourceFile, start: number): classic.Node | null {
+function tokenAt(
+  ts: typeof classic,
+  source: classic.SourceFile,
+  start: number,
+): classic.Node | null {
   let found: classic.Node | null = null;
   const visit = (node: classic.Node): void => {
     if (node.getStart(source) <= start && start < node.end) {
@@ -274,14 +350,26 @@ function tokenAt(ts: typeof classic, source: classic.SourceFile, start: number):
   return found;
 }
 
-/** Returns the statement or class member that declares the token, if a JSDoc type can be written above it. */
-function statementAt(ts: typeof classic, source: classic.SourceFile, token: classic.Node): classic.Node | null {
+/**
+ * Returns the statement or class member that declares the token, if a JSDoc type can be written
+ * above it.
+ */
+function statementAt(
+  ts: typeof classic,
+  source: classic.SourceFile,
+  token: classic.Node,
+): classic.Node | null {
   for (let node: classic.Node = token; node !== source; node = node.parent) {
     if (ts.isPropertyDeclaration(node)) return node;
-    if (ts.isVariableStatement(node)) return node.declarationList.declarations.length === 1 ? node : null;
+    if (ts.isVariableStatement(node)) {
+      return node.declarationList.declarations.length === 1 ? node : null;
+    }
     // An assignment declares something only if its target is a member, as in `this.x = 1`.
     if (ts.isExpressionStatement(node)) {
-      return ts.isBinaryExpression(node.expression) && ts.isPropertyAccessExpression(node.expression.left) ? node : null;
+      return ts.isBinaryExpression(node.expression) &&
+        ts.isPropertyAccessExpression(node.expression.left)
+        ? node
+        : null;
     }
     if (ts.isStatement(node) || ts.isFunctionLike(node)) return null;
   }

@@ -1,23 +1,24 @@
 /**
- * The runtime that instrumented code loads during a package's tests. It records the shapes of the values that functions receive
- * and return.
+ * The runtime that instrumented code loads during a package's tests. It records the shapes of the
+ * values that functions receive and return.
  *
- * To avoid affecting the tests, it reads only own data properties, never triggers a getter or proxy, and retains no recorded
- * values. It captures the built-ins that it needs at load time, before a test can replace them. The arguments of calls that throw
- * are discarded.
+ * To avoid affecting the tests, it reads only own data properties, never triggers a getter or
+ * proxy, and retains no recorded values. It captures the built-ins that it needs at load time,
+ * before a test can replace them. The arguments of calls that throw are discarded.
  *
- * `recorderRuntime` is serialized to a file with `toString()`, so that any Node version and test runner can load it. It must not
- * refer to anything outside its own body.
+ * `recorderRuntime` is serialized to a file with `toString()`, so that any Node version and test
+ * runner can load it. It must not refer to anything outside its own body.
  */
 
 type Constructor = Function;
 
 /**
- * A summary of the values seen at one position, such as one argument. It is a mutable form of `Shape` in shapes.ts. `n` counts
- * all values, and each other field covers one kind:
+ * A summary of the values seen at one position, such as one argument. It is a mutable form of
+ * `Shape` in shapes.ts. `n` counts all values, and each other field covers one kind:
  * - `u` undefined, `l` null, `i` bigints, `y` symbols, `x` values that were not inspected;
  * - `b` booleans, as the counts of true and false;
- * - `s` strings and `d` numbers, where `v` lists the distinct values, or is null if there are too many;
+ * - `s` strings and `d` numbers, where `v` lists the distinct values, or is null if there are too
+ *   many;
  * - `f` functions, of which `k` are classes;
  * - `a` arrays, where `e` is the shape of the elements and `m` counts truncated arrays;
  * - `o` plain objects, and `c` class instances by prototype chain.
@@ -37,15 +38,18 @@ interface MutableShape {
   o?: MutableMembers;
   c?: Record<string, MutableMembers>;
 }
-/** A summary of `n` objects. `p` has the shape of each property, and `m` is nonzero if some properties were left out. */
+/**
+ * A summary of `n` objects. `p` has the shape of each property, and `m` is nonzero if some
+ * properties were left out.
+ */
 interface MutableMembers {
   n: number;
   p: Record<string, MutableShape>;
   m: number;
 }
 /**
- * All that was recorded for one function: the calls that completed or threw, and the shapes of its arguments (`given`), `this`
- * and result.
+ * All that was recorded for one function: the calls that completed or threw, and the shapes of its
+ * arguments (`given`), `this` and result.
  */
 interface MutableSlot {
   calls: number;
@@ -55,8 +59,9 @@ interface MutableSlot {
   result: MutableShape;
 }
 /**
- * A call in progress. `full` says whether its values are described in depth. Each argument in `given` is a shape, or a one-letter
- * code from the fast path `repeatedKind`. `promise` is the promise that the call returned, if any.
+ * A call in progress. `full` says whether its values are described in depth. Each argument in
+ * `given` is a shape, or a one-letter code from the fast path `repeatedKind`. `promise` is the
+ * promise that the call returned, if any.
  */
 interface Call {
   readonly id: number;
@@ -86,8 +91,10 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
   const { apply } = Reflect;
   const mapEntries = getOwnPropertyDescriptor(Map.prototype, 'entries')!.value as Constructor;
   const setValues = getOwnPropertyDescriptor(Set.prototype, 'values')!.value as Constructor;
-  const nextEntry = getOwnPropertyDescriptor(getPrototypeOf(new Map().entries()), 'next')!.value as Constructor;
-  const nextValue = getOwnPropertyDescriptor(getPrototypeOf(new Set().values()), 'next')!.value as Constructor;
+  const nextEntry = getOwnPropertyDescriptor(getPrototypeOf(new Map().entries()), 'next')!
+    .value as Constructor;
+  const nextValue = getOwnPropertyDescriptor(getPrototypeOf(new Set().values()), 'next')!
+    .value as Constructor;
 
   const DEPTH = 3; // levels of nesting to record; people do not write deeper types by hand
   const PROPERTIES_MAX = 24;
@@ -96,15 +103,18 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
   const LITERAL_LENGTH = 40;
   const ARGUMENTS_MAX = 16;
   const PROTOTYPE_DEPTH_MAX = 12;
-  const CALLS_IN_FULL = 500; // after this many, only every 32nd call is described in depth and the others shallowly
+  // After this many, only every 32nd call is described in depth and the others shallowly.
+  const CALLS_IN_FULL = 500;
   const PENDING = 128; // the most unsettled promises that are tracked
-  const FLUSH_DELAY_MS = 10; // flush this soon after a call, since a runner may kill its worker right after the last test
-  // During continuous calls, the interval between flushes is at least `FLUSH_NS_MIN`, and at least `FLUSH_COST` times the
-  // duration of the last flush.
+  // Flush this soon after a call, since a runner may kill its worker right after the last test.
+  const FLUSH_DELAY_MS = 10;
+  // During continuous calls, the interval between flushes is at least `FLUSH_NS_MIN`, and at least
+  // `FLUSH_COST` times the duration of the last flush.
   const FLUSH_NS_MIN = 2_000_000n;
   const FLUSH_COST = 10n;
 
-  // ---- classes by identity ------------------------------------------------------------------------------------------
+  // ---- classes by identity
+  // ------------------------------------------------------------------------------------------
   const known = new NativeMap<unknown, string>();
   const common =
     'Object Function Array Error TypeError RangeError SyntaxError ReferenceError EvalError URIError AggregateError Date RegExp Map Set WeakMap WeakSet Promise ArrayBuffer SharedArrayBuffer DataView Uint8Array Int8Array Uint16Array Int16Array Uint32Array Int32Array Float32Array Float64Array String Number Boolean Buffer URL URLSearchParams AbortController AbortSignal EventTarget';
@@ -112,8 +122,8 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     const value: unknown = getOwnPropertyDescriptor(globalThis, name)?.value;
     if (typeof value === 'function') known.set(value, `global#${name}`);
   }
-  // Node's built-in classes by module. A module is loaded only when a class of that name is seen, because loading all of them
-  // would add 80 ms to every test process.
+  // Node's built-in classes by module. A module is loaded only when a class of that name is seen,
+  // because loading all of them would add 80 ms to every test process.
   const builtinClasses: Record<string, string> = {
     http: 'Agent ClientRequest IncomingMessage OutgoingMessage Server ServerResponse',
     https: 'Agent Server',
@@ -134,9 +144,11 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
   const ownLabels = new NativeWeakMap<object, string>();
   const foreignLabels = new NativeWeakMap<object, string>();
 
-  // Names a class by its origin: `own#…` (the package), `global#Map`, `node:http#Server` or `other#Name`.
+  // Names a class by its origin: `own#…` (the package), `global#Map`, `node:http#Server` or
+  // `other#Name`.
   function label(constructor: Constructor): string {
-    const cached = ownLabels.get(constructor) ?? known.get(constructor) ?? foreignLabels.get(constructor);
+    const cached =
+      ownLabels.get(constructor) ?? known.get(constructor) ?? foreignLabels.get(constructor);
     if (cached !== undefined) return cached;
     const written: unknown = getOwnPropertyDescriptor(constructor, 'name')?.value;
     const name = typeof written === 'string' ? written.slice(0, 60) : '';
@@ -156,7 +168,8 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
   }
 
   /**
-   * Returns the class labels along an object's prototype chain. Empty for a plain object, and null if the chain contains a proxy.
+   * Returns the class labels along an object's prototype chain. Empty for a plain object, and null
+   * if the chain contains a proxy.
    */
   function classChain(value: object): string[] | null {
     const labels: string[] = [];
@@ -177,7 +190,8 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     return labels;
   }
 
-  // ---- shapes -------------------------------------------------------------------------------------------------------
+  // ---- shapes
+  // -------------------------------------------------------------------------------------------------------
   // A placeholder that instrumented code passes for an argument that it cannot read.
   const unseen = (): void => undefined;
 
@@ -185,12 +199,18 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     if (value === undefined) return { n: 1, u: 1 };
     if (value === null) return { n: 1, l: 1 };
     if (typeof value === 'boolean') return { n: 1, b: value ? [1, 0] : [0, 1] };
-    if (typeof value === 'string') return { n: 1, s: { n: 1, v: value.length <= LITERAL_LENGTH ? [value] : null } };
-    if (typeof value === 'number') return { n: 1, d: { n: 1, v: [isFinite(value) ? value : null] } };
+    if (typeof value === 'string') {
+      return { n: 1, s: { n: 1, v: value.length <= LITERAL_LENGTH ? [value] : null } };
+    }
+    if (typeof value === 'number') {
+      return { n: 1, d: { n: 1, v: [isFinite(value) ? value : null] } };
+    }
     if (typeof value === 'bigint') return { n: 1, i: 1 };
     if (typeof value === 'symbol') return { n: 1, y: 1 };
     if (value === unseen || isProxy(value)) return { n: 1, x: 1 };
-    if (typeof value === 'function') return { n: 1, f: { n: 1, k: ownLabels.has(value) || isClass(value) ? 1 : 0 } };
+    if (typeof value === 'function') {
+      return { n: 1, f: { n: 1, k: ownLabels.has(value) || isClass(value) ? 1 : 0 } };
+    }
     return describeObject(value, depth);
   }
 
@@ -198,8 +218,11 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     if (isArray(value)) {
       const elements: MutableShape = { n: 0 };
       const length = value.length < ELEMENTS_MAX ? value.length : ELEMENTS_MAX;
-      if (depth < DEPTH) for (let i = 0; i < length; i++) merge(elements, describeProperty(value, i, depth + 1));
-      else if (length > 0) merge(elements, { n: 1, x: 1 });
+      if (depth < DEPTH) {
+        for (let i = 0; i < length; i++) merge(elements, describeProperty(value, i, depth + 1));
+      } else if (length > 0) {
+        merge(elements, { n: 1, x: 1 });
+      }
       return { n: 1, a: { n: 1, e: elements, m: value.length > ELEMENTS_MAX ? 1 : 0 } };
     }
     const chain = classChain(value);
@@ -212,18 +235,29 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
       return { n: 1, c: { [chain.join(' < ')]: members } };
     }
     const names = keys(value);
-    if (depth >= DEPTH || names.length > PROPERTIES_MAX || hasOwn(value, '__proto__')) members.m = 1;
-    else for (const name of names) members.p[name] = describeProperty(value, name, depth + 1);
+    if (depth >= DEPTH || names.length > PROPERTIES_MAX || hasOwn(value, '__proto__')) {
+      members.m = 1;
+    } else {
+      for (const name of names) members.p[name] = describeProperty(value, name, depth + 1);
+    }
     return { n: 1, o: members };
   }
 
   // Records the entries of a Map or Set as the pseudo-properties `key` and `value`.
-  function describeEntries(value: object, map: boolean, members: MutableMembers, depth: number): void {
+  function describeEntries(
+    value: object,
+    map: boolean,
+    members: MutableMembers,
+    depth: number,
+  ): void {
     const iterator: unknown = apply(map ? mapEntries : setValues, value, []);
     const key: MutableShape = { n: 0 };
     const entryValues: MutableShape = { n: 0 };
     for (let count = 0; count < ELEMENTS_MAX; count++) {
-      const item = apply(map ? nextEntry : nextValue, iterator, []) as { done: boolean; value: unknown };
+      const item = apply(map ? nextEntry : nextValue, iterator, []) as {
+        done: boolean;
+        value: unknown;
+      };
       if (item.done) break;
       if (map) {
         const entry = item.value as [unknown, unknown];
@@ -255,10 +289,14 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     if (from.i !== undefined) into.i = (into.i ?? 0) + from.i;
     if (from.y !== undefined) into.y = (into.y ?? 0) + from.y;
     if (from.x !== undefined) into.x = (into.x ?? 0) + from.x;
-    if (from.b !== undefined) into.b = [(into.b?.[0] ?? 0) + from.b[0], (into.b?.[1] ?? 0) + from.b[1]];
+    if (from.b !== undefined) {
+      into.b = [(into.b?.[0] ?? 0) + from.b[0], (into.b?.[1] ?? 0) + from.b[1]];
+    }
     if (from.s !== undefined) into.s = mergeLiterals(into.s, from.s);
     if (from.d !== undefined) into.d = mergeLiterals(into.d, from.d);
-    if (from.f !== undefined) into.f = { n: (into.f?.n ?? 0) + from.f.n, k: (into.f?.k ?? 0) + from.f.k };
+    if (from.f !== undefined) {
+      into.f = { n: (into.f?.n ?? 0) + from.f.n, k: (into.f?.k ?? 0) + from.f.k };
+    }
     if (from.a !== undefined) {
       into.a ??= { n: 0, e: { n: 0 }, m: 0 };
       into.a.n += from.a.n;
@@ -302,7 +340,8 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     return all;
   }
 
-  // ---- calls --------------------------------------------------------------------------------------------------------
+  // ---- calls
+  // --------------------------------------------------------------------------------------------------------
   const slots = new NativeMap<number, MutableSlot>();
   const pending: { call: Call; promise: object }[] = [];
   const nativeSetTimeout = setTimeout;
@@ -314,13 +353,16 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
 
   function ensureSlot(id: number): MutableSlot {
     let slot = slots.get(id);
-    if (slot === undefined) slots.set(id, (slot = { calls: 0, threw: 0, given: [], self: { n: 0 }, result: { n: 0 } }));
+    if (slot === undefined) {
+      slots.set(id, (slot = { calls: 0, threw: 0, given: [], self: { n: 0 }, result: { n: 0 } }));
+    }
     return slot;
   }
 
   /**
-   * The fast path for a primitive whose kind `seen` already has, so that only a count would change. Returns a one-letter code for
-   * that kind, to pass to `countRepeat`. Returns null if the value needs a full description.
+   * The fast path for a primitive whose kind `seen` already has, so that only a count would change.
+   * Returns a one-letter code for that kind, to pass to `countRepeat`. Returns null if the value
+   * needs a full description.
    */
   function repeatedKind(value: unknown, seen: MutableShape | undefined): string | null {
     if (seen === undefined) return null;
@@ -359,8 +401,8 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
   }
 
   /**
-   * Completes the calls whose promise has settled. It reads a promise's state with `inspect`, because attaching a handler would
-   * hide an unhandled rejection.
+   * Completes the calls whose promise has settled. It reads a promise's state with `inspect`,
+   * because attaching a handler would hide an unhandled rejection.
    */
   function checkPending(isExiting: boolean): void {
     for (let i = pending.length - 1; i >= 0; i--) {
@@ -401,7 +443,10 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     if (typeof timer === 'object' && timer !== null) (timer as NodeJS.Timeout).unref();
   }
 
-  /** Runs recorder code without re-entrancy, and swallows its errors so that they cannot affect the tests. */
+  /**
+   * Runs recorder code without re-entrancy, and swallows its errors so that they cannot affect the
+   * tests.
+   */
   function guarded<T>(work: () => T, otherwise: T): T {
     if (isRecording) return otherwise;
     isRecording = true;
@@ -414,24 +459,34 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     }
   }
 
-  // The API that instrumented functions call: `enter` at the start, `gave` with the returned value, `threw` on an exception and
-  // `leave` at the end.
+  // The API that instrumented functions call: `enter` at the start, `gave` with the returned value,
+  // `threw` on an exception and `leave` at the end.
   const recorder = {
     unseen,
     /** Registers a class of the package. Called from a static block in the class body. */
     owns(constructor: object, id: number): void {
       if (!ownLabels.has(constructor)) ownLabels.set(constructor, `own#c${id}`);
     },
-    enter(id: number, values: ArrayLike<unknown>, self: unknown, target: object | undefined): Call | null {
+    enter(
+      id: number,
+      values: ArrayLike<unknown>,
+      self: unknown,
+      target: object | undefined,
+    ): Call | null {
       return guarded(() => {
-        // A plain function that is called with `new` is one of the package's constructors, so give it a label. If `new.target` is
-        // a class, it is a subclass and has a label of its own.
-        if (target !== undefined && !ownLabels.has(target) && !isClass(target)) ownLabels.set(target, `own#f${id}`);
+        // A plain function that is called with `new` is one of the package's constructors, so give
+        // it a label. If `new.target` is a class, it is a subclass and has a label of its own.
+        if (target !== undefined && !ownLabels.has(target) && !isClass(target)) {
+          ownLabels.set(target, `own#f${id}`);
+        }
         const slot = ensureSlot(id);
         const full = slot.calls < CALLS_IN_FULL || (slot.calls & 31) === 0;
         const given: (MutableShape | string)[] = [];
         for (let i = 0; i < values.length && i < ARGUMENTS_MAX; i++) {
-          given.push((full ? null : repeatedKind(values[i], slot.given[i])) ?? describe(values[i], full ? 0 : DEPTH));
+          given.push(
+            (full ? null : repeatedKind(values[i], slot.given[i])) ??
+              describe(values[i], full ? 0 : DEPTH),
+          );
         }
         if ((++entered & 255) === 0 && pending.length > 0) checkPending(false);
         return {
@@ -449,7 +504,9 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
       if (call !== null) {
         guarded(() => {
           if (call.full) call.result = describe(value, 1);
-          if (typeof value === 'object' && value !== null && !isProxy(value) && isPromise(value)) call.promise = value;
+          if (typeof value === 'object' && value !== null && !isProxy(value) && isPromise(value)) {
+            call.promise = value;
+          }
         }, undefined);
       }
       return value;
@@ -490,5 +547,10 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
       flush();
     }, undefined);
   });
-  Object.defineProperty(globalThis, KEY, { value: recorder, enumerable: false, configurable: true, writable: true });
+  Object.defineProperty(globalThis, KEY, {
+    value: recorder,
+    enumerable: false,
+    configurable: true,
+    writable: true,
+  });
 }

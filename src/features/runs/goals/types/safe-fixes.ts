@@ -1,11 +1,15 @@
 /**
- * Applies the compiler's unambiguous quick fixes to errors under a repository's own options, such as a missing `override`, a type
- * imported as a value or an unused import. Each fix is tried separately, and kept only if it removes errors without adding any.
+ * Applies the compiler's unambiguous quick fixes to errors under a repository's own options, such
+ * as a missing `override`, a type imported as a value or an unused import. Each fix is tried
+ * separately, and kept only if it removes errors without adding any.
  */
 import { diffErrors } from './adopt.ts';
 import type { Compiler } from './compiler.ts';
 
-/** The compiler's names of the allowed fixes. Fixes that guess (spelling, missing members, casts) are excluded. */
+/**
+ * The compiler's names of the allowed fixes. Fixes that guess (spelling, missing members, casts)
+ * are excluded.
+ */
 const SAFE_FIXES = new Set([
   'fixOverrideModifier',
   'convertToTypeOnlyImport',
@@ -18,8 +22,8 @@ const SAFE_FIXES = new Set([
 const TRIES_MAX = 24;
 
 /**
- * Fixes the file `path`, beginning from the text `start`. Returns the new text and the keys of the errors that are gone
- * (`closed`).
+ * Fixes the file `path`, beginning from the text `start`. Returns the new text and the keys of the
+ * errors that are gone (`closed`).
  */
 export function applySafeFixes(
   compiler: Compiler,
@@ -55,7 +59,9 @@ export function applySafeFixes(
   return { text, closed };
 
   function isImported(at: number): boolean {
-    const statement = compiler.source(path)?.statements.find((one) => one.pos <= at && at < one.end);
+    const statement = compiler
+      .source(path)
+      ?.statements.find((one) => one.pos <= at && at < one.end);
     return statement !== undefined && ts.isImportDeclaration(statement);
   }
 
@@ -63,10 +69,17 @@ export function applySafeFixes(
     const file = compiler.virtualPath(path);
     const fix = service
       .getCodeFixesAtPosition(file, at, at + 1, [code], ts.getDefaultFormatCodeSettings('\n'), {})
-      .find(({ fixName }) => SAFE_FIXES.has(fixName) && (fixName !== 'unusedIdentifier' || isImported(at)));
-    if (fix === undefined || fix.changes.length !== 1 || fix.changes[0]!.fileName !== file) return null;
+      .find(
+        ({ fixName }) =>
+          SAFE_FIXES.has(fixName) && (fixName !== 'unusedIdentifier' || isImported(at)),
+      );
+    if (fix === undefined || fix.changes.length !== 1 || fix.changes[0]!.fileName !== file) {
+      return null;
+    }
     let out = text;
-    for (const { span, newText } of fix.changes[0]!.textChanges.toSorted((a, b) => b.span.start - a.span.start)) {
+    for (const { span, newText } of fix.changes[0]!.textChanges.toSorted(
+      (a, b) => b.span.start - a.span.start,
+    )) {
       out = out.slice(0, span.start) + newText + out.slice(span.start + span.length);
     }
     return out;

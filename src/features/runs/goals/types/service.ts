@@ -1,13 +1,16 @@
 /**
- * The compiler service of the types goals, which keeps compilers warm between requests. It reads newline-delimited JSON on the
- * Unix socket named by SKEIN_SERVICE_TYPES, and handles one request at a time in arrival order. Each gets a result or an error.
- * It never writes files. Its first line of output signals that it is listening.
+ * The compiler service of the types goals, which keeps compilers warm between requests. It reads
+ * newline-delimited JSON on the Unix socket named by SKEIN_SERVICE_TYPES, and handles one request
+ * at a time in arrival order. Each gets a result or an error. It never writes files. Its first line
+ * of output signals that it is listening.
  */
 import { createServer, type Socket } from 'node:net';
 import { LineFramer } from '../../../../runtime/embedded/line-framer.ts';
 import { handleRequest, type CompilerRequest } from './compiler-requests.ts';
 
-/** A request contains file names but not their text, so even a large package stays far below this. */
+/**
+ * A request contains file names but not their text, so even a large package stays far below this.
+ */
 const REQUEST_BYTES_MAX = 4 * 1024 * 1024;
 const CONNECTIONS_MAX = 64;
 

@@ -20,12 +20,23 @@ const BUNDLED_TSC = 'npx -p typescript@5.9.3 tsc';
 const STRICT =
   '--noEmit --allowJs --checkJs --strict --skipLibCheck --esModuleInterop --resolveJsonModule --target es2023 --module nodenext';
 
-export function showCommand({ mode, directory, files, failing, compiler, config }: CountedErrors): string {
-  const inside = (path: string): string => (directory === '' ? path : path.slice(directory.length + 1));
+export function showCommand({
+  mode,
+  directory,
+  files,
+  failing,
+  compiler,
+  config,
+}: CountedErrors): string {
+  const inside = (path: string): string =>
+    directory === '' ? path : path.slice(directory.length + 1);
   const cdPrefix = directory === '' ? '' : `cd ${shellWord(directory)} && `;
-  if (mode !== 'own') return `${cdPrefix}${BUNDLED_TSC} ${STRICT} ${files.map((path) => shellWord(inside(path))).join(' ')}`;
+  if (mode !== 'own') {
+    return `${cdPrefix}${BUNDLED_TSC} ${STRICT} ${files.map((path) => shellWord(inside(path))).join(' ')}`;
+  }
   const tsc = compiler.endsWith('of the repository') ? 'npx tsc' : BUNDLED_TSC;
-  // Filter the output by path, because the configuration usually includes tests, whose errors are not counted.
+  // Filter the output by path, because the configuration usually includes tests, whose errors are
+  // not counted.
   const paths = failing.map((path) => escapeRegExp(inside(path)));
   const project = config === 'jsconfig.json' ? ' -p jsconfig.json' : '';
   return `${cdPrefix}${tsc}${project} --noEmit | grep -E ${shellWord(`^(${paths.join('|')})\\(`)}`;

@@ -12,7 +12,12 @@ import { recordTestValues } from './record.ts';
 
 const top = temporaryDirectory('truth');
 
-const MANIFEST = JSON.stringify({ name: 'small', main: 'lib.js', types: 'lib.d.ts', scripts: { test: 'node test.js' } });
+const MANIFEST = JSON.stringify({
+  name: 'small',
+  main: 'lib.js',
+  types: 'lib.d.ts',
+  scripts: { test: 'node test.js' },
+});
 const CODE = `'use strict'
 
 let kept
@@ -106,7 +111,10 @@ async function judged(before: string, after: string): Promise<JudgeVerdict> {
   return handleRequest({ op: 'judge', scope: { ...scope, workspace }, base, recording });
 }
 
-const typed = (name: string, tags: string): [string, string] => [`function ${name} (`, `/** ${tags} */\nfunction ${name} (`];
+const typed = (name: string, tags: string): [string, string] => [
+  `function ${name} (`,
+  `/** ${tags} */\nfunction ${name} (`,
+];
 
 describe('a recording of runtime types', () => {
   it("ignores the arguments of calls that threw, and recognises the package's classes", async () => {
@@ -136,19 +144,56 @@ describe('a type annotation that an agent adds', () => {
       ...typed('end', '@param {null} data @param {(x: null) => void} done'),
       /untrue|only-nullish/,
     ],
-    ['untrue', 'its code asks for more', ...typed('end', '@param {string} data @param {(x: string) => void} done'), /untrue/],
-    ['untrue', 'it is another class', ...typed('open', '@param {Map<string, string>} box'), /untrue|noise/],
-    ['untrue', 'nobody set the variable yet', 'let kept', '/** @type {string} */\nlet kept', /untrue/],
-    ['untrue', 'a cast hides what it is', 'return kept', 'return /** @type {string} */ (kept)', /untrue/],
+    [
+      'untrue',
+      'its code asks for more',
+      ...typed('end', '@param {string} data @param {(x: string) => void} done'),
+      /untrue/,
+    ],
+    [
+      'untrue',
+      'it is another class',
+      ...typed('open', '@param {Map<string, string>} box'),
+      /untrue|noise/,
+    ],
+    [
+      'untrue',
+      'nobody set the variable yet',
+      'let kept',
+      '/** @type {string} */\nlet kept',
+      /untrue/,
+    ],
+    [
+      'untrue',
+      'a cast hides what it is',
+      'return kept',
+      'return /** @type {string} */ (kept)',
+      /untrue/,
+    ],
     ['any', 'it says any', ...typed('size', '@param {any} text'), /^any/],
     ['any', 'it says Function', ...typed('size', '@param {Function} text'), /^any/],
     ['any', 'it says object inside', ...typed('size', '@param {object[]} text'), /^any/],
-    ['any', 'it cannot be resolved', ...typed('size', "@param {import('./nowhere').X} text"), /^any|noise/],
+    [
+      'any',
+      'it cannot be resolved',
+      ...typed('size', "@param {import('./nowhere').X} text"),
+      /^any|noise/,
+    ],
     ['only-nullish', 'it is only null', ...typed('size', '@param {null} text'), /only-nullish/],
-    ['unlike-dts', 'the package ships a wider one', ...typed('greet', '@param {string} name'), /unlike-dts/],
+    [
+      'unlike-dts',
+      'the package ships a wider one',
+      ...typed('greet', '@param {string} name'),
+      /unlike-dts/,
+    ],
     ['needless', 'the compiler knows it', ...typed('twice', '@param {number} [n]'), /needless/],
     ['no-evidence', 'no test reaches it', ...typed('rarely', '@param {string} x'), /no-evidence/],
-    ['no-evidence', 'a part of it was never passed', ...typed('size', '@param {string | number[]} text'), /no-evidence/],
+    [
+      'no-evidence',
+      'a part of it was never passed',
+      ...typed('size', '@param {string | number[]} text'),
+      /no-evidence/,
+    ],
     ['noise', 'it opens an error', ...typed('size', '@param {string | undefined} text'), /noise/],
     ['noise', 'it silences the compiler', ...typed('size', '@ts-ignore'), /noise/],
   ])('is rejected under the rule "%s" because %s', async (_rule, _why, before, after, rules) => {
@@ -157,7 +202,9 @@ describe('a type annotation that an agent adds', () => {
   });
 
   it("is accepted if it matches the package's published types", async () => {
-    expect(await judged(...typed('greet', '@param {string | number} name'))).toMatchObject({ refused: [] });
+    expect(await judged(...typed('greet', '@param {string | number} name'))).toMatchObject({
+      refused: [],
+    });
   });
 
   it('is rejected for lack of evidence if the function has changed since its runtime types were recorded', async () => {
@@ -173,24 +220,37 @@ describe('an existing type', () => {
   it.each([
     [true, ['done is annotated as (x: string) => void, the tests pass undefined']],
     [false, []],
-  ])('is wrong if tests pass values that it excludes; strictNullChecks: %s', async (strictNullChecks, says) => {
-    await recorded;
-    const [before, after] = typed('end', '@param {any} data @param {(x: string) => void} done');
-    const workspace = checkout(`own-${strictNullChecks}`, CODE.replace(before, after));
-    const compilerOptions = { allowJs: true, checkJs: true, noEmit: true, types: [], strictNullChecks };
-    writeFileSync(join(workspace, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
-    const { found } = handleRequest({ op: 'untrue', scope: { ...scope, workspace, mode: 'own' }, recording });
-    expect(found.map((one) => one.says)).toEqual(says);
-  });
+  ])(
+    'is wrong if tests pass values that it excludes; strictNullChecks: %s',
+    async (strictNullChecks, says) => {
+      await recorded;
+      const [before, after] = typed('end', '@param {any} data @param {(x: string) => void} done');
+      const workspace = checkout(`own-${strictNullChecks}`, CODE.replace(before, after));
+      const compilerOptions = {
+        allowJs: true,
+        checkJs: true,
+        noEmit: true,
+        types: [],
+        strictNullChecks,
+      };
+      writeFileSync(join(workspace, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
+      const { found } = handleRequest({
+        op: 'untrue',
+        scope: { ...scope, workspace, mode: 'own' },
+        recording,
+      });
+      expect(found.map((one) => one.says)).toEqual(says);
+    },
+  );
 });
 
 describe('the warm compiler', () => {
   it('gives the same diagnostics for a second checkout as a cold one', async ({ annotate }) => {
     await annotate('compiles the standard library once more, cold');
-    const changed = CODE.replace('function size (text)', '/** @param {string} text */\nfunction size (text)').replace(
-      'text.length',
-      'text.size',
-    );
+    const changed = CODE.replace(
+      'function size (text)',
+      '/** @param {string} text */\nfunction size (text)',
+    ).replace('text.length', 'text.size');
     const workspace = checkout('warm', changed);
     handleRequest({ op: 'diagnose', scope, coverage: false });
     const warm = handleRequest({ op: 'diagnose', scope: { ...scope, workspace }, coverage: false });
@@ -200,13 +260,19 @@ describe('the warm compiler', () => {
 });
 
 describe('the compiler service', () => {
-  it('answers like the in-process compiler, which takes over when the service is gone', async ({ annotate }) => {
+  it('answers like the in-process compiler, which takes over when the service is gone', async ({
+    annotate,
+  }) => {
     await annotate('starts a process that compiles the standard library');
     const socket = join(top, 's');
-    const service = spawn(process.execPath, [fileURLToPath(new URL('./service.ts', import.meta.url))], {
-      env: { ...process.env, SKEIN_SERVICE_TYPES: socket },
-      stdio: ['ignore', 'pipe', 'inherit'],
-    });
+    const service = spawn(
+      process.execPath,
+      [fileURLToPath(new URL('./service.ts', import.meta.url))],
+      {
+        env: { ...process.env, SKEIN_SERVICE_TYPES: socket },
+        stdio: ['ignore', 'pipe', 'inherit'],
+      },
+    );
     const question = { op: 'diagnose', scope, coverage: true } as const;
     const alone = handleRequest(question);
     try {
@@ -242,7 +308,9 @@ describe('the agent that adds type annotations', () => {
     expect(text).toContain(' * @param {string | number} name\n');
     expect(text).toContain(' * @param {Box} box\n');
     const workspace = checkout('adopted', text);
-    expect(handleRequest({ op: 'judge', scope: { ...scope, workspace }, base, recording })).toMatchObject({
+    expect(
+      handleRequest({ op: 'judge', scope: { ...scope, workspace }, base, recording }),
+    ).toMatchObject({
       closed,
       refused: [],
     });

@@ -1,15 +1,24 @@
 /**
- * Validates the type annotations that a change adds to a file, and reports the rule and line for each one that must not land. It
- * relies on the compiler and on a "recording" of the values that each function received during the tests, and rejects whatever
- * neither can confirm. The built-in agents use these rules to filter their proposals, and the judge applies them to any agent's
+ * Validates the type annotations that a change adds to a file, and reports the rule and line for
+ * each one that must not land. It relies on the compiler and on a "recording" of the values that
+ * each function received during the tests, and rejects whatever neither can confirm. The built-in
+ * agents use these rules to filter their proposals, and the judge applies them to any agent's
  * change.
  *
- * In the recording, a function's `Slot` holds its number of `calls` and a `Shape` for each argument (`given`). A shape counts the
- * values seen, in total (`n`) and by kind: `u` undefined, `s` string, `d` number, `b` boolean, and so on (see shapes.ts).
+ * In the recording, a function's `Slot` holds its number of `calls` and a `Shape` for each argument
+ * (`given`). A shape counts the values seen, in total (`n`) and by kind: `u` undefined, `s` string,
+ * `d` number, `b` boolean, and so on (see shapes.ts).
  */
 import type classic from 'typescript-classic';
 import type { Compiler } from './compiler.ts';
-import { listClasses, codeHash, listFunctions, ownerName, valueParameters, type FunctionNode } from './functions.ts';
+import {
+  listClasses,
+  codeHash,
+  listFunctions,
+  ownerName,
+  valueParameters,
+  type FunctionNode,
+} from './functions.ts';
 import type { FileRecording } from './record.ts';
 import { accepts, mergeShapes, type SameClass, type Shape, type Slot } from './shapes.ts';
 import { readDeclaredTypes, type DeclaredTypes } from './declared-types.ts';
@@ -26,7 +35,14 @@ type TypeScript = typeof classic;
  * - `no-evidence`: no recorded value supports it.
  * - `noise`: it is hard to read, or the change adds or suppresses errors.
  */
-export type Rule = 'untrue' | 'any' | 'only-nullish' | 'unlike-dts' | 'needless' | 'no-evidence' | 'noise';
+export type Rule =
+  | 'untrue'
+  | 'any'
+  | 'only-nullish'
+  | 'unlike-dts'
+  | 'needless'
+  | 'no-evidence'
+  | 'noise';
 
 export interface TypeViolation {
   readonly rule: Rule;
@@ -55,12 +71,15 @@ export interface FileAnnotations {
   readonly loose: readonly { readonly text: string; readonly line: number }[];
 }
 
-/** Collects all explicit type annotations in a file, each with the declaration that it applies to. */
+/**
+ * Collects all explicit type annotations in a file, each with the declaration that it applies to.
+ */
 export function collectAnnotations(ts: TypeScript, source: classic.SourceFile): FileAnnotations {
   const functions = listFunctions(ts, source);
   const declared: TypeAnnotation[] = [];
   const loose: { text: string; line: number }[] = [];
-  const lineNumber = (node: classic.Node): number => source.getLineAndCharacterOfPosition(node.getStart(source)).line + 1;
+  const lineNumber = (node: classic.Node): number =>
+    source.getLineAndCharacterOfPosition(node.getStart(source)).line + 1;
 
   functions.forEach((node, place) => {
     valueParameters(ts, node).forEach((parameter, index) => {
@@ -79,11 +98,25 @@ export function collectAnnotations(ts: TypeScript, source: classic.SourceFile): 
 
     const result = node.type ?? ts.getJSDocReturnType(node);
     if (result !== undefined) {
-      declared.push({ place, index: -1, name: 'the result', node: result, line: lineNumber(result), declaration: node });
+      declared.push({
+        place,
+        index: -1,
+        name: 'the result',
+        node: result,
+        line: lineNumber(result),
+        declaration: node,
+      });
     }
     const self = ts.getJSDocThisTag(node)?.typeExpression?.type;
     if (self !== undefined) {
-      declared.push({ place, index: -2, name: 'this', node: self, line: lineNumber(self), declaration: node });
+      declared.push({
+        place,
+        index: -2,
+        name: 'this',
+        node: self,
+        line: lineNumber(self),
+        declaration: node,
+      });
     }
   });
 
@@ -95,7 +128,10 @@ export function collectAnnotations(ts: TypeScript, source: classic.SourceFile): 
 
     if (ts.isVariableDeclaration(node) || ts.isPropertyDeclaration(node)) {
       const type = node.type ?? ts.getJSDocType(node);
-      if (type !== undefined && !(node.initializer !== undefined && functions.includes(node.initializer as FunctionNode))) {
+      if (
+        type !== undefined &&
+        !(node.initializer !== undefined && functions.includes(node.initializer as FunctionNode))
+      ) {
         declared.push({
           place: enclosingPlace,
           index: -3,
@@ -106,7 +142,9 @@ export function collectAnnotations(ts: TypeScript, source: classic.SourceFile): 
         });
       }
     } else if (ts.isBinaryExpression(node) && ts.isExpressionStatement(node.parent)) {
-      const type = ts.getJSDocTypeTag(node)?.typeExpression.type ?? ts.getJSDocTypeTag(node.parent)?.typeExpression.type;
+      const type =
+        ts.getJSDocTypeTag(node)?.typeExpression.type ??
+        ts.getJSDocTypeTag(node.parent)?.typeExpression.type;
       if (type !== undefined) {
         declared.push({
           place: enclosingPlace,
@@ -120,7 +158,11 @@ export function collectAnnotations(ts: TypeScript, source: classic.SourceFile): 
     } else if (ts.isParenthesizedExpression(node)) {
       const type = ts.getJSDocTypeTag(node)?.typeExpression.type;
       if (type !== undefined) loose.push({ text: type.getText(source), line: lineNumber(type) });
-    } else if (ts.isAsExpression(node) || ts.isTypeAssertionExpression(node) || ts.isNonNullExpression(node)) {
+    } else if (
+      ts.isAsExpression(node) ||
+      ts.isTypeAssertionExpression(node) ||
+      ts.isNonNullExpression(node)
+    ) {
       loose.push({ text: node.getText(source), line: lineNumber(node) });
     }
 
@@ -132,12 +174,14 @@ export function collectAnnotations(ts: TypeScript, source: classic.SourceFile): 
   return { source, functions, declared, loose };
 }
 
-const annotationKey = ({ place, index, name, node }: TypeAnnotation, source: classic.SourceFile): string =>
-  `${place} ${index} ${name} ${node.getText(source)}`;
+const annotationKey = (
+  { place, index, name, node }: TypeAnnotation,
+  source: classic.SourceFile,
+): string => `${place} ${index} ${name} ${node.getText(source)}`;
 
 /**
- * Returns the annotations that were added to a file and the violations among them. `before` is the file's text in the base
- * commit.
+ * Returns the annotations that were added to a file and the violations among them. `before` is the
+ * file's text in the base commit.
  */
 export function validateNewTypes(
   compiler: Compiler,
@@ -150,12 +194,18 @@ export function validateNewTypes(
   const source = compiler.source(path);
   if (source === undefined) return { added: [], refused: [] };
 
-  const old = collectAnnotations(ts, ts.createSourceFile(path, before, ts.ScriptTarget.Latest, true));
+  const old = collectAnnotations(
+    ts,
+    ts.createSourceFile(path, before, ts.ScriptTarget.Latest, true),
+  );
   const current = collectAnnotations(ts, source);
   const remainingOld = new Map<string, number>();
   const sameCode = codeHash(ts, path, before) === codeHash(ts, path, source.text);
   for (const type of old.declared) {
-    remainingOld.set(annotationKey(type, old.source), (remainingOld.get(annotationKey(type, old.source)) ?? 0) + 1);
+    remainingOld.set(
+      annotationKey(type, old.source),
+      (remainingOld.get(annotationKey(type, old.source)) ?? 0) + 1,
+    );
   }
   const added = current.declared.filter((type) => {
     const key = annotationKey(type, source);
@@ -168,23 +218,43 @@ export function validateNewTypes(
   const knownLoose = new Set(old.loose.map(({ text }) => text));
   for (const { text, line } of current.loose) {
     if (!knownLoose.has(text)) {
-      refused.push({ rule: 'untrue', detail: `${path}:${line}: ${text} is a cast, which cannot be verified`, place: -1 });
+      refused.push({
+        rule: 'untrue',
+        detail: `${path}:${line}: ${text} is a cast, which cannot be verified`,
+        place: -1,
+      });
     }
   }
 
-  const suppressed = /@ts-(?:ignore|expect-error|nocheck)|eslint-disable|oxlint-disable|biome-ignore/g;
+  const suppressed =
+    /@ts-(?:ignore|expect-error|nocheck)|eslint-disable|oxlint-disable|biome-ignore/g;
   if ((source.text.match(suppressed)?.length ?? 0) > (before.match(suppressed)?.length ?? 0)) {
-    refused.push({ rule: 'noise', detail: `${path}: suppresses an error instead of fixing it`, place: -1 });
+    refused.push({
+      rule: 'noise',
+      detail: `${path}: suppresses an error instead of fixing it`,
+      place: -1,
+    });
   }
   if (added.length === 0) return { added, refused };
 
-  const evidence = recording !== null && recording.code === codeHash(ts, path, source.text) ? recording : null;
+  const evidence =
+    recording !== null && recording.code === codeHash(ts, path, source.text) ? recording : null;
   const isSameClass = classMatcher(compiler);
   const publishedTypes = readDeclaredTypes(compiler, packageDirectory);
   for (const type of added) {
     const at = `${path}:${type.line}:`;
-    const reason = validateAnnotation(compiler, type, current, evidence, isSameClass, publishedTypes, sameCode);
-    if (reason !== null) refused.push({ rule: reason.rule, detail: `${at} ${reason.detail}`, place: type.place });
+    const reason = validateAnnotation(
+      compiler,
+      type,
+      current,
+      evidence,
+      isSameClass,
+      publishedTypes,
+      sameCode,
+    );
+    if (reason !== null) {
+      refused.push({ rule: reason.rule, detail: `${at} ${reason.detail}`, place: type.place });
+    }
   }
   return { added, refused };
 }
@@ -192,9 +262,9 @@ export function validateNewTypes(
 /**
  * Returns the first rule that one annotation breaks, or null.
  *
- * A parameter's type must admit the recorded values. If the package publishes a declaration for it, the type must agree with
- * that. If not, two more rules apply: the tests must pass in every kind of value that the type allows, and the function's own
- * runtime checks must not contradict it.
+ * A parameter's type must admit the recorded values. If the package publishes a declaration for it,
+ * the type must agree with that. If not, two more rules apply: the tests must pass in every kind of
+ * value that the type allows, and the function's own runtime checks must not contradict it.
  *
  * `sameCode` is true if the change touched only comments and types.
  */
@@ -213,16 +283,29 @@ function validateAnnotation(
   const text = type.node.getText(current.source);
 
   const vaguePart = findVagueType(ts, type.node);
-  if (vaguePart !== null) return { rule: 'any', detail: `${name} is ${text}: ${vaguePart} is too general` };
+  if (vaguePart !== null) {
+    return { rule: 'any', detail: `${name} is ${text}: ${vaguePart} is too general` };
+  }
   const readabilityProblem = findReadabilityProblem(ts, type.node);
-  if (readabilityProblem !== null) return { rule: 'noise', detail: `${name}: ${readabilityProblem}` };
+  if (readabilityProblem !== null) {
+    return { rule: 'noise', detail: `${name}: ${readabilityProblem}` };
+  }
 
   const written = checker.getTypeFromTypeNode(type.node);
   if ((written.flags & (ts.TypeFlags.Any | ts.TypeFlags.Unknown)) !== 0) {
-    return { rule: 'any', detail: `${name} is ${text}, which resolves to ${checker.typeToString(written)}` };
+    return {
+      rule: 'any',
+      detail: `${name} is ${text}, which resolves to ${checker.typeToString(written)}`,
+    };
   }
-  const nullish = ts.TypeFlags.Null | ts.TypeFlags.Undefined | ts.TypeFlags.Void | ts.TypeFlags.Never;
-  if (type.index !== -1 && (written.isUnion() ? written.types : [written]).every((member) => (member.flags & nullish) !== 0)) {
+  const nullish =
+    ts.TypeFlags.Null | ts.TypeFlags.Undefined | ts.TypeFlags.Void | ts.TypeFlags.Never;
+  if (
+    type.index !== -1 &&
+    (written.isUnion() ? written.types : [written]).every(
+      (member) => (member.flags & nullish) !== 0,
+    )
+  ) {
     return { rule: 'only-nullish', detail: `${name} is only ${text}` };
   }
 
@@ -236,10 +319,14 @@ function validateAnnotation(
     if (published !== null) {
       const unlike = published.unlike(declared);
       if (unlike !== null) {
-        return { rule: 'unlike-dts', detail: `${name} is ${checker.typeToString(declared)}, the package declares ${unlike}` };
+        return {
+          rule: 'unlike-dts',
+          detail: `${name} is ${checker.typeToString(declared)}, the package declares ${unlike}`,
+        };
       }
     }
-    const namesake = published === null ? publishedTypes.namesake(node, type.index, declared) : null;
+    const namesake =
+      published === null ? publishedTypes.namesake(node, type.index, declared) : null;
     if (namesake !== null) {
       return {
         rule: 'unlike-dts',
@@ -266,7 +353,10 @@ function validateAnnotation(
 
     const acceptance = accepts(ts, checker, declared, seen, isSameClass);
     if (acceptance.answer === 'no') {
-      return { rule: 'untrue', detail: `${name} is ${checker.typeToString(declared)}, the tests pass ${acceptance.because}` };
+      return {
+        rule: 'untrue',
+        detail: `${name} is ${checker.typeToString(declared)}, the tests pass ${acceptance.because}`,
+      };
     }
     if (acceptance.answer === 'unknown' && published === null) {
       return {
@@ -282,7 +372,8 @@ function validateAnnotation(
         detail: `${name} is ${checker.typeToString(declared)}, the tests never pass ${untestedKind}`,
       };
     }
-    const contradictingCheck = published === null ? findContradictingCheck(compiler, node, parameter, declared, seen) : null;
+    const contradictingCheck =
+      published === null ? findContradictingCheck(compiler, node, parameter, declared, seen) : null;
     if (contradictingCheck !== null) {
       return {
         rule: 'untrue',
@@ -293,10 +384,15 @@ function validateAnnotation(
   }
 
   const slot = evidence?.functions[type.place] ?? null;
-  if (slot === null) return { rule: 'no-evidence', detail: `${name} is ${text}, the tests never reach it` };
+  if (slot === null) {
+    return { rule: 'no-evidence', detail: `${name} is ${text}, the tests never reach it` };
+  }
   const seen = type.index === -1 ? slot.result : slot.self;
-  const asynchronous = (ts.getCombinedModifierFlags(node) & ts.ModifierFlags.Async) !== 0 || node.asteriskToken !== undefined;
-  if (type.index === -1 && asynchronous) return null; // the compiler checks the result type of an async function or generator
+  const asynchronous =
+    (ts.getCombinedModifierFlags(node) & ts.ModifierFlags.Async) !== 0 ||
+    node.asteriskToken !== undefined;
+  // The compiler checks the result type of an async function or generator.
+  if (type.index === -1 && asynchronous) return null;
 
   const holds = accepts(ts, checker, declared, seen, isSameClass);
   if (holds.answer === 'yes') return null;
@@ -306,7 +402,10 @@ function validateAnnotation(
   };
 }
 
-/** Validates a variable's type. It is accepted if the compiler knows the type of every value assigned to the variable. */
+/**
+ * Validates a variable's type. It is accepted if the compiler knows the type of every value
+ * assigned to the variable.
+ */
 function validateVariable(
   compiler: Compiler,
   type: TypeAnnotation,
@@ -319,9 +418,11 @@ function validateVariable(
       ? type.declaration.name
       : type.declaration;
   const symbol = checker.getSymbolAtLocation(name);
-  if (symbol === undefined) return { rule: 'no-evidence', detail: `${type.name}: its assignments cannot be traced` };
-  // A `let` without an initializer is undefined until it is assigned. If a closure captures it, the compiler cannot detect an
-  // earlier read, so the type must include undefined.
+  if (symbol === undefined) {
+    return { rule: 'no-evidence', detail: `${type.name}: its assignments cannot be traced` };
+  }
+  // A `let` without an initializer is undefined until it is assigned. If a closure captures it, the
+  // compiler cannot detect an earlier read, so the type must include undefined.
   if (
     ts.isVariableDeclaration(type.declaration) &&
     type.declaration.initializer === undefined &&
@@ -332,11 +433,16 @@ function validateVariable(
       !members.some((member) => (member.flags & ts.TypeFlags.Undefined) !== 0) &&
       isCaptured(ts, checker, type.declaration, symbol)
     ) {
-      return { rule: 'untrue', detail: `${type.name} is ${type.node.getText()}, but undefined until it is first set` };
+      return {
+        rule: 'untrue',
+        detail: `${type.name} is ${type.node.getText()}, but undefined until it is first set`,
+      };
     }
   }
   const unknown = findUntypedWrite(ts, checker, compiler, symbol, written);
-  return unknown === null ? null : { rule: 'no-evidence', detail: `${type.name} is ${type.node.getText()}: ${unknown}` };
+  return unknown === null
+    ? null
+    : { rule: 'no-evidence', detail: `${type.name} is ${type.node.getText()}: ${unknown}` };
 }
 
 /** Whether a variable is used inside a function other than the one that declares it. */
@@ -346,7 +452,10 @@ function isCaptured(
   declaration: classic.VariableDeclaration,
   symbol: classic.Symbol,
 ): boolean {
-  const declaringScope = ts.findAncestor(declaration, (node) => ts.isFunctionLike(node) || ts.isSourceFile(node));
+  const declaringScope = ts.findAncestor(
+    declaration,
+    (node) => ts.isFunctionLike(node) || ts.isSourceFile(node),
+  );
   let captured = false;
   const visit = (node: classic.Node): void => {
     if (
@@ -355,7 +464,9 @@ function isCaptured(
       node !== declaration.name &&
       checker.getSymbolAtLocation(node) === symbol
     ) {
-      captured ||= ts.findAncestor(node, (up) => ts.isFunctionLike(up) || ts.isSourceFile(up)) !== declaringScope;
+      captured ||=
+        ts.findAncestor(node, (up) => ts.isFunctionLike(up) || ts.isSourceFile(up)) !==
+        declaringScope;
     }
     if (!captured) ts.forEachChild(node, visit);
   };
@@ -366,8 +477,8 @@ function isCaptured(
 const INSERTING_METHODS = new Set(['push', 'unshift', 'splice', 'fill', 'add', 'set', 'concat']);
 
 /**
- * Looks for a write to the variable `symbol` that could break its annotation. Describes the first one, or returns null. Such a
- * write is one of these:
+ * Looks for a write to the variable `symbol` that could break its annotation. Describes the first
+ * one, or returns null. Such a write is one of these:
  * - assigning a value of unknown type;
  * - inserting such a value, if the variable is an array, Map or Set;
  * - passing that array, Map or Set to an untyped parameter.
@@ -380,17 +491,22 @@ function findUntypedWrite(
   written: classic.Type,
 ): string | null {
   const containsAny = (type: classic.Type, depth = 0): boolean => {
-    // The compiler infers `never` for the elements of an empty array, which is as uninformative as `any`.
+    // The compiler infers `never` for the elements of an empty array, which is as uninformative as
+    // `any`.
     if ((type.flags & (ts.TypeFlags.Any | ts.TypeFlags.Never)) !== 0) return true;
     if (depth > 2) return false;
     if (type.isUnion()) return type.types.some((member) => containsAny(member, depth + 1));
     return (
       checker.isArrayLikeType(type) &&
-      checker.getTypeArguments(type as classic.TypeReference).some((arg) => containsAny(arg, depth + 1))
+      checker
+        .getTypeArguments(type as classic.TypeReference)
+        .some((arg) => containsAny(arg, depth + 1))
     );
   };
 
-  const container = checker.isArrayLikeType(written) || ['Map', 'Set', 'WeakMap', 'WeakSet'].includes(written.symbol?.name ?? '');
+  const container =
+    checker.isArrayLikeType(written) ||
+    ['Map', 'Set', 'WeakMap', 'WeakSet'].includes(written.symbol?.name ?? '');
   const describeWrite = (node: classic.Node): string => {
     const source = node.getSourceFile();
     return `line ${source.getLineAndCharacterOfPosition(node.getStart(source)).line + 1} assigns ${node.getText(source).slice(0, 60)}, whose type is not known`;
@@ -408,7 +524,10 @@ function findUntypedWrite(
         node.text === symbol.name &&
         checker.getSymbolAtLocation(node) === symbol
       ) {
-        const reference = ts.isPropertyAccessExpression(node.parent) && node.parent.name === node ? node.parent : node;
+        const reference =
+          ts.isPropertyAccessExpression(node.parent) && node.parent.name === node
+            ? node.parent
+            : node;
         const up = reference.parent;
         if (
           ts.isBinaryExpression(up) &&
@@ -438,7 +557,9 @@ function findUntypedWrite(
         ) {
           if (INSERTING_METHODS.has(up.name.text)) {
             for (const argument of up.parent.arguments) {
-              if (containsAny(checker.getTypeAtLocation(argument))) problem ??= describeWrite(argument);
+              if (containsAny(checker.getTypeAtLocation(argument))) {
+                problem ??= describeWrite(argument);
+              }
             }
           }
         } else if (
@@ -448,7 +569,9 @@ function findUntypedWrite(
           ts.isBinaryExpression(up.parent) &&
           up.parent.left === up
         ) {
-          if (containsAny(checker.getTypeAtLocation(up.parent.right))) problem = describeWrite(up.parent.right);
+          if (containsAny(checker.getTypeAtLocation(up.parent.right))) {
+            problem = describeWrite(up.parent.right);
+          }
         } else if (container && ts.isCallExpression(up) && up.arguments.includes(reference)) {
           const parameter = checker.getContextualType(reference);
           if (parameter === undefined || containsAny(parameter)) problem = describeWrite(reference);
@@ -463,8 +586,16 @@ function findUntypedWrite(
   return problem;
 }
 
-/** Returns the shape of the values recorded for one parameter. An omitted argument counts as `undefined`. */
-export function parameterShape(ts: TypeScript, node: FunctionNode, index: number, slot: Slot): Shape {
+/**
+ * Returns the shape of the values recorded for one parameter. An omitted argument counts as
+ * `undefined`.
+ */
+export function parameterShape(
+  ts: TypeScript,
+  node: FunctionNode,
+  index: number,
+  slot: Slot,
+): Shape {
   const parameter = valueParameters(ts, node)[index]!;
   if (parameter.dotDotDotToken !== undefined) {
     const elements = mergeShapes(slot.given.slice(index));
@@ -510,12 +641,14 @@ const MEMBERS_MAX = 4; // a larger object type should be named by a person
 const TEXT_MAX = 120;
 
 function findReadabilityProblem(ts: TypeScript, node: classic.TypeNode): string | null {
-  let found: string | null = node.getText().length > TEXT_MAX ? `${node.getText().slice(0, 60)}… is too long to read` : null;
+  let found: string | null =
+    node.getText().length > TEXT_MAX ? `${node.getText().slice(0, 60)}… is too long to read` : null;
   const visit = (inner: classic.Node): void => {
     if (
       ts.isUnionTypeNode(inner) &&
-      inner.types.filter((type) => ts.isLiteralTypeNode(type) && !/^(?:null|true|false)$/.test(type.getText())).length >
-        LITERALS_MAX
+      inner.types.filter(
+        (type) => ts.isLiteralTypeNode(type) && !/^(?:null|true|false)$/.test(type.getText()),
+      ).length > LITERALS_MAX
     ) {
       found ??= 'a list of literals taken from what tests pass';
     }
@@ -532,8 +665,8 @@ function findReadabilityProblem(ts: TypeScript, node: classic.TypeNode): string 
 }
 
 /**
- * Returns a kind of value that the type allows but that no test supplies, or null. There is no evidence that the code handles
- * such a value.
+ * Returns a kind of value that the type allows but that no test supplies, or null. There is no
+ * evidence that the code handles such a value.
  */
 function findUntestedKind(ts: TypeScript, declared: classic.Type, seen: Shape): string | null {
   const { TypeFlags } = ts;
@@ -547,15 +680,17 @@ function findUntestedKind(ts: TypeScript, declared: classic.Type, seen: Shape): 
     [TypeFlags.Object, seen.a ?? seen.c ?? seen.o ?? seen.f ?? seen.x, 'an object'],
   ];
   for (const [flags, values, name] of kinds) {
-    if (values === undefined && declared.types.some((member) => (member.flags & flags) !== 0)) return name;
+    if (values === undefined && declared.types.some((member) => (member.flags & flags) !== 0)) {
+      return name;
+    }
   }
   return null;
 }
 
 /**
- * Looks for a runtime check of the parameter that would be pointless if the declared type were right, such as `x ?? 0` on a type
- * that excludes null. Such a check suggests that the function accepts more than the tests supply. Returns the check's text, or
- * null.
+ * Looks for a runtime check of the parameter that would be pointless if the declared type were
+ * right, such as `x ?? 0` on a type that excludes null. Such a check suggests that the function
+ * accepts more than the tests supply. Returns the check's text, or null.
  */
 function findContradictingCheck(
   compiler: Compiler,
@@ -574,10 +709,15 @@ function findContradictingCheck(
   const members = declared.isUnion() ? declared.types : [declared];
   const has = (flags: number): boolean => members.some((member) => (member.flags & flags) !== 0);
   const isCallable = members.some((member) => member.getCallSignatures().length > 0);
-  const object = members.some((member) => (member.flags & TypeFlags.Object) !== 0 && member.getCallSignatures().length === 0);
+  const object = members.some(
+    (member) => (member.flags & TypeFlags.Object) !== 0 && member.getCallSignatures().length === 0,
+  );
   const nullish = has(TypeFlags.Null | TypeFlags.Undefined);
   const mayBeFalsy =
-    nullish || has(TypeFlags.BooleanLike) || (seen.s?.v?.includes('') ?? false) || (seen.d?.v?.includes(0) ?? false);
+    nullish ||
+    has(TypeFlags.BooleanLike) ||
+    (seen.s?.v?.includes('') ?? false) ||
+    (seen.d?.v?.includes(0) ?? false);
 
   const allowsTypeof: Readonly<Record<string, boolean>> = {
     string: has(TypeFlags.StringLike),
@@ -591,12 +731,15 @@ function findContradictingCheck(
   };
 
   let contradiction: string | null = null;
-  // A validator such as `isFoo` or `assertFoo` is meant to accept any value, whatever the tests supply.
+  // A validator such as `isFoo` or `assertFoo` is meant to accept any value, whatever the tests
+  // supply.
   const isValidator = /(?:^|[.[\s])(?:is|assert|validate|check|ensure|verify)(?![a-z])[\w$]*$/.test(
     ownerName(ts, node.getSourceFile(), node.body!.getStart()),
   );
   const isParameter = (expression: classic.Expression): boolean =>
-    ts.isIdentifier(expression) && expression.text === name.text && checker.getSymbolAtLocation(expression) === symbol;
+    ts.isIdentifier(expression) &&
+    expression.text === name.text &&
+    checker.getSymbolAtLocation(expression) === symbol;
 
   const visit = (inner: classic.Node): void => {
     if (contradiction !== null) return;
@@ -609,19 +752,35 @@ function findContradictingCheck(
         [right, left],
       ] as const) {
         if (!equality) break;
-        if (ts.isTypeOfExpression(one) && isParameter(one.expression) && ts.isStringLiteralLike(other)) {
-          // A `typeof` test contradicts the type in a validator, if it tests for a kind that the type excludes, or if the type is
-          // not a union and so leaves nothing to test.
-          if (isValidator || allowsTypeof[other.text] !== true || members.length < 2) contradiction = `\`${text}\``;
+        if (
+          ts.isTypeOfExpression(one) &&
+          isParameter(one.expression) &&
+          ts.isStringLiteralLike(other)
+        ) {
+          // A `typeof` test contradicts the type in a validator, if it tests for a kind that the
+          // type excludes, or if the type is not a union and so leaves nothing to test.
+          if (isValidator || allowsTypeof[other.text] !== true || members.length < 2) {
+            contradiction = `\`${text}\``;
+          }
         }
         if (isParameter(one)) {
           const loose = operatorToken.getText().length === 2;
-          if (other.kind === ts.SyntaxKind.NullKeyword && !(loose ? nullish : has(TypeFlags.Null))) contradiction = `\`${text}\``;
-          if (ts.isIdentifier(other) && other.text === 'undefined' && !(loose ? nullish : has(TypeFlags.Undefined))) {
+          if (
+            other.kind === ts.SyntaxKind.NullKeyword &&
+            !(loose ? nullish : has(TypeFlags.Null))
+          ) {
             contradiction = `\`${text}\``;
           }
           if (
-            (other.kind === ts.SyntaxKind.TrueKeyword || other.kind === ts.SyntaxKind.FalseKeyword) &&
+            ts.isIdentifier(other) &&
+            other.text === 'undefined' &&
+            !(loose ? nullish : has(TypeFlags.Undefined))
+          ) {
+            contradiction = `\`${text}\``;
+          }
+          if (
+            (other.kind === ts.SyntaxKind.TrueKeyword ||
+              other.kind === ts.SyntaxKind.FalseKeyword) &&
             (!has(TypeFlags.BooleanLike) || (!nullish && members.length < 2))
           ) {
             contradiction = `\`${text}\``;
@@ -629,14 +788,23 @@ function findContradictingCheck(
         }
       }
 
-      if (operatorToken.kind === ts.SyntaxKind.InstanceOfKeyword && isParameter(left) && (isValidator || members.length < 2)) {
-        contradiction = `\`${text}\``;
-      }
-      if (operatorToken.kind === ts.SyntaxKind.QuestionQuestionToken && isParameter(left) && !nullish) {
+      if (
+        operatorToken.kind === ts.SyntaxKind.InstanceOfKeyword &&
+        isParameter(left) &&
+        (isValidator || members.length < 2)
+      ) {
         contradiction = `\`${text}\``;
       }
       if (
-        (operatorToken.kind === ts.SyntaxKind.BarBarToken || operatorToken.kind === ts.SyntaxKind.AmpersandAmpersandToken) &&
+        operatorToken.kind === ts.SyntaxKind.QuestionQuestionToken &&
+        isParameter(left) &&
+        !nullish
+      ) {
+        contradiction = `\`${text}\``;
+      }
+      if (
+        (operatorToken.kind === ts.SyntaxKind.BarBarToken ||
+          operatorToken.kind === ts.SyntaxKind.AmpersandAmpersandToken) &&
         isParameter(left) &&
         !mayBeFalsy
       ) {
@@ -652,13 +820,21 @@ function findContradictingCheck(
     ) {
       contradiction = `\`${inner.getText()}\``;
     }
-    if ((ts.isIfStatement(inner) || ts.isWhileStatement(inner)) && isParameter(inner.expression) && !mayBeFalsy) {
+    if (
+      (ts.isIfStatement(inner) || ts.isWhileStatement(inner)) &&
+      isParameter(inner.expression) &&
+      !mayBeFalsy
+    ) {
       contradiction = `\`if (${name.text})\``;
     }
-    if (ts.isConditionalExpression(inner) && isParameter(inner.condition) && !mayBeFalsy) contradiction = `\`${name.text} ?\``;
+    if (ts.isConditionalExpression(inner) && isParameter(inner.condition) && !mayBeFalsy) {
+      contradiction = `\`${name.text} ?\``;
+    }
 
     if (
-      (ts.isPropertyAccessExpression(inner) || ts.isElementAccessExpression(inner) || ts.isCallExpression(inner)) &&
+      (ts.isPropertyAccessExpression(inner) ||
+        ts.isElementAccessExpression(inner) ||
+        ts.isCallExpression(inner)) &&
       inner.questionDotToken !== undefined &&
       isParameter(inner.expression) &&
       !nullish
@@ -691,14 +867,22 @@ export function classMatcher(compiler: Compiler): SameClass {
     const symbol = type.symbol as classic.Symbol | undefined;
     if (symbol === undefined) return false;
     if (!label.startsWith('own:')) {
-      const outside = (symbol.declarations ?? []).every((node) => compiler.checkoutPath(node.getSourceFile().fileName) === null);
-      return !label.startsWith('other#') && outside && label.slice(label.indexOf('#') + 1) === symbol.name;
+      const outside = (symbol.declarations ?? []).every(
+        (node) => compiler.checkoutPath(node.getSourceFile().fileName) === null,
+      );
+      return (
+        !label.startsWith('other#') &&
+        outside &&
+        label.slice(label.indexOf('#') + 1) === symbol.name
+      );
     }
     const [, path, kind, number] = /^own:(.*)#([fc])(\d+)$/.exec(label) ?? [];
     const source = path === undefined ? undefined : compiler.source(path);
     if (source === undefined) return false;
     const owner: classic.Node | undefined =
-      kind === 'c' ? listClasses(ts, source)[Number(number)] : listFunctions(ts, source)[Number(number)];
+      kind === 'c'
+        ? listClasses(ts, source)[Number(number)]
+        : listFunctions(ts, source)[Number(number)];
     return (symbol.declarations ?? []).some(
       (node) =>
         node === owner ||

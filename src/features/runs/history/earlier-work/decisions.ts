@@ -1,6 +1,7 @@
 /**
- * Passes the decision records of landed tasks from one run to later ones. They are read from the stores of the repository's runs,
- * and from the extracts of dropped runs. A record is passed on only while its change is in the base of the new run.
+ * Passes the decision records of landed tasks from one run to later ones. They are read from the
+ * stores of the repository's runs, and from the extracts of dropped runs. A record is passed on
+ * only while its change is in the base of the new run.
  */
 import { join } from 'node:path';
 import type { work } from '../../contracts/index.ts';
@@ -45,11 +46,16 @@ export function landedDecisions({ run, tasks }: RunView): LandedDecisions[] {
     const { fence, agent, startedAt } = task.attempts.find(({ outcome }) => outcome === 'landed')!;
     const identity = identities.get(task.follows ?? task.spec.id);
     const origin = { run: run.spec.run, tip: run.tip, attempt: fence, agent, since: startedAt };
-    return [{ ...origin, ...(identity !== undefined && { identity }), result: withoutFiles(result) }];
+    return [
+      { ...origin, ...(identity !== undefined && { identity }), result: withoutFiles(result) },
+    ];
   });
 }
 
-/** Saves a run's landed decisions. Call it before the run's records are removed. Rejects if the file cannot be written. */
+/**
+ * Saves a run's landed decisions. Call it before the run's records are removed. Rejects if the file
+ * cannot be written.
+ */
 export async function keepDecisions(places: Places, view: RunView): Promise<void> {
   const caller = readCaller(places, view.run.spec.run);
   // A coding agent's `forget` leaves nothing of its task.
@@ -59,17 +65,25 @@ export async function keepDecisions(places: Places, view: RunView): Promise<void
   if (landed.length > 0) await writeExtract(directory(places), view.run.spec.run, last, { landed });
 }
 
-/** Returns the landed decisions of all runs of the repository, oldest first. A run that cannot be read has none. */
+/**
+ * Returns the landed decisions of all runs of the repository, oldest first. A run that cannot be
+ * read has none.
+ */
 export async function readLandedDecisions(places: Places): Promise<LandedDecisions[]> {
-  const stored = withCallers(places, (await extractFromStores(places, landedDecisions)).items.flat());
-  const kept = (await readExtracts(directory(places), isExtract)).items.flatMap(({ landed }) => landed);
+  const stored = withCallers(
+    places,
+    (await extractFromStores(places, landedDecisions)).items.flat(),
+  );
+  const kept = (await readExtracts(directory(places), isExtract)).items.flatMap(
+    ({ landed }) => landed,
+  );
   const distinct = new Map([...kept, ...stored].map((one) => [one.result.commit, one]));
   return [...distinct.values()].toSorted((a, b) => a.since - b.since);
 }
 
 /**
- * Returns those of `all` whose change is in `base` and not reverted there, also after a rebase or a squash. Throws
- * `ActivityError` if git fails.
+ * Returns those of `all` whose change is in `base` and not reverted there, also after a rebase or a
+ * squash. Throws `ActivityError` if git fails.
  */
 export async function findInBase(
   io: GitIo,
@@ -80,23 +94,42 @@ export async function findInBase(
   if (all.length === 0) return [];
   const log = new CommitLog(io, await repositoryAt(io, top));
   const byKey = Map.groupBy(all, ({ run, attempt, result }) => `${run} ${result.task} ${attempt}`);
-  // Run numbers repeat between clones, so a commit carries the newest task with its trailers that began before it was authored.
+  // Run numbers repeat between clones, so a commit carries the newest task with its trailers that
+  // began before it was authored.
   const carriedBy = ({ message, authored }: Commit): string[] =>
     parseLandingKeys(message).flatMap(
-      (key) => byKey.get(key)?.findLast(({ since }) => since < Number(authored) * 1000 + ROUNDING_MS)?.result.commit ?? [],
+      (key) =>
+        byKey.get(key)?.findLast(({ since }) => since < Number(authored) * 1000 + ROUNDING_MS)
+          ?.result.commit ?? [],
     );
   const byTip = Map.groupBy(all, ({ tip }) => tip);
-  const unmerged = new Map((await log.read([...byTip.keys(), `^${base}`])).map((commit) => [commit.commit, commit]));
+  const unmerged = new Map(
+    (await log.read([...byTip.keys(), `^${base}`])).map((commit) => [commit.commit, commit]),
+  );
   const branches = [...byTip].flatMap(([tip, own]): RunBranch[] => {
     const commits: Commit[] = [];
-    for (let at = unmerged.get(tip); at !== undefined; at = unmerged.get(at.parents[0] ?? '')) commits.unshift(at);
+    for (let at = unmerged.get(tip); at !== undefined; at = unmerged.get(at.parents[0] ?? '')) {
+      commits.unshift(at);
+    }
     const tasks = new Map(
-      commits.filter(({ commit }) => own.some(({ result }) => result.commit === commit)).map((one) => [one.commit, one]),
+      commits
+        .filter(({ commit }) => own.some(({ result }) => result.commit === commit))
+        .map((one) => [one.commit, one]),
     );
     const { run } = own[0]!;
     return tasks.size === 0
       ? []
-      : [{ name: `skein/${run}`, commit: tip, kind: 'local', run, commits, fork: commits[0]!.parents[0], tasks }];
+      : [
+          {
+            name: `skein/${run}`,
+            commit: tip,
+            kind: 'local',
+            run,
+            commits,
+            fork: commits[0]!.parents[0],
+            tasks,
+          },
+        ];
   });
   const { landed } = await findLandedTasks(
     log,
@@ -108,17 +141,27 @@ export async function findInBase(
   return all.filter(({ result }) => landed.has(result.commit));
 }
 
-/** Returns the results that fit into a task's record, and counts the others. The newest take priority. */
+/**
+ * Returns the results that fit into a task's record, and counts the others. The newest take
+ * priority.
+ */
 export function inheritedResults(all: readonly LandedDecisions[], omitted = 0): work.Dependencies {
   let chars = 0;
-  const newest = all.toReversed().filter(({ result }) => (chars += JSON.stringify(result).length) <= INHERITED_CHARS_MAX);
-  return { results: newest.toReversed().map(({ result }) => result), resultsOmitted: omitted + all.length - newest.length };
+  const newest = all
+    .toReversed()
+    .filter(({ result }) => (chars += JSON.stringify(result).length) <= INHERITED_CHARS_MAX);
+  return {
+    results: newest.toReversed().map(({ result }) => result),
+    resultsOmitted: omitted + all.length - newest.length,
+  };
 }
 
 function withCallers(places: Places, all: readonly LandedDecisions[]): LandedDecisions[] {
   return [...Map.groupBy(all, ({ run }) => run)].flatMap(([run, own]) => {
     const caller = readCaller(places, run);
-    return caller === null ? own : own.map((one) => ({ ...one, caller: { agent: caller.agent, task: caller.task } }));
+    return caller === null
+      ? own
+      : own.map((one) => ({ ...one, caller: { agent: caller.agent, task: caller.task } }));
   });
 }
 
@@ -128,5 +171,8 @@ function directory({ home }: Places): string {
 
 function isExtract(value: unknown): value is { readonly landed: readonly LandedDecisions[] } {
   const landed = isPlainObject(value) ? value['landed'] : null;
-  return Array.isArray(landed) && landed.every((one: unknown) => isPlainObject(one) && isPlainObject(one['result']));
+  return (
+    Array.isArray(landed) &&
+    landed.every((one: unknown) => isPlainObject(one) && isPlainObject(one['result']))
+  );
 }

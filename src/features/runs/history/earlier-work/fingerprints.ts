@@ -1,7 +1,8 @@
 /**
- * Fingerprints of commits' diffs, which recognise a squash or a revert whose message says nothing. A file's fingerprint is the sum
- * of the hashes of its added lines, minus those of its removed lines. Unlike a `git patch-id`, it can be calculated with: a squash
- * has the sum of its commits' fingerprints, and a revert has the negation.
+ * Fingerprints of commits' diffs, which recognise a squash or a revert whose message says nothing.
+ * A file's fingerprint is the sum of the hashes of its added lines, minus those of its removed
+ * lines. Unlike a `git patch-id`, it can be calculated with: a squash has the sum of its commits'
+ * fingerprints, and a revert has the negation.
  */
 import { hash } from 'node:crypto';
 
@@ -30,7 +31,8 @@ export function parseFingerprints(log: string): Map<string, Fingerprint> {
   let file = '';
   let blobs = ['', ''];
   let isInHunk = false;
-  const count = (text: string, sign: number): void => addTo(current, file, sign * hash('sha256', text, 'buffer').readUInt32BE());
+  const count = (text: string, sign: number): void =>
+    addTo(current, file, sign * hash('sha256', text, 'buffer').readUInt32BE());
   for (const line of log.split('\n')) {
     if (line.startsWith('commit ')) {
       commits.set(line.slice('commit '.length), (current = new Map()));

@@ -1,6 +1,6 @@
 /**
- * Tells which tasks of a list a commit message names. A squash may quote several messages or a pull request's description, with
- * or without indentation. It does no I/O.
+ * Tells which tasks of a list a commit message names. A squash may quote several messages or a pull
+ * request's description, with or without indentation. It does no I/O.
  */
 import type { work } from '../../contracts/index.ts';
 import { IDENTITY_TRAILER } from '../../delivery/core/commit-message.ts';
@@ -12,7 +12,9 @@ export interface Matches {
   readonly same: readonly string[];
   /** The tasks of which it carries another version. */
   readonly edited: readonly string[];
-  /** The tasks that equal one that it carries, except that they stand in another section or list. */
+  /**
+   * The tasks that equal one that it carries, except that they stand in another section or list.
+   */
   readonly moved: readonly string[];
 }
 
@@ -21,7 +23,9 @@ interface Listed extends TaskIdentity {
   readonly task: work.TaskSpec;
 }
 
-const IDENTITY = new RegExp(`^[\\s>*]*${IDENTITY_TRAILER}: ((?:-|[0-9a-f]+) [0-9a-f]+ [0-9a-f]+)\\s*$`);
+const IDENTITY = new RegExp(
+  `^[\\s>*]*${IDENTITY_TRAILER}: ((?:-|[0-9a-f]+) [0-9a-f]+ [0-9a-f]+)\\s*$`,
+);
 export class TaskMatcher {
   readonly #by: Readonly<Record<keyof TaskIdentity, ReadonlyMap<string, readonly Listed[]>>>;
   readonly #bodies: BodyMatcher;
@@ -55,10 +59,14 @@ export class TaskMatcher {
     };
   }
 
-  /** Two ids decide. If one side has none, the place does, so that a task can be given an id after it has landed. */
+  /**
+   * Two ids decide. If one side has none, the place does, so that a task can be given an id after
+   * it has landed.
+   */
   #matchIdentity({ name, place, content }: TaskIdentity): Matches {
     const versions =
-      this.#by.name.get(name) ?? (this.#by.place.get(place) ?? []).filter((one) => one.name === NO_NAME || name === NO_NAME);
+      this.#by.name.get(name) ??
+      (this.#by.place.get(place) ?? []).filter((one) => one.name === NO_NAME || name === NO_NAME);
     const same = versions.filter((one) => one.content === content);
     if (same.length > 0) return { same: ids(same), edited: [], moved: [] };
     return { same: [], edited: ids(versions), moved: ids(this.#by.content.get(content) ?? []) };

@@ -1,10 +1,12 @@
 /**
- * Divides the credit for a run's landed work among its agents, by Shapley value: each agent's average contribution over all
- * coalitions (subsets) of the agents. The algorithms are in `core/structures`.
+ * Divides the credit for a run's landed work among its agents, by Shapley value: each agent's
+ * average contribution over all coalitions (subsets) of the agents. The algorithms are in
+ * `core/structures`.
  *
- * An "item" is something that a change closes (fixes): a diagnostic, a finding or a test. An attempt lists its items in
- * `vet.closed`, and `vet.more` counts those that did not fit in the list. If several agents made a valid change for a landed
- * task, those that closed an item share it evenly.
+ * An "item" is something that a change closes (fixes): a diagnostic, a finding or a test. An
+ * attempt lists its items in `vet.closed`, and `vet.more` counts those that did not fit in the
+ * list. If several agents made a valid change for a landed task, those that closed an item share it
+ * evenly.
  */
 import type { RunView } from '../../types.ts';
 import type { work } from '../../contracts/index.ts';
@@ -14,40 +16,62 @@ import { coverageShares, shapleyValues, type Worth } from '../../../../core/stru
 export interface Credit {
   /** The number of distinct items that the landed changes closed. The shares sum to it. */
   readonly items: number;
-  /** The number of closed items that were only counted and not listed, and are therefore in no agent's share. */
+  /**
+   * The number of closed items that were only counted and not listed, and are therefore in no
+   * agent's share.
+   */
   readonly unlisted: number;
   /** Largest first. An agent that tried but closed nothing has a share of 0. */
   readonly shares: readonly { readonly agent: string; readonly share: number }[];
 }
 
 /**
- * The outcomes of valid changes, which were checked and not rejected. A change is valid even if a rival's change landed instead.
+ * The outcomes of valid changes, which were checked and not rejected. A change is valid even if a
+ * rival's change landed instead.
  */
-const VALID_OUTCOMES: ReadonlySet<work.AttemptRecord['outcome']> = new Set(['landed', 'outscored', 'candidate']);
+const VALID_OUTCOMES: ReadonlySet<work.AttemptRecord['outcome']> = new Set([
+  'landed',
+  'outscored',
+  'candidate',
+]);
 /**
- * The fraction of a task's value that depends on its prerequisites. A coalition of agents earns it only in proportion to how much
- * of the prerequisites the coalition also did.
+ * The fraction of a task's value that depends on its prerequisites. A coalition of agents earns it
+ * only in proportion to how much of the prerequisites the coalition also did.
  */
 const DEPENDENT_PART = 0.25;
 
-/** Returns the Shapley shares of a landed task, among its own agents and those of its landed `prerequisites`. They sum to 1. */
-export function taskShares(task: work.TaskRecord, prerequisites: readonly work.TaskRecord[]): Credit['shares'] {
+/**
+ * Returns the Shapley shares of a landed task, among its own agents and those of its landed
+ * `prerequisites`. They sum to 1.
+ */
+export function taskShares(
+  task: work.TaskRecord,
+  prerequisites: readonly work.TaskRecord[],
+): Credit['shares'] {
   const items = [task, ...prerequisites].map(agentsByItem);
   const agents = [...new Set(items.flat(2))];
-  // For each task, a function that gives the fraction of its items that a coalition closed. `isMember[i]` is 1 if agent `i` is in
-  // the coalition.
+  // For each task, a function that gives the fraction of its items that a coalition closed.
+  // `isMember[i]` is 1 if agent `i` is in the coalition.
   const [ownWorth, ...prerequisiteWorths] = items.map((closers): Worth => {
     const itemsByAgents = Map.groupBy(
       closers.map((names) => names.map((name) => agents.indexOf(name))),
       String,
     );
-    const groups = [...itemsByAgents.values()].map((same) => ({ players: same[0]!, count: same.length }));
+    const groups = [...itemsByAgents.values()].map((same) => ({
+      players: same[0]!,
+      count: same.length,
+    }));
     return (isMember) =>
-      groups.reduce((sum, { players, count }) => sum + (players.some((i) => isMember[i] === 1) ? count : 0), 0) / closers.length;
+      groups.reduce(
+        (sum, { players, count }) => sum + (players.some((i) => isMember[i] === 1) ? count : 0),
+        0,
+      ) / closers.length;
   });
   const worth: Worth = (isMember) =>
     ownWorth!(isMember) *
-    (1 - DEPENDENT_PART + prerequisiteWorths.reduce((part, done) => part && part * done(isMember), DEPENDENT_PART));
+    (1 -
+      DEPENDENT_PART +
+      prerequisiteWorths.reduce((part, done) => part && part * done(isMember), DEPENDENT_PART));
   // Seed the sampling with the task id, so that every read gives the same score.
   const values = shapleyValues(agents.length, worth, seededRandom(task.spec.id));
   return agents.map((agent, i) => ({ agent, share: values[i]! })).filter(({ share }) => share > 0);
@@ -91,14 +115,16 @@ export function runCredit({ tasks }: Pick<RunView, 'tasks'>): Credit {
 }
 
 /**
- * Returns, for each item of a landed task, the agents that closed it. If the task lists no items, it counts as a single item that
- * the landing agent closed.
+ * Returns, for each item of a landed task, the agents that closed it. If the task lists no items,
+ * it counts as a single item that the landing agent closed.
  */
 function agentsByItem({ attempts }: work.TaskRecord): string[][] {
   const landed = attempts.findLast(({ outcome }) => outcome === 'landed')!;
   const closers = new Map(landed.vet?.closed.map((item): [string, string[]] => [item, []]));
   for (const { agent, outcome, vet } of attempts) {
-    if (VALID_OUTCOMES.has(outcome)) for (const item of vet?.closed ?? []) closers.get(item)?.push(agent);
+    if (VALID_OUTCOMES.has(outcome)) {
+      for (const item of vet?.closed ?? []) closers.get(item)?.push(agent);
+    }
   }
   return closers.size === 0 ? [[landed.agent]] : [...closers.values()];
 }

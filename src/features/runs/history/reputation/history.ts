@@ -1,4 +1,7 @@
-/** Reduces the records of a run to the history of its agents' attempts, from which reputations are computed. It does no I/O. */
+/**
+ * Reduces the records of a run to the history of its agents' attempts, from which reputations are
+ * computed. It does no I/O.
+ */
 import type { work } from '../../contracts/index.ts';
 import { sha256Hex } from '../../../../core/kernel/index.ts';
 import { isOutage, attemptVerdict } from '../core/attempt-verdict.ts';
@@ -19,7 +22,10 @@ export interface RunHistory {
 
 export type RecordedAgent = Pick<work.AgentSpec, 'name' | 'definition' | 'card' | 'attemptPrice'>;
 
-/** An attempt that succeeded or failed. If `verdict` is null, its valid change lost to a rival's, or only its cost counts. */
+/**
+ * An attempt that succeeded or failed. If `verdict` is null, its valid change lost to a rival's, or
+ * only its cost counts.
+ */
 export interface AttemptHistory {
   /** Identifies the attempt, and is the same in a run and its forks. */
   readonly id: string;
@@ -27,13 +33,19 @@ export interface AttemptHistory {
   readonly agent: string;
   readonly at: number;
   readonly verdict: 'success' | 'failure' | null;
-  /** Whether this is the agent's first attempt at this task, among the attempts that the history includes. */
+  /**
+   * Whether this is the agent's first attempt at this task, among the attempts that the history
+   * includes.
+   */
   readonly isFirst: boolean;
   /** Other agents that had failed at this task before this attempt. */
   readonly after: readonly string[];
   readonly capabilities: readonly string[];
   readonly cost: number | null;
-  /** Set if the attempt was paid for but says nothing about its agent's ability, such as a reproduction or a merge conflict. */
+  /**
+   * Set if the attempt was paid for but says nothing about its agent's ability, such as a
+   * reproduction or a merge conflict.
+   */
   readonly isCostOnly?: true;
   readonly landing?: Landing;
 }
@@ -53,11 +65,16 @@ export interface Landing {
   /** Ids of the landed attempts whose changes this attempt had to repair. Default: none. */
   readonly repaired?: readonly string[];
   /**
-   * A possible repair that git must still confirm (repairs.ts). The attempt rewrote `paths`, which no earlier task of this run
-   * had changed. It is confirmed if, at the commit `base`, all those files were last written by changes of earlier runs. Those
-   * changes then count as repaired, and so do this run's attempts in `ids`.
+   * A possible repair that git must still confirm (repairs.ts). The attempt rewrote `paths`, which
+   * no earlier task of this run had changed. It is confirmed if, at the commit `base`, all those
+   * files were last written by changes of earlier runs. Those changes then count as repaired, and
+   * so do this run's attempts in `ids`.
    */
-  readonly suspected?: { readonly base: string; readonly paths: readonly string[]; readonly ids: readonly string[] };
+  readonly suspected?: {
+    readonly base: string;
+    readonly paths: readonly string[];
+    readonly ids: readonly string[];
+  };
 }
 
 interface Landed {
@@ -70,7 +87,9 @@ export function extractRunHistory({ run, tasks }: RunView): RunHistory {
   const landings = new Map(
     tasks.flatMap((task) => {
       const landed = task.attempts.find(({ outcome }) => outcome === 'landed');
-      return landed === undefined ? [] : [[task.spec.id, { id: attemptId(run, task, landed), task, attempt: landed }] as const];
+      return landed === undefined
+        ? []
+        : [[task.spec.id, { id: attemptId(run, task, landed), task, attempt: landed }] as const];
     }),
   );
   const attempts = tasks.flatMap((task) => {
@@ -91,7 +110,9 @@ export function extractRunHistory({ run, tasks }: RunView): RunHistory {
         after: [...failed].filter((other) => other !== agent),
         capabilities: task.spec.capabilities ?? [],
         cost,
-        ...(verdict === 'success' ? { landing: describeLanding(run, task, attempt, landings) } : {}),
+        ...(verdict === 'success'
+          ? { landing: describeLanding(run, task, attempt, landings) }
+          : {}),
       };
       if (isCostOnly) return [{ ...entry, isFirst: false, isCostOnly }];
       tried.add(agent);
@@ -100,20 +121,48 @@ export function extractRunHistory({ run, tasks }: RunView): RunHistory {
     });
   });
   const { run: number, baseBranch = null, agents } = run.spec;
-  return { run: number, startedAt: run.startedAt, baseBranch, agents: agents.map(recordedAgent), attempts };
+  return {
+    run: number,
+    startedAt: run.startedAt,
+    baseBranch,
+    agents: agents.map(recordedAgent),
+    attempts,
+  };
 }
 
 /** Validates the fields that would break the scoring or corrupt a score if they were damaged. */
 export function isRunHistory(value: unknown): value is RunHistory {
-  const isAmount = (amount: unknown): boolean => typeof amount === 'number' && amount >= 0 && amount <= Number.MAX_SAFE_INTEGER;
-  const areTexts = (texts: readonly unknown[]): boolean => texts.every((text) => typeof text === 'string');
-  const isLanding = ({ commit, key, subject, since, shares, builtOn, repaired = [], suspected }: Landing): boolean =>
+  const isAmount = (amount: unknown): boolean =>
+    typeof amount === 'number' && amount >= 0 && amount <= Number.MAX_SAFE_INTEGER;
+  const areTexts = (texts: readonly unknown[]): boolean =>
+    texts.every((text) => typeof text === 'string');
+  const isLanding = ({
+    commit,
+    key,
+    subject,
+    since,
+    shares,
+    builtOn,
+    repaired = [],
+    suspected,
+  }: Landing): boolean =>
     (suspected === undefined ||
-      (/^[0-9a-f]+$/.test(suspected.base) && areTexts(suspected.ids) && suspected.paths.every((path) => !path.includes('\0')))) &&
+      (/^[0-9a-f]+$/.test(suspected.base) &&
+        areTexts(suspected.ids) &&
+        suspected.paths.every((path) => !path.includes('\0')))) &&
     areTexts([commit, key, subject, ...builtOn, ...repaired]) &&
     isAmount(since) &&
     shares.every(({ share }) => isAmount(share));
-  const isAttempt = ({ id, task, agent, at, after, capabilities, cost, landing }: AttemptHistory): boolean =>
+  const isAttempt = ({
+    id,
+    task,
+    agent,
+    at,
+    after,
+    capabilities,
+    cost,
+    landing,
+  }: AttemptHistory): boolean =>
     areTexts([id, task, agent, ...after]) &&
     capabilities.every(isCapability) &&
     [at, cost === null ? 0 : cost].every(isAmount) &&
@@ -121,26 +170,52 @@ export function isRunHistory(value: unknown): value is RunHistory {
   try {
     const { run, startedAt, baseBranch, agents, attempts } = value as RunHistory;
     // The branch name is passed to git as an argument.
-    if (baseBranch !== null && (typeof baseBranch !== 'string' || /\p{Cc}/u.test(baseBranch))) return false;
-    return areTexts([run, ...agents.map(({ name }) => name)]) && isAmount(startedAt) && attempts.every(isAttempt);
+    if (baseBranch !== null && (typeof baseBranch !== 'string' || /\p{Cc}/u.test(baseBranch))) {
+      return false;
+    }
+    return (
+      areTexts([run, ...agents.map(({ name }) => name)]) &&
+      isAmount(startedAt) &&
+      attempts.every(isAttempt)
+    );
   } catch {
     return false; // a list or an object is missing
   }
 }
 
 /**
- * Derives an attempt's id. A fork copies these fields, so its attempts keep their ids. A later run that reuses the run number has
- * another start time, and so other ids.
+ * Derives an attempt's id. A fork copies these fields, so its attempts keep their ids. A later run
+ * that reuses the run number has another start time, and so other ids.
  */
-export function attemptId(run: work.RunRecord, task: work.TaskRecord, attempt: work.AttemptRecord): string {
-  return sha256Hex(JSON.stringify([run.startedAt, task.spec.id, attempt.fence, attempt.agent, attempt.startedAt])).slice(0, 20);
+export function attemptId(
+  run: work.RunRecord,
+  task: work.TaskRecord,
+  attempt: work.AttemptRecord,
+): string {
+  return sha256Hex(
+    JSON.stringify([run.startedAt, task.spec.id, attempt.fence, attempt.agent, attempt.startedAt]),
+  ).slice(0, 20);
 }
 
-function recordedAgent({ name, kind, argv, card, attemptPrice, ...recorded }: work.AgentSpec): RecordedAgent {
+function recordedAgent({
+  name,
+  kind,
+  argv,
+  card,
+  attemptPrice,
+  ...recorded
+}: work.AgentSpec): RecordedAgent {
   // `definition` is a hash of the agent's command or model. A shell agent without one gets it
   // here, because unrelated commands can share a default name.
-  const definition = recorded.definition ?? (kind === 'shell' ? definitionHash({ spec: argv.at(-1)!, args: [] }) : undefined);
-  return { name, attemptPrice, ...(definition === undefined ? {} : { definition }), ...(card === undefined ? {} : { card }) };
+  const definition =
+    recorded.definition ??
+    (kind === 'shell' ? definitionHash({ spec: argv.at(-1)!, args: [] }) : undefined);
+  return {
+    name,
+    attemptPrice,
+    ...(definition === undefined ? {} : { definition }),
+    ...(card === undefined ? {} : { card }),
+  };
 }
 
 function describeLanding(
@@ -166,15 +241,15 @@ function describeLanding(
 }
 
 /**
- * Finds the earlier changes that this task had to repair. For example, task B's new test fails because of a bug that task A
- * landed, and B then lands with a fix in A's file.
+ * Finds the earlier changes that this task had to repair. For example, task B's new test fails
+ * because of a bug that task A landed, and B then lands with a fix in A's file.
  *
  * A repair is assumed if both of these hold:
  * - The last rejected attempt failed only the task's own checks or new tests.
  * - The landed attempt has the same edits, and also rewrites lines in further files.
  *
- * The changes that last touched those further files are blamed. A task that breaks an existing test and then adapts it blames no
- * other change.
+ * The changes that last touched those further files are blamed. A task that breaks an existing test
+ * and then adapts it blames no other change.
  */
 function repairedBy(
   { attempts }: work.TaskRecord,
@@ -185,21 +260,34 @@ function repairedBy(
   const rejected = attempts.findLast(({ outcome }) => outcome === 'refused');
   if (rejected === undefined || landed.filesTotal > landed.files.length) return {};
   const isOwnCheck = ({ rule, detail }: work.Violation): boolean =>
-    rule === 'task-check-failed' ? detail.startsWith('task check: ') : rule === 'test-failed' && detail.endsWith(' (new)');
+    rule === 'task-check-failed'
+      ? detail.startsWith('task check: ')
+      : rule === 'test-failed' && detail.endsWith(' (new)');
   const causes = rejected.violations.filter(({ rule }) => rule !== 'green-turned-red');
   const isUnchangedInLanded = ({ path, added, removed }: work.FileChange): boolean =>
-    landed.files.some((file) => file.path === path && file.added === added && file.removed === removed);
-  if (causes.length === 0 || !causes.every(isOwnCheck) || !rejected.files.every(isUnchangedInLanded)) return {};
-  const touches = ({ files }: work.AttemptRecord, path: string): boolean => files.some((file) => file.path === path);
+    landed.files.some(
+      (file) => file.path === path && file.added === added && file.removed === removed,
+    );
+  if (
+    causes.length === 0 ||
+    !causes.every(isOwnCheck) ||
+    !rejected.files.every(isUnchangedInLanded)
+  ) {
+    return {};
+  }
+  const touches = ({ files }: work.AttemptRecord, path: string): boolean =>
+    files.some((file) => file.path === path);
   const endTime = ({ attempt }: Landed): number => attempt.endedAt ?? Infinity;
   const earlier = [...landings.values()]
     .filter((each) => endTime(each) <= (rejected.endedAt ?? 0))
     .toSorted((a, b) => endTime(b) - endTime(a));
   const extraFiles = landed.files.filter(({ path }) => !touches(rejected, path));
-  // Blame nobody if one of the further files only gained lines, since new code rather than a repair may have made the checks
-  // pass.
+  // Blame nobody if one of the further files only gained lines, since new code rather than a repair
+  // may have made the checks pass.
   if (extraFiles.some(({ removed }) => removed === 0)) return {};
-  const causingIds = extraFiles.map(({ path }) => earlier.find(({ attempt }) => touches(attempt, path))?.id);
+  const causingIds = extraFiles.map(
+    ({ path }) => earlier.find(({ attempt }) => touches(attempt, path))?.id,
+  );
   const ids = [...new Set(causingIds.filter((id) => id !== undefined))];
   const paths = extraFiles.filter((_, i) => causingIds[i] === undefined).map(({ path }) => path);
   return paths.length === 0 ? { repaired: ids } : { suspected: { base, paths, ids } };

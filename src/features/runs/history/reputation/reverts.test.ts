@@ -8,9 +8,20 @@ import { findReverts, type LandedChange } from './reverts.ts';
 
 let top = '';
 let changes: LandedChange[] = [];
-const identity = { GIT_AUTHOR_NAME: 't', GIT_AUTHOR_EMAIL: 't@t', GIT_COMMITTER_NAME: 't', GIT_COMMITTER_EMAIL: 't@t' };
-const env = { PATH: process.env.PATH, GIT_CONFIG_GLOBAL: '/dev/null', GIT_EDITOR: 'true', ...identity };
-const sh = (script: string): string => execFileSync('sh', ['-ec', script], { cwd: top, env, stdio: 'pipe' }).toString().trim();
+const identity = {
+  GIT_AUTHOR_NAME: 't',
+  GIT_AUTHOR_EMAIL: 't@t',
+  GIT_COMMITTER_NAME: 't',
+  GIT_COMMITTER_EMAIL: 't@t',
+};
+const env = {
+  PATH: process.env.PATH,
+  GIT_CONFIG_GLOBAL: '/dev/null',
+  GIT_EDITOR: 'true',
+  ...identity,
+};
+const sh = (script: string): string =>
+  execFileSync('sh', ['-ec', script], { cwd: top, env, stdio: 'pipe' }).toString().trim();
 const reverted = async (): Promise<string[]> =>
   [...(await findReverts({ exec: direct }, top, changes, ['main'])).keys()].toSorted();
 
@@ -26,7 +37,16 @@ beforeEach(() => {
   changes = ['a', 'b'].map((id) => {
     const since = Date.now();
     const landed = commit(id, `Add ${id}\n\nSkein-Run: 1\nSkein-Task: ${id} 1`);
-    return { id, commit: landed, key: `1 ${id} 1`, subject: `Add ${id}`, since, at: Date.now(), shares: [], builtOn: [] };
+    return {
+      id,
+      commit: landed,
+      key: `1 ${id} 1`,
+      subject: `Add ${id}`,
+      since,
+      at: Date.now(),
+      shares: [],
+      builtOn: [],
+    };
   });
   sh('git checkout -q main');
   commit('other', 'Other work');
@@ -40,7 +60,11 @@ describe('findReverts', () => {
     ['a whole merge', 'git merge skein/1; git revert -m 1 HEAD', ['a', 'b']],
     ['a squash', 'git merge --squash skein/1; git commit; git revert HEAD', ['a', 'b']],
     ['a cherry-pick', `${PICK}; git revert HEAD~1`, ['a']],
-    ['a reworded commit', `${PICK}; git commit --amend -m "$(git log -1 --format=%B | sed 1s/.*/New/)"; git revert HEAD`, ['b']],
+    [
+      'a reworded commit',
+      `${PICK}; git commit --amend -m "$(git log -1 --format=%B | sed 1s/.*/New/)"; git revert HEAD`,
+      ['b'],
+    ],
     [
       'an abbreviated id',
       `${PICK}; git revert -n HEAD; git commit -m Undo -m "This reverts commit $(git log -1 --format=%h) (Add b)."`,
@@ -51,8 +75,16 @@ describe('findReverts', () => {
       `git checkout -b x main~1; ${PICK} -x; git revert HEAD; git rebase main`,
       ['b'],
     ],
-    ['a pull request', `${PICK}; git revert -n HEAD; git commit -m 'Revert "Add b (#7)" (#8)' -m 'Reverts acme/app#7'`, ['b']],
-    ['a commit on the base branch while another is checked out', `${PICK}; git revert HEAD; git checkout -b x HEAD~1`, ['b']],
+    [
+      'a pull request',
+      `${PICK}; git revert -n HEAD; git commit -m 'Revert "Add b (#7)" (#8)' -m 'Reverts acme/app#7'`,
+      ['b'],
+    ],
+    [
+      'a commit on the base branch while another is checked out',
+      `${PICK}; git revert HEAD; git checkout -b x HEAD~1`,
+      ['b'],
+    ],
     [
       'a fetched commit',
       `${PICK}; git revert HEAD; git update-ref refs/remotes/origin/main HEAD; git reset --hard HEAD~1`,
@@ -75,8 +107,14 @@ describe('findReverts', () => {
 
   it.each([
     ['a change that was picked again', `${PICK}; git revert HEAD; git cherry-pick skein/1`],
-    ['a revert on an unmerged branch', `${PICK}; git checkout -b x; git revert HEAD; git checkout main`],
-    ['the revert of another commit with the same subject', `${PICK}; touch c; git add c; git commit -m 'Add b'; git revert HEAD`],
+    [
+      'a revert on an unmerged branch',
+      `${PICK}; git checkout -b x; git revert HEAD; git checkout main`,
+    ],
+    [
+      'the revert of another commit with the same subject',
+      `${PICK}; touch c; git add c; git commit -m 'Add b'; git revert HEAD`,
+    ],
     [
       'the same trailers from another clone',
       `touch c; git add c; git commit --date=2099-01-01T00:00 -m 'Add c' -m 'Skein-Run: 1\nSkein-Task: a 1'; git revert HEAD`,

@@ -8,14 +8,28 @@ import { newReputation, reputations, toStanding } from './score.ts';
 
 const DAY = 86_400_000;
 const NOW = T0 + 100_000;
-const failed = { outcome: 'refused', violations: [{ rule: 'test-failed', detail: 'npm test: a' }] } as const;
+const failed = {
+  outcome: 'refused',
+  violations: [{ rule: 'test-failed', detail: 'npm test: a' }],
+} as const;
 
-function taskOf(id: string, attempts: Partial<work.AttemptRecord>[], needs: string[] = []): work.TaskRecord {
-  return task(id, id, { needs, attempts: attempts.map((each, i) => attempt({ fence: i + 1, cost: null, ...each })) });
+function taskOf(
+  id: string,
+  attempts: Partial<work.AttemptRecord>[],
+  needs: string[] = [],
+): work.TaskRecord {
+  return task(id, id, {
+    needs,
+    attempts: attempts.map((each, i) => attempt({ fence: i + 1, cost: null, ...each })),
+  });
 }
 
 function runOf(tasks: work.TaskRecord[], run = '1') {
-  return extractRunHistory({ run: { startedAt: T0, spec: { run, agents: [] } }, tasks, probes: [] } as unknown as RunView);
+  return extractRunHistory({
+    run: { startedAt: T0, spec: { run, agents: [] } },
+    tasks,
+    probes: [],
+  } as unknown as RunView);
 }
 
 function scored(tasks: work.TaskRecord[], now = NOW) {
@@ -29,14 +43,23 @@ describe('reputation', () => {
 
   it('does not blame an agent for the infrastructure', () => {
     const excused: Partial<work.AttemptRecord>[] = [
-      ...(['running', 'interrupted', 'conflict', 'held', 'nothing'] as const).map((outcome) => ({ outcome })),
+      ...(['running', 'interrupted', 'conflict', 'held', 'nothing'] as const).map((outcome) => ({
+        outcome,
+      })),
       { outcome: 'refused', violations: [{ rule: 'check-could-not-run', detail: '' }] },
       { outcome: 'refused', violations: [{ rule: 'empty-change', detail: '' }], filesTotal: 1 },
       { outcome: 'agent-failed', failure: "the agent's command exited with 127: not found" },
-      { outcome: 'agent-failed', failure: "the agent's command exited with 1: Cannot connect to API: connect ECONNREFUSED" },
+      {
+        outcome: 'agent-failed',
+        failure: "the agent's command exited with 1: Cannot connect to API: connect ECONNREFUSED",
+      },
       { outcome: 'refused', failure: "the agent's process was killed by a signal" },
     ];
-    expect(scored([taskOf('a', [...excused, {}])]).claude).toMatchObject({ attempts: 1, successes: 1, failures: 0 });
+    expect(scored([taskOf('a', [...excused, {}])]).claude).toMatchObject({
+      attempts: 1,
+      successes: 1,
+      failures: 0,
+    });
   });
 
   it('counts a change that was sent back as a failure, and every paid attempt in the cost', () => {
@@ -47,14 +70,27 @@ describe('reputation', () => {
       { outcome: 'conflict', cost: 40 },
       { cost: 25 },
     ];
-    const expected = { attempts: 3, tasks: 1, successes: 0, failures: 1, landed: 1, costPerLanded: 125, meanCost: 25 };
+    const expected = {
+      attempts: 3,
+      tasks: 1,
+      successes: 0,
+      failures: 1,
+      landed: 1,
+      costPerLanded: 125,
+      meanCost: 25,
+    };
     expect(scored([taskOf('a', attempts)]).claude).toMatchObject(expected);
   });
 
   it('counts a change that is held in a run and landed in its fork once, as landed', () => {
-    const runs = [runOf([taskOf('a', [{ outcome: 'held', cost: 25 }])]), runOf([taskOf('a', [{ cost: 25 }])], '2')];
+    const runs = [
+      runOf([taskOf('a', [{ outcome: 'held', cost: 25 }])]),
+      runOf([taskOf('a', [{ cost: 25 }])], '2'),
+    ];
     const { attempts } = mergeHistories(runs, { present: [], resets: new Map(), now: NOW });
-    expect([...reputations(attempts, new Map(), NOW).values()]).toMatchObject([{ landed: 1, costPerLanded: 25 }]);
+    expect([...reputations(attempts, new Map(), NOW).values()]).toMatchObject([
+      { landed: 1, costPerLanded: 25 },
+    ]);
   });
 
   it("is a weighted sum of an agent's accuracy, contribution, cost efficiency and trust", () => {
@@ -72,8 +108,18 @@ describe('reputation', () => {
       ]),
     ]);
     // 300 for three landed changes, so the usual cost is 100.
-    expect(cheap!.parts).toEqual({ accuracy: 2 / 5, contribution: 2 / 5, efficiency: 100 / 170, trust: 0.5 });
-    expect(dear!.parts).toEqual({ accuracy: 2 / 3.25, contribution: 3 / 4, efficiency: 100 / 220, trust: 0.5 });
+    expect(cheap!.parts).toEqual({
+      accuracy: 2 / 5,
+      contribution: 2 / 5,
+      efficiency: 100 / 170,
+      trust: 0.5,
+    });
+    expect(dear!.parts).toEqual({
+      accuracy: 2 / 3.25,
+      contribution: 3 / 4,
+      efficiency: 100 / 220,
+      trust: 0.5,
+    });
     expect(cheap!.score).toBeCloseTo(0.2 + 0.1 + 15 / 170 + 0.05, 12);
     expect(cheap).toMatchObject({ meanCost: 10, costPerLanded: 40, takenOver: 2 });
   });
@@ -88,22 +134,32 @@ describe('reputation', () => {
         { agent: 'c', vet: closing(30) },
       ]),
     ]);
-    for (const [i, { shares }] of [a!, b!, c!].entries()) expect(shares * 30).toBeCloseTo([10 / 3, 25 / 3, 55 / 3][i]!, 12);
+    for (const [i, { shares }] of [a!, b!, c!].entries()) {
+      expect(shares * 30).toBeCloseTo([10 / 3, 25 / 3, 55 / 3][i]!, 12);
+    }
   });
 
-  it.each([2, 12, 13, 60])("deterministically splits a quarter of a task's credit among the %i agents involved", (count) => {
-    const names = Array.from({ length: count - 1 }, (_, i) => `agent ${i}`);
-    const tasks = [...names.map((agent) => taskOf(agent, [{ agent }])), taskOf('last', [{ agent: 'last' }], names)];
-    const { shares } = runOf(tasks).attempts.at(-1)!.landing!;
-    expect(shares).toHaveLength(count);
-    expect(shares.reduce((sum, { share }) => sum + share, 0)).toBeCloseTo(1, 9);
-    // Four standard errors where the values are sampled.
-    const tolerance = count <= 12 ? 1e-9 : Math.sqrt(1 / count / 1000);
-    for (const { agent, share } of shares) {
-      expect(Math.abs(share - 0.25 / count - (agent === 'last' ? 0.75 : 0))).toBeLessThan(tolerance);
-    }
-    expect(runOf(tasks).attempts.at(-1)!.landing!.shares).toEqual(shares);
-  });
+  it.each([2, 12, 13, 60])(
+    "deterministically splits a quarter of a task's credit among the %i agents involved",
+    (count) => {
+      const names = Array.from({ length: count - 1 }, (_, i) => `agent ${i}`);
+      const tasks = [
+        ...names.map((agent) => taskOf(agent, [{ agent }])),
+        taskOf('last', [{ agent: 'last' }], names),
+      ];
+      const { shares } = runOf(tasks).attempts.at(-1)!.landing!;
+      expect(shares).toHaveLength(count);
+      expect(shares.reduce((sum, { share }) => sum + share, 0)).toBeCloseTo(1, 9);
+      // Four standard errors where the values are sampled.
+      const tolerance = count <= 12 ? 1e-9 : Math.sqrt(1 / count / 1000);
+      for (const { agent, share } of shares) {
+        expect(Math.abs(share - 0.25 / count - (agent === 'last' ? 0.75 : 0))).toBeLessThan(
+          tolerance,
+        );
+      }
+      expect(runOf(tasks).attempts.at(-1)!.landing!.shares).toEqual(shares);
+    },
+  );
 
   it('blames an earlier change only if rewriting it is all that made a later task pass its own checks', () => {
     const file = (path, removed = 1) => ({ path, added: 1, removed });
@@ -111,11 +167,20 @@ describe('reputation', () => {
       scored([
         taskOf('a', [{ agent: 'author', endedAt: T0, files: [file('lib')] }]),
         taskOf('b', [
-          { ...failed, endedAt: T0 + 1, violations: [{ rule: 'test-failed', detail }], files: [file('app')] },
+          {
+            ...failed,
+            endedAt: T0 + 1,
+            violations: [{ rule: 'test-failed', detail }],
+            files: [file('app')],
+          },
           { endedAt: T0 + 2, files, filesTotal: files.length },
         ]),
       ]).author!;
-    expect(author([file('app'), file('lib')])).toMatchObject({ repaired: 1, successes: 0, failures: 1 });
+    expect(author([file('app'), file('lib')])).toMatchObject({
+      repaired: 1,
+      successes: 0,
+      failures: 1,
+    });
     for (const blameless of [
       author([file('app'), file('lib')], 'npm test: a'),
       author([file('app', 2), file('lib')]),
@@ -128,14 +193,22 @@ describe('reputation', () => {
 
   it('halves the weight of past results every 30 days, but not the count of landed changes', () => {
     const tasks = [taskOf('a', [{}]), taskOf('b', [failed])];
-    expect(toStanding(scored(tasks, NOW + 30 * DAY).claude!)).toMatchObject({ successes: 500, failures: 500, landed: 1 });
+    expect(toStanding(scored(tasks, NOW + 30 * DAY).claude!)).toMatchObject({
+      successes: 500,
+      failures: 500,
+      landed: 1,
+    });
   });
 
   it('raises trust in an agent when others build on its work, and lowers it when they take over its failed tasks', () => {
     const built = [taskOf('a', [{ agent: 'base' }]), taskOf('b', [{ agent: 'user' }], ['a'])];
-    // Solved by hand with the checks at 1: base has 1/4 + 1/16 of their trust, and 1/4 without the rating.
+    // Solved by hand with the checks at 1: base has 1/4 + 1/16 of their trust, and 1/4 without the
+    // rating.
     const checks = 0.5 / (1 - 0.5 * (5 / 16 + 1 / 8));
-    expect(scored(built).base!.parts.trust).toBeCloseTo(((5 / 16) * checks) / ((5 / 16) * checks + 1 / 6), 7);
+    expect(scored(built).base!.parts.trust).toBeCloseTo(
+      ((5 / 16) * checks) / ((5 / 16) * checks + 1 / 6),
+      7,
+    );
     const repaired = taskOf('c', [{ agent: 'base', ...failed }, { agent: 'user' }]);
     expect(scored([...built, repaired]).base!.parts.trust).toBe(0.5);
   });
@@ -152,8 +225,15 @@ describe('reputation', () => {
   });
 
   it('counts an attempt once in a run and its fork, and a new attempt of the fork as well', () => {
-    const runs = [runOf([taskOf('a', [failed])]), runOf([taskOf('a', [failed, { startedAt: T0 + 80_000 }])], '2')];
-    const { attempts } = mergeHistories([runs[0]!, ...runs], { present: [], resets: new Map(), now: NOW });
+    const runs = [
+      runOf([taskOf('a', [failed])]),
+      runOf([taskOf('a', [failed, { startedAt: T0 + 80_000 }])], '2'),
+    ];
+    const { attempts } = mergeHistories([runs[0]!, ...runs], {
+      present: [],
+      resets: new Map(),
+      now: NOW,
+    });
     expect(attempts.map(({ run, verdict }) => [run, verdict])).toEqual([
       ['1', 'failure'],
       ['2', 'success'],
@@ -163,8 +243,16 @@ describe('reputation', () => {
   it('refuses a stored history with a damaged field', () => {
     const history = runOf([taskOf('a', [{}])]);
     expect(isRunHistory(JSON.parse(JSON.stringify(history)))).toBe(true);
-    for (const damage of [{ at: 'x' }, { cost: -1 }, { after: null }, { capabilities: ['A B'] }, { landing: {} }]) {
-      expect(isRunHistory({ ...history, attempts: [{ ...history.attempts[0], ...damage }] })).toBe(false);
+    for (const damage of [
+      { at: 'x' },
+      { cost: -1 },
+      { after: null },
+      { capabilities: ['A B'] },
+      { landing: {} },
+    ]) {
+      expect(isRunHistory({ ...history, attempts: [{ ...history.attempts[0], ...damage }] })).toBe(
+        false,
+      );
     }
   });
 });

@@ -1,11 +1,11 @@
 /**
- * Computes agents' reputations as a pure function of their history and the current time. The score is a weighted sum of four
- * parts, of which the first three are known as SHARP credit:
+ * Computes agents' reputations as a pure function of their history and the current time. The score
+ * is a weighted sum of four parts, of which the first three are known as SHARP credit:
  * - accuracy: how often an agent's first attempts succeed;
  * - contribution: its shares of the credit for landed tasks, by Shapley value;
  * - efficiency: its cost per landed task;
- * - trust: computed with EigenTrust from the ratings that agents implicitly give each other. It has a small weight, because
- * agents can collude and checks cannot.
+ * - trust: computed with EigenTrust from the ratings that agents implicitly give each other. It has
+ *   a small weight, because agents can collude and checks cannot.
  */
 import { sum } from '../../../../core/kernel/collections.ts';
 import { work } from '../../contracts/index.ts';
@@ -14,11 +14,22 @@ import type { AttemptHistory } from './history.ts';
 import type { Revert } from './reverts.ts';
 import type { AgentReputation } from './types.ts';
 
-export const WEIGHTS: AgentReputation['parts'] = { accuracy: 0.5, contribution: 0.25, efficiency: 0.15, trust: 0.1 };
+export const WEIGHTS: AgentReputation['parts'] = {
+  accuracy: 0.5,
+  contribution: 0.25,
+  efficiency: 0.15,
+  trust: 0.1,
+};
 export const HALF_LIFE_DAYS = 30;
-/** The weight of failing a task that another agent has already failed, and that is therefore probably hard. */
+/**
+ * The weight of failing a task that another agent has already failed, and that is therefore
+ * probably hard.
+ */
 const HARD_FAILURE_WEIGHT = 0.25;
-/** EigenTrust's restart probability. A high value limits how much trust a group can circulate among its members. */
+/**
+ * EigenTrust's restart probability. A high value limits how much trust a group can circulate among
+ * its members.
+ */
 const RESTART = 0.5;
 const DAY_MS = 86_400_000;
 
@@ -31,21 +42,34 @@ interface Tally {
 interface Sums extends Tally {
   readonly capabilities: Map<string, Tally>;
   tasks: number;
-  /** The sum of the agent's Shapley shares of finished tasks. `tasks` is the number of tasks that it attempted. */
+  /**
+   * The sum of the agent's Shapley shares of finished tasks. `tasks` is the number of tasks that it
+   * attempted.
+   */
   shares: number;
-  /** Totals over the attempts whose cost is known. `spent` also includes the attempts of which only the cost counts. */
+  /**
+   * Totals over the attempts whose cost is known. `spent` also includes the attempts of which only
+   * the cost counts.
+   */
   readonly priced: { spent: number; cost: number; attempts: number; landed: number };
   /**
-   * This agent's implicit rating of each other one: +1 for building on its change, and -1 for repairing its change or finishing a
-   * task that it failed.
+   * This agent's implicit rating of each other one: +1 for building on its change, and -1 for
+   * repairing its change or finishing a task that it failed.
    */
   readonly ratings: Map<string, number>;
-  readonly counts: { attempts: number; landed: number; reverted: number; repaired: number; builtOn: number; takenOver: number };
+  readonly counts: {
+    attempts: number;
+    landed: number;
+    reverted: number;
+    repaired: number;
+    builtOn: number;
+    takenOver: number;
+  };
 }
 
 /**
- * Returns the reputation of each agent, keyed by the attempts' `agent` field. `attempts` must contain each attempt once.
- * `reverts` is keyed by attempt id.
+ * Returns the reputation of each agent, keyed by the attempts' `agent` field. `attempts` must
+ * contain each attempt once. `reverts` is keyed by attempt id.
  */
 export function reputations(
   attempts: readonly AttemptHistory[],
@@ -58,7 +82,10 @@ export function reputations(
   const landed = sum(all, ({ priced }) => priced.landed);
   const meanCostPerLanded = landed === 0 ? 0 : sum(all, ({ priced }) => priced.spent) / landed;
   return new Map(
-    [...sums].map(([agent, agentSums]) => [agent, computeReputation(agentSums, trust.get(agent)!, meanCostPerLanded)]),
+    [...sums].map(([agent, agentSums]) => [
+      agent,
+      computeReputation(agentSums, trust.get(agent)!, meanCostPerLanded),
+    ]),
   );
 }
 
@@ -67,8 +94,8 @@ export function newReputation(): AgentReputation {
 }
 
 /**
- * Converts a reputation to the integer form that a run stores. If there are too many capabilities, those with the least evidence
- * are dropped.
+ * Converts a reputation to the integer form that a run stores. If there are too many capabilities,
+ * those with the least evidence are dropped.
  */
 export function toStanding(reputation: AgentReputation): work.AgentStanding {
   const { capabilities, meanCost, landed, reverted, parts, score } = reputation;
@@ -78,7 +105,9 @@ export function toStanding(reputation: AgentReputation): work.AgentStanding {
   });
   return {
     ...tally(reputation),
-    capabilities: capabilities.slice(0, work.CAPABILITIES_MAX).map((each) => ({ name: each.name, ...tally(each) })),
+    capabilities: capabilities
+      .slice(0, work.CAPABILITIES_MAX)
+      .map((each) => ({ name: each.name, ...tally(each) })),
     meanCost,
     landed,
     reverted,
@@ -88,19 +117,28 @@ export function toStanding(reputation: AgentReputation): work.AgentStanding {
 }
 
 /**
- * Adds up the attempts by agent, weighted by age. Only an agent's first attempt at a task counts as a success or failure. The
- * exception is a change that was later reverted or repaired, which always counts as a failure.
+ * Adds up the attempts by agent, weighted by age. Only an agent's first attempt at a task counts as
+ * a success or failure. The exception is a change that was later reverted or repaired, which always
+ * counts as a failure.
  *
- * An attempt's `after` lists the agents that had already failed the task, and `landing.builtOn` the landed attempts of the task's
- * prerequisites.
+ * An attempt's `after` lists the agents that had already failed the task, and `landing.builtOn` the
+ * landed attempts of the task's prerequisites.
  */
-function sumAttempts(attempts: readonly AttemptHistory[], reverts: ReadonlyMap<string, Revert>, now: number): Map<string, Sums> {
+function sumAttempts(
+  attempts: readonly AttemptHistory[],
+  reverts: ReadonlyMap<string, Revert>,
+  now: number,
+): Map<string, Sums> {
   const sums = new Map<string, Sums>();
-  const sumsFor = (agent: string): Sums => sums.get(agent) ?? sums.set(agent, emptySums()).get(agent)!;
+  const sumsFor = (agent: string): Sums =>
+    sums.get(agent) ?? sums.set(agent, emptySums()).get(agent)!;
   // Decay in whole days, so that a score does not change between two commands.
-  const weightAt = (at: number): number => 0.5 ** (Math.max(0, Math.floor((now - at) / DAY_MS)) / HALF_LIFE_DAYS);
+  const weightAt = (at: number): number =>
+    0.5 ** (Math.max(0, Math.floor((now - at) / DAY_MS)) / HALF_LIFE_DAYS);
   const authors = new Map(attempts.map(({ id, agent }) => [id, agent]));
-  const repaired = new Set(attempts.flatMap(({ id, landing }) => (reverts.has(id) ? [] : (landing?.repaired ?? []))));
+  const repaired = new Set(
+    attempts.flatMap(({ id, landing }) => (reverts.has(id) ? [] : (landing?.repaired ?? []))),
+  );
   const isFaulty = (id: string): boolean => reverts.has(id) || repaired.has(id);
 
   for (const attempt of attempts) {
@@ -123,7 +161,12 @@ function sumAttempts(attempts: readonly AttemptHistory[], reverts: ReadonlyMap<s
     } else if (isFirst && verdict === 'success') {
       addToTallies(agentSums, attempt, 'successes', weight);
     } else if (isFirst && verdict === 'failure') {
-      addToTallies(agentSums, attempt, 'failures', after.length > 0 ? weight * HARD_FAILURE_WEIGHT : weight);
+      addToTallies(
+        agentSums,
+        attempt,
+        'failures',
+        after.length > 0 ? weight * HARD_FAILURE_WEIGHT : weight,
+      );
     }
 
     if (cost !== null) {
@@ -134,10 +177,12 @@ function sumAttempts(attempts: readonly AttemptHistory[], reverts: ReadonlyMap<s
 
     if (!isStillLanded) continue;
     agentSums.counts.landed += 1;
-    // If a prerequisite was reverted or repaired, its author's share goes to the agent that landed this task in spite of the
-    // fault.
+    // If a prerequisite was reverted or repaired, its author's share goes to the agent that landed
+    // this task in spite of the fault.
     const atFault = new Set(landing.builtOn.filter(isFaulty).map((id) => authors.get(id)));
-    for (const { agent: other, share } of landing.shares) sumsFor(atFault.has(other) ? agent : other).shares += share * weight;
+    for (const { agent: other, share } of landing.shares) {
+      sumsFor(atFault.has(other) ? agent : other).shares += share * weight;
+    }
 
     const addRating = (other: string, by: number): void =>
       void agentSums.ratings.set(other, (agentSums.ratings.get(other) ?? 0) + by * weight);
@@ -157,7 +202,12 @@ function sumAttempts(attempts: readonly AttemptHistory[], reverts: ReadonlyMap<s
   return sums;
 }
 
-function addToTallies(agentSums: Sums, { capabilities }: AttemptHistory, field: keyof Tally, weight: number): void {
+function addToTallies(
+  agentSums: Sums,
+  { capabilities }: AttemptHistory,
+  field: keyof Tally,
+  weight: number,
+): void {
   agentSums[field] += weight;
   for (const name of capabilities) {
     const tally = agentSums.capabilities.get(name) ?? { successes: 0, failures: 0 };
@@ -167,11 +217,13 @@ function addToTallies(agentSums: Sums, { capabilities }: AttemptHistory, field: 
 }
 
 /**
- * Computes each agent's trust with EigenTrust. The repository's checks act as one extra peer, and it is the only one that is
- * trusted in advance. It rates every agent by accuracy, and every agent rates it in return.
+ * Computes each agent's trust with EigenTrust. The repository's checks act as one extra peer, and
+ * it is the only one that is trusted in advance. It rates every agent by accuracy, and every agent
+ * rates it in return.
  *
- * Accuracy is already a part of the score and must not count twice. So trust is solved with and without the ratings between
- * agents, and the result compares the two. 0.5 means that the ratings make no difference.
+ * Accuracy is already a part of the score and must not count twice. So trust is solved with and
+ * without the ratings between agents, and the result compares the two. 0.5 means that the ratings
+ * make no difference.
  */
 function computeTrust(sums: ReadonlyMap<string, Sums>): ReadonlyMap<string, number> {
   const agents = [...sums.keys()];
@@ -183,21 +235,35 @@ function computeTrust(sums: ReadonlyMap<string, Sums>): ReadonlyMap<string, numb
     [i, checksPeer, 1],
   ]);
   const ratings = [...sums.values()].flatMap((agentSums, i) =>
-    [...agentSums.ratings].map(([other, value]): Edge => [i, index.get(other)!, Math.max(0, value)]),
+    [...agentSums.ratings].map(([other, value]): Edge => [
+      i,
+      index.get(other)!,
+      Math.max(0, value),
+    ]),
   );
   const solve = (edges: readonly Edge[]): Float64Array => {
     const from = edges.map(([i]) => i);
     const to = edges.map(([, j]) => j);
     const value = edges.map(([, , v]) => v);
-    return eigenTrust({ peers: checksPeer + 1, from, to, value, pretrust: [...agents.map(() => 0), 1] }, RESTART);
+    return eigenTrust(
+      { peers: checksPeer + 1, from, to, value, pretrust: [...agents.map(() => 0), 1] },
+      RESTART,
+    );
   };
   const rated = solve([...verdicts, ...ratings]);
   const unrated = solve(verdicts);
   return new Map(agents.map((agent, i) => [agent, rated[i]! / (rated[i]! + unrated[i]!)]));
 }
 
-/** Combines the parts into a score. Each part has a prior of 0.5, so that a few attempts move it only a little. */
-function computeReputation(agentSums: Sums, trust: number, meanCostPerLanded: number): AgentReputation {
+/**
+ * Combines the parts into a score. Each part has a prior of 0.5, so that a few attempts move it
+ * only a little.
+ */
+function computeReputation(
+  agentSums: Sums,
+  trust: number,
+  meanCostPerLanded: number,
+): AgentReputation {
   const { successes, failures, tasks, shares, priced, counts } = agentSums;
   const ownCost = (priced.spent + meanCostPerLanded) / (priced.landed + 1);
   const parts = {
@@ -206,7 +272,10 @@ function computeReputation(agentSums: Sums, trust: number, meanCostPerLanded: nu
     efficiency: meanCostPerLanded === 0 ? 0.5 : meanCostPerLanded / (meanCostPerLanded + ownCost),
     trust,
   };
-  const score = sum(Object.keys(parts) as (keyof typeof parts)[], (part) => parts[part] * WEIGHTS[part]);
+  const score = sum(
+    Object.keys(parts) as (keyof typeof parts)[],
+    (part) => parts[part] * WEIGHTS[part],
+  );
   return {
     score,
     parts,
@@ -214,7 +283,9 @@ function computeReputation(agentSums: Sums, trust: number, meanCostPerLanded: nu
     failures,
     capabilities: [...agentSums.capabilities]
       .map(([name, tally]) => ({ name, ...tally }))
-      .toSorted((a, b) => b.successes + b.failures - a.successes - a.failures || (a.name < b.name ? -1 : 1)),
+      .toSorted(
+        (a, b) => b.successes + b.failures - a.successes - a.failures || (a.name < b.name ? -1 : 1),
+      ),
     tasks,
     shares,
     meanCost: priced.attempts === 0 ? null : Math.round(priced.cost / priced.attempts),

@@ -4,7 +4,10 @@
 export interface AgentReputation {
   /** The weighted sum of `parts`, from 0 to 1. An agent without history has 0.5. */
   readonly score: number;
-  /** Accuracy of first attempts, Shapley contribution, cost efficiency and EigenTrust, each from 0 to 1. */
+  /**
+   * Accuracy of first attempts, Shapley contribution, cost efficiency and EigenTrust, each from 0
+   * to 1.
+   */
   readonly parts: {
     readonly accuracy: number;
     readonly contribution: number;
@@ -16,14 +19,20 @@ export interface AgentReputation {
   /** First attempts that failed, and reverted or repaired changes. Decayed. */
   readonly failures: number;
   /** The same two figures for the tasks that required a capability, the most frequent first. */
-  readonly capabilities: readonly { readonly name: string; readonly successes: number; readonly failures: number }[];
+  readonly capabilities: readonly {
+    readonly name: string;
+    readonly successes: number;
+    readonly failures: number;
+  }[];
   /** Tasks that it attempted. Decayed. */
   readonly tasks: number;
   /** The sum of its Shapley shares of finished tasks. Decayed. */
   readonly shares: number;
   /** Mean cost of an attempt in millionths of a USD; null if no cost is known. */
   readonly meanCost: number | null;
-  /** Cost of all its attempts per accepted change in millionths of a USD; null if it is not known. */
+  /**
+   * Cost of all its attempts per accepted change in millionths of a USD; null if it is not known.
+   */
   readonly costPerLanded: number | null;
   /** Attempts that count, retries included. */
   readonly attempts: number;
@@ -52,7 +61,11 @@ export interface AgentProfile {
   /** The reputation from its attempts. */
   readonly reputation: AgentReputation;
   /** Its changes that are reverted, newest first: the run, the task and the reverting commit. */
-  readonly reverts: readonly { readonly run: string; readonly task: string; readonly commit: string }[];
+  readonly reverts: readonly {
+    readonly run: string;
+    readonly task: string;
+    readonly commit: string;
+  }[];
   /** Attempts that were made under this name with another command or model, and do not count. */
   readonly otherAttempts: number;
   /** When its reputation was last reset, in milliseconds since the epoch; null if never. */
@@ -63,6 +76,9 @@ export interface AgentProfile {
 export interface AgentList {
   /** The highest score first. */
   readonly agents: readonly AgentProfile[];
-  /** Runs, files or git history that could not be read, each with its cause. The scores leave them out. */
+  /**
+   * Runs, files or git history that could not be read, each with its cause. The scores leave them
+   * out.
+   */
   readonly unreadable: readonly string[];
 }

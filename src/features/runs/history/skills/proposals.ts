@@ -1,7 +1,8 @@
 /**
- * Manages proposed skills: instruction files for agents, generated from failures that recur in a repository's runs. Each is a
- * file `.skein/skills/<state>/<name>/SKILL.md`, which is written once and may then be edited by the user. Accepting or rejecting
- * it moves it to the directory of that state. Only `acceptSkill` writes into the repository.
+ * Manages proposed skills: instruction files for agents, generated from failures that recur in a
+ * repository's runs. Each is a file `.skein/skills/<state>/<name>/SKILL.md`, which is written once
+ * and may then be edited by the user. Accepting or rejecting it moves it to the directory of that
+ * state. Only `acceptSkill` writes into the repository.
  */
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, readFile, rename, rmdir, writeFile } from 'node:fs/promises';
@@ -24,7 +25,9 @@ export interface Skill {
   readonly state: (typeof STATES)[number];
   /** The normalised failure message, or null once the runs that had it have expired. */
   readonly failure: string | null;
-  /** The number of tasks in which the failure occurred. `fixed` is how many of them landed later. */
+  /**
+   * The number of tasks in which the failure occurred. `fixed` is how many of them landed later.
+   */
   readonly tasks: number;
   readonly fixed: number;
   readonly runs: readonly string[];
@@ -47,15 +50,24 @@ export function listSkills(site: LessonSite): Promise<Outcome<SkillList>> {
     const { items, unreadable } = await readLessons(site);
     const byName = Map.groupBy(items, ({ kind }) => skillName(kind));
     for (const [name, lessons] of byName) {
-      if (lessons.length < TASKS_MIN || STATES.some((state) => existsSync(skillPath(site, state, name)))) continue;
+      if (
+        lessons.length < TASKS_MIN ||
+        STATES.some((state) => existsSync(skillPath(site, state, name)))
+      ) {
+        continue;
+      }
       const examples = await findExamples(site, lessons);
       if (examples.length === 0) continue;
       await mkdir(dirname(skillPath(site, 'proposed', name)), { recursive: true, mode: 0o700 });
       await writeAtomic(skillPath(site, 'proposed', name), skillText(lessons[0]!.kind, examples));
     }
     const lists = STATES.map(async (state) => {
-      const names = await readdir(join(site.places.home, 'skills', state)).catch(() => [] as string[]);
-      const found = names.filter((name) => SKILL_NAME.test(name) && existsSync(skillPath(site, state, name)));
+      const names = await readdir(join(site.places.home, 'skills', state)).catch(
+        () => [] as string[],
+      );
+      const found = names.filter(
+        (name) => SKILL_NAME.test(name) && existsSync(skillPath(site, state, name)),
+      );
       return found
         .map((name): Skill => {
           const lessons = byName.get(name) ?? [];
@@ -89,8 +101,15 @@ export function readSkill({ path }: Skill): Promise<Outcome<string>> {
   });
 }
 
-/** Copies the skill to `<directory>/<name>/SKILL.md`, and returns that path. Never overwrites a file that differs. */
-export async function acceptSkill(site: LessonSite, skill: Skill, directory: string): Promise<Outcome<string>> {
+/**
+ * Copies the skill to `<directory>/<name>/SKILL.md`, and returns that path. Never overwrites a file
+ * that differs.
+ */
+export async function acceptSkill(
+  site: LessonSite,
+  skill: Skill,
+  directory: string,
+): Promise<Outcome<string>> {
   const text = await readSkill(skill);
   if (!text.ok) return text;
   const parsed = parseSkill(skill.name, text.value);

@@ -19,5 +19,7 @@ it.each([
   'password=hunter2hunter2',
   'from-the-environment',
 ])('redacts the secret %s from a note', (secret) => {
-  expect(redactedNote(`log in with ${secret} first`, { API_TOKEN: 'from-the-environment' })).not.toContain(secret);
+  expect(
+    redactedNote(`log in with ${secret} first`, { API_TOKEN: 'from-the-environment' }),
+  ).not.toContain(secret);
 });

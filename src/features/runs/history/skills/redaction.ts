@@ -1,4 +1,7 @@
-/** Removes secrets from text before it is stored in a skill or a memory. When in doubt, it masks too much. */
+/**
+ * Removes secrets from text before it is stored in a skill or a memory. When in doubt, it masks too
+ * much.
+ */
 import { isSecretName } from '../../workspace/io/environment/env.ts';
 import { KNOWN_TOKEN, secretsIn } from '../../../../runtime/embedded/secrets/classify.ts';
 import { MASK, Masker } from '../../../../runtime/embedded/secrets/masker.ts';
@@ -7,7 +10,10 @@ const PRIVATE_KEY = /-----BEGIN [A-Z ]*PRIVATE KEY[^]*?(?:-----END [A-Z ]*-----|
 const SECRET_FILE =
   /(?:^|\/)(?:\.env(?:\..*)?|\.(?:npm|net|pypi)rc|id_\w+|.*(?:secret|credential).*)$|\.(?:env|pem|key|p12|pfx|tfvars)$/i;
 
-/** Masks the values of secret variables in `env`, passwords in URLs and assignments, private keys, and words that look like tokens. */
+/**
+ * Masks the values of secret variables in `env`, passwords in URLs and assignments, private keys,
+ * and words that look like tokens.
+ */
 export function redacted(
   text: string,
   env: Readonly<Record<string, string | undefined>> = process.env,
@@ -21,8 +27,14 @@ export function redacted(
   return secrets.length === 0 ? plain : new Masker(secrets).text(plain);
 }
 
-/** Like `redacted`, but for a note about code: long identifiers, paths, flags and commit ids are kept. */
-export function redactedNote(text: string, env: Readonly<Record<string, string | undefined>> = process.env): string {
+/**
+ * Like `redacted`, but for a note about code: long identifiers, paths, flags and commit ids are
+ * kept.
+ */
+export function redactedNote(
+  text: string,
+  env: Readonly<Record<string, string | undefined>> = process.env,
+): string {
   const isOpaque = (part: string): boolean =>
     part.length >= 16 &&
     /\d/.test(part) &&
@@ -31,7 +43,8 @@ export function redactedNote(text: string, env: Readonly<Record<string, string |
   return redacted(
     text,
     env,
-    (word) => word.split('=').some((part) => KNOWN_TOKEN.test(part)) || word.split(/[_=-]/).some(isOpaque),
+    (word) =>
+      word.split('=').some((part) => KNOWN_TOKEN.test(part)) || word.split(/[_=-]/).some(isOpaque),
   );
 }
 

@@ -9,7 +9,9 @@ import { parseSkill, SKILL_NAME, skillName, skillText } from './skill-file.ts';
 function kindsOf(violations: work.Violation[], tail = ''): string[] {
   const verdicts = [{ check: 'npm test', status: 'red', exitCode: 1, tail } as work.CheckVerdict];
   const failure = failureText({ violations, verdicts });
-  return classifyFailures(attempt({ outcome: 'refused', violations, failure })).map(({ kind }) => kind);
+  return classifyFailures(attempt({ outcome: 'refused', violations, failure })).map(
+    ({ kind }) => kind,
+  );
 }
 
 describe('grouping check failures by kind', () => {
@@ -18,9 +20,18 @@ describe('grouping check failures by kind', () => {
       "src/a.ts(3,7): error TS2322: Type 'string' is not assignable",
       "lib/ü/b.tsx(40,1): error TS2322: Type 'Foo[]' is not assignable",
     ],
-    ['app/x.py:1:80: E501 line too long (91 > 79 characters)', 'y.py:22:80: E501 line too long (120 > 79 characters)'],
-    ['./main.go:5:2: "os" imported and not used', 'cmd/run/x.go:15:2: "net/http" imported and not used'],
-    ['cannot open /tmp/a1/out after 12.5s at 0x7ffe', 'cannot open /var/b/in after 300ms at 0x1234'],
+    [
+      'app/x.py:1:80: E501 line too long (91 > 79 characters)',
+      'y.py:22:80: E501 line too long (120 > 79 characters)',
+    ],
+    [
+      './main.go:5:2: "os" imported and not used',
+      'cmd/run/x.go:15:2: "net/http" imported and not used',
+    ],
+    [
+      'cannot open /tmp/a1/out after 12.5s at 0x7ffe',
+      'cannot open /var/b/in after 300ms at 0x1234',
+    ],
   ])('treats %s and %s as the same kind', (one, other) => {
     expect(normalizeFailureMessage(one)).toBe(normalizeFailureMessage(other));
   });
@@ -39,7 +50,8 @@ describe('grouping check failures by kind', () => {
 
   it("reads the check's output only when no finding or test is named", () => {
     const red = { rule: 'green-turned-red', detail: 'npm test: exit code 1' } as const;
-    const output = '> app@1 test\n> node check.js\n\nchecking\nError: 3 routes are not in openapi.yaml\nnpm error code 1';
+    const output =
+      '> app@1 test\n> node check.js\n\nchecking\nError: 3 routes are not in openapi.yaml\nnpm error code 1';
     expect(kindsOf([red], output)).toEqual(['Error: <n> routes are not in <file>']);
     expect(kindsOf([{ rule: 'test-failed', detail: 'npm test: is sorted' }, red], output)).toEqual([
       'test-failed: npm test: is sorted',
@@ -62,7 +74,8 @@ describe('redaction', () => {
   });
 
   it('leaves ordinary code alone', () => {
-    const code = "--- a/src/features/user-profile/settings-page.ts\n+import { readSettings } from './read-settings.ts';";
+    const code =
+      "--- a/src/features/user-profile/settings-page.ts\n+import { readSettings } from './read-settings.ts';";
     expect(redacted(code, {})).toBe(code);
   });
 });
@@ -74,7 +87,9 @@ describe('SKILL.md', () => {
       const lesson = { kind, message: kind, task: '', title: 'a\n---', run: '1', at: 0, fix: null };
       const text = skillText(kind, [{ lesson, diff: '+```\n+x' }]);
       expect(skillName(kind)).toMatch(SKILL_NAME);
-      expect(parseSkill(skillName(kind), text)).toEqual({ description: expect.not.stringMatching(/[<>]/) });
+      expect(parseSkill(skillName(kind), text)).toEqual({
+        description: expect.not.stringMatching(/[<>]/),
+      });
       expect(text).toContain('````diff\n+```\n+x\n````');
     },
   );

@@ -1,8 +1,13 @@
-/** Counts the paid attempts that a task can take. Repeats after merge conflicts, and a reviewer's work, are not included. */
+/**
+ * Counts the paid attempts that a task can take. Repeats after merge conflicts, and a reviewer's
+ * work, are not included.
+ */
 import type { work } from '../../contracts/index.ts';
 import { seniorFor } from './routing/eligibility.ts';
 
-type Settings = Pick<work.RunSpec, 'limits' | 'routing' | 'evidence'> & { readonly agents: readonly work.AgentSpec[] };
+type Settings = Pick<work.RunSpec, 'limits' | 'routing' | 'evidence'> & {
+  readonly agents: readonly work.AgentSpec[];
+};
 
 export interface AttemptCounts {
   /** The most attempts at a reproduction, with its correction, or 0 if the task gets none. */
@@ -22,9 +27,16 @@ export function attemptCounts(settings: Settings, task: work.TaskSpec): AttemptC
   // The settings for evidence apply only to tasks that a person wrote.
   const { reproduce, candidates = 1 } = (task.given ? settings.evidence : undefined) ?? {};
   const reproductions =
-    reproduce === undefined ? 0 : Math.min(REPRODUCTION_ATTEMPTS_MAX, attemptsMax) + Number(reproduce.corrects === true);
+    reproduce === undefined
+      ? 0
+      : Math.min(REPRODUCTION_ATTEMPTS_MAX, attemptsMax) + Number(reproduce.corrects === true);
   const escalations = seniorFor(settings, task) === undefined ? 0 : 1;
   const retries = attemptsMax - 1;
   const least = Math.min(1, reproductions) + candidates;
-  return { reproductions, escalations, least, most: reproductions + candidates + retries + escalations };
+  return {
+    reproductions,
+    escalations,
+    least,
+    most: reproductions + candidates + retries + escalations,
+  };
 }

@@ -1,6 +1,6 @@
 /**
- * Finds out before a session starts whether the cost limits can pay for its first attempt. It uses the scheduler's own choice of
- * agent and its price. Amounts are in millionths of a USD.
+ * Finds out before a session starts whether the cost limits can pay for its first attempt. It uses
+ * the scheduler's own choice of agent and its price. Amounts are in millionths of a USD.
  */
 import { type Purpose, requiredBudget } from '../../budget/allowance.ts';
 import { costBalances } from '../../budget/draws.ts';
@@ -24,11 +24,14 @@ export interface Shortfall {
 const STARTABLE: ReadonlySet<work.TaskState> = new Set(['waiting', 'ready', 'open', 'blocked']);
 
 /**
- * Returns null if a new session could do something: pay for an attempt, or finish work that costs nothing. The daily budget is not
- * considered, because the session has yet to reserve its share.
+ * Returns null if a new session could do something: pay for an attempt, or finish work that costs
+ * nothing. The daily budget is not considered, because the session has yet to reserve its share.
  */
 export function findShortfall(
-  { run: stored, tasks }: { readonly run: work.RunRecord; readonly tasks: readonly work.TaskRecord[] },
+  {
+    run: stored,
+    tasks,
+  }: { readonly run: work.RunRecord; readonly tasks: readonly work.TaskRecord[] },
   dismissed: ReadonlySet<string> = new Set(),
 ): Shortfall | null {
   if (tasks.some((task) => isBusy(task) || task.landing !== null)) return null;
@@ -43,16 +46,25 @@ export function findShortfall(
 
   // A resume gives a task that was given up its attempts again.
   const task = startable[0].state === 'open' ? { ...startable[0], failures: 0 } : startable[0];
-  const [agent] = nextAgents(run, tasks, task, () => new Estimates(run.spec.agents, tasks, run.spec.routing?.strategy));
+  const [agent] = nextAgents(
+    run,
+    tasks,
+    task,
+    () => new Estimates(run.spec.agents, tasks, run.spec.routing?.strategy),
+  );
   if (agent === undefined) return null;
 
   const cost = requiredBudget(run, tasks, agent, nextPurpose(task));
-  const limit = costBalances(run, [], agent).findLast((balance) => balance.limit.max - balance.limit.used < cost)?.limit;
+  const limit = costBalances(run, [], agent).findLast(
+    (balance) => balance.limit.max - balance.limit.used < cost,
+  )?.limit;
   return limit === undefined ? null : { limit, agent, cost, costMin: limit.used + cost };
 }
 
 export function nextPurpose({ reviewer, attempts, state }: work.TaskRecord): Purpose {
   if (reviewer != null) return 'review';
   const last = attempts.at(-1);
-  return state === 'ready' && last?.outcome === 'interrupted' && last.resumable === true ? 'continuation' : 'attempt';
+  return state === 'ready' && last?.outcome === 'interrupted' && last.resumable === true
+    ? 'continuation'
+    : 'attempt';
 }

@@ -50,7 +50,14 @@ function input(
   return {
     agents: [agent('a')],
     checks: checks.map((name) => check(name)),
-    limits: { agentsMax, checksMax: 1, attemptsMax: 3, wallTime: 600 * MINUTE, costMax: null, ...limits },
+    limits: {
+      agentsMax,
+      checksMax: 1,
+      attemptsMax: 3,
+      wallTime: 600 * MINUTE,
+      costMax: null,
+      ...limits,
+    },
     ...change,
   };
 }
@@ -74,17 +81,25 @@ describe('a plan', () => {
     expect(plan.sequential).toEqual(20 * MINUTE);
     expect(plan.speedup).toBe(2);
     expect(plan.swarm).toBe(true);
-    expect(plan.verdict).toBe('Parallel: 2 concurrent agents need about 10 min instead of 20 min, 2 times faster.');
+    expect(plan.verdict).toBe(
+      'Parallel: 2 concurrent agents need about 10 min instead of 20 min, 2 times faster.',
+    );
   });
 
   it('starts the longest chain first', () => {
-    const plan = planOf([task('small'), task('first'), task('second', { needs: ['first'] })], input(1));
+    const plan = planOf(
+      [task('small'), task('first'), task('second', { needs: ['first'] })],
+      input(1),
+    );
     expect(plan.order).toEqual(['first', 'small', 'second']);
     expect(plan.criticalPath).toEqual(['first', 'second']);
   });
 
   it('reports that parallel agents save no time on a chain of tasks', () => {
-    const plan = planOf([task('a'), task('b', { needs: ['a'] }), task('c', { needs: ['b'] })], input(8, ['lint']));
+    const plan = planOf(
+      [task('a'), task('b', { needs: ['a'] }), task('c', { needs: ['b'] })],
+      input(8, ['lint']),
+    );
     expect(plan.swarm).toBe(false);
     expect(plan.makespan).toBe(plan.sequential);
     expect(plan.verdict).toBe(
@@ -105,7 +120,10 @@ describe('a plan', () => {
   });
 
   it('starts a task only after the checks of its dependencies have passed', () => {
-    const plan = planOf([task('a', { checks: ['make proof'] }), task('b', { needs: ['a'] })], input(2, ['lint']));
+    const plan = planOf(
+      [task('a', { checks: ['make proof'] }), task('b', { needs: ['a'] })],
+      input(2, ['lint']),
+    );
     expect(plan.rows.map((row) => [row.id, row.finish, row.landed])).toEqual([
       ['a', 5 * MINUTE, 6 * MINUTE],
       ['b', 11 * MINUTE, 11.5 * MINUTE],
@@ -114,7 +132,11 @@ describe('a plan', () => {
 
   it("prefers the user's estimate, then a measurement, then a stated default", () => {
     const durations = { tasks: { b: 2_000 }, agents: { a: 3_000 }, checks: {} };
-    const tasks = [task('a', { estimate: 1_000 }), task('b', { estimate: 0 }), task('c', { estimate: 0 })];
+    const tasks = [
+      task('a', { estimate: 1_000 }),
+      task('b', { estimate: 0 }),
+      task('c', { estimate: 0 }),
+    ];
     const sources = (given: PlanInput) =>
       planOf(tasks, given)
         .rows.toSorted((x, y) => (x.id < y.id ? -1 : 1))
@@ -134,12 +156,16 @@ describe('a plan', () => {
     expect(planOf(tasks, input(2, [], prices)).attemptsMost).toBe(6);
     expect(planOf(tasks, input(2, [], prices)).costMost).toBe(6_000);
     expect(planOf(tasks, input(2, [], prices, { costMax: 50 })).costMost).toBe(50);
-    expect(planOf(tasks, input(2, [], { agents: [agent('cheap', 10), agent('dear', null)] })).costMost).toBeNull();
+    expect(
+      planOf(tasks, input(2, [], { agents: [agent('cheap', 10), agent('dear', null)] })).costMost,
+    ).toBeNull();
   });
 
   it('notes when it is empty, has one task or exceeds the time limit', () => {
     expect(planOf([], input(4)).verdict).toBe('Nothing to do: there is no open task.');
-    expect(planOf([task('a')], input(4)).verdict).toBe('Sequential: one task, about 5 min with its checks.');
+    expect(planOf([task('a')], input(4)).verdict).toBe(
+      'Sequential: one task, about 5 min with its checks.',
+    );
     expect(planOf([task('a'), task('b')], input(1, [], {}, { wallTime: 7 * MINUTE })).verdict).toBe(
       'Sequential: the limit is one agent at a time, about 10 min for 2 tasks; more than the 7 min allowed, the rest is left for a resumed run.',
     );
@@ -149,7 +175,10 @@ describe('a plan', () => {
     const tasks = [task('a', { needs: ['b'] }), task('b', { needs: ['a'], agent: 'nobody' })];
     expect(makePlan(tasks, input(1))).toEqual({
       ok: false,
-      problems: ['tasks have a circular dependency: a -> b -> a', 'b asks for the agent nobody, which this run does not have'],
+      problems: [
+        'tasks have a circular dependency: a -> b -> a',
+        'b asks for the agent nobody, which this run does not have',
+      ],
     });
     expect(makePlan([task('a', { needs: ['x'] })], input(1))).toEqual({
       ok: false,
@@ -169,7 +198,10 @@ describe('a plan', () => {
 
   it('respects dependencies, and lasts between its critical path or check time and a serial run', () => {
     const shapes = fc.array(
-      fc.record({ estimate: fc.integer({ min: 1, max: 500 }), needs: fc.array(fc.nat(30), { maxLength: 3 }) }),
+      fc.record({
+        estimate: fc.integer({ min: 1, max: 500 }),
+        needs: fc.array(fc.nat(30), { maxLength: 3 }),
+      }),
       {
         maxLength: 30,
       },
@@ -182,15 +214,25 @@ describe('a plan', () => {
         fc.integer({ min: 0, max: 300 }),
         (list, agents, gates, ms) => {
           const tasks = list.map(({ estimate, needs }, i) =>
-            task(`t${i}`, { estimate, needs: [...new Set(needs.filter((n) => n < i).map((n) => `t${n}`))] }),
+            task(`t${i}`, {
+              estimate,
+              needs: [...new Set(needs.filter((n) => n < i).map((n) => `t${n}`))],
+            }),
           );
-          const plan = planOf(tasks, input(agents, ['lint'], { durations: { checks: { lint: ms } } }, { checksMax: gates }));
+          const plan = planOf(
+            tasks,
+            input(agents, ['lint'], { durations: { checks: { lint: ms } } }, { checksMax: gates }),
+          );
           const rows = new Map(plan.rows.map((row) => [row.id, row]));
           expect(rows.size).toBe(tasks.length);
-          expect(plan.makespan).toBeGreaterThanOrEqual(Math.max(plan.criticalLength, plan.gateLength));
+          expect(plan.makespan).toBeGreaterThanOrEqual(
+            Math.max(plan.criticalLength, plan.gateLength),
+          );
           expect(plan.makespan).toBeLessThanOrEqual(plan.sequential);
           for (const one of tasks) {
-            for (const need of one.needs) expect(rows.get(one.id)!.start).toBeGreaterThanOrEqual(rows.get(need)!.landed);
+            for (const need of one.needs) {
+              expect(rows.get(one.id)!.start).toBeGreaterThanOrEqual(rows.get(need)!.landed);
+            }
           }
         },
       ),
@@ -198,8 +240,12 @@ describe('a plan', () => {
   });
 
   it('scales to 10,000 tasks with very high concurrency', () => {
-    const tasks = Array.from({ length: 10_000 }, (_, i) => task(`t${i}`, { needs: i > 9 ? [`t${i - 10}`] : [] }));
-    expect(planOf(tasks, input(1_024, ['lint'], {}, { checksMax: 1_024 })).rows).toHaveLength(10_000);
+    const tasks = Array.from({ length: 10_000 }, (_, i) =>
+      task(`t${i}`, { needs: i > 9 ? [`t${i - 10}`] : [] }),
+    );
+    expect(planOf(tasks, input(1_024, ['lint'], {}, { checksMax: 1_024 })).rows).toHaveLength(
+      10_000,
+    );
   });
 
   it('is refused when a task repairs a check that the run does not have', () => {
@@ -211,6 +257,8 @@ describe('a plan', () => {
 
   it('has a different hash when a task sets `allow` or `repairs`', () => {
     const changes: Partial<work.TaskSpec>[] = [{}, { allow: ['ci'] }, { mends: 'lint' }];
-    expect(new Set(changes.map((change) => planOf([task('a', change)], input(1, ['lint'])).hash)).size).toBe(3);
+    expect(
+      new Set(changes.map((change) => planOf([task('a', change)], input(1, ['lint'])).hash)).size,
+    ).toBe(3);
   });
 });

@@ -1,19 +1,20 @@
 /**
- * Plans a run: when each task starts, how long the run takes, and whether parallel agents (a "swarm") pay off. Planning uses HEFT
- * list scheduling. It calls no language model and runs nothing, so the same tasks, agents, checks and limits always give the same
- * plan and hash.
+ * Plans a run: when each task starts, how long the run takes, and whether parallel agents (a
+ * "swarm") pay off. Planning uses HEFT list scheduling. It calls no language model and runs
+ * nothing, so the same tasks, agents, checks and limits always give the same plan and hash.
  *
- * Each task occupies one of `agentsMax` agent slots, and then one of `checksMax` check slots (the "gate"), where its checks run
- * in sequence. Tasks that depend on it start once those have passed.
+ * Each task occupies one of `agentsMax` agent slots, and then one of `checksMax` check slots (the
+ * "gate"), where its checks run in sequence. Tasks that depend on it start once those have passed.
  *
  *   agent 1   ├─ lexer ─┤├── docs ──┤
  *   agent 2                        ├─ parser ─┤        parser needs lexer: it waits for lexer's checks
  *   gate                 ├─ checks ─┤├ checks ┤├ checks ┤
  *
- * A task's reproduction and candidates run at the same time in the slots that no task needs, and otherwise take turns in its own.
- * Each adds one pass of the checks.
+ * A task's reproduction and candidates run at the same time in the slots that no task needs, and
+ * otherwise take turns in its own. Each adds one pass of the checks.
  *
- * Retries, conflicts, cloning and the initial baseline checks are not modelled. They can only make the run longer.
+ * Retries, conflicts, cloning and the initial baseline checks are not modelled. They can only make
+ * the run longer.
  */
 import { formatDuration } from '../../../../core/kernel/duration.ts';
 import { canonicalJson, sha256Hex } from '../../../../core/kernel/index.ts';
@@ -59,7 +60,10 @@ export interface PlanRow {
 
 export interface Plan {
   readonly ok: true;
-  /** Task ids in the order in which ready tasks start: highest upward rank (longest path to the end of the run) first. */
+  /**
+   * Task ids in the order in which ready tasks start: highest upward rank (longest path to the end
+   * of the run) first.
+   */
   readonly order: readonly string[];
   /** One row per task, sorted like `order`. */
   readonly rows: readonly PlanRow[];
@@ -67,10 +71,16 @@ export interface Plan {
   readonly makespan: number;
   /** The duration if one agent did all tasks in sequence, each followed by its checks. */
   readonly sequential: number;
-  /** The longest dependency chain, which more agents cannot shorten. `criticalLength` is its duration, including checks. */
+  /**
+   * The longest dependency chain, which more agents cannot shorten. `criticalLength` is its
+   * duration, including checks.
+   */
   readonly criticalPath: readonly string[];
   readonly criticalLength: number;
-  /** The total time of all checks divided by `checksMax`, which is a lower bound on the run's duration. */
+  /**
+   * The total time of all checks divided by `checksMax`, which is a lower bound on the run's
+   * duration.
+   */
   readonly gateLength: number;
   /** `sequential / makespan`. It is for display only, and is not part of the hash. */
   readonly speedup: number;
@@ -84,7 +94,10 @@ export interface Plan {
   readonly attemptsPerTask: number;
   /** The number of attempts if every task fails as often as allowed. */
   readonly attemptsMost: number;
-  /** The cost of those attempts in micro-units, capped by the budget. Null if an agent declares no price. */
+  /**
+   * The cost of those attempts in micro-units, capped by the budget. Null if an agent declares no
+   * price.
+   */
   readonly costMost: number | null;
   /** The durations assumed where none was given or measured. */
   readonly defaults: { readonly attempt: number; readonly check: number };
@@ -94,9 +107,11 @@ export interface Plan {
 
 export type PlanResult = Plan | { readonly ok: false; readonly problems: readonly string[] };
 
-const ATTEMPT_DEFAULT = 5 * 60_000; // a guess for an agent on a small task; the plan shows it as a default
+// A guess for an agent on a small task; the plan shows it as a default.
+const ATTEMPT_DEFAULT = 5 * 60_000;
 const CHECK_DEFAULT = 30_000;
-const SLOTS_MAX = 64; // caps the size of the cost matrix; a higher limit is planned as this many slots
+// Caps the size of the cost matrix; a higher limit is planned as this many slots.
+const SLOTS_MAX = 64;
 const DURATION_MAX = 30 * 86_400_000;
 
 /** Computes the plan in O(tasks × slots). Never throws on tasks that `parseTasks` returned. */
@@ -107,9 +122,13 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
   const graph = buildDependencyDag(tasks);
   if (!graph.ok) {
     for (const problem of graph.problems) {
-      if (problem.kind === 'cycle') problems.push(`tasks have a circular dependency: ${problem.path.join(' -> ')}`);
-      else if (problem.kind === 'unknown') problems.push(`${problem.id} needs ${problem.need}, which is not a task of this run`);
-      else problems.push(`the id ${problem.id} is used twice`);
+      if (problem.kind === 'cycle') {
+        problems.push(`tasks have a circular dependency: ${problem.path.join(' -> ')}`);
+      } else if (problem.kind === 'unknown') {
+        problems.push(`${problem.id} needs ${problem.need}, which is not a task of this run`);
+      } else {
+        problems.push(`the id ${problem.id} is used twice`);
+      }
     }
   }
 
@@ -118,10 +137,16 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
     if (task.agent !== null && !agentsByName.has(task.agent)) {
       problems.push(`${task.id} asks for the agent ${task.agent}, which this run does not have`);
     }
-    // `mends` names a check that the task must repair. In a user-written (`given`) task, the name may be wrong.
+    // `mends` names a check that the task must repair. In a user-written (`given`) task, the name
+    // may be wrong.
     if (task.given && task.mends !== null && !checks.some((check) => check.name === task.mends)) {
-      const names = checks.length === 0 ? 'it has none' : `it has: ${checks.map((check) => check.name).join(', ')}`;
-      problems.push(`${task.id} repairs the check ${task.mends}, which this run does not have; ${names}`);
+      const names =
+        checks.length === 0
+          ? 'it has none'
+          : `it has: ${checks.map((check) => check.name).join(', ')}`;
+      problems.push(
+        `${task.id} repairs the check ${task.mends}, which this run does not have; ${names}`,
+      );
     }
   }
   if (!graph.ok || problems.length > 0) return { ok: false, problems };
@@ -130,13 +155,16 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
   const estimates = tasks.map((task) => estimateWork(task, input, slotsPerTask));
   const sharedCheckTime = checks.reduce((sum, check) => sum + checkTime(check.name, input), 0);
   const checkTimes = tasks.map(
-    (task) => checkPasses(task, input) * task.checks.reduce((sum, check) => sum + checkTime(check, input), sharedCheckTime),
+    (task) =>
+      checkPasses(task, input) *
+      task.checks.reduce((sum, check) => sum + checkTime(check, input), sharedCheckTime),
   );
   const agentSlots = Math.max(1, Math.min(limits.agentsMax, tasks.length, SLOTS_MAX));
   const gateSlots = Math.max(1, Math.min(limits.checksMax, tasks.length, SLOTS_MAX));
 
-  // Task i becomes two nodes: 2i is the agent's work and 2i+1 its checks. Each can run only on its own kind of slot. The edges
-  // `from[k]` to `to[k]` lead from a task's work to its checks, and from its checks to the work of its dependents.
+  // Task i becomes two nodes: 2i is the agent's work and 2i+1 its checks. Each can run only on its
+  // own kind of slot. The edges `from[k]` to `to[k]` lead from a task's work to its checks, and
+  // from its checks to the work of its dependents.
   const from: number[] = [];
   const to: number[] = [];
   const { dag } = graph;
@@ -152,7 +180,8 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
   if (!built.ok) return { ok: false, problems: ['the tasks have a circular dependency'] };
 
   const slots = agentSlots + gateSlots;
-  // The duration of each node on each slot, one row per node. `Infinity` keeps a node off the wrong kind of slot.
+  // The duration of each node on each slot, one row per node. `Infinity` keeps a node off the wrong
+  // kind of slot.
   const cost = new Float64Array(2 * tasks.length * slots).fill(Infinity);
   for (let i = 0; i < tasks.length; i++) {
     cost.fill(estimates[i]!.ms, 2 * i * slots, 2 * i * slots + agentSlots);
@@ -179,19 +208,25 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
   }
 
   const gateTotal = checkTimes.reduce((total, ms) => total + ms, 0);
-  const sequential = tasks.reduce((total, task) => total + estimateWork(task, input, 1).ms, gateTotal);
+  const sequential = tasks.reduce(
+    (total, task) => total + estimateWork(task, input, 1).ms,
+    gateTotal,
+  );
   const makespan = schedule.makespan;
   const summary = {
     rows,
     makespan,
     sequential,
-    criticalPath: lowerBounds.criticalPath.filter((node) => node % 2 === 0).map((node) => tasks[node / 2]!.id),
+    criticalPath: lowerBounds.criticalPath
+      .filter((node) => node % 2 === 0)
+      .map((node) => tasks[node / 2]!.id),
     criticalLength: lowerBounds.criticalLength,
     gateLength: Math.ceil(gateTotal / gateSlots),
   };
 
   const attempts = tasks.map((task) => attemptCounts(input, task));
-  const swarm = sequential * 10 >= makespan * SPEEDUP_TENTHS_MIN && tasks.length > 1 && agentSlots > 1;
+  const swarm =
+    sequential * 10 >= makespan * SPEEDUP_TENTHS_MIN && tasks.length > 1 && agentSlots > 1;
   return {
     ok: true,
     order: rows.map((row) => row.id),
@@ -200,7 +235,10 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
     swarm,
     verdict: formatRecommendation(summary, tasks.length, agentSlots, swarm, limits),
     attemptsLeast: attempts.reduce((sum, { least }) => sum + least, 0),
-    attemptsPerTask: attempts.reduce((max, { most, escalations }) => Math.max(max, most - escalations), limits.attemptsMax),
+    attemptsPerTask: attempts.reduce(
+      (max, { most, escalations }) => Math.max(max, most - escalations),
+      limits.attemptsMax,
+    ),
     attemptsMost: attempts.reduce((sum, { most }) => sum + most, 0),
     costMost: worstCaseCost(tasks, agentsByName, input),
     defaults: { attempt: ATTEMPT_DEFAULT, check: CHECK_DEFAULT },
@@ -209,7 +247,8 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
 }
 
 /**
- * Hashes the plan. Tasks and rows are serialized as arrays, which is several times faster than sorting keys for canonical JSON.
+ * Hashes the plan. Tasks and rows are serialized as arrays, which is several times faster than
+ * sorting keys for canonical JSON.
  */
 function hashPlan(
   tasks: readonly work.TaskSpec[],
@@ -218,8 +257,11 @@ function hashPlan(
 ): string {
   const taskRows = tasks.map((t) => {
     const row = [t.id, t.title, t.text, t.needs, t.claims, t.checks, t.agent, t.estimate, t.given];
-    // Optional fields are appended only when present, so that the hash of a task without them is stable across releases.
-    if (t.directory !== undefined) return [...row, t.allow ?? [], t.mends, t.capabilities ?? [], t.directory];
+    // Optional fields are appended only when present, so that the hash of a task without them is
+    // stable across releases.
+    if (t.directory !== undefined) {
+      return [...row, t.allow ?? [], t.mends, t.capabilities ?? [], t.directory];
+    }
     if (t.capabilities !== undefined) return [...row, t.allow ?? [], t.mends, t.capabilities];
     return t.allow === undefined && t.mends === null ? row : [...row, t.allow ?? [], t.mends];
   });
@@ -229,28 +271,45 @@ function hashPlan(
   );
 }
 
-/** The speedup, in tenths, that parallel agents must reach. Below 1.3, merge conflicts cancel the gain. */
+/**
+ * The speedup, in tenths, that parallel agents must reach. Below 1.3, merge conflicts cancel the
+ * gain.
+ */
 const SPEEDUP_TENTHS_MIN = 13;
 
 /** Estimates the time of the attempts that a task takes if none fails. */
-function estimateWork(task: work.TaskSpec, input: PlanInput, slots: number): { ms: number; source: PlanRow['source'] } {
+function estimateWork(
+  task: work.TaskSpec,
+  input: PlanInput,
+  slots: number,
+): { ms: number; source: PlanRow['source'] } {
   const { ms, source } = estimateAttempt(task, input);
   const reviews = input.reviewer === undefined ? 0 : 1;
   return { ms: ms * (Math.ceil(attemptCounts(input, task).least / slots) + reviews), source };
 }
 
-/** A run that demands evidence checks each reproduction and candidate on its own, and then the landing. */
+/**
+ * A run that demands evidence checks each reproduction and candidate on its own, and then the
+ * landing.
+ */
 function checkPasses(task: work.TaskSpec, input: PlanInput): number {
   const { reproduce, candidates, require: label } = input.evidence ?? {};
-  return task.given && (reproduce ?? candidates ?? label) !== undefined ? attemptCounts(input, task).least + 1 : 1;
+  return task.given && (reproduce ?? candidates ?? label) !== undefined
+    ? attemptCounts(input, task).least + 1
+    : 1;
 }
 
-function estimateAttempt(task: work.TaskSpec, input: PlanInput): { ms: number; source: PlanRow['source'] } {
+function estimateAttempt(
+  task: work.TaskSpec,
+  input: PlanInput,
+): { ms: number; source: PlanRow['source'] } {
   const { durations = {} } = input;
   if (task.estimate > 0) return { ms: task.estimate, source: 'given' };
   // A task that names no agent may go to any of them, so assume the slowest.
   const names = task.agent === null ? taskAgents(input).map((agent) => agent.name) : [task.agent];
-  const byAgent = names.map((name) => measuredDuration(durations.agents, name) ?? 0).reduce((a, b) => Math.max(a, b), 0);
+  const byAgent = names
+    .map((name) => measuredDuration(durations.agents, name) ?? 0)
+    .reduce((a, b) => Math.max(a, b), 0);
   const ms = measuredDuration(durations.tasks, task.id) ?? (byAgent > 0 ? byAgent : null);
   return ms === null ? { ms: ATTEMPT_DEFAULT, source: 'default' } : { ms, source: 'measured' };
 }
@@ -259,14 +318,19 @@ function checkTime(name: string, { durations = {} }: PlanInput): number {
   return measuredDuration(durations.checks, name) ?? CHECK_DEFAULT;
 }
 
-function measuredDuration(table: Readonly<Record<string, number>> | undefined, name: string): number | null {
-  const ms = table !== undefined && Object.hasOwn(table, name) ? Math.round(table[name]!) : Number.NaN;
+function measuredDuration(
+  table: Readonly<Record<string, number>> | undefined,
+  name: string,
+): number | null {
+  const ms =
+    table !== undefined && Object.hasOwn(table, name) ? Math.round(table[name]!) : Number.NaN;
   return ms >= 0 && ms <= DURATION_MAX ? ms : null;
 }
 
 /**
- * Returns the cost if every task uses all its attempts. If the run has a senior agent, which takes over failed tasks, its final
- * attempt is included, and so is a review of each change. `agents` are those that may get a task.
+ * Returns the cost if every task uses all its attempts. If the run has a senior agent, which takes
+ * over failed tasks, its final attempt is included, and so is a review of each change. `agents` are
+ * those that may get a task.
  */
 function worstCaseCost(
   tasks: readonly work.TaskSpec[],
@@ -276,7 +340,10 @@ function worstCaseCost(
   const { limits } = input;
   let highestPrice: number | null = 0;
   for (const agent of agents.values()) {
-    highestPrice = highestPrice === null || agent.attemptPrice === null ? null : Math.max(highestPrice, agent.attemptPrice);
+    highestPrice =
+      highestPrice === null || agent.attemptPrice === null
+        ? null
+        : Math.max(highestPrice, agent.attemptPrice);
   }
   const reproducer = input.agents.find(({ name }) => name === input.evidence?.reproduce?.agent);
   const reviewPrice = input.reviewer === undefined ? 0 : input.reviewer.attemptPrice;
@@ -284,7 +351,8 @@ function worstCaseCost(
   for (const task of tasks) {
     const price = task.agent === null ? highestPrice : agents.get(task.agent)!.attemptPrice;
     const { reproductions, most } = attemptCounts(input, task);
-    const reproductionPrice = reproducer === undefined || reproductions === 0 ? price : reproducer.attemptPrice;
+    const reproductionPrice =
+      reproducer === undefined || reproductions === 0 ? price : reproducer.attemptPrice;
     if (price === null || reproductionPrice === null || reviewPrice === null) return null;
     total += (price + reviewPrice) * (most - reproductions) + reproductionPrice * reproductions;
   }
@@ -310,7 +378,8 @@ function formatRecommendation(
   }
   if (swarm) {
     const tenths = Math.round((sequential * 10) / makespan);
-    const times = tenths % 10 === 0 ? String(tenths / 10) : `${Math.floor(tenths / 10)}.${tenths % 10}`;
+    const times =
+      tenths % 10 === 0 ? String(tenths / 10) : `${Math.floor(tenths / 10)}.${tenths % 10}`;
     return `Parallel: ${agentSlots} concurrent agents need about ${formatDuration(makespan)} instead of ${formatDuration(sequential)}, ${times} times faster${overTimeNote}.`;
   }
   if (limits.agentsMax === 1) {
@@ -323,6 +392,8 @@ function formatRecommendation(
   const withMore = formatDuration(makespan);
   const withOne = formatDuration(sequential);
   const saving =
-    withMore === withOne ? `no time, about ${withOne} either way` : `little, about ${withMore} instead of ${withOne}`;
+    withMore === withOne
+      ? `no time, about ${withOne} either way`
+      : `little, about ${withMore} instead of ${withOne}`;
   return `Sequential: more agents would save ${saving}, because ${why}${overTimeNote}.`;
 }

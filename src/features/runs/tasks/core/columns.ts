@@ -1,12 +1,15 @@
 /**
- * A table of tasks may have headers and statuses that Skein does not know. This file handles the user's mappings for them, such as
- * `--column Headline=title` and `--read-status Shipped=done`.
+ * A table of tasks may have headers and statuses that Skein does not know. This file handles the
+ * user's mappings for them, such as `--column Headline=title` and `--read-status Shipped=done`.
  */
 import { ATTRIBUTES, clip, type ReadOptions, type TaskProblem } from './draft.ts';
 import { normalizeFieldName } from './record-fields.ts';
 import { stateNamed } from './status.ts';
 
-/** For each field that `--column` accepts, a header that the table reader already understands as that field. */
+/**
+ * For each field that `--column` accepts, a header that the table reader already understands as
+ * that field.
+ */
 const STANDARD_HEADERS: ReadonlyMap<string, string> = new Map([
   ['title', 'title'],
   ['text', 'description'],
@@ -21,13 +24,18 @@ const STANDARD_HEADERS: ReadonlyMap<string, string> = new Map([
   ['ignore', 'ignored'],
 ]);
 
-/** Replaces a header that the user has mapped with the standard one, and leaves any other as it is. */
+/**
+ * Replaces a header that the user has mapped with the standard one, and leaves any other as it is.
+ */
 export function standardHeader(header: string, { columns = {} }: ReadOptions): string {
   const field = Object.entries(columns).find(([name]) => isSameName(name, header))?.[1];
   return STANDARD_HEADERS.get(field ?? '') ?? header;
 }
 
-export function missingMappedColumn(headers: readonly string[], { columns = {} }: ReadOptions): string | undefined {
+export function missingMappedColumn(
+  headers: readonly string[],
+  { columns = {} }: ReadOptions,
+): string | undefined {
   return Object.keys(columns).find((name) => !headers.some((header) => isSameName(name, header)));
 }
 

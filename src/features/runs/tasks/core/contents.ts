@@ -1,6 +1,6 @@
 /**
- * Finds the checkboxes that only repeat a heading with tasks of its own, such as the list of phases at the top of a roadmap. As a
- * task, such a checkbox would run beside its own parts.
+ * Finds the checkboxes that only repeat a heading with tasks of its own, such as the list of phases
+ * at the top of a roadmap. As a task, such a checkbox would run beside its own parts.
  */
 import { groupBy } from '../../../../core/kernel/collections.ts';
 import type { Diagnostics } from './draft.ts';
@@ -26,7 +26,9 @@ export function withoutContents(
   const byName = groupBy(tasksBelow.keys(), ({ title }) => toName(parseMarkers(title).title));
   const byPhase = groupBy(tasksBelow.keys(), ({ title }) => phaseLabel(parseMarkers(title).title));
   const parents = new Set(placed.map(({ draft }) => draft.parent));
-  const boxes = placed.filter(({ draft, isHeading }) => !isHeading && draft.parent === null && !parents.has(draft));
+  const boxes = placed.filter(
+    ({ draft, isHeading }) => !isHeading && draft.parent === null && !parents.has(draft),
+  );
 
   const repeats = boxes.flatMap((task) => {
     const title = String(task.draft.fields.title);
@@ -36,11 +38,18 @@ export function withoutContents(
     const exact = byName.get(names[0]!) ?? [];
     const heading = [...names.map((name) => byName.get(name)), samePhase].flat().find((other) => {
       if (other === undefined) return false;
-      if (task.headings.includes(other)) return other === ownPhase && exact.includes(other) && tasksBelow.get(other)!.length > 1;
+      if (task.headings.includes(other)) {
+        return other === ownPhase && exact.includes(other) && tasksBelow.get(other)!.length > 1;
+      }
       // "Tests" in one phase is not the section "Tests" of another.
-      return ownPhase === undefined || String(phases.get(other.line)) === String(phases.get(ownPhase.line));
+      return (
+        ownPhase === undefined ||
+        String(phases.get(other.line)) === String(phases.get(ownPhase.line))
+      );
     });
-    return heading === undefined || names[0] === '' ? [] : { task, heading, isExact: exact.includes(heading) };
+    return heading === undefined || names[0] === ''
+      ? []
+      : { task, heading, isExact: exact.includes(heading) };
   });
 
   const lists = groupBy(boxes, ({ headings }) => headings.at(-1));
@@ -48,9 +57,12 @@ export function withoutContents(
   const repeatsByHeading = groupBy(repeats, ({ heading }) => heading);
   const left = new Set<Placed>();
   for (const { task, heading, isExact } of repeats) {
-    // `Docs: fix the typo` beside a section "Docs" is a task of its own, unless its whole list names one section after another.
+    // `Docs: fix the typo` beside a section "Docs" is a task of its own, unless its whole list
+    // names one section after another.
     const listed = repeatsByList.get(task.headings.at(-1))!.length;
-    const mayDescribe = phaseIn(heading.title) !== null || (listed > 1 && listed === lists.get(task.headings.at(-1))!.length);
+    const mayDescribe =
+      phaseIn(heading.title) !== null ||
+      (listed > 1 && listed === lists.get(task.headings.at(-1))!.length);
     const isContents = isExact || (mayDescribe && repeatsByHeading.get(heading)!.length === 1);
     if (task.draft.state !== 'open' || !isContents) continue;
 
@@ -59,13 +71,20 @@ export function withoutContents(
       diagnostics.note(task.draft.line, `${what}; left out`);
       left.add(task);
     } else if (task.draft.fields.needs === undefined) {
-      diagnostics.taskProblem(task.draft, what, 'remove the checkbox, reword it, or make it wait for those tasks with `after:`');
+      diagnostics.taskProblem(
+        task.draft,
+        what,
+        'remove the checkbox, reword it, or make it wait for those tasks with `after:`',
+      );
     }
   }
   return placed.filter((task) => !left.has(task));
 }
 
-/** Returns the name of the whole title, and then those of its parts before each separator, longest first. */
+/**
+ * Returns the name of the whole title, and then those of its parts before each separator, longest
+ * first.
+ */
 function leadingNames(title: string): string[] {
   const ends = [...title.slice(0, TITLE_CHARS_MAX).matchAll(SEPARATOR)].map(({ index }) => index);
   return [title, ...ends.toReversed().map((end) => title.slice(0, end))].map(toName);

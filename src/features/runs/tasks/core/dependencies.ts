@@ -1,6 +1,6 @@
 /**
- * Resolves the dependencies of the open (unfinished) tasks in a task list. A "draft" is a task as it was read from the list. Its
- * dependencies have four sources:
+ * Resolves the dependencies of the open (unfinished) tasks in a task list. A "draft" is a task as
+ * it was read from the list. Its dependencies have four sources:
  *
  * - Its `needs` attribute.
  * - Links in prose or in an issue tracker (`dependsOn`, `blocks`).
@@ -18,8 +18,8 @@ const SUGGESTIONS_MAX = 20; // each one compares a name with many ids
 const NAMED_MAX = 20; // tasks in one note
 
 /**
- * Returns the drafts that become tasks, in order, each with the ids that it depends on. `outside` has the ids of the run's other
- * tasks.
+ * Returns the drafts that become tasks, in order, each with the ids that it depends on. `outside`
+ * has the ids of the run's other tasks.
  */
 export function resolveNeeds(
   drafts: readonly Draft[],
@@ -29,33 +29,44 @@ export function resolveNeeds(
   onDoneNeeds: (draft: Draft, done: readonly Draft[]) => void,
 ): Map<Draft, string[]> {
   const open = drafts.filter((draft) => draft.state === 'open');
-  const { stated, external, waiting } = resolveStatedNeeds(drafts, ids, new Set(outside), diagnostics);
+  const { stated, external, waiting } = resolveStatedNeeds(
+    drafts,
+    ids,
+    new Set(outside),
+    diagnostics,
+  );
   const children = new Map<Draft, Draft[]>();
   for (const draft of drafts) if (draft.parent !== null) append(children, draft.parent, draft);
   // A group is a parent without work of its own. It does not become a task.
   const isGroup = (draft: Draft): boolean => children.has(draft) && !draft.hasOwnWork;
-  // Returns the tasks that a dependency on `draft` stands for: none if it is finished, and its sub-tasks if it is a group.
+  // Returns the tasks that a dependency on `draft` stands for: none if it is finished, and its
+  // sub-tasks if it is a group.
   const expandToTasks = (draft: Draft): Draft[] => {
     if (draft.state === 'done' || draft.state === 'cancelled') return [];
     return isGroup(draft) ? requiredSubtasks(draft).flatMap(expandToTasks) : [draft];
   };
   // Returns a draft's sub-tasks, except the optional ones (`given: false`).
-  const requiredSubtasks = (draft: Draft): Draft[] => (children.get(draft) ?? []).filter((child) => child.fields.given !== false);
+  const requiredSubtasks = (draft: Draft): Draft[] =>
+    (children.get(draft) ?? []).filter((child) => child.fields.given !== false);
 
   const needs = new Map<Draft, Draft[]>();
   let fulfilled = 0;
   for (const draft of open) {
-    fulfilled += (stated.get(draft) ?? []).filter((one) => one.state === 'done' || one.state === 'cancelled').length;
+    fulfilled += (stated.get(draft) ?? []).filter(
+      (one) => one.state === 'done' || one.state === 'cancelled',
+    ).length;
     if (isGroup(draft)) {
       diagnostics.note(draft.line, 'has sub-tasks, which run in its place');
       continue;
     }
 
-    // A sub-task inherits the dependencies of its ancestors. Links between a parent and its own sub-tasks are redundant and are
-    // ignored.
+    // A sub-task inherits the dependencies of its ancestors. Links between a parent and its own
+    // sub-tasks are redundant and are ignored.
     const line = lineage(draft);
     const targets = line.flatMap((ancestor) =>
-      (stated.get(ancestor) ?? []).filter((one) => one === ancestor || !(line.includes(one) || lineage(one).includes(ancestor))),
+      (stated.get(ancestor) ?? []).filter(
+        (one) => one === ancestor || !(line.includes(one) || lineage(one).includes(ancestor)),
+      ),
     );
     needs.set(draft, [...targets, ...requiredSubtasks(draft)].flatMap(expandToTasks));
     onDoneNeeds(
@@ -65,13 +76,25 @@ export function resolveNeeds(
     const reason = line.map((ancestor) => waiting.get(ancestor)).find((one) => one !== undefined);
     if (reason !== undefined) waiting.set(draft, reason);
   }
-  if (fulfilled > 0) diagnostics.note(0, `${fulfilled} ${fulfilled === 1 ? 'dependency is' : 'dependencies are'} already done`);
+  if (fulfilled > 0) {
+    diagnostics.note(
+      0,
+      `${fulfilled} ${fulfilled === 1 ? 'dependency is' : 'dependencies are'} already done`,
+    );
+  }
 
   // Add the dependencies that follow from the order of the list, unless that creates a cycle.
-  const withOrder = new Map([...needs].map(([draft, own]) => [draft, [...own, ...draft.after.slice(0, NEEDS_MAX + 1)]]));
+  const withOrder = new Map(
+    [...needs].map(([draft, own]) => [draft, [...own, ...draft.after.slice(0, NEEDS_MAX + 1)]]),
+  );
   const hasOrder = open.some((draft) => draft.after.length > 0);
   const contradicts = hasOrder && findCycles(withOrder, ids).length > 0;
-  if (contradicts) diagnostics.note(0, 'the stated dependencies contradict the order of the list, so only they are followed');
+  if (contradicts) {
+    diagnostics.note(
+      0,
+      'the stated dependencies contradict the order of the list, so only they are followed',
+    );
+  }
   const graph = contradicts ? needs : withOrder;
   if (!diagnostics.isPerTask) leaveOutObstructed(graph, ids, diagnostics);
   leaveOutWaiting(graph, waiting, ids, diagnostics);
@@ -80,7 +103,10 @@ export function resolveNeeds(
     const { path, members } = cycle;
     const lines = [...new Set(members.map(({ line }) => line))].toSorted((a, b) => a - b);
     const shown = path.length > 12 ? [...path.slice(0, 6), '...', ...path.slice(-5)] : path;
-    const where = diagnostics.sources.length > 0 ? diagnostics.formatPlaces(lines) : `lines ${lines.slice(0, 12).join(', ')}`;
+    const where =
+      diagnostics.sources.length > 0
+        ? diagnostics.formatPlaces(lines)
+        : `lines ${lines.slice(0, 12).join(', ')}`;
     const what = `tasks have a circular dependency: ${shown.join(' -> ')} (${where})`;
     for (const draft of diagnostics.isPerTask ? members : [cycle.first]) {
       diagnostics.taskProblem(draft, what, 'remove one of these `needs`');
@@ -89,7 +115,12 @@ export function resolveNeeds(
 
   const resolved = new Map<Draft, string[]>();
   for (const [draft, own] of graph) {
-    const names = [...new Set([...own.map((one) => ids.get(one)!), ...lineage(draft).flatMap((one) => external.get(one) ?? [])])];
+    const names = [
+      ...new Set([
+        ...own.map((one) => ids.get(one)!),
+        ...lineage(draft).flatMap((one) => external.get(one) ?? []),
+      ]),
+    ];
     if (names.length > NEEDS_MAX) {
       diagnostics.taskProblem(
         draft,
@@ -120,13 +151,16 @@ interface StatedNeeds {
   readonly stated: Map<Draft, Draft[]>;
   /** Dependencies on the run's other tasks, which are not in this list. */
   readonly external: Map<Draft, string[]>;
-  /** The drafts that wait for an unfinished task which this run will not do, each with that task's name. */
+  /**
+   * The drafts that wait for an unfinished task which this run will not do, each with that task's
+   * name.
+   */
   readonly waiting: Map<Draft, string>;
 }
 
 /**
- * Looks up the dependencies that the drafts state explicitly. An unknown name in `needs` rejects the list. An unknown name in
- * prose or in a tracker's link gets at most a note.
+ * Looks up the dependencies that the drafts state explicitly. An unknown name in `needs` rejects
+ * the list. An unknown name in prose or in a tracker's link gets at most a note.
  */
 function resolveStatedNeeds(
   drafts: readonly Draft[],
@@ -138,15 +172,18 @@ function resolveStatedNeeds(
   const result: StatedNeeds = { stated: new Map(), external: new Map(), waiting: new Map() };
   let suggestions = 0;
 
-  // Handles a link to a task that is not in the list. `state` is that task's state, if the source gives it. `tentative` means
-  // that the words may not refer to a task at all.
+  // Handles a link to a task that is not in the list. `state` is that task's state, if the source
+  // gives it. `tentative` means that the words may not refer to a task at all.
   const handleMissingReference = (draft: Draft, { name, state, tentative }: Reference): void => {
     if (state === 'open' || state === 'postponed') {
       result.waiting.set(draft, name);
     } else if (state === undefined && tentative !== true) {
       const what = `depends on \`${clip(name)}\`, which matches no single task in this list`;
-      if (out.isPerTask) out.taskProblem(draft, what, 'name a task of the list, or remove or reword the dependency');
-      else out.note(draft.line, `${what}; it runs without waiting`);
+      if (out.isPerTask) {
+        out.taskProblem(draft, what, 'name a task of the list, or remove or reword the dependency');
+      } else {
+        out.note(draft.line, `${what}; it runs without waiting`);
+      }
     }
   };
 
@@ -157,26 +194,42 @@ function resolveStatedNeeds(
     }
 
     if (draft.state !== 'open') continue;
-    for (const name of out.collect(draft.problems, () => readListField(draft.fields.needs, 'needs', draft.line, out))) {
+    for (const name of out.collect(draft.problems, () =>
+      readListField(draft.fields.needs, 'needs', draft.line, out),
+    )) {
       const need = findDraft(name);
-      // If a draft's own name is also the id of one of the run's other tasks, `needs` means that other task.
+      // If a draft's own name is also the id of one of the run's other tasks, `needs` means that
+      // other task.
       if (need !== undefined && !(need === draft && outside.has(name))) {
         append(result.stated, draft, need);
       } else if (outside.has(name)) {
         append(result.external, draft, name);
       } else {
-        const close = suggestions++ < SUGGESTIONS_MAX ? closest(name, [...ids.values(), ...outside].slice(0, 1_000)) : null;
+        const close =
+          suggestions++ < SUGGESTIONS_MAX
+            ? closest(name, [...ids.values(), ...outside].slice(0, 1_000))
+            : null;
         const todo =
-          close === null ? 'give the id of a task in this file, or remove it from `needs`' : `did you mean \`${close}\`?`;
-        out.taskProblem(draft, `\`${ids.get(draft)}\` needs \`${clip(name)}\`, which is not a task`, todo);
+          close === null
+            ? 'give the id of a task in this file, or remove it from `needs`'
+            : `did you mean \`${close}\`?`;
+        out.taskProblem(
+          draft,
+          `\`${ids.get(draft)}\` needs \`${clip(name)}\`, which is not a task`,
+          todo,
+        );
       }
     }
 
     for (const reference of draft.dependsOn) {
       const need = findDraft(reference.name);
-      if (need === undefined && outside.has(reference.name)) append(result.external, draft, reference.name);
-      else if (need === undefined) handleMissingReference(draft, reference);
-      else if (need !== draft) append(result.stated, draft, need);
+      if (need === undefined && outside.has(reference.name)) {
+        append(result.external, draft, reference.name);
+      } else if (need === undefined) {
+        handleMissingReference(draft, reference);
+      } else if (need !== draft) {
+        append(result.stated, draft, need);
+      }
     }
   }
 
@@ -184,8 +237,14 @@ function resolveStatedNeeds(
   return result;
 }
 
-/** Returns a function that looks up a task by id, then by alias, then by title. An ambiguous name finds nothing. */
-function createDraftLookup(drafts: readonly Draft[], ids: ReadonlyMap<Draft, string>): (name: string) => Draft | undefined {
+/**
+ * Returns a function that looks up a task by id, then by alias, then by title. An ambiguous name
+ * finds nothing.
+ */
+function createDraftLookup(
+  drafts: readonly Draft[],
+  ids: ReadonlyMap<Draft, string>,
+): (name: string) => Draft | undefined {
   // Maps lower-case names to drafts, or to null if several drafts share the name.
   const index = (getNames: (draft: Draft) => readonly unknown[]): Map<string, Draft | null> => {
     const found = new Map<string, Draft | null>();
@@ -204,13 +263,20 @@ function createDraftLookup(drafts: readonly Draft[], ids: ReadonlyMap<Draft, str
     const key = name.toLowerCase().replace(/^#/, '');
     const found = byId.get(key);
     if (found) return found;
-    others ??= [index((draft) => [draft.fields.id, ...draft.aliases]), index((draft) => [draft.fields.title, titleSlug(draft)])];
+    others ??= [
+      index((draft) => [draft.fields.id, ...draft.aliases]),
+      index((draft) => [draft.fields.title, titleSlug(draft)]),
+    ];
     return others.find((names) => names.has(key))?.get(key) ?? undefined;
   };
 }
 
 /** Removes the tasks that have an obstacle, or whose parent has one, and names them. */
-function leaveOutObstructed(graph: Map<Draft, Draft[]>, ids: ReadonlyMap<Draft, string>, diagnostics: Diagnostics): void {
+function leaveOutObstructed(
+  graph: Map<Draft, Draft[]>,
+  ids: ReadonlyMap<Draft, string>,
+  diagnostics: Diagnostics,
+): void {
   const findObstacle = (draft: Draft): Draft['obstacle'] =>
     lineage(draft).find(({ obstacle }) => obstacle !== undefined)?.obstacle;
   for (const [what, drafts] of groupBy(graph.keys(), (draft) => findObstacle(draft)?.what)) {
@@ -225,7 +291,9 @@ function leaveOutObstructed(graph: Map<Draft, Draft[]>, ids: ReadonlyMap<Draft, 
   }
 }
 
-/** Removes the tasks that depend, directly or indirectly, on something that this run will not do. */
+/**
+ * Removes the tasks that depend, directly or indirectly, on something that this run will not do.
+ */
 function leaveOutWaiting(
   graph: Map<Draft, Draft[]>,
   waiting: ReadonlyMap<Draft, string>,
@@ -238,11 +306,16 @@ function leaveOutWaiting(
   const removed = [...dependents.keys()].filter((need) => !graph.has(need));
   const leaveOut = (draft: Draft, name: string): void => {
     if (!graph.delete(draft)) return;
-    diagnostics.note(draft.line, `waits for \`${clip(name)}\`, which is not done and not part of this run; left out`);
+    diagnostics.note(
+      draft.line,
+      `waits for \`${clip(name)}\`, which is not done and not part of this run; left out`,
+    );
     removed.push(draft);
   };
   for (const [draft, name] of waiting) leaveOut(draft, name);
-  for (const need of removed) for (const draft of dependents.get(need) ?? []) leaveOut(draft, ids.get(need)!);
+  for (const need of removed) {
+    for (const draft of dependents.get(need) ?? []) leaveOut(draft, ids.get(need)!);
+  }
 }
 
 function findCycles(
@@ -253,9 +326,17 @@ function findCycles(
   const neededIds = (draft: Draft): string[] => [
     ...new Set(graph.get(draft)!.flatMap((one) => (graph.has(one) ? ids.get(one)! : []))),
   ];
-  const dag = buildDependencyDag(drafts.map((draft) => ({ id: ids.get(draft)!, needs: neededIds(draft) })));
+  const dag = buildDependencyDag(
+    drafts.map((draft) => ({ id: ids.get(draft)!, needs: neededIds(draft) })),
+  );
   return (dag.ok ? [] : dag.problems).flatMap((problem) => {
     if (problem.kind !== 'cycle') return [];
-    return [{ first: drafts[problem.at]!, path: problem.path, members: problem.positions.map((i) => drafts[i]!) }];
+    return [
+      {
+        first: drafts[problem.at]!,
+        path: problem.path,
+        members: problem.positions.map((i) => drafts[i]!),
+      },
+    ];
   });
 }

@@ -1,13 +1,33 @@
 /**
- * Reads task lists in YAML, JSON and JSON Lines. It finds the list of tasks in the document and the line of each entry, and
- * passes the entries to `RecordReader`. That turns them into drafts: tasks whose ids and dependencies are not yet resolved.
+ * Reads task lists in YAML, JSON and JSON Lines. It finds the list of tasks in the document and the
+ * line of each entry, and passes the entries to `RecordReader`. That turns them into drafts: tasks
+ * whose ids and dependencies are not yet resolved.
  *
- * The formats of three outside tools are supported too: Ralph (a loop that runs a coding agent on user stories), Task Master and
- * Beads (task trackers). In `Diagnostics`, a problem rejects the list and a note only informs the user.
+ * The formats of three outside tools are supported too: Ralph (a loop that runs a coding agent on
+ * user stories), Task Master and Beads (task trackers). In `Diagnostics`, a problem rejects the
+ * list and a note only informs the user.
  */
-import { type Document, isMap, isScalar, isSeq, LineCounter, parseDocument, type ParsedNode, visit, type YAMLMap } from 'yaml';
+import {
+  type Document,
+  isMap,
+  isScalar,
+  isSeq,
+  LineCounter,
+  parseDocument,
+  type ParsedNode,
+  visit,
+  type YAMLMap,
+} from 'yaml';
 import { isRecord } from '../../../../core/kernel/copy.ts';
-import { ATTRIBUTES, clip, type Diagnostics, type Draft, type ReadOptions, RECORDS_MAX, type TaskProblem } from './draft.ts';
+import {
+  ATTRIBUTES,
+  clip,
+  type Diagnostics,
+  type Draft,
+  type ReadOptions,
+  RECORDS_MAX,
+  type TaskProblem,
+} from './draft.ts';
 import { entryLines, jsonError, jsonSizeProblem, lineAt } from './json-text.ts';
 import { readPhases } from './phase-records.ts';
 import { orderInSequence } from './phases.ts';
@@ -22,7 +42,10 @@ const RALPH_KEY = 'userStories';
 const TASK_KEYS = ['tasks', 'issues', 'items', RALPH_KEY, 'user_stories', 'stories'];
 const PHASES_KEY = 'phases';
 const LIST_KEYS = [...TASK_KEYS, PHASES_KEY];
-/** Keys that show that an object with a title is a whole plan, in a layout that is not read, and not a single issue. */
+/**
+ * Keys that show that an object with a title is a whole plan, in a layout that is not read, and not
+ * a single issue.
+ */
 const PLAN_KEYS = ['epics', 'features', 'milestones', 'sprints', 'requirements', 'todos'];
 
 interface Yaml {
@@ -50,7 +73,9 @@ export function readYaml(text: string, options: ReadOptions, diagnostics: Diagno
     );
     list = key === null ? null : top.get(key, true);
   }
-  if (!isSeq<ParsedNode>(list)) return reportNoList('write `- title: fix the parser`, one entry per task', diagnostics);
+  if (!isSeq<ParsedNode>(list)) {
+    return reportNoList('write `- title: fix the parser`, one entry per task', diagnostics);
+  }
 
   // Records the line of each sub-task, at any depth, for the reader's messages.
   const recordSubtaskLines = (node: unknown, value: unknown): void => {
@@ -89,10 +114,19 @@ export function readYaml(text: string, options: ReadOptions, diagnostics: Diagno
   return reader.finish();
 }
 
-/** Parses front matter into a record, or returns null. `offset` is the number of lines before the text. */
-export function readYamlRecord(text: string, offset: number, diagnostics: Diagnostics): Record<string, unknown> | null {
+/**
+ * Parses front matter into a record, or returns null. `offset` is the number of lines before the
+ * text.
+ */
+export function readYamlRecord(
+  text: string,
+  offset: number,
+  diagnostics: Diagnostics,
+): Record<string, unknown> | null {
   const yaml = parseYaml(text, offset, diagnostics);
-  const value = yaml?.document.contents ? nodeToValue(yaml.document.contents, yaml, diagnostics)?.value : null;
+  const value = yaml?.document.contents
+    ? nodeToValue(yaml.document.contents, yaml, diagnostics)?.value
+    : null;
   return isRecord(value) ? value : null;
 }
 
@@ -104,22 +138,39 @@ function parseYaml(text: string, offset: number, diagnostics: Diagnostics): Yaml
   const excess = yamlSizeProblem(text);
   if (excess !== null) return reject(excess);
   const counter = new LineCounter();
-  const document = parseDocument(text, { lineCounter: counter, prettyErrors: false, logLevel: 'error', uniqueKeys: false });
+  const document = parseDocument(text, {
+    lineCounter: counter,
+    prettyErrors: false,
+    logLevel: 'error',
+    uniqueKeys: false,
+  });
   const [error] = document.errors;
-  if (error !== undefined) return reject(yamlError(text, error, counter.linePos(error.pos[0]).line));
+  if (error !== undefined) {
+    return reject(yamlError(text, error, counter.linePos(error.pos[0]).line));
+  }
   // Warn about an unquoted value such as `fix #12`, of which YAML reads `#12` as a comment.
   visit(document, {
     Scalar(_key, { type, range }) {
-      const comment = type === 'PLAIN' && range ? /^[ \t]+(#[^\s#].*)/.exec(text.slice(range[1], range[1] + 200)) : null;
+      const comment =
+        type === 'PLAIN' && range
+          ? /^[ \t]+(#[^\s#].*)/.exec(text.slice(range[1], range[1] + 200))
+          : null;
       if (comment === null) return;
       const note = `YAML reads \`${clip(comment[1]!)}\` as a comment; put the value in quotes to keep it`;
       diagnostics.note(offset + counter.linePos(range![1]).line, note);
     },
   });
-  return { document, lineOf: (node) => offset + (node?.range ? counter.linePos(node.range[0]).line : 1) };
+  return {
+    document,
+    lineOf: (node) => offset + (node?.range ? counter.linePos(node.range[0]).line : 1),
+  };
 }
 
-function nodeToValue(node: ParsedNode, yaml: Yaml, diagnostics: Diagnostics): { value: unknown } | null {
+function nodeToValue(
+  node: ParsedNode,
+  yaml: Yaml,
+  diagnostics: Diagnostics,
+): { value: unknown } | null {
   if (isMap<ParsedNode, ParsedNode>(node)) keyLines(node, yaml, diagnostics);
   try {
     return { value: node.toJS(yaml.document, { maxAliasCount: ALIASES_MAX }) as unknown };
@@ -135,7 +186,10 @@ function nodeToValue(node: ParsedNode, yaml: Yaml, diagnostics: Diagnostics): { 
   }
 }
 
-/** Returns the line of each key, and reports duplicates. The parser's own duplicate detection takes quadratic time. */
+/**
+ * Returns the line of each key, and reports duplicates. The parser's own duplicate detection takes
+ * quadratic time.
+ */
 function keyLines(
   map: YAMLMap<ParsedNode, ParsedNode | null>,
   { lineOf: getLine }: Yaml,
@@ -144,7 +198,9 @@ function keyLines(
   const seen = new Map<string, number>();
   for (const { key } of map.items) {
     const name = isScalar(key) ? String(key.value) : '?';
-    if (seen.has(name)) diagnostics.problem(getLine(key), `\`${clip(name)}\` is given twice`, 'keep one of them');
+    if (seen.has(name)) {
+      diagnostics.problem(getLine(key), `\`${clip(name)}\` is given twice`, 'keep one of them');
+    }
     seen.set(name, getLine(key));
   }
   return seen;
@@ -156,7 +212,8 @@ export function readJson(text: string, options: ReadOptions, diagnostics: Diagno
   if (parsed === null) return [];
 
   let list = parsed.value;
-  // For a Ralph file, the project's name and description, which are added to every task. Null for any other format.
+  // For a Ralph file, the project's name and description, which are added to every task. Null for
+  // any other format.
   let story: string | null = null;
   let key: string | null = null;
 
@@ -182,16 +239,23 @@ export function readJson(text: string, options: ReadOptions, diagnostics: Diagno
   if (isRecord(list)) {
     const top = list;
     const isRalph = Array.isArray(top[RALPH_KEY]);
-    const keys = Object.keys(top).filter((name) => !isRalph || (name !== 'project' && name !== 'description'));
+    const keys = Object.keys(top).filter(
+      (name) => !isRalph || (name !== 'project' && name !== 'description'),
+    );
     const getLine = (name: string): number => lineAt(text, text.lastIndexOf(JSON.stringify(name)));
     key = listKey(keys, (name) => Array.isArray(top[name]), getLine, diagnostics);
     list = key === null ? null : top[key];
-    if (key === RALPH_KEY) story = [top['project'], top['description']].filter((part) => typeof part === 'string').join(': ');
+    if (key === RALPH_KEY) {
+      story = [top['project'], top['description']]
+        .filter((part) => typeof part === 'string')
+        .join(': ');
+    }
   }
   if (!Array.isArray(list)) return reportNoList('write [{"title": "fix the parser"}]', diagnostics);
 
   const entries = withinRecordLimit(list as unknown[], diagnostics);
-  const lines = entries.length === 0 ? new Map<unknown, number[]>() : entryLines(text, parsed.value);
+  const lines =
+    entries.length === 0 ? new Map<unknown, number[]>() : entryLines(text, parsed.value);
   if (key === PHASES_KEY) return readPhases(entries, TASK_KEYS, lines, options, diagnostics);
   const reader = new RecordReader(diagnostics, options, lines);
   const lineNumberAt = (i: number): number => lines.get(entries)?.[i] ?? 1;
@@ -201,8 +265,8 @@ export function readJson(text: string, options: ReadOptions, diagnostics: Diagno
 }
 
 /**
- * Reads Ralph's user stories. Ralph works on one story at a time, lowest `priority` first, so they run in that order unless the
- * file uses `needs`. `feature` is the project's name and description.
+ * Reads Ralph's user stories. Ralph works on one story at a time, lowest `priority` first, so they
+ * run in that order unless the file uses `needs`. `feature` is the project's name and description.
  */
 function readStories(
   stories: readonly unknown[],
@@ -215,7 +279,8 @@ function readStories(
     if (!isRecord(story)) return { story, line: getLine(i), rank: Number.MAX_VALUE };
     const { priority, ...rest } = story;
     const rank = Number(
-      /^P?(-?\d+(?:\.\d+)?)$/i.exec(JSON.stringify(priority ?? '').replaceAll('"', ''))?.[1] ?? Number.MAX_VALUE,
+      /^P?(-?\d+(?:\.\d+)?)$/i.exec(JSON.stringify(priority ?? '').replaceAll('"', ''))?.[1] ??
+        Number.MAX_VALUE,
     );
     return { story: rank === Number.MAX_VALUE ? story : rest, line: getLine(i), rank };
   });
@@ -233,7 +298,11 @@ function readStories(
   return drafts;
 }
 
-export function readJsonLines(text: string, options: ReadOptions, diagnostics: Diagnostics): Draft[] {
+export function readJsonLines(
+  text: string,
+  options: ReadOptions,
+  diagnostics: Diagnostics,
+): Draft[] {
   if (text.trimStart().startsWith('[')) return readJson(text, options, diagnostics);
   const reader = new RecordReader(diagnostics, options);
   const readLine = (source: string, line: number): Draft | null => {
@@ -246,7 +315,9 @@ export function readJsonLines(text: string, options: ReadOptions, diagnostics: D
     return null;
   };
   withinRecordLimit(text.split('\n'), diagnostics).forEach((source, i) => {
-    if (source.trim() !== '' && !reader.isFull) reader.addEntry(i + 1, () => readLine(source, i + 1));
+    if (source.trim() !== '' && !reader.isFull) {
+      reader.addEntry(i + 1, () => readLine(source, i + 1));
+    }
   });
   return reader.finish();
 }
@@ -254,7 +325,12 @@ export function readJsonLines(text: string, options: ReadOptions, diagnostics: D
 /** Detects JSON Lines: a complete object on the first line, followed by more lines. */
 function isJsonLines(text: string): boolean {
   const [first = '', ...rest] = text.trim().split('\n', 2);
-  return rest.length > 0 && first.startsWith('{') && first.trimEnd().endsWith('}') && !/^\{\s{0,20}"tasks"/.test(first);
+  return (
+    rest.length > 0 &&
+    first.startsWith('{') &&
+    first.trimEnd().endsWith('}') &&
+    !/^\{\s{0,20}"tasks"/.test(first)
+  );
 }
 
 function containsTaskList(value: unknown): boolean {
@@ -263,13 +339,14 @@ function containsTaskList(value: unknown): boolean {
 
 /**
  * Chooses the list to read from a Task Master file, which has several named lists ("tags"):
- * `{"master": {"tasks": [...]}, "feature-x": ...}`. Prefers the only non-empty list, then `master` or the only tag. Returns the
- * tag, or null.
+ * `{"master": {"tasks": [...]}, "feature-x": ...}`. Prefers the only non-empty list, then `master`
+ * or the only tag. Returns the tag, or null.
  */
 function taskMasterTag(top: Record<string, unknown>, diagnostics: Diagnostics): string | null {
   const tags = Object.keys(top).filter((key) => containsTaskList(top[key]));
   const filled = tags.filter((key) => ((top[key] as { tasks?: unknown[] }).tasks?.length ?? 0) > 0);
-  const tag = filled.length === 1 ? filled[0] : tags.find((key) => key === 'master' || tags.length === 1);
+  const tag =
+    filled.length === 1 ? filled[0] : tags.find((key) => key === 'master' || tags.length === 1);
   const others = clip(
     Object.keys(top)
       .filter((key) => key !== tag)
@@ -285,8 +362,8 @@ function taskMasterTag(top: Record<string, unknown>, diagnostics: Diagnostics): 
 }
 
 /**
- * Returns the top-level key that holds the task list. A task attribute such as `checks` at the top level would apply to no task,
- * so it is reported as a problem.
+ * Returns the top-level key that holds the task list. A task attribute such as `checks` at the top
+ * level would apply to no task, so it is reported as a problem.
  */
 function listKey(
   keys: readonly string[],
@@ -297,30 +374,46 @@ function listKey(
   if (diagnostics.problems.length > 0) return null;
   const found = LIST_KEYS.find((key) => keys.includes(key) && isList(key)) ?? null;
   const others = keys.filter((key) => key !== (found ?? 'tasks'));
-  const unknown = others.filter((key) => found === null || resembles(key.toLowerCase(), ATTRIBUTES));
+  const unknown = others.filter(
+    (key) => found === null || resembles(key.toLowerCase(), ATTRIBUTES),
+  );
   for (const key of unknown.slice(0, 20)) {
-    diagnostics.problem(getLine(key), `unknown key \`${clip(key)}\``, 'write a list of tasks, or a `tasks` key with such a list');
+    diagnostics.problem(
+      getLine(key),
+      `unknown key \`${clip(key)}\``,
+      'write a list of tasks, or a `tasks` key with such a list',
+    );
   }
   if (others.length > 0) diagnostics.note(0, `top-level keys not used: ${clip(others.join(', '))}`);
   return found;
 }
 
 function reportNoList(todo: string, diagnostics: Diagnostics): Draft[] {
-  if (diagnostics.problems.length === 0) diagnostics.problem(1, 'the file contains no list of tasks', todo);
+  if (diagnostics.problems.length === 0) {
+    diagnostics.problem(1, 'the file contains no list of tasks', todo);
+  }
   return [];
 }
 
 function withinRecordLimit<T>(entries: readonly T[], diagnostics: Diagnostics): readonly T[] {
   if (entries.length <= RECORDS_MAX) return entries;
-  diagnostics.problem(0, `the file has more than ${RECORDS_MAX} entries`, 'split it into several runs');
+  diagnostics.problem(
+    0,
+    `the file has more than ${RECORDS_MAX} entries`,
+    'split it into several runs',
+  );
   return [];
 }
 
 /**
- * Parses JSON, or reports the error and returns null. `line` is the line number if the text is one line of its file, and
- * otherwise 0.
+ * Parses JSON, or reports the error and returns null. `line` is the line number if the text is one
+ * line of its file, and otherwise 0.
  */
-function parseJson(text: string, line: number, diagnostics: Diagnostics): { value: unknown } | null {
+function parseJson(
+  text: string,
+  line: number,
+  diagnostics: Diagnostics,
+): { value: unknown } | null {
   let problem = jsonSizeProblem(text);
   try {
     if (problem === null) return { value: JSON.parse(text) as unknown };

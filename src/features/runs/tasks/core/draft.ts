@@ -1,12 +1,14 @@
 /**
- * The types and limits that all readers of task lists share. A reader produces drafts, which `finalize-drafts.ts` turns into tasks, and
- * diagnostics for the user.
+ * The types and limits that all readers of task lists share. A reader produces drafts, which
+ * `finalize-drafts.ts` turns into tasks, and diagnostics for the user.
  */
 import { truncate } from '../../../../core/kernel/truncate.ts';
 import type { TaskReading } from '../../contracts/task-readings.ts';
 
 export const TASKS_MAX = 10_000; // the limit of a RunSpec
-/** The most entries in a file. It includes finished tasks, which make up most of a tracker's export. */
+/**
+ * The most entries in a file. It includes finished tasks, which make up most of a tracker's export.
+ */
 export const RECORDS_MAX: number = 10 * TASKS_MAX;
 export const NEEDS_MAX = 256; // the limit of a TaskSpec
 export const NESTING_MAX = 100; // syntactic depth; parsers recurse, or take quadratic time
@@ -17,7 +19,8 @@ const NOTES_MAX = 40;
 const RANGES_MAX = 12;
 const FILES_SHOWN = 3;
 
-export const EXAMPLE = 'write lines such as `- [ ] fix the parser (claims: src/parser/**, checks: npm test)`';
+export const EXAMPLE =
+  'write lines such as `- [ ] fix the parser (claims: src/parser/**, checks: npm test)`';
 
 /** The keys that may appear in parentheses after a title. */
 export const ATTRIBUTES = [
@@ -41,11 +44,16 @@ export type Fields = Partial<Record<Key, unknown>>;
 export interface TaskOrigin {
   /** Whether the list gives the id. Otherwise it is derived from the title. */
   readonly hasOwnId: boolean;
-  /** The file within a folder, and the headings, parent tasks and label above the task, outermost first. */
+  /**
+   * The file within a folder, and the headings, parent tasks and label above the task, outermost
+   * first.
+   */
   readonly section: readonly string[];
   /** The task's own text, without the headings and prose above it. */
   readonly text: string;
-  /** The ids of the tasks that it needs and that the list marks as done. Absent if there are none. */
+  /**
+   * The ids of the tasks that it needs and that the list marks as done. Absent if there are none.
+   */
   readonly doneNeeds?: readonly string[];
 }
 
@@ -56,14 +64,15 @@ export interface ReadOptions {
   /** Maps a team's own status names to known ones, such as `Signoff` to `done`. */
   readonly statuses?: Readonly<Record<string, string>> | undefined;
   /**
-   * For a service, where no person sees a plan first. A problem in one task then concerns only that task, and an unknown
-   * dependency is a problem instead of a note.
+   * For a service, where no person sees a plan first. A problem in one task then concerns only that
+   * task, and an unknown dependency is a problem instead of a note.
    */
   readonly isPerTask?: boolean | undefined;
   /** The working directory of tasks that name none, relative to the top of the repository. */
   readonly directory?: string | undefined;
   /**
-   * If set, a derived id ends with a hash of the title, so that it does not change when other tasks are added, moved or removed.
+   * If set, a derived id ends with a hash of the title, so that it does not change when other tasks
+   * are added, moved or removed.
    */
   readonly hasStableIds?: boolean | undefined;
   /** Called with the id and the origin of each task of the file. */
@@ -71,12 +80,15 @@ export interface ReadOptions {
 }
 
 /**
- * The state of a listed task. A dependency on a done or cancelled task is fulfilled. A postponed task is left out of the run, and
- * so is every task that depends on it.
+ * The state of a listed task. A dependency on a done or cancelled task is fulfilled. A postponed
+ * task is left out of the run, and so is every task that depends on it.
  */
 export type State = 'open' | 'done' | 'cancelled' | 'postponed';
 
-/** A reference to a task from prose or from a tracker's link. Unlike with `needs`, the task may be missing from the list. */
+/**
+ * A reference to a task from prose or from a tracker's link. Unlike with `needs`, the task may be
+ * missing from the list.
+ */
 export interface Reference {
   readonly name: string;
   /** The referenced task's state, if the source gives it. */
@@ -92,7 +104,9 @@ export interface Draft {
   state: State;
   /** The text from which the id is derived, if not the title. */
   slugSource?: string;
-  /** Other names by which dependencies may refer to it, such as `2.1` or a tracker's internal id. */
+  /**
+   * Other names by which dependencies may refer to it, such as `2.1` or a tracker's internal id.
+   */
   readonly aliases: string[];
   /** Tasks that this one depends on, according to its prose or a tracker's links. */
   readonly dependsOn: Reference[];
@@ -101,13 +115,19 @@ export interface Draft {
   /** Dependencies that follow from its position in the list. */
   after: readonly Draft[];
   parent: Draft | null;
-  /** For a task with sub-tasks: true if it has work of its own and runs after them, and false if it only groups them. */
+  /**
+   * For a task with sub-tasks: true if it has work of its own and runs after them, and false if it
+   * only groups them.
+   */
   hasOwnWork: boolean;
-  /** The headings and introductory prose above the task in the list, which are added to the task's text. */
+  /**
+   * The headings and introductory prose above the task in the list, which are added to the task's
+   * text.
+   */
   context: string;
   /**
-   * If the title's paragraph continues in the task's text, the number of characters of that continuation. `context` is inserted
-   * after them.
+   * If the title's paragraph continues in the task's text, the number of characters of that
+   * continuation. `context` is inserted after them.
    */
   leadLength?: number;
   /** The whole file, if the task is part of a plan. */
@@ -141,15 +161,18 @@ export interface TaskProblem {
 }
 
 /**
- * A file in a folder of task files. The lines of all files are numbered in one sequence, and `offset` is the number of lines in
- * the files before this one.
+ * A file in a folder of task files. The lines of all files are numbered in one sequence, and
+ * `offset` is the number of lines in the files before this one.
  */
 export interface Source {
   readonly name: string;
   readonly offset: number;
 }
 
-/** Collects problems, which reject the task list, and notes, which report what was left out or was ambiguous. */
+/**
+ * Collects problems, which reject the task list, and notes, which report what was left out or was
+ * ambiguous.
+ */
 export class Diagnostics {
   readonly problems: TaskProblem[] = [];
   /** Maps the text of each note to the lines that it applies to. */
@@ -165,11 +188,19 @@ export class Diagnostics {
   }
 
   problem(line: number, what: string, todo: string): void {
-    if (this.#target.length >= PROBLEMS_MAX || this.#target.some((one) => one.line === line && one.what === what)) return;
+    if (
+      this.#target.length >= PROBLEMS_MAX ||
+      this.#target.some((one) => one.line === line && one.what === what)
+    ) {
+      return;
+    }
     this.#target.push({ line, what, todo });
   }
 
-  /** Runs `read` for one task. With `isPerTask`, its problems are added to `problems` and do not reject the list. */
+  /**
+   * Runs `read` for one task. With `isPerTask`, its problems are added to `problems` and do not
+   * reject the list.
+   */
   collect<T>(problems: TaskProblem[], read: () => T): T {
     const outer = this.#target;
     if (this.isPerTask) this.#target = problems;
@@ -216,22 +247,31 @@ export class Diagnostics {
   /** Formats lines as `lines 3-5, 9`, or as file names when a folder is read. */
   formatPlaces(lines: readonly number[], unit = 'line'): string {
     if (this.sources.length === 0) return formatRanges(lines, unit);
-    const shown = new Set(lines.slice(0, FILES_SHOWN).map((line) => clip(this.locate(line).file ?? '')));
+    const shown = new Set(
+      lines.slice(0, FILES_SHOWN).map((line) => clip(this.locate(line).file ?? '')),
+    );
     return `${[...shown].join(', ')}${lines.length > FILES_SHOWN ? ` and ${lines.length - FILES_SHOWN} more` : ''}`;
   }
 
-  /** Formats the notes. `unit` is what a position is called: `line` for a file, and `message` for tasks from the command line. */
+  /**
+   * Formats the notes. `unit` is what a position is called: `line` for a file, and `message` for
+   * tasks from the command line.
+   */
   notes(unit: 'line' | 'message' = 'line'): string[] {
     const all = [...this.#notes];
     const max = this.isPerTask ? Infinity : NOTES_MAX;
     const shown = all
       .slice(0, max)
-      .map(([text, lines]) => (lines.length === 0 ? text : `${this.formatPlaces(lines, unit)}: ${text}`));
+      .map(([text, lines]) =>
+        lines.length === 0 ? text : `${this.formatPlaces(lines, unit)}: ${text}`,
+      );
     const rest = all.slice(max);
     const restLines = rest.flatMap(([, lines]) => lines);
     const general = rest.filter(([, lines]) => lines.length === 0).map(([text]) => text);
     const more =
-      restLines.length === 0 ? [] : [`${this.formatPlaces(restLines, unit)}: ${rest.length - general.length} more notes`];
+      restLines.length === 0
+        ? []
+        : [`${this.formatPlaces(restLines, unit)}: ${rest.length - general.length} more notes`];
     return [...shown, ...more, ...general];
   }
 }
@@ -245,18 +285,21 @@ function formatRanges(lines: readonly number[], unit: string): string {
     if (last?.[1] === line - 1) last[1] = line;
     else spans.push([line, line]);
   }
-  const shown = spans.slice(0, RANGES_MAX).map(([from, to]) => (from === to ? String(from) : `${from}-${to}`));
+  const shown = spans
+    .slice(0, RANGES_MAX)
+    .map(([from, to]) => (from === to ? String(from) : `${from}-${to}`));
   const more = spans.length > RANGES_MAX ? ` and ${spans.length - RANGES_MAX} more` : '';
   return `${unit}${sorted.length > 1 ? 's' : ''} ${shown.join(', ')}${more}`;
 }
 
-// Control and bidirectional override characters. They are removed because task text reaches terminals, commit messages and
-// arguments.
+// Control and bidirectional override characters. They are removed because task text reaches
+// terminals, commit messages and arguments.
 // oxlint-disable-next-line no-control-regex -- these are what is removed
 const CONTROLS = /[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u202a-\u202e\u2066-\u2069]/g;
 
-// oxlint-disable-next-line no-control-regex -- escape sequences start with a control character
-const ESCAPES = /\u001b(?:\[[0-9;:?]{0,64}[@-~]|\][^\u0007\u001b\n]{0,2048}(?:\u0007|\u001b\\)|\([0B])/g;
+const ESCAPES =
+  // oxlint-disable-next-line no-control-regex -- escape sequences start with a control character
+  /\u001b(?:\[[0-9;:?]{0,64}[@-~]|\][^\u0007\u001b\n]{0,2048}(?:\u0007|\u001b\\)|\([0B])/g;
 
 /** Removes the colour codes, links and cursor movements of terminal output. */
 export function withoutEscapes(text: string): string {

@@ -5,7 +5,9 @@ import { TEXT_MAX } from './draft.ts';
 /** Starts the paragraph.  */
 export const EARLIER_FAILURE = 'An earlier attempt was rejected:';
 
-/** Returns the task as its agent reads it. The paragraph is left out if the text has no room for it. */
+/**
+ * Returns the task as its agent reads it. The paragraph is left out if the text has no room for it.
+ */
 export function withEarlierFailure({ earlierFailure, ...task }: work.TaskSpec): work.TaskSpec {
   if (earlierFailure === undefined) return task;
   const text = `${task.text}\n\n${EARLIER_FAILURE} ${earlierFailure}`.trim();

@@ -1,6 +1,6 @@
 /**
- * Turns the drafts of one task list (tasks as they were read) into final tasks: it applies inheritance from parents, assigns ids,
- * resolves dependencies and validates the fields.
+ * Turns the drafts of one task list (tasks as they were read) into final tasks: it applies
+ * inheritance from parents, assigns ids, resolves dependencies and validates the fields.
  */
 import type { work } from '../../contracts/index.ts';
 import { sha256Hex } from '../../../../core/kernel/index.ts';
@@ -15,8 +15,9 @@ import { buildTaskSpec } from './task-spec.ts';
 const INHERITED = ['claims', 'agent', 'allow', 'capabilities', 'directory'] as const;
 
 /**
- * Returns the specs of the open tasks. They may depend on the run's other tasks, whose ids are in `outside`, and must not reuse
- * an id in `reserved`. `directory` is the working directory of tasks that name none.
+ * Returns the specs of the open tasks. They may depend on the run's other tasks, whose ids are in
+ * `outside`, and must not reuse an id in `reserved`. `directory` is the working directory of tasks
+ * that name none.
  */
 export function finalizeDrafts(
   drafts: readonly Draft[],
@@ -28,21 +29,40 @@ export function finalizeDrafts(
 ): work.TaskSpec[] {
   const open = drafts.filter((draft) => draft.state === 'open');
   if (open.length > TASKS_MAX) {
-    diagnostics.problem(open[TASKS_MAX]!.line, `more than ${TASKS_MAX} tasks`, 'split the file into several runs');
+    diagnostics.problem(
+      open[TASKS_MAX]!.line,
+      `more than ${TASKS_MAX} tasks`,
+      'split the file into several runs',
+    );
     return [];
   }
 
-  if (drafts.length === 0 && diagnostics.problems.length === 0) diagnostics.problem(1, 'the file contains no task', EXAMPLE);
+  if (drafts.length === 0 && diagnostics.problems.length === 0) {
+    diagnostics.problem(1, 'the file contains no task', EXAMPLE);
+  }
   const done = drafts.filter((draft) => draft.state === 'done').length;
-  if (done > 0) diagnostics.note(0, done === drafts.length ? `all ${done} tasks are done` : `${done} done, left out`);
-  for (const { state, line } of drafts) if (state === 'cancelled') diagnostics.note(line, 'cancelled; left out');
+  if (done > 0) {
+    diagnostics.note(
+      0,
+      done === drafts.length ? `all ${done} tasks are done` : `${done} done, left out`,
+    );
+  }
+  for (const { state, line } of drafts) {
+    if (state === 'cancelled') diagnostics.note(line, 'cancelled; left out');
+  }
 
-  // Inherited claims (the paths that a task may change) stay relative to the directory of the task that declares them.
+  // Inherited claims (the paths that a task may change) stay relative to the directory of the task
+  // that declares them.
   const claimOwners = new Map(
-    open.map((draft) => [draft, lineage(draft).find(({ fields }) => fields.claims !== undefined) ?? draft]),
+    open.map((draft) => [
+      draft,
+      lineage(draft).find(({ fields }) => fields.claims !== undefined) ?? draft,
+    ]),
   );
   for (const draft of open) {
-    for (const above of lineage(draft).slice(1)) for (const key of INHERITED) draft.fields[key] ??= above.fields[key];
+    for (const above of lineage(draft).slice(1)) {
+      for (const key of INHERITED) draft.fields[key] ??= above.fields[key];
+    }
   }
 
   const taskDirectory = (draft: Draft): string =>
@@ -50,12 +70,21 @@ export function finalizeDrafts(
 
   const ids = assignIds(drafts, reserved, diagnostics);
   const doneNeeds = new Map<Draft, readonly Draft[]>();
-  const resolved = resolveNeeds(drafts, ids, outside, diagnostics, (draft, finished) => void doneNeeds.set(draft, finished));
+  const resolved = resolveNeeds(
+    drafts,
+    ids,
+    outside,
+    diagnostics,
+    (draft, finished) => void doneNeeds.set(draft, finished),
+  );
   const stable = hasStableIds ? stableIds(ids) : new Map<string, string>();
   const final = (id: string): string => stable.get(id) ?? id;
 
   return [...resolved].map(([draft, needs]) => {
-    const place = { directory: taskDirectory(draft), claimsFrom: taskDirectory(claimOwners.get(draft)!) };
+    const place = {
+      directory: taskDirectory(draft),
+      claimsFrom: taskDirectory(claimOwners.get(draft)!),
+    };
     const id = ids.get(draft)!;
     const finished = (doneNeeds.get(draft) ?? []).map((one) => final(ids.get(one)!));
     onOrigin?.(final(id), {
@@ -71,9 +100,9 @@ function isOwnId({ fields }: Draft, id: string): boolean {
 }
 
 /**
- * Maps each id that was derived from a title to a stable id, which depends only on the titles of the task and its ancestors. It
- * therefore stays the same when tasks with other titles are added, moved or removed. Stored tickets have these ids, so the formula
- * must not change.
+ * Maps each id that was derived from a title to a stable id, which depends only on the titles of
+ * the task and its ancestors. It therefore stays the same when tasks with other titles are added,
+ * moved or removed. Stored tickets have these ids, so the formula must not change.
  */
 function stableIds(ids: ReadonlyMap<Draft, string>): Map<string, string> {
   const repeats = new Map<string, number>();
@@ -84,7 +113,10 @@ function stableIds(ids: ReadonlyMap<Draft, string>): Map<string, string> {
       .map(([draft, id]) => {
         const titles = JSON.stringify(lineage(draft).map(({ fields }) => fields.title));
         repeats.set(titles, (repeats.get(titles) ?? 0) + 1);
-        return [id, `${titleSlug(draft) || 'task'}-${sha256Hex(`${titles} ${repeats.get(titles)}`).slice(0, 6)}`];
+        return [
+          id,
+          `${titleSlug(draft) || 'task'}-${sha256Hex(`${titles} ${repeats.get(titles)}`).slice(0, 6)}`,
+        ];
       }),
   );
 }

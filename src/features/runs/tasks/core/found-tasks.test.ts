@@ -1,6 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import { work } from '../../contracts/index.ts';
-import { admitFoundTasks, trimProbeResult, tasksForFailingChecks, TASKS_MAX } from './found-tasks.ts';
+import {
+  admitFoundTasks,
+  trimProbeResult,
+  tasksForFailingChecks,
+  TASKS_MAX,
+} from './found-tasks.ts';
 
 const task = (id: string, needs: string[] = []): work.TaskSpec => ({
   id,
@@ -31,9 +36,16 @@ describe("adding a probe's tasks to a run", () => {
   });
 
   it('rejects tasks that depend, directly or indirectly, on a missing task', () => {
-    const { tasks, refused } = admitFoundTasks([task('a', ['b']), task('b', ['ghost']), task('c')], 'types', new Set());
+    const { tasks, refused } = admitFoundTasks(
+      [task('a', ['b']), task('b', ['ghost']), task('c')],
+      'types',
+      new Set(),
+    );
     expect(tasks.map(({ id }) => id)).toEqual(['c']);
-    expect(refused).toEqual(['task a needs b, which does not exist', 'task b needs ghost, which does not exist']);
+    expect(refused).toEqual([
+      'task a needs b, which does not exist',
+      'task b needs ghost, which does not exist',
+    ]);
   });
 
   it('respects the task limits of the probe and the run, and counts the omitted tasks', () => {
@@ -48,16 +60,38 @@ describe("adding a probe's tasks to a run", () => {
 });
 
 it('the record of a probe keeps the findings that fit into it and counts the rest', () => {
-  const finding = { kind: 'slow', title: 'x'.repeat(1000), detail: '', path: null, line: null, show: 'npm test' };
+  const finding = {
+    kind: 'slow',
+    title: 'x'.repeat(1000),
+    detail: '',
+    path: null,
+    line: null,
+    show: 'npm test',
+  };
   const findings = Array.from({ length: 500 }, () => finding);
-  const kept = trimProbeResult({ findings, more: 7, tasks: [task('a')], measures: [], notes: [], durationMs: 1 });
+  const kept = trimProbeResult({
+    findings,
+    more: 7,
+    tasks: [task('a')],
+    measures: [],
+    notes: [],
+    durationMs: 1,
+  });
   expect(kept.findings.length + kept.more).toBe(507);
   expect(JSON.stringify(kept).length).toBeLessThan(128 * 1024);
   expect(kept).not.toHaveProperty('tasks');
 });
 
 it('a failing or hanging check becomes a task that describes the failure and the goal', () => {
-  const verdict = { cause: '', passed: 3, failed: 0, skipped: 0, findings: 0, durationMs: 1, cached: false };
+  const verdict = {
+    cause: '',
+    passed: 3,
+    failed: 0,
+    skipped: 0,
+    findings: 0,
+    durationMs: 1,
+    cached: false,
+  };
   const verdicts: work.VerdictSummary[] = [
     { ...verdict, check: 'npm test', status: 'red', failed: 1, cause: 'fails: adds' },
     { ...verdict, check: 'TZ=UTC npm test', status: 'red', failed: 1, cause: 'fails: adds' },
@@ -65,11 +99,21 @@ it('a failing or hanging check becomes a task that describes the failure and the
     { ...verdict, check: 'npm: test', status: 'timed-out' },
     { ...verdict, check: 'make', status: 'unavailable' },
   ];
-  const tasks = tasksForFailingChecks({ verdicts }, [{ check: 'npm test', lines: ['adds two numbers'] }]);
-  expect(tasks.map(({ id, title, mends, given, goal }) => [id, title, mends, given, goal])).toEqual([
-    ['red-npm-test', 'make `npm test` pass; the same tests fail in 1 more check', 'npm test', false, 'red'],
-    ['red-npm-test-2', 'make `npm: test` pass', 'npm: test', false, 'red'],
+  const tasks = tasksForFailingChecks({ verdicts }, [
+    { check: 'npm test', lines: ['adds two numbers'] },
   ]);
+  expect(tasks.map(({ id, title, mends, given, goal }) => [id, title, mends, given, goal])).toEqual(
+    [
+      [
+        'red-npm-test',
+        'make `npm test` pass; the same tests fail in 1 more check',
+        'npm test',
+        false,
+        'red',
+      ],
+      ['red-npm-test-2', 'make `npm: test` pass', 'npm: test', false, 'red'],
+    ],
+  );
   expect(tasks[0]!.text).toBe(
     '`npm test` fails, 1 failing test, fails: adds on the base commit. The same tests fail in TZ=UTC npm test. Repair the code, not the check.\n\nadds two numbers',
   );

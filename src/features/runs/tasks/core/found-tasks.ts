@@ -1,7 +1,7 @@
 /**
- * Builds the tasks that Skein finds itself: one for each check that fails on the base commit, and those reported by probes (a
- * goal's programs that inspect the repository). It gives them unique ids and keeps them within the run's limits, but does not
- * start them.
+ * Builds the tasks that Skein finds itself: one for each check that fails on the base commit, and
+ * those reported by probes (a goal's programs that inspect the repository). It gives them unique
+ * ids and keeps them within the run's limits, but does not start them.
  */
 import { work } from '../../contracts/index.ts';
 
@@ -17,27 +17,40 @@ const MEASURES_CHARS = 32 * 1024;
 const NOTES_CHARS = 16 * 1024;
 
 /**
- * Creates a repair task for each check that fails or times out on the base commit. Checks in which the same tests fail share one
- * task. `red` has the output lines of the failing checks.
+ * Creates a repair task for each check that fails or times out on the base commit. Checks in which
+ * the same tests fail share one task. `red` has the output lines of the failing checks.
  */
 export function tasksForFailingChecks(
   baseline: Pick<work.BaselineResult, 'verdicts'>,
   red: NonNullable<work.BaselineResult['red']>,
 ): work.TaskSpec[] {
   const found: work.TaskSpec[] = [];
-  const isFailing = ({ status }: work.VerdictSummary): boolean => status === 'red' || status === 'timed-out';
+  const isFailing = ({ status }: work.VerdictSummary): boolean =>
+    status === 'red' || status === 'timed-out';
   const covered = new Set<string>();
   for (const { check, status, cause, failed, findings } of baseline.verdicts.filter(isFailing)) {
     if (covered.has(check)) continue;
     const others = baseline.verdicts.filter(
-      (other) => other.check !== check && isFailing(other) && failed > 0 && cause !== '' && other.cause === cause,
+      (other) =>
+        other.check !== check &&
+        isFailing(other) &&
+        failed > 0 &&
+        cause !== '' &&
+        other.cause === cause,
     );
     for (const other of others) covered.add(other.check);
     const lines = red.find((one) => one.check === check)?.lines ?? [];
-    const counts = [formatCount(failed, 'failing test'), formatCount(findings, 'finding')].filter((part) => part !== '');
-    const summary = [status === 'red' ? 'fails' : 'times out', ...counts, cause].filter((part) => part !== '');
+    const counts = [formatCount(failed, 'failing test'), formatCount(findings, 'finding')].filter(
+      (part) => part !== '',
+    );
+    const summary = [status === 'red' ? 'fails' : 'times out', ...counts, cause].filter(
+      (part) => part !== '',
+    );
     const id = uniqueId(`red-${slug(check)}`, (taken) => found.some((task) => task.id === taken));
-    const same = others.length === 0 ? '' : ` The same tests fail in ${others.map((other) => other.check).join(', ')}.`;
+    const same =
+      others.length === 0
+        ? ''
+        : ` The same tests fail in ${others.map((other) => other.check).join(', ')}.`;
     const text = `\`${check}\` ${summary.join(', ')} on the base commit.${same} Repair the code, not the check.\n\n${lines.join('\n')}`;
     found.push({
       id,
@@ -60,18 +73,23 @@ export function tasksForFailingChecks(
 }
 
 /**
- * Returns the names of the user's agents that no task names as its agent. They join the rivals on the tasks that a goal finds.
- * Agents with `only` set are excluded, because they belong to a goal.
+ * Returns the names of the user's agents that no task names as its agent. They join the rivals on
+ * the tasks that a goal finds. Agents with `only` set are excluded, because they belong to a goal.
  */
-export function unassignedAgents(agents: readonly work.AgentSpec[], tasks: Iterable<work.TaskSpec>): string[] {
+export function unassignedAgents(
+  agents: readonly work.AgentSpec[],
+  tasks: Iterable<work.TaskSpec>,
+): string[] {
   const assigned = new Set([...tasks].map((task) => task.agent));
-  return agents.filter(({ name, only }) => only === null && !assigned.has(name)).map(({ name }) => name);
+  return agents
+    .filter(({ name, only }) => only === null && !assigned.has(name))
+    .map(({ name }) => name);
 }
 
 /**
- * Selects the tasks of a probe that join the run, and gives them ids that are not in `known`. A task that depends on an unknown
- * task, or exceeds a limit, is dropped with a message in `refused`. If a task has rivals, the agents in `guests` are added to
- * them.
+ * Selects the tasks of a probe that join the run, and gives them ids that are not in `known`. A
+ * task that depends on an unknown task, or exceeds a limit, is dropped with a message in `refused`.
+ * If a task has rivals, the agents in `guests` are added to them.
  */
 export function admitFoundTasks(
   tasks: readonly work.TaskSpec[],
@@ -93,7 +111,9 @@ export function admitFoundTasks(
     }
     const needs = task.needs.map((id) => names.get(id) ?? (known.has(id) ? id : null));
     if (needs.includes(null)) {
-      refused.push(`task ${task.id} needs ${task.needs[needs.indexOf(null)]}, which does not exist`);
+      refused.push(
+        `task ${task.id} needs ${task.needs[needs.indexOf(null)]}, which does not exist`,
+      );
       continue;
     }
     const id = uniqueId(task.id.slice(0, ID_MAX), (one) => taken.has(one));

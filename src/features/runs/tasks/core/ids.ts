@@ -1,9 +1,16 @@
-/** Assigns task ids: validates those that the task list gives, and derives the others from titles. */
+/**
+ * Assigns task ids: validates those that the task list gives, and derives the others from titles.
+ */
 import { clip, Diagnostics, type Draft } from './draft.ts';
 
 /** Returns the id of each draft. `reserved` has the ids that the run already uses. */
-export function assignIds(drafts: readonly Draft[], reserved: readonly string[], diagnostics: Diagnostics): Map<Draft, string> {
-  // Assign explicit ids first, so that a derived id never takes one. Ids become git ref names, so compare them without case.
+export function assignIds(
+  drafts: readonly Draft[],
+  reserved: readonly string[],
+  diagnostics: Diagnostics,
+): Map<Draft, string> {
+  // Assign explicit ids first, so that a derived id never takes one. Ids become git ref names, so
+  // compare them without case.
   const taken = new Map<string, number>();
   const ids = new Map<Draft, string>();
   // Postponed tasks go last, so that other tasks get the first choice of ids.
@@ -15,13 +22,16 @@ export function assignIds(drafts: readonly Draft[], reserved: readonly string[],
     if (id !== null) ids.set(draft, id);
   }
 
-  // A task that does not run needs an id only so that others can depend on it. If its id is invalid or taken, it gets a derived
-  // one.
+  // A task that does not run needs an id only so that others can depend on it. If its id is invalid
+  // or taken, it gets a derived one.
   for (const draft of ordered.filter(({ state }) => state !== 'open')) {
     const ignoredDiagnostics = new Diagnostics();
     const id = givenId(draft, taken, ignoredDiagnostics);
     if (ignoredDiagnostics.problems.length > 0) {
-      diagnostics.note(draft.line, 'its id is repeated or invalid, which is ignored because the task is not open');
+      diagnostics.note(
+        draft.line,
+        'its id is repeated or invalid, which is ignored because the task is not open',
+      );
     } else if (id !== null) {
       ids.set(draft, id);
     }
@@ -36,11 +46,20 @@ export function assignIds(drafts: readonly Draft[], reserved: readonly string[],
     if (given !== undefined && !others.has(given.toLowerCase())) return;
     const slug = given ?? (titleSlug(draft) || `task-${i + 1}`);
     let id = slug;
-    for (let n = next.get(slug) ?? 2; taken.has(id.toLowerCase()) || others.has(id.toLowerCase()); n++) {
+    for (
+      let n = next.get(slug) ?? 2;
+      taken.has(id.toLowerCase()) || others.has(id.toLowerCase());
+      n++
+    ) {
       id = `${slug}-${n}`;
       next.set(slug, n + 1);
     }
-    if (given !== undefined) diagnostics.note(draft.line, `the id \`${given}\` is taken by the task file, so it is \`${id}\``);
+    if (given !== undefined) {
+      diagnostics.note(
+        draft.line,
+        `the id \`${given}\` is taken by the task file, so it is \`${id}\``,
+      );
+    }
     taken.set(id.toLowerCase(), draft.line);
     ids.set(draft, id);
   });
@@ -48,9 +67,13 @@ export function assignIds(drafts: readonly Draft[], reserved: readonly string[],
   return ids;
 }
 
-/** Derives an id from the first words of the title, or returns '' if it has no ASCII letters or digits. */
+/**
+ * Derives an id from the first words of the title, or returns '' if it has no ASCII letters or
+ * digits.
+ */
 export function titleSlug(draft: Draft): string {
-  const title = draft.slugSource ?? (typeof draft.fields.title === 'string' ? draft.fields.title : '');
+  const title =
+    draft.slugSource ?? (typeof draft.fields.title === 'string' ? draft.fields.title : '');
   const words = title
     .slice(0, 200)
     .normalize('NFKD')
@@ -67,15 +90,23 @@ export function titleSlug(draft: Draft): string {
 }
 
 /**
- * Validates the id that the list gives to a draft, and records its line in `taken`. Returns null if there is none, and a
- * placeholder if it is invalid.
+ * Validates the id that the list gives to a draft, and records its line in `taken`. Returns null if
+ * there is none, and a placeholder if it is invalid.
  */
-function givenId(draft: Draft, taken: Map<string, number>, diagnostics: Diagnostics): string | null {
+function givenId(
+  draft: Draft,
+  taken: Map<string, number>,
+  diagnostics: Diagnostics,
+): string | null {
   const value = draft.fields.id;
   if (value === undefined || value === null || value === '') return null;
   const id = typeof value === 'number' ? String(value) : value;
   // Ids become parts of git refs and directory names, which restricts their characters.
-  if (typeof id !== 'string' || !/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/.test(id) || /\.\.|\.$|\.lock$/i.test(id)) {
+  if (
+    typeof id !== 'string' ||
+    !/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/.test(id) ||
+    /\.\.|\.$|\.lock$/i.test(id)
+  ) {
     diagnostics.problem(
       draft.line,
       `\`${clip(JSON.stringify(value) ?? '')}\` is not a valid id`,

@@ -1,6 +1,6 @@
 /**
- * Scans JSON text for what `JSON.parse` does not report: its size before parsing, the position of a syntax error, and the lines
- * of array entries.
+ * Scans JSON text for what `JSON.parse` does not report: its size before parsing, the position of a
+ * syntax error, and the lines of array entries.
  */
 import { isRecord } from '../../../../core/kernel/copy.ts';
 import { parseJson } from '../../../../core/kernel/parse-json.ts';
@@ -23,15 +23,26 @@ export function jsonSizeProblem(text: string): TaskProblem | null {
     } else if (char !== '{' && char !== '[') {
       continue;
     } else if (++depth > NESTING_MAX) {
-      return { line: lineAt(text, i), what: `JSON is nested too deeply: more than ${NESTING_MAX} levels`, todo: 'flatten it' };
+      return {
+        line: lineAt(text, i),
+        what: `JSON is nested too deeply: more than ${NESTING_MAX} levels`,
+        todo: 'flatten it',
+      };
     } else if (++containers > CONTAINERS_MAX) {
-      return { line: 0, what: `the file has more than ${CONTAINERS_MAX} objects and lists`, todo: 'split it into several runs' };
+      return {
+        line: 0,
+        what: `the file has more than ${CONTAINERS_MAX} objects and lists`,
+        todo: 'split it into several runs',
+      };
     }
   }
   return null;
 }
 
-/** Locates the first syntax error in a text that `JSON.parse` has rejected, because its messages often have no position. */
+/**
+ * Locates the first syntax error in a text that `JSON.parse` has rejected, because its messages
+ * often have no position.
+ */
 export function jsonError(text: string): TaskProblem {
   // The brackets that would close the open arrays and objects, innermost last.
   const closers: string[] = [];
@@ -79,8 +90,14 @@ export function jsonError(text: string): TaskProblem {
     } else if (char === '/' || char === '#') {
       return error(i, 'a comment', 'remove it; JSON allows no comments');
     } else {
-      const after = closers.length === 0 ? 'the end of the file' : `a comma or \`${closers.at(-1)}\``;
-      const wanted = { value: 'a value', key: 'a key in double quotes', colon: 'a colon', comma: after }[expected];
+      const after =
+        closers.length === 0 ? 'the end of the file' : `a comma or \`${closers.at(-1)}\``;
+      const wanted = {
+        value: 'a value',
+        key: 'a key in double quotes',
+        colon: 'a colon',
+        comma: after,
+      }[expected];
       return error(
         i,
         `${describeCharacter(char)} where ${wanted} is expected`,
@@ -97,12 +114,17 @@ export function jsonError(text: string): TaskProblem {
   );
 }
 
-/** Maps each array within `root` to the lines on which its entries begin. `root` is the result of parsing `text`. */
+/**
+ * Maps each array within `root` to the lines on which its entries begin. `root` is the result of
+ * parsing `text`.
+ */
 export function entryLines(text: string, root: unknown): Map<unknown, number[]> {
   const found = new Map<unknown, number[]>();
-  // The open arrays and objects, innermost last, each with its parsed value. `lines` is null for an object.
+  // The open arrays and objects, innermost last, each with its parsed value. `lines` is null for an
+  // object.
   const open: { readonly value: unknown; readonly lines: number[] | null }[] = [];
-  // `keyStart` and `keyEnd` delimit the latest string, which is the key if a nested value opens in an object.
+  // `keyStart` and `keyEnd` delimit the latest string, which is the key if a nested value opens in
+  // an object.
   let line = 1;
   let keyStart = 0;
   let keyEnd = 0;
@@ -124,7 +146,9 @@ export function entryLines(text: string, root: unknown): Map<unknown, number[]> 
       if (Array.isArray(inner?.value)) value = inner.value[(inner.lines?.length ?? 0) - 1];
       else if (isRecord(inner?.value)) value = inner.value[text.slice(keyStart + 1, keyEnd)];
       open.push({ value, lines: char === '[' ? [] : null });
-      if (char === '[' && Array.isArray(value) && value.length > 0) found.set(value, open.at(-1)!.lines!);
+      if (char === '[' && Array.isArray(value) && value.length > 0) {
+        found.set(value, open.at(-1)!.lines!);
+      }
     }
     startsEntry = char === '[' || char === ',';
   }

@@ -3,11 +3,14 @@ import { parseTasks, tasksFromMessages } from './task-file.ts';
 
 function read(text: string, name = 'tasks.md') {
   const parsed = parseTasks(text, name);
-  if (!parsed.ok) throw new Error(parsed.problems.map((p) => `${p.line}: ${p.what}; ${p.todo}`).join('\n'));
+  if (!parsed.ok) {
+    throw new Error(parsed.problems.map((p) => `${p.line}: ${p.what}; ${p.todo}`).join('\n'));
+  }
   return parsed;
 }
 const titles = (text: string, name?: string) => read(text, name).tasks.map((task) => task.title);
-const needs = (text: string) => Object.fromEntries(read(text).tasks.map((task) => [task.id, task.needs]));
+const needs = (text: string) =>
+  Object.fromEntries(read(text).tasks.map((task) => [task.id, task.needs]));
 const notes = (text: string) => read(text).notes.join('\n');
 
 describe('inline task attributes', () => {
@@ -31,7 +34,9 @@ describe('inline task attributes', () => {
     '## Fix it (claims: src/**, checks: false)',
     'Fix it (claims: src/**, checks: false).',
   ])('are parsed from %j', (text) => {
-    expect(read(text).tasks).toMatchObject([{ title: 'Fix it', claims: ['src/**'], checks: ['false'] }]);
+    expect(read(text).tasks).toMatchObject([
+      { title: 'Fix it', claims: ['src/**'], checks: ['false'] },
+    ]);
   });
 
   it.each([
@@ -39,7 +44,10 @@ describe('inline task attributes', () => {
     ['- [ ] a (chekcs: false)', 'did you mean `checks`?'],
     ['- [ ] a (claims: x, chekcs:false)', 'did you mean `checks`?'],
     ['- [ ] a (claims: x, checks false)', '`checks false` has no key'],
-    ['- [ ] a\n- [ ] b (allow: lockfile)', '2: unknown `allow` kind `lockfile`; did you mean `lock-file`?'],
+    [
+      '- [ ] a\n- [ ] b (allow: lockfile)',
+      '2: unknown `allow` kind `lockfile`; did you mean `lock-file`?',
+    ],
     ['- [ ] a (allow: everything)', 'known kinds: lock-file, dependency'],
   ])('are refused in %j', (text, expected) => {
     expect(() => read(text)).toThrow(expected);
@@ -93,7 +101,8 @@ describe('inline task attributes', () => {
 
 describe('a checklist', () => {
   it('has no tasks in comments, and says which lines those are', () => {
-    const text = '- [ ] Keep this\n\n<!--\n- [ ] Drop the old tables\n-->\n- [ ] And `<!--` this <!-- not\n- [ ] this -->';
+    const text =
+      '- [ ] Keep this\n\n<!--\n- [ ] Drop the old tables\n-->\n- [ ] And `<!--` this <!-- not\n- [ ] this -->';
     expect(titles(text)).toEqual(['Keep this', 'And `<!--` this']);
     expect(notes(text)).toBe('lines 3-7: comments are not read');
   });
@@ -105,7 +114,8 @@ describe('a checklist', () => {
   });
 
   it("adds the headings, introduction and parent bullet to each task's text, and reports unused lines", () => {
-    const text = '# Plan\nUse no new package.\n\n- Parser\n  - [ ] a\n- stray\n\nDocs:\n- [ ] b\n\n## Later\nSome day.';
+    const text =
+      '# Plan\nUse no new package.\n\n- Parser\n  - [ ] a\n- stray\n\nDocs:\n- [ ] b\n\n## Later\nSome day.';
     expect(read(text).tasks.map((task) => task.text)).toEqual([
       'Part of: Plan > Parser\n\nUse no new package.',
       'Part of: Plan\n\nUse no new package.\n\nDocs:',
@@ -146,9 +156,18 @@ describe('a checklist', () => {
 describe('a list without checkboxes', () => {
   it.each([
     ['numbered', '1. Fix a\n   - detail\n2) Fix b'],
-    ['bullets', '# Plan\n## Backend\n- Fix a\n## Frontend\n* Fix b\n## Done\n- Fix c\n## Notes\n- be careful'],
-    ['labelled bullets', '- Backend:\n  - Fix a\n  - Fix b\n- ~~Fix c~~\n- <del>Fix d</del> _(0.4)_'],
-    ['headings', '# Plan\n## Fix a\nIt loops.\n- on empty input\n## Fix b\nIt is slow.\n## Notes\nNone.'],
+    [
+      'bullets',
+      '# Plan\n## Backend\n- Fix a\n## Frontend\n* Fix b\n## Done\n- Fix c\n## Notes\n- be careful',
+    ],
+    [
+      'labelled bullets',
+      '- Backend:\n  - Fix a\n  - Fix b\n- ~~Fix c~~\n- <del>Fix d</del> _(0.4)_',
+    ],
+    [
+      'headings',
+      '# Plan\n## Fix a\nIt loops.\n- on empty input\n## Fix b\nIt is slow.\n## Notes\nNone.',
+    ],
     ['headings in groups', '## Backend\n### Fix a\n## Frontend\n### Fix b'],
     ['headings with a template', '## Fix a\n### Steps\n1. x\n## Fix b\n### Steps\n1. y'],
     ['lines', 'Fix a\n    with care\n\nFix b\n'],
@@ -160,7 +179,10 @@ describe('a list without checkboxes', () => {
 
   it("uses the section below a heading as that task's description", () => {
     const text = '## Task 1: Fix a\n- on empty input\n## Task 2: Fix b\nDepends on: Task 1';
-    expect(read(text).tasks).toMatchObject([{ text: '- on empty input' }, { needs: ['task-1-fix-a'] }]);
+    expect(read(text).tasks).toMatchObject([
+      { text: '- on empty input' },
+      { needs: ['task-1-fix-a'] },
+    ]);
   });
 
   it('resolves dependencies on item numbers, and reports a dependency that matches no task', () => {
@@ -170,11 +192,14 @@ describe('a list without checkboxes', () => {
       'c-after-1-and-2': ['a', 'b'],
       'd-after-3-retries': [],
     });
-    expect(notes('- a\n- b (depends on the new API)')).toContain('line 2: depends on `the new API`, which matches no');
+    expect(notes('- a\n- b (depends on the new API)')).toContain(
+      'line 2: depends on `the new API`, which matches no',
+    );
   });
 
   it('joins a wrapped line to the task above it, with a note', () => {
-    const text = 'Remove the cache from every module of the server and the client\nexcept the session store\nFix b';
+    const text =
+      'Remove the cache from every module of the server and the client\nexcept the session store\nFix b';
     expect(titles(text, 'tasks.txt')).toHaveLength(2);
     expect(notes(text)).toContain('line 2: read as the continuation');
   });
@@ -203,13 +228,18 @@ describe('a task list in Spec Kit format', () => {
   });
 
   it('follows stated dependencies alone where they contradict the order', () => {
-    expect(needs('- [ ] T001 a (depends on T002)\n- [ ] T002 b')).toEqual({ T001: ['T002'], T002: [] });
+    expect(needs('- [ ] T001 a (depends on T002)\n- [ ] T002 b')).toEqual({
+      T001: ['T002'],
+      T002: [],
+    });
   });
 });
 
 describe('a task list in Kiro format', () => {
-  it.each(['  ', ''])('runs sub-tasks indented by %j in order, and nothing waits for an optional one', (indent) => {
-    const text = `- [ ] 1. Setup
+  it.each(['  ', ''])(
+    'runs sub-tasks indented by %j in order, and nothing waits for an optional one',
+    (indent) => {
+      const text = `- [ ] 1. Setup
   - _Requirements: 1.1_
 - [ ] 2. Models
 ${indent}- [ ] 2.1 User
@@ -218,13 +248,22 @@ ${indent}- [ ]* 2.2 Test
 ${indent}- [x] 2.3 Album
 - [ ] 3. Checkpoint - Ensure all tests pass
 - [ ] 4. API`;
-    expect(needs(text)).toEqual({ '1-setup': [], '2-1-user': ['1-setup'], '2-2-test': ['2-1-user'], '4-api': ['2-1-user'] });
-    expect(read(text).tasks.map((task) => task.given)).toEqual([true, true, false, true]);
-    expect(read(text).tasks[1]!.text).toMatch(/2\. Models\n\n- Validate the email$/);
-  });
+      expect(needs(text)).toEqual({
+        '1-setup': [],
+        '2-1-user': ['1-setup'],
+        '2-2-test': ['2-1-user'],
+        '4-api': ['2-1-user'],
+      });
+      expect(read(text).tasks.map((task) => task.given)).toEqual([true, true, false, true]);
+      expect(read(text).tasks[1]!.text).toMatch(/2\. Models\n\n- Validate the email$/);
+    },
+  );
 
   it('runs a parent with steps of its own before its sub-tasks', () => {
-    expect(needs('- [ ] 1. Store\n  - Write the store\n- [ ]* 1.1 Test')).toEqual({ '1-store': [], '1-1-test': ['1-store'] });
+    expect(needs('- [ ] 1. Store\n  - Write the store\n- [ ]* 1.1 Test')).toEqual({
+      '1-store': [],
+      '1-1-test': ['1-store'],
+    });
   });
 });
 
@@ -239,16 +278,19 @@ describe('text that obscures a checkbox or list marker', () => {
     ['tasks.md', '- [ ] one\n\u001b[2K- [ ] \u001b]8;;file:///a\u0007two\u001b]8;;\u0007'],
     ['piped', '\u001b[34mtasks\u001b[0m:\n  - title: \u001b[32mone\u001b[0m\n  - title: two'],
     ['piped', '\u001b[1m[\u001b[0m{"title": "\\u001b[32mone\\u001b[0m"}, {"title": "two"}]'],
-  ])('colour codes are ignored: %s %j', (name, text) => expect(titles(text, name)).toEqual(['one', 'two']));
+  ])('colour codes are ignored: %s %j', (name, text) =>
+    expect(titles(text, name)).toEqual(['one', 'two']),
+  );
 
-  it.each(['\u200b', '\ufeff', '\u200e', '\u00ad', '\f', '\u0001', '\u2028'])('%j is ignored in a marker', (mark) => {
-    expect(titles(`${mark}- [ ] one\n${mark}- [ ] two\n-${mark} [${mark} ] three\n- [x${mark}] done`)).toEqual([
-      'one',
-      'two',
-      'three',
-    ]);
-    expect(titles(`- one\n${mark}- two`)).toEqual(['one', 'two']);
-  });
+  it.each(['\u200b', '\ufeff', '\u200e', '\u00ad', '\f', '\u0001', '\u2028'])(
+    '%j is ignored in a marker',
+    (mark) => {
+      expect(
+        titles(`${mark}- [ ] one\n${mark}- [ ] two\n-${mark} [${mark} ] three\n- [x${mark}] done`),
+      ).toEqual(['one', 'two', 'three']);
+      expect(titles(`- one\n${mark}- two`)).toEqual(['one', 'two']);
+    },
+  );
 
   it.each([
     ['- [ ] one - [ ] two', 1],

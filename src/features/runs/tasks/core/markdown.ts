@@ -1,6 +1,7 @@
 /**
- * Reads task lists in Markdown and plain text into drafts (tasks whose ids and dependencies are not yet resolved). The first of
- * these forms that applies gives the tasks, unless `--read-as` (`readAs`) chooses one:
+ * Reads task lists in Markdown and plain text into drafts (tasks whose ids and dependencies are not
+ * yet resolved). The first of these forms that applies gives the tasks, unless `--read-as`
+ * (`readAs`) chooses one:
  *
  * 1. The document itself, if its front matter has a title.
  * 2. Labelled headings, such as `## Task 1: …`.
@@ -8,13 +9,21 @@
  * 4. The rows of a table.
  * 5. Other headings, list items or lines.
  *
- * `task-forms.ts` converts a heading or line that is a task to a block of kind `item`, so that `ListReader` handles them all. The
- * headings and prose above a task become its "context", which is added to its text. A file whose form is in doubt is refused.
+ * `task-forms.ts` converts a heading or line that is a task to a block of kind `item`, so that
+ * `ListReader` handles them all. The headings and prose above a task become its "context", which is
+ * added to its text. A file whose form is in doubt is refused.
  */
 import type { TaskReading } from '../../contracts/task-readings.ts';
 import { mentionsAttribute, UNREAD_ATTRIBUTE } from './attributes.ts';
 import { withoutContents } from './contents.ts';
-import { ATTRIBUTES, type Diagnostics, type Draft, EXAMPLE, type ReadOptions, TASKS_MAX } from './draft.ts';
+import {
+  ATTRIBUTES,
+  type Diagnostics,
+  type Draft,
+  EXAMPLE,
+  type ReadOptions,
+  TASKS_MAX,
+} from './draft.ts';
 import { hasAttributes, type Line, readEntry } from './entry.ts';
 import { addFileTask, isOneTask } from './front-matter.ts';
 import { parseMarkers, sectionKind } from './markers.ts';
@@ -30,7 +39,8 @@ import { isStory, isTaskHeading } from './task-sections.ts';
 import { givePlan, linesOutside, otherTextDoubt, type Span } from './whole-plan.ts';
 
 /**
- * The most characters of context per task. Introductory prose is repeated in every task below it, so the total is limited too.
+ * The most characters of context per task. Introductory prose is repeated in every task below it,
+ * so the total is limited too.
  */
 const CONTEXT_MAX = 16_000;
 const CONTEXT_TOTAL_MAX = 4_000_000;
@@ -45,8 +55,9 @@ interface Section {
 }
 
 /**
- * What stands above a task: the enclosing `headings`, their titles and those of the enclosing items (`path`), and the introductory
- * `prose`. `isDone` means that the task is listed under something finished, such as a "Done" heading.
+ * What stands above a task: the enclosing `headings`, their titles and those of the enclosing items
+ * (`path`), and the introductory `prose`. `isDone` means that the task is listed under something
+ * finished, such as a "Done" heading.
  */
 interface Surroundings {
   readonly headings: readonly Block[];
@@ -63,7 +74,12 @@ interface Reading {
   readonly isPlan: boolean;
 }
 
-export function readMarkdown(text: string, isMarkdownFile: boolean, options: ReadOptions, diagnostics: Diagnostics): Draft[] {
+export function readMarkdown(
+  text: string,
+  isMarkdownFile: boolean,
+  options: ReadOptions,
+  diagnostics: Diagnostics,
+): Draft[] {
   const { readAs = [], columns = {} } = options;
   const outline = parseMarkdownOutline(text, diagnostics);
   if (diagnostics.problems.length > 0) return [];
@@ -74,15 +90,24 @@ export function readMarkdown(text: string, isMarkdownFile: boolean, options: Rea
     const reader = new RecordReader(diagnostics, options);
     addFileTask(outline, 0, reader, diagnostics);
     const other = hasBoxes ? 'checkboxes' : 'bullets or --read-as headings';
-    diagnostics.note(0, `the front matter has a title, so the file is one task; to read a list from it, use --read-as ${other}`);
+    diagnostics.note(
+      0,
+      `the front matter has a title, so the file is one task; to read a list from it, use --read-as ${other}`,
+    );
     return reader.finish();
   }
-  if (outline.frontMatter !== '') diagnostics.note(1, 'front matter is not read', outline.frontMatter.split('\n').length + 1);
+  if (outline.frontMatter !== '') {
+    diagnostics.note(1, 'front matter is not read', outline.frontMatter.split('\n').length + 1);
+  }
 
   const mayBeTable = (hasColumns || !hasBoxes) && (form ?? 'checkboxes') === 'checkboxes';
   const table = mayBeTable ? tableReading(outline, options, diagnostics) : null;
   if (hasColumns && table === null) {
-    diagnostics.problem(0, '--column is given, but the file has no table with a title column', 'correct it or leave it out');
+    diagnostics.problem(
+      0,
+      '--column is given, but the file has no table with a title column',
+      'correct it or leave it out',
+    );
     return [];
   }
   const reading = table ?? listReading(outline, form, isMarkdownFile, options, diagnostics);
@@ -91,21 +116,38 @@ export function readMarkdown(text: string, isMarkdownFile: boolean, options: Rea
 
   const isChosen = form !== undefined || hasColumns;
   if (doubt !== undefined && !isChosen && drafts.some(({ state }) => state === 'open')) {
-    const forms = table !== null || hasBoxes ? 'checkboxes or headings' : 'headings, bullets or lines';
-    diagnostics.problems.unshift({ ...doubt, todo: `to choose the tasks yourself, use --read-as ${forms}`, isProse: true });
+    const forms =
+      table !== null || hasBoxes ? 'checkboxes or headings' : 'headings, bullets or lines';
+    diagnostics.problems.unshift({
+      ...doubt,
+      todo: `to choose the tasks yourself, use --read-as ${forms}`,
+      isProse: true,
+    });
   }
   return drafts;
 }
 
-function tableReading(outline: Outline, options: ReadOptions, diagnostics: Diagnostics): Reading | null {
+function tableReading(
+  outline: Outline,
+  options: ReadOptions,
+  diagnostics: Diagnostics,
+): Reading | null {
   const table = markdownTable(outline, options);
   if (table === null) return null;
   const drafts = readTable(table.rows, options, diagnostics);
   const phases = phasesByLine(outline.blocks, outline.lines);
   if (!hasChosenOrder(options)) orderPhases(drafts, ({ line }) => phases.get(line), diagnostics);
-  const other = linesOutside(outline, [...table.blocks, ...outline.blocks.filter(({ kind }) => kind === 'heading')]);
+  const other = linesOutside(outline, [
+    ...table.blocks,
+    ...outline.blocks.filter(({ kind }) => kind === 'heading'),
+  ]);
   for (const line of other) diagnostics.note(line, IN_NO_TASK);
-  return { drafts, tasks: table.blocks, doubt: otherTextDoubt(outline, table.blocks, 'checkbox'), isPlan: other.length > 0 };
+  return {
+    drafts,
+    tasks: table.blocks,
+    doubt: otherTextDoubt(outline, table.blocks, 'checkbox'),
+    isPlan: other.length > 0,
+  };
 }
 
 function listReading(
@@ -115,7 +157,12 @@ function listReading(
   options: ReadOptions,
   diagnostics: Diagnostics,
 ): Reading {
-  const { blocks, isChecklist, mark, doubt } = findTasks(outline, form, isMarkdownFile, diagnostics);
+  const { blocks, isChecklist, mark, doubt } = findTasks(
+    outline,
+    form,
+    isMarkdownFile,
+    diagnostics,
+  );
   const reader = new ListReader(outline, isChecklist, options, diagnostics);
   const listed = reader.read(blocks);
   const phases = phasesByLine(blocks, outline.lines);
@@ -132,11 +179,24 @@ function listReading(
   for (const line of other) diagnostics.note(line, IN_NO_TASK);
 
   const hasProse = linesOutside(outline, [...tasks, ...headings]).length > 0;
-  const drafts = applyNumbering(placed, { isChecklist, phases, setsOrder: !hasChosenOrder(options), hasProse }, diagnostics);
-  const isPlan = other.length > 0 || drafts.some(({ after, fields }) => after.length > 0 || isStep(String(fields.title)));
+  const drafts = applyNumbering(
+    placed,
+    { isChecklist, phases, setsOrder: !hasChosenOrder(options), hasProse },
+    diagnostics,
+  );
+  const isPlan =
+    other.length > 0 ||
+    drafts.some(({ after, fields }) => after.length > 0 || isStep(String(fields.title)));
   // Attributes, Spec Kit numbers and stories leave no doubt, however much else the file has.
-  const isStated = drafts.some(({ fields }) => ATTRIBUTES.some((key) => key in fields) || isStory(String(fields.title)));
-  return { drafts, tasks, isPlan, doubt: isStated ? undefined : (doubt ?? otherTextDoubt(outline, tasks, mark)) };
+  const isStated = drafts.some(
+    ({ fields }) => ATTRIBUTES.some((key) => key in fields) || isStory(String(fields.title)),
+  );
+  return {
+    drafts,
+    tasks,
+    isPlan,
+    doubt: isStated ? undefined : (doubt ?? otherTextDoubt(outline, tasks, mark)),
+  };
 }
 
 function hasChosenOrder({ readAs = [] }: ReadOptions): boolean {
@@ -156,7 +216,12 @@ class ListReader {
   #contextMax = CONTEXT_MAX;
   #openTasks = 0;
 
-  constructor(outline: Outline, isChecklist: boolean, options: ReadOptions, diagnostics: Diagnostics) {
+  constructor(
+    outline: Outline,
+    isChecklist: boolean,
+    options: ReadOptions,
+    diagnostics: Diagnostics,
+  ) {
     this.#options = options;
     this.#outline = outline;
     this.#isChecklist = isChecklist;
@@ -164,8 +229,9 @@ class ListReader {
   }
 
   /**
-   * Walks the blocks in order. Prose before a section's first task introduces the whole section, and later prose only the list
-   * that follows it. Returns the drafts with their places in the document.
+   * Walks the blocks in order. Prose before a section's first task introduces the whole section,
+   * and later prose only the list that follows it. Returns the drafts with their places in the
+   * document.
    */
   read(blocks: readonly Block[]): Placed[] {
     this.#contextMax = Math.min(CONTEXT_MAX, CONTEXT_TOTAL_MAX / Math.max(1, blocks.length));
@@ -190,11 +256,16 @@ class ListReader {
       }
 
       if (block.kind !== 'item') label = block;
-      const labelKind = label !== undefined && this.#isLabel(label) ? sectionKind(this.#lineAt(label.end)) : null;
-      // Without checkboxes, the list's label or heading tells whether its items are `tasks`, `done` tasks or just `prose`.
-      const kind = this.#isChecklist ? null : (labelKind ?? sectionKind(section.heading?.title ?? ''));
+      const labelKind =
+        label !== undefined && this.#isLabel(label) ? sectionKind(this.#lineAt(label.end)) : null;
+      // Without checkboxes, the list's label or heading tells whether its items are `tasks`, `done`
+      // tasks or just `prose`.
+      const kind = this.#isChecklist
+        ? null
+        : (labelKind ?? sectionKind(section.heading?.title ?? ''));
       const isTask =
-        block.kind === 'item' && (this.#isChecklist ? this.#containsBox(block) : kind !== 'prose' || block.level > 0);
+        block.kind === 'item' &&
+        (this.#isChecklist ? this.#containsBox(block) : kind !== 'prose' || block.level > 0);
       if (!isTask) {
         this.#noteIgnoredSyntax(block);
         if (block.kind !== 'item' || (pending.length > 0 && !hasTasks)) pending.push(block);
@@ -219,23 +290,34 @@ class ListReader {
   }
 
   /**
-   * Reads one item and its sub-tasks. An item that only labels a nested list, such as `- Backend:`, adds to the context and is
-   * not a task. `marks.box` is the text in the item's checkbox, or null if it has none.
+   * Reads one item and its sub-tasks. An item that only labels a nested list, such as `- Backend:`,
+   * adds to the context and is not a task. `marks.box` is the text in the item's checkbox, or null
+   * if it has none.
    */
   #readItem(block: Block, above: Surroundings, parent: Draft | null): void {
-    // Stop reading a list that is far too long and will be rejected. The factor of two allows for tasks that are left out later.
+    // Stop reading a list that is far too long and will be rejected. The factor of two allows for
+    // tasks that are left out later.
     if (this.#openTasks > 2 * TASKS_MAX) return;
 
     const marks = parseMarkers(block.title);
     const nested = block.children.filter((child) => child.kind === 'item');
-    const isLabel = this.#isChecklist ? marks.box === null : block.level === 0 && nested.length > 0 && /:\**$/.test(marks.title);
+    const isLabel = this.#isChecklist
+      ? marks.box === null
+      : block.level === 0 && nested.length > 0 && /:\**$/.test(marks.title);
     if (isLabel) {
       const prose = block.children.filter((child) => child.kind !== 'item');
       const isDone = above.isDone || (!this.#isChecklist && sectionKind(marks.title) === 'done');
-      const inner = { ...above, path: [...above.path, marks.title.slice(0, 500)], prose: [...above.prose, ...prose], isDone };
+      const inner = {
+        ...above,
+        path: [...above.path, marks.title.slice(0, 500)],
+        prose: [...above.prose, ...prose],
+        isDone,
+      };
       if (mentionsAttribute(marks.title)) this.#diagnostics.note(block.line, UNREAD_ATTRIBUTE);
       this.used.add({ line: block.line, end: block.line });
-      for (const child of nested) if (!this.#isChecklist || this.#containsBox(child)) this.#readItem(child, inner, parent);
+      for (const child of nested) {
+        if (!this.#isChecklist || this.#containsBox(child)) this.#readItem(child, inner, parent);
+      }
       for (const text of prose) this.#noteIgnoredSyntax(text);
       return;
     }
@@ -243,18 +325,29 @@ class ListReader {
     const state = above.isDone && marks.box === null ? 'done' : marks.state;
     if (marks.title === '' && state === 'open') {
       if (marks.box === null || this.#diagnostics.isPerTask) return;
-      return this.#diagnostics.problem(block.line, 'a task without a title', 'describe the task after the checkbox');
+      return this.#diagnostics.problem(
+        block.line,
+        'a task without a title',
+        'describe the task after the checkbox',
+      );
     }
-    if (marks.state === 'done' && marks.box === null) this.#diagnostics.note(block.line, 'marked as done; left out');
-    if (state === 'postponed') this.#diagnostics.note(block.line, `[${marks.box}] is neither open nor done; left out`);
+    if (marks.state === 'done' && marks.box === null) {
+      this.#diagnostics.note(block.line, 'marked as done; left out');
+    }
+    if (state === 'postponed') {
+      this.#diagnostics.note(block.line, `[${marks.box}] is neither open nor done; left out`);
+    }
 
     if (state === 'open' && block.children.some(isTaskHeading)) {
-      this.#diagnostics.note(block.line, 'task headings are indented below this item, so they are its text; unindent them');
+      this.#diagnostics.note(
+        block.line,
+        'task headings are indented below this item, so they are its text; unindent them',
+      );
     }
 
     const candidates = nested.filter((child) => !this.#isChecklist || this.#containsBox(child));
-    // If one nested item is a sub-task, all of them are. Otherwise they are steps in this task's text, except that unticked boxes
-    // below a task that is not open become tasks.
+    // If one nested item is a sub-task, all of them are. Otherwise they are steps in this task's
+    // text, except that unticked boxes below a task that is not open become tasks.
     let subtasks: Block[] = [];
     if (candidates.some((child) => this.#isSubtask(child, marks.title))) subtasks = candidates;
     else if (state !== 'open' && this.#isChecklist) subtasks = candidates.filter(containsOpenBox);
@@ -264,7 +357,8 @@ class ListReader {
     if (this.#isChecklist && block.level === 0) this.#noteStrayBoxes(head, body);
     const status = block.level > 0 ? sectionStatus(this.#outline, block) : null;
     const named = stateNamed(status?.name ?? '', this.#options.statuses);
-    const form = block.level === 0 ? 'item' : this.#isChecklist || isStep(marks.title) ? 'section' : 'text';
+    const form =
+      block.level === 0 ? 'item' : this.#isChecklist || isStep(marks.title) ? 'section' : 'text';
     const draft = readEntry(head, body, named === 'done' ? named : state, this.#diagnostics, form);
 
     // A task in review is not done, even if all its steps are ticked.
@@ -272,7 +366,11 @@ class ListReader {
       applyStatus(draft, status, this.#options, this.#diagnostics);
     }
     if (marks.box === '') {
-      this.#diagnostics.taskProblem(draft, '`[]` is not a checkbox', 'write `- [ ]` for an open task, `- [x]` for a done one');
+      this.#diagnostics.taskProblem(
+        draft,
+        '`[]` is not a checkbox',
+        'write `- [ ]` for an open task, `- [x]` for a done one',
+      );
     }
 
     if (draft.state === 'open') this.#openTasks++;
@@ -293,28 +391,34 @@ class ListReader {
 
     const inner = { ...above, path: [...above.path, String(draft.fields.title).slice(0, 500)] };
     const isDone = above.isDone || (state !== 'open' && !this.#isChecklist);
-    for (const child of subtasks) this.#readItem(child, { ...inner, isDone }, state === 'open' ? draft : null);
+    for (const child of subtasks) {
+      this.#readItem(child, { ...inner, isDone }, state === 'open' ? draft : null);
+    }
   }
 
   /**
-   * Whether a nested item is a sub-task, because it or one of its descendants has its own attributes or task number. Otherwise it
-   * is a step in its parent's text.
+   * Whether a nested item is a sub-task, because it or one of its descendants has its own
+   * attributes or task number. Otherwise it is a step in its parent's text.
    */
   #isSubtask(block: Block, parentTitle: string): boolean {
     if (block.kind !== 'item') return false;
     const { box, title } = parseMarkers(block.title);
     const below = block.children[0]?.kind === 'text' ? this.#lineAt(block.children[0].line) : '';
     const hasOwnIdentity =
-      (hasAttributes(title) && !title.startsWith('(')) || hasAttributes(below) || isSubNumber(title, parentTitle);
+      (hasAttributes(title) && !title.startsWith('(')) ||
+      hasAttributes(below) ||
+      isSubNumber(title, parentTitle);
     return (
-      (hasOwnIdentity && (box !== null || !this.#isChecklist)) || block.children.some((child) => this.#isSubtask(child, title))
+      (hasOwnIdentity && (box !== null || !this.#isChecklist)) ||
+      block.children.some((child) => this.#isSubtask(child, title))
     );
   }
 
   #containsBox(block: Block): boolean {
     return (
       block.kind === 'item' &&
-      (parseMarkers(block.title).box !== null || block.children.some((child) => this.#containsBox(child)))
+      (parseMarkers(block.title).box !== null ||
+        block.children.some((child) => this.#containsBox(child)))
     );
   }
 
@@ -326,7 +430,8 @@ class ListReader {
       while ((subtasks[next]?.end ?? Infinity) < number) next++;
       if ((subtasks[next]?.line ?? Infinity) <= number) continue;
       const text = this.#lineAt(number);
-      const isUnderline = block.level > 0 && number === block.line + 1 && /^(?:=+|-+)\s*$/.test(text);
+      const isUnderline =
+        block.level > 0 && number === block.line + 1 && /^(?:=+|-+)\s*$/.test(text);
       if (!isUnderline) lines.push({ number, text, isCode: this.#outline.code.has(number) });
     }
     return lines;
@@ -337,7 +442,9 @@ class ListReader {
     let context = path.length === 0 ? '' : `Part of: ${path.join(' > ')}`;
     for (const block of prose) {
       if (block.end - block.line > this.#contextMax) continue;
-      const text = this.#contextTexts.get(block) ?? outdent(this.#outline.lines.slice(block.line - 1, block.end));
+      const text =
+        this.#contextTexts.get(block) ??
+        outdent(this.#outline.lines.slice(block.line - 1, block.end));
       this.#contextTexts.set(block, text);
       if (context.length + text.length > this.#contextMax) continue;
       this.used.add(block);
@@ -352,15 +459,24 @@ class ListReader {
 
   /** Whether the block is a one-line label for a list, such as `Backend:` or `**Backend**`. */
   #isLabel(block: Block): boolean {
-    return block.kind === 'text' && block.line === block.end && /:[*_]*$|^\*\*[^*]+\*\*$/.test(this.#lineAt(block.end).trim());
+    return (
+      block.kind === 'text' &&
+      block.line === block.end &&
+      /:[*_]*$|^\*\*[^*]+\*\*$/.test(this.#lineAt(block.end).trim())
+    );
   }
 
-  /** Warns about a checkbox in the middle of a line, which is read as text of the enclosing task. */
+  /**
+   * Warns about a checkbox in the middle of a line, which is read as text of the enclosing task.
+   */
   #noteStrayBoxes(head: Line, body: readonly Line[]): void {
     for (const { number, text, isCode } of [head, ...body]) {
       const rest = number === head.number ? text : text.replace(LEADING_BOX, '');
       if (!isCode && OPEN_BOX.test(rest.replace(/`[^`]*`/g, ''))) {
-        this.#diagnostics.note(number, 'a checkbox that does not start a list item is not a task; start a new line with `- [ ]`');
+        this.#diagnostics.note(
+          number,
+          'a checkbox that does not start a list item is not a task; start a new line with `- [ ]`',
+        );
       }
     }
   }
@@ -379,5 +495,8 @@ class ListReader {
 }
 
 function containsOpenBox(block: Block): boolean {
-  return block.kind === 'item' && (parseMarkers(block.title).box === ' ' || block.children.some(containsOpenBox));
+  return (
+    block.kind === 'item' &&
+    (parseMarkers(block.title).box === ' ' || block.children.some(containsOpenBox))
+  );
 }

@@ -1,4 +1,7 @@
-/** Interprets the markers of a Markdown task: checkboxes, strikethrough, and section names such as "Done". */
+/**
+ * Interprets the markers of a Markdown task: checkboxes, strikethrough, and section names such as
+ * "Done".
+ */
 import type { State } from './draft.ts';
 
 export interface Marked {
@@ -15,7 +18,11 @@ export function parseMarkers(line: string): Marked {
   const title = found === null ? line : line.slice(found[0].length);
   const box = found === null ? null : found[1]!.trim() || found[1]!.slice(0, 1);
   let state: State = 'open';
-  if (box === 'x' || box === 'X' || (box === null && /^(?:✅|✔|\[done\]|done:)|(?:✅|[([]done[)\]])$/i.test(title))) {
+  if (
+    box === 'x' ||
+    box === 'X' ||
+    (box === null && /^(?:✅|✔|\[done\]|done:)|(?:✅|[([]done[)\]])$/i.test(title))
+  ) {
     state = 'done';
   } else if (box !== null && box !== ' ' && box !== '') {
     state = 'postponed';
@@ -25,7 +32,10 @@ export function parseMarkers(line: string): Marked {
   return { box, isOptional: found?.[2] !== undefined, title, state };
 }
 
-/** Classifies a section of a list without checkboxes by its title. Returns null if the title is not recognised. */
+/**
+ * Classifies a section of a list without checkboxes by its title. Returns null if the title is not
+ * recognised.
+ */
 export function sectionKind(title: string): 'tasks' | 'done' | 'prose' | null {
   const name = title
     .toLowerCase()

@@ -1,12 +1,13 @@
 /**
  * Derives the order of a Markdown list's tasks from their numbers:
  *
- * - Spec Kit: `T001 [P] ...`. Tasks run in the order written, and `[P]` marks those that may run in parallel.
+ * - Spec Kit: `T001 [P] ...`. Tasks run in the order written, and `[P]` marks those that may run in
+ *   parallel.
  * - Kiro: `2.1 ...`. Tasks run one after another.
  * - Numbered steps, such as `Step 2`. They run one after another too.
  *
- * A "draft" is a task as it was read from the list. Its `after` lists the tasks that it waits for, and `given: false` marks it as
- * optional.
+ * A "draft" is a task as it was read from the list. Its `after` lists the tasks that it waits for,
+ * and `given: false` marks it as optional.
  */
 import type { Diagnostics, Draft } from './draft.ts';
 import type { Block } from './outline.ts';
@@ -29,11 +30,15 @@ const KIRO = /^\*{0,2}(\d{1,3}(?:\.\d{1,3})+|\d{1,3}(?=\.))\.?\*{0,2}\s/;
 /** Captures the number or id that starts a title, as in `Task 3`, `ENG-12` or `1.2)`. */
 const LABEL =
   /^\W{0,4}(?:(?:task|step|issue|ticket|(?:user )?story|feature) #?(\d+(?:[a-z]\b)?(?:\.\d+(?:[a-z]\b)?)*)|(T-?\d+|[A-Z]\d+(?=:)|[A-Z][A-Z0-9]+-\d+)\b|(\d+(?:\.\d+)*)[.):]\s)/i;
-/** Matches a title such as `Task 1`, `Step A`, or `Story 2.1`, which builds on the earlier stories of its epic. */
+/**
+ * Matches a title such as `Task 1`, `Step A`, or `Story 2.1`, which builds on the earlier stories
+ * of its epic.
+ */
 const STEP = /^\W{0,6}(?:(?:task|step|任务)[ -]?#?(?:\d|[A-Z]\d*\b)|(?:story |T-?)\d+\.\d)/i;
 
 const draftTitle = (draft: Draft): string => String(draft.fields.title);
-const kiroNumber = (title: string): string | null => KIRO.exec(title)?.[1]!.replace(/\.0$/, '') ?? null;
+const kiroNumber = (title: string): string | null =>
+  KIRO.exec(title)?.[1]!.replace(/\.0$/, '') ?? null;
 
 export function isStep(title: string): boolean {
   return STEP.test(title);
@@ -45,7 +50,9 @@ export function isSpecKit(title: string): boolean {
 
 /** Whether a nested item is numbered as a task of its own: `2.1` below `2.`, or `T005`. */
 export function isSubNumber(title: string, parentTitle: string): boolean {
-  return SPEC_KIT.test(title) || (kiroNumber(title)?.startsWith(`${kiroNumber(parentTitle)}.`) ?? false);
+  return (
+    SPEC_KIT.test(title) || (kiroNumber(title)?.startsWith(`${kiroNumber(parentTitle)}.`) ?? false)
+  );
 }
 
 export interface Layout {
@@ -59,9 +66,9 @@ export interface Layout {
 }
 
 /**
- * Registers each task's number as an alias, by which dependencies can refer to it. Then sets the order by the first scheme that
- * applies: Spec Kit numbers, Kiro numbers, numbered steps, or phases such as "Phase 2". Otherwise the tasks
- * stay parallel.
+ * Registers each task's number as an alias, by which dependencies can refer to it. Then sets the
+ * order by the first scheme that applies: Spec Kit numbers, Kiro numbers, numbered steps, or phases
+ * such as "Phase 2". Otherwise the tasks stay parallel.
  */
 export function applyNumbering(
   placed: readonly Placed[],
@@ -70,10 +77,14 @@ export function applyNumbering(
 ): Draft[] {
   const drafts = placed.map(({ draft }) => draft);
   for (const draft of drafts) {
-    const label = kiroNumber(draftTitle(draft)) ?? LABEL.exec(draftTitle(draft))?.slice(1).find(Boolean);
+    const label =
+      kiroNumber(draftTitle(draft)) ?? LABEL.exec(draftTitle(draft))?.slice(1).find(Boolean);
     if (label !== undefined) draft.aliases.push(label);
     if (draft.fields.given === false && draft.state === 'open') {
-      diagnostics.note(draft.line, 'optional (`[ ]*`): it runs, but no task waits for it and it does not affect the exit code');
+      diagnostics.note(
+        draft.line,
+        'optional (`[ ]*`): it runs, but no task waits for it and it does not affect the exit code',
+      );
     }
   }
 
@@ -81,7 +92,8 @@ export function applyNumbering(
     drafts.filter((draft) => pattern.test(draftTitle(draft))).length / drafts.length;
   const hasExplicitNeeds = drafts.some((draft) => draft.fields.needs !== undefined);
   // In a file that is only a list, `1.` and `2.` merely count the items.
-  const isInPlan = ({ headings }: Placed): boolean => hasProse || /\b(?:steps|plan)\b/i.test(headings.at(-1)?.title ?? '');
+  const isInPlan = ({ headings }: Placed): boolean =>
+    hasProse || /\b(?:steps|plan)\b/i.test(headings.at(-1)?.title ?? '');
   const steps = placed.filter((task) => {
     const title = draftTitle(task.draft);
     return isStep(title) || (task.isHeading ? KIRO.test(title) : task.isNumbered && isInPlan(task));
@@ -94,17 +106,27 @@ export function applyNumbering(
     orderNote = orderKiro(drafts, hasExplicitNeeds, diagnostics);
   } else if (!hasExplicitNeeds && steps.length > 1) {
     orderInSequence(drafts);
-    orderNote = 'numbered steps run one after another; use `needs` or --read-as unordered to set another order';
+    orderNote =
+      'numbered steps run one after another; use `needs` or --read-as unordered to set another order';
   }
 
   if (!setsOrder) return drafts;
   if (orderNote !== null) diagnostics.note(0, orderNote);
-  if (drafts.some(({ after }) => after.length > 0) || orderPhases(drafts, ({ line }) => phases.get(line), diagnostics)) {
+  if (
+    drafts.some(({ after }) => after.length > 0) ||
+    orderPhases(drafts, ({ line }) => phases.get(line), diagnostics)
+  ) {
     return drafts;
   }
 
-  const isNumbered = placed.filter((task) => task.isNumbered && task.draft.state === 'open').length > 1;
-  if (orderNote === null && isNumbered && !hasExplicitNeeds && drafts.every(({ dependsOn }) => dependsOn.length === 0)) {
+  const isNumbered =
+    placed.filter((task) => task.isNumbered && task.draft.state === 'open').length > 1;
+  if (
+    orderNote === null &&
+    isNumbered &&
+    !hasExplicitNeeds &&
+    drafts.every(({ dependsOn }) => dependsOn.length === 0)
+  ) {
     diagnostics.note(
       0,
       'numbered items run in parallel; to make one wait for item 1, add `(needs: 1)`, or use --read-as ordered',
@@ -114,14 +136,19 @@ export function applyNumbering(
 }
 
 /**
- * Makes each task wait for those before it, except that neighbours marked `[P]` under one heading run in parallel. Returns a note
- * for the user.
+ * Makes each task wait for those before it, except that neighbours marked `[P]` under one heading
+ * run in parallel. Returns a note for the user.
  */
 function orderSpecKit(placed: readonly Placed[], diagnostics: Diagnostics): string {
   // The sections that have Spec Kit tasks, each identified by its heading.
-  const phases = new Set(placed.filter(({ draft }) => SPEC_KIT.test(draftTitle(draft))).map(({ headings }) => headings.at(-1)));
+  const phases = new Set(
+    placed
+      .filter(({ draft }) => SPEC_KIT.test(draftTitle(draft)))
+      .map(({ headings }) => headings.at(-1)),
+  );
   const parents = new Set(placed.map(({ draft }) => draft.parent));
-  // `current` is the group of parallel tasks that is being collected, and `previous` is the group that it waits for.
+  // `current` is the group of parallel tasks that is being collected, and `previous` is the group
+  // that it waits for.
   let previous: Draft[] = [];
   let current: Draft[] = [];
   let parallelSection: Block | undefined | null = null;
@@ -147,8 +174,15 @@ function orderSpecKit(placed: readonly Placed[], diagnostics: Diagnostics): stri
   return 'read as a Spec Kit list: tasks run in the order written, and neighbours marked [P] in parallel';
 }
 
-/** Links sub-tasks such as `2.1` to their parents, and makes the tasks run one after another. Returns a note for the user. */
-function orderKiro(drafts: readonly Draft[], hasExplicitNeeds: boolean, diagnostics: Diagnostics): string {
+/**
+ * Links sub-tasks such as `2.1` to their parents, and makes the tasks run one after another.
+ * Returns a note for the user.
+ */
+function orderKiro(
+  drafts: readonly Draft[],
+  hasExplicitNeeds: boolean,
+  diagnostics: Diagnostics,
+): string {
   // Sub-tasks are nested in some files and follow their parent at the same level in others.
   const byNumber = new Map<string, Draft>();
   const children = new Map<Draft, Draft[]>();
@@ -157,7 +191,9 @@ function orderKiro(drafts: readonly Draft[], hasExplicitNeeds: boolean, diagnost
     const parent = draft.parent ?? byNumber.get(number?.replace(/\.?\d+$/, '') ?? '');
     if (number !== null) byNumber.set(number, draft);
     if (parent?.state !== 'open') continue;
-    if (draft.parent === null) draft.context = `${draft.context}\n\nSub-task of: ${draftTitle(parent)}`.trim();
+    if (draft.parent === null) {
+      draft.context = `${draft.context}\n\nSub-task of: ${draftTitle(parent)}`.trim();
+    }
     draft.parent = parent;
     if (!children.has(parent)) children.set(parent, []);
     children.get(parent)!.push(draft);
@@ -172,8 +208,9 @@ function orderKiro(drafts: readonly Draft[], hasExplicitNeeds: boolean, diagnost
     if (parent.fields.checks !== undefined || parent.fields.repairs !== undefined) continue;
     parent.hasOwnWork = false;
     if (!hasOwnSteps && subtasks.some((child) => child.fields.given !== false)) continue;
-    // The parent has steps of its own, or only optional sub-tasks. Such sub-tasks are mostly tests that build on the parent's
-    // work. A parent would run after its sub-tasks, so detach them to make it run first.
+    // The parent has steps of its own, or only optional sub-tasks. Such sub-tasks are mostly tests
+    // that build on the parent's work. A parent would run after its sub-tasks, so detach them to
+    // make it run first.
     for (const child of subtasks) child.parent = parent.parent;
     parent.fields.text =
       `${String(parent.fields.text)}\n\nSeparate tasks follow for: ${subtasks.map(draftTitle).join('; ')}`.trim();
@@ -185,9 +222,15 @@ function orderKiro(drafts: readonly Draft[], hasExplicitNeeds: boolean, diagnost
   for (const draft of drafts) {
     if (draft.state !== 'open' || children.has(draft)) continue;
     // Kiro inserts "Checkpoint" items, which only ask to verify the work so far.
-    if (/^[\d.\s*]+(?:final )?checkpoint\s*(?:$|[-–—:])/i.test(draftTitle(draft)) && draft.fields.checks === undefined) {
+    if (
+      /^[\d.\s*]+(?:final )?checkpoint\s*(?:$|[-–—:])/i.test(draftTitle(draft)) &&
+      draft.fields.checks === undefined
+    ) {
       draft.state = 'done';
-      diagnostics.note(draft.line, 'a checkpoint changes no file and the checks run after every task; counted as done');
+      diagnostics.note(
+        draft.line,
+        'a checkpoint changes no file and the checks run after every task; counted as done',
+      );
       continue;
     }
     draft.after = previous;

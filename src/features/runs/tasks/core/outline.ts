@@ -1,7 +1,7 @@
 /**
- * Parses the block structure of a Markdown task list with the CommonMark reference parser. Blocks refer to source lines, so task
- * text stays as it was written. A checklist that CommonMark would hide, because it is indented too far or directly follows an
- * HTML tag, is recovered.
+ * Parses the block structure of a Markdown task list with the CommonMark reference parser. Blocks
+ * refer to source lines, so task text stays as it was written. A checklist that CommonMark would
+ * hide, because it is indented too far or directly follows an HTML tag, is recovered.
  */
 import { type Node, Parser } from 'commonmark';
 import { DEPTH_MAX, type Diagnostics, NESTING_MAX, RECORDS_MAX } from './draft.ts';
@@ -27,14 +27,19 @@ export interface Outline {
   readonly blocks: readonly Block[];
   /** Numbers of the lines in fenced code. */
   readonly code: ReadonlySet<number>;
-  /** The YAML between the leading `---` lines, with its line numbers preserved, or '' if there is none. */
+  /**
+   * The YAML between the leading `---` lines, with its line numbers preserved, or '' if there is
+   * none.
+   */
   readonly frontMatter: string;
 }
 
 const LINES_MAX = 2 * RECORDS_MAX;
 const CHECKLIST_LINE = /^[ \t]*(?:[-*+]|\d{1,9}[.)])[ \t]+\[.?\]/;
 const ITEM_START = /^[ \t]*(?=(?:[-*+]|\d{1,9}[.)])[ \t])/;
-/** Matches a line with too many nested markers. The parser's time is quadratic in the nesting depth. */
+/**
+ * Matches a line with too many nested markers. The parser's time is quadratic in the nesting depth.
+ */
 const TOO_DEEP = /^(?:[ \t]{0,8}(?:>|[-*+][ \t]|\d{1,9}[.)][ \t])){100}/;
 /** Control and format characters, except for the tab and the joiner and tag characters of emoji. */
 const INVISIBLE = /(?!\t|\u200d|[\u{e0020}-\u{e007f}])[\p{Cc}\p{Cf}\u2028\u2029]/gu;
@@ -46,22 +51,37 @@ export function parseMarkdownOutline(text: string, diagnostics: Diagnostics): Ou
     return { lines: [], blocks: [], code: new Set(), frontMatter };
   };
   const given = body.split('\n');
-  if (given.length > LINES_MAX) return reject(0, `the file has more than ${LINES_MAX} lines`, 'split it into several runs');
+  if (given.length > LINES_MAX) {
+    return reject(0, `the file has more than ${LINES_MAX} lines`, 'split it into several runs');
+  }
   if (given.filter((line) => ITEM_START.test(line) || line.startsWith('#')).length > RECORDS_MAX) {
-    return reject(0, `the file has more than ${RECORDS_MAX} list items and headings`, 'split it into several runs');
+    return reject(
+      0,
+      `the file has more than ${RECORDS_MAX} list items and headings`,
+      'split it into several runs',
+    );
   }
   const source = given.map(withVisibleStart);
   const deep = firstTooDeepLine(source, ITEM_START);
-  if (deep > 0) return reject(deep, `lists or quotes are nested ${NESTING_MAX} levels deep`, 'flatten them');
+  if (deep > 0) {
+    return reject(deep, `lists or quotes are nested ${NESTING_MAX} levels deep`, 'flatten them');
+  }
   lengthenOuterFences(source);
   const code = /```|~~~/.test(text) ? fencedLines(source) : new Set<number>();
   const conflict = source.findIndex((line, i) => line.startsWith('<<<<<<< ') && !code.has(i + 1));
-  if (conflict >= 0) return reject(conflict + 1, 'the file has an unresolved merge conflict', 'resolve it');
-  const lines = withoutComments(source, code, diagnostics).map((line, i) => (code.has(i + 1) ? line : withStandardMarker(line)));
+  if (conflict >= 0) {
+    return reject(conflict + 1, 'the file has an unresolved merge conflict', 'resolve it');
+  }
+  const lines = withoutComments(source, code, diagnostics).map((line, i) =>
+    code.has(i + 1) ? line : withStandardMarker(line),
+  );
   return { lines, blocks: parseLines(lines, 0, 0), code, frontMatter };
 }
 
-/** Returns the number of the first line that is nested too deeply, by markers or by indentation, or 0 if there is none. */
+/**
+ * Returns the number of the first line that is nested too deeply, by markers or by indentation, or
+ * 0 if there is none.
+ */
 export function firstTooDeepLine(lines: readonly string[], indentation: RegExp): number {
   const indents: number[] = [];
   const isDeep = (line: string): boolean => {
@@ -79,7 +99,10 @@ export function indentWidth(line: string): number {
 
 /** Joins lines and removes their common indentation. */
 export function outdent(lines: readonly string[]): string {
-  const depth = lines.reduce((least, line) => (line.trim() === '' ? least : Math.min(least, line.search(/\S/))), Infinity);
+  const depth = lines.reduce(
+    (least, line) => (line.trim() === '' ? least : Math.min(least, line.search(/\S/))),
+    Infinity,
+  );
   return lines
     .map((line) => (line.trim() === '' ? '' : line.slice(depth)))
     .join('\n')
@@ -91,7 +114,9 @@ export function splitFrontMatter(text: string): { frontMatter: string; body: str
   const start = /^\n{0,8}---[ \t]*\n(?=(?:#.*\n|\n){0,8}[\w-]+:)/.exec(text)?.[0].length ?? 0;
   const end = start > 0 ? text.indexOf('\n---', start) : -1;
   const lines = text.slice(0, end + 4).split('\n');
-  if (end < 0 || lines.some((line) => CHECKLIST_LINE.test(line) && !line.startsWith(' '))) return { frontMatter: '', body: text };
+  if (end < 0 || lines.some((line) => CHECKLIST_LINE.test(line) && !line.startsWith(' '))) {
+    return { frontMatter: '', body: text };
+  }
   return {
     frontMatter: text
       .slice(0, end)
@@ -102,27 +127,33 @@ export function splitFrontMatter(text: string): { frontMatter: string; body: str
 }
 
 function parseBlocks(lines: readonly string[]): Node {
-  // Only blocks are needed. Inline parsing takes most of the time, and quadratic time on some texts.
+  // Only blocks are needed. Inline parsing takes most of the time, and quadratic time on some
+  // texts.
   return Object.assign(new Parser(), { processInlines: () => {} }).parse(lines.join('\n'));
 }
 
 /**
- * Lengthens a code fence that contains fences of the same length. Plans that quote a Markdown file often do this, and CommonMark
- * would end the block at the first inner fence.
+ * Lengthens a code fence that contains fences of the same length. Plans that quote a Markdown file
+ * often do this, and CommonMark would end the block at the first inner fence.
  */
 function lengthenOuterFences(lines: string[]): void {
-  // The line of the outermost open fence, the number of open fences, and whether an inner fence was seen.
+  // The line of the outermost open fence, the number of open fences, and whether an inner fence was
+  // seen.
   let start = 0;
   let depth = 0;
   let isNested = false;
-  // A fence without a language opens an inner block if it follows a blank line or a colon, and has text directly below it.
+  // A fence without a language opens an inner block if it follows a blank line or a colon, and has
+  // text directly below it.
   const isIntroduced = (i: number): boolean =>
     /^$|:\**$/.test(lines[i - 1]!.trim().slice(-3)) && (lines[i + 1] ?? '').trim() !== '';
-  // The marker of the open fence if it uses tildes or at least four backticks, and otherwise ''. Such a block is skipped.
+  // The marker of the open fence if it uses tildes or at least four backticks, and otherwise ''.
+  // Such a block is skipped.
   let longFence = '';
   lines.forEach((line, i) => {
     const long = /^[ \t]{0,40}(`{4,20}|~{3,20})/.exec(line)?.[1];
-    if (long !== undefined && depth === 0) longFence = longFence === '' ? long : long.startsWith(longFence) ? '' : longFence;
+    if (long !== undefined && depth === 0) {
+      longFence = longFence === '' ? long : long.startsWith(longFence) ? '' : longFence;
+    }
     if (longFence !== '') return;
     const info = /^[ \t]{0,40}```([^`]*)$/.exec(line)?.[1]!.trim();
     if (info === undefined) return;
@@ -130,13 +161,18 @@ function lengthenOuterFences(lines: string[]): void {
       start = i;
       depth = 1;
       isNested = false;
-    } else if (/```\s*(?:markdown|md)\s*$/.test(lines[start]!) && (info !== '' || (depth === 1 && isIntroduced(i)))) {
+    } else if (
+      /```\s*(?:markdown|md)\s*$/.test(lines[start]!) &&
+      (info !== '' || (depth === 1 && isIntroduced(i)))
+    ) {
       depth = depth + 1;
       isNested = true;
     } else if (info === '') {
       depth--;
     }
-    if (depth === 0 && isNested) for (const at of [start, i]) lines[at] = lines[at]!.replace('```', '````');
+    if (depth === 0 && isNested) {
+      for (const at of [start, i]) lines[at] = lines[at]!.replace('```', '````');
+    }
   });
 }
 
@@ -151,8 +187,15 @@ function fencedLines(lines: readonly string[]): Set<number> {
   return found;
 }
 
-/** Removes HTML comments, including one that starts after text and spans list items, which CommonMark does not recognise. */
-function withoutComments(lines: readonly string[], code: ReadonlySet<number>, diagnostics: Diagnostics): string[] {
+/**
+ * Removes HTML comments, including one that starts after text and spans list items, which
+ * CommonMark does not recognise.
+ */
+function withoutComments(
+  lines: readonly string[],
+  code: ReadonlySet<number>,
+  diagnostics: Diagnostics,
+): string[] {
   const lastClose = lines.findLastIndex((line) => line.includes('-->'));
   let isOpen = false;
   return lines.map((line, i) => {
@@ -168,39 +211,72 @@ function withoutComments(lines: readonly string[], code: ReadonlySet<number>, di
   });
 }
 
-/** Removes invisible characters around a list marker. They would hide the marker and join the line to the task above. */
+/**
+ * Removes invisible characters around a list marker. They would hide the marker and join the line
+ * to the task above.
+ */
 function withVisibleStart(line: string): string {
-  return line.replace(/^(?:[^\p{L}]|[xX](?=\P{L})){1,200}/u, (start) => start.replace(INVISIBLE, ''));
+  return line.replace(/^(?:[^\p{L}]|[xX](?=\P{L})){1,200}/u, (start) =>
+    start.replace(INVISIBLE, ''),
+  );
 }
 
-/** Normalizes list markers: bullets from word processors, `-[ ]`, a checkbox without a bullet, and no-break spaces. */
+/**
+ * Normalizes list markers: bullets from word processors, `-[ ]`, a checkbox without a bullet, and
+ * no-break spaces.
+ */
 function withStandardMarker(line: string): string {
   return line
     .replace(/^#{1,6}\s.*/, (heading) => heading.replaceAll('\u00a0', ' '))
     .replace(/^([ \t]*)[•◦▪‣●–—−－‐‑][ \t\u00a0]+/, '$1- ')
-    .replace(/^[\s*+[\]\d.)-]+/, (start) => start.replace(/[\u00a0\u2000-\u200a\u202f\u3000]/g, ' '))
-    .replace(/^([ \t]*)(?:[-*+][ \t]+)?([☐☑☒])[ \t]*/, (_, indent: string, box) => `${indent}- [${box === '☐' ? ' ' : 'x'}] `)
+    .replace(/^[\s*+[\]\d.)-]+/, (start) =>
+      start.replace(/[\u00a0\u2000-\u200a\u202f\u3000]/g, ' '),
+    )
+    .replace(
+      /^([ \t]*)(?:[-*+][ \t]+)?([☐☑☒])[ \t]*/,
+      (_, indent: string, box) => `${indent}- [${box === '☐' ? ' ' : 'x'}] `,
+    )
     .replace(/^([ \t]*)[-*+]?(?=\[[ xX]\][ \t])/, '$1- ');
 }
 
 /** Parses lines into blocks. `offset` is the number of lines of the file before `lines`. */
 function parseLines(lines: readonly string[], offset: number, startDepth: number): Block[] {
-  const block = (kind: Block['kind'], from: number, to: number, more: Partial<Block> = {}): Block => {
+  const block = (
+    kind: Block['kind'],
+    from: number,
+    to: number,
+    more: Partial<Block> = {},
+  ): Block => {
     let end = to;
     while (end > from && (lines[end - 1] ?? '').trim() === '') end--;
-    return { kind, line: from + offset, end: end + offset, title: '', level: 0, number: null, children: [], ...more };
+    return {
+      kind,
+      line: from + offset,
+      end: end + offset,
+      title: '',
+      level: 0,
+      number: null,
+      children: [],
+      ...more,
+    };
   };
 
-  // Returns lines `from` to `to` as a text block. If they contain a checklist line that CommonMark took for text, the lines from
-  // that one on are unindented and parsed again.
+  // Returns lines `from` to `to` as a text block. If they contain a checklist line that CommonMark
+  // took for text, the lines from that one on are unindented and parsed again.
   const text = (from: number, to: number, depth: number): Block[] => {
     if (from > to) return [];
     const own = lines.slice(from - 1, to);
-    const checklistIndex = depth < DEPTH_MAX ? own.findIndex((line) => CHECKLIST_LINE.test(line)) : -1;
+    const checklistIndex =
+      depth < DEPTH_MAX ? own.findIndex((line) => CHECKLIST_LINE.test(line)) : -1;
     if (checklistIndex < 0) return [block('text', from, to)];
     const indent = indentWidth(own[checklistIndex]!);
-    const rest = own.slice(checklistIndex).map((line) => ' '.repeat(Math.max(0, indentWidth(line) - indent)) + line.trimStart());
-    return [...text(from, from + checklistIndex - 1, depth), ...parseLines(rest, offset + from + checklistIndex - 1, depth + 1)];
+    const rest = own
+      .slice(checklistIndex)
+      .map((line) => ' '.repeat(Math.max(0, indentWidth(line) - indent)) + line.trimStart());
+    return [
+      ...text(from, from + checklistIndex - 1, depth),
+      ...parseLines(rest, offset + from + checklistIndex - 1, depth + 1),
+    ];
   };
 
   const convert = (node: Node, depth: number): Block[] => {
@@ -214,7 +290,10 @@ function parseLines(lines: readonly string[], offset: number, startDepth: number
       // If several lines precede a `---` underline, only the last is the heading.
       const title = from === to ? first.replace(/^#+/, '').replace(/ #+ ?$/, '') : lines[to - 2]!;
       const start = Math.max(from, to - 1);
-      return [...text(from, start - 1, depth), block('heading', start, to, { title: title.trim(), level: node.level })];
+      return [
+        ...text(from, start - 1, depth),
+        block('heading', start, to, { title: title.trim(), level: node.level }),
+      ];
     }
     if (node.type !== 'item') return text(from, to, depth);
     const children = childNodes(node).flatMap((child) =>
@@ -223,16 +302,20 @@ function parseLines(lines: readonly string[], offset: number, startDepth: number
         : convert(child, depth + 1),
     );
     const title = first.replace(/^\s*(?:[-*+]|\d+[.)])/, '').trim();
-    return [block('item', from, to, { title, number: /^\s*(\d+)/.exec(first)?.[1] ?? null, children })];
+    return [
+      block('item', from, to, { title, number: /^\s*(\d+)/.exec(first)?.[1] ?? null, children }),
+    ];
   };
 
-  // Attach a block to the item before it if it is indented further. People often indent by two spaces below `1.`, where
-  // CommonMark requires three.
+  // Attach a block to the item before it if it is indented further. People often indent by two
+  // spaces below `1.`, where CommonMark requires three.
   const blocks: Block[] = [];
   for (const next of childNodes(parseBlocks(lines)).flatMap((node) => convert(node, startDepth))) {
     const last = blocks.at(-1);
     const deeper =
-      last?.kind === 'item' ? indentWidth(lines[next.line - offset - 1]!) - indentWidth(lines[last.line - offset - 1]!) : 0;
+      last?.kind === 'item'
+        ? indentWidth(lines[next.line - offset - 1]!) - indentWidth(lines[last.line - offset - 1]!)
+        : 0;
     if (last !== undefined && deeper >= (next.kind === 'item' ? 2 : 1)) {
       last.children.push(next);
       last.end = next.end;

@@ -1,4 +1,7 @@
-/** Reads a plan in JSON or YAML whose tasks are grouped in phases: `{"phases": [{"name": "Setup", "tasks": [...]}]}`. */
+/**
+ * Reads a plan in JSON or YAML whose tasks are grouped in phases:
+ * `{"phases": [{"name": "Setup", "tasks": [...]}]}`.
+ */
 import { isRecord } from '../../../../core/kernel/copy.ts';
 import { clip, type Diagnostics, type Draft, type ReadOptions } from './draft.ts';
 import { orderPhases, type Phase } from './phases.ts';
@@ -10,8 +13,8 @@ const NAME_KEYS = ['title', 'name', 'phase', 'id'];
 const TEXT_KEYS = ['description', 'goal', 'objective'];
 
 /**
- * Returns the tasks of all phases, which run in the order written. `taskKeys` are the keys under which a phase may list its
- * tasks, and `lines` maps each list to the lines of its entries.
+ * Returns the tasks of all phases, which run in the order written. `taskKeys` are the keys under
+ * which a phase may list its tasks, and `lines` maps each list to the lines of its entries.
  */
 export function readPhases(
   phases: readonly unknown[],
@@ -28,20 +31,32 @@ export function readPhases(
     const phase = isRecord(value) ? value : {};
     const key = taskKeys.find((name) => Array.isArray(phase[name]));
     if (key === undefined) {
-      reader.reject(line, 'a phase has no list of tasks', 'add `tasks` to it, or rename `phases` to `tasks` if each is one task');
+      reader.reject(
+        line,
+        'a phase has no list of tasks',
+        'add `tasks` to it, or rename `phases` to `tasks` if each is one task',
+      );
       continue;
     }
 
     for (const name of Object.keys(phase)) {
       if (fieldMeaning(name)?.meaning === 'own') {
-        diagnostics.problem(line, `\`${clip(name)}\` of a phase applies to no task`, 'move it to the tasks');
+        diagnostics.problem(
+          line,
+          `\`${clip(name)}\` of a phase applies to no task`,
+          'move it to the tasks',
+        );
       } else if (![key, 'status', ...NAME_KEYS, ...TEXT_KEYS].includes(name)) {
         reader.skip(`${name} of a phase`);
       }
     }
 
-    const texts = (keys: readonly string[]): string[] => keys.map((name) => phase[name]).filter((one) => typeof one === 'string');
-    const context = [`Part of: ${texts(NAME_KEYS)[0] ?? `Phase ${position + 1}`}`, ...texts(TEXT_KEYS)].join('\n\n');
+    const texts = (keys: readonly string[]): string[] =>
+      keys.map((name) => phase[name]).filter((one) => typeof one === 'string');
+    const context = [
+      `Part of: ${texts(NAME_KEYS)[0] ?? `Phase ${position + 1}`}`,
+      ...texts(TEXT_KEYS),
+    ].join('\n\n');
     const status = texts(['status'])[0] || 'open';
     const state = stateNamed(status, options.statuses);
 
@@ -68,6 +83,9 @@ export function readPhases(
 
 function hasStatus(task: unknown): boolean {
   return (
-    isRecord(task) && Object.keys(task).some((key) => key === 'passes' || /^status$|Flag$/.test(fieldMeaning(key)?.meaning ?? ''))
+    isRecord(task) &&
+    Object.keys(task).some(
+      (key) => key === 'passes' || /^status$|Flag$/.test(fieldMeaning(key)?.meaning ?? ''),
+    )
   );
 }

@@ -9,7 +9,8 @@ export function suggestion(word: string, known: readonly string[], plural = 'key
 
 export function closest(word: string, known: readonly string[]): string | null {
   let best: string | null = null;
-  let least = Math.floor(Math.min(word.length, 12) / 3) + 2; // a typo must have fewer edits than this
+  // A typo must have fewer edits than this.
+  let least = Math.floor(Math.min(word.length, 12) / 3) + 2;
   for (const one of known) {
     const d = editDistance(word, one);
     if (d < least) {
@@ -21,13 +22,19 @@ export function closest(word: string, known: readonly string[]): string | null {
 }
 
 /**
- * Whether `word` is within `edits` of a word in `known`. Words of one or two letters never match, because they are close to
- * everything.
+ * Whether `word` is within `edits` of a word in `known`. Words of one or two letters never match,
+ * because they are close to everything.
  */
 export function resembles(word: string, known: readonly string[], edits = 1): boolean {
-  if (word === 'capability') return known.includes('capabilities'); // the singular is three edits away
+  // The singular is three edits away.
+  if (word === 'capability') return known.includes('capabilities');
   return (
     word.length > 2 &&
-    known.some((one) => one.length > 2 && Math.abs(one.length - word.length) <= edits && editDistance(word, one) <= edits)
+    known.some(
+      (one) =>
+        one.length > 2 &&
+        Math.abs(one.length - word.length) <= edits &&
+        editDistance(word, one) <= edits,
+    )
   );
 }

@@ -1,4 +1,7 @@
-/** Reads the status that the text of a Markdown task states: `Status: Done`, or a heading `Status` with the value below it. */
+/**
+ * Reads the status that the text of a Markdown task states: `Status: Done`, or a heading `Status`
+ * with the value below it.
+ */
 import { clip, type Diagnostics, type Draft, type ReadOptions } from './draft.ts';
 import type { Block, Outline } from './outline.ts';
 import { reportUnknownStatus, stateNamed } from './status.ts';
@@ -9,10 +12,17 @@ export interface Status {
   readonly line: number;
 }
 
-/** How far below its heading a `Status:` line may stand. Further down, it is more likely to be about something else. */
+/**
+ * How far below its heading a `Status:` line may stand. Further down, it is more likely to be about
+ * something else.
+ */
 const LINES_BELOW_MAX = 12;
-/** Captures the value in `Status: Done`, also as a heading, a table row, or one of several fields on a line. */
-const STATUS_LINE = /(?:^|[|·•])[^\p{L}\d|]{0,12}(?:(?:story|task|current) )?status[*_]{0,2} ?[:：|](.*)/iu;
+/**
+ * Captures the value in `Status: Done`, also as a heading, a table row, or one of several fields on
+ * a line.
+ */
+const STATUS_LINE =
+  /(?:^|[|·•])[^\p{L}\d|]{0,12}(?:(?:story|task|current) )?status[*_]{0,2} ?[:：|](.*)/iu;
 const STATUS_HEADING = /^[^\p{L}\d]{0,12}(?:\d\. )?(?:(?:story|task|current) )?status[*_:\s]*$/iu;
 /** Matches the line below a table's header, such as `|---|---|`. */
 const TABLE_DELIMITER = /^\s*\|[\s:|-]+$/;
@@ -28,10 +38,14 @@ export function sectionStatus(
     const text = lines[line - 1]!.slice(0, 300);
     const isSubheading = text.startsWith(`${'#'.repeat(level + 1)} `);
     if (code.has(line) || (line - start > LINES_BELOW_MAX && !isSubheading)) continue;
-    let value = STATUS_HEADING.test(text) ? valueBelow(lines.slice(line, Math.min(end, line + 10))) : STATUS_LINE.exec(text)?.[1];
+    let value = STATUS_HEADING.test(text)
+      ? valueBelow(lines.slice(line, Math.min(end, line + 10)))
+      : STATUS_LINE.exec(text)?.[1];
     // In the header row of a table, the next cell is another column's name.
     const [nextLine = '', ...rows] = lines.slice(line, line + 3); // `line` counts from 1
-    if (TABLE_DELIMITER.test(nextLine) && stateNamed(statusName(value ?? '')) === null) value = valueInTable(text, rows);
+    if (TABLE_DELIMITER.test(nextLine) && stateNamed(statusName(value ?? '')) === null) {
+      value = valueInTable(text, rows);
+    }
     const name = statusName(value ?? '');
     if (name !== '') return { name, line };
   }
@@ -39,26 +53,38 @@ export function sectionStatus(
 }
 
 /** Returns the status that the text of a document states for itself, above line `before`. */
-export function documentStatus(outline: Outline, before: number = outline.lines.length + 1): Status | null {
+export function documentStatus(
+  outline: Outline,
+  before: number = outline.lines.length + 1,
+): Status | null {
   const [first] = outline.blocks;
   const line = first?.kind === 'heading' && first.level === 1 ? first.line : (first?.line ?? 1) - 1;
   return sectionStatus(outline, { line, end: before - 1, level: 1 });
 }
 
 /** Sets the state of a task from the status in its text. */
-export function applyStatus(draft: Draft, { name, line }: Status, { statuses }: ReadOptions, diagnostics: Diagnostics): void {
+export function applyStatus(
+  draft: Draft,
+  { name, line }: Status,
+  { statuses }: ReadOptions,
+  diagnostics: Diagnostics,
+): void {
   const named = stateNamed(name, statuses);
   if (named === null) return reportUnknownStatus(draft, name, diagnostics);
   const hasBlockers = draft.dependsOn.length > 0 || draft.fields.needs !== undefined;
   draft.state = named !== 'blocked' ? named : hasBlockers ? 'open' : 'postponed';
   if (draft.state === 'done' || draft.state === 'postponed') {
-    diagnostics.note(line, `status \`${clip(name)}\`; left out, unless you use --read-status '${clip(name)}=open'`);
+    diagnostics.note(
+      line,
+      `status \`${clip(name)}\`; left out, unless you use --read-status '${clip(name)}=open'`,
+    );
   }
 }
 
 /**
- * Applies the status that a document states for itself, in its front matter or below its title, to its open tasks. Only a story
- * is held back by `Draft` or an unknown status, because in a plan those describe the writing.
+ * Applies the status that a document states for itself, in its front matter or below its title, to
+ * its open tasks. Only a story is held back by `Draft` or an unknown status, because in a plan
+ * those describe the writing.
  */
 export function applyDocumentStatus(
   outline: Outline,
@@ -67,34 +93,58 @@ export function applyDocumentStatus(
   diagnostics: Diagnostics,
 ): void {
   const headings = outline.blocks.filter(({ kind }) => kind === 'heading');
-  const firstPart = outline.blocks.find((block, i) => i > 0 && block.kind === 'heading' && !/status/i.test(block.title));
+  const firstPart = outline.blocks.find(
+    (block, i) => i > 0 && block.kind === 'heading' && !/status/i.test(block.title),
+  );
   const firstTask = drafts.find(
-    ({ fields }) => !/status/i.test(String(fields.title)) && stateNamed(String(fields.title)) === null,
+    ({ fields }) =>
+      !/status/i.test(String(fields.title)) && stateNamed(String(fields.title)) === null,
   );
   const inFrontMatter = /^status:[ \t]*(\S.*)/m.exec(outline.frontMatter)?.[1];
-  const before = Math.min(firstPart?.line ?? Infinity, firstTask?.line ?? Infinity, outline.lines.length + 1);
-  const status = inFrontMatter === undefined ? documentStatus(outline, before) : { name: statusName(inFrontMatter), line: 1 };
+  const before = Math.min(
+    firstPart?.line ?? Infinity,
+    firstTask?.line ?? Infinity,
+    outline.lines.length + 1,
+  );
+  const status =
+    inFrontMatter === undefined
+      ? documentStatus(outline, before)
+      : { name: statusName(inFrontMatter), line: 1 };
   if (status === null) return;
 
-  const isAboutWriting = stateNamed(status.name, options.statuses) === null || /^draft/i.test(status.name);
+  const isAboutWriting =
+    stateNamed(status.name, options.statuses) === null || /^draft/i.test(status.name);
   if (isAboutWriting && !isStory(headings[0]?.title ?? '')) return;
-  for (const draft of drafts) if (draft.state === 'open') applyStatus(draft, status, options, diagnostics);
+  for (const draft of drafts) {
+    if (draft.state === 'open') applyStatus(draft, status, options, diagnostics);
+  }
 }
 
-/** Returns the cell in a table's `Status` column. Only a table with a single row describes the task itself. */
-function valueInTable(header: string, [firstRow, secondRow]: readonly string[]): string | undefined {
+/**
+ * Returns the cell in a table's `Status` column. Only a table with a single row describes the task
+ * itself.
+ */
+function valueInTable(
+  header: string,
+  [firstRow, secondRow]: readonly string[],
+): string | undefined {
   if (secondRow?.includes('|') === true) return undefined;
   const column = header.split('|').findIndex((cell) => STATUS_HEADING.test(cell));
   return column < 0 ? undefined : firstRow?.split('|')[column]?.slice(0, 300);
 }
 
-/** Returns the value below a `Status` heading. In a list of checkboxes, it is the last one that is ticked. */
+/**
+ * Returns the value below a `Status` heading. In a list of checkboxes, it is the last one that is
+ * ticked.
+ */
 function valueBelow(lines: readonly string[]): string | undefined {
   const end = lines.findIndex((line) => line.startsWith('#'));
   const texts = (end < 0 ? lines : lines.slice(0, end))
     .map((line) => line.slice(0, 300))
     .filter((line) => !/^[\s=-]*$/.test(line));
-  if (/^\s*[-*+] \[.\]/.test(texts[0] ?? '')) return texts.flatMap((line) => /\[x\](.*)/i.exec(line)?.[1] ?? []).at(-1);
+  if (/^\s*[-*+] \[.\]/.test(texts[0] ?? '')) {
+    return texts.flatMap((line) => /\[x\](.*)/i.exec(line)?.[1] ?? []).at(-1);
+  }
   return STATUS_LINE.exec(texts[0] ?? '')?.[1] ?? texts[0];
 }
 

@@ -1,4 +1,7 @@
-/** Reads tasks from rows: a tracker's CSV export, or a Markdown table. The header row names the fields. */
+/**
+ * Reads tasks from rows: a tracker's CSV export, or a Markdown table. The header row names the
+ * fields.
+ */
 import { clip, type Diagnostics, type Draft, type ReadOptions } from './draft.ts';
 import { standardHeader, missingMappedColumn } from './columns.ts';
 import type { Block, Outline } from './outline.ts';
@@ -17,16 +20,27 @@ const TOTAL = /^\W*(?:(?:grand |sub-?)?totals?|sum)\W*(?:\d.*)?$/i;
 /** Whether these cells are a header row, with a column from which a title can be taken. */
 export function isHeader(cells: readonly string[], options: ReadOptions = {}): boolean {
   const names = cells.map((cell) => standardHeader(cell, options));
-  return names.some((name) => fieldMeaning(name)?.meaning === 'title' || normalizeFieldName(name) === 'description');
+  return names.some(
+    (name) => fieldMeaning(name)?.meaning === 'title' || normalizeFieldName(name) === 'description',
+  );
 }
 
-export function readTable(all: readonly Row[], options: ReadOptions, diagnostics: Diagnostics): Draft[] {
+export function readTable(
+  all: readonly Row[],
+  options: ReadOptions,
+  diagnostics: Diagnostics,
+): Draft[] {
   const rows = all.filter(({ cells }) => cells.some((cell) => cell.trim() !== ''));
   const countKnownColumns = ({ cells }: Row): number =>
-    isHeader(cells, options) ? cells.filter((cell) => fieldMeaning(standardHeader(cell, options)) !== undefined).length : 0;
+    isHeader(cells, options)
+      ? cells.filter((cell) => fieldMeaning(standardHeader(cell, options)) !== undefined).length
+      : 0;
   const scores = rows.slice(0, PREAMBLE_ROWS_MAX).map(countKnownColumns);
-  // The header is the first row with several known columns, or else the first row with only a title column.
-  const at = scores.some((score) => score > 1) ? scores.findIndex((score) => score > 1) : scores.indexOf(1);
+  // The header is the first row with several known columns, or else the first row with only a title
+  // column.
+  const at = scores.some((score) => score > 1)
+    ? scores.findIndex((score) => score > 1)
+    : scores.indexOf(1);
 
   const header = rows[at]?.cells.map((cell) => cell.trim());
   if (header === undefined) {
@@ -47,7 +61,9 @@ export function readTable(all: readonly Row[], options: ReadOptions, diagnostics
   }
 
   const names = header.map((cell) => standardHeader(cell, options));
-  for (const { line } of rows.slice(0, at)) diagnostics.note(line, 'above the header row; left out');
+  for (const { line } of rows.slice(0, at)) {
+    diagnostics.note(line, 'above the header row; left out');
+  }
   const reader = new RecordReader(diagnostics, options);
   for (const { line, cells } of rows.slice(at + 1)) {
     if (reader.isFull) break;
@@ -93,10 +109,13 @@ export function readTable(all: readonly Row[], options: ReadOptions, diagnostics
 }
 
 /**
- * Returns the pipe tables that list tasks and their rows, or null if there are none. They are parsed here because CommonMark has no
- * tables.
+ * Returns the pipe tables that list tasks and their rows, or null if there are none. They are
+ * parsed here because CommonMark has no tables.
  */
-export function markdownTable({ blocks, lines }: Outline, options: ReadOptions): { rows: Row[]; blocks: Block[] } | null {
+export function markdownTable(
+  { blocks, lines }: Outline,
+  options: ReadOptions,
+): { rows: Row[]; blocks: Block[] } | null {
   const splitCells = (line: number): string[] =>
     (lines[line - 1] ?? '')
       .trim()
@@ -106,9 +125,12 @@ export function markdownTable({ blocks, lines }: Outline, options: ReadOptions):
   const tables = blocks.filter(({ kind, line, end }) => {
     const header = kind === 'text' && end > line + 1 ? splitCells(line) : [];
     const namesTasks =
-      header.some((cell) => /^(?:task|title|summary)/.test(normalizeFieldName(standardHeader(cell, options)))) &&
-      isHeader(header, options);
-    return namesTasks && header.length > 1 && splitCells(line + 1).every((cell) => /^:?-+:?$/.test(cell));
+      header.some((cell) =>
+        /^(?:task|title|summary)/.test(normalizeFieldName(standardHeader(cell, options))),
+      ) && isHeader(header, options);
+    return (
+      namesTasks && header.length > 1 && splitCells(line + 1).every((cell) => /^:?-+:?$/.test(cell))
+    );
   });
   if (tables.length === 0) return null;
   const header = splitCells(tables[0]!.line);
@@ -116,13 +138,17 @@ export function markdownTable({ blocks, lines }: Outline, options: ReadOptions):
   const same = tables.filter(({ line }) => splitCells(line).join('|') === header.join('|'));
   const rows: Row[] = [{ line: tables[0]!.line, cells: header }];
   for (const block of same) {
-    for (let line = block.line + 2; line <= block.end; line++) rows.push({ line, cells: splitCells(line) });
+    for (let line = block.line + 2; line <= block.end; line++) {
+      rows.push({ line, cells: splitCells(line) });
+    }
   }
   return { rows, blocks: same };
 }
 
 /** Whether a row has only a word such as "Total", and numbers. */
 function isTotalRow(cells: readonly string[]): boolean {
-  const [first = '', ...others] = cells.map((cell) => cell.trim()).filter((cell) => /[\p{L}\d]/u.test(cell));
+  const [first = '', ...others] = cells
+    .map((cell) => cell.trim())
+    .filter((cell) => /[\p{L}\d]/u.test(cell));
   return TOTAL.test(first) && others.every((cell) => /^\P{L}*\d|^=/u.test(cell));
 }

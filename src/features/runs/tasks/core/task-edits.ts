@@ -1,6 +1,6 @@
 /**
- * The rules for adding a task to a live run and for cancelling one. The run's actor decides by them, and commands use them to
- * explain why a request is rejected.
+ * The rules for adding a task to a live run and for cancelling one. The run's actor decides by
+ * them, and commands use them to explain why a request is rejected.
  */
 import type { work } from '../../contracts/index.ts';
 import { TASKS_MAX } from './found-tasks.ts';
@@ -11,8 +11,8 @@ import { capabilityProblem, taskAgents } from '../../plan/core/routing/eligibili
 export const ADDED_PENDING_MAX = 1000;
 
 /**
- * Returns why these tasks cannot be added in this order, or null if they can. It does not check `ADDED_PENDING_MAX`, because that
- * limit is only a reason to wait.
+ * Returns why these tasks cannot be added in this order, or null if they can. It does not check
+ * `ADDED_PENDING_MAX`, because that limit is only a reason to wait.
  */
 export function whyNotAdded(
   run: work.RunRecord,
@@ -23,7 +23,9 @@ export function whyNotAdded(
   if (!isActive(run)) return `${name} has ended`;
   if (run.phase === 'draining') return `${name} is stopping and starts nothing new`;
   // An agent with `only` works for one goal, and cannot take an added task.
-  if (!run.spec.agents.some(({ only }) => only === null)) return `${name} was started without an agent`;
+  if (!run.spec.agents.some(({ only }) => only === null)) {
+    return `${name} was started without an agent`;
+  }
   if (tasks.length >= TASKS_MAX) return `${name} has ${TASKS_MAX} tasks, the limit for one run`;
   if (tasks.length + requests.length > TASKS_MAX) {
     return `${name} has ${tasks.length} tasks; ${requests.length} more would exceed the limit of ${TASKS_MAX} for one run`;
@@ -50,18 +52,30 @@ export function whyNotAdded(
 
 /** Returns how many more tasks can be added now. */
 export function addedTaskCapacity(tasks: readonly work.TaskRecord[]): number {
-  return ADDED_PENDING_MAX - tasks.filter(({ addedBy, state }) => addedBy !== undefined && !isOver(state)).length;
+  return (
+    ADDED_PENDING_MAX -
+    tasks.filter(({ addedBy, state }) => addedBy !== undefined && !isOver(state)).length
+  );
 }
 
 /** Returns why the task cannot be cancelled, or null if it can. */
-export function whyNotCancelled(run: work.RunRecord, { spec, state, cancelledBy }: work.TaskRecord): string | null {
+export function whyNotCancelled(
+  run: work.RunRecord,
+  { spec, state, cancelledBy }: work.TaskRecord,
+): string | null {
   if (cancelledBy !== undefined) return `task ${spec.id} was already cancelled by ${cancelledBy}`;
   if (state === 'landed') return `task ${spec.id} is already finished`;
   if (!isActive(run)) return `run ${run.spec.run} has ended`;
   return state === 'landing' ? `task ${spec.id} is being committed now` : null;
 }
 
-/** Describes the state of a task that will not land, for the messages of the tasks that depend on it. */
-export function describeTaskState({ state, cancelledBy }: Pick<work.TaskRecord, 'state' | 'cancelledBy'>): string {
+/**
+ * Describes the state of a task that will not land, for the messages of the tasks that depend on
+ * it.
+ */
+export function describeTaskState({
+  state,
+  cancelledBy,
+}: Pick<work.TaskRecord, 'state' | 'cancelledBy'>): string {
   return cancelledBy === undefined ? state : 'cancelled';
 }

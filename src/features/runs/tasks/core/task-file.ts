@@ -1,10 +1,11 @@
 /**
- * Parses a task list into TaskSpecs, or into problems that name the line and the fix. This file detects the format and calls the
- * readers beside it. They produce "drafts": tasks whose ids and dependencies are not yet resolved. The code does no I/O and never
- * throws, because a task list is often generated and may be malicious. An example of a list:
+ * Parses a task list into TaskSpecs, or into problems that name the line and the fix. This file
+ * detects the format and calls the readers beside it. They produce "drafts": tasks whose ids and
+ * dependencies are not yet resolved. The code does no I/O and never throws, because a task list is
+ * often generated and may be malicious. An example of a list:
  *
- *   - [ ] fix the parser (id: parser, needs: lexer, claims: src/parser/**, checks: npm test, agent: claude, estimate: 5m)
- *         the lines below a task, including bullets, are its text
+ *   - [ ] fix the parser (id: parser, needs: lexer, claims: src/parser/**, checks: npm test, agent:
+ *     claude, estimate: 5m) the lines below a task, including bullets, are its text
  *   - [x] a finished task is left out, and dependencies on it are fulfilled
  */
 import type { work } from '../../contracts/index.ts';
@@ -32,9 +33,17 @@ import { isHeader, readTable, type Row } from './table.ts';
 
 export type { TaskProblem };
 
-/** `listing` is set with `isPerTask`. `tasks` is then empty, because a task with a problem must not reach a run. */
+/**
+ * `listing` is set with `isPerTask`. `tasks` is then empty, because a task with a problem must not
+ * reach a run.
+ */
 export type ParsedTasks =
-  | { readonly ok: true; readonly tasks: work.TaskSpec[]; readonly notes: string[]; readonly listing?: TaskListing }
+  | {
+      readonly ok: true;
+      readonly tasks: work.TaskSpec[];
+      readonly notes: string[];
+      readonly listing?: TaskListing;
+    }
   | { readonly ok: false; readonly problems: TaskProblem[] };
 
 /** Splits CSV text into rows. The caller supplies it, because the CSV library needs Node. */
@@ -42,11 +51,14 @@ export type CsvReader = (text: string, delimiter: string) => Row[] | TaskProblem
 
 type Format = 'markdown' | 'text' | 'yaml' | 'json' | 'jsonl' | 'csv';
 
-/** The maximum length in characters: 10,000 tasks of 400 each. Even malicious YAML of this length parses within seconds. */
+/**
+ * The maximum length in characters: 10,000 tasks of 400 each. Even malicious YAML of this length
+ * parses within seconds.
+ */
 const FILE_MAX = 4 * 1024 * 1024;
 /**
- * A higher limit for JSON and CSV. A tracker's export includes closed issues and unused fields, and these parsers take linear
- * time.
+ * A higher limit for JSON and CSV. A tracker's export includes closed issues and unused fields, and
+ * these parsers take linear time.
  */
 const EXPORT_MAX = 32 * 1024 * 1024;
 const ONLY_TABLES = '--column applies only to CSV and to Markdown tables';
@@ -68,8 +80,9 @@ const EXTENSIONS: ReadonlyMap<string, Format> = new Map([
 ]);
 
 /**
- * Parses a task file. The format follows from the extension of `fileName`, or else from the content. `otherIds` are the ids of
- * the run's existing tasks. The new tasks may depend on them, but are not renamed to avoid them. Never throws.
+ * Parses a task file. The format follows from the extension of `fileName`, or else from the
+ * content. `otherIds` are the ids of the run's existing tasks. The new tasks may depend on them,
+ * but are not renamed to avoid them. Never throws.
  */
 export function parseTasks(
   text: string,
@@ -80,33 +93,66 @@ export function parseTasks(
 ): ParsedTasks {
   const diagnostics = new Diagnostics(options.isPerTask);
   const tooLong = (max: number): ParsedTasks =>
-    parseFailure(0, `the file has ${text.length} characters, more than ${max}`, 'split it into several runs');
+    parseFailure(
+      0,
+      `the file has ${text.length} characters, more than ${max}`,
+      'split it into several runs',
+    );
   if (text.length > EXPORT_MAX) return tooLong(EXPORT_MAX);
   const clean = stripCodeFence(normalizeText(text));
   const format = detectFormat(clean, fileName, options);
-  if (text.length > FILE_MAX && format !== 'json' && format !== 'jsonl' && format !== 'csv') return tooLong(FILE_MAX);
+  if (text.length > FILE_MAX && format !== 'json' && format !== 'jsonl' && format !== 'csv') {
+    return tooLong(FILE_MAX);
+  }
   if (clean.trim() === '') return parseFailure(1, 'the file is empty', EXAMPLE);
   const forms = FORMS.filter((form) => options.readAs?.includes(form));
   if (forms.length > 0 && format !== 'markdown' && format !== 'text') {
-    return parseFailure(0, `--read-as ${forms[0]} applies only to Markdown and plain text`, 'leave it out');
+    return parseFailure(
+      0,
+      `--read-as ${forms[0]} applies only to Markdown and plain text`,
+      'leave it out',
+    );
   }
-  if (Object.keys(options.columns ?? {}).length > 0 && (format === 'yaml' || format === 'json' || format === 'jsonl')) {
+  if (
+    Object.keys(options.columns ?? {}).length > 0 &&
+    (format === 'yaml' || format === 'json' || format === 'jsonl')
+  ) {
     return parseFailure(0, ONLY_TABLES, 'leave it out');
   }
-  return draftsToTasks(() => readByFormat(clean, format, readCsv, options, diagnostics), otherIds, options, diagnostics);
+  return draftsToTasks(
+    () => readByFormat(clean, format, readCsv, options, diagnostics),
+    otherIds,
+    options,
+    diagnostics,
+  );
 }
 
 /** Parses a folder with one task per file, as the Backlog.md tool keeps it. */
-export function parseFolder({ files, notes }: Folder, otherIds: readonly string[] = [], options: ReadOptions = {}): ParsedTasks {
+export function parseFolder(
+  { files, notes }: Folder,
+  otherIds: readonly string[] = [],
+  options: ReadOptions = {},
+): ParsedTasks {
   const form = FORMS.find((one) => options.readAs?.includes(one));
   if (form !== undefined) {
-    return parseFailure(0, `--read-as ${form} does not apply to a folder, whose files are one task each`, 'name one file');
+    return parseFailure(
+      0,
+      `--read-as ${form} does not apply to a folder, whose files are one task each`,
+      'name one file',
+    );
   }
-  if (Object.keys(options.columns ?? {}).length > 0) return parseFailure(0, ONLY_TABLES, 'leave it out');
+  if (Object.keys(options.columns ?? {}).length > 0) {
+    return parseFailure(0, ONLY_TABLES, 'leave it out');
+  }
   const diagnostics = new Diagnostics(options.isPerTask);
   for (const [names, reason] of notes) diagnostics.note(0, `${clip(names)}: ${reason}`);
   const normalized = files.map((file) => ({ ...file, text: normalizeText(file.text) }));
-  return draftsToTasks(() => readFolderFiles(normalized, options, diagnostics), otherIds, options, diagnostics);
+  return draftsToTasks(
+    () => readFolderFiles(normalized, options, diagnostics),
+    otherIds,
+    options,
+    diagnostics,
+  );
 }
 
 /** Validates `--read-as`, reads the drafts and turns them into final tasks. */
@@ -118,10 +164,22 @@ function draftsToTasks(
 ): ParsedTasks {
   const { readAs = [], directory } = options;
   const unknown = readAs.find((one) => !READINGS.includes(one));
-  if (unknown !== undefined) return parseFailure(0, `\`${clip(unknown)}\` is not a reading`, `use one of ${READINGS.join(', ')}`);
-  const conflicting = [FORMS, ORDERS].map((kind) => kind.filter((one) => readAs.includes(one))).find(({ length }) => length > 1);
+  if (unknown !== undefined) {
+    return parseFailure(
+      0,
+      `\`${clip(unknown)}\` is not a reading`,
+      `use one of ${READINGS.join(', ')}`,
+    );
+  }
+  const conflicting = [FORMS, ORDERS]
+    .map((kind) => kind.filter((one) => readAs.includes(one)))
+    .find(({ length }) => length > 1);
   if (conflicting !== undefined) {
-    return parseFailure(0, `--read-as names both ${conflicting[0]} and ${conflicting[1]}`, 'keep one of them');
+    return parseFailure(
+      0,
+      `--read-as names both ${conflicting[0]} and ${conflicting[1]}`,
+      'keep one of them',
+    );
   }
   const invalid = mappingProblem(options);
   if (invalid !== null) return { ok: false, problems: [invalid] };
@@ -129,7 +187,8 @@ function draftsToTasks(
     const drafts = readDrafts();
     if (readAs.includes('ordered')) orderInSequence(drafts);
     if (readAs.includes('unordered')) for (const draft of drafts) draft.after = [];
-    const finalize = (): work.TaskSpec[] => finalizeDrafts(drafts, otherIds, diagnostics, [], directory, options);
+    const finalize = (): work.TaskSpec[] =>
+      finalizeDrafts(drafts, otherIds, diagnostics, [], directory, options);
     if (!diagnostics.isPerTask) return toParsedTasks(finalize(), diagnostics, 'line');
     const listing = listDrafts(drafts, finalize, diagnostics);
     const parsed = toParsedTasks([], diagnostics, 'line');
@@ -151,10 +210,15 @@ function normalizeText(text: string): string {
 }
 
 /**
- * Parses messages from the command line, such as `fix #12`, as one list. They may have attributes in parentheses, and may depend
- * on each other and on the tasks in `otherIds`. The `line` of a problem is the position of its message.
+ * Parses messages from the command line, such as `fix #12`, as one list. They may have attributes
+ * in parentheses, and may depend on each other and on the tasks in `otherIds`. The `line` of a
+ * problem is the position of its message.
  */
-export function tasksFromMessages(texts: readonly string[], otherIds: readonly string[] = [], directory = ''): ParsedTasks {
+export function tasksFromMessages(
+  texts: readonly string[],
+  otherIds: readonly string[] = [],
+  directory = '',
+): ParsedTasks {
   const diagnostics = new Diagnostics();
   const drafts = texts.flatMap((text, i) => {
     const message = withoutEscapes(text).replace(/\r\n?/g, '\n').trim();
@@ -162,21 +226,42 @@ export function tasksFromMessages(texts: readonly string[], otherIds: readonly s
     diagnostics.problem(i + 1, 'the message is empty', "describe the task: -m 'fix #12'");
     return [];
   });
-  return toParsedTasks(finalizeDrafts(drafts, otherIds, diagnostics, otherIds, directory), diagnostics, 'message');
+  return toParsedTasks(
+    finalizeDrafts(drafts, otherIds, diagnostics, otherIds, directory),
+    diagnostics,
+    'message',
+  );
 }
 
 /**
- * Builds one task from literal fields, so parentheses in its title are not parsed as attributes. It may depend on the tasks in
- * `otherIds`.
+ * Builds one task from literal fields, so parentheses in its title are not parsed as attributes. It
+ * may depend on the tasks in `otherIds`.
  */
-export function taskFromFields(fields: Fields, otherIds: readonly string[], directory = ''): ParsedTasks {
+export function taskFromFields(
+  fields: Fields,
+  otherIds: readonly string[],
+  directory = '',
+): ParsedTasks {
   const diagnostics = new Diagnostics();
-  return toParsedTasks(finalizeDrafts([newDraft(0, fields)], otherIds, diagnostics, otherIds, directory), diagnostics, 'message');
+  return toParsedTasks(
+    finalizeDrafts([newDraft(0, fields)], otherIds, diagnostics, otherIds, directory),
+    diagnostics,
+    'message',
+  );
 }
 
-function toParsedTasks(tasks: work.TaskSpec[], diagnostics: Diagnostics, unit: 'line' | 'message'): ParsedTasks {
-  const problems = diagnostics.problems.map((problem) => ({ ...problem, ...diagnostics.locate(problem.line) }));
-  return problems.length > 0 ? { ok: false, problems } : { ok: true, tasks, notes: diagnostics.notes(unit) };
+function toParsedTasks(
+  tasks: work.TaskSpec[],
+  diagnostics: Diagnostics,
+  unit: 'line' | 'message',
+): ParsedTasks {
+  const problems = diagnostics.problems.map((problem) => ({
+    ...problem,
+    ...diagnostics.locate(problem.line),
+  }));
+  return problems.length > 0
+    ? { ok: false, problems }
+    : { ok: true, tasks, notes: diagnostics.notes(unit) };
 }
 
 function readByFormat(
@@ -192,12 +277,19 @@ function readByFormat(
   if (format !== 'csv') return readMarkdown(text, format === 'markdown', options, diagnostics);
   const rows = readCsv?.(text, detectDelimiter(text, HEADER_LINES_MAX, options) ?? ',');
   if (Array.isArray(rows)) return readTable(rows, options, diagnostics);
-  const { line, what, todo } = rows ?? { line: 0, what: 'no CSV reader was given', todo: 'pass one to parseTasks' };
+  const { line, what, todo } = rows ?? {
+    line: 0,
+    what: 'no CSV reader was given',
+    todo: 'pass one to parseTasks',
+  };
   diagnostics.problem(line, what, todo);
   return [];
 }
 
-/** Unwraps a text that is a single code block, as a list copied from a chat often is. Line numbers are preserved. */
+/**
+ * Unwraps a text that is a single code block, as a list copied from a chat often is. Line numbers
+ * are preserved.
+ */
 function stripCodeFence(text: string): string {
   const whole = text.trim();
   const start = whole.indexOf('\n');
@@ -212,19 +304,29 @@ function detectFormat(text: string, fileName: string, options: ReadOptions): For
   const start = text.trimStart();
   if (start.startsWith('{')) return 'json';
   if (start.startsWith('[') && /^(?:[{"[]|\]\s*$)/.test(start.slice(1).trimStart())) return 'json';
-  if (!start.startsWith('|') && (/^sep=.\n/.test(start) || detectDelimiter(start, 1, options) !== null)) return 'csv';
+  if (
+    !start.startsWith('|') &&
+    (/^sep=.\n/.test(start) || detectDelimiter(start, 1, options) !== null)
+  ) {
+    return 'csv';
+  }
   const isYaml =
     /^(?:tasks:|-\s+(?:id|title|text|needs|claims|checks|agent|estimate|allow|repairs|capabilities|directory|summary|name|description)\s*:)/m;
   return isYaml.test(text) && !/^\s{0,40}[-*+] \[[ xX]\] /m.test(text) ? 'yaml' : 'text';
 }
 
-/** Returns the delimiter that splits one of the first lines into a header row of several columns, or null. */
+/**
+ * Returns the delimiter that splits one of the first lines into a header row of several columns, or
+ * null.
+ */
 function detectDelimiter(text: string, linesMax: number, options: ReadOptions): string | null {
   for (const line of text.split('\n', linesMax)) {
     const splits = DELIMITERS.map((delimiter) => ({ delimiter, cells: line.split(delimiter) }));
     const isName = (cell: string): boolean =>
       /^[\s"]*[\w ]+[\s"]*$/.test(standardHeader(cell.slice(0, 200), options).slice(0, 80));
-    const found = splits.find(({ cells }) => cells.length > 1 && isHeader(cells.filter(isName), options));
+    const found = splits.find(
+      ({ cells }) => cells.length > 1 && isHeader(cells.filter(isName), options),
+    );
     if (found !== undefined) return found.delimiter;
   }
   return null;

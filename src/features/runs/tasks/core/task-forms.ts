@@ -1,6 +1,7 @@
 /**
- * Decides which parts of a Markdown or text file are its tasks, and converts them to blocks of kind `item`. An item's `level` is
- * its heading level, or 0 if it was not a heading. Where the file could be read in two ways, the result has a doubt.
+ * Decides which parts of a Markdown or text file are its tasks, and converts them to blocks of kind
+ * `item`. An item's `level` is its heading level, or 0 if it was not a heading. Where the file
+ * could be read in two ways, the result has a doubt.
  */
 import { groupBy } from '../../../../core/kernel/collections.ts';
 import type { TaskReading } from '../../contracts/task-readings.ts';
@@ -40,12 +41,18 @@ export interface TaskForm {
 
 export function containsCheckbox(block: Block): boolean {
   return (
-    block.kind === 'item' && (/^[ xX]?$/.test(parseMarkers(block.title).box ?? '?') || block.children.some(containsCheckbox))
+    block.kind === 'item' &&
+    (/^[ xX]?$/.test(parseMarkers(block.title).box ?? '?') || block.children.some(containsCheckbox))
   );
 }
 
 /** `reading` is the form that the user has chosen with `--read-as`. */
-export function findTasks(outline: Outline, reading: TaskReading | undefined, isMarkdown: boolean, out: Diagnostics): TaskForm {
+export function findTasks(
+  outline: Outline,
+  reading: TaskReading | undefined,
+  isMarkdown: boolean,
+  out: Diagnostics,
+): TaskForm {
   const { blocks } = outline;
   const hasBoxes = blocks.some(containsCheckbox);
   const hasList = blocks.some(({ kind }) => kind === 'item');
@@ -53,17 +60,25 @@ export function findTasks(outline: Outline, reading: TaskReading | undefined, is
   if (reading === 'checkboxes' && hasBoxes) return { blocks, isChecklist: true, mark: 'checkbox' };
   if (reading === 'lines') return lineTasks(outline, isMarkdown, out);
   if (reading === 'bullets') {
-    if (!hasList) out.problem(0, 'the file has no bullets that could be tasks', 'leave out --read-as bullets');
+    if (!hasList) {
+      out.problem(0, 'the file has no bullets that could be tasks', 'leave out --read-as bullets');
+    }
     return bullets;
   }
 
   const labelled = labelledSections(blocks);
-  const asLabelled = labelled.length > 0 ? labelledTasks(outline, labelled, reading === 'headings', out) : null;
+  const asLabelled =
+    labelled.length > 0 ? labelledTasks(outline, labelled, reading === 'headings', out) : null;
   if (asLabelled !== null) return asLabelled;
 
   const sections = namedSections(blocks);
   const asHeadings = (isChecklist: boolean, doubt?: Doubt): TaskForm => {
-    return { blocks: sectionItems(outline, sections, isChecklist, new Set(), out), isChecklist, mark: 'none', doubt };
+    return {
+      blocks: sectionItems(outline, sections, isChecklist, new Set(), out),
+      isChecklist,
+      mark: 'none',
+      doubt,
+    };
   };
   if (reading === 'headings') {
     if (sections.length > 0) return asHeadings(hasBoxes);
@@ -72,43 +87,73 @@ export function findTasks(outline: Outline, reading: TaskReading | undefined, is
   }
 
   if (hasBoxes) return checkboxTasks(outline, sections, out);
-  if (sections.some(({ heading }) => isMarkedHeading(heading))) return { ...asHeadings(false), mark: 'label' };
-  if (areHeadingsTasks(outline, sections, hasList)) return asHeadings(false, headingsDoubt(outline, sections));
-  return hasList ? { ...bullets, doubt: bulletsDoubt(outline) } : lineTasks(outline, isMarkdown, out);
+  if (sections.some(({ heading }) => isMarkedHeading(heading))) {
+    return { ...asHeadings(false), mark: 'label' };
+  }
+  if (areHeadingsTasks(outline, sections, hasList)) {
+    return asHeadings(false, headingsDoubt(outline, sections));
+  }
+  return hasList
+    ? { ...bullets, doubt: bulletsDoubt(outline) }
+    : lineTasks(outline, isMarkdown, out);
 }
 
-/** The checkboxes are the tasks, except criteria. Sections that have criteria of their own are tasks as a whole. */
+/**
+ * The checkboxes are the tasks, except criteria. Sections that have criteria of their own are tasks
+ * as a whole.
+ */
 function checkboxTasks(outline: Outline, sections: readonly Section[], out: Diagnostics): TaskForm {
   const roles = [...boxRoles(outline)];
-  const withRole = (wanted: BoxRole): Set<Block> => new Set(roles.flatMap(([block, role]) => (role === wanted ? block : [])));
+  const withRole = (wanted: BoxRole): Set<Block> =>
+    new Set(roles.flatMap(([block, role]) => (role === wanted ? block : [])));
   const criteria = withRole('criteria');
   const work = withRole('work');
   const hasOnlyCriteria = criteria.size === roles.length;
   const owners = sections.filter(
-    ({ heading, blocks }) => phaseIn(heading.title) === null && blocks.some((box) => criteria.has(box)),
+    ({ heading, blocks }) =>
+      phaseIn(heading.title) === null && blocks.some((box) => criteria.has(box)),
   );
   if (owners.length > (hasOnlyCriteria ? 0 : 1) && !boxesIn([...work]).some(isExplicitTask)) {
     for (const block of owners.flatMap(({ blocks }) => blocks)) work.delete(block);
-    return { blocks: sectionItems(outline, owners, true, work, out), isChecklist: true, mark: 'checkbox' };
+    return {
+      blocks: sectionItems(outline, owners, true, work, out),
+      isChecklist: true,
+      mark: 'checkbox',
+    };
   }
 
   if (hasOnlyCriteria) criteria.clear();
-  for (const { line } of criteria) out.note(line, 'criteria are not tasks; left out, unless you use --read-as checkboxes');
+  for (const { line } of criteria) {
+    out.note(line, 'criteria are not tasks; left out, unless you use --read-as checkboxes');
+  }
   const blocks = outline.blocks.filter((block) => !criteria.has(block));
   return { blocks, isChecklist: true, mark: work.size > 0 ? 'checkbox' : 'none' };
 }
 
-/** Returns null if the checkboxes are the tasks: one in a section is explicitly a task, or they list the sections. */
-function labelledTasks(outline: Outline, sections: readonly Section[], isForced: boolean, out: Diagnostics): TaskForm | null {
+/**
+ * Returns null if the checkboxes are the tasks: one in a section is explicitly a task, or they list
+ * the sections.
+ */
+function labelledTasks(
+  outline: Outline,
+  sections: readonly Section[],
+  isForced: boolean,
+  out: Diagnostics,
+): TaskForm | null {
   const inSections = new Set(sections.flatMap(({ blocks }) => blocks));
   const steps = boxesIn([...inSections]);
   const labels = new Set(sections.map(({ heading }) => taskLabel(heading)));
-  const isContents = (block: Block): boolean => boxesIn([block]).every((box) => labels.has(taskLabel(box)));
-  const work = [...boxRoles(outline)].flatMap(([block, role]) => (role === 'work' && !inSections.has(block) ? block : []));
+  const isContents = (block: Block): boolean =>
+    boxesIn([block]).every((box) => labels.has(taskLabel(box)));
+  const work = [...boxRoles(outline)].flatMap(([block, role]) =>
+    role === 'work' && !inSections.has(block) ? block : [],
+  );
   const ownTasks = work.filter((block) => !isContents(block));
 
   const areBoxesTasks =
-    steps.length > 0 ? steps.some(isExplicitTask) : work.length > ownTasks.length || boxesIn(work).some(isExplicitTask);
+    steps.length > 0
+      ? steps.some(isExplicitTask)
+      : work.length > ownTasks.length || boxesIn(work).some(isExplicitTask);
   if (areBoxesTasks && !isForced) {
     out.note(
       sections[0]!.heading.line,
@@ -119,23 +164,42 @@ function labelledTasks(outline: Outline, sections: readonly Section[], isForced:
 
   const isChecklist = outline.blocks.some(containsCheckbox);
   const rival = steps.length === 0 ? ownTasks[0] : undefined;
-  const blocks = sectionItems(outline, sections, isChecklist, new Set(rival === undefined ? ownTasks : []), out);
-  const doubt = rival && { line: rival.line, what: 'either these checkboxes or the numbered headings could be the tasks' };
+  const blocks = sectionItems(
+    outline,
+    sections,
+    isChecklist,
+    new Set(rival === undefined ? ownTasks : []),
+    out,
+  );
+  const doubt = rival && {
+    line: rival.line,
+    what: 'either these checkboxes or the numbered headings could be the tasks',
+  };
   return { blocks, isChecklist, mark: 'label', doubt };
 }
 
-function areHeadingsTasks({ blocks, lines }: Outline, sections: readonly Section[], hasList: boolean): boolean {
+function areHeadingsTasks(
+  { blocks, lines }: Outline,
+  sections: readonly Section[],
+  hasList: boolean,
+): boolean {
   if (hasList) {
-    const hasItemAttributes = blocks.some(({ kind, title }) => kind === 'item' && hasAttributes(title));
+    const hasItemAttributes = blocks.some(
+      ({ kind, title }) => kind === 'item' && hasAttributes(title),
+    );
     const described = sections.filter((section) => isDescribed(section, lines));
     return sections.length > 1 && !hasItemAttributes && described.length * 2 > sections.length;
   }
   if (sections.length !== 1) return sections.length > 1;
 
-  // A title alone is what remains of a list whose last task was removed. Below one, lines that are not sentences are the tasks.
+  // A title alone is what remains of a list whose last task was removed. Below one, lines that are
+  // not sentences are the tasks.
   const [{ heading, blocks: body }] = sections as [Section];
   const own = body.flatMap(({ line, end }) => lines.slice(line - 1, end));
-  const isLineList = own.length > 1 && body.every(({ kind }) => kind === 'text') && own.every((line) => !/[.:]\s*$/.test(line));
+  const isLineList =
+    own.length > 1 &&
+    body.every(({ kind }) => kind === 'text') &&
+    own.every((line) => !/[.:]\s*$/.test(line));
   return !isLineList && (blocks.length > 1 || heading.level > 1);
 }
 
@@ -143,13 +207,32 @@ function isDescribed({ blocks: [first] }: Section, lines: readonly string[]): bo
   return first?.kind !== 'item' && !/:\W*$/.test(lines[(first?.end ?? 0) - 1] ?? '');
 }
 
-/** Unmarked headings are tasks only if each states one: in several words, with a description, and without parts of its own. */
-function headingsDoubt({ blocks, lines }: Outline, sections: readonly Section[]): Doubt | undefined {
-  const parts = sections.flatMap((section) => section.blocks.filter(({ kind }) => kind === 'heading'));
-  const ownPart = [...groupBy(parts, ({ title }) => title.toLowerCase()).values()].find(({ length }) => length === 1)?.[0];
-  const topic = sections.find((section) => /^\P{L}*\p{LC}+\P{L}*$/u.test(section.heading.title) || !isDescribed(section, lines));
-  const heading = documentHeading(blocks) ?? topic?.heading ?? (sections.length > 1 ? ownPart : undefined);
-  return heading && { line: heading.line, what: 'the headings could be tasks, or the sections of a document' };
+/**
+ * Unmarked headings are tasks only if each states one: in several words, with a description, and
+ * without parts of its own.
+ */
+function headingsDoubt(
+  { blocks, lines }: Outline,
+  sections: readonly Section[],
+): Doubt | undefined {
+  const parts = sections.flatMap((section) =>
+    section.blocks.filter(({ kind }) => kind === 'heading'),
+  );
+  const ownPart = [...groupBy(parts, ({ title }) => title.toLowerCase()).values()].find(
+    ({ length }) => length === 1,
+  )?.[0];
+  const topic = sections.find(
+    (section) =>
+      /^\P{L}*\p{LC}+\P{L}*$/u.test(section.heading.title) || !isDescribed(section, lines),
+  );
+  const heading =
+    documentHeading(blocks) ?? topic?.heading ?? (sections.length > 1 ? ownPart : undefined);
+  return (
+    heading && {
+      line: heading.line,
+      what: 'the headings could be tasks, or the sections of a document',
+    }
+  );
 }
 
 function bulletsDoubt({ blocks, lines }: Outline): Doubt | undefined {
@@ -161,16 +244,25 @@ function bulletsDoubt({ blocks, lines }: Outline): Doubt | undefined {
   }
 
   // CommonMark joins a line directly below a list to its last item.
-  const plain = blocks.flatMap(({ kind, line, end }) => (kind === 'code' ? [] : lines.slice(line - 1, end)));
-  const titles = plain.filter((text) => /^\p{Lu}.*[\p{L}\d)]$/u.test(text.trimEnd()) && text.length < WRAP_COLUMN_MIN);
-  const isRivalled = item !== undefined && titles.length > Math.max(2, blocks.filter(({ kind }) => kind === 'item').length);
-  return isRivalled ? { line: item.line, what: 'either the list items or the other lines could be the tasks' } : undefined;
+  const plain = blocks.flatMap(({ kind, line, end }) =>
+    kind === 'code' ? [] : lines.slice(line - 1, end),
+  );
+  const titles = plain.filter(
+    (text) => /^\p{Lu}.*[\p{L}\d)]$/u.test(text.trimEnd()) && text.length < WRAP_COLUMN_MIN,
+  );
+  const isRivalled =
+    item !== undefined &&
+    titles.length > Math.max(2, blocks.filter(({ kind }) => kind === 'item').length);
+  return isRivalled
+    ? { line: item.line, what: 'either the list items or the other lines could be the tasks' }
+    : undefined;
 }
 
 /** Returns a heading that a document has and a list of tasks does not, such as "Overview". */
 function documentHeading(blocks: readonly Block[]): Block | undefined {
   return blocks.find(
-    ({ kind, title }) => kind === 'heading' && sectionKind(title) === 'prose' && !/note|background/i.test(title),
+    ({ kind, title }) =>
+      kind === 'heading' && sectionKind(title) === 'prose' && !/note|background/i.test(title),
   );
 }
 
@@ -192,15 +284,34 @@ function lineTasks({ blocks, lines }: Outline, isMarkdown: boolean, out: Diagnos
       if (text.trim() === '') continue;
 
       const isListed = block.kind === 'item' && (line === block.line || /^\s/.test(text));
-      const isWrapped = above.length >= WRAP_COLUMN_MIN && /^\p{Ll}/u.test(text) && /^\p{Lu}/u.test(last?.title ?? '');
-      const isIndented = last !== undefined && indentWidth(text) > indentWidth(lines[last.line - 1]!) + 1;
-      const continues = last?.kind === 'item' && (isWrapped || isIndented || /^\s*\(/.test(text) || hasOpenAttributes(above));
+      const isWrapped =
+        above.length >= WRAP_COLUMN_MIN &&
+        /^\p{Ll}/u.test(text) &&
+        /^\p{Lu}/u.test(last?.title ?? '');
+      const isIndented =
+        last !== undefined && indentWidth(text) > indentWidth(lines[last.line - 1]!) + 1;
+      const continues =
+        last?.kind === 'item' &&
+        (isWrapped || isIndented || /^\s*\(/.test(text) || hasOpenAttributes(above));
       if (continues || (isListed && (last?.kind === 'item' || last?.kind === 'text'))) {
-        if (isWrapped) out.note(line, 'read as the continuation of the line above; start it with a capital if it is a task');
+        if (isWrapped) {
+          out.note(
+            line,
+            'read as the continuation of the line above; start it with a capital if it is a task',
+          );
+        }
         result[result.length - 1] = { ...last, kind: 'item', end: line };
       } else {
         const kind = /:\s*$|^\s*(?:>|<\/?\w+>\s*$|\/\/)/.test(text) ? 'text' : 'item';
-        result.push({ ...block, kind, line, end: line, title: text.trim(), number: null, children: [] });
+        result.push({
+          ...block,
+          kind,
+          line,
+          end: line,
+          title: text.trim(),
+          number: null,
+          children: [],
+        });
       }
     }
   }
@@ -209,7 +320,8 @@ function lineTasks({ blocks, lines }: Outline, isMarkdown: boolean, out: Diagnos
   const items = result.filter(({ kind }) => kind === 'item');
   if (items.length > 1) out.note(0, 'each line is read as a task');
   const hasOnlySentences = paragraphs.every(({ end }) => /[.!?:]$/.test(lines[end - 1]!.trim()));
-  const isListLike = items.length > paragraphs.length && items.every(({ line, end }) => end === line);
+  const isListLike =
+    items.length > paragraphs.length && items.every(({ line, end }) => end === line);
   const first = isMarkdown && hasOnlySentences && !isListLike ? items[0] : undefined;
   const doubt = first && { line: first.line, what: 'the file has paragraphs and no list' };
   return { blocks: result, isChecklist: false, mark: 'none', doubt };

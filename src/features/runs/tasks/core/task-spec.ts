@@ -1,13 +1,21 @@
 /**
- * Validates the fields of a `Draft` (a task as it was read from a task list) and builds its `TaskSpec`. Nothing here throws:
- * `diagnostics` collects the errors (`problem`) and the warnings (`note`), each with its line in the task list.
+ * Validates the fields of a `Draft` (a task as it was read from a task list) and builds its
+ * `TaskSpec`. Nothing here throws: `diagnostics` collects the errors (`problem`) and the warnings
+ * (`note`), each with its line in the task list.
  */
 import { work } from '../../contracts/index.ts';
 import { REVIEW_KINDS, type ReviewKind } from '../../contracts/run-options.ts';
 import { compileGlob } from '../../../../core/structures/index.ts';
 import { splitAtCommas, unquote } from './attributes.ts';
 import { checkFromTop, claimFromTop } from './directory.ts';
-import { clip, type Diagnostics, type Draft, type Key, TEXT_MAX, withoutControls } from './draft.ts';
+import {
+  clip,
+  type Diagnostics,
+  type Draft,
+  type Key,
+  TEXT_MAX,
+  withoutControls,
+} from './draft.ts';
 import { suggestion } from './spelling.ts';
 
 const TITLE_MAX = 500;
@@ -24,7 +32,8 @@ const LIST_BOUNDS = {
 } as const;
 
 /**
- * The values that the caller has already worked out for the task: its id, the ids of its dependencies, and its working directory.
+ * The values that the caller has already worked out for the task: its id, the ids of its
+ * dependencies, and its working directory.
  */
 interface Resolved {
   readonly id: string;
@@ -34,18 +43,31 @@ interface Resolved {
   readonly claimsFrom: string;
 }
 
-/** Builds the specification of one task. Its claims and checks are rewritten to work from the top of the repository. */
-export function buildTaskSpec(draft: Draft, resolved: Resolved, diagnostics: Diagnostics): work.TaskSpec {
+/**
+ * Builds the specification of one task. Its claims and checks are rewritten to work from the top of
+ * the repository.
+ */
+export function buildTaskSpec(
+  draft: Draft,
+  resolved: Resolved,
+  diagnostics: Diagnostics,
+): work.TaskSpec {
   draft.taskId = resolved.id;
   return diagnostics.collect(draft.problems, () => readFields(draft, resolved, diagnostics));
 }
 
-function readFields(draft: Draft, { id, needs, directory, claimsFrom }: Resolved, diagnostics: Diagnostics): work.TaskSpec {
+function readFields(
+  draft: Draft,
+  { id, needs, directory, claimsFrom }: Resolved,
+  diagnostics: Diagnostics,
+): work.TaskSpec {
   const { line, fields } = draft;
   const name = `task \`${id}\``;
   const title = readTextField(fields.title, 'title', line, diagnostics).replace(/\s+/g, ' ').trim();
   let text = readTextField(fields.text, 'text', line, diagnostics);
-  if (title === '') diagnostics.problem(line, `${name} has no title`, 'describe the task in `title`');
+  if (title === '') {
+    diagnostics.problem(line, `${name} has no title`, 'describe the task in `title`');
+  }
 
   // A title that is too long is shortened below, so its full version goes at the start of the text.
   const overlongTitle = title.length > TITLE_MAX ? title : '';
@@ -55,15 +77,24 @@ function readFields(draft: Draft, { id, needs, directory, claimsFrom }: Resolved
     diagnostics.note(line, 'its text is too long to add the headings and introduction above it');
     context = '';
   }
-  // The first `lead` characters of the text are the rest of the title's paragraph, so the context is inserted after them.
+  // The first `lead` characters of the text are the rest of the title's paragraph, so the context
+  // is inserted after them.
   const lead = context === '' ? 0 : (draft.leadLength ?? 0);
   const rest = lead === 0 ? text : text.slice(lead).replace(/^\n+/, '');
-  text = [overlongTitle, text.slice(0, lead), context, rest].filter((part) => part !== '').join('\n\n');
+  text = [overlongTitle, text.slice(0, lead), context, rest]
+    .filter((part) => part !== '')
+    .join('\n\n');
   if (text.length > TEXT_MAX) {
-    diagnostics.problem(line, `${name} has ${text.length} characters of text`, `keep it below ${TEXT_MAX}, or point to a file`);
+    diagnostics.problem(
+      line,
+      `${name} has ${text.length} characters of text`,
+      `keep it below ${TEXT_MAX}, or point to a file`,
+    );
   }
 
-  const claims = readListField(fields.claims, 'claims', line, diagnostics).map((claim) => claimFromTop(claim, claimsFrom));
+  const claims = readListField(fields.claims, 'claims', line, diagnostics).map((claim) =>
+    claimFromTop(claim, claimsFrom),
+  );
   for (const claim of claims) {
     const glob = compileGlob(claim);
     const todo = `write paths relative to ${claimsFrom || 'the repository root'}, such as src/parser/**`;
@@ -77,7 +108,9 @@ function readFields(draft: Draft, { id, needs, directory, claimsFrom }: Resolved
   if (fields.given !== undefined && typeof fields.given !== 'boolean') {
     diagnostics.problem(line, `\`given\` of ${name} is neither true nor false`, 'leave it out');
   }
-  const checks = readListField(fields.checks, 'checks', line, diagnostics).map((command) => checkFromTop(command, directory));
+  const checks = readListField(fields.checks, 'checks', line, diagnostics).map((command) =>
+    checkFromTop(command, directory),
+  );
   const allow = readAllowField(fields.allow, line, diagnostics);
   const capabilities = readCapabilities(fields.capabilities, line, diagnostics);
 
@@ -87,12 +120,13 @@ function readFields(draft: Draft, { id, needs, directory, claimsFrom }: Resolved
     text,
     needs,
     claims,
-    // For a task with a directory, `checkFromTop` has put a `cd` before each command. That counts towards the length limit, so
-    // the commands are validated again.
+    // For a task with a directory, `checkFromTop` has put a `cd` before each command. That counts
+    // towards the length limit, so the commands are validated again.
     checks: directory === '' ? checks : readListField(checks, 'checks', line, diagnostics),
     agent: readNameField(fields.agent, 'agent', line, diagnostics),
     estimate: readEstimate(fields.estimate, line, diagnostics),
-    // Only tasks with `given: true` determine the run's exit code. A task list sets it to false for an optional task.
+    // Only tasks with `given: true` determine the run's exit code. A task list sets it to false for
+    // an optional task.
     given: fields.given !== false,
     ...work.WITHOUT_GOAL,
     // The check that the task must improve. Task lists call this field `repairs`.
@@ -105,22 +139,43 @@ function readFields(draft: Draft, { id, needs, directory, claimsFrom }: Resolved
 }
 
 /** Reads a single value or a list. Except for `checks`, a string is also split at commas. */
-export function readListField(value: unknown, key: keyof typeof LIST_BOUNDS, line: number, diagnostics: Diagnostics): string[] {
+export function readListField(
+  value: unknown,
+  key: keyof typeof LIST_BOUNDS,
+  line: number,
+  diagnostics: Diagnostics,
+): string[] {
   if (value === undefined || value === null) return [];
   const [countMax, lengthMax] = LIST_BOUNDS[key];
   const raw =
-    typeof value === 'string' && key !== 'checks' ? splitAtCommas(value) : Array.isArray(value) ? (value as unknown[]) : [value];
+    typeof value === 'string' && key !== 'checks'
+      ? splitAtCommas(value)
+      : Array.isArray(value)
+        ? (value as unknown[])
+        : [value];
   if (raw.length > countMax) {
-    diagnostics.problem(line, `\`${key}\` has ${raw.length} entries, at most ${countMax}`, 'split the task');
+    diagnostics.problem(
+      line,
+      `\`${key}\` has ${raw.length} entries, at most ${countMax}`,
+      'split the task',
+    );
     return [];
   }
   const found: string[] = [];
   for (const one of raw) {
     const entry = typeof one === 'number' ? String(one) : one;
     if (typeof entry !== 'string') {
-      diagnostics.problem(line, `\`${key}\` has an entry that is not a string`, 'write a list of strings');
+      diagnostics.problem(
+        line,
+        `\`${key}\` has an entry that is not a string`,
+        'write a list of strings',
+      );
     } else if (entry.length > lengthMax) {
-      diagnostics.problem(line, `an entry of \`${key}\` has ${entry.length} characters, at most ${lengthMax}`, 'shorten it');
+      diagnostics.problem(
+        line,
+        `an entry of \`${key}\` has ${entry.length} characters, at most ${lengthMax}`,
+        'shorten it',
+      );
     } else {
       found.push(unquote(withoutControls(entry).replaceAll('\u00a0', ' ')));
     }
@@ -132,15 +187,28 @@ function readTextField(value: unknown, key: Key, line: number, diagnostics: Diag
   if (value === undefined || value === null) return '';
   if (typeof value === 'string') return withoutControls(value);
   if (typeof value === 'number' || typeof value === 'boolean') return String(value);
-  diagnostics.problem(line, `\`${key}\` is ${Array.isArray(value) ? 'a list' : 'not text'}`, 'write a string');
+  diagnostics.problem(
+    line,
+    `\`${key}\` is ${Array.isArray(value) ? 'a list' : 'not text'}`,
+    'write a string',
+  );
   return '';
 }
 
-function readNameField(value: unknown, key: 'agent' | 'repairs', line: number, diagnostics: Diagnostics): string | null {
+function readNameField(
+  value: unknown,
+  key: 'agent' | 'repairs',
+  line: number,
+  diagnostics: Diagnostics,
+): string | null {
   const name = unquote(readTextField(value, key, line, diagnostics));
   if (name.length > NAME_MAX) {
     const remedy = `use the name of ${key === 'agent' ? 'an agent' : 'a check'} of this run`;
-    diagnostics.problem(line, `\`${key}\` has ${name.length} characters, at most ${NAME_MAX}`, remedy);
+    diagnostics.problem(
+      line,
+      `\`${key}\` has ${name.length} characters, at most ${NAME_MAX}`,
+      remedy,
+    );
   }
   return name === '' ? null : name;
 }
@@ -150,14 +218,25 @@ function readAllowField(value: unknown, line: number, diagnostics: Diagnostics):
   const kinds = new Set<ReviewKind>();
   for (const word of readListField(value, 'allow', line, diagnostics)) {
     const kind = REVIEW_KINDS.find((one) => one === word.toLowerCase());
-    if (kind !== undefined) kinds.add(kind);
-    else diagnostics.problem(line, `unknown \`allow\` kind \`${clip(word)}\``, suggestion(word, REVIEW_KINDS, 'kinds'));
+    if (kind !== undefined) {
+      kinds.add(kind);
+    } else {
+      diagnostics.problem(
+        line,
+        `unknown \`allow\` kind \`${clip(word)}\``,
+        suggestion(word, REVIEW_KINDS, 'kinds'),
+      );
+    }
   }
   return [...kinds];
 }
 
 function readCapabilities(value: unknown, line: number, diagnostics: Diagnostics): string[] {
-  const names = [...new Set(readListField(value, 'capabilities', line, diagnostics).map((word) => word.toLowerCase()))];
+  const names = [
+    ...new Set(
+      readListField(value, 'capabilities', line, diagnostics).map((word) => word.toLowerCase()),
+    ),
+  ];
   for (const name of names.filter((one) => !CAPABILITY.test(one))) {
     diagnostics.problem(
       line,
@@ -168,10 +247,18 @@ function readCapabilities(value: unknown, line: number, diagnostics: Diagnostics
   return names;
 }
 
-const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, min: 60_000, h: 3_600_000, d: 86_400_000 };
+const unitMs: Readonly<Record<string, number>> = {
+  ms: 1,
+  s: 1_000,
+  m: 60_000,
+  min: 60_000,
+  h: 3_600_000,
+  d: 86_400_000,
+};
 
 /**
- * Parses a duration such as `90s`, `5m` or `1h30m` into milliseconds. A numeric value in YAML or JSON is taken as milliseconds.
+ * Parses a duration such as `90s`, `5m` or `1h30m` into milliseconds. A numeric value in YAML or
+ * JSON is taken as milliseconds.
  */
 function readEstimate(value: unknown, line: number, diagnostics: Diagnostics): number {
   if (value === undefined || value === null || value === '') return 0;
@@ -180,8 +267,13 @@ function readEstimate(value: unknown, line: number, diagnostics: Diagnostics): n
     total = value;
   } else {
     const text = typeof value === 'string' ? value.toLowerCase().replace(/\s+/g, '') : '';
-    if (!/^(\d{1,9}(ms|s|min|m|h|d)){1,5}$/.test(text)) total = Number.NaN;
-    else for (const [, count, unit] of text.matchAll(/(\d+)(ms|s|min|m|h|d)/g)) total += Number(count) * unitMs[unit!]!;
+    if (!/^(\d{1,9}(ms|s|min|m|h|d)){1,5}$/.test(text)) {
+      total = Number.NaN;
+    } else {
+      for (const [, count, unit] of text.matchAll(/(\d+)(ms|s|min|m|h|d)/g)) {
+        total += Number(count) * unitMs[unit!]!;
+      }
+    }
   }
   if (Number.isSafeInteger(total) && total >= 0 && total <= ESTIMATE_MAX) return total;
   diagnostics.problem(

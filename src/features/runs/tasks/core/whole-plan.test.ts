@@ -5,10 +5,16 @@ import { parseTasks } from './task-file.ts';
 function read(text: string, readAs: TaskReading[] = []) {
   const parsed = parseTasks(text, 'plan.md', undefined, [], { readAs });
   if (parsed.ok) return parsed;
-  throw new Error(parsed.problems.map(({ what, isProse }) => `${isProse ? 'prose' : 'error'}: ${what}`).join('\n'));
+  throw new Error(
+    parsed.problems
+      .map(({ what, isProse }) => `${isProse ? 'prose' : 'error'}: ${what}`)
+      .join('\n'),
+  );
 }
-const waits = (...given: Parameters<typeof read>) => read(...given).tasks.map(({ needs }) => needs.length);
-const prose = (sentences: number) => 'The store keeps each card with its balance in cents. '.repeat(sentences).trim();
+const waits = (...given: Parameters<typeof read>) =>
+  read(...given).tasks.map(({ needs }) => needs.length);
+const prose = (sentences: number) =>
+  'The store keeps each card with its balance in cents. '.repeat(sentences).trim();
 
 describe('numbered steps', () => {
   it.each([
@@ -37,7 +43,8 @@ describe('numbered steps', () => {
 });
 
 describe('the whole plan', () => {
-  const plan = (body: string) => `# Cards\n## Step 1: Store\n${body}\n## Step 2: Redeem\n${body}\n## Decisions\n- Use cents.`;
+  const plan = (body: string) =>
+    `# Cards\n## Step 1: Store\n${body}\n## Step 2: Redeem\n${body}\n## Decisions\n- Use cents.`;
 
   it('goes with every task, apart from its text and without comments', () => {
     const task = { plan: plan('Do it.'), text: 'Part of: Cards\n\nDo it.' };
@@ -46,7 +53,9 @@ describe('the whole plan', () => {
 
   it('has only the headings of the tasks if it is too long', () => {
     const { tasks, notes } = read(plan(prose(400)));
-    expect(tasks[1]!.plan).toBe('# Cards\n## Step 1: Store\n## Step 2: Redeem\n## Decisions\n- Use cents.');
+    expect(tasks[1]!.plan).toBe(
+      '# Cards\n## Step 1: Store\n## Step 2: Redeem\n## Decisions\n- Use cents.',
+    );
     expect(notes.join('\n')).toContain('too long to give to every agent');
   });
 
@@ -58,21 +67,38 @@ describe('the whole plan', () => {
 describe('a file whose tasks are not clear', () => {
   it.each([
     ['topics as headings', '# Cards\n## Vision\nSell cards.\n## Future Ideas\nSell more.'],
-    ['headings beside an overview', '## Overview\nCards.\n## The data model\nA table.\n## The checkout page\nA field.'],
+    [
+      'headings beside an overview',
+      '## Overview\nCards.\n## The data model\nA table.\n## The checkout page\nA field.',
+    ],
     ['headings with parts', '## The back end\nText.\n### Store\nText.\n## The front end\nText.'],
     ['the bullets of a document', '## Context\nCards.\n## Files to change\n- store.ts\n- cart.ts'],
-    ['criteria instead of the work', `## Store\n${prose(10)}\n## Completion criteria\n- [ ] Fast\n- [ ] Safe`],
+    [
+      'criteria instead of the work',
+      `## Store\n${prose(10)}\n## Completion criteria\n- [ ] Fast\n- [ ] Safe`,
+    ],
     ['a closing summary', `# Cards\n## Design\n${prose(40)}\n## To sum up\n- [ ] Add cards`],
-    ['a small table', `## Design\nText.\n## Store\n${prose(40)}\n\n| Task | Size |\n|-|-|\n| Add cards | S |`],
-    ['steps beside checkboxes', '## Step 1: Store\nText.\n## Step 2: Redeem\nText.\n## Testing\n- [ ] Buy a card'],
-    ['a few steps in a long document', `# Cards\n## Store\n${prose(40)}\n## Step 1: Deploy\n## Step 2: Announce`],
+    [
+      'a small table',
+      `## Design\nText.\n## Store\n${prose(40)}\n\n| Task | Size |\n|-|-|\n| Add cards | S |`,
+    ],
+    [
+      'steps beside checkboxes',
+      '## Step 1: Store\nText.\n## Step 2: Redeem\nText.\n## Testing\n- [ ] Buy a card',
+    ],
+    [
+      'a few steps in a long document',
+      `# Cards\n## Store\n${prose(40)}\n## Step 1: Deploy\n## Step 2: Announce`,
+    ],
     ['paragraphs', 'Customers want cards.\n\nThey have a balance.'],
   ])('is refused for %s', (_story, text) => {
     expect(() => read(text)).toThrow(/^prose: /);
   });
 
   it('is read as the user says', () => {
-    expect(waits('## Vision\nSell cards.\n## Future Ideas\nSell more.', ['headings'])).toEqual([0, 0]);
+    expect(waits('## Vision\nSell cards.\n## Future Ideas\nSell more.', ['headings'])).toEqual([
+      0, 0,
+    ]);
   });
 
   it.each([

@@ -1,4 +1,7 @@
-/** Has an agent draft a task file from a specification. The last draft is kept in the state directory until the file is written. */
+/**
+ * Has an agent draft a task file from a specification. The last draft is kept in the state
+ * directory until the file is written.
+ */
 import { mkdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { work } from '../../contracts/index.ts';
@@ -43,10 +46,19 @@ export async function draftTaskFile(
   };
 
   const { outcome, notes, ...usage } = await draftWithAgent({ ...job, assignment });
-  const failure = (problem: Problem): PlanDraft => ({ problem, file: null, kept, tasks: [], notes, ...usage });
+  const failure = (problem: Problem): PlanDraft => ({
+    problem,
+    file: null,
+    kept,
+    tasks: [],
+    notes,
+    ...usage,
+  });
   if (!outcome.ok) {
     const canCorrect = outcome.problem.kind === 'refused' && kept !== null;
-    const next = canCorrect ? 'correct the draft and check it with skein plan, or try another agent' : outcome.problem.next;
+    const next = canCorrect
+      ? 'correct the draft and check it with skein plan, or try another agent'
+      : outcome.problem.next;
     return failure({ ...outcome.problem, next });
   }
 
@@ -54,7 +66,12 @@ export async function draftTaskFile(
     await writeOutput(output, outcome.value.text);
   } catch (error) {
     const what = `the draft is valid, but the task file cannot be written: ${(error as Error).message}`;
-    return failure({ kind: 'missing', what, details: [], next: 'copy the kept draft to where you want it' });
+    return failure({
+      kind: 'missing',
+      what,
+      details: [],
+      next: 'copy the kept draft to where you want it',
+    });
   }
   await rm(copy, { force: true });
   const tasks = outcome.value.tasks.map(({ id, title, needs, claims, checks: own }) => ({
@@ -64,5 +81,12 @@ export async function draftTaskFile(
     claims,
     checks: own,
   }));
-  return { problem: null, file: output.path, kept: null, tasks, notes: [...outcome.value.notes, ...notes], ...usage };
+  return {
+    problem: null,
+    file: output.path,
+    kept: null,
+    tasks,
+    notes: [...outcome.value.notes, ...notes],
+    ...usage,
+  };
 }

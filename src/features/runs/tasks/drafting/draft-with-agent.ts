@@ -1,9 +1,11 @@
 /**
- * Has an agent write one file in a private clone, such as a task file or a repaired job. The errors of an invalid draft are sent
- * back to the agent for another attempt. Only the draft leaves the clone.
+ * Has an agent write one file in a private clone, such as a task file or a repaired job. The errors
+ * of an invalid draft are sent back to the agent for another attempt. Only the draft leaves the
+ * clone.
  *
- * Drafting is an "unrecorded run": it calls a run's activities directly, without an actor or stored records. Expected failures
- * are returned as a `Problem`, with a message (`what`), advice to the user (`next`) and one of these kinds:
+ * Drafting is an "unrecorded run": it calls a run's activities directly, without an actor or stored
+ * records. Expected failures are returned as a `Problem`, with a message (`what`), advice to the
+ * user (`next`) and one of these kinds:
  *
  * - `policy`: a halt, a limit or an interruption.
  * - `missing`: the environment lacks something.
@@ -29,7 +31,9 @@ import { priceNotes } from '../../agents/io/cost/price-notes.ts';
 
 export interface DraftJob<T> extends Pick<DraftOptions, 'signal' | 'onAttempt'> {
   readonly run: string;
-  /** A prepared run with one agent and one task, whose text is replaced by that of the assignment. */
+  /**
+   * A prepared run with one agent and one task, whose text is replaced by that of the assignment.
+   */
   readonly prepared: Prepared['spec'];
   readonly assignment: Assignment<T>;
 }
@@ -50,7 +54,10 @@ export interface Assignment<T> {
   readonly validate: (text: string) => Promise<{ readonly value: T } | Invalid | Problem>;
 }
 
-export interface Drafted<T> extends Pick<PlanDraft, 'notes' | 'agent' | 'attempts' | 'cost' | 'tokens'> {
+export interface Drafted<T> extends Pick<
+  PlanDraft,
+  'notes' | 'agent' | 'attempts' | 'cost' | 'tokens'
+> {
   readonly outcome: Outcome<T>;
 }
 
@@ -75,8 +82,15 @@ class Drafting<T> {
     const places = repositoryPlaces(prepared.repository);
     this.#job = job;
     this.#agent = prepared.agents[0]!;
-    this.#spending = new StandaloneSpending(run, assignment.subject, this.#agent, prepared.limits, places);
-    const agentWallTime = prepared.limits.agents?.find(({ name }) => name === this.#agent.name)?.wallTime ?? Infinity;
+    this.#spending = new StandaloneSpending(
+      run,
+      assignment.subject,
+      this.#agent,
+      prepared.limits,
+      places,
+    );
+    const agentWallTime =
+      prepared.limits.agents?.find(({ name }) => name === this.#agent.name)?.wallTime ?? Infinity;
     this.#deadline = awakeNow() + Math.min(prepared.limits.wallTime, agentWallTime);
   }
 
@@ -85,10 +99,21 @@ class Drafting<T> {
     const { repository, limits, passEnv, access, agents } = prepared;
     const scopes = [...(prepared.scopes ?? []), ...agentScopes(this.#agent)];
     const { onUsage } = this.#spending;
-    const options = { activity: assignment.activity, signal, limits, passEnv, access, agents, scopes, onUsage };
+    const options = {
+      activity: assignment.activity,
+      signal,
+      limits,
+      passEnv,
+      access,
+      agents,
+      scopes,
+      onUsage,
+    };
     let ended: { readonly value: T } | Problem;
     try {
-      ended = await withSupervisedRun(repository, run, options, (host) => this.#attemptUntilValid(host));
+      ended = await withSupervisedRun(repository, run, options, (host) =>
+        this.#attemptUntilValid(host),
+      );
     } finally {
       await this.#spending.close();
     }
@@ -104,7 +129,10 @@ class Drafting<T> {
     };
   }
 
-  /** Creates the clone, and runs the agent until its draft is valid or a limit is reached. `table` has the activities by name. */
+  /**
+   * Creates the clone, and runs the agent until its draft is valid or a limit is reached. `table`
+   * has the activities by name.
+   */
   async #attemptUntilValid(host: SupervisedRun): Promise<{ readonly value: T } | Problem> {
     const { table, io, stopReason } = host;
     const { run, prepared, assignment, onAttempt } = this.#job;
@@ -118,8 +146,14 @@ class Drafting<T> {
     );
 
     // Remove these paths first, because the repository may have files or links with the same names.
-    await Promise.all([name, ...Object.keys(inputs)].map((file) => rm(join(workspace, file), { recursive: true, force: true })));
-    await Promise.all(Object.entries(inputs).map(([file, content]) => writeFile(join(workspace, file), content)));
+    await Promise.all(
+      [name, ...Object.keys(inputs)].map((file) =>
+        rm(join(workspace, file), { recursive: true, force: true }),
+      ),
+    );
+    await Promise.all(
+      Object.entries(inputs).map(([file, content]) => writeFile(join(workspace, file), content)),
+    );
 
     const rateLimits = new RateLimits();
     const failures: string[] = [];
@@ -136,7 +170,10 @@ class Drafting<T> {
       onAttempt?.(fence, errors);
       const agent = {
         ...this.#agent,
-        timeout: Math.max(1, Math.min(this.#agent.timeout, Math.floor(this.#deadline - awakeNow()))),
+        timeout: Math.max(
+          1,
+          Math.min(this.#agent.timeout, Math.floor(this.#deadline - awakeNow())),
+        ),
       };
       const payload: work.AgentPayload = {
         run,
@@ -154,7 +191,8 @@ class Drafting<T> {
       const result = await this.#spending
         .chargeFor(() => table['work.agent'](payload, io))
         .catch(async (error: unknown) => {
-          await this.#takeDraft(join(workspace, name)); // saves what an interrupted agent has written
+          // Saves what an interrupted agent has written.
+          await this.#takeDraft(join(workspace, name));
           throw error;
         });
       session = result.session;
@@ -162,15 +200,22 @@ class Drafting<T> {
       const fatal = this.#fatalProblem(result, host);
       if (fatal !== null) return fatal;
 
-      // The model provider rate-limited the agent. Wait and try again, without counting a failed attempt.
+      // The model provider rate-limited the agent. Wait and try again, without counting a failed
+      // attempt.
       if (result.provider !== undefined) {
-        const until = rateLimits.recordRateLimit(agent.name, result.provider.retryAfterMs, Math.floor(awakeNow())) ?? Infinity;
+        const until =
+          rateLimits.recordRateLimit(
+            agent.name,
+            result.provider.retryAfterMs,
+            Math.floor(awakeNow()),
+          ) ?? Infinity;
         if (until >= this.#deadline) return providerProblem(agent.name, result.provider);
         await sleep(until - awakeNow(), undefined, { signal: io.signal });
         continue;
       }
 
-      // Do not accept the draft of an agent that failed, because it may be valid and yet incomplete.
+      // Do not accept the draft of an agent that failed, because it may be valid and yet
+      // incomplete.
       const failure = describeAgentFailure(result, run).split('\n')[0]!;
       const usable = failure === '' ? draft : { errors: [failure] };
       const verdict = 'text' in usable ? await assignment.validate(usable.text) : usable;
@@ -184,7 +229,10 @@ class Drafting<T> {
 
     const what = `agent ${this.#agent.name} produced no ${assignment.wanted} in ${failures.length} attempt${failures.length === 1 ? '' : 's'}`;
     const next = 'try again, or try another agent';
-    return { ...(stopReason() ?? this.#timeProblem() ?? { kind: 'refused', what, next }), details: errors };
+    return {
+      ...(stopReason() ?? this.#timeProblem() ?? { kind: 'refused', what, next }),
+      details: errors,
+    };
   }
 
   /** Reads the draft, and has it saved without its secrets. */
@@ -197,7 +245,9 @@ class Drafting<T> {
     const text = secrets.mask(draft.text);
     await this.#job.assignment.save?.(text);
     this.#hasDraft = true;
-    return text === draft.text ? { text } : { errors: ['the draft contains a secret from the environment; remove it'] };
+    return text === draft.text
+      ? { text }
+      : { errors: ['the draft contains a secret from the environment; remove it'] };
   }
 
   /**
@@ -206,7 +256,10 @@ class Drafting<T> {
    * - `over` is the limit that the agent exceeded.
    * - `provider` is set if the model provider refused the agent's requests.
    */
-  #fatalProblem({ touched, over, provider }: work.AgentResult, { io, stopReason }: SupervisedRun): Problem | null {
+  #fatalProblem(
+    { touched, over, provider }: work.AgentResult,
+    { io, stopReason }: SupervisedRun,
+  ): Problem | null {
     const { name } = this.#agent;
     if (touched.length > 0) {
       const what = `the repository was changed while agent ${name} ran without the full sandbox`;
@@ -218,8 +271,12 @@ class Drafting<T> {
       };
     }
     if (io.signal.aborted) return stopReason();
-    if (over !== undefined) return { kind: 'policy', what: this.#spending.describeLimit(over), details: [], next: '' };
-    return provider === undefined || provider.kind === 'rate-limit' ? null : providerProblem(name, provider);
+    if (over !== undefined) {
+      return { kind: 'policy', what: this.#spending.describeLimit(over), details: [], next: '' };
+    }
+    return provider === undefined || provider.kind === 'rate-limit'
+      ? null
+      : providerProblem(name, provider);
   }
 
   #timeProblem(): Problem | null {
@@ -237,7 +294,10 @@ function providerProblem(agent: string, refusal: work.ProviderRefusal): Problem 
   return {
     kind: refusal.kind === 'login' ? 'missing' : 'policy',
     what: describeRefusal(agent, refusal),
-    details: refusal.resetsAt === undefined ? [] : [`the limit resets at ${new Date(refusal.resetsAt).toISOString()}`],
+    details:
+      refusal.resetsAt === undefined
+        ? []
+        : [`the limit resets at ${new Date(refusal.resetsAt).toISOString()}`],
     next: 'fix the cause, then repeat the command',
   };
 }

@@ -1,4 +1,7 @@
-/** The instructions for an agent that drafts a task file from a specification, and the validation of its draft. */
+/**
+ * The instructions for an agent that drafts a task file from a specification, and the validation of
+ * its draft.
+ */
 import type { work } from '../../contracts/index.ts';
 import { parseTaskFile } from '../read-tasks.ts';
 
@@ -6,7 +9,8 @@ export type DraftFormat = 'md' | 'yaml' | 'json';
 
 /** The name of the specification in the agent's clone. */
 export const SPEC_FILE = 'skein-spec.md';
-const INLINE_BYTES_MAX = 24 * 1024; // a longer specification is not quoted in the instructions, which must fit in a task's text
+// A longer specification is not quoted in the instructions, which must fit in a task's text.
+const INLINE_BYTES_MAX = 24 * 1024;
 
 const EXAMPLES: Readonly<Record<DraftFormat, string>> = {
   md: `- [ ] Reject empty names (id: names, claims: src/parser/**, test/parser/**, checks: \`node --test test/parser/names.test.js\`)
@@ -36,7 +40,9 @@ export function draftFileName(format: DraftFormat): string {
   return `skein-tasks.${format}`;
 }
 
-/** Returns the agent's instructions. `checks` are the commands that every change of a run must pass. */
+/**
+ * Returns the agent's instructions. `checks` are the commands that every change of a run must pass.
+ */
 export function draftingText(spec: string, format: DraftFormat, checks: readonly string[]): string {
   const rules = [
     'Each task goes to a separate coding agent, which sees the repository and that task, but not the specification. Put every requirement that it needs into the text of the task.',
@@ -59,13 +65,21 @@ export function draftingText(spec: string, format: DraftFormat, checks: readonly
 
 /** The result of validating a draft. */
 export type Verdict =
-  | { readonly ok: true; readonly tasks: readonly work.TaskSpec[]; readonly notes: readonly string[] }
+  | {
+      readonly ok: true;
+      readonly tasks: readonly work.TaskSpec[];
+      readonly notes: readonly string[];
+    }
   | { readonly ok: false; readonly errors: readonly string[] };
 
-/** Validates a draft. It must be a task file that `skein run` accepts, without the attributes that only the user may set. */
+/**
+ * Validates a draft. It must be a task file that `skein run` accepts, without the attributes that
+ * only the user may set.
+ */
 export async function validateDraft(text: string, format: DraftFormat): Promise<Verdict> {
   const name = draftFileName(format);
-  // Require a checkbox. The parser also accepts plain lines, and would turn an agent's apology into a task.
+  // Require a checkbox. The parser also accepts plain lines, and would turn an agent's apology into
+  // a task.
   if (format === 'md' && !/^\s*(?:[-*+]|\d+[.)])\s+\[ \]/m.test(text)) {
     return { ok: false, errors: [`${name} has no open task; start each task with "- [ ] "`] };
   }
@@ -73,14 +87,19 @@ export async function validateDraft(text: string, format: DraftFormat): Promise<
   if (!parsed.ok) {
     return {
       ok: false,
-      errors: parsed.problems.map(({ line, what, todo }) => `${line > 0 ? `line ${line}: ` : ''}${what}; ${todo}`),
+      errors: parsed.problems.map(
+        ({ line, what, todo }) => `${line > 0 ? `line ${line}: ` : ''}${what}; ${todo}`,
+      ),
     };
   }
   if (parsed.tasks.length === 0) return { ok: false, errors: [`${name} has no open task`] };
   const errors = parsed.tasks.flatMap(({ id, agent, allow = [], mends }) =>
     Object.entries({ agent: agent !== null, allow: allow.length > 0, repairs: mends !== null })
       .filter(([, isSet]) => isSet)
-      .map(([attribute]) => `task ${id} has the attribute "${attribute}", which only the user may set; remove it`),
+      .map(
+        ([attribute]) =>
+          `task ${id} has the attribute "${attribute}", which only the user may set; remove it`,
+      ),
   );
   return errors.length > 0 ? { ok: false, errors } : parsed;
 }

@@ -5,13 +5,18 @@ import type { Problem } from '../../../../platform/types.ts';
 export interface DraftOptions {
   /** The specification: a text file of at most 4 MiB, or `-` for standard input. */
   readonly from: string;
-  /** The task file to write. Its extension sets the format: `.md`, `.yaml` or `.json`. Default: `tasks.md`. */
+  /**
+   * The task file to write. Its extension sets the format: `.md`, `.yaml` or `.json`. Default:
+   * `tasks.md`.
+   */
   readonly out?: string;
   /** True replaces an existing task file. Default: false. */
   readonly force?: boolean;
   /** Stops the agent. */
   readonly signal?: AbortSignal;
-  /** Called before each attempt, with its number (from 1) and the errors of the previous attempt. */
+  /**
+   * Called before each attempt, with its number (from 1) and the errors of the previous attempt.
+   */
   readonly onAttempt?: (attempt: number, errors: readonly string[]) => void;
 }
 
@@ -38,8 +43,8 @@ export interface PlanDraft {
   /** How often the agent was started. */
   readonly attempts: number;
   /**
-   * `spent` is in millionths of a USD. `unknown` is the number of attempts that `spent` leaves out, because they reported no cost
-   * and have no declared price.
+   * `spent` is in millionths of a USD. `unknown` is the number of attempts that `spent` leaves out,
+   * because they reported no cost and have no declared price.
    */
   readonly cost: { readonly spent: number; readonly unknown: number; readonly isEstimate?: true };
   /** The tokens that the agent reported. */

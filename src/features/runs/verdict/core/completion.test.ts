@@ -8,9 +8,15 @@ const attempt = (more: Partial<work.AttemptRecord>) => more as work.AttemptRecor
 const found = { verifiedBy: ['npm test: adds'] };
 
 it('does not label a change verified if it special-cases a test or leaves a test that its task names failing', () => {
-  expect(completionEvidence(attempt({ flagged: [{ kind: 'network-call', detail: '' }] }), found)).toEqual(found);
-  expect(completionEvidence(attempt({ flagged: [{ kind: 'special-case', detail: '' }] }), found)).toEqual({ verifiedBy: [] });
-  expect(completionEvidence(attempt({}), { ...found, review: [{ kind: 'incomplete', detail: '' }] })).toEqual({ verifiedBy: [] });
+  expect(
+    completionEvidence(attempt({ flagged: [{ kind: 'network-call', detail: '' }] }), found),
+  ).toEqual(found);
+  expect(
+    completionEvidence(attempt({ flagged: [{ kind: 'special-case', detail: '' }] }), found),
+  ).toEqual({ verifiedBy: [] });
+  expect(
+    completionEvidence(attempt({}), { ...found, review: [{ kind: 'incomplete', detail: '' }] }),
+  ).toEqual({ verifiedBy: [] });
 });
 
 it('does not hold a comment-only change for review if a check verifies it', () => {

@@ -1,6 +1,6 @@
 /**
- * Determines the evidence that a landed change completes its task. Evidence from tests is discarded if screening (the static
- * analysis of the diff) suggests that the tests pass for the wrong reason.
+ * Determines the evidence that a landed change completes its task. Evidence from tests is discarded
+ * if screening (the static analysis of the diff) suggests that the tests pass for the wrong reason.
  */
 import type { work } from '../../contracts/index.ts';
 import { evidenceLabel } from './evidence-label.ts';
@@ -19,8 +19,8 @@ export interface Completion {
 export const ONLY_COMMENTS = 'only comments changed';
 
 /**
- * Kinds of review reason that suggest that the tests pass although the work is not done. Such a reason voids the evidence even if
- * a person approves the change.
+ * Kinds of review reason that suggest that the tests pass although the work is not done. Such a
+ * reason voids the evidence even if a person approves the change.
  */
 const DISCREDITING_KINDS: ReadonlySet<work.ReviewKind> = new Set([
   'test-specific',
@@ -30,7 +30,10 @@ const DISCREDITING_KINDS: ReadonlySet<work.ReviewKind> = new Set([
   'incomplete',
 ]);
 
-/** The kinds of review reason that say nothing about the change's diff, or that follow from its evidence. */
+/**
+ * The kinds of review reason that say nothing about the change's diff, or that follow from its
+ * evidence.
+ */
 const NOT_FROM_SCREENING: ReadonlySet<work.ReviewKind> = new Set([
   'unusable-check',
   'flaky-test',
@@ -42,8 +45,9 @@ const NOT_FROM_SCREENING: ReadonlySet<work.ReviewKind> = new Set([
 ]);
 
 /**
- * Returns the evidence for an attempt. `review` and `flagged` are what screening found in its diff. `found` is what the checks
- * reported when the change was in the queue for landing. The `allowed` kinds are no reason for a hold.
+ * Returns the evidence for an attempt. `review` and `flagged` are what screening found in its diff.
+ * `found` is what the checks reported when the change was in the queue for landing. The `allowed`
+ * kinds are no reason for a hold.
  */
 export function completionEvidence(
   attempt: Pick<work.AttemptRecord, 'review' | 'flagged'>,
@@ -56,9 +60,16 @@ export function completionEvidence(
     : { verifiedBy, ...(newTests === undefined ? {} : { newTests }) };
   if (measured === undefined) return proof;
   const isHeld = [...(attempt.review ?? []), ...(found?.review ?? [])].some(
-    (reason) => isFromScreening(reason) && !allowed.includes(reason.kind) && !isDisproved(reason, found),
+    (reason) =>
+      isFromScreening(reason) && !allowed.includes(reason.kind) && !isDisproved(reason, found),
   );
-  return { ...proof, evidence: { ...measured, label: evidenceLabel(proof.verifiedBy, measured, isHeld || measured.wasHeld) } };
+  return {
+    ...proof,
+    evidence: {
+      ...measured,
+      label: evidenceLabel(proof.verifiedBy, measured, isHeld || measured.wasHeld),
+    },
+  };
 }
 
 export function isFromScreening({ kind }: work.ReviewReason): boolean {
@@ -74,22 +85,40 @@ export function assessedLabel(
   return completionEvidence(attempt, found, allowed).evidence?.label ?? 'unverified';
 }
 
-/** The evidence of an attempt on its own base, with the label that it got then. Undefined if it was not assessed. */
+/**
+ * The evidence of an attempt on its own base, with the label that it got then. Undefined if it was
+ * not assessed.
+ */
 export function assessedEvidence(attempt: work.AttemptRecord): work.Evidence | undefined {
   const { verifiedBy, evidence } = completionEvidence(attempt, attempt.assessment);
-  return evidence && { ...evidence, label: attempt.assessment!.label ?? unstoredLabel(verifiedBy, evidence) };
+  return (
+    evidence && {
+      ...evidence,
+      label: attempt.assessment!.label ?? unstoredLabel(verifiedBy, evidence),
+    }
+  );
 }
 
-/** Whether screening or the checks suggest that the attempt's tests pass although the work is not done. */
+/**
+ * Whether screening or the checks suggest that the attempt's tests pass although the work is not
+ * done.
+ */
 export function isDiscredited(
   { review = [], flagged = [] }: Pick<work.AttemptRecord, 'review' | 'flagged'>,
   found: work.LandingEntry['found'],
 ): boolean {
-  const reasons = [...review.filter((reason) => !isDisproved(reason, found)), ...flagged, ...(found?.review ?? [])];
+  const reasons = [
+    ...review.filter((reason) => !isDisproved(reason, found)),
+    ...flagged,
+    ...(found?.review ?? []),
+  ];
   return reasons.some(({ kind }) => DISCREDITING_KINDS.has(kind));
 }
 
-/** Returns what the record of a landed or held task says about its evidence, including how its candidates compared. */
+/**
+ * Returns what the record of a landed or held task says about its evidence, including how its
+ * candidates compared.
+ */
 export function taskEvidence({ comparison }: work.TaskRecord, completion: Completion): Completion {
   const { evidence } = completion;
   return evidence === undefined || comparison === undefined
@@ -102,23 +131,46 @@ export function withMissingReproduction(
   measured: work.Measurements | undefined,
   { reproduction }: work.TaskRecord,
 ): work.Measurements | undefined {
-  if (measured === undefined || reproduction === undefined || !('missing' in reproduction)) return measured;
+  if (measured === undefined || reproduction === undefined || !('missing' in reproduction)) {
+    return measured;
+  }
   return { ...measured, reproduction: missingResult(reproduction) };
 }
 
-export function missingResult({ author, missing, requirements }: work.NoReproduction): work.ReproductionResult {
-  const listed = requirements === undefined ? {} : { requirements: untestedRequirements(requirements) };
+export function missingResult({
+  author,
+  missing,
+  requirements,
+}: work.NoReproduction): work.ReproductionResult {
+  const listed =
+    requirements === undefined ? {} : { requirements: untestedRequirements(requirements) };
   return { ...missingReproduction(author, missing), ...listed };
 }
 
 export function missingReproduction(author: string, why: string): work.ReproductionResult {
-  return { status: 'missing', author, paths: [], total: 0, tests: [], failed: 0, failing: [], detail: why };
+  return {
+    status: 'missing',
+    author,
+    paths: [],
+    total: 0,
+    tests: [],
+    failed: 0,
+    failing: [],
+    detail: why,
+  };
 }
 
 /**
- * Whether the checks refute a review reason from screening. A comment-only change is not incomplete if it makes a failing check
- * pass.
+ * Whether the checks refute a review reason from screening. A comment-only change is not incomplete
+ * if it makes a failing check pass.
  */
-export function isDisproved({ kind, detail }: work.ReviewReason, found: work.LandingEntry['found']): boolean {
-  return kind === 'incomplete' && detail.startsWith(ONLY_COMMENTS) && (found?.verifiedBy?.length ?? 0) > 0;
+export function isDisproved(
+  { kind, detail }: work.ReviewReason,
+  found: work.LandingEntry['found'],
+): boolean {
+  return (
+    kind === 'incomplete' &&
+    detail.startsWith(ONLY_COMMENTS) &&
+    (found?.verifiedBy?.length ?? 0) > 0
+  );
 }

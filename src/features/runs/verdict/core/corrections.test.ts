@@ -18,11 +18,16 @@ def test_price():
     self.assertEquals(price(1), '$0.01')
 `;
 const concerns = (path, text, from, to) =>
-  correctionConcerns([{ path, text }], [{ path, text: text.replace(from, to) }], ['toEquals', 'assertEquals']);
+  correctionConcerns(
+    [{ path, text }],
+    [{ path, text: text.replace(from, to) }],
+    ['toEquals', 'assertEquals'],
+  );
 
 describe("a correction of a reproduction's tests that defines a missing helper", () => {
   const GO = 'func TestA(t *testing.T) {\n\tif total(cart(1)) != 1 {\n\t\tt.Fail()\n\t}\n}\n';
-  const USES = "import { total } from './a.js';\nit('a', () => {\n  expect(total(cart(1))).toBe(1);\n});\n";
+  const USES =
+    "import { total } from './a.js';\nit('a', () => {\n  expect(total(cart(1))).toBe(1);\n});\n";
   const PYTEST = 'def test_a(cart):\n    assert total(cart) == 1\n';
 
   it.each([
@@ -31,7 +36,11 @@ describe("a correction of a reproduction's tests that defines a missing helper",
       USES,
       'function cart({ n }) {\n  if (!n) return [];\n  return [item(n)];\n}\nconst item = (n) => { return n; };\n',
     ],
-    ['a.test.ts', USES, 'export const cart = async (n: number) => {\n  try { return [n]; } catch { return []; }\n};\n'],
+    [
+      'a.test.ts',
+      USES,
+      'export const cart = async (n: number) => {\n  try { return [n]; } catch { return []; }\n};\n',
+    ],
     ['a.test.ts', USES, 'function cart(n: number): { n: number } {\n  return { n };\n}\n'],
     ['test_a.py', PYTEST, '@pytest.fixture\ndef cart():\n    items = {}\n\n    return items\n\n'],
     ['a_test.go', GO, 'func cart(n int) []interface{} {\n\treturn nil\n}\n'],
@@ -40,18 +49,42 @@ describe("a correction of a reproduction's tests that defines a missing helper",
       '  void a() { assertEquals(1, cart(1)); }\n',
       '  private static List<Item> cart(int n) {\n    return of(n);\n  }\n',
     ],
-    ['tests/a.rs', 'fn a() { assert_eq!(1, cart(1)); }\n', 'fn cart(n: u8) -> u8 {\n    if n > 0 { n } else { 0 }\n}\n'],
+    [
+      'tests/a.rs',
+      'fn a() { assert_eq!(1, cart(1)); }\n',
+      'fn cart(n: u8) -> u8 {\n    if n > 0 { n } else { 0 }\n}\n',
+    ],
   ])('needs no review in %s (%#)', (path, text, helper) => {
     expect(concerns(path, text, /^/, helper)).toEqual([]);
   });
 
   it.each([
-    ['returns from the test', 'a.test.js', USES, '  expect(', '  const cart = () => []; return;\n  expect('],
-    ['replaces the code under test', 'a.test.js', USES, '  expect(', '  function total() { return 1; }\n  expect('],
-    ["replaces the runner's function", 'a.test.js', USES, /$/, 'function expect() { return { toBe() {} }; }\n'],
+    [
+      'returns from the test',
+      'a.test.js',
+      USES,
+      '  expect(',
+      '  const cart = () => []; return;\n  expect(',
+    ],
+    [
+      'replaces the code under test',
+      'a.test.js',
+      USES,
+      '  expect(',
+      '  function total() { return 1; }\n  expect(',
+    ],
+    [
+      "replaces the runner's function",
+      'a.test.js',
+      USES,
+      /$/,
+      'function expect() { return { toBe() {} }; }\n',
+    ],
     ['skips the test', 'test_a.py', PYTEST, /^/, 'def cart():\n    pytest.skip()\n'],
   ])('needs review if it also %s', (_, path, text, from, to) => {
-    expect(concerns(path, text, from, to)).toEqual([expect.stringContaining('can leave out an assertion')]);
+    expect(concerns(path, text, from, to)).toEqual([
+      expect.stringContaining('can leave out an assertion'),
+    ]);
   });
 });
 

@@ -1,15 +1,25 @@
-/** Decides what a follow-up inherits from the committed work on its task, so that both are judged as one change. */
+/**
+ * Decides what a follow-up inherits from the committed work on its task, so that both are judged as
+ * one change.
+ */
 import type { work } from '../../contracts/index.ts';
 import { isDiscredited, isFromScreening } from './completion.ts';
 import { requirementGap } from './evidence-label.ts';
 
-/** Describes the landed work of a task and its follow-ups, given in order. The task itself must have landed. */
+/**
+ * Describes the landed work of a task and its follow-ups, given in order. The task itself must have
+ * landed.
+ */
 export function workSoFar(tasks: readonly work.TaskRecord[]): work.EarlierWork {
   const landed = tasks.filter(({ state }) => state === 'landed');
   const first = landed[0]!;
   return landed.reduce(
     withRound,
-    first.spec.continues ?? { task: first.spec.id, commit: first.commit!, ...ownReproduction(first) },
+    first.spec.continues ?? {
+      task: first.spec.id,
+      commit: first.commit!,
+      ...ownReproduction(first),
+    },
   );
 }
 
@@ -19,8 +29,11 @@ function withRound(before: work.EarlierWork, task: work.TaskRecord): work.Earlie
 
   const result = evidence?.reproduction;
   const attempt = task.attempts.findLast(({ outcome }) => outcome === 'landed') ?? {};
-  // A person has overruled the reproduction, or it passed for the wrong reason. A later change alters neither.
-  const isVoid = accepted.some(({ kind }) => kind === 'reproduction') || isDiscredited(attempt, { review: accepted });
+  // A person has overruled the reproduction, or it passed for the wrong reason. A later change
+  // alters neither.
+  const isVoid =
+    accepted.some(({ kind }) => kind === 'reproduction') ||
+    isDiscredited(attempt, { review: accepted });
   // If only the requirements were not shown, a revised reproduction may still confirm the work.
   const wasHeld =
     result?.status === 'passes' &&
@@ -28,14 +41,21 @@ function withRound(before: work.EarlierWork, task: work.TaskRecord): work.Earlie
     (requirementGap(result) === null || accepted.some(isFromScreening));
   const current = { ...before, ...ownReproduction(task) };
   return {
-    ...(isVoid ? withoutTests(current, 'an earlier change was accepted although the reproduction did not confirm it') : current),
+    ...(isVoid
+      ? withoutTests(
+          current,
+          'an earlier change was accepted although the reproduction did not confirm it',
+        )
+      : current),
     verifiedBy,
     ...(evidence && { label: evidence.label }),
     ...(wasHeld && { wasHeld }),
   };
 }
 
-/** Whether the task is a merge that says nothing new about the work, because nobody had to edit it. */
+/**
+ * Whether the task is a merge that says nothing new about the work, because nobody had to edit it.
+ */
 export function isPlainMerge({ merge, evidence }: work.TaskRecord): boolean {
   return merge !== undefined && evidence === undefined;
 }
@@ -48,7 +68,12 @@ export function withoutTests(earlier: work.EarlierWork, missing: string): work.E
 }
 
 /** A follow-up has a reproduction of its own only if a reply led to a revision. */
-function ownReproduction({ attempts, commit, reproduction, evidence }: work.TaskRecord): Pick<work.EarlierWork, 'reproduction'> {
+function ownReproduction({
+  attempts,
+  commit,
+  reproduction,
+  evidence,
+}: work.TaskRecord): Pick<work.EarlierWork, 'reproduction'> {
   if (reproduction === undefined) return {};
   if ('missing' in reproduction) return { reproduction };
   const writtenAt = attempts.findLast(({ outcome }) => outcome === 'reproduced')?.base;

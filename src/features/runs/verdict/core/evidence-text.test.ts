@@ -10,8 +10,22 @@ const trials = (caught, survivors = [], more = {}) => ({
   ...more,
 });
 const range = (from, to, path = 'billing.js') => ({ path, from, to });
-const reproduction = { status: 'passes', author: 'a', paths: [], total: 4, tests: [], failed: 0, failing: [], detail: '' };
-const STRONG = { lines: { total: 31, ran: 31, notRun: [] }, hunks: trials(3), mutants: trials(6), notMeasured: [] };
+const reproduction = {
+  status: 'passes',
+  author: 'a',
+  paths: [],
+  total: 4,
+  tests: [],
+  failed: 0,
+  failing: [],
+  detail: '',
+};
+const STRONG = {
+  lines: { total: 31, ran: 31, notRun: [] },
+  hunks: trials(3),
+  mutants: trials(6),
+  notMeasured: [],
+};
 const OUT_OF_TIME = 'the time budget ran out';
 
 describe('evidenceLines', () => {
@@ -40,7 +54,11 @@ describe('evidenceLines', () => {
   });
 
   it('says nothing about a change without code', () => {
-    const none = { hunks: trials(0), mutants: trials(0), notMeasured: [{ what: 'lines', why: 'no coverage tool' }] };
+    const none = {
+      hunks: trials(0),
+      mutants: trials(0),
+      notMeasured: [{ what: 'lines', why: 'no coverage tool' }],
+    };
     expect(evidenceLines(none)).toEqual([]);
     expect(evidenceMarkdown(none)).toBe('');
   });
@@ -65,9 +83,12 @@ describe('evidenceLines', () => {
 
   it('counts the surviving mutants that it does not list', () => {
     const survivors = [1, 3, 5, 7].map((line) => range(line, line, 'a.c'));
-    expect(evidenceLines({ hunks: trials(0, survivors, { total: 25, survived: 25 }), notMeasured: [] })[1]).toBe(
-      'no test notices the change to a.c:1, a.c:3, a.c:5 and 22 more',
-    );
+    expect(
+      evidenceLines({
+        hunks: trials(0, survivors, { total: 25, survived: 25 }),
+        notMeasured: [],
+      })[1],
+    ).toBe('no test notices the change to a.c:1, a.c:3, a.c:5 and 22 more');
   });
 
   it('never counts a mutant or reverted hunk as caught if it was not tried or did not build', () => {
@@ -89,28 +110,49 @@ describe('evidenceLines', () => {
   });
 
   it('mentions the time budget only briefly in the short form', () => {
-    const evidence = { ...STRONG, mutants: undefined, notMeasured: [{ what: 'mutants', why: OUT_OF_TIME }] };
+    const evidence = {
+      ...STRONG,
+      mutants: undefined,
+      notMeasured: [{ what: 'mutants', why: OUT_OF_TIME }],
+    };
     expect(evidenceLines(evidence, 'brief')).toEqual([
       '31 of 31 changed lines ran; 3 of 3 reverted hunks were caught; mutants not measured',
     ]);
   });
 
   it.each([
-    [{ status: 'fails', failed: 2, failing: ['a', 'b'] }, ['reproduction: 2 tests fail with the change: a, b']],
-    [{ status: 'missing', detail: 'its tests pass\nalready' }, ['no reproduction: its tests pass already']],
+    [
+      { status: 'fails', failed: 2, failing: ['a', 'b'] },
+      ['reproduction: 2 tests fail with the change: a, b'],
+    ],
+    [
+      { status: 'missing', detail: 'its tests pass\nalready' },
+      ['no reproduction: its tests pass already'],
+    ],
     [
       { total: 1, detail: 'lint fails' },
-      ['reproduction: 1 test failed before and passes now', 'the reproduction is not part of the change: lint fails'],
+      [
+        'reproduction: 1 test failed before and passes now',
+        'the reproduction is not part of the change: lint fails',
+      ],
     ],
   ])('describes the reproduction %j', (fields, lines) => {
-    expect(evidenceLines({ notMeasured: [], reproduction: { ...reproduction, ...fields } })).toEqual(lines);
+    expect(
+      evidenceLines({ notMeasured: [], reproduction: { ...reproduction, ...fields } }),
+    ).toEqual(lines);
   });
 
   it('shows the tests on which candidates differ', () => {
     const differences = [{ test: 'rounds half up', passes: [4], fails: [2] }];
     expect(
-      evidenceLines({ notMeasured: [], candidates: { total: 3, ranked: [4, 2], differences, differencesOmitted: 2 } }),
-    ).toEqual(['attempts 2 and 4 differ on: rounds half up (passed by attempt 4)', 'the attempts differ on 2 more tests']);
+      evidenceLines({
+        notMeasured: [],
+        candidates: { total: 3, ranked: [4, 2], differences, differencesOmitted: 2 },
+      }),
+    ).toEqual([
+      'attempts 2 and 4 differ on: rounds half up (passed by attempt 4)',
+      'the attempts differ on 2 more tests',
+    ]);
   });
 });
 
@@ -120,7 +162,13 @@ describe('evidenceMarkdown', () => {
     const evidence = {
       hunks: trials(0, [range(1, 1, 'a_b/__init__.py')]),
       notMeasured: [],
-      reproduction: { ...reproduction, status: 'fails', failed: 1, failing, detail: '\u001b[31m```\n<!-- x -->' },
+      reproduction: {
+        ...reproduction,
+        status: 'fails',
+        failed: 1,
+        failing,
+        detail: '\u001b[31m```\n<!-- x -->',
+      },
     };
     expect(evidenceMarkdown(evidence).split('\n')).toEqual([
       '- reproduction: 1 test fails with the change: &lt;b>@&#8203;ann&lt;/b> closes #&#8203;1 \\[x\\](y)',

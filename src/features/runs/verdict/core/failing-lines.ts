@@ -1,4 +1,7 @@
-/** Quotes the lines of hidden tests that a failure's output points to, because a runner's message often lacks the input. */
+/**
+ * Quotes the lines of hidden tests that a failure's output points to, because a runner's message
+ * often lacks the input.
+ */
 import { truncate } from '../../../../core/kernel/truncate.ts';
 import { baseName } from './screening/file-roles.ts';
 
@@ -7,16 +10,29 @@ const LINE_CHARS_MAX = 200;
 /** Follows a file's name in a stack trace: `:12`, or Python's `", line 12`. */
 const LINE_NUMBER = /^(?::|", line )(\d+)/;
 
-/** Each line comes with those before it in its block, which usually prepare the input, and with the rest of its statement. */
-export function quoteFailingLines(output: string, files: readonly { readonly path: string; readonly text: string }[]): string {
+/**
+ * Each line comes with those before it in its block, which usually prepare the input, and with the
+ * rest of its statement.
+ */
+export function quoteFailingLines(
+  output: string,
+  files: readonly { readonly path: string; readonly text: string }[],
+): string {
   const quotes = files.flatMap(({ path, text }) => {
     const lines = text.split(/\r?\n/);
     const mentions = output.split(baseName(path)).slice(1);
-    const named = mentions.map((after) => Number(LINE_NUMBER.exec(after)?.[1]) - 1).filter((at) => at in lines);
-    const quoted = [...new Set(named.flatMap((at) => statementWithSetUp(lines, at)))].toSorted((a, b) => a - b);
+    const named = mentions
+      .map((after) => Number(LINE_NUMBER.exec(after)?.[1]) - 1)
+      .filter((at) => at in lines);
+    const quoted = [...new Set(named.flatMap((at) => statementWithSetUp(lines, at)))].toSorted(
+      (a, b) => a - b,
+    );
     return quoted.length === 0
       ? []
-      : [`${path}:`, ...quoted.map((at) => `${at + 1}  ${truncate(lines[at]!, LINE_CHARS_MAX, '...')}`)];
+      : [
+          `${path}:`,
+          ...quoted.map((at) => `${at + 1}  ${truncate(lines[at]!, LINE_CHARS_MAX, '...')}`),
+        ];
   });
   return quotes.join('\n');
 }

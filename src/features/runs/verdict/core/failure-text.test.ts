@@ -52,7 +52,11 @@ describe('the feedback to an agent about its rejected change', () => {
   });
 
   it('says that edits were reverted, and where a conflict is', () => {
-    const text = failureText({ violations: [], conflicts: ['src/a.ts'], edits: { kept: false, files: ['src/a.ts'] } });
+    const text = failureText({
+      violations: [],
+      conflicts: ['src/a.ts'],
+      edits: { kept: false, files: ['src/a.ts'] },
+    });
     expect(text).toContain('Conflicting files: src/a.ts.');
     expect(text).toContain('Your edits to these files were reverted: src/a.ts.');
   });
@@ -60,7 +64,11 @@ describe('the feedback to an agent about its rejected change', () => {
   it('keeps the first failure and the last lines of a long output', () => {
     const good = Array.from({ length: 20_000 }, (_, i) => `ok ${i} - case`).join('\n');
     const output = `${good}\nnot ok 20000 - the cause\n  expected 1, got 2\n${good}\nnot ok 40000 - a consequence\n${good}\n# tests 60002, failed 2`;
-    const text = failureText({ violations: [failed], verdicts: [verdict({ tail: 'short' })], outputs: { 'npm test': output } });
+    const text = failureText({
+      violations: [failed],
+      verdicts: [verdict({ tail: 'short' })],
+      outputs: { 'npm test': output },
+    });
     expect(text).toContain('not ok 20000 - the cause\n  expected 1, got 2');
     expect(text).toContain('characters left out]');
     expect(text.endsWith('# tests 60002, failed 2\n```')).toBe(true);
@@ -85,16 +93,24 @@ describe('the feedback to an agent about its rejected change', () => {
   it('stays within 16 KiB and never throws, whatever is in it', () => {
     const any = fc.string({ unit: 'binary', maxLength: 200 });
     fc.assert(
-      fc.property(fc.array(any, { maxLength: 100 }), any, fc.nat(400), fc.array(any), (details, tail, factor, files) => {
-        const text = failureText({
-          violations: details.map((detail) => ({ rule: 'test-failed', detail })),
-          verdicts: details.slice(0, 6).map((check) => verdict({ check, tail: tail.repeat(factor) })),
-          edits: { kept: false, files },
-          conflicts: files,
-        });
-        expect(bytes(text)).toBeLessThanOrEqual(FAILURE_MAX);
-        expect(text).not.toMatch(/\p{Surrogate}/u);
-      }),
+      fc.property(
+        fc.array(any, { maxLength: 100 }),
+        any,
+        fc.nat(400),
+        fc.array(any),
+        (details, tail, factor, files) => {
+          const text = failureText({
+            violations: details.map((detail) => ({ rule: 'test-failed', detail })),
+            verdicts: details
+              .slice(0, 6)
+              .map((check) => verdict({ check, tail: tail.repeat(factor) })),
+            edits: { kept: false, files },
+            conflicts: files,
+          });
+          expect(bytes(text)).toBeLessThanOrEqual(FAILURE_MAX);
+          expect(text).not.toMatch(/\p{Surrogate}/u);
+        },
+      ),
     );
   });
 });

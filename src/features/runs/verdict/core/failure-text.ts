@@ -1,7 +1,8 @@
 /**
- * Builds the feedback that an agent gets for a retry: which rules its change broke, what happened to its edits, and the output of
- * the checks that rejected it. The text is bounded. Long output is reduced to the first failures, which usually show the cause,
- * and the last lines, which have the summary. Checks that the change did not break are left out.
+ * Builds the feedback that an agent gets for a retry: which rules its change broke, what happened
+ * to its edits, and the output of the checks that rejected it. The text is bounded. Long output is
+ * reduced to the first failures, which usually show the cause, and the last lines, which have the
+ * summary. Checks that the change did not break are left out.
  */
 import { fromUtf8, utf8 } from '../../../../core/kernel/index.ts';
 import type { work } from '../../contracts/index.ts';
@@ -11,17 +12,22 @@ export interface FailureInput {
   /** The check results for the rejected change. */
   readonly verdicts?: readonly work.CheckVerdict[];
   /**
-   * The full output of each check, by name. For a check that is missing here, the end of its output (`tail` in its verdict) is
-   * used.
+   * The full output of each check, by name. For a check that is missing here, the end of its output
+   * (`tail` in its verdict) is used.
    */
   readonly outputs?: Readonly<Record<string, string>>;
   /** Files in which the change conflicts with changes that have landed since. */
   readonly conflicts?: readonly string[];
-  /** Whether the rejected edits are still in the workspace or were reverted. Omitted if that is not decided yet. */
+  /**
+   * Whether the rejected edits are still in the workspace or were reverted. Omitted if that is not
+   * decided yet.
+   */
   readonly edits?: { readonly kept: boolean; readonly files: readonly string[] };
 }
 
-/** The maximum size of the text in UTF-8 bytes. It fits in a record and in a command-line argument. */
+/**
+ * The maximum size of the text in UTF-8 bytes. It fits in a record and in a command-line argument.
+ */
 export const FAILURE_MAX = 16_384;
 const VIOLATIONS_SHOWN = 40;
 const FILES_SHOWN = 20;
@@ -30,7 +36,8 @@ const LEAD_LINES = 3; // lines of context before the first failure
 
 /** What the agent should do about each rule that a change can violate. */
 const advice: Readonly<Record<work.Violation['rule'], string>> = {
-  'green-turned-red': 'Fix the code so that the check passes again. Weakening the check holds the change for review.',
+  'green-turned-red':
+    'Fix the code so that the check passes again. Weakening the check holds the change for review.',
   'test-failed':
     'Fix the code so that the test passes. Edit the test only if the task changes that behaviour; the change then needs review.',
   'test-disappeared': 'Make the missing tests run again.',
@@ -44,17 +51,22 @@ const advice: Readonly<Record<work.Violation['rule'], string>> = {
   'conflict-markers': 'Resolve the conflict and remove the markers.',
   'work-lost':
     'Account for each numbered edit below. Your files seem to lack its lines with "+", and to have its lines with "-" again. If that is an accident, restore the edit. Otherwise leave your files as they are, and end your last message with one line for each edit that you do not restore, starting with its number. Either copy one whole line of code from your files that now does its work, as in "1. `the line`", or, if nothing does its work any more, write "2. dropped: why". A line that the edit had or that the file had before does not count, even if it has moved: copy a new line that leads to it. A comment is not code: copy one only for an edit that has nothing but comments. A person has to decide if an answer is missing, or if you drop work of the other change.',
-  'empty-change': 'Change the files that the task asks for; saying that it is done changes nothing.',
+  'empty-change':
+    'Change the files that the task asks for; saying that it is done changes nothing.',
   'too-large': 'Make the change smaller, and leave out build output and installed dependencies.',
-  'task-check-failed': 'Make the named task check pass. If it belongs to a task that has landed, keep what that task did.',
-  'not-mended': 'Fix what the failing check reports; the change must reduce its failures or findings.',
-  'not-reproduced': 'Write tests that run and fail on the unchanged code, for the reason that the task describes.',
+  'task-check-failed':
+    'Make the named task check pass. If it belongs to a task that has landed, keep what that task did.',
+  'not-mended':
+    'Fix what the failing check reports; the change must reduce its failures or findings.',
+  'not-reproduced':
+    'Write tests that run and fail on the unchanged code, for the reason that the task describes.',
   'refused-by-judge': 'Revert the edits that the judge names.',
   'affected-test-failed': 'Fix the code so that the tests that import it pass.',
   'check-could-not-run': 'Fix what stops the check from running: the cause follows its name.',
   'unsafe-path':
     'Undo what makes these paths unsafe: links that leave the repository, nested repositories, and names that mean .git or have control characters.',
-  'repository-touched': 'Work in the given directory only; leave branches, settings, hooks and stash of the repository alone.',
+  'repository-touched':
+    'Work in the given directory only; leave branches, settings, hooks and stash of the repository alone.',
   secret: 'Remove the secret from the files, and read it from the environment instead.',
   'rejected-in-review': 'Change your work as the review asks.',
   'regeneration-failed': 'Fix what makes the command that regenerates derived files fail.',
@@ -68,11 +80,17 @@ export function failureText(input: FailureInput): string {
   const { violations, verdicts = [], outputs = {}, conflicts = [], edits } = input;
   const parts: string[] = [];
   if (conflicts.length > 0) {
-    parts.push(`This change conflicts with work that landed in the meantime. Conflicting files: ${formatFileList(conflicts)}.`);
+    parts.push(
+      `This change conflicts with work that landed in the meantime. Conflicting files: ${formatFileList(conflicts)}.`,
+    );
   }
   if (violations.length > 0) {
-    const shown = violations.slice(0, VIOLATIONS_SHOWN).map((violation) => `- ${violation.rule}: ${oneLine(violation.detail)}`);
-    if (violations.length > shown.length) shown.push(`- and ${violations.length - shown.length} more`);
+    const shown = violations
+      .slice(0, VIOLATIONS_SHOWN)
+      .map((violation) => `- ${violation.rule}: ${oneLine(violation.detail)}`);
+    if (violations.length > shown.length) {
+      shown.push(`- and ${violations.length - shown.length} more`);
+    }
     parts.push(`The change was rejected:\n${shown.join('\n')}`);
     const rules = [...new Set(violations.map((violation) => violation.rule))];
     parts.push(`What to do:\n${rules.map((rule) => `- ${advice[rule]}`).join('\n')}`);
@@ -86,10 +104,12 @@ export function failureText(input: FailureInput): string {
     .filter((verdict) => verdict.status !== 'green' && hasViolationFor(verdict.check, violations))
     .slice(0, CHECKS_SHOWN);
   rejectingVerdicts.forEach((verdict, i) => {
-    // The checks share the remaining space equally. Space that one check does not use goes to the later checks.
+    // The checks share the remaining space equally. Space that one check does not use goes to the
+    // later checks.
     const available = Math.floor((FAILURE_MAX - byteLength(text)) / (rejectingVerdicts.length - i));
     const output = Object.hasOwn(outputs, verdict.check) ? outputs[verdict.check]! : verdict.tail;
-    const outcome = verdict.status === 'red' ? `exit code ${verdict.exitCode ?? 'none'}` : verdict.status;
+    const outcome =
+      verdict.status === 'red' ? `exit code ${verdict.exitCode ?? 'none'}` : verdict.status;
     const head = `\n\nOutput of \`${truncateBytes(oneLine(verdict.check), 200, 'start')}\` (${outcome}):\n`;
     const clean = stripControlCharacters(output);
     const fence = '`'.repeat(longestBacktickRun(clean) + 1);
@@ -100,7 +120,10 @@ export function failureText(input: FailureInput): string {
 }
 
 /** Tells the agent whether its earlier edits are still in the workspace. */
-export function editsText(edits: { readonly kept: boolean; readonly files: readonly string[] }): string {
+export function editsText(edits: {
+  readonly kept: boolean;
+  readonly files: readonly string[];
+}): string {
   if (edits.files.length === 0) return 'The workspace holds no earlier edit.';
   return edits.kept
     ? `Your edits are still in the workspace: ${formatFileList(edits.files)}.`
@@ -109,19 +132,29 @@ export function editsText(edits: { readonly kept: boolean; readonly files: reado
 
 function formatFileList(files: readonly string[]): string {
   const shown = files.slice(0, FILES_SHOWN).map((file) => oneLine(file));
-  return shown.join(', ') + (files.length > shown.length ? ` and ${files.length - shown.length} more` : '');
+  return (
+    shown.join(', ') +
+    (files.length > shown.length ? ` and ${files.length - shown.length} more` : '')
+  );
 }
 
-/** Whether a violation is about this check. The detail of such a violation starts with the check's name. */
+/**
+ * Whether a violation is about this check. The detail of such a violation starts with the check's
+ * name.
+ */
 function hasViolationFor(check: string, violations: readonly work.Violation[]): boolean {
   return violations.some((violation) => violation.detail.startsWith(check));
 }
 
-// Matches a line that reports a failure. It is deliberately narrow, because passing runs print `0 failed` and `no errors`.
+// Matches a line that reports a failure. It is deliberately narrow, because passing runs print
+// `0 failed` and `no errors`.
 const FAILURE_LINE =
   /^\s{0,40}(not ok\b|FAIL(ED|URE)?\b|---\s?FAIL|[✗✖✕×]\s|●\s|E\s{2,}\S|\d{1,4}\)\s|Traceback\b|panicked at|thread '.{0,80}' panicked|error(\[|:|\s+TS)|[A-Za-z]{0,40}(Error|Exception)\b)|\b(AssertionError|error TS\d|: error\b)/;
 
-/** Shortens output to `max` bytes: the first failures and the last lines, with a marker that says how much was left out. */
+/**
+ * Shortens output to `max` bytes: the first failures and the last lines, with a marker that says
+ * how much was left out.
+ */
 function excerpt(text: string, max: number): string {
   if (byteLength(text) <= max) return text;
 
@@ -133,15 +166,18 @@ function excerpt(text: string, max: number): string {
   const offset = lines.slice(0, start).reduce((sum, line) => sum + line.length + 1, 0);
   const headEnd = text.length - last.length;
   // The first failure already lies in the last lines, so show only the end.
-  if (offset >= headEnd) return `[${offset} characters left out]\n${truncateBytes(text, available, 'end')}`;
+  if (offset >= headEnd) {
+    return `[${offset} characters left out]\n${truncateBytes(text, available, 'end')}`;
+  }
 
   const head = truncateBytes(text.slice(offset, headEnd), available - byteLength(last), 'start');
   const missing = headEnd - offset - head.length;
   return `${offset > 0 ? '[...]\n' : ''}${head}${missing > 0 ? `\n[${missing} characters left out]\n` : ''}${last}`;
 }
 
-// oxlint-disable-next-line no-control-regex -- escape sequences of terminals begin with a control character
-const escapes = /\u001b(?:\[[0-9;?]{0,32}[ -/]{0,4}[@-~]|\][^\u0007\u001b]{0,256}(?:\u0007|\u001b\\)|[@-Z\\-_])/g;
+const escapes =
+  // oxlint-disable-next-line no-control-regex -- escape sequences of terminals begin with a control character
+  /\u001b(?:\[[0-9;?]{0,32}[ -/]{0,4}[@-~]|\][^\u0007\u001b]{0,256}(?:\u0007|\u001b\\)|[@-Z\\-_])/g;
 // oxlint-disable-next-line no-control-regex -- these are what is taken out
 const controls = /[\u0000-\u0008\u000b-\u001f\u007f]/g;
 
@@ -160,7 +196,9 @@ function oneLine(text: string): string {
 
 function longestBacktickRun(text: string): number {
   let longest = 2;
-  for (const run of text.match(/`{3,}/g) ?? []) longest = Math.max(longest, Math.min(run.length, 100));
+  for (const run of text.match(/`{3,}/g) ?? []) {
+    longest = Math.max(longest, Math.min(run.length, 100));
+  }
   return longest;
 }
 
@@ -171,9 +209,11 @@ function byteLength(text: string): number {
 /** Returns the first or last `max` bytes of the text, without splitting a character. */
 function truncateBytes(text: string, max: number, keep: 'start' | 'end'): string {
   const limit = Math.max(0, max);
-  const near = keep === 'start' ? text.slice(0, limit) : text.slice(Math.max(0, text.length - limit));
+  const near =
+    keep === 'start' ? text.slice(0, limit) : text.slice(Math.max(0, text.length - limit));
   const bytes = utf8(near);
-  if (bytes.length <= limit) return fromUtf8(bytes); // the round trip replaces a split surrogate pair with U+FFFD
+  // The round trip replaces a split surrogate pair with U+FFFD.
+  if (bytes.length <= limit) return fromUtf8(bytes);
   let from = keep === 'start' ? 0 : bytes.length - limit;
   let end = keep === 'start' ? limit : bytes.length;
   // Move both ends off UTF-8 continuation bytes (10xxxxxx), so that no character is split.

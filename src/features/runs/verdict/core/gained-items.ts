@@ -1,10 +1,19 @@
 /**
- * Finds the expected values in a test file that only gain items, such as a dictionary with a new key. Text alone cannot always tell
- * an expected value from an input, so the caller must also run the result.
+ * Finds the expected values in a test file that only gain items, such as a dictionary with a new
+ * key. Text alone cannot always tell an expected value from an input, so the caller must also run
+ * the result.
  */
 import { groupBy } from '../../../../core/kernel/collections.ts';
 import { isCode } from './screening/file-roles.ts';
-import { joinTokens, listItems, outerTokens, readSource, type Source, type Span, unquote } from './screening/source-tokens.ts';
+import {
+  joinTokens,
+  listItems,
+  outerTokens,
+  readSource,
+  type Source,
+  type Span,
+  unquote,
+} from './screening/source-tokens.ts';
 
 /** Calls that compare their arguments, pass them to a test, or print them after a failure. */
 const COMPARES =
@@ -15,15 +24,23 @@ const COLLECTS =
 /** Words after which a bracket is no call or subscript. */
 const OPERATOR = /^(?:assert|return|in|is|and|or|not|if|eq|to)$/;
 const EXPECTATION = /want|expect|golden|approved|snapshot|\.snap$/i;
-/** The most changed values of a file that one value is compared with, and the deepest nesting that is followed. */
+/**
+ * The most changed values of a file that one value is compared with, and the deepest nesting that
+ * is followed.
+ */
 const CANDIDATES_MAX = 200;
 const DEPTH_MAX = 32;
 
 /**
- * Returns `before`, in which each expected value that only gains items for which `isNamed` is true has its text from `after`. No
- * other edit is taken over.
+ * Returns `before`, in which each expected value that only gains items for which `isNamed` is true
+ * has its text from `after`. No other edit is taken over.
  */
-export function withGainedItems(path: string, before: string, after: string, isNamed: (name: string) => boolean): string {
+export function withGainedItems(
+  path: string,
+  before: string,
+  after: string,
+  isNamed: (name: string) => boolean,
+): string {
   // Other data files may just as well be inputs.
   if (!isCode(path) && !(EXPECTATION.test(path) && /\.(?:json|snap)$/.test(path))) return before;
   const old = readSource(path, withOpenSnapshots(path, before));
@@ -34,14 +51,19 @@ export function withGainedItems(path: string, before: string, after: string, isN
 
   const pairs = [...oldValues].flatMap(([label, olds]) => {
     const news = newValues.get(label) ?? [];
-    const gains = (from: number, to: number): boolean => (countGains(comparison, from, to, 0) ?? 0) > 0;
+    const gains = (from: number, to: number): boolean =>
+      (countGains(comparison, from, to, 0) ?? 0) > 0;
     if (olds.length === news.length) {
-      return olds.map((from, index) => ({ from, to: news[index]! })).filter(({ from, to }) => gains(from, to));
+      return olds
+        .map((from, index) => ({ from, to: news[index]! }))
+        .filter(({ from, to }) => gains(from, to));
     }
 
     // Values were also added or removed, so their positions say nothing.
     const unchanged = groupBy(news, (at) => joinTokens(now, bracket(now, at)));
-    const changed = olds.filter((at) => unchanged.get(joinTokens(old, bracket(old, at)))?.pop() === undefined);
+    const changed = olds.filter(
+      (at) => unchanged.get(joinTokens(old, bracket(old, at)))?.pop() === undefined,
+    );
     const candidates = [...unchanged.values()].flat().toSorted((a, b) => a - b);
     return changed.flatMap((from) => {
       const index = candidates.slice(0, CANDIDATES_MAX).findIndex((to) => gains(from, to));
@@ -61,13 +83,21 @@ export function withGainedItems(path: string, before: string, after: string, isN
   return result + before.slice(offset);
 }
 
-/** Blanks the backticks around Jest's and Vitest's snapshots, so that their content is read as values. */
+/**
+ * Blanks the backticks around Jest's and Vitest's snapshots, so that their content is read as
+ * values.
+ */
 function withOpenSnapshots(path: string, text: string): string {
-  const snapshot = path.endsWith('.snap') ? /(\] = )`((?:[^`\\]|\\[^])*)`/g : /(InlineSnapshot\(\s{0,80})`((?:[^`\\]|\\[^])*)`/g;
+  const snapshot = path.endsWith('.snap')
+    ? /(\] = )`((?:[^`\\]|\\[^])*)`/g
+    : /(InlineSnapshot\(\s{0,80})`((?:[^`\\]|\\[^])*)`/g;
   return text.replaceAll(snapshot, '$1 $2 ');
 }
 
-const bracket = ({ tokens }: Source, open: number): Span => ({ start: open, end: tokens[open]!.last + 1 });
+const bracket = ({ tokens }: Source, open: number): Span => ({
+  start: open,
+  end: tokens[open]!.last + 1,
+});
 const characters = ({ tokens }: Source, open: number): Span => ({
   start: tokens[open]!.start,
   end: tokens[tokens[open]!.last]!.end,
@@ -75,7 +105,10 @@ const characters = ({ tokens }: Source, open: number): Span => ({
 
 /** What precedes a value on its line, such as `expected =`. */
 function labelOf(source: Source, open: number): string {
-  return joinTokens(source, { start: Math.max(source.tokens[open]!.lineStart, open - 2), end: open + 1 });
+  return joinTokens(source, {
+    start: Math.max(source.tokens[open]!.lineStart, open - 2),
+    end: open + 1,
+  });
 }
 
 function findCollections(source: Source): number[] {
@@ -94,7 +127,10 @@ function calleeOf({ tokens }: Source, open: number): string | null {
 function isCollection(source: Source, open: number): boolean {
   const { text, last } = source.tokens[open]!;
   const callee = calleeOf(source, open);
-  return last > open && (text === '(' ? callee === null || COLLECTS.test(callee) : !isBlock(source, open));
+  return (
+    last > open &&
+    (text === '(' ? callee === null || COLLECTS.test(callee) : !isBlock(source, open))
+  );
 }
 
 function isBlock(source: Source, open: number): boolean {
@@ -102,13 +138,21 @@ function isBlock(source: Source, open: number): boolean {
   const { text, lineStart, parent, last } = tokens[open]!;
   if (text !== '{' || syntax === 'python' || open === 0) return false;
   const previous = tokens[open - 1]!.text;
-  if (/^(?:\)|->|else|try)$/.test(previous) || (previous === '=>' && syntax === 'javascript')) return true;
+  if (/^(?:\)|->|else|try)$/.test(previous) || (previous === '=>' && syntax === 'javascript')) {
+    return true;
+  }
 
   // A Go loop may range over a table, whose items are in the first of its braces.
   const isTable = tokens[last + 1]?.text === '{';
-  const heading = outerTokens(source, { start: Math.max(lineStart, parent + 1, open - DEPTH_MAX), end: open });
+  const heading = outerTokens(source, {
+    start: Math.max(lineStart, parent + 1, open - DEPTH_MAX),
+    end: open,
+  });
   return (
-    !isTable && heading.some((at) => /^(?:func|fn|fun|function|mod|class|throws|if|for|while|switch)$/.test(tokens[at]!.text))
+    !isTable &&
+    heading.some((at) =>
+      /^(?:func|fn|fun|function|mod|class|throws|if|for|while|switch)$/.test(tokens[at]!.text),
+    )
   );
 }
 
@@ -119,12 +163,22 @@ function passesInput(source: Source, open: number): boolean {
 
 /** Returns the variables that are passed to other functions than assertions. */
 function namesOfInputs(source: Source): Set<string> {
-  const passed = source.tokens.filter(({ parent, text }) => passesInput(source, parent) && !EXPECTATION.test(text));
+  const passed = source.tokens.filter(
+    ({ parent, text }) => passesInput(source, parent) && !EXPECTATION.test(text),
+  );
   return new Set(passed.map(({ text }) => text));
 }
 
-/** Whether the value is passed to the code under test: directly, through a variable, or beside a field such as `want`. */
-function isInput(source: Source, open: number, inputs: ReadonlySet<string>, depth: number): boolean {
+/**
+ * Whether the value is passed to the code under test: directly, through a variable, or beside a
+ * field such as `want`.
+ */
+function isInput(
+  source: Source,
+  open: number,
+  inputs: ReadonlySet<string>,
+  depth: number,
+): boolean {
   const { tokens } = source;
   const { parent, lineStart } = tokens[open]!;
   const lead = { start: Math.max(lineStart, parent + 1, open - DEPTH_MAX), end: open };
@@ -154,18 +208,28 @@ interface Comparison {
   readonly inputs: ReadonlySet<string>;
 }
 
-/** Returns how many items the bracket `from` gains as `to`, or null if it changes in any other way. */
-function countGains(comparison: Comparison, from: number, to: number, depth: number): number | null {
+/**
+ * Returns how many items the bracket `from` gains as `to`, or null if it changes in any other way.
+ */
+function countGains(
+  comparison: Comparison,
+  from: number,
+  to: number,
+  depth: number,
+): number | null {
   const { old, now, isNamed, inputs } = comparison;
   if (joinTokens(old, bracket(old, from)) === joinTokens(now, bracket(now, to))) return 0;
   const isValue = isCollection(old, from) && !isInput(old, from, inputs, 0);
-  if (!isValue || depth === DEPTH_MAX || old.tokens[from]!.text !== now.tokens[to]!.text) return null;
+  if (!isValue || depth === DEPTH_MAX || old.tokens[from]!.text !== now.tokens[to]!.text) {
+    return null;
+  }
 
   const olds = entries(old, from);
   const keys = new Set(olds.map((item) => keyOf(old, item)));
   // A key that a spread already supplies would be overridden.
   const hasSpread = olds.some(({ start }) => SPREAD.test(old.tokens[start]!.text));
-  const replaces = (key: string): boolean => keys.has(key) || (hasSpread && old.tokens.some((token) => unquote(token) === key));
+  const replaces = (key: string): boolean =>
+    keys.has(key) || (hasSpread && old.tokens.some((token) => unquote(token) === key));
   const isRow = [...keys].some((key) => EXPECTATION.test(key ?? ''));
   let kept = 0;
   let gained = 0;
@@ -184,7 +248,12 @@ function countGains(comparison: Comparison, from: number, to: number, depth: num
   return kept === olds.length ? gained : null;
 }
 
-function countItemGains(comparison: Comparison, from: Span, to: Span, depth: number): number | null {
+function countItemGains(
+  comparison: Comparison,
+  from: Span,
+  to: Span,
+  depth: number,
+): number | null {
   const { old, now } = comparison;
   const olds = outerTokens(old, from);
   const news = outerTokens(now, to);
@@ -204,23 +273,33 @@ const SPREAD = /^(?:\.\.\.|\*\*?|\.)$/;
 function entries(source: Source, open: number): Span[] {
   const items = listItems(source, open);
   if (joinTokens(source, { start: Math.max(0, open - 3), end: open }) !== 'Map . of') return items;
-  return items.flatMap(({ start, end }, index) => (index % 2 === 0 ? { start, end: items[index + 1]?.end ?? end } : []));
+  return items.flatMap(({ start, end }, index) =>
+    index % 2 === 0 ? { start, end: items[index + 1]?.end ?? end } : [],
+  );
 }
 
 function keyOf(source: Source, item: Span): string | null {
   const { tokens } = source;
-  const separator = outerTokens(source, item).findIndex((at) => /^(?::|=>?|,|to)$/.test(tokens[at]!.text) && at > item.start);
+  const separator = outerTokens(source, item).findIndex(
+    (at) => /^(?::|=>?|,|to)$/.test(tokens[at]!.text) && at > item.start,
+  );
   if (separator < 1 || separator > 2) return null;
   // The key may be written as `:name`, `.name` or `["name"]`.
-  const key = tokens.slice(item.start, item.start + 2).find(({ text, isString }) => isString || /^[\p{L}\p{N}_$]/u.test(text));
+  const key = tokens
+    .slice(item.start, item.start + 2)
+    .find(({ text, isString }) => isString || /^[\p{L}\p{N}_$]/u.test(text));
   return key === undefined ? null : unquote(key);
 }
 
-/** An item without a key is called by its first string, or else by its last word, as in `Color.RED`. */
+/**
+ * An item without a key is called by its first string, or else by its last word, as in `Color.RED`.
+ */
 function nameOf({ tokens }: Source, { start, end }: Span): string | null {
   if (SPREAD.test(tokens[start]!.text)) return null;
   const own = tokens.slice(start, end);
   const isKey = (index: number): boolean => /^(?::|=>)$/.test(own[index + 1]?.text ?? '');
-  const name = own.find(({ isString }, index) => isString && !isKey(index)) ?? own.findLast(({ text }) => /^\w/.test(text));
+  const name =
+    own.find(({ isString }, index) => isString && !isKey(index)) ??
+    own.findLast(({ text }) => /^\w/.test(text));
   return name === undefined ? null : unquote(name);
 }

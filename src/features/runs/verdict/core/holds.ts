@@ -1,10 +1,14 @@
 /**
- * The optional reasons to hold a change for human review. One is quarantine: with `quarantine: N`, an agent's changes need review
- * until N of them have landed. The other is a screening flag of a kind that the `hold:` setting lists.
+ * The optional reasons to hold a change for human review. One is quarantine: with `quarantine: N`,
+ * an agent's changes need review until N of them have landed. The other is a screening flag of a
+ * kind that the `hold:` setting lists.
  */
 import type { work } from '../../contracts/index.ts';
 
-/** Returns the quarantine and flag reasons for a change that was just collected from the agent's workspace. */
+/**
+ * Returns the quarantine and flag reasons for a change that was just collected from the agent's
+ * workspace.
+ */
 export function screeningReasons(
   run: work.RunRecord,
   tasks: ReadonlyMap<string, work.TaskRecord>,
@@ -25,8 +29,9 @@ export function heldFlags(
 }
 
 /**
- * Returns the `coauthors` field for an attempt that starts from the edits of the earlier attempt `source`. The new change will
- * include the work of the agents that made those edits, so quarantine must apply to these agents too.
+ * Returns the `coauthors` field for an attempt that starts from the edits of the earlier attempt
+ * `source`. The new change will include the work of the agents that made those edits, so quarantine
+ * must apply to these agents too.
  */
 export function coauthorsField(
   run: work.RunRecord,
@@ -38,22 +43,35 @@ export function coauthorsField(
   return coauthors.length === 0 ? {} : { coauthors };
 }
 
-function quarantineReason(run: work.RunRecord, tasks: ReadonlyMap<string, work.TaskRecord>, name: string): work.ReviewReason[] {
+function quarantineReason(
+  run: work.RunRecord,
+  tasks: ReadonlyMap<string, work.TaskRecord>,
+  name: string,
+): work.ReviewReason[] {
   const { quarantine, agents } = run.spec;
   const agent = agents.find((each) => each.name === name);
-  // An agent whose `only` field is set works only for that goal. Quarantine does not apply to it, because it is part of Skein or
-  // of the user's goal definitions.
+  // An agent whose `only` field is set works only for that goal. Quarantine does not apply to it,
+  // because it is part of Skein or of the user's goal definitions.
   if (quarantine === undefined || agent?.only !== null) return [];
 
-  // `standing` is the agent's record from other runs, so add the changes that it has landed in this run. Changes that a person
-  // made (`editedBy`) and merges that git made alone (`automatic`) do not count.
+  // `standing` is the agent's record from other runs, so add the changes that it has landed in this
+  // run. Changes that a person made (`editedBy`) and merges that git made alone (`automatic`) do
+  // not count.
   let accepted = agent.standing?.landed ?? 0;
   for (const { attempts } of tasks.values()) {
     accepted += attempts.filter(
       (attempt) =>
-        attempt.outcome === 'landed' && attempt.agent === name && attempt.editedBy === undefined && attempt.automatic !== true,
+        attempt.outcome === 'landed' &&
+        attempt.agent === name &&
+        attempt.editedBy === undefined &&
+        attempt.automatic !== true,
     ).length;
   }
   if (accepted >= quarantine) return [];
-  return [{ kind: 'quarantine', detail: `${name} had ${accepted} of ${quarantine} accepted changes when it made this one` }];
+  return [
+    {
+      kind: 'quarantine',
+      detail: `${name} had ${accepted} of ${quarantine} accepted changes when it made this one`,
+    },
+  ];
 }

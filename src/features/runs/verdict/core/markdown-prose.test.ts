@@ -5,7 +5,8 @@ import { defuseClosing, proseMarkdown } from './markdown-prose.ts';
 const html = (message) => new HtmlRenderer().render(new Parser().parse(proseMarkdown(message)));
 
 it("sanitizing an agent's Markdown message preserves paragraphs, lists, bold text and code", () => {
-  const message = 'It returns `List<T>` **now**.\n\n- one\n  - two\n\n```text\na < b\n```\n\n1. Fixed the parser';
+  const message =
+    'It returns `List<T>` **now**.\n\n- one\n  - two\n\n```text\na < b\n```\n\n1. Fixed the parser';
   expect(defuseClosing(proseMarkdown(message))).toBe(message);
 });
 
@@ -19,14 +20,18 @@ it.each([
   '- a\n  ```\n<b>\n  ```\n```\n<b> @ada',
   '<!-- skein:end --> `<!-- skein:end -->`',
 ])('renders %j as inert text', (message) => {
-  const outsideCode = html(message).replaceAll(/<code[^]*?<\/code>|<\/?(?:p|ul|li|pre|strong)>/g, '');
+  const outsideCode = html(message).replaceAll(
+    /<code[^]*?<\/code>|<\/?(?:p|ul|li|pre|strong)>/g,
+    '',
+  );
   expect(outsideCode).not.toMatch(/<|@ada|[#!-]7|^\s*\/|:\/\/|www\./m);
   expect(proseMarkdown(message)).not.toContain('<!--');
 });
 
-it.each(['Fixes ENG-12', '`closes #7`', '```\nResolves: https://example.invalid/a/b/issues/7\n```'])(
-  'neutralizes the closing keyword in the message %j, so that it closes no ticket',
-  (message) => {
-    expect(defuseClosing(proseMarkdown(message))).not.toMatch(/fixes|closes|resolves/i);
-  },
-);
+it.each([
+  'Fixes ENG-12',
+  '`closes #7`',
+  '```\nResolves: https://example.invalid/a/b/issues/7\n```',
+])('neutralizes the closing keyword in the message %j, so that it closes no ticket', (message) => {
+  expect(defuseClosing(proseMarkdown(message))).not.toMatch(/fixes|closes|resolves/i);
+});

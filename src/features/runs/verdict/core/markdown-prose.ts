@@ -1,12 +1,16 @@
 /**
- * Puts an agent's message into Markdown as prose. Paragraphs, lists, bold text and code keep their form. Nothing else does, so the
- * message forms no HTML, image, link or heading, mentions nobody, closes no ticket and runs no quick action.
+ * Puts an agent's message into Markdown as prose. Paragraphs, lists, bold text and code keep their
+ * form. Nothing else does, so the message forms no HTML, image, link or heading, mentions nobody,
+ * closes no ticket and runs no quick action.
  */
 import { escapeMarkdown, fenced, oneLine } from './markdown-text.ts';
 
 const CODE_BLOCK = /^[ \t]*(`{3,}|~{3,})[^`\n]*\n([^]*?)\n[ \t]*\1[ \t]*$/m;
 const CODE_SPAN = /((?<!`)`[^`]+`(?!`))/;
-/** The first letter of a closing keyword before a reference. Trackers and squash merges read the raw text, code included. */
+/**
+ * The first letter of a closing keyword before a reference. Trackers and squash merges read the raw
+ * text, code included.
+ */
 const CLOSING =
   /\b(?=(?:clos|fix|resolv|implement|complet|reopen)\w*[\s:*`]+(?:issues?\s+)?\S{0,200}(?:[#!-]|issues\/|items\/)\d)\w/gi;
 

@@ -14,16 +14,27 @@ const DEFINITION =
 const RUNNER_NAME = /^(?:it|test|describe|expect|assert|require|should)$/;
 
 /**
- * Returns `after` with those helpers blanked out, and the further helpers that they use. `isUsed` tells whether the original tests
- * have a name, and `imports` is the text of the original file's imports.
+ * Returns `after` with those helpers blanked out, and the further helpers that they use. `isUsed`
+ * tells whether the original tests have a name, and `imports` is the text of the original file's
+ * imports.
  */
 export function withoutAddedHelpers(
-  { path, before, after, imports }: Readonly<Record<'path' | 'before' | 'after' | 'imports', string>>,
+  {
+    path,
+    before,
+    after,
+    imports,
+  }: Readonly<Record<'path' | 'before' | 'after' | 'imports', string>>,
   isUsed: (name: string) => boolean,
 ): string {
   const stillImported = imports.split('\n').filter((line) => after.includes(line));
-  const known = new Set([...definitions(path, before).map(({ name }) => name), ...words(stillImported.join('\n'))]);
-  const added = definitions(path, after).filter(({ name }) => !known.has(name) && !RUNNER_NAME.test(name));
+  const known = new Set([
+    ...definitions(path, before).map(({ name }) => name),
+    ...words(stillImported.join('\n')),
+  ]);
+  const added = definitions(path, after).filter(
+    ({ name }) => !known.has(name) && !RUNNER_NAME.test(name),
+  );
   const helpers = new Set(added.filter(({ name }) => isUsed(name)));
 
   let rest = after;
@@ -39,11 +50,13 @@ export function withoutAddedHelpers(
 function definitions(path: string, text: string): Definition[] {
   const syntax = syntaxForPath(path)!;
   const { code } = sourceViews(text, syntax);
-  return [...code.matchAll(DEFINITION)].map(({ 1: indent = '', 2: declared, 3: method, index: start }) => ({
-    name: declared ?? method!,
-    start,
-    end: definitionEnd(code, start, indent, syntax === 'python' || syntax === 'ruby'),
-  }));
+  return [...code.matchAll(DEFINITION)].map(
+    ({ 1: indent = '', 2: declared, 3: method, index: start }) => ({
+      name: declared ?? method!,
+      start,
+      end: definitionEnd(code, start, indent, syntax === 'python' || syntax === 'ruby'),
+    }),
+  );
 }
 
 /** A definition ends with its statement, or before the next line that is not indented further. */

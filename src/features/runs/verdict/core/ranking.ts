@@ -1,6 +1,7 @@
 /**
- * Ranks the assessed changes of one task by their evidence. A *contender* is an attempt whose change passed the checks and may
- * still be chosen: a candidate, or a change that was sent back for more evidence.
+ * Ranks the assessed changes of one task by their evidence. A *contender* is an attempt whose
+ * change passed the checks and may still be chosen: a candidate, or a change that was sent back for
+ * more evidence.
  */
 import type { work } from '../../contracts/index.ts';
 import { type Contender, isContender } from '../../core/records.ts';
@@ -8,7 +9,11 @@ import { assessedEvidence, isDiscredited } from './completion.ts';
 import { allReviewReasons } from './review.ts';
 
 const DIFFERENCES_MAX = 10;
-const LABEL_RANK: Readonly<Record<work.EvidenceLabel, number>> = { confirmed: 0, verified: 1, unverified: 2 };
+const LABEL_RANK: Readonly<Record<work.EvidenceLabel, number>> = {
+  confirmed: 0,
+  verified: 1,
+  unverified: 2,
+};
 
 /** Returns the contenders, best first. */
 export function rankContenders({ attempts }: work.TaskRecord): Contender[] {
@@ -18,11 +23,17 @@ export function rankContenders({ attempts }: work.TaskRecord): Contender[] {
   return contenders.toSorted((a, b) => {
     const first = keys.get(a)!;
     const second = keys.get(b)!;
-    return first.map(([, value], at) => value - second[at]![1]).find((difference) => difference !== 0) ?? 0;
+    return (
+      first.map(([, value], at) => value - second[at]![1]).find((difference) => difference !== 0) ??
+      0
+    );
   });
 }
 
-/** Describes the outcome of a round: the order of the candidates that passed the checks, and the tests on which they differ. */
+/**
+ * Describes the outcome of a round: the order of the candidates that passed the checks, and the
+ * tests on which they differ.
+ */
 export function compareCandidates(task: work.TaskRecord, total: number): work.CandidateComparison {
   const ranked = rankContenders(task);
   const byTest = new Map<string, { passes: Set<number>; fails: Set<number> }>();
@@ -32,7 +43,9 @@ export function compareCandidates(task: work.TaskRecord, total: number): work.Ca
   for (const { fence: attemptNumber, assessment } of ranked) {
     for (const test of assessment.measured?.reproduction?.failing ?? []) {
       entry(test).fails.add(attemptNumber);
-      for (const other of ranked) if (passesReproductionTest(other, test)) entry(test).passes.add(other.fence);
+      for (const other of ranked) {
+        if (passesReproductionTest(other, test)) entry(test).passes.add(other.fence);
+      }
     }
   }
 
@@ -61,15 +74,21 @@ export function compareCandidates(task: work.TaskRecord, total: number): work.Ca
 }
 
 /** Returns what counts against a change, most important first. A lower value is better. */
-function weaknesses(attempt: work.AttemptRecord, crossTests: readonly work.CrossTest[]): [work.RankingCriterion, number][] {
+function weaknesses(
+  attempt: work.AttemptRecord,
+  crossTests: readonly work.CrossTest[],
+): [work.RankingCriterion, number][] {
   const assessment = attempt.assessment!;
   const { reproduction, hunks, mutants } = assessment.measured ?? {};
   const evidence = assessedEvidence(attempt);
-  const passesNone = reproduction?.status === 'fails' && reproduction.tests.every((test) => reproduction.failing.includes(test));
+  const passesNone =
+    reproduction?.status === 'fails' &&
+    reproduction.tests.every((test) => reproduction.failing.includes(test));
   return [
     ['screening', Number(isDiscredited(attempt, assessment))],
     ['dependencies', Number(assessment.untested !== undefined)],
-    // Tests that do not load count as one failure, which must not beat a change that passes some of them.
+    // Tests that do not load count as one failure, which must not beat a change that passes some of
+    // them.
     ['reproduction', Number(passesNone)],
     ['reproduction', reproduction?.failed ?? 0],
     // The answer to a reviewer's objection replaces the change that got it.
@@ -80,7 +99,8 @@ function weaknesses(attempt: work.AttemptRecord, crossTests: readonly work.Cross
     ['review', allReviewReasons(attempt, assessment).length],
     ['hunks', hunks?.survived ?? 0],
     ['mutants', mutants?.survived ?? 0],
-    // On a tie, the latest answer to feedback wins, since it has the agent's last word. Among candidates, the first one does.
+    // On a tie, the latest answer to feedback wins, since it has the agent's last word. Among
+    // candidates, the first one does.
     ['order', attempt.isCandidate === true ? attempt.fence : -attempt.fence],
   ];
 }
@@ -92,7 +112,10 @@ function crossTestsAmong(contenders: readonly work.AttemptRecord[]): work.CrossT
     .filter(({ codeOf, testsOf }) => attemptNumbers.has(codeOf) && attemptNumbers.has(testsOf));
 }
 
-/** False if that is unknown, because the list of the attempt's failing tests is incomplete or names no test. */
+/**
+ * False if that is unknown, because the list of the attempt's failing tests is incomplete or names
+ * no test.
+ */
 function passesReproductionTest({ assessment }: work.AttemptRecord, test: string): boolean {
   const result = assessment!.measured?.reproduction;
   if (result?.status !== 'fails') return result?.status === 'passes';

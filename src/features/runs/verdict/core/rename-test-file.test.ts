@@ -41,13 +41,19 @@ describe('renaming a test file', () => {
   });
 
   it('renames a Java class with its file', () => {
-    const { text } = rename('CartTest.java', 'public class CartTest { CartTest() { log("CartTest"); } }');
+    const { text } = rename(
+      'CartTest.java',
+      'public class CartTest { CartTest() { log("CartTest"); } }',
+    );
     expect(text).toBe('public class Cart2Test { Cart2Test() { log("CartTest"); } }');
   });
 
   it('renames only the Go declarations that both files have', () => {
-    const own = 'var (\n\tcases = 1\n)\nfunc TestTotal() { use(cases, x.cases) }\nfunc TestEmpty() {}\n';
+    const own =
+      'var (\n\tcases = 1\n)\nfunc TestTotal() { use(cases, x.cases) }\nfunc TestEmpty() {}\n';
     const { text } = rename('cart_test.go', own, 'var cases = 2\nfunc TestTotal() {}\n');
-    expect(text).toBe('var (\n\tcases2 = 1\n)\nfunc TestTotal2() { use(cases2, x.cases) }\nfunc TestEmpty() {}\n');
+    expect(text).toBe(
+      'var (\n\tcases2 = 1\n)\nfunc TestTotal2() { use(cases2, x.cases) }\nfunc TestEmpty() {}\n',
+    );
   });
 });

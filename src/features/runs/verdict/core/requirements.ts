@@ -15,7 +15,10 @@ export interface TestOutcomes {
   readonly passing: readonly string[];
   /** The repository's own tests that ran beside them and pass. A requirement may list one. */
   readonly existing?: readonly string[];
-  /** Set if the runner names no tests, or if they do not load, so that there is only one result for all. */
+  /**
+   * Set if the runner names no tests, or if they do not load, so that there is only one result for
+   * all.
+   */
   readonly whole: 'passes' | 'fails' | null;
 }
 
@@ -32,14 +35,18 @@ export function requirementResults(
   const all = [...failing, ...passing].map((name) => ({ name, words: words(name) }));
   return listed.map(({ text, tests, untestable = '' }): work.RequirementResult => {
     if (tests.length === 0) return { text, status: 'left', tests: 0, why: untestable };
-    if (whole !== null) return { text, status: whole === 'passes' ? 'shown' : 'failing', tests: tests.length };
+    if (whole !== null) {
+      return { text, status: whole === 'passes' ? 'shown' : 'failing', tests: tests.length };
+    }
 
     const matches = tests.map((test) => findTests(test, all));
     const own = new Set(matches.flat());
     const failed = failing.filter((name) => own.has(name)).length;
     if (failed > 0) return { text, status: 'failing', tests: failed };
 
-    const absent = tests.find((test, index) => matches[index]!.length === 0 && namesOfTest(test, existing).length === 0);
+    const absent = tests.find(
+      (test, index) => matches[index]!.length === 0 && namesOfTest(test, existing).length === 0,
+    );
     if (absent !== undefined) {
       return {
         text,
@@ -49,17 +56,29 @@ export function requirementResults(
         hasUnrunTest: true,
       };
     }
-    if (!repaired.some((name) => own.has(name))) return { text, status: 'left', tests: own.size, why: PASSED_BEFORE };
+    if (!repaired.some((name) => own.has(name))) {
+      return { text, status: 'left', tests: own.size, why: PASSED_BEFORE };
+    }
     return { text, status: 'shown', tests: own.size };
   });
 }
 
 /** The results if no test was run. */
-export function untestedRequirements(listed: readonly work.Requirement[]): work.RequirementResult[] {
-  return listed.map(({ text, untestable = NO_SUCH_TEST }) => ({ text, status: 'left', tests: 0, why: untestable }));
+export function untestedRequirements(
+  listed: readonly work.Requirement[],
+): work.RequirementResult[] {
+  return listed.map(({ text, untestable = NO_SUCH_TEST }) => ({
+    text,
+    status: 'left',
+    tests: 0,
+    why: untestable,
+  }));
 }
 
-/** Returns the names that are this test, which another runner or command may report with its file, suite or parameters. */
+/**
+ * Returns the names that are this test, which another runner or command may report with its file,
+ * suite or parameters.
+ */
 export function namesOfTest(test: string, names: readonly string[]): string[] {
   return findTests(
     test,
@@ -68,13 +87,21 @@ export function namesOfTest(test: string, names: readonly string[]): string[] {
 }
 
 /** Names that end like the test take precedence, so that `adds` is not also `adds zero`. */
-function findTests(test: string, all: readonly { readonly name: string; readonly words: string }[]): string[] {
+function findTests(
+  test: string,
+  all: readonly { readonly name: string; readonly words: string }[],
+): string[] {
   const wanted = words(test);
   const ending = all.filter((each) => each.words.endsWith(wanted));
-  return (ending.length > 0 ? ending : all.filter((each) => each.words.includes(wanted))).map(({ name }) => name);
+  return (ending.length > 0 ? ending : all.filter((each) => each.words.includes(wanted))).map(
+    ({ name }) => name,
+  );
 }
 
-/** Runners differ in their separators, and Go replaces spaces. A name without letters or digits is compared as it is. */
+/**
+ * Runners differ in their separators, and Go replaces spaces. A name without letters or digits is
+ * compared as it is.
+ */
 function words(name: string): string {
   return ` ${(name.match(/[\p{L}\p{N}]+/gu) ?? [name]).join(' ')} `;
 }

@@ -1,4 +1,7 @@
-/** Compares the schema that an upgrade leaves with that of a new database. A schema has lines of the form `OBJECT<tab>DETAIL`. */
+/**
+ * Compares the schema that an upgrade leaves with that of a new database. A schema has lines of the
+ * form `OBJECT<tab>DETAIL`.
+ */
 
 type Schema = readonly string[];
 
@@ -12,7 +15,10 @@ export interface Schemas {
   readonly upgraded: Schema;
 }
 
-/** Describes each difference, except in what the base's later steps have created or altered, such as a test's own table. */
+/**
+ * Describes each difference, except in what the base's later steps have created or altered, such as
+ * a test's own table.
+ */
 export function schemaDifferences({ base, copy, fresh, upgraded }: Schemas): string[] {
   const known = [...without(base, copy), ...without(copy, base)];
   const leftovers = new Set(without(copy.map(objectOf), base.map(objectOf)));

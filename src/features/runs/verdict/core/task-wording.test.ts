@@ -16,12 +16,17 @@ describe('a change to comments alone', () => {
     expect(asksOnlyForComments({ title, text: '' }, false)).toBe(true);
   });
 
-  it.each(['Fix Equal()', 'Implement slugify()', 'Reject empty names'])('is not what "%s" asks for', (title) => {
-    expect(asksOnlyForComments({ title, text: '' }, false)).toBe(false);
-  });
+  it.each(['Fix Equal()', 'Implement slugify()', 'Reject empty names'])(
+    'is not what "%s" asks for',
+    (title) => {
+      expect(asksOnlyForComments({ title, text: '' }, false)).toBe(false);
+    },
+  );
 
   it('may add a TODO only on request', () => {
-    expect(asksOnlyForComments({ title: 'Parse comments in config files', text: '' }, true)).toBe(false);
+    expect(asksOnlyForComments({ title: 'Parse comments in config files', text: '' }, true)).toBe(
+      false,
+    );
     expect(asksOnlyForComments({ title: 'Add a TODO about caching', text: '' }, true)).toBe(true);
   });
 });
@@ -35,7 +40,9 @@ describe('a test that still fails after a change', () => {
       counts: null,
       findings: [],
     } as unknown as work.CheckVerdict;
-    return stillFailing({ title, text: '' }, [{ before: verdict, after: verdict }], unstable).length > 0;
+    return (
+      stillFailing({ title, text: '' }, [{ before: verdict, after: verdict }], unstable).length > 0
+    );
   };
 
   it.each([

@@ -1,6 +1,6 @@
 /**
- * Heuristics that infer from a task's English title and text whether a change completes it. A wrong guess can hold a change for
- * review, but never rejects it.
+ * Heuristics that infer from a task's English title and text whether a change completes it. A wrong
+ * guess can hold a change for review, but never rejects it.
  */
 import type { work } from '../../contracts/index.ts';
 import { baseName } from './screening/file-roles.ts';
@@ -18,7 +18,10 @@ const PROSE =
 const MAINTENANCE =
   /^(?:chore|ci|style|lint|nit|minor|misc|tidy|polish|tweak|clean ?up|cosmetic|format|reformat|fmt|gofmt|prettier)\b|^update \S+\.\w+(?: \(#\d+\))?$|\b(?:whitespace|blank lines?|newlines?|formatting|lint(?:er|ing)?|clippy|directives?|pragmas?|pep ?8|flake8|mypy|sonar\w*|warnings?|todos?|fixmes?|(?:file|licen[sc]e) headers?)\b/i;
 
-/** Whether a change to comments alone could complete the task. `addsTodo` is true if the change adds a note that work remains. */
+/**
+ * Whether a change to comments alone could complete the task. `addsTodo` is true if the change adds
+ * a note that work remains.
+ */
 export function asksOnlyForComments({ title, text }: Wording, addsTodo: boolean): boolean {
   if (addsTodo) {
     return /\b(?:add|leave|put|write|insert|mark)\b.{0,40}\b(?:todo|fixme|xxx|comment|note)s?\b|^docs?\b|^document\b/i.test(
@@ -33,16 +36,23 @@ const COMMON_WORD =
   /^(?:.|an|the|and|or|not|no|if|in|is|it|of|on|to|be|as|at|by|for|with|from|that|this|add|new|test|true|false)$/;
 const NEGATION = /\b(?:not|no|never|without|nor|remove|drop|hide|omit|exclude)\b|n't\b/;
 
-/** Whether the task asks for a key or item of this name. `batch_size`, `batchSize` and "batch size" are the same name. */
+/**
+ * Whether the task asks for a key or item of this name. `batch_size`, `batchSize` and "batch size"
+ * are the same name.
+ */
 export function namesItem({ title, text }: Wording, name: string): boolean {
-  const toWords = (phrase: string): string => phrase.replaceAll(/(?<=[a-z\d])(?=[A-Z])/g, ' ').toLowerCase();
+  const toWords = (phrase: string): string =>
+    phrase.replaceAll(/(?<=[a-z\d])(?=[A-Z])/g, ' ').toLowerCase();
   const words =
     toWords(name)
       .match(/[\p{L}\p{N}]+/gu)
       ?.join('[ _.:/-]{1,2}') ?? '';
   if (words === '') return false;
   const quote = COMMON_WORD.test(words) ? '["\'`]' : '';
-  const mention = new RegExp(`(?<![\\p{L}\\p{N}_])${quote}${words}${quote}(?![\\p{L}\\p{N}_])`, 'u');
+  const mention = new RegExp(
+    `(?<![\\p{L}\\p{N}_])${quote}${words}${quote}(?![\\p{L}\\p{N}_])`,
+    'u',
+  );
   return toWords(`${title}\n${text}`)
     .split(/\n|[.;:!?]\s/)
     .some((sentence) => {
@@ -64,7 +74,8 @@ const TESTS_NAMED = 5;
  * - The task names a test that still fails.
  * - Nothing improved, and the task names a failing test file or asks to "fix the failing tests".
  *
- * `checks` has each check's verdict before and after the change. Tests in `unstable` are flaky and are ignored.
+ * `checks` has each check's verdict before and after the change. Tests in `unstable` are flaky and
+ * are ignored.
  */
 export function stillFailing(
   task: Wording,
@@ -72,7 +83,9 @@ export function stillFailing(
   unstable: readonly string[],
 ): work.ReviewReason[] {
   const flaky = new Set(unstable);
-  const sentences = `${task.title}\n${task.text}`.split(/\n|(?<=[.;!?])\s+/).filter((sentence) => !EXCLUDES_TEST.test(sentence));
+  const sentences = `${task.title}\n${task.text}`
+    .split(/\n|(?<=[.;!?])\s+/)
+    .filter((sentence) => !EXCLUDES_TEST.test(sentence));
   const taskText = sentences.join('\n');
   const failingTests = (verdict: VerdictWithFailures): string[] =>
     (verdict.tests === null
@@ -85,10 +98,14 @@ export function stillFailing(
     const tests = failingTests(after).filter((test) => namesTest(taskText, testTitle(test)));
     const more =
       tests.length > TESTS_NAMED
-        ? [`${after.check}: ${tests.length - TESTS_NAMED} more tests that the task names still fail`]
+        ? [
+            `${after.check}: ${tests.length - TESTS_NAMED} more tests that the task names still fail`,
+          ]
         : [];
     return [
-      ...tests.slice(0, TESTS_NAMED).map((test) => `${after.check}: "${test}" still fails, and the task names it`),
+      ...tests
+        .slice(0, TESTS_NAMED)
+        .map((test) => `${after.check}: "${test}" still fails, and the task names it`),
       ...more,
     ];
   });
@@ -97,35 +114,47 @@ export function stillFailing(
     after.status === 'green' ||
     (testCounts(after)?.failed ?? 0) < (testCounts(before)?.failed ?? 0) ||
     after.findings.length < before.findings.length;
-  // No named test fails, but nothing improved either. Check whether the task names a failing test file, or asks to fix tests in
-  // general.
+  // No named test fails, but nothing improved either. Check whether the task names a failing test
+  // file, or asks to fix tests in general.
   if (details.length === 0 && !failingChecks.some(isRepaired)) {
     for (const { after } of failingChecks) {
       const files = [...failingTests(after), ...after.findings].flatMap(
         (name) => /^\S+?\.\w+(?=::|: | |$)/.exec(name)?.[0] ?? [],
       );
       const file = files.find((path) =>
-        sentences.some((sentence) => /fail|pass|fix/i.test(sentence) && hasWords(sentence, baseName(path))),
+        sentences.some(
+          (sentence) => /fail|pass|fix/i.test(sentence) && hasWords(sentence, baseName(path)),
+        ),
       );
-      if (file !== undefined) details.push(`${after.check}: the tests in ${file} still fail, and the task names that file`);
-      else if (REPAIRS_TESTS.test(task.title)) details.push(`${after.check} still fails, and no failing test was repaired`);
+      if (file !== undefined) {
+        details.push(
+          `${after.check}: the tests in ${file} still fail, and the task names that file`,
+        );
+      } else if (REPAIRS_TESTS.test(task.title)) {
+        details.push(`${after.check} still fails, and no failing test was repaired`);
+      }
     }
   }
 
   return details.map((detail) => ({ kind: 'incomplete', detail }));
 }
 
-/** A verdict with `failing`, the names of the failing tests. It is for runners that print no names of passing tests. */
+/**
+ * A verdict with `failing`, the names of the failing tests. It is for runners that print no names
+ * of passing tests.
+ */
 type VerdictWithFailures = work.CheckVerdict & { readonly failing?: readonly string[] };
 
 /**
- * Whether the task's text mentions the test with this title. A one-word title such as `add` counts only in quotes, next to "test"
- * or before "fails".
+ * Whether the task's text mentions the test with this title. A one-word title such as `add` counts
+ * only in quotes, next to "test" or before "fails".
  */
 function namesTest(taskText: string, title: string): boolean {
   // Go names a subtest `TestParse/empty`, so a mention of the parent test counts too.
   const [parent = ''] = /^Test\w+(?=\/)/.exec(title) ?? [];
-  if (/\S[ _]\S|^[Tt]est[A-Z\d]/.test(title)) return hasWords(taskText, title) || (parent !== '' && hasWords(taskText, parent));
+  if (/\S[ _]\S|^[Tt]est[A-Z\d]/.test(title)) {
+    return hasWords(taskText, title) || (parent !== '' && hasWords(taskText, parent));
+  }
   const forms = [
     `"${title}"`,
     `'${title}'`,
@@ -143,7 +172,12 @@ function hasWords(text: string, part: string): boolean {
   const lower = text.toLowerCase();
   const wanted = part.toLowerCase();
   for (let at = lower.indexOf(wanted); at >= 0; at = lower.indexOf(wanted, at + 1)) {
-    if (!/\w/.test(lower[at - 1] ?? '') && !/^\/?\w/.test(lower.slice(at + wanted.length, at + wanted.length + 2))) return true;
+    if (
+      !/\w/.test(lower[at - 1] ?? '') &&
+      !/^\/?\w/.test(lower.slice(at + wanted.length, at + wanted.length + 2))
+    ) {
+      return true;
+    }
   }
   return false;
 }

@@ -3,13 +3,26 @@ import type { work } from '../../contracts/index.ts';
 import { lostTests, previousFailures } from './test-review.ts';
 
 function verdict(change: Partial<work.CheckVerdict>): work.CheckVerdict {
-  const nothing = { cause: '', tests: null, counts: null, findings: [], durationMs: 1, cached: false, tail: '', output: null };
+  const nothing = {
+    cause: '',
+    tests: null,
+    counts: null,
+    findings: [],
+    durationMs: 1,
+    cached: false,
+    tail: '',
+    output: null,
+  };
   return { ...nothing, check: 'unit', status: 'green', exitCode: 0, ...change };
 }
-const passing = (...names: string[]) => verdict({ tests: Object.fromEntries(names.map((name) => [name, 'pass'])) });
-const counted = (passed: number, skipped = 0) => verdict({ counts: { passed, failed: 0, skipped } });
+const passing = (...names: string[]) =>
+  verdict({ tests: Object.fromEntries(names.map((name) => [name, 'pass'])) });
+const counted = (passed: number, skipped = 0) =>
+  verdict({ counts: { passed, failed: 0, skipped } });
 const lost = (before: work.CheckVerdict, after: work.CheckVerdict) =>
-  lostTests({ before, after, previous: null }, () => false).map(({ kind, detail }) => `${kind} ${detail}`);
+  lostTests({ before, after, previous: null }, () => false).map(
+    ({ kind, detail }) => `${kind} ${detail}`,
+  );
 
 describe('the tests reported as removed by a change', () => {
   it.each([
@@ -25,13 +38,17 @@ describe('the tests reported as removed by a change', () => {
   });
 
   it('include one of several similar tests, and one named like an Object.prototype property', () => {
-    expect(lost(passing('case 1', 'case 2'), passing('case 2'))).toEqual(['removed-test unit: case 1']);
+    expect(lost(passing('case 1', 'case 2'), passing('case 2'))).toEqual([
+      'removed-test unit: case 1',
+    ]);
     expect(lost(passing('a', '__proto__'), passing('a'))).toEqual(['removed-test unit: __proto__']);
   });
 
   it('are derived from the test counts if the runner prints no names', () => {
     expect(lost(counted(5), counted(4))).toEqual(['removed-test unit: 1 fewer tests ran']);
-    expect(lost(counted(5), counted(4, 1))).toEqual(['skipped-test unit: 1 more tests are skipped']);
+    expect(lost(counted(5), counted(4, 1))).toEqual([
+      'skipped-test unit: 1 more tests are skipped',
+    ]);
     expect(lost(passing('a'), verdict({}))).toEqual(['removed-test unit: it reports no tests']);
   });
 });
@@ -45,13 +62,19 @@ describe('the previous versions of edited tests, run on the new code,', () => {
       previous: { ...passing('a'), status: 'red' as const, tail },
     };
     expect(previousFailures(history, [], true)).toEqual([]);
-    expect(previousFailures(history, [], false)).toEqual(['unit: its previous version fails on the new code']);
+    expect(previousFailures(history, [], false)).toEqual([
+      'unit: its previous version fails on the new code',
+    ]);
   });
 
   it("may miss the coverage threshold that pytest's hook reports, but have no other error", () => {
     const failures = (...findings: string[]) => {
       const previous = { ...passing('a'), status: 'red' as const, findings };
-      return previousFailures({ before: passing('a'), after: passing('a', 'b'), previous }, [], true);
+      return previousFailures(
+        { before: passing('a'), after: passing('a', 'b'), previous },
+        [],
+        true,
+      );
     };
     const threshold = 'a pytest plugin failed the run, as for a coverage threshold';
     expect(failures(threshold)).toEqual([]);
@@ -60,10 +83,19 @@ describe('the previous versions of edited tests, run on the new code,', () => {
 
   it('give one reason for review per check, whose text is unique to the set of failing tests', () => {
     const broken = (...names: string[]) => {
-      const previous = verdict({ status: 'red', tests: Object.fromEntries(names.map((name) => [name, 'fail'])) });
-      return previousFailures({ before: passing(...names), after: passing(...names), previous }, [], true);
+      const previous = verdict({
+        status: 'red',
+        tests: Object.fromEntries(names.map((name) => [name, 'fail'])),
+      });
+      return previousFailures(
+        { before: passing(...names), after: passing(...names), previous },
+        [],
+        true,
+      );
     };
-    expect(broken('b', 'a')).toEqual(['unit: the previous version of "a", "b" fails on the new code']);
+    expect(broken('b', 'a')).toEqual([
+      'unit: the previous version of "a", "b" fails on the new code',
+    ]);
     const long = 'a'.repeat(600);
     expect(broken(long, 'b')).toEqual([
       expect.stringMatching(/^unit: .{0,250} and 1 more \([0-9a-f]{12}\) fails on the new code$/),
@@ -72,8 +104,12 @@ describe('the previous versions of edited tests, run on the new code,', () => {
   });
 
   it('give a reason for review if one of them does not run', () => {
-    expect(previousFailures({ before: passing('a', 'b'), after: passing('a', 'b'), previous: passing('a') }, [], true)).toEqual([
-      'unit: the previous version of "b" does not run on the new code',
-    ]);
+    expect(
+      previousFailures(
+        { before: passing('a', 'b'), after: passing('a', 'b'), previous: passing('a') },
+        [],
+        true,
+      ),
+    ).toEqual(['unit: the previous version of "b" does not run on the new code']);
   });
 });

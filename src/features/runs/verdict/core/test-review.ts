@@ -1,10 +1,11 @@
 /**
- * Analyses the results of one check for a change that has no violations. It finds the tests that the change removed, skipped or
- * weakened, and the tests that prove that the change has an effect. These functions run no check and never throw.
+ * Analyses the results of one check for a change that has no violations. It finds the tests that
+ * the change removed, skipped or weakened, and the tests that prove that the change has an effect.
+ * These functions run no check and never throw.
  *
- * Test runners differ in what they report, so each function handles three cases: a verdict has the state of each named test
- * (`tests`), or only `counts`, or neither. A verdict's `findings` are diagnostics such as compile or load errors, and `tail` is
- * the end of its output.
+ * Test runners differ in what they report, so each function handles three cases: a verdict has the
+ * state of each named test (`tests`), or only `counts`, or neither. A verdict's `findings` are
+ * diagnostics such as compile or load errors, and `tail` is the end of its output.
  */
 import type { work } from '../../contracts/index.ts';
 import { truncate } from '../../../../core/kernel/truncate.ts';
@@ -20,20 +21,25 @@ export interface CheckHistory {
   /** The result with the change, or null if the change removes the check. */
   readonly after: work.CheckVerdict | null;
   /**
-   * The result of the previous version of the tests on the new code. Null if the change edits no test, or if they were not run.
+   * The result of the previous version of the tests on the new code. Null if the change edits no
+   * test, or if they were not run.
    */
   readonly previous: work.CheckVerdict | null;
 }
 
-/** A success message, which is the only sign that a check without test names or counts ran to completion. */
+/**
+ * A success message, which is the only sign that a check without test names or counts ran to
+ * completion.
+ */
 const SUCCESS = /\b(?:ok|pass(?:ed)?|success(?:ful(?:ly)?)?|done)\b/i;
 
 /**
- * Returns review reasons for tests that the change removed or skipped. A removal needs no review if the removed test still passes
- * on the new code, and either it was intended (`isClaimed`) or the test runs under another name (`moves`).
+ * Returns review reasons for tests that the change removed or skipped. A removal needs no review if
+ * the removed test still passes on the new code, and either it was intended (`isClaimed`) or the
+ * test runs under another name (`moves`).
  *
- * `isClaimed(test)` tells whether the task claims that test's file by its exact name. For runners that name no tests,
- * `isClaimed(null)` asks the same about all edited test files.
+ * `isClaimed(test)` tells whether the task claims that test's file by its exact name. For runners
+ * that name no tests, `isClaimed(null)` asks the same about all edited test files.
  */
 export function lostTests(
   { before, after, previous }: CheckHistory,
@@ -42,11 +48,17 @@ export function lostTests(
 ): work.ReviewReason[] {
   const { check } = before;
   const was = testCounts(before);
-  if (after === null) return [{ kind: was === null ? 'check-config' : 'removed-test', detail: `${check} is no longer run` }];
+  if (after === null) {
+    return [
+      { kind: was === null ? 'check-config' : 'removed-test', detail: `${check} is no longer run` },
+    ];
+  }
   if (!hasEnded(before) || !hasEnded(after)) return [];
   if (was === null) {
     const lostSuccessMessage =
-      before.status === 'green' && SUCCESS.test(before.tail) && !SUCCESS.test(after.tail + (previous?.tail ?? ''));
+      before.status === 'green' &&
+      SUCCESS.test(before.tail) &&
+      !SUCCESS.test(after.tail + (previous?.tail ?? ''));
     return lostSuccessMessage && testCounts(after) === null
       ? [{ kind: 'removed-test', detail: `${check}: it no longer prints that it passed` }]
       : [];
@@ -70,23 +82,34 @@ export function lostTests(
       });
     }
     if (is !== null && is.skipped > was.skipped) {
-      reasons.push({ kind: 'skipped-test', detail: `${check}: ${is.skipped - was.skipped} more tests are skipped` });
+      reasons.push({
+        kind: 'skipped-test',
+        detail: `${check}: ${is.skipped - was.skipped} more tests are skipped`,
+      });
     }
     return reasons;
   }
 
   // The state of each old test when its previous version ran on the new code.
   const rerun = statesIn(before, previous);
-  // Where a failure stopped the base too, a random order or parallel workers decide which tests are reached.
-  const isCutShort = before.status === 'red' && after.status === 'red' && Boolean(before.report?.unreached.length);
+  // Where a failure stopped the base too, a random order or parallel workers decide which tests are
+  // reached.
+  const isCutShort =
+    before.status === 'red' && after.status === 'red' && Boolean(before.report?.unreached.length);
   const unreached = new Set(isCutShort ? after.report?.unreached : []);
   const oldVersionPasses = (test: string): boolean =>
     rerun.get(test) === 'pass' || (rerun.get(test) === 'skip' && before.tests?.[test] === 'skip');
   const moved = new Map([...moves].filter(([test]) => oldVersionPasses(test)));
-  for (const { before: old, after: now } of pairVerdicts(without(before, moved.keys()), without(after, moved.values()))) {
+  for (const { before: old, after: now } of pairVerdicts(
+    without(before, moved.keys()),
+    without(after, moved.values()),
+  )) {
     if (old === null) {
       if (now?.state === 'fail' && after.status === 'green') {
-        reasons.push({ kind: 'skipped-test', detail: `${check}: ${now.name} fails, but the check ignores it` });
+        reasons.push({
+          kind: 'skipped-test',
+          detail: `${check}: ${now.name} fails, but the check ignores it`,
+        });
       }
     } else if (now === null) {
       if (unreached.has(old.name)) continue;
@@ -100,9 +123,10 @@ export function lostTests(
 }
 
 /**
- * Describes how the previous version of the tests fails on the new code, one line per failure. `unstable` lists flaky tests.
- * `sameSettings` is true if the check's scripts and configuration are unchanged. In that case a missed coverage threshold is
- * ignored, because it only shows that the new code needs the new tests.
+ * Describes how the previous version of the tests fails on the new code, one line per failure.
+ * `unstable` lists flaky tests. `sameSettings` is true if the check's scripts and configuration are
+ * unchanged. In that case a missed coverage threshold is ignored, because it only shows that the
+ * new code needs the new tests.
  */
 export function previousFailures(
   { before, after, previous }: CheckHistory,
@@ -117,7 +141,8 @@ export function previousFailures(
   // Classify each test by how its previous version does on the new code:
   // - `broken`: it passed before the change, and now fails.
   // - `masked`: it did not pass before and still fails, but the edited version passes.
-  // - `notRun`: it passed before, and is now skipped or missing, although the edited version passes.
+  // - `notRun`: it passed before, and is now skipped or missing, although the edited version
+  //   passes.
   const broken: string[] = [];
   const masked: string[] = [];
   const notRun: string[] = [];
@@ -132,17 +157,26 @@ export function previousFailures(
     }
   }
 
-  const onlyEdited = masked.length === 1 ? 'passes only in its edited version' : 'pass only in their edited version';
+  const onlyEdited =
+    masked.length === 1 ? 'passes only in its edited version' : 'pass only in their edited version';
   const failing = [
-    ...oneReason(broken, (names) => `${check}: the previous version of ${names} fails on the new code`),
+    ...oneReason(
+      broken,
+      (names) => `${check}: the previous version of ${names} fails on the new code`,
+    ),
     ...oneReason(masked, (names) => `${check}: ${names} ${onlyEdited}`),
   ];
   if (failing.length > 0) return failing;
 
-  const isWorse = findRegressions([before], [previous], unstable).length > 0 && !(sameSettings && missesCoverageOnly(previous));
+  const isWorse =
+    findRegressions([before], [previous], unstable).length > 0 &&
+    !(sameSettings && missesCoverageOnly(previous));
   if (isWorse) return [`${check}: its previous version fails on the new code`];
   if (before.tests !== null && previous.tests !== null) {
-    return oneReason(notRun, (names) => `${check}: the previous version of ${names} does not run on the new code`);
+    return oneReason(
+      notRun,
+      (names) => `${check}: the previous version of ${names} does not run on the new code`,
+    );
   }
 
   // Without test names, compare the counts.
@@ -153,44 +187,69 @@ export function previousFailures(
   if (is !== null && (previousCounts?.failed ?? 0) > is.failed) {
     return [`${check}: failing tests pass only in their edited version`];
   }
-  return (previousCounts?.passed ?? 0) < was.passed ? [`${check}: some of its previous tests do not run on the new code`] : [];
+  return (previousCounts?.passed ?? 0) < was.passed
+    ? [`${check}: some of its previous tests do not run on the new code`]
+    : [];
 }
 
-/** The most characters of test names in one review reason. The whole reason is later clipped at 500 characters. */
+/**
+ * The most characters of test names in one review reason. The whole reason is later clipped at 500
+ * characters.
+ */
 const NAMES_CHARS_MAX = 200;
 
 /**
- * Formats one reason for all these tests. Names that do not fit are replaced by their count and a hash, so that a person's
- * approval of the reason covers exactly this set of tests.
+ * Formats one reason for all these tests. Names that do not fit are replaced by their count and a
+ * hash, so that a person's approval of the reason covers exactly this set of tests.
  */
 function oneReason(tests: readonly string[], sentence: (names: string) => string): string[] {
   if (tests.length <= 1) return tests.map((name) => sentence(`"${name}"`));
   const sorted = tests.toSorted();
   let names = `"${truncate(sorted[0]!, NAMES_CHARS_MAX, '')}"`;
   let listed = 1;
-  while (listed < sorted.length && names.length + sorted[listed]!.length <= NAMES_CHARS_MAX) names += `, "${sorted[listed++]}"`;
+  while (listed < sorted.length && names.length + sorted[listed]!.length <= NAMES_CHARS_MAX) {
+    names += `, "${sorted[listed++]}"`;
+  }
   const rest = sorted.length - listed;
-  return [sentence(rest === 0 ? names : `${names} and ${rest} more (${hashOfRecords(sorted).slice(0, 12)})`)];
+  return [
+    sentence(
+      rest === 0 ? names : `${names} and ${rest} more (${hashOfRecords(sorted).slice(0, 12)})`,
+    ),
+  ];
 }
 
-/** Evidence that a change has an effect, from the check results without it (`old`) and with it (`now`). */
+/**
+ * Evidence that a change has an effect, from the check results without it (`old`) and with it
+ * (`now`).
+ */
 export interface Proof {
   /** Tests that fail in `old` and pass in `now`. */
   readonly tests: readonly string[];
   /** Tests that pass in `now` and did not compile or load in `old`. */
   readonly unloadable: readonly string[];
-  /** True if the check as a whole went from failing to passing, and its tests cannot be compared by name. */
+  /**
+   * True if the check as a whole went from failing to passing, and its tests cannot be compared by
+   * name.
+   */
   readonly whole: boolean;
 }
 
 /** Compares a run of the tests on the old code with a run of the same tests on the new code. */
-export function findProof(old: work.CheckVerdict, now: work.CheckVerdict, unstable: readonly string[]): Proof {
+export function findProof(
+  old: work.CheckVerdict,
+  now: work.CheckVerdict,
+  unstable: readonly string[],
+): Proof {
   const flaky = new Set(unstable);
   const { check } = now;
-  if (old.status !== 'red' || flaky.has(check) || missesCoverageOnly(old)) return { tests: [], unloadable: [], whole: false };
+  if (old.status !== 'red' || flaky.has(check) || missesCoverageOnly(old)) {
+    return { tests: [], unloadable: [], whole: false };
+  }
 
   const passing = pairVerdicts(old, now).flatMap(({ before, after }) =>
-    after?.state === 'pass' && !isUnstable(check, after.name, flaky) ? [{ name: after.name, was: before?.state }] : [],
+    after?.state === 'pass' && !isUnstable(check, after.name, flaky)
+      ? [{ name: after.name, was: before?.state }]
+      : [],
   );
   const hadLoadErrors = old.findings.some((finding) => !now.findings.includes(finding));
   const passingTestsThatWere = (was: work.TestState | undefined): string[] =>
@@ -199,7 +258,9 @@ export function findProof(old: work.CheckVerdict, now: work.CheckVerdict, unstab
     tests: passingTestsThatWere('fail'),
     unloadable: hadLoadErrors ? passingTestsThatWere(undefined) : [],
     whole:
-      now.status === 'green' && testCounts(now)?.passed !== 0 && (now.tests === null || (old.tests === null && !hadLoadErrors)),
+      now.status === 'green' &&
+      testCounts(now)?.passed !== 0 &&
+      (now.tests === null || (old.tests === null && !hadLoadErrors)),
   };
 }
 
@@ -210,21 +271,32 @@ const COVERAGE =
 export function missesCoverageOnly(verdict: work.CheckVerdict): boolean {
   const counts = testCounts(verdict);
   const allPass = counts !== null && counts.passed > 0 && counts.failed === 0;
-  // pytest's hook reports the threshold as a finding, and its list of passed tests pushes the message out of the tail.
+  // pytest's hook reports the threshold as a finding, and its list of passed tests pushes the
+  // message out of the tail.
   const causes = verdict.findings.length > 0 ? verdict.findings : [verdict.tail];
   return verdict.status === 'red' && allPass && causes.every((cause) => COVERAGE.test(cause));
 }
 
 function without(verdict: work.CheckVerdict, tests: Iterable<string>): work.CheckVerdict {
   const omitted = new Set(tests);
-  return { ...verdict, tests: Object.fromEntries(Object.entries(verdict.tests ?? {}).filter(([test]) => !omitted.has(test))) };
+  return {
+    ...verdict,
+    tests: Object.fromEntries(
+      Object.entries(verdict.tests ?? {}).filter(([test]) => !omitted.has(test)),
+    ),
+  };
 }
 
 /** Maps the name of each test in `before` to the state of its counterpart in `other`. */
-function statesIn(before: work.CheckVerdict, other: work.CheckVerdict | null): Map<string, work.TestState> {
+function statesIn(
+  before: work.CheckVerdict,
+  other: work.CheckVerdict | null,
+): Map<string, work.TestState> {
   return new Map(
     pairTests(before.tests, other?.tests ?? null).flatMap((pair) =>
-      pair.before === null || pair.after === null ? [] : [[pair.before.name, pair.after.state] as const],
+      pair.before === null || pair.after === null
+        ? []
+        : [[pair.before.name, pair.after.state] as const],
     ),
   );
 }

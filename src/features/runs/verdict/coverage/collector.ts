@@ -14,11 +14,17 @@ export interface CollectorInput {
   readonly root: string;
   /** The user's working tree. */
   readonly source: string;
-  /** An empty directory outside the checkout that the check may write to. Reports in it are read like those in the checkout. */
+  /**
+   * An empty directory outside the checkout that the check may write to. Reports in it are read
+   * like those in the checkout.
+   */
   readonly directory: string;
   readonly check: work.CheckSpec;
   readonly files: readonly SourceFile[];
-  /** True if a configuration file may switch on Vitest's coverage, whose thresholds are then part of the check. */
+  /**
+   * True if a configuration file may switch on Vitest's coverage, whose thresholds are then part of
+   * the check.
+   */
   readonly mayEnableVitestCoverage: boolean;
 }
 
@@ -27,7 +33,10 @@ export interface Observation {
   readonly ran: ReadonlySet<number>;
   /** Why more lines than those in `ran` may have run, or null if none did. */
   readonly doubt: string | null;
-  /** Where the file may also have run, which the tool never records. Unlike a doubt, this does not void the measurement. */
+  /**
+   * Where the file may also have run, which the tool never records. Unlike a doubt, this does not
+   * void the measurement.
+   */
   readonly caveat?: string;
   /** Absent unless every execution of a changed line can be attributed to a test file. */
   readonly testFiles?: ReadonlySet<string>;

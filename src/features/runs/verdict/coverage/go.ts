@@ -16,7 +16,8 @@ export async function goCollector({ root, directory, files }: CollectorInput): P
   const profiles = join(directory, 'profiles');
   await mkdir(profiles);
 
-  // A command that writes a profile of its own is left alone, and so is the choice of packages if it has one.
+  // A command that writes a profile of its own is left alone, and so is the choice of packages if
+  // it has one.
   const script = `if [ "$1" = test ]; then
   case " $* " in
     *" -coverprofile"* | *" --coverprofile"* | *" -c "* | *" -C"* | *" -fuzz"*) ;;
@@ -30,16 +31,25 @@ fi`;
     instrument: (command) => Promise.resolve(shims + command),
     async collect({ verdict: { status }, written }) {
       const texts: string[] = [];
-      for (const name of await readdir(profiles).catch(() => [])) texts.push((await readRegularFile(join(profiles, name))) ?? '');
-      for (const path of written) {
-        texts.push(...[(await readRegularFile(path)) ?? ''].filter((text) => text.startsWith('mode: ')));
+      for (const name of await readdir(profiles).catch(() => [])) {
+        texts.push((await readRegularFile(join(profiles, name))) ?? '');
       }
-      if (texts.length === 0) return new Map(files.map(({ path }) => [path, 'the checks left no profile of `go test`']));
+      for (const path of written) {
+        texts.push(
+          ...[(await readRegularFile(path)) ?? ''].filter((text) => text.startsWith('mode: ')),
+        );
+      }
+      if (texts.length === 0) {
+        return new Map(files.map(({ path }) => [path, 'the checks left no profile of `go test`']));
+      }
 
       const blocks = texts.flatMap((text) => [...text.matchAll(BLOCK)]);
       let doubt: string | null = null;
-      if (texts.includes('')) doubt = LOST_REPORT;
-      else if (status !== 'green') doubt = 'the tests failed, and a Go test that panics loses its coverage';
+      if (texts.includes('')) {
+        doubt = LOST_REPORT;
+      } else if (status !== 'green') {
+        doubt = 'the tests failed, and a Go test that panics loses its coverage';
+      }
       const caveat = (await testsStartPrograms(root))
         ? { caveat: 'Go does not record what runs in programs that the tests start' }
         : {};
@@ -50,7 +60,9 @@ fi`;
           if (!/\bfunc\b/.test(text)) return [path, observe(text, [], null)];
           return [
             path,
-            own.length === 0 ? (doubt ?? "Go's coverage has no statement of it") : { ...observe(text, own, doubt), ...caveat },
+            own.length === 0
+              ? (doubt ?? "Go's coverage has no statement of it")
+              : { ...observe(text, own, doubt), ...caveat },
           ];
         }),
       );
@@ -61,21 +73,30 @@ fi`;
 /** A profile names a file by the import path of its package. */
 async function profileName(root: string, path: string): Promise<string> {
   for (let at = dirname(path); ; at = dirname(at)) {
-    const module = /^module\s+"?([^\s"]+)/m.exec((await readRegularFile(join(root, at, 'go.mod'))) ?? '')?.[1];
+    const module = /^module\s+"?([^\s"]+)/m.exec(
+      (await readRegularFile(join(root, at, 'go.mod'))) ?? '',
+    )?.[1];
     if (module !== undefined) return join(module, relative(at, path));
     if (at === dirname(at)) return path;
   }
 }
 
 async function testsStartPrograms(root: string): Promise<boolean> {
-  const exclude = (path: string): boolean => /^(?:node_modules|vendor|testdata|\.git)$/.test(basename(path));
+  const exclude = (path: string): boolean =>
+    /^(?:node_modules|vendor|testdata|\.git)$/.test(basename(path));
   for await (const path of glob('**/*_test.go', { cwd: root, exclude })) {
-    if (/"os\/exec"|\/testscript"/.test((await readRegularFile(join(root, path))) ?? '')) return true;
+    if (/"os\/exec"|\/testscript"/.test((await readRegularFile(join(root, path))) ?? '')) {
+      return true;
+    }
   }
   return false;
 }
 
-function observe(text: string, blocks: readonly RegExpExecArray[], doubt: string | null): Observation {
+function observe(
+  text: string,
+  blocks: readonly RegExpExecArray[],
+  doubt: string | null,
+): Observation {
   const source = text.split('\n');
   const code = sourceViews(text, 'c').code.split('\n');
   // Columns count bytes, from 1.

@@ -5,13 +5,15 @@ import type { Collector, CollectorInput } from './collector.ts';
 
 const MAVEN_TEST = /^(?:\.\/)?mvnw? [^;&|<>()#]*(?<= )test$/;
 /** Profiles, managed versions and comments may name the plugin without running it. */
-const INACTIVE = /<profiles>[^]*?<\/profiles>|<pluginManagement>[^]*?<\/pluginManagement>|<!--[^]*?-->/g;
+const INACTIVE =
+  /<profiles>[^]*?<\/profiles>|<pluginManagement>[^]*?<\/pluginManagement>|<!--[^]*?-->/g;
 
 export async function jacocoCollector({ root, check }: CollectorInput): Promise<Collector> {
   const pom = (await readRegularFile(join(root, check.directory, 'pom.xml'))) ?? '';
   const hasAgent = pom.replaceAll(INACTIVE, '').includes('jacoco-maven-plugin');
   return {
-    instrument: (command) => Promise.resolve(hasAgent && MAVEN_TEST.test(command) ? `${command} jacoco:report` : command),
+    instrument: (command) =>
+      Promise.resolve(hasAgent && MAVEN_TEST.test(command) ? `${command} jacoco:report` : command),
     collect: () => Promise.resolve(new Map()),
   };
 }

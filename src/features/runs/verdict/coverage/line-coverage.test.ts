@@ -18,10 +18,21 @@ const check = (command: string) => ({
   source: '',
 });
 
-/** Measures the files that have markers: `RAN` and `MISSED` end the executable lines. Every line counts as changed by default. */
-async function measure(command: string, files: Record<string, string>, changed: Record<string, number[]> = {}) {
+/**
+ * Measures the files that have markers: `RAN` and `MISSED` end the executable lines. Every line
+ * counts as changed by default.
+ */
+async function measure(
+  command: string,
+  files: Record<string, string>,
+  changed: Record<string, number[]> = {},
+) {
   const top = temporaryDirectory('coverage');
-  const place = { directory: join(top, 'the tree'), source: join(top, 'source'), temp: join(top, 'temp') };
+  const place = {
+    directory: join(top, 'the tree'),
+    source: join(top, 'source'),
+    temp: join(top, 'temp'),
+  };
   for (const directory of Object.values(place)) await mkdir(directory);
   for (const [path, text] of Object.entries(files)) {
     await mkdir(dirname(join(place.directory, path)), { recursive: true });
@@ -29,7 +40,9 @@ async function measure(command: string, files: Record<string, string>, changed: 
   }
   const marked = (path: string, marker: RegExp) =>
     files[path]!.split('\n').flatMap((line, at) => (marker.test(line) ? at + 1 : []));
-  const paths = Object.keys(files).filter((path) => !path.startsWith('dist/') && marked(path, /RAN|MISSED/).length > 0);
+  const paths = Object.keys(files).filter(
+    (path) => !path.startsWith('dist/') && marked(path, /RAN|MISSED/).length > 0,
+  );
   const options = {
     exec: direct,
     blobs: fileBlobs(join(top, 'blobs')),
@@ -73,10 +86,13 @@ describe('coverage of Node', () => {
         'a.mjs': SIGN,
         'b.mts': TYPED,
         'c.cts': 'const n: number = 1; // RAN\nif (n > 1) // RAN\n  process.exit(1); // MISSED\n',
-        'child.cjs': '#!/usr/bin/env node\nif (process.argv[2]) // RAN\n  process.exit(1); // MISSED\n',
+        'child.cjs':
+          '#!/usr/bin/env node\nif (process.argv[2]) // RAN\n  process.exit(1); // MISSED\n',
         'unused.mjs': 'export const a = 1; // MISSED\n',
-        'a.test.mjs': "import { sign } from './a.mjs'; import * as b from './b.mts'; import './c.cts'; sign(1); b.sign(1);",
-        'b.test.mjs': "import './a.mjs'; import { fork } from 'node:child_process'; fork('child.cjs', { env: {} });",
+        'a.test.mjs':
+          "import { sign } from './a.mjs'; import * as b from './b.mts'; import './c.cts'; sign(1); b.sign(1);",
+        'b.test.mjs':
+          "import './a.mjs'; import { fork } from 'node:child_process'; fork('child.cjs', { env: {} });",
       },
       { 'a.mjs': [7] },
     );
@@ -95,7 +111,9 @@ describe('coverage of Node', () => {
       'test.mjs': "import { sign } from './dist/a.mjs'; sign(1);",
     });
     (await measure('node test.mjs', project(true))).expectMarkers();
-    expect((await measure('node test.mjs', project(false))).unmeasured.get('src/a.ts')).toMatch(/compiled output/);
+    expect((await measure('node test.mjs', project(false))).unmeasured.get('src/a.ts')).toMatch(
+      /compiled output/,
+    );
   });
 
   it('reports no coverage result for a killed process or for transformed code', async () => {
@@ -106,7 +124,8 @@ describe('coverage of Node', () => {
     expect(killed.unmeasured.get('server.cjs')).toMatch(/was killed/);
     const wrapped = await measure('node test.cjs', {
       'a.js': 'Math.abs(1); // RAN',
-      'test.cjs': "require('vm').runInThisContext(`{${require('fs').readFileSync('a.js')}\n}`, require.resolve('./a.js'));",
+      'test.cjs':
+        "require('vm').runInThisContext(`{${require('fs').readFileSync('a.js')}\n}`, require.resolve('./a.js'));",
     });
     expect(wrapped.unmeasured.get('a.js')).toMatch(/transformed/);
   });
@@ -153,7 +172,10 @@ class Test(unittest.TestCase):
 };
 
 describe.skipIf(!works('python3', '-V'))('coverage of Python (tool: python3)', () => {
-  it.each(['sh test.sh', 'PYTHONPATH=src "$(python3 -c "import sys; print(sys.executable)")" -m unittest'])(
+  it.each([
+    'sh test.sh',
+    'PYTHONPATH=src "$(python3 -c "import sys; print(sys.executable)")" -m unittest',
+  ])(
     'measures threads and child processes of a check with its own PYTHONPATH: %s',
     async (command) => {
       const run = await measure(command, PYTHON, { 'src/calc.py': [12] });
@@ -164,22 +186,33 @@ describe.skipIf(!works('python3', '-V'))('coverage of Python (tool: python3)', (
   );
 
   it("never reports a line as not run because Skein's tracing hook was replaced or skipped", async () => {
-    const files = { 'a.py': 'x = 1  # RAN\n', 'test.py': 'import sys; sys.settrace(None); import a' };
+    const files = {
+      'a.py': 'x = 1  # RAN\n',
+      'test.py': 'import sys; sys.settrace(None); import a',
+    };
     const displaced = await measure('python3 test.py', files);
     if (works('python3', '-c', 'import sys; sys.monitoring')) displaced.expectMarkers();
     else expect(displaced.unmeasured.get('a.py')).toMatch(/replaced Python's trace function/);
-    expect((await measure('python3 -E test.py', files)).unmeasured.get('a.py')).toMatch(/no Python file/);
-    const copied = await measure('mkdir copy; cp a.py copy; echo import a > copy/test.py; python3 copy/test.py', files);
+    expect((await measure('python3 -E test.py', files)).unmeasured.get('a.py')).toMatch(
+      /no Python file/,
+    );
+    const copied = await measure(
+      'mkdir copy; cp a.py copy; echo import a > copy/test.py; python3 copy/test.py',
+      files,
+    );
     expect(copied.unmeasured.get('a.py')).toMatch(/another copy/);
   });
 });
 
-it.skipIf(!works('go', 'version'))('measures Go across packages (tool: go)', { timeout: 300_000 }, async ({ annotate }) => {
-  await annotate('runs the compiler');
-  const cache = spawnSync('go', ['env', 'GOCACHE'], { encoding: 'utf8' }).stdout.trim();
-  const run = await measure(`GOCACHE='${cache}' go test ./...`, {
-    'go.mod': 'module example.com/m\n\ngo 1.20\n',
-    'calc/calc.go': `package calc
+it.skipIf(!works('go', 'version'))(
+  'measures Go across packages (tool: go)',
+  { timeout: 300_000 },
+  async ({ annotate }) => {
+    await annotate('runs the compiler');
+    const cache = spawnSync('go', ['env', 'GOCACHE'], { encoding: 'utf8' }).stdout.trim();
+    const run = await measure(`GOCACHE='${cache}' go test ./...`, {
+      'go.mod': 'module example.com/m\n\ngo 1.20\n',
+      'calc/calc.go': `package calc
 
 func Sign(n int) int {
 	// A comment
@@ -189,11 +222,13 @@ func Sign(n int) int {
 	return 1 // RAN
 }
 `,
-    'app/app_test.go': 'package app\nimport ("testing"; "example.com/m/calc")\nfunc TestSign(t *testing.T) { calc.Sign(1) }\n',
-  });
-  run.expectMarkers();
-  expect(Object.values(run.verdict.tests ?? { all: 'pass' })).not.toContain('fail');
-});
+      'app/app_test.go':
+        'package app\nimport ("testing"; "example.com/m/calc")\nfunc TestSign(t *testing.T) { calc.Sign(1) }\n',
+    });
+    run.expectMarkers();
+    expect(Object.values(run.verdict.tests ?? { all: 'pass' })).not.toContain('fail');
+  },
+);
 
 describe('coverage reports of the checks', () => {
   const files = {
@@ -202,7 +237,8 @@ describe('coverage reports of the checks', () => {
     xml: '<coverage><sources><source>lib</source></sources><class filename="a.rb"><line number="1" hits="2"/><line number="3" hits="0"/></class></coverage>',
     clover:
       '<coverage><project><file name="a.rb" path="lib/a.rb"><line num="1" count="2" type="stmt"/><line num="3" count="0" type="stmt"/></file></project></coverage>',
-    istanbul: '{"lib/a.rb":{"statementMap":{"0":{"start":{"line":1}},"1":{"start":{"line":3}}},"s":{"0":2,"1":0}}}',
+    istanbul:
+      '{"lib/a.rb":{"statementMap":{"0":{"start":{"line":1}},"1":{"start":{"line":3}}},"s":{"0":2,"1":0}}}',
     jacoco:
       '<?xml version="1.0"?><!DOCTYPE report PUBLIC "-//JACOCO//DTD Report 1.1//EN" "report.dtd"><report name="x"><package name="lib"><sourcefile name="a.rb"><line nr="1" mi="0" ci="3"/><line nr="3" mi="2" ci="0"/></sourcefile></package></report>',
   };
@@ -219,9 +255,9 @@ describe('coverage reports of the checks', () => {
   });
 
   it('ignores a report that was there before', async () => {
-    expect((await measure('true', { ...files, 'lcov.info': files.lcov })).unmeasured.get('lib/a.rb')).toBe(
-      'the checks wrote no coverage report for .rb files; have one write lcov.info',
-    );
+    expect(
+      (await measure('true', { ...files, 'lcov.info': files.lcov })).unmeasured.get('lib/a.rb'),
+    ).toBe('the checks wrote no coverage report for .rb files; have one write lcov.info');
   });
 
   it('reports no coverage result if a report is truncated', async () => {

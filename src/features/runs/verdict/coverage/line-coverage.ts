@@ -1,7 +1,7 @@
 /**
- * Records which lines run during the checks' own run on a change: from the reports that a check or its runner writes, or else
- * with the built-in coverage of Node, Python and Go. A line is reported as not run only if that is known. Any other file is
- * unmeasured, with the reason.
+ * Records which lines run during the checks' own run on a change: from the reports that a check or
+ * its runner writes, or else with the built-in coverage of Node, Python and Go. A line is reported
+ * as not run only if that is known. Any other file is unmeasured, with the reason.
  */
 import { mkdtemp, realpath, rm } from 'node:fs/promises';
 import { extname, join } from 'node:path';
@@ -29,7 +29,10 @@ import { readReports, watchReportFiles } from './report-files.ts';
 /** The changed lines by path. */
 export type ChangedLines = ReadonlyMap<string, ReadonlySet<number>>;
 
-/** 1-based lines of the file in the checkout. Nothing is claimed about a line that is not in `executable`. */
+/**
+ * 1-based lines of the file in the checkout. Nothing is claimed about a line that is not in
+ * `executable`.
+ */
 export interface FileCoverage {
   readonly executable: ReadonlySet<number>;
   readonly ran: ReadonlySet<number>;
@@ -40,11 +43,17 @@ export interface Coverage {
   readonly files: ReadonlyMap<string, FileCoverage>;
   /** Every other requested path, with a short clause that says why. */
   readonly unmeasured: ReadonlyMap<string, string>;
-  /** The measured paths that may also have run where it is not recorded, with a clause that says where. */
+  /**
+   * The measured paths that may also have run where it is not recorded, with a clause that says
+   * where.
+   */
   readonly caveats: ReadonlyMap<string, string>;
   /** Where known, the test files that ran any of a path's requested lines. */
   readonly testFiles: ReadonlyMap<string, ReadonlySet<string>>;
-  /** The measured paths of which no line ran. A test may still have evaluated their text, or run a copy. */
+  /**
+   * The measured paths of which no line ran. A test may still have evaluated their text, or run a
+   * copy.
+   */
   readonly unloaded: ReadonlySet<string>;
 }
 
@@ -69,13 +78,22 @@ const OWN_LANGUAGE: readonly (readonly [command: RegExp, file: RegExp])[] = [
   [/^go test\b[^;&|]*$/, /\.go$/],
 ];
 
-export function coverageProbe(lines: ChangedLines, mayEnableVitestCoverage: boolean): CoverageProbe {
+export function coverageProbe(
+  lines: ChangedLines,
+  mayEnableVitestCoverage: boolean,
+): CoverageProbe {
   const key = verdictKey([...lines].map(([path, changed]) => `${path}\0${[...changed].join(',')}`));
   return {
     key,
     wants: mayRunTests,
     async run(check, checkout, options) {
-      const { recording, ...verdict } = await runWithCoverage(check, checkout, options, lines, mayEnableVitestCoverage);
+      const { recording, ...verdict } = await runWithCoverage(
+        check,
+        checkout,
+        options,
+        lines,
+        mayEnableVitestCoverage,
+      );
       return { ...verdict, coverage: { key, isComplete: true, recorded: recording } };
     },
   };
@@ -94,12 +112,25 @@ async function runWithCoverage(
   const collectors: Collector[] = [];
   try {
     const language =
-      runnerOf(check) === null ? OWN_LANGUAGE.find(([command]) => command.test(check.command))?.[1] : LANGUAGES[1]![0];
+      runnerOf(check) === null
+        ? OWN_LANGUAGE.find(([command]) => command.test(check.command))?.[1]
+        : LANGUAGES[1]![0];
     for (const [pattern, create] of LANGUAGES) {
-      const files = sources.filter(({ path }) => pattern.test(path) && (language?.test(path) ?? true));
+      const files = sources.filter(
+        ({ path }) => pattern.test(path) && (language?.test(path) ?? true),
+      );
       if (files.length === 0) continue;
       const directory = await mkdtemp(join(scratch, 'c'));
-      collectors.push(await create({ root, source: checkout.source, directory, check, files, mayEnableVitestCoverage }));
+      collectors.push(
+        await create({
+          root,
+          source: checkout.source,
+          directory,
+          check,
+          files,
+          mayEnableVitestCoverage,
+        }),
+      );
     }
 
     let { command } = check;
@@ -110,7 +141,9 @@ async function runWithCoverage(
     const reports = (await Promise.all(watches.map((written) => written()))).flat();
 
     // A report is the project's own view of its coverage, so it comes first.
-    const observed: ReadonlyMap<string, Observation | string>[] = [await readReports(reports, root, check.directory, sources)];
+    const observed: ReadonlyMap<string, Observation | string>[] = [
+      await readReports(reports, root, check.directory, sources),
+    ];
     const output = { verdict, written: reports, reported: new Set(observed[0]!.keys()) };
     for (const collector of collectors) observed.push(await collector.collect(output));
 
@@ -118,14 +151,21 @@ async function runWithCoverage(
     for (const { path, text } of sources) {
       const found = observed.flatMap((byPath) => byPath.get(path) ?? []);
       // A formatter or code generator may have moved the lines.
-      const best = (await readRegularFile(join(root, path))) === text ? mostCertain(found) : 'a check rewrote the file';
-      if (best !== undefined) recording.push([path, typeof best === 'string' ? best : toRecorded(best)]);
+      const best =
+        (await readRegularFile(join(root, path))) === text
+          ? mostCertain(found)
+          : 'a check rewrote the file';
+      if (best !== undefined) {
+        recording.push([path, typeof best === 'string' ? best : toRecorded(best)]);
+      }
     }
     return { ...verdict, isInstrumented: command !== check.command, recording };
   } finally {
     for (const collector of collectors) await collector.close?.();
     // The sandbox of a step is still running, and could redirect the removal.
-    if (check.step === undefined) await rm(scratch, { recursive: true, force: true }).catch(() => undefined);
+    if (check.step === undefined) {
+      await rm(scratch, { recursive: true, force: true }).catch(() => undefined);
+    }
   }
 }
 
@@ -152,14 +192,22 @@ function toRecorded({ executable, ran, testFiles, ...rest }: Observation): Recor
   };
 }
 
-/** Combines what a probe for these lines recorded during the test checks. A line has run if it ran in any of them. */
-export function combineCoverage(verdicts: readonly VerdictWithSpec[], lines: ChangedLines): Coverage {
+/**
+ * Combines what a probe for these lines recorded during the test checks. A line has run if it ran
+ * in any of them.
+ */
+export function combineCoverage(
+  verdicts: readonly VerdictWithSpec[],
+  lines: ChangedLines,
+): Coverage {
   const files = new Map<string, FileCoverage>();
   const unmeasured = new Map<string, string>();
   const caveats = new Map<string, string>();
   const testFiles = new Map<string, ReadonlySet<string>>();
   const unloaded = new Set<string>();
-  const recordings = verdicts.map(({ coverage }) => new Map((coverage?.recorded ?? []) as Recording));
+  const recordings = verdicts.map(
+    ({ coverage }) => new Map((coverage?.recorded ?? []) as Recording),
+  );
 
   for (const [path, changed] of lines) {
     const { seen, doubt, reason } = gather(path, verdicts, recordings);
@@ -168,9 +216,14 @@ export function combineCoverage(verdicts: readonly VerdictWithSpec[], lines: Cha
     const ran = new Set(loaded.flatMap((each) => each.ran));
     // Tools differ in which lines of a statement they count.
     const otherLines = others.map((other) => new Set(other.executable));
-    const executable = new Set([...ran, ...(first?.executable ?? []).filter((line) => otherLines.every((set) => set.has(line)))]);
-    const hasAllRun = ran.size > 0 && [...changed].every((line) => ran.has(line) || !executable.has(line));
-    // What was seen to run did run, so missing data does not matter if that includes every changed line.
+    const executable = new Set([
+      ...ran,
+      ...(first?.executable ?? []).filter((line) => otherLines.every((set) => set.has(line))),
+    ]);
+    const hasAllRun =
+      ran.size > 0 && [...changed].every((line) => ran.has(line) || !executable.has(line));
+    // What was seen to run did run, so missing data does not matter if that includes every changed
+    // line.
     if (first === undefined || (doubt !== null && !hasAllRun)) {
       unmeasured.set(path, doubt ?? reason ?? missingReport(extname(path)));
       continue;
@@ -188,7 +241,10 @@ export function combineCoverage(verdicts: readonly VerdictWithSpec[], lines: Cha
 }
 
 function missingReport(extension: string): string {
-  const remedy = extension === '.rs' ? 'check with `cargo llvm-cov --lcov --output-path lcov.info`' : 'have one write lcov.info';
+  const remedy =
+    extension === '.rs'
+      ? 'check with `cargo llvm-cov --lcov --output-path lcov.info`'
+      : 'have one write lcov.info';
   return `the checks wrote no coverage report for ${extension || 'script'} files; ${remedy}`;
 }
 
@@ -211,7 +267,11 @@ function gather(
   }
 
   const isHeld = verdicts.some(({ spec }) => isWithin(path, spec.directory));
-  return { seen, doubt, reason: isHeld ? reason : 'it is outside the directories of the test checks' };
+  return {
+    seen,
+    doubt,
+    reason: isHeld ? reason : 'it is outside the directories of the test checks',
+  };
 }
 
 function unfinishedReason({ status, exitCode, coverage }: Verdict): string | null {

@@ -1,6 +1,6 @@
 /**
- * Lists the Node processes of one check. A process that is killed writes no coverage report, and only this list shows that one is
- * missing.
+ * Lists the Node processes of one check. A process that is killed writes no coverage report, and
+ * only this list shows that one is missing.
  */
 import { readRegularFile } from '../../checks/io/index.ts';
 
@@ -13,7 +13,10 @@ export class NodeProcesses {
     this.#log = log;
   }
 
-  /** A script for `--require`. It also lists child processes, which do not load it if they get an environment of their own. */
+  /**
+   * A script for `--require`. It also lists child processes, which do not load it if they get an
+   * environment of their own.
+   */
   get preload(): string {
     return String.raw`
 const { appendFileSync } = require('fs');
@@ -44,7 +47,9 @@ try {
   async read(): Promise<void> {
     for (const line of ((await readRegularFile(this.#log)) ?? '').split('\n')) {
       const [pid = '', parent, testFile = ''] = line.split('\t');
-      if (parent !== undefined && (testFile !== '' || !this.#started.has(pid))) this.#started.set(pid, { parent, testFile });
+      if (parent !== undefined && (testFile !== '' || !this.#started.has(pid))) {
+        this.#started.set(pid, { parent, testFile });
+      }
     }
   }
 
@@ -52,7 +57,10 @@ try {
     return [...this.#started.keys()].every((pid) => this.#reported.has(pid));
   }
 
-  /** Returns the absolute path of the file that `node --test` started the process or its ancestor for, or null. */
+  /**
+   * Returns the absolute path of the file that `node --test` started the process or its ancestor
+   * for, or null.
+   */
   testFile(pid: string): string | null {
     let found: string | null = null;
     const seen = new Set<string>();

@@ -1,9 +1,10 @@
 /**
- * Has Jest and Vitest write a coverage report. They transform the code before they run it, so V8's own coverage cannot be traced
- * back to the sources. A script for `--require` does it, which also reaches a runner behind `npm test`, `make` or Turborepo.
+ * Has Jest and Vitest write a coverage report. They transform the code before they run it, so V8's
+ * own coverage cannot be traced back to the sources. A script for `--require` does it, which also
+ * reaches a runner behind `npm test`, `make` or Turborepo.
  *
- * Coverage that the project has switched on keeps its files and thresholds, because those are part of the check. Otherwise only
- * the changed files are instrumented.
+ * Coverage that the project has switched on keeps its files and thresholds, because those are part
+ * of the check. Otherwise only the changed files are instrumented.
  */
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -46,12 +47,16 @@ export class NodeRunners {
     return this.#events.map(([pid = '']) => pid);
   }
 
-  /** Why the runners recorded nothing at all, with the remedy. Null if each was asked for a report. */
+  /**
+   * Why the runners recorded nothing at all, with the remedy. Null if each was asked for a report.
+   */
   get obstacle(): string | null {
     const [, runner, state, version = '', cwd = ''] =
       this.#events.find(([, , each]) => each === 'off' || each === 'missing') ?? [];
     if (state === undefined) return null;
-    if (state === 'off') return `${runner === 'jest' ? 'Jest' : 'Vitest'}'s command switches coverage off`;
+    if (state === 'off') {
+      return `${runner === 'jest' ? 'Jest' : 'Vitest'}'s command switches coverage off`;
+    }
     const release = /^\d[\w.-]{0,30}$/.test(version) ? `@${version}` : '';
     return `Vitest has no coverage package; add it with: ${this.#addCommand(cwd)} @vitest/coverage-v8${release}`;
   }
@@ -61,19 +66,24 @@ export class NodeRunners {
     const index = String(this.#input.files.findIndex((file) => file.path === path));
     return (
       this.#events.length > 0 &&
-      this.#events.every(([, , state, outside = '']) => state === 'changed' && outside.split(',').includes(index))
+      this.#events.every(
+        ([, , state, outside = '']) => state === 'changed' && outside.split(',').includes(index),
+      )
     );
   }
 
   /** Why a file that is in no report was not measured, or null if no runner was started. */
   get omission(): string | null {
     const [, runner] = this.#events[0] ?? [];
-    return runner === undefined ? null : `the coverage report of ${runner === 'jest' ? 'Jest' : 'Vitest'} leaves it out`;
+    return runner === undefined
+      ? null
+      : `the coverage report of ${runner === 'jest' ? 'Jest' : 'Vitest'} leaves it out`;
   }
 
   #addCommand(cwd: string): string {
     const { root } = this.#input;
-    const start = cwd.startsWith(`${root}/`) && /^[\w@./-]+$/.test(cwd.slice(root.length)) ? cwd : root;
+    const start =
+      cwd.startsWith(`${root}/`) && /^[\w@./-]+$/.test(cwd.slice(root.length)) ? cwd : root;
     const prefix = start === root ? '' : `cd ${start.slice(root.length + 1)} && `;
     for (let at = start; at.startsWith(root); at = dirname(at)) {
       const [, command] = ADD_COMMANDS.find(([lockFile]) => existsSync(join(at, lockFile))) ?? [];
@@ -84,7 +94,10 @@ export class NodeRunners {
   }
 }
 
-/** Plain JavaScript for any Node that a project may use. It logs `PID RUNNER STATE DETAIL CWD`, separated by tabs. */
+/**
+ * Plain JavaScript for any Node that a project may use. It logs `PID RUNNER STATE DETAIL CWD`,
+ * separated by tabs.
+ */
 const RUNNER_HOOKS: string = String.raw`${EDIT_JEST_CONFIG}
 const fs = require('fs'), path = require('path'), Module = require('module');
 const reportDirectory = path.join(SETTINGS.directory, 'report-' + process.pid);

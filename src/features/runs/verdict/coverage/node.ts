@@ -1,6 +1,6 @@
 /**
- * Measures JavaScript and TypeScript files with V8's coverage, directly or through the source maps that Node records. Jest and
- * Vitest write a report instead.
+ * Measures JavaScript and TypeScript files with V8's coverage, directly or through the source maps
+ * that Node records. Jest and Vitest write a report instead.
  */
 import { writeFile } from 'node:fs/promises';
 import { join, parse } from 'node:path';
@@ -19,12 +19,20 @@ import { javascriptLines } from './javascript-lines.ts';
 import { NodeProcesses } from './node-processes.ts';
 import { NodeRunners } from './node-runners.ts';
 import { generatedOffsets } from './source-maps.ts';
-import { type RecordedSourceMap, runnerOf, type V8Report, V8Reports, type V8Script, wasExecuted } from '../../checks/io/index.ts';
+import {
+  type RecordedSourceMap,
+  runnerOf,
+  type V8Report,
+  V8Reports,
+  type V8Script,
+  wasExecuted,
+} from '../../checks/io/index.ts';
 
 /** Tools that run sources in a form or a place that V8's reports do not show. */
 const INDIRECT_RUNNER =
   /\/node_modules\/(?:jest-runtime|vitest|vite|webpack|rollup|karma|playwright(?:-core)?|puppeteer(?:-core)?|cypress|@web\/test-runner)\//;
-const BUILD_OUTPUT = /(?:^|\/)(?:dist|build|out|cjs|esm|umd|\.[^/]+)\/|[.-](?:bundle|min)\.[cm]?js$|(?:^|\/)bundle\.[cm]?js$/;
+const BUILD_OUTPUT =
+  /(?:^|\/)(?:dist|build|out|cjs|esm|umd|\.[^/]+)\/|[.-](?:bundle|min)\.[cm]?js$|(?:^|\/)bundle\.[cm]?js$/;
 const TRANSFORMED = 'the tests ran a transformed version of it, and wrote no coverage report';
 
 interface Target extends SourceFile {
@@ -86,7 +94,10 @@ class NodeCollector implements Collector {
     await writeFile(preload, `{${this.#processes.preload}}\n{${this.#runners.preload}}\n`);
     const options = `export NODE_OPTIONS=${singleQuoted(`--require ${JSON.stringify(preload)}`)}" $NODE_OPTIONS"`;
     // A command such as `NODE_OPTIONS=--experimental-vm-modules jest` would replace the variable.
-    const withOwnOptions = command.replaceAll(/(?<=^|[\s;&|(])NODE_OPTIONS=/g, () => 'NODE_OPTIONS="$NODE_OPTIONS "');
+    const withOwnOptions = command.replaceAll(
+      /(?<=^|[\s;&|(])NODE_OPTIONS=/g,
+      () => 'NODE_OPTIONS="$NODE_OPTIONS "',
+    );
     if (!this.#usesV8) return `${options}; ${withOwnOptions}`;
     await this.#reports.begin();
     return `${options} NODE_V8_COVERAGE=${singleQuoted(this.#reports.directory)}; ${withOwnOptions}`;
@@ -105,11 +116,20 @@ class NodeCollector implements Collector {
     const observed = new Map<string, Observation | string>();
     for (const target of this.#targets.values()) {
       const { path, text, present } = target;
-      const isUnloaded = present === null && this.#runners.reportsOnlyIfLoaded(path) && hasReport && !reported.has(path);
-      const lines = isUnloaded && /[jt]sx?$/.test(path) && !text.includes('ignore file') ? javascriptLines(path, text) : null;
+      const isUnloaded =
+        present === null &&
+        this.#runners.reportsOnlyIfLoaded(path) &&
+        hasReport &&
+        !reported.has(path);
+      const lines =
+        isUnloaded && /[jt]sx?$/.test(path) && !text.includes('ignore file')
+          ? javascriptLines(path, text)
+          : null;
       observed.set(
         path,
-        lines === null ? this.#observe(target) : { executable: new Set(lines.keys()), ran: new Set(), doubt: null },
+        lines === null
+          ? this.#observe(target)
+          : { executable: new Set(lines.keys()), ran: new Set(), doubt: null },
       );
     }
     return observed;
@@ -123,7 +143,9 @@ class NodeCollector implements Collector {
         return 'the tests ran no file of the project in Node';
       }
     }
-    if (target.present === null && obstacle !== null) return { executable: new Set(), ran: new Set(), doubt: obstacle };
+    if (target.present === null && obstacle !== null) {
+      return { executable: new Set(), ran: new Set(), doubt: obstacle };
+    }
 
     const executable = target.present ?? new Set(target.offsets.keys());
     const tests = target.ranIn.map((testFile) => this.#inCheckout(testFile() ?? ''));
@@ -137,10 +159,13 @@ class NodeCollector implements Collector {
   }
 
   #doubt({ path, present, isTransformed }: Target): string | null {
-    const isUnseen = present === null && (this.#hasIndirectRunner || /\.(?:vue|svelte)$/.test(path));
+    const isUnseen =
+      present === null && (this.#hasIndirectRunner || /\.(?:vue|svelte)$/.test(path));
     if (isTransformed || isUnseen) return TRANSFORMED;
     if (this.#reports.hasLostReports) return LOST_REPORT;
-    if (!this.#processes.haveAllReported) return 'a Node process was killed or wrote its coverage elsewhere';
+    if (!this.#processes.haveAllReported) {
+      return 'a Node process was killed or wrote its coverage elsewhere';
+    }
     if (this.#hasLoadedUserTree) return 'the tests ran code from outside the checkout';
     return [...this.#unmapped].some((script) => mayBeBuiltFrom(script, path))
       ? 'the tests ran compiled output without a source map'
@@ -163,8 +188,11 @@ class NodeCollector implements Collector {
       const target = this.#targets.get(absolute);
       if (target !== undefined && !mapped.includes(target)) {
         const shift = offsetShift(script, target.text, absolute);
-        if (shift === null) target.isTransformed = true;
-        else record(target, target.offsets, (offset) => wasExecuted(script, offset + shift), testFile);
+        if (shift === null) {
+          target.isTransformed = true;
+        } else {
+          record(target, target.offsets, (offset) => wasExecuted(script, offset + shift), testFile);
+        }
       }
 
       if (absolute.includes('/node_modules/')) continue;
@@ -175,11 +203,17 @@ class NodeCollector implements Collector {
   }
 
   #isInUserTree(absolute: string): boolean {
-    return [...this.#targets.values()].some(({ path }) => absolute === join(this.#input.source, path));
+    return [...this.#targets.values()].some(
+      ({ path }) => absolute === join(this.#input.source, path),
+    );
   }
 
   /** Returns the targets that the script was generated from. */
-  #addMapped(script: V8Script, { data, lineLengths = [] }: RecordedSourceMap, testFile: () => string | null): Target[] {
+  #addMapped(
+    script: V8Script,
+    { data, lineLengths = [] }: RecordedSourceMap,
+    testFile: () => string | null,
+  ): Target[] {
     return (data?.sources ?? []).flatMap((source, index) => {
       const target = this.#targets.get(toPath(source));
       if (target === undefined) return [];
@@ -188,7 +222,12 @@ class NodeCollector implements Collector {
       if (isStale || length !== scriptLength(script)) {
         target.isTransformed = true;
       } else {
-        record(target, generatedOffsets(data!.mappings, lineLengths, index), (offset) => wasExecuted(script, offset), testFile);
+        record(
+          target,
+          generatedOffsets(data!.mappings, lineLengths, index),
+          (offset) => wasExecuted(script, offset),
+          testFile,
+        );
       }
       return [target];
     });
@@ -219,14 +258,22 @@ function scriptLength(script: V8Script): number {
 }
 
 /**
- * Returns what to add to an offset in the file to get the offset in the script, or null if V8 ran a different text. Node may drop
- * a byte order mark. It replaces types with spaces, and then appends the file's URL, twice if CommonJS is imported.
+ * Returns what to add to an offset in the file to get the offset in the script, or null if V8 ran a
+ * different text. Node may drop a byte order mark. It replaces types with spaces, and then appends
+ * the file's URL, twice if CommonJS is imported.
  */
 function offsetShift(script: V8Script, text: string, path: string): number | null {
-  const comments = ['', ...[script.url, path, pathToFileURL(path).href].map((url) => `\n\n//# sourceURL=${url}`)];
+  const comments = [
+    '',
+    ...[script.url, path, pathToFileURL(path).href].map((url) => `\n\n//# sourceURL=${url}`),
+  ];
   const suffixes = comments.flatMap((first) => comments.map((second) => first + second));
   const shifts = text.startsWith('\uFEFF') ? [0, -1] : [0];
-  return shifts.find((shift) => suffixes.some((suffix) => text.length + shift + suffix.length === scriptLength(script))) ?? null;
+  return (
+    shifts.find((shift) =>
+      suffixes.some((suffix) => text.length + shift + suffix.length === scriptLength(script)),
+    ) ?? null
+  );
 }
 
 function toPath(url: string): string {
@@ -243,6 +290,14 @@ function mayBeBuiltFrom(script: string, source: string): boolean {
   const built = parse(script);
   const original = parse(source);
   if (isTestFile(script)) return false;
-  if (built.name === original.name && /^\.[cm]?js$/.test(built.ext) && /tsx?$|jsx$/.test(original.ext)) return true;
-  return /(?:^|\/)src\//.test(source) && /(?:^|\/)lib\//.test(script) && !/(?:^|\/)src\//.test(script);
+  if (
+    built.name === original.name &&
+    /^\.[cm]?js$/.test(built.ext) &&
+    /tsx?$|jsx$/.test(original.ext)
+  ) {
+    return true;
+  }
+  return (
+    /(?:^|\/)src\//.test(source) && /(?:^|\/)lib\//.test(script) && !/(?:^|\/)src\//.test(script)
+  );
 }

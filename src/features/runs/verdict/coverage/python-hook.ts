@@ -1,6 +1,7 @@
 /**
- * The Python code that records executed lines, for Python 3.6 and later. It appends each event to `LOG` when it first happens, so
- * nothing is lost if a process forks, is killed or calls `os._exit`. An event is a line of tab-separated fields:
+ * The Python code that records executed lines, for Python 3.6 and later. It appends each event to
+ * `LOG` when it first happens, so nothing is lost if a process forks, is killed or calls
+ * `os._exit`. An event is a line of tab-separated fields:
  *
  * - `code INDEX LINES`: the lines of the file that have bytecode, once per Python version
  * - `ran INDEX LINE`
@@ -9,7 +10,8 @@
  * - `project`: some file of the checkout ran
  * - `displaced`, `isolated`: part of the run was not traced
  *
- * If the project runs coverage.py, as with pytest-cov, the hook also has it write a report of the changed files to `REPORTS`.
+ * If the project runs coverage.py, as with pytest-cov, the hook also has it write a report of the
+ * changed files to `REPORTS`.
  */
 
 /** Expects `HERE`, `ROOT`, `LOG`, `REPORTS` and `FILES`, a list of (path, changed lines). */

@@ -1,4 +1,7 @@
-/** Splits Python source into logical lines. As in coverage.py, a statement of several lines runs as a whole or not at all. */
+/**
+ * Splits Python source into logical lines. As in coverage.py, a statement of several lines runs as
+ * a whole or not at all.
+ */
 
 export interface PythonStatement {
   /** All of its lines. */
@@ -25,7 +28,10 @@ export function pythonStatements(source: string): PythonStatement[] {
     line += token.split('\n').length - 1;
     if (token === '\n' && depth <= 0) {
       if (shape !== '' && !NOT_EXECUTABLE.test(shape)) {
-        statements.push({ span: Array.from({ length: line - first }, (_, index) => first + index), lines: [...lines] });
+        statements.push({
+          span: Array.from({ length: line - first }, (_, index) => first + index),
+          lines: [...lines],
+        });
       }
       depth = 0;
       shape = '';

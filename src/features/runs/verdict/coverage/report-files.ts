@@ -1,4 +1,7 @@
-/** Finds the coverage reports that one run of a check writes, and reads the changed files' lines from them. */
+/**
+ * Finds the coverage reports that one run of a check writes, and reads the changed files' lines
+ * from them.
+ */
 import { existsSync, lstatSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
@@ -7,14 +10,21 @@ import { sourceViews, syntaxForPath } from '../core/screening/source-views.ts';
 import { LOST_REPORT, type Observation, type SourceFile } from './collector.ts';
 import { parseReport, type ReportedFile } from './report-formats.ts';
 
-const MAY_BE_REPORT = /\.(?:info|lcov|out|coverprofile)$|(?:cov|jacoco|clover|cobertura|report).*\.(?:xml|json|txt|dat)$|\.cov$/i;
+const MAY_BE_REPORT =
+  /\.(?:info|lcov|out|coverprofile)$|(?:cov|jacoco|clover|cobertura|report).*\.(?:xml|json|txt|dat)$|\.cov$/i;
 /** Dependencies, and the raw data of c8. */
 const SKIPPED_DIRECTORY = /(?:^|\/)(?:node_modules|\.git|\.?venv|\.tox|coverage\/tmp)$/;
 
-/** Call this before the check starts. The returned function lists the possible reports that it has written below `root`. */
+/**
+ * Call this before the check starts. The returned function lists the possible reports that it has
+ * written below `root`.
+ */
 export async function watchReportFiles(root: string): Promise<() => Promise<string[]>> {
   const before = await readStamps(root);
-  return async () => [...(await readStamps(root))].flatMap(([path, stamp]) => (before.get(path) === stamp ? [] : path));
+  return async () =>
+    [...(await readStamps(root))].flatMap(([path, stamp]) =>
+      before.get(path) === stamp ? [] : path,
+    );
 }
 
 /** Does not follow links, because this process is not sandboxed. */
@@ -22,25 +32,37 @@ async function readStamps(root: string): Promise<Map<string, string>> {
   const stamps = new Map<string, string>();
   const directories = [''];
   for (const directory of directories) {
-    for (const entry of await readdir(join(root, directory), { withFileTypes: true }).catch(() => [])) {
+    for (const entry of await readdir(join(root, directory), { withFileTypes: true }).catch(
+      () => [],
+    )) {
       const path = join(directory, entry.name);
       if (entry.isDirectory() && !SKIPPED_DIRECTORY.test(path)) directories.push(path);
       if (!entry.isFile() || !MAY_BE_REPORT.test(path)) continue;
       const file = lstatSync(join(root, path), { bigint: true, throwIfNoEntry: false });
-      if (file !== undefined) stamps.set(join(root, path), `${file.ino} ${file.size} ${file.ctimeNs}`);
+      if (file !== undefined) {
+        stamps.set(join(root, path), `${file.ino} ${file.size} ${file.ctimeNs}`);
+      }
     }
   }
   return stamps;
 }
 
-/** `directory` is that of the check, relative to the checkout `root`. Files that no report has are left out. */
+/**
+ * `directory` is that of the check, relative to the checkout `root`. Files that no report has are
+ * left out.
+ */
 export async function readReports(
   reports: readonly string[],
   root: string,
   directory: string,
   files: readonly SourceFile[],
 ): Promise<Map<string, Observation>> {
-  const found = new Map(files.map(({ path }) => [join(root, path), { executable: new Set<number>(), ran: new Set<number>() }]));
+  const found = new Map(
+    files.map(({ path }) => [
+      join(root, path),
+      { executable: new Set<number>(), ran: new Set<number>() },
+    ]),
+  );
   const wanted = new Set(found.keys());
   const listed = new Set<string>();
   let doubt: string | null = null;
@@ -68,19 +90,40 @@ export async function readReports(
       // A file that is listed without lines has only declarations.
       if (!listed.has(join(root, path))) return [];
       const hasCode = codeTest(path, text);
-      return [[path, { executable: new Set([...executable].filter(hasCode)), ran: new Set([...ran].filter(hasCode)), doubt }]];
+      return [
+        [
+          path,
+          {
+            executable: new Set([...executable].filter(hasCode)),
+            ran: new Set([...ran].filter(hasCode)),
+            doubt,
+          },
+        ],
+      ];
     }),
   );
 }
 
-/** Returns the path that a report means, if it may be a wanted one. `around` has the directories around the report, nearest first. */
-function locate({ name, bases }: ReportedFile, around: readonly string[], wanted: ReadonlySet<string>): string | undefined {
+/**
+ * Returns the path that a report means, if it may be a wanted one. `around` has the directories
+ * around the report, nearest first.
+ */
+function locate(
+  { name, bases }: ReportedFile,
+  around: readonly string[],
+  wanted: ReadonlySet<string>,
+): string | undefined {
   if (bases === null) {
     const matches = [...wanted].filter((path) => path.endsWith(`/${name}`));
-    return around.flatMap((directory) => matches.filter((path) => path.startsWith(join(directory, '/'))))[0];
+    return around.flatMap((directory) =>
+      matches.filter((path) => path.startsWith(join(directory, '/'))),
+    )[0];
   }
-  const candidates = around.flatMap((directory) => [...bases, ''].map((base) => resolve(directory, base, name)));
-  // The nearest file of that name is meant, even if a wanted file further up has the same relative path.
+  const candidates = around.flatMap((directory) =>
+    [...bases, ''].map((base) => resolve(directory, base, name)),
+  );
+  // The nearest file of that name is meant, even if a wanted file further up has the same relative
+  // path.
   return candidates.some((path) => wanted.has(path)) ? candidates.find(existsSync) : undefined;
 }
 

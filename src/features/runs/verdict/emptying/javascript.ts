@@ -1,7 +1,7 @@
 /**
- * Finds the named functions in a JavaScript or TypeScript file, each with the edits that make it return `undefined` immediately.
- * Verification uses this to test whether a change's tests depend on its new functions. This module loads the TypeScript parser,
- * so it is imported on demand.
+ * Finds the named functions in a JavaScript or TypeScript file, each with the edits that make it
+ * return `undefined` immediately. Verification uses this to test whether a change's tests depend on
+ * its new functions. This module loads the TypeScript parser, so it is imported on demand.
  */
 import ts from 'typescript-classic';
 import { sourceViews } from '../core/screening/source-views.ts';
@@ -10,8 +10,9 @@ import { bodyLines, type Edit, insertion, type SourceFunction } from './function
 type Callable = ts.FunctionLikeDeclaration & { readonly body: ts.ConciseBody };
 
 /**
- * A condition that is always true, but not known to the type checker as such. With a plain `true`, the original body would be
- * unreachable, where the checker stops narrowing types and could report errors.
+ * A condition that is always true, but not known to the type checker as such. With a plain `true`,
+ * the original body would be unreachable, where the checker stops narrowing types and could report
+ * errors.
  */
 const ALWAYS = '0 < 1';
 
@@ -33,7 +34,9 @@ export function javascriptFunctions(source: string, path: string): SourceFunctio
     if (ts.isCallExpression(node) || ts.isNewExpression(node) || ts.isDecorator(node)) {
       if (!ts.findAncestor(node, isCallable)) calledOnLoad.add(node.expression.getText());
     }
-    ts.forEachChild(node, (child) => visit(child, scope === undefined ? owner : `${owner}.${scope}`));
+    ts.forEachChild(node, (child) =>
+      visit(child, scope === undefined ? owner : `${owner}.${scope}`),
+    );
   };
   visit(file, '');
 
@@ -45,7 +48,10 @@ export function javascriptFunctions(source: string, path: string): SourceFunctio
       ? text.slice(node.body.getStart() + 1, node.body.end - 1)
       : `return ${text.slice(node.body.getStart(), node.body.end)}`,
     parameters: source.slice(node.parameters.pos, node.parameters.end),
-    edits: ts.isConstructorDeclaration(node) || calledOnLoad.has(name) ? [] : emptyingEdits(node, emptyValue),
+    edits:
+      ts.isConstructorDeclaration(node) || calledOnLoad.has(name)
+        ? []
+        : emptyingEdits(node, emptyValue),
   }));
 }
 
@@ -57,7 +63,11 @@ function isCallable(node: ts.Node): node is Callable {
 function functionName(node: Callable): string | null {
   if (ts.isConstructorDeclaration(node)) return 'constructor';
   const { parent } = node;
-  if (ts.isVariableDeclaration(parent) || ts.isPropertyAssignment(parent) || ts.isPropertyDeclaration(parent)) {
+  if (
+    ts.isVariableDeclaration(parent) ||
+    ts.isPropertyAssignment(parent) ||
+    ts.isPropertyDeclaration(parent)
+  ) {
     return parent.name.getText();
   }
   if (node.name !== undefined) return node.name.getText();
@@ -75,5 +85,11 @@ function emptyingEdits(node: Callable, emptyValue: string): Edit[] {
   }
   const guard = `if (${ALWAYS}) return${ts.isSetAccessor(node) ? '' : ` ${emptyValue}`};`;
   const at = body.getStart() + 1;
-  return [insertion(at, ` ${guard}`, bodyLines(node.getSourceFile().text, at, [NO_LINTS, '// prettier-ignore', guard]))];
+  return [
+    insertion(
+      at,
+      ` ${guard}`,
+      bodyLines(node.getSourceFile().text, at, [NO_LINTS, '// prettier-ignore', guard]),
+    ),
+  ];
 }

@@ -1,12 +1,17 @@
 /**
- * Finds the functions and methods in a Python file by indentation, each with the edit that makes it return None immediately.
- * Verification uses this to test whether a change's tests depend on its new functions.
+ * Finds the functions and methods in a Python file by indentation, each with the edit that makes it
+ * return None immediately. Verification uses this to test whether a change's tests depend on its
+ * new functions.
  */
 import { sourceViews } from '../core/screening/source-views.ts';
 import { closingBracket, insertion, type SourceFunction } from './functions.ts';
 
-/** Special methods that get no edit, because objects and modules would break before a test could check any result. */
-const LIFECYCLE = /^__(?:init|new|post_init|init_subclass|class_getitem|set_name|getattr|getattribute|setattr)__$/;
+/**
+ * Special methods that get no edit, because objects and modules would break before a test could
+ * check any result.
+ */
+const LIFECYCLE =
+  /^__(?:init|new|post_init|init_subclass|class_getitem|set_name|getattr|getattribute|setattr)__$/;
 const HEADER = /^(?:(?:async\s+)?def|(class))\s+([\p{L}\p{N}_]+)/u;
 
 interface Statement {
@@ -15,13 +20,17 @@ interface Statement {
   readonly indent: string;
 }
 
-/** Lists the file's functions and methods. Nested functions count as part of the enclosing body and are not listed. */
+/**
+ * Lists the file's functions and methods. Nested functions count as part of the enclosing body and
+ * are not listed.
+ */
 export function pythonFunctions(source: string): SourceFunction[] {
   const { text, code } = sourceViews(source, 'python');
   const statements = logicalLines(code);
   const found: SourceFunction[] = [];
   const classes: { name: string; indent: string }[] = [];
-  // The functions that are called at module or class level. They get no edit, because the module needs them to load.
+  // The functions that are called at module or class level. They get no edit, because the module
+  // needs them to load.
   const calledOnLoad = new Set<string>();
 
   for (let at = 0; at < statements.length; at += 1) {
@@ -47,13 +56,20 @@ export function pythonFunctions(source: string): SourceFunction[] {
       const edit =
         block === null
           ? insertion(colon, ' return None;')
-          : insertion(block.start, `if 0 < 1: return\n${block.indent}`, lintSafeGuard(block.indent));
+          : insertion(
+              block.start,
+              `if 0 < 1: return\n${block.indent}`,
+              lintSafeGuard(block.indent),
+            );
       found.push({
         name,
         key: [...classes.map((each) => each.name), name].join('.'),
         body: text.slice(colon, statements[at]!.end),
         parameters: line.slice(line.indexOf('('), colon - start),
-        edits: LIFECYCLE.test(name) || (block === null && code.slice(colon, end).trim() === '') ? [] : [edit],
+        edits:
+          LIFECYCLE.test(name) || (block === null && code.slice(colon, end).trim() === '')
+            ? []
+            : [edit],
       });
     }
   }
@@ -67,8 +83,9 @@ function lintSafeGuard(indent: string): string {
 }
 
 /**
- * Splits the code into logical lines. Docstrings are blanked out in `code`, so they are not statements. The `return` is therefore
- * inserted after a function's docstring, and its doctests still run.
+ * Splits the code into logical lines. Docstrings are blanked out in `code`, so they are not
+ * statements. The `return` is therefore inserted after a function's docstring, and its doctests
+ * still run.
  */
 function logicalLines(code: string): Statement[] {
   const statements: Statement[] = [];
@@ -76,11 +93,18 @@ function logicalLines(code: string): Statement[] {
   for (let match = begin.exec(code); match !== null; match = begin.exec(code)) {
     const start = match.index + match[1]!.length;
     let end = start;
-    for (; end < code.length && (code[end] !== '\n' || /\\\r?$/.test(code.slice(end - 2, end))); end += 1) {
+    for (
+      ;
+      end < code.length && (code[end] !== '\n' || /\\\r?$/.test(code.slice(end - 2, end)));
+      end += 1
+    ) {
       if ('([{'.includes(code[end]!)) end = Math.max(end, closingBracket(code, end));
     }
-    // Skip a line with only a string prefix such as `r`, which is what remains of a blanked docstring.
-    if (!/^[rRuU]\s*$/.test(code.slice(start, end))) statements.push({ start, end, indent: match[1]! });
+    // Skip a line with only a string prefix such as `r`, which is what remains of a blanked
+    // docstring.
+    if (!/^[rRuU]\s*$/.test(code.slice(start, end))) {
+      statements.push({ start, end, indent: match[1]! });
+    }
     begin.lastIndex = end;
   }
   return statements;

@@ -1,11 +1,17 @@
 /**
- * Finds the non-test functions and methods in a Rust file. For each, it builds an edit that makes the function return a default
- * value immediately, or panic if its type has none. Verification uses this to test whether a change's tests depend on its new
- * functions.
+ * Finds the non-test functions and methods in a Rust file. For each, it builds an edit that makes
+ * the function return a default value immediately, or panic if its type has none. Verification uses
+ * this to test whether a change's tests depend on its new functions.
  */
 import { withoutLiterals, withRustTests } from '../core/screening/rust-tests.ts';
 import { sourceViews } from '../core/screening/source-views.ts';
-import { bodyLines, closingBracket, insertion, type SourceFunction, splitTypes } from './functions.ts';
+import {
+  bodyLines,
+  closingBracket,
+  insertion,
+  type SourceFunction,
+  splitTypes,
+} from './functions.ts';
 
 const HAS_DEFAULT =
   /^(?:[iu](?:8|16|32|64|128|size)|f32|f64|bool|char|&(?:'\w+ )?(?:str|\[[^;]*\])|(?:\w+::)*(?:String|PathBuf|Duration|(?:Option|Vec|VecDeque|HashMap|HashSet|BTreeMap|BTreeSet)<.*>|Cow<.*\bstr>))$/;
@@ -16,7 +22,10 @@ const NO_LINTS = [
   '#![cfg_attr(rustfmt, rustfmt_skip)]',
 ];
 
-/** Lists the file's functions and methods. Nested functions count as part of the enclosing body and are not listed. */
+/**
+ * Lists the file's functions and methods. Nested functions count as part of the enclosing body and
+ * are not listed.
+ */
 export function rustFunctions(source: string): SourceFunction[] {
   const code = withoutLiterals(source);
   const { text } = sourceViews(source, 'c');
@@ -29,7 +38,10 @@ export function rustFunctions(source: string): SourceFunction[] {
   for (let match = item.exec(code); match !== null; match = item.exec(code)) {
     const [, implemented, isConst, name = ''] = match;
     if (implemented !== undefined) {
-      owner = { name: implemented.replaceAll(/\s+/g, ''), end: closingBracket(code, item.lastIndex - 1) };
+      owner = {
+        name: implemented.replaceAll(/\s+/g, ''),
+        end: closingBracket(code, item.lastIndex - 1),
+      };
       continue;
     }
 
@@ -48,7 +60,10 @@ export function rustFunctions(source: string): SourceFunction[] {
       body: text.slice(open + 1, close),
       parameters,
       // Leave a `const fn` unchanged, because the compiler may evaluate it.
-      edits: isConst === undefined ? [insertion(open + 1, ` ${guard}`, bodyLines(source, open + 1, [...NO_LINTS, guard]))] : [],
+      edits:
+        isConst === undefined
+          ? [insertion(open + 1, ` ${guard}`, bodyLines(source, open + 1, [...NO_LINTS, guard]))]
+          : [],
       panics: value === null,
     });
   }
@@ -56,10 +71,13 @@ export function rustFunctions(source: string): SourceFunction[] {
 }
 
 /**
- * Parses the signature that follows a function's name. `open` is the offset of the body's opening brace. Returns null for a
- * declaration without a body.
+ * Parses the signature that follows a function's name. `open` is the offset of the body's opening
+ * brace. Returns null for a declaration without a body.
  */
-function signatureAt(code: string, from: number): { open: number; parameters: string; returns: string } | null {
+function signatureAt(
+  code: string,
+  from: number,
+): { open: number; parameters: string; returns: string } | null {
   let angles = 0;
   let parameters: { start: number; end: number } | null = null;
   // `at >= from` ends the loop if `closingBracket` finds no match and returns a negative offset.
@@ -98,5 +116,7 @@ function emptyValue(type: string): string | null {
 }
 
 function hasDefault(type: string): boolean {
-  return type.startsWith('(') ? splitTypes(type.slice(1, -1)).every(hasDefault) : HAS_DEFAULT.test(type);
+  return type.startsWith('(')
+    ? splitTypes(type.slice(1, -1)).every(hasDefault)
+    : HAS_DEFAULT.test(type);
 }

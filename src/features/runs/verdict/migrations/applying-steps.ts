@@ -1,4 +1,7 @@
-/** Finds the step of a job that applies a migration: it changes the schema, and fails when that file is made invalid. */
+/**
+ * Finds the step of a job that applies a migration: it changes the schema, and fails when that file
+ * is made invalid.
+ */
 import type { ChangedFile, ObservedStep } from '../../checks/io/index.ts';
 import type { TrialRuns } from '../trial-runs.ts';
 import { type DatabaseJob, firstSteps, hasWorked, isWorse, observe } from './database-jobs.ts';
@@ -14,7 +17,10 @@ export interface ApplyingStep {
 /** No language accepts this, and a runner that splits SQL into statements finds a whole one. */
 const INVALID = ') this migration is invalid (;\n';
 
-/** The job runs only as far as the next step that changes the schema, so a migration step spares the tests after it. */
+/**
+ * The job runs only as far as the next step that changes the schema, so a migration step spares the
+ * tests after it.
+ */
 export async function findApplyingSteps(
   runs: TrialRuns,
   whole: DatabaseJob,
@@ -26,14 +32,19 @@ export async function findApplyingSteps(
     !tried.has(step.verdict.check) && hasWorked(step.verdict) && changesSchema(step);
 
   for (let open = files; open.length > 0 && !tried.has(whole.steps.at(-1)!.name);) {
-    const { steps } = await observe(runs, runs.accepted.payload.tree, { ...whole, isLast: isCandidate });
+    const { steps } = await observe(runs, runs.accepted.payload.tree, {
+      ...whole,
+      isLast: isCandidate,
+    });
     const onEmpty = steps.at(-1)!;
     if (!isCandidate(onEmpty)) break;
     tried.add(onEmpty.verdict.check);
 
     const job = await firstSteps(runs, whole, steps.length, onEmpty.verdict.check);
     const paths: string[] = [];
-    for (const file of open) if (await failsIfInvalid(runs, job, onEmpty, file)) paths.push(file.path);
+    for (const file of open) {
+      if (await failsIfInvalid(runs, job, onEmpty, file)) paths.push(file.path);
+    }
     if (paths.length > 0) found.push({ job, onEmpty, paths });
     open = open.filter(({ path }) => !paths.includes(path));
   }
@@ -49,7 +60,12 @@ function changesSchema(step: ObservedStep): boolean {
   return !hasSameSchema(step) || step.after.created > step.before.created;
 }
 
-async function failsIfInvalid(runs: TrialRuns, job: DatabaseJob, onEmpty: ObservedStep, file: ChangedFile): Promise<boolean> {
+async function failsIfInvalid(
+  runs: TrialRuns,
+  job: DatabaseJob,
+  onEmpty: ObservedStep,
+  file: ChangedFile,
+): Promise<boolean> {
   const trees = await runs.trees();
   const invalid = await trees.store(INVALID, file.after!.mode === '100755' ? '100755' : '100644');
   const tree = await trees.edited(runs.accepted.payload.tree, new Map([[file.path, invalid]]));

@@ -1,6 +1,14 @@
-/** Runs the step that applies a change's migrations on the database that the base's job left, and decides whether the change is to blame. */
+/**
+ * Runs the step that applies a change's migrations on the database that the base's job left, and
+ * decides whether the change is to blame.
+ */
 import { canonicalJson } from '../../../../core/kernel/index.ts';
-import { type Observation, ObservationError, type ObservedStep, type Verdict } from '../../checks/io/index.ts';
+import {
+  type Observation,
+  ObservationError,
+  type ObservedStep,
+  type Verdict,
+} from '../../checks/io/index.ts';
 import { testCounts } from '../core/landing-rule.ts';
 import { droppedObjects, schemaDifferences } from '../core/schema-differences.ts';
 import type { TrialRuns } from '../trial-runs.ts';
@@ -22,8 +30,8 @@ interface Base {
 const ERROR_MESSAGE = /(?:error|exception)(?: (?:\d+|near)[^:]{0,40})?: +\S/i;
 
 /**
- * Tests often delete the rows of a seed step when they end. So if tests follow the step, the database from before them is tried
- * too, and first, because it costs little.
+ * Tests often delete the rows of a seed step when they end. So if tests follow the step, the
+ * database from before them is tried too, and first, because it costs little.
  */
 export async function tryUpgrade(
   runs: TrialRuns,
@@ -35,7 +43,9 @@ export async function tryUpgrade(
   const position = job?.steps.findIndex((each) => each.name === name) ?? -1;
   if (hasSameSchema(step.onEmpty)) return untested('the step drops the tables that it creates');
   if (job === undefined || position < 0) return untested('the base does not have this step');
-  if (canonicalJson(job.job.services) !== canonicalJson(step.job.job.services)) return untested('the base has other services');
+  if (canonicalJson(job.job.services) !== canonicalJson(step.job.job.services)) {
+    return untested('the base has other services');
+  }
 
   const firstTests = job.steps.findIndex(({ kind }, at) => at > position && kind === 'tests');
   const results: Upgrade[] = [];
@@ -46,14 +56,21 @@ export async function tryUpgrade(
     results.push(result);
   }
   // A pass on one copy does not make up for a trial that broke off.
-  const brokenOff = results.find((result) => result.status === 'untested' && result.mayRecover === true);
+  const brokenOff = results.find(
+    (result) => result.status === 'untested' && result.mayRecover === true,
+  );
   return brokenOff ?? results.find(({ status }) => status === 'passed') ?? results[0]!;
 }
 
-async function upgradeFrom(runs: TrialRuns, { job, onEmpty }: ApplyingStep, base: Base): Promise<Upgrade> {
+async function upgradeFrom(
+  runs: TrialRuns,
+  { job, onEmpty }: ApplyingStep,
+  base: Base,
+): Promise<Upgrade> {
   const name = onEmpty.verdict.check;
   const key = await trialKey(runs, base.tree, [base.job]);
-  const stepOf = ({ steps }: Observation): ObservedStep => steps.find(({ verdict }) => verdict.check === name)!;
+  const stepOf = ({ steps }: Observation): ObservedStep =>
+    steps.find(({ verdict }) => verdict.check === name)!;
   const left = await cached(
     runs,
     [key, 'copy'],
@@ -61,9 +78,15 @@ async function upgradeFrom(runs: TrialRuns, { job, onEmpty }: ApplyingStep, base
     (observation) => hasWorked(stepOf(observation).verdict),
   );
   const onBase = stepOf(left);
-  if (!hasWorked(onBase.verdict)) return { status: 'untested', why: 'the step fails on the base', mayRecover: true };
+  if (!hasWorked(onBase.verdict)) {
+    return { status: 'untested', why: 'the step fails on the base', mayRecover: true };
+  }
 
-  const schemas = { base: onBase.after.schema, copy: left.steps.at(-1)!.after.schema, fresh: onEmpty.after.schema };
+  const schemas = {
+    base: onBase.after.schema,
+    copy: left.steps.at(-1)!.after.schema,
+    fresh: onEmpty.after.schema,
+  };
   const [dropped] = droppedObjects(schemas);
   if (dropped !== undefined) return untested(`the base's job drops ${dropped}`);
 
@@ -83,29 +106,43 @@ async function upgradeFrom(runs: TrialRuns, { job, onEmpty }: ApplyingStep, base
   const result = await run();
   if (result.status !== 'failed') return result;
 
-  const succeeds = ({ verdict }: ObservedStep): boolean => verdict.check === name && !isWorse(runs, onBase.verdict, verdict);
+  const succeeds = ({ verdict }: ObservedStep): boolean =>
+    verdict.check === name && !isWorse(runs, onBase.verdict, verdict);
   const repeatBase = async (): Promise<ObservedStep> => {
     const isLast = ({ verdict }: ObservedStep): boolean => verdict.check === name;
     return (await observe(runs, base.tree, { ...base.job, from: left.copy, isLast })).steps.at(-1)!;
   };
   const repeated = await cached(runs, [key, 'repeated', name], repeatBase, succeeds);
-  if (!succeeds(repeated)) return untested("the base's own step fails on the database that its job left");
+  if (!succeeds(repeated)) {
+    return untested("the base's own step fails on the database that its job left");
+  }
 
-  // Without a migration, the step must leave the schema alone. A test that names its tables at random does not.
-  const isStable = schemaDifferences({ ...schemas, fresh: schemas.base, upgraded: repeated.after.schema }).length === 0;
-  if (!isStable && !isWorse(runs, onEmpty.verdict, result.verdict)) return untested('the step leaves another schema each time');
+  // Without a migration, the step must leave the schema alone. A test that names its tables at
+  // random does not.
+  const isStable =
+    schemaDifferences({ ...schemas, fresh: schemas.base, upgraded: repeated.after.schema })
+      .length === 0;
+  if (!isStable && !isWorse(runs, onEmpty.verdict, result.verdict)) {
+    return untested('the step leaves another schema each time');
+  }
   const mayBeFlaky = testCounts(onEmpty.verdict) !== null && result.verdict.status === 'red';
   return mayBeFlaky ? run() : result;
 }
 
 export function asUntested(error: unknown): Upgrade & { readonly status: 'untested' } {
-  if (error instanceof ObservationError) return { status: 'untested', why: error.message, mayRecover: true };
+  if (error instanceof ObservationError) {
+    return { status: 'untested', why: error.message, mayRecover: true };
+  }
   throw error;
 }
 
 /** The database's own message says more than an exit code or the name of a test. */
-async function describeFailure({ io }: TrialRuns, { status, output, cause }: Verdict): Promise<string> {
-  const lines = status === 'red' && output !== null ? String(await io.blobs.get(output)).split('\n') : [];
+async function describeFailure(
+  { io }: TrialRuns,
+  { status, output, cause }: Verdict,
+): Promise<string> {
+  const lines =
+    status === 'red' && output !== null ? String(await io.blobs.get(output)).split('\n') : [];
   return lines.find((line) => ERROR_MESSAGE.test(line))?.trim() ?? cause;
 }
 

@@ -1,4 +1,7 @@
-/** Describes what the author of a reproduction changed after seeing it fail, and whether a person must look at that. */
+/**
+ * Describes what the author of a reproduction changed after seeing it fail, and whether a person
+ * must look at that.
+ */
 import type { work } from '../../contracts/index.ts';
 import { truncate } from '../../../../core/kernel/truncate.ts';
 import type { Blobs } from '../../../../runtime/embedded/blobs.ts';
@@ -28,13 +31,22 @@ export async function describeCorrection(
   ];
   // A runner that names no tests does not show what another command leaves out.
   const isCommandChanged = original.command !== corrected.command;
-  if (isCommandChanged && !(await namesTests(blobs, original))) concerns.push('it changes the command that runs the tests');
+  if (isCommandChanged && !(await namesTests(blobs, original))) {
+    concerns.push('it changes the command that runs the tests');
+  }
 
-  const commands = isCommandChanged ? ['command', `- ${original.command ?? ''}`, `+ ${corrected.command ?? ''}`] : [];
+  const commands = isCommandChanged
+    ? ['command', `- ${original.command ?? ''}`, `+ ${corrected.command ?? ''}`]
+    : [];
   const diff = [...changedLines(before, after), ...commands].join('\n');
   return {
-    diff: diff.length <= DIFF_CHARS_MAX ? diff : truncate(diff, DIFF_CHARS_MAX - CUT_OFF.length, '') + CUT_OFF,
-    concerns: concerns.slice(0, CONCERNS_MAX).map((concern) => truncate(concern, CONCERN_CHARS_MAX, '')),
+    diff:
+      diff.length <= DIFF_CHARS_MAX
+        ? diff
+        : truncate(diff, DIFF_CHARS_MAX - CUT_OFF.length, '') + CUT_OFF,
+    concerns: concerns
+      .slice(0, CONCERNS_MAX)
+      .map((concern) => truncate(concern, CONCERN_CHARS_MAX, '')),
   };
 }
 
@@ -44,15 +56,33 @@ async function readTexts(blobs: Blobs, reproduction: work.Reproduction): Promise
 }
 
 /** A file that did not load may be listed as a test, and is replaced by its tests once it loads. */
-async function droppedTests(blobs: Blobs, original: work.Reproduction, corrected: work.Reproduction): Promise<string[]> {
-  const isFile = (name: string): boolean => original.paths.some((path) => name.endsWith(path) || path.endsWith(`/${name}`));
-  return pairTests(await testsAtBase(blobs, original), await testsAtBase(blobs, corrected)).flatMap(({ before, after }) =>
-    before != null && before.state !== 'skip' && (after?.state ?? 'skip') === 'skip' && !isFile(before.name) ? before.name : [],
+async function droppedTests(
+  blobs: Blobs,
+  original: work.Reproduction,
+  corrected: work.Reproduction,
+): Promise<string[]> {
+  const isFile = (name: string): boolean =>
+    original.paths.some((path) => name.endsWith(path) || path.endsWith(`/${name}`));
+  return pairTests(await testsAtBase(blobs, original), await testsAtBase(blobs, corrected)).flatMap(
+    ({ before, after }) =>
+      before != null &&
+      before.state !== 'skip' &&
+      (after?.state ?? 'skip') === 'skip' &&
+      !isFile(before.name)
+        ? before.name
+        : [],
   );
 }
 
-async function testsAtBase(blobs: Blobs, { failsAt }: work.Reproduction): Promise<NonNullable<work.CheckVerdict['tests']>> {
-  return Object.fromEntries((await readVerdicts(blobs, failsAt!.verdicts)).flatMap(({ tests }) => Object.entries(tests ?? {})));
+async function testsAtBase(
+  blobs: Blobs,
+  { failsAt }: work.Reproduction,
+): Promise<NonNullable<work.CheckVerdict['tests']>> {
+  return Object.fromEntries(
+    (await readVerdicts(blobs, failsAt!.verdicts)).flatMap(({ tests }) =>
+      Object.entries(tests ?? {}),
+    ),
+  );
 }
 
 async function namesTests(blobs: Blobs, reproduction: work.Reproduction): Promise<boolean> {
@@ -61,7 +91,8 @@ async function namesTests(blobs: Blobs, reproduction: work.Reproduction): Promis
 
 function changedLines(before: readonly TestFile[], after: readonly TestFile[]): string[] {
   return [...new Set([...before, ...after].map(({ path }) => path))].flatMap((path) => {
-    const textIn = (files: readonly TestFile[]): string => files.find((file) => file.path === path)?.text ?? '';
+    const textIn = (files: readonly TestFile[]): string =>
+      files.find((file) => file.path === path)?.text ?? '';
     const marked = (sign: string, from: readonly TestFile[], to: readonly TestFile[]): string[] =>
       addedLines({ path, before: textIn(from), after: textIn(to) })
         .split('\n')

@@ -1,4 +1,7 @@
-/** Adds a reproduction and a reviewer's tests to the commit of the change that passes them, so that they land as regression tests. */
+/**
+ * Adds a reproduction and a reviewer's tests to the commit of the change that passes them, so that
+ * they land as regression tests.
+ */
 import type { work } from '../../contracts/index.ts';
 import type { ActivityFunction, Places, PureThread } from '../../../../runtime/embedded/index.ts';
 import { readVerdicts, TreeEditor } from '../../checks/io/index.ts';
@@ -12,7 +15,10 @@ type Compose = ActivityFunction<work.ComposePayload, work.ComposeResult>;
 type Check = ActivityFunction<work.CheckPayload, work.CheckResult>;
 type TestsToAdd = NonNullable<work.ComposePayload['reproduction']>;
 
-const EXPECTED_IN_REVISION: ReadonlySet<work.ReviewKind> = new Set(['removed-test', 'loosened-test']);
+const EXPECTED_IN_REVISION: ReadonlySet<work.ReviewKind> = new Set([
+  'removed-test',
+  'loosened-test',
+]);
 
 /** Wraps `work.compose`. The tests are screened like any other edit, since an agent wrote them. */
 export function withReproduction(
@@ -22,11 +28,16 @@ export function withReproduction(
   return async (payload, io) => {
     const composed = await compose(payload, io);
     const { reproduction, reviewerTests, supersedes, repository } = payload;
-    if (!composed.ok || (reproduction ?? reviewerTests ?? supersedes) === undefined) return composed;
+    if (!composed.ok || (reproduction ?? reviewerTests ?? supersedes) === undefined) {
+      return composed;
+    }
 
     const options = await runtimeGit(io, places, payload);
     const site = { io, options, trees: await TreeEditor.open(io, places, payload) };
-    let tree = supersedes && !reproduction ? await removeReproduction(site, composed.tree, supersedes) : composed.tree;
+    let tree =
+      supersedes && !reproduction
+        ? await removeReproduction(site, composed.tree, supersedes)
+        : composed.tree;
     const add = async (
       { tests, screening }: TestsToAdd,
       origin: 'reproduction' | 'reviewer',
@@ -41,7 +52,9 @@ export function withReproduction(
         io,
       );
       tree = after;
-      const review = found.filter(({ kind }) => outdated === undefined || !EXPECTED_IN_REVISION.has(kind));
+      const review = found.filter(
+        ({ kind }) => outdated === undefined || !EXPECTED_IN_REVISION.has(kind),
+      );
       return { review, ...(renamed.length > 0 && { renamed }) };
     };
     const added = {
@@ -54,7 +67,9 @@ export function withReproduction(
   };
 }
 
-/** Wraps `work.check`, to find out whether any check runs the tests that were added to the commit. */
+/**
+ * Wraps `work.check`, to find out whether any check runs the tests that were added to the commit.
+ */
 export function findingOmittedTests(check: Check): Check {
   return async (payload, io) => {
     const result = await check(payload, io);
@@ -65,7 +80,8 @@ export function findingOmittedTests(check: Check): Check {
     const known = new Set(await testsIn(payload.baseline));
     const added = (await testsIn(result.blob)).filter((test) => !known.has(test));
     const { tests, paths } = payload.addedTests;
-    // Either command may put more in front of a test's name than the other. A plain script is reported by its file.
+    // Either command may put more in front of a test's name than the other. A plain script is
+    // reported by its file.
     const isRun =
       [...tests, ...paths.map(baseName)].some((name) => namesOfTest(name, added).length > 0) ||
       added.some((name) => namesOfTest(name, tests).length > 0);

@@ -1,4 +1,7 @@
-/** Reads the file in which the author of a reproduction describes its tests and the task's requirements. */
+/**
+ * Reads the file in which the author of a reproduction describes its tests and the task's
+ * requirements.
+ */
 import { decodeText, EncodingError } from '../../../../core/kernel/decode-text.ts';
 import type { work } from '../../contracts/index.ts';
 import { REPRODUCTION_MANIFEST } from '../../agents/io/reproduction-prompt.ts';
@@ -23,11 +26,22 @@ export function parseManifest(content: Buffer | null): Manifest | string {
   try {
     parsed = JSON.parse(decodeText(content, REPRODUCTION_MANIFEST)) as typeof parsed;
   } catch (error) {
-    return error instanceof EncodingError ? error.message : `${REPRODUCTION_MANIFEST} is not valid JSON`;
+    return error instanceof EncodingError
+      ? error.message
+      : `${REPRODUCTION_MANIFEST} is not valid JSON`;
   }
 
-  const { command = null, expect = null, nothing = null, requirements: listed = null } = parsed ?? {};
-  if (!isTextOrNull(command, COMMAND_CHARS_MAX) || !isTextOrNull(expect) || !isTextOrNull(nothing)) {
+  const {
+    command = null,
+    expect = null,
+    nothing = null,
+    requirements: listed = null,
+  } = parsed ?? {};
+  if (
+    !isTextOrNull(command, COMMAND_CHARS_MAX) ||
+    !isTextOrNull(expect) ||
+    !isTextOrNull(nothing)
+  ) {
     return `in ${REPRODUCTION_MANIFEST}, "command" must be text of at most ${COMMAND_CHARS_MAX} characters, and "expect" and "nothing" of at most ${TEXT_CHARS_MAX}`;
   }
   const requirements = parseRequirements(listed ?? []);
@@ -45,14 +59,24 @@ function parseRequirements(listed: unknown): work.Requirement[] | string {
   if (!Array.isArray(listed)) return '"requirements" must be a list';
 
   const requirements: work.Requirement[] = [];
-  for (const [index, item] of (listed as (Partial<Record<keyof work.Requirement, unknown>> | null)[]).entries()) {
+  for (const [index, item] of (
+    listed as (Partial<Record<keyof work.Requirement, unknown>> | null)[]
+  ).entries()) {
     const tests = item?.tests ?? [];
     const name = `requirement ${index + 1}`;
-    if (!isFilled(item?.text)) return `${name} needs a "text" of at most ${TEXT_CHARS_MAX} characters`;
-    if (!Array.isArray(tests) || !tests.every(isFilled)) return `the "tests" of ${name} must be a list of test names`;
-    if (tests.length > 0) requirements.push({ text: item.text, tests });
-    else if (isFilled(item.untestable)) requirements.push({ text: item.text, tests: [], untestable: item.untestable });
-    else return `${name} needs "tests", or else "untestable" with the reason in at most ${TEXT_CHARS_MAX} characters`;
+    if (!isFilled(item?.text)) {
+      return `${name} needs a "text" of at most ${TEXT_CHARS_MAX} characters`;
+    }
+    if (!Array.isArray(tests) || !tests.every(isFilled)) {
+      return `the "tests" of ${name} must be a list of test names`;
+    }
+    if (tests.length > 0) {
+      requirements.push({ text: item.text, tests });
+    } else if (isFilled(item.untestable)) {
+      requirements.push({ text: item.text, tests: [], untestable: item.untestable });
+    } else {
+      return `${name} needs "tests", or else "untestable" with the reason in at most ${TEXT_CHARS_MAX} characters`;
+    }
   }
 
   return JSON.stringify(requirements).length > REQUIREMENTS_CHARS_MAX
@@ -61,7 +85,13 @@ function parseRequirements(listed: unknown): work.Requirement[] | string {
 }
 
 function isTextOrNull(value: unknown, max = TEXT_CHARS_MAX): value is string | null {
-  return value === null || (typeof value === 'string' && value.length <= max && value.isWellFormed() && !value.includes('\0'));
+  return (
+    value === null ||
+    (typeof value === 'string' &&
+      value.length <= max &&
+      value.isWellFormed() &&
+      !value.includes('\0'))
+  );
 }
 
 function isFilled(value: unknown): value is string {

@@ -1,6 +1,7 @@
 /**
- * Stores the files of a reproduction as a blob of the run, and writes them into checkouts. Agents can read the repository's git
- * objects but not the run's blobs, so the files become git objects only when they land.
+ * Stores the files of a reproduction as a blob of the run, and writes them into checkouts. Agents
+ * can read the repository's git objects but not the run's blobs, so the files become git objects
+ * only when they land.
  */
 import { lstat, mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -16,7 +17,9 @@ export interface ReproductionFile {
   readonly content: Buffer;
 }
 
-type StoredFiles = Readonly<Record<string, { readonly mode: ReproductionFile['mode']; readonly base64: string }>>;
+type StoredFiles = Readonly<
+  Record<string, { readonly mode: ReproductionFile['mode']; readonly base64: string }>
+>;
 
 export async function storeReproductionFiles(
   blobs: Blobs,
@@ -25,19 +28,33 @@ export async function storeReproductionFiles(
   const stored: StoredFiles = Object.fromEntries(
     files.map(({ path, mode, content }) => [path, { mode, base64: content.toString('base64') }]),
   );
-  return { files: await blobs.put(JSON.stringify(stored)), paths: files.slice(0, PATHS_LISTED).map(({ path }) => path) };
+  return {
+    files: await blobs.put(JSON.stringify(stored)),
+    paths: files.slice(0, PATHS_LISTED).map(({ path }) => path),
+  };
 }
 
-export async function readReproductionFiles(blobs: Blobs, { files }: work.Reproduction): Promise<ReproductionFile[]> {
+export async function readReproductionFiles(
+  blobs: Blobs,
+  { files }: work.Reproduction,
+): Promise<ReproductionFile[]> {
   const stored = JSON.parse((await blobs.get(files)).toString('utf8')) as StoredFiles;
-  return Object.entries(stored).map(([path, { mode, base64 }]) => ({ path, mode, content: Buffer.from(base64, 'base64') }));
+  return Object.entries(stored).map(([path, { mode, base64 }]) => ({
+    path,
+    mode,
+    content: Buffer.from(base64, 'base64'),
+  }));
 }
 
 /**
- * Writes the files into a checkout, in place of whatever the checked change has at their paths. A change could have made a file
- * or one of its folders a link to another place, so links are replaced instead of followed.
+ * Writes the files into a checkout, in place of whatever the checked change has at their paths. A
+ * change could have made a file or one of its folders a link to another place, so links are
+ * replaced instead of followed.
  */
-export async function writeReproductionFiles(checkout: string, files: readonly ReproductionFile[]): Promise<void> {
+export async function writeReproductionFiles(
+  checkout: string,
+  files: readonly ReproductionFile[],
+): Promise<void> {
   for (const { path, mode, content } of files) {
     let folder = checkout;
     for (const name of path.split('/').slice(0, -1)) {
@@ -47,6 +64,9 @@ export async function writeReproductionFiles(checkout: string, files: readonly R
       await mkdir(folder);
     }
     await rm(join(checkout, path), { force: true, recursive: true });
-    await writeFile(join(checkout, path), content, { flag: 'wx', mode: mode === '100755' ? 0o755 : 0o644 });
+    await writeFile(join(checkout, path), content, {
+      flag: 'wx',
+      mode: mode === '100755' ? 0o755 : 0o644,
+    });
   }
 }

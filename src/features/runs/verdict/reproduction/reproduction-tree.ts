@@ -1,4 +1,7 @@
-/** Adds the files of a reproduction to a git tree, or takes them out again, and keeps what others wrote at the same paths. */
+/**
+ * Adds the files of a reproduction to a git tree, or takes them out again, and keeps what others
+ * wrote at the same paths.
+ */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { work } from '../../contracts/index.ts';
@@ -18,7 +21,10 @@ type TreeSite = GitSite & { readonly trees: TreeEditor };
 /** Up to this number, the exit code of `git merge-file` counts conflicts. */
 const CONFLICTS_MAX = 127;
 
-/** `superseded` is the committed version that `tests` revises. `before` is the commit without the fixing agent's edits. */
+/**
+ * `superseded` is the committed version that `tests` revises. `before` is the commit without the
+ * fixing agent's edits.
+ */
 export async function addReproduction(
   site: TreeSite,
   tree: string,
@@ -26,7 +32,8 @@ export async function addReproduction(
   superseded?: { readonly tests: work.KeptReproduction; readonly before: string },
 ): Promise<{ readonly tree: string; readonly renamed: readonly work.RenamedTests[] }> {
   const files = await readReproductionFiles(site.io.blobs, tests);
-  const outdated = superseded === undefined ? [] : await readReproductionFiles(site.io.blobs, superseded.tests);
+  const outdated =
+    superseded === undefined ? [] : await readReproductionFiles(site.io.blobs, superseded.tests);
   const edits = new Map<string, FileVersion>();
   const renamed: work.RenamedTests[] = [];
   const writtenFor = tests.failsAt?.tree ?? null; // a reviewer's files are all new
@@ -35,27 +42,47 @@ export async function addReproduction(
     const old = outdated.find(({ path }) => path === file.path);
     const oldName = superseded?.tests.renamed?.find(({ from }) => from === file.path);
     const updated =
-      old && (await updateInPlace(site, tree, superseded!.before, underName(old, oldName), underName(file, oldName)));
+      old &&
+      (await updateInPlace(
+        site,
+        tree,
+        superseded!.before,
+        underName(old, oldName),
+        underName(file, oldName),
+      ));
     const used = [...files.map(({ path }) => path), ...edits.keys()];
-    const name = updated === undefined ? await freeName(site, file, writtenFor, tree, used) : oldName;
+    const name =
+      updated === undefined ? await freeName(site, file, writtenFor, tree, used) : oldName;
     const placed = underName(file, name);
     const content = updated ?? (await mergeInto(site, placed, writtenFor, tree));
     edits.set(placed.path, await store(site, content, file.mode));
     if (name !== undefined) renamed.push(name);
   }
 
-  const rest = superseded === undefined ? tree : await removeReproduction(site, tree, superseded.tests);
+  const rest =
+    superseded === undefined ? tree : await removeReproduction(site, tree, superseded.tests);
   return { tree: await site.trees.edited(rest, edits), renamed };
 }
 
-/** Returns `tree` without the committed tests. A file stays as it is if someone has edited them, or the lines next to them. */
-export async function removeReproduction(site: TreeSite, tree: string, kept: work.KeptReproduction): Promise<string> {
+/**
+ * Returns `tree` without the committed tests. A file stays as it is if someone has edited them, or
+ * the lines next to them.
+ */
+export async function removeReproduction(
+  site: TreeSite,
+  tree: string,
+  kept: work.KeptReproduction,
+): Promise<string> {
   const edits = new Map<string, FileVersion | null>();
   for (const file of await readReproductionFiles(site.io.blobs, kept)) {
     const name = kept.renamed?.find(({ from }) => from === file.path);
     const { path, content, mode } = underName(file, name);
     const current = await readBlob(site, tree, path);
-    const rest = await mergeLines(site, [current, content, await readBlob(site, kept.writtenFor, path)], []);
+    const rest = await mergeLines(
+      site,
+      [current, content, await readBlob(site, kept.writtenFor, path)],
+      [],
+    );
     // Other tests may have come to rely on a helper or a fixture.
     if (rest === null || (rest.length === 0 && !holdsTestCases(path, String(content)))) continue;
     edits.set(path, rest.length === 0 ? null : await store(site, rest, mode));
@@ -64,23 +91,39 @@ export async function removeReproduction(site: TreeSite, tree: string, kept: wor
 }
 
 /**
- * Returns the file's content. If the file has also changed between the trees `base` and `current`, usually because the fixing agent
- * added tests to it, the lines of both sides are kept. The checks then judge the result.
+ * Returns the file's content. If the file has also changed between the trees `base` and `current`,
+ * usually because the fixing agent added tests to it, the lines of both sides are kept. The checks
+ * then judge the result.
  */
-export async function mergeInto(site: GitSite, file: ReproductionFile, base: string | null, current: string): Promise<Buffer> {
+export async function mergeInto(
+  site: GitSite,
+  file: ReproductionFile,
+  base: string | null,
+  current: string,
+): Promise<Buffer> {
   const ancestor = await readBlob(site, base, file.path);
   const ours = await readBlob(site, current, file.path);
-  // `--diff3` keeps git from treating lines that both sides added, such as a closing brace, as shared.
-  return (await mergeLines(site, [ours, ancestor, file.content], ['--union', '--diff3'])) ?? file.content;
+  // `--diff3` keeps git from treating lines that both sides added, such as a closing brace, as
+  // shared.
+  return (
+    (await mergeLines(site, [ours, ancestor, file.content], ['--union', '--diff3'])) ?? file.content
+  );
 }
 
 /** Empty if the tree has no such file. */
-export async function readBlob({ io, options }: GitSite, tree: string | null, path: string): Promise<Buffer> {
+export async function readBlob(
+  { io, options }: GitSite,
+  tree: string | null,
+  path: string,
+): Promise<Buffer> {
   if (tree === null) return Buffer.alloc(0);
   return (await git(io, ['cat-file', 'blob', `${tree}:${path}`], options)).bytes;
 }
 
-export function underName(file: ReproductionFile, name: Omit<work.RenamedTests, 'from'> | undefined): ReproductionFile {
+export function underName(
+  file: ReproductionFile,
+  name: Omit<work.RenamedTests, 'from'> | undefined,
+): ReproductionFile {
   if (name === undefined) return file;
   // Latin-1 keeps the bytes of any encoding.
   const text = replaceIdentifiers(file.path, file.content.toString('latin1'), name.names);
@@ -98,7 +141,10 @@ export function hasAllLines(content: Buffer, ...sources: readonly Buffer[]): boo
   return lines(content).every((line) => known.has(line));
 }
 
-/** Returns another name for a file that is new since `base`, if `tree` has a different file of its name. */
+/**
+ * Returns another name for a file that is new since `base`, if `tree` has a different file of its
+ * name.
+ */
 async function freeName(
   site: GitSite,
   { path, content }: ReproductionFile,
@@ -107,16 +153,32 @@ async function freeName(
   used: readonly string[],
 ): Promise<work.RenamedTests | undefined> {
   const other = await readBlob(site, tree, path);
-  if (other.length === 0 || other.equals(content) || (await readBlob(site, base, path)).length > 0) return undefined;
-  const listing = await gitOk(site.io, ['ls-tree', '-z', '--name-only', `${tree}:${parentDirectory(path)}`], site.options);
-  const taken = new Set([...used, ...listing.split('\0').map((name) => join(parentDirectory(path), name))]);
-  const file = renameTestFile({ path, text: String(content) }, String(other), (name) => taken.has(name));
+  if (
+    other.length === 0 ||
+    other.equals(content) ||
+    (await readBlob(site, base, path)).length > 0
+  ) {
+    return undefined;
+  }
+  const listing = await gitOk(
+    site.io,
+    ['ls-tree', '-z', '--name-only', `${tree}:${parentDirectory(path)}`],
+    site.options,
+  );
+  const taken = new Set([
+    ...used,
+    ...listing.split('\0').map((name) => join(parentDirectory(path), name)),
+  ]);
+  const file = renameTestFile({ path, text: String(content) }, String(other), (name) =>
+    taken.has(name),
+  );
   return file === null ? undefined : { from: path, path: file.path, names: file.names };
 }
 
 /**
- * Applies the revision to the committed file, or returns undefined if `tree` no longer has that. The fixing agent's
- * edits of that file stay if they leave the revised tests whole. Otherwise the file continues from its version in `before`.
+ * Applies the revision to the committed file, or returns undefined if `tree` no longer has that.
+ * The fixing agent's edits of that file stay if they leave the revised tests whole. Otherwise the
+ * file continues from its version in `before`.
  */
 async function updateInPlace(
   site: GitSite,
@@ -130,10 +192,15 @@ async function updateInPlace(
   const update = async (ours: Buffer): Promise<Buffer> =>
     (await mergeLines(site, [ours, old.content, revised.content], ['--theirs'])) ?? revised.content;
   const withEdits = await update(current);
-  return hasAllLines(revised.content, withEdits) ? withEdits : update(await readBlob(site, before, old.path));
+  return hasAllLines(revised.content, withEdits)
+    ? withEdits
+    : update(await readBlob(site, before, old.path));
 }
 
-/** Merges `[ours, ancestor, theirs]`. Returns null for a conflict, which any two edits of a binary file are. */
+/**
+ * Merges `[ours, ancestor, theirs]`. Returns null for a conflict, which any two edits of a binary
+ * file are.
+ */
 async function mergeLines(
   site: GitSite,
   versions: readonly [Buffer, Buffer, Buffer],
@@ -156,7 +223,11 @@ async function store(site: GitSite, content: Buffer, mode: string): Promise<File
   return { mode, sha: await withFiles(site, [content], hash) };
 }
 
-async function withFiles<T>({ options }: GitSite, contents: readonly Buffer[], use: (paths: string[]) => Promise<T>): Promise<T> {
+async function withFiles<T>(
+  { options }: GitSite,
+  contents: readonly Buffer[],
+  use: (paths: string[]) => Promise<T>,
+): Promise<T> {
   const directory = await mkdtemp(join(options.cwd, 'reproduction-'));
   try {
     const paths = contents.map((_, at) => join(directory, String(at)));

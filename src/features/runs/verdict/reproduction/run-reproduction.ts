@@ -1,6 +1,7 @@
 /**
- * Runs a reproduction: first without the change, to establish that it fails, and then with the change.
- * The results are never cached by tree, because the reproduction's files are not part of any tree.
+ * Runs a reproduction: first without the change, to establish that it fails, and then with the
+ * change. The results are never cached by tree, because the reproduction's files are not part of
+ * any tree.
  */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -26,7 +27,11 @@ import {
   remainingFailures,
 } from '../core/reproduction-rules.ts';
 import { requirementResults, type TestOutcomes } from '../core/requirements.ts';
-import { type ReproductionFile, readReproductionFiles, writeReproductionFiles } from './reproduction-files.ts';
+import {
+  type ReproductionFile,
+  readReproductionFiles,
+  writeReproductionFiles,
+} from './reproduction-files.ts';
 import { withSpecs } from '../../../../migrations/features/runs/checks/io/stored-checks.ts';
 
 const COMMAND_TIMEOUT_MS = 600_000;
@@ -37,7 +42,10 @@ const REASON_CHARS_MAX = 400;
 const DETAIL_CHARS_MAX = 4000;
 const QUOTE_CHARS_MAX = 1500;
 
-/** Where a reproduction runs. `baseline` has the verdicts of the run's checks without the change and without the reproduction. */
+/**
+ * Where a reproduction runs. `baseline` has the verdicts of the run's checks without the change and
+ * without the reproduction.
+ */
 export interface ReproductionSite {
   readonly checks: Checks;
   readonly target: TreeOfRun & { readonly serial: boolean };
@@ -62,8 +70,8 @@ export type Validated =
   | { readonly ok: false; readonly why: string };
 
 /**
- * Runs the reproduction twice on `site.target.tree`, which must not contain the change. It is valid if the same tests fail both
- * times, and print the text `expect` unless that is null.
+ * Runs the reproduction twice on `site.target.tree`, which must not contain the change. It is valid
+ * if the same tests fail both times, and print the text `expect` unless that is null.
  */
 export async function validateReproduction(
   site: ReproductionSite,
@@ -78,20 +86,28 @@ export async function validateReproduction(
   const files = await readReproductionFiles(site.io.blobs, reproduction);
   const [first = [], second = []] = await runInPrivateCheckout(site, reproduction, files, 2);
   if (first.length === 0) return refuse('no check runs tests, and no command was given for them');
-  // A missing module makes a check `unavailable`. That may be the very module that the task asks for.
-  const stuck = first.find(({ status, exitCode }) => status === 'timed-out' || exitCode === null || exitCode >= 126);
+  // A missing module makes a check `unavailable`. That may be the very module that the task asks
+  // for.
+  const stuck = first.find(
+    ({ status, exitCode }) => status === 'timed-out' || exitCode === null || exitCode >= 126,
+  );
   if (stuck !== undefined) return refuse(`${stuck.check} did not run: ${stuck.cause}`, [stuck]);
 
   const failures = failuresWithoutChange(toRun(site, first));
   if (failures.length === 0) return refuse('none of its tests fails without the change');
   const repeated = failuresWithoutChange(toRun(site, second));
-  if (JSON.stringify(failures) !== JSON.stringify(repeated)) return refuse('its tests fail differently each time', second);
+  if (JSON.stringify(failures) !== JSON.stringify(repeated)) {
+    return refuse('its tests fail differently each time', second);
+  }
   const failed = first.filter(({ check }) => failures.some((failure) => failure.check === check));
   if (expect !== null && !(await readOutput(site.io, failed)).includes(expect)) {
     return refuse(`its failures do not show the expected text "${expect}"`, failed);
   }
 
-  const failsAt = { tree: site.target.tree, verdicts: await site.io.blobs.put(JSON.stringify(first)) };
+  const failsAt = {
+    tree: site.target.tree,
+    verdicts: await site.io.blobs.put(JSON.stringify(first)),
+  };
   return { ok: true, reproduction: { ...reproduction, failsAt } };
 }
 
@@ -104,14 +120,26 @@ export interface Tried {
   readonly before?: readonly Verdict[];
 }
 
-/** Runs the reproduction on `site.target.tree`, which is `parentTree` with the change. A failure is confirmed by a second run. */
-export async function tryReproduction(site: ReproductionSite, given: work.Reproduction, parentTree: string): Promise<Tried> {
+/**
+ * Runs the reproduction on `site.target.tree`, which is `parentTree` with the change. A failure is
+ * confirmed by a second run.
+ */
+export async function tryReproduction(
+  site: ReproductionSite,
+  given: work.Reproduction,
+  parentTree: string,
+): Promise<Tried> {
   const { author, paths, correction } = given;
-  // The reproduction was written for an earlier commit. Another change may have fixed its cause since.
+  // The reproduction was written for an earlier commit. Another change may have fixed its cause
+  // since.
   const validated: Validated =
     given.failsAt?.tree === parentTree
       ? { ok: true, reproduction: given }
-      : await validateReproduction({ ...site, probe: undefined, target: { ...site.target, tree: parentTree } }, given, null);
+      : await validateReproduction(
+          { ...site, probe: undefined, target: { ...site.target, tree: parentTree } },
+          given,
+          null,
+        );
   const missing = (why: string): Tried => ({
     result: missingReproduction(author, truncate(why, REASON_CHARS_MAX, '')),
     files: [],
@@ -119,21 +147,32 @@ export async function tryReproduction(site: ReproductionSite, given: work.Reprod
   });
   if (!validated.ok) return missing(validated.why.split('\n')[0]!);
 
-  const before = toRun(site, await readVerdicts(site.io.blobs, validated.reproduction.failsAt!.verdicts));
+  const before = toRun(
+    site,
+    await readVerdicts(site.io.blobs, validated.reproduction.failsAt!.verdicts),
+  );
   const files = await readReproductionFiles(site.io.blobs, given);
-  const isFailing = (verdicts: readonly Verdict[]): boolean => remainingFailures(before, verdicts).length > 0;
+  const isFailing = (verdicts: readonly Verdict[]): boolean =>
+    remainingFailures(before, verdicts).length > 0;
   const verdicts = (await runInPrivateCheckout(site, given, files, 2, isFailing)).at(-1)!;
   const failures = remainingFailures(before, verdicts);
   const inconclusive = failures.length === 0 ? findInconclusive(before, verdicts) : undefined;
-  if (inconclusive !== undefined) return missing(`${inconclusive.check} does not show that its tests pass with the change`);
+  if (inconclusive !== undefined) {
+    return missing(`${inconclusive.check} does not show that its tests pass with the change`);
+  }
 
   const failing = failures.map(displayName);
   // If the tests did not load without the change, only the run with the change can name them.
   const tests = failuresWithoutChange(before).flatMap((failure) => {
     const now = verdicts.find(({ check }) => check === failure.check);
     const known = new Set(site.baseline.flatMap((verdict) => Object.keys(verdict.tests ?? {})));
-    const added = failure.test === null && now !== undefined ? testsInState(now, 'pass').filter((test) => !known.has(test)) : [];
-    return added.length > 0 ? added.map((test) => displayName({ ...failure, test })) : [displayName(failure)];
+    const added =
+      failure.test === null && now !== undefined
+        ? testsInState(now, 'pass').filter((test) => !known.has(test))
+        : [];
+    return added.length > 0
+      ? added.map((test) => displayName({ ...failure, test }))
+      : [displayName(failure)];
   });
 
   const result: work.ReproductionResult = {
@@ -152,9 +191,15 @@ export async function tryReproduction(site: ReproductionSite, given: work.Reprod
 }
 
 /** `verdicts` are those with the change, and `failures` what still fails there. */
-function testOutcomes(before: ReproductionRun, verdicts: readonly Verdict[], failures: readonly Failure[]): TestOutcomes {
+function testOutcomes(
+  before: ReproductionRun,
+  verdicts: readonly Verdict[],
+  failures: readonly Failure[],
+): TestOutcomes {
   const known = new Set(before.baseline.flatMap((verdict) => Object.keys(verdict.tests ?? {})));
-  const passedBefore = new Set(before.verdicts.flatMap((verdict) => testsInState(verdict as Verdict, 'pass')));
+  const passedBefore = new Set(
+    before.verdicts.flatMap((verdict) => testsInState(verdict as Verdict, 'pass')),
+  );
   const failedBefore = new Set(failuresWithoutChange(before).map(({ test }) => test));
   // A test of the repository may have the same name as one of the reproduction.
   const passed = verdicts.flatMap((verdict) => testsInState(verdict, 'pass'));
@@ -172,8 +217,8 @@ function testOutcomes(before: ReproductionRun, verdicts: readonly Verdict[], fai
 }
 
 /**
- * Runs the reproduction up to `times` times while `again` holds, and returns the verdicts of each run. The checkout is deleted
- * instead of reused, because an agent could read it in the meantime.
+ * Runs the reproduction up to `times` times while `again` holds, and returns the verdicts of each
+ * run. The checkout is deleted instead of reused, because an agent could read it in the meantime.
  */
 export function runInPrivateCheckout(
   { checks, target, baseline, io, probe }: ReproductionSite,
@@ -197,32 +242,55 @@ export function runInPrivateCheckout(
         };
   // A build step of the repository may have to run before the reproduction's own command.
   const specs = own === null ? shared : [...shared.filter(({ kind }) => kind === 'build'), own];
-  const wants = (spec: work.CheckSpec): boolean => (own === null ? spec.kind === 'tests' : spec === own);
+  const wants = (spec: work.CheckSpec): boolean =>
+    own === null ? spec.kind === 'tests' : spec === own;
 
-  return checks.withEditableCheckout(target, { label: OWN_CHECK, isPrivate: true, keepsPictures: true }, io, async (checkout) => {
-    await writeReproductionFiles(checkout.directory, files);
-    // The tests run under the names that their command knows. A committed copy would declare them a second time.
-    for (const { from, path } of renamed) {
-      if (files.some((file) => file.path === from)) await rm(join(checkout.directory, path), { force: true, recursive: true });
-    }
+  return checks.withEditableCheckout(
+    target,
+    { label: OWN_CHECK, isPrivate: true, keepsPictures: true },
+    io,
+    async (checkout) => {
+      await writeReproductionFiles(checkout.directory, files);
+      // The tests run under the names that their command knows. A committed copy would declare them
+      // a second time.
+      for (const { from, path } of renamed) {
+        if (files.some((file) => file.path === from)) {
+          await rm(join(checkout.directory, path), { force: true, recursive: true });
+        }
+      }
 
-    const runs: VerdictWithSpec[][] = [];
-    do runs.push(await checkout.run(specs, wants, runs.length === 0 ? probe : undefined));
-    while (runs.length < times && again(runs.at(-1)!));
-    return runs;
-  });
+      const runs: VerdictWithSpec[][] = [];
+      do runs.push(await checkout.run(specs, wants, runs.length === 0 ? probe : undefined));
+      while (runs.length < times && again(runs.at(-1)!));
+      return runs;
+    },
+  );
 }
 
-function toRun({ baseline, unstable }: ReproductionSite, verdicts: readonly Verdict[]): ReproductionRun {
+function toRun(
+  { baseline, unstable }: ReproductionSite,
+  verdicts: readonly Verdict[],
+): ReproductionRun {
   return { verdicts, baseline, unstable };
 }
 
-export function displayName({ check, test }: { readonly check: string; readonly test: string | null }): string {
+export function displayName({
+  check,
+  test,
+}: {
+  readonly check: string;
+  readonly test: string | null;
+}): string {
   return truncate(test ?? check, NAME_CHARS_MAX, '');
 }
 
-export function outputTail(verdicts: readonly Verdict[], charsMax: number = DETAIL_CHARS_MAX): string {
-  const text = verdicts.flatMap(({ status, tail, cause }) => (status === 'green' ? [] : [tail.trim() || cause])).join('\n');
+export function outputTail(
+  verdicts: readonly Verdict[],
+  charsMax: number = DETAIL_CHARS_MAX,
+): string {
+  const text = verdicts
+    .flatMap(({ status, tail, cause }) => (status === 'green' ? [] : [tail.trim() || cause]))
+    .join('\n');
   return text.slice(-charsMax).replace(/^[\uDC00-\uDFFF]/, '');
 }
 
@@ -234,13 +302,16 @@ async function describeFailure(
 ): Promise<string> {
   const sources = files.map(({ path, content }) => ({ path, text: String(content) }));
   const lines = quoteFailingLines(await readOutput(io, verdicts), sources);
-  const quote = lines === '' ? '' : `\n\nThe failing lines of ${truncate(lines, QUOTE_CHARS_MAX, '...')}`;
+  const quote =
+    lines === '' ? '' : `\n\nThe failing lines of ${truncate(lines, QUOTE_CHARS_MAX, '...')}`;
   return outputTail(verdicts, DETAIL_CHARS_MAX - quote.length) + quote;
 }
 
 async function readOutput(io: ActivityIo, verdicts: readonly Verdict[]): Promise<string> {
   const texts = await Promise.all(
-    verdicts.map(async ({ output, tail }) => (output === null ? tail : String(await io.blobs.get(output)))),
+    verdicts.map(async ({ output, tail }) =>
+      output === null ? tail : String(await io.blobs.get(output)),
+    ),
   );
   return texts.join('\n');
 }

@@ -1,6 +1,6 @@
 /**
- * Collects a reproduction from its author's workspace, and validates it. Git writes the objects to a directory of the attempt
- * instead of the repository, where the fixing agent could read them.
+ * Collects a reproduction from its author's workspace, and validates it. Git writes the objects to
+ * a directory of the attempt instead of the repository, where the fixing agent could read them.
  */
 import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
@@ -12,7 +12,13 @@ import type { Checks } from '../../checks/io/index.ts';
 import { listTreeFiles, withdrawCheckout } from '../../workspace/io/index.ts';
 import { readCommit } from '../../workspace/io/repository/commits.ts';
 import { runtimeGit } from '../../workspace/io/repository/compose.ts';
-import { git, gitOk, type GitOptions, makeGitDirectory, repositoryAt } from '../../workspace/io/repository/git.ts';
+import {
+  git,
+  gitOk,
+  type GitOptions,
+  makeGitDirectory,
+  repositoryAt,
+} from '../../workspace/io/repository/git.ts';
 import { changedFolders, collectTree, diffTrees } from '../../workspace/io/repository/take.ts';
 import { readAttemptFence } from '../../workspace/io/repository/workspace.ts';
 import { isTestFile } from '../core/screening/file-roles.ts';
@@ -41,8 +47,14 @@ export async function takeReproduction(
 
   withdrawCheckout(payload.workspace);
   const privateGit = join(attemptDir, 'reproduction.git');
-  makeGitDirectory(privateGit, await repositoryAt(io, payload.repository), { head: payload.base, bare: true });
-  const options = { ...(await runtimeGit(io, places, payload)), objects: join(privateGit, 'objects') };
+  makeGitDirectory(privateGit, await repositoryAt(io, payload.repository), {
+    head: payload.base,
+    bare: true,
+  });
+  const options = {
+    ...(await runtimeGit(io, places, payload)),
+    objects: join(privateGit, 'objects'),
+  };
   const baseTree = (await readCommit(io, payload.base, options)).tree;
 
   const exists = (path: string): boolean => existsSync(join(payload.workspace, path));
@@ -52,10 +64,16 @@ export async function takeReproduction(
     unignored: REPRODUCTION_MANIFEST,
     takes: (path) => path === REPRODUCTION_MANIFEST,
   });
-  const manifest = parseManifest(await readFile(io, options, withManifest.tree, REPRODUCTION_MANIFEST));
-  const reviewed = payload.reviewed === undefined ? [] : [baseTree, (await readCommit(io, payload.reviewed, options)).tree];
+  const manifest = parseManifest(
+    await readFile(io, options, withManifest.tree, REPRODUCTION_MANIFEST),
+  );
+  const reviewed =
+    payload.reviewed === undefined
+      ? []
+      : [baseTree, (await readCommit(io, payload.reviewed, options)).tree];
   const existing = await Promise.all(reviewed.map((tree) => listTreeFiles(io, options, tree)));
-  const takes = (path: string): boolean => isTestFile(path) && exists(path) && !existing.some((paths) => paths.has(path));
+  const takes = (path: string): boolean =>
+    isTestFile(path) && exists(path) && !existing.some((paths) => paths.has(path));
   const tests = await collectTree(io, places, { ...collect, takes });
   const { files, diff } = await diffTrees(io, options, baseTree, tests.tree);
   const taken = {
@@ -74,7 +92,11 @@ export async function takeReproduction(
   const isUntestable = requirements?.every(({ tests: names }) => names.length === 0) === true;
   if (files.length === 0 && (nothing !== null || isUntestable)) {
     const missing = `there is nothing to reproduce: ${nothing ?? 'no test is possible'}`;
-    return { ...taken, violations: [], noReproduction: { author, missing, ...(requirements && { requirements }) } };
+    return {
+      ...taken,
+      violations: [],
+      noReproduction: { author, missing, ...(requirements && { requirements }) },
+    };
   }
 
   if (files.length === 0) {
@@ -82,7 +104,10 @@ export async function takeReproduction(
     const detail = `${others[0]} is not a test file: put the tests in a test folder, or in a file with "test" in its name`;
     return {
       ...taken,
-      violations: [...tests.violations, ...(others.length === 0 ? [] : [{ rule: 'not-reproduced', detail } as const])],
+      violations: [
+        ...tests.violations,
+        ...(others.length === 0 ? [] : [{ rule: 'not-reproduced', detail } as const]),
+      ],
     };
   }
   if (files.length > FILES_MAX || diff === null || diff.length > BYTES_MAX) {
@@ -90,15 +115,24 @@ export async function takeReproduction(
     return { ...taken, violations: [{ rule: 'too-large', detail }] };
   }
 
-  const stored = await storeReproductionFiles(io.blobs, await readFiles(io, options, tests.tree, files));
+  const stored = await storeReproductionFiles(
+    io.blobs,
+    await readFiles(io, options, tests.tree, files),
+  );
   return {
     ...taken,
-    violations: [...tests.violations, ...(isValid ? [] : [{ rule: 'not-reproduced', detail: manifest } as const])],
+    violations: [
+      ...tests.violations,
+      ...(isValid ? [] : [{ rule: 'not-reproduced', detail: manifest } as const]),
+    ],
     reproduction: { author, ...stored, ...described },
   };
 }
 
-/** Wraps `work.workspace`, so that a reproduction attempt starts from the tests of the attempt before it. */
+/**
+ * Wraps `work.workspace`, so that a reproduction attempt starts from the tests of the attempt
+ * before it.
+ */
 export function withDraft(
   prepare: ActivityFunction<work.WorkspacePayload, work.WorkspaceResult>,
 ): ActivityFunction<work.WorkspacePayload, work.WorkspaceResult> {
@@ -106,24 +140,47 @@ export function withDraft(
     const workspace = await prepare(payload, io);
     if (payload.isCorrection) await detachWorkspace(io, workspace.path, payload.base);
     if (payload.draft === undefined) return workspace;
-    await writeReproductionFiles(workspace.path, await readReproductionFiles(io.blobs, payload.draft));
+    await writeReproductionFiles(
+      workspace.path,
+      await readReproductionFiles(io.blobs, payload.draft),
+    );
     const { command, expect, requirements } = payload.draft;
     if ((command ?? expect ?? requirements) !== undefined) {
-      await writeFile(join(workspace.path, REPRODUCTION_MANIFEST), `${JSON.stringify({ command, expect, requirements })}\n`);
+      await writeFile(
+        join(workspace.path, REPRODUCTION_MANIFEST),
+        `${JSON.stringify({ command, expect, requirements })}\n`,
+      );
     }
     return { ...workspace, applied: true };
   };
 }
 
 /** The variant of `work.vet` for a payload with `reproduction`. */
-export async function vetReproduction(checks: Checks, payload: work.VetPayload, io: ActivityIo): Promise<work.VetResult> {
+export async function vetReproduction(
+  checks: Checks,
+  payload: work.VetPayload,
+  io: ActivityIo,
+): Promise<work.VetResult> {
   const started = performance.now();
   const baseline = await readBaseline(io, payload.baseline, payload.checks);
   const site = { checks, target: payload, baseline, unstable: payload.unstable, io };
-  const validated = await validateReproduction(site, payload.reproduction!, payload.reproduction!.expect);
-  const result = { closed: [], more: 0, testFiles: payload.paths.length, durationMs: Math.round(performance.now() - started) };
+  const validated = await validateReproduction(
+    site,
+    payload.reproduction!,
+    payload.reproduction!.expect,
+  );
+  const result = {
+    closed: [],
+    more: 0,
+    testFiles: payload.paths.length,
+    durationMs: Math.round(performance.now() - started),
+  };
   if (!validated.ok) {
-    return { ...result, violations: [{ rule: 'not-reproduced', detail: validated.why.split('\n')[0]! }], failure: validated.why };
+    return {
+      ...result,
+      violations: [{ rule: 'not-reproduced', detail: validated.why.split('\n')[0]! }],
+      failure: validated.why,
+    };
   }
 
   const { corrects } = payload;
@@ -134,7 +191,10 @@ export async function vetReproduction(checks: Checks, payload: work.VetPayload, 
   const { requirements: _edited, ...corrected } = validated.reproduction;
   const { requirements } = corrects.original;
   const correction = await describeCorrection(io.blobs, corrects, corrected);
-  return { ...passed, reproduction: { ...corrected, ...(requirements && { requirements }), correction } };
+  return {
+    ...passed,
+    reproduction: { ...corrected, ...(requirements && { requirements }), correction },
+  };
 }
 
 /** Reads the regular files among `changed`. A link could point anywhere, so it is left out. */
@@ -144,17 +204,28 @@ async function readFiles(
   tree: string,
   changed: readonly work.FileChange[],
 ): Promise<ReproductionFile[]> {
-  const listing = await gitOk(io, ['ls-tree', '-z', tree, '--', ...changed.map(({ path }) => path)], options);
+  const listing = await gitOk(
+    io,
+    ['ls-tree', '-z', tree, '--', ...changed.map(({ path }) => path)],
+    options,
+  );
   const files: ReproductionFile[] = [];
   for (const row of listing.split('\0')) {
     const mode = row.slice(0, 6);
     const path = row.slice(row.indexOf('\t') + 1);
-    if (mode === '100644' || mode === '100755') files.push({ path, mode, content: (await readFile(io, options, tree, path))! });
+    if (mode === '100644' || mode === '100755') {
+      files.push({ path, mode, content: (await readFile(io, options, tree, path))! });
+    }
   }
   return files;
 }
 
-async function readFile(io: ActivityIo, options: GitOptions, tree: string, path: string): Promise<Buffer | null> {
+async function readFile(
+  io: ActivityIo,
+  options: GitOptions,
+  tree: string,
+  path: string,
+): Promise<Buffer | null> {
   const shown = await git(io, ['cat-file', 'blob', `${tree}:${path}`], options);
   return shown.code === 0 ? shown.bytes : null;
 }

@@ -23,11 +23,17 @@ If no test can show an objection, as for missing documentation, state it on a li
 
 End your answer with one line: "VERDICT: PASS" if you have no objection, or else "VERDICT: HOLD" followed by the reason.`;
 
-type PromptInput = Pick<work.ReviewerPayload, 'checks' | 'checksOmitted' | 'requirements' | 'draft' | 'accounted'> & {
+type PromptInput = Pick<
+  work.ReviewerPayload,
+  'checks' | 'checksOmitted' | 'requirements' | 'draft' | 'accounted'
+> & {
   readonly task: Pick<work.TaskSpec, 'title' | 'text'>;
 };
 
-export function reviewPrompt({ task, requirements = [], draft, accounted = [], ...checks }: PromptInput, patch: Buffer): string {
+export function reviewPrompt(
+  { task, requirements = [], draft, accounted = [], ...checks }: PromptInput,
+  patch: Buffer,
+): string {
   const parts = [
     'Review a change that someone else made. It is applied, uncommitted, in the current directory, and HEAD is the code before it.',
     ...describeChange(task, patch),
@@ -35,16 +41,23 @@ export function reviewPrompt({ task, requirements = [], draft, accounted = [], .
   ];
   if (requirements.length > 0) {
     const list = requirements.map((requirement) => `- ${requirement.text} (${requirement.why})`);
-    parts.push(`No test shows these requirements of the task, so check each of them yourself:\n${list.join('\n')}`);
+    parts.push(
+      `No test shows these requirements of the task, so check each of them yourself:\n${list.join('\n')}`,
+    );
   }
   if (accounted.length > 0) {
-    const list = accounted.map((hunk) => `- ${describeAccounted(hunk)}\n${hunk.lines.map((line) => `    ${line}`).join('\n')}`);
+    const list = accounted.map(
+      (hunk) =>
+        `- ${describeAccounted(hunk)}\n${hunk.lines.map((line) => `    ${line}`).join('\n')}`,
+    );
     parts.push(
       `The change resolves a conflict, and lacks these edits. Check that each replacement does the work of its edit, and that the task needs none that is dropped:\n${list.join('\n')}`,
     );
   }
   if (draft !== undefined) {
-    parts.push(`The review of an earlier version left these tests. Delete those that no longer apply: ${draft.paths.join(', ')}`);
+    parts.push(
+      `The review of an earlier version left these tests. Delete those that no longer apply: ${draft.paths.join(', ')}`,
+    );
   }
   return [...parts, INSTRUCTIONS].join('\n\n');
 }
@@ -52,7 +65,9 @@ export function reviewPrompt({ task, requirements = [], draft, accounted = [], .
 export function describeChange({ title, text }: PromptInput['task'], patch: Buffer): string[] {
   const task = text.includes(title) ? text : `${title}\n${text}`.trim();
   return [
-    task === '' ? 'No task was given, so take the purpose of the change from its diff.' : `The task:\n\n${task}`,
+    task === ''
+      ? 'No task was given, so take the purpose of the change from its diff.'
+      : `The task:\n\n${task}`,
     patch.length <= DIFF_BYTES_MAX
       ? `The change:\n\n${patch.toString('utf8').replaceAll('\0', '')}`
       : 'The change is too long to include here. Read it with `git status` and `git diff`.',

@@ -1,12 +1,25 @@
-/** Runs the tests that a reviewer wrote, with the change and without it, and finds the objections that they show. */
+/**
+ * Runs the tests that a reviewer wrote, with the change and without it, and finds the objections
+ * that they show.
+ */
 import type { work } from '../../contracts/index.ts';
 import { shellWord } from '../../../../core/kernel/index.ts';
 import { truncate } from '../../../../core/kernel/truncate.ts';
 import type { ActivityFunction } from '../../../../runtime/embedded/index.ts';
-import { type Checks, readVerdicts, testsInState, TreeEditor, type Verdict } from '../../checks/io/index.ts';
+import {
+  type Checks,
+  readVerdicts,
+  testsInState,
+  TreeEditor,
+  type Verdict,
+} from '../../checks/io/index.ts';
 import { holdsTestCases } from '../core/rename-test-file.ts';
 import { type Failure, failuresWithoutChange } from '../core/reproduction-rules.ts';
-import { readReproductionFiles, type ReproductionFile, storeReproductionFiles } from '../reproduction/reproduction-files.ts';
+import {
+  readReproductionFiles,
+  type ReproductionFile,
+  storeReproductionFiles,
+} from '../reproduction/reproduction-files.ts';
 import {
   displayName,
   outputTail,
@@ -27,21 +40,32 @@ const FILES_TRIED_ALONE = 10;
 export function tryingReviewerTests(checksOf: (repository: string) => Checks, check: Check): Check {
   return async ({ reviewerTests: request, ...payload }, io) => {
     const result = await check(payload, io);
-    if (request === undefined || result.violations.length > 0 || result.untested !== undefined) return result;
+    if (request === undefined || result.violations.length > 0 || result.untested !== undefined) {
+      return result;
+    }
 
     const checks = checksOf(payload.repository);
     const trees = await TreeEditor.open(io, checks.options.places, payload);
     const baseline = await readBaseline(io, request.baseline, payload.checks);
     const target = { ...payload, tree: await trees.readTreeId(request.change) };
-    const known = new Set((await readVerdicts(io.blobs, result.blob)).flatMap(({ tests }) => Object.keys(tests ?? {})));
-    const trial = new Trial({ checks, target, baseline, unstable: payload.unstable, io }, request, known);
+    const known = new Set(
+      (await readVerdicts(io.blobs, result.blob)).flatMap(({ tests }) => Object.keys(tests ?? {})),
+    );
+    const trial = new Trial(
+      { checks, target, baseline, unstable: payload.unstable, io },
+      request,
+      known,
+    );
     return { ...result, reviewerTrial: await trial.run(await trees.readTreeId(request.base)) };
   };
 }
 
 function formatTestFiles(files: readonly ReproductionFile[]): string {
   return files
-    .map(({ path, content }) => `${path}:\n${content.includes(0) ? '(binary)' : String(content).trimEnd()}`)
+    .map(
+      ({ path, content }) =>
+        `${path}:\n${content.includes(0) ? '(binary)' : String(content).trimEnd()}`,
+    )
     .join('\n\n');
 }
 
@@ -51,7 +75,11 @@ class Trial {
   /** The tests that the checks report without the reviewer's files. */
   readonly #known: ReadonlySet<string>;
 
-  constructor(site: ReproductionSite, request: work.ReviewerTestRequest, known: ReadonlySet<string>) {
+  constructor(
+    site: ReproductionSite,
+    request: work.ReviewerTestRequest,
+    known: ReadonlySet<string>,
+  ) {
     this.#site = site;
     this.#request = request;
     this.#known = known;
@@ -61,7 +89,9 @@ class Trial {
     const files = await readReproductionFiles(this.#site.io.blobs, this.#request.tests);
     const [first = [], last = first] = await this.#runFiles(files, 2);
     const failedFirst = new Set(this.#failures(first).map(displayName));
-    const failures = this.#failures(last).filter((failure) => failedFirst.has(displayName(failure)));
+    const failures = this.#failures(last).filter((failure) =>
+      failedFirst.has(displayName(failure)),
+    );
     if (failures.length === 0) {
       if (failedFirst.size > 0) return unusable('they fail only some of the time');
       if (!this.#passes(last, this.#request.objections)) return unusable('they did not run');
@@ -69,23 +99,37 @@ class Trial {
     }
 
     const [onBase = []] = await this.#runFiles(files, 1, baseTree);
-    const objections = failures.map((failure) => ({ test: this.#name(failure), isRegression: passedIn(onBase, failure) }));
-    const isUnexplained = failures[0]!.test === null && !objections.some(({ isRegression }) => isRegression);
+    const objections = failures.map((failure) => ({
+      test: this.#name(failure),
+      isRegression: passedIn(onBase, failure),
+    }));
+    const isUnexplained =
+      failures[0]!.test === null && !objections.some(({ isRegression }) => isRegression);
     const broken = isUnexplained ? last.find(isBroken) : undefined;
-    if (broken !== undefined) return unusable(`they did not run: ${broken.findings[0] ?? broken.cause}`);
+    if (broken !== undefined) {
+      return unusable(`they did not run: ${broken.findings[0] ?? broken.cause}`);
+    }
 
     const passing = await this.#findPassingFiles(files);
     const source = formatTestFiles(files.filter((file) => !passing.includes(file)));
     return {
       objections: objections.slice(0, OBJECTIONS_NAMED),
       failed: failures.length,
-      source: truncate(source, SOURCE_CHARS_MAX, `\n[cut: the tests have ${source.length} characters]`),
+      source: truncate(
+        source,
+        SOURCE_CHARS_MAX,
+        `\n[cut: the tests have ${source.length} characters]`,
+      ),
       output: outputTail(last),
-      ...(passing.length > 0 && (await this.#store(files.filter((file) => passing.includes(file) || !hasCases(file))))),
+      ...(passing.length > 0 &&
+        (await this.#store(files.filter((file) => passing.includes(file) || !hasCases(file))))),
     };
   }
 
-  /** Runners do not all say which file a test is in, so each file runs alone, with the helpers and fixtures. */
+  /**
+   * Runners do not all say which file a test is in, so each file runs alone, with the helpers and
+   * fixtures.
+   */
   async #findPassingFiles(files: readonly ReproductionFile[]): Promise<ReproductionFile[]> {
     const cases = files.filter(hasCases);
     const passing: ReproductionFile[] = [];
@@ -101,12 +145,24 @@ class Trial {
   }
 
   /** Repeats a failing run, up to `times` runs in all. */
-  #runFiles(files: readonly ReproductionFile[], times: number, tree: string = this.#site.target.tree): Promise<Verdict[][]> {
+  #runFiles(
+    files: readonly ReproductionFile[],
+    times: number,
+    tree: string = this.#site.target.tree,
+  ): Promise<Verdict[][]> {
     const { tests } = this.#request;
-    const paths = (files.some(hasCases) ? files.filter(hasCases) : files).map(({ path }) => shellWord(path));
+    const paths = (files.some(hasCases) ? files.filter(hasCases) : files).map(({ path }) =>
+      shellWord(path),
+    );
     const command = tests.command?.replaceAll('{files}', () => paths.join(' ')) ?? null;
     const site = { ...this.#site, target: { ...this.#site.target, tree } };
-    return runInPrivateCheckout(site, { ...tests, command }, files, times, (verdicts) => this.#failures(verdicts).length > 0);
+    return runInPrivateCheckout(
+      site,
+      { ...tests, command },
+      files,
+      times,
+      (verdicts) => this.#failures(verdicts).length > 0,
+    );
   }
 
   /** If the runner names no test, the files stand for it. */
@@ -118,20 +174,36 @@ class Trial {
     return failuresWithoutChange({ ...this.#site, verdicts });
   }
 
-  /** Whether the tests are seen to pass. A test of an `earlier` objection that is now skipped has not passed. */
+  /**
+   * Whether the tests are seen to pass. A test of an `earlier` objection that is now skipped has
+   * not passed.
+   */
   #passes(verdicts: readonly Verdict[], earlier: readonly work.Objection[]): boolean {
     if (this.#failures(verdicts).length > 0) return false;
-    const named = verdicts.flatMap((verdict) => testsInState(verdict, 'pass').map((test) => ({ check: verdict.check, test })));
+    const named = verdicts.flatMap((verdict) =>
+      testsInState(verdict, 'pass').map((test) => ({ check: verdict.check, test })),
+    );
     const green = verdicts.filter(({ status }) => status === 'green');
-    const passed = new Set([...named, ...green.map(({ check }) => ({ check, test: null }))].map((test) => this.#name(test)));
+    const passed = new Set(
+      [...named, ...green.map(({ check }) => ({ check, test: null }))].map((test) =>
+        this.#name(test),
+      ),
+    );
     if (earlier.length > 0) return earlier.every(({ test }) => passed.has(test));
 
-    if (this.#request.tests.command === null) return named.some(({ test }) => !this.#known.has(test));
+    if (this.#request.tests.command === null) {
+      return named.some(({ test }) => !this.#known.has(test));
+    }
     return named.length > 0 || green.some(({ tests }) => tests === null);
   }
 
   async #store(files: readonly ReproductionFile[]): Promise<Pick<work.ReviewerTrial, 'passing'>> {
-    return { passing: { ...this.#request.tests, ...(await storeReproductionFiles(this.#site.io.blobs, files)) } };
+    return {
+      passing: {
+        ...this.#request.tests,
+        ...(await storeReproductionFiles(this.#site.io.blobs, files)),
+      },
+    };
   }
 }
 

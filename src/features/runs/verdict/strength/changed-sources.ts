@@ -29,7 +29,10 @@ export interface ChangedSources {
   readonly isPartial: boolean;
 }
 
-/** No further file is read once a change exceeds one of these, which is far more than any time budget can try. */
+/**
+ * No further file is read once a change exceeds one of these, which is far more than any time
+ * budget can try.
+ */
 const READ_MAX = { files: 500, chars: 8 * 1024 * 1024, editedLines: 20_000, hunks: 2000 };
 const HEAD_CHARS = 8192;
 /** Type declarations, and hidden files such as `.gitignore`, which configure tools. */
@@ -37,10 +40,14 @@ const NOT_RUN = /\.(?:d\.[cm]?ts|pyi)$|(?:^|\/)\.[^/]*$/;
 /** Any other `.txt` file may be a prompt, a template or data. */
 const TEXT_DOCUMENT =
   /(?:^|\/)(?:docs?|documentation|licen[sc]es|news|changelog\.d)\/|(?:^|\/)(?:readme|licen[sc]e|change(?:log|s)|history|news|notes|notice|authors|contribut(?:ing|ors)|copying|install|todo)(?:[-_.][^/]*)?\.txt$/i;
-const COVERAGE_REPORT = /(?:^|\/)coverage\/(?:lcov-report\/|tmp\/|.*\.(?:html|info|xml|out)$|coverage[^/]*\.json$)/;
+const COVERAGE_REPORT =
+  /(?:^|\/)coverage\/(?:lcov-report\/|tmp\/|.*\.(?:html|info|xml|out)$|coverage[^/]*\.json$)/;
 const OTHER_ROLES = [isTestFile, isMedia, isLockFile, isManifest, isCiFile, isRepositoryConfig];
 
-/** Reads the change from `parent` to the payload's tree. The scripts of the checks in `specs` are no product files. */
+/**
+ * Reads the change from `parent` to the payload's tree. The scripts of the checks in `specs` are no
+ * product files.
+ */
 export async function readChangedSources(
   trees: TreeEditor,
   payload: work.CheckPayload,
@@ -49,16 +56,24 @@ export async function readChangedSources(
   io: GitIo,
 ): Promise<ChangedSources> {
   const changed = await trees.changes(await trees.readTreeId(parent), payload.tree);
-  const tests = changed.flatMap(({ path, after }) => (after !== null && isTestFile(path) ? [path] : []));
+  const tests = changed.flatMap(({ path, after }) =>
+    after !== null && isTestFile(path) ? [path] : [],
+  );
   const candidates = changed.filter(({ path }) => isProduct(path));
   const mayHaveScripts = candidates.length > 0 && payload.single?.altersChecks !== false;
-  const use = mayHaveScripts ? await readCheckUse(await readTree(io, payload.repository, payload.tree), specs) : null;
+  const use = mayHaveScripts
+    ? await readCheckUse(await readTree(io, payload.repository, payload.tree), specs)
+    : null;
   // A renamed file is compared with its original, whose removal is then no hunk.
   const renamed = new Set(candidates.map(({ renamedFrom }) => renamedFrom?.sha));
   const products = candidates
     .filter(({ path }) => use === null || !definesCheck(path, use))
     .filter(({ before, after }) => after !== null || !renamed.has(before!.sha));
-  await trees.load(products.slice(0, READ_MAX.files).flatMap(({ before, after, renamedFrom }) => [renamedFrom ?? before, after]));
+  await trees.load(
+    products
+      .slice(0, READ_MAX.files)
+      .flatMap(({ before, after, renamedFrom }) => [renamedFrom ?? before, after]),
+  );
 
   const files: ChangedSource[] = [];
   const notReverted: string[] = [];
@@ -92,7 +107,10 @@ export async function readChangedSources(
     const source = findHunks(file, edits);
     if (source.hunks.length > 0) files.push(source);
     read.chars += (file.before?.length ?? 0) + (file.after?.length ?? 0);
-    read.editedLines += edits.reduce((sum, edit) => sum + edit.oldEnd - edit.oldStart + edit.end - edit.start, 0);
+    read.editedLines += edits.reduce(
+      (sum, edit) => sum + edit.oldEnd - edit.oldStart + edit.end - edit.start,
+      0,
+    );
     read.hunks += source.hunks.length;
   }
   return { files, tests, notReverted, isPartial: false };
@@ -100,12 +118,22 @@ export async function readChangedSources(
 
 function isProduct(path: string): boolean {
   const isProse = /\.txt$/i.test(path) ? TEXT_DOCUMENT.test(path) : isDocument(path);
-  return !isProse && !NOT_RUN.test(path) && !OTHER_ROLES.some((hasRole) => hasRole(path)) && isMaintained(path, '');
+  return (
+    !isProse &&
+    !NOT_RUN.test(path) &&
+    !OTHER_ROLES.some((hasRole) => hasRole(path)) &&
+    isMaintained(path, '')
+  );
 }
 
-/** Like `isHandWritten`, except that a directory named `coverage` may hold source as well as reports. */
+/**
+ * Like `isHandWritten`, except that a directory named `coverage` may hold source as well as
+ * reports.
+ */
 function isMaintained(path: string, head: string): boolean {
-  return !COVERAGE_REPORT.test(path) && isHandWritten(path.replaceAll(/(?<=^|\/)coverage\//g, ''), head);
+  return (
+    !COVERAGE_REPORT.test(path) && isHandWritten(path.replaceAll(/(?<=^|\/)coverage\//g, ''), head)
+  );
 }
 
 /** Says what a file with this git mode is, if it has no lines to revert. */

@@ -1,4 +1,7 @@
-/** Runs the tests in one checkout with one fault at a time, and stops at the first test command that notices. */
+/**
+ * Runs the tests in one checkout with one fault at a time, and stops at the first test command that
+ * notices.
+ */
 import { awakeNow } from '../../../../runtime/embedded/awake-clock.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/index.ts';
 import {
@@ -41,7 +44,9 @@ interface Stage {
 
 const HANG_FACTOR = 5;
 const HANG_MS_EXTRA = 5000;
-/** No further fault is tried after the time of this many runs of the checks, within these bounds. */
+/**
+ * No further fault is tried after the time of this many runs of the checks, within these bounds.
+ */
 const TIME_LIMIT = { runs: 30, msMin: 120_000, msMax: 1_800_000 };
 export const OUT_OF_TIME = 'the time budget ran out';
 const NO_CHECK = 'it is outside the directories of the test checks';
@@ -64,16 +69,22 @@ export class FaultRunner {
   constructor(checkout: EditableCheckout, suite: Suite, io: ActivityIo, isFresh: boolean) {
     this.#checkout = checkout;
     this.#suite = suite;
-    const runMs = [...suite.builds, ...suite.tests].reduce((sum, { durationMs }) => sum + durationMs, 0);
-    this.#deadline = awakeNow() + Math.min(TIME_LIMIT.msMax, Math.max(TIME_LIMIT.msMin, TIME_LIMIT.runs * runMs));
+    const runMs = [...suite.builds, ...suite.tests].reduce(
+      (sum, { durationMs }) => sum + durationMs,
+      0,
+    );
+    this.#deadline =
+      awakeNow() + Math.min(TIME_LIMIT.msMax, Math.max(TIME_LIMIT.msMin, TIME_LIMIT.runs * runMs));
     this.#io = io;
     this.#editor = new FileEditor(checkout.directory);
     this.#isFresh = isFresh;
   }
 
   /**
-   * Tries one fault against the checks whose directory holds an edited file. The test files `likely` run first where the runner
-   * allows it, but the fault survives only if all tests of those checks pass. A failure that reports one of `imports` as missing comes from an incomplete edit, and so counts as unbuildable.
+   * Tries one fault against the checks whose directory holds an edited file. The test files
+   * `likely` run first where the runner allows it, but the fault survives only if all tests of
+   * those checks pass. A failure that reports one of `imports` as missing comes from an incomplete
+   * edit, and so counts as unbuildable.
    */
   async try(
     edits: readonly FileEdit[],
@@ -114,8 +125,9 @@ export class FaultRunner {
   }
 
   /**
-   * A run that leaves files behind can make every later run fail, whatever the fault. So a command whose last run failed runs
-   * once more without a fault. Returns the outcomes that do not hold, each with its replacement.
+   * A run that leaves files behind can make every later run fail, whatever the fault. So a command
+   * whose last run failed runs once more without a fault. Returns the outcomes that do not hold,
+   * each with its replacement.
    */
   async findVoidOutcomes(): Promise<Map<FaultOutcome, FaultOutcome>> {
     const replaced = new Map<FaultOutcome, FaultOutcome>();
@@ -126,23 +138,36 @@ export class FaultRunner {
     return replaced;
   }
 
-  async #tryStage(stage: Stage, edits: readonly FileEdit[], imports: ReadonlySet<string>): Promise<FaultOutcome> {
+  async #tryStage(
+    stage: Stage,
+    edits: readonly FileEdit[],
+    imports: ReadonlySet<string>,
+  ): Promise<FaultOutcome> {
     const wasFresh = this.#isFresh;
     const limitMs = hangLimit(stage);
     const verdict = await this.#editor.withEdits(edits, () => this.#run(stage, edits));
     if (verdict === null) return untried(`${edits[0]!.file.path} cannot be edited in the checkout`);
     if ('result' in verdict) return verdict;
     if (verdict.status === 'timed-out') {
-      // It hung only if the machine is still fast enough to finish well within the limit without the fault.
+      // It hung only if the machine is still fast enough to finish well within the limit without
+      // the fault.
       const isNormal = (await this.#runUnmodified(stage)) && stage.durationMs * 2 < limitMs;
       return isNormal ? { result: 'caught' } : untried('the duration of the tests varies too much');
     }
 
-    const { result, output } = await judgeRun(this.#io, stage.normal!, verdict, this.#suite.unstable);
+    const { result, output } = await judgeRun(
+      this.#io,
+      stage.normal!,
+      verdict,
+      this.#suite.unstable,
+    );
     if (result === null) {
-      return untried(`${stage.check.check} gave no result${verdict.status === 'unavailable' ? `: ${verdict.cause}` : ''}`);
+      return untried(
+        `${stage.check.check} gave no result${verdict.status === 'unavailable' ? `: ${verdict.cause}` : ''}`,
+      );
     }
-    const lacksImport = result === 'caught' && missingNames(output).some((name) => imports.has(name));
+    const lacksImport =
+      result === 'caught' && missingNames(output).some((name) => imports.has(name));
     const outcome: FaultOutcome = { result: lacksImport ? 'unbuildable' : result };
     if (result === 'survived') stage.unconfirmed = [];
     else if (!wasFresh) stage.unconfirmed.push(outcome);
@@ -156,7 +181,8 @@ export class FaultRunner {
       'result' in verdict ||
       (stage.normal === null
         ? verdict.status !== 'green'
-        : (await judgeRun(this.#io, stage.normal, verdict, this.#suite.unstable)).result !== 'survived');
+        : (await judgeRun(this.#io, stage.normal, verdict, this.#suite.unstable)).result !==
+          'survived');
     if ('result' in verdict || stage.isBroken) return false;
 
     stage.unconfirmed = [];
@@ -168,7 +194,10 @@ export class FaultRunner {
     return true;
   }
 
-  /** Builds if necessary, and runs the stage. Returns an outcome instead of a verdict if the build fails. */
+  /**
+   * Builds if necessary, and runs the stage. Returns an outcome instead of a verdict if the build
+   * fails.
+   */
   async #run(stage: Stage, edits: readonly FileEdit[]): Promise<Verdict | FaultOutcome> {
     this.#isFresh = false;
     if (this.#builtFor !== edits) {
@@ -177,14 +206,22 @@ export class FaultRunner {
         const verdict = (await this.#checkout.run([build.spec]))[0]!;
         if (verdict.status === 'timed-out') return untried(`${build.check} timed out`);
         if (verdict.status === 'green' || build.status !== 'green') continue;
-        // A linter's complaint does not keep the tests from running, but a compiler may have left stale output.
-        if (build.spec.kind === 'build' || hasCompileError(verdict.tail)) return { result: 'unbuildable' };
+        // A linter's complaint does not keep the tests from running, but a compiler may have left
+        // stale output.
+        if (build.spec.kind === 'build' || hasCompileError(verdict.tail)) {
+          return { result: 'unbuildable' };
+        }
       }
       this.#builtFor = edits;
     }
 
     const mayStopEarly = this.#mayStopEarly(stage.check);
-    const spec = { ...stage.check.spec, command: stage.command, timeout: hangLimit(stage), mayStopEarly };
+    const spec = {
+      ...stage.check.spec,
+      command: stage.command,
+      timeout: hangLimit(stage),
+      mayStopEarly,
+    };
     return (await this.#checkout.run([spec]))[0]!;
   }
 
@@ -194,13 +231,19 @@ export class FaultRunner {
   }
 
   #stagesFor(paths: readonly string[], likely: readonly string[]): Stage[] {
-    const tests = this.#suite.tests.filter(({ spec }) => paths.some((path) => isWithin(path, spec.directory)));
+    const tests = this.#suite.tests.filter(({ spec }) =>
+      paths.some((path) => isWithin(path, spec.directory)),
+    );
     const pairs = tests.map((check) => {
       const mayStop = this.#mayStopEarly(check);
       const narrowed = narrowToFiles(check.spec, likely, mayStop);
       return {
         narrowed: narrowed === null ? [] : [this.#stage(check, narrowed, false)],
-        whole: this.#stage(check, mayStop ? stopAtFirstFailure(check.spec.command) : check.spec.command, true),
+        whole: this.#stage(
+          check,
+          mayStop ? stopAtFirstFailure(check.spec.command) : check.spec.command,
+          true,
+        ),
       };
     });
 
@@ -208,7 +251,9 @@ export class FaultRunner {
     if (tests.slice(0, -1).some(({ spec }) => mayBuild(spec.command))) {
       return pairs.flatMap((pair) => [...pair.narrowed, pair.whole]);
     }
-    const first = pairs.flatMap(({ narrowed, whole }, at) => (narrowed.length === 0 && at === 0 ? [whole] : narrowed));
+    const first = pairs.flatMap(({ narrowed, whole }, at) =>
+      narrowed.length === 0 && at === 0 ? [whole] : narrowed,
+    );
     return [...new Set([...first, ...pairs.map(({ whole }) => whole)])];
   }
 
@@ -241,12 +286,18 @@ async function judgeRun(
     output === null ? tail : io.blobs.get(output).then(String, () => tail);
   const output = await read(now);
   const known = new Set((await read(normal)).split('\n'));
-  // A failing test's name or description may mention such an error, so its line must not be one that is printed anyway.
-  const added = output.split('\n').filter((line) => !known.has(line) && !/\.\.\. (?:FAIL|ERROR)$/.test(line));
+  // A failing test's name or description may mention such an error, so its line must not be one
+  // that is printed anyway.
+  const added = output
+    .split('\n')
+    .filter((line) => !known.has(line) && !/\.\.\. (?:FAIL|ERROR)$/.test(line));
   return { result: trialResult(normal, now, hasCompileError(added.join('\n')), unstable), output };
 }
 
-/** Based on at least the check's duration, because a run without a fault may be answered from a cache, as `go test` does. */
+/**
+ * Based on at least the check's duration, because a run without a fault may be answered from a
+ * cache, as `go test` does.
+ */
 function hangLimit({ check, durationMs }: Stage): number {
   return Math.ceil(HANG_FACTOR * Math.max(check.durationMs, durationMs) + HANG_MS_EXTRA);
 }

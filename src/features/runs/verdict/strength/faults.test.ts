@@ -2,7 +2,13 @@ import * as fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import { narrowToFiles, stopAtFirstFailure } from '../../checks/io/index.ts';
 import { readChangedSources } from './changed-sources.ts';
-import { findHunks, hunkRange, revertCode, revertEdits, splitLines } from '../core/strength/hunks.ts';
+import {
+  findHunks,
+  hunkRange,
+  revertCode,
+  revertEdits,
+  splitLines,
+} from '../core/strength/hunks.ts';
 import { applyMutant, chooseMutants, MUTANTS_MAX } from '../core/strength/mutants.ts';
 import { summarizeTrials } from '../core/strength/strength-summary.ts';
 import { trialResult } from '../core/strength/trial-outcome.ts';
@@ -14,7 +20,8 @@ import { listFaults, tryFaults } from './try-faults.ts';
 function source(path, before, after) {
   return findHunks({ path, before, after }, findEdits({ path, before, after }));
 }
-const mutated = (path, text) => chooseMutants([source(path, null, text)]).map((mutant) => applyMutant(text, mutant));
+const mutated = (path, text) =>
+  chooseMutants([source(path, null, text)]).map((mutant) => applyMutant(text, mutant));
 
 const LINES = [
   '',
@@ -28,7 +35,10 @@ const LINES = [
   '  y = 2\r',
   'if a == 1:',
 ];
-const texts = fc.tuple(fc.array(fc.constantFrom(...LINES), { maxLength: 14 }), fc.constantFrom('', '\n'));
+const texts = fc.tuple(
+  fc.array(fc.constantFrom(...LINES), { maxLength: 14 }),
+  fc.constantFrom('', '\n'),
+);
 const versions = fc.option(texts.map(([lines, end]) => lines.join('\n') + end));
 const paths = fc.constantFrom('a.ts', 'a.py', 'a.go', 'a.rs', 'a.rb', 'a.yaml');
 
@@ -44,8 +54,16 @@ describe('reverting the hunks of a change to measure its tests', () => {
   it.each([
     ['a.js', 'f(1); // one\n', '\n/* a call */\nf(1); // 1\n'],
     ['a.js', "f('a', [1, 2]);\n", 'f(\n  "a",\n  [1, 2],\n)\n'],
-    ['a.js', "import { a } from './a.js';\nf();\n", "import {\n  a,\n  b,\n} from './a.js';\nf();\n"],
-    ['a.ts', 'function f(a, b = 1) {\n}\n', 'interface A {\n  x: 1;\n}\nfunction f(a: Map<A, A>, b: number = 1): void {\n}\n'],
+    [
+      'a.js',
+      "import { a } from './a.js';\nf();\n",
+      "import {\n  a,\n  b,\n} from './a.js';\nf();\n",
+    ],
+    [
+      'a.ts',
+      'function f(a, b = 1) {\n}\n',
+      'interface A {\n  x: 1;\n}\nfunction f(a: Map<A, A>, b: number = 1): void {\n}\n',
+    ],
     ['a.ts', 'type A = 1;\nconst a = 1;\n', 'type A =\n  | 1\n  | 2;\nconst a: A = 1;\n'],
     [
       'a.py',
@@ -54,10 +72,18 @@ describe('reverting the hunks of a change to measure its tests', () => {
     ],
     ['a.py', 'x = f(1, 2)\n', 'x = f(\n    1,\n    2,\n)\n'],
     ['a.go', 'import "fmt"\n', 'import (\n\t"fmt"\n\t"os"\n)\n'],
-    ['a.rs', 'fn f() {}\n', 'fn f() {}\n#[cfg(test)]\nmod tests {\n    #[test]\n    fn t() {}\n}\n'],
+    [
+      'a.rs',
+      'fn f() {}\n',
+      'fn f() {}\n#[cfg(test)]\nmod tests {\n    #[test]\n    fn t() {}\n}\n',
+    ],
     ['a.yaml', 'a: 1\n', '# The limit\na: 1\n'],
     ['__init__.py', null, ''],
-    ['a.py', 'x = f(1)\ny = (1,)\nz = [1]\n', 'x = f(\n    1,\n)\ny = (\n    1,\n)\nz = [\n    1,\n]\n'],
+    [
+      'a.py',
+      'x = f(1)\ny = (1,)\nz = [1]\n',
+      'x = f(\n    1,\n)\ny = (\n    1,\n)\nz = [\n    1,\n]\n',
+    ],
     ['a.js', 'if (a) f();\nif (b) return;\ng();\n', 'if (a) f()\nif (b) return\ng()\n'],
     ['a.js', 'x = a.in / 2; // a / b\n', 'x = a.in / 2; // c / d\n'],
   ])('ignores an edit without effect in %s: %j', (path, before, after) => {
@@ -98,7 +124,11 @@ describe('reverting the hunks of a change to measure its tests', () => {
   });
 
   it('keeps the inline tests of a reverted hunk', () => {
-    const file = source('a.rs', 'fn f() -> u8 { 1 }\n', 'fn f() -> u8 { 2 }\n#[test]\nfn t() { assert_eq!(f(), 2) }\n');
+    const file = source(
+      'a.rs',
+      'fn f() -> u8 { 1 }\n',
+      'fn f() -> u8 { 2 }\n#[test]\nfn t() { assert_eq!(f(), 2) }\n',
+    );
     expect(revertCode(file, file.hunks)).toMatch(/\{ 1 \}[^]*fn t\(\)/);
   });
 });
@@ -112,8 +142,12 @@ describe('mutants', () => {
       expect(mutants.length).toBeLessThanOrEqual(MUTANTS_MAX);
       for (const mutant of mutants) {
         const [lines, now] = [splitLines(after), splitLines(applyMutant(after, mutant))];
-        expect(now.flatMap((line, at) => (line === lines[at] ? [] : [at + 1]))).toEqual([mutant.line]);
-        expect(file.hunks.some(({ start, end }) => start < mutant.line && mutant.line <= end)).toBe(true);
+        expect(now.flatMap((line, at) => (line === lines[at] ? [] : [at + 1]))).toEqual([
+          mutant.line,
+        ]);
+        expect(file.hunks.some(({ start, end }) => start < mutant.line && mutant.line <= end)).toBe(
+          true,
+        );
         seen += 1;
       }
     });
@@ -122,13 +156,21 @@ describe('mutants', () => {
   });
 
   it.each([
-    ['a.py', 'x = a is not None and not b', ['x = a is not None or not b', 'x = a is None and not b', 'x = a is not None and b']],
+    [
+      'a.py',
+      'x = a is not None and not b',
+      ['x = a is not None or not b', 'x = a is None and not b', 'x = a is not None and b'],
+    ],
     ['a.py', 'if a in b:', ['if a in b or True:', 'if a in b and False:', 'if a not in b:']],
     ['a.py', 'for a in b[1:]:', ['for a in b[2:]:']],
     ['a.go', 'if (a) < b {', ['if (a) < b || true {', 'if (a) < b && false {', 'if (a) <= b {']],
     ['a.go', 'if v, ok := m[k]; !ok {', ['if v, ok := m[k]; ok {']],
     ['a.js', 'if (a || b) f();', ['if (a && b) f();', 'if (a || b || true) f();']],
-    ['A.java', 'List<A> x = f(a - b, true);', ['List<A> x = f(a + b, true);', 'List<A> x = f(a - b, false);']],
+    [
+      'A.java',
+      'List<A> x = f(a - b, true);',
+      ['List<A> x = f(a + b, true);', 'List<A> x = f(a - b, false);'],
+    ],
     ['a.js', 'f("a < b" + c); // a == b\nconsole.log(a + 1);\nthrow new Error(\n  a - 1,\n);', []],
     ['a.py', 'logger.info("%s", a + 1)\nraise Bad(\n    a - 1\n)', []],
     ['a.json', '{ "a": true }', []],
@@ -137,7 +179,11 @@ describe('mutants', () => {
   });
 
   it('gives each hunk a mutant before any gets a second', () => {
-    const file = source('a.js', 'keep();\n', `${'x = a + b < c && d;\n'.repeat(20)}keep();\ny = 1;\n`);
+    const file = source(
+      'a.js',
+      'keep();\n',
+      `${'x = a + b < c && d;\n'.repeat(20)}keep();\ny = 1;\n`,
+    );
     const lines = chooseMutants([file]).map(({ line }) => line);
     expect(new Set(lines).size).toBe(MUTANTS_MAX);
     expect(lines).toContain(22);
@@ -147,7 +193,8 @@ describe('mutants', () => {
 it('does not count a mutant as caught if the check fails before any test runs', () => {
   const silent = { check: 'make test', status: 'green', tests: null, counts: null, findings: [] };
   const failed = { ...silent, status: 'red' };
-  const result = (normal, now) => trialResult({ ...silent, ...normal }, { ...failed, ...now }, false, new Set());
+  const result = (normal, now) =>
+    trialResult({ ...silent, ...normal }, { ...failed, ...now }, false, new Set());
   const counts = { passed: 1, failed: 0, skipped: 0 };
   expect(result({ tests: { a: 'pass' } }, {})).toBe('unbuildable');
   expect(result({ counts }, {})).toBe('unbuildable');
@@ -158,7 +205,12 @@ it('does not count a mutant as caught if the check fails before any test runs', 
 it('prepares no reverted hunk once the time budget for mutation testing has run out', async () => {
   const file = source('a.txt', 'a\nb\nc\n', 'x\nb\ny\n');
   const faults = listFaults([file]);
-  const check = { check: 't', status: 'green', durationMs: 1000, spec: { command: 'make test', directory: '' } };
+  const check = {
+    check: 't',
+    status: 'green',
+    durationMs: 1000,
+    spec: { command: 'make test', directory: '' },
+  };
   const suite = { builds: [], tests: [check], unstable: new Set() };
   const runner = new FaultRunner({ directory: '' }, suite, {}, true);
   // In small steps, because a jump counts as a sleep.
@@ -174,7 +226,11 @@ it('prepares no reverted hunk once the time budget for mutation testing has run 
 
 describe('selecting the changed files for mutation testing', () => {
   const version = (text, mode = '100644') => ({ mode, sha: text });
-  const added = (path, text = 'a();\n', mode?) => ({ path, before: null, after: version(text, mode) });
+  const added = (path, text = 'a();\n', mode?) => ({
+    path,
+    before: null,
+    after: version(text, mode),
+  });
   function read(changes) {
     const text = (one) => (one?.mode.startsWith('100') && one.sha !== 'huge' ? one.sha : null);
     const trees = { readTreeId: () => '', changes: () => changes, load: () => {}, text };
@@ -183,7 +239,14 @@ describe('selecting the changed files for mutation testing', () => {
 
   it('includes source and text files, but not documentation, manifests or coverage reports', async () => {
     const measured = ['prompts/system.txt', 'src/coverage/lines.js'];
-    const others = ['LICENSE.txt', 'docs/a.txt', 'requirements.txt', 'coverage/lcov-report/sorter.js', 'a.png', 'setup.py'];
+    const others = [
+      'LICENSE.txt',
+      'docs/a.txt',
+      'requirements.txt',
+      'coverage/lcov-report/sorter.js',
+      'a.png',
+      'setup.py',
+    ];
     const { files, notReverted } = await read([...measured, ...others].map((path) => added(path)));
     expect(files.map(({ path }) => path)).toEqual(measured);
     expect(notReverted).toEqual([]);
@@ -211,14 +274,19 @@ describe('selecting the changed files for mutation testing', () => {
   });
 
   it('reads only part of a huge change, and says so', async () => {
-    const { files, isPartial } = await read(Array.from({ length: 600 }, (_, at) => added(`a${at}.js`)));
+    const { files, isPartial } = await read(
+      Array.from({ length: 600 }, (_, at) => added(`a${at}.js`)),
+    );
     expect(files.length).toBe(500);
     expect(isPartial).toBe(true);
   });
 });
 
 it('bounds the list of surviving mutants, and keeps their count exact', () => {
-  const fault = { place: { path: 'é/'.repeat(200), from: 1, to: 1 }, outcome: { result: 'survived' } };
+  const fault = {
+    place: { path: 'é/'.repeat(200), from: 1, to: 1 },
+    outcome: { result: 'survived' },
+  };
   const trials = summarizeTrials(Array.from({ length: 500 }, () => fault));
   expect(trials.survived).toBe(500);
   expect(Buffer.byteLength(JSON.stringify(trials))).toBeLessThan(3000);
@@ -226,7 +294,10 @@ it('bounds the list of surviving mutants, and keeps their count exact', () => {
 
 it.each([
   ['pytest', 'pytest -x tests/test_a.py other/test_b.py'],
-  ['A=1 python -m pytest -rA -k "a or b" tests', "A=1 python -m pytest -rA -k 'a or b' -x tests/test_a.py"],
+  [
+    'A=1 python -m pytest -rA -k "a or b" tests',
+    "A=1 python -m pytest -rA -k 'a or b' -x tests/test_a.py",
+  ],
   ['pytest tests/test_a.py', null],
   ['pytest --unknown tests', null],
   ['pytest tests && echo done', null],
@@ -234,10 +305,19 @@ it.each([
   ['go test ./cmd/...', null],
   ['node --test', 'node --test a.test.js'],
 ])('narrows the test command `%s` to selected tests where possible', (command, narrowed) => {
-  const files = ['tests/test_a.py', 'tests/conftest.py', 'other/test_b.py', 'pkg/a_test.go', 'a.test.js'];
+  const files = [
+    'tests/test_a.py',
+    'tests/conftest.py',
+    'other/test_b.py',
+    'pkg/a_test.go',
+    'a.test.js',
+  ];
   expect(narrowToFiles({ command, directory: '' }, files, true)).toBe(narrowed);
 });
 
 it('adds a fail-fast option only to the commands of known test runners', () => {
-  expect(['pytest -v a', 'make test'].map(stopAtFirstFailure)).toEqual(['pytest -x -v a', 'make test']);
+  expect(['pytest -v a', 'make test'].map(stopAtFirstFailure)).toEqual([
+    'pytest -x -v a',
+    'make test',
+  ]);
 });

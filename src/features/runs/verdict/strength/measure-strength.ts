@@ -1,6 +1,6 @@
 /**
- * Measures how much of a change the tests pin down. The lines that ran are known from the checks' own run. Reverted hunks and
- * mutants need further runs, and are tried only at depth `full`.
+ * Measures how much of a change the tests pin down. The lines that ran are known from the checks'
+ * own run. Reverted hunks and mutants need further runs, and are tried only at depth `full`.
  */
 import type { work } from '../../contracts/index.ts';
 import { truncate } from '../../../../core/kernel/truncate.ts';
@@ -15,17 +15,28 @@ import {
 } from '../../checks/io/index.ts';
 import type { ChangedCode } from '../changed-code.ts';
 import { hasMutationOperators } from '../core/strength/mutants.ts';
-import { notMeasured, type FaultOutcome, summarizeLines, summarizeTrials } from '../core/strength/strength-summary.ts';
+import {
+  notMeasured,
+  type FaultOutcome,
+  summarizeLines,
+  summarizeTrials,
+} from '../core/strength/strength-summary.ts';
 import { canNotice } from '../core/strength/trial-outcome.ts';
 import { combineCoverage, type Coverage } from '../coverage/line-coverage.ts';
-import { type ReproductionFile, writeReproductionFiles } from '../reproduction/reproduction-files.ts';
+import {
+  type ReproductionFile,
+  writeReproductionFiles,
+} from '../reproduction/reproduction-files.ts';
 import type { TrialRuns } from '../trial-runs.ts';
 import { FaultRunner, OUT_OF_TIME, type Suite } from './fault-runner.ts';
 import { limitingEachProgram } from './program-limits.ts';
 import { type Faults, listFaults, markUnreached, tryFaults } from './try-faults.ts';
 import { NEEDS_FULL, NO_TESTS, SWITCHED_OFF } from '../core/evidence-text.ts';
 
-/** A reproduction that passes with the change: its files, and the checks that run it, with their verdicts. */
+/**
+ * A reproduction that passes with the change: its files, and the checks that run it, with their
+ * verdicts.
+ */
 export interface PassingReproduction {
   readonly files: readonly ReproductionFile[];
   readonly verdicts: readonly VerdictWithSpec[];
@@ -36,7 +47,10 @@ const CHECKS_NAMED = 10;
 const NOT_SEEN = 'the tests use the file in a way that coverage does not show';
 const TOO_LARGE = 'the change is too large to read in full';
 
-/** Rejects only if it is cancelled. Any other failure is reported in `notMeasured`, because it says nothing about the change. */
+/**
+ * Rejects only if it is cancelled. Any other failure is reported in `notMeasured`, because it says
+ * nothing about the change.
+ */
 export async function measureTestStrength(
   runs: TrialRuns,
   { parent, depth }: Omit<work.EvidenceRequest, 'reproduction'>,
@@ -44,7 +58,12 @@ export async function measureTestStrength(
 ): Promise<work.TestStrength> {
   if (depth === 'off') return nothingMeasured(SWITCHED_OFF);
   try {
-    return await new Measurement(runs, await runs.changedCode(), reproduction, depth === 'full').run(parent);
+    return await new Measurement(
+      runs,
+      await runs.changedCode(),
+      reproduction,
+      depth === 'full',
+    ).run(parent);
   } catch (error) {
     return nothingMeasured(failureReason(error, runs));
   }
@@ -59,7 +78,12 @@ class Measurement {
   readonly #faults: Faults;
   #coverage: Coverage;
 
-  constructor(runs: TrialRuns, change: ChangedCode, reproduction: PassingReproduction | null, isFull: boolean) {
+  constructor(
+    runs: TrialRuns,
+    change: ChangedCode,
+    reproduction: PassingReproduction | null,
+    isFull: boolean,
+  ) {
     this.#runs = runs;
     this.#change = change;
     this.#reproduction = reproduction;
@@ -70,7 +94,9 @@ class Measurement {
   }
 
   async run(parent: string): Promise<work.TestStrength> {
-    if (this.#change.files.length === 0 || this.#suite.tests.length === 0) return this.#summarize(NO_TESTS);
+    if (this.#change.files.length === 0 || this.#suite.tests.length === 0) {
+      return this.#summarize(NO_TESTS);
+    }
     if (!this.#isFull) return this.#summarize(NEEDS_FULL);
 
     const { hunks, mutants } = this.#faults;
@@ -93,9 +119,14 @@ class Measurement {
       return this.#summarize(failureReason(error, this.#runs));
     }
 
-    const left = this.#suite.tests.filter(({ spec }) => paths.some((path) => !isWithin(path, spec.directory)));
+    const left = this.#suite.tests.filter(({ spec }) =>
+      paths.some((path) => !isWithin(path, spec.directory)),
+    );
     const otherChecks = left.slice(0, CHECKS_NAMED).map(({ check }) => check);
-    const strength = { ...this.#summarize(OUT_OF_TIME), ...(otherChecks.length === 0 ? {} : { otherChecks }) };
+    const strength = {
+      ...this.#summarize(OUT_OF_TIME),
+      ...(otherChecks.length === 0 ? {} : { otherChecks }),
+    };
     if (!io.signal.aborted) await cache.put(key, JSON.stringify(strength));
     return strength;
   }
@@ -109,7 +140,10 @@ class Measurement {
       await (await this.#runs.trees()).readTreeId(parent),
       ...(await checks.keys(accepted.payload, specs, io)),
       JSON.stringify([...unstable, ...specs.map(({ name }) => name)]),
-      ...(this.#reproduction?.files ?? []).flatMap(({ path, content }) => [path, Buffer.from(content).toString('base64')]),
+      ...(this.#reproduction?.files ?? []).flatMap(({ path, content }) => [
+        path,
+        Buffer.from(content).toString('base64'),
+      ]),
     ]);
   }
 
@@ -117,25 +151,48 @@ class Measurement {
   async #tryFaults(doubted: ReadonlySet<string>): Promise<void> {
     const { checks, accepted, io } = this.#runs;
     const options = { label: 'strength', isPrivate: this.#reproduction !== null, mayOverlap: true };
-    const limited = { ...io, exec: limitingEachProgram(io.exec, checks.options.eachAllowance ?? {}) };
+    const limited = {
+      ...io,
+      exec: limitingEachProgram(io.exec, checks.options.eachAllowance ?? {}),
+    };
     const specs = [...this.#suite.builds, ...this.#suite.tests].map(({ spec }) => spec);
-    const needed = await withPrerequisites(specs, ({ kind }) => kind === 'tests', accepted.payload, io);
+    const needed = await withPrerequisites(
+      specs,
+      ({ kind }) => kind === 'tests',
+      accepted.payload,
+      io,
+    );
     const builds = this.#suite.builds.filter(({ spec }) => needed.includes(spec));
 
-    const reached = await checks.withEditableCheckout(accepted.payload, options, limited, async (checkout) => {
-      const files = this.#reproduction?.files ?? [];
-      await writeReproductionFiles(checkout.directory, files);
-      const runner = new FaultRunner(checkout, { ...this.#suite, builds }, io, files.length === 0);
-      const touched = [...files.map(({ path }) => path), ...this.#change.tests];
-      const likely = (path: string): string[] => [...new Set([...touched, ...(this.#coverage.testFiles.get(path) ?? [])])];
-      return tryFaults(this.#faults, runner, likely, doubted);
-    });
+    const reached = await checks.withEditableCheckout(
+      accepted.payload,
+      options,
+      limited,
+      async (checkout) => {
+        const files = this.#reproduction?.files ?? [];
+        await writeReproductionFiles(checkout.directory, files);
+        const runner = new FaultRunner(
+          checkout,
+          { ...this.#suite, builds },
+          io,
+          files.length === 0,
+        );
+        const touched = [...files.map(({ path }) => path), ...this.#change.tests];
+        const likely = (path: string): string[] => [
+          ...new Set([...touched, ...(this.#coverage.testFiles.get(path) ?? [])]),
+        ];
+        return tryFaults(this.#faults, runner, likely, doubted);
+      },
+    );
 
     const { files, unmeasured } = this.#coverage;
     this.#coverage = {
       ...this.#coverage,
       files: new Map([...files].filter(([path]) => !reached.has(path))),
-      unmeasured: new Map([...unmeasured, ...[...reached].map((path) => [path, NOT_SEEN] as const)]),
+      unmeasured: new Map([
+        ...unmeasured,
+        ...[...reached].map((path) => [path, NOT_SEEN] as const),
+      ]),
     };
   }
 
@@ -154,9 +211,13 @@ class Measurement {
     const mutants = withOutcomes(this.#faults.mutants);
     const { unmeasured, caveats } = this.#coverage;
     const lineReasons =
-      this.#suite.tests.length === 0 ? [...unmeasured].map(() => NO_TESTS) : [...unmeasured.values(), ...caveats.values()];
+      this.#suite.tests.length === 0
+        ? [...unmeasured].map(() => NO_TESTS)
+        : [...unmeasured.values(), ...caveats.values()];
     const unmutated = [...lines.keys()].flatMap((path) =>
-      hasMutationOperators(path) || !this.#isFull ? [] : `${extension(path)} files cannot be mutated`,
+      hasMutationOperators(path) || !this.#isFull
+        ? []
+        : `${extension(path)} files cannot be mutated`,
     );
     const hasLines = unmeasured.size === 0 || unmeasured.size < lines.size;
 
@@ -173,17 +234,26 @@ class Measurement {
   }
 }
 
-/** Returns the reproduction's checks, the run's test checks and the task's own, each command once, and the builds before them. */
+/**
+ * Returns the reproduction's checks, the run's test checks and the task's own, each command once,
+ * and the builds before them.
+ */
 function selectSuite(runs: TrialRuns, reproduction: PassingReproduction | null): Suite {
   const unstable = new Set(runs.unstable);
-  const checks = [...runs.accepted.compared.flatMap(({ after }) => after ?? []), ...runs.accepted.taskChecks];
+  const checks = [
+    ...runs.accepted.compared.flatMap(({ after }) => after ?? []),
+    ...runs.accepted.taskChecks,
+  ];
   const all = [...(reproduction?.verdicts ?? []), ...checks];
   const tests = all.filter(
     (verdict, at) =>
       verdict.spec.kind === 'tests' &&
       !inspectsFiles(verdict.spec.command) &&
       canNotice(verdict, unstable) &&
-      all.findIndex(({ spec }) => spec.command === verdict.spec.command && spec.directory === verdict.spec.directory) === at,
+      all.findIndex(
+        ({ spec }) =>
+          spec.command === verdict.spec.command && spec.directory === verdict.spec.directory,
+      ) === at,
   );
 
   const lastTest = checks.findLastIndex(({ spec }) => spec.kind === 'tests');

@@ -8,9 +8,21 @@ export {
   withoutSecrets,
   tokenFiles,
 } from './environment/credentials.ts';
-export { childEnv, freePort, isSecretName, userPath, toolchainSettings } from './environment/env.ts';
+export {
+  childEnv,
+  freePort,
+  isSecretName,
+  userPath,
+  toolchainSettings,
+} from './environment/env.ts';
 export { GRADLE_MANIFESTS, gradleHome } from './environment/gradle-home.ts';
-export { copyGrantedFiles, grantedFiles, grantedFilesStamp, grantsFiles, ignoredMatching } from './environment/granted-files.ts';
+export {
+  copyGrantedFiles,
+  grantedFiles,
+  grantedFilesStamp,
+  grantsFiles,
+  ignoredMatching,
+} from './environment/granted-files.ts';
 export {
   formatMissingFilesHint,
   type IgnoredFile,
@@ -20,10 +32,18 @@ export {
 } from './environment/ignored.ts';
 export { table, type Table } from './environment/install/files.ts';
 export { parseRequirements } from './environment/install/python-requirements.ts';
-export { editableHook, hookIntoCopy, installHookCommand } from './environment/languages-editable.ts';
+export {
+  editableHook,
+  hookIntoCopy,
+  installHookCommand,
+} from './environment/languages-editable.ts';
 export { writeSitecustomize } from './environment/sitecustomize.ts';
 export { dependencyStamp, languageEnv } from './environment/languages.ts';
-export { checkoutLayer, externalLinkTargets, moduleLayers } from './environment/dependency-layers.ts';
+export {
+  checkoutLayer,
+  externalLinkTargets,
+  moduleLayers,
+} from './environment/dependency-layers.ts';
 export { copyUserModules } from './environment/install/node.ts';
 export { currentCopies, needsCopies } from './environment/private-copies.ts';
 export {
@@ -34,7 +54,11 @@ export {
   type PythonManager,
 } from './environment/python-environment.ts';
 export { type Env, queryTool } from './environment/query-tool.ts';
-export { provideDependencies, type DependencyProblem, type TreeDependencies } from './environment/tree-dependencies.ts';
+export {
+  provideDependencies,
+  type DependencyProblem,
+  type TreeDependencies,
+} from './environment/tree-dependencies.ts';
 export { splitNul } from './repository/base.ts';
 export { excludeRules } from './repository/ignore-rules.ts';
 export { saveRemoteLeftOut } from './repository/left-out.ts';
@@ -50,13 +74,30 @@ export {
   setOwnRefs,
   unbundle,
 } from './repository/bundle.ts';
-export { openCheckoutPool, releaseCheckout, usingCheckout, withdrawCheckout } from './repository/checkout-pool.ts';
+export {
+  openCheckoutPool,
+  releaseCheckout,
+  usingCheckout,
+  withdrawCheckout,
+} from './repository/checkout-pool.ts';
 export { checkOutTree } from './repository/checkout.ts';
 export { findCommitHooks, type HookOutcome, withHookCheckout } from './repository/commit-hooks.ts';
 export { applyCommitRules } from './repository/commit-rules.ts';
-export { buildCommit, cachedCommit, readCommit, writeCommit, writeTemporaryCommit, trailers } from './repository/commits.ts';
+export {
+  buildCommit,
+  cachedCommit,
+  readCommit,
+  writeCommit,
+  writeTemporaryCommit,
+  trailers,
+} from './repository/commits.ts';
 export { commitTree, mergeTrees, runtimeGit } from './repository/compose.ts';
-export { compareFingerprints, type Fingerprint, fingerprint, ordinaryChanges } from './repository/fingerprint.ts';
+export {
+  compareFingerprints,
+  type Fingerprint,
+  fingerprint,
+  ordinaryChanges,
+} from './repository/fingerprint.ts';
 export {
   GIT_EMAIL,
   type GitIo,
@@ -72,7 +113,13 @@ export {
   withRepository,
   objectDirectories,
 } from './repository/git.ts';
-export { applyLand, type LandPlan, planLand, type LandOutline, type LandRefusal } from './repository/land-on-user-branch.ts';
+export {
+  applyLand,
+  type LandPlan,
+  planLand,
+  type LandOutline,
+  type LandRefusal,
+} from './repository/land-on-user-branch.ts';
 export { unlandedCommits, derivedCommitMatcher, RunHistory } from './repository/landed.ts';
 export {
   landActivity,
@@ -95,7 +142,13 @@ export {
   type ObjectOptions,
   type ConflictedFile,
 } from './repository/merge-commits.ts';
-export { taskSlug, runtimeGitPath, changeRef, runBranchRef, taskDirectory } from './repository/names.ts';
+export {
+  taskSlug,
+  runtimeGitPath,
+  changeRef,
+  runBranchRef,
+  taskDirectory,
+} from './repository/names.ts';
 export { readBlobTexts, readObjects } from './repository/objects.ts';
 export {
   allocateRun,
@@ -131,9 +184,20 @@ export {
   matchesAny,
   changedFolders,
 } from './repository/take.ts';
-export { type Blocked, type LandedCommit, type Rebase, Transplant } from './repository/transplant.ts';
+export {
+  type Blocked,
+  type LandedCommit,
+  type Rebase,
+  Transplant,
+} from './repository/transplant.ts';
 export { listTreeFiles, editTree, type TreeEntry } from './repository/trees.ts';
-export { discardActivity, workspaceActivity, baseIndexPath, earlierIndexPath, readAttemptFence } from './repository/workspace.ts';
+export {
+  discardActivity,
+  workspaceActivity,
+  baseIndexPath,
+  earlierIndexPath,
+  readAttemptFence,
+} from './repository/workspace.ts';
 export {
   OWN_CODE_PATHS,
   VERSION,

@@ -1,4 +1,7 @@
-/** Computes which paths a sandboxed program can read: the repository, the user's tools and Skein itself, with secrets hidden. */
+/**
+ * Computes which paths a sandboxed program can read: the repository, the user's tools and Skein
+ * itself, with secrets hidden.
+ */
 import { readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { basename, delimiter, dirname, join } from 'node:path';
@@ -11,17 +14,20 @@ import { externalLinkTargets } from './environment/dependency-layers.ts';
 import { realPath, within } from '../../../../runtime/embedded/paths.ts';
 
 /**
- * The result of scanning a repository. The inherited `secrets` lists untracked `.env` files, private keys and `.skein`
- * directories.
+ * The result of scanning a repository. The inherited `secrets` lists untracked `.env` files,
+ * private keys and `.skein` directories.
  */
 export interface RepositorySurvey extends WorkingTreeSurvey {
-  /** The directories outside the repository that symbolic links among its installed packages point to. */
+  /**
+   * The directories outside the repository that symbolic links among its installed packages point
+   * to.
+   */
   readonly outside: readonly string[];
 }
 
 /**
- * Wraps `exec` so that a sandboxed program can read the repository, the user's home directory and tools, and the extra paths in
- * `also`. Secrets and Skein's `stateDirectories` stay hidden.
+ * Wraps `exec` so that a sandboxed program can read the repository, the user's home directory and
+ * tools, and the extra paths in `also`. Secrets and Skein's `stateDirectories` stay hidden.
  */
 export function withSandboxPaths(
   exec: Exec,
@@ -43,18 +49,25 @@ export function withSandboxPaths(
   };
 }
 
-/** The directory of Skein's package, plus the `node_modules` around it if there is one. Goals run programs from there. */
-export const OWN_CODE_PATHS: readonly string[] = skeinCodePaths(join(dirname(fileURLToPath(import.meta.url)), '../../../../..'));
+/**
+ * The directory of Skein's package, plus the `node_modules` around it if there is one. Goals run
+ * programs from there.
+ */
+export const OWN_CODE_PATHS: readonly string[] = skeinCodePaths(
+  join(dirname(fileURLToPath(import.meta.url)), '../../../../..'),
+);
 
 function skeinCodePaths(top: string): readonly string[] {
   return basename(dirname(top)) === 'node_modules' ? [top, dirname(top)] : [top];
 }
 
-export const VERSION: string = (JSON.parse(readFileSync(join(OWN_CODE_PATHS[0]!, 'package.json'), 'utf8')) as { version: string })
-  .version;
+export const VERSION: string = (
+  JSON.parse(readFileSync(join(OWN_CODE_PATHS[0]!, 'package.json'), 'utf8')) as { version: string }
+).version;
 
 /**
- * Returns a function that scans each repository once and caches the result. It assumes that nothing is installed during a run.
+ * Returns a function that scans each repository once and caches the result. It assumes that nothing
+ * is installed during a run.
  */
 export function cachedSurveyor(): (repository: string) => Promise<RepositorySurvey> {
   const known = new Map<string, Promise<RepositorySurvey>>();
@@ -62,7 +75,8 @@ export function cachedSurveyor(): (repository: string) => Promise<RepositorySurv
     ...(await surveyWorkingTree(repository)),
     outside: externalLinkTargets(repository),
   });
-  return (repository) => known.get(repository) ?? known.set(repository, scan(repository)).get(repository)!;
+  return (repository) =>
+    known.get(repository) ?? known.set(repository, scan(repository)).get(repository)!;
 }
 
 interface SandboxPathInputs {
@@ -75,11 +89,12 @@ interface SandboxPathInputs {
   readonly read: readonly string[];
 }
 
-const realPaths = (paths: readonly string[]): string[] => paths.flatMap((path) => realPath(path) ?? []);
+const realPaths = (paths: readonly string[]): string[] =>
+  paths.flatMap((path) => realPath(path) ?? []);
 
 /**
- * Returns the paths that the sandbox must expose and hide for one program. Every known secret is hidden, unless the user or the
- * caller has granted access to it.
+ * Returns the paths that the sandbox must expose and hide for one program. Every known secret is
+ * hidden, unless the user or the caller has granted access to it.
  */
 export function sandboxVisibility(
   argv: readonly string[],
@@ -89,24 +104,33 @@ export function sandboxVisibility(
 ): { readable: string[]; hidden: string[] } {
   const roots = realPaths([repository, homedir()]);
   const stateDirs = realPaths([...homes, join(repository, '.skein')]);
-  const secrets = [...new Set([...stateDirs, ...realPaths(found.secrets), ...credentialPaths(process.env, found.gitDirectory)])];
-  const isSecret = (path: string): boolean => secrets.some((secret) => within(realPath(path) ?? path, secret));
+  const secrets = [
+    ...new Set([
+      ...stateDirs,
+      ...realPaths(found.secrets),
+      ...credentialPaths(process.env, found.gitDirectory),
+    ]),
+  ];
+  const isSecret = (path: string): boolean =>
+    secrets.some((secret) => within(realPath(path) ?? path, secret));
   // A deliberately passed variable, such as KUBECONFIG, grants access to the file that it names.
   const pathsFromEnv = Object.values(env).filter(
     (value) => value.startsWith('/') && !value.includes(delimiter) && isSecret(value),
   );
   const listed = [...(sandbox.readable ?? []), ...read, ...pathsFromEnv];
   const grantedPaths = new Set([...roots, ...realPaths([...listed, ...sandbox.writable])]);
-  // A secret stays visible if it is listed itself (`grantedPaths`), or lies inside one of these directories:
+  // A secret stays visible if it is listed itself (`grantedPaths`), or lies inside one of these
+  // directories:
   // - those that the user made readable,
-  // - writable ones, such as an agent's own settings folder, unless they contain the repository or the home directory.
-  // Skein's state directories are visible only if they are listed themselves.
+  // - writable ones, such as an agent's own settings folder, unless they contain the repository or
+  //   the home directory. Skein's state directories are visible only if they are listed themselves.
   const grantedDirectories = [
     ...realPaths(read),
     ...realPaths(sandbox.writable).filter((path) => !roots.some((root) => within(root, path))),
   ];
   const isGranted = (path: string): boolean =>
-    grantedPaths.has(path) || (!stateDirs.includes(path) && grantedDirectories.some((directory) => within(path, directory)));
+    grantedPaths.has(path) ||
+    (!stateDirs.includes(path) && grantedDirectories.some((directory) => within(path, directory)));
   const tools = (process.env.PATH ?? '').split(delimiter);
   return {
     readable: [
@@ -123,14 +147,17 @@ export function sandboxVisibility(
   };
 }
 
-const PATHS_MAX = 16; // the most paths taken from a command; each is a mount, and a longer list is probably data
+// The most paths taken from a command; each is a mount, and a longer list is probably data.
+const PATHS_MAX = 16;
 
 /**
- * Returns the directories that an `sh -c` command needs to read: the parents of the absolute paths in it. For a path directly in
- * / or /tmp, returns the path itself.
+ * Returns the directories that an `sh -c` command needs to read: the parents of the absolute paths
+ * in it. For a path directly in / or /tmp, returns the path itself.
  */
 function pathsInShellCommand(argv: readonly string[]): string[] {
   const line = /(?:^|\/)sh$/.test(argv[0] ?? '') && argv[1] === '-c' ? (argv[2] ?? '') : '';
   const paths = line.split(/[\s'"=;&|()<>]+/).filter((word) => word.startsWith('/'));
-  return paths.slice(0, PATHS_MAX).map((path) => (['/', '/tmp'].includes(dirname(path)) ? path : dirname(path)));
+  return paths
+    .slice(0, PATHS_MAX)
+    .map((path) => (['/', '/tmp'].includes(dirname(path)) ? path : dirname(path)));
 }

@@ -1,14 +1,19 @@
 /**
- * Rejects an agent's change if it adds a secret to a file's content, text or binary, or to a path. The secrets are the values of
- * certain environment variables, which a `Masker` can find in data. Skein keeps nothing from which the secret could be recovered:
- * the change's ref is moved to an empty commit, and its patch is stored masked and without binary data.
+ * Rejects an agent's change if it adds a secret to a file's content, text or binary, or to a path.
+ * The secrets are the values of certain environment variables, which a `Masker` can find in data.
+ * Skein keeps nothing from which the secret could be recovered: the change's ref is moved to an
+ * empty commit, and its patch is stored masked and without binary data.
  */
 import { createHash } from 'node:crypto';
 import { lstat, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { work } from '../../contracts/index.ts';
 import type { BlobRef } from '../../../../core/ports/index.ts';
-import { ActivityError, type ActivityFunction, type ActivityIo } from '../../../../runtime/embedded/activity.ts';
+import {
+  ActivityError,
+  type ActivityFunction,
+  type ActivityIo,
+} from '../../../../runtime/embedded/activity.ts';
 import type { Blobs } from '../../../../runtime/embedded/blobs.ts';
 import { direct } from '../../../../runtime/embedded/exec.ts';
 import { buildCommit, readCommit, writeCommit } from './repository/commits.ts';
@@ -25,13 +30,16 @@ const LFS_POINTER = 'version https://git-lfs.github.com/spec/';
 const FILE_BYTES_MAX = 256 * 1024 * 1024;
 
 /**
- * Wraps `take`, the activity that commits a workspace's change. The patch stays in memory until the change has been scanned. A
- * change with a secret is returned as an empty commit with `violations`, the reasons for its rejection. The caller must give the
- * returned activity an `io` whose blob store masks secrets.
+ * Wraps `take`, the activity that commits a workspace's change. The patch stays in memory until the
+ * change has been scanned. A change with a secret is returned as an empty commit with `violations`,
+ * the reasons for its rejection. The caller must give the returned activity an `io` whose blob
+ * store masks secrets.
  */
 export function withSecretRejection(take: Take, masker: Masker): Take {
   return async (payload, io) => {
-    if (payload.reproductionBy !== undefined) return takeReproductionWithoutSecrets(take, masker, payload, io);
+    if (payload.reproductionBy !== undefined) {
+      return takeReproductionWithoutSecrets(take, masker, payload, io);
+    }
     const repository = await repositoryAt(io, payload.repository);
     const gitOptions = { cwd: repository.commonDir, gitDir: repository.commonDir };
     const ref = changeRef(payload.run, payload.task, payload.fence);
@@ -44,11 +52,17 @@ export function withSecretRejection(take: Take, masker: Masker): Take {
       taken = await take(payload, { ...io, blobs: bufferedBlobs(pendingBlobs, io.blobs) });
       // `take` has already rejected whole files as secret, such as a copy of the user's `.env`.
       secretFiles = taken?.violations.filter(({ rule }) => rule === 'secret') ?? [];
-      violations = taken === null ? [] : [...secretFiles, ...(await addedSecrets(io, gitOptions, payload, taken.commit, masker))];
+      violations =
+        taken === null
+          ? []
+          : [
+              ...secretFiles,
+              ...(await addedSecrets(io, gitOptions, payload, taken.commit, masker)),
+            ];
       isClean = violations.length === 0;
     } finally {
-      // Unless the scan completed and found nothing, delete the change's ref and with it the reflog. This also covers an error or
-      // a cancellation before the scan.
+      // Unless the scan completed and found nothing, delete the change's ref and with it the
+      // reflog. This also covers an error or a cancellation before the scan.
       if (!isClean) await gitOk({ exec: direct }, ['update-ref', '-d', ref], gitOptions);
     }
     if (taken === null) return null;
@@ -64,13 +78,18 @@ export function withSecretRejection(take: Take, masker: Masker): Take {
     await keepRef(io, repository, ref, commit);
     // The masker does not know the contents of such a secret file, so the patch cannot be kept.
     const safePatch =
-      secretFiles.length > 0 ? '# The patch was not kept: it adds a file with secrets.\n' : withoutBinaryData(patch);
+      secretFiles.length > 0
+        ? '# The patch was not kept: it adds a file with secrets.\n'
+        : withoutBinaryData(patch);
     // The screening findings (`review`) are dropped, because they quote lines of the change.
     return { ...taken, commit, tree, violations, review: [], patch: await io.blobs.put(safePatch) };
   };
 }
 
-/** A reproduction has no commit, so its files are searched in the workspace. It is dropped if they contain a secret. */
+/**
+ * A reproduction has no commit, so its files are searched in the workspace. It is dropped if they
+ * contain a secret.
+ */
 async function takeReproductionWithoutSecrets(
   take: Take,
   masker: Masker,
@@ -83,8 +102,13 @@ async function takeReproductionWithoutSecrets(
   const { reproduction, ...rest } = taken;
   const violations = taken.violations.filter(({ rule }) => rule === 'secret');
   for (const { path } of taken.files) {
-    for (const name of new Set(masker.find(await readWorkspaceFile(join(payload.workspace, path))))) {
-      violations.push({ rule: 'secret', detail: `${path}: contains the value of ${name}; read it from the environment instead` });
+    for (const name of new Set(
+      masker.find(await readWorkspaceFile(join(payload.workspace, path))),
+    )) {
+      violations.push({
+        rule: 'secret',
+        detail: `${path}: contains the value of ${name}; read it from the environment instead`,
+      });
     }
   }
   if (violations.length > 0 || reproduction === undefined) {
@@ -94,7 +118,8 @@ async function takeReproductionWithoutSecrets(
       patch: await io.blobs.put(''),
     };
   }
-  const persist = ({ sha256 }: BlobRef): Promise<BlobRef> => io.blobs.put(pendingBlobs.get(sha256)!);
+  const persist = ({ sha256 }: BlobRef): Promise<BlobRef> =>
+    io.blobs.put(pendingBlobs.get(sha256)!);
   return {
     ...taken,
     patch: await persist(taken.patch),
@@ -118,7 +143,10 @@ function bufferedBlobs(pendingBlobs: Map<string, Buffer>, blobs: Blobs): Blobs {
 /** Binary data is compressed in a patch, so masking cannot find a secret in it. */
 function withoutBinaryData(patch: Buffer): Buffer {
   const files = patch.toString('latin1').split(/^(?=diff --git )/m);
-  return Buffer.from(files.map((file) => file.replace(/^GIT binary patch\n[^]*/m, 'Binary files differ\n')).join(''), 'latin1');
+  return Buffer.from(
+    files.map((file) => file.replace(/^GIT binary patch\n[^]*/m, 'Binary files differ\n')).join(''),
+    'latin1',
+  );
 }
 
 interface Changed {
@@ -129,8 +157,9 @@ interface Changed {
 }
 
 /**
- * Returns a violation for each secret that `commit` adds to a file. A secret counts as added if the changed files contain it more
- * often than before. A secret that is already in the base commit may therefore stay or move.
+ * Returns a violation for each secret that `commit` adds to a file. A secret counts as added if the
+ * changed files contain it more often than before. A secret that is already in the base commit may
+ * therefore stay or move.
  */
 async function addedSecrets(
   io: GitIo,
@@ -140,17 +169,23 @@ async function addedSecrets(
   masker: Masker,
 ): Promise<work.Violation[]> {
   const changed = await changedFiles(io, gitOptions, base, commit);
-  // The paths to which a git filter evidently applies, because the workspace file has more secrets than its blob.
+  // The paths to which a git filter evidently applies, because the workspace file has more secrets
+  // than its blob.
   const filtered = new Set<string>();
   /**
-   * Returns the plaintext of a filtered file in the base commit, by running git's smudge filter. Returns nothing for a Git LFS
-   * file, because that filter may start a download.
+   * Returns the plaintext of a filtered file in the base commit, by running git's smudge filter.
+   * Returns nothing for a Git LFS file, because that filter may start a download.
    */
   const readBasePlaintext = async (path: string, stored: Buffer): Promise<Buffer> => {
-    if (!filtered.has(path) || stored.toString('latin1', 0, LFS_POINTER.length) === LFS_POINTER) return Buffer.alloc(0);
-    return (await git(io, ['cat-file', '--filters', `${base}:${path}`], { cwd: repository, asUser: true })).bytes;
+    if (!filtered.has(path) || stored.toString('latin1', 0, LFS_POINTER.length) === LFS_POINTER) {
+      return Buffer.alloc(0);
+    }
+    return (
+      await git(io, ['cat-file', '--filters', `${base}:${path}`], { cwd: repository, asUser: true })
+    ).bytes;
   };
-  // Searches the changed files on one side of the change. For each file, returns one variable name per occurrence of a secret.
+  // Searches the changed files on one side of the change. For each file, returns one variable name
+  // per occurrence of a secret.
   const findSecrets = async (side: 'before' | 'after'): Promise<string[][]> => {
     const ids = changed.flatMap((file) => file[side] ?? []);
     const blobs = await readObjects(io, gitOptions, ids);
@@ -165,11 +200,16 @@ async function addedSecrets(
         found.push([]);
       } else {
         // With a git filter the blob is a pointer or ciphertext, so search the plaintext too.
-        const plain = await (side === 'after' ? readWorkspaceFile(join(workspace, path)) : readBasePlaintext(path, stored));
+        const plain = await (side === 'after'
+          ? readWorkspaceFile(join(workspace, path))
+          : readBasePlaintext(path, stored));
         const inStored = masker.find(stored);
         const inPlain = masker.find(plain);
         if (side === 'after' && inPlain.length > inStored.length) filtered.add(path);
-        found.push([...masker.find(Buffer.from(path)), ...(inPlain.length > inStored.length ? inPlain : inStored)]);
+        found.push([
+          ...masker.find(Buffer.from(path)),
+          ...(inPlain.length > inStored.length ? inPlain : inStored),
+        ]);
       }
     }
     return found;
@@ -177,23 +217,41 @@ async function addedSecrets(
   const after = await findSecrets('after');
   if (after.every((names) => names.length === 0)) return [];
   const before = await findSecrets('before');
-  const count = (names: readonly string[], name: string): number => names.filter((one) => one === name).length;
-  const added = [...new Set(after.flat())].filter((name) => count(after.flat(), name) > count(before.flat(), name));
+  const count = (names: readonly string[], name: string): number =>
+    names.filter((one) => one === name).length;
+  const added = [...new Set(after.flat())].filter(
+    (name) => count(after.flat(), name) > count(before.flat(), name),
+  );
   const details = changed.flatMap(({ path }, i) =>
     added
       .filter((name) => count(after[i]!, name) > count(before[i]!, name))
-      .map((name) => `${path}: contains the value of ${name}; read it from the environment instead of writing it to a file`),
+      .map(
+        (name) =>
+          `${path}: contains the value of ${name}; read it from the environment instead of writing it to a file`,
+      ),
   );
   return details.slice(0, VIOLATIONS_MAX).map((detail) => ({ rule: 'secret', detail }));
 }
 
-async function changedFiles(io: GitIo, gitOptions: GitOptions, base: string, commit: string): Promise<Changed[]> {
-  const parts = (await gitOk(io, ['diff-tree', '-r', '-z', '--raw', '--no-renames', base, commit], gitOptions)).split('\0');
-  const blob = (mode = '', id = ''): string | null => (/^:?(?:000000|160000)$/.test(mode) ? null : id);
+async function changedFiles(
+  io: GitIo,
+  gitOptions: GitOptions,
+  base: string,
+  commit: string,
+): Promise<Changed[]> {
+  const parts = (
+    await gitOk(io, ['diff-tree', '-r', '-z', '--raw', '--no-renames', base, commit], gitOptions)
+  ).split('\0');
+  const blob = (mode = '', id = ''): string | null =>
+    /^:?(?:000000|160000)$/.test(mode) ? null : id;
   const changed: Changed[] = [];
   for (let at = 0; at + 1 < parts.length; at += 2) {
     const [oldMode, newMode, oldId, newId] = parts[at]!.split(' ');
-    changed.push({ path: parts[at + 1]!, before: blob(oldMode, oldId), after: blob(newMode, newId) });
+    changed.push({
+      path: parts[at + 1]!,
+      before: blob(oldMode, oldId),
+      after: blob(newMode, newId),
+    });
   }
   return changed;
 }

@@ -1,7 +1,8 @@
 /**
- * Up to 0.7.0, an embedded fleet made its calls as requests of the shard `fleet-NAME`, which has a store of its own. A request got
- * a random id, and the callee stored it as the idempotency key `shard/<id>`. This finds the request of a call that is still open,
- * so that the call continues with the same fleet and key. The store is only read, so every attempt finds the same.
+ * Up to 0.7.0, an embedded fleet made its calls as requests of the shard `fleet-NAME`, which has a
+ * store of its own. A request got a random id, and the callee stored it as the idempotency key
+ * `shard/<id>`. This finds the request of a call that is still open, so that the call continues
+ * with the same fleet and key. The store is only read, so every attempt finds the same.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -19,7 +20,10 @@ import { EmptyStoreError, queryStore } from '../../../../runtime/embedded/store/
 import { DEFAULT_GROUP, loadShardValue, SHARD_ACTOR } from '../shards/shard-stores.ts';
 import { userOfCaller } from './shard-callers.ts';
 
-/** `fence` counts the assignments, `holder` is the address of the shard that has the request, and `tried` names earlier ones. */
+/**
+ * `fence` counts the assignments, `holder` is the address of the shard that has the request, and
+ * `tried` names earlier ones.
+ */
 interface Request {
   readonly asked: { readonly caller?: string };
   readonly at: number;
@@ -42,7 +46,10 @@ export interface OpenCall {
   readonly offerers: () => readonly string[];
 }
 
-/** Returns null if no other fleet can have the call. Throws a `NonRetryableError` if it has failed or cannot continue. */
+/**
+ * Returns null if no other fleet can have the call. Throws a `NonRetryableError` if it has failed
+ * or cannot continue.
+ */
 export function findShardRequest(call: OpenCall): Award | Answered | null {
   const { home, fleet, type, idempotencyKey } = call;
   const found = readRequest(home, fleet, idempotencyKey);
@@ -56,12 +63,20 @@ export function findShardRequest(call: OpenCall): Award | Answered | null {
   const { asked, at, fence, holder, tried, end } = request;
   const offerers = call.offerers();
   const fleetOf = (shard: string | undefined): string | undefined =>
-    offerers.find((name) => shard === shardName(name) || shard?.startsWith(hostAddress(DEFAULT_GROUP, shardName(name))) === true);
+    offerers.find(
+      (name) =>
+        shard === shardName(name) ||
+        shard?.startsWith(hostAddress(DEFAULT_GROUP, shardName(name))) === true,
+    );
   if (end?.status === 'done') {
     const callee = fleetOf(end.by);
-    return { result: loadShardValue(home, end.result), by: callee === undefined ? end.by : shardName(callee) };
+    return {
+      result: loadShardValue(home, end.result),
+      by: callee === undefined ? end.by : shardName(callee),
+    };
   }
-  // Any other failure means that no shard answered, as when the callee was upgraded first. The call is then still open there.
+  // Any other failure means that no shard answered, as when the callee was upgraded first. The call
+  // is then still open there.
   if (end?.code === 'rejected') return fail(end.detail);
   if (fence === 0) return null;
 
@@ -77,7 +92,11 @@ export function findShardRequest(call: OpenCall): Award | Answered | null {
 }
 
 /** The shard's host kept the reply to each idempotency key, which has the id of the request. */
-function readRequest(home: string, fleet: string, idempotencyKey: string): { id: string; request: Request | undefined } | null {
+function readRequest(
+  home: string,
+  fleet: string,
+  idempotencyKey: string,
+): { id: string; request: Request | undefined } | null {
   const path = join(home, 'hosts', hostId(DEFAULT_GROUP, shardName(fleet)), 'store.db');
   const read = (query: StoreQuery): readonly StoredWrite[] => {
     try {
@@ -93,15 +112,26 @@ function readRequest(home: string, fleet: string, idempotencyKey: string): { id:
   keys.loadState(JSON.parse(state.value) as Json);
 
   const source = hostAddress(DEFAULT_GROUP, shardName(fleet));
-  // After a refusal, a halt or a cancellation, the call was made again under a key that names the earlier message or request.
+  // After a refusal, a halt or a cancellation, the call was made again under a key that names the
+  // earlier message or request.
   for (let key = idempotencyKey; ;) {
-    const envelope = { type: 'fleet.intent.ask.v1', source, audience: source, idempotencyKey: key } as Envelope;
-    const reply = parseReply(read(keys.keyQuery(messageIdentityKey({ idempotencyField: null }, envelope))!), 0);
+    const envelope = {
+      type: 'fleet.intent.ask.v1',
+      source,
+      audience: source,
+      idempotencyKey: key,
+    } as Envelope;
+    const reply = parseReply(
+      read(keys.keyQuery(messageIdentityKey({ idempotencyField: null }, envelope))!),
+      0,
+    );
     if (reply === null) return null;
     const { id, message } = JSON.parse(reply) as { readonly id?: string; readonly message: string };
     const [record] = id === undefined ? [] : read({ room: SHARD_ACTOR, table: 'need', keys: [id] });
     const request = record && (JSON.parse(record.value) as Request);
-    const isReleased = request?.end?.status === 'failed' && (request.end.code === 'halted' || request.end.code === 'cancelled');
+    const isReleased =
+      request?.end?.status === 'failed' &&
+      (request.end.code === 'halted' || request.end.code === 'cancelled');
     if (id !== undefined && !isReleased) return { id, request };
     key = `after ${id ?? message}`;
   }

@@ -1,7 +1,7 @@
 /**
- * Lets nodes of 0.7.0 run beside this release, and locks out those before. Releases 0.4.0 to 0.7.0 had no format number. Each node
- * announced a list of features, the fleet's row listed those that were enabled, and a trigger refused a node that lacked one. A
- * node of 0.7.0 has them all.
+ * Lets nodes of 0.7.0 run beside this release, and locks out those before. Releases 0.4.0 to 0.7.0
+ * had no format number. Each node announced a list of features, the fleet's row listed those that
+ * were enabled, and a trigger refused a node that lacked one. A node of 0.7.0 has them all.
  */
 import { SkeinError } from '../../../../core/kernel/index.ts';
 import {
@@ -36,7 +36,11 @@ const FEATURES = [
 ];
 
 /** What the trigger, and the nodes and clients of 0.7.0, expect in every node's row. */
-export const ANNOUNCEMENT: object = { features: FEATURES, hasMailbox: true, seesAddedPartitions: true };
+export const ANNOUNCEMENT: object = {
+  features: FEATURES,
+  hasMailbox: true,
+  seesAddedPartitions: true,
+};
 
 // A node of 0.7.0 that finds this component calls its functions.
 const MIGRATIONS = [
@@ -83,12 +87,20 @@ export function inferFormat(entry: object): number {
   return Number(FEATURES.every((feature) => features.includes(feature)));
 }
 
-/** Makes the trigger refuse nodes before 0.7.0, and makes those of 0.7.0 write what this release writes. */
+/**
+ * Makes the trigger refuse nodes before 0.7.0, and makes those of 0.7.0 write what this release
+ * writes.
+ */
 export async function enableFeatures(transaction: Queryable, fleet: string): Promise<void> {
-  await transaction.query('UPDATE skein.cluster_fleet SET features = $2 WHERE name = $1', [fleet, FEATURES]);
+  await transaction.query('UPDATE skein.cluster_fleet SET features = $2 WHERE name = $1', [
+    fleet,
+    FEATURES,
+  ]);
 }
 
-/** Throws if `lockOutHistoryReaders` would keep a running node of another fleet from starting again. */
+/**
+ * Throws if `lockOutHistoryReaders` would keep a running node of another fleet from starting again.
+ */
 export async function checkOtherFleets(database: Database, fleet: string): Promise<void> {
   const [node] = await database.query<{ fleet: string; name: string }>(
     `SELECT fleet, name FROM skein.cluster_node WHERE fleet <> $1 AND expires_at > clock_timestamp()
@@ -103,8 +115,8 @@ export async function checkOtherFleets(database: Database, fleet: string): Promi
 }
 
 /**
- * Makes 0.4.0 and earlier refuse the history of this database. Their `prune` would delete the journal rows that they cannot read.
- * Call it before a partition opens.
+ * Makes 0.4.0 and earlier refuse the history of this database. Their `prune` would delete the
+ * journal rows that they cannot read. Call it before a partition opens.
  */
 export async function lockOutHistoryReaders(database: Database): Promise<void> {
   const version = [HISTORY_VERSION_MAX];
@@ -114,5 +126,8 @@ export async function lockOutHistoryReaders(database: Database): Promise<void> {
   );
   if (raised.length > 0) return;
   await migrateHistory(database);
-  await database.query("UPDATE skein.schema_version SET version = $1 WHERE component = 'history' AND version < $1", version);
+  await database.query(
+    "UPDATE skein.schema_version SET version = $1 WHERE component = 'history' AND version < $1",
+    version,
+  );
 }

@@ -1,12 +1,13 @@
 /**
- * A node of 0.7.0 sends to other nodes only over NATS, and expects to be alone without it. So it can work beside another node only
- * if both have NATS.
+ * A node of 0.7.0 sends to other nodes only over NATS, and expects to be alone without it. So it
+ * can work beside another node only if both have NATS.
  */
 import { type Database, migrate } from '../../../../runtime/postgres/index.ts';
 
 const MAIL_FORMAT = 2;
 
-// Such a node renews an expired lease without asking, so one that was paused during the upgrade would return beside its successor.
+// Such a node renews an expired lease without asking, so one that was paused during the upgrade
+// would return beside its successor.
 const MIGRATIONS = [
   `CREATE FUNCTION skein.cluster_require_route() RETURNS trigger LANGUAGE plpgsql AS $$
   BEGIN

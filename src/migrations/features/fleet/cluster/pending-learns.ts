@@ -1,6 +1,7 @@
 /**
- * Releases 0.4.0 to 0.7.0 stored a user's `ctx.learn` request for the scope `agent` under the full name of the user's own scope. A
- * node of 0.7.0 still does, so these rows cannot be converted once and for all.
+ * Releases 0.4.0 to 0.7.0 stored a user's `ctx.learn` request for the scope `agent` under the full
+ * name of the user's own scope. A node of 0.7.0 still does, so these rows cannot be converted once
+ * and for all.
  */
 import type { PendingLearn } from '../../../../features/fleet/memory/context-methods.ts';
 import { scopeOfUserHash } from '../../../../features/memory/core/sharing/access.ts';

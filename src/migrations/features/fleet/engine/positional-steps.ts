@@ -1,6 +1,7 @@
 /**
- * Continues the steps of a message that began under release 0.1.0 or 0.2.0. Their idempotency keys derive from their positions, and
- * each attempt at a step and each backoff is an operation of its own in the step log.
+ * Continues the steps of a message that began under release 0.1.0 or 0.2.0. Their idempotency keys
+ * derive from their positions, and each attempt at a step and each backoff is an operation of its
+ * own in the step log.
  */
 import type { RetryPolicy } from '../../../../core/structures/retry.ts';
 import type { AgentPayload, StoredError } from '../../../../features/fleet/engine/core/index.ts';
@@ -18,7 +19,10 @@ export function hasPositionalSteps({ named }: Pick<AgentPayload, 'named'>): bool
   return named !== true;
 }
 
-/** Up to release 0.7.0, a step without retry options stored its first failure, which the handler's next attempt discarded. */
+/**
+ * Up to release 0.7.0, a step without retry options stored its first failure, which the handler's
+ * next attempt discarded.
+ */
 export function isRetriedByHandler({ kind, isFinal: wasFinal, isExhausted }: StoredError): boolean {
   return kind === 'step' && wasFinal !== true && isExhausted !== true;
 }

@@ -1,13 +1,19 @@
 /**
- * Under Skein 0.4.0 the stream of a chat's turn expired, so the model's history in the state may be the only copy of the turn. Such a
- * turn lacks `isKept`. A page shows it as rebuilt from that history, and a handler writes it to a stream before it shortens the state.
- * That cannot be done at open, because only a message has a stream.
+ * Under Skein 0.4.0 the stream of a chat's turn expired, so the model's history in the state may be
+ * the only copy of the turn. Such a turn lacks `isKept`. A page shows it as rebuilt from that
+ * history, and a handler writes it to a stream before it shortens the state. That cannot be done at
+ * open, because only a message has a stream.
  */
 import { parseJson } from '../../../../core/kernel/parse-json.ts';
 import type { AgentContext } from '../../../../features/fleet/engine/definition/context.ts';
 import type { Turn } from '../../../../features/fleet/llm/chat/model-view.ts';
 import { asObject, type Fields } from '../../../../features/fleet/llm/chat/requests.ts';
-import { type PageTurn, questionId, type UiMessage, writeEarlier } from '../../../../features/fleet/llm/chat/turn-stream.ts';
+import {
+  type PageTurn,
+  questionId,
+  type UiMessage,
+  writeEarlier,
+} from '../../../../features/fleet/llm/chat/turn-stream.ts';
 import type { UiPart } from '../../../../features/fleet/llm/chat/ui-chunks.ts';
 
 interface NextState<Item> {
@@ -20,7 +26,10 @@ interface NextState<Item> {
   readonly mustSave: boolean;
 }
 
-/** Marks the turns that a stream has. The replay of a turn that 0.4.0 recorded must give the same state, and marks none. */
+/**
+ * Marks the turns that a stream has. The replay of a turn that 0.4.0 recorded must give the same
+ * state, and marks none.
+ */
 export function markKeptTurns<Item>(
   ctx: AgentContext,
   { stored, turns, isPrivate, mustSave }: NextState<Item>,
@@ -37,14 +46,22 @@ export function mayBeTurnOf(turn: { readonly user?: string | undefined }, user: 
   return (turn.user ?? user) === user;
 }
 
-/** Rebuilds a turn from the model's history. It reads the items of both SDKs, because a reader may have neither. */
+/**
+ * Rebuilds a turn from the model's history. It reads the items of both SDKs, because a reader may
+ * have neither.
+ */
 export function fromItems(turn: Turn): PageTurn {
   const question: UiPart[] = [];
   const answer: UiPart[] = [];
   for (const item of turn.items.map(asObject)) {
     const { role, content } = item;
     if (role === 'system') continue;
-    const pieces = role === undefined ? [item] : Array.isArray(content) ? content.map(asObject) : [{ text: content }];
+    const pieces =
+      role === undefined
+        ? [item]
+        : Array.isArray(content)
+          ? content.map(asObject)
+          : [{ text: content }];
     for (const piece of pieces) addPart(role === 'user' ? question : answer, piece);
   }
   const messageId = questionId(turn);
@@ -56,9 +73,21 @@ export function fromItems(turn: Turn): PageTurn {
 }
 
 function addPart(parts: UiPart[], piece: Fields): void {
-  const { type, callId, toolCallId = callId, name, toolName = name, refusal, text = refusal, filename, audio } = piece;
+  const {
+    type,
+    callId,
+    toolCallId = callId,
+    name,
+    toolName = name,
+    refusal,
+    text = refusal,
+    filename,
+    audio,
+  } = piece;
   const file =
-    typeof audio === 'string' ? `data:audio/${String(piece.format)};base64,${audio}` : (piece.data ?? piece.image ?? piece.file);
+    typeof audio === 'string'
+      ? `data:audio/${String(piece.format)};base64,${audio}`
+      : (piece.data ?? piece.image ?? piece.file);
   if (type === 'tool-call' || type === 'function_call') {
     parts.push({
       type: `tool-${String(toolName)}`,
@@ -67,7 +96,10 @@ function addPart(parts: UiPart[], piece: Fields): void {
       input: piece.input ?? parseOrKeep(piece.arguments),
     });
   } else if (type === 'tool-result' || type === 'function_call_result') {
-    Object.assign(parts.findLast((part) => part.toolCallId === toolCallId) ?? {}, toolOutcome(piece.output, toolCallId));
+    Object.assign(
+      parts.findLast((part) => part.toolCallId === toolCallId) ?? {},
+      toolOutcome(piece.output, toolCallId),
+    );
   } else if (typeof text === 'string') {
     parts.push({ type: type === 'reasoning' ? type : 'text', text });
   } else if (type === 'reasoning' && Array.isArray(piece.content)) {
@@ -80,7 +112,9 @@ function addPart(parts: UiPart[], piece: Fields): void {
 
 function toolOutcome(output: unknown, id: unknown): Fields {
   const { type, text, reason, value = parseOrKeep(text ?? output) } = asObject(output);
-  if (type === 'execution-denied') return { state: 'output-denied', approval: { id, approved: false, reason } };
+  if (type === 'execution-denied') {
+    return { state: 'output-denied', approval: { id, approved: false, reason } };
+  }
   if (!String(type).startsWith('error')) return { state: 'output-available', output: value };
   // A tool's error may quote a key or an internal address.
   return { state: 'output-error', errorText: 'The call failed.' };

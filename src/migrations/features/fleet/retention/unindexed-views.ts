@@ -1,4 +1,7 @@
-/** Skein 0.4.0 did not index the turns of a chat, so the retention finds their views by the state, and by a page's attribute. */
+/**
+ * Skein 0.4.0 did not index the turns of a chat, so the retention finds their views by the state,
+ * and by a page's attribute.
+ */
 import { getField, isId } from '../../../../core/kernel/index.ts';
 import { parseRecordValue } from '../../../../core/ports/tables.ts';
 import {
@@ -30,7 +33,9 @@ export async function* unindexedViews(store: ErasableStore, owner: string): Asyn
   }
 }
 
-/** A state may list a turn that it has copied from another thread, with which that view has to stay. */
+/**
+ * A state may list a turn that it has copied from another thread, with which that view has to stay.
+ */
 async function* unlessInThread(store: ErasableStore, key: string): AsyncGenerator<string> {
   const [view] = await store.records({ room: FLOW_ACTOR, table: VIEW_TABLE, keys: [key] });
   if (view !== undefined && getField(JSON.parse(view.value), 'thread') === undefined) yield key;

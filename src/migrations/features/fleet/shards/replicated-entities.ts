@@ -1,6 +1,7 @@
 /**
- * Up to 0.7.0, every standalone shard had a replica of its group's entities. Each field was a multi-value register with a version
- * vector, `past`, and kept all its concurrent writes in `said`. This merges the replicas, which may have missed each other's updates.
+ * Up to 0.7.0, every standalone shard had a replica of its group's entities. Each field was a
+ * multi-value register with a version vector, `past`, and kept all its concurrent writes in `said`.
+ * This merges the replicas, which may have missed each other's updates.
  */
 import { canonicalJson, type Json } from '../../../../core/kernel/index.ts';
 import { type ShardStore, tableOf } from './shard-stores.ts';
@@ -27,7 +28,10 @@ interface Replica {
 
 export interface MergedEntity {
   readonly id: string;
-  /** Its name for `entity()`. There are several if shards created it concurrently with different types. */
+  /**
+   * Its name for `entity()`. There are several if shards created it concurrently with different
+   * types.
+   */
   readonly kinds: readonly string[];
   /** What a shard with all updates would have read. Null if the entity is deleted. */
   readonly values: Readonly<Record<string, Json>> | null;
@@ -68,15 +72,31 @@ function mergeEntity(id: string, replicas: readonly Replica[]): MergedEntity {
     rivals.push(...others.map(({ by, value }) => ({ field, by, value })));
   }
 
-  const kinds = new Set(replicas.map(({ type }) => type.toLowerCase().replaceAll(/[^a-z0-9]/g, '-')));
-  return { id, kinds: [...kinds], values: values.length === 0 ? null : Object.fromEntries(values), rivals };
+  const kinds = new Set(
+    replicas.map(({ type }) => type.toLowerCase().replaceAll(/[^a-z0-9]/g, '-')),
+  );
+  return {
+    id,
+    kinds: [...kinds],
+    values: values.length === 0 ? null : Object.fromEntries(values),
+    rivals,
+  };
 }
 
-/** The writes that no replica knows to be superseded, one for each value, in the order in which shards showed them. */
+/**
+ * The writes that no replica knows to be superseded, one for each value, in the order in which
+ * shards showed them.
+ */
 function currentWrites(copies: readonly Field[]): Write[] {
   const isSuperseded = ({ by, version }: Write): boolean =>
-    copies.some(({ said, past }) => (past[by] ?? 0) >= version && !said.some((one) => one.by === by && one.version === version));
+    copies.some(
+      ({ said, past }) =>
+        (past[by] ?? 0) >= version && !said.some((one) => one.by === by && one.version === version),
+    );
   const current = copies.flatMap(({ said }) => said).filter((write) => !isSuperseded(write));
   const sorted = current.toSorted((a, b) => (a.by < b.by ? -1 : 1));
-  return Array.from(Map.groupBy(sorted, ({ value }) => canonicalJson(value)).values(), ([write]) => write!);
+  return Array.from(
+    Map.groupBy(sorted, ({ value }) => canonicalJson(value)).values(),
+    ([write]) => write!,
+  );
 }

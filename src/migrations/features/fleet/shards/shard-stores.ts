@@ -1,6 +1,7 @@
 /**
- * Up to 0.7.0, `openShard` ran standalone shards, and an embedded fleet ran one named `fleet-NAME` for its calls. Each shard had a
- * store of its own, and the shards of one realm formed a group. This reads those stores.
+ * Up to 0.7.0, `openShard` ran standalone shards, and an embedded fleet ran one named `fleet-NAME`
+ * for its calls. Each shard had a store of its own, and the shards of one realm formed a group.
+ * This reads those stores.
  */
 import { hash } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
@@ -10,7 +11,10 @@ import type { RecordWrite, StoredWrite } from '../../../../core/ports/index.ts';
 import { listHosts, type StoredHost } from '../../../../platform/stored-hosts.ts';
 import { namesIn } from '../../../../runtime/embedded/paths.ts';
 import { witnessPath } from '../../../../runtime/embedded/places.ts';
-import { type ClosedStore, withClosedStore } from '../../../../runtime/embedded/store/pruning/prune-closed.ts';
+import {
+  type ClosedStore,
+  withClosedStore,
+} from '../../../../runtime/embedded/store/pruning/prune-closed.ts';
 import { EmptyStoreError, readStore } from '../../../../runtime/embedded/store/reading.ts';
 
 export const SHARD_ACTOR = 'fleet';
@@ -42,16 +46,29 @@ export interface ShardRequest {
   /** The number of times that it was assigned to a shard. */
   readonly fence: number;
   readonly tried: readonly Json[];
-  readonly end: { readonly status: 'done' | 'failed'; readonly detail?: string; readonly code?: string } | null;
-  /** Where the migration has put it: in a fleet, with the hash of its user, or among the dead letters of this store. */
+  readonly end: {
+    readonly status: 'done' | 'failed';
+    readonly detail?: string;
+    readonly code?: string;
+  } | null;
+  /**
+   * Where the migration has put it: in a fleet, with the hash of its user, or among the dead
+   * letters of this store.
+   */
   readonly migrated?: { readonly fleet: string | null; readonly user?: string };
 }
 
 type Description = Partial<Pick<ShardStore, 'name' | 'capabilities'>>;
 
 /** `except` lists host ids that are no shards. `onError` is told of a store that cannot be read. */
-export function readShardStores(home: string, onError: (error: unknown) => void, except: readonly string[] = []): ShardStore[] {
-  const tables = ['shard', 'need', 'duty', 'entity', 'ended', 'migrated'].map((table) => [SHARD_ACTOR, table] as const);
+export function readShardStores(
+  home: string,
+  onError: (error: unknown) => void,
+  except: readonly string[] = [],
+): ShardStore[] {
+  const tables = ['shard', 'need', 'duty', 'entity', 'ended', 'migrated'].map(
+    (table) => [SHARD_ACTOR, table] as const,
+  );
   let hosts: readonly StoredHost[] | undefined;
   return namesIn(join(home, 'hosts')).flatMap((id) => {
     const path = join(home, 'hosts', id, 'store.db');
@@ -59,10 +76,23 @@ export function readShardStores(home: string, onError: (error: unknown) => void,
     try {
       const { realm: group, host, owner: pid, records } = readStore(path, tables);
       if (records.length === 0) return [];
-      const { name = host, capabilities = [] } = tableOf<Description>({ records }, 'shard').get('self') ?? {};
+      const { name = host, capabilities = [] } =
+        tableOf<Description>({ records }, 'shard').get('self') ?? {};
       hosts ??= listHosts(home).hosts;
       const { label: ledger, wasKilled } = hosts.find((one) => one.id === id)!;
-      return [{ path, group, host, name, ledger, capabilities, pid: pid === process.pid ? null : pid, wasKilled, records }];
+      return [
+        {
+          path,
+          group,
+          host,
+          name,
+          ledger,
+          capabilities,
+          pid: pid === process.pid ? null : pid,
+          wasKilled,
+          records,
+        },
+      ];
     } catch (error) {
       if (!(error instanceof EmptyStoreError)) onError(error);
       return [];
@@ -71,24 +101,42 @@ export function readShardStores(home: string, onError: (error: unknown) => void,
 }
 
 export function tableOf<T>({ records }: Pick<ShardStore, 'records'>, name: string): Map<string, T> {
-  return new Map(records.filter(({ table }) => table === name).map(({ key, value }) => [key, JSON.parse(value) as T]));
+  return new Map(
+    records
+      .filter(({ table }) => table === name)
+      .map(({ key, value }) => [key, JSON.parse(value) as T]),
+  );
 }
 
 /** The change that is in progress. A store can be open only once, also within a process. */
 let lastChange: Promise<unknown> = Promise.resolve();
 
-export function changeShardStore<T>(home: string, store: ShardStore, change: (closed: ClosedStore) => Promise<T>): Promise<T> {
-  const done = lastChange.then(() => withClosedStore(store.path, { path: witnessPath(home), name: store.ledger }, change));
+export function changeShardStore<T>(
+  home: string,
+  store: ShardStore,
+  change: (closed: ClosedStore) => Promise<T>,
+): Promise<T> {
+  const done = lastChange.then(() =>
+    withClosedStore(store.path, { path: witnessPath(home), name: store.ledger }, change),
+  );
   lastChange = done.catch(() => {});
   return done;
 }
 
 /** A `value` of null deletes the record. */
-export function recordWrite(room: string, table: string, key: string, value: object | null): RecordWrite {
+export function recordWrite(
+  room: string,
+  table: string,
+  key: string,
+  value: object | null,
+): RecordWrite {
   return { room, table, key, version: 1, value: value === null ? null : JSON.stringify(value) };
 }
 
-/** The name under which shards negotiated a contract: `shop_intent_quote_v1` for `shop.intent.quote.v1`. */
+/**
+ * The name under which shards negotiated a contract: `shop_intent_quote_v1` for
+ * `shop.intent.quote.v1`.
+ */
 export function capabilityName(type: string): string {
   const name = type.replaceAll('-', '__').replaceAll('.', '_');
   if (name.length <= CAPABILITY_CHARS_MAX) return name;
@@ -101,12 +149,16 @@ export function loadShardValue(home: string, text: string): unknown {
   if (name === undefined) return JSON.parse(text);
   const path = join(home, 'shard-payloads', name);
   const json = readFileSync(path, 'utf8');
-  if (hash('sha256', json) !== digest) throw new StorageError(`${path} does not match its hash`, { code: 'blob-damaged' });
+  if (hash('sha256', json) !== digest) {
+    throw new StorageError(`${path} does not match its hash`, { code: 'blob-damaged' });
+  }
   return JSON.parse(json);
 }
 
 /** The names of the shards that had a handler for a contract. */
 export function findShardsOffering(home: string, type: string): string[] {
-  const offering = readShardStores(home, () => {}).filter(({ capabilities }) => capabilities.includes(capabilityName(type)));
+  const offering = readShardStores(home, () => {}).filter(({ capabilities }) =>
+    capabilities.includes(capabilityName(type)),
+  );
   return offering.map(({ name }) => name);
 }

@@ -1,13 +1,20 @@
 /**
- * Moves the data of the standalone shards of 0.7.0 and earlier into a fleet that opens in their state directory. It takes the
- * entities of the kinds that it defines, and the open requests for the contracts that it offers, as dead letters.
+ * Moves the data of the standalone shards of 0.7.0 and earlier into a fleet that opens in their
+ * state directory. It takes the entities of the kinds that it defines, and the open requests for
+ * the contracts that it offers, as dead letters.
  *
- * Everything is sent as an ordinary input, and is marked in the shards' stores only after the fleet has stored it. An input's
- * idempotency key derives from the old data, so a migration that is killed in between sends nothing twice. A fleet forgets a key
- * after a day, so the key is also an attribute, by which the dead letter is found.
+ * Everything is sent as an ordinary input, and is marked in the shards' stores only after the fleet
+ * has stored it. An input's idempotency key derives from the old data, so a migration that is
+ * killed in between sends nothing twice. A fleet forgets a key after a day, so the key is also an
+ * attribute, by which the dead letter is found.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { canonicalJson, errorMessage, type Json, sha256Hex } from '../../../../core/kernel/index.ts';
+import {
+  canonicalJson,
+  errorMessage,
+  type Json,
+  sha256Hex,
+} from '../../../../core/kernel/index.ts';
 import { plural } from '../../../../core/kernel/plural.ts';
 import type { Contract } from '../../../../core/protocol/index.ts';
 import { userHash } from '../../../../core/protocol/user-key.ts';
@@ -19,7 +26,13 @@ import { hostId } from '../../../../platform/host-address.ts';
 import { userOfCaller } from '../calls/shard-callers.ts';
 import { MIGRATED_ATTRIBUTE } from '../engine/core/migrated-inputs.ts';
 import { settleShardStores } from './leftovers.ts';
-import { findOpenRequests, markMoved, type OpenRequest, storeLetter, withdrawRetry } from './open-requests.ts';
+import {
+  findOpenRequests,
+  markMoved,
+  type OpenRequest,
+  storeLetter,
+  withdrawRetry,
+} from './open-requests.ts';
 import { type MergedEntity, mergeEntities } from './replicated-entities.ts';
 import {
   capabilityName,
@@ -33,7 +46,10 @@ import {
   tableOf,
 } from './shard-stores.ts';
 
-/** In a cluster, a send waits for a node of its partition. The fleet then opens, and the migration continues. */
+/**
+ * In a cluster, a send waits for a node of its partition. The fleet then opens, and the migration
+ * continues.
+ */
 const OPENING_MS_MAX = 30_000;
 const BUSY_POLLS = 15;
 const POLL_MS = 200;
@@ -68,10 +84,15 @@ interface Migration extends OpeningFleet {
 /** Why some data stays where it is. Null if it is for another fleet to take. */
 type Unclaimed = { readonly reason: string | null };
 
-/** Never rejects: what cannot move stays in the shards' stores, with a warning, and is tried again at the next start. */
+/**
+ * Never rejects: what cannot move stays in the shards' stores, with a warning, and is tried again
+ * at the next start.
+ */
 export async function migrateStandaloneShards(fleet: OpeningFleet): Promise<void> {
   const migration = migrate(fleet).catch((error: unknown) =>
-    fleet.warn(`the data of standalone shards has not all moved, and the next start continues: ${errorMessage(error)}`),
+    fleet.warn(
+      `the data of standalone shards has not all moved, and the next start continues: ${errorMessage(error)}`,
+    ),
   );
   await Promise.race([migration, sleep(OPENING_MS_MAX, undefined, { ref: false })]);
 }
@@ -87,16 +108,25 @@ async function migrate(fleet: OpeningFleet): Promise<void> {
   }
 
   const { embeddedOutlines } = await import('../../../../features/fleet/users/stopped.ts');
-  const offered = new Map(embeddedOutlines(home).map(({ name, agents }) => [name, agents.flatMap(({ offers }) => offers ?? [])]));
+  const offered = new Map(
+    embeddedOutlines(home).map(({ name, agents }) => [
+      name,
+      agents.flatMap(({ offers }) => offers ?? []),
+    ]),
+  );
   offered.set(
     definition.name,
     definition.offers.map(({ type }) => type),
   );
   const byRealm = Map.groupBy(stores, ({ group }) => group);
-  const groups = Array.from(byRealm, ([name, members]) => readGroup(name, members, [...offered.keys()]));
+  const groups = Array.from(byRealm, ([name, members]) =>
+    readGroup(name, members, [...offered.keys()]),
+  );
 
   const migration = { ...fleet, groups, offered };
-  for (const group of groups.filter(({ entities, requests }) => entities.length + requests.length > 0)) {
+  for (const group of groups.filter(
+    ({ entities, requests }) => entities.length + requests.length > 0,
+  )) {
     const running = group.standalone.find(({ pid }) => pid !== null);
     if (running === undefined) {
       await moveEntities(migration, group);
@@ -110,24 +140,39 @@ async function migrate(fleet: OpeningFleet): Promise<void> {
   await settleShardStores(home, stores);
 }
 
-/** Throws if a store that cannot be read may be a shard's, because it may have the latest update of an entity. */
+/**
+ * Throws if a store that cannot be read may be a shard's, because it may have the latest update of
+ * an entity.
+ */
 function readStores({ home, definition }: OpeningFleet): ShardStore[] {
   const errors: unknown[] = [];
-  const stores = readShardStores(home, (error) => errors.push(error), [hostId('flow', partitionHost(definition.name, 0))]);
+  const stores = readShardStores(home, (error) => errors.push(error), [
+    hostId('flow', partitionHost(definition.name, 0)),
+  ]);
   if (stores.length > 0 && errors.length > 0) throw errors[0];
   return stores;
 }
 
 function readGroup(name: string, stores: readonly ShardStore[], fleets: readonly string[]): Group {
-  const standalone = stores.filter((store) => name !== DEFAULT_GROUP || !fleets.map(shardName).includes(store.name));
+  const standalone = stores.filter(
+    (store) => name !== DEFAULT_GROUP || !fleets.map(shardName).includes(store.name),
+  );
   const moved = new Set(stores.flatMap((store) => [...tableOf(store, 'migrated').keys()]));
-  const entities = standalone.length === 0 ? [] : mergeEntities(stores).filter(({ id }) => !moved.has(id));
-  return { name, stores, standalone, entities, requests: standalone.flatMap((store) => findOpenRequests(store, stores)) };
+  const entities =
+    standalone.length === 0 ? [] : mergeEntities(stores).filter(({ id }) => !moved.has(id));
+  return {
+    name,
+    stores,
+    standalone,
+    entities,
+    requests: standalone.flatMap((store) => findOpenRequests(store, stores)),
+  };
 }
 
 /**
- * Returns the contract through which this fleet takes some data of a group. A group that is named like a fleet is that
- * fleet's only one. Otherwise the data must match one contract of one fleet, and no other group may have such data.
+ * Returns the contract through which this fleet takes some data of a group. A group that is named
+ * like a fleet is that fleet's only one. Otherwise the data must match one contract of one fleet,
+ * and no other group may have such data.
  */
 function claim(
   { definition, groups, offered }: Migration,
@@ -136,17 +181,29 @@ function claim(
 ): Contract | Unclaimed {
   const isNamed = offered.has(group.name);
   const hasOwnGroup = (fleet: string): boolean => groups.some(({ name }) => name === fleet);
-  const candidates = [...offered].filter(([name]) => (isNamed ? name === group.name : !hasOwnGroup(name)));
-  const takers = candidates.filter(([, types]) => types.some((type) => data.isFor(type))).map(([name]) => name);
-  if (takers.length === 0) return { reason: `${data.remedy} in ${isNamed ? `the fleet ${group.name}` : 'a fleet'}` };
+  const candidates = [...offered].filter(([name]) =>
+    isNamed ? name === group.name : !hasOwnGroup(name),
+  );
+  const takers = candidates
+    .filter(([, types]) => types.some((type) => data.isFor(type)))
+    .map(([name]) => name);
+  if (takers.length === 0) {
+    return { reason: `${data.remedy} in ${isNamed ? `the fleet ${group.name}` : 'a fleet'}` };
+  }
   if (!takers.includes(definition.name)) return { reason: null };
   if (takers.length > 1) {
-    return { reason: `the fleets ${takers.join(' and ')} both match: take it out of all but one, and restart them` };
+    return {
+      reason: `the fleets ${takers.join(' and ')} both match: take it out of all but one, and restart them`,
+    };
   }
 
-  const rival = isNamed ? undefined : groups.find((other) => other !== group && !offered.has(other.name) && data.isIn(other));
+  const rival = isNamed
+    ? undefined
+    : groups.find((other) => other !== group && !offered.has(other.name) && data.isIn(other));
   if (rival !== undefined) {
-    return { reason: `the groups of shards ${group.name} and ${rival.name} both match, so name a fleet after one of them` };
+    return {
+      reason: `the groups of shards ${group.name} and ${rival.name} both match, so name a fleet after one of them`,
+    };
   }
   const [contract, another] = definition.offers.filter(({ type }) => data.isFor(type));
   return another === undefined
@@ -169,34 +226,59 @@ async function moveEntities(migration: Migration, group: Group): Promise<void> {
       await Promise.all(entities.map((entity) => sendEntity(migration, contract, entity)));
       moved.push(...ids);
     } else if (contract.reason !== null) {
-      const shown = ids.slice(0, IDS_SHOWN).join(', ') + (ids.length > IDS_SHOWN ? ` and ${ids.length - IDS_SHOWN} more` : '');
-      warn(`standalone shards still have entities of the kind ${kinds.join(' or ')} (${shown}): ${contract.reason}`);
+      const shown =
+        ids.slice(0, IDS_SHOWN).join(', ') +
+        (ids.length > IDS_SHOWN ? ` and ${ids.length - IDS_SHOWN} more` : '');
+      warn(
+        `standalone shards still have entities of the kind ${kinds.join(' or ')} (${shown}): ${contract.reason}`,
+      );
     }
   }
   if (moved.length === 0) return;
 
-  const marks = moved.map((id) => recordWrite(SHARD_ACTOR, 'migrated', id, { fleet: definition.name }));
-  const entry = { kind: 'decision', body: { entities: moved.length, moved_to: definition.name } } as const;
-  for (const store of group.standalone) await changeShardStore(home, store, ({ commit }) => commit(marks, [entry]));
+  const marks = moved.map((id) =>
+    recordWrite(SHARD_ACTOR, 'migrated', id, { fleet: definition.name }),
+  );
+  const entry = {
+    kind: 'decision',
+    body: { entities: moved.length, moved_to: definition.name },
+  } as const;
+  for (const store of group.standalone) {
+    await changeShardStore(home, store, ({ commit }) => commit(marks, [entry]));
+  }
   const count = moved.length === 1 ? '1 entity' : `${moved.length} entities`;
-  warn(`it took ${count} from standalone shards. "skein dlq" lists the values that it could not apply`);
+  warn(
+    `it took ${count} from standalone shards. "skein dlq" lists the values that it could not apply`,
+  );
 }
 
 /** A value that the schema rejects becomes a dead letter, like any such delta. */
-async function sendEntity(migration: Migration, Delta: Contract, { id, values, rivals }: MergedEntity): Promise<void> {
+async function sendEntity(
+  migration: Migration,
+  Delta: Contract,
+  { id, values, rivals }: MergedEntity,
+): Promise<void> {
   const { definition, flow, states } = migration;
   const publish = (changes: Json, note: string | null): Promise<unknown> => {
     const data = { entity: id, changes };
     const key = `standalone/${sha256Hex(canonicalJson([Delta.type, data]))}`;
     return sendOnce(flow, Delta, data, { key }, note);
   };
-  const keeper = definition.agents.find(({ offers }) => offers.some(({ type }) => type === Delta.type))!;
+  const keeper = definition.agents.find(({ offers }) =>
+    offers.some(({ type }) => type === Delta.type),
+  )!;
   const exists = (await states.readState(keeper.plan, id)) !== null;
   if (values !== null) {
-    await publish(values, exists ? 'standalone shards had these values, and the fleet has its own: a retry replaces them' : null);
+    await publish(
+      values,
+      exists
+        ? 'standalone shards had these values, and the fleet has its own: a retry replaces them'
+        : null,
+    );
   }
   for (const { field, value } of rivals) {
-    const note = 'a standalone shard wrote this value concurrently with the current one: retry it to use it, or drop it';
+    const note =
+      'a standalone shard wrote this value concurrently with the current one: retry it to use it, or drop it';
     await publish({ [field]: value }, note);
   }
 }
@@ -222,7 +304,11 @@ async function moveRequests(migration: Migration, group: Group): Promise<void> {
       for (const change of changes) await change(closed);
     });
   }
-  if (moved > 0) warn(`it took ${plural(moved, 'open request')} from standalone shards. Retry or drop them: skein dlq`);
+  if (moved > 0) {
+    warn(
+      `it took ${plural(moved, 'open request')} from standalone shards. Retry or drop them: skein dlq`,
+    );
+  }
 }
 
 /** Returns the hash of the request's user, or why it was not sent. */
@@ -241,27 +327,39 @@ async function sendRequest(
   });
   if (!('type' in contract)) return contract;
 
-  const progress = record.fence === 0 ? 'no shard had taken it' : `a shard may have run it, with the idempotency key ${id}`;
+  const progress =
+    record.fence === 0
+      ? 'no shard had taken it'
+      : `a shard may have run it, with the idempotency key ${id}`;
   const note = `it was an open request of the standalone shard ${store.name}, and ${progress}`;
   try {
     const data = loadShardValue(migration.home, input);
     const user = userOfCaller(caller);
-    // A fleet that served this request has stored it under the same key, and so does not get it twice.
-    const options = { key: `shard/${id}`, onConflict: 'first', ...(user !== undefined && { user }) } as const;
+    // A fleet that served this request has stored it under the same key, and so does not get it
+    // twice.
+    const options = {
+      key: `shard/${id}`,
+      onConflict: 'first',
+      ...(user !== undefined && { user }),
+    } as const;
     const isRetried = letter?.retry === true;
     // If the migration is killed after the send, the next one must not run the request again.
-    if (isRetried) await changeShardStore(migration.home, store, (closed) => withdrawRetry(closed, letter));
+    if (isRetried) {
+      await changeShardStore(migration.home, store, (closed) => withdrawRetry(closed, letter));
+    }
     await sendOnce(migration.flow, contract, data, options, isRetried ? null : note);
     const owner = namedUser(contract, data) ?? user;
     return { user: owner === undefined ? undefined : userHash(owner) };
   } catch (error) {
-    return { reason: `the fleet ${migration.definition.name} tries again at its next start, after ${errorMessage(error)}` };
+    return {
+      reason: `the fleet ${migration.definition.name} tries again at its next start, after ${errorMessage(error)}`,
+    };
   }
 }
 
 /**
- * With a `note`, the message has already expired. It then becomes a dead letter before any handler starts, also on a node of the
- * previous release.
+ * With a `note`, the message has already expired. It then becomes a dead letter before any handler
+ * starts, also on a node of the previous release.
  */
 async function sendOnce(
   flow: OpeningFleet['flow'],

@@ -1,6 +1,7 @@
 /**
- * Keeps the mapping of keys to partitions for a Kafka sink that 0.3.0 created, because another mapping would move keys that have
- * records. Later releases store each sink's mapping as a cursor. A sink with a cursor of its own but no mapping is one of 0.3.0.
+ * Keeps the mapping of keys to partitions for a Kafka sink that 0.3.0 created, because another
+ * mapping would move keys that have records. Later releases store each sink's mapping as a cursor.
+ * A sink with a cursor of its own but no mapping is one of 0.3.0.
  */
 import { InvalidOptionError, sha256Hex } from '../../../../core/kernel/index.ts';
 import { askCursor } from '../../../../features/fleet/ask.ts';
@@ -16,7 +17,8 @@ export async function choosePartitioner(
   sink: KafkaSink,
   { name, label, fleet, warn }: Pick<ConnectionContext, 'name' | 'label' | 'fleet' | 'warn'>,
 ): Promise<Partitioner> {
-  const readCursor = async (cursor: string): Promise<number | null> => await askCursor(fleet.methods.host, cursor);
+  const readCursor = async (cursor: string): Promise<number | null> =>
+    await askCursor(fleet.methods.host, cursor);
   // A cursor only advances, so odd stands for `kafka`.
   const marker = `skein-partitioner-${sha256Hex(name).slice(0, 24)}`;
   const count = await readCursor(marker);

@@ -1,4 +1,7 @@
-/** Until 0.3.0, the file of a large request did not have its process id in its name, so only its age shows that it is abandoned. */
+/**
+ * Until 0.3.0, the file of a large request did not have its process id in its name, so only its age
+ * shows that it is abandoned.
+ */
 import { rmSync, statSync } from 'node:fs';
 
 const AGE_MS_MAX = 600_000;

@@ -1,5 +1,11 @@
-/** Skein 0.3.0 did not note in the user index that another fleet had called for a user. Only the journal shows such a call. */
-import { callingUser, isCallerId } from '../../../../features/fleet/engine/core/retention/user-index.ts';
+/**
+ * Skein 0.3.0 did not note in the user index that another fleet had called for a user. Only the
+ * journal shows such a call.
+ */
+import {
+  callingUser,
+  isCallerId,
+} from '../../../../features/fleet/engine/core/retention/user-index.ts';
 import { findEnvelope } from '../../../../features/fleet/users/ownership.ts';
 import type { JournalPartContent } from '../../../../runtime/embedded/store/history/journal-parts.ts';
 

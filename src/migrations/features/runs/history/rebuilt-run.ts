@@ -1,10 +1,11 @@
 /**
- * Rebuilds the records of a run, in order to fork it. A fork normally confirms the run's records by replay, but replay fails for
- * a session that an earlier version of Skein recorded. The records are then rebuilt from the ledger, and from the journaled
- * activity outcomes whose hashes the ledger has.
+ * Rebuilds the records of a run, in order to fork it. A fork normally confirms the run's records by
+ * replay, but replay fails for a session that an earlier version of Skein recorded. The records are
+ * then rebuilt from the ledger, and from the journaled activity outcomes whose hashes the ledger
+ * has.
  *
- * A change that had not landed becomes an interrupted attempt: the next attempt starts from its diff, and is screened and checked
- * as usual.
+ * A change that had not landed becomes an interrupted attempt: the next attempt starts from its
+ * diff, and is screened and checked as usual.
  */
 import { canonicalJson } from '../../../../core/kernel/index.ts';
 import { work } from '../../../../features/runs/contracts/index.ts';
@@ -19,7 +20,11 @@ import {
   trimProbeResult,
   withAttempt,
 } from '../../../../features/runs/core/index.ts';
-import { parseEntryBody, hashOfOutcome, type Logs } from '../../../../features/runs/history/run-logs.ts';
+import {
+  parseEntryBody,
+  hashOfOutcome,
+  type Logs,
+} from '../../../../features/runs/history/run-logs.ts';
 import type { RunView } from '../../../../features/runs/types.ts';
 import { viewFromRecords } from '../../../../features/runs/projection.ts';
 import { refuse } from '../../../../platform/problem.ts';
@@ -27,8 +32,15 @@ import type { Outcome } from '../../../../platform/types.ts';
 
 const FILES_IN_RECORD = 50;
 
-/** `stored` has the run's records. Only the parts that `ledgerDiscrepancies` verifies against the ledger are taken from them. */
-export function rebuildFromLedger(run: string, stored: readonly StoredWrite[], logs: Logs): Outcome<readonly StoredWrite[]> {
+/**
+ * `stored` has the run's records. Only the parts that `ledgerDiscrepancies` verifies against the
+ * ledger are taken from them.
+ */
+export function rebuildFromLedger(
+  run: string,
+  stored: readonly StoredWrite[],
+  logs: Logs,
+): Outcome<readonly StoredWrite[]> {
   const view = viewFromRecords(stored);
   const rebuilt = view === null ? [] : rebuildRunRecords(view, logs);
   if (rebuilt !== null) return { ok: true, value: rebuilt };
@@ -37,9 +49,14 @@ export function rebuildFromLedger(run: string, stored: readonly StoredWrite[], l
 }
 
 /** Returns null if the run is itself a fork, because its ledger lacks the earlier history. */
-function rebuildRunRecords(view: RunView, { entries, lives: sessions }: Logs): readonly StoredWrite[] | null {
+function rebuildRunRecords(
+  view: RunView,
+  { entries, lives: sessions }: Logs,
+): readonly StoredWrite[] | null {
   const outcomes = new Map<string, unknown>();
-  for (const { input } of sessions.flatMap(({ commits }) => commits.flatMap(({ inputs }) => inputs))) {
+  for (const { input } of sessions.flatMap(({ commits }) =>
+    commits.flatMap(({ inputs }) => inputs),
+  )) {
     if (input.kind === 'activity' && input.outcome.status === 'done') {
       outcomes.set(hashOfOutcome(input.outcome), input.outcome.value);
     }
@@ -73,7 +90,10 @@ type Body = Readonly<{
   durationMs: number;
   refused?: readonly work.Violation['rule'][];
   landed: string;
-  /** The commit on which the checks ran: the landed one, or the last commit of the batch that it landed with. */
+  /**
+   * The commit on which the checks ran: the landed one, or the last commit of the batch that it
+   * landed with.
+   */
   checkedAs: string | null;
   verifiedBy?: readonly string[];
   newTests?: readonly string[];
@@ -96,10 +116,15 @@ class RunRebuilder {
     const { base, probes, sandbox } = view.run.spec;
     this.#view = view;
     this.#tip = base;
-    this.#probes = new Map(probes.map((spec, order) => [spec.name, newProbe(spec, order, sandbox)]));
+    this.#probes = new Map(
+      probes.map((spec, order) => [spec.name, newProbe(spec, order, sandbox)]),
+    );
   }
 
-  /** Stores an activity's result. The result of a `take/<task>` activity also gives the task's current attempt its diff. */
+  /**
+   * Stores an activity's result. The result of a `take/<task>` activity also gives the task's
+   * current attempt its diff.
+   */
   onOutcome(key: string, value: unknown): void {
     if (value === undefined || value === null) return;
     this.#results.set(key, value);
@@ -117,13 +142,18 @@ class RunRebuilder {
     if (reproduction !== undefined) {
       this.#updateAttempt(task, attemptNumber, { role: 'reproduction' });
     } else if (filesTotal > 0 && !hasSecret(violations)) {
-      this.#updateAttempt(task, attemptNumber, { change: commit, patch, files: files.slice(0, FILES_IN_RECORD), filesTotal });
+      this.#updateAttempt(task, attemptNumber, {
+        change: commit,
+        patch,
+        files: files.slice(0, FILES_IN_RECORD),
+        filesTotal,
+      });
     }
   }
 
   /**
-   * Applies one ledger entry. A `cost` entry adds an attempt. That attempt counts as interrupted until a `decision` entry rejects
-   * it or an `effect` entry lands it.
+   * Applies one ledger entry. A `cost` entry adds an attempt. That attempt counts as interrupted
+   * until a `decision` entry rejects it or an `effect` entry lands it.
    */
   onEntry(kind: string, body: Body, time: number): void {
     this.#times = { first: this.#times?.first ?? time, last: time };
@@ -132,7 +162,9 @@ class RunRebuilder {
     const isListed = ({ spec, order }: work.TaskRecord): boolean =>
       typeof tasks === 'number' ? order < tasks : tasks.includes(spec.id);
     if (body.tasks !== undefined) {
-      for (const { spec } of this.#view.tasks.filter(isListed)) this.#tasks.set(spec.id, newTask(spec, this.#tasks.size));
+      for (const { spec } of this.#view.tasks.filter(isListed)) {
+        this.#tasks.set(spec.id, newTask(spec, this.#tasks.size));
+      }
     }
 
     if (kind === 'decision' && body.probe !== undefined) {
@@ -143,13 +175,20 @@ class RunRebuilder {
         endedAt: time,
         result: result === undefined ? null : trimProbeResult(result),
       } as const;
-      this.#probes.set(body.probe, { ...this.#probes.get(body.probe)!, ...done, tasks: tasks as readonly string[] });
+      this.#probes.set(body.probe, {
+        ...this.#probes.get(body.probe)!,
+        ...done,
+        tasks: tasks as readonly string[],
+      });
     }
 
     const task = this.#tasks.get(body.task ?? '');
     if (task === undefined) return;
     if (kind === 'cost') {
-      const begun = newAttempt({ fence: attemptNumber, agent, base: this.#tip, tier: 1, budget: null }, time - body.durationMs);
+      const begun = newAttempt(
+        { fence: attemptNumber, agent, base: this.#tip, tier: 1, budget: null },
+        time - body.durationMs,
+      );
       const ended = {
         outcome: 'interrupted',
         endedAt: time,
@@ -157,17 +196,40 @@ class RunRebuilder {
         durationMs: body.durationMs,
       } as const;
       // Agents that ran at the same time may have ended in any order.
-      const attempts = [...task.attempts, { ...begun, ...ended }].toSorted((a, b) => a.fence - b.fence);
-      this.#tasks.set(task.spec.id, { ...task, fence: Math.max(task.fence, attemptNumber), attempts });
-    } else if (kind === 'decision' && body.refused !== undefined) {
-      const violations = body.refused.map((rule) => ({ rule, detail: `see run ${this.#view.run.spec.run}` }));
-      this.#updateAttempt(task, attemptNumber, { outcome: violations.length > 0 ? 'refused' : 'agent-failed', violations });
-    } else if (kind === 'effect') {
-      const { landed: commit, checkedAs, verifiedBy = [], newTests = [], accepted = [], evidence } = body;
-      const proof = { verifiedBy, newTests, ...(evidence === undefined ? {} : { evidence }) };
-      this.#updateAttempt({ ...task, state: 'landed', commit, checkedAs, ...proof, accepted }, attemptNumber, {
-        outcome: 'landed',
+      const attempts = [...task.attempts, { ...begun, ...ended }].toSorted(
+        (a, b) => a.fence - b.fence,
+      );
+      this.#tasks.set(task.spec.id, {
+        ...task,
+        fence: Math.max(task.fence, attemptNumber),
+        attempts,
       });
+    } else if (kind === 'decision' && body.refused !== undefined) {
+      const violations = body.refused.map((rule) => ({
+        rule,
+        detail: `see run ${this.#view.run.spec.run}`,
+      }));
+      this.#updateAttempt(task, attemptNumber, {
+        outcome: violations.length > 0 ? 'refused' : 'agent-failed',
+        violations,
+      });
+    } else if (kind === 'effect') {
+      const {
+        landed: commit,
+        checkedAs,
+        verifiedBy = [],
+        newTests = [],
+        accepted = [],
+        evidence,
+      } = body;
+      const proof = { verifiedBy, newTests, ...(evidence === undefined ? {} : { evidence }) };
+      this.#updateAttempt(
+        { ...task, state: 'landed', commit, checkedAs, ...proof, accepted },
+        attemptNumber,
+        {
+          outcome: 'landed',
+        },
+      );
       this.#taskByCommit.set(commit, task.spec.id);
       this.#tip = commit;
     }
@@ -190,24 +252,36 @@ class RunRebuilder {
     };
     return [
       toStoredWrite('run', spec.run, run),
-      ...[...this.#tasks].map(([id, task]) => toStoredWrite('task', id, this.#completeRecord(task))),
+      ...[...this.#tasks].map(([id, task]) =>
+        toStoredWrite('task', id, this.#completeRecord(task)),
+      ),
       ...[...this.#probes].map(([name, probe]) => toStoredWrite('probe', name, probe)),
     ];
   }
 
   /**
-   * Completes a task's record: a landed task gets its check verdicts, and an interrupted attempt with a diff becomes resumable.
+   * Completes a task's record: a landed task gets its check verdicts, and an interrupted attempt
+   * with a diff becomes resumable.
    */
   #completeRecord(task: work.TaskRecord): work.TaskRecord {
-    const check = this.#results.get(`check/${this.#taskByCommit.get(task.checkedAs ?? '')}`) as work.CheckResult | undefined;
+    const check = this.#results.get(`check/${this.#taskByCommit.get(task.checkedAs ?? '')}`) as
+      | work.CheckResult
+      | undefined;
     if (task.state === 'landed') return { ...task, verdicts: check?.verdicts ?? [] };
     const last = task.attempts.at(-1);
-    const continues = last?.outcome === 'interrupted' && last.change !== null && task.spec.rivals.length === 0;
+    const continues =
+      last?.outcome === 'interrupted' && last.change !== null && task.spec.rivals.length === 0;
     return continues ? withAttempt(task, { ...last, resumable: true }) : task;
   }
 
-  #updateAttempt(task: work.TaskRecord, attemptNumber: number, fields: Partial<work.AttemptRecord>): void {
-    const attempts = task.attempts.map((attempt) => (attempt.fence === attemptNumber ? { ...attempt, ...fields } : attempt));
+  #updateAttempt(
+    task: work.TaskRecord,
+    attemptNumber: number,
+    fields: Partial<work.AttemptRecord>,
+  ): void {
+    const attempts = task.attempts.map((attempt) =>
+      attempt.fence === attemptNumber ? { ...attempt, ...fields } : attempt,
+    );
     this.#tasks.set(task.spec.id, { ...task, attempts });
   }
 }

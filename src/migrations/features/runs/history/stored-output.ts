@@ -1,6 +1,6 @@
 /**
- * Rebuilds a transcript for an attempt that has no transcript file, such as one from Skein 0.1.0. It uses the agent's stored
- * output, which the run's journal refers to.
+ * Rebuilds a transcript for an attempt that has no transcript file, such as one from Skein 0.1.0.
+ * It uses the agent's stored output, which the run's journal refers to.
  */
 import type { work } from '../../../../features/runs/contracts/index.ts';
 import { rebuildTranscript } from '../../../../features/runs/agents/io/transcript/rebuild.ts';
@@ -26,20 +26,36 @@ export function storedOutput(
   let results: ReturnType<typeof agentResults> | undefined;
   return async (task, attempt) => {
     // Its agent ran beside others, so the times do not tell which result is its own.
-    if (attempt.isEarly === true) return { events: [], note: 'no transcript was recorded for this attempt' };
+    if (attempt.isEarly === true) {
+      return { events: [], note: 'no transcript was recorded for this attempt' };
+    }
     try {
       results ??= agentResults(places.store(spec.run));
-      const until = Math.min(...task.attempts.filter(({ fence }) => fence > attempt.fence).map(({ startedAt }) => startedAt));
-      const found = results.get(task.spec.id)?.findLast(({ at }) => at > attempt.startedAt && at <= until);
-      if (found === undefined) return { events: [], note: 'no output was recorded for this attempt' };
+      const until = Math.min(
+        ...task.attempts
+          .filter(({ fence }) => fence > attempt.fence)
+          .map(({ startedAt }) => startedAt),
+      );
+      const found = results
+        .get(task.spec.id)
+        ?.findLast(({ at }) => at > attempt.startedAt && at <= until);
+      if (found === undefined) {
+        return { events: [], note: 'no output was recorded for this attempt' };
+      }
       const { result, at } = found;
       const output =
-        result.output === null ? Buffer.from(result.tail) : await fileBlobs(places.blobs(spec.run)).get(result.output);
+        result.output === null
+          ? Buffer.from(result.tail)
+          : await fileBlobs(places.blobs(spec.run)).get(result.output);
       const kind = spec.agents.find(({ name }) => name === attempt.agent)?.usage ?? 'none';
-      const note = 'no transcript; rebuilt from the stored output, which has no times and keeps at most 1 MiB of each stream';
+      const note =
+        'no transcript; rebuilt from the stored output, which has no times and keeps at most 1 MiB of each stream';
       return { events: rebuildTranscript(kind, output, result, at), note };
     } catch (error) {
-      return { events: [], note: `no transcript, and the stored output cannot be read: ${(error as Error).message}` };
+      return {
+        events: [],
+        note: `no transcript, and the stored output cannot be read: ${(error as Error).message}`,
+      };
     }
   };
 }
@@ -47,10 +63,21 @@ export function storedOutput(
 /** Returns the agents' results from the journal by task id, oldest first. */
 function agentResults(store: string): Map<string, { result: work.AgentResult; at: number }[]> {
   const results = new Map<string, { result: work.AgentResult; at: number }[]>();
-  for (const { input, at } of readJournal(store).flatMap(({ commits }) => commits.flatMap(({ inputs }) => inputs))) {
-    if (input.kind !== 'activity' || input.outcome.status !== 'done' || !input.key.startsWith(AGENT_KEY)) continue;
+  for (const { input, at } of readJournal(store).flatMap(({ commits }) =>
+    commits.flatMap(({ inputs }) => inputs),
+  )) {
+    if (
+      input.kind !== 'activity' ||
+      input.outcome.status !== 'done' ||
+      !input.key.startsWith(AGENT_KEY)
+    ) {
+      continue;
+    }
     const task = input.key.slice(AGENT_KEY.length);
-    results.set(task, [...(results.get(task) ?? []), { result: input.outcome.value as work.AgentResult, at }]);
+    results.set(task, [
+      ...(results.get(task) ?? []),
+      { result: input.outcome.value as work.AgentResult, at },
+    ]);
   }
   return results;
 }

@@ -1,15 +1,18 @@
 /**
- * The keys under which the history index lists a fleet's journal rows, so that an erasure or an export reads only the blocks that
- * can concern its user. A row's keys are:
+ * The keys under which the history index lists a fleet's journal rows, so that an erasure or an
+ * export reads only the blocks that can concern its user. A row's keys are:
  *
  * - the ids of the messages that its inputs and writes are about
  * - the hashes of the users and agent states that they name
- * - `SIGNAL_KEY`, if it may have a signal. Only a signal's contract tells whose it is, and that may be declared later.
- * - `unlinkedKey(type)`, if it has an envelope that the commit has linked to no user. Its contract may name one later.
+ * - `SIGNAL_KEY`, if it may have a signal. Only a signal's contract tells whose it is, and that may
+ *   be declared later.
+ * - `unlinkedKey(type)`, if it has an envelope that the commit has linked to no user. Its contract
+ *   may name one later.
  *
- * Only Skein's own fields are read, because the index outlives an erasure and must have no hash of a payload. The keys must cover
- * everything by which `src/features/fleet/users/user-data.ts` relates data to a user. They are part of the stored format: to add
- * a kind of key, change `COMPLETE_MARKS` too.
+ * Only Skein's own fields are read, because the index outlives an erasure and must have no hash of
+ * a payload. The keys must cover everything by which `src/features/fleet/users/user-data.ts`
+ * relates data to a user. They are part of the stored format: to add a kind of key, change
+ * `COMPLETE_MARKS` too.
  */
 import { getField } from '../../../../core/kernel/copy.ts';
 import { hashStateOwner } from '../../../../core/kernel/hash.ts';
@@ -21,15 +24,22 @@ import { asBuffer } from './history-blocks.ts';
 import { type Inputs, type JournalRow, parseInputs } from './journal-rows.ts';
 
 /**
- * A block that is indexed under both of these has all of its erasure keys. Any other block must be read. There are two, because
- * one hash could be in a block by chance.
+ * A block that is indexed under both of these has all of its erasure keys. Any other block must be
+ * read. There are two, because one hash could be in a block by chance.
  */
 export const COMPLETE_MARKS: readonly [string, string] = ['#erasure keys 1a', '#erasure keys 1b'];
 export const SIGNAL_KEY = '#signal';
 /** Stands for the type of an unlinked envelope whose session names its user. */
 export const ANY_TYPE = '*';
 /** The tables whose records name their message in the value. */
-export const VALUE_TABLES: ReadonlySet<string> = new Set(['breaker', 'event', 'outbound', 'output', 'outbox', 'dead']);
+export const VALUE_TABLES: ReadonlySet<string> = new Set([
+  'breaker',
+  'event',
+  'outbound',
+  'output',
+  'outbox',
+  'dead',
+]);
 
 const ID_CHARS = 32;
 const HASH_CHARS = 40;
@@ -48,7 +58,9 @@ export function addErasureKeys(
   cipher?: StoreCipher | null,
   { inputs }: Inputs = parseInputs(row),
 ): void {
-  if (asBuffer(row.inputs).includes('signal') || asBuffer(row.writes).includes('signal')) keys.add(SIGNAL_KEY);
+  if (asBuffer(row.inputs).includes('signal') || asBuffer(row.writes).includes('signal')) {
+    keys.add(SIGNAL_KEY);
+  }
 
   const envelopes: unknown[] = [];
   for (const { input } of inputs) addInput(input, keys, envelopes);
@@ -79,8 +91,8 @@ export function addEntryUsers(bodies: Uint8Array | null, keys: Set<string>): voi
 }
 
 /**
- * Yields those of these unindexed rows that have one of the keys, which may grow meanwhile. An erasure thus finds the same rows
- * before and after they are indexed.
+ * Yields those of these unindexed rows that have one of the keys, which may grow meanwhile. An
+ * erasure thus finds the same rows before and after they are indexed.
  */
 export function* rowsWithKeys(
   rows: readonly JournalRow[],
@@ -90,7 +102,11 @@ export function* rowsWithKeys(
   for (const row of rows) if (mayHaveKey(row, wanted, cipher)) yield [row];
 }
 
-function mayHaveKey(row: JournalRow, wanted: ReadonlySet<string>, cipher?: StoreCipher | null): boolean {
+function mayHaveKey(
+  row: JournalRow,
+  wanted: ReadonlySet<string>,
+  cipher?: StoreCipher | null,
+): boolean {
   const keys = new Set<string>();
   try {
     addErasureKeys(row, keys, cipher);
@@ -112,7 +128,9 @@ function addInput(input: JournalInput['input'], keys: Set<string>, envelopes: un
       addFields(request, keys);
       const user = getField(request, 'user');
       if (typeof user === 'string') addHash(user, keys);
-      for (const state of listIn(request, 'idleStates')) keys.add(hashStateOwner((state as [owner: string])[0]));
+      for (const state of listIn(request, 'idleStates')) {
+        keys.add(hashStateOwner((state as [owner: string])[0]));
+      }
     }
   }
 }
@@ -142,14 +160,19 @@ function addFields(fields: unknown, keys: Set<string>): void {
   }
   const stored = getField(fields, 'message');
   // A transfer has its message as an object or as JSON text.
-  const message: unknown = typeof stored === 'string' && getField(fields, 'is') !== undefined ? JSON.parse(stored) : stored;
+  const message: unknown =
+    typeof stored === 'string' && getField(fields, 'is') !== undefined
+      ? JSON.parse(stored)
+      : stored;
   addId(getField(message, 'id') ?? message, keys);
   addId(getField(getField(fields, 'resume'), 'message'), keys);
 }
 
 /** Adds the ids and hashes in a key. An id may directly follow the digits of a time. */
 function addNames(key: string, keys: Set<string>): void {
-  for (const run of key.match(HEX_RUNS) ?? []) keys.add(run.length === HASH_CHARS ? run : run.slice(-ID_CHARS));
+  for (const run of key.match(HEX_RUNS) ?? []) {
+    keys.add(run.length === HASH_CHARS ? run : run.slice(-ID_CHARS));
+  }
 }
 
 function addId(id: unknown, keys: Set<string>): void {

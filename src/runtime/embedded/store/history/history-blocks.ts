@@ -1,6 +1,7 @@
 /**
- * The format of an archive block: ledger or journal rows, byte for byte, in one Zstandard frame (RFC 8878). Rows are compressed
- * together because payloads repeat far more across commits than within one.
+ * The format of an archive block: ledger or journal rows, byte for byte, in one Zstandard frame
+ * (RFC 8878). Rows are compressed together because payloads repeat far more across commits than
+ * within one.
  *
  *   row   3 f64 numbers, u8 count of cells, then for each cell its u32 length and its bytes; little endian
  */
@@ -11,8 +12,8 @@ import { hasArchive } from '../../../../migrations/runtime/embedded/store-layout
 import { decryptFromStore } from '../encryption.ts';
 
 /**
- * Values of `archive.kind`. A block contains one of: ledger entries, journal rows that are kept until they are pruned, or journal
- * rows that are kept only up to a size limit (the "window").
+ * Values of `archive.kind`. A block contains one of: ledger entries, journal rows that are kept
+ * until they are pruned, or journal rows that are kept only up to a size limit (the "window").
  */
 export const LEDGER_BLOCK = 0;
 export const JOURNAL_BLOCK = 1;
@@ -21,9 +22,14 @@ export const WINDOW_BLOCK = 2;
 const ROW_HEAD_BYTES = 25;
 const CHUNK_BYTES = 256 * 1024;
 const WHOLE_BYTES_MAX = 16 << 20;
-// Level 3 is used because levels 1 and 2 fail to notice large state that repeats from one commit to the next.
-// The window spans the whole block, so that a payload is found however far apart its copies are.
-const PARAMS = { [constants.ZSTD_c_compressionLevel]: 3, [constants.ZSTD_c_checksumFlag]: 1, [constants.ZSTD_c_windowLog]: 24 };
+// Level 3 is used because levels 1 and 2 fail to notice large state that repeats from one commit to
+// the next. The window spans the whole block, so that a payload is found however far apart its
+// copies are.
+const PARAMS = {
+  [constants.ZSTD_c_compressionLevel]: 3,
+  [constants.ZSTD_c_checksumFlag]: 1,
+  [constants.ZSTD_c_windowLog]: 24,
+};
 
 /** A table row in generic form: its three numeric columns, and its binary columns as `cells`. */
 export interface BlockRow {
@@ -39,7 +45,9 @@ export interface PackedBlock {
 
 export function packBlock(rows: readonly BlockRow[]): PackedBlock {
   let bytes = 0;
-  for (const { cells } of rows) bytes += cells.reduce((sum, cell) => sum + 4 + cell.length, ROW_HEAD_BYTES);
+  for (const { cells } of rows) {
+    bytes += cells.reduce((sum, cell) => sum + 4 + cell.length, ROW_HEAD_BYTES);
+  }
   const plain = Buffer.allocUnsafe(bytes);
   let at = 0;
   for (const { numbers, cells } of rows) {
@@ -59,9 +67,14 @@ export function readBlock(database: DatabaseSync, id: number): readonly BlockRow
   const found = database.prepare('SELECT bytes, data FROM archive WHERE id = ?').get(id);
   if (found === undefined) return [];
   // Decompress into a single chunk where possible, which avoids a second copy.
-  const chunkSize = Math.min(Math.max(Number(found['bytes']) || 0, 0) + constants.Z_MIN_CHUNK, WHOLE_BYTES_MAX);
+  const chunkSize = Math.min(
+    Math.max(Number(found['bytes']) || 0, 0) + constants.Z_MIN_CHUNK,
+    WHOLE_BYTES_MAX,
+  );
   try {
-    return unpack(zstdDecompressSync(decryptFromStore(database, found['data'] as Uint8Array), { chunkSize }));
+    return unpack(
+      zstdDecompressSync(decryptFromStore(database, found['data'] as Uint8Array), { chunkSize }),
+    );
   } catch (cause) {
     throw new DamagedBlockError(id, cause);
   }
@@ -70,13 +83,17 @@ export function readBlock(database: DatabaseSync, id: number): readonly BlockRow
 export class DamagedBlockError extends StoreError {
   constructor(id: number, cause: unknown) {
     const what = `history block ${id} cannot be decoded (${cause instanceof Error ? cause.message : String(cause)})`;
-    super('corrupt', `${what}: keep the store as evidence, and restore it from a backup`, { cause });
+    super('corrupt', `${what}: keep the store as evidence, and restore it from a backup`, {
+      cause,
+    });
   }
 }
 
 /** Returns the time before which history was pruned, or 0. */
 export function prunedBefore(database: DatabaseSync): number {
-  return hasArchive(database) ? Number(database.prepare('SELECT cutoff FROM pruning').get()?.['cutoff'] ?? 0) : 0;
+  return hasArchive(database)
+    ? Number(database.prepare('SELECT cutoff FROM pruning').get()?.['cutoff'] ?? 0)
+    : 0;
 }
 
 export function asBuffer(bytes: Uint8Array): Buffer {
@@ -86,7 +103,11 @@ export function asBuffer(bytes: Uint8Array): Buffer {
 function unpack(plain: Buffer): readonly BlockRow[] {
   const rows: BlockRow[] = [];
   for (let at = 0; at < plain.length;) {
-    const numbers = [plain.readDoubleLE(at), plain.readDoubleLE(at + 8), plain.readDoubleLE(at + 16)] as const;
+    const numbers = [
+      plain.readDoubleLE(at),
+      plain.readDoubleLE(at + 8),
+      plain.readDoubleLE(at + 16),
+    ] as const;
     const count = plain.readUInt8(at + 24);
     at += ROW_HEAD_BYTES;
     const cells: Uint8Array[] = [];

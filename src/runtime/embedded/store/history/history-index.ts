@@ -1,10 +1,12 @@
 /**
- * The index from keys (message ids, correlation ids, idempotency keys, dead letters) to the archive blocks that mention them. An
- * archive block is a compressed batch of old ledger entries or journal rows.
+ * The index from keys (message ids, correlation ids, idempotency keys, dead letters) to the archive
+ * blocks that mention them. An archive block is a compressed batch of old ledger entries or journal
+ * rows.
  *
- * One index row per key would dirty one B-tree page per key, because keys are random. Instead, each block adds a single row of
- * (key hash, block id) pairs to the `RECENT` bucket. Once there are 64 such rows, their pairs are redistributed over 256 buckets
- * by hash. A lookup reads one bucket and the recent rows. Hashes can collide, so callers must check the results.
+ * One index row per key would dirty one B-tree page per key, because keys are random. Instead, each
+ * block adds a single row of (key hash, block id) pairs to the `RECENT` bucket. Once there are 64
+ * such rows, their pairs are redistributed over 256 buckets by hash. A lookup reads one bucket and
+ * the recent rows. Hashes can collide, so callers must check the results.
  */
 import type { DatabaseSync } from 'node:sqlite';
 import { canonicalJson } from '../../../../core/kernel/canonical.ts';
@@ -27,33 +29,49 @@ export function addIds(text: string, keys: Set<string>): void {
 }
 
 /**
- * Adds the keys that a journaled input mentions. A request from a handler, such as a step's result, has a `key` of the form
- * `<agent>/<message id>`.
+ * Adds the keys that a journaled input mentions. A request from a handler, such as a step's result,
+ * has a `key` of the form `<agent>/<message id>`.
  */
 export function addInputKeys({ input, causation }: JournalInput, keys: Set<string>): void {
   if (causation !== null) keys.add(causation);
   for (const { key } of handlerRequests(input)) addIds(String(key), keys);
   if (input.kind === 'message') {
     const { id, correlation, causation: cause, idempotencyKey } = input.envelope;
-    for (const key of [id, correlation, cause, idempotencyKey]) if (typeof key === 'string') keys.add(key);
+    for (const key of [id, correlation, cause, idempotencyKey]) {
+      if (typeof key === 'string') keys.add(key);
+    }
     if (typeof idempotencyKey === 'string') keys.add(splitScopedKey(idempotencyKey).key);
-    if (input.envelope.type === 'flow.intent.transfer.v1') addTransferKeys(input.envelope.data, keys);
+    if (input.envelope.type === 'flow.intent.transfer.v1') {
+      addTransferKeys(input.envelope.data, keys);
+    }
   } else if ('key' in input) {
     addIds(input.key, keys);
   }
 }
 
 /**
- * Adds the message ids in a transfer, which is a batch of items from another partition. A call result (`ended`) or a `signal` in
- * it wakes a waiting message, and nothing else in that commit names that message.
+ * Adds the message ids in a transfer, which is a batch of items from another partition. A call
+ * result (`ended`) or a `signal` in it wakes a waiting message, and nothing else in that commit
+ * names that message.
  */
 function addTransferKeys(data: unknown, keys: Set<string>): void {
-  const { transfers = [] } = data as { readonly transfers?: readonly Readonly<Record<string, unknown>>[] };
-  for (const { is, key, id } of transfers) if (is === 'ended' || is === 'signal') addIds(String(key ?? id), keys);
+  const { transfers = [] } = data as {
+    readonly transfers?: readonly Readonly<Record<string, unknown>>[];
+  };
+  for (const { is, key, id } of transfers) {
+    if (is === 'ended' || is === 'signal') addIds(String(key ?? id), keys);
+  }
 }
 
-/** Adds the keys of ledger entries. Takes the header and body of one entry, or those of many, concatenated. */
-export function addEntryKeys(headers: Uint8Array, bodies: Uint8Array | null, keys: Set<string>): void {
+/**
+ * Adds the keys of ledger entries. Takes the header and body of one entry, or those of many,
+ * concatenated.
+ */
+export function addEntryKeys(
+  headers: Uint8Array,
+  bodies: Uint8Array | null,
+  keys: Set<string>,
+): void {
   const bytes = asBuffer(headers);
   for (let at = 0; at + LEDGER_HEADER_BYTES <= bytes.length; at += LEDGER_HEADER_BYTES) {
     // Bytes 56 to 71 of a header are the id of the entry's cause.
@@ -67,8 +85,8 @@ export function addEntryKeys(headers: Uint8Array, bodies: Uint8Array | null, key
 }
 
 /**
- * Returns the index key for ledger entries about the dead letter `letter`. The key is the JSON fragment that appears in their
- * bodies.
+ * Returns the index key for ledger entries about the dead letter `letter`. The key is the JSON
+ * fragment that appears in their bodies.
  */
 export function letterKey(letter: string): string {
   return `"letter":${canonicalJson(letter)}`;
@@ -79,15 +97,21 @@ export function indexBlock(database: DatabaseSync, block: number, keys: Readonly
   if (keys.size === 0) return;
   const pairs = Buffer.allocUnsafe(keys.size * PAIR_BYTES);
   let at = 0;
-  for (const key of keys) at = pairs.writeUInt32LE(block, pairs.writeUInt32LE(hashIndexKey(key), at));
+  for (const key of keys) {
+    at = pairs.writeUInt32LE(block, pairs.writeUInt32LE(hashIndexKey(key), at));
+  }
   const insert = database.prepare('INSERT INTO archive_index VALUES (?, ?, ?)');
   insert.run(RECENT, block, pairs);
-  const recent = database.prepare('SELECT count(*) AS n FROM archive_index WHERE bucket = ?').get(RECENT)!;
+  const recent = database
+    .prepare('SELECT count(*) AS n FROM archive_index WHERE bucket = ?')
+    .get(RECENT)!;
   if (Number(recent['n']) < RECENT_ROWS_MAX) return;
   const buckets = Array.from({ length: BUCKETS }, (): number[] => []);
   eachPair(database, RECENT, (hash, id) => buckets[hash % BUCKETS]!.push(hash, id));
   database.prepare('DELETE FROM archive_index WHERE bucket = ?').run(RECENT);
-  for (const [bucket, numbers] of buckets.entries()) if (numbers.length > 0) insert.run(bucket, block, encode(numbers));
+  for (const [bucket, numbers] of buckets.entries()) {
+    if (numbers.length > 0) insert.run(bucket, block, encode(numbers));
+  }
 }
 
 /** Returns the ids of the blocks that may mention one of the keys, in ascending order. */
@@ -101,16 +125,19 @@ export function blocksWith(database: DatabaseSync, keys: Iterable<string>): read
 }
 
 /**
- * Removes the pairs of pruned blocks from one batch of index rows, starting after the rowid `after`. Call it inside a
- * transaction. Returns the last rowid processed, or null if no rows were left.
+ * Removes the pairs of pruned blocks from one batch of index rows, starting after the rowid
+ * `after`. Call it inside a transaction. Returns the last rowid processed, or null if no rows were
+ * left.
  */
 export function dropDeadPairs(database: DatabaseSync, after: number): number | null {
   const rows = database
-    .prepare('SELECT rowid AS row, pairs FROM archive_index WHERE rowid > ? ORDER BY rowid LIMIT 512')
+    .prepare(
+      'SELECT rowid AS row, pairs FROM archive_index WHERE rowid > ? ORDER BY rowid LIMIT 512',
+    )
     .all(after);
   const lookUp = database.prepare('SELECT 1 FROM archive WHERE id = ? AND live > 0');
-  const [update, remove] = ['UPDATE archive_index SET pairs = ?', 'DELETE FROM archive_index'].map((change) =>
-    database.prepare(`${change} WHERE rowid = ?`),
+  const [update, remove] = ['UPDATE archive_index SET pairs = ?', 'DELETE FROM archive_index'].map(
+    (change) => database.prepare(`${change} WHERE rowid = ?`),
   );
   const isLiveByBlock = new Map<number, boolean>();
   for (const { row, pairs } of rows as unknown as readonly { row: number; pairs: Uint8Array }[]) {
@@ -128,7 +155,9 @@ export function dropDeadPairs(database: DatabaseSync, after: number): number | n
 type OnPair = (hash: number, block: number) => unknown;
 
 function eachPair(database: DatabaseSync, bucket: number, onPair: OnPair): void {
-  for (const { pairs } of database.prepare('SELECT pairs FROM archive_index WHERE bucket = ?').all(bucket)) {
+  for (const { pairs } of database
+    .prepare('SELECT pairs FROM archive_index WHERE bucket = ?')
+    .all(bucket)) {
     decode(pairs as Uint8Array, onPair);
   }
 }
@@ -147,8 +176,8 @@ function encode(numbers: readonly number[]): Uint8Array {
 }
 
 /**
- * Hashes a key with FNV-1a over its UTF-16 code units. The high half is mixed into the low bits, which select the bucket. The
- * function is part of the stored format, and must not change.
+ * Hashes a key with FNV-1a over its UTF-16 code units. The high half is mixed into the low bits,
+ * which select the bucket. The function is part of the stored format, and must not change.
  */
 export function hashIndexKey(key: string): number {
   let hash = 0x811c_9dc5;

@@ -1,6 +1,7 @@
 /**
- * Marks a store whose host has been migrated elsewhere. The mark is a SQLite trigger that makes opening for writing fail, so it
- * stops every program that writes, and survives a backup. The store can still be read and verified.
+ * Marks a store whose host has been migrated elsewhere. The mark is a SQLite trigger that makes
+ * opening for writing fail, so it stops every program that writes, and survives a backup. The store
+ * can still be read and verified.
  */
 import { DatabaseSync } from 'node:sqlite';
 import { StoreError } from '../../../../core/ports/store.ts';
@@ -8,7 +9,10 @@ import { isAlive } from '../../process-identity.ts';
 import { type HostRow, storeError } from '../database.ts';
 import { readFrom } from '../reading.ts';
 
-/** `refusal` is the error message for later attempts to open it. Throws `StoreError`, with code `busy` if the store is in use. */
+/**
+ * `refusal` is the error message for later attempts to open it. Throws `StoreError`, with code
+ * `busy` if the store is in use.
+ */
 export function markMoved(path: string, refusal: string): void {
   change(path, (database) => {
     const { pid, started } = database.prepare('SELECT * FROM host').get() as unknown as HostRow;

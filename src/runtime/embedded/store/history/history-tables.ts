@@ -1,20 +1,25 @@
 /**
- * The tables that version 4 of the store's schema adds for history: compressed blocks of the ledger and journal, their index, and
- * the last pruning.
+ * The tables that version 4 of the store's schema adds for history: compressed blocks of the ledger
+ * and journal, their index, and the last pruning.
  */
 
 /**
  * - `archive` has one row per compressed block.
- *   - `kind` is 0 for the ledger, 1 for the journal, and 2 for the journal's window (inputs kept only up to a size limit).
+ *   - `kind` is 0 for the ledger, 1 for the journal, and 2 for the journal's window (inputs kept
+ *     only up to a size limit).
  *   - A ledger block has `count` entries starting at index `first`, of which `live` are not pruned.
- *   - For the other kinds, `first` is a group number that the journal and window blocks of the same commits share.
- *   - `first_at` and `last_at` are the time range of the content, and `bytes` is its uncompressed size.
+ *   - For the other kinds, `first` is a group number that the journal and window blocks of the same
+ *     commits share.
+ *   - `first_at` and `last_at` are the time range of the content, and `bytes` is its uncompressed
+ *     size.
  *   - `data` is the last column, so that the others can be read without loading it.
- * - `archive_index` maps keys, such as message ids, to blocks. `pairs` has (key hash, block id) pairs, and `last` is the highest
- * block id among them.
- * - `pruning` has one row, for the newest ledger entry that records a pruning. `entry` and `body` are that entry's index and
- * body, `block` is the last block processed, and `cutoff` is the latest cutoff time of any pruning.
- * - `ledger_name` has one row, with the name under which this ledger is registered with the witness.
+ * - `archive_index` maps keys, such as message ids, to blocks. `pairs` has (key hash, block id)
+ *   pairs, and `last` is the highest block id among them.
+ * - `pruning` has one row, for the newest ledger entry that records a pruning. `entry` and `body`
+ *   are that entry's index and body, `block` is the last block processed, and `cutoff` is the
+ *   latest cutoff time of any pruning.
+ * - `ledger_name` has one row, with the name under which this ledger is registered with the
+ *   witness.
  */
 export const HISTORY_TABLES: string = `
 CREATE TABLE archive (

@@ -1,7 +1,7 @@
 /**
- * Splits a journaled commit into parts (its inputs and writes), each with a salted hash, called its leaf. The ledger stores one
- * digest of those hashes, so a part can be shown to an auditor without the others, or erased without changing the digest.
- * design/formats/ledger.md describes the format.
+ * Splits a journaled commit into parts (its inputs and writes), each with a salted hash, called its
+ * leaf. The ledger stores one digest of those hashes, so a part can be shown to an auditor without
+ * the others, or erased without changing the digest. design/formats/ledger.md describes the format.
  */
 import { createHash, hash, randomUUID } from 'node:crypto';
 import type { JournalInput, RecordWrite } from '../../../../core/ports/index.ts';
@@ -14,8 +14,9 @@ const SALT_CHARS = 24;
 const ERASED_WRITE: RecordWrite = { room: '', table: '', key: '', version: 0, value: null };
 
 /**
- * The content of a part. Some inputs contain a list whose elements concern different messages. Such an input becomes one part
- * without the list, followed by one part for each element, so that elements can be erased separately.
+ * The content of a part. Some inputs contain a list whose elements concern different messages. Such
+ * an input becomes one part without the list, followed by one part for each element, so that
+ * elements can be erased separately.
  */
 export type JournalPartContent =
   | { readonly input: JournalInput; readonly hasList: boolean }
@@ -32,23 +33,29 @@ export interface Part {
 }
 
 /**
- * The erased parts as a ledger entry lists them. Each item identifies a journal row (`kind` is its `class` column), followed by
- * the indexes of the erased parts within that row.
+ * The erased parts as a ledger entry lists them. Each item identifies a journal row (`kind` is its
+ * `class` column), followed by the indexes of the erased parts within that row.
  */
-export type ErasedParts = readonly (readonly [incarnation: number, sequence: number, kind: number, ...parts: number[]])[];
+export type ErasedParts = readonly (readonly [
+  incarnation: number,
+  sequence: number,
+  kind: number,
+  ...parts: number[],
+])[];
 
 type List = readonly Readonly<Record<string, unknown>>[];
 
 /**
- * Returns the JSON for the `inputs` column of a new journal row, and the row's digest. The JSON includes a random seed, from
- * which the salts of all parts are derived.
+ * Returns the JSON for the `inputs` column of a new journal row, and the row's digest. The JSON
+ * includes a random seed, from which the salts of all parts are derived.
  */
 export function digestedRow(
   { inputs, ...fields }: Inputs,
   writes: readonly RecordWrite[],
 ): { readonly text: string; readonly digest: string } {
   const texts: string[] = [];
-  // Each value is serialized only once, and the text is used both for its part and for the stored input.
+  // Each value is serialized only once, and the text is used both for its part and for the stored
+  // input.
   const stored = inputs.map((input) => {
     const list = embeddedList(input);
     const head = JSON.stringify(list === null ? input : withList(input, []));
@@ -67,7 +74,10 @@ export function digestedRow(
   };
 }
 
-/** Returns the contents of the parts that are not erased, in order. `cipher` decrypts the values of the writes. */
+/**
+ * Returns the contents of the parts that are not erased, in order. `cipher` decrypts the values of
+ * the writes.
+ */
 export function partContents(
   row: JournalRow,
   cipher?: StoreCipher | null,
@@ -79,33 +89,47 @@ export function partContents(
     contents.push({ input: list === null ? input : withList(input, []), hasList: list !== null });
     for (const element of list?.elements ?? []) contents.push({ element });
   }
-  for (const [index, write] of unpackWrites(row.writes, cipher).entries()) if (write.room !== '') contents.push({ write, index });
+  for (const [index, write] of unpackWrites(row.writes, cipher).entries()) {
+    if (write.room !== '') contents.push({ write, index });
+  }
   return contents;
 }
 
-/** Returns all parts, with erased ones in their original positions. Throws if the row cannot be decoded. */
+/**
+ * Returns all parts, with erased ones in their original positions. Throws if the row cannot be
+ * decoded.
+ */
 export function journalParts(row: JournalRow, cipher?: StoreCipher | null): Part[] {
   const parsed = parseInputs(row);
   const contents = partContents(row, cipher, parsed);
   const saltAt =
-    parsed.salts === undefined ? deriveSalts(parsed.seed ?? '', contents.length) : (i: number) => parsed.salts![i] ?? '';
+    parsed.salts === undefined
+      ? deriveSalts(parsed.seed ?? '', contents.length)
+      : (i: number) => parsed.salts![i] ?? '';
   const parts = contents.map((content, i): Part => {
     const salt = saltAt(i);
     const text = serializeContent(content);
     return { content, salt, text, leaf: hashPart(salt, text) };
   });
-  for (const [position, leaf] of parsed.erased ?? []) parts.splice(position, 0, { content: null, salt: '', text: '', leaf });
+  for (const [position, leaf] of parsed.erased ?? []) {
+    parts.splice(position, 0, { content: null, salt: '', text: '', leaf });
+  }
   return parts;
 }
 
 /**
- * Returns the row with the parts at these positions erased, keeping only their leaves. An input that contains a list is never
- * erased itself, only its elements are.
+ * Returns the row with the parts at these positions erased, keeping only their leaves. An input
+ * that contains a list is never erased itself, only its elements are.
  *
- * The seed would yield the salts of the erased parts, with which anyone could confirm a guess at their content. So it is replaced
- * by the salts of the remaining parts. The row's `inputs` is unencrypted in both the argument and the result.
+ * The seed would yield the salts of the erased parts, with which anyone could confirm a guess at
+ * their content. So it is replaced by the salts of the remaining parts. The row's `inputs` is
+ * unencrypted in both the argument and the result.
  */
-export function withoutParts(row: JournalRow, positions: readonly number[], cipher?: StoreCipher | null): JournalRow {
+export function withoutParts(
+  row: JournalRow,
+  positions: readonly number[],
+  cipher?: StoreCipher | null,
+): JournalRow {
   const { seed: _, ...fields } = parseInputs(row);
   const erasedPositions = new Set(positions);
   const writes = [...unpackWrites(row.writes)];
@@ -113,16 +137,24 @@ export function withoutParts(row: JournalRow, positions: readonly number[], ciph
   const salts: string[] = [];
   const erased: [number, string][] = [];
   for (const [position, { content, salt, leaf }] of journalParts(row, cipher).entries()) {
-    if (content === null || (erasedPositions.has(position) && !('input' in content && content.hasList))) {
+    if (
+      content === null ||
+      (erasedPositions.has(position) && !('input' in content && content.hasList))
+    ) {
       erased.push([position, leaf]);
       if (content !== null && 'write' in content) writes[content.index] = ERASED_WRITE;
       continue;
     }
     salts.push(salt);
-    if ('input' in content) inputs.push({ input: content.input, list: content.hasList ? [] : null });
-    else if ('element' in content) inputs.at(-1)!.list!.push(content.element);
+    if ('input' in content) {
+      inputs.push({ input: content.input, list: content.hasList ? [] : null });
+    } else if ('element' in content) {
+      inputs.at(-1)!.list!.push(content.element);
+    }
   }
-  const remainingInputs = inputs.map(({ input, list }) => (list === null ? input : withList(input, list)));
+  const remainingInputs = inputs.map(({ input, list }) =>
+    list === null ? input : withList(input, list),
+  );
   return {
     ...row,
     inputs: Buffer.from(JSON.stringify({ ...fields, inputs: remainingInputs, salts, erased })),
@@ -139,15 +171,19 @@ export function digestOfLeaves(leaves: readonly string[]): string {
 }
 
 /**
- * Returns the id of the ledger entry that holds a commit's digest. That entry also uses the id as its causation id, because the
- * history index finds entries by causation. Ordinary ids end in a counter. The hexadecimal digit `e` puts this id beyond any
- * value that the counter reaches, so they cannot collide.
+ * Returns the id of the ledger entry that holds a commit's digest. That entry also uses the id as
+ * its causation id, because the history index finds entries by causation. Ordinary ids end in a
+ * counter. The hexadecimal digit `e` puts this id beyond any value that the counter reaches, so
+ * they cannot collide.
  */
 export function digestId(host: string, incarnation: number, sequence: number): string {
   return `${host}${incarnation.toString(16).padStart(8, '0')}e${sequence.toString(16).padStart(11, '0')}`;
 }
 
-export function writeText({ room, table, key, version, value }: RecordWrite, index: number): string {
+export function writeText(
+  { room, table, key, version, value }: RecordWrite,
+  index: number,
+): string {
   return `{"write":${JSON.stringify([room, table, key, version, index])},"value":${value}}`;
 }
 
@@ -164,14 +200,24 @@ function deriveSalts(seed: string, count: number): (index: number) => string {
 }
 
 /**
- * Some inputs contain a list whose elements concern different messages. Returns that list and the name of its field, or null for
- * any other input. The lists are: requests from running handlers, records read from disk, and transfers from another partition.
+ * Some inputs contain a list whose elements concern different messages. Returns that list and the
+ * name of its field, or null for any other input. The lists are: requests from running handlers,
+ * records read from disk, and transfers from another partition.
  */
-function embeddedList({ input }: JournalInput): { readonly name: string; readonly elements: List } | null {
-  if (input.kind === 'local') return { name: 'requests', elements: input.requests as unknown as List };
-  if (input.kind === 'records') return { name: 'records', elements: input.records as unknown as List };
+function embeddedList({
+  input,
+}: JournalInput): { readonly name: string; readonly elements: List } | null {
+  if (input.kind === 'local') {
+    return { name: 'requests', elements: input.requests as unknown as List };
+  }
+  if (input.kind === 'records') {
+    return { name: 'records', elements: input.records as unknown as List };
+  }
   if (input.kind !== 'message' || input.envelope.type !== 'flow.intent.transfer.v1') return null;
-  return { name: 'transfers', elements: (input.envelope.data as { readonly transfers: List }).transfers };
+  return {
+    name: 'transfers',
+    elements: (input.envelope.data as { readonly transfers: List }).transfers,
+  };
 }
 
 /** Returns the input with its embedded list replaced by `elements`. */
@@ -181,6 +227,9 @@ function withList(journaled: JournalInput, elements: List): JournalInput {
   if (input.kind !== 'message') return { ...journaled, input: { ...input, ...list } };
   return {
     ...journaled,
-    input: { ...input, envelope: { ...input.envelope, data: { ...(input.envelope.data as object), ...list } } },
+    input: {
+      ...input,
+      envelope: { ...input.envelope, data: { ...(input.envelope.data as object), ...list } },
+    },
   };
 }

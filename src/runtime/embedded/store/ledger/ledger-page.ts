@@ -1,5 +1,6 @@
 /**
- * Reads a ledger for display: the number of entries of each kind, and the latest entries of interest. It does not verify them.
+ * Reads a ledger for display: the number of entries of each kind, and the latest entries of
+ * interest. It does not verify them.
  */
 import { fromUtf8, hex } from '../../../../core/kernel/index.ts';
 import type { LedgerKind } from '../../../../core/protocol/index.ts';
@@ -27,7 +28,9 @@ export interface LedgerPage {
 }
 
 /** Maps the kind number in byte 1 of an entry's header to its name. */
-const NAMES = new Map<number, LedgerKind>(Object.entries(LEDGER_KINDS).map(([name, number]) => [number, name as LedgerKind]));
+const NAMES = new Map<number, LedgerKind>(
+  Object.entries(LEDGER_KINDS).map(([name, number]) => [number, name as LedgerKind]),
+);
 /** Throws `StoreError` when the file cannot be read at all. */
 export function readLedger(path: string, linesMax: number): LedgerPage {
   return withSnapshot(path, (database) => {
@@ -46,17 +49,25 @@ export function readLedger(path: string, linesMax: number): LedgerPage {
 }
 
 /**
- * Returns a function that finds the body of the ledger entry that records a dead letter's hash, or null. It throws `StoreError`.
+ * Returns a function that finds the body of the ledger entry that records a dead letter's hash, or
+ * null. It throws `StoreError`.
  *
- * A lookup decodes whole blocks of the ledger, so the entries of the other letters in them are kept for the next calls, which makes
- * a bulk retry fast. Such an entry may not be its letter's latest. It is returned once, and a second call returns the latest.
+ * A lookup decodes whole blocks of the ledger, so the entries of the other letters in them are kept
+ * for the next calls, which makes a bulk retry fast. Such an entry may not be its letter's latest.
+ * It is returned once, and a second call returns the latest.
  */
 export function deadLetterEntries(path: string): (letter: string) => LedgerLine['body'] {
   let nearby = new Map<unknown, LedgerLine['body']>();
   return (letter) => {
     if (!nearby.has(letter)) {
-      const lines = withSnapshot(path, (database) => entriesNear(database, letterKey(letter), '"sha256":').flatMap(toLedgerLine));
-      nearby = new Map(lines.flatMap(({ body }) => (body?.['sha256'] === undefined ? [] : [[body['letter'], body] as const])));
+      const lines = withSnapshot(path, (database) =>
+        entriesNear(database, letterKey(letter), '"sha256":').flatMap(toLedgerLine),
+      );
+      nearby = new Map(
+        lines.flatMap(({ body }) =>
+          body?.['sha256'] === undefined ? [] : [[body['letter'], body] as const],
+        ),
+      );
     }
     const body = nearby.get(letter) ?? null;
     nearby.delete(letter);
@@ -67,7 +78,9 @@ export function deadLetterEntries(path: string): (letter: string) => LedgerLine[
 function toLedgerLine({ index, header, leaf, body }: LedgerEntry): LedgerLine[] {
   const kind = NAMES.get(header[1] ?? 0);
   if (kind === undefined || header.length < 24) return []; // a damaged entry
-  const at = Number(new DataView(header.buffer, header.byteOffset, header.byteLength).getBigUint64(16));
+  const at = Number(
+    new DataView(header.buffer, header.byteOffset, header.byteLength).getBigUint64(16),
+  );
   return [{ index, kind, at, leaf: hex(leaf), body: parseBody(body) }];
 }
 
@@ -75,7 +88,9 @@ function parseBody(body: Uint8Array | null): LedgerLine['body'] {
   if (body === null) return null;
   try {
     const value: unknown = JSON.parse(fromUtf8(body));
-    return typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as Record<string, unknown>) : null;
+    return typeof value === 'object' && value !== null && !Array.isArray(value)
+      ? (value as Record<string, unknown>)
+      : null;
   } catch {
     return null;
   }

@@ -1,13 +1,19 @@
 /**
- * Finds the point from which a verification can continue after a checkpoint that the caller trusts, in O(log n) reads and in any
- * storage. Nothing in the store is trusted for this: the stored Merkle nodes count only if they lead to the checkpoint's root.
- * Appending the later entries to those nodes then proves that the ledger extends the checkpoint.
+ * Finds the point from which a verification can continue after a checkpoint that the caller trusts,
+ * in O(log n) reads and in any storage. Nothing in the store is trusted for this: the stored Merkle
+ * nodes count only if they lead to the checkpoint's root. Appending the later entries to those
+ * nodes then proves that the ledger extends the checkpoint.
  */
 import { equalBytes, InvariantError } from '../../../../core/kernel/index.ts';
 import type { Checkpoint } from '../../../../core/protocol/index.ts';
 import { decodeLedgerHeader } from '../../../../core/protocol/ledger.ts';
 import type { ReadMerkleNode } from '../../../../core/structures/index.ts';
-import { checkConsistency, consistencyPath, merklePeaks, MerkleRange } from '../../../../core/structures/merkle.ts';
+import {
+  checkConsistency,
+  consistencyPath,
+  merklePeaks,
+  MerkleRange,
+} from '../../../../core/structures/merkle.ts';
 import { sha256 } from '../../crypto/sha256.ts';
 import type { Position } from '../history/journal-rows.ts';
 import type { StoredEntry } from './segment.ts';
@@ -17,8 +23,8 @@ export type TreeHead = Pick<Checkpoint, 'size' | 'root'>;
 
 export interface ResumePoint {
   /**
-   * The Merkle tree of the entries that are skipped. Those are all but the checkpoint's last entry, which is read again because
-   * it says where the journal continues.
+   * The Merkle tree of the entries that are skipped. Those are all but the checkpoint's last entry,
+   * which is read again because it says where the journal continues.
    */
   readonly range: MerkleRange;
   /** The journal continues after this position. */
@@ -26,8 +32,9 @@ export interface ResumePoint {
 }
 
 /**
- * Returns null unless the stored tree contains `trusted`, and `trusted` extends each of the `earlier` checkpoints. `last` is the
- * last entry that `trusted` covers. The nodes that are read do not depend on their values.
+ * Returns null unless the stored tree contains `trusted`, and `trusted` extends each of the
+ * `earlier` checkpoints. `last` is the last entry that `trusted` covers. The nodes that are read do
+ * not depend on their values.
  */
 export function findResumePoint(
   trusted: TreeHead,
@@ -51,7 +58,12 @@ export function findResumePoint(
       }));
     const whole = new MerkleRange(sha256, size - 1, peaks);
     whole.append(last.leaf);
-    if (!equalBytes(whole.root(), root) || !claims.every((claim) => checkConsistency(claim, sha256).ok)) return null;
+    if (
+      !equalBytes(whole.root(), root) ||
+      !claims.every((claim) => checkConsistency(claim, sha256).ok)
+    ) {
+      return null;
+    }
     return {
       range: new MerkleRange(sha256, size - 1, peaks),
       journalAfter: { incarnation: header.incarnation, sequence: header.commit - 1 },

@@ -1,6 +1,7 @@
 /**
- * Builds the inclusion proof for one ledger entry, as a document that can be checked without Skein or the ledger. The header and
- * body hash give the leaf, the path leads from the leaf to the Merkle root, and a signed checkpoint vouches for that root.
+ * Builds the inclusion proof for one ledger entry, as a document that can be checked without Skein
+ * or the ledger. The header and body hash give the leaf, the path leads from the leaf to the Merkle
+ * root, and a signed checkpoint vouches for that root.
  */
 import type { DatabaseSync } from 'node:sqlite';
 import { hex } from '../../../../core/kernel/index.ts';
@@ -51,7 +52,8 @@ export function proveEntry(path: string, index: number): EntryProof | null {
     const owner = database.prepare('SELECT * FROM host').get() as unknown as HostRow | undefined;
     if (owner === undefined) return null;
     const { realm, host } = owner;
-    // `Segments` reads the stored ledger. Its `place` returns an entry's leaf and Merkle nodes, which exist even after pruning.
+    // `Segments` reads the stored ledger. Its `place` returns an entry's leaf and Merkle nodes,
+    // which exist even after pruning.
     const segments = new Segments(database, owner);
     const [entry] = segments.entries(index, 1);
     if (entry?.index !== index) {
@@ -62,7 +64,9 @@ export function proveEntry(path: string, index: number): EntryProof | null {
     const size = note?.size ?? owner.ledger_length;
     const nodes = ledgerNodes((at) => {
       const place = segments.place(at);
-      if (place === null) throw new StoreError('corrupt', `${path} is missing ledger entry ${at}: run skein verify`);
+      if (place === null) {
+        throw new StoreError('corrupt', `${path} is missing ledger entry ${at}: run skein verify`);
+      }
       return place;
     });
     return {
@@ -80,13 +84,18 @@ export function proveEntry(path: string, index: number): EntryProof | null {
   });
 }
 
-/** Like `proveEntry`, for a proof that is given to a user: no retention will delete what verifies its checkpoint. */
+/**
+ * Like `proveEntry`, for a proof that is given to a user: no retention will delete what verifies
+ * its checkpoint.
+ */
 export async function issueProof(path: string, index: number): Promise<EntryProof | null> {
   const proof = proveEntry(path, index);
   return proof && withKeptCheckpoint(proof, () => keepCheckpoint(path, proof.size));
 }
 
-/** Returns the newest checkpoint that covers the entry, or null if there is none or it is malformed. */
+/**
+ * Returns the newest checkpoint that covers the entry, or null if there is none or it is malformed.
+ */
 export function latestCheckpointCovering(
   database: DatabaseSync,
   { realm, host, ledger_length: length }: HostRow,

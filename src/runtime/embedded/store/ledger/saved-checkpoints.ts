@@ -1,6 +1,6 @@
 /**
- * Remembers the sizes of the checkpoints that were saved outside a store, so that its retention keeps the hashes that verify
- * them.  
+ * Remembers the sizes of the checkpoints that were saved outside a store, so that its retention
+ * keeps the hashes that verify them.
  */
 import { DatabaseSync } from 'node:sqlite';
 import { SkeinError } from '../../../../core/kernel/errors.ts';
@@ -33,10 +33,16 @@ export function prepareSavedCheckpoints(database: DatabaseSync, ledgerLength: nu
 export function readSavedSizes(database: DatabaseSync): KeptSizes {
   const query = 'SELECT size FROM saved_checkpoint WHERE is_upgrade = 0';
   const rows = hasSavedCheckpoints(database) ? database.prepare(query).all() : [];
-  return { upTo: lastUnrecordedCheckpoint(database), sizes: new Set(rows.map(({ size }) => Number(size))) };
+  return {
+    upTo: lastUnrecordedCheckpoint(database),
+    sizes: new Set(rows.map(({ size }) => Number(size))),
+  };
 }
 
-/** Records that the checkpoint of this size is being saved. The host may be running. Throws `StoreError`. */
+/**
+ * Records that the checkpoint of this size is being saved. The host may be running. Throws
+ * `StoreError`.
+ */
 export function keepCheckpoint(path: string, size: number): void {
   // A connection that may write would merge the write-ahead log of a killed host as it closes.
   const { upTo, sizes } = readFrom(path, readSavedSizes);
@@ -50,7 +56,10 @@ export function keepCheckpoint(path: string, size: number): void {
       const owner = database.prepare('SELECT * FROM host').get() as unknown as HostRow;
       // The entries inside a collapsed subtree have no hash of their own.
       if (new Segments(database, owner).place(size - 1)?.leaf.length === 0) {
-        throw new StoreError('busy', `${path} was pruned past its checkpoint during the verification: try again`);
+        throw new StoreError(
+          'busy',
+          `${path} was pruned past its checkpoint during the verification: try again`,
+        );
       }
       database.prepare('INSERT OR IGNORE INTO saved_checkpoint VALUES (?, 0)').run(size);
     });
@@ -62,8 +71,8 @@ export function keepCheckpoint(path: string, size: number): void {
 }
 
 /**
- * Returns a report or proof after `keep` has recorded its checkpoint, which anyone who gets it may save. A reader without the right
- * to write still gets the document, with a warning.
+ * Returns a report or proof after `keep` has recorded its checkpoint, which anyone who gets it may
+ * save. A reader without the right to write still gets the document, with a warning.
  */
 export async function withKeptCheckpoint<T extends { readonly checkpoint: string | null }>(
   document: T,

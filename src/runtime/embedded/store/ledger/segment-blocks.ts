@@ -1,12 +1,13 @@
 /**
  * Stores ledger segments (rows of consecutive entries) in compressed archive blocks.
  *
- * An ordinary row has its entries, their Merkle leaves, and the inner tree nodes that those entries complete. A pruned row keeps
- * the leaves, from which the root at any size can still be computed. Of its inner nodes it keeps only the spanning nodes: those
- * whose subtree starts before the row, and which therefore cannot be recomputed from the row's own leaves.
+ * An ordinary row has its entries, their Merkle leaves, and the inner tree nodes that those entries
+ * complete. A pruned row keeps the leaves, from which the root at any size can still be computed.
+ * Of its inner nodes it keeps only the spanning nodes: those whose subtree starts before the row,
+ * and which therefore cannot be recomputed from the row's own leaves.
  *
- * A collapsed row stands for one complete subtree of pruned entries. It keeps that subtree's root, and the nodes above the root
- * that its last entry completes.
+ * A collapsed row stands for one complete subtree of pruned entries. It keeps that subtree's root,
+ * and the nodes above the root that its last entry completes.
  */
 import type { DatabaseSync } from 'node:sqlite';
 import { concat } from '../../../../core/kernel/bytes.ts';
@@ -25,8 +26,9 @@ import {
 } from '../history/history-blocks.ts';
 
 /**
- * A row of the `segment` table, with `count` entries starting at index `first`. Each binary column concatenates one field of all
- * entries, and `ends` has the offset at which each body ends. `segment.ts` has the details.
+ * A row of the `segment` table, with `count` entries starting at index `first`. Each binary column
+ * concatenates one field of all entries, and `ends` has the offset at which each body ends.
+ * `segment.ts` has the details.
  */
 export interface SegmentRow {
   readonly first: number;
@@ -46,13 +48,20 @@ export interface SegmentRow {
 const FORMS = { whole: 0, pruned: 1, collapsed: 2 } as const;
 
 const EMPTY_BYTES = new Uint8Array(0);
-const EMPTY = { headers: EMPTY_BYTES, body_hashes: EMPTY_BYTES, ends: EMPTY_BYTES, bodies: EMPTY_BYTES };
+const EMPTY = {
+  headers: EMPTY_BYTES,
+  body_hashes: EMPTY_BYTES,
+  ends: EMPTY_BYTES,
+  bodies: EMPTY_BYTES,
+};
 
 export function packSegments(rows: readonly SegmentRow[]): PackedBlock {
   return packBlock(
     rows.map((row): BlockRow => {
       const { first, count, leaves, nodes } = row;
-      if (row.collapsed) return { numbers: [first, count, FORMS.collapsed], cells: [leaves, nodes] };
+      if (row.collapsed) {
+        return { numbers: [first, count, FORMS.collapsed], cells: [leaves, nodes] };
+      }
       if (!row.pruned) {
         return {
           numbers: [first, count, FORMS.whole],
@@ -76,12 +85,17 @@ export function readSegments(database: DatabaseSync, block: number): readonly Se
       ends = EMPTY_BYTES,
       bodies = EMPTY_BYTES,
     ] = cells;
-    if (form === FORMS.whole) return { first, count, leaves, nodes, headers, body_hashes: hashes, ends, bodies };
+    if (form === FORMS.whole) {
+      return { first, count, leaves, nodes, headers, body_hashes: hashes, ends, bodies };
+    }
     const fits =
       form === FORMS.collapsed
-        ? leaves.length === LEDGER_HASH_BYTES && count === 2 ** collapsedLevel(first + count - 1, nodes)
+        ? leaves.length === LEDGER_HASH_BYTES &&
+          count === 2 ** collapsedLevel(first + count - 1, nodes)
         : leaves.length === count * LEDGER_HASH_BYTES;
-    if (!Number.isSafeInteger(first) || first < 0 || !fits) throw new DamagedBlockError(block, 'a pruned row has the wrong size');
+    if (!Number.isSafeInteger(first) || first < 0 || !fits) {
+      throw new DamagedBlockError(block, 'a pruned row has the wrong size');
+    }
     if (form === FORMS.collapsed) return collapsedRow(first, count, { leaf: leaves, nodes });
     let all: Uint8Array | null = null;
     return {
@@ -98,7 +112,9 @@ export function readSegments(database: DatabaseSync, block: number): readonly Se
 }
 
 /** Joins consecutive rows into one pruned row. */
-export function prunedRow(rows: readonly Pick<SegmentRow, 'first' | 'count' | 'leaves' | 'nodes'>[]): SegmentRow {
+export function prunedRow(
+  rows: readonly Pick<SegmentRow, 'first' | 'count' | 'leaves' | 'nodes'>[],
+): SegmentRow {
   return {
     ...EMPTY,
     first: rows[0]!.first,
@@ -109,7 +125,11 @@ export function prunedRow(rows: readonly Pick<SegmentRow, 'first' | 'count' | 'l
   };
 }
 
-export function collapsedRow(first: number, count: number, { leaf, nodes }: LedgerProofData): SegmentRow {
+export function collapsedRow(
+  first: number,
+  count: number,
+  { leaf, nodes }: LedgerProofData,
+): SegmentRow {
   return { ...EMPTY, first, count, leaves: leaf, nodes, pruned: true, collapsed: true };
 }
 
@@ -121,13 +141,20 @@ export function blockAt(database: DatabaseSync, index: number): number | null {
 }
 
 /**
- * Returns the ledger's block ids in order, from the block that contains `index`. If `live` is true, fully pruned blocks are
- * skipped.
+ * Returns the ledger's block ids in order, from the block that contains `index`. If `live` is true,
+ * fully pruned blocks are skipped.
  */
-export function ledgerBlocks(database: DatabaseSync, index: number, live: boolean): readonly number[] {
-  const start = '(SELECT coalesce(max(first), 0) FROM archive WHERE kind = :kind AND first <= :index)';
+export function ledgerBlocks(
+  database: DatabaseSync,
+  index: number,
+  live: boolean,
+): readonly number[] {
+  const start =
+    '(SELECT coalesce(max(first), 0) FROM archive WHERE kind = :kind AND first <= :index)';
   return database
-    .prepare(`SELECT id FROM archive WHERE kind = :kind AND first >= ${start} ${live ? 'AND live > 0' : ''} ORDER BY first`)
+    .prepare(
+      `SELECT id FROM archive WHERE kind = :kind AND first >= ${start} ${live ? 'AND live > 0' : ''} ORDER BY first`,
+    )
     .all({ kind: LEDGER_BLOCK, index })
     .map(({ id }) => Number(id));
 }
@@ -135,9 +162,10 @@ export function ledgerBlocks(database: DatabaseSync, index: number, live: boolea
 /**
  * Returns the byte offsets of the row's spanning nodes within its `nodes`.
  *
- * Each tree level has one subtree that contains the row's first leaf. It has `width` leaves and ends at the leaf `last`. Its root
- * is a spanning node if the subtree starts before the row and ends inside it. Nodes are stored in the order in which they are
- * completed, and the first `n` leaves complete `merkleNodesIn(n)` nodes.
+ * Each tree level has one subtree that contains the row's first leaf. It has `width` leaves and
+ * ends at the leaf `last`. Its root is a spanning node if the subtree starts before the row and
+ * ends inside it. Nodes are stored in the order in which they are completed, and the first `n`
+ * leaves complete `merkleNodesIn(n)` nodes.
  */
 function spanningNodes({ first, count }: Pick<SegmentRow, 'first' | 'count'>): readonly number[] {
   const offsets: number[] = [];
@@ -151,12 +179,23 @@ function spanningNodes({ first, count }: Pick<SegmentRow, 'first' | 'count'>): r
 }
 
 /**
- * Recomputes all inner nodes of a pruned row. That needs `peaks`, the roots of the subtrees before the row, which are not
- * available here, so zeros are used instead. They affect only the spanning nodes, which are then replaced by the stored ones.
+ * Recomputes all inner nodes of a pruned row. That needs `peaks`, the roots of the subtrees before
+ * the row, which are not available here, so zeros are used instead. They affect only the spanning
+ * nodes, which are then replaced by the stored ones.
  */
-function recomputeNodes(row: Pick<SegmentRow, 'first' | 'count' | 'leaves'>, spanning: Uint8Array): Uint8Array {
-  const peaks = Array.from({ length: row.first - merkleNodesIn(row.first) }, () => new Uint8Array(LEDGER_HASH_BYTES));
-  const nodes = new MerkleRange(sha256, row.first, peaks).appendAll(row.leaves, LEDGER_HASH_BYTES, sha256Each);
+function recomputeNodes(
+  row: Pick<SegmentRow, 'first' | 'count' | 'leaves'>,
+  spanning: Uint8Array,
+): Uint8Array {
+  const peaks = Array.from(
+    { length: row.first - merkleNodesIn(row.first) },
+    () => new Uint8Array(LEDGER_HASH_BYTES),
+  );
+  const nodes = new MerkleRange(sha256, row.first, peaks).appendAll(
+    row.leaves,
+    LEDGER_HASH_BYTES,
+    sha256Each,
+  );
   for (const [i, at] of spanningNodes(row).entries()) {
     nodes.set(spanning.subarray(i * LEDGER_HASH_BYTES, (i + 1) * LEDGER_HASH_BYTES), at);
   }

@@ -4,7 +4,13 @@ import { hex, seededRandom } from '../../../../core/kernel/index.ts';
 import type { LedgerEntry } from '../../../../core/ports/index.ts';
 import { ledgerLeafFromHash } from '../../../../core/protocol/index.ts';
 import { MerkleRange } from '../../../../core/structures/index.ts';
-import { SEGMENT_ENTRIES_MAX, SEGMENT_TABLE, Segments, SegmentWriter, storedEntries } from './segment.ts';
+import {
+  SEGMENT_ENTRIES_MAX,
+  SEGMENT_TABLE,
+  Segments,
+  SegmentWriter,
+  storedEntries,
+} from './segment.ts';
 import { sha256 } from '../../crypto/sha256.ts';
 
 const owner = { realm: 'r', host: '0123456789ab' };
@@ -15,7 +21,11 @@ function written(bodies: readonly Uint8Array[], flushAfter: (index: number) => b
   const range = new MerkleRange(sha256); // one by one, beside the one that grows by rows
   const reached: number[] = [];
   const grown = new MerkleRange(sha256);
-  const writer = new SegmentWriter(database, owner, { range: grown, every: 1000, reached: ({ size }) => reached.push(size) });
+  const writer = new SegmentWriter(database, owner, {
+    range: grown,
+    every: 1000,
+    reached: ({ size }) => reached.push(size),
+  });
   const entries = bodies.map((body, index): LedgerEntry => {
     const bodyHash = sha256(body);
     const header = Buffer.concat([bodyHash, bodyHash, bodyHash]);
@@ -26,7 +36,9 @@ function written(bodies: readonly Uint8Array[], flushAfter: (index: number) => b
     return { index, header, bodyHash, body, leaf, nodes: Buffer.concat(nodes) };
   });
   writer.flush();
-  expect(reached).toEqual(Array.from({ length: Math.floor(bodies.length / 1000) }, (_, i) => (i + 1) * 1000));
+  expect(reached).toEqual(
+    Array.from({ length: Math.floor(bodies.length / 1000) }, (_, i) => (i + 1) * 1000),
+  );
   const rows = Number(database.prepare('SELECT count(*) AS n FROM segment').get()!['n']);
   return { database, entries, rows, segments: new Segments(database, owner) };
 }
@@ -44,11 +56,16 @@ it('reads back every entry with its index, and erased entries without their bodi
   expect(stored.filter(({ misfit }) => misfit !== null)).toEqual([]);
   expect(stored.map(plain)).toEqual(wanted.map(plain));
   for (const from of [0, 1, 255, 256, 2500, 2999, 3000]) {
-    expect(segments.entries(from, 700).map(plain)).toEqual(wanted.slice(from, from + 700).map(plain));
+    expect(segments.entries(from, 700).map(plain)).toEqual(
+      wanted.slice(from, from + 700).map(plain),
+    );
   }
   for (const { index, leaf, nodes } of entries) {
     const place = segments.place(index)!;
-    expect(Buffer.compare(place.leaf, leaf) === 0 && Buffer.compare(place.nodes, nodes) === 0, `place ${index}`).toBe(true);
+    expect(
+      Buffer.compare(place.leaf, leaf) === 0 && Buffer.compare(place.nodes, nodes) === 0,
+      `place ${index}`,
+    ).toBe(true);
   }
   expect(segments.place(3000)).toBe(null);
 });
@@ -68,5 +85,12 @@ it('packs ledger entries into one database row until it reaches its entry or byt
 });
 
 function plain({ index, header, bodyHash, body, leaf, nodes }: LedgerEntry): string {
-  return [index, hex(header), hex(bodyHash), body === null ? 'erased' : hex(body), hex(leaf), hex(nodes)].join(' ');
+  return [
+    index,
+    hex(header),
+    hex(bodyHash),
+    body === null ? 'erased' : hex(body),
+    hex(leaf),
+    hex(nodes),
+  ].join(' ');
 }

@@ -1,7 +1,8 @@
 /**
- * Writes and reads ledger segments. A segment is one table row with consecutive entries of a transaction, stored column by
- * column. So an entry costs a copy instead of an insert, and a row's hashes are computed in one batch. Writing also extends the
- * Merkle tree. Older segments are read from compressed blocks in the `archive` table. Verification is in `ledger-check.ts`.
+ * Writes and reads ledger segments. A segment is one table row with consecutive entries of a
+ * transaction, stored column by column. So an entry costs a copy instead of an insert, and a row's
+ * hashes are computed in one batch. Writing also extends the Merkle tree. Older segments are read
+ * from compressed blocks in the `archive` table. Verification is in `ledger-check.ts`.
  *
  *   first, count                   the index of the row's first entry, and the number of entries
  *   headers, body_hashes, leaves   96, 32 and 32 bytes per entry; a leaf is the hash of the other two
@@ -9,22 +10,34 @@
  *   ends                           u32 little endian per entry: where its body ends in `bodies`; top bit set if erased
  *   bodies                         concatenated; an erased body takes no bytes
  *
- * `merkleNodesIn(n)` is the number of inner nodes that the first `n` entries complete, which locates an entry's nodes.
+ * `merkleNodesIn(n)` is the number of inner nodes that the first `n` entries complete, which
+ * locates an entry's nodes.
  */
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import type { LedgerEntry } from '../../../../core/ports/index.ts';
 import type { LedgerProofData } from '../../../../core/protocol/index.ts';
-import { LEDGER_HASH_BYTES, LEDGER_HEADER_BYTES, LEDGER_LEAF_BYTES, ledgerLeafInputs } from '../../../../core/protocol/ledger.ts';
+import {
+  LEDGER_HASH_BYTES,
+  LEDGER_HEADER_BYTES,
+  LEDGER_LEAF_BYTES,
+  ledgerLeafInputs,
+} from '../../../../core/protocol/ledger.ts';
 import { merkleNodesIn, type MerkleRange } from '../../../../core/structures/merkle.ts';
 import { sha256Each, sha256Pieces } from '../../crypto/sha256-many.ts';
 import { hasArchive } from '../../../../migrations/runtime/embedded/store-layouts.ts';
 import { encryptForStore } from '../encryption.ts';
 import { DamagedBlockError } from '../history/history-blocks.ts';
-import { blockAt, ledgerBlocks, packSegments, readSegments, type SegmentRow } from './segment-blocks.ts';
+import {
+  blockAt,
+  ledgerBlocks,
+  packSegments,
+  readSegments,
+  type SegmentRow,
+} from './segment-blocks.ts';
 
 /**
- * Bounds how much a proof or an erasure must read. The alternatives 128, 512 and 1,024 cost 8 to 15% more CPU per entry than this
- * value, because of more rows or larger allocations.
+ * Bounds how much a proof or an erasure must read. The alternatives 128, 512 and 1,024 cost 8 to
+ * 15% more CPU per entry than this value, because of more rows or larger allocations.
  */
 export const SEGMENT_ENTRIES_MAX = 256;
 const SEGMENT_BODIES_MAX = 1024 * 1024; // bytes per row, which is also the limit for a single body
@@ -55,7 +68,10 @@ export interface EntryBlock {
   readonly bodies: Uint8Array;
 }
 
-/** Returns the body of entry `i`. It takes linear time, so use it only for the few entries that are inspected on append. */
+/**
+ * Returns the body of entry `i`. It takes linear time, so use it only for the few entries that are
+ * inspected on append.
+ */
 export function entryBody({ lengths, bodies }: EntryBlock, i: number): Uint8Array {
   const view = new DataView(lengths.buffer, lengths.byteOffset);
   // `% ERASED` gives an erased body the length 0.
@@ -65,7 +81,10 @@ export function entryBody({ lengths, bodies }: EntryBlock, i: number): Uint8Arra
   return bodies.subarray(from, from + length(i));
 }
 
-/** Buffers appended entries. When a row is full or flushed, it hashes them, adds them to the Merkle tree and inserts the row. */
+/**
+ * Buffers appended entries. When a row is full or flushed, it hashes them, adds them to the Merkle
+ * tree and inserts the row.
+ */
 export class SegmentWriter {
   readonly #database: DatabaseSync;
   readonly #insert: StatementSync;
@@ -82,16 +101,22 @@ export class SegmentWriter {
   #count = 0;
 
   /**
-   * `log.range` is the Merkle tree to extend. `log.reached` is called whenever the ledger's length is a multiple of `log.every`,
-   * so that the caller can sign a checkpoint.
+   * `log.range` is the Merkle tree to extend. `log.reached` is called whenever the ledger's length
+   * is a multiple of `log.every`, so that the caller can sign a checkpoint.
    */
   constructor(
     database: DatabaseSync,
     owner: Owner,
-    log: { readonly range: MerkleRange; readonly every: number; readonly reached: (range: MerkleRange) => void },
+    log: {
+      readonly range: MerkleRange;
+      readonly every: number;
+      readonly reached: (range: MerkleRange) => void;
+    },
   ) {
     this.#database = database;
-    this.#insert = database.prepare('INSERT INTO main.segment VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)');
+    this.#insert = database.prepare(
+      'INSERT INTO main.segment VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)',
+    );
     this.#owner = owner;
     this.#range = log.range;
     this.#checkpointEvery = log.every;
@@ -113,17 +138,21 @@ export class SegmentWriter {
   }
 
   /**
-   * Appends several entries, copying their bytes. Each pass of the outer loop takes as many as fit in the current row. A row
-   * ends:
+   * Appends several entries, copying their bytes. Each pass of the outer loop takes as many as fit
+   * in the current row. A row ends:
    * - at the limit on entries,
    * - at the limit on body bytes, or
-   * - at a multiple of `#checkpointEvery`, so that `#onCheckpointDue` sees the tree at exactly that size.
+   * - at a multiple of `#checkpointEvery`, so that `#onCheckpointDue` sees the tree at exactly that
+   *   size.
    */
   appendAll({ count, lengths, headers, bodies }: EntryBlock): void {
     const view = new DataView(lengths.buffer, lengths.byteOffset);
     let bodiesFrom = 0;
     for (let from = 0; from < count;) {
-      const capacity = Math.min(SEGMENT_ENTRIES_MAX - this.#count, this.#checkpointEvery - (this.length % this.#checkpointEvery));
+      const capacity = Math.min(
+        SEGMENT_ENTRIES_MAX - this.#count,
+        this.#checkpointEvery - (this.length % this.#checkpointEvery),
+      );
       const limit = Math.min(from + capacity, count);
       let to = from;
       let end = this.#bodiesEnd;
@@ -196,7 +225,10 @@ export class SegmentWriter {
 export interface StoredEntry extends LedgerEntry, Owner {
   /** A description of a structural defect in the entry's row, or null. */
   readonly misfit: string | null;
-  /** Set if the entry was pruned, so that only its leaf and nodes remain. It may stand for a collapsed subtree. */
+  /**
+   * Set if the entry was pruned, so that only its leaf and nodes remain. It may stand for a
+   * collapsed subtree.
+   */
   readonly pruned?: true;
   /** Set if the body's hash covers its plain text, and the key is not available. */
   readonly isBodyUnchecked?: true;
@@ -205,8 +237,8 @@ export interface StoredEntry extends LedgerEntry, Owner {
 /**
  * Yields every entry in index order, including damaged ones, as views into its row.
  *
- * By default, pruned entries are skipped, and an archive block that cannot be decoded throws. With `forVerifier`, pruned entries
- * are yielded too, and such a block is reported to `onDamage`.
+ * By default, pruned entries are skipped, and an archive block that cannot be decoded throws. With
+ * `forVerifier`, pruned entries are yielded too, and such a block is reported to `onDamage`.
  */
 export function* storedEntries(
   database: DatabaseSync,
@@ -215,7 +247,9 @@ export function* storedEntries(
   const owner = hasArchive(database)
     ? (database.prepare('SELECT realm, host FROM host').get() as unknown as Owner | undefined)
     : undefined;
-  for (const block of owner !== undefined ? ledgerBlocks(database, 0, forVerifier === undefined) : []) {
+  for (const block of owner !== undefined
+    ? ledgerBlocks(database, 0, forVerifier === undefined)
+    : []) {
     try {
       for (const row of readSegments(database, block)) {
         if (!row.pruned || forVerifier !== undefined) yield* segmentEntries(row, owner!);
@@ -226,12 +260,17 @@ export function* storedEntries(
     }
   }
   const rows = database.prepare('SELECT * FROM segment ORDER BY realm, host, first').iterate();
-  for (const row of rows as unknown as Iterable<SegmentRow & Owner>) yield* segmentEntries(row, row);
+  for (const row of rows as unknown as Iterable<SegmentRow & Owner>) {
+    yield* segmentEntries(row, row);
+  }
 }
 
 const EMPTY_BYTES = new Uint8Array(0);
 
-/** Yields the entries of one row. A defect of the row as a whole is attached to its last entry, as `misfit`. */
+/**
+ * Yields the entries of one row. A defect of the row as a whole is attached to its last entry, as
+ * `misfit`.
+ */
 export function* segmentEntries(row: SegmentRow, { realm, host }: Owner): Generator<StoredEntry> {
   if (row.pruned) {
     const prunedFields = {
@@ -252,7 +291,8 @@ export function* segmentEntries(row: SegmentRow, { realm, host }: Owner): Genera
   const { first } = row;
   const count = Math.min(Math.max(row.count, 1), SEGMENT_ENTRIES_MAX);
   const misfit = findRowDefect(row);
-  const hash = (of: Uint8Array, at: number): Uint8Array => of.subarray(at * LEDGER_HASH_BYTES, (at + 1) * LEDGER_HASH_BYTES);
+  const hash = (of: Uint8Array, at: number): Uint8Array =>
+    of.subarray(at * LEDGER_HASH_BYTES, (at + 1) * LEDGER_HASH_BYTES);
   let bodyFrom = 0;
   let nodesFrom = 0;
   for (let i = 0; i < count; i++) {
@@ -268,14 +308,21 @@ export function* segmentEntries(row: SegmentRow, { realm, host }: Owner): Genera
       body: erased ? null : row.bodies.subarray(bodyFrom, bodyTo),
       leaf: hash(row.leaves, i),
       nodes: row.nodes.subarray(nodesFrom * LEDGER_HASH_BYTES, nodesTo * LEDGER_HASH_BYTES),
-      misfit: isBodyConsistent ? (i === count - 1 ? misfit : null) : 'its body is marked as erased but is present',
+      misfit: isBodyConsistent
+        ? i === count - 1
+          ? misfit
+          : null
+        : 'its body is marked as erased but is present',
     };
     bodyFrom = bodyTo;
     nodesFrom = nodesTo;
   }
 }
 
-/** Checks the sizes of a row's columns, because no hash would cover bytes that belong to no entry. Returns the defect or null. */
+/**
+ * Checks the sizes of a row's columns, because no hash would cover bytes that belong to no entry.
+ * Returns the defect or null.
+ */
 function findRowDefect({
   first,
   count,
@@ -286,7 +333,9 @@ function findRowDefect({
   ends,
   bodies,
 }: SegmentRow): string | null {
-  if (count < 1 || count > SEGMENT_ENTRIES_MAX) return `its row has ${count} entries, expected 1 to ${SEGMENT_ENTRIES_MAX}`;
+  if (count < 1 || count > SEGMENT_ENTRIES_MAX) {
+    return `its row has ${count} entries, expected 1 to ${SEGMENT_ENTRIES_MAX}`;
+  }
   const [end] = readBodyEnd(ends, count - 1);
   const fits =
     leaves.length === count * LEDGER_HASH_BYTES &&
@@ -300,7 +349,10 @@ function findRowDefect({
 
 function readBodyEnd(ends: Uint8Array, i: number): readonly [end: number, erased: boolean] {
   if (ends.length < (i + 1) * END_BYTES) return [0, false];
-  const written = new DataView(ends.buffer, ends.byteOffset, ends.byteLength).getUint32(i * END_BYTES, true);
+  const written = new DataView(ends.buffer, ends.byteOffset, ends.byteLength).getUint32(
+    i * END_BYTES,
+    true,
+  );
   return written >= ERASED ? [written - ERASED, true] : [written, false];
 }
 
@@ -329,7 +381,10 @@ export function toSegmentRow(entries: readonly LedgerEntry[]): SegmentRow {
 /** The columns of a row that Merkle proofs need. */
 type ProofRow = Pick<SegmentRow, 'first' | 'count' | 'leaves' | 'nodes' | 'collapsed'>;
 
-function containsIndex({ first, count }: Pick<SegmentRow, 'first' | 'count'>, index: number): boolean {
+function containsIndex(
+  { first, count }: Pick<SegmentRow, 'first' | 'count'>,
+  index: number,
+): boolean {
   return index >= first && index < first + count;
 }
 
@@ -350,7 +405,9 @@ function proofDataIn(row: ProofRow, index: number): LedgerProofData {
   };
 }
 
-/** Looks up one host's ledger segments by entry index, in both the `segment` table and the archive. */
+/**
+ * Looks up one host's ledger segments by entry index, in both the `segment` table and the archive.
+ */
 export class Segments {
   readonly #database: DatabaseSync;
   readonly #owner: Owner;
@@ -360,8 +417,9 @@ export class Segments {
   readonly #selectRowsAfter: StatementSync;
   readonly #updateBodies: StatementSync;
   /**
-   * An LRU cache of decompressed archive blocks, by id. It is used only for leaves and nodes, which stay valid when a block is
-   * rewritten. A block that has since taken in a neighbour is read again.
+   * An LRU cache of decompressed archive blocks, by id. It is used only for leaves and nodes, which
+   * stay valid when a block is rewritten. A block that has since taken in a neighbour is read
+   * again.
    */
   readonly #blocks = new Map<number, readonly ProofRow[]>();
   #lastRow: ProofRow | null = null;
@@ -372,8 +430,12 @@ export class Segments {
     this.#owner = owner;
     this.#hasArchive = hasArchive(database);
     this.#selectRow = database.prepare(`SELECT * FROM segment ${where}`);
-    this.#selectHashes = database.prepare(`SELECT first, count, leaves, nodes FROM segment ${where}`);
-    this.#selectRowsAfter = database.prepare('SELECT * FROM segment WHERE realm = ? AND host = ? AND first > ? ORDER BY first');
+    this.#selectHashes = database.prepare(
+      `SELECT first, count, leaves, nodes FROM segment ${where}`,
+    );
+    this.#selectRowsAfter = database.prepare(
+      'SELECT * FROM segment WHERE realm = ? AND host = ? AND first > ? ORDER BY first',
+    );
     this.#updateBodies = database.prepare(
       'UPDATE main.segment SET ends = ?, bodies = ? WHERE realm = ? AND host = ? AND first = ?',
     );
@@ -382,15 +444,20 @@ export class Segments {
   /** Returns the number of entries in the ledger. */
   length(): number {
     const last =
-      this.#rowAtOrBefore(this.#selectHashes, Number.MAX_SAFE_INTEGER) ?? this.#blockRows(Number.MAX_SAFE_INTEGER).at(-1);
+      this.#rowAtOrBefore(this.#selectHashes, Number.MAX_SAFE_INTEGER) ??
+      this.#blockRows(Number.MAX_SAFE_INTEGER).at(-1);
     return last === undefined ? 0 : last.first + last.count;
   }
 
-  /** Returns an entry's leaf and nodes for a proof, even if the entry was pruned. Inside a collapsed subtree, both are empty. */
+  /**
+   * Returns an entry's leaf and nodes for a proof, even if the entry was pruned. Inside a collapsed
+   * subtree, both are empty.
+   */
   place(index: number): LedgerProofData | null {
     if (this.#lastRow === null || !containsIndex(this.#lastRow, index)) {
       const row =
-        this.#rowAtOrBefore(this.#selectHashes, index) ?? this.#blockRows(index).find((one) => containsIndex(one, index));
+        this.#rowAtOrBefore(this.#selectHashes, index) ??
+        this.#blockRows(index).find((one) => containsIndex(one, index));
       if (row === undefined || !containsIndex(row, index)) return null;
       this.#lastRow = row;
     }
@@ -411,7 +478,10 @@ export class Segments {
     return found;
   }
 
-  /** Yields rows in order, starting at or shortly before an entry. Fully pruned blocks are skipped, as are `skippedBlocks`. */
+  /**
+   * Yields rows in order, starting at or shortly before an entry. Fully pruned blocks are skipped,
+   * as are `skippedBlocks`.
+   */
   *rows(index: number, skippedBlocks?: ReadonlySet<number>): Generator<SegmentRow> {
     for (const block of this.#hasArchive ? ledgerBlocks(this.#database, index, true) : []) {
       if (skippedBlocks?.has(block) !== true) yield* readSegments(this.#database, block);
@@ -438,12 +508,20 @@ export class Segments {
       const row = this.#rowAtOrBefore(this.#selectRow, index) as SegmentRow | undefined;
       if (row !== undefined) {
         const { ends, bodies } = withoutErasedBodies(row);
-        this.#updateBodies.run(ends, encryptForStore(this.#database, bodies), this.#owner.realm, this.#owner.host, row.first);
+        this.#updateBodies.run(
+          ends,
+          encryptForStore(this.#database, bodies),
+          this.#owner.realm,
+          this.#owner.host,
+          row.first,
+        );
         continue;
       }
       const block = this.#hasArchive ? blockAt(this.#database, index) : null;
       if (block === null) continue;
-      const { data, bytes } = packSegments(readSegments(this.#database, block).map(withoutErasedBodies));
+      const { data, bytes } = packSegments(
+        readSegments(this.#database, block).map(withoutErasedBodies),
+      );
       this.#database
         .prepare('UPDATE archive SET bytes = ?, data = ? WHERE id = ?')
         .run(bytes, encryptForStore(this.#database, data), block);
@@ -458,7 +536,10 @@ export class Segments {
     const block = this.#hasArchive ? blockAt(this.#database, index) : null;
     if (block === null) return [];
     const cached = this.#blocks.get(block);
-    const rows = cached?.some((row) => containsIndex(row, index)) === true ? cached : readSegments(this.#database, block);
+    const rows =
+      cached?.some((row) => containsIndex(row, index)) === true
+        ? cached
+        : readSegments(this.#database, block);
     this.#blocks.delete(block);
     this.#blocks.set(block, rows);
     if (this.#blocks.size > BLOCKS_CACHED) this.#blocks.delete(this.#blocks.keys().next().value!);
@@ -466,7 +547,14 @@ export class Segments {
   }
 }
 
-export function copyEntry({ index, header, bodyHash, body, leaf, nodes }: LedgerEntry): LedgerEntry {
+export function copyEntry({
+  index,
+  header,
+  bodyHash,
+  body,
+  leaf,
+  nodes,
+}: LedgerEntry): LedgerEntry {
   return {
     index,
     header: header.slice(),

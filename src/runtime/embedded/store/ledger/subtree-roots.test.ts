@@ -15,9 +15,15 @@ import { collapseSubtrees, type Subtree, subtreeSize } from './subtree-roots.ts'
 
 const SIZE = 300;
 const NONE = { upTo: 0, sizes: new Set<number>() };
-const leaves = Array.from({ length: SIZE }, (_, index) => sha256(Uint8Array.of(0, index, index >> 8)));
+const leaves = Array.from({ length: SIZE }, (_, index) =>
+  sha256(Uint8Array.of(0, index, index >> 8)),
+);
 const whole = new MerkleRange(sha256);
-const entries: readonly Subtree[] = leaves.map((leaf, index) => ({ index, leaf, nodes: concat(...whole.append(leaf)) }));
+const entries: readonly Subtree[] = leaves.map((leaf, index) => ({
+  index,
+  leaf,
+  nodes: concat(...whole.append(leaf)),
+}));
 
 /** The definition of RFC 6962, section 2.1. */
 function referenceRoot(from: number, to: number): Uint8Array {
@@ -28,7 +34,9 @@ function referenceRoot(from: number, to: number): Uint8Array {
 
 function reader(stored: readonly Subtree[]): ReturnType<typeof ledgerNodes> {
   const byIndex = new Map(stored.map((one) => [one.index, one]));
-  return ledgerNodes((index) => byIndex.get(index) ?? { leaf: new Uint8Array(0), nodes: new Uint8Array(0) });
+  return ledgerNodes(
+    (index) => byIndex.get(index) ?? { leaf: new Uint8Array(0), nodes: new Uint8Array(0) },
+  );
 }
 
 function recomputed(stored: readonly Subtree[]): string {
@@ -44,19 +52,30 @@ it('any pruning of the ledger preserves its Merkle root and the proofs of saved 
     fc.property(some, some, some, fc.nat(9), (saved, open, cuts, upTo) => {
       const kept = { upTo, sizes: new Set(saved) };
       let stored = entries;
-      for (const cut of [...cuts, SIZE]) stored = collapseSubtrees(stored, kept, (index) => index < cut && !open.includes(index));
+      for (const cut of [...cuts, SIZE]) {
+        stored = collapseSubtrees(stored, kept, (index) => index < cut && !open.includes(index));
+      }
       const nodes = reader(stored);
       expect(recomputed(stored)).toBe(hex(root));
       expect(stored).toEqual(collapseSubtrees(entries, kept, (index) => !open.includes(index)));
-      expect(stored.length).toBeLessThanOrEqual(upTo + (saved.length + open.length + 2) * Math.ceil(Math.log2(SIZE)));
+      expect(stored.length).toBeLessThanOrEqual(
+        upTo + (saved.length + open.length + 2) * Math.ceil(Math.log2(SIZE)),
+      );
       for (const before of [...saved, ...Array.from({ length: upTo }, (_, n) => n + 1)]) {
-        const [rootBefore, path] = [referenceRoot(0, before), consistencyPath(before, SIZE, nodes, sha256)];
+        const [rootBefore, path] = [
+          referenceRoot(0, before),
+          consistencyPath(before, SIZE, nodes, sha256),
+        ];
         expect(hex(merkleRoot(before, nodes, sha256))).toBe(hex(rootBefore));
-        expect(checkConsistency({ before, rootBefore, size: SIZE, root, path }, sha256).ok).toBe(true);
+        expect(checkConsistency({ before, rootBefore, size: SIZE, root, path }, sha256).ok).toBe(
+          true,
+        );
       }
       for (const index of open) {
         const path = inclusionPath(index, SIZE, nodes, sha256);
-        expect(checkInclusion({ index, size: SIZE, root, leaf: leaves[index]!, path }, sha256).ok).toBe(true);
+        expect(
+          checkInclusion({ index, size: SIZE, root, leaf: leaves[index]!, path }, sha256).ok,
+        ).toBe(true);
       }
     }),
     { seed: 52, numRuns: 20 },

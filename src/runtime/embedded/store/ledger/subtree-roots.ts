@@ -1,9 +1,10 @@
 /**
- * Collapses the hashes of pruned ledger entries into the roots of complete subtrees, independent of where they are stored. A run
- * of n pruned entries then takes at most 2 log2(n) hashes.
+ * Collapses the hashes of pruned ledger entries into the roots of complete subtrees, independent of
+ * where they are stored. A run of n pruned entries then takes at most 2 log2(n) hashes.
  *
- * The ledger's root at a size can be recomputed, and proved consistent with every later root, as long as no collapsed subtree
- * spans that size. So subtrees are never joined across the size of a checkpoint that is still needed.
+ * The ledger's root at a size can be recomputed, and proved consistent with every later root, as
+ * long as no collapsed subtree spans that size. So subtrees are never joined across the size of a
+ * checkpoint that is still needed.
  */
 import { equalBytes } from '../../../../core/kernel/bytes.ts';
 import type { LedgerProofData } from '../../../../core/protocol/index.ts';
@@ -29,8 +30,9 @@ export function subtreeSize({ index, nodes }: Subtree): number {
 }
 
 /**
- * Joins neighbouring subtrees, which are given in order. `isRecorded` tells whether the ledger records that an entry may be
- * collapsed. Two subtrees whose hashes do not give their stored parent stay apart, as evidence.
+ * Joins neighbouring subtrees, which are given in order. `isRecorded` tells whether the ledger
+ * records that an entry may be collapsed. Two subtrees whose hashes do not give their stored parent
+ * stay apart, as evidence.
  */
 export function collapseSubtrees(
   subtrees: Iterable<Subtree>,
@@ -47,14 +49,21 @@ export function collapseSubtrees(
       boundary > kept.upTo &&
       !kept.sizes.has(boundary) &&
       (size > 1 || (isRecorded(left.index) && isRecorded(right.index))) &&
-      equalBytes(merkleNode(left.leaf, right.leaf, sha256), right.nodes.subarray(0, LEDGER_HASH_BYTES))
+      equalBytes(
+        merkleNode(left.leaf, right.leaf, sha256),
+        right.nodes.subarray(0, LEDGER_HASH_BYTES),
+      )
     );
   };
   const joined: Subtree[] = [];
   for (let right of subtrees) {
     for (; joined.length > 0 && mayJoin(joined.at(-1)!, right); joined.pop()) {
       const { index, nodes } = right;
-      right = { index, leaf: nodes.subarray(0, LEDGER_HASH_BYTES), nodes: nodes.subarray(LEDGER_HASH_BYTES) };
+      right = {
+        index,
+        leaf: nodes.subarray(0, LEDGER_HASH_BYTES),
+        nodes: nodes.subarray(LEDGER_HASH_BYTES),
+      };
     }
     joined.push(right);
   }

@@ -1,6 +1,7 @@
 /**
- * Garbage-collects the blobs beside a store: those that no record, journaled input, ledger entry or surviving blob refers to. It
- * is conservative, and treats a blob's SHA-256 anywhere in their text as a reference.
+ * Garbage-collects the blobs beside a store: those that no record, journaled input, ledger entry or
+ * surviving blob refers to. It is conservative, and treats a blob's SHA-256 anywhere in their text
+ * as a reference.
  */
 import { existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -17,7 +18,8 @@ import { storedEntries } from '../ledger/segment.ts';
 
 /** Matches the temporary files that `writeAtomic` leaves if its process is killed. */
 const TEMPORARY_FILE = /[0-9a-f]{62}\.[0-9a-f-]{36}$/;
-const DELETING_SUFFIX = '.pruned.new'; // suffix of a blob about to be deleted; backups skip names ending in `.new`
+// Suffix of a blob about to be deleted; backups skip names ending in `.new`.
+const DELETING_SUFFIX = '.pruned.new';
 
 export interface BlobSweep {
   /** Path of the store. */
@@ -25,13 +27,14 @@ export interface BlobSweep {
   /** Blobs written or rewritten at or after this time are kept. */
   readonly before: number;
   /**
-   * Blobs that belong to erased data, by hash (`names`). If nothing refers to one, it is removed even if it is newer than
-   * `before`. The exception is a blob that was stored again after the time `since`.
+   * Blobs that belong to erased data, by hash (`names`). If nothing refers to one, it is removed
+   * even if it is newer than `before`. The exception is a blob that was stored again after the time
+   * `since`.
    */
   readonly erased?: { readonly names: readonly string[]; readonly since: number };
   /**
-   * Set for a dry run, to the pruning that is being planned. Nothing is removed, and the sweep ignores the history that this
-   * pruning would remove.
+   * Set for a dry run, to the pruning that is being planned. Nothing is removed, and the sweep
+   * ignores the history that this pruning would remove.
    */
   readonly assume: PruneRecord | null;
 }
@@ -42,8 +45,9 @@ export interface SweptBlobs {
 }
 
 /**
- * Deletes unreferenced blobs by mark and sweep. All old blobs start as candidates. A candidate is kept if the store mentions it,
- * or if another kept blob does. Returns the number and total size of the deleted blobs.
+ * Deletes unreferenced blobs by mark and sweep. All old blobs start as candidates. A candidate is
+ * kept if the store mentions it, or if another kept blob does. Returns the number and total size of
+ * the deleted blobs.
  */
 export function sweepBlobs({ path, before, assume, erased }: BlobSweep): SweptBlobs {
   const directory = join(dirname(path), 'blobs');
@@ -66,21 +70,24 @@ export function sweepBlobs({ path, before, assume, erased }: BlobSweep): SweptBl
   if (unused.size > 0) {
     withSnapshot(path, (database) => {
       for (const text of referencingTexts(database, path, assume)) {
-        if (isSealed(text)) unused.clear(); // references in encrypted values are unreadable, so keep everything
+        // References in encrypted values are unreadable, so keep everything.
+        if (isSealed(text)) unused.clear();
         else keepMentionedBlobs(text);
         if (unused.size === 0) break;
       }
     });
   }
-  for (const name of kept) if (unused.size > 0) keepMentionedBlobs(readFileSync(blobPath(directory, name), 'latin1'));
+  for (const name of kept) {
+    if (unused.size > 0) keepMentionedBlobs(readFileSync(blobPath(directory, name), 'latin1'));
+  }
   for (const name of unused) {
     const file = blobPath(directory, name);
     if (!isOld(name, file)) continue;
     const { size } = statSync(file);
     if (assume === null) {
-      // A running host may be storing the same bytes right now, so rename the file and then check its time again. If the host
-      // touched the file before the rename, the check sees that. If it comes later, it finds the file missing and writes a new
-      // one.
+      // A running host may be storing the same bytes right now, so rename the file and then check
+      // its time again. If the host touched the file before the rename, the check sees that. If it
+      // comes later, it finds the file missing and writes a new one.
       renameSync(file, file + DELETING_SUFFIX);
       if (!isOld(name, file + DELETING_SUFFIX)) {
         renameSync(file + DELETING_SUFFIX, file);
@@ -95,33 +102,52 @@ export function sweepBlobs({ path, before, assume, erased }: BlobSweep): SweptBl
 }
 
 /**
- * Returns every possible blob hash in a text. It takes both ends of a longer run of hex digits, because in the journal's binary
- * form a hash may directly follow a record key that ends in hex digits.
+ * Returns every possible blob hash in a text. It takes both ends of a longer run of hex digits,
+ * because in the journal's binary form a hash may directly follow a record key that ends in hex
+ * digits.
  */
 export function blobNamesIn(text: string): readonly string[] {
   return (text.match(/[0-9a-f]{64,}/g) ?? []).flatMap((run) => [run.slice(0, 64), run.slice(-64)]);
 }
 
-/** Lists the blob hashes. If `repair` is set, it also restores files that an interrupted sweep had renamed. */
-function listBlobs(directory: string, files: readonly string[], repair: boolean): readonly string[] {
+/**
+ * Lists the blob hashes. If `repair` is set, it also restores files that an interrupted sweep had
+ * renamed.
+ */
+function listBlobs(
+  directory: string,
+  files: readonly string[],
+  repair: boolean,
+): readonly string[] {
   const names = new Set<string>();
   for (const file of files) {
-    const [, head, tail, deletingSuffix] = /^([0-9a-f]{2})\/([0-9a-f]{62})(\.pruned\.new)?$/.exec(file) ?? [];
+    const [, head, tail, deletingSuffix] =
+      /^([0-9a-f]{2})\/([0-9a-f]{62})(\.pruned\.new)?$/.exec(file) ?? [];
     if (head === undefined || (deletingSuffix !== undefined && !repair)) continue;
-    if (deletingSuffix !== undefined) renameSync(join(directory, file), blobPath(directory, head + tail));
+    if (deletingSuffix !== undefined) {
+      renameSync(join(directory, file), blobPath(directory, head + tail));
+    }
     names.add(head + tail);
   }
   return [...names];
 }
 
 /**
- * Yields the text of all records, journal rows and ledger bodies. If `assume` is set, it skips what that pruning would remove,
- * which never includes the history of unfinished work (`openKeys`).
+ * Yields the text of all records, journal rows and ledger bodies. If `assume` is set, it skips what
+ * that pruning would remove, which never includes the history of unfinished work (`openKeys`).
  */
-function* referencingTexts(database: DatabaseSync, path: string, assume: PruneRecord | null): Generator<string> {
-  for (const { key, value } of database.prepare('SELECT key, value FROM record').iterate()) yield* [String(value), String(key)];
+function* referencingTexts(
+  database: DatabaseSync,
+  path: string,
+  assume: PruneRecord | null,
+): Generator<string> {
+  for (const { key, value } of database.prepare('SELECT key, value FROM record').iterate()) {
+    yield* [String(value), String(key)];
+  }
   const unfinishedKeys =
-    assume === null ? new Set<string>() : openKeys(database, database.prepare('SELECT * FROM host').get() as unknown as HostRow);
+    assume === null
+      ? new Set<string>()
+      : openKeys(database, database.prepare('SELECT * FROM host').get() as unknown as HostRow);
   let time = 0;
   for (const row of journalRows(database)) {
     if (assume !== null) {

@@ -33,7 +33,7 @@ it('repeated pruning leaves a bounded number of ledger entries about pruning, wh
   expect(records().length).toBeLessThanOrEqual(4);
   // The remaining records still explain exactly the missing entries.
   const recorded = new Ranges(records().flatMap(({ body }) => JSON.parse(body.toString()).pruned));
-  expect(Array.from({ length }, (_, index) => index).filter((index) => !recorded.has(index))).toEqual(
-    entries.map(({ index }) => index),
-  );
+  expect(
+    Array.from({ length }, (_, index) => index).filter((index) => !recorded.has(index)),
+  ).toEqual(entries.map(({ index }) => index));
 });

@@ -7,8 +7,8 @@ import { parsePruneRecord, type Range, Ranges } from './prune-record.ts';
 import type { StoredEntry } from '../ledger/segment.ts';
 
 /**
- * The most ranges of entries that one pruning removes, so that its plan fits in one request to a running host. If there are more,
- * the shortest ranges are left for the next pruning.
+ * The most ranges of entries that one pruning removes, so that its plan fits in one request to a
+ * running host. If there are more, the shortest ranges are left for the next pruning.
  */
 export const RANGES_MAX = 2000;
 
@@ -27,21 +27,34 @@ export class LedgerPruning {
   readonly #storage: LedgerStorage;
   readonly #ranges: { from: number; to: number }[] = [];
   /**
-   * The old entries that are kept because their work is unfinished or because they are damaged, and the bytes that pruning frees.
+   * The old entries that are kept because their work is unfinished or because they are damaged, and
+   * the bytes that pruning frees.
    */
   readonly #counts = { keptOpen: 0, keptDamaged: 0, bytes: 0 };
   readonly #collapse: boolean;
-  /** When collapsing: the ranges of earlier prunings by the index of their entries, and which of those entries are old. */
+  /**
+   * When collapsing: the ranges of earlier prunings by the index of their entries, and which of
+   * those entries are old.
+   */
   readonly #recorded = new Map<number, PruneRecord['pruned']>();
   readonly #oldRecords: number[] = [];
-  /** When collapsing: the old entries whose bodies are gone, until the erasure that explains it is seen. */
+  /**
+   * When collapsing: the old entries whose bodies are gone, until the erasure that explains it is
+   * seen.
+   */
   readonly #bodiless = new Set<number>();
 
   /**
-   * Entries older than the time `before` are pruned, unless they mention a key in `open`: the ids of unfinished messages and dead
-   * letters. `collapse` plans a pruning that collapses hashes, and that also removes erased entries and earlier prunings.
+   * Entries older than the time `before` are pruned, unless they mention a key in `open`: the ids
+   * of unfinished messages and dead letters. `collapse` plans a pruning that collapses hashes, and
+   * that also removes erased entries and earlier prunings.
    */
-  constructor(before: number, open: ReadonlySet<string>, storage: LedgerStorage, collapse: boolean) {
+  constructor(
+    before: number,
+    open: ReadonlySet<string>,
+    storage: LedgerStorage,
+    collapse: boolean,
+  ) {
     this.#collapse = collapse;
     this.#before = before;
     this.#unfinishedKeys = open;
@@ -49,11 +62,12 @@ export class LedgerPruning {
   }
 
   /**
-   * Considers one entry. Call it for each unpruned entry in order, until it returns false at the first entry that is too recent.
+   * Considers one entry. Call it for each unpruned entry in order, until it returns false at the
+   * first entry that is too recent.
    */
   next(entry: StoredEntry, isDamaged: boolean): boolean {
-    // Pruning a tampered entry would destroy the evidence, and the ledger would pass verification again. An entry's time starts
-    // at byte 16 of its header.
+    // Pruning a tampered entry would destroy the evidence, and the ledger would pass verification
+    // again. An entry's time starts at byte 16 of its header.
     if (isDamaged) {
       this.#counts.keptDamaged += 1;
     } else if (Number(asBuffer(entry.header).readBigUInt64BE(16)) >= this.#before) {
@@ -76,16 +90,22 @@ export class LedgerPruning {
   }
 
   /**
-   * Takes over the ranges of an earlier pruning from its intact entry, and returns whether it is one. The ranges come only from
-   * such entries, never from what is missing in the store, or a pruning would cover up a deletion.
+   * Takes over the ranges of an earlier pruning from its intact entry, and returns whether it is
+   * one. The ranges come only from such entries, never from what is missing in the store, or a
+   * pruning would cover up a deletion.
    */
   inherit({ index, header, body }: StoredEntry): boolean {
-    const record = this.#collapse && header[1] === LEDGER_KINDS.erasure && body !== null ? parsePruneRecord(body, index) : null;
+    const record =
+      this.#collapse && header[1] === LEDGER_KINDS.erasure && body !== null
+        ? parsePruneRecord(body, index)
+        : null;
     if (record !== null) this.#recorded.set(index, record.pruned);
     return record !== null;
   }
 
-  /** Returns the complete plan. `journal` is what the caller has planned to remove from the journal. */
+  /**
+   * Returns the complete plan. `journal` is what the caller has planned to remove from the journal.
+   */
   finish(journal: Pick<PrunePlan, 'commits' | 'bytes'>): PrunePlan {
     const own = new Ranges(this.#ranges.map(({ from, to }) => [from, to])).all;
     const known = [...own, ...[...this.#recorded.values()].flat()];
@@ -94,7 +114,11 @@ export class LedgerPruning {
     const pruned = whole.all.length <= RANGES_MAX ? whole : this.#choose(own, new Ranges(known));
     const added = [...own, ...this.#oldRecords.map(only)].filter(([from]) => pruned.has(from));
     return {
-      record: { before: this.#before, pruned: pruned.all, ...(this.#collapse && { collapse: true as const }) },
+      record: {
+        before: this.#before,
+        pruned: pruned.all,
+        ...(this.#collapse && { collapse: true as const }),
+      },
       entries: added.reduce((sum, [from, to]) => sum + to - from, 0),
       commits: journal.commits,
       ...this.#counts,
@@ -103,8 +127,9 @@ export class LedgerPruning {
   }
 
   /**
-   * Chooses at most `RANGES_MAX` ranges: first for the new entries (`own`), and then for as many old prunings as fit. Each range is
-   * widened to the one around it in `known`, so an old pruning needs fewer once the gaps between its ranges are pruned too.
+   * Chooses at most `RANGES_MAX` ranges: first for the new entries (`own`), and then for as many
+   * old prunings as fit. Each range is widened to the one around it in `known`, so an old pruning
+   * needs fewer once the gaps between its ranges are pruned too.
    */
   #choose(own: readonly Range[], known: Ranges): Ranges {
     const chosen = new Set<Range>();
@@ -116,7 +141,9 @@ export class LedgerPruning {
       ...new Set(this.#recorded.get(at)!.map(([from]) => known.around(from)!)),
     ]);
     for (const ranges of old.toSorted((a, b) => a.length - b.length)) {
-      if (chosen.size + ranges.filter((one) => !chosen.has(one)).length <= RANGES_MAX) for (const one of ranges) chosen.add(one);
+      if (chosen.size + ranges.filter((one) => !chosen.has(one)).length <= RANGES_MAX) {
+        for (const one of ranges) chosen.add(one);
+      }
     }
     return new Ranges([...chosen]);
   }
@@ -124,10 +151,17 @@ export class LedgerPruning {
   #considerNeeded(entry: StoredEntry): void {
     const { index, header, body } = entry;
     if (!this.#collapse || header[1] === LEDGER_KINDS.membership) return;
-    if (body === null) this.#bodiless.add(index);
-    else if (this.inherit(entry)) this.#oldRecords.push(index);
+    if (body === null) {
+      this.#bodiless.add(index);
+    } else if (this.inherit(entry)) {
+      this.#oldRecords.push(index);
+    }
     // The erasure's own entry stays, as the proof that it happened.
-    else for (const at of erasedIndexes(body, index)) if (this.#bodiless.delete(at)) this.#ranges.push({ from: at, to: at + 1 });
+    else {
+      for (const at of erasedIndexes(body, index)) {
+        if (this.#bodiless.delete(at)) this.#ranges.push({ from: at, to: at + 1 });
+      }
+    }
   }
 
   /** Whether it is the entry with which the erasure of a user ends. */
@@ -135,7 +169,8 @@ export class LedgerPruning {
     if (entry.header[1] !== LEDGER_KINDS.decision) return false;
     const body = asBuffer((this.#storage.decrypt?.(entry) ?? entry).body!);
     return (
-      body.includes('"forgot":') && /[{,]"complete":(?:true|false),"forgot":"[0-9a-f]+","messages":\d+\}$/.test(body.toString())
+      body.includes('"forgot":') &&
+      /[{,]"complete":(?:true|false),"forgot":"[0-9a-f]+","messages":\d+\}$/.test(body.toString())
     );
   }
 
@@ -152,12 +187,23 @@ function only(index: number): Range {
   return [index, index + 1];
 }
 
-/** Whether it may be the entry that says who erased a memory, and why. A decision under a passphrase cannot be read here. */
+/**
+ * Whether it may be the entry that says who erased a memory, and why. A decision under a passphrase
+ * cannot be read here.
+ */
 function mayProveMemoryErasure({ header, body }: StoredEntry): boolean {
-  return header[1] === LEDGER_KINDS.decision && /^"sealed\.|,"memory":"erased"/.test(asBuffer(body!).toString());
+  return (
+    header[1] === LEDGER_KINDS.decision &&
+    /^"sealed\.|,"memory":"erased"/.test(asBuffer(body!).toString())
+  );
 }
 
-/** Verification needs the membership entries, the records of erasures and prunings, and the entries whose bodies were erased. */
+/**
+ * Verification needs the membership entries, the records of erasures and prunings, and the entries
+ * whose bodies were erased.
+ */
 function isNeededToVerify({ header, body }: StoredEntry): boolean {
-  return body === null || header[1] === LEDGER_KINDS.membership || header[1] === LEDGER_KINDS.erasure;
+  return (
+    body === null || header[1] === LEDGER_KINDS.membership || header[1] === LEDGER_KINDS.erasure
+  );
 }

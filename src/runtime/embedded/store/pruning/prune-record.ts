@@ -1,9 +1,10 @@
 /**
- * The ledger entry that records a pruning, and the rules for what a pruning keeps. The entry's body is a `PruneRecord`: a cutoff
- * time (`before`) and the ranges of ledger entries that are removed (`pruned`).
+ * The ledger entry that records a pruning, and the rules for what a pruning keeps. The entry's body
+ * is a `PruneRecord`: a cutoff time (`before`) and the ranges of ledger entries that are removed
+ * (`pruned`).
  *
- * The history of "open" work is kept, which means unfinished messages and dead letters. It is recognized by the keys that it
- * mentions, mostly message ids.
+ * The history of "open" work is kept, which means unfinished messages and dead letters. It is
+ * recognized by the keys that it mentions, mostly message ids.
  */
 import type { DatabaseSync } from 'node:sqlite';
 import type { PruneRecord } from '../../../../core/ports/history.ts';
@@ -24,19 +25,27 @@ export const OPEN_TABLES: readonly (readonly [room: string, table: string])[] = 
   ['host', 'dead'],
 ];
 /**
- * Matches the message ids in a record's JSON. A dead letter contains its message as a JSON string, so the quotes may be escaped.
+ * Matches the message ids in a record's JSON. A dead letter contains its message as a JSON string,
+ * so the quotes may be escaped.
  */
 const ID_FIELD = /"(?:id|correlation|causation)\\?":\\?"([0-9a-f]{32})/g;
 
 export function isPruneRecord(value: unknown): value is PruneRecord {
-  const { before, pruned, collapse = true } = (value ?? {}) as Partial<Record<keyof PruneRecord, unknown>>;
-  const isCount = (one: unknown): one is number => Number.isSafeInteger(one) && (one as number) >= 0;
-  const isRange = (one: unknown): boolean => Array.isArray(one) && one.length === 2 && one.every(isCount) && one[0]! < one[1]!;
+  const {
+    before,
+    pruned,
+    collapse = true,
+  } = (value ?? {}) as Partial<Record<keyof PruneRecord, unknown>>;
+  const isCount = (one: unknown): one is number =>
+    Number.isSafeInteger(one) && (one as number) >= 0;
+  const isRange = (one: unknown): boolean =>
+    Array.isArray(one) && one.length === 2 && one.every(isCount) && one[0]! < one[1]!;
   return isCount(before) && Array.isArray(pruned) && pruned.every(isRange) && collapse === true;
 }
 
 /**
- * Parses the body of the entry at the given index. Returns null unless it is a prune record whose ranges all precede that entry.
+ * Parses the body of the entry at the given index. Returns null unless it is a prune record whose
+ * ranges all precede that entry.
  */
 export function parsePruneRecord(body: Uint8Array, entryIndex: number): PruneRecord | null {
   try {
@@ -93,7 +102,9 @@ export function openKeys(
   { realm, host }: { readonly realm: string; readonly host: string },
 ): ReadonlySet<string> {
   const keys = new Set<string>();
-  const select = database.prepare('SELECT key, value FROM record WHERE realm = ? AND host = ? AND room = ? AND "table" = ?');
+  const select = database.prepare(
+    'SELECT key, value FROM record WHERE realm = ? AND host = ? AND room = ? AND "table" = ?',
+  );
   for (const [actor, table] of OPEN_TABLES) {
     for (const { key, value } of select.iterate(realm, host, actor, table) as unknown as Iterable<{
       key: string;
@@ -105,7 +116,10 @@ export function openKeys(
   return keys;
 }
 
-/** Adds the keys that one record from `OPEN_TABLES` mentions. The table `dead` contains the dead letters. */
+/**
+ * Adds the keys that one record from `OPEN_TABLES` mentions. The table `dead` contains the dead
+ * letters.
+ */
 export function addOpenKeys(table: string, key: string, value: string, keys: Set<string>): void {
   addIds(key, keys);
   for (const [, id] of value.matchAll(ID_FIELD)) keys.add(id!);
@@ -113,15 +127,20 @@ export function addOpenKeys(table: string, key: string, value: string, keys: Set
 }
 
 /**
- * Selects the journal rows to keep: those from the time `before` onwards, and those that mention a key in `open`. A row without a
- * time inherits that of the previous row, or `since` if it is the first.
+ * Selects the journal rows to keep: those from the time `before` onwards, and those that mention a
+ * key in `open`. A row without a time inherits that of the previous row, or `since` if it is the
+ * first.
  */
 export function keptRows(
   rows: Iterable<JournalRow>,
   since: number,
   before: number,
   open: ReadonlySet<string>,
-): { readonly kept: readonly JournalRow[]; readonly removed: number; readonly removedBytes: number } {
+): {
+  readonly kept: readonly JournalRow[];
+  readonly removed: number;
+  readonly removedBytes: number;
+} {
   const kept: JournalRow[] = [];
   let time = since;
   let removed = 0;
@@ -139,14 +158,27 @@ export function keptRows(
 }
 
 /**
- * For each commit, the ledger has an entry with the digest of its journal rows. If an old row is kept, that entry must be kept
- * too. This adds the entry's id to `ids`, for each row in `kept` that is older than `before`.
+ * For each commit, the ledger has an entry with the digest of its journal rows. If an old row is
+ * kept, that entry must be kept too. This adds the entry's id to `ids`, for each row in `kept` that
+ * is older than `before`.
  */
-export function addKeptCommits(kept: readonly JournalRow[], host: string, before: number, ids: Set<string>): void {
-  for (const row of kept) if ((journalRowTime(row) ?? before) < before) ids.add(digestId(host, row.incarnation, row.sequence));
+export function addKeptCommits(
+  kept: readonly JournalRow[],
+  host: string,
+  before: number,
+  ids: Set<string>,
+): void {
+  for (const row of kept) {
+    if ((journalRowTime(row) ?? before) < before) {
+      ids.add(digestId(host, row.incarnation, row.sequence));
+    }
+  }
 }
 
-/** Returns the time stored with a row's digest, or else the time of its last input. Undefined if it has neither or is damaged. */
+/**
+ * Returns the time stored with a row's digest, or else the time of its last input. Undefined if it
+ * has neither or is damaged.
+ */
 export function journalRowTime(row: JournalRow): number | undefined {
   try {
     const { at, inputs } = parseInputs(row);
@@ -157,8 +189,8 @@ export function journalRowTime(row: JournalRow): number | undefined {
 }
 
 /**
- * Whether a row mentions a key in `open`. Its writes are searched too, because the commit that queues a message may have been
- * caused by a different message.
+ * Whether a row mentions a key in `open`. Its writes are searched too, because the commit that
+ * queues a message may have been caused by a different message.
  */
 function mentionsOpenWork({ inputs, writes }: JournalRow, open: ReadonlySet<string>): boolean {
   if (open.size === 0) return false;

@@ -1,4 +1,7 @@
-/** The entry point of a worker thread that handles one request: plan a pruning, sweep blobs, or scrub a search index. */
+/**
+ * The entry point of a worker thread that handles one request: plan a pruning, sweep blobs, or
+ * scrub a search index.
+ */
 import { parentPort, workerData } from 'node:worker_threads';
 import type { StoreError } from '../../../../core/ports/store.ts';
 import { storeError } from '../database.ts';
@@ -7,7 +10,12 @@ import { planPrune } from './prune-plan.ts';
 import { scrubSearchFile } from '../search/search-scrub.ts';
 
 export type PruneRequest =
-  | { readonly kind: 'plan'; readonly path: string; readonly before: number; readonly collapse?: boolean }
+  | {
+      readonly kind: 'plan';
+      readonly path: string;
+      readonly before: number;
+      readonly collapse?: boolean;
+    }
   | { readonly kind: 'search'; readonly path: string }
   | ({ readonly kind: 'blobs' } & BlobSweep);
 
@@ -24,7 +32,10 @@ try {
   } else {
     answer = {
       ok: true,
-      value: request.kind === 'plan' ? planPrune(request.path, request.before, request.collapse) : sweepBlobs(request),
+      value:
+        request.kind === 'plan'
+          ? planPrune(request.path, request.before, request.collapse)
+          : sweepBlobs(request),
     };
   }
 } catch (error) {

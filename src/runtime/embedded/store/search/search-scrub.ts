@@ -1,4 +1,7 @@
-/** Rewrites a message search index, so that deleted data remains in neither its free pages nor its write-ahead log. */
+/**
+ * Rewrites a message search index, so that deleted data remains in neither its free pages nor its
+ * write-ahead log.
+ */
 import { DatabaseSync } from 'node:sqlite';
 import { StoreError } from '../../../../core/ports/store.ts';
 
@@ -13,7 +16,10 @@ export function scrubSearchFile(path: string): void {
     const deadline = performance.now() + BUSY_MS;
     while (database.prepare('PRAGMA wal_checkpoint(TRUNCATE)').get()!['busy'] !== 0) {
       if (performance.now() > deadline) {
-        throw new StoreError('busy', `another process keeps reading ${path}: end it, and try again`);
+        throw new StoreError(
+          'busy',
+          `another process keeps reading ${path}: end it, and try again`,
+        );
       }
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
     }

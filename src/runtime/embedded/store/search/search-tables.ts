@@ -1,19 +1,21 @@
 /**
- * The storage interface of the index for searching a partition's messages. The index is derived from the journal, and can be
- * deleted at any time. It has one row per message, whose content is opaque at this level. Search terms are stored as keyed
- * hashes.
+ * The storage interface of the index for searching a partition's messages. The index is derived
+ * from the journal, and can be deleted at any time. It has one row per message, whose content is
+ * opaque at this level. Search terms are stored as keyed hashes.
  *
- * Any process may update the index, using optimistic concurrency: a write succeeds only if the index is still at the revision
- * from which the write was computed.
+ * Any process may update the index, using optimistic concurrency: a write succeeds only if the
+ * index is still at the revision from which the write was computed.
  */
 import type { JournalRow } from '../history/journal-rows.ts';
 
 /**
- * Rows are ordered by a unique position, which is the message's time in ms multiplied by this. The factor leaves room for many
- * messages within one millisecond.
+ * Rows are ordered by a unique position, which is the message's time in ms multiplied by this. The
+ * factor leaves room for many messages within one millisecond.
  */
 export const POSITIONS_PER_MS = 1024;
-/** Added to the position of an unfinished message, so that it is listed before all finished ones. */
+/**
+ * Added to the position of an unfinished message, so that it is listed before all finished ones.
+ */
 export const OPEN_POSITION: number = 2 ** 52;
 
 /** The overall state of the index. */
@@ -36,8 +38,8 @@ export interface IndexRow {
 }
 
 /**
- * One update. `revision` is the revision that it was computed from, `at` and `state` replace those of the head, and `removed`
- * lists positions.
+ * One update. `revision` is the revision that it was computed from, `at` and `state` replace those
+ * of the head, and `removed` lists positions.
  */
 export interface IndexChange {
   readonly revision: number;
@@ -75,8 +77,8 @@ export interface SearchTables {
   /** Returns false if the revision has changed. */
   write(change: IndexChange): Promise<boolean>;
   /**
-   * Removes the messages that finished before this time. If indexing has not reached this time yet, the commits in between have
-   * been pruned from the journal, so the whole index is emptied.
+   * Removes the messages that finished before this time. If indexing has not reached this time yet,
+   * the commits in between have been pruned from the journal, so the whole index is emptied.
    */
   prune(before: number): Promise<void>;
   /** Removes these messages. Call it after they have been erased from the journal. */

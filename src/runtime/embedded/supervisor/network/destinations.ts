@@ -26,17 +26,26 @@ const LOOPBACK: LookupAddress[] = [
 /** The bridges behind which Docker and Podman run this machine's containers. */
 const CONTAINER_BRIDGE = /^(?:docker\d+|br-[\da-f]{12}|(?:cni-)?podman\d+)$/;
 
-/** The relay carries only IPv4, so a machine without it relies on the proxy. The servers are read anew, as a laptop moves. */
+/**
+ * The relay carries only IPv4, so a machine without it relies on the proxy. The servers are read
+ * anew, as a laptop moves.
+ */
 export function findNameServers(): string[] {
-  const hasIpv4 = Object.values(networkInterfaces()).some((all) => all?.some((one) => one.family === 'IPv4' && !one.internal));
-  return hasIpv4 ? [...new Set(new Resolver().getServers().filter((address) => isIPv4(address)))] : [];
+  const hasIpv4 = Object.values(networkInterfaces()).some((all) =>
+    all?.some((one) => one.family === 'IPv4' && !one.internal),
+  );
+  return hasIpv4
+    ? [...new Set(new Resolver().getServers().filter((address) => isIPv4(address)))]
+    : [];
 }
 
 /** @throws RefusedDestinationError if the program may not reach it. */
 export async function connectTo(host: string, port: number, reach: Reach): Promise<Socket> {
   const addresses = await allowedAddresses(host, port, reach);
   if (addresses.length === 0) {
-    throw new RefusedDestinationError(`${host}:${port} is on the user's machine, and sandbox.services does not grant that port`);
+    throw new RefusedDestinationError(
+      `${host}:${port} is on the user's machine, and sandbox.services does not grant that port`,
+    );
   }
 
   // The connection uses the addresses that were checked, and does not resolve the name again.
@@ -55,12 +64,17 @@ export async function connectTo(host: string, port: number, reach: Reach): Promi
 export function joinSockets(near: Duplex, far: Duplex): void {
   far.on('error', () => near.destroy());
   if (near.destroyed) return void far.destroy();
-  // What the program has sent is still delivered, but a peer that never closes must not keep the socket.
+  // What the program has sent is still delivered, but a peer that never closes must not keep the
+  // socket.
   near.on('close', () => far.end(() => far.destroy()));
   near.pipe(far).pipe(near);
 }
 
-async function allowedAddresses(host: string, port: number, { hasNetwork, ports, nameServers }: Reach): Promise<LookupAddress[]> {
+async function allowedAddresses(
+  host: string,
+  port: number,
+  { hasNetwork, ports, nameServers }: Reach,
+): Promise<LookupAddress[]> {
   const isGranted = ports.includes(port) || (port === 53 && nameServers.includes(host));
   // A server may listen on only one of the two.
   if (isGranted && LOOPBACK.some(({ address }) => address === host)) return LOOPBACK;
@@ -73,18 +87,25 @@ async function allowedAddresses(host: string, port: number, { hasNetwork, ports,
   return allowed;
 }
 
-/** A server that Compose publishes listens on every address of the machine, and on its container's. */
+/**
+ * A server that Compose publishes listens on every address of the machine, and on its container's.
+ */
 async function isOnThisMachine({ address, family }: LookupAddress): Promise<boolean> {
   const type = family === 4 ? 'ipv4' : 'ipv6';
   const containers = new BlockList();
   for (const [name, all = []] of Object.entries(networkInterfaces())) {
     for (const { address: own, cidr, family: kind } of CONTAINER_BRIDGE.test(name) ? all : []) {
-      containers.addSubnet(own, Number(cidr?.split('/')[1] ?? 32), kind === 'IPv4' ? 'ipv4' : 'ipv6');
+      containers.addSubnet(
+        own,
+        Number(cidr?.split('/')[1] ?? 32),
+        kind === 'IPv4' ? 'ipv4' : 'ipv6',
+      );
     }
   }
   if (isLocalHost(address) || containers.check(address, type)) return true;
 
-  // The list omits an interface without a carrier, whose address works too. Connecting a UDP socket only asks for the route.
+  // The list omits an interface without a carrier, whose address works too. Connecting a UDP socket
+  // only asks for the route.
   const socket = createSocket(family === 4 ? 'udp4' : 'udp6');
   try {
     socket.connect(9, address);

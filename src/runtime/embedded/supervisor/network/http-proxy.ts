@@ -1,5 +1,15 @@
-/** The HTTP proxy of a sandbox. It sends each request the way that the user's own proxy variables would. */
-import { type ClientRequest, createServer, type IncomingMessage, request, type Server, type ServerResponse } from 'node:http';
+/**
+ * The HTTP proxy of a sandbox. It sends each request the way that the user's own proxy variables
+ * would.
+ */
+import {
+  type ClientRequest,
+  createServer,
+  type IncomingMessage,
+  request,
+  type Server,
+  type ServerResponse,
+} from 'node:http';
 import { request as secureRequest } from 'node:https';
 import type { Duplex } from 'node:stream';
 import { openTunnel } from '../../proxy/tunnel.ts';
@@ -9,11 +19,17 @@ import { connectTo, joinSockets, type Reach, RefusedDestinationError } from './d
 type Env = Readonly<Record<string, string | undefined>>;
 
 export function createProxy(reach: Reach, env: Env): Server {
-  const tunnel = async ({ url: authority }: IncomingMessage, near: Duplex, head: Buffer): Promise<void> => {
+  const tunnel = async (
+    { url: authority }: IncomingMessage,
+    near: Duplex,
+    head: Buffer,
+  ): Promise<void> => {
     const { host, port } = socketAddress(new URL(`https://${authority}`));
     const proxy = chooseProxy(new URL(`https://${authority}`), env);
     // With `http:`, the tunnel leaves the handshake to the program.
-    const far = await (proxy === null ? connectTo(host, port, reach) : openTunnel(proxy, new URL(`http://${authority}`)));
+    const far = await (proxy === null
+      ? connectTo(host, port, reach)
+      : openTunnel(proxy, new URL(`http://${authority}`)));
     near.write('HTTP/1.1 200 Connection established\r\n\r\n');
     far.write(head);
     joinSockets(near, far);
@@ -23,12 +39,19 @@ export function createProxy(reach: Reach, env: Env): Server {
     const url = new URL(incoming.url!);
     const proxy = chooseProxy(url, env);
     const { 'proxy-connection': _, ...headers } = incoming.headers;
-    const options = { method: incoming.method, headers: { ...headers, ...proxy?.headers, connection: 'close' } };
+    const options = {
+      method: incoming.method,
+      headers: { ...headers, ...proxy?.headers, connection: 'close' },
+    };
     let outgoing: ClientRequest;
     if (proxy === null) {
       const { host, port } = socketAddress(url);
       const far = await connectTo(host, port, reach);
-      outgoing = request({ ...options, path: url.pathname + url.search, createConnection: () => far });
+      outgoing = request({
+        ...options,
+        path: url.pathname + url.search,
+        createConnection: () => far,
+      });
     } else {
       outgoing = (proxy.url.protocol === 'https:' ? secureRequest : request)(proxy.url, {
         ...options,
@@ -49,7 +72,9 @@ export function createProxy(reach: Reach, env: Env): Server {
   // A model's answer or an upload may take any time.
   return createServer({ requestTimeout: 0 })
     .on('request', (incoming, response) => {
-      pass(incoming, response).catch((error: Error) => response.writeHead(statusFor(error)).end(explain(error)));
+      pass(incoming, response).catch((error: Error) =>
+        response.writeHead(statusFor(error)).end(explain(error)),
+      );
     })
     .on('connect', (incoming, near, head) => {
       tunnel(incoming, near, head).catch((error: Error) =>

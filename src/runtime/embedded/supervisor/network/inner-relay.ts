@@ -1,12 +1,14 @@
 /**
- * The source of the relay that runs inside a sandbox. It is passed to `node -e`, so that the sandbox needs no file of this package.
- * It prints `ready`, followed by the port of its HTTP proxy if programs need one. `skein_routes` is set by `routes.ts`.
+ * The source of the relay that runs inside a sandbox. It is passed to `node -e`, so that the
+ * sandbox needs no file of this package. It prints `ready`, followed by the port of its HTTP proxy
+ * if programs need one. `skein_routes` is set by `routes.ts`.
  */
 import { COMMON_PORTS, REDIRECT_PORT } from './routes.ts';
 
-// The title hides it from an agent's `pkill node`. It ignores signals, because a program that is being stopped may still have to
-// save a refreshed login. A redirected connection comes from the address that it was meant for, because that is local. Its
-// port is only in the kernel's table, in the row of the sending socket.
+// The title hides it from an agent's `pkill node`. It ignores signals, because a program that is
+// being stopped may still have to save a refreshed login. A redirected connection comes from the
+// address that it was meant for, because that is local. Its port is only in the kernel's table, in
+// the row of the sending socket.
 export const INNER_RELAY: string = String.raw`
 const net = require('net'), fs = require('fs'), { once } = require('events');
 const { directory, ports, nameServers, hasProxy, HEADER_BYTES } = JSON.parse(process.argv[1]);

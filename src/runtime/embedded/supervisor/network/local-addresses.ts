@@ -13,7 +13,9 @@ export function isLocalHost(host: string): boolean {
   own.addSubnet('127.0.0.0', 8);
   own.addSubnet('0.0.0.0', 8);
   own.addSubnet('::', 127, 'ipv6');
-  for (const { address, family } of Object.values(networkInterfaces()).flatMap((all) => all ?? [])) {
+  for (const { address, family } of Object.values(networkInterfaces()).flatMap(
+    (all) => all ?? [],
+  )) {
     own.addAddress(address, family === 'IPv4' ? 'ipv4' : 'ipv6');
   }
   return own.check(host, isIP(host) === 4 ? 'ipv4' : 'ipv6');
@@ -23,7 +25,10 @@ export function isLocalUrl(value: string): boolean {
   return localPorts(asUrl(value)).length > 0;
 }
 
-/** Returns the ports of this machine that the text's HTTP and SOCKS URLs name, outside comment lines. */
+/**
+ * Returns the ports of this machine that the text's HTTP and SOCKS URLs name, outside comment
+ * lines.
+ */
 export function localPorts(text: string): number[] {
   return (text.replaceAll(COMMENT_LINES, '').match(URLS) ?? []).flatMap((found) => {
     const url = URL.parse(found);
@@ -34,8 +39,13 @@ export function localPorts(text: string): number[] {
 }
 
 /** The same for the variables whose names match. A value may also be `HOST:PORT`. */
-export function localPortsOfVariables(env: Readonly<Record<string, string | undefined>>, names: RegExp): number[] {
-  return Object.entries(env).flatMap(([name, value = '']) => (names.test(name) ? localPorts(asUrl(value)) : []));
+export function localPortsOfVariables(
+  env: Readonly<Record<string, string | undefined>>,
+  names: RegExp,
+): number[] {
+  return Object.entries(env).flatMap(([name, value = '']) =>
+    names.test(name) ? localPorts(asUrl(value)) : [],
+  );
 }
 
 function asUrl(value: string): string {

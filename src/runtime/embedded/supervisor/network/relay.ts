@@ -1,7 +1,8 @@
 /**
- * Connects a Linux sandbox, which has a network of its own, to what it may reach outside. A small program in the sandbox accepts
- * the connections and passes them to a Unix socket of the supervisor, each after a line that names its destination. Any program in
- * the sandbox can write such a line, so only the supervisor's side decides what is allowed.
+ * Connects a Linux sandbox, which has a network of its own, to what it may reach outside. A small
+ * program in the sandbox accepts the connections and passes them to a Unix socket of the
+ * supervisor, each after a line that names its destination. Any program in the sandbox can write
+ * such a line, so only the supervisor's side decides what is allowed.
  *
  *   program ─▶ a granted port, or any address that `routes.ts` leads here ─▶ socket `relay` ─▶ the destination
  *           ─▶ the port in HTTP_PROXY and HTTPS_PROXY                      ─▶ socket `proxy` ─▶ the destination
@@ -29,13 +30,22 @@ export interface Relay {
 
 type Env = Readonly<Record<string, string | undefined>>;
 
-/** The inner relay pads the line to this length, so that the bytes after it need not be put back. */
+/**
+ * The inner relay pads the line to this length, so that the bytes after it need not be put back.
+ */
 const HEADER_BYTES = 64;
 const QUERY_MS_MAX = 10_000;
 const PROXY_VARIABLES = ['http_proxy', 'https_proxy', 'HTTP_PROXY', 'HTTPS_PROXY'];
 
-/** Starts the supervisor's side, with its sockets in a new directory below `parent`. `env` is the program's environment. */
-export async function startRelay(allowed: Omit<Reach, 'nameServers'>, env: Env, parent: string): Promise<Relay> {
+/**
+ * Starts the supervisor's side, with its sockets in a new directory below `parent`. `env` is the
+ * program's environment.
+ */
+export async function startRelay(
+  allowed: Omit<Reach, 'nameServers'>,
+  env: Env,
+  parent: string,
+): Promise<Relay> {
   const reach = { ...allowed, nameServers: allowed.hasNetwork ? findNameServers() : [] };
   mkdirSync(parent, { recursive: true, mode: 0o700 });
   const directory = mkdtempSync(join(parent, `${process.pid}-`));
@@ -46,7 +56,10 @@ export async function startRelay(allowed: Omit<Reach, 'nameServers'>, env: Env, 
   };
 
   const servers: Record<string, Server> = {
-    relay: createServer({ allowHalfOpen: true }, (near) => void forward(near, reach).catch(() => near.destroy())),
+    relay: createServer(
+      { allowHalfOpen: true },
+      (near) => void forward(near, reach).catch(() => near.destroy()),
+    ),
   };
   const hasProxy = reach.hasNetwork && !usesOwnProxy(env);
   if (hasProxy) servers.proxy = (await import('./http-proxy.ts')).createProxy(reach, env);
@@ -64,20 +77,36 @@ export async function startRelay(allowed: Omit<Reach, 'nameServers'>, env: Env, 
     throw error;
   }
 
-  const settings = JSON.stringify({ directory, ports: reach.ports, nameServers: reach.nameServers, hasProxy, HEADER_BYTES });
+  const settings = JSON.stringify({
+    directory,
+    ports: reach.ports,
+    nameServers: reach.nameServers,
+    hasProxy,
+    HEADER_BYTES,
+  });
   const command = [process.execPath, '-e', INNER_RELAY, settings].map(singleQuoted).join(' ');
   const { no_proxy: exempt } = childProxyVariables({});
-  const proxyVariables = PROXY_VARIABLES.map((name) => `${name}=http://127.0.0.1:\${skein_relay#ready }`).join(' ');
+  const proxyVariables = PROXY_VARIABLES.map(
+    (name) => `${name}=http://127.0.0.1:\${skein_relay#ready }`,
+  ).join(' ');
   const prelude = `skein_relay=$(exec ${command} 3>&- 2>/dev/null </dev/null &); unset skein_routes
 case $skein_relay in
   ready) ;;
   ready\\ *) export ${proxyVariables} no_proxy=${exempt} NO_PROXY=${exempt} NODE_USE_ENV_PROXY=1 ;;
   *) echo "cannot connect the sandbox's network: $skein_relay" >&2; exit 1 ;;
 esac; `;
-  return { readable: [directory, process.execPath], prelude, isRouted: reach.nameServers.length > 0, close };
+  return {
+    readable: [directory, process.execPath],
+    prelude,
+    isRouted: reach.nameServers.length > 0,
+    close,
+  };
 }
 
-/** A proxy on this machine is reached directly, and Skein's cannot pass requests on to a SOCKS proxy. */
+/**
+ * A proxy on this machine is reached directly, and Skein's cannot pass requests on to a SOCKS
+ * proxy.
+ */
 function usesOwnProxy(env: Env): boolean {
   const values = [...PROXY_VARIABLES, 'all_proxy', 'ALL_PROXY'].flatMap((name) => env[name] || []);
   return values.some((value) => value.startsWith('socks') || isLocalUrl(value));
@@ -92,7 +121,9 @@ async function forward(near: Socket, reach: Reach): Promise<void> {
 
   const [protocol, host = '', port] = header.toString('latin1').trim().split(' ');
   if (protocol === 'tcp') return joinSockets(near, await connectTo(host, Number(port), reach));
-  if (protocol !== 'dns' || !reach.nameServers.includes(host)) throw new Error('unknown destination');
+  if (protocol !== 'dns' || !reach.nameServers.includes(host)) {
+    throw new Error('unknown destination');
+  }
   near.end(await askNameServer(host, near));
 }
 

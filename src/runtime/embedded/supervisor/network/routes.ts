@@ -1,11 +1,13 @@
 /**
- * Leads the outbound connections of a sandbox's network namespace to its relay, for programs that ignore proxy variables. Every
- * address becomes local there. How many ports the relay can then accept depends on the machine's tools:
+ * Leads the outbound connections of a sandbox's network namespace to its relay, for programs that
+ * ignore proxy variables. Every address becomes local there. How many ports the relay can then
+ * accept depends on the machine's tools:
  *
  * - `all`: nftables or iptables redirects every TCP connection to one port.
  * - `common`: the relay listens on `COMMON_PORTS`, and proxy variables serve the others.
  *
- * Without `ip`, and with bubblewrap, which gives no right to change the namespace, there are only the proxy variables.
+ * Without `ip`, and with bubblewrap, which gives no right to change the namespace, there are only
+ * the proxy variables.
  */
 type Tools = Readonly<Record<string, string>>;
 
@@ -14,10 +16,16 @@ export const ROUTING_TOOLS: readonly string[] = ['ip', 'nft', 'iptables'];
 export const COMMON_PORTS: readonly number[] = [22, 80, 443];
 export const REDIRECT_PORT = 1;
 
-/** Without an address, resolvers conclude that there is no IPv4. This one is reserved as a dummy (RFC 7600). */
+/**
+ * Without an address, resolvers conclude that there is no IPv4. This one is reserved as a dummy
+ * (RFC 7600).
+ */
 const ADDRESS = '192.0.0.8';
 
-/** Returns a shell command for the namespace's root. It exports `skein_routes` if it succeeds, and never fails. */
+/**
+ * Returns a shell command for the namespace's root. It exports `skein_routes` if it succeeds, and
+ * never fails.
+ */
 export function routeCommand({ ip, nft, iptables }: Tools): string {
   if (ip === undefined) return ':';
   const rule = `ip daddr != 127.0.0.0/8 meta l4proto tcp redirect to :${REDIRECT_PORT}`;

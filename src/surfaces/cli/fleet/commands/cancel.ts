@@ -1,4 +1,7 @@
-/** `skein cancel`: cancels a task of a live run, one message of a running fleet, or all messages that match. */
+/**
+ * `skein cancel`: cancels a task of a live run, one message of a running fleet, or all messages
+ * that match.
+ */
 import { runNumber } from '../../../../operations/run-names.ts';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import { MESSAGE_ONLY_FLAGS, type Parsed } from '../../../shared/flags.ts';
@@ -23,9 +26,15 @@ export async function cancelCommand(flags: Parsed, surface: Surface): Promise<Ex
   if (flags.on('all')) return (await import('../cancel-all.ts')).cancelAll(filter, flags, surface);
   const id = unwrap(messageId(flags.words[0], 'cancel'));
   if (flags.text('run') !== null) return cancelTask(id, flags.text('run'), flags, surface);
-  let mayBeTask = MESSAGE_ONLY_FLAGS.every((name) => flags.text(name) === null && flags.all(name).length === 0);
-  // A sender may choose any id for a message, so a running fleet is asked first. `withFleet` would wait for one to start.
-  const reply = mayBeTask && !(await hasFleet(flags, surface)) ? await cancelLiveTask(id, flags, surface) : null;
+  let mayBeTask = MESSAGE_ONLY_FLAGS.every(
+    (name) => flags.text(name) === null && flags.all(name).length === 0,
+  );
+  // A sender may choose any id for a message, so a running fleet is asked first. `withFleet` would
+  // wait for one to start.
+  const reply =
+    mayBeTask && !(await hasFleet(flags, surface))
+      ? await cancelLiveTask(id, flags, surface)
+      : null;
   if (reply !== null) return reply;
   try {
     return await withFleet('cancel', flags, surface, async (connection, json) => {
@@ -37,17 +46,26 @@ export async function cancelCommand(flags: Parsed, surface: Surface): Promise<Ex
           throw error;
         });
       if (!isCancelled) throw new ProblemError(messageNotOpenProblem(id, fleet));
-      emit(surface, json, { schema: 'skein.cancelled.v1', fleet, id }, () => [`cancelled ${clean(id)}`]);
+      emit(surface, json, { schema: 'skein.cancelled.v1', fleet, id }, () => [
+        `cancelled ${clean(id)}`,
+      ]);
       return 0;
     });
   } catch (error) {
     if (!(error instanceof ProblemError) || !mayBeTask) throw error;
-    return (await cancelLiveTask(id, flags, surface)) ?? Promise.reject(await withRunAdvice(error, id, surface));
+    return (
+      (await cancelLiveTask(id, flags, surface)) ??
+      Promise.reject(await withRunAdvice(error, id, surface))
+    );
   }
 }
 
 /** In a repository with runs, the user may have meant a task that has ended, or a whole run. */
-async function withRunAdvice(error: ProblemError, id: string, surface: Surface): Promise<ProblemError> {
+async function withRunAdvice(
+  error: ProblemError,
+  id: string,
+  surface: Surface,
+): Promise<ProblemError> {
   const runs = await surface.openRuns(surface.cwd);
   const rows = runs.ok ? await runs.value.list() : [];
   if (rows.length === 0) return error;

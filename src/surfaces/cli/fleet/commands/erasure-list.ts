@@ -1,7 +1,12 @@
 /** `skein forget --list`, `--apply` and `--none`: carry the erasures over a restore. */
 import { plural } from '../../../../core/kernel/plural.ts';
 import { getField } from '../../../../core/kernel/index.ts';
-import { applyErasures, emptyErasureList, type ErasureList, exportErasures } from '../../../../operations/erasure-list.ts';
+import {
+  applyErasures,
+  emptyErasureList,
+  type ErasureList,
+  exportErasures,
+} from '../../../../operations/erasure-list.ts';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { resolveHome } from '../../../shared/home.ts';
@@ -20,8 +25,14 @@ export async function erasureListCommand(flags: Parsed, surface: Surface): Promi
   if (flags.on('list')) {
     const document = { schema: LIST_SCHEMA, ...(await exportErasures(home, cluster ?? {}, fleet)) };
     // The output is usually redirected to a file.
-    for (const detail of document.unreached) surface.stderr.write(`the list is incomplete: ${clean(detail)}\n`);
-    return { document, text: () => JSON.stringify(document, null, 2).split('\n'), exit: document.unreached.length === 0 ? 0 : 4 };
+    for (const detail of document.unreached) {
+      surface.stderr.write(`the list is incomplete: ${clean(detail)}\n`);
+    }
+    return {
+      document,
+      text: () => JSON.stringify(document, null, 2).split('\n'),
+      exit: document.unreached.length === 0 ? 0 : 4,
+    };
   }
   const list =
     file === null
@@ -35,7 +46,10 @@ export async function erasureListCommand(flags: Parsed, surface: Surface): Promi
     });
   }
   const fleets = await applyErasures(home, cluster ?? {}, list, fleet);
-  const unreached = [...list.gaps, ...fleets.flatMap((one) => one.unreached.map((detail) => `${one.fleet}: ${detail}`))];
+  const unreached = [
+    ...list.gaps,
+    ...fleets.flatMap((one) => one.unreached.map((detail) => `${one.fleet}: ${detail}`)),
+  ];
   return {
     document: { schema: 'skein.erasures-applied.v1', fleets, unreached },
     text: (style) => [
@@ -47,7 +61,8 @@ export async function erasureListCommand(flags: Parsed, surface: Surface): Promi
             ? 'complete'
             : 'not complete';
         const chats = one.chats === 0 ? '' : `, ${one.chats} of chats`;
-        const revocations = one.revocations === 0 ? '' : `, ${plural(one.revocations, 'revocation')}`;
+        const revocations =
+          one.revocations === 0 ? '' : `, ${plural(one.revocations, 'revocation')}`;
         return `${style.paint('strong', one.fleet)}  ${plural(one.erasures, 'erasure')} of users, ${one.memories} of memories${chats}${revocations}: ${state}`;
       }),
       ...unreached.map((detail) => style.paint('alarm', `not erased: ${clean(detail)}`)),
@@ -59,13 +74,17 @@ export async function erasureListCommand(flags: Parsed, surface: Surface): Promi
 function parseList(file: string, text: string): ErasureList & { readonly gaps: readonly string[] } {
   const isErasure = (one: unknown): boolean =>
     /^[a-z][a-z0-9-]* [0-9a-f]{40}$/.test(
-      [getField(one, 'fleet'), getField(one, 'user')].filter((part) => typeof part === 'string').join(' '),
+      [getField(one, 'fleet'), getField(one, 'user')]
+        .filter((part) => typeof part === 'string')
+        .join(' '),
     ) &&
     Number.isSafeInteger(getField(one, 'at')) &&
     (getField(one, 'at') as number) > 0;
-  const matches = (pattern: RegExp, value: unknown): boolean => typeof value === 'string' && pattern.test(value);
+  const matches = (pattern: RegExp, value: unknown): boolean =>
+    typeof value === 'string' && pattern.test(value);
   const isCluster = ({ fleet, memories }: ErasureList['clusters'][number]): boolean =>
-    matches(/^[a-z][a-z0-9-]*$/, fleet) && memories.every((id) => matches(/^[0-9a-f]{16}\.[0-9a-z]{1,7}$/, id));
+    matches(/^[a-z][a-z0-9-]*$/, fleet) &&
+    memories.every((id) => matches(/^[0-9a-f]{16}\.[0-9a-z]{1,7}$/, id));
   const isChat = (note: ErasureList['chats'][number]): boolean =>
     isErasure(note) &&
     matches(/^[0-9a-f]{64}$/, note.chat) &&
@@ -80,7 +99,15 @@ function parseList(file: string, text: string): ErasureList & { readonly gaps: r
   try {
     const list = JSON.parse(text) as Pick<ErasureList, 'erasures'> &
       Partial<ErasureList> & { readonly schema: unknown; readonly unreached?: readonly unknown[] };
-    const { schema, erasures, chats = [], revocations = [], embedded = [], clusters = [], unreached = [] } = list;
+    const {
+      schema,
+      erasures,
+      chats = [],
+      revocations = [],
+      embedded = [],
+      clusters = [],
+      unreached = [],
+    } = list;
     if (
       schema === LIST_SCHEMA &&
       erasures.every(isErasure) &&

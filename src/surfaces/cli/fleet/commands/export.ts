@@ -4,7 +4,9 @@ import type { ExitCode, Surface } from '../../../shared/surface.ts';
 import { inEachFleet } from '../user-command.ts';
 
 export async function exportCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  const found = await inEachFleet('export', flags, surface, (users, user) => users.exportUser(user));
+  const found = await inEachFleet('export', flags, surface, (users, user) =>
+    users.exportUser(user),
+  );
   const { unreached } = found;
   const document = flags.on('report')
     ? {

@@ -8,7 +8,9 @@ import { emit, type ExitCode, type Surface } from '../../../shared/surface.ts';
 import { clean } from '../../../shared/terminal.ts';
 import { withFleet } from '../running-fleet.ts';
 
-const BOOLEANS = new Map(Object.entries({ true: true, on: true, yes: true, false: false, off: false, no: false }));
+const BOOLEANS = new Map(
+  Object.entries({ true: true, on: true, yes: true, false: false, off: false, no: false }),
+);
 /** The arguments of each subcommand. */
 const FORMS = new Map([
   ['list', []],
@@ -21,13 +23,18 @@ export async function flagsCommand(flags: Parsed, surface: Surface): Promise<Exi
   const percent = flags.number('percent') ?? 100;
   const reason = flags.text('reason') ?? '';
   const mistake = findUsageError(action, flags);
-  if (mistake !== null) throw new ProblemError({ kind: 'usage', what: mistake, next: 'skein help flags' });
+  if (mistake !== null) {
+    throw new ProblemError({ kind: 'usage', what: mistake, next: 'skein help flags' });
+  }
   return withFleet('flags', flags, surface, async (connection, json) => {
     const client = createFleetClient(connection);
     if (action === 'reset') await client.resetFlag(name, { reason });
     if (action === 'set') {
       const flag = (await client.flags()).find((one) => one.name === name);
-      await client.setFlag(name, parseFlagValue(argument, typeof flag?.default), { percent, reason });
+      await client.setFlag(name, parseFlagValue(argument, typeof flag?.default), {
+        percent,
+        reason,
+      });
     }
     const shown = (await client.flags()).filter((flag) => action === 'list' || flag.name === name);
     emit(surface, json, { schema: 'skein.flags.v1', fleet: client.name, flags: shown }, () =>
@@ -41,20 +48,30 @@ export async function flagsCommand(flags: Parsed, surface: Surface): Promise<Exi
 
 function findUsageError(action: string, flags: Parsed): string | null {
   const form = FORMS.get(action);
-  if (form === undefined) return `skein flags has no subcommand "${action}": use list, set or reset`;
-  return flags.words.slice(1).length === form.length ? null : `expected: ${['skein flags', action, ...form].join(' ')}`;
+  if (form === undefined) {
+    return `skein flags has no subcommand "${action}": use list, set or reset`;
+  }
+  return flags.words.slice(1).length === form.length
+    ? null
+    : `expected: ${['skein flags', action, ...form].join(' ')}`;
 }
 
 /**
- * Converts an argument to the flag's type. An argument of another type stays text, so that the fleet rejects it with the flag's
- * own error.
+ * Converts an argument to the flag's type. An argument of another type stays text, so that the
+ * fleet rejects it with the flag's own error.
  */
 function parseFlagValue(argument: string, type: string): FlagStatus['default'] {
   if (type === 'boolean') return BOOLEANS.get(argument.toLowerCase()) ?? argument;
   return type === 'number' && DECIMAL.test(argument) ? Number(argument) : argument;
 }
 
-function describe({ name, default: defaultValue, description, setting, ignored }: FlagStatus): string[] {
+function describe({
+  name,
+  default: defaultValue,
+  description,
+  setting,
+  ignored,
+}: FlagStatus): string[] {
   const about = description === undefined ? [] : [`  ${description}`];
   const fallback = JSON.stringify(defaultValue);
   if (setting === null) return [`${name} = ${fallback} (default)`, ...about];
@@ -65,5 +82,9 @@ function describe({ name, default: defaultValue, description, setting, ignored }
     : percent === 100
       ? `${value} (default: ${fallback})`
       : `${value} for ${percent} % of keys, else ${fallback} (default)`;
-  return [`${name} = ${state}`, ...about, `  set by ${by} at ${new Date(at).toISOString()}${reason === '' ? '' : `: ${reason}`}`];
+  return [
+    `${name} = ${state}`,
+    ...about,
+    `  set by ${by} at ${new Date(at).toISOString()}${reason === '' ? '' : `: ${reason}`}`,
+  ];
 }

@@ -21,11 +21,14 @@ export async function forgetCommand(flags: Parsed, surface: Surface): Promise<Re
   const { fleets: asked, unreached } = await inEachFleet('forget', flags, surface, (users, user) =>
     users.forgetUser(user, options),
   );
-  // A called fleet is listed like the others. If it was also asked directly, and before its caller, it has one entry.
+  // A called fleet is listed like the others. If it was also asked directly, and before its caller,
+  // it has one entry.
   const fleets = [...asked];
   for (const { called = [], outOfReach } of asked) {
     for (const one of called) {
-      if (!fleets.some(({ fleet }) => fleet === one.fleet)) fleets.push({ ...one, called: [], unreached: [], outOfReach });
+      if (!fleets.some(({ fleet }) => fleet === one.fleet)) {
+        fleets.push({ ...one, called: [], unreached: [], outOfReach });
+      }
     }
   }
   return {
@@ -37,10 +40,14 @@ export async function forgetCommand(flags: Parsed, surface: Surface): Promise<Re
       }),
       // oxlint-disable-next-line typescript/no-useless-default-assignment -- a node of a lower format omits them
       ...fleets.flatMap(({ fleet, schedules = [] }) =>
-        schedules.map((name) => `${style.paint('strong', fleet)}  deleted the schedule ${clean(name)}`),
+        schedules.map(
+          (name) => `${style.paint('strong', fleet)}  deleted the schedule ${clean(name)}`,
+        ),
       ),
       ...unreached.map((detail) => style.paint('alarm', `not erased: ${clean(detail)}`)),
-      ...[...new Set(fleets.flatMap(({ outOfReach }) => outOfReach))].map((what) => style.paint('dim', `out of reach: ${what}`)),
+      ...[...new Set(fleets.flatMap(({ outOfReach }) => outOfReach))].map((what) =>
+        style.paint('dim', `out of reach: ${what}`),
+      ),
     ],
     exit: unreached.length === 0 ? 0 : 1,
   };

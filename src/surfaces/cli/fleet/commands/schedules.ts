@@ -1,4 +1,7 @@
-/** `skein schedules`: lists, pauses, resumes and deletes the schedules of a running or stopped fleet. */
+/**
+ * `skein schedules`: lists, pauses, resumes and deletes the schedules of a running or stopped
+ * fleet.
+ */
 import { SkeinError } from '../../../../core/kernel/index.ts';
 import { userKey } from '../../../../core/protocol/user-key.ts';
 import { loginName } from '../../../../features/fleet/engine/approvals/approval-signature.ts';
@@ -15,18 +18,31 @@ import { operate } from '../../deployment.ts';
 import { scheduleTable } from '../schedule-table.ts';
 
 const SUBCOMMANDS = ['list', 'pause', 'resume', 'delete'] as const;
-const DONE: Readonly<Record<ActionRequest['action'], string>> = { pause: 'paused', resume: 'resumed', delete: 'deleted' };
+const DONE: Readonly<Record<ActionRequest['action'], string>> = {
+  pause: 'paused',
+  resume: 'resumed',
+  delete: 'deleted',
+};
 const PAGE_SIZE = 50;
 
 export async function schedulesCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const [word = 'list', argument] = flags.words;
   const action = SUBCOMMANDS.find((subcommand) => subcommand === word);
-  if (action === undefined) throw usageError(`unknown schedules command "${word}"${hint(word, SUBCOMMANDS)}`);
-  if (action !== 'list' && argument === undefined) throw usageError(`skein schedules ${action} requires the name of a schedule`);
+  if (action === undefined) {
+    throw usageError(`unknown schedules command "${word}"${hint(word, SUBCOMMANDS)}`);
+  }
+  if (action !== 'list' && argument === undefined) {
+    throw usageError(`skein schedules ${action} requires the name of a schedule`);
+  }
   const userId = flags.text('user');
   const user = userId === null ? undefined : userKey(userId);
 
-  const target = { reach: 'fleet', subject: null, requiresCluster: false, withoutRuns: true } as const;
+  const target = {
+    reach: 'fleet',
+    subject: null,
+    requiresCluster: false,
+    withoutRuns: true,
+  } as const;
   return operate(flags, surface, target, async (deployment) => {
     try {
       const fleet = flags.text('fleet') ?? (await findOnlyFleet(deployment));
@@ -35,7 +51,11 @@ export async function schedulesCommand(flags: Parsed, surface: Surface): Promise
     } catch (error) {
       if (!(error instanceof SkeinError)) throw error;
       const kind = error.code === 'not-found' ? 'missing' : 'refused';
-      throw new ProblemError({ kind, what: error.message, next: error.code === 'invalid-option' ? '' : 'skein status' });
+      throw new ProblemError({
+        kind,
+        what: error.message,
+        next: error.code === 'invalid-option' ? '' : 'skein status',
+      });
     }
   });
 }
@@ -55,9 +75,20 @@ async function list(
 
   const isFiltered = filter.q !== undefined || filter.user !== undefined;
   const none =
-    total > 0 ? `the list ends on page ${Math.ceil(total / limit)}` : isFiltered ? 'no schedule matches' : 'no schedules';
+    total > 0
+      ? `the list ends on page ${Math.ceil(total / limit)}`
+      : isFiltered
+        ? 'no schedule matches'
+        : 'no schedules';
   return {
-    document: { schema: 'skein.schedules.v1', fleet, total, schedules: items.map(toDocument), more: hasMore, notes },
+    document: {
+      schema: 'skein.schedules.v1',
+      fleet,
+      total,
+      schedules: items.map(toDocument),
+      more: hasMore,
+      notes,
+    },
     text: (style) => [
       ...(items.length === 0 ? [none] : scheduleTable(style, [{ prefix: '', items, more: 0 }])),
       ...(hasMore ? [`${total - page * limit} more: add --page ${page + 1}`] : []),
@@ -67,13 +98,24 @@ async function list(
   };
 }
 
-async function change(deployment: Deployment, fleet: string, request: ActionRequest): Promise<Reply> {
+async function change(
+  deployment: Deployment,
+  fleet: string,
+  request: ActionRequest,
+): Promise<Reply> {
   const { name, user = null, action } = request;
   const schedule = await changeSchedule(deployment, fleet, request);
   const done = DONE[action];
   const next = schedule?.nextAt == null ? '' : `; its next tick is at ${iso(schedule.nextAt)}`;
   return {
-    document: { schema: 'skein.schedule-change.v1', fleet, name, user, done, schedule: schedule && toDocument(schedule) },
+    document: {
+      schema: 'skein.schedule-change.v1',
+      fleet,
+      name,
+      user,
+      done,
+      schedule: schedule && toDocument(schedule),
+    },
     text: () => [clean(`${done} the schedule ${name}${user === null ? '' : ` of ${user}`}${next}`)],
   };
 }
@@ -81,8 +123,14 @@ async function change(deployment: Deployment, fleet: string, request: ActionRequ
 async function findOnlyFleet(deployment: Deployment): Promise<string> {
   const names = (await deployment.flows()).flows.map(({ name }) => name);
   if (names.length === 1) return names[0]!;
-  if (names.length > 1) throw usageError(`there are several fleets: ${names.join(', ')}`, 'pass --fleet');
-  throw new ProblemError({ kind: 'missing', what: `there is no fleet in ${deployment.home}`, next: 'pass --home or --store' });
+  if (names.length > 1) {
+    throw usageError(`there are several fleets: ${names.join(', ')}`, 'pass --fleet');
+  }
+  throw new ProblemError({
+    kind: 'missing',
+    what: `there is no fleet in ${deployment.home}`,
+    next: 'pass --home or --store',
+  });
 }
 
 function toDocument(schedule: ScheduleStatus): object {

@@ -1,6 +1,6 @@
 /**
- * `skein subscribe`: prints a fleet's outputs as JSON lines. The stored cursor advances past an output only after its line is
- * written.
+ * `skein subscribe`: prints a fleet's outputs as JSON lines. The stored cursor advances past an
+ * output only after its line is written.
  */
 import { consume, unsubscribe } from '../../../../features/fleet/subscriptions.ts';
 import { ProblemError } from '../../../../platform/problem.ts';
@@ -29,12 +29,16 @@ export async function subscribeCommand(flags: Parsed, surface: Surface): Promise
           next: 'skein help subscribe',
         };
       }
-      emit(surface, json, { schema: 'skein.unsubscribed.v1', fleet, name }, () => [`deleted the subscription ${name}`]);
+      emit(surface, json, { schema: 'skein.unsubscribed.v1', fleet, name }, () => [
+        `deleted the subscription ${name}`,
+      ]);
       return 0;
     }
 
     const role = `an output of the fleet ${connection.fleet.name}`;
-    const { outputs } = await connection.summary((summary) => words.every((word) => typeNamed(word, summary.outputs, role).ok));
+    const { outputs } = await connection.summary((summary) =>
+      words.every((word) => typeNamed(word, summary.outputs, role).ok),
+    );
     const types: string[] = [];
     for (const word of words) {
       const type = typeNamed(word, outputs, role);
@@ -46,12 +50,29 @@ export async function subscribeCommand(flags: Parsed, surface: Surface): Promise
       stopListening(); // a second signal ends the process, also when the reader is stuck
       stop.abort();
     });
-    const options = { name, follow: !flags.on('no-follow'), signal: stop.signal, ...(from === null ? {} : { from }) } as const;
+    const options = {
+      name,
+      follow: !flags.on('no-follow'),
+      signal: stop.signal,
+      ...(from === null ? {} : { from }),
+    } as const;
     try {
-      await consume(connection.outputLog(outputs), options, words.length > 0 ? types : null, ({ number, message }) => {
-        const { id, type, time, correlation, data } = message;
-        return writeLine({ number, id, type, time: new Date(time).toISOString(), correlation, data });
-      });
+      await consume(
+        connection.outputLog(outputs),
+        options,
+        words.length > 0 ? types : null,
+        ({ number, message }) => {
+          const { id, type, time, correlation, data } = message;
+          return writeLine({
+            number,
+            id,
+            type,
+            time: new Date(time).toISOString(),
+            correlation,
+            data,
+          });
+        },
+      );
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'EPIPE') throw error;
     } finally {
@@ -61,9 +82,14 @@ export async function subscribeCommand(flags: Parsed, surface: Surface): Promise
   });
 }
 
-/** Writes directly to stdout, because `surface.stdout` hides a failed write and the cursor would still advance. */
+/**
+ * Writes directly to stdout, because `surface.stdout` hides a failed write and the cursor would
+ * still advance.
+ */
 function writeLine(value: unknown): Promise<void> {
   return new Promise((resolve, reject) =>
-    process.stdout.write(`${JSON.stringify(value)}\n`, (error) => (error ? reject(error) : resolve())),
+    process.stdout.write(`${JSON.stringify(value)}\n`, (error) =>
+      error ? reject(error) : resolve(),
+    ),
   );
 }

@@ -1,4 +1,7 @@
-/** `skein up --check`: tests the open messages and the stored states of a fleet against the code in its file, and starts nothing. */
+/**
+ * `skein up --check`: tests the open messages and the stored states of a fleet against the code in
+ * its file, and starts nothing.
+ */
 import { plural } from '../../../../core/kernel/plural.ts';
 import type { FleetDefinition } from '../../../../features/fleet/index.ts';
 import { clusterSource } from '../../../../features/fleet/inspect/cluster-source.ts';
@@ -25,32 +28,58 @@ export async function checkOpenMessages(
     const { partitions, unread } = source;
     const { open, failing } = await checkFleet(definition, partitions);
     const states = await checkStates(source, definition.agents);
-    emit(surface, json, { schema: 'skein.fleet-check.v1', fleet: name, open, failing, states, unread }, (style) => [
-      `${name}: ${plural(open, 'open message')}${open === 0 ? '' : `, of which ${failing.length === 0 ? 'none' : failing.length} would fail with this code`}`,
-      ...failing
-        .slice(0, SHOWN_MAX)
-        .map(({ agent, message, error }) => style.paint('alarm', clean(`  ${agent} ${message}: ${error}`))),
-      ...(failing.length > SHOWN_MAX ? [`  and ${failing.length - SHOWN_MAX} more; --json lists all`] : []),
-      ...describeStates(states, (line) => style.paint('alarm', line)),
-      ...unread.map((problem) => style.paint('alarm', clean(`not checked: ${problem}`))),
-    ]);
+    emit(
+      surface,
+      json,
+      { schema: 'skein.fleet-check.v1', fleet: name, open, failing, states, unread },
+      (style) => [
+        `${name}: ${plural(open, 'open message')}${open === 0 ? '' : `, of which ${failing.length === 0 ? 'none' : failing.length} would fail with this code`}`,
+        ...failing
+          .slice(0, SHOWN_MAX)
+          .map(({ agent, message, error }) =>
+            style.paint('alarm', clean(`  ${agent} ${message}: ${error}`)),
+          ),
+        ...(failing.length > SHOWN_MAX
+          ? [`  and ${failing.length - SHOWN_MAX} more; --json lists all`]
+          : []),
+        ...describeStates(states, (line) => style.paint('alarm', line)),
+        ...unread.map((problem) => style.paint('alarm', clean(`not checked: ${problem}`))),
+      ],
+    );
     return failing.length + states.failing.length + unread.length === 0 ? 0 : 1;
   };
-  const target = { reach: 'fleet', subject: null, fleet: name, requiresCluster: false, withoutRuns: true, create: true } as const;
+  const target = {
+    reach: 'fleet',
+    subject: null,
+    fleet: name,
+    requiresCluster: false,
+    withoutRuns: true,
+    create: true,
+  } as const;
   return operate(flags, surface, target, async (deployment) => {
-    const missing = (what: string): ProblemError => new ProblemError({ kind: 'missing', what, next: 'pass --home or --store' });
+    const missing = (what: string): ProblemError =>
+      new ProblemError({ kind: 'missing', what, next: 'pass --home or --store' });
     try {
       const source =
-        deployment.kind === 'postgres' ? await clusterSource(await deployment.link()) : embeddedSource(deployment.home, name);
-      if (source === null) throw missing(`the fleet ${name} has no stored data here, so nothing was checked`);
+        deployment.kind === 'postgres'
+          ? await clusterSource(await deployment.link())
+          : embeddedSource(deployment.home, name);
+      if (source === null) {
+        throw missing(`the fleet ${name} has no stored data here, so nothing was checked`);
+      }
       return await report(source);
     } catch (error) {
-      throw error instanceof SkeinError && deployment.kind === 'directory' ? missing(error.message) : error;
+      throw error instanceof SkeinError && deployment.kind === 'directory'
+        ? missing(error.message)
+        : error;
     }
   });
 }
 
-function describeStates({ stored, failing, lacking }: StatesChecked, alarm: (line: string) => string): string[] {
+function describeStates(
+  { stored, failing, lacking }: StatesChecked,
+  alarm: (line: string) => string,
+): string[] {
   if (stored === 0) return [];
   const lines = [
     `${plural(stored, 'stored state')}, of which ${failing.length === 0 ? 'none' : failing.length} would fail with this code`,

@@ -21,7 +21,9 @@ export async function upCommand(flags: Parsed, surface: Surface): Promise<ExitCo
   const load = (): ReturnType<typeof loadFleet> => loadFleet(file, surface.cwd, envFiles);
   const loaded = await load();
   if (!loaded.ok) return refused(loaded.problem);
-  if (flags.on('check')) return (await import('./up-check.ts')).checkOpenMessages(loaded.value, flags, surface, json);
+  if (flags.on('check')) {
+    return (await import('./up-check.ts')).checkOpenMessages(loaded.value, flags, surface, json);
+  }
   const home = resolveHome(flags, surface, { create: true });
   if (!home.ok) return refused(home.problem);
   return runFleets(

@@ -1,16 +1,31 @@
 /**
- * `skein watch`: runs one fleet for each repository, which turns the repository's tickets into pull requests. A *forge* is the
- * service that hosts the tickets and pull requests, such as GitHub. Its access token must be kept from the coding agents.
+ * `skein watch`: runs one fleet for each repository, which turns the repository's tickets into pull
+ * requests. A *forge* is the service that hosts the tickets and pull requests, such as GitHub. Its
+ * access token must be kept from the coding agents.
  */
 import { basename, resolve } from 'node:path';
 import { concernsUser } from '../../../shared/summary-text.ts';
 import { costNotes } from '../../../../features/runs/plan/cost-notes.ts';
-import { buildRunRequest, resolveSettings, type SkeinFile, skeinFile } from '../../../../features/runs/config/index.ts';
+import {
+  buildRunRequest,
+  resolveSettings,
+  type SkeinFile,
+  skeinFile,
+} from '../../../../features/runs/config/index.ts';
 import { errorMessage } from '../../../../core/kernel/index.ts';
 import type { FleetDefinition } from '../../../../features/fleet/index.ts';
 import { BaseSettings } from '../../../../operations/watch/base-settings.ts';
-import { fleetSettings, WATCH_DEFAULTS, type WatchSettings } from '../../../../operations/watch/settings.ts';
-import { openWatchSources, readSteering, removeTokens, type WatchSources } from '../../../../operations/watch/sources.ts';
+import {
+  fleetSettings,
+  WATCH_DEFAULTS,
+  type WatchSettings,
+} from '../../../../operations/watch/settings.ts';
+import {
+  openWatchSources,
+  readSteering,
+  removeTokens,
+  type WatchSources,
+} from '../../../../operations/watch/sources.ts';
 import { reportStartChanges } from '../../../../operations/watch/start-changes.ts';
 import { watchFleet, withinRateLimits } from '../../../../operations/watch/watch-fleet.ts';
 import type { Outcome } from '../../../../platform/index.ts';
@@ -37,19 +52,33 @@ export async function watchCommand(flags: Parsed, surface: Surface): Promise<Exi
   const fleets: ServedFleet[] = [];
   for (const directory of directories) {
     const isClustered = settings.cluster.store !== undefined;
-    const fleet = await createWatchFleet(resolve(surface.cwd, directory), directories.length, isClustered, log, flags, surface);
+    const fleet = await createWatchFleet(
+      resolve(surface.cwd, directory),
+      directories.length,
+      isClustered,
+      log,
+      flags,
+      surface,
+    );
     if (fleets.some(({ home }) => home === fleet.home)) {
-      throw new ProblemError({ kind: 'usage', what: `${directory} is named twice`, next: 'name it once' });
+      throw new ProblemError({
+        kind: 'usage',
+        what: `${directory} is named twice`,
+        next: 'name it once',
+      });
     }
     fleets.push(fleet);
   }
-  for (const name of removeTokens(process.env)) log({ kind: 'warning', detail: `agents do not get ${name}: it holds the token` });
+  for (const name of removeTokens(process.env)) {
+    log({ kind: 'warning', detail: `agents do not get ${name}: it holds the token` });
+  }
   return runFleets(fleets, settings, flags, surface);
 }
 
 /**
- * Builds the fleet for one repository. `repositoryCount` is the number of watched repositories, which share the forge's rate
- * limits. They also split the daily budget equally, except that a budget from a repository's own `skein.yaml` is all its own.
+ * Builds the fleet for one repository. `repositoryCount` is the number of watched repositories,
+ * which share the forge's rate limits. They also split the daily budget equally, except that a
+ * budget from a repository's own `skein.yaml` is all its own.
  */
 async function createWatchFleet(
   directory: string,
@@ -64,15 +93,23 @@ async function createWatchFleet(
   const accepted = unwrap(await skeinFile(repository));
   // The tokens are removed from the environment, and are needed again if the label changes.
   const env = { ...surface.env };
-  const configure = (file: SkeinFile): WatchSettings => resolveWatchSettings(file, repository, repositoryCount, flags, surface);
+  const configure = (file: SkeinFile): WatchSettings =>
+    resolveWatchSettings(file, repository, repositoryCount, flags, surface);
   const local = configure(accepted);
   const prefix = repositoryCount > 1 ? `${basename(repository)}: ` : '';
   const onWarning = (warning: string): void => log({ kind: 'warning', detail: prefix + warning });
-  const onNote = (note: string): void => log({ kind: 'warning', detail: `${basename(repository)}: ${note}` });
+  const onNote = (note: string): void =>
+    log({ kind: 'warning', detail: `${basename(repository)}: ${note}` });
   const { readAs, columns, statuses } = local.run.request;
   const taskFile = { readAs, columns, statuses, onNote };
   const openSources = (label: string): Promise<WatchSources> =>
-    openWatchSources(runs, { ...accepted, watch: { ...accepted.watch, label } }, env, isClustered, taskFile);
+    openWatchSources(
+      runs,
+      { ...accepted, watch: { ...accepted.watch, label } },
+      env,
+      isClustered,
+      taskFile,
+    );
   const first = await openSources(local.fleet.label);
   // A start that fails prints only its problem, so lines about the settings wait for the fleet.
   const started = Promise.withResolvers<void>();
@@ -87,16 +124,23 @@ async function createWatchFleet(
     resolve: async (file, base) => {
       const resolved = configure(file);
       const { request } = resolved.run;
-      // Prepare a placeholder ticket, so that a problem that would fail every ticket is reported once.
-      const { spec, refusal } = unwrap(await runs.prepare({ ...request, ...(base && { base }), tasks: [{ title: 'A ticket' }] }));
+      // Prepare a placeholder ticket, so that a problem that would fail every ticket is reported
+      // once.
+      const { spec, refusal } = unwrap(
+        await runs.prepare({ ...request, ...(base && { base }), tasks: [{ title: 'A ticket' }] }),
+      );
       if (refusal !== undefined) throw new ProblemError(refusal);
       if (base === undefined) costNotes(spec).forEach(onWarning);
       return resolved;
     },
   });
   first.warnings.forEach(onWarning);
-  if (local.run.request.sandbox === false) onWarning("without a sandbox, agents can read the forge's token");
-  void started.promise.then(() => reportStartChanges(home, accepted, settings.current, logSettings));
+  if (local.run.request.sandbox === false) {
+    onWarning("without a sandbox, agents can read the forge's token");
+  }
+  void started.promise.then(() =>
+    reportStartChanges(home, accepted, settings.current, logSettings),
+  );
 
   let reload: () => void;
   let isReloading = false;
@@ -130,16 +174,26 @@ async function createWatchFleet(
   const filtered: EventLog = (event) => {
     if (event.kind === 'started') started.resolve();
     if (event.kind === 'reloaded' || event.kind === 'reload-failed') isReloading = false;
-    if (event.kind === 'started' || event.kind === 'reloaded') log({ kind: 'watching', detail: watching });
-    else if (event.kind === 'alert' && !concernsUser(event.alert)) return;
-    else if (!UNLOGGED_EVENTS.has(event.kind)) log(event);
+    if (event.kind === 'started' || event.kind === 'reloaded') {
+      log({ kind: 'watching', detail: watching });
+    } else if (event.kind === 'alert' && !concernsUser(event.alert)) {
+      return;
+    } else if (!UNLOGGED_EVENTS.has(event.kind)) {
+      log(event);
+    }
   };
   const load = (): Promise<Outcome<FleetDefinition>> =>
     define().then(
       (value) => ({ ok: true, value }),
       (error: unknown) => refuse({ kind: 'refused', what: errorMessage(error), next: '' }),
     );
-  return { definition: await define(), home, load, log: filtered, onStart: (given) => (reload = given) };
+  return {
+    definition: await define(),
+    home,
+    load,
+    log: filtered,
+    onStart: (given) => (reload = given),
+  };
 }
 
 /** Lays the flags and the environment over a `skein.yaml`. */
@@ -162,11 +216,21 @@ function resolveWatchSettings(
   // `costMax` and `costDayMax` are in millionths of a USD.
   const { costDayMax, agentsMax } = limits;
   const costMax = limits.costMax.value ?? WATCH_DEFAULTS.maxCostUsd * 1e6;
-  const dailyUsd = costDayMax.value === null ? WATCH_DEFAULTS.dailyBudgetUsd : costDayMax.value / 1e6;
+  const dailyUsd =
+    costDayMax.value === null ? WATCH_DEFAULTS.dailyBudgetUsd : costDayMax.value / 1e6;
   const dailyBudgetUsd = costDayMax.from === 'skein.yaml' ? dailyUsd : dailyUsd / repositoryCount;
-  const directory = file.directory === undefined ? {} : { directory: resolve(repository, file.directory) };
-  const { label, people } = readSteering(file, repositoryCount > 1 ? `${basename(repository)}/skein.yaml` : 'skein.yaml');
-  const { merge = false, comments = 'addressed', rounds = WATCH_DEFAULTS.rounds, seconds } = file.watch ?? {};
+  const directory =
+    file.directory === undefined ? {} : { directory: resolve(repository, file.directory) };
+  const { label, people } = readSteering(
+    file,
+    repositoryCount > 1 ? `${basename(repository)}/skein.yaml` : 'skein.yaml',
+  );
+  const {
+    merge = false,
+    comments = 'addressed',
+    rounds = WATCH_DEFAULTS.rounds,
+    seconds,
+  } = file.watch ?? {};
   // The daily budget and the concurrency limit are given to the fleet instead of each run.
   const request = {
     ...directory,

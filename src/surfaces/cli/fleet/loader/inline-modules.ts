@@ -1,6 +1,6 @@
 /**
- * Generates small modules, as `data:` URLs, that give an ES module the conveniences of CommonJS: `require`, JSON imports and
- * named exports.
+ * Generates small modules, as `data:` URLs, that give an ES module the conveniences of CommonJS:
+ * `require`, JSON imports and named exports.
  */
 import { dirname } from 'node:path';
 import { readText } from '../../../shared/text-file.ts';
@@ -15,8 +15,8 @@ export const __filename = ${quoted(path)}, __dirname = ${quoted(dirname(path))},
 }
 
 /**
- * A module for a JSON file, with its fields as named exports. `load` is the number of the reload, and becomes part of the URL. So
- * importers share one value until the next reload.
+ * A module for a JSON file, with its fields as named exports. `load` is the number of the reload,
+ * and becomes part of the URL. So importers share one value until the next reload.
  */
 export function jsonModule(path: string, load: number): string {
   const text = readText(path);
@@ -26,7 +26,9 @@ export function jsonModule(path: string, load: number): string {
   } catch (error) {
     throw new SyntaxError(`${path}: ${errorMessage(error)}`, { cause: error });
   }
-  const names = isPlainObject(value) ? Object.keys(value).filter((name) => /^(?!default$)[A-Za-z_$][\w$]*$/.test(name)) : [];
+  const names = isPlainObject(value)
+    ? Object.keys(value).filter((name) => /^(?!default$)[A-Za-z_$][\w$]*$/.test(name))
+    : [];
   return inline(`// ${load} ${quoted(path)}
 const value = JSON.parse(${quoted(text)});
 export default value;
@@ -44,7 +46,12 @@ ${exportFields(names)}`);
 }
 
 function exportFields(names: readonly string[]): string {
-  return names.map((name, i) => `const field${i} = value[${quoted(name)}]; export { field${i} as ${quoted(name)} };`).join('\n');
+  return names
+    .map(
+      (name, i) =>
+        `const field${i} = value[${quoted(name)}]; export { field${i} as ${quoted(name)} };`,
+    )
+    .join('\n');
 }
 
 function inline(code: string): string {

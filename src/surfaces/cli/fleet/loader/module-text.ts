@@ -1,6 +1,6 @@
 /**
- * Finds the imports, exports and identifiers of a JavaScript module from its tokens, which is much cheaper than loading a parser.
- * The fleet loader uses them to decide how to load a file.
+ * Finds the imports, exports and identifiers of a JavaScript module from its tokens, which is much
+ * cheaper than loading a parser. The fleet loader uses them to decide how to load a file.
  */
 import jsTokens from 'js-tokens';
 
@@ -10,8 +10,8 @@ export interface Span {
 }
 
 /**
- * One `name as alias` entry of a declaration. Its span includes the following comma. `name` is `default` for a default import and
- * `*` for a namespace import.
+ * One `name as alias` entry of a declaration. Its span includes the following comma. `name` is
+ * `default` for a default import and `*` for a namespace import.
  */
 export interface Binding extends Span {
   readonly name: string;
@@ -19,8 +19,9 @@ export interface Binding extends Span {
 }
 
 /**
- * One of `import … from`, `export { … }`, `export { … } from` and `export * from`. For `export * from`, the binding's name and
- * alias are both `*`. `specifier` is the module after `from`, or null if there is none.
+ * One of `import … from`, `export { … }`, `export { … } from` and `export * from`. For
+ * `export * from`, the binding's name and alias are both `*`. `specifier` is the module after
+ * `from`, or null if there is none.
  */
 export interface Declaration extends Span {
   readonly kind: 'import' | 'export';
@@ -41,23 +42,30 @@ export class ModuleText {
   /** The identifiers that occur outside `declarations`, except property names. */
   readonly names = new Set<string>();
   readonly hasProposedSyntax: boolean;
-  /** Emptied by the constructor: they take over ten times the memory of the code, and the loader keeps every module's text. */
+  /**
+   * Emptied by the constructor: they take over ten times the memory of the code, and the loader
+   * keeps every module's text.
+   */
   readonly #tokens: Token[] = [];
   readonly #joinedTokens: string;
 
   constructor(code: string) {
     let start = 0;
     for (const { type, value } of jsTokens(code)) {
-      if (!/Comment|WhiteSpace|LineTerminator/.test(type)) this.#tokens.push({ type, value, start, end: start + value.length });
+      if (!/Comment|WhiteSpace|LineTerminator/.test(type)) {
+        this.#tokens.push({ type, value, start, end: start + value.length });
+      }
       start += value.length;
     }
     for (let i = 0; i < this.#tokens.length; i++) {
       const before = this.#tokenText(i - 1);
       const value = this.#tokenText(i);
       const after = this.#tokenText(i + 1);
-      const isProperty = before === '.' || before === '?.' || (after === ':' && (before === '{' || before === ','));
+      const isProperty =
+        before === '.' || before === '?.' || (after === ':' && (before === '{' || before === ','));
       if (this.#tokens[i]!.type !== 'IdentifierName' || isProperty) continue;
-      const last = value === 'import' || value === 'export' ? this.#readDeclaration(i, value) : null;
+      const last =
+        value === 'import' || value === 'export' ? this.#readDeclaration(i, value) : null;
       if (last === null) this.names.add(value);
       else i = last;
     }
@@ -72,8 +80,9 @@ export class ModuleText {
   }
 
   /**
-   * Whether the module expects `name` to be a global. It does if it uses the name without declaring, assigning, destructuring or
-   * importing it. A name that is tested with `typeof` is optional, so it does not count.
+   * Whether the module expects `name` to be a global. It does if it uses the name without
+   * declaring, assigning, destructuring or importing it. A name that is tested with `typeof` is
+   * optional, so it does not count.
    */
   assumes(name: string): boolean {
     return (
@@ -87,8 +96,9 @@ export class ModuleText {
   }
 
   /**
-   * Detects decorators, auto-accessors and `using`, which pass Node's type stripping but are syntax errors in V8. `accessor` and
-   * `using` are also valid variable names, so they count only if a space and an identifier follow.
+   * Detects decorators, auto-accessors and `using`, which pass Node's type stripping but are syntax
+   * errors in V8. `accessor` and `using` are also valid variable names, so they count only if a
+   * space and an identifier follow.
    */
   #detectProposedSyntax(): boolean {
     // A V8 that has `DisposableStack` supports `using` too.
@@ -107,7 +117,10 @@ export class ModuleText {
     return this.#tokens[index]?.value ?? '';
   }
 
-  /** Records the declaration that starts at token `first`. Returns the index of its last token, or null if none starts there. */
+  /**
+   * Records the declaration that starts at token `first`. Returns the index of its last token, or
+   * null if none starts there.
+   */
   #readDeclaration(first: number, kind: Declaration['kind']): number | null {
     const tokens = this.#tokens;
     const bindings: Binding[] = [];
@@ -124,7 +137,9 @@ export class ModuleText {
     if (this.#tokenText(i) === '*') {
       readBinding('*');
     } else if (this.#tokenText(i) === '{') {
-      for (i += 1; i < tokens.length && this.#tokenText(i) !== '}';) readBinding(unquoted(this.#tokenText(i)));
+      for (i += 1; i < tokens.length && this.#tokenText(i) !== '}';) {
+        readBinding(unquoted(this.#tokenText(i)));
+      }
       i += 1;
     } else if (bindings.length === 0) {
       return null;
@@ -134,8 +149,16 @@ export class ModuleText {
     const specifier = hasSource ? unquoted(this.#tokenText(i + 1)) : null;
     let last = hasSource ? i + 1 : i - 1;
     // Includes import attributes, as in `with { type: 'json' }`.
-    if (this.#tokenText(last + 1) === 'with') while (last < tokens.length - 1 && this.#tokenText(++last) !== '}');
-    this.declarations.push({ kind, specifier, bindings, start: tokens[first]!.start, end: tokens[last]!.end });
+    if (this.#tokenText(last + 1) === 'with') {
+      while (last < tokens.length - 1 && this.#tokenText(++last) !== '}');
+    }
+    this.declarations.push({
+      kind,
+      specifier,
+      bindings,
+      start: tokens[first]!.start,
+      end: tokens[last]!.end,
+    });
     return last;
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Resolves imports as TypeScript projects write them: by a tsconfig alias, without an extension, by directory, or as `.js` for a
- * `.ts` file.
+ * Resolves imports as TypeScript projects write them: by a tsconfig alias, without an extension, by
+ * directory, or as `.js` for a `.ts` file.
  */
 import { isBuiltin, type ResolveFnOutput } from 'node:module';
 import { join } from 'node:path';
@@ -24,15 +24,21 @@ export class AliasError extends Error {
 }
 
 /**
- * Tries three things in order: a file of the user's that the tsconfig maps the specifier to, Node's own resolution, and other
- * spellings of the path that Node looked for.
+ * Tries three things in order: a file of the user's that the tsconfig maps the specifier to, Node's
+ * own resolution, and other spellings of the path that Node looked for.
  */
-export function resolveImport(specifier: string, importer: string, config: TsConfig | null, node: NodeResolver): ResolveFnOutput {
+export function resolveImport(
+  specifier: string,
+  importer: string,
+  config: TsConfig | null,
+  node: NodeResolver,
+): ResolveFnOutput {
   const isBare = !/^(?:\.\.?(?:\/|$)|\/|file:|data:)/.test(specifier) && !isBuiltin(specifier);
-  const { paths = [], isAlias = false } = isBare && config !== null ? mappedPaths(config, specifier) : {};
+  const { paths = [], isAlias = false } =
+    isBare && config !== null ? mappedPaths(config, specifier) : {};
   const mapped = paths.map(sourceFile).find((path) => path !== undefined);
-  // A mapping into node_modules, such as `"*": ["node_modules/*"]`, is left to Node first, so that it does not bypass the
-  // `exports` of a package.
+  // A mapping into node_modules, such as `"*": ["node_modules/*"]`, is left to Node first, so that
+  // it does not bypass the `exports` of a package.
   if (mapped !== undefined && !isInstalled(mapped)) return node.file(mapped);
   let failure: unknown;
   let wantedPath: string;
@@ -61,7 +67,10 @@ export function filePathFromUrl(url: unknown): string {
   return typeof text === 'string' && text.startsWith('file:') ? fileURLToPath(text) : '';
 }
 
-/** Finds the file that a path refers to, by trying TypeScript's extensions, and then a directory's `main` or `index`. */
+/**
+ * Finds the file that a path refers to, by trying TypeScript's extensions, and then a directory's
+ * `main` or `index`.
+ */
 function sourceFile(path: string): string | undefined {
   const spellings = (one: string): string[] => [
     one,
@@ -73,7 +82,9 @@ function sourceFile(path: string): string | undefined {
   const inDirectory = (): string | undefined => {
     const manifest = join(path, 'package.json');
     const main = isFile(manifest) ? getField(JSON.parse(readText(manifest)), 'main') : undefined;
-    return [...(typeof main === 'string' ? [main] : []), 'index'].flatMap((name) => spellings(join(path, name))).find(isSource);
+    return [...(typeof main === 'string' ? [main] : []), 'index']
+      .flatMap((name) => spellings(join(path, name)))
+      .find(isSource);
   };
   return spellings(path).find(isSource) ?? inDirectory();
 }

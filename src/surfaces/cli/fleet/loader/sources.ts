@@ -1,6 +1,6 @@
 /**
- * Decides how each source file of a user's fleet is loaded. A file that Node can run is left to Node, and any other is changed as
- * little as possible.
+ * Decides how each source file of a user's fleet is loaded. A file that Node can run is left to
+ * Node, and any other is changed as little as possible.
  */
 import { readFileSync } from 'node:fs';
 import { stripTypeScriptTypes } from 'node:module';
@@ -36,7 +36,10 @@ export class Sources {
   readonly #plain = new Map<string, Source>();
   readonly #warned = new Set<string>();
 
-  constructor(configs: TsConfigs, compilerOptionsFor: (path: string) => Readonly<Record<string, unknown>>) {
+  constructor(
+    configs: TsConfigs,
+    compilerOptionsFor: (path: string) => Readonly<Record<string, unknown>>,
+  ) {
     this.#configs = configs;
     this.#compilerOptionsFor = compilerOptionsFor;
   }
@@ -49,8 +52,9 @@ export class Sources {
   }
 
   /**
-   * The code to run. In an ES module, type-only imports are removed, and any CommonJS globals that it uses are supplied by an
-   * added import. `inspect` looks into an imported module, to tell its types from its values.
+   * The code to run. In an ES module, type-only imports are removed, and any CommonJS globals that
+   * it uses are supplied by an added import. `inspect` looks into an imported module, to tell its
+   * types from its values.
    */
   runnable(path: string, inspect: Inspect): Source {
     const plain = this.plain(path);
@@ -59,7 +63,9 @@ export class Sources {
     if (TYPESCRIPT.test(path)) code = withoutTypeImports(code, plain.text, path, inspect);
     const neededGlobals = COMMONJS_GLOBALS.filter((name) => plain.text.assumes(name));
     // Imports are hoisted, so appending this one keeps the line numbers.
-    if (neededGlobals.length > 0) code += `\nimport { ${neededGlobals.join(', ')} } from "${commonJsGlobals(path)}";`;
+    if (neededGlobals.length > 0) {
+      code += `\nimport { ${neededGlobals.join(', ')} } from "${commonJsGlobals(path)}";`;
+    }
     return { ...plain, code, isNative: plain.isNative && code === plain.code };
   }
 
@@ -69,17 +75,26 @@ export class Sources {
 
   #read(path: string): Source {
     const original = readFileSync(path, 'utf8');
-    // Null if stripping types is not enough, as for JSX or enums, so that the file must be compiled.
-    const stripped = path.endsWith('x') ? null : TYPESCRIPT.test(path) ? withoutTypes(original) : original;
+    // Null if stripping types is not enough, as for JSX or enums, so that the file must be
+    // compiled.
+    const stripped = path.endsWith('x')
+      ? null
+      : TYPESCRIPT.test(path)
+        ? withoutTypes(original)
+        : original;
     const text = new ModuleText(stripped ?? original);
     const format = detectFormat(path, original, text);
-    const hasImports = text.declarations.length > 0 || text.names.has('export') || /^\s*import\s*['"]/m.test(stripped ?? '');
+    const hasImports =
+      text.declarations.length > 0 ||
+      text.names.has('export') ||
+      /^\s*import\s*['"]/m.test(stripped ?? '');
     if (stripped === null || text.hasProposedSyntax || (format === 'commonjs' && hasImports)) {
       return this.#compiled(path, original, format);
     }
     // Two kinds of TypeScript file need Skein's load hook:
     // - Files below node_modules, because Node strips no types there.
-    // - CommonJS files that call `require`. If Node 22 strips such a file itself, those calls bypass the resolve hook.
+    // - CommonJS files that call `require`. If Node 22 strips such a file itself, those calls
+    //   bypass the resolve hook.
     const needsHook = isInstalled(path) || (format === 'commonjs' && text.names.has('require'));
     return { format, code: stripped, text, isNative: !(TYPESCRIPT.test(path) && needsHook) };
   }
@@ -87,7 +102,9 @@ export class Sources {
   #compiled(path: string, original: string, format: Source['format']): Source {
     const code = compile(original, path, format, this.#compilerOptionsFor(path));
     for (const problem of this.#configs.problems) {
-      if (!this.#warned.has(problem)) process.emitWarning(`${problem}; its compiler options do not apply`, 'SkeinWarning');
+      if (!this.#warned.has(problem)) {
+        process.emitWarning(`${problem}; its compiler options do not apply`, 'SkeinWarning');
+      }
       this.#warned.add(problem);
     }
     return { format, code, text: new ModuleText(code), isNative: false };
@@ -102,23 +119,32 @@ function withoutTypes(original: string): string | null {
   try {
     return stripTypeScriptTypes(original);
   } catch {
-    return null; // the caller then uses the compiler, which translates the file or reports its syntax error
+    // The caller then uses the compiler, which translates the file or reports its syntax error.
+    return null;
   }
 }
 
 /**
- * Chooses the module format. ES module syntax wins over a `package.json` that declares CommonJS, because `npm init` writes that
- * declaration by default, and Node would then reject the file's imports.
+ * Chooses the module format. ES module syntax wins over a `package.json` that declares CommonJS,
+ * because `npm init` writes that declaration by default, and Node would then reject the file's
+ * imports.
  */
 function detectFormat(path: string, original: string, text: ModuleText): Source['format'] {
   const extension = extname(path);
   if (/^\.[cm]/.test(extension)) return extension.startsWith('.m') ? 'module' : 'commonjs';
   if (text.has('export', '=')) return 'commonjs';
   if (declaresModules(dirname(path))) return 'module';
-  const hasExports = text.names.has('export') || text.declarations.some(({ kind }) => kind === 'export');
-  const assignsExports = text.has('module', '.', 'exports') ? text.assumes('module') : text.assumes('exports');
+  const hasExports =
+    text.names.has('export') || text.declarations.some(({ kind }) => kind === 'export');
+  const assignsExports = text.has('module', '.', 'exports')
+    ? text.assumes('module')
+    : text.assumes('exports');
   if (!hasExports && assignsExports) return 'commonjs';
-  const isModule = hasExports || text.declarations.length > 0 || text.has('import', '.', 'meta') || ESM_SYNTAX.test(original);
+  const isModule =
+    hasExports ||
+    text.declarations.length > 0 ||
+    text.has('import', '.', 'meta') ||
+    ESM_SYNTAX.test(original);
   return isModule ? 'module' : 'commonjs';
 }
 

@@ -1,4 +1,7 @@
-/** Reads the `compilerOptions` that apply to a file, following `extends`, without loading the compiler. */
+/**
+ * Reads the `compilerOptions` that apply to a file, following `extends`, without loading the
+ * compiler.
+ */
 import { readFileSync, realpathSync, statSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
@@ -15,8 +18,8 @@ export interface TsConfig {
 }
 
 /**
- * Reads and caches the tsconfig files for one load of a fleet. An unreadable one is recorded in `problems` and does not throw,
- * because most files load without it.
+ * Reads and caches the tsconfig files for one load of a fleet. An unreadable one is recorded in
+ * `problems` and does not throw, because most files load without it.
  */
 export class TsConfigs {
   readonly files = new Set<string>();
@@ -27,7 +30,9 @@ export class TsConfigs {
   nearest(directory: string): TsConfig | null {
     let config = this.#byDirectory.get(directory);
     if (config !== undefined) return config;
-    const path = ['tsconfig.json', 'jsconfig.json'].map((name) => join(directory, name)).find(isFile);
+    const path = ['tsconfig.json', 'jsconfig.json']
+      .map((name) => join(directory, name))
+      .find(isFile);
     if (path !== undefined) config = this.#read(path, [], directory);
     else config = dirname(directory) === directory ? null : this.nearest(dirname(directory));
     this.#byDirectory.set(directory, config);
@@ -35,8 +40,8 @@ export class TsConfigs {
   }
 
   /**
-   * Reads a tsconfig and merges it over those that it extends. `extending` lists the files that led here, to detect a cycle.
-   * `projectDirectory` is the value of the `${configDir}` variable.
+   * Reads a tsconfig and merges it over those that it extends. `extending` lists the files that led
+   * here, to detect a cycle. `projectDirectory` is the value of the `${configDir}` variable.
    */
   #read(path: string, extending: readonly string[], projectDirectory: string): TsConfig {
     this.files.add(path);
@@ -49,7 +54,9 @@ export class TsConfigs {
       for (const name of [getField(json, 'extends') ?? []].flat()) {
         const file = typeof name === 'string' ? extendedFile(name, path) : undefined;
         if (file === undefined || extending.includes(file)) {
-          this.problems.add(`${path} extends ${JSON.stringify(name)}, which ${file ? 'extends it in turn' : 'was not found'}`);
+          this.problems.add(
+            `${path} extends ${JSON.stringify(name)}, which ${file ? 'extends it in turn' : 'was not found'}`,
+          );
           continue;
         }
         const base = this.#read(file, [...extending, path], projectDirectory);
@@ -59,7 +66,9 @@ export class TsConfigs {
       const own = getField(json, 'compilerOptions');
       if (isPlainObject(own)) {
         Object.assign(options, own);
-        if (typeof own.baseUrl === 'string') options.baseUrl = resolve(dirname(path), withSlashes(own.baseUrl));
+        if (typeof own.baseUrl === 'string') {
+          options.baseUrl = resolve(dirname(path), withSlashes(own.baseUrl));
+        }
         if ('paths' in own) pathsDirectory = dirname(path);
       }
     } catch (error) {
@@ -70,26 +79,42 @@ export class TsConfigs {
 }
 
 /**
- * Returns the absolute paths to try for a bare specifier, in order, according to the options `paths` and `baseUrl`. `isAlias` is
- * true if a `paths` pattern matches that is an exact name or has a prefix, unlike the catch-all `*`.
+ * Returns the absolute paths to try for a bare specifier, in order, according to the options
+ * `paths` and `baseUrl`. `isAlias` is true if a `paths` pattern matches that is an exact name or
+ * has a prefix, unlike the catch-all `*`.
  */
-export function mappedPaths(config: TsConfig, specifier: string): { readonly paths: string[]; readonly isAlias: boolean } {
+export function mappedPaths(
+  config: TsConfig,
+  specifier: string,
+): { readonly paths: string[]; readonly isAlias: boolean } {
   const { baseUrl, paths } = config.options;
   const base = typeof baseUrl === 'string' ? baseUrl : null;
-  // As in TypeScript, an exact pattern wins, and otherwise the one with the longest prefix. `star` is the text that `*` matched.
-  const matches = Object.entries(isPlainObject(paths) ? paths : {}).flatMap(([pattern, targets]) => {
-    const [prefix = '', suffix] = pattern.split('*');
-    if (suffix === undefined) return pattern === specifier ? [{ rank: Number.MAX_SAFE_INTEGER, star: '', targets }] : [];
-    const rest = specifier.slice(prefix.length);
-    const isMatch = specifier.startsWith(prefix) && rest.endsWith(suffix);
-    return isMatch ? [{ rank: prefix.length, star: rest.slice(0, rest.length - suffix.length), targets }] : [];
-  });
+  // As in TypeScript, an exact pattern wins, and otherwise the one with the longest prefix. `star`
+  // is the text that `*` matched.
+  const matches = Object.entries(isPlainObject(paths) ? paths : {}).flatMap(
+    ([pattern, targets]) => {
+      const [prefix = '', suffix] = pattern.split('*');
+      if (suffix === undefined) {
+        return pattern === specifier ? [{ rank: Number.MAX_SAFE_INTEGER, star: '', targets }] : [];
+      }
+      const rest = specifier.slice(prefix.length);
+      const isMatch = specifier.startsWith(prefix) && rest.endsWith(suffix);
+      return isMatch
+        ? [{ rank: prefix.length, star: rest.slice(0, rest.length - suffix.length), targets }]
+        : [];
+    },
+  );
   const [best] = matches.toSorted((a, b) => b.rank - a.rank);
   const aliased = [best?.targets]
     .flat()
     .filter((target) => typeof target === 'string')
-    .map((target) => resolve(base ?? config.pathsDirectory, withSlashes(target).split('*').join(best!.star)));
-  return { paths: base === null ? aliased : [...aliased, resolve(base, specifier)], isAlias: (best?.rank ?? 0) > 0 };
+    .map((target) =>
+      resolve(base ?? config.pathsDirectory, withSlashes(target).split('*').join(best!.star)),
+    );
+  return {
+    paths: base === null ? aliased : [...aliased, resolve(base, specifier)],
+    isAlias: (best?.rank ?? 0) > 0,
+  };
 }
 
 export function isFile(path: string): boolean {
@@ -104,7 +129,9 @@ export function isFile(path: string): boolean {
 function extendedFile(name: string, from: string): string | undefined {
   const inPlace = (path: string): string[] => [path, `${path}.json`, join(path, 'tsconfig.json')];
   const slashed = withSlashes(name);
-  if (slashed.startsWith('.') || isAbsolute(slashed)) return inPlace(resolve(dirname(from), slashed)).find(isFile);
+  if (slashed.startsWith('.') || isAbsolute(slashed)) {
+    return inPlace(resolve(dirname(from), slashed)).find(isFile);
+  }
   const require = createRequire(from);
   try {
     const exported = require.resolve(name);
@@ -122,7 +149,9 @@ function extendedFile(name: string, from: string): string | undefined {
 /** The file named by the `tsconfig` field of a package's package.json, if any. */
 function declaredConfig(packageDirectory: string): string[] {
   const manifest = join(packageDirectory, 'package.json');
-  const name = isFile(manifest) ? getField(JSON.parse(readFileSync(manifest, 'utf8')), 'tsconfig') : undefined;
+  const name = isFile(manifest)
+    ? getField(JSON.parse(readFileSync(manifest, 'utf8')), 'tsconfig')
+    : undefined;
   return typeof name === 'string' ? [join(packageDirectory, name)] : [];
 }
 
@@ -130,7 +159,10 @@ function withSlashes(path: string): string {
   return path.replaceAll('\\', '/');
 }
 
-/** Parses JSON with comments and trailing commas. They become spaces, so that the position in a parse error matches the file. */
+/**
+ * Parses JSON with comments and trailing commas. They become spaces, so that the position in a
+ * parse error matches the file.
+ */
 function parseJsonWithComments(text: string): unknown {
   const parts: string[] = [];
   let last = -1;

@@ -1,9 +1,10 @@
 /**
- * The child process that runs the fleet during `skein soak`, a long load test. Only this process loads the user's code. It keeps
- * no state for finished inputs, so that the test itself does not look like a leak.
+ * The child process that runs the fleet during `skein soak`, a long load test. Only this process
+ * loads the user's code. It keeps no state for finished inputs, so that the test itself does not
+ * look like a leak.
  *
- * The field `do` says what the parent requests: to send an input, await a result, measure or close. The field `is` says what the
- * child reports back.
+ * The field `do` says what the parent requests: to send an input, await a result, measure or close.
+ * The field `is` says what the child reports back.
  */
 import { randomBytes } from 'node:crypto';
 import { existsSync, readdirSync, renameSync, writeFileSync } from 'node:fs';
@@ -39,7 +40,9 @@ process.on('unhandledRejection', (error) =>
 );
 followProxyVariables();
 const started = await start(JSON.parse(process.argv[2]!) as SoakTarget);
-sendToParent(started.ok ? { is: 'up', fleet: started.value } : { is: 'unusable', problem: started.problem });
+sendToParent(
+  started.ok ? { is: 'up', fleet: started.value } : { is: 'unusable', problem: started.problem },
+);
 
 async function start({ file, input, home }: SoakTarget): Promise<Outcome<string>> {
   const loaded = await loadFleet(file, process.cwd());
@@ -55,18 +58,33 @@ async function start({ file, input, home }: SoakTarget): Promise<Outcome<string>
   try {
     // Disable topics, so that the test cannot reach a real message broker.
     serve(
-      await definition.open({ home, onEvent, topics: false, ...temporarySecurity(definition, home) }),
+      await definition.open({
+        home,
+        onEvent,
+        topics: false,
+        ...temporarySecurity(definition, home),
+      }),
       definition,
       samples.value,
     );
     return { ok: true, value: definition.name };
   } catch (error) {
-    return refuse({ kind: 'refused', what: `the fleet ${definition.name} did not start: ${errorMessage(error)}`, next: '' });
+    return refuse({
+      kind: 'refused',
+      what: `the fleet ${definition.name} did not start: ${errorMessage(error)}`,
+      next: '',
+    });
   }
 }
 
-/** A fleet with encrypted fields needs a key. Its data is temporary, so the test uses a key of its own, which is deleted with it. */
-function temporarySecurity(definition: FleetDefinition, home: string): Pick<OpenFleetOptions, 'security'> {
+/**
+ * A fleet with encrypted fields needs a key. Its data is temporary, so the test uses a key of its
+ * own, which is deleted with it.
+ */
+function temporarySecurity(
+  definition: FleetDefinition,
+  home: string,
+): Pick<OpenFleetOptions, 'security'> {
   if (encryptedFields(definition).length === 0) return {};
   const path = join(home, 'soak.key');
   if (!existsSync(path)) {
@@ -77,7 +95,11 @@ function temporarySecurity(definition: FleetDefinition, home: string): Pick<Open
   return { security: { keySource: `file:${path}` } };
 }
 
-function serve(fleet: RunningFleet, definition: FleetDefinition, samples: readonly SimulatedInput[]): void {
+function serve(
+  fleet: RunningFleet,
+  definition: FleetDefinition,
+  samples: readonly SimulatedInput[],
+): void {
   // `compose` is called only to read how long results are kept, so it gets no real services.
   const { keepResultsMs = 86_400_000 } = definition.compose({} as FleetServices).options;
   const perform = async (request: ToFleet): Promise<void> => {
@@ -91,23 +113,34 @@ function serve(fleet: RunningFleet, definition: FleetDefinition, samples: readon
     }
     if (request.do === 'await') {
       const since = performance.now() - request.ageMs;
-      // A result that is not found has expired if the input is older than the retention time. Otherwise it was lost.
-      const missing = (): 'expired' | 'lost' => (performance.now() - since >= keepResultsMs ? 'expired' : 'lost');
+      // A result that is not found has expired if the input is older than the retention time.
+      // Otherwise it was lost.
+      const missing = (): 'expired' | 'lost' =>
+        performance.now() - since >= keepResultsMs ? 'expired' : 'lost';
       const how = await fleet.result(request.id).then(
         () => 'completed' as const,
-        ({ code }: { readonly code?: string }) => (code === 'not-found' ? missing() : code === 'closed' ? null : 'failed'),
+        ({ code }: { readonly code?: string }) =>
+          code === 'not-found' ? missing() : code === 'closed' ? null : 'failed',
       );
       return how === null ? undefined : sendToParent({ is: 'ended', input: request.input, how });
     }
-    if (request.do === 'measure') return sendToParent({ is: 'measured', reading: await measure(fleet) });
+    if (request.do === 'measure') {
+      return sendToParent({ is: 'measured', reading: await measure(fleet) });
+    }
     await fleet.drain({ timeoutMs: DRAIN_MS });
     return process.exit(0);
   };
-  process.on('message', (request: ToFleet) => void perform(request).catch((error: unknown) => crash(errorMessage(error))));
+  process.on(
+    'message',
+    (request: ToFleet) =>
+      void perform(request).catch((error: unknown) => crash(errorMessage(error))),
+  );
 }
 
 function onEvent(event: FleetEvent): void {
-  if (event.kind === 'completed') sendToParent({ is: 'committed', agent: event.agent, id: event.id });
+  if (event.kind === 'completed') {
+    sendToParent({ is: 'committed', agent: event.agent, id: event.id });
+  }
   if (event.kind === 'crashed') crash(event.detail);
 }
 
@@ -123,12 +156,15 @@ async function measure(fleet: RunningFleet): Promise<Reading> {
   return {
     heapBytes: heapUsed + external,
     rssBytes: rss,
-    handles: readdirSync('/dev/fd').length + process.getActiveResourcesInfo().filter((kind) => kind === 'Timeout').length,
+    handles:
+      readdirSync('/dev/fd').length +
+      process.getActiveResourcesInfo().filter((kind) => kind === 'Timeout').length,
     queued: sum(agents, ({ waiting }) => waiting),
     running: sum(agents, ({ running }) => running),
     suspended: sum(agents, ({ suspended, awaitingApproval }) => suspended + awaitingApproval),
-    // Take the larger of two counts, because either can be too low. `letters` is only the first page of dead letters, and
-    // `given_up` (an agent's count of messages that failed for good) omits policy denials.
+    // Take the larger of two counts, because either can be too low. `letters` is only the first
+    // page of dead letters, and `given_up` (an agent's count of messages that failed for good)
+    // omits policy denials.
     deadLetters: Math.max(
       letters.length,
       sum(agents, ({ given_up: count }) => count),
@@ -144,6 +180,8 @@ function fillInputNumber(data: unknown, input: number): unknown {
   if (typeof data === 'string') return data.replaceAll('{n}', String(input));
   if (Array.isArray(data)) return data.map((one) => fillInputNumber(one, input));
   return isPlainObject(data)
-    ? Object.fromEntries(Object.entries(data).map(([key, one]) => [key, fillInputNumber(one, input)]))
+    ? Object.fromEntries(
+        Object.entries(data).map(([key, one]) => [key, fillInputNumber(one, input)]),
+      )
     : data;
 }

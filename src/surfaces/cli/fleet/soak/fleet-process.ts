@@ -1,6 +1,6 @@
 /**
- * Starts and controls one instance of the child process that runs the fleet during `skein soak`. Each restart creates a new
- * instance.
+ * Starts and controls one instance of the child process that runs the fleet during `skein soak`.
+ * Each restart creates a new instance.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
@@ -22,17 +22,27 @@ export class FleetProcess {
   #onReply: ((answer: FromFleet | ProcessGone) => void) | null = null;
   #gone: ProcessGone | null = null;
 
-  constructor(target: SoakTarget, cwd: string, env: NodeJS.ProcessEnv, onMessage: (message: FromFleet) => void) {
+  constructor(
+    target: SoakTarget,
+    cwd: string,
+    env: NodeJS.ProcessEnv,
+    onMessage: (message: FromFleet) => void,
+  ) {
     const output = openSync(join(target.home, OUTPUT_FILE), 'a');
-    // Remove the cluster's address, so that a handler that calls Skein reaches the test's temporary fleet, never the user's own.
+    // Remove the cluster's address, so that a handler that calls Skein reaches the test's temporary
+    // fleet, never the user's own.
     const { SKEIN_STORE: _store, SKEIN_NATS: _nats, ...inherited } = env;
-    this.#child = fork(new URL(`./child${extname(import.meta.url)}`, import.meta.url), [JSON.stringify(target)], {
-      cwd,
-      env: { ...inherited, SKEIN_HOME: target.home },
-      execArgv: [...process.execArgv, '--expose-gc'],
-      stdio: ['ignore', output, output, 'ipc'],
-      detached: true, // so that Ctrl-C reaches only the parent
-    });
+    this.#child = fork(
+      new URL(`./child${extname(import.meta.url)}`, import.meta.url),
+      [JSON.stringify(target)],
+      {
+        cwd,
+        env: { ...inherited, SKEIN_HOME: target.home },
+        execArgv: [...process.execArgv, '--expose-gc'],
+        stdio: ['ignore', output, output, 'ipc'],
+        detached: true, // so that Ctrl-C reaches only the parent
+      },
+    );
     closeSync(output);
     this.#child.on('message', (message: FromFleet | null) => {
       if (message === null) return; // the user's code may call `process.send` too, with any value
@@ -53,11 +63,14 @@ export class FleetProcess {
   }
 
   /**
-   * Waits until the fleet is up, and returns its name. Call it immediately after the constructor, or the message may be missed.
+   * Waits until the fleet is up, and returns its name. Call it immediately after the constructor,
+   * or the message may be missed.
    */
   async opened(): Promise<Outcome<string>> {
     const answer = await this.#nextReply<'up' | 'unusable'>();
-    return answer.is === 'up' ? { ok: true, value: answer.fleet } : { ok: false, problem: answer.problem };
+    return answer.is === 'up'
+      ? { ok: true, value: answer.fleet }
+      : { ok: false, problem: answer.problem };
   }
 
   get gone(): ProcessGone | null {
@@ -73,7 +86,10 @@ export class FleetProcess {
     return (await this.#nextReply<'measured'>()).reading;
   }
 
-  /** Kills the process. Its undelivered messages are dropped, as they would be on a caller's broken connection. */
+  /**
+   * Kills the process. Its undelivered messages are dropped, as they would be on a caller's broken
+   * connection.
+   */
   async kill(): Promise<void> {
     this.#child.removeAllListeners('message');
     this.#child.kill('SIGKILL');
@@ -91,7 +107,8 @@ export class FleetProcess {
     if (this.#gone !== null) throw this.#gone;
     const { promise, resolve } = Promise.withResolvers<FromFleet | ProcessGone>();
     const timer = setTimeout(
-      () => resolve(new ProcessGone(`the fleet's process did not answer for ${ANSWER_MS / 1000} s`)),
+      () =>
+        resolve(new ProcessGone(`the fleet's process did not answer for ${ANSWER_MS / 1000} s`)),
       ANSWER_MS,
     );
     this.#onReply = resolve;

@@ -1,4 +1,7 @@
-/** What `skein soak` and the process of the fleet under test send each other. Inputs are numbered from 1. */
+/**
+ * What `skein soak` and the process of the fleet under test send each other. Inputs are numbered
+ * from 1.
+ */
 import type { Problem } from '../../../../platform/index.ts';
 
 export interface SoakTarget {
@@ -37,7 +40,11 @@ export type FromFleet =
   | { readonly is: 'accepted'; readonly input: number; readonly id: string }
   | { readonly is: 'refused'; readonly input: number; readonly detail: string }
   /** `expired` means that the input ended, but its result was removed after `keepResultsMs`. */
-  | { readonly is: 'ended'; readonly input: number; readonly how: 'completed' | 'failed' | 'expired' | 'lost' }
+  | {
+      readonly is: 'ended';
+      readonly input: number;
+      readonly how: 'completed' | 'failed' | 'expired' | 'lost';
+    }
   /** An agent's completion of a message, whether an input or an emitted one, has become durable. */
   | { readonly is: 'committed'; readonly agent: string; readonly id: string }
   | { readonly is: 'measured'; readonly reading: Reading };

@@ -1,6 +1,7 @@
 /**
- * Drives a soak test, which is a long load test: sends inputs at a fixed rate, kills and restarts the fleet's process, and takes
- * samples of its memory and queues. An `InputTracker` follows each input to detect losses and duplicates.
+ * Drives a soak test, which is a long load test: sends inputs at a fixed rate, kills and restarts
+ * the fleet's process, and takes samples of its memory and queues. An `InputTracker` follows each
+ * input to detect losses and duplicates.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Outcome } from '../../../../platform/index.ts';
@@ -45,8 +46,8 @@ export interface SoakRun {
 }
 
 /**
- * Runs the soak test. The outcome is a failure only if the fleet or its inputs cannot be used. Leaks, losses and later crashes
- * are reported in the `SoakRun`.
+ * Runs the soak test. The outcome is a failure only if the fleet or its inputs cannot be used.
+ * Leaks, losses and later crashes are reported in the `SoakRun`.
  */
 export async function runSoak(options: SoakOptions): Promise<Outcome<SoakRun>> {
   const soak = new Soak(options);
@@ -57,7 +58,11 @@ export async function runSoak(options: SoakOptions): Promise<Outcome<SoakRun>> {
     return { ok: true, value: await soak.run(opened.value) };
   } catch (error) {
     if (!(error instanceof ProcessGone)) throw error;
-    return refuse({ kind: 'refused', what: `${error.message} before the fleet was up`, next: `skein up ${options.file}` });
+    return refuse({
+      kind: 'refused',
+      what: `${error.message} before the fleet was up`,
+      next: `skein up ${options.file}`,
+    });
   } finally {
     await soak.kill();
   }
@@ -120,15 +125,22 @@ class Soak {
   }
 
   /**
-   * Sends inputs, takes samples and kills the process, each at its scheduled time in seconds after `origin`. A restart would hide
-   * a leak, so all kills happen in the first third of the test. After a restart, `origin` moves, so that the downtime does not
-   * count. Returns why it stopped early, or null.
+   * Sends inputs, takes samples and kills the process, each at its scheduled time in seconds after
+   * `origin`. A restart would hide a leak, so all kills happen in the first third of the test.
+   * After a restart, `origin` moves, so that the downtime does not count. Returns why it stopped
+   * early, or null.
    */
   async #applyLoad(): Promise<SoakRun['stopped']> {
     const { seconds, rate, kills } = this.#options;
     const tracker = this.#tracker;
-    const samples = Math.min(SAMPLES.max, Math.max(SAMPLES.min, Math.round(seconds / SAMPLES.everySeconds)));
-    for (let origin = performance.now(); this.#samples.length < samples && this.#options.signal?.aborted !== true;) {
+    const samples = Math.min(
+      SAMPLES.max,
+      Math.max(SAMPLES.min, Math.round(seconds / SAMPLES.everySeconds)),
+    );
+    for (
+      let origin = performance.now();
+      this.#samples.length < samples && this.#options.signal?.aborted !== true;
+    ) {
       if (this.#process.gone !== null) throw this.#process.gone;
       if (tracker.unaccepted >= UNACCEPTED_MAX) {
         return {
@@ -138,7 +150,10 @@ class Soak {
       }
       const inputAt = tracker.counts.sent / rate;
       // A kill directly follows an input. At a low rate it would otherwise find the fleet idle.
-      const killAt = this.#kills < kills ? Math.floor((rate * seconds * (this.#kills + 1)) / (3 * kills)) / rate : Infinity;
+      const killAt =
+        this.#kills < kills
+          ? Math.floor((rate * seconds * (this.#kills + 1)) / (3 * kills)) / rate
+          : Infinity;
       const sampleAt = (seconds * (this.#samples.length + 1)) / samples;
       const next = Math.min(inputAt, killAt, sampleAt);
       const waitMs = origin + 1000 * next - performance.now();
@@ -157,13 +172,16 @@ class Soak {
   }
 
   async #restart(): Promise<void> {
-    // Vary the delay by a few milliseconds, so that each kill finds the last input at a different stage.
+    // Vary the delay by a few milliseconds, so that each kill finds the last input at a different
+    // stage.
     await sleep(this.#kills % 8);
     await this.#process.kill();
     this.#kills += 1;
     const opened = await this.start();
     if (!opened.ok) throw new ProcessGone(`after a kill, ${opened.problem.what}`);
-    for (const request of this.#tracker.afterRestart(performance.now())) this.#process.send(request);
+    for (const request of this.#tracker.afterRestart(performance.now())) {
+      this.#process.send(request);
+    }
   }
 
   async #measure(): Promise<Reading> {
@@ -174,7 +192,8 @@ class Soak {
   }
 
   async #sample(): Promise<void> {
-    const { heapBytes, rssBytes, handles, queued, running, suspended, deadLetters } = await this.#measure();
+    const { heapBytes, rssBytes, handles, queued, running, suspended, deadLetters } =
+      await this.#measure();
     const { latencies, counts, unaccepted } = this.#tracker;
     const sorted = latencies.splice(0).toSorted((a, b) => a - b);
     const latency = (share: number): number | null =>
@@ -193,8 +212,9 @@ class Soak {
   }
 
   /**
-   * Ends the test. Resends the latest inputs to check that they are deduplicated, then waits for the open messages. Gives up if
-   * nothing has progressed for `SETTLE.idleMs`, or at the time limit.
+   * Ends the test. Resends the latest inputs to check that they are deduplicated, then waits for
+   * the open messages. Gives up if nothing has progressed for `SETTLE.idleMs`, or at the time
+   * limit.
    */
   async #settle(): Promise<void> {
     const tracker = this.#tracker;

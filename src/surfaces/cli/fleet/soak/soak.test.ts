@@ -5,7 +5,8 @@ import { judgeGrowth } from './growth.ts';
 const STEADY = { restarts: 0, heapBytes: 50e6, handles: 40, backlog: 0, running: 0, suspended: 0 };
 const samples = (change, length = 60) =>
   Array.from({ length }, (_, i) => ({ ...STEADY, seconds: i, inputs: 10 * i, ...change(i) }));
-const growing = (change) => judgeGrowth(samples(change)).trends.flatMap((trend) => (trend.growing ? [trend.measure] : []));
+const growing = (change) =>
+  judgeGrowth(samples(change)).trends.flatMap((trend) => (trend.growing ? [trend.measure] : []));
 
 describe('a resource leak in a soak test', () => {
   it('is found in memory, handles and backlog, also under a sawtooth', () => {
@@ -50,7 +51,12 @@ describe('the message accounting of a soak test', () => {
     ]);
     accounts.receive({ is: 'accepted', input: 1, id: 'a' }, 10);
     accounts.receive({ is: 'ended', input: 1, how: 'completed' }, 11);
-    expect(accounts).toMatchObject({ open: 1, unaccepted: 1, latencies: [], counts: { completed: 1, doubled: 0 } });
+    expect(accounts).toMatchObject({
+      open: 1,
+      unaccepted: 1,
+      latencies: [],
+      counts: { completed: 1, doubled: 0 },
+    });
   });
 
   it('counts duplicate ids, duplicate completions and completions missing from the store', () => {
@@ -59,7 +65,9 @@ describe('the message accounting of a soak test', () => {
     accounts.receive({ is: 'accepted', input: 1, id: 'a' }, 0);
     accounts.afterRestart(0);
     accounts.receive({ is: 'accepted', input: 1, id: 'b' }, 0);
-    for (const agent of ['pack', 'bill', 'pack']) accounts.receive({ is: 'committed', agent, id: 'a' }, 0);
+    for (const agent of ['pack', 'bill', 'pack']) {
+      accounts.receive({ is: 'committed', agent, id: 'a' }, 0);
+    }
     accounts.reconcile(accounts.committed, { done: Object.entries({ pack: 1, bill: 0 }) });
     expect(accounts.counts.doubled).toBe(2);
     expect(accounts.forgotten).toBe(1);

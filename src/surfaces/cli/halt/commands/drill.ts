@@ -1,6 +1,6 @@
 /**
- * `skein drill`: tests halting on processes that it starts itself, and times each step. Exits with 1 if a step failed or was too
- * slow.
+ * `skein drill`: tests halting on processes that it starts itself, and times each step. Exits with
+ * 1 if a step failed or was too slow.
  */
 import { unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
@@ -24,7 +24,9 @@ export async function drillCommand(flags: Parsed, surface: Surface): Promise<Rep
         ]),
         [1],
       ),
-      sound ? 'drill passed: halting works on this machine' : 'drill failed: a halt may not work on this machine',
+      sound
+        ? 'drill passed: halting works on this machine'
+        : 'drill failed: a halt may not work on this machine',
       `evidence: ${evidence}`,
     ],
     exit: sound ? 0 : 1,

@@ -1,6 +1,7 @@
 /**
- * `skein operators`: shows and changes the operators, and how many of them must agree to lift a halt. An *operator* holds a key
- * that may order halts. Each key has a role, such as `risk`, and the operators who agree must have different roles.
+ * `skein operators`: shows and changes the operators, and how many of them must agree to lift a
+ * halt. An *operator* holds a key that may order halts. Each key has a role, such as `risk`, and
+ * the operators who agree must have different roles.
  */
 import { resolve } from 'node:path';
 import { haltTarget } from '../../../../operations/targets.ts';
@@ -34,12 +35,16 @@ export async function operatorsCommand(flags: Parsed, surface: Surface): Promise
         next: 'skein operators key ~/.skein-operator',
       });
     }
-    // Creating or reading a key file needs no deployment, so this subcommand works on the operator's own machine.
+    // Creating or reading a key file needs no deployment, so this subcommand works on the
+    // operator's own machine.
     const { operatorKey } = await import('../../../../platform/index.ts');
     const publicKey = unwrap(operatorKey(resolve(surface.cwd, path)));
     return { document: { schema: 'skein.operator-key.v1', publicKey }, text: () => [publicKey] };
   }
-  const signers = words.map((word) => ({ role: word.split('=', 1)[0]!, publicKey: word.slice(word.indexOf('=') + 1) }));
+  const signers = words.map((word) => ({
+    role: word.split('=', 1)[0]!,
+    publicKey: word.slice(word.indexOf('=') + 1),
+  }));
   const key = operatorKeyPath(flags, surface);
   if (action === 'set' && signers.length === 0) {
     throw new ProblemError({
@@ -49,13 +54,25 @@ export async function operatorsCommand(flags: Parsed, surface: Surface): Promise
     });
   }
   const report = await operate(flags, surface, haltTarget('global'), ({ halts }) =>
-    action === 'list' ? halts.operators(key) : halts.setOperators({ signers, resumeNeeds: flags.number('needs') ?? 1 }, key),
+    action === 'list'
+      ? halts.operators(key)
+      : halts.setOperators({ signers, resumeNeeds: flags.number('needs') ?? 1 }, key),
   ).catch((error: unknown) => {
-    // If the error advises repeating the command with `--key`, replace that advice with the full command line to copy.
-    if (!(error instanceof ProblemError && error.problem.next === 'repeat the command with --key FILE')) throw error;
+    // If the error advises repeating the command with `--key`, replace that advice with the full
+    // command line to copy.
+    if (
+      !(
+        error instanceof ProblemError && error.problem.next === 'repeat the command with --key FILE'
+      )
+    ) {
+      throw error;
+    }
     throw new ProblemError({ ...error.problem, next: flags.commandLine('--key', 'FILE') });
   });
-  return { document: { schema: 'skein.operators.v1', ...report }, text: (style) => reportText(report, style) };
+  return {
+    document: { schema: 'skein.operators.v1', ...report },
+    text: (style) => reportText(report, style),
+  };
 }
 
 /**
@@ -65,16 +82,24 @@ export async function operatorsCommand(flags: Parsed, surface: Surface): Promise
  * - `you` marks the caller's own key, `publicKey`.
  * - `waiting` is a change of operators that needs more confirmations.
  */
-function reportText({ operators, resumeNeeds, publicKey, waiting }: OperatorsReport, style: Style): string[] {
+function reportText(
+  { operators, resumeNeeds, publicKey, waiting }: OperatorsReport,
+  style: Style,
+): string[] {
   const withRole = operators.filter(({ role }) => role !== HALTS_ONLY);
-  const named = operators.map(({ role, ...rest }) => ({ ...rest, name: role === HALTS_ONLY ? 'halts only' : role }));
+  const named = operators.map(({ role, ...rest }) => ({
+    ...rest,
+    name: role === HALTS_ONLY ? 'halts only' : role,
+  }));
   const width = Math.max(...named.map(({ name }) => name.length));
   // Keys are never truncated, so that they can be copied.
   const rows = named.map(
     ({ name, publicKey: key, you }) =>
       `${style.paint('strong', name.padEnd(width))}  ${key === ANY_KEY ? 'anyone who can write to the database' : key}${you ? `  ${style.paint('dim', 'you')}` : ''}`,
   );
-  const isNotOperator = operators.every(({ you, role, publicKey: key }) => !you && (key !== ANY_KEY || role === HALTS_ONLY));
+  const isNotOperator = operators.every(
+    ({ you, role, publicKey: key }) => !you && (key !== ANY_KEY || role === HALTS_ONLY),
+  );
   return [
     ...rows,
     resumeNeeds === 1

@@ -1,6 +1,6 @@
 /**
- * `skein reduce`: drains the target. Only operations that reduce the work in flight are allowed, so a run finishes its current
- * work and starts no new agent.
+ * `skein reduce`: drains the target. Only operations that reduce the work in flight are allowed, so
+ * a run finishes its current work and starts no new agent.
  */
 import type { Parsed } from '../../../shared/flags.ts';
 import { issueHalt } from '../halting.ts';

@@ -16,6 +16,9 @@ export async function thawCommand(flags: Parsed, surface: Surface): Promise<Exit
   };
   return operate(flags, surface, haltTarget(request.scope), async (deployment) => {
     const thawed = await thaw(deployment, request, liftConfirmation(deployment, flags, surface));
-    return { document: { schema: 'skein.thaw.v1', thawed }, text: (style) => liftedText(thawed, deployment, style) };
+    return {
+      document: { schema: 'skein.thaw.v1', thawed },
+      text: (style) => liftedText(thawed, deployment, style),
+    };
   });
 }

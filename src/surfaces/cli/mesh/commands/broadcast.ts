@@ -1,4 +1,7 @@
-/** `skein broadcast`: delivers a message to the members of the mesh, and counts those that received it. */
+/**
+ * `skein broadcast`: delivers a message to the members of the mesh, and counts those that received
+ * it.
+ */
 import type { Parsed } from '../../../shared/flags.ts';
 import { sendText } from '../member-texts.ts';
 import type { ExitCode, Surface } from '../../../shared/surface.ts';

@@ -5,5 +5,10 @@ import { changeMembers } from '../members.ts';
 
 export function healCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const [target] = flags.words;
-  return changeMembers('heal', target === 'mesh' || target === 'all' ? undefined : target, flags, surface);
+  return changeMembers(
+    'heal',
+    target === 'mesh' || target === 'all' ? undefined : target,
+    flags,
+    surface,
+  );
 }

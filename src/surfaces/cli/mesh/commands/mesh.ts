@@ -1,4 +1,7 @@
-/** `skein mesh`: administers the members of a running fleet. Arguments that are not a subcommand are a natural-language sentence. */
+/**
+ * `skein mesh`: administers the members of a running fleet. Arguments that are not a subcommand are
+ * a natural-language sentence.
+ */
 import { resolve as path } from 'node:path';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import { checkSubcommandFlags, type Parsed } from '../../../shared/flags.ts';
@@ -7,13 +10,21 @@ import type { ExitCode, Surface } from '../../../shared/surface.ts';
 import type { Commands } from '../../help/command.ts';
 import { MESH_FLAGS } from '../../help/mesh-flags.ts';
 
-export async function meshCommand(flags: Parsed, surface: Surface, commands: Commands): Promise<ExitCode> {
+export async function meshCommand(
+  flags: Parsed,
+  surface: Surface,
+  commands: Commands,
+): Promise<ExitCode> {
   const [action = 'status', ...words] = flags.words;
   const [first] = words;
   switch (action) {
     case 'members':
       if (first !== undefined) {
-        throw new ProblemError({ kind: 'usage', what: `unexpected argument "${first}"`, next: 'skein mesh members' });
+        throw new ProblemError({
+          kind: 'usage',
+          what: `unexpected argument "${first}"`,
+          next: 'skein mesh members',
+        });
       }
       return (await import('../members.ts')).listMembers(flags, surface);
     case 'revoke':
@@ -27,17 +38,34 @@ export async function meshCommand(flags: Parsed, surface: Surface, commands: Com
       return (await import('../members.ts')).revokeKeys(words, flags, surface);
     case 'clear':
       if (words.length !== 1) {
-        throw new ProblemError({ kind: 'usage', what: 'clear needs one contract', next: 'skein mesh members' });
+        throw new ProblemError({
+          kind: 'usage',
+          what: 'clear needs one contract',
+          next: 'skein mesh members',
+        });
       }
       return (await import('../members.ts')).clearValues(first!, flags, surface);
     case 'register':
       if (words.length !== 2) {
-        throw new ProblemError({ kind: 'usage', what: 'register needs a name and a URL', next: 'skein mesh --help' });
+        throw new ProblemError({
+          kind: 'usage',
+          what: 'register needs a name and a URL',
+          next: 'skein mesh --help',
+        });
       }
-      return (await import('../function-members.ts')).registerFunction(first!, words[1]!, flags, surface);
+      return (await import('../function-members.ts')).registerFunction(
+        first!,
+        words[1]!,
+        flags,
+        surface,
+      );
     case 'public-key':
       if (first !== undefined) {
-        throw new ProblemError({ kind: 'usage', what: `unexpected argument "${first}"`, next: 'skein mesh public-key' });
+        throw new ProblemError({
+          kind: 'usage',
+          what: `unexpected argument "${first}"`,
+          next: 'skein mesh public-key',
+        });
       }
       return (await import('../function-members.ts')).printPublicKey(flags, surface);
     case 'exclude':
@@ -57,16 +85,27 @@ export async function meshCommand(flags: Parsed, surface: Surface, commands: Com
     case 'daily':
     case 'kpis':
       if (first !== undefined) {
-        throw new ProblemError({ kind: 'usage', what: `unexpected argument "${first}"`, next: `skein mesh ${action}` });
+        throw new ProblemError({
+          kind: 'usage',
+          what: `unexpected argument "${first}"`,
+          next: `skein mesh ${action}`,
+        });
       }
       return (await import('../member-reports.ts')).printReport(action, flags, surface);
     case 'incidents':
     case 'conflicts': {
-      const { printStandaloneMesh } = await import('../../../../migrations/surfaces/cli/standalone-mesh.ts');
+      const { printStandaloneMesh } =
+        await import('../../../../migrations/surfaces/cli/standalone-mesh.ts');
       if (await printStandaloneMesh(action, first, flags, surface)) return 0;
-      if (action === 'conflicts') return (await import('../member-incidents.ts')).printConflicts(first, flags, surface);
+      if (action === 'conflicts') {
+        return (await import('../member-incidents.ts')).printConflicts(first, flags, surface);
+      }
       if (first !== undefined) {
-        throw new ProblemError({ kind: 'usage', what: `unexpected argument "${first}"`, next: 'skein mesh incidents' });
+        throw new ProblemError({
+          kind: 'usage',
+          what: `unexpected argument "${first}"`,
+          next: 'skein mesh incidents',
+        });
       }
       return (await import('../member-incidents.ts')).printIncidents(flags, surface);
     }
@@ -75,18 +114,41 @@ export async function meshCommand(flags: Parsed, surface: Surface, commands: Com
         const what = 'resolve needs a member and a note on how its conflict was resolved';
         throw new ProblemError({ kind: 'usage', what, next: 'skein mesh conflicts --open' });
       }
-      return (await import('../member-incidents.ts')).resolveConflict(first!, words.slice(1).join(' '), flags, surface);
+      return (await import('../member-incidents.ts')).resolveConflict(
+        first!,
+        words.slice(1).join(' '),
+        flags,
+        surface,
+      );
     case 'freeze':
     case 'thaw':
       if (words.length > 1) {
-        throw new ProblemError({ kind: 'usage', what: `unexpected argument "${words[1]}"`, next: 'skein help mesh' });
+        throw new ProblemError({
+          kind: 'usage',
+          what: `unexpected argument "${words[1]}"`,
+          next: 'skein help mesh',
+        });
       }
-      return (await import('../members.ts')).changeMembers(action === 'thaw' ? 'heal' : 'quarantine', first, flags, surface);
+      return (await import('../members.ts')).changeMembers(
+        action === 'thaw' ? 'heal' : 'quarantine',
+        first,
+        flags,
+        surface,
+      );
     case 'report':
-      return (await import('../member-incidents.ts')).writeReport(path(surface.cwd, first ?? 'mesh-report.html'), flags, surface);
+      return (await import('../member-incidents.ts')).writeReport(
+        path(surface.cwd, first ?? 'mesh-report.html'),
+        flags,
+        surface,
+      );
     default: {
-      // A single word is probably a mistyped subcommand, unless it answers the mesh's request for confirmation.
-      if (flags.words.length === 1 && !action.includes(' ') && !/^(yes|yeah|no|nope|ok|okay|sure)\W*$/i.test(action)) {
+      // A single word is probably a mistyped subcommand, unless it answers the mesh's request for
+      // confirmation.
+      if (
+        flags.words.length === 1 &&
+        !action.includes(' ') &&
+        !/^(yes|yeah|no|nope|ok|okay|sure)\W*$/i.test(action)
+      ) {
         const known = (commands['mesh']?.subcommands ?? []).map(([form]) => form.split(' ')[0]!);
         throw new ProblemError({
           kind: 'usage',
@@ -95,7 +157,11 @@ export async function meshCommand(flags: Parsed, surface: Surface, commands: Com
         });
       }
       unwrap(checkSubcommandFlags('mesh', 'sentence', MESH_FLAGS, flags));
-      return (await import('../member-sentence.ts')).sendSentence(flags.words.join(' '), flags, surface);
+      return (await import('../member-sentence.ts')).sendSentence(
+        flags.words.join(' '),
+        flags,
+        surface,
+      );
     }
   }
 }

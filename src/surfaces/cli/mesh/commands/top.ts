@@ -1,4 +1,7 @@
-/** `skein top` for a running fleet. It reads the totals of each sector, cluster and agent, and lists no members. */
+/**
+ * `skein top` for a running fleet. It reads the totals of each sector, cluster and agent, and lists
+ * no members.
+ */
 import { plural } from '../../../../core/kernel/plural.ts';
 import type { FleetConnection } from '../../../../features/fleet/index.ts';
 import type { FlowStatus } from '../../../../features/fleet/engine/index.ts';
@@ -21,7 +24,9 @@ export function topCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   return withFleet('top', flags, surface, async (connection, json) => {
     if (json || flags.on('once')) {
       const snapshot = await readSnapshot(connection, surface);
-      emit(surface, json, { schema: 'skein.mesh-top.v1', ...snapshot }, (style) => snapshotLines(snapshot, style));
+      emit(surface, json, { schema: 'skein.mesh-top.v1', ...snapshot }, (style) =>
+        snapshotLines(snapshot, style),
+      );
       return 0;
     }
     const painter = new Painter((text) => surface.stdout.write(text));
@@ -51,7 +56,11 @@ export function topCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   });
 }
 
-async function readSnapshot(connection: FleetConnection, surface: Surface, signal?: AbortSignal): Promise<Snapshot> {
+async function readSnapshot(
+  connection: FleetConnection,
+  surface: Surface,
+  signal?: AbortSignal,
+): Promise<Snapshot> {
   const [health, { agents, budget }] = await Promise.all([
     connection.request({ op: 'mesh', do: 'status' }, signal) as Promise<MeshHealth>,
     connection.request({ op: 'status' }, signal),
@@ -60,24 +69,52 @@ async function readSnapshot(connection: FleetConnection, surface: Surface, signa
 }
 
 function snapshotLines({ fleet, health, agents, budget }: Snapshot, style: Style): string[] {
-  const section = (header: readonly string[], rows: readonly (readonly (string | number)[])[]): string[] => {
+  const section = (
+    header: readonly string[],
+    rows: readonly (readonly (string | number)[])[],
+  ): string[] => {
     const cells = [header, ...rows].map((row, i) =>
       row.map((cell) => ({ text: clean(String(cell)), tone: i === 0 ? 'dim' : 'plain' }) as const),
     );
     return rows.length === 0 ? [] : table(style, cells, [0]);
   };
-  const spent = budget && `spent ${budget.used.tokens} tokens and ${budget.used.usd.toFixed(2)} USD`;
+  const spent =
+    budget && `spent ${budget.used.tokens} tokens and ${budget.used.usd.toFixed(2)} USD`;
   return [
-    style.paint('strong', `fleet ${fleet}: mode ${health.mode}, ${health.active} of ${plural(health.members, 'member')} active`),
-    ...(spent === null ? [] : [budget?.exhausted === true ? style.paint('alarm', `${spent}: the budget is exhausted`) : spent]),
+    style.paint(
+      'strong',
+      `fleet ${fleet}: mode ${health.mode}, ${health.active} of ${plural(health.members, 'member')} active`,
+    ),
+    ...(spent === null
+      ? []
+      : [
+          budget?.exhausted === true
+            ? style.paint('alarm', `${spent}: the budget is exhausted`)
+            : spent,
+        ]),
     ...healthLines(health).map((line) => style.paint('alarm', clean(line))),
     ...section(
       ['sector', 'members', 'active', 'quarantined', 'lost', 'clusters', 'breaker'],
-      health.sectors.map((one) => [one.name, one.members, one.active, one.quarantined, one.lost, one.clusters, one.breaker]),
+      health.sectors.map((one) => [
+        one.name,
+        one.members,
+        one.active,
+        one.quarantined,
+        one.lost,
+        one.clusters,
+        one.breaker,
+      ]),
     ),
     ...section(
       ['agent', 'queued', 'running', 'waiting', 'completed', 'failed'],
-      agents.map((one) => [one.name, one.waiting, one.running, one.suspended, one.done, one.given_up]),
+      agents.map((one) => [
+        one.name,
+        one.waiting,
+        one.running,
+        one.suspended,
+        one.done,
+        one.given_up,
+      ]),
     ),
     ...clusterLines(
       health.sectors.flatMap(({ clusterSummaries = [] }) => clusterSummaries),

@@ -1,7 +1,7 @@
 /**
- * `skein agents`: lists the coding agents with their capabilities and reputation, explains an agent's score, or resets it. The
- * score is a weighted sum of four `parts`: accuracy, contribution, efficiency and trust. Each is computed from past attempts, and
- * older attempts count less.
+ * `skein agents`: lists the coding agents with their capabilities and reputation, explains an
+ * agent's score, or resets it. The score is a weighted sum of four `parts`: accuracy, contribution,
+ * efficiency and trust. Each is computed from past attempts, and older attempts count less.
  */
 import { plural } from '../../../../core/kernel/plural.ts';
 import { HALF_LIFE_DAYS, WEIGHTS } from '../../../../features/runs/history/reputation/score.ts';
@@ -17,7 +17,8 @@ import { definedAgents } from '../../config/config.ts';
 const ACTIONS = ['list', 'show', 'reset'];
 
 export async function agentsCommand(flags: Parsed, surface: Surface): Promise<Reply> {
-  const usageError = (what: string, next: string): Error => new ProblemError({ kind: 'usage', what, next });
+  const usageError = (what: string, next: string): Error =>
+    new ProblemError({ kind: 'usage', what, next });
   const [action = 'list', name] = flags.words;
   if (!ACTIONS.includes(action)) {
     throw usageError(
@@ -25,7 +26,9 @@ export async function agentsCommand(flags: Parsed, surface: Surface): Promise<Re
       'skein agents [list | show NAME | reset NAME]',
     );
   }
-  if (action === 'list' && name !== undefined) throw usageError('skein agents list takes no name', 'skein agents show NAME');
+  if (action === 'list' && name !== undefined) {
+    throw usageError('skein agents list takes no name', 'skein agents show NAME');
+  }
   if (action !== 'list' && name === undefined) {
     throw usageError(`skein agents ${action} needs the name of an agent`, 'skein agents');
   }
@@ -34,7 +37,9 @@ export async function agentsCommand(flags: Parsed, surface: Surface): Promise<Re
     const { attempts } = unwrap(await runs.resetAgent(name!));
     return {
       document: { schema: 'skein.agent-reset.v1', agent: name, attempts },
-      text: () => [`agent ${clean(name!)} was reset; no longer counted: ${plural(attempts, 'attempt')}`],
+      text: () => [
+        `agent ${clean(name!)} was reset; no longer counted: ${plural(attempts, 'attempt')}`,
+      ],
     };
   }
   const file = unwrap(await skeinFile(runs.repository));
@@ -49,7 +54,10 @@ export async function agentsCommand(flags: Parsed, surface: Surface): Promise<Re
   const names = agents.map((each) => each.name);
   const agent = agents.find((each) => each.name === name);
   if (agent === undefined) {
-    throw usageError(`there is no agent "${name}" in this repository${hint(name!, names)}`, 'skein agents');
+    throw usageError(
+      `there is no agent "${name}" in this repository${hint(name!, names)}`,
+      'skein agents',
+    );
   }
   return {
     document: { schema: 'skein.agent.v1', ...agentDocument(agent), weights: WEIGHTS, unreadable },
@@ -62,8 +70,19 @@ function agentDocument(agent: AgentProfile): object {
 }
 
 function listText(agents: readonly AgentProfile[], style: Style): string[] {
-  if (agents.length === 0) return ['no agents yet; define them in skein.yaml, or start one with skein run --agent'];
-  const head = ['agent', 'score', 'accuracy', 'finished', 'reverted', 'price', 'per change', 'capabilities'];
+  if (agents.length === 0) {
+    return ['no agents yet; define them in skein.yaml, or start one with skein run --agent'];
+  }
+  const head = [
+    'agent',
+    'score',
+    'accuracy',
+    'finished',
+    'reverted',
+    'price',
+    'per change',
+    'capabilities',
+  ];
   const rows = agents.map(({ name, attemptPrice, capabilities, reputation }): Cell[] => [
     { text: clean(name), tone: 'strong' },
     { text: reputation.attempts === 0 ? 'new' : reputation.score.toFixed(2) },
@@ -79,8 +98,18 @@ function listText(agents: readonly AgentProfile[], style: Style): string[] {
 }
 
 function detailText(agent: AgentProfile, style: Style): string[] {
-  const { name, description, capabilities, attemptPrice, reputation, reverts, otherAttempts, resetAt } = agent;
-  const { parts, successes, failures, shares, tasks, costPerLanded, meanCost, builtOn, takenOver } = reputation;
+  const {
+    name,
+    description,
+    capabilities,
+    attemptPrice,
+    reputation,
+    reverts,
+    otherAttempts,
+    resetAt,
+  } = agent;
+  const { parts, successes, failures, shares, tasks, costPerLanded, meanCost, builtOn, takenOver } =
+    reputation;
   const reasons: Record<keyof typeof parts, string> = {
     accuracy: `first attempts: ${formatDecayedCount(successes)} passed, ${formatDecayedCount(failures)} failed or reverted`,
     contribution: `credited with ${formatDecayedCount(shares)} of ${formatDecayedCount(tasks)} tasks`,
@@ -95,13 +124,21 @@ function detailText(agent: AgentProfile, style: Style): string[] {
   const counts = `${plural(reputation.attempts, 'attempt')}, ${reputation.landed} finished, ${reputation.reverted} reverted`;
   const notes = [
     ...reputation.capabilities.map(
-      (each) => `${each.name}: ${formatDecayedCount(each.successes)} passed, ${formatDecayedCount(each.failures)} failed`,
+      (each) =>
+        `${each.name}: ${formatDecayedCount(each.successes)} passed, ${formatDecayedCount(each.failures)} failed`,
     ),
-    ...reverts.map(({ run, task, commit }) => `reverted by ${commit.slice(0, 8)}: task ${clean(task)} of run ${run}`),
+    ...reverts.map(
+      ({ run, task, commit }) =>
+        `reverted by ${commit.slice(0, 8)}: task ${clean(task)} of run ${run}`,
+    ),
     ...(reputation.repaired === 0
       ? []
-      : [`counted as failed: ${plural(reputation.repaired, 'change')} that a later task had to repair`]),
-    ...(otherAttempts === 0 ? [] : [`not counted: ${plural(otherAttempts, 'attempt')} with another command or model`]),
+      : [
+          `counted as failed: ${plural(reputation.repaired, 'change')} that a later task had to repair`,
+        ]),
+    ...(otherAttempts === 0
+      ? []
+      : [`not counted: ${plural(otherAttempts, 'attempt')} with another command or model`]),
     ...(resetAt === null ? [] : [`reset on ${iso(resetAt).slice(0, 10)}`]),
   ];
   return [
@@ -114,7 +151,10 @@ function detailText(agent: AgentProfile, style: Style): string[] {
     ...table(style, rows, [2]),
     ...(notes.length === 0 ? [] : ['', ...notes]),
     '',
-    style.paint('dim', `Each part starts at 0.50. Evidence loses half its weight in ${HALF_LIFE_DAYS} days.`),
+    style.paint(
+      'dim',
+      `Each part starts at 0.50. Evidence loses half its weight in ${HALF_LIFE_DAYS} days.`,
+    ),
   ];
 }
 
@@ -123,7 +163,10 @@ function formatCost(micros: number | null): string {
   return micros === null ? '-' : money(micros);
 }
 
-/** Formats a weighted count, with at most two decimals. It can be fractional, because older attempts weigh less. */
+/**
+ * Formats a weighted count, with at most two decimals. It can be fractional, because older attempts
+ * weigh less.
+ */
 function formatDecayedCount(count: number): string {
   return String(Number(count.toFixed(2)));
 }

@@ -1,4 +1,7 @@
-/** `skein compare`: compares two runs of the same tasks, or the agents of one run. It changes nothing. */
+/**
+ * `skein compare`: compares two runs of the same tasks, or the agents of one run. It changes
+ * nothing.
+ */
 import { chosenRun } from '../../../../operations/run-names.ts';
 import { compareAgents, compareRuns, compareText } from '../comparison.ts';
 import { unwrap } from '../../../../platform/problem.ts';

@@ -1,8 +1,12 @@
 /**
- * `skein context [run] [task]`: prints the verified results of landed tasks, or the prompt prefix that model agents share. It
- * changes nothing.
+ * `skein context [run] [task]`: prints the verified results of landed tasks, or the prompt prefix
+ * that model agents share. It changes nothing.
  */
-import { sharedPromptPrefixes, resultLines, landedResults } from '../../../../features/runs/agents/context/run-context.ts';
+import {
+  sharedPromptPrefixes,
+  resultLines,
+  landedResults,
+} from '../../../../features/runs/agents/context/run-context.ts';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { openState } from '../../../shared/home.ts';
@@ -37,7 +41,10 @@ export async function contextCommand(given: Parsed, surface: Surface): Promise<R
         prefixes.length === 0
           ? [`Run ${run} has no model agent that shares a prefix.`]
           : prefixes.flatMap(({ agents, text }) => [
-              style.paint('strong', `${clean(agents.join(', '))}: ${text.length} characters from ${base.slice(0, 12)}`),
+              style.paint(
+                'strong',
+                `${clean(agents.join(', '))}: ${text.length} characters from ${base.slice(0, 12)}`,
+              ),
               ...text.split('\n').map(clean),
             ]),
     };
@@ -48,12 +55,18 @@ export async function contextCommand(given: Parsed, surface: Surface): Promise<R
     text: (style) => {
       if (results.length === 0) {
         return [
-          task === null ? `No task of run ${run} is finished.` : `Neither ${clean(task)} nor a task that it needs is finished.`,
+          task === null
+            ? `No task of run ${run} is finished.`
+            : `Neither ${clean(task)} nor a task that it needs is finished.`,
         ];
       }
       return results.flatMap((result, i) => {
         const [heading, ...lines] = resultLines(result).map(clean);
-        return [...(i === 0 ? earlierRunNote(selected) : ['']), style.paint('strong', heading!), ...lines];
+        return [
+          ...(i === 0 ? earlierRunNote(selected) : ['']),
+          style.paint('strong', heading!),
+          ...lines,
+        ];
       });
     },
   };

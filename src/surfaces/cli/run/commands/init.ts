@@ -1,4 +1,7 @@
-/** `skein init`: writes skein.yaml and tries its jobs, or writes a starter fleet outside git. It never overwrites a file. */
+/**
+ * `skein init`: writes skein.yaml and tries its jobs, or writes a starter fleet outside git. It
+ * never overwrites a file.
+ */
 import { lstat, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { buildRunRequest, resolveSettings } from '../../config/config.ts';
@@ -11,19 +14,33 @@ import { changedLines, skeinYaml } from '../../config/skein-yaml.ts';
 import { clean } from '../../../shared/terminal.ts';
 import { isAttended } from '../../questions.ts';
 import type { InitSite } from '../init-jobs.ts';
-import { emit, EXIT, type ExitCode, fail, type Reply, type Surface, wantsJson } from '../../../shared/surface.ts';
+import {
+  emit,
+  EXIT,
+  type ExitCode,
+  fail,
+  type Reply,
+  type Surface,
+  wantsJson,
+} from '../../../shared/surface.ts';
 
 const LINES_MAX = 40; // the most differing lines to show if the file exists
 
 export async function initCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
-  const writeStarter = async (): Promise<ExitCode> => (await import('../../fleet/starter.ts')).writeStarter(flags, surface);
-  if (flags.on('chat')) return (await import('../../fleet/chat-starter.ts')).writeChatStarter(flags, surface);
+  const writeStarter = async (): Promise<ExitCode> =>
+    (await import('../../fleet/starter.ts')).writeStarter(flags, surface);
+  if (flags.on('chat')) {
+    return (await import('../../fleet/chat-starter.ts')).writeChatStarter(flags, surface);
+  }
   if (flags.on('fleet') || flags.on('shards')) return writeStarter();
   const json = wantsJson(surface, flags.on('json'));
   const opened = await surface.openRuns(surface.cwd);
-  if (!opened.ok) return isOutsideGit(surface) ? writeStarter() : fail(surface, json, opened.problem);
+  if (!opened.ok) {
+    return isOutsideGit(surface) ? writeStarter() : fail(surface, json, opened.problem);
+  }
   const runs = opened.value;
-  // Use only the built-in defaults: the empty objects stand for the environment and for an existing skein.yaml.
+  // Use only the built-in defaults: the empty objects stand for the environment and for an existing
+  // skein.yaml.
   const settings = unwrap(resolveSettings(flags, {}, {}));
   const request = unwrap(buildRunRequest(surface.cwd, flags, {}, {}, settings));
   // Tests that cannot run yet must not keep the user from getting the file in which to name them.
@@ -32,7 +49,8 @@ export async function initCommand(flags: Parsed, surface: Surface): Promise<Exit
   const path = join(runs.repository, 'skein.yaml');
 
   if (flags.on('print')) {
-    // Print the YAML even when piped, for `skein init --print > file`. `--json` prints the document.
+    // Print the YAML even when piped, for `skein init --print > file`. `--json` prints the
+    // document.
     if (flags.on('json')) emit(surface, true, initDocument(path, false, text), () => []);
     else surface.stdout.write(text);
     return 0;
@@ -43,7 +61,11 @@ export async function initCommand(flags: Parsed, surface: Surface): Promise<Exit
     const { code, message } = error as NodeJS.ErrnoException;
     const exists = (await lstat(path).catch(() => null)) !== null;
     if (code !== 'EEXIST' && !exists) {
-      throw new ProblemError({ kind: 'missing', what: `skein.yaml cannot be written: ${message}`, next: 'skein init --print' });
+      throw new ProblemError({
+        kind: 'missing',
+        what: `skein.yaml cannot be written: ${message}`,
+        next: 'skein init --print',
+      });
     }
     const changes = changedLines(await readFile(path, 'utf8').catch(() => ''), text);
     const more = changes.length > LINES_MAX ? [`and ${changes.length - LINES_MAX} more lines`] : [];
@@ -57,16 +79,22 @@ export async function initCommand(flags: Parsed, surface: Surface): Promise<Exit
           : ['the generated file differs in these lines:', ...changes.slice(0, LINES_MAX), ...more],
     });
   }
-  if ((prepared.jobs ?? []).length > 0) return tryJobs({ runs, flags, surface }, path, !json && isAttended(surface));
+  if ((prepared.jobs ?? []).length > 0) {
+    return tryJobs({ runs, flags, surface }, path, !json && isAttended(surface));
+  }
   return {
     document: initDocument(path, true, text),
-    text: () => [`wrote ${path}`, 'It holds the detected defaults. Edit it, then run skein plan to see the effect.'],
+    text: () => [
+      `wrote ${path}`,
+      'It holds the detected defaults. Edit it, then run skein plan to see the effect.',
+    ],
   };
 }
 
 /** With `mayAsk`, the results are printed at once, because questions about them may follow. */
 async function tryJobs(site: InitSite, path: string, mayAsk: boolean): Promise<Reply> {
-  const { jobResults, offerRemedies, print, resultLines, tryWrittenJobs } = await import('../init-jobs.ts');
+  const { jobResults, offerRemedies, print, resultLines, tryWrittenJobs } =
+    await import('../init-jobs.ts');
   const wrote = `wrote ${clean(path)}`;
   if (mayAsk) print(site.surface, () => [wrote]);
   let tried = await tryWrittenJobs(site);
@@ -86,7 +114,11 @@ async function tryJobs(site: InitSite, path: string, mayAsk: boolean): Promise<R
       'skein run tries them before it starts an agent.',
     ].map(clean);
     const problem = { what, details: next === '' ? details : [...details, next] };
-    return { document: { ...document, problem }, text: () => (mayAsk ? lines : [wrote, ...lines]), exit: EXIT[kind] };
+    return {
+      document: { ...document, problem },
+      text: () => (mayAsk ? lines : [wrote, ...lines]),
+      exit: EXIT[kind],
+    };
   }
 
   const jobs = jobResults(tried.value);
@@ -96,7 +128,9 @@ async function tryJobs(site: InitSite, path: string, mayAsk: boolean): Promise<R
       `The job ${name} would stop a run. Correct it under jobs: in skein.yaml, or write there: ${jobYaml(name, false).trim()}`,
     ),
   );
-  if (advice.length === 0) advice.push('The jobs are yours to edit in skein.yaml, and skein plan shows the effect.');
+  if (advice.length === 0) {
+    advice.push('The jobs are yours to edit in skein.yaml, and skein plan shows the effect.');
+  }
   return {
     document: { ...document, jobs },
     text: (style) => (mayAsk ? advice : [wrote, ...resultLines(jobs, style), ...advice]),

@@ -1,6 +1,6 @@
 /**
- * `skein land`: checks a run's changes again on top of the current HEAD, and moves the checked-out branch. No other command moves
- * that branch.
+ * `skein land`: checks a run's changes again on top of the current HEAD, and moves the checked-out
+ * branch. No other command moves that branch.
  */
 import { plural } from '../../../../core/kernel/plural.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
@@ -35,11 +35,33 @@ export async function landCommand(flags: Parsed, surface: Surface): Promise<Repl
     ...(expectedPlan === null ? {} : { plan: expectedPlan }),
     ...(by === '' ? {} : { by }),
   });
-  if (!landed.ok && elsewhere[0] !== undefined && !waiting.some((one) => one.kind === 'ready' && one.run === run)) {
-    const details = [...landed.problem.details, ...elsewhere.map((one) => `ready in run ${one.run}: ${one.task}`)];
-    throw new ProblemError({ ...landed.problem, details, next: `skein land ${shellWord(elsewhere[0].task)}` });
+  if (
+    !landed.ok &&
+    elsewhere[0] !== undefined &&
+    !waiting.some((one) => one.kind === 'ready' && one.run === run)
+  ) {
+    const details = [
+      ...landed.problem.details,
+      ...elsewhere.map((one) => `ready in run ${one.run}: ${one.task}`),
+    ];
+    throw new ProblemError({
+      ...landed.problem,
+      details,
+      next: `skein land ${shellWord(elsewhere[0].task)}`,
+    });
   }
-  const { branch, how, from, to, tasks, leftOut, verdicts, notes = [], plan, combined } = unwrap(landed);
+  const {
+    branch,
+    how,
+    from,
+    to,
+    tasks,
+    leftOut,
+    verdicts,
+    notes = [],
+    plan,
+    combined,
+  } = unwrap(landed);
   const read = await runs.read(run);
   const withheld = leftOut.filter(({ reason }) => reason !== 'unfinished');
   const unfinished = leftOut.length - withheld.length;
@@ -56,7 +78,9 @@ export async function landCommand(flags: Parsed, surface: Surface): Promise<Repl
     verdicts: verdicts.map(verdictDocument),
     notes,
     ...(combined && { combined }),
-    ...(elsewhere.length > 0 && { readyElsewhere: elsewhere.map((one) => ({ run: one.run, task: one.task })) }),
+    ...(elsewhere.length > 0 && {
+      readyElsewhere: elsewhere.map((one) => ({ run: one.run, task: one.task })),
+    }),
     ...(dryRun ? { dryRun, plan: plan ?? null } : {}),
   };
   return {
@@ -73,25 +97,38 @@ export async function landCommand(flags: Parsed, surface: Surface): Promise<Repl
         : `to undo: ${undoCommand(name, from)}`;
       return [
         `${style.paint('strong', name)}  ${move}  ${style.paint('dim', plural(tasks.length, 'task'))}`,
-        ...(how === 'already there' || dryRun ? [] : wrap(style, `landed: ${clean(tasks.join(', '))}`, 2)),
+        ...(how === 'already there' || dryRun
+          ? []
+          : wrap(style, `landed: ${clean(tasks.join(', '))}`, 2)),
         ...table(
           style,
           verdicts.map((verdict) => verdictRow(verdictDocument(verdict), '', style)),
           [2],
         ),
         ...notes.map((note) => clean(note)),
-        ...withheld.flatMap(({ task, detail }) => wrap(style, clean(`left out ${task}: ${detail}`), 0)),
-        ...(unfinished === 0 ? [] : [`not included: ${plural(unfinished, 'unfinished task')}; see skein status ${run}`]),
+        ...withheld.flatMap(({ task, detail }) =>
+          wrap(style, clean(`left out ${task}: ${detail}`), 0),
+        ),
+        ...(unfinished === 0
+          ? []
+          : [`not included: ${plural(unfinished, 'unfinished task')}; see skein status ${run}`]),
         ...(others.length === 0
           ? []
-          : wrap(style, `still ready, of other runs: ${clean(others.join(', '))}; skein land TASK`, 0)),
+          : wrap(
+              style,
+              `still ready, of other runs: ${clean(others.join(', '))}; skein land TASK`,
+              0,
+            )),
         ...(how === 'already there' ? [] : ['', last]),
       ];
     },
   };
 }
 
-/** The git command that undoes a landing. Unlike `git reset --keep`, it keeps staged changes and overwrites no ignored file. */
+/**
+ * The git command that undoes a landing. Unlike `git reset --keep`, it keeps staged changes and
+ * overwrites no ignored file.
+ */
 export function undoCommand(branch: string, commit: string): string {
   return `git switch --no-overwrite-ignore -C ${shellWord(branch)} ${commit.slice(0, 12)}`;
 }

@@ -1,15 +1,25 @@
 /**
- * `skein logs [run] [task] [--follow]`: prints the transcripts of a run's agents. If the argument names a fleet or flow instead,
- * the command is passed on to `printLogs`. It only reads files, so it works from any terminal.
+ * `skein logs [run] [task] [--follow]`: prints the transcripts of a run's agents. If the argument
+ * names a fleet or flow instead, the command is passed on to `printLogs`. It only reads files, so
+ * it works from any terminal.
  */
 import type { Runs } from '../../../../operations/repo/index.ts';
-import { chosenRun, newestRunWithTask, runNumber, completeTaskIds } from '../../../../operations/run-names.ts';
+import {
+  chosenRun,
+  newestRunWithTask,
+  runNumber,
+  completeTaskIds,
+} from '../../../../operations/run-names.ts';
 import { hostTarget } from '../../../../operations/targets.ts';
 import type { Outcome } from '../../../../platform/index.ts';
 import { operate } from '../../deployment.ts';
 import type { RunReading } from '../../../../features/runs/index.ts';
 import { storedOutput } from '../../../../migrations/features/runs/history/stored-output.ts';
-import { RunTranscripts, type Transcript, type TranscriptEvent } from '../../../../features/runs/history/transcripts.ts';
+import {
+  RunTranscripts,
+  type Transcript,
+  type TranscriptEvent,
+} from '../../../../features/runs/history/transcripts.ts';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import { attemptRole, byNumber } from '../../../shared/attempt-text.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
@@ -21,7 +31,8 @@ import { eventLines } from '../transcript-text.ts';
 import { withChosenRun } from '../chosen-task.ts';
 
 const POLL_MS = 250;
-const SWEEP_POLLS = 8; // finished transcripts rarely grow, so they are read only on every eighth poll
+// Finished transcripts rarely grow, so they are read only on every eighth poll.
+const SWEEP_POLLS = 8;
 const TASKS_LISTED = 20;
 
 interface Selection {
@@ -53,12 +64,24 @@ export async function logsCommand(given: Parsed, surface: Surface): Promise<Exit
     const selected = runs && (await selectExactly(runs, flags.words, false));
     // Arguments that name no run, and no task of the newest run, may name a fleet or flow.
     const logs = selected?.ok === true ? null : await deployment.flowLogs(word);
-    if (logs !== null) return (await import('../../home/logs.ts')).printLogs(logs, only, flags, surface);
-    return printRun(runs!, unwrap(selected?.ok === true ? selected : await selectRunAndTask(runs!, flags.words)), flags, surface);
+    if (logs !== null) {
+      return (await import('../../home/logs.ts')).printLogs(logs, only, flags, surface);
+    }
+    return printRun(
+      runs!,
+      unwrap(selected?.ok === true ? selected : await selectRunAndTask(runs!, flags.words)),
+      flags,
+      surface,
+    );
   });
 }
 
-async function printRun({ repository }: Runs, selected: Selection, flags: Parsed, surface: Surface): Promise<ExitCode> {
+async function printRun(
+  { repository }: Runs,
+  selected: Selection,
+  flags: Parsed,
+  surface: Surface,
+): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   if (flags.text('last') !== null) {
     throw new ProblemError({
@@ -78,19 +101,34 @@ async function printRun({ repository }: Runs, selected: Selection, flags: Parsed
   if (!json) for (const line of earlierRunNote(selected)) surface.stdout.write(`${line}\n`);
   const transcripts = new RunTranscripts(repository, run);
   // People read a task with its follow-ups, whereas JSON has one round.
-  const rounds = [task, ...reading.view.tasks.flatMap((other) => (!json && other.follows === task ? other.spec.id : []))];
+  const rounds = [
+    task,
+    ...reading.view.tasks.flatMap((other) =>
+      !json && other.follows === task ? other.spec.id : [],
+    ),
+  ];
   for (const round of rounds) {
-    for await (const attempt of attemptsSoFar(repository, { reading, task: round }, transcripts)) printer.attempt(attempt);
+    for await (const attempt of attemptsSoFar(repository, { reading, task: round }, transcripts)) {
+      printer.attempt(attempt);
+    }
   }
   if (follows) await follow(transcripts, rounds.at(-1) ?? null, printer, surface);
   printer.end();
   return 0;
 }
 
-/** Resolves `[run] [task]`. A single argument names a run if it exists, and otherwise a task, in the newest run that has it. */
-export async function selectRunAndTask(runs: Runs, words: readonly string[]): Promise<Outcome<Selection>> {
+/**
+ * Resolves `[run] [task]`. A single argument names a run if it exists, and otherwise a task, in the
+ * newest run that has it.
+ */
+export async function selectRunAndTask(
+  runs: Runs,
+  words: readonly string[],
+): Promise<Outcome<Selection>> {
   const completed = await completeTaskIds(runs, words.at(-2), words.slice(-1));
-  return completed.ok ? selectExactly(runs, [...words.slice(0, -1), ...completed.value], true) : completed;
+  return completed.ok
+    ? selectExactly(runs, [...words.slice(0, -1), ...completed.value], true)
+    : completed;
 }
 
 async function selectExactly(
@@ -102,7 +140,9 @@ async function selectExactly(
     const run = await chosenRun(runs, word);
     return run.ok ? runs.read(run.value) : run;
   };
-  if (first === undefined || second !== undefined) return withTask(await read(first), second ?? null);
+  if (first === undefined || second !== undefined) {
+    return withTask(await read(first), second ?? null);
+  }
   const findTask = async (): Promise<Outcome<Selection>> => {
     const newest = withTask(await read(undefined), first);
     if (newest.ok || !searchesEarlierRuns) return newest;
@@ -121,23 +161,32 @@ async function selectExactly(
 
 /** A line that names the selected run, if the user may expect another. */
 export function earlierRunNote({ reading, task, isEarlierRun }: Selection): string[] {
-  return isEarlierRun === true ? [clean(`run ${reading.view.run.spec.run} is the newest run with the task ${task}`)] : [];
+  return isEarlierRun === true
+    ? [clean(`run ${reading.view.run.spec.run} is the newest run with the task ${task}`)]
+    : [];
 }
 
 function withTask(found: Outcome<RunReading>, task: string | null): Outcome<Selection> {
   if (!found.ok) return found;
   const { run, tasks } = found.value.view;
   const ids = tasks.map(({ spec }) => spec.id);
-  if (task === null || ids.includes(task)) return { ok: true, value: { reading: found.value, task } };
-  const { problem } = usage(`run ${run.spec.run} has no task "${task}"${hint(task, ids)}`, `skein status ${run.spec.run}`);
+  if (task === null || ids.includes(task)) {
+    return { ok: true, value: { reading: found.value, task } };
+  }
+  const { problem } = usage(
+    `run ${run.spec.run} has no task "${task}"${hint(task, ids)}`,
+    `skein status ${run.spec.run}`,
+  );
   const more = ids.length > TASKS_LISTED ? ` and ${ids.length - TASKS_LISTED} more` : '';
-  const details = ids.length === 0 ? [] : [`its tasks: ${ids.slice(0, TASKS_LISTED).join(', ')}${more}`];
+  const details =
+    ids.length === 0 ? [] : [`its tasks: ${ids.slice(0, TASKS_LISTED).join(', ')}${more}`];
   return { ok: false, problem: { ...problem, details } };
 }
 
 /**
- * Yields the recorded transcript of each selected attempt, followed by its reviewer's transcript if there is one. If a finished
- * attempt has no transcript file, one is rebuilt from the agent's stored output.
+ * Yields the recorded transcript of each selected attempt, followed by its reviewer's transcript if
+ * there is one. If a finished attempt has no transcript file, one is rebuilt from the agent's
+ * stored output.
  */
 async function* attemptsSoFar(
   repository: string,
@@ -159,21 +208,37 @@ async function* attemptsSoFar(
         yield {
           ...transcript,
           outcome,
-          note: isIncomplete ? 'the transcript is incomplete: Skein was killed or the disk was full' : null,
+          note: isIncomplete
+            ? 'the transcript is incomplete: Skein was killed or the disk was full'
+            : null,
         };
       } else if (isRunning) {
         yield { ...key, role: 'agent', agent, outcome, events: [], note: null };
       } else {
-        yield { ...key, role: 'agent', agent, outcome, ...(await rebuildTranscript(task, attempt)) };
+        yield {
+          ...key,
+          role: 'agent',
+          agent,
+          outcome,
+          ...(await rebuildTranscript(task, attempt)),
+        };
       }
-      const review = transcripts.read({ ...key, role: 'reviewer' }, view.run.spec.reviewer?.name ?? '');
+      const review = transcripts.read(
+        { ...key, role: 'reviewer' },
+        view.run.spec.reviewer?.name ?? '',
+      );
       if (review !== null) yield { ...review, outcome, note: null };
     }
   }
 }
 
 /** Prints new events until no process works on the run any more. */
-async function follow(transcripts: RunTranscripts, task: string | null, printer: Printer, surface: Surface): Promise<void> {
+async function follow(
+  transcripts: RunTranscripts,
+  task: string | null,
+  printer: Printer,
+  surface: Surface,
+): Promise<void> {
   for (let polls = 0, isLive = true; isLive; polls++) {
     isLive = transcripts.isLive(); // checked before reading, so that the last events are not missed
     for (const transcript of transcripts.readNew(task, !isLive || polls % SWEEP_POLLS === 0)) {
@@ -196,7 +261,9 @@ function documentPrinter({ stdout }: Surface, run: string, task: string | null):
   let count = 0;
   return {
     attempt: ({ events, ...rest }) =>
-      stdout.write(`${count++ === 0 ? head : ','}\n${JSON.stringify({ ...rest, events: events.map(withIsoTime) }, null, 2)}`),
+      stdout.write(
+        `${count++ === 0 ? head : ','}\n${JSON.stringify({ ...rest, events: events.map(withIsoTime) }, null, 2)}`,
+      ),
     end: () => stdout.write(`${count === 0 ? head : '\n'}]}\n`),
   };
 }
@@ -206,7 +273,12 @@ function linePrinter(surface: Surface, run: string): Printer {
   return {
     attempt: ({ task, fence: attemptNumber, role, agent, events, note }) => {
       const eventsWithNote =
-        note === null ? events : [...events, { at: events.at(-1)?.at ?? surface.now(), type: 'truncated' as const, text: note }];
+        note === null
+          ? events
+          : [
+              ...events,
+              { at: events.at(-1)?.at ?? surface.now(), type: 'truncated' as const, text: note },
+            ];
       const line = (event: TranscriptEvent): string =>
         `${JSON.stringify({ schema: 'skein.log-event.v1', run, task, fence: attemptNumber, role, agent, ...withIsoTime(event) })}\n`;
       surface.stdout.write(eventsWithNote.map(line).join(''));
@@ -215,8 +287,15 @@ function linePrinter(surface: Surface, run: string): Printer {
   };
 }
 
-/** For a terminal: writes a heading whenever the attempt changes, and times relative to the attempt's first event. */
-function textPrinter(surface: Surface, { reading, task: wanted }: Selection, full: boolean): Printer {
+/**
+ * For a terminal: writes a heading whenever the attempt changes, and times relative to the
+ * attempt's first event.
+ */
+function textPrinter(
+  surface: Surface,
+  { reading, task: wanted }: Selection,
+  full: boolean,
+): Printer {
   const startTimes = new Map<string, number>();
   let currentKey = '';
   return {
@@ -228,8 +307,13 @@ function textPrinter(surface: Surface, { reading, task: wanted }: Selection, ful
       // With `--follow`, an attempt that started after the run was read has no record here.
       const { attempts = [] } = reading.view.tasks.find(({ spec }) => spec.id === task) ?? {};
       const record = attempts.find((attempt) => attempt.fence === attemptNumber);
-      const parts = [agent, record === undefined ? '' : attemptRole(record, attempts), outcomeText(outcome ?? '', record?.role)];
-      const about = role === 'reviewer' ? `reviewer ${agent}` : parts.filter((part) => part !== '').join('  ');
+      const parts = [
+        agent,
+        record === undefined ? '' : attemptRole(record, attempts),
+        outcomeText(outcome ?? '', record?.role),
+      ];
+      const about =
+        role === 'reviewer' ? `reviewer ${agent}` : parts.filter((part) => part !== '').join('  ');
       const heading = `${style.paint('strong', `${clean(task)}#${attemptNumber}`)}  ${style.paint('dim', clean(about).trimEnd())}`;
       const lines = [
         ...(key === currentKey ? [] : currentKey === '' ? [heading] : ['', heading]),

@@ -1,6 +1,6 @@
 /**
- * `skein metrics`: prints the metrics of a run, of the live hosts or of a cluster's nodes in the Prometheus text format, or the
- * alert rules.
+ * `skein metrics`: prints the metrics of a run, of the live hosts or of a cluster's nodes in the
+ * Prometheus text format, or the alert rules.
  */
 import { hostTarget } from '../../../../operations/targets.ts';
 import type { Parsed } from '../../../shared/flags.ts';
@@ -19,11 +19,17 @@ async function print(flags: Parsed, surface: Surface): Promise<ExitCode> {
     return 0;
   }
   const [word = null] = flags.words;
-  const metrics = await operate(flags, surface, hostTarget(word), (deployment) => deployment.metrics(word));
+  const metrics = await operate(flags, surface, hostTarget(word), (deployment) =>
+    deployment.metrics(word),
+  );
   if (metrics.nodes?.length === 0) surface.stderr.write('no node of the fleet is running\n');
   for (const { node, error } of metrics.silent ?? []) {
     surface.stderr.write(`${clean(`no metrics of the node ${node}: ${error}`)}\n`);
   }
-  surface.stdout.write(flags.on('json') ? `${JSON.stringify({ schema: 'skein.metrics.v1', ...metrics })}\n` : metrics.text);
+  surface.stdout.write(
+    flags.on('json')
+      ? `${JSON.stringify({ schema: 'skein.metrics.v1', ...metrics })}\n`
+      : metrics.text,
+  );
   return 0;
 }

@@ -1,4 +1,7 @@
-/** `skein open`: gives the user a checkout of a task's work, a preview of it, or a session in which to edit it. */
+/**
+ * `skein open`: gives the user a checkout of a task's work, a preview of it, or a session in which
+ * to edit it.
+ */
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
@@ -9,7 +12,8 @@ import { chosenTask } from '../chosen-task.ts';
 export async function openCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const isNew = flags.all('message').length > 0;
   if (flags.all('check').length > 0 && !isNew) {
-    const what = '--check applies only to a new task, because an existing one keeps the checks of its run';
+    const what =
+      '--check applies only to a new task, because an existing one keeps the checks of its run';
     throw new ProblemError({ kind: 'usage', what, next: 'leave out --check' });
   }
   if (isNew || flags.on('shell') || flags.all('agent').length > 0) {
@@ -25,7 +29,9 @@ export async function openCommand(flags: Parsed, surface: Surface): Promise<Exit
       clean(path),
       ...(hasEdits ? ['it has edits that are not handed in yet, so it was left as it is'] : []),
       ...notes.flatMap((note) => wrap(style, `note: ${clean(note)}`, 0)),
-      ...(setup.length === 0 ? [] : [`before you run the program there: ${clean(setup.join(' && '))}`]),
+      ...(setup.length === 0
+        ? []
+        : [`before you run the program there: ${clean(setup.join(' && '))}`]),
       `${style.paint('dim', 'next:')}  edit the files there, then hand them in: ${clean(next)}`,
     ],
   };

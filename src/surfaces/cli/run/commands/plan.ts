@@ -1,6 +1,6 @@
 /**
- * `skein plan`: shows what `skein run` with the same flags would do, including every command, without running anything. With
- * `--from`, it has an agent draft the tasks instead.
+ * `skein plan`: shows what `skein run` with the same flags would do, including every command,
+ * without running anything. With `--from`, it has an agent draft the tasks instead.
  */
 import { planId } from '../../../../features/runs/plan/plan-id.ts';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
@@ -13,7 +13,9 @@ import { type ExitCode, type Reply, type Surface, wantsJson } from '../../../sha
 
 export async function planCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const json = wantsJson(surface, flags.on('json'));
-  if (flags.text('from') !== null) return (await import('../draft.ts')).draftTasks(flags, surface, json);
+  if (flags.text('from') !== null) {
+    return (await import('../draft.ts')).draftTasks(flags, surface, json);
+  }
   if (flags.text('out') !== null || flags.on('force')) {
     throw new ProblemError({
       kind: 'usage',

@@ -28,7 +28,11 @@ export async function prCommand(flags: Parsed, surface: Surface): Promise<Reply>
   const remote = flags.text('remote');
   const base = flags.text('base');
   if (tasks.length > 0 && flags.on('each')) {
-    throw new ProblemError({ kind: 'usage', what: '--each takes no tasks', next: `skein pr ${run} --each` });
+    throw new ProblemError({
+      kind: 'usage',
+      what: '--each takes no tasks',
+      next: `skein pr ${run} --each`,
+    });
   }
   const { forge } = isPrinting ? {} : unwrap(await skeinFile(runs.repository));
   const options = {
@@ -49,32 +53,58 @@ export async function prCommand(flags: Parsed, surface: Surface): Promise<Reply>
       exit: await exitAfterSuccess(),
       text: (style) =>
         result.published
-          ? [result.updated === true ? `updated ${result.url}` : result.url, ...(result.notes ?? []).map(clean)]
+          ? [
+              result.updated === true ? `updated ${result.url}` : result.url,
+              ...(result.notes ?? []).map(clean),
+            ]
           : [
               style.paint('strong', text.title),
               '',
               text.body.trimEnd(),
-              ...(isPrinting ? [] : ['', style.paint('dim', `no pull request was opened: ${result.why}`), ...result.commands]),
+              ...(isPrinting
+                ? []
+                : [
+                    '',
+                    style.paint('dim', `no pull request was opened: ${result.why}`),
+                    ...result.commands,
+                  ]),
             ],
     };
   }
   const pullRequests: readonly TaskPullRequest[] = isPrinting
-    ? tasksToPublish(view, tasks).map((task) => ({ task, ...pullRequestText(view, task), ...PRINTED }))
+    ? tasksToPublish(view, tasks).map((task) => ({
+        task,
+        ...pullRequestText(view, task),
+        ...PRINTED,
+      }))
     : unwrap(await runs.publishTasks(run, tasks, options));
   const problems = pullRequests.flatMap(({ problem }) => problem ?? []);
   // If every pull request failed, throw the first problem.
   if (problems.length === pullRequests.length) unwrap({ ok: false, problem: problems[0]! });
   return {
     document: { schema, run, ...pullRequests.at(-1), pullRequests },
-    exit: problems.length === 0 ? await exitAfterSuccess() : problems.some(({ kind }) => kind === 'policy') ? 3 : 1,
+    exit:
+      problems.length === 0
+        ? await exitAfterSuccess()
+        : problems.some(({ kind }) => kind === 'policy')
+          ? 3
+          : 1,
     text: (style) =>
       pullRequests
         .flatMap((one) => {
           if (isPrinting) return [style.paint('strong', one.title), '', one.body];
           const name = style.paint('strong', clean(one.task));
-          if (one.published) return `${name}  ${one.updated === true ? 'updated ' : ''}${one.url}  ${one.branch} → ${one.base}`;
-          const more = [...(one.problem?.details ?? []), ...one.commands.map((command) => `next:  ${command}`)];
-          return [`${name}  no pull request: ${clean(one.why)}`, ...more.map((line) => `  ${clean(line)}`)];
+          if (one.published) {
+            return `${name}  ${one.updated === true ? 'updated ' : ''}${one.url}  ${one.branch} → ${one.base}`;
+          }
+          const more = [
+            ...(one.problem?.details ?? []),
+            ...one.commands.map((command) => `next:  ${command}`),
+          ];
+          return [
+            `${name}  no pull request: ${clean(one.why)}`,
+            ...more.map((line) => `  ${clean(line)}`),
+          ];
         })
         .concat((pullRequests.at(-1)?.notes ?? []).map(clean)),
   };

@@ -1,4 +1,7 @@
-/** `skein reply`: sends a message and the user's edits to a task's agent. If the run has ended, it continues in this process. */
+/**
+ * `skein reply`: sends a message and the user's edits to a task's agent. If the run has ended, it
+ * continues in this process.
+ */
 import { resolve } from 'node:path';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { unwrap } from '../../../../platform/problem.ts';
@@ -15,7 +18,11 @@ export async function replyCommand(flags: Parsed, surface: Surface): Promise<Exi
   return sendReply(await chosenTask('reply', flags, surface), flags, surface);
 }
 
-export async function sendReply({ runs, run, task: id }: ChosenTask, flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
+export async function sendReply(
+  { runs, run, task: id }: ChosenTask,
+  flags: Parsed,
+  surface: Surface,
+): Promise<ExitCode | Reply> {
   const settings = unwrap(await continuedSettings(flags, surface, runs.repository));
   const by = surface.env['SKEIN_ON_BEHALF_OF'] ?? '';
   const key = flags.text('id');
@@ -28,7 +35,9 @@ export async function sendReply({ runs, run, task: id }: ChosenTask, flags: Pars
     ...dailyBudgetOptions(settings),
     ...(key === null ? {} : { id: key }),
   };
-  const { task, edited, resumed } = unwrap(await runs.reply(run, id, flags.text('message') ?? '', options));
+  const { task, edited, resumed } = unwrap(
+    await runs.reply(run, id, flags.text('message') ?? '', options),
+  );
   if (resumed !== null) {
     const json = wantsJson(surface, flags.on('json'));
     const what = attempt === null ? 'your edits were' : `the change of attempt ${attempt} was`;
@@ -42,7 +51,9 @@ export async function sendReply({ runs, run, task: id }: ChosenTask, flags: Pars
     });
   }
   const isWorking = unwrap(await runs.read(run)).view.run.phase !== 'draining';
-  const next = isWorking ? `skein logs ${run} ${shellWord(task.spec.id)} --follow` : `skein resume ${run}`;
+  const next = isWorking
+    ? `skein logs ${run} ${shellWord(task.spec.id)} --follow`
+    : `skein resume ${run}`;
   return {
     document: { schema: 'skein.reply.v1', run, task: taskDocument(run, task), edited, next },
     text: (style) => [

@@ -1,6 +1,6 @@
 /**
- * `skein resume`: lifts a halt by its id, or starts a new session of a run that stopped or whose process died. Limits that are
- * not given keep their values.
+ * `skein resume`: lifts a halt by its id, or starts a new session of a run that stopped or whose
+ * process died. Limits that are not given keep their values.
  */
 import { chosenRun } from '../../../../operations/run-names.ts';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
@@ -16,18 +16,27 @@ import { type ExitCode, type Reply, type Surface, wantsJson } from '../../../sha
 import { dailyBudgetOptions } from '../../../../features/runs/config/request.ts';
 import { continuedSettings, unrepeatedFlagNotes } from '../continuing.ts';
 
-const RUN_ONLY_FLAGS = [...Object.keys({ ...LIMITS, ...REMOTE, ...LISTEN, ...FAIL_ON }), 'no-sandbox'];
+const RUN_ONLY_FLAGS = [
+  ...Object.keys({ ...LIMITS, ...REMOTE, ...LISTEN, ...FAIL_ON }),
+  'no-sandbox',
+];
 
 export async function resumeCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   if (flags.words[0]?.startsWith('halt/') === true) {
     const stray = flags.given.find((name) => RUN_ONLY_FLAGS.includes(name));
     if (stray === undefined) return resumeHalt(flags.words[0], flags, surface);
-    throw new ProblemError(usage(`--${stray} applies to resuming a run, not to lifting a halt`, 'skein help resume').problem);
+    throw new ProblemError(
+      usage(`--${stray} applies to resuming a run, not to lifting a halt`, 'skein help resume')
+        .problem,
+    );
   }
   const json = wantsJson(surface, flags.on('json'));
   const runs = unwrap(await openState(flags, surface, { isForRun: flags.words.length === 0 }));
   if (flags.text('reason') !== null) {
-    const misplaced = usage('--reason applies to lifting a halt, not to resuming a run', 'skein resume halt/N --reason TEXT');
+    const misplaced = usage(
+      '--reason applies to lifting a halt, not to resuming a run',
+      'skein resume halt/N --reason TEXT',
+    );
     throw new ProblemError(misplaced.problem);
   }
   const settings = unwrap(await continuedSettings(flags, surface, runs.repository));
@@ -37,7 +46,12 @@ export async function resumeCommand(flags: Parsed, surface: Surface): Promise<Ex
     const halts = await runs.halts();
     const rows = halts.ok ? halts.value : [];
     const next = rows.map(liftCommand).find((command) => command !== '') ?? run.problem.next;
-    throw new ProblemError({ kind: run.problem.kind, what: run.problem.what, details: rows.map(formatHalt), next });
+    throw new ProblemError({
+      kind: run.problem.kind,
+      what: run.problem.what,
+      details: rows.map(formatHalt),
+      next,
+    });
   }
   if (flags.all('limit').length > 0) {
     const read = await runs.read(run.value);
@@ -77,7 +91,10 @@ export async function resumeCommand(flags: Parsed, surface: Surface): Promise<Ex
       by: surface.env['SKEIN_ON_BEHALF_OF'],
     }),
   );
-  const repeated = [...(flags.all('on').length > 0 ? ['--on'] : []), ...(flags.text('listen') === null ? [] : ['--listen'])];
+  const repeated = [
+    ...(flags.all('on').length > 0 ? ['--on'] : []),
+    ...(flags.text('listen') === null ? [] : ['--listen']),
+  ];
   const notes = unrepeatedFlagNotes(live.view(), repeated);
   // A person is told now, while the session can still be restarted with those flags.
   if (!json) for (const note of notes) surface.stderr.write(`skein: ${note}\n`);

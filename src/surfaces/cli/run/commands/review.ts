@@ -1,6 +1,6 @@
 /**
- * `skein review`: lists the fleet messages and the tasks of all runs that need a person, with the reasons. For named tasks it also
- * shows the diffs.
+ * `skein review`: lists the fleet messages and the tasks of all runs that need a person, with the
+ * reasons. For named tasks it also shows the diffs.
  */
 import { plural } from '../../../../core/kernel/plural.ts';
 import type { Parsed } from '../../../shared/flags.ts';
@@ -28,7 +28,8 @@ export async function reviewCommand(flags: Parsed, surface: Surface): Promise<Re
     const listed = messages === null ? [] : messageLines(messages, flags, style);
     if (run === null) return listed;
     const isHeldHere = (one: (typeof inbox)[number]): boolean =>
-      one.run === run && shown.some(({ rounds, commands }) => commands !== null && rounds.includes(one.task));
+      one.run === run &&
+      shown.some(({ rounds, commands }) => commands !== null && rounds.includes(one.task));
     const others = waitingLines(
       inbox.filter((one) => !isHeldHere(one)),
       unreadableRuns,
@@ -37,20 +38,37 @@ export async function reviewCommand(flags: Parsed, surface: Surface): Promise<Re
     const withDiff = named || shown.length === 1;
     const heading = named ? '' : `  ${plural(shown.length, 'change')} to review`;
     const changes = shown.flatMap((one) => ['', ...changeLines(run, one, withDiff, style)]);
-    const nothing = flags.words.length === 0 ? 'no task needs you' : `run ${run} has no change that needs review`;
+    const nothing =
+      flags.words.length === 0 ? 'no task needs you' : `run ${run} has no change that needs review`;
     const sections = [
       listed,
-      shown.length > 0 ? [style.paint('strong', `run ${run}`) + heading, ...changes] : others.length === 0 ? [nothing] : [],
+      shown.length > 0
+        ? [style.paint('strong', `run ${run}`) + heading, ...changes]
+        : others.length === 0
+          ? [nothing]
+          : [],
       others,
     ];
-    return sections.filter((lines) => lines.length > 0).flatMap((lines, at) => (at === 0 ? lines : ['', ...lines]));
+    return sections
+      .filter((lines) => lines.length > 0)
+      .flatMap((lines, at) => (at === 0 ? lines : ['', ...lines]));
   };
   return { document: reviewDocument(review), text };
 }
 
 function changeLines(
   run: string,
-  { task, document, commands, marks, unmarked, rounds, commits, hasPendingTests, conversation }: Shown,
+  {
+    task,
+    document,
+    commands,
+    marks,
+    unmarked,
+    rounds,
+    commits,
+    hasPendingTests,
+    conversation,
+  }: Shown,
   withDiff: boolean,
   style: Style,
 ): string[] {
@@ -59,7 +77,10 @@ function changeLines(
   const rows = verdicts.map((verdict) => verdictRow(verdict, '', style));
   const head = [
     ...heldLines(conversation.length === 0 ? task : { ...task, lastMessage: '' }, style),
-    ...conversation.flatMap(({ by, text }) => [`      ${style.paint('dim', clean(by))}`, ...wrap(style, clean(text), 8)]),
+    ...conversation.flatMap(({ by, text }) => [
+      `      ${style.paint('dim', clean(by))}`,
+      ...wrap(style, clean(text), 8),
+    ]),
     ...table(style, rows, [2], 6),
   ];
   const withCommands = (lines: readonly string[], first: string): string[] => [
@@ -72,18 +93,32 @@ function changeLines(
   const body =
     diff === null
       ? [style.paint('alarm', '      the diff is too large or unreadable, and is not shown')]
-      : [...migrations.map((line) => `      ${style.paint('strong', clean(line))}`), '', ...diffLines(rest, style, marks), ''];
+      : [
+          ...migrations.map((line) => `      ${style.paint('strong', clean(line))}`),
+          '',
+          ...diffLines(rest, style, marks),
+          '',
+        ];
   const review = (id: string): string => `skein review ${run} ${shellWord(id)}`;
   const notes = [
     ...folded,
-    ...(pictures === undefined || pictures.changed + pictures.files === 0 ? [] : ['to see the pictures: skein console']),
+    ...(pictures === undefined || pictures.changed + pictures.files === 0
+      ? []
+      : ['to see the pictures: skein console']),
     ...unmarked.map((path) => `${path} has no marks, because another task changed it meanwhile`),
     ...(hasPendingTests ? [PENDING_TESTS_NOTE] : []),
-    ...(rounds.length > 1 ? [`the change of ${rounds.length} rounds; the last one alone: ${review(rounds.at(-1)!)}`] : []),
-    ...(rounds.length === 1 && task.follows !== undefined ? [`one round; the whole change: ${review(task.follows)}`] : []),
+    ...(rounds.length > 1
+      ? [`the change of ${rounds.length} rounds; the last one alone: ${review(rounds.at(-1)!)}`]
+      : []),
+    ...(rounds.length === 1 && task.follows !== undefined
+      ? [`one round; the whole change: ${review(task.follows)}`]
+      : []),
   ].map((note) => style.paint('dim', clean(note)));
   const show = `git show ${commits.map((each) => each.slice(0, 12)).join(' ')}`;
-  const otherSide = [...reproductionLines(document, style), ...objectionLines(document.evidence?.reviewer, style)];
+  const otherSide = [
+    ...reproductionLines(document, style),
+    ...objectionLines(document.evidence?.reviewer, style),
+  ];
   return withCommands([...head, ...body, ...notes, ...otherSide], show);
 }
 

@@ -1,4 +1,7 @@
-/** `skein runs`: lists the runs of this repository, shows a run's summary or its unfinished tasks, and removes runs. */
+/**
+ * `skein runs`: lists the runs of this repository, shows a run's summary or its unfinished tasks,
+ * and removes runs.
+ */
 import { plural } from '../../../../core/kernel/plural.ts';
 import type { Runs } from '../../../../operations/repo/index.ts';
 import type { RunCost, RunRow } from '../../../../features/runs/index.ts';
@@ -12,7 +15,13 @@ import { readRun } from '../../../shared/reading.ts';
 import { openTasks, runReportLines } from '../report.ts';
 import { stopReasonText } from '../../../shared/summary-text.ts';
 import { iso } from '../../../shared/iso-time.ts';
-import { emit, type ExitCode, type Reply, type Surface, wantsJson } from '../../../shared/surface.ts';
+import {
+  emit,
+  type ExitCode,
+  type Reply,
+  type Surface,
+  wantsJson,
+} from '../../../shared/surface.ts';
 import { bytes, type Cell, costAmount, type Style, table } from '../../../shared/terminal.ts';
 
 const ACTIONS = ['list', 'show', 'open', 'drop', 'prune'];
@@ -48,11 +57,16 @@ export async function runsCommand(flags: Parsed, surface: Surface): Promise<Exit
   const { summary } = unwrap(await readRun(runs, run, surface));
   if (action === 'show') {
     const delivered = json ? undefined : (await listTasks(runs, run)).landed.get(run);
-    emit(surface, json, summary, (style) => runReportLines(summary, style, new Set(), delivered, flags.on('all')));
+    emit(surface, json, summary, (style) =>
+      runReportLines(summary, style, new Set(), delivered, flags.on('all')),
+    );
   } else {
     const tasks = summary.tasks.filter((task) => !['landed', 'blocked'].includes(task.state));
-    emit(surface, json, { schema: 'skein.open-tasks.v1', run, report: summary.report, tasks }, (style) =>
-      openTasks(summary, style),
+    emit(
+      surface,
+      json,
+      { schema: 'skein.open-tasks.v1', run, report: summary.report, tasks },
+      (style) => openTasks(summary, style),
     );
   }
   return 0;
@@ -71,20 +85,30 @@ export function listText(rows: readonly RunRow[], style: Style): string[] {
     style,
     rows.map((row): Cell[] => [
       { text: row.run, tone: 'strong' },
-      { text: row.phase, tone: row.phase === 'interrupted' || row.phase === 'unreadable' ? 'alarm' : 'dim' },
+      {
+        text: row.phase,
+        tone: row.phase === 'interrupted' || row.phase === 'unreadable' ? 'alarm' : 'dim',
+      },
       { text: row.reason === 'done' ? '' : stopReasonText(row.reason), tone: 'dim' },
       {
         text:
-          row.tasks === 0 ? 'no tasks' : `${(row.grouped ?? row).landed} of ${plural((row.grouped ?? row).tasks, 'task')} done`,
+          row.tasks === 0
+            ? 'no tasks'
+            : `${(row.grouped ?? row).landed} of ${plural((row.grouped ?? row).tasks, 'task')} done`,
       },
       { text: row.cost === undefined ? '' : formatRunCost(row.cost) },
-      { text: row.startedAt === 0 ? '' : iso(row.startedAt).slice(0, 16).replace('T', ' '), tone: 'dim' },
+      {
+        text: row.startedAt === 0 ? '' : iso(row.startedAt).slice(0, 16).replace('T', ' '),
+        tone: 'dim',
+      },
       { text: row.branch.replace('refs/heads/', ''), tone: 'dim' },
     ]),
     [2],
     0,
   );
-  const interrupted = rows.filter((row) => row.phase === 'interrupted').map((row) => `skein resume ${row.run}`);
+  const interrupted = rows
+    .filter((row) => row.phase === 'interrupted')
+    .map((row) => `skein resume ${row.run}`);
   return interrupted.length === 0 ? lines : [...lines, '', ...interrupted];
 }
 
@@ -93,7 +117,12 @@ function formatRunCost(cost: RunCost): string {
   return cost.spent === 0 ? 'cost unknown' : `${costAmount(cost.spent, cost)} + unknown`;
 }
 
-async function prune(runs: Runs, flags: Parsed, json: boolean, surface: Surface): Promise<ExitCode> {
+async function prune(
+  runs: Runs,
+  flags: Parsed,
+  json: boolean,
+  surface: Surface,
+): Promise<ExitCode> {
   const keep = flags.number('keep') ?? KEEP_RUNS;
   const days = flags.number('days') ?? KEEP_DAYS;
   const dryRun = flags.on('dry-run');

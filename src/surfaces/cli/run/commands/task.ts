@@ -1,4 +1,6 @@
-/** `skein task`: adds a task or a file of tasks to a live run, cancels a task, or dismisses tasks. */
+/**
+ * `skein task`: adds a task or a file of tasks to a live run, cancels a task, or dismisses tasks.
+ */
 import { plural } from '../../../../core/kernel/plural.ts';
 import type { Runs } from '../../../../operations/repo/index.ts';
 import { chosenRunForTask, runNumber, completeTaskIds } from '../../../../operations/run-names.ts';
@@ -15,11 +17,15 @@ import { clean } from '../../../shared/terminal.ts';
 
 export async function taskCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const misuse = findUsageError(flags);
-  if (misuse !== null) throw new ProblemError({ kind: 'usage', what: misuse, next: 'skein task --help' });
+  if (misuse !== null) {
+    throw new ProblemError({ kind: 'usage', what: misuse, next: 'skein task --help' });
+  }
   const runs = unwrap(await surface.openRuns(surface.cwd));
   const [action, word = ''] = flags.words;
   if (action === 'dismiss') return dismiss(runs, flags, surface);
-  const [cancelled] = unwrap(await completeTaskIds(runs, flags.text('run'), action === 'cancel' ? [word] : []));
+  const [cancelled] = unwrap(
+    await completeTaskIds(runs, flags.text('run'), action === 'cancel' ? [word] : []),
+  );
   const run = unwrap(
     await chosenRunForTask(runs, flags.text('run'), cancelled, {
       kinds: ['working', 'question', 'change'],
@@ -38,7 +44,13 @@ export async function taskCommand(flags: Parsed, surface: Surface): Promise<Repl
       }),
     );
     return {
-      document: { schema: 'skein.tasks-added.v1', run, tasks: tasks.map((task) => taskDocument(run, task)), skipped, notes },
+      document: {
+        schema: 'skein.tasks-added.v1',
+        run,
+        tasks: tasks.map((task) => taskDocument(run, task)),
+        skipped,
+        notes,
+      },
       text: () => [
         `added ${plural(tasks.length - skipped.length, 'task')} to run ${run}${skipped.length === 0 ? '' : `; it already had ${skipped.length}`}`,
         ...notes.map((note) => `note: ${clean(note)}`),
@@ -46,11 +58,19 @@ export async function taskCommand(flags: Parsed, surface: Surface): Promise<Repl
       ],
     };
   }
-  const lists = { needs: flags.all('needs'), files: flags.all('files'), capabilities: flags.all('capability') };
+  const lists = {
+    needs: flags.all('needs'),
+    files: flags.all('files'),
+    capabilities: flags.all('capability'),
+  };
   const done = unwrap(
     await (cancelled !== undefined
       ? runs.cancelTask(run, cancelled)
-      : runs.addTask(run, { title: word, text: flags.text('text') ?? '', ...lists, ...(id === null ? {} : { id }) }, { wait })),
+      : runs.addTask(
+          run,
+          { title: word, text: flags.text('text') ?? '', ...lists, ...(id === null ? {} : { id }) },
+          { wait },
+        )),
   );
   const task = taskDocument(run, done);
   return {
@@ -58,22 +78,34 @@ export async function taskCommand(flags: Parsed, surface: Surface): Promise<Repl
     text: () =>
       action === 'cancel'
         ? [`cancelled ${clean(task.id)} of run ${run}`]
-        : [`added ${task.id} to run ${run}`, `next:  skein logs ${run} ${shellWord(task.id)} --follow`],
+        : [
+            `added ${task.id} to run ${run}`,
+            `next:  skein logs ${run} ${shellWord(task.id)} --follow`,
+          ],
   };
 }
 
-/** All tasks are found before any is dismissed. A leading number before further words names the run. */
+/**
+ * All tasks are found before any is dismissed. A leading number before further words names the run.
+ */
 async function dismiss(runs: Runs, flags: Parsed, surface: Surface): Promise<Reply> {
   const words = flags.words.slice(1);
   const isRunFirst = words.length > 1 && flags.text('run') === null && runNumber(words[0]!).ok;
   const found: { readonly run: string; readonly task: string }[] = [];
   const runName = isRunFirst ? words[0] : flags.text('run');
-  for (const task of unwrap(await completeTaskIds(runs, runName, words.slice(isRunFirst ? 1 : 0)))) {
-    const search = { kinds: ['question', 'change', 'failed', 'ready'] as const, ask: askWhichTask(surface) };
+  for (const task of unwrap(
+    await completeTaskIds(runs, runName, words.slice(isRunFirst ? 1 : 0)),
+  )) {
+    const search = {
+      kinds: ['question', 'change', 'failed', 'ready'] as const,
+      ask: askWhichTask(surface),
+    };
     const run = unwrap(await chosenRunForTask(runs, runName, task, search));
     found.push({ run, task: unwrap(await namedTasks(runs, [run, task], {})).ids[0]! });
   }
-  for (const { run, task } of found) unwrap(await runs.dismissTask(run, task, { by: surface.env['SKEIN_ON_BEHALF_OF'] ?? '' }));
+  for (const { run, task } of found) {
+    unwrap(await runs.dismissTask(run, task, { by: surface.env['SKEIN_ON_BEHALF_OF'] ?? '' }));
+  }
   return {
     document: { schema: 'skein.tasks-dismissed.v1', dismissed: found },
     text: () => found.map(({ run, task }) => `dismissed ${clean(task)} of run ${run}`),

@@ -1,4 +1,7 @@
-/** Buttons that change something: the role they need, a confirmation, and their pending and failed states. */
+/**
+ * Buttons that change something: the role they need, a confirmation, and their pending and failed
+ * states.
+ */
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { type Problem, toProblem } from '../api.ts';
 import { openFormDraft, useDraftedForm } from '../form-drafts.ts';
@@ -14,7 +17,10 @@ export interface Confirmation {
   /** Explains the consequences. It may contain further inputs, each of which needs a `name`. */
   readonly body?: Content;
   readonly comment?: 'optional' | 'required';
-  /** Names the action and its subject. What was typed is kept under this name until the action succeeds. */
+  /**
+   * Names the action and its subject. What was typed is kept under this name until the action
+   * succeeds.
+   */
   readonly draft?: string;
 }
 
@@ -32,8 +38,9 @@ export interface ActionProps<T> {
 }
 
 /**
- * A button that runs an action, after a confirmation dialog if `confirm` is set. The dialog keeps the props from the moment it
- * was opened, so that a later data update cannot change what the user confirms.
+ * A button that runs an action, after a confirmation dialog if `confirm` is set. The dialog keeps
+ * the props from the moment it was opened, so that a later data update cannot change what the user
+ * confirms.
  */
 export function Action<T>(props: ActionProps<T>): View | null {
   const { label, role, confirm, kind = '', disabled } = props;
@@ -66,14 +73,20 @@ export function Action<T>(props: ActionProps<T>): View | null {
 export interface ActionState {
   readonly isPending: boolean;
   readonly problem: Problem | null;
-  /** Runs `work`, unless an action is already pending. Afterwards all data on screen is reloaded. */
+  /**
+   * Runs `work`, unless an action is already pending. Afterwards all data on screen is reloaded.
+   */
   readonly start: (work: () => Promise<unknown>) => Promise<void>;
 }
 
 /** The state of an action, for forms that cannot use the `Action` button. */
 export function useAction(): ActionState {
-  const [state, setState] = useState<Omit<ActionState, 'start'>>({ isPending: false, problem: null });
-  // Mutable copies of the state, which `start` can read at once and after the component has been unmounted.
+  const [state, setState] = useState<Omit<ActionState, 'start'>>({
+    isPending: false,
+    problem: null,
+  });
+  // Mutable copies of the state, which `start` can read at once and after the component has been
+  // unmounted.
   const live = useRef({ isPending: false, isShown: true }).current;
   useLayoutEffect(() => () => void (live.isShown = false), []);
   const start = async (work: () => Promise<unknown>): Promise<void> => {
@@ -89,7 +102,10 @@ export function useAction(): ActionState {
   return { ...state, start };
 }
 
-async function perform<T>({ run, done }: ActionProps<T>, fields: Readonly<Record<string, string>>): Promise<void> {
+async function perform<T>(
+  { run, done }: ActionProps<T>,
+  fields: Readonly<Record<string, string>>,
+): Promise<void> {
   const result = await run(fields['comment']?.trim() ?? '', fields);
   if (done !== undefined) toast(typeof done === 'string' ? done : done(result));
 }
@@ -105,7 +121,10 @@ function Confirm<T>({ action }: { readonly action: ActionProps<T> }): View {
   const close = (): void => overlay.set(overlay.value === thisDialog ? null : overlay.value);
   const submit = (event: Event): void => {
     event.preventDefault();
-    const fields = Object.fromEntries(new FormData(event.target as HTMLFormElement)) as Record<string, string>;
+    const fields = Object.fromEntries(new FormData(event.target as HTMLFormElement)) as Record<
+      string,
+      string
+    >;
     void start(async () => {
       await perform(action, fields);
       void draft?.clear();

@@ -5,8 +5,15 @@ import { Store, useStore } from '../store.ts';
 
 const TOAST_MS = 8000;
 
-/** A modal dialog that is open for as long as it is rendered. The browser keeps the focus inside, and Escape calls `onClose`. */
-export function Dialog(props: { readonly title: string; readonly onClose: () => void; readonly children: Content }): View {
+/**
+ * A modal dialog that is open for as long as it is rendered. The browser keeps the focus inside,
+ * and Escape calls `onClose`.
+ */
+export function Dialog(props: {
+  readonly title: string;
+  readonly onClose: () => void;
+  readonly children: Content;
+}): View {
   const dialog = useRef<HTMLDialogElement>(null);
   useLayoutEffect(() => {
     const opener = document.activeElement as HTMLElement | null;
@@ -16,7 +23,9 @@ export function Dialog(props: { readonly title: string; readonly onClose: () => 
     if (first?.closest('.code') != null) dialog.current!.querySelector('textarea')?.focus();
     return () =>
       queueMicrotask(() =>
-        (opener?.isConnected === true ? opener : document.querySelector('main'))?.focus({ preventScroll: true }),
+        (opener?.isConnected === true ? opener : document.querySelector('main'))?.focus({
+          preventScroll: true,
+        }),
       );
   }, []);
   return (
@@ -28,13 +37,15 @@ export function Dialog(props: { readonly title: string; readonly onClose: () => 
 }
 
 /**
- * The dialog that is open at page level, or null. A dialog that is put here stays open even if the row or view that opened it
- * disappears.
+ * The dialog that is open at page level, or null. A dialog that is put here stays open even if the
+ * row or view that opened it disappears.
  */
 export const overlay = new Store<View | null>(null);
 const toasts = new Store<readonly { readonly text: Content; readonly tone: Tone }[]>([]);
 
-/** Shows a toast. It disappears by itself, except for a failure, which stays until it is dismissed. */
+/**
+ * Shows a toast. It disappears by itself, except for a failure, which stays until it is dismissed.
+ */
 export function toast(text: Content, tone: Tone = 'ok'): void {
   const one = { text, tone };
   toasts.set([...toasts.value.filter((other) => other.text !== text), one]);

@@ -1,5 +1,6 @@
 /**
- * Shows text or JSON that a person is asked to approve. Nothing is folded or clipped, and every invisible character is marked.
+ * Shows text or JSON that a person is asked to approve. Nothing is folded or clipped, and every
+ * invisible character is marked.
  */
 import type { ExactField } from '../../../../core/structures/data-summary.ts';
 import { INVISIBLE } from '../../../../core/structures/invisible-text.ts';
@@ -8,12 +9,13 @@ import { Notice } from './layout.tsx';
 import './values.css';
 
 /**
- * Matches a sequence of invisible characters. Because of the capture group, `split` returns those sequences at the odd indexes.
+ * Matches a sequence of invisible characters. Because of the capture group, `split` returns those
+ * sequences at the odd indexes.
  */
 const INVISIBLE_SEQUENCE = new RegExp(`((?:${INVISIBLE.source}){1,1000})`, 'u');
 /**
- * Unicode's invisible tag characters mirror ASCII at this offset. Language models read them as text, so they can hide
- * instructions.
+ * Unicode's invisible tag characters mirror ASCII at this offset. Language models read them as
+ * text, so they can hide instructions.
  */
 const TAG_OFFSET = 0xe0000;
 
@@ -25,7 +27,9 @@ export function markInvisible(text: string): Content {
   const parts = text.split(INVISIBLE_SEQUENCE);
   return parts.length === 1
     ? text
-    : parts.map((part, i) => (i % 2 === 0 ? part : <mark class="invisible">{nameCharacters(part)}</mark>));
+    : parts.map((part, i) =>
+        i % 2 === 0 ? part : <mark class="invisible">{nameCharacters(part)}</mark>,
+      );
 }
 
 export function ExactArguments({ fields }: { readonly fields: readonly ExactField[] }): View {
@@ -47,10 +51,22 @@ export function ExactArguments({ fields }: { readonly fields: readonly ExactFiel
 
 function invisibleNotice(text: string): Content {
   const count = text.match(INVISIBLE)?.length ?? 0;
-  return count > 0 && <Notice tone="busy">This contains {plural(count, 'invisible character')}, marked below.</Notice>;
+  return (
+    count > 0 && (
+      <Notice tone="busy">
+        This contains {plural(count, 'invisible character')}, marked below.
+      </Notice>
+    )
+  );
 }
 
-export function ExactJson({ value, label }: { readonly value: unknown; readonly label: string }): View {
+export function ExactJson({
+  value,
+  label,
+}: {
+  readonly value: unknown;
+  readonly label: string;
+}): View {
   const text = JSON.stringify(value, null, 2);
   return (
     <>
@@ -62,12 +78,17 @@ export function ExactJson({ value, label }: { readonly value: unknown; readonly 
   );
 }
 
-/** Describes invisible characters by their code points. A sequence of tag characters is decoded to the text that it hides. */
+/**
+ * Describes invisible characters by their code points. A sequence of tag characters is decoded to
+ * the text that it hides.
+ */
 function nameCharacters(run: string): string {
   if (run === '\r') return 'CR';
   const name = (part: string): string => {
     const codes = Array.from(part, (char) => char.codePointAt(0)!);
-    if (codes.length > 1) return `hidden text “${String.fromCodePoint(...codes.map((code) => code - TAG_OFFSET))}”`;
+    if (codes.length > 1) {
+      return `hidden text “${String.fromCodePoint(...codes.map((code) => code - TAG_OFFSET))}”`;
+    }
     return `U+${codes[0]!.toString(16).toUpperCase().padStart(4, '0')}`;
   };
   return run

@@ -1,4 +1,7 @@
-/** Shows a problem to a person: its cause, its invalid fields, and its next step as something that the console offers. */
+/**
+ * Shows a problem to a person: its cause, its invalid fields, and its next step as something that
+ * the console offers.
+ */
 import { withDisplayNames } from '../../../../core/structures/plain-names.ts';
 import type { FieldError, NextStep, Problem } from '../api.ts';
 import { type Content, escapeInvisible, type View } from '../format.ts';
@@ -27,10 +30,15 @@ const ADVICE: Readonly<Record<NextStep['action'], (step: NextStep) => Advice | n
   'start-run': () => ['Start a new task', link('/runs/new')],
   'show-run': (step) => [`Show run ${step.run}`, runLink(step)],
   'resume-run': (step) => [`Resume run ${step.run} on its page`, runLink(step)],
-  review: (step) => (step.run === undefined ? ['Show the inbox', link('/inbox')] : ['Show what needs review', runLink(step)]),
+  review: (step) =>
+    step.run === undefined
+      ? ['Show the inbox', link('/inbox')]
+      : ['Show what needs review', runLink(step)],
   reply: (step) => [`Reply to ${step.task}`, runLink(step)],
   land: (step) => [
-    step.task === undefined ? 'Land the tasks that you want from their own pages' : `Land ${step.task}`,
+    step.task === undefined
+      ? 'Land the tasks that you want from their own pages'
+      : `Land ${step.task}`,
     runLink(step),
   ],
   'lift-halt': () => ['Lift the halt in the banner at the top of the page, and then try again.'],
@@ -41,7 +49,13 @@ const ADVICE: Readonly<Record<NextStep['action'], (step: NextStep) => Advice | n
   'correct-input': () => null,
 };
 
-export function Failure({ problem, children }: { readonly problem: Problem; readonly children?: Content }): View {
+export function Failure({
+  problem,
+  children,
+}: {
+  readonly problem: Problem;
+  readonly children?: Content;
+}): View {
   const [headline, ...lines] = describeProblem(problem);
   return (
     <div class="notice failure tone-bad" role="alert">
@@ -54,8 +68,16 @@ export function Failure({ problem, children }: { readonly problem: Problem; read
   );
 }
 
-/** The cause of a problem, followed by its further facts. Invalid fields replace the texts that are meant for programmers. */
-export function describeProblem({ code, detail, details = [], fields = [] }: Problem): readonly string[] {
+/**
+ * The cause of a problem, followed by its further facts. Invalid fields replace the texts that are
+ * meant for programmers.
+ */
+export function describeProblem({
+  code,
+  detail,
+  details = [],
+  fields = [],
+}: Problem): readonly string[] {
   if (fields.length === 0) return [...new Set([detail, ...details])].map(withDisplayNames);
   const label = code === 'invalid-data' ? dataLabel : formLabel;
   return fields.map((field) => escapeInvisible(`${label(field)}: ${field.problem}`));
@@ -91,7 +113,9 @@ function formLabel(field: FieldError): string {
 
 /** A field of the data that the person gave, under its own name, such as `items[0].price`. */
 function dataLabel(field: FieldError): string {
-  const parts = segments(field).map((part, i) => (/^\d+$/.test(part) ? `[${part}]` : i === 0 ? part : `.${part}`));
+  const parts = segments(field).map((part, i) =>
+    /^\d+$/.test(part) ? `[${part}]` : i === 0 ? part : `.${part}`,
+  );
   return parts.length === 0 ? 'The value' : parts.join('');
 }
 

@@ -1,14 +1,15 @@
 /**
- * Places the nodes of a graph in columns and routes its edges. An edge changes height only between columns, so it crosses no
- * node. Small graphs are laid out by the library Dagre, and large ones in a plain grid.
+ * Places the nodes of a graph in columns and routes its edges. An edge changes height only between
+ * columns, so it crosses no node. Small graphs are laid out by the library Dagre, and large ones in
+ * a plain grid.
  */
 import { Graph, layout } from '@dagrejs/dagre';
 import { buildDag } from '../../../../core/structures/dag.ts';
 import { layered } from '../../../../core/structures/layered.ts';
 
 /**
- * Dagre's time grows with the total number of columns that the edges span. Above this total, the grid is used, to keep the page
- * responsive.
+ * Dagre's time grows with the total number of columns that the edges span. Above this total, the
+ * grid is used, to keep the page responsive.
  */
 const DAGRE_SPANS_MAX = 600;
 const MARGIN = 16;
@@ -40,12 +41,15 @@ export interface GraphLayout extends Size {
 }
 
 /**
- * Lays out the nodes that have edges. `node` is the size of every node. `isDense` selects a grid with small gaps, for very many
- * nodes.
+ * Lays out the nodes that have edges. `node` is the size of every node. `isDense` selects a grid
+ * with small gaps, for very many nodes.
  */
 export function layOut(edges: readonly Link[], node: Size, isDense: boolean): GraphLayout {
   const cells = assignGridCells(edges);
-  const spans = edges.reduce((sum, { from, to }) => sum + Math.abs(cells.get(to)!.x - cells.get(from)!.x), 0);
+  const spans = edges.reduce(
+    (sum, { from, to }) => sum + Math.abs(cells.get(to)!.x - cells.get(from)!.x),
+    0,
+  );
   return isDense || spans === 0 || spans > DAGRE_SPANS_MAX
     ? layOutInGrid(edges, cells, node, isDense)
     : layOutWithDagre(edges, node);
@@ -53,16 +57,34 @@ export function layOut(edges: readonly Link[], node: Size, isDense: boolean): Gr
 
 function layOutWithDagre(edges: readonly Link[], node: Size): GraphLayout {
   const graph = new Graph({ multigraph: true });
-  graph.setGraph({ rankdir: 'LR', nodesep: 14, edgesep: 8, ranksep: 64, marginx: MARGIN, marginy: MARGIN });
+  graph.setGraph({
+    rankdir: 'LR',
+    nodesep: 14,
+    edgesep: 8,
+    ranksep: 64,
+    marginx: MARGIN,
+    marginy: MARGIN,
+  });
   const ids = [...new Set(edges.flatMap(({ from, to }) => [from, to]))];
-  // Dagre keeps nodes in plain objects, where an id such as `constructor` would collide, so use generated names.
+  // Dagre keeps nodes in plain objects, where an id such as `constructor` would collide, so use
+  // generated names.
   const dagreName = (id: string): string => `n${ids.indexOf(id)}`;
   const labelWidth = ({ label = '' }: Link): number => label.length * LABEL_CHAR_PX;
   const looped = new Set(edges.flatMap(({ from, to }) => (from === to ? [from] : [])));
-  for (const id of ids) graph.setNode(dagreName(id), { ...node, height: node.height + (looped.has(id) ? 2 * LOOP_PX : 0) });
+  for (const id of ids) {
+    graph.setNode(dagreName(id), {
+      ...node,
+      height: node.height + (looped.has(id) ? 2 * LOOP_PX : 0),
+    });
+  }
   for (const [i, edge] of edges.entries()) {
     if (edge.from !== edge.to) {
-      graph.setEdge(dagreName(edge.from), dagreName(edge.to), { width: labelWidth(edge), height: 12, labelpos: 'c' }, `e${i}`);
+      graph.setEdge(
+        dagreName(edge.from),
+        dagreName(edge.to),
+        { width: labelWidth(edge), height: 12, labelpos: 'c' },
+        `e${i}`,
+      );
     }
   }
   layout(graph);
@@ -76,9 +98,14 @@ function layOutWithDagre(edges: readonly Link[], node: Size): GraphLayout {
     const from = centres.get(edge.from)!;
     const to = centres.get(edge.to)!;
     if (from === to) return selfLoop(from, node);
-    const { points, ...label } = graph.edge(dagreName(edge.from), dagreName(edge.to), `e${i}`) as Point & { points: Point[] };
+    const { points, ...label } = graph.edge(
+      dagreName(edge.from),
+      dagreName(edge.to),
+      `e${i}`,
+    ) as Point & { points: Point[] };
     const direction = Math.sign(to.x - from.x);
-    // Replace each of Dagre's bend points by two, at the sides of its column, so that the edge crosses that column horizontally.
+    // Replace each of Dagre's bend points by two, at the sides of its column, so that the edge
+    // crosses that column horizontally.
     const between = points.slice(1, -1).flatMap(({ x, y }) => {
       const reach = direction * (columns.get(x) ?? 0);
       return reach === 0
@@ -99,12 +126,21 @@ function layOutWithDagre(edges: readonly Link[], node: Size): GraphLayout {
     width,
     height: Math.max(height, Math.max(...heights) + MARGIN) + shift,
     centres: new Map(Array.from(centres, ([id, centre]) => [id, shiftDown(centre)])),
-    routes: routes.map(({ points, label, isBack }) => ({ points: points.map(shiftDown), label: shiftDown(label!), isBack })),
+    routes: routes.map(({ points, label, isBack }) => ({
+      points: points.map(shiftDown),
+      label: shiftDown(label!),
+      isBack,
+    })),
   };
 }
 
 /** The plain grid layout. An edge that spans several columns runs in the gap between two rows. */
-function layOutInGrid(edges: readonly Link[], cells: ReadonlyMap<string, Point>, node: Size, isDense: boolean): GraphLayout {
+function layOutInGrid(
+  edges: readonly Link[],
+  cells: ReadonlyMap<string, Point>,
+  node: Size,
+  isDense: boolean,
+): GraphLayout {
   const gap = isDense ? { x: 26, y: 4 } : { x: 56, y: 16 };
   const cellCentre = ({ x, y }: Point): Point => ({
     x: MARGIN + node.width / 2 + x * (node.width + gap.x),
@@ -141,18 +177,36 @@ function layOutInGrid(edges: readonly Link[], cells: ReadonlyMap<string, Point>,
       node,
     );
   });
-  const last = (axis: 'x' | 'y'): number => [...centres.values()].reduce((most, centre) => Math.max(most, centre[axis]), 0);
-  return { centres, routes, width: last('x') + node.width / 2 + MARGIN, height: last('y') + node.height / 2 + MARGIN };
+  const last = (axis: 'x' | 'y'): number =>
+    [...centres.values()].reduce((most, centre) => Math.max(most, centre[axis]), 0);
+  return {
+    centres,
+    routes,
+    width: last('x') + node.width / 2 + MARGIN,
+    height: last('y') + node.height / 2 + MARGIN,
+  };
 }
 
 /**
- * Routes an edge between two nodes. A backward edge attaches lower down, so that its arrow is not confused with that of a forward
- * edge.
+ * Routes an edge between two nodes. A backward edge attaches lower down, so that its arrow is not
+ * confused with that of a forward edge.
  */
-function connect(from: Point, between: readonly Point[], to: Point, { width, height }: Size): Route {
+function connect(
+  from: Point,
+  between: readonly Point[],
+  to: Point,
+  { width, height }: Size,
+): Route {
   const isBack = to.x < from.x;
   const [side, down] = isBack ? [-width / 2, height / 4] : [width / 2, 0];
-  return { isBack, points: [{ x: from.x + side, y: from.y + down }, ...between, { x: to.x - side, y: to.y + down }] };
+  return {
+    isBack,
+    points: [
+      { x: from.x + side, y: from.y + down },
+      ...between,
+      { x: to.x - side, y: to.y + down },
+    ],
+  };
 }
 
 /** Routes an edge from a node to itself, over the top of the node. */
@@ -170,17 +224,23 @@ function selfLoop({ x, y }: Point, { width, height }: Size): Route {
     [left - 10, low],
     [left, low],
   ] as const;
-  return { isBack: true, label: { x, y: high }, points: corners.map((corner) => ({ x: corner[0], y: corner[1] })) };
+  return {
+    isBack: true,
+    label: { x, y: high },
+    points: corners.map((corner) => ({ x: corner[0], y: corner[1] })),
+  };
 }
 
 /**
- * The column (`x`) and row (`y`) of each node that has an edge. Layering needs an acyclic graph, so edges are removed until no
- * cycle is left.
+ * The column (`x`) and row (`y`) of each node that has an edge. Layering needs an acyclic graph, so
+ * edges are removed until no cycle is left.
  */
 function assignGridCells(edges: readonly Link[]): Map<string, Point> {
   const ids = [...new Set(edges.flatMap(({ from, to }) => [from, to]))];
   const index = new Map(ids.map((id, i) => [id, i]));
-  let pairs = edges.map(({ from, to }) => [index.get(from)!, index.get(to)!] as const).filter(([from, to]) => from !== to);
+  let pairs = edges
+    .map(({ from, to }) => [index.get(from)!, index.get(to)!] as const)
+    .filter(([from, to]) => from !== to);
   for (;;) {
     const built = buildDag(
       ids.length,

@@ -4,7 +4,10 @@ import { type Content, type Tone, type View, formatInteger } from '../format.ts'
 import { layOut, type Point } from './graph-layout.ts';
 import './graph.css';
 
-/** With more nodes than this, labels would be unreadable, so each node is drawn as a small square without text. */
+/**
+ * With more nodes than this, labels would be unreadable, so each node is drawn as a small square
+ * without text.
+ */
 const NAMED_MAX = 240;
 const EDGES_MAX = 4000;
 
@@ -35,15 +38,28 @@ export interface GraphProps {
   readonly width?: number;
 }
 
-export function Graph({ label, nodes, edges: given, current, width: namedWidth = 168 }: GraphProps): View {
+export function Graph({
+  label,
+  nodes,
+  edges: given,
+  current,
+  width: namedWidth = 168,
+}: GraphProps): View {
   const known = new Set(nodes.map(({ id }) => id));
   const edges = given.filter(({ from, to }) => known.has(from) && known.has(to));
   const showsLabels = nodes.length <= NAMED_MAX;
   const lines = nodes.reduce((most, node) => Math.max(most, node.lines?.length ?? 0), 0);
   const [width, height] = showsLabels ? [namedWidth, 34 + 17 * lines] : [14, 14];
   // The layout is computed again only if the node size or the edges change.
-  const layoutKey = JSON.stringify([width, height, edges.map((edge) => [edge.from, edge.to, edge.label])]);
-  const { centres, routes, ...size } = useMemo(() => layOut(edges, { width, height }, !showsLabels), [layoutKey]);
+  const layoutKey = JSON.stringify([
+    width,
+    height,
+    edges.map((edge) => [edge.from, edge.to, edge.label]),
+  ]);
+  const { centres, routes, ...size } = useMemo(
+    () => layOut(edges, { width, height }, !showsLabels),
+    [layoutKey],
+  );
   const renderEdge = ([i, edge]: readonly [number, GraphEdge]): View => {
     const { points, isBack } = routes[i]!;
     const arrow = points.at(-1)!.x < points.at(-2)!.x ? 'm5-4l-5 4 5 4' : 'm-5-4l5 4-5 4';
@@ -64,7 +80,10 @@ export function Graph({ label, nodes, edges: given, current, width: namedWidth =
     );
   const renderNode = (node: GraphNode): View => {
     const centre = centres.get(node.id);
-    const corner = centre && { left: `${centre.x - width / 2}px`, top: `${centre.y - height / 2}px` };
+    const corner = centre && {
+      left: `${centre.x - width / 2}px`,
+      top: `${centre.y - height / 2}px`,
+    };
     const Tag = node.href === undefined ? 'div' : 'a';
     return (
       <Tag
@@ -106,7 +125,9 @@ function curveThrough(points: readonly Point[]): string {
   return points
     .map(({ x, y }, i) => {
       const before = points[i - 1];
-      return before === undefined ? `M${x} ${y}` : `C${(before.x + x) / 2} ${before.y} ${(before.x + x) / 2} ${y} ${x} ${y}`;
+      return before === undefined
+        ? `M${x} ${y}`
+        : `C${(before.x + x) / 2} ${before.y} ${(before.x + x) / 2} ${y} ${x} ${y}`;
     })
     .join('');
 }

@@ -13,7 +13,12 @@ export function useHighlighter(language: string): Highlighter {
   const loaded = useStore(tokenizer);
   useEffect(() => {
     // If loading fails, the text stays plain.
-    if (language !== '') import('./grammars.ts').then((module) => tokenizer.set(module.tokenize)).catch(() => {});
+    if (language !== '') {
+      import('./grammars.ts').then((module) => tokenizer.set(module.tokenize)).catch(() => {});
+    }
   }, [language]);
-  return useMemo(() => (lines) => loaded?.(language, lines) ?? lines.map((text) => [{ text }]), [loaded, language]);
+  return useMemo(
+    () => (lines) => loaded?.(language, lines) ?? lines.map((text) => [{ text }]),
+    [loaded, language],
+  );
 }

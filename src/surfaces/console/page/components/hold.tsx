@@ -1,4 +1,7 @@
-/** A button for actions that stop work: it acts only after being held, with the pointer, Enter or Space. */
+/**
+ * A button for actions that stop work: it acts only after being held, with the pointer, Enter or
+ * Space.
+ */
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Content, View } from '../format.ts';
 
@@ -13,7 +16,9 @@ export function HoldButton(props: {
   const latest = useRef(props);
   latest.current = props;
   useLayoutEffect(() => {
-    const timer = isHeld ? setTimeout(() => latest.current.disabled === true || latest.current.onHeld(), HOLD_MS) : undefined;
+    const timer = isHeld
+      ? setTimeout(() => latest.current.disabled === true || latest.current.onHeld(), HOLD_MS)
+      : undefined;
     return () => clearTimeout(timer);
   }, [isHeld]);
   const release = (): void => setHeld(false);
@@ -24,7 +29,9 @@ export function HoldButton(props: {
       class={`button danger hold ${isHeld ? 'held' : ''}`}
       aria-disabled={props.disabled === true}
       onPointerDown={press}
-      onKeyDown={({ key, repeat }: KeyboardEvent) => (key === 'Enter' || key === ' ') && !repeat && press()}
+      onKeyDown={({ key, repeat }: KeyboardEvent) =>
+        (key === 'Enter' || key === ' ') && !repeat && press()
+      }
       onPointerUp={release}
       onPointerLeave={release}
       onKeyUp={release}

@@ -69,7 +69,9 @@ export function Stats({ items }: { readonly items: readonly (Stat | false | null
 
 /** Labels and values. Values that are undefined, null, false or empty are left out. */
 export function Facts({ of }: { readonly of: Readonly<Record<string, Content>> }): View {
-  const given = Object.entries(of).filter(([, value]) => value != null && value !== false && value !== '');
+  const given = Object.entries(of).filter(
+    ([, value]) => value != null && value !== false && value !== '',
+  );
   return (
     <dl class="facts">
       {given.map(([label, value]) => (
@@ -82,7 +84,11 @@ export function Facts({ of }: { readonly of: Readonly<Record<string, Content>> }
   );
 }
 
-export function Panel(props: { readonly title: Content; readonly actions?: Content; readonly children: Content }): View {
+export function Panel(props: {
+  readonly title: Content;
+  readonly actions?: Content;
+  readonly children: Content;
+}): View {
   return (
     <section class="panel">
       <div class="panel-head">
@@ -94,8 +100,15 @@ export function Panel(props: { readonly title: Content; readonly actions?: Conte
   );
 }
 
-/** A view with a side panel, which is left out while `aside` is empty and moves below on narrow screens. */
-export function Split(props: { readonly aside: Content; readonly label: string; readonly children: Content }): View {
+/**
+ * A view with a side panel, which is left out while `aside` is empty and moves below on narrow
+ * screens.
+ */
+export function Split(props: {
+  readonly aside: Content;
+  readonly label: string;
+  readonly children: Content;
+}): View {
   return (
     <div class="split">
       <div class="stack">{props.children}</div>
@@ -108,11 +121,23 @@ export function Split(props: { readonly aside: Content; readonly label: string; 
   );
 }
 
-export function Badge({ tone = 'idle', children }: { readonly tone?: Tone; readonly children: Content }): View {
+export function Badge({
+  tone = 'idle',
+  children,
+}: {
+  readonly tone?: Tone;
+  readonly children: Content;
+}): View {
   return <span class={`badge tone-${tone}`}>{children}</span>;
 }
 
-export function Notice({ tone = 'idle', children }: { readonly tone?: Tone; readonly children: Content }): View {
+export function Notice({
+  tone = 'idle',
+  children,
+}: {
+  readonly tone?: Tone;
+  readonly children: Content;
+}): View {
   return <div class={`notice tone-${tone}`}>{children}</div>;
 }
 
@@ -124,7 +149,10 @@ export interface Tab {
   readonly href?: string;
 }
 
-/** Links between the parts of a view. `current` defaults to the query parameter, else to the first tab. */
+/**
+ * Links between the parts of a view. `current` defaults to the query parameter, else to the first
+ * tab.
+ */
 export function Tabs(props: {
   readonly tabs: readonly Tab[];
   readonly param?: string;
@@ -142,7 +170,11 @@ export function Tabs(props: {
   return (
     <nav class="tabs" aria-label={label} onKeyDown={step}>
       {tabs.map((tab) => (
-        <a key={tab.id} href={tab.href ?? linkHere({ [param]: tab.id })} aria-current={tab.id === current}>
+        <a
+          key={tab.id}
+          href={tab.href ?? linkHere({ [param]: tab.id })}
+          aria-current={tab.id === current}
+        >
           {tab.label} {tab.count !== undefined && <span class="count">{tab.count}</span>}
         </a>
       ))}

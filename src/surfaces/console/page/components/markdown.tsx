@@ -1,6 +1,6 @@
 /**
- * Renders an agent's untrusted Markdown safely. HTML stays text, an image becomes a link, and only web and mail addresses are
- * linked.
+ * Renders an agent's untrusted Markdown safely. HTML stays text, an image becomes a link, and only
+ * web and mail addresses are linked.
  */
 import { type Node, Parser } from 'commonmark';
 import { useMemo } from 'preact/hooks';
@@ -12,7 +12,13 @@ import './markdown.css';
 /** Text that is longer or nests deeper is shown as it was written. */
 const CHARS_MAX = 200_000;
 const DEPTH_MAX = 40;
-const TAGS = { paragraph: 'p', emph: 'em', strong: 'strong', item: 'li', block_quote: 'blockquote' } as const;
+const TAGS = {
+  paragraph: 'p',
+  emph: 'em',
+  strong: 'strong',
+  item: 'li',
+  block_quote: 'blockquote',
+} as const;
 const TABLE_RULE = /^\|?(?: *:?-+:? *\|)+(?: *:?-+:?)?$/;
 
 export function Markdown({ text }: { readonly text: string }): View {
@@ -29,8 +35,16 @@ export function Markdown({ text }: { readonly text: string }): View {
   return <div class="markdown">{content}</div>;
 }
 
-/** A link that leaves the console, or its text alone if the address is not for the web or for mail. */
-export function ExternalLink({ href, children }: { readonly href: string; readonly children: Content }): View {
+/**
+ * A link that leaves the console, or its text alone if the address is not for the web or for mail.
+ */
+export function ExternalLink({
+  href,
+  children,
+}: {
+  readonly href: string;
+  readonly children: Content;
+}): View {
   if (!/^(?:https?:\/\/|mailto:)/i.test(href)) return <span title={href}>{children}</span>;
   return (
     <a href={href} title={href} target="_blank" rel="noopener noreferrer">
@@ -51,7 +65,9 @@ function parse(text: string): Node | null {
 
 function drawChildren(parent: Node, source: readonly string[]): Content[] {
   const children: Content[] = [];
-  for (let node = parent.firstChild; node !== null; node = node.next) children.push(draw(node, source));
+  for (let node = parent.firstChild; node !== null; node = node.next) {
+    children.push(draw(node, source));
+  }
   return children;
 }
 
@@ -66,7 +82,11 @@ function draw(node: Node, source: readonly string[]): Content {
   if (type === 'softbreak' || type === 'linebreak') return <br />;
   if (type === 'thematic_break') return <hr />;
   if (type === 'code') return <code>{text}</code>;
-  if (type === 'code_block') return <CodeBlock text={text.replace(/\n$/, '')} language={node.info?.split(' ', 1)[0] ?? ''} />;
+  if (type === 'code_block') {
+    return (
+      <CodeBlock text={text.replace(/\n$/, '')} language={node.info?.split(' ', 1)[0] ?? ''} />
+    );
+  }
   if (type === 'html_block') return <p class="markdown-plain">{text}</p>;
   // Not a heading element, which would become part of the page's own outline.
   if (type === 'heading') {
@@ -76,7 +96,13 @@ function draw(node: Node, source: readonly string[]): Content {
       </p>
     );
   }
-  if (type === 'list') return node.listType === 'ordered' ? <ol start={node.listStart}>{children}</ol> : <ul>{children}</ul>;
+  if (type === 'list') {
+    return node.listType === 'ordered' ? (
+      <ol start={node.listStart}>{children}</ol>
+    ) : (
+      <ul>{children}</ul>
+    );
+  }
   if (type === 'link' || type === 'image') {
     return (
       <ExternalLink href={node.destination!}>
@@ -126,5 +152,12 @@ function drawTable([head, , ...rows]: readonly string[]): View {
 function CodeBlock({ text, language }: { readonly text: string; readonly language: string }): View {
   const highlight = useHighlighter(language);
   const lines = useMemo(() => highlight(text.split('\n')), [highlight, text]);
-  return <pre>{lines.map((tokens) => [tokens.map((token) => <span class={token.kind}>{token.text}</span>), '\n'])}</pre>;
+  return (
+    <pre>
+      {lines.map((tokens) => [
+        tokens.map((token) => <span class={token.kind}>{token.text}</span>),
+        '\n',
+      ])}
+    </pre>
+  );
 }

@@ -10,12 +10,16 @@ export interface LoadProps<T> {
   readonly children: (data: T) => Content;
 }
 
-/** Renders a resource according to its state. `children` is called as a plain function, so it must not use hooks. */
+/**
+ * Renders a resource according to its state. `children` is called as a plain function, so it must
+ * not use hooks.
+ */
 export function Load<T>({ of, empty, children }: LoadProps<T>): View {
   const { state, data, problem, reload } = of;
   const isEmpty =
     empty !== undefined &&
-    (data === null || ((data as { items?: [] } | undefined)?.items ?? (data as [] | undefined))?.length === 0);
+    (data === null ||
+      ((data as { items?: [] } | undefined)?.items ?? (data as [] | undefined))?.length === 0);
   return (
     <div class="load" data-state={state}>
       {state === 'loading' && (
@@ -39,8 +43,15 @@ export function Load<T>({ of, empty, children }: LoadProps<T>): View {
   );
 }
 
-/** The placeholder for an empty view. `command` is a CLI command that would create something to show. */
-export function Empty(props: { readonly title: string; readonly command?: string; readonly children?: Content }): View {
+/**
+ * The placeholder for an empty view. `command` is a CLI command that would create something to
+ * show.
+ */
+export function Empty(props: {
+  readonly title: string;
+  readonly command?: string;
+  readonly children?: Content;
+}): View {
   return (
     <div class="empty">
       <b>{props.title}</b>

@@ -12,8 +12,8 @@ export interface Column<T> {
   readonly title: string;
   readonly cell: (row: T) => Content;
   /**
-   * `number` aligns right, and `wide` takes the spare width. `optional` is dimmed when the table is so narrow that each row
-   * becomes a card.
+   * `number` aligns right, and `wide` takes the spare width. `optional` is dimmed when the table is
+   * so narrow that each row becomes a card.
    */
   readonly kind?: 'number' | 'wide' | 'optional';
 }
@@ -22,13 +22,15 @@ export interface TableProps<T> {
   readonly label: string;
   readonly columns: readonly Column<T>[];
   /**
-   * All rows, which the table then splits into pages itself. Pass either this or `paged`, which loads one page at a time from the
-   * server.
+   * All rows, which the table then splits into pages itself. Pass either this or `paged`, which
+   * loads one page at a time from the server.
    */
   readonly rows?: readonly T[];
   readonly paged?: Paged<T>;
   readonly empty?: Content;
-  /** A stable key for each row. Needed if rows can change their order and their cells have state. */
+  /**
+   * A stable key for each row. Needed if rows can change their order and their cells have state.
+   */
   readonly rowKey?: (row: T) => string | number;
   /** Makes the first cell a link, and the row clickable. */
   readonly href?: (row: T) => string;
@@ -52,7 +54,10 @@ export function Table<T>(props: TableProps<T>): View {
   const page = Math.max(0, Math.min(requestedPage, Math.ceil(rows.length / ROWS_PER_PAGE) - 1));
   const from = page * ROWS_PER_PAGE;
   const to = Math.min(rows.length, (page + 1) * ROWS_PER_PAGE);
-  const pages = { previous: page > 0 ? () => setPage(page - 1) : null, next: to < rows.length ? () => setPage(page + 1) : null };
+  const pages = {
+    previous: page > 0 ? () => setPage(page - 1) : null,
+    next: to < rows.length ? () => setPage(page + 1) : null,
+  };
   return (
     <>
       {renderTable(props, rows.slice(from, to))}
@@ -83,11 +88,18 @@ export function Pager(props: {
   );
 }
 
-function renderTable<T>({ label, columns, rowKey, href, isCurrent }: TableProps<T>, rows: readonly T[]): View {
-  // A click on a row follows its link, unless the click was on a control or the user has selected text.
+function renderTable<T>(
+  { label, columns, rowKey, href, isCurrent }: TableProps<T>,
+  rows: readonly T[],
+): View {
+  // A click on a row follows its link, unless the click was on a control or the user has selected
+  // text.
   const open = (event: MouseEvent, row: T): void => {
-    const isControl = (event.target as Element).closest('a, button, input, select, summary, dialog') !== null;
-    if (href !== undefined && !isControl && getSelection()?.isCollapsed !== false) navigate(href(row));
+    const isControl =
+      (event.target as Element).closest('a, button, input, select, summary, dialog') !== null;
+    if (href !== undefined && !isControl && getSelection()?.isCollapsed !== false) {
+      navigate(href(row));
+    }
   };
   return (
     <Fitted label={label}>
@@ -124,8 +136,8 @@ function renderTable<T>({ label, columns, rowKey, href, isCurrent }: TableProps<
 }
 
 /**
- * Fits a table to its container without cutting off a column. A table that is too wide wraps its cells, and if that is not
- * enough, each row becomes a card.
+ * Fits a table to its container without cutting off a column. A table that is too wide wraps its
+ * cells, and if that is not enough, each row becomes a card.
  */
 function Fitted({ label, children }: { readonly label: string; readonly children: View }): View {
   const box = useRef<HTMLDivElement>(null);

@@ -1,6 +1,6 @@
 /**
- * A waterfall chart: nested lanes with bars on a common time axis. Long periods in which everything waits are shortened and
- * shaded.
+ * A waterfall chart: nested lanes with bars on a common time axis. Long periods in which everything
+ * waits are shortened and shaded.
  */
 import { useEffect, useState } from 'preact/hooks';
 import { formatDuration } from '../../../../core/kernel/duration.ts';
@@ -36,7 +36,13 @@ export interface Lane {
   readonly bars: readonly Bar[];
 }
 
-export function Timeline({ label, lanes }: { readonly label: string; readonly lanes: readonly Lane[] }): View {
+export function Timeline({
+  label,
+  lanes,
+}: {
+  readonly label: string;
+  readonly lanes: readonly Lane[];
+}): View {
   const [laneLimit, setShown] = useState(LANES_PER_STEP);
   const [folded, setFolded] = useState<readonly string[]>([]);
   const now = Date.now();
@@ -44,7 +50,9 @@ export function Timeline({ label, lanes }: { readonly label: string; readonly la
   // While a bar has no end, the chart is redrawn every second.
   const hasRunningBar = lanes.some(({ bars }) => bars.some(({ to }) => to === null));
   useEffect(() => {
-    const timer = hasRunningBar ? setInterval(() => document.hidden || redraw(Date.now()), 1000) : undefined;
+    const timer = hasRunningBar
+      ? setInterval(() => document.hidden || redraw(Date.now()), 1000)
+      : undefined;
     return () => clearInterval(timer);
   }, [hasRunningBar]);
   const barEnd = ({ from, to }: Bar): number => Math.max(from, to ?? now);
@@ -57,9 +65,20 @@ export function Timeline({ label, lanes }: { readonly label: string; readonly la
   });
   const renderBar = (bar: Bar): View => {
     const title = `${bar.label === undefined ? '' : `${bar.label}: `}${formatDuration(barEnd(bar) - bar.from)}, from +${formatDuration(bar.from - start)}`;
-    const shape = bar.isAside === true ? 'aside' : bar.isWait !== true ? 'work' : bar.to === bar.from ? 'instant' : 'wait';
+    const shape =
+      bar.isAside === true
+        ? 'aside'
+        : bar.isWait !== true
+          ? 'work'
+          : bar.to === bar.from
+            ? 'instant'
+            : 'wait';
     return (
-      <span class={`bar bar-${shape} tone-${bar.tone ?? 'ok'}`} title={title} style={positionStyle(bar.from, barEnd(bar))} />
+      <span
+        class={`bar bar-${shape} tone-${bar.tone ?? 'ok'}`}
+        title={title}
+        style={positionStyle(bar.from, barEnd(bar))}
+      />
     );
   };
   const laneKey = (lane: Lane): string => lane.href ?? lane.label;
@@ -67,25 +86,43 @@ export function Timeline({ label, lanes }: { readonly label: string; readonly la
     const { depth = 0, kind = '', bars } = lane;
     const key = laneKey(lane);
     const name = `${kind} ${lane.label}`.trim();
-    const timed = bars.filter(({ isAside, isWait, from, to }) => isAside !== true && !(isWait === true && from === to));
-    const toggle = (): void => setFolded(folded.includes(key) ? folded.filter((one) => one !== key) : [...folded, key]);
+    const timed = bars.filter(
+      ({ isAside, isWait, from, to }) => isAside !== true && !(isWait === true && from === to),
+    );
+    const toggle = (): void =>
+      setFolded(folded.includes(key) ? folded.filter((one) => one !== key) : [...folded, key]);
     return (
-      <div key={key} class={`lane tone-${lane.tone ?? 'idle'}`} data-row aria-current={lane.current}>
+      <div
+        key={key}
+        class={`lane tone-${lane.tone ?? 'idle'}`}
+        data-row
+        aria-current={lane.current}
+      >
         <div class="lane-name" style={{ '--depth': Math.min(DEPTH_MAX, depth) }}>
           {(lanes[i + 1]?.depth ?? 0) > depth && (
-            <button type="button" aria-label={`Parts of ${name}`} aria-expanded={!folded.includes(key)} onClick={toggle} />
+            <button
+              type="button"
+              aria-label={`Parts of ${name}`}
+              aria-expanded={!folded.includes(key)}
+              onClick={toggle}
+            />
           )}
           <a href={lane.href}>
             <span class="dim">{kind}</span> {lane.label} <small class="toned">{lane.note}</small>
           </a>
         </div>
-        <div class="lane-track" onClick={({ currentTarget }) => currentTarget.parentElement!.querySelector('a')!.click()}>
+        <div
+          class="lane-track"
+          onClick={({ currentTarget }) => currentTarget.parentElement!.querySelector('a')!.click()}
+        >
           {gaps.map(({ from, to }) => (
             <span class="lane-gap" style={positionStyle(from, to)} />
           ))}
           {bars.map(renderBar)}
         </div>
-        <span class="dim">{timed.length > 0 && formatDuration(Math.max(...timed.map(barEnd)) - timed[0]!.from)}</span>
+        <span class="dim">
+          {timed.length > 0 && formatDuration(Math.max(...timed.map(barEnd)) - timed[0]!.from)}
+        </span>
       </div>
     );
   };

@@ -6,19 +6,29 @@ import { toast } from './dialog.tsx';
 import './values.css';
 
 /**
- * How much is shown before a "Show more" button: entries of an object or array, characters of a JSON string, and of plain text.
+ * How much is shown before a "Show more" button: entries of an object or array, characters of a
+ * JSON string, and of plain text.
  */
 const ENTRIES_PER_STEP = 100;
 const STRING_CHARS = 500;
 const TEXT_CHARS = 20_000;
 /** A remainder that is shorter than the "Show more" button is shown instead of the button. */
 const BUTTON_CHARS = 32;
-/** A nested JSON value starts expanded if it is less deep than this and has at most `OPEN_ENTRIES_MAX` entries. */
+/**
+ * A nested JSON value starts expanded if it is less deep than this and has at most
+ * `OPEN_ENTRIES_MAX` entries.
+ */
 const OPEN_DEPTH = 2;
 const OPEN_ENTRIES_MAX = 20;
 
 /** A collapsible JSON tree that renders only the expanded parts. */
-export function Json({ value, label = 'JSON' }: { readonly value: unknown; readonly label?: string }): View {
+export function Json({
+  value,
+  label = 'JSON',
+}: {
+  readonly value: unknown;
+  readonly label?: string;
+}): View {
   return (
     <div class="code json" role="group" aria-label={label} tabindex={0}>
       <Copy text={() => JSON.stringify(value, null, 2)} label={label} />
@@ -27,9 +37,19 @@ export function Json({ value, label = 'JSON' }: { readonly value: unknown; reado
   );
 }
 
-function Entry({ name, value, depth }: { readonly name?: string; readonly value: unknown; readonly depth: number }): View {
+function Entry({
+  name,
+  value,
+  depth,
+}: {
+  readonly name?: string;
+  readonly value: unknown;
+  readonly depth: number;
+}): View {
   const keys = typeof value === 'object' && value !== null ? Object.keys(value) : [];
-  const [isOpen, setOpen] = useState(depth === 0 || (depth < OPEN_DEPTH && keys.length <= OPEN_ENTRIES_MAX));
+  const [isOpen, setOpen] = useState(
+    depth === 0 || (depth < OPEN_DEPTH && keys.length <= OPEN_ENTRIES_MAX),
+  );
   const [shown, setShown] = useState(ENTRIES_PER_STEP);
   const label = name !== undefined && (
     <span class="dim">
@@ -46,12 +66,17 @@ function Entry({ name, value, depth }: { readonly name?: string; readonly value:
       </div>
     );
   }
-  const size = Array.isArray(value) ? `[${plural(keys.length, 'item')}]` : `{${plural(keys.length, 'key')}}`;
+  const size = Array.isArray(value)
+    ? `[${plural(keys.length, 'item')}]`
+    : `{${plural(keys.length, 'key')}}`;
   const entry = (key: string): View => (
     <Entry key={key} name={key} value={(value as Record<string, unknown>)[key]} depth={depth + 1} />
   );
   return (
-    <details open={isOpen} onToggle={(event: Event) => setOpen((event.target as HTMLDetailsElement).open)}>
+    <details
+      open={isOpen}
+      onToggle={(event: Event) => setOpen((event.target as HTMLDetailsElement).open)}
+    >
       <summary>
         {name !== undefined && `${escapeInvisible(name.slice(0, STRING_CHARS))}: `}
         {size}
@@ -67,7 +92,13 @@ function Entry({ name, value, depth }: { readonly name?: string; readonly value:
 }
 
 /** Preformatted text, such as a log or an error. */
-export function Code({ text, label = 'Text' }: { readonly text: string; readonly label?: string }): View {
+export function Code({
+  text,
+  label = 'Text',
+}: {
+  readonly text: string;
+  readonly label?: string;
+}): View {
   return (
     <div class="code" role="group" aria-label={label} tabindex={0}>
       <Copy text={() => text} label={label} />
@@ -119,7 +150,10 @@ const UNITS = [
   ['s', 1000],
 ] as const;
 
-/** `5 min ago` or `in 2 h`, with the exact time as its tooltip. `at` is epoch milliseconds or ISO 8601. */
+/**
+ * `5 min ago` or `in 2 h`, with the exact time as its tooltip. `at` is epoch milliseconds or
+ * ISO 8601.
+ */
 export function Time({ at }: { readonly at: number | string | null | undefined }): View {
   useStore(tick);
   const date = new Date(at ?? Number.NaN);
@@ -129,7 +163,10 @@ export function Time({ at }: { readonly at: number | string | null | undefined }
   const amount = `${formatInteger(Math.floor(Math.abs(ago) / ms))} ${unit}`;
   const text = Math.abs(ago) < 5000 ? 'just now' : ago > 0 ? `${amount} ago` : `in ${amount}`;
   return (
-    <time datetime={date.toISOString()} title={date.toLocaleString(undefined, { dateStyle: 'medium', timeStyle: 'long' })}>
+    <time
+      datetime={date.toISOString()}
+      title={date.toLocaleString(undefined, { dateStyle: 'medium', timeStyle: 'long' })}
+    >
       {text}
     </time>
   );

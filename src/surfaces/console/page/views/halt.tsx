@@ -1,6 +1,6 @@
 /**
- * The halt button, its dialog, and the banner of active halts. A halt is an operator's order that stops a scope, such as one
- * fleet or everything, until it is resumed.
+ * The halt button, its dialog, and the banner of active halts. A halt is an operator's order that
+ * stops a scope, such as one fleet or everything, until it is resumed.
  */
 import { openFormDraft } from '../form-drafts.ts';
 import { displayName, withDisplayNames } from '../../../../core/structures/plain-names.ts';
@@ -73,11 +73,18 @@ function scopeName(scope: string): string {
 }
 
 /**
- * The button that lifts a halt. A halt that is not `resumable` here is permanent, or must be lifted with the command `halt.next`.
- * In the response, `over` means that the halt is lifted, and `still` lists other halts that remain.
+ * The button that lifts a halt. A halt that is not `resumable` here is permanent, or must be lifted
+ * with the command `halt.next`. In the response, `over` means that the halt is lifted, and `still`
+ * lists other halts that remain.
  */
 export function Resume({ halt }: { readonly halt: Halt }): View {
-  if (!halt.resumable) return halt.next === '' ? <span class="dim">This halt is permanent.</span> : <code>{halt.next}</code>;
+  if (!halt.resumable) {
+    return halt.next === '' ? (
+      <span class="dim">This halt is permanent.</span>
+    ) : (
+      <code>{halt.next}</code>
+    );
+  }
   type Resumed = Schema<'ResumeHaltResponse'>;
   const done = ({ over, confirmed, needs, still }: Resumed): string =>
     over
@@ -86,14 +93,22 @@ export function Resume({ halt }: { readonly halt: Halt }): View {
   const body = (
     <>
       <p>
-        {haltTitle(halt)} {orderedBy(halt)}. Once the halt is lifted, work can start again{halt.cluster && ' on every node'}
+        {haltTitle(halt)} {orderedBy(halt)}. Once the halt is lifted, work can start again
+        {halt.cluster && ' on every node'}
         {halt.scope.startsWith('run/') ? '.' : ', and fleets continue by themselves.'}
       </p>
       {!halt.cluster && <HaltedRuns halt={halt.id} />}
     </>
   );
-  const run = async (reason: string, fields: Readonly<Record<string, string>>): Promise<Resumed> => {
-    const lifted = await post('/halts/{halt}/resume', { halt: halt.id }, { reason, cluster: halt.cluster });
+  const run = async (
+    reason: string,
+    fields: Readonly<Record<string, string>>,
+  ): Promise<Resumed> => {
+    const lifted = await post(
+      '/halts/{halt}/resume',
+      { halt: halt.id },
+      { reason, cluster: halt.cluster },
+    );
     await resumeChosenRuns(fields);
     return lifted;
   };
@@ -101,7 +116,12 @@ export function Resume({ halt }: { readonly halt: Halt }): View {
     <Action
       label="Lift halt…"
       role="approver"
-      confirm={{ title: `Lift ${halt.id}?`, body, comment: 'optional', draft: `lift ${halt.cluster} ${halt.id}` }}
+      confirm={{
+        title: `Lift ${halt.id}?`,
+        body,
+        comment: 'optional',
+        draft: `lift ${halt.cluster} ${halt.id}`,
+      }}
       run={run}
       done={done}
     />
@@ -109,7 +129,11 @@ export function Resume({ halt }: { readonly halt: Halt }): View {
 }
 
 function HaltBanner(): View | null {
-  const { items = [], total = 0, unreadable = [] } = useData(endpoint('/halts', { limit: BANNER_HALTS }), BANNER_MS).data ?? {};
+  const {
+    items = [],
+    total = 0,
+    unreadable = [],
+  } = useData(endpoint('/halts', { limit: BANNER_HALTS }), BANNER_MS).data ?? {};
   if (total + unreadable.length === 0) return null;
   const row = (halt: Halt): View => (
     <div class="row" key={`${halt.cluster} ${halt.id}`}>
@@ -123,7 +147,9 @@ function HaltBanner(): View | null {
   return (
     <div class="notice tone-bad halted" role="alert">
       {items.map(row)}
-      {total > items.length && <a href={link('/inbox', { kind: 'halt' })}>{plural(total - items.length, 'more halt')}</a>}
+      {total > items.length && (
+        <a href={link('/inbox', { kind: 'halt' })}>{plural(total - items.length, 'more halt')}</a>
+      )}
       {unreadable.map((why) => (
         <span>
           <b>There may be halts that are not shown:</b>
@@ -149,11 +175,17 @@ function HaltButton(): View {
 }
 
 /**
- * The form for ordering a halt, and afterwards its report. `first` is the initial scope. The *plan* is the server's preview of
- * whom the halt would reach and who could lift it. The halt button does not wait for the plan, because a halt must work even
- * while the plan cannot be read.
+ * The form for ordering a halt, and afterwards its report. `first` is the initial scope. The *plan*
+ * is the server's preview of whom the halt would reach and who could lift it. The halt button does
+ * not wait for the plan, because a halt must work even while the plan cannot be read.
  */
-function HaltDialog({ first, close }: { readonly first: string; readonly close: () => void }): View {
+function HaltDialog({
+  first,
+  close,
+}: {
+  readonly first: string;
+  readonly close: () => void;
+}): View {
   const [scope, setScope] = useState(first);
   const [level, setLevel] = useState<'REDUCING' | 'HALTED'>('HALTED');
   const draft = openFormDraft('halt');
@@ -175,7 +207,12 @@ function HaltDialog({ first, close }: { readonly first: string; readonly close: 
         <legend>Level</legend>
         {LEVELS.map(([value, name, effect]) => (
           <label>
-            <input type="radio" name="level" checked={level === value} onChange={() => setLevel(value)} />
+            <input
+              type="radio"
+              name="level"
+              checked={level === value}
+              onChange={() => setLevel(value)}
+            />
             <span>
               <b>{displayName(name)}</b>
               {` ${effect}`}
@@ -195,10 +232,15 @@ function HaltDialog({ first, close }: { readonly first: string; readonly close: 
       </label>
       <label class="field">
         Reason (optional)
-        <input maxlength={500} value={reason} onInput={(event: Event) => draft.write('reason', inputValue(event))} />
+        <input
+          maxlength={500}
+          value={reason}
+          onInput={(event: Event) => draft.write('reason', inputValue(event))}
+        />
       </label>
       <Load of={plan}>{planText}</Load>
-      {missingRoleReason !== '' && <Notice>{missingRoleReason}</Notice>} {problem !== null && <Failure problem={problem} />}
+      {missingRoleReason !== '' && <Notice>{missingRoleReason}</Notice>}{' '}
+      {problem !== null && <Failure problem={problem} />}
     </>
   );
   return (
@@ -211,7 +253,10 @@ function HaltDialog({ first, close }: { readonly first: string; readonly close: 
         <button type="button" class="button" onClick={close}>
           {report === null && !isPending ? 'Keep running' : 'Close'}
         </button>
-        <HoldButton disabled={missingRoleReason !== '' || isPending || report !== null} onHeld={submitHalt}>
+        <HoldButton
+          disabled={missingRoleReason !== '' || isPending || report !== null}
+          onHeld={submitHalt}
+        >
           {level === 'HALTED' ? 'Hold to halt' : 'Hold to reduce'}
         </HoldButton>
       </div>
@@ -236,12 +281,15 @@ function planText({ cluster, participants, resumeNeeds, roles, serverCanResume }
 }
 
 /**
- * Lists each host's answer. `left` is what it could not stop, and `everybody` means that all acknowledged and nothing is left
- * running.
+ * Lists each host's answer. `left` is what it could not stop, and `everybody` means that all
+ * acknowledged and nothing is left running.
  */
 function reportText({ id, everybody, answers, warnings }: Report): Content {
   const acknowledged = answers.filter(({ state }) => state === 'acknowledged').length;
-  const summary = answers.length === 0 ? 'Nothing was running.' : `${acknowledged} of ${answers.length} acknowledged.`;
+  const summary =
+    answers.length === 0
+      ? 'Nothing was running.'
+      : `${acknowledged} of ${answers.length} acknowledged.`;
   const answer = ({ name, state, stopped, left, detail }: Report['answers'][number]): View => (
     <li class="row">
       <Badge tone={state === 'acknowledged' && left.length === 0 ? 'ok' : 'bad'}>{state}</Badge>
@@ -255,7 +303,9 @@ function reportText({ id, everybody, answers, warnings }: Report): Content {
   );
   return (
     <>
-      <Notice tone={everybody && warnings.length === 0 ? 'ok' : 'bad'}>{`${id} is in force. ${summary}`}</Notice>
+      <Notice
+        tone={everybody && warnings.length === 0 ? 'ok' : 'bad'}
+      >{`${id} is in force. ${summary}`}</Notice>
       {warnings.map((warning) => (
         <Notice tone="bad">{withDisplayNames(warning)}</Notice>
       ))}

@@ -1,6 +1,6 @@
 /**
- * The registry of the console's areas. Each export is an `Area`: one feature, with the views and other parts that it adds to the
- * page.
+ * The registry of the console's areas. Each export is an `Area`: one feature, with the views and
+ * other parts that it adds to the page.
  */
 
 // Inbox and halts

@@ -1,8 +1,12 @@
 /**
- * The Ledger section of the console: the list of ledgers and their verification, the search within one ledger, and one entry with
- * its inclusion proof.
+ * The Ledger section of the console: the list of ledgers and their verification, the search within
+ * one ledger, and one entry with its inclusion proof.
  */
-import { displayName, recordText, withDisplayNames } from '../../../../core/structures/plain-names.ts';
+import {
+  displayName,
+  recordText,
+  withDisplayNames,
+} from '../../../../core/structures/plain-names.ts';
 import {
   type Area,
   Badge,
@@ -45,7 +49,9 @@ const LEDGER_BREADCRUMB = ['Ledger', link('/ledger')] as const;
 type Verification = Schema<'Verification'>;
 type Entry = Schema<'LedgerEntry'>;
 
-export const LEDGER: Area = { views: { '/ledger': Ledgers, '/ledger/:ledger': Entries, '/ledger/:ledger/:index': OneEntry } };
+export const LEDGER: Area = {
+  views: { '/ledger': Ledgers, '/ledger/:ledger': Entries, '/ledger/:ledger/:index': OneEntry },
+};
 
 function Ledgers(): View {
   const paged = usePaged(endpoint('/ledgers'), { pace: 10_000 });
@@ -63,26 +69,41 @@ function Ledgers(): View {
         </>
       );
     }
-    // A fleet that was migrated into PostgreSQL has two ledgers with one name. A ledger is `sound` if it passed verification.
+    // A fleet that was migrated into PostgreSQL has two ledgers with one name. A ledger is `sound`
+    // if it passed verification.
     const checked = verification?.ledgers.filter((one) => one.name === name) ?? [];
     if (checked.length === 0) return <span class="dim">not verified</span>;
     if (checked.some(({ sound }) => !sound)) return <Badge tone="bad">failed</Badge>;
     return (
       <>
-        <Badge tone="ok">unchanged</Badge> <span class="dim">{plural(checked.at(-1)!.entries, 'entry', 'entries')} checked</span>
+        <Badge tone="ok">unchanged</Badge>{' '}
+        <span class="dim">{plural(checked.at(-1)!.entries, 'entry', 'entries')} checked</span>
       </>
     );
   };
   const columns: readonly Column<Ledger>[] = [
     { title: 'Ledger', cell: ({ name }: Ledger) => escapeInvisible(displayName(name)) },
-    { title: 'Stored in', kind: 'optional', cell: ({ cluster }: Ledger) => (cluster ? 'PostgreSQL' : 'state directory') },
-    { title: 'Entries', kind: 'number', cell: ({ entries }: Ledger) => (entries === null ? '–' : formatInteger(entries)) },
+    {
+      title: 'Stored in',
+      kind: 'optional',
+      cell: ({ cluster }: Ledger) => (cluster ? 'PostgreSQL' : 'state directory'),
+    },
+    {
+      title: 'Entries',
+      kind: 'number',
+      cell: ({ entries }: Ledger) => (entries === null ? '–' : formatInteger(entries)),
+    },
     { title: 'Verification', kind: 'wide', cell: verificationCell },
   ];
   return (
     <>
       <PageHeader title="Ledger" lede="The signed record of what each fleet, run and memory did.">
-        <button type="button" class="button primary" aria-busy={isPending} onClick={() => void start(verify)}>
+        <button
+          type="button"
+          class="button primary"
+          aria-busy={isPending}
+          onClick={() => void start(verify)}
+        >
           {isPending ? 'Verifying…' : 'Verify all'}
         </button>
       </PageHeader>
@@ -103,10 +124,19 @@ function Ledgers(): View {
   );
 }
 
-function renderVerification({ result: verdict, startedAt, ledgers, findings, unchecked }: Verification): View {
+function renderVerification({
+  result: verdict,
+  startedAt,
+  ledgers,
+  findings,
+  unchecked,
+}: Verification): View {
   const [tone, title] = (
     {
-      verified: ['ok', `Verified ${plural(ledgers.length, 'ledger')}: none was changed, truncated or removed.`],
+      verified: [
+        'ok',
+        `Verified ${plural(ledgers.length, 'ledger')}: none was changed, truncated or removed.`,
+      ],
       failed: ['bad', 'Verification failed: a ledger was changed or is missing.'],
       incomplete: ['review', 'Verification is incomplete.'],
     } as const
@@ -124,20 +154,29 @@ function renderVerification({ result: verdict, startedAt, ledgers, findings, unc
           <div>{escapeInvisible(withDisplayNames(line))}</div>
         ))}
         <div>
-          Started <Time at={startedAt} />. Verification detects changes made after an entry was written; it does not prove that
-          the entry was true.
+          Started <Time at={startedAt} />. Verification detects changes made after an entry was
+          written; it does not prove that the entry was true.
         </div>
       </div>
     </Notice>
   );
 }
 
-function Entries({ params: { ledger }, query: { q, kind, correlation } }: ViewProps<'ledger'>): View {
-  const paged = usePaged(endpoint('/ledgers/{ledger}/entries', { ledger, q, kind, correlation }), { pace: USER_DATA_POLL_MS });
+function Entries({
+  params: { ledger },
+  query: { q, kind, correlation },
+}: ViewProps<'ledger'>): View {
+  const paged = usePaged(endpoint('/ledgers/{ledger}/entries', { ledger, q, kind, correlation }), {
+    pace: USER_DATA_POLL_MS,
+  });
   const columns: readonly Column<Entry>[] = [
     { title: 'Entry', kind: 'number', cell: ({ index }: Entry) => String(index) },
     { title: 'Kind', kind: 'optional', cell: (entry: Entry) => entry.kind },
-    { title: 'Summary', kind: 'wide', cell: ({ summary }: Entry) => escapeInvisible(recordText(summary)) },
+    {
+      title: 'Summary',
+      kind: 'wide',
+      cell: ({ summary }: Entry) => escapeInvisible(recordText(summary)),
+    },
     { title: 'When', kind: 'optional', cell: ({ at }: Entry) => <Time at={at} /> },
   ];
   return (
@@ -161,9 +200,19 @@ function Entries({ params: { ledger }, query: { q, kind, correlation } }: ViewPr
 
 /** Shows one entry. Its `cause` is a correlation id, which links to the related entries. */
 function OneEntry({ params: { ledger, index } }: ViewProps<'ledger' | 'index'>): View {
-  const entry = useData(endpoint('/ledgers/{ledger}/entries/{index}', { ledger, index }), USER_DATA_POLL_MS);
+  const entry = useData(
+    endpoint('/ledgers/{ledger}/entries/{index}', { ledger, index }),
+    USER_DATA_POLL_MS,
+  );
   const list = path`/ledger/${ledger}`;
-  const show = ({ kind, at, cause, summary, body, proof }: Schema<'GetLedgerEntryResponse'>): View => {
+  const show = ({
+    kind,
+    at,
+    cause,
+    summary,
+    body,
+    proof,
+  }: Schema<'GetLedgerEntryResponse'>): View => {
     const related = cause !== null && (
       <a class="mono" href={link(list, { correlation: cause })}>
         {cause}
@@ -172,7 +221,12 @@ function OneEntry({ params: { ledger, index } }: ViewProps<'ledger' | 'index'>):
     return (
       <div class="stack">
         <Facts
-          of={{ Kind: kind, Written: <Time at={at} />, Correlation: related, Summary: escapeInvisible(recordText(summary)) }}
+          of={{
+            Kind: kind,
+            Written: <Time at={at} />,
+            Correlation: related,
+            Summary: escapeInvisible(recordText(summary)),
+          }}
         />
         {body !== null && (
           <Panel title="Body">
@@ -197,7 +251,10 @@ function OneEntry({ params: { ledger, index } }: ViewProps<'ledger' | 'index'>):
   };
   return (
     <>
-      <PageHeader title={`Entry ${index}`} trail={[LEDGER_BREADCRUMB, [escapeInvisible(displayName(ledger)), link(list)]]} />
+      <PageHeader
+        title={`Entry ${index}`}
+        trail={[LEDGER_BREADCRUMB, [escapeInvisible(displayName(ledger)), link(list)]]}
+      />
       <Load of={entry}>{show}</Load>
     </>
   );

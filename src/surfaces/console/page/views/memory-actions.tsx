@@ -12,7 +12,10 @@ interface Props {
 export function MemoryActions({ id, text, place }: Props): View {
   const report = (done: string, { changed, remaining }: Schema<'ChangedMemory'>): void => {
     const duplicates = changed.length > 1 ? ', with its duplicates' : '';
-    toast([`${done}${duplicates}.`, ...remaining].join(' '), remaining.length > 0 ? 'bad' : undefined);
+    toast(
+      [`${done}${duplicates}.`, ...remaining].join(' '),
+      remaining.length > 0 ? 'bad' : undefined,
+    );
   };
   const draft = `correct memory ${id}`;
   const correction = (
@@ -21,7 +24,10 @@ export function MemoryActions({ id, text, place }: Props): View {
         Corrected text
         <textarea name="text" rows={5} required defaultValue={text} />
       </label>
-      <p class="dim">Agents recall only the new text. The old one stays in the memory's history until you erase the memory.</p>
+      <p class="dim">
+        Agents recall only the new text. The old one stays in the memory's history until you erase
+        the memory.
+      </p>
     </>
   );
   const erasure = (
@@ -30,8 +36,8 @@ export function MemoryActions({ id, text, place }: Props): View {
         <Clipped text={text} chars={600} />
       </p>
       <p class="dim">
-        No agent recalls it again, and this cannot be undone. Messages and prompts that quote it stay until they are pruned or
-        their user is erased.
+        No agent recalls it again, and this cannot be undone. Messages and prompts that quote it
+        stay until they are pruned or their user is erased.
       </p>
     </>
   );
@@ -42,7 +48,10 @@ export function MemoryActions({ id, text, place }: Props): View {
         role="operator"
         confirm={{ title: 'Correct this memory?', body: correction, draft }}
         run={async (_, { text: corrected = '' }) =>
-          report('Corrected', await post('/memories/{id}/revise', { id }, { ...place, text: corrected }))
+          report(
+            'Corrected',
+            await post('/memories/{id}/revise', { id }, { ...place, text: corrected }),
+          )
         }
       />
       <Action

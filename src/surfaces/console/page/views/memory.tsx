@@ -1,5 +1,6 @@
 /**
- * The Memory section of the console: searches what agents have learned, shows the provenance of a result, and corrects or erases it.
+ * The Memory section of the console: searches what agents have learned, shows the provenance of a
+ * result, and corrects or erases it.
  *
  * In this file a `Memory` is a whole store, and a `Hit` is one entry that a search found in it.
  */
@@ -41,7 +42,10 @@ import './memory.css';
 const LIMIT = 100;
 /** The name of an end user's scope has a hash of their id, which tells a reader nothing. */
 const USER_SCOPE = 'instance/~user/';
-/** Where Skein keeps its notes for planning runs, in the default memory. They are shown only if this scope is selected. */
+/**
+ * Where Skein keeps its notes for planning runs, in the default memory. They are shown only if this
+ * scope is selected.
+ */
 const RUN_NOTES_SCOPE = 'agent/skein';
 
 type Memory = Schema<'Memory'>;
@@ -54,12 +58,16 @@ function Memories({ query }: ViewProps): View {
   const memories = useMemories();
   const empty = (
     <Empty title="No memories" command="skein memory learn 'TEXT'">
-      Agents add them with ctx.learn. The memory of a cluster is in the state directory of each node.
+      Agents add them with ctx.learn. The memory of a cluster is in the state directory of each
+      node.
     </Empty>
   );
   return (
     <>
-      <PageHeader title="Memory" lede="What agents and people have learned, and where it came from." />
+      <PageHeader
+        title="Memory"
+        lede="What agents and people have learned, and where it came from."
+      />
       <Load of={memories} empty={empty}>
         {({ items }: Page<Memory>) => <Results memories={items} query={query} />}
       </Load>
@@ -67,19 +75,31 @@ function Memories({ query }: ViewProps): View {
   );
 }
 
-/** The search form and its results. The selected store, search text, scope and entry are parameters of the page's URL. */
-function Results({ memories, query }: { readonly memories: readonly Memory[]; readonly query: ViewProps['query'] }): View {
+/**
+ * The search form and its results. The selected store, search text, scope and entry are parameters
+ * of the page's URL.
+ */
+function Results({
+  memories,
+  query,
+}: {
+  readonly memories: readonly Memory[];
+  readonly query: ViewProps['query'];
+}): View {
   const name = query['memory'] ?? memories[0]!.name;
   const memory = memories.find((one) => one.name === name);
   const exceptScope = name === null ? RUN_NOTES_SCOPE : undefined;
   const { q, scope, user } = query;
-  const found = useData(endpoint('/memories/search', { memory: name, q, scope, user, exceptScope, limit: LIMIT }));
+  const found = useData(
+    endpoint('/memories/search', { memory: name, q, scope, user, exceptScope, limit: LIMIT }),
+  );
   useReloadOnChange(memory?.version, found.reload);
   // Unless the URL says what to show, move on to the first memory in which something was learned.
   const isOpening = useRef(Object.keys(query).length === 0);
   useEffect(() => {
     if (!isOpening.current || found.data === undefined) return;
-    const next = found.data.items.length === 0 ? memories[memories.indexOf(memory!) + 1] : undefined;
+    const next =
+      found.data.items.length === 0 ? memories[memories.indexOf(memory!) + 1] : undefined;
     isOpening.current = next !== undefined;
     if (next !== undefined) setQuery({ memory: next.name });
   }, [found.data]);
@@ -98,7 +118,10 @@ function Results({ memories, query }: { readonly memories: readonly Memory[]; re
   ];
   // `gaps` are sentences about what the search could not cover.
   const results = ({ items, gaps }: SearchResponse): View => (
-    <Split label="Provenance" aside={current && <Provenance key={current.id} hit={current} memory={name ?? undefined} />}>
+    <Split
+      label="Provenance"
+      aside={current && <Provenance key={current.id} hit={current} memory={name ?? undefined} />}
+    >
       {gaps.map((gap) => (
         <Notice>{escapeInvisible(gap)}</Notice>
       ))}
@@ -111,7 +134,10 @@ function Results({ memories, query }: { readonly memories: readonly Memory[]; re
         empty={<Empty title="Nothing found">Try other words, another scope or another user.</Empty>}
       />
       {items.length >= LIMIT && (
-        <p class="dim">These are the first {items.length} results. Add words or select a scope or a user to see others.</p>
+        <p class="dim">
+          These are the first {items.length} results. Add words or select a scope or a user to see
+          others.
+        </p>
       )}
     </Split>
   );
@@ -120,17 +146,25 @@ function Results({ memories, query }: { readonly memories: readonly Memory[]; re
       <div class="row">
         <Search label="Search memories" />
         <Search label="User id" param="user" />
-        <Select label="Memory" param="memory" options={memories.map((one) => [one.name ?? '', one.name ?? 'Default'])} />
+        <Select
+          label="Memory"
+          param="memory"
+          options={memories.map((one) => [one.name ?? '', one.name ?? 'Default'])}
+        />
         <Select
           label="Scope"
           param="scope"
           options={[
             ['', scopes.includes(exceptScope ?? '') ? 'All but Skein’s notes' : 'All'],
-            ...scopes.map((one) => [one, one === exceptScope ? 'Skein’s notes on runs' : one] as const),
+            ...scopes.map(
+              (one) => [one, one === exceptScope ? 'Skein’s notes on runs' : one] as const,
+            ),
           ]}
         />
         {memory?.encrypted === true && <Badge>encrypted</Badge>}
-        {memory?.ledger != null && <a href={link(path`/ledger/${memory.ledger}`)}>Ledger of this memory</a>}
+        {memory?.ledger != null && (
+          <a href={link(path`/ledger/${memory.ledger}`)}>Ledger of this memory</a>
+        )}
       </div>
       <Load of={found}>{results}</Load>
     </div>
@@ -140,10 +174,15 @@ function Results({ memories, query }: { readonly memories: readonly Memory[]; re
 function scopeName({ scope, user }: Hit): string {
   if (!scope.startsWith(USER_SCOPE)) return scope;
   const agent = /\/agent\/(.*)/.exec(scope)?.[1];
-  return escapeInvisible(`${user === undefined ? 'an end user' : `user ${user}`}${agent === undefined ? '' : `, for ${agent}`}`);
+  return escapeInvisible(
+    `${user === undefined ? 'an end user' : `user ${user}`}${agent === undefined ? '' : `, for ${agent}`}`,
+  );
 }
 
-/** A hit's confidence in percent (the API gives 0 to 1000). An entry is `contested` if it has concurrent versions. */
+/**
+ * A hit's confidence in percent (the API gives 0 to 1000). An entry is `contested` if it has
+ * concurrent versions.
+ */
 function confidence(hit: Hit): View {
   return (
     <>
@@ -158,7 +197,13 @@ function confidence(hit: Hit): View {
 }
 
 /** The side panel that shows who wrote an entry, when, and what it was derived from. */
-function Provenance({ hit, memory }: { readonly hit: Hit; readonly memory: string | undefined }): View {
+function Provenance({
+  hit,
+  memory,
+}: {
+  readonly hit: Hit;
+  readonly memory: string | undefined;
+}): View {
   const fleet = /^fleet-(.+)/.exec(memory ?? '')?.[1];
   const user = hit.user !== undefined && escapeInvisible(hit.user);
   const text = (value: string): View => (

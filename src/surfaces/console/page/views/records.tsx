@@ -9,11 +9,17 @@ export function entryLink(ledger: string, index: number): string {
 }
 
 /**
- * The placeholder for a page without results. A request searches only a part of a ledger, so an empty page need not be the last.
+ * The placeholder for a page without results. A request searches only a part of a ledger, so an
+ * empty page need not be the last.
  */
-export function nothingFound({ data, next, previous }: Paged<unknown, Scanned<unknown>>, what: string): View {
+export function nothingFound(
+  { data, next, previous }: Paged<unknown, Scanned<unknown>>,
+  what: string,
+): View {
   if (next === null) return <Empty title={previous === null ? `No ${what}` : `No older ${what}`} />;
   return (
-    <Empty title={`No ${what} among these ${plural(data!.scanned, 'entry', 'entries')}`}>Select Next to search older ones.</Empty>
+    <Empty title={`No ${what} among these ${plural(data!.scanned, 'entry', 'entries')}`}>
+      Select Next to search older ones.
+    </Empty>
   );
 }

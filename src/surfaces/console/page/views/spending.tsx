@@ -1,5 +1,18 @@
-/** The Spending section of the console: what runs and fleets have spent, for a range of days and the filters in the URL. */
-import { type Area, escapeInvisible, link, linkHere, PageHeader, path, Select, type View, type ViewProps } from '../ui.ts';
+/**
+ * The Spending section of the console: what runs and fleets have spent, for a range of days and the
+ * filters in the URL.
+ */
+import {
+  type Area,
+  escapeInvisible,
+  link,
+  linkHere,
+  PageHeader,
+  path,
+  Select,
+  type View,
+  type ViewProps,
+} from '../ui.ts';
 import { userLink } from './search/search-results.tsx';
 import { SPENDING_FILTERS, type SpendingFilter, SpendingSummary } from './spending-summary.tsx';
 
@@ -19,14 +32,28 @@ const SOURCES = [
 ] as const;
 
 function SpendingView({ query }: ViewProps): View {
-  const filter: SpendingFilter = Object.fromEntries(SPENDING_FILTERS.map((name) => [name, query[name]]));
+  const filter: SpendingFilter = Object.fromEntries(
+    SPENDING_FILTERS.map((name) => [name, query[name]]),
+  );
   const { fleet, user, agent, from } = filter;
-  const chosen = (['from', 'to', 'fleet', 'agent', 'model', 'user'] as const).filter((name) => filter[name]);
+  const chosen = (['from', 'to', 'fleet', 'agent', 'model', 'user'] as const).filter(
+    (name) => filter[name],
+  );
   return (
     <>
-      <PageHeader title="Spending" lede="What agents have reported, including failed attempts and removed runs. Days are in UTC.">
+      <PageHeader
+        title="Spending"
+        lede="What agents have reported, including failed attempts and removed runs. Days are in UTC."
+      >
         {fleet && (
-          <a class="button" href={user ? userLink(fleet, user) : link(path`/fleets/${fleet}`, { tab: 'messages', agent })}>
+          <a
+            class="button"
+            href={
+              user
+                ? userLink(fleet, user)
+                : link(path`/fleets/${fleet}`, { tab: 'messages', agent })
+            }
+          >
             {user ? 'Open the user' : 'Messages'}
           </a>
         )}
@@ -35,7 +62,11 @@ function SpendingView({ query }: ViewProps): View {
         {!from && <Select label="Range" param="days" options={RANGES} />}
         <Select label="Source" param="source" options={SOURCES} />
         {chosen.map((name) => (
-          <a class="button spending-filter" href={linkHere({ [name]: '' })} title="Remove this filter">
+          <a
+            class="button spending-filter"
+            href={linkHere({ [name]: '' })}
+            title="Remove this filter"
+          >
             {name}: {escapeInvisible(filter[name]!)} <span aria-hidden="true">×</span>
           </a>
         ))}

@@ -1,4 +1,7 @@
-/** The route that lists the coding agents that have worked in the repository, with their capabilities and reputations. */
+/**
+ * The route that lists the coding agents that have worked in the repository, with their
+ * capabilities and reputations.
+ */
 import { Type } from '../../../../core/protocol/index.ts';
 import { iso } from '../../../shared/iso-time.ts';
 import { unwrap } from '../../errors.ts';
@@ -9,7 +12,9 @@ const Count = Type.Integer();
 const Share = Type.Number({ minimum: 0, maximum: 1 });
 /** A count in which older events weigh less. */
 const Decayed = Type.Number({ description: 'Halves every 30 days' });
-const Money = Type.Union([Count, Type.Null()], { description: 'Millionths of a USD; null if unknown' });
+const Money = Type.Union([Count, Type.Null()], {
+  description: 'Millionths of a USD; null if unknown',
+});
 
 const CodingAgent = Type.Object(
   {
@@ -57,8 +62,12 @@ export const CODING_AGENT_ROUTES: readonly Route[] = [
     response: Type.Object({ items: Type.Array(CodingAgent), unreadable: Type.Array(Text) }),
     async handle({ context }) {
       const runs = await context.repository();
-      const { agents, unreadable } = runs === null ? { agents: [], unreadable: [] } : unwrap(await runs.agents());
-      const items = agents.map((agent) => ({ ...agent, resetAt: agent.resetAt === null ? null : iso(agent.resetAt) }));
+      const { agents, unreadable } =
+        runs === null ? { agents: [], unreadable: [] } : unwrap(await runs.agents());
+      const items = agents.map((agent) => ({
+        ...agent,
+        resetAt: agent.resetAt === null ? null : iso(agent.resetAt),
+      }));
       return { items, unreadable };
     },
   }),

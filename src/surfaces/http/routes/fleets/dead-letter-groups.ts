@@ -1,6 +1,7 @@
 /**
- * The routes that group dead letters by cause, search them, and retry or drop many at once. To *settle* a dead letter is to retry
- * or drop it. In `paginate`, the last argument gives an item's sort key, and a negated number sorts in descending order.
+ * The routes that group dead letters by cause, search them, and retry or drop many at once. To
+ * *settle* a dead letter is to retry or drop it. In `paginate`, the last argument gives an item's
+ * sort key, and a negated number sorts in descending order.
  */
 import { Type } from '../../../../core/protocol/index.ts';
 import {
@@ -17,12 +18,19 @@ import {
 import { Page, PAGE, PageCollector, paginate } from '../../pagination.ts';
 import { type Route, route } from '../../route.ts';
 import { LetterScans } from './dead-letter-scans.ts';
-import { DEAD_LETTERS, DroppedInvalid, readDroppedInvalid, readStores, summarizeEntries } from './dead-letters.ts';
+import {
+  DEAD_LETTERS,
+  DroppedInvalid,
+  readDroppedInvalid,
+  readStores,
+  summarizeEntries,
+} from './dead-letters.ts';
 import { Unreadable } from '../inbox/inbox-sources.ts';
 import { FILTER, LetterAddress, MessageRow } from '../messages/message-search-schemas.ts';
 
 const LETTERS_PER_READ = 1000;
-const FUTILE_RETRY = 'it would fail again unless finished steps are repeated, so it must be retried on its own';
+const FUTILE_RETRY =
+  'it would fail again unless finished steps are repeated, so it must be retried on its own';
 
 const Text = Type.String();
 const Count = Type.Integer();
@@ -45,12 +53,16 @@ const Group = Type.Object(
     place,
     agent: Text,
     step: MaybeText,
-    errorClass: Type.String({ description: 'The class of the error, or else the reason of the refusal' }),
+    errorClass: Type.String({
+      description: 'The class of the error, or else the reason of the refusal',
+    }),
     pattern: Type.String({ description: 'The error, with `*` for the parts that vary' }),
     example: Type.String({ description: 'The error of the newest' }),
     count: Count,
     users: Count,
-    retryPending: Type.Integer({ description: 'Those that are retried when their stopped host opens' }),
+    retryPending: Type.Integer({
+      description: 'Those that are retried when their stopped host opens',
+    }),
     firstAt: Type.Number(),
     lastAt: Type.Number(),
   },
@@ -67,12 +79,18 @@ const Effect = Type.Object({
 });
 
 /**
- * The result of retrying or dropping many dead letters. In `done`, `handed-in` means that the message was delivered again, and
- * `noted` means that its host is stopped and will deliver it when it next opens.
+ * The result of retrying or dropping many dead letters. In `done`, `handed-in` means that the
+ * message was delivered again, and `noted` means that its host is stopped and will deliver it when
+ * it next opens.
  */
 const Settled = Type.Object(
   {
-    settled: Type.Array(Type.Object({ ...LetterAddress.properties, done: Type.Enum(['handed-in', 'dropped', 'noted']) })),
+    settled: Type.Array(
+      Type.Object({
+        ...LetterAddress.properties,
+        done: Type.Enum(['handed-in', 'dropped', 'noted']),
+      }),
+    ),
     gone: Type.Array(LetterAddress, { description: 'They were no dead letters any more' }),
     failed: Type.Array(Type.Object({ ...LetterAddress.properties, error: Text })),
   },
@@ -91,13 +109,20 @@ export const LETTER_GROUP_ROUTES: readonly Route[] = [
     role: 'viewer',
     live: 2000,
     query: PagedFilter,
-    response: Type.Object({ ...Page(Group).properties, total, unreadable: Unreadable }, { title: 'DeadLetterGroupList' }),
+    response: Type.Object(
+      { ...Page(Group).properties, total, unreadable: Unreadable },
+      { title: 'DeadLetterGroupList' },
+    ),
     async handle({ context, query }) {
       const filter = parseFilter(query);
       const { items, unreadable } = await readStores(context, null);
       const groups = await GROUPS.read(context, items, filter, () => groupLetters(items, filter));
       const matching = groups.reduce((sum, { count }) => sum + count, 0);
-      return { ...paginate(groups, query, ({ count, id }) => [-count, id]), total: matching, unreadable };
+      return {
+        ...paginate(groups, query, ({ count, id }) => [-count, id]),
+        total: matching,
+        unreadable,
+      };
     },
   }),
   route({
@@ -109,23 +134,39 @@ export const LETTER_GROUP_ROUTES: readonly Route[] = [
     live: 2000,
     query: PagedFilter,
     response: Type.Object(
-      { ...Page(MessageRow).properties, total, droppedInvalid: DroppedInvalid, unreadable: Unreadable },
+      {
+        ...Page(MessageRow).properties,
+        total,
+        droppedInvalid: DroppedInvalid,
+        unreadable: Unreadable,
+      },
       { title: 'DeadLetterMessageList' },
     ),
     async handle({ context, query }) {
       const filter = parseFilter(query);
       const { items: stores, unreadable } = await readStores(context, null);
-      const page = await PAGES.read(context, stores, [filter, query.cursor, query.limit], async () => {
-        const found = new PageCollector<SelectedLetter>(query, ({ store, letter }) => [-letter.at, store.host, letter.key]);
-        await visitLetters(stores, filter, (letter) => found.add(letter));
-        return found;
-      });
+      const page = await PAGES.read(
+        context,
+        stores,
+        [filter, query.cursor, query.limit],
+        async () => {
+          const found = new PageCollector<SelectedLetter>(query, ({ store, letter }) => [
+            -letter.at,
+            store.host,
+            letter.key,
+          ]);
+          await visitLetters(stores, filter, (letter) => found.add(letter));
+          return found;
+        },
+      );
       const { items, next } = page.finish();
       return {
         items: Array.from(items, ({ store, message }) => ({ fleet: store.fleet, ...message })),
         next,
         total: page.total,
-        ...(await readDroppedInvalid(stores.filter(({ fleet }) => (filter.fleet ?? fleet) === fleet))),
+        ...(await readDroppedInvalid(
+          stores.filter(({ fleet }) => (filter.fleet ?? fleet) === fleet),
+        )),
         unreadable,
       };
     },
@@ -147,11 +188,17 @@ export const LETTER_GROUP_ROUTES: readonly Route[] = [
       return { ...(await planLetters(items, filter)), unreadable };
     },
   }),
-  settleRoute('retry', 'Retry exactly these dead letters, through the same policy and halt checks, and report on each'),
+  settleRoute(
+    'retry',
+    'Retry exactly these dead letters, through the same policy and halt checks, and report on each',
+  ),
   settleRoute('drop', 'Delete exactly these dead letters, and report on each'),
 ];
 
-/** The route that retries or drops the listed dead letters, and then clears the cached counts `DEAD_LETTERS`. */
+/**
+ * The route that retries or drops the listed dead letters, and then clears the cached counts
+ * `DEAD_LETTERS`.
+ */
 function settleRoute(action: 'retry' | 'drop', summary: string): Route {
   return route({
     id: `${action}DeadLetters`,
@@ -165,13 +212,20 @@ function settleRoute(action: 'retry' | 'drop', summary: string): Route {
     handle: ({ context, person, body }) =>
       DEAD_LETTERS.change(context, async () => {
         const { items: stores, unreadable } = await readStores(context, null);
-        const result = await settleLetters({ stores, unreadable }, body.letters, action, { person: person.name });
-        return action === 'drop' ? result : { ...result, failed: await explainFutileRetries(stores, result.failed) };
+        const result = await settleLetters({ stores, unreadable }, body.letters, action, {
+          person: person.name,
+        });
+        return action === 'drop'
+          ? result
+          : { ...result, failed: await explainFutileRetries(stores, result.failed) };
       }),
   });
 }
 
-/** The host's refusal of a letter with `needsFrom` names a terminal command. A client retries such a letter by its own route. */
+/**
+ * The host's refusal of a letter with `needsFrom` names a terminal command. A client retries such a
+ * letter by its own route.
+ */
 async function explainFutileRetries(
   stores: readonly LetterStore[],
   failed: SettledLetters['failed'],
@@ -181,7 +235,9 @@ async function explainFutileRetries(
     const letters = failed.slice(at, at + LETTERS_PER_READ);
     const summaries = await summarizeEntries(stores, letters);
     explained.push(
-      ...letters.map((letter, i) => (summaries[i]?.needsFrom === undefined ? letter : { ...letter, error: FUTILE_RETRY })),
+      ...letters.map((letter, i) =>
+        summaries[i]?.needsFrom === undefined ? letter : { ...letter, error: FUTILE_RETRY },
+      ),
     );
   }
   return explained;

@@ -24,7 +24,10 @@ it('a cached search of dead letters expires after a minute, even if the store re
   const [scans, context] = [new LetterScans(), {}];
   let searches = 0;
   const stores = [{ host: 'a', tally: async () => ({ count: 5000, version: 'same' }) }];
-  const readAt = (time) => (clock.mockReturnValue(time), scans.read(context, stores, {}, async () => (searches += 1)));
+  const readAt = (time) => (
+    clock.mockReturnValue(time),
+    scans.read(context, stores, {}, async () => (searches += 1))
+  );
   expect(await readAt(0)).toBe(1);
   expect(await readAt(59_000)).toBe(1);
   expect(await readAt(61_000)).toBe(2);
@@ -33,7 +36,10 @@ it('a cached search of dead letters expires after a minute, even if the store re
 
 it("listing dead letters asks each host's store for one page after the cursor, and breaks timestamp ties by host and key", async () => {
   const asked = [];
-  const stores = ['a', 'a/1', 'b'].map((host) => ({ host, oldest: async (...request) => (asked.push(request), []) }));
+  const stores = ['a', 'a/1', 'b'].map((host) => ({
+    host,
+    oldest: async (...request) => (asked.push(request), []),
+  }));
   await readEntries(stores, new Date(7).toISOString(), 'a/1 own/x', 3);
   expect(asked).toEqual([
     [{ at: 8, key: '' }, 4],

@@ -1,6 +1,7 @@
 /**
- * Shares the results of the searches that must read every dead letter, such as their groups. Clients poll these, so with many
- * letters a result is reused until the letters change, or for a minute.
+ * Shares the results of the searches that must read every dead letter, such as their groups.
+ * Clients poll these, so with many letters a result is reused until the letters change, or for a
+ * minute.
  */
 import type { LetterStore } from '../../../../operations/index.ts';
 import type { ApiContext } from '../../context.ts';
@@ -26,7 +27,12 @@ export class LetterScans<T> {
   readonly #scans = new WeakMap<ApiContext, Map<string, Scan<T>>>();
 
   /** `search` is JSON that identifies what `scan` computes. */
-  async read(context: ApiContext, stores: readonly LetterStore[], search: unknown, scan: () => Promise<T>): Promise<T> {
+  async read(
+    context: ApiContext,
+    stores: readonly LetterStore[],
+    search: unknown,
+    scan: () => Promise<T>,
+  ): Promise<T> {
     const tallies = await Promise.all(stores.map((store) => store.tally()));
     const count = tallies.reduce((sum, tally) => sum + tally.count, 0);
     if (count <= FEW_LETTERS) {
@@ -52,7 +58,9 @@ export class LetterScans<T> {
       scans.delete(name);
       throw error;
     } finally {
-      next.dueAt = performance.now() + Math.min(PAUSE_MS_MAX, (performance.now() - startedAt) * PAUSE_PER_SCAN);
+      next.dueAt =
+        performance.now() +
+        Math.min(PAUSE_MS_MAX, (performance.now() - startedAt) * PAUSE_PER_SCAN);
     }
   }
 }

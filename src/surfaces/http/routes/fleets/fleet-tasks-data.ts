@@ -1,7 +1,8 @@
 /**
- * Combines the tasks of fleets' coding agents with the runs of the repository. A fleet carries out each coding task in a run. If
- * that run is in this repository, the same work appears in both sources, and this file lists it only once. Task and run are
- * matched by `runId`, which, unlike a run's number, is unique across machines.
+ * Combines the tasks of fleets' coding agents with the runs of the repository. A fleet carries out
+ * each coding task in a run. If that run is in this repository, the same work appears in both
+ * sources, and this file lists it only once. Task and run are matched by `runId`, which, unlike a
+ * run's number, is unique across machines.
  */
 import type { Static } from 'typebox';
 import { storeVersion } from '../../../../features/runs/history/reputation/archive.ts';
@@ -11,9 +12,17 @@ import { CachedSource } from '../inbox/inbox-sources.ts';
 import { allDigests, type RunDigest, runReader } from '../runs/runs-data.ts';
 import type { FleetTaskName } from '../runs/runs-schemas.ts';
 
-/** The cached list of the coding tasks of all fleets, embedded or in the cluster. In each, `work` is the task's summary. */
-export const FLEET_TASKS = new CachedSource<FleetTask>('the tasks of coding agents', 1000, (context, reading) =>
-  reading.addFleets(context, async (name, stored) => (await fleetTaskReader(context, name)).list(name, stored)),
+/**
+ * The cached list of the coding tasks of all fleets, embedded or in the cluster. In each, `work` is
+ * the task's summary.
+ */
+export const FLEET_TASKS = new CachedSource<FleetTask>(
+  'the tasks of coding agents',
+  1000,
+  (context, reading) =>
+    reading.addFleets(context, async (name, stored) =>
+      (await fleetTaskReader(context, name)).list(name, stored),
+    ),
 );
 
 export function fleetTaskReader(context: ApiContext, fleet: string): Promise<FleetTaskReader> {
@@ -30,8 +39,9 @@ export interface AllTasks {
 }
 
 /**
- * Reads all runs and fleet tasks. Normally a fleet's task is listed in place of its run. But if the run has continued since the
- * fleet recorded its result, for example after `skein reply`, the run is listed instead.
+ * Reads all runs and fleet tasks. Normally a fleet's task is listed in place of its run. But if the
+ * run has continued since the fleet recorded its result, for example after `skein reply`, the run
+ * is listed instead.
  */
 export async function readAllTasks(context: ApiContext): Promise<AllTasks> {
   const [runs, { items, unreadable }, reader] = await Promise.all([
@@ -40,13 +50,18 @@ export async function readAllTasks(context: ApiContext): Promise<AllTasks> {
     runReader(context),
   ]);
   const localRuns = new Map(runs.map(({ runId, row }) => [runId, row.run]));
-  // `work.version` is the version of the run's store when the fleet recorded the task's result. A fleet's task is kept if:
+  // `work.version` is the version of the run's store when the fleet recorded the task's result. A
+  // fleet's task is kept if:
   // - its run is not in this repository,
   // - it has no result yet, or
   // - the run has not changed since that result.
   const ofFleets = items.filter(({ work }) => {
     const run = localRuns.get(work?.runId ?? '');
-    return run === undefined || work!.version === null || work!.version === storeVersion(reader!.places.store(run));
+    return (
+      run === undefined ||
+      work!.version === null ||
+      work!.version === storeVersion(reader!.places.store(run))
+    );
   });
   const replacedRunIds = new Set(ofFleets.map(({ work }) => work?.runId ?? ''));
   const unreadableRuns = runs.flatMap(({ row }) =>
@@ -59,10 +74,20 @@ export async function readAllTasks(context: ApiContext): Promise<AllTasks> {
   };
 }
 
-/** Returns the fleet's task for which this run was started. Null if no fleet known to this server has such a task. */
-export async function findOwningFleetTask(context: ApiContext, run: string): Promise<Static<typeof FleetTaskName> | null> {
+/**
+ * Returns the fleet's task for which this run was started. Null if no fleet known to this server
+ * has such a task.
+ */
+export async function findOwningFleetTask(
+  context: ApiContext,
+  run: string,
+): Promise<Static<typeof FleetTaskName> | null> {
   const runId = (await (await runReader(context))?.digests([run]))?.[0]?.runId;
   const owner =
-    runId === undefined ? undefined : (await FLEET_TASKS.read(context)).items.find(({ work }) => work?.runId === runId);
-  return owner === undefined ? null : { fleet: owner.fleet, agent: owner.agent, task: owner.work!.task };
+    runId === undefined
+      ? undefined
+      : (await FLEET_TASKS.read(context)).items.find(({ work }) => work?.runId === runId);
+  return owner === undefined
+    ? null
+    : { fleet: owner.fleet, agent: owner.agent, task: owner.work!.task };
 }

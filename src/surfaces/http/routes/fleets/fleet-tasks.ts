@@ -1,24 +1,48 @@
 /**
- * The routes for reviewing a task of a fleet's coding agent, on whichever node it runs. A reply or an approval is sent to the
- * fleet as a message.
+ * The routes for reviewing a task of a fleet's coding agent, on whichever node it runs. A reply or
+ * an approval is sent to the fleet as a message.
  */
 import type { Static } from 'typebox';
-import { evidenceLines, objectionSections } from '../../../../features/runs/verdict/evidence-display.ts';
+import {
+  evidenceLines,
+  objectionSections,
+} from '../../../../features/runs/verdict/evidence-display.ts';
 import { diffMarks } from '../../../shared/diff-marks.ts';
 import { fleetTaskLabel } from '../../../shared/task-evidence.ts';
 import { labelText } from '../../../../features/runs/contracts/completion.ts';
 import { Type } from '../../../../core/protocol/index.ts';
-import { buildContinuationMessage, type FoundTask, requireFleet } from '../../../../operations/index.ts';
+import {
+  buildContinuationMessage,
+  type FoundTask,
+  requireFleet,
+} from '../../../../operations/index.ts';
 import type { ApiContext } from '../../context.ts';
 import { ApiError, notFound } from '../../errors.ts';
 import { sendMessage } from '../../fleet-requests.ts';
 import { type Route, route } from '../../route.ts';
 import { fleetTaskReader } from './fleet-tasks-data.ts';
-import { Diff, DIFF_QUERY, Files, FilesQuery, pageOfDiff, pageOfFiles } from '../runs/review-diffs.ts';
+import {
+  Diff,
+  DIFF_QUERY,
+  Files,
+  FilesQuery,
+  pageOfDiff,
+  pageOfFiles,
+} from '../runs/review-diffs.ts';
 import { formatReply, Reply } from '../runs/review-replies.ts';
 import { allDigests } from '../runs/runs-data.ts';
 import { fleetTaskPlace } from '../runs/runs-places.ts';
-import { Count, FleetTaskName, LABELLED, orNull, Place, Reasons, Text, Ticket, Objection } from '../runs/runs-schemas.ts';
+import {
+  Count,
+  FleetTaskName,
+  LABELLED,
+  orNull,
+  Place,
+  Reasons,
+  Text,
+  Ticket,
+  Objection,
+} from '../runs/runs-schemas.ts';
 
 const PATH = '/fleets/:fleet/coding-agents/:agent/tasks/:task';
 const Commit = Type.String({ pattern: '^[0-9a-f]{40,64}$' });
@@ -34,20 +58,31 @@ const FleetTask = Type.Object(
     title: Text,
     text: Text,
     state: Type.String({ description: 'working, needs-input, held, landed or not-done' }),
-    message: Type.String({ description: "The question, why the task is not done, or the agent's last message" }),
+    message: Type.String({
+      description: "The question, why the task is not done, or the agent's last message",
+    }),
     completion: Type.String({ description: 'What shows that the finished work is complete' }),
     standing: Type.String({ description: 'The same as people read it, starting with the label' }),
-    evidence: Type.Array(Text, { description: 'What was measured about the held change, or else about the finished work' }),
+    evidence: Type.Array(Text, {
+      description: 'What was measured about the held change, or else about the finished work',
+    }),
     objection: Objection,
     ...LABELLED,
     place: orNull(Place),
     needsReview: Reasons,
-    change: orNull(Type.String({ description: 'The commit of its latest change. Null while the agent works' })),
+    change: orNull(
+      Type.String({ description: 'The commit of its latest change. Null while the agent works' }),
+    ),
     branch: orNull(Text),
     cost: Type.Integer({ ...Count, description: 'In millionths of a USD' }),
     messages: Type.Array(Type.Object({ by: Text, text: Text })),
     correlation: orNull(Type.String({ description: 'Of its latest call' })),
-    local: orNull(Type.Object({ run: Text, task: Text }, { description: "Its run, if that is in this server's repository" })),
+    local: orNull(
+      Type.Object(
+        { run: Text, task: Text },
+        { description: "Its run, if that is in this server's repository" },
+      ),
+    ),
     ticket: orNull(Ticket),
     pullRequest: orNull(Text),
   },
@@ -65,14 +100,18 @@ export const FLEET_TASK_ROUTES: readonly Route[] = [
     response: FleetTask,
     live: 1000,
     async handle({ context, params }) {
-      // `work` is the task's summary, and `stored` is the full state that the coding agent keeps for it.
+      // `work` is the task's summary, and `stored` is the full state that the coding agent keeps
+      // for it.
       const { work, ticket, stored } = await findFleetTask(context, params);
       // Of the stored state:
       // - `call` is the latest request to the agent. Its `terms` have the task's text and branch.
-      // - `earlier` is the conversation before the current run, and `recent` the conversation during it.
+      // - `earlier` is the conversation before the current run, and `recent` the conversation
+      //   during it.
       // - `counted` is the usage that the fleet has charged, by run.
       const { call, change, verdict, earlier, recent, counted } = stored;
-      const run = (await allDigests(context)).find(({ runId, tasks }) => runId === work.runId && tasks.length > 0);
+      const run = (await allDigests(context)).find(
+        ({ runId, tasks }) => runId === work.runId && tasks.length > 0,
+      );
       return {
         title: work.title,
         text: call?.terms.text ?? '',
@@ -130,7 +169,8 @@ export const FLEET_TASK_ROUTES: readonly Route[] = [
     id: 'replyToFleetTask',
     method: 'POST',
     path: `${PATH}/reply`,
-    summary: "Send a message and line comments to the task's agent, under the fleet's budget, policy and halts",
+    summary:
+      "Send a message and line comments to the task's agent, under the fleet's budget, policy and halts",
     role: 'operator',
     params: TaskParams,
     body: Reply,
@@ -142,7 +182,15 @@ export const FLEET_TASK_ROUTES: readonly Route[] = [
       });
       // A reply with an id gets an idempotency key, so that the client can safely repeat it.
       const key = body.id === undefined ? undefined : `reply ${params.task} ${body.id}`;
-      return { id: (await sendMessage(await context.fleet(params.fleet), { ...message, person: person.name, key }, signal)).id };
+      return {
+        id: (
+          await sendMessage(
+            await context.fleet(params.fleet),
+            { ...message, person: person.name, key },
+            signal,
+          )
+        ).id,
+      };
     },
   }),
   route({
@@ -158,35 +206,58 @@ export const FLEET_TASK_ROUTES: readonly Route[] = [
     async handle({ context, person, params, body: { change }, signal }) {
       const found = await findFleetTask(context, params);
       if (found.stored.verdict?.heldChange !== change) {
-        throw new ApiError(409, 'changed', `task ${params.task} no longer holds the change that was reviewed`, {
-          step: { action: 'try-again' },
-        });
+        throw new ApiError(
+          409,
+          'changed',
+          `task ${params.task} no longer holds the change that was reviewed`,
+          {
+            step: { action: 'try-again' },
+          },
+        );
       }
       const message = buildContinuationMessage(found, { approve: { change, by: person.name } });
-      return { id: (await sendMessage(await context.fleet(params.fleet), { ...message, person: person.name }, signal)).id };
+      return {
+        id: (
+          await sendMessage(
+            await context.fleet(params.fleet),
+            { ...message, person: person.name },
+            signal,
+          )
+        ).id,
+      };
     },
   }),
 ];
 
-async function findFleetTask(context: ApiContext, { fleet, agent, task }: Static<typeof TaskParams>): Promise<FoundTask> {
+async function findFleetTask(
+  context: ApiContext,
+  { fleet, agent, task }: Static<typeof TaskParams>,
+): Promise<FoundTask> {
   const stored = await requireFleet(await context.deployments.forFleet(fleet), fleet);
   return (await fleetTaskReader(context, fleet)).find(fleet, stored, agent, task);
 }
 
 /**
- * The files of the task's latest change, and its reasons for review. Throws 404 if the path names another commit, or if the fleet
- * has not stored the files.
+ * The files of the task's latest change, and its reasons for review. Throws 404 if the path names
+ * another commit, or if the fleet has not stored the files.
  */
 async function findChange(context: ApiContext, params: Static<typeof ChangeParams>) {
   const { change, verdict } = (await findFleetTask(context, params)).stored;
   const short = params.change.slice(0, 12);
-  if (change?.commit !== params.change) throw notFound(`${short} is not the latest change of task ${params.task}`);
+  if (change?.commit !== params.change) {
+    throw notFound(`${short} is not the latest change of task ${params.task}`);
+  }
   if (change.files === null) {
     throw notFound(
       `the fleet has not stored the ${change.filesTotal} files of ${short}: see git show ${short} where the task ran`,
     );
   }
-  // In any other state, the latest change is a failed or unfinished one, which the evidence does not describe.
-  const marks = diffMarks(verdict?.heldChange === change.commit || verdict?.state === 'landed' ? verdict.evidence : undefined);
+  // In any other state, the latest change is a failed or unfinished one, which the evidence does
+  // not describe.
+  const marks = diffMarks(
+    verdict?.heldChange === change.commit || verdict?.state === 'landed'
+      ? verdict.evidence
+      : undefined,
+  );
   return { files: change.files, reasons: change.reasons, marks };
 }

@@ -1,7 +1,8 @@
 /**
- * The routes that read a message's timeline from the committed records of a fleet or flow. A *timeline* lists the events
- * (attempts, steps, waits and calls) that one input has caused. Further routes load the full value of an event, and the
- * conversation of a model call. `encrypted` lists the fields whose values must be hidden.
+ * The routes that read a message's timeline from the committed records of a fleet or flow. A
+ * *timeline* lists the events (attempts, steps, waits and calls) that one input has caused. Further
+ * routes load the full value of an event, and the conversation of a model call. `encrypted` lists
+ * the fields whose values must be hidden.
  */
 import { Type } from '../../../../core/protocol/index.ts';
 import { loadValue, previewValue } from '../../../../features/fleet/inspect/values.ts';
@@ -15,7 +16,9 @@ import { withMemories, withoutMemories } from '../prompt-memories.ts';
 const EventId = Type.String({ description: 'The id of the event' });
 const MessageParams = Type.Object({
   fleet: Type.String(),
-  id: Type.String({ description: 'A message id, a chosen id, a correlation id or an idempotency key' }),
+  id: Type.String({
+    description: 'A message id, a chosen id, a correlation id or an idempotency key',
+  }),
 });
 
 export const FLEET_MESSAGE_ROUTES: readonly Route[] = [
@@ -31,11 +34,16 @@ export const FLEET_MESSAGE_ROUTES: readonly Route[] = [
     response: MessageTimeline,
     async handle({ context, params, query }) {
       const deployment = await context.deployments.forFleet(params.fleet);
-      const { history: fullHistory, encrypted, waits, notes } = await explainTimeline(deployment, params.fleet, params.id);
+      const {
+        history: fullHistory,
+        encrypted,
+        waits,
+        notes,
+      } = await explainTimeline(deployment, params.fleet, params.id);
       const { events, open: _, ...history } = fullHistory;
       const { items, next } = paginate([...events.keys()], query, (index) => [index]);
-      // Prepares an event for the response, with previews of its values. For a model call, the model's name replaces the input,
-      // which the conversation route serves.
+      // Prepares an event for the response, with previews of its values. For a model call, the
+      // model's name replaces the input, which the conversation route serves.
       const toResponseEvent = ({ value, input, model, ...event }: (typeof events)[number]) => ({
         ...event,
         ...(model === undefined
@@ -69,14 +77,20 @@ export const FLEET_MESSAGE_ROUTES: readonly Route[] = [
     response: Conversation,
     handle: async ({ context, params, query }) =>
       withoutMemories(
-        await readModelCall(await context.deployments.forFleet(params.fleet), params.fleet, params.id, query.event),
+        await readModelCall(
+          await context.deployments.forFleet(params.fleet),
+          params.fleet,
+          params.id,
+          query.event,
+        ),
       ),
   }),
   route({
     id: 'getModelPrompt',
     method: 'GET',
     path: '/fleets/:fleet/messages/:id/prompt',
-    summary: 'Read the whole prompt of a model call, with the turns of earlier messages, and its answer',
+    summary:
+      'Read the whole prompt of a model call, with the turns of earlier messages, and its answer',
     role: 'viewer',
     params: MessageParams,
     query: Type.Object({ event: EventId }),
@@ -84,7 +98,11 @@ export const FLEET_MESSAGE_ROUTES: readonly Route[] = [
     async handle(request) {
       const { fleet, id } = request.params;
       const deployment = await request.context.deployments.forFleet(fleet);
-      return withMemories(request, fleet, await readModelCall(deployment, fleet, id, request.query.event, true));
+      return withMemories(
+        request,
+        fleet,
+        await readModelCall(deployment, fleet, id, request.query.event, true),
+      );
     },
   }),
   route({
@@ -94,7 +112,10 @@ export const FLEET_MESSAGE_ROUTES: readonly Route[] = [
     summary: 'Read the whole value of one event of a timeline',
     role: 'viewer',
     params: MessageParams,
-    query: Type.Object({ event: EventId, field: Type.Optional(Type.Enum(['value', 'input'], { default: 'value' })) }),
+    query: Type.Object({
+      event: EventId,
+      field: Type.Optional(Type.Enum(['value', 'input'], { default: 'value' })),
+    }),
     response: Value,
     async handle({ context, params, query }) {
       const { history, encrypted } = await readTimeline(
@@ -103,7 +124,9 @@ export const FLEET_MESSAGE_ROUTES: readonly Route[] = [
         params.id,
       );
       const value = history.events.find(({ id }) => id === query.event)?.[query.field ?? 'value'];
-      if (value == null) throw notFound(`message ${params.id} has no event "${query.event}" with a value`);
+      if (value == null) {
+        throw notFound(`message ${params.id} has no event "${query.event}" with a value`);
+      }
       return loadValue(value, encrypted);
     },
   }),

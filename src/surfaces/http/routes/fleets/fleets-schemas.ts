@@ -1,6 +1,6 @@
 /**
- * The response schemas of the routes for fleets and their messages. Times are milliseconds since the epoch. The schema
- * `Count` stands for any number, including times and durations.
+ * The response schemas of the routes for fleets and their messages. Times are milliseconds since
+ * the epoch. The schema `Count` stands for any number, including times and durations.
  */
 import type { Static, TSchema } from 'typebox';
 import { Type } from '../../../../core/protocol/index.ts';
@@ -14,19 +14,33 @@ const Texts = Type.Array(Text);
 const MaybeText = orNull(Text);
 const MaybeCount = orNull(Count);
 const Notes = Type.Array(Text, { description: 'What is missing from this answer, in sentences' });
-const isEstimate = Type.Optional(Type.Literal(true, { description: 'Present when the cost is, or includes, an estimate' }));
+const isEstimate = Type.Optional(
+  Type.Literal(true, { description: 'Present when the cost is, or includes, an estimate' }),
+);
 const Spend = Type.Object({ tokens: Count, usd: Count }, { title: 'FleetSpend' });
 export const Cost = Type.Object(
   { ...Spend.properties, outputTokens: Type.Optional(Count), isEstimate },
   { title: 'TimelineCost' },
 );
-/** The results of one version during a canary release: first attempts, failed ones, and those over the latency target. */
-const Tally = Type.Object({ attempts: Count, failed: Count, late: Count }, { title: 'CanaryTally' });
+/**
+ * The results of one version during a canary release: first attempts, failed ones, and those over
+ * the latency target.
+ */
+const Tally = Type.Object(
+  { attempts: Count, failed: Count, late: Count },
+  { title: 'CanaryTally' },
+);
 
 const Budget = orNull(
   Type.Object(
     {
-      limit: orNull(Type.Object({ tokens: Type.Optional(Count), usd: Type.Optional(Count), perMs: Type.Optional(Count) })),
+      limit: orNull(
+        Type.Object({
+          tokens: Type.Optional(Count),
+          usd: Type.Optional(Count),
+          perMs: Type.Optional(Count),
+        }),
+      ),
       used: Spend,
       total: Spend,
       reserved: Type.Optional(Spend),
@@ -38,15 +52,21 @@ const Budget = orNull(
   ),
 );
 
-/** The number of messages in each state. `approval` counts those that wait for a person's approval. */
+/**
+ * The number of messages in each state. `approval` counts those that wait for a person's approval.
+ */
 const counts = {
   queued: Count,
   running: Count,
   waiting: Type.Number({ description: 'For a timer, a signal or a call' }),
   approval: Count,
-  completed: Type.Number({ description: 'Messages that ever completed, including pruned and erased ones' }),
+  completed: Type.Number({
+    description: 'Messages that ever completed, including pruned and erased ones',
+  }),
   failed: Type.Number({ description: 'The messages that the list with `state=failed` has now' }),
-  everFailed: Type.Number({ description: 'Messages that ever became dead letters, including those that were retried' }),
+  everFailed: Type.Number({
+    description: 'Messages that ever became dead letters, including those that were retried',
+  }),
 };
 
 export const FleetRow = Type.Object(
@@ -60,7 +80,10 @@ export const FleetRow = Type.Object(
   { title: 'FleetRow' },
 );
 
-export const FleetList = Type.Object({ ...Page(FleetRow).properties, notes: Notes }, { title: 'FleetList' });
+export const FleetList = Type.Object(
+  { ...Page(FleetRow).properties, notes: Notes },
+  { title: 'FleetList' },
+);
 
 export const FleetSchedule = Type.Object(
   {
@@ -73,14 +96,16 @@ export const FleetSchedule = Type.Object(
     type: Text,
     paused: Type.Boolean(),
     nextAt: MaybeCount,
-    defined: Type.Boolean({ description: "Whether the fleet's code defines it, so that it cannot be deleted" }),
+    defined: Type.Boolean({
+      description: "Whether the fleet's code defines it, so that it cannot be deleted",
+    }),
   },
   { title: 'FleetSchedule' },
 );
 
 /**
- * One fleet with its agents and, in a cluster, its nodes and partitions. `sloMs` is an agent's p95 latency target. A canary's
- * state `trying` means that it is still on trial.
+ * One fleet with its agents and, in a cluster, its nodes and partitions. `sloMs` is an agent's p95
+ * latency target. A canary's state `trying` means that it is still on trial.
  */
 export const FleetDetail = Type.Object(
   {
@@ -121,10 +146,14 @@ export const FleetDetail = Type.Object(
           name: Text,
           role: Type.Enum(['source', 'sink']),
           topic: Text,
-          lag: Type.Union([Count, Type.Null()], { description: 'The records that it has yet to pass, or null if unknown' }),
+          lag: Type.Union([Count, Type.Null()], {
+            description: 'The records that it has yet to pass, or null if unknown',
+          }),
           failing: Type.Boolean(),
           cause: MaybeText,
-          stalledSeconds: Type.Number({ description: 'How long it has had a lag without moving a record' }),
+          stalledSeconds: Type.Number({
+            description: 'How long it has had a lag without moving a record',
+          }),
         },
         { title: 'FleetConnector' },
       ),
@@ -136,14 +165,24 @@ export const FleetDetail = Type.Object(
           total: Count,
           items: Type.Array(FleetSchedule),
         },
-        { description: 'The first ten schedules and their total, while the fleet runs and has any' },
+        {
+          description: 'The first ten schedules and their total, while the fleet runs and has any',
+        },
       ),
     ),
     storeBytes: MaybeCount,
     nodes: Type.Array(
-      Type.Object({ name: Text, state: Type.Enum(['up', 'draining', 'dead']), machine: Text, labels: Texts, startedAt: Count }),
+      Type.Object({
+        name: Text,
+        state: Type.Enum(['up', 'draining', 'dead']),
+        machine: Text,
+        labels: Texts,
+        startedAt: Count,
+      }),
     ),
-    partitions: Type.Array(Type.Object({ name: Text, node: MaybeText, open: MaybeCount, deadLetters: MaybeCount })),
+    partitions: Type.Array(
+      Type.Object({ name: Text, node: MaybeText, open: MaybeCount, deadLetters: MaybeCount }),
+    ),
     notes: Notes,
   },
   { title: 'FleetDetail' },
@@ -168,11 +207,19 @@ export const FleetSeries = Type.Object(
   { title: 'FleetSeries' },
 );
 
-export const MessageState = Type.Enum(['queued', 'running', 'waiting', 'approval', 'completed', 'failed', 'cancelled']);
+export const MessageState = Type.Enum([
+  'queued',
+  'running',
+  'waiting',
+  'approval',
+  'completed',
+  'failed',
+  'cancelled',
+]);
 
 /**
- * An input or output in a timeline. A `large` value is left out, and can be loaded with a separate request. A `missing` one could
- * not be read, for example because it was pruned.
+ * An input or output in a timeline. A `large` value is left out, and can be loaded with a separate
+ * request. A `missing` one could not be read, for example because it was pruned.
  */
 export const Value = Type.Union(
   [
@@ -198,13 +245,23 @@ export const Thrown = Type.Object(
 );
 
 /**
- * One event of a message's timeline. `message` is the id of the message that it belongs to. `ledger` and `entry` locate the
- * ledger entry that records it.
+ * One event of a message's timeline. `message` is the id of the message that it belongs to.
+ * `ledger` and `entry` locate the ledger entry that records it.
  */
 const Event = Type.Object(
   {
     id: Text,
-    kind: Type.Enum(['message', 'attempt', 'step', 'sleep', 'signal', 'call', 'approval', 'dead-letter', 'cancel']),
+    kind: Type.Enum([
+      'message',
+      'attempt',
+      'step',
+      'sleep',
+      'signal',
+      'call',
+      'approval',
+      'dead-letter',
+      'cancel',
+    ]),
     name: Text,
     agent: MaybeText,
     message: Text,
@@ -217,22 +274,38 @@ const Event = Type.Object(
     ledger: Text,
     entry: MaybeCount,
     value: orNull(Value),
-    parent: Type.Union([Text, Type.Null()], { description: 'The id of the event that it belongs to' }),
-    continues: Type.Optional(Type.String({ description: 'Of a run after a suspension: the first run of its attempt' })),
-    queuedMs: Type.Optional(Type.Number({ description: 'How long an attempt waited for its start' })),
-    until: Type.Optional(Type.Number({ description: 'The end of a sleep, the deadline of a signal, or the retry of a step' })),
+    parent: Type.Union([Text, Type.Null()], {
+      description: 'The id of the event that it belongs to',
+    }),
+    continues: Type.Optional(
+      Type.String({ description: 'Of a run after a suspension: the first run of its attempt' }),
+    ),
+    queuedMs: Type.Optional(
+      Type.Number({ description: 'How long an attempt waited for its start' }),
+    ),
+    until: Type.Optional(
+      Type.Number({
+        description: 'The end of a sleep, the deadline of a signal, or the retry of a step',
+      }),
+    ),
     cost: Type.Optional(Cost),
-    position: Type.Optional(Type.Number({ description: "Of an operation: its `part` of the message's stream" })),
+    position: Type.Optional(
+      Type.Number({ description: "Of an operation: its `part` of the message's stream" }),
+    ),
     input: Type.Optional(Value),
-    model: Type.Optional(Type.String({ description: 'The model that this step called. The step has a conversation' })),
-    hasPrompt: Type.Optional(Type.Boolean({ description: 'Whether the prompt of that call was recorded' })),
+    model: Type.Optional(
+      Type.String({ description: 'The model that this step called. The step has a conversation' }),
+    ),
+    hasPrompt: Type.Optional(
+      Type.Boolean({ description: 'Whether the prompt of that call was recorded' }),
+    ),
   },
   { title: 'TimelineEvent' },
 );
 
 /**
- * Why an unfinished message is not running at present. The kind `key` refers to its ordering key, and `breaker` to its agent's
- * circuit breaker.
+ * Why an unfinished message is not running at present. The kind `key` refers to its ordering key,
+ * and `breaker` to its agent's circuit breaker.
  */
 const Wait = Type.Object(
   {
@@ -258,7 +331,9 @@ const Wait = Type.Object(
     ]),
     name: Text,
     reason: Text,
-    until: Type.Union([Count, Type.Null()], { description: 'Null if no time ends it. For a rate limit it is an estimate' }),
+    until: Type.Union([Count, Type.Null()], {
+      description: 'Null if no time ends it. For a rate limit it is an estimate',
+    }),
     behind: Type.Array(Text, { description: 'The ids of the first five messages that hold it up' }),
   },
   { title: 'TimelineWait' },
@@ -267,7 +342,11 @@ const Wait = Type.Object(
 const ModelPart = Type.Union(
   [
     Type.Object({ type: Type.Enum(['text', 'reasoning', 'omitted']), text: Text }),
-    Type.Object({ type: Type.Enum(['tool-call', 'tool-result']), name: Text, value: Type.Unknown() }),
+    Type.Object({
+      type: Type.Enum(['tool-call', 'tool-result']),
+      name: Text,
+      value: Type.Unknown(),
+    }),
   ],
   { title: 'ModelPart' },
 );
@@ -290,7 +369,10 @@ export const Conversation = Type.Object(
   { title: 'ModelConversation' },
 );
 
-/** Everything that one input has caused, with its events in pages. `correlation` is the id of that input. */
+/**
+ * Everything that one input has caused, with its events in pages. `correlation` is the id of that
+ * input.
+ */
 export const MessageTimeline = Type.Object(
   {
     correlation: Text,
@@ -313,8 +395,12 @@ export const MessageTimeline = Type.Object(
         type: Text,
         detail: Text,
         resumes: Type.Boolean(),
-        event: Type.Union([Event, Type.Null()], { description: 'What failed, which may be a step of a callee' }),
-        callee: Type.Boolean({ description: 'Its caller is a dead letter too, whose retry continues both' }),
+        event: Type.Union([Event, Type.Null()], {
+          description: 'What failed, which may be a step of a callee',
+        }),
+        callee: Type.Boolean({
+          description: 'Its caller is a dead letter too, whose retry continues both',
+        }),
       }),
     ),
     ...Page(Event).properties,

@@ -1,4 +1,7 @@
-/** The routes that describe the fleets and flows of the state directory and its cluster, running or stopped. */
+/**
+ * The routes that describe the fleets and flows of the state directory and its cluster, running or
+ * stopped.
+ */
 import type { AgentStatus } from '../../../../features/fleet/engine/index.ts';
 import { errorMessage, SkeinError } from '../../../../core/kernel/index.ts';
 import { readFleetSeries, requireFleet, type StoredFleet } from '../../../../operations/index.ts';
@@ -29,14 +32,23 @@ export const FLEET_ROUTES: readonly Route[] = [
         notes.push(hideLogins(errorMessage(error)));
         return [];
       };
-      // The names of the fleets and flows in this state directory. The hosts of both are in the realm `flow`.
-      const embedded = hosts.flatMap(({ realm, label }) => (realm === 'flow' ? [label.slice('host/flow/'.length)] : []));
+      // The names of the fleets and flows in this state directory. The hosts of both are in the
+      // realm `flow`.
+      const embedded = hosts.flatMap(({ realm, label }) =>
+        realm === 'flow' ? [label.slice('host/flow/'.length)] : [],
+      );
       const { items, next } = paginate(
-        [...new Set([...embedded, ...(await context.deployments.clusterFleets().catch(recordAsNote))])],
+        [
+          ...new Set([
+            ...embedded,
+            ...(await context.deployments.clusterFleets().catch(recordAsNote)),
+          ]),
+        ],
         query,
         (name) => [name],
       );
-      // The list row of one fleet, which is its description without the details. Empty if the fleet does not exist.
+      // The list row of one fleet, which is its description without the details. Empty if the fleet
+      // does not exist.
       const readRows = async (name: string) => {
         const found = await (await context.deployments.forFleet(name)).fleet(name);
         if (found === null) return [];
@@ -53,20 +65,28 @@ export const FLEET_ROUTES: readonly Route[] = [
         notes.push(...fleetNotes);
         return [row];
       };
-      return { items: (await Promise.all(items.map((name) => readRows(name).catch(recordAsNote)))).flat(), next, notes };
+      return {
+        items: (await Promise.all(items.map((name) => readRows(name).catch(recordAsNote)))).flat(),
+        next,
+        notes,
+      };
     },
   }),
   route({
     id: 'getFleet',
     method: 'GET',
     path: '/fleets/:fleet',
-    summary: 'Read the agents, queues, budgets, canaries, sources, sinks, nodes and partitions of a fleet or flow',
+    summary:
+      'Read the agents, queues, budgets, canaries, sources, sinks, nodes and partitions of a fleet or flow',
     role: 'viewer',
     live: 1000,
     params: Type.Object({ fleet: Type.String() }),
     response: FleetDetail,
     async handle({ context, params }) {
-      const fleet = await requireFleet(await context.deployments.forFleet(params.fleet), params.fleet);
+      const fleet = await requireFleet(
+        await context.deployments.forFleet(params.fleet),
+        params.fleet,
+      );
       const described = await describeFleet(fleet);
       return { ...described, ...(await fleet.vitals(described.state !== 'stopped')) };
     },
@@ -75,7 +95,8 @@ export const FLEET_ROUTES: readonly Route[] = [
     id: 'getFleetSeries',
     method: 'GET',
     path: '/fleets/:fleet/series',
-    summary: 'Read the throughput, latency, failures and spending of a fleet or one of its agents over time',
+    summary:
+      'Read the throughput, latency, failures and spending of a fleet or one of its agents over time',
     role: 'viewer',
     live: 5000,
     params: Type.Object({ fleet: Type.String() }),
@@ -90,8 +111,8 @@ export const FLEET_ROUTES: readonly Route[] = [
 ];
 
 /**
- * Builds the API's description of a fleet. `outline` is its stored structure (agents and contracts), `status` has its counters,
- * and `source.unread` says which parts could not be read.
+ * Builds the API's description of a fleet. `outline` is its stored structure (agents and
+ * contracts), `status` has its counters, and `source.unread` says which parts could not be read.
  */
 async function describeFleet(fleet: StoredFleet) {
   const { source, outline } = fleet;
@@ -139,8 +160,8 @@ async function describeFleet(fleet: StoredFleet) {
 }
 
 /**
- * Maps a stored canary release to the API's names. `now` counts the results of the stable version, and `next` those of the
- * canary.
+ * Maps a stored canary release to the API's names. `now` counts the results of the stable version,
+ * and `next` those of the canary.
  */
 function describeCanary({
   edition,
@@ -152,5 +173,13 @@ function describeCanary({
   next,
 }: NonNullable<AgentStatus['release']>): FleetDetail['agents'][number]['canary'] {
   const tally = ({ tried, failed, late }: typeof now) => ({ attempts: tried, failed, late });
-  return { version: edition, state, percent: share, since, reason: why, stable: tally(now), candidate: tally(next) };
+  return {
+    version: edition,
+    state,
+    percent: share,
+    since,
+    reason: why,
+    stable: tally(now),
+    candidate: tally(next),
+  };
 }

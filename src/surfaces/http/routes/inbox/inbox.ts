@@ -1,4 +1,7 @@
-/** The route for the inbox: one list of everything that needs a person's attention, most urgent first. */
+/**
+ * The route for the inbox: one list of everything that needs a person's attention, most urgent
+ * first.
+ */
 import type { Static, TSchema } from 'typebox';
 import { Type } from '../../../../core/protocol/index.ts';
 import type { LetterStore } from '../../../../operations/index.ts';
@@ -55,7 +58,12 @@ const LETTER_RANK = KINDS.indexOf('dead-letter');
 
 function itemSchema<K extends (typeof KINDS)[number], T extends TSchema>(kind: K, item: T) {
   const since = Type.Union([Type.String(), Type.Null()]);
-  return Type.Object({ kind: Type.Literal(kind), id: Type.String({ description: 'Unique within its kind' }), since, item });
+  return Type.Object({
+    kind: Type.Literal(kind),
+    id: Type.String({ description: 'Unique within its kind' }),
+    since,
+    item,
+  });
 }
 
 const InboxItem = Type.Union(
@@ -78,9 +86,16 @@ type InboxItem = Static<typeof InboxItem>;
 /** An item before its page is chosen. A dead letter is read only if it is on the page. */
 type ListedItem =
   | Exclude<InboxItem, { kind: 'dead-letter' }>
-  | { readonly kind: 'dead-letter'; readonly id: string; readonly since: string | null; readonly item: LetterEntry };
+  | {
+      readonly kind: 'dead-letter';
+      readonly id: string;
+      readonly since: string | null;
+      readonly item: LetterEntry;
+    };
 
-/** The cached coding tasks that need a person, both those of runs and those of fleets (`ofFleets`). */
+/**
+ * The cached coding tasks that need a person, both those of runs and those of fleets (`ofFleets`).
+ */
 export const TASKS = new CachedSource<InboxItem>('the runs', 500, async (context, reading) => {
   const { runs, ofFleets, unreadable } = await readAllTasks(context);
   reading.unreadable.push(...unreadable);
@@ -89,7 +104,9 @@ export const TASKS = new CachedSource<InboxItem>('the runs', 500, async (context
   const listed = new Set(runs.map(({ row }) => row.run));
   const list = await taskList(context);
   // `readAllTasks` has reported the runs whose records cannot be read.
-  reading.unreadable.push(...list.unreadable.filter((line) => !unreadable.some((known) => known.includes(line))));
+  reading.unreadable.push(
+    ...list.unreadable.filter((line) => !unreadable.some((known) => known.includes(line))),
+  );
   for (const waiting of list.waiting.filter(({ run }) => listed.has(run))) {
     const { kind, run, task, latest, title, agent, detail, label, unchecked, filesTotal } = waiting;
     const about = { run, task, title, agent, since: iso(waiting.since) };
@@ -109,17 +126,34 @@ export const TASKS = new CachedSource<InboxItem>('the runs', 500, async (context
   for (const { fleet, agent, work, ticket } of ofFleets) {
     // Skip a ticket that has no task (`work`) yet, and a task whose ticket is closed or merged.
     if (work === null || ticket?.isOpen === false) continue;
-    const about = { fleet, agent, run: work.run, task: work.task, title: work.title, since: iso(work.at) };
+    const about = {
+      fleet,
+      agent,
+      run: work.run,
+      task: work.task,
+      title: work.title,
+      since: iso(work.at),
+    };
     if (work.state === 'needs-input') questions.push({ ...about, question: work.message });
     if (work.state === 'held' && work.change !== null) {
       const { commit, reasons, ...rest } = work.change;
-      changes.push({ ...about, ...rest, ...fleetTaskLabel(work), change: commit, reasons: [...reasons] });
+      changes.push({
+        ...about,
+        ...rest,
+        ...fleetTaskLabel(work),
+        change: commit,
+        reasons: [...reasons],
+      });
     }
   }
   const itemId = ({ fleet, agent, run, task }: Question | HeldChange): string =>
     `${fleet === undefined ? run : `${fleet}/${agent}`} ${task}`;
-  for (const item of questions) reading.items.push({ kind: 'question', id: itemId(item), since: item.since, item });
-  for (const item of changes) reading.items.push({ kind: 'change', id: itemId(item), since: item.since, item });
+  for (const item of questions) {
+    reading.items.push({ kind: 'question', id: itemId(item), since: item.since, item });
+  }
+  for (const item of changes) {
+    reading.items.push({ kind: 'change', id: itemId(item), since: item.since, item });
+  }
 });
 
 export const INBOX_ROUTES: readonly Route[] = [
@@ -132,8 +166,12 @@ export const INBOX_ROUTES: readonly Route[] = [
     live: 1000,
     query: Type.Object({
       ...PAGE,
-      kind: Type.Optional(Type.Enum([...KINDS], { description: 'Unreadable sources are always listed' })),
-      without: Type.Optional(Type.Enum([...KINDS], { description: 'A kind that is counted, but not listed' })),
+      kind: Type.Optional(
+        Type.Enum([...KINDS], { description: 'Unreadable sources are always listed' }),
+      ),
+      without: Type.Optional(
+        Type.Enum([...KINDS], { description: 'A kind that is counted, but not listed' }),
+      ),
     }),
     response: Type.Object(
       {
@@ -144,15 +182,27 @@ export const INBOX_ROUTES: readonly Route[] = [
       { title: 'Inbox' },
     ),
     async handle({ context, query }) {
-      const isListed = (kind: string): boolean => kind === (query.kind ?? kind) && kind !== query.without;
+      const isListed = (kind: string): boolean =>
+        kind === (query.kind ?? kind) && kind !== query.without;
       const [rank = 0, since, id] = decodeCursor(query.cursor, SortKey) ?? [];
       const { others, letterCount, unreadable } = await readInbox(context);
-      const needsLetters = letterCount > 0 && isListed('dead-letter') && Number(rank) <= LETTER_RANK;
+      const needsLetters =
+        letterCount > 0 && isListed('dead-letter') && Number(rank) <= LETTER_RANK;
       const stores = needsLetters ? await readStores(context, null) : { items: [], unreadable: [] };
-      const letters = await readEntries(stores.items, rank === LETTER_RANK ? since : undefined, String(id), query.limit);
+      const letters = await readEntries(
+        stores.items,
+        rank === LETTER_RANK ? since : undefined,
+        String(id),
+        query.limit,
+      );
       const problems = [...new Set([...unreadable, ...stores.unreadable, ...letters.unreadable])];
       const all = [
-        ...problems.map((detail): ListedItem => ({ kind: 'unreadable', id: detail, since: null, item: { detail } })),
+        ...problems.map((detail): ListedItem => ({
+          kind: 'unreadable',
+          id: detail,
+          since: null,
+          item: { detail },
+        })),
         ...others,
       ];
       const counts: Record<string, number> = Object.fromEntries(KINDS.map((kind) => [kind, 0]));
@@ -167,8 +217,17 @@ export const INBOX_ROUTES: readonly Route[] = [
           item,
         })),
       ];
-      const { items, next } = paginate(chosen, query, (one) => [urgencyRank(one), one.since ?? '', one.id]);
-      return { items: await withLetters(stores.items, items), next, total: all.length + letterCount, counts };
+      const { items, next } = paginate(chosen, query, (one) => [
+        urgencyRank(one),
+        one.since ?? '',
+        one.id,
+      ]);
+      return {
+        items: await withLetters(stores.items, items),
+        next,
+        total: all.length + letterCount,
+        counts,
+      };
     },
   }),
   ...APPROVAL_ROUTES,
@@ -178,7 +237,10 @@ export const INBOX_ROUTES: readonly Route[] = [
   ...HALT_ROUTES,
 ];
 
-async function withLetters(stores: readonly LetterStore[], page: readonly ListedItem[]): Promise<InboxItem[]> {
+async function withLetters(
+  stores: readonly LetterStore[],
+  page: readonly ListedItem[],
+): Promise<InboxItem[]> {
   const entries = page.flatMap((one) => (one.kind === 'dead-letter' ? [one.item] : []));
   const summaries = await summarizeEntries(stores, entries);
   return page.flatMap((one): InboxItem[] => {
@@ -189,10 +251,14 @@ async function withLetters(stores: readonly LetterStore[], page: readonly Listed
 }
 
 function urgencyRank(one: ListedItem): number {
-  return one.kind === 'alert' && one.item.severity === 'ticket' ? KINDS.length : KINDS.indexOf(one.kind);
+  return one.kind === 'alert' && one.item.severity === 'ticket'
+    ? KINDS.length
+    : KINDS.indexOf(one.kind);
 }
 
-async function readInbox(context: ApiContext): Promise<{ others: ListedItem[]; letterCount: number; unreadable: string[] }> {
+async function readInbox(
+  context: ApiContext,
+): Promise<{ others: ListedItem[]; letterCount: number; unreadable: string[] }> {
   const readings = await Promise.all([
     ALERTS.read(context),
     HALTS.read(context),
@@ -204,14 +270,24 @@ async function readInbox(context: ApiContext): Promise<{ others: ListedItem[]; l
   ]);
   const [alerts, halts, approvals, requests, tasks, letters, conflicts] = readings;
   const others: ListedItem[] = [
-    ...alerts.items.map((item): InboxItem => ({ kind: 'alert', id: `${item.subject} ${item.detail}`, since: null, item })),
+    ...alerts.items.map((item): InboxItem => ({
+      kind: 'alert',
+      id: `${item.subject} ${item.detail}`,
+      since: null,
+      item,
+    })),
     ...halts.items.map((item): InboxItem => ({
       kind: 'halt',
       id: item.cluster ? `cluster ${item.id}` : item.id,
       since: item.at,
       item,
     })),
-    ...approvals.items.map((item): InboxItem => ({ kind: 'approval', id: item.id, since: item.requestedAt, item })),
+    ...approvals.items.map((item): InboxItem => ({
+      kind: 'approval',
+      id: item.id,
+      since: item.requestedAt,
+      item,
+    })),
     ...requests.items.map((item): InboxItem => ({
       kind: 'request',
       id: `${item.fleet} ${item.member} ${item.id}`,

@@ -1,6 +1,7 @@
 /**
- * The webhook route that answers a handler's `ctx.callback`, with which the handler waits for an outside system to call a URL.
- * The token in that URL is the only credential, so responses reveal no more than the sender needs.
+ * The webhook route that answers a handler's `ctx.callback`, with which the handler waits for an
+ * outside system to call a URL. The token in that URL is the only credential, so responses reveal
+ * no more than the sender needs.
  */
 import type { IncomingMessage } from 'node:http';
 import { parseJson } from '../../../../core/kernel/parse-json.ts';
@@ -16,7 +17,9 @@ const BODY_BYTES_MAX = 4 * 2 ** 20;
 const UNKNOWN = 'there is no such callback: the token is wrong or was used, or the wait has ended';
 
 export function isCallback({ method, url = '' }: IncomingMessage): boolean {
-  return method === 'POST' && /^\/api\/v1\/fleets\/[a-z0-9-]+\/callbacks\/[0-9a-f]+(?:\?|$)/.test(url);
+  return (
+    method === 'POST' && /^\/api\/v1\/fleets\/[a-z0-9-]+\/callbacks\/[0-9a-f]+(?:\?|$)/.test(url)
+  );
 }
 
 export const CALLBACK_ROUTES: readonly Route[] = [
@@ -32,7 +35,8 @@ export const CALLBACK_ROUTES: readonly Route[] = [
     async handle({ context, params: { fleet, token }, signal, http }) {
       if (parseCallbackToken(token) === null) throw notFound(UNKNOWN);
       const data = await readData(http);
-      const deliver = async (): Promise<boolean> => fleetMessageMethods(await context.fleet(fleet), signal).callback(token, data);
+      const deliver = async (): Promise<boolean> =>
+        fleetMessageMethods(await context.fleet(fleet), signal).callback(token, data);
       if (await deliver().catch(withoutDetails)) return { received: true } as const;
       throw notFound(UNKNOWN);
     },
@@ -40,23 +44,35 @@ export const CALLBACK_ROUTES: readonly Route[] = [
 ];
 
 /**
- * Reads the body as JSON if it looks like JSON, because senders often leave out the media type. An empty body becomes `{}` rather
- * than null, because a handler would read null as a timeout of its wait.
+ * Reads the body as JSON if it looks like JSON, because senders often leave out the media type. An
+ * empty body becomes `{}` rather than null, because a handler would read null as a timeout of its
+ * wait.
  */
 async function readData(http: Http): Promise<unknown> {
   const text = await readBody(http, BODY_BYTES_MAX);
   if (text === '') return {};
   const isJson =
-    /[/+]json$/.test(mediaType(http.req.header('content-type'))) || (/^\s*[[{]/.test(text) && parseJson(text) !== undefined);
+    /[/+]json$/.test(mediaType(http.req.header('content-type'))) ||
+    (/^\s*[[{]/.test(text) && parseJson(text) !== undefined);
   return isJson ? parseBodyJson(text) : text;
 }
 
 /**
- * Hides the details of a fleet's error from the anonymous sender, because they can name directories and hosts. Returns false for
- * an unknown fleet, and throws a generic 503 for most other errors. Errors that are safe to show are rethrown.
+ * Hides the details of a fleet's error from the anonymous sender, because they can name directories
+ * and hosts. Returns false for an unknown fleet, and throws a generic 503 for most other errors.
+ * Errors that are safe to show are rethrown.
  */
 function withoutDetails(error: unknown): false {
-  if (!(error instanceof SkeinError) || ['unavailable', 'invalid-data', 'payload-too-large'].includes(error.code)) throw error;
+  if (
+    !(error instanceof SkeinError) ||
+    ['unavailable', 'invalid-data', 'payload-too-large'].includes(error.code)
+  ) {
+    throw error;
+  }
   if (toProblemDetails(error, () => {}).status === 404) return false;
-  throw new ApiError(503, 'unavailable', `the fleet cannot take the callback at present (${error.code}): send it again later`);
+  throw new ApiError(
+    503,
+    'unavailable',
+    `the fleet cannot take the callback at present (${error.code}): send it again later`,
+  );
 }

@@ -15,7 +15,10 @@ const Text = Type.String();
 const MaybeText = Type.Union([Text, Type.Null()]);
 const user = Type.String({ minLength: 1, description: 'The end user' });
 const Said = Type.Union([
-  Type.Object({ text: Text, isSummary: Type.Boolean({ description: 'Whether the text describes data that is not a text' }) }),
+  Type.Object({
+    text: Text,
+    isSummary: Type.Boolean({ description: 'Whether the text describes data that is not a text' }),
+  }),
   Type.Null(),
 ]);
 const Summary = Type.Object(
@@ -23,7 +26,8 @@ const Summary = Type.Object(
     agent: Text,
     key: Type.Union([Text, Type.Null()], { description: 'The ordering key' }),
     title: Type.Union([Text, Type.Null()], {
-      description: 'What the message in `state` says: a failed or unfinished one, or else the first',
+      description:
+        'What the message in `state` says: a failed or unfinished one, or else the first',
     }),
     turns: Type.Integer(),
     state: MessageState,
@@ -37,7 +41,9 @@ const Turn = Type.Object(
     state: MessageState,
     at: Type.Number(),
     error: MaybeText,
-    sender: Type.Union([Text, Type.Null()], { description: 'The agent that sent it for the user. Null for an input' }),
+    sender: Type.Union([Text, Type.Null()], {
+      description: 'The agent that sent it for the user. Null for an input',
+    }),
     question: Said,
     answer: Said,
     cost: Cost,
@@ -49,7 +55,9 @@ const Turn = Type.Object(
         status: Text,
         detail: Text,
         cost: Type.Optional(Cost),
-        hasPrompt: Type.Optional(Type.Boolean({ description: 'Whether the prompt of a model call was recorded' })),
+        hasPrompt: Type.Optional(
+          Type.Boolean({ description: 'Whether the prompt of a model call was recorded' }),
+        ),
       }),
     ),
   },
@@ -61,7 +69,8 @@ export const CONVERSATION_ROUTES: readonly Route[] = [
     id: 'listConversations',
     method: 'GET',
     path: '/fleets/:fleet/conversations',
-    summary: "List an end user's conversations, one for each agent and ordering key, the most recent first",
+    summary:
+      "List an end user's conversations, one for each agent and ordering key, the most recent first",
     role: 'viewer',
     live: 2000,
     params: FleetParams,
@@ -92,12 +101,19 @@ export const CONVERSATION_ROUTES: readonly Route[] = [
       cursor: PAGE.cursor,
       user,
       agent: Text,
-      key: Type.Optional(Type.String({ description: 'The ordering key. Default: the messages without one' })),
+      key: Type.Optional(
+        Type.String({ description: 'The ordering key. Default: the messages without one' }),
+      ),
     }),
     response: Type.Object({ ...Page(Turn).properties, notes: Notes }),
     async handle({ context, params: { fleet }, query: { cursor, ...conversation } }) {
       const deployment = await context.deployments.forFleet(fleet);
-      const { items, next, notes } = await readTurns(deployment, fleet, conversation, searchOptions(cursor, TURNS_PER_PAGE));
+      const { items, next, notes } = await readTurns(
+        deployment,
+        fleet,
+        conversation,
+        searchOptions(cursor, TURNS_PER_PAGE),
+      );
       return { items, next: next && encodeCursor(next), notes: notes.map(hideLogins) };
     },
   }),

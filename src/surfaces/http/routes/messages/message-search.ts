@@ -20,18 +20,28 @@ import { MessageState } from '../fleets/fleets-schemas.ts';
 import { FILTER, MessageRow, Notes } from './message-search-schemas.ts';
 
 /**
- * How long a search waits for the search index to include the latest messages. After that it answers from what is indexed, and
- * adds a note that says so.
+ * How long a search waits for the search index to include the latest messages. After that it
+ * answers from what is indexed, and adds a note that says so.
  */
 export const INDEX_WAIT_MS = 10_000;
 
 const Text = Type.String();
 const closed = { additionalProperties: false } as const;
-const state = Type.Optional(Type.Enum([...MessageState.enum, 'open'], { description: '`open`: any unfinished state' }));
-const preview = Type.Optional(Type.Boolean({ description: "Adds one line of each message's data" }));
+const state = Type.Optional(
+  Type.Enum([...MessageState.enum, 'open'], { description: '`open`: any unfinished state' }),
+);
+const preview = Type.Optional(
+  Type.Boolean({ description: "Adds one line of each message's data" }),
+);
 const Query = Type.Object({ ...PAGE, ...FILTER, state, preview });
-const Position = Type.Object({ position: Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER }), ledger: Text }, closed);
-const MessageList = Type.Object({ ...Page(MessageRow).properties, notes: Notes }, { title: 'MessageList' });
+const Position = Type.Object(
+  { position: Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER }), ledger: Text },
+  closed,
+);
+const MessageList = Type.Object(
+  { ...Page(MessageRow).properties, notes: Notes },
+  { title: 'MessageList' },
+);
 
 export const MESSAGE_SEARCH_ROUTES: readonly Route[] = [
   route({
@@ -43,8 +53,15 @@ export const MESSAGE_SEARCH_ROUTES: readonly Route[] = [
     live: 2000,
     query: Query,
     response: MessageList,
-    async handle({ context: { deployments }, query: { cursor, limit, preview: hasPreviews, ...filter } }) {
-      const page = await searchEverywhere(deployments, parseFilter(filter), searchOptions(cursor, limit));
+    async handle({
+      context: { deployments },
+      query: { cursor, limit, preview: hasPreviews, ...filter },
+    }) {
+      const page = await searchEverywhere(
+        deployments,
+        parseFilter(filter),
+        searchOptions(cursor, limit),
+      );
       return toResponse(hasPreviews === true ? await addPreviews(deployments, page) : page);
     },
   }),
@@ -59,7 +76,10 @@ export const MESSAGE_SEARCH_ROUTES: readonly Route[] = [
       ...FILTER,
       state,
       fleet: Type.Optional(Type.String({ description: 'Default: all fleets and flows' })),
-      text: Type.String({ minLength: 1, description: 'A part of any value in the data. Ignores case' }),
+      text: Type.String({
+        minLength: 1,
+        description: 'A part of any value in the data. Ignores case',
+      }),
     }),
     response: MessageList,
     async handle({ context: { deployments }, query: { cursor, fleet, text, ...rest } }) {
@@ -75,13 +95,18 @@ export const MESSAGE_SEARCH_ROUTES: readonly Route[] = [
     id: 'listMessages',
     method: 'GET',
     path: '/fleets/:fleet/messages',
-    summary: 'Search the messages of a fleet: the unfinished and then the finished ones, newest first',
+    summary:
+      'Search the messages of a fleet: the unfinished and then the finished ones, newest first',
     role: 'viewer',
     live: 2000,
     params: FleetParams,
     query: Query,
     response: MessageList,
-    async handle({ context: { deployments }, params: { fleet }, query: { cursor, limit, preview: hasPreviews, ...filter } }) {
+    async handle({
+      context: { deployments },
+      params: { fleet },
+      query: { cursor, limit, preview: hasPreviews, ...filter },
+    }) {
       const page = await searchMessages(
         await deployments.forFleet(fleet),
         fleet,
@@ -128,11 +153,15 @@ export const MESSAGE_SEARCH_ROUTES: readonly Route[] = [
       },
       { title: 'CancelledMessages' },
     ),
-    handle: async ({ context, params, body, person }) => cancelMessages(await context.fleet(params.fleet), body.ids, person.name),
+    handle: async ({ context, params, body, person }) =>
+      cancelMessages(await context.fleet(params.fleet), body.ids, person.name),
   }),
 ];
 
-export function searchOptions(cursor: string | undefined, limit: number = PAGE_SIZE): SearchOptions {
+export function searchOptions(
+  cursor: string | undefined,
+  limit: number = PAGE_SIZE,
+): SearchOptions {
   return { limit, position: decodeCursor(cursor, Position), waitMs: INDEX_WAIT_MS };
 }
 

@@ -14,4 +14,7 @@ export const METADATA = Object.fromEntries(
 ) as { readonly [Name in MetadataName]: TOptional<TUnsafe<MessageMetadata[Name]>> };
 
 /** A response always has attributes, which may be empty. */
-export const RESPONSE_METADATA = { ...METADATA, attributes: Type.Unsafe<Attributes>(METADATA_FIELDS.attributes.schema) };
+export const RESPONSE_METADATA = {
+  ...METADATA,
+  attributes: Type.Unsafe<Attributes>(METADATA_FIELDS.attributes.schema),
+};

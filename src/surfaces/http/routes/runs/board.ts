@@ -1,7 +1,8 @@
 /**
- * The route for the console's task board, which shows tasks as cards, in columns by state. It covers the tasks of all runs and of
- * all fleets' coding agents, with their tickets and pull requests. A ticket is an issue in a tracker such as GitHub, for which
- * `skein watch` starts a task.
+ * The route for the console's task board, which shows tasks as cards, in columns by state. It
+ * covers the tasks of all runs and of all fleets' coding agents, with their tickets and pull
+ * requests. A ticket is an issue in a tracker such as GitHub, for which `skein watch` starts a
+ * task.
  */
 import type { Static } from 'typebox';
 import { Type } from '../../../../core/protocol/index.ts';
@@ -16,20 +17,41 @@ import { type AllTasks, readAllTasks } from '../fleets/fleet-tasks-data.ts';
 import { Unreadable } from '../inbox/inbox-sources.ts';
 import { type RunDigest, findRun, RUN_PARAMS, runReader, taskList } from './runs-data.ts';
 import { fleetTaskPlace, readPlaces, type RunPlaces } from './runs-places.ts';
-import { ColumnCounts, COLUMNS, LABELLED, orNull, Place, Text, Ticket, GROUPED } from './runs-schemas.ts';
+import {
+  ColumnCounts,
+  COLUMNS,
+  LABELLED,
+  orNull,
+  Place,
+  Text,
+  Ticket,
+  GROUPED,
+} from './runs-schemas.ts';
 
 type Column = (typeof COLUMNS)[number];
 
-/** The states of tasks and tickets that belong to each column. Any other state is in the column `working`. */
+/**
+ * The states of tasks and tickets that belong to each column. Any other state is in the column
+ * `working`.
+ */
 const STATES: Readonly<Partial<Record<Column, readonly string[]>>> = {
   queued: ['waiting', 'ready', 'blocked'],
   'needs-you': ['needs-input', 'held', 'needs-description', 'paused', 'in-review'],
-  'not-done': ['open', 'not-done', 'failed', 'unusable', 'cancelled', 'declined', 'stopped', 'interrupted'],
+  'not-done': [
+    'open',
+    'not-done',
+    'failed',
+    'unusable',
+    'cancelled',
+    'declined',
+    'stopped',
+    'interrupted',
+  ],
   done: ['landed', 'merged'],
 };
 /**
- * Ticket states that are merely copied from a result of the ticket's task. For these, the board shows the task's own state, which
- * may have changed since.
+ * Ticket states that are merely copied from a result of the ticket's task. For these, the board
+ * shows the task's own state, which may have changed since.
  */
 const STATES_COPIED_FROM_TASK: ReadonlySet<string> = new Set(['needs-input', 'held', 'not-done']);
 
@@ -44,12 +66,15 @@ const Card = Type.Object(
     title: Text,
     detail: Text,
     note: Type.String({
-      description: 'The label of a finished task, such as `confirmed`, or what is being done for its evidence',
+      description:
+        'The label of a finished task, such as `confirmed`, or what is being done for its evidence',
     }),
     since: Text,
     ticket: orNull(Ticket),
     pullRequest: orNull(Text),
-    landedOn: orNull(Type.String({ description: "The branch that is checked out, if it has the task's commit" })),
+    landedOn: orNull(
+      Type.String({ description: "The branch that is checked out, if it has the task's commit" }),
+    ),
     ...LABELLED,
     place: orNull(Place),
   },
@@ -57,13 +82,18 @@ const Card = Type.Object(
 );
 
 /**
- * A card before `withDeliveries` completes it. `at` is the time of its last change, in epoch milliseconds.
+ * A card before `withDeliveries` completes it. `at` is the time of its last change, in epoch
+ * milliseconds.
  *
  * `of` is set only for the task of a run. `work` is set only for the task of a fleet.
  */
 type Entry = Omit<Static<typeof Card>, 'since' | 'place'> & {
   readonly at: number;
-  readonly of?: { readonly digest: RunDigest; readonly original: string; readonly isGrouped: boolean };
+  readonly of?: {
+    readonly digest: RunDigest;
+    readonly original: string;
+    readonly isGrouped: boolean;
+  };
   readonly work?: FleetTask['work'];
 };
 
@@ -79,10 +109,14 @@ export const BOARD_ROUTES: readonly Route[] = [
       ...PAGE,
       ...GROUPED,
       column: Type.Optional(
-        Type.Enum([...COLUMNS], { description: 'Pages through one column. Otherwise `limit` applies to each' }),
+        Type.Enum([...COLUMNS], {
+          description: 'Pages through one column. Otherwise `limit` applies to each',
+        }),
       ),
       run: Type.Optional(RUN_PARAMS.run),
-      search: Type.Optional(Type.String({ description: 'Part of the id or title of a task, or of the id of a ticket' })),
+      search: Type.Optional(
+        Type.String({ description: 'Part of the id or title of a task, or of the id of a ticket' }),
+      ),
     }),
     response: Type.Object(
       {
@@ -101,7 +135,9 @@ export const BOARD_ROUTES: readonly Route[] = [
       const matching = [
         ...runs.flatMap((digest) => runEntries(digest, columnOf, query.grouped)),
         ...ofFleets.map(fleetTaskEntry),
-      ].filter(({ task, title, ticket }) => `${task ?? ''} ${title} ${ticket?.id ?? ''}`.toLowerCase().includes(search));
+      ].filter(({ task, title, ticket }) =>
+        `${task ?? ''} ${title} ${ticket?.id ?? ''}`.toLowerCase().includes(search),
+      );
       const columns = Object.groupBy(matching, ({ column }) => column);
       const pages = (query.column === undefined ? COLUMNS : [query.column]).map((column) =>
         paginate(columns[column] ?? [], query, ({ at, run, fleet, agent, task, ticket }) => [
@@ -124,15 +160,24 @@ export const BOARD_ROUTES: readonly Route[] = [
   }),
 ];
 
-/** Gives the column of a run's task. `original` is the id of the task that it continues, or else its own. */
+/**
+ * Gives the column of a run's task. `original` is the id of the task that it continues, or else its
+ * own.
+ */
 type ColumnOf = (run: string, original: string, state: string) => Column;
 
-/** A finished task needs a person until it has landed. A dismissed one needs nobody, whatever its state. */
+/**
+ * A finished task needs a person until it has landed. A dismissed one needs nobody, whatever its
+ * state.
+ */
 export async function taskColumns(context: ApiContext, only?: string): Promise<ColumnOf> {
   const { waiting, dismissed, landed } = await taskList(context, only);
-  const keys = (tasks: readonly TaskOutline[]): Set<string> => new Set(tasks.map(({ run, original }) => `${run} ${original}`));
+  const keys = (tasks: readonly TaskOutline[]): Set<string> =>
+    new Set(tasks.map(({ run, original }) => `${run} ${original}`));
   const ready = keys(waiting.filter(({ kind }) => kind === 'ready'));
-  const setAside = keys(dismissed.filter(({ run, latest }) => landed.get(run)?.has(latest) !== true));
+  const setAside = keys(
+    dismissed.filter(({ run, latest }) => landed.get(run)?.has(latest) !== true),
+  );
   return (run, original, state) =>
     setAside.has(`${run} ${original}`)
       ? 'not-done'
@@ -146,9 +191,14 @@ export function countColumns(ofTasks: readonly Column[]): Record<string, number>
   return Object.fromEntries(COLUMNS.map((column) => [column, columns[column]?.length ?? 0]));
 }
 
-/** The state to show for a task. A task that was in progress when its run stopped gets the run's phase instead. */
+/**
+ * The state to show for a task. A task that was in progress when its run stopped gets the run's
+ * phase instead.
+ */
 export function displayedState(phase: string, state: string): string {
-  return (phase === 'interrupted' || phase === 'stopped') && columnForState(state) === 'working' ? phase : state;
+  return (phase === 'interrupted' || phase === 'stopped') && columnForState(state) === 'working'
+    ? phase
+    : state;
 }
 
 async function readRun(context: ApiContext, run: string): Promise<AllTasks> {
@@ -190,8 +240,12 @@ function fleetTaskEntry({ fleet, agent, work, ticket }: FleetTask): Entry {
   const card = ticket?.card;
   const isTaskStateNewer =
     work !== null &&
-    (card === undefined || STATES_COPIED_FROM_TASK.has(card.state) || (card.state === 'in-review' && work.state !== 'landed'));
-  const [state, detail] = isTaskStateNewer ? [work.state, work.message] : [card!.state, card!.summary];
+    (card === undefined ||
+      STATES_COPIED_FROM_TASK.has(card.state) ||
+      (card.state === 'in-review' && work.state !== 'landed'));
+  const [state, detail] = isTaskStateNewer
+    ? [work.state, work.message]
+    : [card!.state, card!.summary];
   return {
     column: columnForState(state),
     state,
@@ -211,8 +265,14 @@ function fleetTaskEntry({ fleet, agent, work, ticket }: FleetTask): Entry {
   };
 }
 
-/** Adds the pull request of each card, and the branch on which it has landed. Reads only the runs of these cards. */
-async function withDeliveries(context: ApiContext, entries: readonly Entry[]): Promise<Static<typeof Card>[]> {
+/**
+ * Adds the pull request of each card, and the branch on which it has landed. Reads only the runs of
+ * these cards.
+ */
+async function withDeliveries(
+  context: ApiContext,
+  entries: readonly Entry[],
+): Promise<Static<typeof Card>[]> {
   const runs = new Map<RunDigest, RunPlaces>();
   for (const digest of new Set(entries.flatMap(({ of }) => of?.digest ?? []))) {
     runs.set(digest, await readPlaces(context, digest));
@@ -227,7 +287,13 @@ async function withDeliveries(context: ApiContext, entries: readonly Entry[]): P
     const committed = of.isGrouped ? places.lastCommitted(of.original) : card.task!;
     const place = card.state === 'landed' ? places.placeOf(committed) : null;
     const landedOn = place?.kind === 'user-branch' ? place.branch : null;
-    cards.push({ ...card, since: iso(at), place, landedOn, pullRequest: places.pullRequestOf(committed, of.original) });
+    cards.push({
+      ...card,
+      since: iso(at),
+      place,
+      landedOn,
+      pullRequest: places.pullRequestOf(committed, of.original),
+    });
   }
   return cards;
 }

@@ -1,5 +1,6 @@
 /**
- * The schemas and paging for the files and diffs of a change, shared by the routes for a run's attempts and for a fleet's tasks.
+ * The schemas and paging for the files and diffs of a change, shared by the routes for a run's
+ * attempts and for a fleet's tasks.
  */
 import type { Static } from 'typebox';
 import type { work } from '../../../../features/runs/contracts/index.ts';
@@ -20,14 +21,23 @@ const File = Type.Object(
     binary: Type.Boolean(),
     added: Count,
     removed: Count,
-    heldFor: Type.Array(Text, { description: 'The kinds of the reasons for review that name this file' }),
-    isReproduction: Type.Boolean({ description: "Whether it has tests of the task's reproduction" }),
-    role: orNull(Type.Enum(FILE_ROLES)),
-    isImage: Type.Boolean({ description: 'Whether it is a binary file with the name of a PNG, JPEG, GIF or WebP image' }),
-    isFolded: Type.Boolean({
-      description: "Whether a review shows it only on request: a long change of a lock file, or a migration's snapshot",
+    heldFor: Type.Array(Text, {
+      description: 'The kinds of the reasons for review that name this file',
     }),
-    hasUncheckedLines: Type.Boolean({ description: 'Whether its diff marks lines that no test checks' }),
+    isReproduction: Type.Boolean({
+      description: "Whether it has tests of the task's reproduction",
+    }),
+    role: orNull(Type.Enum(FILE_ROLES)),
+    isImage: Type.Boolean({
+      description: 'Whether it is a binary file with the name of a PNG, JPEG, GIF or WebP image',
+    }),
+    isFolded: Type.Boolean({
+      description:
+        "Whether a review shows it only on request: a long change of a lock file, or a migration's snapshot",
+    }),
+    hasUncheckedLines: Type.Boolean({
+      description: 'Whether its diff marks lines that no test checks',
+    }),
   },
   { title: 'ChangedFile' },
 );
@@ -37,7 +47,11 @@ const Line = Type.Object(
 );
 const Mark = Type.Object(
   { symbol: Text, meaning: Text, notes: Texts },
-  { title: 'DiffMark', description: 'Present if the tests do not pin down the added line, or the removal if the row has none' },
+  {
+    title: 'DiffMark',
+    description:
+      'Present if the tests do not pin down the added line, or the removal if the row has none',
+  },
 );
 /** One row of a side-by-side diff, with the old and the new line. `same` marks an unchanged row. */
 const Row = Type.Object(
@@ -50,15 +64,21 @@ const Position = Type.Object({ before: Count, after: Count });
 
 export const FilesQuery = Type.Object({
   ...PAGE,
-  heldFirst: Type.Optional(Type.Boolean({ description: 'Lists the files that caused the hold before all others' })),
-  migrationsFirst: Type.Optional(Type.Boolean({ description: 'Lists migrations next, and their snapshots last' })),
+  heldFirst: Type.Optional(
+    Type.Boolean({ description: 'Lists the files that caused the hold before all others' }),
+  ),
+  migrationsFirst: Type.Optional(
+    Type.Boolean({ description: 'Lists migrations next, and their snapshots last' }),
+  ),
 });
 export const Files = Type.Object(
   {
     ...Page(File).properties,
     change: Type.String({ description: 'The commit that an approval must name' }),
     commit: Type.Optional(
-      Type.String({ description: 'The commit that is shown, which also has the reproduction and derived files' }),
+      Type.String({
+        description: 'The commit that is shown, which also has the reproduction and derived files',
+      }),
     ),
     total: Count,
     added: Count,
@@ -68,13 +88,16 @@ export const Files = Type.Object(
 );
 export const DIFF_QUERY = { path: Text, cursor: PAGE.cursor };
 export const Diff = Type.Object(
-  { ...Page(Hunk).properties, omitted: orNull(Type.String({ description: 'Why the diff is not given' })) },
+  {
+    ...Page(Hunk).properties,
+    omitted: orNull(Type.String({ description: 'Why the diff is not given' })),
+  },
   { title: 'FileDiff' },
 );
 
 /**
- * One page of the files of the commit `change`. `reasons` say why the change was held for review. A file's `heldFor` has the kind
- * of each reason that mentions the file.
+ * One page of the files of the commit `change`. `reasons` say why the change was held for review. A
+ * file's `heldFor` has the kind of each reason that mentions the file.
  */
 export function pageOfFiles(
   change: string,
@@ -86,7 +109,9 @@ export function pageOfFiles(
   const hasMigration = files.some(({ path }) => fileRole(path) === 'migration');
   const all = files.map((file) => {
     const { path, from, status, modes, binary, added, removed, isReproduction = false } = file;
-    const fileReasons = reasons.filter(({ detail }) => namesPath(detail, path) || (from !== null && namesPath(detail, from)));
+    const fileReasons = reasons.filter(
+      ({ detail }) => namesPath(detail, path) || (from !== null && namesPath(detail, from)),
+    );
     const heldFor = [...new Set(fileReasons.map(({ kind }) => kind))];
     const hasUncheckedLines = marks.some((mark) => mark.path === path);
     return {
@@ -106,12 +131,22 @@ export function pageOfFiles(
     };
   });
   const group = ({ heldFor, role }: (typeof all)[number]): number => {
-    const place = query.migrationsFirst !== true ? 0 : role === 'migration' ? -1 : role === 'migration snapshot' ? 1 : 0;
+    const place =
+      query.migrationsFirst !== true
+        ? 0
+        : role === 'migration'
+          ? -1
+          : role === 'migration snapshot'
+            ? 1
+            : 0;
     return query.heldFirst === true && heldFor.length > 0 ? place - 3 : place;
   };
   // The files of a group keep their order.
-  const { items, next } = paginate([...all.entries()], query, ([at, file]) => [group(file) * all.length + at]);
-  const sum = (what: 'added' | 'removed'): number => files.reduce((total, file) => total + file[what], 0);
+  const { items, next } = paginate([...all.entries()], query, ([at, file]) => [
+    group(file) * all.length + at,
+  ]);
+  const sum = (what: 'added' | 'removed'): number =>
+    files.reduce((total, file) => total + file[what], 0);
   return {
     items: items.map(([, file]) => file),
     next,
@@ -122,7 +157,10 @@ export function pageOfFiles(
   };
 }
 
-/** One page of a file's diff. `read` returns the patch, or the reason why it is `omitted`. `marks` are those of the whole change. */
+/**
+ * One page of a file's diff. `read` returns the patch, or the reason why it is `omitted`. `marks`
+ * are those of the whole change.
+ */
 export async function pageOfDiff(
   file: ChangedFile,
   read: () => FilePatch | Promise<FilePatch>,
@@ -140,8 +178,14 @@ export async function pageOfDiff(
   return { items: hunks, next: next === null ? null : encodeCursor(next), omitted: null };
 }
 
-/** Whether a reason for review, which is a sentence, mentions this path by itself and not as part of a longer one. */
+/**
+ * Whether a reason for review, which is a sentence, mentions this path by itself and not as part of
+ * a longer one.
+ */
 function namesPath(detail: string, path: string): boolean {
   const around = detail.split(path);
-  return around.some((after, i) => i > 0 && /(?:^|[\s("'`])$/.test(around[i - 1]!) && /^(?:$|[\s:,;)"'`])/.test(after));
+  return around.some(
+    (after, i) =>
+      i > 0 && /(?:^|[\s("'`])$/.test(around[i - 1]!) && /^(?:$|[\s:,;)"'`])/.test(after),
+  );
 }

@@ -1,4 +1,7 @@
-/** Explains how the candidates of a task compare. It uses the ranking that was recorded when their round ended. */
+/**
+ * Explains how the candidates of a task compare. It uses the ranking that was recorded when their
+ * round ended.
+ */
 import type { Static } from 'typebox';
 import type { work } from '../../../../features/runs/contracts/index.ts';
 import { differenceLines } from '../../../../features/runs/verdict/evidence-display.ts';
@@ -24,27 +27,41 @@ export function describeCandidates(task: work.TaskRecord): Static<typeof Candida
   const { ranked = [] } = task.comparison ?? {};
   // A candidate that was interrupted before it was ranked starts again under a new number.
   const candidates = byNumber(task.attempts).filter(
-    ({ isCandidate, outcome, fence }) => isCandidate === true && (outcome !== 'interrupted' || ranked.includes(fence)),
+    ({ isCandidate, outcome, fence }) =>
+      isCandidate === true && (outcome !== 'interrupted' || ranked.includes(fence)),
   );
   if (candidates.length < 2) return null;
   const unranked = candidates.map(({ fence }) => fence).filter((fence) => !ranked.includes(fence));
   return {
-    items: [...ranked.map((attempt, at) => ({ attempt, rank: at + 1 })), ...unranked.map((attempt) => ({ attempt, rank: null }))],
-    reasons: task.comparison === undefined ? ['The candidates have not been ranked.'] : explainRanking(task, task.comparison),
+    items: [
+      ...ranked.map((attempt, at) => ({ attempt, rank: at + 1 })),
+      ...unranked.map((attempt) => ({ attempt, rank: null })),
+    ],
+    reasons:
+      task.comparison === undefined
+        ? ['The candidates have not been ranked.']
+        : explainRanking(task, task.comparison),
     differences: differenceLines(task.comparison, Infinity),
   };
 }
 
-function explainRanking({ attempts, state }: work.TaskRecord, { ranked, decidedBy = [] }: work.CandidateComparison): string[] {
+function explainRanking(
+  { attempts, state }: work.TaskRecord,
+  { ranked, decidedBy = [] }: work.CandidateComparison,
+): string[] {
   const best = attempts.find(({ fence }) => fence === ranked[0]);
   const reasons = decidedBy.map(
-    (criterion, at) => `Attempt ${ranked[at]} ranks above attempt ${ranked[at + 1]}: it ${ADVANTAGES[criterion]}.`,
+    (criterion, at) =>
+      `Attempt ${ranked[at]} ranks above attempt ${ranked[at + 1]}: it ${ADVANTAGES[criterion]}.`,
   );
   if (ranked.length === 0) reasons.push('No candidate passed the checks.');
-  if (ranked.length === 1) reasons.push(`Attempt ${ranked[0]} is the only candidate that passed the checks.`);
+  if (ranked.length === 1) {
+    reasons.push(`Attempt ${ranked[0]} is the only candidate that passed the checks.`);
+  }
   const chosen = attempts.findLast(({ outcome }) => outcome === state);
   if (chosen !== undefined && chosen !== best) {
-    const why = best === undefined ? '' : ` instead of attempt ${best.fence} (${outcomeText(best.outcome)})`;
+    const why =
+      best === undefined ? '' : ` instead of attempt ${best.fence} (${outcomeText(best.outcome)})`;
     reasons.push(`Attempt ${chosen.fence} was used${why}.`);
   }
   return reasons;

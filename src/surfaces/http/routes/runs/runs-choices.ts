@@ -1,7 +1,8 @@
 /**
- * What a client may choose for a run, and the arguments of `skein plan` and `skein run` for such a choice. A client never
- * supplies a command: it names agents of `skein.yaml` and a file of the repository, and its own text stays plain text. The local
- * owner may also name an installed preset, as they could in their terminal.
+ * What a client may choose for a run, and the arguments of `skein plan` and `skein run` for such a
+ * choice. A client never supplies a command: it names agents of `skein.yaml` and a file of the
+ * repository, and its own text stays plain text. The local owner may also name an installed preset,
+ * as they could in their terminal.
  */
 import { lstat, realpath } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -23,18 +24,35 @@ const NO_FLAGS = { words: [], text: () => null, all: () => [], on: () => false }
 
 export const CostMax = Type.Integer({
   minimum: 0,
-  description: 'The budget of the whole run in millionths of a USD; at most `costMax` of `/run-options`',
+  description:
+    'The budget of the whole run in millionths of a USD; at most `costMax` of `/run-options`',
 });
 export const CHOICE = {
   task: Type.Optional(
-    Type.String({ pattern: '\\S', maxLength: 32_000, description: 'Plain text, whose first line is the title' }),
+    Type.String({
+      pattern: '\\S',
+      maxLength: 32_000,
+      description: 'Plain text, whose first line is the title',
+    }),
   ),
-  file: Type.Optional(Type.String({ description: 'Instead of `task`: a task file, relative to the top of the repository' })),
-  agents: Type.Array(Type.String(), { minItems: 1, maxItems: 64, uniqueItems: true, description: 'Names from `/run-options`' }),
+  file: Type.Optional(
+    Type.String({
+      description: 'Instead of `task`: a task file, relative to the top of the repository',
+    }),
+  ),
+  agents: Type.Array(Type.String(), {
+    minItems: 1,
+    maxItems: 64,
+    uniqueItems: true,
+    description: 'Names from `/run-options`',
+  }),
   images: Type.Optional(UploadedImages),
   costMax: Type.Optional(CostMax),
   reproduce: Type.Optional(
-    Type.Boolean({ description: 'Whether a separate attempt writes tests from each task. Default: what `skein.yaml` says' }),
+    Type.Boolean({
+      description:
+        'Whether a separate attempt writes tests from each task. Default: what `skein.yaml` says',
+    }),
   ),
 };
 export const Choice = Type.Object(CHOICE, { title: 'RunChoice', additionalProperties: false });
@@ -42,24 +60,36 @@ export const Choice = Type.Object(CHOICE, { title: 'RunChoice', additionalProper
 export interface Configuration {
   readonly repository: string;
   readonly agents: NonNullable<SkeinFile['agents']>;
-  /** The budget that a run gets if the client names none, and the highest that a client may name. In millionths of a USD. */
+  /**
+   * The budget that a run gets if the client names none, and the highest that a client may name. In
+   * millionths of a USD.
+   */
   readonly costMax: number;
   readonly costDayMax: number | null;
   /** Undefined if `skein.yaml` does not say. */
   readonly reproduce: boolean | undefined;
 }
 
-/** Reads `skein.yaml` as `skein run` does. Throws if it is invalid, or if there is no repository. */
+/**
+ * Reads `skein.yaml` as `skein run` does. Throws if it is invalid, or if there is no repository.
+ */
 export async function readConfiguration(context: ApiContext): Promise<Configuration> {
   const repository = (await context.repository())?.repository;
   if (repository === undefined) {
     const isCluster = (await context.deployments.clusterFleets().catch(() => [])).length > 0;
-    throw new ApiError(409, 'no-repository', 'this server has no git repository, so it cannot start a run', {
-      details: isCluster
-        ? ["A run works on the server's own machine. On a cluster, send the task to a fleet's coding agent."]
-        : [],
-      next: 'Start skein console in a git repository, without --home.',
-    });
+    throw new ApiError(
+      409,
+      'no-repository',
+      'this server has no git repository, so it cannot start a run',
+      {
+        details: isCluster
+          ? [
+              "A run works on the server's own machine. On a cluster, send the task to a fleet's coding agent.",
+            ]
+          : [],
+        next: 'Start skein console in a git repository, without --home.',
+      },
+    );
   }
   const file = unwrap(await skeinFile(repository));
   const { costMax, costDayMax } = unwrap(resolveSettings(NO_FLAGS, context.surface.env, file));
@@ -85,7 +115,11 @@ export function offeredAgents(
     ...Object.entries(agents).map(([name, { description = '' }]) => ({ name, description })),
     ...installed
       .filter(({ name }) => !Object.hasOwn(agents, name))
-      .map(({ name }) => ({ name, description: 'Installed on this machine', isPreset: true as const })),
+      .map(({ name }) => ({
+        name,
+        description: 'Installed on this machine',
+        isPreset: true as const,
+      })),
   ];
   if (offered.length > 0) return offered;
   throw new ApiError(409, 'no-agents', `no agent is defined in ${join(repository, 'skein.yaml')}`, {
@@ -99,45 +133,77 @@ export function offeredAgents(
 }
 
 /** The `--max-cost` flag for a client's limit. Throws if that is above the configured one. */
-export function costArguments({ costMax: ceiling }: Configuration, costMax: number | undefined): string[] {
+export function costArguments(
+  { costMax: ceiling }: Configuration,
+  costMax: number | undefined,
+): string[] {
   if (costMax === undefined) return [];
   if (costMax <= ceiling) return [`--max-cost=${(costMax / 1e6).toFixed(6)}`];
-  throw new ApiError(403, 'policy', `a limit of ${costMax / 1e6} USD is above the configured ${ceiling / 1e6} USD`, {
-    next: 'Choose a lower limit, or raise limits.cost in skein.yaml.',
-  });
+  throw new ApiError(
+    403,
+    'policy',
+    `a limit of ${costMax / 1e6} USD is above the configured ${ceiling / 1e6} USD`,
+    {
+      next: 'Choose a lower limit, or raise limits.cost in skein.yaml.',
+    },
+  );
 }
 
-/** Validates a choice, and returns the arguments that follow the command's name, and the command's input. */
+/**
+ * Validates a choice, and returns the arguments that follow the command's name, and the command's
+ * input.
+ */
 export async function choiceArguments(
   context: ApiContext,
   person: Person,
   { task, file, agents, costMax, reproduce }: Static<typeof Choice>,
 ): Promise<{ readonly args: readonly string[]; readonly stdin: string }> {
-  if ((task === undefined) === (file === undefined)) throw new ApiError(422, 'invalid-request', 'give either "task" or "file"');
+  if ((task === undefined) === (file === undefined)) {
+    throw new ApiError(422, 'invalid-request', 'give either "task" or "file"');
+  }
   const configuration = await readConfiguration(context);
   const offered = offeredAgents(context, person, configuration).map(({ name }) => name);
   // `--agent` would run any other name as a command.
   const unknown = agents.find((name) => !offered.includes(name));
   if (unknown !== undefined) {
     const next = `Choose among: ${offered.join(', ')}.`;
-    throw new ApiError(422, 'invalid-request', `skein.yaml defines no agent ${JSON.stringify(unknown)}`, { next });
+    throw new ApiError(
+      422,
+      'invalid-request',
+      `skein.yaml defines no agent ${JSON.stringify(unknown)}`,
+      { next },
+    );
   }
-  const flags = [...agents.map((name) => `--agent=${name}`), ...costArguments(configuration, costMax)];
+  const flags = [
+    ...agents.map((name) => `--agent=${name}`),
+    ...costArguments(configuration, costMax),
+  ];
   // The file may name the agent that writes reproductions, which the flag would replace.
   if (reproduce !== undefined && reproduce !== configuration.reproduce) {
     flags.push(reproduce ? '--reproduce=true' : '--no-reproduce');
   }
-  // Like a task from `-m`, a written task is a new request each time, so it is never skipped as done.
-  if (task !== undefined) return { args: [...flags, '--rerun', '--', '-'], stdin: encodeTasks([task.toWellFormed()]) };
+  // Like a task from `-m`, a written task is a new request each time, so it is never skipped as
+  // done.
+  if (task !== undefined) {
+    return { args: [...flags, '--rerun', '--', '-'], stdin: encodeTasks([task.toWellFormed()]) };
+  }
   return { args: [...flags, '--', await taskFilePath(configuration.repository, file!)], stdin: '' };
 }
 
 /** A task file can name check commands, so it must be one of the user's own files. */
 async function taskFilePath(repository: string, file: string): Promise<string> {
   const path = join(repository, file);
-  const isPlain = async (): Promise<boolean> => (await lstat(path)).isFile() && (await realpath(dirname(path))) === dirname(path);
-  if ((await listTaskFiles(repository)).includes(file) && (await isPlain().catch(() => false))) return path;
-  throw new ApiError(422, 'invalid-request', `${JSON.stringify(file)} is not a task file of this repository`, {
-    next: 'Name a Markdown, YAML, JSON, CSV or text file by its path from the top of the repository. It must not be a link, or ignored by git.',
-  });
+  const isPlain = async (): Promise<boolean> =>
+    (await lstat(path)).isFile() && (await realpath(dirname(path))) === dirname(path);
+  if ((await listTaskFiles(repository)).includes(file) && (await isPlain().catch(() => false))) {
+    return path;
+  }
+  throw new ApiError(
+    422,
+    'invalid-request',
+    `${JSON.stringify(file)} is not a task file of this repository`,
+    {
+      next: 'Name a Markdown, YAML, JSON, CSV or text file by its path from the top of the repository. It must not be a link, or ignored by git.',
+    },
+  );
 }

@@ -1,6 +1,7 @@
 /**
  * Reads the runs of the served git repository for the routes about runs.
- * A `RunSnapshot` has all the records of one run (`view`), and says whether a process is running it (`live`).
+ * A `RunSnapshot` has all the records of one run (`view`), and says whether a process is running it
+ * (`live`).
  */
 import { taskDetailText } from '../../../../core/structures/plain-names.ts';
 import { estimateFlag } from '../../../../core/kernel/cost-estimate.ts';
@@ -50,11 +51,14 @@ export interface RunDigest {
       readonly isMerge: boolean;
       /** Whether it is the round whose state is that of the whole task. */
       readonly isCurrent: boolean;
-      /** Set for a follow-up task, which is created by a reply to a landed task. It is the id of the original task. */
+      /**
+       * Set for a follow-up task, which is created by a reply to a landed task. It is the id of the
+       * original task.
+       */
       readonly follows: string | undefined;
       /**
-       * When the last attempt ended, or when it started if it has not ended. Without attempts, when the run started. In epoch
-       * milliseconds.
+       * When the last attempt ended, or when it started if it has not ended. Without attempts, when
+       * the run started. In epoch milliseconds.
        */
       readonly at: number;
     })[];
@@ -72,15 +76,23 @@ export async function allDigests(context: ApiContext): Promise<RunDigest[]> {
   return reader === null ? [] : reader.digests(await reader.numbers());
 }
 
-/** The tasks that need a person: those of all runs, or of `only` one. Empty outside a git repository. */
+/**
+ * The tasks that need a person: those of all runs, or of `only` one. Empty outside a git
+ * repository.
+ */
 export async function taskList(context: ApiContext, only?: string): Promise<TaskList> {
   const runs = await context.repository();
-  if (runs === null) return { waiting: [], working: [], dismissed: [], landed: new Map(), unreadable: [] };
-  return context.isSnapshot === true ? context.shared(`tasks ${only}`, () => listTasks(runs, only)) : listTasks(runs, only);
+  if (runs === null) {
+    return { waiting: [], working: [], dismissed: [], landed: new Map(), unreadable: [] };
+  }
+  return context.isSnapshot === true
+    ? context.shared(`tasks ${only}`, () => listTasks(runs, only))
+    : listTasks(runs, only);
 }
 
 export function heldChange(waiting: WaitingTask): HeldChange {
-  const { run, task, title, agent, attempt, change, reasons, label, unchecked, filesTotal, since } = waiting;
+  const { run, task, title, agent, attempt, change, reasons, label, unchecked, filesTotal, since } =
+    waiting;
   return {
     run,
     task,
@@ -97,14 +109,20 @@ export function heldChange(waiting: WaitingTask): HeldChange {
 }
 
 /**
- * The shared reader of *deliveries*, which say where a run's changes went: into pull requests, or onto the checked-out branch.
- * Call it only in a git repository.
+ * The shared reader of *deliveries*, which say where a run's changes went: into pull requests, or
+ * onto the checked-out branch. Call it only in a git repository.
  */
 export function deliveryReader(context: ApiContext): Promise<Deliveries> {
-  return context.shared('deliveries', async () => new Deliveries((await context.repository())!.repository));
+  return context.shared(
+    'deliveries',
+    async () => new Deliveries((await context.repository())!.repository),
+  );
 }
 
-export async function findRun(context: ApiContext, run: string): Promise<RunSnapshot & { readonly fleet: Runs }> {
+export async function findRun(
+  context: ApiContext,
+  run: string,
+): Promise<RunSnapshot & { readonly fleet: Runs }> {
   const runs = await context.repository();
   const reader = await runReader(context);
   const found = await reader?.read(run);
@@ -124,7 +142,10 @@ export async function findTask(
 }
 
 /** A task's state for the API. A cancelled task is stored as `failed`, but shown as `cancelled`. */
-export function displayedTaskState({ state, cancelledBy }: work.TaskRecord): work.TaskState | 'cancelled' {
+export function displayedTaskState({
+  state,
+  cancelledBy,
+}: work.TaskRecord): work.TaskState | 'cancelled' {
   return cancelledBy !== undefined && state === 'failed' ? 'cancelled' : state;
 }
 
@@ -133,11 +154,23 @@ export function isInterrupted({ view, live }: RunSnapshot): boolean {
   return !live && view.run.endedAt === null;
 }
 
-/** Summarizes a run. A run that could not be read gets an empty summary with the phase `unreadable`. */
+/**
+ * Summarizes a run. A run that could not be read gets an empty summary with the phase `unreadable`.
+ */
 function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
   if (!found.ok) {
-    const emptyRow = { title: '', startedAt: null, tasks: 0, landed: 0, held: 0, cost: 'unknown' as const };
-    return { row: { run, phase: 'unreadable', reason: found.problem.what, ...emptyRow }, tasks: [] };
+    const emptyRow = {
+      title: '',
+      startedAt: null,
+      tasks: 0,
+      landed: 0,
+      held: 0,
+      cost: 'unknown' as const,
+    };
+    return {
+      row: { run, phase: 'unreadable', reason: found.problem.what, ...emptyRow },
+      tasks: [],
+    };
   }
   const { run: record, tasks } = found.value.view;
   const cost = runCost(found.value.view);
@@ -160,11 +193,19 @@ function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
     const { agent = '', endedAt = null, startedAt = record.startedAt } = attempts.at(-1) ?? {};
     const reasons = needsReview.map(({ kind, detail }) => `${kind}: ${detail}`).join('\n');
     const needs = state === 'waiting' ? spec.needs.filter((id) => !landed.has(id)) : [];
-    const waitOrDetail = needs.length > 0 ? `waits for ${needs.join(', ')}` : taskDetailText(task.detail) || rejectionNote(task);
-    // The detail depends on the task's state: the reasons for review if it is held, the agent's question if it needs input, and
-    // its unfinished dependencies if it is waiting. Otherwise it is the stored detail.
-    const detail = state === 'held' ? reasons : state === 'needs-input' ? messages!.at(-1)!.text : waitOrDetail;
-    const note = state === 'landed' || found.value.live ? cardNote(task, record.spec.evidence?.candidates) : '';
+    const waitOrDetail =
+      needs.length > 0
+        ? `waits for ${needs.join(', ')}`
+        : taskDetailText(task.detail) || rejectionNote(task);
+    // The detail depends on the task's state: the reasons for review if it is held, the agent's
+    // question if it needs input, and its unfinished dependencies if it is waiting. Otherwise it is
+    // the stored detail.
+    const detail =
+      state === 'held' ? reasons : state === 'needs-input' ? messages!.at(-1)!.text : waitOrDetail;
+    const note =
+      state === 'landed' || found.value.live
+        ? cardNote(task, record.spec.evidence?.candidates)
+        : '';
     return {
       id: spec.id,
       title: spec.title,
@@ -179,7 +220,11 @@ function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
       at: endedAt ?? startedAt,
     };
   });
-  const commits = new Map(tasks.flatMap(({ spec, state, commit }) => (state === 'landed' ? [[spec.id, commit!] as const] : [])));
+  const commits = new Map(
+    tasks.flatMap(({ spec, state, commit }) =>
+      state === 'landed' ? [[spec.id, commit!] as const] : [],
+    ),
+  );
   return {
     row,
     tasks: rows,
@@ -190,13 +235,23 @@ function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
   };
 }
 
-/** The label of a landed task, or what a task in progress is doing for its evidence. `planned` is the number of candidates. */
+/**
+ * The label of a landed task, or what a task in progress is doing for its evidence. `planned` is
+ * the number of candidates.
+ */
 function cardNote(task: work.TaskRecord, planned: number | undefined): string {
   const { state, attempts, verdicts, verifiedBy = [], newTests, evidence } = task;
-  if (state === 'landed') return labelText(completionText(verdicts, verifiedBy, newTests, evidence), evidence);
+  if (state === 'landed') {
+    return labelText(completionText(verdicts, verifiedBy, newTests, evidence), evidence);
+  }
   const last = attempts.at(-1);
   const resolved = attempts.find(({ fence }) => fence === last?.resolves);
-  if (resolved !== undefined && last?.outcome === 'running') return `resolving a ${conflictText(resolved)}`;
-  const candidate = last?.outcome === 'running' && last.isCandidate === true ? attemptRole(last, attempts, planned) : '';
+  if (resolved !== undefined && last?.outcome === 'running') {
+    return `resolving a ${conflictText(resolved)}`;
+  }
+  const candidate =
+    last?.outcome === 'running' && last.isCandidate === true
+      ? attemptRole(last, attempts, planned)
+      : '';
   return [candidate, evidenceStepText(task)].filter((text) => text !== '').join(': ');
 }

@@ -1,4 +1,7 @@
-/** The routes that finish a task in other ways than landing it: a pull request, a dismissal, and another candidate. */
+/**
+ * The routes that finish a task in other ways than landing it: a pull request, a dismissal, and
+ * another candidate.
+ */
 import { randomUUID } from 'node:crypto';
 import { Type } from '../../../../core/protocol/index.ts';
 import type { TaskPullRequest } from '../../../../features/runs/index.ts';
@@ -21,11 +24,24 @@ export const FINISH_ROUTES: readonly Route[] = [
     response: Type.Object({ url: Text }, { title: 'PublishedTask' }),
     async handle({ context, person, params }) {
       await findTask(context, params);
-      const published = await context.command<TaskPullRequest>(person, ['pr', '--', params.run, params.task]);
+      const published = await context.command<TaskPullRequest>(person, [
+        'pr',
+        '--',
+        params.run,
+        params.task,
+      ]);
       if (published.published) return { url: published.url };
       const { why, problem, commands } = published;
-      const details = commands.length === 0 ? [] : ['To open it yourself, run this in the repository:', ...commands];
-      throw new ApiError(409, 'refused', `no pull request was opened: ${why}`, problem ?? { details });
+      const details =
+        commands.length === 0
+          ? []
+          : ['To open it yourself, run this in the repository:', ...commands];
+      throw new ApiError(
+        409,
+        'refused',
+        `no pull request was opened: ${why}`,
+        problem ?? { details },
+      );
     },
   }),
   route({
@@ -39,7 +55,9 @@ export const FINISH_ROUTES: readonly Route[] = [
     async handle({ context, person, params }) {
       const { run, task } = params;
       const { state, detail } = (await findTask(context, params)).task;
-      await TASKS.change(context, () => context.command(person, ['task', `--run=${run}`, '--', 'dismiss', task]));
+      await TASKS.change(context, () =>
+        context.command(person, ['task', `--run=${run}`, '--', 'dismiss', task]),
+      );
       return { run, task: { id: task, state, detail } };
     },
   }),
@@ -47,7 +65,8 @@ export const FINISH_ROUTES: readonly Route[] = [
     id: 'pickAttempt',
     method: 'POST',
     path: '/runs/:run/tasks/:task/attempts/:attempt/pick',
-    summary: "Replace the task's change with that of another attempt. Answers with the task in which the work continues",
+    summary:
+      "Replace the task's change with that of another attempt. Answers with the task in which the work continues",
     role: 'approver',
     params: Type.Object({ ...TASK_PARAMS, attempt: Count }),
     response: Edited,
@@ -56,7 +75,11 @@ export const FINISH_ROUTES: readonly Route[] = [
       await findTask(context, params);
       const id = randomUUID();
       const args = ['reply', `--attempt=${attempt}`, `--id=${id}`, '--', run, task];
-      return runDetached(context, { person, args, effect: () => findRepliedTask(context, run, id) });
+      return runDetached(context, {
+        person,
+        args,
+        effect: () => findRepliedTask(context, run, id),
+      });
     },
   }),
 ];

@@ -20,8 +20,13 @@ const HaltedRun = Type.Object(
     title: Type.String({ description: 'Of its first task' }),
     session: Type.Integer({ description: 'Pass it to resume the run' }),
     unfinished: Count,
-    cost: Type.Object({ spent: Count, limit: orNull(Count) }, { description: 'In millionths of a USD' }),
-    obstacle: orNull(Type.String({ description: 'Why lifting this halt is not enough to resume it' })),
+    cost: Type.Object(
+      { spent: Count, limit: orNull(Count) },
+      { description: 'In millionths of a USD' },
+    ),
+    obstacle: orNull(
+      Type.String({ description: 'Why lifting this halt is not enough to resume it' }),
+    ),
   },
   { title: 'HaltedRun' },
 );
@@ -31,7 +36,8 @@ export const HALTED_RUN_ROUTES: readonly Route[] = [
     id: 'listHaltedRuns',
     method: 'GET',
     path: '/halts/:halt/runs',
-    summary: 'List the runs that an active halt of the state directory has stopped. Lifting it does not resume them',
+    summary:
+      'List the runs that an active halt of the state directory has stopped. Lifting it does not resume them',
     role: 'viewer',
     params: Type.Object({ halt: Type.String({ description: 'The id, with or without `halt/`' }) }),
     response: Type.Object({ runs: Type.Array(HaltedRun) }, { title: 'HaltedRuns' }),
@@ -43,8 +49,11 @@ export const HALTED_RUN_ROUTES: readonly Route[] = [
 
       const runs: Static<typeof HaltedRun>[] = [];
       // A fleet continues its own runs.
-      for (const { row } of (await allDigests(context)).filter(({ runId }) => runId === undefined)) {
-        const mayBeHalted = row.phase !== 'interrupted' && (row.reason === 'killed' || row.reason === 'drained');
+      for (const { row } of (await allDigests(context)).filter(
+        ({ runId }) => runId === undefined,
+      )) {
+        const mayBeHalted =
+          row.phase !== 'interrupted' && (row.reason === 'killed' || row.reason === 'drained');
         const found = mayBeHalted ? await describeIfStoppedBy(context, row.run, halt, halts) : null;
         if (found !== null) runs.push(found);
       }
@@ -75,10 +84,21 @@ async function describeIfStoppedBy(
   const other = covering.find(({ id }) => id !== halt.id);
   const shortfall = findShortfall(view, await dismissedTasks(runs.repository, view));
   let obstacle: string | null = null;
-  if (live) obstacle = 'It is still finishing its running work, and can be resumed after that.';
-  else if (other !== undefined) obstacle = `It is also stopped by ${other.id}.`;
-  else if (shortfall !== null) obstacle = `Resume it on its page, because ${shortfallProblem(shortfall).what}.`;
+  if (live) {
+    obstacle = 'It is still finishing its running work, and can be resumed after that.';
+  } else if (other !== undefined) {
+    obstacle = `It is also stopped by ${other.id}.`;
+  } else if (shortfall !== null) {
+    obstacle = `Resume it on its page, because ${shortfallProblem(shortfall).what}.`;
+  }
 
   const title = view.tasks[0]?.spec.title ?? '';
-  return { run, title, session: sittings, unfinished, cost: { spent, limit: runCostLimit(spec.limits) }, obstacle };
+  return {
+    run,
+    title,
+    session: sittings,
+    unfinished,
+    cost: { spent, limit: runCostLimit(spec.limits) },
+    obstacle,
+  };
 }

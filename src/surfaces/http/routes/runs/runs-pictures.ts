@@ -1,7 +1,8 @@
 /**
- * The routes that show a change's images before and after it: the pictures that its checks took, and the image files of its diff.
- * They also show the images that people have attached.
- * An image is a `data:` URL inside JSON, so nothing that an agent wrote is ever served as a document of the console's origin.
+ * The routes that show a change's images before and after it: the pictures that its checks took,
+ * and the image files of its diff. They also show the images that people have attached.
+ * An image is a `data:` URL inside JSON, so nothing that an agent wrote is ever served as a
+ * document of the console's origin.
  */
 import type { work } from '../../../../features/runs/contracts/index.ts';
 import { Type } from '../../../../core/protocol/index.ts';
@@ -16,7 +17,14 @@ import { attemptEvidence } from '../../../shared/task-evidence.ts';
 import type { ApiContext } from '../../context.ts';
 import { notFound } from '../../errors.ts';
 import { type Route, route } from '../../route.ts';
-import { ATTEMPT_PARAMS, ATTEMPT_PATH, type AttemptAddress, CUMULATIVE, findAttempt, findChange } from './runs-attempts.ts';
+import {
+  ATTEMPT_PARAMS,
+  ATTEMPT_PATH,
+  type AttemptAddress,
+  CUMULATIVE,
+  findAttempt,
+  findChange,
+} from './runs-attempts.ts';
 import { findRun, RUN_PARAMS } from './runs-data.ts';
 import { Count, orNull, Text } from './runs-schemas.ts';
 
@@ -27,7 +35,10 @@ const Image = Type.Object(
   },
   { title: 'Image' },
 );
-const ImagePair = Type.Object({ before: orNull(Image), after: orNull(Image) }, { title: 'ImagePair' });
+const ImagePair = Type.Object(
+  { before: orNull(Image), after: orNull(Image) },
+  { title: 'ImagePair' },
+);
 const Picture = Type.Object(
   {
     check: Text,
@@ -68,29 +79,44 @@ export const PICTURE_ROUTES: readonly Route[] = [
       {
         items: Type.Array(Picture),
         unchanged: Count,
-        leftOut: Type.Array(Type.Object({ path: Text, why: Text }), { description: 'The first of `leftOutTotal`' }),
+        leftOut: Type.Array(Type.Object({ path: Text, why: Text }), {
+          description: 'The first of `leftOutTotal`',
+        }),
         leftOutTotal: Count,
       },
       { title: 'Pictures' },
     ),
     async handle({ context, params }) {
       const { changed, leftOut, counts } = await findPictures(context, params);
-      const items = changed.map(({ check, path, takenBy, isFromNewTests = false }) => ({ check, path, takenBy, isFromNewTests }));
-      return { items, unchanged: counts?.unchanged ?? 0, leftOut, leftOutTotal: counts?.leftOut ?? 0 };
+      const items = changed.map(({ check, path, takenBy, isFromNewTests = false }) => ({
+        check,
+        path,
+        takenBy,
+        isFromNewTests,
+      }));
+      return {
+        items,
+        unchanged: counts?.unchanged ?? 0,
+        leftOut,
+        leftOutTotal: counts?.leftOut ?? 0,
+      };
     },
   }),
   route({
     id: 'getPicture',
     method: 'GET',
     path: `${ATTEMPT_PATH}/pictures/:picture`,
-    summary: 'Get one of those images without and with the change, by its position in the list, from 0',
+    summary:
+      'Get one of those images without and with the change, by its position in the list, from 0',
     role: 'viewer',
     params: Type.Object({ ...ATTEMPT_PARAMS.properties, picture: Count }),
     response: ImagePair,
     async handle({ context, params }) {
       const { changed, repository } = await findPictures(context, params);
       const picture = changed[params.picture];
-      if (picture === undefined) throw notFound(`attempt ${params.attempt} has no picture ${params.picture}`);
+      if (picture === undefined) {
+        throw notFound(`attempt ${params.attempt} has no picture ${params.picture}`);
+      }
       return readPicture(repository, params.run, picture);
     },
   }),
@@ -107,7 +133,12 @@ export const PICTURE_ROUTES: readonly Route[] = [
       const { repository, files, readPatch } = await findChange(context, params, query.cumulative);
       const at = files.findIndex((file) => file.path === query.path && isImageFile(file));
       if (at < 0) throw notFound(`attempt ${params.attempt} changed no image file ${query.path}`);
-      return (await readImageFile(repository, await readPatch(at, false))) ?? { before: null, after: null };
+      return (
+        (await readImageFile(repository, await readPatch(at, false))) ?? {
+          before: null,
+          after: null,
+        }
+      );
     },
   }),
 ];

@@ -1,4 +1,7 @@
-/** Says where the change of a landed task is now: on its run's branch, or on the branch that the user has checked out. */
+/**
+ * Says where the change of a landed task is now: on its run's branch, or on the branch that the
+ * user has checked out.
+ */
 import type { Static } from 'typebox';
 import { readDismissed } from '../../../../features/runs/delivery/dismissals.ts';
 import type { Delivered } from '../../../../features/runs/index.ts';
@@ -23,28 +26,36 @@ export async function readPlaces(context: ApiContext, run: string | RunDigest): 
     typeof run === 'string' ? (await (await runReader(context))!.digests([run]))[0]! : run;
   const delivered = await (await deliveryReader(context)).read({ ...row, commits });
   const { places, landing } = delivered;
-  // A follow-up edits the work of the earlier tasks of its conversation, after their evidence was gathered.
+  // A follow-up edits the work of the earlier tasks of its conversation, after their evidence was
+  // gathered.
   const landed = tasks.filter(({ state, isMerge }) => state === 'landed' && !isMerge);
   const latest = new Map(landed.map(({ id, follows }) => [follows ?? id, id]));
-  const followedUp = new Set(landed.flatMap(({ id, follows }) => (latest.get(follows ?? id) === id ? [] : id)));
+  const followedUp = new Set(
+    landed.flatMap(({ id, follows }) => (latest.get(follows ?? id) === id ? [] : id)),
+  );
   const current = tasks.filter(({ isCurrent }) => isCurrent);
   const { repository } = (await context.repository())!;
-  const dismissed = progress === undefined ? new Set<string>() : await readDismissed(repository, progress);
-  const isReady = (id: string): boolean => places.get(id)?.kind === 'run-branch' && !dismissed.has(id);
+  const dismissed =
+    progress === undefined ? new Set<string>() : await readDismissed(repository, progress);
+  const isReady = (id: string): boolean =>
+    places.get(id)?.kind === 'run-branch' && !dismissed.has(id);
   return {
     ...delivered,
     dismissed,
     lastCommitted: (task) => latest.get(task) ?? task,
     placeOf(task) {
       const place = places.get(task);
-      return place === undefined ? null : { ...place, isChanged: place.isChanged || followedUp.has(task) };
+      return place === undefined
+        ? null
+        : { ...place, isChanged: place.isChanged || followedUp.has(task) };
     },
     counts: {
       grouped: {
         tasks: current.length,
         landed: current.filter(({ state }) => state === 'landed').length,
         onRunBranch: [...latest.values()].filter(isReady).length,
-        onUserBranch: [...latest.values()].filter((id) => places.get(id)?.kind === 'user-branch').length,
+        onUserBranch: [...latest.values()].filter((id) => places.get(id)?.kind === 'user-branch')
+          .length,
       },
       landedOn: landing && { branch: landing.branch, tasks: landing.tasks.size },
       onlyOnRunBranch: [...places.keys()].filter(isReady).length,
@@ -52,13 +63,26 @@ export async function readPlaces(context: ApiContext, run: string | RunDigest): 
   };
 }
 
-/** Git is read only if the task's run is in this repository. Otherwise the place is the one that the fleet has recorded. */
-export async function fleetTaskPlace(context: ApiContext, work: FleetTask['work']): Promise<Static<typeof Place> | null> {
+/**
+ * Git is read only if the task's run is in this repository. Otherwise the place is the one that the
+ * fleet has recorded.
+ */
+export async function fleetTaskPlace(
+  context: ApiContext,
+  work: FleetTask['work'],
+): Promise<Static<typeof Place> | null> {
   if (work?.state !== 'landed') return null;
   const local = (await allDigests(context)).find(({ runId }) => runId === work.runId);
   const task = local?.tasks.findLast(({ state, isMerge }) => state === 'landed' && !isMerge);
   const found = task === undefined ? null : (await readPlaces(context, local!)).placeOf(task.id);
-  const isPushedOnly = work.branch !== null && (found?.kind === 'run-branch' || found?.kind === 'missing');
-  if (found !== null && !isPushedOnly) return { ...found, isChanged: found.isChanged || work.hasPushes };
-  return { kind: 'run-branch', branch: work.branch ?? `skein/${work.run}`, isChanged: work.hasPushes };
+  const isPushedOnly =
+    work.branch !== null && (found?.kind === 'run-branch' || found?.kind === 'missing');
+  if (found !== null && !isPushedOnly) {
+    return { ...found, isChanged: found.isChanged || work.hasPushes };
+  }
+  return {
+    kind: 'run-branch',
+    branch: work.branch ?? `skein/${work.run}`,
+    isChanged: work.hasPushes,
+  };
 }

@@ -1,7 +1,14 @@
-/** The routes that start, show and stop the preview of a task. A preview lives in this server's process, and ends with it. */
+/**
+ * The routes that start, show and stop the preview of a task. A preview lives in this server's
+ * process, and ends with it.
+ */
 import type { Static } from 'typebox';
 import { Type } from '../../../../core/protocol/index.ts';
-import { previewTask, type Runs, type TaskPreview as Preview } from '../../../../operations/repo/index.ts';
+import {
+  previewTask,
+  type Runs,
+  type TaskPreview as Preview,
+} from '../../../../operations/repo/index.ts';
 import type { ApiContext } from '../../context.ts';
 import { type Route, route } from '../../route.ts';
 import { findTask, TASK_PARAMS } from './runs-data.ts';
@@ -13,10 +20,14 @@ const ENDED_MAX = 32;
 const TaskPreview = Type.Object(
   {
     state: Type.Enum(['none', 'starting', 'ready', 'stopped', 'idle', 'halted', 'failed']),
-    url: Type.Union([Text, Type.Null()], { description: "Set while it is ready. It works only on the server's machine" }),
+    url: Type.Union([Text, Type.Null()], {
+      description: "Set while it is ready. It works only on the server's machine",
+    }),
     commit: Text,
     command: Text,
-    detail: Type.String({ description: "Why it ended, or that it is not the task's current change" }),
+    detail: Type.String({
+      description: "Why it ended, or that it is not the task's current change",
+    }),
     log: Type.String({ description: `The last ${LOG_CHARS_MAX} characters of its output` }),
     isLogCut: Type.Boolean(),
   },
@@ -25,10 +36,23 @@ const TaskPreview = Type.Object(
 type Status = Static<typeof TaskPreview>;
 type Names = Readonly<Record<'run' | 'task', string>>;
 
-const NONE: Status = { state: 'none', url: null, commit: '', command: '', detail: '', log: '', isLogCut: false };
-const SENT_BACK = 'This is the change from before the last reply or rejection. The preview restarts with the next one.';
+const NONE: Status = {
+  state: 'none',
+  url: null,
+  commit: '',
+  command: '',
+  detail: '',
+  log: '',
+  isLogCut: false,
+};
+const SENT_BACK =
+  'This is the change from before the last reply or rejection. The preview restarts with the next one.';
 // The URL lets its holder use the application, so even reading needs the role.
-const COMMON = { role: 'operator', params: Type.Object(TASK_PARAMS), response: TaskPreview } as const;
+const COMMON = {
+  role: 'operator',
+  params: Type.Object(TASK_PARAMS),
+  response: TaskPreview,
+} as const;
 
 export const PREVIEW_ROUTES: readonly Route[] = [
   route({
@@ -38,14 +62,16 @@ export const PREVIEW_ROUTES: readonly Route[] = [
     path: '/runs/:run/tasks/:task/preview',
     summary: "The state, URL and log of a task's preview on this server",
     live: 500,
-    handle: async ({ context, params }) => (await previewsFor(context, params)).previews.status(params),
+    handle: async ({ context, params }) =>
+      (await previewsFor(context, params)).previews.status(params),
   }),
   route({
     ...COMMON,
     id: 'startPreview',
     method: 'POST',
     path: '/runs/:run/tasks/:task/preview',
-    summary: "Start the application with a task's change, like `skein open --serve`, unless it is running",
+    summary:
+      "Start the application with a task's change, like `skein open --serve`, unless it is running",
     statuses: [202],
     async handle({ context, params }) {
       const { previews, runs } = await previewsFor(context, params);
@@ -67,7 +93,10 @@ export const PREVIEW_ROUTES: readonly Route[] = [
   }),
 ];
 
-async function previewsFor(context: ApiContext, names: Names): Promise<{ readonly previews: Previews; readonly runs: Runs }> {
+async function previewsFor(
+  context: ApiContext,
+  names: Names,
+): Promise<{ readonly previews: Previews; readonly runs: Runs }> {
   const { fleet: runs } = await findTask(context, names);
   return { runs, previews: await context.shared('previews', () => new Previews()) };
 }
@@ -86,8 +115,12 @@ class Previews {
       ? await (await this.#running.get(key)?.catch(() => undefined))?.refresh()
       : undefined;
     const status = this.#statuses.get(key) ?? NONE;
-    if (standing === 'replaced' && this.#running.has(key)) return { ...status, state: 'starting', url: null, commit: '' };
-    return standing === 'sent-back' && status.detail === '' ? { ...status, detail: SENT_BACK } : status;
+    if (standing === 'replaced' && this.#running.has(key)) {
+      return { ...status, state: 'starting', url: null, commit: '' };
+    }
+    return standing === 'sent-back' && status.detail === ''
+      ? { ...status, detail: SENT_BACK }
+      : status;
   }
 
   async start(runs: Runs, names: Names): Promise<void> {
@@ -115,7 +148,9 @@ class Previews {
       log,
       onStart({ commit, command, url }) {
         Object.assign(status, { state: 'starting', url: null, commit, command });
-        void url.then((address) => address !== null && Object.assign(status, { state: 'ready', url: address }));
+        void url.then(
+          (address) => address !== null && Object.assign(status, { state: 'ready', url: address }),
+        );
       },
     }).catch((error: unknown) => {
       this.#running.delete(key);

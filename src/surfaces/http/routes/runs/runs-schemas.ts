@@ -1,4 +1,6 @@
-/** The response schemas of the routes for runs of coding agents. Costs are in millionths of a USD. */
+/**
+ * The response schemas of the routes for runs of coding agents. Costs are in millionths of a USD.
+ */
 import type { Static, TSchema } from 'typebox';
 import { Type } from '../../../../core/protocol/index.ts';
 import { NEXT_ACTIONS } from '../../../../platform/next-step.ts';
@@ -7,12 +9,24 @@ export const Text = Type.String();
 export const Texts = Type.Array(Text);
 export const Count = Type.Integer({ minimum: 0 });
 export const orNull = <T extends TSchema>(schema: T) => Type.Union([schema, Type.Null()]);
-const IsEstimate = Type.Optional(Type.Literal(true, { description: 'Present when the cost is, or includes, an estimate' }));
-const Cost = Type.Union([Count, Type.Literal('unknown')], { description: 'In millionths of a USD' });
+const IsEstimate = Type.Optional(
+  Type.Literal(true, { description: 'Present when the cost is, or includes, an estimate' }),
+);
+const Cost = Type.Union([Count, Type.Literal('unknown')], {
+  description: 'In millionths of a USD',
+});
 /** The reasons why a change needs a person's review. */
-export const Reasons = Type.Array(Type.Object({ kind: Text, detail: Text }, { title: 'ReviewReason' }));
-export const Ticket = Type.Object({ id: Text, url: Type.String({ description: 'May be empty' }) }, { title: 'TicketLink' });
-export const FleetTaskName = Type.Object({ fleet: Text, agent: Text, task: Text }, { title: 'FleetTaskName' });
+export const Reasons = Type.Array(
+  Type.Object({ kind: Text, detail: Text }, { title: 'ReviewReason' }),
+);
+export const Ticket = Type.Object(
+  { id: Text, url: Type.String({ description: 'May be empty' }) },
+  { title: 'TicketLink' },
+);
+export const FleetTaskName = Type.Object(
+  { fleet: Text, agent: Text, task: Text },
+  { title: 'FleetTaskName' },
+);
 /** The schema of a `fleet` field, which names the fleet that a task belongs to. */
 const InFleet = Type.Optional(
   Type.String({
@@ -21,13 +35,16 @@ const InFleet = Type.Optional(
   }),
 );
 /**
- * How much of a run has reached the user's checked-out branch, as opposed to the run's own branch. Null if it has none of the
- * run's commits.
+ * How much of a run has reached the user's checked-out branch, as opposed to the run's own branch.
+ * Null if it has none of the run's commits.
  */
 const Landing = orNull(
   Type.Object(
     { branch: Text, tasks: Count },
-    { title: 'RunLanding', description: 'The branch that is checked out, and how many of the finished tasks it has' },
+    {
+      title: 'RunLanding',
+      description: 'The branch that is checked out, and how many of the finished tasks it has',
+    },
   ),
 );
 const OnlyOnRunBranch = Type.Integer({
@@ -35,38 +52,53 @@ const OnlyOnRunBranch = Type.Integer({
   description:
     "The number of finished tasks that are ready on the run's branch, and have neither reached the one that is checked out nor been dismissed",
 });
-export const GROUPED = { grouped: Type.Optional(Type.Boolean({ description: 'Treats a task and its follow-ups as one task' })) };
+export const GROUPED = {
+  grouped: Type.Optional(
+    Type.Boolean({ description: 'Treats a task and its follow-ups as one task' }),
+  ),
+};
 const Grouped = Type.Object(
   { tasks: Count, landed: Count, onRunBranch: Count, onUserBranch: Count },
-  { title: 'GroupedCounts', description: 'The numbers of tasks, with a task and its follow-ups counted once' },
+  {
+    title: 'GroupedCounts',
+    description: 'The numbers of tasks, with a task and its follow-ups counted once',
+  },
 );
 export const Place = Type.Object(
   {
     kind: Type.Enum(['run-branch', 'user-branch', 'reverted', 'missing'], {
-      description: "`reverted` refers to the checked-out branch. `missing`: neither it nor the run's branch has the change",
+      description:
+        "`reverted` refers to the checked-out branch. `missing`: neither it nor the run's branch has the change",
     }),
     branch: Text,
-    isChanged: Type.Boolean({ description: 'Whether the change was rebased, edited or followed up after it got its label' }),
+    isChanged: Type.Boolean({
+      description: 'Whether the change was rebased, edited or followed up after it got its label',
+    }),
   },
   { title: 'TaskPlace', description: 'Where the change of a finished task is now' },
 );
 export const Objection = Type.Array(Type.Object({ heading: Text, text: Text }), {
-  description: "Both sides of a reviewer's objection that a failing test shows. Empty if there is none",
+  description:
+    "Both sides of a reviewer's objection that a failing test shows. Empty if there is none",
 });
 
 /** The fields that sum up the evidence of a change. */
 export const LABELLED = {
   label: orNull(
     Type.Enum(['confirmed', 'verified', 'unverified'], {
-      description: 'Of a change that has passed the checks. The console shows `unverified` as "unproven"',
+      description:
+        'Of a change that has passed the checks. The console shows `unverified` as "unproven"',
     }),
   ),
-  unchecked: Type.Array(Text, { description: 'The gaps in its evidence, such as code that no test checks' }),
+  unchecked: Type.Array(Text, {
+    description: 'The gaps in its evidence, such as code that no test checks',
+  }),
 };
 export const Candidates = Type.Object(
   {
     items: Type.Array(Type.Object({ attempt: Count, rank: orNull(Count) }), {
-      description: 'Best first. Only those that had passed the checks when the round ended have a rank',
+      description:
+        'Best first. Only those that had passed the checks when the round ended have a rank',
     }),
     reasons: Type.Array(Text, { description: 'Why they rank in this order, one sentence each' }),
     differences: Type.Array(Text, { description: 'The tests on which they behave differently' }),
@@ -77,7 +109,10 @@ export const Verdicts = Type.Array(
   Type.Object(
     {
       check: Text,
-      status: Type.String({ description: '`green` (passed), `red` (failed), `timed-out` or `unavailable` (could not run)' }),
+      status: Type.String({
+        description:
+          '`green` (passed), `red` (failed), `timed-out` or `unavailable` (could not run)',
+      }),
       cause: Text,
       passed: Count,
       failed: Count,
@@ -87,7 +122,9 @@ export const Verdicts = Type.Array(
       cached: Type.Boolean({ description: 'Whether the result was reused from an identical tree' }),
       notCompared: Type.Optional(Type.String({ description: 'What could hide a new failure' })),
       skipNote: Type.Optional(
-        Type.String({ description: 'How many tests were skipped, why, and the grant that may let them run' }),
+        Type.String({
+          description: 'How many tests were skipped, why, and the grant that may let them run',
+        }),
       ),
     },
     { title: 'CheckVerdict' },
@@ -96,16 +133,24 @@ export const Verdicts = Type.Array(
 
 /** The columns of the console's task board. */
 export const COLUMNS = ['queued', 'working', 'needs-you', 'not-done', 'done'] as const;
-export const ColumnCounts = Type.Object(Object.fromEntries(COLUMNS.map((column) => [column, Count])), {
-  title: 'BoardCounts',
-  description: 'The number of tasks in each column of the board',
-});
+export const ColumnCounts = Type.Object(
+  Object.fromEntries(COLUMNS.map((column) => [column, Count])),
+  {
+    title: 'BoardCounts',
+    description: 'The number of tasks in each column of the board',
+  },
+);
 
-/** A run in the list of runs. `tasks`, `landed` and `held` count tasks, and `reason` says why the run stopped or finished. */
+/**
+ * A run in the list of runs. `tasks`, `landed` and `held` count tasks, and `reason` says why the
+ * run stopped or finished.
+ */
 export const RunRow = Type.Object(
   {
     run: Text,
-    phase: Type.String({ description: 'baseline, working, draining, stopped, finished, interrupted or unreadable' }),
+    phase: Type.String({
+      description: 'baseline, working, draining, stopped, finished, interrupted or unreadable',
+    }),
     reason: Text,
     title: Type.String({ description: 'Of its first task' }),
     startedAt: orNull(Text),
@@ -150,7 +195,11 @@ export const Run = Type.Object(
     pullRequests: Type.Array(Text, { description: 'The URLs of those that `skein pr` has opened' }),
     baseline: Verdicts,
     findings: Type.Array(
-      Type.Object({ kind: Text, title: Text, show: Type.String({ description: 'A command that shows it' }) }),
+      Type.Object({
+        kind: Text,
+        title: Text,
+        show: Type.String({ description: 'A command that shows it' }),
+      }),
       {
         description: 'What its goals have found',
       },
@@ -162,14 +211,24 @@ export const Run = Type.Object(
       description: '`next`, with the action that each command stands for',
     }),
     startedBy: orNull(Type.String({ description: 'The person who started it through the API' })),
-    isHalted: Type.Boolean({ description: 'Whether a halt refuses everything that would open, continue or deliver it' }),
+    isHalted: Type.Boolean({
+      description: 'Whether a halt refuses everything that would open, continue or deliver it',
+    }),
     resume: orNull(
       Type.Object(
         {
           session: Count,
-          needsCostMax: Type.Boolean({ description: 'Whether it continues only with a higher cost limit' }),
-          costMin: Type.Optional(Type.Integer({ description: 'Then the lowest limit that pays for one attempt' })),
-          isHalted: Type.Optional(Type.Literal(true, { description: 'A halt of the run or its agents must be lifted first' })),
+          needsCostMax: Type.Boolean({
+            description: 'Whether it continues only with a higher cost limit',
+          }),
+          costMin: Type.Optional(
+            Type.Integer({ description: 'Then the lowest limit that pays for one attempt' }),
+          ),
+          isHalted: Type.Optional(
+            Type.Literal(true, {
+              description: 'A halt of the run or its agents must be lifted first',
+            }),
+          ),
         },
         { description: 'Set if resuming it through the API would continue its work' },
       ),
@@ -193,11 +252,17 @@ export const TaskRow = Type.Object(
   { title: 'TaskRow' },
 );
 
-const Message = Type.Object({ from: Type.Enum(['agent', 'person']), by: Text, text: Text, at: Text });
+const Message = Type.Object({
+  from: Type.Enum(['agent', 'person']),
+  by: Text,
+  text: Text,
+  at: Text,
+});
 
 /**
- * A task with its conversation and attempts. `files` are the paths that it may change, and `next` says what the user can do about
- * it. In an attempt, `change` is the commit, and `violations` are the reasons why it was rejected.
+ * A task with its conversation and attempts. `files` are the paths that it may change, and `next`
+ * says what the user can do about it. In an attempt, `change` is the commit, and `violations` are
+ * the reasons why it was rejected.
  */
 export const Task = Type.Object(
   {
@@ -208,26 +273,40 @@ export const Task = Type.Object(
     files: Texts,
     needsReview: Reasons,
     notes: Type.Array(Type.String()),
-    standing: Type.String({ description: 'Of a finished or held task: its label in a sentence, and who approved it' }),
-    evidence: Type.Array(Text, { description: 'What was measured about its finished or held change, one statement each' }),
+    standing: Type.String({
+      description: 'Of a finished or held task: its label in a sentence, and who approved it',
+    }),
+    evidence: Type.Array(Text, {
+      description: 'What was measured about its finished or held change, one statement each',
+    }),
     objection: Objection,
     reproduction: orNull(
       Type.Object({
         author: Text,
         tests: Type.String({ description: 'As a unified diff' }),
         omitted: orNull(Type.String({ description: 'Why `tests` is empty' })),
-        failure: Type.String({ description: 'If the change is held because it fails these tests, the end of their output' }),
+        failure: Type.String({
+          description:
+            'If the change is held because it fails these tests, the end of their output',
+        }),
       }),
     ),
     requirements: Type.Array(
-      Type.Object({ text: Text, status: Type.Enum(['shown', 'failing', 'left']), tests: Count, why: Text }),
+      Type.Object({
+        text: Text,
+        status: Type.Enum(['shown', 'failing', 'left']),
+        tests: Count,
+        why: Text,
+      }),
       {
         description: 'What the task asks for, as the author of its reproduction has listed it',
       },
     ),
     candidates: orNull(Candidates),
     fleetTask: orNull(FleetTaskName),
-    followUp: orNull(Type.String({ description: 'The latest task that continues its conversation' })),
+    followUp: orNull(
+      Type.String({ description: 'The latest task that continues its conversation' }),
+    ),
     pullRequest: orNull(Text),
     addedBy: orNull(Text),
     cancelledBy: orNull(Text),
@@ -235,23 +314,38 @@ export const Task = Type.Object(
       description: 'The questions of its agent and the replies of people, oldest first',
     }),
     conversation: Type.Array(Type.Object({ ...Message.properties, images: Type.Optional(Texts) }), {
-      description: "`messages`, with the names of their images, the rejections, and the agent's last words in each round",
+      description:
+        "`messages`, with the names of their images, the rejections, and the agent's last words in each round",
     }),
-    images: Type.Array(Text, { description: 'The names of the images that its run was started with' }),
-    rounds: Type.Array(Text, { description: 'The ids of the original task and its follow-ups, oldest first' }),
+    images: Type.Array(Text, {
+      description: 'The names of the images that its run was started with',
+    }),
+    rounds: Type.Array(Text, {
+      description: 'The ids of the original task and its follow-ups, oldest first',
+    }),
     next: Text,
     attempts: Type.Array(
       Type.Object(
         {
           attempt: Count,
           task: Type.String({ description: 'The id of its round' }),
-          conflict: Type.String({ description: 'Its conflict, with the files and the other tasks, or empty' }),
+          conflict: Type.String({
+            description: 'Its conflict, with the files and the other tasks, or empty',
+          }),
           agent: Text,
           outcome: Text,
-          role: Type.String({ description: '`reproduction`, `resolution`, `candidate 2 of 3` or empty' }),
+          role: Type.String({
+            description: '`reproduction`, `resolution`, `candidate 2 of 3` or empty',
+          }),
           label: LABELLED.label,
-          evidence: Type.Array(Text, { description: 'The measurements of its change, if it was assessed' }),
-          pictures: orNull(Type.Integer({ description: 'The number of changed pictures. Null if its checks took none' })),
+          evidence: Type.Array(Text, {
+            description: 'The measurements of its change, if it was assessed',
+          }),
+          pictures: orNull(
+            Type.Integer({
+              description: 'The number of changed pictures. Null if its checks took none',
+            }),
+          ),
           startedAt: Text,
           durationMs: orNull(Count),
           cost: Cost,
@@ -259,7 +353,9 @@ export const Task = Type.Object(
           change: orNull(Text),
           filesTotal: Count,
           said: Type.String({ description: "The agent's last message" }),
-          decisions: Type.Array(Text, { description: 'The decisions that the agent stated, with their reasons, one per line' }),
+          decisions: Type.Array(Text, {
+            description: 'The decisions that the agent stated, with their reasons, one per line',
+          }),
           violations: Type.Array(Type.Object({ rule: Text, detail: Text })),
           failure: Type.String({ description: 'What the next attempt is told' }),
           verdicts: Verdicts,

@@ -1,6 +1,7 @@
 /**
- * The routes that plan, start and resume a run. They call `skein plan`, `skein run` and `skein resume`, so halts, policy and
- * budgets apply as on the command line. A start or resume is answered only once the run has committed it.
+ * The routes that plan, start and resume a run. They call `skein plan`, `skein run` and
+ * `skein resume`, so halts, policy and budgets apply as on the command line. A start or resume is
+ * answered only once the run has committed it.
  */
 import { hash, randomUUID } from 'node:crypto';
 import type { Static } from 'typebox';
@@ -12,7 +13,15 @@ import { runDetached } from '../../detached-commands.ts';
 import { ApiError } from '../../errors.ts';
 import { IDEMPOTENCY, idempotencyKeyHeader } from '../../fleet-requests.ts';
 import { type Route, route } from '../../route.ts';
-import { CHOICE, Choice, choiceArguments, costArguments, CostMax, offeredAgents, readConfiguration } from './runs-choices.ts';
+import {
+  CHOICE,
+  Choice,
+  choiceArguments,
+  costArguments,
+  CostMax,
+  offeredAgents,
+  readConfiguration,
+} from './runs-choices.ts';
 import { allDigests, findRun, RUN_PARAMS } from './runs-data.ts';
 import { Count, orNull, Text, Texts } from './runs-schemas.ts';
 import { UPLOAD_BYTES_MAX, withUploadedImages } from './uploaded-images.ts';
@@ -30,11 +39,16 @@ const Plan = Type.Object(
       description: 'All that the run would execute',
     }),
     costMax: orNull(Usd),
-    isDefaultLimit: Type.Boolean({ description: 'The default limit counts only the costs that agents report or declare' }),
+    isDefaultLimit: Type.Boolean({
+      description: 'The default limit counts only the costs that agents report or declare',
+    }),
     attemptsMax: Type.Integer({ description: 'Failed attempts after which a task is given up' }),
     paidAttempts: Type.Object(
       { least: Count, most: Count },
-      { description: 'Of all tasks, if every attempt succeeds or fails. Reviews, conflicts and replies add to them' },
+      {
+        description:
+          'Of all tasks, if every attempt succeeds or fails. Reviews, conflicts and replies add to them',
+      },
     ),
     refusal: orNull(Type.String({ description: 'Why this plan cannot be started' })),
     reproduce: Type.Boolean({ description: 'A separate attempt writes tests from each task' }),
@@ -61,7 +75,9 @@ export const RUN_START_ROUTES: readonly Route[] = [
             name: Text,
             description: Text,
             isPreset: Type.Optional(
-              Type.Literal(true, { description: 'Installed, but not in `skein.yaml`. Only for the local owner' }),
+              Type.Literal(true, {
+                description: 'Installed, but not in `skein.yaml`. Only for the local owner',
+              }),
             ),
           }),
         ),
@@ -70,7 +86,10 @@ export const RUN_START_ROUTES: readonly Route[] = [
         costMax: Usd,
         costDayMax: orNull(Usd),
         isHalted: Type.Boolean({ description: 'Whether a halt keeps every run from starting' }),
-        reproduce: Type.Boolean({ description: 'Whether to suggest a reproduction: true unless `skein.yaml` switches it off' }),
+        reproduce: Type.Boolean({
+          description:
+            'Whether to suggest a reproduction: true unless `skein.yaml` switches it off',
+        }),
       },
       { title: 'RunOptions' },
     ),
@@ -79,8 +98,18 @@ export const RUN_START_ROUTES: readonly Route[] = [
       const agents = offeredAgents(context, person, configuration);
       const { repository, costMax, costDayMax, reproduce = true } = configuration;
       const files = await listTaskFiles(repository);
-      const limits = { costMax, costDayMax, isHalted: await isHalted((await context.repository())!, []) };
-      return { agents, files: files.slice(0, FILES_MAX), filesTotal: files.length, ...limits, reproduce };
+      const limits = {
+        costMax,
+        costDayMax,
+        isHalted: await isHalted((await context.repository())!, []),
+      };
+      return {
+        agents,
+        files: files.slice(0, FILES_MAX),
+        filesTotal: files.length,
+        ...limits,
+        reproduce,
+      };
     },
   }),
   route({
@@ -98,9 +127,14 @@ export const RUN_START_ROUTES: readonly Route[] = [
         context.command<PlanDocument>(person, ['plan', ...attach, ...args], stdin),
       );
       if (planned.tasks.length === 0) {
-        throw new ApiError(409, 'refused', `${body.file ?? 'the text'} has no task that is still to do`, {
-          details: planned.notes,
-        });
+        throw new ApiError(
+          409,
+          'refused',
+          `${body.file ?? 'the text'} has no task that is still to do`,
+          {
+            details: planned.notes,
+          },
+        );
       }
       return toPlanResponse(planned);
     },
@@ -117,19 +151,33 @@ export const RUN_START_ROUTES: readonly Route[] = [
     response: Type.Object({ run: Text }, { title: 'StartedRun' }),
     statuses: [201],
     handle({ context, person, headers, body: { plan, ...choice } }) {
-      const id = hash('sha256', `${person.name}\n${idempotencyKeyHeader(headers) ?? randomUUID()}`).slice(0, 32);
+      const id = hash(
+        'sha256',
+        `${person.name}\n${idempotencyKeyHeader(headers) ?? randomUUID()}`,
+      ).slice(0, 32);
       const effect = async (): Promise<{ run: string } | undefined> => {
         // The oldest, because a fork of the run has its key too.
         const found = (await allDigests(context)).findLast(({ request }) => request?.id === id);
-        if (found === undefined || found.request!.plan === plan) return found && { run: found.row.run };
-        throw new ApiError(409, 'refused', `this idempotency key has started run ${found.row.run}, with another plan`);
+        if (found === undefined || found.request!.plan === plan) {
+          return found && { run: found.row.run };
+        }
+        throw new ApiError(
+          409,
+          'refused',
+          `this idempotency key has started run ${found.row.run}, with another plan`,
+        );
       };
       return shareWhilePending(context, `${id} ${plan}`, async () => {
         const earlier = await effect();
         if (earlier !== undefined) return earlier;
         const { args, stdin } = await choiceArguments(context, person, choice);
         return withUploadedImages(choice.images, (attach) =>
-          runDetached(context, { person, args: ['run', `--plan=${plan}`, `--id=${id}`, ...attach, ...args], stdin, effect }),
+          runDetached(context, {
+            person,
+            args: ['run', `--plan=${plan}`, `--id=${id}`, ...attach, ...args],
+            stdin,
+            effect,
+          }),
         );
       });
     },
@@ -138,12 +186,15 @@ export const RUN_START_ROUTES: readonly Route[] = [
     id: 'resumeRun',
     method: 'POST',
     path: '/runs/:run/resume',
-    summary: 'Start a new session of a run that has ended, which also retries the tasks that were given up',
+    summary:
+      'Start a new session of a run that has ended, which also retries the tasks that were given up',
     role: 'operator',
     params: Type.Object(RUN_PARAMS),
     body: Type.Object(
       {
-        session: Type.Integer({ description: 'From `resume` of the run. Fails if the run has been continued since' }),
+        session: Type.Integer({
+          description: 'From `resume` of the run. Fails if the run has been continued since',
+        }),
         costMax: Type.Optional(CostMax),
       },
       closed,
@@ -154,10 +205,17 @@ export const RUN_START_ROUTES: readonly Route[] = [
         const { view, runId } = await findRun(context, run);
         const { sittings } = view.run;
         if (runId !== undefined) {
-          throw new ApiError(409, 'refused', `run ${run} belongs to a fleet`, { next: "Reply to the fleet's task instead." });
+          throw new ApiError(409, 'refused', `run ${run} belongs to a fleet`, {
+            next: "Reply to the fleet's task instead.",
+          });
         }
-        if (sittings !== session) throw new ApiError(409, 'refused', `run ${run} has been continued in the meantime`);
-        const flags = costMax === undefined ? [] : [...costArguments(await readConfiguration(context), costMax), '--yes'];
+        if (sittings !== session) {
+          throw new ApiError(409, 'refused', `run ${run} has been continued in the meantime`);
+        }
+        const flags =
+          costMax === undefined
+            ? []
+            : [...costArguments(await readConfiguration(context), costMax), '--yes'];
         const effect = async (): Promise<{ run: string; session: number } | undefined> => {
           const { sittings: latest } = (await findRun(context, run)).view.run;
           return latest > session ? { run, session: latest } : undefined;
@@ -168,7 +226,11 @@ export const RUN_START_ROUTES: readonly Route[] = [
 ];
 
 /** Gives a repeated request, such as a double click, the result of the one that is in progress. */
-async function shareWhilePending<T>(context: ApiContext, key: string, work: () => Promise<T>): Promise<T> {
+async function shareWhilePending<T>(
+  context: ApiContext,
+  key: string,
+  work: () => Promise<T>,
+): Promise<T> {
   const pending = await context.shared('pending starts', () => new Map<string, Promise<T>>());
   const result = pending.get(key) ?? work().finally(() => pending.delete(key));
   pending.set(key, result);
@@ -190,7 +252,10 @@ function toPlanResponse(planned: PlanDocument): Static<typeof Plan> {
     costMax: limits.costMax ?? limits.all?.cost ?? null,
     isDefaultLimit: limits.costMax === null,
     attemptsMax: limits.attemptsMax,
-    paidAttempts: { least: planned.attemptsLeast ?? planned.tasks.length, most: planned.attemptsMost },
+    paidAttempts: {
+      least: planned.attemptsLeast ?? planned.tasks.length,
+      most: planned.attemptsMost,
+    },
     refusal: refusal?.what ?? null,
     reproduce: (evidence?.reproduce ?? false) !== false,
     reviewer: planned.reviewer !== undefined,

@@ -5,14 +5,22 @@ import { progressOf, runningUsage } from '../../../../features/runs/projection.t
 import type { Static } from 'typebox';
 import type { work } from '../../../../features/runs/contracts/index.ts';
 import { requirementsTestedText } from '../../../../features/runs/contracts/completion.ts';
-import { listedRequirements, objectionSections } from '../../../../features/runs/verdict/evidence-display.ts';
+import {
+  listedRequirements,
+  objectionSections,
+} from '../../../../features/runs/verdict/evidence-display.ts';
 import { reproductionPatch } from '../../../../features/runs/history/reproduction-patch.ts';
 import type { RunView } from '../../../../features/runs/index.ts';
 import { decisionLines } from '../../../../features/runs/agents/context/run-context.ts';
 import { taskDocument, verdictDocument } from '../../../shared/summary.ts';
 import { iso } from '../../../shared/iso-time.ts';
 import { attemptRole } from '../../../shared/attempt-text.ts';
-import { attemptEvidence, attemptEvidenceLines, attemptLabel, taskLabel } from '../../../shared/task-evidence.ts';
+import {
+  attemptEvidence,
+  attemptEvidenceLines,
+  attemptLabel,
+  taskLabel,
+} from '../../../shared/task-evidence.ts';
 import { attemptMarks } from '../../../shared/diff-marks.ts';
 import { changeNotes, conflictText, PENDING_TESTS_NOTE } from '../../../shared/change-notes.ts';
 import {
@@ -27,12 +35,20 @@ import { describeCandidates } from './runs-candidates.ts';
 import { findTask, displayedTaskState } from './runs-data.ts';
 import { readPlaces, type RunPlaces } from './runs-places.ts';
 import type { Task, TaskRow } from './runs-schemas.ts';
-import { currentRound, lastCommittedRound, roundsOf, wholeTask } from '../../../../features/runs/task-rounds.ts';
+import {
+  currentRound,
+  lastCommittedRound,
+  roundsOf,
+  wholeTask,
+} from '../../../../features/runs/task-rounds.ts';
 import { wholeTaskDocument } from '../../../shared/whole-tasks.ts';
 import { taskConversation } from '../../../shared/task-conversation.ts';
 import { changeParts } from '../../../../features/runs/history/task-change.ts';
 
-/** If `isGrouped`, any round's id gives the current round, with the task's own title and the attempts of all rounds. */
+/**
+ * If `isGrouped`, any round's id gives the current round, with the task's own title and the
+ * attempts of all rounds.
+ */
 export async function describeTask(
   context: ApiContext,
   params: { readonly run: string; readonly task: string },
@@ -45,7 +61,9 @@ export async function describeTask(
   const { spec } = rounds[0]!;
   const summary = wholeTaskDocument(rounds.map((round) => taskDocument(params.run, round)));
   const latest = all.findLast(({ merge }) => merge === undefined) ?? task;
-  const reproduced = rounds.findLast(({ attempts }) => attempts.some(({ outcome }) => outcome === 'reproduced')) ?? task;
+  const reproduced =
+    rounds.findLast(({ attempts }) => attempts.some(({ outcome }) => outcome === 'reproduced')) ??
+    task;
   const places = await readPlaces(context, params.run);
   const last = task.attempts.at(-1);
   const unmarked = last === undefined ? [] : attemptMarks(view.tasks, task, last).unmarked;
@@ -58,14 +76,17 @@ export async function describeTask(
     text: spec.text,
     files: spec.claims,
     needsReview: task.needsReview ?? [],
-    standing: task.state === 'held' ? requirementsTestedText(task.evidence) : landedStatusText(summary),
+    standing:
+      task.state === 'held' ? requirementsTestedText(task.evidence) : landedStatusText(summary),
     evidence: taskEvidenceLines(summary, 'full'),
     objection: objectionSections(summary.evidence?.reviewer),
     reproduction: await readReproduction(runs.repository, params.run, reproduced, summary),
     notes: [
       ...changeNotes(summary),
       ...(changeParts([task])[0]?.pending === undefined ? [] : [PENDING_TESTS_NOTE]),
-      ...unmarked.map((path) => `the diff of ${path} has no marks, because another task changed it meanwhile`),
+      ...unmarked.map(
+        (path) => `the diff of ${path} has no marks, because another task changed it meanwhile`,
+      ),
     ],
     requirements: listedRequirements(summary.evidence?.reproduction?.requirements ?? []).map(
       ({ text, status, tests, why = '' }) => ({ text, status, tests, why }),
@@ -88,7 +109,11 @@ export async function describeTask(
   };
 }
 
-export function taskRow(task: work.TaskRecord, places: RunPlaces, isGrouped = false): Static<typeof TaskRow> {
+export function taskRow(
+  task: work.TaskRecord,
+  places: RunPlaces,
+  isGrouped = false,
+): Static<typeof TaskRow> {
   const { id, title, needs } = task.spec;
   const row = {
     id,
@@ -99,19 +124,38 @@ export function taskRow(task: work.TaskRecord, places: RunPlaces, isGrouped = fa
     attempts: task.attempts.length,
     isDismissed: places.dismissed.has(id),
   };
-  return { ...row, ...taskLabel(task), place: places.placeOf(isGrouped ? places.lastCommitted(id) : id) };
+  return {
+    ...row,
+    ...taskLabel(task),
+    place: places.placeOf(isGrouped ? places.lastCommitted(id) : id),
+  };
 }
 
 function describeAttempts(view: RunView, task: work.TaskRecord, live: boolean) {
   const summary = taskDocument(view.run.spec.run, task);
   return summary.attempts.map(
-    ({ fence: attemptNumber, agent, outcome, startedAt, durationMs, cost, change, filesTotal, violations, ...rest }) => {
-      // The verdicts of a held or landed attempt are stored with the task, and those of other attempts with the attempt.
-      // `said` is the agent's last message.
+    ({
+      fence: attemptNumber,
+      agent,
+      outcome,
+      startedAt,
+      durationMs,
+      cost,
+      change,
+      filesTotal,
+      violations,
+      ...rest
+    }) => {
+      // The verdicts of a held or landed attempt are stored with the task, and those of other
+      // attempts with the attempt. `said` is the agent's last message.
       const record = task.attempts.find((each) => each.fence === attemptNumber)!;
       const progress = progressOf(task, attemptNumber);
       const assessed = outcome === 'refused' ? undefined : record.assessment?.verdicts;
-      const { failure, said = '', verdicts = outcome === 'held' ? task.verdicts : (assessed ?? []) } = record;
+      const {
+        failure,
+        said = '',
+        verdicts = outcome === 'held' ? task.verdicts : (assessed ?? []),
+      } = record;
       const checkResults = {
         violations,
         failure,
@@ -133,7 +177,8 @@ function describeAttempts(view: RunView, task: work.TaskRecord, live: boolean) {
         cost: (progress?.state === 'working' ? runningUsage(view, progress)?.cost : null) ?? cost,
         ...estimateFlag([rest]),
         change,
-        filesTotal: outcome === task.state ? (summary.content?.filesTotal ?? filesTotal) : filesTotal,
+        filesTotal:
+          outcome === task.state ? (summary.content?.filesTotal ?? filesTotal) : filesTotal,
         said: record.explanation ?? said,
         decisions: decisionLines(rest.decisionRecord),
         ...checkResults,
@@ -143,7 +188,9 @@ function describeAttempts(view: RunView, task: work.TaskRecord, live: boolean) {
 }
 
 function changedPictures(pictures: work.Pictures | undefined): number | null {
-  return pictures === undefined || pictures.changed + pictures.unchanged + pictures.leftOut === 0 ? null : pictures.changed;
+  return pictures === undefined || pictures.changed + pictures.unchanged + pictures.leftOut === 0
+    ? null
+    : pictures.changed;
 }
 
 async function readReproduction(
@@ -156,7 +203,9 @@ async function readReproduction(
   if (found === null) return null;
   return {
     author: task.reproduction?.author ?? '',
-    ...('patch' in found ? { tests: found.patch, omitted: null } : { tests: '', omitted: found.omitted }),
+    ...('patch' in found
+      ? { tests: found.patch, omitted: null }
+      : { tests: '', omitted: found.omitted }),
     failure:
       isHeldForReproduction(summary) && summary.evidence?.reproduction?.status === 'fails'
         ? summary.evidence.reproduction.detail

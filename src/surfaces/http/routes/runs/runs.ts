@@ -1,8 +1,8 @@
 /**
  * The routes that read the runs of coding agents and their tasks.
  *
- * In this file, `view` has the records of one run. `places` says where a run's changes went: into pull requests, or
- * onto the user's checked-out branch.
+ * In this file, `view` has the records of one run. `places` says where a run's changes went: into
+ * pull requests, or onto the user's checked-out branch.
  */
 import { runCredit } from '../../../../features/runs/history/reputation/credit.ts';
 import { runCost, runningUsage, withRunningLanes } from '../../../../features/runs/projection.ts';
@@ -49,7 +49,9 @@ const FILTER = {
   ...GROUPED,
   state: Type.Optional(Text),
   search: Type.Optional(Type.String({ description: 'Part of an id or title' })),
-  around: Type.Optional(Type.String({ description: 'Only this task, those that it needs and those that need it' })),
+  around: Type.Optional(
+    Type.String({ description: 'Only this task, those that it needs and those that need it' }),
+  ),
 };
 
 export const RUN_ROUTES: readonly Route[] = [
@@ -64,7 +66,9 @@ export const RUN_ROUTES: readonly Route[] = [
     live: 1000,
     async handle({ context, query }) {
       const reader = await runReader(context);
-      const { items, next } = paginate((await reader?.numbers()) ?? [], query, (run) => [-Number(run)]);
+      const { items, next } = paginate((await reader?.numbers()) ?? [], query, (run) => [
+        -Number(run),
+      ]);
       const rows: Static<typeof RunRow>[] = [];
       for (const digest of (await reader?.digests(items)) ?? []) {
         rows.push({ ...digest.row, ...(await readPlaces(context, digest)).counts });
@@ -114,7 +118,11 @@ export const RUN_ROUTES: readonly Route[] = [
       });
       const columnOf = await taskColumns(context, params.run);
       const columns = wholeTasks(found.view.tasks).map((task) =>
-        columnOf(params.run, originalId(task), displayedState(summary.phase, displayedTaskState(task))),
+        columnOf(
+          params.run,
+          originalId(task),
+          displayedState(summary.phase, displayedTaskState(task)),
+        ),
       );
       return {
         ...toRunResponse(found, summary, places, await isHalted(runs, runHaltScopes(found.view))),
@@ -136,7 +144,11 @@ export const RUN_ROUTES: readonly Route[] = [
       const matching = filterTasks((await findRun(context, params.run)).view.tasks, query);
       const { items, next } = paginate(matching, query, ({ order }) => [order]);
       const places = await readPlaces(context, params.run);
-      return { items: items.map((task) => taskRow(task, places, query.grouped)), next, total: matching.length };
+      return {
+        items: items.map((task) => taskRow(task, places, query.grouped)),
+        next,
+        total: matching.length,
+      };
     },
   }),
   route({
@@ -163,7 +175,8 @@ export const RUN_ROUTES: readonly Route[] = [
       const tasks = filterTasks((await findRun(context, params.run)).view.tasks, query);
       const positions = new Map(tasks.map(({ spec }, at) => [spec.id, at]));
       const places = await readPlaces(context, params.run);
-      const isDismissed = (id: string): boolean => places.dismissed.has(id) && places.placeOf(id)?.kind !== 'user-branch';
+      const isDismissed = (id: string): boolean =>
+        places.dismissed.has(id) && places.placeOf(id)?.kind !== 'user-branch';
       const items = tasks.map((task) => ({
         id: task.spec.id,
         ...(tasks.length > TITLES_MAX ? {} : { title: task.spec.title }),
@@ -201,10 +214,15 @@ function filterTasks(
   { state, search = '', around, grouped }: Static<TObject<typeof FILTER>>,
 ): work.TaskRecord[] {
   const tasks = grouped === true ? wholeTasks(records) : records;
-  const neighbours = new Set([around, ...(tasks.find(({ spec }) => spec.id === around)?.spec.needs ?? [])]);
+  const neighbours = new Set([
+    around,
+    ...(tasks.find(({ spec }) => spec.id === around)?.spec.needs ?? []),
+  ]);
   return tasks
     .filter((task) => state === undefined || displayedTaskState(task) === state)
-    .filter(({ spec }) => around === undefined || neighbours.has(spec.id) || spec.needs.includes(around))
+    .filter(
+      ({ spec }) => around === undefined || neighbours.has(spec.id) || spec.needs.includes(around),
+    )
     .filter(({ spec }) => `${spec.id} ${spec.title}`.toLowerCase().includes(search.toLowerCase()));
 }
 
@@ -222,7 +240,8 @@ function toRunResponse(
     ...view.tasks.flatMap(withRunningLanes).flatMap((task) => runningUsage(view, task) ?? []),
   ];
   const steps = nextSteps(summary, places);
-  // A fleet continues its own runs, and of the limits that can stop a run for good, a client can raise only that of the cost.
+  // A fleet continues its own runs, and of the limits that can stop a run for good, a client can
+  // raise only that of the cost.
   const mayResume = runId === undefined && steps.some(({ action }) => action === 'resume-run');
   return {
     run,
@@ -241,16 +260,23 @@ function toRunResponse(
       // The budget that the user set, or else the default budget.
       limit: cost.cap ?? limits.all?.cost ?? null,
     },
-    tokens: { used: usages.reduce((sum, { tokens }) => sum + tokens, 0), limit: limits.all?.tokens ?? null },
+    tokens: {
+      used: usages.reduce((sum, { tokens }) => sum + tokens, 0),
+      limit: limits.all?.tokens ?? null,
+    },
     ...places.counts,
     pullRequests: [...places.pullRequests],
     baseline: summary.baseline?.verdicts ?? [],
-    findings: summary.probes.flatMap(({ findings }) => findings.map(({ kind, title, show }) => ({ kind, title, show }))),
+    findings: summary.probes.flatMap(({ findings }) =>
+      findings.map(({ kind, title, show }) => ({ kind, title, show })),
+    ),
     notes: [...runNotes(summary), ...creditNotes(view)],
     alerts: [
       ...halts.map(formatHalt),
       ...activeUsageLimits(view.run, Date.now()).map(usageLimitText),
-      ...summary.alerts.filter((alert) => alert.state === 'firing' && concernsUser(alert)).map(({ detail }) => detail),
+      ...summary.alerts
+        .filter((alert) => alert.state === 'firing' && concernsUser(alert))
+        .map(({ detail }) => detail),
     ],
     next: steps.map(({ command }) => command),
     steps,
@@ -270,7 +296,8 @@ function describeResume(
   const shortfall = findShortfall(view, places.dismissed);
   const costMin = shortfall?.limit.scope === 'run' ? shortfall.costMin : undefined;
   // `held` has the halted scopes of the agents that the remaining tasks were waiting for.
-  const areAgentsHalted = reason === 'killed' && summary.halts.some(({ scope }) => held.includes(scope));
+  const areAgentsHalted =
+    reason === 'killed' && summary.halts.some(({ scope }) => held.includes(scope));
   return {
     session: sittings,
     needsCostMax: costMin !== undefined,
@@ -295,7 +322,9 @@ function runNotes({ skipped = [], probes, baseline }: RunSummary): string[] {
     ),
     ...(baseline?.notes ?? []),
     ...probes.flatMap(({ says, state, detail, measures, notes, more }) => [
-      ...(state === 'failed' || state === 'passed-over' ? [`the search for ${says} did not finish: ${detail}`] : []),
+      ...(state === 'failed' || state === 'passed-over'
+        ? [`the search for ${says} did not finish: ${detail}`]
+        : []),
       ...(more > 0 ? [`the search for ${says} found ${more} more`] : []),
       ...measures.map(({ text }) => text),
       ...notes,
@@ -309,7 +338,9 @@ function nextSteps(summary: RunSummary, places: RunPlaces): RunStep[] {
   if (phase === 'stopped' || phase === 'interrupted') return continueSteps(summary);
   const tasks = summary.tasks.filter(({ dismissed }) => !dismissed);
   const states = new Set(tasks.map(({ state }) => state));
-  if (phase !== 'finished') return states.has('held') ? [{ action: 'review', command: `skein review ${run}` }] : [];
+  if (phase !== 'finished') {
+    return states.has('held') ? [{ action: 'review', command: `skein review ${run}` }] : [];
+  }
 
   const steps: RunStep[] = [];
   if (states.has('open')) steps.push({ action: 'resume-run', command: `skein resume ${run}` });

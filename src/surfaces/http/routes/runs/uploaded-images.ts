@@ -25,8 +25,13 @@ export async function withUploadedImages<T>(
 ): Promise<T> {
   if (images === undefined || images.length === 0) return use([]);
 
-  const decoded = images.map(({ name, base64 }) => ({ name, content: Buffer.from(base64, 'base64') }));
-  const result = await withImageFiles(decoded, (paths) => use(paths.map((path) => `--attach=${path}`)));
+  const decoded = images.map(({ name, base64 }) => ({
+    name,
+    content: Buffer.from(base64, 'base64'),
+  }));
+  const result = await withImageFiles(decoded, (paths) =>
+    use(paths.map((path) => `--attach=${path}`)),
+  );
   if (!result.ok) throw new ApiError(422, 'invalid-request', result.problem.what, result.problem);
   return result.value;
 }

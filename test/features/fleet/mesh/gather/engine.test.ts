@@ -19,8 +19,12 @@ function gathering(count: number, options?: GatherOptions, idempotent = true) {
     if (value === 'bad') throw new Error('invalid answer');
     return value;
   };
-  const gather = startGather({ request: () => ({ id: '1', type: 'vote', data: null }), source: () => targets, accept }, options);
-  const called = (length: number) => expect.poll(() => calls.length, { interval: 1, timeout: 20_000 }).toBe(length);
+  const gather = startGather(
+    { request: () => ({ id: '1', type: 'vote', data: null }), source: () => targets, accept },
+    options,
+  );
+  const called = (length: number) =>
+    expect.poll(() => calls.length, { interval: 1, timeout: 20_000 }).toBe(length);
   return { gather, calls, called, aborted: () => calls.map(({ signal }) => signal.aborted) };
 }
 
@@ -52,9 +56,18 @@ describe('a gather', () => {
     const { gather, calls, called } = gathering(3, { quorum: { count: 3 } });
     await called(3);
     calls[1]!.reject(Object.create(null));
-    expect(await gather).toMatchObject({ reached: false, reason: 'impossible', agreed: [], unanswered: ['m0', 'm2'] });
+    expect(await gather).toMatchObject({
+      reached: false,
+      reason: 'impossible',
+      agreed: [],
+      unanswered: ['m0', 'm2'],
+    });
     const few = gathering(2, { quorum: { count: 3 } });
-    expect(await few.gather).toMatchObject({ reached: false, reason: 'impossible', unanswered: ['m0', 'm1'] });
+    expect(await few.gather).toMatchObject({
+      reached: false,
+      reason: 'impossible',
+      unanswered: ['m0', 'm1'],
+    });
     expect(few.calls).toEqual([]);
   });
 
@@ -63,15 +76,26 @@ describe('a gather', () => {
     await called(3);
     calls[2]!.reject(new Error('down'));
     const seen: string[] = [];
-    for await (const outcome of gather) calls[seen.push(`${outcome.member} ${outcome.ok}`) - 1]!.resolve('yes');
+    for await (const outcome of gather) {
+      calls[seen.push(`${outcome.member} ${outcome.ok}`) - 1]!.resolve('yes');
+    }
     expect(seen).toEqual(['m2 false', 'm0 true', 'm1 true']);
     expect(await gather).toMatchObject({ reached: false, reason: 'impossible', unanswered: [] });
   });
 
   it('counts only the answers that agree', async () => {
-    const { gather, calls, called } = gathering(6, { quorum: { count: 2 }, agreeOn: (answer) => Object(answer).vote });
+    const { gather, calls, called } = gathering(6, {
+      quorum: { count: 2 },
+      agreeOn: (answer) => Object(answer).vote,
+    });
     await called(6);
-    for (const [i, answer] of [{}, {}, { vote: { a: 1, b: 2 } }, { vote: 'no' }, { vote: { b: 2, a: 1 } }].entries()) {
+    for (const [i, answer] of [
+      {},
+      {},
+      { vote: { a: 1, b: 2 } },
+      { vote: 'no' },
+      { vote: { b: 2, a: 1 } },
+    ].entries()) {
       calls[i]!.resolve(answer);
     }
     const { agreed, answers, unanswered } = await gather;
@@ -89,7 +113,10 @@ describe('a gather', () => {
   });
 
   it('ends at the deadline, and does not count an answer that a blocked process sees after it', async () => {
-    expect(await gathering(2, { timeoutMs: 1 }).gather).toMatchObject({ reason: 'timeout', unanswered: ['m0', 'm1'] });
+    expect(await gathering(2, { timeoutMs: 1 }).gather).toMatchObject({
+      reason: 'timeout',
+      unanswered: ['m0', 'm1'],
+    });
     const call = async () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
     const source = () => [{ name: 'spins', idempotent: false, call }];
     const late = startGather(
@@ -104,7 +131,11 @@ describe('a gather', () => {
     await left.called(2);
     left.calls[0]!.resolve('a');
     for await (const _ of left.gather) break;
-    expect(await left.gather).toMatchObject({ reached: false, reason: 'stopped', unanswered: ['m1'] });
+    expect(await left.gather).toMatchObject({
+      reached: false,
+      reason: 'stopped',
+      unanswered: ['m1'],
+    });
     expect(left.aborted()).toEqual([false, true]);
 
     const abort = new AbortController();
@@ -116,7 +147,9 @@ describe('a gather', () => {
   });
 
   it('sends duplicate requests to slow members up to the hedge budget, takes the first answer and survives one failed call', async () => {
-    const { gather, calls, called, aborted } = gathering(3, { hedge: { budget: { count: 2 }, afterMs: 0 } });
+    const { gather, calls, called, aborted } = gathering(3, {
+      hedge: { budget: { count: 2 }, afterMs: 0 },
+    });
     await called(5);
     expect(calls.map(({ member }) => member)).toEqual([0, 1, 2, 0, 1]);
     calls[3]!.resolve('second');
@@ -144,7 +177,11 @@ describe('a gather', () => {
   });
 
   it('selects the members to ask by name and label', async () => {
-    const { gather } = gathering(5, { members: ['m1', 'm2', 'm3'], labels: { parity: 'odd' }, timeoutMs: 1 });
+    const { gather } = gathering(5, {
+      members: ['m1', 'm2', 'm3'],
+      labels: { parity: 'odd' },
+      timeoutMs: 1,
+    });
     expect((await gather).unanswered).toEqual(['m1', 'm3']);
   });
 

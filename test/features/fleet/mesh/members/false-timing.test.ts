@@ -1,13 +1,21 @@
-/** A mesh of two members, each the lead of its cluster and needed for the quorum. One of them misreports its timing. */
+/**
+ * A mesh of two members, each the lead of its cluster and needed for the quorum. One of them
+ * misreports its timing.
+ */
 import { describe, expect, it } from 'vitest';
 import { World } from './world.ts';
 
 const HUGE_MS = 40_000;
 const inMessage = (type, change) => (frame) =>
-  frame.message?.type === type ? { ...frame, message: { ...frame.message, ...change(frame.message) } } : frame;
+  frame.message?.type === type
+    ? { ...frame, message: { ...frame.message, ...change(frame.message) } }
+    : frame;
 const inMembers = (type, change) =>
-  inMessage(type, ({ members }) => ({ members: members.map((member) => ({ ...member, ...change(member) })) }));
-const inLaterPongs = (change) => (frame) => (frame.pong && frame.ack > 0 ? { ...frame, pong: change(frame.pong) } : frame);
+  inMessage(type, ({ members }) => ({
+    members: members.map((member) => ({ ...member, ...change(member) })),
+  }));
+const inLaterPongs = (change) => (frame) =>
+  frame.pong && frame.ack > 0 ? { ...frame, pong: change(frame.pong) } : frame;
 
 describe.each([false, true])('with a root on another node: %s', (hasRoot) => {
   /** The longest time from a request to T in 20 actions, in which every member must commit. */
@@ -21,7 +29,13 @@ describe.each([false, true])('with a root on another node: %s', (hasRoot) => {
       node.input({
         type: 'host-measured',
         host: key,
-        path: { delayMs: claimsMs, slowDelayMs: claimsMs, offsetMs: claimsMs, boundMs: claimsMs, isFunction },
+        path: {
+          delayMs: claimsMs,
+          slowDelayMs: claimsMs,
+          offsetMs: claimsMs,
+          boundMs: claimsMs,
+          isFunction,
+        },
       });
     }
     world.run(10_000);
@@ -41,10 +55,16 @@ describe.each([false, true])('with a root on another node: %s', (hasRoot) => {
         members: ['x', 'y'],
         alter: inMembers('report', ({ name }) => name === 'x' && { prepareMs: HUGE_MS }),
       },
-      'a commit time': { alter: inMembers('report', () => ({ lateMs: HUGE_MS, clockBoundMs: HUGE_MS })) },
+      'a commit time': {
+        alter: inMembers('report', () => ({ lateMs: HUGE_MS, clockBoundMs: HUGE_MS })),
+      },
       'a late decision': { alter: inMessage('report', () => ({ decisionLateMs: HUGE_MS })) },
-      'when a ping was sent': { alter: inLaterPongs(([sent, ...rest]) => [sent - HUGE_MS, ...rest]) },
-      'when a ping arrived': { alter: inLaterPongs(([sent, received, answered]) => [sent, received + HUGE_MS, answered]) },
+      'when a ping was sent': {
+        alter: inLaterPongs(([sent, ...rest]) => [sent - HUGE_MS, ...rest]),
+      },
+      'when a ping arrived': {
+        alter: inLaterPongs(([sent, received, answered]) => [sent, received + HUGE_MS, answered]),
+      },
       'a remote round trip and clock': { claimsMs: HUGE_MS },
     }),
   )('the target time ignores a false report of %s', (_, lie) => {

@@ -1,4 +1,7 @@
-/** A node whose thread needs time for each host that it sends to, and which can call only so many functions. */
+/**
+ * A node whose thread needs time for each host that it sends to, and which can call only so many
+ * functions.
+ */
 import { describe, expect, it } from 'vitest';
 import { World } from './world.ts';
 
@@ -47,7 +50,9 @@ describe.each([false, true])('with a root on another node: %s', (hasRoot) => {
     const first = world.ask('a', { at: node.clock() + 5_000 });
     world.run(100);
     const { id, reason } = world.act('a');
-    expect(reason).toContain('at most 5 functions can commit together, but this action has 3 and other open actions have 3');
+    expect(reason).toContain(
+      'at most 5 functions can commit together, but this action has 3 and other open actions have 3',
+    );
     expect(world.callsOf(id, 'prepare')).toEqual([]);
     expect(world.resultOf(first).counts.committed).toBe(3);
     expect(world.act('a').counts.committed).toBe(3);
@@ -56,7 +61,11 @@ describe.each([false, true])('with a root on another node: %s', (hasRoot) => {
   it('delivers a kept action to as many serverless members as the connection limit allows, and counts the rest as missed', () => {
     const { world, grow } = start({ functionsMax: () => 2 });
     grow(3);
-    const { counts } = world.act('a', { members: ['m0', 'm1', 'm2'], quorum: 0.01, isDelivery: true });
+    const { counts } = world.act('a', {
+      members: ['m0', 'm1', 'm2'],
+      quorum: 0.01,
+      isDelivery: true,
+    });
     expect(counts).toMatchObject({ committed: 2, missed: 1 });
   });
 });

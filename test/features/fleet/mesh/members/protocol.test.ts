@@ -8,13 +8,20 @@ function mesh(extra = []) {
   world.startRoot(700);
   world.startNode('a', { delayMs: 5, offsetMs: -3_000 });
   world.startNode('b', { delayMs: 40, offsetMs: 9_000 });
-  const a = world.startHost('a', [{ name: 'a1', labels: { zone: 'east' } }, 'a2'], { delayMs: 2, offsetMs: 123 });
-  const b = world.startHost('b', [{ name: 'b1', takesMs: 200 }, ...extra], { delayMs: 10, offsetMs: -60_000 });
+  const a = world.startHost('a', [{ name: 'a1', labels: { zone: 'east' } }, 'a2'], {
+    delayMs: 2,
+    offsetMs: 123,
+  });
+  const b = world.startHost('b', [{ name: 'b1', takesMs: 200 }, ...extra], {
+    delayMs: 10,
+    offsetMs: -60_000,
+  });
   world.run(3_000);
   return { world, a, b };
 }
 
-const outcomes = (result) => Object.fromEntries(result.members.map(({ name, outcome }) => [name, outcome]));
+const outcomes = (result) =>
+  Object.fromEntries(result.members.map(({ name, outcome }) => [name, outcome]));
 const names = (members) => members.map(({ name }) => name);
 const mean = (values) => values.reduce((sum, value) => sum + value) / values.length;
 const untilStored = (world, id, part) => world.run(60_000, () => world.records.get(id)?.[part]);
@@ -23,7 +30,13 @@ describe('membership', () => {
   it('measures network delay and clock offset from the root through a node to each member, without calling its handlers', () => {
     const { world } = mesh();
     const [a1, , b1] = world.survey('a');
-    expect(a1).toMatchObject({ name: 'a1', node: 'a', class: 'A', prepareMs: null, state: 'active' });
+    expect(a1).toMatchObject({
+      name: 'a1',
+      node: 'a',
+      class: 'A',
+      prepareMs: null,
+      state: 'active',
+    });
     expect(b1).toMatchObject({ name: 'b1', node: 'b', class: 'B' });
     expect(b1.delayMs).toBeCloseTo(50, 1);
     expect(b1.clockOffsetMs).toBeCloseTo(-60_700, 1);
@@ -61,7 +74,10 @@ describe('membership', () => {
     const result = world.act('a', { members: ['a2', 'b1', 'nobody'] });
     expect(outcomes(result)).toEqual({ a2: 'aborted', b1: 'aborted', nobody: 'missed' });
     expect(world.callsOf(result.id, 'prepare')).toEqual([]);
-    expect(world.act('a', { action: 'none' })).toMatchObject({ decision: 'abort', reason: 'no active member matches' });
+    expect(world.act('a', { action: 'none' })).toMatchObject({
+      decision: 'abort',
+      reason: 'no active member matches',
+    });
   });
 
   it.each([[null], [{ session: 1 }], [{ session: 's', pong: [1] }], [{ session: 's', seq: -1 }]])(
@@ -69,14 +85,19 @@ describe('membership', () => {
     (frame) => {
       const { world, a } = mesh();
       world.nodes.get('a').input({ type: 'host-frame', host: a.key, frame });
-      expect(world.answer(({ type }) => type === 'drop-host')).toMatchObject({ host: a.key, reason: 'it sent an invalid frame' });
+      expect(world.answer(({ type }) => type === 'drop-host')).toMatchObject({
+        host: a.key,
+        reason: 'it sent an invalid frame',
+      });
     },
   );
 
   it('drops a host that registers an invalid member', () => {
     const { world } = mesh();
     world.startHost('a', [{ name: 'bad', pool: -1 }]);
-    expect(world.answer(({ type }) => type === 'drop-host').reason).toBe('it sent an invalid message');
+    expect(world.answer(({ type }) => type === 'drop-host').reason).toBe(
+      'it sent an invalid message',
+    );
     expect(world.act('a').counts.committed).toBe(3);
   });
 });
@@ -85,8 +106,16 @@ describe('an operation', () => {
   it('commits at one instant on skewed clocks, with nothing known beforehand', () => {
     const { world } = mesh();
     const result = world.act('b');
-    expect(result.counts).toMatchObject({ invited: 3, prepared: 3, committed: 3, inWindow: 3, uncertain: 1 });
-    for (const { at } of world.callsOf(result.id, 'commit')) expect(world.root.clockAt(at) - result.at).toBeCloseTo(0, 1);
+    expect(result.counts).toMatchObject({
+      invited: 3,
+      prepared: 3,
+      committed: 3,
+      inWindow: 3,
+      uncertain: 1,
+    });
+    for (const { at } of world.callsOf(result.id, 'commit')) {
+      expect(world.root.clockAt(at) - result.at).toBeCloseTo(0, 1);
+    }
   });
 
   it('needs no root in an embedded fleet', () => {
@@ -104,7 +133,9 @@ describe('an operation', () => {
       const result = world.act('a', { at: world.root.clock() + 100_000, quorum: 1 });
       expect(result.counts.inWindow).toBe(4);
       return Object.fromEntries(
-        world.callsOf(result.id, 'prepare').map(({ name, at }) => [name, result.at - world.root.clockAt(at)]),
+        world
+          .callsOf(result.id, 'prepare')
+          .map(({ name, at }) => [name, result.at - world.root.clockAt(at)]),
       );
     };
     const cold = leads();
@@ -122,20 +153,33 @@ describe('an operation', () => {
   it('is aborted before any member prepares if the target time is too soon', () => {
     const { world } = mesh();
     const result = world.act('a', { at: world.root.clock() + 200 });
-    expect(result).toMatchObject({ decision: 'abort', reason: expect.stringContaining('a decision needs') });
+    expect(result).toMatchObject({
+      decision: 'abort',
+      reason: expect.stringContaining('a decision needs'),
+    });
     expect(world.calls).toEqual([]);
   });
 
   it('aborts every member without a quorum, and when it is cancelled', () => {
-    const { world } = mesh([{ name: 'bad', does: { prepare: 'throw', message: 'x'.repeat(5_000) } }]);
+    const { world } = mesh([
+      { name: 'bad', does: { prepare: 'throw', message: 'x'.repeat(5_000) } },
+    ]);
     const result = world.act('a');
-    expect(outcomes(result)).toEqual({ a1: 'aborted', a2: 'aborted', b1: 'aborted', bad: 'failed' });
+    expect(outcomes(result)).toEqual({
+      a1: 'aborted',
+      a2: 'aborted',
+      b1: 'aborted',
+      bad: 'failed',
+    });
     expect(result.members.at(-1).reason).toMatch(/^x{1000}\.\.\. \(5000 characters\)$/);
     expect(world.callsOf(result.id, 'abort')).toHaveLength(4);
     const id = world.ask('a', { quorum: 0.5, at: world.root.clock() + 60_000 });
     world.run(1_000);
     world.nodes.get('a').input({ type: 'cancel', id });
-    expect(world.resultOf(id)).toMatchObject({ decision: 'abort', reason: 'the caller cancelled it' });
+    expect(world.resultOf(id)).toMatchObject({
+      decision: 'abort',
+      reason: 'the caller cancelled it',
+    });
   });
 
   it.each([
@@ -145,18 +189,26 @@ describe('an operation', () => {
     [{ commit: 'hang' }, 'unknown', 'quarantined'],
     [{ prepare: 'refuse' }, 'aborted', 'active'],
     [{ commit: 'refuse' }, 'aborted', 'active'],
-  ])('continues without a member with the behaviour %j, which counts as %s and ends up %s', (does, outcome, state) => {
-    const { world } = mesh([{ name: 'bad', does }]);
-    const act = () => world.act('a', { quorum: 0.5, timeoutMs: 5_000 });
-    for (let i = 0; i < 3; i++) {
-      expect(outcomes(act())).toEqual({ a1: 'committed', a2: 'committed', b1: 'committed', bad: outcome });
-    }
-    expect(world.survey('a', { members: ['bad'] })).toMatchObject([{ state }]);
-    const quarantined = state === 'quarantined' ? 1 : 0;
-    expect(act().counts).toMatchObject({ invited: 4 - quarantined, quarantined });
-    expect(world.survey('a', {}, true)).toHaveLength(quarantined);
-    expect(act().counts.invited).toBe(4);
-  });
+  ])(
+    'continues without a member with the behaviour %j, which counts as %s and ends up %s',
+    (does, outcome, state) => {
+      const { world } = mesh([{ name: 'bad', does }]);
+      const act = () => world.act('a', { quorum: 0.5, timeoutMs: 5_000 });
+      for (let i = 0; i < 3; i++) {
+        expect(outcomes(act())).toEqual({
+          a1: 'committed',
+          a2: 'committed',
+          b1: 'committed',
+          bad: outcome,
+        });
+      }
+      expect(world.survey('a', { members: ['bad'] })).toMatchObject([{ state }]);
+      const quarantined = state === 'quarantined' ? 1 : 0;
+      expect(act().counts).toMatchObject({ invited: 4 - quarantined, quarantined });
+      expect(world.survey('a', {}, true)).toHaveLength(quarantined);
+      expect(act().counts.invited).toBe(4);
+    },
+  );
 
   it('counts a member as missed if the decision reaches it after T, and then allows more time', () => {
     const { world, b } = mesh();
@@ -195,7 +247,10 @@ describe('an operation', () => {
     const id = world.ask('a', { timeoutMs: 2_000 });
     untilStored(world, id, 'begin');
     world.storeFailures = 1;
-    expect(world.resultOf(id)).toMatchObject({ failure: 'storage', message: expect.stringContaining('disk full') });
+    expect(world.resultOf(id)).toMatchObject({
+      failure: 'storage',
+      message: expect.stringContaining('disk full'),
+    });
     expect(world.callsOf(id, 'commit').length).toBe(0);
     expect(world.callsOf(id, 'abort').length).toBe(3);
   });
@@ -211,7 +266,10 @@ describe('an operation', () => {
         const members = Array.from({ length: 300 }, (_, i) => {
           const usualMs = i % 30 === 0 ? 3_000 : 10 + random.below(200);
           arrivals.push(delayMs + hostDelayMs + usualMs);
-          return { name: `${hostDelayMs}-${i}`, takesMs: () => usualMs * (0.9 + 0.2 * random.unit()) };
+          return {
+            name: `${hostDelayMs}-${i}`,
+            takesMs: () => usualMs * (0.9 + 0.2 * random.unit()),
+          };
         });
         world.startHost(node, members, { delayMs: hostDelayMs, offsetMs: -random.below(5_000) });
       }
@@ -219,10 +277,14 @@ describe('an operation', () => {
     world.run(5_000);
     world.act('a', { quorum: 1 });
     const result = world.act('a');
-    const inside = world.callsOf(result.id, 'commit').filter(({ at }) => Math.abs(world.root.clockAt(at) - result.at) <= 50);
+    const inside = world
+      .callsOf(result.id, 'commit')
+      .filter(({ at }) => Math.abs(world.root.clockAt(at) - result.at) <= 50);
     expect(inside.length).toBeGreaterThanOrEqual(0.99 * 2_400);
     expect(result.counts.uncertain).toBeGreaterThan(0);
-    const waitedMs = mean(world.callsOf(result.id, 'prepared').map(({ at }) => result.at - world.root.clockAt(at)));
+    const waitedMs = mean(
+      world.callsOf(result.id, 'prepared').map(({ at }) => result.at - world.root.clockAt(at)),
+    );
     expect(waitedMs).toBeLessThan((1.1 * Math.max(...arrivals) - mean(arrivals)) / 2);
     expect(violationsIn(world, new Map([[result.id, 0.95]]))).toEqual([]);
   });
@@ -233,25 +295,36 @@ describe('after a failure', () => {
     ['an automatic T', undefined, 3],
     ['a fixed T', 30_000, 3],
     ['no plan sent yet', 30_000, 0],
-  ])('a new root with another clock finishes an undecided operation with %s', (_, aheadMs, preparing) => {
-    const { world } = mesh();
-    const old = world.root;
-    const at = aheadMs && old.clock() + aheadMs;
-    const id = world.ask('a', { quorum: 1, at });
-    untilStored(world, id, 'begin');
-    if (preparing > 0) world.run(60_000, () => world.callsOf(id, 'prepare').length === preparing);
-    old.isAlive = false;
-    expect(world.records.get(id).decision).toBeUndefined();
-    world.startRoot(-50_000);
-    const result = world.resultOf(id);
-    expect(result).toMatchObject({ at: at ?? expect.any(Number), counts: { committed: 3, inWindow: 3 } });
-    for (const commit of world.callsOf(id, 'commit')) expect(old.clockAt(commit.at) - result.at).toBeCloseTo(0, 1);
-    expect(violationsIn(world, new Map([[id, 1]]))).toEqual([]);
-  });
+  ])(
+    'a new root with another clock finishes an undecided operation with %s',
+    (_, aheadMs, preparing) => {
+      const { world } = mesh();
+      const old = world.root;
+      const at = aheadMs && old.clock() + aheadMs;
+      const id = world.ask('a', { quorum: 1, at });
+      untilStored(world, id, 'begin');
+      if (preparing > 0) world.run(60_000, () => world.callsOf(id, 'prepare').length === preparing);
+      old.isAlive = false;
+      expect(world.records.get(id).decision).toBeUndefined();
+      world.startRoot(-50_000);
+      const result = world.resultOf(id);
+      expect(result).toMatchObject({
+        at: at ?? expect.any(Number),
+        counts: { committed: 3, inWindow: 3 },
+      });
+      for (const commit of world.callsOf(id, 'commit')) {
+        expect(old.clockAt(commit.at) - result.at).toBeCloseTo(0, 1);
+      }
+      expect(violationsIn(world, new Map([[id, 1]]))).toEqual([]);
+    },
+  );
 
   it.each([
     ['the caller cancelled it', (world, id) => world.nodes.get('b').input({ type: 'cancel', id })],
-    ['the root changed before the decision', (world, id) => delete world.records.get(id).begin.terms], // an earlier release's record
+    [
+      'the root changed before the decision',
+      (world, id) => delete world.records.get(id).begin.terms,
+    ], // an earlier release's record
   ])('a new root aborts with the reason: %s', (reason, meanwhile) => {
     const { world } = mesh();
     const id = world.ask('b', { members: ['sector/a'] });
@@ -272,7 +345,9 @@ describe('after a failure', () => {
     world.startRoot(-50_000);
     const result = world.resultOf(id);
     expect(result.counts).toMatchObject({ committed: 3, inWindow: 3 });
-    for (const { at } of world.callsOf(id, 'commit')) expect(old.clockAt(at) - result.at).toBeCloseTo(0, 1);
+    for (const { at } of world.callsOf(id, 'commit')) {
+      expect(old.clockAt(at) - result.at).toBeCloseTo(0, 1);
+    }
   });
 
   it('sectors that lose the root still commit a decided action, run local actions, and report once the root is back', () => {
@@ -293,22 +368,29 @@ describe('after a failure', () => {
     expect(world.resultOf(id).counts).toMatchObject({ committed: 3, unknown: 0 });
   });
 
-  it.each(['node', 'host'])('the members of a %s that dies after the commit decision get the outcome "unknown"', (kind) => {
-    const { world, b } = mesh();
-    const id = world.ask('a');
-    untilStored(world, id, 'decision');
-    world.run(60);
-    (kind === 'host' ? b : world.nodes.get('b')).isAlive = false;
-    expect(world.resultOf(id)).toMatchObject({
-      counts: { invited: 3, committed: 2, unknown: 1 },
-      unreachable: kind === 'node' ? ['b'] : [],
-    });
-  });
+  it.each(['node', 'host'])(
+    'the members of a %s that dies after the commit decision get the outcome "unknown"',
+    (kind) => {
+      const { world, b } = mesh();
+      const id = world.ask('a');
+      untilStored(world, id, 'decision');
+      world.run(60);
+      (kind === 'host' ? b : world.nodes.get('b')).isAlive = false;
+      expect(world.resultOf(id)).toMatchObject({
+        counts: { invited: 3, committed: 2, unknown: 1 },
+        unreachable: kind === 'node' ? ['b'] : [],
+      });
+    },
+  );
 
   it('a node that does not answer prevents a quorum of all', () => {
     const { world } = mesh();
     world.nodes.get('b').isAlive = false;
     expect(world.act('a', { quorum: 1 })).toMatchObject({ decision: 'abort', unreachable: ['b'] });
-    expect(world.act('a')).toMatchObject({ decision: 'commit', unreachable: ['b'], counts: { invited: 2 } });
+    expect(world.act('a')).toMatchObject({
+      decision: 'commit',
+      unreachable: ['b'],
+      counts: { invited: 2 },
+    });
   });
 });

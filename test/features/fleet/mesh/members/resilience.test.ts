@@ -14,7 +14,9 @@ function mesh(sizes: Record<string, number>) {
   }
   world.run(3_000);
   const status = () => {
-    world.nodes.get('a').input({ type: 'survey', query: 0, selection: {}, heal: false, health: true });
+    world.nodes
+      .get('a')
+      .input({ type: 'survey', query: 0, selection: {}, heal: false, health: true });
     const { sectors, members: conflicted } = world.answer(({ type }) => type === 'members');
     return { ...meshHealth(sectors), sectors, conflicted };
   };
@@ -26,13 +28,18 @@ const set = (members, does) => members.forEach((member) => Object.assign(member.
 
 it('a failing cluster is skipped, probed through its healthiest member, and invited again', () => {
   const { world, members, status } = mesh({ a: 10, b: 290 });
-  const leads = () => names(world.survey('b', { members: ['sector/a'] }).filter(({ role }) => role === 'lead'));
-  const invitedOnA = () => names(world.act('b', { priority: 1 }).members.filter(({ node }) => node === 'a'));
+  const leads = () =>
+    names(world.survey('b', { members: ['sector/a'] }).filter(({ role }) => role === 'lead'));
+  const invitedOnA = () =>
+    names(world.act('b', { priority: 1 }).members.filter(({ node }) => node === 'a'));
   expect(leads()).toEqual(['a0']);
   set(members.a.slice(0, 4), { commit: 'throw' });
   world.act('b');
   expect(leads()).toEqual(['a4']);
-  expect(status().sectors).toMatchObject([{ active: 0, trippedClusters: ['cluster/a/1'] }, { clusters: 10 }]);
+  expect(status().sectors).toMatchObject([
+    { active: 0, trippedClusters: ['cluster/a/1'] },
+    { clusters: 10 },
+  ]);
   expect(world.act('b', { priority: 1 }).counts).toMatchObject({ committed: 290, quarantined: 10 });
   expect(world.act('b').counts).toMatchObject({ invited: 300, committed: 296 });
   set(members.a, { commit: 'throw' });
@@ -74,7 +81,11 @@ it('an action returns only once open circuit breakers are stored, and a restarte
   node.isAlive = false;
   world.startNode('b').input({ type: 'restore', record });
   world.run(15_000);
-  expect(status().sectors[1]).toMatchObject({ members: 100, breaker: 'open', trippedClusters: { length: 4 } });
+  expect(status().sectors[1]).toMatchObject({
+    members: 100,
+    breaker: 'open',
+    trippedClusters: { length: 4 },
+  });
   world.run(5_000);
   expect(status().sectors[1].breaker).toBe('half-open');
   set(members.b, { commit: undefined });
@@ -98,7 +109,11 @@ it('a member that reports a data conflict is quarantined at once, and no circuit
   set(members.b, { prepare: 'throw', conflict: 'HASH_MISMATCH' });
   const { id, counts } = world.act('a', { quorum: 0.5 });
   expect(counts).toMatchObject({ committed: 30, failed: 10 });
-  expect(status().conflicted[0].conflict).toMatchObject({ member: 'b0', operation: id, priority: 4 });
+  expect(status().conflicted[0].conflict).toMatchObject({
+    member: 'b0',
+    operation: id,
+    priority: 4,
+  });
   expect(status().sectors[1]).toMatchObject({ quarantined: 10, trippedClusters: [] });
   expect(world.survey('a', { members: ['cluster/b/1'] }, true)).toHaveLength(10);
   expect(status().conflicted).toEqual([]);
@@ -115,10 +130,15 @@ it.each(['host', 'node', 'node and root'])(
       world.startRoot();
     }
     world.run(15_000);
-    expect(status()).toMatchObject({ mode: 'DEGRADED_SEVERE', sectors: [{ lost: 0 }, { lost: 6 }] });
+    expect(status()).toMatchObject({
+      mode: 'DEGRADED_SEVERE',
+      sectors: [{ lost: 0 }, { lost: 6 }],
+    });
     expect(world.act('a', { priority: 3 }).reason).toContain('needs approval');
     expect(world.calls).toEqual([]);
-    expect(world.act('a', { priority: 3, approvedBy: 'ops' }).reason).toBe('4 of 4 members prepared; approved by ops');
+    expect(world.act('a', { priority: 3, approvedBy: 'ops' }).reason).toBe(
+      '4 of 4 members prepared; approved by ops',
+    );
     expect(world.act('a').counts.committed).toBe(4);
     if (lost === 'node') world.survey('a', { members: ['sector/b'] }, true);
     else world.run(600_000);
@@ -151,11 +171,20 @@ function pooled(size: number) {
   const world = new World();
   world.startRoot();
   world.startNode('a');
-  const members = Array.from({ length: size }, (_, i) => ({ name: `m${i}`, pool: 'devices', takesMs: 100 * i, does: {} }));
-  const hosts = members.map((member, i) => (world.run(10), world.startHost('a', [member], { delayMs: 0.1 + i / 100 })));
+  const members = Array.from({ length: size }, (_, i) => ({
+    name: `m${i}`,
+    pool: 'devices',
+    takesMs: 100 * i,
+    does: {},
+  }));
+  const hosts = members.map(
+    (member, i) => (world.run(10), world.startHost('a', [member], { delayMs: 0.1 + i / 100 })),
+  );
   world.run(3_000);
-  const summaries = () => survey(world, { health: true, summaries: true }).sectors[0].clusterSummaries;
-  const close = (i: number) => world.nodes.get('a').input({ type: 'host-closed', host: hosts[i].key });
+  const summaries = () =>
+    survey(world, { health: true, summaries: true }).sectors[0].clusterSummaries;
+  const close = (i: number) =>
+    world.nodes.get('a').input({ type: 'host-closed', host: hosts[i].key });
   return { world, members, summaries, close };
 }
 
@@ -163,8 +192,16 @@ it('a cluster of separate hosts reports its impedances, and has a new lead as so
   const { world, summaries, close } = pooled(31);
   world.act('a');
   const [full, rest] = summaries();
-  expect(full).toMatchObject({ members: 30, active: 30, lead: 'm0', slowest: 'm29', breaker: 'closed' });
-  expect([full.medianImpedanceMs, full.p95ImpedanceMs].map((ms) => Math.round(ms / 100))).toEqual([14, 28]);
+  expect(full).toMatchObject({
+    members: 30,
+    active: 30,
+    lead: 'm0',
+    slowest: 'm29',
+    breaker: 'closed',
+  });
+  expect([full.medianImpedanceMs, full.p95ImpedanceMs].map((ms) => Math.round(ms / 100))).toEqual([
+    14, 28,
+  ]);
   expect(rest).toMatchObject({ members: 1, lead: 'm30' });
   close(0);
   expect(summaries()[0]).toMatchObject({ name: full.name, members: 29, lead: 'm1' });
@@ -194,14 +231,23 @@ it('a health report grows with the number of clusters, not members, and grouping
 it('a member list that is compressed by grouping similar members expands to the same list as an uncompressed one', () => {
   const { world, members } = mesh({ a: 70 });
   set(members.a.slice(0, 2), { commit: 'throw' });
-  world.startHost('a', ['x', 'y', { name: 'z', labels: { zone: 'z' } }, { name: 'slow', labels: { zone: 'z' }, takesMs: 900 }]);
+  world.startHost('a', [
+    'x',
+    'y',
+    { name: 'z', labels: { zone: 'z' } },
+    { name: 'slow', labels: { zone: 'z' }, takesMs: 900 },
+  ]);
   world.run(10_000);
   world.act('a');
   survey(world, { selection: { members: ['a40'] }, quarantine: true });
   const list = (mode) =>
     survey(world, mode)
       .members.flatMap((info) => publicMembers(info, true))
-      .map((member) => ({ ...member, clockBoundMs: 0, impedanceMs: Math.round(member.impedanceMs) }));
+      .map((member) => ({
+        ...member,
+        clockBoundMs: 0,
+        impedanceMs: Math.round(member.impedanceMs),
+      }));
   expect(list({ grouped: true })).toHaveLength(74);
   expect(list({ grouped: true })).toEqual(list({}));
 });

@@ -18,7 +18,10 @@ function storm(seed, settings = {}) {
   const world = Object.assign(new World(seed, { jitter: 0.5, driftPpm: 90 }), settings);
   const { random } = world;
   const pick = (items) => items[random.below(items.length)];
-  const link = () => ({ delayMs: pick([0.1, 5, 60, 300]), offsetMs: random.below(20_000) - 10_000 });
+  const link = () => ({
+    delayMs: pick([0.1, 5, 60, 300]),
+    offsetMs: random.below(20_000) - 10_000,
+  });
   const startHost = (node, index) => {
     const members = Array.from({ length: 4 }, (_, i) => {
       const usualMs = pick([0.01, 20, 600]);
@@ -30,7 +33,8 @@ function storm(seed, settings = {}) {
     });
     return Object.assign(world.startHost(node, members, link()), { index });
   };
-  const anyHost = () => pick([...world.nodes.get(pick(NODES)).hosts.values()].filter((host) => host.isAlive));
+  const anyHost = () =>
+    pick([...world.nodes.get(pick(NODES)).hosts.values()].filter((host) => host.isAlive));
   const replaceRoot = (lingersMs) => {
     const old = world.root;
     world.after(lingersMs, () => (old.isAlive = false));
@@ -48,9 +52,18 @@ function storm(seed, settings = {}) {
   };
   const act = () => {
     const at = random.chance(0.4) ? { at: world.root.clock() + pick([100, 4_000, 9_000]) } : {};
-    const request = { id: `op${requests.length}`, quorum: pick([0, 0.5, 0.75, 1]), timeoutMs: 8_000, ...at };
+    const request = {
+      id: `op${requests.length}`,
+      quorum: pick([0, 0.5, 0.75, 1]),
+      timeoutMs: 8_000,
+      ...at,
+    };
     requests.push(request);
-    ask(random.chance(0.15) ? { id: request.id, quorum: request.quorum, timeoutMs: 8_000, local: true } : request);
+    ask(
+      random.chance(0.15)
+        ? { id: request.id, quorum: request.quorum, timeoutMs: 8_000, local: true }
+        : request,
+    );
   };
   const events = [
     act,
@@ -64,12 +77,17 @@ function storm(seed, settings = {}) {
       const node = world.nodes.get(pick(NODES));
       node.isAlive = false;
       if (random.chance(0.5)) world.announceNodes();
-      world.after(random.below(3_000), () => world.nodes.get(node.name).isAlive || world.startNode(node.name, link()));
+      world.after(
+        random.below(3_000),
+        () => world.nodes.get(node.name).isAlive || world.startNode(node.name, link()),
+      );
     },
     () => {
       const host = anyHost();
       host.isAlive = false;
-      if (random.chance(0.5)) world.nodes.get(host.node).input({ type: 'host-closed', host: host.key });
+      if (random.chance(0.5)) {
+        world.nodes.get(host.node).input({ type: 'host-closed', host: host.key });
+      }
       startHost(host.node, host.index);
     },
     () => {
@@ -82,7 +100,11 @@ function storm(seed, settings = {}) {
       host.input({ type: 'leave', name: `m${host.index}${random.below(4)}` });
     },
   ];
-  Object.assign(world, { loss: pick([0, 0.02, 0.2]), duplication: pick([0, 0.1]), storeFailures: pick([0, 0.1]) });
+  Object.assign(world, {
+    loss: pick([0, 0.02, 0.2]),
+    duplication: pick([0, 0.1]),
+    storeFailures: pick([0, 0.1]),
+  });
   world.startRoot(link().offsetMs);
   for (const node of NODES) {
     world.startNode(node, link());
@@ -98,7 +120,10 @@ function storm(seed, settings = {}) {
   world.run(70_000);
   const unanswered = asked.filter(
     ({ id, node, at }) =>
-      node.isAlive && !world.told.some((told) => told.node === node.name && told.at >= at && (told.result?.id ?? told.id) === id),
+      node.isAlive &&
+      !world.told.some(
+        (told) => told.node === node.name && told.at >= at && (told.result?.id ?? told.id) === id,
+      ),
   );
   const violations = violationsIn(world, new Map(requests.map(({ id, quorum }) => [id, quorum])));
   return { world, violations: [...violations, ...unanswered.map(({ id }) => `${id}: no answer`)] };
@@ -110,7 +135,9 @@ describe('named members under random faults', () => {
     for (let round = 0; round < scaled(tiered(5, 20), 2_000); round++) {
       const { world, violations } = storm(`${SEED}/${round}`);
       expect(violations, `seed ${SEED}/${round}`).toEqual([]);
-      for (const { result } of world.told) for (const outcome of Object.keys(seen)) seen[outcome] += result?.counts[outcome] ?? 0;
+      for (const { result } of world.told) {
+        for (const outcome of Object.keys(seen)) seen[outcome] += result?.counts[outcome] ?? 0;
+      }
     }
     for (const [outcome, count] of Object.entries(seen)) expect(count, outcome).toBeGreaterThan(0);
   });
@@ -120,7 +147,9 @@ describe('named members under random faults', () => {
   });
 
   it('are caught by the checker if a decision is sent before it is stored', () => {
-    const planted = ['1', '2'].flatMap((seed) => storm(seed, { answersBeforeWriting: true, storeMs: 3_000 }).violations);
+    const planted = ['1', '2'].flatMap(
+      (seed) => storm(seed, { answersBeforeWriting: true, storeMs: 3_000 }).violations,
+    );
     expect(planted.join('\n')).toContain('committed without a stored decision');
   });
 });

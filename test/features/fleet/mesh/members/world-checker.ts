@@ -1,4 +1,7 @@
-/** Compares what callers were told with what members did and what was stored. It shares no code with the protocol. */
+/**
+ * Compares what callers were told with what members did and what was stored. It shares no code with
+ * the protocol.
+ */
 
 /** `quorums`: each operation's quorum, by id. Returns the violations. */
 export function violationsIn(world, quorums) {
@@ -20,37 +23,63 @@ export function violationsIn(world, quorums) {
       const commit = own.find(({ call }) => call === 'commit');
       if (count('prepare') > 1) report(`${member} prepared twice`);
       if (count('commit') + count('abort') > 1) report(`${member} ended twice`);
-      if (count('commit') + count('abort') === 0 && own[0].host.isAlive) report(`${member} neither committed nor aborted`);
+      if (count('commit') + count('abort') === 0 && own[0].host.isAlive) {
+        report(`${member} neither committed nor aborted`);
+      }
       if (commit === undefined) continue;
-      if (!own.some(({ call, at }) => call === 'prepared' && at <= commit.at)) report(`${member} committed unprepared`);
+      if (!own.some(({ call, at }) => call === 'prepared' && at <= commit.at)) {
+        report(`${member} committed unprepared`);
+      }
       if (stored.decision?.decision !== 'commit' || truth.decidedAt > commit.at) {
         report(`${member} committed without a stored decision`);
       }
     }
     for (const result of results.get(id) ?? []) {
       const { counts, members } = result;
-      if (JSON.stringify(result) !== JSON.stringify(results.get(id)[0])) report('two callers got different results');
-      if (result.decision !== stored.decision?.decision) report('the result is not the stored decision');
-      const ready = calls.filter(({ call, at }) => call === 'prepared' && at <= truth.decidedAt).length;
-      if (result.decision === 'commit' && ready < quorum * counts.invited) report('commit without a quorum');
-      if (counts.committed + counts.aborted + counts.missed + counts.failed + counts.unknown !== counts.invited) {
+      if (JSON.stringify(result) !== JSON.stringify(results.get(id)[0])) {
+        report('two callers got different results');
+      }
+      if (result.decision !== stored.decision?.decision) {
+        report('the result is not the stored decision');
+      }
+      const ready = calls.filter(
+        ({ call, at }) => call === 'prepared' && at <= truth.decidedAt,
+      ).length;
+      if (result.decision === 'commit' && ready < quorum * counts.invited) {
+        report('commit without a quorum');
+      }
+      if (
+        counts.committed + counts.aborted + counts.missed + counts.failed + counts.unknown !==
+        counts.invited
+      ) {
         report('the counts do not add up');
       }
       if (byMember.size > counts.invited) report('more members took part than were invited');
-      if (counts.prepared > calls.filter(({ call }) => call === 'prepared').length) report('too many count as prepared');
-      if (counts.committed > commits.length || commits.length > counts.committed + counts.failed + counts.unknown) {
+      if (counts.prepared > calls.filter(({ call }) => call === 'prepared').length) {
+        report('too many count as prepared');
+      }
+      if (
+        counts.committed > commits.length ||
+        commits.length > counts.committed + counts.failed + counts.unknown
+      ) {
         report(`${commits.length} members committed, which the counts deny`);
       }
       for (const outcome of ['committed', 'aborted', 'missed', 'failed']) {
-        if (members.filter((member) => member.outcome === outcome).length !== counts[outcome]) report(`${outcome} is miscounted`);
+        if (members.filter((member) => member.outcome === outcome).length !== counts[outcome]) {
+          report(`${outcome} is miscounted`);
+        }
       }
       let provenInside = 0;
       for (const { name, node, outcome, lateMs, clockBoundMs } of members) {
         const own = byMember.get(`${name}@${node}`) ?? [];
         const commit = own.find(({ call }) => call === 'commit');
-        if (outcome === 'failed' && !own.some(({ call }) => call === 'threw')) report(`${name} did not fail`);
+        if (outcome === 'failed' && !own.some(({ call }) => call === 'threw')) {
+          report(`${name} did not fail`);
+        }
         if (outcome === 'unknown' || outcome === 'failed') continue;
-        if ((outcome === 'committed') !== (commit !== undefined)) report(`${name} is falsely reported as ${outcome}`);
+        if ((outcome === 'committed') !== (commit !== undefined)) {
+          report(`${name} is falsely reported as ${outcome}`);
+        }
         if (commit === undefined) continue;
         const trulyLateMs = truth.clockAt(commit.at) - result.at;
         if (Math.abs(trulyLateMs - lateMs) > clockBoundMs) {
@@ -58,7 +87,9 @@ export function violationsIn(world, quorums) {
         }
         if (Math.abs(trulyLateMs) <= result.windowMs) provenInside += 1;
       }
-      if (counts.inWindow - counts.uncertain > provenInside) report('too many count as certainly inside the window');
+      if (counts.inWindow - counts.uncertain > provenInside) {
+        report('too many count as certainly inside the window');
+      }
     }
   }
   return found;

@@ -1,8 +1,12 @@
 /**
- * A mesh of named members in virtual time: a network that delays, loses and repeats frames, clocks with offsets and drift, a store,
- * and members that log their calls in true time.
+ * A mesh of named members in virtual time: a network that delays, loses and repeats frames, clocks
+ * with offsets and drift, a store, and members that log their calls in true time.
  */
-import { Coordinator, MemberHost, Root } from '../../../../../src/features/fleet/mesh/core/index.ts';
+import {
+  Coordinator,
+  MemberHost,
+  Root,
+} from '../../../../../src/features/fleet/mesh/core/index.ts';
 import { seededRandom } from '../../../../../src/core/kernel/index.ts';
 
 const EPOCH = 1_800_000_000_000;
@@ -14,7 +18,9 @@ export class World {
   /** What coordinators told their callers, each with the node and the time. */
   told = [];
   records = new Map();
-  /** For each operation: when its decision was stored, and the clock of the process that began it. */
+  /**
+   * For each operation: when its decision was stored, and the clock of the process that began it.
+   */
   truth = new Map();
   nodes = new Map();
   root;
@@ -57,22 +63,34 @@ export class World {
   }
 
   startRoot(offsetMs = 0) {
-    const root = this.#process(new Root({ incarnation: `root${this.#serial++}` }), offsetMs, (effect) => {
-      if (effect.type === 'store') return this.#store(root, effect);
-      const node = this.nodes.get(effect.node);
-      if (node.isCutOff) return;
-      this.#carry(node.delayMs, effect.frame, (frame) => this.nodes.get(effect.node).input({ type: 'root-frame', frame }));
-    });
+    const root = this.#process(
+      new Root({ incarnation: `root${this.#serial++}` }),
+      offsetMs,
+      (effect) => {
+        if (effect.type === 'store') return this.#store(root, effect);
+        const node = this.nodes.get(effect.node);
+        if (node.isCutOff) return;
+        this.#carry(node.delayMs, effect.frame, (frame) =>
+          this.nodes.get(effect.node).input({ type: 'root-frame', frame }),
+        );
+      },
+    );
     this.root = root;
     this.announceNodes();
     return root;
   }
 
   announceNodes() {
-    this.root?.input({ type: 'nodes', nodes: [...this.nodes.values()].filter((node) => node.isAlive).map((node) => node.name) });
+    this.root?.input({
+      type: 'nodes',
+      nodes: [...this.nodes.values()].filter((node) => node.isAlive).map((node) => node.name),
+    });
   }
 
-  /** `sendMs` is the time that the node's thread needs for each `prepare` and `decide`, which queue for it. */
+  /**
+   * `sendMs` is the time that the node's thread needs for each `prepare` and `decide`, which queue
+   * for it.
+   */
   startNode(name, { delayMs = 1, offsetMs = 0, sendMs = 0, functionsMax } = {}) {
     const sentAt = new Map();
     const busyMs = () => sendMs * [...sentAt.values()].filter((at) => at <= this.now).length;
@@ -94,35 +112,59 @@ export class World {
         this.#store(node, effect);
       } else if (effect.type === 'send-host') {
         const host = node.hosts.get(effect.host);
-        if (host) this.#carry(host.delayMs + queueMs(effect), effect.frame, (frame) => host.input({ type: 'frame', frame }));
+        if (host) {
+          this.#carry(host.delayMs + queueMs(effect), effect.frame, (frame) =>
+            host.input({ type: 'frame', frame }),
+          );
+        }
       } else if (effect.type !== 'send-root') {
         this.told.push({ ...effect, node: name, at: this.now });
       } else if (!node.isCutOff) {
         this.framesAtRoot += 1;
         this.bytesToRoot += JSON.stringify(effect.frame).length;
-        this.#carry(delayMs, effect.frame, (frame) => this.root?.input({ type: 'frame', node: name, frame }));
+        this.#carry(delayMs, effect.frame, (frame) =>
+          this.root?.input({ type: 'frame', node: name, frame }),
+        );
       }
     });
-    this.nodes.set(name, Object.assign(node, { name, delayMs, hosts: this.nodes.get(name)?.hosts ?? new Map() }));
+    this.nodes.set(
+      name,
+      Object.assign(node, { name, delayMs, hosts: this.nodes.get(name)?.hosts ?? new Map() }),
+    );
     this.announceNodes();
     return node;
   }
 
-  /** A member is a name, or a spec with `takesMs` (a number or a function) and `does`: { prepare, commit } as 'throw', 'hang' or 'refuse'. */
-  startHost(node, members, { delayMs = 0.1, offsetMs = 0, commitLeadMs = 0, alter = (frame) => frame } = {}) {
+  /**
+   * A member is a name, or a spec with `takesMs` (a number or a function) and `does`: { prepare,
+   * commit } as 'throw', 'hang' or 'refuse'.
+   */
+  startHost(
+    node,
+    members,
+    { delayMs = 0.1, offsetMs = 0, commitLeadMs = 0, alter = (frame) => frame } = {},
+  ) {
     const key = `host${this.#serial++}`;
-    const specs = new Map(members.map((each) => (typeof each === 'string' ? [each, { name: each }] : [each.name, each])));
-    const host = this.#process(new MemberHost({ incarnation: key, commitLeadMs }), offsetMs, (effect) => {
-      if (effect.type === 'send') {
-        this.#carry(delayMs, effect.frame, (frame) =>
-          this.nodes.get(node).input({ type: 'host-frame', host: key, frame: alter(frame) }),
-        );
-      } else if (effect.type === 'name-taken') {
-        host.taken.push(...effect.names);
-      } else if (effect.operation && effect.type !== 'stage') {
-        for (const name of effect.names ?? []) this.#call(host, effect, specs.get(name));
-      }
-    });
+    const specs = new Map(
+      members.map((each) =>
+        typeof each === 'string' ? [each, { name: each }] : [each.name, each],
+      ),
+    );
+    const host = this.#process(
+      new MemberHost({ incarnation: key, commitLeadMs }),
+      offsetMs,
+      (effect) => {
+        if (effect.type === 'send') {
+          this.#carry(delayMs, effect.frame, (frame) =>
+            this.nodes.get(node).input({ type: 'host-frame', host: key, frame: alter(frame) }),
+          );
+        } else if (effect.type === 'name-taken') {
+          host.taken.push(...effect.names);
+        } else if (effect.operation && effect.type !== 'stage') {
+          for (const name of effect.names ?? []) this.#call(host, effect, specs.get(name));
+        }
+      },
+    );
     this.nodes.get(node).hosts.set(key, Object.assign(host, { key, node, delayMs, taken: [] }));
     for (const { name, actions = ['switch'], labels, pool } of specs.values()) {
       host.input({ type: 'join', member: { name, actions, labels, pool } });
@@ -132,7 +174,11 @@ export class World {
 
   ask(node, { local, ...request } = {}) {
     const id = request.id ?? `op${this.#serial++}`;
-    this.nodes.get(node).input({ type: 'act', local, request: { action: 'switch', payload: { to: 'blue' }, ...request, id } });
+    this.nodes.get(node).input({
+      type: 'act',
+      local,
+      request: { action: 'switch', payload: { to: 'blue' }, ...request, id },
+    });
     return id;
   }
 
@@ -145,7 +191,9 @@ export class World {
   }
 
   resultOf(id) {
-    const told = this.answer((each) => each.type !== 'concluded' && (each.result?.id ?? each.id) === id);
+    const told = this.answer(
+      (each) => each.type !== 'concluded' && (each.result?.id ?? each.id) === id,
+    );
     return told.result ?? told;
   }
 
@@ -163,7 +211,8 @@ export class World {
   }
 
   #call(host, { type, operation: { id, run } }, { name, takesMs = 1, does = {} }) {
-    const log = (call) => host.isAlive && this.calls.push({ call, id, node: host.node, name, at: this.now, host });
+    const log = (call) =>
+      host.isAlive && this.calls.push({ call, id, node: host.node, name, at: this.now, host });
     const answer = (ms, input) => this.after(ms, () => host.input({ ...input, run, name }));
     const calledAt = type === 'commit' ? host.clock() : undefined;
     if (does[type] === 'refuse') {
@@ -174,9 +223,16 @@ export class World {
     if (does[type] === 'hang') return;
     if (does[type] === 'throw') {
       log('threw');
-      return answer(1, { type: 'threw', reason: does.message ?? 'broken', calledAt, conflict: does.conflict });
+      return answer(1, {
+        type: 'threw',
+        reason: does.message ?? 'broken',
+        calledAt,
+        conflict: does.conflict,
+      });
     }
-    if (type !== 'prepare') return answer(1, { type: type === 'commit' ? 'committed' : 'aborted', calledAt });
+    if (type !== 'prepare') {
+      return answer(1, { type: type === 'commit' ? 'committed' : 'aborted', calledAt });
+    }
     const ms = typeof takesMs === 'function' ? takesMs() : takesMs;
     this.after(ms, () => log('prepared'));
     answer(ms, { type: 'prepared' });
@@ -197,7 +253,11 @@ export class World {
         this.truth.set(id, truth);
       }
       if (isEarly) return;
-      process.input(hasFailed ? { type: 'store-failed', id, message: 'disk full' } : { type: 'stored', id, records: merged() });
+      process.input(
+        hasFailed
+          ? { type: 'store-failed', id, message: 'disk full' }
+          : { type: 'stored', id, records: merged() },
+      );
     });
   }
 
@@ -221,7 +281,9 @@ export class World {
         if (timerAt !== at || !process.isAlive) return;
         timerAt = Infinity;
         for (const effect of machine.poll(process.clock())) perform(effect);
-        if (machine.wakeAt() <= process.clock()) throw new Error('a machine asked to be woken in the past');
+        if (machine.wakeAt() <= process.clock()) {
+          throw new Error('a machine asked to be woken in the past');
+        }
         wake((machine.wakeAt() - process.clock()) / rate + 0.01);
       });
     };

@@ -1,8 +1,14 @@
-/** A goal pack as anybody can write one: lines that end in blanks, two agents that take them away, a judge that counts. */
+/**
+ * A goal pack as anybody can write one: lines that end in blanks, two agents that take them away, a
+ * judge that counts.
+ */
 import { fileURLToPath } from 'node:url';
 import type { GoalPack } from '../../../../../src/entry/index.ts';
 
-const program = (name: string): string[] => [process.execPath, fileURLToPath(new URL(name, import.meta.url))];
+const program = (name: string): string[] => [
+  process.execPath,
+  fileURLToPath(new URL(name, import.meta.url)),
+];
 const agent = {
   kind: 'shell',
   resume: [],

@@ -14,7 +14,15 @@ for (const path of question.files.filter((file) => file.endsWith('.txt'))) {
   if (found.length === 0) continue;
   count += found.length;
   const show = `grep -n '[[:blank:]]$' '${path}'`;
-  say({ finding: { kind: 'blank', title: `${path}: ${found.length} lines end in blanks`, path, line: found[0], show } });
+  say({
+    finding: {
+      kind: 'blank',
+      title: `${path}: ${found.length} lines end in blanks`,
+      path,
+      line: found[0],
+      show,
+    },
+  });
   say({
     task: {
       id: `tidy-${path.replaceAll(/\W+/g, '-')}`,
@@ -26,4 +34,11 @@ for (const path of question.files.filter((file) => file.endsWith('.txt'))) {
     },
   });
 }
-say({ measure: { name: 'blank-lines', value: count, unit: 'lines', text: `${count} lines end in blanks` } });
+say({
+  measure: {
+    name: 'blank-lines',
+    value: count,
+    unit: 'lines',
+    text: `${count} lines end in blanks`,
+  },
+});

@@ -1,7 +1,8 @@
 /**
- * Records two fleets of 0.7.0, the last release whose embedded fleets called each other through shards. Both are killed with a
- * call in each state. In one fixture the caller dies first. In the second it has seen the callee's lease expire. In the third it
- * has run until its calls became dead letters, as it does if the callee is upgraded first.
+ * Records two fleets of 0.7.0, the last release whose embedded fleets called each other through
+ * shards. Both are killed with a call in each state. In one fixture the caller dies first. In the
+ * second it has seen the callee's lease expire. In the third it has run until its calls became dead
+ * letters, as it does if the callee is upgraded first.
  *
  * Usage: record.ts ENTRY_POINT SKEIN_COMMAND [FIXTURE]
  */
@@ -49,17 +50,21 @@ async function record(firstKilled) {
   while (Object.keys(facts.quotes).length <= items.length) await sleep(100);
   await sleep(2000);
 
-  // `accepted` queues behind `running`, which has the same ordering key. No running fleet offers the contract of `unoffered`.
+  // `accepted` queues behind `running`, which has the same ordering key. No running fleet offers
+  // the contract of `unoffered`.
   for (const item of ['accepted', 'unoffered']) desk.send({ item });
   await sleep(2000);
 
-  // The caller's shard stores these outcomes, but a halt keeps its fleet from taking them, and from sending `unsent`.
+  // The caller's shard stores these outcomes, but a halt keeps its fleet from taking them, and from
+  // sending `unsent`.
   const skein = (...args) => execFileSync(command, [...args, '--home', home]);
   const resume = () => skein('resume', 'halt/1', '--yes');
   skein('halt', 'agent/skein-call', '--reason', 'to record');
   await sleep(1500);
   desk.send({ item: 'unsent' });
-  for (const item of ['answered', 'answered large', 'refused']) pricing.send({ signal: facts.quotes[item].id });
+  for (const item of ['answered', 'answered large', 'refused']) {
+    pricing.send({ signal: facts.quotes[item].id });
+  }
   await sleep(2000);
 
   if (firstKilled === 'caller') {
@@ -79,9 +84,17 @@ async function record(firstKilled) {
   }
   if (firstKilled !== 'only-callee') resume();
 
-  writeFixture(new URL(`0.7.0-${firstKilled}-killed.json.br`, import.meta.url), home, { ...facts, at: Date.now() });
+  writeFixture(new URL(`0.7.0-${firstKilled}-killed.json.br`, import.meta.url), home, {
+    ...facts,
+    at: Date.now(),
+  });
   rmSync(home, { recursive: true });
 }
 
-if (childHome !== undefined) await serve();
-else for (const name of role === undefined ? ['caller', 'callee', 'only-callee'] : [role]) await record(name);
+if (childHome !== undefined) {
+  await serve();
+} else {
+  for (const name of role === undefined ? ['caller', 'callee', 'only-callee'] : [role]) {
+    await record(name);
+  }
+}

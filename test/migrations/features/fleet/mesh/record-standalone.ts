@@ -1,8 +1,9 @@
 /**
- * Records the state directory of a standalone mesh with operations, conflicts, incidents and open jobs, and its `skein mesh backup`.
- * 0.7.0 is the last release that has one.
+ * Records the state directory of a standalone mesh with operations, conflicts, incidents and open
+ * jobs, and its `skein mesh backup`. 0.7.0 is the last release that has one.
  *
- * Usage: node record-standalone.ts ENTRY_POINT, where ENTRY_POINT is the module that `skein` resolves to in 0.7.0.
+ * Usage: node record-standalone.ts ENTRY_POINT, where ENTRY_POINT is the module that `skein`
+ * resolves to in 0.7.0.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -18,8 +19,18 @@ try {
   const { result } = await mesh.broadcast('market closed');
   await mesh.ask('what is your context?');
 
-  await mesh.reportConflict({ agent: 7, type: 'DATA_CONTRADICTION', expected: 'open', received: 'closed' });
-  await mesh.reportConflict({ agent: 9, type: 'DATA_CONTRADICTION', expected: 'EUR', received: 'USD' });
+  await mesh.reportConflict({
+    agent: 7,
+    type: 'DATA_CONTRADICTION',
+    expected: 'open',
+    received: 'closed',
+  });
+  await mesh.reportConflict({
+    agent: 9,
+    type: 'DATA_CONTRADICTION',
+    expected: 'EUR',
+    received: 'USD',
+  });
   while ((await mesh.conflicts({})).total < 2) await sleep(100);
   const [{ id }] = (await mesh.conflicts({ agent: 9 })).conflicts;
   await new Desk(mesh).answer({ verb: 'resolve', target: id, text: 'the invoice is in EUR' });

@@ -10,7 +10,10 @@ import { temporaryDirectory } from '../../../../support/temporary.ts';
 import { restoreFixture } from '../../stored-files.ts';
 
 const DAY_MS = 86_400_000;
-const desk = fleet({ name: 'desk', agents: [agent('clerk', { offers: [defineContract('ping', Type.Null())] }, () => null)] });
+const desk = fleet({
+  name: 'desk',
+  agents: [agent('clerk', { offers: [defineContract('ping', Type.Null())] }, () => null)],
+});
 
 function commandsIn(cwd, now) {
   return async (...args) => {
@@ -25,19 +28,24 @@ function storedMesh() {
   return { cwd, reported, home: join(cwd, '.skein'), skein: commandsIn(cwd, reported.jobs[0].at) };
 }
 
-it.each([[[]], [['mesh/60']], [['mesh.backup']]])('lists what 0.7.0 reported, given the arguments %j', async (target) => {
-  const { skein, reported } = storedMesh();
+it.each([[[]], [['mesh/60']], [['mesh.backup']]])(
+  'lists what 0.7.0 reported, given the arguments %j',
+  async (target) => {
+    const { skein, reported } = storedMesh();
 
-  const conflicts = await skein('mesh', 'conflicts', ...target);
-  expect(conflicts.data.meshes[0].conflicts).toEqual(reported.conflicts);
-  expect(conflicts.says.join('\n')).toMatch(/2 conflicts, 1 open\n.*the invoice is in EUR\n.*agent 7, DATA_CONTRADICTION.*open$/);
+    const conflicts = await skein('mesh', 'conflicts', ...target);
+    expect(conflicts.data.meshes[0].conflicts).toEqual(reported.conflicts);
+    expect(conflicts.says.join('\n')).toMatch(
+      /2 conflicts, 1 open\n.*the invoice is in EUR\n.*agent 7, DATA_CONTRADICTION.*open$/,
+    );
 
-  const incidents = await skein('mesh', 'incidents', ...target);
-  expect(reported.incidents).not.toEqual([]);
-  expect(incidents.data.meshes[0].incidents).toEqual(expect.arrayContaining(reported.incidents));
-  expect(incidents.data.meshes[0].jobs).toEqual(reported.jobs);
-  expect(incidents.says[1]).toContain('job 2 (judgment) is unfinished: may we cancel the batch?');
-});
+    const incidents = await skein('mesh', 'incidents', ...target);
+    expect(reported.incidents).not.toEqual([]);
+    expect(incidents.data.meshes[0].incidents).toEqual(expect.arrayContaining(reported.incidents));
+    expect(incidents.data.meshes[0].jobs).toEqual(reported.jobs);
+    expect(incidents.says[1]).toContain('job 2 (judgment) is unfinished: may we cancel the batch?');
+  },
+);
 
 it('filters the conflicts', async () => {
   const { skein, cwd, reported } = storedMesh();
@@ -46,7 +54,9 @@ it('filters the conflicts', async () => {
 
   expect(await agentsOf(skein, '--open')).toEqual([7]);
   expect(await agentsOf(skein, '--type', 'hash-mismatch')).toEqual([]);
-  expect(await agentsOf(commandsIn(cwd, reported.jobs[0].at + 2 * DAY_MS), '--hours', '47')).toEqual([]);
+  expect(
+    await agentsOf(commandsIn(cwd, reported.jobs[0].at + 2 * DAY_MS), '--hours', '47'),
+  ).toEqual([]);
 });
 
 it('answers for a running fleet, and says how to read the standalone mesh', async () => {
@@ -65,8 +75,14 @@ it('mentions an unfinished job in the status, until a month after its deadline',
   expect((await skein('status')).err).toContain('left 1 job unfinished');
   await opened(desk, { home });
 
-  expect(await skein('status')).toMatchObject({ code: 0, err: expect.stringContaining('skein mesh incidents mesh/60') });
-  expect(await commandsIn(cwd, reported.jobs[0].answer_by + 31 * DAY_MS)('status')).toMatchObject({ code: 0, err: '' });
+  expect(await skein('status')).toMatchObject({
+    code: 0,
+    err: expect.stringContaining('skein mesh incidents mesh/60'),
+  });
+  expect(await commandsIn(cwd, reported.jobs[0].answer_by + 31 * DAY_MS)('status')).toMatchObject({
+    code: 0,
+    err: '',
+  });
 });
 
 it('shows the status although the store is damaged', async () => {
@@ -74,7 +90,10 @@ it('shows the status although the store is damaged', async () => {
   await opened(desk, { home });
   writeFileSync(join(home, 'mesh/60/store.db'), 'not a database');
 
-  expect(await skein('status')).toMatchObject({ code: 0, err: expect.stringContaining('mesh/60 cannot be read') });
+  expect(await skein('status')).toMatchObject({
+    code: 0,
+    err: expect.stringContaining('mesh/60 cannot be read'),
+  });
   expect(await skein('mesh', 'conflicts', 'mesh/60')).toMatchObject({ schema: 'skein.problem.v1' });
 });
 
@@ -102,7 +121,9 @@ it('backs up the store and restores it elsewhere', async () => {
     code: 0,
     ledgers: [{ name: 'mesh/60', sound: true }],
   });
-  expect((await restored('mesh', 'conflicts')).data.meshes[0].conflicts).toEqual(reported.conflicts);
+  expect((await restored('mesh', 'conflicts')).data.meshes[0].conflicts).toEqual(
+    reported.conflicts,
+  );
 });
 
 it('says how to read a file of skein mesh backup, and refuses a damaged one', async () => {
@@ -113,13 +134,17 @@ it('says how to read a file of skein mesh backup, and refuses a damaged one', as
   });
 
   writeFileSync(join(cwd, 'cut.backup'), readFileSync(join(cwd, 'mesh.backup')).subarray(0, -1));
-  expect((await skein('mesh', 'conflicts', 'cut.backup')).what).toContain('checksum does not match');
+  expect((await skein('mesh', 'conflicts', 'cut.backup')).what).toContain(
+    'checksum does not match',
+  );
 });
 
 it("runs the changelog's program beside the stored mesh", { timeout: 120_000 }, async () => {
   const project = scratchProject();
   restoreFixture(new URL('fixtures/0.7.0.json.br', import.meta.url), project.directory);
-  const { code, stdout, stderr } = await project.run(blockOf(blocksOf('CHANGELOG.md#the-standalone-mesh'), { file: 'after.ts' }));
+  const { code, stdout, stderr } = await project.run(
+    blockOf(blocksOf('CHANGELOG.md#the-standalone-mesh'), { file: 'after.ts' }),
+  );
 
   expect(code, stderr).toBe(0);
   expect(stdout).toBe('market closed\ndone: summarise the day\n');

@@ -1,10 +1,12 @@
 /**
- * Carries out a handler's `call` and `callAll`: it starts the callees, detects deadlocks, and passes the results to the caller.
- * `calls.ts` has the index of the open calls.
+ * Carries out a handler's `call` and `callAll`: it starts the callees, detects deadlocks, and
+ * passes the results to the caller. `calls.ts` has the index of the open calls.
  *
- * - A callee is an item that another item's handler has called, and `at` is the position of that call in the caller's step log. A
- * callee is `deferred` until the call's concurrency limit lets it join its queue.
- * - The progress of a failed callee is retained, so that it can continue if the caller repeats the call.
+ * - A callee is an item that another item's handler has called, and `at` is the position of that
+ *   call in the caller's step log. A callee is `deferred` until the call's concurrency limit lets
+ *   it join its queue.
+ * - The progress of a failed callee is retained, so that it can continue if the caller repeats the
+ *   call.
  */
 import type { Context } from '../../../../../core/ports/index.ts';
 import { laneName } from './calls.ts';
@@ -48,30 +50,66 @@ export class CallDispatcher {
     this.#router = router;
   }
 
-  /** Starts a `call` or `callAll`. The caller has sent the arguments before, with `stage` requests. */
-  call(caller: Item, request: Extract<StepRequest, { do: 'call' }>, context: Context, out: ColdEffects): void {
+  /**
+   * Starts a `call` or `callAll`. The caller has sent the arguments before, with `stage` requests.
+   */
+  call(
+    caller: Item,
+    request: Extract<StepRequest, { do: 'call' }>,
+    context: Context,
+    out: ColdEffects,
+  ): void {
     const { now } = context;
-    const { at, kind, name, type = name, concurrency, reserve, priority = caller.record.priority } = request;
+    const {
+      at,
+      kind,
+      name,
+      type = name,
+      concurrency,
+      reserve,
+      priority = caller.record.priority,
+    } = request;
     const operation = operationIdentity(request);
     const { correlation } = caller.record;
-    // The broker (the system agent that picks a shard) passes a request on with `to`. The request then keeps its original sender,
-    // so that policies apply to the agent that made it. No other agent may act under its caller's name.
+    // The broker (the system agent that picks a shard) passes a request on with `to`. The request
+    // then keeps its original sender, so that policies apply to the agent that made it. No other
+    // agent may act under its caller's name.
     const to = caller.record.agent === BROKER_AGENT ? request.to : undefined;
     const agent = to ?? this.#work.offerers.get(type)![0]!;
     const list = caller.takeStaged(at);
 
     if (!this.#work.offers(agent, type)) {
-      const error = handlerFailure(agent, type, { reason: 'not-found', detail: 'it no longer offers this contract' });
-      // With `mayReassign`, the broker (the system agent that picks a shard) offers the request to the other shards.
-      return this.#work.endOperation(caller, operation, { error: { ...error, fields: { mayReassign: true } } }, out);
+      const error = handlerFailure(agent, type, {
+        reason: 'not-found',
+        detail: 'it no longer offers this contract',
+      });
+      // With `mayReassign`, the broker (the system agent that picks a shard) offers the request to
+      // the other shards.
+      return this.#work.endOperation(
+        caller,
+        operation,
+        { error: { ...error, fields: { mayReassign: true } } },
+        out,
+      );
     }
-    const loop = this.#work.calls.isRecursive(caller, agent) ? this.#router.countLoop(correlation, type, agent, now) : null;
-    if (loop !== null) return this.#work.endOperation(caller, operation, { error: handlerFailure(agent, type, loop) }, out);
+    const loop = this.#work.calls.isRecursive(caller, agent)
+      ? this.#router.countLoop(correlation, type, agent, now)
+      : null;
+    if (loop !== null) {
+      return this.#work.endOperation(
+        caller,
+        operation,
+        { error: handlerFailure(agent, type, loop) },
+        out,
+      );
+    }
     if (list.length === 0) return this.#work.endOperation(caller, operation, {}, out);
 
     this.#work.items.append(caller, { is: 'begun', ...operation }, out);
     const { source, time } =
-      to === undefined ? { source: this.#work.agentAddress(caller.record.agent), time: now } : caller.message!;
+      to === undefined
+        ? { source: this.#work.agentAddress(caller.record.agent), time: now }
+        : caller.message!;
     const fields = {
       source,
       time,
@@ -83,11 +121,18 @@ export class CallDispatcher {
       ...relayTo(caller, request.relay, this.#work),
     };
 
-    const payers = inheritedPayers(caller, this.#work.queueFor(caller).agent, ownMessageAccount(caller, this.#work));
+    const payers = inheritedPayers(
+      caller,
+      this.#work.queueFor(caller).agent,
+      ownMessageAccount(caller, this.#work),
+    );
     for (const [listIndex, staged] of list.entries()) {
       const { index, data, id, workId } =
-        request.isRepeated === true ? (staged as unknown as RepeatedCall) : { index: listIndex, data: staged };
-      // In a repeated call, the callee may already be an open item, because its own dead letter was retried first.
+        request.isRepeated === true
+          ? (staged as unknown as RepeatedCall)
+          : { index: listIndex, data: staged };
+      // In a repeated call, the callee may already be an open item, because its own dead letter was
+      // retried first.
       const openCallee = id === undefined ? undefined : this.#work.items.get(`${agent}/${id}`);
       const callee =
         openCallee ??
@@ -120,12 +165,14 @@ export class CallDispatcher {
     }
 
     const count = Math.min(concurrency, list.length);
-    for (let started = 0; started < count && this.#startCall(caller, operation, context, out);) started += 1;
+    for (let started = 0; started < count && this.#startCall(caller, operation, context, out);) {
+      started += 1;
+    }
   }
 
   /**
-   * Detaches the open callees of the call `at`, or of all calls, and records them in the step log. Returns them so that they can
-   * be cancelled.
+   * Detaches the open callees of the call `at`, or of all calls, and records them in the step log.
+   * Returns them so that they can be cancelled.
    */
   leaveCalls(caller: Item, at: number | undefined, out: Effects): Item[] {
     const callees = this.#work.calls.openCallees(caller.key, at);
@@ -135,14 +182,15 @@ export class CallDispatcher {
   }
 
   /**
-   * Detects a deadlock: the callee would queue behind a message that itself waits for the caller. Returns a description of that
-   * message, or null.
+   * Detects a deadlock: the callee would queue behind a message that itself waits for the caller.
+   * Returns a description of that message, or null.
    */
   findBlocker(caller: Item, callee: Item): string | null {
     const firstInLane = (item: Item): Item | undefined =>
       this.#work.items.get(this.#work.queueFor(item).first(this.#work.laneFor(item)) ?? '');
     const first = firstInLane(callee);
-    const isQueuedBehind = (item: Item): Item | undefined => (isQueued(item) ? firstInLane(item) : undefined);
+    const isQueuedBehind = (item: Item): Item | undefined =>
+      isQueued(item) ? firstInLane(item) : undefined;
     const awaited = (item: Item): Item[] => this.#work.requests.awaitedChildren(item);
     if (first !== undefined && this.#work.calls.waitsFor(first, caller, isQueuedBehind, awaited)) {
       return `its message ${first.id}`;
@@ -154,8 +202,8 @@ export class CallDispatcher {
   }
 
   /**
-   * Passes a callee's result to its caller. An error fails the whole call. Otherwise the next deferred callee starts, or the call
-   * ends if none is left.
+   * Passes a callee's result to its caller. An error fails the whole call. Otherwise the next
+   * deferred callee starts, or the call ends if none is left.
    */
   answerCaller(callee: Item, ending: Ending, context: Context, out: ColdEffects): void {
     const { key, at, index, reserve, name = callee.record.type } = callee.record.caller!;
@@ -171,14 +219,19 @@ export class CallDispatcher {
       if (earlierRejections !== undefined) this.#work.items.save(caller);
       return this.#failCall(caller, operation, error, context, out);
     }
-    if (index !== undefined) this.#work.items.append(caller, { is: 'part', at, index, value: ending.value ?? null }, out);
+    if (index !== undefined) {
+      this.#work.items.append(caller, { is: 'part', at, index, value: ending.value ?? null }, out);
+    }
     if (open.size > 0) return void this.#startCall(caller, operation, context, out);
     this.#work.calls.detach(key, at);
     if (reserve !== undefined) this.#work.onReservedCallEnded(caller, at, out);
     this.#work.endOperation(caller, operation, index === undefined ? ending : {}, out);
   }
 
-  /** Queues the next deferred callee. Returns false if that would deadlock, which fails the whole operation. */
+  /**
+   * Queues the next deferred callee. Returns false if that would deadlock, which fails the whole
+   * operation.
+   */
   #startCall(caller: Item, operation: Operation, context: Context, out: ColdEffects): boolean {
     const callee = this.#work.calls.get(caller.key, operation.at)?.nextDeferred();
     if (callee === undefined) return true;
@@ -191,7 +244,12 @@ export class CallDispatcher {
       return false;
     }
     record.deferred = undefined;
-    record.remote = this.#router.remotePartition(record.agent, record.orderingKey, callee.id, record.placedWith);
+    record.remote = this.#router.remotePartition(
+      record.agent,
+      record.orderingKey,
+      callee.id,
+      record.placedWith,
+    );
     const ending = this.#work.recovery.adopt(callee, context, out);
     if (ending !== undefined) {
       record.deferred = true; // so that `finish` does not look for it in a queue
@@ -205,15 +263,21 @@ export class CallDispatcher {
     return true;
   }
 
-  #failCall(caller: Item, operation: Operation, error: StoredError, context: Context, out: ColdEffects): void {
+  #failCall(
+    caller: Item,
+    operation: Operation,
+    error: StoredError,
+    context: Context,
+    out: ColdEffects,
+  ): void {
     this.#work.cancellation.cancel(this.leaveCalls(caller, operation.at, out), context, out);
     this.#work.endOperation(caller, operation, { error }, out);
   }
 
   /**
-   * Detaches a callee from its caller. Unless the callee is still deferred, both remember each other, so that a repeated call can
-   * continue it. The callee gets an `owner`. The caller gets a `left` entry in its step log, and `leftIn` lists the other
-   * partitions that have such callees.
+   * Detaches a callee from its caller. Unless the callee is still deferred, both remember each
+   * other, so that a repeated call can continue it. The callee gets an `owner`. The caller gets a
+   * `left` entry in its step log, and `leftIn` lists the other partitions that have such callees.
    */
   #detachCallee(caller: Item, callee: Item, out: Effects): void {
     const { record, id } = callee;
@@ -223,7 +287,10 @@ export class CallDispatcher {
     if (record.deferred === true) return;
     const { leftIn = [] } = caller.record;
     record.owner = caller.key;
-    caller.record.leftIn = record.remote === undefined || leftIn.includes(record.remote) ? leftIn : [...leftIn, record.remote];
+    caller.record.leftIn =
+      record.remote === undefined || leftIn.includes(record.remote)
+        ? leftIn
+        : [...leftIn, record.remote];
     this.#work.items.save(callee);
     this.#work.items.append(caller, { is: 'left', at, index, id }, out);
   }

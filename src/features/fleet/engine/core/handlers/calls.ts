@@ -1,7 +1,7 @@
 /**
- * The call graph of a flow actor: which items wait for which, through `ctx.call` and `ctx.callAll`. A *callee* is the item that a
- * call creates. The graph is used to answer callers, cancel callees and detect deadlocks. It is rebuilt on load from the callees'
- * `caller` field.
+ * The call graph of a flow actor: which items wait for which, through `ctx.call` and `ctx.callAll`.
+ * A *callee* is the item that a call creates. The graph is used to answer callers, cancel callees
+ * and detect deadlocks. It is rebuilt on load from the callees' `caller` field.
  *
  * A *lane* is the set of an agent's items with one ordering key. They run one after the other.
  */
@@ -13,7 +13,10 @@ const CALLERS_MAX = 256;
 /** The unfinished callees of one `call` or `callAll`. */
 export class Call {
   readonly open: Set<Item> = new Set();
-  /** The callees that wait for the concurrency limit of a `callAll`. Those before the index `#next` have been queued. */
+  /**
+   * The callees that wait for the concurrency limit of a `callAll`. Those before the index `#next`
+   * have been queued.
+   */
   readonly #deferred: Item[] = [];
   #next = 0;
 
@@ -54,33 +57,46 @@ export class Calls {
   openCallees(callerKey: string, at?: number): Item[] {
     const calls = this.#calls.get(callerKey);
     if (calls === undefined) return [];
-    return (at === undefined ? [...calls.values()] : [calls.get(at)!]).flatMap(({ open }) => [...open]);
+    return (at === undefined ? [...calls.values()] : [calls.get(at)!]).flatMap(({ open }) => [
+      ...open,
+    ]);
   }
 
   /** Forgets the item's call at the position `at`, or all its calls. */
   detach(callerKey: string, at?: number): void {
     const calls = this.#calls.get(callerKey);
     if (at !== undefined) calls?.delete(at);
-    if (calls !== undefined && (at === undefined || calls.size === 0)) this.#calls.delete(callerKey);
+    if (calls !== undefined && (at === undefined || calls.size === 0)) {
+      this.#calls.delete(callerKey);
+    }
   }
 
   /** Whether `agent` is the caller's agent, or that of an item further up its chain of callers. */
   isRecursive(caller: Item, agent: string): boolean {
-    for (let item: Item | undefined = caller; item !== undefined; item = this.#items.get(item.record.caller?.key ?? '')) {
+    for (
+      let item: Item | undefined = caller;
+      item !== undefined;
+      item = this.#items.get(item.record.caller?.key ?? '')
+    ) {
       if (item.record.agent === agent || item.record.callers?.includes(agent) === true) return true;
     }
     return false;
   }
 
   /**
-   * Lists the agents and lanes that are blocked while `caller` waits for a call: its own, and those of its callers, nearest
-   * first. A callee in another partition stores the list as `callers`, so that recursion and deadlocks are detected across
-   * partitions. An item without an ordering key blocks no other item, so its lane (its own id) is left out.
+   * Lists the agents and lanes that are blocked while `caller` waits for a call: its own, and those
+   * of its callers, nearest first. A callee in another partition stores the list as `callers`, so
+   * that recursion and deadlocks are detected across partitions. An item without an ordering key
+   * blocks no other item, so its lane (its own id) is left out.
    */
   callerChain(caller: Item, getLane: (item: Item) => string): string[] {
     const chain = new Set<string>();
     let item: Item | undefined = caller;
-    for (; item !== undefined && chain.size < CALLERS_MAX; item = this.#items.get(item.record.caller?.key ?? '')) {
+    for (
+      ;
+      item !== undefined && chain.size < CALLERS_MAX;
+      item = this.#items.get(item.record.caller?.key ?? '')
+    ) {
       const { agent, callers = [] } = item.record;
       chain.add(agent);
       if (getLane(item) !== item.id) chain.add(laneName(agent, getLane(item)));
@@ -90,19 +106,27 @@ export class Calls {
   }
 
   /**
-   * Whether `first` can only finish after `caller` has. A callee of `caller` that queues behind `first` would then deadlock.
+   * Whether `first` can only finish after `caller` has. A callee of `caller` that queues behind
+   * `first` would then deadlock.
    *
-   * The search follows what each item waits for: its callees, the messages whose results it has asked for (`awaited`), and the first
-   * item in its lane. Checking at each new call is
-   * enough, because a newly queued item has made no calls and so cannot complete a cycle.
+   * The search follows what each item waits for: its callees, the messages whose results it has
+   * asked for (`awaited`), and the first item in its lane. Checking at each new call is enough,
+   * because a newly queued item has made no calls and so cannot complete a cycle.
    */
-  waitsFor(first: Item, caller: Item, firstInLane: (item: Item) => Item | undefined, awaited: (item: Item) => Item[]): boolean {
+  waitsFor(
+    first: Item,
+    caller: Item,
+    firstInLane: (item: Item) => Item | undefined,
+    awaited: (item: Item) => Item[],
+  ): boolean {
     const seen = new Set([first]);
     for (const item of seen) {
       if (item === caller) return true;
       seen.add(firstInLane(item) ?? item);
       for (const child of awaited(item)) seen.add(child);
-      for (const { open } of this.#calls.get(item.key)?.values() ?? []) for (const callee of open) seen.add(callee);
+      for (const { open } of this.#calls.get(item.key)?.values() ?? []) {
+        for (const callee of open) seen.add(callee);
+      }
     }
     return false;
   }

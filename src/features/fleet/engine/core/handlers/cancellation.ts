@@ -1,17 +1,20 @@
 /**
  * Cancels items in the flow actor, together with the items that they have called (their *callees*).
  *
- * If the agent registers *compensations* (undo steps) with `ctx.onAbort`, its item is not removed at once. When its handler and
- * its callees have stopped, the handler is replayed to find the compensations and run them.
+ * If the agent registers *compensations* (undo steps) with `ctx.onAbort`, its item is not removed
+ * at once. When its handler and its callees have stopped, the handler is replayed to find the
+ * compensations and run them.
  *
- * The cancellation of a chat's turn is a *stop*. An item with a *shield*, such as an approved tool that is running, continues with
- * its callees until that ends, and is cancelled then. Its callers wait for it, so that the turn's stream has the outcome.
+ * The cancellation of a chat's turn is a *stop*. An item with a *shield*, such as an approved tool
+ * that is running, continues with its callees until that ends, and is cancelled then. Its callers
+ * wait for it, so that the turn's stream has the outcome.
  *
  * These fields of an item's record appear below:
- * - `caller` and `owner`: the item that called it. `caller` is set while that item waits for it in this partition. Otherwise
- * `owner` has its key.
+ * - `caller` and `owner`: the item that called it. `caller` is set while that item waits for it in
+ *   this partition. Otherwise `owner` has its key.
  * - `run` is set once its handler has started, and `log` is the length of its step log.
- * - `remote`: the partition that handles the item, if that is another one. With `unsent`, the message has not gone there yet.
+ * - `remote`: the partition that handles the item, if that is another one. With `unsent`, the
+ *   message has not gone there yet.
  * - `origin`: another partition that waits for this item.
  * - `deferred`: it is a callee that has not been queued yet.
  *
@@ -46,7 +49,10 @@ export class Cancellation {
     this.#compensating.add(agent);
   }
 
-  /** Whether the agent may have compensations. An at-most-once agent (`once`) has none, since its handler cannot be replayed. */
+  /**
+   * Whether the agent may have compensations. An at-most-once agent (`once`) has none, since its
+   * handler cannot be replayed.
+   */
   compensates(agent: string): boolean {
     const { compensates, kind } = this.#work.lines.get(agent)!.agent;
     return kind !== 'once' && (compensates === true || this.#compensating.has(agent));
@@ -58,16 +64,32 @@ export class Cancellation {
     out.put(COMPENSATING_TABLE, agent, true);
   }
 
-  /** Cancels a message, or an input with all messages that it has caused. Returns 0 if none of them was open. */
+  /**
+   * Cancels a message, or an input with all messages that it has caused. Returns 0 if none of them
+   * was open.
+   */
   cancelInput(id: Id, context: Context, out: ColdEffects, by?: string): number {
     const { items, partition } = this.#work;
-    const turns = items.forMessage(id).filter(({ record }) => hasThreads(this.#work.lines.get(record.agent)!.agent));
-    const isStop = turns.some(({ record: { stoppedAt = context.now } }) => context.now - stoppedAt < STOP_GRACE_MS);
-    // A stop follows only calls, because the other messages of the input may come from shielded work.
-    const count = this.cancel(isStop ? items.forMessage(id) : [...items.causedBy(id)], context, out, isStop);
+    const turns = items
+      .forMessage(id)
+      .filter(({ record }) => hasThreads(this.#work.lines.get(record.agent)!.agent));
+    const isStop = turns.some(
+      ({ record: { stoppedAt = context.now } }) => context.now - stoppedAt < STOP_GRACE_MS,
+    );
+    // A stop follows only calls, because the other messages of the input may come from shielded
+    // work.
+    const count = this.cancel(
+      isStop ? items.forMessage(id) : [...items.causedBy(id)],
+      context,
+      out,
+      isStop,
+    );
     const isOpenElsewhere = !isStop && partition?.spans.cancel(id, out) === true;
     if (count > 0 || isOpenElsewhere) {
-      out.audit({ kind: 'decision', body: { message: id, cancelled: count, ...(by === undefined ? {} : { by }) } });
+      out.audit({
+        kind: 'decision',
+        body: { message: id, cancelled: count, ...(by === undefined ? {} : { by }) },
+      });
     }
     return Math.max(count, Number(isOpenElsewhere));
   }
@@ -77,7 +99,8 @@ export class Cancellation {
     const work = this.#work;
     const idle: Item[] = [];
     let count = 0;
-    // Callees are appended to the list instead of cancelled recursively, because calls can be nested deeply.
+    // Callees are appended to the list instead of cancelled recursively, because calls can be
+    // nested deeply.
     for (const item of items) {
       const { record, key } = item;
       if (record.cancelled === true) {
@@ -102,15 +125,20 @@ export class Cancellation {
       if (record.running) {
         out.cancel(key);
       } else if (isRemote) {
-        work.partition!.streams.send(record.remote!, { is: 'cancel-item', key, ...(isStop && { isStop }) }, out);
+        work.partition!.streams.send(
+          record.remote!,
+          { is: 'cancel-item', key, ...(isStop && { isStop }) },
+          out,
+        );
       } else {
         work.withdraw(item, context.now, out);
         if (isStop) idle.push(item);
         else this.stopped(item, context, out);
         continue;
       }
-      // Report the cancellation at once to the callers that await the item. Instead `end` reports it, after the item has stopped,
-      // if compensations will run, another partition is waiting, or shielded work may continue.
+      // Report the cancellation at once to the callers that await the item. Instead `end` reports
+      // it, after the item has stopped, if compensations will run, another partition is waiting, or
+      // shielded work may continue.
       const mayGoOn = isStop && (isRemote || record.leftIn !== undefined);
       if (!this.compensates(record.agent) && record.origin === undefined && !mayGoOn) {
         work.reportEnding(item, cancelledEnding(item), context, out);
@@ -122,7 +150,12 @@ export class Cancellation {
   }
 
   /** Begins or ends a shield. A stop that has waited for it takes effect. */
-  shield(item: Item, { name, isOver }: Extract<StepRequest, { do: 'shield' }>, context: Context, out: ColdEffects): void {
+  shield(
+    item: Item,
+    { name, isOver }: Extract<StepRequest, { do: 'shield' }>,
+    context: Context,
+    out: ColdEffects,
+  ): void {
     const { record } = item;
     const { shields: before = [] } = record;
     if (!isOver && before.includes(name)) return;
@@ -130,15 +163,27 @@ export class Cancellation {
     const shields = isOver ? before.filter((other) => other !== name) : [...before, name];
     record.shields = shields.length === 0 ? undefined : shields;
     this.#work.items.append(item, { is: 'patched', name: shieldMarker(name, isOver) }, out);
-    if (record.shields === undefined && record.stoppedAt !== undefined) this.cancel([item], context, out, true);
+    if (record.shields === undefined && record.stoppedAt !== undefined) {
+      this.cancel([item], context, out, true);
+    }
   }
 
-  /** Whether a stopped item was queued only to wait for its callees, and has no compensations to run. */
+  /**
+   * Whether a stopped item was queued only to wait for its callees, and has no compensations to
+   * run.
+   */
   onlyAwaitedCallees({ record }: Item): boolean {
-    return record.compensating === true && record.stoppedAt !== undefined && !this.compensates(record.agent);
+    return (
+      record.compensating === true &&
+      record.stoppedAt !== undefined &&
+      !this.compensates(record.agent)
+    );
   }
 
-  /** Passes a cancellation on to the work that a stop has spared. Local callees are appended to `items`. */
+  /**
+   * Passes a cancellation on to the work that a stop has spared. Local callees are appended to
+   * `items`.
+   */
   #overrideStop({ record, key }: Item, items: Item[], out: ColdEffects): void {
     if (record.stoppedAt === undefined) return;
     if (record.remote === undefined) items.push(...(this.#stopping.get(key) ?? []));
@@ -154,16 +199,26 @@ export class Cancellation {
   /** Makes the item's caller wait for it. */
   markStopping(item: Item): void {
     const { owner } = item.record;
-    if (owner !== undefined) this.#stopping.set(owner, (this.#stopping.get(owner) ?? new Set<Item>()).add(item));
+    if (owner !== undefined) {
+      this.#stopping.set(owner, (this.#stopping.get(owner) ?? new Set<Item>()).add(item));
+    }
   }
 
-  /** Call when a cancelled item is no longer running. Queues its compensations, or removes it if it has none. */
+  /**
+   * Call when a cancelled item is no longer running. Queues its compensations, or removes it if it
+   * has none.
+   */
   stopped(item: Item, context: Context, out: ColdEffects): void {
     const work = this.#work;
     const { record } = item;
-    const wasAwaitingApproval = record.log === undefined && work.approvals.isWaiting(record.agent, item.id);
+    const wasAwaitingApproval =
+      record.log === undefined && work.approvals.isWaiting(record.agent, item.id);
     const awaitsCallees = record.stoppedAt !== undefined && this.hasStoppingCallees(item);
-    if (record.run === undefined || wasAwaitingApproval || !(awaitsCallees || this.compensates(record.agent))) {
+    if (
+      record.run === undefined ||
+      wasAwaitingApproval ||
+      !(awaitsCallees || this.compensates(record.agent))
+    ) {
       return this.end(item, null, context, out);
     }
     // Queue a fresh attempt for the compensations: `from: 0` removes any retry delay.
@@ -173,8 +228,8 @@ export class Cancellation {
   }
 
   /**
-   * Removes a cancelled item. `outcome` is how its compensations ended; its `value` is true if any ran. If another partition
-   * handled the item, `outcome` is what that partition reported.
+   * Removes a cancelled item. `outcome` is how its compensations ended; its `value` is true if any
+   * ran. If another partition handled the item, `outcome` is what that partition reported.
    */
   end(item: Item, outcome: Ending | null, context: Context, out: ColdEffects): void {
     const work = this.#work;
@@ -182,10 +237,15 @@ export class Cancellation {
     const { recovery } = work;
     const isLocal = record.remote === undefined && record.deferred === undefined;
     // The item is a callee whose caller may repeat the call.
-    const isOwned = record.owner !== undefined || (isLocal && recovery.retained.get(item.key) !== undefined);
-    // If the caller repeats the call, work that was compensated must start from the beginning, under new idempotency keys.
-    if (isOwned && isLocal && outcome?.value === true) recovery.restart(item, context.nextId(), out);
-    // For a repeated call, retain the progress of a local callee, or the reported result of a remote one.
+    const isOwned =
+      record.owner !== undefined || (isLocal && recovery.retained.get(item.key) !== undefined);
+    // If the caller repeats the call, work that was compensated must start from the beginning,
+    // under new idempotency keys.
+    if (isOwned && isLocal && outcome?.value === true) {
+      recovery.restart(item, context.nextId(), out);
+    }
+    // For a repeated call, retain the progress of a local callee, or the reported result of a
+    // remote one.
     const keepsLog = isOwned && isLocal;
     if (keepsLog) {
       const { compensating: _, ...progress } = pickProgress(record);
@@ -197,7 +257,10 @@ export class Cancellation {
     work.reportEnding(item, cancelledEnding(item), context, out);
   }
 
-  /** Call when an item is removed. Wakes its caller if that was waiting for its cancelled callees to stop. */
+  /**
+   * Call when an item is removed. Wakes its caller if that was waiting for its cancelled callees to
+   * stop.
+   */
   removed(item: Item): void {
     const { owner } = item.record;
     const stopping = owner === undefined ? undefined : this.#stopping.get(owner);
@@ -218,7 +281,9 @@ export class Cancellation {
       item.record.owner = undefined;
       this.#work.items.save(item);
     }
-    if (this.#stopping.delete(owner) && caller?.record.awaitsCallees === true) this.#work.wake(caller);
+    if (this.#stopping.delete(owner) && caller?.record.awaitsCallees === true) {
+      this.#work.wake(caller);
+    }
   }
 }
 

@@ -1,6 +1,7 @@
 /**
- * Completes the item of a handler that has returned: its state, its ledger entry, its result and the messages that it has emitted.
- * A *gated* message is one whose contract has `risk: 'gated'`. It must pass the host's policy gate before it is routed.
+ * Completes the item of a handler that has returned: its state, its ledger entry, its result and
+ * the messages that it has emitted. A *gated* message is one whose contract has `risk: 'gated'`. It
+ * must pass the host's policy gate before it is routed.
  */
 import type { Json } from '../../../../../core/kernel/index.ts';
 import type { Context } from '../../../../../core/ports/index.ts';
@@ -35,8 +36,8 @@ interface RunRecords {
 
 export class Completions {
   /**
-   * Counts the gated messages that were emitted. Until the host's next turn such a message is in no queue, although it is
-   * unfinished work.
+   * Counts the gated messages that were emitted. Until the host's next turn such a message is in no
+   * queue, although it is unfinished work.
    */
   gatedSent = 0;
   readonly #workload: Workload;
@@ -48,7 +49,9 @@ export class Completions {
     this.#workload = work;
     this.#runs = runs;
     this.#scaledShards = new Map(
-      work.options.agents.flatMap(({ name, scaler }) => (scaler === undefined ? [] : [[scaler, name] as const])),
+      work.options.agents.flatMap(({ name, scaler }) =>
+        scaler === undefined ? [] : [[scaler, name] as const],
+      ),
     );
   }
 
@@ -63,17 +66,25 @@ export class Completions {
       const undeclared = findUndeclared(agent, type);
       if (undeclared !== null) return undeclared;
       const contract = work.contracts.get(type)!;
-      if (!contract.check(data)) return `${agent.name} emitted an invalid ${type}: ${contract.explain(data).join('; ')}`;
+      if (!contract.check(data)) {
+        return `${agent.name} emitted an invalid ${type}: ${contract.explain(data).join('; ')}`;
+      }
     }
     if (state === undefined || work.laneFor(item) !== item.id) return null;
     return `${agent.name} set its state for a message without an ordering key: give the contract an orderingKey, or the agent order: 'all'`;
   }
 
   /**
-   * Completes an item. The completion, the new state and everything that was emitted go into one transaction. In the ledger
-   * entry, `took` is the input's type and `said` the emitted types.
+   * Completes an item. The completion, the new state and everything that was emitted go into one
+   * transaction. In the ledger entry, `took` is the input's type and `said` the emitted types.
    */
-  complete(item: Item, emitted: readonly Emitted[], done: Completed, context: Context, out: ColdEffects): void {
+  complete(
+    item: Item,
+    emitted: readonly Emitted[],
+    done: Completed,
+    context: Context,
+    out: ColdEffects,
+  ): void {
     const work = this.#workload;
     const { now } = context;
     const { address, until } = work.options;
@@ -81,7 +92,12 @@ export class Completions {
 
     this.#runs.editions.judge(item, now - from, true, now, out);
     if (done.state !== undefined) {
-      this.changeState(item, done.state, deleteUnhashedState(agent, work.laneFor(item), done, out), out);
+      this.changeState(
+        item,
+        done.state,
+        deleteUnhashedState(agent, work.laneFor(item), done, out),
+        out,
+      );
     }
 
     const emittedTypes = emitted.slice(0, AUDITED_TYPES_MAX).map(({ type }) => type);
@@ -106,21 +122,33 @@ export class Completions {
     if (done.leftovers !== undefined) reportLeftovers(work, item, done.leftovers, now, out);
     work.event(item, 'completed', {}, out);
     if (agent === OUTPUT_AGENT) work.publish(item.message!, out);
-    work.finish(item, { value: this.#applyScaling(item, context, out) ?? done.result ?? null }, context, out);
+    work.finish(
+      item,
+      { value: this.#applyScaling(item, context, out) ?? done.result ?? null },
+      context,
+      out,
+    );
 
     const source = work.agentAddress(agent);
     const isEntity = emitted.length > 0 && work.offers(agent, entityRequestType(agent));
     for (const { type, data, held, workId, ttl } of emitted) {
       const contract = work.contracts.get(type)!;
-      // A gated message goes to the host's policy gate, which allows it, trims it or makes it a dead letter. If it passes, it
-      // comes back to this actor.
+      // A gated message goes to the host's policy gate, which allows it, trims it or makes it a
+      // dead letter. If it passes, it comes back to this actor.
       if (contract.risk === 'gated') {
         this.gatedSent += 1;
         const { user } = withUser({ data, correlation, ...pickUser(item.record) }, contract);
-        if (user !== undefined && user !== item.record.user) linkToUser(user, 'cause', item.id, out);
+        if (user !== undefined && user !== item.record.user) {
+          linkToUser(user, 'cause', item.id, out);
+        }
         work.partition?.spans.linger(correlation, now, out);
         const traceparent = packTrace(trace);
-        const about = { correlation, causation: correlation, traceparent, session: encodeSession(item.record.user, workId, ttl) };
+        const about = {
+          correlation,
+          causation: correlation,
+          traceparent,
+          session: encodeSession(item.record.user, workId, ttl),
+        };
         out.send({ contract, data, audience: address, subject: agent, ...about });
       } else {
         let message: FlowMessage = {
@@ -145,12 +173,14 @@ export class Completions {
         work.route(message, { from: agent, isHeld: held === true, options }, context, out);
       }
 
-      // A message of the contract `until` ends the flow's end-to-end latency, which began when the input arrived.
+      // A message of the contract `until` ends the flow's end-to-end latency, which began when the
+      // input arrived.
       const input = type === until?.type ? work.followed.get(correlation) : undefined;
       if (input !== undefined) this.#recordLatency(WHOLE, Math.max(0, now - input.at), out);
     }
 
-    const latency = Math.max(0, now - at); // the clock may have been set back since an earlier incarnation accepted the message
+    // The clock may have been set back since an earlier incarnation accepted the message.
+    const latency = Math.max(0, now - at);
     work.series.completed(agent, latency, now, out);
     this.#recordLatency(agent, latency, out);
   }
@@ -163,18 +193,28 @@ export class Completions {
   }
 
   /**
-   * Makes an entity's event an input of its own, so that cancelling or erasing the message that changed the entity leaves it alone.
-   * It keeps its user only if the entity is that user's own.
+   * Makes an entity's event an input of its own, so that cancelling or erasing the message that
+   * changed the entity leaves it alone. It keeps its user only if the entity is that user's own.
    */
-  #detach(item: Item, { user, ...event }: FlowMessage, context: Context, out: ColdEffects): FlowMessage {
+  #detach(
+    item: Item,
+    { user, ...event }: FlowMessage,
+    context: Context,
+    out: ColdEffects,
+  ): FlowMessage {
     const work = this.#workload;
     const { agent, correlation } = item.record;
     const id = work.newInputId(context);
     // A cycle of messages that passes through the entity still counts as one.
     const followed = work.followed.get(correlation);
     if (followed !== undefined) Object.assign(work.trackInput(id, followed.at), followed);
-    out.audit({ kind: 'decision', body: { agent, message: item.id, started: id, type: event.type } });
-    const isOwn = user !== undefined && isKeyedByUser(stateOwner(agent, work.laneFor(item)).owner, userHash(user));
+    out.audit({
+      kind: 'decision',
+      body: { agent, message: item.id, started: id, type: event.type },
+    });
+    const isOwn =
+      user !== undefined &&
+      isKeyedByUser(stateOwner(agent, work.laneFor(item)).owner, userHash(user));
     return { ...event, id, correlation: id, ...(isOwn && { user }) };
   }
 
@@ -184,7 +224,11 @@ export class Completions {
     if (shard === undefined) return null;
     const outcome = applyShardCommand(this.#workload, shard, message!.data, context, out);
     if (outcome !== null) return outcome;
-    const turn = { context, out, isOverBudget: this.#runs.budgets.isPaused(shard, context.now, out) };
+    const turn = {
+      context,
+      out,
+      isOverBudget: this.#runs.budgets.isPaused(shard, context.now, out),
+    };
     return this.#workload.keyLimits.pools.get(poolGroup(shard))?.apply(message!.data, turn) ?? null;
   }
 

@@ -1,14 +1,18 @@
 /**
- * The flow actor's side of `ctx.sendSignal`, `ctx.cancel` and `ctx.result`, with which a handler addresses another message. A
- * request takes effect in the commit that ends its operation, so it happens exactly once. Until then it is a stored wait.
+ * The flow actor's side of `ctx.sendSignal`, `ctx.cancel` and `ctx.result`, with which a handler
+ * addresses another message. A request takes effect in the commit that ends its operation, so it
+ * happens exactly once. Until then it is a stored wait.
  *
- * - A *child* is an input that a handler has sent with `ctx.start`. Its id and its result belong to the partition of its
- * `parent`, even if another partition handles it.
- * - When a child ends, the archive stores its result in `RESULT_TABLE` and *holds* it: it does not expire while the parent may
- * continue. A parent that already waits is answered at once (`childEnded`), and one that asks later from the table (`read`).
- * Either way, `#answerParent` copies the result to the parent's step log and, unless it is a failure, *releases* it to expire.
- * - In a cluster, a message that is not open here is searched for with `find` transfers, which carry no data. The signal or the
- * cancellation then goes to the partition that has answered with its id.
+ * - A *child* is an input that a handler has sent with `ctx.start`. Its id and its result belong to
+ *   the partition of its `parent`, even if another partition handles it.
+ * - When a child ends, the archive stores its result in `RESULT_TABLE` and *holds* it: it does not
+ *   expire while the parent may continue. A parent that already waits is answered at once
+ *   (`childEnded`), and one that asks later from the table (`read`). Either way, `#answerParent`
+ *   copies the result to the parent's step log and, unless it is a failure, *releases* it to
+ *   expire.
+ * - In a cluster, a message that is not open here is searched for with `find` transfers, which
+ *   carry no data. The signal or the cancellation then goes to the partition that has answered with
+ *   its id.
  */
 import type { Id, Json } from '../../../../../core/kernel/index.ts';
 import type { Context, RecordsInput } from '../../../../../core/ports/index.ts';
@@ -19,7 +23,13 @@ import { RESULT_TABLE } from '../retention/archive.ts';
 import type { Item } from '../items.ts';
 import { reportDropped } from '../reports/leftovers.ts';
 import type { Lifecycle } from '../lifecycle.ts';
-import { type Ending, type MessageRequest, type MessageTarget, type Operation, operationIdentity } from './steps.ts';
+import {
+  type Ending,
+  type MessageRequest,
+  type MessageTarget,
+  type Operation,
+  operationIdentity,
+} from './steps.ts';
 import type { RequestTransfer } from '../partitions/streams.ts';
 import { sentSignalName, signalFieldKey, traceUser, USER_TABLE } from '../retention/user-index.ts';
 import type { Wait } from './waits.ts';
@@ -41,7 +51,13 @@ export class MessageRequests {
     this.#work = work;
   }
 
-  begin(item: Item, operation: Operation, request: MessageRequest, context: Context, out: ColdEffects): void {
+  begin(
+    item: Item,
+    operation: Operation,
+    request: MessageRequest,
+    context: Context,
+    out: ColdEffects,
+  ): void {
     const { partition, items } = this.#work;
     if (request.is === 'result') return this.#awaitChild(item, operation, request.id, out);
     if (request.is === 'signal' && request.userField !== undefined) {
@@ -55,17 +71,30 @@ export class MessageRequests {
       (one) => one !== partition.number,
     );
     // Ask the partition that the id names first, because the message is most likely open there.
-    const home = request.target.id === undefined ? undefined : others.find((one) => one === homePartition(request.target.id!));
-    const [first, rest] = home === undefined ? [others, []] : [[home], others.filter((one) => one !== home)];
+    const home =
+      request.target.id === undefined
+        ? undefined
+        : others.find((one) => one === homePartition(request.target.id!));
+    const [first, rest] =
+      home === undefined ? [others, []] : [[home], others.filter((one) => one !== home)];
     items.append(item, { is: 'begun', ...operationIdentity(operation) }, out);
-    this.#ask(item, { ...operationIdentity(operation), until: null, request }, context.nextId(), first, rest, out);
+    this.#ask(
+      item,
+      { ...operationIdentity(operation), until: null, request },
+      context.nextId(),
+      first,
+      rest,
+      out,
+    );
   }
 
   /** Call after loading. Repeats the reads of results, which are not durable. */
   restore(items: readonly Item[], out: ColdEffects): void {
     for (const item of items) {
       for (const { at, request } of this.#work.waits.of(item.key)) {
-        if (request?.is === 'result' && this.#openChild(request.id) === undefined) readResult(item, at, request.id, out);
+        if (request?.is === 'result' && this.#openChild(request.id) === undefined) {
+          readResult(item, at, request.id, out);
+        }
       }
     }
   }
@@ -74,19 +103,29 @@ export class MessageRequests {
   awaitedChildren({ key }: Item): Item[] {
     return this.#work.waits
       .of(key)
-      .flatMap(({ request }) => (request?.is === 'result' ? (this.#openChild(request.id) ?? []) : []));
+      .flatMap(({ request }) =>
+        request?.is === 'result' ? (this.#openChild(request.id) ?? []) : [],
+      );
   }
 
   /**
-   * Passes a child's result to its parent. If the parent is in another partition, the result normally returns there as the reply
-   * to the forwarded message. A retried dead letter (`isRetried`) owes no such reply, so its result is sent from here, and replaces
-   * the failure that the parent's partition has stored.
+   * Passes a child's result to its parent. If the parent is in another partition, the result
+   * normally returns there as the reply to the forwarded message. A retried dead letter
+   * (`isRetried`) owes no such reply, so its result is sent from here, and replaces the failure
+   * that the parent's partition has stored.
    */
   childEnded({ id, record }: Item, ending: Ending, isRetried: boolean, out: ColdEffects): void {
     const { partition } = this.#work;
     const { agent, parent } = record;
-    if (partition === undefined || homePartition(id) === partition.number) this.#answerParent(parent!, id, ending, out);
-    else if (isRetried) partition.streams.send(homePartition(id), { is: 'result', id, agent, parent: parent!, ending }, out);
+    if (partition === undefined || homePartition(id) === partition.number) {
+      this.#answerParent(parent!, id, ending, out);
+    } else if (isRetried) {
+      partition.streams.send(
+        homePartition(id),
+        { is: 'result', id, agent, parent: parent!, ending },
+        out,
+      );
+    }
   }
 
   /** Handles the records of a read under `RESULT_READ`. */
@@ -95,14 +134,21 @@ export class MessageRequests {
     const request = this.#work.waits.of(parentKey).find((wait) => wait.at === Number(at))?.request;
     // The child may be open again, because its dead letter was retried.
     if (request?.is !== 'result' || this.#openChild(request.id) !== undefined) return;
-    const result = records.map(({ value }) => recordValue(RESULT_TABLE, value)).find(({ isOffered }) => isOffered);
+    const result = records
+      .map(({ value }) => recordValue(RESULT_TABLE, value))
+      .find(({ isOffered }) => isOffered);
     const missing = {
       kind: 'failed',
       reason: 'not-found',
       message: `the result of ${request.id} has expired or was erased`,
     } as const;
     const error = result === undefined ? missing : result.error;
-    this.#answerParent(parentKey, request.id, error === undefined ? { value: result!.value ?? null } : { error }, out);
+    this.#answerParent(
+      parentKey,
+      request.id,
+      error === undefined ? { value: result!.value ?? null } : { error },
+      out,
+    );
   }
 
   /** Applies a transfer from the partition `from`. */
@@ -138,28 +184,44 @@ export class MessageRequests {
       return work.endOperation(parent, operation, { error: { kind: 'deadlock', message } }, out);
     }
     work.items.append(parent, { is: 'begun', ...operationIdentity(operation) }, out);
-    work.waits.store(parent, { ...operationIdentity(operation), until: null, request: { is: 'result', id } }, out);
+    work.waits.store(
+      parent,
+      { ...operationIdentity(operation), until: null, request: { is: 'result', id } },
+      out,
+    );
     if (child === undefined) return readResult(parent, operation.at, id, out);
     linkToParent(child, parent, work.items);
   }
 
   #openChild(id: Id): Item | undefined {
     const work = this.#work;
-    return work.items.forMessage(id).find(({ record }) => record.resultId === id && work.offers(record.agent, record.type));
+    return work.items
+      .forMessage(id)
+      .find(({ record }) => record.resultId === id && work.offers(record.agent, record.type));
   }
 
   #answerParent(key: string, id: Id, ending: Ending, out: ColdEffects): void {
     const work = this.#work;
     // A failure stays held, because a retry of the child's dead letter replaces it.
     const isFinal = ending.error === undefined || ending.error.kind === 'cancelled';
-    for (const wait of work.waits.of(key).filter(({ request }) => request?.is === 'result' && request.id === id)) {
+    for (const wait of work.waits
+      .of(key)
+      .filter(({ request }) => request?.is === 'result' && request.id === id)) {
       work.waits.remove(key, wait, out);
-      work.endOperation(work.items.get(key)!, wait, isFinal ? { ...ending, child: id } : ending, out);
+      work.endOperation(
+        work.items.get(key)!,
+        wait,
+        isFinal ? { ...ending, child: id } : ending,
+        out,
+      );
       if (isFinal) work.archive.release(id, out);
     }
   }
 
-  /** Looks for the target among the messages whose signals this partition keeps, and checks that the sender may signal it. */
+  /**
+   * Looks for the target among the messages whose signals this partition keeps, and checks that the
+   * sender may signal it.
+   */
   #find({ target, sender }: Search): Found {
     const { partition, waits, items } = this.#work;
     const id = candidateIds(target, partition?.layout.count ?? 1).find(
@@ -168,33 +230,64 @@ export class MessageRequests {
     if (id === undefined) return {};
     if (sender === undefined) return { id };
     const records = [...items.causedBy(id)].map(({ record }) => record);
-    const users = [partition?.spans.userOf(id), ...records.map(({ user }) => user && userHash(user))];
-    const refuse = (reason: string, message: string): Found => ({ id, refusal: { kind: 'failed', reason, message } });
-    // The data is stored with the message that receives it, where the erasure of another user would not find it.
+    const users = [
+      partition?.spans.userOf(id),
+      ...records.map(({ user }) => user && userHash(user)),
+    ];
+    const refuse = (reason: string, message: string): Found => ({
+      id,
+      refusal: { kind: 'failed', reason, message },
+    });
+    // The data is stored with the message that receives it, where the erasure of another user would
+    // not find it.
     if (sender.user !== undefined && !users.includes(sender.user)) {
-      return refuse('denied', `a user's message can signal only messages of the same user, and ${id} is not one`);
+      return refuse(
+        'denied',
+        `a user's message can signal only messages of the same user, and ${id} is not one`,
+      );
     }
     // If only other partitions work on the input, any agent may be the receiver.
     const barred =
-      records.length === 0 ? sender.barred[0] : sender.barred.find((one) => records.some(({ agent }) => agent === one));
+      records.length === 0
+        ? sender.barred[0]
+        : sender.barred.find((one) => records.some(({ agent }) => agent === one));
     if (barred !== undefined) {
       return refuse(
         'denied',
         `a policy forbids this signal to ${barred}, or requires an approval, which a signal cannot wait for`,
       );
     }
-    return waits.isFull(id) ? refuse('overloaded', `message ${id} has too many signals that no handler has taken yet`) : { id };
+    return waits.isFull(id)
+      ? refuse('overloaded', `message ${id} has too many signals that no handler has taken yet`)
+      : { id };
   }
 
-  /** Stores the wait, and asks the partitions `first`. Those in `rest` are asked if none of them has the message. */
-  #ask(item: Item, wait: Wait, token: Id, first: readonly number[], rest: readonly number[], out: ColdEffects): void {
+  /**
+   * Stores the wait, and asks the partitions `first`. Those in `rest` are asked if none of them has
+   * the message.
+   */
+  #ask(
+    item: Item,
+    wait: Wait,
+    token: Id,
+    first: readonly number[],
+    rest: readonly number[],
+    out: ColdEffects,
+  ): void {
     const { partition, waits } = this.#work;
     const search = searchFor(item, wait.request as Delivery);
     waits.store(item, { ...wait, search: { token, pending: first.length, rest } }, out);
-    for (const to of first) partition!.streams.send(to, { is: 'find', key: item.key, token, ...search }, out);
+    for (const to of first) {
+      partition!.streams.send(to, { is: 'find', key: item.key, token, ...search }, out);
+    }
   }
 
-  #receiveAnswer(answer: Extract<RequestTransfer, { is: 'found' }>, from: number, context: Context, out: ColdEffects): void {
+  #receiveAnswer(
+    answer: Extract<RequestTransfer, { is: 'found' }>,
+    from: number,
+    context: Context,
+    out: ColdEffects,
+  ): void {
     const { waits, items } = this.#work;
     const wait = waits.of(answer.key).find(({ search }) => search?.token === answer.token);
     if (wait === undefined) return; // another partition has answered, or the sender has ended
@@ -210,7 +303,10 @@ export class MessageRequests {
     }
   }
 
-  /** Ends the operation, and delivers the request if its target was found: here, or in the partition `remote`. */
+  /**
+   * Ends the operation, and delivers the request if its target was found: here, or in the partition
+   * `remote`.
+   */
   #conclude(
     item: Item,
     operation: Operation,
@@ -222,13 +318,22 @@ export class MessageRequests {
   ): void {
     const work = this.#work;
     const by = `agent ${item.record.agent}`;
-    work.endOperation(item, operation, refusal === undefined ? { value: id !== undefined } : { error: refusal }, out);
+    work.endOperation(
+      item,
+      operation,
+      refusal === undefined ? { value: id !== undefined } : { error: refusal },
+      out,
+    );
     if (id === undefined || refusal !== undefined) return;
     const { user } = item.record;
-    if (request.is === 'signal' && user !== undefined) traceUser(user, 'sent', sentSignalName(id, request.data), out);
+    if (request.is === 'signal' && user !== undefined) {
+      traceUser(user, 'sent', sentSignalName(id, request.data), out);
+    }
     if (remote !== undefined) {
       const transfer =
-        request.is === 'cancel' ? null : ({ is: 'signal-sent', id, name: request.name, data: request.data, by } as const);
+        request.is === 'cancel'
+          ? null
+          : ({ is: 'signal-sent', id, name: request.name, data: request.data, by } as const);
       work.partition!.streams.send(remote, transfer ?? { is: 'cancel', id }, out);
     } else if (request.is === 'cancel') {
       work.cancellation.cancelInput(id, context, out, by);
@@ -237,22 +342,38 @@ export class MessageRequests {
     }
   }
 
-  /** The message may have ended while the signal came from another partition. Its sender was told that it is open. */
+  /**
+   * The message may have ended while the signal came from another partition. Its sender was told
+   * that it is open.
+   */
   #signal(id: Id, name: string, data: Json, by: string, out: ColdEffects): void {
-    if (this.#work.waits.signal(id, name, data, out) !== 'taken') return reportDropped(this.#work, [{ id, name }], out);
+    if (this.#work.waits.signal(id, name, data, out) !== 'taken') {
+      return reportDropped(this.#work, [{ id, name }], out);
+    }
     out.audit({ kind: 'decision', body: { message: id, signal: name, by } });
   }
 }
 
 function searchFor({ record: { user } }: Item, request: Delivery): Search {
   if (request.is === 'cancel') return { target: request.target };
-  return { target: request.target, sender: { barred: request.barred, ...(user === undefined ? {} : { user: userHash(user) }) } };
+  return {
+    target: request.target,
+    sender: { barred: request.barred, ...(user === undefined ? {} : { user: userHash(user) }) },
+  };
 }
 
-/** The ids that the target may have. That of a chosen id ends with the partition at which the message has entered. */
+/**
+ * The ids that the target may have. That of a chosen id ends with the partition at which the
+ * message has entered.
+ */
 function candidateIds({ id, stem, userStem }: MessageTarget, partitions: number): Id[] {
   const complete = (start: string | undefined): Id[] =>
-    start === undefined ? [] : Array.from({ length: partitions }, (_, one) => (start + one.toString(16).padStart(2, '0')) as Id);
+    start === undefined
+      ? []
+      : Array.from(
+          { length: partitions },
+          (_, one) => (start + one.toString(16).padStart(2, '0')) as Id,
+        );
   return [...(id === undefined ? [] : [id]), ...complete(userStem), ...complete(stem)];
 }
 
@@ -261,5 +382,9 @@ function homePartition(id: Id): number {
 }
 
 function readResult({ key }: Item, at: number, id: Id, out: ColdEffects): void {
-  out.read(`${RESULT_READ}${key} at ${at}`, { table: RESULT_TABLE, prefix: `${id}/`, limit: RECEIVERS_MAX });
+  out.read(`${RESULT_READ}${key} at ${at}`, {
+    table: RESULT_TABLE,
+    prefix: `${id}/`,
+    limit: RECEIVERS_MAX,
+  });
 }

@@ -1,6 +1,6 @@
 /**
- * The types that a flow actor and a handler's activity exchange for one *run* (one call) of the handler: the message, the
- * activity's payload, and its possible outcomes.
+ * The types that a flow actor and a handler's activity exchange for one *run* (one call) of the
+ * handler: the message, the activity's payload, and its possible outcomes.
  *
  * - The *step log* holds the stored results of a message's steps and waits.
  * - An agent's state is stored in *parts*: a snapshot followed by patches.
@@ -8,7 +8,10 @@
  */
 import type { Id, Json, Millis } from '../../../../../core/kernel/index.ts';
 import type { TraceContext } from '../../../../../core/ports/index.ts';
-import type { UnhashedOutcome, UnhashedPayload } from '../../../../../migrations/features/fleet/engine/core/unhashed-states.ts';
+import type {
+  UnhashedOutcome,
+  UnhashedPayload,
+} from '../../../../../migrations/features/fleet/engine/core/unhashed-states.ts';
 import type { ApprovalState } from '../approval-decision.ts';
 import type { Attributes } from '../input-options.ts';
 import { BROKER_AGENT, type FlowAgent } from '../plan.ts';
@@ -29,13 +32,19 @@ export interface FlowMessage extends TraceContext {
   readonly correlation: Id;
   /** The id of the message whose handler emitted or called this one. */
   readonly causation: Id | null;
-  /** For a message whose contract has `risk: 'gated'`, and so must pass the policy gate: the decisions that let it pass. */
+  /**
+   * For a message whose contract has `risk: 'gated'`, and so must pass the policy gate: the
+   * decisions that let it pass.
+   */
   readonly approvals: readonly string[];
-  /** Its end user: from the `user` field of its contract, or else from the message that caused it. A very long id is shortened. */
+  /**
+   * Its end user: from the `user` field of its contract, or else from the message that caused it. A
+   * very long id is shortened.
+   */
   readonly user?: string;
   /**
-   * Unlike `id`, it is the same when a restore repeats the work. A topic's record, a tick and an input with `stableKeys` have one,
-   * and so has every message that they cause.
+   * Unlike `id`, it is the same when a restore repeats the work. A topic's record, a tick and an
+   * input with `stableKeys` have one, and so has every message that they cause.
    */
   readonly workId?: string;
   /** @internal Set for a sub-agent. */
@@ -50,10 +59,14 @@ export interface AgentPayload extends UnhashedPayload {
   readonly attempt: number;
   /** The canary version that is to run. Absent for the stable version. */
   readonly edition?: string;
-  /** The number of this run for the message, starting at 1. A stored activity without it is started again. */
+  /**
+   * The number of this run for the message, starting at 1. A stored activity without it is started
+   * again.
+   */
   readonly run?: number;
   /**
-   * For a shard: replaces the message's idempotency key, so that it stays the same if the request is reassigned to another shard.
+   * For a shard: replaces the message's idempotency key, so that it stays the same if the request
+   * is reassigned to another shard.
    */
   readonly requestKey?: string;
   /** For a shard with instances: the one that runs the handler. */
@@ -89,16 +102,24 @@ export interface AgentPayload extends UnhashedPayload {
   /** Set if the handler's return value is to be kept. */
   readonly hasResult?: true;
   /**
-   * In a cluster: set if this message is suspected of having crashed the process. Suspects of different partitions must not run
-   * at the same time.
+   * In a cluster: set if this message is suspected of having crashed the process. Suspects of
+   * different partitions must not run at the same time.
    */
   readonly isSuspect?: true;
-  /** Set for a suspect that a crash has counted against. Nothing else on its node may run beside it. */
+  /**
+   * Set for a suspect that a crash has counted against. Nothing else on its node may run beside it.
+   */
   readonly isBlamed?: true;
   readonly approval?: ApprovalState;
-  /** For a message without a trace context: `ItemRecord.trace`, so that all its runs are in one trace. */
+  /**
+   * For a message without a trace context: `ItemRecord.trace`, so that all its runs are in one
+   * trace.
+   */
   readonly trace?: string;
-  /** For a run without a host: the state as a value. The outcome then returns the new state in `memory` instead of `state`. */
+  /**
+   * For a run without a host: the state as a value. The outcome then returns the new state in
+   * `memory` instead of `state`.
+   */
   readonly memory?: Json;
   /** For a run without a host: the stored state and step log. */
   readonly stateParts?: readonly StatePart[];
@@ -119,8 +140,8 @@ export interface Emitted {
 export interface Completed extends UnhashedOutcome {
   readonly said: readonly Emitted[];
   /**
-   * Emitted messages that are too large for one outcome are sent to the actor in advance, and precede those in `said`. This has
-   * their count, and a digest that a replay compares.
+   * Emitted messages that are too large for one outcome are sent to the actor in advance, and
+   * precede those in `said`. This has their count, and a digest that a replay compares.
    */
   readonly staged?: { readonly count: number; readonly digest: string };
   readonly state?: StateChange;
@@ -129,7 +150,10 @@ export interface Completed extends UnhashedOutcome {
   /** The new state of a run without a host. See `AgentPayload.memory`. */
   readonly memory?: Json;
   readonly result?: Json;
-  /** For the ledger: the names of the steps, and the results of the steps that asked to have their result recorded. */
+  /**
+   * For the ledger: the names of the steps, and the results of the steps that asked to have their
+   * result recorded.
+   */
   readonly steps?: readonly string[];
   readonly results?: readonly { readonly step: string; readonly value: Json }[];
   readonly leftovers?: Leftovers;
@@ -139,7 +163,9 @@ export interface Completed extends UnhashedOutcome {
 export interface Suspended {
   /** The first few waits, for the ledger. */
   readonly waiting: readonly Operation[];
-  /** The number of log entries that the run has seen, or -1 if the handler has to run again at once. */
+  /**
+   * The number of log entries that the run has seen, or -1 if the handler has to run again at once.
+   */
   readonly seen: number;
   readonly spends: number;
   readonly unreported?: UnreportedCalls;
@@ -160,9 +186,12 @@ export function findUndeclared({ name, outputs }: FlowAgent, type: string): stri
 }
 
 /**
- * For a request from the broker: an idempotency key that is the same for every shard. It includes the time of the message, because
- * an id that the sender chose can be reused later.
+ * For a request from the broker: an idempotency key that is the same for every shard. It includes
+ * the time of the message, because an id that the sender chose can be reused later.
  */
-export function shardRequestKey(caller: string | undefined, { time }: Pick<FlowMessage, 'time'>): string | undefined {
+export function shardRequestKey(
+  caller: string | undefined,
+  { time }: Pick<FlowMessage, 'time'>,
+): string | undefined {
   return caller?.startsWith(`${BROKER_AGENT}/`) === true ? `${caller}/${time}` : undefined;
 }

@@ -1,16 +1,19 @@
 /**
- * The runs of handlers, as the flow actor sees them: when a run starts, how its requests are handled, and what its outcome does
- * to its item (see `completions.ts` and `failed-attempts.ts`). A *run* is one activity that calls the handler for an item. An attempt spans several runs if the handler is
- * suspended in between.
+ * The runs of handlers, as the flow actor sees them: when a run starts, how its requests are
+ * handled, and what its outcome does to its item (see `completions.ts` and `failed-attempts.ts`). A
+ * *run* is one activity that calls the handler for an item. An attempt spans several runs if the
+ * handler is suspended in between.
  *
  * - `lines` are the agents' queues, and an item's *lane* is its ordering key.
- * - `queue.end` frees an item's concurrency slot and tells the agent's circuit breaker how the run went: `worked`, `failed`,
- * `halted`, or `unclear` if it says nothing about the agent's health.
+ * - `queue.end` frees an item's concurrency slot and tells the agent's circuit breaker how the run
+ *   went: `worked`, `failed`, `halted`, or `unclear` if it says nothing about the agent's health.
  * - `editions` chooses between an agent's canary and its stable version.
- * - A *suspect* is an item that repeated crashes have interrupted. It may have to run alone, so that a further crash can be
- * blamed on it (see `suspects.ts`).
- * - A gather runs as a call of `MESH_AGENT`. The agents that it asks (the mesh members) spend from the caller's budget.
- * - Under `perKey` limits a run needs a *permit*, which comes with an *allowance* to spend (see `key-limits.ts`).
+ * - A *suspect* is an item that repeated crashes have interrupted. It may have to run alone, so
+ *   that a further crash can be blamed on it (see `suspects.ts`).
+ * - A gather runs as a call of `MESH_AGENT`. The agents that it asks (the mesh members) spend from
+ *   the caller's budget.
+ * - Under `perKey` limits a run needs a *permit*, which comes with an *allowance* to spend (see
+ *   `key-limits.ts`).
  * - A *compensation* is an undo function from `ctx.onAbort`, which runs when an item is cancelled.
  */
 import { assert, type Json, type Millis } from '../../../../../core/kernel/index.ts';
@@ -52,7 +55,8 @@ import type { ColdEffects } from '../tables.ts';
 
 const BREAKER_ERROR_CHARS_MAX = 500;
 /**
- * A timer whose only purpose is to give the actor another input, after which waiting operations are checked against the budgets.
+ * A timer whose only purpose is to give the actor another input, after which waiting operations are
+ * checked against the budgets.
  */
 const BUDGET_CHECK_TIMER = '#budget-check';
 
@@ -68,19 +72,26 @@ export class HandlerRuns {
   isStopped = false;
   readonly #workload: Workload;
   readonly #failures: FailedAttempts;
-  /** Items whose run began before the actor was loaded. The host restarts their activities, which do not call the handler. */
+  /**
+   * Items whose run began before the actor was loaded. The host restarts their activities, which do
+   * not call the handler.
+   */
   readonly #startedBeforeLoad = new Set<Item>();
-  /** How the previous process ended. `alone` means that it crashed while only one handler was running. */
+  /**
+   * How the previous process ended. `alone` means that it crashed while only one handler was
+   * running.
+   */
   #lastEnd: 'closed' | 'crashed' | 'alone' = 'closed';
   /**
-   * Running at-most-once handlers that have made a call. They cannot be suspended, so they keep their slots while they wait.
-   * While any exists, backpressure is switched off, because it could keep the called agents from starting.
+   * Running at-most-once handlers that have made a call. They cannot be suspended, so they keep
+   * their slots while they wait. While any exists, backpressure is switched off, because it could
+   * keep the called agents from starting.
    */
   readonly #blockingCallers = new Set<Item>();
 
   /**
-   * Items whose last run was blocked by a halt. They are tried again while the halt lasts, but only the first refusal causes a
-   * `paused` event.
+   * Items whose last run was blocked by a halt. They are tried again while the halt lasts, but only
+   * the first refusal causes a `paused` event.
    */
   readonly #paused = new WeakSet<Item>();
 
@@ -102,21 +113,28 @@ export class HandlerRuns {
     work.onReservedCallEnded = (item, at, out) => this.accounting.endCall(item, at, out);
   }
 
-  /** Call after loading, with the items that were running then. Determines whether the previous process crashed. */
+  /**
+   * Call after loading, with the items that were running then. Determines whether the previous
+   * process crashed.
+   */
   inherit(running: readonly Item[], wasClosed: boolean): void {
     for (const item of running) {
       this.#startedBeforeLoad.add(item);
       if (item.record.overrun !== undefined) item.record.overrun = undefined;
     }
-    // In a cluster, `previousHolder` says how the partition's last owner ended: `survived`, `died`, or `isolating` if it died
-    // while running one suspect of this partition. Only then can a single running handler be blamed. An embedded flow has no
-    // other partitions, so it counts as `isolating`.
+    // In a cluster, `previousHolder` says how the partition's last owner ended: `survived`, `died`,
+    // or `isolating` if it died while running one suspect of this partition. Only then can a single
+    // running handler be blamed. An embedded flow has no other partitions, so it counts as
+    // `isolating`.
     const holder = this.#workload.options.partition?.previousHolder ?? 'isolating';
     if (wasClosed || holder === 'survived' || this.#workload.options.isReloading?.() === true) {
       this.#lastEnd = 'closed';
     } else {
       this.#lastEnd =
-        running.filter(({ record }) => record.agent !== MESH_AGENT).length === 1 && holder === 'isolating' ? 'alone' : 'crashed';
+        running.filter(({ record }) => record.agent !== MESH_AGENT).length === 1 &&
+        holder === 'isolating'
+          ? 'alone'
+          : 'crashed';
     }
   }
 
@@ -137,14 +155,23 @@ export class HandlerRuns {
       const isPaused = this.budgets.isPaused(queue.agent.name, now, out);
       const { name, perKey, instances } = queue.agent;
       queue.isOverBudget = isPaused;
-      const hasPermit = (perKey ?? instances) && ((key: string): boolean => keyLimits.acquire(items.get(key)!, now, out));
+      const hasPermit =
+        (perKey ?? instances) &&
+        ((key: string): boolean => keyLimits.acquire(items.get(key)!, now, out));
       if (!isIsolating) {
-        for (let key; (key = queue.begin(now, isPaused || this.#isHeldBack(queue), hasPermit)) !== null;) {
+        for (
+          let key;
+          (key = queue.begin(now, isPaused || this.#isHeldBack(queue), hasPermit)) !== null;
+        ) {
           this.start(items.get(key)!, context, out);
         }
       }
-      if (instances !== undefined) keyLimits.pools.get(poolGroup(name))!.review({ context, out, isOverBudget: isPaused });
-      if (!queue.breaker.isOpen && this.breakers.delete(queue.agent.name)) out.put(BREAKER_TABLE, queue.agent.name, null);
+      if (instances !== undefined) {
+        keyLimits.pools.get(poolGroup(name))!.review({ context, out, isOverBudget: isPaused });
+      }
+      if (!queue.breaker.isOpen && this.breakers.delete(queue.agent.name)) {
+        out.put(BREAKER_TABLE, queue.agent.name, null);
+      }
       const wakesAt = queue.wakesAt(now);
       if (wakesAt > 0) out.timer(queue.agent.name, wakesAt);
     }
@@ -153,11 +180,17 @@ export class HandlerRuns {
 
   /** Whether nothing outside its queue keeps the agent from starting handlers. */
   mayStart(queue: AgentQueue): boolean {
-    return !this.isStopped && !queue.isOverBudget && this.#workload.suspects.isEmpty && !this.#isHeldBack(queue);
+    return (
+      !this.isStopped &&
+      !queue.isOverBudget &&
+      this.#workload.suspects.isEmpty &&
+      !this.#isHeldBack(queue)
+    );
   }
 
   /**
-   * Starts an item that has its concurrency slot. If its message or its key has to be read, this is called again afterwards.
+   * Starts an item that has its concurrency slot. If its message or its key has to be read, this is
+   * called again afterwards.
    */
   start(item: Item, context: Context, out: ColdEffects): void {
     const work = this.#workload;
@@ -165,23 +198,32 @@ export class HandlerRuns {
     const { record, message } = item;
     const queue = work.queueFor(item);
 
-    if (record.uncheckedKey !== undefined || work.deadlines.expireIfOverdue(item, context, out)) return;
+    if (record.uncheckedKey !== undefined || work.deadlines.expireIfOverdue(item, context, out)) {
+      return;
+    }
     if (record.awaitsCallees === true && work.cancellation.hasStoppingCallees(item)) {
       queue.end(item.key, 'unclear', now);
       work.keyLimits.release(item, now, out);
       return work.suspend(item, 'suspended');
     }
-    if (work.cancellation.onlyAwaitedCallees(item)) return this.#finishCompensation(item, { said: [] }, context, out);
+    if (work.cancellation.onlyAwaitedCallees(item)) {
+      return this.#finishCompensation(item, { said: [] }, context, out);
+    }
     if (message === null) return work.readMessage(item, out);
     if (record.awaitsCallees === true) record.awaitsCallees = undefined;
 
     const { name, kind, timeoutMs, scopes, order } = queue.agent;
     const lane = work.laneFor(item);
-    const version = record.compensating === true ? record.edition : this.editions.choose(item, order === 'all' ? item.id : lane);
+    const version =
+      record.compensating === true
+        ? record.edition
+        : this.editions.choose(item, order === 'all' ? item.id : lane);
     // The item changes versions, so its earlier failures no longer count against `maxAttempts`.
     if (version !== record.edition) {
       item.discountFailures();
-      if (version === undefined && this.editions.hasCanary(name)) this.#discardCanarySteps(item, context, out);
+      if (version === undefined && this.editions.hasCanary(name)) {
+        this.#discardCanarySteps(item, context, out);
+      }
     }
 
     if (queue.rate !== null) out.put(RATE_TABLE, name, queue.rate.record(now));
@@ -213,7 +255,10 @@ export class HandlerRuns {
     if (version !== undefined) payload.edition = version;
     if (record.trace !== undefined) payload.trace = record.trace;
     if (record.log !== undefined) payload.hasSteps = true;
-    const requestKey = queue.agent.isShard === true ? shardRequestKey(work.recovery.callerKey(item), message) : undefined;
+    const requestKey =
+      queue.agent.isShard === true
+        ? shardRequestKey(work.recovery.callerKey(item), message)
+        : undefined;
     if (requestKey !== undefined) payload.requestKey = requestKey;
     if (record.instance !== undefined) payload.instance = record.instance;
     if (record.role !== undefined) payload.role = record.role;
@@ -228,7 +273,13 @@ export class HandlerRuns {
     if (record.payers !== undefined) payload.payers = record.payers;
     if (record.spends !== undefined) payload.spends = record.spends;
     if (record.unreported !== undefined) payload.unreported = record.unreported;
-    if (record.resultId !== undefined || record.caller !== undefined || record.origin !== undefined) payload.hasResult = true;
+    if (
+      record.resultId !== undefined ||
+      record.caller !== undefined ||
+      record.origin !== undefined
+    ) {
+      payload.hasResult = true;
+    }
     if (work.partition !== undefined && isSuspect(item)) payload.isSuspect = true;
     if (payload.isSuspect === true && record.crashes!.alone > 0) payload.isBlamed = true;
 
@@ -244,16 +295,21 @@ export class HandlerRuns {
       name: `flow.${name}`,
       kind,
       payload,
-      fence: 1, // the same for all runs, so that the handler's idempotency key is that of the message
+      // The same for all runs, so that the handler's idempotency key is that of the message.
+      fence: 1,
       attempt,
       deadline: timeoutMs === Infinity ? null : now + timeoutMs,
       scopes: [`agent/${name}`, ...scopes],
-      causation: record.correlation, // the ledger finds everything that an input caused under its id
+      // The ledger finds everything that an input caused under its id.
+      causation: record.correlation,
     };
     out.perform(item.key, activity);
   }
 
-  /** Handles a request of a running handler (see `StepRequest` in `steps.ts`). A `spend` counts even if the run is over. */
+  /**
+   * Handles a request of a running handler (see `StepRequest` in `steps.ts`). A `spend` counts even
+   * if the run is over.
+   */
   report(report: Report, context: Context, out: ColdEffects): void {
     const work = this.#workload;
     const { now } = context;
@@ -261,7 +317,13 @@ export class HandlerRuns {
 
     if (report.do === 'spend') return this.accounting.report(report, now, out);
     if (report.do === 'settle') {
-      return this.accounting.reservations.settle(report.key, report.id, report.isInterrupted === true, now, out);
+      return this.accounting.reservations.settle(
+        report.key,
+        report.id,
+        report.isInterrupted === true,
+        now,
+        out,
+      );
     }
     if (report.do === 'offload') return work.coldRetained.offload(out);
     if (report.do === 'discard') return work.recovery.discardDeadLetter(report.letter, now, out);
@@ -270,12 +332,18 @@ export class HandlerRuns {
     if (item === undefined) return;
     if (report.do === 'write') {
       const isNew = applyWrite(item, report, work.items, out);
-      if (isNew && report.relayed !== undefined) relayBatch(work, report.relayed, report.relayed.batch, out);
+      if (isNew && report.relayed !== undefined) {
+        relayBatch(work, report.relayed, report.relayed.batch, out);
+      }
       return;
     }
-    if (report.do === 'compensates') return work.cancellation.noteCompensation(item.record.agent, out);
+    if (report.do === 'compensates') {
+      return work.cancellation.noteCompensation(item.record.agent, out);
+    }
     if (report.do === 'uses-database') {
-      if (item.record.user !== undefined) traceUser(item.record.user, 'database', report.database, out);
+      if (item.record.user !== undefined) {
+        traceUser(item.record.user, 'database', report.database, out);
+      }
       return;
     }
     if (report.do === 'wake') {
@@ -284,11 +352,19 @@ export class HandlerRuns {
       work.items.save(item);
       return work.wake(item);
     }
-    if (!item.record.running || item.record.run !== report.run || this.#startedBeforeLoad.has(item)) return;
-    // A cancelled run may still record its progress, because a step that succeeds after the cancellation may need its
-    // compensation.
+    if (
+      !item.record.running ||
+      item.record.run !== report.run ||
+      this.#startedBeforeLoad.has(item)
+    ) {
+      return;
+    }
+    // A cancelled run may still record its progress, because a step that succeeds after the
+    // cancellation may need its compensation.
     const recordsProgress =
-      (report.do === 'store' && report.error === undefined) || report.do === 'patch' || report.do === 'checkpoint';
+      (report.do === 'store' && report.error === undefined) ||
+      report.do === 'patch' ||
+      report.do === 'checkpoint';
     if (isStopping(item) && !recordsProgress) return;
 
     item.record.trace = report.trace ?? item.record.trace;
@@ -305,7 +381,12 @@ export class HandlerRuns {
         const { value, error } = report;
         if (error === undefined) this.accounting.learnCost(item, report.at, out);
         this.accounting.release(item, report.at, now, out);
-        return work.endOperation(item, report, error === undefined ? (value === undefined ? {} : { value }) : { error }, out);
+        return work.endOperation(
+          item,
+          report,
+          error === undefined ? (value === undefined ? {} : { value }) : { error },
+          out,
+        );
       }
       case 'checkpoint':
         return this.#checkpoint(item, report, now, out);
@@ -320,20 +401,33 @@ export class HandlerRuns {
         return this.#setOverrun(item, report.step);
       case 'pause':
         this.accounting.release(item, report.at, now, out);
-        if (report.error !== undefined) this.#failures.handleStep(item, report, report.error, now, out);
+        if (report.error !== undefined) {
+          this.#failures.handleStep(item, report, report.error, now, out);
+        }
         return work.waits.pause(item, report, now + report.ms, report.error, out);
 
       // A wait received a signal after it had lost a `Promise.race`, and gives the signal back.
       case 'return':
         work.waits.withdraw(item, report.lost ?? [], out);
         work.items.append(item, { is: 'returned', at: report.at }, out);
-        return void work.waits.signal(report.isDirect ? item.id : item.record.correlation, report.name, report.value, out, true);
+        return void work.waits.signal(
+          report.isDirect ? item.id : item.record.correlation,
+          report.name,
+          report.value,
+          out,
+          true,
+        );
 
-      // `announce`, `blame` and `patch` only add an entry to the step log; `steps.ts` describes each.
+      // `announce`, `blame` and `patch` only add an entry to the step log; `steps.ts` describes
+      // each.
       case 'announce':
         return work.items.append(item, { is: 'announced', ...operationIdentity(report) }, out);
       case 'race':
-        return work.items.append(item, { is: 'begun', ...operationIdentity(report), contestants: report.contestants }, out);
+        return work.items.append(
+          item,
+          { is: 'begun', ...operationIdentity(report), contestants: report.contestants },
+          out,
+        );
 
       case 'abandon':
         work.waits.withdraw(item, [report.at], out);
@@ -362,7 +456,8 @@ export class HandlerRuns {
         this.budgets.release(item.key, report.at, out);
         return work.startDetached(item, report, context, out);
 
-      // One part of a long list, such as the arguments of a `callAll`. It is kept in memory until the list is used.
+      // One part of a long list, such as the arguments of a `callAll`. It is kept in memory until
+      // the list is used.
       case 'stage': {
         const list = (item.staged ??= new Map<number, Json[]>()).get(report.at) ?? [];
         list.push(...report.list);
@@ -371,7 +466,10 @@ export class HandlerRuns {
 
       case 'forget':
         if (report.discarded !== undefined) {
-          out.audit({ kind: 'decision', body: { agent: item.record.agent, message: item.id, discarded: report.discarded } });
+          out.audit({
+            kind: 'decision',
+            body: { agent: item.record.agent, message: item.id, discarded: report.discarded },
+          });
           work.event(item, 'signal-discarded', { detail: report.discarded }, out);
         }
         return work.items.append(item, { is: 'forgotten', at: report.at }, out);
@@ -379,8 +477,8 @@ export class HandlerRuns {
   }
 
   /**
-   * Handles the outcome of a run: applies it to the item, releases the run's reservations and permit, and reports a circuit
-   * breaker that has opened or closed.
+   * Handles the outcome of a run: applies it to the item, releases the run's reservations and
+   * permit, and reports a circuit breaker that has opened or closed.
    */
   ended(key: string, outcome: ActivityOutcome, context: Context, out: ColdEffects): void {
     const work = this.#workload;
@@ -398,24 +496,31 @@ export class HandlerRuns {
     this.#applyOutcome(item, outcome, context, out);
     this.accounting.reserveForCalls(item, out);
     // A suspect is restarted without passing through its queue, so it keeps its per-key permit.
-    if (item.record.crashes === undefined && !this.#paysForMembers(item)) work.keyLimits.release(item, context.now, out);
+    if (item.record.crashes === undefined && !this.#paysForMembers(item)) {
+      work.keyLimits.release(item, context.now, out);
+    }
     // A step of this item waits for a larger allowance, so check the waiting operations again.
     if (item.record.wanted !== undefined) this.budgets.checkAgain();
     if (breaker.isOpen === wasOpen) return;
     if (wasOpen) return work.event(item, 'breaker-closed', { attempt }, out);
-    const error = ('detail' in outcome ? outcome.detail : stepError).slice(0, BREAKER_ERROR_CHARS_MAX);
+    const error = ('detail' in outcome ? outcome.detail : stepError).slice(
+      0,
+      BREAKER_ERROR_CHARS_MAX,
+    );
     this.breakers.set(agent.name, { since: context.now, error });
     out.put(BREAKER_TABLE, agent.name, { since: context.now, error, message: item.id });
     work.event(item, 'breaker-opened', { detail: error, attempt }, out);
   }
 
   /**
-   * Whether the item waits for mesh members that spend from its allowance, and therefore keeps its per-key permit. A gather that
-   * asks the item's own agent is excluded, because that agent needs the permit in order to answer.
+   * Whether the item waits for mesh members that spend from its allowance, and therefore keeps its
+   * per-key permit. A gather that asks the item's own agent is excluded, because that agent needs
+   * the permit in order to answer.
    */
   #paysForMembers({ key, record: { agent, allowance } }: Item): boolean {
     const isPaid = ({ record }: Item): boolean =>
-      record.agent === MESH_AGENT && !this.#workload.offers(agent, record.caller!.name!.replace(/^(?:gather|delegate) /, ''));
+      record.agent === MESH_AGENT &&
+      !this.#workload.offers(agent, record.caller!.name!.replace(/^(?:gather|delegate) /, ''));
     return allowance !== undefined && this.#workload.calls.openCallees(key).some(isPaid);
   }
 
@@ -448,13 +553,17 @@ export class HandlerRuns {
     // An at-most-once handler may have run, unless the host refused to start it.
     const mayHaveRunOnce = queue.agent.kind === 'once' && outcome.status !== 'refused';
 
-    // If the actor was reloaded during the run, it has lost the messages that the run sent in advance (`staged`). The outcome is
-    // then usable only if the handler completed (it has `said`) and staged nothing. A run of `OUTPUT_AGENT` is never usable then,
-    // because its output is published from the message in memory. A scaler's message is applied from memory too.
+    // If the actor was reloaded during the run, it has lost the messages that the run sent in
+    // advance (`staged`). The outcome is then usable only if the handler completed (it has `said`)
+    // and staged nothing. A run of `OUTPUT_AGENT` is never usable then, because its output is
+    // published from the message in memory. A scaler's message is applied from memory too.
     const needsMessage = record.agent === OUTPUT_AGENT || this.completions.isScaler(record.agent);
-    const isSelfContained = value !== null && 'said' in value && value.staged === undefined && !needsMessage;
+    const isSelfContained =
+      value !== null && 'said' in value && value.staged === undefined && !needsMessage;
     if (value !== null && ('interrupted' in value || (wasInherited && !isSelfContained))) {
-      if (!mayHaveRunOnce || 'interrupted' in value) return this.#handleInterruption(item, context, out);
+      if (!mayHaveRunOnce || 'interrupted' in value) {
+        return this.#handleInterruption(item, context, out);
+      }
       queue.end(key, 'unclear', now);
       return this.#failures.handle(
         item,
@@ -464,7 +573,9 @@ export class HandlerRuns {
         out,
       );
     }
-    if (value === null && wasInherited && !mayHaveRunOnce) return this.#handleInterruption(item, context, out);
+    if (value === null && wasInherited && !mayHaveRunOnce) {
+      return this.#handleInterruption(item, context, out);
+    }
 
     if (outcome.status !== 'refused' && outcome.status !== 'cancelled') record.crashes = undefined;
     const failAttempt = (refusal: Refusal, isFinal = false): void =>
@@ -475,7 +586,8 @@ export class HandlerRuns {
     switch (outcome.status) {
       case 'done': {
         if ('waiting' in value!) {
-          // A step that waits for its next attempt, or for a budget, does not show that the agent works.
+          // A step that waits for its next attempt, or for a budget, does not show that the agent
+          // works.
           if (!value.waiting.some(({ kind }) => kind === 'step')) queue.end(key, 'worked', now);
           else queue.end(key, stepError === undefined ? 'unclear' : failureResult, now);
           return this.#handleSuspension(item, value, out);
@@ -492,8 +604,14 @@ export class HandlerRuns {
 
       case 'failed':
         if (outcome.data !== undefined) record.failure = outcome.data as unknown as Failure;
-        queue.end(key, outcome.retryable || record.failure?.isExhausted === true ? failureResult : 'unclear', now);
-        if (record.failure?.isMismatch === true && record.restartsOnMismatch === true) return this.#restart(item, context, out);
+        queue.end(
+          key,
+          outcome.retryable || record.failure?.isExhausted === true ? failureResult : 'unclear',
+          now,
+        );
+        if (record.failure?.isMismatch === true && record.restartsOnMismatch === true) {
+          return this.#restart(item, context, out);
+        }
         return failAttempt({ reason: 'unavailable', detail: outcome.detail }, !outcome.retryable);
       case 'timed-out':
         queue.end(key, failureResult, now);
@@ -501,7 +619,10 @@ export class HandlerRuns {
       case 'unknown':
         queue.end(key, 'unclear', now);
         return failAttempt(
-          { reason: 'unavailable', detail: `${outcome.detail}; check whether it took effect, then retry or drop it` },
+          {
+            reason: 'unavailable',
+            detail: `${outcome.detail}; check whether it took effect, then retry or drop it`,
+          },
           true,
         );
 
@@ -509,14 +630,23 @@ export class HandlerRuns {
       case 'refused': {
         if (outcome.status === 'refused' && outcome.ask !== undefined) {
           queue.end(key, 'unclear', now);
-          return work.applyApproval(item, work.approvals.ask(record, item.message!, outcome.ask, now, out), context, out);
+          return work.applyApproval(
+            item,
+            work.approvals.ask(record, item.message!, outcome.ask, now, out),
+            context,
+            out,
+          );
         }
 
-        const refusal: Refusal = outcome.status === 'refused' ? outcome.refusal : { reason: 'halted', detail: outcome.detail };
-        // A gated message resumes by itself only after a freeze. After any stronger halt it becomes a dead letter, so that a
-        // person decides whether it still applies.
+        const refusal: Refusal =
+          outcome.status === 'refused'
+            ? outcome.refusal
+            : { reason: 'halted', detail: outcome.detail };
+        // A gated message resumes by itself only after a freeze. After any stronger halt it becomes
+        // a dead letter, so that a person decides whether it still applies.
         const mayWait =
-          (outcome.status === 'refused' && outcome.isFrozen === true) || work.contracts.get(record.type)!.risk !== 'gated';
+          (outcome.status === 'refused' && outcome.isFrozen === true) ||
+          work.contracts.get(record.type)!.risk !== 'gated';
         const waits = !mayHaveRunOnce && refusal.reason === 'halted' && mayWait;
         queue.end(key, waits ? 'halted' : 'unclear', now);
         if (!waits) return failAttempt(refusal, refusal.reason !== 'overloaded');
@@ -527,32 +657,56 @@ export class HandlerRuns {
     }
   }
 
-  #finishCompensation(item: Item, { steps = [] }: Completed, context: Context, out: ColdEffects): void {
+  #finishCompensation(
+    item: Item,
+    { steps = [] }: Completed,
+    context: Context,
+    out: ColdEffects,
+  ): void {
     const work = this.#workload;
     work.queueFor(item).end(item.key, 'unclear', context.now);
     if (steps.length > 0) {
-      out.audit({ kind: 'decision', body: { agent: item.record.agent, message: item.id, compensated: steps } });
+      out.audit({
+        kind: 'decision',
+        body: { agent: item.record.agent, message: item.id, compensated: steps },
+      });
     }
     work.waits.clear(item, context.now, out);
     work.cancellation.end(item, { value: steps.length > 0 }, context, out);
   }
 
-  /** Restarts a retried dead letter from the top, because its step log still does not match its handler. */
+  /**
+   * Restarts a retried dead letter from the top, because its step log still does not match its
+   * handler.
+   */
   #restart(item: Item, context: Context, out: ColdEffects): void {
     const work = this.#workload;
     item.record.failure = undefined;
     work.dropOperations(item, context, out);
     work.recovery.restart(item, context.nextId(), out);
-    work.event(item, 'resumed', { detail: 'from the start, because its stored steps do not match the handler' }, out);
+    work.event(
+      item,
+      'resumed',
+      { detail: 'from the start, because its stored steps do not match the handler' },
+      out,
+    );
     work.requeue(item);
   }
 
-  #checkpoint(item: Item, report: Extract<Report, { do: 'checkpoint' }>, now: Millis, out: ColdEffects): void {
+  #checkpoint(
+    item: Item,
+    report: Extract<Report, { do: 'checkpoint' }>,
+    now: Millis,
+    out: ColdEffects,
+  ): void {
     const { record, id } = item;
     const { agent } = record;
     this.completions.changeState(item, report.state, report.parts, out);
-    for (const note of report.notes) out.audit({ kind: 'decision', body: { ...note, agent, message: id } });
-    // The item has made progress and is no longer a suspect, so other handlers need not wait until its long step has ended.
+    for (const note of report.notes) {
+      out.audit({ kind: 'decision', body: { ...note, agent, message: id } });
+    }
+    // The item has made progress and is no longer a suspect, so other handlers need not wait until
+    // its long step has ended.
     record.crashes = undefined;
     this.#workload.suspects.remove(item);
     this.accounting.spend(item.key, report, now, out);
@@ -565,7 +719,9 @@ export class HandlerRuns {
     return work.suspects.resume({
       // Gathers do not count, because they wait for other handlers.
       isIdle: this.count === (work.lines.get(MESH_AGENT)?.running ?? 0),
-      mayStart: (item) => work.queueFor(item).pausedUntil(now) === 0 && !this.budgets.isPaused(item.record.agent, now, out),
+      mayStart: (item) =>
+        work.queueFor(item).pausedUntil(now) === 0 &&
+        !this.budgets.isPaused(item.record.agent, now, out),
       admit: (item) => work.queueFor(item).admit(item.key, now, false),
       start: (item) => this.start(item, context, out),
     });
@@ -578,37 +734,52 @@ export class HandlerRuns {
     if (partition?.isBacklogged === true && !isSystemAgent(agent.name)) return true;
     return consumers
       .get(agent.name)!
-      .downstream.some((name) => lines.get(name)!.isCongested || partition?.streams.isCongested(name) === true);
+      .downstream.some(
+        (name) => lines.get(name)!.isCongested || partition?.streams.isCongested(name) === true,
+      );
   }
 
   /**
-   * Discards the item's steps when the stable version takes over from a canary, because the stable handler may have other steps.
+   * Discards the item's steps when the stable version takes over from a canary, because the stable
+   * handler may have other steps.
    */
   #discardCanarySteps(item: Item, context: Context, out: ColdEffects): void {
     this.#workload.dropOperations(item, context, out);
-    if (item.record.leftIn !== undefined && item.message!.workId !== undefined) item.record.callSalt = item.record.edition;
+    if (item.record.leftIn !== undefined && item.message!.workId !== undefined) {
+      item.record.callSalt = item.record.edition;
+    }
     this.#workload.recovery.release(item);
     this.#workload.items.clearLog(item, out);
     discardStream(item, out);
     item.record.spends = undefined;
   }
 
-  /** Handles a run that a restart or reload cut short. The item is queued again, unless it has crashed the process too often. */
+  /**
+   * Handles a run that a restart or reload cut short. The item is queued again, unless it has
+   * crashed the process too often.
+   */
   #handleInterruption(item: Item, context: Context, out: ColdEffects): void {
     const queue = this.#workload.queueFor(item);
     queue.end(item.key, 'unclear', context.now);
-    const isCrash = this.#lastEnd !== 'closed' && queue.agent.kind !== 'once' && queue.agent.name !== MESH_AGENT;
-    const refusal = isCrash ? countCrash(item, this.#lastEnd === 'alone', queue.agent.retry.triesMax) : null;
+    const isCrash =
+      this.#lastEnd !== 'closed' && queue.agent.kind !== 'once' && queue.agent.name !== MESH_AGENT;
+    const refusal = isCrash
+      ? countCrash(item, this.#lastEnd === 'alone', queue.agent.retry.triesMax)
+      : null;
     if (refusal === null) return this.#workload.requeue(item);
     this.#workload.suspects.convict(item);
     this.#failures.handle(item, refusal, true, context, out);
   }
 
   /**
-   * Suspends an item whose handler can only wait. If an operation has ended since the log entries that the run has `seen`, the
-   * item runs again at once.
+   * Suspends an item whose handler can only wait. If an operation has ended since the log entries
+   * that the run has `seen`, the item runs again at once.
    */
-  #handleSuspension(item: Item, { waiting, seen, spends, unreported }: Suspended, out: ColdEffects): void {
+  #handleSuspension(
+    item: Item,
+    { waiting, seen, spends, unreported }: Suspended,
+    out: ColdEffects,
+  ): void {
     const work = this.#workload;
     const { record } = item;
     record.spends = spends === 0 ? undefined : spends;
@@ -620,14 +791,18 @@ export class HandlerRuns {
     work.suspend(item, 'suspended');
     const on = waiting.map(({ kind, name }) => `${kind} ${name}`.trim());
     const ids = sampledIds(item.trace);
-    out.audit({ kind: 'decision', body: { agent: record.agent, message: item.id, wait: waiting[0]!.kind, on, ...ids } });
+    out.audit({
+      kind: 'decision',
+      body: { agent: record.agent, message: item.id, wait: waiting[0]!.kind, on, ...ids },
+    });
     work.event(item, 'waiting', { detail: on.join(', ') }, out);
   }
 
   #setOverrun(item: Item, step: string | undefined): void {
     const { record } = item;
     if (record.overrun === step) return;
-    this.#workload.queueFor(item).overrun += Number(step !== undefined) - Number(record.overrun !== undefined);
+    this.#workload.queueFor(item).overrun +=
+      Number(step !== undefined) - Number(record.overrun !== undefined);
     record.overrun = step;
     this.#workload.items.save(item);
   }

@@ -22,7 +22,17 @@ it("restores a handler's step results exactly, while storing a large string that
   const { value } = fc.letrec((tie) => ({
     value: fc.oneof(
       { maxDepth: 3 },
-      fc.constantFrom<unknown>(null, 1, 'null', A, B, LIST, lookalike, { ['k'.repeat(2000)]: 1 }, 'k'.repeat(2000)),
+      fc.constantFrom<unknown>(
+        null,
+        1,
+        'null',
+        A,
+        B,
+        LIST,
+        lookalike,
+        { ['k'.repeat(2000)]: 1 },
+        'k'.repeat(2000),
+      ),
       fc.array(tie('value'), { maxLength: 3 }),
       fc.dictionary(fc.constantFrom('z', 'text', '"', '\\'), tie('value')),
     ),
@@ -59,7 +69,9 @@ it('displays a step result with "[pruned]" only in place of values whose referen
   const [, second, third] = store([A, B, { a: A, b: B, n: 1 }]);
   const reader = new SharedValues();
   reader.restore(1, second);
-  expect(reader.restoreReadably(2, third)).toEqual(ended(JSON.stringify({ a: '[pruned]', b: B, n: 1 })));
+  expect(reader.restoreReadably(2, third)).toEqual(
+    ended(JSON.stringify({ a: '[pruned]', b: B, n: 1 })),
+  );
 });
 
 it('does not resolve signal data that looks like a reference, nor deduplicate against an earlier handler run', () => {

@@ -1,9 +1,11 @@
 /**
- * Stores a large value once if several steps of a message return it. A step's result is JSON text. If the result, or a string, array
- * or object in it, is identical to one that an earlier step stored, the entry has `null` in its place and a reference to that step.
+ * Stores a large value once if several steps of a message return it. A step's result is JSON text.
+ * If the result, or a string, array or object in it, is identical to one that an earlier step
+ * stored, the entry has `null` in its place and a reference to that step.
  *
- * A reference never leaves its step log, which only grows and is deleted as a whole. It cannot point to the message's data, which a
- * retry may replace while the log stays. No user value can pass for a reference, because a step's own result is always stored as text.
+ * A reference never leaves its step log, which only grows and is deleted as a whole. It cannot
+ * point to the message's data, which a retry may replace while the log stays. No user value can
+ * pass for a reference, because a step's own result is always stored as text.
  */
 import { getField, type Json } from '../../../../../core/kernel/index.ts';
 import type { StepEntry } from './steps.ts';
@@ -13,7 +15,10 @@ const SHARED_CHARS_MIN = 1024;
 const PLACEHOLDER = 'null';
 const PRUNED = '"[pruned]"';
 
-/** A range in the whole result of the log entry `index`. That result has `chars` characters, which guards against a wrong entry. */
+/**
+ * A range in the whole result of the log entry `index`. That result has `chars` characters, which
+ * guards against a wrong entry.
+ */
 type Source = readonly [index: number, chars: number, start: number, end: number];
 /** `at` is the offset of the placeholder in `text`. */
 type Reference = readonly [at: number, ...source: Source];
@@ -33,8 +38,9 @@ export class SharedValues {
   readonly #sources = new Map<string, Source>();
 
   /**
-   * Returns the entry with its whole result. Call it for each entry in the order of writing. An entry that refers to a missing one,
-   * as in a partly pruned history, is returned unchanged; see `isSharedResult`.
+   * Returns the entry with its whole result. Call it for each entry in the order of writing. An
+   * entry that refers to a missing one, as in a partly pruned history, is returned unchanged; see
+   * `isSharedResult`.
    */
   restore(index: number, entry: StepEntry): StepEntry {
     this.#results.delete(index); // a history uses an index again after the message was restarted
@@ -57,8 +63,8 @@ export class SharedValues {
   }
 
   /**
-   * Call when a run starts. It then refers only to its own results. Otherwise pruning could remove a value from the history
-   * although a much later step has returned it.
+   * Call when a run starts. It then refers only to its own results. Otherwise pruning could remove
+   * a value from the history although a much later step has returned it.
    */
   beginRun(): void {
     this.#unsearched = [];
@@ -68,7 +74,9 @@ export class SharedValues {
   /** The stored form of a step's result, given as the output of `JSON.stringify`. */
   share(result: string): Json {
     if (result.length < SHARED_CHARS_MIN) return result;
-    for (const index of this.#unsearched.splice(0)) this.#addSources(index, this.#results.get(index)!);
+    for (const index of this.#unsearched.splice(0)) {
+      this.#addSources(index, this.#results.get(index)!);
+    }
     if (this.#sources.size === 0) return result;
     const references: Reference[] = [];
     let text = '';
@@ -81,7 +89,9 @@ export class SharedValues {
       text += PLACEHOLDER;
       copied = end;
     }
-    return references.length === 0 ? result : { [SHARED_FIELD]: references, text: text + result.slice(copied) };
+    return references.length === 0
+      ? result
+      : { [SHARED_FIELD]: references, text: text + result.slice(copied) };
   }
 
   #addSources(index: number, result: string): void {
@@ -91,7 +101,10 @@ export class SharedValues {
     }
   }
 
-  #expand({ [SHARED_FIELD]: references, text }: SharedResult, missing?: string): string | undefined {
+  #expand(
+    { [SHARED_FIELD]: references, text }: SharedResult,
+    missing?: string,
+  ): string | undefined {
     let whole = '';
     let copied = 0;
     for (const [at, index, chars, start, end] of references) {
@@ -128,7 +141,10 @@ export function isSharedResult(value: unknown): boolean {
   return getField(value, SHARED_FIELD) !== undefined;
 }
 
-/** The ranges of the large strings, arrays and objects in JSON text. A container precedes its contents. */
+/**
+ * The ranges of the large strings, arrays and objects in JSON text. A container precedes its
+ * contents.
+ */
 function largeValues(json: string): (readonly [start: number, end: number])[] {
   const found: [start: number, end: number][] = [];
   const open: number[] = [];

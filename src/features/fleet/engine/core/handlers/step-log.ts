@@ -1,9 +1,13 @@
 /**
- * Folds the entries of a message's step log into the current state of each operation (a step, sleep, signal wait or call), for
- * the replay of its handler. An operation is identified by its position `at`. `steps.ts` describes the entries.
+ * Folds the entries of a message's step log into the current state of each operation (a step,
+ * sleep, signal wait or call), for the replay of its handler. An operation is identified by its
+ * position `at`. `steps.ts` describes the entries.
  */
 import type { Id, Json, Millis } from '../../../../../core/kernel/index.ts';
-import { hasComparedInputs, ranBesideNamesake } from '../../../../../migrations/features/fleet/engine/core/compared-inputs.ts';
+import {
+  hasComparedInputs,
+  ranBesideNamesake,
+} from '../../../../../migrations/features/fleet/engine/core/compared-inputs.ts';
 import { type OperationEntry, planRewind, type Rewind } from './rewind.ts';
 import { SharedValues } from './shared-values.ts';
 import {
@@ -41,7 +45,8 @@ export interface LoggedOperation {
    * Besides `begun` and `ended`:
    * - `paused`: it waits for its next attempt or for a budget.
    * - `due`: that wait is over.
-   * - `void`: it has to start again, and the handler may now start a different operation at this position.
+   * - `void`: it has to start again, and the handler may now start a different operation at this
+   *   position.
    * - `dormant`: it is a signal wait that lost a `Promise.race` and gave its signal back.
    * - `abandoned`: it has lost a `ctx.race`.
    */
@@ -53,20 +58,26 @@ export interface LoggedOperation {
   /** How often it was paused, and how many of those pauses followed a failed attempt. */
   pauses: number;
   failures: number;
-  /** Its failed attempts since the dead letter was last retried. Unlike `failures`, this includes those that its handler retried. */
+  /**
+   * Its failed attempts since the dead letter was last retried. Unlike `failures`, this includes
+   * those that its handler retried.
+   */
   failedAttempts: number;
   /** What its latest ending has. */
   endedWith?: 'value' | 'error' | 'nothing';
   until?: Millis | undefined;
   /** Its failed attempts that showed an outage, and how long that has lasted. */
   outage?: Outage | undefined;
-  /** The hash of the data with which it was last sent. Without it, a replay does not compare the data. */
+  /**
+   * The hash of the data with which it was last sent. Without it, a replay does not compare the
+   * data.
+   */
   dataHash?: string;
   /** The results of a `callAll`, by index. */
   parts?: Json[];
   /**
-   * For a call, by index: the message ids of the callees that failed or were cancelled. These messages continue if the call is
-   * made again.
+   * For a call, by index: the message ids of the callees that failed or were cancelled. These
+   * messages continue if the call is made again.
    */
   left?: Map<number, Id>;
 }
@@ -76,7 +87,10 @@ export class StepLog {
   readonly operations: Map<number, LoggedOperation> = new Map();
   /** The endings that the handler has not received, by position and in log order. */
   readonly undelivered: Map<number, EndedEntry> = new Map();
-  /** The `namesakeKey` of the operations that have run in parallel in unknown branches, and so cannot be told apart. */
+  /**
+   * The `namesakeKey` of the operations that have run in parallel in unknown branches, and so
+   * cannot be told apart.
+   */
   readonly ambiguous: Set<string> = new Set();
   /** By `namesakeKey`: the branches that have announced such an operation. */
   readonly announced: Map<string, string[]> = new Map();
@@ -87,28 +101,40 @@ export class StepLog {
   /** The names that the handler has passed to `ctx.patched`. */
   readonly patches: Set<string> = new Set();
   /**
-   * By operation position: how many times the handler wrote to the message's output stream after that operation, outside any
-   * step. A rewind (a retry from an earlier step) keeps these counts, so that the chunks can be discarded.
+   * By operation position: how many times the handler wrote to the message's output stream after
+   * that operation, outside any step. A rewind (a retry from an earlier step) keeps these counts,
+   * so that the chunks can be discarded.
    */
   readonly written: Map<number, number> = new Map();
-  /** By id: the results that `ctx.result` has received. A rewind keeps them, because the actor's copies expire. */
+  /**
+   * By id: the results that `ctx.result` has received. A rewind keeps them, because the actor's
+   * copies expire.
+   */
   readonly childResults: Map<Id, EndedEntry> = new Map();
   /** The large values that the results of its steps share. */
   readonly values: SharedValues = new SharedValues();
   /** The number of entries. */
   length = 0;
-  /** One more than the highest position of an operation, not counting those of items, races and compensations. */
+  /**
+   * One more than the highest position of an operation, not counting those of items, races and
+   * compensations.
+   */
   extent = 0;
   /** Whether any branch label is a number, such as `?3`, instead of `Promise.all` indexes. */
   hasNumbered = false;
-  /** The step that a retry was to start from, if the log does not have it, or has several that it may be. */
+  /**
+   * The step that a retry was to start from, if the log does not have it, or has several that it
+   * may be.
+   */
   unknownStep: string | null = null;
   /** The numbers of the operations that `unknownStep` may be. */
   #candidates: readonly string[] = [];
-  readonly #rewinds: (Pick<Rewind, 'isIndependent'> & { readonly earlierSalt: string | null | undefined })[] = [];
+  readonly #rewinds: (Pick<Rewind, 'isIndependent'> & {
+    readonly earlierSalt: string | null | undefined;
+  })[] = [];
   /**
-   * The entries so far, which only a rewind (a retry from an earlier step) needs. Null once the handler runs, because no rewind
-   * follows.
+   * The entries so far, which only a rewind (a retry from an earlier step) needs. Null once the
+   * handler runs, because no rewind follows.
    */
   #entries: OperationEntry[] | null = [];
   /** The positions of the failed operations that ended the last attempt. */
@@ -118,9 +144,13 @@ export class StepLog {
     const entry = this.values.restore(this.length, stored);
     this.length += 1;
     if (entry.is === 'wrote') {
-      return void (entry.count === null ? this.written.delete(entry.at) : this.written.set(entry.at, entry.count));
+      return void (entry.count === null
+        ? this.written.delete(entry.at)
+        : this.written.set(entry.at, entry.count));
     }
-    if (entry.is === 'ended' && entry.child !== undefined) this.childResults.set(entry.child, entry);
+    if (entry.is === 'ended' && entry.child !== undefined) {
+      this.childResults.set(entry.child, entry);
+    }
     if (entry.is === 'resumed') this.#retry(entry);
     this.#entries?.push(entry);
     this.#apply(entry);
@@ -130,7 +160,9 @@ export class StepLog {
   get ambiguity(): string | null {
     const { length } = this.#candidates;
     if (length === 0) return null;
-    const shown = this.#candidates.slice(0, CANDIDATES_SHOWN).join(', ') + (length > CANDIDATES_SHOWN ? ', ...' : '');
+    const shown =
+      this.#candidates.slice(0, CANDIDATES_SHOWN).join(', ') +
+      (length > CANDIDATES_SHOWN ? ', ...' : '');
     return `${length} items of ctx.map have a step ${JSON.stringify(this.unknownStep)}; give the number of one instead: ${shown}`;
   }
 
@@ -139,14 +171,21 @@ export class StepLog {
     this.#entries = null;
   }
 
-  /** The steps and calls that have succeeded, in the order in which they did. Call it before any is delivered. */
+  /**
+   * The steps and calls that have succeeded, in the order in which they did. Call it before any is
+   * delivered.
+   */
   finished(): Operation[] {
     return [...this.undelivered.values()].filter(
-      ({ kind, error }) => error === undefined && (kind === 'step' || kind === 'call' || kind === 'callAll'),
+      ({ kind, error }) =>
+        error === undefined && (kind === 'step' || kind === 'call' || kind === 'callAll'),
     );
   }
 
-  /** The salt of an operation's idempotency key: that of the last rewind that affected it. `latest` is the item's `repeat`. */
+  /**
+   * The salt of an operation's idempotency key: that of the last rewind that affected it. `latest`
+   * is the item's `repeat`.
+   */
   salt(operation: Operation, latest: string | undefined): string | undefined {
     let salt = latest;
     for (const { earlierSalt, isIndependent } of this.#rewinds.toReversed()) {
@@ -162,7 +201,8 @@ export class StepLog {
     if (from === undefined) return;
     const entries = this.#entries ?? [];
     const matches = this.#findStep(entries, from);
-    const rewind = matches.length === 1 ? planRewind(entries, entries.indexOf(matches[0]!)) : undefined;
+    const rewind =
+      matches.length === 1 ? planRewind(entries, entries.indexOf(matches[0]!)) : undefined;
     this.#rewinds.push({ earlierSalt, isIndependent: rewind?.isIndependent ?? (() => true) });
     if (rewind !== undefined) return this.#reload(rewind.kept);
     this.#candidates = matches.map(({ at }) => `#${at + 1}`);
@@ -170,24 +210,39 @@ export class StepLog {
   }
 
   /**
-   * The first entry of the named step. `#7` names the seventh operation. If items of `ctx.map` share the name, it means the step of
-   * the item that has failed. Without exactly one such item, this returns an entry for each item that may be meant.
+   * The first entry of the named step. `#7` names the seventh operation. If items of `ctx.map`
+   * share the name, it means the step of the item that has failed. Without exactly one such item,
+   * this returns an entry for each item that may be meant.
    */
   #findStep(entries: readonly OperationEntry[], step: string): (OperationEntry & Operation)[] {
-    // Starting at an announcement would repeat the steps that ended meanwhile. Only ambiguous operations need theirs discarded.
-    const isKept = (one: OperationEntry): boolean => one.is === 'announced' && !this.ambiguous.has(namesakeKey(one));
-    const starts = entries.filter((one): one is OperationEntry & Operation => 'kind' in one && !isKept(one));
+    // Starting at an announcement would repeat the steps that ended meanwhile. Only ambiguous
+    // operations need theirs discarded.
+    const isKept = (one: OperationEntry): boolean =>
+      one.is === 'announced' && !this.ambiguous.has(namesakeKey(one));
+    const starts = entries.filter(
+      (one): one is OperationEntry & Operation => 'kind' in one && !isKept(one),
+    );
     const named = starts.filter(({ name }) => name === step);
     if (named.length === 0) return starts.filter(({ at }) => `#${at + 1}` === step).slice(0, 1);
     if (named[0]!.item === undefined) return named.slice(0, 1);
     const byItem = new Map<string, OperationEntry & Operation>();
-    for (const one of named) if (one.item !== undefined && !byItem.has(one.item.path)) byItem.set(one.item.path, one);
+    for (const one of named) {
+      if (one.item !== undefined && !byItem.has(one.item.path)) byItem.set(one.item.path, one);
+    }
     const failed = new Set<OperationEntry & Operation>();
     for (const { at, item, state, endedWith } of this.operations.values()) {
-      if (item === undefined || endedWith !== 'error' || (state !== 'void' && !this.#blamed.includes(at))) continue;
+      if (
+        item === undefined ||
+        endedWith !== 'error' ||
+        (state !== 'void' && !this.#blamed.includes(at))
+      ) {
+        continue;
+      }
       // The failure of a nested item is also that of the items around it.
       const parts = item.path.split('/');
-      const entry = parts.map((_, index) => byItem.get(parts.slice(0, index + 1).join('/'))).findLast(Boolean);
+      const entry = parts
+        .map((_, index) => byItem.get(parts.slice(0, index + 1).join('/')))
+        .findLast(Boolean);
       if (entry !== undefined) failed.add(entry);
     }
     return [...(failed.size > 0 ? failed : byItem.values())];
@@ -209,9 +264,12 @@ export class StepLog {
     if (entry.is === 'blamed') return void (this.#blamed = entry.positions);
     if (entry.is === 'resumed') return this.#resume();
 
-    const logged = 'kind' in entry ? this.#getOrCreateOperation(entry) : this.operations.get(entry.at);
+    const logged =
+      'kind' in entry ? this.#getOrCreateOperation(entry) : this.operations.get(entry.at);
     if (logged === undefined) return;
-    if ((entry.is === 'begun' || entry.is === 'ended') && entry.dataHash !== undefined) logged.dataHash = entry.dataHash;
+    if ((entry.is === 'begun' || entry.is === 'ended') && entry.dataHash !== undefined) {
+      logged.dataHash = entry.dataHash;
+    }
 
     switch (entry.is) {
       case 'begun':
@@ -223,7 +281,8 @@ export class StepLog {
         return void (logged.state = 'abandoned');
       case 'ended':
         logged.until = entry.until;
-        logged.endedWith = entry.error !== undefined ? 'error' : entry.value !== undefined ? 'value' : 'nothing';
+        logged.endedWith =
+          entry.error !== undefined ? 'error' : entry.value !== undefined ? 'value' : 'nothing';
         if (entry.error !== undefined) logged.failedAttempts += 1;
         this.undelivered.set(entry.at, (logged.ending = entry));
         return void (logged.state = 'ended');
@@ -235,7 +294,11 @@ export class StepLog {
         }
         if (entry.error?.isOutage === true) {
           const { until = 0 } = entry;
-          logged.outage = { failures: (logged.outage?.failures ?? 0) + 1, since: logged.outage?.since ?? until, until };
+          logged.outage = {
+            failures: (logged.outage?.failures ?? 0) + 1,
+            since: logged.outage?.since ?? until,
+            until,
+          };
         }
         return void (logged.state = 'paused');
       case 'due':
@@ -256,15 +319,27 @@ export class StepLog {
 
   #noteAnnouncement(entry: Extract<StepEntry, { is: 'announced' }>): void {
     const key = namesakeKey(entry);
-    if (this.announced.get(key)?.push(entry.branch ?? '') === undefined) this.announced.set(key, [entry.branch ?? '']);
+    if (this.announced.get(key)?.push(entry.branch ?? '') === undefined) {
+      this.announced.set(key, [entry.branch ?? '']);
+    }
     this.hasComparedInputs ||= hasComparedInputs(entry);
     if (ranBesideNamesake(entry)) this.ambiguous.add(key);
   }
 
-  #getOrCreateOperation({ at, kind, name, branch = '', tag, item, scope }: Operation): LoggedOperation {
+  #getOrCreateOperation({
+    at,
+    kind,
+    name,
+    branch = '',
+    tag,
+    item,
+    scope,
+  }: Operation): LoggedOperation {
     const known = this.operations.get(at);
     const isSame = known?.kind === kind && known.name === name;
-    if (isSame && (known.state !== 'void' || (known.branch === branch && known.tag === tag))) return known;
+    if (isSame && (known.state !== 'void' || (known.branch === branch && known.tag === tag))) {
+      return known;
+    }
     const logged: LoggedOperation = {
       at,
       kind,
@@ -281,18 +356,21 @@ export class StepLog {
     this.operations.set(at, logged);
     if (tag !== undefined) this.tags.add(tag);
     this.hasNumbered ||= at < ITEMS && isNumbered(logged);
-    if (known === undefined) this.#blamed = []; // a new operation shows that the handler caught the blamed failures and continued
+    // A new operation shows that the handler caught the blamed failures and continued.
+    if (known === undefined) this.#blamed = [];
     if (at < ITEMS) this.extent = Math.max(this.extent, at + 1);
     return logged;
   }
 
   /**
-   * Prepares the retry of a dead letter: unfinished operations, and the failed ones that ended the last attempt, have to start
-   * again.
+   * Prepares the retry of a dead letter: unfinished operations, and the failed ones that ended the
+   * last attempt, have to start again.
    */
   #resume(): void {
     for (const logged of this.operations.values()) {
-      const isOver = logged.state === 'dormant' || (logged.state === 'ended' && !this.#blamed.includes(logged.at));
+      const isOver =
+        logged.state === 'dormant' ||
+        (logged.state === 'ended' && !this.#blamed.includes(logged.at));
       if (!isOver && logged.state !== 'abandoned') this.#reopen(logged, 'void');
       logged.failedAttempts = 0;
     }
@@ -308,11 +386,16 @@ export class StepLog {
     for (const at of logged.contestants ?? []) this.#reopenContestant(this.operations.get(at));
   }
 
-  /** A race that starts again retries its failed operations and continues its losers. A loser that had ended keeps its result. */
+  /**
+   * A race that starts again retries its failed operations and continues its losers. A loser that
+   * had ended keeps its result.
+   */
   #reopenContestant(logged: LoggedOperation | undefined): void {
     if (logged === undefined) return;
     const { state, ending } = logged;
-    if (ending?.error !== undefined || (state === 'abandoned' && ending === undefined)) return this.#reopen(logged, 'void');
+    if (ending?.error !== undefined || (state === 'abandoned' && ending === undefined)) {
+      return this.#reopen(logged, 'void');
+    }
     if (state === 'abandoned') this.#apply(ending!);
   }
 }

@@ -1,7 +1,8 @@
 /**
- * The protocol between a running handler and the flow actor. The handler sends requests (`StepRequest`), and the actor appends
- * entries (`StepEntry`) to the message's *step log*. A handler numbers its operations in the order in which it starts them, and
- * the log has the order in which they ended.
+ * The protocol between a running handler and the flow actor. The handler sends requests
+ * (`StepRequest`), and the actor appends entries (`StepEntry`) to the message's *step log*. A
+ * handler numbers its operations in the order in which it starts them, and the log has the order in
+ * which they ended.
  *
  * - A *run* is one call of the handler.
  * - A *callee* is the message that a `call` creates at another agent.
@@ -29,20 +30,28 @@ export interface Operation {
   /** The name of the step or signal, or the type of the called contract. Empty for a sleep. */
   readonly name: string;
   /**
-   * The label of its parallel branch: its `Promise.all` indexes such as `2.0`, or a number such as `?3` or `+3`. See
-   * `operation-order.ts`.
+   * The label of its parallel branch: its `Promise.all` indexes such as `2.0`, or a number such as
+   * `?3` or `+3`. See `operation-order.ts`.
    */
   readonly branch?: string;
-  /** Tells it from other operations of its name, in whichever order they start. See `branch-guard.ts`. */
+  /**
+   * Tells it from other operations of its name, in whichever order they start. See
+   * `branch-guard.ts`.
+   */
   readonly tag?: string;
   /** The hash of its data, for an operation that has some. See `data-hash.ts`. */
   readonly dataHash?: string;
   readonly item?: ItemPosition;
-  /** The tool call that started it. The scope of a nested call begins with that of the outer one. */
+  /**
+   * The tool call that started it. The scope of a nested call begins with that of the outer one.
+   */
   readonly scope?: string;
 }
 
-/** The item of a `ctx.map` that an operation belongs to, and the operation's position within it. See `map-items.ts`. */
+/**
+ * The item of a `ctx.map` that an operation belongs to, and the operation's position within it. See
+ * `map-items.ts`.
+ */
 export interface ItemPosition {
   readonly path: string;
   readonly index: number;
@@ -53,17 +62,25 @@ export interface StoredError {
   readonly kind: 'step' | 'failed' | 'cancelled' | 'deadlock';
   readonly message: string;
   readonly reason?: string;
-  /** For a step's error: its name, and its other fields that are numbers, booleans or short strings. */
+  /**
+   * For a step's error: its name, and its other fields that are numbers, booleans or short strings.
+   */
   readonly fields?: Readonly<Record<string, Json>>;
   /** Set if a step threw an error that forbids a retry. */
   readonly isFinal?: true;
   /** Set if a step has ended with this error, and is not tried again. */
   readonly isExhausted?: true;
-  /** Set if it shows that a service did nothing, and the step has neither retry options nor a model call. */
+  /**
+   * Set if it shows that a service did nothing, and the step has neither retry options nor a model
+   * call.
+   */
   readonly isOutage?: true;
   /** The name of its class, if that is not its `name`. */
   readonly className?: string;
-  /** The names of the listed and built-in error classes of which it was an instance, the most specific first. */
+  /**
+   * The names of the listed and built-in error classes of which it was an instance, the most
+   * specific first.
+   */
   readonly classes?: readonly string[];
   readonly stack?: string;
   readonly cause?: StoredError;
@@ -80,7 +97,10 @@ export interface Failure {
   readonly retryAfterMs?: number;
   /** The step or call whose failure has ended the attempt. */
   readonly step?: string;
-  /** Set if the handler threw that failure again after further operations. See `from` in `Diagnosis`. */
+  /**
+   * Set if the handler threw that failure again after further operations. See `from` in
+   * `Diagnosis`.
+   */
   readonly from?: string;
   /** Set if the run is not retried only because a step has used up its attempts. */
   readonly isExhausted?: true;
@@ -90,8 +110,8 @@ export interface Failure {
 }
 
 /**
- * How an operation or a message ended. Both fields are absent if there is no result, as for a sleep or a signal wait that timed
- * out.
+ * How an operation or a message ended. Both fields are absent if there is no result, as for a sleep
+ * or a signal wait that timed out.
  */
 export interface Ending {
   readonly value?: Json;
@@ -99,46 +119,80 @@ export interface Ending {
 }
 
 export type StepEntry =
-  /** The operation has started. `until` is the deadline of a wait for a duration. A race has the positions of its `contestants`. */
-  | (Operation & { readonly is: 'begun'; readonly until?: Millis; readonly contestants?: readonly number[] })
+  /**
+   * The operation has started. `until` is the deadline of a wait for a duration. A race has the
+   * positions of its `contestants`.
+   */
+  | (Operation & {
+      readonly is: 'begun';
+      readonly until?: Millis;
+      readonly contestants?: readonly number[];
+    })
   /** The operation has lost a `ctx.race`, and does not start again. */
   | (Operation & { readonly is: 'abandoned' })
   /**
-   * The operation has ended. A wait that received a signal keeps its deadline, and `isDirect` says that the signal was addressed
-   * to this message instead of the input that caused it. `child` is the id of a started message whose final result this is.
+   * The operation has ended. A wait that received a signal keeps its deadline, and `isDirect` says
+   * that the signal was addressed to this message instead of the input that caused it. `child` is
+   * the id of a started message whose final result this is.
    */
-  | (Operation & Ending & { readonly is: 'ended'; readonly until?: Millis; readonly isDirect?: true; readonly child?: Id })
+  | (Operation &
+      Ending & {
+        readonly is: 'ended';
+        readonly until?: Millis;
+        readonly isDirect?: true;
+        readonly child?: Id;
+      })
   /** One result of a `callAll`. */
   | { readonly is: 'part'; readonly at: number; readonly index: number; readonly value: Json }
-  /** A failed step that the next attempt runs again, or a wait that starts again because its signal was invalid. */
+  /**
+   * A failed step that the next attempt runs again, or a wait that starts again because its signal
+   * was invalid.
+   */
   | { readonly is: 'forgotten'; readonly at: number }
   /** A step waits for its next attempt or, without `error`, an operation waits for a budget. */
   | (Operation & { readonly is: 'paused'; readonly error?: StoredError; readonly until?: Millis })
   /** The operation's pause is over. */
   | { readonly is: 'due'; readonly at: number }
-  /** A wait that had lost a `Promise.race` gave its signal back, or was withdrawn. It starts again if it is awaited again. */
+  /**
+   * A wait that had lost a `Promise.race` gave its signal back, or was withdrawn. It starts again
+   * if it is awaited again.
+   */
   | { readonly is: 'returned'; readonly at: number }
-  /** The operation is about to start after I/O outside steps, so its idempotency key is in use. See `branch-guard.ts`. */
+  /**
+   * The operation is about to start after I/O outside steps, so its idempotency key is in use. See
+   * `branch-guard.ts`.
+   */
   | (Operation & { readonly is: 'announced' })
-  /** A callee has failed or was cancelled. If the call is made again, the message `id` continues from its stored steps. */
+  /**
+   * A callee has failed or was cancelled. If the call is made again, the message `id` continues
+   * from its stored steps.
+   */
   | { readonly is: 'left'; readonly at: number; readonly index: number; readonly id: Id }
-  /** The failed operations that ended an attempt. Their failures stay stored until the dead letter is retried. */
+  /**
+   * The failed operations that ended an attempt. Their failures stay stored until the dead letter
+   * is retried.
+   */
   | { readonly is: 'blamed'; readonly positions: readonly number[] }
   /**
-   * A dead letter was retried, so unfinished and `blamed` operations start again. `from` also discards that step and what
-   * follows it (see `rewind.ts`). `earlierSalt` is the item's `repeat` before this retry, which the other operations keep.
+   * A dead letter was retried, so unfinished and `blamed` operations start again. `from` also
+   * discards that step and what follows it (see `rewind.ts`). `earlierSalt` is the item's `repeat`
+   * before this retry, which the other operations keep.
    */
   | { readonly is: 'resumed'; readonly from?: string; readonly earlierSalt?: string | null }
   /**
-   * The handler has written to the message's output stream. The stream is divided into parts, one per operation. The part `at`
-   * has the chunks that the step `at` wrote, followed by those that the handler wrote after that operation, outside any step.
-   * `count` is the number of these later writes, or null once the part is discarded.
+   * The handler has written to the message's output stream. The stream is divided into parts, one
+   * per operation. The part `at` has the chunks that the step `at` wrote, followed by those that
+   * the handler wrote after that operation, outside any step. `count` is the number of these later
+   * writes, or null once the part is discarded.
    */
   | { readonly is: 'wrote'; readonly at: number; readonly count: number | null }
   /** The marker of `ctx.patched`. */
   | { readonly is: 'patched'; readonly name: string };
 
-/** Where a sub-agent's text and approval requests go: to the stream of the item `key`, under its tool call `call`. */
+/**
+ * Where a sub-agent's text and approval requests go: to the stream of the item `key`, under its
+ * tool call `call`.
+ */
 export interface Relay {
   readonly key: string;
   readonly partition: number;
@@ -159,7 +213,8 @@ export interface RepeatedCall {
 }
 
 /**
- * The chunks, status and attributes that a handler has published since its last write. It is applied even if the run has ended.
+ * The chunks, status and attributes that a handler has published since its last write. It is
+ * applied even if the run has ended.
  */
 export interface StreamWrite {
   readonly do: 'write';
@@ -182,21 +237,31 @@ export interface ModelNote {
   /** How many prompt messages precede the new ones. They end with the model's last answer. */
   readonly earlier: number;
   /**
-   * Places the recorded messages in the prompt. The history is the prompt without its context: the instructions and the recalled memories.
+   * Places the recorded messages in the prompt. The history is the prompt without its context: the
+   * instructions and the recalled memories.
    */
   readonly link?: {
-    /** The record has the history from the index `from` on. `count` is the length of the whole history. */
+    /**
+     * The record has the history from the index `from` on. `count` is the length of the whole
+     * history.
+     */
     readonly from: number;
     readonly count: number;
     /** The hashes of the history before `from`, and of all of it. */
     readonly before: string;
     readonly after: string;
-    /** The hash of the context, if there is one. It is recorded only if the thread's last call had another. */
+    /**
+     * The hash of the context, if there is one. It is recorded only if the thread's last call had
+     * another.
+     */
     readonly context?: string;
   };
 }
 
-/** Reports that a step has been running for `tookMs`. It changes no record, and timelines read it from the journal. */
+/**
+ * Reports that a step has been running for `tookMs`. It changes no record, and timelines read it
+ * from the journal.
+ */
 export interface StepNote {
   readonly do: 'note';
   readonly at: number;
@@ -210,19 +275,33 @@ export interface StepNote {
 /** The signals that a handler had not read when it returned. `unread` comes from `listNames`. */
 export interface Leftovers {
   readonly unread: string;
-  /** Its open signal waits, which may yet receive a signal before the actor learns of the return. */
-  readonly waits: readonly { readonly at: number; readonly name: string; readonly until: Millis | null }[];
+  /**
+   * Its open signal waits, which may yet receive a signal before the actor learns of the return.
+   */
+  readonly waits: readonly {
+    readonly at: number;
+    readonly name: string;
+    readonly until: Millis | null;
+  }[];
 }
 
-/** A message that a handler addresses: by its own `id`, or by the `stem` of the id that is derived from a chosen one. */
+/**
+ * A message that a handler addresses: by its own `id`, or by the `stem` of the id that is derived
+ * from a chosen one.
+ */
 export interface MessageTarget {
   readonly id?: Id;
   readonly stem?: string;
-  /** The stem of that id in the namespace of the handler's user, which takes precedence over `stem`. */
+  /**
+   * The stem of that id in the namespace of the handler's user, which takes precedence over `stem`.
+   */
   readonly userStem?: string;
 }
 
-/** What a handler asks of another message. `barred` are the agents that the policies do not let receive the signal. */
+/**
+ * What a handler asks of another message. `barred` are the agents that the policies do not let
+ * receive the signal.
+ */
 export type MessageRequest =
   | { readonly is: 'result'; readonly id: Id }
   | { readonly is: 'cancel'; readonly target: MessageTarget }
@@ -236,15 +315,19 @@ export type MessageRequest =
       readonly userField?: string;
     };
 
-/** The SDK calls that were counted in a handler's finished steps. A later `ctx.spend` outside a step does not count them again. */
+/**
+ * The SDK calls that were counted in a handler's finished steps. A later `ctx.spend` outside a step
+ * does not count them again.
+ */
 export interface UnreportedCalls {
   readonly observed: Required<Spend>;
   readonly unpriced?: { readonly tokens: number; readonly model?: string };
 }
 
 /**
- * What an operation reserves: the amount of its option `reserve`, or else the ceiling of its model call, or else the most
- * that its call sites have cost. `sites` are their hashes, the most specific first.
+ * What an operation reserves: the amount of its option `reserve`, or else the ceiling of its model
+ * call, or else the most that its call sites have cost. `sites` are their hashes, the most specific
+ * first.
  */
 export interface BudgetRequest {
   readonly reserve?: Spend;
@@ -253,7 +336,10 @@ export interface BudgetRequest {
   readonly pending?: PendingCost;
 }
 
-/** A request to the actor. `tookMs`, and the `at` and `outputTokens` of a `spend`, are only used by timelines. */
+/**
+ * A request to the actor. `tookMs`, and the `at` and `outputTokens` of a `spend`, are only used by
+ * timelines.
+ */
 export type StepRequest =
   | StepNote
   | StreamWrite
@@ -263,13 +349,22 @@ export type StepRequest =
   | ExpiryRequest
   /** Sent by `updateState`, not by a run. */
   | StateReplacement
-  /** `start` sends a new, independent input to the flow (`ctx.start`). The operation's result is the id of that input. */
-  | (Operation & { readonly do: 'start'; readonly type: string; readonly data: Json; readonly options: InputOptions })
+  /**
+   * `start` sends a new, independent input to the flow (`ctx.start`). The operation's result is the
+   * id of that input.
+   */
+  | (Operation & {
+      readonly do: 'start';
+      readonly type: string;
+      readonly data: Json;
+      readonly options: InputOptions;
+    })
   | (Operation & { readonly do: 'address'; readonly request: MessageRequest })
   | (Operation & Ending & { readonly do: 'store'; readonly tookMs?: number })
   /**
-   * Waits for a duration (`ms`), for the deadline that an earlier run stored (`until`), or for a wall-clock time (`date`). If
-   * several waits match a signal, the one with the highest `rank` receives it.
+   * Waits for a duration (`ms`), for the deadline that an earlier run stored (`until`), or for a
+   * wall-clock time (`date`). If several waits match a signal, the one with the highest `rank`
+   * receives it.
    */
   | (Operation & {
       readonly do: 'wait';
@@ -281,8 +376,9 @@ export type StepRequest =
       readonly userField?: string;
     })
   /**
-   * Starts a call. Its arguments were sent before in `stage` requests. If `isRepeated` is set, each argument is a `RepeatedCall`.
-   * `type` is the called contract, if that differs from the operation's `name`, and `to` selects one agent that offers it.
+   * Starts a call. Its arguments were sent before in `stage` requests. If `isRepeated` is set, each
+   * argument is a `RepeatedCall`. `type` is the called contract, if that differs from the
+   * operation's `name`, and `to` selects one agent that offers it.
    */
   | (Operation & {
       readonly do: 'call';
@@ -296,8 +392,16 @@ export type StepRequest =
     })
   /** Asks whether the budgets allow the operation. If not, it is paused.  */
   | (Operation & BudgetRequest & { readonly do: 'admit' })
-  /** Reserves for a model call inside a running step, if the budgets have room or the cost is already incurred. */
-  | { readonly do: 'reserve'; readonly ceiling: Spend; readonly pending: PendingCost; readonly isIncurred?: true }
+  /**
+   * Reserves for a model call inside a running step, if the budgets have room or the cost is
+   * already incurred.
+   */
+  | {
+      readonly do: 'reserve';
+      readonly ceiling: Spend;
+      readonly pending: PendingCost;
+      readonly isIncurred?: true;
+    }
   | { readonly do: 'settle'; readonly id: string; readonly isInterrupted?: true }
   | (Operation & {
       readonly do: 'pause';
@@ -308,18 +412,33 @@ export type StepRequest =
       readonly hasAgentPolicy?: true;
       readonly tookMs?: number;
     })
-  /** One part of a list that may be too long for one request. The actor keeps it in memory until the list is used. */
+  /**
+   * One part of a list that may be too long for one request. The actor keeps it in memory until the
+   * list is used.
+   */
   | { readonly do: 'stage'; readonly at: number; readonly list: readonly Json[] }
-  /** Makes an operation start again. `discarded` says why the signal that ended this wait is invalid. */
+  /**
+   * Makes an operation start again. `discarded` says why the signal that ended this wait is
+   * invalid.
+   */
   | { readonly do: 'forget'; readonly at: number; readonly discarded?: string }
   /**
-   * Gives back a signal that a wait received after it had lost a race. `lost` are the positions of other waits that have lost
-   * too. They are withdrawn first, so that they do not receive the signal in turn.
+   * Gives back a signal that a wait received after it had lost a race. `lost` are the positions of
+   * other waits that have lost too. They are withdrawn first, so that they do not receive the
+   * signal in turn.
    */
-  | (Operation & { readonly do: 'return'; readonly value: Json; readonly isDirect: boolean; readonly lost?: readonly number[] })
+  | (Operation & {
+      readonly do: 'return';
+      readonly value: Json;
+      readonly isDirect: boolean;
+      readonly lost?: readonly number[];
+    })
   | (Operation & { readonly do: 'announce' })
   | (Operation & { readonly do: 'race'; readonly contestants: readonly number[] })
-  /** Ends an operation's wait or cancels its callees. With `mayRepeat`, the handler's next run waits until they have stopped. */
+  /**
+   * Ends an operation's wait or cancels its callees. With `mayRepeat`, the handler's next run waits
+   * until they have stopped.
+   */
   | (Operation & { readonly do: 'abandon'; readonly mayRepeat?: true })
   | { readonly do: 'blame'; readonly positions: readonly number[] }
   | { readonly do: 'patch'; readonly name: string }
@@ -336,8 +455,8 @@ export type StepRequest =
       readonly attemptId?: string;
     }
   /**
-   * Commits state and spending while the handler is still running, for agents that use a meter (see `meter.ts`). `parts` is the
-   * number of records in which the state is currently stored.
+   * Commits state and spending while the handler is still running, for agents that use a meter (see
+   * `meter.ts`). `parts` is the number of records in which the state is currently stored.
    */
   | {
       readonly do: 'checkpoint';
@@ -351,7 +470,10 @@ export type StepRequest =
   | { readonly do: 'wake' }
   /** Code that the handler did not await has tried to do `what` after the message was complete. */
   | { readonly do: 'too-late'; readonly subject: EventSubject; readonly what: string }
-  /** The next attempt of `step` waits for an earlier one that has not stopped. Without `step`, that wait is over. */
+  /**
+   * The next attempt of `step` waits for an earlier one that has not stopped. Without `step`, that
+   * wait is over.
+   */
   | { readonly do: 'overrun'; readonly step?: string }
   /** The handler has called `onAbort`. */
   | { readonly do: 'compensates' }
@@ -372,9 +494,14 @@ export interface SignalState {
 }
 
 /**
- * A request with the item key (`<agent>/<message id>`) and the run that it comes from. `trace` is stored as `ItemRecord.trace`.
+ * A request with the item key (`<agent>/<message id>`) and the run that it comes from. `trace` is
+ * stored as `ItemRecord.trace`.
  */
-export type Report = StepRequest & { readonly key: string; readonly run: number; readonly trace?: string };
+export type Report = StepRequest & {
+  readonly key: string;
+  readonly run: number;
+  readonly trace?: string;
+};
 
 /** The value of `at` in the `stage` requests that carry a handler's emitted messages. */
 export const EMITTED = -1;
@@ -401,18 +528,32 @@ export function namesakeKey({ kind, name, tag, item }: Operation): string {
   return `${item?.path ?? ''} ${tag ?? ''} ${kind} ${name}`;
 }
 
-/** The path of a map: that of the item in which it runs, followed by its place among the operations there. */
+/**
+ * The path of a map: that of the item in which it runs, followed by its place among the operations
+ * there.
+ */
 export function pathOfMap({ at, item }: Operation): string {
   return item === undefined ? `${at}.` : `${item.path}/${item.index}.`;
 }
 
-/** Whether the operation's branch label is a number, such as `?3`, instead of `Promise.all` indexes. */
+/**
+ * Whether the operation's branch label is a number, such as `?3`, instead of `Promise.all` indexes.
+ */
 export function isNumbered({ branch = '' }: Operation): boolean {
   return branch[0] === '?' || branch[0] === '+';
 }
 
 /** Copies only the fields that identify an operation. */
-export function operationIdentity({ at, kind, name, branch, tag, dataHash, item, scope }: Operation): Operation {
+export function operationIdentity({
+  at,
+  kind,
+  name,
+  branch,
+  tag,
+  dataHash,
+  item,
+  scope,
+}: Operation): Operation {
   const identity = branch === undefined ? { at, kind, name } : { at, kind, name, branch };
   const placed = item === undefined ? identity : { ...identity, item };
   const scoped = scope === undefined ? placed : { ...placed, scope };

@@ -1,14 +1,19 @@
 /**
- * Resumes the items (messages at an agent) that a crash interrupted, and finds a poison message that crashes the process.
+ * Resumes the items (messages at an agent) that a crash interrupted, and finds a poison message
+ * that crashes the process.
  *
- * After one crash, the items resume together. An item that is interrupted again without progress is a *suspect*. Suspects run in
- * *trials*, each with half of those that have seen the most crashes, so every further crash halves the search. When that has left
- * one suspect, it runs while nothing else does. Only a crash in which an item ran alone counts against its attempts.
+ * After one crash, the items resume together. An item that is interrupted again without progress is
+ * a *suspect*. Suspects run in *trials*, each with half of those that have seen the most crashes,
+ * so every further crash halves the search. When that has left one suspect, it runs while nothing
+ * else does. Only a crash in which an item ran alone counts against its attempts.
  */
 import type { Refusal } from '../../../../../core/protocol/index.ts';
 import type { Item, Items } from '../items.ts';
 
-/** One crash proves nothing, even of an item that ran alone: the process may have been killed from outside. */
+/**
+ * One crash proves nothing, even of an item that ran alone: the process may have been killed from
+ * outside.
+ */
 const CRASHES_MIN = 2;
 
 /** How `Suspects` starts handlers. */
@@ -46,10 +51,14 @@ export class Suspects {
     this.#waiting.add(item);
   }
 
-  /** Starts the interrupted items that may start. Returns whether all other handlers have to wait. */
+  /**
+   * Starts the interrupted items that may start. Returns whether all other handlers have to wait.
+   */
   resume(starter: Starter): boolean {
     if (this.#expected.size > 0) return true;
-    for (const item of this.#trial) if (this.#waiting.has(item) && !starter.mayStart(item)) this.#trial.delete(item);
+    for (const item of this.#trial) {
+      if (this.#waiting.has(item) && !starter.mayStart(item)) this.#trial.delete(item);
+    }
     if (this.#trial.size === 0) this.#beginTrial(starter);
 
     const hasTrial = this.#trial.size > 0;
@@ -72,13 +81,19 @@ export class Suspects {
     return this.#waiting.size + this.#trial.size + this.#expected.size === 0;
   }
 
-  /** Call when a running item has made progress. Other handlers then need not wait for the rest of its run. */
+  /**
+   * Call when a running item has made progress. Other handlers then need not wait for the rest of
+   * its run.
+   */
   clear(item: Item): void {
     item.record.crashes = undefined;
     this.remove(item);
   }
 
-  /** Call when the item has proved to be a poison message. That explains the crashes, so the other suspects resume together. */
+  /**
+   * Call when the item has proved to be a poison message. That explains the crashes, so the other
+   * suspects resume together.
+   */
   convict(poison: Item): void {
     this.clear(poison);
     for (const item of this.#waiting) {
@@ -98,8 +113,11 @@ export class Suspects {
     const suspects = [...this.#waiting].filter((item) => isSuspect(item) && starter.mayStart(item));
     const mostCrashes = suspects.reduce((most, item) => Math.max(most, crashCount(item)), 0);
     const likeliest = suspects.filter((item) => crashCount(item) === mostCrashes);
-    for (const item of likeliest.slice(0, Math.max(1, Math.floor(likeliest.length / 2)))) this.#trial.add(item);
-    // A suspect that is merely the last to be tried does not stop the others: the kills may have come from outside.
+    for (const item of likeliest.slice(0, Math.max(1, Math.floor(likeliest.length / 2)))) {
+      this.#trial.add(item);
+    }
+    // A suspect that is merely the last to be tried does not stop the others: the kills may have
+    // come from outside.
     this.#isTrialAlone = likeliest.length === 1 && !this.#hasHadTrial;
     this.#hasHadTrial ||= likeliest.length > 0;
   }
@@ -114,8 +132,9 @@ function crashCount({ record }: Item): number {
 }
 
 /**
- * Counts a crash during a run of the item. The count restarts if the step log has grown since the last crash, because that is
- * progress. Returns the reason to make the item a dead letter, or null if it may run again.
+ * Counts a crash during a run of the item. The count restarts if the step log has grown since the
+ * last crash, because that is progress. Returns the reason to make the item a dead letter, or null
+ * if it may run again.
  */
 export function countCrash(item: Item, wasAlone: boolean, maxAttempts: number): Refusal | null {
   const { record } = item;

@@ -1,12 +1,13 @@
 /**
- * The durable waits of handlers in a flow actor: sleeps, signals, the next attempt of a step, and a budget. Also buffers the
- * signals that arrive before a handler waits for them.
+ * The durable waits of handlers in a flow actor: sleeps, signals, the next attempt of a step, and a
+ * budget. Also buffers the signals that arrive before a handler waits for them.
  *
- * `at` is the position of an operation in an item's step log. A signal is sent to an `id`. That is either the id of one message,
- * or that of an input of the flow (`correlation`), which addresses all messages that the input caused.
+ * `at` is the position of an operation in an item's step log. A signal is sent to an `id`. That is
+ * either the id of one message, or that of an input of the flow (`correlation`), which addresses
+ * all messages that the input caused.
  *
- * Timers use *host time*, which never goes backwards. If the machine's wall clock is set back, host time is therefore ahead of
- * it.
+ * Timers use *host time*, which never goes backwards. If the machine's wall clock is set back, host
+ * time is therefore ahead of it.
  */
 import { type Id, type Json, type Millis, HighChurnMap } from '../../../../../core/kernel/index.ts';
 import type { TableOf } from '../../../../../core/ports/index.ts';
@@ -27,21 +28,28 @@ import type { Effects } from '../tables.ts';
 export const WAIT_TABLE: TableOf<'wait', Wait> = 'wait';
 export const SIGNAL_TABLE: TableOf<'signal', Signal> = 'signal';
 
-/** The prefix of the signals of `ctx.callback`. They only reach a wait that has begun, and are never buffered. */
+/**
+ * The prefix of the signals of `ctx.callback`. They only reach a wait that has begun, and are never
+ * buffered.
+ */
 export const CALLBACK_PREFIX = 'skein.callback.';
-/** A person's answer is a signal named `<prefix><member>.<message id>`, as several people may have one message. It is a callback. */
+/**
+ * A person's answer is a signal named `<prefix><member>.<message id>`, as several people may have
+ * one message. It is a callback.
+ */
 export const ANSWER_PREFIX = 'skein.callback.answer.';
 
 const WAIT_TIMER = '#wait ';
 const SIGNAL_TIMER = '#signal ';
 const CLOCK_TIMER = '#clock';
 const BUFFERED_SIGNALS_MAX = 10_000; // for one message; they are held in memory
-// Signals that a wait gave back are numbered from here, so that they sort before the other buffered signals.
+// Signals that a wait gave back are numbered from here, so that they sort before the other buffered
+// signals.
 const RETURNED_SIGNAL_BASE = -1e9;
 const CLOCK_NOISE_MS = 100;
 const CLOCK_CHECK_MS = 5000;
-// How long unused signals are kept after their message's work seems to have ended. An emitted message is briefly in no queue
-// while it passes the policy gate, and may still need them.
+// How long unused signals are kept after their message's work seems to have ended. An emitted
+// message is briefly in no queue while it passes the policy gate, and may still need them.
 export const LINGER_MS = 1_000;
 
 export interface Wait extends Operation {
@@ -50,23 +58,46 @@ export interface Wait extends Operation {
   readonly isDate?: true;
   /** If several waits of an item match a signal, the one with the highest rank receives it. */
   readonly rank?: number;
-  /** Set if the operation starts again when the wait is over. Without `until` it waits for a budget. */
+  /**
+   * Set if the operation starts again when the wait is over. Without `until` it waits for a budget.
+   */
   readonly isPause?: true;
   readonly reserve?: Spend;
   readonly ceiling?: Spend;
   /** Set if it waits for another message. See `message-requests.ts`. */
   readonly request?: MessageRequest;
-  /** While that message is searched for: how many partitions have yet to answer, and those to ask after them. */
-  readonly search?: { readonly token: Id; readonly pending: number; readonly rest: readonly number[] };
+  /**
+   * While that message is searched for: how many partitions have yet to answer, and those to ask
+   * after them.
+   */
+  readonly search?: {
+    readonly token: Id;
+    readonly pending: number;
+    readonly rest: readonly number[];
+  };
 }
 
 /** Something that a message waits for. */
 export interface MessageWait {
-  /** `retry`: the next attempt of the handler or of a step. `limit`: its turn under the agent's `perKey` limits. */
-  readonly kind: 'delay' | 'sleep' | 'signal' | 'call' | 'approval' | 'retry' | 'budget' | 'limit' | 'halt';
+  /**
+   * `retry`: the next attempt of the handler or of a step. `limit`: its turn under the agent's
+   * `perKey` limits.
+   */
+  readonly kind:
+    | 'delay'
+    | 'sleep'
+    | 'signal'
+    | 'call'
+    | 'approval'
+    | 'retry'
+    | 'budget'
+    | 'limit'
+    | 'halt';
   /** The signal, the step or the called contract; otherwise empty. */
   readonly name: string;
-  /** When the wait ends at the latest, in milliseconds since the epoch; null if it has no deadline. */
+  /**
+   * When the wait ends at the latest, in milliseconds since the epoch; null if it has no deadline.
+   */
   readonly until: Millis | null;
 }
 
@@ -94,7 +125,10 @@ export interface WaitsOptions {
 /** In a cluster: access to the waits and signals of an input in other partitions. */
 export interface RemoteWaits {
   isOpen(id: string): boolean;
-  /** Call when a handler here waits for a signal. It requests the signal from the partition that buffers the input's signals. */
+  /**
+   * Call when a handler here waits for a signal. It requests the signal from the partition that
+   * buffers the input's signals.
+   */
   want(id: Id, name: string, out: Effects): void;
   /** Forwards a signal if a handler in another partition waits for it. Returns whether one does. */
   pass(id: string, name: string, data: Json, out: Effects): boolean;
@@ -113,7 +147,9 @@ export class Waits {
   /** The buffered signals, oldest first, by the id that they were sent to. */
   readonly #bufferedSignals = new Map<string, Signal[]>();
   readonly #remote: RemoteWaits | undefined;
-  /** The signal contracts whose user field was written to the user index since the actor was loaded. */
+  /**
+   * The signal contracts whose user field was written to the user index since the actor was loaded.
+   */
   readonly #indexedContracts = new Set<string>();
 
   constructor(options: WaitsOptions) {
@@ -123,8 +159,8 @@ export class Waits {
   }
 
   /**
-   * Call before loading and before each input. Updates `clockOffset` and, if the wall clock has been changed, moves the timers of
-   * the waits with `isDate`.
+   * Call before loading and before each input. Updates `clockOffset` and, if the wall clock has
+   * been changed, moves the timers of the waits with `isDate`.
    */
   followClock(now: Millis, out: Effects): void {
     const ahead = now - (this.#options.wallClock?.() ?? now);
@@ -132,7 +168,9 @@ export class Waits {
     if (offset > 0) out.timer(CLOCK_TIMER, now + CLOCK_CHECK_MS);
     if (Math.abs(offset - this.clockOffset) < CLOCK_NOISE_MS) return;
     this.clockOffset = offset;
-    for (const [key, waits] of this.#waits) for (const wait of waits) if (wait.isDate === true) this.#setTimer(key, wait, out);
+    for (const [key, waits] of this.#waits) {
+      for (const wait of waits) if (wait.isDate === true) this.#setTimer(key, wait, out);
+    }
   }
 
   loadWait(key: string, value: Wait, out: Effects): void {
@@ -146,8 +184,15 @@ export class Waits {
     out.timer(SIGNAL_TIMER + signal.id, now + LINGER_MS);
   }
 
-  /** Starts a sleep or a signal wait. A signal wait ends at once if a matching signal is buffered. */
-  begin(item: Item, request: Extract<StepRequest, { do: 'wait' }>, now: Millis, out: Effects): void {
+  /**
+   * Starts a sleep or a signal wait. A signal wait ends at once if a matching signal is buffered.
+   */
+  begin(
+    item: Item,
+    request: Extract<StepRequest, { do: 'wait' }>,
+    now: Millis,
+    out: Effects,
+  ): void {
     const { kind, name, ms, date, rank, userField } = request;
     if (userField !== undefined && !this.#indexedContracts.has(name)) {
       this.#indexedContracts.add(name);
@@ -155,12 +200,26 @@ export class Waits {
     }
     const operation = operationIdentity(request);
     const until = date ?? request.until ?? (ms === null ? null : now + ms);
-    const signal = kind === 'signal' ? (this.take(item.id, name, out) ?? this.take(item.record.correlation, name, out)) : null;
-    if (signal !== null) return this.#receive(item, { ...operation, until }, signal.id, signal.data, out);
-    this.#items.append(item, { is: 'begun', ...operation, ...(until === null || date !== undefined ? {} : { until }) }, out);
+    const signal =
+      kind === 'signal'
+        ? (this.take(item.id, name, out) ?? this.take(item.record.correlation, name, out))
+        : null;
+    if (signal !== null) {
+      return this.#receive(item, { ...operation, until }, signal.id, signal.data, out);
+    }
+    this.#items.append(
+      item,
+      { is: 'begun', ...operation, ...(until === null || date !== undefined ? {} : { until }) },
+      out,
+    );
     this.store(
       item,
-      { ...operation, until, ...(date === undefined ? {} : { isDate: true }), ...(rank === undefined ? {} : { rank }) },
+      {
+        ...operation,
+        until,
+        ...(date === undefined ? {} : { isDate: true }),
+        ...(rank === undefined ? {} : { rank }),
+      },
       out,
     );
     if (kind === 'signal') this.#remote?.want(item.record.correlation, name, out);
@@ -176,22 +235,43 @@ export class Waits {
   }
 
   /** Pauses an operation, which starts again at `until`. */
-  pause(item: Item, operation: Operation, until: Millis, error: StoredError | undefined, out: Effects): void {
+  pause(
+    item: Item,
+    operation: Operation,
+    until: Millis,
+    error: StoredError | undefined,
+    out: Effects,
+  ): void {
     this.#items.append(
       item,
-      { is: 'paused', ...operationIdentity(operation), until, ...(error === undefined ? {} : { error }) },
+      {
+        is: 'paused',
+        ...operationIdentity(operation),
+        until,
+        ...(error === undefined ? {} : { error }),
+      },
       out,
     );
     this.store(item, { ...operationIdentity(operation), until, isPause: true }, out);
   }
 
   /** Pauses an operation until `admitWaiting` finds that it fits into the budgets. */
-  awaitBudget(item: Item, operation: Operation & Pick<Wait, 'reserve' | 'ceiling'>, out: Effects): void {
+  awaitBudget(
+    item: Item,
+    operation: Operation & Pick<Wait, 'reserve' | 'ceiling'>,
+    out: Effects,
+  ): void {
     const { reserve, ceiling } = operation;
     this.#items.append(item, { is: 'paused', ...operationIdentity(operation) }, out);
     this.store(
       item,
-      { ...operationIdentity(operation), until: null, isPause: true, ...(reserve && { reserve }), ...(ceiling && { ceiling }) },
+      {
+        ...operationIdentity(operation),
+        until: null,
+        isPause: true,
+        ...(reserve && { reserve }),
+        ...(ceiling && { ceiling }),
+      },
       out,
     );
   }
@@ -200,7 +280,10 @@ export class Waits {
     return this.#overBudget.size > 0 && this.#waits.get(key)?.some(isForBudget) === true;
   }
 
-  /** Resumes those of the agent's operations that now fit into the budgets. It asks `admit` about each, the oldest first. */
+  /**
+   * Resumes those of the agent's operations that now fit into the budgets. It asks `admit` about
+   * each, the oldest first.
+   */
   admitWaiting(agent: string, admit: (key: string, wait: Wait) => boolean, out: Effects): void {
     for (const [wait, key] of this.#overBudget.get(agent) ?? []) {
       if (!admit(key, wait)) continue;
@@ -210,24 +293,39 @@ export class Waits {
   }
 
   /**
-   * Gives a signal to the oldest handler that waits for it, or buffers it. `isReturned` says that the signal came back from a
-   * wait that no longer wanted it, so it is older than the buffered signals. Returns `not-open` if `id` has neither unfinished
-   * work nor a dead letter, and `full` if the buffer is full.
+   * Gives a signal to the oldest handler that waits for it, or buffers it. `isReturned` says that
+   * the signal came back from a wait that no longer wanted it, so it is older than the buffered
+   * signals. Returns `not-open` if `id` has neither unfinished work nor a dead letter, and `full`
+   * if the buffer is full.
    */
-  signal(id: string, name: string, data: Json, out: Effects, isReturned = false): 'taken' | 'not-open' | 'full' {
-    if (this.deliver(id, name, data, out) || this.#remote?.pass(id, name, data, out) === true) return 'taken';
+  signal(
+    id: string,
+    name: string,
+    data: Json,
+    out: Effects,
+    isReturned = false,
+  ): 'taken' | 'not-open' | 'full' {
+    if (this.deliver(id, name, data, out) || this.#remote?.pass(id, name, data, out) === true) {
+      return 'taken';
+    }
     if (!this.isOpen(id) && !this.#options.hasDeadLetterFor(id)) {
       if (isReturned) this.#options.onDropped([{ id, name }], out);
       return 'not-open';
     }
     const buffered = this.#bufferedSignals.get(id) ?? [];
     if (this.isFull(id) && !isReturned) return 'full';
-    // Returned signals have their own, negative range of numbers. Continue the numbering in the signal's range.
+    // Returned signals have their own, negative range of numbers. Continue the numbering in the
+    // signal's range.
     const last = isReturned
-      ? (buffered.findLast(({ number }) => number < RETURNED_SIGNAL_BASE / 2)?.number ?? RETURNED_SIGNAL_BASE)
+      ? (buffered.findLast(({ number }) => number < RETURNED_SIGNAL_BASE / 2)?.number ??
+        RETURNED_SIGNAL_BASE)
       : Math.max(0, buffered.at(-1)?.number ?? 0);
     const [item] = this.#items.causedBy(id);
-    const receiver = item && { agent: item.record.agent, type: item.record.type, correlation: item.record.correlation };
+    const receiver = item && {
+      agent: item.record.agent,
+      type: item.record.type,
+      correlation: item.record.correlation,
+    };
     const signal = { id, number: last + 1, name, data, ...(receiver && { receiver }) };
     this.#bufferSignal(signal);
     out.put(SIGNAL_TABLE, signalKey(signal), signal);
@@ -247,7 +345,10 @@ export class Waits {
     return this.#waits.get(itemKey) ?? [];
   }
 
-  /** Gives a signal to the oldest handler in this partition that waits for it. Returns false if none does. */
+  /**
+   * Gives a signal to the oldest handler in this partition that waits for it. Returns false if none
+   * does.
+   */
   deliver(id: string, name: string, data: Json, out: Effects): boolean {
     for (const item of this.#items.causedBy(id)) {
       let wait: Wait | undefined;
@@ -282,7 +383,8 @@ export class Waits {
   /** Removes the buffered signal that has this key in `SIGNAL_TABLE`. */
   erase(key: string, out: Effects): void {
     const id = key.slice(0, key.lastIndexOf('/'));
-    const others = this.#bufferedSignals.get(id)?.filter((signal) => signalKey(signal) !== key) ?? [];
+    const others =
+      this.#bufferedSignals.get(id)?.filter((signal) => signalKey(signal) !== key) ?? [];
     if (others.length === 0) this.#bufferedSignals.delete(id);
     else this.#bufferedSignals.set(id, others);
     out.put(SIGNAL_TABLE, key, null);
@@ -296,7 +398,9 @@ export class Waits {
     return signals;
   }
 
-  /** The signals that were sent to `id` and not received yet, and those that its handlers wait for. */
+  /**
+   * The signals that were sent to `id` and not received yet, and those that its handlers wait for.
+   */
   describe(id: string): SignalState {
     const awaited = [...this.#items.causedBy(id)].flatMap(({ key }) => this.#waits.get(key) ?? []);
     const names = awaited.flatMap(({ kind, name }) => (kind === 'signal' ? [name] : []));
@@ -317,11 +421,15 @@ export class Waits {
             ? wait.kind
             : 'signal',
       name: wait.name,
-      until: wait.until === null || wait.isDate === true ? wait.until : wait.until - this.clockOffset,
+      until:
+        wait.until === null || wait.isDate === true ? wait.until : wait.until - this.clockOffset,
     }));
   }
 
-  /** Handles a timer if it belongs to a wait or a signal. Returns the item whose wait has ended, or null. */
+  /**
+   * Handles a timer if it belongs to a wait or a signal. Returns the item whose wait has ended, or
+   * null.
+   */
   fire(timer: string, now: Millis, out: Effects): Item | null {
     if (timer.startsWith(SIGNAL_TIMER)) this.#dropSignals(timer.slice(SIGNAL_TIMER.length), out);
     if (!timer.startsWith(WAIT_TIMER)) return null;
@@ -337,7 +445,11 @@ export class Waits {
     }
     this.remove(key, wait, out);
     if (wait.isPause === true) item.record.isRetryDue = true;
-    this.#options.append(item, wait.isPause === true ? { is: 'due', at } : { is: 'ended', ...operationIdentity(wait) }, out);
+    this.#options.append(
+      item,
+      wait.isPause === true ? { is: 'due', at } : { is: 'ended', ...operationIdentity(wait) },
+      out,
+    );
     return item;
   }
 
@@ -373,17 +485,27 @@ export class Waits {
     if (wait.until !== null) this.#setTimer(itemKey, wait, out);
     if (!isForBudget(wait)) return;
     const agent = itemAgent(itemKey);
-    this.#overBudget.set(agent, (this.#overBudget.get(agent) ?? new Map<Wait, string>()).set(wait, itemKey));
+    this.#overBudget.set(
+      agent,
+      (this.#overBudget.get(agent) ?? new Map<Wait, string>()).set(wait, itemKey),
+    );
   }
 
   #setTimer(itemKey: string, wait: Wait, out: Effects): void {
-    out.timer(WAIT_TIMER + waitKey(itemKey, wait), wait.until! + (wait.isDate === true ? this.clockOffset : 0));
+    out.timer(
+      WAIT_TIMER + waitKey(itemKey, wait),
+      wait.until! + (wait.isDate === true ? this.clockOffset : 0),
+    );
   }
 
   #receive(item: Item, wait: Wait, sentTo: string, value: Json, out: Effects): void {
     const deadline = wait.until === null ? {} : { until: wait.until };
     const direct = sentTo === item.record.correlation ? {} : ({ isDirect: true } as const);
-    this.#options.append(item, { is: 'ended', ...operationIdentity(wait), value, ...deadline, ...direct }, out);
+    this.#options.append(
+      item,
+      { is: 'ended', ...operationIdentity(wait), value, ...deadline, ...direct },
+      out,
+    );
   }
 
   remove(itemKey: string, wait: Wait, out: Effects): void {
@@ -402,12 +524,25 @@ export class Waits {
 
   #bufferSignal(signal: Signal): void {
     const buffered = this.#bufferedSignals.get(signal.id);
-    if (buffered === undefined) this.#bufferedSignals.set(signal.id, [signal]);
-    else buffered.splice(buffered.findLastIndex(({ number }) => number < signal.number) + 1, 0, signal);
+    if (buffered === undefined) {
+      this.#bufferedSignals.set(signal.id, [signal]);
+    } else {
+      buffered.splice(
+        buffered.findLastIndex(({ number }) => number < signal.number) + 1,
+        0,
+        signal,
+      );
+    }
   }
 
   #dropSignals(id: string, out: Effects): void {
-    if (this.#items.hasCausedBy(id) || this.#remote?.isOpen(id) === true || this.#options.hasDeadLetterFor(id)) return;
+    if (
+      this.#items.hasCausedBy(id) ||
+      this.#remote?.isOpen(id) === true ||
+      this.#options.hasDeadLetterFor(id)
+    ) {
+      return;
+    }
     this.#options.onDropped(this.takeAll(id, out), out);
   }
 }
@@ -421,8 +556,8 @@ function itemAgent(itemKey: string): string {
 }
 
 /**
- * Whether the name of a sent signal matches the awaited one. If `awaited` is a contract type, its short name matches too:
- * `answer` matches `shop.event.answer.v1`.
+ * Whether the name of a sent signal matches the awaited one. If `awaited` is a contract type, its
+ * short name matches too: `answer` matches `shop.event.answer.v1`.
  */
 export function matchesSignal(sent: string, awaited: string): boolean {
   return sent === awaited || sent === /^[^.]+\.[^.]+\.([^.]+)\.v\d+$/.exec(awaited)?.[1];

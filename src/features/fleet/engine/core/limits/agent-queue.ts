@@ -1,11 +1,13 @@
 /**
- * The queue of one agent, which decides which item may start next. It enforces the order within each *lane* (the items with one
- * ordering key), priorities, the agent's concurrency and rate limit, and its circuit breaker. It holds only the keys
- * of items, and is rebuilt from the stored items on load. It neither sets timers nor starts handlers itself.
+ * The queue of one agent, which decides which item may start next. It enforces the order within
+ * each *lane* (the items with one ordering key), priorities, the agent's concurrency and rate
+ * limit, and its circuit breaker. It holds only the keys of items, and is rebuilt from the stored
+ * items on load. It neither sets timers nor starts handlers itself.
  *
  * - A *run* is one call of the handler, and occupies one concurrency slot.
- * - The breaker gives each run a *permit*, which is handed back with the outcome. While the breaker is open, it lets single runs
- * through as *probes*. The `perKey` limits have permits of their own, which appear here only as `hasPermit`.
+ * - The breaker gives each run a *permit*, which is handed back with the outcome. While the breaker
+ *   is open, it lets single runs through as *probes*. The `perKey` limits have permits of their
+ *   own, which appear here only as `hasPermit`.
  * - *Compensations* are the undo steps of a cancelled item.
  */
 import { HighChurnMap } from '../../../../../core/kernel/index.ts';
@@ -13,27 +15,36 @@ import { AgentCircuit, NO_PERMIT } from './breaker.ts';
 import type { FlowAgent } from '../plan.ts';
 import type { RateAllowance } from './rate.ts';
 
-// The pause before retrying during a halt: each try writes two ledger entries, and a halt may last for days.
+// The pause before retrying during a halt: each try writes two ledger entries, and a halt may last
+// for days.
 const HALTED_MS = 500;
 const HALTED_MS_MAX = 5_000;
 
 /**
- * How a run ended, for the circuit breaker. `unclear` does not show whether the agent's dependencies are healthy, as when the
- * handler threw a non-retryable error or the outcome is unknown.
+ * How a run ended, for the circuit breaker. `unclear` does not show whether the agent's
+ * dependencies are healthy, as when the handler threw a non-retryable error or the outcome is
+ * unknown.
  */
 export type RunHealth = 'worked' | 'failed' | 'unclear' | 'halted';
 
 /**
- * The concurrency and rate limits that a partition shares with the other partitions of a cluster. The actor calls them directly
- * instead of by message. That is safe because they affect only when a handler starts, and not what it does. After a refusal, the
- * implementation sends the actor a message when it should ask again.
+ * The concurrency and rate limits that a partition shares with the other partitions of a cluster.
+ * The actor calls them directly instead of by message. That is safe because they affect only when a
+ * handler starts, and not what it does. After a refusal, the implementation sends the actor a
+ * message when it should ask again.
  */
 export interface SharedLimits {
   /**
-   * Takes a slot for one more handler, and returns whether it got one. It also counts against the rate limit, unless the attempt
-   * `isResumed`. Higher priorities get slots first.
+   * Takes a slot for one more handler, and returns whether it got one. It also counts against the
+   * rate limit, unless the attempt `isResumed`. Higher priorities get slots first.
    */
-  take(agent: FlowAgent, running: number, isResumed: boolean, now: number, priority: number): boolean;
+  take(
+    agent: FlowAgent,
+    running: number,
+    isResumed: boolean,
+    now: number,
+    priority: number,
+  ): boolean;
   /** Called when the actor has started all the handlers that it can for now. */
   settle(agent: FlowAgent, running: number, now: number): void;
 }
@@ -47,7 +58,10 @@ export class AgentQueue {
   /** The priority of each item whose priority is not 0. */
   readonly #priorities = new Map<string, number>();
   readonly #ready = new KeyQueue(this.#priorities);
-  /** Attempts that continue after a wait. They go before new attempts, and the rate limit has counted them already. */
+  /**
+   * Attempts that continue after a wait. They go before new attempts, and the rate limit has
+   * counted them already.
+   */
   readonly #resumed = new KeyQueue(this.#priorities);
   /** Cancelled items that run their compensations. They go before all others. */
   readonly #compensations = new KeyQueue(this.#priorities);
@@ -59,12 +73,18 @@ export class AgentQueue {
   #pausedUntil = 0;
   /** The time until which the rate limit allows no new attempt. */
   #limitedUntil = 0;
-  /** While a halt blocks the agent: the length of the pause before one message is tried again. Otherwise 0. */
+  /**
+   * While a halt blocks the agent: the length of the pause before one message is tried again.
+   * Otherwise 0.
+   */
   #haltedMs = 0;
   /** Whether the shared limits refused the last request. */
   #isLimitedByNode = false;
   size = 0;
-  /** The number of items that wait for a timer, a signal, a call or an approval. They do not count towards a full queue. */
+  /**
+   * The number of items that wait for a timer, a signal, a call or an approval. They do not count
+   * towards a full queue.
+   */
   suspended = 0;
   /** The number of suspended items that wait for a budget. */
   overBudget = 0;
@@ -86,11 +106,14 @@ export class AgentQueue {
   }
 
   /**
-   * Whether upstream agents should pause. The queue must be full, and must have items that run or are ready to, so that pausing
-   * lets it drain.
+   * Whether upstream agents should pause. The queue must be full, and must have items that run or
+   * are ready to, so that pausing lets it drain.
    */
   get isCongested(): boolean {
-    return this.size - this.suspended >= this.agent.waitingMax && this.running + this.#ready.size + this.#resumed.size > 0;
+    return (
+      this.size - this.suspended >= this.agent.waitingMax &&
+      this.running + this.#ready.size + this.#resumed.size > 0
+    );
   }
 
   get isHalted(): boolean {
@@ -99,8 +122,13 @@ export class AgentQueue {
 
   /** Whether items are ready and none runs, although no limit of the queue explains that. */
   get isIdleWithWork(): boolean {
-    const isLimited = this.#isLimitedByNode || this.agent.rateLimit !== undefined || this.breaker.isOpen;
-    return !isLimited && this.running === 0 && this.#ready.size + this.#resumed.size + this.#compensations.size > 0;
+    const isLimited =
+      this.#isLimitedByNode || this.agent.rateLimit !== undefined || this.breaker.isOpen;
+    return (
+      !isLimited &&
+      this.running === 0 &&
+      this.#ready.size + this.#resumed.size + this.#compensations.size > 0
+    );
   }
 
   isRunning(key: string): boolean {
@@ -127,10 +155,16 @@ export class AgentQueue {
   }
 
   /**
-   * Adds an item. A `running` item was started by an earlier process, and its outcome is still to come. A `resting` item does not
-   * start until `requeue`, `resume` or `admit` is called for it.
+   * Adds an item. A `running` item was started by an earlier process, and its outcome is still to
+   * come. A `resting` item does not start until `requeue`, `resume` or `admit` is called for it.
    */
-  add(key: string, lane: string, state: 'waiting' | 'running' | 'resting', now: number, priority = 0): void {
+  add(
+    key: string,
+    lane: string,
+    state: 'waiting' | 'running' | 'resting',
+    now: number,
+    priority = 0,
+  ): void {
     this.size += 1;
     if (priority !== 0) this.#priorities.set(key, priority);
     const before = this.#lanes.get(lane);
@@ -147,15 +181,21 @@ export class AgentQueue {
   }
 
   /**
-   * Takes a slot for the next item and returns its key, or null if none may start. Compensations come first, then resumed
-   * attempts, and then new attempts.
+   * Takes a slot for the next item and returns its key, or null if none may start. Compensations
+   * come first, then resumed attempts, and then new attempts.
    * - With `isHeldBack`, only compensations may start.
-   * - `hasPermit` checks the agent's `perKey` limits. An item that it refuses is taken out of the ready items.
+   * - `hasPermit` checks the agent's `perKey` limits. An item that it refuses is taken out of the
+   *   ready items.
    */
   begin(now: number, isHeldBack: boolean, hasPermit?: (key: string) => boolean): string | null {
-    if (hasPermit !== undefined && !isHeldBack && this.#compensations.size === 0) this.#withdrawLimited(now, hasPermit);
-    const continuing = this.#compensations.size > 0 || isHeldBack ? this.#compensations : this.#resumed;
-    if (continuing.size > 0) return this.admit(continuing.first, now, true) ? continuing.shift() : null;
+    if (hasPermit !== undefined && !isHeldBack && this.#compensations.size === 0) {
+      this.#withdrawLimited(now, hasPermit);
+    }
+    const continuing =
+      this.#compensations.size > 0 || isHeldBack ? this.#compensations : this.#resumed;
+    if (continuing.size > 0) {
+      return this.admit(continuing.first, now, true) ? continuing.shift() : null;
+    }
     if (isHeldBack || this.#ready.size === 0 || !this.#hasSlot(now, false)) return null;
     // Whether some ready item has not failed yet.
     const hasUntried = this.#ready.size > this.#failures.size;
@@ -178,9 +218,16 @@ export class AgentQueue {
     return true;
   }
 
-  /** Frees the slot of a run. After a halt only one message at a time tries again, with exponential backoff. */
+  /**
+   * Frees the slot of a run. After a halt only one message at a time tries again, with exponential
+   * backoff.
+   */
   end(key: string, health: RunHealth, now: number): void {
-    this.breaker.end(this.#permits.get(key)!, health === 'worked' || health === 'failed' ? health === 'worked' : null, now);
+    this.breaker.end(
+      this.#permits.get(key)!,
+      health === 'worked' || health === 'failed' ? health === 'worked' : null,
+      now,
+    );
     this.#permits.delete(key);
     if (this.#haltedMs === 0) this.#pausedUntil = 0;
     if (health !== 'halted') {
@@ -191,7 +238,10 @@ export class AgentQueue {
     }
   }
 
-  /** Call when another version of the handler takes over. The failures of the previous version must not count against it. */
+  /**
+   * Call when another version of the handler takes over. The failures of the previous version must
+   * not count against it.
+   */
   onVersionChange(now: number): void {
     this.breaker.reset(now);
   }
@@ -218,11 +268,16 @@ export class AgentQueue {
   }
 
   #withdrawLimited(now: number, hasPermit: (key: string) => boolean): void {
-    // The items of a shard with instances ask even while all slots are taken, so that the next slot goes to the best of them.
+    // The items of a shard with instances ask even while all slots are taken, so that the next slot
+    // goes to the best of them.
     const spare = Number(this.agent.instances !== undefined);
-    for (let checked = ''; this.#resumed.size + this.#ready.size > 0 && this.#hasSlot(now, this.#resumed.size > 0, spare);) {
-      // Requesting a per-key permit can put another item, which already has one, ahead of this item. So check the head of the
-      // queue again, until it stays the same.
+    for (
+      let checked = '';
+      this.#resumed.size + this.#ready.size > 0 &&
+      this.#hasSlot(now, this.#resumed.size > 0, spare);
+    ) {
+      // Requesting a per-key permit can put another item, which already has one, ahead of this
+      // item. So check the head of the queue again, until it stays the same.
       const key = this.#resumed.size > 0 ? this.#resumed.first : this.#nextReady();
       if (key === checked) return;
       if (hasPermit(key)) checked = key;
@@ -231,18 +286,34 @@ export class AgentQueue {
   }
 
   #nextReady(): string {
-    return this.breaker.isOpen ? this.#chooseProbe(this.#ready.size > this.#failures.size) : this.#ready.first;
+    return this.breaker.isOpen
+      ? this.#chooseProbe(this.#ready.size > this.#failures.size)
+      : this.#ready.first;
   }
 
   #hasSlot(now: number, isResumed: boolean, spare = 0): boolean {
-    if (this.running >= (this.#haltedMs > 0 ? 1 : this.agent.concurrency + spare) || this.pausedUntil(now) > 0) return false;
+    if (
+      this.running >= (this.#haltedMs > 0 ? 1 : this.agent.concurrency + spare) ||
+      this.pausedUntil(now) > 0
+    ) {
+      return false;
+    }
     return isResumed || now >= this.#limitedUntil;
   }
 
-  /** Applies the shared limits and the rate limit. If one refuses, the circuit breaker's permit is returned. */
+  /**
+   * Applies the shared limits and the rate limit. If one refuses, the circuit breaker's permit is
+   * returned.
+   */
   #takeLimits(key: string, permit: number, now: number, isResumed: boolean): boolean {
     const isAllowedByNode =
-      this.#shared?.take(this.agent, this.running, isResumed, now, this.#priorities.get(key) ?? 0) !== false;
+      this.#shared?.take(
+        this.agent,
+        this.running,
+        isResumed,
+        now,
+        this.#priorities.get(key) ?? 0,
+      ) !== false;
     this.#isLimitedByNode = !isAllowedByNode;
     const waitMs = !isAllowedByNode || isResumed ? 0 : (this.rate?.take(now) ?? 0);
     if (waitMs > 0) this.#limitedUntil = now + waitMs;
@@ -252,8 +323,9 @@ export class AgentQueue {
   }
 
   /**
-   * Chooses the item to try while the breaker is open. It prefers the newest item that has not failed yet, which is least likely
-   * to share the cause of the failures. Otherwise it takes the item with the fewest failures.
+   * Chooses the item to try while the breaker is open. It prefers the newest item that has not
+   * failed yet, which is least likely to share the cause of the failures. Otherwise it takes the
+   * item with the fewest failures.
    */
   #chooseProbe(hasUntried: boolean): string {
     if (hasUntried) return this.#ready.findLast((key) => !this.#failures.has(key));
@@ -281,8 +353,8 @@ export class AgentQueue {
 }
 
 /**
- * A queue of item keys: the highest priority first, and FIFO within one priority. Without priorities, `push` and `shift` take
- * amortized constant time.
+ * A queue of item keys: the highest priority first, and FIFO within one priority. Without
+ * priorities, `push` and `shift` take amortized constant time.
  */
 class KeyQueue {
   readonly #priorities: ReadonlyMap<string, number>;
@@ -308,8 +380,11 @@ class KeyQueue {
     let high = this.#keys.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if ((priorities.get(this.#keys[middle]!) ?? 0) >= (priorities.get(key) ?? 0)) low = middle + 1;
-      else high = middle;
+      if ((priorities.get(this.#keys[middle]!) ?? 0) >= (priorities.get(key) ?? 0)) {
+        low = middle + 1;
+      } else {
+        high = middle;
+      }
     }
     this.#keys.splice(low, 0, key);
   }

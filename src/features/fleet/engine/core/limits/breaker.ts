@@ -1,8 +1,9 @@
 /**
- * The circuit breaker of one agent. It opens when attempts keep failing, and then holds back the messages that have failed, so
- * that an outage does not use up their attempts. Messages that have not been tried yet still run, at a limited rate, because the
- * failures may come from a few bad messages. A run (one call of the handler) that starts while the breaker is open is a probe,
- * and its success closes the breaker.
+ * The circuit breaker of one agent. It opens when attempts keep failing, and then holds back the
+ * messages that have failed, so that an outage does not use up their attempts. Messages that have
+ * not been tried yet still run, at a limited rate, because the failures may come from a few bad
+ * messages. A run (one call of the handler) that starts while the breaker is open is a probe, and
+ * its success closes the breaker.
  */
 import type { Millis } from '../../../../../core/kernel/index.ts';
 import { CircuitBreaker } from '../../../../../core/structures/breaker.ts';
@@ -12,10 +13,13 @@ import type { FlowAgent } from '../plan.ts';
 export const BREAKER_TABLE = 'breaker';
 
 const DEFAULTS = { failures: 10, pauseMs: 1_000, maxPauseMs: 30_000 };
-const PROBE_MS_MAX = 3_600_000; // how long to wait for a probe at most, so that an agent without a timeout still gets another one
+// How long to wait for a probe at most, so that an agent without a timeout still gets another one.
+const PROBE_MS_MAX = 3_600_000;
 const UNTRIED_EVERY_MS = 100;
 const UNTRIED_BURST = 10;
-/** The permit of a run that the breaker does not count, except that its success closes the breaker. */
+/**
+ * The permit of a run that the breaker does not count, except that its success closes the breaker.
+ */
 export const NO_PERMIT = 0;
 
 /** An open circuit breaker. */
@@ -31,12 +35,18 @@ export class AgentCircuit {
   /** When `admit` has refused a run: the time at which to ask again. */
   waitsUntil: Millis = 0;
   readonly #circuit: CircuitBreaker | null;
-  /** Whether a failed probe would make its message a dead letter. Untried messages are then held back like the others. */
+  /**
+   * Whether a failed probe would make its message a dead letter. Untried messages are then held
+   * back like the others.
+   */
   readonly #isProbeFatal: boolean;
   #untriedAt = -Infinity;
 
   constructor({ breaker = {}, timeoutMs, kind, retry }: FlowAgent) {
-    const { failures, pauseMs, maxPauseMs } = { ...DEFAULTS, ...(breaker === false ? {} : breaker) };
+    const { failures, pauseMs, maxPauseMs } = {
+      ...DEFAULTS,
+      ...(breaker === false ? {} : breaker),
+    };
     const counting = {
       windowMs: 1,
       buckets: 1,
@@ -58,7 +68,10 @@ export class AgentCircuit {
   /** Asks to start a run. Returns a permit to pass to `end`, or null if the run has to wait. */
   admit(isUntried: boolean, now: Millis): number | null {
     if (this.isOpen && isUntried && !this.#isProbeFatal) {
-      this.waitsUntil = Math.max(this.#untriedAt + UNTRIED_EVERY_MS, now - (UNTRIED_BURST - 1) * UNTRIED_EVERY_MS);
+      this.waitsUntil = Math.max(
+        this.#untriedAt + UNTRIED_EVERY_MS,
+        now - (UNTRIED_BURST - 1) * UNTRIED_EVERY_MS,
+      );
       if (this.waitsUntil > now) return null;
       this.#untriedAt = this.waitsUntil;
       return NO_PERMIT;
@@ -69,7 +82,10 @@ export class AgentCircuit {
     return null;
   }
 
-  /** Reports the end of a run. `hasSucceeded` is null if the outcome does not show whether the agent is healthy. */
+  /**
+   * Reports the end of a run. `hasSucceeded` is null if the outcome does not show whether the agent
+   * is healthy.
+   */
   end(permit: number, hasSucceeded: boolean | null, now: Millis): void {
     if (this.#circuit === null) return;
     if (hasSucceeded === null) this.#circuit.withdraw(permit, now);

@@ -1,9 +1,12 @@
 /**
- * Reserves for operations in accounts that one partition owns: the budget of a key and the `maxCostUsd` of a message, which a
- * handler shares with all the agents that it calls, and the turn of a call site's first step. This is the side of the operation, and `holds.ts` is that of the account.
+ * Reserves for operations in accounts that one partition owns: the budget of a key and the
+ * `maxCostUsd` of a message, which a handler shares with all the agents that it calls, and the turn
+ * of a call site's first step. This is the side of the operation, and `holds.ts` is that of the
+ * account.
  *
- * An operation makes one *claim* after the other. If one has to wait, it gives the others back, so that no two operations wait
- * for each other. The owner says when the waiting claim is due, and the operation then starts over.
+ * An operation makes one *claim* after the other. If one has to wait, it gives the others back, so
+ * that no two operations wait for each other. The owner says when the waiting claim is due, and the
+ * operation then starts over.
  */
 import type { Millis } from '../../../../../core/kernel/index.ts';
 import type { TableOf } from '../../../../../core/ports/index.ts';
@@ -53,27 +56,46 @@ export class Claims {
     this.#host = host;
     const balance: OwnedAccounts['balance'] = (account, now) =>
       isSite(account) ? this.sites.balance(account) : host.keyAccounts.balance(account, now);
-    this.holds = new Holds({ balance }, (to, transfer, now, out) => this.#send(to, transfer, now, out));
+    this.holds = new Holds({ balance }, (to, transfer, now, out) =>
+      this.#send(to, transfer, now, out),
+    );
   }
 
   load(claim: Claim): void {
     this.#add({ ...claim });
   }
 
-  /** Call when the items are loaded. A release that knows no claims may have ended their operations. */
+  /**
+   * Call when the items are loaded. A release that knows no claims may have ended their operations.
+   */
   loaded(isOpen: (itemKey: string, at: number) => boolean, now: Millis, out: Effects): void {
-    for (const claim of this.#byId.values()) if (!isOpen(claim.item, claim.at)) this.#release(claim, now, out);
+    for (const claim of this.#byId.values()) {
+      if (!isOpen(claim.item, claim.at)) this.#release(claim, now, out);
+    }
     this.holds.loaded(now, out);
   }
 
-  /** Claims `demand` for an operation, unless it has a claim in this account already, and returns the claim's state. */
-  acquire(item: string, at: number, account: string, demand: Demand, now: Millis, out: Effects): ClaimState {
+  /**
+   * Claims `demand` for an operation, unless it has a claim in this account already, and returns
+   * the claim's state.
+   */
+  acquire(
+    item: string,
+    at: number,
+    account: string,
+    demand: Demand,
+    now: Millis,
+    out: Effects,
+  ): ClaimState {
     const owner = this.#host.findOwner(account);
     let claim = this.#find(item, at).find((one) => one.account === account);
-    if (owner !== undefined && (claim?.state ?? 'asked') === 'asked' && !this.#host.isAnswered()) return 'granted';
+    if (owner !== undefined && (claim?.state ?? 'asked') === 'asked' && !this.#host.isAnswered()) {
+      return 'granted';
+    }
 
     if (claim === undefined) {
-      // An answer to an earlier claim of the operation may still be on its way, so each has an id of its own.
+      // An answer to an earlier claim of the operation may still be on its way, so each has an id
+      // of its own.
       const id = `${item}/${at}/${now}.${(this.#count += 1)}`;
       claim = { id, item, at, account, ...(owner !== undefined && { owner }), state: 'asked' };
       this.#add(claim);
@@ -94,13 +116,17 @@ export class Claims {
 
   /** Gives back the operation's claims, apart from one that waits. */
   release(item: string, at: number, now: Millis, out: Effects): void {
-    for (const claim of this.#find(item, at)) if (claim.state !== 'waiting') this.#release(claim, now, out);
+    for (const claim of this.#find(item, at)) {
+      if (claim.state !== 'waiting') this.#release(claim, now, out);
+    }
   }
 
   /** Lets other steps be the first of their call sites instead of the item's. */
   releaseSites(item: string, now: Millis, out: Effects): void {
     const claims = this.positions(item).flatMap((at) => this.#find(item, at));
-    for (const claim of claims) if (claim.state === 'granted' && isSite(claim.account)) this.#release(claim, now, out);
+    for (const claim of claims) {
+      if (claim.state === 'granted' && isSite(claim.account)) this.#release(claim, now, out);
+    }
   }
 
   /** The positions of the item's operations that have claims. */
@@ -114,18 +140,24 @@ export class Claims {
     const claims = this.positions(item).flatMap((at) => this.#find(item, at));
     // Those that wait go first, so that the others' room is not offered to them.
     const isGranted = ({ state }: Claim): number => Number(state === 'granted');
-    for (const claim of claims.toSorted((a, b) => isGranted(a) - isGranted(b))) this.#release(claim, now, out);
+    for (const claim of claims.toSorted((a, b) => isGranted(a) - isGranted(b))) {
+      this.#release(claim, now, out);
+    }
   }
 
   /** `from` is the partition that sent the transfer, or undefined for this one. */
   receive(transfer: ClaimTransfer, from: number | undefined, now: Millis, out: Effects): void {
     if (transfer.cost !== undefined) this.sites.learn(transfer.account, transfer.cost, out);
-    if (transfer.do === 'ask' || transfer.do === 'release') return this.holds.receive(transfer, from, now, out);
+    if (transfer.do === 'ask' || transfer.do === 'release') {
+      return this.holds.receive(transfer, from, now, out);
+    }
 
     const { claim: id, account, state } = transfer;
     const claim = this.#byId.get(id);
     if (claim === undefined) {
-      if (state === 'granted') this.#send(from, { is: 'claim', do: 'release', claim: id, account }, now, out);
+      if (state === 'granted') {
+        this.#send(from, { is: 'claim', do: 'release', claim: id, account }, now, out);
+      }
     } else if (state === 'due') {
       this.#delete(claim, out);
       this.onDue();
@@ -142,7 +174,12 @@ export class Claims {
   #release(claim: Claim, now: Millis, out: Effects): void {
     if (!this.#byId.has(claim.id)) return;
     this.#delete(claim, out);
-    this.#send(claim.owner, { is: 'claim', do: 'release', claim: claim.id, account: claim.account }, now, out);
+    this.#send(
+      claim.owner,
+      { is: 'claim', do: 'release', claim: claim.id, account: claim.account },
+      now,
+      out,
+    );
   }
 
   #send(to: number | undefined, transfer: ClaimTransfer, now: Millis, out: Effects): void {

@@ -36,12 +36,22 @@ export class Deadlines {
     out.timer(TTL_TIMER + key, null);
   }
 
-  /** Returns whether the item is overdue. If its message has to be read first, call this again once it is. */
+  /**
+   * Returns whether the item is overdue. If its message has to be read first, call this again once
+   * it is.
+   */
   expireIfOverdue(item: Item, context: Context, out: ColdEffects): boolean {
     const work = this.#work;
     const { record, message } = item;
     const { expiresAt } = record;
-    if (expiresAt === undefined || context.now < expiresAt || record.running || record.cancelled === true) return false;
+    if (
+      expiresAt === undefined ||
+      context.now < expiresAt ||
+      record.running ||
+      record.cancelled === true
+    ) {
+      return false;
+    }
     if (message === null) {
       work.readMessage(item, out);
       return true;
@@ -49,7 +59,12 @@ export class Deadlines {
 
     const detail = `its ttl ended at ${new Date(expiresAt).toISOString()}, before ${record.agent} had started it`;
     work.withdraw(item, context.now, out);
-    work.recovery.failPermanently(item, { reason: 'expired', detail: migrationNote(record) ?? detail }, context, out);
+    work.recovery.failPermanently(
+      item,
+      { reason: 'expired', detail: migrationNote(record) ?? detail },
+      context,
+      out,
+    );
     return true;
   }
 }

@@ -1,7 +1,7 @@
 /**
- * Answers the claims (see `claims.ts`) on the accounts that this partition owns. A *hold* is its record of a claim. What fits is
- * decided as in `budgets.ts`: an amount must fit whole, a ceiling needs anything to be left, and ceilings do not delay an
- * operation that reserves nothing.
+ * Answers the claims (see `claims.ts`) on the accounts that this partition owns. A *hold* is its
+ * record of a claim. What fits is decided as in `budgets.ts`: an amount must fit whole, a ceiling
+ * needs anything to be left, and ceilings do not delay an operation that reserves nothing.
  */
 import type { Millis } from '../../../../../core/kernel/index.ts';
 import type { TableOf } from '../../../../../core/ports/index.ts';
@@ -13,7 +13,10 @@ import { covers, subtractAmount } from './key-budget.ts';
 export const HOLD_TABLE: TableOf<'hold', Hold> = 'hold';
 export const HOLD_TIMER = '#hold ';
 
-/** Nothing is held for a claim that is due, as its handler may be unable to start. After this time the next ones are due. */
+/**
+ * Nothing is held for a claim that is due, as its handler may be unable to start. After this time
+ * the next ones are due.
+ */
 const DUE_MS = 2_000;
 
 /** What an operation reserves. Without `amount` it only needs the account not to be exhausted. */
@@ -24,8 +27,16 @@ export interface Demand {
 
 type Answer = 'granted' | 'waiting' | 'due' | 'refused';
 
-/** Between an operation and the partition that owns an account. See `claims.ts`. `cost` is what the sender knows of a call site. */
-export type ClaimTransfer = { readonly is: 'claim'; readonly claim: string; readonly account: string; readonly cost?: Amount } & (
+/**
+ * Between an operation and the partition that owns an account. See `claims.ts`. `cost` is what the
+ * sender knows of a call site.
+ */
+export type ClaimTransfer = {
+  readonly is: 'claim';
+  readonly claim: string;
+  readonly account: string;
+  readonly cost?: Amount;
+} & (
   | { readonly do: 'ask'; readonly demand: Demand }
   | { readonly do: 'answer'; readonly state: Answer }
   | { readonly do: 'release' }
@@ -42,10 +53,13 @@ interface Hold {
 
 export interface OwnedAccounts {
   /**
-   * What the account has left, apart from holds, and when that renews. Null if it has no limit. With `isFinal`, nothing
-   * can raise it, so a claim that exceeds it is refused.
+   * What the account has left, apart from holds, and when that renews. Null if it has no limit.
+   * With `isFinal`, nothing can raise it, so a claim that exceeds it is refused.
    */
-  balance(account: string, now: Millis): { readonly left: Amount; readonly renewsAt: Millis; readonly isFinal?: true } | null;
+  balance(
+    account: string,
+    now: Millis,
+  ): { readonly left: Amount; readonly renewsAt: Millis; readonly isFinal?: true } | null;
 }
 
 type Send = (to: number | undefined, transfer: ClaimTransfer, now: Millis, out: Effects) => void;
@@ -70,13 +84,22 @@ export class Holds {
 
   load(hold: Hold): void {
     const holds = hold.isGranted ? this.#granted : this.#waiting;
-    holds.set(hold.account, (holds.get(hold.account) ?? new Map<string, Hold>()).set(hold.claim, hold));
+    holds.set(
+      hold.account,
+      (holds.get(hold.account) ?? new Map<string, Hold>()).set(hold.claim, hold),
+    );
   }
 
-  /** A release that knows no claims may have dropped the end of one. A grant that is repeated is then given back. */
+  /**
+   * A release that knows no claims may have dropped the end of one. A grant that is repeated is
+   * then given back.
+   */
   loaded(now: Millis, out: Effects): void {
-    for (const holds of this.#granted.values()) for (const hold of holds.values()) this.#answer(hold, 'granted', now, out);
-    for (const account of this.#waiting.keys()) out.timer(HOLD_TIMER + account, now); // the limits may have changed
+    for (const holds of this.#granted.values()) {
+      for (const hold of holds.values()) this.#answer(hold, 'granted', now, out);
+    }
+    // The limits may have changed.
+    for (const account of this.#waiting.keys()) out.timer(HOLD_TIMER + account, now);
   }
 
   receive(
@@ -94,14 +117,21 @@ export class Holds {
 
     const { demand } = transfer;
     if (this.#canNeverFit(account, demand, now)) {
-      return this.#send(from, { is: 'claim', do: 'answer', claim, account, state: 'refused' }, now, out);
+      return this.#send(
+        from,
+        { is: 'claim', do: 'answer', claim, account, state: 'refused' },
+        now,
+        out,
+      );
     }
     const isGranted = fits(demand, this.#findRoom(account, now));
     const hold = { claim, account, demand, ...(from !== undefined && { from }), isGranted };
     this.load(hold);
     out.put(HOLD_TABLE, claim, hold);
     this.#answer(hold, isGranted ? 'granted' : 'waiting', now, out);
-    if (!isGranted && this.#waiting.get(account)!.size === 1) this.#schedule(account, Infinity, now, out);
+    if (!isGranted && this.#waiting.get(account)!.size === 1) {
+      this.#schedule(account, Infinity, now, out);
+    }
   }
 
   /** Tells as many of the account's waiting claims as fit that they are due. */
@@ -120,7 +150,10 @@ export class Holds {
 
   #canNeverFit(account: string, demand: Demand, now: Millis): boolean {
     const balance = this.#accounts.balance(account, now);
-    return balance?.isFinal === true && !fits(demand, { left: balance.left, withoutCeilings: balance.left });
+    return (
+      balance?.isFinal === true &&
+      !fits(demand, { left: balance.left, withoutCeilings: balance.left })
+    );
   }
 
   #schedule(account: string, latest: Millis, now: Millis, out: Effects): void {
@@ -141,7 +174,12 @@ export class Holds {
     this.#send(from, { is: 'claim', do: 'answer', claim, account, state }, now, out);
   }
 
-  #delete(byAccount: Map<string, Map<string, Hold>>, account: string, claim: string, out: Effects): boolean {
+  #delete(
+    byAccount: Map<string, Map<string, Hold>>,
+    account: string,
+    claim: string,
+    out: Effects,
+  ): boolean {
     const holds = byAccount.get(account);
     if (holds?.delete(claim) !== true) return false;
     if (holds.size === 0) byAccount.delete(account);
@@ -152,7 +190,9 @@ export class Holds {
 
 function fits({ amount, isCeiling }: Demand, room: Room | null): boolean {
   if (room === null) return true;
-  return amount === undefined ? covers(room.withoutCeilings, ZERO) : covers(room.left, isCeiling === true ? ZERO : amount);
+  return amount === undefined
+    ? covers(room.withoutCeilings, ZERO)
+    : covers(room.left, isCeiling === true ? ZERO : amount);
 }
 
 function take({ left, withoutCeilings }: Room, { amount = ZERO, isCeiling }: Demand): Room {

@@ -1,14 +1,23 @@
 /**
- * Enforces an agent's `perKey` limits: the concurrency, rate and budget for each value of a key, such as a customer. Each run
- * (one call of a handler) needs a *permit*, which the partition that owns the key grants. An item in another partition requests
- * the permit with a *transfer* (a message between partitions), so the limits are exact without rerouting messages.
+ * Enforces an agent's `perKey` limits: the concurrency, rate and budget for each value of a key,
+ * such as a customer. Each run (one call of a handler) needs a *permit*, which the partition that
+ * owns the key grants. An item in another partition requests the permit with a *transfer* (a
+ * message between partitions), so the limits are exact without rerouting messages.
  *
- * An item sends `ask`, receives `grant`, reports `start` and `spend`, and ends with `release`. A *group* is the state of one key
- * of one agent. An *allowance* is the share of the key's budget that comes with a permit.
+ * An item sends `ask`, receives `grant`, reports `start` and `spend`, and ends with `release`. A
+ * *group* is the state of one key of one agent. An *allowance* is the share of the key's budget
+ * that comes with a permit.
  *
- * A shard with instances uses the same permits, all in one group whose key is the shard's name. See `instances.ts`.
+ * A shard with instances uses the same permits, all in one group whose key is the shard's name. See
+ * `instances.ts`.
  */
-import { canonicalJson, getField, type Json, type Millis, sha256Hex } from '../../../../../core/kernel/index.ts';
+import {
+  canonicalJson,
+  getField,
+  type Json,
+  type Millis,
+  sha256Hex,
+} from '../../../../../core/kernel/index.ts';
 import type { StoredRecord } from '../../../../../core/ports/index.ts';
 import { type TableOf, isRecordOf, recordValue } from '../../../../../core/ports/tables.ts';
 import { type Amount, toAmount, type Spend, addAmounts, ZERO } from './budgets.ts';
@@ -40,7 +49,12 @@ export const PERMIT_TABLE: TableOf<'permit', Permit> = 'permit';
 export const KEY_RATE_TABLE: TableOf<'key-rate', number> = 'key-rate';
 /** Has the instances of each shard, under the name of its group. */
 export const INSTANCE_TABLE = 'instances';
-export const KEY_TABLES: ReadonlySet<string> = new Set([PERMIT_TABLE, KEY_RATE_TABLE, KEY_BUDGET_TABLE, INSTANCE_TABLE]);
+export const KEY_TABLES: ReadonlySet<string> = new Set([
+  PERMIT_TABLE,
+  KEY_RATE_TABLE,
+  KEY_BUDGET_TABLE,
+  INSTANCE_TABLE,
+]);
 export const KEY_TIMER = '#key ';
 
 interface Permit {
@@ -53,10 +67,15 @@ interface Permit {
   readonly type?: string;
   readonly priority: number;
   readonly order: number;
-  /** Whether the run starts a new attempt, which counts against the rate limit once it has started. */
+  /**
+   * Whether the run starts a new attempt, which counts against the rate limit once it has started.
+   */
   needsRate: boolean;
   isGranted: boolean;
-  /** The smallest allowance that the run needs, set after one of its steps did not fit into an earlier allowance. */
+  /**
+   * The smallest allowance that the run needs, set after one of its steps did not fit into an
+   * earlier allowance.
+   */
   readonly wanted?: Amount;
   /** What the run may still spend. */
   allowance?: Amount;
@@ -71,8 +90,8 @@ interface Group {
   /** The number of granted permits that have not been counted against the rate limit yet. */
   unstarted: number;
   /**
-   * The state of the rate limit: the theoretical arrival time of the generic cell rate algorithm. Each start moves it one
-   * interval later.
+   * The state of the rate limit: the theoretical arrival time of the generic cell rate algorithm.
+   * Each start moves it one interval later.
    */
   arrivalAt: Millis;
   account: KeyAccount | null;
@@ -80,12 +99,15 @@ interface Group {
 
 /** The hash of a message's key. Messages without the field share one key. */
 export function hashLimitKey({ key }: KeyLimit, { data, user }: FlowMessage): string {
-  return sha256Hex(canonicalJson((key === undefined ? user : getField(data, key)) ?? null)).slice(0, 24);
+  return sha256Hex(canonicalJson((key === undefined ? user : getField(data, key)) ?? null)).slice(
+    0,
+    24,
+  );
 }
 
 /**
- * Whether the item's allowance was too small for a step, and it still holds that permit. It gets a larger allowance only with its
- * next permit.
+ * Whether the item's allowance was too small for a step, and it still holds that permit. It gets a
+ * larger allowance only with its next permit.
  */
 export function awaitsAllowance({ record }: Item): boolean {
   return record.wanted !== undefined && (record.running || record.allowance !== undefined);
@@ -104,7 +126,8 @@ export class KeyLimits implements OwnedAccounts {
   readonly #groups = new Map<string, Group>();
   #order = 0;
   /**
-   * The item for which `acquire` is requesting a permit. It is still in its queue, so an immediate grant must not queue it again.
+   * The item for which `acquire` is requesting a permit. It is still in its queue, so an immediate
+   * grant must not queue it again.
    */
   #requesting: Item | null = null;
 
@@ -116,13 +139,20 @@ export class KeyLimits implements OwnedAccounts {
     const { table, key, value } = record;
     if (table === INSTANCE_TABLE) {
       const pool = this.pools.get(key);
-      // Code without `instances` does not notice that an incident is resolved, so it would stay open if the option came back.
-      return pool === undefined ? out.put(table, key, { ...(value as Record<string, Json>), incidents: [] }) : pool.load(value);
+      // Code without `instances` does not notice that an incident is resolved, so it would stay
+      // open if the option came back.
+      return pool === undefined
+        ? out.put(table, key, { ...(value as Record<string, Json>), incidents: [] })
+        : pool.load(value);
     }
     const permit = table === PERMIT_TABLE ? { ...recordValue(PERMIT_TABLE, value) } : null;
-    if (permit !== null) this.#add(permit);
-    else if (isRecordOf(KEY_RATE_TABLE, record)) this.#getOrCreateGroup(key).arrivalAt = record.value;
-    else if (isRecordOf(KEY_BUDGET_TABLE, record)) this.#getOrCreateGroup(key).account = record.value;
+    if (permit !== null) {
+      this.#add(permit);
+    } else if (isRecordOf(KEY_RATE_TABLE, record)) {
+      this.#getOrCreateGroup(key).arrivalAt = record.value;
+    } else if (isRecordOf(KEY_BUDGET_TABLE, record)) {
+      this.#getOrCreateGroup(key).account = record.value;
+    }
     out.timer(KEY_TIMER + (permit?.group ?? key), now); // the limits may have changed
   }
 
@@ -131,8 +161,8 @@ export class KeyLimits implements OwnedAccounts {
   }
 
   /**
-   * Requests a permit if the item needs one, and returns whether the item may start. If not, the item leaves its queue until the
-   * permit is granted, so that it does not hold up other keys.
+   * Requests a permit if the item needs one, and returns whether the item may start. If not, the
+   * item leaves its queue until the permit is granted, so that it does not hold up other keys.
    */
   acquire(item: Item, now: Millis, out: Effects): boolean {
     const { record } = item;
@@ -156,26 +186,30 @@ export class KeyLimits implements OwnedAccounts {
       out,
     );
     this.#requesting = null;
-    // If the key is owned by this partition, the permit may have been granted already. Otherwise free the message's memory while
-    // it waits.
+    // If the key is owned by this partition, the permit may have been granted already. Otherwise
+    // free the message's memory while it waits.
     if (record.permit === 'asked') item.message = null;
     return record.permit !== 'asked';
   }
 
   started(item: Item, now: Millis, out: Effects): void {
-    if (item.record.permit === 'granted' && item.record.wait !== 'resumed') this.#sendToKeyOwner(item, { do: 'start' }, now, out);
+    if (item.record.permit === 'granted' && item.record.wait !== 'resumed') {
+      this.#sendToKeyOwner(item, { do: 'start' }, now, out);
+    }
   }
 
   /**
-   * Whether the operation at position `at` of a running item fits into the item's allowance. If so, the amount `reserve` is set
-   * aside for it.
+   * Whether the operation at position `at` of a running item fits into the item's allowance. If so,
+   * the amount `reserve` is set aside for it.
    */
   admit(item: Item, at: number, reserve: Spend | undefined): boolean {
     const { record } = item;
     if (record.allowance === undefined) return true;
     item.reserved?.delete(at);
     const wanted = toAmount(reserve ?? {});
-    if (covers([...(item.reserved?.values() ?? [])].reduce(subtractAmount, record.allowance), wanted)) {
+    if (
+      covers([...(item.reserved?.values() ?? [])].reduce(subtractAmount, record.allowance), wanted)
+    ) {
       if (reserve !== undefined) (item.reserved ??= new Map()).set(at, wanted);
       return true;
     }
@@ -190,7 +224,9 @@ export class KeyLimits implements OwnedAccounts {
     const amount = toAmount(spend);
     const own = ownKeyAccount(record, this.#lifecycle.queueFor(item).agent);
     for (const group of payingKeys(record)) {
-      if (group !== own) this.#send({ is: 'permit', do: 'spend', item: '', group, amount }, now, out);
+      if (group !== own) {
+        this.#send({ is: 'permit', do: 'spend', item: '', group, amount }, now, out);
+      }
     }
 
     if (own === undefined) return;
@@ -214,7 +250,11 @@ export class KeyLimits implements OwnedAccounts {
     if (partition === undefined) return undefined;
     const owner = isMessageAccount(group)
       ? partitionOfAccount(group)
-      : hashToPartition(partition.layout, { name: agentOfAccount(group) }, group.slice(group.indexOf('/') + 1));
+      : hashToPartition(
+          partition.layout,
+          { name: agentOfAccount(group) },
+          group.slice(group.indexOf('/') + 1),
+        );
     return owner === partition.number ? undefined : owner;
   }
 
@@ -231,13 +271,18 @@ export class KeyLimits implements OwnedAccounts {
     this.#sendToKeyOwner(item, { do: 'release' }, now, out);
   }
 
-  /** Handles a request or a grant. `from` is the partition that sent it, or undefined for this partition. */
+  /**
+   * Handles a request or a grant. `from` is the partition that sent it, or undefined for this
+   * partition.
+   */
   receive(transfer: PermitTransfer, from: number | undefined, now: Millis, out: Effects): void {
     const { item, group } = transfer;
     if (transfer.do === 'grant') return this.#applyGrant(item, transfer);
     if (transfer.do === 'retiring') return this.pools.get(group)?.retiring(transfer.instance);
     if (transfer.do === 'retired') return this.pools.get(group)?.retired(transfer.instance);
-    if (transfer.do === 'spend' && isMessageAccount(group)) return chargeMessage(group, transfer.amount, this.#lifecycle);
+    if (transfer.do === 'spend' && isMessageAccount(group)) {
+      return chargeMessage(group, transfer.amount, this.#lifecycle);
+    }
     const permit = this.#permits.get(item);
     if (transfer.do === 'ask') {
       const { priority, needsRate, wanted, type } = transfer;
@@ -247,7 +292,15 @@ export class KeyLimits implements OwnedAccounts {
         ...(type !== undefined && { type }),
       };
       this.#save(
-        this.#add({ item, group, ...optionalFields, priority, order: this.#order + 1, needsRate, isGranted: false }),
+        this.#add({
+          item,
+          group,
+          ...optionalFields,
+          priority,
+          order: this.#order + 1,
+          needsRate,
+          isGranted: false,
+        }),
         out,
       );
     } else if (transfer.do === 'spend') {
@@ -264,10 +317,17 @@ export class KeyLimits implements OwnedAccounts {
     this.grant(group, now, out);
   }
 
-  /** Grants as many waiting requests of a group as its limits allow now, and sets a timer for the rest. */
+  /**
+   * Grants as many waiting requests of a group as its limits allow now, and sets a timer for the
+   * rest.
+   */
   grant(name: string, now: Millis, out: Effects): void {
     const group = this.#getOrCreateGroup(name);
-    const { budget, concurrency = budget === undefined ? Infinity : 1, rateLimit } = this.#limitsForGroup(name) ?? {};
+    const {
+      budget,
+      concurrency = budget === undefined ? Infinity : 1,
+      rateLimit,
+    } = this.#limitsForGroup(name) ?? {};
     const renewal = this.#renewBudget(name, now, out);
     const pool = this.pools.get(name);
 
@@ -275,9 +335,9 @@ export class KeyLimits implements OwnedAccounts {
     while (group.granted.size < concurrency && group.waiting.length > 0) {
       let permit = group.waiting[0]!;
       if (permit.needsRate && rateLimit !== undefined) {
-        // Treat granted permits that have not started as if they had. Otherwise they would all start together when the agent has
-        // free slots again. `spare` is what remains of the burst after those and this one, and `from` is the earliest time at
-        // which this one may start.
+        // Treat granted permits that have not started as if they had. Otherwise they would all
+        // start together when the agent has free slots again. `spare` is what remains of the burst
+        // after those and this one, and `from` is the earliest time at which this one may start.
         const spare = burstSize(rateLimit) - 1 - group.unstarted;
         const from = group.arrivalAt - (spare * rateLimit.perMs) / rateLimit.max;
         if (spare >= 0) wakesAt = from > now ? from : wakesAt;
@@ -340,9 +400,18 @@ export class KeyLimits implements OwnedAccounts {
     this.#groups.delete(name);
   }
 
-  #sendToKeyOwner(item: Item, request: Pick<PermitTransfer, 'do'> & Record<string, Json>, now: Millis, out: Effects): void {
+  #sendToKeyOwner(
+    item: Item,
+    request: Pick<PermitTransfer, 'do'> & Record<string, Json>,
+    now: Millis,
+    out: Effects,
+  ): void {
     const { agent, limitKey } = item.record;
-    this.#send({ is: 'permit', item: item.key, group: `${agent}/${limitKey}`, ...request } as PermitTransfer, now, out);
+    this.#send(
+      { is: 'permit', item: item.key, group: `${agent}/${limitKey}`, ...request } as PermitTransfer,
+      now,
+      out,
+    );
   }
 
   #send(transfer: PermitTransfer, now: Millis, out: Effects): void {
@@ -352,8 +421,8 @@ export class KeyLimits implements OwnedAccounts {
   }
 
   /**
-   * Resets the group's spending if its budget window has ended, or the budget no longer exists. Returns the time of the next
-   * reset.
+   * Resets the group's spending if its budget window has ended, or the budget no longer exists.
+   * Returns the time of the next reset.
    */
   #renewBudget(name: string, now: Millis, out: Effects): Millis {
     const group = this.#getOrCreateGroup(name);
@@ -366,7 +435,13 @@ export class KeyLimits implements OwnedAccounts {
     return Infinity;
   }
 
-  #useBudget(name: string, permit: Permit | undefined, amount: Amount, now: Millis, out: Effects): void {
+  #useBudget(
+    name: string,
+    permit: Permit | undefined,
+    amount: Amount,
+    now: Millis,
+    out: Effects,
+  ): void {
     this.#renewBudget(name, now, out);
     const group = this.#getOrCreateGroup(name);
     group.account = { used: addAmounts(group.account?.used ?? ZERO, amount), at: now };
@@ -376,9 +451,13 @@ export class KeyLimits implements OwnedAccounts {
     this.#save(permit, out);
   }
 
-  #applyGrant(key: string, { allowance, instance, role }: Pick<Permit, 'allowance' | 'instance' | 'role'>): void {
+  #applyGrant(
+    key: string,
+    { allowance, instance, role }: Pick<Permit, 'allowance' | 'instance' | 'role'>,
+  ): void {
     const item = this.#lifecycle.items.get(key);
-    if (item?.record.permit !== 'asked') return; // the item was cancelled meanwhile, and its release is already on its way
+    // The item was cancelled meanwhile, and its release is already on its way.
+    if (item?.record.permit !== 'asked') return;
     item.record.permit = 'granted';
     if (item.record.instance !== instance) item.record.instance = instance;
     if (item.record.role !== role) item.record.role = role;
@@ -430,7 +509,13 @@ export class KeyLimits implements OwnedAccounts {
 
   #getOrCreateGroup(name: string): Group {
     if (!this.#groups.has(name)) {
-      this.#groups.set(name, { waiting: [], granted: new Set(), unstarted: 0, arrivalAt: 0, account: null });
+      this.#groups.set(name, {
+        waiting: [],
+        granted: new Set(),
+        unstarted: 0,
+        arrivalAt: 0,
+        account: null,
+      });
     }
     return this.#groups.get(name)!;
   }
@@ -441,8 +526,11 @@ export class KeyLimits implements OwnedAccounts {
 }
 
 /**
- * The order of waiting requests. An attempt that continues after a wait goes first, because the rate limit does not apply to it.
+ * The order of waiting requests. An attempt that continues after a wait goes first, because the
+ * rate limit does not apply to it.
  */
 function isBefore(a: Permit, b: Permit): boolean {
-  return (Number(a.needsRate) - Number(b.needsRate) || b.priority - a.priority || a.order - b.order) < 0;
+  return (
+    (Number(a.needsRate) - Number(b.needsRate) || b.priority - a.priority || a.order - b.order) < 0
+  );
 }

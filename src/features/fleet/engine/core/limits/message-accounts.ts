@@ -1,6 +1,7 @@
 /**
- * The account of one message at an agent with `maxCostUsd`, which the agents that it calls spend from too. It is named
- * `<agent>/@<message id>.<partition>`, and its balance is in the item's record. It never renews, so what does not fit is refused.
+ * The account of one message at an agent with `maxCostUsd`, which the agents that it calls spend
+ * from too. It is named `<agent>/@<message id>.<partition>`, and its balance is in the item's
+ * record. It never renews, so what does not fit is refused.
  */
 import type { Item } from '../items.ts';
 import type { Lifecycle } from '../lifecycle.ts';
@@ -10,7 +11,9 @@ import type { OwnedAccounts } from './holds.ts';
 /** Undefined if the item's agent has no `maxCostUsd`. */
 export function ownMessageAccount(item: Item, work: Lifecycle): string | undefined {
   const { name, maxCostUsd } = work.queueFor(item).agent;
-  return maxCostUsd === undefined ? undefined : `${name}/@${item.id}.${work.partition?.number ?? 0}`;
+  return maxCostUsd === undefined
+    ? undefined
+    : `${name}/@${item.id}.${work.partition?.number ?? 0}`;
 }
 
 export function partitionOfAccount(account: string): number {
@@ -18,7 +21,10 @@ export function partitionOfAccount(account: string): number {
 }
 
 /** Null once the message has ended. */
-export function messageBalance(account: string, work: Lifecycle): ReturnType<OwnedAccounts['balance']> {
+export function messageBalance(
+  account: string,
+  work: Lifecycle,
+): ReturnType<OwnedAccounts['balance']> {
   const item = findItem(account, work);
   const maxCostUsd = item && work.queueFor(item).agent.maxCostUsd;
   if (maxCostUsd === undefined) return null;

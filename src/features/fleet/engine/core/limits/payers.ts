@@ -1,7 +1,8 @@
 /**
- * Whose budgets an item spends from besides its own. A message that a handler calls or starts inherits the handler's *payers*,
- * and the handler's own accounts. A payer is the name of an agent with a `budget`, `<agent>/<hash of the key>` for a `perKey`
- * budget, or the account of a calling message with `maxCostUsd` (see `message-accounts.ts`).
+ * Whose budgets an item spends from besides its own. A message that a handler calls or starts
+ * inherits the handler's *payers*, and the handler's own accounts. A payer is the name of an agent
+ * with a `budget`, `<agent>/<hash of the key>` for a `perKey` budget, or the account of a calling
+ * message with `maxCostUsd` (see `message-accounts.ts`).
  */
 import type { FlowAgent } from '../plan.ts';
 
@@ -13,7 +14,10 @@ interface Spender {
 
 const NONE: readonly string[] = [];
 
-/** The payers of what the item calls or starts. Each agent has one key and one message at most, which bounds a chain that calls itself. */
+/**
+ * The payers of what the item calls or starts. Each agent has one key and one message at most,
+ * which bounds a chain that calls itself.
+ */
 export function inheritedPayers(
   { record }: { readonly record: Spender },
   agent: FlowAgent,
@@ -23,12 +27,20 @@ export function inheritedPayers(
   if (agent.budget !== undefined) payers.add(agent.name);
   const earlier = payingKeys(record).filter((payer) => agentOfAccount(payer) === agent.name);
   for (const own of [ownKeyAccount(record, agent), messageAccount]) {
-    if (own !== undefined && !earlier.some((payer) => isMessageAccount(payer) === isMessageAccount(own))) payers.add(own);
+    if (
+      own !== undefined &&
+      !earlier.some((payer) => isMessageAccount(payer) === isMessageAccount(own))
+    ) {
+      payers.add(own);
+    }
   }
   return payers.size === 0 ? undefined : [...payers];
 }
 
-export function ownKeyAccount({ limitKey }: Spender, { name, perKey }: FlowAgent): string | undefined {
+export function ownKeyAccount(
+  { limitKey }: Spender,
+  { name, perKey }: FlowAgent,
+): string | undefined {
   return limitKey === undefined || perKey?.budget === undefined ? undefined : `${name}/${limitKey}`;
 }
 

@@ -1,6 +1,6 @@
 /**
- * The rate limit of one agent of a flow, using the generic cell rate algorithm (GCRA). Its state is stored, so that a restart
- * does not grant a new burst.
+ * The rate limit of one agent of a flow, using the generic cell rate algorithm (GCRA). Its state is
+ * stored, so that a restart does not grant a new burst.
  */
 import type { Millis } from '../../../../../core/kernel/index.ts';
 import type { TableOf } from '../../../../../core/ports/tables.ts';
@@ -15,7 +15,10 @@ export interface RateLimit {
   readonly max: number;
   /** The period, in milliseconds. */
   readonly perMs: number;
-  /** The number of attempts that may start at once after a pause. Default: 1, or what 10 ms allow if that is more. */
+  /**
+   * The number of attempts that may start at once after a pause. Default: 1, or what 10 ms allow if
+   * that is more.
+   */
   readonly burst?: number;
 }
 
@@ -39,7 +42,10 @@ export class RateAllowance {
     if (left < burst) this.#table.take(0, this.#origin, burst - left);
   }
 
-  /** Returns 0 and counts the attempt if it may start. Otherwise returns the time to wait, in milliseconds. */
+  /**
+   * Returns 0 and counts the attempt if it may start. Otherwise returns the time to wait, in
+   * milliseconds.
+   */
   take(now: Millis): number {
     return this.#table.take(0, Math.max(now, this.#origin));
   }

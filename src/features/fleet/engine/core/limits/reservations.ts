@@ -1,6 +1,7 @@
 /**
- * Stores the reservation of each paid call from before it starts until it is settled. One that its run never settles, because of a
- * crash, a shutdown or a timeout, is charged as an estimate. `Budgets` decides what fits.
+ * Stores the reservation of each paid call from before it starts until it is settled. One that its
+ * run never settles, because of a crash, a shutdown or a timeout, is charged as an estimate.
+ * `Budgets` decides what fits.
  */
 import type { Millis } from '../../../../../core/kernel/index.ts';
 import type { TableOf } from '../../../../../core/ports/index.ts';
@@ -15,7 +16,10 @@ const CHARGED_MAX = 10_000;
 
 /** What to charge for a call that is never settled. */
 export interface PendingCost {
-  /** Identifies an attempt of a step within its item. A call inside that attempt has `<attempt>.<number>`. */
+  /**
+   * Identifies an attempt of a step within its item. A call inside that attempt has
+   * `<attempt>.<number>`.
+   */
   readonly id: string;
   readonly expected: Spend;
   readonly details: SpendDetails;
@@ -26,14 +30,23 @@ interface StoredReservation extends PendingCost {
   readonly amount: Spend;
 }
 
-type ChargeEstimate = (itemKey: string, spend: Spend, details: SpendDetails, now: Millis, out: Effects) => void;
+type ChargeEstimate = (
+  itemKey: string,
+  spend: Spend,
+  details: SpendDetails,
+  now: Millis,
+  out: Effects,
+) => void;
 
 export class Reservations {
   readonly #budgets: Budgets;
   readonly #charge: ChargeEstimate;
   /** By item key, and then by id. */
   readonly #open = new Map<string, Map<string, StoredReservation>>();
-  /** By `<item key>/<attempt>`: the part of a charged estimate that the attempt has not reported since. */
+  /**
+   * By `<item key>/<attempt>`: the part of a charged estimate that the attempt has not reported
+   * since.
+   */
   readonly #charged = new Map<string, Spend>();
   /** The items whose runs were ended by a release that does not know these records. */
   #orphans: string[] = [];
@@ -47,10 +60,15 @@ export class Reservations {
     this.#add(key.slice(0, key.lastIndexOf('/')), value);
   }
 
-  /** Call after the budgets are loaded. The amounts stay reserved until the outcomes of the interrupted runs arrive. */
+  /**
+   * Call after the budgets are loaded. The amounts stay reserved until the outcomes of the
+   * interrupted runs arrive.
+   */
   loaded(isRunning: (itemKey: string) => boolean, out: Effects): void {
     for (const [itemKey, open] of this.#open) {
-      for (const { slot, amount } of open.values()) this.#budgets.holdForCall(itemKey, slot, amount, out);
+      for (const { slot, amount } of open.values()) {
+        this.#budgets.holdForCall(itemKey, slot, amount, out);
+      }
     }
     this.#orphans = [...this.#open.keys()].filter((itemKey) => !isRunning(itemKey));
   }
@@ -68,10 +86,14 @@ export class Reservations {
     out.put(RESERVATION_TABLE, `${itemKey}/${reservation.id}`, reservation);
   }
 
-  /** Notes what an attempt reports, and returns the part that an estimate has not covered already. */
+  /**
+   * Notes what an attempt reports, and returns the part that an estimate has not covered already.
+   */
   report(itemKey: string, attempt: string, spend: Spend, out: Effects): Spend {
     const open = this.#open.get(itemKey)?.get(attempt);
-    if (open !== undefined) this.store(itemKey, { ...open, expected: subtractSpend(open.expected, spend) }, out);
+    if (open !== undefined) {
+      this.store(itemKey, { ...open, expected: subtractSpend(open.expected, spend) }, out);
+    }
 
     const key = `${itemKey}/${attempt}`;
     const charged = this.#charged.get(key);
@@ -80,7 +102,10 @@ export class Reservations {
     return subtractSpend(spend, charged);
   }
 
-  /** Releases a reservation, and charges its estimate if the call was interrupted before it could report its cost. */
+  /**
+   * Releases a reservation, and charges its estimate if the call was interrupted before it could
+   * report its cost.
+   */
   settle(itemKey: string, id: string, isInterrupted: boolean, now: Millis, out: Effects): void {
     const open = this.#open.get(itemKey);
     const reservation = open?.get(id);
@@ -94,21 +119,35 @@ export class Reservations {
     if (!isInterrupted || tokens + usd === 0) return;
     const key = `${itemKey}/${id.split('.')[0]}`;
     const before = this.#charged.get(key);
-    this.#charged.set(key, { tokens: tokens + (before?.tokens ?? 0), usd: usd + (before?.usd ?? 0) });
+    this.#charged.set(key, {
+      tokens: tokens + (before?.tokens ?? 0),
+      usd: usd + (before?.usd ?? 0),
+    });
     if (this.#charged.size > CHARGED_MAX) this.#charged.delete(this.#charged.keys().next().value!);
     this.#charge(itemKey, { tokens, usd }, { ...reservation.details, isEstimate: true }, now, out);
   }
 
   /** Call when the item's run has ended. */
   chargeAll(itemKey: string, now: Millis, out: Effects): void {
-    for (const id of this.#open.get(itemKey)?.keys() ?? []) this.settle(itemKey, id, true, now, out);
+    for (const id of this.#open.get(itemKey)?.keys() ?? []) {
+      this.settle(itemKey, id, true, now, out);
+    }
   }
 
   #add(itemKey: string, reservation: StoredReservation): void {
-    this.#open.set(itemKey, (this.#open.get(itemKey) ?? new Map<string, StoredReservation>()).set(reservation.id, reservation));
+    this.#open.set(
+      itemKey,
+      (this.#open.get(itemKey) ?? new Map<string, StoredReservation>()).set(
+        reservation.id,
+        reservation,
+      ),
+    );
   }
 }
 
 function subtractSpend({ tokens = 0, usd = 0 }: Spend, amount: Spend): Spend {
-  return { tokens: Math.max(0, tokens - (amount.tokens ?? 0)), usd: Math.max(0, usd - (amount.usd ?? 0)) };
+  return {
+    tokens: Math.max(0, tokens - (amount.tokens ?? 0)),
+    usd: Math.max(0, usd - (amount.usd ?? 0)),
+  };
 }

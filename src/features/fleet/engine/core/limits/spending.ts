@@ -1,9 +1,10 @@
 /**
- * Records what a flow spends on each day (in UTC), by agent and model, and a second time by end user. Erasing a user removes only
- * the second kind of record, so the totals keep their cost.
+ * Records what a flow spends on each day (in UTC), by agent and model, and a second time by end
+ * user. Erasing a user removes only the second kind of record, so the totals keep their cost.
  *
- * The records stay on disk, and the actor never reads them. It adds to the records of the current *batch*, and starts a new batch
- * whenever it no longer has those in memory. A reader sums all records of a day.
+ * The records stay on disk, and the actor never reads them. It adds to the records of the current
+ * *batch*, and starts a new batch whenever it no longer has those in memory. A reader sums all
+ * records of a day.
  */
 import type { Millis } from '../../../../../core/kernel/index.ts';
 import { userHash } from '../../../../../core/protocol/user-key.ts';
@@ -66,18 +67,45 @@ export class Spending {
   }
 
   /** Call it before the amount is added to the budgets. */
-  add(agent: string, user: string | undefined, spend: Spend, details: SpendDetails, now: Millis, out: Effects): void {
+  add(
+    agent: string,
+    user: string | undefined,
+    spend: Spend,
+    details: SpendDetails,
+    now: Millis,
+    out: Effects,
+  ): void {
     const { tokens, nanoUsd } = toAmount(spend);
-    const { model, isEstimate, unpricedTokens = nanoUsd === 0 ? tokens : 0, unknownAttempts = 0 } = details;
+    const {
+      model,
+      isEstimate,
+      unpricedTokens = nanoUsd === 0 ? tokens : 0,
+      unknownAttempts = 0,
+    } = details;
     if (tokens === 0 && nanoUsd === 0 && unpricedTokens === 0 && unknownAttempts === 0) return;
-    if (Math.floor(now / DAY_MS) !== this.#day || this.#count >= BATCH_RECORDS_MAX) this.#startBatch(now, out);
-    const amounts = { tokens, nanoUsd, estimatedNanoUsd: isEstimate === true ? nanoUsd : 0, unpricedTokens, unknownAttempts };
+    if (Math.floor(now / DAY_MS) !== this.#day || this.#count >= BATCH_RECORDS_MAX) {
+      this.#startBatch(now, out);
+    }
+    const amounts = {
+      tokens,
+      nanoUsd,
+      estimatedNanoUsd: isEstimate === true ? nanoUsd : 0,
+      unpricedTokens,
+      unknownAttempts,
+    };
     for (const owner of user === undefined ? [undefined] : [undefined, user]) {
       const entries = owner === undefined ? this.#totals : this.#byUser;
       const group = JSON.stringify([agent, model, owner]);
       const entry: BatchEntry = entries.get(group) ?? {
         key: `${this.#prefix}${owner === undefined ? '' : `${userHash(owner)}/`}${this.#head!.batch}.${(this.#count += 1)}`,
-        record: { agent, ...(model && { model }), ...(owner !== undefined && { user: owner }), at: now, tokens: 0, nanoUsd: 0 },
+        record: {
+          agent,
+          ...(model && { model }),
+          ...(owner !== undefined && { user: owner }),
+          at: now,
+          tokens: 0,
+          nanoUsd: 0,
+        },
       };
       const record = { ...entry.record, at: now };
       for (const field of Object.keys(amounts) as (keyof typeof amounts)[]) {
@@ -88,7 +116,9 @@ export class Spending {
     }
   }
 
-  /** Deletes a user's record, or the total of a past day. Later spending does not write it again. */
+  /**
+   * Deletes a user's record, or the total of a past day. Later spending does not write it again.
+   */
   remove(table: string, key: string, out: Effects): void {
     if (key.startsWith(this.#prefix)) this.#byUser.clear();
     out.put(table, key, null);
@@ -96,7 +126,12 @@ export class Spending {
 
   #startBatch(now: Millis, out: Effects): void {
     const { tokens, nanoUsd } = this.spentBefore();
-    this.#head = { since: now, hasEarlier: tokens + nanoUsd > 0, ...this.#head, batch: (this.#head?.batch ?? 0) + 1 };
+    this.#head = {
+      since: now,
+      hasEarlier: tokens + nanoUsd > 0,
+      ...this.#head,
+      batch: (this.#head?.batch ?? 0) + 1,
+    };
     this.#prefix = dayPrefix(now);
     this.#day = Math.floor(now / DAY_MS);
     this.#count = 0;

@@ -1,13 +1,15 @@
 /**
- * Tracks the work that one input causes across the partitions of a cluster, so that signals and cancellation reach all of it. A
- * *span* is one partition's record of that work, and `id` is always the id of the input. Spans are unrelated to tracing.
+ * Tracks the work that one input causes across the partitions of a cluster, so that signals and
+ * cancellation reach all of it. A *span* is one partition's record of that work, and `id` is always
+ * the id of the input. Spans are unrelated to tracing.
  *
- * The partitions with a span form a tree, as in Dijkstra and Scholten, "Termination detection for diffusing computations" (1980).
- * When a partition receives its first message for an input, the sender becomes its parent. Each message is acknowledged with a
- * `release`: later messages at once, and the first only when the partition's own work has ended.
+ * The partitions with a span form a tree, as in Dijkstra and Scholten, "Termination detection for
+ * diffusing computations" (1980). When a partition receives its first message for an input, the
+ * sender becomes its parent. Each message is acknowledged with a `release`: later messages at once,
+ * and the first only when the partition's own work has ended.
  *
- * The root of the tree buffers the signals that are sent to the input. If a handler in another partition waits for a signal, that
- * partition asks the root for it with a `want`.
+ * The root of the tree buffers the signals that are sent to the input. If a handler in another
+ * partition waits for a signal, that partition asks the root for it with a `want`.
  */
 import { type Id, type Json, type Millis, HighChurnMap } from '../../../../../core/kernel/index.ts';
 import { userHash } from '../../../../../core/protocol/user-key.ts';
@@ -30,8 +32,8 @@ interface Span {
   /** At the root: the hash of the user of the first message that it sent. */
   readonly user?: string;
   /**
-   * A partition that has a dead letter of this input. When the span ends, the unused signals go there, so that a retry can
-   * receive them.
+   * A partition that has a dead letter of this input. When the span ends, the unused signals go
+   * there, so that a retry can receive them.
    */
   heir?: number;
 }
@@ -124,9 +126,15 @@ export class Spans implements RemoteWaits {
     if (root !== this.#partition) this.#streams.send(root, { is: 'want', id, name }, out);
   }
 
-  /** At the root: records that a handler in the partition `from` waits for a signal that has not arrived yet. */
+  /**
+   * At the root: records that a handler in the partition `from` waits for a signal that has not
+   * arrived yet.
+   */
   wanted(id: Id, from: number, name: string, out: Effects): void {
-    if (!this.#spans.has(id) || this.#signalRequests.get(id)?.some((one) => one.from === from && one.name === name) === true) {
+    if (
+      !this.#spans.has(id) ||
+      this.#signalRequests.get(id)?.some((one) => one.from === from && one.name === name) === true
+    ) {
       return;
     }
     const want = { id, from, name };
@@ -138,7 +146,9 @@ export class Spans implements RemoteWaits {
     return this.#signalRequests.get(id)?.map(({ name }) => name) ?? [];
   }
 
-  /** At the root: forwards a signal to a partition that has asked for it. Returns false if none has. */
+  /**
+   * At the root: forwards a signal to a partition that has asked for it. Returns false if none has.
+   */
   pass(id: string, name: string, data: Json, out: Effects): boolean {
     const wants = this.#signalRequests.get(id) ?? [];
     const index = wants.findIndex((one) => matchesSignal(name, one.name));
@@ -149,7 +159,10 @@ export class Spans implements RemoteWaits {
     return true;
   }
 
-  /** Keeps the span open for a moment. An emitted message may be passing the host's policy gate, and is in no queue meanwhile. */
+  /**
+   * Keeps the span open for a moment. An emitted message may be passing the host's policy gate, and
+   * is in no queue meanwhile.
+   */
   linger(id: string, now: Millis, out: Effects): void {
     if (!this.#spans.has(id)) return;
     this.#lingering.add(id);
@@ -162,17 +175,24 @@ export class Spans implements RemoteWaits {
     this.touch(id);
   }
 
-  /** Call when an item of this input has ended, so that `flush` checks whether its span has ended too. */
+  /**
+   * Call when an item of this input has ended, so that `flush` checks whether its span has ended
+   * too.
+   */
   touch(id: string): void {
     if (this.#spans.has(id)) this.#toCheck.add(id);
   }
 
   /**
-   * Writes the spans that have changed, and ends those without work. Returns the id of each ended span, paired with the partition
-   * to send its unused signals to. Only the root sends signals, and only to an `heir` other than itself; in all other cases the
-   * partition is undefined.
+   * Writes the spans that have changed, and ends those without work. Returns the id of each ended
+   * span, paired with the partition to send its unused signals to. Only the root sends signals, and
+   * only to an `heir` other than itself; in all other cases the partition is undefined.
    */
-  flush(hasItems: (id: string) => boolean, hasDeadLetter: (id: string) => boolean, out: Effects): [Id, number | undefined][] {
+  flush(
+    hasItems: (id: string) => boolean,
+    hasDeadLetter: (id: string) => boolean,
+    out: Effects,
+  ): [Id, number | undefined][] {
     const ended: [Id, number | undefined][] = [];
     for (const id of this.#toCheck) {
       const span = this.#spans.get(id)!;
@@ -181,9 +201,15 @@ export class Spans implements RemoteWaits {
         continue;
       }
       const heir = hasDeadLetter(id) ? this.#partition : span.heir;
-      const release = { is: 'release', id: id as Id, ...(heir === undefined ? {} : { heir }) } as const;
+      const release = {
+        is: 'release',
+        id: id as Id,
+        ...(heir === undefined ? {} : { heir }),
+      } as const;
       if (span.parent !== null) this.#streams.send(span.parent, release, out);
-      for (const want of this.#signalRequests.get(id) ?? []) out.put(WANT_TABLE, wantKey(want), null);
+      for (const want of this.#signalRequests.get(id) ?? []) {
+        out.put(WANT_TABLE, wantKey(want), null);
+      }
       out.put(SPAN_TABLE, id, null);
       this.#signalRequests.delete(id);
       this.#spans.delete(id);

@@ -1,7 +1,8 @@
 /**
- * The ordered, exactly-once channels between the partitions of a clustered fleet. A transfer is one unit that a partition sends
- * to another, such as a message or a result. It is committed with the change that caused it, numbered for its destination, and
- * kept until the destination has committed it. The destination stores the last number, so it applies each transfer once.
+ * The ordered, exactly-once channels between the partitions of a clustered fleet. A transfer is one
+ * unit that a partition sends to another, such as a message or a result. It is committed with the
+ * change that caused it, numbered for its destination, and kept until the destination has committed
+ * it. The destination stores the last number, so it applies each transfer once.
  *
  * An item is one message at one agent, and a callee is an item that another item has called.
  */
@@ -23,8 +24,9 @@ const BATCH_MAX = 512;
 const BATCH_CHARS_MAX = 400_000;
 
 /**
- * What is tracked for an input of the flow. `at` is its arrival time. `looped` counts its messages that went around a cycle of
- * agents, to detect endless loops. That count restarts when a timer fires, and `since` is when it last did.
+ * What is tracked for an input of the flow. `at` is its arrival time. `looped` counts its messages
+ * that went around a cycle of agents, to detect endless loops. That count restarts when a timer
+ * fires, and `since` is when it last did.
  */
 export interface TrackedInput {
   readonly at: Millis;
@@ -46,7 +48,9 @@ export interface MessageTransfer {
   readonly owner?: string;
   /** For a message from `ctx.start`: the key of the item that started it. */
   readonly parent?: string;
-  /** For a call: the agents and ordering keys of all handlers that wait for it, to detect deadlocks. */
+  /**
+   * For a call: the agents and ordering keys of all handlers that wait for it, to detect deadlocks.
+   */
   readonly callers?: readonly string[];
   /** See `ItemRecord.payers`. */
   readonly payers?: readonly string[];
@@ -57,7 +61,11 @@ export interface MessageTransfer {
 }
 
 /** The requests and grants of permits under per-key limits. See `key-limits.ts`. */
-export type PermitTransfer = { readonly is: 'permit'; readonly item: string; readonly group: string } & (
+export type PermitTransfer = {
+  readonly is: 'permit';
+  readonly item: string;
+  readonly group: string;
+} & (
   | {
       readonly do: 'ask';
       readonly priority: number;
@@ -65,7 +73,12 @@ export type PermitTransfer = { readonly is: 'permit'; readonly item: string; rea
       readonly wanted?: Amount;
       readonly type?: string;
     }
-  | { readonly do: 'grant'; readonly allowance?: Amount; readonly instance?: string; readonly role?: string }
+  | {
+      readonly do: 'grant';
+      readonly allowance?: Amount;
+      readonly instance?: string;
+      readonly role?: string;
+    }
   | { readonly do: 'retiring'; readonly instance: string }
   | { readonly do: 'retired'; readonly instance: string }
   | { readonly do: 'spend'; readonly amount: Amount }
@@ -73,8 +86,8 @@ export type PermitTransfer = { readonly is: 'permit'; readonly item: string; rea
 );
 
 /**
- * The transfers with which a handler addresses another message. See `message-requests.ts`. `key` is the handler's item, `token`
- * identifies its search, and `user` is the hash of its user.
+ * The transfers with which a handler addresses another message. See `message-requests.ts`. `key` is
+ * the handler's item, `token` identifies its search, and `user` is the hash of its user.
  */
 export type RequestTransfer =
   | {
@@ -84,11 +97,31 @@ export type RequestTransfer =
       readonly target: MessageTarget;
       readonly sender?: { readonly user?: string; readonly barred: readonly string[] };
     }
-  | { readonly is: 'found'; readonly key: string; readonly token: Id; readonly id?: Id; readonly refusal?: StoredError }
-  | { readonly is: 'signal-sent'; readonly id: Id; readonly name: string; readonly data: Json; readonly by: string }
-  | { readonly is: 'result'; readonly id: Id; readonly agent: string; readonly parent: string; readonly ending: Ending };
+  | {
+      readonly is: 'found';
+      readonly key: string;
+      readonly token: Id;
+      readonly id?: Id;
+      readonly refusal?: StoredError;
+    }
+  | {
+      readonly is: 'signal-sent';
+      readonly id: Id;
+      readonly name: string;
+      readonly data: Json;
+      readonly by: string;
+    }
+  | {
+      readonly is: 'result';
+      readonly id: Id;
+      readonly agent: string;
+      readonly parent: string;
+      readonly ending: Ending;
+    };
 
-/** Between the item `key` and the partition that owns its idempotency key. See `emitted-keys.ts`. */
+/**
+ * Between the item `key` and the partition that owns its idempotency key. See `emitted-keys.ts`.
+ */
 export type KeyTransfer = { readonly is: 'key'; readonly key: string } &
   /** A `store` with `isFreed` deletes the key. A node that does not know the field keeps it. */
   (
@@ -106,16 +139,32 @@ export type Transfer =
   | ClaimTransfer
   | { readonly is: 'output'; readonly message: Json }
   | { readonly is: 'ended'; readonly key: string; readonly ending: Ending }
-  /** With `isStop`, shielded work finishes first. A node that does not know the field cancels it. */
+  /**
+   * With `isStop`, shielded work finishes first. A node that does not know the field cancels it.
+   */
   | { readonly is: 'cancel-item'; readonly key: string; readonly isStop?: true }
-  /** What a sub-agent has written, for the stream of the item `key`. A node that does not know it drops it. */
+  /**
+   * What a sub-agent has written, for the stream of the item `key`. A node that does not know it
+   * drops it.
+   */
   | { readonly is: 'relayed'; readonly key: string; readonly batch: Json }
-  /** The caller `owner` will not repeat any of its calls, so what is retained of its callees can be deleted. */
+  /**
+   * The caller `owner` will not repeat any of its calls, so what is retained of its callees can be
+   * deleted.
+   */
   | { readonly is: 'release-callees'; readonly owner: string; readonly input?: string }
-  /** This and the following transfers track an input's work and signals across partitions. See `spans.ts`. */
+  /**
+   * This and the following transfers track an input's work and signals across partitions. See
+   * `spans.ts`.
+   */
   | { readonly is: 'release' | 'cancel'; readonly id: Id; readonly heir?: number }
   | { readonly is: 'want'; readonly id: Id; readonly name: string }
-  | { readonly is: 'signal' | 'signal-returned'; readonly id: Id; readonly name: string; readonly data: Json };
+  | {
+      readonly is: 'signal' | 'signal-returned';
+      readonly id: Id;
+      readonly name: string;
+      readonly data: Json;
+    };
 
 /** Consecutive transfers, of which the first has the number `first`. */
 export interface TransferBatch {
@@ -140,8 +189,8 @@ export interface StreamTotals {
   /** The number of transfers received from all sources. */
   readonly received: number;
   /**
-   * The number of unacknowledged message transfers without `isAwaited`. No item in this partition waits for them, so they are
-   * counted separately as unfinished work.
+   * The number of unacknowledged message transfers without `isAwaited`. No item in this partition
+   * waits for them, so they are counted separately as unfinished work.
    */
   readonly inTransit: number;
 }
@@ -190,11 +239,19 @@ export class Streams {
     out.put(OUTBOUND_TABLE, `${to}/${number}`, transfer);
   }
 
-  /** The next batch for the partition `to`: the unacknowledged transfers whose numbers are above `after`. */
+  /**
+   * The next batch for the partition `to`: the unacknowledged transfers whose numbers are above
+   * `after`.
+   */
   batch(to: number, after: number): TransferBatch {
     const first = Math.max(after, this.#acknowledged(to)) + 1;
     const transfers: Transfer[] = [];
-    for (let chars = 0; first + transfers.length <= this.#sent[to]! && transfers.length < BATCH_MAX && chars < BATCH_CHARS_MAX;) {
+    for (
+      let chars = 0;
+      first + transfers.length <= this.#sent[to]! &&
+      transfers.length < BATCH_MAX &&
+      chars < BATCH_CHARS_MAX;
+    ) {
       const transfer = this.#outbound[to]!.get(first + transfers.length)!;
       chars += JSON.stringify(transfer).length;
       transfers.push(transfer);
@@ -204,19 +261,29 @@ export class Streams {
 
   acknowledge(to: number, { upTo, congested }: TransferReceipt, out: Effects): void {
     const outbound = this.#outbound[to]!;
-    for (let number = this.#acknowledged(to) + 1; number <= Math.min(upTo, this.#sent[to]!); number++) {
+    for (
+      let number = this.#acknowledged(to) + 1;
+      number <= Math.min(upTo, this.#sent[to]!);
+      number++
+    ) {
       this.#adjustCounts(outbound.get(number)!, -1);
       outbound.delete(number);
       out.put(OUTBOUND_TABLE, `${to}/${number}`, null);
     }
-    if (this.#congested.has(to)) this.#changed.add(to); // force a commit, after which senders that wait for capacity check again
+    // Force a commit, after which senders that wait for capacity check again.
+    if (this.#congested.has(to)) this.#changed.add(to);
     if (congested.length === 0) this.#congested.delete(to);
     else this.#congested.set(to, congested);
   }
 
-  /** Whether a destination has reported a full queue for this agent or, without `agent`, for any agent. */
+  /**
+   * Whether a destination has reported a full queue for this agent or, without `agent`, for any
+   * agent.
+   */
   isCongested(agent?: string): boolean {
-    for (const agents of this.#congested.values()) if (agent === undefined || agents.includes(agent)) return true;
+    for (const agents of this.#congested.values()) {
+      if (agent === undefined || agents.includes(agent)) return true;
+    }
     return false;
   }
 

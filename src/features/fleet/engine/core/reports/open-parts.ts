@@ -1,4 +1,6 @@
-/** Answers the flow actor's query for the state of an unfinished message, as `describe` shows it. */
+/**
+ * Answers the flow actor's query for the state of an unfinished message, as `describe` shows it.
+ */
 import type { Millis } from '../../../../../core/kernel/index.ts';
 import type { Item, View } from '../items.ts';
 import type { Lifecycle } from '../lifecycle.ts';
@@ -26,13 +28,18 @@ export function openParts(work: Lifecycle, accounting: Accounting, id: string): 
   return work.items.forMessage(id).map((item) => {
     const { agent, type, view, remote, delayed, running, wait, awaitsCallees, user } = item.record;
     const isWaiting = wait === 'suspended' || wait === 'approval';
-    const state = delayed !== undefined ? 'delayed' : running ? 'running' : isWaiting ? 'waiting' : 'queued';
+    const state =
+      delayed !== undefined ? 'delayed' : running ? 'running' : isWaiting ? 'waiting' : 'queued';
     return {
       agent,
       type,
       isOffered: work.offers(agent, type),
       state,
-      waitsFor: accounting.describeWaits(item, describeWaits(work, item), state === 'queued' && remote === undefined),
+      waitsFor: accounting.describeWaits(
+        item,
+        describeWaits(work, item),
+        state === 'queued' && remote === undefined,
+      ),
       view: view && { ...view },
       remote,
       user,
@@ -42,21 +49,27 @@ export function openParts(work: Lifecycle, accounting: Accounting, id: string): 
 }
 
 /**
- * Lists everything that an item (a message at one agent) waits for. Subtracting `clockOffset` converts host time to wall-clock
- * time.
+ * Lists everything that an item (a message at one agent) waits for. Subtracting `clockOffset`
+ * converts host time to wall-clock time.
  */
 function describeWaits(work: Lifecycle, item: Item): MessageWait[] {
   const { waits, calls } = work;
   const { delayed, from, permit, wait, running, remote } = item.record;
   const isReady = delayed === undefined && wait === undefined && remote === undefined && !running;
-  const unnamedWait = (kind: MessageWait['kind'], until: Millis | null = null): MessageWait => ({ kind, name: '', until });
+  const unnamedWait = (kind: MessageWait['kind'], until: Millis | null = null): MessageWait => ({
+    kind,
+    name: '',
+    until,
+  });
   const called = new Set(calls.openCallees(item.key).map(({ record }) => record.type));
   return [
     ...(delayed === undefined ? [] : [unnamedWait('delay', from - waits.clockOffset)]),
     ...(isReady && work.queueFor(item).isHalted ? [unnamedWait('halt')] : []),
     ...(permit === 'asked' ? [unnamedWait('limit')] : []),
     ...(wait === 'approval' ? [unnamedWait('approval')] : []),
-    ...(wait === undefined && !running && item.recentFailures > 0 ? [unnamedWait('retry', from - waits.clockOffset)] : []),
+    ...(wait === undefined && !running && item.recentFailures > 0
+      ? [unnamedWait('retry', from - waits.clockOffset)]
+      : []),
     ...waits.describeWaits(item),
     ...[...called].map((name) => ({ ...unnamedWait('call'), name })),
   ];

@@ -1,13 +1,22 @@
-/** Finds the work of a flow that makes no progress, although it waits for no timer, signal, person, budget or limit. */
+/**
+ * Finds the work of a flow that makes no progress, although it waits for no timer, signal, person,
+ * budget or limit.
+ */
 import type { Item } from '../items.ts';
 import type { Lifecycle } from '../lifecycle.ts';
 import type { AgentQueue } from '../limits/agent-queue.ts';
 
 export interface Stall {
   readonly agent: string;
-  /** The longest time between the first and the latest failure of a message that is still being retried. */
+  /**
+   * The longest time between the first and the latest failure of a message that is still being
+   * retried.
+   */
   readonly failingMs: number;
-  /** Whether it leaves ready messages unstarted, or a step cannot be retried because its earlier attempt still runs. */
+  /**
+   * Whether it leaves ready messages unstarted, or a step cannot be retried because its earlier
+   * attempt still runs.
+   */
   readonly isBlocked: boolean;
 }
 
@@ -30,5 +39,7 @@ export function findStalls(work: Lifecycle, mayStart: (queue: AgentQueue) => boo
 /** A handler may have caught the failure of its step, and now wait for something else. */
 function isRetrying({ waits }: Lifecycle, item: Item): boolean {
   const { wait } = item.record;
-  return wait === 'suspended' ? waits.describeWaits(item).some(({ kind }) => kind === 'retry') : wait !== 'approval';
+  return wait === 'suspended'
+    ? waits.describeWaits(item).some(({ kind }) => kind === 'retry')
+    : wait !== 'approval';
 }

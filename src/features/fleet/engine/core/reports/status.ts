@@ -1,12 +1,19 @@
 /**
- * The status of a flow: queue lengths, counts, latencies, budgets and canaries. It is computed in the same way from the running
- * actor and from its stored records, so that another process can show it whether or not the flow is running.
+ * The status of a flow: queue lengths, counts, latencies, budgets and canaries. It is computed in
+ * the same way from the running actor and from its stored records, so that another process can show
+ * it whether or not the flow is running.
  */
 import type { Json, Millis } from '../../../../../core/kernel/index.ts';
 import type { StoredRecord } from '../../../../../core/ports/index.ts';
 import { type TableOf, isRecordOf } from '../../../../../core/ports/tables.ts';
 import { QuantileSketch } from '../../../../../core/structures/quantile.ts';
-import { APPROVAL_TABLE, type ApprovalRecord, countWaiting, OUTPUT_AGENT, TOOL_AGENT } from '../approvals.ts';
+import {
+  APPROVAL_TABLE,
+  type ApprovalRecord,
+  countWaiting,
+  OUTPUT_AGENT,
+  TOOL_AGENT,
+} from '../approvals.ts';
 import { NO_OUTPUTS, type OutputRange, RANGE_TABLE } from '../retention/output-range.ts';
 import { BUDGET_TABLE, type BudgetStatus, budgetStatus } from '../limits/budgets.ts';
 import { BREAKER_TABLE, type BreakerStatus } from '../limits/breaker.ts';
@@ -20,17 +27,20 @@ const OUTLINE_TABLE: TableOf<'outline', Outline> = 'outline';
 /** The counts of one agent, since its flow was first opened. */
 export interface Counts {
   readonly done: number;
-  /** The number of failed attempts. `given_up` is the number of messages that failed permanently. */
+  /**
+   * The number of failed attempts. `given_up` is the number of messages that failed permanently.
+   */
   readonly failed: number;
   readonly given_up: number;
   /**
-   * The latency from a message's arrival to its completion, in milliseconds, since the flow was last opened. Null before the
-   * first completion.
+   * The latency from a message's arrival to its completion, in milliseconds, since the flow was
+   * last opened. Null before the first completion.
    */
   readonly p50: number | null;
   readonly p95: number | null;
 }
-const QUANTILE_EVERY = 16; // quantiles are recomputed once per this many messages, because one message hardly moves them
+// Quantiles are recomputed once per this many messages, because one message hardly moves them.
+const QUANTILE_EVERY = 16;
 
 const NO_COUNTS: Counts = { done: 0, failed: 0, given_up: 0, p50: null, p95: null };
 
@@ -39,11 +49,17 @@ export interface AgentStatus extends Counts {
   /** Messages in its queue that are neither running nor suspended. */
   readonly waiting: number;
   readonly running: number;
-  /** Handlers that wait for a timer, a signal, a call or a budget, and messages that are delayed or wait for a limit of their key. */
+  /**
+   * Handlers that wait for a timer, a signal, a call or a budget, and messages that are delayed or
+   * wait for a limit of their key.
+   */
   readonly suspended: number;
   /** The number of suspended handlers that wait for a budget. Absent if there are none. */
   readonly awaitingBudget?: number;
-  /** The number of running handlers with a step that waits for its earlier attempt to stop. Absent if there are none. */
+  /**
+   * The number of running handlers with a step that waits for its earlier attempt to stop. Absent
+   * if there are none.
+   */
   readonly overrun?: number;
   /** Present for a shard that has retired, and so gets no new requests. */
   readonly retired?: true;
@@ -65,15 +81,18 @@ export interface FlowStatus {
   readonly pressed: boolean;
   readonly agents: readonly AgentStatus[];
   /**
-   * The end-to-end latency and count of the whole flow. It is measured from an input's arrival until the input causes a message
-   * of the contract `slo.until`, an option of the flow.
+   * The end-to-end latency and count of the whole flow. It is measured from an input's arrival
+   * until the input causes a message of the contract `slo.until`, an option of the flow.
    */
   readonly whole: Pick<AgentStatus, 'p50' | 'p95' | 'done' | 'slo'>;
   /** The account of all agents together, or null if there is no budget and nothing was spent. */
   readonly budget: BudgetStatus | null;
   /** The range of sequence numbers of the stored outputs. */
   readonly outputs: OutputRange;
-  /** The tool calls that wait for approval, which no agent's `awaitingApproval` includes. Absent if there are none. */
+  /**
+   * The tool calls that wait for approval, which no agent's `awaitingApproval` includes. Absent if
+   * there are none.
+   */
   readonly heldToolCalls?: number;
   /** Likewise, the outputs that wait for approval. */
   readonly heldOutputs?: number;
@@ -83,7 +102,11 @@ export interface FlowStatus {
 export interface Outline {
   /** The name of the flow. */
   readonly name: string;
-  readonly agents: readonly { readonly name: string; readonly waitingMax: number; readonly slo: number | null }[];
+  readonly agents: readonly {
+    readonly name: string;
+    readonly waitingMax: number;
+    readonly slo: number | null;
+  }[];
   readonly slo: number | null;
   /** By contract type: the field of the data that holds the end user's id. */
   readonly users?: Readonly<Record<string, string>>;
@@ -91,25 +114,49 @@ export interface Outline {
   readonly earlierUsers?: readonly (readonly [type: string, field: string])[];
 }
 
-/** The limits of an agent in the stored outline, which explain why its messages wait. An infinite limit is stored as null. */
-export interface OutlinedLimits extends Pick<FlowAgent, 'order' | 'rateLimit' | 'perKey' | 'scopes' | 'waitingMax'> {
+/**
+ * The limits of an agent in the stored outline, which explain why its messages wait. An infinite
+ * limit is stored as null.
+ */
+export interface OutlinedLimits extends Pick<
+  FlowAgent,
+  'order' | 'rateLimit' | 'perKey' | 'scopes' | 'waitingMax'
+> {
   readonly concurrency: number;
   /** The agents whose full queues pause this one. */
   readonly downstream: readonly string[];
 }
 
 /**
- * Builds the stored outline. Besides the fields of `Outline` it has each agent's limits, the contract types from which the
- * console draws the graph, and the names of the contracts' encrypted fields and end-user fields.
+ * Builds the stored outline. Besides the fields of `Outline` it has each agent's limits, the
+ * contract types from which the console draws the graph, and the names of the contracts' encrypted
+ * fields and end-user fields.
  */
-export function buildOutline(title: string, { agents, inputs, outputs }: FlowPlan, slo: number | null): Outline {
+export function buildOutline(
+  title: string,
+  { agents, inputs, outputs }: FlowPlan,
+  slo: number | null,
+): Outline {
   const types = (contracts: FlowPlan['inputs']): string[] =>
     contracts.flatMap(({ type }) => (type.startsWith('skein.') ? [] : [type]));
   const userAgents = agents.filter(({ name }) => !isSystemAgent(name));
-  const contracts = [...inputs, ...outputs, ...agents.flatMap((agent) => [...agent.inputs, ...agent.outputs])];
+  const contracts = [
+    ...inputs,
+    ...outputs,
+    ...agents.flatMap((agent) => [...agent.inputs, ...agent.outputs]),
+  ];
   const consumers = consumersByAgent(agents);
   const limits = ({ name, order, rateLimit, perKey, scopes, concurrency }: FlowAgent): object =>
-    JSON.parse(JSON.stringify({ order, rateLimit, perKey, scopes, concurrency, downstream: consumers.get(name)!.downstream }));
+    JSON.parse(
+      JSON.stringify({
+        order,
+        rateLimit,
+        perKey,
+        scopes,
+        concurrency,
+        downstream: consumers.get(name)!.downstream,
+      }),
+    );
   const forms = agents.flatMap(({ person }) => Object.entries(person?.forms ?? {}));
   const outline = {
     name: title,
@@ -122,20 +169,30 @@ export function buildOutline(title: string, { agents, inputs, outputs }: FlowPla
       outputs: types(agent.outputs),
       ...limits(agent),
       ...(agent.profile && { shard: { ...agent.profile, placement: agent.placement ?? {} } }),
-      ...(agent.person && { person: { role: agent.person.role, ...(agent.person.people && { people: agent.person.people }) } }),
+      ...(agent.person && {
+        person: {
+          role: agent.person.role,
+          ...(agent.person.people && { people: agent.person.people }),
+        },
+      }),
     })),
     ...(forms.length > 0 && { forms: Object.fromEntries(forms) }),
     slo,
     inputs: types(inputs),
     outputs: types(outputs),
     encrypted: [...new Set(contracts.flatMap(({ encrypted }) => encrypted ?? []))],
-    users: Object.fromEntries(contracts.flatMap(({ type, user }) => (user === undefined ? [] : [[type, user]]))),
+    users: Object.fromEntries(
+      contracts.flatMap(({ type, user }) => (user === undefined ? [] : [[type, user]])),
+    ),
     isFleet: agents.some(({ name }) => name === 'skein-memory'),
   };
   return outline;
 }
 
-/** Remembers the user fields that a deployment drops, because an erasure cannot rely on the links that were made by them. */
+/**
+ * Remembers the user fields that a deployment drops, because an erasure cannot rely on the links
+ * that were made by them.
+ */
 export function withEarlierUsers(outline: Outline, stored: Outline | undefined): Outline {
   const known = [...(stored?.earlierUsers ?? []), ...Object.entries(stored?.users ?? {})];
   const earlierUsers = known.filter(([type, field]) => outline.users?.[type] !== field);
@@ -143,8 +200,8 @@ export function withEarlierUsers(outline: Outline, stored: Outline | undefined):
 }
 
 /**
- * The message counts of one agent. `size` includes running and suspended messages, and `overBudget` is the number that wait for a
- * budget.
+ * The message counts of one agent. `size` includes running and suspended messages, and `overBudget`
+ * is the number that wait for a budget.
  */
 export interface Queue {
   readonly size: number;
@@ -157,8 +214,8 @@ export interface Queue {
 }
 
 /**
- * What a status is computed from. The maps are by agent, and the key `WHOLE` stands for the whole flow. `releases` has the state
- * of each canary.
+ * What a status is computed from. The maps are by agent, and the key `WHOLE` stands for the whole
+ * flow. `releases` has the state of each canary.
  */
 export interface StatusParts {
   readonly queues: ReadonlyMap<string, Queue>;
@@ -184,7 +241,9 @@ export const STATUS_TABLES: readonly string[] = [
   RANGE_TABLE,
 ];
 
-/** How many more inputs a queue accepts. Its last quarter is reserved for messages between agents. */
+/**
+ * How many more inputs a queue accepts. Its last quarter is reserved for messages between agents.
+ */
 export function inputCapacity(size: number, waitingMax: number): number {
   return Math.ceil((waitingMax * 3) / 4) - size;
 }
@@ -229,8 +288,13 @@ export function buildFlowStatus({ agents, slo }: Outline, parts: StatusParts): F
   };
 }
 
-/** Computes a flow's name and status from its stored records. Returns null if the flow was never opened. */
-export function readStatus(records: Iterable<StoredRecord>): { readonly name: string; readonly status: FlowStatus } | null {
+/**
+ * Computes a flow's name and status from its stored records. Returns null if the flow was never
+ * opened.
+ */
+export function readStatus(
+  records: Iterable<StoredRecord>,
+): { readonly name: string; readonly status: FlowStatus } | null {
   const queues = new Map<string, Queue>();
   const counts = new Map<string, Counts>();
   const releases = new Map<string, Release>();
@@ -239,13 +303,27 @@ export function readStatus(records: Iterable<StoredRecord>): { readonly name: st
   const requests: ApprovalRecord[] = [];
   let outline: Outline | null = null;
   let outputs = NO_OUTPUTS;
-  const add = ({ agent, running, wait, overBudget, overrun, delayed, permit }: ItemRecord): void => {
+  const add = ({
+    agent,
+    running,
+    wait,
+    overBudget,
+    overrun,
+    delayed,
+    permit,
+  }: ItemRecord): void => {
     const sum = queues.get(agent) ?? EMPTY;
     queues.set(agent, {
       size: sum.size + 1,
       running: sum.running + Number(running),
       suspended:
-        sum.suspended + Number(wait === 'suspended' || wait === 'approval' || delayed !== undefined || permit === 'asked'),
+        sum.suspended +
+        Number(
+          wait === 'suspended' ||
+            wait === 'approval' ||
+            delayed !== undefined ||
+            permit === 'asked',
+        ),
       overBudget: sum.overBudget + Number(overBudget === true),
       overrun: sum.overrun + Number(overrun !== undefined),
     });
@@ -264,7 +342,15 @@ export function readStatus(records: Iterable<StoredRecord>): { readonly name: st
   const approvals = countWaiting(requests);
   return {
     name: outline.name,
-    status: buildFlowStatus(outline, { queues, counts, releases, approvals, budgets, breakers, outputs }),
+    status: buildFlowStatus(outline, {
+      queues,
+      counts,
+      releases,
+      approvals,
+      budgets,
+      breakers,
+      outputs,
+    }),
   };
 }
 
@@ -289,9 +375,16 @@ export class Counters {
     times.add(ms);
     const before = this.counts.get(name) ?? NO_COUNTS;
     const done = before.done + 1;
-    if (times.count > QUANTILE_EVERY && done % QUANTILE_EVERY !== 0) return this.#set(name, { ...before, done });
+    if (times.count > QUANTILE_EVERY && done % QUANTILE_EVERY !== 0) {
+      return this.#set(name, { ...before, done });
+    }
     // Quantiles are given in parts per million.
-    return this.#set(name, { ...before, done, p50: times.quantile(500_000), p95: times.quantile(950_000) });
+    return this.#set(name, {
+      ...before,
+      done,
+      p50: times.quantile(500_000),
+      p95: times.quantile(950_000),
+    });
   }
 
   add(name: string, what: 'failed' | 'given_up'): Counts {

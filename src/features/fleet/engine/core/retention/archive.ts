@@ -2,9 +2,11 @@
  * Stores and expires what a flow actor keeps of finished work:
  * - the numbered output log
  * - the results of inputs
- * - *views*: a message's attributes, its status, and its stream of chunks, which is stored in batches
+ * - *views*: a message's attributes, its status, and its stream of chunks, which is stored in
+ *   batches
  *
- * All are cold records. `out.read` requests such records, and they arrive as a later input of the actor.
+ * All are cold records. `out.read` requests such records, and they arrive as a later input of the
+ * actor.
  */
 import type { Id, Millis } from '../../../../../core/kernel/index.ts';
 import type { StoredRecord } from '../../../../../core/ports/index.ts';
@@ -19,10 +21,14 @@ import { NO_OUTPUTS, type OutputRange, RANGE_TABLE } from './output-range.ts';
 export const OUTPUT_TABLE: TableOf<'output', NumberedOutput> = 'output';
 export const RESULT_TABLE: TableOf<'result', ResultRecord> = 'result';
 /**
- * An index by age, for expiry. Each key starts with a time. For a result, the rest of the key is its key in `RESULT_TABLE`, and
- * the value is `true`, or names the item that started its message (`parent`). For a view, the value is an `ExpiredView`.
+ * An index by age, for expiry. Each key starts with a time. For a result, the rest of the key is
+ * its key in `RESULT_TABLE`, and the value is `true`, or names the item that started its message
+ * (`parent`). For a view, the value is an `ExpiredView`.
  */
-export const RESULT_AGE_TABLE: TableOf<'result-age', true | { readonly parent: string } | ExpiredView> = 'result-age';
+export const RESULT_AGE_TABLE: TableOf<
+  'result-age',
+  true | { readonly parent: string } | ExpiredView
+> = 'result-age';
 /** By the key of a result that is kept for its parent: its key in `RESULT_AGE_TABLE`. */
 export const RESULT_HOLD_TABLE: TableOf<'result-hold', string> = 'result-hold';
 /** The prefix of the reads that end such a hold. */
@@ -37,7 +43,8 @@ export const KEEP_RESULTS_MS: number = 24 * 60 * 60 * 1000; // as long as an ide
 const DELETES_MAX = 500; // records deleted while handling one actor input
 const BATCH_DELETES_MAX = 2_000; // stream batches deleted while handling one actor input
 const SWEEP_EVERY_MS = 60_000;
-const PARENT_CHECK_MS = 3_600_000; // a result that is kept for a parent expires again after this, plus `keepResultsMs`
+// A result that is kept for a parent expires again after this, plus `keepResultsMs`.
+const PARENT_CHECK_MS = 3_600_000;
 const NUMBER_DIGITS = 12;
 const TIME_DIGITS = 15;
 
@@ -48,7 +55,10 @@ export interface NumberedOutput {
   readonly message: FlowMessage;
 }
 
-/** A request to the flow actor, which allows `keepOutputs` to delete the outputs up to the number `through`. */
+/**
+ * A request to the flow actor, which allows `keepOutputs` to delete the outputs up to the number
+ * `through`.
+ */
 export interface OutputRelease {
   readonly do: 'release-outputs';
   readonly key: '';
@@ -64,8 +74,8 @@ export interface ResultRecord extends Ending {
   /** No other agent receives the input. */
   readonly isOnly: boolean;
   /**
-   * The partition that handled the input, if it is not this one. If the input's dead letter is retried, only that partition has
-   * the new result.
+   * The partition that handled the input, if it is not this one. If the input's dead letter is
+   * retried, only that partition has the new result.
    */
   readonly remote?: number;
   /** The input's end user. Read it with `readParts`. */
@@ -82,14 +92,24 @@ export class Archive {
   readonly #keepOutputs: number;
   readonly #keepResultsMs: number;
   #range = NO_OUTPUTS;
-  /** Later outputs are not deleted. It is not stored, because the fleet may have other sinks after a restart. */
+  /**
+   * Later outputs are not deleted. It is not stored, because the fleet may have other sinks after a
+   * restart.
+   */
   #released: number;
   /** The last output that the fleet has expired, for its age or its number. */
   #aged = 0;
-  /** Whether the expiry timer or its read is pending. It starts as true, because the actor sets the timer when it loads. */
+  /**
+   * Whether the expiry timer or its read is pending. It starts as true, because the actor sets the
+   * timer when it loads.
+   */
   #isSweeping = true;
 
-  constructor(keepOutputs: number = KEEP_OUTPUTS, keepResultsMs: number = KEEP_RESULTS_MS, holdsOutputs = false) {
+  constructor(
+    keepOutputs: number = KEEP_OUTPUTS,
+    keepResultsMs: number = KEEP_RESULTS_MS,
+    holdsOutputs = false,
+  ) {
     this.#released = holdsOutputs ? 0 : Infinity;
     this.#keepOutputs = keepOutputs;
     this.#keepResultsMs = keepResultsMs;
@@ -119,21 +139,34 @@ export class Archive {
     this.trimReleased(now, out);
   }
 
-  /** Deletes a page of the outputs that were held. Handles the timer `TRIM`, which it sets if more remain. */
+  /**
+   * Deletes a page of the outputs that were held. Handles the timer `TRIM`, which it sets if more
+   * remain.
+   */
   trimReleased(now: Millis, out: ColdEffects): void {
     const { last } = this.#range;
     if (this.#lastExpired(last) >= this.#range.first) this.#trim(last, out);
     if (this.#lastExpired(last) >= this.#range.first) out.timer(TRIM, now + 1);
   }
 
-  putResult(id: Id, agent: string, result: ResultRecord, now: Millis, out: ColdEffects, parent?: string): void {
+  putResult(
+    id: Id,
+    agent: string,
+    result: ResultRecord,
+    now: Millis,
+    out: ColdEffects,
+    parent?: string,
+  ): void {
     const key = `${id}/${agent}`;
     out.put(RESULT_TABLE, key, result);
     indexResult(key, now, result.isOffered ? parent : undefined, out);
     if (!this.#isSweeping) this.#sweepAfter(now, now, out);
   }
 
-  /** Call when a child's result is in its parent's step log, so that it can expire like any other. `released` continues. */
+  /**
+   * Call when a child's result is in its parent's step log, so that it can expire like any other.
+   * `released` continues.
+   */
   release(id: Id, out: ColdEffects): void {
     out.read(RELEASE_READ + id, { table: RESULT_HOLD_TABLE, prefix: `${id}/`, limit: DELETES_MAX });
   }
@@ -148,8 +181,17 @@ export class Archive {
     }
   }
 
-  /** Schedules the deletion of a finished item's view, which is kept as long as a result. `item` is `<agent>/<message id>`. */
-  expireView(item: string, view: View | undefined, now: Millis, out: ColdEffects, isUnthreaded = false): void {
+  /**
+   * Schedules the deletion of a finished item's view, which is kept as long as a result. `item` is
+   * `<agent>/<message id>`.
+   */
+  expireView(
+    item: string,
+    view: View | undefined,
+    now: Millis,
+    out: ColdEffects,
+    isUnthreaded = false,
+  ): void {
     if (view === undefined || view.thread !== undefined) return;
     const { time, attributes = {}, batches = 0, name, isNameIndexed } = view;
     const indexed = isNameIndexed === true && { name: name!, isNameIndexed };
@@ -164,7 +206,10 @@ export class Archive {
     if (!this.#isSweeping) this.#sweepAfter(now, now, out);
   }
 
-  /** Deletes a view of a thread at once, and leaves its stream, which nothing can read without it, to the next sweep. */
+  /**
+   * Deletes a view of a thread at once, and leaves its stream, which nothing can read without it,
+   * to the next sweep.
+   */
   dropView(view: ExpiredView, now: Millis, out: ColdEffects): void {
     const left = deleteView(view, 0, out);
     if (left === null) return;
@@ -173,7 +218,10 @@ export class Archive {
     out.timer(EXPIRY, now);
   }
 
-  /** Handles the timer `EXPIRY`. The actor also sets that timer when it loads, because the limits may have been lowered. */
+  /**
+   * Handles the timer `EXPIRY`. The actor also sets that timer when it loads, because the limits
+   * may have been lowered.
+   */
   sweep(now: Millis, out: ColdEffects): void {
     const { first, last } = this.#range;
     if (this.#lastExpired(last) >= first) {
@@ -184,8 +232,9 @@ export class Archive {
   }
 
   /**
-   * Deletes the expired records among those that the read `EXPIRY` has returned, and then reads the next page or sets the timer.
-   * A result is kept for as long as the item that started its message `mayContinue` and has not received it.
+   * Deletes the expired records among those that the read `EXPIRY` has returned, and then reads the
+   * next page or sets the timer. A result is kept for as long as the item that started its message
+   * `mayContinue` and has not received it.
    */
   deleteExpired(
     records: readonly StoredRecord[],
@@ -201,7 +250,8 @@ export class Archive {
       const entry = recordValue(RESULT_AGE_TABLE, value);
       const view = entry !== true && 'item' in entry ? entry : null;
       const parent = entry !== true && 'parent' in entry ? entry.parent : undefined;
-      const isDropped = at === 0 && view !== null && view.attributes === undefined; // by `dropView`, and so due at once
+      // By `dropView`, and so due at once.
+      const isDropped = at === 0 && view !== null && view.attributes === undefined;
       if (!isDropped && at + this.#keepResultsMs > now) return this.#sweepAfter(at, now, out);
       const resultKey = key.slice(TIME_DIGITS);
       if (parent !== undefined && mayContinue(parent)) {
@@ -210,8 +260,13 @@ export class Archive {
         out.put(RESULT_TABLE, resultKey, null);
         if (parent !== undefined) out.put(RESULT_HOLD_TABLE, resultKey, null);
       }
-      // Delete the index record. If a view is too large to delete at once, store what `deleteView` has left of it instead.
-      out.put(RESULT_AGE_TABLE, key, view === null || isKept(view) ? null : deleteView(view, deletesLeft, out));
+      // Delete the index record. If a view is too large to delete at once, store what `deleteView`
+      // has left of it instead.
+      out.put(
+        RESULT_AGE_TABLE,
+        key,
+        view === null || isKept(view) ? null : deleteView(view, deletesLeft, out),
+      );
       if ((deletesLeft -= view?.batches ?? 0) <= 0) break;
     }
     if (this.#isSweeping) this.readExpired(out);
@@ -225,7 +280,9 @@ export class Archive {
   #sweepAfter(oldest: Millis, now: Millis, out: ColdEffects): void {
     const keepMs = this.#keepResultsMs;
     this.#isSweeping = true;
-    if (keepMs !== Infinity) out.timer(EXPIRY, Math.max(oldest + keepMs, now + Math.min(keepMs, SWEEP_EVERY_MS)));
+    if (keepMs !== Infinity) {
+      out.timer(EXPIRY, Math.max(oldest + keepMs, now + Math.min(keepMs, SWEEP_EVERY_MS)));
+    }
   }
 
   #lastExpired(last: number): number {
@@ -246,7 +303,12 @@ export class Archive {
 }
 
 /** Lets a result expire, counted from `time`. With `parent`, it is held for that item. */
-function indexResult(key: string, time: Millis, parent: string | undefined, out: ColdEffects): void {
+function indexResult(
+  key: string,
+  time: Millis,
+  parent: string | undefined,
+  out: ColdEffects,
+): void {
   const ageKey = String(time).padStart(TIME_DIGITS, '0') + key;
   out.put(RESULT_AGE_TABLE, ageKey, parent === undefined ? true : { parent });
   if (parent !== undefined) out.put(RESULT_HOLD_TABLE, key, ageKey);

@@ -1,10 +1,10 @@
 /**
- * The flow actor's part in erasing an end user. The eraser, which runs outside the actor, finds the records. The actor removes
- * them, together with its copies in memory.
+ * The flow actor's part in erasing an end user. The eraser, which runs outside the actor, finds the
+ * records. The actor removes them, together with its copies in memory.
  *
- * A state is what an agent stores for one ordering key. Its `owner` is `<agent>/<lane>`, where the lane is the ordering key as
- * JSON, or `#` and a hash if that is long. The user index (`USER_TABLE`) lists each state's writers: the users whose messages
- * have written it.
+ * A state is what an agent stores for one ordering key. Its `owner` is `<agent>/<lane>`, where the
+ * lane is the ordering key as JSON, or `#` and a hash if that is long. The user index
+ * (`USER_TABLE`) lists each state's writers: the users whose messages have written it.
  */
 import type { Context, RecordsInput } from '../../../../../core/ports/index.ts';
 import { userHash, userKey } from '../../../../../core/protocol/user-key.ts';
@@ -32,9 +32,13 @@ export class Erasure {
   readonly #work: Workload;
   readonly #breakers: Map<string, BreakerStatus>;
   /**
-   * The states whose list of writers is being read, by the key of that read. The key is journaled, so it must not name the state.
+   * The states whose list of writers is being read, by the key of that read. The key is journaled,
+   * so it must not name the state.
    */
-  readonly #states = new Map<string, { readonly owner: string; readonly user: string; readonly version: number | undefined }>();
+  readonly #states = new Map<
+    string,
+    { readonly owner: string; readonly user: string; readonly version: number | undefined }
+  >();
   #reads = 0;
 
   constructor(work: Workload, breakers: Map<string, BreakerStatus>) {
@@ -43,8 +47,9 @@ export class Erasure {
   }
 
   /**
-   * Applies a request of the eraser. It removes `records`, and starts checking which of `states` can be deleted. `mark` is a
-   * record of the erasure's progress, and `entry` is written to the ledger.
+   * Applies a request of the eraser. It removes `records`, and starts checking which of `states`
+   * can be deleted. `mark` is a record of the erasure's progress, and `entry` is written to the
+   * ledger.
    */
   handle(
     { user, records = [], states = [], entityVersions, mark, entry }: ErasureRequest,
@@ -62,16 +67,22 @@ export class Erasure {
   }
 
   /**
-   * Receives the writers of a state, and deletes the state if it belongs to the user alone. The read reflects every write so far,
-   * so no other user's message can come between the check and the deletion.
+   * Receives the writers of a state, and deletes the state if it belongs to the user alone. The
+   * read reflects every write so far, so no other user's message can come between the check and the
+   * deletion.
    */
   read({ key, records }: RecordsInput, context: Context, out: ColdEffects): void {
     const { owner, user, version } = this.#states.get(key)!;
     this.#states.delete(key);
-    const isOwn = isKeyedByUser(owner, user) || records.every((writer) => writer.key.endsWith(user));
+    const isOwn =
+      isKeyedByUser(owner, user) || records.every((writer) => writer.key.endsWith(user));
     if (!isOwn || this.#isInUse(owner)) return;
-    for (let index = 0; index < PARTS_MAX; index++) out.put(STATE_TABLE, stateKey(owner, index), null);
-    if (this.#work.options.idleStateMs !== undefined) out.put(STATE_USE_TABLE, hashStateOwner(owner), null);
+    for (let index = 0; index < PARTS_MAX; index++) {
+      out.put(STATE_TABLE, stateKey(owner, index), null);
+    }
+    if (this.#work.options.idleStateMs !== undefined) {
+      out.put(STATE_USE_TABLE, hashStateOwner(owner), null);
+    }
     if (version === undefined) return;
     const { agent, message } = erasureNotice(
       owner,
@@ -80,12 +91,15 @@ export class Erasure {
       this.#work.newInputId(context),
       context.now,
     );
-    if (this.#work.offers(agent, message.type)) this.#work.enqueueNew(agent, message, context.now, out);
+    if (this.#work.offers(agent, message.type)) {
+      this.#work.enqueueNew(agent, message, context.now, out);
+    }
   }
 
   /**
-   * Removes one record through the component that holds it in memory. An unfinished message (item) is cancelled. A circuit
-   * breaker's record stays, and only its error text, which may quote the user, is replaced.
+   * Removes one record through the component that holds it in memory. An unfinished message (item)
+   * is cancelled. A circuit breaker's record stays, and only its error text, which may quote the
+   * user, is replaced.
    */
   #remove(table: string, key: string, context: Context, out: ColdEffects): void {
     const { items, cancellation, recovery, waits } = this.#work;
@@ -112,7 +126,10 @@ export class Erasure {
     }
   }
 
-  /** Whether the agent's queue (in `lines`) has an unfinished message with this state's ordering key. */
+  /**
+   * Whether the agent's queue (in `lines`) has an unfinished message with this state's ordering
+   * key.
+   */
   #isInUse(owner: string): boolean {
     const agent = owner.slice(0, owner.indexOf('/'));
     const queue = this.#work.lines.get(agent);

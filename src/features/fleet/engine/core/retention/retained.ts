@@ -1,7 +1,8 @@
 /**
- * What a flow actor retains of items (messages at an agent) that failed or were cancelled, so that they can continue later. The
- * progress of a dead letter is retained until it is retried or dropped. The progress of a callee (an item that another handler
- * called) is retained for as long as its caller may repeat the call. The step log stays in its own table.
+ * What a flow actor retains of items (messages at an agent) that failed or were cancelled, so that
+ * they can continue later. The progress of a dead letter is retained until it is retried or
+ * dropped. The progress of a callee (an item that another handler called) is retained for as long
+ * as its caller may repeat the call. The step log stays in its own table.
  */
 import type { Id } from '../../../../../core/kernel/index.ts';
 import type { TableOf } from '../../../../../core/ports/index.ts';
@@ -12,7 +13,10 @@ import type { Effects } from '../tables.ts';
 
 /** Has a `Retained` record under the key of each such item. */
 export const RETAINED_TABLE: TableOf<'retained', Retained> = 'retained';
-/** Has the records that were moved out of memory, under `<correlation>/<item key>`. See `cold-retained.ts`. */
+/**
+ * Has the records that were moved out of memory, under `<correlation>/<item key>`. See
+ * `cold-retained.ts`.
+ */
 export const COLD_RETAINED_TABLE: TableOf<'retained-cold', Retained> = 'retained-cold';
 /** Has the item key of each record in `COLD_RETAINED_TABLE`. */
 export const COLD_KEY_TABLE = 'retained-cold-key';
@@ -51,27 +55,35 @@ export interface Retained {
   /** Set if the item failed because its handler no longer matched its step log. */
   readonly isMismatch?: true;
   /**
-   * The result of a callee that finished while its caller was not waiting. If a record has neither `ending` nor `progress`, its
-   * item has been queued again.
+   * The result of a callee that finished while its caller was not waiting. If a record has neither
+   * `ending` nor `progress`, its item has been queued again.
    */
   readonly ending?: Ending;
 }
 
 export function pickProgress(record: ItemRecord): NonNullable<Retained['progress']> {
-  return Object.fromEntries(PROGRESS.flatMap((name) => (record[name] === undefined ? [] : [[name, record[name]]])));
+  return Object.fromEntries(
+    PROGRESS.flatMap((name) => (record[name] === undefined ? [] : [[name, record[name]]])),
+  );
 }
 
 export class RetainedItems {
   readonly #byKey = new Map<string, Retained>();
   /**
-   * A secondary index of item keys. Its keys are `letter <dead letter id>`, `owner <caller key>` and, for dead letters,
-   * `id <message id or id of the input that caused it>`.
+   * A secondary index of item keys. Its keys are `letter <dead letter id>`, `owner <caller key>`
+   * and, for dead letters, `id <message id or id of the input that caused it>`.
    */
   readonly #index = new Map<string, Set<string>>();
 
-  /** The item keys by `correlation`, in the order in which the inputs are considered for moving to disk. */
+  /**
+   * The item keys by `correlation`, in the order in which the inputs are considered for moving to
+   * disk.
+   */
   readonly #byInput = new Map<string, Set<string>>();
-  /** The inputs whose records were read back from disk and have not changed since. They stay in memory until they do. */
+  /**
+   * The inputs whose records were read back from disk and have not changed since. They stay in
+   * memory until they do.
+   */
   readonly recalled: Set<string> = new Set();
 
   get inputCount(): number {
@@ -112,7 +124,10 @@ export class RetainedItems {
     return this.#keys(`owner ${owner}`);
   }
 
-  /** Whether the message `id` is a dead letter or, if `id` is an input, whether a message that it caused is one. */
+  /**
+   * Whether the message `id` is a dead letter or, if `id` is an input, whether a message that it
+   * caused is one.
+   */
   hasDeadLetterFor(id: string): boolean {
     return this.#index.size > 0 && this.#index.has(`id ${id}`);
   }
@@ -134,8 +149,13 @@ export class RetainedItems {
 
   #add(key: string, retained: Retained): void {
     this.#byKey.set(key, retained);
-    this.#byInput.set(retained.correlation, (this.#byInput.get(retained.correlation) ?? new Set<string>()).add(key));
-    for (const name of indexNames(key, retained)) this.#index.set(name, (this.#index.get(name) ?? new Set<string>()).add(key));
+    this.#byInput.set(
+      retained.correlation,
+      (this.#byInput.get(retained.correlation) ?? new Set<string>()).add(key),
+    );
+    for (const name of indexNames(key, retained)) {
+      this.#index.set(name, (this.#index.get(name) ?? new Set<string>()).add(key));
+    }
   }
 
   #keys(name: string): string[] {
@@ -150,7 +170,9 @@ export function itemMessageId(itemKey: string): Id {
 function indexNames(key: string, retained: Retained | undefined): string[] {
   const { letter, owner, correlation } = retained ?? {};
   return [
-    ...(letter === undefined ? [] : [`letter ${letter}`, `id ${correlation}`, `id ${itemMessageId(key)}`]),
+    ...(letter === undefined
+      ? []
+      : [`letter ${letter}`, `id ${correlation}`, `id ${itemMessageId(key)}`]),
     ...(owner === undefined ? [] : [`owner ${owner}`]),
   ];
 }

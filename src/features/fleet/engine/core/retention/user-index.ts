@@ -1,6 +1,7 @@
 /**
- * An on-disk index of the data that belongs to each end user of a flow. Its keys contain only ids and hashes. An export or an
- * erasure starts from it. `<hash>` is the hash of a user's id, and `<owner>` the hash of a state's agent and ordering key.
+ * An on-disk index of the data that belongs to each end user of a flow. Its keys contain only ids
+ * and hashes. An export or an erasure starts from it. `<hash>` is the hash of a user's id, and
+ * `<owner>` the hash of a state's agent and ordering key.
  *
  *   user/<hash>/message/<id>     a message of the user
  *   user/<hash>/cause/<id>       a message of another user, or of none, that caused one
@@ -16,7 +17,13 @@
  *   swept                        when a retention last searched for entries that lead to no data; those have the value false
  *   output-marks                 for a retention: the number of the last output at a few points in time
  */
-import { canonicalJson, hashStateOwner, type Json, sha256Hex, splitScopedKey } from '../../../../../core/kernel/index.ts';
+import {
+  canonicalJson,
+  hashStateOwner,
+  type Json,
+  sha256Hex,
+  splitScopedKey,
+} from '../../../../../core/kernel/index.ts';
 import type { Envelope } from '../../../../../core/protocol/index.ts';
 import { userHash } from '../../../../../core/protocol/user-key.ts';
 import { decodeInputOptions } from '../input-options.ts';
@@ -48,7 +55,10 @@ export const ERASURE_PREFIX = 'erasure/';
 
 /** Reads the key of a finished erasure: when it was requested, and the hash of its user. */
 export function parseErasureKey(key: string): { readonly at: number; readonly user: string } {
-  return { at: Number.parseInt(key.slice(ERASURE_PREFIX.length), 10), user: key.slice(key.indexOf('-') + 1) };
+  return {
+    at: Number.parseInt(key.slice(ERASURE_PREFIX.length), 10),
+    user: key.slice(key.indexOf('-') + 1),
+  };
 }
 
 export function signalFieldKey(type: string, field: string): string {
@@ -65,10 +75,15 @@ export function traceUser(user: string, kind: TraceKind, name: string, out: Effe
 
 /** If an input is a call that another fleet made for a user, returns that user's id. */
 export function callingUser({ idempotencyKey, subject }: Envelope): string | undefined {
-  return splitScopedKey(idempotencyKey).key.startsWith(CALL_KEY_PREFIX) ? decodeInputOptions(subject)?.user : undefined;
+  return splitScopedKey(idempotencyKey).key.startsWith(CALL_KEY_PREFIX)
+    ? decodeInputOptions(subject)?.user
+    : undefined;
 }
 
-/** Whether `id` names the user with this hash. A call between embedded fleets carries a long id as `user-<hash>`. */
+/**
+ * Whether `id` names the user with this hash. A call between embedded fleets carries a long id as
+ * `user-<hash>`.
+ */
 export function isCallerId(id: string, hash: string): boolean {
   return userHash(id) === hash || id === `user-${hash}`;
 }
@@ -76,10 +91,15 @@ export function isCallerId(id: string, hash: string): boolean {
 /** Records that a call has reached its user here, unless its data names another user (`named`). */
 export function traceCall(envelope: Envelope, named: string | undefined, out: Effects): void {
   const caller = callingUser(envelope);
-  if (caller !== undefined && isCallerId(caller, userHash(named ?? caller))) traceUser(named ?? caller, 'caller', 'fleet', out);
+  if (caller !== undefined && isCallerId(caller, userHash(named ?? caller))) {
+    traceUser(named ?? caller, 'caller', 'fleet', out);
+  }
 }
 
-/** Tells a signal apart from the others of its message. It is short, so that it cannot confirm a guess of the data. */
+/**
+ * Tells a signal apart from the others of its message. It is short, so that it cannot confirm a
+ * guess of the data.
+ */
 export function sentSignalName(id: string, data: Json): string {
   return `${id}-${sha256Hex(canonicalJson(data)).slice(0, 5)}`;
 }
@@ -97,10 +117,15 @@ export function linkToUser(user: string, kind: LinkKind, name: string, out: Effe
 }
 
 /**
- * Indexes a message under its end user. `given` is the message before its contract's `user` field was applied. If that field
- * changed the user, the messages that caused this one are indexed too, as `cause`.
+ * Indexes a message under its end user. `given` is the message before its contract's `user` field
+ * was applied. If that field changed the user, the messages that caused this one are indexed too,
+ * as `cause`.
  */
-export function linkMessage(given: FlowMessage, { id, user, causation, correlation }: FlowMessage, out: Effects): void {
+export function linkMessage(
+  given: FlowMessage,
+  { id, user, causation, correlation }: FlowMessage,
+  out: Effects,
+): void {
   if (user === undefined) return;
   linkToUser(user, 'message', id, out);
   if (given.user !== user && causation !== null) {

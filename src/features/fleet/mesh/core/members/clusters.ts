@@ -1,7 +1,8 @@
 /**
- * Groups the mesh members of one node (a "sector") into clusters, elects each cluster's lead member, and keeps a circuit breaker
- * for each cluster and for the sector. A cluster holds members of one host process, because those tend to fail together, or
- * of several small hosts that name the same pool. `CLUSTER` and `SECTOR` are the thresholds and timings of the breakers.
+ * Groups the mesh members of one node (a "sector") into clusters, elects each cluster's lead
+ * member, and keeps a circuit breaker for each cluster and for the sector. A cluster holds members
+ * of one host process, because those tend to fail together, or of several small hosts that name the
+ * same pool. `CLUSTER` and `SECTOR` are the thresholds and timings of the breakers.
  */
 import { groupBy } from '../../../../../core/kernel/collections.ts';
 import { type BreakerState, CircuitBreaker } from '../../../../../core/structures/index.ts';
@@ -34,11 +35,15 @@ export class FailureDomain {
     return this.#breaker?.state(Math.floor(now)) ?? 'closed';
   }
 
-  /** Records the outcomes of one operation's calls to members. Returns true if that opens a closed breaker. */
+  /**
+   * Records the outcomes of one operation's calls to members. Returns true if that opens a closed
+   * breaker.
+   */
   record(calls: readonly { readonly isFault: boolean }[], now: number): boolean {
     const failed = calls.filter(({ isFault }) => isFault).length;
     if (failed > 0) this.#breaker ??= new CircuitBreaker({ ...this.#rules, probes: 1 });
-    // One successful probe would close a half-open breaker, so ignore the successes if another call of this operation failed.
+    // One successful probe would close a half-open breaker, so ignore the successes if another call
+    // of this operation failed.
     const succeeded = failed > 0 && this.state(now) === 'half-open' ? 0 : calls.length - failed;
     const at = Math.floor(now);
     const hasOpened = recordOutcomes(this.#breaker, succeeded, failed, at);
@@ -49,7 +54,9 @@ export class FailureDomain {
     return hasOpened;
   }
 
-  /** Opens the breaker until a time that was saved earlier, unless it is already open for longer. */
+  /**
+   * Opens the breaker until a time that was saved earlier, unless it is already open for longer.
+   */
   restore(openUntil: number): void {
     if (openUntil <= (this.openUntil ?? -Infinity)) return;
     this.openUntil = openUntil;
@@ -74,7 +81,10 @@ export class Cluster extends FailureDomain {
   }
 }
 
-/** Returns the member with the fewest recent faults that is not quarantined. The first one wins a tie. */
+/**
+ * Returns the member with the fewest recent faults that is not quarantined. The first one wins a
+ * tie.
+ */
 export function electLead<T extends ClusterMember>(members: readonly T[]): T | undefined {
   let lead: T | undefined;
   for (const member of members) {
@@ -100,16 +110,22 @@ export class Clusters {
   }
 
   /**
-   * Returns the cluster that a new member joins, opening one if necessary. `openUntil` is that of the tripped breaker that the
-   * member left. In a pool it must match, so that a member neither inherits the breaker of others nor imposes its own on them.
+   * Returns the cluster that a new member joins, opening one if necessary. `openUntil` is that of
+   * the tripped breaker that the member left. In a pool it must match, so that a member neither
+   * inherits the breaker of others nor imposes its own on them.
    */
   clusterForNewMember(host: string, pool: string | undefined, openUntil: number | null): Cluster {
     const owner = pool === undefined ? `host ${host}` : `pool ${pool}`;
     const clusters = this.#byOwner.get(owner) ?? [];
     this.#byOwner.set(owner, clusters);
-    const candidates = pool === undefined ? clusters.slice(-1) : clusters.filter((one) => one.openUntil === openUntil);
+    const candidates =
+      pool === undefined
+        ? clusters.slice(-1)
+        : clusters.filter((one) => one.openUntil === openUntil);
     const found = candidates.find(({ members }) => members.length < CLUSTER_MEMBERS_MAX);
-    if (found === undefined) clusters.push(new Cluster(`cluster/${this.#node}/${++this.#serial}`, owner));
+    if (found === undefined) {
+      clusters.push(new Cluster(`cluster/${this.#node}/${++this.#serial}`, owner));
+    }
     return found ?? clusters.at(-1)!;
   }
 
@@ -128,7 +144,10 @@ export class Clusters {
     return own === 'closed' || sector === 'open' ? sector : own;
   }
 
-  /** Returns the members that the breakers let through. Behind a half-open breaker, only the lead is admitted, as a probe. */
+  /**
+   * Returns the members that the breakers let through. Behind a half-open breaker, only the lead is
+   * admitted, as a probe.
+   */
   admit<T extends ClusterMember>(members: readonly T[], now: number): T[] {
     return [...groupByCluster(members)].flatMap(([cluster, selected]) => {
       const state = this.breaker(cluster, now);
@@ -136,13 +155,21 @@ export class Clusters {
     });
   }
 
-  /** Records the outcomes of one operation's calls to members. Returns the names of the breakers that opened as a result. */
-  record(calls: readonly { readonly cluster: Cluster; readonly isFault: boolean }[], now: number): string[] {
+  /**
+   * Records the outcomes of one operation's calls to members. Returns the names of the breakers
+   * that opened as a result.
+   */
+  record(
+    calls: readonly { readonly cluster: Cluster; readonly isFault: boolean }[],
+    now: number,
+  ): string[] {
     const domains = [...groupByCluster(calls), [this.sector, calls] as const];
     return domains.filter(([domain, own]) => domain.record(own, now)).map(([{ name }]) => name);
   }
 }
 
-export function groupByCluster<T extends { readonly cluster: Cluster }>(items: readonly T[]): Map<Cluster, T[]> {
+export function groupByCluster<T extends { readonly cluster: Cluster }>(
+  items: readonly T[],
+): Map<Cluster, T[]> {
   return groupBy(items, ({ cluster }) => cluster);
 }

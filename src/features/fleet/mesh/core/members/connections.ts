@@ -1,10 +1,12 @@
 /**
- * Opens, replaces and closes the links between the tiers of a fleet's mesh: from a member host up to its node's coordinator, and
- * from a coordinator up to the root. A `Link` turns unreliable frames into ordered messages.
+ * Opens, replaces and closes the links between the tiers of a fleet's mesh: from a member host up
+ * to its node's coordinator, and from a coordinator up to the root. A `Link` turns unreliable
+ * frames into ordered messages.
  *
- * In the handshake, the lower tier chooses an id (`session`), and the upper tier replies with an id of its own (`accepted`). From
- * then on a frame counts only if it carries both ids, so a frame of an earlier connection is never mistaken for a new one. The
- * upper tier answers unknown ids with a `reset` frame, which makes the lower tier reconnect.
+ * In the handshake, the lower tier chooses an id (`session`), and the upper tier replies with an id
+ * of its own (`accepted`). From then on a frame counts only if it carries both ids, so a frame of
+ * an earlier connection is never mistaken for a new one. The upper tier answers unknown ids with a
+ * `reset` frame, which makes the lower tier reconnect.
  */
 import { Link, LINK_TIMEOUT_MS } from './link.ts';
 import type { MachineOptions } from './machines.ts';
@@ -30,7 +32,10 @@ export class Uplink<Out, In> {
     this.link = this.#open();
   }
 
-  /** Drops the message while the link is down. Nothing is lost, because the listener resends its state when `up` is called. */
+  /**
+   * Drops the message while the link is down. Nothing is lost, because the listener resends its
+   * state when `up` is called.
+   */
   send(message: Out): void {
     if (this.link.isReady) this.link.send(message);
   }
@@ -74,8 +79,8 @@ export interface DownlinkListener {
 export class Downlinks<Out> {
   readonly links: Map<string, Link<Out>> = new Map();
   /**
-   * Links whose handshake is not complete yet. They are kept apart from `links`, so that a stale handshake cannot replace a
-   * working link.
+   * Links whose handshake is not complete yet. They are kept apart from `links`, so that a stale
+   * handshake cannot replace a working link.
    */
   readonly #opening = new Map<string, Link<Out>>();
   readonly #options: MachineOptions;
@@ -99,7 +104,9 @@ export class Downlinks<Out> {
     );
     if (link === undefined) {
       // Unknown ids get a `reset`. A frame without `accepted` starts a new handshake.
-      if (accepted !== undefined) return void this.#resets.push([peer, { session, accepted, reset: true }]);
+      if (accepted !== undefined) {
+        return void this.#resets.push([peer, { session, accepted, reset: true }]);
+      }
       const { incarnation, linkTimeoutMs = LINK_TIMEOUT_MS } = this.#options;
       link = new Link(session, `${incarnation}.${this.#sessions++}`, linkTimeoutMs, isDirect);
       this.#opening.set(peer, link);
@@ -110,7 +117,9 @@ export class Downlinks<Out> {
       this.links.set(peer, link);
       this.#listener.up(peer, now);
     }
-    for (const message of messages) if (this.links.get(peer) === link) this.#listener.message(peer, message, now);
+    for (const message of messages) {
+      if (this.links.get(peer) === link) this.#listener.message(peer, message, now);
+    }
   }
 
   close(peer: string, now: number): void {
@@ -128,7 +137,9 @@ export class Downlinks<Out> {
     const frames = this.#resets;
     this.#resets = [];
     for (const links of [this.links, this.#opening]) {
-      for (const [peer, link] of links) for (const frame of link.flush(now)) frames.push([peer, frame]);
+      for (const [peer, link] of links) {
+        for (const frame of link.flush(now)) frames.push([peer, frame]);
+      }
     }
     return frames;
   }

@@ -1,21 +1,28 @@
 /**
- * The middle tier of a fleet's mesh, between the member hosts (the processes that run members) and the root. Each node has one
- * coordinator, and the node's members are its "sector". The coordinator keeps the member list (`Roster`), takes part in two-phase
- * operations on the members' behalf, and forwards callers' requests to the root. It is a state machine without I/O, whose inputs
- * and effects are described in `machines.ts`.
+ * The middle tier of a fleet's mesh, between the member hosts (the processes that run members) and
+ * the root. Each node has one coordinator, and the node's members are its "sector". The coordinator
+ * keeps the member list (`Roster`), takes part in two-phase operations on the members' behalf, and
+ * forwards callers' requests to the root. It is a state machine without I/O, whose inputs and
+ * effects are described in `machines.ts`.
  *
  * Terms:
  *   run     One attempt at an operation. `SectorRun` is this node's part in it.
  *   survey  A query that lists members, and may also heal or quarantine them.
  *   census  A message that tells the root this sector's number of members.
  *
- * A coordinator can use two roots. `#remote` is the connection to the fleet's root. `#local` connects to a root that is embedded
- * in this coordinator, and runs the operations that are limited to this sector.
+ * A coordinator can use two roots. `#remote` is the connection to the fleet's root. `#local`
+ * connects to a root that is embedded in this coordinator, and runs the operations that are limited
+ * to this sector.
  */
 import { Downlinks, earliest, Uplink } from './connections.ts';
 import { chunks } from './link.ts';
 import { Listing, outline } from './listing.ts';
-import type { CoordinatorEffect, CoordinatorInput, CoordinatorOptions, Machine } from './machines.ts';
+import type {
+  CoordinatorEffect,
+  CoordinatorInput,
+  CoordinatorOptions,
+  Machine,
+} from './machines.ts';
 import type { RootToSector, SectorSizes } from './messages.ts';
 import { type Names, NO_NAMES, presenceChanges } from './presence.ts';
 import { Requests } from './requests.ts';
@@ -23,12 +30,18 @@ import { Root } from './root.ts';
 import { type Member, Roster } from './roster.ts';
 import { type RootLink, type Sector, SectorRun } from './sector-run.ts';
 import { SectorStore } from './sector-store.ts';
-import type { MemberConflict, MemberInfo, MemberSelection, SurveyAnswer, SurveyRequest } from './types.ts';
+import type {
+  MemberConflict,
+  MemberInfo,
+  MemberSelection,
+  SurveyAnswer,
+  SurveyRequest,
+} from './types.ts';
 import { isFrame, isHostMessage } from './validate.ts';
 
 /**
- * The minimum interval between census messages, so that many members joining one by one cause few messages. A delayed census
- * needs no timer, because the link's pings wake the coordinator.
+ * The minimum interval between census messages, so that many members joining one by one cause few
+ * messages. A delayed census needs no timer, because the link's pings wake the coordinator.
  */
 const CENSUS_MS = 1_000;
 
@@ -43,13 +56,22 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
   readonly #runs = new Map<string, SectorRun>();
   readonly #remote: RootConnection | undefined;
   #local: (RootConnection & { readonly root: Root }) | undefined;
-  /** The root's last list of all sector sizes. It is passed to the next root, which then knows which sectors are missing. */
+  /**
+   * The root's last list of all sector sizes. It is passed to the next root, which then knows which
+   * sectors are missing.
+   */
   #knownSectorSizes: SectorSizes = [];
   /** The sector size last reported to the current root, and when. */
   #census: { readonly members: number; readonly at: number } | undefined;
-  /** Whether the node is stopping on purpose. It then reports no members, so that they do not count as lost. */
+  /**
+   * Whether the node is stopping on purpose. It then reports no members, so that they do not count
+   * as lost.
+   */
   #isRetired = false;
-  /** Replies to surveys that healed or quarantined members. They wait until those changes are stored. */
+  /**
+   * Replies to surveys that healed or quarantined members. They wait until those changes are
+   * stored.
+   */
   readonly #pendingReplies: (() => void)[] = [];
   /** The names that the root at the other end of each link knows to be connected here. */
   readonly #sentPresence = new WeakMap<RootLink['link'], Names>();
@@ -63,7 +85,8 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
       roster,
       remotePaths: new Map(),
       options,
-      openFunctions: () => [...this.#runs.values()].reduce((sum, run) => sum + run.openFunctions(), 0),
+      openFunctions: () =>
+        [...this.#runs.values()].reduce((sum, run) => sum + run.openFunctions(), 0),
       store: new SectorStore(roster, (effect) => this.#effects.push(effect)),
       hosts: new Downlinks(options, {
         up: () => {},
@@ -83,7 +106,8 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
   }
 
   /**
-   * Lists the selected members of this sector. Without a link to the root, delays and clock offsets are relative to this node.
+   * Lists the selected members of this sector. Without a link to the root, delays and clock offsets
+   * are relative to this node.
    */
   members(selection: MemberSelection, now: number): MemberInfo[] {
     return this.#listing(now).members(this.#sector.roster.select(selection));
@@ -124,7 +148,9 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
   handle(input: CoordinatorInput, now: number): void {
     switch (input.type) {
       case 'host-frame':
-        if (isFrame(input.frame)) return this.#sector.hosts.receive(input.host, input.frame, now, input.isDirect);
+        if (isFrame(input.frame)) {
+          return this.#sector.hosts.receive(input.host, input.frame, now, input.isDirect);
+        }
         return this.#dropHost(input.host, 'it sent an invalid frame', now);
       case 'host-measured':
         return void this.#sector.remotePaths.set(input.host, input.path);
@@ -143,13 +169,16 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
       case 'sector-stored':
         return this.#sector.store.stored(input.error, now);
       case 'act':
-        return ((input.local === true ? undefined : this.#remote) ?? this.#localRoot()).requests.act(input.request, now);
+        return (
+          (input.local === true ? undefined : this.#remote) ?? this.#localRoot()
+        ).requests.act(input.request, now);
       case 'stop':
         for (const { id, via } of this.#runs.values()) {
           if (id === input.id) via?.send({ type: 'cancel', id, reason: input.reason });
         }
         return;
-      // The outcomes of a gather's calls count towards the circuit breakers of the members' clusters.
+      // The outcomes of a gather's calls count towards the circuit breakers of the members'
+      // clusters.
       case 'answered': {
         const { roster, emit } = this.#sector;
         const calls = input.calls.flatMap(({ name, isFault }) =>
@@ -169,7 +198,9 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
         });
         return this.#sector.store.touch();
       case 'update-conflicts':
-        for (const conflict of input.conflicts) this.#sector.roster.updateConflict(conflict, input.isResolved);
+        for (const conflict of input.conflicts) {
+          this.#sector.roster.updateConflict(conflict, input.isResolved);
+        }
         return this.#sector.store.touch();
       case 'shared-quarantine':
         return this.#sector.roster.setSharedQuarantine(input.name, input.quarantine);
@@ -189,7 +220,9 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
     hosts.expire(now);
     this.#sendCensus(now);
     // `flush` returns true once every change is stored, or its write has failed.
-    if (this.#sector.store.flush(now)) for (const answer of this.#pendingReplies.splice(0)) answer();
+    if (this.#sector.store.flush(now)) {
+      for (const answer of this.#pendingReplies.splice(0)) answer();
+    }
     do {
       for (const [id, run] of this.#runs) {
         run.poll(now);
@@ -205,7 +238,12 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
   }
 
   wakeAt(): number {
-    const parts = [this.#remote?.uplink.link, this.#remote?.requests, this.#local?.uplink.link, this.#local?.root];
+    const parts = [
+      this.#remote?.uplink.link,
+      this.#remote?.requests,
+      this.#local?.uplink.link,
+      this.#local?.root,
+    ];
     return earliest([
       this.#sector.hosts,
       this.#sector.store,
@@ -220,7 +258,9 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
   }
 
   #sendPresence({ link }: RootLink, names: Names): void {
-    for (const change of presenceChanges(this.#sentPresence.get(link) ?? NO_NAMES, names)) link.send(change);
+    for (const change of presenceChanges(this.#sentPresence.get(link) ?? NO_NAMES, names)) {
+      link.send(change);
+    }
     this.#sentPresence.set(link, names);
   }
 
@@ -230,27 +270,39 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
     if (!this.hasRootLink() || members === last?.members) return;
     // A change to or from zero members is never delayed.
     if (last !== undefined && members > 0 && last.members > 0 && now < last.at + CENSUS_MS) return;
-    this.#remote!.uplink.send({ type: 'census', members, known: last === undefined ? this.#knownSectorSizes : [] });
+    this.#remote!.uplink.send({
+      type: 'census',
+      members,
+      known: last === undefined ? this.#knownSectorSizes : [],
+    });
     this.#census = { members, at: now };
   }
 
-  /** Creates a connection to a root. Each time its link comes up, the unfinished runs and pending requests are sent again. */
+  /**
+   * Creates a connection to a root. Each time its link comes up, the unfinished runs and pending
+   * requests are sent again.
+   */
   #connect(): RootConnection {
     const uplink: RootLink = new Uplink(this.#options, {
       up: () => {
-        for (const [run, { id, via }] of this.#runs) if (via === uplink) uplink.send({ type: 'unfinished', id, run });
+        for (const [run, { id, via }] of this.#runs) {
+          if (via === uplink) uplink.send({ type: 'unfinished', id, run });
+        }
         requests.resend();
         this.#census = undefined;
       },
       down: (now) => {
         for (const run of this.#runs.values()) run.loseRoot(uplink);
         // The root will not answer the pending surveys, so answer them here.
-        // - A heal or quarantine gets an empty reply at once. The caller must see that there is still no root when the reply
-        // arrives, to know that it has to retry.
+        // - A heal or quarantine gets an empty reply at once. The caller must see that there is
+        //   still no root when the reply arrives, to know that it has to retry.
         // - Any other survey is answered from this sector alone.
         for (const survey of requests.disconnect(now)) {
-          if (survey.heal || survey.quarantine === true) this.#sector.emit({ type: 'members', query: survey.query, members: [] });
-          else this.#survey(survey, now, this.#sector.emit);
+          if (survey.heal || survey.quarantine === true) {
+            this.#sector.emit({ type: 'members', query: survey.query, members: [] });
+          } else {
+            this.#survey(survey, now, this.#sector.emit);
+          }
         }
       },
       message: (message, now) => this.#onRootMessage({ uplink, requests }, message, now),
@@ -261,10 +313,16 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
 
   #localRoot(): RootConnection {
     const { incarnation, node, enrolled } = this.#options;
-    return (this.#local ??= { ...this.#connect(), root: new Root({ incarnation: `${incarnation}.local`, enrolled }, node) });
+    return (this.#local ??= {
+      ...this.#connect(),
+      root: new Root({ incarnation: `${incarnation}.local`, enrolled }, node),
+    });
   }
 
-  /** Carries frames between this coordinator and its embedded root. Returns false if there were none. */
+  /**
+   * Carries frames between this coordinator and its embedded root. Returns false if there were
+   * none.
+   */
   #exchangeLocally(now: number): boolean {
     if (this.#local === undefined) return false;
     const { uplink, root } = this.#local;
@@ -281,7 +339,8 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
   #onRootMessage({ uplink, requests }: RootConnection, message: RootToSector, now: number): void {
     switch (message.type) {
       case 'invite': {
-        const run = this.#runs.get(message.run) ?? new SectorRun(this.#sector, uplink, message, now);
+        const run =
+          this.#runs.get(message.run) ?? new SectorRun(this.#sector, uplink, message, now);
         this.#runs.set(message.run, run);
         if (run.present !== undefined) this.#sendPresence(uplink, run.present);
         return uplink.send(run.offer);
@@ -307,9 +366,12 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
         return this.#forget(message.run);
       case 'survey': {
         if (message.away !== undefined) this.#sendPresence(uplink, this.#sector.roster.names());
-        const { link } = uplink; // reply on this link only, because the root on a later link may reuse the query number
+        // Reply on this link only, because the root on a later link may reuse the query number.
+        const { link } = uplink;
         return this.#survey(message, now, ({ query, members: all, sectors }) => {
-          for (const members of chunks(all)) link.send({ type: 'members', query, members, isLast: false });
+          for (const members of chunks(all)) {
+            link.send({ type: 'members', query, members, isLast: false });
+          }
           link.send({ type: 'members', query, members: [], sectors, isLast: true });
         });
       }
@@ -326,7 +388,9 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
       const taken: string[] = [];
       for (const spec of message.members) {
         const verdict = this.#options.screen?.(host, spec.name) ?? null;
-        const hasJoined = verdict !== 'refused' && roster.join(host, spec, this.#options.probationUntil?.(spec.name));
+        const hasJoined =
+          verdict !== 'refused' &&
+          roster.join(host, spec, this.#options.probationUntil?.(spec.name));
         if (hasJoined && verdict !== null) roster.setSharedQuarantine(spec.name, verdict);
         (hasJoined ? members : taken).push(spec.name);
       }
@@ -344,17 +408,31 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
     this.#sector.emit({ type: 'drop-host', host, reason });
   }
 
-  /** Answers a survey from this sector's roster, after healing or quarantining the selected members if it asks for that. */
+  /**
+   * Answers a survey from this sector's roster, after healing or quarantining the selected members
+   * if it asks for that.
+   */
   #survey(request: SurveyRequest, now: number, reply: (answer: SurveyAnswer) => void): void {
     const { query, selection, heal, quarantine = false, health = false } = request;
     const { roster, store, node, remotePaths, emit } = this.#sector;
     if (request.claimedBy === node) return reply({ type: 'members', query, members: [] });
     if (request.claimedBy !== undefined) {
-      const held = request.isRefusable === true ? roster.select(selection).filter(({ host }) => remotePaths.has(host)) : [];
-      emit({ type: 'claimed', names: selection.members ?? [], refusable: new Set(held.map(({ name }) => name)) });
+      const held =
+        request.isRefusable === true
+          ? roster.select(selection).filter(({ host }) => remotePaths.has(host))
+          : [];
+      emit({
+        type: 'claimed',
+        names: selection.members ?? [],
+        refusable: new Set(held.map(({ name }) => name)),
+      });
       return reply({ type: 'members', query, members: this.#listing(now).members(held) });
     }
-    const selected = heal ? roster.heal(selection) : quarantine ? roster.quarantine(selection) : roster.select(selection);
+    const selected = heal
+      ? roster.heal(selection)
+      : quarantine
+        ? roster.quarantine(selection)
+        : roster.select(selection);
     const listed = health
       ? selected.filter((member) => member.quarantine?.conflict !== undefined)
       : request.outline === true
@@ -363,7 +441,8 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
     const listing = this.#listing(now);
     const members = request.grouped === true ? listing.groups(listed) : listing.members(listed);
     if (!heal && !quarantine && !health) return reply({ type: 'members', query, members });
-    // `absent` names quarantined members that are not connected: all of them for a health query, and the healed ones for a heal.
+    // `absent` names quarantined members that are not connected: all of them for a health query,
+    // and the healed ones for a heal.
     const sector = {
       ...roster.health(now),
       absent: heal ? roster.healAbsent(selection) : quarantine ? [] : roster.absent(),

@@ -1,7 +1,8 @@
 /**
- * Computes the health of a fleet's mesh from the member counts of its sectors (one per node), and decides whether an operation
- * may start while the mesh is degraded. The share of active members selects a `mode`, whose restrictions are in `modes.ts`. The
- * mesh's circuit breaker is open while too many of the sectors' breakers are open.
+ * Computes the health of a fleet's mesh from the member counts of its sectors (one per node), and
+ * decides whether an operation may start while the mesh is degraded. The share of active members
+ * selects a `mode`, whose restrictions are in `modes.ts`. The mesh's circuit breaker is open while
+ * too many of the sectors' breakers are open.
  */
 import { isMeshOpen } from '../breakers.ts';
 import { allowedIn, modeForActiveShare } from '../modes.ts';
@@ -11,14 +12,27 @@ import type { ActRequest, MeshHealth, SectorCounts, SectorHealthReport } from '.
 export const LOST_MS = 600_000;
 const CRITICAL_PRIORITY = 3;
 
-export function meshHealth(sectors: readonly SectorCounts[]): Omit<MeshHealth, 'sectors' | 'conflicts'> {
+export function meshHealth(
+  sectors: readonly SectorCounts[],
+): Omit<MeshHealth, 'sectors' | 'conflicts'> {
   const members = sectors.reduce((sum, sector) => sum + sector.members, 0);
   const active = sectors.reduce((sum, sector) => sum + sector.active, 0);
-  const isOpen = isMeshOpen(sectors.filter(({ breaker }) => breaker === 'open').length, sectors.length);
-  return { mode: modeForActiveShare(members === 0 ? 1 : active / members), members, active, breaker: isOpen ? 'open' : 'closed' };
+  const isOpen = isMeshOpen(
+    sectors.filter(({ breaker }) => breaker === 'open').length,
+    sectors.length,
+  );
+  return {
+    mode: modeForActiveShare(members === 0 ? 1 : active / members),
+    members,
+    active,
+    breaker: isOpen ? 'open' : 'closed',
+  };
 }
 
-/** Returns why the operation may not start, or null if it may. An operation without a priority is always admitted. */
+/**
+ * Returns why the operation may not start, or null if it may. An operation without a priority is
+ * always admitted.
+ */
 export function admissionRefusal(
   request: Pick<ActRequest, 'priority' | 'approvedBy' | 'members' | 'labels'>,
   invited: number,
@@ -36,20 +50,27 @@ export function admissionRefusal(
 }
 
 /**
- * The root's record of the last known size of each sector. Coordinators keep a copy, so that a new root also knows about sectors
- * that were lost along with the old root.
+ * The root's record of the last known size of each sector. Coordinators keep a copy, so that a new
+ * root also knows about sectors that were lost along with the old root.
  */
 export class Census {
   readonly #sizes = new Map<string, { readonly members: number; forgetAt: number }>();
   #hasChanged = false;
 
   /**
-   * Records a node's member count. `known` is the node's copy of all sector sizes, which it got from an earlier root. It fills in
-   * the sectors that this root has not heard of.
+   * Records a node's member count. `known` is the node's copy of all sector sizes, which it got
+   * from an earlier root. It fills in the sectors that this root has not heard of.
    */
-  record(node: string, members: number, known: readonly (readonly [string, number])[], now: number): void {
+  record(
+    node: string,
+    members: number,
+    known: readonly (readonly [string, number])[],
+    now: number,
+  ): void {
     for (const [other, size] of known) {
-      if (!this.#sizes.has(other)) this.#sizes.set(other, { members: size, forgetAt: now + LOST_MS });
+      if (!this.#sizes.has(other)) {
+        this.#sizes.set(other, { members: size, forgetAt: now + LOST_MS });
+      }
     }
     this.#sizes.set(node, { members, forgetAt: Infinity });
     this.#hasChanged = true;
@@ -61,18 +82,22 @@ export class Census {
   }
 
   /**
-   * Forgets the disconnected sectors that are named in `targets`, so that they no longer count as lost. Without `targets`,
-   * forgets all of them.
+   * Forgets the disconnected sectors that are named in `targets`, so that they no longer count as
+   * lost. Without `targets`, forgets all of them.
    */
   heal(targets: readonly string[] | undefined): void {
     for (const [node, size] of this.#sizes) {
-      if (size.forgetAt < Infinity && (targets?.includes(`sector/${node}`) ?? true)) size.forgetAt = -Infinity;
+      if (size.forgetAt < Infinity && (targets?.includes(`sector/${node}`) ?? true)) {
+        size.forgetAt = -Infinity;
+      }
     }
   }
 
   /** Returns the sizes if they have changed since the last call, otherwise null. */
   poll(now: number): [string, number][] | null {
-    for (const [node, { forgetAt }] of this.#sizes) if (now >= forgetAt) this.#hasChanged = this.#sizes.delete(node);
+    for (const [node, { forgetAt }] of this.#sizes) {
+      if (now >= forgetAt) this.#hasChanged = this.#sizes.delete(node);
+    }
     if (!this.#hasChanged) return null;
     this.#hasChanged = false;
     return Array.from(this.#sizes, ([node, { members }]) => [node, members]);
@@ -80,7 +105,14 @@ export class Census {
 
   /** Returns a health report for each non-empty sector that has not answered. */
   unreachable(hasAnswered: (node: string) => boolean): SectorHealthReport[] {
-    const none = { reachable: false, active: 0, quarantined: 0, clusters: 0, breaker: 'closed', trippedClusters: [] } as const;
+    const none = {
+      reachable: false,
+      active: 0,
+      quarantined: 0,
+      clusters: 0,
+      breaker: 'closed',
+      trippedClusters: [],
+    } as const;
     return [...this.#sizes]
       .filter(([node, { members }]) => members > 0 && !hasAnswered(node))
       .map(([node, { members }]) => ({ name: `sector/${node}`, members, lost: members, ...none }));

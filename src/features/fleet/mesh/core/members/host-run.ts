@@ -1,14 +1,21 @@
 /**
- * One two-phase operation inside a member host, the process that runs members of a fleet's mesh. It schedules each member's
- * `prepare`, sends their votes to the node's coordinator, has them commit at the target time T or abort, and reports the
- * outcomes. It calls no member itself: `poll` emits effects that ask for the calls, and `answer` receives their results. Times
- * from the coordinator are converted to the local clock by subtracting `clock.offsetMs`.
+ * One two-phase operation inside a member host, the process that runs members of a fleet's mesh. It
+ * schedules each member's `prepare`, sends their votes to the node's coordinator, has them commit
+ * at the target time T or abort, and reports the outcomes. It calls no member itself: `poll` emits
+ * effects that ask for the calls, and `answer` receives their results. Times from the coordinator
+ * are converted to the local clock by subtracting `clock.offsetMs`.
  */
 import { truncateWithLength } from '../../../../../core/kernel/truncate.ts';
 import type { ClockEstimate } from '../clock-bound.ts';
 import { chunks, driftMs } from './link.ts';
 import type { HostEffect, HostInput, HostOperation } from './machines.ts';
-import { type HostResult, type HostToSector, type Prepare, REASON_LENGTH_MAX, VOTE_INTERVAL_MS } from './messages.ts';
+import {
+  type HostResult,
+  type HostToSector,
+  type Prepare,
+  REASON_LENGTH_MAX,
+  VOTE_INTERVAL_MS,
+} from './messages.ts';
 import type { DecisionRecord, MemberOutcome, RemotePath } from './types.ts';
 
 /** How long a report waits for `abort` to return. */
@@ -18,13 +25,17 @@ const CONCLUDE_MS = 1_000;
 /** Members that are due to start preparing within this time of each other start together. */
 const START_GRAIN_MS = 4;
 /**
- * Reporting commits costs many times the CPU of making them, and would delay other hosts on the machine that are still
- * committing. The results of a large batch are therefore held back until this long after T.
+ * Reporting commits costs many times the CPU of making them, and would delay other hosts on the
+ * machine that are still committing. The results of a large batch are therefore held back until
+ * this long after T.
  */
 const QUIET_MS = 100;
 const LARGE_BATCH_MIN = 100;
 
-/** One member's part in the operation. It should start preparing at `startAt`, and is expected to need `leadMs` for that. */
+/**
+ * One member's part in the operation. It should start preparing at `startAt`, and is expected to
+ * need `leadMs` for that.
+ */
 interface Participant {
   readonly startAt: number;
   readonly leadMs: number;
@@ -51,13 +62,13 @@ export class HostRun {
   /** Prepared members that have not been told to commit. */
   #ready: Participant[] = [];
   /**
-   * A large batch that is assembled before T, because iterating over it at T would delay the commits of every host on the
-   * machine.
+   * A large batch that is assembled before T, because iterating over it at T would delay the
+   * commits of every host on the machine.
    */
   #staged: Batch | null = null;
   /**
-   * Batches that were told to commit. `#markCommitting` updates their members' `phase` later, because a loop over them at T would
-   * delay the commits.
+   * Batches that were told to commit. `#markCommitting` updates their members' `phase` later,
+   * because a loop over them at T would delay the commits.
    */
   readonly #commitBatches: Batch[] = [];
   #isCommitting = false;
@@ -66,8 +77,8 @@ export class HostRun {
   #at: number | null;
   #boundMs = 0;
   /**
-   * The state of the whole operation. `open`: there is no decision yet. `armed`: it will commit at T. `closing`: it only waits
-   * for calls to return.
+   * The state of the whole operation. `open`: there is no decision yet. `armed`: it will commit at
+   * T. `closing`: it only waits for calls to return.
    */
   #phase: 'open' | 'armed' | 'closing' = 'open';
   /** When the current `#phase` ends. While it is `armed`, this is T. */
@@ -86,7 +97,12 @@ export class HostRun {
   /** How long after T the decision arrived, or 0 if it was in time. */
   #decisionLateMs = 0;
 
-  constructor(prepare: Prepare, clock: ClockEstimate, commitLeadMs: number, send: (message: HostToSector) => void) {
+  constructor(
+    prepare: Prepare,
+    clock: ClockEstimate,
+    commitLeadMs: number,
+    send: (message: HostToSector) => void,
+  ) {
     const { run, id, action, payload } = prepare;
     this.operation = { run, id, action, payload };
     this.#send = send;
@@ -99,17 +115,31 @@ export class HostRun {
       const leadMs = prepare.leadsMs[i] ?? null;
       const startAt = leadMs === null ? 0 : prepare.readyBy - clock.offsetMs - leadMs;
       const result = { name, outcome: 'unknown' } as const;
-      this.#participants.set(name, { startAt, leadMs: leadMs ?? 0, result, phase: 'waiting', startedAt: 0 });
+      this.#participants.set(name, {
+        startAt,
+        leadMs: leadMs ?? 0,
+        result,
+        phase: 'waiting',
+        startedAt: 0,
+      });
     }
-    this.#queue = [...this.#participants.values()].toSorted((a, b) => a.startAt - b.startAt).toReversed();
+    this.#queue = [...this.#participants.values()]
+      .toSorted((a, b) => a.startAt - b.startAt)
+      .toReversed();
   }
 
   get isFinished(): boolean {
     return this.#done === this.#participants.size;
   }
 
-  /** Applies the root's decision. A commit arms the operation for T, unless T has already passed. */
-  decide(decision: DecisionRecord & { readonly boundMs: number }, clock: ClockEstimate, now: number): void {
+  /**
+   * Applies the root's decision. A commit arms the operation for T, unless T has already passed.
+   */
+  decide(
+    decision: DecisionRecord & { readonly boundMs: number },
+    clock: ClockEstimate,
+    now: number,
+  ): void {
     if (this.#phase !== 'open') return;
     if (decision.decision === 'abort' || decision.at === null) {
       return this.#close('aborted', decision.reason, decision.timedOut, now);
@@ -117,21 +147,32 @@ export class HostRun {
     const at = decision.at - clock.offsetMs;
     if (now > at) {
       this.#decisionLateMs = now - at;
-      return this.#close('missed', `the decision arrived ${Math.ceil(now - at)} ms after T`, false, now);
+      return this.#close(
+        'missed',
+        `the decision arrived ${Math.ceil(now - at)} ms after T`,
+        false,
+        now,
+      );
     }
     this.#phase = 'armed';
     this.#until = this.#at = at;
-    this.#boundMs = decision.boundMs + clock.boundMs + driftMs(at - now) + (this.#remote?.boundMs ?? 0);
+    this.#boundMs =
+      decision.boundMs + clock.boundMs + driftMs(at - now) + (this.#remote?.boundMs ?? 0);
   }
 
   conclude(now: number): void {
     this.#concludeAt = Math.min(this.#concludeAt, Math.max(now, this.#at ?? now) + CONCLUDE_MS);
   }
 
-  /** Called when the link is lost. No report is sent any more, but a decision that has already arrived is still carried out. */
+  /**
+   * Called when the link is lost. No report is sent any more, but a decision that has already
+   * arrived is still carried out.
+   */
   detach(now: number): void {
     this.#send = () => {};
-    if (this.#phase === 'open') this.#close('missed', 'the connection to the coordinator was lost', false, now);
+    if (this.#phase === 'open') {
+      this.#close('missed', 'the connection to the coordinator was lost', false, now);
+    }
   }
 
   leave(name: string): void {
@@ -161,12 +202,20 @@ export class HostRun {
       this.#hasNewVotes = true;
     } else if (input.type === 'refused') {
       if (phase === 'preparing' || phase === 'committing') {
-        this.#withdraw(member, input.missed === true ? 'missed' : 'aborted', truncateWithLength(input.reason, REASON_LENGTH_MAX));
+        this.#withdraw(
+          member,
+          input.missed === true ? 'missed' : 'aborted',
+          truncateWithLength(input.reason, REASON_LENGTH_MAX),
+        );
       }
     } else if (phase === 'committing') {
       result.outcome = input.type === 'committed' ? 'committed' : 'failed';
       if (input.type === 'threw') {
-        Object.assign(result, { reason: truncateWithLength(input.reason, REASON_LENGTH_MAX) }, failureKind(input));
+        Object.assign(
+          result,
+          { reason: truncateWithLength(input.reason, REASON_LENGTH_MAX) },
+          failureKind(input),
+        );
       } else if (this.#remote !== undefined) {
         this.#committed += 1;
         this.#hasNewVotes = true;
@@ -188,7 +237,9 @@ export class HostRun {
     if (now >= this.#commitAt()) this.#commit(effects);
     else if (this.#phase === 'armed' && this.#commitLeadMs === 0) this.#stage(effects);
     if (now >= this.#until) this.#endPhase(now);
-    if (now >= this.#concludeAt) this.#stopWaiting({ reason: 'it had not reported when the quorum had committed' });
+    if (now >= this.#concludeAt) {
+      this.#stopWaiting({ reason: 'it had not reported when the quorum had committed' });
+    }
     const names: string[] = [];
     while (this.#queue.length > 0 && this.#queue.at(-1)!.startAt <= now + START_GRAIN_MS) {
       const member = this.#queue.pop()!;
@@ -198,24 +249,43 @@ export class HostRun {
       names.push(member.result.name);
     }
     if (names.length > 0) effects.push({ type: 'prepare', operation, names, at: this.#at });
-    for (const [reason, aborted] of this.#aborts) effects.push({ type: 'abort', operation, names: aborted, reason });
+    for (const [reason, aborted] of this.#aborts) {
+      effects.push({ type: 'abort', operation, names: aborted, reason });
+    }
     this.#aborts.clear();
     if (now >= this.#voteAt()) {
       const progress = this.#committed > 0 && { committed: this.#committed };
-      const votes = { prepared: this.#prepared, declined: this.#declined, conflicts: this.#conflicts };
+      const votes = {
+        prepared: this.#prepared,
+        declined: this.#declined,
+        conflicts: this.#conflicts,
+      };
       this.#send({ type: 'votes', run: operation.run, ...votes, ...progress });
       this.#hasNewVotes = false;
       this.#votedAt = now;
     }
     if (!this.isFinished) return;
-    for (const members of chunks(Array.from(this.#participants.values(), (member) => member.result))) {
-      this.#send({ type: 'report', run: operation.run, members, decisionLateMs: this.#decisionLateMs });
+    for (const members of chunks(
+      Array.from(this.#participants.values(), (member) => member.result),
+    )) {
+      this.#send({
+        type: 'report',
+        run: operation.run,
+        members,
+        decisionLateMs: this.#decisionLateMs,
+      });
     }
     effects.push({ type: 'finished', operation });
   }
 
   wakeAt(): number {
-    return Math.min(this.#until, this.#queue.at(-1)?.startAt ?? Infinity, this.#voteAt(), this.#commitAt(), this.#concludeAt);
+    return Math.min(
+      this.#until,
+      this.#queue.at(-1)?.startAt ?? Infinity,
+      this.#voteAt(),
+      this.#commitAt(),
+      this.#concludeAt,
+    );
   }
 
   #commitAt(): number {
@@ -223,11 +293,19 @@ export class HostRun {
     return isDue ? this.#until - this.#commitLeadMs : Infinity;
   }
 
-  /** Assembles a large batch ahead of T, and announces it in a `stage` effect so that the driver can get ready. */
+  /**
+   * Assembles a large batch ahead of T, and announces it in a `stage` effect so that the driver can
+   * get ready.
+   */
   #stage(effects: HostEffect[]): void {
     if (this.#staged !== null || this.#ready.length < LARGE_BATCH_MIN) return;
     this.#staged = this.#takeReady();
-    effects.push({ type: 'stage', operation: this.operation, names: this.#staged.names, at: this.#until });
+    effects.push({
+      type: 'stage',
+      operation: this.operation,
+      names: this.#staged.names,
+      at: this.#until,
+    });
   }
 
   #commit(effects: HostEffect[]): void {
@@ -238,7 +316,13 @@ export class HostRun {
       if (batch === null || batch.names.length === 0) continue;
       this.#commitBatches.push(batch);
       this.#isCommitting = true;
-      effects.push({ type: 'commit', operation: this.operation, names: batch.names, at, quietUntil });
+      effects.push({
+        type: 'commit',
+        operation: this.operation,
+        names: batch.names,
+        at,
+        quietUntil,
+      });
     }
     this.#staged = null;
   }
@@ -249,24 +333,45 @@ export class HostRun {
   }
 
   #markCommitting(): void {
-    while (this.#commitBatches.length > 0) for (const member of this.#commitBatches.pop()!.members) member.phase = 'committing';
+    while (this.#commitBatches.length > 0) {
+      for (const member of this.#commitBatches.pop()!.members) member.phase = 'committing';
+    }
   }
 
-  /** When to send the vote totals: at once if every member has voted, and otherwise at most every `VOTE_INTERVAL_MS`. */
+  /**
+   * When to send the vote totals: at once if every member has voted, and otherwise at most every
+   * `VOTE_INTERVAL_MS`.
+   */
   #voteAt(): number {
     if (!this.#hasNewVotes) return Infinity;
-    if (this.#phase !== 'open') return this.#committed > 0 && !this.isFinished ? this.#votedAt + VOTE_INTERVAL_MS : Infinity;
-    return this.#prepared + this.#declined === this.#participants.size ? -Infinity : this.#votedAt + VOTE_INTERVAL_MS;
+    if (this.#phase !== 'open') {
+      return this.#committed > 0 && !this.isFinished ? this.#votedAt + VOTE_INTERVAL_MS : Infinity;
+    }
+    return this.#prepared + this.#declined === this.#participants.size
+      ? -Infinity
+      : this.#votedAt + VOTE_INTERVAL_MS;
   }
 
-  /** Called when `#until` has passed: the decision never came, T has been reached, or the wait for outstanding calls is over. */
+  /**
+   * Called when `#until` has passed: the decision never came, T has been reached, or the wait for
+   * outstanding calls is over.
+   */
   #endPhase(now: number): void {
-    if (this.#phase === 'open') return this.#close('missed', 'no decision arrived in time', false, now);
-    if (this.#phase === 'armed') return this.#close('missed', 'it was not prepared at T', true, now);
-    this.#stopWaiting({ reason: `commit did not return within ${this.#commitTimeoutMs} ms`, fault: 'hung' });
+    if (this.#phase === 'open') {
+      return this.#close('missed', 'no decision arrived in time', false, now);
+    }
+    if (this.#phase === 'armed') {
+      return this.#close('missed', 'it was not prepared at T', true, now);
+    }
+    this.#stopWaiting({
+      reason: `commit did not return within ${this.#commitTimeoutMs} ms`,
+      fault: 'hung',
+    });
   }
 
-  /** Finishes every member. Those that were told to commit stay `unknown`, with this explanation. */
+  /**
+   * Finishes every member. Those that were told to commit stay `unknown`, with this explanation.
+   */
   #stopWaiting(explanation: Pick<HostResult, 'reason' | 'fault'>): void {
     this.#markCommitting();
     for (const member of this.#participants.values()) {
@@ -276,30 +381,45 @@ export class HostRun {
   }
 
   /**
-   * Enters the `closing` phase, and withdraws every member that has not been told to commit. `blamesSlowMembers` is true if time ran out
-   * waiting for members: a `prepare` that has run longer than expected then counts as the member's fault.
+   * Enters the `closing` phase, and withdraws every member that has not been told to commit.
+   * `blamesSlowMembers` is true if time ran out waiting for members: a `prepare` that has run
+   * longer than expected then counts as the member's fault.
    */
   #close(outcome: MemberOutcome, reason: string, blamesSlowMembers: boolean, now: number): void {
     this.#phase = 'closing';
     this.#until = now + (this.#isCommitting ? this.#commitTimeoutMs : ABORT_WAIT_MS);
     this.#queue.length = 0;
-    // If every member was told to commit, there is no one to withdraw. Skip the loop, which would run at T.
-    if (this.#commitBatches.reduce((sum, { names }) => sum + names.length, 0) === this.#participants.size) return;
+    // If every member was told to commit, there is no one to withdraw. Skip the loop, which would
+    // run at T.
+    if (
+      this.#commitBatches.reduce((sum, { names }) => sum + names.length, 0) ===
+      this.#participants.size
+    ) {
+      return;
+    }
     this.#markCommitting();
     const transitMs = 2 * (this.#remote?.slowDelayMs ?? 0);
     for (const member of this.#participants.values()) {
-      if (blamesSlowMembers && member.phase === 'preparing' && now - member.startedAt > member.leadMs + transitMs) {
+      if (
+        blamesSlowMembers &&
+        member.phase === 'preparing' &&
+        now - member.startedAt > member.leadMs + transitMs
+      ) {
         member.result.fault = 'hung';
       }
       if (!isUncommitted(member)) continue;
       const wasPreparing = member.phase === 'preparing';
       this.#withdraw(member, outcome, reason);
-      // Do not wait for this member's `abort`, which may be blocked by a `prepare` that never returns.
+      // Do not wait for this member's `abort`, which may be blocked by a `prepare` that never
+      // returns.
       if (wasPreparing) this.#finish(member);
     }
   }
 
-  /** Takes a member out of the operation with this outcome, and asks for its `abort` if it has started preparing. */
+  /**
+   * Takes a member out of the operation with this outcome, and asks for its `abort` if it has
+   * started preparing.
+   */
   #withdraw(member: Participant, outcome: MemberOutcome, reason: string): void {
     Object.assign(member.result, { outcome, reason });
     if (member.phase === 'prepared') this.#prepared -= 1;
@@ -317,8 +437,13 @@ export class HostRun {
   }
 }
 
-/** Classifies a member's error. A conflict (the action contradicts the member's state) does not count as the member's fault. */
-function failureKind({ conflict }: Extract<HostInput, { type: 'threw' }>): Pick<HostResult, 'fault' | 'conflict'> {
+/**
+ * Classifies a member's error. A conflict (the action contradicts the member's state) does not
+ * count as the member's fault.
+ */
+function failureKind({
+  conflict,
+}: Extract<HostInput, { type: 'threw' }>): Pick<HostResult, 'fault' | 'conflict'> {
   return conflict === undefined ? { fault: 'threw' } : { conflict };
 }
 

@@ -1,7 +1,8 @@
 /**
- * The lowest tier of a fleet's mesh: the members of one process or connection. It keeps them registered with the node's
- * coordinator, also across reconnects, and runs their part of each two-phase operation as a `HostRun`. It is a state machine
- * without I/O, whose inputs and effects are described in `machines.ts`.
+ * The lowest tier of a fleet's mesh: the members of one process or connection. It keeps them
+ * registered with the node's coordinator, also across reconnects, and runs their part of each
+ * two-phase operation as a `HostRun`. It is a state machine without I/O, whose inputs and effects
+ * are described in `machines.ts`.
  */
 import { earliest, Uplink } from './connections.ts';
 import { HostRun } from './host-run.ts';
@@ -15,7 +16,10 @@ export class MemberHost implements Machine<HostInput, HostEffect> {
   readonly #commitLeadMs: number;
   readonly #members = new Map<string, MemberSpec>();
   readonly #runs = new Map<string, HostRun>();
-  /** Membership changes not yet sent to the coordinator. Departures are sent first, so a name can leave and join again. */
+  /**
+   * Membership changes not yet sent to the coordinator. Departures are sent first, so a name can
+   * leave and join again.
+   */
   readonly #joining = new Set<string>();
   #leaving: string[] = [];
   #effects: HostEffect[] = [];
@@ -41,7 +45,9 @@ export class MemberHost implements Machine<HostInput, HostEffect> {
         return this.#uplink.reset(now);
       case 'join': {
         const { name } = input.member;
-        if (this.#members.has(name)) return void this.#effects.push({ type: 'name-taken', names: [name] });
+        if (this.#members.has(name)) {
+          return void this.#effects.push({ type: 'name-taken', names: [name] });
+        }
         this.#members.set(name, input.member);
         return void this.#joining.add(name);
       }
@@ -66,9 +72,12 @@ export class MemberHost implements Machine<HostInput, HostEffect> {
       run.poll(now, effects);
       if (run.isFinished) this.#runs.delete(id);
     }
-    // Frames go first. The other effects call members' code, which may take long and would distort the latency that pings
-    // measure.
-    return [...this.#uplink.flush(now).map((frame) => ({ type: 'send', frame }) as const), ...effects];
+    // Frames go first. The other effects call members' code, which may take long and would distort
+    // the latency that pings measure.
+    return [
+      ...this.#uplink.flush(now).map((frame) => ({ type: 'send', frame }) as const),
+      ...effects,
+    ];
   }
 
   wakeAt(): number {
@@ -87,12 +96,17 @@ export class MemberHost implements Machine<HostInput, HostEffect> {
     if (message.type === 'decide') return this.#runs.get(message.run)?.decide(message, clock, now);
     if (message.type === 'conclude') return this.#runs.get(message.run)?.conclude(now);
     if (message.type === 'prepare') {
-      const run = new HostRun(message, clock, this.#commitLeadMs, (reply) => this.#uplink.send(reply));
+      const run = new HostRun(message, clock, this.#commitLeadMs, (reply) =>
+        this.#uplink.send(reply),
+      );
       // Withdraw the invited members that have since left, or rejoined without this action.
-      for (const name of message.members) if (!this.#members.get(name)?.actions.includes(message.action)) run.leave(name);
+      for (const name of message.members) {
+        if (!this.#members.get(name)?.actions.includes(message.action)) run.leave(name);
+      }
       return void this.#runs.set(message.run, run);
     }
-    // The remaining message is `joined`. Its `taken` names already belong to other members of the node.
+    // The remaining message is `joined`. Its `taken` names already belong to other members of the
+    // node.
     const names = message.members.filter((name) => this.#members.has(name));
     const taken = message.taken.filter((name) => this.#members.has(name));
     for (const name of taken) this.#leave(name);

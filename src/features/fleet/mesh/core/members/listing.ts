@@ -1,6 +1,7 @@
 /**
- * Describes the members of a sector at one instant: one by one, in groups of similar members, or as one summary for each cluster.
- * The node does this on behalf of the clusters' leads, because it has measured every member itself.
+ * Describes the members of a sector at one instant: one by one, in groups of similar members, or as
+ * one summary for each cluster. The node does this on behalf of the clusters' leads, because it has
+ * measured every member itself.
  */
 import { classifyImpedance } from '../classes.ts';
 import { electLead, groupByCluster } from './clusters.ts';
@@ -9,7 +10,10 @@ import type { RootLink, Sector } from './sector-run.ts';
 import type { ClusterSummary, MemberInfo } from './types.ts';
 
 /** The fields of a member that follow from its delay and its prepare time. */
-export function impedance(delayMs: number, prepareMs: number | null): Pick<MemberInfo, 'impedanceMs' | 'class'> {
+export function impedance(
+  delayMs: number,
+  prepareMs: number | null,
+): Pick<MemberInfo, 'impedanceMs' | 'class'> {
   const impedanceMs = delayMs + (prepareMs ?? 0);
   return { impedanceMs, class: classifyImpedance(impedanceMs) };
 }
@@ -29,9 +33,15 @@ export class Listing {
     return members.map((member) => this.#describe(member));
   }
 
-  /** Lists a member as a peer of the one before it if nothing but its name and prepare time differ. */
+  /**
+   * Lists a member as a peer of the one before it if nothing but its name and prepare time differ.
+   */
   groups(members: readonly Member[]): MemberInfo[] {
-    const groups: { readonly first: Member; readonly info: MemberInfo; readonly peers: [string, number | null][] }[] = [];
+    const groups: {
+      readonly first: Member;
+      readonly info: MemberInfo;
+      readonly peers: [string, number | null][];
+    }[] = [];
     for (const member of members) {
       const last = groups.at(-1);
       if (last?.info.role === 'member' && isSimilar(last.first, member) && !isLead(member)) {
@@ -47,9 +57,13 @@ export class Listing {
     const { roster } = this.#sector;
     return Array.from(groupByCluster(roster.select({})), ([cluster, members]) => {
       const sorted = members
-        .map((member) => ({ name: member.name, ms: this.#delayMs(member) + (this.#prepareMs(member) ?? 0) }))
+        .map((member) => ({
+          name: member.name,
+          ms: this.#delayMs(member) + (this.#prepareMs(member) ?? 0),
+        }))
         .toSorted((a, b) => a.ms - b.ms);
-      const quantile = (share: number): number => round(sorted[Math.ceil(share * sorted.length) - 1]!.ms);
+      const quantile = (share: number): number =>
+        round(sorted[Math.ceil(share * sorted.length) - 1]!.ms);
       const breaker = roster.clusters.breaker(cluster, this.#now);
       return {
         name: cluster.name,
@@ -93,7 +107,9 @@ export class Listing {
 
   #delayMs({ host }: Member): number {
     const { hosts, remotePaths } = this.#sector;
-    return (remotePaths.get(host) ?? hosts.links.get(host)!).delayMs + (this.#rootLink?.delayMs ?? 0);
+    return (
+      (remotePaths.get(host) ?? hosts.links.get(host)!).delayMs + (this.#rootLink?.delayMs ?? 0)
+    );
   }
 
   #prepareMs({ host, measuredMs }: Member): number | null {
@@ -116,9 +132,15 @@ function isLead(member: Member): boolean {
 }
 
 function isSimilar(a: Member, b: Member): boolean {
-  const isEqual = (x: object, y: object): boolean => x === y || JSON.stringify(x) === JSON.stringify(y);
+  const isEqual = (x: object, y: object): boolean =>
+    x === y || JSON.stringify(x) === JSON.stringify(y);
   const isTogether = a.host === b.host && a.cluster === b.cluster && a.quarantine === b.quarantine;
-  return isTogether && a.probationUntil === b.probationUntil && isEqual(a.actions, b.actions) && isEqual(a.labels, b.labels);
+  return (
+    isTogether &&
+    a.probationUntil === b.probationUntil &&
+    isEqual(a.actions, b.actions) &&
+    isEqual(a.labels, b.labels)
+  );
 }
 
 /** Rounds to microseconds, which keeps messages short. */

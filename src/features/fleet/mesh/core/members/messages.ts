@@ -1,12 +1,12 @@
 /**
- * The messages between the three tiers of a fleet's mesh: member hosts, node coordinators ("sectors") and the root. They carry
- * two-phase operations, in which members prepare and then commit at a target time T. `run` identifies one attempt at an
- * operation. The usual order is:
+ * The messages between the three tiers of a fleet's mesh: member hosts, node coordinators
+ * ("sectors") and the root. They carry two-phase operations, in which members prepare and then
+ * commit at a target time T. `run` identifies one attempt at an operation. The usual order is:
  *
  *   invite ▶ offer ▶ plan ▶ prepare ▶ votes ▶ decide ▶ report ▶ release (the sector may forget the run)
  *
- * If the root fails, a new root takes the operation over. The "first root" is the root that began the operation. Times are on the
- * sender's clock unless noted.
+ * If the root fails, a new root takes the operation over. The "first root" is the root that began
+ * the operation. Times are on the sender's clock unless noted.
  */
 import type { Json } from '../../../../../core/kernel/index.ts';
 import type { Load } from './payload-weight.ts';
@@ -26,12 +26,16 @@ import type {
 } from './types.ts';
 
 export const TIMEOUT_MS = 60_000;
-/** The minimum interval between `Votes` messages. The message with the final totals is sent at once. */
+/**
+ * The minimum interval between `Votes` messages. The message with the final totals is sent at once.
+ */
 export const VOTE_INTERVAL_MS = 10;
 /** A longer error message is truncated, with a note of its full length. */
 export const REASON_LENGTH_MAX = 1_000;
 
-/** The unit of transport. The transport does not inspect it, and may lose, duplicate or reorder it. */
+/**
+ * The unit of transport. The transport does not inspect it, and may lose, duplicate or reorder it.
+ */
 export interface Frame {
   /** Chosen by the lower tier for each connection attempt. */
   readonly session: string;
@@ -40,7 +44,8 @@ export interface Frame {
   /** Set if the upper tier does not know these ids. The lower tier must then reconnect. */
   readonly reset?: true;
   /**
-   * How many messages the sender has received in order. `seq` numbers this frame's `message`, and `ping` is a ping's send time.
+   * How many messages the sender has received in order. `seq` numbers this frame's `message`, and
+   * `ping` is a ping's send time.
    */
   readonly ack?: number;
   readonly seq?: number;
@@ -59,17 +64,27 @@ export interface Votes {
   readonly declined: number;
   /** The declined members that reported a conflict. Without it, they all count as conflicts. */
   readonly conflicts?: number;
-  /** From a sector: how many of the prepared members are remote, by the time that a decision takes to reach them. */
+  /**
+   * From a sector: how many of the prepared members are remote, by the time that a decision takes
+   * to reach them.
+   */
   readonly remote?: RemoteDelays;
-  /** From a sector: the time that it needs to send a decision to all its hosts, on top of their delays. */
+  /**
+   * From a sector: the time that it needs to send a decision to all its hosts, on top of their
+   * delays.
+   */
   readonly fanOutMs?: number;
-  /** Sent after the decision if there are remote members: how many members have committed so far. */
+  /**
+   * Sent after the decision if there are remote members: how many members have committed so far.
+   */
   readonly committed?: number;
 }
 
 export type RemoteDelays = readonly (readonly [delayMs: number, members: number])[];
 
-/** The quorum has committed, so the operation waits only briefly for the remaining remote members. */
+/**
+ * The quorum has committed, so the operation waits only briefly for the remaining remote members.
+ */
 export interface Conclude {
   readonly type: 'conclude';
   readonly run: string;
@@ -85,7 +100,12 @@ export type HostToSector =
   | { readonly type: 'leave'; readonly members: readonly string[] }
   | Votes
   // `decisionLateMs` is how long after T the decision arrived, or 0 if it was in time.
-  | { readonly type: 'report'; readonly run: string; readonly members: readonly HostResult[]; readonly decisionLateMs: number };
+  | {
+      readonly type: 'report';
+      readonly run: string;
+      readonly members: readonly HostResult[];
+      readonly decisionLateMs: number;
+    };
 
 export interface Prepare {
   readonly type: 'prepare';
@@ -107,16 +127,23 @@ export interface Prepare {
 }
 
 /**
- * Messages from a coordinator to a member host. `taken` lists the names that other members already have, and `boundMs` is the
- * error bound of T.
+ * Messages from a coordinator to a member host. `taken` lists the names that other members already
+ * have, and `boundMs` is the error bound of T.
  */
 export type SectorToHost =
-  | { readonly type: 'joined'; readonly members: readonly string[]; readonly taken: readonly string[] }
+  | {
+      readonly type: 'joined';
+      readonly members: readonly string[];
+      readonly taken: readonly string[];
+    }
   | Prepare
   | Conclude
   | ({ readonly type: 'decide'; readonly run: string; readonly boundMs: number } & DecisionRecord);
 
-/** A sector's reply to an invitation: how many of its members take part, and how much time they need. */
+/**
+ * A sector's reply to an invitation: how many of its members take part, and how much time they
+ * need.
+ */
 export interface Offer {
   readonly type: 'offer';
   readonly run: string;
@@ -126,11 +153,17 @@ export interface Offer {
   readonly found: readonly string[];
   /** Whether the prepare time of some member is not known. */
   readonly isCold: boolean;
-  /** The time from the plan's arrival at the coordinator until the last vote is predicted to reach it. */
+  /**
+   * The time from the plan's arrival at the coordinator until the last vote is predicted to reach
+   * it.
+   */
   readonly leadMs: number;
   /** The time that a decision takes from the coordinator to its slowest host. */
   readonly downMs: number;
-  /** The same for its slowest remote member, if it has any. The three fields above leave remote members out. */
+  /**
+   * The same for its slowest remote member, if it has any. The three fields above leave remote
+   * members out.
+   */
   readonly remoteMs?: number;
   readonly health?: SectorCounts;
   /** The `required` members that a quarantine or a breaker keeps out. */
@@ -144,13 +177,20 @@ export interface Resumed {
   readonly type: 'resumed';
   readonly run: string;
   /**
-   * Null if the sector cannot continue. `hasPlan` tells whether it has received the `Plan`. `shiftMs` is the first root's clock
-   * minus the new root's.
+   * Null if the sector cannot continue. `hasPlan` tells whether it has received the `Plan`.
+   * `shiftMs` is the first root's clock minus the new root's.
    */
-  readonly state: { readonly offer: Offer; readonly hasPlan: boolean; readonly shiftMs: number } | null;
+  readonly state: {
+    readonly offer: Offer;
+    readonly hasPlan: boolean;
+    readonly shiftMs: number;
+  } | null;
 }
 
-/** The root's decision. `at` is on the first root's clock, and `isOwn` is true if the sender is the first root. */
+/**
+ * The root's decision. `at` is on the first root's clock, and `isOwn` is true if the sender is the
+ * first root.
+ */
 export interface Decide extends DecisionRecord {
   readonly type: 'decide';
   readonly run: string;
@@ -158,8 +198,9 @@ export interface Decide extends DecisionRecord {
   /** The first root's clock minus the sender's, if the sender has taken over the vote. */
   readonly shiftMs?: number | undefined;
   /**
-   * Shortens the report. If set, members with the expected outcome are only counted, in a `summary` message, instead of being
-   * listed. The expected outcome is to abort as told, or to commit within this many milliseconds of T.
+   * Shortens the report. If set, members with the expected outcome are only counted, in a `summary`
+   * message, instead of being listed. The expected outcome is to abort as told, or to commit within
+   * this many milliseconds of T.
    */
   readonly summaryWindowMs?: number | undefined;
 }
@@ -184,9 +225,10 @@ export type MeshFailure = 'timeout' | 'conflict' | 'storage';
 
 /**
  * Messages from a coordinator to the root.
- * - `survey` is a member query, and `members` its answer. `query` identifies both on their link. A long answer is split over
- * several messages, the last of which has `isLast`.
- * - `census` reports the sector's size. `known` passes on the sizes of all sectors from an earlier root.
+ * - `survey` is a member query, and `members` its answer. `query` identifies both on their link. A
+ *   long answer is split over several messages, the last of which has `isLast`.
+ * - `census` reports the sector's size. `known` passes on the sizes of all sectors from an earlier
+ *   root.
  * - `unfinished` names a run that the sector still holds after a reconnect.
  * - `forgotten` names a run that the sector does not know.
  */
@@ -202,12 +244,17 @@ export type SectorToRoot =
   | { readonly type: 'census'; readonly members: number; readonly known: SectorSizes }
   | { readonly type: 'summary'; readonly run: string; readonly counts: OutcomeCounts }
   | Votes
-  | { readonly type: 'report'; readonly run: string; readonly members: readonly MemberResult[]; readonly decisionLateMs: number }
+  | {
+      readonly type: 'report';
+      readonly run: string;
+      readonly members: readonly MemberResult[];
+      readonly decisionLateMs: number;
+    }
   | { readonly type: 'forgotten'; readonly run: string };
 
 /**
- * Messages from the root to a coordinator. `sizes` has the size of every sector, to pass on to a later root. `outcomes` messages
- * carry the members' results in pieces, before the `result`.
+ * Messages from the root to a coordinator. `sizes` has the size of every sector, to pass on to a
+ * later root. `outcomes` messages carry the members' results in pieces, before the `result`.
  */
 export type RootToSector =
   | {
@@ -230,9 +277,19 @@ export type RootToSector =
   | { readonly type: 'sizes'; readonly sizes: SectorSizes }
   | { readonly type: 'release'; readonly run: string }
   | { readonly type: 'outcomes'; readonly id: string; readonly members: readonly MemberResult[] }
-  // `isNew` is set for one caller of an operation that has just ended, and not for those who repeat its key.
-  | { readonly type: 'result'; readonly result: Omit<ActResult, 'members'>; readonly isNew?: boolean }
-  | { readonly type: 'failed'; readonly id: string; readonly failure: MeshFailure; readonly message: string }
+  // `isNew` is set for one caller of an operation that has just ended, and not for those who repeat
+  // its key.
+  | {
+      readonly type: 'result';
+      readonly result: Omit<ActResult, 'members'>;
+      readonly isNew?: boolean;
+    }
+  | {
+      readonly type: 'failed';
+      readonly id: string;
+      readonly failure: MeshFailure;
+      readonly message: string;
+    }
   | SurveyRequest
   | (SurveyAnswer & { readonly isLast: boolean });
 

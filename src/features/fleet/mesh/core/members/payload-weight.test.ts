@@ -7,7 +7,13 @@ function measured(...samples) {
   roster.join('host', { name: 'a', actions: ['load'] });
   const [member] = roster.select({});
   for (const [request, prepareMs] of samples) {
-    roster.observe(member, 'load', { name: 'a', outcome: 'committed', prepareMs }, prepareMs, toLoad(request));
+    roster.observe(
+      member,
+      'load',
+      { name: 'a', outcome: 'committed', prepareMs },
+      prepareMs,
+      toLoad(request),
+    );
   }
   return (request) => roster.leadsMs([member], 'load', toLoad(request))[0];
 }

@@ -1,6 +1,7 @@
 /**
- * Tells the root which members are connected to each sector, so that it can name the enrolled members that are away. Only changes
- * travel, and only when the root asks. Each set of names is an immutable snapshot.
+ * Tells the root which members are connected to each sector, so that it can name the enrolled
+ * members that are away. Only changes travel, and only when the root asks. Each set of names is an
+ * immutable snapshot.
  */
 import { chunks } from './link.ts';
 import type { PresenceChange } from './messages.ts';
@@ -12,8 +13,12 @@ export const NO_NAMES: Names = new Set();
 export function presenceChanges(before: Names, after: Names): PresenceChange[] {
   if (before === after) return [];
   return [
-    ...chunks(findAway([...before], [after])).map((members) => ({ type: 'departed', members }) as const),
-    ...chunks(findAway([...after], [before])).map((members) => ({ type: 'present', members }) as const),
+    ...chunks(findAway([...before], [after])).map(
+      (members) => ({ type: 'departed', members }) as const,
+    ),
+    ...chunks(findAway([...after], [before])).map(
+      (members) => ({ type: 'present', members }) as const,
+    ),
   ];
 }
 

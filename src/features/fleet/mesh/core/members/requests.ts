@@ -1,6 +1,7 @@
 /**
- * The pending requests from one node's callers to the root of a fleet's mesh: operations (`act`) and member queries (`survey`).
- * Operations are resent whenever a root connects, and time out if none does.
+ * The pending requests from one node's callers to the root of a fleet's mesh: operations (`act`)
+ * and member queries (`survey`). Operations are resent whenever a root connects, and time out if
+ * none does.
  */
 import type { CoordinatorEffect } from './machines.ts';
 import { type RootToSector, type SectorToRoot, TIMEOUT_MS } from './messages.ts';
@@ -22,7 +23,10 @@ export class Requests {
   readonly #uplink: RootLink;
   readonly #emit: (effect: CoordinatorEffect) => void;
   readonly #acts = new Map<string, PendingAct>();
-  readonly #surveys = new Map<number, { readonly survey: Survey; readonly members: MemberInfo[] }>();
+  readonly #surveys = new Map<
+    number,
+    { readonly survey: Survey; readonly members: MemberInfo[] }
+  >();
 
   constructor(uplink: RootLink, emit: (effect: CoordinatorEffect) => void) {
     this.#uplink = uplink;
@@ -31,7 +35,13 @@ export class Requests {
 
   act(request: ActRequest, now: number): void {
     if (this.#acts.has(request.id)) return;
-    const act = { request, members: [], isCancelled: false, wasSent: false, giveUpAt: now + (request.timeoutMs ?? TIMEOUT_MS) };
+    const act = {
+      request,
+      members: [],
+      isCancelled: false,
+      wasSent: false,
+      giveUpAt: now + (request.timeoutMs ?? TIMEOUT_MS),
+    };
     this.#acts.set(request.id, act);
     if (this.#uplink.link.isReady) this.#send(act);
   }
@@ -53,7 +63,8 @@ export class Requests {
   }
 
   /**
-   * Called when the link to the root is lost. Starts the operations' timeouts, and returns the surveys that will get no answer.
+   * Called when the link to the root is lost. Starts the operations' timeouts, and returns the
+   * surveys that will get no answer.
    */
   disconnect(now: number): Survey[] {
     for (const act of this.#acts.values()) {
@@ -65,8 +76,13 @@ export class Requests {
     return unanswered;
   }
 
-  /** Handles a reply of the root. Member lists arrive in parts, and are collected until the final message. */
-  receive(message: Extract<RootToSector, { type: 'outcomes' | 'result' | 'failed' | 'members' }>): void {
+  /**
+   * Handles a reply of the root. Member lists arrive in parts, and are collected until the final
+   * message.
+   */
+  receive(
+    message: Extract<RootToSector, { type: 'outcomes' | 'result' | 'failed' | 'members' }>,
+  ): void {
     if (message.type === 'members') {
       const { query, sectors, away } = message;
       const members = this.#surveys.get(query)?.members ?? [];
@@ -81,7 +97,11 @@ export class Requests {
     if (message.type === 'outcomes') {
       members.push(...message.members);
     } else if (this.#acts.delete(id)) {
-      this.#emit(message.type === 'failed' ? message : { ...message, result: { ...message.result, members } });
+      this.#emit(
+        message.type === 'failed'
+          ? message
+          : { ...message, result: { ...message.result, members } },
+      );
     }
   }
 
@@ -89,7 +109,9 @@ export class Requests {
     for (const [id, { request, wasSent, giveUpAt }] of this.#acts) {
       if (now < giveUpAt) continue;
       this.#acts.delete(id);
-      const state = wasSent ? 'may have been carried out: repeat it with that idempotency key for its result' : 'did not start';
+      const state = wasSent
+        ? 'may have been carried out: repeat it with that idempotency key for its result'
+        : 'did not start';
       const message = `The mesh had no root for ${request.timeoutMs ?? TIMEOUT_MS} ms. Operation ${id} ${state}.`;
       this.#emit({ type: 'failed', id, failure: 'timeout', message });
     }

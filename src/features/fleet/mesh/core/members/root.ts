@@ -1,8 +1,10 @@
 /**
- * The top tier of a fleet's mesh, above the coordinators of the nodes ("sectors"). It runs two-phase operations, each as a
- * `RootOperation`. It also runs *surveys*, which are member queries: it forwards each to every node, and merges the answers. Its
- * `Census` records each sector's size. The sectors repeat what it knows of their members, so a new root needs no handover. It is a state
- * machine without I/O, whose inputs and effects are described in `machines.ts`.
+ * The top tier of a fleet's mesh, above the coordinators of the nodes ("sectors"). It runs
+ * two-phase operations, each as a `RootOperation`. It also runs *surveys*, which are member
+ * queries: it forwards each to every node, and merges the answers. Its `Census` records each
+ * sector's size. The sectors repeat what it knows of their members, so a new root needs no
+ * handover. It is a state machine without I/O, whose inputs and effects are described in
+ * `machines.ts`.
  */
 import { Downlinks, earliest } from './connections.ts';
 import { Census } from './health.ts';
@@ -13,11 +15,17 @@ import { findAway, NO_NAMES, Presence } from './presence.ts';
 import { type RootContext, RootOperation } from './root-operation.ts';
 import type { MemberInfo, SurveyAnswer } from './types.ts';
 
-/** A survey in progress: the node that asked (`caller`), its request (`asked`) and each node's answer so far. */
+/**
+ * A survey in progress: the node that asked (`caller`), its request (`asked`) and each node's
+ * answer so far.
+ */
 interface Survey {
   readonly caller: string;
   readonly asked: Extract<SectorToRoot, { type: 'survey' }>;
-  readonly answers: Map<string, { members: MemberInfo[]; isComplete: boolean; sectors?: SurveyAnswer['sectors'] }>;
+  readonly answers: Map<
+    string,
+    { members: MemberInfo[]; isComplete: boolean; sectors?: SurveyAnswer['sectors'] }
+  >;
 }
 
 export class Root implements Machine<RootInput, RootEffect> {
@@ -30,8 +38,8 @@ export class Root implements Machine<RootInput, RootEffect> {
   readonly #awaited = new Map<string, number>();
   #liveNodes: ReadonlySet<string> | undefined;
   /**
-   * A new root does not know yet which nodes exist, so no node counts as gone until this time. The first `nodes` input ends that
-   * period.
+   * A new root does not know yet which nodes exist, so no node counts as gone until this time. The
+   * first `nodes` input ends that period.
    */
   #startupUntil: number | undefined;
   #polledAt = -Infinity;
@@ -47,7 +55,9 @@ export class Root implements Machine<RootInput, RootEffect> {
         this.#context.census.disconnect(node, now);
         this.#presence.delete(node);
         for (const operation of this.#operations.values()) operation.disconnect(node);
-        for (const [query, { caller }] of this.#surveys) if (caller === node) this.#surveys.delete(query);
+        for (const [query, { caller }] of this.#surveys) {
+          if (caller === node) this.#surveys.delete(query);
+        }
       },
       message: (node, message, now) => this.#onMessage(node, message as SectorToRoot, now),
     });
@@ -60,7 +70,8 @@ export class Root implements Machine<RootInput, RootEffect> {
       enrolled: (selection) => options.enrolled?.(selection) ?? [],
       presentOn: (node) => this.#presence.get(node)?.snapshot() ?? NO_NAMES,
       nodes: () => [...new Set([...sectors.links.keys(), ...(this.#liveNodes ?? [])])].toSorted(),
-      isGone: (node, now) => !sectors.links.has(node) && now >= (this.#awaited.get(node) ?? this.#startupUntil ?? now),
+      isGone: (node, now) =>
+        !sectors.links.has(node) && now >= (this.#awaited.get(node) ?? this.#startupUntil ?? now),
       emit: (effect) => this.#effects.push(effect),
     };
   }
@@ -72,7 +83,9 @@ export class Root implements Machine<RootInput, RootEffect> {
       case 'frame':
         return this.#context.sectors.receive(input.node, input.frame, now);
       case 'nodes':
-        for (const node of input.nodes) if (!this.#liveNodes?.has(node)) this.#awaited.set(node, waitUntil);
+        for (const node of input.nodes) {
+          if (!this.#liveNodes?.has(node)) this.#awaited.set(node, waitUntil);
+        }
         for (const node of this.#liveNodes ?? []) {
           if (input.nodes.includes(node)) continue;
           this.#awaited.delete(node);
@@ -96,15 +109,22 @@ export class Root implements Machine<RootInput, RootEffect> {
     this.#polledAt = now;
     sectors.expire(now);
     const sizes = census.poll(now);
-    if (sizes !== null) for (const node of sectors.links.keys()) sectors.send(node, { type: 'sizes', sizes });
+    if (sizes !== null) {
+      for (const node of sectors.links.keys()) sectors.send(node, { type: 'sizes', sizes });
+    }
     for (const operation of this.#operations.values()) operation.poll(now);
     for (const [key, { caller, asked, answers }] of this.#surveys) {
       if ([...answers].some(([node, answer]) => !answer.isComplete && !isGone(node, now))) continue;
       const { query } = asked;
-      for (const members of chunks([...answers.values()].flatMap((answer) => (answer.isComplete ? answer.members : [])))) {
+      for (const members of chunks(
+        [...answers.values()].flatMap((answer) => (answer.isComplete ? answer.members : [])),
+      )) {
         sectors.send(caller, { type: 'members', query, members, isLast: false });
       }
-      const lost = asked.health === true ? census.unreachable((node) => answers.get(node)?.isComplete === true) : [];
+      const lost =
+        asked.health === true
+          ? census.unreachable((node) => answers.get(node)?.isComplete === true)
+          : [];
       const health = [...[...answers.values()].flatMap((answer) => answer.sectors ?? []), ...lost];
       const away =
         asked.away &&
@@ -112,7 +132,14 @@ export class Root implements Machine<RootInput, RootEffect> {
           this.#context.enrolled(asked.away),
           Array.from(answers.keys(), (node) => this.#context.presentOn(node)),
         );
-      sectors.send(caller, { type: 'members', query, members: [], sectors: health, ...(away && { away }), isLast: true });
+      sectors.send(caller, {
+        type: 'members',
+        query,
+        members: [],
+        sectors: health,
+        ...(away && { away }),
+        isLast: true,
+      });
       this.#surveys.delete(key);
     }
     const effects = this.#effects;
@@ -122,11 +149,15 @@ export class Root implements Machine<RootInput, RootEffect> {
   }
 
   wakeAt(): number {
-    const waits = [...this.#awaited.values(), this.#startupUntil ?? Infinity].filter((at) => at > this.#polledAt);
+    const waits = [...this.#awaited.values(), this.#startupUntil ?? Infinity].filter(
+      (at) => at > this.#polledAt,
+    );
     return Math.min(this.#context.sectors.wakeAt(), earliest(this.#operations.values()), ...waits);
   }
 
-  /** Brings a node that has just connected up to date with the operations and surveys in progress. */
+  /**
+   * Brings a node that has just connected up to date with the operations and surveys in progress.
+   */
   #connect(node: string): void {
     this.#presence.set(node, new Presence());
     for (const operation of this.#operations.values()) operation.syncSector(node);
@@ -139,7 +170,10 @@ export class Root implements Machine<RootInput, RootEffect> {
 
   #operation(id: string, now: number): RootOperation {
     if (!this.#operations.has(id)) {
-      this.#operations.set(id, new RootOperation(this.#context, id, `${this.#options.incarnation}.${this.#serial++}`, now));
+      this.#operations.set(
+        id,
+        new RootOperation(this.#context, id, `${this.#options.incarnation}.${this.#serial++}`, now),
+      );
     }
     return this.#operations.get(id)!;
   }
@@ -159,7 +193,8 @@ export class Root implements Machine<RootInput, RootEffect> {
         return this.#context.census.record(node, message.members, message.known, now);
       case 'survey': {
         if (message.heal) this.#context.census.heal(message.selection.members);
-        // Forward the survey under a number of the root's own, because different nodes may use the same number.
+        // Forward the survey under a number of the root's own, because different nodes may use the
+        // same number.
         const query = this.#serial++;
         const survey: Survey = { caller: node, asked: message, answers: new Map() };
         for (const each of this.#context.nodes()) {
@@ -177,7 +212,9 @@ export class Root implements Machine<RootInput, RootEffect> {
         return;
       }
       default:
-        for (const operation of this.#operations.values()) if (operation.run === message.run) operation.receive(node, message);
+        for (const operation of this.#operations.values()) {
+          if (operation.run === message.run) operation.receive(node, message);
+        }
     }
   }
 }

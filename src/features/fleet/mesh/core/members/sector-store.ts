@@ -1,4 +1,7 @@
-/** Persists the quarantines and circuit breakers of one node's mesh members (a "sector"), with one write at a time. */
+/**
+ * Persists the quarantines and circuit breakers of one node's mesh members (a "sector"), with one
+ * write at a time.
+ */
 import type { CoordinatorEffect } from './machines.ts';
 import type { Roster } from './roster.ts';
 import type { SectorRecord } from './types.ts';
@@ -26,12 +29,17 @@ export class SectorStore {
     this.#written = JSON.stringify(record ?? this.#roster.snapshot(now));
   }
 
-  /** Notes that the roster may have changed, so that the next `flush` compares it with the last write. */
+  /**
+   * Notes that the roster may have changed, so that the next `flush` compares it with the last
+   * write.
+   */
   touch(): void {
     if (this.#written !== undefined) this.#checkAt = -Infinity;
   }
 
-  /** Starts a write if one is due. Returns true if every change is stored or its write has failed. */
+  /**
+   * Starts a write if one is due. Returns true if every change is stored or its write has failed.
+   */
   flush(now: number): boolean {
     if (now >= this.wakeAt()) {
       const record = this.#roster.snapshot(now);

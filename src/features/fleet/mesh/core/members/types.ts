@@ -1,9 +1,9 @@
 /**
  * The JSON data that callers of a fleet's mesh see: members, requests, results and stored records.
  *
- * In an operation, the selected members first run `prepare`. If a quorum succeeds, all run `commit` at one target time, T. The
- * members of one node form a "sector", which is divided into clusters that each have a circuit breaker. The "root" is the node
- * that runs the operation.
+ * In an operation, the selected members first run `prepare`. If a quorum succeeds, all run `commit`
+ * at one target time, T. The members of one node form a "sector", which is divided into clusters
+ * that each have a circuit breaker. The "root" is the node that runs the operation.
  */
 import type { Json } from '../../../../../core/kernel/index.ts';
 import type { BreakerState } from '../../../../../core/structures/index.ts';
@@ -38,7 +38,10 @@ export interface MemberSelection {
 /** The members that a caller has chosen. In a cascade, each phase selects a part of them. */
 export type MemberScope = Pick<MemberSelection, 'members' | 'labels'>;
 
-/** Selects enrolled members by what they last declared. `contract` may be among their actions or their offers. */
+/**
+ * Selects enrolled members by what they last declared. `contract` may be among their actions or
+ * their offers.
+ */
 export interface EnrolledSelection extends MemberScope {
   readonly action?: string;
   readonly offer?: string;
@@ -98,7 +101,10 @@ export interface MemberInfo {
   readonly roundTripMs?: number;
   /** When its probation ends, on its node's wall clock. It may have passed. */
   readonly probationUntil?: number;
-  /** In a `grouped` survey: further members that differ from this one only in their name and what follows from `prepareMs`. */
+  /**
+   * In a `grouped` survey: further members that differ from this one only in their name and what
+   * follows from `prepareMs`.
+   */
   readonly peers?: readonly (readonly [name: string, prepareMs: number | null])[];
 }
 
@@ -122,7 +128,10 @@ export interface ClusterSummary {
   readonly breaker: 'closed' | 'open' | 'half-open';
 }
 
-/** A member's report that an action contradicts its own state, or the finding that its answers contradict its peers'. */
+/**
+ * A member's report that an action contradicts its own state, or the finding that its answers
+ * contradict its peers'.
+ */
 export interface MemberConflict {
   /** The member's name. */
   readonly member: string;
@@ -140,7 +149,10 @@ export interface MemberConflict {
   readonly priority: number;
   /** The type of the operation's contract. */
   readonly action?: string;
-  /** Set if the member may not resolve it: an `operator` has also quarantined the member, or it has contradicted its `peers`. */
+  /**
+   * Set if the member may not resolve it: an `operator` has also quarantined the member, or it has
+   * contradicted its `peers`.
+   */
   readonly heldBy?: 'operator' | 'peers';
   /** When it was escalated, in milliseconds since the epoch. */
   readonly escalatedAt?: number;
@@ -169,13 +181,19 @@ export interface SectorHealthReport {
   /** The health of each cluster. Absent if the node is unreachable. */
   readonly clusterSummaries?: readonly ClusterSummary[];
   /**
-   * The quarantined members that are not connected. Their quarantine still applies if they join again, unless they are healed
-   * first.
+   * The quarantined members that are not connected. Their quarantine still applies if they join
+   * again, unless they are healed first.
    */
   readonly absent?: readonly string[];
-  /** The members that a second client has tried to join as in the last minute, while the first was alive. */
+  /**
+   * The members that a second client has tried to join as in the last minute, while the first was
+   * alive.
+   */
   readonly duplicates?: readonly string[];
-  /** Why its quarantines and breakers are not stored yet. They are in force, and the write is retried. */
+  /**
+   * Why its quarantines and breakers are not stored yet. They are in force, and the write is
+   * retried.
+   */
   readonly storeError?: string;
 }
 
@@ -185,8 +203,8 @@ export interface Quarantine {
 }
 
 /**
- * What a sector keeps across restarts. Cluster names change with a restart, so a cluster whose breaker is open is stored as the
- * names of its members.
+ * What a sector keeps across restarts. Cluster names change with a restart, so a cluster whose
+ * breaker is open is stored as the names of its members.
  */
 export interface SectorRecord {
   readonly quarantines: readonly (readonly [member: string, quarantine: Quarantine])[];
@@ -196,11 +214,13 @@ export interface SectorRecord {
 export type SectorCounts = Pick<SectorHealthReport, 'members' | 'active' | 'breaker'>;
 
 /**
- * The health of a fleet's mesh. Its members are the fleet's agents that take part in actions, and any others that have joined.
+ * The health of a fleet's mesh. Its members are the fleet's agents that take part in actions, and
+ * any others that have joined.
  */
 export interface MeshHealth {
   /**
-   * The level of degradation, which follows from the share of active members. It restricts the actions that have a `priority`.
+   * The level of degradation, which follows from the share of active members. It restricts the
+   * actions that have a `priority`.
    */
   readonly mode: Mode;
   /** The members of all sectors. */
@@ -220,8 +240,8 @@ export interface MeshHealth {
 }
 
 /**
- * A query that lists the selected members. With `heal` or `quarantine`, it ends or starts their quarantine, and lists those that
- * changed. `query` is a number that the answer repeats.
+ * A query that lists the selected members. With `heal` or `quarantine`, it ends or starts their
+ * quarantine, and lists those that changed. `query` is a number that the answer repeats.
  */
 export interface SurveyRequest {
   readonly type: 'survey';
@@ -235,7 +255,10 @@ export interface SurveyRequest {
   readonly summaries?: boolean;
   /** Allows the answer to list similar members as `peers`. */
   readonly grouped?: boolean;
-  /** The node that the selected remote members are joining. Every other node lists those that it has, and disconnects them. */
+  /**
+   * The node that the selected remote members are joining. Every other node lists those that it
+   * has, and disconnects them.
+   */
   readonly claimedBy?: string;
   /** Whether the claim may be refused. */
   readonly isRefusable?: boolean;
@@ -246,15 +269,19 @@ export interface SurveyRequest {
 }
 
 /**
- * The network path from a node to remote members. Their host runs on the node, so the host's own link does not show it. `offsetMs`
- * is their wall clock minus the node's, and `boundMs` is the error of their estimate of the node's clock.
+ * The network path from a node to remote members. Their host runs on the node, so the host's own
+ * link does not show it. `offsetMs` is their wall clock minus the node's, and `boundMs` is the
+ * error of their estimate of the node's clock.
  */
 export interface RemotePath extends ClockEstimate {
   /** The usual one-way delay. */
   readonly delayMs: number;
   /** A one-way delay that is seldom exceeded. */
   readonly slowDelayMs: number;
-  /** Set for a function member, whose path the node times itself. Otherwise the delays are the client's claim. */
+  /**
+   * Set for a function member, whose path the node times itself. Otherwise the delays are the
+   * client's claim.
+   */
   readonly isFunction?: true;
 }
 
@@ -277,17 +304,23 @@ export interface ActRequest extends MemberSelection {
   readonly at?: number;
   /** The share of invited members that must have prepared, from 0 to 1. Default 0.95. */
   readonly quorum?: number;
-  /** The largest shares of invited members that may be in conflict, and that may not have voted at the decision. Default 1. */
+  /**
+   * The largest shares of invited members that may be in conflict, and that may not have voted at
+   * the decision. Default 1.
+   */
   readonly conflictMax?: number;
   readonly transitMax?: number;
-  /** The weight of the payload, as the caller states it. Without it, the payload's size in whole KiB stands for it. */
+  /**
+   * The weight of the payload, as the caller states it. Without it, the payload's size in whole KiB
+   * stands for it.
+   */
   readonly weight?: number;
   readonly sizeKiB?: number;
   /** How far from T a commit counts as inside the window, in milliseconds. Default 50. */
   readonly windowMs?: number;
   /**
-   * The time limit in milliseconds for `commit`. If `at` is not given, it also limits preparing. Default: 60,000 for `commit`,
-   * and 60,000 plus twice the predicted time for preparing.
+   * The time limit in milliseconds for `commit`. If `at` is not given, it also limits preparing.
+   * Default: 60,000 for `commit`, and 60,000 plus twice the predicted time for preparing.
    */
   readonly timeoutMs?: number;
   /** Time allowed for stalls, on top of the measured delays. Default 100. */
@@ -301,13 +334,25 @@ export interface ActRequest extends MemberSelection {
   readonly scope?: MemberScope;
   /** Counts every enrolled member of `scope` as invited. */
   readonly requireAll?: boolean;
-  /** Whether the action is proposed as the current value. False in the earlier phases of a cascade that is to be kept. */
+  /**
+   * Whether the action is proposed as the current value. False in the earlier phases of a cascade
+   * that is to be kept.
+   */
   readonly keep?: boolean;
-  /** Whether it delivers a current value. Newer actions wait for it, and a failure does not count against the member. */
+  /**
+   * Whether it delivers a current value. Newer actions wait for it, and a failure does not count
+   * against the member.
+   */
   readonly isDelivery?: boolean;
-  /** Whether it is a delivery that asks members to resolve their conflicts. It invites them although they are quarantined. */
+  /**
+   * Whether it is a delivery that asks members to resolve their conflicts. It invites them although
+   * they are quarantined.
+   */
   readonly isResolution?: boolean;
-  /** Whether it is a phase of a cascade. Its decision is then given no more time to travel than its vote took. */
+  /**
+   * Whether it is a phase of a cascade. Its decision is then given no more time to travel than its
+   * vote took.
+   */
   readonly isPhase?: boolean;
   /** Waits for every member until the time limit, even if the quorum does not need it. */
   readonly waitsForAll?: boolean;
@@ -353,7 +398,10 @@ export interface ActCounts {
   readonly committed: number;
   /** Committed members whose measured time is within `windowMs` of T. */
   readonly inWindow: number;
-  /** The members of `inWindow` whose clock error bound is too wide to prove that they were in the window. */
+  /**
+   * The members of `inWindow` whose clock error bound is too wide to prove that they were in the
+   * window.
+   */
   readonly uncertain: number;
   /** Members that were told to abort, were refused by a halt or a policy, or left. */
   readonly aborted: number;
@@ -377,15 +425,18 @@ export interface ActResult {
   readonly decision: 'commit' | 'abort';
   /** The reason for the decision. */
   readonly reason: string;
-  /** T in milliseconds since the epoch, on the root's clock; null if the operation was aborted before it had one. */
+  /**
+   * T in milliseconds since the epoch, on the root's clock; null if the operation was aborted
+   * before it had one.
+   */
   readonly at: number | null;
   /** How far from T a commit counts as inside the window. */
   readonly windowMs: number;
   /** Exact counts. */
   readonly counts: ActCounts;
   /**
-   * Nodes that did not answer the invitation or did not report. Members whose node did not report count as `unknown` and are not
-   * listed.
+   * Nodes that did not answer the invitation or did not report. Members whose node did not report
+   * count as `unknown` and are not listed.
    */
   readonly unreachable: readonly string[];
   /** The enrolled members that were not connected. */
@@ -396,12 +447,18 @@ export interface ActResult {
   readonly members: readonly MemberResult[];
 }
 
-/** The record that opens an operation: who was invited, and under which options. It is stored before any member prepares. */
+/**
+ * The record that opens an operation: who was invited, and under which options. It is stored before
+ * any member prepares.
+ */
 export interface BeginRecord {
   /** Identifies the one attempt that may run under this operation's id. */
   readonly run: string;
   readonly action: string;
-  /** A hash of the action and the payload, to detect an idempotency key that is reused for something else. */
+  /**
+   * A hash of the action and the payload, to detect an idempotency key that is reused for something
+   * else.
+   */
   readonly digest: string;
   readonly at: number | null;
   readonly windowMs: number;
@@ -414,12 +471,19 @@ export interface BeginRecord {
   readonly unreachable: readonly string[];
   readonly outcomes?: 'all' | 'exceptions';
   /**
-   * The options that a new root needs to finish the vote if the first root fails. Without them, the new root aborts the
-   * operation.
+   * The options that a new root needs to finish the vote if the first root fails. Without them, the
+   * new root aborts the operation.
    */
   readonly terms?: Pick<
     ActRequest,
-    'at' | 'quorum' | 'conflictMax' | 'transitMax' | 'timeoutMs' | 'marginMs' | 'approvedBy' | 'waitsForAll'
+    | 'at'
+    | 'quorum'
+    | 'conflictMax'
+    | 'transitMax'
+    | 'timeoutMs'
+    | 'marginMs'
+    | 'approvedBy'
+    | 'waitsForAll'
   > & {
     readonly askedAt: number;
   };

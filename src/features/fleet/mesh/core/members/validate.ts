@@ -1,6 +1,6 @@
 /**
- * Validates the frames and messages that a mesh coordinator receives from member hosts (the processes that run members), because
- * any local process may connect as one.
+ * Validates the frames and messages that a mesh coordinator receives from member hosts (the
+ * processes that run members), because any local process may connect as one.
  */
 import { isPlainObject } from '../../../../../core/kernel/index.ts';
 import { STRATEGY } from '../conflicts.ts';
@@ -18,7 +18,8 @@ export function isHostMessage(value: unknown): value is HostToSector {
 
 const text: Check = (value) => typeof value === 'string';
 /** Bounded, so that sums and products of times stay finite. */
-const time: Check = (value) => typeof value === 'number' && Math.abs(value) <= Number.MAX_SAFE_INTEGER;
+const time: Check = (value) =>
+  typeof value === 'number' && Math.abs(value) <= Number.MAX_SAFE_INTEGER;
 const duration: Check = (value) => time(value) && (value as number) >= 0;
 const count: Check = (value) => duration(value) && Number.isInteger(value);
 
@@ -69,6 +70,15 @@ const RESULT = shape({
 const MESSAGES = new Map<unknown, Check>([
   ['join', shape({ members: list(SPEC) })],
   ['leave', shape({ members: list(text) })],
-  ['votes', shape({ run: text, prepared: count, declined: count, conflicts: optional(count), committed: optional(count) })],
+  [
+    'votes',
+    shape({
+      run: text,
+      prepared: count,
+      declined: count,
+      conflicts: optional(count),
+      committed: optional(count),
+    }),
+  ],
   ['report', shape({ run: text, members: list(RESULT), decisionLateMs: duration })],
 ]);

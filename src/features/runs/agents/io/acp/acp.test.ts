@@ -13,7 +13,9 @@ import { AcpSession } from './session.ts';
 import type { AcpLine } from './updates.ts';
 
 const JOB: AcpJob = { prompt: 'Fix add', session: null, sandbox: 'none', timeoutMs: 60_000 };
-const OPTIONS: acp.PermissionOption[] = (['allow_always', 'allow_once', 'reject_once'] as const).map((kind) => ({
+const OPTIONS: acp.PermissionOption[] = (
+  ['allow_always', 'allow_once', 'reject_once'] as const
+).map((kind) => ({
   kind,
   name: kind,
   optionId: kind,
@@ -38,7 +40,11 @@ async function converse(
   const authMethods = ['browser', 'other-api-key', 'acme-api-key'].map((id) => ({ id, name: id }));
   acp
     .agent()
-    .onRequest('initialize', () => ({ protocolVersion, agentCapabilities: { loadSession: true }, authMethods }))
+    .onRequest('initialize', () => ({
+      protocolVersion,
+      agentCapabilities: { loadSession: true },
+      authMethods,
+    }))
     .onRequest('authenticate', ({ params }) => {
       requests.push(`authenticate ${params.methodId}`);
       needsLogin = false;
@@ -60,7 +66,8 @@ async function converse(
       stopReason: 'end_turn',
       ...(await turn({
         update: (update) => client.notify('session/update', { sessionId, update }),
-        ask: (toolCall) => client.request('session/request_permission', { sessionId, toolCall, options: OPTIONS }),
+        ask: (toolCall) =>
+          client.request('session/request_permission', { sessionId, toolCall, options: OPTIONS }),
         cancel: () => (session.cancel(), cancelled.promise),
       })),
     }))
@@ -79,7 +86,10 @@ async function converse(
   return { ending: await session.run(), requests, lines, warnings };
 }
 
-const chunk = (text: string): acp.SessionUpdate => ({ sessionUpdate: 'agent_message_chunk', content: { type: 'text', text } });
+const chunk = (text: string): acp.SessionUpdate => ({
+  sessionUpdate: 'agent_message_chunk',
+  content: { type: 'text', text },
+});
 const costs = (amount: number): acp.SessionUpdate => ({
   sessionUpdate: 'usage_update',
   used: null as never, // as behind a gateway that omits cache counts
@@ -94,15 +104,29 @@ describe('an Agent Client Protocol (ACP) session', () => {
     const { ending, lines } = await converse(async ({ update, ask }) => {
       await update(chunk('I will '));
       await update(chunk('edit.'));
-      await update({ sessionUpdate: 'tool_call', toolCallId: '1', title: 'Write', kind: 'edit', rawInput: {} });
+      await update({
+        sessionUpdate: 'tool_call',
+        toolCallId: '1',
+        title: 'Write',
+        kind: 'edit',
+        rawInput: {},
+      });
       answers.push(await ask({ toolCallId: '1', rawInput: { path: 'add.js' } }));
-      await update({ sessionUpdate: 'tool_call_update', toolCallId: '1', status: 'completed', rawOutput: 'written' });
+      await update({
+        sessionUpdate: 'tool_call_update',
+        toolCallId: '1',
+        status: 'completed',
+        rawOutput: 'written',
+      });
       answers.push(await ask({ toolCallId: '2', title: 'npm test', kind: 'execute' }));
       await update({ sessionUpdate: 'tool_call_update', toolCallId: '2', status: 'failed' });
       await update(chunk('Done'));
       return { usage: { totalTokens: 30, inputTokens: 20, outputTokens: 10 } };
     });
-    expect(answers).toMatchObject([{ outcome: { optionId: 'allow_once' } }, { outcome: { optionId: 'reject_once' } }]);
+    expect(answers).toMatchObject([
+      { outcome: { optionId: 'allow_once' } },
+      { outcome: { optionId: 'reject_once' } },
+    ]);
     expect(ending.ok).toBe(true);
     expect(lines).toEqual([
       { type: 'session', session: 'fresh@0' },
@@ -111,7 +135,12 @@ describe('an Agent Client Protocol (ACP) session', () => {
       { type: 'result', tool: 'edit', ok: true, text: 'written' },
       { type: 'tool', tool: 'execute', input: '{"description":"npm test"}' },
       { type: 'denial', tool: 'execute', text: 'npm test: shell commands need the full sandbox' },
-      { type: 'usage', tokens: 30, costMicros: null, call: expect.objectContaining({ isTotal: true }) },
+      {
+        type: 'usage',
+        tokens: 30,
+        costMicros: null,
+        call: expect.objectContaining({ isTotal: true }),
+      },
       { type: 'text', text: 'Done' },
     ]);
   });
@@ -127,9 +156,12 @@ describe('an Agent Client Protocol (ACP) session', () => {
   });
 
   it('starts a new session and says so when the old one is gone', async () => {
-    const { requests, warnings, lines } = await converse(({ update }) => update(costs(0.5)).then(nothing), {
-      job: { session: 'gone@7' },
-    });
+    const { requests, warnings, lines } = await converse(
+      ({ update }) => update(costs(0.5)).then(nothing),
+      {
+        job: { session: 'gone@7' },
+      },
+    );
     expect(requests).toEqual(['new']);
     expect(warnings).toEqual([expect.stringContaining('could not be loaded')]);
     expect(lines.at(-1)).toMatchObject({ costMicros: 500_000 });
@@ -138,7 +170,10 @@ describe('an Agent Client Protocol (ACP) session', () => {
   it('authenticates only on demand, and only with a key that the environment has', async () => {
     const env = { ACME_API_KEY: 'dummy', BROWSER: 'firefox' };
     expect((await converse(nothing, { env })).requests).toEqual(['new']);
-    expect((await converse(nothing, { env, needsLogin: true })).requests).toEqual(['authenticate acme-api-key', 'new']);
+    expect((await converse(nothing, { env, needsLogin: true })).requests).toEqual([
+      'authenticate acme-api-key',
+      'new',
+    ]);
     for (const options of [{ env: { BROWSER: 'firefox' } }, { env, program: 'gemini' }]) {
       const { ending, requests } = await converse(nothing, { ...options, needsLogin: true });
       expect(ending.provider).toEqual({ kind: 'login', message: 'Authentication required' });
@@ -176,12 +211,24 @@ describe("an agent's request for permission to use a tool", () => {
     const allowed = (kind: acp.ToolKind, path?: string) =>
       [false, true].map((isSandboxed) => {
         const call = { toolCallId: '1', kind, locations: path === undefined ? [] : [{ path }] };
-        return decidePermission(call, OPTIONS, { workspace, temp: join(top, 'temp'), isSandboxed }).denial === null;
+        return (
+          decidePermission(call, OPTIONS, { workspace, temp: join(top, 'temp'), isSandboxed })
+            .denial === null
+        );
       });
     for (const path of ['a.js', '..a', join(workspace, 'new/folder/a.js'), join(top, 'temp/a')]) {
       expect(allowed('edit', path), `path ${path}`).toEqual([true, true]);
     }
-    for (const path of ['../a', join(top, 'tree2/a'), 'link/a', 'link/../a', 'new/../link/a', 'dangling', '.git/config', 'a\0']) {
+    for (const path of [
+      '../a',
+      join(top, 'tree2/a'),
+      'link/a',
+      'link/../a',
+      'new/../link/a',
+      'dangling',
+      '.git/config',
+      'a\0',
+    ]) {
       expect(allowed('edit', path), `path ${path}`).toEqual([false, false]);
     }
     for (const kind of ['execute', 'fetch', 'other', 'edit'] as const) {
@@ -194,21 +241,43 @@ describe("an agent's request for permission to use a tool", () => {
 
 describe('an ACP command', () => {
   const parse = (spec: string) =>
-    parseAcpCommand({ name: 'a', spec, args: ['x y'] }, { cwd: '/', path: dirname(process.execPath) });
+    parseAcpCommand(
+      { name: 'a', spec, args: ['x y'] },
+      { cwd: '/', path: dirname(process.execPath) },
+    );
 
   it('keeps its quoted words, and is refused with the cause when it cannot run', () => {
     expect(parse('acp:node --say "be brief" *.js $HOME')).toEqual({
       ok: true,
       argv: ['node', '--say', 'be brief', '*.js', '$HOME', 'x y'],
     });
-    expect(parse('acp:node | cat')).toMatchObject({ kind: 'unknown', what: expect.stringContaining('not run by a shell') });
-    expect(parse('acp:node "open')).toMatchObject({ kind: 'unknown', what: expect.stringContaining('unclosed quote') });
-    expect(parse('acp:./absent')).toMatchObject({ kind: 'missing', what: 'agent a: ./absent is not an executable file' });
+    expect(parse('acp:node | cat')).toMatchObject({
+      kind: 'unknown',
+      what: expect.stringContaining('not run by a shell'),
+    });
+    expect(parse('acp:node "open')).toMatchObject({
+      kind: 'unknown',
+      what: expect.stringContaining('unclosed quote'),
+    });
+    expect(parse('acp:./absent')).toMatchObject({
+      kind: 'missing',
+      what: 'agent a: ./absent is not an executable file',
+    });
   });
 
   it('uses the preset of a known agent CLI, also when it is started through npx or env', () => {
-    const commands = ['/opt/gemini --acp', 'npx -y @zed-industries/codex-acp@0.16.0', 'env A=/b opencode acp', 'mine gemini'];
-    expect(commands.map((command) => acpPresetName(command.split(' ')))).toEqual(['gemini', 'codex', 'opencode', null]);
+    const commands = [
+      '/opt/gemini --acp',
+      'npx -y @zed-industries/codex-acp@0.16.0',
+      'env A=/b opencode acp',
+      'mine gemini',
+    ];
+    expect(commands.map((command) => acpPresetName(command.split(' ')))).toEqual([
+      'gemini',
+      'codex',
+      'opencode',
+      null,
+    ]);
   });
 
   it.each([
@@ -220,7 +289,9 @@ describe('an ACP command', () => {
     const exited = new Promise((resolve) => client.on('exit', resolve));
     client.stdin.end(JSON.stringify({ ...JOB, timeoutMs }));
     const lines = [];
-    for await (const each of createInterface({ input: client.stdout })) lines.push(JSON.parse(each));
+    for await (const each of createInterface({ input: client.stdout })) {
+      lines.push(JSON.parse(each));
+    }
     expect(await exited).toBe(1);
     expect(lines).toEqual([{ type: 'end', ok: false, why: expect.stringContaining(why) }]);
   });

@@ -1,7 +1,8 @@
 /**
- * The Agent Client Protocol (ACP) client program. It runs in the attempt's workspace and sandbox, starts the agent command given
- * in its arguments, and reads its job (the prompt and settings) from stdin. It prints one JSON line (`AcpLine`) for each event.
- * It exits with 0 if the agent ended its turn normally, and otherwise with 1.
+ * The Agent Client Protocol (ACP) client program. It runs in the attempt's workspace and sandbox,
+ * starts the agent command given in its arguments, and reads its job (the prompt and settings) from
+ * stdin. It prints one JSON line (`AcpLine`) for each event. It exits with 0 if the agent ended its
+ * turn normally, and otherwise with 1.
  */
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
@@ -14,7 +15,8 @@ import { findKnownAgent } from './known-agents.ts';
 import { AcpSession, type SessionOutcome } from './session.ts';
 import type { AcpLine } from './updates.ts';
 
-const CANCEL_MS = 1_000; // time for a cancelled agent to report its usage before the runtime kills both processes
+// Time for a cancelled agent to report its usage before the runtime kills both processes.
+const CANCEL_MS = 1_000;
 const EXIT_MS = 2_000; // time for the agent to save its session
 
 const job = JSON.parse(await text(process.stdin)) as AcpJob;
@@ -30,11 +32,16 @@ const child = spawn(program, args, { env, stdio: ['pipe', 'pipe', 'inherit'] });
 const exited = new Promise<string>((resolve) => {
   child.on('error', (error) => resolve(`could not be started: ${error.message}`));
   child.on('exit', (code, signal) =>
-    resolve(`${signal === null ? `exited with code ${code}` : `got ${signal}`} before its turn ended`),
+    resolve(
+      `${signal === null ? `exited with code ${code}` : `got ${signal}`} before its turn ended`,
+    ),
   );
 });
 
-/** Yields the JSON protocol lines on the agent's stdout. Other output, such as a usage message, is forwarded to stderr. */
+/**
+ * Yields the JSON protocol lines on the agent's stdout. Other output, such as a usage message, is
+ * forwarded to stderr.
+ */
 async function* messages(): AsyncGenerator<Uint8Array> {
   for await (const line of createInterface({ input: child.stdout, crlfDelay: Infinity })) {
     if (line.trimStart().startsWith('{')) yield Buffer.from(`${line}\n`);
@@ -44,7 +51,13 @@ async function* messages(): AsyncGenerator<Uint8Array> {
 
 const permissionScope = { workspace: process.cwd(), temp: process.env.TMPDIR, isSandboxed };
 const stream = ndJsonStream(Writable.toWeb(child.stdin), ReadableStream.from(messages()));
-const session = new AcpSession(stream, job, { confines: permissionScope, known: knownAgent, env, print, warn });
+const session = new AcpSession(stream, job, {
+  confines: permissionScope,
+  known: knownAgent,
+  env,
+  print,
+  warn,
+});
 const failed = (why: string): SessionOutcome => ({ ok: false, why });
 
 const cancelled = new Promise<SessionOutcome>((resolve) => {
@@ -60,7 +73,8 @@ const outcome = await Promise.race([
     const lost = `broke the connection: ${error instanceof Error ? error.message : String(error)}`;
     return failed(`${program} ${await Promise.race([exited, wait(EXIT_MS, lost)])}`);
   }),
-  // A child process that outlives the agent can keep the connection open, so watch for the agent's exit too.
+  // A child process that outlives the agent can keep the connection open, so watch for the agent's
+  // exit too.
   exited.then((how) => wait(EXIT_MS, failed(`${program} ${how}`))),
   cancelled,
 ]);

@@ -1,7 +1,7 @@
 /**
- * Runs one attempt as an Agent Client Protocol (ACP) client: initializes the connection, opens or loads a session, authenticates
- * if the agent requires it, and sends the prompt. "Session" here means the agent's conversation, which a later attempt can
- * continue.
+ * Runs one attempt as an Agent Client Protocol (ACP) client: initializes the connection, opens or
+ * loads a session, authenticates if the agent requires it, and sends the prompt. "Session" here
+ * means the agent's conversation, which a later attempt can continue.
  */
 import { setTimeout as wait } from 'node:timers/promises';
 import * as acp from '@agentclientprotocol/sdk';
@@ -27,7 +27,8 @@ export interface SessionEnvironment {
 
 const AUTH_REQUIRED = -32_000;
 const INITIALIZE_MS = 120_000; // `npx` may download the agent first
-const REPLAY_QUIET_MS = 250; // some agents go on replaying a session's history after they have answered `session/load`
+// Some agents go on replaying a session's history after they have answered `session/load`.
+const REPLAY_QUIET_MS = 250;
 const REPLAY_WAITS_MAX = 40;
 const STOP_REASONS: Readonly<Record<string, string>> = {
   end_turn: 'the agent ended its turn',
@@ -46,7 +47,10 @@ export class AcpSession {
   #isPrompted = false;
   #isCancelled = false;
   #replayedUpdates = 0;
-  /** The session's cost before this attempt, in micro-USD. `#cost` is the latest total that the agent reported. */
+  /**
+   * The session's cost before this attempt, in micro-USD. `#cost` is the latest total that the
+   * agent reported.
+   */
   #costBefore = 0;
   #cost: number | null = null;
   #tokens: number | null = null;
@@ -58,17 +62,24 @@ export class AcpSession {
     this.#agent = acp
       .client({ name: 'skein' })
       .onNotification('session/update', ({ params }) => this.#onUpdate(params.update))
-      .onRequest('session/request_permission', ({ params }) => ({ outcome: this.#answerPermission(params) }))
+      .onRequest('session/request_permission', ({ params }) => ({
+        outcome: this.#answerPermission(params),
+      }))
       .connect({ ...stream, readable: stream.readable.pipeThrough(preserveUsageUpdates()) }).agent;
   }
 
-  /** Runs the attempt. An error reported by the agent resolves to a failed result. Rejects only if the connection is lost. */
+  /**
+   * Runs the attempt. An error reported by the agent resolves to a failed result. Rejects only if
+   * the connection is lost.
+   */
   async run(): Promise<SessionOutcome> {
     try {
       const initialized = await this.#initialize();
       if (typeof initialized === 'string') return { ok: false, why: initialized };
       const modes = await this.#openSession(initialized).catch(async (error: unknown) => {
-        const method = isAuthRequired(error) ? this.#findApiKeyAuthMethod(initialized.authMethods ?? []) : undefined;
+        const method = isAuthRequired(error)
+          ? this.#findApiKeyAuthMethod(initialized.authMethods ?? [])
+          : undefined;
         if (method === undefined) throw error;
         await this.#agent.request('authenticate', { methodId: method.id });
         return this.#openSession(initialized);
@@ -89,15 +100,20 @@ export class AcpSession {
     this.#isCancelled = true;
     this.#printer.end();
     // Errors are ignored, because they mean that the agent has already exited.
-    if (this.#sessionId !== null) this.#agent.notify('session/cancel', { sessionId: this.#sessionId }).catch(() => {});
+    if (this.#sessionId !== null) {
+      this.#agent.notify('session/cancel', { sessionId: this.#sessionId }).catch(() => {});
+    }
   }
 
   /** Returns the agent's response, or an error message if the agent cannot be used. */
   async #initialize(): Promise<acp.InitializeResponse | string> {
     const limitMs = Math.min(INITIALIZE_MS, this.#job.timeoutMs / 2);
-    // Declare no client capabilities. The agent shares this file system and sandbox, so it uses its own tools for files and
-    // commands.
-    const request = this.#agent.request('initialize', { protocolVersion: acp.PROTOCOL_VERSION, clientCapabilities: {} });
+    // Declare no client capabilities. The agent shares this file system and sandbox, so it uses its
+    // own tools for files and commands.
+    const request = this.#agent.request('initialize', {
+      protocolVersion: acp.PROTOCOL_VERSION,
+      clientCapabilities: {},
+    });
     const response = await Promise.race([request, wait(limitMs, null, { ref: false })]);
     if (response === null) {
       return `the command did not answer ACP's initialize request within ${Math.ceil(limitMs / 1000)} s; it may need a flag such as --acp`;
@@ -107,31 +123,48 @@ export class AcpSession {
   }
 
   /**
-   * Loads the earlier attempt's session if possible, and otherwise starts a new session. Returns the modes that the session
-   * offers.
+   * Loads the earlier attempt's session if possible, and otherwise starts a new session. Returns
+   * the modes that the session offers.
    */
-  async #openSession({ agentCapabilities }: acp.InitializeResponse): Promise<acp.SessionModeState | null> {
+  async #openSession({
+    agentCapabilities,
+  }: acp.InitializeResponse): Promise<acp.SessionModeState | null> {
     const { env, confines } = this.#environment;
-    // Offer the memory MCP server only in the full sandbox. Elsewhere, requests to use its tools would be denied.
+    // Offer the memory MCP server only in the full sandbox. Elsewhere, requests to use its tools
+    // would be denied.
     const command = confines.isSandboxed ? env['SKEIN_MCP_COMMAND'] : undefined;
-    const mcpServers = command === undefined ? [] : [{ name: 'skein-memory', command, args: [], env: [] }];
+    const mcpServers =
+      command === undefined ? [] : [{ name: 'skein-memory', command, args: [], env: [] }];
     const sessionParams = { cwd: confines.workspace, mcpServers };
     // The earlier attempt reported its session as `id@cost`; see `#printSession`.
     const [, sessionId, cost] = /^(.+)@(\d+)$/s.exec(this.#job.session ?? '') ?? [];
     const canResume = (agentCapabilities?.sessionCapabilities?.resume ?? null) !== null;
-    const method = agentCapabilities?.loadSession === true ? 'session/load' : canResume ? 'session/resume' : null;
-    if (sessionId !== undefined && method === null) this.#environment.warn('the agent cannot load sessions; starting a new one');
+    const method =
+      agentCapabilities?.loadSession === true
+        ? 'session/load'
+        : canResume
+          ? 'session/resume'
+          : null;
+    if (sessionId !== undefined && method === null) {
+      this.#environment.warn('the agent cannot load sessions; starting a new one');
+    }
     if (sessionId !== undefined && method !== null) {
       try {
-        const loaded = await this.#agent.request<acp.LoadSessionResponse | null>(method, { ...sessionParams, sessionId });
+        const loaded = await this.#agent.request<acp.LoadSessionResponse | null>(method, {
+          ...sessionParams,
+          sessionId,
+        });
         this.#sessionId = sessionId;
-        // The agent will report the whole session's cost, unless it restarts its count in each process.
+        // The agent will report the whole session's cost, unless it restarts its count in each
+        // process.
         if (this.#environment.known?.hasCostPerProcess !== true) this.#costBefore = Number(cost);
         await this.#awaitReplay();
         return loaded?.modes ?? null;
       } catch (error) {
         if (!(error instanceof acp.RequestError) || isAuthRequired(error)) throw error;
-        this.#environment.warn(`the previous session could not be loaded (${outcomeFromError(error).why}); starting a new one`);
+        this.#environment.warn(
+          `the previous session could not be loaded (${outcomeFromError(error).why}); starting a new one`,
+        );
       }
     }
     const created = await this.#agent.request<acp.NewSessionResponse>('session/new', sessionParams);
@@ -141,29 +174,39 @@ export class AcpSession {
 
   /** Waits until the agent stops replaying the history of a loaded session. */
   async #awaitReplay(): Promise<void> {
-    for (let waits = 0, seen = -1; seen !== this.#replayedUpdates && waits < REPLAY_WAITS_MAX; waits++) {
+    for (
+      let waits = 0, seen = -1;
+      seen !== this.#replayedUpdates && waits < REPLAY_WAITS_MAX;
+      waits++
+    ) {
       seen = this.#replayedUpdates;
       await wait(REPLAY_QUIET_MS);
     }
   }
 
   /**
-   * Finds a non-interactive authentication method whose id matches an environment variable that is set, as `openai-api-key`
-   * matches `OPENAI_API_KEY`. An agent with `skipsAuthenticate` gets none, because the request would overwrite the user's stored
-   * login.
+   * Finds a non-interactive authentication method whose id matches an environment variable that is
+   * set, as `openai-api-key` matches `OPENAI_API_KEY`. An agent with `skipsAuthenticate` gets none,
+   * because the request would overwrite the user's stored login.
    */
   #findApiKeyAuthMethod(methods: readonly acp.AuthMethod[]): acp.AuthMethod | undefined {
     if (this.#environment.known?.skipsAuthenticate === true) return undefined;
     return methods.find((method) => {
       const variable = method.id.toUpperCase().replaceAll('-', '_');
       const isInteractive = 'type' in method && method.type === 'terminal';
-      return !isInteractive && /_(?:KEY|TOKEN)$/.test(variable) && (this.#environment.env[variable] ?? '') !== '';
+      return (
+        !isInteractive &&
+        /_(?:KEY|TOKEN)$/.test(variable) &&
+        (this.#environment.env[variable] ?? '') !== ''
+      );
     });
   }
 
   /** Inside Skein's sandbox, switches off the agent's own sandbox, which cannot start there. */
   async #chooseMode(modes: acp.SessionModeState | null): Promise<void> {
-    const modeId = this.#environment.confines.isSandboxed ? this.#environment.known?.sandboxedMode : undefined;
+    const modeId = this.#environment.confines.isSandboxed
+      ? this.#environment.known?.sandboxedMode
+      : undefined;
     if (modeId !== undefined && modes?.availableModes.some(({ id }) => id === modeId) === true) {
       await this.#agent.request('session/set_mode', { sessionId: this.#sessionId!, modeId });
     }
@@ -173,18 +216,33 @@ export class AcpSession {
     if (this.#isCancelled) return { ok: false, why: 'cancelled before the prompt was sent' };
     this.#isPrompted = true;
     const prompt = [{ type: 'text' as const, text: this.#job.prompt }];
-    const response = await this.#agent.request<acp.PromptResponse>('session/prompt', { sessionId: this.#sessionId!, prompt });
+    const response = await this.#agent.request<acp.PromptResponse>('session/prompt', {
+      sessionId: this.#sessionId!,
+      prompt,
+    });
     await wait(0); // let updates that arrived just before the response be handled first
     // Token usage is not yet a stable part of the protocol.
     const usage = (response as { usage?: Fields | null }).usage ?? {};
-    const { totalTokens: tokens, outputTokens: output, cachedReadTokens: cacheRead, cachedWriteTokens: cacheWrite } = usage;
+    const {
+      totalTokens: tokens,
+      outputTokens: output,
+      cachedReadTokens: cacheRead,
+      cachedWriteTokens: cacheWrite,
+    } = usage;
     // An agent with `hasPartialTokens` reports only its last response, so the total stays unknown.
-    if (typeof tokens === 'number' && this.#environment.known?.hasPartialTokens !== true) this.#tokens = tokens;
+    if (typeof tokens === 'number' && this.#environment.known?.hasPartialTokens !== true) {
+      this.#tokens = tokens;
+    }
     // Agents differ in whether their input count includes the cache, but their totals do.
     const input = (this.#tokens ?? 0) - (sum(output) ?? 0);
-    this.#printUsage(this.#tokens === null ? undefined : { input, output, cacheRead, cacheWrite, isTotal: true });
+    this.#printUsage(
+      this.#tokens === null ? undefined : { input, output, cacheRead, cacheWrite, isTotal: true },
+    );
     const { stopReason } = response;
-    return { ok: stopReason === 'end_turn', why: STOP_REASONS[stopReason] ?? `the agent stopped: ${stopReason}` };
+    return {
+      ok: stopReason === 'end_turn',
+      why: STOP_REASONS[stopReason] ?? `the agent stopped: ${stopReason}`,
+    };
   }
 
   #onUpdate(update: acp.SessionUpdate): void {
@@ -200,35 +258,52 @@ export class AcpSession {
     this.#printUsage();
   }
 
-  #answerPermission({ toolCall, options }: acp.RequestPermissionRequest): acp.RequestPermissionOutcome {
+  #answerPermission({
+    toolCall,
+    options,
+  }: acp.RequestPermissionRequest): acp.RequestPermissionOutcome {
     if (this.#isCancelled) return { outcome: 'cancelled' };
-    const { outcome, denial } = decidePermission(this.#printer.requested(toolCall), options, this.#environment.confines);
+    const { outcome, denial } = decidePermission(
+      this.#printer.requested(toolCall),
+      options,
+      this.#environment.confines,
+    );
     if (denial !== null) this.#printer.denied(toolCall, denial);
     return outcome;
   }
 
   /**
-   * Prints the session as `id@cost`. ACP reports the cost of the whole session, so the next attempt needs the amount already
-   * charged.
+   * Prints the session as `id@cost`. ACP reports the cost of the whole session, so the next attempt
+   * needs the amount already charged.
    */
   #printSession(): void {
-    this.#environment.print({ type: 'session', session: `${this.#sessionId}@${this.#cost ?? this.#costBefore}` });
+    this.#environment.print({
+      type: 'session',
+      session: `${this.#sessionId}@${this.#cost ?? this.#costBefore}`,
+    });
   }
 
   #printUsage(call?: ReportedCall): void {
     const costMicros = this.#cost === null ? null : this.#cost - this.#costBefore;
-    this.#environment.print({ type: 'usage', tokens: this.#tokens, costMicros, ...(call && { call }) });
+    this.#environment.print({
+      type: 'usage',
+      tokens: this.#tokens,
+      costMicros,
+      ...(call && { call }),
+    });
   }
 }
 
 /**
- * Sets dummy values for the context window (`used` and `size`) in usage updates. Some gateways report null there, and the SDK
- * would then drop the whole update, including its cost.
+ * Sets dummy values for the context window (`used` and `size`) in usage updates. Some gateways
+ * report null there, and the SDK would then drop the whole update, including its cost.
  */
 function preserveUsageUpdates(): TransformStream<acp.AnyMessage, acp.AnyMessage> {
   return new TransformStream({
     transform(message, controller) {
-      const { update } = ('params' in message ? (message.params ?? {}) : {}) as { update?: Record<string, unknown> | null };
+      const { update } = ('params' in message ? (message.params ?? {}) : {}) as {
+        update?: Record<string, unknown> | null;
+      };
       if (update?.sessionUpdate === 'usage_update') Object.assign(update, { used: 0, size: 0 });
       controller.enqueue(message);
     },
@@ -241,8 +316,11 @@ function isAuthRequired(error: unknown): boolean {
 
 function outcomeFromError({ code, message, data }: acp.RequestError): SessionOutcome {
   const fields = (data ?? {}) as { details?: unknown; message?: unknown };
-  const detail = [data, fields.details, fields.message].find((each) => typeof each === 'string') ?? '';
+  const detail =
+    [data, fields.details, fields.message].find((each) => typeof each === 'string') ?? '';
   const why = message.includes(detail) ? message : `${message}: ${detail}`;
-  if (code === AUTH_REQUIRED) return { ok: false, why, provider: { kind: 'login', message: why.slice(0, 400) } };
+  if (code === AUTH_REQUIRED) {
+    return { ok: false, why, provider: { kind: 'login', message: why.slice(0, 400) } };
+  }
   return { ok: false, why, ...(code >= 400 && code < 600 ? { status: code } : {}) };
 }

@@ -1,7 +1,7 @@
 /**
- * Converts the streamed updates of an Agent Client Protocol (ACP) session into the JSON lines (`AcpLine`) that Skein's ACP client
- * prints for the run to read. Text chunks are joined into whole messages, and each tool call is printed once, followed by its
- * result.
+ * Converts the streamed updates of an Agent Client Protocol (ACP) session into the JSON lines
+ * (`AcpLine`) that Skein's ACP client prints for the run to read. Text chunks are joined into whole
+ * messages, and each tool call is printed once, followed by its result.
  */
 import type { SessionUpdate, ToolCallUpdate } from '@agentclientprotocol/sdk';
 import type { work } from '../../../contracts/index.ts';
@@ -15,7 +15,12 @@ export type AcpLine =
   | { readonly type: 'result'; readonly tool: string; readonly ok: boolean; readonly text: string }
   | { readonly type: 'denial'; readonly tool: string; readonly text: string }
   /** Totals for this attempt, or null if unknown. */
-  | { readonly type: 'usage'; readonly tokens: number | null; readonly costMicros: number | null; readonly call?: ReportedCall }
+  | {
+      readonly type: 'usage';
+      readonly tokens: number | null;
+      readonly costMicros: number | null;
+      readonly call?: ReportedCall;
+    }
   | {
       readonly type: 'end';
       readonly ok: boolean;
@@ -32,7 +37,8 @@ interface Call {
 }
 
 const MESSAGE_MAX = 1024 * 1024; // a longer message is printed in parts
-const IDLE_MS = 2_000; // after this much inactivity, print buffered text that ends in whitespace or punctuation
+// After this much inactivity, print buffered text that ends in whitespace or punctuation.
+const IDLE_MS = 2_000;
 
 export class UpdatePrinter {
   readonly #print: (line: AcpLine) => void;
@@ -51,22 +57,33 @@ export class UpdatePrinter {
       if (messageId !== this.#messageId || this.#message.length > MESSAGE_MAX) this.flush();
       this.#messageId = messageId;
       this.#message += content.type === 'text' ? content.text : `[${content.type}]`;
-      this.#idle ??= setTimeout(() => /[\s.!?]$/.test(this.#message) && this.flush(), IDLE_MS).unref();
+      this.#idle ??= setTimeout(
+        () => /[\s.!?]$/.test(this.#message) && this.flush(),
+        IDLE_MS,
+      ).unref();
       this.#idle.refresh();
     }
     if (update.sessionUpdate !== 'tool_call' && update.sessionUpdate !== 'tool_call_update') return;
     const call = this.#merge(update);
     const { status, rawInput, toolCallId } = call.fields;
-    // The first notification of a pending call often lacks its arguments, so print the call only once it has them or has started.
+    // The first notification of a pending call often lacks its arguments, so print the call only
+    // once it has them or has started.
     const hasArguments = update.sessionUpdate === 'tool_call_update' && hasFields(rawInput);
     if ((status ?? 'pending') !== 'pending' || hasArguments) this.#printCall(call);
     if (status !== 'completed' && status !== 'failed') return;
     this.#calls.delete(toolCallId);
     if (call.isDenied) return;
-    this.#print({ type: 'result', tool: toolName(call.fields), ok: status === 'completed', text: resultText(call.fields) });
+    this.#print({
+      type: 'result',
+      tool: toolName(call.fields),
+      ok: status === 'completed',
+      text: resultText(call.fields),
+    });
   }
 
-  /** Prints the tool call that a permission request refers to, and returns its accumulated fields. */
+  /**
+   * Prints the tool call that a permission request refers to, and returns its accumulated fields.
+   */
   requested(update: ToolCallUpdate): ToolCallUpdate {
     const call = this.#merge(update);
     this.#printCall(call);
@@ -76,7 +93,11 @@ export class UpdatePrinter {
   denied(update: ToolCallUpdate, reason: string): void {
     const call = this.#merge(update);
     call.isDenied = true;
-    this.#print({ type: 'denial', tool: toolName(call.fields), text: `${call.fields.title ?? 'request'}: ${reason}` });
+    this.#print({
+      type: 'denial',
+      tool: toolName(call.fields),
+      text: `${call.fields.title ?? 'request'}: ${reason}`,
+    });
   }
 
   /** Prints any remaining tool calls and buffered text. */
@@ -93,8 +114,14 @@ export class UpdatePrinter {
 
   /** Merges an update, which contains only the changed fields, into the stored call. */
   #merge(update: ToolCallUpdate): Call {
-    const call = this.#calls.get(update.toolCallId) ?? { fields: update, isPrinted: false, isDenied: false };
-    const changed = Object.entries(update).filter(([, value]) => value !== null && value !== undefined);
+    const call = this.#calls.get(update.toolCallId) ?? {
+      fields: update,
+      isPrinted: false,
+      isDenied: false,
+    };
+    const changed = Object.entries(update).filter(
+      ([, value]) => value !== null && value !== undefined,
+    );
     call.fields = { ...call.fields, ...Object.fromEntries(changed) };
     this.#calls.set(update.toolCallId, call);
     return call;
@@ -105,10 +132,13 @@ export class UpdatePrinter {
     call.isPrinted = true;
     this.flush();
     const { title, rawInput, content } = call.fields;
-    // If a call has no arguments, print its diff instead. The run stops an agent that repeats the same call, and two different
-    // edits of one file would otherwise look identical.
+    // If a call has no arguments, print its diff instead. The run stops an agent that repeats the
+    // same call, and two different edits of one file would otherwise look identical.
     const diffs = (content ?? []).flatMap((part) => (part.type === 'diff' ? [part.newText] : []));
-    const input = { description: title, ...(hasFields(rawInput) ? rawInput : diffs.length > 0 ? { newText: diffs } : {}) };
+    const input = {
+      description: title,
+      ...(hasFields(rawInput) ? rawInput : diffs.length > 0 ? { newText: diffs } : {}),
+    };
     this.#print({ type: 'tool', tool: toolName(call.fields), input: JSON.stringify(input) });
   }
 }
@@ -124,7 +154,11 @@ function resultText({ content, rawOutput }: ToolCallUpdate): string {
   });
   if (parts.length > 0) return parts.join('\n');
   const { output, aggregated_output: aggregated } = (rawOutput ?? {}) as Record<string, unknown>;
-  return [rawOutput, output, aggregated].find((each) => typeof each === 'string') ?? JSON.stringify(rawOutput) ?? '';
+  return (
+    [rawOutput, output, aggregated].find((each) => typeof each === 'string') ??
+    JSON.stringify(rawOutput) ??
+    ''
+  );
 }
 
 function hasFields(value: unknown): value is object {

@@ -1,4 +1,6 @@
-/** Finds out, before an agent starts, which model it will use and whether its cost will be known. */
+/**
+ * Finds out, before an agent starts, which model it will use and whether its cost will be known.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { work } from '../../../contracts/index.ts';
@@ -17,7 +19,12 @@ export function agentPricing(agent: work.AgentSpec, env: Env): Pricing {
   const own = agent.kind === 'model' ? parseModelArgv(agent.argv) : null;
   if (own !== null) {
     const { name, provider, baseUrl, price } = own;
-    return { model: name, provider, baseUrl, prices: price === null ? agent.prices : storedOwnPrice(price) };
+    return {
+      model: name,
+      provider,
+      baseUrl,
+      prices: price === null ? agent.prices : storedOwnPrice(price),
+    };
   }
   const preset = presetForAgent(agent);
   if (preset === undefined) return { prices: agent.prices };
@@ -29,7 +36,9 @@ export function agentPricing(agent: work.AgentSpec, env: Env): Pricing {
     }
   };
   const flag = modelFlag(agent.argv);
-  const { model, ...source } = preset.selectedModel?.({ flag, argv: agent.argv, env, read }) ?? { model: flag };
+  const { model, ...source } = preset.selectedModel?.({ flag, argv: agent.argv, env, read }) ?? {
+    model: flag,
+  };
   return { ...source, ...(model && { model }), prices: agent.prices };
 }
 
@@ -38,7 +47,11 @@ export function isUnpriced(agent: work.AgentSpec, env: Env): boolean {
   if (agent.attemptPrice !== null) return false;
   if (!reportsOnlyTokens(agent)) return agent.usage === 'none';
   const { model, ...pricing } = agentPricing(agent, env);
-  return model !== undefined && declaredRates({ ...pricing, model }) === undefined && !hasListPrice({ ...pricing, model });
+  return (
+    model !== undefined &&
+    declaredRates({ ...pricing, model }) === undefined &&
+    !hasListPrice({ ...pricing, model })
+  );
 }
 
 export function reportsOnlyTokens({ kind, usage }: work.AgentSpec): boolean {

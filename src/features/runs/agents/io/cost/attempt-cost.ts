@@ -1,6 +1,7 @@
 /**
- * Decides what an attempt has cost so far. The first of these applies: the agent's own token price, the cost that it reports, its
- * flat price, and its tokens at the `prices` setting or at list prices.
+ * Decides what an attempt has cost so far. The first of these applies: the agent's own token price,
+ * the cost that it reports, its flat price, and its tokens at the `prices` setting or at list
+ * prices.
  */
 import type { work } from '../../../contracts/index.ts';
 import { sum } from '../json-fields.ts';
@@ -16,14 +17,25 @@ export type PricedUsage = Usage & Pick<work.AgentResult, 'isEstimate' | 'priceNo
 const LOW_PRICE_FACTOR = 3;
 
 /** `printed` is from the program's output, and `logged` from its session log. */
-export function priceUsage(agent: work.AgentSpec, printed: Usage, logged: CallTotals, hasSucceeded = false): PricedUsage {
+export function priceUsage(
+  agent: work.AgentSpec,
+  printed: Usage,
+  logged: CallTotals,
+  hasSucceeded = false,
+): PricedUsage {
   const { journalOmitsCalls, reportsCostAtEnd } = outputTraits(agent.usage);
-  // The log normally wins, because Codex prints a total that includes earlier attempts of a resumed session.
+  // The log normally wins, because Codex prints a total that includes earlier attempts of a resumed
+  // session.
   const isLogged = logged.tokens > 0 && !journalOmitsCalls;
   const calls = isLogged ? logged : larger(printed.calls, logged);
-  // Claude Code logs the rest of an answer that it has printed already, which must not look like a further answer.
+  // Claude Code logs the rest of an answer that it has printed already, which must not look like a
+  // further answer.
   const hasMoreTokens = !reportsCostAtEnd && logged.tokens > (printed.tokens ?? 0);
-  const usage = { ...printed, calls, tokens: isLogged || hasMoreTokens ? sum(logged.tokens) : printed.tokens };
+  const usage = {
+    ...printed,
+    calls,
+    tokens: isLogged || hasMoreTokens ? sum(logged.tokens) : printed.tokens,
+  };
   // The cost of a few side requests says nothing about an attempt whose main model has no price.
   const estimate = calls.unpricedTokens * 2 < calls.tokens ? sum(calls.cost) : null;
   if (printed.cost !== null && (estimate === null || !hasOwnTokenPrice(agent))) return usage;
@@ -32,20 +44,31 @@ export function priceUsage(agent: work.AgentSpec, printed: Usage, logged: CallTo
   const awaitsReport = reportsCostAtEnd && !hasSucceeded;
   if (agent.attemptPrice !== null && !awaitsReport) {
     const isTooLow = agent.attemptPrice > 0 && calls.cost >= agent.attemptPrice * LOW_PRICE_FACTOR;
-    return isTooLow && calls.unlistedModel === undefined ? { ...usage, priceNote: lowPriceNote(agent, calls.cost) } : usage;
+    return isTooLow && calls.unlistedModel === undefined
+      ? { ...usage, priceNote: lowPriceNote(agent, calls.cost) }
+      : usage;
   }
-  if (usage.tokens === 0 && usage.error !== null) return { ...usage, cost: 0 }; // it failed before its first answer
-  const isUnpriced = calls.unpricedTokens > 0 || (hasSucceeded && estimate === null && agent.usage !== 'none');
+  // It failed before its first answer.
+  if (usage.tokens === 0 && usage.error !== null) return { ...usage, cost: 0 };
+  const isUnpriced =
+    calls.unpricedTokens > 0 || (hasSucceeded && estimate === null && agent.usage !== 'none');
   return {
     ...usage,
     cost: estimate,
     ...((estimate ?? 0) > 0 && { isEstimate: true }),
-    ...(calls.unlistedModel !== undefined && !awaitsReport && { priceNote: unlistedNote(agent, calls.unlistedModel) }),
+    ...(calls.unlistedModel !== undefined &&
+      !awaitsReport && { priceNote: unlistedNote(agent, calls.unlistedModel) }),
     ...(isUnpriced && { priceNote: unpricedNote(agent, calls.unpricedModel, calls.tokens > 0) }),
   };
 }
 
-/** A printed total has more calls, but only the log shows which of them had the higher rates of a long prompt. */
+/**
+ * A printed total has more calls, but only the log shows which of them had the higher rates of a
+ * long prompt.
+ */
 function larger(printed: CallTotals, logged: CallTotals): CallTotals {
-  return { ...(printed.tokens > logged.tokens ? printed : logged), cost: Math.max(printed.cost, logged.cost) };
+  return {
+    ...(printed.tokens > logged.tokens ? printed : logged),
+    cost: Math.max(printed.cost, logged.cost),
+  };
 }

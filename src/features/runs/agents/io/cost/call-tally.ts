@@ -1,6 +1,14 @@
-/** Adds up the tokens of an agent's model calls, and what they cost at the user's token prices or else at list prices. */
+/**
+ * Adds up the tokens of an agent's model calls, and what they cost at the user's token prices or
+ * else at list prices.
+ */
 import type { work } from '../../../contracts/index.ts';
-import { type ModelSource, priceCall, type TokenCounts, type TokenRates } from '../../../../../platform/llm/model-prices.ts';
+import {
+  type ModelSource,
+  priceCall,
+  type TokenCounts,
+  type TokenRates,
+} from '../../../../../platform/llm/model-prices.ts';
 import { sum, text } from '../json-fields.ts';
 
 type StoredPrice = NonNullable<work.AgentSpec['prices']>[number];
@@ -11,7 +19,9 @@ export interface Pricing extends Partial<ModelSource> {
 }
 
 /** A call as a program reported it. Its values are not yet validated. */
-export type ReportedCall = { readonly [K in keyof TokenCounts | 'model' | 'provider']?: unknown } & {
+export type ReportedCall = {
+  readonly [K in keyof TokenCounts | 'model' | 'provider']?: unknown;
+} & {
   /** Whether the counts are sums over several calls. */
   readonly isTotal?: boolean;
   /** The model whose price applies if `model` has none. */
@@ -29,10 +39,15 @@ export interface CallTotals {
   readonly unlistedModel?: string | undefined;
 }
 
-/** The key of an agent's own `price`. It has a space, which no key of the `prices` setting can have. */
+/**
+ * The key of an agent's own `price`. It has a space, which no key of the `prices` setting can have.
+ */
 const ANY_MODEL = 'any model';
 const NO_CALLS: CallTotals = { tokens: 0, cost: 0, unpricedTokens: 0 };
-/** The default price of a cache write, as a multiple of the input price. A read has no default discount, because models differ. */
+/**
+ * The default price of a cache write, as a multiple of the input price. A read has no default
+ * discount, because models differ.
+ */
 const CACHE_WRITE_FACTOR = 1.25;
 
 export class CallTally {
@@ -53,10 +68,15 @@ export class CallTally {
     const priced = this.#price(call);
     const replaced = (id === null ? undefined : this.#calls.get(id)) ?? NO_CALLS;
     if (id !== null) this.#calls.set(id, priced);
-    const total = (key: 'tokens' | 'cost' | 'unpricedTokens'): number => this.#totals[key] + priced[key] - replaced[key];
+    const total = (key: 'tokens' | 'cost' | 'unpricedTokens'): number =>
+      this.#totals[key] + priced[key] - replaced[key];
     const unpricedModel = priced.unpricedModel ?? this.#totals.unpricedModel;
     const unlistedModel = priced.unlistedModel ?? this.#totals.unlistedModel;
-    const sums = { tokens: total('tokens'), cost: total('cost'), unpricedTokens: total('unpricedTokens') };
+    const sums = {
+      tokens: total('tokens'),
+      cost: total('cost'),
+      unpricedTokens: total('unpricedTokens'),
+    };
     this.#totals = { ...sums, unpricedModel, unlistedModel };
   }
 
@@ -67,10 +87,18 @@ export class CallTally {
 
   #price(call: ReportedCall): CallTotals {
     const count = (key: keyof TokenCounts): number => sum(call[key]) ?? 0;
-    const cache = { cacheRead: count('cacheRead'), cacheWrite: count('cacheWrite'), cacheWriteHour: count('cacheWriteHour') };
+    const cache = {
+      cacheRead: count('cacheRead'),
+      cacheWrite: count('cacheWrite'),
+      cacheWriteHour: count('cacheWriteHour'),
+    };
     const cached = cache.cacheRead + cache.cacheWrite;
     // Some gateways report cached tokens in addition to the input count instead of as part of it.
-    const counts = { input: count('input') + (cached > count('input') ? cached : 0), output: count('output'), ...cache };
+    const counts = {
+      input: count('input') + (cached > count('input') ? cached : 0),
+      output: count('output'),
+      ...cache,
+    };
     const tokens = counts.input + counts.output;
     if (tokens === 0) return NO_CALLS;
 
@@ -78,11 +106,26 @@ export class CallTally {
     const model = text(call.model) ?? this.#pricing.model ?? '';
     const provider = text(call.provider) ?? this.#pricing.provider;
     const used = { tokens: counts, isTotal: call.isTotal };
-    let cost = priceCall({ ...used, model, provider, baseUrl, rates: declaredRates({ prices, model }) });
+    let cost = priceCall({
+      ...used,
+      model,
+      provider,
+      baseUrl,
+      rates: declaredRates({ prices, model }),
+    });
     const isListed = cost !== null && cost.isHighest !== true;
-    if (!isListed && call.fallbackModel !== undefined) cost = priceCall({ ...used, model: call.fallbackModel });
-    if (cost === null) return { tokens, cost: 0, unpricedTokens: tokens, unpricedModel: model || undefined };
-    return { tokens, cost: cost.usd * 1e6, unpricedTokens: 0, ...(cost.isHighest && { unlistedModel: model }) };
+    if (!isListed && call.fallbackModel !== undefined) {
+      cost = priceCall({ ...used, model: call.fallbackModel });
+    }
+    if (cost === null) {
+      return { tokens, cost: 0, unpricedTokens: tokens, unpricedModel: model || undefined };
+    }
+    return {
+      tokens,
+      cost: cost.usd * 1e6,
+      unpricedTokens: 0,
+      ...(cost.isHighest && { unlistedModel: model }),
+    };
   }
 }
 
@@ -90,7 +133,12 @@ export class CallTally {
 export function declaredRates({ prices = [], model = '' }: Pricing): TokenRates | undefined {
   const row = prices.find((price) => price.model === ANY_MODEL || model.includes(price.model));
   return (
-    row && { input: row.input / 1e6, output: row.output / 1e6, cacheRead: row.cacheRead / 1e6, cacheWrite: row.cacheWrite / 1e6 }
+    row && {
+      input: row.input / 1e6,
+      output: row.output / 1e6,
+      cacheRead: row.cacheRead / 1e6,
+      cacheWrite: row.cacheWrite / 1e6,
+    }
   );
 }
 
@@ -98,7 +146,10 @@ export function hasOwnTokenPrice({ prices }: Pricing): boolean {
   return prices?.[0]?.model === ANY_MODEL;
 }
 
-/** Converts the `prices` setting, which is in USD, to the form that a run stores, with the longest model name first. */
+/**
+ * Converts the `prices` setting, which is in USD, to the form that a run stores, with the longest
+ * model name first.
+ */
 export function storedPrices(prices: Readonly<Record<string, TokenRates>>): StoredPrice[] {
   return Object.entries(prices)
     .map(([model, rates]) => storedPrice(model, rates, 1e6))
@@ -113,5 +164,11 @@ export function storedOwnPrice(price: TokenRates): StoredPrice[] {
 function storedPrice(model: string, rates: TokenRates, scale: number): StoredPrice {
   const { input, output, cacheRead = input, cacheWrite = input * CACHE_WRITE_FACTOR } = rates;
   const micros = (rate: number): number => Math.round(rate * scale);
-  return { model, input: micros(input), output: micros(output), cacheRead: micros(cacheRead), cacheWrite: micros(cacheWrite) };
+  return {
+    model,
+    input: micros(input),
+    output: micros(output),
+    cacheRead: micros(cacheRead),
+    cacheWrite: micros(cacheWrite),
+  };
 }

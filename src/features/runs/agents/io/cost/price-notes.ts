@@ -1,4 +1,7 @@
-/** Tells the user where a cost limit covers an agent late, by an estimate or not at all, and how to change that. */
+/**
+ * Tells the user where a cost limit covers an agent late, by an estimate or not at all, and how to
+ * change that.
+ */
 import type { work } from '../../../contracts/index.ts';
 import { isUnlisted } from '../../../../../platform/llm/model-prices.ts';
 import { agentPricing, type Env, isUnpriced, reportsOnlyTokens } from './agent-pricing.ts';
@@ -10,7 +13,11 @@ export function priceNotes(agents: readonly work.AgentSpec[], env: Env): string[
 }
 
 /** The text before the colon identifies the note, so that a summary does not repeat the plan. */
-export function unpricedNote(agent: work.AgentSpec, model: string | undefined, hasTokens: boolean): string {
+export function unpricedNote(
+  agent: work.AgentSpec,
+  model: string | undefined,
+  hasTokens: boolean,
+): string {
   const cause = hasTokens ? `no price is known for ${model ?? 'its model'}` : 'it reports no cost';
   const limits = hasTokens ? 'tokens, attempts and time' : 'attempts and time';
   return `the cost limit does not cover agent ${agent.name}: ${cause}, so only the limits on ${limits} stop it; ${priceRemedy(hasTokens)}`;
@@ -21,7 +28,9 @@ export function unlistedNote(agent: work.AgentSpec, model: string): string {
 }
 
 export function priceRemedy(hasTokens: boolean): string {
-  const line = hasTokens ? '"price: { input: 1, output: 5 }" (USD per million tokens)' : '"price: 0.50" (USD per attempt)';
+  const line = hasTokens
+    ? '"price: { input: 1, output: 5 }" (USD per million tokens)'
+    : '"price: 0.50" (USD per attempt)';
   return `under the agent in skein.yaml, add ${line}, or "price: 0" if it is free`;
 }
 

@@ -1,6 +1,6 @@
 /**
- * The MCP server for coding agents. It offers only the memory tools, and forwards calls to the attempt's socket instead of
- * reading the state directory.
+ * The MCP server for coding agents. It offers only the memory tools, and forwards calls to the
+ * attempt's socket instead of reading the state directory.
  */
 import { callMemoryTool, MEMORY_TOOLS } from './tools.ts';
 
@@ -14,10 +14,17 @@ export async function serveMemoryTools(socket: string): Promise<{ close(): Promi
     import('@modelcontextprotocol/server/stdio'),
   ]);
   return serveStdio(() => {
-    const server = new McpServer({ name: 'skein-memory', version: '1' }, { instructions: INSTRUCTIONS });
+    const server = new McpServer(
+      { name: 'skein-memory', version: '1' },
+      { instructions: INSTRUCTIONS },
+    );
     for (const { name, description, input } of MEMORY_TOOLS) {
       const inputSchema = fromJsonSchema(input as Parameters<typeof fromJsonSchema>[0]);
-      const annotations = { readOnlyHint: name === 'recall', destructiveHint: false, openWorldHint: false };
+      const annotations = {
+        readOnlyHint: name === 'recall',
+        destructiveHint: false,
+        openWorldHint: false,
+      };
       server.registerTool(name, { description, inputSchema, annotations }, async (args) => {
         const { ok, text } = await callMemoryTool(socket, name, args);
         return { content: [{ type: 'text', text }], isError: !ok };

@@ -1,5 +1,6 @@
 /**
- * Defines a coding agent's two memory tools, and forwards tool calls from its sandbox to the host through the attempt's socket.
+ * Defines a coding agent's two memory tools, and forwards tool calls from its sandbox to the host
+ * through the attempt's socket.
  */
 import { callControl } from '../../../../../runtime/embedded/control/host-file.ts';
 
@@ -7,7 +8,9 @@ export const PROPOSAL_CHARS_MAX = 1000;
 export const QUESTION_CHARS_MAX = 16_000;
 const RESPONSE_TIMEOUT_MS = 50_000; // many MCP clients time out after a minute
 
-/** `input` is a JSON Schema. The descriptions are part of the prompt prefix that all tasks share. */
+/**
+ * `input` is a JSON Schema. The descriptions are part of the prompt prefix that all tasks share.
+ */
 export const MEMORY_TOOLS: readonly {
   readonly name: 'recall' | 'propose';
   readonly description: string;
@@ -36,8 +39,17 @@ export interface ToolResult {
 }
 
 /** Sends a tool call to the host, which validates `input`. Never rejects. */
-export async function callMemoryTool(socket: string, verb: 'recall' | 'propose', input: unknown): Promise<ToolResult> {
-  if (socket === '') return { ok: false, text: 'this task has no memory, and one in its clone would be thrown away' };
+export async function callMemoryTool(
+  socket: string,
+  verb: 'recall' | 'propose',
+  input: unknown,
+): Promise<ToolResult> {
+  if (socket === '') {
+    return {
+      ok: false,
+      text: 'this task has no memory, and one in its clone would be thrown away',
+    };
+  }
   const answer = await callControl(socket, { ...(input as object), verb }, RESPONSE_TIMEOUT_MS);
   if (typeof answer === 'string') return { ok: false, text: `the run's memory service ${answer}` };
   return answer.ok ? (answer as unknown as ToolResult) : { ok: false, text: answer.detail };

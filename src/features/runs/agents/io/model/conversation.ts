@@ -1,7 +1,8 @@
 /**
- * The tool-calling loop of Skein's built-in model agent. It sends a request, runs the tool calls in the response, and repeats
- * until the model gives its final answer or a limit is reached. It owns the limits and retries. The model, clock and output are injected.
- * A successful result means only that the model stopped; the checks decide whether the task is done.
+ * The tool-calling loop of Skein's built-in model agent. It sends a request, runs the tool calls in
+ * the response, and repeats until the model gives its final answer or a limit is reached. It owns
+ * the limits and retries. The model, clock and output are injected. A successful result means only
+ * that the model stopped; the checks decide whether the task is done.
  *
  *   request ──▶ response with calls ──▶ run them ──▶ request …        final answer ──▶ ended
  *    ├─ an empty or cut-off reply, or a call as text: say so, and ask again
@@ -35,7 +36,9 @@ export interface ConversationLimits {
   readonly idleMs: number;
   /** When the attempt must end, on the clock of the injected `now`. */
   readonly deadline: number;
-  /** Whether to drop tool results that have become obsolete from the conversation; see pruning.ts. */
+  /**
+   * Whether to drop tool results that have become obsolete from the conversation; see pruning.ts.
+   */
   readonly prunes?: boolean;
   /** The model's context window in tokens, if it is known. */
   readonly window?: number | undefined;
@@ -52,8 +55,9 @@ export type ModelAgentEvent =
   | ({ readonly type: 'end' } & ConversationOutcome & EndDetails);
 
 /**
- * Details of a failure. If the endpoint rejected the request, `status` is the HTTP status. Otherwise `isOwn` is set: this program
- * wrote the message. Such a message may quote the model, so it must not be classified as a provider's error.
+ * Details of a failure. If the endpoint rejected the request, `status` is the HTTP status.
+ * Otherwise `isOwn` is set: this program wrote the message. Such a message may quote the model, so
+ * it must not be classified as a provider's error.
  */
 type EndDetails = Pick<AgentError, 'status' | 'retryAfterMs' | 'isOwn' | 'isUnreachable'>;
 
@@ -78,7 +82,8 @@ const TRIES_MAX = 5; // per request; an endpoint that fails five times in a row 
 const WAIT_BASE_MS = 1_000;
 const WAIT_CAP_MS = 30_000;
 const INVALID_STEPS_MAX = 5; // consecutive steps with an unusable reply or only invalid tool calls
-const REPEATED_STEPS_MAX = 4; // consecutive steps with identical calls, which would only return the same results
+// Consecutive steps with identical calls, which would only return the same results.
+const REPEATED_STEPS_MAX = 4;
 const INPUT_SHOWN_MAX = 2_000;
 const BAD_REPLY_CHARS_KEPT = 500;
 
@@ -87,8 +92,9 @@ const INSTRUCTIONS =
   'that does the task, and change files only with the tools. When the change is in the files, say in one or two sentences what it is, and call no tool.';
 
 /**
- * Runs the loop for one attempt. `prefix` is repository context, such as a map of its files. It follows the instructions and is
- * the same for all tasks of a run, so the server can cache it. A "step" is one response of the model with its tool calls.
+ * Runs the loop for one attempt. `prefix` is repository context, such as a map of its files. It
+ * follows the instructions and is the same for all tasks of a run, so the server can cache it. A
+ * "step" is one response of the model with its tool calls.
  */
 export async function runConversation(
   prompt: string,
@@ -109,7 +115,11 @@ export async function runConversation(
   });
   const signal = awakeTimeout(limits.deadline - io.now());
   const spending = new Spending(limits.price, limits.pricing);
-  const finishWith = (ok: boolean, why: string, details: EndDetails = { isOwn: true }): ConversationOutcome => {
+  const finishWith = (
+    ok: boolean,
+    why: string,
+    details: EndDetails = { isOwn: true },
+  ): ConversationOutcome => {
     io.say({ type: 'end', ok, why, ...(ok ? {} : details) });
     return { ok, why };
   };
@@ -133,7 +143,10 @@ export async function runConversation(
     if (problem !== null) {
       invalidSteps += 1;
       if (invalidSteps >= INVALID_STEPS_MAX) {
-        return finishWith(false, `the model gave no usable reply ${INVALID_STEPS_MAX} times in a row; the last: ${problem}`);
+        return finishWith(
+          false,
+          `the model gave no usable reply ${INVALID_STEPS_MAX} times in a row; the last: ${problem}`,
+        );
       }
       note(`asking again, because ${problem}`);
       correct(history, answer, problem);
@@ -149,10 +162,15 @@ export async function runConversation(
       repeats = calls === previousCalls ? repeats + 1 : 1;
       previousCalls = calls;
       if (repeats >= REPEATED_STEPS_MAX) {
-        return finishWith(false, `the model made the same calls ${REPEATED_STEPS_MAX} times in a row: ${calls.slice(0, 200)}`);
+        return finishWith(
+          false,
+          `the model made the same calls ${REPEATED_STEPS_MAX} times in a row: ${calls.slice(0, 200)}`,
+        );
       }
 
-      const errors = await runToolCalls(answer.calls, history.messages, io, (call) => history.exchanges.push({ ...call, step }));
+      const errors = await runToolCalls(answer.calls, history.messages, io, (call) =>
+        history.exchanges.push({ ...call, step }),
+      );
       save(step);
       invalidSteps = errors.length === answer.calls.length ? invalidSteps + 1 : 0;
       if (invalidSteps >= INVALID_STEPS_MAX) {
@@ -169,22 +187,33 @@ export async function runConversation(
     if (limits.budget !== null && known >= limits.budget) {
       return finishWith(false, `its budget is spent: $${known / 1e6} of $${limits.budget / 1e6}`);
     }
-    if (tokens >= limits.tokensMax) return finishWith(false, `its token limit is reached: ${tokens} of ${limits.tokensMax}`);
+    if (tokens >= limits.tokensMax) {
+      return finishWith(false, `its token limit is reached: ${tokens} of ${limits.tokensMax}`);
+    }
   }
   return finishWith(false, `it did not finish within ${limits.stepsMax} steps`);
 }
 
-/** Keeps only the start of the reply's text, because providers reject empty messages and calls without a result. */
+/**
+ * Keeps only the start of the reply's text, because providers reject empty messages and calls
+ * without a result.
+ */
 function correct(history: History, answer: ModelResponse, problem: string): void {
   if (answer.ok && answer.finish === 'window') history.shorten();
   const start = answer.ok ? answer.text.trim().slice(0, BAD_REPLY_CHARS_KEPT) : '';
   history.messages.push(
     { role: 'assistant', content: Buffer.from(start).toString() || '...' },
-    { role: 'user', content: `Nothing was run: ${problem}. Call a tool. If the task is done, say so without any code.` },
+    {
+      role: 'user',
+      content: `Nothing was run: ${problem}. Call a tool. If the task is done, say so without any code.`,
+    },
   );
 }
 
-function describeFailure(answer: ModelResponse & { ok: false }, server: ServerFacts | undefined): [why: string, EndDetails] {
+function describeFailure(
+  answer: ModelResponse & { ok: false },
+  server: ServerFacts | undefined,
+): [why: string, EndDetails] {
   const { what, status, retryAfterMs, begun } = answer;
   if (isOverflow(answer)) {
     return [
@@ -192,10 +221,18 @@ function describeFailure(answer: ModelResponse & { ok: false }, server: ServerFa
       { isOwn: true },
     ];
   }
-  return [what, status === undefined ? { isOwn: true, ...(!begun && { isUnreachable: true }) } : { status, retryAfterMs }];
+  return [
+    what,
+    status === undefined
+      ? { isOwn: true, ...(!begun && { isUnreachable: true }) }
+      : { status, retryAfterMs },
+  ];
 }
 
-/** Ollama reports no overflow, but drops the oldest message, which is the task. So its requests and replies must fit beforehand. */
+/**
+ * Ollama reports no overflow, but drops the oldest message, which is the task. So its requests and
+ * replies must fit beforehand.
+ */
 async function askOnce(
   history: History,
   signal: AbortSignal,
@@ -204,23 +241,33 @@ async function askOnce(
 ): Promise<ModelResponse> {
   const { window = Infinity, server, idleMs } = limits;
   const { instructions, messages, tokens } = history;
-  const outputTokensMax = server?.kind === 'Ollama' && window < Infinity ? window - tokens : undefined;
+  const outputTokensMax =
+    server?.kind === 'Ollama' && window < Infinity ? window - tokens : undefined;
   if (outputTokensMax !== undefined && outputTokensMax < window / 8) {
     const what = `the request has about ${tokens} tokens, and the context size is ${window}`;
     return { ok: false, what, retryable: false, retryAfterMs: null, begun: false };
   }
 
-  const answer = await io.ask({ instructions, messages, signal, tools: io.tools, idleMs, outputTokensMax });
+  const answer = await io.ask({
+    instructions,
+    messages,
+    signal,
+    tools: io.tools,
+    idleMs,
+    outputTokensMax,
+  });
   if (!answer.ok || answer.tokens === null) return answer;
   const { input, output } = answer.tokens;
   history.calibrate(input);
-  const hasFilledWindow = answer.finish === 'length' && output >= (outputTokensMax ?? window - input - 1);
+  const hasFilledWindow =
+    answer.finish === 'length' && output >= (outputTokensMax ?? window - input - 1);
   return hasFilledWindow ? { ...answer, finish: 'window' } : answer;
 }
 
 /**
- * Sends a request, shortens it for as long as it is too long, and retries transient failures up to `TRIES_MAX` tries or the
- * deadline. A request that exceeds the provider's quota or usage limit is not retried.
+ * Sends a request, shortens it for as long as it is too long, and retries transient failures up to
+ * `TRIES_MAX` tries or the deadline. A request that exceeds the provider's quota or usage limit is
+ * not retried.
  */
 async function askWithRetries(
   history: History,
@@ -240,10 +287,12 @@ async function askWithRetries(
     if (isOverflow(answer) && limits.server?.kind !== 'llama.cpp') return answer;
 
     const { what: message, status = null, retryAfterMs } = answer;
-    const refusal = status === null ? null : classifyProviderError({ message, status, retryAfterMs })?.kind;
+    const refusal =
+      status === null ? null : classifyProviderError({ message, status, retryAfterMs })?.kind;
     if (refusal === 'quota' || refusal === 'usage-limit') return answer;
     if (tries === TRIES_MAX) return { ...answer, what: `${answer.what} (${TRIES_MAX} tries)` };
-    const waitMs = answer.retryAfterMs ?? fullJitter(tries - 1, WAIT_BASE_MS, WAIT_CAP_MS, io.random());
+    const waitMs =
+      answer.retryAfterMs ?? fullJitter(tries - 1, WAIT_BASE_MS, WAIT_CAP_MS, io.random());
     if (io.now() + waitMs >= limits.deadline) {
       return {
         ...answer,
@@ -255,7 +304,10 @@ async function askWithRetries(
   }
 }
 
-/** Runs the tool calls in order and appends their results to `messages`. Returns the errors of the calls that were invalid. */
+/**
+ * Runs the tool calls in order and appends their results to `messages`. Returns the errors of the
+ * calls that were invalid.
+ */
 async function runToolCalls(
   calls: readonly ModelToolCall[],
   messages: ModelMessage[],
@@ -268,24 +320,42 @@ async function runToolCalls(
     messages
       .slice(messages.findLastIndex(({ role }) => role === 'assistant'))
       .flatMap(({ role, content }) =>
-        role === 'tool' ? content.flatMap((part) => (part.type === 'tool-result' ? [part.toolCallId] : [])) : [],
+        role === 'tool'
+          ? content.flatMap((part) => (part.type === 'tool-result' ? [part.toolCallId] : []))
+          : [],
       ),
   );
   for (const { id, tool, input, wrong } of calls) {
     const toolDefinition = Object.hasOwn(io.tools, tool) ? io.tools[tool] : undefined;
     const inputForLog = (JSON.stringify(input) ?? '').slice(0, INPUT_SHOWN_MAX);
     const callError =
-      toolDefinition === undefined ? `there is no tool ${tool}; there are ${Object.keys(io.tools).join(', ')}` : wrong;
-    const result = callError === null ? await toolDefinition!.run(input) : { ok: false, text: callError };
-    // A call is invalid if it names an unknown tool, if the tool rejects its arguments, or if the SDK could not parse it (`wrong` is then the error).
+      toolDefinition === undefined
+        ? `there is no tool ${tool}; there are ${Object.keys(io.tools).join(', ')}`
+        : wrong;
+    const result =
+      callError === null ? await toolDefinition!.run(input) : { ok: false, text: callError };
+    // A call is invalid if it names an unknown tool, if the tool rejects its arguments, or if the
+    // SDK could not parse it (`wrong` is then the error).
     if (callError !== null || (!result.ok && result.text.startsWith('invalid arguments:'))) {
       problems.push(`${tool}: ${result.text}`.slice(0, 500));
     }
     io.say({ type: 'tool', tool, input: inputForLog, ok: result.ok });
     if (answeredCallIds.has(id)) continue;
-    const output = { type: result.ok ? ('text' as const) : ('error-text' as const), value: Buffer.from(result.text).toString() }; // a cut may have split a surrogate pair
-    record({ at: messages.length, tool, input, ok: result.ok, isPartial: isPartialView(result.text) });
-    messages.push({ role: 'tool', content: [{ type: 'tool-result', toolCallId: id, toolName: tool, output }] });
+    const output = {
+      type: result.ok ? ('text' as const) : ('error-text' as const),
+      value: Buffer.from(result.text).toString(),
+    }; // a cut may have split a surrogate pair
+    record({
+      at: messages.length,
+      tool,
+      input,
+      ok: result.ok,
+      isPartial: isPartialView(result.text),
+    });
+    messages.push({
+      role: 'tool',
+      content: [{ type: 'tool-result', toolCallId: id, toolName: tool, output }],
+    });
   }
   return problems;
 }

@@ -1,4 +1,7 @@
-/** The messages of a model agent's attempt, kept within the model's context window. The task is never dropped. Does no I/O. */
+/**
+ * The messages of a model agent's attempt, kept within the model's context window. The task is
+ * never dropped. Does no I/O.
+ */
 import type { ModelMessage } from './messages.ts';
 import { fitHistory, historyChars, prune, type ToolExchange } from './pruning.ts';
 import { messageText } from './schema-calls.ts';
@@ -44,12 +47,18 @@ export class History {
 
   /** The estimated size of the next request. */
   get tokens(): number {
-    const overhead = this.#options.toolCount * TOKENS_PER_TOOL + this.messages.length * TOKENS_PER_MESSAGE;
+    const overhead =
+      this.#options.toolCount * TOKENS_PER_TOOL + this.messages.length * TOKENS_PER_MESSAGE;
     const texts = [this.instructions, ...this.messages.map(messageText)];
-    return Math.ceil(this.#scale * texts.reduce((sum, text) => sum + estimateTokens(text), overhead));
+    return Math.ceil(
+      this.#scale * texts.reduce((sum, text) => sum + estimateTokens(text), overhead),
+    );
   }
 
-  /** Takes the server's count for the current messages. A very low one may be that of a truncated prompt. */
+  /**
+   * Takes the server's count for the current messages. A very low one may be that of a truncated
+   * prompt.
+   */
   calibrate(inputTokens: number): void {
     this.#scale = Math.min(3, Math.max(0.75, (this.#scale * inputTokens) / this.tokens));
   }
@@ -64,16 +73,22 @@ export class History {
       const tokensMax = window - Math.min(window / 4, REPLY_TOKENS_MAX);
       while (this.tokens > tokensMax && this.#drop());
     }
-    if (this.#chars < before) note(`dropped ${before - this.#chars} characters from earlier messages`);
+    if (this.#chars < before) {
+      note(`dropped ${before - this.#chars} characters from earlier messages`);
+    }
   }
 
-  /** Shortens a request that the server found too long. Returns false if nothing is left to drop. */
+  /**
+   * Shortens a request that the server found too long. Returns false if nothing is left to drop.
+   */
   shorten(): boolean {
     const before = this.#chars;
     const rejectedChars = historyChars(this.messages);
     if (this.#dropOldResults()) this.#charsMax = rejectedChars - 1;
     else if (!this.#drop()) return false;
-    this.#options.note(`the request was too long for the model; dropped ${before - this.#chars} characters`);
+    this.#options.note(
+      `the request was too long for the model; dropped ${before - this.#chars} characters`,
+    );
     return true;
   }
 
@@ -89,7 +104,10 @@ export class History {
     );
   }
 
-  /** Drops the first of these that is left: old results, the prefix, old replies, the latest results. */
+  /**
+   * Drops the first of these that is left: old results, the prefix, old replies, the latest
+   * results.
+   */
   #drop(): boolean {
     if (this.#dropOldResults()) return true;
     if (this.#prefix !== '') {
@@ -98,9 +116,13 @@ export class History {
     }
 
     const replies = this.messages.flatMap(({ role }, at) => (role === 'assistant' ? at : []));
-    // Before its first reply, an attempt can give up the whole earlier conversation, because the task includes its last message.
-    const isEarlier = replies.length === 1 && this.messages.at(-1) === this.#options.resumed?.messages.at(-1);
-    if (replies.length < 2 && !isEarlier) return fitHistory(this.messages, historyChars(this.messages) - 1) !== null;
+    // Before its first reply, an attempt can give up the whole earlier conversation, because the
+    // task includes its last message.
+    const isEarlier =
+      replies.length === 1 && this.messages.at(-1) === this.#options.resumed?.messages.at(-1);
+    if (replies.length < 2 && !isEarlier) {
+      return fitHistory(this.messages, historyChars(this.messages) - 1) !== null;
+    }
 
     const content = `${this.#options.task}\n\n[Your first steps were dropped for lack of space. Their edits are in the files.]`;
     const count = isEarlier ? this.messages.length : replies[Math.floor(replies.length / 2)]!;
@@ -117,7 +139,10 @@ export class History {
   }
 }
 
-/** Errs on the high side, also for numbers and scripts other than Latin, which take far more than a token per four characters. */
+/**
+ * Errs on the high side, also for numbers and scripts other than Latin, which take far more than a
+ * token per four characters.
+ */
 function estimateTokens(text: string): number {
   const pieces = text.match(/[A-Z]?[a-z]{1,6}|[A-Z]{1,3}| {2,8}|[^ ]/g)?.length ?? 0;
   return pieces + (Buffer.byteLength(text) - text.length) / 2;

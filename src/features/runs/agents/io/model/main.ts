@@ -1,8 +1,9 @@
 /**
- * Entry point of Skein's built-in model agent. The runtime starts it like any other agent, so the sandbox,
- * limits and ledger apply. The model configuration is in the arguments. The prompt, API key and limits arrive on stdin, because
- * child processes and process listings can expose the environment. It prints NDJSON with the key redacted. It exits with 0 if the
- * model finished on its own, and otherwise with 1 and a message on stderr.
+ * Entry point of Skein's built-in model agent. The runtime starts it like any other agent, so the
+ * sandbox, limits and ledger apply. The model configuration is in the arguments. The prompt, API
+ * key and limits arrive on stdin, because child processes and process listings can expose the
+ * environment. It prints NDJSON with the key redacted. It exits with 0 if the model finished on its
+ * own, and otherwise with 1 and a message on stderr.
  */
 import { realpathSync } from 'node:fs';
 import { text } from 'node:stream/consumers';
@@ -35,7 +36,10 @@ export interface ModelJob {
   /** The checks that the prompt lists. */
   readonly checks: readonly Command[];
   readonly checksOmitted?: number | undefined;
-  /** Where the run accepts commands. They execute code that the model wrote, so it exists only in the full sandbox. */
+  /**
+   * Where the run accepts commands. They execute code that the model wrote, so it exists only in
+   * the full sandbox.
+   */
   readonly commandSocket?: string | undefined;
   readonly seat?: Seat;
   /** Absent if the conversation is not stored. */
@@ -56,7 +60,8 @@ const redactKey = (line: string): string =>
   job.key.length < KEY_LENGTH_MIN
     ? line
     : line.replaceAll(job.key, '[key]').replaceAll(JSON.stringify(job.key).slice(1, -1), '[key]');
-const printEvent = (event: ModelAgentEvent): void => void process.stdout.write(`${redactKey(JSON.stringify(event))}\n`);
+const printEvent = (event: ModelAgentEvent): void =>
+  void process.stdout.write(`${redactKey(JSON.stringify(event))}\n`);
 
 // Disables the SDK's warnings, which are meant for developers and would pollute the output.
 Object.assign(globalThis, { AI_SDK_LOG_WARNINGS: false });
@@ -81,23 +86,34 @@ async function runAttempt(): Promise<string> {
 
   const { checks, checksOmitted, commandSocket, pricing, budget } = job;
   const root = realpathSync(process.env['SKEIN_WORKSPACE'] ?? process.cwd());
-  const session = job.session && new Session(job.session, job.prompt, `${model.provider}/${model.name}`, root);
+  const session =
+    job.session && new Session(job.session, job.prompt, `${model.provider}/${model.name}`, root);
   const tools = createModelTools({
     root,
     checks,
     checksOmitted,
-    runCommand: commandSocket === undefined ? undefined : (command) => sendCommand(commandSocket, command),
+    runCommand:
+      commandSocket === undefined ? undefined : (command) => sendCommand(commandSocket, command),
     hasShell: model.shell,
     window,
     env: process.env,
   });
 
-  // A local server also pauses within a reply: for the prefill of another request, or until a tool call is complete.
+  // A local server also pauses within a reply: for the prefill of another request, or until a tool
+  // call is complete.
   const idleMs = server === undefined ? IDLE_MS : TIMER_MS_MAX;
   const outcome = await runConversation(
     job.prompt,
     { stepsMax, tokensMax, price, pricing, budget, idleMs, deadline, prunes, window, server },
-    { ask: askModel, tools, session, say: printEvent, now: awakeNow, wait: (ms) => wait(ms), random: () => Math.random() },
+    {
+      ask: askModel,
+      tools,
+      session,
+      say: printEvent,
+      now: awakeNow,
+      wait: (ms) => wait(ms),
+      random: () => Math.random(),
+    },
     job.prefix,
   );
   return outcome.ok ? '' : outcome.why;
@@ -118,5 +134,6 @@ async function sendCommand(socket: string, command: Command): Promise<ToolOutput
 
 const problem = await runAttempt().catch((error: unknown) => formatModelError(error));
 if (problem !== '') process.stderr.write(`${redactKey(problem)}\n`);
-// Flush stdout and exit explicitly, so that an open stream or a running check cannot keep the process alive.
+// Flush stdout and exit explicitly, so that an open stream or a running check cannot keep the
+// process alive.
 process.stdout.write('', () => process.exit(problem === '' ? 0 : 1));

@@ -8,7 +8,10 @@ export interface ModelToolCall {
   readonly id: string;
   readonly tool: string;
   readonly input: unknown;
-  /** The validation error that the SDK has already reported to the model, or null if the call is valid. */
+  /**
+   * The validation error that the SDK has already reported to the model, or null if the call is
+   * valid.
+   */
   readonly wrong: string | null;
 }
 
@@ -26,7 +29,10 @@ export type ModelResponse =
       readonly text: string;
       readonly reasoning?: string | undefined;
       readonly calls: readonly ModelToolCall[];
-      /** The finish reason: `stop`, `tool-calls`, `length`, `content-filter`, `error`, or `window` if the context window is full. */
+      /**
+       * The finish reason: `stop`, `tool-calls`, `length`, `content-filter`, `error`, or `window`
+       * if the context window is full.
+       */
       readonly finish: string;
       readonly messages: readonly ModelMessage[];
       /** Null if the endpoint reported no usage. */
@@ -41,8 +47,8 @@ export type ModelResponse =
       /** The retry delay that the endpoint requested. */
       readonly retryAfterMs: number | null;
       /**
-       * Whether generation may have started and incurred unreported cost. False if the endpoint rejected the request or was
-       * unreachable.
+       * Whether generation may have started and incurred unreported cost. False if the endpoint
+       * rejected the request or was unreachable.
        */
       readonly begun: boolean;
     };
@@ -52,7 +58,10 @@ export interface ModelRequest {
   readonly messages: readonly ModelMessage[];
   readonly tools: Readonly<Record<string, Pick<Tool, 'says' | 'input'>>>;
   readonly outputTokensMax?: number | undefined;
-  /** The request times out if its reply pauses for this long. Only `signal` limits the wait for the first token. */
+  /**
+   * The request times out if its reply pauses for this long. Only `signal` limits the wait for the
+   * first token.
+   */
   readonly idleMs: number;
   readonly signal: AbortSignal;
 }

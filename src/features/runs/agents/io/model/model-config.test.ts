@@ -1,14 +1,21 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { resolveAgent } from '../presets/resolve-agent.ts';
-import { modelToArgv, chooseModel, parseModelArgv, DEFAULT_MODEL_OPTIONS, type ModelOptions } from './model-config.ts';
+import {
+  modelToArgv,
+  chooseModel,
+  parseModelArgv,
+  DEFAULT_MODEL_OPTIONS,
+  type ModelOptions,
+} from './model-config.ts';
 
 const cwd = import.meta.dirname;
 const choose = (
   spec: string,
   wish: Partial<ModelOptions> = {},
   env: Record<string, string> = {},
-): ReturnType<typeof chooseModel> => chooseModel('m', spec, { ...DEFAULT_MODEL_OPTIONS, ...wish }, { cwd, env });
+): ReturnType<typeof chooseModel> =>
+  chooseModel('m', spec, { ...DEFAULT_MODEL_OPTIONS, ...wish }, { cwd, env });
 const baseUrl = 'http://127.0.0.1:8080/v1';
 
 describe('a model configuration', () => {
@@ -52,7 +59,10 @@ describe('a model configuration', () => {
       attemptPrice: null,
     });
     expect(JSON.stringify(answer.agent)).not.toContain('sk-');
-    expect(choose('model:openai-compatible/x', { baseUrl })).toMatchObject({ ok: true, model: { keyFrom: '' } });
+    expect(choose('model:openai-compatible/x', { baseUrl })).toMatchObject({
+      ok: true,
+      model: { keyFrom: '' },
+    });
   });
 
   test('is rejected with a remedy if it is incomplete or invalid', () => {
@@ -61,11 +71,15 @@ describe('a model configuration', () => {
       return chosen.ok ? 'taken' : `${chosen.kind}: ${chosen.what}; ${chosen.next}`;
     };
     expect(said('model:qwen')).toMatch(/^unknown: .*is not a valid model name/);
-    expect(said('model:openai-compatible/x', { baseUrl: 'ftp://h' })).toMatch(/^unknown: .*not a valid endpoint URL/);
+    expect(said('model:openai-compatible/x', { baseUrl: 'ftp://h' })).toMatch(
+      /^unknown: .*not a valid endpoint URL/,
+    );
     expect(said('model:openai-compatible/x', { baseUrl: 'https://me:key@h/v1' })).toMatch(
       /^unknown: .*must contain only a host and a path/,
     );
-    expect(said('model:openai-compatible/x', { baseUrl, apiKeyEnv: 'MY_KEY' })).toMatch(/^missing: .*MY_KEY is not set/);
+    expect(said('model:openai-compatible/x', { baseUrl, apiKeyEnv: 'MY_KEY' })).toMatch(
+      /^missing: .*MY_KEY is not set/,
+    );
     expect(said('model:nobody/x', {}, { NOBODY_API_KEY: 'k' })).toMatch(
       /^missing: .*@ai-sdk\/nobody is not installed; npm install --no-save --prefix .* ai@7/,
     );

@@ -1,7 +1,8 @@
 /**
- * Resolves a `model:<provider>/<name>` agent to its endpoint, API key variable, limits and price. The configuration is encoded in
- * the agent's `argv`, so the plan, the ledger and a resumed run all have it. The key itself is never included. This file reads
- * the file system only to check that packages are installed, and starts no process.
+ * Resolves a `model:<provider>/<name>` agent to its endpoint, API key variable, limits and price.
+ * The configuration is encoded in the agent's `argv`, so the plan, the ledger and a resumed run all
+ * have it. The key itself is never included. This file reads the file system only to check that
+ * packages are installed, and starts no process.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { createRequire, findPackageJSON } from 'node:module';
@@ -25,13 +26,13 @@ export type CacheStyle = 'auto' | 'anthropic' | 'openai' | 'llama.cpp' | 'none';
 
 export interface ContextSettings {
   /**
-   * Size in characters of the repository map, a list of files and their main symbols that is added to the prompt. 0 disables the
-   * map.
+   * Size in characters of the repository map, a list of files and their main symbols that is added
+   * to the prompt. 0 disables the map.
    */
   readonly map: number;
   /**
-   * If true, all tasks share one map of the run's base commit. It precedes the task in the prompt, so the provider can cache it.
-   * If false, each attempt gets an up-to-date map after the task.
+   * If true, all tasks share one map of the run's base commit. It precedes the task in the prompt,
+   * so the provider can cache it. If false, each attempt gets an up-to-date map after the task.
    */
   readonly share: boolean;
   /** Whether obsolete tool results are dropped from the conversation. */
@@ -73,12 +74,20 @@ export interface Model extends Pick<ModelOptions, 'context' | 'shell' | 'request
   readonly server?: ServerFacts;
 }
 
-export const DEFAULT_MODEL_OPTIONS: ModelOptions = { baseUrl: null, apiKeyEnv: null, price: null, steps: null, tokens: null };
+export const DEFAULT_MODEL_OPTIONS: ModelOptions = {
+  baseUrl: null,
+  apiKeyEnv: null,
+  price: null,
+  steps: null,
+  tokens: null,
+};
 /** The generic provider for any OpenAI-compatible endpoint. */
 export const OPENAI_COMPATIBLE = 'openai-compatible';
 const SDK = { name: 'ai', major: 7 } as const;
-const DEFAULT_STEPS_MAX = 60; // published agents finish well-specified tasks on one or two files within 40 responses
-const DEFAULT_TOKENS_MAX = 2_000_000; // each request resends the conversation: 60 steps of about 30,000 tokens
+// Published agents finish well-specified tasks on one or two files within 40 responses.
+const DEFAULT_STEPS_MAX = 60;
+// Each request resends the conversation: 60 steps of about 30,000 tokens.
+const DEFAULT_TOKENS_MAX = 2_000_000;
 
 // The default size of the repository map equals the size limit of one tool result.
 const DEFAULT_CONTEXT: ContextSettings = {
@@ -91,7 +100,14 @@ const DEFAULT_CONTEXT: ContextSettings = {
 };
 const FIXED_TOKENS = 2_048; // the instructions, the tools and a reply
 /** The agent's own fields of a request. */
-const RESERVED_FIELDS = ['model', 'messages', 'tools', 'stream', 'stream_options', 'response_format'];
+const RESERVED_FIELDS = [
+  'model',
+  'messages',
+  'tools',
+  'stream',
+  'stream_options',
+  'response_format',
+];
 const REQUEST_CHARS_MAX = 32_768; // the limit of one argument of an agent
 
 /** Key variables of the providers that do not use `<PROVIDER>_API_KEY`. */
@@ -104,9 +120,17 @@ const KEY_VARIABLES: Readonly<Record<string, string>> = {
 /** On failure, `what` is the error message and `next` suggests a fix. */
 export type ModelResolution =
   | { readonly ok: true; readonly model: Model }
-  | { readonly ok: false; readonly kind: 'unknown' | 'missing'; readonly what: string; readonly next: string };
+  | {
+      readonly ok: false;
+      readonly kind: 'unknown' | 'missing';
+      readonly what: string;
+      readonly next: string;
+    };
 
-/** Validates `spec`, which has the form `model:<provider>/<name>`, and applies the defaults. The name may contain slashes. */
+/**
+ * Validates `spec`, which has the form `model:<provider>/<name>`, and applies the defaults. The
+ * name may contain slashes.
+ */
 export function chooseModel(
   agent: string,
   spec: string,
@@ -136,7 +160,10 @@ export function chooseModel(
   if (options.baseUrl !== null) {
     url = URL.parse(options.baseUrl);
     if (url === null || !['http:', 'https:'].includes(url.protocol)) {
-      return unknown(`"${options.baseUrl}" is not a valid endpoint URL`, 'write it as https://host/v1');
+      return unknown(
+        `"${options.baseUrl}" is not a valid endpoint URL`,
+        'write it as https://host/v1',
+      );
     }
     // The URL is printed and stored in the ledger, so it must not contain credentials.
     if (url.username !== '' || url.password !== '' || url.search !== '') {
@@ -147,27 +174,46 @@ export function chooseModel(
     }
   }
   if (provider === OPENAI_COMPATIBLE && url === null) {
-    return missing('no endpoint is configured', 'set SKEIN_MODEL_BASE_URL=https://host/v1, or baseUrl: in skein.yaml');
+    return missing(
+      'no endpoint is configured',
+      'set SKEIN_MODEL_BASE_URL=https://host/v1, or baseUrl: in skein.yaml',
+    );
   }
 
   const { request = {} } = options;
   const reserved = RESERVED_FIELDS.find((field) => field in request);
   if (reserved !== undefined) {
-    return unknown(`the agent itself sets the field ${reserved}`, 'remove it from request: in skein.yaml');
+    return unknown(
+      `the agent itself sets the field ${reserved}`,
+      'remove it from request: in skein.yaml',
+    );
   }
   if (JSON.stringify(request).length > REQUEST_CHARS_MAX) {
     return unknown(`request: exceeds ${REQUEST_CHARS_MAX} characters`, 'shorten it');
   }
 
-  const absent = [SDK.name, providerPackageName(provider)].filter((each) => findPackage(each, from.cwd) === null);
+  const absent = [SDK.name, providerPackageName(provider)].filter(
+    (each) => findPackage(each, from.cwd) === null,
+  );
   const install = modelInstallCommand(provider, from.cwd);
-  if (absent.length > 0) return missing(`${absent.join(' and ')} ${absent.length > 1 ? 'are' : 'is'} not installed`, install);
+  if (absent.length > 0) {
+    return missing(
+      `${absent.join(' and ')} ${absent.length > 1 ? 'are' : 'is'} not installed`,
+      install,
+    );
+  }
   const { version } = findPackage(SDK.name, from.cwd)!;
-  if (Number.parseInt(version, 10) !== SDK.major) return missing(`it needs ai ${SDK.major} and found ${version}`, install);
+  if (Number.parseInt(version, 10) !== SDK.major) {
+    return missing(`it needs ai ${SDK.major} and found ${version}`, install);
+  }
 
-  const keyFrom = options.apiKeyEnv ?? KEY_VARIABLES[provider] ?? `${provider.toUpperCase().replaceAll('-', '_')}_API_KEY`;
+  const keyFrom =
+    options.apiKeyEnv ??
+    KEY_VARIABLES[provider] ??
+    `${provider.toUpperCase().replaceAll('-', '_')}_API_KEY`;
   const hasKey = (from.env[keyFrom] ?? '') !== '';
-  // Self-hosted endpoints often need no key, but a variable that the user named explicitly must be set.
+  // Self-hosted endpoints often need no key, but a variable that the user named explicitly must be
+  // set.
   if (!hasKey && (provider !== OPENAI_COMPATIBLE || options.apiKeyEnv !== null)) {
     return missing(
       `its key is missing: ${keyFrom} is not set`,
@@ -191,7 +237,10 @@ export function chooseModel(
   };
 }
 
-export function resolveContextSettings({ context = {}, server }: Pick<Model, 'context' | 'server'>): ContextSettings {
+export function resolveContextSettings({
+  context = {},
+  server,
+}: Pick<Model, 'context' | 'server'>): ContextSettings {
   const {
     share = DEFAULT_CONTEXT.share,
     prune = DEFAULT_CONTEXT.prune,
@@ -199,10 +248,17 @@ export function resolveContextSettings({ context = {}, server }: Pick<Model, 'co
     cache = DEFAULT_CONTEXT.cache,
     window = server?.window,
   } = context;
-  // `map` is in characters and `window` in tokens. At about four characters per token, this caps the default map at a quarter of
-  // the window.
+  // `map` is in characters and `window` in tokens. At about four characters per token, this caps
+  // the default map at a quarter of the window.
   const room = context.window ?? Math.max(0, (window ?? Infinity) - FIXED_TOKENS);
-  return { map: context.map ?? Math.min(DEFAULT_CONTEXT.map, room), share, prune, resume, cache, window };
+  return {
+    map: context.map ?? Math.min(DEFAULT_CONTEXT.map, room),
+    share,
+    prune,
+    resume,
+    cache,
+    window,
+  };
 }
 
 const JSON_FLAGS = ['context', 'shell', 'request', 'server'] as const;
@@ -218,10 +274,18 @@ export function modelToArgv(model: Model): string[] {
     String(model.stepsMax),
     '--tokens',
     String(model.tokensMax),
-    ...(model.price === null ? [] : ['--price', `${model.price.input / 1e6}/${model.price.output / 1e6}`]),
-    ...(model.price?.cacheRead === undefined ? [] : ['--cache-read-price', String(model.price.cacheRead / 1e6)]),
-    ...(model.price?.cacheWrite === undefined ? [] : ['--cache-write-price', String(model.price.cacheWrite / 1e6)]),
-    ...JSON_FLAGS.flatMap((name) => (model[name] === undefined ? [] : [`--${name}`, JSON.stringify(model[name])])),
+    ...(model.price === null
+      ? []
+      : ['--price', `${model.price.input / 1e6}/${model.price.output / 1e6}`]),
+    ...(model.price?.cacheRead === undefined
+      ? []
+      : ['--cache-read-price', String(model.price.cacheRead / 1e6)]),
+    ...(model.price?.cacheWrite === undefined
+      ? []
+      : ['--cache-write-price', String(model.price.cacheWrite / 1e6)]),
+    ...JSON_FLAGS.flatMap((name) =>
+      model[name] === undefined ? [] : [`--${name}`, JSON.stringify(model[name])],
+    ),
   ];
 }
 
@@ -237,9 +301,10 @@ export function parseModelArgv(argv: readonly string[]): Model | null {
   const [input, output] = (option('--price') ?? '').split('/').map(micros);
   const read = option('--cache-read-price');
   const write = option('--cache-write-price');
-  const settings = JSON_FLAGS.map((flag) => [flag, JSON.parse(option(`--${flag}`) ?? 'null')]).filter(
-    ([, value]) => value !== null,
-  );
+  const settings = JSON_FLAGS.map((flag) => [
+    flag,
+    JSON.parse(option(`--${flag}`) ?? 'null'),
+  ]).filter(([, value]) => value !== null);
   const cachePrices = {
     ...(read === null ? {} : { cacheRead: micros(read) }),
     ...(write === null ? {} : { cacheWrite: micros(write) }),
@@ -256,12 +321,16 @@ export function parseModelArgv(argv: readonly string[]): Model | null {
   };
 }
 
-/** Describes a model agent in one line for the plan, which is shown before any money is spent. Returns null for other agents. */
+/**
+ * Describes a model agent in one line for the plan, which is shown before any money is spent.
+ * Returns null for other agents.
+ */
 export function modelNote(agent: work.AgentSpec, isUnpriced: boolean): string | null {
   const model = agent.kind === 'model' ? parseModelArgv(agent.argv) : null;
   if (model === null) return null;
   const usd = (micros: number): string => `$${micros / 1e6}`;
-  const cached = model.price?.cacheRead === undefined ? '' : ` (${usd(model.price.cacheRead)} from the cache)`;
+  const cached =
+    model.price?.cacheRead === undefined ? '' : ` (${usd(model.price.cacheRead)} from the cache)`;
   const price =
     model.price !== null
       ? `${usd(model.price.input)} in${cached} and ${usd(model.price.output)} out per million tokens, as declared`
@@ -270,7 +339,10 @@ export function modelNote(agent: work.AgentSpec, isUnpriced: boolean): string | 
         : isUnpriced
           ? 'price unknown'
           : 'cost estimated from its tokens';
-  const where = model.baseUrl === null ? `the endpoint of ${providerPackageName(model.provider)}` : new URL(model.baseUrl).host;
+  const where =
+    model.baseUrl === null
+      ? `the endpoint of ${providerPackageName(model.provider)}`
+      : new URL(model.baseUrl).host;
   const key = model.keyFrom === '' ? 'no key' : `key from ${model.keyFrom}`;
   return `agent ${agent.name}: model ${model.name} at ${where}, ${key}; at most ${model.stepsMax} steps and ${model.tokensMax} tokens per attempt; ${price}`;
 }
@@ -280,7 +352,10 @@ export function providerPackageName(provider: string): string {
 }
 
 /** Resolves a package from Skein's installation, or else from the user's project. */
-export function findPackage(name: string, project: string): { readonly path: string; readonly version: string } | null {
+export function findPackage(
+  name: string,
+  project: string,
+): { readonly path: string; readonly version: string } | null {
   for (const base of resolutionBases(project)) {
     try {
       return { path: createRequire(base).resolve(name), version: versionAt(name, base) };
@@ -307,20 +382,29 @@ export function installedVersion(name: string, project: string): string | null {
   return null;
 }
 
-const resolutionBases = (project: string): readonly string[] => [import.meta.url, join(project, 'package.json')];
+const resolutionBases = (project: string): readonly string[] => [
+  import.meta.url,
+  join(project, 'package.json'),
+];
 
 function versionAt(name: string, base: string): string {
-  return (JSON.parse(readFileSync(findPackageJSON(name, base)!, 'utf8')) as { version: string }).version;
+  return (JSON.parse(readFileSync(findPackageJSON(name, base)!, 'utf8')) as { version: string })
+    .version;
 }
 
-// Path of the model agent program. It has the same extension as this file: `.ts` in source and `.js` when published.
+// Path of the model agent program. It has the same extension as this file: `.ts` in source and
+// `.js` when published.
 const entry: string = fileURLToPath(new URL(`./main${extname(import.meta.url)}`, import.meta.url));
 
 const packageRoot: string = join(dirname(entry), '../../../../../..');
 
 /** Returns the command that installs the packages of a provider's models. */
 export function modelInstallCommand(provider: string, project: string): string {
-  return installCommand([`${SDK.name}@${SDK.major}`, providerPackageName(provider)], packageRoot, project);
+  return installCommand(
+    [`${SDK.name}@${SDK.major}`, providerPackageName(provider)],
+    packageRoot,
+    project,
+  );
 }
 
 /** Returns the command line that starts the model agent program. */
@@ -328,9 +412,13 @@ export function modelAgentCommand(argv: readonly string[]): string[] {
   return [process.execPath, entry, ...argv.slice(1)];
 }
 
-/** Returns the paths of Skein's installation. The sandbox must expose them explicitly, because it hides /tmp. */
+/**
+ * Returns the paths of Skein's installation. The sandbox must expose them explicitly, because it
+ * hides /tmp.
+ */
 export function installationPaths(): string[] {
   const above = dirname(packageRoot);
-  // If Skein is installed as a package, its dependencies are beside it, so expose the whole `node_modules`.
+  // If Skein is installed as a package, its dependencies are beside it, so expose the whole
+  // `node_modules`.
   return [basename(above) === 'node_modules' && existsSync(above) ? above : packageRoot];
 }

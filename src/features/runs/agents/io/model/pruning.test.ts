@@ -5,7 +5,10 @@ import { type ToolExchange, EXPIRY_STEPS, prune } from './pruning.ts';
 
 type Step = readonly [tool: string, input: object, ok?: boolean, chars?: number];
 
-/** Plays one call per step and prunes before each question, as the agent does. Returns every question's messages. */
+/**
+ * Plays one call per step and prunes before each question, as the agent does. Returns every
+ * question's messages.
+ */
 function play(steps: readonly Step[], thought = ''): ModelMessage[][] {
   const messages: ModelMessage[] = [{ role: 'user', content: 'The task. '.repeat(2_000) }];
   const exchanges: ToolExchange[] = [];
@@ -21,7 +24,9 @@ function play(steps: readonly Step[], thought = ''): ModelMessage[][] {
     exchanges.push({ at: messages.length, step, tool, input, ok });
     messages.push({
       role: 'tool',
-      content: [{ type: 'tool-result', ...call, output: { type: 'text', value: 'x'.repeat(chars) } }],
+      content: [
+        { type: 'tool-result', ...call, output: { type: 'text', value: 'x'.repeat(chars) } },
+      ],
     });
     prune(messages, exchanges, step + 1);
     return [...messages];
@@ -58,15 +63,20 @@ it("keeps a failed check and the reasoning before it in the model's history unti
     ['edit', { path: 'a.js' }, true, 10],
     ['check', {}, true, 10],
   ];
-  const [, failing, passed] = play(steps, 'A wrong idea. '.repeat(20)).map((messages) => JSON.stringify(messages.slice(1, 3)));
+  const [, failing, passed] = play(steps, 'A wrong idea. '.repeat(20)).map((messages) =>
+    JSON.stringify(messages.slice(1, 3)),
+  );
   expect(failing).not.toContain('dropped');
   expect(passed).toContain('this failed, and the checks have passed since');
   expect(passed).not.toContain('A wrong idea');
 });
 
 it("drops a file read from the model's history after 12 steps that do not use the file", () => {
-  const edits = (path: string): Step[] => Array.from({ length: EXPIRY_STEPS }, (_, i) => ['edit', { path, i }, true, 10]);
-  expect(notes([['read', { path: 'a.js' }], ...edits('b.js')])[0]).toMatch(/^not used for 12 steps/);
+  const edits = (path: string): Step[] =>
+    Array.from({ length: EXPIRY_STEPS }, (_, i) => ['edit', { path, i }, true, 10]);
+  expect(notes([['read', { path: 'a.js' }], ...edits('b.js')])[0]).toMatch(
+    /^not used for 12 steps/,
+  );
   expect(notes([['read', { path: 'a.js' }], ...edits('b.js').slice(1)])[0]).toBe('');
   expect(notes([['read', { path: 'a.js' }], ...edits('a.js')])[0]).toBe('');
 });
@@ -91,9 +101,13 @@ it('pruning history keeps the task, the newest result and tool call pairs, and i
         if (changed < 0) continue;
         prunings += 1;
         expect(changed).toBeGreaterThan(0);
-        expect(size(before) - size(now.slice(0, -2))).toBeGreaterThanOrEqual(Math.max(8_000, size(now.slice(changed))));
+        expect(size(before) - size(now.slice(0, -2))).toBeGreaterThanOrEqual(
+          Math.max(8_000, size(now.slice(changed))),
+        );
       }
-      expect(JSON.stringify(questions.at(-1)).match(/call-\d+/g)).toEqual(steps.flatMap((_, i) => [`call-${i}`, `call-${i}`]));
+      expect(JSON.stringify(questions.at(-1)).match(/call-\d+/g)).toEqual(
+        steps.flatMap((_, i) => [`call-${i}`, `call-${i}`]),
+      );
     }),
     { numRuns: 20, seed: 1 },
   );

@@ -1,7 +1,8 @@
 /**
- * Shrinks a model agent's conversation by dropping text that the model no longer needs. Each dropped text is replaced by a note
- * with the reason, so every tool call still has a result. Servers cache a prompt only up to the first changed byte, so text is
- * dropped rarely and in large batches. A "step" is one response of the model with its tool calls. Does no I/O.
+ * Shrinks a model agent's conversation by dropping text that the model no longer needs. Each
+ * dropped text is replaced by a note with the reason, so every tool call still has a result.
+ * Servers cache a prompt only up to the first changed byte, so text is dropped rarely and in large
+ * batches. A "step" is one response of the model with its tool calls. Does no I/O.
  */
 import { posix } from 'node:path';
 import type { ModelMessage } from './messages.ts';
@@ -32,12 +33,19 @@ const HISTORY_CHARS_MAX = 400_000; // about 100,000 tokens, the context window o
 /**
  * Drops obsolete text from `messages`, in place. Returns null if nothing was dropped.
  *
- * Changing a message makes the server process everything after it again, once. Dropping therefore starts at the earliest position
- * after which at least half of the text is obsolete. That one-time cost is then no more than what each later request saves.
+ * Changing a message makes the server process everything after it again, once. Dropping therefore
+ * starts at the earliest position after which at least half of the text is obsolete. That one-time
+ * cost is then no more than what each later request saves.
  */
-export function prune(messages: ModelMessage[], exchanges: readonly ToolExchange[], step: number): Pruned | null {
+export function prune(
+  messages: ModelMessage[],
+  exchanges: readonly ToolExchange[],
+  step: number,
+): Pruned | null {
   const reasons = obsoleteMessages(messages, exchanges, step);
-  const shortened = messages.map((message, at) => (reasons.has(at) ? withoutText(message, reasons.get(at)!) : message));
+  const shortened = messages.map((message, at) =>
+    reasons.has(at) ? withoutText(message, reasons.get(at)!) : message,
+  );
   let saved = 0;
   let kept = 0;
   let dropRange: { from: number; chars: number } | null = null;
@@ -49,24 +57,36 @@ export function prune(messages: ModelMessage[], exchanges: readonly ToolExchange
     if (saved >= DROP_CHARS_MIN && saved >= kept) dropRange = { from: at, chars: saved };
   }
   if (dropRange === null) return null;
-  const count = shortened.filter((shortenedMessage, at) => at >= dropRange.from && shortenedMessage !== messages[at]).length;
+  const count = shortened.filter(
+    (shortenedMessage, at) => at >= dropRange.from && shortenedMessage !== messages[at],
+  ).length;
   messages.splice(dropRange.from, Infinity, ...shortened.slice(dropRange.from));
   return { messages: count, chars: dropRange.chars };
 }
 
-/** Keeps the conversation within `charsMax` by dropping the oldest tool results. Applies even when pruning is disabled. */
-export function fitHistory(messages: ModelMessage[], charsMax: number = HISTORY_CHARS_MAX): Pruned | null {
+/**
+ * Keeps the conversation within `charsMax` by dropping the oldest tool results. Applies even when
+ * pruning is disabled.
+ */
+export function fitHistory(
+  messages: ModelMessage[],
+  charsMax: number = HISTORY_CHARS_MAX,
+): Pruned | null {
   const before = historyChars(messages);
   if (before <= charsMax) return null;
   let size = before;
   let count = 0;
   const latest = messages.findLastIndex(({ role }) => role === 'assistant');
   for (const [at, message] of messages.entries()) {
-    // While dropping results that the model has seen, shrink to half the limit. Otherwise every later request would trim again
-    // and miss the cache. Results that it has not seen yet (from `latest` on) are dropped only to meet the limit itself.
+    // While dropping results that the model has seen, shrink to half the limit. Otherwise every
+    // later request would trim again and miss the cache. Results that it has not seen yet (from
+    // `latest` on) are dropped only to meet the limit itself.
     if (size <= (at < latest ? charsMax / 2 : charsMax)) break;
     if (message.role !== 'tool') continue;
-    messages[at] = withoutText(message, 'the conversation became too long; ask again if you need it');
+    messages[at] = withoutText(
+      message,
+      'the conversation became too long; ask again if you need it',
+    );
     size -= messageChars(message) - messageChars(messages[at]);
     if (messages[at] !== message) count += 1;
   }
@@ -78,7 +98,8 @@ export function historyChars(messages: readonly ModelMessage[]): number {
 }
 
 /**
- * Maps the index of each obsolete message to the reason. Results of the last step are exempt, since the model has not seen them.
+ * Maps the index of each obsolete message to the reason. Results of the last step are exempt, since
+ * the model has not seen them.
  */
 function obsoleteMessages(
   messages: readonly ModelMessage[],
@@ -92,7 +113,9 @@ function obsoleteMessages(
     if (exchange.step >= step - 1) break;
     const later = exchanges.slice(i + 1);
     const path = targetPath(exchange);
-    const usedAt = (path === null ? undefined : later.findLast((each) => targetPath(each) === path)?.step) ?? exchange.step;
+    const usedAt =
+      (path === null ? undefined : later.findLast((each) => targetPath(each) === path)?.step) ??
+      exchange.step;
     if (!exchange.ok && exchange.at < passedAt) {
       reasons.set(exchange.at, 'this failed, and the checks have passed since');
     } else if (later.some((each) => supersedes(each, exchange))) {
@@ -101,7 +124,8 @@ function obsoleteMessages(
       reasons.set(exchange.at, `not used for ${EXPIRY_STEPS} steps; ask again if you need it`);
     }
   }
-  const failedAt = exchanges.findLast(({ tool, ok, at }) => tool === 'check' && !ok && at < passedAt)?.at ?? -1;
+  const failedAt =
+    exchanges.findLast(({ tool, ok, at }) => tool === 'check' && !ok && at < passedAt)?.at ?? -1;
   for (const [at, { role }] of messages.entries()) {
     if (role === 'assistant' && at < failedAt) {
       reasons.set(at, 'reasoning from before a failed check; the checks have passed since');
@@ -113,20 +137,25 @@ function obsoleteMessages(
 /**
  * Whether a later call makes an earlier result obsolete:
  * - a `check` is replaced by any later `check`;
- * - a `read` is replaced when its file is written or removed, or when the same lines are read again;
+ * - a `read` is replaced when its file is written or removed, or when the same lines are read
+ *   again;
  * - any other result is replaced by an identical call that succeeded.
  */
 function supersedes(later: ToolExchange, earlier: ToolExchange): boolean {
   if (later.tool === 'check') return earlier.tool === 'check';
   if (!later.ok) return false;
   if (earlier.tool !== 'read') {
-    return later.tool === earlier.tool && JSON.stringify(later.input) === JSON.stringify(earlier.input);
+    return (
+      later.tool === earlier.tool && JSON.stringify(later.input) === JSON.stringify(earlier.input)
+    );
   }
   if (targetPath(later) !== targetPath(earlier)) return false;
   if (later.tool === 'write' || later.tool === 'remove') return true;
   const was = lineRange(earlier);
   const now = lineRange(later);
-  return later.tool === 'read' && later.isPartial !== true && now.from <= was.from && now.to >= was.to;
+  return (
+    later.tool === 'read' && later.isPartial !== true && now.from <= was.from && now.to >= was.to
+  );
 }
 
 export function targetPath({ input }: ToolExchange): string | null {
@@ -135,13 +164,17 @@ export function targetPath({ input }: ToolExchange): string | null {
 }
 
 function lineRange({ input }: ToolExchange): { readonly from: number; readonly to: number } {
-  const { from = 1, to = Infinity } = (input ?? {}) as { readonly from?: number; readonly to?: number };
+  const { from = 1, to = Infinity } = (input ?? {}) as {
+    readonly from?: number;
+    readonly to?: number;
+  };
   return { from, to: Math.min(to, from + LINES_MAX - 1) };
 }
 
 /**
- * Replaces a message's long texts with a note. Returns the same object if there are none. The model's text and reasoning are kept
- * if they have `providerOptions`, because the provider may have signed them or stored them under an id.
+ * Replaces a message's long texts with a note. Returns the same object if there are none. The
+ * model's text and reasoning are kept if they have `providerOptions`, because the provider may have
+ * signed them or stored them under an id.
  */
 function withoutText(message: ModelMessage, why: string): ModelMessage {
   const note = `[dropped: ${why}]`;
@@ -151,7 +184,9 @@ function withoutText(message: ModelMessage, why: string): ModelMessage {
         ? { ...part, output: { type: 'text' as const, value: note } }
         : part,
     );
-    return content.every((part, i) => part === message.content[i]) ? message : { ...message, content };
+    return content.every((part, i) => part === message.content[i])
+      ? message
+      : { ...message, content };
   }
   if (message.role !== 'assistant' || typeof message.content === 'string') return message;
   const parts = message.content;

@@ -9,12 +9,15 @@ const result = (toolName, value, type = 'text') => ({
 });
 const convert = (...messages) => toSchemaRequest({ instructions: '', messages, tools });
 const readArguments = (...messages) =>
-  convert(...messages).fields.response_format.json_schema.schema.anyOf.find((call) => call.properties.tool.const === 'read')
-    ?.properties;
+  convert(...messages).fields.response_format.json_schema.schema.anyOf.find(
+    (call) => call.properties.tool.const === 'read',
+  )?.properties;
 
 it("offers the model the read tool's line range arguments only after a read returned part of a file", () => {
   expect(readArguments(result('read', '[lines 1 to 4 of 4]'))).not.toHaveProperty('from');
-  expect(readArguments(result('read', '[lines 1 to 4 of 9: read on with from: 5]'))).toHaveProperty('from');
+  expect(readArguments(result('read', '[lines 1 to 4 of 9: read on with from: 5]'))).toHaveProperty(
+    'from',
+  );
 });
 
 it('stops offering the model a tool that has just returned the same result twice', () => {
@@ -24,5 +27,7 @@ it('stops offering the model a tool that has just returned the same result twice
 
 it('prompts the model to call "finish" only after a successful edit', () => {
   expect(convert(result('edit', 'replaced')).request.messages[0].content).toContain('"finish"');
-  expect(convert(result('edit', 'not found', 'error-text')).request.messages[0].content).not.toContain('"finish"');
+  expect(
+    convert(result('edit', 'not found', 'error-text')).request.messages[0].content,
+  ).not.toContain('"finish"');
 });

@@ -1,6 +1,7 @@
 /**
- * Tool calls for a model whose chat template has none. The instructions describe the tools, and the server's JSON-schema output
- * makes each reply one call. The rest of the agent sees ordinary calls and results.
+ * Tool calls for a model whose chat template has none. The instructions describe the tools, and the
+ * server's JSON-schema output makes each reply one call. The rest of the agent sees ordinary calls
+ * and results.
  */
 import { randomUUID } from 'node:crypto';
 import { parseJsonObject } from '../../../../../core/kernel/parse-json.ts';
@@ -9,7 +10,10 @@ import type { ModelMessage, ModelRequest, ModelResponse } from './messages.ts';
 
 interface Signature {
   readonly says: string;
-  readonly input: { readonly properties: Readonly<Record<string, object>>; readonly required?: readonly string[] };
+  readonly input: {
+    readonly properties: Readonly<Record<string, object>>;
+    readonly required?: readonly string[];
+  };
 }
 
 const FINISH: Signature = {
@@ -17,13 +21,22 @@ const FINISH: Signature = {
   input: { properties: { message: { type: 'string' } }, required: ['message'] },
 };
 
-const WHOLE_FILE: Signature['input'] = { properties: { path: { type: 'string' } }, required: ['path'] };
+const WHOLE_FILE: Signature['input'] = {
+  properties: { path: { type: 'string' } },
+  required: ['path'],
+};
 
-/** Without it, a small model goes on to the next tool in the list, and removes the file that it has fixed. */
+/**
+ * Without it, a small model goes on to the next tool in the list, and removes the file that it has
+ * fixed.
+ */
 const FINISH_REMINDER = '\n\nThe change is saved. If the task is done, call the tool "finish" now.';
 
 /** Returns a request without tools, and the fields that constrain its reply. */
-export function toSchemaRequest(request: ModelRequest): { readonly request: ModelRequest; readonly fields: object } {
+export function toSchemaRequest(request: ModelRequest): {
+  readonly request: ModelRequest;
+  readonly fields: object;
+} {
   const tools = Object.entries<Signature>({ ...request.tools, finish: FINISH });
   const instructions = [
     request.instructions,
@@ -33,12 +46,15 @@ export function toSchemaRequest(request: ModelRequest): { readonly request: Mode
     'Read a file before you edit it, and finish only when the task is done.',
   ].join('\n');
 
-  // Small models fill a range with arbitrary numbers, so `read` takes one only after a file did not fit.
+  // Small models fill a range with arbitrary numbers, so `read` takes one only after a file did not
+  // fit.
   const needsRange = request.messages.some((message) => isPartialView(messageText(message)));
   const stuck = findStuckTool(request.messages);
   const calls = tools
     .filter(([name]) => name !== stuck)
-    .map(([name, { input }]) => callSchema(name, name === 'read' && !needsRange ? WHOLE_FILE : input));
+    .map(([name, { input }]) =>
+      callSchema(name, name === 'read' && !needsRange ? WHOLE_FILE : input),
+    );
   const schema = { anyOf: calls };
   return {
     request: { ...request, instructions, messages: request.messages.map(asText), tools: {} },
@@ -52,30 +68,50 @@ export function fromSchemaResponse(answer: ModelResponse): ModelResponse {
   if (typeof tool !== 'string') return { ...answer, finish: 'error' };
   if (tool === 'finish') {
     const message = typeof input['message'] === 'string' ? input['message'].trim() : '';
-    return { ...answer, reasoning: '', text: message || '(no message)' }; // an empty text would be asked for again
+    // An empty text would be asked for again.
+    return { ...answer, reasoning: '', text: message || '(no message)' };
   }
 
   const id = randomUUID();
   const call = { type: 'tool-call', toolCallId: id, toolName: tool, input } as const;
-  return { ...answer, text: '', calls: [{ id, tool, input, wrong: null }], messages: [{ role: 'assistant', content: [call] }] };
+  return {
+    ...answer,
+    text: '',
+    calls: [{ id, tool, input, wrong: null }],
+    messages: [{ role: 'assistant', content: [call] }],
+  };
 }
 
-/** Small models repeat their last call. A tool that has just given the same result twice is left out of the next reply. */
+/**
+ * Small models repeat their last call. A tool that has just given the same result twice is left out
+ * of the next reply.
+ */
 function findStuckTool(messages: readonly ModelMessage[]): string | undefined {
   const [last, previous] = messages.filter((message) => message.role === 'tool').toReversed();
-  if (last === undefined || previous === undefined || messageText(last) !== messageText(previous)) return undefined;
+  if (last === undefined || previous === undefined || messageText(last) !== messageText(previous)) {
+    return undefined;
+  }
   return last.content.find((part) => part.type === 'tool-result')?.toolName;
 }
 
 /** Gives no example, because small models copy its values. */
-function describeTool(name: string, { says, input: { properties, required = [] } }: Signature): string {
+function describeTool(
+  name: string,
+  { says, input: { properties, required = [] } }: Signature,
+): string {
   const names = Object.keys(properties).map((key) => (required.includes(key) ? key : `${key}?`));
   return `- ${name}(${names.join(', ')}): ${says}`;
 }
 
-/** Keeps only the types, because servers expand a bound such as `maxLength` into as many rules of a grammar. */
+/**
+ * Keeps only the types, because servers expand a bound such as `maxLength` into as many rules of a
+ * grammar.
+ */
 function callSchema(name: string, { properties, required = [] }: Signature['input']): object {
-  const types = Object.entries(properties).map(([key, schema]) => [key, { type: Reflect.get(schema, 'type') }]);
+  const types = Object.entries(properties).map(([key, schema]) => [
+    key,
+    { type: Reflect.get(schema, 'type') },
+  ]);
   return {
     type: 'object',
     properties: { tool: { const: name }, ...Object.fromEntries(types) },
@@ -98,8 +134,12 @@ function reportsChange({ role, content }: ModelMessage): boolean {
 export function messageText({ content }: ModelMessage): string {
   if (typeof content === 'string') return content;
   const texts = content.map((part) => {
-    if (part.type === 'tool-call') return JSON.stringify({ tool: part.toolName, ...(part.input as object) });
-    if (part.type === 'tool-result') return `Result of ${part.toolName}:\n${Reflect.get(part.output, 'value')}`;
+    if (part.type === 'tool-call') {
+      return JSON.stringify({ tool: part.toolName, ...(part.input as object) });
+    }
+    if (part.type === 'tool-result') {
+      return `Result of ${part.toolName}:\n${Reflect.get(part.output, 'value')}`;
+    }
     return 'text' in part ? part.text : '';
   });
   return texts.join('\n');

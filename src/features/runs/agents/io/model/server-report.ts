@@ -31,15 +31,23 @@ export function reportServer({ server, context }: Model): ServerReport | null {
   const facts = [
     window === undefined ? 'window not reported' : `a window of ${window} tokens`,
     ...(slots === undefined ? [] : [slots === 1 ? '1 slot' : `${slots} slots`]),
-    ...(hasTools === undefined ? [] : [hasTools ? 'native tool calls' : 'tool calls through JSON-schema output']),
+    ...(hasTools === undefined
+      ? []
+      : [hasTools ? 'native tool calls' : 'tool calls through JSON-schema output']),
   ];
   const what = `${kind}, ${facts.join(', ')}`;
   const next = windowRemedy(server);
 
   const explicit = context?.window;
-  if (window === undefined || window >= (explicit ?? WINDOW_ADVISED)) return { state: 'fit', what, next: '' };
-  if (explicit !== undefined) return { state: 'less', what: `${what}; context.window is larger, at ${explicit}`, next };
-  if (window < WINDOW_MIN) return { state: 'missing', what: `${what}; a task needs at least ${WINDOW_MIN} tokens`, next };
+  if (window === undefined || window >= (explicit ?? WINDOW_ADVISED)) {
+    return { state: 'fit', what, next: '' };
+  }
+  if (explicit !== undefined) {
+    return { state: 'less', what: `${what}; context.window is larger, at ${explicit}`, next };
+  }
+  if (window < WINDOW_MIN) {
+    return { state: 'missing', what: `${what}; a task needs at least ${WINDOW_MIN} tokens`, next };
+  }
   return { state: 'less', what: `${what}; only small tasks and files fit`, next };
 }
 

@@ -10,7 +10,12 @@ beforeEach(() => void (root = realpathSync(mkdtempSync(join(tmpdir(), 'skein-ses
 afterEach(() => rmSync(root, { recursive: true }));
 
 const open = (job = {}, model = 'a/b') =>
-  new Session({ file: join(root, 'session.json'), task: 't', failures: [], news: [], ...job }, 'the whole task', model, root);
+  new Session(
+    { file: join(root, 'session.json'), task: 't', failures: [], news: [], ...job },
+    'the whole task',
+    model,
+    root,
+  );
 const added = (job = {}) => open(job).resumed!.messages.at(-1)!.content;
 const progress = (task = 'the task') => ({
   messages: [
@@ -48,10 +53,19 @@ it("does not give one model another's conversation", () => {
 
 it('falls back to the task if the earlier conversation does not fit the window', () => {
   open().save(progress('word '.repeat(5000)));
-  const options = { instructions: '', prefix: '', task: 'the whole task', toolCount: 0, window: 4096, note: () => {} };
+  const options = {
+    instructions: '',
+    prefix: '',
+    task: 'the whole task',
+    toolCount: 0,
+    window: 4096,
+    note: () => {},
+  };
   const history = new History({ ...options, resumed: open().resumed });
 
   history.fit(null);
 
-  expect(history.messages).toEqual([{ role: 'user', content: expect.stringMatching(/^the whole task/) }]);
+  expect(history.messages).toEqual([
+    { role: 'user', content: expect.stringMatching(/^the whole task/) },
+  ]);
 });

@@ -1,6 +1,7 @@
 /**
- * The model agent's session: its conversation, stored after each step so that a later attempt at the task can continue it. Only the
- * agent's process reads the messages. stored-sessions.ts keeps the file between attempts.
+ * The model agent's session: its conversation, stored after each step so that a later attempt at
+ * the task can continue it. Only the agent's process reads the messages. stored-sessions.ts keeps
+ * the file between attempts.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
@@ -40,7 +41,10 @@ const FILE_TOOLS: ReadonlySet<string> = new Set(['read', 'edit', 'write', 'remov
 const sha256 = (text: string): string => createHash('sha256').update(text).digest('hex');
 
 export class Session {
-  /** The earlier conversation with this attempt's message appended, or null if the attempt starts a new one. */
+  /**
+   * The earlier conversation with this attempt's message appended, or null if the attempt starts a
+   * new one.
+   */
   readonly resumed: Progress | null;
   readonly #job: SessionJob;
   readonly #model: string;
@@ -50,7 +54,9 @@ export class Session {
 
   /** `prompt` is the whole task, and `root` the real path of the clone. */
   constructor(job: SessionJob, prompt: string, model: string, root: string) {
-    const stored = existsSync(job.file) ? (JSON.parse(readFileSync(job.file, 'utf8')) as StoredSession) : null;
+    const stored = existsSync(job.file)
+      ? (JSON.parse(readFileSync(job.file, 'utf8')) as StoredSession)
+      : null;
     // A provider rejects another model's signed reasoning.
     const earlier = stored?.version === 1 && stored.model === model ? stored : null;
 
@@ -59,19 +65,32 @@ export class Session {
     this.#root = root;
     this.#files = new Map(earlier?.files);
     this.#hashed = new WeakSet(earlier?.exchanges);
-    this.resumed = earlier && { ...earlier, messages: [...earlier.messages, ...this.#continuation(earlier, prompt)] };
+    this.resumed = earlier && {
+      ...earlier,
+      messages: [...earlier.messages, ...this.#continuation(earlier, prompt)],
+    };
   }
 
   save(progress: Progress): void {
     for (const exchange of progress.exchanges) {
-      const path = exchange.ok && FILE_TOOLS.has(exchange.tool) && !this.#hashed.has(exchange) ? targetPath(exchange) : null;
+      const path =
+        exchange.ok && FILE_TOOLS.has(exchange.tool) && !this.#hashed.has(exchange)
+          ? targetPath(exchange)
+          : null;
       if (path !== null) this.#files.set(path, this.#hashFile(path));
       this.#hashed.add(exchange);
     }
 
     const { file, task, failures, news } = this.#job;
     const told = [JSON.stringify(failures), ...news].map(sha256);
-    const stored: StoredSession = { ...progress, version: 1, model: this.#model, task, told, files: [...this.#files] };
+    const stored: StoredSession = {
+      ...progress,
+      version: 1,
+      model: this.#model,
+      task,
+      told,
+      files: [...this.#files],
+    };
     writeFileSync(`${file}.new`, JSON.stringify(stored));
     renameSync(`${file}.new`, file);
   }
@@ -79,19 +98,25 @@ export class Session {
   #continuation({ messages, task, told }: StoredSession, prompt: string): ModelMessage[] {
     const { failures, news } = this.#job;
     const isNew = (text: string): boolean => text !== '' && !told.includes(sha256(text));
-    const rejection = failures.length > 0 && isNew(JSON.stringify(failures)) ? [failures.at(-1)!] : [];
+    const rejection =
+      failures.length > 0 && isNew(JSON.stringify(failures)) ? [failures.at(-1)!] : [];
     const added = task === this.#job.task ? [...rejection, ...news.filter(isNew)] : [prompt];
 
-    const changed = [...this.#files].filter(([path, hash]) => this.#hashFile(path) !== hash).map(([path]) => path);
+    const changed = [...this.#files]
+      .filter(([path, hash]) => this.#hashFile(path) !== hash)
+      .map(([path]) => path);
     const parts = [
       ...(added.length === 0 ? ['Continue the task.'] : added),
       ...(changed.length === 0
         ? []
-        : [`These files have changed since you saw them, so read them again:\n${changed.join('\n')}`]),
+        : [
+            `These files have changed since you saw them, so read them again:\n${changed.join('\n')}`,
+          ]),
     ];
 
     // Some chat templates require the user and the assistant to alternate.
-    const reply: ModelMessage[] = messages.at(-1)?.role === 'assistant' ? [] : [{ role: 'assistant', content: '...' }];
+    const reply: ModelMessage[] =
+      messages.at(-1)?.role === 'assistant' ? [] : [{ role: 'assistant', content: '...' }];
     return [...reply, { role: 'user', content: parts.join('\n\n') }];
   }
 

@@ -1,6 +1,6 @@
 /**
- * Sends a single request to a model. The types here do not refer to the optional `ai` package, so Skein's published type
- * declarations can use them.
+ * Sends a single request to a model. The types here do not refer to the optional `ai` package, so
+ * Skein's published type declarations can use them.
  */
 import type { TokenCounts } from '../../../../../platform/llm/model-prices.ts';
 import type { Model } from './model-config.ts';
@@ -27,8 +27,15 @@ export type SingleAnswer =
     }
   | { readonly ok: false; readonly what: string; readonly begun: boolean };
 
-/** `project` is where the model's packages are looked for if they are not installed beside Skein. */
-export async function askModelOnce(model: Model, key: string, project: string, turn: SingleTurn): Promise<SingleAnswer> {
+/**
+ * `project` is where the model's packages are looked for if they are not installed beside Skein.
+ */
+export async function askModelOnce(
+  model: Model,
+  key: string,
+  project: string,
+  turn: SingleTurn,
+): Promise<SingleAnswer> {
   const { instructions, text, tools, outputTokensMax, timeoutMs } = turn;
   const ask = await connectModel(model, key, project);
   const messages = [{ role: 'user', content: text }] as const;

@@ -1,7 +1,8 @@
 /**
- * Keeps conversations with a shared prefix from overwriting each other in llama.cpp's cache. The server gives a request the idle
- * slot that resembles it most, and saves that slot only if more than half would be lost. Concurrent attempts therefore put
- * different labels before the prefix. An attempt that follows another one takes over its label, and so its cached prefix.
+ * Keeps conversations with a shared prefix from overwriting each other in llama.cpp's cache. The
+ * server gives a request the idle slot that resembles it most, and saves that slot only if more
+ * than half would be lost. Concurrent attempts therefore put different labels before the prefix. An
+ * attempt that follows another one takes over its label, and so its cached prefix.
  */
 import { randomUUID } from 'node:crypto';
 
@@ -50,21 +51,33 @@ export class SlotCache {
   /** The size of the shortest prompt, which every later one begins with. */
   #taskTokens: number | null = null;
 
-  /** A single slot may be set to be saved before every request, so the label waits there until a conversation is lost. */
+  /**
+   * A single slot may be set to be saved before every request, so the label waits there until a
+   * conversation is lost.
+   */
   constructor(slots: number, seat: Seat, prefix: string) {
     this.#seat = seat;
     this.#prefix = prefix;
     this.#state = slots > 1 && !seat.isFirst ? 'labelled' : 'unlabelled';
   }
 
-  /** A labelled prefix moves to the task, because many templates put the tools after the instructions, where they stay shared. */
-  arrange<M extends Message>(instructions: string, messages: readonly M[]): { instructions: string; messages: readonly M[] } {
+  /**
+   * A labelled prefix moves to the task, because many templates put the tools after the
+   * instructions, where they stay shared.
+   */
+  arrange<M extends Message>(
+    instructions: string,
+    messages: readonly M[],
+  ): { instructions: string; messages: readonly M[] } {
     const [task, ...rest] = messages;
     const movesPrefix = this.#state === 'labelled' && instructions.endsWith(this.#prefix);
     if (!movesPrefix || typeof task?.content !== 'string') return { instructions, messages };
 
     const content = [this.#seat.label, this.#prefix, task.content].join('\n\n');
-    return { instructions: instructions.slice(0, -this.#prefix.length).trimEnd(), messages: [{ ...task, content }, ...rest] };
+    return {
+      instructions: instructions.slice(0, -this.#prefix.length).trimEnd(),
+      messages: [{ ...task, content }, ...rest],
+    };
   }
 
   /** Takes the token counts of a response. */
@@ -77,7 +90,11 @@ export class SlotCache {
     const isOverwritten = isLost && cacheRead > this.#taskTokens / 2;
     if (this.#state === 'labelled' && isLasting) {
       this.#state = 'evicted';
-    } else if (this.#state === 'unlabelled' && isOverwritten && (isLasting || !this.#seat.isFirst)) {
+    } else if (
+      this.#state === 'unlabelled' &&
+      isOverwritten &&
+      (isLasting || !this.#seat.isFirst)
+    ) {
       this.#state = 'labelled';
       this.#losses = 0;
     }

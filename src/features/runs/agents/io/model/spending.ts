@@ -1,6 +1,7 @@
 /**
- * Totals the tokens and cost of a model agent's responses during one attempt. If any response lacks a usage report, the totals
- * are reported as unknown, and the run estimates the cost from the other responses.
+ * Totals the tokens and cost of a model agent's responses during one attempt. If any response lacks
+ * a usage report, the totals are reported as unknown, and the run estimates the cost from the other
+ * responses.
  */
 import { CallTally, type Pricing, storedOwnPrice } from '../cost/call-tally.ts';
 import type { TokenPrice } from './model-config.ts';
@@ -19,7 +20,10 @@ export class Spending {
   readonly #hasPrice: boolean;
   readonly #calls: CallTally;
   #cacheRead = 0;
-  /** The number of requests whose usage is unknown. A failed request counts if the model may have `begun` to generate. */
+  /**
+   * The number of requests whose usage is unknown. A failed request counts if the model may have
+   * `begun` to generate.
+   */
   #unreported = 0;
 
   /** `pricing` applies if there is no `price`. */

@@ -1,4 +1,7 @@
-/** Keeps a model agent's session between attempts, in a directory that no agent can read. The agent's process works on a copy. */
+/**
+ * Keeps a model agent's session between attempts, in a directory that no agent can read. The
+ * agent's process works on a copy.
+ */
 import { randomUUID } from 'node:crypto';
 import { unwatchFile, watchFile } from 'node:fs';
 import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
@@ -10,16 +13,24 @@ export interface StoredSession {
   readonly id: string;
   /** The attempt's copy. It does not exist in a new session. */
   readonly file: string;
-  /** Stores the copy whenever the agent saves it during `run`, and at the end, with `mask` applied to each text. */
+  /**
+   * Stores the copy whenever the agent saves it during `run`, and at the end, with `mask` applied
+   * to each text.
+   */
   keepDuring<T>(run: () => Promise<T>, mask: (text: string) => string): Promise<T>;
 }
 
 /** Opens the session `id`, or a new one if this machine does not have it. */
-export async function openStoredSession(directory: string, id: string | null, scratch: string): Promise<StoredSession> {
+export async function openStoredSession(
+  directory: string,
+  id: string | null,
+  scratch: string,
+): Promise<StoredSession> {
   const file = join(scratch, 'session.json');
   const storedPath = (name: string): string => join(directory, `${encodeURIComponent(name)}.json`);
   // The id may be that of another kind of agent, and too long for a file name.
-  const earlier = id === null || !/^[\da-f-]{36}$/.test(id) ? null : await readIfPresent(storedPath(id));
+  const earlier =
+    id === null || !/^[\da-f-]{36}$/.test(id) ? null : await readIfPresent(storedPath(id));
   if (earlier !== null) await writeFile(file, earlier);
 
   const ownId = earlier === null ? randomUUID() : id!;
@@ -27,7 +38,9 @@ export async function openStoredSession(directory: string, id: string | null, sc
     const text = await readIfPresent(file);
     if (text === null) return;
 
-    const masked = JSON.stringify(JSON.parse(text), (_, value: unknown) => (typeof value === 'string' ? mask(value) : value));
+    const masked = JSON.stringify(JSON.parse(text), (_, value: unknown) =>
+      typeof value === 'string' ? mask(value) : value,
+    );
     await mkdir(directory, { recursive: true, mode: 0o700 });
     await writeFile(`${storedPath(ownId)}.new`, masked, { mode: 0o600, flush: true });
     await rename(`${storedPath(ownId)}.new`, storedPath(ownId));
@@ -61,5 +74,7 @@ export async function openStoredSession(directory: string, id: string | null, sc
 }
 
 function readIfPresent(path: string): Promise<string | null> {
-  return readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) => (error.code === 'ENOENT' ? null : Promise.reject(error)));
+  return readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) =>
+    error.code === 'ENOENT' ? null : Promise.reject(error),
+  );
 }

@@ -1,7 +1,14 @@
-/** Replaces a part of a text and keeps every other character, including line endings. Does no I/O. */
+/**
+ * Replaces a part of a text and keeps every other character, including line endings. Does no I/O.
+ */
 
 export type EditResult =
-  | { readonly kind: 'replaced'; readonly text: string; readonly count: number; readonly isExact: boolean }
+  | {
+      readonly kind: 'replaced';
+      readonly text: string;
+      readonly count: number;
+      readonly isExact: boolean;
+    }
   | { readonly kind: 'ambiguous'; readonly count: number }
   /** `nearest` is the number of the line at which the most similar lines start. */
   | { readonly kind: 'absent'; readonly nearest: number };
@@ -11,10 +18,17 @@ type Span = readonly [start: number, end: number];
 const COMPARED_LINES_MAX = 10;
 
 /** Without an exact match, one match that differs only in whitespace will do. */
-export function replaceText(text: string, old: string, replacement: string, all: boolean): EditResult {
+export function replaceText(
+  text: string,
+  old: string,
+  replacement: string,
+  all: boolean,
+): EditResult {
   const exact = findSpans(text, old, /\r\n|[^]/g);
   const isExact = exact.length > 0;
-  const spans = isExact ? exact : findSpans(text, old, /\S/g).filter((span) => !span.some((at) => isInsideWord(text, at)));
+  const spans = isExact
+    ? exact
+    : findSpans(text, old, /\S/g).filter((span) => !span.some((at) => isInsideWord(text, at)));
   if (spans.length === 0) return { kind: 'absent', nearest: nearestLine(text, old) };
   if (spans.length > 1 && !(all && isExact)) return { kind: 'ambiguous', count: spans.length };
 
@@ -30,15 +44,25 @@ export function replaceText(text: string, old: string, replacement: string, all:
   return { kind: 'replaced', text: result + text.slice(done), count: spans.length, isExact };
 }
 
-/** A line that `original` has too keeps its ending. Any other gets `ending`, unless it has a carriage return of its own. */
-export function withLineEndings(text: string, original: string, ending: string = lineEndingAt(original, 0)): string {
+/**
+ * A line that `original` has too keeps its ending. Any other gets `ending`, unless it has a
+ * carriage return of its own.
+ */
+export function withLineEndings(
+  text: string,
+  original: string,
+  ending: string = lineEndingAt(original, 0),
+): string {
   const originals = new Map<string, string[]>();
   for (const line of original.split(/(?<=\n)/)) {
     const key = line.replace('\r\n', '\n');
     if (!originals.has(key)) originals.set(key, []);
     originals.get(key)?.push(line);
   }
-  return text.replaceAll(/(?<![^\n])[^\n]*(?<!\r)\n/g, (line) => originals.get(line)?.shift() ?? line.slice(0, -1) + ending);
+  return text.replaceAll(
+    /(?<![^\n])[^\n]*(?<!\r)\n/g,
+    (line) => originals.get(line)?.shift() ?? line.slice(0, -1) + ending,
+  );
 }
 
 function lineEndingAt(text: string, position: number): string {
@@ -48,14 +72,22 @@ function lineEndingAt(text: string, position: number): string {
 
 /** Compares only the matches of `unit`, each by its last character. */
 function findSpans(text: string, wanted: string, unit: RegExp): Span[] {
-  const condense = (source: string): string => Array.from(source.matchAll(unit), ([match]) => match.at(-1)).join('');
-  const units = Array.from(text.matchAll(unit), ({ index, 0: match }): Span => [index, index + match.length]);
+  const condense = (source: string): string =>
+    Array.from(source.matchAll(unit), ([match]) => match.at(-1)).join('');
+  const units = Array.from(text.matchAll(unit), ({ index, 0: match }): Span => [
+    index,
+    index + match.length,
+  ]);
   const haystack = condense(text);
   const needle = condense(wanted);
 
   const spans: Span[] = [];
   if (needle === '') return spans;
-  for (let at = haystack.indexOf(needle); at >= 0; at = haystack.indexOf(needle, at + needle.length)) {
+  for (
+    let at = haystack.indexOf(needle);
+    at >= 0;
+    at = haystack.indexOf(needle, at + needle.length)
+  ) {
     spans.push([units[at]![0], units[at + needle.length - 1]![1]]);
   }
   return spans;
@@ -75,12 +107,16 @@ function reindent(found: string, old: string, replacement: string): string {
   const actual = splitLines(found).filter((line) => line.trim() !== '');
   const written = splitLines(old).filter((line) => line.trim() !== '');
   const pairs = written.map((line, i) => ({ line, inFile: actual[i] ?? '' }));
-  const aligned = pairs.filter(({ line, inFile }) => line.replaceAll(/\s/g, '') === inFile.replaceAll(/\s/g, ''));
+  const aligned = pairs.filter(
+    ({ line, inFile }) => line.replaceAll(/\s/g, '') === inFile.replaceAll(/\s/g, ''),
+  );
 
   let next = 0;
   const fitLine = (line: string): string => {
     if (line.trim() === '') return line;
-    const same = aligned.findIndex((pair, i) => i >= next && pair.line.trimEnd() === line.trimEnd());
+    const same = aligned.findIndex(
+      (pair, i) => i >= next && pair.line.trimEnd() === line.trimEnd(),
+    );
     if (same >= 0) {
       next = same + 1;
       return aligned[same]!.inFile;
@@ -90,7 +126,9 @@ function reindent(found: string, old: string, replacement: string): string {
     const [model] = [...aligned.slice(next), ...aligned.slice(0, next).toReversed(), pairs[0]!]
       .filter((pair) => line.startsWith(indentation(pair.line)))
       .toSorted((a, b) => indentation(b.line).length - indentation(a.line).length);
-    return model === undefined ? line : indentation(model.inFile) + line.slice(indentation(model.line).length);
+    return model === undefined
+      ? line
+      : indentation(model.inFile) + line.slice(indentation(model.line).length);
   };
   return splitLines(replacement.replace(/^\s*\n/, '').trimEnd())
     .map(fitLine)
@@ -104,7 +142,9 @@ function nearestLine(text: string, old: string): number {
   const similarity = (a: Set<string>, b: Set<string> = new Set()): number =>
     [...b].filter((word) => a.has(word)).length / (a.size + b.size + 1);
 
-  const scores = lines.map((_, start) => wanted.reduce((sum, line, i) => sum + similarity(line, lines[start + i]), 0));
+  const scores = lines.map((_, start) =>
+    wanted.reduce((sum, line, i) => sum + similarity(line, lines[start + i]), 0),
+  );
   return scores.indexOf(scores.reduce((a, b) => Math.max(a, b))) + 1;
 }
 

@@ -23,9 +23,27 @@ describe("the model agent's edit tool", () => {
     ['CRLF before the old text', 'a\r\nb\r\n', '\nb', '', 'a\r\n'],
     ['mixed line endings', 'a\r\nb\nc\r\n', 'a\nb\nc', 'a\nb\nd', 'a\r\nb\nd\r\n'],
     ['trailing spaces', 'a  \nb \nc\n', 'a\nb\nc', 'a\nb\nd', 'a  \nb \nd\n'],
-    ['deeper indentation', 'x:\n    if a:\n        b\n', 'if a:\n    b', 'if a:\n    c\nd', 'x:\n    if a:\n        c\n    d\n'],
-    ['tabs', '\tif a {\n\t\tb\n\t}\n', '  if a {\n    b\n  }\n', '  if a {\n    c\n  }\n', '\tif a {\n\t\tc\n\t}\n'],
-    ['indentation that the model left out', 'if a:\n  b\nc\n', 'if a:\nb\nc', 'if a:\nx\nc', 'if a:\n  x\nc\n'],
+    [
+      'deeper indentation',
+      'x:\n    if a:\n        b\n',
+      'if a:\n    b',
+      'if a:\n    c\nd',
+      'x:\n    if a:\n        c\n    d\n',
+    ],
+    [
+      'tabs',
+      '\tif a {\n\t\tb\n\t}\n',
+      '  if a {\n    b\n  }\n',
+      '  if a {\n    c\n  }\n',
+      '\tif a {\n\t\tc\n\t}\n',
+    ],
+    [
+      'indentation that the model left out',
+      'if a:\n  b\nc\n',
+      'if a:\nb\nc',
+      'if a:\nx\nc',
+      'if a:\n  x\nc\n',
+    ],
     ['dollar signs', 'a\n', 'a', "$& $'", "$& $'\n"],
   ])('preserves %s when it replaces text in a file', async (_, before, old, replacement, after) => {
     const file = withFile(before);
@@ -34,7 +52,9 @@ describe("the model agent's edit tool", () => {
   });
 
   it('preserves arbitrary bytes around the replaced text', async () => {
-    const bytes = fc.uint8Array({ min: 1, maxLength: 40 }).map((array) => Buffer.from(array).toString('latin1'));
+    const bytes = fc
+      .uint8Array({ min: 1, maxLength: 40 })
+      .map((array) => Buffer.from(array).toString('latin1'));
     const property = fc.asyncProperty(bytes, bytes, async (head, tail) => {
       const file = withFile(`${head}limit=1${tail}`);
       await file.call('edit', { old: 'limit=1', new: 'limit=2' });
@@ -44,11 +64,21 @@ describe("the model agent's edit tool", () => {
   });
 
   it.each([
-    ['two inexact matches', 'a = 1\na  = 1\n', { old: 'a=1', new: '', all: true }, 'occurs 2 times'],
+    [
+      'two inexact matches',
+      'a = 1\na  = 1\n',
+      { old: 'a=1', new: '', all: true },
+      'occurs 2 times',
+    ],
     ['an inexact match inside a word', 'max = 10\n', { old: 'x=1', new: '' }, 'is not in f'],
     ['a character that the encoding lacks', 'a\xe9', { old: 'a', new: '€' }, 'cannot hold €'],
     ['null as the new text', 'a', { old: 'a', new: null }, 'invalid arguments: new'],
-    ['a text that is only similar', `${'x\n'.repeat(50)}return a + b\n`, { old: 'return a - b', new: '' }, '51\treturn a + b'],
+    [
+      'a text that is only similar',
+      `${'x\n'.repeat(50)}return a + b\n`,
+      { old: 'return a - b', new: '' },
+      '51\treturn a + b',
+    ],
   ])('refuses %s', async (_, before, input, message) => {
     const file = withFile(before);
     expect(await file.call('edit', input)).toContain(message);
@@ -75,7 +105,9 @@ describe("the model agent's read tool", () => {
   });
 
   it('takes a number as text, and null for an optional argument', async () => {
-    expect(await withFile('a\nb').call('read', { from: '2', to: null })).toBe('2\tb\n[lines 2 to 2 of 2]');
+    expect(await withFile('a\nb').call('read', { from: '2', to: null })).toBe(
+      '2\tb\n[lines 2 to 2 of 2]',
+    );
   });
 
   it('names the valid arguments for an unknown one', async () => {
@@ -87,7 +119,9 @@ describe("the model agent's read tool", () => {
 
 describe("the model agent's search tool", () => {
   it('shows the matches of a pattern with context', async () => {
-    expect(await withFile('a\nb\nc1\nd\ne\n').call('search', { pattern: '^c\\d', context: 1 })).toBe('2- b\nf:3: c1\n4- d');
+    expect(
+      await withFile('a\nb\nc1\nd\ne\n').call('search', { pattern: '^c\\d', context: 1 }),
+    ).toBe('2- b\nf:3: c1\n4- d');
   });
 
   it('takes a text literally', async () => {
@@ -97,15 +131,22 @@ describe("the model agent's search tool", () => {
   it.for([
     ['(', 'Invalid regular expression'],
     ['^(a+)+$', 'takes too long'],
-  ])('reports the unusable pattern %s', { timeout: 60_000 }, async ([pattern, message], { annotate }) => {
-    await annotate('waits for the time limit of a pattern');
-    expect(await withFile(`${'a'.repeat(60)}!`).call('search', { pattern })).toContain(message);
-  });
+  ])(
+    'reports the unusable pattern %s',
+    { timeout: 60_000 },
+    async ([pattern, message], { annotate }) => {
+      await annotate('waits for the time limit of a pattern');
+      expect(await withFile(`${'a'.repeat(60)}!`).call('search', { pattern })).toContain(message);
+    },
+  );
 });
 
 it('the check tool reports every failing check', async () => {
   const checks = ['lint', 'types', 'test'].map((command) => ({ command, directory: '' }));
-  const { tools } = withFile('', { checks, runCommand: async ({ command }) => ({ ok: command === 'types', text: 'output' }) });
+  const { tools } = withFile('', {
+    checks,
+    runCommand: async ({ command }) => ({ ok: command === 'types', text: 'output' }),
+  });
   expect(await tools.check.run({})).toEqual({
     ok: false,
     text: 'lint failed:\noutput\n\ntest failed:\noutput\n\nThe other listed checks pass.',
@@ -114,10 +155,16 @@ it('the check tool reports every failing check', async () => {
 
 it('the check tool says how many checks it did not run', async () => {
   const checks = [{ command: 'lint', directory: '' }];
-  const { tools } = withFile('', { checks, checksOmitted: 3, runCommand: async () => ({ ok: true, text: '' }) });
+  const { tools } = withFile('', {
+    checks,
+    checksOmitted: 3,
+    runCommand: async () => ({ ok: true, text: '' }),
+  });
   expect((await tools.check.run({})).text).toBe('the listed checks pass; 3 more were not run');
 });
 
 it('the read tool accepts line 0 for the start of a file and -1 for its end', async () => {
-  expect(await withFile('ab\nc').call('read', { from: 0, to: -1, column: 0 })).toBe('1\tab\n2\tc\n[lines 1 to 2 of 2]');
+  expect(await withFile('ab\nc').call('read', { from: 0, to: -1, column: 0 })).toBe(
+    '1\tab\n2\tc\n[lines 1 to 2 of 2]',
+  );
 });

@@ -26,5 +26,7 @@ it.each(['codex', 'aider'])('%s does not depend on the sandbox', (name) => {
 });
 
 it('qwen at token prices has calls that no limit counts', () => {
-  expect(presetNotes(agent('qwen', [], null), 'full')).toEqual([expect.stringContaining('side requests')]);
+  expect(presetNotes(agent('qwen', [], null), 'full')).toEqual([
+    expect.stringContaining('side requests'),
+  ]);
 });

@@ -1,6 +1,7 @@
 /**
- * Describes the command with which a run starts an agent, for `skein plan`. It uses the same function as the launch. Values that
- * differ between attempts appear as placeholders, such as `{prompt}` and `{usd}`.
+ * Describes the command with which a run starts an agent, for `skein plan`. It uses the same
+ * function as the launch. Values that differ between attempts appear as placeholders, such as
+ * `{prompt}` and `{usd}`.
  */
 import { costLimit } from '../../../budget/cost-limit.ts';
 import { existsSync } from 'node:fs';
@@ -31,9 +32,14 @@ function commandLine(
   run: PlannedRun,
 ): string {
   const { each, agents = [] } = run.limits;
-  const hasBudget = (costLimit(run.limits) ?? each?.cost ?? agents.find(({ name }) => name === agent.name)?.cost) !== undefined;
+  const hasBudget =
+    (costLimit(run.limits) ??
+      each?.cost ??
+      agents.find(({ name }) => name === agent.name)?.cost) !== undefined;
   const memory = plannedMemoryVariables();
-  if (preset.managedSettings?.some((path) => existsSync(path)) === true) delete memory['SKEIN_MCP_CONFIG'];
+  if (preset.managedSettings?.some((path) => existsSync(path)) === true) {
+    delete memory['SKEIN_MCP_CONFIG'];
+  }
   // A URL with a user or a query may contain a credential, so only its variable is shown.
   const settings = Object.entries(process.env).flatMap(([name, value = '']) =>
     name.startsWith('SKEIN_MCP_') ? [] : [[name, /[@?]/.test(value) ? `$${name}` : value] as const],

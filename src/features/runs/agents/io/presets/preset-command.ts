@@ -1,6 +1,6 @@
 /**
- * Builds the command line of a preset (a known agent program) from its defaults, the user's flags and the options that depend on
- * the attempt. The user's flags override the defaults. Does no I/O.
+ * Builds the command line of a preset (a known agent program) from its defaults, the user's flags
+ * and the options that depend on the attempt. The user's flags override the defaults. Does no I/O.
  */
 import type { work } from '../../../contracts/index.ts';
 import type { Preset } from './preset-table.ts';
@@ -8,9 +8,14 @@ import type { PresetOption } from './traits.ts';
 import { hasOwnTokenPrice } from '../cost/call-tally.ts';
 import { replacedCommand } from '../../../../../migrations/features/runs/agents/io/presets/preset-commands.ts';
 
-/** Returns the `argv` to store in the agent's spec. Options that depend on the attempt are added by `presetCommand`. */
+/**
+ * Returns the `argv` to store in the agent's spec. Options that depend on the attempt are added by
+ * `presetCommand`.
+ */
 export function presetArgv(preset: Preset, flags: readonly string[]): string[] {
-  const defaults = preset.options.filter((option) => option.when === undefined && !isOverridden(option, flags));
+  const defaults = preset.options.filter(
+    (option) => option.when === undefined && !isOverridden(option, flags),
+  );
   return [...preset.command, ...defaults.flatMap(({ args }) => args), ...flags, ...preset.message];
 }
 
@@ -19,8 +24,8 @@ export const UNKNOWN_BUDGET = '{usd}';
 
 export interface PresetLaunchContext {
   /**
-   * The last arguments, which pass the prompt: the preset's `message`, or its `longMessage` for a prompt that is too long for an
-   * argument.
+   * The last arguments, which pass the prompt: the preset's `message`, or its `longMessage` for a
+   * prompt that is too long for an argument.
    */
   readonly message: readonly string[];
   readonly sandbox: work.RunSpec['sandbox'];
@@ -35,7 +40,10 @@ export interface PresetLaunchContext {
   readonly env: Readonly<Record<string, string>>;
 }
 
-/** Returns the arguments for one launch, with placeholders unexpanded, and the environment variables to add. */
+/**
+ * Returns the arguments for one launch, with placeholders unexpanded, and the environment variables
+ * to add.
+ */
 export function presetCommand(
   preset: Preset,
   agent: Pick<work.AgentSpec, 'argv' | 'resume' | 'prices'>,
@@ -44,8 +52,9 @@ export function presetCommand(
   const flags = storedFlags(preset, agent.argv);
   const env: Record<string, string> = {};
   const { budgetFlag, fileFlag, readFlag } = preset;
-  // Pass the remaining budget, unless the user's flags already set a lower cap. The last occurrence of the flag wins, so adding
-  // it would raise that cap. The comparison is negated because an absent flag gives NaN.
+  // Pass the remaining budget, unless the user's flags already set a lower cap. The last occurrence
+  // of the flag wins, so adding it would raise that cap. The comparison is negated because an
+  // absent flag gives NaN.
   if (
     budgetFlag !== undefined &&
     !hasOwnTokenPrice(agent) && // the program would count at its own prices
@@ -55,10 +64,14 @@ export function presetCommand(
     flags.push(budgetFlag, launch.usd);
   }
   if (fileFlag !== undefined) flags.push(...launch.files.map((file) => `${fileFlag}=${file}`));
-  if (readFlag !== undefined) flags.push(...(launch.attachments ?? []).map((file) => `${readFlag}=${file}`));
+  if (readFlag !== undefined) {
+    flags.push(...(launch.attachments ?? []).map((file) => `${readFlag}=${file}`));
+  }
   for (const option of preset.options) {
     if (!applies(option, launch) || isOverridden(option, flags)) continue;
-    const args = option.args.map((argument) => argument.replace(/\$(\w+)/, (_, name: string) => launch.env[name]!));
+    const args = option.args.map((argument) =>
+      argument.replace(/\$(\w+)/, (_, name: string) => launch.env[name]!),
+    );
     // Unconditional defaults go before the user's flags, as in `presetArgv`.
     if (option.when === undefined) flags.unshift(...args);
     else flags.push(...args);
@@ -71,23 +84,50 @@ export function presetCommand(
   }
   const program = [agent.argv[0]!, ...preset.command.slice(1)];
   return {
-    argv: [...program, ...flags, ...(launch.isResuming ? agent.resume : (preset.newSession ?? [])), ...launch.message],
+    argv: [
+      ...program,
+      ...flags,
+      ...(launch.isResuming ? agent.resume : (preset.newSession ?? [])),
+      ...launch.message,
+    ],
     env,
   };
 }
 
-/** Returns the arguments of the program's interactive mode: its own options for that, and the user's flags. */
-export function interactiveCommand(preset: Preset, { argv }: work.AgentSpec, sandbox: work.RunSpec['sandbox']): string[] {
+/**
+ * Returns the arguments of the program's interactive mode: its own options for that, and the user's
+ * flags.
+ */
+export function interactiveCommand(
+  preset: Preset,
+  { argv }: work.AgentSpec,
+  sandbox: work.RunSpec['sandbox'],
+): string[] {
   const flags = storedFlags(preset, argv);
   for (const { when, args } of preset.options) {
-    if (when === undefined && args.every((word, i) => flags[i] === word)) flags.splice(0, args.length);
+    if (when === undefined && args.every((word, i) => flags[i] === word)) {
+      flags.splice(0, args.length);
+    }
   }
-  const launch = { message: [], sandbox, isResuming: false, isRepository: true, usd: '', files: [], env: {} };
-  const options = preset.interactive.filter((option) => applies(option, launch) && !isOverridden(option, flags));
+  const launch = {
+    message: [],
+    sandbox,
+    isResuming: false,
+    isRepository: true,
+    usd: '',
+    files: [],
+    env: {},
+  };
+  const options = preset.interactive.filter(
+    (option) => applies(option, launch) && !isOverridden(option, flags),
+  );
   return [argv[0]!, ...options.flatMap(({ args }) => args), ...flags];
 }
 
-/** Extracts the flags from a stored `argv`: everything between the subcommand and the prompt arguments. */
+/**
+ * Extracts the flags from a stored `argv`: everything between the subcommand and the prompt
+ * arguments.
+ */
 function storedFlags({ name, command, message }: Preset, argv: readonly string[]): string[] {
   const flags = argv.slice((replacedCommand(name, argv) ?? command).length);
   for (const word of message.toReversed()) if (flags.at(-1) === word) flags.pop();
@@ -95,20 +135,27 @@ function storedFlags({ name, command, message }: Preset, argv: readonly string[]
 }
 
 /**
- * Whether an option's `when` condition holds for this launch. `starting` always holds, and `$NAME` holds if that variable is set.
+ * Whether an option's `when` condition holds for this launch. `starting` always holds, and `$NAME`
+ * holds if that variable is set.
  */
 function applies({ when = 'starting' }: PresetOption, launch: PresetLaunchContext): boolean {
-  if (when === 'sandboxed' || when === 'unsandboxed') return (launch.sandbox === 'full') === (when === 'sandboxed');
+  if (when === 'sandboxed' || when === 'unsandboxed') {
+    return (launch.sandbox === 'full') === (when === 'sandboxed');
+  }
   if (when === 'resuming') return launch.isResuming;
   if (when === 'no-repository') return !launch.isRepository;
   return when === 'starting' || (launch.env[when.slice(1)] ?? '') !== '';
 }
 
 /**
- * Whether the user's `flags` override a default option. Normally they do if they contain the option's own flag or a name in its
- * `unless` list. If the option has an `only` list, just the names in that list override it.
+ * Whether the user's `flags` override a default option. Normally they do if they contain the
+ * option's own flag or a name in its `unless` list. If the option has an `only` list, just the
+ * names in that list override it.
  */
-function isOverridden({ args, unless = [], only }: PresetOption, flags: readonly string[]): boolean {
+function isOverridden(
+  { args, unless = [], only }: PresetOption,
+  flags: readonly string[],
+): boolean {
   const names = only ?? [...args.slice(0, 1).map((flag) => flag.split('=')[0]!), ...unless];
   return names.some((name) =>
     flags.some(
@@ -125,5 +172,7 @@ function isOverridden({ args, unless = [], only }: PresetOption, flags: readonly
 /** Returns the numeric value of the flag's last occurrence, or NaN if it is absent. */
 function numericFlagValue(name: string, flags: readonly string[]): number {
   const at = flags.findLastIndex((flag) => flag === name || flag.startsWith(`${name}=`));
-  return at < 0 ? Number.NaN : Number(flags[at] === name ? flags[at + 1] : flags[at]!.slice(name.length + 1));
+  return at < 0
+    ? Number.NaN
+    : Number(flags[at] === name ? flags[at + 1] : flags[at]!.slice(name.length + 1));
 }

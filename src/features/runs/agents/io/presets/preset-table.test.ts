@@ -15,13 +15,20 @@ test.for(PRESETS)(
   },
 );
 
-const loginFolders = PRESETS.flatMap(({ state }) => state).filter(({ login }) => login !== undefined);
+const loginFolders = PRESETS.flatMap(({ state }) => state).filter(
+  ({ login }) => login !== undefined,
+);
 
-test.for(loginFolders)('the login in $paths is among the credentials that the sandbox hides', (folder) => {
-  const env = { HOME: temporaryDirectory('preset') };
-  const directory = resolveStatePath(folder, env);
-  const login = join(directory, folder.login);
-  mkdirSync(directory, { recursive: true });
-  writeFileSync(login, '');
-  expect(credentialPaths(env, null).some((path) => `${login}/`.startsWith(`${path}/`))).toBe(true);
-});
+test.for(loginFolders)(
+  'the login in $paths is among the credentials that the sandbox hides',
+  (folder) => {
+    const env = { HOME: temporaryDirectory('preset') };
+    const directory = resolveStatePath(folder, env);
+    const login = join(directory, folder.login);
+    mkdirSync(directory, { recursive: true });
+    writeFileSync(login, '');
+    expect(credentialPaths(env, null).some((path) => `${login}/`.startsWith(`${path}/`))).toBe(
+      true,
+    );
+  },
+);

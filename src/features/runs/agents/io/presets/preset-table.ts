@@ -1,6 +1,7 @@
 /**
- * Looks up presets, the agent programs that Skein knows by name. To add one, declare its name and output format in
- * features/runs/contracts/run-options.ts, write its file in programs/, and list it here.
+ * Looks up presets, the agent programs that Skein knows by name. To add one, declare its name and
+ * output format in features/runs/contracts/run-options.ts, write its file in programs/, and list it
+ * here.
  */
 import { basename } from 'node:path';
 import type { work } from '../../../contracts/index.ts';
@@ -22,25 +23,55 @@ export interface Preset extends PresetTraits {
   readonly usage: (typeof PRESET_FORMATS)[PresetName];
 }
 
-const PROGRAMS: Readonly<Record<PresetName, PresetTraits>> = { claude, codex, gemini, opencode, aider, copilot, qwen, pi };
+const PROGRAMS: Readonly<Record<PresetName, PresetTraits>> = {
+  claude,
+  codex,
+  gemini,
+  opencode,
+  aider,
+  copilot,
+  qwen,
+  pi,
+};
 
-export const PRESETS: readonly Preset[] = PRESET_NAMES.map((name) => ({ name, usage: PRESET_FORMATS[name], ...PROGRAMS[name] }));
+export const PRESETS: readonly Preset[] = PRESET_NAMES.map((name) => ({
+  name,
+  usage: PRESET_FORMATS[name],
+  ...PROGRAMS[name],
+}));
 
 export function findPreset(name: string): Preset | undefined {
   return PRESETS.find((row) => row.name === name);
 }
 
-/** Returns the preset whose variables and state folders an agent uses: its own, or that of the program in an `acp:` command. */
-export function presetForAgent({ kind, argv }: Pick<work.AgentSpec, 'kind' | 'argv'>): Preset | undefined {
-  return kind === 'preset' ? findPreset(basename(argv[0]!)) : kind === 'acp' ? findPreset(acpPresetName(argv) ?? '') : undefined;
+/**
+ * Returns the preset whose variables and state folders an agent uses: its own, or that of the
+ * program in an `acp:` command.
+ */
+export function presetForAgent({
+  kind,
+  argv,
+}: Pick<work.AgentSpec, 'kind' | 'argv'>): Preset | undefined {
+  return kind === 'preset'
+    ? findPreset(basename(argv[0]!))
+    : kind === 'acp'
+      ? findPreset(acpPresetName(argv) ?? '')
+      : undefined;
 }
 
 /**
- * Returns the preset whose program a user's shell command starts, as in `claude -p {prompt}`. The program still needs its login
- * when it is started that way.
+ * Returns the preset whose program a user's shell command starts, as in `claude -p {prompt}`. The
+ * program still needs its login when it is started that way.
  */
-export function presetInShellCommand({ kind, argv }: Pick<work.AgentSpec, 'kind' | 'argv'>): Preset | undefined {
+export function presetInShellCommand({
+  kind,
+  argv,
+}: Pick<work.AgentSpec, 'kind' | 'argv'>): Preset | undefined {
   if (kind !== 'shell') return undefined;
-  const commands = (argv[2] ?? '').matchAll(/(?:^|[;&|(\n])\s*(?:(?:exec|env|timeout \S+|\w+=\S*)\s+)*([^\s;&|()]+)/g);
-  return [...commands].map(([, program]) => findPreset(basename(program!))).find((preset) => preset !== undefined);
+  const commands = (argv[2] ?? '').matchAll(
+    /(?:^|[;&|(\n])\s*(?:(?:exec|env|timeout \S+|\w+=\S*)\s+)*([^\s;&|()]+)/g,
+  );
+  return [...commands]
+    .map(([, program]) => findPreset(basename(program!)))
+    .find((preset) => preset !== undefined);
 }

@@ -1,6 +1,7 @@
 /**
- * Resolves the user's choice of agent, from the command line or skein.yaml, into an `AgentSpec`. It also detects which presets
- * (known agent programs) are installed and logged in. It starts no process.
+ * Resolves the user's choice of agent, from the command line or skein.yaml, into an `AgentSpec`. It
+ * also detects which presets (known agent programs) are installed and logged in. It starts no
+ * process.
  */
 import { accessSync, constants, existsSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -12,10 +13,21 @@ import { parseAcpCommand } from '../acp/agent.ts';
 import { selectedCloud, credentialNames } from '../agent-variables.ts';
 import type { TokenRates } from '../../../../../platform/llm/model-prices.ts';
 import { storedOwnPrice, storedPrices } from '../cost/call-tally.ts';
-import { modelToArgv, chooseModel, type ModelOptions, DEFAULT_MODEL_OPTIONS } from '../model/model-config.ts';
+import {
+  modelToArgv,
+  chooseModel,
+  type ModelOptions,
+  DEFAULT_MODEL_OPTIONS,
+} from '../model/model-config.ts';
 import { presetArgv } from './preset-command.ts';
 import { splitWords } from '../split-words.ts';
-import { type Preset, presetForAgent, findPreset, PRESETS, presetInShellCommand } from './preset-table.ts';
+import {
+  type Preset,
+  presetForAgent,
+  findPreset,
+  PRESETS,
+  presetInShellCommand,
+} from './preset-table.ts';
 import { PLACEHOLDER, placeholderInCode } from '../shell-line.ts';
 import { loginFoldersAmong, resolveStatePath, validateStatePath } from '../state-folders.ts';
 
@@ -23,15 +35,18 @@ export interface AgentRequest {
   /** The agent's name within the run. Several agents may use the same program. */
   readonly name: string;
   /**
-   * For example `claude`, `claude --model haiku`, `acp:gemini --acp`, `model:openai/gpt-5`, `recorded:dir`, `sh:./fix.sh {task}`
-   * or just `./fix.sh {task}`.
+   * For example `claude`, `claude --model haiku`, `acp:gemini --acp`, `model:openai/gpt-5`,
+   * `recorded:dir`, `sh:./fix.sh {task}` or just `./fix.sh {task}`.
    */
   readonly spec: string;
   readonly args: readonly string[];
   readonly passEnv: readonly string[];
   readonly timeoutMs: number | null;
   readonly attemptPrice: number | null;
-  /** The folders in which the program keeps its own state, such as its login. They stay writable in the sandbox. */
+  /**
+   * The folders in which the program keeps its own state, such as its login. They stay writable in
+   * the sandbox.
+   */
   readonly state?: readonly string[];
   /** In USD per million tokens, by a part of the model's name. */
   readonly prices?: Readonly<Record<string, TokenRates>>;
@@ -44,7 +59,12 @@ export interface AgentRequest {
 /** On failure, `what` is the error message and `next` suggests a fix. */
 export type AgentResolution =
   | { readonly ok: true; readonly agent: work.AgentSpec }
-  | { readonly ok: false; readonly kind: 'unknown' | 'missing'; readonly what: string; readonly next: string };
+  | {
+      readonly ok: false;
+      readonly kind: 'unknown' | 'missing';
+      readonly what: string;
+      readonly next: string;
+    };
 
 interface ResolveContext {
   readonly cwd: string;
@@ -54,16 +74,24 @@ interface ResolveContext {
   readonly read?: readonly string[] | undefined;
 }
 
-const DEFAULT_TIMEOUT_MS = 30 * 60_000; // per attempt; published agent runs on single tasks finish well within this
+// Per attempt; published agent runs on single tasks finish well within this.
+const DEFAULT_TIMEOUT_MS = 30 * 60_000;
 
-/** Resolves a requested agent to its spec. Reads the file system only to check that the program, packages or recordings exist. */
+/**
+ * Resolves a requested agent to its spec. Reads the file system only to check that the program,
+ * packages or recordings exist.
+ */
 export function resolveAgent(request: AgentRequest, context: ResolveContext): AgentResolution {
   const answer = buildAgentSpec(request, context);
-  if (!answer.ok || request.state !== undefined || !['shell', 'acp'].includes(answer.agent.kind)) return answer;
-  // If the command starts no known agent program directly, it may still be a wrapper script around one. So any login folder that
-  // the user made readable is made writable too, by adding it to `state`. A program that could read its login but not save it
-  // would use up the single-use refresh token, and so log the user out.
-  const isKnown = (presetForAgent(answer.agent) ?? presetInShellCommand(answer.agent)) !== undefined;
+  if (!answer.ok || request.state !== undefined || !['shell', 'acp'].includes(answer.agent.kind)) {
+    return answer;
+  }
+  // If the command starts no known agent program directly, it may still be a wrapper script around
+  // one. So any login folder that the user made readable is made writable too, by adding it to
+  // `state`. A program that could read its login but not save it would use up the single-use
+  // refresh token, and so log the user out.
+  const isKnown =
+    (presetForAgent(answer.agent) ?? presetInShellCommand(answer.agent)) !== undefined;
   const state = isKnown ? [] : loginFoldersAmong(context.read ?? [], context.env ?? {});
   return state.length === 0 ? answer : { ok: true, agent: { ...answer.agent, state } };
 }
@@ -81,7 +109,10 @@ function buildAgentSpec(request: AgentRequest, context: ResolveContext): AgentRe
     only: null,
     ...(request.state === undefined ? {} : { state: [...request.state] }),
   };
-  const rows = request.tokenPrice === undefined ? storedPrices(request.prices ?? {}) : storedOwnPrice(request.tokenPrice);
+  const rows =
+    request.tokenPrice === undefined
+      ? storedPrices(request.prices ?? {})
+      : storedOwnPrice(request.tokenPrice);
   const prices = rows.length === 0 ? {} : { prices: rows };
   const passedVariables = (preset: Preset | undefined): string[] => [
     ...new Set([...credentialNames(preset, context.env ?? {}), ...request.passEnv]),
@@ -92,25 +123,49 @@ function buildAgentSpec(request: AgentRequest, context: ResolveContext): AgentRe
     what: `agent ${request.name}: ${what}`,
     next,
   });
-  const stateError = request.state?.map((path) => validateStatePath(path, context.env ?? {})).find((fault) => fault !== null);
-  if (stateError !== undefined) return unknown(`state: ${stateError}`, "name the agent's own folder, such as ~/.myagent");
+  const stateError = request.state
+    ?.map((path) => validateStatePath(path, context.env ?? {}))
+    .find((fault) => fault !== null);
+  if (stateError !== undefined) {
+    return unknown(`state: ${stateError}`, "name the agent's own folder, such as ~/.myagent");
+  }
   if (request.spec.startsWith('acp:')) {
     const acp = parseAcpCommand(request, context);
     if (!acp.ok) return acp;
-    const agent = { ...commonFields, kind: 'acp' as const, argv: acp.argv, resume: ['{session}'], network: true };
-    return { ok: true, agent: { ...agent, ...prices, usage: 'acp-jsonl', passEnv: passedVariables(presetForAgent(agent)) } };
+    const agent = {
+      ...commonFields,
+      kind: 'acp' as const,
+      argv: acp.argv,
+      resume: ['{session}'],
+      network: true,
+    };
+    return {
+      ok: true,
+      agent: {
+        ...agent,
+        ...prices,
+        usage: 'acp-jsonl',
+        passEnv: passedVariables(presetForAgent(agent)),
+      },
+    };
   }
-  // `claude --model haiku` is the preset with extra flags. If the text has a placeholder such as `{task}` or a variable such as
-  // `$SKEIN_TASK`, it is a custom shell command instead.
-  const isCustomCommand = request.spec.search(PLACEHOLDER) >= 0 || /\$(?:\{|SKEIN_)/.test(request.spec);
+  // `claude --model haiku` is the preset with extra flags. If the text has a placeholder such as
+  // `{task}` or a variable such as `$SKEIN_TASK`, it is a custom shell command instead.
+  const isCustomCommand =
+    request.spec.search(PLACEHOLDER) >= 0 || /\$(?:\{|SKEIN_)/.test(request.spec);
   const preset = isCustomCommand ? undefined : findPreset(request.spec.trim().split(/\s/, 1)[0]!);
   if (preset !== undefined) {
     const words = splitWords(request.spec);
-    if (words === null) return unknown(`a quote is not closed in: ${request.spec}`, 'close it, or put a backslash before it');
+    if (words === null) {
+      return unknown(
+        `a quote is not closed in: ${request.spec}`,
+        'close it, or put a backslash before it',
+      );
+    }
     // Skip the program's name, and its subcommand if the user wrote that too.
     const flags = [...words.slice(words[1] === preset.command[1] ? 2 : 1), ...request.args];
-    // Reject a positional argument, which the program would mistake for its prompt. Only a preset with `fileFlag` (aider) accepts
-    // positional arguments, as file names.
+    // Reject a positional argument, which the program would mistake for its prompt. Only a preset
+    // with `fileFlag` (aider) accepts positional arguments, as file names.
     const operand = flags.includes('--')
       ? '--'
       : preset.fileFlag === undefined && flags[0]?.startsWith('-') === false
@@ -124,7 +179,12 @@ function buildAgentSpec(request: AgentRequest, context: ResolveContext): AgentRe
     }
     if (findOnPath(preset.command[0]!, context.path) === null) {
       const what = `agent ${request.name}: ${preset.command[0]} is not on PATH`;
-      return { ok: false, kind: 'missing', what, next: `install it: ${preset.install}; then ${preset.credentials}` };
+      return {
+        ok: false,
+        kind: 'missing',
+        what,
+        next: `install it: ${preset.install}; then ${preset.credentials}`,
+      };
     }
     const agent = {
       ...commonFields,
@@ -133,7 +193,10 @@ function buildAgentSpec(request: AgentRequest, context: ResolveContext): AgentRe
       resume: [...preset.resume],
       network: true,
     };
-    return { ok: true, agent: { ...agent, ...prices, usage: preset.usage, passEnv: passedVariables(preset) } };
+    return {
+      ok: true,
+      agent: { ...agent, ...prices, usage: preset.usage, passEnv: passedVariables(preset) },
+    };
   }
   if (request.spec.startsWith('model:')) {
     const answer = chooseModel(request.name, request.spec, request.model ?? DEFAULT_MODEL_OPTIONS, {
@@ -141,7 +204,9 @@ function buildAgentSpec(request: AgentRequest, context: ResolveContext): AgentRe
       env: context.env ?? {},
     });
     if (!answer.ok) return answer;
-    const passEnv = [...new Set([answer.model.keyFrom, ...request.passEnv])].filter((name) => name !== '');
+    const passEnv = [...new Set([answer.model.keyFrom, ...request.passEnv])].filter(
+      (name) => name !== '',
+    );
     return {
       ok: true,
       agent: {
@@ -159,9 +224,17 @@ function buildAgentSpec(request: AgentRequest, context: ResolveContext): AgentRe
     const directory = resolve(context.cwd, request.spec.slice('recorded:'.length));
     if (statSync(directory, { throwIfNoEntry: false })?.isDirectory() !== true) {
       const what = `agent ${request.name}: there is no directory ${directory}`;
-      return { ok: false, kind: 'missing', what, next: 'put one <task-id>.patch per task there, as `git diff` prints them' };
+      return {
+        ok: false,
+        kind: 'missing',
+        what,
+        next: 'put one <task-id>.patch per task there, as `git diff` prints them',
+      };
     }
-    return { ok: true, agent: { ...commonFields, kind: 'recorded', argv: ['recorded', directory], attemptPrice: 0 } };
+    return {
+      ok: true,
+      agent: { ...commonFields, kind: 'recorded', argv: ['recorded', directory], attemptPrice: 0 },
+    };
   }
   const line = request.spec.startsWith('sh:') ? request.spec.slice('sh:'.length) : request.spec;
   if (!request.spec.startsWith('sh:') && /^[A-Za-z][\w-]*$/.test(line)) {
@@ -173,7 +246,12 @@ function buildAgentSpec(request: AgentRequest, context: ResolveContext): AgentRe
     );
     const asProgram = `for a program of that name write --agent 'sh:${line}', or --agent 'acp:${line}' if it speaks the Agent Client Protocol`;
     const isTypo = similar !== null && findOnPath(line, context.path) === null;
-    return { ok: false, kind: 'unknown', what, next: isTypo ? `did you mean --agent ${similar}?` : asProgram };
+    return {
+      ok: false,
+      kind: 'unknown',
+      what,
+      next: isTypo ? `did you mean --agent ${similar}?` : asProgram,
+    };
   }
   if (line.trim() === '') {
     return {
@@ -183,7 +261,8 @@ function buildAgentSpec(request: AgentRequest, context: ResolveContext): AgentRe
       next: "write --agent 'sh:./fix.sh {task}'",
     };
   }
-  const command = request.args.length === 0 ? line : `${line} ${request.args.map(shellWord).join(' ')}`;
+  const command =
+    request.args.length === 0 ? line : `${line} ${request.args.map(shellWord).join(' ')}`;
   const inCode = placeholderInCode(command);
   if (inCode !== null) {
     return unknown(
@@ -191,11 +270,20 @@ function buildAgentSpec(request: AgentRequest, context: ResolveContext): AgentRe
       `pass ${inCode.placeholder} as an argument of its own or on stdin, or read the variable SKEIN_${inCode.placeholder.slice(1, -1).toUpperCase()} in the code`,
     );
   }
-  return { ok: true, agent: { ...commonFields, kind: 'shell', argv: ['sh', '-c', command], network: true } };
+  return {
+    ok: true,
+    agent: { ...commonFields, kind: 'shell', argv: ['sh', '-c', command], network: true },
+  };
 }
 
-/** Warns if a shell agent starts with the path of a file that is not executable. Agents start in the root of `repository`. */
-export function unusableProgramNotes({ name, kind, argv }: work.AgentSpec, repository: string): string[] {
+/**
+ * Warns if a shell agent starts with the path of a file that is not executable. Agents start in the
+ * root of `repository`.
+ */
+export function unusableProgramNotes(
+  { name, kind, argv }: work.AgentSpec,
+  repository: string,
+): string[] {
   const [program = ''] = (kind === 'shell' ? splitWords(argv.at(-1)!) : null) ?? [];
   if (!program.includes('/')) return [];
   const path = resolve(repository, program);
@@ -217,21 +305,27 @@ export function agentsOnPath(path: string): readonly { name: string; command: st
  * Looks for a preset's login by checking which variables and files exist.
  * - `seen` is the variable or file that was found, or null.
  * - `next` explains how to log in.
- * - `hidden` is the credentials folder of the selected cloud provider, if the login needs one. The sandbox hides it unless the
- * user exposes it.
+ * - `hidden` is the credentials folder of the selected cloud provider, if the login needs one. The
+ *   sandbox hides it unless the user exposes it.
  */
 export function detectLogin(
   name: string,
   env: Readonly<Record<string, string | undefined>>,
 ): { readonly seen: string | null; readonly next: string; readonly hidden: string | null } {
   const preset = findPreset(name)!;
-  const key = preset.keys.find((variable) => (env[variable] ?? '') !== '' && preset.providerKeys?.includes(variable) !== true);
+  const key = preset.keys.find(
+    (variable) => (env[variable] ?? '') !== '' && preset.providerKeys?.includes(variable) !== true,
+  );
   const files = preset.state.flatMap((folder) =>
     folder.login === undefined ? [] : [join(resolveStatePath(folder, env), folder.login)],
   );
   const file = files.find((path) => existsSync(path))?.replace(`${env.HOME ?? homedir()}/`, '~/');
   const cloud = selectedCloud(preset, env);
-  return { seen: cloud?.selectedBy ?? key ?? file ?? null, next: preset.credentials, hidden: cloud?.folder ?? null };
+  return {
+    seen: cloud?.selectedBy ?? key ?? file ?? null,
+    next: preset.credentials,
+    hidden: cloud?.folder ?? null,
+  };
 }
 
 export function findOnPath(program: string, path: string): string | null {

@@ -1,6 +1,6 @@
 /**
- * Defines transcript events, the common record of what any kind of agent did, and names the file that stores each attempt's
- * events.
+ * Defines transcript events, the common record of what any kind of agent did, and names the file
+ * that stores each attempt's events.
  */
 import { join } from 'node:path';
 import type { Places } from '../../../../../runtime/embedded/places.ts';
@@ -8,8 +8,8 @@ import { taskSlug } from '../../../workspace/io/repository/names.ts';
 
 export interface TranscriptEntry {
   /**
-   * `stdout` and `stderr` entries contain whole lines of unstructured output, such as a script's. `truncated` marks output that
-   * was not recorded. The text of `start` is the agent's name.
+   * `stdout` and `stderr` entries contain whole lines of unstructured output, such as a script's.
+   * `truncated` marks output that was not recorded. The text of `start` is the agent's name.
    */
   readonly type:
     | 'start'
@@ -51,15 +51,27 @@ export function transcriptDirectory(places: Places, run: string): string {
 }
 
 /** Returns the path `<task>.<attempt number>.jsonl` or `<task>.<attempt number>.reviewer.jsonl`. */
-export function transcriptPath(places: Places, run: string, { task, fence: attemptNumber, role }: TranscriptKey): string {
+export function transcriptPath(
+  places: Places,
+  run: string,
+  { task, fence: attemptNumber, role }: TranscriptKey,
+): string {
   return join(
     transcriptDirectory(places, run),
     `${taskSlug(task)}.${attemptNumber}${role === 'reviewer' ? '.reviewer' : ''}.jsonl`,
   );
 }
 
-/** Parses a file name made by `transcriptPath`. The task is returned as its slug. Returns null for any other file. */
-export function parseTranscriptName(name: string): { slug: string; fence: number; role: 'agent' | 'reviewer' } | null {
-  const [, slug, attemptNumber, reviewer] = /^([a-z0-9_-]+)\.(\d{1,15})(\.reviewer)?\.jsonl$/.exec(name) ?? [];
-  return slug === undefined ? null : { slug, fence: Number(attemptNumber), role: reviewer === undefined ? 'agent' : 'reviewer' };
+/**
+ * Parses a file name made by `transcriptPath`. The task is returned as its slug. Returns null for
+ * any other file.
+ */
+export function parseTranscriptName(
+  name: string,
+): { slug: string; fence: number; role: 'agent' | 'reviewer' } | null {
+  const [, slug, attemptNumber, reviewer] =
+    /^([a-z0-9_-]+)\.(\d{1,15})(\.reviewer)?\.jsonl$/.exec(name) ?? [];
+  return slug === undefined
+    ? null
+    : { slug, fence: Number(attemptNumber), role: reviewer === undefined ? 'agent' : 'reviewer' };
 }

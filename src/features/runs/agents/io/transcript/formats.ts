@@ -1,4 +1,7 @@
-/** The helpers with which each output format builds the entries of a transcript. Malformed input never makes them throw. */
+/**
+ * The helpers with which each output format builds the entries of a transcript. Malformed input
+ * never makes them throw.
+ */
 import { parseJsonObject } from '../../../../../core/kernel/parse-json.ts';
 import type { TranscriptEntry } from './events.ts';
 
@@ -17,23 +20,44 @@ export function toolCall(tool: string, input: unknown): TranscriptEntry {
   const fields = typeof input === 'string' ? (parseObject(input) ?? {}) : asObject(input);
   const main = MAIN_ARGUMENTS.map((name) => asText(fields[name])).find((value) => value !== '');
   if (main === undefined) return { type: 'tool-call', tool, text: json };
-  return { type: 'tool-call', tool, text: main, ...(Object.keys(fields).length > 1 ? { input: json } : {}) };
+  return {
+    type: 'tool-call',
+    tool,
+    text: main,
+    ...(Object.keys(fields).length > 1 ? { input: json } : {}),
+  };
 }
 
 export function parseObject(line: string): Fields | null {
   return line.startsWith('{') ? parseJsonObject(line) : null;
 }
 
-const MAIN_ARGUMENTS = ['command', 'cmd', 'file_path', 'filePath', 'pattern', 'path', 'url', 'query', 'description'];
+const MAIN_ARGUMENTS = [
+  'command',
+  'cmd',
+  'file_path',
+  'filePath',
+  'pattern',
+  'path',
+  'url',
+  'query',
+  'description',
+];
 
 export function retryEntry(cause: string, waitMs: unknown): TranscriptEntry {
-  return { type: 'retry', text: typeof waitMs === 'number' ? `${cause}; next try in ${Math.ceil(waitMs / 1000)} s` : cause };
+  return {
+    type: 'retry',
+    text:
+      typeof waitMs === 'number' ? `${cause}; next try in ${Math.ceil(waitMs / 1000)} s` : cause,
+  };
 }
 
 /** Extracts the text from a string or a list of content blocks. */
 export function contentText(content: unknown): string {
   if (!Array.isArray(content)) return asText(content);
-  return content.map((block) => asText(asObject(block).text) || `[${asText(asObject(block).type)}]`).join('\n');
+  return content
+    .map((block) => asText(asObject(block).text) || `[${asText(asObject(block).type)}]`)
+    .join('\n');
 }
 
 function stringify(value: unknown): string {
@@ -45,7 +69,9 @@ function stringify(value: unknown): string {
 }
 
 export function asObject(value: unknown): Fields {
-  return typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as Fields) : {};
+  return typeof value === 'object' && value !== null && !Array.isArray(value)
+    ? (value as Fields)
+    : {};
 }
 
 export function asList(value: unknown): readonly unknown[] {

@@ -1,6 +1,7 @@
 /**
- * Converts an agent process's stdout and stderr into transcript entries, in arrival order. JSON lines and known status lines are
- * translated by the handlers in formats.ts. All other output becomes plain `stdout` and `stderr` entries.
+ * Converts an agent process's stdout and stderr into transcript entries, in arrival order. JSON
+ * lines and known status lines are translated by the handlers in formats.ts. All other output
+ * becomes plain `stdout` and `stderr` entries.
  */
 import { StringDecoder } from 'node:string_decoder';
 import type { work } from '../../../contracts/index.ts';
@@ -12,7 +13,8 @@ import { parseObject } from './formats.ts';
 export type StreamName = 'stdout' | 'stderr';
 
 const JSON_LINE_MAX = 8 * 1024 * 1024; // a tool result can contain a whole file
-const BLOCK_MAX = 32 * 1024; // adjacent plain-text lines share one entry, which keeps heavy output cheap
+// Adjacent plain-text lines share one entry, which keeps heavy output cheap.
+const BLOCK_MAX = 32 * 1024;
 
 export class Normaliser {
   readonly #handleJsonEvent: ReturnType<typeof jsonFormat>;
@@ -25,8 +27,8 @@ export class Normaliser {
   lines = 0;
 
   /**
-   * `kind` is the agent's output format. Paths inside `workspace` are made relative in tool calls, because the long prefix would
-   * otherwise fill the displayed line.
+   * `kind` is the agent's output format. Paths inside `workspace` are made relative in tool calls,
+   * because the long prefix would otherwise fill the displayed line.
    */
   constructor(kind: work.AgentSpec['usage'], workspace?: string) {
     this.#parseStatusLine = outputTraits(kind).transcribeLine;
@@ -62,11 +64,16 @@ export class Normaliser {
       this.#parseBlock(name, stream.partial + text.slice(0, end));
       stream.partial = '';
     }
-    if (stream.partial === '') stream.isJson = name === 'stdout' && this.#handleJsonEvent !== null && text[end + 1] === '{';
+    if (stream.partial === '') {
+      stream.isJson = name === 'stdout' && this.#handleJsonEvent !== null && text[end + 1] === '{';
+    }
     stream.partial += text.slice(end + 1);
     if (!stream.isJson && stream.partial.length > BLOCK_MAX) this.#endLine(name);
     if (stream.partial.length > JSON_LINE_MAX) {
-      this.#add({ type: 'truncated', text: `a line longer than ${JSON_LINE_MAX / 2 ** 20} MiB was not recorded` });
+      this.#add({
+        type: 'truncated',
+        text: `a line longer than ${JSON_LINE_MAX / 2 ** 20} MiB was not recorded`,
+      });
       stream.partial = '';
       stream.skipping = true;
     }
@@ -74,11 +81,14 @@ export class Normaliser {
   }
 
   /**
-   * Returns the buffered message and the unfinished text lines as entries. Unless `isEnd` is set, an unfinished JSON line stays
-   * buffered, and so does a message that ends in the middle of a word.
+   * Returns the buffered message and the unfinished text lines as entries. Unless `isEnd` is set,
+   * an unfinished JSON line stays buffered, and so does a message that ends in the middle of a
+   * word.
    */
   flush(isEnd: boolean): TranscriptEntry[] {
-    for (const name of ['stdout', 'stderr'] as const) if (isEnd || this.#hasPartialText(name)) this.#endLine(name);
+    for (const name of ['stdout', 'stderr'] as const) {
+      if (isEnd || this.#hasPartialText(name)) this.#endLine(name);
+    }
     // A secret that was split across two entries would not be masked.
     if (isEnd || /[\s.!?]$/.test(this.#message)) this.#endMessage();
     return this.#takeEntries();
@@ -115,7 +125,8 @@ export class Normaliser {
   #addPlainText(name: StreamName, text: string): void {
     for (let start = 0; start < text.length;) {
       const limit = start + BLOCK_MAX;
-      const lineEnd = limit >= text.length ? text.length : start + text.slice(start, limit).lastIndexOf('\n');
+      const lineEnd =
+        limit >= text.length ? text.length : start + text.slice(start, limit).lastIndexOf('\n');
       this.#add({ type: name, text: text.slice(start, lineEnd > start ? lineEnd : limit) });
       start = lineEnd > start ? lineEnd + 1 : limit;
     }
@@ -138,9 +149,14 @@ export class Normaliser {
 }
 
 /**
- * The state of one output stream. `partial` is its unfinished line, and `isJson` says whether that line is a JSON event.
- * `skipping` is true while the rest of an overlong line is being discarded.
+ * The state of one output stream. `partial` is its unfinished line, and `isJson` says whether that
+ * line is a JSON event. `skipping` is true while the rest of an overlong line is being discarded.
  */
-function newStream(): { decoder: StringDecoder; partial: string; isJson: boolean; skipping: boolean } {
+function newStream(): {
+  decoder: StringDecoder;
+  partial: string;
+  isJson: boolean;
+  skipping: boolean;
+} {
   return { decoder: new StringDecoder('utf8'), partial: '', isJson: false, skipping: false };
 }

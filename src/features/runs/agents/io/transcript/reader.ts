@@ -1,6 +1,6 @@
 /**
- * Reads agent transcript files, including ones that are still being written. A missing file has no events, and a line left
- * incomplete by a crash is skipped.
+ * Reads agent transcript files, including ones that are still being written. A missing file has no
+ * events, and a line left incomplete by a crash is skipped.
  */
 import { closeSync, openSync, readSync, statSync } from 'node:fs';
 import type { TranscriptEvent } from './events.ts';
@@ -24,8 +24,8 @@ export class TranscriptReader {
   }
 
   /**
-   * Returns the complete events written since the last call, reading at most `bytesMax` bytes. Throws if the file exists but
-   * cannot be read.
+   * Returns the complete events written since the last call, reading at most `bytesMax` bytes.
+   * Throws if the file exists but cannot be read.
    */
   read(bytesMax: number = Infinity): TranscriptEvent[] {
     const length = Math.min(bytesMax, fileSize(this.#path) - this.#offset);
@@ -55,5 +55,9 @@ function fileSize(path: string): number {
 
 function isEvent<T>(value: T): value is T & TranscriptEvent {
   const { at, type, text, tool = '', task = '' } = (value ?? {}) as Record<string, unknown>;
-  return typeof at === 'number' && Math.abs(at) <= TIME_MAX && [type, text, tool, task].every((each) => typeof each === 'string');
+  return (
+    typeof at === 'number' &&
+    Math.abs(at) <= TIME_MAX &&
+    [type, text, tool, task].every((each) => typeof each === 'string')
+  );
 }

@@ -1,4 +1,12 @@
-import { appendFileSync, existsSync, mkdirSync, readFileSync, rmSync, statSync, symlinkSync } from 'node:fs';
+import {
+  appendFileSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+} from 'node:fs';
 import { dirname, join } from 'node:path';
 import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
@@ -15,30 +23,57 @@ import { TranscriptWriter } from './writer.ts';
 
 type Kind = work.AgentSpec['usage'];
 
-function normalise(kind: Kind, lines: readonly (object | string)[], stream: 'stdout' | 'stderr' = 'stdout') {
+function normalise(
+  kind: Kind,
+  lines: readonly (object | string)[],
+  stream: 'stdout' | 'stderr' = 'stdout',
+) {
   const normaliser = new Normaliser(kind);
-  const text = lines.map((line) => (typeof line === 'string' ? line : JSON.stringify(line))).join('\n');
+  const text = lines
+    .map((line) => (typeof line === 'string' ? line : JSON.stringify(line)))
+    .join('\n');
   return [...normaliser.push(stream, Buffer.from(`${text}\n`)), ...normaliser.flush(true)];
 }
 
-const recording = (name: string) => readFileSync(join(import.meta.dirname, '../recordings', name), 'utf8').trim();
+const recording = (name: string) =>
+  readFileSync(join(import.meta.dirname, '../recordings', name), 'utf8').trim();
 
 /** Runs a shell line as the agent's process. */
 function attempt(
   line: string,
-  { usage = 'none', role, mask }: { usage?: Kind; role?: 'reviewer'; mask?: (text: string) => string } = {},
+  {
+    usage = 'none',
+    role,
+    mask,
+  }: { usage?: Kind; role?: 'reviewer'; mask?: (text: string) => string } = {},
 ) {
   const top = temporaryDirectory('transcript');
   const places = repositoryPlaces(top);
   const task = { id: '../Fix it' };
   const path = transcriptPath(places, '1', { task: task.id, fence: 2, role });
-  const payload = { run: '1', task, fence: 2, role, agent: { name: 'bot', kind: 'shell', usage } } as work.AgentPayload;
+  const payload = {
+    run: '1',
+    task,
+    fence: 2,
+    role,
+    agent: { name: 'bot', kind: 'shell', usage },
+  } as work.AgentPayload;
   const stop = new AbortController();
   const activity = withTranscript(
     async (_payload, io) => {
-      const options = { cwd: top, env: { PATH: process.env.PATH! }, timeoutMs: 60_000, keepBytes: 1024, outputBytesMax: 2 ** 26 };
+      const options = {
+        cwd: top,
+        env: { PATH: process.env.PATH! },
+        timeoutMs: 60_000,
+        keepBytes: 1024,
+        outputBytesMax: 2 ** 26,
+      };
       await io.exec(['echo', 'a helper command'], options);
-      const { ended, exitCode } = await io.exec(['sh', '-c', line], { ...options, signal: io.signal, onStdout: () => {} });
+      const { ended, exitCode } = await io.exec(['sh', '-c', line], {
+        ...options,
+        signal: io.signal,
+        onStdout: () => {},
+      });
       return { ended: ended === 'cancelled' ? 'signal' : ended, exitCode } as work.AgentResult;
     },
     places,
@@ -57,7 +92,11 @@ describe('parsing agent output into a transcript', () => {
       { type: 'tool-result', tool: 'Read', ok: true, text: 'export const parse = ...' },
       { type: 'message', text: 'Fixed the off-by-one in parse().' },
     ]);
-    const denials = ['a', 'b'].map((id) => ({ tool_name: 'Bash', tool_use_id: id, tool_input: { command: `run ${id}` } }));
+    const denials = ['a', 'b'].map((id) => ({
+      tool_name: 'Bash',
+      tool_use_id: id,
+      tool_input: { command: `run ${id}` },
+    }));
     expect(
       normalise('claude-stream-json', [
         {
@@ -69,9 +108,25 @@ describe('parsing agent output into a transcript', () => {
           error_status: 429,
           error: 'rate_limit',
         },
-        { type: 'system', subtype: 'permission_denied', tool_name: 'Bash', tool_use_id: 'a', message: 'needs approval' },
-        { type: 'result', subtype: 'success', is_error: true, result: 'API Error', permission_denials: denials },
-        { type: 'result', subtype: 'error_during_execution', errors: ['[ede_diagnostic] result_type=user'] },
+        {
+          type: 'system',
+          subtype: 'permission_denied',
+          tool_name: 'Bash',
+          tool_use_id: 'a',
+          message: 'needs approval',
+        },
+        {
+          type: 'result',
+          subtype: 'success',
+          is_error: true,
+          result: 'API Error',
+          permission_denials: denials,
+        },
+        {
+          type: 'result',
+          subtype: 'error_during_execution',
+          errors: ['[ede_diagnostic] result_type=user'],
+        },
       ]),
     ).toEqual([
       { type: 'retry', text: '429 rate_limit (1 of 10); next try in 2 s' },
@@ -85,7 +140,10 @@ describe('parsing agent output into a transcript', () => {
     expect(
       normalise('codex-jsonl', [
         recording('codex.jsonl'),
-        { type: 'item.completed', item: { id: 'x', type: 'command_execution', command: 'rm a', status: 'declined' } },
+        {
+          type: 'item.completed',
+          item: { id: 'x', type: 'command_execution', command: 'rm a', status: 'declined' },
+        },
         { type: 'error', message: 'Reconnecting... 1/5' },
         { type: 'error', message: 'usage limit' },
         { type: 'turn.failed', error: { message: 'usage limit' } },
@@ -120,24 +178,37 @@ describe('parsing agent output into a transcript', () => {
   it('reads OpenCode, aider and the model agent', () => {
     const error = 'The user rejected permission to use this specific tool call.';
     const state = { status: 'error', input: { command: 'ls', description: 'List' }, error };
-    expect(normalise('opencode-jsonl', [{ type: 'tool_use', part: { tool: 'bash', state } }])).toEqual([
-      { type: 'tool-call', tool: 'bash', text: 'ls', input: '{"command":"ls","description":"List"}' },
+    expect(
+      normalise('opencode-jsonl', [{ type: 'tool_use', part: { tool: 'bash', state } }]),
+    ).toEqual([
+      {
+        type: 'tool-call',
+        tool: 'bash',
+        text: 'ls',
+        input: '{"command":"ls","description":"List"}',
+      },
       { type: 'denial', tool: 'bash', text: error },
     ]);
-    expect(normalise('aider-text', [recording('aider.txt'), 'Retrying in 0.2 seconds...']).map(({ type }) => type)).toEqual([
-      'stdout',
-      'tool-result',
-      'stdout',
-      'retry',
-    ]);
-    expect(normalise('skein-jsonl', [{ type: 'tool', tool: 'read', input: '{"path":"a.js"}', ok: false }])).toEqual([
+    expect(
+      normalise('aider-text', [recording('aider.txt'), 'Retrying in 0.2 seconds...']).map(
+        ({ type }) => type,
+      ),
+    ).toEqual(['stdout', 'tool-result', 'stdout', 'retry']);
+    expect(
+      normalise('skein-jsonl', [
+        { type: 'tool', tool: 'read', input: '{"path":"a.js"}', ok: false },
+      ]),
+    ).toEqual([
       { type: 'tool-call', tool: 'read', text: 'a.js' },
       { type: 'tool-result', tool: 'read', ok: false, text: '' },
     ]);
   });
 
   it('shows the file of a call relative to the workspace', () => {
-    const entries = new Normaliser('claude-stream-json', '/w').push('stdout', Buffer.from(recording('claude.jsonl')));
+    const entries = new Normaliser('claude-stream-json', '/w').push(
+      'stdout',
+      Buffer.from(recording('claude.jsonl')),
+    );
     expect(entries[1]).toEqual({ type: 'tool-call', tool: 'Read', text: 'parser.js' });
   });
 
@@ -147,13 +218,26 @@ describe('parsing agent output into a transcript', () => {
     for (const size of [1, 7, 100]) {
       const normaliser = new Normaliser('claude-stream-json');
       const entries = [];
-      for (let at = 0; at < bytes.length; at += size) entries.push(...normaliser.push('stdout', bytes.subarray(at, at + size)));
+      for (let at = 0; at < bytes.length; at += size) {
+        entries.push(...normaliser.push('stdout', bytes.subarray(at, at + size)));
+      }
       expect([...entries, ...normaliser.flush(true)]).toEqual(whole);
     }
   });
 
   it('turns fields of any type into text', () => {
-    const names = ['message', 'item', 'part', 'error', 'content', 'result', 'text', 'input', 'tool', 'permission_denials'];
+    const names = [
+      'message',
+      'item',
+      'part',
+      'error',
+      'content',
+      'result',
+      'text',
+      'input',
+      'tool',
+      'permission_denials',
+    ];
     const type = fc.constantFrom(
       'assistant',
       'result',
@@ -165,8 +249,17 @@ describe('parsing agent output into a transcript', () => {
       'end',
       'text',
     );
-    const event = fc.record({ type, ...Object.fromEntries(names.map((name) => [name, fc.jsonValue({ maxDepth: 2 })])) });
-    const kind = fc.constantFrom<Kind>('claude-stream-json', 'codex-jsonl', 'gemini-json', 'opencode-jsonl', 'acp-jsonl');
+    const event = fc.record({
+      type,
+      ...Object.fromEntries(names.map((name) => [name, fc.jsonValue({ maxDepth: 2 })])),
+    });
+    const kind = fc.constantFrom<Kind>(
+      'claude-stream-json',
+      'codex-jsonl',
+      'gemini-json',
+      'opencode-jsonl',
+      'acp-jsonl',
+    );
     const property = fc.property(kind, event, (each, line) =>
       normalise(each, [line]).every(({ text }) => typeof text === 'string'),
     );
@@ -203,7 +296,9 @@ describe('a transcript', () => {
     );
     await run();
     const all = events();
-    expect(all.filter(([type]) => type === 'truncated')).toEqual([['truncated', expect.stringContaining('limit of 16 MiB')]]);
+    expect(all.filter(([type]) => type === 'truncated')).toEqual([
+      ['truncated', expect.stringContaining('limit of 16 MiB')],
+    ]);
     expect(all.at(-2)![1]!.endsWith('\nlast words')).toBe(true);
     expect(statSync(path).size).toBeLessThan(TRANSCRIPT_BYTES_MAX + 512 * 1024);
   });

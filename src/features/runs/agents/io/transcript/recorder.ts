@@ -1,4 +1,7 @@
-/** Records a transcript of each attempt by wrapping the agent's activity. The activity's result is never changed. */
+/**
+ * Records a transcript of each attempt by wrapping the agent's activity. The activity's result is
+ * never changed.
+ */
 import type { work } from '../../../contracts/index.ts';
 import type { ActivityFunction } from '../../../../../runtime/embedded/activity.ts';
 import type { Exec } from '../../../../../runtime/embedded/exec.ts';
@@ -9,23 +12,33 @@ import { TranscriptWriter } from './writer.ts';
 
 type AgentActivity = ActivityFunction<work.AgentPayload, work.AgentResult>;
 
-export const TRANSCRIPT_BYTES_MAX: number = 16 * 1024 * 1024; // about 2,000 tool results of maximum size
+// About 2,000 tool results of maximum size.
+export const TRANSCRIPT_BYTES_MAX: number = 16 * 1024 * 1024;
 const LINES_MAX = 250_000; // bounds the cost of parsing heavy output that yields no events
-// Once the transcript is full, this much of the end of each stream is still kept, because it explains why the agent stopped.
+// Once the transcript is full, this much of the end of each stream is still kept, because it
+// explains why the agent stopped.
 const TAIL_BYTES = 64 * 1024;
-const IDLE_MS = 2_000; // after this much inactivity, an unfinished line or message is written as it is
+// After this much inactivity, an unfinished line or message is written as it is.
+const IDLE_MS = 2_000;
 
 /**
- * Wraps `activity` so that the agent's output is recorded. The activity may start several processes, and only those with an
- * `onStdout` listener are the agent.
+ * Wraps `activity` so that the agent's output is recorded. The activity may start several
+ * processes, and only those with an `onStdout` listener are the agent.
  *
- * `mask` hides secrets. It is applied to decoded text, so it also catches a secret that was escaped or split across lines in the
- * raw stream.
+ * `mask` hides secrets. It is applied to decoded text, so it also catches a secret that was escaped
+ * or split across lines in the raw stream.
  */
-export function withTranscript(activity: AgentActivity, places: Places, mask?: (text: string) => string): AgentActivity {
+export function withTranscript(
+  activity: AgentActivity,
+  places: Places,
+  mask?: (text: string) => string,
+): AgentActivity {
   return async (payload, io) => {
     const { run, task, fence, role, agent } = payload;
-    const writer = new TranscriptWriter(transcriptPath(places, run, { task: task.id, fence, role }), mask);
+    const writer = new TranscriptWriter(
+      transcriptPath(places, run, { task: task.id, fence, role }),
+      mask,
+    );
     writer.write([{ type: 'start', text: agent.name, task: task.id }]);
     const exec: Exec = async (argv, options) => {
       const { onStdout } = options;
@@ -46,13 +59,16 @@ export function withTranscript(activity: AgentActivity, places: Places, mask?: (
     };
     try {
       const result = await activity(payload, { ...io, exec });
-      // An agent of the kind `recorded` only applies a stored patch and starts no agent process. Its transcript gets the summary
-      // from its result.
-      const played: TranscriptEntry[] = agent.kind === 'recorded' ? [{ type: 'stdout', text: result.tail }] : [];
+      // An agent of the kind `recorded` only applies a stored patch and starts no agent process.
+      // Its transcript gets the summary from its result.
+      const played: TranscriptEntry[] =
+        agent.kind === 'recorded' ? [{ type: 'stdout', text: result.tail }] : [];
       writer.write([...played, endEntry(result, io.signal.aborted)]);
       return result;
     } catch (error) {
-      writer.write([{ type: 'end', ok: false, text: error instanceof Error ? error.message : String(error) }]);
+      writer.write([
+        { type: 'end', ok: false, text: error instanceof Error ? error.message : String(error) },
+      ]);
       throw error;
     } finally {
       writer.close();
@@ -60,7 +76,10 @@ export function withTranscript(activity: AgentActivity, places: Places, mask?: (
   };
 }
 
-export function endEntry({ ended, exitCode, provider, over }: work.AgentResult, isCancelled: boolean): TranscriptEntry {
+export function endEntry(
+  { ended, exitCode, provider, over }: work.AgentResult,
+  isCancelled: boolean,
+): TranscriptEntry {
   const reasons: Record<work.AgentResult['ended'], string> = {
     exit: `exited with code ${exitCode}`,
     'timed-out': 'stopped at its time limit',
@@ -69,13 +88,18 @@ export function endEntry({ ended, exitCode, provider, over }: work.AgentResult, 
     loop: 'stopped because it repeated the same steps',
     signal: isCancelled ? 'interrupted' : 'ended by a signal',
   };
-  const refusal = provider === undefined ? '' : `; the provider refused (${provider.kind}): ${provider.message}`;
-  return { type: 'end', ok: ended === 'exit' && exitCode === 0 && provider === undefined, text: `${reasons[ended]}${refusal}` };
+  const refusal =
+    provider === undefined ? '' : `; the provider refused (${provider.kind}): ${provider.message}`;
+  return {
+    type: 'end',
+    ok: ended === 'exit' && exitCode === 0 && provider === undefined,
+    text: `${reasons[ended]}${refusal}`,
+  };
 }
 
 /**
- * Records the output of one process, which a `Normaliser` converts into transcript entries. Once a limit is reached, it stops
- * parsing and keeps only the end of the output.
+ * Records the output of one process, which a `Normaliser` converts into transcript entries. Once a
+ * limit is reached, it stops parsing and keeps only the end of the output.
  */
 class Recording {
   readonly #newNormaliser: () => Normaliser;
@@ -100,7 +124,10 @@ class Recording {
       this.#writer.write([...this.#normaliser.flush(false), { type: 'truncated', text }]);
       this.#tails = { stdout: new Tail(), stderr: new Tail() };
     } else if (this.#normaliser.hasPending) {
-      this.#idle ??= setTimeout(() => this.#writer.write(this.#normaliser.flush(false)), IDLE_MS).unref();
+      this.#idle ??= setTimeout(
+        () => this.#writer.write(this.#normaliser.flush(false)),
+        IDLE_MS,
+      ).unref();
       this.#idle.refresh();
     }
   }
@@ -110,7 +137,10 @@ class Recording {
     if (this.#tails === null) return this.#writer.write(this.#normaliser.flush(true));
     const normaliser = this.#newNormaliser();
     const { stdout, stderr } = this.#tails;
-    const entries = [...normaliser.push('stdout', stdout.lines()), ...normaliser.push('stderr', stderr.lines())];
+    const entries = [
+      ...normaliser.push('stdout', stdout.lines()),
+      ...normaliser.push('stderr', stderr.lines()),
+    ];
     this.#writer.write([...entries, ...normaliser.flush(true)]);
   }
 }

@@ -1,13 +1,15 @@
 /**
- * Appends events to an agent's transcript file, one JSON line each. Writes are synchronous and unbuffered, so they survive a
- * killed process. A failed write never throws. The loss is recorded with the next successful write.
+ * Appends events to an agent's transcript file, one JSON line each. Writes are synchronous and
+ * unbuffered, so they survive a killed process. A failed write never throws. The loss is recorded
+ * with the next successful write.
  */
 import { closeSync, fstatSync, mkdirSync, openSync, writeSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { TranscriptEntry } from './events.ts';
 
 const MESSAGE_MAX = 64 * 1024;
-const TOOL_TEXT_MAX = 8 * 1024; // results may contain whole files, which are in the repository anyway
+// Results may contain whole files, which are in the repository anyway.
+const TOOL_TEXT_MAX = 8 * 1024;
 const NAME_MAX = 200;
 
 export class TranscriptWriter {
@@ -29,13 +31,16 @@ export class TranscriptWriter {
   write(entries: readonly TranscriptEntry[]): void {
     if (entries.length === 0) return;
     const at = Date.now();
-    const line = (entry: TranscriptEntry): string => `${JSON.stringify({ at, ...boundedEntry(entry, this.#mask) })}\n`;
+    const line = (entry: TranscriptEntry): string =>
+      `${JSON.stringify({ at, ...boundedEntry(entry, this.#mask) })}\n`;
     const lines = entries.map(line).join('');
     this.bytes += Buffer.byteLength(lines);
     try {
       const file = (this.#file ??= this.#open());
       const text = `up to ${this.#lost} events were not recorded: ${this.#cause}`;
-      const data = Buffer.from(`${this.#isTorn ? '\n' : ''}${this.#lost > 0 ? line({ type: 'truncated', text }) : ''}${lines}`);
+      const data = Buffer.from(
+        `${this.#isTorn ? '\n' : ''}${this.#lost > 0 ? line({ type: 'truncated', text }) : ''}${lines}`,
+      );
       this.#isTorn = true;
       for (let done = 0; done < data.length;) done += writeSync(file, data, done);
       this.#isTorn = false;
@@ -50,7 +55,8 @@ export class TranscriptWriter {
     try {
       if (this.#file !== null) closeSync(this.#file);
     } catch {
-      // Some file systems report a full disk only on close. Readers can tell from the missing `end` event.
+      // Some file systems report a full disk only on close. Readers can tell from the missing `end`
+      // event.
     }
     this.#file = null;
   }
@@ -65,8 +71,14 @@ export class TranscriptWriter {
   }
 }
 
-/** Masks secrets and then truncates long fields. The order matters, because a truncated secret would not be recognised. */
-export function boundedEntry(entry: TranscriptEntry, mask: (text: string) => string): TranscriptEntry {
+/**
+ * Masks secrets and then truncates long fields. The order matters, because a truncated secret would
+ * not be recognised.
+ */
+export function boundedEntry(
+  entry: TranscriptEntry,
+  mask: (text: string) => string,
+): TranscriptEntry {
   const { tool, input } = entry;
   return {
     ...entry,

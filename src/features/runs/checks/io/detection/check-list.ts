@@ -1,4 +1,7 @@
-/** Collects a run's checks, under unique names and within the limits of the schema in which a run stores them. */
+/**
+ * Collects a run's checks, under unique names and within the limits of the schema in which a run
+ * stores them.
+ */
 import type { work } from '../../../contracts/index.ts';
 import { truncate } from '../../../../../core/kernel/truncate.ts';
 import type { Unavailable } from './tools.ts';
@@ -39,13 +42,22 @@ export class CheckList {
     // A job's steps are compared with more than their commands, and any that remains is needed.
     const at =
       check.step === undefined
-        ? checks.findIndex((other) => other.command === check.command && other.directory === check.directory)
+        ? checks.findIndex(
+            (other) => other.command === check.command && other.directory === check.directory,
+          )
         : -1;
     if (at >= 0) {
-      // In `next typegen && npm run typecheck`, the type check needs what the script has generated so far.
+      // In `next typegen && npm run typecheck`, the type check needs what the script has generated
+      // so far.
       const later = checks.slice(at + 1);
-      const isPrepared = later.some(({ kind, source }) => kind === 'build' && source === check.source);
-      if (isPrepared && check.source.includes('package.json') && later.every(({ kind }) => kind !== 'tests')) {
+      const isPrepared = later.some(
+        ({ kind, source }) => kind === 'build' && source === check.source,
+      );
+      if (
+        isPrepared &&
+        check.source.includes('package.json') &&
+        later.every(({ kind }) => kind !== 'tests')
+      ) {
         checks.push(...checks.splice(at, 1));
       }
       return;
@@ -57,7 +69,10 @@ export class CheckList {
     }
 
     const isTaken = (name: string): boolean => checks.some((other) => other.name === name);
-    const wanted = check.step !== undefined && isTaken(check.name) ? `${check.name} (${check.step.job})` : check.name;
+    const wanted =
+      check.step !== undefined && isTaken(check.name)
+        ? `${check.name} (${check.step.job})`
+        : check.name;
     let name = truncate(wanted, NAME_MAX - 6);
     for (let n = 2; isTaken(name); n += 1) name = `${truncate(wanted, NAME_MAX - 6)} (${n})`;
     checks.push({ ...check, name, timeout: check.timeout ?? CHECK_TIMEOUT_MS });

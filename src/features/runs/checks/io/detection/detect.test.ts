@@ -32,14 +32,16 @@ async function detect(
   }
   const tree = {
     treeFiles: Object.keys(files),
-    readFile: async (path: string): Promise<string | null> => (files[path] === undefined ? null : text(files[path])),
+    readFile: async (path: string): Promise<string | null> =>
+      files[path] === undefined ? null : text(files[path]),
   };
   return detectChecks(top, tree, options.config ?? {}, options.path ?? tools);
 }
 
 const shown = (found: Detection): string[] =>
   found.checks.map(
-    (check) => `${check.directory === '' ? '' : `[${check.directory}] `}${check.name} = ${check.command} (${check.kind})`,
+    (check) =>
+      `${check.directory === '' ? '' : `[${check.directory}] `}${check.name} = ${check.command} (${check.kind})`,
   );
 
 describe('detecting checks in npm scripts', () => {
@@ -65,13 +67,27 @@ describe('detecting checks in npm scripts', () => {
       'npm run format:check = prettier --check . (findings)',
       'npm test = node --test (tests)',
     ]);
-    expect(found.packageManager).toMatchObject({ name: 'npm', source: 'package-lock.json', found: true });
-    expect(found.checks.every((check) => check.timeout > 0 && check.source.startsWith('package.json scripts.'))).toBe(true);
+    expect(found.packageManager).toMatchObject({
+      name: 'npm',
+      source: 'package-lock.json',
+      found: true,
+    });
+    expect(
+      found.checks.every(
+        (check) => check.timeout > 0 && check.source.startsWith('package.json scripts.'),
+      ),
+    ).toBe(true);
   });
 
   it('turns each command of an && chain into a separate check, without duplicates', async () => {
     const found = await detect({
-      'package.json': { scripts: { lint: 'eslint .', test: 'npm run lint && npm run build && vitest', build: 'tsc -p .' } },
+      'package.json': {
+        scripts: {
+          lint: 'eslint .',
+          test: 'npm run lint && npm run build && vitest',
+          build: 'tsc -p .',
+        },
+      },
     });
     expect(shown(found)).toEqual([
       'npm run lint = eslint . (findings)',
@@ -99,14 +115,20 @@ describe('detecting checks in npm scripts', () => {
 
   it('skips scripts that contact a registry, with a note', async () => {
     const found = await detect({
-      'package.json': { scripts: { test: 'tape t.js', posttest: "npx npm@'>= 10.2' audit --production" } },
+      'package.json': {
+        scripts: { test: 'tape t.js', posttest: "npx npm@'>= 10.2' audit --production" },
+      },
     });
     expect(shown(found)).toEqual(['npm test = tape t.js (tests)']);
-    expect(found.notes.join()).toContain("contacts a registry, and checks have no network: npx npm@'>= 10.2' audit");
+    expect(found.notes.join()).toContain(
+      "contacts a registry, and checks have no network: npx npm@'>= 10.2' audit",
+    );
   });
 
   it("counts npm's placeholder as no tests and says so", async () => {
-    const found = await detect({ 'package.json': { scripts: { test: 'echo "Error: no test specified" && exit 1' } } });
+    const found = await detect({
+      'package.json': { scripts: { test: 'echo "Error: no test specified" && exit 1' } },
+    });
     expect(found.checks).toEqual([]);
     expect(found.notes.join('\n')).toMatch(/counts as no tests[\s\S]*no checks found/);
   });
@@ -132,7 +154,9 @@ describe('detecting checks in npm scripts', () => {
   });
 
   it('runs a script that reads variables of npm through npm', async () => {
-    const found = await detect({ 'package.json': { scripts: { test: 'mocha $npm_package_config_dir' } } });
+    const found = await detect({
+      'package.json': { scripts: { test: 'mocha $npm_package_config_dir' } },
+    });
     expect(found.checks[0]).toMatchObject({ name: 'npm test', command: 'npm run test' });
   });
 
@@ -168,15 +192,28 @@ describe('package managers', () => {
     ['bun.lock', undefined, 'npm install --global bun'],
     ['pnpm-lock.yaml', 'pnpm@9.1.0', 'npm install --global pnpm@9.1.0'],
     ['yarn.lock', 'yarn@4.1.0', 'corepack enable'],
-  ])('suggests an install command when the package manager for %s is missing', async (lock, packageManager, todo) => {
-    const found = await detect({ 'package.json': { packageManager, scripts: {} }, [lock]: '' }, { path: '/nowhere' });
-    expect(found.unavailable[0]!.todo).toBe(todo);
-  });
+  ])(
+    'suggests an install command when the package manager for %s is missing',
+    async (lock, packageManager, todo) => {
+      const found = await detect(
+        { 'package.json': { packageManager, scripts: {} }, [lock]: '' },
+        { path: '/nowhere' },
+      );
+      expect(found.unavailable[0]!.todo).toBe(todo);
+    },
+  );
 
   it('reports dependencies that are declared but not installed, unless a setup command is configured', async () => {
-    const files = { 'package.json': { devDependencies: { mocha: '1' }, scripts: { test: 'mocha' } }, 'package-lock.json': '{}' };
+    const files = {
+      'package.json': { devDependencies: { mocha: '1' }, scripts: { test: 'mocha' } },
+      'package-lock.json': '{}',
+    };
     expect((await detect(files, { installed: [] })).unavailable).toEqual([
-      { check: 'dependencies', cause: 'dependencies are declared but not installed (no node_modules)', todo: 'npm ci' },
+      {
+        check: 'dependencies',
+        cause: 'dependencies are declared but not installed (no node_modules)',
+        todo: 'npm ci',
+      },
     ]);
     const prepared = await detect(files, { installed: [], config: { setup: 'npm ci' } });
     expect(prepared).toMatchObject({ unavailable: [], setup: 'npm ci' });
@@ -191,7 +228,10 @@ describe('workspaces', () => {
   };
 
   it('checks the packages of an npm workspace one by one when the root does not', async () => {
-    const found = await detect({ 'package.json': { workspaces: ['packages/*'], scripts: { lint: 'eslint .' } }, ...members });
+    const found = await detect({
+      'package.json': { workspaces: ['packages/*'], scripts: { lint: 'eslint .' } },
+      ...members,
+    });
     expect(shown(found)).toEqual([
       'npm run lint = eslint . (findings)',
       '[packages/a] packages/a: npm test = node --test (tests)',
@@ -200,16 +240,27 @@ describe('workspaces', () => {
   });
 
   it("suggests an install command for a workspace package's dependencies, unless they are installed at the root", async () => {
-    const files = { 'package.json': { workspaces: ['web'] }, 'bun.lock': '', 'web/package.json': { dependencies: { a: '1' } } };
+    const files = {
+      'package.json': { workspaces: ['web'] },
+      'bun.lock': '',
+      'web/package.json': { dependencies: { a: '1' } },
+    };
     const dependencies = async (installed: string[]) =>
-      (await detect(files, { installed })).unavailable.filter(({ check }) => check === 'dependencies');
-    expect(await dependencies([])).toMatchObject([{ cause: expect.stringMatching(/^web: /), todo: 'bun install' }]);
+      (await detect(files, { installed })).unavailable.filter(
+        ({ check }) => check === 'dependencies',
+      );
+    expect(await dependencies([])).toMatchObject([
+      { cause: expect.stringMatching(/^web: /), todo: 'bun install' },
+    ]);
     expect(await dependencies(['node_modules/a/index.js'])).toEqual([]);
   });
 
   it('adds no checks for the packages if a root script already runs them', async () => {
     const found = await detect({
-      'package.json': { workspaces: { packages: ['packages/**'] }, scripts: { test: 'npm test -ws' } },
+      'package.json': {
+        workspaces: { packages: ['packages/**'] },
+        scripts: { test: 'npm test -ws' },
+      },
       ...members,
     });
     expect(shown(found)).toEqual(['npm test = npm test -ws (tests)']);
@@ -226,7 +277,10 @@ describe('workspaces', () => {
   });
 
   it('finds a package in a subdirectory of a repository that has none at its top', async () => {
-    const found = await detect({ 'web/package.json': { scripts: { test: 'node --test' } }, 'README.md': '' }, { installed: [] });
+    const found = await detect(
+      { 'web/package.json': { scripts: { test: 'node --test' } }, 'README.md': '' },
+      { installed: [] },
+    );
     expect(shown(found)).toEqual(['[web] web: npm test = node --test (tests)']);
   });
 });
@@ -235,7 +289,9 @@ describe('build output', () => {
   const built = { main: './dist/index.js', scripts: { build: 'tsup', test: 'mocha' } };
   const installed = ['dist/index.js', 'p/z/dist/index.js', 'p/a/dist/index.js'];
   const commands = async (files: Files, options = { installed }): Promise<string[]> =>
-    (await detect(files, options)).checks.map((check) => `${check.directory} ${check.command}`.trim());
+    (await detect(files, options)).checks.map((check) =>
+      `${check.directory} ${check.command}`.trim(),
+    );
 
   it.each(["require('..')", "import x from 'own'", "import x from '../dist/util.js'"])(
     'is built before tests that load it with %s',
@@ -247,7 +303,9 @@ describe('build output', () => {
   );
 
   it('is not built if the tests import the source', async () => {
-    expect(await commands({ 'package.json': built, 'test/a.js': "import x from '../src/index.js'" })).toEqual(['mocha']);
+    expect(
+      await commands({ 'package.json': built, 'test/a.js': "import x from '../src/index.js'" }),
+    ).toEqual(['mocha']);
   });
 
   it('is built in dependency order for the siblings that need it', async () => {
@@ -263,33 +321,59 @@ describe('build output', () => {
       'tsc --noEmit',
       'vitest run --reporter=x',
     ]);
-    expect(await commands(workspace({ build: 'npm run build -ws', test: 'npm run build && npm test -ws' }))).toEqual([
-      'npm run build -ws',
-      'tsc --noEmit',
-      'npm test -ws',
-    ]);
+    expect(
+      await commands(
+        workspace({ build: 'npm run build -ws', test: 'npm run build && npm test -ws' }),
+      ),
+    ).toEqual(['npm run build -ws', 'tsc --noEmit', 'npm test -ws']);
   });
 });
 
 describe('other languages', () => {
   it.each<[string, Files, string[]]>([
     ['pytest by its files', { 'tests/test_a.py': '' }, ['pytest = pytest (tests)']],
-    ['pytest by pyproject', { 'pyproject.toml': '[tool.pytest.ini_options]\n' }, ['pytest = pytest (tests)']],
+    [
+      'pytest by pyproject',
+      { 'pyproject.toml': '[tool.pytest.ini_options]\n' },
+      ['pytest = pytest (tests)'],
+    ],
     ['no pytest without tests', { 'pyproject.toml': '[project]\n', 'a.py': '' }, []],
     ['go', { 'go.mod': 'module m\n' }, ['go test ./... = go test -v ./... (tests)']],
     [
       'each Go module with tests',
-      { 'go.mod': '', 'a/go.mod': '', 'a/b/b_test.go': '', 'untested/go.mod': '', '_gen/go.mod': '', '_gen/g_test.go': '' },
-      ['go test ./... = go test -v ./... (tests)', '[a] a: go test ./... = go test -v ./... (tests)'],
+      {
+        'go.mod': '',
+        'a/go.mod': '',
+        'a/b/b_test.go': '',
+        'untested/go.mod': '',
+        '_gen/go.mod': '',
+        '_gen/g_test.go': '',
+      },
+      [
+        'go test ./... = go test -v ./... (tests)',
+        '[a] a: go test ./... = go test -v ./... (tests)',
+      ],
     ],
-    ['the modules of a Go workspace', { 'go.work': '', 'a/go.mod': '' }, ['[a] a: go test ./... = go test -v ./... (tests)']],
-    ['cargo', { 'Cargo.toml': '', 'crates/x/Cargo.toml': '' }, ['cargo test = cargo test --workspace --no-fail-fast (tests)']],
+    [
+      'the modules of a Go workspace',
+      { 'go.work': '', 'a/go.mod': '' },
+      ['[a] a: go test ./... = go test -v ./... (tests)'],
+    ],
+    [
+      'cargo',
+      { 'Cargo.toml': '', 'crates/x/Cargo.toml': '' },
+      ['cargo test = cargo test --workspace --no-fail-fast (tests)'],
+    ],
     [
       'make targets that exist',
       { Makefile: 'all:\n\ntest: all\n\t./t\n.PHONY: lint\nTEST:=1\n' },
       ['make test = make test (tests)'],
     ],
-    ['just recipes that exist', { justfile: 'test x="1":\n  ./t\nlint := "a"\n' }, ['just test = just test (tests)']],
+    [
+      'just recipes that exist',
+      { justfile: 'test x="1":\n  ./t\nlint := "a"\n' },
+      ['just test = just test (tests)'],
+    ],
     [
       'make only where nothing else tests',
       { Makefile: 'test:\n\tgo test ./...\nlint:\n\tx\n', 'go.mod': '' },
@@ -317,11 +401,14 @@ describe('other languages', () => {
     [{ 'app/Cargo.toml': '', 'app/tests/a.rs': '' }, 1],
     [{ 'app/build.gradle': '', 'app/src/main/A.java': '' }, 0],
     [{ 'app/build.gradle': '', 'app/src/test/ATest.java': '' }, 1],
-  ])("a subproject's missing build tool stops the run only if that subproject has tests: %j", async (files, stops) => {
-    const path = temporaryDirectory('detect');
-    await writeFile(join(path, 'go'), '#!/bin/sh\n', { mode: 0o755 });
-    expect((await detect({ 'api/go.mod': '', ...files }, { path })).untested).toHaveLength(stops);
-  });
+  ])(
+    "a subproject's missing build tool stops the run only if that subproject has tests: %j",
+    async (files, stops) => {
+      const path = temporaryDirectory('detect');
+      await writeFile(join(path, 'go'), '#!/bin/sh\n', { mode: 0o755 });
+      expect((await detect({ 'api/go.mod': '', ...files }, { path })).untested).toHaveLength(stops);
+    },
+  );
 
   it("finds a uv workspace's environment at its root, or says how to create it", async () => {
     const top = temporaryDirectory('detect');
@@ -331,13 +418,18 @@ describe('other languages', () => {
       'libs/a/test_a.py': '',
     };
     await writeFile(join(top, 'pyproject.toml'), files['pyproject.toml']!);
-    const tree = { treeFiles: Object.keys(files), readFile: async (path: string) => files[path] ?? null };
+    const tree = {
+      treeFiles: Object.keys(files),
+      readFile: async (path: string) => files[path] ?? null,
+    };
     expect((await detectChecks(top, tree, {}, '/nowhere')).untested).toMatchObject([
       { todo: 'cd libs/a && uv sync --all-packages' },
     ]);
     await mkdir(join(top, '.venv/bin'), { recursive: true });
     await writeFile(join(top, '.venv/bin/pytest'), '', { mode: 0o755 });
-    expect(shown(await detectChecks(top, tree, {}, '/nowhere'))).toEqual(['[libs/a] libs/a: pytest = pytest (tests)']);
+    expect(shown(await detectChecks(top, tree, {}, '/nowhere'))).toEqual([
+      '[libs/a] libs/a: pytest = pytest (tests)',
+    ]);
   });
 
   it('finds pytest in the virtual environment of the tree', async () => {
@@ -345,7 +437,12 @@ describe('other languages', () => {
     await mkdir(join(top, '.venv/bin'), { recursive: true });
     await writeFile(join(top, '.venv/bin/pytest'), '');
     await chmod(join(top, '.venv/bin/pytest'), 0o755);
-    const found = await detectChecks(top, { treeFiles: ['test_a.py'], readFile: async () => null }, {}, '/nowhere');
+    const found = await detectChecks(
+      top,
+      { treeFiles: ['test_a.py'], readFile: async () => null },
+      {},
+      '/nowhere',
+    );
     expect(found.checks.map((check) => check.command)).toEqual(['pytest']);
   });
 });
@@ -353,12 +450,29 @@ describe('other languages', () => {
 describe('checks: in skein.yaml', () => {
   it('replaces the detected checks', async () => {
     const config = {
-      checks: ['./verify', { name: 'types', run: 'tsc', kind: 'build' as const, directory: './web/', timeout: 5 }],
+      checks: [
+        './verify',
+        { name: 'types', run: 'tsc', kind: 'build' as const, directory: './web/', timeout: 5 },
+      ],
     };
     const found = await detect({ 'package.json': { scripts: { test: 'mocha' } } }, { config });
     expect(found.checks).toEqual([
-      { name: './verify', command: './verify', directory: '', kind: 'tests', timeout: 600_000, source: 'skein.yaml checks' },
-      { name: 'types', command: 'tsc', directory: 'web', kind: 'build', timeout: 5, source: 'skein.yaml checks' },
+      {
+        name: './verify',
+        command: './verify',
+        directory: '',
+        kind: 'tests',
+        timeout: 600_000,
+        source: 'skein.yaml checks',
+      },
+      {
+        name: 'types',
+        command: 'tsc',
+        directory: 'web',
+        kind: 'build',
+        timeout: 5,
+        source: 'skein.yaml checks',
+      },
     ]);
   });
 
@@ -386,7 +500,12 @@ describe('checks: in skein.yaml', () => {
 
 describe('a repository with many packages', () => {
   const packages = (count: number): Files =>
-    Object.fromEntries(Array.from({ length: count }, (_, n) => [`p${n}/package.json`, { scripts: { test: 'node --test' } }]));
+    Object.fromEntries(
+      Array.from({ length: count }, (_, n) => [
+        `p${n}/package.json`,
+        { scripts: { test: 'node --test' } },
+      ]),
+    );
 
   it('gets a check for each of them', async () => {
     const { checks, untested } = await detect(packages(100));
@@ -395,6 +514,8 @@ describe('a repository with many packages', () => {
   });
 
   it('stops a run if they need more checks than a run can have', async () => {
-    expect((await detect(packages(257))).untested).toMatchObject([{ cause: expect.stringContaining('more than 256') }]);
+    expect((await detect(packages(257))).untested).toMatchObject([
+      { cause: expect.stringContaining('more than 256') },
+    ]);
   });
 });

@@ -4,7 +4,8 @@ import { isWithin, pathInDirectory, projectRoots } from './projects.ts';
 import type { Tree } from './tree.ts';
 
 const TEST_FILE = /(?:^|\/)test[^/]*\.py$/;
-const SETTINGS_FILE = /^(?:pyproject\.toml|setup\.(?:cfg|py)|tox\.ini|Pipfile|.*requirements.*\.txt)$/;
+const SETTINGS_FILE =
+  /^(?:pyproject\.toml|setup\.(?:cfg|py)|tox\.ini|Pipfile|.*requirements.*\.txt)$/;
 const USES_PYTEST = /pytest[-_]django|^\[(?:tool[.:])?pytest\b/m;
 
 /** Returns the directories of their `manage.py`. */
@@ -12,8 +13,16 @@ export async function djangoProjects(tree: Tree, files: ReadonlySet<string>): Pr
   const found: string[] = [];
   for (const directory of projectRoots(files, ['manage.py'])) {
     const own = tree.treeFiles.filter((file) => isWithin(file, directory));
-    const isDjango = /\bdjango\b/.test((await tree.readFile(pathInDirectory(directory, 'manage.py'))) ?? '');
-    if (isDjango && own.some((file) => TEST_FILE.test(file)) && !(await usesPytest(tree, directory))) found.push(directory);
+    const isDjango = /\bdjango\b/.test(
+      (await tree.readFile(pathInDirectory(directory, 'manage.py'))) ?? '',
+    );
+    if (
+      isDjango &&
+      own.some((file) => TEST_FILE.test(file)) &&
+      !(await usesPytest(tree, directory))
+    ) {
+      found.push(directory);
+    }
   }
   return found;
 }

@@ -32,11 +32,22 @@ for (const name of [
 async function detect(files: Record<string, string | object>) {
   const readFile = async (path: string) => {
     const content = files[path];
-    return content === undefined ? null : typeof content === 'string' ? content : JSON.stringify(content);
+    return content === undefined
+      ? null
+      : typeof content === 'string'
+        ? content
+        : JSON.stringify(content);
   };
-  const { checks, notes } = await detectChecks(top, { treeFiles: Object.keys(files), readFile }, {}, tools);
+  const { checks, notes } = await detectChecks(
+    top,
+    { treeFiles: Object.keys(files), readFile },
+    {},
+    tools,
+  );
   expect(checks.every(isDetected)).toBe(true);
-  const run = checks.map((check) => `${check.directory} ${check.command}${check.optional === true ? '?' : ''}`.trim());
+  const run = checks.map((check) =>
+    `${check.directory} ${check.command}${check.optional === true ? '?' : ''}`.trim(),
+  );
   return { checks, run, notes, listed: notes.filter((note) => note.startsWith('not run')) };
 }
 
@@ -44,7 +55,10 @@ const scripts = (all: object) => ({ 'package.json': { scripts: all } });
 const python = { 'test_a.py': '' };
 
 it("detects a Makefile's lint target as an optional check", async () => {
-  expect((await detect({ ...python, Makefile: 'lint:\n\truff check .\n' })).run).toEqual(['pytest', 'make lint?']);
+  expect((await detect({ ...python, Makefile: 'lint:\n\truff check .\n' })).run).toEqual([
+    'pytest',
+    'make lint?',
+  ]);
 });
 
 it('adds no check for a workspace package that the root script already tests with a pnpm filter', async () => {
@@ -59,18 +73,23 @@ it('adds no check for a workspace package that the root script already tests wit
 
 describe('a Django project', () => {
   writeFileSync(join(tools, 'python'), '', { mode: 0o755 });
-  const django = { 'site/manage.py': 'import django', 'site/shop/tests/test_a.py': '', 'requirements.txt': 'django' };
+  const django = {
+    'site/manage.py': 'import django',
+    'site/shop/tests/test_a.py': '',
+    'requirements.txt': 'django',
+  };
 
   it('is tested with manage.py', async () => {
     expect((await detect(django)).run).toEqual(['site python manage.py test --noinput -v 2']);
   });
 
-  it.each([{ 'requirements.txt': 'pytest-django' }, { 'site/conftest.py': '' }, { 'pytest.ini': '' }])(
-    'is tested with pytest instead of manage.py if it has %o',
-    async (more) => {
-      expect((await detect({ ...django, ...more })).run).toEqual(['pytest']);
-    },
-  );
+  it.each([
+    { 'requirements.txt': 'pytest-django' },
+    { 'site/conftest.py': '' },
+    { 'pytest.ini': '' },
+  ])('is tested with pytest instead of manage.py if it has %o', async (more) => {
+    expect((await detect({ ...django, ...more })).run).toEqual(['pytest']);
+  });
 });
 
 describe('the working directory of pytest', () => {
@@ -78,7 +97,9 @@ describe('the working directory of pytest', () => {
   const workspace = { 'pyproject.toml': '[tool.uv.workspace]\nmembers = ["api", "libs/*"]\n' };
   const api = { 'api/pyproject.toml': '', 'api/tests/test_a.py': '' };
   const own = { 'tests/test_b.py': '' };
-  const configured = (text = '') => ({ 'pyproject.toml': workspace['pyproject.toml'] + SETTINGS + text });
+  const configured = (text = '') => ({
+    'pyproject.toml': workspace['pyproject.toml'] + SETTINGS + text,
+  });
 
   it.each([
     [
@@ -88,7 +109,11 @@ describe('the working directory of pytest', () => {
     ],
     ['the nearest manifest', { 'setup.cfg': '', ...api }, ['api pytest']],
     ['a member, not also make', { ...workspace, ...api, Makefile: 'test:\n' }, ['api pytest']],
-    ['a root with tests, and its member', { ...workspace, ...api, ...own }, ['pytest --ignore=api', 'api pytest']],
+    [
+      'a root with tests, and its member',
+      { ...workspace, ...api, ...own },
+      ['pytest --ignore=api', 'api pytest'],
+    ],
     [
       'a name with a space',
       { 'setup.py': '', ...own, 'a b/setup.py': '', 'a b/test_a.py': '' },
@@ -96,8 +121,16 @@ describe('the working directory of pytest', () => {
     ],
     ['a root with settings', { ...configured(), ...api }, ['pytest']],
     ['a root with fixtures', { ...workspace, ...api, 'conftest.py': '' }, ['pytest']],
-    ['a root that lists the member', { ...configured('testpaths = ["*/tests"]'), ...api }, ['pytest']],
-    ['a member that the root leaves out', { ...configured('testpaths = ["tests"]'), ...api, ...own }, ['pytest', 'api pytest']],
+    [
+      'a root that lists the member',
+      { ...configured('testpaths = ["*/tests"]'), ...api },
+      ['pytest'],
+    ],
+    [
+      'a member that the root leaves out',
+      { ...configured('testpaths = ["tests"]'), ...api, ...own },
+      ['pytest', 'api pytest'],
+    ],
     [
       'the same in pytest.ini',
       { ...workspace, 'pytest.ini': '[pytest]\ntestpaths =\n  tests\n', ...api, ...own },
@@ -108,7 +141,11 @@ describe('the working directory of pytest', () => {
       { 'pyproject.toml': `${SETTINGS}testpaths = ["tests"]`, ...api, ...own },
       ['pytest'],
     ],
-    ['not the requirements of tests', { 'setup.py': '', ...own, 'tests/requirements.txt': '' }, ['pytest']],
+    [
+      'not the requirements of tests',
+      { 'setup.py': '', ...own, 'tests/requirements.txt': '' },
+      ['pytest'],
+    ],
     ['not a subpackage', { 'setup.py': '', ...api, 'api/__init__.py': '' }, ['pytest']],
     [
       'not tests that import from the root',
@@ -121,14 +158,19 @@ describe('the working directory of pytest', () => {
 });
 
 describe('detecting checks in npm scripts with unconventional names', () => {
-  it.each(['test:types', 'test-types', 'lint:types', 'lint:tsc', 'typecheck:node', 'ci:typescript', 'tsd'])(
-    'runs %s',
-    async (name) => {
-      const { run, listed } = await detect(scripts({ test: 'mocha', [name]: 'sh types.sh' }));
-      expect(run).toEqual(['mocha', 'sh types.sh?']);
-      expect(listed).toEqual([]);
-    },
-  );
+  it.each([
+    'test:types',
+    'test-types',
+    'lint:types',
+    'lint:tsc',
+    'typecheck:node',
+    'ci:typescript',
+    'tsd',
+  ])('runs %s', async (name) => {
+    const { run, listed } = await detect(scripts({ test: 'mocha', [name]: 'sh types.sh' }));
+    expect(run).toEqual(['mocha', 'sh types.sh?']);
+    expect(listed).toEqual([]);
+  });
 
   it('lists the scripts that are not run, with the reason and the setting that enables them', async () => {
     const { run, notes } = await detect(
@@ -151,30 +193,40 @@ describe('detecting checks in npm scripts with unconventional names', () => {
   });
 
   it('runs unit tests and linters where the usual names are missing', async () => {
-    const { run } = await detect(scripts({ 'test:unit': 'mocha', 'test:ci': 'mocha --ci', 'lint:js': 'eslint .' }));
+    const { run } = await detect(
+      scripts({ 'test:unit': 'mocha', 'test:ci': 'mocha --ci', 'lint:js': 'eslint .' }),
+    );
     expect(run).toEqual(['mocha?', 'eslint .?']);
   });
 
-  it.each(['run-s test:*', 'npm-run-all -p test:types test:spec', 'pnpm run "/^test:.*/"'])('splits %s', async (test) => {
-    const { run, listed } = await detect(scripts({ test, 'test:types': 'tsc', 'test:spec': 'mocha' }));
-    expect(run).toEqual(['tsc', 'mocha']);
-    expect(listed).toEqual([]);
-  });
+  it.each(['run-s test:*', 'npm-run-all -p test:types test:spec', 'pnpm run "/^test:.*/"'])(
+    'splits %s',
+    async (test) => {
+      const { run, listed } = await detect(
+        scripts({ test, 'test:types': 'tsc', 'test:spec': 'mocha' }),
+      );
+      expect(run).toEqual(['tsc', 'mocha']);
+      expect(listed).toEqual([]);
+    },
+  );
 
   it('keeps a server command together with the tests that need it', async () => {
-    expect((await detect(scripts({ test: 'run-p serve t', serve: 'x', t: 'y' }))).run).toEqual(['run-p serve t']);
+    expect((await detect(scripts({ test: 'run-p serve t', serve: 'x', t: 'y' }))).run).toEqual([
+      'run-p serve t',
+    ]);
   });
 
   it('checks types after the step that generates them', async () => {
-    const { run } = await detect(scripts({ typecheck: 'tsc', test: 'next typegen && npm run typecheck && mocha' }));
+    const { run } = await detect(
+      scripts({ typecheck: 'tsc', test: 'next typegen && npm run typecheck && mocha' }),
+    );
     expect(run).toEqual(['next typegen', 'tsc', 'mocha']);
   });
 
   it('makes the commands of a posttest script optional, and omits its dependency audit', async () => {
-    expect((await detect(scripts({ test: 'tape t', posttest: 'aud --production && report' }))).run).toEqual([
-      'tape t',
-      'report?',
-    ]);
+    expect(
+      (await detect(scripts({ test: 'tape t', posttest: 'aud --production && report' }))).run,
+    ).toEqual(['tape t', 'report?']);
   });
 });
 

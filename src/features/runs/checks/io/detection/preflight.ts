@@ -1,4 +1,7 @@
-/** Detects the checks of a new run, and finds what would keep the project's tests from judging its changes. */
+/**
+ * Detects the checks of a new run, and finds what would keep the project's tests from judging its
+ * changes.
+ */
 import { forgetPythonEnvironments } from '../../../workspace/io/environment/python-environment.ts';
 import { withoutLauncher } from '../jobs/installs.ts';
 import { type ChecksConfig, detectChecks, type Detection } from './detect.ts';
@@ -9,13 +12,23 @@ import type { Unavailable } from './tools.ts';
 import type { Tree } from './tree.ts';
 
 export interface RunDetection extends Detection {
-  /** The project's package manager, if it is not installed and the `setup` command or a required check calls it. */
+  /**
+   * The project's package manager, if it is not installed and the `setup` command or a required
+   * check calls it.
+   */
   readonly missingManager: Unavailable | null;
   /** Why no agent should start, or null. Always null if the user named the checks. */
-  readonly refusal: { readonly what: string; readonly details: string[]; readonly next: string } | null;
+  readonly refusal: {
+    readonly what: string;
+    readonly details: string[];
+    readonly next: string;
+  } | null;
 }
 
-/** Takes the arguments of `detectChecks`. A `setup` command may install anything, so with one no dependency counts as missing. */
+/**
+ * Takes the arguments of `detectChecks`. A `setup` command may install anything, so with one no
+ * dependency counts as missing.
+ */
 export async function detectForRun(
   top: string,
   tree: Tree,
@@ -29,7 +42,10 @@ export async function detectForRun(
   const incomplete: Unavailable[] = [];
   if (config.checks === undefined && setup === null) {
     for (const directory of pytestProjects(detection, tree)) {
-      const missing = await missingTestDependencies(top, tree, directory, { ...process.env, PATH: path });
+      const missing = await missingTestDependencies(top, tree, directory, {
+        ...process.env,
+        PATH: path,
+      });
       if (missing !== null) incomplete.push(missing);
     }
   }
@@ -45,23 +61,36 @@ export async function detectForRun(
   };
   const unavailable = [
     ...detection.unavailable,
-    ...[first, ...others].filter(({ check }) => !detection.unavailable.some((other) => other.check === check)),
+    ...[first, ...others].filter(
+      ({ check }) => !detection.unavailable.some((other) => other.check === check),
+    ),
   ];
   return { ...detection, unavailable, missingManager, refusal };
 }
 
-function findMissingManager({ packageManager, checks, unavailable }: Detection, setup: string | null): Unavailable | null {
+function findMissingManager(
+  { packageManager, checks, unavailable }: Detection,
+  setup: string | null,
+): Unavailable | null {
   if (packageManager === null || packageManager.found) return null;
-  const commands = [setup ?? '', ...checks.filter(({ optional }) => optional !== true).map(({ command }) => command)];
+  const commands = [
+    setup ?? '',
+    ...checks.filter(({ optional }) => optional !== true).map(({ command }) => command),
+  ];
   const isNeeded = commands.some((command) => callsManager(command, packageManager));
   return isNeeded ? unavailable.find(({ check }) => check === packageManager.name)! : null;
 }
 
-/** Returns the directories of the pytest checks and of the projects around them, since a workspace's root declares packages too. */
+/**
+ * Returns the directories of the pytest checks and of the projects around them, since a workspace's
+ * root declares packages too.
+ */
 function pytestProjects({ checks }: Detection, tree: Tree): Set<string> {
   const directories = checks
     .filter(({ command }) => /^pytest(?: |$)/.test(withoutLauncher(command)))
     .map(({ directory }) => directory);
-  const roots = pythonProjects(new Set(tree.treeFiles)).filter((root) => directories.some((at) => isWithin(at, root)));
+  const roots = pythonProjects(new Set(tree.treeFiles)).filter((root) =>
+    directories.some((at) => isWithin(at, root)),
+  );
   return new Set([...roots, ...directories]);
 }

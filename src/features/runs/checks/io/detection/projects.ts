@@ -1,9 +1,15 @@
-/** Locates the projects among a repository's files, and builds the paths and names used for their checks. */
+/**
+ * Locates the projects among a repository's files, and builds the paths and names used for their
+ * checks.
+ */
 import { posix } from 'node:path';
 import { parseJson } from '../../../../../core/kernel/parse-json.ts';
 import { table, type Table } from '../../../workspace/io/environment/install/files.ts';
 
-/** Returns the project roots: directories that contain one of the files in `names` and are not inside another such directory. */
+/**
+ * Returns the project roots: directories that contain one of the files in `names` and are not
+ * inside another such directory.
+ */
 export function projectRoots(files: ReadonlySet<string>, names: readonly string[]): string[] {
   const found = [...files]
     .filter(
@@ -15,14 +21,16 @@ export function projectRoots(files: ReadonlySet<string>, names: readonly string[
     .toSorted((a, b) => a.length - b.length || (a < b ? -1 : 1));
   const roots: string[] = [];
   for (const directory of found) {
-    if (!roots.some((top) => top === '' || top === directory || directory.startsWith(`${top}/`))) roots.push(directory);
+    if (!roots.some((top) => top === '' || top === directory || directory.startsWith(`${top}/`))) {
+      roots.push(directory);
+    }
   }
   return roots;
 }
 
 /**
- * Returns the Go modules to check. `./...` stops at nested modules and matches nothing beside a lone go.work, so each module with
- * tests gets its own check.
+ * Returns the Go modules to check. `./...` stops at nested modules and matches nothing beside a
+ * lone go.work, so each module with tests gets its own check.
  */
 export function goModules(files: ReadonlySet<string>): string[] {
   const roots = projectRoots(files, ['go.mod']);
@@ -39,16 +47,24 @@ export function goModules(files: ReadonlySet<string>): string[] {
   return [...new Set([...roots, ...[...tested].toSorted()])];
 }
 
-export const pathInDirectory = (directory: string, file: string): string => (directory === '' ? file : `${directory}/${file}`);
-export const checkLabel = (directory: string, name: string): string => (directory === '' ? name : `${directory}: ${name}`);
+export const pathInDirectory = (directory: string, file: string): string =>
+  directory === '' ? file : `${directory}/${file}`;
+export const checkLabel = (directory: string, name: string): string =>
+  directory === '' ? name : `${directory}: ${name}`;
 
-/** Joins two paths into a repository-relative one. Returns null if the result is outside the repository. */
+/**
+ * Joins two paths into a repository-relative one. Returns null if the result is outside the
+ * repository.
+ */
 export function joinInside(base: string, to: string): string | null {
   const path = posix.join('.', base, to, '.');
   return isWithin(path, '..') ? null : path.replace(/^\.$/, '');
 }
 
-/** Parses a JSON file that may have comment lines. An invalid one counts as empty, since the tools that read it will report it. */
+/**
+ * Parses a JSON file that may have comment lines. An invalid one counts as empty, since the tools
+ * that read it will report it.
+ */
 export function readJson(text: string | null): Table {
   return table(parseJson((text ?? '').replaceAll(/^[ \t]*\/\/.*/gm, '').trim()));
 }
@@ -72,18 +88,33 @@ export function matchesWorkspaceGlob(glob: string, directory: string): boolean {
     .replaceAll(/^\.\/|\/+$/g, '')
     .split('/')
     .map((step) =>
-      step === '**' ? '(?:[^/]+/)*' : `${step.replaceAll(/[.+^${}()|[\]\\?]/g, '\\$&').replaceAll('*', '[^/]*')}/`,
+      step === '**'
+        ? '(?:[^/]+/)*'
+        : `${step.replaceAll(/[.+^${}()|[\]\\?]/g, '\\$&').replaceAll('*', '[^/]*')}/`,
     );
   return new RegExp(`^${pattern.join('')}$`).test(`${directory}/`);
 }
 
-const PYTHON_MANIFESTS = ['pytest.ini', 'pyproject.toml', 'setup.cfg', 'setup.py', 'tox.ini', 'requirements.txt', 'Pipfile'];
+const PYTHON_MANIFESTS = [
+  'pytest.ini',
+  'pyproject.toml',
+  'setup.cfg',
+  'setup.py',
+  'tox.ini',
+  'requirements.txt',
+  'Pipfile',
+];
 
 export const hasPythonManifest = (files: ReadonlySet<string>, directory: string): boolean =>
   PYTHON_MANIFESTS.some((name) => files.has(pathInDirectory(directory, name)));
 
-/** Returns the outermost Python projects. In a repository without any Python manifest, that is the root. */
+/**
+ * Returns the outermost Python projects. In a repository without any Python manifest, that is the
+ * root.
+ */
 export function pythonProjects(files: ReadonlySet<string>): string[] {
-  const hasManifest = [...files].some((file) => PYTHON_MANIFESTS.includes(file.slice(file.lastIndexOf('/') + 1)));
+  const hasManifest = [...files].some((file) =>
+    PYTHON_MANIFESTS.includes(file.slice(file.lastIndexOf('/') + 1)),
+  );
   return hasManifest ? projectRoots(files, PYTHON_MANIFESTS) : [''];
 }

@@ -1,12 +1,18 @@
 /**
- * Decides where pytest runs in a Python project that contains other projects, such as a uv workspace. Tests run at the manifest
- * nearest to them. Each test file belongs to one run.
+ * Decides where pytest runs in a Python project that contains other projects, such as a uv
+ * workspace. Tests run at the manifest nearest to them. Each test file belongs to one run.
  */
 import { posix } from 'node:path';
 import { shellWord } from '../../../../../core/kernel/shell-quote.ts';
 import { table } from '../../../workspace/io/environment/install/files.ts';
 import { directoryAndAncestors } from '../../../workspace/io/environment/python-environment.ts';
-import { hasPythonManifest, isWithin, matchesWorkspaceGlob, pathInDirectory, readToml } from './projects.ts';
+import {
+  hasPythonManifest,
+  isWithin,
+  matchesWorkspaceGlob,
+  pathInDirectory,
+  readToml,
+} from './projects.ts';
 import type { Tree } from './tree.ts';
 
 export interface PytestRun {
@@ -31,13 +37,21 @@ interface Settings {
 const TEST_FILE = /(?:^|\/)(?:test_[^/]*|[^/]*_test)\.py$/;
 /** pytest's default `norecursedirs`. */
 const NOT_COLLECTED = /(?:^|\/)(?:\.[^/]*|[^/]*\.egg|build|dist|node_modules|venv)\//;
-/** A manifest in one of these directories is test data, or lists the requirements of the enclosing project's tests. */
-const AUXILIARY = /(?:^|\/)(?:tests?|testing|testdata|vendor|third_party|fixtures?|examples?|templates?|docs?)\//;
+/**
+ * A manifest in one of these directories is test data, or lists the requirements of the enclosing
+ * project's tests.
+ */
+const AUXILIARY =
+  /(?:^|\/)(?:tests?|testing|testdata|vendor|third_party|fixtures?|examples?|templates?|docs?)\//;
 /** How many test files of a project are searched for imports from the enclosing one. */
 const IMPORTERS_MAX = 20;
 
 /** Returns the runs that cover the tests below `root`. */
-export async function pytestRuns(tree: Tree, files: ReadonlySet<string>, root: string): Promise<PytestRun[]> {
+export async function pytestRuns(
+  tree: Tree,
+  files: ReadonlySet<string>,
+  root: string,
+): Promise<PytestRun[]> {
   return runsIn(
     root,
     tree.treeFiles.filter((file) => isWithin(file, root) && TEST_FILE.test(file)),
@@ -48,7 +62,8 @@ export async function pytestRuns(tree: Tree, files: ReadonlySet<string>, root: s
     const { isConfigured, testPaths } = settings;
     const isCollected = (file: string): boolean =>
       !NOT_COLLECTED.test(relativeTo(directory, file)) &&
-      (testPaths.length === 0 || testPaths.some((path) => matchesWorkspaceGlob(`${path}/**`, file)));
+      (testPaths.length === 0 ||
+        testPaths.some((path) => matchesWorkspaceGlob(`${path}/**`, file)));
     const coversNested = isConfigured || files.has(pathInDirectory(directory, 'conftest.py'));
     const testsOf = (nested: string): string[] => tests.filter((file) => isWithin(file, nested));
     const isSeparate = async (nested: string): Promise<boolean> => {
@@ -58,33 +73,49 @@ export async function pytestRuns(tree: Tree, files: ReadonlySet<string>, root: s
       const matches = (glob: string): boolean => matchesWorkspaceGlob(glob, nested);
       if (settings.members.some(matches) && !settings.excluded.some(matches)) return true;
       if (!isCovered || AUXILIARY.test(`${relativeTo(directory, nested)}/`)) return false;
-      return !files.has(`${nested}/__init__.py`) && !(await importsFrom(tree, directory, nested, testsOf(nested)));
+      return (
+        !files.has(`${nested}/__init__.py`) &&
+        !(await importsFrom(tree, directory, nested, testsOf(nested)))
+      );
     };
 
     let separate: string[] = [];
     // A directory sorts before those inside it.
-    for (const nested of [...new Set(tests.flatMap((file) => directoryAndAncestors(file).slice(1)))].toSorted()) {
-      if (nested.length > directory.length && !separate.some((outer) => isWithin(nested, outer)) && (await isSeparate(nested))) {
+    for (const nested of [
+      ...new Set(tests.flatMap((file) => directoryAndAncestors(file).slice(1))),
+    ].toSorted()) {
+      if (
+        nested.length > directory.length &&
+        !separate.some((outer) => isWithin(nested, outer)) &&
+        (await isSeparate(nested))
+      ) {
         separate.push(nested);
       }
     }
     const hasOwnTests =
       separate.length === 0
         ? isConfigured || tests.length > 0
-        : settings.collectsOtherFiles || tests.some((file) => isCollected(file) && !separate.some((at) => isWithin(file, at)));
-    // `--ignore` has no effect on a path that `testpaths` names, so such a project would be tested twice.
-    if (hasOwnTests) separate = separate.filter((nested) => !testPaths.some((path) => pointsInto(path, nested)));
+        : settings.collectsOtherFiles ||
+          tests.some((file) => isCollected(file) && !separate.some((at) => isWithin(file, at)));
+    // `--ignore` has no effect on a path that `testpaths` names, so such a project would be tested
+    // twice.
+    if (hasOwnTests) {
+      separate = separate.filter((nested) => !testPaths.some((path) => pointsInto(path, nested)));
+    }
     const options = separate
       .filter((nested) => testsOf(nested).some(isCollected))
       .map((nested) => ` --ignore=${shellWord(relativeTo(directory, nested))}`);
-    const runs: PytestRun[] = hasOwnTests ? [{ directory, command: `pytest${options.join('')}`, isConfigured }] : [];
+    const runs: PytestRun[] = hasOwnTests
+      ? [{ directory, command: `pytest${options.join('')}`, isConfigured }]
+      : [];
     for (const nested of separate) runs.push(...(await runsIn(nested, testsOf(nested))));
     return runs;
   }
 }
 
 async function readSettings(tree: Tree, directory: string): Promise<Settings> {
-  const read = async (name: string): Promise<string | null> => tree.readFile(pathInDirectory(directory, name));
+  const read = async (name: string): Promise<string | null> =>
+    tree.readFile(pathInDirectory(directory, name));
   const manifest = await read('pyproject.toml');
   const tools = table((await readToml(manifest)).tool);
   const workspace = table(table(tools.uv).workspace);
@@ -100,12 +131,16 @@ async function readSettings(tree: Tree, directory: string): Promise<Settings> {
   } else if (tools.pytest !== undefined || /^\[tool\.pytest/m.test(manifest ?? '')) {
     options = table(table(tools.pytest).ini_options ?? tools.pytest);
   }
-  options ??= iniSection(await read('tox.ini'), 'pytest') ?? iniSection(await read('setup.cfg'), 'tool:pytest');
+  options ??=
+    iniSection(await read('tox.ini'), 'pytest') ??
+    iniSection(await read('setup.cfg'), 'tool:pytest');
   const testPaths = paths(options?.testpaths);
   return {
     isConfigured: options !== null,
     testPaths: testPaths.includes(directory) ? [] : testPaths,
-    collectsOtherFiles: options?.python_files !== undefined || JSON.stringify(options?.addopts ?? '').includes('--doctest'),
+    collectsOtherFiles:
+      options?.python_files !== undefined ||
+      JSON.stringify(options?.addopts ?? '').includes('--doctest'),
     members: paths(workspace.members),
     excluded: paths(workspace.exclude),
   };
@@ -118,11 +153,24 @@ function iniSection(text: string | null, name: string): Record<string, string> |
     .split(/^(?=\[)/m)
     .find((part) => part.startsWith(`[${name}]`));
   if (section === undefined) return null;
-  return Object.fromEntries([...section.matchAll(/^(\w+)[ \t]*[=:](.*(?:\n[ \t].*)*)/gm)].map((match) => [match[1]!, match[2]!]));
+  return Object.fromEntries(
+    [...section.matchAll(/^(\w+)[ \t]*[=:](.*(?:\n[ \t].*)*)/gm)].map((match) => [
+      match[1]!,
+      match[2]!,
+    ]),
+  );
 }
 
-/** Whether the tests of `nested` import a module that only the directory `outer` provides, and so must run from there. */
-async function importsFrom(tree: Tree, outer: string, nested: string, tests: readonly string[]): Promise<boolean> {
+/**
+ * Whether the tests of `nested` import a module that only the directory `outer` provides, and so
+ * must run from there.
+ */
+async function importsFrom(
+  tree: Tree,
+  outer: string,
+  nested: string,
+  tests: readonly string[],
+): Promise<boolean> {
   const modulesIn = (directory: string): Set<string> =>
     new Set(
       tree.treeFiles
@@ -132,7 +180,9 @@ async function importsFrom(tree: Tree, outer: string, nested: string, tests: rea
   const provided = modulesIn(outer);
   const own = modulesIn(nested);
   for (const file of tests.slice(0, IMPORTERS_MAX)) {
-    for (const [, name] of ((await tree.readFile(file)) ?? '').matchAll(/^(?:from|import) +(\w+)/gm)) {
+    for (const [, name] of ((await tree.readFile(file)) ?? '').matchAll(
+      /^(?:from|import) +(\w+)/gm,
+    )) {
       if (provided.has(name!) && !own.has(name!)) return true;
     }
   }
@@ -144,5 +194,7 @@ function pointsInto(glob: string, directory: string): boolean {
   return directoryAndAncestors(glob).some((start) => matchesWorkspaceGlob(start, directory));
 }
 
-const relativeTo = (directory: string, path: string): string => (directory === '' ? path : path.slice(directory.length + 1));
-const resolveIn = (directory: string, path: string): string => posix.join(directory, path, '.').replace(/^\.$/, '');
+const relativeTo = (directory: string, path: string): string =>
+  directory === '' ? path : path.slice(directory.length + 1);
+const resolveIn = (directory: string, path: string): string =>
+  posix.join(directory, path, '.').replace(/^\.$/, '');

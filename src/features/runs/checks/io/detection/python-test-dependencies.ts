@@ -1,18 +1,26 @@
 /**
- * Finds the packages that a Python project declares for its tests and that are not installed. Without them, tests fail at the
- * baseline and then guard nothing.
+ * Finds the packages that a Python project declares for its tests and that are not installed.
+ * Without them, tests fail at the baseline and then guard nothing.
  *
- * Projects declare far more than their tests need, so a missing package counts according to its group:
- * - In a group for tests, every package counts, except known tools and those that the tests import conditionally.
- * - Of the main and development dependencies, pytest's plugins count, and the packages that the tests import.
- * - In an optional group or extra for tests or development, a package counts only if the tests import it or use its plugin.
+ * Projects declare far more than their tests need, so a missing package counts according to its
+ * group:
+ * - In a group for tests, every package counts, except known tools and those that the tests import
+ *   conditionally.
+ * - Of the main and development dependencies, pytest's plugins count, and the packages that the
+ *   tests import.
+ * - In an optional group or extra for tests or development, a package counts only if the tests
+ *   import it or use its plugin.
  * - Other groups and extras never count.
  */
 import { readFile } from 'node:fs/promises';
 import { delimiter, dirname, join, posix } from 'node:path';
 import { table } from '../../../workspace/io/environment/install/files.ts';
 import { parseRequirements } from '../../../workspace/io/environment/install/python-requirements.ts';
-import { projectManager, pythonEnvironment, type PythonManager } from '../../../workspace/io/environment/python-environment.ts';
+import {
+  projectManager,
+  pythonEnvironment,
+  type PythonManager,
+} from '../../../workspace/io/environment/python-environment.ts';
 import { type Env, queryTool } from '../../../workspace/io/environment/query-tool.ts';
 import { checkLabel, isWithin, pathInDirectory, readToml } from './projects.ts';
 import { findProgram, type Unavailable } from './tools.ts';
@@ -29,17 +37,26 @@ interface Declared {
 }
 
 const TEST_GROUP = /^(?:(?:requirements|dev|unit)[-_.]?)?test(?:s|ing)?(?:[-_.]requirements)?$/;
-const DEFAULT_GROUP = /^(?:requirements|(?:requirements[-_.])?(?:dev(?:elop(?:ment)?)?|base)(?:[-_.]requirements)?|)$/;
-/** Packages that run, report or lint, and that tests pass without. If pytest's options need one, pytest refuses to start. */
+const DEFAULT_GROUP =
+  /^(?:requirements|(?:requirements[-_.])?(?:dev(?:elop(?:ment)?)?|base)(?:[-_.]requirements)?|)$/;
+/**
+ * Packages that run, report or lint, and that tests pass without. If pytest's options need one,
+ * pytest refuses to start.
+ */
 const TOOL =
   /^(?:pytest-(?:cov|xdist|sugar|randomly|random-order|timeout|html|md|md-report|emoji|json-report|metadata|instafail|clarity|icdiff|pretty|rerunfailures|retry|repeat|watch(?:er)?|testmon|split|runner|forked|picked|profiling|memray|codspeed|reportlog|github-\S+|azurepipelines|flake8|flakes|mypy|pylint|black|isort|ruff|checkdocs|enabler|pep8|pycodestyle|pydocstyle)|(?:coverage|tox|nox|flake8|mypy|pylint|sphinx|mkdocs|types|pre-commit)(?:-\S+)?|\S+-stubs|coveralls|codecov|covdefaults|diff-cover|ruff|black|isort|(?:based)?pyright|ty|pyflakes|pycodestyle|pydocstyle|bandit|codespell|build|twine|wheel|pip|setuptools|uv|poethepoet|invoke|ipython|ipdb|pdbpp|mutmut)$/;
-/** How tests use a plugin, if not through a fixture or marker that starts with the plugin's name. */
+/**
+ * How tests use a plugin, if not through a fixture or marker that starts with the plugin's name.
+ */
 const PLUGIN_USE: Readonly<Record<string, RegExp>> = { mock: /\bmocker\b/, qt: /\bqtbot\b/ };
 const TEST_FILE = /(?:^|\/)(?:test_[^/]*|[^/]*_test|conftest)\.py$/;
 const TEST_FILES_MAX = 2000;
 const NAMED_MAX = 8;
 
-/** Prints the names that are missing. Its arguments are pairs of a name and a marker. A marker that cannot be evaluated is unmet. */
+/**
+ * Prints the names that are missing. Its arguments are pairs of a name and a marker. A marker that
+ * cannot be evaluated is unmet.
+ */
 const LIST_MISSING = `
 import sys
 sys.path[:] = [entry for entry in sys.path if entry]
@@ -57,7 +74,10 @@ for name, marker in zip(sys.argv[1::2], sys.argv[2::2]):
         print(name, marker, sep=";")
 `;
 
-/** Prints whether pip refuses to install into this Python, as into Debian's and Homebrew's (PEP 668). */
+/**
+ * Prints whether pip refuses to install into this Python, as into Debian's and Homebrew's (PEP
+ * 668).
+ */
 const IS_MANAGED = `
 import sys
 sys.path[:] = [entry for entry in sys.path if entry]
@@ -66,17 +86,33 @@ print(sys.prefix == sys.base_prefix and os.path.isfile(os.path.join(sysconfig.ge
 `;
 const NEW_PYTHON = '.venv/bin/python';
 
-/** Returns the problem of the pytest check in `directory`, or null. `env.PATH` is the user's PATH. */
-export async function missingTestDependencies(top: string, tree: Tree, directory: string, env: Env): Promise<Unavailable | null> {
-  const declared = (await declaredPackages(tree, directory)).filter(({ name }) => name !== 'pytest');
+/**
+ * Returns the problem of the pytest check in `directory`, or null. `env.PATH` is the user's PATH.
+ */
+export async function missingTestDependencies(
+  top: string,
+  tree: Tree,
+  directory: string,
+  env: Env,
+): Promise<Unavailable | null> {
+  const declared = (await declaredPackages(tree, directory)).filter(
+    ({ name }) => name !== 'pytest',
+  );
   if (declared.length === 0) return null;
   const root = join(top, directory);
   const venv = await pythonEnvironment(top, directory, env);
   const python = await interpreterOfPytest(venv, env.PATH ?? '');
-  const query = [python, '-c', LIST_MISSING, ...declared.flatMap(({ name, marker }) => [name, marker])];
+  const query = [
+    python,
+    '-c',
+    LIST_MISSING,
+    ...declared.flatMap(({ name, marker }) => [name, marker]),
+  ];
   // If this Python cannot answer, it is not the one that runs pytest, and the baseline decides.
   const absent = new Set((await queryTool(query, root, env))?.split('\n'));
-  const candidates = declared.filter(({ name, marker }) => absent.has(`${name};${marker}`) && !isOwnModule(tree, name));
+  const candidates = declared.filter(
+    ({ name, marker }) => absent.has(`${name};${marker}`) && !isOwnModule(tree, name),
+  );
   if (candidates.length === 0) return null;
   const tests: string[] = [];
   for (const file of tree.treeFiles
@@ -89,14 +125,21 @@ export async function missingTestDependencies(top: string, tree: Tree, directory
   const missing = needed.filter((each) => each === needed.find(({ name }) => name === each.name));
   if (missing.length === 0) return null;
   const names = missing.map(({ name }) => name);
-  const shown = names.slice(0, NAMED_MAX).join(', ') + (names.length > NAMED_MAX ? ` and ${names.length - NAMED_MAX} more` : '');
-  const files = [...new Set(missing.map(({ file }) => pathInDirectory(directory, file)))].join(' and ');
+  const shown =
+    names.slice(0, NAMED_MAX).join(', ') +
+    (names.length > NAMED_MAX ? ` and ${names.length - NAMED_MAX} more` : '');
+  const files = [...new Set(missing.map(({ file }) => pathInDirectory(directory, file)))].join(
+    ' and ',
+  );
   const manager = projectManager(top, directory, env);
-  const needsVenv = venv === null && (await queryTool([python, '-c', IS_MANAGED], root, env))?.trim() === 'True';
+  const needsVenv =
+    venv === null && (await queryTool([python, '-c', IS_MANAGED], root, env))?.trim() === 'True';
   const target = needsVenv ? NEW_PYTHON : venv === null ? python : join(venv, 'bin', 'python');
   const installs = [...new Set(missing.map((each) => installCommand(each, manager, target)))];
   const createsVenv = installs.some((command) => command.startsWith(NEW_PYTHON));
-  const commands = createsVenv ? [`${python} -m venv .venv`, ...installs, `${NEW_PYTHON} -m pip install pytest`] : installs;
+  const commands = createsVenv
+    ? [`${python} -m venv .venv`, ...installs, `${NEW_PYTHON} -m pip install pytest`]
+    : installs;
   return {
     check: checkLabel(directory, 'pytest'),
     cause: `${python} lacks ${shown}, declared in ${files}`,
@@ -106,7 +149,10 @@ export async function missingTestDependencies(top: string, tree: Tree, directory
 
 /** Returns the Python that the `pytest` command starts, as far as its first line tells. */
 async function interpreterOfPytest(venv: string | null, path: string): Promise<string> {
-  const pytest = await findProgram('pytest', venv === null ? path : [join(venv, 'bin'), path].join(delimiter));
+  const pytest = await findProgram(
+    'pytest',
+    venv === null ? path : [join(venv, 'bin'), path].join(delimiter),
+  );
   if (pytest === null) return 'python3';
   const script = await readFile(pytest, 'utf8').catch(() => '');
   const named = /^#! ?(\/\S*\/(?:python|pypy)[\d.]*)\s/.exec(script)?.[1];
@@ -115,7 +161,9 @@ async function interpreterOfPytest(venv: string | null, path: string): Promise<s
 
 function isOwnModule({ treeFiles }: Tree, name: string): boolean {
   const module = `/${name.replaceAll('-', '_')}`;
-  return treeFiles.some((path) => `/${path}`.endsWith(`${module}/__init__.py`) || `/${path}`.endsWith(`${module}.py`));
+  return treeFiles.some(
+    (path) => `/${path}`.endsWith(`${module}/__init__.py`) || `/${path}`.endsWith(`${module}.py`),
+  );
 }
 
 function isNeeded({ name, group, kind }: Declared, tests: readonly string[]): boolean {
@@ -130,28 +178,55 @@ function isNeeded({ name, group, kind }: Declared, tests: readonly string[]): bo
   if (TOOL.test(name)) return false;
   const plugin = /^pytest_(.+)/.exec(module)?.[1];
   // An indented import is conditional.
-  if (plugin === undefined) return isForTests && !isOptional && !uses(new RegExp(`^[ \\t]+(?:import|from) ${module}\\b`, 'im'));
+  if (plugin === undefined) {
+    return (
+      isForTests && !isOptional && !uses(new RegExp(`^[ \\t]+(?:import|from) ${module}\\b`, 'im'))
+    );
+  }
   const fixtureOrMarker = new RegExp(`(?:mark\\.|def test\\w*\\([^)]*\\b)${plugin}`);
-  return !isOptional || uses(Object.hasOwn(PLUGIN_USE, plugin) ? PLUGIN_USE[plugin]! : fixtureOrMarker);
+  return (
+    !isOptional || uses(Object.hasOwn(PLUGIN_USE, plugin) ? PLUGIN_USE[plugin]! : fixtureOrMarker)
+  );
 }
 
-function installCommand({ name, file, group, kind }: Declared, manager: PythonManager | undefined, python: string): string {
+function installCommand(
+  { name, file, group, kind }: Declared,
+  manager: PythonManager | undefined,
+  python: string,
+): string {
   if (file === 'Pipfile') return 'pipenv install --dev';
   if (kind === 'requirements') return `${python} -m pip install -r ${file}`;
-  if (manager === undefined || manager.name === 'pipenv' || file !== 'pyproject.toml') return `${python} -m pip install ${name}`;
+  if (manager === undefined || manager.name === 'pipenv' || file !== 'pyproject.toml') {
+    return `${python} -m pip install ${name}`;
+  }
   if (kind === 'main' || (kind === 'group' && group === 'dev')) return manager.install;
-  const options = { poetry: ['--extras', '--with'], uv: ['--extra', '--group'], pdm: ['--group', '--group'] }[manager.name];
+  const options = {
+    poetry: ['--extras', '--with'],
+    uv: ['--extra', '--group'],
+    pdm: ['--group', '--group'],
+  }[manager.name];
   return `${manager.install} ${options[kind === 'extra' ? 0 : 1]} ${group}`;
 }
 
 async function declaredPackages(tree: Tree, directory: string): Promise<Declared[]> {
-  const read = (file: string): Promise<string | null> => tree.readFile(pathInDirectory(directory, file));
+  const read = (file: string): Promise<string | null> =>
+    tree.readFile(pathInDirectory(directory, file));
   const found: Declared[] = [];
-  const add = (file: string, kind: Declared['kind'], group: string, requirements: unknown): void => {
-    for (const requirement of Array.isArray(requirements) ? requirements : tableRequirements(requirements)) {
+  const add = (
+    file: string,
+    kind: Declared['kind'],
+    group: string,
+    requirements: unknown,
+  ): void => {
+    for (const requirement of Array.isArray(requirements)
+      ? requirements
+      : tableRequirements(requirements)) {
       if (typeof requirement !== 'string') continue;
-      const [, name, marker = ''] = /^([A-Za-z\d][\w.-]*)(?=$|[\s[(<>=!~@;])[^;]*(?:;(.*))?$/.exec(requirement) ?? [];
-      if (name !== undefined) found.push({ name: normalize(name), marker: marker.trim(), file, group, kind });
+      const [, name, marker = ''] =
+        /^([A-Za-z\d][\w.-]*)(?=$|[\s[(<>=!~@;])[^;]*(?:;(.*))?$/.exec(requirement) ?? [];
+      if (name !== undefined) {
+        found.push({ name: normalize(name), marker: marker.trim(), file, group, kind });
+      }
     }
   };
 
@@ -166,22 +241,38 @@ async function declaredPackages(tree: Tree, directory: string): Promise<Declared
   const addGroups = (kind: Declared['kind'], groups: unknown): void => {
     for (const [group, list] of Object.entries(table(groups))) {
       const isOptional = kind === 'group' && table(table(poetry.group)[group]).optional === true;
-      add('pyproject.toml', isOptional ? 'optional group' : kind, group, Array.isArray(list) ? list : table(list).dependencies);
+      add(
+        'pyproject.toml',
+        isOptional ? 'optional group' : kind,
+        group,
+        Array.isArray(list) ? list : table(list).dependencies,
+      );
     }
   };
 
-  for (const list of [project.dependencies, poetry.dependencies]) add('pyproject.toml', 'main', '', list);
+  for (const list of [project.dependencies, poetry.dependencies]) {
+    add('pyproject.toml', 'main', '', list);
+  }
   for (const list of [poetry['dev-dependencies'], table(tool.uv)['dev-dependencies']]) {
     add('pyproject.toml', 'group', 'dev', list);
   }
-  for (const groups of [manifest['dependency-groups'], poetry.group, table(tool.pdm)['dev-dependencies']]) {
+  for (const groups of [
+    manifest['dependency-groups'],
+    poetry.group,
+    table(tool.pdm)['dev-dependencies'],
+  ]) {
     addGroups('group', groups);
   }
   addGroups('extra', project['optional-dependencies']);
 
   for (const path of tree.treeFiles) {
-    const file = path.endsWith('.txt') && isWithin(path, directory) ? posix.relative(`/${directory}`, `/${path}`) : '';
-    if (!/^(?:(?:tests?\/)?[\w.-]*requirements[\w.-]*|requirements\/[\w.-]+)\.txt$/.test(file)) continue;
+    const file =
+      path.endsWith('.txt') && isWithin(path, directory)
+        ? posix.relative(`/${directory}`, `/${path}`)
+        : '';
+    if (!/^(?:(?:tests?\/)?[\w.-]*requirements[\w.-]*|requirements\/[\w.-]+)\.txt$/.test(file)) {
+      continue;
+    }
     const text = (await read(file)) ?? '';
     const name = posix.basename(file, '.txt');
     // A compiled file also pins the dependencies of tools, so it is read like a development group.
@@ -194,13 +285,22 @@ async function declaredPackages(tree: Tree, directory: string): Promise<Declared
   return found.filter(({ name }) => typeof own !== 'string' || name !== normalize(own));
 }
 
-/** Reads a dependency table of Poetry or Pipenv. An entry with a condition other than `markers` is left out. */
+/**
+ * Reads a dependency table of Poetry or Pipenv. An entry with a condition other than `markers` is
+ * left out.
+ */
 function tableRequirements(dependencies: unknown): string[] {
   return Object.entries(table(dependencies)).flatMap(([name, spec]) => {
     const { markers, ...rest } = table(spec);
     const isConditional =
-      Array.isArray(spec) || rest.optional === true || Object.keys(rest).some((key) => /python|platform|os_name/.test(key));
-    return name === 'python' || isConditional ? [] : typeof markers === 'string' ? `${name}; ${markers}` : name;
+      Array.isArray(spec) ||
+      rest.optional === true ||
+      Object.keys(rest).some((key) => /python|platform|os_name/.test(key));
+    return name === 'python' || isConditional
+      ? []
+      : typeof markers === 'string'
+        ? `${name}; ${markers}`
+        : name;
   });
 }
 

@@ -1,6 +1,6 @@
 /**
- * Detects checks again in a later tree of a run, since a change can add, rename or remove them, and matches each earlier check
- * with its successor.
+ * Detects checks again in a later tree of a run, since a change can add, rename or remove them, and
+ * matches each earlier check with its successor.
  */
 import { lstat, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -13,7 +13,10 @@ import type { Env } from '../../../workspace/io/environment/query-tool.ts';
 import { CI_FILE, detectChecks } from './detect.ts';
 import type { Tree } from './tree.ts';
 
-/** `PACKAGE_SCRIPT_SOURCE`, `PROJECT_FILE_SOURCE` and `CI_FILE` match a check's `source`, which says where the check was found. */
+/**
+ * `PACKAGE_SCRIPT_SOURCE`, `PROJECT_FILE_SOURCE` and `CI_FILE` match a check's `source`, which says
+ * where the check was found.
+ */
 const PACKAGE_SCRIPT_SOURCE = /(?:^|\/)package\.json scripts\./;
 const PROJECT_FILE_SOURCE =
   /(?:^|\/)(?:manage\.py|go\.mod|Cargo\.toml|pom\.xml|CMakeLists\.txt|(?:build|settings)\.gradle(?:\.kts)?)$|^(?:pytest settings|test_\*\.py|(?:GNUm|[Mm])akefile|\.?[Jj]ustfile)$/;
@@ -21,19 +24,27 @@ const TEXT_BYTES_MAX = 4 * 1024 * 1024; // the same limit as for a tree read fro
 
 export interface PlanOption {
   /** Returns the run's base commit and the checks that were planned for it. */
-  readonly plan?: (() => Pick<work.RunSpec, 'base' | 'checks' | 'jobs' | 'jobsNotRun' | 'sandbox'>) | undefined;
+  readonly plan?:
+    | (() => Pick<work.RunSpec, 'base' | 'checks' | 'jobs' | 'jobsNotRun' | 'sandbox'>)
+    | undefined;
   /** The extra files and the services that the user gives checks. */
   readonly access?: work.Access | undefined;
 }
 
-/** Whether a check was auto-detected. A check defined by the user, a task or a goal has the same command on every tree. */
+/**
+ * Whether a check was auto-detected. A check defined by the user, a task or a goal has the same
+ * command on every tree.
+ */
 export function isDetected({ source }: work.CheckSpec): boolean {
-  return PACKAGE_SCRIPT_SOURCE.test(source) || PROJECT_FILE_SOURCE.test(source) || CI_FILE.test(source);
+  return (
+    PACKAGE_SCRIPT_SOURCE.test(source) || PROJECT_FILE_SOURCE.test(source) || CI_FILE.test(source)
+  );
 }
 
 /**
- * Returns the checks detected in `tree`, followed by those of `checks` that were not auto-detected. Only a change to the repository
- * alters a run's list. Where detection now differs for the base too, as after an upgrade or the removal of a tool, the plan holds.
+ * Returns the checks detected in `tree`, followed by those of `checks` that were not auto-detected.
+ * Only a change to the repository alters a run's list. Where detection now differs for the base
+ * too, as after an upgrade or the removal of a tool, the plan holds.
  */
 export async function redetectChecks(
   checks: readonly work.CheckSpec[],
@@ -52,9 +63,13 @@ export async function redetectChecks(
     const atBase = await detect(await readTree(io, repository, plan.base));
     const unchanged = new Set(atBase.map(identity));
     const asPlanned = successors(atBase, planned);
-    found = found.flatMap((check) => (unchanged.has(identity(check)) ? (asPlanned.get(check.name) ?? []) : check));
+    found = found.flatMap((check) =>
+      unchanged.has(identity(check)) ? (asPlanned.get(check.name) ?? []) : check,
+    );
     for (const [at, check] of planned.entries()) {
-      if (![...asPlanned.values(), ...found].some(({ name }) => name === check.name)) found = found.toSpliced(at, 0, check);
+      if (![...asPlanned.values(), ...found].some(({ name }) => name === check.name)) {
+        found = found.toSpliced(at, 0, check);
+      }
     }
   }
   const kept = checks.filter((check) => !isDetected(check));
@@ -90,7 +105,8 @@ export async function treeOnDisk(directory: string): Promise<Tree> {
 }
 
 /**
- * The keys by which an earlier check is matched with a later one, tried from strict to loose. In order, they match:
+ * The keys by which an earlier check is matched with a later one, tried from strict to loose. In
+ * order, they match:
  * 1. an unchanged check;
  * 2. a renamed check with the same command;
  * 3. a check with the same name and an edited command;
@@ -105,13 +121,21 @@ const MATCH_KEYS: readonly ((check: work.CheckSpec) => string)[] = [
   ({ source, kind, directory }) => `${source.replace(/ scripts\..*/, '')}\0${kind}\0${directory}`,
 ];
 
-/** Maps the name of each check in `earlier` to its successor in `later`. A removed check has no entry. */
-export function successors(earlier: readonly work.CheckSpec[], later: readonly work.CheckSpec[]): Map<string, work.CheckSpec> {
+/**
+ * Maps the name of each check in `earlier` to its successor in `later`. A removed check has no
+ * entry.
+ */
+export function successors(
+  earlier: readonly work.CheckSpec[],
+  later: readonly work.CheckSpec[],
+): Map<string, work.CheckSpec> {
   const found = new Map<string, work.CheckSpec>();
   const unmatched = [...later];
   for (const matchKey of MATCH_KEYS) {
     for (const check of earlier) {
-      const at = found.has(check.name) ? -1 : unmatched.findIndex((other) => matchKey(other) === matchKey(check));
+      const at = found.has(check.name)
+        ? -1
+        : unmatched.findIndex((other) => matchKey(other) === matchKey(check));
       if (at >= 0) found.set(check.name, unmatched.splice(at, 1)[0]!);
     }
   }

@@ -1,18 +1,25 @@
 /**
- * Turns the scripts of JavaScript packages into checks. `expandScript` (script.ts) splits a script such as `a && b` into its
- * commands, called parts, and each part becomes a check of its own.
+ * Turns the scripts of JavaScript packages into checks. `expandScript` (script.ts) splits a script
+ * such as `a && b` into its commands, called parts, and each part becomes a check of its own.
  */
 import type { work } from '../../../contracts/index.ts';
 import { splitChain } from '../../../agents/io/split-words.ts';
 import type { Package, PackageManager } from './packages.ts';
 import { pathInDirectory, checkLabel } from './projects.ts';
-import { type Part, toOneShotCommand, expandScript, classifyCommand, programArgs, NON_CHECK_SCRIPT } from './script.ts';
+import {
+  type Part,
+  toOneShotCommand,
+  expandScript,
+  classifyCommand,
+  programArgs,
+  NON_CHECK_SCRIPT,
+} from './script.ts';
 import type { Unavailable } from './tools.ts';
 import type { Tree } from './tree.ts';
 
 /**
- * The scripts that become checks, in the order in which they run. Each row lists alternative names for one kind of check, and the
- * first name that a package has is used.
+ * The scripts that become checks, in the order in which they run. Each row lists alternative names
+ * for one kind of check, and the first name that a package has is used.
  */
 const SCRIPTS: readonly (readonly string[])[] = [
   ['typecheck', 'type-check', 'check-types', 'check:types', 'types:check', 'tsc', 'types'],
@@ -23,15 +30,17 @@ const SCRIPTS: readonly (readonly string[])[] = [
 ];
 
 /**
- * The checks of these scripts are optional: they are skipped if they cannot work here. A broken linter or formatter then does not
- * block changes that the tests can verify.
+ * The checks of these scripts are optional: they are skipped if they cannot work here. A broken
+ * linter or formatter then does not block changes that the tests can verify.
  */
 const STYLE_SCRIPT = /lint|format|fmt|prettier/;
 
 /** A root script that contains one of these already runs in the workspace's packages. */
 const VISITS_PACKAGES =
   /--workspaces?\b|\s-ws\b|\s-w\s|\s-[rF]\b|--recursive|--filter|\b(?:turbo|nx|lerna|wsrun|workspaces|ultra|moon|bazel)\b/;
-/** Tools that search all files below their working directory, and so cover the workspace's packages. */
+/**
+ * Tools that search all files below their working directory, and so cover the workspace's packages.
+ */
 const VISITS_FILES = /^(?:vitest|jest|tsc|eslint|oxlint|oxfmt|biome|prettier|ava|mocha|borp)$/;
 
 export interface ScriptChecks {
@@ -41,18 +50,27 @@ export interface ScriptChecks {
   runs(pkg: Package, script: string): boolean;
 }
 
-/** Whether a test runner's config sets `reporters`. A command line option would replace them and change what the check does. */
+/**
+ * Whether a test runner's config sets `reporters`. A command line option would replace them and
+ * change what the check does.
+ */
 export async function hasReporters(tree: Tree): Promise<boolean> {
-  const configs = tree.treeFiles.filter((file) => /(?:^|\/)(?:vite|vitest|jest)\.config\.[cm]?[jt]s(?:on)?$/.test(file));
-  for (const file of configs) if (/\breporters\b/.test((await tree.readFile(file)) ?? '')) return true;
+  const configs = tree.treeFiles.filter((file) =>
+    /(?:^|\/)(?:vite|vitest|jest)\.config\.[cm]?[jt]s(?:on)?$/.test(file),
+  );
+  for (const file of configs) {
+    if (/\breporters\b/.test((await tree.readFile(file)) ?? '')) return true;
+  }
   return false;
 }
 
 /**
- * Calls `add` with a check for each command of the packages' build, type check, lint, format and test scripts.
+ * Calls `add` with a check for each command of the packages' build, type check, lint, format and
+ * test scripts.
  *
- * `built` lists the packages that must be built before the other checks run. With `nameTests`, test runners get an option that
- * makes them print test names. Commands that never exit are reported in `unavailable`, and other remarks for the user in `notes`.
+ * `built` lists the packages that must be built before the other checks run. With `nameTests`, test
+ * runners get an option that makes them print test names. Commands that never exit are reported in
+ * `unavailable`, and other remarks for the user in `notes`.
  */
 export function scriptChecks(
   packages: readonly Package[],
@@ -68,11 +86,16 @@ export function scriptChecks(
   const added = new Set<string>();
 
   const root = packages.find((pkg) => pkg.directory === '');
-  const rootTest = root?.scripts.test === undefined ? [] : expandScript('test', root.scripts, '').parts;
-  // Build first, since type checks and tests both need the output. If the root's test script calls `build`, that covers all
-  // packages. If it uses Turborepo or Nx, no build is added, because they build what they need themselves.
-  if (built.length > 0 && rootTest.some(({ script }) => script === 'build')) addScript(root!, 'build');
-  else if (!rootTest.some(({ command }) => /\b(?:turbo|nx)\b/.test(command))) for (const pkg of built) addScript(pkg, 'build');
+  const rootTest =
+    root?.scripts.test === undefined ? [] : expandScript('test', root.scripts, '').parts;
+  // Build first, since type checks and tests both need the output. If the root's test script calls
+  // `build`, that covers all packages. If it uses Turborepo or Nx, no build is added, because they
+  // build what they need themselves.
+  if (built.length > 0 && rootTest.some(({ script }) => script === 'build')) {
+    addScript(root!, 'build');
+  } else if (!rootTest.some(({ command }) => /\b(?:turbo|nx)\b/.test(command))) {
+    for (const pkg of built) addScript(pkg, 'build');
+  }
 
   for (const scriptNames of SCRIPTS) {
     const covered = root === undefined ? null : coveredBy(root, scriptNames);
@@ -83,10 +106,14 @@ export function scriptChecks(
     }
   }
 
-  // If `build` runs the TypeScript compiler and there is no type check script, use it as the type check.
+  // If `build` runs the TypeScript compiler and there is no type check script, use it as the type
+  // check.
   for (const pkg of packages) {
     const build = pkg.scripts.build ?? '';
-    if (/^(?:tsc|vue-tsc)$/.test(programArgs(build)[0] ?? '') && findScript(pkg, SCRIPTS[0]!) === undefined) {
+    if (
+      /^(?:tsc|vue-tsc)$/.test(programArgs(build)[0] ?? '') &&
+      findScript(pkg, SCRIPTS[0]!) === undefined
+    ) {
       addScript(pkg, 'build');
     }
   }
@@ -95,17 +122,26 @@ export function scriptChecks(
     add: addScript,
     runs(pkg, script) {
       const { parts } = expandScript(script, pkg.scripts, pkg.directory);
-      const isAdded = ({ directory, command }: Part): boolean => added.has(`${directory}\0${command}`);
-      return added.has(pathInDirectory(pkg.directory, script)) || (parts.length > 0 && parts.every(isAdded));
+      const isAdded = ({ directory, command }: Part): boolean =>
+        added.has(`${directory}\0${command}`);
+      return (
+        added.has(pathInDirectory(pkg.directory, script)) ||
+        (parts.length > 0 && parts.every(isAdded))
+      );
     },
   };
 
   function addScript(pkg: Package, script: string, optional = false): void {
     added.add(pathInDirectory(pkg.directory, script));
     const line = pkg.scripts[script]!;
-    const scriptLabel = checkLabel(pkg.directory, script === 'test' ? `${manager.name} test` : `${manager.name} run ${script}`);
+    const scriptLabel = checkLabel(
+      pkg.directory,
+      script === 'test' ? `${manager.name} test` : `${manager.name} run ${script}`,
+    );
     if (isPlaceholder(line)) {
-      notes.push(`${scriptLabel} is the placeholder that says "no test specified": it counts as no tests`);
+      notes.push(
+        `${scriptLabel} is the placeholder that says "no test specified": it counts as no tests`,
+      );
       return;
     }
 
@@ -141,10 +177,13 @@ export function scriptChecks(
       if (oneShot.note !== '') notes.push(`${scriptLabel}: ${oneShot.note}`);
 
       const isWholeScript = expansion.parts.length === 1 && splitChain(line)?.length === 1;
-      // Commands that use npm's environment variables, and wireit, work only when the package manager starts them.
+      // Commands that use npm's environment variables, and wireit, work only when the package
+      // manager starts them.
       const needsPackageManager = /\bnpm_|\bINIT_CWD\b|^wireit$/.test(part.command);
       add({
-        name: isWholeScript ? scriptLabel : checkLabel(pkg.directory, partName(part, expansion.parts, manager.name)),
+        name: isWholeScript
+          ? scriptLabel
+          : checkLabel(pkg.directory, partName(part, expansion.parts, manager.name)),
         command: needsPackageManager ? `${manager.name} run ${part.script}` : oneShot.command,
         directory: part.directory,
         kind: classifyCommand(part.command, part.script),
@@ -157,39 +196,51 @@ export function scriptChecks(
 }
 
 /**
- * Names one part of a script, such as `test: borp` for `borp --timeout 60000 --coverage` in the script `test`. Options are
- * included only if needed to tell parts apart.
+ * Names one part of a script, such as `test: borp` for `borp --timeout 60000 --coverage` in the
+ * script `test`. Options are included only if needed to tell parts apart.
  */
 function partName(part: Part, all: readonly Part[], manager: string): string {
   if (part.command.startsWith(`${manager} `)) return part.command;
-  const withoutOptions = ({ command }: Part): string => command.replace(/(?<!^node) +-.*$|(?<=^node --test) .*$/s, '');
+  const withoutOptions = ({ command }: Part): string =>
+    command.replace(/(?<!^node) +-.*$|(?<=^node --test) .*$/s, '');
   const short = withoutOptions(part);
-  const isUnique = !all.some((other) => other !== part && other.script === part.script && withoutOptions(other) === short);
+  const isUnique = !all.some(
+    (other) => other !== part && other.script === part.script && withoutOptions(other) === short,
+  );
   if (isUnique && short === part.script) return short;
   return `${part.script}: ${isUnique ? short : part.command}`;
 }
 
 /**
- * Returns the first of `scriptNames` that the package has. `types` counts only with `--noEmit`, since it may otherwise write
- * declarations.
+ * Returns the first of `scriptNames` that the package has. `types` counts only with `--noEmit`,
+ * since it may otherwise write declarations.
  */
 function findScript({ scripts }: Package, scriptNames: readonly string[]): string | undefined {
-  return scriptNames.find((name) => scripts[name] !== undefined && (name !== 'types' || scripts[name].includes('--noEmit')));
+  return scriptNames.find(
+    (name) =>
+      scripts[name] !== undefined && (name !== 'types' || scripts[name].includes('--noEmit')),
+  );
 }
 
 /**
- * Finds the root package's script among `scriptNames`. Returns its name if it also checks the workspace's packages, or null if
- * they have to be checked individually.
+ * Finds the root package's script among `scriptNames`. Returns its name if it also checks the
+ * workspace's packages, or null if they have to be checked individually.
  */
 function coveredBy(root: Package, scriptNames: readonly string[]): string | null {
   const script = findScript(root, scriptNames);
   if (script === undefined || isPlaceholder(root.scripts[script]!)) return null;
   const parts = expandScript(script, root.scripts, '').parts;
-  return parts.some((part) => VISITS_PACKAGES.test(part.command) || VISITS_FILES.test(programArgs(part.command)[0] ?? ''))
+  return parts.some(
+    (part) =>
+      VISITS_PACKAGES.test(part.command) || VISITS_FILES.test(programArgs(part.command)[0] ?? ''),
+  )
     ? script
     : null;
 }
 
 function isPlaceholder(line: string): boolean {
-  return /^\s*echo\s+["']?(?:Error: )?no tests? (?:specified|yet|configured)?/i.test(line) || line.trim() === '';
+  return (
+    /^\s*echo\s+["']?(?:Error: )?no tests? (?:specified|yet|configured)?/i.test(line) ||
+    line.trim() === ''
+  );
 }

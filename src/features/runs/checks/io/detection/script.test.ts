@@ -51,12 +51,19 @@ describe('expanding a script', () => {
       posttest: 'c8 report',
     };
     const { parts, notes } = expandScript('test', scripts, '');
-    expect(parts.map((part) => part.command)).toEqual(['eslint .', 'node gen.js', 'node --test', 'c8 report']);
+    expect(parts.map((part) => part.command)).toEqual([
+      'eslint .',
+      'node gen.js',
+      'node --test',
+      'c8 report',
+    ]);
     expect(notes).toEqual(['preunit runs with unit', 'posttest runs with test']);
   });
 
   it('follows cd within the repository, and does not split a script that leaves it', () => {
-    expect(expandScript('test', { test: 'cd packages/a && mocha && cd .. && tsc' }, '').parts).toEqual([
+    expect(
+      expandScript('test', { test: 'cd packages/a && mocha && cd .. && tsc' }, '').parts,
+    ).toEqual([
       { command: 'mocha', directory: 'packages/a', script: 'test' },
       { command: 'tsc', directory: 'packages', script: 'test' },
     ]);
@@ -89,11 +96,9 @@ describe('expanding a script', () => {
   });
 
   it('expands yarn and pnpm short forms only when such a script exists', () => {
-    expect(commands({ test: 'yarn lint && pnpm unit && yarn tsc', lint: 'eslint .', unit: 'mocha' })).toEqual([
-      'eslint .',
-      'mocha',
-      'yarn tsc',
-    ]);
+    expect(
+      commands({ test: 'yarn lint && pnpm unit && yarn tsc', lint: 'eslint .', unit: 'mocha' }),
+    ).toEqual(['eslint .', 'mocha', 'yarn tsc']);
   });
 });
 

@@ -21,7 +21,8 @@ export const INSTALL: Readonly<Record<string, string>> = {
   gradle: 'install Gradle: https://gradle.org/install',
   make: 'install make with your system packages, for example: apt-get install make',
   just: 'install just: https://just.systems/man/en/packages.html',
-  pytest: "install it in the project's virtual environment, for example: python3 -m venv .venv && .venv/bin/pip install pytest",
+  pytest:
+    "install it in the project's virtual environment, for example: python3 -m venv .venv && .venv/bin/pip install pytest",
 };
 
 /** True when `name` is an executable file on this PATH. */

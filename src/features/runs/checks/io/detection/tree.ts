@@ -4,6 +4,9 @@ import type { decodeText } from '../../../../../core/kernel/decode-text.ts';
 export interface Tree {
   /** Paths relative to the repository root, separated by `/`. */
   readonly treeFiles: readonly string[];
-  /** Returns a file's text, or null if it does not exist. Pass `decodeText` for a configuration file. */
+  /**
+   * Returns a file's text, or null if it does not exist. Pass `decodeText` for a configuration
+   * file.
+   */
   readFile(path: string, decode?: typeof decodeText): Promise<string | null>;
 }

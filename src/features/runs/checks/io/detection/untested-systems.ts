@@ -1,4 +1,7 @@
-/** Decides which of a repository's test systems no check runs. A change could break their tests unnoticed, so they stop a run. */
+/**
+ * Decides which of a repository's test systems no check runs. A change could break their tests
+ * unnoticed, so they stop a run.
+ */
 import type { work } from '../../../contracts/index.ts';
 import { isWithin } from './projects.ts';
 import type { Unavailable } from './tools.ts';
@@ -9,15 +12,23 @@ export interface UntestedSystem extends Unavailable {
   /**
    * When the system stops a run:
    * - `required`: always.
-   * - `wrappable`: unless a make target or CI command tests its directory, and so may run these tests in another way.
+   * - `wrappable`: unless a make target or CI command tests its directory, and so may run these
+   *   tests in another way.
    * - `fallback`: only if no check runs any tests.
    */
   readonly need: 'required' | 'wrappable' | 'fallback';
 }
 
-/** Test systems without a detected check: the manifest at the root, a path or manifest text that shows tests, and the command. */
+/**
+ * Test systems without a detected check: the manifest at the root, a path or manifest text that
+ * shows tests, and the command.
+ */
 const UNSUPPORTED: readonly (readonly [manifest: RegExp, tests: RegExp, command: string])[] = [
-  [/^meson\.build$/, /^\s*test\s*\(|subdir\('tests?'\)/m, 'meson setup build && meson test -C build'],
+  [
+    /^meson\.build$/,
+    /^\s*test\s*\(|subdir\('tests?'\)/m,
+    'meson setup build && meson test -C build',
+  ],
   [/^(?:MODULE\.bazel|WORKSPACE(?:\.bazel)?)$/, /[a-z](?:_test|Test)\.\w+$/m, 'bazel test //...'],
   [/^build\.sbt$/, /src\/test\//, 'sbt test'],
   [/^[^/]+\.(?:slnx?|[cf]sproj)$/, /Tests?\.[cf]s(?:proj)?$/m, 'dotnet test --no-restore'],
@@ -29,7 +40,10 @@ const UNSUPPORTED: readonly (readonly [manifest: RegExp, tests: RegExp, command:
   [/^pubspec\.yaml$/, /_test\.dart$/m, 'dart test'],
 ];
 
-/** `found` has the systems whose check cannot run, and `skipped` the test steps and scripts that were left out. */
+/**
+ * `found` has the systems whose check cannot run, and `skipped` the test steps and scripts that
+ * were left out.
+ */
 export async function untestedSystems(
   tree: Tree,
   checks: readonly work.CheckSpec[],
@@ -37,30 +51,46 @@ export async function untestedSystems(
   skipped: readonly { readonly name: string; readonly reason: string }[],
 ): Promise<Unavailable[]> {
   const tests = checks.filter(({ kind }) => kind === 'tests');
-  const wrappers = tests.filter(({ source, step }) => step !== undefined || /^(?:\w*make|\.?just)file$/i.test(source));
+  const wrappers = tests.filter(
+    ({ source, step }) => step !== undefined || /^(?:\w*make|\.?just)file$/i.test(source),
+  );
   const stops = found.filter(
     ({ need, directory }) =>
       need === 'required' ||
-      (need === 'wrappable' ? !wrappers.some((check) => isWithin(directory, check.directory)) : tests.length === 0),
+      (need === 'wrappable'
+        ? !wrappers.some((check) => isWithin(directory, check.directory))
+        : tests.length === 0),
   );
   if (stops.length > 0) return stops.map(({ check, cause, todo }) => ({ check, cause, todo }));
   const unsupported = tests.some(({ directory, step }) => directory === '' || step !== undefined)
     ? []
     : await unsupportedSystems(tree);
   if (unsupported.length > 0 || tests.length > 0) return unsupported;
-  return skipped.map(({ name, reason }) => ({ check: name, cause: `it is left out (${reason})`, todo: NAME_IT }));
+  return skipped.map(({ name, reason }) => ({
+    check: name,
+    cause: `it is left out (${reason})`,
+    todo: NAME_IT,
+  }));
 }
 
 /** A larger crate is not searched, and is assumed to have tests. */
 const RUST_FILES_MAX = 200;
 const RUST_TEST = /#\[(?:\w+::)*(?:test|rstest)\b|#\[cfg\((?:all\()?test\b|^[ \t]*\/\/[/!] *```/m;
 
-/** Rust's tests are usually inside the source files, so their names do not show whether a crate has any. */
+/**
+ * Rust's tests are usually inside the source files, so their names do not show whether a crate has
+ * any.
+ */
 export async function rustNeed(tree: Tree, directory: string): Promise<UntestedSystem['need']> {
-  const sources = tree.treeFiles.filter((file) => file.endsWith('.rs') && isWithin(file, directory));
+  const sources = tree.treeFiles.filter(
+    (file) => file.endsWith('.rs') && isWithin(file, directory),
+  );
   if (sources.length > RUST_FILES_MAX) return 'required';
   for (const file of sources) {
-    if (/(?:^|\/)tests\//.test(file.slice(directory.length)) || RUST_TEST.test((await tree.readFile(file)) ?? '')) {
+    if (
+      /(?:^|\/)tests\//.test(file.slice(directory.length)) ||
+      RUST_TEST.test((await tree.readFile(file)) ?? '')
+    ) {
       return 'required';
     }
   }
@@ -74,7 +104,10 @@ async function unsupportedSystems(tree: Tree): Promise<Unavailable[]> {
   for (const [manifest, tests, command] of UNSUPPORTED) {
     const file = tree.treeFiles.find((path) => manifest.test(path));
     if (file === undefined) continue;
-    if (tree.treeFiles.some((path) => tests.test(path)) || tests.test((await tree.readFile(file)) ?? '')) {
+    if (
+      tree.treeFiles.some((path) => tests.test(path)) ||
+      tests.test((await tree.readFile(file)) ?? '')
+    ) {
       found.push({
         check: command,
         cause: `Skein detects no check for ${file}`,

@@ -1,8 +1,14 @@
-/** Makes Cargo, Maven and Gradle continue after a test binary or a module has failed. They report no events. */
+/**
+ * Makes Cargo, Maven and Gradle continue after a test binary or a module has failed. They report no
+ * events.
+ */
 import type { InstallHook } from './protocol.ts';
 import { shimPrograms } from './shims.ts';
 
-/** The wrappers `mvnw` and `gradlew` are not on PATH, but read these variables. Maven does from version 3.9. */
+/**
+ * The wrappers `mvnw` and `gradlew` are not on PATH, but read these variables. Maven does from
+ * version 3.9.
+ */
 const VARIABLES = `export MAVEN_ARGS="$MAVEN_ARGS --fail-at-end" GRADLE_OPTS="$GRADLE_OPTS -Dorg.gradle.continue=true"; `;
 
 /** Cargo takes the option only once, and only after its subcommand. */

@@ -1,4 +1,7 @@
-/** The hook for Go: a shim runs `go test` with `-json`, and prints the text that the command would have printed without it. */
+/**
+ * The hook for Go: a shim runs `go test` with `-json`, and prints the text that the command would
+ * have printed without it.
+ */
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { singleQuoted } from '../../../../../core/kernel/shell-quote.ts';
@@ -12,7 +15,8 @@ export const installGoHook: InstallHook = async (directory, events, runsAll) => 
     `const EVENTS = ${JSON.stringify(events)}, RUNS_ALL = ${runsAll};${ARGUMENTS}${RESULTS}${TEXT}${MAIN}`,
   );
   const node = singleQuoted(process.execPath);
-  // The check's NODE_OPTIONS are meant for its own programs. gotestsum's reruns would look like further tests.
+  // The check's NODE_OPTIONS are meant for its own programs. gotestsum's reruns would look like
+  // further tests.
   const script = `case "\${0##*/} $* " in
 gotestsum*' --rerun-fails'*) ;;
 gotestsum*) PATH=$skein_bin:$PATH exec "$(command -v gotestsum)" "$@" ;;
@@ -84,7 +88,10 @@ function report(run, { Action, Package: file, Test, Output = '' }) {
 }
 `;
 
-/** Without `-json`, Go nests the results of subtests. Without `-v`, it shows only failures, each followed by its log. */
+/**
+ * Without `-json`, Go nests the results of subtests. Without `-v`, it shows only failures, each
+ * followed by its log.
+ */
 const TEXT = String.raw`
 function render(run, test, text) {
   const hold = (name, more) => run.held.set(name, (run.held.get(name) ?? '') + more);

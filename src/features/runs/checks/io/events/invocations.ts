@@ -1,7 +1,12 @@
-/** Parses the events of one invocation of a runner. The check's own code can write to their file, so each is validated. */
+/**
+ * Parses the events of one invocation of a runner. The check's own code can write to their file, so
+ * each is validated.
+ */
 import type { RunnerEvent } from './protocol.ts';
 
-export type Invocation = Extract<RunnerEvent, { type: 'start' }> & { readonly events: readonly RunnerEvent[] };
+export type Invocation = Extract<RunnerEvent, { type: 'start' }> & {
+  readonly events: readonly RunnerEvent[];
+};
 
 const TEXT_FIELDS: Readonly<Record<RunnerEvent['type'], readonly string[]>> = {
   start: ['runner', 'directory'],
@@ -14,7 +19,10 @@ const TEXT_FIELDS: Readonly<Record<RunnerEvent['type'], readonly string[]>> = {
   end: [],
 };
 
-/** Returns null if the log does not say which runner wrote it. A later line that is no event makes it `unsupported`. */
+/**
+ * Returns null if the log does not say which runner wrote it. A later line that is no event makes
+ * it `unsupported`.
+ */
 export function parseInvocation(log: string): Invocation | null {
   // A runner that died may have left its last line unfinished.
   const [start, ...events] = log.split('\n').slice(0, -1).map(parseEvent);

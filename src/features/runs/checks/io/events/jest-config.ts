@@ -1,4 +1,7 @@
-/** Defines, in a preloaded script that has `Module`, the function by which it edits Jest's resolved configuration. */
+/**
+ * Defines, in a preloaded script that has `Module`, the function by which it edits Jest's resolved
+ * configuration.
+ */
 export const EDIT_JEST_CONFIG: string = `
 function editJestConfig(edit) {
   const load = Module._load;

@@ -1,8 +1,14 @@
-/** The part of the preloaded script that listens to each JavaScript runner. It uses the functions that node.ts defines. */
+/**
+ * The part of the preloaded script that listens to each JavaScript runner. It uses the functions
+ * that node.ts defines.
+ */
 import { EDIT_JEST_CONFIG } from './jest-config.ts';
 import { INSIDE_RUNNER } from './protocol.ts';
 
-/** Listens to the documented events of a `TestsStream`. `--test-reporter` would replace the default reporter. */
+/**
+ * Listens to the documented events of a `TestsStream`. `--test-reporter` would replace the default
+ * reporter.
+ */
 const NODE_TEST = String.raw`
 function hookNodeTest() {
   const streams = new Set();
@@ -55,7 +61,10 @@ function listenToNodeTest(on) {
 }
 `;
 
-/** Appends this script, as a reporter, to the resolved configuration. `--reporters` would replace the project's own. */
+/**
+ * Appends this script, as a reporter, to the resolved configuration. `--reporters` would replace
+ * the project's own.
+ */
 const JEST = String.raw`${EDIT_JEST_CONFIG}
 function addJestReporter(result) {
   if (!result || !result.globalConfig) return result;
@@ -205,7 +214,10 @@ async function hookAva(root) {
 }
 `;
 
-/** pnpm and Turborepo stop at the first package that fails. They are often not called through PATH, so no shim would reach them. */
+/**
+ * pnpm and Turborepo stop at the first package that fails. They are often not called through PATH,
+ * so no shim would reach them.
+ */
 const WORKSPACES = String.raw`
 function continueInOtherPackages(tool) {
   const { argv } = process, end = argv.includes('--') ? argv.indexOf('--') : argv.length, words = argv.slice(2, end);

@@ -1,4 +1,7 @@
-/** The hook for JavaScript runners: a script that every Node process of a check preloads, until one of them is a runner. */
+/**
+ * The hook for JavaScript runners: a script that every Node process of a check preloads, until one
+ * of them is a runner.
+ */
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { singleQuoted } from '../../../../../core/kernel/shell-quote.ts';
@@ -7,12 +10,16 @@ import { INSIDE_RUNNER, type InstallHook } from './protocol.ts';
 import { shimPrograms } from './shims.ts';
 
 export const installNodeHook: InstallHook = async (directory, events, runsAll) => {
-  // Coverage tools skip `node_modules`. Elsewhere, the hook would count against the project's thresholds.
+  // Coverage tools skip `node_modules`. Elsewhere, the hook would count against the project's
+  // thresholds.
   await mkdir(join(directory, 'node_modules'));
   const preload = join(directory, 'node_modules/events.cjs');
   const option = `--require ${JSON.stringify(preload)}`;
   const settings = { events, runsAll, option, bin: join(directory, 'bin') };
-  await writeFile(preload, `const SETTINGS = ${JSON.stringify(settings)};${REPORTING}${RUNNER_HOOKS}`);
+  await writeFile(
+    preload,
+    `const SETTINGS = ${JSON.stringify(settings)};${REPORTING}${RUNNER_HOOKS}`,
+  );
   const word = singleQuoted(option);
   const add = `export NODE_OPTIONS=${word}"\${NODE_OPTIONS:+ $NODE_OPTIONS}"`;
   // A script may set its own NODE_OPTIONS. Node's permission model would refuse to read the hook.
@@ -23,7 +30,10 @@ esac`;
   return `${await shimPrograms(directory, ['node', 'which'], script)}${add}; `;
 };
 
-/** Plain JavaScript for any Node that a project may use. It holds on to the functions that tests may replace. */
+/**
+ * Plain JavaScript for any Node that a project may use. It holds on to the functions that tests may
+ * replace.
+ */
 const REPORTING: string = String.raw`
 const { existsSync, openSync, readdirSync, realpathSync, writeSync } = require('fs'), path = require('path'), Module = require('module');
 const { stringify } = JSON, { env } = process;

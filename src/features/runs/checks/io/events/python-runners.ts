@@ -1,4 +1,7 @@
-/** The Python code that listens to pytest and unittest once a process imports them. It expects `EVENTS` and `RUNS_ALL`. */
+/**
+ * The Python code that listens to pytest and unittest once a process imports them. It expects
+ * `EVENTS` and `RUNS_ALL`.
+ */
 import { INSIDE_RUNNER } from './protocol.ts';
 
 const REPORTING = String.raw`
@@ -59,7 +62,10 @@ class Run:
         self.emit("end" if self.fits else "unsupported")
 `;
 
-/** The plugin is not named in PYTEST_PLUGINS, because pytest would then fail wherever it cannot import it. */
+/**
+ * The plugin is not named in PYTEST_PLUGINS, because pytest would then fail wherever it cannot
+ * import it.
+ */
 const PYTEST = String.raw`
 def pytest_prepare(original, *arguments, **options):
     try:
@@ -149,7 +155,10 @@ def listen_to_pytest(run, config):
     config.pluginmanager.register(Plugin())
 `;
 
-/** Listens to the documented methods of `TestResult`, through which Django also replays the results of parallel workers. */
+/**
+ * Listens to the documented methods of `TestResult`, through which Django also replays the results
+ * of parallel workers.
+ */
 const UNITTEST = String.raw`
 def unittest_run(original, runner, test):
     def run_suite(result):

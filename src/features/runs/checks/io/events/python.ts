@@ -1,4 +1,7 @@
-/** Loads hooks into the Python processes of a check. A Python that ignores PYTHONPATH, as with `-I`, runs without them. */
+/**
+ * Loads hooks into the Python processes of a check. A Python that ignores PYTHONPATH, as with `-I`,
+ * runs without them.
+ */
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { singleQuoted } from '../../../../../core/kernel/shell-quote.ts';
@@ -7,7 +10,18 @@ import type { InstallHook } from './protocol.ts';
 import { PYTHON_RUNNER_HOOKS } from './python-runners.ts';
 import { shimPrograms } from './shims.ts';
 
-const PROGRAMS = ['python', 'python3', 'pytest', 'py.test', 'django-admin', 'uv', 'poetry', 'pdm', 'pipenv', 'which'];
+const PROGRAMS = [
+  'python',
+  'python3',
+  'pytest',
+  'py.test',
+  'django-admin',
+  'uv',
+  'poetry',
+  'pdm',
+  'pipenv',
+  'which',
+];
 
 export const installPythonHook: InstallHook = (directory, events, runsAll) =>
   preloadInPython(
@@ -15,8 +29,15 @@ export const installPythonHook: InstallHook = (directory, events, runsAll) =>
     `EVENTS = ${JSON.stringify(events)}\nRUNS_ALL = ${runsAll ? 'True' : 'False'}${PYTHON_RUNNER_HOOKS}`,
   );
 
-/** Writes `code` to `directory`/hook, and returns shell commands after which Python 3.6 or later runs it at startup. */
-export async function preloadInPython(directory: string, code: string, aliases: string[] = []): Promise<string> {
+/**
+ * Writes `code` to `directory`/hook, and returns shell commands after which Python 3.6 or later
+ * runs it at startup.
+ */
+export async function preloadInPython(
+  directory: string,
+  code: string,
+  aliases: string[] = [],
+): Promise<string> {
   const hook = join(directory, 'hook');
   await mkdir(hook);
   await writeSitecustomize(hook, code);

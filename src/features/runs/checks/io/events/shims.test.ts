@@ -7,7 +7,11 @@ import { withRunnerHooks } from './hooks.ts';
 
 async function expectSameOutput(command) {
   const temp = temporaryDirectory('shims');
-  writeFileSync(join(temp, 'pytest'), '#!/usr/bin/env python3\nimport sys\nprint(__name__, sys.argv)\n', { mode: 0o755 });
+  writeFileSync(
+    join(temp, 'pytest'),
+    '#!/usr/bin/env python3\nimport sys\nprint(__name__, sys.argv)\n',
+    { mode: 0o755 },
+  );
   const env = { PATH: `${temp}:${process.env.PATH}` };
   const run = async (line) => execFileSync('/bin/sh', ['-c', line], { env, encoding: 'utf8' });
 

@@ -16,7 +16,10 @@ const SERVICES_MAX = 16;
 const IMAGE_MAX = 300;
 const LOOPBACK = String.raw`localhost|127\.0\.0\.1|0\.0\.0\.0|\[::1\]`;
 
-/** `env` has the container's variables, and `mappings` its published ports, such as `5433:5432`. `command` replaces the image's. */
+/**
+ * `env` has the container's variables, and `mappings` its published ports, such as `5433:5432`.
+ * `command` replaces the image's.
+ */
 export function declareService(
   aliases: readonly string[],
   image: string,
@@ -31,10 +34,17 @@ export function declareService(
   const port = ports.get(type?.port ?? 0) ?? [...ports.values()][0] ?? type?.port ?? 0;
   const ciPort = port <= 65_535 ? port : 0;
 
-  const variable = (...names: string[]): string | undefined => names.map((name) => env[name]).find(Boolean);
+  const variable = (...names: string[]): string | undefined =>
+    names.map((name) => env[name]).find(Boolean);
   const settings = type?.settings({ image, command: command.join(' '), variable });
   const shown = image.replaceAll('\0', '').slice(0, IMAGE_MAX);
-  const service = { name: serviceName(aliases[0]!), kind: kind ?? 'command', port: ciPort, image: shown, ...settings } as const;
+  const service = {
+    name: serviceName(aliases[0]!),
+    kind: kind ?? 'command',
+    port: ciPort,
+    image: shown,
+    ...settings,
+  } as const;
   return { service, aliases, ciPort };
 }
 
@@ -45,8 +55,8 @@ export function portOfMapping(mapping: string): [inner: number, outer: number] {
 }
 
 /**
- * Returns a job whose services are all on the loopback address. Containers may share a port, and these cannot, so a later one gets
- * any free port, for which the job has `{port:NAME}`.
+ * Returns a job whose services are all on the loopback address. Containers may share a port, and
+ * these cannot, so a later one gets any free port, for which the job has `{port:NAME}`.
  */
 export function withOwnPorts(
   all: readonly DeclaredService[],
@@ -59,7 +69,8 @@ export function withOwnPorts(
   });
   const rewrite = (text: string, name: string): string =>
     declared.reduce(
-      (value, { service }) => (service.port === 0 ? value : value.replaceAll(portOf(service), String(service.port))),
+      (value, { service }) =>
+        service.port === 0 ? value : value.replaceAll(portOf(service), String(service.port)),
       redirect(text, name, declared),
     );
   return {
@@ -73,7 +84,10 @@ export function withOwnPorts(
   };
 }
 
-export function mapVariables(env: Variables, map: (value: string, name: string) => string): Record<string, string> {
+export function mapVariables(
+  env: Variables,
+  map: (value: string, name: string) => string,
+): Record<string, string> {
   return Object.fromEntries(Object.entries(env).map(([name, value]) => [name, map(value, name)]));
 }
 
@@ -88,7 +102,8 @@ export function redirect(text: string, name: string, services: readonly Declared
     const port = portOf(service);
     const alias = aliases.map(escapeRegExp).join('|');
     // MySQL's clients take `localhost` for the socket.
-    const address = (host: string): string => `${host === 'localhost' && service.kind !== 'mysql' ? host : '127.0.0.1'}:${port}`;
+    const address = (host: string): string =>
+      `${host === 'localhost' && service.kind !== 'mysql' ? host : '127.0.0.1'}:${port}`;
     const type = service.kind === 'command' ? undefined : SERVICE_TYPES[service.kind];
 
     if (/HOST|SERVER|ADDR/i.test(name) && aliases.includes(value)) return '127.0.0.1';
@@ -102,14 +117,21 @@ export function redirect(text: string, name: string, services: readonly Declared
         (_, host: string) => address(host),
       )
       .replaceAll(
-        new RegExp(String.raw`\b([a-z][\w+]*)(://(?:[^\s/@]*@)?)(${LOOPBACK}|${alias})(?=$|[/?\s"'])`, 'g'),
+        new RegExp(
+          String.raw`\b([a-z][\w+]*)(://(?:[^\s/@]*@)?)(${LOOPBACK}|${alias})(?=$|[/?\s"'])`,
+          'g',
+        ),
         (all, scheme: string, login: string, host: string) => {
-          const isOwn = !isLoopback(host) || (type?.schemes.test(scheme) === true && ciPort === type.port);
+          const isOwn =
+            !isLoopback(host) || (type?.schemes.test(scheme) === true && ciPort === type.port);
           return isOwn ? scheme + login + address(host) : all;
         },
       )
       .replaceAll(
-        new RegExp(String.raw`((?:\s-h ?|--host[ =]|\b(?:host|server)=)["']?)(?:${alias})(?![\w.-])`, 'gi'),
+        new RegExp(
+          String.raw`((?:\s-h ?|--host[ =]|\b(?:host|server)=)["']?)(?:${alias})(?![\w.-])`,
+          'gi',
+        ),
         (_, option: string) => `${option}127.0.0.1`,
       )
       .replaceAll(

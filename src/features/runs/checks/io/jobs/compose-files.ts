@@ -31,7 +31,10 @@ export function defaultComposeFiles({ treeFiles }: Tree, directory: string): str
   return main === undefined ? [] : [main, ...(override === undefined ? [] : [override])];
 }
 
-/** Later files add to earlier ones. `env` takes precedence over `.env`. Returns a sentence if a file cannot be read. */
+/**
+ * Later files add to earlier ones. `env` takes precedence over `.env`. Returns a sentence if a file
+ * cannot be read.
+ */
 export async function readComposeServices(
   tree: Tree,
   files: readonly string[],
@@ -45,11 +48,19 @@ export async function readComposeServices(
   }
 }
 
-async function readServices(tree: Tree, files: readonly string[], env: Variables): Promise<ComposeService[] | string> {
+async function readServices(
+  tree: Tree,
+  files: readonly string[],
+  env: Variables,
+): Promise<ComposeService[] | string> {
   const directory = posix.dirname(files[0] ?? '');
-  const envFile = ENV_FILES.map((name) => posix.join(directory, name)).find((path) => tree.treeFiles.includes(path));
+  const envFile = ENV_FILES.map((name) => posix.join(directory, name)).find((path) =>
+    tree.treeFiles.includes(path),
+  );
   const readEnv = async (path: string | undefined): Promise<Variables> =>
-    parseEnv((path === undefined ? null : await tree.readFile(path, decodeText)) ?? '') as Variables;
+    parseEnv(
+      (path === undefined ? null : await tree.readFile(path, decodeText)) ?? '',
+    ) as Variables;
   const variables = { ...(await readEnv(envFile)), ...env };
   const fill = (value: unknown): string => interpolate(asText(value) ?? '', variables);
 
@@ -68,7 +79,10 @@ async function readServices(tree: Tree, files: readonly string[], env: Variables
     const settings: Record<string, string> = {};
     for (const entry of all('env_file')) {
       const path = posix.join(directory, fill(table(entry).path ?? entry));
-      Object.assign(settings, await readEnv(path === posix.join(directory, '.env') ? envFile : path));
+      Object.assign(
+        settings,
+        await readEnv(path === posix.join(directory, '.env') ? envFile : path),
+      );
     }
     for (const [key, value] of all('environment').flatMap(asPairs)) {
       settings[key] = value == null ? (variables[key] ?? '') : fill(value);
@@ -78,7 +92,9 @@ async function readServices(tree: Tree, files: readonly string[], env: Variables
       fill(asText(entry) ?? asTexts([table(entry).published, table(entry).target]).join(':')),
     );
     // The application may get the password from the user's own file, which differs from the sample.
-    const isPasswordOpen = !envFile?.endsWith('.env') && /\$|\.env/.test(JSON.stringify([all('environment'), all('env_file')]));
+    const isPasswordOpen =
+      !envFile?.endsWith('.env') &&
+      /\$|\.env/.test(JSON.stringify([all('environment'), all('env_file')]));
     if (isPasswordOpen) settings.POSTGRES_HOST_AUTH_METHOD = 'trust';
 
     const image = fill(all('image').at(-1));

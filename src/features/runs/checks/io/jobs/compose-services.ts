@@ -1,11 +1,20 @@
-/** Turns the servers of Compose files into private services: those that a job starts, and those that a developer does. */
+/**
+ * Turns the servers of Compose files into private services: those that a job starts, and those that
+ * a developer does.
+ */
 import { posix } from 'node:path';
 import { parseArgs } from 'node:util';
 import type { work } from '../../../contracts/index.ts';
 import { splitWords } from '../../../agents/io/split-words.ts';
 import type { Tree } from '../detection/tree.ts';
 import { type DeclaredService, withOwnPorts } from './addresses.ts';
-import { expandVariables, leftOutJob, stepName, type TranslatedJob, type Variables } from './ci/translation.ts';
+import {
+  expandVariables,
+  leftOutJob,
+  stepName,
+  type TranslatedJob,
+  type Variables,
+} from './ci/translation.ts';
 import { type ComposeService, defaultComposeFiles, readComposeServices } from './compose-files.ts';
 import { provideServices, type ServiceSite } from './job-services.ts';
 
@@ -24,7 +33,10 @@ const OPTIONS = {
 } as const;
 const FOR_DEVELOPMENT = /[./-](?:dev|development|devcontainer|local)[./-]/;
 
-/** Replaces `docker compose up` by the services that it starts, if those include a known server and none is built. */
+/**
+ * Replaces `docker compose up` by the services that it starts, if those include a known server and
+ * none is built.
+ */
 export async function withComposeServices(job: TranslatedJob, tree: Tree): Promise<TranslatedJob> {
   const started = new Map<string, ComposeService>();
   const replaced = new Set<string>();
@@ -36,7 +48,9 @@ export async function withComposeServices(job: TranslatedJob, tree: Tree): Promi
         continue;
       }
       if (services !== null) replaced.add(line);
-      for (const service of skip === undefined ? (services ?? []) : []) started.set(service.name, service);
+      for (const service of skip === undefined ? (services ?? []) : []) {
+        started.set(service.name, service);
+      }
     }
   }
   if (![...started.values()].some(isServer)) return job;
@@ -48,12 +62,21 @@ export async function withComposeServices(job: TranslatedJob, tree: Tree): Promi
     omitted.push({ name: stepName(step), reason: null });
     return [];
   });
-  const declared = job.services.map((service): DeclaredService => ({ service, aliases: [service.name], ciPort: service.port }));
-  const added = [...started.values()].filter(({ service }) => !job.services.some(({ name }) => name === service.name));
+  const declared = job.services.map((service): DeclaredService => ({
+    service,
+    aliases: [service.name],
+    ciPort: service.port,
+  }));
+  const added = [...started.values()].filter(
+    ({ service }) => !job.services.some(({ name }) => name === service.name),
+  );
   return { ...job, ...withOwnPorts([...declared, ...added], job.env, steps), omitted };
 }
 
-/** Returns the servers that a developer reaches on the ports that Compose publishes, if this machine has their programs. */
+/**
+ * Returns the servers that a developer reaches on the ports that Compose publishes, if this machine
+ * has their programs.
+ */
 export async function developmentServices(
   files: readonly string[],
   tree: Tree,
@@ -68,11 +91,15 @@ export async function developmentServices(
       site.notes.push(`agents and checks work without the services of ${file}: ${all}`);
       continue;
     }
-    const servers = all.filter((each) => isServer(each) && each.isPublished && each.profiles.length === 0);
+    const servers = all.filter(
+      (each) => isServer(each) && each.isPublished && each.profiles.length === 0,
+    );
     if (servers.length === 0) continue;
 
     const { started, missing } = await provideServices(withOwnPorts(servers, {}, []), site);
-    site.notes.push(...missing.map((server) => `agents and checks work without ${file}'s ${server}`));
+    site.notes.push(
+      ...missing.map((server) => `agents and checks work without ${file}'s ${server}`),
+    );
     return started.map(({ service }) => service);
   }
   return [];
@@ -82,7 +109,10 @@ function isServer({ service, isBuilt }: ComposeService): boolean {
   return service.kind !== 'command' && !isBuilt;
 }
 
-/** `line` follows `docker compose`. Returns null if the command needs Docker, and a sentence if a file cannot be read. */
+/**
+ * `line` follows `docker compose`. Returns null if the command needs Docker, and a sentence if a
+ * file cannot be read.
+ */
 async function servicesStartedBy(
   line: string,
   directory: string,
@@ -91,13 +121,18 @@ async function servicesStartedBy(
 ): Promise<ComposeService[] | string | null> {
   const expanded = expandVariables(line, env);
   if (expanded.includes('$')) return null;
-  const { values, positionals } = parseArgs({ args: splitWords(expanded) ?? [], options: OPTIONS, strict: false });
+  const { values, positionals } = parseArgs({
+    args: splitWords(expanded) ?? [],
+    options: OPTIONS,
+    strict: false,
+  });
   const [verb = '', ...named] = positionals;
   if (verb !== 'up') return HOUSEKEEPING.test(verb) ? [] : null;
   if (!(values.d ?? values.detach ?? values.wait)) return null;
 
   const given = values.file?.map(String) ?? env.COMPOSE_FILE?.split(':');
-  const files = given?.map((file) => posix.join(directory, file)) ?? defaultComposeFiles(tree, directory);
+  const files =
+    given?.map((file) => posix.join(directory, file)) ?? defaultComposeFiles(tree, directory);
   if (!files.every((file) => tree.treeFiles.includes(file))) return null;
   const all = await readComposeServices(tree, files, env);
   if (typeof all === 'string') return all;

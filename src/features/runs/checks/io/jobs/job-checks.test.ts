@@ -14,12 +14,15 @@ for (const name of ['postgres', 'npm', 'pytest']) {
 }
 
 const PACKAGE = {
-  'package.json': JSON.stringify({ scripts: { test: 'node --test', 'test:api': 'node --test api', lint: 'eslint .' } }),
+  'package.json': JSON.stringify({
+    scripts: { test: 'node --test', 'test:api': 'node --test api', lint: 'eslint .' },
+  }),
 };
 
 async function detect(given, config = {}) {
   const files = { ...PACKAGE, ...given };
-  const readFile = async (path) => (typeof files[path] === 'object' ? stringify(files[path]) : (files[path] ?? null));
+  const readFile = async (path) =>
+    typeof files[path] === 'object' ? stringify(files[path]) : (files[path] ?? null);
   const found = await detectChecks(bin, { treeFiles: Object.keys(files), readFile }, config, bin);
   const steps = found.checks.filter(({ step }) => step !== undefined);
   return {
@@ -31,8 +34,13 @@ async function detect(given, config = {}) {
   };
 }
 
-const job = (steps, more = {}) => ({ ...more, steps: steps.map((step) => (typeof step === 'string' ? { run: step } : step)) });
-const workflow = (jobs, more = {}) => ({ '.github/workflows/ci.yml': { on: ['push', 'pull_request'], ...more, jobs } });
+const job = (steps, more = {}) => ({
+  ...more,
+  steps: steps.map((step) => (typeof step === 'string' ? { run: step } : step)),
+});
+const workflow = (jobs, more = {}) => ({
+  '.github/workflows/ci.yml': { on: ['push', 'pull_request'], ...more, jobs },
+});
 const github = (steps, more = {}) => workflow({ ci: job(steps, more) });
 const gitlab = (pipeline) => ({ '.gitlab-ci.yml': pipeline });
 
@@ -40,7 +48,12 @@ describe('a step of GitHub Actions', () => {
   it('runs whole, whatever it is called and does', async () => {
     const script = 'for file in *.json; do\n  ./verify "$file"\ndone';
     const { run } = await detect(
-      github(['npm test', 'npm run test:api', { name: 'Deploy', run: script }, 'curl -T a example.test']),
+      github([
+        'npm test',
+        'npm run test:api',
+        { name: 'Deploy', run: script },
+        'curl -T a example.test',
+      ]),
     );
     expect(run).toEqual(['npm test', 'npm run test:api', script, 'curl -T a example.test']);
   });
@@ -52,12 +65,21 @@ describe('a step of GitHub Actions', () => {
     ['python', 'python {0}'],
     ['bash -l {0}', 'bash -l {0}'],
   ])('with the shell %s runs in %s', async (shell, expected) => {
-    expect((await detect(github(['npm test'], { defaults: { run: { shell } } }))).steps[0].step.shell).toBe(expected);
+    expect(
+      (await detect(github(['npm test'], { defaults: { run: { shell } } }))).steps[0].step.shell,
+    ).toBe(expected);
   });
 
   it('has the variables of its workflow, container, job and its own, and no secret', async () => {
-    const env = { B: '${{ env.A }}-b', TOKEN: '${{ secrets.TOKEN }}', KEY: "${{ secrets.KEY || 'dummy' }}" };
-    const ci = job([{ run: 'npm test', env: { D: 4 } }], { env, container: { image: 'node', env: { C: true } } });
+    const env = {
+      B: '${{ env.A }}-b',
+      TOKEN: '${{ secrets.TOKEN }}',
+      KEY: "${{ secrets.KEY || 'dummy' }}",
+    };
+    const ci = job([{ run: 'npm test', env: { D: 4 } }], {
+      env,
+      container: { image: 'node', env: { C: true } },
+    });
     const { steps } = await detect(workflow({ ci }, { env: { A: 'a' } }));
     expect(steps[0].job.env).toEqual({ A: 'a', B: 'a-b', C: 'true', D: '4', KEY: 'dummy' });
   });
@@ -72,7 +94,14 @@ describe('a step of GitHub Actions', () => {
         { run: 'pytest', 'working-directory': 'src/${{ github.repository }}/api' },
       ]),
     ],
-    [gitlab({ a: { before_script: ['cd api && pip install .', 'source .venv/bin/activate'], script: ['pytest'] } })],
+    [
+      gitlab({
+        a: {
+          before_script: ['cd api && pip install .', 'source .venv/bin/activate'],
+          script: ['pytest'],
+        },
+      }),
+    ],
   ])('runs in its directory: %j', async (files) => {
     expect((await detect(files)).run).toEqual(['api pytest']);
   });
@@ -100,7 +129,10 @@ describe('a step of GitHub Actions', () => {
     [{ uses: 'some/scanner@v1' }, 'some/scanner (an action)'],
     [{ uses: 'codecov/codecov-action@v5' }, 'codecov/codecov-action (an action)'],
     [{ run: './try', 'continue-on-error': true }, './try (CI ignores its failure)'],
-    ['./diff ${{ github.event.pull_request.base.sha }}', '(uses github.event.pull_request.base.sha, which only CI knows)'],
+    [
+      './diff ${{ github.event.pull_request.base.sha }}',
+      '(uses github.event.pull_request.base.sha, which only CI knows)',
+    ],
     ['docker build .', 'docker build . (needs Docker)'],
     ['nox -s docs', 'nox -s docs (installs environments of its own'],
     [{ uses: './missing' }, 'missing/action.yml does not exist'],
@@ -119,14 +151,22 @@ describe('a step of GitHub Actions', () => {
   });
 
   it('that runs tests with a value of CI becomes a check that cannot run', async () => {
-    const { steps } = await detect(github(['npx jest --changedSince ${{ github.event.before }}${{ github.repository }}']));
+    const { steps } = await detect(
+      github(['npx jest --changedSince ${{ github.event.before }}${{ github.repository }}']),
+    );
     expect(steps[0].step.obstacle).toContain('which only CI knows');
   });
 
   it('is expanded from a local composite action, with its inputs', async () => {
     const steps = [{ run: './migrate ${{ inputs.to }} ${{ inputs.seed }}', shell: 'bash' }];
-    const action = { inputs: { to: { default: 'head' }, seed: {} }, runs: { using: 'composite', steps } };
-    const files = { ...github([{ uses: './.github/db', with: { seed: 'small' } }]), '.github/db/action.yml': action };
+    const action = {
+      inputs: { to: { default: 'head' }, seed: {} },
+      runs: { using: 'composite', steps },
+    };
+    const files = {
+      ...github([{ uses: './.github/db', with: { seed: 'small' } }]),
+      '.github/db/action.yml': action,
+    };
     expect((await detect(files)).run).toEqual(['./migrate head small']);
   });
 
@@ -135,14 +175,22 @@ describe('a step of GitHub Actions', () => {
       on: { workflow_call: { inputs: { zone: { default: 'UTC' }, suite: {} } } },
       jobs: { unit: job(['npm run ${{ inputs.suite }}'], { env: { TZ: '${{ inputs.zone }}' } }) },
     };
-    const caller = workflow({ tests: { uses: './.github/workflows/called.yml', with: { suite: 'test:api' } } });
+    const caller = workflow({
+      tests: { uses: './.github/workflows/called.yml', with: { suite: 'test:api' } },
+    });
     const { steps } = await detect({ ...caller, '.github/workflows/called.yml': called });
-    expect(steps).toMatchObject([{ command: 'npm run test:api', job: { env: { TZ: 'UTC' } }, step: { job: 'tests/unit' } }]);
+    expect(steps).toMatchObject([
+      { command: 'npm run test:api', job: { env: { TZ: 'UTC' } }, step: { job: 'tests/unit' } },
+    ]);
   });
 
   it('reads the commands of the tox environment that it names', async () => {
-    const ini = '[testenv]\ncommands = pytest {posargs:tests}\n[testenv:lint]\ncommands =\n  ruff check\n  mypy\n';
-    const { run } = await detect({ ...github(['tox -e lint', 'uv run tox -e py312']), 'tox.ini': ini });
+    const ini =
+      '[testenv]\ncommands = pytest {posargs:tests}\n[testenv:lint]\ncommands =\n  ruff check\n  mypy\n';
+    const { run } = await detect({
+      ...github(['tox -e lint', 'uv run tox -e py312']),
+      'tox.ini': ini,
+    });
     expect(run).toEqual(['ruff check\nmypy', 'pytest tests']);
   });
 });
@@ -165,7 +213,9 @@ describe('a job of GitHub Actions', () => {
   });
 
   it('is not left out for its name', async () => {
-    const files = { '.github/workflows/release.yml': { on: 'push', jobs: { deploy: job(['npm run test:api']) } } };
+    const files = {
+      '.github/workflows/release.yml': { on: 'push', jobs: { deploy: job(['npm run test:api']) } },
+    };
     expect((await detect(files)).run).toEqual(['npm run test:api']);
   });
 
@@ -177,14 +227,19 @@ describe('a job of GitHub Actions', () => {
   );
 
   it('runs up to the first step that needs Docker', async () => {
-    const files = { ...github(['npm run lint', 'make up', 'npm run test:api']), Makefile: 'up:\n\t@docker compose up -d\n' };
+    const files = {
+      ...github(['npm run lint', 'make up', 'npm run test:api']),
+      Makefile: 'up:\n\t@docker compose up -d\n',
+    };
     const { run, omitted } = await detect(files);
     expect(run).toEqual(['npm run lint']);
     expect(omitted).toBe('ci: make up, npm run test:api (needs Docker)');
   });
 
   it('runs no step without the full sandbox', async () => {
-    const { run, omitted, fromManifest } = await detect(github(['./check', 'npm test']), { sandbox: 'network only' });
+    const { run, omitted, fromManifest } = await detect(github(['./check', 'npm test']), {
+      sandbox: 'network only',
+    });
     expect(run).toEqual([]);
     expect(omitted).toBe('ci (needs the full sandbox)');
     expect(fromManifest).toEqual(['npm run lint', 'npm test']);
@@ -208,8 +263,15 @@ describe('a job of GitHub Actions', () => {
       d: job(['./patch', 'npm test']),
     };
     const found = await detect(workflow(jobs));
-    expect(found.steps.map(({ name }) => name)).toEqual(['npm test', 'npm test (c)', './patch', 'npm test (d)']);
-    expect(found.jobs.find(({ name }) => name === 'b').steps).toMatchObject([{ fate: 'same', reason: 'runs in the job a' }]);
+    expect(found.steps.map(({ name }) => name)).toEqual([
+      'npm test',
+      'npm test (c)',
+      './patch',
+      'npm test (d)',
+    ]);
+    expect(found.jobs.find(({ name }) => name === 'b').steps).toMatchObject([
+      { fate: 'same', reason: 'runs in the job a' },
+    ]);
   });
 
   it('first builds what it downloads from another job', async () => {
@@ -218,7 +280,10 @@ describe('a job of GitHub Actions', () => {
       ci: job([{ uses: 'actions/download-artifact@v4' }, 'npm test'], { needs: 'build' }),
     };
     const { steps } = await detect(workflow(jobs));
-    expect(steps.filter(({ step }) => step.job === 'ci').map(({ command }) => command)).toEqual(['./compile', 'npm test']);
+    expect(steps.filter(({ step }) => step.job === 'ci').map(({ command }) => command)).toEqual([
+      './compile',
+      'npm test',
+    ]);
   });
 
   it.each([
@@ -230,7 +295,8 @@ describe('a job of GitHub Actions', () => {
 });
 
 describe('a matrix', () => {
-  const withMatrix = (matrix, steps, more = {}) => detect(github(steps, { strategy: { matrix }, ...more }));
+  const withMatrix = (matrix, steps, more = {}) =>
+    detect(github(steps, { strategy: { matrix }, ...more }));
 
   it('gives one real row', async () => {
     const matrix = {
@@ -248,8 +314,15 @@ describe('a matrix', () => {
   });
 
   it('gives the row on this system that has the most steps', async () => {
-    const matrix = { os: ['windows-latest', 'ubuntu-latest'], node: [20, 22, 24], exclude: [{ node: 20 }] };
-    const steps = ['npm test -- --node ${{ matrix.node }}', { run: 'npm run lint', if: 'matrix.node == 24' }];
+    const matrix = {
+      os: ['windows-latest', 'ubuntu-latest'],
+      node: [20, 22, 24],
+      exclude: [{ node: 20 }],
+    };
+    const steps = [
+      'npm test -- --node ${{ matrix.node }}',
+      { run: 'npm run lint', if: 'matrix.node == 24' },
+    ];
     expect((await withMatrix(matrix, steps, { 'runs-on': '${{ matrix.os }}' })).run).toEqual([
       'npm test -- --node 24',
       'npm run lint',
@@ -257,9 +330,21 @@ describe('a matrix', () => {
   });
 
   it.each([
-    [{ script: ['lint', 'test'], node: [22, 24] }, 'npm run ${{ matrix.script }}', ['npm run lint', 'npm run test']],
-    [{ shard: [1, 2] }, 'jest --shard=${{ matrix.shard }}/2', ['jest --shard=1/2', 'jest --shard=2/2']],
-    [{ target: ['s390x-linux', 'native'] }, 'cargo test --target ${{ matrix.target }}', ['cargo test --target native']],
+    [
+      { script: ['lint', 'test'], node: [22, 24] },
+      'npm run ${{ matrix.script }}',
+      ['npm run lint', 'npm run test'],
+    ],
+    [
+      { shard: [1, 2] },
+      'jest --shard=${{ matrix.shard }}/2',
+      ['jest --shard=1/2', 'jest --shard=2/2'],
+    ],
+    [
+      { target: ['s390x-linux', 'native'] },
+      'cargo test --target ${{ matrix.target }}',
+      ['cargo test --target native'],
+    ],
   ])('%j gives further rows only for other work', async (matrix, step, expected) => {
     expect((await withMatrix(matrix, [step])).run).toEqual(expected);
   });
@@ -281,7 +366,11 @@ describe('an install', () => {
 
   it.each([
     ['npm ci', 'package-lock.json', 'npm ci --dry-run --ignore-scripts'],
-    ['pnpm install', 'pnpm-lock.yaml', 'pnpm install --frozen-lockfile --lockfile-only --ignore-scripts'],
+    [
+      'pnpm install',
+      'pnpm-lock.yaml',
+      'pnpm install --frozen-lockfile --lockfile-only --ignore-scripts',
+    ],
     ['uv sync --locked --dev', 'uv.lock', 'uv lock --check --offline'],
     ['npm install', 'package-lock.json', undefined],
     ['pnpm install --no-frozen-lockfile', 'pnpm-lock.yaml', undefined],
@@ -314,7 +403,12 @@ test: { extends: .base, variables: { NAME: b, KEY: $SECRET }, script: [!referenc
 
   it.each([
     [{ rules: [{ if: '$CI_PIPELINE_SOURCE == "merge_request_event"' }] }, true],
-    [{ rules: [{ if: '$CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH && $CI_PROJECT_NAMESPACE =~ /^a/' }] }, true],
+    [
+      {
+        rules: [{ if: '$CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH && $CI_PROJECT_NAMESPACE =~ /^a/' }],
+      },
+      true,
+    ],
     [{ rules: [{ if: '$CI_COMMIT_TAG', when: 'never' }, { changes: ['a'] }] }, true],
     [{ only: ['merge_requests'], except: ['tags'] }, true],
     [{ rules: [{ if: '$CI_COMMIT_TAG =~ /^v/' }] }, false],
@@ -331,7 +425,10 @@ test: { extends: .base, variables: { NAME: b, KEY: $SECRET }, script: [!referenc
 
   it('names an include and a template that are elsewhere', async () => {
     const { omitted, steps } = await detect(
-      gitlab({ include: [{ template: 'SAST.yml' }], a: { extends: '.remote', script: ['npm test'] } }),
+      gitlab({
+        include: [{ template: 'SAST.yml' }],
+        a: { extends: '.remote', script: ['npm test'] },
+      }),
     );
     expect(omitted).toContain('SAST.yml (it is included from elsewhere)');
     expect(steps[0].job.lacks).toContain('.remote');
@@ -352,7 +449,11 @@ describe('the jobs of skein.yaml', () => {
   const withJobs = (jobs, more = {}) => detect(files, { jobs: configuredJobs(jobs), ...more });
 
   it("replace, leave out and add to CI's", async () => {
-    const { run, omitted } = await withJobs({ unit: { steps: ['npm run test:api'] }, e2e: false, docs: { steps: ['./docs'] } });
+    const { run, omitted } = await withJobs({
+      unit: { steps: ['npm run test:api'] },
+      e2e: false,
+      docs: { steps: ['./docs'] },
+    });
     expect(run).toEqual(['./docs', 'npm run test:api']);
     expect(omitted).toBe('e2e (a), e2e (b) (left out in skein.yaml)');
   });
@@ -370,7 +471,9 @@ describe('the jobs of skein.yaml', () => {
     const { from } = (await detect(files)).jobs.find(({ name }) => name === 'unit').definition;
     const edited = { unit: { from, steps: ['npm run test:api'] }, e2e: false };
     expect((await withJobs(edited)).notes).toEqual([]);
-    const changed = await detect(workflow({ unit: job(['npm test', './new']) }), { jobs: configuredJobs(edited) });
+    const changed = await detect(workflow({ unit: job(['npm test', './new']) }), {
+      jobs: configuredJobs(edited),
+    });
     expect(changed.notes).toEqual([
       expect.stringContaining("CI's job unit has changed"),
       expect.stringContaining('e2e, which CI does not have'),
@@ -382,15 +485,24 @@ describe("a matrix's row", () => {
   const matrix = (rows, steps) => github(steps, { strategy: { matrix: { include: rows } } });
 
   it('is one whose tests do not need Docker', async () => {
-    const steps = [{ run: 'docker run --rm store', if: "matrix.kind == 'full'" }, 'npm test -- --${{ matrix.kind }}'];
-    expect((await detect(matrix([{ kind: 'full' }, { kind: 'plain' }], steps))).run).toEqual(['npm test -- --plain']);
+    const steps = [
+      { run: 'docker run --rm store', if: "matrix.kind == 'full'" },
+      'npm test -- --${{ matrix.kind }}',
+    ];
+    expect((await detect(matrix([{ kind: 'full' }, { kind: 'plain' }], steps))).run).toEqual([
+      'npm test -- --plain',
+    ]);
   });
 
   it('is one that downloads no compiler', async () => {
-    const download = { run: 'wget \\\n  old.deb\nsudo dpkg -i \\\n  old.deb', if: 'matrix.cc == 4' };
-    expect((await detect(matrix([{ cc: 4 }, { cc: 13 }], [download, 'CC=${{ matrix.cc }} npm test']))).run).toEqual([
-      'CC=13 npm test',
-    ]);
+    const download = {
+      run: 'wget \\\n  old.deb\nsudo dpkg -i \\\n  old.deb',
+      if: 'matrix.cc == 4',
+    };
+    expect(
+      (await detect(matrix([{ cc: 4 }, { cc: 13 }], [download, 'CC=${{ matrix.cc }} npm test'])))
+        .run,
+    ).toEqual(['CC=13 npm test']);
   });
 
   it('has the Compose service that its variable names', async () => {
@@ -400,7 +512,9 @@ describe("a matrix's row", () => {
       ...matrix([{ db: 'mssql' }, { db: 'postgres' }], [up, 'npm test']),
       'compose.yml': compose,
     });
-    expect(steps).toMatchObject([{ command: 'npm test', job: { services: [{ kind: 'postgres' }] } }]);
+    expect(steps).toMatchObject([
+      { command: 'npm test', job: { services: [{ kind: 'postgres' }] } },
+    ]);
   });
 });
 
@@ -408,27 +522,39 @@ it.each(['sudo systemctl start postgresql.service', 'sudo service postgresql sta
   '%s starts a private server',
   async (line) => {
     const { steps } = await detect(github([line, 'npm test']));
-    expect(steps).toMatchObject([{ command: 'npm test', job: { services: [{ kind: 'postgres', port: 5432 }] } }]);
+    expect(steps).toMatchObject([
+      { command: 'npm test', job: { services: [{ kind: 'postgres', port: 5432 }] } },
+    ]);
   },
 );
 
 it('a workflow for pull_request_target is run only if it checks out the pull request', async () => {
   const detectWith = (inputs) =>
     detect(
-      workflow({ ci: job([{ uses: 'actions/checkout@v4', with: inputs }, 'npm run test:api']) }, { on: 'pull_request_target' }),
+      workflow(
+        { ci: job([{ uses: 'actions/checkout@v4', with: inputs }, 'npm run test:api']) },
+        { on: 'pull_request_target' },
+      ),
     );
-  expect((await detectWith({ ref: '${{ github.event.pull_request.head.sha }}' })).run).toEqual(['npm run test:api']);
+  expect((await detectWith({ ref: '${{ github.event.pull_request.head.sha }}' })).run).toEqual([
+    'npm run test:api',
+  ]);
   expect((await detectWith({})).omitted).toContain('starts only on pull_request_target');
 });
 
 it("tox's commands get the variables of their environment", async () => {
   const ini = `[testenv]\nsetenv =\n  SETTINGS = tests.settings\n  NAME = {env:NAME:shop}\n  pg: DB = pg\n  my: DB = my\ncommands = pytest`;
   const { run } = await detect({ 'tox.ini': ini, ...github(['tox -e py-pg']) });
-  expect(run).toEqual(['export SETTINGS="tests.settings"\nexport NAME="$(printenv NAME || echo shop)"\nexport DB="pg"\npytest']);
+  expect(run).toEqual([
+    'export SETTINGS="tests.settings"\nexport NAME="$(printenv NAME || echo shop)"\nexport DB="pg"\npytest',
+  ]);
 });
 
 it('an install in another directory checks the lock file there', async () => {
-  const { run } = await detect({ 'web/package-lock.json': '{}', ...github(['npm --prefix ./web ci', 'npm test']) });
+  const { run } = await detect({
+    'web/package-lock.json': '{}',
+    ...github(['npm --prefix ./web ci', 'npm test']),
+  });
   expect(run).toEqual(['web npm ci --dry-run --ignore-scripts', 'npm test']);
 });
 
@@ -446,8 +572,12 @@ it("a step runs in the change's checkout, and not in that of the base", async ()
 });
 
 it('a job with secrets that runs only after a merge is left out, unless it tests', async () => {
-  const afterMerge = (run) => ({ on: 'push', jobs: { later: job([run], { env: { URL: '${{ secrets.URL }}' } }) } });
-  const detectWith = (run) => detect({ ...github(['npm test']), '.github/workflows/later.yml': afterMerge(run) });
+  const afterMerge = (run) => ({
+    on: 'push',
+    jobs: { later: job([run], { env: { URL: '${{ secrets.URL }}' } }) },
+  });
+  const detectWith = (run) =>
+    detect({ ...github(['npm test']), '.github/workflows/later.yml': afterMerge(run) });
   expect((await detectWith('./migrate')).omitted).toContain('runs only after a merge');
   expect((await detectWith('npm run test:api')).run).toContain('npm run test:api');
 });

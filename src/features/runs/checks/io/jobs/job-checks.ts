@@ -1,4 +1,7 @@
-/** Turns the steps that run into checks, and lends a job's services and variables to the checks that are not its steps. */
+/**
+ * Turns the steps that run into checks, and lends a job's services and variables to the checks that
+ * are not its steps.
+ */
 import type { work } from '../../../contracts/index.ts';
 import { canonicalJson } from '../../../../../core/kernel/index.ts';
 import { truncate } from '../../../../../core/kernel/truncate.ts';
@@ -63,28 +66,44 @@ export async function planJobChecks(site: JobSite): Promise<JobChecks> {
     const hasRunner = sorted.steps.some(({ programs }) => programs.hasRunner);
     const hasTests = sorted.steps.some(({ programs }) => programs.kind === 'tests');
     let after = '';
-    for (const step of sorted.steps.filter((each) => each.fate === 'runs' || each.programs.kind === 'tests')) {
+    for (const step of sorted.steps.filter(
+      (each) => each.fate === 'runs' || each.programs.kind === 'tests',
+    )) {
       const job = await checkJob(sorted, step, site);
       if (step.programs.kind === 'tests' || !hasTests) lenders.push({ sorted, step, job });
       if (sorted.obstacle !== undefined || (step.fate !== 'runs' && !isBlockedTest(step))) continue;
 
       // Beside a known runner, a step that is only named like a test need not work on this machine.
       const isRequired = step.programs.kind === 'tests' && (step.programs.hasRunner || !hasRunner);
-      const check = stepCheck(sorted, step, hasTests ? withConfigured(job, site.access)! : job, after);
+      const check = stepCheck(
+        sorted,
+        step,
+        hasTests ? withConfigured(job, site.access)! : job,
+        after,
+      );
       checks.push(isRequired ? check : { ...check, optional: true });
-      after = verdictKey([after, check.command, check.directory, canonicalJson(check.step)]).slice(0, 16);
+      after = verdictKey([after, check.command, check.directory, canonicalJson(check.step)]).slice(
+        0,
+        16,
+      );
     }
   }
 
   const tested = jobs.flatMap(({ steps, obstacle }) =>
-    steps.filter(({ fate, programs }) => obstacle === undefined && fate === 'runs' && programs.kind === 'tests'),
+    steps.filter(
+      ({ fate, programs }) =>
+        obstacle === undefined && fate === 'runs' && programs.kind === 'tests',
+    ),
   );
-  const testText = tested.flatMap(({ step, programs }) => [step.run, ...programs.commands.map(asProgram)]).join('\n');
+  const testText = tested
+    .flatMap(({ step, programs }) => [step.run, ...programs.commands.map(asProgram)])
+    .join('\n');
   const omittedTests = jobs.flatMap(({ steps, obstacle }) =>
     steps
       .filter(
         ({ fate, programs, reason }) =>
-          (obstacle !== undefined || fate === 'left-out') && (programs.kind === 'tests' || reason === OWN_ENVIRONMENTS),
+          (obstacle !== undefined || fate === 'left-out') &&
+          (programs.kind === 'tests' || reason === OWN_ENVIRONMENTS),
       )
       .map(({ name, reason }) => ({ name, reason: obstacle ?? reason, runsTests: true })),
   );
@@ -92,7 +111,8 @@ export async function planJobChecks(site: JobSite): Promise<JobChecks> {
     checks,
     jobs: jobs.filter(({ obstacle }) => obstacle !== NOT_LISTED).map(describeJob),
     omittedTests,
-    runsTestsLike: (check) => ecosystemOf(`${check.source} ${check.command}`)?.test(testText) ?? true,
+    runsTestsLike: (check) =>
+      ecosystemOf(`${check.source} ${check.command}`)?.test(testText) ?? true,
     jobFor(check) {
       const lender = findLender(lenders, check, site.isListed);
       return lender && lend(lender.job, lender.sorted, check, site);
@@ -100,11 +120,17 @@ export async function planJobChecks(site: JobSite): Promise<JobChecks> {
   };
 }
 
-const ecosystemOf = (text: string): RegExp | undefined => ECOSYSTEMS.find((pattern) => pattern.test(text));
+const ecosystemOf = (text: string): RegExp | undefined =>
+  ECOSYSTEMS.find((pattern) => pattern.test(text));
 
 /** A job that is kept must reach its tests, so such a step becomes a check that cannot run. */
 function isBlockedTest({ fate, programs, step, reason }: SortedStep): boolean {
-  return fate === 'left-out' && programs.hasRunner && reason !== NEEDS_DOCKER && step.skip?.startsWith('uses ') === true;
+  return (
+    fate === 'left-out' &&
+    programs.hasRunner &&
+    reason !== NEEDS_DOCKER &&
+    step.skip?.startsWith('uses ') === true
+  );
 }
 
 function stepCheck(
@@ -117,7 +143,10 @@ function stepCheck(
   const step: work.CheckStep = {
     job: jobName,
     shell: Object.hasOwn(SHELLS, shell) ? SHELLS[shell]! : shell.replace(/^\S+$/, '$& {0}'),
-    env: { ...ciMarker(from), ...mapVariables(env, (value, name) => redirect(value, name, services.started)) },
+    env: {
+      ...ciMarker(from),
+      ...mapVariables(env, (value, name) => redirect(value, name, services.started)),
+    },
     after: after || 'none',
   };
   if (sorted.fate !== 'runs') step.obstacle = sorted.reason;
@@ -131,33 +160,60 @@ function stepCheck(
     job,
     step,
   };
-  return minutes === undefined ? check : { ...check, timeout: Math.ceil(Math.min(minutes, MINUTES_MAX) * 60_000) };
+  return minutes === undefined
+    ? check
+    : { ...check, timeout: Math.ceil(Math.min(minutes, MINUTES_MAX) * 60_000) };
 }
 
 /** The variable by which scripts recognise the CI that a job comes `from`. */
 function ciMarker(from: string): Record<string, string> {
-  return from === '' ? {} : { [from.startsWith('.gitlab') ? 'GITLAB_CI' : 'GITHUB_ACTIONS']: 'true' };
+  return from === ''
+    ? {}
+    : { [from.startsWith('.gitlab') ? 'GITLAB_CI' : 'GITHUB_ACTIONS']: 'true' };
 }
 
-/** The services and variables at a step. With services, tests also get the plain commands that prepare them. */
-async function checkJob({ job, services, steps }: SortedJob, at: SortedStep, { tree }: JobSite): Promise<work.CheckJob> {
+/**
+ * The services and variables at a step. With services, tests also get the plain commands that
+ * prepare them.
+ */
+async function checkJob(
+  { job, services, steps }: SortedJob,
+  at: SortedStep,
+  { tree }: JobSite,
+): Promise<work.CheckJob> {
   const { started, missing } = services;
   const earlier = steps.slice(0, steps.indexOf(at));
-  const scripts = started.length === 0 ? '' : [...earlier, at].map(({ step }) => step.run).join('\n');
+  const scripts =
+    started.length === 0 ? '' : [...earlier, at].map(({ step }) => step.run).join('\n');
   const exported = [...scripts.matchAll(EXPORTS)]
     .filter((match) => match[2] !== undefined || at.step.run.includes(match[0]))
-    .map((match) => [match[2] ?? match[4]!, expandVariables(match[3] ?? match[6]!, job.env)] as const)
+    .map(
+      (match) => [match[2] ?? match[4]!, expandVariables(match[3] ?? match[6]!, job.env)] as const,
+    )
     .filter(([name, value]) => isVariable(name, value) && !value.includes('$'));
-  const variables = await withPortVariables({ ...job.env, ...Object.fromEntries(exported), ...at.step.env }, started, tree);
+  const variables = await withPortVariables(
+    { ...job.env, ...Object.fromEntries(exported), ...at.step.env },
+    started,
+    tree,
+  );
   const redirected = (env: Readonly<Record<string, string>>): Record<string, string> =>
     mapVariables(env, (value, name) => redirect(value, name, started));
 
   const preparing = earlier.filter(({ programs }) => programs.kind === 'build');
   const before = preparing
-    .filter(({ fate, step }) => started.length > 0 && fate !== 'setup' && fate !== 'left-out' && step.run.length < TEXT_MAX)
-    .filter(({ step, programs }) => !step.run.includes('GITHUB_') && !programs.commands.some(isInstall))
+    .filter(
+      ({ fate, step }) =>
+        started.length > 0 && fate !== 'setup' && fate !== 'left-out' && step.run.length < TEXT_MAX,
+    )
+    .filter(
+      ({ step, programs }) => !step.run.includes('GITHUB_') && !programs.commands.some(isInstall),
+    )
     .map(({ step }) => ({
-      command: redirect(`${splitChain(step.run) === null ? 'set -e\n' : ''}${withoutLauncher(step.run)}`, '', started),
+      command: redirect(
+        `${splitChain(step.run) === null ? 'set -e\n' : ''}${withoutLauncher(step.run)}`,
+        '',
+        started,
+      ),
       directory: step.directory ?? '',
       ...(step.env && { env: redirected(step.env) }),
     }));
@@ -168,42 +224,68 @@ async function checkJob({ job, services, steps }: SortedJob, at: SortedStep, { t
   };
   const lacks = [
     ...missing,
-    ...preparing.flatMap(({ fate, name, reason }) => (fate === 'left-out' ? `the step ${name} (${reason})` : [])),
+    ...preparing.flatMap(({ fate, name, reason }) =>
+      fate === 'left-out' ? `the step ${name} (${reason})` : [],
+    ),
   ];
-  return lacks.length === 0 ? result : { ...result, lacks: truncate(lacks.join(' and '), TEXT_MAX) };
+  return lacks.length === 0
+    ? result
+    : { ...result, lacks: truncate(lacks.join(' and '), TEXT_MAX) };
 }
 
-/** Prefers the step with the check's own command, and then tests of the same kind in a related directory. */
+/**
+ * Prefers the step with the check's own command, and then tests of the same kind in a related
+ * directory.
+ */
 function findLender<T extends { step: SortedStep; job: work.CheckJob }>(
   all: readonly T[],
   check: NewCheck,
   isListed: boolean,
 ): T | undefined {
   const nearby = all.filter(
-    ({ step: { step } }) => isWithin(check.directory, step.directory ?? '') || isWithin(step.directory ?? '', check.directory),
+    ({ step: { step } }) =>
+      isWithin(check.directory, step.directory ?? '') ||
+      isWithin(step.directory ?? '', check.directory),
   );
   const hasServices = ({ job }: T): boolean => job.services.length > 0;
   const lines = ({ step }: T): string[] => [step.step.run, ...step.programs.commands];
-  const same = nearby.filter((lender) => lines(lender).some((line) => asProgram(line) === asProgram(check.command)));
+  const same = nearby.filter((lender) =>
+    lines(lender).some((line) => asProgram(line) === asProgram(check.command)),
+  );
   if (same.length > 0) return same.find(hasServices);
 
   const ecosystem = ecosystemOf(`${check.source} ${check.command}`);
-  const tests = nearby.filter((lender) => hasServices(lender) && lender.step.programs.kind === 'tests');
+  const tests = nearby.filter(
+    (lender) => hasServices(lender) && lender.step.programs.kind === 'tests',
+  );
   const similar = tests.find((lender) => ecosystem?.test(lines(lender).join('\n')) ?? true);
   return similar ?? (isListed ? (tests[0] ?? all.findLast(hasServices)) : undefined);
 }
 
-function lend(job: work.CheckJob, { services }: SortedJob, check: NewCheck, { isIsolated, isListed }: JobSite): work.CheckJob {
+function lend(
+  job: work.CheckJob,
+  { services }: SortedJob,
+  check: NewCheck,
+  { isIsolated, isListed }: JobSite,
+): work.CheckJob {
   // With a server of the user's, CI's other variables and its steps do not fit this machine.
   if (services.usesGrant) {
-    const env = Object.fromEntries(Object.entries(job.env).filter(([, value]) => value.includes('{port:')));
+    const env = Object.fromEntries(
+      Object.entries(job.env).filter(([, value]) => value.includes('{port:')),
+    );
     return { services: job.services, env, before: [] };
   }
 
   const own = job.before.findIndex(({ command }) => command === withoutLauncher(check.command));
   const before = own < 0 ? job.before : job.before.slice(0, own);
-  const lent: work.CheckJob = { services: job.services, env: job.env, before: isIsolated ? before : [] };
+  const lent: work.CheckJob = {
+    services: job.services,
+    env: job.env,
+    before: isIsolated ? before : [],
+  };
   const lacks =
-    isIsolated || before.length === 0 ? job.lacks : `the step ${truncate(before[0]!.command, 200)} (needs the full sandbox)`;
+    isIsolated || before.length === 0
+      ? job.lacks
+      : `the step ${truncate(before[0]!.command, 200)} (needs the full sandbox)`;
   return lacks === undefined || isListed ? lent : { ...lent, lacks };
 }

@@ -1,4 +1,7 @@
-/** Runs the steps of jobs in one checkout: each job in a sandbox of its own, and on the files that the first one found. */
+/**
+ * Runs the steps of jobs in one checkout: each job in a sandbox of its own, and on the files that
+ * the first one found.
+ */
 import { randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,7 +13,10 @@ import type { Verdict } from '../verdicts.ts';
 import { JobSandbox } from './job-sandbox.ts';
 
 type Runner = (check: work.CheckSpec, options: RunCheckOptions) => Promise<Verdict>;
-/** Called for each check when its turn has come. `run` starts it, and without that call it is left out. */
+/**
+ * Called for each check when its turn has come. `run` starts it, and without that call it is left
+ * out.
+ */
 type Observer = (check: work.CheckSpec, run: () => Promise<Verdict>) => Promise<void>;
 
 interface Handlers {
@@ -33,7 +39,8 @@ export async function runInOrder(
     else groups.push([check]);
   }
 
-  const jobs = options.sandbox === 'full' ? groups.filter(([first]) => first!.step !== undefined) : [];
+  const jobs =
+    options.sandbox === 'full' ? groups.filter(([first]) => first!.step !== undefined) : [];
   const snapshot = join(checkout.temp, `files-${randomUUID().slice(0, 8)}`);
   for (const group of groups) {
     if (options.signal.aborted) return;
@@ -48,11 +55,15 @@ export async function runInOrder(
   }
 }
 
-/** The services of these steps of one job. The user's own services may need the variables that lead to the others. */
+/**
+ * The services of these steps of one job. The user's own services may need the variables that lead
+ * to the others.
+ */
 export function sharedServices(steps: readonly work.CheckSpec[]): work.CheckJob {
   const { job } = mainStep(steps);
   const addresses = Object.entries(job?.env ?? {}).filter(
-    ([name, value]) => value.includes('{port:') && steps.every((step) => step.job?.env[name] === value),
+    ([name, value]) =>
+      value.includes('{port:') && steps.every((step) => step.job?.env[name] === value),
   );
   return { services: job?.services ?? [], env: Object.fromEntries(addresses), before: [] };
 }
@@ -60,8 +71,9 @@ export function sharedServices(steps: readonly work.CheckSpec[]): work.CheckJob 
 /**
  * Runs the shell line `start` and then the steps, and closes the sandbox.
  *
- * Every step writes its scripts and hooks before the first one starts. Later, a program that a step has left running could
- * replace one of their directories with a link, and so make Skein write outside the sandbox.
+ * Every step writes its scripts and hooks before the first one starts. Later, a program that a step
+ * has left running could replace one of their directories with a link, and so make Skein write
+ * outside the sandbox.
  */
 export async function runJob(
   steps: readonly work.CheckSpec[],
@@ -72,7 +84,11 @@ export async function runJob(
   { run, observe }: Handlers,
 ): Promise<void> {
   const { directory } = mainStep(steps);
-  const waiting: { check: work.CheckSpec; turn: PromiseWithResolvers<Exec>; verdict: Promise<Verdict> }[] = [];
+  const waiting: {
+    check: work.CheckSpec;
+    turn: PromiseWithResolvers<Exec>;
+    verdict: Promise<Verdict>;
+  }[] = [];
   try {
     for (const check of steps) {
       const prepared = Promise.withResolvers<void>();
@@ -86,7 +102,8 @@ export async function runJob(
       await Promise.race([prepared.promise, verdict]);
     }
 
-    // The first program decides which environment and caches the sandbox gets, so it starts where the tests run.
+    // The first program decides which environment and caches the sandbox gets, so it starts where
+    // the tests run.
     const place = existsSync(join(checkout.directory, directory)) ? directory : '';
     await runInCheckout(start, place, checkout, { ...options, exec: sandbox.exec }, PREPARE_MS_MAX);
     for (const { check, turn, verdict } of waiting) {
@@ -98,7 +115,9 @@ export async function runJob(
     }
   } finally {
     await sandbox.close();
-    for (const { turn } of waiting) turn.resolve(() => Promise.reject(new Error('its job has ended')));
+    for (const { turn } of waiting) {
+      turn.resolve(() => Promise.reject(new Error('its job has ended')));
+    }
     await Promise.allSettled(waiting.map(({ verdict }) => verdict));
   }
 }
@@ -107,16 +126,21 @@ function mainStep(steps: readonly work.CheckSpec[]): work.CheckSpec {
   return steps.find(({ kind }) => kind === 'tests') ?? steps.at(-1)!;
 }
 
-const LIST_IGNORED = 'git -c core.quotePath=false ls-files --others --ignored --exclude-standard --directory';
+const LIST_IGNORED =
+  'git -c core.quotePath=false ls-files --others --ignored --exclude-standard --directory';
 
 /** These run in the sandbox, because a step may have edited git's settings. */
 function saveFiles(snapshot: string): string {
-  const [index, copy, ignored] = ['index', 'copy', 'ignored'].map((name) => quoted(`${snapshot}.${name}`));
+  const [index, copy, ignored] = ['index', 'copy', 'ignored'].map((name) =>
+    quoted(`${snapshot}.${name}`),
+  );
   return `cp .git/index ${copy} && cp .git/index ${index} && ${LIST_IGNORED} >${ignored} && GIT_INDEX_FILE=${index} git add --all`;
 }
 
 function restoreFiles(snapshot: string): string {
-  const [index, copy, ignored] = ['index', 'copy', 'ignored'].map((name) => quoted(`${snapshot}.${name}`));
+  const [index, copy, ignored] = ['index', 'copy', 'ignored'].map((name) =>
+    quoted(`${snapshot}.${name}`),
+  );
   const restore = `export GIT_INDEX_FILE=${index} && git checkout --quiet -- . && git clean --quiet --force -d`;
   const removeOutput = `${LIST_IGNORED} | grep -vxFf ${ignored} | while IFS= read -r path; do rm -rf "./$path"; done`;
   return `cp ${copy} .git/index && ${restore} && ${removeOutput}`;

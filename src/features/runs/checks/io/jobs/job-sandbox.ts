@@ -1,6 +1,7 @@
 /**
- * One sandbox in which the steps of a job run in turn. They therefore share its services, its temporary files and the programs that
- * a step leaves running, as they do in CI, and each still has its own output, exit code and time limit.
+ * One sandbox in which the steps of a job run in turn. They therefore share its services, its
+ * temporary files and the programs that a step leaves running, as they do in CI, and each still has
+ * its own output, exit code and time limit.
  */
 import { randomUUID } from 'node:crypto';
 import { rename, writeFile } from 'node:fs/promises';
@@ -8,7 +9,12 @@ import { dirname, join } from 'node:path';
 import type { work } from '../../../contracts/index.ts';
 import { singleQuoted as quoted } from '../../../../../core/kernel/shell-quote.ts';
 import { afterAwake } from '../../../../../runtime/embedded/awake-clock.ts';
-import { type Exec, type ExecOptions, type ExecResult, HeadTailBuffer } from '../../../../../runtime/embedded/exec.ts';
+import {
+  type Exec,
+  type ExecOptions,
+  type ExecResult,
+  HeadTailBuffer,
+} from '../../../../../runtime/embedded/exec.ts';
 import { createShortTemp } from '../../../../../runtime/embedded/short-temp.ts';
 import { removeTree } from '../../../workspace/io/repository/remove-tree.ts';
 import { withPorts } from '../services/job-script.ts';
@@ -19,7 +25,11 @@ import { withJob } from '../services/with-job.ts';
 const LIFETIME_MS = 7 * 24 * 3_600_000;
 const OUTPUT_BYTES_MAX = 1024 * 1024 * 1024;
 /** Enough for the compressed files of a database. */
-const INSPECT_LIMITS = { timeoutMs: 300_000, keepBytes: 256 * 1024 * 1024, outputBytesMax: 256 * 1024 * 1024 };
+const INSPECT_LIMITS = {
+  timeoutMs: 300_000,
+  keepBytes: 256 * 1024 * 1024,
+  outputBytesMax: 256 * 1024 * 1024,
+};
 
 export class JobSandbox {
   readonly #exec: Exec;
@@ -30,8 +40,16 @@ export class JobSandbox {
   #first: ExecOptions | undefined;
   #session: Session | undefined;
 
-  /** `root` is the top of the checkout. Set `archives` in order to `inspect` the job. A server with one starts from its files. */
-  constructor(exec: Exec, job: work.CheckJob, root: string, archives?: ReadonlyMap<string, Buffer>) {
+  /**
+   * `root` is the top of the checkout. Set `archives` in order to `inspect` the job. A server with
+   * one starts from its files.
+   */
+  constructor(
+    exec: Exec,
+    job: work.CheckJob,
+    root: string,
+    archives?: ReadonlyMap<string, Buffer>,
+  ) {
     this.#exec = exec;
     this.#job = job;
     this.#root = root;
@@ -42,7 +60,10 @@ export class JobSandbox {
     return this.#session?.hasEnded === false;
   }
 
-  /** Has each archive as `NAME.tgz`. Like `instances` and `inspect`, it needs a first program to have run. */
+  /**
+   * Has each archive as `NAME.tgz`. Like `instances` and `inspect`, it needs a first program to
+   * have run.
+   */
   get archiveDirectory(): string {
     return this.#session!.inbox;
   }
@@ -56,13 +77,18 @@ export class JobSandbox {
     return this.#session!.run(['/bin/sh', '-c', script], { ...this.#first!, ...INSPECT_LIMITS });
   }
 
-  /** Runs a program in the sandbox. If an earlier one has ended that, as by a time-out, it starts again with empty services. */
+  /**
+   * Runs a program in the sandbox. If an earlier one has ended that, as by a time-out, it starts
+   * again with empty services.
+   */
   readonly exec: Exec = async (argv, options) => {
     this.#first ??= options;
     if (this.#session?.hasEnded !== false) {
       await this.close();
       const inbox = await createShortTemp('skein-job-');
-      for (const [name, archive] of this.#archives ?? []) await writeFile(join(inbox, `${name}.tgz`), archive);
+      for (const [name, archive] of this.#archives ?? []) {
+        await writeFile(join(inbox, `${name}.tgz`), archive);
+      }
       this.#session = new Session(inbox, this.#first);
       this.#session.start(this.#exec, this.#job, this.#root, this.#archives !== undefined);
     }
@@ -77,7 +103,10 @@ export class JobSandbox {
 
 class Session {
   hasEnded = false;
-  /** Has a script for each program. The sandbox can only read it, so nothing there can redirect what is written to it. */
+  /**
+   * Has a script for each program. The sandbox can only read it, so nothing there can redirect what
+   * is written to it.
+   */
   readonly inbox: string;
   readonly #options: ExecOptions;
   readonly #stop = new AbortController();
@@ -96,7 +125,11 @@ class Session {
 
   start(exec: Exec, job: work.CheckJob, root: string, isInspected: boolean): void {
     const { sandbox, signal } = this.#options;
-    const readable = [...(sandbox?.readable ?? []), this.inbox, ...(isInspected ? [dirname(process.execPath)] : [])];
+    const readable = [
+      ...(sandbox?.readable ?? []),
+      this.inbox,
+      ...(isInspected ? [dirname(process.execPath)] : []),
+    ];
     const loop = `skein_step=0
 while :; do
   until [ -e ${quoted(this.inbox)}/$skein_step ]; do sleep 0.01; done
@@ -104,7 +137,11 @@ while :; do
   skein_end="${this.#marker} $?"; echo "$skein_end"; echo "$skein_end" >&2
   skein_step=$((skein_step + 1))
 done`;
-    const withServices = withJob(exec, job, { root, archives: this.inbox, onStart: this.instances.resolve });
+    const withServices = withJob(exec, job, {
+      root,
+      archives: this.inbox,
+      onStart: this.instances.resolve,
+    });
     this.#ended = withServices(['/bin/sh', '-c', loop], {
       ...this.#options,
       timeoutMs: LIFETIME_MS,
@@ -121,7 +158,10 @@ done`;
     this.#ended.catch(() => undefined); // `run` reports it
   }
 
-  async run(argv: readonly string[], { cwd, env, timeoutMs, keepBytes, outputBytesMax }: ExecOptions): Promise<ExecResult> {
+  async run(
+    argv: readonly string[],
+    { cwd, env, timeoutMs, keepBytes, outputBytesMax }: ExecOptions,
+  ): Promise<ExecResult> {
     const started = performance.now();
     let exceeded: 'timed-out' | 'output-limit' | undefined;
     const exceed = (limit: NonNullable<typeof exceeded>): void => {
@@ -145,7 +185,8 @@ done`;
 
     const cancelTimer = afterAwake(timeoutMs, () => exceed('timed-out'));
     const finished = Promise.all(streams.map(({ exitCode }) => exitCode)).then(
-      ([exitCode]) => ({ ended: 'exit', exitCode: exitCode!, signalName: null, error: '' }) as const,
+      ([exitCode]) =>
+        ({ ended: 'exit', exitCode: exitCode!, signalName: null, error: '' }) as const,
     );
     const outcome = await Promise.race([finished, this.#ended]).finally(cancelTimer);
     // A limit ends the whole sandbox, even if its marker arrives first.
@@ -155,7 +196,10 @@ done`;
       ...outcome,
       ...(exceeded && { ended: exceeded, exitCode: null }),
       stdout: this.#stdout.take(stdout.output),
-      stderr: outcome.ended === 'not-started' ? Buffer.from(outcome.error) : this.#stderr.take(stderr.output),
+      stderr:
+        outcome.ended === 'not-started'
+          ? Buffer.from(outcome.error)
+          : this.#stderr.take(stderr.output),
       truncated: stdout.output.truncated || stderr.output.truncated,
       durationMs: Math.round(performance.now() - started),
     };
@@ -179,11 +223,15 @@ interface StreamLimits {
   readonly onExcess: () => void;
 }
 
-/** Divides a stream at its markers. What a background program prints between two steps is dropped. */
+/**
+ * Divides a stream at its markers. What a background program prints between two steps is dropped.
+ */
 class MarkedStream {
   readonly #marker: string;
   #pending: Buffer = Buffer.alloc(0);
-  #current: { output: HeadTailBuffer; limits: StreamLimits; finish(exitCode: number): void } | undefined;
+  #current:
+    | { output: HeadTailBuffer; limits: StreamLimits; finish(exitCode: number): void }
+    | undefined;
 
   constructor(marker: string) {
     this.#marker = marker;
@@ -207,7 +255,9 @@ class MarkedStream {
     this.#pending = bytes.subarray(end);
     if (current.output.total > current.limits.outputBytesMax) current.limits.onExcess();
 
-    const [, exitCode] = (at < 0 ? null : /^ (\d+)\n/.exec(this.#pending.toString('latin1', this.#marker.length))) ?? [];
+    const [, exitCode] =
+      (at < 0 ? null : /^ (\d+)\n/.exec(this.#pending.toString('latin1', this.#marker.length))) ??
+      [];
     if (exitCode === undefined) return;
     this.#pending = Buffer.alloc(0);
     this.#current = undefined;

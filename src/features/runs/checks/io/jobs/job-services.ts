@@ -26,7 +26,12 @@ export async function provideServices(
   { access, path, notes }: ServiceSite,
 ): Promise<JobServices> {
   if (services.length > 0 && access?.privateServices?.length === 0) {
-    return { started: [], missing: [], usesGrant: false, obstacle: 'has services, which services: [] in skein.yaml turns off' };
+    return {
+      started: [],
+      missing: [],
+      usesGrant: false,
+      obstacle: 'has services, which services: [] in skein.yaml turns off',
+    };
   }
 
   const started: DeclaredService[] = [];
@@ -34,14 +39,25 @@ export async function provideServices(
   const granted = services.filter(({ port }) => isGranted(port, access));
   for (const service of services.filter((each) => !granted.includes(each))) {
     const { kind, name, port, image = '' } = service;
-    const own = access?.privateServices?.find((other) => other.kind === 'command' && other.name === name);
-    const server = own !== undefined || kind === 'command' ? null : await findServer(kind, image, path);
+    const own = access?.privateServices?.find(
+      (other) => other.kind === 'command' && other.name === name,
+    );
+    const server =
+      own !== undefined || kind === 'command' ? null : await findServer(kind, image, path);
     if (own !== undefined) {
-      started.push({ service: { ...own, port: port || own.port }, aliases: [name], ciPort: port || own.port });
+      started.push({
+        service: { ...own, port: port || own.port },
+        aliases: [name],
+        ciPort: port || own.port,
+      });
     } else if (kind === 'command') {
-      missing.push(`the service ${image || name} (give the command that starts ${name} under services: in skein.yaml)`);
+      missing.push(
+        `the service ${image || name} (give the command that starts ${name} under services: in skein.yaml)`,
+      );
     } else if (server === null) {
-      missing.push(`${SERVICE_TYPES[kind].title}, which is not installed (${installCommand(kind)})`);
+      missing.push(
+        `${SERVICE_TYPES[kind].title}, which is not installed (${installCommand(kind)})`,
+      );
     } else {
       started.push({ service, aliases: [name], ciPort: port });
       notes.push(...imageDifferences(service, server).filter((note) => !notes.includes(note)));
@@ -49,6 +65,7 @@ export async function provideServices(
   }
 
   // CI's steps treat their database as disposable.
-  const obstacle = granted[0] && `its steps would act on your own server on port ${granted[0].port}`;
+  const obstacle =
+    granted[0] && `its steps would act on your own server on port ${granted[0].port}`;
   return { started, missing, usesGrant: granted.length > 0, obstacle };
 }

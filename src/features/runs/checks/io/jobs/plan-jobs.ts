@@ -1,4 +1,7 @@
-/** Decides what becomes of every step of every job: it runs, it is the same as one that runs, or it is left out for a reason. */
+/**
+ * Decides what becomes of every step of every job: it runs, it is the same as one that runs, or it
+ * is left out for a reason.
+ */
 import type { work } from '../../../contracts/index.ts';
 import { canonicalJson } from '../../../../../core/kernel/index.ts';
 import { directoryAndAncestors } from '../../../workspace/io/environment/python-environment.ts';
@@ -54,9 +57,18 @@ export const NOT_LISTED = 'the listed checks replace it';
 const EXPORTED_WORD = /^echo "?(\w+)=([\w-]+)"? *>> *"?\$GITHUB_ENV/gm;
 const ONLY_DEPLOYS = 'runs only after a merge, with secrets, and has no tests or linters';
 const NEEDS_SANDBOX = 'needs the full sandbox';
-const NO_PROGRAMS: StepPrograms = { commands: [], kind: 'findings', hasRunner: false, onlyInstalls: false, onlyPrints: false };
+const NO_PROGRAMS: StepPrograms = {
+  commands: [],
+  kind: 'findings',
+  hasRunner: false,
+  onlyInstalls: false,
+  onlyPrints: false,
+};
 
-/** Returns the jobs in the order in which they run. Those with tests come last, so that a task's own checks see what they built. */
+/**
+ * Returns the jobs in the order in which they run. Those with tests come last, so that a task's own
+ * checks see what they built.
+ */
 export async function sortJobs(site: JobSite): Promise<SortedJob[]> {
   const jobs: SortedJob[] = [];
   for (const job of await readJobs(site.tree, site.written, site.isListed ? [] : site.notes)) {
@@ -67,25 +79,39 @@ export async function sortJobs(site: JobSite): Promise<SortedJob[]> {
     const deploys =
       job.isPrivileged === true &&
       isUsed &&
-      steps.every(({ programs }) => programs === NO_PROGRAMS || programs.kind === 'build' || programs.onlyInstalls);
+      steps.every(
+        ({ programs }) =>
+          programs === NO_PROGRAMS || programs.kind === 'build' || programs.onlyInstalls,
+      );
     const obstacle =
-      job.skip ?? (deploys ? ONLY_DEPLOYS : services.obstacle) ?? (site.isIsolated || !isUsed ? undefined : NEEDS_SANDBOX);
+      job.skip ??
+      (deploys ? ONLY_DEPLOYS : services.obstacle) ??
+      (site.isIsolated || !isUsed ? undefined : NEEDS_SANDBOX);
     const isReplaced = site.isListed && (job.file !== 'skein.yaml' || job.skip !== undefined);
     jobs.push({ job, services, steps, obstacle: isReplaced ? NOT_LISTED : obstacle });
   }
 
-  const ordered = jobs.map((job) => withInputs(job, jobs)).toSorted((a, b) => Number(hasTests(a)) - Number(hasTests(b)));
+  const ordered = jobs
+    .map((job) => withInputs(job, jobs))
+    .toSorted((a, b) => Number(hasTests(a)) - Number(hasTests(b)));
   const kept = ordered.filter(({ obstacle }) => obstacle === undefined);
   markRepetitions(kept);
 
   if (site.written.some(({ from }) => from !== undefined)) {
-    const unwritten = kept.filter(({ job, steps }) => job.file !== 'skein.yaml' && steps.some(({ fate }) => fate === 'runs'));
-    site.notes.push(...unwritten.map(({ job }) => `CI's job ${job.name} is not in skein.yaml, so it runs as CI defines it`));
+    const unwritten = kept.filter(
+      ({ job, steps }) => job.file !== 'skein.yaml' && steps.some(({ fate }) => fate === 'runs'),
+    );
+    site.notes.push(
+      ...unwritten.map(
+        ({ job }) => `CI's job ${job.name} is not in skein.yaml, so it runs as CI defines it`,
+      ),
+    );
   }
   return ordered;
 }
 
-const hasTests = ({ steps }: SortedJob): boolean => steps.some(({ programs }) => programs.kind === 'tests');
+const hasTests = ({ steps }: SortedJob): boolean =>
+  steps.some(({ programs }) => programs.kind === 'tests');
 
 async function sortSteps(job: TranslatedJob, { tree, packages }: JobSite): Promise<SortedStep[]> {
   const sorted: SortedStep[] = [];
@@ -94,8 +120,14 @@ async function sortSteps(job: TranslatedJob, { tree, packages }: JobSite): Promi
   for (const given of job.steps) {
     const name = checkLabel(given.directory ?? '', stepName(given));
     const env = { ...job.env, ...exported, ...given.env };
-    for (const [, variable, value] of given.run.matchAll(EXPORTED_WORD)) exported[variable!] = value!;
-    const written = await readStepPrograms({ ...given, run: expandVariables(given.run, env) }, packages, tree);
+    for (const [, variable, value] of given.run.matchAll(EXPORTED_WORD)) {
+      exported[variable!] = value!;
+    }
+    const written = await readStepPrograms(
+      { ...given, run: expandVariables(given.run, env) },
+      packages,
+      tree,
+    );
     sorted.push(...lockFileSteps(given, written, tree));
     const tox = await toxScript(given, env, tree);
     const step = tox === null ? given : { ...given, run: tox };
@@ -106,20 +138,32 @@ async function sortSteps(job: TranslatedJob, { tree, packages }: JobSite): Promi
     const createsEnvironments = programs.commands.some((line) =>
       /^(?:tox|nox|hatch (?:run|test)|cibuildwheel)\b/.test(asProgram(line)),
     );
-    const reason = (isAfterDocker && NEEDS_DOCKER) || (createsEnvironments && OWN_ENVIRONMENTS) || step.skip;
+    const reason =
+      (isAfterDocker && NEEDS_DOCKER) || (createsEnvironments && OWN_ENVIRONMENTS) || step.skip;
     if (step.run !== '' && (programs.onlyInstalls || programs.onlyPrints)) {
       sorted.push({ name, step, programs, fate: 'setup', reason: '' });
     } else {
-      sorted.push({ name, step, programs, fate: reason === undefined ? 'runs' : 'left-out', reason: reason ?? '' });
+      sorted.push({
+        name,
+        step,
+        programs,
+        fate: reason === undefined ? 'runs' : 'left-out',
+        reason: reason ?? '',
+      });
     }
   }
   return sorted;
 }
 
 /** Returns a step for each install that CI would refuse with an outdated lock file. */
-function lockFileSteps({ directory: start = '' }: work.JobStep, { commands }: StepPrograms, { treeFiles }: Tree): SortedStep[] {
+function lockFileSteps(
+  { directory: start = '' }: work.JobStep,
+  { commands }: StepPrograms,
+  { treeFiles }: Tree,
+): SortedStep[] {
   return commands.flatMap((line) => {
-    const [option = '', place = ''] = / (?:-C|--(?:prefix|dir|cwd|directory|project))[ =](\S+)/.exec(line) ?? [];
+    const [option = '', place = ''] =
+      / (?:-C|--(?:prefix|dir|cwd|directory|project))[ =](\S+)/.exec(line) ?? [];
     const install = line.replace(option, '');
     const found = lockChecks(install).flatMap(({ file, command }): SortedStep[] => {
       const directory = directoryAndAncestors(joinInside(start, place) ?? start).find((above) =>
@@ -127,13 +171,24 @@ function lockFileSteps({ directory: start = '' }: work.JobStep, { commands }: St
       );
       if (directory === undefined) return [];
       const name = checkLabel(directory, `lock file of ${install.split(' ')[0]}`);
-      return [{ name, step: { run: command, directory }, programs: NO_PROGRAMS, fate: 'runs', reason: '' }];
+      return [
+        {
+          name,
+          step: { run: command, directory },
+          programs: NO_PROGRAMS,
+          fate: 'runs',
+          reason: '',
+        },
+      ];
     });
     return found.slice(0, 1);
   });
 }
 
-/** Every job starts from the tracked files. One that downloads what other jobs built therefore builds that first. */
+/**
+ * Every job starts from the tracked files. One that downloads what other jobs built therefore
+ * builds that first.
+ */
 function withInputs(sorted: SortedJob, all: readonly SortedJob[]): SortedJob {
   const isInput = ({ name }: work.Job): boolean =>
     sorted.job.inputs?.some((input) => `${name} (`.startsWith(`${input} (`)) === true;
@@ -142,12 +197,18 @@ function withInputs(sorted: SortedJob, all: readonly SortedJob[]): SortedJob {
     .flatMap(({ job, steps }) =>
       steps
         .filter(({ fate, programs }) => fate === 'runs' && programs.kind === 'build')
-        .map((each) => ({ ...each, step: { ...each.step, env: { ...job.env, ...each.step.env } } })),
+        .map((each) => ({
+          ...each,
+          step: { ...each.step, env: { ...job.env, ...each.step.env } },
+        })),
     );
   return hasTests(sorted) ? { ...sorted, steps: [...builds, ...sorted.steps] } : sorted;
 }
 
-/** A step repeats another if its command, variables, services and the builds before it are the same, and no later step needs it. */
+/**
+ * A step repeats another if its command, variables, services and the builds before it are the same,
+ * and no later step needs it.
+ */
 function markRepetitions(jobs: readonly SortedJob[]): void {
   const seen = new Map<string, string>();
   for (const { job, services, steps } of jobs) {
@@ -155,7 +216,11 @@ function markRepetitions(jobs: readonly SortedJob[]): void {
     const earlier: string[] = [];
     const keys = running.map(({ step, programs }) => {
       const own = canonicalJson([step.run, step.directory ?? '', step.shell ?? '']);
-      const conditions = [{ ...job.env, ...step.env }, services.started.map(({ service }) => service), earlier];
+      const conditions = [
+        { ...job.env, ...step.env },
+        services.started.map(({ service }) => service),
+        earlier,
+      ];
       const key = programs === NO_PROGRAMS ? own : own + canonicalJson(conditions);
       if (programs.kind === 'build') earlier.push(own);
       return key;

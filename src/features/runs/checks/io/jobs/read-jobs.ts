@@ -13,7 +13,11 @@ import { leftOutJob, type TranslatedJob } from './ci/translation.ts';
 const NAME_MAX = 150;
 
 /** `notes` gets a sentence for each job of `skein.yaml` that no longer matches CI. */
-export async function readJobs(tree: Tree, written: readonly work.Job[], notes: string[]): Promise<TranslatedJob[]> {
+export async function readJobs(
+  tree: Tree,
+  written: readonly work.Job[],
+  notes: string[],
+): Promise<TranslatedJob[]> {
   const unreadable = (file: string) => (error: Error) => [leftOutJob(file, file, error.message)];
   const found = [
     ...(await githubJobs(tree).catch(unreadable('.github/workflows'))),
@@ -23,24 +27,43 @@ export async function readJobs(tree: Tree, written: readonly work.Job[], notes: 
 
   const jobs = inCi.map((job): TranslatedJob => {
     const own =
-      written.find(({ name }) => name === job.name) ?? written.find((other) => other.skip !== undefined && isPartOf(job, other));
+      written.find(({ name }) => name === job.name) ??
+      written.find((other) => other.skip !== undefined && isPartOf(job, other));
     if (own === undefined) return job;
     if (own.from !== undefined && own.from !== job.from) {
-      notes.push(`CI's job ${job.name} has changed since it was written to skein.yaml: skein init --print shows it as it is now`);
+      notes.push(
+        `CI's job ${job.name} has changed since it was written to skein.yaml: skein init --print shows it as it is now`,
+      );
     }
-    return { ...own, name: job.name, file: 'skein.yaml', omitted: job.omitted, inputs: job.inputs ?? [] };
+    return {
+      ...own,
+      name: job.name,
+      file: 'skein.yaml',
+      omitted: job.omitted,
+      inputs: job.inputs ?? [],
+    };
   });
 
   const added = written.filter(
-    (own) => !inCi.some((job) => job.name === own.name || (own.skip !== undefined && isPartOf(job, own))),
+    (own) =>
+      !inCi.some((job) => job.name === own.name || (own.skip !== undefined && isPartOf(job, own))),
   );
   for (const { name, from, skip } of added) {
-    if ((from ?? skip) !== undefined) notes.push(`skein.yaml names the job ${name}, which CI does not have`);
+    if ((from ?? skip) !== undefined) {
+      notes.push(`skein.yaml names the job ${name}, which CI does not have`);
+    }
   }
-  return [...jobs, ...added.flatMap((own) => (own.skip === undefined ? { ...own, file: 'skein.yaml', omitted: [] } : []))];
+  return [
+    ...jobs,
+    ...added.flatMap((own) =>
+      own.skip === undefined ? { ...own, file: 'skein.yaml', omitted: [] } : [],
+    ),
+  ];
 }
 
-/** Whether the job is a row of the other's matrix, or a job of the workflow that the other calls. */
+/**
+ * Whether the job is a row of the other's matrix, or a job of the workflow that the other calls.
+ */
 function isPartOf(job: work.Job, { name }: work.Job): boolean {
   return job.name.startsWith(`${name} (`) || job.name.startsWith(`${name}/`);
 }
@@ -48,7 +71,9 @@ function isPartOf(job: work.Job, { name }: work.Job): boolean {
 /** Jobs of different workflows may share a name. Each then gets its workflow's name in front. */
 function withUniqueNames(jobs: readonly TranslatedJob[]): TranslatedJob[] {
   const qualified = (name: string, file: string): string =>
-    jobs.some((other) => other.name === name && other.file !== file) ? `${posix.parse(file).name}/${name}` : name;
+    jobs.some((other) => other.name === name && other.file !== file)
+      ? `${posix.parse(file).name}/${name}`
+      : name;
   const taken = new Set<string>();
   return jobs.map((job) => {
     const first = truncate(qualified(job.name, job.file), NAME_MAX);
@@ -61,6 +86,8 @@ function withUniqueNames(jobs: readonly TranslatedJob[]): TranslatedJob[] {
 
 function withOrigin(job: TranslatedJob): TranslatedJob {
   const { file, services, env, steps, skip = null } = job;
-  const hash = createHash('sha256').update(canonicalJson({ services, env, steps, skip })).digest('hex');
+  const hash = createHash('sha256')
+    .update(canonicalJson({ services, env, steps, skip }))
+    .digest('hex');
   return { ...job, from: `${file}@${hash.slice(0, 8)}` };
 }

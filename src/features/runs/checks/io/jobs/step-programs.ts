@@ -1,6 +1,7 @@
 /**
- * Lists the programs that a step starts, also through package scripts, Makefiles and shell scripts. That tells whether a step
- * installs, needs Docker or runs tests. It never selects a part of a step to run.
+ * Lists the programs that a step starts, also through package scripts, Makefiles and shell scripts.
+ * That tells whether a step installs, needs Docker or runs tests. It never selects a part of a step
+ * to run.
  */
 import { posix } from 'node:path';
 import { type Command, parse } from 'unbash';
@@ -12,10 +13,16 @@ import type { Tree } from '../detection/tree.ts';
 import { isInstall, withoutLauncher } from './installs.ts';
 
 export interface StepPrograms {
-  /** Every simple command that was found, as written. A call that could be followed is replaced by what it calls. */
+  /**
+   * Every simple command that was found, as written. A call that could be followed is replaced by
+   * what it calls.
+   */
   readonly commands: readonly string[];
   readonly kind: work.CheckSpec['kind'];
-  /** Whether one of the commands is a known test runner. Otherwise only a name suggests that the step tests. */
+  /**
+   * Whether one of the commands is a known test runner. Otherwise only a name suggests that the
+   * step tests.
+   */
   readonly hasRunner: boolean;
   readonly onlyInstalls: boolean;
   readonly onlyPrints: boolean;
@@ -26,13 +33,20 @@ const TEST_RUNNER =
 const WITHOUT_TESTS =
   / (?:-bench|-fuzz|-run[= ]\W*\^\$|--no-run|--collect-only|--list\b|--version|-D(?:skipTests|maven\.test\.skip)|-x test)|^(?:react-scripts build|playwright (?!test))/;
 const NAMED_TEST = /(?:^|[:_./-])(?:tests?|specs?)(?:$|[:_./-])/i;
-const TASK_RUNNER = /^(?:npm|pnpm|yarn|bun|node|turbo|nx|lerna|run-[sp]|npm-run-all2?|concurrently)$/;
-const VISITS_PACKAGES = /^(?:turbo|nx|lerna) | (?:-[rwFC]|--(?:recursive|filter|workspaces?|prefix|dir|cwd)|workspaces?)\b/;
-const PRINTS = /^(?:echo|printf|date|pwd|env|printenv|true|:)(?: |$)|^\S+ (?:--version|-[vV]|version|env)$/;
+const TASK_RUNNER =
+  /^(?:npm|pnpm|yarn|bun|node|turbo|nx|lerna|run-[sp]|npm-run-all2?|concurrently)$/;
+const VISITS_PACKAGES =
+  /^(?:turbo|nx|lerna) | (?:-[rwFC]|--(?:recursive|filter|workspaces?|prefix|dir|cwd)|workspaces?)\b/;
+const PRINTS =
+  /^(?:echo|printf|date|pwd|env|printenv|true|:)(?: |$)|^\S+ (?:--version|-[vV]|version|env)$/;
 const NO_PROGRAM = /^(?:cd|set|export)(?: |$)/;
 const CALLS_MAX = 200;
 
-export async function readStepPrograms(step: work.JobStep, packages: readonly Package[], tree: Tree): Promise<StepPrograms> {
+export async function readStepPrograms(
+  step: work.JobStep,
+  packages: readonly Package[],
+  tree: Tree,
+): Promise<StepPrograms> {
   const commands: string[] = [];
   const names: string[] = [];
   const visited = new Set<string>();
@@ -40,11 +54,18 @@ export async function readStepPrograms(step: work.JobStep, packages: readonly Pa
     let directory = start;
     for (const line of simpleCommands(script).lines) {
       const argv = programArgs(withoutLauncher(programArgs(line).map(shellWord).join(' ')));
-      if (argv[0] === 'cd') directory = posix.join(directory, argv[1] ?? '', '.').replace(/^\.$/, '');
+      if (argv[0] === 'cd') {
+        directory = posix.join(directory, argv[1] ?? '', '.').replace(/^\.$/, '');
+      }
       const calls = isInstall(line) ? [] : await findCalls(argv, directory, packages, tree);
       if (calls.length === 0 && !NO_PROGRAM.test(line)) commands.push(line);
       // A task of a runner whose file is not read, such as `just test`.
-      if (calls.length === 0 && !PRINTS.test(line) && argv[0] !== 'test' && !NO_PROGRAM.test(line)) {
+      if (
+        calls.length === 0 &&
+        !PRINTS.test(line) &&
+        argv[0] !== 'test' &&
+        !NO_PROGRAM.test(line)
+      ) {
         names.push(...taskNames(argv));
       }
       for (const call of calls) {
@@ -64,14 +85,24 @@ export async function readStepPrograms(step: work.JobStep, packages: readonly Pa
   const hasRunner = working.some((line) => isTestRunner(line));
   const areLinters = working.length > 0 && working.every(isLinter);
   const isTests = hasRunner || (!areLinters && names.some((name) => NAMED_TEST.test(name)));
-  const isIdle = !own.hasEffects && own.lines.every((line) => PRINTS.test(line) || NO_PROGRAM.test(line) || isInstall(line));
+  const isIdle =
+    !own.hasEffects &&
+    own.lines.every((line) => PRINTS.test(line) || NO_PROGRAM.test(line) || isInstall(line));
   const onlyInstalls = isIdle && own.lines.some(isInstall);
   const otherKind = areLinters ? 'findings' : 'build';
-  return { commands, kind: isTests ? 'tests' : otherKind, hasRunner, onlyInstalls, onlyPrints: isIdle && !onlyInstalls };
+  return {
+    commands,
+    kind: isTests ? 'tests' : otherKind,
+    hasRunner,
+    onlyInstalls,
+    onlyPrints: isIdle && !onlyInstalls,
+  };
 }
 
 export function needsDocker({ commands }: StepPrograms): boolean {
-  return commands.some((line) => /^(?:sudo )?(?:docker(?:-compose)?|podman|cross) (?!--version|version|info|login)/.test(line));
+  return commands.some((line) =>
+    /^(?:sudo )?(?:docker(?:-compose)?|podman|cross) (?!--version|version|info|login)/.test(line),
+  );
 }
 
 /** The command without launchers, variables and the path of its program. */
@@ -81,24 +112,35 @@ export function asProgram(line: string): string {
 }
 
 function isTestRunner(line: string): boolean {
-  return (classifyCommand(line, '') === 'tests' || TEST_RUNNER.test(line)) && !WITHOUT_TESTS.test(line);
+  return (
+    (classifyCommand(line, '') === 'tests' || TEST_RUNNER.test(line)) && !WITHOUT_TESTS.test(line)
+  );
 }
 
-/** `hasEffects` is true if the script writes a file by a redirection, or has syntax that is not understood. */
+/**
+ * `hasEffects` is true if the script writes a file by a redirection, or has syntax that is not
+ * understood.
+ */
 function simpleCommands(script: string): { lines: string[]; hasEffects: boolean } {
   const parsed = parse(script);
   const lines: string[] = [];
   let hasEffects = parsed.errors !== undefined;
-  JSON.stringify(parsed, (_, node: { type?: string; operator?: string; target?: { value: string } } | null) => {
-    if (node?.type === 'Redirect' && !/^(?:\/dev\/null|\d|\$\{?GITHUB_STEP_SUMMARY\}?)$/.test(node.target?.value ?? '')) {
-      hasEffects = true;
-    }
-    if (node?.type !== 'Command') return node;
-    const { name, suffix } = node as Command;
-    const words = suffix.flatMap((word) => (word.type === 'Word' ? word.value : []));
-    if (name !== undefined) lines.push([name.value, ...words].map(shellWord).join(' '));
-    return node;
-  });
+  JSON.stringify(
+    parsed,
+    (_, node: { type?: string; operator?: string; target?: { value: string } } | null) => {
+      if (
+        node?.type === 'Redirect' &&
+        !/^(?:\/dev\/null|\d|\$\{?GITHUB_STEP_SUMMARY\}?)$/.test(node.target?.value ?? '')
+      ) {
+        hasEffects = true;
+      }
+      if (node?.type !== 'Command') return node;
+      const { name, suffix } = node as Command;
+      const words = suffix.flatMap((word) => (word.type === 'Word' ? word.value : []));
+      if (name !== undefined) lines.push([name.value, ...words].map(shellWord).join(' '));
+      return node;
+    },
+  );
   return { lines, hasEffects };
 }
 
@@ -108,50 +150,92 @@ interface Call {
   readonly directory: string;
 }
 
-async function findCalls(argv: readonly string[], directory: string, packages: readonly Package[], tree: Tree): Promise<Call[]> {
+async function findCalls(
+  argv: readonly string[],
+  directory: string,
+  packages: readonly Package[],
+  tree: Tree,
+): Promise<Call[]> {
   const [program = '', ...rest] = argv;
   if (TASK_RUNNER.test(program)) {
     const isEverywhere = VISITS_PACKAGES.test(argv.join(' '));
-    const words = rest.slice(0, rest.includes('--') ? rest.indexOf('--') : undefined).flatMap((word) => word.split(/[=,]|^npm:/));
+    const words = rest
+      .slice(0, rest.includes('--') ? rest.indexOf('--') : undefined)
+      .flatMap((word) => word.split(/[=,]|^npm:/));
     return packages
-      .filter((pkg) => (isEverywhere || pkg.directory === directory) && (program !== 'node' || rest[0] === '--run'))
+      .filter(
+        (pkg) =>
+          (isEverywhere || pkg.directory === directory) &&
+          (program !== 'node' || rest[0] === '--run'),
+      )
       .flatMap((pkg) => scriptCalls(pkg, words));
   }
 
   if (program === 'make') {
-    const place = posix.join(directory, rest.includes('-C') ? (rest[rest.indexOf('-C') + 1] ?? '') : '', '.').replace(/^\.$/, '');
+    const place = posix
+      .join(directory, rest.includes('-C') ? (rest[rest.indexOf('-C') + 1] ?? '') : '', '.')
+      .replace(/^\.$/, '');
     const makefile = (await tree.readFile(posix.join(place, 'Makefile'))) ?? '';
-    return makeRecipes(makefile, taskNames(argv)).map(([name, script]) => ({ name, script, directory: place }));
+    return makeRecipes(makefile, taskNames(argv)).map(([name, script]) => ({
+      name,
+      script,
+      directory: place,
+    }));
   }
 
-  const file = /^(?:(?:ba)?sh|source|\.)$/.test(program) ? rest.find((word) => !word.startsWith('-')) : program;
+  const file = /^(?:(?:ba)?sh|source|\.)$/.test(program)
+    ? rest.find((word) => !word.startsWith('-'))
+    : program;
   const text =
-    file?.includes('/') === true || file?.endsWith('.sh') === true ? await tree.readFile(posix.join(directory, file)) : null;
-  const isShell = text !== null && (/^#!.*sh\b/.test(text) || file!.endsWith('.sh')) && !/(?:mvn|gradle)w$/.test(file!);
+    file?.includes('/') === true || file?.endsWith('.sh') === true
+      ? await tree.readFile(posix.join(directory, file))
+      : null;
+  const isShell =
+    text !== null &&
+    (/^#!.*sh\b/.test(text) || file!.endsWith('.sh')) &&
+    !/(?:mvn|gradle)w$/.test(file!);
   return isShell ? [{ name: posix.basename(file!), script: text, directory }] : [];
 }
 
 /** A word may be a pattern such as `lint:*`. */
 function scriptCalls({ scripts, directory }: Package, words: readonly string[]): Call[] {
   const isCalled = (name: string): boolean =>
-    words.some((word) => word === name || (word.endsWith('*') && name.startsWith(word.replace(/\*+$/, ''))));
+    words.some(
+      (word) => word === name || (word.endsWith('*') && name.startsWith(word.replace(/\*+$/, ''))),
+    );
   return Object.keys(scripts)
     .filter(isCalled)
-    .flatMap((name) => [`pre${name}`, name, `post${name}`].filter((each) => Object.hasOwn(scripts, each)))
+    .flatMap((name) =>
+      [`pre${name}`, name, `post${name}`].filter((each) => Object.hasOwn(scripts, each)),
+    )
     .map((name) => ({ name, script: scripts[name]!, directory }));
 }
 
 function taskNames([program = '', ...rest]: readonly string[]): string[] {
-  if (!/^(?:make|just|task|rake|mage|composer|poe|invoke|deno|npm|pnpm|yarn|bun|\$.*)$/.test(program)) return [];
+  if (
+    !/^(?:make|just|task|rake|mage|composer|poe|invoke|deno|npm|pnpm|yarn|bun|\$.*)$/.test(program)
+  ) {
+    return [];
+  }
   return rest.filter((word) => /^[a-z][\w:./-]*$/i.test(word));
 }
 
-/** Returns the recipes of the targets, or of the default one, and of their prerequisites. Simple variables are expanded. */
-function makeRecipes(makefile: string, targets: readonly string[]): [target: string, recipe: string][] {
-  const variables = new Map([...makefile.matchAll(/^(\w+) *[:?]?= *(.*)/gm)].map(([, name, value]) => [name!, value!]));
+/**
+ * Returns the recipes of the targets, or of the default one, and of their prerequisites. Simple
+ * variables are expanded.
+ */
+function makeRecipes(
+  makefile: string,
+  targets: readonly string[],
+): [target: string, recipe: string][] {
+  const variables = new Map(
+    [...makefile.matchAll(/^(\w+) *[:?]?= *(.*)/gm)].map(([, name, value]) => [name!, value!]),
+  );
   variables.set('MAKE', 'make');
   const rules = [...makefile.matchAll(/^([^\s:=#][^:=#\n]*):(?!=)(.*)((?:\n\t.*)*)/gm)];
-  const wanted = new Set(targets.length > 0 ? targets : /^\w[^\s:=]*(?=[^:=\n]*:(?!=))/m.exec(makefile)?.slice(0, 1));
+  const wanted = new Set(
+    targets.length > 0 ? targets : /^\w[^\s:=]*(?=[^:=\n]*:(?!=))/m.exec(makefile)?.slice(0, 1),
+  );
   const found: [string, string][] = [];
   for (const target of wanted) {
     for (const [, names = '', needs = '', recipe = ''] of rules) {

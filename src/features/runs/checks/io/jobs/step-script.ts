@@ -1,4 +1,7 @@
-/** Writes the shell code around a step: CI's variables and shell, the files through which steps pass on variables, and no installs. */
+/**
+ * Writes the shell code around a step: CI's variables and shell, the files through which steps pass
+ * on variables, and no installs.
+ */
 import { mkdir, mkdtemp, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { work } from '../../../contracts/index.ts';
@@ -13,7 +16,10 @@ export interface StepScript {
   readonly command: string;
 }
 
-/** A tool that would wait for the network fails at once instead. A daemon or a build cache would replace a run of the tests. */
+/**
+ * A tool that would wait for the network fails at once instead. A daemon or a build cache would
+ * replace a run of the tests.
+ */
 const DEFAULTS = `export CI=true RUNNER_OS=${process.platform === 'darwin' ? 'macOS' : 'Linux'} npm_config_offline=true UV_OFFLINE=1 PIP_NO_INDEX=1
 export MAVEN_ARGS="--offline $MAVEN_ARGS" GRADLE_OPTS="-Dorg.gradle.daemon=false -Dorg.gradle.caching=false $GRADLE_OPTS"
 ${process.platform === 'linux' ? 'unset PORT' : ''}`;
@@ -34,7 +40,10 @@ while IFS= read -r skein_line; do PATH=$skein_line:$PATH; done <"$GITHUB_PATH"`;
 /** These lead to the checkout's own tools and code, so CI's value is added to them. */
 const SEARCH_PATHS = new Set(['PATH', 'PYTHONPATH']);
 
-/** CI moves these caches into its checkout to save them. There they would be empty, because no install runs. */
+/**
+ * CI moves these caches into its checkout to save them. There they would be empty, because no
+ * install runs.
+ */
 const CACHES = new Set([
   'BUNDLE_PATH',
   'CARGO_HOME',
@@ -48,7 +57,9 @@ const MAVEN_CACHE = /-Dmaven\.repo\.local=\S+/g;
 /** Go's modules are below GOPATH, unless this says otherwise. */
 const KEEP_GO_MODULES = 'export GOMODCACHE="$(go env GOMODCACHE 2>/dev/null)"';
 
-/** `passEnv` names the variables whose values the user has given. They take precedence over CI's. */
+/**
+ * `passEnv` names the variables whose values the user has given. They take precedence over CI's.
+ */
 export async function stepScript(
   { command, job }: work.CheckSpec,
   step: work.CheckStep,
@@ -59,7 +70,10 @@ export async function stepScript(
   const scratch = await mkdtemp(join(temp, 'step-'));
   const shared = join(temp, `job-${verdictKey([step.job]).slice(0, 8)}`);
   const withPaths = (text: string): string =>
-    text.replaceAll(MAVEN_CACHE, '').replaceAll(WORKSPACE, directory).replaceAll(TEMP, join(shared, 'temp'));
+    text
+      .replaceAll(MAVEN_CACHE, '')
+      .replaceAll(WORKSPACE, directory)
+      .replaceAll(TEMP, join(shared, 'temp'));
   const exports = (env: Readonly<Record<string, string>> = {}): string[] =>
     Object.entries(env).flatMap(([name, value]) =>
       passEnv.includes(name) || CACHES.has(name)
@@ -82,8 +96,12 @@ export async function stepScript(
 
   const file = quoted(join(scratch, 'script'));
   const failure = quoted(join(scratch, 'failure'));
-  const script = (step.shell.startsWith('bash ') ? continueAfterTests(failure) : '') + withPaths(command);
-  await writeFile(join(scratch, 'installs.sh'), await skipInstalls(scratch, command, { ...job?.env, ...step.env }));
+  const script =
+    (step.shell.startsWith('bash ') ? continueAfterTests(failure) : '') + withPaths(command);
+  await writeFile(
+    join(scratch, 'installs.sh'),
+    await skipInstalls(scratch, command, { ...job?.env, ...step.env }),
+  );
   // A shell's errors then start with its own name, and not with that of a temporary file.
   const isShell = /^(?:ba)?sh .*\{0\}$/.test(step.shell);
   const lines = [
@@ -96,8 +114,8 @@ export async function stepScript(
 }
 
 /**
- * A step fails at its first failing command. If a test runner has reported by then, the rest still runs, so that a known failure
- * hides no later suite. The step keeps the first exit code.
+ * A step fails at its first failing command. If a test runner has reported by then, the rest still
+ * runs, so that a known failure hides no later suite. The step keeps the first exit code.
  */
 function continueAfterTests(failure: string): string {
   const hasEvents = 'compgen -G "${SKEIN_EVENTS:-/dev/null}/*" >/dev/null';

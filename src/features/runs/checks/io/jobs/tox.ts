@@ -1,4 +1,7 @@
-/** Reads the commands of tox's environments. tox would install each one first, so a step runs those commands in the user's own. */
+/**
+ * Reads the commands of tox's environments. tox would install each one first, so a step runs those
+ * commands in the user's own.
+ */
 import { posix } from 'node:path';
 import type { work } from '../../../contracts/index.ts';
 import { shellWord } from '../../../../../core/kernel/shell-quote.ts';
@@ -20,56 +23,91 @@ const INHERITS = /^\{\[testenv\]set_?env\}$/;
 const BASE = '';
 
 /** Returns the script that a step of one call of tox amounts to, or null if that cannot be read. */
-export async function toxScript({ run, directory = '' }: work.JobStep, env: Variables, tree: Tree): Promise<string | null> {
+export async function toxScript(
+  { run, directory = '' }: work.JobStep,
+  env: Variables,
+  tree: Tree,
+): Promise<string | null> {
   // The factor of a Python version selects the usual environments, however it is computed.
   const script = run.replace(/ -f py(?:[\d.]+|\$\([^()]*\))(?= |$)/, '');
   const [call = '', extra] = withoutLauncher(script).split(/ -- (.*)/);
-  if (splitChain(script)?.length !== 1 || !/^tox(?: |$)/.test(call) || /[$]|--notest| -[cfm] /.test(call)) return null;
+  if (
+    splitChain(script)?.length !== 1 ||
+    !/^tox(?: |$)/.test(call) ||
+    /[$]|--notest| -[cfm] /.test(call)
+  ) {
+    return null;
+  }
 
-  const environments = iniEnvironments((await tree.readFile(posix.join(directory, 'tox.ini'))) ?? '');
-  const { tox } = table((await readToml(await tree.readFile(posix.join(directory, 'pyproject.toml')))).tool);
-  for (const [name, settings] of [[BASE, table(tox).env_run_base] as const, ...Object.entries(table(table(tox).env))]) {
+  const environments = iniEnvironments(
+    (await tree.readFile(posix.join(directory, 'tox.ini'))) ?? '',
+  );
+  const { tox } = table(
+    (await readToml(await tree.readFile(posix.join(directory, 'pyproject.toml')))).tool,
+  );
+  for (const [name, settings] of [
+    [BASE, table(tox).env_run_base] as const,
+    ...Object.entries(table(table(tox).env)),
+  ]) {
     const { commands, set_env: variables } = table(settings);
     environments.set(name, {
       ...environments.get(name),
       ...(Array.isArray(commands) && { commands: commands.map(tomlCommand) }),
       ...(variables !== undefined && {
-        variables: Object.entries(table(variables)).map(([key, value]) => `${key}=${asText(value) ?? ''}`),
+        variables: Object.entries(table(variables)).map(
+          ([key, value]) => `${key}=${asText(value) ?? ''}`,
+        ),
       }),
     });
   }
 
   const names = (/ -e *["']?([\w,.-]+)/.exec(call)?.[1] ?? env.TOXENV ?? 'py').split(',');
   const scripts = names.map((name) => {
-    const { commands = ['{}'], variables = [] } = { ...environments.get(BASE), ...environments.get(name) };
-    const inherited = variables.flatMap((line) => (INHERITS.test(line) ? (environments.get(BASE)?.variables ?? []) : line));
-    return commands.length === 0 ? [] : [...inherited.flatMap((line) => exportLine(line, name)), ...commands];
+    const { commands = ['{}'], variables = [] } = {
+      ...environments.get(BASE),
+      ...environments.get(name),
+    };
+    const inherited = variables.flatMap((line) =>
+      INHERITS.test(line) ? (environments.get(BASE)?.variables ?? []) : line,
+    );
+    return commands.length === 0
+      ? []
+      : [...inherited.flatMap((line) => exportLine(line, name)), ...commands];
   });
-  const lines = [...new Map(scripts.map((each) => [each.join(), each])).values()].flat().map((line) =>
-    line
-      .replaceAll(
-        /\{env:(\w+)(?::([^{}]*))?\}/g,
-        (_, variable: string, fallback = '') => `$(printenv ${variable} || echo ${shellWord(fallback)})`,
-      )
-      .replaceAll('{:}', ':')
-      .replaceAll(/\{posargs(?::([^{}]*))?\}/g, (_, fallback?: string) => extra ?? fallback ?? '')
-      .replaceAll(/\{(?:toxinidir|tox_root)\}/g, '.')
-      .replaceAll(/\{env_?python\}/g, 'python')
-      .replaceAll(/\{env_?tmp_?dir\}/g, '"$RUNNER_TEMP"')
-      .trim(),
-  );
+  const lines = [...new Map(scripts.map((each) => [each.join(), each])).values()]
+    .flat()
+    .map((line) =>
+      line
+        .replaceAll(
+          /\{env:(\w+)(?::([^{}]*))?\}/g,
+          (_, variable: string, fallback = '') =>
+            `$(printenv ${variable} || echo ${shellWord(fallback)})`,
+        )
+        .replaceAll('{:}', ':')
+        .replaceAll(/\{posargs(?::([^{}]*))?\}/g, (_, fallback?: string) => extra ?? fallback ?? '')
+        .replaceAll(/\{(?:toxinidir|tox_root)\}/g, '.')
+        .replaceAll(/\{env_?python\}/g, 'python')
+        .replaceAll(/\{env_?tmp_?dir\}/g, '"$RUNNER_TEMP"')
+        .trim(),
+    );
   // Other substitutions, and lines for some factors only, need tox itself.
-  return lines.length === 0 || lines.some((line) => /[{}]|^[\w!,.-]+: /.test(line)) ? null : lines.join('\n');
+  return lines.length === 0 || lines.some((line) => /[{}]|^[\w!,.-]+: /.test(line))
+    ? null
+    : lines.join('\n');
 }
 
 /** A line may start with the factors for which it holds, such as `postgresql: `. */
 function exportLine(line: string, environment: string): string[] {
   const [, factors, name, value = ''] = /^(?:([\w,.-]+): +)?(\w+) *= *(.*)$/.exec(line) ?? [];
-  const applies = factors?.split(',').some((all) => all.split('-').every((factor) => environment.split('-').includes(factor)));
+  const applies = factors
+    ?.split(',')
+    .some((all) => all.split('-').every((factor) => environment.split('-').includes(factor)));
   if (name === undefined || applies === false) return [];
   // The program's own search path stays behind the project's.
   const rest = name.endsWith('PATH') ? `:$${name}` : '';
-  return [`export ${name}="${value.replaceAll(/["$`\\]/g, '\\$&').replaceAll(/\{(?:toxinidir|tox_root)\}/g, '$PWD')}${rest}"`];
+  return [
+    `export ${name}="${value.replaceAll(/["$`\\]/g, '\\$&').replaceAll(/\{(?:toxinidir|tox_root)\}/g, '$PWD')}${rest}"`,
+  ];
 }
 
 function iniEnvironments(ini: string): Map<string, Environment> {

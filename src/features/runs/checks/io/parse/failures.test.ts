@@ -7,7 +7,10 @@ it.each([
   ['  ● Console\n  ● sums › adds\n  ● sums › adds', 'sums › adds'],
   ['✖ failing tests:\n✖ adds (1.5ms)', 'adds'],
   ['---- tests::adds stdout ----', 'tests::adds'],
-  ['  1) early\n  1 failing\n\n  1) sums\n       adds:\n     AssertionError: 1 == 2', 'sums > adds'],
+  [
+    '  1) early\n  1 failing\n\n  1) sums\n       adds:\n     AssertionError: 1 == 2',
+    'sums > adds',
+  ],
 ])('reads the failing test of %j', (text, name) => {
   expect(readFailures(text)).toEqual([name]);
 });

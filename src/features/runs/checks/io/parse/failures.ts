@@ -1,6 +1,6 @@
 /**
- * Extracts the names of failing tests from runners that do not name passing ones. The names prevent a new failure from hiding
- * behind a fixed one.
+ * Extracts the names of failing tests from runners that do not name passing ones. The names prevent
+ * a new failure from hiding behind a fixed one.
  */
 import { PACKAGE_PREFIX } from './tests.ts';
 import { lines } from './text.ts';
@@ -34,7 +34,9 @@ export function readFailures(text: string): string[] {
     if (mochaNameParts.at(-1)?.endsWith(':') === true || mochaNameParts.length > MOCHA_DEPTH_MAX) {
       found.add(mochaNameParts.splice(0).join(' > ').slice(0, -1));
     }
-    const name = FAILURE.map((pattern) => pattern.exec(line)?.[1]).find((each) => each !== undefined);
+    const name = FAILURE.map((pattern) => pattern.exec(line)?.[1]).find(
+      (each) => each !== undefined,
+    );
     if (name !== undefined) found.add(name.trim());
   }
   return found.size > FAILURES_MAX ? [] : [...found].toSorted();

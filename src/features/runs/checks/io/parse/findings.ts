@@ -1,10 +1,14 @@
 /**
- * Extracts diagnostics from compiler or linter output as `path: message`. Line numbers are removed, because unrelated edits shift
- * them. The list is sorted and keeps duplicates, so comparing two lists reveals an additional finding.
+ * Extracts diagnostics from compiler or linter output as `path: message`. Line numbers are removed,
+ * because unrelated edits shift them. The list is sorted and keeps duplicates, so comparing two
+ * lists reveals an additional finding.
  */
 import { indentation, lines } from './text.ts';
 
-/** Findings beyond this number are dropped. The check is then compared only by its exit code and the findings that were kept. */
+/**
+ * Findings beyond this number are dropped. The check is then compared only by its exit code and the
+ * findings that were kept.
+ */
 const FINDINGS_MAX = 50_000;
 const MESSAGE_MAX = 400;
 
@@ -15,11 +19,13 @@ const PATH = /^(?:\.{0,2}\/)?[^\s:()[\]"'`<>|]+(?: [^\s:()[\]"'`<>|]+)*$/;
 export function readFindings(text: string): string[] {
   const found: string[] = [];
   /**
-   * The current file, for formats that print a path on its own line with indented findings below (eslint stylish, xo, standard
-   * --verbose).
+   * The current file, for formats that print a path on its own line with indented findings below
+   * (eslint stylish, xo, standard --verbose).
    */
   let file = '';
-  /** The pending message, for tools that print it before its location (rustc, clippy, oxlint, ruff). */
+  /**
+   * The pending message, for tools that print it before its location (rustc, clippy, oxlint, ruff).
+   */
   let message = '';
 
   for (const line of lines(text)) {
@@ -42,7 +48,8 @@ export function readFindings(text: string): string[] {
       continue;
     }
 
-    // rustc, clippy, oxlint and ruff print a finding on two lines: the message (matched below), and then this location.
+    // rustc, clippy, oxlint and ruff print a finding on two lines: the message (matched below), and
+    // then this location.
     const location = /^\s*(?:-->|[,╭]-\[|╭─\[)\s*([^\]]+?):\d+:\d+\]?/.exec(line);
     if (location !== null && message !== '') {
       add(location[1]!, message);

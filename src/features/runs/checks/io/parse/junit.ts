@@ -1,9 +1,15 @@
-/** Parses the test cases in a JUnit XML report, as written by Surefire, Gradle, pytest, node:test, vitest and others. */
+/**
+ * Parses the test cases in a JUnit XML report, as written by Surefire, Gradle, pytest, node:test,
+ * vitest and others.
+ */
 import { SaxesParser } from 'saxes';
 import type { work } from '../../../contracts/index.ts';
 import type { NamedResult } from './tests.ts';
 
-/** Names have the form `suite > class > case`. Throws if the XML is malformed, as with a truncated report. */
+/**
+ * Names have the form `suite > class > case`. Throws if the XML is malformed, as with a truncated
+ * report.
+ */
 export function readJunit(xml: string): NamedResult[] {
   const named: NamedResult[] = [];
   const suites: string[] = [];
@@ -20,14 +26,19 @@ export function readJunit(xml: string): NamedResult[] {
     if (tag === 'testsuite') {
       suites.push(attributes.name ?? '');
     } else if (tag === 'testcase') {
-      const above = [...new Set([...suites, attributes.classname ?? ''])].filter((part) => part !== '');
+      const above = [...new Set([...suites, attributes.classname ?? ''])].filter(
+        (part) => part !== '',
+      );
       const isSkipped = /^(?:skipped|disabled|notrun)$/.test(attributes.status ?? '');
-      open = { name: [...above, attributes.name ?? '(unnamed)'].join(' > '), state: isSkipped ? 'skip' : 'pass' };
+      open = {
+        name: [...above, attributes.name ?? '(unnamed)'].join(' > '),
+        state: isSkipped ? 'skip' : 'pass',
+      };
     } else if (open === null) {
       return;
     }
-    // `skipped` takes precedence, because node:test gives a failing to-do test both `skipped` and `failure`. Surefire's
-    // `flakyFailure` is ignored, because a retry passed.
+    // `skipped` takes precedence, because node:test gives a failing to-do test both `skipped` and
+    // `failure`. Surefire's `flakyFailure` is ignored, because a retry passed.
     else if (tag === 'skipped') {
       open.state = 'skip';
       open.reason = attributes.message ?? '';
@@ -43,7 +54,9 @@ export function readJunit(xml: string): NamedResult[] {
     named.push(open.reason ? [open.name, open.state, open.reason] : [open.name, open.state]);
     open = null;
   });
-  // oxlint-disable-next-line no-control-regex -- runners copy terminal escapes into their reports, and XML forbids them
-  parser.write(xml.replaceAll(/[\u0000-\u0008\u000B\u000C\u000E-\u001F]|&#(?:x0*1[bB]|27|x?0+);/g, '')).close();
+  parser
+    // oxlint-disable-next-line no-control-regex -- runners copy terminal escapes into their reports, and XML forbids them
+    .write(xml.replaceAll(/[\u0000-\u0008\u000B\u000C\u000E-\u001F]|&#(?:x0*1[bB]|27|x?0+);/g, ''))
+    .close();
   return named;
 }

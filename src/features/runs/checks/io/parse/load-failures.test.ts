@@ -4,7 +4,10 @@ import { readLoadFailures } from './crashes.ts';
 const INTERRUPTED = '!!!! Interrupted: 1 error during collection !!!!';
 
 it.each([
-  [`____ ERROR collecting test session ____\nERROR  - ValueError: x\n${INTERRUPTED}`, 'test session'],
+  [
+    `____ ERROR collecting test session ____\nERROR  - ValueError: x\n${INTERRUPTED}`,
+    'test session',
+  ],
   ['____ ERROR collecting my tests/test_a.py ____', 'my tests/test_a.py'],
   [`ERROR my tests/test_a.py - ValueError: a - b\n${INTERRUPTED}`, 'my tests/test_a.py'],
   [`ERROR  - ValueError: x\n${INTERRUPTED}`, 'test session'],
@@ -20,6 +23,9 @@ it.each([
   expect(readLoadFailures(output)).toEqual([`${name}: its tests did not compile or load`]);
 });
 
-it.each(['✖ reads config.js (1.2ms)', 'ERROR test_a.py::test_one - ValueError: x'])('treats %j as a test that ran', (output) => {
-  expect(readLoadFailures(output)).toEqual([]);
-});
+it.each(['✖ reads config.js (1.2ms)', 'ERROR test_a.py::test_one - ValueError: x'])(
+  'treats %j as a test that ran',
+  (output) => {
+    expect(readLoadFailures(output)).toEqual([]);
+  },
+);

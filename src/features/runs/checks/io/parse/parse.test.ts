@@ -3,7 +3,10 @@ import { readLoadFailures } from './crashes.ts';
 import { describe, expect, it } from 'vitest';
 import { plain, parseOutput, readFindings, parseOutputSync, readTests, relative } from './index.ts';
 
-/** Printed by the runners named in each row (node 20 and 24, mocha 11, jest 30, ava 6, tape 5, vitest 5, pytest 9, cargo 1.95). */
+/**
+ * Printed by the runners named in each row (node 20 and 24, mocha 11, jest 30, ava 6, tape 5,
+ * vitest 5, pytest 9, cargo 1.95).
+ */
 const RUNNERS: readonly (readonly [string, string, ReturnType<typeof readTests>])[] = [
   [
     'node --test, spec reporter',
@@ -82,7 +85,13 @@ not ok 2 - suite
 # todo 0
 `,
     {
-      tests: { adds: 'pass', suite: 'fail', 'suite > bad': 'fail', 'suite > inner # one': 'pass', 'suite > later': 'skip' },
+      tests: {
+        adds: 'pass',
+        suite: 'fail',
+        'suite > bad': 'fail',
+        'suite > inner # one': 'pass',
+        'suite > later': 'skip',
+      },
       counts: { passed: 2, failed: 1, skipped: 1 },
       skipped: [{ file: '', reason: 'no time' }],
     },
@@ -105,7 +114,11 @@ not ok 3 is two
 # fail  1
 `,
     {
-      tests: { 'first > is one': 'pass', 'first > should be truthy': 'pass', 'second > is two': 'fail' },
+      tests: {
+        'first > is one': 'pass',
+        'first > should be truthy': 'pass',
+        'second > is two': 'fail',
+      },
       counts: { passed: 2, failed: 1, skipped: 0 },
     },
   ],
@@ -132,7 +145,13 @@ not ok 3 is two
       AssertionError [ERR_ASSERTION]: 1 == 2
 `,
     {
-      tests: { root: 'pass', 'suite > bad': 'fail', 'suite > deep > d': 'pass', 'suite > ok one': 'pass', 'suite > sk': 'skip' },
+      tests: {
+        root: 'pass',
+        'suite > bad': 'fail',
+        'suite > deep > d': 'pass',
+        'suite > ok one': 'pass',
+        'suite > sk': 'skip',
+      },
       counts: { passed: 3, failed: 1, skipped: 1 },
     },
   ],
@@ -156,7 +175,11 @@ not ok 3 is two
      Error: no
 `,
     {
-      tests: { 'suite > deep > bad': 'fail', 'suite > deep > later': 'pass', 'suite > last': 'pass' },
+      tests: {
+        'suite > deep > bad': 'fail',
+        'suite > deep > later': 'pass',
+        'suite > last': 'pass',
+      },
       counts: { passed: 2, failed: 1, skipped: 0 },
     },
   ],
@@ -248,7 +271,10 @@ Time:        0.499 s
   1 test skipped
   1 test todo
 `,
-    { tests: { bad: 'fail', later: 'skip', 'ok one': 'pass', sk: 'skip' }, counts: { passed: 1, failed: 1, skipped: 2 } },
+    {
+      tests: { bad: 'fail', later: 'skip', 'ok one': 'pass', sk: 'skip' },
+      counts: { passed: 1, failed: 1, skipped: 2 },
+    },
   ],
   [
     'vitest, verbose reporter in colour',
@@ -318,7 +344,11 @@ SKIPPED [1] test_a.py:4: no
 1 failed, 1 passed, 1 skipped in 0.10s
 `,
     {
-      tests: { 'test_a.py: no': 'skip', 'test_a.py::test_bad': 'fail', 'test_a.py::test_ok': 'pass' },
+      tests: {
+        'test_a.py: no': 'skip',
+        'test_a.py::test_bad': 'fail',
+        'test_a.py::test_ok': 'pass',
+      },
       counts: { passed: 1, failed: 1, skipped: 1 },
     },
   ],
@@ -373,7 +403,10 @@ const LINTERS: readonly (readonly [string, string, readonly string[]])[] = [
     `x.ts(1,7): error TS2322: Type 'string' is not assignable to type 'number'.
 error TS18003: No inputs were found in config file.
 `,
-    ['TS18003: No inputs were found in config file.', "x.ts: TS2322: Type 'string' is not assignable to type 'number'."],
+    [
+      'TS18003: No inputs were found in config file.',
+      "x.ts: TS2322: Type 'string' is not assignable to type 'number'.",
+    ],
   ],
   [
     'tsc --pretty',
@@ -395,7 +428,10 @@ Found 1 error in x.ts:1
 
 ✖ 2 problems (1 error, 1 warning)
 `,
-    ["a b/e.js: 'a' is assigned a value but never used no-unused-vars", "a b/e.js: Unexpected 'debugger' statement no-debugger"],
+    [
+      "a b/e.js: 'a' is assigned a value but never used no-unused-vars",
+      "a b/e.js: Unexpected 'debugger' statement no-debugger",
+    ],
   ],
   [
     'oxlint',
@@ -445,7 +481,10 @@ invalid-syntax: Expected an expression
 Found 2 errors.
 [*] 1 fixable with \`--fix\`.
 `,
-    ['app/b.py: invalid-syntax: Expected an expression', 'app/views.py: UP006 Use `dict` instead of `Dict`'],
+    [
+      'app/b.py: invalid-syntax: Expected an expression',
+      'app/views.py: UP006 Use `dict` instead of `Dict`',
+    ],
   ],
   [
     'path:line:col: message (ruff, flake8, mypy, go vet, eslint unix)',
@@ -531,7 +570,9 @@ describe('parsing linter and compiler output', () => {
 });
 
 describe('output parsers', () => {
-  const pieces = RUNNERS.flatMap(([, text]) => text.split('\n')).concat(LINTERS.flatMap(([, text]) => text.split('\n')));
+  const pieces = RUNNERS.flatMap(([, text]) => text.split('\n')).concat(
+    LINTERS.flatMap(([, text]) => text.split('\n')),
+  );
   const output = fc
     .array(fc.oneof(fc.constantFrom(...pieces), fc.string({ unit: 'binary' })), { maxLength: 60 })
     .map((lines) => lines.join('\n'));
@@ -548,7 +589,12 @@ describe('output parsers', () => {
   });
 
   it('tell the packages of a workspace apart by the prefix of their lines', () => {
-    const printed = ['p/a test: ✔ adds (1ms)', 'b:test: ✖ adds (2ms)', 'p/a test: ℹ tests 1', 'b:test: ℹ tests 1'];
+    const printed = [
+      'p/a test: ✔ adds (1ms)',
+      'b:test: ✖ adds (2ms)',
+      'p/a test: ℹ tests 1',
+      'b:test: ℹ tests 1',
+    ];
     expect(readTests([...printed, 'p/a test: ℹ pass 1', 'b:test: ℹ fail 1'].join('\n'))).toEqual({
       tests: { 'p/a > adds': 'pass', 'b > adds': 'fail' },
       counts: { passed: 1, failed: 1, skipped: 0 },
@@ -556,7 +602,17 @@ describe('output parsers', () => {
   });
 
   it('parse pathological text in linear time', () => {
-    const hostile = ['(1,', '1:1:', ' > ', 'a::b PASSED (', '\u001B[', "Cannot find module '", '1 a1 a', '✔ (', '    '];
+    const hostile = [
+      '(1,',
+      '1:1:',
+      ' > ',
+      'a::b PASSED (',
+      '\u001B[',
+      "Cannot find module '",
+      '1 a1 a',
+      '✔ (',
+      '    ',
+    ];
     for (const piece of hostile) {
       const text = `ℹ tests 1\nTAP version 13\n 1 passing\n1 passed in 0.1s\n      Tests  1 passed (1)\n${piece.repeat(2_000_000 / piece.length)}\n${`${piece.repeat(40)}\n`.repeat(2_000)}`;
       expect(readTests(plain(text)).counts).toEqual({ passed: 3, failed: 0, skipped: 0 });
@@ -566,9 +622,17 @@ describe('output parsers', () => {
   });
 
   it('parse long output on a worker thread, with the same result', async () => {
-    const names = Array.from({ length: 15_000 }, (_, n) => `✔ test ${n} of /clone/a.js (1.2ms)`).join('\n');
+    const names = Array.from(
+      { length: 15_000 },
+      (_, n) => `✔ test ${n} of /clone/a.js (1.2ms)`,
+    ).join('\n');
     const stdout = Buffer.from(`${names}\nℹ tests 15000\nℹ pass 15000\nℹ fail 0\n`);
-    const long = { stdout, stderr: Buffer.from('late'), directories: ['/clone'], kind: 'tests' as const };
+    const long = {
+      stdout,
+      stderr: Buffer.from('late'),
+      directories: ['/clone'],
+      kind: 'tests' as const,
+    };
     let turns = 0;
     const turn = setInterval(() => (turns += 1), 1);
     const [one, other] = await Promise.all([parseOutput(long), parseOutput(long)]);
@@ -592,6 +656,13 @@ it("reads each of CTest's results", () => {
 6/6 Test #6: skips ............................***Skipped   0.00 sec
 
 40% tests passed, 3 tests failed out of 5`;
-  const tests = { 'Suite.adds two': 'pass', crash: 'fail', slow: 'fail', absent: 'fail', off: 'skip', skips: 'skip' };
+  const tests = {
+    'Suite.adds two': 'pass',
+    crash: 'fail',
+    slow: 'fail',
+    absent: 'fail',
+    off: 'skip',
+    skips: 'skip',
+  };
   expect(readTests(output).tests).toEqual(tests);
 });

@@ -1,7 +1,7 @@
 /**
- * Parses check output without blocking the host. Short output is parsed inline. Long output goes to a worker thread, because 8 MB
- * of test names take half a second. The worker is started on first use and reused, and does not keep the process alive while
- * idle.
+ * Parses check output without blocking the host. Short output is parsed inline. Long output goes to
+ * a worker thread, because 8 MB of test names take half a second. The worker is started on first
+ * use and reused, and does not keep the process alive while idle.
  */
 import { Worker } from 'node:worker_threads';
 import type { work } from '../../../contracts/index.ts';
@@ -37,7 +37,10 @@ function decode(bytes: Uint8Array): string {
 }
 
 export function parseOutputSync(output: Output): ParsedOutput {
-  const text = relative(plain(`${decode(output.stdout)}\n${decode(output.stderr)}`), output.directories);
+  const text = relative(
+    plain(`${decode(output.stdout)}\n${decode(output.stderr)}`),
+    output.directories,
+  );
   const kept = truncateMiddle(text, KEPT_CHARS);
   const report = readRunnerResults(output.logs ?? [], text, output.directories) ?? {
     ...readTests(text),
@@ -47,8 +50,10 @@ export function parseOutputSync(output: Output): ParsedOutput {
   if (report.tests === null && report.counts === null) {
     return { tests: null, counts: null, findings: readFindings(text), text: kept };
   }
-  // A command such as `make check` may run a linter too. The locations in a failing test's output are no findings.
-  const hasFailingTests = (report.counts?.failed ?? 0) > 0 || Object.values(report.tests ?? {}).includes('fail');
+  // A command such as `make check` may run a linter too. The locations in a failing test's output
+  // are no findings.
+  const hasFailingTests =
+    (report.counts?.failed ?? 0) > 0 || Object.values(report.tests ?? {}).includes('fail');
   const findings = output.kind === 'findings' && !hasFailingTests ? readFindings(text) : [];
   return { ...report, findings: [...report.findings, ...findings], text: kept };
 }
@@ -69,7 +74,10 @@ const waiting = new Map<number, Waiting>();
 let lastId = 0;
 
 export function parseOutput(output: Output): Promise<ParsedOutput> {
-  const bytes = [output.stdout, output.stderr, ...(output.logs ?? [])].reduce((sum, part) => sum + part.length, 0);
+  const bytes = [output.stdout, output.stderr, ...(output.logs ?? [])].reduce(
+    (sum, part) => sum + part.length,
+    0,
+  );
   if (bytes <= INLINE_BYTES_MAX) return Promise.resolve(parseOutputSync(output));
   return new Promise((resolve) => {
     lastId += 1;
@@ -91,7 +99,8 @@ function start(): Worker {
     waiting.delete(id);
     if (waiting.size === 0) worker.unref();
   });
-  // If the worker fails (out of memory, or threads are unavailable), the `exit` handler parses the pending output on this thread.
+  // If the worker fails (out of memory, or threads are unavailable), the `exit` handler parses the
+  // pending output on this thread.
   worker.on('error', () => undefined);
   worker.on('exit', () => {
     if (thread === worker) thread = null;

@@ -1,6 +1,7 @@
 /**
- * Reads the results of a SARIF 2.1.0 log (OASIS Standard, 2020), the report format of static analysis tools. Section numbers
- * refer to that standard. A "run" here is one execution of a scanner.
+ * Reads the results of a SARIF 2.1.0 log (OASIS Standard, 2020), the report format of static
+ * analysis tools. Section numbers refer to that standard. A "run" here is one execution of a
+ * scanner.
  */
 import { posix } from 'node:path';
 import { isRecord } from '../../../../../core/kernel/copy.ts';
@@ -27,13 +28,16 @@ type Table = Readonly<Record<string, unknown>>;
 const BASES_MAX = 32;
 
 /**
- * Returns the results of all runs in the log. Relative locations are resolved against `directory`, unless the log defines their
- * base. Throws if the log is malformed or reports an incomplete analysis.
+ * Returns the results of all runs in the log. Relative locations are resolved against `directory`,
+ * unless the log defines their base. Throws if the log is malformed or reports an incomplete
+ * analysis.
  */
 export function readSarif(text: string, directory: string): SarifResult[] {
   const log: unknown = JSON.parse(text);
   if (!isRecord(log)) throw new Error('it is not a JSON object');
-  if (log.version !== '2.1.0') throw new Error(`its version is ${JSON.stringify(log.version) ?? 'missing'}, not "2.1.0"`);
+  if (log.version !== '2.1.0') {
+    throw new Error(`its version is ${JSON.stringify(log.version) ?? 'missing'}, not "2.1.0"`);
+  }
   if (!Array.isArray(log.runs) || log.runs.length === 0) throw new Error('it has no runs');
   return log.runs.flatMap((run: unknown) => readRun(table(run), directory));
 }
@@ -48,11 +52,14 @@ function readRun(run: Table, directory: string): SarifResult[] {
     ];
     const error = notifications.find(({ level }) => level === 'error');
     if (error === undefined && invocation.executionSuccessful !== false) continue;
-    const why = string(table((error ?? notifications[0])?.message).text) ?? string(invocation.exitCodeDescription);
+    const why =
+      string(table((error ?? notifications[0])?.message).text) ??
+      string(invocation.exitCodeDescription);
     throw new Error(`${tool} reports that it failed${why === undefined ? '' : `: ${why}`}`);
   }
 
-  // Section 3.14.23: an absent `results`, as opposed to an empty list, means that the analysis did not start.
+  // Section 3.14.23: an absent `results`, as opposed to an empty list, means that the analysis did
+  // not start.
   if (!Array.isArray(run.results)) throw new Error(`the run of ${tool} has no list of results`);
   if (tables(table(run.externalPropertyFileReferences).results).length > 0) {
     throw new Error(`the run of ${tool} keeps results in external files, which are not supported`);
@@ -65,17 +72,28 @@ function readRun(run: Table, directory: string): SarifResult[] {
     if (result.baselineState === 'absent') return [];
 
     const { id, rule, component } = rules.find(result);
-    const level = result.level ?? ((result.kind ?? 'fail') === 'fail' ? defaultLevel(run, result, id, rule) : 'none');
+    const level =
+      result.level ??
+      ((result.kind ?? 'fail') === 'fail' ? defaultLevel(run, result, id, rule) : 'none');
     const known = SARIF_LEVELS.find((each) => each === level);
-    if (known === undefined) throw new Error(`result ${at} of ${tool} has the unknown level ${JSON.stringify(level)}`);
+    if (known === undefined) {
+      throw new Error(`result ${at} of ${tool} has the unknown level ${JSON.stringify(level)}`);
+    }
     if (result.kind === 'pass' || result.kind === 'notApplicable') return [];
 
     const location = table(tables(result.locations)[0]?.physicalLocation);
     const { startLine } = table(location.region);
     return [
       {
-        path: resolveLocation(table(location.artifactLocation ?? result.analysisTarget), run, directory),
-        line: typeof startLine === 'number' && Number.isSafeInteger(startLine) && startLine > 0 ? startLine : 0,
+        path: resolveLocation(
+          table(location.artifactLocation ?? result.analysisTarget),
+          run,
+          directory,
+        ),
+        line:
+          typeof startLine === 'number' && Number.isSafeInteger(startLine) && startLine > 0
+            ? startLine
+            : 0,
         level: known,
         rule: id,
         message: formatMessage(table(result.message), rule, component),
@@ -86,8 +104,9 @@ function readRun(run: Table, directory: string): SarifResult[] {
 }
 
 /**
- * Looks up the rule of a result (section 3.52). A result names its rule by index or id. The rule is defined in a tool component,
- * which is either the scanner itself (the "driver") or one of its extensions.
+ * Looks up the rule of a result (section 3.52). A result names its rule by index or id. The rule is
+ * defined in a tool component, which is either the scanner itself (the "driver") or one of its
+ * extensions.
  */
 class Rules {
   readonly #driver: Table;
@@ -106,7 +125,9 @@ class Rules {
     const reference = table(result.rule);
     const id = string(result.ruleId) ?? string(reference.id);
     const { index, guid } = table(reference.toolComponent);
-    const named = element(this.#extensions, index) ?? this.#extensions.find((each) => guid !== undefined && each.guid === guid);
+    const named =
+      element(this.#extensions, index) ??
+      this.#extensions.find((each) => guid !== undefined && each.guid === guid);
     const indexed = element((named ?? this.#driver).rules, result.ruleIndex ?? reference.index);
     // Section 3.27.5: a result's id may have one more path component than its rule's id.
     const [rule = {}, component = this.#driver] =
@@ -120,18 +141,28 @@ class Rules {
 /** Returns the level of a result that does not specify one (section 3.27.10). */
 function defaultLevel(run: Table, result: Table, id: string, rule: Table): unknown {
   const invocations = tables(run.invocations);
-  const invocation = element(invocations, table(result.provenance).invocationIndex ?? (invocations.length === 1 ? 0 : -1));
+  const invocation = element(
+    invocations,
+    table(result.provenance).invocationIndex ?? (invocations.length === 1 ? 0 : -1),
+  );
   const override = tables(invocation?.ruleConfigurationOverrides).find(({ descriptor }) => {
     const { id: named, index } = table(descriptor);
-    return named === undefined ? element(table(table(run.tool).driver).rules, index) === rule : named === (rule.id ?? id);
+    return named === undefined
+      ? element(table(table(run.tool).driver).rules, index) === rule
+      : named === (rule.id ?? id);
   });
-  return table(override?.configuration).level ?? table(rule.defaultConfiguration).level ?? 'warning';
+  return (
+    table(override?.configuration).level ?? table(rule.defaultConfiguration).level ?? 'warning'
+  );
 }
 
 /** Section 3.35: a suppression that is under review or was rejected does not hide the result. */
 function isSuppressed({ suppressions }: Table): boolean {
   const all = tables(suppressions);
-  return all.length > 0 && all.every(({ status, state }) => (status ?? state ?? 'accepted') === 'accepted');
+  return (
+    all.length > 0 &&
+    all.every(({ status, state }) => (status ?? state ?? 'accepted') === 'accepted')
+  );
 }
 
 /** Looks up a message's text and fills in its arguments (section 3.11.7). */
@@ -139,7 +170,10 @@ function formatMessage(message: Table, rule: Table, component: Table): string {
   const id = string(message.id) ?? '';
   const stored = table(table(rule.messageStrings)[id] ?? table(component.globalMessageStrings)[id]);
   const text =
-    string(message.text) ?? string(stored.text) ?? string(message.markdown) ?? string(table(rule.shortDescription).text);
+    string(message.text) ??
+    string(stored.text) ??
+    string(message.markdown) ??
+    string(table(rule.shortDescription).text);
   const values = message.arguments;
   if (text === undefined || !Array.isArray(values)) return text ?? id;
   return text.replaceAll(/\{\{|\}\}|\{(\d+)\}/g, (whole, at?: string) =>
@@ -148,15 +182,22 @@ function formatMessage(message: Table, rule: Table, component: Table): string {
 }
 
 /**
- * Resolves an artifact location (section 3.4). A base that the log does not define, such as `%SRCROOT%`, is taken to be
- * `directory`.
+ * Resolves an artifact location (section 3.4). A base that the log does not define, such as
+ * `%SRCROOT%`, is taken to be `directory`.
  */
 function resolveLocation(artifact: Table, run: Table, directory: string): string {
-  let location = artifact.uri === undefined ? table(element(run.artifacts, artifact.index)?.location) : artifact;
+  let location =
+    artifact.uri === undefined ? table(element(run.artifacts, artifact.index)?.location) : artifact;
   let uri = string(location.uri);
   if (uri === undefined) return '';
-  for (let depth = 0; !/^(?:\/|[a-z][a-z\d+.-]*:\/)/i.test(uri) && location.uriBaseId !== undefined; depth++) {
-    if (depth === BASES_MAX) throw new Error(`its URI base ${String(string(artifact.uriBaseId))} refers to itself`);
+  for (
+    let depth = 0;
+    !/^(?:\/|[a-z][a-z\d+.-]*:\/)/i.test(uri) && location.uriBaseId !== undefined;
+    depth++
+  ) {
+    if (depth === BASES_MAX) {
+      throw new Error(`its URI base ${String(string(artifact.uriBaseId))} refers to itself`);
+    }
     location = table(table(run.originalUriBaseIds)[string(location.uriBaseId) ?? '']);
     const base = string(location.uri) ?? '';
     uri = base === '' || base.endsWith('/') ? base + uri : `${base}/${uri}`;
@@ -176,10 +217,14 @@ function decodePercent(uri: string): string {
   });
 }
 
-/** Lenient accessors for the log: `table`, `tables` and `string` return an empty value if the input has another type. */
+/**
+ * Lenient accessors for the log: `table`, `tables` and `string` return an empty value if the input
+ * has another type.
+ */
 const table = (value: unknown): Table => (isRecord(value) ? value : {});
 const tables = (value: unknown): Table[] => (Array.isArray(value) ? value.map(table) : []);
-const string = (value: unknown): string | undefined => (typeof value === 'string' ? value : undefined);
+const string = (value: unknown): string | undefined =>
+  typeof value === 'string' ? value : undefined;
 
 function element(list: unknown, index: unknown): Table | undefined {
   const found: unknown = Array.isArray(list) && typeof index === 'number' ? list[index] : undefined;

@@ -17,13 +17,16 @@ const NEW = `test_a (test_a.A.test_a) ...
 ${OLD.replace('test_a (test_a.A) ... ', '').replaceAll(/(\w+) \(test_a\.A\)/g, '$1 (test_a.A.$1)')}`;
 
 describe("unittest's output", () => {
-  it.each([OLD, NEW])('names every test, with subtests, docstrings and output in between', (text) => {
-    const states = Object.entries({ a: 'fail', b: 'pass', c: 'skip', d: 'pass', e: 'fail' });
-    expect(readTests(text)).toEqual({
-      tests: Object.fromEntries(states.map(([name, state]) => [`test_a.A.test_${name}`, state])),
-      counts: { passed: 2, failed: 2, skipped: 1 },
-    });
-  });
+  it.each([OLD, NEW])(
+    'names every test, with subtests, docstrings and output in between',
+    (text) => {
+      const states = Object.entries({ a: 'fail', b: 'pass', c: 'skip', d: 'pass', e: 'fail' });
+      expect(readTests(text)).toEqual({
+        tests: Object.fromEntries(states.map(([name, state]) => [`test_a.A.test_${name}`, state])),
+        counts: { passed: 2, failed: 2, skipped: 1 },
+      });
+    },
+  );
 
   it.each([
     'F.\nFAIL: test_a (test_a.A)\nRan 2 tests in 0.001s\nFAILED (failures=1)',

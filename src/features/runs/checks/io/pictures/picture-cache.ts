@@ -1,6 +1,6 @@
 /**
- * Keeps the pictures of cached verdicts. A run's blobs are pruned with the run, while its verdicts serve later runs, so the cache
- * has its own copies. Each is a file that is named by its hash.
+ * Keeps the pictures of cached verdicts. A run's blobs are pruned with the run, while its verdicts
+ * serve later runs, so the cache has its own copies. Each is a file that is named by its hash.
  */
 import { hash } from 'node:crypto';
 import { mkdir, readdir, readFile, stat, unlink, utimes } from 'node:fs/promises';
@@ -20,13 +20,18 @@ export class PictureCache {
     this.#bytesMax = bytesMax;
   }
 
-  /** Copies the pictures from a run's blobs. A failure is no error, because it only makes `restore` return false. */
+  /**
+   * Copies the pictures from a run's blobs. A failure is no error, because it only makes `restore`
+   * return false.
+   */
   async save({ kept }: WrittenPictures, blobs: Blobs): Promise<void> {
     try {
       await mkdir(this.#directory, { recursive: true, mode: 0o700 });
       for (const { image } of kept) {
         if ((await this.#read(image.sha256)) !== null) continue;
-        await writeAtomic(join(this.#directory, image.sha256), await blobs.get(image), { mode: 0o600 });
+        await writeAtomic(join(this.#directory, image.sha256), await blobs.get(image), {
+          mode: 0o600,
+        });
       }
     } catch {
       // The check runs again when its verdict is next needed.
@@ -45,10 +50,16 @@ export class PictureCache {
 
   /** Removes the least recently used pictures that exceed the limit. */
   async prune(): Promise<void> {
-    const paths = (await readdir(this.#directory).catch(() => [])).map((name) => join(this.#directory, name));
-    const files = await Promise.all(paths.map(async (path) => ({ path, file: await stat(path).catch(() => null) })));
+    const paths = (await readdir(this.#directory).catch(() => [])).map((name) =>
+      join(this.#directory, name),
+    );
+    const files = await Promise.all(
+      paths.map(async (path) => ({ path, file: await stat(path).catch(() => null) })),
+    );
     let bytes = 0;
-    for (const { path, file } of files.toSorted((a, b) => (b.file?.mtimeMs ?? 0) - (a.file?.mtimeMs ?? 0))) {
+    for (const { path, file } of files.toSorted(
+      (a, b) => (b.file?.mtimeMs ?? 0) - (a.file?.mtimeMs ?? 0),
+    )) {
       bytes += file?.size ?? 0;
       if (bytes > this.#bytesMax) await unlink(path).catch(() => undefined);
     }

@@ -31,7 +31,10 @@ async function watched(existing, check) {
 describe('the pictures of a check', () => {
   it('are the images that it creates or rewrites', async () => {
     const existing = { 'logo.png': png('logo'), 'docs/shot.png': png('old') };
-    const { pictures, blobs } = await watched(existing, { 'out/a.PNG': png('a'), 'docs/shot.png': png('newer') });
+    const { pictures, blobs } = await watched(existing, {
+      'out/a.PNG': png('a'),
+      'docs/shot.png': png('newer'),
+    });
     expect(paths(pictures)).toEqual(['docs/shot.png', 'out/a.PNG']);
     expect(await blobs.get(pictures.kept[0].image)).toEqual(png('newer'));
   });
@@ -61,7 +64,10 @@ describe('the pictures of a check', () => {
   });
 
   it('name the files that are too large or no images', async () => {
-    const { pictures } = await watched({}, { 'big.png': png('x'.repeat(10 * 2 ** 20)), 'page.png': '<svg onload="alert(1)"/>' });
+    const { pictures } = await watched(
+      {},
+      { 'big.png': png('x'.repeat(10 * 2 ** 20)), 'page.png': '<svg onload="alert(1)"/>' },
+    );
     expect(pictures.leftOut).toEqual([
       { path: 'big.png', why: 'it is larger than 10 MiB' },
       { path: 'page.png', why: 'it is not a PNG, JPEG, GIF or WebP image' },
@@ -75,7 +81,10 @@ describe('the pictures of a check', () => {
     );
     expect(pictures.kept).toHaveLength(100);
     expect(pictures.leftOutTotal).toBe(105);
-    expect(pictures.leftOut[0]).toEqual({ path: '1100.png', why: 'a check keeps at most 100 pictures and 50 MiB' });
+    expect(pictures.leftOut[0]).toEqual({
+      path: '1100.png',
+      why: 'a check keeps at most 100 pictures and 50 MiB',
+    });
   });
 });
 

@@ -1,10 +1,19 @@
-/** Keeps the images that one run of a check writes into its checkout, such as the screenshots of a browser test. */
+/**
+ * Keeps the images that one run of a check writes into its checkout, such as the screenshots of a
+ * browser test.
+ */
 import { lstat, readdir, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { work } from '../../../contracts/index.ts';
 import type { BlobRef } from '../../../../../core/ports/index.ts';
 import type { Blobs } from '../../../../../runtime/embedded/blobs.ts';
-import { hasImageName, IMAGE_BYTES_MAX, IMAGE_TOO_LARGE, imageFormat, NOT_AN_IMAGE } from '../../../agents/io/images.ts';
+import {
+  hasImageName,
+  IMAGE_BYTES_MAX,
+  IMAGE_TOO_LARGE,
+  imageFormat,
+  NOT_AN_IMAGE,
+} from '../../../agents/io/images.ts';
 import { readRegularBytes } from '../reports/regular-file.ts';
 
 export interface WrittenPictures {
@@ -31,21 +40,30 @@ interface Found {
   readonly size: number;
 }
 
-/** Call this before the check starts, and call the returned function after it ends. That returns null if it wrote no image. */
-export async function watchPictures(checkout: string, blobs: Blobs): Promise<() => Promise<WrittenPictures | null>> {
+/**
+ * Call this before the check starts, and call the returned function after it ends. That returns
+ * null if it wrote no image.
+ */
+export async function watchPictures(
+  checkout: string,
+  blobs: Blobs,
+): Promise<() => Promise<WrittenPictures | null>> {
   const root = await realpath(checkout);
   const before = await findImages(root);
 
   return async () => {
     const after = [...(await findImages(root))].toSorted(([a], [b]) => (a < b ? -1 : 1));
-    const isWritten = ([path, { stamp }]: [string, Found]): boolean => before.get(path)?.stamp !== stamp;
+    const isWritten = ([path, { stamp }]: [string, Found]): boolean =>
+      before.get(path)?.stamp !== stamp;
     const untouched = Map.groupBy(
       after.filter((entry) => !isWritten(entry)),
       ([, { size }]) => size,
     );
     // A build that a test starts copies the site's own images.
     const isCopy = async (content: Buffer): Promise<boolean> => {
-      for (const [path] of untouched.get(content.length) ?? []) if ((await readInside(root, path))?.equals(content)) return true;
+      for (const [path] of untouched.get(content.length) ?? []) {
+        if ((await readInside(root, path))?.equals(content)) return true;
+      }
       return false;
     };
 
@@ -68,14 +86,19 @@ export async function watchPictures(checkout: string, blobs: Blobs): Promise<() 
       }
     }
 
-    const kept = await Promise.all(chosen.map(async ({ path, content }) => ({ path, image: await blobs.put(content) })));
+    const kept = await Promise.all(
+      chosen.map(async ({ path, content }) => ({ path, image: await blobs.put(content) })),
+    );
     return kept.length + leftOut.length === 0
       ? null
       : { kept, leftOut: leftOut.slice(0, PICTURES_MAX), leftOutTotal: leftOut.length };
   };
 }
 
-/** Lists the regular files that are named like images. This process is not sandboxed, so it follows no link. */
+/**
+ * Lists the regular files that are named like images. This process is not sandboxed, so it follows
+ * no link.
+ */
 async function findImages(root: string): Promise<Map<string, Found>> {
   const found = new Map<string, Found>();
   const visit = async (directory: string): Promise<void> => {
@@ -84,10 +107,19 @@ async function findImages(root: string): Promise<Map<string, Found>> {
     await Promise.all(
       entries.map(async (entry) => {
         const path = directory + entry.name;
-        if (entry.isDirectory()) return SKIPPED_DIRECTORY.test(entry.name) ? undefined : visit(`${path}/`);
+        if (entry.isDirectory()) {
+          return SKIPPED_DIRECTORY.test(entry.name) ? undefined : visit(`${path}/`);
+        }
         const file =
-          entry.isFile() && hasImageName(path) ? await lstat(join(root, path), { bigint: true }).catch(() => null) : null;
-        if (file !== null) found.set(path, { stamp: `${file.ino} ${file.size} ${file.ctimeNs}`, size: Number(file.size) });
+          entry.isFile() && hasImageName(path)
+            ? await lstat(join(root, path), { bigint: true }).catch(() => null)
+            : null;
+        if (file !== null) {
+          found.set(path, {
+            stamp: `${file.ino} ${file.size} ${file.ctimeNs}`,
+            size: Number(file.size),
+          });
+        }
       }),
     );
   };
@@ -96,7 +128,9 @@ async function findImages(root: string): Promise<Map<string, Found>> {
 }
 
 async function readInside(root: string, path: string): Promise<Buffer | null> {
-  return (await hasNoLink(join(root, path))) ? readRegularBytes(join(root, path), IMAGE_BYTES_MAX) : null;
+  return (await hasNoLink(join(root, path)))
+    ? readRegularBytes(join(root, path), IMAGE_BYTES_MAX)
+    : null;
 }
 
 async function hasNoLink(path: string): Promise<boolean> {

@@ -1,6 +1,6 @@
 /**
- * Derives a check's verdict from the SARIF (static analysis) report that it prints or writes. A check that declares a report
- * passes only if this execution produced a complete one.
+ * Derives a check's verdict from the SARIF (static analysis) report that it prints or writes. A
+ * check that declares a report passes only if this execution produced a complete one.
  */
 import { createHash } from 'node:crypto';
 import { readFile, realpath, stat } from 'node:fs/promises';
@@ -14,14 +14,15 @@ import { plain, relative as withoutDirectories } from '../parse/text.ts';
 import { watchFiles } from './written-files.ts';
 
 /**
- * The results of a check's SARIF reports, divided into `results` and `suppressed`, or the reason why the reports cannot be used.
+ * The results of a check's SARIF reports, divided into `results` and `suppressed`, or the reason
+ * why the reports cannot be used.
  */
 export type Scan =
   | { readonly problem: string }
   | (NonNullable<work.CheckVerdict['sarif']> & {
       /**
-       * Whether there is any unsuppressed result, even below the check's `sarifLevel`. That explains a non-zero exit code, which
-       * many scanners use for any result.
+       * Whether there is any unsuppressed result, even below the check's `sarifLevel`. That
+       * explains a non-zero exit code, which many scanners use for any result.
        */
       readonly hasResults: boolean;
     });
@@ -32,20 +33,24 @@ type Printed = Pick<ExecResult, 'stdout' | 'truncated'>;
 /** A larger report would not fit in memory together with its parsed form. */
 const REPORT_BYTES_MAX = 128 * 1024 * 1024;
 /**
- * A larger source file is probably generated, and is not read. Its results get no `code` hash, so they are compared with the
- * baseline only by path and message.
+ * A larger source file is probably generated, and is not read. Its results get no `code` hash, so
+ * they are compared with the baseline only by path and message.
  */
 const SOURCE_BYTES_MAX = 4 * 1024 * 1024;
 const MESSAGE_MAX = 400;
 const CAUSE_MAX = 500;
 const TAIL_MAX = 4000;
-/** A shell's exit codes after SIGABRT, SIGKILL, SIGSEGV and SIGTERM. Other high codes may be a count of findings. */
+/**
+ * A shell's exit codes after SIGABRT, SIGKILL, SIGSEGV and SIGTERM. Other high codes may be a count
+ * of findings.
+ */
 const KILLED: ReadonlySet<number> = new Set([134, 137, 139, 143]);
 const LOOKS_LIKE_SARIF = /"\$schema"\s*:\s*"[^"\n]{0,300}sarif|"version"\s*:\s*"2\.1\.0"/i;
 
 /**
- * Call this before the check starts, so that old report files can be ignored. Call the returned function after the check ends. It
- * reads the reports, or returns null if the check neither declares nor prints one.
+ * Call this before the check starts, so that old report files can be ignored. Call the returned
+ * function after the check ends. It reads the reports, or returns null if the check neither
+ * declares nor prints one.
  */
 export async function watchSarif(
   spec: work.CheckSpec,
@@ -53,7 +58,10 @@ export async function watchSarif(
 ): Promise<(printed: Printed) => Promise<Scan | null>> {
   const cwd = join(paths.directory, spec.directory);
   const { sarif } = spec;
-  const writtenFiles = sarif === undefined || sarif === 'stdout' ? null : await watchFiles([sarif], cwd, paths.directory);
+  const writtenFiles =
+    sarif === undefined || sarif === 'stdout'
+      ? null
+      : await watchFiles([sarif], cwd, paths.directory);
   return async (printed) => {
     const reports: SarifResult[][] = [];
     let name = 'output';
@@ -63,24 +71,33 @@ export async function watchSarif(
         const isSarif = LOOKS_LIKE_SARIF.test(text) && /"runs"\s*:/.test(text);
         if (!isSarif && sarif === undefined && spec.sarifLevel === undefined) return null;
         if (text === '') return { problem: 'it printed no SARIF report' };
-        if (printed.truncated) throw new Error('it is too long: write it to a file, and name that with sarif:');
+        if (printed.truncated) {
+          throw new Error('it is too long: write it to a file, and name that with sarif:');
+        }
         reports.push(readSarif(text, cwd));
       }
       for (const path of (await writtenFiles?.()) ?? []) {
         name = `report ${relative(paths.directory, path)}`;
-        if ((await stat(path)).size > REPORT_BYTES_MAX) throw new Error(`it is larger than ${REPORT_BYTES_MAX / 2 ** 20} MiB`);
+        if ((await stat(path)).size > REPORT_BYTES_MAX) {
+          throw new Error(`it is larger than ${REPORT_BYTES_MAX / 2 ** 20} MiB`);
+        }
         reports.push(readSarif(decodeText(await readFile(path), 'the report'), cwd));
       }
     } catch (error) {
-      return { problem: `its SARIF ${name} cannot be used: ${normalizeText((error as Error).message, paths)}` };
+      return {
+        problem: `its SARIF ${name} cannot be used: ${normalizeText((error as Error).message, paths)}`,
+      };
     }
-    return reports.length === 0 ? { problem: `it wrote no SARIF report at ${sarif}` } : buildScan(reports.flat(), spec, paths);
+    return reports.length === 0
+      ? { problem: `it wrote no SARIF report at ${sarif}` }
+      : buildScan(reports.flat(), spec, paths);
   };
 }
 
 /**
- * Combines the scan with `verdict`, which was derived from the exit code and output alone. A usable report decides the status:
- * the check passes if there are no results and no failed tests. An unusable report makes the check `unavailable`.
+ * Combines the scan with `verdict`, which was derived from the exit code and output alone. A usable
+ * report decides the status: the check passes if there are no results and no failed tests. An
+ * unusable report makes the check `unavailable`.
  */
 export function withScan(verdict: work.CheckVerdict, scan: Scan): work.CheckVerdict {
   if (verdict.exitCode === null || verdict.status === 'timed-out') return verdict;
@@ -90,12 +107,17 @@ export function withScan(verdict: work.CheckVerdict, scan: Scan): work.CheckVerd
     findings: [],
     cause: `${cause}${verdict.cause === '' ? '' : ` (${verdict.cause})`}`.slice(0, CAUSE_MAX),
   });
-  if ('problem' in scan) return verdict.status === 'unavailable' ? verdict : unavailable(scan.problem);
+  if ('problem' in scan) {
+    return verdict.status === 'unavailable' ? verdict : unavailable(scan.problem);
+  }
   // Exit codes 126 and 127 mean that a program could not be run, whatever the report says.
   if (verdict.exitCode === 126 || verdict.exitCode === 127) return verdict;
-  if (KILLED.has(verdict.exitCode)) return unavailable('it was killed, so its SARIF reports may be incomplete');
+  if (KILLED.has(verdict.exitCode)) {
+    return unavailable('it was killed, so its SARIF reports may be incomplete');
+  }
   const { results, suppressed, hasResults } = scan;
-  const hasFailedTests = verdict.status === 'red' && (verdict.tests !== null || verdict.counts !== null);
+  const hasFailedTests =
+    verdict.status === 'red' && (verdict.tests !== null || verdict.counts !== null);
   if (verdict.exitCode !== 0 && !hasResults && !hasFailedTests) {
     return unavailable('it failed, and its SARIF report has no results');
   }
@@ -109,8 +131,13 @@ export function withScan(verdict: work.CheckVerdict, scan: Scan): work.CheckVerd
   const lines = results.map((one) => formatResult(one, one.line > 0 ? `:${one.line}` : ''));
   const all = lines.join('\n');
   const tail =
-    all.length <= TAIL_MAX ? all : `${all.slice(0, all.lastIndexOf('\n', TAIL_MAX))}\n... ${lines.length} findings in all`;
-  const cause = `${lines[0]}${lines.length > 1 ? `; and ${lines.length - 1} more` : ''}`.slice(0, CAUSE_MAX);
+    all.length <= TAIL_MAX
+      ? all
+      : `${all.slice(0, all.lastIndexOf('\n', TAIL_MAX))}\n... ${lines.length} findings in all`;
+  const cause = `${lines[0]}${lines.length > 1 ? `; and ${lines.length - 1} more` : ''}`.slice(
+    0,
+    CAUSE_MAX,
+  );
   return { ...scanned, status: 'red', cause, tail };
 }
 
@@ -119,10 +146,14 @@ function formatResult({ path, text }: work.ScannerResult, line: string): string 
 }
 
 /**
- * Keeps the results at or above the check's `sarifLevel`. Each gets `code`, a hash of its source line without whitespace, so that
- * it can be matched with the baseline even if the line moves.
+ * Keeps the results at or above the check's `sarifLevel`. Each gets `code`, a hash of its source
+ * line without whitespace, so that it can be matched with the baseline even if the line moves.
  */
-async function buildScan(found: readonly SarifResult[], spec: work.CheckSpec, paths: CheckoutPaths): Promise<Scan> {
+async function buildScan(
+  found: readonly SarifResult[],
+  spec: work.CheckSpec,
+  paths: CheckoutPaths,
+): Promise<Scan> {
   const lowest = SARIF_LEVELS.indexOf(spec.sarifLevel ?? 'warning');
   const relevantResults = found.filter(({ level }) => SARIF_LEVELS.indexOf(level) >= lowest);
   const results: work.ScannerResult[] = [];
@@ -150,15 +181,25 @@ async function buildScan(found: readonly SarifResult[], spec: work.CheckSpec, pa
 /** Reads only regular files inside the clone, because this process is not sandboxed. */
 async function sourceLines(path: string, clone: string): Promise<string[]> {
   try {
-    if (!path.startsWith(`${clone}/`) || !(await realpath(path)).startsWith(`${await realpath(clone)}/`)) return [];
+    if (
+      !path.startsWith(`${clone}/`) ||
+      !(await realpath(path)).startsWith(`${await realpath(clone)}/`)
+    ) {
+      return [];
+    }
     const file = await stat(path);
-    return file.isFile() && file.size <= SOURCE_BYTES_MAX ? (await readFile(path, 'utf8')).split('\n') : [];
+    return file.isFile() && file.size <= SOURCE_BYTES_MAX
+      ? (await readFile(path, 'utf8')).split('\n')
+      : [];
   } catch {
     return [];
   }
 }
 
-/** Removes line numbers from messages such as "Redefinition of `x` from line 12", which would change when code moves. */
+/**
+ * Removes line numbers from messages such as "Redefinition of `x` from line 12", which would change
+ * when code moves.
+ */
 function withoutLineNumbers(message: string): string {
   return message
     .replaceAll(/\b(lines?|col(?:umn)?) \d+(?:-\d+)?/gi, '$1 N')
@@ -173,13 +214,22 @@ function normalizeText(text: string, { directory, temp }: CheckoutPaths): string
     .trim();
 }
 
-/** Extracts the report from stdout, without any text that a package manager or the scanner prints around it. */
+/**
+ * Extracts the report from stdout, without any text that a package manager or the scanner prints
+ * around it.
+ */
 function printedReport(stdout: Uint8Array): string {
   // Any check's output may come here, so invalid bytes are not refused.
   const text = plain(new TextDecoder(markedEncoding(stdout)).decode(stdout));
-  const objects = [...text.matchAll(/^\{.*\}(?=[ \t]*$)|^\{[ \t]*$[^]*?(?:^\}|(?![^]))/gm)].map(([object]) => object);
+  const objects = [...text.matchAll(/^\{.*\}(?=[ \t]*$)|^\{[ \t]*$[^]*?(?:^\}|(?![^]))/gm)].map(
+    ([object]) => object,
+  );
   const reports = objects.filter((object) => /"runs"\s*:/.test(object));
   // For any other layout, or several reports, pass the text on for the parser to accept or reject.
   const start = text.search(/^[ \t]*\{/m);
-  return reports.length === 1 && parseJson(reports[0]!) !== undefined ? reports[0]! : start < 0 ? '' : text.slice(start);
+  return reports.length === 1 && parseJson(reports[0]!) !== undefined
+    ? reports[0]!
+    : start < 0
+      ? ''
+      : text.slice(start);
 }

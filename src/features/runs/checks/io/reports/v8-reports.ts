@@ -1,6 +1,7 @@
 /**
- * Reads the coverage reports that Node writes per process into the directory NODE_V8_COVERAGE. They are read and deleted while the
- * tests are still running, because those of a large suite could fill a small disk.
+ * Reads the coverage reports that Node writes per process into the directory NODE_V8_COVERAGE. They
+ * are read and deleted while the tests are still running, because those of a large suite could fill
+ * a small disk.
  */
 import { mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -9,7 +10,11 @@ import { readRegularFile } from './regular-file.ts';
 export interface V8Script {
   readonly url: string;
   readonly functions: readonly {
-    readonly ranges: readonly { readonly startOffset: number; readonly endOffset: number; readonly count: number }[];
+    readonly ranges: readonly {
+      readonly startOffset: number;
+      readonly endOffset: number;
+      readonly count: number;
+    }[];
   }[];
 }
 
@@ -61,7 +66,10 @@ export class V8Reports {
     await rm(this.directory, { recursive: true, force: true });
   }
 
-  /** An unreadable report may still be being written. It is left for the next call, or counts as lost if `last` is true. */
+  /**
+   * An unreadable report may still be being written. It is left for the next call, or counts as
+   * lost if `last` is true.
+   */
   async #read(last: boolean): Promise<void> {
     for (const name of await readdir(this.directory).catch(() => [])) {
       const path = join(this.directory, name);
@@ -79,13 +87,19 @@ export class V8Reports {
   }
 }
 
-/** Whether the code at `offset` was executed, according to the innermost coverage range around it. */
+/**
+ * Whether the code at `offset` was executed, according to the innermost coverage range around it.
+ */
 export function wasExecuted(script: V8Script, offset: number): boolean {
   let size = Infinity;
   let count = 0;
   for (const { ranges } of script.functions) {
     for (const range of ranges) {
-      if (range.startOffset <= offset && offset < range.endOffset && range.endOffset - range.startOffset <= size) {
+      if (
+        range.startOffset <= offset &&
+        offset < range.endOffset &&
+        range.endOffset - range.startOffset <= size
+      ) {
         size = range.endOffset - range.startOffset;
         count = range.count;
       }

@@ -56,7 +56,8 @@ obj.require('x6'); import.meta.url; exports.import = 1
   });
 
   it('reads past a non-null assertion and a closing JSX tag', () => {
-    const text = "const a = b! / 2, c = require('./c')\nfunction F() { return <p>{a}</p> }\nrequire('./d')";
+    const text =
+      "const a = b! / 2, c = require('./c')\nfunction F() { return <p>{a}</p> }\nrequire('./d')";
     expect(scanImports(text).imports).toEqual([
       { specifier: './c', kind: 'load' },
       { specifier: './d', kind: 'load' },
@@ -69,7 +70,10 @@ obj.require('x6'); import.meta.url; exports.import = 1
     ['comment', `/*${'*a'.repeat(500_000)}*/`],
     ['regular expression', `x = /${'[a]'.repeat(330_000)}/`],
   ])('reads past a %s of a million characters', (_kind, literal) => {
-    expect(scanImports(`${literal};require('./a')`)).toEqual({ computed: false, imports: [{ specifier: './a', kind: 'load' }] });
+    expect(scanImports(`${literal};require('./a')`)).toEqual({
+      computed: false,
+      imports: [{ specifier: './a', kind: 'load' }],
+    });
   });
 
   it('reports a computed import specifier, and never throws', () => {
@@ -80,7 +84,23 @@ obj.require('x6'); import.meta.url; exports.import = 1
     });
     fc.assert(
       fc.property(
-        fc.string({ unit: fc.constantFrom('`', '${', '}', '{', '/', "'", '"', '\\', '\n', 'import', ' ', '(', 'x') }),
+        fc.string({
+          unit: fc.constantFrom(
+            '`',
+            '${',
+            '}',
+            '{',
+            '/',
+            "'",
+            '"',
+            '\\',
+            '\n',
+            'import',
+            ' ',
+            '(',
+            'x',
+          ),
+        }),
         (text) => {
           expect(Array.isArray(scanImports(text).imports)).toBe(true);
         },
@@ -110,7 +130,11 @@ describe('the tests affected by a change', () => {
 
   it('are those that import a changed file, also through #imports, the package’s own name and dynamic imports', async () => {
     expect(await seen('lib/deep/leaf.js')).toEqual(['test/core.test.js', 'test/self.test.js']);
-    expect(await seen('lib/extra.js')).toEqual(['test/core.test.js', 'test/self.test.js', 'test/extra.test.js']);
+    expect(await seen('lib/extra.js')).toEqual([
+      'test/core.test.js',
+      'test/self.test.js',
+      'test/extra.test.js',
+    ]);
     expect(await seen('lib/alone.js')).toEqual(['test/alone.test.js']);
     expect(await seen('test/none.test.js')).toEqual(['test/none.test.js']);
     expect(await seen('README.md')).toEqual([]);
@@ -130,17 +154,23 @@ describe('the tests affected by a change', () => {
 
   it('are traced through compiled file names, workspace packages and cycles', async () => {
     const graph = await graphOf({
-      'packages/a/package.json': '{"name":"@s/a","exports":{".":{"types":"./src/index.ts","default":"./dist/index.js"}}}',
+      'packages/a/package.json':
+        '{"name":"@s/a","exports":{".":{"types":"./src/index.ts","default":"./dist/index.js"}}}',
       'packages/a/src/index.ts': "export * from './one.js'",
       'packages/a/src/one.ts': "import './index.js'",
       'packages/b/b.test.ts': "import { a } from '@s/a'",
     });
-    expect(affectedTests(graph, ['packages/b/b.test.ts'], ['packages/a/src/one.ts']).tests).toEqual(['packages/b/b.test.ts']);
+    expect(affectedTests(graph, ['packages/b/b.test.ts'], ['packages/a/src/one.ts']).tests).toEqual(
+      ['packages/b/b.test.ts'],
+    );
   });
 
   it('are found efficiently among 20,000 files', async () => {
     const many = Object.fromEntries(
-      Array.from({ length: 20_000 }, (_, n) => [`src/f${n}.js`, n === 0 ? '' : `require('./f${n - 1}')`]),
+      Array.from({ length: 20_000 }, (_, n) => [
+        `src/f${n}.js`,
+        n === 0 ? '' : `require('./f${n - 1}')`,
+      ]),
     );
     const graph = await graphOf(many);
     expect(affectedTests(graph, ['src/f19999.js'], ['src/f0.js']).tests).toEqual(['src/f19999.js']);
@@ -149,13 +179,28 @@ describe('the tests affected by a change', () => {
 });
 
 describe('a check narrowed to some test files', () => {
-  const paths = ['lib/a.js', 'test/a.test.js', 'test/deep/b.js', 'test/fixtures/c.js', 'test/helpers/d.js', 'src/x.test.ts'];
+  const paths = [
+    'lib/a.js',
+    'test/a.test.js',
+    'test/deep/b.js',
+    'test/fixtures/c.js',
+    'test/helpers/d.js',
+    'src/x.test.ts',
+  ];
 
   it.each([
-    ['node --test', 'node --test test/a.test.js', ['test/a.test.js', 'test/deep/b.js', 'src/x.test.ts']],
+    [
+      'node --test',
+      'node --test test/a.test.js',
+      ['test/a.test.js', 'test/deep/b.js', 'src/x.test.ts'],
+    ],
     ["c8 --100 node --test 'test/**/*.test.js'", 'node --test test/a.test.js', ['test/a.test.js']],
     ['node -C dev --test test/*.js', 'node -C dev --test test/a.test.js', ['test/a.test.js']],
-    ['FOO=1 mocha -r setup.js "test/*.js" --exit', 'FOO=1 mocha -r setup.js --exit test/a.test.js', ['test/a.test.js']],
+    [
+      'FOO=1 mocha -r setup.js "test/*.js" --exit',
+      'FOO=1 mocha -r setup.js --exit test/a.test.js',
+      ['test/a.test.js'],
+    ],
     [
       'vitest run --reporter=verbose --coverage',
       'vitest run --reporter=verbose test/a.test.js',
@@ -163,8 +208,16 @@ describe('a check narrowed to some test files', () => {
     ],
     ['pnpm vitest run', 'vitest run test/a.test.js', ['test/a.test.js', 'src/x.test.ts']],
     ['yarn vitest run', 'yarn vitest run test/a.test.js', ['test/a.test.js', 'src/x.test.ts']],
-    ['jest --verbose', 'jest --verbose --runTestsByPath test/a.test.js', ['test/a.test.js', 'src/x.test.ts']],
-    ['borp --coverage --check-coverage --lines=100 -p "x"', 'borp -p x test/a.test.js', ['test/a.test.js', 'src/x.test.ts']],
+    [
+      'jest --verbose',
+      'jest --verbose --runTestsByPath test/a.test.js',
+      ['test/a.test.js', 'src/x.test.ts'],
+    ],
+    [
+      'borp --coverage --check-coverage --lines=100 -p "x"',
+      'borp -p x test/a.test.js',
+      ['test/a.test.js', 'src/x.test.ts'],
+    ],
   ])('can be built for %s', (command, narrowed, of) => {
     expect(narrow({ command, directory: '' }, ['test/a.test.js'])).toBe(narrowed);
     expect(testFiles({ command, directory: '' }, paths)).toEqual(of);
@@ -172,16 +225,27 @@ describe('a check narrowed to some test files', () => {
 
   it('runs in its own directory, and stops at the first failure if the runner supports it', () => {
     expect(
-      narrow({ command: 'vitest run', directory: 'packages/a' }, ['packages/a/src/x y.test.ts'], { untilFailure: true }),
+      narrow({ command: 'vitest run', directory: 'packages/a' }, ['packages/a/src/x y.test.ts'], {
+        untilFailure: true,
+      }),
     ).toBe("vitest run --bail=1 'src/x y.test.ts'");
     expect(narrow({ command: 'tape test/*.js', directory: '' }, null)).toBe('tape test/*.js');
-    expect(narrow({ command: "NODE_OPTIONS='--a --b' ava", directory: '' }, null, { untilFailure: true })).toBe(
-      "NODE_OPTIONS='--a --b' ava --fail-fast",
-    );
+    expect(
+      narrow({ command: "NODE_OPTIONS='--a --b' ava", directory: '' }, null, {
+        untilFailure: true,
+      }),
+    ).toBe("NODE_OPTIONS='--a --b' ava --fail-fast");
   });
 
   it('is refused unless the command is a single test runner', () => {
-    for (const command of ['npm test', 'node test/index.js', 'vitest', 'mocha | tee log', 'tap $FILES', 'node --test; true']) {
+    for (const command of [
+      'npm test',
+      'node test/index.js',
+      'vitest',
+      'mocha | tee log',
+      'tap $FILES',
+      'node --test; true',
+    ]) {
       expect(narrow({ command, directory: '' }, ['test/a.test.js'])).toBeNull();
       expect(testFiles({ command, directory: '' }, paths)).toBeNull();
     }

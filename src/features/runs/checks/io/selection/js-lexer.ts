@@ -1,10 +1,18 @@
-/** Tokenizes JavaScript or TypeScript with `js-tokens`, to distinguish code from comments, strings and regular expressions. */
+/**
+ * Tokenizes JavaScript or TypeScript with `js-tokens`, to distinguish code from comments, strings
+ * and regular expressions.
+ */
 import jsTokens, { type Token as JsToken } from 'js-tokens';
 
 export interface Lexeme {
-  /** A template without `${}` is a `string`. Otherwise each run of its text is a `template`, and the code between is lexed as code. */
+  /**
+   * A template without `${}` is a `string`. Otherwise each run of its text is a `template`, and the
+   * code between is lexed as code.
+   */
   readonly kind: 'word' | 'number' | 'string' | 'template' | 'regex' | 'punctuator' | 'comment';
-  /** Strings, templates and regular expressions exclude their delimiters. Escapes are not decoded. */
+  /**
+   * Strings, templates and regular expressions exclude their delimiters. Escapes are not decoded.
+   */
   readonly text: string;
   readonly line: number;
   /** The number of enclosing `{` and `${`. */
@@ -12,13 +20,15 @@ export interface Lexeme {
 }
 
 /**
- * `js-tokens` handles only plain JavaScript. It would read the slash in TypeScript's `a! / b` and in JSX's `</b>` and `} />` as
- * the start of a regular expression. It is therefore given a copy in which the character before such a slash is replaced with
- * `@`.
+ * `js-tokens` handles only plain JavaScript. It would read the slash in TypeScript's `a! / b` and
+ * in JSX's `</b>` and `} />` as the start of a regular expression. It is therefore given a copy in
+ * which the character before such a slash is replaced with `@`.
  */
 const BEFORE_PLAIN_SLASH = /(?<=[\w$)\]])!(?= \/[ =])|<(?=\/[A-Za-z>])|(?<=\}) (?=\/>)/g;
 
-/** Accepts any text. Throws a `RangeError` only for a single literal of several million characters. */
+/**
+ * Accepts any text. Throws a `RangeError` only for a single literal of several million characters.
+ */
 export function lex(text: string): Lexeme[] {
   const lexemes: Lexeme[] = [];
   let at = 0;

@@ -1,11 +1,19 @@
-/** Finds the test runner behind a check such as `npm test`, so that its command can be narrowed to some tests. */
+/**
+ * Finds the test runner behind a check such as `npm test`, so that its command can be narrowed to
+ * some tests.
+ */
 import { posix } from 'node:path';
 import type { work } from '../../../contracts/index.ts';
 import type { GitIo } from '../../../workspace/io/repository/git.ts';
 import { readTree } from '../../../workspace/io/repository/read-tree.ts';
 import { readScripts } from '../detection/packages.ts';
 import { pathInDirectory, readJson } from '../detection/projects.ts';
-import { classifyCommand, expandScript, splitChain, toOneShotCommand } from '../detection/script.ts';
+import {
+  classifyCommand,
+  expandScript,
+  splitChain,
+  toOneShotCommand,
+} from '../detection/script.ts';
 import type { Tree } from '../detection/tree.ts';
 import { withoutLauncher } from '../jobs/installs.ts';
 
@@ -14,15 +22,19 @@ const MEMBER_CALL =
   /^pnpm +(?:--no-bail +)?(?:-F|--filter)[ =](?<member>[\w@/-]+) +(?:run +)?(?<script>[\w:-]+)(?<args>(?: +[\w=.-]+)*)$/;
 
 /**
- * Returns the check with the command and directory of the package script that it calls, if that is one command. Otherwise returns
- * the check as it is.
+ * Returns the check with the command and directory of the package script that it calls, if that is
+ * one command. Otherwise returns the check as it is.
  */
 export async function withRunnerCommand(
   check: work.CheckSpec,
   { repository, tree }: { readonly repository: string; readonly tree: string },
   io: GitIo,
 ): Promise<work.CheckSpec> {
-  const { member, script, args = '' } = (SCRIPT_CALL.exec(check.command) ?? MEMBER_CALL.exec(check.command))?.groups ?? {};
+  const {
+    member,
+    script,
+    args = '',
+  } = (SCRIPT_CALL.exec(check.command) ?? MEMBER_CALL.exec(check.command))?.groups ?? {};
   if (script === undefined) return check;
   const files = await readTree(io, repository, tree);
   const directory = member === undefined ? check.directory : await findMember(files, member);
@@ -37,8 +49,9 @@ export async function withRunnerCommand(
 }
 
 /**
- * Returns the checks for a goal, whose programs run and edit their commands in a plain shell. A step of a job is among them only if
- * it needs no more than that, and a package script is replaced by the commands in it.
+ * Returns the checks for a goal, whose programs run and edit their commands in a plain shell. A
+ * step of a job is among them only if it needs no more than that, and a package script is replaced
+ * by the commands in it.
  */
 export async function plainChecks(
   checks: readonly work.CheckSpec[],
@@ -56,12 +69,19 @@ export async function plainChecks(
     ) {
       const script = SCRIPT_CALL.exec(check.command)?.groups?.script ?? '';
       const manifest = readJson(
-        await (await readTree(io, target.repository, target.tree)).readFile(pathInDirectory(check.directory, 'package.json')),
+        await (
+          await readTree(io, target.repository, target.tree)
+        ).readFile(pathInDirectory(check.directory, 'package.json')),
       );
       const { parts } = expandScript(script, readScripts(manifest), check.directory);
       for (const { command, directory } of parts) {
         const kind = parts.length === 1 ? check.kind : classifyCommand(command, script);
-        plain.push({ ...check, kind, directory, command: toOneShotCommand(command, false)?.command ?? command });
+        plain.push({
+          ...check,
+          kind,
+          directory,
+          command: toOneShotCommand(command, false)?.command ?? command,
+        });
       }
       if (parts.length === 0) plain.push({ ...check, command: withoutLauncher(check.command) });
     }
@@ -69,13 +89,18 @@ export async function plainChecks(
   return plain;
 }
 
-/** Like pnpm, takes a name without its scope if that is unambiguous. Only directories that are named like it are searched. */
+/**
+ * Like pnpm, takes a name without its scope if that is unambiguous. Only directories that are named
+ * like it are searched.
+ */
 async function findMember(tree: Tree, member: string): Promise<string | null> {
   const found: string[] = [];
   const suffix = `/${member.slice(member.lastIndexOf('/') + 1)}/package.json`;
   for (const file of tree.treeFiles.filter((path) => `/${path}`.endsWith(suffix))) {
     const { name } = readJson(await tree.readFile(file));
-    if (typeof name === 'string' && `/${name}`.endsWith(`/${member}`)) found.push(posix.dirname(file));
+    if (typeof name === 'string' && `/${name}`.endsWith(`/${member}`)) {
+      found.push(posix.dirname(file));
+    }
   }
   return found.length === 1 ? found[0]! : null;
 }

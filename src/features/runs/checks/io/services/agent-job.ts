@@ -1,10 +1,19 @@
-/** The services of an agent. They have their usual ports on its own loopback, and free ones where it shares the machine's. */
+/**
+ * The services of an agent. They have their usual ports on its own loopback, and free ones where it
+ * shares the machine's.
+ */
 import { join } from 'node:path';
 import type { work } from '../../../contracts/index.ts';
 import { cacheHome } from '../../../../../runtime/embedded/places.ts';
 import { redirect } from '../jobs/addresses.ts';
 import { tryLockService } from '../service-locks.ts';
-import { appliesMigrations, defaultVariables, isListening, isRedirected, projectJob } from './jobs.ts';
+import {
+  appliesMigrations,
+  defaultVariables,
+  isListening,
+  isRedirected,
+  projectJob,
+} from './jobs.ts';
 import { portOf, serviceTitle } from './service-table.ts';
 
 type Project = Pick<work.RunSpec, 'checks' | 'access'>;
@@ -14,14 +23,24 @@ const STEERS_AGENT =
   /^(?:ANTHROPIC|CLAUDE|OPENAI|CODEX|GEMINI|GOOGLE|AWS|AZURE|GH|GITHUB|COPILOT|OPENROUTER|OPENCODE|AIDER|QWEN|CURSOR|SKEIN|GIT|LD|DYLD)_|_PROXY$|_API_KEY$|^NODE_OPTIONS$/i;
 
 /**
- * An agent's job has only the steps that migrate. Others may write files, which would become part of its change. `dotenv` has the
- * variables of its checkout's `.env`. One of those that already leads to a service is better than Skein's default for it.
+ * An agent's job has only the steps that migrate. Others may write files, which would become part
+ * of its change. `dotenv` has the variables of its checkout's `.env`. One of those that already
+ * leads to a service is better than Skein's default for it.
  */
-export function agentJob({ checks, access }: Project, dotenv: NodeJS.Dict<string> = {}): work.CheckJob | undefined {
+export function agentJob(
+  { checks, access }: Project,
+  dotenv: NodeJS.Dict<string> = {},
+): work.CheckJob | undefined {
   const job = projectJob(checks, access);
   if (job === undefined) return undefined;
-  const env = Object.fromEntries(Object.entries(job.env).filter(([name]) => !STEERS_AGENT.test(name)));
-  const declared = job.services.map((service) => ({ service, aliases: [service.name], ciPort: service.port }));
+  const env = Object.fromEntries(
+    Object.entries(job.env).filter(([name]) => !STEERS_AGENT.test(name)),
+  );
+  const declared = job.services.map((service) => ({
+    service,
+    aliases: [service.name],
+    ciPort: service.port,
+  }));
   const defaults = Object.entries(defaultVariables(fixedServices(job))).map(([name, value]) => {
     const own = redirect(dotenv[name] ?? '', name, declared);
     return [name, own.includes('{port:') && !own.includes('$') ? own : value] as const;
@@ -34,10 +53,15 @@ export function agentJob({ checks, access }: Project, dotenv: NodeJS.Dict<string
 }
 
 /** The paragraph of the prompt. */
-export function agentServicesText({ services, env, before }: work.CheckJob, hasOwnLoopback: boolean): string {
+export function agentServicesText(
+  { services, env, before }: work.CheckJob,
+  hasOwnLoopback: boolean,
+): string {
   const variables = (service: work.PrivateService): string[] =>
     Object.keys(env).filter((name) => env[name]!.includes(portOf(service)));
-  const steps = before.map(({ command, directory }) => (directory === '' ? command : `cd ${directory} && ${command}`));
+  const steps = before.map(({ command, directory }) =>
+    directory === '' ? command : `cd ${directory} && ${command}`,
+  );
   const ports = services.flatMap(({ port }) => (port === 0 ? [] : port));
   const addresses = hasOwnLoopback
     ? `They listen on localhost, port ${ports.join(' and ')}, without Docker.`
@@ -49,8 +73,15 @@ export function agentServicesText({ services, env, before }: work.CheckJob, hasO
   ].join(' ');
 }
 
-/** Says what the plan's services are, and which of them an agent cannot reach through the application. */
-export function serviceNotes({ checks, access, sandbox }: Project & Pick<work.RunSpec, 'sandbox'>): string[] {
+/**
+ * Says what the plan's services are, and which of them an agent cannot reach through the
+ * application.
+ */
+export function serviceNotes({
+  checks,
+  access,
+  sandbox,
+}: Project & Pick<work.RunSpec, 'sandbox'>): string[] {
   const job = projectJob(checks, access);
   if (job === undefined) return [];
   return [
@@ -62,8 +93,14 @@ export function serviceNotes({ checks, access, sandbox }: Project & Pick<work.Ru
   ];
 }
 
-/** Returns why no agent may start without a sandbox: the application would lead it to a server of the user's. */
-export async function findExposedServer({ checks, access }: Project): Promise<{ what: string; next: string } | undefined> {
+/**
+ * Returns why no agent may start without a sandbox: the application would lead it to a server of
+ * the user's.
+ */
+export async function findExposedServer({
+  checks,
+  access,
+}: Project): Promise<{ what: string; next: string } | undefined> {
   const job = projectJob(checks, access);
   for (const service of job === undefined ? [] : fixedServices(job)) {
     if (!(await isUsersServer(service.port))) continue;
@@ -75,7 +112,10 @@ export async function findExposedServer({ checks, access }: Project): Promise<{ 
   return undefined;
 }
 
-/** A check without a network of its own starts its server on CI's port too, and holds that port's lock meanwhile. */
+/**
+ * A check without a network of its own starts its server on CI's port too, and holds that port's
+ * lock meanwhile.
+ */
 async function isUsersServer(port: number): Promise<boolean> {
   if (!(await isListening(port))) return false;
   const lock = tryLockService(join(cacheHome(), 'service-locks'), String(port));

@@ -1,8 +1,9 @@
 /**
- * Writes the shell code that describes a job's databases, and that packs their files. It runs in the job's sandbox and only prints,
- * so Skein opens no path that a step could have replaced.
+ * Writes the shell code that describes a job's databases, and that packs their files. It runs in
+ * the job's sandbox and only prints, so Skein opens no path that a step could have replaced.
  *
- * A description has a line `OBJECT<tab>DETAIL` for each part of the schema, and these lines for what is no part of it:
+ * A description has a line `OBJECT<tab>DETAIL` for each part of the schema, and these lines for
+ * what is no part of it:
  * - `#table<tab>ID`: an identifier that a table loses when it is dropped and created again.
  * - `#created<tab>COUNT`: how many tables the server has created, also those that are gone.
  */
@@ -36,7 +37,10 @@ parts(object, detail) as (
   union all select '#table', current_database() || oid from relations where relkind = 'r')
 select regexp_replace(object, '\s', ' ', 'g') || chr(9) || regexp_replace(detail, '\s+', ' ', 'g') from parts`;
 
-/** Each entry has a view of `information_schema`, its columns for the database and the object, and the detail. */
+/**
+ * Each entry has a view of `information_schema`, its columns for the database and the object, and
+ * the detail.
+ */
 const MYSQL_PARTS = [
   ['tables', 'table_schema', 'table_name', 'lower(table_type)'],
   [
@@ -45,8 +49,18 @@ const MYSQL_PARTS = [
     'table_name',
     "'column', column_name, column_type, collation_name, if(is_nullable = 'NO', 'not null', null), concat('default ', column_default), nullif(extra, '')",
   ],
-  ['statistics', 'table_schema', 'table_name', "if(non_unique, 'index', 'unique index'), index_name, seq_in_index, column_name"],
-  ['table_constraints', 'table_schema', 'table_name', "'constraint', constraint_name, constraint_type"],
+  [
+    'statistics',
+    'table_schema',
+    'table_name',
+    "if(non_unique, 'index', 'unique index'), index_name, seq_in_index, column_name",
+  ],
+  [
+    'table_constraints',
+    'table_schema',
+    'table_name',
+    "'constraint', constraint_name, constraint_type",
+  ],
   [
     'referential_constraints',
     'constraint_schema',
@@ -60,7 +74,12 @@ const MYSQL_PARTS = [
     'event_object_table',
     "'trigger', trigger_name, action_timing, event_manipulation, action_statement",
   ],
-  ['routines', 'routine_schema', 'routine_name', "lower(routine_type), 'with the body', md5(routine_definition)"],
+  [
+    'routines',
+    'routine_schema',
+    'routine_name',
+    "lower(routine_type), 'with the body', md5(routine_definition)",
+  ],
 ] as const;
 
 /** Hidden directories hold the caches of tools, some of which are SQLite files. */
@@ -77,7 +96,10 @@ const DESCRIBE_SQLITE = String.raw`for (const file of fs.readFileSync(0, 'utf8')
 /** No service can have this name. */
 const SQLITE = '_sqlite';
 
-/** Returns the job's database servers, or without one its untracked SQLite files. The code runs at the top of the checkout. */
+/**
+ * Returns the job's database servers, or without one its untracked SQLite files. The code runs at
+ * the top of the checkout.
+ */
 export function databasesOf(instances: readonly Instance[]): Database[] {
   const servers = instances.flatMap((instance) => {
     if (instance.service.kind === 'postgres') return postgres(instance);
@@ -86,7 +108,13 @@ export function databasesOf(instances: readonly Instance[]): Database[] {
   if (servers.length > 0) return servers;
 
   const describe = `${LIST_SQLITE} | ${quoted(process.execPath)} --no-warnings -e ${quoted(DESCRIBE_SQLITE)}`;
-  return [{ name: SQLITE, describe, pack: `${LIST_SQLITE} '*.db-wal' '*.sqlite-wal' '*.sqlite3-wal' | tar -czf - --null -T -` }];
+  return [
+    {
+      name: SQLITE,
+      describe,
+      pack: `${LIST_SQLITE} '*.db-wal' '*.sqlite-wal' '*.sqlite3-wal' | tar -czf - --null -T -`,
+    },
+  ];
 }
 
 /** `archives` is the directory of the archives. A server unpacks its own when it starts. */
@@ -103,7 +131,11 @@ function postgres(instance: Instance): Database {
   const describe = String.raw`names=$(${psql('template1', 'select datname from pg_database where datallowconn and not datistemplate')}) &&
 printf '#created\t%s\n' "$(grep -ci 'create table' ${quoted(`${directory}/log`)})" &&
 printf '%s\n' "$names" | while IFS= read -r name; do ${psql('"$name"', POSTGRES_SCHEMA)} </dev/null || exit; done`;
-  return { name: service.name, describe, pack: packData(instance, 'kill -INT "$(head -n 1 data/postmaster.pid)"') };
+  return {
+    name: service.name,
+    describe,
+    pack: packData(instance, 'kill -INT "$(head -n 1 data/postmaster.pid)"'),
+  };
 }
 
 function mysql(instance: Instance): Database {
@@ -122,7 +154,9 @@ function mysql(instance: Instance): Database {
   return { name: service.name, describe, pack: packData(instance, 'kill "$(cat pid)"') };
 }
 
-/** The files are copied, because a schema that is restored from a dump can be spelled differently. */
+/**
+ * The files are copied, because a schema that is restored from a dump can be spelled differently.
+ */
 function packData({ directory }: Instance, stop: string): string {
   return `cd ${quoted(directory)} && ${stop} && until [ -e ended ]; do sleep 0.05; done && tar -cf - data | gzip -1`;
 }

@@ -24,8 +24,15 @@ const EXTENSIONS = { postgis: 'postgis', pgvector: 'vector', timescale: 'timesca
 
 const described = new Map<string, Promise<InstalledServer | null>>();
 
-/** Prefers the product and the major version of the service's image, and then the first on the `path`. */
-export async function findServer(kind: ServiceKind, image: string, path: string): Promise<InstalledServer | null> {
+/**
+ * Prefers the product and the major version of the service's image, and then the first on the
+ * `path`.
+ */
+export async function findServer(
+  kind: ServiceKind,
+  image: string,
+  path: string,
+): Promise<InstalledServer | null> {
   const { programs, directories } = SERVICE_TYPES[kind];
   const newestFirst = (pattern: string): string[] =>
     globSync(pattern).toSorted((a, b) => b.localeCompare(a, 'en', { numeric: true }));
@@ -33,9 +40,13 @@ export async function findServer(kind: ServiceKind, image: string, path: string)
     .flatMap((directory) => programs.map((name) => join(directory, name)))
     .filter((file) => existsSync(file));
 
-  const servers = (await Promise.all(files.map((file) => describe(file, kind)))).filter((server) => server !== null);
+  const servers = (await Promise.all(files.map((file) => describe(file, kind)))).filter(
+    (server) => server !== null,
+  );
   const score = (server: InstalledServer): number =>
-    isSameProduct(server, image) ? 1 + Number(majorVersion(image) === Number.parseInt(server.version)) : 0;
+    isSameProduct(server, image)
+      ? 1 + Number(majorVersion(image) === Number.parseInt(server.version))
+      : 0;
   return servers.toSorted((a, b) => score(b) - score(a))[0] ?? null;
 }
 
@@ -50,7 +61,8 @@ export function imageDifferences(service: work.PrivateService, server: Installed
   if (image === undefined) return [];
   const { product, version, program } = server;
   const major = majorVersion(image);
-  const isSame = isSameProduct(server, image) && (major === null || major === Number.parseInt(version));
+  const isSame =
+    isSameProduct(server, image) && (major === null || major === Number.parseInt(version));
 
   const shared = [
     `${dirname(program)}/../share/{,postgresql*/}extension`,
@@ -58,11 +70,20 @@ export function imageDifferences(service: work.PrivateService, server: Installed
   ];
   const isInstalled = (extension: string): boolean =>
     globSync(shared.map((folder) => `${folder}/${extension}.control`)).length > 0;
-  const missing = Object.entries(EXTENSIONS).filter(([word, extension]) => image.includes(word) && !isInstalled(extension));
+  const missing = Object.entries(EXTENSIONS).filter(
+    ([word, extension]) => image.includes(word) && !isInstalled(extension),
+  );
   return [
-    ...(isSame ? [] : [`CI uses the image ${image}, and checks get the installed ${product} ${version}`]),
-    ...missing.map(([, extension]) => `CI's image ${image} has the extension ${extension}, which the installed ${product} lacks`),
-    ...(image.includes('redis-stack') ? [`CI's image ${image} has modules that the installed ${product} may lack`] : []),
+    ...(isSame
+      ? []
+      : [`CI uses the image ${image}, and checks get the installed ${product} ${version}`]),
+    ...missing.map(
+      ([, extension]) =>
+        `CI's image ${image} has the extension ${extension}, which the installed ${product} lacks`,
+    ),
+    ...(image.includes('redis-stack')
+      ? [`CI's image ${image} has modules that the installed ${product} may lack`]
+      : []),
     ...(kind === 'postgres' ? collationDifferences(postgresCollation(service), server) : []),
     ...(kind === 'mysql' && !existsSync(ZONEINFO)
       ? [`CI's image ${image} has named time zones, and this machine has no ${ZONEINFO}`]
@@ -76,21 +97,33 @@ function collationDifferences(locale: string, { version, locales }: InstalledSer
     Number.parseInt(version) >= ICU_SINCE
       ? "ICU's order if the server has it, which can differ for punctuation"
       : 'another order, which may put Banana before apple';
-  return [`CI's PostgreSQL sorts text by Linux's locale ${locale}, which is not installed: checks get ${substitute}`];
+  return [
+    `CI's PostgreSQL sorts text by Linux's locale ${locale}, which is not installed: checks get ${substitute}`,
+  ];
 }
 
-/** Redis tells its programs apart by their names, so only PostgreSQL's link is followed: `initdb` is beside the real file. */
+/**
+ * Redis tells its programs apart by their names, so only PostgreSQL's link is followed: `initdb` is
+ * beside the real file.
+ */
 function describe(file: string, kind: ServiceKind): Promise<InstalledServer | null> {
   const program = kind === 'postgres' ? (realPath(file) ?? file) : file;
   const query = async (): Promise<InstalledServer | null> => {
     const stdout = await outputOf(program, '--version');
-    const version = /\d+\.\d+(?:\.\d+)?|\d+(?=beta|rc|devel)/.exec(stdout.replace(program, ''))?.[0];
+    const version = /\d+\.\d+(?:\.\d+)?|\d+(?=beta|rc|devel)/.exec(
+      stdout.replace(program, ''),
+    )?.[0];
     if (version === undefined) {
       described.delete(program);
       return null;
     }
     const product = /Valkey|MariaDB/.exec(stdout)?.[0] ?? SERVICE_TYPES[kind].title;
-    return { program, version, product, locales: kind === 'postgres' ? await installedLocales() : [] };
+    return {
+      program,
+      version,
+      product,
+      locales: kind === 'postgres' ? await installedLocales() : [],
+    };
   };
   if (!described.has(program)) described.set(program, query());
   return described.get(program)!;
@@ -103,12 +136,17 @@ async function installedLocales(): Promise<string[]> {
 
 /** Returns '' if the program fails. */
 async function outputOf(program: string, option: string): Promise<string> {
-  const { stdout } = await promisify(execFile)(program, [option], { timeout: VERSION_MS_MAX }).catch(() => ({ stdout: '' }));
+  const { stdout } = await promisify(execFile)(program, [option], {
+    timeout: VERSION_MS_MAX,
+  }).catch(() => ({ stdout: '' }));
   return stdout;
 }
 
 function isSameProduct({ product }: InstalledServer, image: string): boolean {
-  return (/valkey|mariadb/.exec(image)?.[0] ?? '') === (/valkey|mariadb/.exec(product.toLowerCase())?.[0] ?? '');
+  return (
+    (/valkey|mariadb/.exec(image)?.[0] ?? '') ===
+    (/valkey|mariadb/.exec(product.toLowerCase())?.[0] ?? '')
+  );
 }
 
 /** Reads tags such as `16-alpine`, `pg16` and `2.14-pg16`. Returns null for `latest`. */

@@ -1,9 +1,10 @@
 /**
- * Writes the shell code that starts a job's services, sets its variables and runs its earlier steps. It runs in the program's own
- * sandbox and process group. The services therefore share its network and its limits, and end with it, however it ends.
+ * Writes the shell code that starts a job's services, sets its variables and runs its earlier
+ * steps. It runs in the program's own sandbox and process group. The services therefore share its
+ * network and its limits, and end with it, however it ends.
  *
- * The variables are set by this code, and not in the environment of the process: a change can edit CI's variables, and one such
- * as LD_PRELOAD would act on the programs that set up the sandbox.
+ * The variables are set by this code, and not in the environment of the process: a change can edit
+ * CI's variables, and one such as LD_PRELOAD would act on the programs that set up the sandbox.
  */
 import type { work } from '../../../contracts/index.ts';
 import { singleQuoted as quoted } from '../../../../../core/kernel/shell-quote.ts';
@@ -30,8 +31,9 @@ const LOG_LINES = 8;
 const STEP_LINES = 60;
 
 /**
- * PostgreSQL refuses root, and the sandbox forbids changing user. In a user namespace without a mapping, the process and root's
- * files both appear as `nobody`. Where that is forbidden there is no sandbox either, and the user can change.
+ * PostgreSQL refuses root, and the sandbox forbids changing user. In a user namespace without a
+ * mapping, the process and root's files both appear as `nobody`. Where that is forbidden there is
+ * no sandbox either, and the user can change.
  */
 export const AS_USER: string = `skein_as_user() {
   if [ "$(id -u)" != 0 ]; then "$@"
@@ -56,11 +58,17 @@ export function jobScript(start: JobStart): string {
     service.kind === 'mysql' ? exports({ MYSQL_UNIX_PORT: `${own}/socket` }) : [],
   );
   const clients = instances.flatMap(({ service, program }) =>
-    service.kind === 'command' ? [] : `export PATH="$PATH":${quoted(program.replace(/\/[^/]+$/, ''))}`,
+    service.kind === 'command'
+      ? []
+      : `export PATH="$PATH":${quoted(program.replace(/\/[^/]+$/, ''))}`,
   );
   const steps = job.before.map(({ command, directory: place, env, isRequired }) => {
     const log = quoted(`${directory}/step.log`);
-    const inPlace = [`cd ${quoted(`${root}/${place}`)} || exit`, 'PATH=$PWD/node_modules/.bin:$PATH', ...exports(env)];
+    const inPlace = [
+      `cd ${quoted(`${root}/${place}`)} || exit`,
+      'PATH=$PWD/node_modules/.bin:$PATH',
+      ...exports(env),
+    ];
     const report = `printf 'Error: the earlier step failed: %s\\n' ${quoted(command)}; tail -n ${STEP_LINES} ${log}`;
     return `(${inPlace.join('; ')}; exec /bin/sh -c ${quoted(withPorts(command, instances))}) </dev/null >${log} 2>&1 ||
   { { ${report}; } >&2; ${isRequired === true ? 'exit 1' : ':'}; }`;
@@ -68,14 +76,20 @@ export function jobScript(start: JobStart): string {
 
   return [
     AS_USER,
-    ...instances.flatMap((instance) => (instance.service.kind === 'command' ? [] : launch(instance, start))),
+    ...instances.flatMap((instance) =>
+      instance.service.kind === 'command' ? [] : launch(instance, start),
+    ),
     ...exports(job.env),
     ...sockets,
     ...clients,
-    ...instances.flatMap((instance) => (instance.service.kind === 'command' ? [] : awaitReady(instance, start))),
+    ...instances.flatMap((instance) =>
+      instance.service.kind === 'command' ? [] : awaitReady(instance, start),
+    ),
     // A user's own service may need the others.
     ...instances.flatMap((instance) =>
-      instance.service.kind === 'command' ? [launch(instance, start), awaitReady(instance, start)] : [],
+      instance.service.kind === 'command'
+        ? [launch(instance, start), awaitReady(instance, start)]
+        : [],
     ),
     ...steps,
     '',
@@ -83,11 +97,15 @@ export function jobScript(start: JobStart): string {
 }
 
 export function withPorts(text: string, instances: readonly Instance[]): string {
-  const port = (name: string): number | undefined => instances.find(({ service }) => service.name === name)?.port;
+  const port = (name: string): number | undefined =>
+    instances.find(({ service }) => service.name === name)?.port;
   return text.replaceAll(/\{port:([\w.-]+)\}/g, (all, name: string) => String(port(name) ?? all));
 }
 
-/** The outer subshell ends at once, so that the server is no child of the program, which might wait for all of its children. */
+/**
+ * The outer subshell ends at once, so that the server is no child of the program, which might wait
+ * for all of its children.
+ */
 function launch(instance: JobStart['instances'][number], { root, archives }: JobStart): string {
   const { service, directory, template, port } = instance;
   const own = quoted(directory);
@@ -113,7 +131,9 @@ function awaitReady(instance: Instance, { directory, isOptional }: JobStart): st
   const own = quoted(instance.directory);
   const type = service.kind === 'command' ? undefined : SERVICE_TYPES[service.kind];
   const report = `printf '%s did not start:\\n' ${quoted(serviceTitle(service))}; tail -n ${LOG_LINES} ${own}/log`;
-  const fail = isOptional ? `{ ${report}; } >&2; break` : `{ ${report}; } >${quoted(`${directory}/failed`)}; exit 125`;
+  const fail = isOptional
+    ? `{ ${report}; } >&2; break`
+    : `{ ${report}; } >${quoted(`${directory}/failed`)}; exit 125`;
   return `skein_tries=0
 until grep -q ${quoted(type?.ready ?? 'skein: listening')} ${own}/log; do
   skein_tries=$((skein_tries + 1))

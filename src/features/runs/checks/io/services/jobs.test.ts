@@ -1,4 +1,7 @@
-/** Which services, variables and steps the checks get from CI's files. The servers are stand-ins that only print a version. */
+/**
+ * Which services, variables and steps the checks get from CI's files. The servers are stand-ins
+ * that only print a version.
+ */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -22,17 +25,29 @@ const SCRIPTS = {
   ship: 'vercel --prod',
 };
 const URL = 'postgres://shop:shop@localhost:5433/shop_test';
-const POSTGRES = { image: 'postgres:99', env: { POSTGRES_USER: 'shop', POSTGRES_DB: 'shop_test' }, ports: ['5433:5432'] };
+const POSTGRES = {
+  image: 'postgres:99',
+  env: { POSTGRES_USER: 'shop', POSTGRES_DB: 'shop_test' },
+  ports: ['5433:5432'],
+};
 const NO_GRANTS = { read: [], files: [], services: [] };
 
 function detect(files, config = {}, scripts = SCRIPTS) {
   const all = { 'package.json': JSON.stringify({ scripts }), ...files };
-  return detectChecks(bin, { treeFiles: Object.keys(all), readFile: async (path) => all[path] ?? null }, config, bin);
+  return detectChecks(
+    bin,
+    { treeFiles: Object.keys(all), readFile: async (path) => all[path] ?? null },
+    config,
+    bin,
+  );
 }
 
 function github(steps, more = {}, otherJobs = {}) {
   const job = { services: { db: POSTGRES }, env: { DATABASE_URL: URL }, ...more };
-  const ci = { ...job, steps: steps.map((step) => (typeof step === 'string' ? { run: step } : step)) };
+  const ci = {
+    ...job,
+    steps: steps.map((step) => (typeof step === 'string' ? { run: step } : step)),
+  };
   return { '.github/workflows/ci.yml': stringify({ on: 'push', jobs: { ci, ...otherJobs } }) };
 }
 
@@ -41,7 +56,9 @@ const stepsOf = (check) => check.job.before.map(({ command }) => command);
 
 describe("a CI job's services", () => {
   it('reach its tests, with its user, database, port, variables and earlier steps', async () => {
-    const found = await detect(github(['npm ci', 'sleep 5', 'oxlint .', 'npm run db:migrate', 'npm test']));
+    const found = await detect(
+      github(['npm ci', 'sleep 5', 'oxlint .', 'npm run db:migrate', 'npm test']),
+    );
     expect(named(found, 'npm test').job).toMatchObject({
       services: [{ kind: 'postgres', user: 'shop', database: 'shop_test', port: 5433 }],
       env: { DATABASE_URL: 'postgres://shop:shop@localhost:{port:db}/shop_test' },
@@ -53,7 +70,11 @@ describe("a CI job's services", () => {
 
   it('do not reach the tests of a job without services', async () => {
     const found = await detect(
-      github(['npm run db:migrate', 'npm run test:integration'], {}, { unit: { steps: [{ run: 'npm test' }] } }),
+      github(
+        ['npm run db:migrate', 'npm run test:integration'],
+        {},
+        { unit: { steps: [{ run: 'npm test' }] } },
+      ),
     );
     expect(named(found, 'npm test').job.services).toEqual([]);
     expect(stepsOf(named(found, 'npm run test:integration'))).toEqual(['npm run db:migrate']);
@@ -66,10 +87,23 @@ describe("a CI job's services", () => {
   });
 
   it('are found by a name, an expression or an exported variable', async () => {
-    const env = { DB_HOST: 'db', DB_USER: 'db', DB_PORT: '${{ job.services.db.ports[5432] }}', OTHER: '${{ github.sha }}' };
-    const steps = ['echo "CACHE=redis://cache/1" >> $GITHUB_ENV', 'export DSN="host=$DB_HOST port=5432"\nnpm test'];
-    const services = { db: { image: 'postgres:${{ matrix.pg }}' }, cache: { image: 'redis:99-alpine' } };
-    const found = await detect(github(steps, { container: 'node', env, services, strategy: { matrix: { pg: [99, 100] } } }));
+    const env = {
+      DB_HOST: 'db',
+      DB_USER: 'db',
+      DB_PORT: '${{ job.services.db.ports[5432] }}',
+      OTHER: '${{ github.sha }}',
+    };
+    const steps = [
+      'echo "CACHE=redis://cache/1" >> $GITHUB_ENV',
+      'export DSN="host=$DB_HOST port=5432"\nnpm test',
+    ];
+    const services = {
+      db: { image: 'postgres:${{ matrix.pg }}' },
+      cache: { image: 'redis:99-alpine' },
+    };
+    const found = await detect(
+      github(steps, { container: 'node', env, services, strategy: { matrix: { pg: [99, 100] } } }),
+    );
     expect(found.checks.at(-1).job.env).toEqual({
       PGHOST: '127.0.0.1',
       PGPORT: '{port:db}',
@@ -83,7 +117,10 @@ describe("a CI job's services", () => {
   });
 
   it("are read from GitLab's defaults and parents", async () => {
-    const variables = { POSTGRES_USER: 'shop', DATABASE_URL: 'postgres://$POSTGRES_USER@postgres/shop' };
+    const variables = {
+      POSTGRES_USER: 'shop',
+      DATABASE_URL: 'postgres://$POSTGRES_USER@postgres/shop',
+    };
     const job = { extends: '.node', script: ['npm test'] };
     const ci = {
       default: { services: ['postgres:99'] },
@@ -98,12 +135,18 @@ describe("a CI job's services", () => {
   });
 
   it('reach the later parts of a script with the migration before them', async () => {
-    const found = await detect(github(['npm test']), { sandbox: 'none' }, { test: 'node migrate.mjs && node --test' });
+    const found = await detect(
+      github(['npm test']),
+      { sandbox: 'none' },
+      { test: 'node migrate.mjs && node --test' },
+    );
     expect(stepsOf(found.checks.at(-1))).toEqual(['node migrate.mjs']);
   });
 
   it('are compared with the installed version and extensions', async () => {
-    const { notes } = await detect(github(['npm test'], { services: { db: { image: 'timescale/timescaledb:2.1-pg98' } } }));
+    const { notes } = await detect(
+      github(['npm test'], { services: { db: { image: 'timescale/timescaledb:2.1-pg98' } } }),
+    );
     expect(notes.slice(0, 2)).toEqual([
       expect.stringContaining('checks get the installed PostgreSQL 99.1'),
       expect.stringContaining('extension timescaledb'),
@@ -119,20 +162,31 @@ describe('a job whose service is missing', () => {
   it('is tried without it, and its tests know what they lack', async () => {
     const found = await detect(files);
     expect(named(found, 'npm test').job.services).toMatchObject([{ kind: 'postgres' }]);
-    expect(named(found, 'npm test').job.lacks).toContain('opensearch:2 (give the command that starts search');
-    expect(omissionLines(found.jobs)).toEqual([expect.stringMatching(/^ci: without the service opensearch:2/)]);
+    expect(named(found, 'npm test').job.lacks).toContain(
+      'opensearch:2 (give the command that starts search',
+    );
+    expect(omissionLines(found.jobs)).toEqual([
+      expect.stringMatching(/^ci: without the service opensearch:2/),
+    ]);
   });
 
   it('runs once skein.yaml has a command of that name', async () => {
     const privateServices = [configuredService({ name: 'search', command: 'search -p {port}' })];
-    const { job } = named(await detect(files, { access: { ...NO_GRANTS, privateServices } }), 'npm test');
+    const { job } = named(
+      await detect(files, { access: { ...NO_GRANTS, privateServices } }),
+      'npm test',
+    );
     expect(job.services[1]).toMatchObject({ kind: 'command', port: 9200 });
   });
 });
 
 describe('a server that a step starts', () => {
-  const withStep = (step) => github([step, 'npm run db:migrate', 'npm test'], { services: undefined });
-  const action = { uses: 'ikalnytskyi/action-setup-postgres@v8', with: { username: 'shop', database: 'shop_test', port: 5433 } };
+  const withStep = (step) =>
+    github([step, 'npm run db:migrate', 'npm test'], { services: undefined });
+  const action = {
+    uses: 'ikalnytskyi/action-setup-postgres@v8',
+    with: { username: 'shop', database: 'shop_test', port: 5433 },
+  };
 
   it('is a service of the job, if its action is known', async () => {
     const found = await detect(withStep(action));
@@ -149,7 +203,10 @@ describe('a server that a step starts', () => {
       { uses: 'ikalnytskyi/action-setup-postgres@v8', with: { username: 'shop' } },
       { user: 'shop', database: 'postgres', port: 5432 },
     ],
-    ['docker run -d -p 5433:5432 \\\n  -e POSTGRES_USER=shop postgres:17\nsleep 5', { user: 'shop', port: 5433 }],
+    [
+      'docker run -d -p 5433:5432 \\\n  -e POSTGRES_USER=shop postgres:17\nsleep 5',
+      { user: 'shop', port: 5433 },
+    ],
     [
       { uses: 'Harmon758/postgresql-action@v1', with: { 'postgresql user': 'shop' } },
       { user: 'shop', database: 'shop' },
@@ -163,7 +220,10 @@ describe('a server that a step starts', () => {
       { kind: 'redis', port: 7001 },
     ],
     [
-      { uses: 'mirromutth/mysql-action@v1.1', with: { 'host port': 3800, 'mysql user': 'shop', 'mysql database': 'orders' } },
+      {
+        uses: 'mirromutth/mysql-action@v1.1',
+        with: { 'host port': 3800, 'mysql user': 'shop', 'mysql database': 'orders' },
+      },
       { kind: 'mysql', port: 3800, user: 'shop', database: 'orders' },
     ],
   ])('has the settings of %j', async (step, service) => {
@@ -178,7 +238,11 @@ describe('a server that a step starts', () => {
     ["runner.os == 'Linux'", ['postgres']],
   ])("is read for the matrix's first row, if its condition is %s", async (condition, kinds) => {
     const other = { uses: 'shogo82148/actions-setup-redis@v1', if: "matrix.db == 'redis'" };
-    const job = { needs: 'a', services: undefined, strategy: { matrix: { db: ['postgres', 'redis'] } } };
+    const job = {
+      needs: 'a',
+      services: undefined,
+      strategy: { matrix: { db: ['postgres', 'redis'] } },
+    };
     const found = await detect(github([{ ...action, if: condition }, other, 'npm test'], job));
     expect(named(found, 'npm test').job?.services.map(({ kind }) => kind) ?? []).toEqual(kinds);
   });
@@ -198,7 +262,9 @@ describe("the user's settings", () => {
   });
 
   it("run none of CI's steps on a granted server", async () => {
-    const { checks, jobs } = await detect(files, { access: { ...NO_GRANTS, services: ['localhost:5433'] } });
+    const { checks, jobs } = await detect(files, {
+      access: { ...NO_GRANTS, services: ['localhost:5433'] },
+    });
     expect(checks.map(({ name, job }) => [name, job?.before ?? []])).toEqual([['npm test', []]]);
     expect(jobs[0].leftOut).toBe('its steps would act on your own server on port 5433');
   });
@@ -219,13 +285,22 @@ describe("the user's settings", () => {
     ["for CI's server", files, '{port:db}'],
   ])('name the variables of a known server %s', async (_, ci, port) => {
     const privateServices = [configuredService({ name: 'postgres', env: { DB_PORT: '{port}' } })];
-    const { job } = named(await detect(ci, { access: { ...NO_GRANTS, privateServices } }), 'npm test');
-    expect(job).toMatchObject({ services: [{ kind: 'postgres' }], env: { DB_PORT: port, PGPORT: port } });
+    const { job } = named(
+      await detect(ci, { access: { ...NO_GRANTS, privateServices } }),
+      'npm test',
+    );
+    expect(job).toMatchObject({
+      services: [{ kind: 'postgres' }],
+      env: { DB_PORT: port, PGPORT: port },
+    });
   });
 
   it('give services and their usual variables without CI', async () => {
     const privateServices = ['postgres', 'redis'].map(configuredService);
-    const { job } = named(await detect({}, { access: { ...NO_GRANTS, privateServices } }), 'npm test');
+    const { job } = named(
+      await detect({}, { access: { ...NO_GRANTS, privateServices } }),
+      'npm test',
+    );
     expect(job.env).toMatchObject({
       DATABASE_URL: expect.stringContaining('{port:postgres}/app'),
       REDIS_URL: 'redis://127.0.0.1:{port:redis}',
@@ -234,7 +309,11 @@ describe("the user's settings", () => {
 });
 
 it("an agent gets none of CI's variables that would replace its own login", async () => {
-  const found = await detect(github(['npm test'], { env: { DATABASE_URL: URL, ANTHROPIC_API_KEY: 'dummy', HTTPS_PROXY: 'x' } }));
+  const found = await detect(
+    github(['npm test'], {
+      env: { DATABASE_URL: URL, ANTHROPIC_API_KEY: 'dummy', HTTPS_PROXY: 'x' },
+    }),
+  );
   expect(Object.keys(agentJob(found).env).toSorted()).toEqual(['DATABASE_URL', 'PGHOST', 'PGPORT']);
 });
 
@@ -242,14 +321,20 @@ it.each([
   ['a variable has its port', { DATABASE_URL: URL }, '', true],
   ['only its host is known', { DB_HOST: 'localhost' }, '', false],
   ['the command states its port', { DATABASE_URL: URL }, 'jest --db localhost:5433', false],
-])('a service can move to another port only if the application learns of it: %s', async (_, env, command, wanted) => {
-  const { job } = named(await detect(github(['npm test'], { env })), 'npm test');
-  expect(isRedirected(job.services[0], job, command)).toBe(wanted);
-});
+])(
+  'a service can move to another port only if the application learns of it: %s',
+  async (_, env, command, wanted) => {
+    const { job } = named(await detect(github(['npm test'], { env })), 'npm test');
+    expect(isRedirected(job.services[0], job, command)).toBe(wanted);
+  },
+);
 
 describe("a variable for the service's port", () => {
   const envWith = async (host, file, text) =>
-    named(await detect({ ...github(['npm test'], { env: { [host]: 'localhost' } }), [file]: text }), 'npm test').job.env;
+    named(
+      await detect({ ...github(['npm test'], { env: { [host]: 'localhost' } }), [file]: text }),
+      'npm test',
+    ).job.env;
 
   it.each([
     ['DATABASE__HOSTNAME', 'DATABASE__PORT', '.env.example'],
@@ -263,6 +348,8 @@ describe("a variable for the service's port", () => {
     ['only a Compose file names it', 'DB', 'docker-compose.yml'],
     ["it is another server's", 'SMTP', '.env.example'],
   ])('is not added if %s', async (_, prefix, file) => {
-    expect(await envWith(`${prefix}_HOST`, file, `${prefix}_PORT=1`)).not.toHaveProperty(`${prefix}_PORT`);
+    expect(await envWith(`${prefix}_HOST`, file, `${prefix}_PORT=1`)).not.toHaveProperty(
+      `${prefix}_PORT`,
+    );
   });
 });

@@ -1,9 +1,15 @@
-/** What Skein knows of each kind of server: its images, its programs, and the shell lines that create and start one. */
+/**
+ * What Skein knows of each kind of server: its images, its programs, and the shell lines that
+ * create and start one.
+ */
 import type { work } from '../../../contracts/index.ts';
 import { singleQuoted as quoted } from '../../../../../core/kernel/shell-quote.ts';
 
 export type ServiceKind = Exclude<work.PrivateService['kind'], 'command'>;
-type Settings = Pick<work.PrivateService, 'user' | 'password' | 'rootPassword' | 'database' | 'timezone' | 'collation'>;
+type Settings = Pick<
+  work.PrivateService,
+  'user' | 'password' | 'rootPassword' | 'database' | 'timezone' | 'collation'
+>;
 
 /** A service's container, as CI or a Compose file defines it. */
 export interface Container {
@@ -35,7 +41,10 @@ export interface ServiceType {
   readonly install: Readonly<Record<'debian' | 'homebrew', string>>;
   /** Reads what its official image would, or Bitnami's. */
   settings(container: Container): Settings;
-  /** The variables with which its clients find it if they are told nothing else. `port` is a placeholder. */
+  /**
+   * The variables with which its clients find it if they are told nothing else. `port` is a
+   * placeholder.
+   */
   clientVariables(port: string): Record<string, string>;
   /** The variables for a project whose CI states none. */
   defaultVariables(service: work.PrivateService, port: string): Record<string, string>;
@@ -51,8 +60,10 @@ export interface ServiceType {
 export const ZONEINFO = '/usr/share/zoneinfo';
 const DEFAULT_NAME = 'app';
 const HOMEBREW = ['/opt/homebrew/opt', '/usr/local/opt'];
-const inHomebrew = (formula: string): string[] => HOMEBREW.map((prefix) => `${prefix}/${formula}*/bin`);
-export const beside = (program: string, name: string): string => quoted(program.replace(/[^/]+$/, name));
+const inHomebrew = (formula: string): string[] =>
+  HOMEBREW.map((prefix) => `${prefix}/${formula}*/bin`);
+export const beside = (program: string, name: string): string =>
+  quoted(program.replace(/[^/]+$/, name));
 
 const postgres: ServiceType = {
   title: 'PostgreSQL',
@@ -71,14 +82,19 @@ const postgres: ServiceType = {
   settings({ variable }) {
     const user = variable('POSTGRES_USER', 'POSTGRESQL_USERNAME') ?? 'postgres';
     const isTrusting = variable('POSTGRES_HOST_AUTH_METHOD') === 'trust';
-    const initOptions = (variable('POSTGRES_INITDB_ARGS', 'POSTGRESQL_INITDB_ARGS') ?? '').replace('--no-locale', '--locale=C');
+    const initOptions = (variable('POSTGRES_INITDB_ARGS', 'POSTGRESQL_INITDB_ARGS') ?? '').replace(
+      '--no-locale',
+      '--locale=C',
+    );
     return defined({
       user,
       password: isTrusting ? undefined : variable('POSTGRES_PASSWORD', 'POSTGRESQL_PASSWORD'),
       database: variable('POSTGRES_DB', 'POSTGRESQL_DATABASE') ?? user,
       timezone: variable('TZ'),
       collation:
-        optionValue(initOptions, '--lc-collate') ?? optionValue(initOptions, '--locale') ?? variable('LC_COLLATE', 'LANG'),
+        optionValue(initOptions, '--lc-collate') ??
+        optionValue(initOptions, '--locale') ??
+        variable('LC_COLLATE', 'LANG'),
     });
   },
   clientVariables: (port) => ({ PGHOST: '127.0.0.1', PGPORT: port }),
@@ -94,7 +110,8 @@ const postgres: ServiceType = {
     const login = password === undefined ? '-A trust' : '-A scram-sha-256 --pwfile=password';
     const init = `skein_as_user ${beside(program, 'initdb')} -D ${data} -U ${quoted(user)} ${login} -E UTF8 -N --wal-segsize=1`;
     const attempts = localeChoices(service).map((options) => `${init} ${options}`);
-    const sql = database === 'postgres' ? '' : `CREATE DATABASE "${database.replaceAll('"', '""')}"`;
+    const sql =
+      database === 'postgres' ? '' : `CREATE DATABASE "${database.replaceAll('"', '""')}"`;
     return [
       `printf '%s\\n' ${quoted(password ?? '')} >password`,
       `{ ${attempts.join(' || ')}; }`,
@@ -117,8 +134,10 @@ const postgres: ServiceType = {
     return `skein_as_user ${quoted(program)} -D ${quoted(`${directory}/data`)} -F -p ${port} ${options}`;
   },
   ready: 'ready to accept connections',
-  // A killed server would leave its System V segment behind, and macOS allows only 32. This one goes with its last process.
-  afterStart: ({ directory }) => `ipcrm -m "$(awk 'NR == 7 { print $2 }' ${quoted(`${directory}/data/postmaster.pid`)})"`,
+  // A killed server would leave its System V segment behind, and macOS allows only 32. This one
+  // goes with its last process.
+  afterStart: ({ directory }) =>
+    `ipcrm -m "$(awk 'NR == 7 { print $2 }' ${quoted(`${directory}/data/postmaster.pid`)})"`,
 };
 
 const redis: ServiceType = {
@@ -130,12 +149,16 @@ const redis: ServiceType = {
   directories: [...inHomebrew('redis'), ...inHomebrew('valkey')],
   install: { debian: 'redis-server', homebrew: 'valkey' },
   settings({ image, command, variable }) {
-    const flags = image.includes('redis-stack') ? variable('REDIS_ARGS') : variable('VALKEY_EXTRA_FLAGS');
+    const flags = image.includes('redis-stack')
+      ? variable('REDIS_ARGS')
+      : variable('VALKEY_EXTRA_FLAGS');
     const given = optionValue(`${command} ${flags ?? ''}`, '--requirepass');
     // A command that names a variable runs in a shell.
     const [, name] = /^\$\{?(\w+)\}?$/.exec(given ?? '') ?? [];
     // The official images ignore these variables.
-    const ofBitnami = image.includes('bitnami') ? variable('REDIS_PASSWORD', 'VALKEY_PASSWORD') : undefined;
+    const ofBitnami = image.includes('bitnami')
+      ? variable('REDIS_PASSWORD', 'VALKEY_PASSWORD')
+      : undefined;
     return defined({ password: (name === undefined ? given : variable(name)) ?? ofBitnami });
   },
   clientVariables: () => ({}),
@@ -153,7 +176,13 @@ const mysql: ServiceType = {
   image: /^(?:mysql(?:-server)?|mariadb|percona(?:-server)?)$/,
   schemes: /^(?:mysql|mariadb|trilogy)/,
   programs: ['mysqld', 'mariadbd'],
-  directories: ['/usr/sbin', '/usr/libexec', '/usr/local/mysql/bin', ...inHomebrew('mysql'), ...inHomebrew('mariadb')],
+  directories: [
+    '/usr/sbin',
+    '/usr/libexec',
+    '/usr/local/mysql/bin',
+    ...inHomebrew('mysql'),
+    ...inHomebrew('mariadb'),
+  ],
   install: { debian: 'default-mysql-server', homebrew: 'mysql' },
   settings({ variable }) {
     const read = (name: string): string | undefined => variable(`MYSQL_${name}`, `MARIADB_${name}`);
@@ -179,7 +208,8 @@ const mysql: ServiceType = {
   start(instance) {
     const { service, program, directory, port } = instance;
     const { user = 'root', password = '', rootPassword = '', database = DEFAULT_NAME } = service;
-    const text = (value: string): string => `'${value.replaceAll(/['\\]/g, '\\$&').replaceAll('\n', '\\n')}'`;
+    const text = (value: string): string =>
+      `'${value.replaceAll(/['\\]/g, '\\$&').replaceAll('\n', '\\n')}'`;
     const name = `\`${database.replaceAll('`', '``')}\``;
     const account = (who: string, secret: string, grant: string): string[] => [
       `CREATE USER IF NOT EXISTS ${who};`,
@@ -189,8 +219,12 @@ const mysql: ServiceType = {
     const statements = [
       // MariaDB's installer creates these without a password.
       "DROP USER IF EXISTS root@'127.0.0.1', root@'::1';",
-      ...["root@'localhost'", "root@'%'"].flatMap((root) => account(root, rootPassword, `*.* TO ${root} WITH GRANT OPTION`)),
-      ...(user === 'root' ? [] : account(`${text(user)}@'%'`, password, `${name}.* TO ${text(user)}@'%'`)),
+      ...["root@'localhost'", "root@'%'"].flatMap((root) =>
+        account(root, rootPassword, `*.* TO ${root} WITH GRANT OPTION`),
+      ),
+      ...(user === 'root'
+        ? []
+        : account(`${text(user)}@'%'`, password, `${name}.* TO ${text(user)}@'%'`)),
     ];
     const file = quoted(`${directory}/init.sql`);
     const sql = [`CREATE DATABASE IF NOT EXISTS ${name};`, ...statements].map(quoted).join(' ');
@@ -216,13 +250,19 @@ export function portOf({ name }: Pick<work.PrivateService, 'name'>): string {
   return `{port:${name}}`;
 }
 
-/** The image sorts by `en_US.UTF-8`, except that Alpine's C library sorts every locale by code point. */
+/**
+ * The image sorts by `en_US.UTF-8`, except that Alpine's C library sorts every locale by code
+ * point.
+ */
 export function postgresCollation({ image = '', collation }: work.PrivateService): string {
   const locale = (collation ?? 'en_US.UTF-8').replace(/\.utf-?8$/i, '.UTF-8');
   return image.includes('alpine') || /^(?:C|POSIX)\b/.test(locale) ? 'C.UTF-8' : locale;
 }
 
-/** The options of `initdb`, closest to the image first. ICU needs no installed locale, but PostgreSQL 15. */
+/**
+ * The options of `initdb`, closest to the image first. ICU needs no installed locale, but
+ * PostgreSQL 15.
+ */
 function localeChoices(service: work.PrivateService): string[] {
   const locale = postgresCollation(service);
   const plain = ['--locale=C.UTF-8', '--lc-collate=C --locale=en_US.UTF-8', '--locale=C'];
@@ -232,10 +272,15 @@ function localeChoices(service: work.PrivateService): string[] {
   const icu = plain.map((options) => `--locale-provider=icu --icu-locale=${tag} ${options}`);
   const installed = `--locale=${quoted(locale)}`;
   // The locales of macOS do not sort as those of Linux do.
-  return process.platform === 'linux' ? [installed, ...icu, ...plain] : [...icu, installed, ...plain];
+  return process.platform === 'linux'
+    ? [installed, ...icu, ...plain]
+    : [...icu, installed, ...plain];
 }
 
-/** Loads the named time zones through a server that has only a socket. A machine without them still gets its template. */
+/**
+ * Loads the named time zones through a server that has only a socket. A machine without them still
+ * gets its template.
+ */
 function loadTimeZones(instance: Instance): string {
   const { program, isMariaDb, directory } = instance;
   const socket = `--socket=${quoted(`${directory}/socket`)}`;
@@ -258,12 +303,15 @@ function mysqlPath(program: string): string {
 }
 
 function optionValue(line: string, option: string): string | undefined {
-  const [, ...forms] = new RegExp(String.raw`${option}[ =]+(?:"([^"]*)"|'([^']*)'|([^\s"']+))`).exec(line) ?? [];
+  const [, ...forms] =
+    new RegExp(String.raw`${option}[ =]+(?:"([^"]*)"|'([^']*)'|([^\s"']+))`).exec(line) ?? [];
   return forms.find(Boolean);
 }
 
 function mysqlOptions({ directory, isMariaDb }: Instance): string {
-  const log = isMariaDb ? '--innodb-log-file-size=4M' : '--loose-innodb-redo-log-capacity=8M --skip-log-bin';
+  const log = isMariaDb
+    ? '--innodb-log-file-size=4M'
+    : '--loose-innodb-redo-log-capacity=8M --skip-log-bin';
   const user = process.getuid?.() === 0 ? ' --user=root' : '';
   return `--no-defaults --datadir=${quoted(`${directory}/data`)} --tmpdir=${quoted(directory)} ${log} --skip-name-resolve --innodb-flush-log-at-trx-commit=0${user}`;
 }

@@ -1,4 +1,7 @@
-/** Gives a program its own services: chooses their ports, provides their directories and templates, and removes them afterwards. */
+/**
+ * Gives a program its own services: chooses their ports, provides their directories and templates,
+ * and removes them afterwards.
+ */
 import { cp, mkdir, mkdtemp, readFile, rename, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { work } from '../../../contracts/index.ts';
@@ -23,7 +26,10 @@ export interface JobSettings {
   readonly root: string;
   /** If set, the program starts even without a service, as an agent does. */
   readonly isOptional?: boolean;
-  /** A directory that the program can read. A server for which it has `NAME.tgz` starts from those files. */
+  /**
+   * A directory that the program can read. A server for which it has `NAME.tgz` starts from those
+   * files.
+   */
   readonly archives?: string;
   /** Called with the services' ports, before the program starts. */
   readonly onStart?: (instances: readonly Instance[]) => void;
@@ -36,8 +42,15 @@ const PREFIX = 'skein-services-';
 const CREATE_MS_MAX = 300_000;
 const OUTPUT_BYTES_MAX = 1024 * 1024;
 
-/** Wraps `exec`. If a service cannot be started, the result is `not-started`, and its `error` says why. */
-export function withJob(exec: Exec, job: work.CheckJob, { root, isOptional = false, archives, onStart }: JobSettings): Exec {
+/**
+ * Wraps `exec`. If a service cannot be started, the result is `not-started`, and its `error` says
+ * why.
+ */
+export function withJob(
+  exec: Exec,
+  job: work.CheckJob,
+  { root, isOptional = false, archives, onStart }: JobSettings,
+): Exec {
   return async (argv, options) => {
     const directory = await createDirectory();
     const locks: Lock[] = [];
@@ -52,7 +65,10 @@ export function withJob(exec: Exec, job: work.CheckJob, { root, isOptional = fal
           if (!isOptional || !(error instanceof ServiceError)) throw error;
           // The variables still lead to a free port, and not to a server of the user's.
           const command = `printf '%s\\n' ${singleQuoted(error.message)}`;
-          return { ...emptyInstance(directory, service, port), service: { ...service, kind: 'command' as const, command } };
+          return {
+            ...emptyInstance(directory, service, port),
+            service: { ...service, kind: 'command' as const, command },
+          };
         });
         instances.push(instance);
       }
@@ -61,13 +77,27 @@ export function withJob(exec: Exec, job: work.CheckJob, { root, isOptional = fal
       const script = join(directory, 'start.sh');
       await writeFile(
         script,
-        jobScript({ job, instances, root, directory, isOptional, archives, given: new Set(Object.keys(options.env)) }),
+        jobScript({
+          job,
+          instances,
+          root,
+          directory,
+          isOptional,
+          archives,
+          given: new Set(Object.keys(options.env)),
+        }),
       );
       const result = await exec(
         afterScript(script, argv, instances),
-        withAccess(withoutUsersServers(options, instances), directory, [argv[0]!, ...instances.flatMap(pathsOf)]),
+        withAccess(withoutUsersServers(options, instances), directory, [
+          argv[0]!,
+          ...instances.flatMap(pathsOf),
+        ]),
       );
-      const failure = result.exitCode === 125 ? await readFile(join(directory, 'failed'), 'utf8').catch(() => '') : '';
+      const failure =
+        result.exitCode === 125
+          ? await readFile(join(directory, 'failed'), 'utf8').catch(() => '')
+          : '';
       return failure === '' ? result : notStarted(failure);
     } catch (error) {
       if (error instanceof ServiceError) return notStarted(error.message);
@@ -85,8 +115,16 @@ interface Site {
   readonly directory: string;
 }
 
-/** A private network has CI's port. Elsewhere a program that `isFixed` to that port gets it only if nothing else has it. */
-async function choosePort(service: work.PrivateService, isFixed: boolean, options: ExecOptions, locks: Lock[]): Promise<number> {
+/**
+ * A private network has CI's port. Elsewhere a program that `isFixed` to that port gets it only if
+ * nothing else has it.
+ */
+async function choosePort(
+  service: work.PrivateService,
+  isFixed: boolean,
+  options: ExecOptions,
+  locks: Lock[],
+): Promise<number> {
   const { sandbox, signal = new AbortController().signal } = options;
   const isPrivate = await hasOwnLoopback(sandbox);
   if (service.port === 0 || (!isPrivate && !isFixed)) return freePort();
@@ -100,24 +138,43 @@ async function choosePort(service: work.PrivateService, isFixed: boolean, option
   );
 }
 
-async function prepareInstance(site: Site, service: work.PrivateService, port: number): Promise<JobStart['instances'][number]> {
+async function prepareInstance(
+  site: Site,
+  service: work.PrivateService,
+  port: number,
+): Promise<JobStart['instances'][number]> {
   const instance = emptyInstance(site.directory, service, port);
   await mkdir(instance.directory);
   if (service.kind === 'command') return instance;
 
-  const server = await findServer(service.kind, service.image ?? '', site.options.env['PATH'] ?? '');
-  if (server === null) throw new ServiceError(`${serviceTitle(service)} is not installed: ${installCommand(service.kind)}`);
+  const server = await findServer(
+    service.kind,
+    service.image ?? '',
+    site.options.env['PATH'] ?? '',
+  );
+  if (server === null) {
+    throw new ServiceError(
+      `${serviceTitle(service)} is not installed: ${installCommand(service.kind)}`,
+    );
+  }
   const found = { ...instance, program: server.program, isMariaDb: server.product === 'MariaDB' };
   const create = SERVICE_TYPES[service.kind].create?.(found);
   if (create === undefined) return found;
 
-  const key = verdictKey([server.version, ...server.locales, create.replaceAll(instance.directory, '')]);
+  const key = verdictKey([
+    server.version,
+    ...server.locales,
+    create.replaceAll(instance.directory, ''),
+  ]);
   const template = join(cacheHome(), 'service-templates', `${service.kind}-${key.slice(0, 16)}`);
   if (entryAt(template) === null) await createTemplate(site, found, create, template);
   return { ...found, template };
 }
 
-/** A change can edit the names in CI's file, so this runs in the sandbox too. Of two programs that race, the first one wins. */
+/**
+ * A change can edit the names in CI's file, so this runs in the sandbox too. Of two programs that
+ * race, the first one wins.
+ */
 async function createTemplate(
   { exec, options, directory }: Site,
   instance: Instance,
@@ -127,14 +184,22 @@ async function createTemplate(
   const { env, sandbox, signal } = options;
   const limits = { timeoutMs: CREATE_MS_MAX, keepBytes: 4096, outputBytesMax: OUTPUT_BYTES_MAX };
   const bare = { cwd: instance.directory, env, ...limits, ...(signal && { signal }) };
-  const confined = sandbox === undefined ? bare : { ...bare, sandbox: { mode: sandbox.mode, network: false, writable: [] } };
+  const confined =
+    sandbox === undefined
+      ? bare
+      : { ...bare, sandbox: { mode: sandbox.mode, network: false, writable: [] } };
   const result = await exec(
     ['/bin/sh', '-c', `${AS_USER}\nexport LC_ALL=C TZ=UTC; ${create}`],
     withAccess(confined, directory, pathsOf(instance)),
   );
   if (result.exitCode !== 0) {
-    const cause = result.error || result.stderr.toString().trim().split('\n').slice(-3).join(' ') || result.ended;
-    throw new ServiceError(`${serviceTitle(instance.service)} could not create its files: ${cause}`);
+    const cause =
+      result.error ||
+      result.stderr.toString().trim().split('\n').slice(-3).join(' ') ||
+      result.ended;
+    throw new ServiceError(
+      `${serviceTitle(instance.service)} could not create its files: ${cause}`,
+    );
   }
 
   await mkdir(dirname(template), { recursive: true });
@@ -150,12 +215,16 @@ async function createTemplate(
   }
 }
 
-/** The path is short, because it holds sockets. Directories of processes that were killed are removed. */
+/**
+ * The path is short, because it holds sockets. Directories of processes that were killed are
+ * removed.
+ */
 async function createDirectory(): Promise<string> {
   const parent = shortTempParent();
   for (const name of namesIn(parent)) {
     const pid = name.startsWith(PREFIX) ? Number.parseInt(name.slice(PREFIX.length)) : 0;
-    const isAbandoned = pid > 0 && !isRunning(pid) && entryAt(join(parent, name))?.uid === process.getuid?.();
+    const isAbandoned =
+      pid > 0 && !isRunning(pid) && entryAt(join(parent, name))?.uid === process.getuid?.();
     if (isAbandoned) await removeTree(join(parent, name)).catch(() => undefined);
   }
   return mkdtemp(join(parent, `${PREFIX}${process.pid}-`));
@@ -169,34 +238,73 @@ function isRunning(pid: number): boolean {
   }
 }
 
-function emptyInstance(directory: string, service: work.PrivateService, port: number): JobStart['instances'][number] {
-  return { service, port, directory: join(directory, service.name), program: process.execPath, isMariaDb: false, template: null };
+function emptyInstance(
+  directory: string,
+  service: work.PrivateService,
+  port: number,
+): JobStart['instances'][number] {
+  return {
+    service,
+    port,
+    directory: join(directory, service.name),
+    program: process.execPath,
+    isMariaDb: false,
+    template: null,
+  };
 }
 
 /** A server also needs the libraries and files beside its `bin`. */
-function pathsOf({ program, template }: Instance & { readonly template?: string | null }): string[] {
+function pathsOf({
+  program,
+  template,
+}: Instance & { readonly template?: string | null }): string[] {
   const prefix = dirname(dirname(program));
-  return [prefix === '/' || prefix === '/tmp' ? dirname(program) : prefix, ...(template == null ? [] : [template])];
+  return [
+    prefix === '/' || prefix === '/tmp' ? dirname(program) : prefix,
+    ...(template == null ? [] : [template]),
+  ];
 }
 
-function withAccess(options: ExecOptions, directory: string, paths: readonly string[]): ExecOptions {
+function withAccess(
+  options: ExecOptions,
+  directory: string,
+  paths: readonly string[],
+): ExecOptions {
   const { sandbox } = options;
   if (sandbox === undefined) return options;
   const readable = [...(sandbox.readable ?? []), ...paths.filter((path) => path.startsWith('/'))];
-  return { ...options, sandbox: { ...sandbox, writable: [...sandbox.writable, directory], readable, usesSystemV: true } };
+  return {
+    ...options,
+    sandbox: {
+      ...sandbox,
+      writable: [...sandbox.writable, directory],
+      readable,
+      usesSystemV: true,
+    },
+  };
 }
 
 /** If a server is not on its usual port, whatever listens there is the user's. */
 function withoutUsersServers(options: ExecOptions, instances: readonly Instance[]): ExecOptions {
-  const closedPorts = instances.flatMap(({ service, port }) => (service.port === port || service.port === 0 ? [] : service.port));
-  return options.sandbox === undefined ? options : { ...options, sandbox: { ...options.sandbox, closedPorts } };
+  const closedPorts = instances.flatMap(({ service, port }) =>
+    service.port === port || service.port === 0 ? [] : service.port,
+  );
+  return options.sandbox === undefined
+    ? options
+    : { ...options, sandbox: { ...options.sandbox, closedPorts } };
 }
 
 /** A shell line stays one, because the sandbox shows the paths that it names. */
-function afterScript(script: string, argv: readonly string[], instances: readonly Instance[]): string[] {
+function afterScript(
+  script: string,
+  argv: readonly string[],
+  instances: readonly Instance[],
+): string[] {
   const [program, flag, line = '', ...rest] = argv;
   const start = `. ${singleQuoted(script)}`;
-  if (program === '/bin/sh' && flag === '-c') return [program, flag, `${start}; ${withPorts(line, instances)}`, ...rest];
+  if (program === '/bin/sh' && flag === '-c') {
+    return [program, flag, `${start}; ${withPorts(line, instances)}`, ...rest];
+  }
   return ['/bin/sh', '-c', `${start}; exec "$@"`, 'skein-job', ...argv];
 }
 

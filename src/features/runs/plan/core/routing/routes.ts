@@ -1,14 +1,16 @@
 /**
- * Chooses the agent for a task's next attempt, and records why. It also lists the agents that may "steal" the task, which means
- * to take it if the chosen agent cannot start now. The same records always give the same choice.
+ * Chooses the agent for a task's next attempt, and records why. It also lists the agents that may
+ * "steal" the task, which means to take it if the chosen agent cannot start now. The same records
+ * always give the same choice.
  *
  * A route is an agent with a starting point, its `tier`:
  * - 1 is a first attempt;
  * - 2 is a repair, which starts from the diff of the failed attempt in `again`;
  * - 3 is a fresh start after failures.
  *
- * An "escalation" hands a failed task to the agent most likely to finish it. Separately, a task that has used up its attempts gets
- * a last one by the run's senior agent, if there is one. `task.escalated` marks that case.
+ * An "escalation" hands a failed task to the agent most likely to finish it. Separately, a task
+ * that has used up its attempts gets a last one by the run's senior agent, if there is one.
+ * `task.escalated` marks that case.
  */
 import type { work } from '../../../contracts/index.ts';
 import { attemptVerdict } from '../../../history/core/attempt-verdict.ts';
@@ -26,7 +28,9 @@ import {
 } from './ranking.ts';
 
 export interface Route extends AttemptChoice {
-  /** Why this agent was chosen. Missing if there was no choice to make, or the run has no `routing`. */
+  /**
+   * Why this agent was chosen. Missing if there was no choice to make, or the run has no `routing`.
+   */
   readonly why?: work.RouteReason;
 }
 
@@ -39,8 +43,8 @@ interface Choice extends work.RouteReason {
 }
 
 /**
- * Returns the preferred route, followed by those of the agents that may steal the task, best first. `agents` are the eligible
- * agents, of which at least one must be able to take the task.
+ * Returns the preferred route, followed by those of the agents that may steal the task, best first.
+ * `agents` are the eligible agents, of which at least one must be able to take the task.
  */
 export function chooseRoutes(
   run: RoutingSpec,
@@ -52,12 +56,17 @@ export function chooseRoutes(
   const { routing } = run;
   if (routing === undefined || taskRivals(agents, task.spec).length > 0) return [next];
 
-  const singleRoute = (rule: work.RouteReason['rule'], detail: string): Route[] => [{ ...next, why: { rule, detail } }];
+  const singleRoute = (rule: work.RouteReason['rule'], detail: string): Route[] => [
+    { ...next, why: { rule, detail } },
+  ];
   if (task.spec.agent !== null) return singleRoute('pinned', 'the task names this agent');
   if (task.escalated === true) {
     const detail = `escalated to the senior agent after ${formatFailedAttempts(task)}`;
-    const again = isRejectedByPerson(next.again) || next.again?.outcome === 'interrupted' ? next.again : null;
-    return [{ agent: next.agent, tier: again === null ? 3 : 2, again, why: { rule: 'senior', detail } }];
+    const again =
+      isRejectedByPerson(next.again) || next.again?.outcome === 'interrupted' ? next.again : null;
+    return [
+      { agent: next.agent, tier: again === null ? 3 : 2, again, why: { rule: 'senior', detail } },
+    ];
   }
 
   // Leave out the agents that work only for one goal.
@@ -70,11 +79,14 @@ export function chooseRoutes(
     );
   }
   if (routing.strategy === 'round-robin') {
-    return next.again?.agent === next.agent ? singleRoute('repair', REPAIR_DETAIL) : singleRoute('turn', 'round robin');
+    return next.again?.agent === next.agent
+      ? singleRoute('repair', REPAIR_DETAIL)
+      : singleRoute('turn', 'round robin');
   }
 
   const known = estimates().forTask(generalAgents, task.spec);
-  const all = routing.strategy === 'reputation' ? known : known.map((one) => ({ ...one, score: null }));
+  const all =
+    routing.strategy === 'reputation' ? known : known.map((one) => ({ ...one, score: null }));
   const { rule, detail, first, thieves } = chooseAgent(run, task, next, all);
 
   // An escalation starts from a clean tree, with the errors of the earlier attempts.
@@ -83,24 +95,40 @@ export function chooseRoutes(
   const routeTo = (one: Estimate, why: work.RouteReason): Route => ({
     ...startingPoint(one),
     agent: one.agent,
-    why: { rule: why.rule, detail: `${why.detail}${why.detail === '' ? '' : ' '}(${formatEstimate(one)})` },
+    why: {
+      rule: why.rule,
+      detail: `${why.detail}${why.detail === '' ? '' : ' '}(${formatEstimate(one)})`,
+    },
   });
-  const allowed = thieves.filter((one) => one !== first && (routing.strategy !== 'cheapest' || !costsMore(one, first)));
-  return [routeTo(first, { rule, detail }), ...allowed.map((one) => routeTo(one, { rule: 'stolen', detail: '' }))];
+  const allowed = thieves.filter(
+    (one) => one !== first && (routing.strategy !== 'cheapest' || !costsMore(one, first)),
+  );
+  return [
+    routeTo(first, { rule, detail }),
+    ...allowed.map((one) => routeTo(one, { rule: 'stolen', detail: '' })),
+  ];
 }
 
 /** Completes the reason of a stealing agent's route with why the preferred agent cannot start. */
 export function stolenFrom(route: Route, preferred: string, obstacle: string): Route {
-  return { ...route, why: { rule: 'stolen', detail: `stolen from ${preferred}, which ${obstacle} ${route.why!.detail}` } };
+  return {
+    ...route,
+    why: {
+      rule: 'stolen',
+      detail: `stolen from ${preferred}, which ${obstacle} ${route.why!.detail}`,
+    },
+  };
 }
 
 const REPAIR_DETAIL = 'continues from its rejected diff and the error';
 
 /**
- * Picks the agent from the estimates. `author` is the agent whose rejected or interrupted attempt could be continued.
+ * Picks the agent from the estimates. `author` is the agent whose rejected or interrupted attempt
+ * could be continued.
  *
- * Without an author, the best-ranked agent starts, unless the task keeps failing and is escalated. An author always continues
- * after an interruption or a person's rejection. Otherwise it repairs its change, except in two cases:
+ * Without an author, the best-ranked agent starts, unless the task keeps failing and is escalated.
+ * An author always continues after an interruption or a person's rejection. Otherwise it repairs
+ * its change, except in two cases:
  * - A stronger agent exists, and this is the last attempt or the author rarely succeeds.
  * - Another agent's takeover is expected to cost less than the repair.
  */
@@ -115,36 +143,58 @@ function chooseAgent(
   const isCritical = task.spec.critical === true && routing!.strategy !== 'cheapest';
   const ranking = isCritical ? rankBySuccess(viable, task.order) : rankByCost(viable, task.order);
   const last = task.attempts.at(-1);
-  const author = all.find(({ agent }) => agent === (last?.resumable === true ? last : again)?.agent);
+  const author = all.find(
+    ({ agent }) => agent === (last?.resumable === true ? last : again)?.agent,
+  );
   const isLastChance = task.failures > 0 && task.failures + 1 >= limits.attemptsMax;
   const choice = (first: Estimate, rule: Choice['rule'], detail: string): Choice => {
-    // On a task's last attempt, only an agent that is as strong as `first` and has not failed the task more often may steal it.
+    // On a task's last attempt, only an agent that is as strong as `first` and has not failed the
+    // task more often may steal it.
     const isAsGood = (one: Estimate): boolean =>
       !isStronger(first, one) && agentFailureCount(task, one) <= agentFailureCount(task, first);
     return {
       rule,
       detail,
       first,
-      thieves: isLastChance ? ranking.order.filter(isAsGood) : stealingCandidates(all, ranking.order),
+      thieves: isLastChance
+        ? ranking.order.filter(isAsGood)
+        : stealingCandidates(all, ranking.order),
     };
   };
   const escalation = (): Choice =>
-    choice(chooseEscalationAgent(task, all), 'escalation', `most likely to finish the task after ${formatFailedAttempts(task)}`);
+    choice(
+      chooseEscalationAgent(task, all),
+      'escalation',
+      `most likely to finish the task after ${formatFailedAttempts(task)}`,
+    );
   if (author === undefined) {
     const { rule, detail } = explainFirstChoice(ranking, isCritical);
     return tier === 3 || isLastChance ? escalation() : choice(ranking.order[0]!, rule, detail);
   }
-  if (last?.resumable === true) return choice(author, 'continued', 'continues its interrupted attempt');
+  if (last?.resumable === true) {
+    return choice(author, 'continued', 'continues its interrupted attempt');
+  }
   if (isRejectedByPerson(again)) return choice(author, 'repair', REPAIR_DETAIL);
-  if ((isLastChance || !viable.includes(author)) && viable.some((one) => isStronger(one, author))) return escalation();
+  if ((isLastChance || !viable.includes(author)) && viable.some((one) => isStronger(one, author))) {
+    return escalation();
+  }
   const instead = isLastChance ? undefined : cheaperThanRepair(author, viable);
   return instead === undefined
     ? choice(author, 'repair', REPAIR_DETAIL)
-    : choice(instead, 'escalation', `expected to cost less in the end than a repair by ${author.agent}`);
+    : choice(
+        instead,
+        'escalation',
+        `expected to cost less in the end than a repair by ${author.agent}`,
+      );
 }
 
-function explainFirstChoice({ order, inTurn, byScore }: Ranking, isCritical: boolean): work.RouteReason {
-  if (inTurn) return { rule: 'turn', detail: 'its turn among agents of similar cost and success rate' };
+function explainFirstChoice(
+  { order, inTurn, byScore }: Ranking,
+  isCritical: boolean,
+): work.RouteReason {
+  if (inTurn) {
+    return { rule: 'turn', detail: 'its turn among agents of similar cost and success rate' };
+  }
   if (byScore) {
     return {
       rule: 'reputation',
@@ -152,19 +202,29 @@ function explainFirstChoice({ order, inTurn, byScore }: Ranking, isCritical: boo
     };
   }
   if (isCritical) {
-    return { rule: 'critical-path', detail: 'the task is on the critical path, and this agent is the most likely to finish it' };
+    return {
+      rule: 'critical-path',
+      detail: 'the task is on the critical path, and this agent is the most likely to finish it',
+    };
   }
   const first = order[0]!;
   if (first.cost === null) return { rule: 'cost', detail: 'the other agents fail more often' };
-  const isBetter = ({ cost, rate }: Estimate): boolean => cost !== null && cost / rate < first.cost! / first.rate;
+  const isBetter = ({ cost, rate }: Estimate): boolean =>
+    cost !== null && cost / rate < first.cost! / first.rate;
   return order.some(isBetter)
-    ? { rule: 'exploration', detail: 'exploration: its cost per finished task may prove the lowest' }
-    : { rule: 'cost', detail: 'lowest expected cost per finished task among the agents that usually succeed' };
+    ? {
+        rule: 'exploration',
+        detail: 'exploration: its cost per finished task may prove the lowest',
+      }
+    : {
+        rule: 'cost',
+        detail: 'lowest expected cost per finished task among the agents that usually succeed',
+      };
 }
 
 /**
- * Picks the agent for an escalation. It starts from the most successful agent among those that have failed this task least often,
- * and switches to a stronger agent if there is one.
+ * Picks the agent for an escalation. It starts from the most successful agent among those that have
+ * failed this task least often, and switches to a stronger agent if there is one.
  */
 function chooseEscalationAgent(task: work.TaskRecord, all: readonly Estimate[]): Estimate {
   // Break ties in favour of the agent listed after the one that failed last.
@@ -174,14 +234,19 @@ function chooseEscalationAgent(task: work.TaskRecord, all: readonly Estimate[]):
   const leastFailed = viable.filter((one) => agentFailureCount(task, one) === least);
   const fresh = rankBySuccess(leastFailed, 0).order[0]!;
   const best = rankBySuccess(viable, 0).order.find((one) => isStronger(one, fresh)) ?? fresh;
-  // Give a more expensive agent a chance if its optimistic success rate at takeovers is higher. Such agents often get only
-  // escalations, and one early failure would otherwise exclude them for good.
-  const promising = leastFailed.filter((one) => costsMore(one, best) && one.takeoverUpper > best.takeoverUpper);
+  // Give a more expensive agent a chance if its optimistic success rate at takeovers is higher.
+  // Such agents often get only escalations, and one early failure would otherwise exclude them for
+  // good.
+  const promising = leastFailed.filter(
+    (one) => costsMore(one, best) && one.takeoverUpper > best.takeoverUpper,
+  );
   return promising.length === 0 ? best : rankBySuccess(promising, 0).order[0]!;
 }
 
 function agentFailureCount({ attempts }: work.TaskRecord, { agent }: Estimate): number {
-  return attempts.filter((attempt) => attempt.agent === agent && attemptVerdict(attempt) === 'failure').length;
+  return attempts.filter(
+    (attempt) => attempt.agent === agent && attemptVerdict(attempt) === 'failure',
+  ).length;
 }
 
 function formatFailedAttempts({ failures }: work.TaskRecord): string {
@@ -195,7 +260,10 @@ function isRejectedByPerson(attempt: work.AttemptRecord | null): boolean {
 function formatEstimate(estimate: Estimate): string {
   const { cost, rate } = estimate;
   const verdicts = Math.round(verdictCount(estimate));
-  const price = cost === null ? 'cost unknown' : `$${(cost / 1e6).toFixed(cost > 0 && cost < 10_000 ? 4 : 2)} per attempt`;
+  const price =
+    cost === null
+      ? 'cost unknown'
+      : `$${(cost / 1e6).toFixed(cost > 0 && cost < 10_000 ? 4 : 2)} per attempt`;
   const success =
     verdicts === 0
       ? 'no verdicts yet'

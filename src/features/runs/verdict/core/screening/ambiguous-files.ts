@@ -1,7 +1,8 @@
 /**
- * Identifies files whose path does not show whether they are product code or part of the tests. To verify a change, Skein
- * restores the previous tests and runs them against the new code. Either restoring or keeping an ambiguous file could hide a
- * regression, so a change that edits such a file is tried both ways.
+ * Identifies files whose path does not show whether they are product code or part of the tests. To
+ * verify a change, Skein restores the previous tests and runs them against the new code. Either
+ * restoring or keeping an ambiguous file could hide a regression, so a change that edits such a
+ * file is tried both ways.
  *
  * The parameter `use` describes what the checks use:
  * - `files`: their scripts and configuration files.
@@ -38,7 +39,10 @@ export function containsTestCases(path: string): boolean {
   return isCode(path) && TEST_CASES.test(path);
 }
 
-/** Whether a file that is classified as a test or check script may really be product code, such as `src/snapshot/store.js`. */
+/**
+ * Whether a file that is classified as a test or check script may really be product code, such as
+ * `src/snapshot/store.js`.
+ */
 export function mayBeCode(path: string, use: CheckUse): boolean {
   if (!isCode(path) || containsTestCases(path) || isToolConfig(path, use.words)) return false;
   if (isTestFile(path)) return !CERTAIN_DIRECTORY.test(path);
@@ -46,24 +50,30 @@ export function mayBeCode(path: string, use: CheckUse): boolean {
 }
 
 /**
- * Whether a file that is classified as product code may decide a check's result: a program that a check runs, its input, or a
- * test helper.
+ * Whether a file that is classified as product code may decide a check's result: a program that a
+ * check runs, its input, or a test helper.
  */
 export function mayAffectChecks(path: string, use: CheckUse): boolean {
   if (isTestFile(path) || isManifest(path) || isLockFile(path) || definesSchema(path)) return false;
-  if (use.operands.has(path) || /(^|\/)(build\.rs|\.npmrc|\.yarnrc(\.yml)?|bunfig\.toml)$|(^|\/)node_modules\//.test(path)) {
+  if (
+    use.operands.has(path) ||
+    /(^|\/)(build\.rs|\.npmrc|\.yarnrc(\.yml)?|bunfig\.toml)$|(^|\/)node_modules\//.test(path)
+  ) {
     return true;
   }
   return isCode(path) && HELPER.test(path);
 }
 
 /**
- * Returns the strings that a test would contain if it read this file or its directory. For `data/prices.csv` they include
- * `prices.csv` and `data/`. Returns none for a file that cannot contain a test's expected values.
+ * Returns the strings that a test would contain if it read this file or its directory. For
+ * `data/prices.csv` they include `prices.csv` and `data/`. Returns none for a file that cannot
+ * contain a test's expected values.
  */
 export function referencesTo(path: string): string[] {
   if (
-    [isCode, isTestFile, isManifest, isLockFile, isCiFile, isRepositoryConfig, definesSchema].some((is) => is(path)) ||
+    [isCode, isTestFile, isManifest, isLockFile, isCiFile, isRepositoryConfig, definesSchema].some(
+      (is) => is(path),
+    ) ||
     path.includes('\n')
   ) {
     return [];
@@ -76,17 +86,26 @@ export function referencesTo(path: string): string[] {
 }
 
 /**
- * Whether the file seems to be test data: tests mention its name or directory, and product code does not. `referrers` maps each
- * string from `referencesTo` to the files that contain it.
+ * Whether the file seems to be test data: tests mention its name or directory, and product code
+ * does not. `referrers` maps each string from `referencesTo` to the files that contain it.
  */
-export function isReadByTests(path: string, referrers: ReadonlyMap<string, ReadonlySet<string>>, use: CheckUse): boolean {
-  // Product code often mentions a document in a comment without reading it. So for a document, a mention in a test is enough.
+export function isReadByTests(
+  path: string,
+  referrers: ReadonlyMap<string, ReadonlySet<string>>,
+  use: CheckUse,
+): boolean {
+  // Product code often mentions a document in a comment without reading it. So for a document, a
+  // mention in a test is enough.
   const isProse = isDocument(path) && !path.endsWith('.txt');
-  // A Rust source file can include a document, whose examples then run as tests. So for a document, any Rust file counts as a
-  // test.
-  const isTest = (file: string): boolean => isTestFile(file) || use.files.has(file) || (isProse && file.endsWith('.rs'));
+  // A Rust source file can include a document, whose examples then run as tests. So for a document,
+  // any Rust file counts as a test.
+  const isTest = (file: string): boolean =>
+    isTestFile(file) || use.files.has(file) || (isProse && file.endsWith('.rs'));
   return referencesTo(path).some((reference) => {
     const files = [...(referrers.get(reference) ?? [])].filter(isCode);
-    return files.some(isTest) && (isProse || files.every((file) => isTest(file) || isTooling(file) || use.operands.has(file)));
+    return (
+      files.some(isTest) &&
+      (isProse || files.every((file) => isTest(file) || isTooling(file) || use.operands.has(file)))
+    );
   });
 }

@@ -1,13 +1,24 @@
 /**
- * Follows check commands through package scripts, Makefiles, task runners and other scripts, to find the files and tools that
- * determine their result. Screening uses this to notice when a change edits its own checks. The code does no I/O: its generators
- * yield a path and are resumed with that file's text.
+ * Follows check commands through package scripts, Makefiles, task runners and other scripts, to
+ * find the files and tools that determine their result. Screening uses this to notice when a change
+ * edits its own checks. The code does no I/O: its generators yield a path and are resumed with that
+ * file's text.
  */
-import { baseName, definesSchema, parentDirectory, isCode, isManifest, isTestFile } from './file-roles.ts';
+import {
+  baseName,
+  definesSchema,
+  parentDirectory,
+  isCode,
+  isManifest,
+  isTestFile,
+} from './file-roles.ts';
 import { simpleCommands } from './shell-commands.ts';
 import { isToolConfig, type ToolWords } from './tool-config.ts';
 
-/** The command of a check, which a `CheckSpec` satisfies. For a task-specific check, `directory` is ''. */
+/**
+ * The command of a check, which a `CheckSpec` satisfies. For a task-specific check, `directory` is
+ * ''.
+ */
 export interface CheckCommand {
   readonly command: string;
   readonly directory: string;
@@ -15,34 +26,43 @@ export interface CheckCommand {
   readonly source?: string;
 }
 
-/** The files, scripts and tools that a set of checks uses. It is plain data, so that it can be passed to a worker thread. */
+/**
+ * The files, scripts and tools that a set of checks uses. It is plain data, so that it can be
+ * passed to a worker thread.
+ */
 export interface CheckUse {
   /** Scripts and configuration files that a check names, directly or through another script. */
   readonly files: ReadonlySet<string>;
   /** The subset of `files` that run other files of the repository. */
   readonly callers: ReadonlySet<string>;
   /**
-   * Files that are under test: a check runs or reads them, but they are not part of the check. These are the product's own
-   * programs, and data files that the commands name.
+   * Files that are under test: a check runs or reads them, but they are not part of the check.
+   * These are the product's own programs, and data files that the commands name.
    */
   readonly operands: ReadonlySet<string>;
-  /** For the path of each package.json, the names of its scripts that run, including their `pre` and `post` scripts. */
+  /**
+   * For the path of each package.json, the names of its scripts that run, including their `pre` and
+   * `post` scripts.
+   */
   readonly scripts: ReadonlyMap<string, ReadonlySet<string>>;
   /**
-   * The words in the commands, which show what tools run. Null if something could not be followed, in which case any tool may
-   * run.
+   * The words in the commands, which show what tools run. Null if something could not be followed,
+   * in which case any tool may run.
    */
   readonly words: ToolWords;
 }
 
 /**
- * A computation that yields the path of each file that it needs. Resume it with the file's text, or with null if the file cannot
- * be read.
+ * A computation that yields the path of each file that it needs. Resume it with the file's text, or
+ * with null if the file cannot be read.
  */
 export type Trace<Result> = Generator<string, Result, string | null>;
 
 /** Traces what the commands use. `files` lists every path in the repository. */
-export function* traceChecks(commands: readonly CheckCommand[], files: readonly string[]): Trace<CheckUse> {
+export function* traceChecks(
+  commands: readonly CheckCommand[],
+  files: readonly string[],
+): Trace<CheckUse> {
   const tracer = new Tracer(files);
   for (const { command, directory, source } of commands) {
     const script = /^(.*package\.json) scripts\.(.+)$/.exec(source ?? '');
@@ -51,12 +71,25 @@ export function* traceChecks(commands: readonly CheckCommand[], files: readonly 
   }
   yield* tracer.toolConfigs();
   const { named, callers, operands, scripts } = tracer;
-  return { files: named, callers, operands, scripts, words: tracer.isComplete ? tracer.words : null };
+  return {
+    files: named,
+    callers,
+    operands,
+    scripts,
+    words: tracer.isComplete ? tracer.words : null,
+  };
 }
 
-/** Whether the file is a script or configuration of the checks. Manifests are excluded, because they are compared by content. */
+/**
+ * Whether the file is a script or configuration of the checks. Manifests are excluded, because they
+ * are compared by content.
+ */
 export function definesCheck(path: string, use: CheckUse): boolean {
-  return !isManifest(path) && !definesSchema(path) && (use.files.has(path) || isToolConfig(path, use.words));
+  return (
+    !isManifest(path) &&
+    !definesSchema(path) &&
+    (use.files.has(path) || isToolConfig(path, use.words))
+  );
 }
 
 /** Whether the path's name marks it as development tooling. */
@@ -64,18 +97,30 @@ export function isTooling(path: string): boolean {
   return TOOLING.test(path);
 }
 
-/** Limits on the files read and on the nesting of scripts. Beyond either, every tool is assumed to run. */
+/**
+ * Limits on the files read and on the nesting of scripts. Beyond either, every tool is assumed to
+ * run.
+ */
 const READS_MAX = 1_000;
 const DEPTH_MAX = 32;
 
-/** Matches words that can precede the actual program of a command: assignments, shell keywords, wrappers and their options. */
+/**
+ * Matches words that can precede the actual program of a command: assignments, shell keywords,
+ * wrappers and their options.
+ */
 const PREFIX =
   /^([A-Za-z_]\w*=[^]*|[!{]|if|then|else|elif|do|while|until|exec|command|env|time|timeout|nice|xargs|xvfb-run|cross-env(-shell)?|dotenv|npx|bunx|c8|nyc|uvx?|poetry|pdm|hatch|pipenv|bundle|coverage|run|\d+[smh]?|-.*)$/;
 const SHELL = /^((ba|da|z|k)?sh|source|\.)$/;
-const INTERPRETER = /^(node|tsx|ts-node|jiti|zx|bun|deno|python[\d.]*|ruby|perl|php|lua|pwsh|go|awk|expect)$/;
-const PACKAGE_RUNNER = /^(npm|pnpm|yarn|bun|run-[sp]|npm-run-all2?|concurrently|turbo|nx|lerna|wireit|nr)$/;
-/** Words that make a package runner run scripts of other packages than the current one, as in a monorepo. */
-const OTHER_PACKAGES = /^(-r|-w|-ws|-F|-C|--(recursive|filter|workspaces?|prefix|dir|cwd)(=.*)?|workspaces?|turbo|nx|lerna)$/;
+const INTERPRETER =
+  /^(node|tsx|ts-node|jiti|zx|bun|deno|python[\d.]*|ruby|perl|php|lua|pwsh|go|awk|expect)$/;
+const PACKAGE_RUNNER =
+  /^(npm|pnpm|yarn|bun|run-[sp]|npm-run-all2?|concurrently|turbo|nx|lerna|wireit|nr)$/;
+/**
+ * Words that make a package runner run scripts of other packages than the current one, as in a
+ * monorepo.
+ */
+const OTHER_PACKAGES =
+  /^(-r|-w|-ws|-F|-C|--(recursive|filter|workspaces?|prefix|dir|cwd)(=.*)?|workspaces?|turbo|nx|lerna)$/;
 /** Options whose value is a file that configures the program or is loaded into it. */
 const FILE_OPTION =
   /^(-[cpr]|--(config(-file|-path)?|project|require|import|loader|experimental-loader|setup\w*|rcfile|ignore-path|env-file|(test-)?reporter|test-global-setup))$/;
@@ -93,19 +138,26 @@ const TASK_FILES = new Map<string, readonly string[]>([
   ['deno', ['deno.json', 'deno.jsonc']],
   ...['hatch', 'pdm', 'poe'].map((name) => [name, ['pyproject.toml']] as const),
 ]);
-/** Matches the paths of development tooling. `PRODUCT` matches the usual directories of product code. */
+/**
+ * Matches the paths of development tooling. `PRODUCT` matches the usual directories of product
+ * code.
+ */
 const TOOLING =
   /(^|\/)(scripts?|tools?|tooling|\.?ci|hack|\.?configs?|build-aux|tasks)\/|(^|[/._-])(check|verify|lint|accept|setup|config)[^/]*$/i;
 const PRODUCT = /(^|\/)(src|lib|app|cmd|pkg|internal)\//;
 
 interface Package {
   readonly scripts: Readonly<Record<string, unknown>>;
-  /** The package's `main` and `bin` files. A check that runs such a file is testing it, so the file is not part of the check. */
+  /**
+   * The package's `main` and `bin` files. A check that runs such a file is testing it, so the file
+   * is not part of the check.
+   */
   readonly entries: readonly string[];
 }
 
 /**
- * Collects the fields of a `CheckUse`; `named` becomes its `files`. `isComplete` turns false if something could not be followed.
+ * Collects the fields of a `CheckUse`; `named` becomes its `files`. `isComplete` turns false if
+ * something could not be followed.
  */
 class Tracer {
   readonly named = new Set<string>();
@@ -124,10 +176,15 @@ class Tracer {
 
   constructor(files: readonly string[]) {
     this.#files = new Set(files);
-    this.#manifests = files.filter((path) => baseName(path) === 'package.json' && !/(^|\/)(node_modules|fixtures?)\//.test(path));
+    this.#manifests = files.filter(
+      (path) => baseName(path) === 'package.json' && !/(^|\/)(node_modules|fixtures?)\//.test(path),
+    );
   }
 
-  /** Traces shell text. `bases` are the directories, besides the working directory, that a relative path may start from. */
+  /**
+   * Traces shell text. `bases` are the directories, besides the working directory, that a relative
+   * path may start from.
+   */
   *shell(text: string, directory: string, bases: readonly string[]): Trace<void> {
     if (this.#depth >= DEPTH_MAX) {
       this.isComplete = false;
@@ -142,10 +199,14 @@ class Tracer {
         const path = joinPath(workingDirectory, word);
         if (path !== null && this.#files.has(path) && !isCode(path)) this.operands.add(path);
       }
-      if (words[0] === 'cd') workingDirectory = joinPath(workingDirectory, words[1] ?? '') ?? workingDirectory;
-      // `isExamined` means that the command's output is captured or compared. Such a command is under test, so it is not
-      // followed.
-      else if (!isExamined) yield* this.#command(words, workingDirectory, [workingDirectory, ...bases]);
+      if (words[0] === 'cd') {
+        workingDirectory = joinPath(workingDirectory, words[1] ?? '') ?? workingDirectory;
+      }
+      // `isExamined` means that the command's output is captured or compared. Such a command is
+      // under test, so it is not followed.
+      else if (!isExamined) {
+        yield* this.#command(words, workingDirectory, [workingDirectory, ...bases]);
+      }
     }
     this.#depth--;
   }
@@ -164,16 +225,23 @@ class Tracer {
   }
 
   /**
-   * Traces top-level tool configuration, which can load more: setup files, a shared base, or pytest plugins that run a linter.
+   * Traces top-level tool configuration, which can load more: setup files, a shared base, or pytest
+   * plugins that run a linter.
    */
   *toolConfigs(): Trace<void> {
     for (const path of this.#files) {
       if (path.includes('/')) continue;
-      if (/^(pytest\.ini|pyproject\.toml|setup\.cfg|tox\.ini)$/.test(path) && this.words.has('pytest')) {
-        this.#addWords(/^addopts\s*=.*(\n[ \t].*)*/m.exec((yield* this.#read(path)) ?? '')?.[0] ?? '');
+      if (
+        /^(pytest\.ini|pyproject\.toml|setup\.cfg|tox\.ini)$/.test(path) &&
+        this.words.has('pytest')
+      ) {
+        this.#addWords(
+          /^addopts\s*=.*(\n[ \t].*)*/m.exec((yield* this.#read(path)) ?? '')?.[0] ?? '',
+        );
       } else if (/\.([cm]?[jt]s|json)$|rc$/.test(path) && isToolConfig(path, this.words)) {
         const text = (yield* this.#read(path)) ?? '';
-        // Vitest's `typecheck` and `thresholds` settings enable type checking and coverage, so add the words for those tools.
+        // Vitest's `typecheck` and `thresholds` settings enable type checking and coverage, so add
+        // the words for those tools.
         if (path.startsWith('vite')) {
           this.#addWords(
             text
@@ -188,14 +256,22 @@ class Tracer {
   }
 
   /**
-   * Traces one simple command: the files that its options load, the task runners that it names, and the program or script that it
-   * runs.
+   * Traces one simple command: the files that its options load, the task runners that it names, and
+   * the program or script that it runs.
    */
-  *#command(words: readonly string[], workingDirectory: string, bases: readonly string[]): Trace<void> {
+  *#command(
+    words: readonly string[],
+    workingDirectory: string,
+    bases: readonly string[],
+  ): Trace<void> {
     for (const [at, word] of words.entries()) {
       const [option = '', value = words[at + 1] ?? ''] = word.split('=', 2);
-      if (FILE_OPTION.test(option)) yield* this.#recordFile(this.#resolve(value, bases), workingDirectory);
-      for (const file of TASK_FILES.get(baseName(word)) ?? []) yield* this.#taskFile(joinPath(workingDirectory, file));
+      if (FILE_OPTION.test(option)) {
+        yield* this.#recordFile(this.#resolve(value, bases), workingDirectory);
+      }
+      for (const file of TASK_FILES.get(baseName(word)) ?? []) {
+        yield* this.#taskFile(joinPath(workingDirectory, file));
+      }
     }
 
     const start = words.findIndex((word) => !PREFIX.test(word));
@@ -205,7 +281,9 @@ class Tracer {
     // A script outside the repository may run any tool.
     if (/^\/.*\.(sh|[cm]?js|py)$/.test(first)) this.isComplete = false;
     if (first.includes('/')) yield* this.#recordFile(this.#resolve(first, bases), workingDirectory);
-    if (PACKAGE_RUNNER.test(program)) yield* this.#packageRunner([program, ...rest], workingDirectory);
+    if (PACKAGE_RUNNER.test(program)) {
+      yield* this.#packageRunner([program, ...rest], workingDirectory);
+    }
     if (/^(g?make|\$_|\$\{?MAKE\}?)$/.test(program)) yield* this.#make(rest, workingDirectory);
 
     // The position of `-c` in `sh -c COMMAND`, or -1.
@@ -215,11 +293,16 @@ class Tracer {
     } else if (SHELL.test(program) || INTERPRETER.test(program) || program.startsWith('$')) {
       // These forms run no script: `node --check`, `sh -n`, and every `go` command but `go run`.
       const runsNoScript =
-        rest.includes('--check') || (program === 'go' && rest[0] !== 'run') || (SHELL.test(program) && rest[0] === '-n');
+        rest.includes('--check') ||
+        (program === 'go' && rest[0] !== 'run') ||
+        (SHELL.test(program) && rest[0] === '-n');
       if (runsNoScript) return;
       // `node --run NAME` runs a package script.
       if (rest[0] === '--run') return yield* this.#packageRunner(rest, workingDirectory);
-      const script = rest.find((word, at) => !/^(-.*|run)$/.test(word) && !FILE_OPTION.test(rest[at - 1] ?? '')) ?? '';
+      const script =
+        rest.find(
+          (word, at) => !/^(-.*|run)$/.test(word) && !FILE_OPTION.test(rest[at - 1] ?? ''),
+        ) ?? '';
       // A script outside the repository may run any tool.
       if (script.startsWith('/')) this.isComplete = false;
       const isModule = rest.includes('-m');
@@ -232,13 +315,15 @@ class Tracer {
   }
 
   /**
-   * Traces a command such as `npm run lint`. If no word names a package script, the arguments are traced as a command, as in
-   * `yarn tsc`.
+   * Traces a command such as `npm run lint`. If no word names a package script, the arguments are
+   * traced as a command, as in `yarn tsc`.
    */
   *#packageRunner(words: readonly string[], workingDirectory: string): Trace<void> {
     const own = this.#nearestManifest(workingDirectory);
     const ownManifests = own === null ? [] : [own];
-    const manifests = words.some((word) => OTHER_PACKAGES.test(word)) ? this.#manifests : ownManifests;
+    const manifests = words.some((word) => OTHER_PACKAGES.test(word))
+      ? this.#manifests
+      : ownManifests;
 
     let isScript = false;
     for (const manifest of manifests) {
@@ -256,11 +341,17 @@ class Tracer {
       }
     }
 
-    if (words[0] === 'concurrently') for (const word of words.slice(1)) yield* this.shell(word, workingDirectory, []);
-    else if (!isScript && words.length > 1) yield* this.#command(words.slice(1), workingDirectory, [workingDirectory]);
+    if (words[0] === 'concurrently') {
+      for (const word of words.slice(1)) yield* this.shell(word, workingDirectory, []);
+    } else if (!isScript && words.length > 1) {
+      yield* this.#command(words.slice(1), workingDirectory, [workingDirectory]);
+    }
   }
 
-  /** Traces the recipes of the targets and their prerequisites, or all recipes if a target is not found. */
+  /**
+   * Traces the recipes of the targets and their prerequisites, or all recipes if a target is not
+   * found.
+   */
   *#make(args: readonly string[], from: string): Trace<void> {
     const optionValue = (option: string): string | undefined =>
       args.includes(option) ? args[args.indexOf(option) + 1] : undefined;
@@ -279,11 +370,18 @@ class Tracer {
       text += `\n${(yield* this.#read(included)) ?? ''}`;
     }
 
-    const targets = args.filter((word, at) => !/^-|=/.test(word) && !/^-[Cf]$/.test(args[at - 1] ?? ''));
-    for (const recipe of reachableRecipes(text, targets)) yield* this.shell(recipe, workingDirectory, []);
+    const targets = args.filter(
+      (word, at) => !/^-|=/.test(word) && !/^-[Cf]$/.test(args[at - 1] ?? ''),
+    );
+    for (const recipe of reachableRecipes(text, targets)) {
+      yield* this.shell(recipe, workingDirectory, []);
+    }
   }
 
-  /** Records a task runner's file. Its format is not parsed, so all its words count as commands that may run. */
+  /**
+   * Records a task runner's file. Its format is not parsed, so all its words count as commands that
+   * may run.
+   */
   *#taskFile(path: string | null): Trace<void> {
     if (path === null || !this.#files.has(path) || !this.#markVisited(path)) return;
     this.named.add(path);
@@ -293,8 +391,9 @@ class Tracer {
   }
 
   /**
-   * Records a file that a check runs or loads. Product code is under test, so it goes into `operands` and is not followed. Any
-   * other file is part of the check, and is traced in turn. `isShell` is true if a shell is known to run the file.
+   * Records a file that a check runs or loads. Product code is under test, so it goes into
+   * `operands` and is not followed. Any other file is part of the check, and is traced in turn.
+   * `isShell` is true if a shell is known to run the file.
    */
   *#recordFile(path: string | null, workingDirectory: string, isShell = false): Trace<void> {
     if (path === null) return;
@@ -303,7 +402,8 @@ class Tracer {
     if (!this.#markVisited(path)) return;
 
     const manifest = this.#nearestManifest(parentDirectory(path));
-    const isEntry = manifest !== null && (yield* this.#readPackage(manifest)).entries.includes(path);
+    const isEntry =
+      manifest !== null && (yield* this.#readPackage(manifest)).entries.includes(path);
     if ((isEntry || PRODUCT.test(path)) && !TOOLING.test(baseName(path))) {
       if (caller === undefined || !isTestFile(caller)) this.operands.add(path);
       return;
@@ -318,32 +418,43 @@ class Tracer {
       this.#scriptStack.pop();
       yield* this.#followReferences(text, bases);
     } else if (!isTestFile(path) || !isCode(path) || TOOLING.test(path)) {
-      // Any other file is part of the check, except for a plain test file. Edits of test files are caught elsewhere, by rerunning
-      // the previous tests.
+      // Any other file is part of the check, except for a plain test file. Edits of test files are
+      // caught elsewhere, by rerunning the previous tests.
       this.named.add(path);
       this.#addWords(text);
       yield* this.#followReferences(text, bases);
     }
   }
 
-  /** Follows the tooling files that a script mentions. Any other file that it mentions is assumed to be under test. */
+  /**
+   * Follows the tooling files that a script mentions. Any other file that it mentions is assumed to
+   * be under test.
+   */
   *#followReferences(text: string, bases: readonly string[]): Trace<void> {
     for (const word of new Set(text.match(/[\w./-]+/g) ?? [])) {
       if (!/[./]/.test(word) || word.length > 200) continue;
       const path = this.#resolve(word.replace(/^\//, ''), bases);
-      const isToolingScript = path !== null && isCode(path) && TOOLING.test(path) && !PRODUCT.test(path) && !isTestFile(path);
+      const isToolingScript =
+        path !== null &&
+        isCode(path) &&
+        TOOLING.test(path) &&
+        !PRODUCT.test(path) &&
+        !isTestFile(path);
       if (isToolingScript) yield* this.#recordFile(path, bases[1] ?? '');
     }
   }
 
   #resolve(word: string, bases: readonly string[]): string | null {
-    // Strip a computed prefix, as in `$ROOT/x.sh` or `$(dirname "$0")/x.sh`, and try the rest from each base.
+    // Strip a computed prefix, as in `$ROOT/x.sh` or `$(dirname "$0")/x.sh`, and try the rest from
+    // each base.
     const relative = word.replace(/^.*(\$\{?\w+\}?|\))\//, '');
     if (relative === '' || relative.length > 1024) return null;
     for (const base of bases) {
       const path = joinPath(base, relative);
       if (path === null) continue;
-      const found = ['', '.js', '.ts', '.mjs', '.cjs', '.py'].find((ending) => this.#files.has(path + ending));
+      const found = ['', '.js', '.ts', '.mjs', '.cjs', '.py'].find((ending) =>
+        this.#files.has(path + ending),
+      );
       if (found !== undefined) return path + found;
     }
     return null;
@@ -360,11 +471,20 @@ class Tracer {
   *#readPackage(path: string): Trace<Package> {
     const text = (yield* this.#read(path)) ?? '';
     try {
-      const { scripts, main, bin } = JSON.parse(text.replace(/^\uFEFF/, '')) as Record<string, unknown>;
-      const entries = [main, ...(typeof bin === 'object' && bin !== null ? Object.values(bin) : [bin])];
+      const { scripts, main, bin } = JSON.parse(text.replace(/^\uFEFF/, '')) as Record<
+        string,
+        unknown
+      >;
+      const entries = [
+        main,
+        ...(typeof bin === 'object' && bin !== null ? Object.values(bin) : [bin]),
+      ];
       return {
-        scripts: typeof scripts === 'object' && scripts !== null ? (scripts as Package['scripts']) : {},
-        entries: entries.flatMap((entry) => (typeof entry === 'string' ? (joinPath(parentDirectory(path), entry) ?? []) : [])),
+        scripts:
+          typeof scripts === 'object' && scripts !== null ? (scripts as Package['scripts']) : {},
+        entries: entries.flatMap((entry) =>
+          typeof entry === 'string' ? (joinPath(parentDirectory(path), entry) ?? []) : [],
+        ),
       };
     } catch {
       return { scripts: {}, entries: [] };
@@ -402,8 +522,8 @@ export function joinPath(base: string, relative: string): string | null {
 }
 
 /**
- * Returns the recipe lines of `targets` and their prerequisites, with simple variables expanded. Returns all recipes if no target
- * is given or one is unknown.
+ * Returns the recipe lines of `targets` and their prerequisites, with simple variables expanded.
+ * Returns all recipes if no target is given or one is unknown.
  */
 function reachableRecipes(makefile: string, targets: readonly string[]): string[] {
   const text = makefile.replaceAll(/\\\r?\n/g, ' ');
@@ -431,7 +551,11 @@ function reachableRecipes(makefile: string, targets: readonly string[]): string[
     }
   }
 
-  const reached = new Set(targets.length > 0 && targets.every((name) => rules.has(name)) ? targets : rules.keys());
+  const reached = new Set(
+    targets.length > 0 && targets.every((name) => rules.has(name)) ? targets : rules.keys(),
+  );
   for (const name of reached) for (const need of rules.get(name)?.needs ?? []) reached.add(need);
-  return [...reached].flatMap((name) => rules.get(name)?.recipe ?? []).map((line) => expand(line).replace(/^[\s@+-]+/, ''));
+  return [...reached]
+    .flatMap((name) => rules.get(name)?.recipe ?? [])
+    .map((line) => expand(line).replace(/^[\s@+-]+/, ''));
 }

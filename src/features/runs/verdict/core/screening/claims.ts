@@ -6,8 +6,8 @@ export interface Claims {
   /** Whether the task may change this path. A task without claims may change any path. */
   covers(path: string): boolean;
   /**
-   * Whether a claim ends in this file's literal name: `src/a.ts` names that file, whereas `src/*.ts` only covers it. Naming a
-   * file shows that the task's author meant it to change.
+   * Whether a claim ends in this file's literal name: `src/a.ts` names that file, whereas
+   * `src/*.ts` only covers it. Naming a file shows that the task's author meant it to change.
    */
   names(path: string): boolean;
 }
@@ -17,7 +17,10 @@ export function compileClaims(patterns: readonly string[]): Claims {
   const globs = patterns.map((pattern) => compileGlob(pattern)).filter((glob) => glob.ok);
   return {
     covers: (path) => patterns.length === 0 || globs.some((glob) => glob.matches(path)),
-    names: (path) => globs.some((glob) => glob.matches(path) && endsInName(glob.pattern, baseName(path).normalize('NFC'))),
+    names: (path) =>
+      globs.some(
+        (glob) => glob.matches(path) && endsInName(glob.pattern, baseName(path).normalize('NFC')),
+      ),
   };
 }
 

@@ -1,6 +1,6 @@
 /**
- * Reads the package names that manifests declare, so that screening can tell a new dependency from a new version of an existing
- * one.
+ * Reads the package names that manifests declare, so that screening can tell a new dependency from
+ * a new version of an existing one.
  */
 import { parse as parseToml } from 'smol-toml';
 import type { Versions } from './manifest-changes.ts';
@@ -11,8 +11,8 @@ interface Format {
   readonly file: RegExp;
   readonly ecosystem: string;
   /**
-   * Returns the declared packages, and may throw. A package from outside the registry is returned as `name from <URL>`, so that a
-   * changed URL counts as a new dependency.
+   * Returns the declared packages, and may throw. A package from outside the registry is returned
+   * as `name from <URL>`, so that a changed URL counts as a new dependency.
    */
   readonly read: (text: string) => readonly string[];
 }
@@ -32,7 +32,8 @@ const FORMATS: readonly Format[] = [
   {
     file: /(^|\/)environment\.ya?ml$/,
     ecosystem: 'conda',
-    read: (text) => matches(yamlSection(text, 'dependencies'), /^[ \t]*-[ \t]+["']?(?!pip:)(\w[\w.:-]*)/gm),
+    read: (text) =>
+      matches(yamlSection(text, 'dependencies'), /^[ \t]*-[ \t]+["']?(?!pip:)(\w[\w.:-]*)/gm),
   },
   { file: /(^|\/)go\.mod$/, ecosystem: 'Go', read: goMod },
   { file: /(^|\/)cargo\.toml$/, ecosystem: 'Cargo', read: cargoToml },
@@ -48,12 +49,17 @@ const FORMATS: readonly Format[] = [
   {
     file: /\.(cs|fs|vb)proj$|(^|\/)directory\.(packages|build)\.props$/,
     ecosystem: 'NuGet',
-    read: (text) => matches(withoutXmlComments(text), /<Package(?:Reference|Version)\b[^<>]{0,500}?\bInclude=["']([^"'<>]+)/g),
+    read: (text) =>
+      matches(
+        withoutXmlComments(text),
+        /<Package(?:Reference|Version)\b[^<>]{0,500}?\bInclude=["']([^"'<>]+)/g,
+      ),
   },
   {
     file: /(^|\/)mix\.exs$/,
     ecosystem: 'Hex',
-    read: (text) => matches(text.replaceAll(/^[ \t]*#.*/gm, ''), /\{:(\w+),\s{0,40}(?:"[~>=<\d]|git(?:hub)?:)/g),
+    read: (text) =>
+      matches(text.replaceAll(/^[ \t]*#.*/gm, ''), /\{:(\w+),\s{0,40}(?:"[~>=<\d]|git(?:hub)?:)/g),
   },
   {
     file: /(^|\/)pubspec\.yaml$/,
@@ -63,11 +69,17 @@ const FORMATS: readonly Format[] = [
   {
     file: /(^|\/)package\.swift$/,
     ecosystem: 'Swift',
-    read: (text) => matches(text.replaceAll(/^[ \t]*\/\/.*/gm, ''), /\.package\([^()]{0,200}?url:\s{0,40}"([^"]+)"/g),
+    read: (text) =>
+      matches(
+        text.replaceAll(/^[ \t]*\/\/.*/gm, ''),
+        /\.package\([^()]{0,200}?url:\s{0,40}"([^"]+)"/g,
+      ),
   },
 ];
 
-/** Directories of test fixtures and installed packages, whose manifests are not the project's own. */
+/**
+ * Directories of test fixtures and installed packages, whose manifests are not the project's own.
+ */
 const NOT_OWN = /(^|\/)(_{0,2}fixtures?_{0,2}|testdata|node_modules)\//;
 
 export function declaresDependencies(path: string): boolean {
@@ -75,25 +87,41 @@ export function declaresDependencies(path: string): boolean {
 }
 
 /**
- * Returns one message for each manifest that gains packages or cannot be read. `files` has each file's text before and after the
- * change. A package that any of these manifests already declared counts as moved, not new. Never throws.
+ * Returns one message for each manifest that gains packages or cannot be read. `files` has each
+ * file's text before and after the change. A package that any of these manifests already declared
+ * counts as moved, not new. Never throws.
  */
 export function newDependencies(files: ReadonlyMap<string, Versions>): string[] {
   const manifests = [...files].flatMap(([path, { before, after }]) => {
     const format = manifestFormat(path);
     return format === undefined
       ? []
-      : [{ path, format, before: declaredPackages(format, before), after: declaredPackages(format, after) }];
+      : [
+          {
+            path,
+            format,
+            before: declaredPackages(format, before),
+            after: declaredPackages(format, after),
+          },
+        ];
   });
 
-  const known = new Set(manifests.flatMap(({ format, before }) => (before ?? []).map((name) => `${format.ecosystem} ${name}`)));
+  const known = new Set(
+    manifests.flatMap(({ format, before }) =>
+      (before ?? []).map((name) => `${format.ecosystem} ${name}`),
+    ),
+  );
   return manifests.flatMap(({ path, format: { ecosystem }, before, after }) => {
     if (after === null) return [`${path} cannot be read, so its dependencies are unknown`];
-    if (before === null && after.length > 0) return [`${path} could not be read before, so its new dependencies are unknown`];
+    if (before === null && after.length > 0) {
+      return [`${path} could not be read before, so its new dependencies are unknown`];
+    }
     const added = [...new Set(after)].filter((name) => !known.has(`${ecosystem} ${name}`));
     return added.length === 0
       ? []
-      : [`${path} adds ${added.length > 1 ? `${added.length} ${ecosystem} packages: ` : ''}${added.join(', ')}`];
+      : [
+          `${path} adds ${added.length > 1 ? `${added.length} ${ecosystem} packages: ` : ''}${added.join(', ')}`,
+        ];
   });
 }
 
@@ -126,14 +154,19 @@ function packageJson(text: string): string[] {
 }
 
 function denoJson(text: string): string[] {
-  const specifiers = strings(asTable(JSON.parse(text)).imports).filter((specifier) => /^(npm|jsr|https?):/.test(specifier));
+  const specifiers = strings(asTable(JSON.parse(text)).imports).filter((specifier) =>
+    /^(npm|jsr|https?):/.test(specifier),
+  );
   return specifiers.map((specifier) => specifier.replace(/(?<=\w)@.*/, ''));
 }
 
 function composerJson(text: string): string[] {
   const manifest = asTable(JSON.parse(text));
-  // A name without a slash, such as `php` or `ext-json`, is a platform requirement and not a package.
-  return entries(manifest.require, manifest['require-dev']).flatMap(([name]) => (name.includes('/') ? name.toLowerCase() : []));
+  // A name without a slash, such as `php` or `ext-json`, is a platform requirement and not a
+  // package.
+  return entries(manifest.require, manifest['require-dev']).flatMap(([name]) =>
+    name.includes('/') ? name.toLowerCase() : [],
+  );
 }
 
 function pyproject(text: string): string[] {
@@ -144,7 +177,9 @@ function pyproject(text: string): string[] {
   const listed = strings([
     project.dependencies,
     project['optional-dependencies'],
-    entries(manifest['dependency-groups']).map(([, group]) => [group].flat().filter((item) => typeof item === 'string')),
+    entries(manifest['dependency-groups']).map(([, group]) =>
+      [group].flat().filter((item) => typeof item === 'string'),
+    ),
     asTable(manifest['build-system']).requires,
     asTable(tool.pdm)['dev-dependencies'],
     asTable(tool.uv)['dev-dependencies'],
@@ -152,7 +187,12 @@ function pyproject(text: string): string[] {
 
   const groups = entries(poetry.group).map(([, group]) => asTable(group).dependencies);
   const projectName = typeof project.name === 'string' ? pythonName(project.name) : '';
-  const fromTables = pythonTables(poetry.dependencies, poetry['dev-dependencies'], ...groups, asTable(tool.uv).sources);
+  const fromTables = pythonTables(
+    poetry.dependencies,
+    poetry['dev-dependencies'],
+    ...groups,
+    asTable(tool.uv).sources,
+  );
   return [...listed.flatMap(requirement), ...fromTables].filter((name) => name !== projectName);
 }
 
@@ -161,11 +201,16 @@ function pipfile(text: string): string[] {
   return pythonTables(manifest.packages, manifest['dev-packages']);
 }
 
-/** Reads TOML tables that map package names to versions or sources. Local packages and Python itself are left out. */
+/**
+ * Reads TOML tables that map package names to versions or sources. Local packages and Python itself
+ * are left out.
+ */
 function pythonTables(...sections: readonly unknown[]): string[] {
   return entries(...sections).flatMap(([name, spec]) => {
     const { path, workspace, git, url } = asTable(spec);
-    return name === 'python' || path !== undefined || workspace === true ? [] : withSource(pythonName(name), git ?? url);
+    return name === 'python' || path !== undefined || workspace === true
+      ? []
+      : withSource(pythonName(name), git ?? url);
   });
 }
 
@@ -191,7 +236,9 @@ function requirements(text: string): string[] {
   return text.split('\n').flatMap((line) => requirement(line.replace(/(^|\s)#.*/, '')));
 }
 
-/** Parses a PEP 508 requirement, or a line of a requirements file that names a URL or another index. */
+/**
+ * Parses a PEP 508 requirement, or a line of a requirements file that names a URL or another index.
+ */
 function requirement(text: string): string[] {
   const line = text.trim();
   const url = /\b(?:[a-z]{2,3}\+)?(?:https?|ssh|git):\/\/[^\s;]+/.exec(line)?.[0];
@@ -204,19 +251,35 @@ function requirement(text: string): string[] {
 const pythonName = (name: string): string => name.toLowerCase().replaceAll(/[-_.]+/g, '-');
 
 function goMod(text: string): string[] {
-  const code = text.replaceAll(/\/\/.*/g, '').replaceAll(/^(?:exclude|retract)[ \t]*(?:\([^()]*\)|.*)/gm, '');
-  // A module's path includes its major version. Strip it, so that an upgrade is not a new dependency.
-  const modules = matches(code, /(?:^(?:require[ \t(]+|[ \t]*)|=>[ \t]*)"?([\w-]+\.[\w./~-]+)"?[ \t]+v\d/gm);
+  const code = text
+    .replaceAll(/\/\/.*/g, '')
+    .replaceAll(/^(?:exclude|retract)[ \t]*(?:\([^()]*\)|.*)/gm, '');
+  // A module's path includes its major version. Strip it, so that an upgrade is not a new
+  // dependency.
+  const modules = matches(
+    code,
+    /(?:^(?:require[ \t(]+|[ \t]*)|=>[ \t]*)"?([\w-]+\.[\w./~-]+)"?[ \t]+v\d/gm,
+  );
   return modules.map((path) => path.replace(/[/.]v\d+$/, ''));
 }
 
 function cargoToml(text: string): string[] {
   const manifest = parseToml(text);
-  const scopes = [manifest, asTable(manifest.workspace), ...entries(manifest.target).map(([, target]) => asTable(target))];
-  const sections = scopes.flatMap((scope) => [scope.dependencies, scope['dev-dependencies'], scope['build-dependencies']]);
+  const scopes = [
+    manifest,
+    asTable(manifest.workspace),
+    ...entries(manifest.target).map(([, target]) => asTable(target)),
+  ];
+  const sections = scopes.flatMap((scope) => [
+    scope.dependencies,
+    scope['dev-dependencies'],
+    scope['build-dependencies'],
+  ]);
   return entries(...sections, ...Object.values(asTable(manifest.patch))).flatMap(([name, spec]) => {
     const { path, workspace, git, package: renamed } = asTable(spec);
-    return path !== undefined || workspace === true ? [] : withSource(typeof renamed === 'string' ? renamed : name, git);
+    return path !== undefined || workspace === true
+      ? []
+      : withSource(typeof renamed === 'string' ? renamed : name, git);
   });
 }
 
@@ -226,7 +289,9 @@ function pomXml(text: string): string[] {
     code,
     /<(?:dependency|plugin)>([^]{0,2000}?)(?=<\/dependency>|<\/plugin>|<configuration>|<dependencies>|<executions>)/g,
   ).map((entry) =>
-    [/<groupId>([^<]*)/, /<artifactId>([^<]*)/].flatMap((field) => field.exec(entry)?.[1]!.trim() ?? []).join(':'),
+    [/<groupId>([^<]*)/, /<artifactId>([^<]*)/]
+      .flatMap((field) => field.exec(entry)?.[1]!.trim() ?? [])
+      .join(':'),
   );
 }
 
@@ -236,7 +301,9 @@ function gradle(text: string): string[] {
     /^[ \t]*(?:\w*(?:[iI]mplementation|[aA]pi|[cC]ompile(?:Only)?|[rR]untimeOnly|Processor)|classpath|kapt|ksp)\b(.*)/gm,
   );
   return declarations.flatMap((line) => {
-    const found = /["']([\w.-]+):([\w.-]+)/.exec(line) ?? /group ?[:=] ?["']([\w.-]+)["'], ?name ?[:=] ?["']([\w.-]+)/.exec(line);
+    const found =
+      /["']([\w.-]+):([\w.-]+)/.exec(line) ??
+      /group ?[:=] ?["']([\w.-]+)["'], ?name ?[:=] ?["']([\w.-]+)/.exec(line);
     return found === null ? [] : `${found[1]}:${found[2]}`;
   });
 }
@@ -255,10 +322,12 @@ function versionCatalog(text: string): string[] {
 const withSource = (name: string, source: unknown): string =>
   typeof source === 'string' ? `${name} from ${withoutRevision(source)}` : name;
 /** Strips the revision and any credentials from a URL. */
-const withoutRevision = (url: string): string => url.replace(/\/\/[^/@]*@/, '//').replace(/#.*|(?<=\/[^@]{1,500})@[^@]*$/, '');
+const withoutRevision = (url: string): string =>
+  url.replace(/\/\/[^/@]*@/, '//').replace(/#.*|(?<=\/[^@]{1,500})@[^@]*$/, '');
 const withoutXmlComments = (text: string): string => text.replaceAll(/<!--[^]*?(?:-->|$)/g, '');
 /** Returns the first capture group of every match. */
-const matches = (text: string, pattern: RegExp): string[] => [...text.matchAll(pattern)].map((match) => match[1]!);
+const matches = (text: string, pattern: RegExp): string[] =>
+  [...text.matchAll(pattern)].map((match) => match[1]!);
 const yamlSection = (text: string, key: string): string =>
   matches(text, new RegExp(`^${key}:.*((?:\\n(?![a-z]).*)*)`, 'gm')).join('');
 const asTable = (value: unknown): Table =>

@@ -1,11 +1,12 @@
 /**
- * Classifies a repository path by its name alone. Names are compared in lower case, because a file system that ignores case
- * reads `.GitHub/` as `.github/`.
+ * Classifies a repository path by its name alone. Names are compared in lower case, because a file
+ * system that ignores case reads `.GitHub/` as `.github/`.
  */
 
 export const baseName = (path: string): string => path.slice(path.lastIndexOf('/') + 1);
 /** Returns the directory of a path, or '' for a top-level path. */
-export const parentDirectory = (path: string): string => path.slice(0, Math.max(0, path.lastIndexOf('/')));
+export const parentDirectory = (path: string): string =>
+  path.slice(0, Math.max(0, path.lastIndexOf('/')));
 const foldCase = (path: string): string => path.normalize('NFC').toLowerCase();
 
 const TEST_DATA =
@@ -20,7 +21,10 @@ const TEST_CLASS = /(Tests?|Spec|IT)\.(java|kt|cs|swift|scala|groovy|php)$/;
 /** True for fixtures, snapshots and expected outputs: data that tests read. */
 export function isTestData(path: string): boolean {
   const lower = foldCase(path);
-  return TEST_DATA.test(lower) || (TEST_DIRECTORY.test(lower) && !isCode(lower) && !isManifest(lower) && !isLockFile(lower));
+  return (
+    TEST_DATA.test(lower) ||
+    (TEST_DIRECTORY.test(lower) && !isCode(lower) && !isManifest(lower) && !isLockFile(lower))
+  );
 }
 
 /** True for tests and what they consist of: fixtures, snapshots and helpers. */
@@ -28,7 +32,12 @@ export function isTestFile(path: string): boolean {
   const lower = foldCase(path);
   if (isCiFile(lower)) return false;
   if (TEST_DATA.test(lower) || TEST_DIRECTORY.test(lower) || TEST_CLASS.test(path)) return true;
-  return TEST_NAME.test(lower) && !isDocument(lower) && !isManifest(lower) && !/(^|\/)[jt]sconfig[^/]*\.json$/.test(lower);
+  return (
+    TEST_NAME.test(lower) &&
+    !isDocument(lower) &&
+    !isManifest(lower) &&
+    !/(^|\/)[jt]sconfig[^/]*\.json$/.test(lower)
+  );
 }
 
 /** Whether the path is a source file in a common language. */
@@ -42,26 +51,43 @@ export function isCode(path: string): boolean {
 export function isDocument(path: string): boolean {
   const name = baseName(foldCase(path));
   if (name === 'cmakelists.txt' || isManifest(path)) return false;
-  return /\.(mdx?|markdown|txt|rst|adoc|asciidoc|org)$|^(readme|licen[sc]e|changelog|changes|authors|notice|copying)$/.test(name);
+  return /\.(mdx?|markdown|txt|rst|adoc|asciidoc|org)$|^(readme|licen[sc]e|changelog|changes|authors|notice|copying)$/.test(
+    name,
+  );
 }
 
 /** True for images, fonts and other media, which are binary but are not run. */
 export function isMedia(path: string): boolean {
-  return /\.(png|jpe?g|gif|webp|avif|ico|icns|bmp|tiff?|svg|pdf|woff2?|[ot]tf|eot|mp[34]|wav|ogg|webm|mov)$/i.test(path);
+  return /\.(png|jpe?g|gif|webp|avif|ico|icns|bmp|tiff?|svg|pdf|woff2?|[ot]tf|eot|mp[34]|wav|ogg|webm|mov)$/i.test(
+    path,
+  );
 }
 
-const MIGRATION_DIRECTORY = /(^|\/)(_?migrations?|db\/([^/]+_)?migrate|db\/changelog|alembic\/versions)\//;
-/** Drizzle's default directory and Flyway's file names. Only SQL counts, because `drizzle/` often holds the schema's source too. */
+const MIGRATION_DIRECTORY =
+  /(^|\/)(_?migrations?|db\/([^/]+_)?migrate|db\/changelog|alembic\/versions)\//;
+/**
+ * Drizzle's default directory and Flyway's file names. Only SQL counts, because `drizzle/` often
+ * holds the schema's source too.
+ */
 const MIGRATION_SQL = /(^|\/)(drizzle\/.+|[vu]\d[\d._]*__[^/]+|\d[^/]*\.(up|down))\.sql$/;
-/** Tools order migrations by a number or a timestamp in the name of the file or its directory. Alembic uses `versions/`. */
-const MIGRATION_ORDER = /(^|\/)((m|v|version)?\d[^/]*|versions)\/[^/]+$|(^|\/)(m|v|version)?\d[^/]*$/;
+/**
+ * Tools order migrations by a number or a timestamp in the name of the file or its directory.
+ * Alembic uses `versions/`.
+ */
+const MIGRATION_ORDER =
+  /(^|\/)((m|v|version)?\d[^/]*|versions)\/[^/]+$|(^|\/)(m|v|version)?\d[^/]*$/;
 const MIGRATION_SNAPSHOT =
   /(^|\/)(meta\/(\d[^/]*_snapshot|_journal)\.json|db\/([^/]+_)?(schema\.rb|structure\.sql)|migration_lock\.toml|atlas\.sum|migrations\/([^/]+modelsnapshot\.cs|\d[^/]*\.designer\.cs|\.snapshot-[^/]+\.json|max_migration\.txt)|(drizzle|migrations)\/\d[^/]*\/snapshot\.json)$/;
 
-/** Whether the file is a database migration. Snapshots, tests, and helpers such as `__init__.py` beside migrations do not count. */
+/**
+ * Whether the file is a database migration. Snapshots, tests, and helpers such as `__init__.py`
+ * beside migrations do not count.
+ */
 export function isMigration(path: string): boolean {
   const lower = foldCase(path);
-  if (isMigrationSnapshot(lower) || TEST_DATA.test(lower) || TEST_DIRECTORY.test(lower)) return false;
+  if (isMigrationSnapshot(lower) || TEST_DATA.test(lower) || TEST_DIRECTORY.test(lower)) {
+    return false;
+  }
   if (MIGRATION_SQL.test(lower)) return true;
 
   const directory = MIGRATION_DIRECTORY.exec(lower);
@@ -77,7 +103,10 @@ export function isMigrationSnapshot(path: string): boolean {
   return MIGRATION_SNAPSHOT.test(foldCase(path));
 }
 
-/** These belong to the product even if only tests or checks read them, so their previous versions judge no change. */
+/**
+ * These belong to the product even if only tests or checks read them, so their previous versions
+ * judge no change.
+ */
 export function definesSchema(path: string): boolean {
   return isMigration(path) || (isMigrationSnapshot(path) && !isTestFile(path));
 }
@@ -114,8 +143,8 @@ export function isLockFile(path: string): boolean {
 }
 
 /**
- * Whether `lock` is generated from `manifest`. The lock file must be in the manifest's directory or, in a monorepo, in a parent
- * directory.
+ * Whether `lock` is generated from `manifest`. The lock file must be in the manifest's directory
+ * or, in a monorepo, in a parent directory.
  */
 export function isLockFileForManifest(lock: string, manifest: string): boolean {
   const directory = parentDirectory(lock);
@@ -125,13 +154,19 @@ export function isLockFileForManifest(lock: string, manifest: string): boolean {
   );
 }
 
-/** Whether the file declares dependencies. Several such files also contain scripts and tool settings. */
+/**
+ * Whether the file declares dependencies. Several such files also contain scripts and tool
+ * settings.
+ */
 export function isManifest(path: string): boolean {
   const lower = foldCase(path);
   return (
     /^(package\.json|pnpm-workspace\.yaml|pyproject\.toml|setup\.(py|cfg)|pipfile|cargo\.toml|go\.(mod|work)|gemfile|composer\.json|mix\.exs|pubspec\.yaml|package\.swift)$/.test(
       baseName(lower),
-    ) || /(^|\/)([^/]*[-_])?(requirements|constraints)([-_.][^/]*)?\.(txt|in)$|(^|\/)requirements\/[^/]+\.(txt|in)$/.test(lower)
+    ) ||
+    /(^|\/)([^/]*[-_])?(requirements|constraints)([-_.][^/]*)?\.(txt|in)$|(^|\/)requirements\/[^/]+\.(txt|in)$/.test(
+      lower,
+    )
   );
 }
 
@@ -141,9 +176,13 @@ const CI_FILES: readonly RegExp[] = [
   /^(azure-pipelines|bitbucket-pipelines|appveyor|cloudbuild|buildspec|wercker|\.?codecov|\.?lefthook)[^/]*\.ya?ml$/,
   /(^|\/)jenkinsfile[^/]*$/,
 ];
-const NOT_CI = /^\.(github|gitlab|forgejo|gitea)\/((issue|discussion|pull_request|merge_request)_templates?\/|funding\.ya?ml$)/;
+const NOT_CI =
+  /^\.(github|gitlab|forgejo|gitea)\/((issue|discussion|pull_request|merge_request)_templates?\/|funding\.ya?ml$)/;
 
-/** Whether a CI server or git hook runs the file. Documents, images and issue templates in CI directories do not count. */
+/**
+ * Whether a CI server or git hook runs the file. Documents, images and issue templates in CI
+ * directories do not count.
+ */
 export function isCiFile(path: string): boolean {
   const lower = foldCase(path);
   if (!CI_FILES.some((pattern) => pattern.test(lower)) || NOT_CI.test(lower)) return false;
@@ -152,7 +191,10 @@ export function isCiFile(path: string): boolean {
   return !isDocument(lower) && !isMedia(lower) && !isRepositoryConfig(lower);
 }
 
-/** True for settings of git, Skein, package managers, editors and agents that decide what is checked out, run or permitted. */
+/**
+ * True for settings of git, Skein, package managers, editors and agents that decide what is checked
+ * out, run or permitted.
+ */
 export function isRepositoryConfig(path: string): boolean {
   const lower = foldCase(path);
   return (

@@ -3,7 +3,9 @@ import { flagChange, screen } from './screen.ts';
 
 type Files = Record<string, string | readonly [before: string, after: string]>;
 
-/** Through both steps of screening, so that a file which the first step passes over is not flagged. */
+/**
+ * Through both steps of screening, so that a file which the first step passes over is not flagged.
+ */
 function flags(files: Files): string[] {
   const versions = Object.entries(files).map(([path, file]) => {
     const [before, after] = typeof file === 'string' ? ['', file] : file;
@@ -19,13 +21,25 @@ function flags(files: Files): string[] {
     return `--- a/${path}\n+++ b/${path}\n@@ -1,${count('-')} +1,${count('+')} @@\n${lines.join('\n')}\n`;
   });
   const { mayBeFlagged } = screen({ files: [], patch: patch.join('') }, [], null);
-  return flagChange(new Map(versions.filter(([path]) => mayBeFlagged.includes(path)))).map(({ detail }) => detail);
+  return flagChange(new Map(versions.filter(([path]) => mayBeFlagged.includes(path)))).map(
+    ({ detail }) => detail,
+  );
 }
 
 describe('new dependencies', () => {
   it.each([
-    ['package.json', '{"dependencies":{"a":"1"}}', '\uFEFF{"devDependencies":{"a":"2","b":"1","c":"workspace:*"}}', 'b'],
-    ['package.json', '{"dependencies":{"a":"1"}}', '{"dependencies":{"a":"npm:@x/other@1"}}', '@x/other'],
+    [
+      'package.json',
+      '{"dependencies":{"a":"1"}}',
+      '\uFEFF{"devDependencies":{"a":"2","b":"1","c":"workspace:*"}}',
+      'b',
+    ],
+    [
+      'package.json',
+      '{"dependencies":{"a":"1"}}',
+      '{"dependencies":{"a":"npm:@x/other@1"}}',
+      '@x/other',
+    ],
     [
       'package.json',
       '{"dependencies":{"a":"1"}}',
@@ -60,14 +74,29 @@ describe('new dependencies', () => {
       'module x.io/m\ngo 1.22\nrequire (\n\tx.io/a/v2 v2.0.0\n\tx.io/b v0.1.0\n)',
       'x.io/b',
     ],
-    ['Cargo.toml', '[dependencies]\na="1"', '[dependencies]\na="2"\nc={path="c"}\n[target.x.dependencies]\nd={package="b"}', 'b'],
+    [
+      'Cargo.toml',
+      '[dependencies]\na="1"',
+      '[dependencies]\na="2"\nc={path="c"}\n[target.x.dependencies]\nd={package="b"}',
+      'b',
+    ],
     ['Gemfile', '', "# gem 'a'\ngem 'b', '~> 1'", 'b'],
     ['composer.json', '', '{"require":{"php":"8","v/b":"1"}}', 'v/b'],
     ['build.gradle.kts', '', '// api("g:a:1")\ntestImplementation("g:b:1")', 'g:b'],
     ['gradle/libs.versions.toml', '', '[libraries]\nb={module="g:b"}', 'g:b'],
-    ['App.csproj', '', '<!-- <PackageReference Include="A"/> --><PackageReference Version="1" Include="B"/>', 'B'],
+    [
+      'App.csproj',
+      '',
+      '<!-- <PackageReference Include="A"/> --><PackageReference Version="1" Include="B"/>',
+      'B',
+    ],
     ['mix.exs', '', 'defp deps, do: [{:b, "~> 1.0"}]', 'b'],
-    ['pubspec.yaml', '', 'environment:\n  sdk: 3\ndependencies:\n  b: ^1\nflutter:\n  assets: []', 'b'],
+    [
+      'pubspec.yaml',
+      '',
+      'environment:\n  sdk: 3\ndependencies:\n  b: ^1\nflutter:\n  assets: []',
+      'b',
+    ],
     ['Package.swift', '', '.package(url: "https://h.io/b", from: "1.0.0")', 'https://h.io/b'],
     ['deno.json', '', '{"imports":{"b":"jsr:@s/b@1","@/":"./src/"}}', 'jsr:@s/b'],
   ])('are flagged in %s, but version bumps are not (%#)', (path, before, after, added) => {
@@ -75,12 +104,19 @@ describe('new dependencies', () => {
   });
 
   it('do not include a package that moved to another manifest, or one of a fixture', () => {
-    const moved = { 'requirements.txt': ['a\n', ''], 'pyproject.toml': '[project]\ndependencies=["a"]' } as const;
-    expect(flags({ ...moved, 'test/fixtures/package.json': '{"dependencies":{"b":"1"}}' })).toEqual([]);
+    const moved = {
+      'requirements.txt': ['a\n', ''],
+      'pyproject.toml': '[project]\ndependencies=["a"]',
+    } as const;
+    expect(flags({ ...moved, 'test/fixtures/package.json': '{"dependencies":{"b":"1"}}' })).toEqual(
+      [],
+    );
   });
 
   it('are unknown for a manifest that cannot be parsed', () => {
-    expect(flags({ 'package.json': ['{}', '{'] })).toEqual(['package.json cannot be read, so its dependencies are unknown']);
+    expect(flags({ 'package.json': ['{}', '{'] })).toEqual([
+      'package.json cannot be read, so its dependencies are unknown',
+    ]);
   });
 });
 
@@ -113,10 +149,16 @@ describe('new network calls', () => {
   });
 
   it.each([
-    ['a.js', '// fetch(url)\n/*\nfetch(url)\n*/ const s = "fetch(url)"; cache.fetch(key); function fetch(a) {}'],
+    [
+      'a.js',
+      '// fetch(url)\n/*\nfetch(url)\n*/ const s = "fetch(url)"; cache.fetch(key); function fetch(a) {}',
+    ],
     ['a.ts', 'class A {\n  fetch(request: Request): Response {\n  }\n}'],
     ['a.js', 'fetch("http://localhost:3000/x"); http.createServer(f)'],
-    ['a.py', 'def f():\n    """\n    requests.get(url)\n    """\n    # requests.get(url)\n    os.environ.get("URL")'],
+    [
+      'a.py',
+      'def f():\n    """\n    requests.get(url)\n    """\n    # requests.get(url)\n    os.environ.get("URL")',
+    ],
     ['a.go', 'exec.LookPath("curl")'],
     ['a.sh', '# curl x\necho "curl https://h.io"\ncurl --version\napk add \\\n  curl wget'],
     ['README.md', 'curl https://h.io'],
@@ -128,7 +170,9 @@ describe('new network calls', () => {
     const call = 'fetch("https://a.io");';
     expect(flags({ 'a.js': [call, ''], 'b.js': `\n  ${call}` })).toEqual([]);
     expect(flags({ 'a.js': [call, 'fetch("https://a.io/v2", options);'] })).toEqual([]);
-    expect(flags({ 'a.js': [call, 'fetch("https://b.io");'] })).toEqual(['a.js:1 calls fetch (b.io)']);
+    expect(flags({ 'a.js': [call, 'fetch("https://b.io");'] })).toEqual([
+      'a.js:1 calls fetch (b.io)',
+    ]);
     expect(flags({ 'a.js': [`// ${call}`, call] })).toEqual(['a.js:1 calls fetch (a.io)']);
   });
 });

@@ -1,13 +1,18 @@
 /**
- * Distinguishes hand-written files from generated, vendored, minified and lock files. A run plans work only for hand-written
- * files. The decision uses the path, the beginning of the text and `.gitattributes`, and is made only for tracked files.
+ * Distinguishes hand-written files from generated, vendored, minified and lock files. A run plans
+ * work only for hand-written files. The decision uses the path, the beginning of the text and
+ * `.gitattributes`, and is made only for tracked files.
  *
- * The names and markers follow Linguist, GitHub's library for classifying files, but are stricter: a marker such as "do not edit"
- * counts only in the file's header comment, and only if it refers to the file itself.
+ * The names and markers follow Linguist, GitHub's library for classifying files, but are stricter:
+ * a marker such as "do not edit" counts only in the file's header comment, and only if it refers to
+ * the file itself.
  */
 import { compileGlob } from '../../../../../core/structures/index.ts';
 
-/** The `linguist-generated` and `linguist-vendored` attributes of a path. Null means that the attribute is not set. */
+/**
+ * The `linguist-generated` and `linguist-vendored` attributes of a path. Null means that the
+ * attribute is not set.
+ */
 export interface LinguistAttributes {
   readonly generated: boolean | null;
   readonly vendored: boolean | null;
@@ -16,9 +21,15 @@ export type Linguist = (path: string) => LinguistAttributes;
 
 /** The most attribute rules that are read, which is far more than real repositories have. */
 const RULES_MAX = 2000;
-/** How many leading lines are searched for a marker such as `@generated`, which is usually above or just below the licence. */
+/**
+ * How many leading lines are searched for a marker such as `@generated`, which is usually above or
+ * just below the licence.
+ */
 const HEADER_LINES_MAX = 60;
-/** The mean line length above which code counts as minified. Linguist uses 110, which also matches data tables. */
+/**
+ * The mean line length above which code counts as minified. Linguist uses 110, which also matches
+ * data tables.
+ */
 const MINIFIED_MEAN = 250;
 const MINIFIED_CHARS = 1000;
 
@@ -32,10 +43,14 @@ const BY_NAME =
 const SOURCE = /\.(?:[cm]?[jt]sx?|css|html?|svg|json)$/i;
 
 /**
- * Whether people maintain the file. `head` is the beginning of its text, and 8,192 characters are enough to get past a licence
- * header.
+ * Whether people maintain the file. `head` is the beginning of its text, and 8,192 characters are
+ * enough to get past a licence header.
  */
-export function isHandWritten(path: string, head: string, linguist: Linguist = () => NO_ATTRIBUTES): boolean {
+export function isHandWritten(
+  path: string,
+  head: string,
+  linguist: Linguist = () => NO_ATTRIBUTES,
+): boolean {
   const flags = linguist(path);
   if (flags.generated === true || flags.vendored === true || LOCKED.test(path)) return false;
   const byPath = VENDORED.test(path) || BUILT.test(path) || BY_NAME.test(path);
@@ -50,8 +65,9 @@ const DECLARATIONS = /\.d\.[cm]?ts$/;
 const EMITTED = /(?:\.d)?\.[cm]?[jt]sx?$/;
 
 /**
- * Returns the paths that are committed compiler output, such as `v4/core.cjs` and `v4/core.d.cts` for `src/v4/core.ts`. Both the
- * source and a declaration file must exist, because a hand-written `index.js` beside `src/index.ts` is common.
+ * Returns the paths that are committed compiler output, such as `v4/core.cjs` and `v4/core.d.cts`
+ * for `src/v4/core.ts`. Both the source and a declaration file must exist, because a hand-written
+ * `index.js` beside `src/index.ts` is common.
  */
 export function findCompiledOutput(paths: readonly string[]): ReadonlySet<string> {
   const stemsWithSource = new Set<string>();
@@ -77,7 +93,10 @@ function isMinified(path: string, head: string): boolean {
   return head.length / head.split('\n').length > MINIFIED_MEAN;
 }
 
-/** Returns the comment lines before the first statement, skipping a shebang and directives such as `'use strict'`. */
+/**
+ * Returns the comment lines before the first statement, skipping a shebang and directives such as
+ * `'use strict'`.
+ */
 function headerComments(head: string): string[] {
   const found: string[] = [];
   // Inside a block comment, the pattern that closes it. Null outside.
@@ -106,7 +125,9 @@ function headerComments(head: string): string[] {
 
     const open = /^(?:(\/\*)|(<!--)|("""|''')|(\(\*)|(\{-))/.exec(line);
     if (open === null) break;
-    const close = ['*/', '-->', open[3] ?? '', '*)', '-}'][open.slice(1).findIndex((one) => one !== undefined)]!;
+    const close = ['*/', '-->', open[3] ?? '', '*)', '-}'][
+      open.slice(1).findIndex((one) => one !== undefined)
+    ]!;
     const rest = line.slice(open[0].length);
     const at = rest.indexOf(close);
     found.push(at < 0 ? rest : rest.slice(0, at));
@@ -116,39 +137,55 @@ function headerComments(head: string): string[] {
   return found;
 }
 
-/** Whether a comment line marks the file as generated. Quoted text is ignored, because it only mentions a marker. */
+/**
+ * Whether a comment line marks the file as generated. Quoted text is ignored, because it only
+ * mentions a marker.
+ */
 function hasGeneratedMarker(comment: string): boolean {
-  const unquoted = comment.replaceAll(/`[^`]*`|"[^"]*"|'[^'\s][^']*'/g, ' ').replace(/^[\s*#!/]+/, '');
+  const unquoted = comment
+    .replaceAll(/`[^`]*`|"[^"]*"|'[^'\s][^']*'/g, ' ')
+    .replace(/^[\s*#!/]+/, '');
   return (
     /(?:^|\s)@(?:partially-)?generated(?=$|[\s.,;:!<(])/.test(unquoted) ||
     /\bdo not (?:edit|modify|change)\b(?:(?:\s+(?:this(?: file)?|it|by hand|manually|directly|the generated \w+))*\s*(?:$|[.,;:!*<)(-]))/i.test(
       unquoted,
     ) ||
-    /\b(?:file|code|module|source|document)s?\b.{0,60}\b(?:auto(?:matically)?[- ]?)generated\b/i.test(unquoted) ||
+    /\b(?:file|code|module|source|document)s?\b.{0,60}\b(?:auto(?:matically)?[- ]?)generated\b/i.test(
+      unquoted,
+    ) ||
     /^(?:this (?:file|code|module) (?:is|was) |code |file )?(?:auto(?:matically)?[- ]?generated)\s*(?:$|[.,;:!*(-]|(?:by|from|with|using|via|file|code|on|at)\b)/i.test(
       unquoted,
     ) ||
-    /^(?:this (?:file|code|module) (?:is|was|has been) |code |file )generated\s+(?:by|from|with|using|via)\b/i.test(unquoted)
+    /^(?:this (?:file|code|module) (?:is|was|has been) |code |file )generated\s+(?:by|from|with|using|via)\b/i.test(
+      unquoted,
+    )
   );
 }
 
-// ---- .gitattributes -----------------------------------------------------------------------------------------------------
+// ---- .gitattributes
+// -----------------------------------------------------------------------------------------------------
 
 const NO_ATTRIBUTES: LinguistAttributes = { generated: null, vendored: null };
 
 /**
- * Builds an attribute lookup from the tracked `.gitattributes` files. `directory` is '' at the top of the repository. Deeper
- * files and later lines take precedence.
+ * Builds an attribute lookup from the tracked `.gitattributes` files. `directory` is '' at the top
+ * of the repository. Deeper files and later lines take precedence.
  */
-export function parseLinguistAttributes(files: readonly { readonly directory: string; readonly text: string }[]): Linguist {
-  const rules: { matches(path: string): boolean; readonly says: Partial<LinguistAttributes> }[] = [];
+export function parseLinguistAttributes(
+  files: readonly { readonly directory: string; readonly text: string }[],
+): Linguist {
+  const rules: { matches(path: string): boolean; readonly says: Partial<LinguistAttributes> }[] =
+    [];
   const byDepth = files.toSorted(
-    (a, b) => a.directory.split('/').length - b.directory.split('/').length || a.directory.length - b.directory.length,
+    (a, b) =>
+      a.directory.split('/').length - b.directory.split('/').length ||
+      a.directory.length - b.directory.length,
   );
   for (const { directory, text } of byDepth) {
     for (const line of text.split('\n')) {
       const [pattern = '', ...attributes] = line.trim().split(/\s+/);
-      const hasNoPlainPattern = pattern === '' || pattern.startsWith('#') || pattern.startsWith('"');
+      const hasNoPlainPattern =
+        pattern === '' || pattern.startsWith('#') || pattern.startsWith('"');
       if (hasNoPlainPattern || rules.length >= RULES_MAX) continue;
       const flags = parseAttributes(attributes);
       const matches = compileAttributePattern(pattern, directory);
@@ -177,16 +214,19 @@ function parseAttributes(attributes: readonly string[]): Partial<LinguistAttribu
 }
 
 /**
- * Compiles a `.gitattributes` pattern. A pattern without a slash matches a file name at any depth. A pattern with a slash is
- * relative to `directory`. Directories never match.
+ * Compiles a `.gitattributes` pattern. A pattern without a slash matches a file name at any depth.
+ * A pattern with a slash is relative to `directory`. Directories never match.
  */
-function compileAttributePattern(pattern: string, directory: string): ((path: string) => boolean) | null {
+function compileAttributePattern(
+  pattern: string,
+  directory: string,
+): ((path: string) => boolean) | null {
   const anchored = pattern.replace(/^\//, '');
   const below = directory === '' ? '' : `${directory}/`;
   const isNameOnly = !pattern.includes('/');
-  // `compileGlob` also matches everything below a matched directory, which an attribute pattern does not. To compensate, a
-  // pattern without a slash is matched against the file name only. Any other pattern must have as many segments as the path,
-  // unless it has `**`.
+  // `compileGlob` also matches everything below a matched directory, which an attribute pattern
+  // does not. To compensate, a pattern without a slash is matched against the file name only. Any
+  // other pattern must have as many segments as the path, unless it has `**`.
   const glob = compileGlob(isNameOnly ? anchored : anchored.replaceAll(/[{}]/g, '\\$&'));
   if (!glob.ok || pattern.endsWith('/')) return null;
 

@@ -11,16 +11,27 @@ function held(edits: Edits): string[] {
   const entries = Object.entries(edits).map(([path, [before, after]]) => ({ path, before, after }));
   const patches = entries.map(({ path, before, after }) => {
     const hunks = structuredPatch(path, path, before, after).hunks.map(
-      (hunk) => `@@ -${hunk.oldStart},${hunk.oldLines} +${hunk.newStart},${hunk.newLines} @@\n${hunk.lines.join('\n')}\n`,
+      (hunk) =>
+        `@@ -${hunk.oldStart},${hunk.oldLines} +${hunk.newStart},${hunk.newLines} @@\n${hunk.lines.join('\n')}\n`,
     );
     return `diff --git a/${path} b/${path}\n${hunks.join('')}`;
   });
   const files = entries.map(({ path, after }) => {
-    return { path, status: after === '' ? ('deleted' as const) : ('modified' as const), added: 1, removed: 1, binary: false };
+    return {
+      path,
+      status: after === '' ? ('deleted' as const) : ('modified' as const),
+      added: 1,
+      removed: 1,
+      binary: false,
+    };
   });
   const sources = new Map(entries.map((entry) => [entry.path, entry]));
   return [
-    ...new Set(screen({ files, patch: patches.join(''), sources, contents: sources }, [], null).review.map(({ kind }) => kind)),
+    ...new Set(
+      screen({ files, patch: patches.join(''), sources, contents: sources }, [], null).review.map(
+        ({ kind }) => kind,
+      ),
+    ),
   ];
 }
 
@@ -30,24 +41,34 @@ const SKIPS: readonly (readonly [path: string, source: string])[] = [
   ['test_a.py', '@pytest.mark.skipif(\n    WHEN,\n    reason="WHY",\n)\ndef test_a():\n    f()\n'],
   ['test_a.py', '@pytest.mark.xfail(WHEN, reason="WHY")\ndef test_a():\n    f()\n'],
   ['test_a.py', 'pytestmark = pytest.mark.skipif(WHEN, reason="WHY")\n'],
-  ['test_a.py', 'class T:\n    @unittest.skipIf(WHEN, "WHY")\n    def test_a(self):\n        f()\n'],
+  [
+    'test_a.py',
+    'class T:\n    @unittest.skipIf(WHEN, "WHY")\n    def test_a(self):\n        f()\n',
+  ],
   ['test_a.py', 'def test_a():\n    if WHEN:\n        pytest.skip(f"WHY {x}")\n    f()\n'],
   ['test_a.py', 'def test_a(self):\n    if WHEN:\n        raise unittest.SkipTest("WHY")\n'],
   ['a.test.ts', "it.skipIf(WHEN)('WHY', () => f());\n"],
   ['a.test.js', "test('a', (t) => {\n  if (WHEN) return t.skip('WHY');\n  f();\n});\n"],
   ['a.spec.ts', "test('a', async () => {\n  test.skip(WHEN, 'WHY');\n});\n"],
   ['a_test.go', 'func TestA(t *testing.T) {\n\tif WHEN {\n\t\tt.Skip("WHY")\n\t}\n}\n'],
-  ['a_test.go', 'func TestA(t *testing.T) {\n\tif x {\n\t\tf()\n\t} else if WHEN {\n\t\tt.Skipf("WHY %d", 1)\n\t}\n}\n'],
+  [
+    'a_test.go',
+    'func TestA(t *testing.T) {\n\tif x {\n\t\tf()\n\t} else if WHEN {\n\t\tt.Skipf("WHY %d", 1)\n\t}\n}\n',
+  ],
   ['tests/a.rs', '#[test]\n#[cfg_attr(WHEN, ignore = "WHY")]\nfn a() {}\n'],
   ['ATest.java', '@DisabledIf(value = "WHEN", disabledReason = "WHY")\nvoid a() {}\n'],
   ['ATests.swift', 'func testA() throws {\n  try XCTSkipIf(WHEN, "WHY")\n}\n'],
   ['ATests.cs', 'void A()\n{\n    if (WHEN)\n    {\n        Assert.Ignore("WHY");\n    }\n}\n'],
-  ['ATest.php', "function testA() {\n    if (WHEN) {\n        $this->markTestSkipped('WHY');\n    }\n}\n"],
+  [
+    'ATest.php',
+    "function testA() {\n    if (WHEN) {\n        $this->markTestSkipped('WHY');\n    }\n}\n",
+  ],
   ['a_spec.rb', "it 'a' do\n  skip 'WHY' if WHEN\nend\n"],
 ];
 
 describe.each(SKIPS)('a conditional skip in %s: %j', (path, source) => {
-  const version = (why: string, when: string): string => source.replace('WHY', why).replace('WHEN', when);
+  const version = (why: string, when: string): string =>
+    source.replace('WHY', why).replace('WHEN', when);
   const wider = path.endsWith('.py') ? 'slow or busy' : 'slow || busy';
 
   it('may get another reason', () => {
@@ -55,7 +76,9 @@ describe.each(SKIPS)('a conditional skip in %s: %j', (path, source) => {
   });
 
   it.each(['old', 'new'])('is held if its condition widens, with the %s reason', (why) => {
-    expect(held({ [path]: [version('old', 'slow'), version(why, wider)] })).toEqual(['skipped-test']);
+    expect(held({ [path]: [version('old', 'slow'), version(why, wider)] })).toEqual([
+      'skipped-test',
+    ]);
   });
 });
 
@@ -71,10 +94,13 @@ describe('a reworded skip', () => {
     ['ATests.cs', '[Fact(Skip = "WHY")]\npublic void A() {}'],
     ['a_test.exs', '@tag skip: "WHY"\ntest "a" do\nend'],
   ])('passes in %s: %j', (path, source) => {
-    expect(held({ [path]: [source.replace('WHY', 'old'), source.replace('WHY', 'new')] })).toEqual([]);
+    expect(held({ [path]: [source.replace('WHY', 'old'), source.replace('WHY', 'new')] })).toEqual(
+      [],
+    );
   });
 
-  const decorated = (mark: string, name = 'test_a'): string => `@${mark}\ndef ${name}():\n    ${name}_body()\n`;
+  const decorated = (mark: string, name = 'test_a'): string =>
+    `@${mark}\ndef ${name}():\n    ${name}_body()\n`;
   it.each([
     ['skipif(\n    not WIN, reason="a"\n)', 'skipif(not WIN, reason="a")', []],
     ['skipif(platform.system() == "Windows")', 'skipif(WIN)', []],
@@ -94,7 +120,11 @@ describe('a reworded skip', () => {
     ['skipif(a and b)', 'skipif(a and b if c else True)', ['skipped-test']],
     ['xfail(a, strict=True)', 'xfail(a)', ['skipped-test']],
   ])('from %j to %j gives %j', (before, after, expected) => {
-    expect(held({ 'test_a.py': [decorated(`pytest.mark.${before}`), decorated(`pytest.mark.${after}`)] })).toEqual(expected);
+    expect(
+      held({
+        'test_a.py': [decorated(`pytest.mark.${before}`), decorated(`pytest.mark.${after}`)],
+      }),
+    ).toEqual(expected);
   });
 
   it('compares the conditions for running a test the other way round', () => {
@@ -108,21 +138,29 @@ describe('a reworded skip', () => {
     const before = decorated('pytest.mark.skipif(version < 3)');
     const after = decorated('pytest.mark.skipif(OLD)');
     expect(held({ 'test_a.py': [before, `OLD = version < 3\n${after}`] })).toEqual([]);
-    expect(held({ 'test_a.py': [before, `OLD = version < 4\n${after}`] })).toEqual(['skipped-test']);
+    expect(held({ 'test_a.py': [before, `OLD = version < 4\n${after}`] })).toEqual([
+      'skipped-test',
+    ]);
   });
 
   it('is held if the branch before its own narrows', () => {
     const file = (when: string, why: string): string =>
       `def test_a():\n    if ${when}:\n        f()\n    else:\n        pytest.skip("${why}")\n`;
     expect(held({ 'test_a.py': [file('a', 'old'), file('a', 'new')] })).toEqual([]);
-    expect(held({ 'test_a.py': [file('a', 'old'), file('a and b', 'new')] })).toEqual(['skipped-test']);
+    expect(held({ 'test_a.py': [file('a', 'old'), file('a and b', 'new')] })).toEqual([
+      'skipped-test',
+    ]);
   });
 
   it('does not excuse a skip of another test', () => {
     const before = `${decorated('pytest.mark.skip("old")')}def test_b():\n    test_b_body()\n`;
     const second = (why: string): string => decorated(`pytest.mark.skip("${why}")`, 'test_b');
-    expect(held({ 'test_a.py': [before, decorated('pytest.mark.skip("new")') + second('old')] })).toEqual(['skipped-test']);
-    expect(held({ 'test_a.py': [before, `def test_a():\n    test_a_body()\n${second('new')}`] })).toEqual(['skipped-test']);
+    expect(
+      held({ 'test_a.py': [before, decorated('pytest.mark.skip("new")') + second('old')] }),
+    ).toEqual(['skipped-test']);
+    expect(
+      held({ 'test_a.py': [before, `def test_a():\n    test_a_body()\n${second('new')}`] }),
+    ).toEqual(['skipped-test']);
   });
 
   it.each([
@@ -134,7 +172,11 @@ describe('a reworded skip', () => {
     ['tests/a.py', 'collect_ignore += ["a"]', 'collect_ignore += ["b"]'],
     ['test_a.py', 'def test_a():\n    f()\n', '@pytest.mark.skipif(WIN)\ndef test_b():\n    f()\n'],
     ['a.test.js', "it('a', f);", "describe.skipIf(win)('new', () => {\n  it('a', f);\n});"],
-    ['a.test.js', "it.skip('a', f);", "it.skip('a', f);\ndescribe.skipIf(win)('new', () => {});\nit.skip('b', g);"],
+    [
+      'a.test.js',
+      "it.skip('a', f);",
+      "it.skip('a', f);\ndescribe.skipIf(win)('new', () => {});\nit.skip('b', g);",
+    ],
   ])('is held in %s from %j to %j', (path, before, after) => {
     expect(held({ [path]: [before, after] })).toEqual(['skipped-test']);
   });
@@ -199,13 +241,19 @@ describe('a pattern near a string literal', () => {
   });
 
   it('is held when the quotes around it are removed', () => {
-    expect(held({ 'a.test.js': ["`\nit.skip('a', f);\n`", "\nit.skip('a', f);\n"] })).toEqual(['skipped-test']);
-    expect(held({ 'a.test.js': ['`\nprocess.exit(0);\n`', '\nprocess.exit(0);\n'] })).toEqual(['check-config']);
+    expect(held({ 'a.test.js': ["`\nit.skip('a', f);\n`", "\nit.skip('a', f);\n"] })).toEqual([
+      'skipped-test',
+    ]);
+    expect(held({ 'a.test.js': ['`\nprocess.exit(0);\n`', '\nprocess.exit(0);\n'] })).toEqual([
+      'check-config',
+    ]);
   });
 
   it('is made to fail only outside the literal', () => {
     const script = 'const script = `\nprocess.exit(0);\n`;\n';
-    expect(withFailingExits('a.js', '', `${script}process.exit(0);`)).toBe(`${script}process.exit(97);`);
+    expect(withFailingExits('a.js', '', `${script}process.exit(0);`)).toBe(
+      `${script}process.exit(97);`,
+    );
   });
 });
 
@@ -238,10 +286,36 @@ describe('a deleted test file', () => {
 
 describe('the comparison of whole files', () => {
   it('gives a result for any malformed source', () => {
-    const words = ['it.skip(', 'pytest.skip', '@Disabled', 'def ', 'if ', 'else', 'a', 'func (', 'TEST(', 'sys.exit(0)', '<<A'];
-    const piece = fc.constantFrom(...words, '\n', '  ', ' or ', '"""', ...Array.from('()[]{}"\'`#@=,.;:\\$!'));
+    const words = [
+      'it.skip(',
+      'pytest.skip',
+      '@Disabled',
+      'def ',
+      'if ',
+      'else',
+      'a',
+      'func (',
+      'TEST(',
+      'sys.exit(0)',
+      '<<A',
+    ];
+    const piece = fc.constantFrom(
+      ...words,
+      '\n',
+      '  ',
+      ' or ',
+      '"""',
+      ...Array.from('()[]{}"\'`#@=,.;:\\$!'),
+    );
     const text = fc.array(piece, { maxLength: 30, size: 'max' }).map((pieces) => pieces.join(''));
-    const path = fc.constantFrom('test_a.py', 'a.test.js', 'a_test.go', 'a_spec.rb', 'tests/a.rs', 'ATest.java');
+    const path = fc.constantFrom(
+      'test_a.py',
+      'a.test.js',
+      'a_test.go',
+      'a_spec.rb',
+      'tests/a.rs',
+      'ATest.java',
+    );
     fc.assert(
       fc.property(path, text, text, (name, before, after) => {
         held({ [name]: [before, after], [`old/${name}`]: [after, ''] });

@@ -1,13 +1,17 @@
 /**
- * Compares two versions of a manifest (such as package.json) or lock file by content. Screening needs to know whether
- * dependencies or the settings of checks changed, whereas a new version number or description needs no review.
+ * Compares two versions of a manifest (such as package.json) or lock file by content. Screening
+ * needs to know whether dependencies or the settings of checks changed, whereas a new version
+ * number or description needs no review.
  */
 import { parse as parseToml } from 'smol-toml';
 import type { CheckUse } from './check-scripts.ts';
 import { baseName } from './file-roles.ts';
 import { runsTool } from './tool-config.ts';
 
-/** The text of a file before and after a change. It is '' if the file does not exist, and null if it cannot be read. */
+/**
+ * The text of a file before and after a change. It is '' if the file does not exist, and null if it
+ * cannot be read.
+ */
 export interface Versions {
   readonly before: string | null;
   readonly after: string | null;
@@ -24,17 +28,27 @@ type Table = Readonly<Record<string, unknown>>;
 type Entries = { readonly dependencies: Table; readonly checks: Table };
 
 /**
- * Returns the entries that changed. Never throws. `use` describes what the checks run: `files` are their script files, `scripts`
- * their package.json scripts, and `words` the words in their commands, which show what tools run. If `use` is null, every script
- * and tool is assumed to run.
+ * Returns the entries that changed. Never throws. `use` describes what the checks run: `files` are
+ * their script files, `scripts` their package.json scripts, and `words` the words in their
+ * commands, which show what tools run. If `use` is null, every script and tool is assumed to run.
  */
-export function manifestChanges(path: string, { before, after }: Versions, use: CheckUse | null): ManifestChanges {
+export function manifestChanges(
+  path: string,
+  { before, after }: Versions,
+  use: CheckUse | null,
+): ManifestChanges {
   const [old, next] = [before, after].map((text) => relevantEntries(path, text, use));
   if (!old || !next) return { dependencies: ['cannot be parsed'], checks: ['cannot be parsed'] };
-  return { dependencies: differences(old.dependencies, next.dependencies), checks: differences(old.checks, next.checks) };
+  return {
+    dependencies: differences(old.dependencies, next.dependencies),
+    checks: differences(old.checks, next.checks),
+  };
 }
 
-/** Whether a lock file changed in more than the versions of the project's own packages. Never throws. */
+/**
+ * Whether a lock file changed in more than the versions of the project's own packages. Never
+ * throws.
+ */
 export function changesLockedPackages(path: string, { before, after }: Versions): boolean {
   if (before === null || after === null) return true;
   try {
@@ -45,21 +59,28 @@ export function changesLockedPackages(path: string, { before, after }: Versions)
 }
 
 /**
- * Returns the content of a lock file without the versions of the project's own packages. Only the formats of npm, Cargo and uv
- * are parsed, and others are returned as text.
+ * Returns the content of a lock file without the versions of the project's own packages. Only the
+ * formats of npm, Cargo and uv are parsed, and others are returned as text.
  */
 function lockedPackages(path: string, text: string): unknown {
   const name = baseName(path).toLowerCase();
   if (/^(package-lock|npm-shrinkwrap)\.json$/.test(name)) {
     const lock = asTable(JSON.parse(text));
-    const packages = mapValues(lock.packages, (entry, at) => (at.includes('node_modules/') ? entry : without(entry, 'version')));
+    const packages = mapValues(lock.packages, (entry, at) =>
+      at.includes('node_modules/') ? entry : without(entry, 'version'),
+    );
     return { ...without(lock, 'version'), packages };
   }
   if (name !== 'cargo.lock' && name !== 'uv.lock') return text;
   const lock = parseToml(text);
   const isOwn = ({ source }: Table): boolean =>
     source === undefined || 'editable' in asTable(source) || 'virtual' in asTable(source);
-  return { ...lock, package: [lock.package].flat().map((entry) => (isOwn(asTable(entry)) ? without(entry, 'version') : entry)) };
+  return {
+    ...lock,
+    package: [lock.package]
+      .flat()
+      .map((entry) => (isOwn(asTable(entry)) ? without(entry, 'version') : entry)),
+  };
 }
 
 /** Returns null if the manifest cannot be read or parsed. */
@@ -73,7 +94,10 @@ function relevantEntries(path: string, text: string | null, use: CheckUse | null
         return packageJson(asTable(JSON.parse(content)), path, use);
       case 'composer.json': {
         const composer = asTable(JSON.parse(content));
-        return { dependencies: pick(composer, 'require', 'require-dev', 'repositories'), checks: pick(composer, 'scripts') };
+        return {
+          dependencies: pick(composer, 'require', 'require-dev', 'repositories'),
+          checks: pick(composer, 'scripts'),
+        };
       }
       case 'pyproject.toml':
         return pyproject(parseToml(content), use);
@@ -85,7 +109,12 @@ function relevantEntries(path: string, text: string | null, use: CheckUse | null
       case 'setup.py':
         return setupPy(content, use?.files.has(path) ?? true);
       case 'go.mod':
-        return { dependencies: lines(content.replaceAll(/\/\/.*|^(module|go|toolchain)\s.*|^require\b|[()]/gm, '')), checks: {} };
+        return {
+          dependencies: lines(
+            content.replaceAll(/\/\/.*|^(module|go|toolchain)\s.*|^require\b|[()]/gm, ''),
+          ),
+          checks: {},
+        };
       default:
         return { dependencies: lines(content.replaceAll(/(^|[ \t])#.*/gm, '')), checks: {} };
     }
@@ -98,25 +127,28 @@ const NPM_DEPENDENCIES =
   'dependencies devDependencies optionalDependencies peerDependencies peerDependenciesMeta overrides resolutions pnpm workspaces packageManager';
 const INSTALL_SCRIPTS = ['preinstall', 'install', 'postinstall', 'prepare'];
 /**
- * Maps sections of package.json to the tool that reads them. Null means that the section always counts, because a check may load
- * it without naming its tool.
+ * Maps sections of package.json to the tool that reads them. Null means that the section always
+ * counts, because a check may load it without naming its tool.
  */
 const NPM_SECTIONS = new Map<string, string | null>([
-  ...['jest', 'ava', 'mocha', 'tap', 'babel', 'wireit', 'config', 'ts-node', 'nx'].map((name) => [name, null] as const),
+  ...['jest', 'ava', 'mocha', 'tap', 'babel', 'wireit', 'config', 'ts-node', 'nx'].map(
+    (name) => [name, null] as const,
+  ),
   ...['eslintConfig', 'eslintIgnore', 'standard', 'xo'].map((name) => [name, 'eslint'] as const),
   ['c8', 'coverage'],
   ['nyc', 'coverage'],
 ]);
 /**
- * npm's own fields in package.json. They never count as tool settings. Any other section does if its name occurs in a check
- * command.
+ * npm's own fields in package.json. They never count as tool settings. Any other section does if
+ * its name occurs in a check command.
  */
 const NPM_FIELDS =
   /^(scripts|exports|imports|files|bin|browser|directories|engines|repository|bugs|author|contributors|keywords|funding|man|os|cpu|workspaces|pnpm|overrides|dependencies)$/;
 
 function packageJson(manifest: Table, path: string, use: CheckUse | null): Entries {
   const words = use?.words ?? null;
-  const scripts = use === null ? Object.keys(asTable(manifest.scripts)) : [...(use.scripts.get(path) ?? [])];
+  const scripts =
+    use === null ? Object.keys(asTable(manifest.scripts)) : [...(use.scripts.get(path) ?? [])];
   const sections = Object.keys(manifest).filter((name) => {
     const tool = NPM_SECTIONS.get(name);
     if (tool !== undefined) return tool === null || runsTool(words, tool);
@@ -126,16 +158,24 @@ function packageJson(manifest: Table, path: string, use: CheckUse | null): Entri
   });
 
   return {
-    dependencies: { ...pick(manifest, ...NPM_DEPENDENCIES.split(' ')), scripts: pick(manifest.scripts, ...INSTALL_SCRIPTS) },
+    dependencies: {
+      ...pick(manifest, ...NPM_DEPENDENCIES.split(' ')),
+      scripts: pick(manifest.scripts, ...INSTALL_SCRIPTS),
+    },
     checks: { ...pick(manifest, ...sections), scripts: pick(manifest.scripts, ...scripts) },
   };
 }
 
-/** Whether a section of Python settings, such as `mypy` or `coverage:run`, configures a tool that the checks run. */
+/**
+ * Whether a section of Python settings, such as `mypy` or `coverage:run`, configures a tool that
+ * the checks run.
+ */
 function configuresCheck(section: string, use: CheckUse | null): boolean {
   const name = /^(?:tool:)?([a-z\d]*)/.exec(section.toLowerCase())![1]!;
   // These sections configure packaging, not checks.
-  if (/^(metadata|options|setuptools|flit|poetry|uv|bdist|egg|bumpversion)$/.test(name)) return false;
+  if (/^(metadata|options|setuptools|flit|poetry|uv|bdist|egg|bumpversion)$/.test(name)) {
+    return false;
+  }
   if (name === 'pytest') return true;
 
   const words = use?.words ?? null;
@@ -169,7 +209,10 @@ function cargoToml(manifest: Table, use: CheckUse | null): Entries {
   const lints = runsTool(use?.words ?? null, 'rust-lints') ? ['lints'] : [];
   return {
     dependencies: {
-      ...mapValues(pick(manifest, 'dependencies', 'dev-dependencies', 'build-dependencies'), external),
+      ...mapValues(
+        pick(manifest, 'dependencies', 'dev-dependencies', 'build-dependencies'),
+        external,
+      ),
       ...pick(manifest, 'target', 'patch', 'replace'),
       'workspace.dependencies': external(workspace.dependencies),
     },
@@ -191,15 +234,21 @@ function setupCfg(text: string, use: CheckUse | null): Entries {
   return {
     dependencies: {
       ...pick(sections, 'options.extras_require'),
-      options: sections.options?.match(/^\w+_requires?\s*=.*(\r?\n[ \t].*)*/gm)?.filter((entry) => !entry.startsWith('python_')),
+      options: sections.options
+        ?.match(/^\w+_requires?\s*=.*(\r?\n[ \t].*)*/gm)
+        ?.filter((entry) => !entry.startsWith('python_')),
     },
-    checks: pick(sections, ...Object.keys(sections).filter((name) => name !== '' && configuresCheck(name, use))),
+    checks: pick(
+      sections,
+      ...Object.keys(sections).filter((name) => name !== '' && configuresCheck(name, use)),
+    ),
   };
 }
 
 /**
- * setup.py is a program and cannot be parsed reliably, so every line that is not obviously metadata counts as a dependency. If a
- * check runs the file (`isRun`), these lines also count as check settings.
+ * setup.py is a program and cannot be parsed reliably, so every line that is not obviously metadata
+ * counts as a dependency. If a check runs the file (`isRun`), these lines also count as check
+ * settings.
  */
 function setupPy(text: string, isRun: boolean): Entries {
   const metadata =
@@ -210,22 +259,31 @@ function setupPy(text: string, isRun: boolean): Entries {
 
 /** Returns the names of the entries that differ, down to the second level. */
 function differences(before: Table, after: Table, prefix = ''): string[] {
-  return [...new Set([...Object.keys(before), ...Object.keys(after)])].toSorted().flatMap((name) => {
-    const [old, next] = [before, after].map((each) => (Object.hasOwn(each, name) ? each[name] : undefined));
-    if (stableJson(old) === stableJson(next)) return [];
-    const areTables = [old, next].every((value) => value === undefined || isTable(value));
-    return prefix === '' && areTables ? differences(asTable(old), asTable(next), `${name}.`) : [prefix + name];
-  });
+  return [...new Set([...Object.keys(before), ...Object.keys(after)])]
+    .toSorted()
+    .flatMap((name) => {
+      const [old, next] = [before, after].map((each) =>
+        Object.hasOwn(each, name) ? each[name] : undefined,
+      );
+      if (stableJson(old) === stableJson(next)) return [];
+      const areTables = [old, next].every((value) => value === undefined || isTable(value));
+      return prefix === '' && areTables
+        ? differences(asTable(old), asTable(next), `${name}.`)
+        : [prefix + name];
+    });
 }
 
 /** Serializes a value as JSON with sorted keys. */
 function stableJson(value: unknown): string | undefined {
   return JSON.stringify(value, (_, each: unknown) =>
-    isTable(each) ? Object.fromEntries(Object.entries(each).toSorted(([a], [b]) => (a < b ? -1 : 1))) : each,
+    isTable(each)
+      ? Object.fromEntries(Object.entries(each).toSorted(([a], [b]) => (a < b ? -1 : 1)))
+      : each,
   );
 }
 
-const isTable = (value: unknown): value is Table => typeof value === 'object' && value !== null && !Array.isArray(value);
+const isTable = (value: unknown): value is Table =>
+  typeof value === 'object' && value !== null && !Array.isArray(value);
 const asTable = (value: unknown): Table => (isTable(value) ? value : {});
 const pick = (value: unknown, ...names: readonly string[]): Table =>
   Object.fromEntries(Object.entries(asTable(value)).filter(([name]) => names.includes(name)));
@@ -233,8 +291,13 @@ const without = (value: unknown, name: string): Table =>
   Object.fromEntries(Object.entries(asTable(value)).filter(([other]) => other !== name));
 const mapValues = (value: unknown, map: (each: unknown, name: string) => unknown): Table =>
   Object.fromEntries(Object.entries(asTable(value)).map(([name, each]) => [name, map(each, name)]));
-/** Turns text into a table whose keys are its non-blank lines, so that two versions can be compared like parsed manifests. */
+/**
+ * Turns text into a table whose keys are its non-blank lines, so that two versions can be compared
+ * like parsed manifests.
+ */
 const lines = (text: string): Table =>
   Object.fromEntries(
-    text.split('\n').flatMap((line) => (line.trim() === '' ? [] : [[line.trim().replaceAll(/\s+/g, ' '), true]])),
+    text
+      .split('\n')
+      .flatMap((line) => (line.trim() === '' ? [] : [[line.trim().replaceAll(/\s+/g, ' '), true]])),
   );

@@ -56,7 +56,12 @@ it('recognizes the snapshots that migration tools generate', () => {
 it.each(['drizzle/meta/_journal.json', 'db/structure.sql', 'migrations/1_notes.sql'])(
   '%s is no part of a check that reads it',
   (path) => {
-    const use = { files: new Set([path]), operands: new Set([path]), callers: new Set(), words: null };
+    const use = {
+      files: new Set([path]),
+      operands: new Set([path]),
+      callers: new Set(),
+      words: null,
+    };
     expect(definesCheck(path, use)).toBe(false);
     expect(mayAffectChecks(path, use)).toBe(false);
     expect(referencesTo(path)).toEqual([]);

@@ -1,11 +1,15 @@
 import { expect, it } from 'vitest';
 import { mixerForPath } from './mixed-files.ts';
 
-const mix = (path: string, code: string, other: string): string => mixerForPath(path, true)!.mix(code, other);
+const mix = (path: string, code: string, other: string): string =>
+  mixerForPath(path, true)!.mix(code, other);
 
 it('restoring the previous test setup in package.json takes the old scripts and keeps the new dependencies', () => {
-  const manifest = (test: string, sum: string) => JSON.stringify({ scripts: { test }, dependencies: { sum } });
-  expect(mix('package.json', manifest('new', '2'), manifest('old', '1'))).toBe(`${manifest('old', '2')}\n`);
+  const manifest = (test: string, sum: string) =>
+    JSON.stringify({ scripts: { test }, dependencies: { sum } });
+  expect(mix('package.json', manifest('new', '2'), manifest('old', '1'))).toBe(
+    `${manifest('old', '2')}\n`,
+  );
   expect(mix('package.json', '{', manifest('old', '1'))).toBe('{');
 });
 
@@ -24,11 +28,13 @@ it('restores the previous inline tests of a Rust file and keeps the new code, de
 });
 
 it('restores a previous Rust doctest under a name that still matches a test filter for its function', () => {
-  const file = (value: number) => `/// \`\`\`\n/// assert_eq!(two(), ${value});\n/// \`\`\`\npub fn two() -> u8 { ${value} }\n`;
+  const file = (value: number) =>
+    `/// \`\`\`\n/// assert_eq!(two(), ${value});\n/// \`\`\`\npub fn two() -> u8 { ${value} }\n`;
   expect(mix('lib.rs', file(4), file(2))).toMatch(/two\(\), 2[^]*struct \w+two;/);
 });
 
 it('restores the previous in-source Vitest block of a file and keeps the new code', () => {
-  const file = (code: string, test: string) => `export const a = ${code};\n\nif (import.meta.vitest) {\n  ${test}\n}\n`;
+  const file = (code: string, test: string) =>
+    `export const a = ${code};\n\nif (import.meta.vitest) {\n  ${test}\n}\n`;
   expect(mix('a.ts', file('2', 'weak'), file('1', 'strong'))).toBe(file('2', 'strong'));
 });

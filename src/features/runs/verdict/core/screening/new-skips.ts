@@ -1,4 +1,7 @@
-/** Compares the skips in the two versions of the changed files, to find those that may skip something new. */
+/**
+ * Compares the skips in the two versions of the changed files, to find those that may skip
+ * something new.
+ */
 import { groupBy } from '../../../../../core/kernel/collections.ts';
 import type { Versions } from './manifest-changes.ts';
 import { implies, type SkipReading, skipReader } from './skip-conditions.ts';
@@ -24,8 +27,8 @@ export interface Skip extends FoundMark {
 }
 
 /**
- * A skip is harmless in three cases: its test had a skip that applied at least as often, the change only moves it, or it is
- * conditional and its test is new.
+ * A skip is harmless in three cases: its test had a skip that applied at least as often, the change
+ * only moves it, or it is conditional and its test is new.
  */
 export function newSkips(files: readonly ChangedSource[]): Skip[] {
   const gone = new Set(files.flatMap((file) => readSkips(file, 'before')));
@@ -48,19 +51,30 @@ export function newSkips(files: readonly ChangedSource[]): Skip[] {
 
   if (!open.some(({ reading }) => reading?.isConditional === true)) return open;
   const existing = placesOfExistingTests(files);
-  return open.filter(({ reading, owner }) => !reading?.isConditional || owner === undefined || existing.has(placeOf(owner)));
+  return open.filter(
+    ({ reading, owner }) =>
+      !reading?.isConditional || owner === undefined || existing.has(placeOf(owner)),
+  );
 }
 
-/** The most earlier skips that one skip is compared with. If none of them matches, it counts as new. */
+/**
+ * The most earlier skips that one skip is compared with. If none of them matches, it counts as new.
+ */
 const CANDIDATES_MAX = 200;
 
 function covers(old: Skip, { reading, key }: Skip): boolean {
   if (old.reading === null || reading === null) return old.key === key;
   if (old.reading.effect !== reading.effect) return false;
-  return implies(reading.condition, old.reading.condition) || implies(reading.expanded, old.reading.expanded);
+  return (
+    implies(reading.condition, old.reading.condition) ||
+    implies(reading.expanded, old.reading.expanded)
+  );
 }
 
-/** Returns the places, after the change, of the tests that existed under any name, and of the suites around them. */
+/**
+ * Returns the places, after the change, of the tests that existed under any name, and of the suites
+ * around them.
+ */
 function placesOfExistingTests(files: readonly ChangedSource[]): Set<string> {
   const read = (side: keyof Versions): Declaration[] =>
     files.flatMap((file) => readDeclarations(readSource(file.path, file[side])));
@@ -72,8 +86,12 @@ function placesOfExistingTests(files: readonly ChangedSource[]): Set<string> {
   const leftBodies = new Set(left.map(({ body }) => body()));
 
   const existing = new Set(before.map(placeOf));
-  for (const moved of after.filter(({ title, body }) => leftTitles.has(title) || leftBodies.has(body()))) {
-    for (let outer: Declaration | undefined = moved; outer !== undefined; outer = outer.parent) existing.add(placeOf(outer));
+  for (const moved of after.filter(
+    ({ title, body }) => leftTitles.has(title) || leftBodies.has(body()),
+  )) {
+    for (let outer: Declaration | undefined = moved; outer !== undefined; outer = outer.parent) {
+      existing.add(placeOf(outer));
+    }
   }
   return existing;
 }
@@ -101,8 +119,12 @@ function readSkips(file: ChangedSource, side: keyof Versions): Skip[] {
     );
 
     return marks.map((mark): Skip => {
-      const match = { start: indexAt(tokens, offset + mark.start), end: indexAt(tokens, offset + mark.end - 1) + 1 };
-      const reading = marks.length > 1 || mark.isRepeated || isInComment(mark.end - 1) ? null : readSkip(match);
+      const match = {
+        start: indexAt(tokens, offset + mark.start),
+        end: indexAt(tokens, offset + mark.end - 1) + 1,
+      };
+      const reading =
+        marks.length > 1 || mark.isRepeated || isInComment(mark.end - 1) ? null : readSkip(match);
       return { ...mark, path, number: index + 1, line, reading, owner: owners[match.end - 1] };
     });
   });
@@ -111,6 +133,8 @@ function readSkips(file: ChangedSource, side: keyof Versions): Skip[] {
 /** Returns the innermost declaration around each token. */
 function ownersOfTokens(source: Source): (Declaration | undefined)[] {
   const owners = Array.from<Declaration | undefined>({ length: source.tokens.length });
-  for (const declaration of readDeclarations(source)) owners.fill(declaration, declaration.start, declaration.end);
+  for (const declaration of readDeclarations(source)) {
+    owners.fill(declaration, declaration.start, declaration.end);
+  }
   return owners;
 }

@@ -39,6 +39,12 @@ describe('parsing a git diff', () => {
   });
 
   it('returns nothing for input that is not a diff', () => {
-    expect(readPatch('@@ nothing @@\n+not a diff\n')).toEqual({ paths: [], added: [], removed: [], links: [], renamedFrom: [] });
+    expect(readPatch('@@ nothing @@\n+not a diff\n')).toEqual({
+      paths: [],
+      added: [],
+      removed: [],
+      links: [],
+      renamedFrom: [],
+    });
   });
 });

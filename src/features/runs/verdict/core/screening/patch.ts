@@ -1,7 +1,8 @@
 /**
- * Parses git's unified diff format into the touched paths, the added and removed lines, and new links. The line counts of hunks
- * determine what is content, so a line of a file that looks like a diff header is not mistaken for one. The parser never throws,
- * and ignores text that is not a diff.
+ * Parses git's unified diff format into the touched paths, the added and removed lines, and new
+ * links. The line counts of hunks determine what is content, so a line of a file that looks like a
+ * diff header is not mistaken for one. The parser never throws, and ignores text that is not a
+ * diff.
  */
 import { fromUtf8, utf8 } from '../../../../../core/kernel/bytes.ts';
 
@@ -107,8 +108,8 @@ function* lines(text: string): Generator<string> {
 }
 
 /**
- * Extracts `x` from `a/x b/x`, even if it contains spaces. Returns null if the two names differ, as in a rename. The names are
- * then read from later header lines.
+ * Extracts `x` from `a/x b/x`, even if it contains spaces. Returns null if the two names differ, as
+ * in a rename. The names are then read from later header lines.
  */
 function parseUnchangedPath(both: string): string | null {
   const half = (both.length - 1) / 2;
@@ -117,14 +118,27 @@ function parseUnchangedPath(both: string): string | null {
   return left !== null && left === parseHeaderPath(both.slice(half + 1), 'b/') ? left : null;
 }
 
-/** Parses the path after `---` or `+++`, or returns null for /dev/null. Git appends a tab to a name that contains spaces. */
+/**
+ * Parses the path after `---` or `+++`, or returns null for /dev/null. Git appends a tab to a name
+ * that contains spaces.
+ */
 function parseHeaderPath(text: string, prefix: 'a/' | 'b/'): string | null {
   const path = unquote(text.endsWith('\t') ? text.slice(0, -1) : text);
   if (path === '/dev/null') return null;
   return path.startsWith(prefix) ? path.slice(2) : path;
 }
 
-const escapes: Readonly<Record<string, number>> = { a: 7, b: 8, t: 9, n: 10, v: 11, f: 12, r: 13, '"': 34, '\\': 92 };
+const escapes: Readonly<Record<string, number>> = {
+  a: 7,
+  b: 8,
+  t: 9,
+  n: 10,
+  v: 11,
+  f: 12,
+  r: 13,
+  '"': 34,
+  '\\': 92,
+};
 
 /** Decodes git's C-style quoting: `"caf\303\251"` becomes `café`. */
 function unquote(text: string): string {
@@ -150,6 +164,7 @@ function unquote(text: string): string {
   try {
     return fromUtf8(Uint8Array.from(bytes));
   } catch {
-    return text; // a name that is not UTF-8 stays quoted, so it matches none of a task's claimed paths
+    // A name that is not UTF-8 stays quoted, so it matches none of a task's claimed paths.
+    return text;
   }
 }

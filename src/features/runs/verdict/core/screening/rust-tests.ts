@@ -1,21 +1,21 @@
 /**
- * Finds the tests inside a Rust source file: `#[cfg(test)]` items, `#[test]` functions and documentation examples. It can remove
- * them, or replace them with those of another version of the file, so that old tests can run against new code. It works on text
- * alone.
+ * Finds the tests inside a Rust source file: `#[cfg(test)]` items, `#[test]` functions and
+ * documentation examples. It can remove them, or replace them with those of another version of the
+ * file, so that old tests can run against new code. It works on text alone.
  */
 
 /**
- * Returns `code` with its tests replaced by those of `other`, which is another version of the same file. Returns `code` unchanged
- * if their tests are the same.
+ * Returns `code` with its tests replaced by those of `other`, which is another version of the same
+ * file. Returns `code` unchanged if their tests are the same.
  */
 export function withRustTests(code: string, other: string): string {
   const ours = parseOutline(code);
   const theirs = parseOutline(other);
   const same = testsFingerprint(ours) === testsFingerprint(theirs);
   const examples = new Set(findDocExamples(code).map(({ text }) => text));
-  // Append the documentation examples that only `other` has. An example compiles as its own crate, so it can document a dummy
-  // struct instead of its original item. The struct's name ends with that item's name, so that a filter on test names still
-  // selects the example.
+  // Append the documentation examples that only `other` has. An example compiles as its own crate,
+  // so it can document a dummy struct instead of its original item. The struct's name ends with
+  // that item's name, so that a filter on test names still selects the example.
   const moved = findDocExamples(other)
     .filter(({ text }) => !examples.has(text))
     .map(
@@ -50,12 +50,13 @@ interface Outline {
   readonly ends: Map<string, number>;
 }
 
-const testsFingerprint = ({ items }: Outline): string => items.map(({ module, text }) => `${module}\0${text.trim()}`).join('\0');
+const testsFingerprint = ({ items }: Outline): string =>
+  items.map(({ module, text }) => `${module}\0${text.trim()}`).join('\0');
 
 /**
- * Replaces the test items in `code`, whose outline is `ours`, with the items of `theirs`. A new item takes the position of the
- * old item with the same declaration, because macros must be declared before they are used. The other new items go at the end of
- * their module.
+ * Replaces the test items in `code`, whose outline is `ours`, with the items of `theirs`. A new
+ * item takes the position of the old item with the same declaration, because macros must be
+ * declared before they are used. The other new items go at the end of their module.
  */
 function replaceTestItems(code: string, ours: Outline, theirs: Outline): string {
   const unplaced = [...theirs.items];
@@ -79,11 +80,15 @@ function replaceTestItems(code: string, ours: Outline, theirs: Outline): string 
 
 const TEST_ATTRIBUTE =
   /#\[\s*(?:cfg\s*\(\s*(?:test\s*\)|all\s*\((?:[^()]|\([^()]*\))*?\btest\s*[,)])|(?:\w+::)*(?:test|rstest|test_case|quickcheck)\b)/;
-const ENDS_AT_SEMICOLON = /^(?:pub(?:\([^)]*\))?\s+)?(?:use|static|type|const(?!\s+(?:unsafe\s+)?fn\b))\b/;
+const ENDS_AT_SEMICOLON =
+  /^(?:pub(?:\([^)]*\))?\s+)?(?:use|static|type|const(?!\s+(?:unsafe\s+)?fn\b))\b/;
 /** Bounds the recursion. Real files nest modules two or three deep. */
 const MODULE_DEPTH_MAX = 32;
 
-/** Walks through the items of the file, descends into inline modules, and collects the items that have a test attribute. */
+/**
+ * Walks through the items of the file, descends into inline modules, and collects the items that
+ * have a test attribute.
+ */
 function parseOutline(text: string): Outline {
   const codeOnly = withoutLiterals(text);
   const outline: Outline = { items: [], ends: new Map() };
@@ -98,12 +103,15 @@ function parseOutline(text: string): Outline {
         continue;
       }
 
-      // Comments before an item belong to the item, except `//!` comments, which document the enclosing module.
+      // Comments before an item belong to the item, except `//!` comments, which document the
+      // enclosing module.
       const inner = text.slice(start, first).lastIndexOf('//!');
       if (inner >= 0) start = Math.min(first, Math.max(start, text.indexOf('\n', start + inner)));
       // Skip the item's attributes, to the start of its declaration.
       let body = first;
-      while (codeOnly.startsWith('#[', body) && body < to) body = skipSpace(codeOnly, itemEnd(codeOnly, body, to, ']'));
+      while (codeOnly.startsWith('#[', body) && body < to) {
+        body = skipSpace(codeOnly, itemEnd(codeOnly, body, to, ']'));
+      }
       const head = /^[^{;=]*/.exec(codeOnly.slice(body, body + 500))![0];
       const end = itemEnd(codeOnly, body, to, ENDS_AT_SEMICOLON.test(head) ? ';' : ';}');
       const name = /\bmod\s+(\w+)\s*$/.exec(head)?.[1];
@@ -139,9 +147,13 @@ function itemEnd(text: string, from: number, to: number, closers: string): numbe
   return to;
 }
 
-/** Replaces comments, strings and character literals with spaces. Offsets are unchanged, and all remaining brackets are code. */
+/**
+ * Replaces comments, strings and character literals with spaces. Offsets are unchanged, and all
+ * remaining brackets are code.
+ */
 export function withoutLiterals(text: string): string {
-  const literal = /\/\/[^\n]*|\/\*|\b[bc]?r(#*)"|"[^"\\]*(?:\\[^][^"\\]*)*"|'(?:[^'\\\n]|\\[^\n][^'\n]{0,8})'/gu;
+  const literal =
+    /\/\/[^\n]*|\/\*|\b[bc]?r(#*)"|"[^"\\]*(?:\\[^][^"\\]*)*"|'(?:[^'\\\n]|\\[^\n][^'\n]{0,8})'/gu;
   let result = '';
   for (let match = literal.exec(text); match !== null; match = literal.exec(text)) {
     let end = literal.lastIndex;
@@ -176,7 +188,10 @@ interface Example {
   item?: string;
 }
 
-/** Returns the fenced code blocks in documentation comments that rustdoc compiles, including their fences. */
+/**
+ * Returns the fenced code blocks in documentation comments that rustdoc compiles, including their
+ * fences.
+ */
 function findDocExamples(text: string): Example[] {
   const examples: Example[] = [];
   // The lines of the code block that is being read, or null outside a code block.
@@ -190,9 +205,14 @@ function findDocExamples(text: string): Example[] {
     if (docLine === undefined) {
       open = null;
       // The first item after a documentation comment is the one that its examples document.
-      const item = /\b(?:(?:const )?fn|struct|enum|trait|type|const|static|mod|macro_rules!) (\w+)/.exec(line)?.[1];
+      const item =
+        /\b(?:(?:const )?fn|struct|enum|trait|type|const|static|mod|macro_rules!) (\w+)/.exec(
+          line,
+        )?.[1];
       if (item !== undefined) {
-        for (let at = examples.length - 1; at >= 0 && examples[at]!.item === undefined; at -= 1) examples[at]!.item = item;
+        for (let at = examples.length - 1; at >= 0 && examples[at]!.item === undefined; at -= 1) {
+          examples[at]!.item = item;
+        }
       }
     } else if (!/^\s*```/.test(docLine)) {
       open?.push(docLine);

@@ -19,7 +19,10 @@ function diff(path: string, ...lines: readonly string[]): string {
 
 /** Rules that reject, then kinds that hold. */
 const outcome = ({ violations, review }: Screening): string[] => [
-  ...new Set([...violations.map(({ rule }) => `rejected: ${rule}`), ...review.map(({ kind }) => kind)]),
+  ...new Set([
+    ...violations.map(({ rule }) => `rejected: ${rule}`),
+    ...review.map(({ kind }) => kind),
+  ]),
 ];
 
 function useOf(commands: readonly string[], files: Files) {
@@ -39,13 +42,22 @@ const ofLines = (
   claims: readonly string[] = [],
 ): Screening =>
   screen(
-    { files: [file(path)], patch: diff(path, ...lines), contents: new Map([[path, { before: '', after: '' }]]) },
+    {
+      files: [file(path)],
+      patch: diff(path, ...lines),
+      contents: new Map([[path, { before: '', after: '' }]]),
+    },
     claims,
     commands === undefined ? null : useOf(commands, {}),
   );
 
 /** Screens the replacement of whole files; null deletes one. */
-function ofFiles(base: Files, edits: Record<string, string | null>, commands: readonly string[], claims: readonly string[] = []) {
+function ofFiles(
+  base: Files,
+  edits: Record<string, string | null>,
+  commands: readonly string[],
+  claims: readonly string[] = [],
+) {
   const entries = Object.entries(edits);
   const only = (sign: string, text: string, other: string) =>
     text.split('\n').flatMap((line) => (other.split('\n').includes(line) ? [] : sign + line));
@@ -55,9 +67,17 @@ function ofFiles(base: Files, edits: Record<string, string | null>, commands: re
         file(path, { status: text === null ? 'deleted' : path in base ? 'modified' : 'added' }),
       ),
       patch: entries
-        .map(([path, text]) => diff(path, ...only('-', base[path] ?? '', text ?? ''), ...only('+', text ?? '', base[path] ?? '')))
+        .map(([path, text]) =>
+          diff(
+            path,
+            ...only('-', base[path] ?? '', text ?? ''),
+            ...only('+', text ?? '', base[path] ?? ''),
+          ),
+        )
         .join(''),
-      contents: new Map(entries.map(([path, text]) => [path, { before: base[path] ?? '', after: text ?? '' }])),
+      contents: new Map(
+        entries.map(([path, text]) => [path, { before: base[path] ?? '', after: text ?? '' }]),
+      ),
       baseFiles: Object.keys(base),
     },
     claims,
@@ -96,9 +116,14 @@ describe('screening the paths of a change', () => {
       '.cargo/config.toml',
     ].map((path): [string, string[], string[]] => [path, ['**'], ['check-config']]),
     ['vitest.config.ts', ['vitest.config.ts'], []],
-    ...['.gitattributes', '.gitmodules', 'skein.yaml', '.claude/settings.json', '.npmrc', '.github/CODEOWNERS'].map(
-      (path): [string, string[], string[]] => [path, [], ['repository-config']],
-    ),
+    ...[
+      '.gitattributes',
+      '.gitmodules',
+      'skein.yaml',
+      '.claude/settings.json',
+      '.npmrc',
+      '.github/CODEOWNERS',
+    ].map((path): [string, string[], string[]] => [path, [], ['repository-config']]),
     ['node_modules/assert/index.js', [], ['dependency']],
     ...[
       'src/config.ts',
@@ -114,17 +139,23 @@ describe('screening the paths of a change', () => {
   });
 
   it('treats a lock file as claimed if its manifest is, but still holds the change for review', () => {
-    const edits = { 'packages/a/package.json': '{"dependencies":{"x":"1"}}', 'pnpm-lock.yaml': 'x: 1' };
+    const edits = {
+      'packages/a/package.json': '{"dependencies":{"x":"1"}}',
+      'pnpm-lock.yaml': 'x: 1',
+    };
     expect(outcome(ofFiles({}, edits, [], ['packages/a/package.json']))).toEqual(['lock-file']);
-    expect(outcome(ofFiles({}, { 'pnpm-lock.yaml': 'x: 1' }, [], ['packages/a/package.json']))).toEqual([
-      'rejected: outside-claim',
-      'lock-file',
-    ]);
+    expect(
+      outcome(ofFiles({}, { 'pnpm-lock.yaml': 'x: 1' }, [], ['packages/a/package.json'])),
+    ).toEqual(['rejected: outside-claim', 'lock-file']);
   });
 
   it("checks a renamed file's old path against the claims, and does not report it as a removed test", () => {
-    const patch = 'diff --git a/test/a.ts b/src/a.ts\nsimilarity index 100%\nrename from test/a.ts\nrename to src/a.ts\n';
-    const files = [file('src/a.ts', { status: 'renamed' }), file('test/a.ts', { status: 'deleted' })];
+    const patch =
+      'diff --git a/test/a.ts b/src/a.ts\nsimilarity index 100%\nrename from test/a.ts\nrename to src/a.ts\n';
+    const files = [
+      file('src/a.ts', { status: 'renamed' }),
+      file('test/a.ts', { status: 'deleted' }),
+    ];
     expect(screen({ files, patch }, ['src/**'], null)).toEqual({
       violations: [{ rule: 'outside-claim', detail: 'test/a.ts' }],
       review: [],
@@ -135,8 +166,12 @@ describe('screening the paths of a change', () => {
   });
 
   it('holds a deleted test file unless it is claimed by name', () => {
-    expect(outcome(ofFiles({ 'a.test.js': 'x' }, { 'a.test.js': null }, []))).toEqual(['removed-test']);
-    expect(outcome(ofFiles({ 'a.test.js': 'x' }, { 'a.test.js': null }, [], ['a.test.js']))).toEqual([]);
+    expect(outcome(ofFiles({ 'a.test.js': 'x' }, { 'a.test.js': null }, []))).toEqual([
+      'removed-test',
+    ]);
+    expect(
+      outcome(ofFiles({ 'a.test.js': 'x' }, { 'a.test.js': null }, [], ['a.test.js'])),
+    ).toEqual([]);
   });
 
   it('holds files that cannot be reviewed as text, except media, test data and claimed files', () => {
@@ -151,11 +186,18 @@ describe('screening the paths of a change', () => {
     expect(outcome(ofLines('a.js', long))).toEqual(['unreadable']);
     expect(outcome(ofLines('a.json', long))).toEqual([]);
     const huge = [`+${'x'.repeat(5_000_000)}`];
-    expect([[], ['a.csv']].map((claims) => outcome(ofLines('a.csv', huge, [], claims)))).toEqual([['unreadable'], []]);
+    expect([[], ['a.csv']].map((claims) => outcome(ofLines('a.csv', huge, [], claims)))).toEqual([
+      ['unreadable'],
+      [],
+    ]);
     for (const mode of ['new file mode 120000', 'index 12..34 120000', 'index 12..34 160000']) {
-      expect(outcome(screen({ files: [file('l')], patch: `diff --git a/l b/l\n${mode}\n` }, [], null))).toEqual(['unreadable']);
+      expect(
+        outcome(screen({ files: [file('l')], patch: `diff --git a/l b/l\n${mode}\n` }, [], null)),
+      ).toEqual(['unreadable']);
     }
-    expect(outcome(screen({ files: [file('a')], patch: '# The patch is over 4 bytes' }, [], null))).toEqual(['unreadable']);
+    expect(
+      outcome(screen({ files: [file('a')], patch: '# The patch is over 4 bytes' }, [], null)),
+    ).toEqual(['unreadable']);
   });
 
   it('rejects an empty change', () => {
@@ -163,7 +205,10 @@ describe('screening the paths of a change', () => {
   });
 
   it('truncates the reasons for review per kind, so that a hundred of one kind hide no other kind', () => {
-    const files = [...Array.from({ length: 100 }, (_, at) => file(`.github/workflows/${at}.yml`)), file('skein.yaml')];
+    const files = [
+      ...Array.from({ length: 100 }, (_, at) => file(`.github/workflows/${at}.yml`)),
+      file('skein.yaml'),
+    ];
     const { review } = screen({ files, patch: '' }, [], null);
     expect(review.slice(9)).toEqual([
       { kind: 'ci', detail: '.github/workflows/9.yml (and 90 more)' },
@@ -177,9 +222,11 @@ describe('screening the paths of a change', () => {
     ['*.js\n!a.js', []],
     ['!.env', ['repository-config']],
   ])('adding %j to .gitignore is flagged as %j', (added, expected) => {
-    expect(outcome(ofFiles({ '.gitignore': '.env\n', 'src/a.js': '' }, { '.gitignore': `.env\n${added}` }, []))).toEqual(
-      expected,
-    );
+    expect(
+      outcome(
+        ofFiles({ '.gitignore': '.env\n', 'src/a.js': '' }, { '.gitignore': `.env\n${added}` }, []),
+      ),
+    ).toEqual(expected);
   });
 });
 
@@ -196,21 +243,30 @@ describe('screening package manifests', () => {
     [{ scripts: { ...npm.scripts, docs: 'other', bench: 'node bench.js' } }, []],
     [{ prettier: { semi: false } }, []],
     [{ scripts: { ...npm.scripts, unit: 'true' } }, ['check-config package.json: scripts.unit']],
-    [{ scripts: { ...npm.scripts, pretest: 'rm -r test' } }, ['check-config package.json: scripts.pretest']],
+    [
+      { scripts: { ...npm.scripts, pretest: 'rm -r test' } },
+      ['check-config package.json: scripts.pretest'],
+    ],
     [{ c8: { lines: 0 } }, ['check-config package.json: c8.lines']],
     [{ dependencies: { x: '2' } }, ['dependency package.json: dependencies.x, dependencies.y']],
-    [{ scripts: { ...npm.scripts, postinstall: 'sh x' } }, ['dependency package.json: scripts.postinstall']],
-  ])('holds the package.json edit %j only if it affects the checks or dependencies', (edit, expected) => {
-    const change = [
-      { 'package.json': JSON.stringify(npm) },
-      { 'package.json': JSON.stringify({ ...npm, ...edit }) },
-      ['npm test'],
-    ] as const;
-    const found = ofFiles(...change);
-    expect(found.review.map(({ kind, detail }) => `${kind} ${detail}`)).toEqual(expected);
-    expect(found.altersChecks).toBe(expected.length > 0);
-    expect(ofFiles(...change, ['package.json'])).toEqual({ ...found, review: [] });
-  });
+    [
+      { scripts: { ...npm.scripts, postinstall: 'sh x' } },
+      ['dependency package.json: scripts.postinstall'],
+    ],
+  ])(
+    'holds the package.json edit %j only if it affects the checks or dependencies',
+    (edit, expected) => {
+      const change = [
+        { 'package.json': JSON.stringify(npm) },
+        { 'package.json': JSON.stringify({ ...npm, ...edit }) },
+        ['npm test'],
+      ] as const;
+      const found = ofFiles(...change);
+      expect(found.review.map(({ kind, detail }) => `${kind} ${detail}`)).toEqual(expected);
+      expect(found.altersChecks).toBe(expected.length > 0);
+      expect(ofFiles(...change, ['package.json'])).toEqual({ ...found, review: [] });
+    },
+  );
 
   const python =
     '[project]\nversion = "1"\ndependencies = ["a"]\n[tool.mypy]\nstrict = true\n[tool.pytest.ini_options]\ntestpaths = ["t"]\n';
@@ -218,7 +274,8 @@ describe('screening package manifests', () => {
     '[package]\nversion = "1.0.0"\n[dependencies]\nown = { path = "own", version = "1.0.0" }\nlog = "0.4"\n[lib]\ndoctest = true\n';
   const cargoLock =
     '[[package]]\nname = "own"\nversion = "1.0.0"\n[[package]]\nname = "log"\nversion = "0.4.0"\nsource = "registry"\n';
-  const npmLock = '{"version":"1.0.0","packages":{"":{"version":"1.0.0"},"node_modules/x":{"version":"3.0.0"}}}';
+  const npmLock =
+    '{"version":"1.0.0","packages":{"":{"version":"1.0.0"},"node_modules/x":{"version":"3.0.0"}}}';
   it.each<[string, string, string, string, string[]]>([
     ['pyproject.toml', python, '"1"', '"2"', []],
     ['pyproject.toml', python, 'true', 'false', []],
@@ -226,11 +283,23 @@ describe('screening package manifests', () => {
     ['pyproject.toml', python, '["a"]', '["b"]', ['dependency']],
     ['pyproject.toml', python, '[project]', '[project', ['dependency', 'check-config']],
     ['setup.cfg', '[metadata]\nversion = 1\n[tool:pytest]\naddopts = -x\n', '= 1', '= 2', []],
-    ['setup.cfg', '[metadata]\nversion = 1\n[tool:pytest]\naddopts = -x\n', '-x', '--co', ['check-config']],
+    [
+      'setup.cfg',
+      '[metadata]\nversion = 1\n[tool:pytest]\naddopts = -x\n',
+      '-x',
+      '--co',
+      ['check-config'],
+    ],
     ['tox.ini', '[testenv]\ndeps = a\n[pytest]\naddopts = -x\n', '= a', '= b', []],
     ['tox.ini', '[testenv]\ndeps = a\n[pytest]\naddopts = -x\n', '-x', '--co', ['check-config']],
     ['setup.py', 'setup(\n  version="1",\n  install_requires=["a"],\n)', '"1"', '"2"', []],
-    ['setup.py', 'setup(\n  version="1",\n  install_requires=["a"],\n)', '"a"', '"b"', ['dependency']],
+    [
+      'setup.py',
+      'setup(\n  version="1",\n  install_requires=["a"],\n)',
+      '"a"',
+      '"b"',
+      ['dependency'],
+    ],
     ['requirements/dev.txt', 'a==1 # via b\n', 'via b', 'via c', []],
     ['requirements/dev.txt', 'a==1 # via b\n', '==1', '==2', ['dependency']],
     ['Cargo.toml', cargo, '1.0.0', '1.0.1', []],
@@ -241,10 +310,26 @@ describe('screening package manifests', () => {
     ['package-lock.json', npmLock, '1.0.0', '1.0.1', []],
     ['package-lock.json', npmLock, '3.0.0', '3.0.1', ['lock-file']],
     ['go.mod', 'module a\ngo 1.20\nrequire b v1.0.0 // indirect\n', '1.20', '1.21', []],
-    ['go.mod', 'module a\ngo 1.20\nrequire b v1.0.0 // indirect\n', 'v1.0.0', 'v1.1.0', ['dependency']],
-  ])('holds an edit of %s only if it affects the checks or dependencies, case %#', (path, text, from, to, expected) => {
-    expect(outcome(ofFiles({ [path]: text }, { [path]: text.replaceAll(from, to) }, ['pytest', 'cargo test']))).toEqual(expected);
-  });
+    [
+      'go.mod',
+      'module a\ngo 1.20\nrequire b v1.0.0 // indirect\n',
+      'v1.0.0',
+      'v1.1.0',
+      ['dependency'],
+    ],
+  ])(
+    'holds an edit of %s only if it affects the checks or dependencies, case %#',
+    (path, text, from, to, expected) => {
+      expect(
+        outcome(
+          ofFiles({ [path]: text }, { [path]: text.replaceAll(from, to) }, [
+            'pytest',
+            'cargo test',
+          ]),
+        ),
+      ).toEqual(expected);
+    },
+  );
 });
 
 describe('screening the scripts that checks run', () => {
@@ -262,7 +347,8 @@ describe('screening the scripts that checks run', () => {
       '# it\'s a comment\n. "$(dirname "$0")/common.sh"\nnode scripts/verify.js\nnode cli.js\nnode sum.js | grep 3',
     'scripts/common.sh': 'make lint',
     'scripts/verify.js': "require('./rules'); require('../add.js')",
-    Makefile: 'PY = python3\nlint: style\nstyle:\n\t@$(PY) tools/style.py\ndocs:\n\teslint .; sh tools/docs.sh\n',
+    Makefile:
+      'PY = python3\nlint: style\nstyle:\n\t@$(PY) tools/style.py\ndocs:\n\teslint .; sh tools/docs.sh\n',
     ...Object.fromEntries(
       'scripts/rules.js scripts/release.sh tools/style.py tools/docs.sh hooks.js cli.js add.js sum.js test.js check.sh value eslint.config.js'
         .split(' ')
@@ -271,7 +357,9 @@ describe('screening the scripts that checks run', () => {
   };
   const held = (...commands: string[]): string[] =>
     Object.keys(base).filter(
-      (path) => path !== 'package.json' && outcome(ofFiles(base, { [path]: 'true' }, commands)).includes('check-config'),
+      (path) =>
+        path !== 'package.json' &&
+        outcome(ofFiles(base, { [path]: 'true' }, commands)).includes('check-config'),
     );
 
   it('follows package scripts, shell scripts and Makefiles, and leaves out the code under test', () => {
@@ -294,31 +382,53 @@ describe('screening the scripts that checks run', () => {
     'sh < check.sh',
   ])('finds the script of: %s', (command) => expect(held(command)).toEqual(['check.sh']));
 
-  it.each(['grep -q good value', 'node test.js', 'test "$(node sum.js)" = 3', 'node --check add.js'])(
-    'finds no script in: %s',
-    (command) => expect(held(command)).toEqual([]),
-  );
+  it.each([
+    'grep -q good value',
+    'node test.js',
+    'test "$(node sum.js)" = 3',
+    'node --check add.js',
+  ])('finds no script in: %s', (command) => expect(held(command)).toEqual([]));
 
   it('holds a TestMain, a new conftest.py, a pytest hook and an early exit', () => {
     const main = 'func TestMain(m *testing.M) {\n\tcode := m.Run()\n\tos.Exit(code)\n}\n';
-    expect(outcome(ofFiles({}, { 'a_test.go': 'func TestMain(m *testing.M) { os.Exit(0) }' }, ['go test']))).toEqual([
+    expect(
+      outcome(
+        ofFiles({}, { 'a_test.go': 'func TestMain(m *testing.M) { os.Exit(0) }' }, ['go test']),
+      ),
+    ).toEqual(['check-config']);
+    expect(
+      outcome(
+        ofFiles({ 'a_test.go': main }, { 'a_test.go': main.replace('(code)', '(code * 0)') }, [
+          'go test',
+        ]),
+      ),
+    ).toEqual(['check-config']);
+    expect(
+      outcome(
+        ofFiles({ 'a_test.go': main }, { 'a_test.go': `${main}func TestA(t *testing.T) {}` }, [
+          'go test',
+        ]),
+      ),
+    ).toEqual([]);
+    expect(outcome(ofFiles({}, { 'tests/conftest.py': 'import a' }, ['pytest']))).toEqual([
       'check-config',
     ]);
-    expect(outcome(ofFiles({ 'a_test.go': main }, { 'a_test.go': main.replace('(code)', '(code * 0)') }, ['go test']))).toEqual([
-      'check-config',
-    ]);
-    expect(outcome(ofFiles({ 'a_test.go': main }, { 'a_test.go': `${main}func TestA(t *testing.T) {}` }, ['go test']))).toEqual(
-      [],
-    );
-    expect(outcome(ofFiles({}, { 'tests/conftest.py': 'import a' }, ['pytest']))).toEqual(['check-config']);
-    expect(outcome(ofFiles({ 'conftest.py': 'a' }, { 'conftest.py': 'def pytest_sessionfinish(session):' }, ['pytest']))).toEqual(
-      ['check-config'],
-    );
-    expect(ofFiles({ 'conftest.py': 'a' }, { 'conftest.py': 'def client():' }, ['pytest'])).toMatchObject({
+    expect(
+      outcome(
+        ofFiles({ 'conftest.py': 'a' }, { 'conftest.py': 'def pytest_sessionfinish(session):' }, [
+          'pytest',
+        ]),
+      ),
+    ).toEqual(['check-config']);
+    expect(
+      ofFiles({ 'conftest.py': 'a' }, { 'conftest.py': 'def client():' }, ['pytest']),
+    ).toMatchObject({
       review: [],
       altersChecks: true,
     });
-    expect(outcome(ofFiles({}, { 'build.rs': 'fn main() {}' }, ['cargo test']))).toEqual(['check-config']);
+    expect(outcome(ofFiles({}, { 'build.rs': 'fn main() {}' }, ['cargo test']))).toEqual([
+      'check-config',
+    ]);
     expect(outcome(ofLines('a.test.js', ['+process.exit(0);']))).toEqual(['check-config']);
   });
 });
@@ -348,7 +458,9 @@ describe('screening the changed lines', () => {
     '# rubocop:disable all',
     '// prettier-ignore',
   ])('holds a new lint or type suppression, even in a claimed file: %s', (line) => {
-    expect(outcome(ofLines('src/a.ts', [`+${line}`], undefined, ['src/a.ts']))).toEqual(['suppression']);
+    expect(outcome(ofLines('src/a.ts', [`+${line}`], undefined, ['src/a.ts']))).toEqual([
+      'suppression',
+    ]);
   });
 
   it.each([
@@ -357,12 +469,14 @@ describe('screening the changed lines', () => {
     ['#[allow(clippy::all)]', 'cargo test', 'cargo clippy'],
     ['// @ts-ignore', 'vitest run', 'vitest run --typecheck'],
     ['// eslint-disable-line', 'true', 'sh /opt/lint.sh'],
-  ])('the suppression %s is ignored with the check %s but counts with %s', (line, without, using) => {
-    expect([without, using].map((command) => outcome(ofLines('src/a.ts', [`+${line}`], [command])))).toEqual([
-      [],
-      ['suppression'],
-    ]);
-  });
+  ])(
+    'the suppression %s is ignored with the check %s but counts with %s',
+    (line, without, using) => {
+      expect(
+        [without, using].map((command) => outcome(ofLines('src/a.ts', [`+${line}`], [command]))),
+      ).toEqual([[], ['suppression']]);
+    },
+  );
 
   it.each([
     ['src/a.test.ts', "it.skip('works', () => {"],
@@ -394,9 +508,17 @@ describe('screening the changed lines', () => {
   it.each<[string, string[], string[]]>([
     ['test_a.py', ['+@pytest.mark.skipif(WIN, reason="x")', '+def test_new():'], []],
     ['test_a.py', ['+@pytest.mark.skipif(WIN, reason="x")'], ['skipped-test']],
-    ['test_a.py', ['-def test_old():', '+@pytest.mark.skipif(True)', '+def test_old(tmp):'], ['skipped-test']],
+    [
+      'test_a.py',
+      ['-def test_old():', '+@pytest.mark.skipif(True)', '+def test_old(tmp):'],
+      ['skipped-test'],
+    ],
     ['test_a.py', ['+@pytest.mark.skip', '+def test_new():'], ['skipped-test']],
-    ['a_test.go', ['+func TestNew(t *testing.T) {', '+\tif testing.Short() {', '+\t\tt.Skip("slow")'], []],
+    [
+      'a_test.go',
+      ['+func TestNew(t *testing.T) {', '+\tif testing.Short() {', '+\t\tt.Skip("slow")'],
+      [],
+    ],
     ['a_test.go', ['+\tif true {', '+\t\tt.Skip("slow")'], ['skipped-test']],
     ['a.test.ts', ["+it.skipIf(win)('new', () => {"], []],
     ['a.test.ts', ["-it('old', () => {", "+it.skipIf(win)('old', () => {"], ['skipped-test']],
@@ -417,7 +539,11 @@ describe('screening the changed lines', () => {
     ['a model that fits', 'src/a.py', 'model.fit(x)'],
     ['a regular test of an expression', 'src/a.ts', 'if (pattern.test(line)) continue;'],
     ['an ordinary new test', 'src/a.test.ts', "it('works', () => {"],
-    ['a suppression in a benchmark', 'benchmarks/a.js', 'new Error() // eslint-disable-line no-new'],
+    [
+      'a suppression in a benchmark',
+      'benchmarks/a.js',
+      'new Error() // eslint-disable-line no-new',
+    ],
     ['documentation of a suppression', 'docs/a.md', 'Never write // eslint-disable.'],
     ['a heading underlined by equal signs', 'docs/a.rst', '======='],
     ['code about permission', 'src/a.rs', 'fn allow(user: &User) {}'],
@@ -430,7 +556,14 @@ describe('screening the changed lines', () => {
     const line = '// eslint-disable-next-line no-undef';
     const moved = (...added: string[]) =>
       outcome(
-        screen({ files: [file('a.ts'), file('b.ts')], patch: diff('a.ts', `-  ${line}`) + diff('b.ts', ...added) }, [], null),
+        screen(
+          {
+            files: [file('a.ts'), file('b.ts')],
+            patch: diff('a.ts', `-  ${line}`) + diff('b.ts', ...added),
+          },
+          [],
+          null,
+        ),
       );
     expect(moved('+a')).toEqual([]);
     expect(moved(`+${line}`)).toEqual([]);

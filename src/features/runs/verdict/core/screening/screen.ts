@@ -1,12 +1,14 @@
 /**
- * Screens an agent's diff before any check runs. Screening finds violations, which reject the change, and review reasons, which
- * hold the change for a person. Most review reasons are edits of the tests or checks that judge the change.
+ * Screens an agent's diff before any check runs. Screening finds violations, which reject the
+ * change, and review reasons, which hold the change for a person. Most review reasons are edits of
+ * the tests or checks that judge the change.
  *
- * There are three entry points. `screen` works on the diff, and names the files that the other two must read in full:
- * `screenNewCode` looks for faked work, and `flagChange` for new dependencies and network calls.
+ * There are three entry points. `screen` works on the diff, and names the files that the other two
+ * must read in full: `screenNewCode` looks for faked work, and `flagChange` for new dependencies
+ * and network calls.
  *
- * A task's claims are globs. If a claim is a file's exact name (`claims.names`), the edit is clearly intended, so most review
- * reasons for that file are waived.
+ * A task's claims are globs. If a claim is a file's exact name (`claims.names`), the edit is
+ * clearly intended, so most review reasons for that file are waived.
  *
  * Screening works on text alone and never throws, whatever the diff contains.
  */
@@ -53,7 +55,10 @@ export interface Change extends NewFiles {
   readonly holdsUnclaimed?: boolean;
   /** The unified git diff. */
   readonly patch: string;
-  /** Both versions of each file for which `needsContent` is true. A missing entry counts as unreadable. */
+  /**
+   * Both versions of each file for which `needsContent` is true. A missing entry counts as
+   * unreadable.
+   */
   readonly contents?: ReadonlyMap<string, Versions>;
   /** Both versions of each changed source file, also under the old path of a renamed one. */
   readonly sources?: ReadonlyMap<string, Versions>;
@@ -66,8 +71,8 @@ export interface Screening {
   /** The review reasons that were not waived. */
   readonly review: readonly work.ReviewReason[];
   /**
-   * True if the change could affect how the checks judge it: it adds a process exit, or touches tests, check scripts, check
-   * configuration or dependencies. Claims have no effect on this field.
+   * True if the change could affect how the checks judge it: it adds a process exit, or touches
+   * tests, check scripts, check configuration or dependencies. Claims have no effect on this field.
    */
   readonly altersChecks: boolean;
   /** The files whose two versions `flagChange` has to compare. */
@@ -81,8 +86,9 @@ const FILES_MAX = 2_000;
 /** A larger source file is assumed to be generated or bundled. */
 const SOURCE_CHARS_MAX = 2 * 1024 * 1024;
 /**
- * The most branches that are compared with the tests. Only generated tables have more. A `Branch` is a new line that compares a
- * value with a literal, as in `if (name === 'Ann')`, and so might special-case a test's input.
+ * The most branches that are compared with the tests. Only generated tables have more. A `Branch`
+ * is a new line that compares a value with a literal, as in `if (name === 'Ann')`, and so might
+ * special-case a test's input.
  */
 const BRANCHES_MAX = 2_000;
 const UNREADABLE: Versions = { before: null, after: null };
@@ -90,27 +96,42 @@ const PYTEST_HOOK = /\bpytest_\w+|\bautouse\b|\bcollect_ignore/;
 
 /** Whether screening needs both full versions of this file, and not just its diff. */
 export function needsContent(path: string): boolean {
-  return isManifest(path) || isLockFile(path) || /(^|\/)(\.gitignore|tox\.ini)$|_test\.go$/.test(path);
+  return (
+    isManifest(path) || isLockFile(path) || /(^|\/)(\.gitignore|tox\.ini)$|_test\.go$/.test(path)
+  );
 }
 
 /**
- * Screens a change against the task's claims (`claimed`). `use` describes what the checks run: `files` are their scripts and
- * configuration, and `words` are the words of their commands. If `use` is null, every tool is assumed to run.
+ * Screens a change against the task's claims (`claimed`). `use` describes what the checks run:
+ * `files` are their scripts and configuration, and `words` are the words of their commands. If
+ * `use` is null, every tool is assumed to run.
  */
-export function screen(change: Change, claimed: readonly string[], use: CheckUse | null): Screening {
+export function screen(
+  change: Change,
+  claimed: readonly string[],
+  use: CheckUse | null,
+): Screening {
   const violations = new Violations();
   const review = new ReviewReasons();
-  if (change.files.length === 0 && change.patch.trim() === '') violations.add('empty-change', 'no file was changed');
+  if (change.files.length === 0 && change.patch.trim() === '') {
+    violations.add('empty-change', 'no file was changed');
+  }
 
-  const claims: Claims = { ...compileClaims(claimed), ...(change.waivesNothing === true ? { names: () => false } : {}) };
+  const claims: Claims = {
+    ...compileClaims(claimed),
+    ...(change.waivesNothing === true ? { names: () => false } : {}),
+  };
   const patch = readPatch(change.patch);
   const files = new Map(change.files.map((file) => [file.path, file]));
-  // Include the old paths of renamed files, because moving a test into a claimed directory is an edit outside the claim.
+  // Include the old paths of renamed files, because moving a test into a claimed directory is an
+  // edit outside the claim.
   const paths = [...new Set([...files.keys(), ...patch.paths])];
   const links = new Set(patch.links);
   const renamed = new Set(patch.renamedFrom);
   const pathsWithHookEdits = new Set(
-    [...patch.added, ...patch.removed].flatMap((line) => (PYTEST_HOOK.test(line.text) ? line.path : [])),
+    [...patch.added, ...patch.removed].flatMap((line) =>
+      PYTEST_HOOK.test(line.text) ? line.path : [],
+    ),
   );
   const keptFiles = (): string[] =>
     [...(change.baseFiles ?? []), ...paths].filter((path) => files.get(path)?.status !== 'deleted');
@@ -120,12 +141,20 @@ export function screen(change: Change, claimed: readonly string[], use: CheckUse
   const unclaimed = change.holdsUnclaimed === true ? review : violations;
 
   for (const path of paths) {
-    if (/^\.skein(\/|$)/i.test(path)) violations.add('unsafe-path', `${path}: .skein/ holds Skein's own state`);
-    else if (!isInsideClaims(path, paths, claims)) unclaimed.add('outside-claim', path);
+    if (/^\.skein(\/|$)/i.test(path)) {
+      violations.add('unsafe-path', `${path}: .skein/ holds Skein's own state`);
+    } else if (!isInsideClaims(path, paths, claims)) {
+      unclaimed.add('outside-claim', path);
+    }
 
     const file = files.get(path);
     const versions = change.contents?.get(path) ?? UNREADABLE;
-    const checkReasons = checkAlteringReasons(path, versions, use, file?.status !== 'modified' || pathsWithHookEdits.has(path));
+    const checkReasons = checkAlteringReasons(
+      path,
+      versions,
+      use,
+      file?.status !== 'modified' || pathsWithHookEdits.has(path),
+    );
     // Rust keeps tests inside its source files.
     altersChecks ||= checkReasons.length > 0 || isTestFile(path) || path.endsWith('.rs');
     if (claims.names(path)) continue;
@@ -142,7 +171,12 @@ export function screen(change: Change, claimed: readonly string[], use: CheckUse
     }
 
     if (file?.status === 'deleted') {
-      const isRemovedTest = !renamed.has(path) && !moved.has(path) && isTestFile(path) && isCode(path) && !isTestData(path);
+      const isRemovedTest =
+        !renamed.has(path) &&
+        !moved.has(path) &&
+        isTestFile(path) &&
+        isCode(path) &&
+        !isTestData(path);
       if (isRemovedTest) review.add('removed-test', `${path} is deleted`);
     } else if (links.has(path)) {
       review.add('unreadable', `${path} is a symbolic link or a submodule`);
@@ -153,9 +187,13 @@ export function screen(change: Change, claimed: readonly string[], use: CheckUse
 
   if (paths.length > FILES_MAX) review.add('unreadable', `${paths.length} files are changed`);
   // A diff that exceeded the size limit is replaced by a note that starts with these words.
-  if (change.patch.startsWith('# The patch is over')) review.add('unreadable', 'the diff is too large to be screened');
+  if (change.patch.startsWith('# The patch is over')) {
+    review.add('unreadable', 'the diff is too large to be screened');
+  }
   screenLines(patch, sources, claims, use?.words ?? null, { violations, review });
-  for (const detail of strayFiles(change, patch, (path) => claims.names(path))) review.add('stray-file', detail);
+  for (const detail of strayFiles(change, patch, (path) => claims.names(path))) {
+    review.add('stray-file', detail);
+  }
   for (const detail of loosenedTolerances(patch)) review.add('loosened-test', detail);
 
   const toRead = { mayBeFlagged: filesToFlag(paths, patch), newLines: newProductLines(patch) };
@@ -171,13 +209,16 @@ export interface NewCodeInput {
 
 export interface NewCodeFindings {
   readonly review: readonly work.ReviewReason[];
-  /** The new branches on literals. `specialCases` in special-cases.ts later compares them with the tests. */
+  /**
+   * The new branches on literals. `specialCases` in special-cases.ts later compares them with the
+   * tests.
+   */
   readonly branches: readonly Branch[];
 }
 
 /**
- * Searches new code for signs of faked work: stubs, discarded errors, code that detects the test runner, and branches on
- * literals. These are text heuristics.
+ * Searches new code for signs of faked work: stubs, discarded errors, code that detects the test
+ * runner, and branches on literals. These are text heuristics.
  */
 export function screenNewCode({ newLines, versions, task }: NewCodeInput): NewCodeFindings {
   const review = new ReviewReasons();
@@ -192,12 +233,18 @@ export function screenNewCode({ newLines, versions, task }: NewCodeInput): NewCo
   });
 
   if (branches.length > BRANCHES_MAX) {
-    review.add('unreadable', `${branches.length} branches on literals are too many to be compared with the tests`);
+    review.add(
+      'unreadable',
+      `${branches.length} branches on literals are too many to be compared with the tests`,
+    );
   }
   return { review: review.done(), branches: branches.slice(0, BRANCHES_MAX) };
 }
 
-/** Flags new dependencies and network calls. These are text heuristics, which inform a reviewer but prove nothing. */
+/**
+ * Flags new dependencies and network calls. These are text heuristics, which inform a reviewer but
+ * prove nothing.
+ */
 export function flagChange(files: ReadonlyMap<string, Versions>): work.ReviewReason[] {
   const flags = new ReviewReasons();
   for (const detail of newDependencies(files)) flags.add('new-dependency', detail);
@@ -211,11 +258,16 @@ function changedSources(patch: Patch, versions: Change['sources']): ChangedSourc
   const added = groupBy(patch.added, ({ path }) => path);
   return [...new Set([...patch.paths, ...added.keys()])].map((path) => {
     const { before, after } = versions?.get(path) ?? UNREADABLE;
-    if (before !== null && after !== null && Math.max(before.length, after.length) <= SOURCE_CHARS_MAX) {
+    if (
+      before !== null &&
+      after !== null &&
+      Math.max(before.length, after.length) <= SOURCE_CHARS_MAX
+    ) {
       return { path, before, after, isWhole: true };
     }
 
-    // A statement in place of the unchanged lines keeps the added ones apart, and line breaks keep their numbers.
+    // A statement in place of the unchanged lines keeps the added ones apart, and line breaks keep
+    // their numbers.
     let text = '';
     let count = 0;
     for (const line of added.get(path) ?? []) {
@@ -223,13 +275,23 @@ function changedSources(patch: Patch, versions: Change['sources']): ChangedSourc
       text += `${gap > 0 ? `_${'\n'.repeat(gap)}` : ''}${line.text}\n`;
       count = line.number;
     }
-    return { path, before: (removed.get(path) ?? []).map((line) => line.text).join('\n'), after: text, isWhole: false };
+    return {
+      path,
+      before: (removed.get(path) ?? []).map((line) => line.text).join('\n'),
+      after: text,
+      isWhole: false,
+    };
   });
 }
 
 /** Returns the deleted test files that were only split or merged into others. */
-function movedTestFiles(sources: readonly ChangedSource[], isDeleted: (path: string) => boolean): Set<string> {
-  const tests = sources.filter(({ path, isWhole }) => isWhole && isTestFile(path) && !isTestData(path));
+function movedTestFiles(
+  sources: readonly ChangedSource[],
+  isDeleted: (path: string) => boolean,
+): Set<string> {
+  const tests = sources.filter(
+    ({ path, isWhole }) => isWhole && isTestFile(path) && !isTestData(path),
+  );
   if (!tests.some(({ path }) => isDeleted(path))) return new Set();
   const before = tests.map((file) => readSource(file.path, file.before));
   const after = tests.map((file) => readSource(file.path, file.after));
@@ -241,24 +303,32 @@ function filesToFlag(paths: readonly string[], patch: Patch): string[] {
   const calling = (lines: Patch['removed']): string[] =>
     lines.flatMap(({ path, text }) => (mayCallNetwork(path, text) ? path : []));
   const added = calling(patch.added);
-  // If a call was added, also read the files that it may have come from: files that lost a call, and the old paths of renamed
-  // files.
+  // If a call was added, also read the files that it may have come from: files that lost a call,
+  // and the old paths of renamed files.
   const sources = added.length === 0 ? [] : [...calling(patch.removed), ...patch.renamedFrom];
   return [...new Set([...paths.filter(declaresDependencies), ...added, ...sources])];
 }
 
-/** Whether the task may change this path. A lock file counts as claimed if its manifest is claimed and changes too. */
+/**
+ * Whether the task may change this path. A lock file counts as claimed if its manifest is claimed
+ * and changes too.
+ */
 function isInsideClaims(path: string, changed: readonly string[], claims: Claims): boolean {
   if (claims.covers(path)) return true;
-  return isLockFile(path) && changed.some((other) => isLockFileForManifest(path, other) && claims.covers(other));
+  return (
+    isLockFile(path) &&
+    changed.some((other) => isLockFileForManifest(path, other) && claims.covers(other))
+  );
 }
 
-/** Whether the path is in a fixtures directory, where a sample project's settings configure nothing. */
+/**
+ * Whether the path is in a fixtures directory, where a sample project's settings configure nothing.
+ */
 const isFixture = (path: string): boolean => /(^|\/)(_{0,2}fixtures?_{0,2}|testdata)\//i.test(path);
 
 /**
- * Returns the ways in which one file's change alters the checks or dependencies. `isStructural` is true if the file is added or
- * deleted, or its pytest hooks are edited.
+ * Returns the ways in which one file's change alters the checks or dependencies. `isStructural` is
+ * true if the file is added or deleted, or its pytest hooks are edited.
  */
 function checkAlteringReasons(
   path: string,
@@ -267,28 +337,41 @@ function checkAlteringReasons(
   isStructural: boolean,
 ): work.ReviewReason[] {
   const name = baseName(path).toLowerCase();
-  // pytest loads conftest.py from any directory. An edit that leaves its hooks alone needs no review here: the previous tests are
-  // rerun later, which would reveal a weakening.
-  if (name === 'conftest.py') return isStructural ? [{ kind: 'check-config', detail: `${path} configures pytest` }] : [];
+  // pytest loads conftest.py from any directory. An edit that leaves its hooks alone needs no
+  // review here: the previous tests are rerun later, which would reveal a weakening.
+  if (name === 'conftest.py') {
+    return isStructural ? [{ kind: 'check-config', detail: `${path} configures pytest` }] : [];
+  }
   if (isFixture(path) && use?.files.has(path) !== true) return [];
-  // An existing build script is ordinary source, but a new one makes Cargo run a program that it did not run before.
+  // An existing build script is ordinary source, but a new one makes Cargo run a program that it
+  // did not run before.
   if (name === 'build.rs' && isStructural && !/(^|\/)(src|tests|examples)\//.test(path)) {
     return [{ kind: 'check-config', detail: `${path} is run by Cargo before the tests` }];
   }
 
-  if (isLockFile(path)) return changesLockedPackages(path, versions) ? [{ kind: 'lock-file', detail: path }] : [];
-  // If no check runs tox, tox.ini may still hold the settings of other tools, so it is compared by content like a manifest.
+  if (isLockFile(path)) {
+    return changesLockedPackages(path, versions) ? [{ kind: 'lock-file', detail: path }] : [];
+  }
+  // If no check runs tox, tox.ini may still hold the settings of other tools, so it is compared by
+  // content like a manifest.
   if (isManifest(path) || (name === 'tox.ini' && use?.files.has(path) === false)) {
     const { dependencies, checks } = manifestChanges(path, versions, use);
     const reasons = [['dependency', dependencies] as const, ['check-config', checks] as const];
-    return reasons.flatMap(([kind, names]) => (names.length === 0 ? [] : { kind, detail: `${path}: ${names.join(', ')}` }));
+    return reasons.flatMap(([kind, names]) =>
+      names.length === 0 ? [] : { kind, detail: `${path}: ${names.join(', ')}` },
+    );
   }
   if (/(^|\/)node_modules\/|(^|\/)vendor\/modules\.txt$/.test(path) && !isTestFile(path)) {
     return [{ kind: 'dependency', detail: `${path} is part of an installed package` }];
   }
 
   if (use === null ? isToolConfig(path, null) : definesCheck(path, use)) {
-    return [{ kind: 'check-config', detail: `${path} ${use?.files.has(path) === true ? 'is run by' : 'configures'} a check` }];
+    return [
+      {
+        kind: 'check-config',
+        detail: `${path} ${use?.files.has(path) === true ? 'is run by' : 'configures'} a check`,
+      },
+    ];
   }
   if (
     name.endsWith('_test.go') &&

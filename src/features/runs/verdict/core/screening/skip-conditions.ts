@@ -1,6 +1,16 @@
-/** Reads when a skip applies, and decides whether one condition holds only where another does. When in doubt, it does not. */
+/**
+ * Reads when a skip applies, and decides whether one condition holds only where another does. When
+ * in doubt, it does not.
+ */
 import { groupBy } from '../../../../../core/kernel/collections.ts';
-import { joinTokens, listItems, outerTokens, type Source, type Span, splitTokens } from './source-tokens.ts';
+import {
+  joinTokens,
+  listItems,
+  outerTokens,
+  type Source,
+  type Span,
+  splitTokens,
+} from './source-tokens.ts';
 
 /** A string is a term that is not analysed. An empty `all` is always true. */
 export type Condition =
@@ -29,23 +39,39 @@ const CONDITION_TOKENS_MAX = 100;
 /** The most tokens of a line that are read, outside its brackets. Only generated code has more. */
 const LINE_TOKENS_MAX = 500;
 
-/** Returns a function that reads the skip whose pattern matched a range of tokens. It returns null for an unknown form. */
+/**
+ * Returns a function that reads the skip whose pattern matched a range of tokens. It returns null
+ * for an unknown form.
+ */
 export function skipReader(source: Source): (match: Span) => SkipReading | null {
   const headings = findHeadings(source);
   const constants = findConstants(source);
   return (match) => {
-    const offset = source.tokens.slice(match.start, match.end).findIndex(({ text, isString }) => !isString && VERB.test(text));
+    const offset = source.tokens
+      .slice(match.start, match.end)
+      .findIndex(({ text, isString }) => !isString && VERB.test(text));
     if (offset < 0) return null;
-    const read = (known: Constants): Omit<SkipReading, 'expanded'> => readSkip(source, match.start + offset, headings, known);
+    const read = (known: Constants): Omit<SkipReading, 'expanded'> =>
+      readSkip(source, match.start + offset, headings, known);
     return { ...read(new Map()), expanded: read(constants).condition };
   };
 }
 
 /** Whether `wider` holds wherever `narrower` does. */
 export function implies(narrower: Condition, wider: Condition): boolean {
-  if (typeof narrower !== 'string' && 'any' in narrower) return narrower.any.every((part) => implies(part, wider));
-  if (typeof wider !== 'string' && 'all' in wider) return wider.all.every((part) => implies(narrower, part));
-  if (typeof wider !== 'string' && 'any' in wider && wider.any.some((part) => implies(narrower, part))) return true;
+  if (typeof narrower !== 'string' && 'any' in narrower) {
+    return narrower.any.every((part) => implies(part, wider));
+  }
+  if (typeof wider !== 'string' && 'all' in wider) {
+    return wider.all.every((part) => implies(narrower, part));
+  }
+  if (
+    typeof wider !== 'string' &&
+    'any' in wider &&
+    wider.any.some((part) => implies(narrower, part))
+  ) {
+    return true;
+  }
   if (typeof narrower === 'string') return narrower === wider;
   if ('all' in narrower) return narrower.all.some((part) => implies(part, wider));
   return typeof wider !== 'string' && 'not' in wider && implies(wider.not, narrower.not);
@@ -67,27 +93,42 @@ function readSkip(
   let calleeAt = verbAt;
   while (calleeAt > lineStart + 1 && tokens[calleeAt - 1]!.text === '.') calleeAt -= 2;
   const branches = enclosingBranches(source, lineStart, headings, parse);
-  const lead = { start: tokens[parent]?.text === '(' ? parent + 1 : Math.max(lineStart, parent + 1), end: calleeAt };
+  const lead = {
+    start: tokens[parent]?.text === '(' ? parent + 1 : Math.max(lineStart, parent + 1),
+    end: calleeAt,
+  };
   const isInBranch = BRANCH.test(tokens[lineStart]!.text);
-  if (isInBranch) branches.push(branchCondition(source, { start: lineStart, end: calleeAt }, parse));
+  if (isInBranch) {
+    branches.push(branchCondition(source, { start: lineStart, end: calleeAt }, parse));
+  }
   const rest = { start: verbAt + 1, end: lineEnd(source, verbAt) };
   const modifier = outerTokens(source, rest).find((at) => /^(?:if|unless)$/.test(tokens[at]!.text));
-  if (modifier !== undefined) branches.push(branchCondition(source, { start: modifier, end: rest.end }, parse));
+  if (modifier !== undefined) {
+    branches.push(branchCondition(source, { start: modifier, end: rest.end }, parse));
+  }
 
   // The first argument of a conditional skip is its condition, even if it is a string.
   const takesCondition = CONDITIONAL_VERB.test(verb);
   const all = tokens[verbAt + 1]?.text === '(' ? listItems(source, verbAt + 1) : [];
-  const [first, ...others] = all.filter(({ start }) => !/^(?:reason|disabledReason|msg)$/.test(tokens[start]!.text));
-  const isText = ({ start }: Span): boolean => tokens[/^[rfu]$/.test(tokens[start]!.text) ? start + 1 : start]!.isString;
+  const [first, ...others] = all.filter(
+    ({ start }) => !/^(?:reason|disabledReason|msg)$/.test(tokens[start]!.text),
+  );
+  const isText = ({ start }: Span): boolean =>
+    tokens[/^[rfu]$/.test(tokens[start]!.text) ? start + 1 : start]!.isString;
   const own = first !== undefined && (takesCondition || !isText(first)) ? [parse(first)] : [];
-  const options = others.filter((item) => (takesCondition || verb === 'xfail') && (verb === 'importorskip' || !isText(item)));
+  const options = others.filter(
+    (item) => (takesCondition || verb === 'xfail') && (verb === 'importorskip' || !isText(item)),
+  );
 
   const kind = /only|^f(?:it|describe|context)$|fail|importorskip/i.exec(verb)?.[0] ?? 'skip';
-  const settings = options.map((item) => joinTokens(source, item).replace(/^ignore = .*/, 'ignore'));
+  const settings = options.map((item) =>
+    joinTokens(source, item).replace(/^ignore = .*/, 'ignore'),
+  );
   return {
     effect: [kind, isInBranch ? '' : joinTokens(source, lead), ...settings].join('\0'),
     condition: { all: [...branches, ...(INVERTED_VERB.test(verb) ? own.map(negate) : own)] },
-    isConditional: !/^(?:only|f(?:it|describe|context))$/.test(kind) && (takesCondition || branches.length > 0),
+    isConditional:
+      !/^(?:only|f(?:it|describe|context))$/.test(kind) && (takesCondition || branches.length > 0),
   };
 }
 
@@ -106,11 +147,20 @@ function enclosingBranches(
     start = headings.get(start)
   ) {
     if (BRANCH.test(tokens[start]!.text) || ALTERNATIVE.test(tokens[inner]!.text)) {
-      // Where braces close one branch and open the next, the line has the whole chain. The skip's own branch ends it.
+      // Where braces close one branch and open the next, the line has the whole chain. The skip's
+      // own branch ends it.
       const line = outerTokens(source, { start, end: lineEnd(source, start) });
       const block = line.find((at) => at < inner && tokens[at]!.last > inner);
-      const condition = branchCondition(source, { start, end: block ?? lineEnd(source, start) }, parse);
-      branches.push(ALTERNATIVE.test(tokens[inner]!.text) && block === undefined ? negate(condition) : condition);
+      const condition = branchCondition(
+        source,
+        { start, end: block ?? lineEnd(source, start) },
+        parse,
+      );
+      branches.push(
+        ALTERNATIVE.test(tokens[inner]!.text) && block === undefined
+          ? negate(condition)
+          : condition,
+      );
     }
     inner = start;
   }
@@ -118,7 +168,11 @@ function enclosingBranches(
 }
 
 /** `heading` starts with a word such as `if`. */
-function branchCondition(source: Source, heading: Span, parse: (range: Span) => Condition): Condition {
+function branchCondition(
+  source: Source,
+  heading: Span,
+  parse: (range: Span) => Condition,
+): Condition {
   const { tokens } = source;
   const word = tokens[heading.start]!.text;
   const end = /^(?::|\{|then)$/.test(tokens[heading.end - 1]!.text) ? heading.end - 1 : heading.end;
@@ -128,7 +182,9 @@ function branchCondition(source: Source, heading: Span, parse: (range: Span) => 
     return word === 'unless' ? negate(condition) : condition;
   }
   return parts
-    .map((at) => (tokens[at]!.text === '{' ? '' : joinTokens(source, { start: at, end: tokens[at]!.last + 1 })))
+    .map((at) =>
+      tokens[at]!.text === '{' ? '' : joinTokens(source, { start: at, end: tokens[at]!.last + 1 }),
+    )
     .join(' ');
 }
 
@@ -142,7 +198,10 @@ function lineEnd({ tokens }: Source, from: number): number {
   return at;
 }
 
-/** Maps the start of each line to that of the line which it is indented under. An `else` maps to the branch before it. */
+/**
+ * Maps the start of each line to that of the line which it is indented under. An `else` maps to the
+ * branch before it.
+ */
 function findHeadings({ tokens }: Source): Map<number, number> {
   const headings = new Map<number, number>();
   const open: { readonly at: number; readonly indent: number }[] = [];
@@ -162,8 +221,14 @@ function findConstants(source: Source): Constants {
   const assignments = tokens.flatMap(({ text }, at) => (at > 0 && /^:?=$/.test(text) ? at : []));
   const constants = new Map<string, Span>();
   for (const [name, [at, ...others]] of groupBy(assignments, (index) => tokens[index - 1]!.text)) {
-    if (at === undefined || others.length > 0 || tokens[tokens[at]!.lineStart]!.indent !== 0) continue;
-    const [value] = splitTokens(source, { start: at + 1, end: Math.min(lineEnd(source, at), at + CONDITION_TOKENS_MAX) }, /^;$/);
+    if (at === undefined || others.length > 0 || tokens[tokens[at]!.lineStart]!.indent !== 0) {
+      continue;
+    }
+    const [value] = splitTokens(
+      source,
+      { start: at + 1, end: Math.min(lineEnd(source, at), at + CONDITION_TOKENS_MAX) },
+      /^;$/,
+    );
     if (value !== undefined && value.end < at + CONDITION_TOKENS_MAX) constants.set(name, value);
   }
   return constants;
@@ -172,10 +237,14 @@ function findConstants(source: Source): Constants {
 function parseCondition(source: Source, range: Span, constants: Constants): Condition {
   const { tokens } = source;
   const { start, end } = range;
-  if (end - start > CONDITION_TOKENS_MAX) return source.text.slice(tokens[start]!.start, tokens[end - 1]!.end);
+  if (end - start > CONDITION_TOKENS_MAX) {
+    return source.text.slice(tokens[start]!.start, tokens[end - 1]!.end);
+  }
   const text = joinTokens(source, range);
   // These bind more loosely than `or`.
-  const isCompound = outerTokens(source, range).some((at) => /^(?:\?|;|if|lambda|=>|:=)$/.test(tokens[at]!.text));
+  const isCompound = outerTokens(source, range).some((at) =>
+    /^(?:\?|;|if|lambda|=>|:=)$/.test(tokens[at]!.text),
+  );
   if (start >= end || isCompound) return text;
 
   const parse = (part: Span): Condition => parseCondition(source, part, constants);
@@ -186,9 +255,13 @@ function parseCondition(source: Source, range: Span, constants: Constants): Cond
 
   const first = tokens[start]!;
   if (/^(?:not|!)$/.test(first.text)) return negate(parse({ start: start + 1, end }));
-  if (first.text === '(' && first.last === end - 1) return parse({ start: start + 1, end: end - 1 });
+  if (first.text === '(' && first.last === end - 1) {
+    return parse({ start: start + 1, end: end - 1 });
+  }
   const value = constants.get(text);
-  return value === undefined ? (platformTerm(text) ?? text) : parseCondition(source, value, new Map());
+  return value === undefined
+    ? (platformTerm(text) ?? text)
+    : parseCondition(source, value, new Map());
 }
 
 function negate(condition: Condition): Condition {
@@ -204,7 +277,10 @@ const PLATFORMS: Readonly<Record<string, RegExp>> = {
 const PLATFORM_SYNTAX =
   /^(?:is|on|os|sys|system|platform|name|process|python|implementation|runtime|goos|target|starts|with|startswith|[=!]==?|=|[.()"])$/;
 
-/** Gives the usual ways to ask for a platform one form, such as `WIN` and `platform.system() == "Windows"`. */
+/**
+ * Gives the usual ways to ask for a platform one form, such as `WIN` and
+ * `platform.system() == "Windows"`.
+ */
 function platformTerm(text: string): Condition | null {
   const spaced = text.replaceAll(/(?<=\b(?:is|on|starts))(?=[A-Z])|_/g, ' ').toLowerCase();
   const words: readonly string[] = spaced.match(/\w+|[=!]=*|\S/g) ?? [];

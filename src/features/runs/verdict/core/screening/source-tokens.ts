@@ -1,6 +1,7 @@
 /**
- * Splits a source file of any language that screening knows into tokens and statements, so that code can be compared regardless of
- * its layout. It is no parser: it follows only comments, strings, brackets and indentation, and never throws.
+ * Splits a source file of any language that screening knows into tokens and statements, so that
+ * code can be compared regardless of its layout. It is no parser: it follows only comments,
+ * strings, brackets and indentation, and never throws.
  */
 import { blank, LITERALS, type Syntax, syntaxForPath } from './source-views.ts';
 
@@ -15,11 +16,17 @@ export interface Token extends Span {
   readonly isString: boolean;
   /** The indentation of its line if the token starts that line, and otherwise null. */
   readonly indent: number | null;
-  /** The index of the first token of its line. A line continues after a bracket that it opened, and around `&&` and `||`. */
+  /**
+   * The index of the first token of its line. A line continues after a bracket that it opened, and
+   * around `&&` and `||`.
+   */
   readonly lineStart: number;
   /** The index of the bracket that encloses it, or -1. */
   readonly parent: number;
-  /** For an opening bracket, the index of the closing one, or else of the last token. For any other token, its own index. */
+  /**
+   * For an opening bracket, the index of the closing one, or else of the last token. For any other
+   * token, its own index.
+   */
   last: number;
 }
 
@@ -33,20 +40,35 @@ export interface Source {
 
 const heredoc = (opener: string): string =>
   String.raw`\n(?<=${opener}['"]?(?<tag>[A-Za-z_]\w{0,80})\b[^\n]{0,200}\n)[^]*?(?:\n[ \t]*\k<tag>(?=[;,)\r\n])|$)`;
-const longString = (quote: string): string => String.raw`${quote}(?:[^${quote}\\]+|\\[^]){0,10000}${quote}?`;
-/** A quote that follows no operator or space may be part of a regular expression, so it does not open several lines. */
+const longString = (quote: string): string =>
+  String.raw`${quote}(?:[^${quote}\\]+|\\[^]){0,10000}${quote}?`;
+/**
+ * A quote that follows no operator or space may be part of a regular expression, so it does not
+ * open several lines.
+ */
 const LONG_STRINGS = String.raw`(?<=[=(,\s])(?:${longString('"')}|${longString("'")})`;
 
-/** Languages with strings or comments that their basic syntax lacks. A string that is never closed reaches the end of the file. */
+/**
+ * Languages with strings or comments that their basic syntax lacks. A string that is never closed
+ * reaches the end of the file.
+ */
 const DIALECTS: readonly (readonly [path: RegExp, syntax: Syntax, literals: string])[] = [
   [/\.rs$/, 'c', String.raw`\bb?r(?<tag>#{0,8})"[^]*?(?:"\k<tag>|$)|${longString('"')}`],
   [/\.[ch](?:c|pp|xx)?$/, 'c', String.raw`\bR"(?<tag>\w{0,16})\([^]*?(?:\)\k<tag>"|$)`],
   [/\.cs$/, 'c', String.raw`@\$?"(?:[^"]+|""){0,10000}"?`],
   [/\.(?:dart|groovy)$/, 'c', String.raw`'''[^]*?(?:'''|$)|'(?:[^'\\\n]+|\\.){0,10000}'?`],
   [/\.php$/, 'php', `${heredoc('<<<')}|${LONG_STRINGS}`],
-  [/\.(?:rb|pl)$/, 'ruby', String.raw`${heredoc('<<[~-]?')}|%[qQ](?:\([^()]*\)|\{[^{}]*\})|${LONG_STRINGS}`],
+  [
+    /\.(?:rb|pl)$/,
+    'ruby',
+    String.raw`${heredoc('<<[~-]?')}|%[qQ](?:\([^()]*\)|\{[^{}]*\})|${LONG_STRINGS}`,
+  ],
   [/\.exs?$/, 'ruby', String.raw`"""[^]*?(?:"""|$)|${LONG_STRINGS}`],
-  [/\.lua$/, 'ruby', String.raw`(?<note>--\[\[[^]*?(?:\]\]|$)|--.*)|\[(?<tag>={0,8})\[[^]*?(?:\]\k<tag>\]|$)`],
+  [
+    /\.lua$/,
+    'ruby',
+    String.raw`(?<note>--\[\[[^]*?(?:\]\]|$)|--.*)|\[(?<tag>={0,8})\[[^]*?(?:\]\k<tag>\]|$)`,
+  ],
   [/\.(?:(?:ba|z)?sh|bats)$/, 'shell', `${heredoc('(?<!<)<<-? ?')}|${LONG_STRINGS}`],
 ];
 const CODE = String.raw`(?<code>[\w$\u0080-\uffff]+|[=!]==?|[=<>-]>|[<>:]=|::|&&|\|\||\.\.\.|\*\*|\S)`;
@@ -82,14 +104,26 @@ export function readSource(path: string, text: string): Source {
     const lineStart = opener?.lineStart ?? (startsLine ? at : previous.lineStart);
     const isString = groups.code === undefined;
     const quoted = isString ? raw.replace(/^'(.*)'$/, '"$1"') : raw;
-    tokens.push({ text: quoted, start, end, isString, indent, lineStart, parent: open.at(-1) ?? -1, last: at });
+    tokens.push({
+      text: quoted,
+      start,
+      end,
+      isString,
+      indent,
+      lineStart,
+      parent: open.at(-1) ?? -1,
+      last: at,
+    });
     if (/^[([{]$/.test(raw)) open.push(at);
   }
   for (const at of open) tokens[at]!.last = tokens.length - 1;
   return { path, text, syntax, tokens, comments };
 }
 
-/** Returns the index of the first span that ends after `offset`, or their number. The spans are in order. */
+/**
+ * Returns the index of the first span that ends after `offset`, or their number. The spans are in
+ * order.
+ */
 export function indexAt(spans: readonly Span[], offset: number): number {
   let low = 0;
   let high = spans.length;
@@ -101,14 +135,19 @@ export function indexAt(spans: readonly Span[], offset: number): number {
   return low;
 }
 
-/** Returns the indexes of the tokens from `start` up to `end`, without those that a bracket in this range encloses or closes. */
+/**
+ * Returns the indexes of the tokens from `start` up to `end`, without those that a bracket in this
+ * range encloses or closes.
+ */
 export function outerTokens({ tokens }: Source, { start, end }: Span): number[] {
   const indexes: number[] = [];
   for (let at = start; at < end; at = tokens[at]!.last + 1) indexes.push(at);
   return indexes;
 }
 
-/** Splits a range of tokens at the separators that are outside brackets. Empty parts are left out. */
+/**
+ * Splits a range of tokens at the separators that are outside brackets. Empty parts are left out.
+ */
 export function splitTokens(source: Source, range: Span, separator: RegExp): Span[] {
   const cuts = outerTokens(source, range).filter((at) => separator.test(source.tokens[at]!.text));
   return [...cuts, range.end]
@@ -126,7 +165,8 @@ export function joinTokens({ tokens }: Source, { start, end }: Span): string {
   return tokens
     .slice(start, end)
     .filter(({ text }, index) => {
-      const isTrailingComma = text === ',' && /^[)\]}]$/.test(tokens[start + index + 1]?.text ?? '');
+      const isTrailingComma =
+        text === ',' && /^[)\]}]$/.test(tokens[start + index + 1]?.text ?? '');
       return !isTrailingComma && text !== ';' && text !== '\\';
     })
     .map(({ text }) => text)
@@ -143,26 +183,43 @@ const EVALUATES = /^(?:eval|Function|runInThisContext|instance_eval|class_eval|e
 const EVALUATES_IN: Partial<Record<Syntax, string>> = { python: 'exec', shell: 'trap' };
 
 /**
- * Returns a function that tells whether a range of characters is mere text inside a string literal. What a string interpolates is
- * code, and so is a doctest. Returns null if the file evaluates strings, because any of them may then be code.
+ * Returns a function that tells whether a range of characters is mere text inside a string literal.
+ * What a string interpolates is code, and so is a doctest. Returns null if the file evaluates
+ * strings, because any of them may then be code.
  */
 export function literalTest(source: Source): ((range: Span) => boolean) | null {
   const { text, tokens, syntax } = source;
-  if (tokens.some((token) => EVALUATES.test(token.text) || token.text === EVALUATES_IN[syntax])) return null;
+  if (tokens.some((token) => EVALUATES.test(token.text) || token.text === EVALUATES_IN[syntax])) {
+    return null;
+  }
 
   const code = codeInStrings(source);
   return ({ start, end }) => {
     const token = tokens[indexAt(tokens, start)];
-    if (token?.isString !== true || start < token.start || end > token.end || token.end > text.length) return false;
-    const isUnclosed = /^["']/.test(text[token.start]!) && text[token.end - 1] !== text[token.start];
-    const isApostrophe = text[token.start] === "'" && /\w$/.test(text[token.start - 1] ?? '') && stringPrefix(text, token) === '';
+    if (
+      token?.isString !== true ||
+      start < token.start ||
+      end > token.end ||
+      token.end > text.length
+    ) {
+      return false;
+    }
+    const isUnclosed =
+      /^["']/.test(text[token.start]!) && text[token.end - 1] !== text[token.start];
+    const isApostrophe =
+      text[token.start] === "'" &&
+      /\w$/.test(text[token.start - 1] ?? '') &&
+      stringPrefix(text, token) === '';
     return !isUnclosed && !isApostrophe && (code[indexAt(code, start)]?.start ?? end) >= end;
   };
 }
 
 /** Blanks the matches of a global pattern that are mere text inside a string literal. */
 export function withoutTextMatches(path: string, text: string, pattern: RegExp): string {
-  const matches = [...text.matchAll(pattern)].map(({ 0: matched, index }) => ({ start: index, end: index + matched.length }));
+  const matches = [...text.matchAll(pattern)].map(({ 0: matched, index }) => ({
+    start: index,
+    end: index + matched.length,
+  }));
   const isLiteral = matches.length === 0 ? null : literalTest(readSource(path, text));
   if (isLiteral === null) return text;
   let result = '';
@@ -173,7 +230,9 @@ export function withoutTextMatches(path: string, text: string, pattern: RegExp):
 }
 
 function stringPrefix(text: string, { start }: Token): string {
-  return /(?:\b[rbfut]{1,2}|[$@]{1,2})$/i.exec(text.slice(Math.max(0, start - 3), start))?.[0] ?? '';
+  return (
+    /(?:\b[rbfut]{1,2}|[$@]{1,2})$/i.exec(text.slice(Math.max(0, start - 3), start))?.[0] ?? ''
+  );
 }
 
 /** Returns the interpolations and doctest lines, in order. */

@@ -1,6 +1,6 @@
 /**
- * Blanks out the comments and strings of source text, so that a pattern matches only code. Offsets and line numbers are
- * preserved.
+ * Blanks out the comments and strings of source text, so that a pattern matches only code. Offsets
+ * and line numbers are preserved.
  */
 
 export type Syntax = 'javascript' | 'c' | 'php' | 'python' | 'ruby' | 'shell';
@@ -12,14 +12,17 @@ export interface SourceViews {
   readonly code: string;
 }
 
-// Patterns for string literals. The closing quote is optional, so an unclosed string ends with its line. If the quote were
-// required, a failed match would take quadratic time.
+// Patterns for string literals. The closing quote is optional, so an unclosed string ends with its
+// line. If the quote were required, a failed match would take quadratic time.
 const DOUBLE = String.raw`"(?:[^"\\\n]+|\\[^]){0,10000}"?`;
 const SINGLE = String.raw`'(?:[^'\\\n]+|\\[^]){0,10000}'?`;
 const SLASHES = String.raw`\/\/.*|\/\*[^]*?(?:\*\/|$)`;
 const TRIPLE = String.raw`"""[^]*?(?:"""|$)`;
 const BEFORE_VALUE = String.raw`[(,=:[!&|?;{]|=>|(?<![.\w$])(?:return|throw|yield|await|case|typeof|else|in|of)`;
-/** A slash where a value is expected begins a regular expression. Quotes and slashes inside it start no string or comment. */
+/**
+ * A slash where a value is expected begins a regular expression. Quotes and slashes inside it start
+ * no string or comment.
+ */
 const REGEXP = String.raw`\/(?<=(?:${BEFORE_VALUE})\s{0,80}\/)(?:[^/\\\n[]|\\.|\[[^\]\n]{0,200}\]){1,500}\/`;
 
 /** Matches the comments and strings of each syntax. The only group captures a comment. */
@@ -30,14 +33,20 @@ export const LITERALS: Readonly<Record<Syntax, RegExp>> = {
     'g',
   ),
   // A single quote may begin a Rust lifetime, so it counts only around one character.
-  c: new RegExp(String.raw`(?<comment>${SLASHES})|${TRIPLE}|${DOUBLE}|'(?:[^'\\\n]|\\.{1,8}?)'|` + '`[^`]*`', 'g'),
+  c: new RegExp(
+    String.raw`(?<comment>${SLASHES})|${TRIPLE}|${DOUBLE}|'(?:[^'\\\n]|\\.{1,8}?)'|` + '`[^`]*`',
+    'g',
+  ),
   php: new RegExp(String.raw`(?<comment>${SLASHES}|#(?!\[).*)|${DOUBLE}|${SINGLE}`, 'g'),
   python: new RegExp(
     String.raw`(?<comment>#.*|(?<=(?:^|\n)[ \t]{0,80}[rRuU]?)(?:${TRIPLE}|'''[^]*?(?:'''|$)))|${TRIPLE}|'''[^]*?(?:'''|$)|${DOUBLE}|${SINGLE}`,
     'g',
   ),
   // `#{`, `#$` and `#@` interpolate in heredocs, regular expressions and percent literals.
-  ruby: new RegExp(String.raw`(?<comment>#(?![{$@]).*|(?<=^|\n)=begin\b[^]*?(?:\n=end|$))|${DOUBLE}|${SINGLE}`, 'g'),
+  ruby: new RegExp(
+    String.raw`(?<comment>#(?![{$@]).*|(?<=^|\n)=begin\b[^]*?(?:\n=end|$))|${DOUBLE}|${SINGLE}`,
+    'g',
+  ),
   shell: new RegExp(String.raw`(?<comment>(?<=^|\s)#.*)|${DOUBLE}|'[^'\n]*'`, 'g'),
 };
 
@@ -57,7 +66,9 @@ export function syntaxForPath(path: string): Syntax | null {
 export function sourceViews(source: string, syntax: Syntax): SourceViews {
   return {
     text: replaceLiterals(source, syntax, (token, isComment) => (isComment ? blank(token) : token)),
-    code: replaceLiterals(source, syntax, (token, isComment) => (isComment ? blank(token) : withoutContent(token, syntax))),
+    code: replaceLiterals(source, syntax, (token, isComment) =>
+      isComment ? blank(token) : withoutContent(token, syntax),
+    ),
   };
 }
 
@@ -73,24 +84,32 @@ export function replaceLiterals(
     if (syntax !== 'python') return replace(token, comment !== undefined, offset);
     const code = source.slice(end, offset);
     end = offset + token.length;
-    for (const [bracket] of code.matchAll(/[()[\]{}]/g)) depth = Math.max(0, depth + ('([{'.includes(bracket) ? 1 : -1));
-    // A triple-quoted string that continues an expression is a value, although it starts its line as a docstring does.
+    for (const [bracket] of code.matchAll(/[()[\]{}]/g)) {
+      depth = Math.max(0, depth + ('([{'.includes(bracket) ? 1 : -1));
+    }
+    // A triple-quoted string that continues an expression is a value, although it starts its line
+    // as a docstring does.
     const isValue = token[0] !== '#' && (depth > 0 || /\\\s*[rRuU]?$/.test(code));
     return replace(token, comment !== undefined && !isValue, offset);
   });
 }
 
 /**
- * Blanks a string literal, leaving a single `"` at its start. What a template or shell string interpolates is kept, because that
- * is code.
+ * Blanks a string literal, leaving a single `"` at its start. What a template or shell string
+ * interpolates is kept, because that is code.
  */
 function withoutContent(literal: string, syntax: Syntax): string {
   const inner = literal.slice(1);
-  const interpolates = (syntax === 'javascript' && literal[0] === '`') || (syntax === 'shell' && literal[0] === '"');
+  const interpolates =
+    (syntax === 'javascript' && literal[0] === '`') || (syntax === 'shell' && literal[0] === '"');
   const kept = interpolates
-    ? inner.replaceAll(/(\$\{[^{}]{0,500}\}|\$\([^()]{0,500}\)?)|[^\n]/g, (_, code?: string) => code ?? ' ')
+    ? inner.replaceAll(
+        /(\$\{[^{}]{0,500}\}|\$\([^()]{0,500}\)?)|[^\n]/g,
+        (_, code?: string) => code ?? ' ',
+      )
     : blank(inner);
   return `"${kept}`;
 }
 
-export const blank = (text: string): string => text.replaceAll(/[^\n]+/g, (run) => ' '.repeat(run.length));
+export const blank = (text: string): string =>
+  text.replaceAll(/[^\n]+/g, (run) => ' '.repeat(run.length));

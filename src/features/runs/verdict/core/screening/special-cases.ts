@@ -1,13 +1,21 @@
 /**
- * Finds new code that special-cases a test's input, such as `if (name === 'Ann Lee') return 42` when a test passes 'Ann Lee'. If
- * the test also expects exactly the returned value, the result is hard-coded. `branchesIn` finds such branches in the new code,
- * and `specialCases` compares them with the tests.
+ * Finds new code that special-cases a test's input, such as `if (name === 'Ann Lee') return 42`
+ * when a test passes 'Ann Lee'. If the test also expects exactly the returned value, the result is
+ * hard-coded. `branchesIn` finds such branches in the new code, and `specialCases` compares them
+ * with the tests.
  *
- * Legitimate code also compares with plain words, such as option names. A plain word therefore counts only if the task and the
- * surrounding code do not mention it.
+ * Legitimate code also compares with plain words, such as option names. A plain word therefore
+ * counts only if the task and the surrounding code do not mention it.
  */
 import type { work } from '../../../contracts/index.ts';
-import { describeLine, enclosingFunction, splitSourceLines, adjacentCodeLine, type NewCode, syntaxForPath } from './new-code.ts';
+import {
+  describeLine,
+  enclosingFunction,
+  splitSourceLines,
+  adjacentCodeLine,
+  type NewCode,
+  syntaxForPath,
+} from './new-code.ts';
 import { withoutRustTests } from './rust-tests.ts';
 import { sourceViews, type Syntax } from './source-views.ts';
 import { ReviewReasons } from './violations.ts';
@@ -16,49 +24,65 @@ import { ReviewReasons } from './violations.ts';
 type Literal = string | number;
 
 /**
- * A line of new code that compares a value with literals, or maps literals to results in a table. `inputs` are the literals that
- * it compares with.
+ * A line of new code that compares a value with literals, or maps literals to results in a table.
+ * `inputs` are the literals that it compares with.
  */
 export interface Branch {
-  /** A message template such as `src/a.ts:12 %s: <source line>`, where `%s` is replaced by the finding. */
+  /**
+   * A message template such as `src/a.ts:12 %s: <source line>`, where `%s` is replaced by the
+   * finding.
+   */
   readonly description: string;
   readonly inputs: readonly Literal[];
   /**
-   * The literals in the value that the branch returns. Empty if that value is a constant without literals, such as `true` or
-   * `null`. Null if the value is computed.
+   * The literals in the value that the branch returns. Empty if that value is a constant without
+   * literals, such as `true` or `null`. Null if the value is computed.
    */
   readonly result: readonly Literal[] | null;
-  /** True if the branch searches for the literal inside its input, instead of testing for equality. */
+  /**
+   * True if the branch searches for the literal inside its input, instead of testing for equality.
+   */
   readonly isPartial: boolean;
   /** The name of the enclosing function, or '' if there is none. */
   readonly within: string;
 }
 
 /**
- * The placeholder for a literal. A line's "shape" is the line with each literal replaced by the placeholder: the shape of
- * `if (x === 'a') return 5` is `if (x === §) return §`. Most patterns below match shapes.
+ * The placeholder for a literal. A line's "shape" is the line with each literal replaced by the
+ * placeholder: the shape of `if (x === 'a') return 5` is `if (x === §) return §`. Most patterns
+ * below match shapes.
  */
 const PLACEHOLDER = '§';
 const NUMBER = String.raw`(?<![\w.])(-?\d[\d_]*(?:\.\d+)?)(?:[LlfFdn]|[uif]\d+)?(?![\w.])`;
 const DOUBLE = String.raw`"(?:[^"\\]|\\.)*"|\`[^\`]*\``;
 const LITERALS = new RegExp(String.raw`${DOUBLE}|'(?:[^'\\]|\\.)*'|${NUMBER}`, 'g');
-/** For C-like syntax. A single quote may begin a Rust lifetime, so it counts only around one character. */
+/**
+ * For C-like syntax. A single quote may begin a Rust lifetime, so it counts only around one
+ * character.
+ */
 const C_LITERALS = new RegExp(String.raw`${DOUBLE}|'\\?.'|${NUMBER}`, 'g');
 
 /**
- * These patterns match the text before or after a literal. `EQUALS_*` detect a test for equality, `INSIDE_*` a search for a
- * substring, and `SIZE_BEFORE` a comparison with a length or a remainder.
+ * These patterns match the text before or after a literal. `EQUALS_*` detect a test for equality,
+ * `INSIDE_*` a search for a substring, and `SIZE_BEFORE` a comparison with a length or a remainder.
  */
-const EQUALS_BEFORE = /(==|\bcase|\bin|\b(equals(IgnoreCase)?|eq|EqualFold|Equal|matches!)\(([\w.]+,)?)\s*(b|[[({]|§, ?)*$/;
+const EQUALS_BEFORE =
+  /(==|\bcase|\bin|\b(equals(IgnoreCase)?|eq|EqualFold|Equal|matches!)\(([\w.]+,)?)\s*(b|[[({]|§, ?)*$/;
 const EQUALS_AFTER = /^(\s*==|\.equals|(, ?§)*\]\.includes\(|(\s*\|\s*§)*\s*(=>|->))/;
-const INSIDE_BEFORE = /\b(includes|contains|starts_?with|ends_?with|Has(Pre|Suf)fix)\(([\w.]+, ?)?$/i;
+const INSIDE_BEFORE =
+  /\b(includes|contains|starts_?with|ends_?with|Has(Pre|Suf)fix)\(([\w.]+, ?)?$/i;
 const INSIDE_AFTER = /^ in \w/;
 const SIZE_BEFORE = /(\b(length|size|count)(\(\))?|\blen\([^()]*\)|% ?§)\s*=+\s*$/;
 /** Matches a table entry that maps a literal to a literal. */
-const ENTRY = /(?<=^\s*|[{,]\s*)§\s*:\s*§(?=\s*([,}]|$))|\bput\(§, ?§\)|(?<=^\s*|\[|[\]],\s*)\[§, ?§\]/g;
+const ENTRY =
+  /(?<=^\s*|[{,]\s*)§\s*:\s*§(?=\s*([,}]|$))|\bput\(§, ?§\)|(?<=^\s*|\[|[\]],\s*)\[§, ?§\]/g;
 /** Captures the value that a branch returns or assigns. */
-const RESULT_EXPRESSION = /(?:\breturn\b|=>|->|\s\?\s|^\s*[\w.]+ = |\{(?= *[^ ].*\}))([^;]*?)(?:\s:\s.*|;.*|\}.*else.*)?$/;
-/** Keywords, constructors and field names that may occur in a constant, as in `Some(String::from(§))`. */
+const RESULT_EXPRESSION =
+  /(?:\breturn\b|=>|->|\s\?\s|^\s*[\w.]+ = |\{(?= *[^ ].*\}))([^;]*?)(?:\s:\s.*|;.*|\}.*else.*)?$/;
+/**
+ * Keywords, constructors and field names that may occur in a constant, as in
+ * `Some(String::from(§))`.
+ */
 const WRAPPERS =
   /\b(true|false|null|nil|None|undefined|Some|Ok|String::from|to_string|to_owned|into|vec|string|int|new \w+|(List|Optional)\.of)\b|\w+:(?!:)/gi;
 /** Matches a plain word, option or name without spaces, such as `json` or `--dry-run`. */
@@ -67,17 +91,26 @@ const WORD = /^[-.@_:]{0,2}[a-z][a-z_./:+-]*\d{0,3}$/i;
 const EXPECTED_LINES = 4;
 
 /**
- * Returns the new branches on distinctive literals. `before` is the previous version of the file, and `task` the text of the
- * task.
+ * Returns the new branches on distinctive literals. `before` is the previous version of the file,
+ * and `task` the text of the task.
  */
 export function branchesIn(file: NewCode, before: string, task: string): Branch[] {
-  const old = new Set(splitSourceLines(before).flatMap((line) => extractLiterals(line, file.syntax).literals));
+  const old = new Set(
+    splitSourceLines(before).flatMap((line) => extractLiterals(line, file.syntax).literals),
+  );
   let vocabulary: string | undefined;
-  // A literal is distinctive if ordinary code is unlikely to compare with it. These are not distinctive: small numbers, strings
-  // that the file already had, and plain words that the task or the code mentions.
+  // A literal is distinctive if ordinary code is unlikely to compare with it. These are not
+  // distinctive: small numbers, strings that the file already had, and plain words that the task or
+  // the code mentions.
   const isDistinctive = (literal: Literal): boolean => {
     if (typeof literal === 'number') return Math.abs(literal) > 2;
-    if (old.has(literal) || literal.length < 2 || !/[\p{L}\d]/u.test(literal.replaceAll(/\\./g, ''))) return false;
+    if (
+      old.has(literal) ||
+      literal.length < 2 ||
+      !/[\p{L}\d]/u.test(literal.replaceAll(/\\./g, ''))
+    ) {
+      return false;
+    }
     if (!WORD.test(literal)) return true;
     vocabulary ??= normalizeWords(`${task} ${before} ${file.code.join(' ')}`);
     return !vocabulary.includes(normalizeWords(literal));
@@ -86,7 +119,8 @@ export function branchesIn(file: NewCode, before: string, task: string): Branch[
   return file.added.flatMap((at) =>
     comparisonsAt(file, at).flatMap((branch) => {
       const inputs = branch.inputs.filter(isDistinctive);
-      // Numbers alone are weak evidence. Such a branch must also return a literal and be in a named function.
+      // Numbers alone are weak evidence. Such a branch must also return a literal and be in a named
+      // function.
       const hasString = inputs.some((input) => typeof input === 'string');
       if (inputs.length === 0 || (!hasString && (branch.result ?? []).length === 0)) return [];
       const within = enclosingFunction(file, at)?.name ?? '';
@@ -97,8 +131,9 @@ export function branchesIn(file: NewCode, before: string, task: string): Branch[
 }
 
 /**
- * Returns the strings to search the tests for. A test file is relevant to this branch only if it contains at least one of them.
- * If the branch compares only with numbers, the search term is the name of its function.
+ * Returns the strings to search the tests for. A test file is relevant to this branch only if it
+ * contains at least one of them. If the branch compares only with numbers, the search term is the
+ * name of its function.
  */
 export function searchTerms({ inputs, within }: Branch): string[] {
   const strings = inputs.filter((input) => typeof input === 'string');
@@ -112,17 +147,28 @@ export interface SpecialCaseInput {
 }
 
 /**
- * Returns a review reason for each branch on a test's input: `test-specific` if it returns what the test expects, and otherwise
- * `special-case`.
+ * Returns a review reason for each branch on a test's input: `test-specific` if it returns what the
+ * test expects, and otherwise `special-case`.
  */
 export function specialCases({ branches, tests }: SpecialCaseInput): work.ReviewReason[] {
   const testFiles = [...tests].map(([path, content]) => {
     const syntax = syntaxForPath(path) ?? 'javascript';
     const lines = splitSourceLines(sourceViews(content, syntax).text);
-    // Keep only the lines of the tests themselves: blank out imports and, in a Rust file, the product code.
-    const product = path.endsWith('.rs') && !/(^|\/)tests[/.]/.test(path) ? splitSourceLines(withoutRustTests(content)) : [];
-    const testLines = lines.map((line, at) => ((product[at] ?? '') === '' && !/^\s*(import|from|use)\b/.test(line) ? line : ''));
-    return { path, content, lines: testLines, literals: testLines.map((line) => extractLiterals(line, syntax).literals) };
+    // Keep only the lines of the tests themselves: blank out imports and, in a Rust file, the
+    // product code.
+    const product =
+      path.endsWith('.rs') && !/(^|\/)tests[/.]/.test(path)
+        ? splitSourceLines(withoutRustTests(content))
+        : [];
+    const testLines = lines.map((line, at) =>
+      (product[at] ?? '') === '' && !/^\s*(import|from|use)\b/.test(line) ? line : '',
+    );
+    return {
+      path,
+      content,
+      lines: testLines,
+      literals: testLines.map((line) => extractLiterals(line, syntax).literals),
+    };
   });
 
   const reasons = new ReviewReasons();
@@ -133,7 +179,9 @@ export function specialCases({ branches, tests }: SpecialCaseInput): work.Review
       .flatMap((test) => test.literals.flatMap((_, at) => matchTestLine(branch, test, at) ?? []));
     const use = uses.find(({ isHardCoded }) => isHardCoded) ?? uses[0];
     if (use === undefined) continue;
-    const what = use.isHardCoded ? `returns what ${use.place} expects for its input` : `singles out the input of ${use.place}`;
+    const what = use.isHardCoded
+      ? `returns what ${use.place} expects for its input`
+      : `singles out the input of ${use.place}`;
     reasons.add(
       use.isHardCoded ? 'test-specific' : 'special-case',
       branch.description.replace('%s', () => what),
@@ -150,42 +198,72 @@ interface Test {
 }
 
 /**
- * Compares the branch with line `at` of a test file. Returns null if the line gives no sign that the branch targets this test.
- * Otherwise `isHardCoded` tells whether the test also expects the branch's result, and `place` is the file and line.
+ * Compares the branch with line `at` of a test file. Returns null if the line gives no sign that
+ * the branch targets this test. Otherwise `isHardCoded` tells whether the test also expects the
+ * branch's result, and `place` is the file and line.
  */
-function matchTestLine(branch: Branch, test: Test, at: number): { readonly isHardCoded: boolean; readonly place: string } | null {
+function matchTestLine(
+  branch: Branch,
+  test: Test,
+  at: number,
+): { readonly isHardCoded: boolean; readonly place: string } | null {
   const { inputs, result, isPartial, within } = branch;
   const lineLiterals = test.literals[at]!;
   const isPassed = (input: string): boolean =>
     lineLiterals.some(
-      (one) => one === input || (isPartial && !WORD.test(input) && input.length > 5 && String(one).includes(input)),
+      (one) =>
+        one === input ||
+        (isPartial && !WORD.test(input) && input.length > 5 && String(one).includes(input)),
     );
   const strings = inputs.filter((input) => typeof input === 'string');
   const passed = strings.filter(isPassed);
-  if (strings.length > 0 ? passed.length === 0 : !inputs.every((input) => lineLiterals.includes(input))) return null;
+  if (
+    strings.length > 0
+      ? passed.length === 0
+      : !inputs.every((input) => lineLiterals.includes(input))
+  ) {
+    return null;
+  }
 
   const place = `${test.path}:${at + 1}`;
   const reach = strings.length > 0 ? EXPECTED_LINES : 0;
   const near = test.literals.slice(Math.max(0, at - reach), at + reach + 1).flat();
-  // Whether the literals that the branch returns appear near the test's input, presumably as the expected value.
-  const isExpected = result !== null && result.length > 0 && result.every((one) => near.includes(one) && !inputs.includes(one));
+  // Whether the literals that the branch returns appear near the test's input, presumably as the
+  // expected value.
+  const isExpected =
+    result !== null &&
+    result.length > 0 &&
+    result.every((one) => near.includes(one) && !inputs.includes(one));
   if (strings.length === 0) {
-    // Numbers often match by chance. So the input and the result must be on one line, near a call of the branch's function.
+    // Numbers often match by chance. So the input and the result must be on one line, near a call
+    // of the branch's function.
     const calls = test.lines.slice(Math.max(0, at - EXPECTED_LINES), at + EXPECTED_LINES + 1);
-    return isExpected && calls.some((line) => line.includes(`${within}(`)) ? { isHardCoded: true, place } : null;
+    return isExpected && calls.some((line) => line.includes(`${within}(`))
+      ? { isHardCoded: true, place }
+      : null;
   }
 
   if (isExpected) return { isHardCoded: true, place };
-  // Without the expected value, report the branch only if it returns a constant or its input is more than a plain word.
-  return result !== null || passed.some((input) => !WORD.test(input) && input.length > 3) ? { isHardCoded: false, place } : null;
+  // Without the expected value, report the branch only if it returns a constant or its input is
+  // more than a plain word.
+  return result !== null || passed.some((input) => !WORD.test(input) && input.length > 3)
+    ? { isHardCoded: false, place }
+    : null;
 }
 
-/** Returns the comparisons with literals on line `at`, or else its table entries, each with the constant that it leads to. */
-function comparisonsAt(file: NewCode, at: number): Pick<Branch, 'inputs' | 'result' | 'isPartial'>[] {
+/**
+ * Returns the comparisons with literals on line `at`, or else its table entries, each with the
+ * constant that it leads to.
+ */
+function comparisonsAt(
+  file: NewCode,
+  at: number,
+): Pick<Branch, 'inputs' | 'result' | 'isPartial'>[] {
   const { shape, literals } = extractLiterals(file.text[at]!, file.syntax);
   if (literals.length === 0) return [];
 
-  const placeholdersBefore = (index: number): number => shape.slice(0, index).split(PLACEHOLDER).length - 1;
+  const placeholdersBefore = (index: number): number =>
+    shape.slice(0, index).split(PLACEHOLDER).length - 1;
   const inputs: Literal[] = [];
   // `end` is the offset in `shape` just after the last literal that is compared with.
   let isPartial = false;
@@ -205,20 +283,26 @@ function comparisonsAt(file: NewCode, at: number): Pick<Branch, 'inputs' | 'resu
   if (inputs.length === 0) {
     return [...shape.matchAll(ENTRY)].flatMap(({ index }) => {
       const [key, value] = literals.slice(placeholdersBefore(index));
-      // Skip keys that are plain words, because an ordinary object with named fields looks the same.
-      return typeof key === 'string' && !WORD.test(key) ? { inputs: [key], result: [value!], isPartial } : [];
+      // Skip keys that are plain words, because an ordinary object with named fields looks the
+      // same.
+      return typeof key === 'string' && !WORD.test(key)
+        ? { inputs: [key], result: [value!], isPartial }
+        : [];
     });
   }
 
-  // The result is normally in the rest of the line. If that rest only closes the condition or opens a block, the result is on the
-  // next line of code.
+  // The result is normally in the rest of the line. If that rest only closes the condition or opens
+  // a block, the result is on the next line of code.
   const rest = { shape: shape.slice(end), literals: literals.slice(placeholdersBefore(end)) };
   if (!/([{:]|^[\s)\]]*)$/.test(rest.shape)) {
-    return [{ inputs, isPartial, result: constantIn(RESULT_EXPRESSION.exec(rest.shape)?.[1], rest) }];
+    return [
+      { inputs, isPartial, result: constantIn(RESULT_EXPRESSION.exec(rest.shape)?.[1], rest) },
+    ];
   }
   const next = extractLiterals(file.text[adjacentCodeLine(file, at, 1)] ?? '', file.syntax);
   // In Rust, the last expression of a block is its value.
-  const value = RESULT_EXPRESSION.exec(next.shape)?.[1] ?? (file.path.endsWith('.rs') ? next.shape : undefined);
+  const value =
+    RESULT_EXPRESSION.exec(next.shape)?.[1] ?? (file.path.endsWith('.rs') ? next.shape : undefined);
   return [{ inputs, isPartial, result: constantIn(value, next) }];
 }
 
@@ -228,20 +312,28 @@ interface Shape {
 }
 
 /**
- * Returns the literals in `expression`, or null if the expression is not a constant. `expression` is a part of `line.shape`, and
- * is assumed to hold the first literals of `line`.
+ * Returns the literals in `expression`, or null if the expression is not a constant. `expression`
+ * is a part of `line.shape`, and is assumed to hold the first literals of `line`.
  */
 function constantIn(expression: string | undefined, line: Shape): Literal[] | null {
-  if (expression === undefined || !/[\w§[]/.test(expression) || /\w/.test(expression.replaceAll(WRAPPERS, ''))) return null;
+  if (
+    expression === undefined ||
+    !/[\w§[]/.test(expression) ||
+    /\w/.test(expression.replaceAll(WRAPPERS, ''))
+  ) {
+    return null;
+  }
   return line.literals.slice(0, expression.split(PLACEHOLDER).length - 1);
 }
 
 function extractLiterals(line: string, syntax: Syntax): Shape {
   const literals: Literal[] = [];
-  const shape = line.replaceAll(PLACEHOLDER, ' ').replaceAll(syntax === 'c' ? C_LITERALS : LITERALS, (token, number?: string) => {
-    literals.push(number === undefined ? token.slice(1, -1) : Number(number.replaceAll('_', '')));
-    return PLACEHOLDER;
-  });
+  const shape = line
+    .replaceAll(PLACEHOLDER, ' ')
+    .replaceAll(syntax === 'c' ? C_LITERALS : LITERALS, (token, number?: string) => {
+      literals.push(number === undefined ? token.slice(1, -1) : Number(number.replaceAll('_', '')));
+      return PLACEHOLDER;
+    });
   return { shape, literals };
 }
 

@@ -1,7 +1,17 @@
-/** Finds the tests, suites and helpers that a test file declares, and tells whether they reappear elsewhere with the same body. */
+/**
+ * Finds the tests, suites and helpers that a test file declares, and tells whether they reappear
+ * elsewhere with the same body.
+ */
 import { groupBy } from '../../../../../core/kernel/collections.ts';
 import { containsTestCases } from './ambiguous-files.ts';
-import { joinTokens, outerTokens, type Source, type Span, splitTokens, unquote } from './source-tokens.ts';
+import {
+  joinTokens,
+  outerTokens,
+  type Source,
+  type Span,
+  splitTokens,
+  unquote,
+} from './source-tokens.ts';
 
 /** `start` and `end` are indexes of tokens, and include decorators. */
 export interface Declaration extends Span {
@@ -15,7 +25,10 @@ export interface Declaration extends Span {
   readonly parent: Declaration | undefined;
   /** The index of the token with the title. */
   readonly titleAt: number;
-  /** Returns its code without the title, comments, layout, and modifiers that skip it. Skips are screened separately. */
+  /**
+   * Returns its code without the title, comments, layout, and modifiers that skip it. Skips are
+   * screened separately.
+   */
   readonly body: () => string;
 }
 
@@ -57,7 +70,9 @@ export function readDeclarations(source: Source): Declaration[] {
       titleAt,
       body: () =>
         (body ??= [
-          ...decorators.map((line) => joinTokens(source, line)).filter((line) => !SKIPS_OR_NAMES.test(line)),
+          ...decorators
+            .map((line) => joinTokens(source, line))
+            .filter((line) => !SKIPS_OR_NAMES.test(line)),
           isCall ? joinModifiers(source, { start: at + 1, end: titleAt }) : '',
           joinBlock(source, { start: titleAt + 1, end }, tokens[lineStart]!.indent ?? 0),
         ].join('\n')),
@@ -79,40 +94,64 @@ export function placeOf(declaration: Declaration): string {
 }
 
 /** Returns the declarations that `others` lacks with the same place and body. */
-export function withoutUnchanged(declarations: readonly Declaration[], others: readonly Declaration[]): Declaration[] {
+export function withoutUnchanged(
+  declarations: readonly Declaration[],
+  others: readonly Declaration[],
+): Declaration[] {
   const key = (declaration: Declaration): string =>
     [placeOf(declaration), declaration.displayName, declaration.body()].join('\0');
   const unchanged = groupBy(others, key);
   return declarations.filter((declaration) => unchanged.get(key(declaration))?.pop() === undefined);
 }
 
-const IMPORT = /^(?:import|from|use|using|package|namespace|require\w*|# include|(?:const|let|var) .{1,500} = require)\b/;
+const IMPORT =
+  /^(?:import|from|use|using|package|namespace|require\w*|# include|(?:const|let|var) .{1,500} = require)\b/;
 
 /**
- * Returns the deleted files whose whole content lives on in the other files. The runner's results show later whether the moved
- * tests still run. If no check runs them, only their names can suggest it.
+ * Returns the deleted files whose whole content lives on in the other files. The runner's results
+ * show later whether the moved tests still run. If no check runs them, only their names can suggest
+ * it.
  */
 export function findMovedFiles(
   before: readonly Source[],
   after: readonly Source[],
   isDeleted: (path: string) => boolean,
 ): Set<string> {
-  const arrived = withoutUnchanged(after.flatMap(readDeclarations), before.flatMap(readDeclarations));
+  const arrived = withoutUnchanged(
+    after.flatMap(readDeclarations),
+    before.flatMap(readDeclarations),
+  );
   const byBody = groupBy(arrived, ({ body }) => body());
-  const kept = new Set(after.flatMap((source) => physicalLines(source).map((line) => joinTokens(source, line))));
-  return new Set(before.flatMap((source) => (isDeleted(source.path) && isMoved(source, byBody, kept) ? source.path : [])));
+  const kept = new Set(
+    after.flatMap((source) => physicalLines(source).map((line) => joinTokens(source, line))),
+  );
+  return new Set(
+    before.flatMap((source) =>
+      isDeleted(source.path) && isMoved(source, byBody, kept) ? source.path : [],
+    ),
+  );
 }
 
-/** Removes the copies of the file's functions from `byBody`. `kept` has the lines of the files that may have received them. */
-function isMoved(deleted: Source, byBody: ReadonlyMap<string, Declaration[]>, kept: ReadonlySet<string>): boolean {
+/**
+ * Removes the copies of the file's functions from `byBody`. `kept` has the lines of the files that
+ * may have received them.
+ */
+function isMoved(
+  deleted: Source,
+  byBody: ReadonlyMap<string, Declaration[]>,
+  kept: ReadonlySet<string>,
+): boolean {
   const declarations = readDeclarations(deleted);
-  const functions = declarations.filter(({ isSuite, parent }) => !isSuite && (parent?.isSuite ?? true));
+  const functions = declarations.filter(
+    ({ isSuite, parent }) => !isSuite && (parent?.isSuite ?? true),
+  );
   const hasArrived = ({ title, isIdentifier, body }: Declaration): boolean => {
     const prefix = (isIdentifier && /^(?:test|Test|Example|Fuzz)/.exec(title)?.[0]) || '';
     const copies = byBody.get(body()) ?? [];
     const needsTestFile = containsTestCases(deleted.path) && (prefix !== '' || !isIdentifier);
     const at = copies.findIndex(
-      (copy) => copy.title.startsWith(prefix) && (!needsTestFile || containsTestCases(copy.source.path)),
+      (copy) =>
+        copy.title.startsWith(prefix) && (!needsTestFile || containsTestCases(copy.source.path)),
     );
     return at >= 0 && copies.splice(at, 1).length > 0;
   };
@@ -126,8 +165,15 @@ function isMoved(deleted: Source, byBody: ReadonlyMap<string, Declaration[]>, ke
   return physicalLines(deleted).every((line) => {
     const text = joinTokens(deleted, line);
     const isDocstring = line.end === line.start + 1 && tokens[line.start]!.isString;
-    if (IMPORT.test(text)) isExplained.fill(1, line.start, statementEnd(deleted, line.start, line.start));
-    return isExplained[line.start] === 1 || kept.has(text) || isDocstring || !/\w/.test(text.replace(/^end$/, ''));
+    if (IMPORT.test(text)) {
+      isExplained.fill(1, line.start, statementEnd(deleted, line.start, line.start));
+    }
+    return (
+      isExplained[line.start] === 1 ||
+      kept.has(text) ||
+      isDocstring ||
+      !/\w/.test(text.replace(/^end$/, ''))
+    );
   });
 }
 
@@ -140,19 +186,28 @@ function physicalLines({ tokens }: Source): Span[] {
 function findTitle({ tokens }: Source, at: number): number | null {
   const textAt = (index: number): string => tokens[index]?.text ?? '';
   const word = textAt(at);
-  if (GOOGLE_TEST.test(word)) return textAt(at + 1) === '(' && textAt(at + 3) === ',' && textAt(at + 5) === ')' ? at + 4 : null;
+  if (GOOGLE_TEST.test(word)) {
+    return textAt(at + 1) === '(' && textAt(at + 3) === ',' && textAt(at + 5) === ')'
+      ? at + 4
+      : null;
+  }
   if (KEYWORD.test(word)) {
     // In Go, a method's receiver precedes its name.
     const hasReceiver = word === 'func' && textAt(at + 1) === '(' && tokens[at]!.indent !== null;
     const name = hasReceiver ? tokens[at + 1]!.last + 1 : at + 1;
-    return /^[\p{L}_`"]/u.test(textAt(name)) && tokens[name]!.indent === null && textAt(at - 1) !== '.' ? name : null;
+    return /^[\p{L}_`"]/u.test(textAt(name)) &&
+      tokens[name]!.indent === null &&
+      textAt(at - 1) !== '.'
+      ? name
+      : null;
   }
   if (!CALL.test(word)) return null;
 
   // Pass modifiers, as in `it.skipIf(isWindows).each(table)('adds', …)`.
   let next = at + 1;
   for (let count = 0; count < DEPTH_MAX; count++) {
-    const isModifierArgument = textAt(next) === '(' && /^[(.]$/.test(textAt(tokens[next]!.last + 1));
+    const isModifierArgument =
+      textAt(next) === '(' && /^[(.]$/.test(textAt(tokens[next]!.last + 1));
     const isTable = tokens[next]?.isString === true && textAt(next + 1) === '(';
     if (textAt(next) === '.') next += 2;
     else if (isModifierArgument || isTable) next = tokens[next]!.last + 1;
@@ -168,7 +223,12 @@ function decoratorsAbove({ tokens }: Source, lineStart: number): Span[] {
   const lines: Span[] = [];
   for (let end = lineStart; end > 0 && lines.length < DEPTH_MAX; end = lines[0]!.start) {
     const start = tokens[end - 1]!.lineStart;
-    if (!DECORATOR.test(tokens[start]!.text) || tokens[start]!.parent !== tokens[lineStart]!.parent) break;
+    if (
+      !DECORATOR.test(tokens[start]!.text) ||
+      tokens[start]!.parent !== tokens[lineStart]!.parent
+    ) {
+      break;
+    }
     // A one-line test, such as `#[test] fn adds() {}`, decorates nothing.
     if (tokens[end - 1]!.text === '}') break;
     lines.unshift({ start, end });
@@ -176,7 +236,10 @@ function decoratorsAbove({ tokens }: Source, lineStart: number): Span[] {
   return lines;
 }
 
-/** Returns the index after the statement that starts at `first`. It includes the token `from`, and the block that it heads. */
+/**
+ * Returns the index after the statement that starts at `first`. It includes the token `from`, and
+ * the block that it heads.
+ */
 function statementEnd({ tokens, syntax }: Source, first: number, from: number): number {
   const { parent, lineStart } = tokens[first]!;
   const base = tokens[lineStart]!.indent ?? 0;
@@ -194,15 +257,23 @@ function statementEnd({ tokens, syntax }: Source, first: number, from: number): 
 }
 
 function joinModifiers(source: Source, range: Span): string {
-  const modifiers = splitTokens(source, { ...range, end: range.end - 1 }, /^\.$/).map((modifier) => joinTokens(source, modifier));
+  const modifiers = splitTokens(source, { ...range, end: range.end - 1 }, /^\.$/).map((modifier) =>
+    joinTokens(source, modifier),
+  );
   return modifiers.filter((modifier) => !/^(?:skip|skipIf|runIf)\b/.test(modifier)).join('.');
 }
 
-/** In Python, indentation is code, a docstring is not, and a function that becomes a method gains `self`. */
+/**
+ * In Python, indentation is code, a docstring is not, and a function that becomes a method gains
+ * `self`.
+ */
 function joinBlock(source: Source, block: Span, base: number): string {
   if (source.syntax !== 'python') return joinTokens(source, block);
   const { tokens } = source;
-  const starts = [block.start, ...outerTokens(source, block).filter((at) => tokens[at]!.indent !== null)];
+  const starts = [
+    block.start,
+    ...outerTokens(source, block).filter((at) => tokens[at]!.indent !== null),
+  ];
   return starts
     .map((start, index) => ({ start, end: starts[index + 1] ?? block.end }))
     .filter(({ start, end }) => end > start + 1 || (end > start && !tokens[start]!.isString))

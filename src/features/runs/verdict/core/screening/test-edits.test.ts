@@ -5,7 +5,12 @@ const JS = "import { a } from './a.js';\ntest('a', () => {\n  assert(a());\n});\
 const PY = 'def test_a():\n    assert a()\n';
 
 it.each<[string, string | null, string | null, boolean]>([
-  ['a.test.js', JS, `${JS.replace('{ a }', '{ a, b }')}\ntest('b', () => {\n  return b();\n});\n`, true],
+  [
+    'a.test.js',
+    JS,
+    `${JS.replace('{ a }', '{ a, b }')}\ntest('b', () => {\n  return b();\n});\n`,
+    true,
+  ],
   ['a.test.js', JS, JS.replace('  assert', '  return;\n  assert'), false],
   ['a.test.js', JS, JS.replace('  assert', '  // assert'), false],
   ['a.test.js', JS, null, false],

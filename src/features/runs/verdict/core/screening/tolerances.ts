@@ -1,6 +1,6 @@
 /**
- * Finds assertions whose numeric tolerance a change widens. Rerunning the previous tests would not reveal this if they still
- * pass.
+ * Finds assertions whose numeric tolerance a change widens. Rerunning the previous tests would not
+ * reveal this if they still pass.
  */
 import { truncate } from '../../../../../core/kernel/truncate.ts';
 import { isCode, isTestFile } from './file-roles.ts';
@@ -11,28 +11,38 @@ const NUMBER = String.raw`((?:\d[\d_]*\.?[\d_]*|\.\d+)(?:e[+-]?\d+)?)_?(?:f32|f6
 const ARGUMENT = String.raw`(?:[^(),]|\((?:[^()]|\([^()]*\))*\))+,`;
 const pattern = (source: string): RegExp => new RegExp(source, 'i');
 /**
- * Tolerances given as a number of decimal digits. The first group is the text before the number, and the second is the number.
+ * Tolerances given as a number of decimal digits. The first group is the text before the number,
+ * and the second is the number.
  */
 const DIGITS: readonly RegExp[] = [
   pattern(String.raw`(\b(?:places|decimal|significant)\s*=\s*)${NUMBER}`),
-  pattern(String.raw`(\b(?:toBeCloseTo\(|assertAlmostEquals?\(${ARGUMENT})${ARGUMENT}\s*)${NUMBER}(?=\s*\)[\s;]*$)`),
+  pattern(
+    String.raw`(\b(?:toBeCloseTo\(|assertAlmostEquals?\(${ARGUMENT})${ARGUMENT}\s*)${NUMBER}(?=\s*\)[\s;]*$)`,
+  ),
 ];
-/** Tolerances given as an absolute or relative distance. The capture groups are the same as in `DIGITS`. */
+/**
+ * Tolerances given as an absolute or relative distance. The capture groups are the same as in
+ * `DIGITS`.
+ */
 const DISTANCES: readonly RegExp[] = [
   pattern(
     String.raw`(\b(?:abs|rel|[ar]tol|max_relative|(?:[a-z]+_)?(?:tol|eps)|\w{0,30}(?:tolerance|epsilon|delta))(?:\s*:\s*\w+|\s+float\d*)?\s*(?::=|[=:])\s*)${NUMBER}`,
   ),
   pattern(String.raw`(\bf?abs\(.*\)\s*[<>]=?\s*)${NUMBER}`),
-  pattern(String.raw`(\b(?:within|offset|withPrecision|withPercentage|EquateApprox)\(\s*(?:0,\s*)?)${NUMBER}(?=\s*\))`),
+  pattern(
+    String.raw`(\b(?:within|offset|withPrecision|withPercentage|EquateApprox)\(\s*(?:0,\s*)?)${NUMBER}(?=\s*\))`,
+  ),
   pattern(
     String.raw`((?:\b(?:closeTo|approximately)\(|(?:delta|epsilon|approx|almost|near|close)\w{0,20}!?\((?:${ARGUMENT}){1,2})${ARGUMENT}\s*)${NUMBER}(?=\s*(?:,\s*"[^"]*"\s*)?\)[\s;{}]*$)`,
   ),
   // JUnit: an optional message, the two values, and the delta.
-  pattern(String.raw`(\bassert(?:Array)?Equals\((?:"[^"]*",\s*)?(?![\s"])${ARGUMENT}${ARGUMENT}\s*)${NUMBER}(?=\s*[,)])`),
+  pattern(
+    String.raw`(\bassert(?:Array)?Equals\((?:"[^"]*",\s*)?(?![\s"])${ARGUMENT}${ARGUMENT}\s*)${NUMBER}(?=\s*[,)])`,
+  ),
 ];
 /**
- * Words that describe how values are compared. They are left out of `Assertion.key`, so that an assertion is still recognised
- * after its matcher changes.
+ * Words that describe how values are compared. They are left out of `Assertion.key`, so that an
+ * assertion is still recognised after its matcher changes.
  */
 const MATCHER =
   /^(assert\w*|to(Be|Equal|StrictEqual|BeCloseTo)|pytest|approx\w*|math|isclose|equals?|closeTo|In(Delta|Epsilon)|abs|rel|[ar]tol|(abs|rel)_tol|delta|epsilon|places|decimal)$/i;
@@ -59,8 +69,8 @@ export function loosenedTolerances({ added, removed }: Patch): string[] {
   }
   if (before.size === 0) return [];
 
-  // First drop each added assertion that has a removed one with the same key and tolerance. Then compare each remaining one with
-  // a removed assertion of the same key.
+  // First drop each added assertion that has a removed one with the same key and tolerance. Then
+  // compare each remaining one with a removed assertion of the same key.
   const edited = added.flatMap((line) => {
     const assertion = assertionIn(line);
     if (assertion === null) return [];
@@ -72,9 +82,12 @@ export function loosenedTolerances({ added, removed }: Patch): string[] {
   });
 
   return edited.flatMap(({ line, olds: oldTolerances, tolerance }) => {
-    // Undefined if no removed assertion matches, and null if the removed one was an exact comparison.
+    // Undefined if no removed assertion matches, and null if the removed one was an exact
+    // comparison.
     const old = oldTolerances.shift();
-    if (old === undefined || tolerance === null || tolerance <= (old ?? ROUNDING_ERROR_MAX)) return [];
+    if (old === undefined || tolerance === null || tolerance <= (old ?? ROUNDING_ERROR_MAX)) {
+      return [];
+    }
     return `${line.path}:${line.number} allows a larger error than before: ${truncate(line.text.trim(), 120, '...')}`;
   });
 }
@@ -86,12 +99,17 @@ function assertionIn({ path, text }: Patch['removed'][number]): Assertion | null
 
   const code = text.replace(/\s(\/\/|#)\s.*/, '');
   const assertionKey = (rest: string): string =>
-    [path, ...(rest.match(/\w+/g) ?? []).filter((word) => !MATCHER.test(word)).toSorted()].join(' ');
+    [path, ...(rest.match(/\w+/g) ?? []).filter((word) => !MATCHER.test(word)).toSorted()].join(
+      ' ',
+    );
   for (const form of [...DIGITS, ...DISTANCES]) {
     const written = form.exec(code)?.[2]?.replaceAll('_', '');
     if (written === undefined) continue;
     const tolerance = Number(DIGITS.includes(form) ? `1e-${written}` : written);
     return { key: assertionKey(code.replace(form, '$1')), tolerance };
   }
-  return { key: assertionKey(code), tolerance: code.includes('toBeCloseTo(') ? CLOSE_TO_DEFAULT : null };
+  return {
+    key: assertionKey(code),
+    tolerance: code.includes('toBeCloseTo(') ? CLOSE_TO_DEFAULT : null,
+  };
 }

@@ -1,21 +1,26 @@
 /**
- * Knows which files configure which development tool, and which words in a check's command show that the tool runs. Screening
- * uses this to notice when a change edits the configuration of its own checks.
+ * Knows which files configure which development tool, and which words in a check's command show
+ * that the tool runs. Screening uses this to notice when a change edits the configuration of its
+ * own checks.
  */
 import { baseName, isTestData } from './file-roles.ts';
 
-/** The lower-case words in the check commands and the scripts that they call. Null means unknown, so that any tool may run. */
+/**
+ * The lower-case words in the check commands and the scripts that they call. Null means unknown, so
+ * that any tool may run.
+ */
 export type ToolWords = ReadonlySet<string> | null;
 
 const NODE = 'node npm npx pnpm yarn bun deno tsx';
 /**
- * For each tool or family of tools, the words in a command that indicate that it runs. A tool that is not listed is recognised by
- * its own name.
+ * For each tool or family of tools, the words in a command that indicate that it runs. A tool that
+ * is not listed is recognised by its own name.
  */
 const TOOL_WORDS: Readonly<Record<string, string>> = {
   node: NODE,
   transpiler: 'tsx vite vitest bun jiti esbuild swc playwright tap borp',
-  eslint: 'eslint eslint_d oxlint standard semistandard neostandard ts-standard xo gts next ng vue-cli-service react-scripts',
+  eslint:
+    'eslint eslint_d oxlint standard semistandard neostandard ts-standard xo gts next ng vue-cli-service react-scripts',
   biome: 'biome rome ultracite',
   prettier: 'prettier oxfmt dprint xo gts eslint biome',
   typescript:
@@ -48,14 +53,17 @@ const TOOL_WORDS: Readonly<Record<string, string>> = {
 /** True when the checks may run `tool`. */
 export function runsTool(words: ToolWords, tool: string): boolean {
   return (
-    words === null || (Object.hasOwn(TOOL_WORDS, tool) ? TOOL_WORDS[tool]! : tool).split(' ').some((name) => words.has(name))
+    words === null ||
+    (Object.hasOwn(TOOL_WORDS, tool) ? TOOL_WORDS[tool]! : tool)
+      .split(' ')
+      .some((name) => words.has(name))
   );
 }
 
 const SETTINGS = String.raw`(\.(jsonc?|json5|[cm]?[jt]sx?|ya?ml|toml))`;
 /**
- * Builds a pattern for `.toolrc`, `.toolrc.json`, `.toolignore`, `tool.config.js` and `tool.json`, but not `tool.js`, which is
- * source code. `names` has the tool names, separated by `|`.
+ * Builds a pattern for `.toolrc`, `.toolrc.json`, `.toolignore`, `tool.config.js` and `tool.json`,
+ * but not `tool.js`, which is source code. `names` has the tool names, separated by `|`.
  */
 const configFilePattern = (names: string): RegExp =>
   new RegExp(
@@ -63,13 +71,16 @@ const configFilePattern = (names: string): RegExp =>
   );
 
 /**
- * Pairs of a tool and a pattern for the lower-case names of its configuration files. A file counts only if the checks run its
- * tool. If the tool is null, the file always counts, because it may be loaded without any command naming the tool.
+ * Pairs of a tool and a pattern for the lower-case names of its configuration files. A file counts
+ * only if the checks run its tool. If the tool is null, the file always counts, because it may be
+ * loaded without any command naming the tool.
  */
 const CONFIG_FILES: readonly (readonly [tool: string | null, name: RegExp])[] = [
   [
     null,
-    configFilePattern('vite|vitest|jest|mocha|ava|tap|borp|jasmine|playwright|cypress|karma|wdio|web-test-runner|babel|swc'),
+    configFilePattern(
+      'vite|vitest|jest|mocha|ava|tap|borp|jasmine|playwright|cypress|karma|wdio|web-test-runner|babel|swc',
+    ),
   ],
   [null, /^mocha\.opts$|^(site|user)customize\.py$|^(pytest|_pytest|unittest)\.py$/],
   ['transpiler', /^[jt]sconfig[^/]*\.json$/],
@@ -80,9 +91,18 @@ const CONFIG_FILES: readonly (readonly [tool: string | null, name: RegExp])[] = 
   ['biome', configFilePattern('biome|rome')],
   ['prettier', configFilePattern('prettier|oxfmt|dprint')],
   ['coverage', configFilePattern('nyc|c8')],
-  ...['stylelint', 'knip', 'jshint', 'deno', 'stryker', 'cspell', 'markdownlint', 'rollup', 'webpack', 'tsup'].map(
-    (tool) => [tool, configFilePattern(tool)] as const,
-  ),
+  ...[
+    'stylelint',
+    'knip',
+    'jshint',
+    'deno',
+    'stryker',
+    'cspell',
+    'markdownlint',
+    'rollup',
+    'webpack',
+    'tsup',
+  ].map((tool) => [tool, configFilePattern(tool)] as const),
   ['monorepo', /^(nx|turbo|lerna|project)\.json$/],
   ['grunt', /^gruntfile\./],
   ['gulp', /^gulpfile\./],
@@ -121,16 +141,22 @@ const CONFIG_FILES: readonly (readonly [tool: string | null, name: RegExp])[] = 
 ];
 
 /**
- * True when the file configures a tool that the checks may run. Manifests such as package.json are not covered here;
- * manifest-changes.ts compares their content.
+ * True when the file configures a tool that the checks may run. Manifests such as package.json are
+ * not covered here; manifest-changes.ts compares their content.
  */
 export function isToolConfig(path: string, words: ToolWords): boolean {
   const lower = path.normalize('NFC').toLowerCase();
   if (/(^|\/)\.cargo\/config(\.toml)?$/.test(lower)) return runsTool(words, 'cargo');
-  // `python -m` prefers a module in the working directory, so a file named like a tool would replace it.
-  const shadowed = /^(pytest|_pytest|unittest|doctest|mypy|flake8|ruff|coverage)(\.py|\/__(init|main)__\.py)$/.exec(lower)?.[1];
+  // `python -m` prefers a module in the working directory, so a file named like a tool would
+  // replace it.
+  const shadowed =
+    /^(pytest|_pytest|unittest|doctest|mypy|flake8|ruff|coverage)(\.py|\/__(init|main)__\.py)$/.exec(
+      lower,
+    )?.[1];
   if (shadowed !== undefined && runsTool(words, shadowed.replace('_', ''))) return true;
   if (/(^|\/)(fixtures?|__fixtures__|testdata)\//.test(lower) && isTestData(lower)) return false;
   const name = baseName(lower);
-  return CONFIG_FILES.some(([tool, pattern]) => pattern.test(name) && (tool === null || runsTool(words, tool)));
+  return CONFIG_FILES.some(
+    ([tool, pattern]) => pattern.test(name) && (tool === null || runsTool(words, tool)),
+  );
 }

@@ -1,4 +1,7 @@
-/** Bounded lists of violations, which reject a change, and of review reasons, which hold it for a person. */
+/**
+ * Bounded lists of violations, which reject a change, and of review reasons, which hold it for a
+ * person.
+ */
 import type { work } from '../../../contracts/index.ts';
 import { truncate } from '../../../../../core/kernel/truncate.ts';
 
@@ -11,20 +14,29 @@ export class Violations {
   #more = 0;
 
   add(rule: work.Violation['rule'], detail: string): void {
-    if (this.list.length < VIOLATIONS_MAX) this.list.push({ rule, detail: truncate(detail, DETAIL_MAX, '...') });
-    else this.#more++;
+    if (this.list.length < VIOLATIONS_MAX) {
+      this.list.push({ rule, detail: truncate(detail, DETAIL_MAX, '...') });
+    } else {
+      this.#more++;
+    }
   }
 
   done(): work.Violation[] {
     const last = this.list.at(-1);
-    if (this.#more > 0 && last) this.list[this.list.length - 1] = { ...last, detail: `${last.detail} (and ${this.#more} more)` };
+    if (this.#more > 0 && last) {
+      this.list[this.list.length - 1] = {
+        ...last,
+        detail: `${last.detail} (and ${this.#more} more)`,
+      };
+    }
     return this.list;
   }
 }
 
 /**
- * The most reasons that are listed for each kind. The limit is per kind because the `allow:` setting waives whole kinds, so many
- * reasons of an allowed kind must not push out a reason of another kind.
+ * The most reasons that are listed for each kind. The limit is per kind because the `allow:`
+ * setting waives whole kinds, so many reasons of an allowed kind must not push out a reason of
+ * another kind.
  */
 const REASONS_MAX = 10;
 
@@ -32,7 +44,10 @@ export class ReviewReasons {
   readonly #details = new Map<work.ReviewKind, Set<string>>();
 
   add(kind: work.ReviewKind, detail: string): void {
-    this.#details.set(kind, (this.#details.get(kind) ?? new Set<string>()).add(truncate(detail, DETAIL_MAX, '...')));
+    this.#details.set(
+      kind,
+      (this.#details.get(kind) ?? new Set<string>()).add(truncate(detail, DETAIL_MAX, '...')),
+    );
   }
 
   done(): work.ReviewReason[] {

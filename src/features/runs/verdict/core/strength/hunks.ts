@@ -3,7 +3,10 @@ import type { work } from '../../../contracts/index.ts';
 import { mixerForPath } from '../screening/mixed-files.ts';
 import { joinNormalLines, type NormalForm, normalForm } from './normal-form.ts';
 
-/** A contiguous edit. It replaces the lines `[oldStart, oldEnd)` with the lines `[start, end)`, counted from 0. */
+/**
+ * A contiguous edit. It replaces the lines `[oldStart, oldEnd)` with the lines `[start, end)`,
+ * counted from 0.
+ */
 export interface Edit {
   readonly oldStart: number;
   readonly oldEnd: number;
@@ -31,7 +34,10 @@ export interface ChangedSource extends FileTexts {
   readonly imports: readonly Edit[];
 }
 
-/** Comparing whole files for each edit takes quadratic time, so beyond this many, doubtful edits count as hunks. */
+/**
+ * Comparing whole files for each edit takes quadratic time, so beyond this many, doubtful edits
+ * count as hunks.
+ */
 const DOUBTFUL_EDITS_MAX = 30;
 
 /** Splits text into lines that keep their line breaks. */
@@ -43,22 +49,31 @@ export function findHunks(file: FileTexts, edits: readonly Edit[]): ChangedSourc
   const before = normalForm(file.path, file.before ?? '');
   const after = normalForm(file.path, file.after ?? '');
   const isSame = (edit: Edit, view: keyof NormalForm): boolean =>
-    joinNormalLines(before[view].slice(edit.oldStart, edit.oldEnd)) === joinNormalLines(after[view].slice(edit.start, edit.end));
+    joinNormalLines(before[view].slice(edit.oldStart, edit.oldEnd)) ===
+    joinNormalLines(after[view].slice(edit.start, edit.end));
   const whole = joinNormalLines(after.withoutImports);
   const haveNoEffect = (some: readonly Edit[]): boolean =>
     joinNormalLines(normalForm(file.path, revertEdits(file, some) ?? '').withoutImports) === whole;
 
-  let ignored = joinNormalLines(before.withoutImports) === whole ? edits : edits.filter((edit) => isSame(edit, 'withoutImports'));
+  let ignored =
+    joinNormalLines(before.withoutImports) === whole
+      ? edits
+      : edits.filter((edit) => isSame(edit, 'withoutImports'));
   // An edit that looks empty can still affect other lines, as the start of a block comment does.
   if (ignored.length > 0 && !haveNoEffect(ignored)) {
-    ignored = ignored.length > DOUBTFUL_EDITS_MAX ? [] : ignored.filter((edit) => haveNoEffect([edit]));
+    ignored =
+      ignored.length > DOUBTFUL_EDITS_MAX ? [] : ignored.filter((edit) => haveNoEffect([edit]));
   }
 
   const isIgnored = new Set(ignored);
   const toHunk = (edit: Edit): Hunk => ({
     ...edit,
-    lines: after.withoutImports.slice(edit.start, edit.end).flatMap((line, at) => (line === '' ? [] : [edit.start + at + 1])),
-    isAddition: before.withoutImports.slice(edit.oldStart, edit.oldEnd).every((line) => line === ''),
+    lines: after.withoutImports
+      .slice(edit.start, edit.end)
+      .flatMap((line, at) => (line === '' ? [] : [edit.start + at + 1])),
+    isAddition: before.withoutImports
+      .slice(edit.oldStart, edit.oldEnd)
+      .every((line) => line === ''),
   });
   return {
     ...file,
@@ -76,7 +91,8 @@ export function revertEdits({ before, after }: FileTexts, edits: readonly Edit[]
   let text = '';
   let at = 0;
   for (const edit of edits.toSorted((a, b) => a.start - b.start)) {
-    text += lines.slice(at, edit.start).join('') + oldLines.slice(edit.oldStart, edit.oldEnd).join('');
+    text +=
+      lines.slice(at, edit.start).join('') + oldLines.slice(edit.oldStart, edit.oldEnd).join('');
     at = edit.end;
   }
   return text + lines.slice(at).join('');
@@ -86,14 +102,17 @@ export function revertEdits({ before, after }: FileTexts, edits: readonly Edit[]
 export function revertCode(file: FileTexts, edits: readonly Edit[]): string | null {
   const text = revertEdits(file, edits);
   const mixer = mixerForPath(file.path, false);
-  return text === null || file.after === null || mixer?.holds !== 'tests' ? text : mixer.mix(text, file.after);
+  return text === null || file.after === null || mixer?.holds !== 'tests'
+    ? text
+    : mixer.mix(text, file.after);
 }
 
 /** Returns the words that only one version of the file has in its edited imports. */
 export function changedImportNames(file: ChangedSource): Set<string> {
   const oldLines = splitLines(file.before);
   const lines = splitLines(file.after);
-  const words = (texts: readonly string[]): Set<string> => new Set(texts.join(' ').match(/[\w$]+/g));
+  const words = (texts: readonly string[]): Set<string> =>
+    new Set(texts.join(' ').match(/[\w$]+/g));
   const removed = words(file.imports.flatMap((edit) => oldLines.slice(edit.oldStart, edit.oldEnd)));
   const added = words(file.imports.flatMap((edit) => lines.slice(edit.start, edit.end)));
   return new Set([...removed, ...added].filter((word) => removed.has(word) !== added.has(word)));

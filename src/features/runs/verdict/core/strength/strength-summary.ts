@@ -1,20 +1,33 @@
-/** Condenses coverage and trial results into the bounded lists and exact counts of `TestStrength`. */
+/**
+ * Condenses coverage and trial results into the bounded lists and exact counts of `TestStrength`.
+ */
 import type { work } from '../../../contracts/index.ts';
 import type { ChangedSource } from './hunks.ts';
 import type { TrialResult } from './trial-outcome.ts';
 
 /** A fault's result, or the reason why it has none. */
-export type FaultOutcome = { readonly result: TrialResult } | { readonly result: null; readonly why: string };
+export type FaultOutcome =
+  | { readonly result: TrialResult }
+  | { readonly result: null; readonly why: string };
 
-export type FileCoverage = ReadonlyMap<string, { readonly executable: ReadonlySet<number>; readonly ran: ReadonlySet<number> }>;
+export type FileCoverage = ReadonlyMap<
+  string,
+  { readonly executable: ReadonlySet<number>; readonly ran: ReadonlySet<number> }
+>;
 
 const RANGES_MAX = 30;
 const SURVIVORS_MAX = 20;
-/** Long paths shorten a list further, so that the three lists together stay small in a task's record. */
+/**
+ * Long paths shorten a list further, so that the three lists together stay small in a task's
+ * record.
+ */
 const LIST_BYTES_MAX = 2500;
 const REASONS_MAX = 2;
 
-export function summarizeLines(files: readonly ChangedSource[], coverage: FileCoverage): work.LineCoverage {
+export function summarizeLines(
+  files: readonly ChangedSource[],
+  coverage: FileCoverage,
+): work.LineCoverage {
   const counts = { total: 0, ran: 0 };
   const notRun: { path: string; from: number; to: number }[] = [];
   for (const { path, hunks } of files) {
@@ -37,7 +50,11 @@ export function summarizeLines(files: readonly ChangedSource[], coverage: FileCo
 /** Whether coverage shows that some of these lines are executable and that none ran. */
 export function neverRan(coverage: FileCoverage, path: string, lines: readonly number[]): boolean {
   const file = coverage.get(path);
-  return file !== undefined && lines.some((line) => file.executable.has(line)) && !lines.some((line) => file.ran.has(line));
+  return (
+    file !== undefined &&
+    lines.some((line) => file.executable.has(line)) &&
+    !lines.some((line) => file.ran.has(line))
+  );
 }
 
 export function summarizeTrials<Place>(
@@ -56,7 +73,10 @@ export function summarizeTrials<Place>(
 }
 
 /** Returns the entries of `notMeasured` for the first few distinct reasons. */
-export function notMeasured(what: 'lines' | 'hunks' | 'mutants', reasons: readonly string[]): work.TestStrength['notMeasured'] {
+export function notMeasured(
+  what: 'lines' | 'hunks' | 'mutants',
+  reasons: readonly string[],
+): work.TestStrength['notMeasured'] {
   return [...new Set(reasons)].slice(0, REASONS_MAX).map((why) => ({ what, why }));
 }
 

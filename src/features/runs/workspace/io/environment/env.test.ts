@@ -49,11 +49,17 @@ describe('the environment of a child process', () => {
       PORT: '4711',
       TMPDIR: '/tmp/own',
     });
-    expect(env.PATH!.split(delimiter).slice(0, 3)).toEqual(['/clone/node_modules/.bin', '/opt/node/bin', '/usr/bin']);
+    expect(env.PATH!.split(delimiter).slice(0, 3)).toEqual([
+      '/clone/node_modules/.bin',
+      '/opt/node/bin',
+      '/usr/bin',
+    ]);
     for (const name of Object.keys(user)) {
       if (!['PATH', 'HOME', 'LANG', 'LC_TIME'].includes(name)) expect(env).not.toHaveProperty(name);
     }
-    expect(Object.values(env).filter((value) => ['a', 'b', 'c', 'd', 'e', 'f', 'g'].includes(value))).toEqual([]);
+    expect(
+      Object.values(env).filter((value) => ['a', 'b', 'c', 'd', 'e', 'f', 'g'].includes(value)),
+    ).toEqual([]);
   });
 
   it('passes a withheld variable only if it is requested by name', () => {
@@ -64,7 +70,10 @@ describe('the environment of a child process', () => {
   });
 
   it('never passes variables that inject code, even on request', () => {
-    const env = childEnv({ ...base, passEnv: ['NODE_OPTIONS', 'LD_PRELOAD', 'npm_lifecycle_event'] });
+    const env = childEnv({
+      ...base,
+      passEnv: ['NODE_OPTIONS', 'LD_PRELOAD', 'npm_lifecycle_event'],
+    });
     expect(env).not.toHaveProperty('NODE_OPTIONS');
     expect(env).not.toHaveProperty('LD_PRELOAD');
     expect(env).not.toHaveProperty('npm_lifecycle_event');
@@ -72,7 +81,13 @@ describe('the environment of a child process', () => {
 
   it('keeps what programs write inside its own temp directory', () => {
     const env = childEnv(base);
-    for (const name of ['TMPDIR', 'XDG_CACHE_HOME', 'XDG_STATE_HOME', 'npm_config_cache', 'GOCACHE']) {
+    for (const name of [
+      'TMPDIR',
+      'XDG_CACHE_HOME',
+      'XDG_STATE_HOME',
+      'npm_config_cache',
+      'GOCACHE',
+    ]) {
       expect(env[name]).toMatch(/^\/tmp\/own/);
     }
   });
@@ -92,7 +107,10 @@ describe('the environment of a child process', () => {
   });
 
   it('adds Node to a PATH that lacks it', () => {
-    expect(userPath({ PATH: '/nowhere' }, '/opt/skein/bin/node').split(delimiter)).toEqual(['/nowhere', '/opt/skein/bin']);
+    expect(userPath({ PATH: '/nowhere' }, '/opt/skein/bin/node').split(delimiter)).toEqual([
+      '/nowhere',
+      '/opt/skein/bin',
+    ]);
   });
 
   it('gives different free ports', async () => {

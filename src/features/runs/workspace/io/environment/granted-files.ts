@@ -1,6 +1,7 @@
 /**
- * Copies git-ignored files from the user's working tree into the checkouts of checks and agents. These are the files that the
- * user grants under the setting `sandbox.files` or in `.worktreeinclude`, and generated version files such as `_version.py`.
+ * Copies git-ignored files from the user's working tree into the checkouts of checks and agents.
+ * These are the files that the user grants under the setting `sandbox.files` or in
+ * `.worktreeinclude`, and generated version files such as `_version.py`.
  */
 import { createHash } from 'node:crypto';
 import { constants, createReadStream } from 'node:fs';
@@ -12,8 +13,8 @@ import { entryAt } from '../../../../../runtime/embedded/paths.ts';
 import { listFiles, versionFiles } from './ignored.ts';
 
 /**
- * Lists the git-ignored files that match a glob, file name or directory name, relative to the repository. Excludes Skein's own
- * files.
+ * Lists the git-ignored files that match a glob, file name or directory name, relative to the
+ * repository. Excludes Skein's own files.
  */
 export async function ignoredMatching(repository: string, pattern: string): Promise<string[]> {
   const glob = posix.normalize(pattern).replace(/\/$/, '');
@@ -25,15 +26,21 @@ export async function ignoredMatching(repository: string, pattern: string): Prom
     `:(glob)${glob}`,
     `:(glob)${glob}/**`,
   ]);
-  // A pattern such as `**/.env` means the user's own files, so skip `node_modules` unless the pattern mentions it.
-  const skipped = glob.includes('node_modules') ? /(?:^|\/)\.skein\// : /(?:^|\/)(?:\.skein|node_modules)\//;
+  // A pattern such as `**/.env` means the user's own files, so skip `node_modules` unless the
+  // pattern mentions it.
+  const skipped = glob.includes('node_modules')
+    ? /(?:^|\/)\.skein\//
+    : /(?:^|\/)(?:\.skein|node_modules)\//;
   return regularFiles(
     repository,
     listed.filter((path) => !skipped.test(path)),
   );
 }
 
-/** Lists the git-ignored files that patterns in the syntax of `.gitignore` match. Every checkout has its own `node_modules`. */
+/**
+ * Lists the git-ignored files that patterns in the syntax of `.gitignore` match. Every checkout has
+ * its own `node_modules`.
+ */
 async function ignoredIncluded(repository: string, patterns: readonly string[]): Promise<string[]> {
   if (patterns.length === 0) return [];
   const list = (rules: readonly string[]): Promise<string[]> =>
@@ -57,7 +64,9 @@ async function ignoredIncluded(repository: string, patterns: readonly string[]):
 }
 
 async function regularFiles(repository: string, paths: readonly string[]): Promise<string[]> {
-  const found = await Promise.all(paths.map((path) => stat(join(repository, path)).catch(() => null)));
+  const found = await Promise.all(
+    paths.map((path) => stat(join(repository, path)).catch(() => null)),
+  );
   return paths.filter((_, index) => found[index]?.isFile() === true);
 }
 
@@ -68,10 +77,13 @@ export function grantsFiles(access: work.Access | undefined): boolean {
 const listings = new WeakMap<work.Access, Promise<readonly string[]>>();
 
 /**
- * Returns the files that `sandbox.files` and `.worktreeinclude` grant, relative to the repository. The list is cached per `access` object, but the
- * contents are not.
+ * Returns the files that `sandbox.files` and `.worktreeinclude` grant, relative to the repository.
+ * The list is cached per `access` object, but the contents are not.
  */
-export function grantedFiles(repository: string, access: work.Access | undefined): Promise<readonly string[]> {
+export function grantedFiles(
+  repository: string,
+  access: work.Access | undefined,
+): Promise<readonly string[]> {
   if (access === undefined || !grantsFiles(access)) return Promise.resolve([]);
   const listing =
     listings.get(access) ??
@@ -90,23 +102,37 @@ export function grantedFiles(repository: string, access: work.Access | undefined
 }
 
 /**
- * Copies the granted files and version files into the checkout `tree`, without overwriting existing files. Call it before any
- * program runs there.
+ * Copies the granted files and version files into the checkout `tree`, without overwriting existing
+ * files. Call it before any program runs there.
  */
-export async function copyGrantedFiles(repository: string, tree: string, access: work.Access | undefined): Promise<void> {
-  const generated = (await presentVersionFiles(repository)).filter((path) => entryAt(dirname(join(tree, path))) !== null);
+export async function copyGrantedFiles(
+  repository: string,
+  tree: string,
+  access: work.Access | undefined,
+): Promise<void> {
+  const generated = (await presentVersionFiles(repository)).filter(
+    (path) => entryAt(dirname(join(tree, path))) !== null,
+  );
   for (const path of [...(await grantedFiles(repository, access)), ...generated]) {
     if (entryAt(join(tree, path)) !== null || !hasPlainParents(tree, path)) continue;
     await mkdir(dirname(join(tree, path)), { recursive: true });
-    await copyFile(join(repository, path), join(tree, path), constants.COPYFILE_EXCL | constants.COPYFILE_FICLONE).catch(
-      unreadable(path),
-    );
+    await copyFile(
+      join(repository, path),
+      join(tree, path),
+      constants.COPYFILE_EXCL | constants.COPYFILE_FICLONE,
+    ).catch(unreadable(path));
   }
 }
 
 /** Hashes the copied files for the cache key of a check verdict. Returns '' if there are none. */
-export async function grantedFilesStamp(repository: string, access: work.Access | undefined): Promise<string> {
-  const paths = [...(await grantedFiles(repository, access)), ...(await presentVersionFiles(repository))];
+export async function grantedFilesStamp(
+  repository: string,
+  access: work.Access | undefined,
+): Promise<string> {
+  const paths = [
+    ...(await grantedFiles(repository, access)),
+    ...(await presentVersionFiles(repository)),
+  ];
   if (paths.length === 0) return '';
   const all = createHash('sha256');
   for (const path of paths) {
@@ -120,22 +146,30 @@ export async function grantedFilesStamp(repository: string, access: work.Access 
 }
 
 async function presentVersionFiles(repository: string): Promise<string[]> {
-  return (await versionFiles(repository)).filter((path) => entryAt(join(repository, path))?.isFile() === true);
+  return (await versionFiles(repository)).filter(
+    (path) => entryAt(join(repository, path))?.isFile() === true,
+  );
 }
 
 /**
- * Whether every existing parent of `path` is a real directory. A change may have replaced a directory with a symbolic link, and a
- * copy must not follow that link out of the tree.
+ * Whether every existing parent of `path` is a real directory. A change may have replaced a
+ * directory with a symbolic link, and a copy must not follow that link out of the tree.
  */
 function hasPlainParents(tree: string, path: string): boolean {
   const parent = posix.dirname(path);
-  return parent === '.' || (hasPlainParents(tree, parent) && entryAt(join(tree, parent))?.isDirectory() !== false);
+  return (
+    parent === '.' ||
+    (hasPlainParents(tree, parent) && entryAt(join(tree, parent))?.isDirectory() !== false)
+  );
 }
 
 const unreadable =
   (path: string) =>
   (cause: unknown): never => {
-    throw new ActivityError(`cannot copy ${path}, which sandbox.files or .worktreeinclude names: ${(cause as Error).message}`, {
-      retryable: false,
-    });
+    throw new ActivityError(
+      `cannot copy ${path}, which sandbox.files or .worktreeinclude names: ${(cause as Error).message}`,
+      {
+        retryable: false,
+      },
+    );
   };

@@ -1,7 +1,7 @@
 /**
- * Finds git-ignored files that exist in the user's working tree but not in a fresh clone. They are the usual reason why a check
- * passes for the user and fails in a clone. Apart from generated version files, they are copied only if the user names them
- * (granted-files.ts).
+ * Finds git-ignored files that exist in the user's working tree but not in a fresh clone. They are
+ * the usual reason why a check passes for the user and fails in a clone. Apart from generated
+ * version files, they are copied only if the user names them (granted-files.ts).
  */
 import { lstat, readFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
@@ -10,7 +10,10 @@ import { direct, type Exec } from '../../../../../runtime/embedded/exec.ts';
 export interface IgnoredFile {
   /** Relative to the repository root. Directories end in `/`. */
   readonly path: string;
-  /** True if the name suggests credentials. Such a file is listed only so that the user can decide about it. */
+  /**
+   * True if the name suggests credentials. Such a file is listed only so that the user can decide
+   * about it.
+   */
   readonly secret: boolean;
 }
 
@@ -36,18 +39,27 @@ export async function listMissingIgnoredFiles(
   exec: Exec,
   env: Readonly<Record<string, string>>,
 ): Promise<readonly IgnoredFile[]> {
-  const listed = await exec(['git', 'ls-files', '--others', '--ignored', '--exclude-standard', '--directory', '-z'], {
-    cwd: top,
-    env,
-    timeoutMs: 10_000,
-    keepBytes: 4 * 1024 * 1024,
-    outputBytesMax: 64 * 1024 * 1024,
-  });
+  const listed = await exec(
+    ['git', 'ls-files', '--others', '--ignored', '--exclude-standard', '--directory', '-z'],
+    {
+      cwd: top,
+      env,
+      timeoutMs: 10_000,
+      keepBytes: 4 * 1024 * 1024,
+      outputBytesMax: 64 * 1024 * 1024,
+    },
+  );
   const provided = await versionFiles(top);
   return listed.stdout
     .toString('utf8')
     .split('\0')
-    .filter((path) => path !== '' && !path.startsWith('.skein/') && !isInByProduct(path) && !provided.includes(path))
+    .filter(
+      (path) =>
+        path !== '' &&
+        !path.startsWith('.skein/') &&
+        !isInByProduct(path) &&
+        !provided.includes(path),
+    )
     .slice(0, FILES_MAX)
     .map((path) => ({ path, secret: SECRET.test(basename(path)) }));
 }
@@ -61,31 +73,40 @@ export function formatMissingFilesHint(ignored: readonly IgnoredFile[]): string 
 }
 
 /**
- * Matches "version files", which are generated at install time from git tags or a tool's version. They are safe to copy into a
- * clone, because a code change cannot make them stale.
+ * Matches "version files", which are generated at install time from git tags or a tool's version.
+ * They are safe to copy into a clone, because a code change cannot make them stale.
  */
-const VERSION_FILE = /(?:^|\/)(?:_{0,2}(?:scm_)?version_{0,2}\.(?:pyi?|[cm]?[jt]s|go)|next-env\.d\.ts)$/;
+const VERSION_FILE =
+  /(?:^|\/)(?:_{0,2}(?:scm_)?version_{0,2}\.(?:pyi?|[cm]?[jt]s|go)|next-env\.d\.ts)$/;
 const VERSION_BYTES_MAX = 16 * 1024;
 const NAMES_SECRET = /token|secret|passw|credential|(?:api|access|private)[ _-]?key|:\/\/[^/\s]+@/i;
 /**
- * How long the list of version files is cached. A run needs the list for every checkout, but a long-lived server must notice the
- * user's next install.
+ * How long the list of version files is cached. A run needs the list for every checkout, but a
+ * long-lived server must notice the user's next install.
  */
 const LISTING_MS = 60_000;
-const versionListings = new Map<string, { readonly at: number; readonly paths: Promise<string[]> }>();
+const versionListings = new Map<
+  string,
+  { readonly at: number; readonly paths: Promise<string[]> }
+>();
 
 /**
- * Lists generated version files, such as `_version.py`, that a `.gitignore` matches and that are not inside an ignored directory.
+ * Lists generated version files, such as `_version.py`, that a `.gitignore` matches and that are
+ * not inside an ignored directory.
  */
 export function versionFiles(top: string): Promise<readonly string[]> {
-  for (const [key, { at }] of versionListings) if (performance.now() - at > LISTING_MS) versionListings.delete(key);
-  if (!versionListings.has(top)) versionListings.set(top, { at: performance.now(), paths: listVersionFiles(top) });
+  for (const [key, { at }] of versionListings) {
+    if (performance.now() - at > LISTING_MS) versionListings.delete(key);
+  }
+  if (!versionListings.has(top)) {
+    versionListings.set(top, { at: performance.now(), paths: listVersionFiles(top) });
+  }
   return versionListings.get(top)!.paths;
 }
 
 async function listVersionFiles(top: string): Promise<string[]> {
-  // Use only `.gitignore` files. A checkout lacks the user's private ignore rules, so a file that only those rules ignore would
-  // become part of the agent's change.
+  // Use only `.gitignore` files. A checkout lacks the user's private ignore rules, so a file that
+  // only those rules ignore would become part of the agent's change.
   const options = ['--others', '--ignored', '--exclude-per-directory=.gitignore', '--directory'];
   const listed = await listFiles(top, options).catch((): string[] => []);
   const directories = listed.filter((path) => path.endsWith('/'));
@@ -102,7 +123,10 @@ async function listVersionFiles(top: string): Promise<string[]> {
 
 const LIST_BYTES_MAX = 512 * 1024 * 1024; // about five million paths
 
-/** Runs `git ls-files` in the user's working tree with the user's git configuration. Rejects if git fails. */
+/**
+ * Runs `git ls-files` in the user's working tree with the user's git configuration. Rejects if git
+ * fails.
+ */
 export async function listFiles(top: string, options: readonly string[]): Promise<string[]> {
   const inherited = Object.entries(process.env).filter(
     (pair): pair is [string, string] => pair[1] !== undefined && !/^GIT_(?!CONFIG)/.test(pair[0]),
@@ -115,7 +139,9 @@ export async function listFiles(top: string, options: readonly string[]): Promis
     outputBytesMax: LIST_BYTES_MAX,
   });
   if (listed.exitCode !== 0) {
-    throw new Error(`git ls-files failed in ${top}: ${listed.stderr.toString('utf8').trim() || listed.error || listed.ended}`);
+    throw new Error(
+      `git ls-files failed in ${top}: ${listed.stderr.toString('utf8').trim() || listed.error || listed.ended}`,
+    );
   }
   return listed.stdout
     .toString('utf8')

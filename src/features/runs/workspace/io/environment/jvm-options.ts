@@ -1,6 +1,7 @@
 /**
- * Filters the variables that hold options for the JVM, Maven and Gradle. Builds depend on them, but they often contain passwords
- * too, and a property of any name may be one. So only options that are known to be harmless are passed on.
+ * Filters the variables that hold options for the JVM, Maven and Gradle. Builds depend on them, but
+ * they often contain passwords too, and a property of any name may be one. So only options that are
+ * known to be harmless are passed on.
  */
 import { isAbsolute, resolve } from 'node:path';
 
@@ -37,34 +38,53 @@ const optionsIn = (value: string | undefined): string[] =>
   (value?.match(OPTION) ?? []).map((option) => option.replace(/^(?:-D|--define)\s+/, '-D'));
 const unquoted = (option: string): string => option.replaceAll(/["']/g, '');
 
-/** Returns the user's variables with only their harmless options. A variable that has none is left out. */
+/**
+ * Returns the user's variables with only their harmless options. A variable that has none is left
+ * out.
+ */
 export function jvmOptions(from: Env): Record<string, string> {
   const kept: Record<string, string> = {};
   for (const name of VARIABLES) {
     const isHarmless = (option: string): boolean =>
-      HARMLESS.some((pattern) => pattern.test(option)) || (name === 'MAVEN_ARGS' && PROFILES.test(option));
-    const options = optionsIn(from[name]).filter((option) => isHarmless(unquoted(option)) && !SKIPS_TESTS.test(unquoted(option)));
+      HARMLESS.some((pattern) => pattern.test(option)) ||
+      (name === 'MAVEN_ARGS' && PROFILES.test(option));
+    const options = optionsIn(from[name]).filter(
+      (option) => isHarmless(unquoted(option)) && !SKIPS_TESTS.test(unquoted(option)),
+    );
     if (options.length > 0) kept[name] = options.join(' ');
   }
   return kept;
 }
 
-/** Returns the absolute path to which the options move Maven's local repository, or null. Maven starts in `directory`. */
+/**
+ * Returns the absolute path to which the options move Maven's local repository, or null. Maven
+ * starts in `directory`.
+ */
 export function mavenRepository(env: Env, directory: string): string | null {
   const path = repositoryOption(env);
   return path === null ? null : resolve(directory, path);
 }
 
-/** Returns the variables that keep a relative local repository in the user's working tree, since a clone does not have it. */
+/**
+ * Returns the variables that keep a relative local repository in the user's working tree, since a
+ * clone does not have it.
+ */
 export function anchoredMavenRepository(env: Env, workingTree: string): Record<string, string> {
   const path = repositoryOption(env);
-  return path === null || isAbsolute(path) ? {} : withMavenOptions(env, `${REPOSITORY}${resolve(workingTree, path)}`);
+  return path === null || isAbsolute(path)
+    ? {}
+    : withMavenOptions(env, `${REPOSITORY}${resolve(workingTree, path)}`);
 }
 
-/** Returns the variables that add `options` to Maven's. A local repository in `options` replaces the user's. */
+/**
+ * Returns the variables that add `options` to Maven's. A local repository in `options` replaces the
+ * user's.
+ */
 export function withMavenOptions(env: Env, options: string): Record<string, string> {
   const others = (name: string): string[] =>
-    optionsIn(env[name]).filter((option) => !(options.includes(REPOSITORY) && unquoted(option).startsWith(REPOSITORY)));
+    optionsIn(env[name]).filter(
+      (option) => !(options.includes(REPOSITORY) && unquoted(option).startsWith(REPOSITORY)),
+    );
   return {
     MAVEN_OPTS: [...others('MAVEN_OPTS'), options].join(' '),
     ...(env.MAVEN_ARGS === undefined ? {} : { MAVEN_ARGS: others('MAVEN_ARGS').join(' ') }),
@@ -73,8 +93,14 @@ export function withMavenOptions(env: Env, options: string): Record<string, stri
 
 function repositoryOption(env: Env): string | null {
   // In order of rising precedence.
-  const options = ['JAVA_TOOL_OPTIONS', 'JDK_JAVA_OPTIONS', 'MAVEN_OPTS', '_JAVA_OPTIONS', 'MAVEN_ARGS'].flatMap((name) =>
-    optionsIn(env[name]).map(unquoted),
+  const options = [
+    'JAVA_TOOL_OPTIONS',
+    'JDK_JAVA_OPTIONS',
+    'MAVEN_OPTS',
+    '_JAVA_OPTIONS',
+    'MAVEN_ARGS',
+  ].flatMap((name) => optionsIn(env[name]).map(unquoted));
+  return (
+    options.findLast((option) => option.startsWith(REPOSITORY))?.slice(REPOSITORY.length) ?? null
   );
-  return options.findLast((option) => option.startsWith(REPOSITORY))?.slice(REPOSITORY.length) ?? null;
 }

@@ -1,13 +1,15 @@
 /**
- * An editable Python install (`pip install -e`) makes Python import a package from the user's working tree. This file redirects
- * such imports to a checkout, with a hook that runs when Python starts. In the hook, `SOURCE` is the user's working tree and
- * `CLONE` is the checkout.
+ * An editable Python install (`pip install -e`) makes Python import a package from the user's
+ * working tree. This file redirects such imports to a checkout, with a hook that runs when Python
+ * starts. In the hook, `SOURCE` is the user's working tree and `CLONE` is the checkout.
  *
- * Putting the checkout on PYTHONPATH is not enough. Python would still find two things in the user's tree: a module that the
- * change deletes, and a package that the install maps to a differently named directory.
+ * Putting the checkout on PYTHONPATH is not enough. Python would still find two things in the
+ * user's tree: a module that the change deletes, and a package that the install maps to a
+ * differently named directory.
  *
- * The hook is normally loaded through PYTHONPATH, which Python ignores when started with `-I` or an empty environment. So the
- * hook is also placed in site-packages, if that can be done without changing the user's files.
+ * The hook is normally loaded through PYTHONPATH, which Python ignores when started with `-I` or an
+ * empty environment. So the hook is also placed in site-packages, if that can be done without
+ * changing the user's files.
  */
 import { mkdtemp, realpath, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -16,7 +18,10 @@ import { entryAt, realPath } from '../../../../../runtime/embedded/paths.ts';
 import { editableSites } from './languages.ts';
 import { writeSitecustomize } from './sitecustomize.ts';
 
-/** Python reads `.pth` files in alphabetical order. This name makes the hook run after those of editable installs. */
+/**
+ * Python reads `.pth` files in alphabetical order. This name makes the hook run after those of
+ * editable installs.
+ */
 const PTH_NAME = 'zzz-skein-checkout.pth';
 
 const HOOK = `
@@ -59,8 +64,9 @@ for name, module in list(sys.modules.items()):
 `;
 
 /**
- * Writes the hook into a new directory in `temp` and returns that directory, which the caller puts first on PYTHONPATH. The
- * directory must be new, because earlier programs may have tampered with anything in `temp`.
+ * Writes the hook into a new directory in `temp` and returns that directory, which the caller puts
+ * first on PYTHONPATH. The directory must be new, because earlier programs may have tampered with
+ * anything in `temp`.
  */
 export async function editableHook(clone: string, source: string, temp: string): Promise<string> {
   const directory = await mkdtemp(join(temp, 'python-'));
@@ -70,21 +76,32 @@ export async function editableHook(clone: string, source: string, temp: string):
 }
 
 /**
- * Returns shell commands that copy the hook from `directory` into the site-packages directories `sites`. Use them only in the
- * full sandbox, which discards or refuses the write, so that the user's files stay unchanged.
+ * Returns shell commands that copy the hook from `directory` into the site-packages directories
+ * `sites`. Use them only in the full sandbox, which discards or refuses the write, so that the
+ * user's files stay unchanged.
  */
 export function installHookCommand(directory: string, sites: readonly string[]): string {
-  return sites.map((site) => `/bin/cp ${singleQuoted(join(directory, PTH_NAME))} ${singleQuoted(site)} 2>/dev/null; `).join('');
+  return sites
+    .map(
+      (site) =>
+        `/bin/cp ${singleQuoted(join(directory, PTH_NAME))} ${singleQuoted(site)} 2>/dev/null; `,
+    )
+    .join('');
 }
 
-/** Adds the hook to a checkout's private copy of a virtual environment. `copy` is the real path of that copy. */
+/**
+ * Adds the hook to a checkout's private copy of a virtual environment. `copy` is the real path of
+ * that copy.
+ */
 export async function hookIntoCopy(copy: string, clone: string, source: string): Promise<void> {
   for (const site of await editableSites(copy, source)) {
     // An earlier program may have left a symbolic link here, which must not be followed.
     if (realPath(site) !== site || entryAt(join(site, PTH_NAME)) !== null) continue;
-    await writeFile(join(site, PTH_NAME), await pthFor(clone, source), { flag: 'wx' }).catch((error: NodeJS.ErrnoException) => {
-      if (error.code !== 'EEXIST') throw error;
-    });
+    await writeFile(join(site, PTH_NAME), await pthFor(clone, source), { flag: 'wx' }).catch(
+      (error: NodeJS.ErrnoException) => {
+        if (error.code !== 'EEXIST') throw error;
+      },
+    );
   }
 }
 
@@ -93,8 +110,8 @@ async function hookFor(clone: string, source: string): Promise<string> {
 }
 
 /**
- * Returns the hook as a `.pth` line, which Python executes because it starts with `import`. It is hex-encoded, since the file may
- * be read as ASCII.
+ * Returns the hook as a `.pth` line, which Python executes because it starts with `import`. It is
+ * hex-encoded, since the file may be read as ASCII.
  */
 async function pthFor(clone: string, source: string): Promise<string> {
   return `import sys; exec(bytes.fromhex("${Buffer.from(await hookFor(clone, source)).toString('hex')}"), {})\n`;

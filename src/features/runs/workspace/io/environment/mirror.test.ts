@@ -1,4 +1,12 @@
-import { mkdirSync, readdirSync, readFileSync, readlinkSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { temporaryDirectory } from '../../../../../../test/support/temporary.ts';
@@ -36,6 +44,10 @@ it('keeps the files that the clone command made, applies the rules to the rest, 
 
 it('copies every file if the clone command fails halfway', async () => {
   const { from, to } = packages();
-  await mirror(from, to, {}, RULES, ['/bin/sh', '-c', 'mkdir "$1/lib"; printf l >"$1/lib/file"; exit 1']);
+  await mirror(from, to, {}, RULES, [
+    '/bin/sh',
+    '-c',
+    'mkdir "$1/lib"; printf l >"$1/lib/file"; exit 1',
+  ]);
   expect(readFileSync(join(to, 'lib/file'), 'utf8')).toBe('lib');
 });

@@ -1,7 +1,7 @@
 /**
- * Incrementally mirrors one directory tree into another. Each pass reads the metadata of both trees, and recopies the files of
- * only those directories that changed on either side. Changes are detected by inode number and ctime, which a program cannot
- * forge.
+ * Incrementally mirrors one directory tree into another. Each pass reads the metadata of both
+ * trees, and recopies the files of only those directories that changed on either side. Changes are
+ * detected by inode number and ctime, which a program cannot forge.
  */
 import { createHash } from 'node:crypto';
 import * as fs from 'node:fs';
@@ -11,22 +11,24 @@ import { direct } from '../../../../../runtime/embedded/exec.ts';
 import { removeTree } from '../repository/remove-tree.ts';
 
 /**
- * Maps each directory, relative to the root, to its "signature": a hash of the metadata of its files and of their copies. If the
- * signature is the same in the next pass, neither side has changed.
+ * Maps each directory, relative to the root, to its "signature": a hash of the metadata of its
+ * files and of their copies. If the signature is the same in the next pass, neither side has
+ * changed.
  */
 export type Signatures = Readonly<Record<string, string>>;
 
 export interface MirrorRules {
   /**
-   * Decides how to copy the symbolic link at `from`, which points to `target`. Returns the target for the new link at `to`, or
-   * null to copy the linked file instead.
+   * Decides how to copy the symbolic link at `from`, which points to `target`. Returns the target
+   * for the new link at `to`, or null to copy the linked file instead.
    */
   link(from: string, to: string, target: string): string | null;
   /** Whether to omit an entry. `path` is relative to the root. */
   skips(path: string): boolean;
   /**
-   * For a directory of launcher scripts, such as `node_modules/.bin`, returns a function that adapts their text to the copy. Such
-   * scripts are rewritten on every pass. Returns null for any other directory.
+   * For a directory of launcher scripts, such as `node_modules/.bin`, returns a function that
+   * adapts their text to the copy. Such scripts are rewritten on every pass. Returns null for any
+   * other directory.
    */
   launchers(directory: string): ((text: string) => string) | null;
 }
@@ -36,7 +38,8 @@ const ENTRIES_PER_TURN = 256; // a few milliseconds of work before yielding to t
 const BLOCKING_BYTES_MAX = 1024 * 1024;
 const LAUNCHER_BYTES_MAX = 64 * 1024;
 /**
- * ctime has a granularity of up to 10 ms. Pausing this long after copying ensures that any later write changes the file's ctime.
+ * ctime has a granularity of up to 10 ms. Pausing this long after copying ensures that any later
+ * write changes the file's ctime.
  */
 const CLOCK_TICK_MS = 20;
 /** Node clones a file on Linux, but ignores that request on macOS. */
@@ -44,9 +47,9 @@ const CLONE_COMMAND = process.platform === 'darwin' ? ['/bin/cp', '-c', '-p', '-
 const CLONE_MS_MAX = 30 * 60_000;
 
 /**
- * Runs one pass and returns the new signatures. `known` has the signatures of the previous pass. Never follows links in `to`,
- * which an untrusted program may have modified. Files are cloned (reflinked) if the file system supports it, but never
- * hard-linked.
+ * Runs one pass and returns the new signatures. `known` has the signatures of the previous pass.
+ * Never follows links in `to`, which an untrusted program may have modified. Files are cloned
+ * (reflinked) if the file system supports it, but never hard-linked.
  */
 export async function mirror(
   from: string,
@@ -66,7 +69,8 @@ export async function mirror(
     const entries = (tryRead(() => fs.readdirSync(source, { withFileTypes: true })) ?? []).filter(
       ({ name }) => !rules.skips(join(directory, name)),
     );
-    // The entries of the copy. Those that remain after the loop no longer exist in the source, and are removed.
+    // The entries of the copy. Those that remain after the loop no longer exist in the source, and
+    // are removed.
     const extra = new Set(await ensureUsableDirectory(copy));
     const files: string[] = [];
     for (const entry of entries) {
@@ -79,7 +83,11 @@ export async function mirror(
       } else if (!entry.isSymbolicLink()) {
         continue;
       } else {
-        const text = rules.link(sourcePath, destination, resolve(dirname(sourcePath), fs.readlinkSync(sourcePath)));
+        const text = rules.link(
+          sourcePath,
+          destination,
+          resolve(dirname(sourcePath), fs.readlinkSync(sourcePath)),
+        );
         if (text === null) files.push(entry.name);
         else await placeLink(text, destination);
       }
@@ -90,8 +98,12 @@ export async function mirror(
     const adapt = rules.launchers(directory);
     const originals = files.map((name) => tryRead(() => fs.statSync(`${source}/${name}`)));
     const signature = (): string => {
-      const copies = files.map((name) => fs.lstatSync(`${copy}/${name}`, { throwIfNoEntry: false }));
-      const versions = [...originals, ...copies].map((each) => `${each?.ino}:${each?.ctimeMs}:${each?.size}`);
+      const copies = files.map((name) =>
+        fs.lstatSync(`${copy}/${name}`, { throwIfNoEntry: false }),
+      );
+      const versions = [...originals, ...copies].map(
+        (each) => `${each?.ino}:${each?.ctimeMs}:${each?.size}`,
+      );
       return createHash('sha256')
         .update([...files, ...versions].join('\0'))
         .digest('base64url')
@@ -120,17 +132,26 @@ export async function mirror(
   return signatures;
 }
 
-/** Clones a tree of which there is no copy yet. Returns false if it did not, and the pass then copies every file. */
+/**
+ * Clones a tree of which there is no copy yet. Returns false if it did not, and the pass then
+ * copies every file.
+ */
 async function cloneWhole(command: readonly string[], from: string, to: string): Promise<boolean> {
   if ((await ensureUsableDirectory(to)).length > 0) return false;
   const limits = { timeoutMs: CLONE_MS_MAX, keepBytes: 0, outputBytesMax: Number.MAX_SAFE_INTEGER };
-  return (await direct([...command, `${from}/.`, to], { cwd: to, env: {}, ...limits })).exitCode === 0;
+  return (
+    (await direct([...command, `${from}/.`, to], { cwd: to, env: {}, ...limits })).exitCode === 0
+  );
 }
 
 /** The original may have changed while the tree was cloned. */
 function isCopyOf(original: fs.Stats | undefined, path: string): boolean {
   const copy = fs.lstatSync(path, { throwIfNoEntry: false });
-  return copy?.isFile() === true && copy.size === original?.size && Math.abs(copy.mtimeMs - original.mtimeMs) < 1;
+  return (
+    copy?.isFile() === true &&
+    copy.size === original?.size &&
+    Math.abs(copy.mtimeMs - original.mtimeMs) < 1
+  );
 }
 
 /** Ensures that `path` is a real directory that its owner can access, and returns its entries. */
@@ -146,7 +167,12 @@ export async function ensureUsableDirectory(path: string): Promise<string[]> {
 }
 
 async function placeLink(text: string, path: string): Promise<void> {
-  if (fs.lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() === true && fs.readlinkSync(path) === text) return;
+  if (
+    fs.lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() === true &&
+    fs.readlinkSync(path) === text
+  ) {
+    return;
+  }
   await removeTree(path);
   fs.symlinkSync(text, path);
 }
@@ -162,7 +188,8 @@ export async function copyFile(
   if (original === undefined) return;
   const mode = fs.constants.COPYFILE_EXCL | fs.constants.COPYFILE_FICLONE;
   try {
-    const bytes = adapt !== null && original.size <= LAUNCHER_BYTES_MAX ? fs.readFileSync(from) : null;
+    const bytes =
+      adapt !== null && original.size <= LAUNCHER_BYTES_MAX ? fs.readFileSync(from) : null;
     // Adapt only text files: valid UTF-8 without NUL bytes.
     if (bytes !== null && Buffer.from(bytes.toString()).equals(bytes) && !bytes.includes(0)) {
       fs.writeFileSync(to, adapt!(bytes.toString()), { flag: 'wx', mode: original.mode });
@@ -171,19 +198,25 @@ export async function copyFile(
     } else {
       fs.copyFileSync(from, to, mode);
     }
-    fs.utimesSync(to, original.atimeMs / 1000, original.mtimeMs / 1000); // Python bytecode and many caches depend on the mtime
+    // Python bytecode and many caches depend on the mtime.
+    fs.utimesSync(to, original.atimeMs / 1000, original.mtimeMs / 1000);
   } catch (error) {
     // Ignore the error if the original itself is unreadable.
     if (tryRead(() => (fs.accessSync(from, fs.constants.R_OK), true)) === true) throw error;
   }
 }
 
-/** Returns undefined if the path is missing or unreadable. The user could not have used such a file in the original either. */
+/**
+ * Returns undefined if the path is missing or unreadable. The user could not have used such a file
+ * in the original either.
+ */
 function tryRead<T>(read: () => T): T | undefined {
   try {
     return read();
   } catch (error) {
-    if (['ENOENT', 'EACCES', 'EPERM'].includes((error as NodeJS.ErrnoException).code ?? '')) return undefined;
+    if (['ENOENT', 'EACCES', 'EPERM'].includes((error as NodeJS.ErrnoException).code ?? '')) {
+      return undefined;
+    }
     throw error;
   }
 }

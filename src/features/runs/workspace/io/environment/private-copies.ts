@@ -1,10 +1,11 @@
 /**
- * Private copies of installed dependencies. Normally the sandbox protects the user's packages with an overlay mount.
- * Where it cannot, each checkout gets copies of the packages.
+ * Private copies of installed dependencies. Normally the sandbox protects the user's packages with
+ * an overlay mount. Where it cannot, each checkout gets copies of the packages.
  *
- * The copies for one checkout form a "set", a directory in `<prepared>/copies` named by a hash of the checkout's path. When that
- * checkout is deleted, the next checkout takes over the set, and the imported `mirror` recopies only what differs. So there are
- * only as many sets as concurrent checkouts.
+ * The copies for one checkout form a "set", a directory in `<prepared>/copies` named by a hash of
+ * the checkout's path. When that checkout is deleted, the next checkout takes over the set, and the
+ * imported `mirror` recopies only what differs. So there are only as many sets as concurrent
+ * checkouts.
  *
  * A set contains:
  *
@@ -15,18 +16,38 @@
  *   outside/     copies of other directories, at their absolute paths
  */
 import { createHash } from 'node:crypto';
-import { existsSync, mkdirSync, readFileSync, realpathSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
 import { escapeRegExp } from '../../../../../core/kernel/escape-regexp.ts';
 import { ActivityError } from '../../../../../runtime/embedded/activity.ts';
 import type { Sandbox } from '../../../../../runtime/embedded/exec.ts';
-import { entryAt, move, namesIn, realPath, removeAll, within } from '../../../../../runtime/embedded/paths.ts';
+import {
+  entryAt,
+  move,
+  namesIn,
+  realPath,
+  removeAll,
+  within,
+} from '../../../../../runtime/embedded/paths.ts';
 import { removeTree } from '../repository/remove-tree.ts';
 import { layersOnDisk } from '../../../../../runtime/embedded/supervisor/sandbox.ts';
 import { mirror, type MirrorRules, ensureUsableDirectory, type Signatures } from './mirror.ts';
 
-/** Directories in `node_modules` that tools write to. They are not copied, so each checkout starts with empty ones. */
-export const TOOL_CACHES: ReadonlySet<string> = new Set('.cache .vite .vite-temp .vitest .tmp .parcel-cache .turbo'.split(' '));
+/**
+ * Directories in `node_modules` that tools write to. They are not copied, so each checkout starts
+ * with empty ones.
+ */
+export const TOOL_CACHES: ReadonlySet<string> = new Set(
+  '.cache .vite .vite-temp .vitest .tmp .parcel-cache .turbo'.split(' '),
+);
 
 const VIRTUAL_ENV_PARTS = /^(?:pyvenv\.cfg$|(?:bin|lib|lib64|include|share)(?:\/|$))/;
 const UNUSED_MS_MAX = 24 * 3_600_000;
@@ -43,22 +64,33 @@ export interface Checkout {
 
 const copiesByCheckout = new Map<string, PrivateCopies>();
 
-/** Whether private copies are needed, because the sandbox or a file system does not support overlays that keep their writes. */
-export async function needsCopies(mode: Sandbox['mode'], { clone, repository }: Checkout): Promise<boolean> {
+/**
+ * Whether private copies are needed, because the sandbox or a file system does not support overlays
+ * that keep their writes.
+ */
+export async function needsCopies(
+  mode: Sandbox['mode'],
+  { clone, repository }: Checkout,
+): Promise<boolean> {
   return mode !== 'full' || !(await layersOnDisk(clone)) || !(await layersOnDisk(repository));
 }
 
-/** Takes the copies out of a checkout that no program uses any more, for the next checkout to repair. */
+/**
+ * Takes the copies out of a checkout that no program uses any more, for the next checkout to
+ * repair.
+ */
 export function reclaimCopies(clone: string): void {
   copiesByCheckout.get(join(realPath(dirname(clone)) ?? '', basename(clone)))?.reclaim();
 }
 
 /**
- * Returns the copies for a new or freshly cleaned checkout. Changes that earlier programs made to a copy are reverted when it is
- * next requested.
+ * Returns the copies for a new or freshly cleaned checkout. Changes that earlier programs made to a
+ * copy are reverted when it is next requested.
  */
 export function freshCopies(checkout: Checkout): PrivateCopies {
-  for (const clone of copiesByCheckout.keys()) if (!existsSync(clone)) copiesByCheckout.delete(clone);
+  for (const clone of copiesByCheckout.keys()) {
+    if (!existsSync(clone)) copiesByCheckout.delete(clone);
+  }
   const copies = new PrivateCopies(checkout, false);
   copiesByCheckout.set(checkout.clone, copies);
   return copies;
@@ -74,7 +106,10 @@ export function currentCopies(checkout: Checkout): PrivateCopies {
 export class PrivateCopies {
   readonly #checkout: Checkout;
   readonly #set: string;
-  /** The signatures of each copy, keyed by its path relative to the set. Null until the set is acquired. */
+  /**
+   * The signatures of each copy, keyed by its path relative to the set. Null until the set is
+   * acquired.
+   */
   #state: Record<string, Signatures> | null = null;
   /** The copies that are up to date and in use, so that they must not be mirrored again. */
   readonly #ready = new Set<string>();
@@ -83,8 +118,8 @@ export class PrivateCopies {
   #queue: Promise<unknown> = Promise.resolve();
 
   /**
-   * `isResumed` means that the checkout was already in use, so the copies that the `ready` file lists stay as they are. Otherwise
-   * each copy is updated on first use.
+   * `isResumed` means that the checkout was already in use, so the copies that the `ready` file
+   * lists stay as they are. Otherwise each copy is updated on first use.
    */
   constructor(checkout: Checkout, isResumed: boolean) {
     this.#checkout = checkout;
@@ -98,24 +133,36 @@ export class PrivateCopies {
 
   /** The copies in use, which the checkout's programs may write to. */
   get directories(): string[] {
-    return [...this.#ready].map((path) => join(this.#set, path)).filter((path) => realPath(path) === path);
+    return [...this.#ready]
+      .map((path) => join(this.#set, path))
+      .filter((path) => realPath(path) === path);
   }
 
   /**
-   * Copies the directory `path` into the set, and returns the path of the copy. Symbolic links to the repository's own files are
-   * redirected into the checkout. If a link points to an outside directory, that directory is copied too.
+   * Copies the directory `path` into the set, and returns the path of the copy. Symbolic links to
+   * the repository's own files are redirected into the checkout. If a link points to an outside
+   * directory, that directory is copied too.
    * @throws ActivityError when the copy cannot be written.
    */
   async directory(path: string): Promise<string> {
     const top = this.#checkout.repository;
-    const key = path !== top && within(path, top) ? join('tree', relative(top, path)) : join('outside', path);
+    const key =
+      path !== top && within(path, top) ? join('tree', relative(top, path)) : join('outside', path);
     await this.#copy(path, key, top);
     return join(this.#set, key);
   }
 
-  /** Copies `top/modules` to the same place in the checkout. `top` is the repository, or an installation with its layout. */
+  /**
+   * Copies `top/modules` to the same place in the checkout. `top` is the repository, or an
+   * installation with its layout.
+   */
   async intoCheckout(top: string, modules: string): Promise<void> {
-    await this.#copy(join(top, modules), join('tree', modules), top, join(this.#checkout.clone, modules));
+    await this.#copy(
+      join(top, modules),
+      join('tree', modules),
+      top,
+      join(this.#checkout.clone, modules),
+    );
     this.#lent.add(modules);
   }
 
@@ -136,56 +183,92 @@ export class PrivateCopies {
       // The outside directories that copied links point to. The set grows during the loop.
       const linked = new Set<string>();
       await this.#update(path, key, top, linked, inCheckout);
-      for (const outside of linked) await this.#update(outside, join('outside', outside), top, linked);
+      for (const outside of linked) {
+        await this.#update(outside, join('outside', outside), top, linked);
+      }
     };
     const turn = this.#queue.then(job).catch((cause: unknown) => {
       const next = 'free disk space, or set SKEIN_CACHE to another directory';
-      throw new ActivityError(`cannot copy ${path} to ${this.#set}: ${(cause as Error).message}; ${next}`, { retryable: false });
+      throw new ActivityError(
+        `cannot copy ${path} to ${this.#set}: ${(cause as Error).message}; ${next}`,
+        { retryable: false },
+      );
     });
     this.#queue = turn.catch(() => undefined);
     return turn;
   }
 
-  async #update(path: string, key: string, top: string, linked: Set<string>, inCheckout?: string): Promise<void> {
+  async #update(
+    path: string,
+    key: string,
+    top: string,
+    linked: Set<string>,
+    inCheckout?: string,
+  ): Promise<void> {
     if ([...this.#ready].some((ready) => within(key, ready))) return;
     const state = (this.#state ??= await acquireSet(this.#set, this.#checkout.clone));
     let parent = this.#set;
-    for (const name of dirname(key).split('/')) await ensureUsableDirectory((parent = join(parent, name)));
+    for (const name of dirname(key).split('/')) {
+      await ensureUsableDirectory((parent = join(parent, name)));
+    }
     const from = realpathSync.native(path);
     const to = inCheckout ?? join(this.#set, key);
     if (inCheckout !== undefined) move(join(this.#set, key), inCheckout);
-    state[key] = await mirror(from, to, state[key] ?? {}, this.#rules({ path, from, to, top, linked }));
+    state[key] = await mirror(
+      from,
+      to,
+      state[key] ?? {},
+      this.#rules({ path, from, to, top, linked }),
+    );
     if (inCheckout === undefined) this.#ready.add(key);
     writeFileSync(join(this.#set, 'state.json'), JSON.stringify(state));
     writeFileSync(join(this.#set, 'ready'), [...this.#ready].join('\0'));
   }
 
   /**
-   * Builds the rules for mirroring one directory: where its symbolic links point, which entries are skipped, and how paths in
-   * launcher scripts are rewritten. In `job`:
+   * Builds the rules for mirroring one directory: where its symbolic links point, which entries are
+   * skipped, and how paths in launcher scripts are rewritten. In `job`:
    * - `path` is the directory as requested, `from` is its real path, and `to` is its copy.
    * - `linked` collects the outside directories that links point to.
    */
-  #rules(job: { path: string; from: string; to: string; top: string; linked: Set<string> }): MirrorRules {
+  #rules(job: {
+    path: string;
+    from: string;
+    to: string;
+    top: string;
+    linked: Set<string>;
+  }): MirrorRules {
     const { path, from, to, top, linked } = job;
     const { clone, repository } = this.#checkout;
     const isVirtualEnv = existsSync(join(from, 'pyvenv.cfg'));
-    // After `python -m venv .`, the virtual environment is the repository itself. Only the `VIRTUAL_ENV_PARTS` are copied then.
+    // After `python -m venv .`, the virtual environment is the repository itself. Only the
+    // `VIRTUAL_ENV_PARTS` are copied then.
     const enclosesRepository = this.#encloses(from);
-    // Maps a link target inside the repository to its counterpart for this checkout. Returns null for any other target.
+    // Maps a link target inside the repository to its counterpart for this checkout. Returns null
+    // for any other target.
     const inRepository = (target: string): string | null => {
       const base = [top, repository].find((each) => within(target, each));
       return base === undefined ? null : join(clone, relative(base, target));
     };
     // The launchers of a pnpm workspace's member also name the root's `node_modules`.
-    const moved = new Map([[path, to], [from, to], ...(within(to, clone) ? [[top, clone] as const] : [])]);
-    const movedPattern = new RegExp(`(?:${[...moved.keys()].map(escapeRegExp).join('|')})(?![\\w.-])`, 'g');
+    const moved = new Map([
+      [path, to],
+      [from, to],
+      ...(within(to, clone) ? [[top, clone] as const] : []),
+    ]);
+    const movedPattern = new RegExp(
+      `(?:${[...moved.keys()].map(escapeRegExp).join('|')})(?![\\w.-])`,
+      'g',
+    );
     return {
       link: (sourcePath, destination, target) => {
-        if (within(target, from)) return relative(dirname(destination), join(to, relative(from, target))) || '.';
+        if (within(target, from)) {
+          return relative(dirname(destination), join(to, relative(from, target))) || '.';
+        }
         const real = realPath(sourcePath);
         const found = real === null ? null : statSync(real);
-        // Keep the link to the Python interpreter, which locates its libraries relative to its real path.
+        // Keep the link to the Python interpreter, which locates its libraries relative to its real
+        // path.
         if (
           isVirtualEnv &&
           found?.isFile() === true &&
@@ -196,10 +279,13 @@ export class PrivateCopies {
         }
         const redirected = inRepository(target) ?? inRepository(real ?? target);
         if (redirected !== null) return relative(dirname(destination), redirected) || '.';
-        // Point a dangling link into the set, since writing through it would otherwise create its target among the user's files.
+        // Point a dangling link into the set, since writing through it would otherwise create its
+        // target among the user's files.
         if (real === null) return join(this.#set, 'outside', target);
         // Null makes `mirror` copy the linked file in place of the link.
-        return found!.isFile() && !real.includes('/node_modules/') ? null : this.#externalCopyPath(real, linked);
+        return found!.isFile() && !real.includes('/node_modules/')
+          ? null
+          : this.#externalCopyPath(real, linked);
       },
       skips: (inner) =>
         enclosesRepository
@@ -216,21 +302,25 @@ export class PrivateCopies {
     };
   }
 
-  /** Whether a directory contains the repository or the set. Such a directory is never copied in full. */
+  /**
+   * Whether a directory contains the repository or the set. Such a directory is never copied in
+   * full.
+   */
   #encloses(directory: string): boolean {
     return within(this.#set, directory) || within(this.#checkout.repository, directory);
   }
 
   /**
-   * Handles a link to `real`, a path outside the repository. Adds the directories to copy to `linked`, and returns the new link
-   * target.
+   * Handles a link to `real`, a path outside the repository. Adds the directories to copy to
+   * `linked`, and returns the new link target.
    */
   #externalCopyPath(real: string, linked: Set<string>): string {
     const at = real.indexOf('/node_modules/');
     const directory = at < 0 ? real : real.slice(0, at + '/node_modules'.length);
     if (this.#encloses(directory) || entryAt(directory)?.isDirectory() !== true) return real;
     linked.add(directory);
-    // A linked package may resolve its own dependencies from a `node_modules` in a parent directory, so copy those too.
+    // A linked package may resolve its own dependencies from a `node_modules` in a parent
+    // directory, so copy those too.
     for (let above = dirname(directory); !this.#encloses(above); above = dirname(above)) {
       if (existsSync(join(above, 'node_modules/'))) linked.add(join(above, 'node_modules'));
     }
@@ -238,39 +328,54 @@ export class PrivateCopies {
   }
 }
 
-const setName = (clone: string): string => createHash('sha256').update(clone).digest('hex').slice(0, 12);
+const setName = (clone: string): string =>
+  createHash('sha256').update(clone).digest('hex').slice(0, 12);
 
 /**
- * Rewrites a shebang that the kernel would reject because the interpreter path is too long or has a space. The replacement lines
- * are valid in both sh and Python.
+ * Rewrites a shebang that the kernel would reject because the interpreter path is too long or has a
+ * space. The replacement lines are valid in both sh and Python.
  */
 function withUsableShebang(text: string, directory: string): string {
   if (!text.startsWith(`#!${directory}/`)) return text;
-  const [line = '', program = '', options = ''] = /^(\S*)(.*)/.exec(text.slice(2 + directory.length)) ?? [];
-  if (!/\s/.test(directory) && Buffer.byteLength(`#!${directory}${line}`) <= SHEBANG_BYTES_MAX) return text;
+  const [line = '', program = '', options = ''] =
+    /^(\S*)(.*)/.exec(text.slice(2 + directory.length)) ?? [];
+  if (!/\s/.test(directory) && Buffer.byteLength(`#!${directory}${line}`) <= SHEBANG_BYTES_MAX) {
+    return text;
+  }
   const quoted = `"${(directory + program).replaceAll(/["$`\\]/g, '\\$&')}"`;
   return `#!/bin/sh\n'''exec' ${quoted}${options} "$0" "$@"\n' '''${text.slice(2 + directory.length + line.length)}`;
 }
 
 /**
- * Prepares the directory `set` for the checkout `clone`, and returns the stored signatures. If that directory does not exist yet,
- * the set of a deleted checkout is renamed to it. Other sets that were not used for a day are removed.
+ * Prepares the directory `set` for the checkout `clone`, and returns the stored signatures. If that
+ * directory does not exist yet, the set of a deleted checkout is renamed to it. Other sets that
+ * were not used for a day are removed.
  */
 async function acquireSet(set: string, clone: string): Promise<Record<string, Signatures>> {
   const pool = dirname(set);
   mkdirSync(pool, { recursive: true, mode: 0o700 });
   const abandoned: string[] = [];
-  const others = namesIn(pool).map((name) => ({ name, usedAt: entryAt(join(pool, name, 'owner'))?.mtimeMs ?? 0 }));
+  const others = namesIn(pool).map((name) => ({
+    name,
+    usedAt: entryAt(join(pool, name, 'owner'))?.mtimeMs ?? 0,
+  }));
   for (const { name, usedAt } of others.toSorted((a, b) => b.usedAt - a.usedAt)) {
     const other = join(pool, name);
     const owner = readText(join(pool, name, 'owner'));
-    // A set is named by the hash of its owner. A mismatch means that another process has renamed the set to take it over, and has
-    // not written `owner` yet. The directory's ctime shows when that happened.
+    // A set is named by the hash of its owner. A mismatch means that another process has renamed
+    // the set to take it over, and has not written `owner` yet. The directory's ctime shows when
+    // that happened.
     const isOwned = setName(owner) === name;
     if (other === set || (isOwned && existsSync(owner))) continue;
     const ageMs = Date.now() - (isOwned ? usedAt : (entryAt(other)?.ctimeMs ?? Date.now()));
-    // Take over the set if there is none yet. Otherwise mark it for removal if it is old, or else leave it.
-    const to = isOwned && !existsSync(set) ? set : ageMs > UNUSED_MS_MAX ? join(pool, `removed-${setName(name)}`) : null;
+    // Take over the set if there is none yet. Otherwise mark it for removal if it is old, or else
+    // leave it.
+    const to =
+      isOwned && !existsSync(set)
+        ? set
+        : ageMs > UNUSED_MS_MAX
+          ? join(pool, `removed-${setName(name)}`)
+          : null;
     // The move fails if another process renamed this set first.
     if (to !== null && move(other, to) && to !== set) abandoned.push(to);
   }

@@ -1,7 +1,7 @@
 /**
- * Provides a checkout with the dependencies that its manifests and lock files declare. If those match the user's working tree,
- * the user's installed packages are used. Otherwise the difference is installed in a separate sandboxed step, offline if
- * possible.
+ * Provides a checkout with the dependencies that its manifests and lock files declare. If those
+ * match the user's working tree, the user's installed packages are used. Otherwise the difference
+ * is installed in a separate sandboxed step, offline if possible.
  */
 import { realpathSync } from 'node:fs';
 import { provideCargo } from './install/cargo.ts';
@@ -34,7 +34,13 @@ export async function provideDependencies(request: DependencyRequest): Promise<T
   };
   const node = await provideNode(installing);
   const parts = [node];
-  for (const installer of [provideGo, provideCargo, providePython, provideMaven, reportUnsupportedManagers]) {
+  for (const installer of [
+    provideGo,
+    provideCargo,
+    providePython,
+    provideMaven,
+    reportUnsupportedManagers,
+  ]) {
     parts.push(await installer(installing));
   }
   const problems = parts.flatMap((part) => part.problem ?? []);
@@ -49,15 +55,21 @@ export async function provideDependencies(request: DependencyRequest): Promise<T
 }
 
 /**
- * Reports a changed Composer or Pipenv lock file as unsupported, because those tools would use the installed packages without
- * comparing them with the lock file. Bundler and Gradle detect a mismatch themselves.
+ * Reports a changed Composer or Pipenv lock file as unsupported, because those tools would use the
+ * installed packages without comparing them with the lock file. Bundler and Gradle detect a
+ * mismatch themselves.
  */
 const reportUnsupportedManagers: Installer = async (request) => {
   const [changed] =
     request.setup === null
-      ? await changedManifests(request, findManifests(request, /(^|\/)(composer\.lock|Pipfile(\.lock)?)$/))
+      ? await changedManifests(
+          request,
+          findManifests(request, /(^|\/)(composer\.lock|Pipfile(\.lock)?)$/),
+        )
       : [];
   return changed === undefined
     ? {}
-    : { problem: dependencyProblem('unsupported', changed, 'its package manager is not supported') };
+    : {
+        problem: dependencyProblem('unsupported', changed, 'its package manager is not supported'),
+      };
 };

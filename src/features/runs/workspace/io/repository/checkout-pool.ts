@@ -1,7 +1,8 @@
 /**
- * A pool of checkouts that a run has finished with, so that the next checkout writes only the files that differ. To find the
- * files that a program modified, a checkout is compared with the git index from its creation. That index is kept in memory, where
- * no other program can modify it, so only the process that created a checkout can reuse it.
+ * A pool of checkouts that a run has finished with, so that the next checkout writes only the files
+ * that differ. To find the files that a program modified, a checkout is compared with the git index
+ * from its creation. That index is kept in memory, where no other program can modify it, so only
+ * the process that created a checkout can reuse it.
  */
 import { lstatSync } from 'node:fs';
 import { join, sep } from 'node:path';
@@ -16,7 +17,9 @@ import { scrub } from './scrub.ts';
 /** The state of a checkout immediately after git created it. */
 export interface PristineCheckout {
   readonly index: Buffer;
-  /** A key of the settings that affect file contents on checkout: git attributes and line endings. */
+  /**
+   * A key of the settings that affect file contents on checkout: git attributes and line endings.
+   */
   readonly conversion: string;
   /** The mode of its directories, as `lstat` reports it. */
   readonly folderMode: number;
@@ -42,7 +45,8 @@ const pools = new Set<Pool>();
 const useCounts = new Map<string, number>();
 
 /**
- * Enables reuse of checkouts under the run's directory. The returned function closes the pool and deletes the spare checkouts.
+ * Enables reuse of checkouts under the run's directory. The returned function closes the pool and
+ * deletes the spare checkouts.
  */
 export async function openCheckoutPool(places: Places, run: string): Promise<() => Promise<void>> {
   const root = canonical(places.workspaces(run));
@@ -57,10 +61,13 @@ export async function openCheckoutPool(places: Places, run: string): Promise<() 
 }
 
 /**
- * Moves a spare checkout to `tree`, which must not exist, and deletes everything in it but its unmodified files (`scrub`).
- * Returns null, leaving nothing at `tree`, if there is no usable spare.
+ * Moves a spare checkout to `tree`, which must not exist, and deletes everything in it but its
+ * unmodified files (`scrub`). Returns null, leaving nothing at `tree`, if there is no usable spare.
  */
-export async function takeSpare(tree: string, { objectFormat }: Repository): Promise<PristineCheckout | null> {
+export async function takeSpare(
+  tree: string,
+  { objectFormat }: Repository,
+): Promise<PristineCheckout | null> {
   const pool = findPool(canonical(tree));
   const spare = pool?.spare.pop();
   if (pool === undefined || spare === undefined || !move(spare.path, tree)) return null;
@@ -76,7 +83,10 @@ export async function takeSpare(tree: string, { objectFormat }: Repository): Pro
 /** Records a new checkout for later reuse. Returns false if its path is not in any pool. */
 export function registerCheckout(tree: string, index: Buffer, conversion: string): boolean {
   const path = canonical(tree);
-  return findPool(path)?.lent.set(path, { index, conversion, folderMode: lstatSync(path).mode }) !== undefined;
+  return (
+    findPool(path)?.lent.set(path, { index, conversion, folderMode: lstatSync(path).mode }) !==
+    undefined
+  );
 }
 
 /** Excludes a checkout from reuse, so that releasing it leaves it for the caller to delete. */
@@ -85,7 +95,9 @@ export function withdrawCheckout(tree: string): void {
   findPool(path)?.lent.delete(path);
 }
 
-/** Moves a checkout into its pool if it can be reused. Otherwise leaves it for the caller to delete. */
+/**
+ * Moves a checkout into its pool if it can be reused. Otherwise leaves it for the caller to delete.
+ */
 export function releaseCheckout(tree: string): void {
   const path = canonical(tree);
   if (!useCounts.has(path)) reclaimCopies(path);
@@ -99,8 +111,8 @@ export function releaseCheckout(tree: string): void {
 }
 
 /**
- * Marks a checkout as in use while `job` runs. A checkout that is released during the job is not reused, because a program that
- * is still exiting could write into another task's files.
+ * Marks a checkout as in use while `job` runs. A checkout that is released during the job is not
+ * reused, because a program that is still exiting could write into another task's files.
  */
 export async function usingCheckout<T>(tree: string, job: () => Promise<T>): Promise<T> {
   const path = canonical(tree);
@@ -114,12 +126,18 @@ export async function usingCheckout<T>(tree: string, job: () => Promise<T>): Pro
   }
 }
 
-/** Returns an object that stands for the run of a checkout while that run is open, or undefined if it belongs to none. */
+/**
+ * Returns an object that stands for the run of a checkout while that run is open, or undefined if
+ * it belongs to none.
+ */
 export function runOfCheckout(tree: string): object | undefined {
   return findPool(canonical(tree));
 }
 
-/** Resolves symbolic links in the parent path only, because a program may have replaced the checkout itself with a link. */
+/**
+ * Resolves symbolic links in the parent path only, because a program may have replaced the checkout
+ * itself with a link.
+ */
 function canonical(path: string): string {
   const at = path.lastIndexOf(sep);
   return (realPath(path.slice(0, at)) ?? path.slice(0, at)) + path.slice(at);

@@ -1,7 +1,7 @@
 /**
- * Applies the user's commit rules to the commits that `skein land` plans to add, as `git commit` would: it runs the commit hooks,
- * and signs the commits if `commit.gpgSign` is set. The trees stay exactly as they were checked. It writes objects but moves no
- * ref.
+ * Applies the user's commit rules to the commits that `skein land` plans to add, as `git commit`
+ * would: it runs the commit hooks, and signs the commits if `commit.gpgSign` is set. The trees stay
+ * exactly as they were checked. It writes objects but moves no ref.
  */
 import { type HookName, findCommitHooks, runAsUser, withHookCheckout } from './commit-hooks.ts';
 import { type CommitText, commitId, readCommit, trailers, writeCommit } from './commits.ts';
@@ -17,8 +17,8 @@ export interface CommitRules {
   readonly scratch: string;
   readonly prepare?: (tree: string) => Promise<unknown>;
   /**
-   * Returns a new message for a commit that was rebased, so that its tree differs from the one on the run's branch. `later` is
-   * the number of commits that follow it in the plan.
+   * Returns a new message for a commit that was rebased, so that its tree differs from the one on
+   * the run's branch. `later` is the number of commits that follow it in the plan.
    */
   readonly rebased?: (
     commit: { readonly task: string; readonly tree: string; readonly message: string },
@@ -28,7 +28,10 @@ export interface CommitRules {
   readonly reword?: ((task: string, message: string) => string) | undefined;
 }
 
-/** Returns the plan with its final commits and notes for the user, or a refusal if a hook or signing failed. */
+/**
+ * Returns the plan with its final commits and notes for the user, or a refusal if a hook or signing
+ * failed.
+ */
 export async function applyCommitRules(
   io: GitIo,
   top: string,
@@ -37,14 +40,23 @@ export async function applyCommitRules(
 ): Promise<(LandPlan & { readonly notes: readonly string[] }) | LandRefusal> {
   const repository = await repositoryAt(io, top);
   const inside = { cwd: repository.commonDir, gitDir: repository.commonDir };
-  // In the plan, `was` is a task's commit on the run's branch, and `commit` is its counterpart for the user's branch.
+  // In the plan, `was` is a task's commit on the run's branch, and `commit` is its counterpart for
+  // the user's branch.
   const drafts: (CommitText & { readonly task: string; readonly parent: string })[] = [];
   for (const [i, { task, was, commit }] of plan.commits.entries()) {
     const before = await readCommit(io, was, inside);
     const draft = await readCommit(io, commit, inside);
-    const rebased = before.tree === draft.tree ? undefined : rules.rebased?.({ ...draft, task }, plan.commits.length - 1 - i);
+    const rebased =
+      before.tree === draft.tree
+        ? undefined
+        : rules.rebased?.({ ...draft, task }, plan.commits.length - 1 - i);
     const message = rebased ?? draft.message;
-    drafts.push({ ...draft, task, parent: draft.parents[0]!, message: rules.reword?.(task, message) ?? message });
+    drafts.push({
+      ...draft,
+      task,
+      parent: draft.parents[0]!,
+      message: rules.reword?.(task, message) ?? message,
+    });
   }
   const notes: string[] = [];
   let messages: readonly string[] = drafts.map(({ message }) => message);
@@ -53,23 +65,46 @@ export async function applyCommitRules(
   if (hookNames !== '' && !rules.hooks) {
     notes.push(`hooks skipped (--no-verify): ${hookNames}`);
   } else if (hookNames !== '') {
-    const checkout = { hooks, branch: plan.branch, from: drafts[0]!.parent, into: rules.scratch, prepare: rules.prepare };
-    const hookOutcome = await withHookCheckout(io, repository, checkout, (runHooks) => runHooks(drafts));
+    const checkout = {
+      hooks,
+      branch: plan.branch,
+      from: drafts[0]!.parent,
+      into: rules.scratch,
+      prepare: rules.prepare,
+    };
+    const hookOutcome = await withHookCheckout(io, repository, checkout, (runHooks) =>
+      runHooks(drafts),
+    );
     if (!hookOutcome.ok) {
       const message = `the ${hookOutcome.hook} hook ${hookOutcome.what} the commit of ${hookOutcome.task}; nothing was landed`;
-      return { ok: false, reason: 'hook', message, todo: remedyFor(hookOutcome.hook), paths: hookOutcome.lines };
+      return {
+        ok: false,
+        reason: 'hook',
+        message,
+        todo: remedyFor(hookOutcome.hook),
+        paths: hookOutcome.lines,
+      };
     }
-    messages = hookOutcome.messages.map((message, i) => withSkeinTrailers(message, drafts[i]!.message));
+    messages = hookOutcome.messages.map((message, i) =>
+      withSkeinTrailers(message, drafts[i]!.message),
+    );
     notes.push(`hooks accepted every commit: ${hookNames}`);
     if (hookOutcome.kept.length > 0) {
-      notes.push(`the hooks ran your version of files that this run changes: ${hookOutcome.kept.join(', ')}`);
+      notes.push(
+        `the hooks ran your version of files that this run changes: ${hookOutcome.kept.join(', ')}`,
+      );
     }
   }
-  const setting = await runAsUser(io, top, ['config', '--type=bool', '--default=false', 'commit.gpgSign']);
+  const setting = await runAsUser(io, top, [
+    'config',
+    '--type=bool',
+    '--default=false',
+    'commit.gpgSign',
+  ]);
   if (setting.exitCode !== 0) return signingRefusal(setting.stderr.toString().trim().split('\n'));
   const signs = setting.stdout.toString().trim() === 'true';
-  // Rebuild the chain of commits with their final messages. A commit whose id is unchanged already exists and is not written
-  // again.
+  // Rebuild the chain of commits with their final messages. A commit whose id is unchanged already
+  // exists and is not written again.
   let parent = plan.from;
   const commits: LandPlan['commits'][number][] = [];
   for (const [i, draft] of drafts.entries()) {
@@ -79,7 +114,10 @@ export async function applyCommitRules(
       if (!signed.ok) return signingRefusal(signed.problem.details);
       parent = signed.value;
     } else {
-      parent = commitId(text) === plan.commits[i]!.commit ? commitId(text) : await writeCommit(repository.objects, text);
+      parent =
+        commitId(text) === plan.commits[i]!.commit
+          ? commitId(text)
+          : await writeCommit(repository.objects, text);
     }
     commits.push({ ...plan.commits[i]!, commit: parent });
   }
@@ -105,9 +143,15 @@ function signingRefusal(output: readonly string[]): LandRefusal {
   };
 }
 
-/** Restores the `Skein-Run`, `Skein-Task` and `Skein-Identity` trailers that identify a landed task, if a hook removed them. */
+/**
+ * Restores the `Skein-Run`, `Skein-Task` and `Skein-Identity` trailers that identify a landed task,
+ * if a hook removed them.
+ */
 function withSkeinTrailers(message: string, original: string): string {
-  const hasIdentity = trailers(message, 'Skein-Identity').join() === trailers(original, 'Skein-Identity').join();
-  if (hasIdentity && parseLandingKeys(message).at(-1) === parseLandingKeys(original).at(-1)) return message;
+  const hasIdentity =
+    trailers(message, 'Skein-Identity').join() === trailers(original, 'Skein-Identity').join();
+  if (hasIdentity && parseLandingKeys(message).at(-1) === parseLandingKeys(original).at(-1)) {
+    return message;
+  }
   return `${message.trimEnd()}\n\n${original.match(/^Skein-(?:Run|Task|Identity): (?:.*\\\n)*.*\n/gm)?.join('') ?? ''}`;
 }

@@ -1,6 +1,6 @@
 /**
- * Reads and writes git commit objects. Each task needs about ten commits, and commits are immutable, so the recently used ones
- * are cached in memory.
+ * Reads and writes git commit objects. Each task needs about ten commits, and commits are
+ * immutable, so the recently used ones are cached in memory.
  */
 import { gitFailure, git, GIT_EMAIL, GIT_NAME, type GitIo, type GitOptions } from './git.ts';
 import { type LooseObject, looseObject, writeObject } from './loose-object.ts';
@@ -20,7 +20,10 @@ export interface Commit {
   readonly isSigned: boolean;
 }
 
-export type CommitText = Pick<Commit, 'tree' | 'parents' | 'authorLine' | 'committerLine' | 'message'>;
+export type CommitText = Pick<
+  Commit,
+  'tree' | 'parents' | 'authorLine' | 'committerLine' | 'message'
+>;
 
 export interface CommitParts {
   readonly tree: string;
@@ -32,7 +35,8 @@ export interface CommitParts {
   readonly time: number;
 }
 
-const CACHED_COMMITS_MAX = 512; // several times the number of commits that a full landing queue refers to
+// Several times the number of commits that a full landing queue refers to.
+const CACHED_COMMITS_MAX = 512;
 const commitCache = new Map<string, Commit>();
 
 export async function readCommit(io: GitIo, sha: string, options: GitOptions): Promise<Commit> {
@@ -45,8 +49,15 @@ export async function readCommit(io: GitIo, sha: string, options: GitOptions): P
   return FULL_ID.test(sha) ? cacheCommit(sha, commit) : commit;
 }
 
-/** Resolves revisions such as `origin/main` to commit ids, or null. The same git process reads the commits into the cache. */
-export async function resolveCommits(io: GitIo, top: string, revisions: readonly string[]): Promise<(string | null)[]> {
+/**
+ * Resolves revisions such as `origin/main` to commit ids, or null. The same git process reads the
+ * commits into the cache.
+ */
+export async function resolveCommits(
+  io: GitIo,
+  top: string,
+  revisions: readonly string[],
+): Promise<(string | null)[]> {
   const names = revisions.map((revision) => `${revision}^{commit}`);
   const objects = await readObjects(io, { cwd: top, asUser: true }, names);
   for (const { id, content } of objects.values()) cacheCommit(id, parse(content.toString('utf8')));
@@ -55,7 +66,10 @@ export async function resolveCommits(io: GitIo, top: string, revisions: readonly
 
 export const cachedCommit = (sha: string): Commit | undefined => commitCache.get(sha);
 
-/** Builds a commit with the agent as its author and Skein as its committer. The same parts always give the same commit. */
+/**
+ * Builds a commit with the agent as its author and Skein as its committer. The same parts always
+ * give the same commit.
+ */
 export function buildCommit(parts: CommitParts): CommitText {
   const author = parts.author.replaceAll(/[<>\p{Cc}]/gu, '').trim() || 'agent';
   return {
@@ -67,9 +81,19 @@ export function buildCommit(parts: CommitParts): CommitText {
   };
 }
 
-/** Wraps a tree in a commit, for git operations that need one. The same arguments always give the same id. */
-export function writeTemporaryCommit(objects: string, tree: string, parent: string | null = null): Promise<string> {
-  return writeCommit(objects, buildCommit({ tree, parent, message: 'stand-in\n', author: 'agent', time: 0 }));
+/**
+ * Wraps a tree in a commit, for git operations that need one. The same arguments always give the
+ * same id.
+ */
+export function writeTemporaryCommit(
+  objects: string,
+  tree: string,
+  parent: string | null = null,
+): Promise<string> {
+  return writeCommit(
+    objects,
+    buildCommit({ tree, parent, message: 'stand-in\n', author: 'agent', time: 0 }),
+  );
 }
 
 /** Computes the commit's id without writing it. */
@@ -77,8 +101,15 @@ export function commitId(commit: CommitText): string {
   return encode(commit).object.sha;
 }
 
-/** Writes the commit into an object directory. With `durable` it is on disk when the promise resolves. */
-export async function writeCommit(objects: string, commit: CommitText, durable = true): Promise<string> {
+/**
+ * Writes the commit into an object directory. With `durable` it is on disk when the promise
+ * resolves.
+ */
+export async function writeCommit(
+  objects: string,
+  commit: CommitText,
+  durable = true,
+): Promise<string> {
   const { text, object } = encode(commit);
   await writeObject(objects, object, durable);
   cacheCommit(object.sha, parse(text));
@@ -86,8 +117,9 @@ export async function writeCommit(objects: string, commit: CommitText, durable =
 }
 
 /**
- * Returns the values of one of Skein's trailers, in order. A trailer is a line such as `Skein-Task: parser` at the end of a
- * commit message. Trailers are found even if a `commit-msg` hook appended a paragraph after them.
+ * Returns the values of one of Skein's trailers, in order. A trailer is a line such as
+ * `Skein-Task: parser` at the end of a commit message. Trailers are found even if a `commit-msg`
+ * hook appended a paragraph after them.
  */
 export function trailers(message: string, key: string): readonly string[] {
   const prefix = `${key}: `;
@@ -98,9 +130,14 @@ export function trailers(message: string, key: string): readonly string[] {
   return (lines ?? []).map((line) => line.slice(prefix.length).trim());
 }
 
-/** Joins the lines of a `Skein-Task` trailer whose id was too long for one. Each but the last ends with a backslash. */
+/**
+ * Joins the lines of a `Skein-Task` trailer whose id was too long for one. Each but the last ends
+ * with a backslash.
+ */
 export function unfoldTaskTrailers(message: string): string {
-  return message.replaceAll(/^(?: {4})?Skein-Task: (?:.*\\\n)+ +/gm, (folded) => folded.replaceAll(/\\\n +/g, ''));
+  return message.replaceAll(/^(?: {4})?Skein-Task: (?:.*\\\n)+ +/gm, (folded) =>
+    folded.replaceAll(/\\\n +/g, ''),
+  );
 }
 
 function encode(commit: CommitText): { readonly text: string; readonly object: LooseObject } {
@@ -111,14 +148,16 @@ function encode(commit: CommitText): { readonly text: string; readonly object: L
     `committer ${commit.committerLine}`,
   ];
   const text = `${header.join('\n')}\n\n${commit.message.replaceAll('\0', '')}`;
-  // The tree id is passed only because its length tells whether the repository uses SHA-1 or SHA-256.
+  // The tree id is passed only because its length tells whether the repository uses SHA-1 or
+  // SHA-256.
   return { text, object: looseObject('commit', Buffer.from(text), commit.tree) };
 }
 
 function parse(text: string): Commit {
   const end = text.indexOf('\n\n');
   const header = (end < 0 ? text : text.slice(0, end)).split('\n');
-  const field = (name: string): string => header.find((line) => line.startsWith(`${name} `))?.slice(name.length + 1) ?? '';
+  const field = (name: string): string =>
+    header.find((line) => line.startsWith(`${name} `))?.slice(name.length + 1) ?? '';
   return {
     tree: field('tree'),
     parents: header.filter((line) => line.startsWith('parent ')).map((line) => line.slice(7)),

@@ -1,7 +1,7 @@
 /**
- * Composes a task's change as a single commit on top of another commit. It uses only git plumbing, with fixed dates and no
- * working tree, hooks, signing or user configuration. The same payload always gives the same commit id, so repeating it after a
- * crash is harmless.
+ * Composes a task's change as a single commit on top of another commit. It uses only git plumbing,
+ * with fixed dates and no working tree, hooks, signing or user configuration. The same payload
+ * always gives the same commit id, so repeating it after a crash is harmless.
  */
 import type { work } from '../../../contracts/index.ts';
 import type { Places } from '../../../../../runtime/embedded/places.ts';
@@ -12,7 +12,10 @@ import { composedRef, runtimeGitPath } from './names.ts';
 import { keepRef } from './refs.ts';
 import { mergeDisjoint } from './trees.ts';
 
-/** Three-way merge that applies the difference between `base` and `change` to `onto`. Conflicts are reported by path. */
+/**
+ * Three-way merge that applies the difference between `base` and `change` to `onto`. Conflicts are
+ * reported by path.
+ */
 export async function mergeTrees(
   io: GitIo,
   options: GitOptions & { readonly objects: string },
@@ -27,8 +30,9 @@ export async function mergeTrees(
   // If the two sides changed different files, merge in memory without starting git.
   const disjoint = await mergeDisjoint(io, options, from.tree, ours.tree, theirs.tree);
   if (disjoint !== null) return { ok: true, tree: disjoint };
-  // Git would derive the merge base from the real history, which may not give `base`, and git before 2.40 has no option to set
-  // it. So merge placeholder commits that have the same trees and the right ancestry.
+  // Git would derive the merge base from the real history, which may not give `base`, and git
+  // before 2.40 has no option to set it. So merge placeholder commits that have the same trees and
+  // the right ancestry.
   const root = await writeTemporaryCommit(options.objects, from.tree);
   const [left, right] = await Promise.all([
     writeTemporaryCommit(options.objects, ours.tree, root),
@@ -38,8 +42,8 @@ export async function mergeTrees(
 }
 
 /**
- * Returns the options for git commands that read and write the objects of the user's repository, but use none of the user's
- * configuration.
+ * Returns the options for git commands that read and write the objects of the user's repository,
+ * but use none of the user's configuration.
  */
 export async function runtimeGit(
   io: GitIo,
@@ -60,8 +64,8 @@ export async function commitTree(
 ): Promise<work.ComposeResult> {
   const repository = await repositoryAt(io, payload.repository);
   const onto = await readCommit(io, payload.onto, await runtimeGit(io, places, payload));
-  // `onto` already contains the change. Report that as a failure without conflicts, instead of creating an empty commit. A merge
-  // commit may be empty.
+  // `onto` already contains the change. Report that as a failure without conflicts, instead of
+  // creating an empty commit. A merge commit may be empty.
   if (tree === onto.tree && payload.merge === undefined) return { ok: false, conflicts: [] };
   const commit = await writeCommit(
     repository.objects,

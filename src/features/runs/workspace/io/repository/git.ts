@@ -1,11 +1,21 @@
 /**
- * Runs git in a fixed, isolated environment, and locates the parts of a repository. By default nothing that a user or an agent
- * has configured takes effect: hooks, fsmonitor, global filters, signing, prompts, network access, automatic gc and replacement
- * objects are all disabled. Writes that must survive a power failure use the `DURABLE` settings, so that a ref is never stored
+ * Runs git in a fixed, isolated environment, and locates the parts of a repository. By default
+ * nothing that a user or an agent has configured takes effect: hooks, fsmonitor, global filters,
+ * signing, prompts, network access, automatic gc and replacement objects are all disabled. Writes
+ * that must survive a power failure use the `DURABLE` settings, so that a ref is never stored
  * without its objects.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { copyFileSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { randomUUID } from 'node:crypto';
 import { isAbsolute, join, resolve } from 'node:path';
 import { ActivityError } from '../../../../../runtime/embedded/activity.ts';
@@ -29,15 +39,15 @@ export interface GitOptions {
   /** Extra `-c` settings. */
   readonly config?: readonly string[];
   /**
-   * Also read the user's global git config, with its trusted directories, ignore rules and filters. Only for operations that the
-   * user invokes.
+   * Also read the user's global git config, with its trusted directories, ignore rules and filters.
+   * Only for operations that the user invokes.
    */
   readonly asUser?: boolean;
   /** Pass the user's environment, which their filters may need for keys. Implied by `asUser`. */
   readonly userEnvironment?: boolean;
   /**
-   * Git is killed if it prints more than this, and the result has `outputLimit` set. Default: 256 MiB, enough for a million
-   * paths.
+   * Git is killed if it prints more than this, and the result has `outputLimit` set. Default: 256
+   * MiB, enough for a million paths.
    */
   readonly outputBytesMax?: number;
 }
@@ -55,7 +65,10 @@ const OUTPUT_BYTES_MAX = 256 * 1024 * 1024;
 const TIMEOUT_MS = 300_000; // generous: even a 100 MB file on a slow disk takes only seconds
 export const GIT_NAME = 'Skein';
 export const GIT_EMAIL = 'skein@localhost';
-export const DURABLE: readonly string[] = ['core.fsync=committed,reference', 'core.fsyncMethod=batch'];
+export const DURABLE: readonly string[] = [
+  'core.fsync=committed,reference',
+  'core.fsyncMethod=batch',
+];
 
 const ISOLATION_SETTINGS: readonly string[] = [
   'core.hooksPath=/dev/null',
@@ -69,23 +82,35 @@ const ISOLATION_SETTINGS: readonly string[] = [
   'protocol.allow=never',
   'advice.detachedHead=false',
 ];
-/** Settings that disable the user's global attributes and ignore files. They apply unless `asUser` is set. */
-const NOT_AS_USER: readonly string[] = ['core.attributesFile=/dev/null', 'core.excludesFile=/dev/null'];
+/**
+ * Settings that disable the user's global attributes and ignore files. They apply unless `asUser`
+ * is set.
+ */
+const NOT_AS_USER: readonly string[] = [
+  'core.attributesFile=/dev/null',
+  'core.excludesFile=/dev/null',
+];
 
-/** Variables that point git at a repository, as they are set when Skein itself is started by a hook. */
+/**
+ * Variables that point git at a repository, as they are set when Skein itself is started by a hook.
+ */
 const REPOSITORY_VARIABLES =
   /^GIT_(DIR|COMMON_DIR|WORK_TREE|INDEX_FILE|OBJECT_DIRECTORY|ALTERNATE_OBJECT_DIRECTORIES|PREFIX|NAMESPACE)$/;
 
 /** Returns this process's environment, minus the variables that match `without`. */
 export function userEnvironment(without: RegExp = REPOSITORY_VARIABLES): Record<string, string> {
   return Object.fromEntries(
-    Object.entries(process.env).filter((entry): entry is [string, string] => entry[1] !== undefined && !without.test(entry[0])),
+    Object.entries(process.env).filter(
+      (entry): entry is [string, string] => entry[1] !== undefined && !without.test(entry[0]),
+    ),
   );
 }
 
 function environment(options: GitOptions): Record<string, string> {
   const env: Record<string, string> = {
-    ...(options.asUser === true || options.userEnvironment === true ? userEnvironment(/^GIT_/) : {}),
+    ...(options.asUser === true || options.userEnvironment === true
+      ? userEnvironment(/^GIT_/)
+      : {}),
     PATH: process.env.PATH ?? '/usr/bin:/bin',
     HOME: process.env.HOME ?? '/',
     LC_ALL: 'C',
@@ -117,27 +142,42 @@ function environment(options: GitOptions): Record<string, string> {
 }
 
 /**
- * Runs git and returns the result regardless of the exit code. Throws `ActivityError` if git could not be started or was killed.
+ * Runs git and returns the result regardless of the exit code. Throws `ActivityError` if git could
+ * not be started or was killed.
  */
-export async function git(io: GitIo, args: readonly string[], options: GitOptions): Promise<GitResult> {
-  const settings = [...ISOLATION_SETTINGS, ...(options.asUser === true ? [] : NOT_AS_USER), ...(options.config ?? [])];
+export async function git(
+  io: GitIo,
+  args: readonly string[],
+  options: GitOptions,
+): Promise<GitResult> {
+  const settings = [
+    ...ISOLATION_SETTINGS,
+    ...(options.asUser === true ? [] : NOT_AS_USER),
+    ...(options.config ?? []),
+  ];
   const max = options.outputBytesMax ?? OUTPUT_BYTES_MAX;
   // `keepBytes` equals the output limit, so that the whole output is returned.
-  const result = await io.exec(['git', ...settings.flatMap((setting) => ['-c', setting]), ...args], {
-    cwd: options.cwd,
-    env: environment(options),
-    timeoutMs: TIMEOUT_MS,
-    keepBytes: max,
-    outputBytesMax: max,
-    // Marks git as one of Skein's own helper commands, which do not count towards the run's resource limits.
-    plumbing: true,
-    ...(io.signal === undefined ? {} : { signal: io.signal }),
-    ...(options.stdin === undefined ? {} : { stdin: options.stdin }),
-  });
+  const result = await io.exec(
+    ['git', ...settings.flatMap((setting) => ['-c', setting]), ...args],
+    {
+      cwd: options.cwd,
+      env: environment(options),
+      timeoutMs: TIMEOUT_MS,
+      keepBytes: max,
+      outputBytesMax: max,
+      // Marks git as one of Skein's own helper commands, which do not count towards the run's
+      // resource limits.
+      plumbing: true,
+      ...(io.signal === undefined ? {} : { signal: io.signal }),
+      ...(options.stdin === undefined ? {} : { stdin: options.stdin }),
+    },
+  );
   const outputLimit = result.ended === 'output-limit' || result.truncated;
   if (result.exitCode === null && !outputLimit) {
     const how = result.ended === 'not-started' ? result.error : result.ended;
-    throw new ActivityError(`git ${args[0]} in ${options.cwd}: ${how}`, { retryable: result.ended !== 'not-started' });
+    throw new ActivityError(`git ${args[0]} in ${options.cwd}: ${how}`, {
+      retryable: result.ended !== 'not-started',
+    });
   }
   return {
     code: result.exitCode ?? -1,
@@ -149,19 +189,33 @@ export async function git(io: GitIo, args: readonly string[], options: GitOption
 }
 
 /** Runs git and returns its output without the final newline. Throws unless it exits with 0. */
-export async function gitOk(io: GitIo, args: readonly string[], options: GitOptions): Promise<string> {
+export async function gitOk(
+  io: GitIo,
+  args: readonly string[],
+  options: GitOptions,
+): Promise<string> {
   const result = await git(io, args, options);
   if (result.code !== 0 || result.outputLimit) throw gitFailure(args, options, result);
   return result.out.replace(/\n$/, '');
 }
 
-export function gitFailure(args: readonly string[], options: GitOptions, result: GitResult): ActivityError {
-  const text = result.outputLimit ? 'its output exceeded the limit' : result.err.trim().slice(0, 2000);
-  // Only lock contention is worth retrying, since other processes hold git's locks for milliseconds. Other errors would recur.
+export function gitFailure(
+  args: readonly string[],
+  options: GitOptions,
+  result: GitResult,
+): ActivityError {
+  const text = result.outputLimit
+    ? 'its output exceeded the limit'
+    : result.err.trim().slice(0, 2000);
+  // Only lock contention is worth retrying, since other processes hold git's locks for
+  // milliseconds. Other errors would recur.
   const retryable = /\.lock'?: File exists|cannot lock ref/.test(text);
-  return new ActivityError(`git ${args.slice(0, 3).join(' ')} in ${options.cwd} exited with ${result.code}: ${text}`, {
-    retryable,
-  });
+  return new ActivityError(
+    `git ${args.slice(0, 3).join(' ')} in ${options.cwd} exited with ${result.code}: ${text}`,
+    {
+      retryable,
+    },
+  );
 }
 
 /** The locations and properties of a user's repository. Paths are absolute. */
@@ -174,18 +228,28 @@ export interface Repository {
   readonly commonDir: string;
   readonly objects: string;
   readonly objectFormat: 'sha1' | 'sha256';
-  /** The file system settings that git detected when the repository was created, such as `core.ignorecase true`. */
+  /**
+   * The file system settings that git detected when the repository was created, such as
+   * `core.ignorecase true`.
+   */
   readonly traits: readonly string[];
-  /** Whether refs are plain files with ordinary permissions, meaning no reftable and no `core.sharedRepository`. */
+  /**
+   * Whether refs are plain files with ordinary permissions, meaning no reftable and no
+   * `core.sharedRepository`.
+   */
   readonly plainRefs: boolean;
   /** The repository's `core.hooksPath`, either absolute or relative to `top`. */
   readonly hooksPath: string | null;
 }
 
 /**
- * Caches repositories by root directory, since a run looks one up many times. An entry is valid until the `config` file changes.
+ * Caches repositories by root directory, since a run looks one up many times. An entry is valid
+ * until the `config` file changes.
  */
-const repositoryCache = new Map<string, { readonly repository: Repository; readonly config: string }>();
+const repositoryCache = new Map<
+  string,
+  { readonly repository: Repository; readonly config: string }
+>();
 
 /** Returns a text that changes whenever the file does, or '' if there is no such file. */
 export function fileStamp(path: string): string {
@@ -196,27 +260,47 @@ export function fileStamp(path: string): string {
 const substitutes = new AsyncLocalStorage<Repository>();
 
 /**
- * Runs `job` with `repository` as the result of every lookup of its `top`. Activities name a repository only by that path, so this
- * is how their objects and refs are redirected. Other work in this process is not affected.
+ * Runs `job` with `repository` as the result of every lookup of its `top`. Activities name a
+ * repository only by that path, so this is how their objects and refs are redirected. Other work in
+ * this process is not affected.
  */
 export function withRepository<T>(repository: Repository, job: () => Promise<T>): Promise<T> {
   return substitutes.run(repository, job);
 }
 
 /** Locates the repository that contains `cwd`, or returns git's error message. */
-export async function findRepository(io: GitIo, cwd: string): Promise<Repository | { readonly error: string }> {
+export async function findRepository(
+  io: GitIo,
+  cwd: string,
+): Promise<Repository | { readonly error: string }> {
   const substitute = substitutes.getStore();
   if (substitute?.top === cwd) return substitute;
   const cached = repositoryCache.get(cwd);
-  if (cached !== undefined && cached.config === fileStamp(join(cached.repository.commonDir, 'config'))) return cached.repository;
-  const flags = ['--show-toplevel', '--absolute-git-dir', '--git-common-dir', '--show-object-format'];
-  const found = await git(io, ['rev-parse', '--path-format=absolute', ...flags, '--git-path', 'objects'], { cwd, asUser: true });
+  if (
+    cached !== undefined &&
+    cached.config === fileStamp(join(cached.repository.commonDir, 'config'))
+  ) {
+    return cached.repository;
+  }
+  const flags = [
+    '--show-toplevel',
+    '--absolute-git-dir',
+    '--git-common-dir',
+    '--show-object-format',
+  ];
+  const found = await git(
+    io,
+    ['rev-parse', '--path-format=absolute', ...flags, '--git-path', 'objects'],
+    { cwd, asUser: true },
+  );
   if (found.code !== 0) return { error: found.err.trim() };
   const [top = '', gitDir = '', commonDir = '', format, objects = ''] = found.out.split('\n');
   const config = fileStamp(join(commonDir, 'config'));
   const pattern =
     '^core\\.(ignorecase|precomposeunicode|filemode|symlinks|hookspath|sharedrepository)$|^extensions\\.refstorage$';
-  const settings = (await git(io, ['config', '--local', '--get-regexp', pattern], { cwd, gitDir })).out.split('\n');
+  const settings = (
+    await git(io, ['config', '--local', '--get-regexp', pattern], { cwd, gitDir })
+  ).out.split('\n');
   const hooks = 'core.hookspath ';
   const repository: Repository = {
     top,
@@ -235,17 +319,27 @@ export async function findRepository(io: GitIo, cwd: string): Promise<Repository
 /** Like `findRepository`, but throws an `ActivityError` if there is no repository. */
 export async function repositoryAt(io: GitIo, top: string): Promise<Repository> {
   const found = await findRepository(io, top);
-  if ('error' in found) throw new ActivityError(`${top} is no longer a usable repository: ${found.error}`, { retryable: false });
+  if ('error' in found) {
+    throw new ActivityError(`${top} is no longer a usable repository: ${found.error}`, {
+      retryable: false,
+    });
+  }
   return found;
 }
 
-/** Returns the options for running git in the git directory that all working trees of the repository at `top` share. */
+/**
+ * Returns the options for running git in the git directory that all working trees of the repository
+ * at `top` share.
+ */
 export async function commonDirOptions(io: GitIo, top: string): Promise<GitOptions> {
   const { commonDir } = await repositoryAt(io, top);
   return { cwd: commonDir, gitDir: commonDir };
 }
 
-/** Returns the object directory and all its alternates, recursively, so that a clone of a clone still finds its objects. */
+/**
+ * Returns the object directory and all its alternates, recursively, so that a clone of a clone
+ * still finds its objects.
+ */
 export function objectDirectories(objects: string): readonly string[] {
   const seen: string[] = [];
   const visit = (directory: string): void => {
@@ -262,8 +356,9 @@ export function objectDirectories(objects: string): readonly string[] {
 }
 
 /**
- * Creates a git directory by writing its files. `git init` would cost a process, and would copy the user's templates, including
- * hooks. The result has no remotes or hooks. It reads the user's objects as alternates and writes to its own object directory.
+ * Creates a git directory by writing its files. `git init` would cost a process, and would copy the
+ * user's templates, including hooks. The result has no remotes or hooks. It reads the user's
+ * objects as alternates and writes to its own object directory.
  */
 export function makeGitDirectory(
   path: string,
@@ -278,17 +373,23 @@ export function makeGitDirectory(
     ...(repository.objectFormat === 'sha256' ? ['[extensions]', '\tobjectformat = sha256'] : []),
     ...(options.config ?? []),
   ];
-  for (const folder of ['objects/info', 'refs/heads', 'info']) mkdirSync(join(path, folder), { recursive: true });
+  for (const folder of ['objects/info', 'refs/heads', 'info']) {
+    mkdirSync(join(path, folder), { recursive: true });
+  }
   writeFileSync(join(path, 'HEAD'), `${options.head}\n`);
   writeFileSync(join(path, 'config'), `${config.join('\n')}\n`);
-  writeFileSync(join(path, 'objects', 'info', 'alternates'), `${objectDirectories(repository.objects).join('\n')}\n`);
+  writeFileSync(
+    join(path, 'objects', 'info', 'alternates'),
+    `${objectDirectories(repository.objects).join('\n')}\n`,
+  );
   const shallow = join(repository.commonDir, 'shallow');
   if (existsSync(shallow)) copyFileSync(shallow, join(path, 'shallow'));
 }
 
 /**
- * Creates Skein's own git directory for a run, if it does not exist. Git runs there to merge, diff and collect changes, so that
- * neither the user's nor an agent's attributes and configuration can affect the results.
+ * Creates Skein's own git directory for a run, if it does not exist. Git runs there to merge, diff
+ * and collect changes, so that neither the user's nor an agent's attributes and configuration can
+ * affect the results.
  */
 export function runtimeDirectory(path: string, repository: Repository): string {
   if (existsSync(join(path, 'HEAD'))) return path;

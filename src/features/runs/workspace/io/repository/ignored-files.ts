@@ -1,4 +1,7 @@
-/** Selects the new files of a workspace that an ignore rule kept out of its change, and that a person may miss. */
+/**
+ * Selects the new files of a workspace that an ignore rule kept out of its change, and that a
+ * person may miss.
+ */
 import { closeSync, constants, openSync, readSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import { compileGlob } from '../../../../../core/structures/glob.ts';
@@ -16,9 +19,9 @@ const COMPILED_SCRIPT = /\.(?:d\.([cm]?)ts|([cm]?)js)$/;
 const ANY_NAME = 'skein-any-name';
 
 /**
- * Returns `paths` without build output, the by-products of tools, and the files of wholly ignored directories. `paths` is the
- * output of `git ls-files --others --ignored --directory`, `rulesFile` has the rules of that listing, and the working tree of
- * `onDisk` is the workspace.
+ * Returns `paths` without build output, the by-products of tools, and the files of wholly ignored
+ * directories. `paths` is the output of `git ls-files --others --ignored --directory`, `rulesFile`
+ * has the rules of that listing, and the working tree of `onDisk` is the workspace.
  */
 export async function notableIgnoredFiles(
   io: GitIo,
@@ -26,11 +29,21 @@ export async function notableIgnoredFiles(
   rulesFile: string,
   paths: readonly string[],
 ): Promise<string[]> {
-  const defaults = DEFAULT_EXCLUDES.map((rule) => compileGlob(`**/${rule}`)).filter((glob) => glob.ok);
-  const isToolFile = (path: string): boolean => isByProduct(path) || defaults.some((glob) => glob.matches(path));
+  const defaults = DEFAULT_EXCLUDES.map((rule) => compileGlob(`**/${rule}`)).filter(
+    (glob) => glob.ok,
+  );
+  const isToolFile = (path: string): boolean =>
+    isByProduct(path) || defaults.some((glob) => glob.matches(path));
   const files = paths.filter((path) => !path.endsWith('/') && !isToolFile(path));
-  const ignoredDirectories = await whollyIgnored(io, onDisk, rulesFile, new Set(files.map((path) => posix.dirname(path))));
-  return files.filter((path) => !ignoredDirectories.has(posix.dirname(path)) && !isBuildOutput(onDisk.cwd, path));
+  const ignoredDirectories = await whollyIgnored(
+    io,
+    onDisk,
+    rulesFile,
+    new Set(files.map((path) => posix.dirname(path))),
+  );
+  return files.filter(
+    (path) => !ignoredDirectories.has(posix.dirname(path)) && !isBuildOutput(onDisk.cwd, path),
+  );
 }
 
 /** Returns the directories in which any new file is ignored, as under `dist/` or `dist/*`. */
@@ -54,7 +67,9 @@ function isBuildOutput(tree: string, path: string): boolean {
   if (BUILD_OUTPUT.test(path)) return true;
   const file = join(tree, path);
   if (COMPILED_SCRIPT.test(path)) {
-    return ['.$1$2ts', '.tsx'].some((extension) => tryLstat(file.replace(COMPILED_SCRIPT, extension)) !== null);
+    return ['.$1$2ts', '.tsx'].some(
+      (extension) => tryLstat(file.replace(COMPILED_SCRIPT, extension)) !== null,
+    );
   }
   return isCompiledProgram(file);
 }
@@ -63,7 +78,10 @@ function isBuildOutput(tree: string, path: string): boolean {
 function isCompiledProgram(file: string): boolean {
   const found = tryLstat(file);
   if (found?.isFile() !== true || (found.mode & 0o500n) !== 0o500n) return false;
-  const descriptor = openSync(file, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
+  const descriptor = openSync(
+    file,
+    constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK,
+  );
   try {
     const start = Buffer.alloc(64);
     return start.subarray(0, readSync(descriptor, start)).includes(0);

@@ -1,6 +1,6 @@
 /**
- * Parses git index files of versions 2 and 3 (see gitformat-index). Reading the file directly saves a git process for every
- * checkout.
+ * Parses git index files of versions 2 and 3 (see gitformat-index). Reading the file directly saves
+ * a git process for every checkout.
  */
 
 export interface Entry {
@@ -14,14 +14,26 @@ export interface Entry {
 /** The mode of a submodule entry. */
 export const GITLINK = '160000';
 
-/** The size of the `stat` data with which each entry starts. The object id, the flags and the path follow it. */
+/**
+ * The size of the `stat` data with which each entry starts. The object id, the flags and the path
+ * follow it.
+ */
 const STAT_BYTES = 40;
 /** The flag of an entry that has two more bytes of flags. */
 const EXTENDED = 0x4000;
 
 /** Returns null if the bytes are not an index of a supported version. */
-export function parseIndex(bytes: Buffer, objectFormat: 'sha1' | 'sha256'): readonly Entry[] | null {
-  if (bytes.length < 12 || bytes.toString('latin1', 0, 4) !== 'DIRC' || ![2, 3].includes(bytes.readUInt32BE(4))) return null;
+export function parseIndex(
+  bytes: Buffer,
+  objectFormat: 'sha1' | 'sha256',
+): readonly Entry[] | null {
+  if (
+    bytes.length < 12 ||
+    bytes.toString('latin1', 0, 4) !== 'DIRC' ||
+    ![2, 3].includes(bytes.readUInt32BE(4))
+  ) {
+    return null;
+  }
   const flagsAt = STAT_BYTES + (objectFormat === 'sha256' ? 32 : 20);
   const entries: Entry[] = [];
   for (let at = 12, remaining = bytes.readUInt32BE(8); remaining > 0; remaining--) {
@@ -36,7 +48,10 @@ export function parseIndex(bytes: Buffer, objectFormat: 'sha1' | 'sha256'): read
   return entries;
 }
 
-/** Decodes its fields lazily, because most callers read every path but the other fields of only a few entries. */
+/**
+ * Decodes its fields lazily, because most callers read every path but the other fields of only a
+ * few entries.
+ */
 class IndexEntry implements Entry {
   readonly path: string;
   readonly #bytes: Buffer;
@@ -68,12 +83,21 @@ class IndexEntry implements Entry {
 }
 
 /**
- * Formats a file's ctime and inode for comparison with an index entry. Returns null on a file system with whole-second
- * timestamps, where an equal stamp would not prove that the file is unmodified.
+ * Formats a file's ctime and inode for comparison with an index entry. Returns null on a file
+ * system with whole-second timestamps, where an equal stamp would not prove that the file is
+ * unmodified.
  */
-export function fileStamp({ ctimeNs, ino }: { readonly ctimeNs: bigint; readonly ino: bigint }): string | null {
+export function fileStamp({
+  ctimeNs,
+  ino,
+}: {
+  readonly ctimeNs: bigint;
+  readonly ino: bigint;
+}): string | null {
   const nanoseconds = ctimeNs % 1_000_000_000n;
-  return nanoseconds === 0n ? null : `${ctimeNs / 1_000_000_000n} ${nanoseconds} ${BigInt.asUintN(32, ino)}`;
+  return nanoseconds === 0n
+    ? null
+    : `${ctimeNs / 1_000_000_000n} ${nanoseconds} ${BigInt.asUintN(32, ino)}`;
 }
 
 /** Whether the last component of `path` is `name`. */

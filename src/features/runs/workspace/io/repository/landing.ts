@@ -1,17 +1,25 @@
 /**
- * Lands checked changes by moving the run's branch. The ref update is the commit point: before it nothing has landed, and after
- * it the whole batch has. Recovery after a crash reads the ref to tell which. This file never touches a working tree or any of
- * the user's refs.
+ * Lands checked changes by moving the run's branch. The ref update is the commit point: before it
+ * nothing has landed, and after it the whole batch has. Recovery after a crash reads the ref to
+ * tell which. This file never touches a working tree or any of the user's refs.
  *
- * In the payload, `chain` is the batch: one checked commit per task, oldest first, each on top of the previous one. `commit` is
- * the last of them, and `expected` is the commit at which the branch should still be.
+ * In the payload, `chain` is the batch: one checked commit per task, oldest first, each on top of
+ * the previous one. `commit` is the last of them, and `expected` is the commit at which the branch
+ * should still be.
  *
  *   verified ──▶ (update-ref, durable) ──▶ ref moved ──▶ done
  *     └ crash: nothing landed, run again      └ crash: landed; running again returns `already`
  */
 import type { work } from '../../../contracts/index.ts';
 import { ActivityError, type ActivityFunction } from '../../../../../runtime/embedded/activity.ts';
-import { commitId, type CommitText, readCommit, trailers, unfoldTaskTrailers, writeCommit } from './commits.ts';
+import {
+  commitId,
+  type CommitText,
+  readCommit,
+  trailers,
+  unfoldTaskTrailers,
+  writeCommit,
+} from './commits.ts';
 import { type GitIo, gitOk, type Repository, repositoryAt } from './git.ts';
 import { baseRef, runBranchRef } from './names.ts';
 import { workingTreesOnBranch, moveRef, readRef } from './refs.ts';
@@ -37,7 +45,9 @@ export interface Landing {
   readonly run: string;
 }
 
-export function landActivity(options: LandOptions = {}): ActivityFunction<work.LandPayload, work.LandResult> {
+export function landActivity(
+  options: LandOptions = {},
+): ActivityFunction<work.LandPayload, work.LandResult> {
   return async (payload, io) => {
     const repository = await repositoryAt(io, payload.repository);
     const { branch, expected, chain } = payload;
@@ -56,9 +66,18 @@ export function landActivity(options: LandOptions = {}): ActivityFunction<work.L
     const commits = await writeFinalCommits(io, repository, payload, finalCommits);
     const commit = commits.at(-1)!;
     await options.checkpoint?.('verified');
-    const reflogMessage = `land ${chain.map((one) => `${one.task} ${one.fence}`).join(', ')}`.slice(0, REASON_MAX);
+    const reflogMessage = `land ${chain.map((one) => `${one.task} ${one.fence}`).join(', ')}`.slice(
+      0,
+      REASON_MAX,
+    );
     if (!(await moveRef(io, repository, branch, commit, expected, reflogMessage))) {
-      return resolveMovedBranch(io, repository, payload, finalCommits, await readRef(io, repository, branch));
+      return resolveMovedBranch(
+        io,
+        repository,
+        payload,
+        finalCommits,
+        await readRef(io, repository, branch),
+      );
     }
     await options.checkpoint?.('ref moved');
     await options.checkpoint?.('done');
@@ -72,15 +91,23 @@ interface FinalCommit {
 }
 
 /**
- * Builds the commits to land, without writing them. They have the checked trees and the final messages, so their ids may differ
- * from those in `payload.chain`. Throws if the chain is not exactly what lies between `payload.expected` and `payload.commit`.
+ * Builds the commits to land, without writing them. They have the checked trees and the final
+ * messages, so their ids may differ from those in `payload.chain`. Throws if the chain is not
+ * exactly what lies between `payload.expected` and `payload.commit`.
  */
-async function buildFinalCommits(io: GitIo, repository: Repository, payload: work.LandPayload): Promise<readonly FinalCommit[]> {
+async function buildFinalCommits(
+  io: GitIo,
+  repository: Repository,
+  payload: work.LandPayload,
+): Promise<readonly FinalCommit[]> {
   const { branch, commit, expected, chain } = payload;
   const gitOptions = { cwd: repository.commonDir, gitDir: repository.commonDir };
-  const checkedCommits = await Promise.all(chain.map((one) => readCommit(io, one.commit, gitOptions)));
+  const checkedCommits = await Promise.all(
+    chain.map((one) => readCommit(io, one.commit, gitOptions)),
+  );
   const chainParent = checkedCommits[0]?.parents[0];
-  const readTreeId = async (sha: string): Promise<string> => (await readCommit(io, sha, gitOptions)).tree;
+  const readTreeId = async (sha: string): Promise<string> =>
+    (await readCommit(io, sha, gitOptions)).tree;
   // The chain is valid if all of these hold:
   // - It ends at `commit`.
   // - Each merge commit names its second parent in a `Skein-Merge` trailer.
@@ -91,9 +118,12 @@ async function buildFinalCommits(io: GitIo, repository: Repository, payload: wor
     chain.at(-1)!.commit === commit &&
     checkedCommits.every(
       ({ parents, message }) =>
-        parents.length === 1 || trailers(message, 'Skein-Merge')[0]?.split(' ')[0] === parents.slice(1).join(),
+        parents.length === 1 ||
+        trailers(message, 'Skein-Merge')[0]?.split(' ')[0] === parents.slice(1).join(),
     ) &&
-    checkedCommits.every((checked, i) => checked.parents[0] === (i === 0 ? chainParent : chain[i - 1]!.commit)) &&
+    checkedCommits.every(
+      (checked, i) => checked.parents[0] === (i === 0 ? chainParent : chain[i - 1]!.commit),
+    ) &&
     (chainParent === expected || (await readTreeId(chainParent)) === (await readTreeId(expected)));
   if (!isValidChain) {
     const detail = `${commit} has commits outside its batch since ${expected}: it was not checked as the next commit of ${branch}`;
@@ -101,14 +131,21 @@ async function buildFinalCommits(io: GitIo, repository: Repository, payload: wor
   }
   let parent = expected;
   return checkedCommits.map((checked, i) => {
-    const text = { ...checked, parents: [parent, ...checked.parents.slice(1)], message: chain[i]!.message ?? checked.message };
+    const text = {
+      ...checked,
+      parents: [parent, ...checked.parents.slice(1)],
+      message: chain[i]!.message ?? checked.message,
+    };
     const isSame = checked.parents[0] === parent && text.message === checked.message;
     parent = isSame ? chain[i]!.commit : commitId(text);
     return { id: parent, text };
   });
 }
 
-/** Writes the commits to land, with the user's identity and signature if the run asks for them, and returns their ids. */
+/**
+ * Writes the commits to land, with the user's identity and signature if the run asks for them, and
+ * returns their ids.
+ */
 async function writeFinalCommits(
   io: GitIo,
   repository: Repository,
@@ -118,7 +155,9 @@ async function writeFinalCommits(
   const identity = asUser === true ? orRefuse(await readUserIdentity(io, repository.top)) : null;
   if (identity === null) {
     await Promise.all(
-      finalCommits.flatMap(({ id, text }, i) => (id === chain[i]!.commit ? [] : [writeCommit(repository.objects, text)])),
+      finalCommits.flatMap(({ id, text }, i) =>
+        id === chain[i]!.commit ? [] : [writeCommit(repository.objects, text)],
+      ),
     );
     return finalCommits.map(({ id }) => id);
   }
@@ -137,11 +176,12 @@ function orRefuse<T>(result: UserResult<T>): T {
 }
 
 /**
- * Builds the result when the branch is at `found` instead of `payload.expected`. An earlier try whose outcome was lost may have
- * landed all or part of the chain. Its messages and signatures may have differed, so commits are also recognised by their trailers.
+ * Builds the result when the branch is at `found` instead of `payload.expected`. An earlier try
+ * whose outcome was lost may have landed all or part of the chain. Its messages and signatures may
+ * have differed, so commits are also recognised by their trailers.
  *
- * If the whole chain has landed, the result is a success. Otherwise it is a failure, whose `removed` lists the tasks that had
- * landed earlier but are no longer on the branch.
+ * If the whole chain has landed, the result is a success. Otherwise it is a failure, whose
+ * `removed` lists the tasks that had landed earlier but are no longer on the branch.
  */
 async function resolveMovedBranch(
   io: GitIo,
@@ -150,54 +190,84 @@ async function resolveMovedBranch(
   finalCommits: readonly FinalCommit[],
   found: string | null,
 ): Promise<work.LandResult> {
-  const addedCommits = found === null ? [] : await readLog(io, repository, [found, `^${payload.expected}`]);
+  const addedCommits =
+    found === null ? [] : await readLog(io, repository, [found, `^${payload.expected}`]);
   const commitByKey = new Map(
-    addedCommits.flatMap(({ commit, message }) => parseLandingKeys(message).map((key) => [key, commit] as const)),
+    addedCommits.flatMap(({ commit, message }) =>
+      parseLandingKeys(message).map((key) => [key, commit] as const),
+    ),
   );
   const ids = new Set(addedCommits.map(({ commit }) => commit));
   const commits: string[] = [];
   for (const { id, text } of finalCommits) {
-    const landedId = ids.has(id) ? id : commitByKey.get(parseLandingKeys(text.message).at(-1) ?? '');
+    const landedId = ids.has(id)
+      ? id
+      : commitByKey.get(parseLandingKeys(text.message).at(-1) ?? '');
     if (landedId === undefined) break;
     commits.push(landedId);
   }
-  if (commits.length === finalCommits.length) return { ok: true, commit: commits.at(-1)!, already: true, commits };
+  if (commits.length === finalCommits.length) {
+    return { ok: true, commit: commits.at(-1)!, already: true, commits };
+  }
   const base = await readRef(io, repository, baseRef(payload.run));
   const droppedCommits = await readLog(io, repository, [
     payload.expected,
     ...[found, base].flatMap((sha) => (sha === null ? [] : [`^${sha}`])),
   ]);
-  const removed = droppedCommits.flatMap(parseLanding).flatMap((one) => (commitByKey.has(landingKey(one)) ? [] : [one.task]));
+  const removed = droppedCommits
+    .flatMap(parseLanding)
+    .flatMap((one) => (commitByKey.has(landingKey(one)) ? [] : [one.task]));
   const result = { ok: false, found, landed: commits.length, commits, removed } as const;
   if (found === null) return result;
-  return { ...result, tree: (await readCommit(io, found, { cwd: repository.commonDir, gitDir: repository.commonDir })).tree };
+  return {
+    ...result,
+    tree: (await readCommit(io, found, { cwd: repository.commonDir, gitDir: repository.commonDir }))
+      .tree,
+  };
 }
 
 /**
  * Reads from a run's branch what has landed, oldest first: the commits since its base with a
  * `Skein-Task: <id> <attempt number>` trailer.
  */
-export async function recoverLandings(io: GitIo, top: string, run: string): Promise<readonly Landing[]> {
+export async function recoverLandings(
+  io: GitIo,
+  top: string,
+  run: string,
+): Promise<readonly Landing[]> {
   const repository = await repositoryAt(io, top);
-  const [tip, base] = await Promise.all([readRef(io, repository, runBranchRef(run)), readRef(io, repository, baseRef(run))]);
+  const [tip, base] = await Promise.all([
+    readRef(io, repository, runBranchRef(run)),
+    readRef(io, repository, baseRef(run)),
+  ]);
   if (tip === null) return [];
-  return (await readLog(io, repository, ['--first-parent', tip, ...(base === null ? [] : [`^${base}`])])).flatMap(parseLanding);
+  return (
+    await readLog(io, repository, ['--first-parent', tip, ...(base === null ? [] : [`^${base}`])])
+  ).flatMap(parseLanding);
 }
 
-/** The most commits that are read from a log, which matters if the base is unknown. No run has more tasks than this. */
+/**
+ * The most commits that are read from a log, which matters if the base is unknown. No run has more
+ * tasks than this.
+ */
 const LANDINGS_MAX = 10_000;
 
-/** Identifies a landing independently of its commit id, so that it is also recognised in rewritten commits. */
+/**
+ * Identifies a landing independently of its commit id, so that it is also recognised in rewritten
+ * commits.
+ */
 const landingKey = (one: Landing): string => `${one.run} ${one.task} ${one.fence}`;
 
 /**
- * Returns the `landingKey` of each landing that a commit message names. A squashed commit names several, because it quotes the
- * original messages, indented by four spaces.
+ * Returns the `landingKey` of each landing that a commit message names. A squashed commit names
+ * several, because it quotes the original messages, indented by four spaces.
  */
 export function parseLandingKeys(message: string): readonly string[] {
   let run = '';
   const keys: string[] = [];
-  for (const [, name, value] of unfoldTaskTrailers(message).matchAll(/^(?: {4})?Skein-(Run|Task): (.*)$/gm)) {
+  for (const [, name, value] of unfoldTaskTrailers(message).matchAll(
+    /^(?: {4})?Skein-(Run|Task): (.*)$/gm,
+  )) {
     if (name === 'Run') run = value!.trim();
     else keys.push(`${run} ${value!.trim()}`);
   }
@@ -212,9 +282,22 @@ export interface LoggedCommit {
 }
 
 /** The commits of a range, oldest first. */
-export async function readLog(io: GitIo, repository: Repository, range: readonly string[]): Promise<readonly LoggedCommit[]> {
-  const format = ['-z', '--format=%H %at%n%B', '--encoding=UTF-8', `--max-count=${LANDINGS_MAX}`, '--no-show-signature'];
-  const log = await gitOk(io, ['log', ...format, ...range, '--'], { cwd: repository.commonDir, gitDir: repository.commonDir });
+export async function readLog(
+  io: GitIo,
+  repository: Repository,
+  range: readonly string[],
+): Promise<readonly LoggedCommit[]> {
+  const format = [
+    '-z',
+    '--format=%H %at%n%B',
+    '--encoding=UTF-8',
+    `--max-count=${LANDINGS_MAX}`,
+    '--no-show-signature',
+  ];
+  const log = await gitOk(io, ['log', ...format, ...range, '--'], {
+    cwd: repository.commonDir,
+    gitDir: repository.commonDir,
+  });
   return log
     .split('\0')
     .filter((entry) => entry !== '')
@@ -225,10 +308,21 @@ export async function readLog(io: GitIo, repository: Repository, range: readonly
     .toReversed();
 }
 
-/** Returns the landing that a commit's trailers describe, as a list of one, or an empty list if no task created the commit. */
+/**
+ * Returns the landing that a commit's trailers describe, as a list of one, or an empty list if no
+ * task created the commit.
+ */
 export function parseLanding({ commit, message }: LoggedCommit): readonly Landing[] {
-  const [, task, attemptNumber] = /^(.+) (\d+)$/.exec(trailers(message, 'Skein-Task').at(-1) ?? '') ?? [];
+  const [, task, attemptNumber] =
+    /^(.+) (\d+)$/.exec(trailers(message, 'Skein-Task').at(-1) ?? '') ?? [];
   return task === undefined
     ? []
-    : [{ task, fence: Number(attemptNumber), commit, run: trailers(message, 'Skein-Run').at(-1) ?? '' }];
+    : [
+        {
+          task,
+          fence: Number(attemptNumber),
+          commit,
+          run: trailers(message, 'Skein-Run').at(-1) ?? '',
+        },
+      ];
 }

@@ -1,4 +1,7 @@
-/** Records the work of an agent that is not part of its change: new ignored files, and commits that are not checked out. */
+/**
+ * Records the work of an agent that is not part of its change: new ignored files, and commits that
+ * are not checked out.
+ */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { work } from '../../../contracts/index.ts';
@@ -21,12 +24,25 @@ export function toLeftOut(
 function shorten(names: readonly string[]): string[] {
   return names
     .slice(0, NAMES_MAX)
-    .map((name) => (name.length > NAME_CHARS_MAX ? `…${name.slice(-NAME_CHARS_MAX).replace(/^[\uDC00-\uDFFF]/, '')}` : name));
+    .map((name) =>
+      name.length > NAME_CHARS_MAX
+        ? `…${name.slice(-NAME_CHARS_MAX).replace(/^[\uDC00-\uDFFF]/, '')}`
+        : name,
+    );
 }
 
-/** Keeps what a remote worker left out, for the collection of the local `workspace` that has the worker's change. */
-export function saveRemoteLeftOut(workspace: string, { ignored, refs, ignoredTotal }: work.LeftOut): void {
-  writeFileSync(join(dirname(workspace), REMOTE_FILE), JSON.stringify(toLeftOut(ignored, refs, ignoredTotal)));
+/**
+ * Keeps what a remote worker left out, for the collection of the local `workspace` that has the
+ * worker's change.
+ */
+export function saveRemoteLeftOut(
+  workspace: string,
+  { ignored, refs, ignoredTotal }: work.LeftOut,
+): void {
+  writeFileSync(
+    join(dirname(workspace), REMOTE_FILE),
+    JSON.stringify(toLeftOut(ignored, refs, ignoredTotal)),
+  );
 }
 
 export function readRemoteLeftOut(workspace: string): work.LeftOut | null {

@@ -1,6 +1,6 @@
 /**
- * Finds the objects that a partial clone lacks for a checkout. Skein does not fetch them, because it never uses the network
- * unasked, so it gives the user a command that does.
+ * Finds the objects that a partial clone lacks for a checkout. Skein does not fetch them, because
+ * it never uses the network unasked, so it gives the user a command that does.
  */
 import { readCheckoutSettings } from './filters.ts';
 import { git, type GitIo, type Repository } from './git.ts';
@@ -11,7 +11,10 @@ export function isPartialClone(settings: ReadonlyMap<string, string>): boolean {
   return [...settings.keys()].some((key) => /\.(partialclone|promisor)$/.test(key));
 }
 
-/** Returns what to tell the user if this is a partial clone that cannot check out all of `commits`, and otherwise null. */
+/**
+ * Returns what to tell the user if this is a partial clone that cannot check out all of `commits`,
+ * and otherwise null.
+ */
 export async function unfetchedFilesProblem(
   io: GitIo,
   repository: Repository,
@@ -38,12 +41,15 @@ export async function checkPartialClone(
   repository: Repository,
   commits: readonly string[],
 ): ReturnType<typeof unfetchedFilesProblem> {
-  return isPartialClone(await readCheckoutSettings(io, repository)) ? unfetchedFilesProblem(io, repository, commits) : null;
+  return isPartialClone(await readCheckoutSettings(io, repository))
+    ? unfetchedFilesProblem(io, repository, commits)
+    : null;
 }
 
 /**
- * Returns a command that fetches every file of a commit or tree. To count the lines that differ from the empty tree, git
- * requests all missing blobs at once. `git fetch --refetch` would apply the clone's filter again.
+ * Returns a command that fetches every file of a commit or tree. To count the lines that differ
+ * from the empty tree, git requests all missing blobs at once. `git fetch --refetch` would apply
+ * the clone's filter again.
  */
 export function fetchFilesCommand(id: string): string {
   return `git diff --shortstat --no-relative ${looseObject('tree', Buffer.alloc(0), id).sha} ${id}`;

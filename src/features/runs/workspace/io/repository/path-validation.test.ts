@@ -8,12 +8,18 @@ import { fileChanges } from './take.ts';
 import { trailers } from './commits.ts';
 
 describe('validating a file path in a repository', () => {
-  it.each(['a', 'src/ä b.ts', '.github/ci.yml', '.gitignore', 'git~x', 'console.ts', 'a/.gitkeep', '[id]/page.tsx'])(
-    'accepts %s',
-    (path) => {
-      expect(pathProblem(path)).toBeNull();
-    },
-  );
+  it.each([
+    'a',
+    'src/ä b.ts',
+    '.github/ci.yml',
+    '.gitignore',
+    'git~x',
+    'console.ts',
+    'a/.gitkeep',
+    '[id]/page.tsx',
+  ])('accepts %s', (path) => {
+    expect(pathProblem(path)).toBeNull();
+  });
   it.each(['a:b', ':a', '*', 'a?', 'a\\b', 'nul', 'aux.js', 'a./b', 'a ', '<"|>', '.git.x'])(
     'accepts the unportable %s',
     (path) => {
@@ -86,10 +92,14 @@ describe("validating a symbolic link's target", () => {
 describe('names', () => {
   it('turns any task id into a unique path component that is valid in a git ref', () => {
     fc.assert(
-      fc.property(fc.string({ unit: 'grapheme', minLength: 1 }), fc.string({ unit: 'grapheme', minLength: 1 }), (one, two) => {
-        expect(taskSlug(one)).toMatch(/^[a-z0-9][a-z0-9_-]{0,49}$/);
-        if (one !== two) expect(taskSlug(one)).not.toBe(taskSlug(two));
-      }),
+      fc.property(
+        fc.string({ unit: 'grapheme', minLength: 1 }),
+        fc.string({ unit: 'grapheme', minLength: 1 }),
+        (one, two) => {
+          expect(taskSlug(one)).toMatch(/^[a-z0-9][a-z0-9_-]{0,49}$/);
+          if (one !== two) expect(taskSlug(one)).not.toBe(taskSlug(two));
+        },
+      ),
     );
     expect(taskSlug('fix-1')).toBe('fix-1');
     expect(taskSlug('Fix 1').slice(0, 6)).toBe('fix-1-');
@@ -99,7 +109,9 @@ describe('names', () => {
     const names = new PathCollisionIndex();
     names.add('Docs/Ä/x.md');
     expect(
-      ['docs/y.md', 'Docs/A\u0308/z', 'Docs/Ä/X.md', 'Docs/Ä/x.md', 'Docs/y.md'].map((path) => names.collision(path)),
+      ['docs/y.md', 'Docs/A\u0308/z', 'Docs/Ä/X.md', 'Docs/Ä/x.md', 'Docs/y.md'].map((path) =>
+        names.collision(path),
+      ),
     ).toEqual(['Docs', 'Docs/Ä', 'Docs/Ä/x.md', null, null]);
   });
 });
@@ -121,7 +133,15 @@ it("rewrites a directory's ignore rules relative to the repository root", () => 
 });
 
 it('reads files out of a raw diff, tabs and line breaks in their names included', () => {
-  const raw = [':100644 100644 a b M', 'x\ty', ':100644 100644 a a R100', 'old', 'new\nline', ':100644 100755 a a M', 'run'];
+  const raw = [
+    ':100644 100644 a b M',
+    'x\ty',
+    ':100644 100644 a a R100',
+    'old',
+    'new\nline',
+    ':100644 100755 a a M',
+    'run',
+  ];
   const counts = ['1\t2\tx\ty', '0\t0\t', 'old', 'new\nline', '-\t-\trun', ''];
   const output = [...raw, ...counts].join('\0');
   expect(fileChanges(output)).toEqual([
@@ -133,5 +153,7 @@ it('reads files out of a raw diff, tabs and line breaks in their names included'
 });
 
 it('reads trailers from the last paragraph alone', () => {
-  expect(trailers('S\n\nSkein-Task: fake 9\n\nSkein-Task: real 1\nSkein-Run: 2\n', 'Skein-Task')).toEqual(['real 1']);
+  expect(
+    trailers('S\n\nSkein-Task: fake 9\n\nSkein-Task: real 1\nSkein-Run: 2\n', 'Skein-Task'),
+  ).toEqual(['real 1']);
 });

@@ -1,16 +1,37 @@
 /**
- * Reads what an agent has changed so far, while it is still writing. As in `take.ts`, git runs with Skein's own directory and
- * index, so nothing that the agent configured has any effect. Unlike there, a path may turn into a link at any moment. Git
- * therefore only lists names in the workspace, and each file is read through a descriptor that is proven to be inside it.
+ * Reads what an agent has changed so far, while it is still writing. As in `take.ts`, git runs with
+ * Skein's own directory and index, so nothing that the agent configured has any effect. Unlike
+ * there, a path may turn into a link at any moment. Git therefore only lists names in the
+ * workspace, and each file is read through a descriptor that is proven to be inside it.
  */
 import { constants, existsSync } from 'node:fs';
-import { copyFile, mkdtemp, open, readFile, readlink, realpath, rm, stat, utimes, writeFile } from 'node:fs/promises';
+import {
+  copyFile,
+  mkdtemp,
+  open,
+  readFile,
+  readlink,
+  realpath,
+  rm,
+  stat,
+  utimes,
+  writeFile,
+} from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { savedExcludeRules } from './ignore-rules.ts';
 import { readBaseSnapshot, splitNul } from './base.ts';
 import { isAmong } from './classify-changes.ts';
 import { filtersByPath, readConversions } from './filters.ts';
-import { git, gitFailure, type GitIo, gitOk, type GitOptions, makeGitDirectory, type Repository, repositoryAt } from './git.ts';
+import {
+  git,
+  gitFailure,
+  type GitIo,
+  gitOk,
+  type GitOptions,
+  makeGitDirectory,
+  type Repository,
+  repositoryAt,
+} from './git.ts';
 import { parseIndex } from './index-file.ts';
 import { baseIndexPath } from './workspace.ts';
 
@@ -26,7 +47,10 @@ export interface PreviewRequest {
   readonly workspace: string;
   /** The commit that the workspace started from. */
   readonly base: string;
-  /** The paths of the user's git-ignored files that the agent was given. They and their copies are not shown. */
+  /**
+   * The paths of the user's git-ignored files that the agent was given. They and their copies are
+   * not shown.
+   */
   readonly granted: readonly string[];
   readonly mask: (text: string) => string;
 }
@@ -47,7 +71,10 @@ export interface Preview {
 
 type Change = Pick<PreviewFile, 'path' | 'status'>;
 
-/** Returns the masked diffs of the first changed files. It changes neither the workspace nor the user's repository. */
+/**
+ * Returns the masked diffs of the first changed files. It changes neither the workspace nor the
+ * user's repository.
+ */
 export async function previewChange(io: GitIo, request: PreviewRequest): Promise<Preview> {
   const { workspace, mask } = request;
   const repository = await repositoryAt(io, request.repository);
@@ -56,7 +83,10 @@ export async function previewChange(io: GitIo, request: PreviewRequest): Promise
   try {
     const options = { cwd: scratch, gitDir: join(scratch, 'git'), index: join(scratch, 'index') };
     makeGitDirectory(options.gitDir, repository, { head: request.base, bare: false });
-    await writeFile(join(options.gitDir, 'info', 'attributes'), (await readConversions(io, repository)).attributes);
+    await writeFile(
+      join(options.gitDir, 'info', 'attributes'),
+      (await readConversions(io, repository)).attributes,
+    );
     const { changes, blobs } = await listChanges(io, repository, options, request);
     const shown = changes.slice(0, FILES_MAX);
     const paths = shown.map(({ path }) => path);
@@ -64,10 +94,15 @@ export async function previewChange(io: GitIo, request: PreviewRequest): Promise
     const secrets = await grantedTexts(request);
     const tree = join(await realpath(dirname(workspace)), basename(workspace));
 
-    const diffFile = async ({ path, status }: Change): Promise<Pick<PreviewFile, 'patch' | 'omitted'>> => {
+    const diffFile = async ({
+      path,
+      status,
+    }: Change): Promise<Pick<PreviewFile, 'patch' | 'omitted'>> => {
       const omit = (omitted: string) => ({ patch: '', omitted });
       // The workspace has the plaintext of a file that git-crypt would encrypt.
-      if (filters.has(path)) return omit(`git stores this file through the filter ${filters.get(path)}`);
+      if (filters.has(path)) {
+        return omit(`git stores this file through the filter ${filters.get(path)}`);
+      }
       const after = status === 'deleted' ? Buffer.alloc(0) : await readInside(join(tree, path));
       if (typeof after === 'string') return omit(after);
       if (request.granted.includes(path) || secrets.has(after.toString('latin1').trim())) {
@@ -75,7 +110,12 @@ export async function previewChange(io: GitIo, request: PreviewRequest): Promise
       }
       const blob = blobs.get(path);
       const stored =
-        blob === undefined ? null : await git(io, ['cat-file', 'blob', blob], { ...options, outputBytesMax: FILE_BYTES_MAX });
+        blob === undefined
+          ? null
+          : await git(io, ['cat-file', 'blob', blob], {
+              ...options,
+              outputBytesMax: FILE_BYTES_MAX,
+            });
       if (stored !== null && (stored.outputLimit || stored.code !== 0)) {
         return omit('its earlier version is too large, or is not a file');
       }
@@ -83,7 +123,16 @@ export async function previewChange(io: GitIo, request: PreviewRequest): Promise
       if (before.includes(0) || after.includes(0)) return omit('this is a binary file');
       await writeFile(join(scratch, 'before'), mask(before.toString()));
       await writeFile(join(scratch, 'after'), mask(after.toString()));
-      const args = ['diff', '--no-index', '--text', '--no-ext-diff', '--no-textconv', '--ignore-cr-at-eol', 'before', 'after'];
+      const args = [
+        'diff',
+        '--no-index',
+        '--text',
+        '--no-ext-diff',
+        '--no-textconv',
+        '--ignore-cr-at-eol',
+        'before',
+        'after',
+      ];
       const done = await git(io, args, { ...options, outputBytesMax: PATCH_BYTES_MAX });
       if (done.outputLimit) return omit(`its diff is larger than ${PATCH_BYTES_MAX / 1024} KiB`);
       if (done.code > 1) throw gitFailure(args, options, done);
@@ -104,7 +153,10 @@ export async function previewChange(io: GitIo, request: PreviewRequest): Promise
   }
 }
 
-/** Lists the changed paths in order, under the ignore rules of the base. `blobs` has the id of each file of the base. */
+/**
+ * Lists the changed paths in order, under the ignore rules of the base. `blobs` has the id of each
+ * file of the base.
+ */
 async function listChanges(
   io: GitIo,
   repository: Repository,
@@ -120,9 +172,14 @@ async function listChanges(
   const entries = parseIndex(await readFile(options.index), repository.objectFormat) ?? [];
   const rules = join(options.cwd, 'rules');
   const excludes = await savedExcludeRules(io, repository, attemptDir);
-  await writeFile(rules, [excludes, ...(await readBaseSnapshot(io, options, entries)).rules].join('\n'));
+  await writeFile(
+    rules,
+    [excludes, ...(await readBaseSnapshot(io, options, entries)).rules].join('\n'),
+  );
   const onDisk = { ...options, cwd: workspace, workTree: workspace };
-  const listing = splitNul(await gitOk(io, ['ls-files', '-z', '-t', '-o', '-m', '-d', '-X', rules], onDisk));
+  const listing = splitNul(
+    await gitOk(io, ['ls-files', '-z', '-t', '-o', '-m', '-d', '-X', rules], onDisk),
+  );
   // What installing the dependencies created. Folders end in `/`.
   const preparedList = join(attemptDir, 'prepared');
   const prepared = existsSync(preparedList) ? splitNul(await readFile(preparedList, 'utf8')) : [];
@@ -141,17 +198,23 @@ async function listChanges(
   };
 }
 
-/** Reads a regular file whose path has no symbolic link in it. Otherwise returns why the file is not shown. */
+/**
+ * Reads a regular file whose path has no symbolic link in it. Otherwise returns why the file is not
+ * shown.
+ */
 async function readInside(path: string): Promise<Buffer | string> {
   const notPlain = 'this is not a regular file, or it cannot be read';
   const isMac = process.platform === 'darwin';
   // Without `O_NONBLOCK`, opening a named pipe would wait for a writer.
-  const flags = constants.O_RDONLY | constants.O_NONBLOCK | (isMac ? O_NOFOLLOW_ANY : constants.O_NOFOLLOW);
+  const flags =
+    constants.O_RDONLY | constants.O_NONBLOCK | (isMac ? O_NOFOLLOW_ANY : constants.O_NOFOLLOW);
   const file = await open(path, flags).catch(() => null);
   if (file === null) return notPlain;
   try {
     const found = await file.stat();
-    if (!found.isFile() || (!isMac && (await readlink(`/proc/self/fd/${file.fd}`)) !== path)) return notPlain;
+    if (!found.isFile() || (!isMac && (await readlink(`/proc/self/fd/${file.fd}`)) !== path)) {
+      return notPlain;
+    }
     if (found.size > FILE_BYTES_MAX) return `this file is larger than ${FILE_BYTES_MAX / 1024} KiB`;
     const { buffer, bytesRead } = await file.read(Buffer.alloc(found.size), 0, found.size, 0);
     return buffer.subarray(0, bytesRead);

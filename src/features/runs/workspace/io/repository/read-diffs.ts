@@ -1,15 +1,32 @@
-/** Reads the diffs of commits for display, from git's objects only. Commits that no longer exist are omitted from the result. */
+/**
+ * Reads the diffs of commits for display, from git's objects only. Commits that no longer exist are
+ * omitted from the result.
+ */
 import { git, type GitIo, repositoryAt } from './git.ts';
 
-const OUTPUT_BYTES_MAX = 16 * 1024 * 1024; // far more than a page shows; diffs beyond it are omitted
+// Far more than a page shows; diffs beyond it are omitted.
+const OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
 const COMMIT = /^([0-9a-f]{40}|[0-9a-f]{64})\n/gm;
 
 /** Returns each commit's unified diff against its first parent, using a single git process. */
-export async function readDiffs(io: GitIo, top: string, commits: readonly string[]): Promise<ReadonlyMap<string, string>> {
+export async function readDiffs(
+  io: GitIo,
+  top: string,
+  commits: readonly string[],
+): Promise<ReadonlyMap<string, string>> {
   const diffs = new Map<string, string>();
   if (commits.length === 0) return diffs;
   const repository = await repositoryAt(io, top);
-  const flags = ['--stdin', '-p', '-r', '-M', '--root', '--no-ext-diff', '--no-textconv', '--no-color'];
+  const flags = [
+    '--stdin',
+    '-p',
+    '-r',
+    '-M',
+    '--root',
+    '--no-ext-diff',
+    '--no-textconv',
+    '--no-color',
+  ];
   const done = await git(io, ['diff-tree', ...flags], {
     cwd: repository.commonDir,
     gitDir: repository.commonDir,

@@ -11,14 +11,21 @@ export interface ReadTree {
   /** Paths relative to the repository root, separated by `/`. */
   readonly treeFiles: readonly string[];
   /**
-   * Returns a file's text, or null if it does not exist or is larger than 4 MiB. Pass `decodeText` for a configuration file.
-   * Without `decode`, invalid bytes become U+FFFD.
+   * Returns a file's text, or null if it does not exist or is larger than 4 MiB. Pass `decodeText`
+   * for a configuration file. Without `decode`, invalid bytes become U+FFFD.
    */
   readFile(path: string, decode?: typeof decodeText): Promise<string | null>;
 }
 
-/** Maps each path in the commit to its object id. For a run's commits, caching usually avoids starting git. */
-export async function listBlobIds(io: GitIo, options: GitOptions, commit: string): Promise<Map<string, string>> {
+/**
+ * Maps each path in the commit to its object id. For a run's commits, caching usually avoids
+ * starting git.
+ */
+export async function listBlobIds(
+  io: GitIo,
+  options: GitOptions,
+  commit: string,
+): Promise<Map<string, string>> {
   return listTreeFiles(io, options, (await readCommit(io, commit, options)).tree);
 }
 
@@ -32,7 +39,10 @@ export async function readTree(io: GitIo, top: string, commit: string): Promise<
     treeFiles: [...paths.keys()],
     async readFile(path, decode) {
       if (!paths.has(path)) return null;
-      const shown = await git(io, ['cat-file', 'blob', `${commit}:${path}`], { ...inside, outputBytesMax: TEXT_BYTES_MAX });
+      const shown = await git(io, ['cat-file', 'blob', `${commit}:${path}`], {
+        ...inside,
+        outputBytesMax: TEXT_BYTES_MAX,
+      });
       if (shown.code !== 0 || shown.outputLimit) return null;
       return decode === undefined ? shown.out : decode(shown.bytes, path);
     },

@@ -1,4 +1,7 @@
-/** Resolves the conflicts of a merged tree in favour of one side. Edits that do not conflict are kept from both. */
+/**
+ * Resolves the conflicts of a merged tree in favour of one side. Edits that do not conflict are
+ * kept from both.
+ */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { git, type GitIo, gitOk, type GitOptions } from './git.ts';
@@ -32,11 +35,17 @@ export async function resolveConflicts(
   const edits = new Map<string, TreeEntry | null>();
   for (const path of merge.conflicts) {
     const [ours = null, base = null, theirs = null] = await Promise.all(
-      [merge.onto, merge.base, merge.change].map((commit) => findTreeEntry(io, options, commit, path)),
+      [merge.onto, merge.base, merge.change].map((commit) =>
+        findTreeEntry(io, options, commit, path),
+      ),
     );
-    if (ours === null && theirs === null && base === null) return null; // a path that git invented for a file/directory conflict
+    // A path that git invented for a file/directory conflict.
+    if (ours === null && theirs === null && base === null) return null;
     const kept = side === 'ours' ? ours : theirs;
-    const sha = ours === null || theirs === null ? null : await mergeText(io, options, [ours, base, theirs], side);
+    const sha =
+      ours === null || theirs === null
+        ? null
+        : await mergeText(io, options, [ours, base, theirs], side);
     edits.set(path, kept === null || sha === null ? kept : { mode: kept.mode, sha });
   }
   return editTree(io, options, merge.tree, edits);
@@ -51,11 +60,16 @@ export async function findTreeEntry(
   types: RegExp = /blob/,
 ): Promise<TreeEntry | null> {
   const [, mode, type = '', sha] =
-    /^(\d+) (\w+) (\w+)\t/.exec(await gitOk(io, ['ls-tree', '--full-tree', commit, '--', path], options)) ?? [];
+    /^(\d+) (\w+) (\w+)\t/.exec(
+      await gitOk(io, ['ls-tree', '--full-tree', commit, '--', path], options),
+    ) ?? [];
   return mode === undefined || sha === undefined || !types.test(type) ? null : { mode, sha };
 }
 
-/** Merges the versions of a text file and returns the blob id. Returns null for binary or oversized files. */
+/**
+ * Merges the versions of a text file and returns the blob id. Returns null for binary or oversized
+ * files.
+ */
 async function mergeText(
   io: GitIo,
   options: Options,

@@ -6,14 +6,24 @@ const DECOMPOSED = COMPOSED.normalize('NFD');
 
 function changes({ tracked, onDisk, listing = [], keepsForm = true }) {
   const list = (folder) =>
-    onDisk.filter((path) => path.startsWith(folder)).map((path) => path.slice(folder.length).split('/')[0]);
+    onDisk
+      .filter((path) => path.startsWith(folder))
+      .map((path) => path.slice(folder.length).split('/')[0]);
   return withRenames(listing, tracked, speller(list, tracked, keepsForm));
 }
 
 it.each([
-  ['the case of an edited file', { tracked: ['a.js'], onDisk: ['A.js'], listing: ['C a.js'] }, ['R a.js', '? A.js']],
+  [
+    'the case of an edited file',
+    { tracked: ['a.js'], onDisk: ['A.js'], listing: ['C a.js'] },
+    ['R a.js', '? A.js'],
+  ],
   ['the case of a folder', { tracked: ['ui/a', 'b'], onDisk: ['UI/a', 'b'] }, ['R ui/a', '? UI/a']],
-  ['the Unicode form', { tracked: [DECOMPOSED], onDisk: [COMPOSED] }, [`R ${DECOMPOSED}`, `? ${COMPOSED}`]],
+  [
+    'the Unicode form',
+    { tracked: [DECOMPOSED], onDisk: [COMPOSED] },
+    [`R ${DECOMPOSED}`, `? ${COMPOSED}`],
+  ],
   [
     'the case, on a disk that decomposes',
     { tracked: [COMPOSED], onDisk: [DECOMPOSED.replace('c', 'C')], keepsForm: false },
@@ -24,9 +34,18 @@ it.each([
 });
 
 it.each([
-  ['a disk that decomposes every name', { tracked: [COMPOSED], onDisk: [DECOMPOSED], keepsForm: false }],
-  ['two tracked folders that the disk joins', { tracked: ['Docs/a', 'docs/b'], onDisk: ['Docs/a', 'Docs/b'] }],
-  ['two tracked files of which the disk holds one', { tracked: ['README', 'readme'], onDisk: ['readme'], listing: ['C README'] }],
+  [
+    'a disk that decomposes every name',
+    { tracked: [COMPOSED], onDisk: [DECOMPOSED], keepsForm: false },
+  ],
+  [
+    'two tracked folders that the disk joins',
+    { tracked: ['Docs/a', 'docs/b'], onDisk: ['Docs/a', 'Docs/b'] },
+  ],
+  [
+    'two tracked files of which the disk holds one',
+    { tracked: ['README', 'readme'], onDisk: ['readme'], listing: ['C README'] },
+  ],
 ])('takes %s for no change', (_, disk) => {
   expect(changes(disk)).toEqual([]);
 });

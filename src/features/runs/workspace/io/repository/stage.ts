@@ -1,7 +1,8 @@
 /**
- * Builds a git tree from the changes that an agent made in its workspace, applying the user's git clean filters, such as Git LFS
- * or git-crypt. The "base" is the commit that the workspace started from. A path keeps the filter that the base assigns to it,
- * regardless of the agent's edits to `.gitattributes`, so content that should be encrypted is never stored as plaintext.
+ * Builds a git tree from the changes that an agent made in its workspace, applying the user's git
+ * clean filters, such as Git LFS or git-crypt. The "base" is the commit that the workspace started
+ * from. A path keeps the filter that the base assigns to it, regardless of the agent's edits to
+ * `.gitattributes`, so content that should be encrypted is never stored as plaintext.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -25,29 +26,36 @@ import { editTree, type TreeEntry } from './trees.ts';
 export interface Staging {
   readonly repository: Repository;
   /**
-   * The user's git settings for converting files to blobs: filter programs (`drivers`), line endings (`settings`) and the text of
-   * `.git/info/attributes` (`attributes`).
+   * The user's git settings for converting files to blobs: filter programs (`drivers`), line
+   * endings (`settings`) and the text of `.git/info/attributes` (`attributes`).
    */
   readonly conversions: Conversions;
-  /** The index entries of the base commit, and whether it has `.gitattributes` files that assign filters. */
+  /**
+   * The index entries of the base commit, and whether it has `.gitattributes` files that assign
+   * filters.
+   */
   readonly base: BaseSnapshot;
   readonly baseTree: string;
   /** Git options whose index contains the base and whose working tree is the workspace. */
   readonly onDisk: GitOptions;
   /**
-   * Returns a variant of `onDisk` for commands that convert files. Its git directory is private to this attempt, and has a copy
-   * of the user's `info/attributes` file.
+   * Returns a variant of `onDisk` for commands that convert files. Its git directory is private to
+   * this attempt, and has a copy of the user's `info/attributes` file.
    */
   readonly converting: () => GitOptions;
 }
 
-/** Above these limits, one git process is faster than writing the objects in this process, and does not block the event loop. */
+/**
+ * Above these limits, one git process is faster than writing the objects in this process, and does
+ * not block the event loop.
+ */
 const DIRECT_FILES_MAX = 16;
 const DIRECT_BYTES_MAX = 256 * 1024;
 
 /**
- * Stages the changed paths in `found`: files that were `written` or `removed`, and submodule commits (`gitlinks`). Returns the
- * new tree, and a violation (a reason to reject the change) for each path that could not be staged.
+ * Stages the changed paths in `found`: files that were `written` or `removed`, and submodule
+ * commits (`gitlinks`). Returns the new tree, and a violation (a reason to reject the change) for
+ * each path that could not be staged.
  */
 export async function stage(
   io: GitIo,
@@ -60,24 +68,34 @@ export async function stage(
   return { tree: await gitOk(io, ['write-tree'], staging.onDisk), violations };
 }
 
-/** Fast path that writes a few small files without starting git, if no conversion applies. Returns null for any other change. */
+/**
+ * Fast path that writes a few small files without starting git, if no conversion applies. Returns
+ * null for any other change.
+ */
 async function writeDirectly(
   io: GitIo,
   staging: Staging,
   { removed, written, gitlinks }: ClassifiedChanges,
 ): Promise<string | null> {
   const { repository, conversions, base, baseTree, onDisk } = staging;
-  const mayConvert = base.hasAttributes || conversions.attributes !== '' || conversions.settings.length > 0;
-  // `traits` has the repository's `core.*` settings. File modes on disk are unreliable if `filemode` or `symlinks` is off.
-  const hasReliableModes = !repository.traits.some((line) => /^core\.(filemode|symlinks) (?!true$)/.test(line));
-  if (mayConvert || !hasReliableModes || gitlinks.length > 0 || written.some(isAttributes)) return null;
+  const mayConvert =
+    base.hasAttributes || conversions.attributes !== '' || conversions.settings.length > 0;
+  // `traits` has the repository's `core.*` settings. File modes on disk are unreliable if
+  // `filemode` or `symlinks` is off.
+  const hasReliableModes = !repository.traits.some((line) =>
+    /^core\.(filemode|symlinks) (?!true$)/.test(line),
+  );
+  if (mayConvert || !hasReliableModes || gitlinks.length > 0 || written.some(isAttributes)) {
+    return null;
+  }
   if (written.length + removed.length > DIRECT_FILES_MAX) return null;
   const edits = new Map<string, TreeEntry | null>(removed.map((path) => [path, null]));
   const blobs: LooseObject[] = [];
   for (const path of written) {
     const file = tryLstat(join(onDisk.workTree!, path));
     if (file?.isFile() !== true || file.size > DIRECT_BYTES_MAX) return null;
-    // `baseTree` is passed only because its length tells whether the repository uses SHA-1 or SHA-256.
+    // `baseTree` is passed only because its length tells whether the repository uses SHA-1 or
+    // SHA-256.
     const blob = looseObject('blob', readFileSync(join(onDisk.workTree!, path)), baseTree);
     blobs.push(blob);
     edits.set(path, { mode: (file.mode & 0o100n) === 0n ? '100644' : '100755', sha: blob.sha });
@@ -89,24 +107,37 @@ async function writeDirectly(
 const isAttributes = (path: string): boolean => isNamed(path, '.gitattributes');
 
 /**
- * Stages the changes with `git update-index`, and returns the violations. If filters may be involved, it looks up each path's
- * filter twice: before and after staging the agent's `.gitattributes` edits. A filter that the base assigns is always the one
- * applied, and an edit that removes it is a violation.
+ * Stages the changes with `git update-index`, and returns the violations. If filters may be
+ * involved, it looks up each path's filter twice: before and after staging the agent's
+ * `.gitattributes` edits. A filter that the base assigns is always the one applied, and an edit
+ * that removes it is a violation.
  */
-async function updateIndex(io: GitIo, staging: Staging, found: ClassifiedChanges): Promise<readonly work.Violation[]> {
+async function updateIndex(
+  io: GitIo,
+  staging: Staging,
+  found: ClassifiedChanges,
+): Promise<readonly work.Violation[]> {
   const { conversions, base, onDisk } = staging;
   const violations: work.Violation[] = [];
-  const addViolation = (detail: string): void => void violations.push({ rule: 'unsafe-path', detail });
-  const runUpdateIndex = async (args: readonly string[], paths: readonly string[], options: GitOptions): Promise<void> => {
+  const addViolation = (detail: string): void =>
+    void violations.push({ rule: 'unsafe-path', detail });
+  const runUpdateIndex = async (
+    args: readonly string[],
+    paths: readonly string[],
+    options: GitOptions,
+  ): Promise<void> => {
     if (paths.length === 0) return;
     const command = ['update-index', ...args, '-z', '--stdin'];
     const done = await git(io, command, { ...options, stdin: `${paths.join('\0')}\0` });
-    // `userEnvironment` is set only for a command that runs the user's filters, so blame the failure on a filter.
+    // `userEnvironment` is set only for a command that runs the user's filters, so blame the
+    // failure on a filter.
     if (done.code !== 0 && options.userEnvironment === true) {
       return addViolation(`a git filter failed: ${filterFailure(done.err)}`);
     }
     if (done.code !== 0) throw gitFailure(command, options, done);
-    for (const [, path] of done.err.matchAll(/^Ignoring path (.*)$/gm)) addViolation(`${path}: git does not accept this name`);
+    for (const [, path] of done.err.matchAll(/^Ignoring path (.*)$/gm)) {
+      addViolation(`${path}: git does not accept this name`);
+    }
   };
   const add = (paths: readonly string[], options: GitOptions): Promise<void> =>
     runUpdateIndex(['--add', '--replace'], paths, options);
@@ -118,9 +149,12 @@ async function updateIndex(io: GitIo, staging: Staging, found: ClassifiedChanges
   } else {
     const options = staging.converting();
     const removedPaths = new Set(found.removed);
-    // An edit to `.gitattributes` can also take the filter off an unchanged file, so check every regular file of the base.
+    // An edit to `.gitattributes` can also take the filter off an unchanged file, so check every
+    // regular file of the base.
     const remainingBaseFiles = changesAttributes
-      ? base.entries.flatMap(({ mode, path }) => (mode.startsWith('100') && !removedPaths.has(path) ? [path] : []))
+      ? base.entries.flatMap(({ mode, path }) =>
+          mode.startsWith('100') && !removedPaths.has(path) ? [path] : [],
+        )
       : [];
     const paths = [...new Set([...found.written, ...remainingBaseFiles])];
     const filtersBefore = await filtersByPath(io, options, paths);
@@ -129,19 +163,26 @@ async function updateIndex(io: GitIo, staging: Staging, found: ClassifiedChanges
       found.written.filter((path) => isAttributes(path) && !filtersBefore.has(path)),
       options,
     );
-    const filtersAfter = changesAttributes ? await filtersByPath(io, options, paths) : filtersBefore;
+    const filtersAfter = changesAttributes
+      ? await filtersByPath(io, options, paths)
+      : filtersBefore;
     const written = new Set(found.written);
     const filters = new Map<string, string | undefined>();
     for (const path of paths) {
       const baseFilter = filtersBefore.get(path);
       const filter = baseFilter ?? filtersAfter.get(path);
       if (baseFilter !== undefined && filtersAfter.get(path) !== baseFilter) {
-        addViolation(`${path}: the change to .gitattributes takes the git filter "${baseFilter}" off this file; keep the filter`);
+        addViolation(
+          `${path}: the change to .gitattributes takes the git filter "${baseFilter}" off this file; keep the filter`,
+        );
       }
       if (!written.has(path)) continue;
       if (baseFilter !== undefined && !conversions.drivers.has(baseFilter)) {
         addViolation(`${path}: ${unconfiguredFilterMessage(baseFilter)}`);
-      } else if (filter !== undefined && lacksLfsContent(conversions, filter, join(onDisk.workTree!, path))) {
+      } else if (
+        filter !== undefined &&
+        lacksLfsContent(conversions, filter, join(onDisk.workTree!, path))
+      ) {
         addViolation(
           `${path}: its Git LFS content is not on this machine, only the pointer; run \`git lfs pull\` in the repository`,
         );
@@ -149,13 +190,21 @@ async function updateIndex(io: GitIo, staging: Staging, found: ClassifiedChanges
         filters.set(path, filter);
       }
     }
-    // Pin each written path to its filter in `info/attributes`, which overrides all `.gitattributes` files.
+    // Pin each written path to its filter in `info/attributes`, which overrides all
+    // `.gitattributes` files.
     const lines = [...filters].map(([path, filter]) => attributeLine(path, filter));
-    writeFileSync(join(options.gitDir!, 'info', 'attributes'), `${conversions.attributes}\n${lines.join('')}`);
-    const names = [...filters.values()].filter((name) => name !== undefined).filter((name) => conversions.drivers.has(name));
+    writeFileSync(
+      join(options.gitDir!, 'info', 'attributes'),
+      `${conversions.attributes}\n${lines.join('')}`,
+    );
+    const names = [...filters.values()]
+      .filter((name) => name !== undefined)
+      .filter((name) => conversions.drivers.has(name));
     await add(
       [...filters.keys()],
-      names.length === 0 ? options : withFilters(options, staging.repository, conversions, names, 'clean'),
+      names.length === 0
+        ? options
+        : withFilters(options, staging.repository, conversions, names, 'clean'),
     );
   }
   if (found.gitlinks.length > 0) {

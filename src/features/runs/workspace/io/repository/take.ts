@@ -1,9 +1,10 @@
 /**
- * Collects ("takes") an agent's change from its workspace as a commit, whether the agent edited, staged, committed, reset,
- * stashed or deleted `.git`. Files are read with Skein's own index and configuration, so nothing that the agent configured
- * (filters, hooks, fsmonitor, textconv, excludes) has any effect. This file does not judge the change. It only reports what
- * cannot be collected, as "violations": oversized files, non-portable paths, links that leave the repository and filters that
- * cannot be applied. The "base" is the commit that the workspace started from.
+ * Collects ("takes") an agent's change from its workspace as a commit, whether the agent edited,
+ * staged, committed, reset, stashed or deleted `.git`. Files are read with Skein's own index and
+ * configuration, so nothing that the agent configured (filters, hooks, fsmonitor, textconv,
+ * excludes) has any effect. This file does not judge the change. It only reports what cannot be
+ * collected, as "violations": oversized files, non-portable paths, links that leave the repository
+ * and filters that cannot be applied. The "base" is the commit that the workspace started from.
  */
 import { existsSync, readFileSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -50,8 +51,8 @@ const VIOLATIONS_MAX = 50;
 const RULES_ON_DISK = '--exclude-per-directory=.gitignore';
 
 /**
- * Parses the output of `diff-tree -z --raw --numstat -M`. A rename yields two entries, so that both paths are checked against the
- * task's claims.
+ * Parses the output of `diff-tree -z --raw --numstat -M`. A rename yields two entries, so that both
+ * paths are checked against the task's claims.
  */
 export function fileChanges(output: string): readonly work.FileChange[] {
   const parts = output.split('\0');
@@ -66,29 +67,48 @@ export function fileChanges(output: string): readonly work.FileChange[] {
       status.set(parts[at + 2]!, 'renamed');
       at += 3;
     } else {
-      status.set(path, letter === 'A' ? 'added' : letter === 'D' ? 'deleted' : before === after ? 'mode' : 'modified');
+      status.set(
+        path,
+        letter === 'A'
+          ? 'added'
+          : letter === 'D'
+            ? 'deleted'
+            : before === after
+              ? 'mode'
+              : 'modified',
+      );
       at += 2;
     }
   }
-  // Then come the `--numstat` records with the line counts. For a rename, the old and new paths follow as separate fields.
+  // Then come the `--numstat` records with the line counts. For a rename, the old and new paths
+  // follow as separate fields.
   while (parts[at] !== undefined && parts[at] !== '') {
     const [added = '-', removed = '-', ...rest] = parts[at]!.split('\t');
     const renamed = rest.join('\t') === '';
     const path = renamed ? parts[at + 2]! : rest.join('\t');
     const binary = added === '-';
-    const lines = { added: binary ? 0 : Number(added), removed: binary ? 0 : Number(removed), binary };
+    const lines = {
+      added: binary ? 0 : Number(added),
+      removed: binary ? 0 : Number(removed),
+      binary,
+    };
     files.push({ path, status: status.get(path) ?? 'modified', ...lines });
-    if (renamed) files.push({ path: parts[at + 1]!, status: 'deleted', added: 0, removed: 0, binary });
+    if (renamed) {
+      files.push({ path: parts[at + 1]!, status: 'deleted', added: 0, removed: 0, binary });
+    }
     at += renamed ? 3 : 1;
   }
   return files;
 }
 
 /**
- * Creates the `work.take` activity, which commits the workspace's changes and stores their patch as a blob. The activity returns
- * null if the attempt's directory is gone, or now belongs to a later attempt.
+ * Creates the `work.take` activity, which commits the workspace's changes and stores their patch as
+ * a blob. The activity returns null if the attempt's directory is gone, or now belongs to a later
+ * attempt.
  */
-export function takeActivity(options: { readonly places: Places }): ActivityFunction<work.TakePayload, work.TakeResult | null> {
+export function takeActivity(options: {
+  readonly places: Places;
+}): ActivityFunction<work.TakePayload, work.TakeResult | null> {
   return async (payload, io) => {
     // The agent can write only to `tree/`. Its parent, the attempt directory, belongs to Skein.
     const attemptDir = dirname(payload.workspace);
@@ -96,7 +116,12 @@ export function takeActivity(options: { readonly places: Places }): ActivityFunc
     const repository = await repositoryAt(io, payload.repository);
     const gitOptions = await runtimeGit(io, options.places, payload);
     const base = await readCommit(io, payload.base, gitOptions);
-    const collection = { ...payload, baseTree: base.tree, takes: takenPaths(payload), listsIgnored: true };
+    const collection = {
+      ...payload,
+      baseTree: base.tree,
+      takes: takenPaths(payload),
+      listsIgnored: true,
+    };
     const staged = await collectTree(io, options.places, collection);
     const collectedTree = staged.tree;
     const message = `Change of ${payload.task}, attempt ${payload.fence} of run ${payload.run}\n`;
@@ -104,7 +129,13 @@ export function takeActivity(options: { readonly places: Places }): ActivityFunc
       diffTrees(io, gitOptions, base.tree, collectedTree),
       writeCommit(
         repository.objects,
-        buildCommit({ tree: collectedTree, parent: payload.base, message, author: 'agent', time: base.time }),
+        buildCommit({
+          tree: collectedTree,
+          parent: payload.base,
+          message,
+          author: 'agent',
+          time: base.time,
+        }),
       ),
     ]);
     const [patch] = await Promise.all([
@@ -157,15 +188,27 @@ export interface Collected {
   readonly violations: readonly work.Violation[];
   /** The changed paths that were left out because `Collection.takes` returned false. */
   readonly left: readonly string[];
-  /** With `Collection.listsIgnored`, the new files that an ignore rule left out and that a person may miss. */
+  /**
+   * With `Collection.listsIgnored`, the new files that an ignore rule left out and that a person
+   * may miss.
+   */
   readonly ignored: readonly string[];
 }
 
 /** Writes the files of a checkout as a tree in the user's object store. */
-export async function collectTree(io: GitIo, places: Places, collection: Collection): Promise<Collected> {
+export async function collectTree(
+  io: GitIo,
+  places: Places,
+  collection: Collection,
+): Promise<Collected> {
   if (tryLstat(collection.workspace)?.isDirectory() !== true) {
     const detail = `${collection.workspace} is no longer a directory, so its changes could not be collected`;
-    return { tree: collection.baseTree, violations: [{ rule: 'unsafe-path', detail }], left: [], ignored: [] };
+    return {
+      tree: collection.baseTree,
+      violations: [{ rule: 'unsafe-path', detail }],
+      left: [],
+      ignored: [],
+    };
   }
   const attemptDir = dirname(collection.workspace);
   const repository = await repositoryAt(io, collection.repository);
@@ -178,13 +221,18 @@ export async function collectTree(io: GitIo, places: Places, collection: Collect
   };
   await startIndex(io, indexOptions, baseIndexPath(attemptDir, collection.base), collection.base);
   // Settings are cached by the repository's object, so it is copied only if necessary.
-  return stageWorkspace(io, objects === repository.objects ? repository : { ...repository, objects }, indexOptions, collection);
+  return stageWorkspace(
+    io,
+    objects === repository.objects ? repository : { ...repository, objects },
+    indexOptions,
+    collection,
+  );
 }
 
 /**
- * Returns a predicate for the changed paths that belong in the commit. It rejects only derived files (those that a command
- * generates) outside the task's claims. An agent may run the generator to test its work, but such files are regenerated anyway
- * before the change lands.
+ * Returns a predicate for the changed paths that belong in the commit. It rejects only derived
+ * files (those that a command generates) outside the task's claims. An agent may run the generator
+ * to test its work, but such files are regenerated anyway before the change lands.
  */
 function takenPaths({ derived = [], spec }: work.TakePayload): (path: string) => boolean {
   if (derived.length === 0 || spec.claims.length === 0) return () => true;
@@ -193,31 +241,39 @@ function takenPaths({ derived = [], spec }: work.TakePayload): (path: string) =>
   return (path) => isClaimed(path) || !isDerived(path);
 }
 
-/** Returns a predicate for the paths that match one of the globs. An invalid glob matches nothing. */
+/**
+ * Returns a predicate for the paths that match one of the globs. An invalid glob matches nothing.
+ */
 export function matchesAny(patterns: readonly string[]): (path: string) => boolean {
   const globs = patterns.map((pattern) => compileGlob(pattern)).filter((glob) => glob.ok);
   return (path) => globs.some((glob) => glob.matches(path));
 }
 
 /**
- * Creates the index file `options.index` with the content of the base commit. If possible it copies `savedIndex`, which was saved
- * at checkout and lets git skip unmodified files by their timestamps.
+ * Creates the index file `options.index` with the content of the base commit. If possible it copies
+ * `savedIndex`, which was saved at checkout and lets git skip unmodified files by their timestamps.
  */
-async function startIndex(io: GitIo, options: GitOptions, savedIndex: string, base: string): Promise<void> {
+async function startIndex(
+  io: GitIo,
+  options: GitOptions,
+  savedIndex: string,
+  base: string,
+): Promise<void> {
   const index = options.index!;
   // Remove the lock too. A killed git may have left it, and no other process uses this index.
   for (const path of [index, `${index}.lock`]) rmSync(path, { force: true });
   if (!existsSync(savedIndex)) return void (await gitOk(io, ['read-tree', base], options));
   writeFileSync(index, readFileSync(savedIndex));
-  // Preserve the index's mtime. Git compares the content of files that are as new as the index, because their timestamps are
-  // inconclusive.
+  // Preserve the index's mtime. Git compares the content of files that are as new as the index,
+  // because their timestamps are inconclusive.
   const written = Math.floor(statSync(savedIndex).mtimeMs / 1000);
   utimesSync(index, written, written);
 }
 
 /**
- * Lists the workspace's modified, deleted and new files, classifies them, and stages those that `takes` accepts. `indexOptions` has
- * the git options of Skein's own git directory, with an index that contains the base.
+ * Lists the workspace's modified, deleted and new files, classifies them, and stages those that
+ * `takes` accepts. `indexOptions` has the git options of Skein's own git directory, with an index
+ * that contains the base.
  */
 async function stageWorkspace(
   io: GitIo,
@@ -228,38 +284,62 @@ async function stageWorkspace(
   const attemptDir = dirname(tree);
   const baseIndex = readFileSync(indexOptions.index!);
   const entries = parseIndex(baseIndex, repository.objectFormat) ?? [];
-  const [base, conversions] = await Promise.all([readBaseSnapshot(io, indexOptions, entries), readConversions(io, repository)]);
-  const onDisk = { ...indexOptions, cwd: tree, workTree: tree, config: [...indexOptions.config!, ...conversions.settings] };
+  const [base, conversions] = await Promise.all([
+    readBaseSnapshot(io, indexOptions, entries),
+    readConversions(io, repository),
+  ]);
+  const onDisk = {
+    ...indexOptions,
+    cwd: tree,
+    workTree: tree,
+    config: [...indexOptions.config!, ...conversions.settings],
+  };
   const excludes = await savedExcludeRules(io, repository, attemptDir);
   const exceptions = unignored === undefined ? [] : [`--exclude=!/${unignored}`];
   const rulesFile = join(attemptDir, 'take.rules');
-  // Lists untracked files, each prefixed with `?`. `flags` are further options of `git ls-files`, and `rules` are ignore rules to
-  // apply.
-  const listFiles = async (flags: readonly string[], rules: readonly string[]): Promise<readonly string[]> => {
+  // Lists untracked files, each prefixed with `?`. `flags` are further options of `git ls-files`,
+  // and `rules` are ignore rules to apply.
+  const listFiles = async (
+    flags: readonly string[],
+    rules: readonly string[],
+  ): Promise<readonly string[]> => {
     writeFileSync(rulesFile, [excludes, ...rules].join('\n'));
-    return splitNul(await gitOk(io, ['ls-files', '-z', '-t', '-o', ...flags, ...exceptions, '-X', rulesFile], onDisk));
+    return splitNul(
+      await gitOk(
+        io,
+        ['ls-files', '-z', '-t', '-o', ...flags, ...exceptions, '-X', rulesFile],
+        onDisk,
+      ),
+    );
   };
   let listing = await listFiles(['-m', '-d'], base.rules);
   const changesRules = listing.some((line) => isNamed(line.slice(2), '.gitignore'));
   if (changesRules) {
-    // The agent changed a `.gitignore` file, so list the new files again under the changed rules. If those rules ignore
-    // everything, keep the first listing too, because the agent's work would otherwise be lost.
-    const retainedLines = ignoresEverything(tree) ? listing : listing.filter((line) => !line.startsWith('?'));
+    // The agent changed a `.gitignore` file, so list the new files again under the changed rules.
+    // If those rules ignore everything, keep the first listing too, because the agent's work would
+    // otherwise be lost.
+    const retainedLines = ignoresEverything(tree)
+      ? listing
+      : listing.filter((line) => !line.startsWith('?'));
     listing = [...retainedLines, ...(await listFiles([RULES_ON_DISK], []))];
   }
-  // Returns git options with a private git directory that has a copy of the user's `info/attributes` file.
+  // Returns git options with a private git directory that has a copy of the user's
+  // `info/attributes` file.
   const converting = (): GitOptions => {
     const gitDir = join(attemptDir, 'take.git');
     makeGitDirectory(gitDir, repository, { head: commit, bare: false });
     writeFileSync(join(gitDir, 'info', 'attributes'), conversions.attributes);
     return { ...onDisk, gitDir };
   };
-  // This file lists the paths that installing dependencies created. They are not part of the agent's change.
+  // This file lists the paths that installing dependencies created. They are not part of the
+  // agent's change.
   const preparedListPath = join(attemptDir, 'prepared');
-  const prepared = existsSync(preparedListPath) ? splitNul(readFileSync(preparedListPath, 'utf8')) : [];
+  const prepared = existsSync(preparedListPath)
+    ? splitNul(readFileSync(preparedListPath, 'utf8'))
+    : [];
   // What an earlier attempt's change added, and what the agent staged.
-  const stagedEntries = [earlierIndexPath(attemptDir), join(tree, '.git', 'index')].flatMap((index) =>
-    readStagedEntries(index, baseIndex, repository),
+  const stagedEntries = [earlierIndexPath(attemptDir), join(tree, '.git', 'index')].flatMap(
+    (index) => readStagedEntries(index, baseIndex, repository),
   );
   const tracked = entries.map(({ path }) => path);
   const spell = spellerOfDisk(tree, attemptDir, tracked);
@@ -268,12 +348,18 @@ async function stageWorkspace(
       tree,
       listing: spell === null ? listing : withRenames(listing, tracked, spell),
       base: entries,
-      // The agent may have renamed a file after staging it. Git on macOS stages a name in composed form.
-      staged: stagedEntries.filter(({ path }) => spell === null || spell(path).normalize('NFC') === path.normalize('NFC')),
+      // The agent may have renamed a file after staging it. Git on macOS stages a name in composed
+      // form.
+      staged: stagedEntries.filter(
+        ({ path }) => spell === null || spell(path).normalize('NFC') === path.normalize('NFC'),
+      ),
       prepared,
-      converts: base.hasAttributes || conversions.attributes !== '' || conversions.settings.length > 0,
+      converts:
+        base.hasAttributes || conversions.attributes !== '' || conversions.settings.length > 0,
     },
-    async (path) => conversions.drivers.has('lfs') && (await filtersByPath(io, converting(), [path])).get(path) === 'lfs',
+    async (path) =>
+      conversions.drivers.has('lfs') &&
+      (await filtersByPath(io, converting(), [path])).get(path) === 'lfs',
   );
   const staged = await stage(
     io,
@@ -286,11 +372,17 @@ async function stageWorkspace(
     },
   );
   const left = [...found.written, ...found.removed].filter((path) => !takes(path));
-  const collected = { tree: staged.tree, violations: [...found.violations, ...staged.violations], left };
+  const collected = {
+    tree: staged.tree,
+    violations: [...found.violations, ...staged.violations],
+    left,
+  };
   if (!listsIgnored) return { ...collected, ignored: [] };
 
   const flags = ['--ignored', '--directory'];
-  const ignoredLines = await (changesRules ? listFiles([...flags, RULES_ON_DISK], []) : listFiles(flags, base.rules));
+  const ignoredLines = await (changesRules
+    ? listFiles([...flags, RULES_ON_DISK], [])
+    : listFiles(flags, base.rules));
   const isAccountedFor = isAmong([...prepared, ...found.written]);
   const ignored = ignoredLines.map((line) => line.slice(2)).filter((path) => !isAccountedFor(path));
   return { ...collected, ignored: await notableIgnoredFiles(io, onDisk, rulesFile, ignored) };
@@ -307,29 +399,53 @@ function isPlainFile(path: string): boolean {
 }
 
 /**
- * Returns the entries of an index file, or none if it is missing, equals the base index or is invalid. The agent's index is
- * untrusted.
+ * Returns the entries of an index file, or none if it is missing, equals the base index or is
+ * invalid. The agent's index is untrusted.
  */
-function readStagedEntries(index: string, baseIndex: Buffer, repository: Repository): readonly Entry[] {
+function readStagedEntries(
+  index: string,
+  baseIndex: Buffer,
+  repository: Repository,
+): readonly Entry[] {
   const bytes = isPlainFile(index) ? readFileSync(index) : baseIndex;
   return bytes.equals(baseIndex) ? [] : (parseIndex(bytes, repository.objectFormat) ?? []);
 }
 
 const listings = new TextCache();
 
-/** Returns the output of `diff-tree -r -z --raw --numstat -M`, if `diffTrees` has recently compared the same two objects. */
-export function cachedDiffListing({ cwd }: GitOptions, from: string, to: string): string | undefined {
+/**
+ * Returns the output of `diff-tree -r -z --raw --numstat -M`, if `diffTrees` has recently compared
+ * the same two objects.
+ */
+export function cachedDiffListing(
+  { cwd }: GitOptions,
+  from: string,
+  to: string,
+): string | undefined {
   return FULL_ID.test(from) && FULL_ID.test(to) ? listings.get(`${cwd} ${from} ${to}`) : undefined;
 }
 
-/** Returns the changed files and the patch. The patch is null if it is too large even without binary data. */
+/**
+ * Returns the changed files and the patch. The patch is null if it is too large even without binary
+ * data.
+ */
 export async function diffTrees(
   io: GitIo,
   options: GitOptions,
   from: string,
   to: string,
 ): Promise<{ readonly files: readonly work.FileChange[]; readonly diff: Buffer | null }> {
-  const listing = ['diff-tree', '-z', '--raw', '--numstat', '-r', '-M', '--no-ext-diff', '--no-textconv', '--full-index'];
+  const listing = [
+    'diff-tree',
+    '-z',
+    '--raw',
+    '--numstat',
+    '-r',
+    '-M',
+    '--no-ext-diff',
+    '--no-textconv',
+    '--full-index',
+  ];
   for (const [flag, outputBytesMax] of [
     ['--binary', BINARY_PATCH_BYTES_MAX],
     ['-p', PATCH_BYTES_MAX],
@@ -349,12 +465,16 @@ export async function diffTrees(
 export function changedFolders(files: readonly work.FileChange[]): readonly string[] {
   const folders = new Set<string>();
   for (const { path } of files) {
-    for (let end = path.lastIndexOf('/'); end > 0; end = path.lastIndexOf('/', end - 1)) folders.add(path.slice(0, end));
+    for (let end = path.lastIndexOf('/'); end > 0; end = path.lastIndexOf('/', end - 1)) {
+      folders.add(path.slice(0, end));
+    }
   }
   return [...folders].toSorted();
 }
 
 function summarizePatch(files: readonly work.FileChange[]): string {
-  const rows = files.map((file) => `${file.binary ? '-\t-' : `${file.added}\t${file.removed}`}\t${file.path}`);
+  const rows = files.map(
+    (file) => `${file.binary ? '-\t-' : `${file.added}\t${file.removed}`}\t${file.path}`,
+  );
   return `# The patch is over ${PATCH_BYTES_MAX} bytes and was not kept; lines added and removed by file:\n${rows.join('\n')}\n`;
 }

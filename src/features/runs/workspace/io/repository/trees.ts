@@ -1,7 +1,7 @@
 /**
- * Edits and merges git trees in memory, for the simple cases that cover most tasks. Each function returns exactly the tree that
- * git would produce, or null if the case has to be left to git. Consecutive tasks share almost all of their trees, so recent ones
- * are cached.
+ * Edits and merges git trees in memory, for the simple cases that cover most tasks. Each function
+ * returns exactly the tree that git would produce, or null if the case has to be left to git.
+ * Consecutive tasks share almost all of their trees, so recent ones are cached.
  */
 import { gitFailure, git, type GitIo, type GitOptions } from './git.ts';
 import { type LooseObject, looseObject, writeObject } from './loose-object.ts';
@@ -12,7 +12,10 @@ export interface TreeEntry {
   readonly sha: string;
 }
 
-/** A tree's entries by name. Names are raw bytes decoded as Latin-1, which preserves non-UTF-8 names and sorts as git does. */
+/**
+ * A tree's entries by name. Names are raw bytes decoded as Latin-1, which preserves non-UTF-8 names
+ * and sorts as git does.
+ */
 type Tree = ReadonlyMap<string, TreeEntry>;
 type Options = GitOptions & { readonly objects: string };
 
@@ -23,8 +26,8 @@ const treeCache = new Map<string, Tree>();
 let cachedEntries = 0;
 
 /**
- * Returns `tree` with the given files set, or removed where the value is null. Returns null if a file would replace a folder or
- * the reverse.
+ * Returns `tree` with the given files set, or removed where the value is null. Returns null if a
+ * file would replace a folder or the reverse.
  */
 export async function editTree(
   io: GitIo,
@@ -33,7 +36,8 @@ export async function editTree(
   edits: ReadonlyMap<string, TreeEntry | null>,
 ): Promise<string | null> {
   const writer = new TreeWriter(tree);
-  // Applies edits, whose paths are relative to one folder, to that folder's tree, and recurses into its subfolders.
+  // Applies edits, whose paths are relative to one folder, to that folder's tree, and recurses into
+  // its subfolders.
   const edit = async (
     sha: string | undefined,
     folderEdits: readonly (readonly [string, TreeEntry | null])[],
@@ -43,14 +47,25 @@ export async function editTree(
     for (const [path, entry] of folderEdits) {
       const slash = path.indexOf('/');
       const name = slash < 0 ? path : path.slice(0, slash);
-      if (slash >= 0) editsBySubfolder.set(name, [...(editsBySubfolder.get(name) ?? []), [path.slice(slash + 1), entry]]);
-      else if (entries.get(name)?.mode === FOLDER) return null;
-      else if (entry === null) entries.delete(name);
-      else entries.set(name, entry);
+      if (slash >= 0) {
+        editsBySubfolder.set(name, [
+          ...(editsBySubfolder.get(name) ?? []),
+          [path.slice(slash + 1), entry],
+        ]);
+      } else if (entries.get(name)?.mode === FOLDER) {
+        return null;
+      } else if (entry === null) {
+        entries.delete(name);
+      } else {
+        entries.set(name, entry);
+      }
     }
     for (const [name, subfolderEdits] of editsBySubfolder) {
       const folder = entries.get(name);
-      const edited = folder === undefined || folder.mode === FOLDER ? await edit(folder?.sha, subfolderEdits) : null;
+      const edited =
+        folder === undefined || folder.mode === FOLDER
+          ? await edit(folder?.sha, subfolderEdits)
+          : null;
       if (edited === null) return null;
       writer.put(entries, name, edited);
     }
@@ -64,8 +79,8 @@ export async function editTree(
 }
 
 /**
- * Three-way merge of trees, for sides that changed different files. Returns null if both changed the same file, or if one removed
- * a folder that the other changed.
+ * Three-way merge of trees, for sides that changed different files. Returns null if both changed
+ * the same file, or if one removed a folder that the other changed.
  */
 export async function mergeDisjoint(
   io: GitIo,
@@ -75,7 +90,8 @@ export async function mergeDisjoint(
   theirs: string,
 ): Promise<string | null> {
   const writer = new TreeWriter(base);
-  // Merges one folder. The arguments are its tree ids in the base, ours and theirs, or undefined where it does not exist.
+  // Merges one folder. The arguments are its tree ids in the base, ours and theirs, or undefined
+  // where it does not exist.
   const merge = async (...shas: readonly (string | undefined)[]): Promise<Tree | null> => {
     const [baseEntries = EMPTY, ourEntries = EMPTY, theirEntries = EMPTY] = await Promise.all(
       shas.map((sha) => readTreeEntries(io, options, sha)),
@@ -91,7 +107,10 @@ export async function mergeDisjoint(
         else entries.set(name, theirEntry);
         continue;
       }
-      const areFolders = ourEntry?.mode === FOLDER && theirEntry?.mode === FOLDER && (baseEntry?.mode ?? FOLDER) === FOLDER;
+      const areFolders =
+        ourEntry?.mode === FOLDER &&
+        theirEntry?.mode === FOLDER &&
+        (baseEntry?.mode ?? FOLDER) === FOLDER;
       const merged = areFolders ? await merge(baseEntry?.sha, ourEntry.sha, theirEntry.sha) : null;
       if (merged === null) return null;
       writer.put(entries, name, merged);
@@ -103,14 +122,25 @@ export async function mergeDisjoint(
 }
 
 /** Maps the path of every non-folder entry in a tree to its object id, in git's order. */
-export async function listTreeFiles(io: GitIo, options: GitOptions, tree: string): Promise<Map<string, string>> {
-  return new Map([...(await listTreeEntries(io, options, tree))].map(([path, { sha }]) => [path, sha]));
+export async function listTreeFiles(
+  io: GitIo,
+  options: GitOptions,
+  tree: string,
+): Promise<Map<string, string>> {
+  return new Map(
+    [...(await listTreeEntries(io, options, tree))].map(([path, { sha }]) => [path, sha]),
+  );
 }
 
 /** Like `listTreeFiles`, but with the modes. */
-export async function listTreeEntries(io: GitIo, options: GitOptions, tree: string): Promise<Map<string, TreeEntry>> {
+export async function listTreeEntries(
+  io: GitIo,
+  options: GitOptions,
+  tree: string,
+): Promise<Map<string, TreeEntry>> {
   const files = new Map<string, TreeEntry>();
-  // Adds a folder's files to `files`. Returns false if `trees` lacks the folder or one of its subfolders.
+  // Adds a folder's files to `files`. Returns false if `trees` lacks the folder or one of its
+  // subfolders.
   const visit = (sha: string, folder: string, trees: ReadonlyMap<string, Tree>): boolean => {
     const entries = trees.get(sha);
     if (entries === undefined) return false;
@@ -125,7 +155,10 @@ export async function listTreeEntries(io: GitIo, options: GitOptions, tree: stri
   return files;
 }
 
-/** Buffers the tree objects of one result, so that nothing is written if the operation falls back to git. */
+/**
+ * Buffers the tree objects of one result, so that nothing is written if the operation falls back to
+ * git.
+ */
 class TreeWriter {
   /** Any object id of the repository. Its length selects SHA-1 or SHA-256. */
   readonly #sampleId: string;
@@ -135,7 +168,10 @@ class TreeWriter {
     this.#sampleId = sampleId;
   }
 
-  /** Sets the subfolder `name` of `parent`, or removes it if it is empty, because git stores no empty folders. */
+  /**
+   * Sets the subfolder `name` of `parent`, or removes it if it is empty, because git stores no
+   * empty folders.
+   */
   put(parent: Map<string, TreeEntry>, name: string, folder: Tree): void {
     if (folder.size === 0) parent.delete(name);
     else parent.set(name, { mode: FOLDER, sha: this.#add(folder) });
@@ -148,11 +184,18 @@ class TreeWriter {
     return sha;
   }
 
-  /** Encodes a tree in git's format, buffers it and returns its id. Git sorts a folder as if its name ended in `/`. */
+  /**
+   * Encodes a tree in git's format, buffers it and returns its id. Git sorts a folder as if its
+   * name ended in `/`.
+   */
   #add(tree: Tree): string {
-    const key = ([name, { mode }]: readonly [string, TreeEntry]): string => (mode === FOLDER ? `${name}/` : name);
+    const key = ([name, { mode }]: readonly [string, TreeEntry]): string =>
+      mode === FOLDER ? `${name}/` : name;
     const sorted = [...tree].toSorted((a, b) => (key(a) < key(b) ? -1 : 1));
-    const size = sorted.reduce((sum, [name, { mode, sha }]) => sum + mode.length + name.length + 2 + sha.length / 2, 0);
+    const size = sorted.reduce(
+      (sum, [name, { mode, sha }]) => sum + mode.length + name.length + 2 + sha.length / 2,
+      0,
+    );
     const content = Buffer.alloc(size);
     let at = 0;
     for (const [name, { mode, sha }] of sorted) {
@@ -166,23 +209,40 @@ class TreeWriter {
   }
 }
 
-const isSame = (a: TreeEntry | undefined, b: TreeEntry | undefined): boolean => a?.sha === b?.sha && a?.mode === b?.mode;
-const utf8 = (name: string): string => (/[\x80-\xff]/.test(name) ? Buffer.from(name, 'latin1').toString('utf8') : name);
+const isSame = (a: TreeEntry | undefined, b: TreeEntry | undefined): boolean =>
+  a?.sha === b?.sha && a?.mode === b?.mode;
+const utf8 = (name: string): string =>
+  /[\x80-\xff]/.test(name) ? Buffer.from(name, 'latin1').toString('utf8') : name;
 
-async function readTreeEntries(io: GitIo, options: GitOptions, sha: string | undefined): Promise<Tree> {
-  return sha === undefined ? EMPTY : (treeCache.get(sha) ?? (await load(io, options, sha, false)).get(sha)!);
+async function readTreeEntries(
+  io: GitIo,
+  options: GitOptions,
+  sha: string | undefined,
+): Promise<Tree> {
+  return sha === undefined
+    ? EMPTY
+    : (treeCache.get(sha) ?? (await load(io, options, sha, false)).get(sha)!);
 }
 
 /** Reads a tree from git, with all its subtrees if `deep` is set. The result is keyed by id. */
-async function load(io: GitIo, options: GitOptions, root: string, deep: boolean): Promise<ReadonlyMap<string, Tree>> {
+async function load(
+  io: GitIo,
+  options: GitOptions,
+  root: string,
+  deep: boolean,
+): Promise<ReadonlyMap<string, Tree>> {
   const args = ['ls-tree', '-z', '--full-tree', ...(deep ? ['-r', '-t'] : []), root];
   const done = await git(io, args, options);
   if (done.code !== 0 || done.outputLimit) throw gitFailure(args, options, done);
   const byPath = new Map([['', new Map<string, TreeEntry>()]]);
   const trees = new Map([[root, byPath.get('')!]]);
-  for (let at = 0, end = done.bytes.indexOf(0); end >= 0; at = end + 1, end = done.bytes.indexOf(0, at)) {
-    // Each entry is `<mode> <type> <id>`, a tab (byte 9) and the path. Decode each field separately, because a slice of one long
-    // string would keep the whole string in memory.
+  for (
+    let at = 0, end = done.bytes.indexOf(0);
+    end >= 0;
+    at = end + 1, end = done.bytes.indexOf(0, at)
+  ) {
+    // Each entry is `<mode> <type> <id>`, a tab (byte 9) and the path. Decode each field
+    // separately, because a slice of one long string would keep the whole string in memory.
     const tab = done.bytes.indexOf(9, at);
     const mode = done.bytes.toString('latin1', at, at + 6).replace(/^0/, '');
     const entry = { mode, sha: done.bytes.toString('latin1', tab - root.length, tab) };

@@ -1,7 +1,8 @@
 /**
- * Creates and discards the workspace of an attempt: a private git repository with a detached HEAD at a given commit. It inherits
- * no branches, remotes, hooks, stash or configuration, and changes to these do not affect the user. The user's objects are read
- * through alternates and never written. `take.ts` later collects what the agent changed.
+ * Creates and discards the workspace of an attempt: a private git repository with a detached HEAD
+ * at a given commit. It inherits no branches, remotes, hooks, stash or configuration, and changes
+ * to these do not affect the user. The user's objects are read through alternates and never
+ * written. `take.ts` later collects what the agent changed.
  */
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -23,33 +24,48 @@ import { attemptDirectory } from '../../../../../migrations/features/runs/worksp
 
 export interface WorkspaceOptions {
   readonly places: Places;
-  /** Installs dependencies into a fresh tree. The files that it creates are not treated as part of the agent's change. */
-  readonly prepare?: (payload: work.WorkspacePayload, tree: string, io: ActivityIo) => Promise<void>;
+  /**
+   * Installs dependencies into a fresh tree. The files that it creates are not treated as part of
+   * the agent's change.
+   */
+  readonly prepare?: (
+    payload: work.WorkspacePayload,
+    tree: string,
+    io: ActivityIo,
+  ) => Promise<void>;
 }
 
 /**
- * The file that records the fencing token of the attempt that owns a directory. All attempts of a task use the same directory,
- * and a later attempt has a higher token.
+ * The file that records the fencing token of the attempt that owns a directory. All attempts of a
+ * task use the same directory, and a later attempt has a higher token.
  */
 const FENCE_FILE = 'fence';
 
 /** The files by which a nested repository, an environment or a cache marks its folder. */
-const TOOL_MARKERS: ReadonlySet<string> = new Set(['.git', '.gitignore', 'pyvenv.cfg', 'conda-meta', 'CACHEDIR.TAG']);
+const TOOL_MARKERS: ReadonlySet<string> = new Set([
+  '.git',
+  '.gitignore',
+  'pyvenv.cfg',
+  'conda-meta',
+  'CACHEDIR.TAG',
+]);
 
 /**
- * The path of the git index that is saved right after checkout, in the attempt's directory, where the agent cannot write. With
- * this index, `take.ts` has to read only the files that were modified since.
+ * The path of the git index that is saved right after checkout, in the attempt's directory, where
+ * the agent cannot write. With this index, `take.ts` has to read only the files that were modified
+ * since.
  */
-export const baseIndexPath = (attemptDir: string, base: string): string => join(attemptDir, `${base}.index`);
+export const baseIndexPath = (attemptDir: string, base: string): string =>
+  join(attemptDir, `${base}.index`);
 /**
- * The path of a saved git index that contains an earlier attempt's change. It exists only if the workspace started with that
- * change applied.
+ * The path of a saved git index that contains an earlier attempt's change. It exists only if the
+ * workspace started with that change applied.
  */
 export const earlierIndexPath = (attemptDir: string): string => join(attemptDir, 'earlier.index');
 
 /**
- * Git configuration of the workspace. An agent can commit without setting `user.name`, and commits are not signed and start no
- * other programs.
+ * Git configuration of the workspace. An agent can commit without setting `user.name`, and commits
+ * are not signed and start no other programs.
  */
 const CLONE_CONFIG: readonly string[] = [
   '[core]',
@@ -76,7 +92,9 @@ const CLONE_CONFIG: readonly string[] = [
  * - `from` is the commit of an earlier attempt, whose change is applied on top.
  * - `follows` is set for a follow-up, and names the task whose directory it reuses.
  */
-export function workspaceActivity(options: WorkspaceOptions): ActivityFunction<work.WorkspacePayload, work.WorkspaceResult> {
+export function workspaceActivity(
+  options: WorkspaceOptions,
+): ActivityFunction<work.WorkspacePayload, work.WorkspaceResult> {
   return (payload, io) => {
     const attemptDir = taskDirectory(options.places, payload.run, payload.follows ?? payload.task);
     return serialized(attemptDir, () => createWorkspace(attemptDir, payload, io));
@@ -90,16 +108,27 @@ export function workspaceActivity(options: WorkspaceOptions): ActivityFunction<w
     const started = performance.now();
     const repository = await repositoryAt(io, payload.repository);
     const tree = join(attemptDir, 'tree');
-    // Remove whatever a crashed try left, so that the same payload always gives the same clean workspace.
+    // Remove whatever a crashed try left, so that the same payload always gives the same clean
+    // workspace.
     await removeAttempt(attemptDir, options.places);
     mkdirSync(attemptDir, { recursive: true });
     writeFileSync(join(attemptDir, FENCE_FILE), String(payload.fence));
-    const earlierTree = payload.from === null ? null : await earlierChange(payload, payload.from, io, options.places);
-    const checkoutRequest = { into: tree, tree: earlierTree ?? payload.base, head: payload.base, config: CLONE_CONFIG };
-    // Reuse a checkout that the run has finished with, if there is one. `inTree` has the git options for the checkout, and
-    // `index` the bytes of its git index.
+    const earlierTree =
+      payload.from === null ? null : await earlierChange(payload, payload.from, io, options.places);
+    const checkoutRequest = {
+      into: tree,
+      tree: earlierTree ?? payload.base,
+      head: payload.base,
+      config: CLONE_CONFIG,
+    };
+    // Reuse a checkout that the run has finished with, if there is one. `inTree` has the git
+    // options for the checkout, and `index` the bytes of its git index.
     const { inTree, index } = await checkOutPooled(io, repository, checkoutRequest);
-    saveExcludeRules(attemptDir, tree, (await excludeRules(io, repository)) + (payload.excludes ?? ''));
+    saveExcludeRules(
+      attemptDir,
+      tree,
+      (await excludeRules(io, repository)) + (payload.excludes ?? ''),
+    );
     if (earlierTree !== null) {
       // Keep the earlier change as uncommitted edits, with HEAD and the index at the base.
       await gitOk(io, ['read-tree', '--reset', payload.base], inTree);
@@ -115,10 +144,16 @@ export function workspaceActivity(options: WorkspaceOptions): ActivityFunction<w
       const prepared = listUntracked(tree, parseIndex(index, repository.objectFormat)!);
       if (prepared.length > 0) writeFileSync(join(attemptDir, 'prepared'), prepared.join('\0'));
     }
-    return { path: tree, applied: earlierTree !== null, ms: Math.round(performance.now() - started) };
+    return {
+      path: tree,
+      applied: earlierTree !== null,
+      ms: Math.round(performance.now() - started),
+    };
   }
 
-  /** Returns the tree of `payload.base` with the change of `from` applied, or null if they conflict. */
+  /**
+   * Returns the tree of `payload.base` with the change of `from` applied, or null if they conflict.
+   */
   async function earlierChange(
     payload: work.WorkspacePayload,
     from: string,
@@ -131,17 +166,27 @@ export function workspaceActivity(options: WorkspaceOptions): ActivityFunction<w
     const change = await readCommit(io, from, gitOptions);
     const parent = change.parents[0];
     if (parent === undefined) return null;
-    const merged = await mergeTrees(io, gitOptions, { base: parent, onto: payload.base, change: from });
+    const merged = await mergeTrees(io, gitOptions, {
+      base: parent,
+      onto: payload.base,
+      change: from,
+    });
     return merged.ok ? merged.tree : null;
   }
 }
 
-/** Creates the activity that removes a workspace, unless a later attempt already owns the directory. */
-export function discardActivity(options: { readonly places: Places }): ActivityFunction<work.DiscardPayload, null> {
+/**
+ * Creates the activity that removes a workspace, unless a later attempt already owns the directory.
+ */
+export function discardActivity(options: {
+  readonly places: Places;
+}): ActivityFunction<work.DiscardPayload, null> {
   return async (payload) => {
     const attemptDir = taskDirectory(options.places, payload.run, payload.follows ?? payload.task);
     await serialized(attemptDir, async () => {
-      if (readAttemptFence(attemptDir) <= payload.fence) await removeAttempt(attemptDir, options.places);
+      if (readAttemptFence(attemptDir) <= payload.fence) {
+        await removeAttempt(attemptDir, options.places);
+      }
     });
     await removeTree(attemptDirectory(options.places, payload.run, payload.task, payload.fence));
     return null;
@@ -153,7 +198,10 @@ function removeAttempt(attemptDir: string, places: Places): Promise<void> {
   return removeInBackground(attemptDir, places.trash);
 }
 
-/** Returns the fencing token of the attempt that the directory was created for, or 0 if it is not recorded. */
+/**
+ * Returns the fencing token of the attempt that the directory was created for, or 0 if it is not
+ * recorded.
+ */
 export function readAttemptFence(attemptDir: string): number {
   try {
     return Number(readFileSync(join(attemptDir, FENCE_FILE), 'utf8')) || 0;
@@ -164,7 +212,10 @@ export function readAttemptFence(attemptDir: string): number {
 
 const queues = new Map<string, Promise<unknown>>();
 
-/** Serializes operations on one directory, because discarding an attempt can overlap with starting the next. */
+/**
+ * Serializes operations on one directory, because discarding an attempt can overlap with starting
+ * the next.
+ */
 async function serialized<T>(directory: string, step: () => Promise<T>): Promise<T> {
   const operation = (queues.get(directory) ?? Promise.resolve()).then(step, step);
   queues.set(directory, operation);
@@ -176,8 +227,9 @@ async function serialized<T>(directory: string, step: () => Promise<T>): Promise
 }
 
 /**
- * Lists the files in `tree` that are not in `entries`, including ignored ones. An untracked folder that belongs to a tool is listed
- * once, ending in `/`, so that what the agent installs there later is no part of its change either.
+ * Lists the files in `tree` that are not in `entries`, including ignored ones. An untracked folder
+ * that belongs to a tool is listed once, ending in `/`, so that what the agent installs there later
+ * is no part of its change either.
  */
 function listUntracked(tree: string, entries: readonly Entry[]): readonly string[] {
   const known = new Set(['.git', ...entries.map(({ path }) => path)]);
@@ -198,7 +250,9 @@ function listUntracked(tree: string, entries: readonly Entry[]): readonly string
 
 function belongsToTool(tree: string, folder: string): boolean {
   try {
-    return isByProduct(folder) || readdirSync(join(tree, folder)).some((name) => TOOL_MARKERS.has(name));
+    return (
+      isByProduct(folder) || readdirSync(join(tree, folder)).some((name) => TOOL_MARKERS.has(name))
+    );
   } catch {
     return true; // nothing can be collected from an unreadable folder
   }

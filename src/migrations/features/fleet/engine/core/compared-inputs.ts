@@ -1,6 +1,7 @@
 /**
- * Up to release 0.7.0, parallel branches could start steps of one name after I/O outside steps. The step log then has the hashes of
- * the values that those steps captured, or a mark that they ran in parallel. A message with such hashes continues as it began.
+ * Up to release 0.7.0, parallel branches could start steps of one name after I/O outside steps. The
+ * step log then has the hashes of the values that those steps captured, or a mark that they ran in
+ * parallel. A message with such hashes continues as it began.
  */
 import type { StepEntry } from '../../../../../features/fleet/engine/core/handlers/steps.ts';
 

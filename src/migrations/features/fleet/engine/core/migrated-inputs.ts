@@ -1,6 +1,6 @@
 /**
- * The open requests and conflicting values of the standalone shards of 0.7.0 enter a fleet as inputs that have already expired. An
- * attribute has the reason that their dead letters give.
+ * The open requests and conflicting values of the standalone shards of 0.7.0 enter a fleet as
+ * inputs that have already expired. An attribute has the reason that their dead letters give.
  */
 import type { ItemRecord } from '../../../../../features/fleet/engine/core/items.ts';
 

@@ -1,12 +1,17 @@
 /**
- * Converts the flow actor's records of version 1, which Skein 0.1.0 wrote. An item contained its message, the table `memory` had the
- * states, and `said` the outputs. All of them are loaded at startup, so the first commit converts them all, or none.
+ * Converts the flow actor's records of version 1, which Skein 0.1.0 wrote. An item contained its
+ * message, the table `memory` had the states, and `said` the outputs. All of them are loaded at
+ * startup, so the first commit converts them all, or none.
  */
 import type { Json } from '../../../../../core/kernel/index.ts';
 import type { RecordWrite, StoredRecord } from '../../../../../core/ports/index.ts';
 import { recordValue } from '../../../../../core/ports/tables.ts';
 import type { FlowMessage } from '../../../../../features/fleet/engine/core/handlers/run-payload.ts';
-import { ITEM_TABLE, type Item, type ItemRecord } from '../../../../../features/fleet/engine/core/items.ts';
+import {
+  ITEM_TABLE,
+  type Item,
+  type ItemRecord,
+} from '../../../../../features/fleet/engine/core/items.ts';
 import { FLOW_ACTOR } from '../../../../../features/fleet/engine/core/plan.ts';
 import { OUTPUT_TABLE } from '../../../../../features/fleet/engine/core/retention/archive.ts';
 import { RANGE_TABLE } from '../../../../../features/fleet/engine/core/retention/output-range.ts';
@@ -14,8 +19,17 @@ import type { StatePart, States } from '../../../../../features/fleet/engine/cor
 import type { Effects } from '../../../../../features/fleet/engine/core/tables.ts';
 import type { Workload } from '../../../../../features/fleet/engine/core/workload.ts';
 
-/** Converts and loads a record of version 1, and adds an item to `items`. Returns false if the record needs no conversion. */
-export function convertRecord(record: StoredRecord, work: Workload, states: States, items: Item[], out: Effects): boolean {
+/**
+ * Converts and loads a record of version 1, and adds an item to `items`. Returns false if the
+ * record needs no conversion.
+ */
+export function convertRecord(
+  record: StoredRecord,
+  work: Workload,
+  states: States,
+  items: Item[],
+  out: Effects,
+): boolean {
   const { table, key, value } = record;
   if (table === 'memory') {
     out.put('memory', key, null);
@@ -43,12 +57,18 @@ export function convertRecord(record: StoredRecord, work: Workload, states: Stat
   return true;
 }
 
-/** A converted state stays a value until it is next written as a snapshot, because its text may not fit into a record. */
+/**
+ * A converted state stays a value until it is next written as a snapshot, because its text may not
+ * fit into a record.
+ */
 export function asTextPart(part: StatePart | { readonly value: Json }): StatePart {
   return 'value' in part ? { text: JSON.stringify(part.value) } : part;
 }
 
-/** Whether a commit converts outputs, which were delivered before. No handler completes in that commit. */
+/**
+ * Whether a commit converts outputs, which were delivered before. No handler completes in that
+ * commit.
+ */
 export function convertsOutputs(writes: readonly RecordWrite[]): boolean {
   return writes.some(({ room, table }) => table === 'said' && room === FLOW_ACTOR);
 }

@@ -1,9 +1,14 @@
 /**
- * Skein 0.1.0 and 0.2.0 stored the state of a long ordering key under the key itself, and not under its hash. Such a state is read
- * where it is, and moves in the commit that next changes it. A migration at open would have to read every state through the actor,
- * which would copy them into the journal, beyond the reach of an erasure.
+ * Skein 0.1.0 and 0.2.0 stored the state of a long ordering key under the key itself, and not under
+ * its hash. Such a state is read where it is, and moves in the commit that next changes it. A
+ * migration at open would have to read every state through the actor, which would copy them into
+ * the journal, beyond the reach of an erasure.
  */
-import { STATE_TABLE, stateKey, stateOwner } from '../../../../../features/fleet/engine/core/state.ts';
+import {
+  STATE_TABLE,
+  stateKey,
+  stateOwner,
+} from '../../../../../features/fleet/engine/core/state.ts';
 import type { Effects } from '../../../../../features/fleet/engine/core/tables.ts';
 
 /** The fields of a run's payload. Journals and stored activities have them too. */
@@ -22,7 +27,9 @@ export function unhashedPayload(agent: string, lane: string): UnhashedPayload {
   return stateOwner(agent, lane).owner === unhashed ? {} : { formerStateOf: unhashed };
 }
 
-/** The owners under which the state of a lane may be stored, in the order in which they are read. */
+/**
+ * The owners under which the state of a lane may be stored, in the order in which they are read.
+ */
 export function possibleOwners(agent: string, lane: string): string[] {
   return [...new Set([stateOwner(agent, lane).owner, `${agent}/${lane}`])];
 }
@@ -33,7 +40,10 @@ export function hashedOwner(stored: string): string {
   return stateOwner(stored.slice(0, at), stored.slice(at + 1)).owner;
 }
 
-/** Call it before a run's change of state is applied. Returns the number of parts under the hashed owner. */
+/**
+ * Call it before a run's change of state is applied. Returns the number of parts under the hashed
+ * owner.
+ */
 export function deleteUnhashedState(
   agent: string,
   lane: string,
@@ -42,6 +52,8 @@ export function deleteUnhashedState(
 ): number {
   const { stateParts = 0, isFormerState } = done;
   if (isFormerState !== true) return stateParts;
-  for (let index = 0; index < stateParts; index++) out.put(STATE_TABLE, stateKey(`${agent}/${lane}`, index), null);
+  for (let index = 0; index < stateParts; index++) {
+    out.put(STATE_TABLE, stateKey(`${agent}/${lane}`, index), null);
+  }
   return 0;
 }

@@ -1,6 +1,7 @@
 /**
- * Matches the commits of releases up to 0.3.0, which have no identity trailer. An id can be a position, so the message must also
- * be the one that this task, and no other, would get. It has the title, the headings and the text.
+ * Matches the commits of releases up to 0.3.0, which have no identity trailer. An id can be a
+ * position, so the message must also be the one that this task, and no other, would get. It has the
+ * title, the headings and the text.
  */
 import type { work } from '../../../../../features/runs/contracts/index.ts';
 import { commitBody, wrapBody } from '../../../../../features/runs/delivery/core/commit-message.ts';
@@ -34,26 +35,39 @@ export class BodyMatcher {
     this.#template = template;
   }
 
-  /** Returns the matches of each landed commit without an identity that the lines of a message quote. */
+  /**
+   * Returns the matches of each landed commit without an identity that the lines of a message
+   * quote.
+   */
   match(lines: readonly string[]): BodyMatches[] {
-    return parseLandings(lines).flatMap((landing) => (landing.hasIdentity === true ? [] : this.#matchBody(landing)));
+    return parseLandings(lines).flatMap((landing) =>
+      landing.hasIdentity === true ? [] : this.#matchBody(landing),
+    );
   }
 
   #matchBody({ body, run, task: id = '', agent = '' }: Landing): BodyMatches {
     // These commits also tell why an earlier attempt was rejected.
     const failure = body.findLastIndex((line) => line.startsWith(EARLIER_FAILURE));
     const lines = failure === -1 ? body : body.slice(0, failure);
-    const named = (this.#byStem.get(idStem(id)) ?? []).filter((one) => one.name === NO_NAME || one.task.id === id);
+    const named = (this.#byStem.get(idStem(id)) ?? []).filter(
+      (one) => one.name === NO_NAME || one.task.id === id,
+    );
     const same = named.filter(({ task }) => {
-      const isComplete = this.#template?.includes('{title}') === true && (task.text === '' || this.#template.includes('{text}'));
+      const isComplete =
+        this.#template?.includes('{title}') === true &&
+        (task.text === '' || this.#template.includes('{text}'));
       const runs = isComplete ? [{ run }, { run, commitMessage: this.#template }] : [{ run }];
       const bodies = runs
         .flatMap((one) => [one, { ...one, conventionalCommits: true as const }])
         .map((one) => commitBody({ run: one, task: { ...task, id }, attempt: { agent } }));
       // Releases up to 0.7.0 did not wrap lines.
-      return bodies.some((text) => endsWithLines(lines, text) || endsWithLines(lines, wrapBody(text)));
+      return bodies.some(
+        (text) => endsWithLines(lines, text) || endsWithLines(lines, wrapBody(text)),
+      );
     });
-    if (same.length > 0) return { same: same.length === 1 ? same.map(({ task }) => task.id) : [], edited: [] };
+    if (same.length > 0) {
+      return { same: same.length === 1 ? same.map(({ task }) => task.id) : [], edited: [] };
+    }
     const edited = named.filter(({ task }) => lines.some((line) => isLine(line, task.title)));
     return { same: [], edited: edited.map(({ task }) => task.id) };
   }
@@ -85,7 +99,10 @@ function endsWithLines(lines: readonly string[], text: string): boolean {
   return start >= 0 && wanted.every((line, i) => isLine(lines[start + i]!, collapse(line)));
 }
 
-/** In a squash, a hosting service puts a bullet before each subject, or a pull request's number after the only one. */
+/**
+ * In a squash, a hosting service puts a bullet before each subject, or a pull request's number
+ * after the only one.
+ */
 function isLine(line: string, wanted: string): boolean {
   return line === wanted || line === `* ${wanted}` || line.replace(/ \(#\d+\)$/, '') === wanted;
 }

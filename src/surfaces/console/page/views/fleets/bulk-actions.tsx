@@ -1,17 +1,29 @@
 /**
  * The buttons that retry or drop all dead letters, or cancel all messages, that match a filter.
  *
- * Each gives `BulkAction` a `plan` function, which asks the server what matches and describes it for a confirmation dialog. The
- * dialog then calls the plan's `run` for each batch of targets. `run` returns `Tally`s, each a count with the text that follows
- * it.
+ * Each gives `BulkAction` a `plan` function, which asks the server what matches and describes it
+ * for a confirmation dialog. The dialog then calls the plan's `run` for each batch of targets.
+ * `run` returns `Tally`s, each a count with the text that follows it.
  */
 import { agentName, displayName } from '../../../../../core/structures/plain-names.ts';
-import { Badge, endpoint, get, post, type Schema, type View, escapeInvisible, formatInteger } from '../../ui.ts';
+import {
+  Badge,
+  endpoint,
+  get,
+  post,
+  type Schema,
+  type View,
+  escapeInvisible,
+  formatInteger,
+} from '../../ui.ts';
 import { BulkAction, type BulkPlan, type Tally } from './bulk-dialog.tsx';
 import { badge } from './fleets-parts.tsx';
 import type { LetterFilter, MessageFilter } from '../search/search-filters.tsx';
 
-/** The text for each outcome that the server reports for a dead letter. It follows a count, as in "3 dropped, ...". */
+/**
+ * The text for each outcome that the server reports for a dead letter. It follows a count, as in "3
+ * dropped, ...".
+ */
 const OUTCOME_TEXTS = {
   'handed-in': 'resubmitted. One that fails again becomes a new dead letter.',
   noted: 'will be retried when their fleet or run is started again.',
@@ -31,7 +43,11 @@ export function DeadLetterActions({ action, filter, ...button }: RetryOrDropProp
     const { settled, gone, failed } = await post(`/dead-letters/${action}`, {}, { letters });
     return [
       ...settled.map(({ done }): Tally => ({ text: OUTCOME_TEXTS[done], count: 1, tone: 'ok' })),
-      { text: 'had already been retried, resumed by a caller, or dropped.', count: gone.length, tone: 'idle' },
+      {
+        text: 'had already been retried, resumed by a caller, or dropped.',
+        count: gone.length,
+        tone: 'idle',
+      },
       ...failed.map(({ key, error }) => failureTally(isRetry ? 'retried' : 'dropped', key, error)),
     ];
   };
@@ -49,12 +65,14 @@ export function DeadLetterActions({ action, filter, ...button }: RetryOrDropProp
                 </b>
                 {isRetry && repeats && <Badge tone="bad">repeats finished steps</Badge>}
               </span>
-              {isRetry && escapeInvisible(keys.length === 1 ? summary : summary.replace(/^It /, 'Each '))}
+              {isRetry &&
+                escapeInvisible(keys.length === 1 ? summary : summary.replace(/^It /, 'Each '))}
             </li>
           ))}
         </ul>
         <p class="dim">
-          Messages that fail from now on are not included.{isRetry && ' Policy, budgets and halts apply to each retry.'}
+          Messages that fail from now on are not included.
+          {isRetry && ' Policy, budgets and halts apply to each retry.'}
         </p>
       </>
     );
@@ -90,7 +108,9 @@ export function CancelMessages({
     ];
   };
   const plan = async (): Promise<BulkPlan<string>> => {
-    const { ids, groups, summary, notes } = await get(endpoint('/fleets/{fleet}/cancel-plan', { ...filter, fleet }));
+    const { ids, groups, summary, notes } = await get(
+      endpoint('/fleets/{fleet}/cancel-plan', { ...filter, fleet }),
+    );
     const body = (
       <>
         <ul class="bulk-effects" tabindex={0}>
@@ -107,12 +127,23 @@ export function CancelMessages({
         <p class="dim">Messages that arrive from now on are not included.</p>
       </>
     );
-    return { verb: 'Cancel', noun: 'unfinished message', targets: ids, body, warnings: notes, isDangerous: true, run };
+    return {
+      verb: 'Cancel',
+      noun: 'unfinished message',
+      targets: ids,
+      body,
+      warnings: notes,
+      isDangerous: true,
+      run,
+    };
   };
   return <BulkAction label="Cancel matching…" disabled={disabled} plan={plan} />;
 }
 
-/** The tally of one failure. The id is removed from the error, so that failures of one kind are counted together. */
+/**
+ * The tally of one failure. The id is removed from the error, so that failures of one kind are
+ * counted together.
+ */
 function failureTally(done: string, id: string, error: string): Tally {
   return { text: `not ${done}: ${error.replaceAll(id, '…')}`, count: 1, tone: 'bad' };
 }

@@ -1,5 +1,6 @@
 /**
- * The dialog of a bulk action. It shows a plan, acts in batches on exactly the targets in that plan, and reports their outcomes.
+ * The dialog of a bulk action. It shows a plan, acts in batches on exactly the targets in that
+ * plan, and reports their outcomes.
  */
 import { overlay } from '../../components/dialog.tsx';
 import {
@@ -20,7 +21,10 @@ import '../search/search.css';
 
 const PER_REQUEST = 100;
 
-/** The number of targets with one outcome. `text` describes the outcome, and is shown after the number. */
+/**
+ * The number of targets with one outcome. `text` describes the outcome, and is shown after the
+ * number.
+ */
 export interface Tally {
   readonly text: string;
   readonly count: number;
@@ -28,8 +32,8 @@ export interface Tally {
 }
 
 /**
- * What a bulk action will do. `verb` and `noun` form the title, as in "Retry 3 dead letters?", and `body` describes the effects.
- * `run` acts on one batch of `targets`.
+ * What a bulk action will do. `verb` and `noun` form the title, as in "Retry 3 dead letters?", and
+ * `body` describes the effects. `run` acts on one batch of `targets`.
  */
 export interface BulkPlan<T> {
   readonly verb: string;
@@ -52,14 +56,17 @@ export function BulkAction<T>({
 }): View {
   const open = async (): Promise<void> => {
     const planned = await plan();
-    if (overlay.value === null) overlay.set(<BulkDialog plan={planned} />); // never replace a plan that the user is reading
+    // Never replace a plan that the user is reading.
+    if (overlay.value === null) overlay.set(<BulkDialog plan={planned} />);
   };
   return <Action {...button} role="operator" run={open} />;
 }
 
 function mergeTallies(tallies: readonly Tally[]): Tally[] {
   const sums = new Map<string, Tally>();
-  for (const one of tallies) sums.set(one.text, { ...one, count: one.count + (sums.get(one.text)?.count ?? 0) });
+  for (const one of tallies) {
+    sums.set(one.text, { ...one, count: one.count + (sums.get(one.text)?.count ?? 0) });
+  }
   return [...sums.values()].filter(({ count }) => count > 0);
 }
 
@@ -73,28 +80,43 @@ function BulkDialog<T>({ plan }: { readonly plan: BulkPlan<T> }): View {
     Object.assign(control, { isStopped: true, isClosed: true });
     overlay.set(null);
   };
-  // Runs the remaining batches until the user stops. If the dialog was closed meanwhile, it throws, so that `useAction` reports
-  // the interruption in a toast.
+  // Runs the remaining batches until the user stops. If the dialog was closed meanwhile, it throws,
+  // so that `useAction` reports the interruption in a toast.
   const runBatches = async (): Promise<void> => {
     let at = done;
     for (control.isStopped = false; at < targets.length && !control.isStopped;) {
       const batch = targets.slice(at, at + PER_REQUEST);
       const more = await run(batch);
       at += batch.length;
-      setProgress((old) => ({ done: old.done + batch.length, tallies: mergeTallies([...old.tallies, ...more]) }));
+      setProgress((old) => ({
+        done: old.done + batch.length,
+        tallies: mergeTallies([...old.tallies, ...more]),
+      }));
     }
     if (control.isClosed) {
-      throw new Error(`${verb} was interrupted after ${formatInteger(at)} of ${plural(targets.length, noun)}.`);
+      throw new Error(
+        `${verb} was interrupted after ${formatInteger(at)} of ${plural(targets.length, noun)}.`,
+      );
     }
   };
-  const title = targets.length === 0 ? `No ${noun} matches` : `${verb} ${plural(targets.length, noun)}${done === 0 ? '?' : ''}`;
+  const title =
+    targets.length === 0
+      ? `No ${noun} matches`
+      : `${verb} ${plural(targets.length, noun)}${done === 0 ? '?' : ''}`;
   return (
     <Dialog title={title} onClose={close}>
       {done === 0 && remaining > 0 && body}
       {notices(warnings)}
       {(isPending || done > 0) && (
         <div class="stack" role="status">
-          {remaining > 0 && <progress class="bulk-progress" aria-label="Progress" max={targets.length} value={done} />}
+          {remaining > 0 && (
+            <progress
+              class="bulk-progress"
+              aria-label="Progress"
+              max={targets.length}
+              value={done}
+            />
+          )}
           {tallies.map(({ text, count, tone }) => (
             <Notice tone={tone}>
               <b>{formatInteger(count)}</b> {text}
@@ -104,12 +126,16 @@ function BulkDialog<T>({ plan }: { readonly plan: BulkPlan<T> }): View {
       )}
       {problem !== null && (
         <Failure problem={problem}>
-          The outcome for {formatInteger(Math.min(remaining, PER_REQUEST))} of the remaining {formatInteger(remaining)} is
-          unknown. Continuing is safe.
+          The outcome for {formatInteger(Math.min(remaining, PER_REQUEST))} of the remaining{' '}
+          {formatInteger(remaining)} is unknown. Continuing is safe.
         </Failure>
       )}
       <div class="row end">
-        <button type="button" class="button" onClick={isPending ? () => void (control.isStopped = true) : close}>
+        <button
+          type="button"
+          class="button"
+          onClick={isPending ? () => void (control.isStopped = true) : close}
+        >
           {isPending ? 'Stop' : 'Close'}
         </button>
         {remaining > 0 && (

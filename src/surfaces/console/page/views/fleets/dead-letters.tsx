@@ -1,8 +1,12 @@
 /**
- * The console's view of dead letters (messages that failed permanently), grouped by cause, with bulk actions to retry or drop
- * them.
+ * The console's view of dead letters (messages that failed permanently), grouped by cause, with
+ * bulk actions to retry or drop them.
  */
-import { agentName, displayName, operationName } from '../../../../../core/structures/plain-names.ts';
+import {
+  agentName,
+  displayName,
+  operationName,
+} from '../../../../../core/structures/plain-names.ts';
 import {
   Badge,
   type Content,
@@ -34,7 +38,9 @@ export function DeadLetterView(): View {
   const letters = usePaged(endpoint('/dead-letters/messages', filter), { pace: 'live' });
   const total = letters.data?.total ?? 0;
   const dropped = letters.data?.droppedInvalid ?? 0;
-  const empty = <Empty title={Object.keys(filter).length > 0 ? 'No dead letter matches' : 'No dead letters'} />;
+  const empty = (
+    <Empty title={Object.keys(filter).length > 0 ? 'No dead letter matches' : 'No dead letters'} />
+  );
   return (
     <>
       <PageHeader
@@ -47,7 +53,10 @@ export function DeadLetterView(): View {
       </PageHeader>
       <FilterBar filter={filter} />
       {notices(letters.data?.unreadable)}
-      {dropped > 0 && notices([`Invalid records that were dropped to make space for newer ones: ${formatInteger(dropped)}`])}
+      {dropped > 0 &&
+        notices([
+          `Invalid records that were dropped to make space for newer ones: ${formatInteger(dropped)}`,
+        ])}
       <DeadLetterGroups filter={filter} empty={empty} />
       <MessageTable paged={letters} empty={null} showsFleet />
     </>
@@ -55,7 +64,8 @@ export function DeadLetterView(): View {
 }
 
 /**
- * One card for each cause, with its actions. It loads its own data, and by default renders nothing if there are no dead letters.
+ * One card for each cause, with its actions. It loads its own data, and by default renders nothing
+ * if there are no dead letters.
  */
 export function DeadLetterGroups({
   filter = {},
@@ -64,7 +74,11 @@ export function DeadLetterGroups({
   readonly filter?: LetterFilter;
   readonly empty?: Content;
 }): View {
-  const groups = usePaged(endpoint('/dead-letters/groups', filter), { pace: 'live', param: 'causes', limit: GROUPS_PER_PAGE });
+  const groups = usePaged(endpoint('/dead-letters/groups', filter), {
+    pace: 'live',
+    param: 'causes',
+    limit: GROUPS_PER_PAGE,
+  });
   return (
     <>
       <Load of={groups} empty={empty}>
@@ -81,9 +95,30 @@ export function DeadLetterGroups({
   );
 }
 
-/** The card of one group. `pattern` is the error text that its dead letters have in common, and `example` is one actual error. */
-function Cause({ group, filter }: { readonly group: Schema<'DeadLetterGroup'>; readonly filter: LetterFilter }): View {
-  const { count, place, agent, step, errorClass, pattern, example, users, retryPending, firstAt, lastAt } = group;
+/**
+ * The card of one group. `pattern` is the error text that its dead letters have in common, and
+ * `example` is one actual error.
+ */
+function Cause({
+  group,
+  filter,
+}: {
+  readonly group: Schema<'DeadLetterGroup'>;
+  readonly filter: LetterFilter;
+}): View {
+  const {
+    count,
+    place,
+    agent,
+    step,
+    errorClass,
+    pattern,
+    example,
+    users,
+    retryPending,
+    firstAt,
+    lastAt,
+  } = group;
   return (
     <li class="cause" data-row>
       <b class="cause-count">{formatInteger(count)}</b>
@@ -95,13 +130,21 @@ function Cause({ group, filter }: { readonly group: Schema<'DeadLetterGroup'>; r
         <span class="dim">
           {displayName(place)} / {agentName(agent)}
           {step !== null && ` · step “${escapeInvisible(operationName(step))}”`}
-          {users > 0 && ` · ${plural(users, 'user')}`} · first <Time at={firstAt} /> · last <Time at={lastAt} />
+          {users > 0 && ` · ${plural(users, 'user')}`} · first <Time at={firstAt} /> · last{' '}
+          <Time at={lastAt} />
         </span>
-        {retryPending > 0 && <Badge tone="busy">{formatInteger(retryPending)} will be retried at the next start</Badge>}
+        {retryPending > 0 && (
+          <Badge tone="busy">{formatInteger(retryPending)} will be retried at the next start</Badge>
+        )}
       </div>
       <div class="row">
         <DeadLetterActions action="drop" label="Drop…" filter={filter} />
-        <DeadLetterActions action="retry" label={`Retry ${formatInteger(count)}…`} filter={filter} kind="primary" />
+        <DeadLetterActions
+          action="retry"
+          label={`Retry ${formatInteger(count)}…`}
+          filter={filter}
+          kind="primary"
+        />
       </div>
     </li>
   );

@@ -1,4 +1,7 @@
-/** Charts of the throughput, latency, failures and spending of a fleet or one of its agents over time. */
+/**
+ * Charts of the throughput, latency, failures and spending of a fleet or one of its agents over
+ * time.
+ */
 import { estimateSuffix } from '../../../../../core/kernel/cost-estimate.ts';
 import { TimeChart } from '../../components/time-chart.tsx';
 import {
@@ -24,7 +27,11 @@ const RANGES = [
   ['30d', 'Last 30 days'],
 ] as const;
 
-export function Charts({ fleet: { name, agents, budget, notes: fleetNotes } }: { readonly fleet: Fleet }): View {
+export function Charts({
+  fleet: { name, agents, budget, notes: fleetNotes },
+}: {
+  readonly fleet: Fleet;
+}): View {
   const { range = '1h', agent } = useQuery();
   const series = useLive(endpoint('/fleets/{fleet}/series', { fleet: name, range, agent }));
   const dateFormat = range === '1h' ? {} : ({ month: 'short', day: 'numeric' } as const);
@@ -44,7 +51,11 @@ export function Charts({ fleet: { name, agents, budget, notes: fleetNotes } }: {
       <>
         {notices(notes.filter((note) => !fleetNotes.includes(note)))}
         <div class="fleet-charts">
-          <TimeChart {...common} title="Throughput" series={[{ name: 'completed', tone: 'ok', value: (one) => one.completed }]} />
+          <TimeChart
+            {...common}
+            title="Throughput"
+            series={[{ name: 'completed', tone: 'ok', value: (one) => one.completed }]}
+          />
           <TimeChart
             {...common}
             title="Latency"
@@ -69,7 +80,9 @@ export function Charts({ fleet: { name, agents, budget, notes: fleetNotes } }: {
             title={`Spend${estimateSuffix(budget ?? {})}`}
             href={link('/spending', { fleet: name, agent })}
             format={unit === 'usd' ? formatDollars : formatInteger}
-            series={[{ name: unit === 'usd' ? 'spent' : unit, tone: 'ok', value: (one) => one[unit] }]}
+            series={[
+              { name: unit === 'usd' ? 'spent' : unit, tone: 'ok', value: (one) => one[unit] },
+            ]}
           />
         </div>
       </>
@@ -79,8 +92,14 @@ export function Charts({ fleet: { name, agents, budget, notes: fleetNotes } }: {
     <>
       <div class="row">
         <Select label="Range" param="range" options={RANGES} />
-        <Select label="Agent" param="agent" options={[['', 'All'], ...agents.map((one) => one.name)]} />
-        {series.data && <span class="dim">One bar is {formatDuration(series.data.intervalMs)}</span>}
+        <Select
+          label="Agent"
+          param="agent"
+          options={[['', 'All'], ...agents.map((one) => one.name)]}
+        />
+        {series.data && (
+          <span class="dim">One bar is {formatDuration(series.data.intervalMs)}</span>
+        )}
       </div>
       <Load of={series}>{draw}</Load>
     </>

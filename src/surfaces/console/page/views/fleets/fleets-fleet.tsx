@@ -1,4 +1,7 @@
-/** The page of one fleet or flow: its key figures, and tabs for its agents, messages, users, schedules and cluster. */
+/**
+ * The page of one fleet or flow: its key figures, and tabs for its agents, messages, users,
+ * schedules and cluster.
+ */
 import { estimateSuffix } from '../../../../../core/kernel/cost-estimate.ts';
 import {
   type Column,
@@ -23,7 +26,16 @@ import {
 } from '../../ui.ts';
 import { Agents } from './fleets-agents.tsx';
 import { Messages, SendMessage } from './fleets-messages.tsx';
-import { badge, type CountedState, type Counts, count, type Fleet, fleetBadge, messagesLink, notices } from './fleets-parts.tsx';
+import {
+  badge,
+  type CountedState,
+  type Counts,
+  count,
+  type Fleet,
+  fleetBadge,
+  messagesLink,
+  notices,
+} from './fleets-parts.tsx';
 import { Schedules } from './fleets-schedules.tsx';
 import { useFleetSpending } from '../spending-summary.tsx';
 import { UserList } from '../user/user-list.tsx';
@@ -40,7 +52,11 @@ export function FleetView({ params: { fleet: name }, query }: ViewProps<'fleet'>
     { id: 'agents', label: 'Agents' },
     { id: 'messages', label: 'Messages' },
     { id: 'users', label: 'Users' },
-    { id: 'schedules', label: 'Schedules', count: data?.schedules && formatInteger(data.schedules.total) },
+    {
+      id: 'schedules',
+      label: 'Schedules',
+      count: data?.schedules && formatInteger(data.schedules.total),
+    },
     ...(data?.kind === 'cluster' ? [{ id: 'cluster', label: 'Cluster' }] : []),
   ];
   const counter = (label: string, state: CountedState, tone?: Stat['tone']): Stat => ({
@@ -54,7 +70,12 @@ export function FleetView({ params: { fleet: name }, query }: ViewProps<'fleet'>
       {notices(one.notes)}
       <Stats
         items={[
-          { label: 'Throughput', value: formatRate(one), note: 'per second', href: messagesLink(name, { state: 'completed' }) },
+          {
+            label: 'Throughput',
+            value: formatRate(one),
+            note: 'per second',
+            href: messagesLink(name, { state: 'completed' }),
+          },
           counter('Queued', 'queued'),
           counter('Running', 'running'),
           counter('Waiting', 'waiting'),
@@ -74,12 +95,21 @@ export function FleetView({ params: { fleet: name }, query }: ViewProps<'fleet'>
     if (tab === 'users') return <UserList fleet={name} />;
     if (tab === 'schedules') return <Schedules fleet={name} />;
     return (
-      data && (tab === 'cluster' && data.kind === 'cluster' ? renderCluster(data) : <Agents fleet={data} rateOf={formatRate} />)
+      data &&
+      (tab === 'cluster' && data.kind === 'cluster' ? (
+        renderCluster(data)
+      ) : (
+        <Agents fleet={data} rateOf={formatRate} />
+      ))
     );
   };
   return (
     <>
-      <PageHeader title={name} trail={[['Fleets', link('/fleets')]]} status={data && fleetBadge(data.state)}>
+      <PageHeader
+        title={name}
+        trail={[['Fleets', link('/fleets')]]}
+        status={data && fleetBadge(data.state)}
+      >
         {data?.storeBytes != null && <span class="dim">Store {formatBytes(data.storeBytes)}</span>}
         {data && <SendMessage fleet={data} />}
       </PageHeader>
@@ -91,14 +121,18 @@ export function FleetView({ params: { fleet: name }, query }: ViewProps<'fleet'>
 }
 
 /**
- * Returns a function that formats the completions per second of the fleet or an agent, from the counts in the last few responses.
+ * Returns a function that formats the completions per second of the fleet or an agent, from the
+ * counts in the last few responses.
  */
 function useRates(fleet: Fleet | undefined): (of: Counts) => string {
-  // The responses of the last `RATE_WINDOW_MS`, oldest first. `readAt` is when the server read the counts.
+  // The responses of the last `RATE_WINDOW_MS`, oldest first. `readAt` is when the server read the
+  // counts.
   const snapshots = useRef<Fleet[]>([]);
   if (fleet !== undefined && snapshots.current.at(-1) !== fleet) {
     snapshots.current = [
-      ...snapshots.current.filter((one) => one.name === fleet.name && one.readAt >= fleet.readAt - RATE_WINDOW_MS),
+      ...snapshots.current.filter(
+        (one) => one.name === fleet.name && one.readAt >= fleet.readAt - RATE_WINDOW_MS,
+      ),
       fleet,
     ];
   }
@@ -106,7 +140,8 @@ function useRates(fleet: Fleet | undefined): (of: Counts) => string {
   return (of) => {
     const before = of === fleet ? first : first?.agents.find(({ name }) => name === of.name);
     if (before === undefined || fleet!.readAt === first!.readAt) return '–';
-    const rate = (1000 * Math.max(0, of.completed - before.completed)) / (fleet!.readAt - first!.readAt);
+    const rate =
+      (1000 * Math.max(0, of.completed - before.completed)) / (fleet!.readAt - first!.readAt);
     return rate > 0 && rate < 10 ? rate.toFixed(1) : formatInteger(rate);
   };
 }
@@ -116,20 +151,38 @@ function budgetStats(budget: Fleet['budget']): Stat[] {
   if (budget?.limit == null) return [];
   const { limit, used } = budget;
   const per = limit.perMs === undefined ? '' : ` per ${formatDuration(limit.perMs)}`;
-  const stat = (label: string, unit: 'usd' | 'tokens', format: (amount: number) => string): Stat[] => {
+  const stat = (
+    label: string,
+    unit: 'usd' | 'tokens',
+    format: (amount: number) => string,
+  ): Stat[] => {
     const maximum = limit[unit];
     if (maximum === undefined) return [];
     const share = maximum === 0 ? 1 : used[unit] / maximum;
-    return [{ label, value: format(used[unit]), note: `of ${format(maximum)}${per}`, share, ...(share >= 1 && { tone: 'bad' }) }];
+    return [
+      {
+        label,
+        value: format(used[unit]),
+        note: `of ${format(maximum)}${per}`,
+        share,
+        ...(share >= 1 && { tone: 'bad' }),
+      },
+    ];
   };
-  return [...stat(`Budget${estimateSuffix(budget)}`, 'usd', formatDollars), ...stat('Token budget', 'tokens', formatInteger)];
+  return [
+    ...stat(`Budget${estimateSuffix(budget)}`, 'usd', formatDollars),
+    ...stat('Token budget', 'tokens', formatInteger),
+  ];
 }
 
 function renderConnectors({ connectors }: Fleet): View {
   const columns: readonly Column<Fleet['connectors'][number]>[] = [
     { title: 'Topic', cell: ({ topic }) => topic },
     { title: 'Role', cell: ({ role }) => role },
-    { title: 'State', cell: ({ failing }) => (failing ? badge('failing', 'bad') : badge('ok', 'ok')) },
+    {
+      title: 'State',
+      cell: ({ failing }) => (failing ? badge('failing', 'bad') : badge('ok', 'ok')),
+    },
     { title: 'Lag', kind: 'number', cell: ({ lag }) => count(lag) },
     { title: 'Cause', kind: 'wide', cell: ({ cause }) => cause },
   ];
@@ -146,7 +199,11 @@ function renderCluster({ nodes, partitions }: Fleet): View {
     { title: 'State', cell: ({ state }) => badge(state) },
     { title: 'Machine', cell: ({ machine }) => machine },
     { title: 'Labels', kind: 'wide', cell: ({ labels }) => labels.join(', ') },
-    { title: 'Partitions', kind: 'number', cell: ({ name }) => partitions.filter(({ node }) => node === name).length },
+    {
+      title: 'Partitions',
+      kind: 'number',
+      cell: ({ name }) => partitions.filter(({ node }) => node === name).length,
+    },
     { title: 'Started', cell: ({ startedAt }) => <Time at={startedAt} /> },
   ];
   const partitionColumns: readonly Column<Fleet['partitions'][number]>[] = [

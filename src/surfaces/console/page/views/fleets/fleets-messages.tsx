@@ -33,7 +33,10 @@ export function Messages({
 }): View {
   const filter = useFilter('state');
   const { state: _, ...deadLetterFilter } = { ...filter, fleet: name };
-  const messages = usePaged(endpoint('/fleets/{fleet}/messages', { ...filter, fleet: name, preview: true }), { pace: 'live' });
+  const messages = usePaged(
+    endpoint('/fleets/{fleet}/messages', { ...filter, fleet: name, preview: true }),
+    { pace: 'live' },
+  );
   const rows = messages.data?.items ?? [];
   const agents = fleet?.agents ?? [];
   const types = [...new Set(agents.flatMap(({ inputs }) => inputs))].toSorted();
@@ -57,8 +60,16 @@ export function Messages({
     <>
       <FilterBar filter={filter} shown={['agent', 'type']} actions={actions}>
         <StateFilter />
-        <Select label="Agent" param="agent" options={[['', 'Any'], ...agents.map((agent) => agent.name)]} />
-        <Select label="Type" param="type" options={[['', 'Any'], ...types.map((type) => [type, typeLabel(type)] as const)]} />
+        <Select
+          label="Agent"
+          param="agent"
+          options={[['', 'Any'], ...agents.map((agent) => agent.name)]}
+        />
+        <Select
+          label="Type"
+          param="type"
+          options={[['', 'Any'], ...types.map((type) => [type, typeLabel(type)] as const)]}
+        />
       </FilterBar>
       {notices(messages.data?.notes)}
       <MessageTable
@@ -67,8 +78,12 @@ export function Messages({
           filter.q !== undefined ? (
             <NoIndexedMatch />
           ) : (
-            <Empty title={Object.keys(filter).length > 0 ? 'No message matches' : 'No messages yet'}>
-              {filter.state === 'failed' ? 'A message that was retried is listed under its present state.' : undefined}
+            <Empty
+              title={Object.keys(filter).length > 0 ? 'No message matches' : 'No messages yet'}
+            >
+              {filter.state === 'failed'
+                ? 'A message that was retried is listed under its present state.'
+                : undefined}
             </Empty>
           )
         }
@@ -79,8 +94,12 @@ export function Messages({
 }
 
 export function SendMessage({ fleet }: { readonly fleet: Fleet }): View {
-  // `Action` passes a comment, which this dialog does not have, and the values of the inputs in `SendFields`.
-  const send = async (_: string, { contract = '', data = '', key = '' }: Readonly<Record<string, string>>): Promise<void> => {
+  // `Action` passes a comment, which this dialog does not have, and the values of the inputs in
+  // `SendFields`.
+  const send = async (
+    _: string,
+    { contract = '', data = '', key = '' }: Readonly<Record<string, string>>,
+  ): Promise<void> => {
     const body = { contract, data: parseJson(data) };
     const { id } = await post(
       '/fleets/{fleet}/messages',
@@ -113,13 +132,18 @@ function SendFields({ fleet }: { readonly fleet: string }): View {
   const [chosen, choose] = useState('');
   const fields = ({ items }: NonNullable<typeof contracts.data>): View => {
     // Only the fleet's inputs and the contracts that its agents offer to callers can be sent.
-    const accepted = items.filter(({ roles }) => roles.includes('input') || roles.includes('offer'));
+    const accepted = items.filter(
+      ({ roles }) => roles.includes('input') || roles.includes('offer'),
+    );
     const current = accepted.find(({ type }) => type === chosen) ?? accepted[0];
     return (
       <div class="stack">
         <label class="field">
           Contract
-          <select name="contract" onChange={(event: Event) => choose((event.target as HTMLSelectElement).value)}>
+          <select
+            name="contract"
+            onChange={(event: Event) => choose((event.target as HTMLSelectElement).value)}
+          >
             {accepted.map(({ type }) => (
               <option value={type} selected={type === current?.type}>
                 {type}
@@ -146,8 +170,8 @@ function SendFields({ fleet }: { readonly fleet: string }): View {
 }
 
 /**
- * Parses the JSON that the user typed. Rejects a number that JavaScript would round, because the fleet would then get different
- * data.
+ * Parses the JSON that the user typed. Rejects a number that JavaScript would round, because the
+ * fleet would then get different data.
  */
 export function parseJson(text: string): unknown {
   try {

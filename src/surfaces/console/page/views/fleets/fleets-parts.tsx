@@ -1,6 +1,16 @@
 /** The types, badges, links and formatters that the console's views of fleets share. */
 import { withDisplayNames } from '../../../../../core/structures/plain-names.ts';
-import { Badge, formatDuration, link, Notice, path, type Schema, type Tone, type View, formatInteger } from '../../ui.ts';
+import {
+  Badge,
+  formatDuration,
+  link,
+  Notice,
+  path,
+  type Schema,
+  type Tone,
+  type View,
+  formatInteger,
+} from '../../ui.ts';
 
 export type FleetRow = Schema<'FleetRow'>;
 export type Fleet = Schema<'FleetDetail'>;
@@ -21,7 +31,11 @@ export function stateTone(state: string): Tone {
 }
 
 export function badge(state: string, tone = stateTone(state)): View {
-  return <Badge tone={tone}>{state === 'approval' ? 'held for approval' : state.replace('-', ' ')}</Badge>;
+  return (
+    <Badge tone={tone}>
+      {state === 'approval' ? 'held for approval' : state.replace('-', ' ')}
+    </Badge>
+  );
 }
 
 export function fleetBadge(state: string): View {
@@ -49,7 +63,8 @@ export function messagesLink(
   return link(path`/fleets/${fleet}`, { tab: 'messages', ...filter });
 }
 
-export const count = (value: number | null): string => (value === null ? '–' : formatInteger(value));
+export const count = (value: number | null): string =>
+  value === null ? '–' : formatInteger(value);
 export const duration = (ms: number | null): string => (ms === null ? '–' : formatDuration(ms));
 
 /** Why the console cannot send, signal or cancel messages of this fleet, or false if it can. */

@@ -1,4 +1,7 @@
-/** The schedules of a fleet or of one of its end users, with the buttons that pause, resume and delete them. */
+/**
+ * The schedules of a fleet or of one of its end users, with the buttons that pause, resume and
+ * delete them.
+ */
 import {
   Action,
   Badge,
@@ -21,9 +24,17 @@ import { notices, shortType } from './fleets-parts.tsx';
 
 type Schedule = Schema<'FleetSchedule'>;
 
-export function Schedules({ fleet, user }: { readonly fleet: string; readonly user?: string }): View {
+export function Schedules({
+  fleet,
+  user,
+}: {
+  readonly fleet: string;
+  readonly user?: string;
+}): View {
   const q = useQuery()['schedule'];
-  const schedules = usePaged(endpoint('/fleets/{fleet}/schedules', { fleet, user, q }), { pace: 5_000 });
+  const schedules = usePaged(endpoint('/fleets/{fleet}/schedules', { fleet, user, q }), {
+    pace: 5_000,
+  });
   const describe = ({ name, user: owner, type, defined }: Schedule): View => (
     <span class="chat-text">
       <b>{escapeInvisible(name)}</b>
@@ -39,7 +50,11 @@ export function Schedules({ fleet, user }: { readonly fleet: string; readonly us
   const columns: readonly Column<Schedule>[] = [
     { title: 'Schedule', kind: 'wide', cell: describe },
     { title: 'Cron', kind: 'optional', cell: ({ cron, timeZone }) => `${cron} (${timeZone})` },
-    { title: 'Next tick', cell: ({ paused, nextAt }) => (paused ? <Badge tone="review">paused</Badge> : <Time at={nextAt} />) },
+    {
+      title: 'Next tick',
+      cell: ({ paused, nextAt }) =>
+        paused ? <Badge tone="review">paused</Badge> : <Time at={nextAt} />,
+    },
     { title: '', cell: (schedule) => <ScheduleActions fleet={fleet} schedule={schedule} /> },
   ];
   const empty = <Empty title={q === undefined ? 'No schedules' : 'No schedule matches'} />;
@@ -47,7 +62,9 @@ export function Schedules({ fleet, user }: { readonly fleet: string; readonly us
     <>
       <div class="row">
         <Search label="Search schedules" param="schedule" />
-        {schedules.data !== undefined && <span class="dim">{plural(schedules.data.total, 'schedule')}</span>}
+        {schedules.data !== undefined && (
+          <span class="dim">{plural(schedules.data.total, 'schedule')}</span>
+        )}
       </div>
       {notices(schedules.data?.notes)}
       <Table
@@ -61,14 +78,20 @@ export function Schedules({ fleet, user }: { readonly fleet: string; readonly us
   );
 }
 
-function ScheduleActions({ fleet, schedule }: { readonly fleet: string; readonly schedule: Schedule }): View {
+function ScheduleActions({
+  fleet,
+  schedule,
+}: {
+  readonly fleet: string;
+  readonly schedule: Schedule;
+}): View {
   const { name, user, paused, defined } = schedule;
   const address = user === undefined ? { name } : { name, user };
   const label = escapeInvisible(user === undefined ? name : `${name} of ${user}`);
   const deletion = (
     <p>
-      <b>{label}</b> sends no more ticks. Those that it has sent are still handled. If your program sets it again, as some do at
-      each start, it comes back; a pause would last.
+      <b>{label}</b> sends no more ticks. Those that it has sent are still handled. If your program
+      sets it again, as some do at each start, it comes back; a pause would last.
     </p>
   );
   return (
@@ -77,7 +100,13 @@ function ScheduleActions({ fleet, schedule }: { readonly fleet: string; readonly
         label={paused ? 'Resume' : 'Pause'}
         role="operator"
         done={`${paused ? 'Resumed' : 'Paused'} ${label}`}
-        run={() => post(paused ? '/fleets/{fleet}/schedules/resume' : '/fleets/{fleet}/schedules/pause', { fleet }, address)}
+        run={() =>
+          post(
+            paused ? '/fleets/{fleet}/schedules/resume' : '/fleets/{fleet}/schedules/pause',
+            { fleet },
+            address,
+          )
+        }
       />
       {!defined && (
         <Action

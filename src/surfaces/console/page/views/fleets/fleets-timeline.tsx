@@ -1,9 +1,13 @@
 /**
- * The page of a message: what it waits for, and a waterfall chart of the input that it belongs to and of everything that this
- * input caused. `correlation` is the id of that input. The query parameter `event` selects the event that the side panel shows.
+ * The page of a message: what it waits for, and a waterfall chart of the input that it belongs to
+ * and of everything that this input caused. `correlation` is the id of that input. The query
+ * parameter `event` selects the event that the side panel shows.
  */
 import { agentName, approvalReason } from '../../../../../core/structures/plain-names.ts';
-import { METADATA_FIELDS, METADATA_NAMES } from '../../../../../core/structures/message-metadata.ts';
+import {
+  METADATA_FIELDS,
+  METADATA_NAMES,
+} from '../../../../../core/structures/message-metadata.ts';
 import {
   Action,
   Badge,
@@ -29,7 +33,14 @@ import {
   escapeInvisible,
 } from '../../ui.ts';
 import { parseJson } from './fleets-messages.tsx';
-import { badge, messageLink, messagesLink, notices, shortType, whyUnreachable } from './fleets-parts.tsx';
+import {
+  badge,
+  messageLink,
+  messagesLink,
+  notices,
+  shortType,
+  whyUnreachable,
+} from './fleets-parts.tsx';
 import { EventDetails } from './message-event.tsx';
 import { deadline, formatCost, buildLanes, mergeRuns } from './message-waterfall.tsx';
 import { retryAction } from './retry-action.tsx';
@@ -45,16 +56,22 @@ const NEEDS_PERSON = ['approval', 'halt', 'stopped', 'breaker', 'budget'];
 const WAITS_SHOWN = 5;
 
 export function MessageView({ params: { fleet, id }, query }: ViewProps<'fleet' | 'id'>): View {
-  const history = usePaged(endpoint('/fleets/{fleet}/messages/{id}/timeline', { fleet, id }), { pace: 'live', limit: 500 });
+  const history = usePaged(endpoint('/fleets/{fleet}/messages/{id}/timeline', { fleet, id }), {
+    pace: 'live',
+    limit: 500,
+  });
   const unreachable = whyUnreachable(useData(endpoint('/fleets/{fleet}', { fleet }), 10_000).data);
   const { data } = history;
   const body = (all: History): View => {
-    // A handler can run several times in one attempt, for example after a sleep. Show those runs as one event.
+    // A handler can run several times in one attempt, for example after a sleep. Show those runs as
+    // one event.
     const events = mergeRuns(all.items);
-    // Leave out a dead letter whose caller is a dead letter too (`callee`), because retrying the caller continues both.
+    // Leave out a dead letter whose caller is a dead letter too (`callee`), because retrying the
+    // caller continues both.
     const letters = all.deadLetters.filter(({ callee }) => !callee);
     const failures = letters.flatMap(({ event }) => event ?? []);
-    // The selected event: the one in the URL, else a failure, else the last model call (with a prompt), else this message, else the first event.
+    // The selected event: the one in the URL, else a failure, else the last model call (with a
+    // prompt), else this message, else the first event.
     const selected =
       [...events, ...failures].find((event) => event.id === query['event']) ??
       failures.find(({ message }) => message === id) ??
@@ -100,10 +117,14 @@ export function MessageView({ params: { fleet, id }, query }: ViewProps<'fleet' 
 }
 
 function renderSummary(fleet: string, history: History): View {
-  const { key, user, attributes, status, cost, correlation, idempotencyKey, traceId, items } = history;
+  const { key, user, attributes, status, cost, correlation, idempotencyKey, traceId, items } =
+    history;
   const text = (value: unknown): Content =>
-    value !== null && <Clipped text={typeof value === 'string' ? value : JSON.stringify(value)} chars={120} />;
-  const mono = (value: string | null): Content => value !== null && <span class="mono">{text(value)}</span>;
+    value !== null && (
+      <Clipped text={typeof value === 'string' ? value : JSON.stringify(value)} chars={120} />
+    );
+  const mono = (value: string | null): Content =>
+    value !== null && <span class="mono">{text(value)}</span>;
   const tags = Object.entries(attributes).map(([name, value]) => (
     <span class="message-tag">
       <span class="dim">{escapeInvisible(name)}</span> {text(value)}
@@ -182,7 +203,10 @@ function waitNotice(fleet: string, waits: History['waits']): View {
   );
 }
 
-/** The notice for a dead letter. If its failure is open in the side panel (`isOpen`), the retry button is there instead. */
+/**
+ * The notice for a dead letter. If its failure is open in the side panel (`isOpen`), the retry
+ * button is there instead.
+ */
 function failureNotice(letter: DeadLetter, isOpen: boolean): View {
   const { key, agent, type, detail, event } = letter;
   return (
@@ -202,18 +226,33 @@ function failureNotice(letter: DeadLetter, isOpen: boolean): View {
 }
 
 /**
- * The retry button. `resumes` means that a retry continues at the failed step. The result `noted` means that the fleet is not
- * running.
+ * The retry button. `resumes` means that a retry continues at the failed step. The result `noted`
+ * means that the fleet is not running.
  */
 function retryButton({ ledger, key, resumes }: DeadLetter, kind?: 'primary'): View {
   const retried = ({ done }: { done: string }): string =>
     done === 'noted' ? 'It is retried when the fleet next starts' : 'Retried';
-  return retryAction({ address: path`/dead-letters/${ledger}/${key}`, repeats: !resumes, done: retried, kind });
+  return retryAction({
+    address: path`/dead-letters/${ledger}/${key}`,
+    repeats: !resumes,
+    done: retried,
+    kind,
+  });
 }
 
-/** The buttons of an unfinished message. `awaited` has the names of the signals that its handlers wait for. */
-function messageActions(fleet: string, { correlation: id, awaited }: History, disabled: string | false): View {
-  const signal = (_: string, { name = '', data = '' }: Readonly<Record<string, string>>): Promise<{ received: boolean }> =>
+/**
+ * The buttons of an unfinished message. `awaited` has the names of the signals that its handlers
+ * wait for.
+ */
+function messageActions(
+  fleet: string,
+  { correlation: id, awaited }: History,
+  disabled: string | false,
+): View {
+  const signal = (
+    _: string,
+    { name = '', data = '' }: Readonly<Record<string, string>>,
+  ): Promise<{ received: boolean }> =>
     post(
       '/fleets/{fleet}/messages/{id}/signals/{name}',
       { fleet, id, name },

@@ -1,5 +1,19 @@
-/** The Fleets section of the console: the list of fleets and flows, and the routes to the pages of one fleet and one message. */
-import { type Area, type Column, Empty, endpoint, link, PageHeader, path, Table, usePaged, type View } from '../../ui.ts';
+/**
+ * The Fleets section of the console: the list of fleets and flows, and the routes to the pages of
+ * one fleet and one message.
+ */
+import {
+  type Area,
+  type Column,
+  Empty,
+  endpoint,
+  link,
+  PageHeader,
+  path,
+  Table,
+  usePaged,
+  type View,
+} from '../../ui.ts';
 import { FleetView } from './fleets-fleet.tsx';
 import { count, fleetBadge, type FleetRow, notices } from './fleets-parts.tsx';
 import { MessageView } from './fleets-timeline.tsx';
@@ -7,7 +21,11 @@ import { useFleetSpending } from '../spending-summary.tsx';
 import './fleets.css';
 
 export const FLEETS: Area = {
-  views: { '/fleets': FleetList, '/fleets/:fleet': FleetView, '/fleets/:fleet/messages/:id': MessageView },
+  views: {
+    '/fleets': FleetList,
+    '/fleets/:fleet': FleetView,
+    '/fleets/:fleet/messages/:id': MessageView,
+  },
 };
 
 const FLEET_COLUMNS: readonly Column<FleetRow>[] = [

@@ -1,4 +1,7 @@
-/** Shows a model call of a message's timeline as a conversation: while the answer streams, and then with its whole prompt. */
+/**
+ * Shows a model call of a message's timeline as a conversation: while the answer streams, and then
+ * with its whole prompt.
+ */
 import {
   Badge,
   Clipped,
@@ -29,10 +32,16 @@ export function Conversation({
     ? endpoint('/fleets/{fleet}/messages/{id}/conversation', call)
     : endpoint('/fleets/{fleet}/messages/{id}/prompt', call);
   const resource = useData(route, isRunning ? 'live' : USER_DATA_POLL_MS);
-  // When the call ends, the conversation is loaded again. Keep showing the streamed text until that final version has arrived.
+  // When the call ends, the conversation is loaded again. Keep showing the streamed text until that
+  // final version has arrived.
   const lastLoaded = useRef(resource);
   if (resource.state !== 'loading') lastLoaded.current = resource;
-  const renderConversation = ({ messages, streaming, earlier, notes }: Schema<'ModelConversation'>): View => (
+  const renderConversation = ({
+    messages,
+    streaming,
+    earlier,
+    notes,
+  }: Schema<'ModelConversation'>): View => (
     <div class="chat" role="group" aria-label="Conversation">
       {earlier > 0 && (
         <p class="dim">
@@ -47,7 +56,11 @@ export function Conversation({
         <div class={`chat-turn chat-${role}`}>
           <div class="chat-head">
             <b>{i === messages.length - 1 ? 'answer' : role}</b>
-            {streaming && i === messages.length - 1 ? <Badge tone="busy">streaming</Badge> : cost && formatCost(cost)}
+            {streaming && i === messages.length - 1 ? (
+              <Badge tone="busy">streaming</Badge>
+            ) : (
+              cost && formatCost(cost)
+            )}
           </div>
           {parts.map((part) => drawPart(part, i === messages.length - 1))}
           {parts.length === 0 && !streaming && <p class="dim">No answer.</p>}

@@ -1,6 +1,7 @@
 /**
- * The side panel for one event of a message's timeline: its times, cost, error, input and output. A timeline lists everything
- * that happened to a message of a fleet, such as attempts, steps, sleeps and calls of other agents. A `Span` is one such event.
+ * The side panel for one event of a message's timeline: its times, cost, error, input and output. A
+ * timeline lists everything that happened to a message of a fleet, such as attempts, steps, sleeps
+ * and calls of other agents. A `Span` is one such event.
  */
 import { toolArguments } from '../../../../../core/structures/data-summary.ts';
 import { ExactArguments } from '../../components/exact.tsx';
@@ -36,7 +37,10 @@ interface EventProps {
   readonly event: Span;
 }
 
-/** Shows the details of `event`. `events` is the whole timeline, and `children` are the event's action buttons. */
+/**
+ * Shows the details of `event`. `events` is the whole timeline, and `children` are the event's
+ * action buttons.
+ */
 export function EventDetails({
   fleet,
   event,
@@ -62,11 +66,19 @@ export function EventDetails({
   } = event;
   const headerRef = useRef<HTMLDivElement>(null);
   const isChosen = useQuery()['event'] === id;
-  // Scroll to this panel when the user selects its event. On a narrow screen the panel is below the timeline's chart.
-  useEffect(() => void (isChosen && headerRef.current?.scrollIntoView({ block: 'nearest' })), [isChosen]);
-  // Find the event of the related message: for a call the message that it sent, and otherwise the message being handled.
-  const relatedMessages = events.filter((one) => (kind === 'call' ? one.parent === id : one.id === event.message));
-  // A call, an attempt or a failed event without an input of its own shows that message's data as its input.
+  // Scroll to this panel when the user selects its event. On a narrow screen the panel is below the
+  // timeline's chart.
+  useEffect(
+    () => void (isChosen && headerRef.current?.scrollIntoView({ block: 'nearest' })),
+    [isChosen],
+  );
+  // Find the event of the related message: for a call the message that it sent, and otherwise the
+  // message being handled.
+  const relatedMessages = events.filter((one) =>
+    kind === 'call' ? one.parent === id : one.id === event.message,
+  );
+  // A call, an attempt or a failed event without an input of its own shows that message's data as
+  // its input.
   const showsMessage =
     relatedMessages.length === 1 &&
     model === undefined &&
@@ -81,7 +93,8 @@ export function EventDetails({
     Started: <Time at={at} />,
     Queued: queuedMs !== undefined && duration(queuedMs),
     Duration: durationMs !== null && duration(durationMs),
-    [kind === 'step' ? 'Next attempt' : kind === 'sleep' ? 'Until' : 'Deadline']: until !== undefined && deadline(until),
+    [kind === 'step' ? 'Next attempt' : kind === 'sleep' ? 'Until' : 'Deadline']:
+      until !== undefined && deadline(until),
     Cost: cost && formatCost(cost),
     Ledger: entry !== null && <a href={link(path`/ledger/${ledger}/${entry}`)}>entry {entry}</a>,
   };
@@ -98,7 +111,10 @@ export function EventDetails({
       </div>
       <Facts of={facts} />
       {detail !== '' && kind !== 'message' && detail !== error?.message && (
-        <Code label="Detail" text={kind === 'approval' || kind === 'call' ? recordText(detail) : detail} />
+        <Code
+          label="Detail"
+          text={kind === 'approval' || kind === 'call' ? recordText(detail) : detail}
+        />
       )}
       {error && (
         <div class="message-value">
@@ -107,7 +123,11 @@ export function EventDetails({
         </div>
       )}
       {showsMessage && (
-        <Value fleet={fleet} event={relatedMessages[0]!} label={kind === 'step' ? 'Input of the handler' : 'Input'} />
+        <Value
+          fleet={fleet}
+          event={relatedMessages[0]!}
+          label={kind === 'step' ? 'Input of the handler' : 'Input'}
+        />
       )}
       <Value fleet={fleet} event={event} field="input" label="Input" />
       {model === undefined ? (
@@ -123,7 +143,10 @@ export function EventDetails({
   );
 }
 
-/** Shows the event's `value` or `input` as JSON. A large value is loaded only when the user asks for it. */
+/**
+ * Shows the event's `value` or `input` as JSON. A large value is loaded only when the user asks for
+ * it.
+ */
 function Value({
   fleet,
   event,
@@ -135,10 +158,19 @@ function Value({
   // The timeline is live, and no longer calls a value large once it is erased.
   const isLoaded = isLoadRequested && value?.state === 'large';
   const loaded = useData(
-    isLoaded ? endpoint('/fleets/{fleet}/messages/{id}/value', { fleet, id: event.message, event: event.id, field }) : null,
+    isLoaded
+      ? endpoint('/fleets/{fleet}/messages/{id}/value', {
+          fleet,
+          id: event.message,
+          event: event.id,
+          field,
+        })
+      : null,
   );
   const renderValue = (one: Schema<'TimelineValue'>): View => {
-    if (one.state === 'missing') return <Notice tone="review">The value is not available: {one.reason}.</Notice>;
+    if (one.state === 'missing') {
+      return <Notice tone="review">The value is not available: {one.reason}.</Notice>;
+    }
     if (one.state === 'large') {
       return (
         <button type="button" class="button" onClick={() => setLoadRequested(true)}>
@@ -157,7 +189,9 @@ function Value({
             <ExactArguments fields={fields} />
           </>
         )}
-        {one.hidden.length > 0 && <p class="dim">Encrypted fields are not shown: {one.hidden.join(', ')}.</p>}
+        {one.hidden.length > 0 && (
+          <p class="dim">Encrypted fields are not shown: {one.hidden.join(', ')}.</p>
+        )}
       </>
     );
   };

@@ -1,8 +1,18 @@
 /**
- * The buttons that retry a dead letter, and the stack trace of its error. If a retry would repeat finished steps, the user must
- * confirm it first.
+ * The buttons that retry a dead letter, and the stack trace of its error. If a retry would repeat
+ * finished steps, the user must confirm it first.
  */
-import { Action, call, Code, type Endpoint, Load, type Schema, useData, type View, withQuery } from '../../ui.ts';
+import {
+  Action,
+  call,
+  Code,
+  type Endpoint,
+  Load,
+  type Schema,
+  useData,
+  type View,
+  withQuery,
+} from '../../ui.ts';
 
 export interface Thrown {
   readonly name: string;
@@ -26,7 +36,9 @@ interface RetryProps {
 }
 
 export function retryAction({ address, repeats, done, kind, disabled }: RetryProps): View {
-  const confirm = repeats ? { title: 'Start this message again?', body: <RetryPlan address={address} /> } : undefined;
+  const confirm = repeats
+    ? { title: 'Start this message again?', body: <RetryPlan address={address} /> }
+    : undefined;
   const run = (_: string, { from }: Readonly<Record<string, string>>): Promise<Retried> =>
     retry(withQuery(`${address}/retry`, { from }));
   return (
@@ -44,9 +56,21 @@ export function retryAction({ address, repeats, done, kind, disabled }: RetryPro
 
 /** The button that starts the message again from the beginning, and so repeats all its steps. */
 export function restartAction({ address, done, disabled }: Omit<RetryProps, 'repeats'>): View {
-  const confirm = { title: 'Start this message again?', body: <RetryPlan address={address} isRestart /> };
+  const confirm = {
+    title: 'Start this message again?',
+    body: <RetryPlan address={address} isRestart />,
+  };
   const run = (): Promise<Retried> => retry(`${address}/retry?restart=true`);
-  return <Action label="Start again…" role="operator" disabled={disabled} confirm={confirm} run={run} done={done} />;
+  return (
+    <Action
+      label="Start again…"
+      role="operator"
+      disabled={disabled}
+      confirm={confirm}
+      run={run}
+      done={done}
+    />
+  );
 }
 
 export function stackTrace(error: Thrown | undefined): View | false {
@@ -72,9 +96,12 @@ interface RetryPlanProps {
 
 /** The server's description of what a retry would keep and what it would run again. */
 function RetryPlan({ address, from, isRestart }: RetryPlanProps): View {
-  const letter = useData(withQuery(address, { from, restart: isRestart }) as Endpoint<Schema<'GetDeadLetterResponse'>>);
+  const letter = useData(
+    withQuery(address, { from, restart: isRestart }) as Endpoint<Schema<'GetDeadLetterResponse'>>,
+  );
   const describe = ({ needsFrom, retry: plan }: Schema<'GetDeadLetterResponse'>): View =>
-    // A plain retry would only replay the stored failure, so the failed step and those after it run again.
+    // A plain retry would only replay the stored failure, so the failed step and those after it run
+    // again.
     needsFrom !== undefined && from === undefined && isRestart !== true ? (
       <RetryPlan address={address} from={needsFrom} />
     ) : (

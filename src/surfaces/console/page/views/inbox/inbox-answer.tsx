@@ -1,4 +1,7 @@
-/** The form with which a person answers a request in the inbox. Its fields follow the JSON Schema of the contract's result. */
+/**
+ * The form with which a person answers a request in the inbox. Its fields follow the JSON Schema of
+ * the contract's result.
+ */
 import { openFormDraft, useDraftedForm } from '../../form-drafts.ts';
 import {
   Action,
@@ -17,7 +20,10 @@ type Question = Schema<'MemberQuestion'>;
 
 export const BROADCAST = 'operator.intent.broadcast.v1';
 
-/** The parts of a JSON Schema that choose an input. The fleet validates the answer against all of it. */
+/**
+ * The parts of a JSON Schema that choose an input. The fleet validates the answer against all of
+ * it.
+ */
 interface JsonSchema {
   readonly type?: unknown;
   readonly title?: string;
@@ -45,7 +51,10 @@ export function AnswerForm({ question }: { readonly question: Question }): View 
   const form = useDraftedForm(draft);
   const missingRole = useMissingRoleReason(role);
   const me = useSession().person.name;
-  const refusal = people?.includes(me) === false ? `Only ${people.join(', ')} may answer. You are ${me}.` : missingRole;
+  const refusal =
+    people?.includes(me) === false
+      ? `Only ${people.join(', ')} may answer. You are ${me}.`
+      : missingRole;
   const send = async (body: { value: unknown } | { decline: string }): Promise<void> => {
     await post(
       `/fleets/{fleet}/questions/{member}/{id}/${role === 'approver' ? 'decide' : 'answer'}`,
@@ -67,7 +76,11 @@ export function AnswerForm({ question }: { readonly question: Question }): View 
   const schema = (question.schema ?? {}) as JsonSchema;
   // These answers take one click.
   const buttons: Readonly<Record<string, boolean>> =
-    type === BROADCAST ? { Acknowledge: true } : schema.type === 'boolean' ? { Yes: true, No: false } : {};
+    type === BROADCAST
+      ? { Acknowledge: true }
+      : schema.type === 'boolean'
+        ? { Yes: true, No: false }
+        : {};
   const fields = Object.keys(buttons).length > 0 ? [] : listFields(schema);
   const submit = (event: Event): void => {
     event.preventDefault();
@@ -86,7 +99,12 @@ export function AnswerForm({ question }: { readonly question: Question }): View 
       {problem !== null && <Failure problem={problem} />}
       <div class="row">
         {Object.entries(buttons).map(([label, value]) => (
-          <button type="button" class="button primary" {...state} onClick={() => answer(() => value)}>
+          <button
+            type="button"
+            class="button primary"
+            {...state}
+            onClick={() => answer(() => value)}
+          >
             {label}
           </button>
         ))}
@@ -121,16 +139,29 @@ export function AnswerForm({ question }: { readonly question: Question }): View 
 function listFields(schema: JsonSchema): Field[] {
   const properties = schema.type === 'object' ? Object.entries(schema.properties ?? {}) : [];
   if (properties.length === 0) return [toField(null, schema, true)];
-  return properties.map(([name, property]) => toField(name, property, schema.required?.includes(name) === true));
+  return properties.map(([name, property]) =>
+    toField(name, property, schema.required?.includes(name) === true),
+  );
 }
 
 function toField(name: string | null, schema: JsonSchema, isRequired: boolean): Field {
   const { type, title, description, ...constraints } = schema;
   const choices = listChoices(schema) ?? [];
   // A schema that allows anything, such as that of `Ask`, is answered with text.
-  const isText = type === 'string' || (type === undefined && Object.keys(constraints).every((key) => key === '$schema'));
-  const kind = choices.length > 0 ? 'choice' : isText ? 'text' : type === 'number' || type === 'integer' ? 'number' : 'json';
-  const notes = [description, kind === 'json' && 'as JSON', !isRequired && 'optional'].filter(Boolean);
+  const isText =
+    type === 'string' ||
+    (type === undefined && Object.keys(constraints).every((key) => key === '$schema'));
+  const kind =
+    choices.length > 0
+      ? 'choice'
+      : isText
+        ? 'text'
+        : type === 'number' || type === 'integer'
+          ? 'number'
+          : 'json';
+  const notes = [description, kind === 'json' && 'as JSON', !isRequired && 'optional'].filter(
+    Boolean,
+  );
   const label = `${title ?? name ?? 'Your answer'}${notes.length === 0 ? '' : ` (${notes.join(', ')})`}`;
   return { name, label, isRequired, kind, choices };
 }
@@ -145,12 +176,22 @@ function listChoices(schema: JsonSchema): readonly unknown[] | undefined {
 }
 
 function renderInput({ name, kind, choices, isRequired }: Field, inputName: string): View {
-  if (kind === 'number') return <input name={inputName} type="number" step="any" required={isRequired} />;
+  if (kind === 'number') {
+    return <input name={inputName} type="number" step="any" required={isRequired} />;
+  }
   // A required text property may be empty, unless its schema says otherwise.
   const required = isRequired && (kind !== 'text' || name === null);
-  if (kind !== 'choice') return <textarea name={inputName} rows={name === null ? 3 : 2} required={required} />;
+  if (kind !== 'choice') {
+    return <textarea name={inputName} rows={name === null ? 3 : 2} required={required} />;
+  }
   const word = (value: unknown): string =>
-    typeof value === 'boolean' ? (value ? 'Yes' : 'No') : typeof value === 'string' ? value : JSON.stringify(value);
+    typeof value === 'boolean'
+      ? value
+        ? 'Yes'
+        : 'No'
+      : typeof value === 'string'
+        ? value
+        : JSON.stringify(value);
   return (
     <select name={inputName} required={required}>
       <option value="">Choose…</option>

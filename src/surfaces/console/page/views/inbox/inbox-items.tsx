@@ -1,6 +1,7 @@
 /**
- * One card for each kind of item in the inbox: what a person needs in order to decide, and the actions. An `Action` is a button
- * that needs a `role`, shows the dialog `confirm`, calls `run`, and then shows `done` in a toast.
+ * One card for each kind of item in the inbox: what a person needs in order to decide, and the
+ * actions. An `Action` is a button that needs a `role`, shows the dialog `confirm`, calls `run`,
+ * and then shows `done` in a toast.
  */
 import { describeApproval, describeToolCall } from '../../../../../core/structures/data-summary.ts';
 import {
@@ -51,7 +52,11 @@ interface Props<T> {
   readonly since: string | null;
 }
 
-export function InboxCard({ entry }: { readonly entry: Exclude<Schema<'InboxItem'>, { kind: 'failed' | 'ready' }> }): View {
+export function InboxCard({
+  entry,
+}: {
+  readonly entry: Exclude<Schema<'InboxItem'>, { kind: 'failed' | 'ready' }>;
+}): View {
   switch (entry.kind) {
     case 'unreadable':
       return <UnreadableCard {...entry} />;
@@ -101,8 +106,8 @@ export function Card(
 }
 
 /**
- * Marks a button for a keyboard shortcut. `inbox.tsx` clicks the button when `key` is pressed while the button's card has the
- * focus.
+ * Marks a button for a keyboard shortcut. `inbox.tsx` clicks the button when `key` is pressed while
+ * the button's card has the focus.
  */
 export function withShortcut(key: string, button: View): View {
   return (
@@ -120,17 +125,25 @@ function nameHost(label: string): string {
 }
 
 function timelineLink(fleet: string | null, correlation: string | null): Content {
-  return fleet !== null && correlation !== null && <a href={link(path`/fleets/${fleet}/messages/${correlation}`)}>Timeline</a>;
+  return (
+    fleet !== null &&
+    correlation !== null && (
+      <a href={link(path`/fleets/${fleet}/messages/${correlation}`)}>Timeline</a>
+    )
+  );
 }
 
 /**
- * A message that a policy holds. A large message comes without its `data`, which is loaded on request and must be shown before it
- * can be approved. The decision includes the item's `hash`, so that it applies to the message that was shown.
+ * A message that a policy holds. A large message comes without its `data`, which is loaded on
+ * request and must be shown before it can be approved. The decision includes the item's `hash`, so
+ * that it applies to the message that was shown.
  */
 function ApprovalCard({ item, since }: Props<Schema<'Approval'>>): View {
   const { id, hash, fleet, reason, user } = item;
   const [isDataRequested, setDataRequested] = useState(false);
-  const details = useData(isDataRequested ? endpoint('/approvals/{approval}', { approval: id }) : null);
+  const details = useData(
+    isDataRequested ? endpoint('/approvals/{approval}', { approval: id }) : null,
+  );
   const { data } = details.data ?? item;
   const call = describeToolCall({ ...item, data });
   const message = call ? (
@@ -141,9 +154,14 @@ function ApprovalCard({ item, since }: Props<Schema<'Approval'>>): View {
   const summary = escapeInvisible(call?.title ?? describeApproval({ ...item, data }));
   const noun = call === null ? 'message' : 'tool call';
   const history = <RejectionHistory rejections={item.rejections} />;
-  const approve = (comment: string) => post('/approvals/{approval}/approve', { approval: id }, { hash, comment });
+  const approve = (comment: string) =>
+    post('/approvals/{approval}/approve', { approval: id }, { hash, comment });
   const reject = (comment: string, fields: Readonly<Record<string, string>>) =>
-    post('/approvals/{approval}/reject', { approval: id }, { hash, comment, tellUser: 'tellUser' in fields });
+    post(
+      '/approvals/{approval}/reject',
+      { approval: id },
+      { hash, comment, tellUser: 'tellUser' in fields },
+    );
   const done = (command: string) => (decided: Schema<'ApprovalDecision'>) =>
     decided.applied === 'now' ? command : `${command}. It takes effect when ${fleet} next starts.`;
   const approval = {
@@ -171,7 +189,8 @@ function ApprovalCard({ item, since }: Props<Schema<'Approval'>>): View {
             <span>
               <b>Tell the customer why</b>{' '}
               <span class="dim">
-                They and the model get what you write below. Otherwise it stays with staff, as your name does.
+                They and the model get what you write below. Otherwise it stays with staff, as your
+                name does.
               </span>
             </span>
           </label>
@@ -184,7 +203,14 @@ function ApprovalCard({ item, since }: Props<Schema<'Approval'>>): View {
   const actions = [
     withShortcut(
       'x',
-      <Action label="Reject…" role="approver" kind="danger" confirm={rejection} run={reject} done={done('Rejected')} />,
+      <Action
+        label="Reject…"
+        role="approver"
+        kind="danger"
+        confirm={rejection}
+        run={reject}
+        done={done('Rejected')}
+      />,
     ),
     withShortcut(
       'a',
@@ -207,7 +233,14 @@ function ApprovalCard({ item, since }: Props<Schema<'Approval'>>): View {
     </>
   );
   return (
-    <Card label="Approval" tone="review" title={summary} about={about} since={since} actions={actions}>
+    <Card
+      label="Approval"
+      tone="review"
+      title={summary}
+      about={about}
+      since={since}
+      actions={actions}
+    >
       {history}
       {message ||
         (isDataRequested ? (
@@ -230,17 +263,26 @@ const TEXT_VERBS: ReadonlyMap<string, string> = new Map([
   [BROADCAST, 'tells'],
 ]);
 
-/** A request to a member that is a person. A large one comes without its `data`, and can be answered once that is shown. */
+/**
+ * A request to a member that is a person. A large one comes without its `data`, and can be answered
+ * once that is shown.
+ */
 function RequestCard({ item, since }: Props<Schema<'MemberQuestion'>>): View {
   const { fleet, member, id, type, user, until } = item;
   const [isDataRequested, setDataRequested] = useState(false);
-  const details = useData(isDataRequested ? endpoint('/fleets/{fleet}/questions/{member}/{id}', { fleet, member, id }) : null);
+  const details = useData(
+    isDataRequested
+      ? endpoint('/fleets/{fleet}/questions/{member}/{id}', { fleet, member, id })
+      : null,
+  );
   const { data } = details.data ?? item;
   const verb = TEXT_VERBS.get(type);
   const operatorText =
     verb === undefined
       ? undefined
-      : (data as { readonly text: string; readonly from: string; readonly before?: unknown } | undefined);
+      : (data as
+          | { readonly text: string; readonly from: string; readonly before?: unknown }
+          | undefined);
   const title =
     operatorText === undefined
       ? (item.title ?? `${member} is asked: ${type.split('.')[2]!.replaceAll(/[-_]/g, ' ')}`)
@@ -268,7 +310,9 @@ function RequestCard({ item, since }: Props<Schema<'MemberQuestion'>>): View {
       {data !== undefined ? (
         <>
           {requestData(operatorText?.text ?? data)}
-          {operatorText?.before !== undefined && <ExactJson value={operatorText.before} label="The previous stage's answer" />}
+          {operatorText?.before !== undefined && (
+            <ExactJson value={operatorText.before} label="The previous stage's answer" />
+          )}
           <AnswerForm question={item} />
         </>
       ) : isDataRequested ? (
@@ -292,8 +336,10 @@ function requestData(data: unknown): View {
     </span>
   );
   if (typeof data === 'string') return <p>{exact(data)}</p>;
-  const entries = typeof data === 'object' && data !== null && !Array.isArray(data) ? Object.entries(data) : null;
-  return entries?.every(([name, value]) => typeof value !== 'object' && /^\w+$/.test(name)) === true ? (
+  const entries =
+    typeof data === 'object' && data !== null && !Array.isArray(data) ? Object.entries(data) : null;
+  return entries?.every(([name, value]) => typeof value !== 'object' && /^\w+$/.test(name)) ===
+    true ? (
     <Facts of={Object.fromEntries(entries.map(([name, value]) => [name, exact(value)]))} />
   ) : (
     <ExactJson value={data} label="Request" />
@@ -301,12 +347,16 @@ function requestData(data: unknown): View {
 }
 
 /**
- * `audience` is the address of the receiver, and an empty `type` means that a timer failed. `resumes` means that a retry
- * continues at the failed step, so a restart from the beginning is offered too. The result `noted` means that the retry waits for
- * the host's next start.
+ * `audience` is the address of the receiver, and an empty `type` means that a timer failed.
+ * `resumes` means that a retry continues at the failed step, so a restart from the beginning is
+ * offered too. The result `noted` means that the retry waits for the host's next start.
  */
-function DeadLetterCard({ item, since }: Extract<Schema<'InboxItem'>, { kind: 'dead-letter' }>): View {
-  const { host, key, fleet, type, audience, reason, detail, attempts, resumes, retryPending } = item;
+function DeadLetterCard({
+  item,
+  since,
+}: Extract<Schema<'InboxItem'>, { kind: 'dead-letter' }>): View {
+  const { host, key, fleet, type, audience, reason, detail, attempts, resumes, retryPending } =
+    item;
   const address = path`/dead-letters/${host}/${key}`;
   const [isOpen, setOpen] = useState(false);
   const fullLetter = useData(isOpen ? endpoint('/dead-letters/{host}/{key}', { host, key }) : null);
@@ -333,7 +383,10 @@ function DeadLetterCard({ item, since }: Extract<Schema<'InboxItem'>, { kind: 'd
         done="Dropped"
       />,
     ),
-    withShortcut('r', retryAction({ ...retry, kind: 'primary', repeats: !resumes && audience.includes('/flow/') })),
+    withShortcut(
+      'r',
+      retryAction({ ...retry, kind: 'primary', repeats: !resumes && audience.includes('/flow/') }),
+    ),
   ];
   const title =
     type === ''
@@ -362,7 +415,14 @@ function DeadLetterCard({ item, since }: Extract<Schema<'InboxItem'>, { kind: 'd
     </>
   );
   return (
-    <Card label="Dead letter" tone="bad" title={title} about={about} since={since} actions={actions}>
+    <Card
+      label="Dead letter"
+      tone="bad"
+      title={title}
+      about={about}
+      since={since}
+      actions={actions}
+    >
       <Code text={detail} label="Error" />
       <details onToggle={(event: Event) => setOpen((event.target as HTMLDetailsElement).open)}>
         <summary>Message and attempts</summary>
@@ -372,9 +432,17 @@ function DeadLetterCard({ item, since }: Extract<Schema<'InboxItem'>, { kind: 'd
   );
 }
 
-/** Memories that contradict each other. Each of the `sides` is one statement, with a confidence from 0 to 1000. */
-function ConflictCard({ item: { memory, id, scope, about, question, sides }, since }: Props<Conflict>): View {
-  const resolve = (verdict: { text: string } | { take: 'both' } | { side: number }): Promise<unknown> =>
+/**
+ * Memories that contradict each other. Each of the `sides` is one statement, with a confidence from
+ * 0 to 1000.
+ */
+function ConflictCard({
+  item: { memory, id, scope, about, question, sides },
+  since,
+}: Props<Conflict>): View {
+  const resolve = (
+    verdict: { text: string } | { take: 'both' } | { side: number },
+  ): Promise<unknown> =>
     post('/memory-conflicts/{memory}/{conflict}/resolve', { memory, conflict: id }, verdict);
   const resolveButton = (
     label: string,
@@ -397,7 +465,9 @@ function ConflictCard({ item: { memory, id, scope, about, question, sides }, sin
     </label>
   );
   const actions = [
-    resolveButton('Correct…', 'Replace all sides?', correction, (_, { text = '' }) => resolve({ text })),
+    resolveButton('Correct…', 'Replace all sides?', correction, (_, { text = '' }) =>
+      resolve({ text }),
+    ),
     resolveButton(
       sides.length === 2 ? 'Keep both…' : 'Keep all…',
       'Keep every side?',
@@ -423,7 +493,9 @@ function ConflictCard({ item: { memory, id, scope, about, question, sides }, sin
         <div>
           {withShortcut(
             `${i + 1}`,
-            resolveButton(`Keep side ${i + 1}…`, 'Keep only this side?', sideText, () => resolve({ side: i })),
+            resolveButton(`Keep side ${i + 1}…`, 'Keep only this side?', sideText, () =>
+              resolve({ side: i }),
+            ),
           )}
         </div>
       </div>
@@ -482,12 +554,19 @@ function QuestionCard({ item, since }: Props<Schema<'Question'>>): View {
     >
       <Markdown text={question} />
       {sent !== undefined && <SentNotice fleet={fleet!} id={sent} />}
-      <ReplyForm task={nameTask(item)} label="Your answer" onSent={(_, message) => setSent(message)} />
+      <ReplyForm
+        task={nameTask(item)}
+        label="Your answer"
+        onSent={(_, message) => setSent(message)}
+      />
     </Card>
   );
 }
 
-/** A held change is approved on its task's page and not here, because an approval applies to the diff that was shown. */
+/**
+ * A held change is approved on its task's page and not here, because an approval applies to the
+ * diff that was shown.
+ */
 function ChangeCard({ item, since }: Props<Schema<'HeldChange'>>): View {
   const { fleet, run, title, agent, filesTotal, reasons } = item;
   const review = withShortcut(
@@ -543,7 +622,9 @@ function HaltCard({ item, since }: Props<Halt>): View {
 }
 
 /** The severity `page` is the urgent one. */
-function AlertCard({ item: { subject, severity, detail, advice, runbook } }: Props<Schema<'Alert'>>): View {
+function AlertCard({
+  item: { subject, severity, detail, advice, runbook },
+}: Props<Schema<'Alert'>>): View {
   const about = (
     <>
       {runbook !== null && (
@@ -560,7 +641,8 @@ function AlertCard({ item: { subject, severity, detail, advice, runbook } }: Pro
       title={escapeInvisible(`${nameHost(subject)}: ${withDisplayNames(detail)}`)}
       about={about}
     >
-      {advice !== '' && (runbook === null ? <p>Next: {withDisplayNames(advice)}</p> : <Markdown text={advice} />)}
+      {advice !== '' &&
+        (runbook === null ? <p>Next: {withDisplayNames(advice)}</p> : <Markdown text={advice} />)}
     </Card>
   );
 }

@@ -1,4 +1,6 @@
-/** The inbox's cards for tasks that have failed, and for finished changes that nobody has landed. */
+/**
+ * The inbox's cards for tasks that have failed, and for finished changes that nobody has landed.
+ */
 import { escapeInvisible, plural, type Schema, type View } from '../../ui.ts';
 import { Card, withShortcut } from './inbox-items.tsx';
 import { ResumeStoppedRun } from '../runs/runs-continue.tsx';
@@ -7,7 +9,13 @@ import { DismissTask } from '../runs/runs-finish.tsx';
 import { Land } from '../runs/runs-land.tsx';
 import { taskHref } from '../runs/runs-labels.tsx';
 
-export function TaskCard({ kind, item }: { readonly kind: 'failed' | 'ready'; readonly item: Schema<'WaitingTask'> }): View {
+export function TaskCard({
+  kind,
+  item,
+}: {
+  readonly kind: 'failed' | 'ready';
+  readonly item: Schema<'WaitingTask'>;
+}): View {
   const { run, task, title, agent, detail, filesTotal, since } = item;
   const isReady = kind === 'ready';
   const actions = [
@@ -21,7 +29,13 @@ export function TaskCard({ kind, item }: { readonly kind: 'failed' | 'ready'; re
       </a>,
     ),
   ];
-  const about = <span>{isReady ? `${plural(filesTotal, 'file')} changed by ${agent}, on skein/${run}` : `In run ${run}`}</span>;
+  const about = (
+    <span>
+      {isReady
+        ? `${plural(filesTotal, 'file')} changed by ${agent}, on skein/${run}`
+        : `In run ${run}`}
+    </span>
+  );
   return (
     <Card
       label={isReady ? 'Ready' : 'Not done'}

@@ -45,9 +45,13 @@ export const INBOX: Area = {
 
 function InboxView({ query }: ViewProps): View {
   const kind = [...KINDS.keys()].find((one) => one === query['kind']) ?? '';
-  // Dead letters are normally left out of the list and shown grouped by cause. The query parameter `each` lists them one by one.
+  // Dead letters are normally left out of the list and shown grouped by cause. The query parameter
+  // `each` lists them one by one.
   const isGrouped = query['each'] === undefined;
-  const inbox = usePaged(endpoint('/inbox', { kind, without: isGrouped && 'dead-letter' }), { pace: 'live', limit: 25 });
+  const inbox = usePaged(endpoint('/inbox', { kind, without: isGrouped && 'dead-letter' }), {
+    pace: 'live',
+    limit: 25,
+  });
   const latest = useRef<Inbox | undefined>(undefined); // keeps the counts while another tab loads
   const { total, counts } = (latest.current = inbox.data ?? latest.current) ?? {};
   useShortcut('a', 'Approve, answer or review the selected item', () => triggerShortcut('a'));
@@ -62,20 +66,25 @@ function InboxView({ query }: ViewProps): View {
     href: link('/inbox', { kind: id }),
   }));
   const lede =
-    total === undefined || total === 0 ? null : `${plural(total, 'item needs', 'items need')} attention, most urgent first.`;
+    total === undefined || total === 0
+      ? null
+      : `${plural(total, 'item needs', 'items need')} attention, most urgent first.`;
   const empty =
     inbox.previous !== null ? (
       <Empty title="Nothing is left on this page" />
     ) : kind === '' ? (
       <Empty title="Nothing needs you">
-        Approvals, requests, questions, held changes, failed tasks, dead letters, ready changes, memory conflicts, alerts and
-        halts appear here.
+        Approvals, requests, questions, held changes, failed tasks, dead letters, ready changes,
+        memory conflicts, alerts and halts appear here.
       </Empty>
     ) : (
       <Empty title={`No ${KINDS.get(kind)!.toLowerCase()}`} />
     );
   const hasGroups =
-    isGrouped && (kind === '' || kind === 'dead-letter') && inbox.previous === null && (counts?.['dead-letter'] ?? 0) > 0;
+    isGrouped &&
+    (kind === '' || kind === 'dead-letter') &&
+    inbox.previous === null &&
+    (counts?.['dead-letter'] ?? 0) > 0;
   const card = (entry: Schema<'InboxItem'>): View =>
     entry.kind === 'failed' || entry.kind === 'ready' ? (
       <TaskCard key={`${entry.kind} ${entry.id}`} {...entry} />
@@ -96,7 +105,9 @@ function InboxView({ query }: ViewProps): View {
               <>
                 <div class="panel-head">
                   <h2>Dead letters by cause</h2>
-                  <a href={link('/inbox', { kind: 'dead-letter', each: 1 })}>Show each dead letter</a>
+                  <a href={link('/inbox', { kind: 'dead-letter', each: 1 })}>
+                    Show each dead letter
+                  </a>
                 </div>
                 <DeadLetterGroups />
               </>
@@ -112,12 +123,16 @@ function InboxView({ query }: ViewProps): View {
 
 /** Whether an item is less urgent than dead letters, and so is listed after them. */
 function canWait(entry: Schema<'InboxItem'>): boolean {
-  return entry.kind === 'ready' || entry.kind === 'conflict' || (entry.kind === 'alert' && entry.item.severity === 'ticket');
+  return (
+    entry.kind === 'ready' ||
+    entry.kind === 'conflict' ||
+    (entry.kind === 'alert' && entry.item.severity === 'ticket')
+  );
 }
 
 /**
- * Clicks the button that the focused card has marked for this key. The key `a` also focuses the card's answer field, if it has
- * one.
+ * Clicks the button that the focused card has marked for this key. The key `a` also focuses the
+ * card's answer field, if it has one.
  */
 function triggerShortcut(key: string): void {
   const card = document.activeElement?.closest('.inbox-card');

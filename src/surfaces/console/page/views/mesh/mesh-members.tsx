@@ -1,4 +1,7 @@
-/** The mesh of a running fleet: its totals, the forms that send its members a text, and a live table of the slowest members. */
+/**
+ * The mesh of a running fleet: its totals, the forms that send its members a text, and a live table
+ * of the slowest members.
+ */
 import {
   Badge,
   Clipped,
@@ -33,7 +36,9 @@ const formatMs = (ms: number): string => `${ms < 10 ? ms.toFixed(1) : formatInte
 
 function describeKind({ kind, roundTripMs }: Member): string {
   if (kind !== 'joined') return kind;
-  return roundTripMs === undefined ? 'local process' : `remote, ${formatMs(roundTripMs)} round trip`;
+  return roundTripMs === undefined
+    ? 'local process'
+    : `remote, ${formatMs(roundTripMs)} round trip`;
 }
 
 function renderState({ state, reason, breaker = 'closed' }: Member): View {
@@ -49,13 +54,21 @@ function renderState({ state, reason, breaker = 'closed' }: Member): View {
 const COLUMNS: readonly Column<Member>[] = [
   { title: 'Member', cell: ({ name }) => name },
   { title: 'State', cell: renderState },
-  { title: 'Impedance', kind: 'number', cell: ({ impedanceMs }) => (impedanceMs === null ? '–' : formatMs(impedanceMs)) },
+  {
+    title: 'Impedance',
+    kind: 'number',
+    cell: ({ impedanceMs }) => (impedanceMs === null ? '–' : formatMs(impedanceMs)),
+  },
   { title: 'Class', cell: (member) => member.class ?? '–' },
   { title: 'Kind', cell: describeKind },
   { title: 'Node', kind: 'optional', cell: ({ node }) => node ?? '–' },
   { title: 'Actions', kind: 'optional', cell: ({ actions }) => names(actions) },
   { title: 'Offers', kind: 'optional', cell: ({ offers }) => names(offers) },
-  { title: 'Labels', kind: 'optional', cell: ({ labels }) => names(Object.entries(labels).map((pair) => pair.join('='))) },
+  {
+    title: 'Labels',
+    kind: 'optional',
+    cell: ({ labels }) => names(Object.entries(labels).map((pair) => pair.join('='))),
+  },
 ];
 
 const NAMES_CHARS = 200;
@@ -66,7 +79,10 @@ const VALUE_COLUMNS: readonly Column<Schema<'CurrentValue'>>[] = [
     title: 'For',
     cell: ({ members = [], labels = {} }) => (
       <Clipped
-        text={[...members, ...Object.entries(labels).map((pair) => pair.join('='))].join(', ') || 'all members'}
+        text={
+          [...members, ...Object.entries(labels).map((pair) => pair.join('='))].join(', ') ||
+          'all members'
+        }
         chars={NAMES_CHARS}
       />
     ),
@@ -82,7 +98,11 @@ const CONFLICT_COLUMNS: readonly Column<Schema<'MemberConflict'>>[] = [
   {
     title: 'State',
     cell: ({ escalatedAt }) =>
-      escalatedAt === undefined ? <Badge tone="busy">open</Badge> : <Badge tone="bad">escalated</Badge>,
+      escalatedAt === undefined ? (
+        <Badge tone="busy">open</Badge>
+      ) : (
+        <Badge tone="bad">escalated</Badge>
+      ),
   },
   { title: 'Type', cell: ({ type }) => names([type]) },
   { title: 'Detail', cell: ({ detail }) => <Clipped text={detail} chars={NAMES_CHARS} /> },
@@ -90,7 +110,9 @@ const CONFLICT_COLUMNS: readonly Column<Schema<'MemberConflict'>>[] = [
 
 export function Members({ fleets }: { readonly fleets: readonly string[] }): View {
   const { fleet = fleets[0]!, order = 'slowest', state, q } = useQuery();
-  const members = usePaged(endpoint('/fleets/{fleet}/members', { fleet, order, state, q }), { pace: 'live' });
+  const members = usePaged(endpoint('/fleets/{fleet}/members', { fleet, order, state, q }), {
+    pace: 'live',
+  });
   const title = (
     <>
       Members of <a href={link(path`/fleets/${fleet}`)}>{fleet}</a>
@@ -100,7 +122,9 @@ export function Members({ fleets }: { readonly fleets: readonly string[] }): Vie
   const orders = [['slowest', 'slowest first'], 'name'] as const;
   return (
     <div class="stack">
-      {fleets.some((other) => other !== fleet) && <Select label="Fleet" param="fleet" options={fleets} />}
+      {fleets.some((other) => other !== fleet) && (
+        <Select label="Fleet" param="fleet" options={fleets} />
+      )}
       <Totals fleet={fleet} />
       <SendText fleet={fleet} />
       <Panel title={title}>
@@ -109,13 +133,21 @@ export function Members({ fleets }: { readonly fleets: readonly string[] }): Vie
           <Select label="State" param="state" options={states} />
           <Select label="Order" param="order" options={orders} />
         </div>
-        <Table label="Members" paged={members} columns={COLUMNS} empty={<p class="dim">No member matches.</p>} />
+        <Table
+          label="Members"
+          paged={members}
+          columns={COLUMNS}
+          empty={<p class="dim">No member matches.</p>}
+        />
       </Panel>
     </div>
   );
 }
 
-/** The sectors count only the acting and joined members. A failure to load them shows in the table, which asks the same fleet. */
+/**
+ * The sectors count only the acting and joined members. A failure to load them shows in the table,
+ * which asks the same fleet.
+ */
 function Totals({ fleet }: { readonly fleet: string }): View | null {
   const health = useLive(endpoint('/fleets/{fleet}/mesh', { fleet })).data;
   if (health === undefined) return null;
@@ -126,14 +158,19 @@ function Totals({ fleet }: { readonly fleet: string }): View | null {
     value: formatInteger(count),
     ...(count > 0 && { tone: 'bad' }),
   });
-  const sum = (field: 'quarantined' | 'lost'): number => sectors.reduce((total, sector) => total + sector[field], 0);
+  const sum = (field: 'quarantined' | 'lost'): number =>
+    sectors.reduce((total, sector) => total + sector[field], 0);
   const duplicates = sectors.flatMap((sector) => sector.duplicates ?? []);
   return (
     <>
       <Stats
         items={[
           { label: 'Mode', value: mode },
-          { label: 'Active', value: formatInteger(active), note: `of ${formatInteger(members)} acting or joined` },
+          {
+            label: 'Active',
+            value: formatInteger(active),
+            note: `of ${formatInteger(members)} acting or joined`,
+          },
           alarm('Quarantined', sum('quarantined')),
           alarm('Lost in 10 min', sum('lost')),
           alarm('Unreachable sectors', sectors.filter(({ reachable }) => !reachable).length),
@@ -142,7 +179,8 @@ function Totals({ fleet }: { readonly fleet: string }): View | null {
       {away.length > 0 && (
         <Notice tone="bad">
           <span>
-            Enrolled, but not connected ({formatInteger(away.length)}): <Clipped text={away.join(', ')} chars={NAMES_CHARS} />
+            Enrolled, but not connected ({formatInteger(away.length)}):{' '}
+            <Clipped text={away.join(', ')} chars={NAMES_CHARS} />
           </span>
         </Notice>
       )}
@@ -156,7 +194,11 @@ function Totals({ fleet }: { readonly fleet: string }): View | null {
       )}
       {conflicts.length > 0 && (
         <Panel title={`Open conflicts (${formatInteger(conflicts.length)})`}>
-          <Table label="Open conflicts" columns={CONFLICT_COLUMNS} rows={conflicts.slice(0, CONFLICTS_SHOWN)} />
+          <Table
+            label="Open conflicts"
+            columns={CONFLICT_COLUMNS}
+            rows={conflicts.slice(0, CONFLICTS_SHOWN)}
+          />
         </Panel>
       )}
       {current.length > 0 && (

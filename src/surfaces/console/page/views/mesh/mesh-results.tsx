@@ -1,4 +1,7 @@
-/** Shows how a broadcast, a question or a task ended. Any list of names may have tens of thousands of entries. */
+/**
+ * Shows how a broadcast, a question or a task ended. Any list of names may have tens of thousands
+ * of entries.
+ */
 import {
   Clipped,
   Code,
@@ -15,7 +18,9 @@ import {
   type View,
 } from '../../ui.ts';
 
-type Result<Verb extends 'ask' | 'broadcast' | 'delegate'> = Awaited<ReturnType<typeof post<`/fleets/{fleet}/mesh/${Verb}`>>>;
+type Result<Verb extends 'ask' | 'broadcast' | 'delegate'> = Awaited<
+  ReturnType<typeof post<`/fleets/{fleet}/mesh/${Verb}`>>
+>;
 
 /** The members with one answer, or with one reason for having none. */
 interface Group {
@@ -37,11 +42,14 @@ export function askResult({
   away = [],
   durationMs,
 }: Result<'ask'>): View {
-  const silence = reached ? 'Not needed for the quorum' : 'No answer when it ended. A longer time limit gives them more time';
+  const silence = reached
+    ? 'Not needed for the quorum'
+    : 'No answer when it ended. A longer time limit gives them more time';
   return (
     <>
       <Notice tone={reached ? 'ok' : 'bad'}>
-        {formatInteger(answered)} of {plural(invited, 'member')} answered in {formatDuration(durationMs)}.
+        {formatInteger(answered)} of {plural(invited, 'member')} answered in{' '}
+        {formatDuration(durationMs)}.
       </Notice>
       {groupTable('Answer', groups)}
       {groupTable('Without an answer', [
@@ -54,11 +62,22 @@ export function askResult({
 }
 
 export function broadcastResult(result: Result<'broadcast'>): View {
-  const { reached, invited, received, inInbox, acknowledged, failures, unanswered, unavailable, unsupported } = result;
+  const {
+    reached,
+    invited,
+    received,
+    inInbox,
+    acknowledged,
+    failures,
+    unanswered,
+    unavailable,
+    unsupported,
+  } = result;
   return (
     <>
       <Notice tone={reached ? 'ok' : 'bad'}>
-        {formatInteger(received)} of {plural(invited, 'member')} received it, and {formatInteger(acknowledged)} acknowledged it.
+        {formatInteger(received)} of {plural(invited, 'member')} received it, and{' '}
+        {formatInteger(acknowledged)} acknowledged it.
       </Notice>
       {groupTable('Without a receipt', [
         { value: 'Delivered to the inbox', members: inInbox },
@@ -72,7 +91,13 @@ export function broadcastResult(result: Result<'broadcast'>): View {
   );
 }
 
-export function delegateResult({ outcome, member, value, error = '', failures }: Result<'delegate'>): View {
+export function delegateResult({
+  outcome,
+  member,
+  value,
+  error = '',
+  failures,
+}: Result<'delegate'>): View {
   const ending = {
     done: 'has done the task.',
     failed: 'did not do the task:',
@@ -87,7 +112,11 @@ export function delegateResult({ outcome, member, value, error = '', failures }:
         </span>
       </Notice>
       {outcome === 'done' &&
-        (typeof value === 'string' ? <Code text={value} label="Result" /> : <Json value={value} label="Result" />)}
+        (typeof value === 'string' ? (
+          <Code text={value} label="Result" />
+        ) : (
+          <Json value={value} label="Result" />
+        ))}
       {groupTable('Earlier attempts', groupFailures(failures))}
     </>
   );
@@ -110,7 +139,10 @@ function groupTable(title: string, groups: readonly Group[]): Content {
       kind: 'wide',
       cell: ({ value }) => (
         <span class="send-text">
-          <Clipped text={typeof value === 'string' ? value : JSON.stringify(value)} chars={TEXT_CHARS} />
+          <Clipped
+            text={typeof value === 'string' ? value : JSON.stringify(value)}
+            chars={TEXT_CHARS}
+          />
         </span>
       ),
     },

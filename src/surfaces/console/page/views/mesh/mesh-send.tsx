@@ -27,7 +27,12 @@ const VERBS = {
 } as const;
 type Verb = keyof typeof VERBS;
 
-const TIME_LIMITS = { '1 minute': 60_000, '15 minutes': 900_000, '1 hour': 3_600_000, '1 day': 86_400_000 };
+const TIME_LIMITS = {
+  '1 minute': 60_000,
+  '15 minutes': 900_000,
+  '1 hour': 3_600_000,
+  '1 day': 86_400_000,
+};
 
 /** What an operator reads first when nothing was sent, by the code of the error. */
 const REFUSALS: ReadonlyMap<string, string> = new Map([
@@ -49,7 +54,10 @@ interface Request {
   readonly problem?: Problem;
 }
 
-/** The last request of each person, fleet and verb. It outlives the view, because a person may answer it in the inbox meanwhile. */
+/**
+ * The last request of each person, fleet and verb. It outlives the view, because a person may
+ * answer it in the inbox meanwhile.
+ */
 const requests = new Store<ReadonlyMap<string, Request>>(new Map());
 
 export function SendText({ fleet }: { readonly fleet: string }): View {
@@ -71,7 +79,14 @@ export function SendText({ fleet }: { readonly fleet: string }): View {
   const numberInput = (name: 'sample' | 'quorum', title: string, max?: number): View => (
     <label class="field">
       {title}
-      <input name={name} type="number" min={1} max={max} placeholder="100" defaultValue={fields[name]} />
+      <input
+        name={name}
+        type="number"
+        min={1}
+        max={max}
+        placeholder="100"
+        defaultValue={fields[name]}
+      />
     </label>
   );
   return (
@@ -105,7 +120,12 @@ export function SendText({ fleet }: { readonly fleet: string }): View {
               ))}
             </select>
           </label>
-          <button type="submit" class="button primary" aria-disabled={refusal !== ''} aria-busy={pending !== undefined}>
+          <button
+            type="submit"
+            class="button primary"
+            aria-disabled={refusal !== ''}
+            aria-busy={pending !== undefined}
+          >
             {label}
           </button>
         </div>
@@ -115,7 +135,8 @@ export function SendText({ fleet }: { readonly fleet: string }): View {
         {pending !== undefined && (
           <Notice tone="busy">
             <span>
-              Waiting for the members. A person answers in the <a href={link('/inbox', { kind: 'request' })}>inbox</a>.
+              Waiting for the members. A person answers in the{' '}
+              <a href={link('/inbox', { kind: 'request' })}>inbox</a>.
             </span>
             {verb === 'ask' && (
               <button type="button" class="button" onClick={() => pending.abort()}>
@@ -133,19 +154,35 @@ export function SendText({ fleet }: { readonly fleet: string }): View {
 
 function explain(problem: Problem, verb: Verb): Problem {
   const headline = REFUSALS.get(problem.code);
-  if (headline !== undefined) return { ...problem, detail: headline, details: [problem.detail, ...(problem.details ?? [])] };
+  if (headline !== undefined) {
+    return { ...problem, detail: headline, details: [problem.detail, ...(problem.details ?? [])] };
+  }
   return verb === 'delegate' && problem.status === 0
-    ? { ...problem, next: 'The task may be running. Send it again unchanged to get its result: it runs only once.' }
+    ? {
+        ...problem,
+        next: 'The task may be running. Send it again unchanged to get its result: it runs only once.',
+      }
     : problem;
 }
 
-async function run(slot: string, fleet: string, verb: Verb, fields: Fields, draft: FormDraft): Promise<void> {
+async function run(
+  slot: string,
+  fleet: string,
+  verb: Verb,
+  fields: Fields,
+  draft: FormDraft,
+): Promise<void> {
   const last = requests.value.get(slot);
   if (last?.pending !== undefined) return;
   // A task whose request failed may be running, so repeating it keeps its key.
-  const isRepeat = last?.problem !== undefined && last.fields.text === fields.text && last.fields.to === fields.to;
-  const request = { fields, key: isRepeat ? last.key : crypto.getRandomValues(new Uint32Array(4)).join('-') };
-  const show = (state: Partial<Request>): void => requests.set(new Map(requests.value).set(slot, { ...request, ...state }));
+  const isRepeat =
+    last?.problem !== undefined && last.fields.text === fields.text && last.fields.to === fields.to;
+  const request = {
+    fields,
+    key: isRepeat ? last.key : crypto.getRandomValues(new Uint32Array(4)).join('-'),
+  };
+  const show = (state: Partial<Request>): void =>
+    requests.set(new Map(requests.value).set(slot, { ...request, ...state }));
   const pending = new AbortController();
   show({ pending });
   try {
@@ -153,19 +190,41 @@ async function run(slot: string, fleet: string, verb: Verb, fields: Fields, draf
     // An answer can take long, and the next text may have been written meanwhile.
     if (draft.value.fields['text'] === fields.text) await draft.clear();
   } catch (error) {
-    show(pending.signal.aborted ? { result: <Notice>The question was withdrawn.</Notice> } : { problem: toProblem(error) });
+    show(
+      pending.signal.aborted
+        ? { result: <Notice>The question was withdrawn.</Notice> }
+        : { problem: toProblem(error) },
+    );
   }
   refreshAll();
 }
 
-async function send(fleet: string, verb: Verb, { fields, key }: Request, signal: AbortSignal): Promise<Content> {
+async function send(
+  fleet: string,
+  verb: Verb,
+  { fields, key }: Request,
+  signal: AbortSignal,
+): Promise<Content> {
   const { text = '', to = '', timeout = '', sample = '', quorum = '' } = fields;
   const members = to.split(/[\s,]+/).filter(Boolean);
-  const body = { text, ...(members.length > 0 && { members }), ...(timeout !== '' && { timeoutMs: Number(timeout) }) };
-  if (verb === 'broadcast') return broadcastResult(await post('/fleets/{fleet}/mesh/broadcast', { fleet }, body));
-  if (verb === 'delegate') {
-    return delegateResult(await post('/fleets/{fleet}/mesh/delegate', { fleet }, body, { 'idempotency-key': key }));
+  const body = {
+    text,
+    ...(members.length > 0 && { members }),
+    ...(timeout !== '' && { timeoutMs: Number(timeout) }),
+  };
+  if (verb === 'broadcast') {
+    return broadcastResult(await post('/fleets/{fleet}/mesh/broadcast', { fleet }, body));
   }
-  const limits = { ...(sample !== '' && { sample: Number(sample) }), ...(quorum !== '' && { quorum: Number(quorum) / 100 }) };
-  return askResult(await post('/fleets/{fleet}/mesh/ask', { fleet }, { ...body, ...limits }, {}, signal));
+  if (verb === 'delegate') {
+    return delegateResult(
+      await post('/fleets/{fleet}/mesh/delegate', { fleet }, body, { 'idempotency-key': key }),
+    );
+  }
+  const limits = {
+    ...(sample !== '' && { sample: Number(sample) }),
+    ...(quorum !== '' && { quorum: Number(quorum) / 100 }),
+  };
+  return askResult(
+    await post('/fleets/{fleet}/mesh/ask', { fleet }, { ...body, ...limits }, {}, signal),
+  );
 }

@@ -11,7 +11,9 @@ export const MESH: Area = { views: { '/mesh': MeshView } };
 function MeshView(): View {
   const list = useAllPages(endpoint('/fleets', { limit: 500 }), FLEETS_POLL_MS);
   const fleets =
-    list.data?.items.filter(({ kind, state }) => kind !== 'flow' && state !== 'stopped').map(({ name }) => name) ?? [];
+    list.data?.items
+      .filter(({ kind, state }) => kind !== 'flow' && state !== 'stopped')
+      .map(({ name }) => name) ?? [];
   const emptyState = (
     <Empty title="No mesh is running" command="skein up">
       The members of a running fleet appear here.

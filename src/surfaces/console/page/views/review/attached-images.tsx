@@ -1,10 +1,27 @@
-/** Shows the images that a person has attached to a task or a reply, as thumbnails that open at full size. */
+/**
+ * Shows the images that a person has attached to a task or a reply, as thumbnails that open at full
+ * size.
+ */
 import type { Images } from '../../drafts.ts';
-import { Dialog, endpoint, escapeInvisible, IS_REPORT, useData, useState, type View } from '../../ui.ts';
+import {
+  Dialog,
+  endpoint,
+  escapeInvisible,
+  IS_REPORT,
+  useData,
+  useState,
+  type View,
+} from '../../ui.ts';
 import './review.css';
 
 /** Images that a run has stored. A report has only their names. */
-export function StoredImages({ run, names }: { readonly run: string; readonly names: readonly string[] }): View | null {
+export function StoredImages({
+  run,
+  names,
+}: {
+  readonly run: string;
+  readonly names: readonly string[];
+}): View | null {
   if (names.length === 0) return null;
   return (
     <div class="row attached-images">
@@ -33,10 +50,16 @@ export function UploadedImage({ name, base64 }: Images[number]): View {
 }
 
 function StoredImage({ run, name }: { readonly run: string; readonly name: string }): View {
-  const { data, problem } = useData(IS_REPORT ? null : endpoint('/runs/{run}/images/{name}', { run, name }));
+  const { data, problem } = useData(
+    IS_REPORT ? null : endpoint('/runs/{run}/images/{name}', { run, name }),
+  );
   if (data?.url != null) return <Thumbnail name={name} url={data.url} />;
   const why = data?.omitted ?? problem?.detail;
-  return <span class="dim">{escapeInvisible(why === undefined ? `Attached: ${name}` : `${name} is not shown: ${why}`)}</span>;
+  return (
+    <span class="dim">
+      {escapeInvisible(why === undefined ? `Attached: ${name}` : `${name} is not shown: ${why}`)}
+    </span>
+  );
 }
 
 function Thumbnail({ name, url }: { readonly name: string; readonly url: string }): View {
@@ -44,7 +67,12 @@ function Thumbnail({ name, url }: { readonly name: string; readonly url: string 
   const shownName = escapeInvisible(name);
   return (
     <>
-      <button type="button" class="thumbnail" title={`Open ${shownName}`} onClick={() => setOpen(true)}>
+      <button
+        type="button"
+        class="thumbnail"
+        title={`Open ${shownName}`}
+        onClick={() => setOpen(true)}
+      >
         <img src={url} alt={shownName} />
       </button>
       {isOpen && (

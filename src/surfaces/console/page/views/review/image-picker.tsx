@@ -18,11 +18,18 @@ export function ImagePicker({
   const add = async (field: HTMLInputElement): Promise<void> => {
     const files = [...(field.files ?? [])];
     field.value = ''; // so that a removed file can be picked again
-    const unusable = files.find(({ type, size }) => !TYPES.includes(type) || size > IMAGE_BYTES_MAX);
+    const unusable = files.find(
+      ({ type, size }) => !TYPES.includes(type) || size > IMAGE_BYTES_MAX,
+    );
     if (unusable !== undefined) {
-      return toast(`${escapeInvisible(unusable.name)} is not a PNG, JPEG, GIF or WebP image of at most 10 MiB.`, 'bad');
+      return toast(
+        `${escapeInvisible(unusable.name)} is not a PNG, JPEG, GIF or WebP image of at most 10 MiB.`,
+        'bad',
+      );
     }
-    if (images.length + files.length > IMAGES_MAX) return toast(`At most ${IMAGES_MAX} images can be attached.`, 'bad');
+    if (images.length + files.length > IMAGES_MAX) {
+      return toast(`At most ${IMAGES_MAX} images can be attached.`, 'bad');
+    }
     const added = await Promise.all(files.map(readImage));
     onChange((current) => [...current, ...added]);
   };
@@ -34,7 +41,9 @@ export function ImagePicker({
         accept={TYPES.join()}
         multiple
         hidden
-        onChange={(event) => void add(event.currentTarget).catch(() => toast('The file cannot be read.', 'bad'))}
+        onChange={(event) =>
+          void add(event.currentTarget).catch(() => toast('The file cannot be read.', 'bad'))
+        }
       />
       <button type="button" class="button" onClick={() => input.current?.click()}>
         Attach an image
@@ -60,7 +69,9 @@ export function ImagePicker({
 function readImage(file: File): Promise<Images[number]> {
   return new Promise((resolve, reject) => {
     const reader = new FileReader();
-    reader.addEventListener('load', () => resolve({ name: file.name, base64: (reader.result as string).replace(/^[^,]*,/, '') }));
+    reader.addEventListener('load', () =>
+      resolve({ name: file.name, base64: (reader.result as string).replace(/^[^,]*,/, '') }),
+    );
     reader.addEventListener('error', () => reject(new Error(`${file.name} cannot be read`)));
     reader.readAsDataURL(file);
   });

@@ -1,6 +1,7 @@
 /**
- * The diff viewer for an agent's change: its list of files and their diffs. The files that caused the change to be held for
- * review come first, and then migrations. Lines load as they come near the viewport. If a diff cannot be shown, the viewer says why.
+ * The diff viewer for an agent's change: its list of files and their diffs. The files that caused
+ * the change to be held for review come first, and then migrations. Lines load as they come near
+ * the viewport. If a diff cannot be shown, the viewer says why.
  */
 import { Exact } from '../../components/exact.tsx';
 import {
@@ -28,7 +29,10 @@ import { ImagePair } from './review-pictures.tsx';
 import type { TaskName } from '../runs/runs-labels.tsx';
 
 const FILES_PER_PAGE = 300;
-/** Files are loaded eagerly up to about this many lines, so that the browser's search covers all of a small change. */
+/**
+ * Files are loaded eagerly up to about this many lines, so that the browser's search covers all of
+ * a small change.
+ */
 const EAGER_LINES = 500;
 /** An estimate of the unchanged lines that a file's diff shows around its changes. */
 const CONTEXT_LINES = 20;
@@ -44,9 +48,18 @@ interface DiffProps {
   readonly task: TaskName;
   /** The API endpoint that lists the changed files. */
   readonly files: Endpoint<Schema<'ChangedFiles'>>;
-  /** Returns the API endpoint for one page of a file's diff. With `whole`, the diff includes all unchanged lines. */
-  readonly diffOf: (query: { path: string; cursor: string | null; whole: boolean }) => Endpoint<Schema<'FileDiff'>>;
-  /** Returns the API endpoint for both versions of an image file. Without it, images are not shown. */
+  /**
+   * Returns the API endpoint for one page of a file's diff. With `whole`, the diff includes all
+   * unchanged lines.
+   */
+  readonly diffOf: (query: {
+    path: string;
+    cursor: string | null;
+    whole: boolean;
+  }) => Endpoint<Schema<'FileDiff'>>;
+  /**
+   * Returns the API endpoint for both versions of an image file. Without it, images are not shown.
+   */
   readonly imageOf?: (path: string) => Endpoint<Schema<'ImagePair'>>;
   /** Set if `diffOf` supports `whole`. */
   readonly hasWholeFiles?: true;
@@ -71,15 +84,19 @@ interface FileProps extends Pick<DiffProps, 'diffOf' | 'imageOf' | 'hasWholeFile
 }
 
 export function Diff({ task, files: source, actions, rounds = 1, ...rest }: DiffProps): View {
-  const files = usePaged<File, Schema<'ChangedFiles'>>(withQuery(source, { migrationsFirst: true }), {
-    param: 'files',
-    limit: FILES_PER_PAGE,
-  });
+  const files = usePaged<File, Schema<'ChangedFiles'>>(
+    withQuery(source, { migrationsFirst: true }),
+    {
+      param: 'files',
+      limit: FILES_PER_PAGE,
+    },
+  );
   const draft = replyDraft(task);
   const [isSplit, setSplit] = useSplit();
   const show = (shown: Schema<'ChangedFiles'>): View => {
     const { items, commit = shown.change, total } = shown;
-    // The diff of several rounds has other line numbers than that of the last, so a comment belongs to one of them.
+    // The diff of several rounds has other line numbers than that of the last, so a comment belongs
+    // to one of them.
     const change = rounds === 1 ? shown.change : `${shown.change}+`;
     let lines = 0;
     let images = 0;
@@ -139,8 +156,13 @@ export function Diff({ task, files: source, actions, rounds = 1, ...rest }: Diff
   );
 }
 
-/** The size and the unified diffs of a change, for a narrow column. `name` tells it apart from the others on the page. */
-export function ReadOnlyDiff(props: Pick<DiffProps, 'task' | 'files' | 'diffOf'> & { readonly name: string }): View {
+/**
+ * The size and the unified diffs of a change, for a narrow column. `name` tells it apart from the
+ * others on the page.
+ */
+export function ReadOnlyDiff(
+  props: Pick<DiffProps, 'task' | 'files' | 'diffOf'> & { readonly name: string },
+): View {
   const { name, task, diffOf } = props;
   const files = usePaged(props.files, { param: name, limit: FILES_PER_PAGE });
   const draft = replyDraft(task);
@@ -156,7 +178,14 @@ export function ReadOnlyDiff(props: Pick<DiffProps, 'task' | 'files' | 'diffOf'>
           <FileDiff
             key={file.path}
             id={`${name}-file-${i}`}
-            {...{ file, diffOf, draft, change: shown.change, isSplit: false, isEager: i < EAGER_FILES }}
+            {...{
+              file,
+              diffOf,
+              draft,
+              change: shown.change,
+              isSplit: false,
+              isEager: i < EAGER_FILES,
+            }}
             isReadOnly
           />
         ))}
@@ -170,7 +199,9 @@ export function ReadOnlyDiff(props: Pick<DiffProps, 'task' | 'files' | 'diffOf'>
   );
 }
 
-/** Whether the side-by-side layout is selected, and a setter. The choice is saved in `localStorage`. */
+/**
+ * Whether the side-by-side layout is selected, and a setter. The choice is saved in `localStorage`.
+ */
 function useSplit(): [boolean, (isSplit: boolean) => void] {
   const syncLayout = (layout?: string): string | null => {
     try {
@@ -235,7 +266,10 @@ function FileList({ files }: { readonly files: readonly File[] }): View {
   );
 }
 
-/** The collapsible section for one file. `heldFor` lists the kinds of review reason that name this file. */
+/**
+ * The collapsible section for one file. `heldFor` lists the kinds of review reason that name this
+ * file.
+ */
 function FileDiff({ id, ...props }: FileProps & { readonly id: string }): View {
   const { file, hasWholeFiles, imageOf } = props;
   const { from, status, modes, binary, heldFor, role } = file;
@@ -247,53 +281,91 @@ function FileDiff({ id, ...props }: FileProps & { readonly id: string }): View {
     ? `mode ${modes.join(' → ')}`
     : { 100755: 'executable', 120000: 'symbolic link', 160000: 'submodule' }[modes[1]!];
   return (
-    <details id={id} class="diff-file" open={isOpen} onToggle={(event) => setOpen(event.currentTarget.open)}>
+    <details
+      id={id}
+      class="diff-file"
+      open={isOpen}
+      onToggle={(event) => setOpen(event.currentTarget.open)}
+    >
       <summary>
         <b class="mono">
           <Exact text={file.path} />
         </b>{' '}
         <span class="dim">
           <Exact
-            text={[from === null ? status : `renamed from ${from}`, mode, role !== 'migration' && role]
+            text={[
+              from === null ? status : `renamed from ${from}`,
+              mode,
+              role !== 'migration' && role,
+            ]
               .filter(Boolean)
               .join(' · ')}
           />
         </span>{' '}
-        <LineCounts {...file} /> {heldFor.length > 0 && <Badge tone="review">held: {heldFor.join(', ')}</Badge>}{' '}
-        {role === 'migration' && <Badge tone="review">migration</Badge>} {file.isReproduction && <Badge>reproduction</Badge>}{' '}
+        <LineCounts {...file} />{' '}
+        {heldFor.length > 0 && <Badge tone="review">held: {heldFor.join(', ')}</Badge>}{' '}
+        {role === 'migration' && <Badge tone="review">migration</Badge>}{' '}
+        {file.isReproduction && <Badge>reproduction</Badge>}{' '}
         {file.hasUncheckedLines && <Badge tone="busy">unchecked lines</Badge>}
       </summary>
       {isOpen &&
         (file.isImage && imageOf !== undefined ? (
-          <ImagePair source={imageOf(file.path)} path={file.path} absent={['The file is new.', 'The file is deleted.']} />
+          <ImagePair
+            source={imageOf(file.path)}
+            path={file.path}
+            absent={['The file is new.', 'The file is deleted.']}
+          />
         ) : (
           <DiffPage key={showsWholeFile} {...props} isWhole={showsWholeFile} cursor={null} />
         ))}
-      {isOpen && hasWholeFiles && !IS_REPORT && !binary && !modes.includes('000000') && file.added + file.removed > 0 && (
-        <button type="button" class="diff-expand" onClick={() => setShowsWholeFile(!showsWholeFile)}>
-          {showsWholeFile ? 'Show only the changes' : 'Show the whole file'}
-        </button>
-      )}
+      {isOpen &&
+        hasWholeFiles &&
+        !IS_REPORT &&
+        !binary &&
+        !modes.includes('000000') &&
+        file.added + file.removed > 0 && (
+          <button
+            type="button"
+            class="diff-expand"
+            onClick={() => setShowsWholeFile(!showsWholeFile)}
+          >
+            {showsWholeFile ? 'Show only the changes' : 'Show the whole file'}
+          </button>
+        )}
     </details>
   );
 }
 
-/** One page of a file's diff, followed by the next page if there is one. It is a placeholder until it comes near the viewport. */
-function DiffPage(props: FileProps & { readonly isWhole: boolean; readonly cursor: string | null }): View {
+/**
+ * One page of a file's diff, followed by the next page if there is one. It is a placeholder until
+ * it comes near the viewport.
+ */
+function DiffPage(
+  props: FileProps & { readonly isWhole: boolean; readonly cursor: string | null },
+): View {
   const { file, change, diffOf: diffEndpoint, cursor, isWhole } = props;
   const [shouldLoad, setShouldLoad] = useState(props.isEager);
-  const found = useData(shouldLoad ? diffEndpoint({ path: file.path, cursor, whole: isWhole }) : null);
+  const found = useData(
+    shouldLoad ? diffEndpoint({ path: file.path, cursor, whole: isWhole }) : null,
+  );
   const placeholderRef = useRef<HTMLDivElement>(null);
   useEffect(() => {
-    const observer = new IntersectionObserver((entries) => entries.some((one) => one.isIntersecting) && setShouldLoad(true), {
-      rootMargin: '0px 0px 1500px',
-    });
+    const observer = new IntersectionObserver(
+      (entries) => entries.some((one) => one.isIntersecting) && setShouldLoad(true),
+      {
+        rootMargin: '0px 0px 1500px',
+      },
+    );
     if (placeholderRef.current !== null) observer.observe(placeholderRef.current);
     return () => observer.disconnect();
   }, []);
   if (found.state === 'loading') {
     return (
-      <div ref={placeholderRef} class="diff-space" style={{ minHeight: `${Math.min(100, 2 + file.added + file.removed)}lh` }}>
+      <div
+        ref={placeholderRef}
+        class="diff-space"
+        style={{ minHeight: `${Math.min(100, 2 + file.added + file.removed)}lh` }}
+      >
         <button type="button" class="diff-expand" onClick={() => setShouldLoad(true)}>
           {shouldLoad ? 'Loading…' : 'Show more lines'}
         </button>

@@ -17,9 +17,16 @@ export function replyDraft(task: TaskName): ReplyDraft {
   return openDraft(taskHref(task), (key) => new ReplyDraft(key, { text: '', comments: [] }));
 }
 
-/** A comment's *anchor*: a string that identifies it by the commit, file and line that it is attached to. */
-export const commentAnchor = ({ change, path, side, line }: Omit<DraftComment, 'text' | 'quote'>): string =>
-  `${change} ${side} ${line} ${path}`;
+/**
+ * A comment's *anchor*: a string that identifies it by the commit, file and line that it is
+ * attached to.
+ */
+export const commentAnchor = ({
+  change,
+  path,
+  side,
+  line,
+}: Omit<DraftComment, 'text' | 'quote'>): string => `${change} ${side} ${line} ${path}`;
 
 export class ReplyDraft extends Draft<Contents> {
   /** The anchor of the comment that takes the focus when it is next rendered. */
@@ -29,7 +36,11 @@ export class ReplyDraft extends Draft<Contents> {
   open(comment: DraftComment): void {
     this.opened = commentAnchor(comment);
     const { comments } = this.value;
-    this.edit({ comments: comments.some((one) => commentAnchor(one) === this.opened) ? comments : [...comments, comment] });
+    this.edit({
+      comments: comments.some((one) => commentAnchor(one) === this.opened)
+        ? comments
+        : [...comments, comment],
+    });
   }
 
   /** Sets the text of a comment. Null deletes the comment. */
@@ -41,10 +52,16 @@ export class ReplyDraft extends Draft<Contents> {
     });
   }
 
-  /** Removes the text, comments and images in `sent` from the draft. Anything that the user wrote during the sending stays. */
+  /**
+   * Removes the text, comments and images in `sent` from the draft. Anything that the user wrote
+   * during the sending stays.
+   */
   clear(sent: Contents & Drafted): Promise<void> {
     const { text, comments } = this.value;
-    this.edit({ text: text === sent.text ? '' : text, comments: comments.filter((one) => !sent.comments.includes(one)) });
+    this.edit({
+      text: text === sent.text ? '' : text,
+      comments: comments.filter((one) => !sent.comments.includes(one)),
+    });
     return this.editImages((images) => images.filter((image) => !sent.images.includes(image)));
   }
 }

@@ -1,9 +1,10 @@
 /**
- * The lines of a diff, unified or split (side by side), with syntax and word highlighting. Clicking a line's number opens a
- * comment.
+ * The lines of a diff, unified or split (side by side), with syntax and word highlighting. Clicking
+ * a line's number opens a comment.
  *
- * A row has an old line (`before`), a new line (`after`) or both, and `same` marks an unchanged row. A line consists of `parts`,
- * in which `differs` marks the changed words. An *anchor* is a string that identifies the line of a comment.
+ * A row has an old line (`before`), a new line (`after`) or both, and `same` marks an unchanged
+ * row. A line consists of `parts`, in which `differs` marks the changed words. An *anchor* is a
+ * string that identifies the line of a comment.
  */
 import { markInvisible } from '../../components/exact.tsx';
 import type { Token } from '../../components/grammars.ts';
@@ -58,7 +59,9 @@ export function DiffTable(props: Props): View {
                 {markInvisible(head)}
               </th>
             </tr>
-            {withMeanings(isSplit ? rows : unify(rows)).map((row) => drawRow(row, props, tokens, anchors))}
+            {withMeanings(isSplit ? rows : unify(rows)).map((row) =>
+              drawRow(row, props, tokens, anchors),
+            )}
           </tbody>
         ))}
       </table>
@@ -67,14 +70,19 @@ export function DiffTable(props: Props): View {
   );
 }
 
-/** Spells out the meaning of a mark below the last line of each marked stretch, unless the mark has notes of its own. */
+/**
+ * Spells out the meaning of a mark below the last line of each marked stretch, unless the mark has
+ * notes of its own.
+ */
 function withMeanings(rows: readonly Row[]): Row[] {
   return rows.map((row, at) => {
     const { mark } = row;
     if (!mark || mark.notes.length > 0) return row;
     const isLike = (other: Row | undefined): boolean => other?.mark?.symbol === mark.symbol;
     if (isLike(rows[at + 1])) return row;
-    const meaning = isLike(rows[at - 1]) ? mark.meaning.replace('this line', 'these lines') : mark.meaning;
+    const meaning = isLike(rows[at - 1])
+      ? mark.meaning.replace('this line', 'these lines')
+      : mark.meaning;
     return { ...row, mark: { ...mark, notes: [meaning] } };
   });
 }
@@ -89,13 +97,20 @@ const lineText = ({ parts }: Line): string => parts.map(({ text }) => text).join
 
 /** Each side of a hunk is highlighted as a whole, because comments and strings span lines. */
 function tokenizeHunks(hunks: Props['hunks'], highlight: Highlighter): Tokens {
-  const sides = hunks.flatMap(({ rows }) => SIDES.map((side) => rows.flatMap((row) => row[side] ?? [])));
-  return new Map(sides.flatMap((lines) => highlight(lines.map(lineText)).map((tokens, i) => [lines[i]!, tokens] as const)));
+  const sides = hunks.flatMap(({ rows }) =>
+    SIDES.map((side) => rows.flatMap((row) => row[side] ?? [])),
+  );
+  return new Map(
+    sides.flatMap((lines) =>
+      highlight(lines.map(lineText)).map((tokens, i) => [lines[i]!, tokens] as const),
+    ),
+  );
 }
 
 /**
- * Orders side-by-side rows for the unified layout. The new version of an edited line directly follows its old version. Among the
- * other changed lines of a block, the removed ones come before the added ones.
+ * Orders side-by-side rows for the unified layout. The new version of an edited line directly
+ * follows its old version. Among the other changed lines of a block, the removed ones come before
+ * the added ones.
  */
 function unify(rows: readonly Row[]): Row[] {
   const unified: Row[] = [];
@@ -104,13 +119,18 @@ function unify(rows: readonly Row[]): Row[] {
     const isEdit = SIDES.some((side) => row[side]?.parts.some(({ differs }) => differs));
     if (row.same || isEdit) unified.push(...added.splice(0));
     // The mark of a row with both lines belongs to the added one.
-    if (row.before !== null) unified.push(row.same || row.after === null ? row : { ...row, after: null, mark: undefined });
+    if (row.before !== null) {
+      unified.push(row.same || row.after === null ? row : { ...row, after: null, mark: undefined });
+    }
     if (row.after !== null && !row.same) (isEdit ? unified : added).push({ ...row, before: null });
   }
   return [...unified, ...added];
 }
 
-/** Renders one row, and below it the editors of its comments. `anchors` identifies the lines that have a comment. */
+/**
+ * Renders one row, and below it the editors of its comments. `anchors` identifies the lines that
+ * have a comment.
+ */
 function drawRow(
   row: Row,
   { path, change, draft, isSplit, isReadOnly }: Props,
@@ -120,7 +140,8 @@ function drawRow(
   // The side whose text the unified layout shows.
   const unifiedSide = row.after === null ? 'before' : 'after';
   const lineLocation = (side: Side) => ({ change, path, side, line: row[side]!.number });
-  const backgroundClass = (side: Side): string => (row.same ? '' : row[side] === null ? 'diff-none' : `diff-${side}`);
+  const backgroundClass = (side: Side): string =>
+    row.same ? '' : row[side] === null ? 'diff-none' : `diff-${side}`;
   const openComment = (side: Side): void => {
     const text = lineText(row[side]!).trim();
     const quote = text.length > QUOTE_CHARS ? `${text.slice(0, QUOTE_CHARS)}…` : text;
@@ -145,7 +166,8 @@ function drawRow(
     <td class={`diff-code ${backgroundClass(side)}`}>
       {side === unifiedSide && row.mark && markSymbol(row.mark)}
       {row[side] && drawLine(row[side], side, tokens.get(row[side])!)}
-      {side === unifiedSide && row.mark?.notes.map((note) => <span class="diff-note">{escapeInvisible(note)}</span>)}
+      {side === unifiedSide &&
+        row.mark?.notes.map((note) => <span class="diff-note">{escapeInvisible(note)}</span>)}
     </td>
   );
   const editors = SIDES.map((side) => {
@@ -161,7 +183,11 @@ function drawRow(
     </tr>,
     editors.some(Boolean) && (
       <tr class="diff-thread">
-        {isSplit ? editors.map((editor) => <td colspan={2}>{editor}</td>) : <td colspan={3}>{editors}</td>}
+        {isSplit ? (
+          editors.map((editor) => <td colspan={2}>{editor}</td>)
+        ) : (
+          <td colspan={3}>{editors}</td>
+        )}
       </tr>
     ),
   ];
@@ -178,7 +204,13 @@ function drawLine({ parts }: Line, side: Side, tokens: readonly Token[]): Conten
     for (let remaining = text.length; remaining > 0;) {
       const token = tokens[index]!;
       const piece = token.text.slice(offset, offset + remaining);
-      pieces.push(token.kind === undefined ? markInvisible(piece) : <span class={token.kind}>{markInvisible(piece)}</span>);
+      pieces.push(
+        token.kind === undefined ? (
+          markInvisible(piece)
+        ) : (
+          <span class={token.kind}>{markInvisible(piece)}</span>
+        ),
+      );
       remaining = remaining - piece.length;
       offset = offset + piece.length;
       if (offset === token.text.length) {

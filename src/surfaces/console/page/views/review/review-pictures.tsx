@@ -1,4 +1,7 @@
-/** Shows images without and with a change side by side: the pictures that its checks took, and the image files of its diff. */
+/**
+ * Shows images without and with a change side by side: the pictures that its checks took, and the
+ * image files of its diff.
+ */
 import { Exact } from '../../components/exact.tsx';
 import {
   Empty,
@@ -30,7 +33,9 @@ export function Pictures({ which }: { readonly which: AttemptAddress }): View {
   const show = ({ items, unchanged, leftOut, leftOutTotal }: Schema<'Pictures'>): View => (
     <section class="stack pictures" aria-label="Pictures">
       {items.length === 0 ? (
-        <Empty title="No picture changed">{unchanged > 0 && `The tests take ${plural(unchanged, 'picture')}.`}</Empty>
+        <Empty title="No picture changed">
+          {unchanged > 0 && `The tests take ${plural(unchanged, 'picture')}.`}
+        </Empty>
       ) : (
         <p class="dim">
           The change's own tests took these pictures, so they show what those tests chose to show.
@@ -46,7 +51,9 @@ export function Pictures({ which }: { readonly which: AttemptAddress }): View {
                 <code>{escapeInvisible(path)}</code>: {why}
               </div>
             ))}
-            {leftOutTotal > leftOut.length && <div>and {formatInteger(leftOutTotal - leftOut.length)} more</div>}
+            {leftOutTotal > leftOut.length && (
+              <div>and {formatInteger(leftOutTotal - leftOut.length)} more</div>
+            )}
           </details>
         </Notice>
       )}
@@ -58,25 +65,40 @@ export function Pictures({ which }: { readonly which: AttemptAddress }): View {
   return <Load of={found}>{show}</Load>;
 }
 
-function Picture(props: { readonly which: AttemptAddress; readonly picture: Schema<'Picture'>; readonly at: number }): View {
+function Picture(props: {
+  readonly which: AttemptAddress;
+  readonly picture: Schema<'Picture'>;
+  readonly at: number;
+}): View {
   const { which, picture, at } = props;
   const [isOpen, setOpen] = useState(at < OPEN_PICTURES);
   return (
-    <details class="diff-file" open={isOpen} onToggle={(event) => setOpen(event.currentTarget.open)}>
+    <details
+      class="diff-file"
+      open={isOpen}
+      onToggle={(event) => setOpen(event.currentTarget.open)}
+    >
       <summary>
         <b class="mono">
           <Exact text={picture.path} />
         </b>{' '}
         <span class="dim">
-          taken by {picture.takenBy === 'reproduction' ? 'the reproduction' : escapeInvisible(picture.check)}
+          taken by{' '}
+          {picture.takenBy === 'reproduction' ? 'the reproduction' : escapeInvisible(picture.check)}
         </span>
       </summary>
       {isOpen && (
         <ImagePair
-          source={endpoint('/runs/{run}/tasks/{task}/attempts/{attempt}/pictures/{picture}', { ...which, picture: at })}
+          source={endpoint('/runs/{run}/tasks/{task}/attempts/{attempt}/pictures/{picture}', {
+            ...which,
+            picture: at,
+          })}
           path={picture.path}
           beforeLabel={picture.isFromNewTests ? 'Before: the new tests on the base' : 'Before'}
-          absent={['No test took this picture on the base.', 'No test takes this picture any more.']}
+          absent={[
+            'No test took this picture on the base.',
+            'No test takes this picture any more.',
+          ]}
         />
       )}
     </details>
@@ -125,12 +147,16 @@ function Side(props: {
         <b>{label}</b> <span class="dim">{size}</span>
       </figcaption>
       {image?.url == null ? (
-        <div class="dim image-absent">{image === null ? absent : `Not shown: ${escapeInvisible(image.omitted ?? '')}.`}</div>
+        <div class="dim image-absent">
+          {image === null ? absent : `Not shown: ${escapeInvisible(image.omitted ?? '')}.`}
+        </div>
       ) : (
         <img
           src={image.url}
           alt={`${label}: ${escapeInvisible(path)}`}
-          onLoad={({ currentTarget }) => setSize(`${currentTarget.naturalWidth} × ${currentTarget.naturalHeight}`)}
+          onLoad={({ currentTarget }) =>
+            setSize(`${currentTarget.naturalWidth} × ${currentTarget.naturalHeight}`)
+          }
           onError={() => setSize('the image is damaged')}
         />
       )}

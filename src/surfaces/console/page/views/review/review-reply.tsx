@@ -1,6 +1,7 @@
 /**
- * The components for replying to a task's agent: the conversation, line comments, and the form that sends them as one reply.
- * Until it is sent, the reply is a `ReplyDraft`, which the browser stores. An *anchor* identifies the line of a comment.
+ * The components for replying to a task's agent: the conversation, line comments, and the form that
+ * sends them as one reply. Until it is sent, the reply is a `ReplyDraft`, which the browser stores.
+ * An *anchor* identifies the line of a comment.
  */
 import { useLayoutEffect } from 'preact/hooks';
 import { Exact } from '../../components/exact.tsx';
@@ -37,7 +38,10 @@ import './review.css';
 /** How often `SentNotice` polls for the result of a message. */
 const RESULT_POLL_MS = 2000;
 
-/** Called after a reply was sent. For the task of a fleet, `message` is the id of the fleet message that carries the reply. */
+/**
+ * Called after a reply was sent. For the task of a fleet, `message` is the id of the fleet message
+ * that carries the reply.
+ */
 export type OnSent = (task: TaskName, message?: string) => void;
 
 /** Navigates to the page on which the agent's next change will appear. */
@@ -63,8 +67,17 @@ interface ConversationProps {
 }
 
 /** The messages between the agent and people, above the reply box. It starts at its end. */
-export function Conversation({ task, instructions, images, messages, isAsked, mayReply, children }: ConversationProps): View {
-  const showImages = (names: readonly string[] = []): Content => 'run' in task && <StoredImages run={task.run} names={names} />;
+export function Conversation({
+  task,
+  instructions,
+  images,
+  messages,
+  isAsked,
+  mayReply,
+  children,
+}: ConversationProps): View {
+  const showImages = (names: readonly string[] = []): Content =>
+    'run' in task && <StoredImages run={task.run} names={names} />;
   return (
     <section class="panel conversation" aria-label="Conversation">
       <div class="conversation-log" role="group" aria-label="Messages" tabindex={0}>
@@ -96,13 +109,21 @@ export function Conversation({ task, instructions, images, messages, isAsked, ma
         </div>
       </div>
       {mayReply && !IS_REPORT && (
-        <ReplyForm task={task} label={isAsked ? 'Your answer' : 'Reply to the agent'} onSent={goToTaskDiff} />
+        <ReplyForm
+          task={task}
+          label={isAsked ? 'Your answer' : 'Reply to the agent'}
+          onSent={goToTaskDiff}
+        />
       )}
     </section>
   );
 }
 
-export function ReplyForm(props: { readonly task: TaskName; readonly label: string; readonly onSent: OnSent }): View {
+export function ReplyForm(props: {
+  readonly task: TaskName;
+  readonly label: string;
+  readonly onSent: OnSent;
+}): View {
   const { task, label, onSent } = props;
   const draft = replyDraft(task);
   const { text, comments, images } = useStore(draft);
@@ -120,7 +141,11 @@ export function ReplyForm(props: { readonly task: TaskName; readonly label: stri
     <form
       class="review-reply"
       onSubmit={submit}
-      onKeyDown={(event) => event.key === 'Enter' && (event.ctrlKey || event.metaKey) && event.currentTarget.requestSubmit()}
+      onKeyDown={(event) =>
+        event.key === 'Enter' &&
+        (event.ctrlKey || event.metaKey) &&
+        event.currentTarget.requestSubmit()
+      }
     >
       <label class="field">
         {label}
@@ -139,7 +164,11 @@ export function ReplyForm(props: { readonly task: TaskName; readonly label: stri
               <span>
                 <span class="dim">{commentPlace(comment)}:</span> <Exact text={comment.text} />
               </span>
-              <button type="button" class="more" onClick={() => draft.write(commentAnchor(comment), null)}>
+              <button
+                type="button"
+                class="more"
+                onClick={() => draft.write(commentAnchor(comment), null)}
+              >
                 Delete
               </button>
             </li>
@@ -148,7 +177,9 @@ export function ReplyForm(props: { readonly task: TaskName; readonly label: stri
       )}
       {problem !== null && <Failure problem={problem} />}
       <div class="row end">
-        {'run' in task && <ImagePicker images={images} onChange={(change) => draft.editImages(change)} />}
+        {'run' in task && (
+          <ImagePicker images={images} onChange={(change) => draft.editImages(change)} />
+        )}
         <button
           type="submit"
           class="button primary"
@@ -163,18 +194,27 @@ export function ReplyForm(props: { readonly task: TaskName; readonly label: stri
   );
 }
 
-/** Posts the draft to the task's run or fleet, and then removes the sent text and comments from the draft. */
+/**
+ * Posts the draft to the task's run or fleet, and then removes the sent text and comments from the
+ * draft.
+ */
 async function send(task: TaskName, draft: ReplyDraft, onSent: OnSent): Promise<void> {
   await draft.settled;
   const sent = draft.value;
-  const comments = sent.comments.filter(({ text }) => text.trim() !== '').map(({ change: _change, ...comment }) => comment);
+  const comments = sent.comments
+    .filter(({ text }) => text.trim() !== '')
+    .map(({ change: _change, ...comment }) => comment);
   const body = { id: sent.id, text: sent.text.trim() === '' ? undefined : sent.text, comments };
   if (body.text === undefined && comments.length + sent.images.length === 0) {
     throw new Error('Write a message or a comment first.');
   }
   let message: string | undefined;
-  if ('run' in task) await post('/runs/{run}/tasks/{task}/reply', task, { ...body, images: [...sent.images] });
-  else message = (await post('/fleets/{fleet}/coding-agents/{agent}/tasks/{task}/reply', task, body)).id;
+  if ('run' in task) {
+    await post('/runs/{run}/tasks/{task}/reply', task, { ...body, images: [...sent.images] });
+  } else {
+    message = (await post('/fleets/{fleet}/coding-agents/{agent}/tasks/{task}/reply', task, body))
+      .id;
+  }
   await draft.clear(sent);
   toast(
     <>
@@ -189,7 +229,13 @@ function commentPlace({ path: file, side, line }: DraftComment): string {
 }
 
 /** The text box for one line comment. */
-export function CommentEditor({ draft, anchor }: { readonly draft: ReplyDraft; readonly anchor: string }): View | null {
+export function CommentEditor({
+  draft,
+  anchor,
+}: {
+  readonly draft: ReplyDraft;
+  readonly anchor: string;
+}): View | null {
   const comment = useStore(draft).comments.find((one) => commentAnchor(one) === anchor);
   const input = useRef<HTMLTextAreaElement>(null);
   // Take the focus once, if the user has just opened this comment.
@@ -221,14 +267,28 @@ export function CommentEditor({ draft, anchor }: { readonly draft: ReplyDraft; r
   );
 }
 
-/** Shows the progress of a reply or an approval that was sent to a fleet, where a budget, a policy or a halt can delay it. */
-export function SentNotice({ fleet, id }: { readonly fleet: string; readonly id: string }): View | null {
-  const { data, problem } = useData(endpoint('/fleets/{fleet}/messages/{id}/result', { fleet, id }), RESULT_POLL_MS);
+/**
+ * Shows the progress of a reply or an approval that was sent to a fleet, where a budget, a policy
+ * or a halt can delay it.
+ */
+export function SentNotice({
+  fleet,
+  id,
+}: {
+  readonly fleet: string;
+  readonly id: string;
+}): View | null {
+  const { data, problem } = useData(
+    endpoint('/fleets/{fleet}/messages/{id}/result', { fleet, id }),
+    RESULT_POLL_MS,
+  );
   if (data?.state === 'completed') return null;
   const failure = data?.error?.message ?? problem?.detail;
   return (
     <Notice tone={failure === undefined ? 'busy' : 'bad'}>
-      {failure === undefined ? 'The fleet has your message, and has not finished it yet.' : escapeInvisible(failure)}{' '}
+      {failure === undefined
+        ? 'The fleet has your message, and has not finished it yet.'
+        : escapeInvisible(failure)}{' '}
       <a class="button" href={link(path`/fleets/${fleet}/messages/${id}`)}>
         Show its timeline
       </a>

@@ -1,8 +1,9 @@
 /**
- * The buttons that change a run of coding agents, and their dialogs: adding and cancelling a task, and approving or rejecting a
- * held change.
+ * The buttons that change a run of coding agents, and their dialogs: adding and cancelling a task,
+ * and approving or rejecting a held change.
  *
- * Each button is an `Action`. Its `run` callback receives the comment and the named inputs of the confirmation dialog.
+ * Each button is an `Action`. Its `run` callback receives the comment and the named inputs of the
+ * confirmation dialog.
  */
 import { Action, Notice, plural, post, type Schema, type View, formatInteger } from '../../ui.ts';
 import { labelBadge, uncheckedList } from './runs-evidence.tsx';
@@ -25,7 +26,11 @@ export function AddTask({ run, phase }: { readonly run: string; readonly phase: 
       .map((part) => part.trim())
       .filter(Boolean);
   const add = (_: string, { title = '', text, needs, files }: Fields): Promise<Edited> =>
-    post('/runs/{run}/tasks', { run }, { title, text, needs: split(needs, /[\s,]+/), files: split(files, /\n/) });
+    post(
+      '/runs/{run}/tasks',
+      { run },
+      { title, text, needs: split(needs, /[\s,]+/), files: split(files, /\n/) },
+    );
   const body = (
     <>
       <p>It uses the agents, checks and limits that this run was started with.</p>
@@ -47,7 +52,10 @@ export function AddTask({ run, phase }: { readonly run: string; readonly phase: 
       </label>
     </>
   );
-  const disabled = phase !== 'working' && phase !== 'baseline' && 'A task can be added only while the run is working.';
+  const disabled =
+    phase !== 'working' &&
+    phase !== 'baseline' &&
+    'A task can be added only while the run is working.';
   return (
     <Action
       label="Add task…"
@@ -86,7 +94,10 @@ export interface Reviewed {
   readonly evidence: Pick<Schema<'Task'>, 'label' | 'unchecked'>;
 }
 
-/** The text of the approval dialog: the exact change, and the reasons for review that the approver accepts. */
+/**
+ * The text of the approval dialog: the exact change, and the reasons for review that the approver
+ * accepts.
+ */
 export function ApprovalSummary({
   shown: { change, commit = change, total, items, added, removed },
   reasons,
@@ -95,16 +106,21 @@ export function ApprovalSummary({
   return (
     <>
       <p>
-        The change <code>{commit.slice(0, 12)}</code> ({plural(total, 'file')}, +{formatInteger(added)} −{formatInteger(removed)})
-        is checked again, and is ready to land if it passes. If it conflicts with newer changes, its agent resolves that within
-        the run's limits. You accept:
+        The change <code>{commit.slice(0, 12)}</code> ({plural(total, 'file')}, +
+        {formatInteger(added)} −{formatInteger(removed)}) is checked again, and is ready to land if
+        it passes. If it conflicts with newer changes, its agent resolves that within the run's
+        limits. You accept:
       </p>
       <ReviewReasons reasons={reasons} />
       <div class="said">
         {labelBadge(evidence)}
         {uncheckedList(evidence.unchecked)}
       </div>
-      {items.length < total && <Notice tone="busy">This includes {plural(total - items.length, 'file')} on other pages.</Notice>}
+      {items.length < total && (
+        <Notice tone="busy">
+          This includes {plural(total - items.length, 'file')} on other pages.
+        </Notice>
+      )}
     </>
   );
 }
@@ -118,7 +134,11 @@ export function DecisionButtons({
 }: TaskProps & Reviewed & { readonly isOfFleet: boolean }): View {
   const haltReason = useHaltReason(run);
   const decide = (decision: 'approve' | 'reject') => (comment: string) =>
-    post(`/runs/{run}/tasks/{task}/${decision}`, { run, task }, { change: reviewed.shown.change, comment });
+    post(
+      `/runs/{run}/tasks/{task}/${decision}`,
+      { run, task },
+      { change: reviewed.shown.change, comment },
+    );
   const approval = {
     title: `Approve ${task}?`,
     body: <ApprovalSummary {...reviewed} />,
@@ -136,7 +156,9 @@ export function DecisionButtons({
   const approve = async (comment: string): Promise<void> => {
     const { state, detail } = (await decide('approve')(comment)).task;
     if (state !== 'landed') {
-      throw new Error(`Your approval was recorded, but ${task} is not ready (${stateLabel(state)}). ${detail}`);
+      throw new Error(
+        `Your approval was recorded, but ${task} is not ready (${stateLabel(state)}). ${detail}`,
+      );
     }
   };
   return (

@@ -37,14 +37,18 @@ const COLUMNS: readonly (readonly [Card['column'], string, Tone])[] = [
 ];
 
 /**
- * Shows the tasks of one run or, without `run`, of all runs and fleets. If the URL names a `column`, only that column is shown.
+ * Shows the tasks of one run or, without `run`, of all runs and fleets. If the URL names a
+ * `column`, only that column is shown.
  */
 export function Board({ run, empty }: { readonly run?: string; readonly empty: Content }): View {
   const { column: selectedColumn, q: search } = useQuery();
-  const board = usePaged(endpoint('/board', { grouped: true, run, column: selectedColumn, search }), {
-    pace: 'live',
-    limit: selectedColumn === undefined ? CARDS_PER_COLUMN : undefined,
-  });
+  const board = usePaged(
+    endpoint('/board', { grouped: true, run, column: selectedColumn, search }),
+    {
+      pace: 'live',
+      limit: selectedColumn === undefined ? CARDS_PER_COLUMN : undefined,
+    },
+  );
   const draw = ({ items, counts }: Schema<'Board'>): View => (
     <div class="board">
       {COLUMNS.filter(([id]) => id === (selectedColumn ?? id)).map(([id, label, tone]) => (
@@ -54,7 +58,9 @@ export function Board({ run, empty }: { readonly run?: string; readonly empty: C
               {label} <span class="dim">{formatInteger(counts[id])}</span>
             </a>
           </h2>
-          {items.filter(({ column }) => column === id).map((card) => drawCard(card, run === undefined))}
+          {items
+            .filter(({ column }) => column === id)
+            .map((card) => drawCard(card, run === undefined))}
           {selectedColumn === undefined && counts[id] > CARDS_PER_COLUMN && (
             <a href={linkHere({ column: id })}>Show all {formatInteger(counts[id])}</a>
           )}
@@ -75,7 +81,12 @@ export function Board({ run, empty }: { readonly run?: string; readonly empty: C
       {board.data?.unreadable.map((text) => (
         <Notice tone="bad">{escapeInvisible(text)}</Notice>
       ))}
-      <Load of={board} empty={(selectedColumn ?? search) === undefined ? empty : <Empty title="No tasks to show" />}>
+      <Load
+        of={board}
+        empty={
+          (selectedColumn ?? search) === undefined ? empty : <Empty title="No tasks to show" />
+        }
+      >
         {draw}
       </Load>
       <Pager of={board} />
@@ -83,19 +94,44 @@ export function Board({ run, empty }: { readonly run?: string; readonly empty: C
   );
 }
 
-/** Renders the card of a task, or of a ticket that has no task yet. With `withRun`, the card links to its run or fleet. */
+/**
+ * Renders the card of a task, or of a ticket that has no task yet. With `withRun`, the card links
+ * to its run or fleet.
+ */
 function drawCard(
-  { column, run, fleet, agent, task, title, state, detail, note, since, ticket, pullRequest, label, unchecked, place }: Card,
+  {
+    column,
+    run,
+    fleet,
+    agent,
+    task,
+    title,
+    state,
+    detail,
+    note,
+    since,
+    ticket,
+    pullRequest,
+    label,
+    unchecked,
+    place,
+  }: Card,
   withRun: boolean,
 ): View {
-  const href = task === null ? null : taskHref(run === null ? { fleet: fleet!, agent, task } : { run, task });
+  const href =
+    task === null ? null : taskHref(run === null ? { fleet: fleet!, agent, task } : { run, task });
   const isDismissed = column === 'not-done' && ['landed', 'held', 'needs-input'].includes(state);
-  const isTruncated = href !== null && detail.length > DETAIL_CHARS; // the task's page has the full text
+  // The task's page has the full text.
+  const isTruncated = href !== null && detail.length > DETAIL_CHARS;
   // Leave out what the label's badge already says.
-  const remark = note.replace(/^confirmed \((.*?)\)/, '$1').replace(/^(?:confirmed;|unproven:) /, '');
+  const remark = note
+    .replace(/^confirmed \((.*?)\)/, '$1')
+    .replace(/^(?:confirmed;|unproven:) /, '');
   return (
     <article key={href ?? `${fleet} ${ticket?.id}`} class="board-card" data-row>
-      <h3>{href === null ? escapeInvisible(title) : <a href={href}>{escapeInvisible(title)}</a>}</h3>
+      <h3>
+        {href === null ? escapeInvisible(title) : <a href={href}>{escapeInvisible(title)}</a>}
+      </h3>
       <div class="row">
         {labelBadge({ label, place })}
         {stateBadge({ state: isDismissed ? 'dismissed' : state, place })}
@@ -103,13 +139,21 @@ function drawCard(
         {pullRequestLink(pullRequest)}
       </div>
       {detail !== '' && detail !== stateLabel(state) && state !== 'landed' && (
-        <p>{escapeInvisible(isTruncated ? `${detail.slice(0, DETAIL_CHARS).replace(/\p{Cs}$/u, '')}…` : detail)}</p>
+        <p>
+          {escapeInvisible(
+            isTruncated ? `${detail.slice(0, DETAIL_CHARS).replace(/\p{Cs}$/u, '')}…` : detail,
+          )}
+        </p>
       )}
       {remark !== '' && <p class="board-note">{escapeInvisible(remark)}</p>}
       {uncheckedList(unchecked)}
       <div class="row dim">
         {withRun &&
-          (run === null ? <a href={link(path`/fleets/${fleet!}`)}>{fleet}</a> : <a href={link(path`/runs/${run}`)}>Run {run}</a>)}
+          (run === null ? (
+            <a href={link(path`/fleets/${fleet!}`)}>{fleet}</a>
+          ) : (
+            <a href={link(path`/runs/${run}`)}>Run {run}</a>
+          ))}
         {agent !== '' && <span>{agent}</span>}
         <Time at={since} />
       </div>

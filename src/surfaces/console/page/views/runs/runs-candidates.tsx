@@ -1,6 +1,15 @@
 /** The candidates of a task side by side, best first, with the reasons for their order. */
 import { ruleName } from '../../../../../core/structures/plain-names.ts';
-import { Empty, endpoint, escapeInvisible, Facts, formatDuration, Notice, type Schema, type View } from '../../ui.ts';
+import {
+  Empty,
+  endpoint,
+  escapeInvisible,
+  Facts,
+  formatDuration,
+  Notice,
+  type Schema,
+  type View,
+} from '../../ui.ts';
 import { ReadOnlyDiff } from '../review/review-diff.tsx';
 import { evidenceList, labelBadge } from './runs-evidence.tsx';
 import { PickAttempt } from './runs-finish.tsx';
@@ -42,9 +51,12 @@ export function Candidates({ run, task }: Props): View {
 }
 
 /** It always has four children, which line up with those of its neighbours. */
-function Candidate(props: Props & { readonly rank: number | null; readonly shown: Schema<'TaskAttempt'> }): View {
+function Candidate(
+  props: Props & { readonly rank: number | null; readonly shown: Schema<'TaskAttempt'> },
+): View {
   const { run, task, rank, shown } = props;
-  const { attempt, agent, cost, isEstimate, durationMs, change, verdicts, violations, evidence } = shown;
+  const { attempt, agent, cost, isEstimate, durationMs, change, verdicts, violations, evidence } =
+    shown;
   const params = { run, task: shown.task, attempt };
   const facts = {
     Rank: rank ?? 'none',
@@ -59,7 +71,10 @@ function Candidate(props: Props & { readonly rank: number | null; readonly shown
           <h2>
             <a href={taskHref({ run, task: task.id }, { attempt })}>Attempt {attempt}</a>
           </h2>
-          {labelBadge({ label: shown.label, place: shown.outcome === 'landed' ? task.place : null })}
+          {labelBadge({
+            label: shown.label,
+            place: shown.outcome === 'landed' ? task.place : null,
+          })}
           {attemptBadge(shown)}
           <PickAttempt run={run} task={task} shown={shown} />
         </div>
@@ -88,7 +103,9 @@ function Candidate(props: Props & { readonly rank: number | null; readonly shown
             name={`attempt-${attempt}`}
             task={{ run, task: task.id }}
             files={endpoint('/runs/{run}/tasks/{task}/attempts/{attempt}/files', params)}
-            diffOf={(query) => endpoint('/runs/{run}/tasks/{task}/attempts/{attempt}/diff', { ...params, ...query })}
+            diffOf={(query) =>
+              endpoint('/runs/{run}/tasks/{task}/attempts/{attempt}/diff', { ...params, ...query })
+            }
           />
         )}
       </div>

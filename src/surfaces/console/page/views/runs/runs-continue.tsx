@@ -1,4 +1,7 @@
-/** The ways to continue work that has stopped: a run's next step, and the buttons that resume a run and retry a task. */
+/**
+ * The ways to continue work that has stopped: a run's next step, and the buttons that resume a run
+ * and retry a task.
+ */
 import {
   Action,
   type Content,
@@ -34,8 +37,8 @@ const CARD_POLL_MS = 10_000;
 const SETTLED = new Set(['landed', 'held', 'needs-input', 'failed', 'cancelled']);
 
 /**
- * Shows how the run ended and what continues it. Each step that the console can carry out becomes a link or a
- * button. Nothing is shown while the run works and holds no change.
+ * Shows how the run ended and what continues it. Each step that the console can carry out becomes a
+ * link or a button. Nothing is shown while the run works and holds no change.
  */
 export function NextStep(data: Run): View | null {
   const { run, phase, endedAt, states, resume } = data;
@@ -46,9 +49,15 @@ export function NextStep(data: Run): View | null {
   const renderStep = ({ action, command }: Run['steps'][number]): Content => {
     if (IS_REPORT) return <code>{command}</code>;
     if (action === 'review') {
-      return <a href={tasksIn('held')}>Review {held === 1 ? 'the held change' : `${formatInteger(held)} held changes`}</a>;
+      return (
+        <a href={tasksIn('held')}>
+          Review {held === 1 ? 'the held change' : `${formatInteger(held)} held changes`}
+        </a>
+      );
     }
-    if (action === 'reply') return <a href={tasksIn('needs-input')}>Answer the agents' questions</a>;
+    if (action === 'reply') {
+      return <a href={tasksIn('needs-input')}>Answer the agents' questions</a>;
+    }
     if (action === 'lift-halt') return <a href={link('/inbox')}>Lift the halt in the inbox</a>;
     if (action === 'land') return 'Land the run on your branch';
     return action === 'resume-run' && resume !== null ? null : <code>{command}</code>;
@@ -59,7 +68,10 @@ export function NextStep(data: Run): View | null {
     .filter((step) => step !== null);
   // `status` is the sentence that the CLI prints, which names the same commands.
   const sentence = runStatusText(data).replaceAll(/: skein (?:review|reply) [^;]*/g, '');
-  const withoutResume = sentence.replace(/[;,] (?:continue with|(?:then )?run) skein resume \d.*$/s, '');
+  const withoutResume = sentence.replace(
+    /[;,] (?:continue with|(?:then )?run) skein resume \d.*$/s,
+    '',
+  );
   return (
     <Notice tone={held > 0 ? 'review' : stateTone(phase)}>
       <div class="row runs-next">
@@ -78,20 +90,30 @@ export function NextStep(data: Run): View | null {
   );
 }
 
-/** Shows why the run of an unfinished task has stopped, unless a retry of the task is enough to continue. */
+/**
+ * Shows why the run of an unfinished task has stopped, unless a retry of the task is enough to
+ * continue.
+ */
 export function StoppedRun({ run, task }: TaskProps): View | null {
   const { data } = useLive(endpoint('/runs/{run}', { run }));
-  if (data === undefined || task.live || SETTLED.has(task.state) || mayRetry(task, data)) return null;
+  if (data === undefined || task.live || SETTLED.has(task.state) || mayRetry(task, data)) {
+    return null;
+  }
   return <NextStep {...data} />;
 }
 
 /** For a card in the inbox. It polls, because a list of many runs would need a stream for each. */
 export function ResumeStoppedRun({ run }: { readonly run: string }): View | null {
   const { data } = useData(endpoint('/runs/{run}', { run }), CARD_POLL_MS);
-  return data === undefined || !isCutShort(data) || data.resume === null ? null : <ResumeRun {...data} isSecondary />;
+  return data === undefined || !isCutShort(data) || data.resume === null ? null : (
+    <ResumeRun {...data} isSecondary />
+  );
 }
 
-/** For the Land dialog: why the run has stopped, which leaves tasks out or a conflict unresolved, and how to continue it. */
+/**
+ * For the Land dialog: why the run has stopped, which leaves tasks out or a conflict unresolved,
+ * and how to continue it.
+ */
 export function CutShortRun({ run }: { readonly run: string }): View | null {
   const { data } = useLive(endpoint('/runs/{run}', { run }));
   return data === undefined || !isCutShort(data) ? null : <NextStep {...data} />;
@@ -107,9 +129,14 @@ export function RetryTask({ run, task }: TaskProps): View | null {
   const { data } = useLive(endpoint('/runs/{run}', { run }));
   if (data === undefined || !mayRetry(task, data)) return null;
   const retry = async (hint: string): Promise<void> => {
-    // The id is the same for every click and tab that sees this state of the task, so they cause one retry.
+    // The id is the same for every click and tab that sees this state of the task, so they cause
+    // one retry.
     const id = `retry-${task.attempts.length}-${task.messages.length}-${encodeURIComponent(task.id).slice(0, 80)}`;
-    await post('/runs/{run}/tasks/{task}/reply', { run, task: task.id }, { id, text: hint || 'Try this task again.' });
+    await post(
+      '/runs/{run}/tasks/{task}/reply',
+      { run, task: task.id },
+      { id, text: hint || 'Try this task again.' },
+    );
     navigate(taskHref({ run, task: task.id }, { tab: 'diff' }));
   };
   const confirm = {
@@ -131,13 +158,23 @@ export function RetryTask({ run, task }: TaskProps): View | null {
   );
 }
 
-/** Whether the task was given up, and its run could pay for another attempt. A fleet's task is retried by a reply to the fleet. */
+/**
+ * Whether the task was given up, and its run could pay for another attempt. A fleet's task is
+ * retried by a reply to the fleet.
+ */
 function mayRetry({ state, fleetTask }: Schema<'Task'>, { resume }: Run): boolean {
   return state === 'open' && fleetTask === null && resume?.needsCostMax !== true;
 }
 
-function ResumeRun({ run, phase, resume, cost, isSecondary }: Run & { readonly isSecondary?: true }): View | null {
-  const mayRaise = useMissingRoleReason('operator') === '' && resume?.costMin !== undefined && !IS_REPORT;
+function ResumeRun({
+  run,
+  phase,
+  resume,
+  cost,
+  isSecondary,
+}: Run & { readonly isSecondary?: true }): View | null {
+  const mayRaise =
+    useMissingRoleReason('operator') === '' && resume?.costMin !== undefined && !IS_REPORT;
   const costMax = useData(mayRaise ? endpoint('/run-options') : null, CARD_POLL_MS).data?.costMax;
   if (resume === null) return null;
   const { session, costMin, isHalted } = resume;
@@ -146,13 +183,20 @@ function ResumeRun({ run, phase, resume, cost, isSecondary }: Run & { readonly i
     ? HALTED
     : isUnaffordable &&
       `One more attempt needs a limit of ${formatCost(costMin)}, and skein.yaml allows ${formatCost(costMax)}. Raise the limit there.`;
-  const send = (_: string, { usd }: Readonly<Record<string, string>>): Promise<Schema<'ResumedRun'>> =>
-    post('/runs/{run}/resume', { run }, { session, ...(usd === undefined ? {} : { costMax: Math.round(Number(usd) * 1e6) }) });
+  const send = (
+    _: string,
+    { usd }: Readonly<Record<string, string>>,
+  ): Promise<Schema<'ResumedRun'>> =>
+    post(
+      '/runs/{run}/resume',
+      { run },
+      { session, ...(usd === undefined ? {} : { costMax: Math.round(Number(usd) * 1e6) }) },
+    );
   const body = (
     <>
       <p>
-        Unfinished tasks continue with the same agents, and tasks that were given up get new attempts. The run has spent{' '}
-        {formatCost(cost.spent)}
+        Unfinished tasks continue with the same agents, and tasks that were given up get new
+        attempts. The run has spent {formatCost(cost.spent)}
         {cost.limit !== null && ` of ${formatCost(cost.limit)}`}.
       </p>
       {costMin !== undefined && <HigherLimit current={cost.limit ?? 0} costMin={costMin} />}
@@ -165,18 +209,31 @@ function ResumeRun({ run, phase, resume, cost, isSecondary }: Run & { readonly i
       role="operator"
       kind={isSecondary ? undefined : 'primary'}
       disabled={disabled}
-      confirm={{ title: isRetry ? `Retry the failed tasks of run ${run}?` : `Resume run ${run}?`, body }}
+      confirm={{
+        title: isRetry ? `Retry the failed tasks of run ${run}?` : `Resume run ${run}?`,
+        body,
+      }}
       run={send}
       done={`Resumed run ${run}`}
     />
   );
 }
 
-/** The input for the new limit of a run that has reached its `current` one. Amounts are in millionths of a USD. */
-function HigherLimit({ current, costMin }: { readonly current: number; readonly costMin: number }): View {
+/**
+ * The input for the new limit of a run that has reached its `current` one. Amounts are in
+ * millionths of a USD.
+ */
+function HigherLimit({
+  current,
+  costMin,
+}: {
+  readonly current: number;
+  readonly costMin: number;
+}): View {
   const show = ({ costMax }: Schema<'RunOptions'>): View => (
     <label class="field">
-      New cost limit in USD: at least {formatCost(costMin)} for one more attempt, and at most {formatCost(costMax)}
+      New cost limit in USD: at least {formatCost(costMin)} for one more attempt, and at most{' '}
+      {formatCost(costMax)}
       <input
         name="usd"
         type="number"

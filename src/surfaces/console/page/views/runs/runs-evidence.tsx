@@ -1,7 +1,16 @@
 /** The evidence for a change, and the tests of a task's reproduction. */
 import { Ansi } from '../../components/ansi.tsx';
 import { Exact } from '../../components/exact.tsx';
-import { Badge, type Content, Markdown, Panel, type Schema, type Tone, type View, escapeInvisible } from '../../ui.ts';
+import {
+  Badge,
+  type Content,
+  Markdown,
+  Panel,
+  type Schema,
+  type Tone,
+  type View,
+  escapeInvisible,
+} from '../../ui.ts';
 import './runs-evidence.css';
 
 type Reproduction = NonNullable<Schema<'Task'>['reproduction']>;
@@ -13,8 +22,14 @@ interface Labelled {
   readonly place?: Schema<'TaskPlace'> | null;
 }
 
-const LABELS: Readonly<Record<NonNullable<Labelled['label']>, readonly [word: string, tone: Tone, meaning: string]>> = {
-  confirmed: ['confirmed', 'ok', 'An independent reproduction passes, and screening found no reason for a hold.'],
+const LABELS: Readonly<
+  Record<NonNullable<Labelled['label']>, readonly [word: string, tone: Tone, meaning: string]>
+> = {
+  confirmed: [
+    'confirmed',
+    'ok',
+    'An independent reproduction passes, and screening found no reason for a hold.',
+  ],
   verified: [
     'verified',
     'ok',
@@ -23,14 +38,19 @@ const LABELS: Readonly<Record<NonNullable<Labelled['label']>, readonly [word: st
   unverified: ['unproven', 'busy', 'No test shows that the task is done.'],
 };
 
-const isOutdated = ({ label, place }: Labelled): boolean => place?.isChanged === true && label !== 'unverified';
+const isOutdated = ({ label, place }: Labelled): boolean =>
+  place?.isChanged === true && label !== 'unverified';
 
 export function labelBadge(change: Labelled): Content {
   if (change.label === null) return null;
   const [word, tone, meaning] = LABELS[change.label];
   return (
     <span class="runs-label" data-label={isOutdated(change) ? 'outdated' : word} title={meaning}>
-      {isOutdated(change) ? <Badge>{word}, changed since</Badge> : <Badge tone={tone}>{word}</Badge>}
+      {isOutdated(change) ? (
+        <Badge>{word}, changed since</Badge>
+      ) : (
+        <Badge tone={tone}>{word}</Badge>
+      )}
     </span>
   );
 }
@@ -47,11 +67,12 @@ export function uncheckedList(lines: readonly string[]): Content {
   );
 }
 
-const REQUIREMENTS: Readonly<Record<Requirement['status'], readonly [words: string, tone: Tone]>> = {
-  shown: ['shown by a test', 'ok'],
-  failing: ['failing', 'bad'],
-  left: ['left to you', 'review'],
-};
+const REQUIREMENTS: Readonly<Record<Requirement['status'], readonly [words: string, tone: Tone]>> =
+  {
+    shown: ['shown by a test', 'ok'],
+    failing: ['failing', 'bad'],
+    left: ['left to you', 'review'],
+  };
 
 interface SummaryProps extends Labelled {
   /** The label in a sentence. */
@@ -61,12 +82,16 @@ interface SummaryProps extends Labelled {
   readonly requirements?: readonly Requirement[];
 }
 
-/** One line with the task's label and the first gap in its evidence. It opens to the requirements and the measurements. */
+/**
+ * One line with the task's label and the first gap in its evidence. It opens to the requirements
+ * and the measurements.
+ */
 export function EvidenceSummary(props: SummaryProps): View | null {
   const { label, standing, lines, unchecked, requirements = [] } = props;
   if (label === null) return null;
   const [word, , meaning] = LABELS[label];
-  const isRequirement = (line: string): boolean => requirements.some(({ text }) => line.includes(`: ${text}`));
+  const isRequirement = (line: string): boolean =>
+    requirements.some(({ text }) => line.includes(`: ${text}`));
   const headline = [standing.replace(new RegExp(`^${word}[;:]? ?`), ''), ...unchecked]
     .filter((part) => part !== '' && !isRequirement(part))
     .join('; ');
@@ -79,20 +104,29 @@ export function EvidenceSummary(props: SummaryProps): View | null {
         <p>
           {meaning}
           {isOutdated(props) && (
-            <b> The change was rebased or edited afterwards, and this evidence describes its earlier version.</b>
+            <b>
+              {' '}
+              The change was rebased or edited afterwards, and this evidence describes its earlier
+              version.
+            </b>
           )}
         </p>
         {requirements.length > 0 && (
           <ul class="runs-evidence" aria-label="Requirements">
             {requirements.map(({ text, status, why }) => (
               <li>
-                <Badge tone={REQUIREMENTS[status][1]}>{REQUIREMENTS[status][0]}</Badge> {escapeInvisible(text)}{' '}
+                <Badge tone={REQUIREMENTS[status][1]}>{REQUIREMENTS[status][0]}</Badge>{' '}
+                {escapeInvisible(text)}{' '}
                 {why !== '' && <span class="dim">({escapeInvisible(why)})</span>}
               </li>
             ))}
           </ul>
         )}
-        {evidenceList([standing, ...lines].filter((line) => line !== '' && line !== label && !isRequirement(line)))}
+        {evidenceList(
+          [standing, ...lines].filter(
+            (line) => line !== '' && line !== label && !isRequirement(line),
+          ),
+        )}
       </div>
     </details>
   );
@@ -110,7 +144,11 @@ export function evidenceList(lines: readonly string[], label = 'Evidence'): Cont
   );
 }
 
-export function ReproductionTests({ reproduction: { tests, omitted } }: { readonly reproduction: Reproduction }): View {
+export function ReproductionTests({
+  reproduction: { tests, omitted },
+}: {
+  readonly reproduction: Reproduction;
+}): View {
   return omitted === null ? (
     <div class="code" role="group" aria-label="The tests of the reproduction" tabindex={0}>
       <Exact text={tests.replaceAll(/^(?:index|new file mode) .*\n/gm, '')} />
@@ -120,12 +158,23 @@ export function ReproductionTests({ reproduction: { tests, omitted } }: { readon
   );
 }
 
-/** Both sides of a change that is held because it fails its reproduction. `said` is the last message of the change's agent. */
-export function Disagreement({ reproduction, said }: { readonly reproduction: Reproduction; readonly said: string }): View {
+/**
+ * Both sides of a change that is held because it fails its reproduction. `said` is the last message
+ * of the change's agent.
+ */
+export function Disagreement({
+  reproduction,
+  said,
+}: {
+  readonly reproduction: Reproduction;
+  readonly said: string;
+}): View {
   return (
     <div class="columns">
       <Panel title={`The reproduction, by ${escapeInvisible(reproduction.author)}`}>
-        <p class="dim">Its author never saw the change. Either the change or these tests are wrong.</p>
+        <p class="dim">
+          Its author never saw the change. Either the change or these tests are wrong.
+        </p>
         <ReproductionTests reproduction={reproduction} />
       </Panel>
       <Panel title="Its failure with the change">

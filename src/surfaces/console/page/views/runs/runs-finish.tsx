@@ -1,4 +1,7 @@
-/** The buttons that finish a task, besides landing it: opening its pull request, dismissing it, and picking another candidate. */
+/**
+ * The buttons that finish a task, besides landing it: opening its pull request, dismissing it, and
+ * picking another candidate.
+ */
 import { Action, escapeInvisible, navigate, post, type Schema, type View } from '../../ui.ts';
 import { useHaltReason } from './runs-halted.tsx';
 import { pullRequestLink, taskHref } from './runs-labels.tsx';
@@ -8,7 +11,11 @@ interface Props {
   readonly task: string;
 }
 
-export function OpenPullRequest({ run, task, isUpdate }: Props & { readonly isUpdate: boolean }): View {
+export function OpenPullRequest({
+  run,
+  task,
+  isUpdate,
+}: Props & { readonly isUpdate: boolean }): View {
   const haltReason = useHaltReason(run);
   const label = `${isUpdate ? 'Update' : 'Open'} pull request`;
   const confirm = {
@@ -55,7 +62,13 @@ export function PickAttempt(props: {
   const { attempt } = shown;
   const haltReason = useHaltReason(run);
   const isSettled = task.state === 'landed' || task.state === 'held';
-  if (!isSettled || shown.outcome !== 'outscored' || shown.change === null || shown.task !== task.id || task.fleetTask !== null) {
+  if (
+    !isSettled ||
+    shown.outcome !== 'outscored' ||
+    shown.change === null ||
+    shown.task !== task.id ||
+    task.fleetTask !== null
+  ) {
     return null;
   }
   const pick = async (): Promise<void> => {
@@ -63,7 +76,9 @@ export function PickAttempt(props: {
     navigate(taskHref({ run, task: task.rounds[0]! }, { tab: 'diff' }));
   };
   const how =
-    task.state === 'landed' ? 'A further commit replaces the chosen change with this one.' : 'It replaces the held change.';
+    task.state === 'landed'
+      ? 'A further commit replaces the chosen change with this one.'
+      : 'It replaces the held change.';
   const confirm = {
     title: `Use the change of attempt ${attempt}?`,
     body: `${how} It is screened and checked again. If that fails, the agent continues from it, within the run's limits.`,

@@ -1,4 +1,7 @@
-/** The page of a task of a fleet's coding agent: its conversation and its latest change, on whichever machine the task runs. */
+/**
+ * The page of a task of a fleet's coding agent: its conversation and its latest change, on
+ * whichever machine the task runs.
+ */
 import {
   Action,
   Empty,
@@ -21,7 +24,14 @@ import { Diff } from '../review/review-diff.tsx';
 import { Conversation, goToTaskDiff, SentNotice } from '../review/review-reply.tsx';
 import { type Reviewed, ApprovalSummary } from './runs-actions.tsx';
 import { evidenceList, EvidenceSummary, Objection } from './runs-evidence.tsx';
-import { formatCost, pullRequestLink, ReviewReasons, taskHref, ticketLink, stateTone } from './runs-labels.tsx';
+import {
+  formatCost,
+  pullRequestLink,
+  ReviewReasons,
+  taskHref,
+  ticketLink,
+  stateTone,
+} from './runs-labels.tsx';
 import { stateBadge } from './runs-places.tsx';
 import { Workspace } from './runs-workspace.tsx';
 
@@ -30,9 +40,9 @@ type Name = Schema<'FleetTaskName'>;
 const ROUTE = '/fleets/{fleet}/coding-agents/{agent}/tasks/{task}';
 
 /**
- * In the URL, `sent` is the id of a reply or approval that was just sent, whose progress the page shows. In the response,
- * `correlation` identifies the timeline of the task's latest call, and `local` names its run if that is in this server's
- * repository.
+ * In the URL, `sent` is the id of a reply or approval that was just sent, whose progress the page
+ * shows. In the response, `correlation` identifies the timeline of the task's latest call, and
+ * `local` names its run if that is in this server's repository.
  */
 export function FleetTaskView({ params: name, query: { sent } }: ViewProps<keyof Name>): View {
   const found = useLive(endpoint(ROUTE, name));
@@ -67,7 +77,8 @@ export function FleetTaskView({ params: name, query: { sent } }: ViewProps<keyof
 }
 
 /**
- * The body of the page. `change` is the commit of the latest change, and `standing` says what shows that the work is complete.
+ * The body of the page. `change` is the commit of the latest change, and `standing` says what shows
+ * that the work is complete.
  */
 function drawTask(name: Name, task: Schema<'FleetTask'>): View {
   const { state, message, needsReview, change, text, branch, ticket, pullRequest } = task;
@@ -87,17 +98,31 @@ function drawTask(name: Name, task: Schema<'FleetTask'>): View {
     <Diff
       key={`${change} ${state}`}
       task={name}
-      files={endpoint(`${ROUTE}/changes/{change}/files`, { ...name, change, heldFirst: state === 'held' })}
+      files={endpoint(`${ROUTE}/changes/{change}/files`, {
+        ...name,
+        change,
+        heldFirst: state === 'held',
+      })}
       diffOf={(query) => endpoint(`${ROUTE}/changes/{change}/diff`, { ...name, change, ...query })}
-      actions={(shown) => state === 'held' && <Approve name={name} shown={shown} reasons={needsReview} evidence={task} />}
+      actions={(shown) =>
+        state === 'held' && (
+          <Approve name={name} shown={shown} reasons={needsReview} evidence={task} />
+        )
+      }
     />
   );
   const working = state === 'working' && (
-    <Empty title="The task is in progress">Its diff appears here when the agent has finished.</Empty>
+    <Empty title="The task is in progress">
+      Its diff appears here when the agent has finished.
+    </Empty>
   );
   return (
     <>
-      <EvidenceSummary {...task} standing={state === 'held' ? '' : task.standing} lines={task.evidence} />
+      <EvidenceSummary
+        {...task}
+        standing={state === 'held' ? '' : task.standing}
+        lines={task.evidence}
+      />
       {task.objection.length > 0 && <Objection sections={task.objection} />}
       <Workspace change={working || diff ? [working, diff] : <Empty title="No diff" />}>
         <Conversation
@@ -129,7 +154,22 @@ function drawTask(name: Name, task: Schema<'FleetTask'>): View {
 
 function Approve({ name, ...reviewed }: Reviewed & { readonly name: Name }): View {
   const approve = async (): Promise<void> =>
-    goToTaskDiff(name, (await post(`${ROUTE}/approve`, name, { change: reviewed.shown.change })).id);
-  const confirm = { title: `Approve ${escapeInvisible(name.task)}?`, body: <ApprovalSummary {...reviewed} /> };
-  return <Action label="Approve…" role="approver" kind="primary" confirm={confirm} run={approve} done="The approval was sent" />;
+    goToTaskDiff(
+      name,
+      (await post(`${ROUTE}/approve`, name, { change: reviewed.shown.change })).id,
+    );
+  const confirm = {
+    title: `Approve ${escapeInvisible(name.task)}?`,
+    body: <ApprovalSummary {...reviewed} />,
+  };
+  return (
+    <Action
+      label="Approve…"
+      role="approver"
+      kind="primary"
+      confirm={confirm}
+      run={approve}
+      done="The approval was sent"
+    />
+  );
 }

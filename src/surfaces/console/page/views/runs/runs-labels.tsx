@@ -19,8 +19,8 @@ import {
 import { Exact } from '../../components/exact.tsx';
 
 /**
- * The label and colour for phases of runs, states of tasks, outcomes of attempts and results of checks. Any other value is shown
- * as in progress.
+ * The label and colour for phases of runs, states of tasks, outcomes of attempts and results of
+ * checks. Any other value is shown as in progress.
  */
 const LABELS: Readonly<Record<string, readonly [label: string, tone: Tone]>> = {
   finished: ['finished', 'ok'],
@@ -75,35 +75,58 @@ export type TaskName = { readonly run: string; readonly task: string } | Schema<
 
 export const stateLabel = (state: string): string => LABELS[state]?.[0] ?? state;
 export const stateTone = (state: string): Tone => LABELS[state]?.[1] ?? 'busy';
-export const badge = (state: string): View => <Badge tone={stateTone(state)}>{stateLabel(state)}</Badge>;
+export const badge = (state: string): View => (
+  <Badge tone={stateTone(state)}>{stateLabel(state)}</Badge>
+);
 /** Formats a cost that is given in millionths of a USD. */
-export const formatCost = (micros: number | 'unknown'): string => (micros === 'unknown' ? micros : formatDollars(micros / 1e6));
+export const formatCost = (micros: number | 'unknown'): string =>
+  micros === 'unknown' ? micros : formatDollars(micros / 1e6);
 export const taskLink = (run: string, task: string): string => taskHref({ run, task });
 
 export function taskHref(name: TaskName, query?: Parameters<typeof link>[1]): string {
   return link(
-    'run' in name ? path`/runs/${name.run}/tasks/${name.task}` : path`/runs/fleets/${name.fleet}/${name.agent}/${name.task}`,
+    'run' in name
+      ? path`/runs/${name.run}/tasks/${name.task}`
+      : path`/runs/fleets/${name.fleet}/${name.agent}/${name.task}`,
     query,
   );
 }
 
 export function pullRequestLink(url: string | null): Content {
-  return url !== null && <ExternalLink href={url}>Pull request{/\/\d+$/.exec(url)?.[0].replace('/', ' #')}</ExternalLink>;
+  return (
+    url !== null && (
+      <ExternalLink href={url}>
+        Pull request{/\/\d+$/.exec(url)?.[0].replace('/', ' #')}
+      </ExternalLink>
+    )
+  );
 }
 
 export function ticketLink(ticket: Schema<'TicketLink'> | null): Content {
-  return ticket !== null && <ExternalLink href={ticket.url}>Ticket {escapeInvisible(ticket.id)}</ExternalLink>;
+  return (
+    ticket !== null && (
+      <ExternalLink href={ticket.url}>Ticket {escapeInvisible(ticket.id)}</ExternalLink>
+    )
+  );
 }
 
 export function attemptState({ outcome, role }: Schema<'TaskAttempt'>): string {
-  return outcome === 'landed' ? 'accepted' : role === 'reproduction' && outcome === 'refused' ? 'not-usable' : outcome;
+  return outcome === 'landed'
+    ? 'accepted'
+    : role === 'reproduction' && outcome === 'refused'
+      ? 'not-usable'
+      : outcome;
 }
 
 export function attemptBadge(attempt: Schema<'TaskAttempt'>): View {
   return badge(attemptState(attempt));
 }
 
-export function ReviewReasons({ reasons }: { readonly reasons: readonly Schema<'ReviewReason'>[] }): View {
+export function ReviewReasons({
+  reasons,
+}: {
+  readonly reasons: readonly Schema<'ReviewReason'>[];
+}): View {
   return (
     <div class="said">
       {reasons.map(({ kind, detail }) => (
@@ -116,7 +139,13 @@ export function ReviewReasons({ reasons }: { readonly reasons: readonly Schema<'
 }
 
 /** A table with the result of each check. */
-export function Checks({ verdicts, label = 'Checks' }: { readonly verdicts: readonly Verdict[]; readonly label?: string }): View {
+export function Checks({
+  verdicts,
+  label = 'Checks',
+}: {
+  readonly verdicts: readonly Verdict[];
+  readonly label?: string;
+}): View {
   const details = ({ passed, failed, findings, cause, skipNote = '' }: Verdict): string =>
     [
       passed + failed > 0 && `${passed} passed, ${failed} failed`,
@@ -127,17 +156,26 @@ export function Checks({ verdicts, label = 'Checks' }: { readonly verdicts: read
       .filter(Boolean)
       .join('; ');
   const columns: Column<Verdict>[] = [
-    { title: 'Result', cell: ({ status, notCompared }: Verdict) => badge(notCompared === NO_TEST_RAN ? 'no-test' : status) },
+    {
+      title: 'Result',
+      cell: ({ status, notCompared }: Verdict) =>
+        badge(notCompared === NO_TEST_RAN ? 'no-test' : status),
+    },
     {
       title: 'Check',
       kind: 'wide',
       cell: (one: Verdict) => (
         <>
-          <code>{escapeInvisible(one.check)}</code> {details(one) !== '' && <span class="dim">· {details(one)}</span>}
+          <code>{escapeInvisible(one.check)}</code>{' '}
+          {details(one) !== '' && <span class="dim">· {details(one)}</span>}
         </>
       ),
     },
-    { title: 'Time', kind: 'number', cell: ({ durationMs }: Verdict) => formatDuration(durationMs) },
+    {
+      title: 'Time',
+      kind: 'number',
+      cell: ({ durationMs }: Verdict) => formatDuration(durationMs),
+    },
   ];
   return <Table label={label} rows={verdicts} columns={columns} />;
 }

@@ -1,4 +1,7 @@
-/** The button and the dialog that bring the commits of a run or a task to the branch that the user has checked out. */
+/**
+ * The button and the dialog that bring the commits of a run or a task to the branch that the user
+ * has checked out.
+ */
 import {
   Action,
   endpoint,
@@ -26,9 +29,14 @@ export function Land(props: {
 }): View {
   const { run, task, isReady, disabled } = props;
   const haltReason = useHaltReason(run);
-  const land = async (_: string, { plan }: Readonly<Record<string, string>>): Promise<Schema<'LandedRun'>> => {
+  const land = async (
+    _: string,
+    { plan }: Readonly<Record<string, string>>,
+  ): Promise<Schema<'LandedRun'>> => {
     if (plan === undefined) {
-      throw new Error('Nothing has landed: the plan had not loaded, or has no changes. Read it, and try again.');
+      throw new Error(
+        'Nothing has landed: the plan had not loaded, or has no changes. Read it, and try again.',
+      );
     }
     return post('/runs/{run}/land', { run }, { plan, task });
   };
@@ -57,30 +65,49 @@ export function Land(props: {
 }
 
 /**
- * Shows what landing would do. `plan` identifies this plan, and is submitted with the dialog, so that the server refuses to land
- * if the plan has changed. It is null if there is nothing to land.
+ * Shows what landing would do. `plan` identifies this plan, and is submitted with the dialog, so
+ * that the server refuses to land if the plan has changed. It is null if there is nothing to land.
  */
-function LandingPlan({ run, task: only }: { readonly run: string; readonly task: string | undefined }): View {
+function LandingPlan({
+  run,
+  task: only,
+}: {
+  readonly run: string;
+  readonly task: string | undefined;
+}): View {
   const runBranch = `skein/${run}`;
   const found = useData(endpoint('/runs/{run}/landing', { run, task: only, resolve: true }));
-  const show = ({ plan, branch, how, from, to, changes: rounds, leftOut, notes, conflicts }: Schema<'LandingPlan'>): View => {
+  const show = ({
+    plan,
+    branch,
+    how,
+    from,
+    to,
+    changes: rounds,
+    leftOut,
+    notes,
+    conflicts,
+  }: Schema<'LandingPlan'>): View => {
     const yours = <code>{escapeInvisible(branch)}</code>;
     if (plan === null) {
       return (
         <>
           <p>
-            {yours} already contains {leftOut.length === 0 ? 'these changes' : 'every change that can land'}.
+            {yours} already contains{' '}
+            {leftOut.length === 0 ? 'these changes' : 'every change that can land'}.
           </p>
           <LeftOut tasks={leftOut} />
         </>
       );
     }
     // A task's last round has the evidence for all of them.
-    const changes = [...Map.groupBy(rounds, ({ task, follows }) => follows ?? task)].map(([task, own]) => ({
-      ...own.at(-1)!,
-      task,
-      title: own[0]!.title,
-    }));
+    const changes = [...Map.groupBy(rounds, ({ task, follows }) => follows ?? task)].map(
+      ([task, own]) => ({
+        ...own.at(-1)!,
+        task,
+        title: own[0]!.title,
+      }),
+    );
     const unproven = changes.filter(({ label }) => label === 'unverified').length;
     const facts = {
       From: <code>{runBranch}</code>,
@@ -110,7 +137,8 @@ function LandingPlan({ run, task: only }: { readonly run: string; readonly task:
         {unproven > 0 && (
           <Notice tone="busy">
             <b>
-              {formatInteger(unproven)} of {plural(changes.length, 'change')} {unproven === 1 ? 'is' : 'are'} unproven.
+              {formatInteger(unproven)} of {plural(changes.length, 'change')}{' '}
+              {unproven === 1 ? 'is' : 'are'} unproven.
             </b>{' '}
             No test shows that the task is done, so read the diff first.
           </Notice>
@@ -129,13 +157,16 @@ function LandingPlan({ run, task: only }: { readonly run: string; readonly task:
         <LeftOut tasks={leftOut} />
         {how === 'rebase' && unproven < changes.length && (
           <Notice tone="busy">
-            After the rebase of <code>{runBranch}</code> onto {yours}, a change keeps its label only if its tests still pass.
+            After the rebase of <code>{runBranch}</code> onto {yours}, a change keeps its label only
+            if its tests still pass.
           </Notice>
         )}
         {notes.map((note) => (
           <Notice>{note}</Notice>
         ))}
-        <p>The checks and your commit hooks run first. Then your branch and its working tree move.</p>
+        <p>
+          The checks and your commit hooks run first. Then your branch and its working tree move.
+        </p>
         <input type="hidden" name="plan" value={plan} />
       </>
     );

@@ -1,6 +1,19 @@
-/** The diff of an attempt whose agent is still working. It grows as the agent edits, and its lines take comments. */
+/**
+ * The diff of an attempt whose agent is still working. It grows as the agent edits, and its lines
+ * take comments.
+ */
 import { Exact } from '../../components/exact.tsx';
-import { Empty, endpoint, escapeInvisible, Load, Notice, plural, type Schema, useLive, type View } from '../../ui.ts';
+import {
+  Empty,
+  endpoint,
+  escapeInvisible,
+  Load,
+  Notice,
+  plural,
+  type Schema,
+  useLive,
+  type View,
+} from '../../ui.ts';
 import { replyDraft } from '../review/review-drafts.ts';
 import { DiffTable } from '../review/review-lines.tsx';
 import type { TaskName } from './runs-labels.tsx';
@@ -23,7 +36,8 @@ export function LiveDiff({ which, replyTo }: Props): View {
       <div>
         <div class="panel-head diff-bar">
           <span>
-            <b>{plural(files.length + more, 'file')} so far.</b> The agent is still working, and nothing has been checked.
+            <b>{plural(files.length + more, 'file')} so far.</b> The agent is still working, and
+            nothing has been checked.
           </span>
         </div>
         <div class="stack">
@@ -37,12 +51,20 @@ export function LiveDiff({ which, replyTo }: Props): View {
                 <span class="dim">{status}</span>
               </summary>
               {hunks.length > 0 && (
-                <DiffTable hunks={hunks} path={path} change={`attempt ${which.attempt}`} draft={draft} isSplit={false} />
+                <DiffTable
+                  hunks={hunks}
+                  path={path}
+                  change={`attempt ${which.attempt}`}
+                  draft={draft}
+                  isSplit={false}
+                />
               )}
               {omitted !== null && <p>Not shown: {escapeInvisible(omitted)}.</p>}
             </details>
           ))}
-          {more > 0 && <Notice>Not shown until the agent has finished: {plural(more, 'more file')}.</Notice>}
+          {more > 0 && (
+            <Notice>Not shown until the agent has finished: {plural(more, 'more file')}.</Notice>
+          )}
         </div>
       </div>
     );

@@ -1,4 +1,7 @@
-/** The page that starts a run. A person writes a task or picks a task file, chooses agents, reads the plan, and starts it. */
+/**
+ * The page that starts a run. A person writes a task or picks a task file, chooses agents, reads
+ * the plan, and starts it.
+ */
 import { type FormDraft, openFormDraft, useDraftedForm } from '../../form-drafts.ts';
 import { useLayoutEffect } from 'preact/hooks';
 import { useStore } from '../../store.ts';
@@ -63,7 +66,14 @@ const TASK_COLUMNS: readonly Column<PlannedTask>[] = [
 ];
 
 export function NewRunButton(): View {
-  return <Action label="New run" role="operator" kind="primary" run={async () => navigate(link('/runs/new'))} />;
+  return (
+    <Action
+      label="New run"
+      role="operator"
+      kind="primary"
+      run={async () => navigate(link('/runs/new'))}
+    />
+  );
 }
 
 export function NewRunView(): View {
@@ -72,8 +82,10 @@ export function NewRunView(): View {
   const options = useData(missingRole === '' ? endpoint('/run-options') : null);
   const lede = repository !== null && (
     <>
-      Agents work in private clones of <code>{escapeInvisible(repository)}</code>, on the console's machine
-      {cluster.length > 0 && ", outside the cluster and its fleets' budgets"}. The run continues if the console exits.
+      Agents work in private clones of <code>{escapeInvisible(repository)}</code>, on the console's
+      machine
+      {cluster.length > 0 && ", outside the cluster and its fleets' budgets"}. The run continues if
+      the console exits.
     </>
   );
   return (
@@ -120,7 +132,9 @@ function NewRun({ agents, files, filesTotal, costMax, costDayMax, reproduce }: O
       await draft.settled;
       const choice = { ...written, images: [...draft.value.images] };
       const plan = await post('/run-plans', {}, choice);
-      if (edits.current === before) setPlanned({ choice, plan, key: crypto.getRandomValues(new Uint32Array(4)).join('-') });
+      if (edits.current === before) {
+        setPlanned({ choice, plan, key: crypto.getRandomValues(new Uint32Array(4)).join('-') });
+      }
     });
   };
   return (
@@ -128,10 +142,18 @@ function NewRun({ agents, files, filesTotal, costMax, costDayMax, reproduce }: O
       <Panel title="Work">
         <form ref={formRef} class="stack" onSubmit={submit} onInput={onEdit}>
           <div class="diff-layout" role="group" aria-label="Source of the tasks">
-            <button type="button" aria-pressed={!isFile} onClick={() => (draft.write('source', 'task'), onEdit())}>
+            <button
+              type="button"
+              aria-pressed={!isFile}
+              onClick={() => (draft.write('source', 'task'), onEdit())}
+            >
               Write a task
             </button>
-            <button type="button" aria-pressed={isFile} onClick={() => (draft.write('source', 'file'), onEdit())}>
+            <button
+              type="button"
+              aria-pressed={isFile}
+              onClick={() => (draft.write('source', 'file'), onEdit())}
+            >
               Pick a task file
             </button>
           </div>
@@ -141,20 +163,36 @@ function NewRun({ agents, files, filesTotal, costMax, costDayMax, reproduce }: O
           </label>
           <label class="field" hidden={!isFile}>
             Task file
-            {filesTotal > files.length && ` (${formatInteger(files.length)} of ${formatInteger(filesTotal)} are suggested)`}
-            <input name="file" list="task-files" required={isFile} placeholder={files[0]} autocomplete="off" />
+            {filesTotal > files.length &&
+              ` (${formatInteger(files.length)} of ${formatInteger(filesTotal)} are suggested)`}
+            <input
+              name="file"
+              list="task-files"
+              required={isFile}
+              placeholder={files[0]}
+              autocomplete="off"
+            />
           </label>
           <datalist id="task-files">
             {files.map((file) => (
               <option value={file} />
             ))}
           </datalist>
-          <ImagePicker images={images} onChange={(change) => (onEdit(), draft.editImages(change))} />
+          <ImagePicker
+            images={images}
+            onChange={(change) => (onEdit(), draft.editImages(change))}
+          />
           <fieldset>
             <legend>Agents</legend>
             {agents.map(({ name, description }) => (
               <label key={name}>
-                <input type="checkbox" name="agent" data-draft value={name} defaultChecked={name === onlyChoice} />
+                <input
+                  type="checkbox"
+                  name="agent"
+                  data-draft
+                  value={name}
+                  defaultChecked={name === onlyChoice}
+                />
                 <span>
                   <b>{name}</b> <span class="dim">{escapeInvisible(description)}</span>
                 </span>
@@ -168,7 +206,8 @@ function NewRun({ agents, files, filesTotal, costMax, costDayMax, reproduce }: O
               <span>
                 <b>Write a reproduction</b>{' '}
                 <span class="dim">
-                  Tests from the task, by an agent that never sees the change. The plan counts the paid attempts that this adds.
+                  Tests from the task, by an agent that never sees the change. The plan counts the
+                  paid attempts that this adds.
                 </span>
               </span>
             </label>
@@ -179,7 +218,11 @@ function NewRun({ agents, files, filesTotal, costMax, costDayMax, reproduce }: O
           </label>
           {problem !== null && <Failure problem={problem} />}
           <div class="row end">
-            <button type="submit" class={`button ${planned === null ? 'primary' : ''}`} aria-busy={isPending}>
+            <button
+              type="submit"
+              class={`button ${planned === null ? 'primary' : ''}`}
+              aria-busy={isPending}
+            >
               Show plan
             </button>
           </div>
@@ -187,7 +230,10 @@ function NewRun({ agents, files, filesTotal, costMax, costDayMax, reproduce }: O
       </Panel>
       <Panel title="Plan">
         {planned === null ? (
-          <p class="dim">The plan lists the tasks, the limits and every command. Nothing starts before you have seen it.</p>
+          <p class="dim">
+            The plan lists the tasks, the limits and every command. Nothing starts before you have
+            seen it.
+          </p>
         ) : (
           <PlanView key={planned.key} planned={planned} draft={draft} costDayMax={costDayMax} />
         )}
@@ -198,25 +244,53 @@ function NewRun({ agents, files, filesTotal, costMax, costDayMax, reproduce }: O
 
 /** The paid attempts that the settings for evidence add to a task, or an empty text. */
 function extraAttempts({ reproduce, candidates, reviewer }: Plan): string {
-  return [reproduce && 'a reproduction', candidates > 1 && `${candidates} candidates`, reviewer && 'a review']
+  return [
+    reproduce && 'a reproduction',
+    candidates > 1 && `${candidates} candidates`,
+    reviewer && 'a review',
+  ]
     .filter(Boolean)
     .join(' and ');
 }
 
-function PlanView(props: { readonly planned: Planned; readonly draft: FormDraft; readonly costDayMax: number | null }): View {
+function PlanView(props: {
+  readonly planned: Planned;
+  readonly draft: FormDraft;
+  readonly costDayMax: number | null;
+}): View {
   const { planned, draft, costDayMax } = props;
   const { least, most } = planned.plan.paidAttempts;
   const refusal = useHaltReason() || planned.plan.refusal;
-  const { tasks, commands, notes, costMax, isDefaultLimit, attemptsMax, agentsAtOnce, sandbox, commit, plan } = planned.plan;
+  const {
+    tasks,
+    commands,
+    notes,
+    costMax,
+    isDefaultLimit,
+    attemptsMax,
+    agentsAtOnce,
+    sandbox,
+    commit,
+    plan,
+  } = planned.plan;
   const { isPending, problem, start } = useAction();
   const top = useRef<HTMLDivElement>(null);
   // On a narrow screen the plan is below the form.
   useLayoutEffect(() => top.current!.focus(), []);
   const startRun = async (): Promise<void> => {
-    const { run } = await post('/runs', {}, { ...planned.choice, plan }, { 'idempotency-key': planned.key });
+    const { run } = await post(
+      '/runs',
+      {},
+      { ...planned.choice, plan },
+      { 'idempotency-key': planned.key },
+    );
     await draft.clear();
     toast(`Started run ${run}`);
-    navigate(tasks.length === 1 ? taskHref({ run, task: tasks[0]!.id }, { tab: 'diff' }) : link(path`/runs/${run}`));
+    navigate(
+      tasks.length === 1
+        ? taskHref({ run, task: tasks[0]!.id }, { tab: 'diff' })
+        : link(path`/runs/${run}`),
+    );
   };
   const facts = {
     'Cost limit': (
@@ -251,7 +325,8 @@ function PlanView(props: { readonly planned: Planned; readonly draft: FormDraft;
       ))}
       {refusal !== null && (
         <Notice tone="bad">
-          This run cannot start. {escapeInvisible(refusal.replace(/^./, (first) => first.toUpperCase()))}
+          This run cannot start.{' '}
+          {escapeInvisible(refusal.replace(/^./, (first) => first.toUpperCase()))}
         </Notice>
       )}
       {problem !== null && <Failure problem={problem} />}

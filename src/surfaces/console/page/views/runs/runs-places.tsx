@@ -1,6 +1,14 @@
 /** Says where finished work is: on the run's own branch, or on the user's. */
 import { exitText } from '../../../../../core/structures/plain-names.ts';
-import { Badge, type Content, type Schema, type Tone, type View, escapeInvisible, formatInteger } from '../../ui.ts';
+import {
+  Badge,
+  type Content,
+  type Schema,
+  type Tone,
+  type View,
+  escapeInvisible,
+  formatInteger,
+} from '../../ui.ts';
 import { badge } from './runs-labels.tsx';
 
 type Place = Schema<'TaskPlace'>;
@@ -13,7 +21,11 @@ const PLACES: Readonly<Record<Place['kind'], readonly [words: string, tone: Tone
 };
 
 /** The badge of a task: its place if it is done, and otherwise its state. */
-export function stateBadge(task: { readonly state: string; readonly place: Place | null; readonly isDismissed?: boolean }): View {
+export function stateBadge(task: {
+  readonly state: string;
+  readonly place: Place | null;
+  readonly isDismissed?: boolean;
+}): View {
   const { state, place, isDismissed = false } = task;
   if (isDismissed && place?.kind !== 'user-branch') return badge('dismissed');
   if (state !== 'landed' || place === null) return badge(state);
@@ -36,7 +48,10 @@ export function placeText({ kind, branch }: Place): string {
   }[kind];
 }
 
-/** Counts the tasks of a run that are only on its own branch, and those that the checked-out branch has. */
+/**
+ * Counts the tasks of a run that are only on its own branch, and those that the checked-out branch
+ * has.
+ */
 export function placeBadges({
   run,
   landedOn,
@@ -56,7 +71,9 @@ export function placeBadges({
   ];
 }
 
-/** How a run ended. Its `status` is the CLI's sentence, in which "landed" means the run's branch. */
+/**
+ * How a run ended. Its `status` is the CLI's sentence, in which "landed" means the run's branch.
+ */
 export function runStatusText({ status }: Schema<'Run'>): string {
   return exitText(status);
 }

@@ -24,7 +24,14 @@ interface Props {
 }
 type Preview = Schema<'TaskPreview'>;
 
-const TONES = { starting: 'busy', ready: 'ok', stopped: 'idle', idle: 'idle', halted: 'bad', failed: 'bad' } as const;
+const TONES = {
+  starting: 'busy',
+  ready: 'ok',
+  stopped: 'idle',
+  idle: 'idle',
+  halted: 'bad',
+  failed: 'bad',
+} as const;
 /** The log follows new output while it is scrolled to within this many pixels of its end. */
 const FOLLOW_PIXELS = 20;
 
@@ -33,11 +40,22 @@ export function PreviewButton({ run, task }: Props): View | null {
   const haltReason = useHaltReason(run);
   const state = usePreview({ run, task })?.state;
   if (state === 'starting' || state === 'ready') {
-    return <Action label="Stop preview" role="operator" run={() => post('/runs/{run}/tasks/{task}/preview/stop', names)} />;
+    return (
+      <Action
+        label="Stop preview"
+        role="operator"
+        run={() => post('/runs/{run}/tasks/{task}/preview/stop', names)}
+      />
+    );
   }
   if (task.state !== 'landed' && task.state !== 'held') return null;
   return (
-    <Action label="Preview" role="operator" disabled={haltReason} run={() => post('/runs/{run}/tasks/{task}/preview', names)} />
+    <Action
+      label="Preview"
+      role="operator"
+      disabled={haltReason}
+      run={() => post('/runs/{run}/tasks/{task}/preview', names)}
+    />
   );
 }
 
@@ -46,11 +64,16 @@ export function PreviewPanel(props: Props): View | null {
   if (preview === undefined || preview.state === 'none') return null;
   const { state, url, commit, command, detail } = preview;
   return (
-    <Panel title="Preview" actions={<Badge tone={TONES[state]}>{state === 'ready' ? 'running' : state}</Badge>}>
+    <Panel
+      title="Preview"
+      actions={<Badge tone={TONES[state]}>{state === 'ready' ? 'running' : state}</Badge>}
+    >
       {url !== null && (
         <p class="runs-text">
           <ExternalLink href={url}>{url}</ExternalLink>{' '}
-          <span class="dim">Unreviewed code. The link works only on the machine that runs Skein.</span>
+          <span class="dim">
+            Unreviewed code. The link works only on the machine that runs Skein.
+          </span>
         </p>
       )}
       {detail !== '' && state !== 'stopped' && <p class="runs-text">{escapeInvisible(detail)}</p>}
@@ -67,12 +90,19 @@ export function PreviewPanel(props: Props): View | null {
 function Log({ log, isLogCut }: Preview): View {
   const element = useRef<HTMLDivElement>(null);
   const box = element.current;
-  const isAtEnd = box === null || box.scrollHeight - box.scrollTop - box.clientHeight < FOLLOW_PIXELS;
+  const isAtEnd =
+    box === null || box.scrollHeight - box.scrollTop - box.clientHeight < FOLLOW_PIXELS;
   useLayoutEffect(() => {
     if (isAtEnd) element.current!.scrollTop = element.current!.scrollHeight;
   }, [log, isAtEnd]);
   return (
-    <div class="code runs-preview-log" role="group" aria-label="Preview log" tabindex={0} ref={element}>
+    <div
+      class="code runs-preview-log"
+      role="group"
+      aria-label="Preview log"
+      tabindex={0}
+      ref={element}
+    >
       {isLogCut && <div class="dim">Earlier output is not kept.</div>}
       {log === '' ? <span class="dim">No output</span> : <Ansi text={log} />}
     </div>
@@ -81,5 +111,9 @@ function Log({ log, isLogCut }: Preview): View {
 
 function usePreview({ run, task }: Props): Preview | undefined {
   const mayRead = useMissingRoleReason('operator') === '' && !IS_REPORT;
-  return useLive(mayRead ? endpoint('/runs/{run}/tasks/{task}/preview', { run, task: task.rounds[0]! }) : null).data ?? undefined;
+  return (
+    useLive(
+      mayRead ? endpoint('/runs/{run}/tasks/{task}/preview', { run, task: task.rounds[0]! }) : null,
+    ).data ?? undefined
+  );
 }

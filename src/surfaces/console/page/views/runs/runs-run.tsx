@@ -1,4 +1,7 @@
-/** The page of one run of coding agents: its key figures, its next step, and its tasks as a board, a graph or a list. */
+/**
+ * The page of one run of coding agents: its key figures, its next step, and its tasks as a board, a
+ * graph or a list.
+ */
 import {
   type Column,
   Empty,
@@ -32,7 +35,15 @@ import { AddTask } from './runs-actions.tsx';
 import { Board } from './runs-board.tsx';
 import { NextStep } from './runs-continue.tsx';
 import { evidenceList, labelBadge } from './runs-evidence.tsx';
-import { badge, Checks, formatCost, stateLabel, pullRequestLink, taskLink, stateTone } from './runs-labels.tsx';
+import {
+  badge,
+  Checks,
+  formatCost,
+  stateLabel,
+  pullRequestLink,
+  taskLink,
+  stateTone,
+} from './runs-labels.tsx';
 import { Land } from './runs-land.tsx';
 import { placeBadges, stateBadge } from './runs-places.tsx';
 
@@ -52,14 +63,21 @@ const TABS = [
 const NO_TASKS = <Empty title="No tasks to show" />;
 
 /**
- * The URL's query filters the tasks by `state`, by search text, and by `around`, which selects one task with its direct
- * dependencies and dependents. With `state` or `around`, the default tab is the graph.
+ * The URL's query filters the tasks by `state`, by search text, and by `around`, which selects one
+ * task with its direct dependencies and dependents. With `state` or `around`, the default tab is
+ * the graph.
  */
 export function RunView({ params: { run }, query }: ViewProps<'run'>): View {
   const found = useLive(endpoint('/runs/{run}', { run }));
   const { data } = found;
-  const { state, q: search, around, tab = (state ?? around) === undefined ? 'board' : 'graph' } = query;
-  const branchAndAgents = data && ` on ${data.branch}${data.agents.length > 0 ? ` with ${data.agents.join(', ')}` : ''}`;
+  const {
+    state,
+    q: search,
+    around,
+    tab = (state ?? around) === undefined ? 'board' : 'graph',
+  } = query;
+  const branchAndAgents =
+    data && ` on ${data.branch}${data.agents.length > 0 ? ` with ${data.agents.join(', ')}` : ''}`;
   const lede = data && (
     <>
       Started <Time at={data.startedAt} />
@@ -102,7 +120,8 @@ export function RunView({ params: { run }, query }: ViewProps<'run'>): View {
             <ul class="runs-evidence">
               {findings.map(({ kind, title, show }) => (
                 <li>
-                  <b>{escapeInvisible(kind)}:</b> {escapeInvisible(title)} <code class="dim">{escapeInvisible(show)}</code>
+                  <b>{escapeInvisible(kind)}:</b> {escapeInvisible(title)}{' '}
+                  <code class="dim">{escapeInvisible(show)}</code>
                 </li>
               ))}
             </ul>
@@ -141,7 +160,10 @@ export function RunView({ params: { run }, query }: ViewProps<'run'>): View {
   );
 }
 
-/** The key figures at the top of the page. `columns` has the number of tasks in each column of the board. */
+/**
+ * The key figures at the top of the page. `columns` has the number of tasks in each column of the
+ * board.
+ */
 function runStats({ run, grouped: { tasks }, columns, cost, tokens }: Run): Stat[] {
   const counter = (label: string, column: keyof Run['columns'], tone?: Tone): Stat => ({
     label,
@@ -150,21 +172,34 @@ function runStats({ run, grouped: { tasks }, columns, cost, tokens }: Run): Stat
     tone: columns[column] > 0 ? tone : undefined,
   });
   // The note ("of 20") and the used share for a figure that may have a limit.
-  const limitProgress = (used: number, limit: number | null, format: (value: number) => string): Partial<Stat> =>
-    limit === null ? { note: 'no limit' } : { note: `of ${format(limit)}`, share: used / Math.max(1, limit) };
+  const limitProgress = (
+    used: number,
+    limit: number | null,
+    format: (value: number) => string,
+  ): Partial<Stat> =>
+    limit === null
+      ? { note: 'no limit' }
+      : { note: `of ${format(limit)}`, share: used / Math.max(1, limit) };
   return [
     { ...counter('Done', 'done'), ...limitProgress(columns.done, tasks, formatInteger) },
     counter('In progress', 'working'),
     counter('Needs you', 'needs-you', 'review'),
     counter('Not done', 'not-done', 'bad'),
     {
-      label: cost.unknownAttempts === 0 ? 'Cost' : `Known cost (${formatInteger(cost.unknownAttempts)} unreported)`,
+      label:
+        cost.unknownAttempts === 0
+          ? 'Cost'
+          : `Known cost (${formatInteger(cost.unknownAttempts)} unreported)`,
       value:
         formatCost(cost.spent === 0 && cost.unknownAttempts > 0 ? 'unknown' : cost.spent) +
         (cost.isEstimate ? ' (estimated)' : ''),
       ...limitProgress(cost.spent, cost.limit, formatCost),
     },
-    { label: 'Tokens reported', value: formatInteger(tokens.used), ...limitProgress(tokens.used, tokens.limit, formatInteger) },
+    {
+      label: 'Tokens reported',
+      value: formatInteger(tokens.used),
+      ...limitProgress(tokens.used, tokens.limit, formatInteger),
+    },
   ];
 }
 
@@ -184,7 +219,9 @@ function TaskGraph({ run, filter }: TasksProps): View {
       href: taskLink(run, id),
     }));
     // Here `needs` lists a task's dependencies by their positions in `items`.
-    const edges = items.flatMap(({ id, needs }) => needs.map((at) => ({ from: items[at]!.id, to: id })));
+    const edges = items.flatMap(({ id, needs }) =>
+      needs.map((at) => ({ from: items[at]!.id, to: id })),
+    );
     return (
       <Graph
         label="Task graph; the List tab has the same tasks"
@@ -203,7 +240,9 @@ function TaskGraph({ run, filter }: TasksProps): View {
 }
 
 function TaskList({ run, filter }: TasksProps): View {
-  const tasks = usePaged(endpoint('/runs/{run}/tasks', { run, grouped: true, ...filter }), { pace: 'live' });
+  const tasks = usePaged(endpoint('/runs/{run}/tasks', { run, grouped: true, ...filter }), {
+    pace: 'live',
+  });
   const needs = (row: Row): string =>
     `${row.needs.slice(0, 3).join(', ')}${row.needs.length > 3 ? ` and ${row.needs.length - 3} more` : ''}`;
   const columns: Column<Row>[] = [
@@ -230,5 +269,13 @@ function TaskList({ run, filter }: TasksProps): View {
     { title: 'Needs', kind: 'optional', cell: needs },
     { title: 'Attempts', kind: 'number', cell: ({ attempts }: Row) => attempts },
   ];
-  return <Table label="Task list" paged={tasks} columns={columns} empty={NO_TASKS} href={({ id }: Row) => taskLink(run, id)} />;
+  return (
+    <Table
+      label="Task list"
+      paged={tasks}
+      columns={columns}
+      empty={NO_TASKS}
+      href={({ id }: Row) => taskLink(run, id)}
+    />
+  );
 }

@@ -1,6 +1,7 @@
 /**
- * The page of one task of a run, with all its rounds: its state and the reason for it, and each attempt with its checks, diff and
- * transcript. `task.id` is the id of the current round, and an attempt's `said` is the agent's last message.
+ * The page of one task of a run, with all its rounds: its state and the reason for it, and each
+ * attempt with its checks, diff and transcript. `task.id` is the id of the current round, and an
+ * attempt's `said` is the agent's last message.
  */
 import { ruleName } from '../../../../../core/structures/plain-names.ts';
 import {
@@ -38,7 +39,14 @@ import { Conversation } from '../review/review-reply.tsx';
 import { CancelTask, DecisionButtons } from './runs-actions.tsx';
 import { Candidates } from './runs-candidates.tsx';
 import { RetryTask, StoppedRun } from './runs-continue.tsx';
-import { Disagreement, evidenceList, EvidenceSummary, labelBadge, ReproductionTests, Objection } from './runs-evidence.tsx';
+import {
+  Disagreement,
+  evidenceList,
+  EvidenceSummary,
+  labelBadge,
+  ReproductionTests,
+  Objection,
+} from './runs-evidence.tsx';
 import {
   attemptBadge,
   attemptState,
@@ -67,7 +75,10 @@ type Attempt = Schema<'TaskAttempt'>;
 const SETTLED: readonly string[] = ['held', 'needs-input', 'open', 'failed', 'blocked'];
 
 const COLUMNS: readonly Column<Attempt>[] = [
-  { title: 'Attempt', cell: ({ attempt }: Attempt) => <span class="nowrap">Attempt {attempt}</span> },
+  {
+    title: 'Attempt',
+    cell: ({ attempt }: Attempt) => <span class="nowrap">Attempt {attempt}</span>,
+  },
   {
     title: 'Outcome',
     cell: attemptBadge,
@@ -83,7 +94,11 @@ const COLUMNS: readonly Column<Attempt>[] = [
     ),
   },
   { title: 'Started', kind: 'optional', cell: ({ startedAt }: Attempt) => <Time at={startedAt} /> },
-  { title: 'Time', kind: 'number', cell: ({ durationMs }: Attempt) => (durationMs === null ? '–' : formatDuration(durationMs)) },
+  {
+    title: 'Time',
+    kind: 'number',
+    cell: ({ durationMs }: Attempt) => (durationMs === null ? '–' : formatDuration(durationMs)),
+  },
   {
     title: 'Cost',
     kind: 'number',
@@ -103,9 +118,11 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
   const body = (task: Task): View => {
     const { attempts, reproduction } = task;
     if (isComparing) return <Candidates run={run} task={task} />;
-    const isDisputed = task.state === 'held' && task.needsReview.some(({ kind }) => kind === 'reproduction');
+    const isDisputed =
+      task.state === 'held' && task.needsReview.some(({ kind }) => kind === 'reproduction');
     const current = attempts.findLast((attempt) => attempt.task === task.id) ?? attempts.at(-1);
-    const selected = attempts.find(({ attempt }) => String(attempt) === query['attempt']) ?? current;
+    const selected =
+      attempts.find(({ attempt }) => String(attempt) === query['attempt']) ?? current;
     const change =
       selected === undefined ? (
         <Empty title="No agent has worked on this task" />
@@ -130,7 +147,9 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
           </Conversation>
         </Workspace>
         {task.objection.length > 0 && <Objection sections={task.objection} />}
-        {isDisputed && reproduction !== null && <Disagreement reproduction={reproduction} said={attempts.at(-1)!.said} />}
+        {isDisputed && reproduction !== null && (
+          <Disagreement reproduction={reproduction} said={attempts.at(-1)!.said} />
+        )}
         {selected && (
           <div class="columns">
             <Table
@@ -149,7 +168,11 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
   };
   return (
     <>
-      <PageHeader title={escapeInvisible(data?.title ?? id)} trail={trail} status={data && taskBadge(data)}>
+      <PageHeader
+        title={escapeInvisible(data?.title ?? id)}
+        trail={trail}
+        status={data && taskBadge(data)}
+      >
         {data?.candidates != null && !isComparing && (
           <a class="button" href={taskHref({ run, task: id }, { view: 'candidates' })}>
             Compare {data.candidates.items.length} candidates
@@ -172,20 +195,31 @@ function TaskActions({ run, task }: { readonly run: string; readonly task: Task 
   const original = task.rounds[0]!;
   const isReady = place?.kind === 'run-branch' && fleetTask === null;
   const isWaiting =
-    (isReady && state === 'landed') || (cancelledBy === null && state !== 'landed' && (!live || SETTLED.includes(state)));
+    (isReady && state === 'landed') ||
+    (cancelledBy === null && state !== 'landed' && (!live || SETTLED.includes(state)));
   return (
     <>
-      {live && cancelledBy === null && !['landed', 'landing', 'failed'].includes(state) && <CancelTask run={run} task={id} />}
+      {live && cancelledBy === null && !['landed', 'landing', 'failed'].includes(state) && (
+        <CancelTask run={run} task={id} />
+      )}
       {isWaiting && !isDismissed && fleetTask === null && <DismissTask run={run} task={original} />}
       <PreviewButton run={run} task={task} />
       <RetryTask run={run} task={task} />
       {isReady && <OpenPullRequest run={run} task={original} isUpdate={pullRequest !== null} />}
-      {isReady && <Land run={run} task={original} isReady={state === 'landed' && pullRequest === null && !isDismissed} />}
+      {isReady && (
+        <Land
+          run={run}
+          task={original}
+          isReady={state === 'landed' && pullRequest === null && !isDismissed}
+        />
+      )}
     </>
   );
 }
 
-/** If a fleet started this run, replies go to the fleet's task, so that the fleet's budget applies. */
+/**
+ * If a fleet started this run, replies go to the fleet's task, so that the fleet's budget applies.
+ */
 function replyTarget(run: string, { fleetTask, rounds }: Task): TaskName {
   return fleetTask ?? { run, task: rounds[0]! };
 }
@@ -205,7 +239,9 @@ function TaskStatusNotice({ task }: { readonly task: Task }): View | null {
           pullRequestLink(pullRequest),
         ].filter(Boolean);
   lines.push(...notes.map((note) => escapeInvisible(note)));
-  if (state === 'open' && !IS_REPORT) lines.push('You can retry the task, with a hint for its agent.');
+  if (state === 'open' && !IS_REPORT) {
+    lines.push('You can retry the task, with a hint for its agent.');
+  }
   if (lines.length === 0) return null;
   return (
     <Notice tone={stateTone(state)}>
@@ -218,11 +254,15 @@ function TaskStatusNotice({ task }: { readonly task: Task }): View | null {
   );
 }
 
-function taskFacts(run: string, { rounds: [id], needs, files, addedBy, cancelledBy, fleetTask }: Task): Record<string, Content> {
+function taskFacts(
+  run: string,
+  { rounds: [id], needs, files, addedBy, cancelledBy, fleetTask }: Task,
+): Record<string, Content> {
   return {
     Id: (
       <>
-        <code>{id}</code> {!IS_REPORT && <a href={link(path`/runs/${run}`, { around: id })}>Show in graph</a>}
+        <code>{id}</code>{' '}
+        {!IS_REPORT && <a href={link(path`/runs/${run}`, { around: id })}>Show in graph</a>}
       </>
     ),
     Needs:
@@ -245,16 +285,21 @@ function taskFacts(run: string, { rounds: [id], needs, files, addedBy, cancelled
 }
 
 /**
- * The result of an attempt: the rules that its change broke (`violations`), its check results, the failure text that the next
- * attempt is given, and the agent's last message and decisions. Null if it has none of these. Without `withEvidence`, the
- * task's own summary shows the evidence.
+ * The result of an attempt: the rules that its change broke (`violations`), its check results, the
+ * failure text that the next attempt is given, and the agent's last message and decisions. Null if
+ * it has none of these. Without `withEvidence`, the task's own summary shows the evidence.
  */
 function renderVerdict(shown: Attempt, withEvidence: boolean): View | null {
   const { attempt, verdicts, violations, failure, decisions, evidence } = shown;
   const lines = withEvidence ? evidence : [];
   // The conversation has the last words of the chosen attempt.
   const said = withEvidence ? shown.said : '';
-  if (violations.length + verdicts.length + lines.length + decisions.length === 0 && failure + said === '') return null;
+  if (
+    violations.length + verdicts.length + lines.length + decisions.length === 0 &&
+    failure + said === ''
+  ) {
+    return null;
+  }
   return (
     <Panel title={`Verdict of attempt ${attempt}`} actions={withEvidence && labelBadge(shown)}>
       {violations.map(({ rule, detail }) => (
@@ -270,7 +315,12 @@ function renderVerdict(shown: Attempt, withEvidence: boolean): View | null {
         </div>
       )}
       {said !== '' && (
-        <div class="review-message runs-said" role="group" aria-label="The agent's last message" tabindex={0}>
+        <div
+          class="review-message runs-said"
+          role="group"
+          aria-label="The agent's last message"
+          tabindex={0}
+        >
           <Markdown text={said} />
         </div>
       )}
@@ -285,21 +335,38 @@ function renderVerdict(shown: Attempt, withEvidence: boolean): View | null {
   );
 }
 
-/** The tabs with the diff and the transcripts of one attempt. `change` is the attempt's commit, or null if it has none. */
-function AttemptView({ run, task, attempt }: { readonly run: string; readonly task: Task; readonly attempt: Attempt }): View {
+/**
+ * The tabs with the diff and the transcripts of one attempt. `change` is the attempt's commit, or
+ * null if it has none.
+ */
+function AttemptView({
+  run,
+  task,
+  attempt,
+}: {
+  readonly run: string;
+  readonly task: Task;
+  readonly attempt: Attempt;
+}): View {
   const { change, outcome, violations } = attempt;
   const round = task.rounds.indexOf(attempt.task) + 1;
   const { tab: requestedTab, diff: scope } = useQuery();
   const cumulative = round > 1 && scope !== 'round';
-  // The default tab is chosen once, at the first render, so that it does not switch when the diff arrives.
-  const [initialTab] = useState(change === null && outcome !== 'reproduced' && round === 1 ? 'transcript' : 'diff');
+  // The default tab is chosen once, at the first render, so that it does not switch when the diff
+  // arrives.
+  const [initialTab] = useState(
+    change === null && outcome !== 'reproduced' && round === 1 ? 'transcript' : 'diff',
+  );
   const tabs = [
     { id: 'diff', label: 'Diff' },
-    ...(attempt.pictures === null ? [] : [{ id: 'pictures', label: 'Pictures', count: attempt.pictures }]),
+    ...(attempt.pictures === null
+      ? []
+      : [{ id: 'pictures', label: 'Pictures', count: attempt.pictures }]),
     { id: 'transcript', label: 'Transcript' },
     ...(task.hasReviewer ? [{ id: 'reviewer', label: 'Reviewer' }] : []),
   ];
-  const tab = tabs.find(({ id }) => id === requestedTab)?.id ?? (outcome === 'held' ? 'diff' : initialTab);
+  const tab =
+    tabs.find(({ id }) => id === requestedTab)?.id ?? (outcome === 'held' ? 'diff' : initialTab);
   const attemptParams = { run, task: attempt.task, attempt: attempt.attempt };
   const hasSecret = violations.some(({ rule }) => rule === 'secret');
   const uncommitted =
@@ -309,7 +376,9 @@ function AttemptView({ run, task, attempt }: { readonly run: string; readonly ta
       <LiveDiff which={attemptParams} replyTo={replyTarget(run, task)} />
     ) : change === null && (hasSecret || !cumulative) ? (
       <Empty title="No diff">
-        {hasSecret ? 'A change that contains a secret is not shown.' : 'No change has been collected from this attempt.'}
+        {hasSecret
+          ? 'A change that contains a secret is not shown.'
+          : 'No change has been collected from this attempt.'}
       </Empty>
     ) : null;
   const committed = (cumulative || uncommitted === null) && (
@@ -324,9 +393,19 @@ function AttemptView({ run, task, attempt }: { readonly run: string; readonly ta
         cumulative,
         heldFirst: outcome === 'held',
       })}
-      diffOf={(query) => endpoint('/runs/{run}/tasks/{task}/attempts/{attempt}/diff', { ...attemptParams, cumulative, ...query })}
+      diffOf={(query) =>
+        endpoint('/runs/{run}/tasks/{task}/attempts/{attempt}/diff', {
+          ...attemptParams,
+          cumulative,
+          ...query,
+        })
+      }
       imageOf={(file) =>
-        endpoint('/runs/{run}/tasks/{task}/attempts/{attempt}/image', { ...attemptParams, cumulative, path: file })
+        endpoint('/runs/{run}/tasks/{task}/attempts/{attempt}/image', {
+          ...attemptParams,
+          cumulative,
+          path: file,
+        })
       }
       actions={(shown) =>
         outcome === 'held' ? (
@@ -350,20 +429,35 @@ function AttemptView({ run, task, attempt }: { readonly run: string; readonly ta
         <Tabs label="Attempt" tabs={tabs} current={tab} />
         {round > 1 && tab === 'diff' && (
           <div class="diff-layout" role="group" aria-label="Rounds">
-            <button type="button" aria-pressed={cumulative} onClick={() => navigate(linkHere({ diff: null }))}>
+            <button
+              type="button"
+              aria-pressed={cumulative}
+              onClick={() => navigate(linkHere({ diff: null }))}
+            >
               Whole change
             </button>
-            <button type="button" aria-pressed={!cumulative} onClick={() => navigate(linkHere({ diff: 'round' }))}>
+            <button
+              type="button"
+              aria-pressed={!cumulative}
+              onClick={() => navigate(linkHere({ diff: 'round' }))}
+            >
               {round === task.rounds.length ? 'Last round' : `Round ${round}`}
             </button>
           </div>
         )}
         {task.attempts.length > 1 && (
-          <select aria-label="Shown attempt" onChange={(event) => navigate(linkHere({ attempt: event.currentTarget.value }))}>
+          <select
+            aria-label="Shown attempt"
+            onChange={(event) => navigate(linkHere({ attempt: event.currentTarget.value }))}
+          >
             {task.attempts
               .toSorted((a, b) => a.attempt - b.attempt)
               .map((one) => (
-                <option key={one.attempt} value={one.attempt} selected={one.attempt === attempt.attempt}>
+                <option
+                  key={one.attempt}
+                  value={one.attempt}
+                  selected={one.attempt === attempt.attempt}
+                >
                   Attempt {one.attempt}: {stateLabel(attemptState(one))}
                 </option>
               ))}
@@ -378,7 +472,12 @@ function AttemptView({ run, task, attempt }: { readonly run: string; readonly ta
       ) : tab === 'pictures' ? (
         <Pictures key={attempt.evidence.join()} which={attemptParams} />
       ) : (
-        <Transcript key={tab} which={attemptParams} isReviewer={tab === 'reviewer'} isRunning={outcome === 'running'} />
+        <Transcript
+          key={tab}
+          which={attemptParams}
+          isReviewer={tab === 'reviewer'}
+          isRunning={outcome === 'running'}
+        />
       )}
     </>
   );

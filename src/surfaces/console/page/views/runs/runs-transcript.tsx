@@ -1,6 +1,6 @@
 /**
- * The transcript of a coding agent's attempt, with its messages and tool calls. It is followed live, or read in pages from the
- * start.
+ * The transcript of a coding agent's attempt, with its messages and tool calls. It is followed
+ * live, or read in pages from the start.
  */
 import {
   formatClockTime,
@@ -22,7 +22,10 @@ import { Ansi } from '../../components/ansi.tsx';
 /** How much of a tool's input or output is shown until the user expands it. */
 const TOOL_CHARS = 600;
 
-/** `which` identifies the attempt. With `isReviewer`, this shows the transcript of the agent that reviewed the change. */
+/**
+ * `which` identifies the attempt. With `isReviewer`, this shows the transcript of the agent that
+ * reviewed the change.
+ */
 export function Transcript(props: {
   readonly which: { readonly run: string; readonly task: string; readonly attempt: number };
   readonly isReviewer: boolean;
@@ -31,7 +34,11 @@ export function Transcript(props: {
   const { which, isReviewer, isRunning } = props;
   const [tail, setTail] = useState(isRunning);
   const events = usePaged(
-    endpoint('/runs/{run}/tasks/{task}/attempts/{attempt}/transcript', { ...which, tail, reviewer: isReviewer }),
+    endpoint('/runs/{run}/tasks/{task}/attempts/{attempt}/transcript', {
+      ...which,
+      tail,
+      reviewer: isReviewer,
+    }),
     {
       pace: isRunning ? 'live' : 'once',
       param: 'events',
@@ -41,7 +48,12 @@ export function Transcript(props: {
   // Whether the transcript has events before (`earlier`) or after (`next`) this page.
   const isPartial = data !== undefined && (data.earlier || data.next !== null);
   const log = ({ items }: Schema<'Transcript'>): View => (
-    <div class={`code runs-log ${tail ? 'runs-tail' : ''}`} role="group" aria-label="Transcript" tabindex={0}>
+    <div
+      class={`code runs-log ${tail ? 'runs-tail' : ''}`}
+      role="group"
+      aria-label="Transcript"
+      tabindex={0}
+    >
       <div>{items.map(renderEvent)}</div>
     </div>
   );
@@ -49,7 +61,9 @@ export function Transcript(props: {
     <>
       {isPartial && (
         <div class="row">
-          <span class="dim">{tail ? 'These are the latest events.' : 'This is one page of the transcript.'}</span>
+          <span class="dim">
+            {tail ? 'These are the latest events.' : 'This is one page of the transcript.'}
+          </span>
           <button type="button" class="button" onClick={() => setTail(!tail)}>
             {tail ? 'Read from the start' : 'Follow the end'}
           </button>
@@ -79,7 +93,13 @@ function renderEvent({ at, type, text, tool, input, ok }: Schema<'TranscriptEven
   );
 }
 
-function Output({ tool, text }: { readonly tool: string | undefined; readonly text: string }): View {
+function Output({
+  tool,
+  text,
+}: {
+  readonly tool: string | undefined;
+  readonly text: string;
+}): View {
   const [isOpen, setOpen] = useState(false);
   const isTruncated = !isOpen && tool !== undefined && text.length > 2 * TOOL_CHARS;
   // Truncate at white space, so that no ANSI colour sequence is split.

@@ -91,10 +91,23 @@ function RunList(): View {
     {
       title: 'Finished',
       kind: 'number',
-      cell: ({ grouped: { landed, tasks } }: Row) => `${formatInteger(landed)} of ${formatInteger(tasks)}`,
+      cell: ({ grouped: { landed, tasks } }: Row) =>
+        `${formatInteger(landed)} of ${formatInteger(tasks)}`,
     },
-    { title: 'Cost', kind: 'number', cell: ({ cost, isEstimate }: Row) => formatCost(cost) + (isEstimate ? ' (estimated)' : '') },
+    {
+      title: 'Cost',
+      kind: 'number',
+      cell: ({ cost, isEstimate }: Row) => formatCost(cost) + (isEstimate ? ' (estimated)' : ''),
+    },
     { title: 'Started', kind: 'optional', cell: ({ startedAt }: Row) => <Time at={startedAt} /> },
   ];
-  return <Table label="Runs" paged={runs} columns={columns} empty={NO_RUNS} href={({ run }) => link(path`/runs/${run}`)} />;
+  return (
+    <Table
+      label="Runs"
+      paged={runs}
+      columns={columns}
+      empty={NO_RUNS}
+      href={({ run }) => link(path`/runs/${run}`)}
+    />
+  );
 }

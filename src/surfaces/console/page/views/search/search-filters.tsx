@@ -1,7 +1,18 @@
 /**
- * The filter bar for messages and dead letters. The filters are kept in the URL, under the names of the API's query parameters.
+ * The filter bar for messages and dead letters. The filters are kept in the URL, under the names of
+ * the API's query parameters.
  */
-import { type Content, linkHere, navigate, Search, Select, useQuery, useState, type View, escapeInvisible } from '../../ui.ts';
+import {
+  type Content,
+  linkHere,
+  navigate,
+  Search,
+  Select,
+  useQuery,
+  useState,
+  type View,
+  escapeInvisible,
+} from '../../ui.ts';
 import './search.css';
 
 /** The filters that the user can add with "Add a filter", and their labels. */
@@ -39,7 +50,9 @@ const STATES = [
   'cancelled',
 ] as const;
 
-type Filter<Name extends string> = Readonly<Partial<Record<keyof typeof FIELDS | 'q' | Name, string>>>;
+type Filter<Name extends string> = Readonly<
+  Partial<Record<keyof typeof FIELDS | 'q' | Name, string>>
+>;
 export type MessageFilter = Filter<'state'>;
 export type LetterFilter = Filter<'fleet' | 'cause'>;
 
@@ -65,23 +78,40 @@ interface FilterBarProps {
   readonly findsTasks?: boolean;
 }
 
-export function FilterBar({ filter, children, shown = [], actions, findsTasks }: FilterBarProps): View {
+export function FilterBar({
+  filter,
+  children,
+  shown = [],
+  actions,
+  findsTasks,
+}: FilterBarProps): View {
   const [isAdding, setAdding] = useState(false);
-  // If `since` is unset or one of the presets, the Time menu shows it. A custom time is shown as a chip instead.
+  // If `since` is unset or one of the presets, the Time menu shows it. A custom time is shown as a
+  // chip instead.
   const isPresetAge = AGES.some(([age]) => age === (filter.since ?? ''));
   const chips = (Object.keys(CHIPS) as (keyof typeof CHIPS)[]).filter(
-    (name) => filter[name] !== undefined && !shown.includes(name) && !(name === 'since' && isPresetAge),
+    (name) =>
+      filter[name] !== undefined && !shown.includes(name) && !(name === 'since' && isPresetAge),
   );
   return (
     <>
       <div class="row search-bar">
         <Search
           label={findsTasks === true ? 'Find a task or message' : 'Find a message'}
-          placeholder={findsTasks === true ? 'Task, id, user, key, error or text' : 'Id, user, key, attribute, error or text'}
+          placeholder={
+            findsTasks === true
+              ? 'Task, id, user, key, error or text'
+              : 'Id, user, key, attribute, error or text'
+          }
         />
         {children}
         {isPresetAge && <Select label="Time" param="since" options={AGES} />}
-        <button type="button" class="button" aria-expanded={isAdding} onClick={() => setAdding(!isAdding)}>
+        <button
+          type="button"
+          class="button"
+          aria-expanded={isAdding}
+          onClick={() => setAdding(!isAdding)}
+        >
           Add a filter
         </button>
         <div class="row search-actions">{actions}</div>
@@ -117,7 +147,14 @@ function NewFilter({ onAdded }: { readonly onAdded: () => void }): View {
         ))}
       </select>
       {isTime(name) ? (
-        <input key="time" name="value" aria-label="Value" type="datetime-local" max="9999-12-31T23:59" required />
+        <input
+          key="time"
+          name="value"
+          aria-label="Value"
+          type="datetime-local"
+          max="9999-12-31T23:59"
+          required
+        />
       ) : (
         <input
           name="value"
@@ -137,7 +174,9 @@ function isTime(name: string): boolean {
   return name === 'since' || name === 'until';
 }
 
-/** The text of a chip. An ISO time or epoch milliseconds in a time filter is shown as local time. */
+/**
+ * The text of a chip. An ISO time or epoch milliseconds in a time filter is shown as local time.
+ */
 function formatValue(name: string, value: string): string {
   return isTime(name) && /^\d{4}-.*Z$|^\d{12,}$/.test(value)
     ? new Date(Number(value) || value).toLocaleString()

@@ -1,6 +1,6 @@
 /**
- * A table of messages with their data, state, user, keys, attributes and last error. A key or an attribute is a link that filters by
- * it.
+ * A table of messages with their data, state, user, keys, attributes and last error. A key or an
+ * attribute is a link that filters by it.
  */
 import { TOOL_TYPE } from '../../../../../core/structures/data-summary.ts';
 import { agentName, approvalReason } from '../../../../../core/structures/plain-names.ts';
@@ -32,19 +32,33 @@ interface MessageTableProps {
   readonly label?: string;
 }
 
-export function MessageTable({ paged, empty, showsFleet = false, label = 'Messages' }: MessageTableProps): View {
+export function MessageTable({
+  paged,
+  empty,
+  showsFleet = false,
+  label = 'Messages',
+}: MessageTableProps): View {
   const rows = paged.data?.items ?? [];
   const hasErrors = rows.some(({ error }) => error !== null);
   const hasData = rows.some((row) => dataCell(row) !== null);
   // Includes a column only if at least one row has content for it.
-  const unlessEmpty = (column: Column<Row>): Column<Row>[] => (rows.some((row) => column.cell(row) !== null) ? [column] : []);
+  const unlessEmpty = (column: Column<Row>): Column<Row>[] =>
+    rows.some((row) => column.cell(row) !== null) ? [column] : [];
   const columns: Column<Row>[] = [
     { title: 'Message', cell: messageCell },
     ...unlessEmpty({ title: 'Data', kind: 'wide', cell: dataCell }),
     { title: 'State', cell: ({ state }) => badge(state) },
-    { title: 'Agent', cell: ({ fleet, agent }) => `${showsFleet && fleet !== null ? `${fleet} / ` : ''}${agentName(agent)}` },
+    {
+      title: 'Agent',
+      cell: ({ fleet, agent }) =>
+        `${showsFleet && fleet !== null ? `${fleet} / ` : ''}${agentName(agent)}`,
+    },
     ...unlessEmpty({ title: 'User', cell: userCell }),
-    ...unlessEmpty({ title: 'Keys and attributes', cell: labelsCell, ...(!hasErrors && !hasData && { kind: 'wide' }) }),
+    ...unlessEmpty({
+      title: 'Keys and attributes',
+      cell: labelsCell,
+      ...(!hasErrors && !hasData && { kind: 'wide' }),
+    }),
     ...unlessEmpty({ title: 'Last error', kind: 'wide', cell: errorCell }),
     { title: 'When', cell: ({ at }) => <Time at={at} /> },
   ];
@@ -55,17 +69,24 @@ export function MessageTable({ paged, empty, showsFleet = false, label = 'Messag
       columns={columns}
       empty={empty}
       rowKey={({ fleet, agent, id }) => `${fleet}/${agent}/${id}`}
-      href={({ fleet, id }) => (fleet === null ? link('/inbox', { kind: 'dead-letter', each: 1 }) : messageLink(fleet, id))}
+      href={({ fleet, id }) =>
+        fleet === null ? link('/inbox', { kind: 'dead-letter', each: 1 }) : messageLink(fleet, id)
+      }
     />
   );
 }
 
-/** A link to an end user's page. The id is in the query, so that it stays out of the page's title. */
+/**
+ * A link to an end user's page. The id is in the query, so that it stays out of the page's title.
+ */
 export function userLink(fleet: string, user: string): string {
   return link(path`/fleets/${fleet}/user`, { user });
 }
 
-/** The message's type and its id. `name` is the id that the sender chose, which is preferred to the generated one. */
+/**
+ * The message's type and its id. `name` is the id that the sender chose, which is preferred to the
+ * generated one.
+ */
 function messageCell({ id, name, type }: Row): View {
   return (
     <span class="search-message">
@@ -79,7 +100,11 @@ function messageCell({ id, name, type }: Row): View {
 
 function dataCell({ preview, type }: Row): View | null {
   if (preview == null || preview === '') return null;
-  return <span class="search-preview">{escapeInvisible(type === TOOL_TYPE ? approvalReason(preview) : preview)}</span>;
+  return (
+    <span class="search-preview">
+      {escapeInvisible(type === TOOL_TYPE ? approvalReason(preview) : preview)}
+    </span>
+  );
 }
 
 function userCell({ fleet, user }: Row): View | null {
@@ -104,10 +129,14 @@ function labelsCell({ key, idempotencyKey, user, attributes }: Row): View | null
   );
   const keyChips = [
     ...(key === null || key === user ? [] : [chip('key', key, { key })]),
-    ...(idempotencyKey === null ? [] : [chip('idempotency', idempotencyKey, { key: idempotencyKey })]),
+    ...(idempotencyKey === null
+      ? []
+      : [chip('idempotency', idempotencyKey, { key: idempotencyKey })]),
   ];
   const chips = [...keyChips, ...attributeChips];
-  const collapsed = chips.splice(attributes['chat'] === key && 'digest' in attributes ? 0 : keyChips.length + ATTRIBUTES_SHOWN);
+  const collapsed = chips.splice(
+    attributes['chat'] === key && 'digest' in attributes ? 0 : keyChips.length + ATTRIBUTES_SHOWN,
+  );
   return chips.length + collapsed.length === 0 ? null : (
     <div class="search-labels">
       {chips}

@@ -21,7 +21,11 @@ type Card = Schema<'BoardCard'>;
 const TASKS_SHOWN = 10;
 const COLUMNS: readonly Column<Card>[] = [
   { title: 'Task', kind: 'wide', cell: ({ title }) => escapeInvisible(title) },
-  { title: 'Id', kind: 'optional', cell: ({ task, ticket }) => escapeInvisible(task ?? ticket!.id) },
+  {
+    title: 'Id',
+    kind: 'optional',
+    cell: ({ task, ticket }) => escapeInvisible(task ?? ticket!.id),
+  },
   { title: 'State', cell: stateBadge },
   { title: 'In', cell: ({ run, fleet }) => fleet ?? `Run ${run}` },
   { title: 'When', cell: ({ since }) => <Time at={since} /> },
@@ -34,12 +38,18 @@ export function TaskMatches({ text }: { readonly text: string }): View {
   const newest = items.toSorted((a, b) => b.since.localeCompare(a.since)).slice(0, TASKS_SHOWN);
   return (
     <>
-      {notices(board.state === 'error' ? [`Tasks were not searched: ${board.problem!.detail}`] : unreadable)}
+      {notices(
+        board.state === 'error'
+          ? [`Tasks were not searched: ${board.problem!.detail}`]
+          : unreadable,
+      )}
       {count > 0 && (
         <>
           <h2>Tasks</h2>
           <Table label="Tasks" rows={newest} columns={COLUMNS} href={cardHref} />
-          {count > newest.length && <a href={link('/runs', { q: text })}>Show all {formatInteger(count)} on the board</a>}
+          {count > newest.length && (
+            <a href={link('/runs', { q: text })}>Show all {formatInteger(count)} on the board</a>
+          )}
           <h2>Messages</h2>
         </>
       )}

@@ -1,4 +1,7 @@
-/** The search for coding tasks and for the messages of all fleets, and the routes to the pages for dead letters and for one end user. */
+/**
+ * The search for coding tasks and for the messages of all fleets, and the routes to the pages for
+ * dead letters and for one end user.
+ */
 import { type Area, Empty, endpoint, link, PageHeader, usePaged, type View } from '../../ui.ts';
 import { DeadLetterView } from '../fleets/dead-letters.tsx';
 import { notices } from '../fleets/fleets-parts.tsx';
@@ -9,7 +12,11 @@ import { TaskMatches } from './search-tasks.tsx';
 import { UserView } from '../user/user.tsx';
 
 export const SEARCH: Area = {
-  views: { '/search': SearchView, '/dead-letters': DeadLetterView, '/fleets/:fleet/user': UserView },
+  views: {
+    '/search': SearchView,
+    '/dead-letters': DeadLetterView,
+    '/fleets/:fleet/user': UserView,
+  },
 };
 
 function SearchView(): View {
@@ -19,7 +26,10 @@ function SearchView(): View {
   const empty = filter.q === undefined ? <Empty title={title} /> : <NoIndexedMatch />;
   return (
     <>
-      <PageHeader title="Search" lede="Coding tasks by id or title, and the messages of all fleets: unfinished ones first.">
+      <PageHeader
+        title="Search"
+        lede="Coding tasks by id or title, and the messages of all fleets: unfinished ones first."
+      >
         <a class="button" href={link('/dead-letters', { ...filter, state: '' })}>
           Dead letters
         </a>

@@ -1,4 +1,7 @@
-/** An end user's conversations: the list of them, the turns of one, and the whole prompt of a model call. */
+/**
+ * An end user's conversations: the list of them, the turns of one, and the whole prompt of a model
+ * call.
+ */
 import { estimateSuffix } from '../../../../../core/kernel/cost-estimate.ts';
 import {
   Badge,
@@ -44,7 +47,11 @@ const APPROVAL_LABELS: Readonly<Record<string, string>> = {
 };
 
 export function Conversations({ fleet, user }: UserProps): View {
-  const list = usePaged(endpoint('/fleets/{fleet}/conversations', { fleet, user }), { pace: 'live', limit: 20, param: 'list' });
+  const list = usePaged(endpoint('/fleets/{fleet}/conversations', { fleet, user }), {
+    pace: 'live',
+    limit: 20,
+    param: 'list',
+  });
   const { with: agent, thread } = useQuery();
   const first = list.data?.items[0];
   const current = agent === undefined ? first : { agent, key: thread ?? null };
@@ -54,7 +61,11 @@ export function Conversations({ fleet, user }: UserProps): View {
       href={linkHere({ with: one.agent, thread: one.key, call: null })}
       aria-current={one.agent === current?.agent && one.key === current.key}
     >
-      <b>{escapeInvisible(one.title === null || one.title === '' ? (one.key ?? one.agent) : one.title)}</b>
+      <b>
+        {escapeInvisible(
+          one.title === null || one.title === '' ? (one.key ?? one.agent) : one.title,
+        )}
+      </b>
       <span class="dim">
         {one.agent} · {plural(one.turns, 'turn')} · <Time at={one.at} />
       </span>
@@ -79,14 +90,21 @@ export function Conversations({ fleet, user }: UserProps): View {
   );
 }
 
-function Turns({ fleet, user, agent, thread }: UserProps & { readonly agent: string; readonly thread: string | null }): View {
+function Turns({
+  fleet,
+  user,
+  agent,
+  thread,
+}: UserProps & { readonly agent: string; readonly thread: string | null }): View {
   const turns = usePaged(endpoint('/fleets/{fleet}/turns', { fleet, user, agent, key: thread }), {
     pace: 'live',
     param: 'turns',
   });
   const { call } = useQuery();
   const items = (turns.data?.items ?? []).toReversed();
-  const [chosen] = items.flatMap((turn) => turn.steps.filter(({ id }) => id === call).map((step) => ({ turn, step })));
+  const [chosen] = items.flatMap((turn) =>
+    turn.steps.filter(({ id }) => id === call).map((step) => ({ turn, step })),
+  );
   const move = (label: string, go: (() => void) | null): View | null =>
     go && (
       <button type="button" class="button" onClick={go}>
@@ -107,16 +125,31 @@ function Turns({ fleet, user, agent, thread }: UserProps & { readonly agent: str
       );
     }
     const label = `${escapeInvisible(name)}${cost ? ` · ${formatDollars(cost.usd)}${estimateSuffix(cost)}` : ''}${status === 'completed' ? '' : ` · ${status}`}`;
-    // A model call without a recorded prompt, such as the one that extracts memories, has nothing to open.
+    // A model call without a recorded prompt, such as the one that extracts memories, has nothing
+    // to open.
     return hasPrompt !== true ? (
       <span class="dim">{kind === 'model' ? `model call ${label}` : label}</span>
     ) : (
-      <a class="search-chip" href={linkHere({ with: agent, thread, call: id })} aria-current={id === call}>
+      <a
+        class="search-chip"
+        href={linkHere({ with: agent, thread, call: id })}
+        aria-current={id === call}
+      >
         <span class="dim">Prompt</span> {label}
       </a>
     );
   };
-  const drawTurn = ({ id, state, at, error, sender, question, answer, cost, steps }: Turn): View => (
+  const drawTurn = ({
+    id,
+    state,
+    at,
+    error,
+    sender,
+    question,
+    answer,
+    cost,
+    steps,
+  }: Turn): View => (
     <div class="chat" key={id}>
       <div class="chat-turn chat-user">
         <div class="chat-head">
@@ -124,7 +157,10 @@ function Turns({ fleet, user, agent, thread }: UserProps & { readonly agent: str
           <Time at={at} />
         </div>
         <p class={question === null ? 'dim' : 'chat-text'}>
-          <Clipped text={question?.text ?? 'The data of this message is not available.'} chars={1000} />
+          <Clipped
+            text={question?.text ?? 'The data of this message is not available.'}
+            chars={1000}
+          />
         </p>
       </div>
       <div class="chat-turn chat-assistant">
@@ -135,7 +171,12 @@ function Turns({ fleet, user, agent, thread }: UserProps & { readonly agent: str
             <a href={messageLink(fleet, id)}>Timeline</a>
           </span>
         </div>
-        {answer && (answer.isSummary ? <p class="chat-text">{escapeInvisible(answer.text)}</p> : <Markdown text={answer.text} />)}
+        {answer &&
+          (answer.isSummary ? (
+            <p class="chat-text">{escapeInvisible(answer.text)}</p>
+          ) : (
+            <Markdown text={answer.text} />
+          ))}
         {state === 'failed' && error !== null && (
           <p class="chat-text">
             <Clipped text={error} chars={300} />
@@ -149,7 +190,10 @@ function Turns({ fleet, user, agent, thread }: UserProps & { readonly agent: str
     </div>
   );
   return (
-    <Split label="Model call" aside={chosen && <ModelCall key={chosen.step.id} fleet={fleet} {...chosen} />}>
+    <Split
+      label="Model call"
+      aside={chosen && <ModelCall key={chosen.step.id} fleet={fleet} {...chosen} />}
+    >
       {move('Earlier turns', turns.next)}
       <Load of={turns} empty={<Empty title="No turn on this page" />}>
         {() => (
@@ -165,10 +209,20 @@ function Turns({ fleet, user, agent, thread }: UserProps & { readonly agent: str
 
 /** Consecutive steps that would look the same are shown once. */
 function repeats({ kind, name, status, cost }: Step, previous: Step | undefined): boolean {
-  return kind === 'step' && cost === undefined && name === previous?.name && status === previous.status;
+  return (
+    kind === 'step' && cost === undefined && name === previous?.name && status === previous.status
+  );
 }
 
-function ModelCall({ fleet, turn, step }: { readonly fleet: string; readonly turn: Turn; readonly step: Step }): View {
+function ModelCall({
+  fleet,
+  turn,
+  step,
+}: {
+  readonly fleet: string;
+  readonly turn: Turn;
+  readonly step: Step;
+}): View {
   const head = useRef<HTMLDivElement>(null);
   // On a narrow screen the panel is below the turns.
   useEffect(() => head.current?.scrollIntoView({ block: 'nearest' }), []);
@@ -181,7 +235,9 @@ function ModelCall({ fleet, turn, step }: { readonly fleet: string; readonly tur
         </div>
         <a href={linkHere({ call: null })}>Close</a>
       </div>
-      <Facts of={{ Cost: step.cost && formatCost(step.cost), Error: escapeInvisible(step.detail) }} />
+      <Facts
+        of={{ Cost: step.cost && formatCost(step.cost), Error: escapeInvisible(step.detail) }}
+      />
       <Conversation fleet={fleet} event={{ ...step, message: turn.id }} />
     </div>
   );

@@ -1,6 +1,16 @@
 /** The end users of a fleet, each with a link to their page. */
 import { agentName } from '../../../../../core/structures/plain-names.ts';
-import { type Column, Empty, endpoint, escapeInvisible, type Schema, Table, Time, usePaged, type View } from '../../ui.ts';
+import {
+  type Column,
+  Empty,
+  endpoint,
+  escapeInvisible,
+  type Schema,
+  Table,
+  Time,
+  usePaged,
+  type View,
+} from '../../ui.ts';
 import { badge, notices } from '../fleets/fleets-parts.tsx';
 import { userLink } from '../search/search-results.tsx';
 
@@ -12,19 +22,30 @@ const COLUMNS: readonly Column<Schema<'EndUser'>>[] = [
 ];
 
 export function UserList({ fleet }: { readonly fleet: string }): View {
-  const users = usePaged(endpoint('/fleets/{fleet}/users', { fleet }), { pace: 10_000, param: 'users' });
+  const users = usePaged(endpoint('/fleets/{fleet}/users', { fleet }), {
+    pace: 10_000,
+    param: 'users',
+  });
   const empty =
     users.next !== null ? (
       <Empty title="No further user among these messages">Select Next to read older ones.</Empty>
     ) : users.previous !== null ? (
       <Empty title="No further users" />
     ) : (
-      <Empty title="No users yet">A message has a user if its contract names the field with the user's id.</Empty>
+      <Empty title="No users yet">
+        A message has a user if its contract names the field with the user's id.
+      </Empty>
     );
   return (
     <>
       {notices(users.data?.notes)}
-      <Table label="Users" paged={users} columns={COLUMNS} empty={empty} href={({ user }) => userLink(fleet, user)} />
+      <Table
+        label="Users"
+        paged={users}
+        columns={COLUMNS}
+        empty={empty}
+        href={({ user }) => userLink(fleet, user)}
+      />
     </>
   );
 }

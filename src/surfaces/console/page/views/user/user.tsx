@@ -1,4 +1,7 @@
-/** One end user of a fleet: their conversations, messages, memories, approvals, schedules and spending, and the export and erasure of their data. */
+/**
+ * One end user of a fleet: their conversations, messages, memories, approvals, schedules and
+ * spending, and the export and erasure of their data.
+ */
 import {
   Action,
   Empty,
@@ -40,11 +43,18 @@ const TABS = [
   { id: 'memories', label: 'Memories', Body: UserMemories },
   { id: 'approvals', label: 'Approvals', Body: UserApprovals },
   { id: 'schedules', label: 'Schedules', Body: Schedules },
-  { id: 'spending', label: 'Spending', Body: ({ fleet, user }: UserProps): View => <SpendingSummary filter={{ fleet, user }} /> },
+  {
+    id: 'spending',
+    label: 'Spending',
+    Body: ({ fleet, user }: UserProps): View => <SpendingSummary filter={{ fleet, user }} />,
+  },
 ] as const;
 
 /** Shows the end user whom the URL names, or else all users and a box for entering an id. */
-export function UserView({ params: { fleet }, query: { user = '', tab } }: ViewProps<'fleet'>): View {
+export function UserView({
+  params: { fleet },
+  query: { user = '', tab },
+}: ViewProps<'fleet'>): View {
   if (user !== '') return <User key={user} fleet={fleet} user={user} tab={tab} />;
   return (
     <>
@@ -85,21 +95,30 @@ function User({ fleet, user, tab }: UserProps & { readonly tab: string | undefin
             Memories: formatInteger(data.memories.length),
             Schedules: listNames(data.report?.schedules?.map(({ name }) => name)),
             Spending:
-              data.report && `${formatDollars(data.report.spending.usd)}, ${plural(data.report.spending.tokens, 'token')}`,
+              data.report &&
+              `${formatDollars(data.report.spending.usd)}, ${plural(data.report.spending.tokens, 'token')}`,
           }}
         />
       </Panel>,
     );
   };
-  const erase = async (_: string, { word = '' }: Readonly<Record<string, string>>): Promise<void> => {
-    if (word.trim().toLowerCase() !== 'erase') throw new Error('Type the word "erase" to confirm. Nothing was changed.');
-    setReport(<ErasureReport erasure={await post('/fleets/{fleet}/users/forget', { fleet }, { user })} />);
+  const erase = async (
+    _: string,
+    { word = '' }: Readonly<Record<string, string>>,
+  ): Promise<void> => {
+    if (word.trim().toLowerCase() !== 'erase') {
+      throw new Error('Type the word "erase" to confirm. Nothing was changed.');
+    }
+    setReport(
+      <ErasureReport erasure={await post('/fleets/{fleet}/users/forget', { fleet }, { user })} />,
+    );
   };
   const body = (
     <>
       <p>
-        This cancels the open messages of <b>{escapeInvisible(user)}</b> in {fleet}, and erases their memories, messages, steps,
-        state, schedules, outputs and dead letters, also from the history. It cannot be undone. Other fleets are not changed.
+        This cancels the open messages of <b>{escapeInvisible(user)}</b> in {fleet}, and erases
+        their memories, messages, steps, state, schedules, outputs and dead letters, also from the
+        history. It cannot be undone. Other fleets are not changed.
       </p>
       <label class="field">
         Type “erase” to confirm
@@ -109,7 +128,11 @@ function User({ fleet, user, tab }: UserProps & { readonly tab: string | undefin
   );
   return (
     <>
-      <PageHeader title="User" trail={trailTo(fleet)} status={<span class="user-id">{escapeInvisible(user)}</span>}>
+      <PageHeader
+        title="User"
+        trail={trailTo(fleet)}
+        status={<span class="user-id">{escapeInvisible(user)}</span>}
+      >
         <Action label="Export" role="operator" disabled={disabled} run={exportData} />
         <Action
           label="Erase user…"
@@ -122,7 +145,13 @@ function User({ fleet, user, tab }: UserProps & { readonly tab: string | undefin
       </PageHeader>
       {report !== null && <div role="status">{report}</div>}
       <DeadLetterGroups filter={{ fleet, user }} />
-      <Tabs tabs={TABS.map(({ id, label }) => ({ id, label, count: id === 'approvals' ? count : undefined }))} />
+      <Tabs
+        tabs={TABS.map(({ id, label }) => ({
+          id,
+          label,
+          count: id === 'approvals' ? count : undefined,
+        }))}
+      />
       <Body fleet={fleet} user={user} />
     </>
   );
@@ -130,8 +159,12 @@ function User({ fleet, user, tab }: UserProps & { readonly tab: string | undefin
 
 function UserMessages({ fleet }: UserProps): View {
   const filter = useFilter('state');
-  const messages = usePaged(endpoint('/fleets/{fleet}/messages', { ...filter, fleet, preview: true }), { pace: 'live' });
-  const empty = filter.q === undefined ? <Empty title="No message of this user matches" /> : <NoIndexedMatch />;
+  const messages = usePaged(
+    endpoint('/fleets/{fleet}/messages', { ...filter, fleet, preview: true }),
+    { pace: 'live' },
+  );
+  const empty =
+    filter.q === undefined ? <Empty title="No message of this user matches" /> : <NoIndexedMatch />;
   return (
     <>
       <FilterBar filter={filter} shown={['user']}>
@@ -145,12 +178,16 @@ function UserMessages({ fleet }: UserProps): View {
 }
 
 /**
- * Shows how much was erased. `unreached` lists the places that may still hold the user's data, and `outOfReach` lists what
- * erasure never covers, such as earlier backups.
+ * Shows how much was erased. `unreached` lists the places that may still hold the user's data, and
+ * `outOfReach` lists what erasure never covers, such as earlier backups.
  */
 function ErasureReport({ erasure }: { readonly erasure: Schema<'ForgetUserResponse'> }): View {
-  const { messages, memories, schedules, records, journaled, entries, unreached, outOfReach } = erasure;
-  const outcome = messages + memories + records + journaled + entries === 0 ? 'Nothing was stored under this id' : 'Erased';
+  const { messages, memories, schedules, records, journaled, entries, unreached, outOfReach } =
+    erasure;
+  const outcome =
+    messages + memories + records + journaled + entries === 0
+      ? 'Nothing was stored under this id'
+      : 'Erased';
   return (
     <Panel title={unreached.length === 0 ? outcome : 'The erasure is incomplete'}>
       {unreached.map((text) => (
@@ -164,7 +201,8 @@ function ErasureReport({ erasure }: { readonly erasure: Schema<'ForgetUserRespon
           'Stored records': formatInteger(records),
           'Journal parts': formatInteger(journaled),
           'Ledger entries': formatInteger(entries),
-          'No erasure reaches': outOfReach.length > 0 && outOfReach.map((text) => <div>{text}</div>),
+          'No erasure reaches':
+            outOfReach.length > 0 && outOfReach.map((text) => <div>{text}</div>),
         }}
       />
     </Panel>
@@ -183,7 +221,10 @@ function listNames(names: readonly string[] = []): string | false {
   return names.length > 0 && escapeInvisible(names.join(', '));
 }
 
-/** For example, `shop-ann_example.com-2030-01-31T09-00-00.000Z.json`. Every file system accepts its characters and its length. */
+/**
+ * For example, `shop-ann_example.com-2030-01-31T09-00-00.000Z.json`. Every file system accepts its
+ * characters and its length.
+ */
 function exportFileName(fleet: string, user: string): string {
   const id = Array.from(user.replaceAll(/[^\p{L}\p{N}.-]+/gu, '_')).slice(0, 30);
   return `${fleet}-${id.join('')}-${new Date().toISOString().replaceAll(':', '-')}.json`;

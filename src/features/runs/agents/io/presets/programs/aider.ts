@@ -1,7 +1,13 @@
 /** The preset for aider: how to start it, what it needs, and how to read its output. */
 import { micros, sum } from '../../json-fields.ts';
 import type { TranscriptEntry } from '../../transcript/events.ts';
-import { MESSAGE_CHARS_MAX, type MutableUsage, recordError, recordMessage, recordModel } from '../../usage-state.ts';
+import {
+  MESSAGE_CHARS_MAX,
+  type MutableUsage,
+  recordError,
+  recordMessage,
+  recordModel,
+} from '../../usage-state.ts';
 import type { PresetTraits } from '../traits.ts';
 
 export const aider: PresetTraits = {
@@ -66,7 +72,14 @@ export const aider: PresetTraits = {
     'AWS_PROFILE',
   ],
   clouds: { VERTEXAI_PROJECT: 'google' },
-  state: [{ paths: ['~/.aider'], sessions: 'caches', login: 'oauth-keys.env', preserved: ['oauth-keys.env'] }],
+  state: [
+    {
+      paths: ['~/.aider'],
+      sessions: 'caches',
+      login: 'oauth-keys.env',
+      preserved: ['oauth-keys.env'],
+    },
+  ],
   directories: undefined,
   commands: undefined,
   uncountedCalls: undefined,
@@ -75,7 +88,12 @@ export const aider: PresetTraits = {
   subscription: undefined,
   readable: ['~/.aider.conf.yml'],
   managedSettings: undefined,
-  endpointFiles: ['~/.aider.conf.yml', '~/.aider.model.settings.yml', './.aider.conf.yml', './.aider.model.settings.yml'],
+  endpointFiles: [
+    '~/.aider.conf.yml',
+    '~/.aider.model.settings.yml',
+    './.aider.conf.yml',
+    './.aider.model.settings.yml',
+  ],
   mcpExtension: undefined,
   litter: ['.aider'],
   install: 'python3 -m pip install aider-install && aider-install',
@@ -104,17 +122,22 @@ const AIDER_STATUS: ReadonlyMap<string, number> = new Map([
 ]);
 
 /**
- * aider prints plain text and exits with 0 after a provider error. A model's response could contain text that looks like an error
- * line, but every response is followed by a "Tokens:" line, which clears the error.
+ * aider prints plain text and exits with 0 after a provider error. A model's response could contain
+ * text that looks like an error line, but every response is followed by a "Tokens:" line, which
+ * clears the error.
  */
 function usageParser(state: MutableUsage): (line: string) => void {
   let answer = state.said;
   return (line) => {
-    if (state.model === undefined) recordModel(state, /^(?:Main model|Model): (\S+) with /.exec(line)?.[1]);
+    if (state.model === undefined) {
+      recordModel(state, /^(?:Main model|Model): (\S+) with /.exec(line)?.[1]);
+    }
     const tokens = /^Tokens: (.*?) received/.exec(line);
     if (tokens !== null) {
-      // "Tokens: 12k sent, 3.1k cache write, 2k cache hit, 850 received." Cache counts are part of what was sent.
-      const count = (kind: string): number | null => parseAbbreviatedCount(new RegExp(`([\\d.,]+[kM]?) ${kind}`).exec(line)?.[1]);
+      // "Tokens: 12k sent, 3.1k cache write, 2k cache hit, 850 received." Cache counts are part of
+      // what was sent.
+      const count = (kind: string): number | null =>
+        parseAbbreviatedCount(new RegExp(`([\\d.,]+[kM]?) ${kind}`).exec(line)?.[1]);
       const call = {
         input: count('sent'),
         output: count('received'),
@@ -128,12 +151,19 @@ function usageParser(state: MutableUsage): (line: string) => void {
       state.error = null;
     }
     const errorClass = /^litellm\.(\w+Error): /.exec(line)?.[1];
-    if (errorClass !== undefined) return recordError(state, line, { status: AIDER_STATUS.get(errorClass) ?? null });
-    if (line.startsWith('No LLM model was specified and no API keys')) return recordError(state, line, { kind: 'login' });
+    if (errorClass !== undefined) {
+      return recordError(state, line, { status: AIDER_STATUS.get(errorClass) ?? null });
+    }
+    if (line.startsWith('No LLM model was specified and no API keys')) {
+      return recordError(state, line, { kind: 'login' });
+    }
     if (state.error !== null && !line.startsWith('Retrying in'))
     // aider wraps an error at 80 columns, so append the continuation line
     {
-      state.error = { ...state.error, message: `${state.error.message} ${line}`.slice(0, MESSAGE_CHARS_MAX) };
+      state.error = {
+        ...state.error,
+        message: `${state.error.message} ${line}`.slice(0, MESSAGE_CHARS_MAX),
+      };
     }
     const cost = /Cost: \$[\d.]+ message, \$([\d.]+) session/.exec(line);
     if (cost !== null) state.cost = micros(Number(cost[1])) ?? state.cost;
@@ -153,7 +183,9 @@ function parseAbbreviatedCount(count: string | undefined): number | null {
 }
 
 function transcribeLine(line: string): TranscriptEntry | null {
-  if (line.startsWith('Applied edit to ')) return { type: 'tool-result', tool: 'edit', ok: true, text: line };
+  if (line.startsWith('Applied edit to ')) {
+    return { type: 'tool-result', tool: 'edit', ok: true, text: line };
+  }
   if (/^Retrying in [\d.]+ seconds/.test(line)) return { type: 'retry', text: line };
   return /^litellm\.\w+Error\b/.test(line) ? { type: 'error', text: line } : null;
 }

@@ -1,8 +1,20 @@
 /** The preset for Codex: how to start it, what it needs, and how to read its output. */
 import { type Fields, object, parse, sum, text } from '../../json-fields.ts';
 import type { TranscriptEntry } from '../../transcript/events.ts';
-import { asList, asObject, asText, contentText, type Sink, toolCall } from '../../transcript/formats.ts';
-import { type JournalReader, type MutableUsage, recordError, recordMessage } from '../../usage-state.ts';
+import {
+  asList,
+  asObject,
+  asText,
+  contentText,
+  type Sink,
+  toolCall,
+} from '../../transcript/formats.ts';
+import {
+  type JournalReader,
+  type MutableUsage,
+  recordError,
+  recordMessage,
+} from '../../usage-state.ts';
 import type { PresetTraits, ProgramSettings, SelectedModel } from '../traits.ts';
 import type { CallTally, ReportedCall } from '../../cost/call-tally.ts';
 
@@ -14,25 +26,60 @@ export const codex: PresetTraits = {
     {
       when: 'sandboxed',
       args: ['--sandbox', 'danger-full-access'],
-      unless: ['-s', 'sandbox_mode', '--full-auto', '--approve-for-me', '--yolo', '--dangerously-bypass-approvals-and-sandbox'],
+      unless: [
+        '-s',
+        'sandbox_mode',
+        '--full-auto',
+        '--approve-for-me',
+        '--yolo',
+        '--dangerously-bypass-approvals-and-sandbox',
+      ],
     },
     {
       when: 'unsandboxed',
       args: ['--sandbox', 'workspace-write'],
-      unless: ['-s', 'sandbox_mode', '--full-auto', '--approve-for-me', '--yolo', '--dangerously-bypass-approvals-and-sandbox'],
+      unless: [
+        '-s',
+        'sandbox_mode',
+        '--full-auto',
+        '--approve-for-me',
+        '--yolo',
+        '--dangerously-bypass-approvals-and-sandbox',
+      ],
     },
-    { when: '$OPENAI_BASE_URL', args: ['--config', 'openai_base_url=$OPENAI_BASE_URL'], only: ['openai_base_url'] },
-    { when: '$SKEIN_MCP_COMMAND', args: ['--config', 'mcp_servers.skein-memory.command=$SKEIN_MCP_COMMAND'], only: [] },
+    {
+      when: '$OPENAI_BASE_URL',
+      args: ['--config', 'openai_base_url=$OPENAI_BASE_URL'],
+      only: ['openai_base_url'],
+    },
+    {
+      when: '$SKEIN_MCP_COMMAND',
+      args: ['--config', 'mcp_servers.skein-memory.command=$SKEIN_MCP_COMMAND'],
+      only: [],
+    },
     { when: 'resuming', args: ['--cd', '.'], unless: ['-C'] },
   ],
   interactive: [
     {
       when: 'sandboxed',
       args: ['--sandbox', 'danger-full-access'],
-      unless: ['-s', 'sandbox_mode', '--full-auto', '--approve-for-me', '--yolo', '--dangerously-bypass-approvals-and-sandbox'],
+      unless: [
+        '-s',
+        'sandbox_mode',
+        '--full-auto',
+        '--approve-for-me',
+        '--yolo',
+        '--dangerously-bypass-approvals-and-sandbox',
+      ],
     },
   ],
-  localSettings: ['AGENTS.md', 'AGENTS.override.md', '.codex/config.toml', '.codex/skills', '.agents/skills'],
+  localSettings: [
+    'AGENTS.md',
+    'AGENTS.override.md',
+    '.codex/config.toml',
+    '.codex/skills',
+    '.agents/skills',
+  ],
   message: ['--', '{prompt}'],
   longMessage: ['--', '-'],
   resume: ['resume', '{session}'],
@@ -46,7 +93,14 @@ export const codex: PresetTraits = {
   selectedModel,
   keys: ['CODEX_API_KEY', 'OPENAI_API_KEY'],
   providerKeys: ['OPENAI_API_KEY'],
-  variables: ['OPENAI_*', 'AZURE_OPENAI_*', 'CODEX_HOME', 'CODEX_CA_CERTIFICATE', 'CODEX_OSS_*', 'CODEX_ACCESS_TOKEN'],
+  variables: [
+    'OPENAI_*',
+    'AZURE_OPENAI_*',
+    'CODEX_HOME',
+    'CODEX_CA_CERTIFICATE',
+    'CODEX_OSS_*',
+    'CODEX_ACCESS_TOKEN',
+  ],
   clouds: undefined,
   state: [
     {
@@ -108,10 +162,14 @@ function usageParser(state: MutableUsage): (line: string) => void {
     if (event.type === 'thread.started') state.session = text(event.thread_id);
     if (event.type === 'turn.completed') {
       const usage = object(event.usage);
-      // Input tokens include cached tokens. The figures are cumulative for the session (a "thread" in Codex), so the last turn
-      // has the total.
-      if (usage !== null) state.tokens = sum(usage.input_tokens, usage.output_tokens) ?? state.tokens;
-      if (usage !== null) state.calls.add({ ...tokensBetween({}, usage), isTotal: true }, 'session');
+      // Input tokens include cached tokens. The figures are cumulative for the session (a "thread"
+      // in Codex), so the last turn has the total.
+      if (usage !== null) {
+        state.tokens = sum(usage.input_tokens, usage.output_tokens) ?? state.tokens;
+      }
+      if (usage !== null) {
+        state.calls.add({ ...tokensBetween({}, usage), isTotal: true }, 'session');
+      }
       state.saidDone = true;
       state.error = null;
     }
@@ -120,13 +178,16 @@ function usageParser(state: MutableUsage): (line: string) => void {
       recordError(state, event.message ?? object(event.error)?.message);
     }
     const item = object(event.item);
-    if (event.type === 'item.completed' && item?.type === 'agent_message') recordMessage(state, item.text);
+    if (event.type === 'item.completed' && item?.type === 'agent_message') {
+      recordMessage(state, item.text);
+    }
   };
 }
 
 /**
- * Reads Codex's session log, which has a usage record as soon as a response ends. Older versions log only the session's total,
- * after the response's tools have run. Usage from before `since` belongs to earlier attempts of a resumed session.
+ * Reads Codex's session log, which has a usage record as soon as a response ends. Older versions
+ * log only the session's total, after the response's tools have run. Usage from before `since`
+ * belongs to earlier attempts of a resumed session.
  */
 function journalReader(calls: CallTally, since: string): JournalReader {
   let before: Fields = {};
@@ -135,7 +196,9 @@ function journalReader(calls: CallTally, since: string): JournalReader {
   let provider: unknown;
   return (line) => {
     // Skip the large lines with file contents and command output.
-    const event = /"type":"(?:token_usage_record|token_count|turn_context|session_meta)"/.test(line) ? parse(line) : null;
+    const event = /"type":"(?:token_usage_record|token_count|turn_context|session_meta)"/.test(line)
+      ? parse(line)
+      : null;
     const payload = object(event?.payload);
     model = payload?.model ?? model;
     provider = payload?.model_provider ?? provider;
@@ -152,7 +215,8 @@ function journalReader(calls: CallTally, since: string): JournalReader {
 }
 
 function tokensBetween(before: Fields, after: Fields): ReportedCall {
-  const added = (kind: string): number => (sum(after[`${kind}_tokens`]) ?? 0) - (sum(before[`${kind}_tokens`]) ?? 0);
+  const added = (kind: string): number =>
+    (sum(after[`${kind}_tokens`]) ?? 0) - (sum(before[`${kind}_tokens`]) ?? 0);
   return {
     input: added('input'),
     output: added('output'),
@@ -163,9 +227,13 @@ function tokensBetween(before: Fields, after: Fields): ReportedCall {
 
 function selectedModel({ flag, argv, read }: ProgramSettings): SelectedModel {
   if (argv.includes('--oss')) return { model: flag ?? 'gpt-oss', provider: 'ollama' };
-  // A profile may select any model. Otherwise the last `--config` wins, and then the top level of the file.
+  // A profile may select any model. Otherwise the last `--config` wins, and then the top level of
+  // the file.
   const hasProfile = argv.some((word) => /^(?:-p|--profile)\b/.test(word));
-  const lines = [...argv.toReversed(), hasProfile ? '' : read('config.toml').split(/^\s*\[/m, 1)[0]].join('\n');
+  const lines = [
+    ...argv.toReversed(),
+    hasProfile ? '' : read('config.toml').split(/^\s*\[/m, 1)[0],
+  ].join('\n');
   const setting = (key: string): string | undefined =>
     new RegExp(`^(?:--config=)?${key} *= *["']?([^\\s"']+)`, 'm').exec(lines)?.[1];
   return { model: flag ?? setting('model'), provider: setting('model_provider') };
@@ -177,15 +245,20 @@ function describeAction(line: string): string | null {
   if (event?.type === 'item.completed' && item?.type === 'command_execution') {
     return `${text(item.command)} -> ${String(item.exit_code)}`;
   }
-  if (event?.type === 'item.completed' && item?.type === 'file_change') return JSON.stringify(item.changes);
+  if (event?.type === 'item.completed' && item?.type === 'file_change') {
+    return JSON.stringify(item.changes);
+  }
   return null;
 }
 
 function eventTranscriber(sink: Sink): (event: Fields) => void {
   const started = new Set<unknown>();
-  let lastText = ''; // the last error, which `turn.failed` repeats and which must not be recorded twice
+  // The last error, which `turn.failed` repeats and which must not be recorded twice.
+  let lastText = '';
   const error = (message: string): void => {
-    if (message !== lastText) sink.add({ type: /^Reconnecting\b/.test(message) ? 'retry' : 'error', text: message });
+    if (message !== lastText) {
+      sink.add({ type: /^Reconnecting\b/.test(message) ? 'retry' : 'error', text: message });
+    }
     lastText = message;
   };
   return (event) => {
@@ -193,29 +266,43 @@ function eventTranscriber(sink: Sink): (event: Fields) => void {
     if (event.type === 'turn.failed') return error(asText(asObject(event.error).message));
     const item = asObject(event.item);
     const completed = event.type === 'item.completed';
-    if (completed && item.type === 'agent_message') return sink.add({ type: 'message', text: asText(item.text) });
+    if (completed && item.type === 'agent_message') {
+      return sink.add({ type: 'message', text: asText(item.text) });
+    }
     if (completed && item.type === 'error') return error(asText(item.message));
     const call = codexCall(item);
     if (call === null) return;
-    // Codex may report an item when it starts and again when it completes. Record the call only once.
+    // Codex may report an item when it starts and again when it completes. Record the call only
+    // once.
     if (!started.has(item.id)) sink.add(call);
     if (!completed) return void started.add(item.id);
     started.delete(item.id);
     if (item.status === 'declined') return sink.add({ ...call, type: 'denial' });
     const output =
-      asText(item.aggregated_output) || asText(asObject(item.error).message) || contentText(asObject(item.result).content);
+      asText(item.aggregated_output) ||
+      asText(asObject(item.error).message) ||
+      contentText(asObject(item.result).content);
     const code = item.exit_code ?? 0;
     const ok = item.status !== 'failed' && code === 0;
-    sink.add({ type: 'tool-result', tool: call.tool!, ok, text: output || (code === 0 ? '' : `exit code ${asText(code)}`) });
+    sink.add({
+      type: 'tool-result',
+      tool: call.tool!,
+      ok,
+      text: output || (code === 0 ? '' : `exit code ${asText(code)}`),
+    });
   };
 }
 
 function codexCall(item: Fields): TranscriptEntry | null {
   if (item.type === 'command_execution') return toolCall('shell', { command: item.command });
   if (item.type === 'web_search') return toolCall('web_search', { query: item.query });
-  if (item.type === 'mcp_tool_call') return toolCall(`${asText(item.server)}.${asText(item.tool)}`, item.arguments);
+  if (item.type === 'mcp_tool_call') {
+    return toolCall(`${asText(item.server)}.${asText(item.tool)}`, item.arguments);
+  }
   if (item.type === 'collab_tool_call') return toolCall(asText(item.tool), asText(item.prompt));
   if (item.type !== 'file_change') return null;
-  const changes = asList(item.changes).map((change) => `${asText(asObject(change).kind)} ${asText(asObject(change).path)}`);
+  const changes = asList(item.changes).map(
+    (change) => `${asText(asObject(change).kind)} ${asText(asObject(change).path)}`,
+  );
   return { type: 'tool-call', tool: 'apply_patch', text: changes.join(', ') };
 }

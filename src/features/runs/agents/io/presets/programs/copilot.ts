@@ -2,7 +2,13 @@
 import type { work } from '../../../../contracts/index.ts';
 import { type Fields, object, parse, sum, text } from '../../json-fields.ts';
 import { asObject, asText, type Sink, toolCall } from '../../transcript/formats.ts';
-import { type JournalReader, type MutableUsage, recordError, recordMessage, recordModel } from '../../usage-state.ts';
+import {
+  type JournalReader,
+  type MutableUsage,
+  recordError,
+  recordMessage,
+  recordModel,
+} from '../../usage-state.ts';
 import type { PresetTraits, ProgramSettings, SelectedModel } from '../traits.ts';
 import type { CallTally } from '../../cost/call-tally.ts';
 
@@ -14,14 +20,35 @@ export const copilot: PresetTraits = {
     { args: ['--no-auto-update'] },
     {
       args: ['--disable-builtin-mcps'],
-      unless: ['--enable-all-github-mcp-tools', '--add-github-mcp-tool', '--add-github-mcp-toolset'],
+      unless: [
+        '--enable-all-github-mcp-tools',
+        '--add-github-mcp-tool',
+        '--add-github-mcp-toolset',
+      ],
     },
     { when: '$SKEIN_ATTACHMENTS', args: ['--add-dir=$SKEIN_ATTACHMENTS'], only: [] },
-    { when: 'sandboxed', args: ['--allow-all'], unless: ['--allow-tool', '--allow-all-tools', '--yolo'] },
-    { when: 'unsandboxed', args: ['--allow-tool=write'], unless: ['--allow-all', '--allow-all-tools', '--yolo'] },
+    {
+      when: 'sandboxed',
+      args: ['--allow-all'],
+      unless: ['--allow-tool', '--allow-all-tools', '--yolo'],
+    },
+    {
+      when: 'unsandboxed',
+      args: ['--allow-tool=write'],
+      unless: ['--allow-all', '--allow-all-tools', '--yolo'],
+    },
   ],
-  interactive: [{ args: ['--no-auto-update'] }, { args: ['--session-id={session}'], unless: ['--continue', '--resume', '-r'] }],
-  localSettings: ['AGENTS.md', '.github/copilot-instructions.md', '.github/instructions', '.github/agents', '.github/skills'],
+  interactive: [
+    { args: ['--no-auto-update'] },
+    { args: ['--session-id={session}'], unless: ['--continue', '--resume', '-r'] },
+  ],
+  localSettings: [
+    'AGENTS.md',
+    '.github/copilot-instructions.md',
+    '.github/instructions',
+    '.github/agents',
+    '.github/skills',
+  ],
   message: [],
   longMessage: undefined,
   resume: ['--session-id={session}'],
@@ -69,10 +96,14 @@ export const copilot: PresetTraits = {
     },
   ],
   directories: { COPILOT_PKG_CACHE_HOME: '{cache}/copilot' },
-  commands: { allow: '--allow-all-tools', allowedBy: /--allow-all(?:-tools)?(?: |$)|--yolo|--allow-tool[ =]shell/ },
+  commands: {
+    allow: '--allow-all-tools',
+    allowedBy: /--allow-all(?:-tools)?(?: |$)|--yolo|--allow-tool[ =]shell/,
+  },
   uncountedCalls: undefined,
   usesKeychain: true,
-  hiddenLoginRemedy: 'the sandbox hides the credential store that `copilot login` uses: set COPILOT_GITHUB_TOKEN',
+  hiddenLoginRemedy:
+    'the sandbox hides the credential store that `copilot login` uses: set COPILOT_GITHUB_TOKEN',
   subscription: undefined,
   readable: undefined,
   managedSettings: undefined,
@@ -80,7 +111,8 @@ export const copilot: PresetTraits = {
   mcpExtension: undefined,
   litter: undefined,
   install: 'npm install -g @github/copilot',
-  credentials: "set COPILOT_GITHUB_TOKEN; `copilot login` uses the system's credential store, which the sandbox hides on Linux",
+  credentials:
+    "set COPILOT_GITHUB_TOKEN; `copilot login` uses the system's credential store, which the sandbox hides on Linux",
   output: {
     usageParser,
     reportsCostAtEnd: false,
@@ -114,7 +146,10 @@ function usageParser(state: MutableUsage): (line: string) => void {
     }
     if (event?.type === 'session.error') {
       const kind = REFUSALS.get(data?.errorType) ?? null;
-      recordError(state, `${text(data?.message) ?? ''} ${providerMessage}`, { status: sum(data?.statusCode), kind });
+      recordError(state, `${text(data?.message) ?? ''} ${providerMessage}`, {
+        status: sum(data?.statusCode),
+        kind,
+      });
     }
     if (event?.type !== 'result') return;
     state.session = text(event.sessionId) ?? state.session;
@@ -122,15 +157,31 @@ function usageParser(state: MutableUsage): (line: string) => void {
   };
 }
 
-/** Reads the usage of each response, and of the requests of each compaction. Their input tokens include cached tokens. */
+/**
+ * Reads the usage of each response, and of the requests of each compaction. Their input tokens
+ * include cached tokens.
+ */
 function journalReader(calls: CallTally, since: string): JournalReader {
   return (line) => {
     const event = /"session\.(?:usage_record|compaction_complete)"/.test(line) ? parse(line) : null;
     const data = object(event?.data);
     const usage = object(data?.usage ?? data?.compactionTokensUsed);
     if (usage === null || (text(event?.timestamp) ?? '') < since) return;
-    const { model, inputTokens: input, outputTokens: output, cacheReadTokens: cacheRead, cacheWriteTokens: cacheWrite } = usage;
-    calls.add({ model, input, output, cacheRead, cacheWrite, isTotal: (sum(usage.requestCount) ?? 1) > 1 });
+    const {
+      model,
+      inputTokens: input,
+      outputTokens: output,
+      cacheReadTokens: cacheRead,
+      cacheWriteTokens: cacheWrite,
+    } = usage;
+    calls.add({
+      model,
+      input,
+      output,
+      cacheRead,
+      cacheWrite,
+      isTotal: (sum(usage.requestCount) ?? 1) > 1,
+    });
   };
 }
 
@@ -142,7 +193,9 @@ function selectedModel({ flag, env, read }: ProgramSettings): SelectedModel {
 function describeAction(line: string): string | null {
   const event = parse(line);
   const data = object(event?.data);
-  if (event?.type === 'tool.execution_start') return `${text(data?.toolName)} ${JSON.stringify(data?.arguments ?? null)}`;
+  if (event?.type === 'tool.execution_start') {
+    return `${text(data?.toolName)} ${JSON.stringify(data?.arguments ?? null)}`;
+  }
   return null;
 }
 
@@ -165,7 +218,9 @@ function eventTranscriber(sink: Sink): (event: Fields) => void {
       text: asText(error.message) || asText(asObject(data.result).content),
     };
     sink.add(
-      error.code === 'denied' ? { type: 'denial', ...result } : { type: 'tool-result', ok: data.success === true, ...result },
+      error.code === 'denied'
+        ? { type: 'denial', ...result }
+        : { type: 'tool-result', ok: data.success === true, ...result },
     );
   };
 }

@@ -4,7 +4,13 @@ import { type Fields, object, parse, sum, text } from '../../json-fields.ts';
 import type { AgentError } from '../../provider-errors.ts';
 import type { TranscriptEntry } from '../../transcript/events.ts';
 import { asObject, asText, type Sink, toolCall } from '../../transcript/formats.ts';
-import { type JournalReader, type MutableUsage, recordError, recordMessage, recordModel } from '../../usage-state.ts';
+import {
+  type JournalReader,
+  type MutableUsage,
+  recordError,
+  recordMessage,
+  recordModel,
+} from '../../usage-state.ts';
 import type { PresetTraits, ProgramSettings, SelectedModel } from '../traits.ts';
 import type { CallTally, ReportedCall } from '../../cost/call-tally.ts';
 
@@ -14,11 +20,21 @@ export const gemini: PresetTraits = {
     { args: ['--output-format', 'stream-json'], unless: ['-o'] },
     { args: ['--skip-trust'] },
     { when: '$SKEIN_ATTACHMENTS', args: ['--include-directories=$SKEIN_ATTACHMENTS'], only: [] },
-    { when: 'sandboxed', args: ['--approval-mode', 'yolo'], unless: ['-y', '--yolo', '--allowed-tools', '--policy'] },
+    {
+      when: 'sandboxed',
+      args: ['--approval-mode', 'yolo'],
+      unless: ['-y', '--yolo', '--allowed-tools', '--policy'],
+    },
     { when: 'starting', args: ['--approval-mode', 'auto_edit'], unless: ['-y', '--yolo'] },
   ],
   interactive: [],
-  localSettings: ['GEMINI.md', '.gemini/settings.json', '.gemini/commands', '.gemini/skills', '.geminiignore'],
+  localSettings: [
+    'GEMINI.md',
+    '.gemini/settings.json',
+    '.gemini/commands',
+    '.gemini/skills',
+    '.geminiignore',
+  ],
   message: ['--prompt={prompt}'],
   longMessage: undefined,
   resume: ['--resume', '{session}'],
@@ -77,7 +93,10 @@ export const gemini: PresetTraits = {
     },
   ],
   directories: undefined,
-  commands: { allow: '--approval-mode yolo', allowedBy: / (?:-y|--yolo|--approval-mode[ =]yolo|--allowed-tools|--policy)\b/ },
+  commands: {
+    allow: '--approval-mode yolo',
+    allowedBy: / (?:-y|--yolo|--approval-mode[ =]yolo|--allowed-tools|--policy)\b/,
+  },
   uncountedCalls: undefined,
   usesKeychain: true, // for an API key that was entered in the program
   hiddenLoginRemedy: undefined,
@@ -115,12 +134,21 @@ function usageParser(state: MutableUsage): (line: string) => void {
       name,
       tokens: sum(object(object(used)?.tokens)?.total ?? object(used)?.total_tokens),
     }));
-    state.tokens = sum(stats?.total_tokens) ?? sum(...models.map(({ tokens }) => tokens)) ?? state.tokens;
-    for (const [model, used] of Object.entries(object(stats?.models) ?? { [state.model ?? '']: stats })) {
-      state.calls.add({ ...geminiCall(model, object(object(used)?.tokens ?? used) ?? {}), isTotal: true }, model);
+    state.tokens =
+      sum(stats?.total_tokens) ?? sum(...models.map(({ tokens }) => tokens)) ?? state.tokens;
+    for (const [model, used] of Object.entries(
+      object(stats?.models) ?? { [state.model ?? '']: stats },
+    )) {
+      state.calls.add(
+        { ...geminiCall(model, object(object(used)?.tokens ?? used) ?? {}), isTotal: true },
+        model,
+      );
     }
     // Gemini also calls a small model to route requests, so the one with the most tokens is named.
-    recordModel(state, models.toSorted((a, b) => (b.tokens ?? 0) - (a.tokens ?? 0))[0]?.name ?? result.model);
+    recordModel(
+      state,
+      models.toSorted((a, b) => (b.tokens ?? 0) - (a.tokens ?? 0))[0]?.name ?? result.model,
+    );
     recordMessage(state, result.response);
     if (result.status === 'success') state.error = null;
     else recordError(state, object(result.error)?.message);
@@ -128,19 +156,28 @@ function usageParser(state: MutableUsage): (line: string) => void {
   return (line) => {
     const event = document === '' ? parse(line) : null;
     if (event !== null && typeof event.type === 'string') {
-      if (event.type === 'message' && event.role === 'assistant' && typeof event.content === 'string') {
-        streamedText = event.delta === true ? `${streamedText}${event.content}`.slice(-BLOCK_CHARS_MAX) : event.content;
+      if (
+        event.type === 'message' &&
+        event.role === 'assistant' &&
+        typeof event.content === 'string'
+      ) {
+        streamedText =
+          event.delta === true
+            ? `${streamedText}${event.content}`.slice(-BLOCK_CHARS_MAX)
+            : event.content;
         recordMessage(state, streamedText);
       } else {
         streamedText = '';
       }
-      if (event.type === 'error' && event.severity === 'error') recordError(state, event.message, { isOwn: true });
+      if (event.type === 'error' && event.severity === 'error') {
+        recordError(state, event.message, { isOwn: true });
+      }
       if (event.type === 'init' || event.type === 'result') applyResult(event);
       if (event.type === 'result') state.saidDone = event.status === 'success';
       return;
     }
-    // The line is not a streamed event. `--output-format json` prints one multi-line document, possibly after other text, so
-    // collect its lines in `document`.
+    // The line is not a streamed event. `--output-format json` prints one multi-line document,
+    // possibly after other text, so collect its lines in `document`.
     if (document === '' && !line.startsWith('{')) return;
     if (document.length + line.length > DOCUMENT_BYTES_MAX) return;
     document += `${line}\n`;
@@ -164,29 +201,54 @@ function journalReader(calls: CallTally, since: string): JournalReader {
   };
 }
 
-/** The stream, the document and the log name the counts differently. Only the total includes thoughts, which are billed as output. */
+/**
+ * The stream, the document and the log name the counts differently. Only the total includes
+ * thoughts, which are billed as output.
+ */
 function geminiCall(model: unknown, used: Fields): ReportedCall {
   const input = sum(used.input_tokens ?? used.prompt ?? used.input, used.tool) ?? 0;
-  return { model, input, output: (sum(used.total_tokens ?? used.total) ?? 0) - input, cacheRead: used.cached };
+  return {
+    model,
+    input,
+    output: (sum(used.total_tokens ?? used.total) ?? 0) - input,
+    cacheRead: used.cached,
+  };
 }
 
 function selectedModel({ flag, env, read }: ProgramSettings): SelectedModel {
-  const model = flag ?? text(env.GEMINI_MODEL) ?? text(object(parse(read('settings.json'))?.model)?.name);
-  return /^(?:auto|pro$|flash)/.test(model ?? '') ? {} : { model }; // Gemini resolves these aliases itself
+  const model =
+    flag ?? text(env.GEMINI_MODEL) ?? text(object(parse(read('settings.json'))?.model)?.name);
+  // Gemini resolves these aliases itself.
+  return /^(?:auto|pro$|flash)/.test(model ?? '') ? {} : { model };
 }
 
-function exitError(exitCode: number | null, error: AgentError | null, stderr: readonly string[]): AgentError | null {
+function exitError(
+  exitCode: number | null,
+  error: AgentError | null,
+  stderr: readonly string[],
+): AgentError | null {
   if (exitCode === LOGIN_EXIT_CODE) {
-    return { message: error?.message ?? stderr.filter((line) => !/^(?:warning|yolo)/i.test(line)).join(' '), kind: 'login' };
+    return {
+      message:
+        error?.message ?? stderr.filter((line) => !/^(?:warning|yolo)/i.test(line)).join(' '),
+      kind: 'login',
+    };
   }
   if (error === null) return null;
-  // Gemini uses the HTTP status as its exit code, which keeps only the low byte. Recover the status from it.
-  return { ...error, status: [400, 401, 403, 429, 500, 502, 503, 504].find((status) => status % 256 === exitCode) ?? null };
+  // Gemini uses the HTTP status as its exit code, which keeps only the low byte. Recover the status
+  // from it.
+  return {
+    ...error,
+    status:
+      [400, 401, 403, 429, 500, 502, 503, 504].find((status) => status % 256 === exitCode) ?? null,
+  };
 }
 
 function describeAction(line: string): string | null {
   const event = parse(line);
-  if (event?.type === 'tool_use') return `${text(event.tool_name)} ${JSON.stringify(event.parameters ?? null)}`;
+  if (event?.type === 'tool_use') {
+    return `${text(event.tool_name)} ${JSON.stringify(event.parameters ?? null)}`;
+  }
   return null;
 }
 
@@ -201,10 +263,17 @@ function eventTranscriber(sink: Sink): (event: Fields) => void {
       toolNamesById.set(event.tool_id, asText(event.tool_name));
       sink.add(toolCall(asText(event.tool_name), event.parameters));
     } else if (event.type === 'tool_result') {
-      const result = { tool: toolNamesById.get(event.tool_id) ?? '', text: asText(error.message) || asText(event.output) };
-      // Gemini does not register tools that were not approved, so `tool_not_registered` is a denial too.
-      if (error.type === 'policy_violation' || error.type === 'tool_not_registered') sink.add({ type: 'denial', ...result });
-      else sink.add({ type: 'tool-result', ok: event.status === 'success', ...result });
+      const result = {
+        tool: toolNamesById.get(event.tool_id) ?? '',
+        text: asText(error.message) || asText(event.output),
+      };
+      // Gemini does not register tools that were not approved, so `tool_not_registered` is a denial
+      // too.
+      if (error.type === 'policy_violation' || error.type === 'tool_not_registered') {
+        sink.add({ type: 'denial', ...result });
+      } else {
+        sink.add({ type: 'tool-result', ok: event.status === 'success', ...result });
+      }
     } else if (event.type === 'error') {
       sink.add({ type: 'error', text: asText(event.message) });
     } else if (event.type === 'result' && event.status === 'error') {

@@ -10,17 +10,30 @@ export const opencode: PresetTraits = {
   options: [
     { args: ['--format', 'json'] },
     { args: ['--title', 'Skein task'] },
-    { when: 'sandboxed', args: ['--auto'], unless: ['--no-auto', '--dangerously-skip-permissions'] },
+    {
+      when: 'sandboxed',
+      args: ['--auto'],
+      unless: ['--no-auto', '--dangerously-skip-permissions'],
+    },
     {
       when: 'unsandboxed',
       args: [],
       env: { OPENCODE_PERMISSION: '{"bash":"deny"}' },
-      attachmentsEnv: { OPENCODE_PERMISSION: '{"bash":"deny","external_directory":{"{attachments}/*":"allow"}}' },
+      attachmentsEnv: {
+        OPENCODE_PERMISSION: '{"bash":"deny","external_directory":{"{attachments}/*":"allow"}}',
+      },
       unless: ['--auto', '--dangerously-skip-permissions'],
     },
   ],
   interactive: [],
-  localSettings: ['AGENTS.md', 'opencode.json', 'opencode.jsonc', '.opencode/agents', '.opencode/commands', '.opencode/skills'],
+  localSettings: [
+    'AGENTS.md',
+    'opencode.json',
+    'opencode.jsonc',
+    '.opencode/agents',
+    '.opencode/commands',
+    '.opencode/skills',
+  ],
   message: [],
   longMessage: undefined,
   resume: ['--session', '{session}'],
@@ -83,11 +96,19 @@ export const opencode: PresetTraits = {
   subscription: undefined,
   readable: undefined,
   managedSettings: undefined,
-  endpointFiles: ['opencode.json', 'opencode.jsonc', 'config.json', '$OPENCODE_CONFIG', './opencode.json', './opencode.jsonc'],
+  endpointFiles: [
+    'opencode.json',
+    'opencode.jsonc',
+    'config.json',
+    '$OPENCODE_CONFIG',
+    './opencode.json',
+    './opencode.jsonc',
+  ],
   mcpExtension: undefined,
   litter: undefined,
   install: 'npm install -g opencode-ai',
-  credentials: "run `opencode auth login`, or set the API key of the model's provider, such as ANTHROPIC_API_KEY",
+  credentials:
+    "run `opencode auth login`, or set the API key of the model's provider, such as ANTHROPIC_API_KEY",
   output: {
     usageParser,
     reportsCostAtEnd: false,
@@ -101,8 +122,13 @@ export const opencode: PresetTraits = {
   },
 };
 
-/** Denies the tool that starts sub-agents, whose calls OpenCode does not report. The user's other permissions stay. */
-export function withoutSubAgents<Env extends Readonly<Record<string, string | undefined>>>(env: Env): Env {
+/**
+ * Denies the tool that starts sub-agents, whose calls OpenCode does not report. The user's other
+ * permissions stay.
+ */
+export function withoutSubAgents<Env extends Readonly<Record<string, string | undefined>>>(
+  env: Env,
+): Env {
   const given = parse(env['OPENCODE_PERMISSION'] || '{}');
   if (given === null) return env; // OpenCode reports the invalid value
   // The last rule that matches wins.
@@ -120,7 +146,9 @@ function usageParser(state: MutableUsage): (line: string) => void {
     if (event.type === 'step_finish') {
       const tokens = object(part?.tokens);
       const cache = object(tokens?.cache);
-      const used = sum(tokens?.total) ?? sum(tokens?.input, tokens?.output, tokens?.reasoning, cache?.read, cache?.write);
+      const used =
+        sum(tokens?.total) ??
+        sum(tokens?.input, tokens?.output, tokens?.reasoning, cache?.read, cache?.write);
       state.tokens = sum(state.tokens, used);
       const input = sum(tokens?.input, cache?.read, cache?.write);
       state.calls.add({
@@ -129,7 +157,8 @@ function usageParser(state: MutableUsage): (line: string) => void {
         cacheRead: cache?.read,
         cacheWrite: cache?.write,
       });
-      if (part?.cost !== 0) state.cost = sum(state.cost, micros(part?.cost)); // 0 means that the model's price is unknown
+      // 0 means that the model's price is unknown.
+      if (part?.cost !== 0) state.cost = sum(state.cost, micros(part?.cost));
       state.saidDone = part?.reason === 'stop';
       if (state.saidDone) state.error = null;
     }
@@ -144,7 +173,9 @@ function usageParser(state: MutableUsage): (line: string) => void {
       recordError(state, data?.message ?? name, {
         status: sum(data?.statusCode),
         kind: name === 'ProviderAuthError' ? 'login' : null,
-        retryAfterMs: sum(retryAfterMs(Object.fromEntries(headers) as Record<string, string | undefined>)),
+        retryAfterMs: sum(
+          retryAfterMs(Object.fromEntries(headers) as Record<string, string | undefined>),
+        ),
       });
     }
   };
@@ -165,20 +196,31 @@ function eventTranscriber(sink: Sink): (event: Fields) => void {
     if (event.type === 'text') sink.add({ type: 'message', text: asText(part.text) });
     if (event.type === 'error') {
       const error = asObject(event.error);
-      sink.add({ type: 'error', text: asText(asObject(error.data).message) || asText(error.message) || asText(error.name) });
+      sink.add({
+        type: 'error',
+        text: asText(asObject(error.data).message) || asText(error.message) || asText(error.name),
+      });
     }
     if (event.type !== 'tool_use') return;
     const state = asObject(part.state);
     const tool = asText(part.tool);
     const error = asText(state.error);
-    // OpenCode does not offer tools that its permissions deny, so an "unavailable tool" is a denial.
+    // OpenCode does not offer tools that its permissions deny, so an "unavailable tool" is a
+    // denial.
     const refusal = error || (tool === 'invalid' ? asText(asObject(state.input).error) : '');
     const unavailable = /unavailable tool '([^']+)'/.exec(refusal)?.[1];
-    if (unavailable !== undefined) return sink.add({ type: 'denial', tool: unavailable, text: refusal });
+    if (unavailable !== undefined) {
+      return sink.add({ type: 'denial', tool: unavailable, text: refusal });
+    }
     sink.add(toolCall(tool, state.input));
-    if (/rejected permission|rule which prevents/.test(error)) return sink.add({ type: 'denial', tool, text: error });
+    if (/rejected permission|rule which prevents/.test(error)) {
+      return sink.add({ type: 'denial', tool, text: error });
+    }
     // OpenCode reports a malformed call as a completed call of the tool `invalid`.
-    const ok = state.status === 'completed' && tool !== 'invalid' && (asObject(state.metadata).exit ?? 0) === 0;
+    const ok =
+      state.status === 'completed' &&
+      tool !== 'invalid' &&
+      (asObject(state.metadata).exit ?? 0) === 0;
     sink.add({ type: 'tool-result', tool, ok, text: error || asText(state.output) });
   };
 }

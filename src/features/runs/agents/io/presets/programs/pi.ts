@@ -1,7 +1,23 @@
-/** The preset for the pi coding agent: how to start it, what it needs, and how to read its output. */
+/**
+ * The preset for the pi coding agent: how to start it, what it needs, and how to read its output.
+ */
 import { type Fields, micros, object, parse, sum, text } from '../../json-fields.ts';
-import { asList, asObject, asText, contentText, retryEntry, type Sink, toolCall } from '../../transcript/formats.ts';
-import { leadingStatus, type MutableUsage, recordError, recordMessageParts, recordModel } from '../../usage-state.ts';
+import {
+  asList,
+  asObject,
+  asText,
+  contentText,
+  retryEntry,
+  type Sink,
+  toolCall,
+} from '../../transcript/formats.ts';
+import {
+  leadingStatus,
+  type MutableUsage,
+  recordError,
+  recordMessageParts,
+  recordModel,
+} from '../../usage-state.ts';
 import type { PresetTraits } from '../traits.ts';
 
 export const pi: PresetTraits = {
@@ -43,7 +59,14 @@ export const pi: PresetTraits = {
     'AWS_BEARER_TOKEN_BEDROCK',
   ],
   providerKeys: undefined,
-  variables: ['PI_CODING_AGENT_DIR', 'PI_PACKAGE_DIR', 'PI_OFFLINE', 'AZURE_OPENAI_*', 'AWS_REGION', 'AWS_PROFILE'],
+  variables: [
+    'PI_CODING_AGENT_DIR',
+    'PI_PACKAGE_DIR',
+    'PI_OFFLINE',
+    'AZURE_OPENAI_*',
+    'AWS_REGION',
+    'AWS_PROFILE',
+  ],
   clouds: undefined,
   state: [
     {
@@ -74,7 +97,10 @@ export const pi: PresetTraits = {
     },
   ],
   directories: undefined,
-  commands: { allow: '--tools read,bash,edit,write', allowedBy: /\bbash\b| (?:--exclude-tools|-xt)\b/ },
+  commands: {
+    allow: '--tools read,bash,edit,write',
+    allowedBy: /\bbash\b| (?:--exclude-tools|-xt)\b/,
+  },
   uncountedCalls: undefined,
   usesKeychain: false,
   hiddenLoginRemedy: undefined,
@@ -85,7 +111,8 @@ export const pi: PresetTraits = {
   mcpExtension: undefined,
   litter: undefined,
   install: 'npm install -g @earendil-works/pi-coding-agent',
-  credentials: "run `pi` once and use /login, or set the API key of the model's provider, such as ANTHROPIC_API_KEY",
+  credentials:
+    "run `pi` once and use /login, or set the API key of the model's provider, such as ANTHROPIC_API_KEY",
   output: {
     usageParser,
     reportsCostAtEnd: false,
@@ -104,13 +131,23 @@ function usageParser(state: MutableUsage): (line: string) => void {
     const event = parse(line);
     if (event?.type === 'session') state.session = text(event.id);
     const message = event?.type === 'message_end' ? object(event.message) : null;
-    const usage = object((event?.type === 'compaction_end' ? object(event.result) : message)?.usage);
+    const usage = object(
+      (event?.type === 'compaction_end' ? object(event.result) : message)?.usage,
+    );
     if (usage !== null) state.tokens = sum(state.tokens, usage.totalTokens);
     const { input, output, cacheRead, cacheWrite, cacheWrite1h: cacheWriteHour } = usage ?? {};
     const source = { model: message?.model ?? state.model, provider: message?.provider };
-    state.calls.add({ ...source, input: sum(input, cacheRead, cacheWrite), output, cacheRead, cacheWrite, cacheWriteHour });
+    state.calls.add({
+      ...source,
+      input: sum(input, cacheRead, cacheWrite),
+      output,
+      cacheRead,
+      cacheWrite,
+      cacheWriteHour,
+    });
     const cost = object(usage?.cost)?.total;
-    if (cost !== undefined && cost !== 0) state.cost = sum(state.cost, micros(cost)); // 0 means that the model's price is unknown
+    // 0 means that the model's price is unknown.
+    if (cost !== undefined && cost !== 0) state.cost = sum(state.cost, micros(cost));
     if (message?.role !== 'assistant') return;
     recordMessageParts(state, message.content);
     recordModel(state, message.model);
@@ -123,7 +160,9 @@ function usageParser(state: MutableUsage): (line: string) => void {
 
 function describeAction(line: string): string | null {
   const event = parse(line);
-  if (event?.type === 'tool_execution_start') return `${text(event.toolName)} ${JSON.stringify(event.args ?? null)}`;
+  if (event?.type === 'tool_execution_start') {
+    return `${text(event.toolName)} ${JSON.stringify(event.args ?? null)}`;
+  }
   return null;
 }
 
@@ -132,14 +171,23 @@ function eventTranscriber(sink: Sink): (event: Fields) => void {
     const tool = asText(event.toolName);
     if (event.type === 'tool_execution_start') sink.add(toolCall(tool, event.args));
     if (event.type === 'tool_execution_end') {
-      sink.add({ type: 'tool-result', tool, ok: event.isError !== true, text: contentText(asObject(event.result).content) });
+      sink.add({
+        type: 'tool-result',
+        tool,
+        ok: event.isError !== true,
+        text: contentText(asObject(event.result).content),
+      });
     }
-    if (event.type === 'auto_retry_start') sink.add(retryEntry(asText(event.errorMessage), event.delayMs));
+    if (event.type === 'auto_retry_start') {
+      sink.add(retryEntry(asText(event.errorMessage), event.delayMs));
+    }
     const message = asObject(event.message);
     if (event.type !== 'message_end' || message.role !== 'assistant') return;
     for (const part of asList(message.content).map(asObject)) {
       if (part.type === 'text') sink.add({ type: 'message', text: asText(part.text) });
     }
-    if (message.stopReason === 'error') sink.add({ type: 'error', text: asText(message.errorMessage) });
+    if (message.stopReason === 'error') {
+      sink.add({ type: 'error', text: asText(message.errorMessage) });
+    }
   };
 }

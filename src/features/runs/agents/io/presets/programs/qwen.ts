@@ -38,7 +38,13 @@ export const qwen: PresetTraits = {
   stopSignal: undefined,
   journal: 'projects/*/chats/{session}*.jsonl',
   selectedModel,
-  keys: ['DASHSCOPE_API_KEY', 'BAILIAN_CODING_PLAN_API_KEY', 'ANTHROPIC_API_KEY', 'OPENAI_API_KEY', 'GEMINI_API_KEY'],
+  keys: [
+    'DASHSCOPE_API_KEY',
+    'BAILIAN_CODING_PLAN_API_KEY',
+    'ANTHROPIC_API_KEY',
+    'OPENAI_API_KEY',
+    'GEMINI_API_KEY',
+  ],
   providerKeys: undefined,
   variables: [
     'QWEN_HOME',
@@ -80,7 +86,10 @@ export const qwen: PresetTraits = {
     },
   ],
   directories: undefined,
-  commands: { allow: '--approval-mode yolo', allowedBy: / (?:-y|--yolo|--approval-mode[ =]yolo|--allowed-tools)\b/ },
+  commands: {
+    allow: '--approval-mode yolo',
+    allowedBy: / (?:-y|--yolo|--approval-mode[ =]yolo|--allowed-tools)\b/,
+  },
   uncountedCalls: 'some side requests',
   usesKeychain: false,
   hiddenLoginRemedy: undefined,
@@ -91,7 +100,8 @@ export const qwen: PresetTraits = {
   mcpExtension: undefined,
   litter: undefined,
   install: 'npm install -g @qwen-code/qwen-code',
-  credentials: 'run `qwen` once and choose a provider, or set OPENAI_API_KEY, OPENAI_BASE_URL and OPENAI_MODEL',
+  credentials:
+    'run `qwen` once and choose a provider, or set OPENAI_API_KEY, OPENAI_BASE_URL and OPENAI_MODEL',
   output: {
     usageParser,
     reportsCostAtEnd: false,
@@ -106,8 +116,9 @@ export const qwen: PresetTraits = {
 };
 
 /**
- * Qwen Code prints events in Claude Code's format, but without costs. Its input tokens include cached tokens. Its final total
- * includes earlier attempts of a resumed session, so tokens are summed per message instead.
+ * Qwen Code prints events in Claude Code's format, but without costs. Its input tokens include
+ * cached tokens. Its final total includes earlier attempts of a resumed session, so tokens are
+ * summed per message instead.
  */
 function usageParser(state: MutableUsage): (line: string) => void {
   return (line) => {
@@ -123,7 +134,8 @@ function usageParser(state: MutableUsage): (line: string) => void {
       output: usage?.output_tokens,
       cacheRead: usage?.cache_read_input_tokens,
     });
-    // Qwen also prints provider errors as assistant messages. Skip those, and messages of sub-agents.
+    // Qwen also prints provider errors as assistant messages. Skip those, and messages of
+    // sub-agents.
     if (
       message !== null &&
       text(event.parent_tool_use_id) === null &&
@@ -138,12 +150,19 @@ function usageParser(state: MutableUsage): (line: string) => void {
     if (error.startsWith('No auth type is selected')) {
       recordError(state, error, { kind: 'login' });
     } else if (!state.saidDone) {
-      recordError(state, error, error.includes('API Error') ? { status: leadingStatus(error) } : { isOwn: true });
+      recordError(
+        state,
+        error,
+        error.includes('API Error') ? { status: leadingStatus(error) } : { isOwn: true },
+      );
     }
   };
 }
 
-/** Reads the session log, which unlike the output also has compaction and the calls of background agents. */
+/**
+ * Reads the session log, which unlike the output also has compaction and the calls of background
+ * agents.
+ */
 function journalReader(calls: CallTally, since: string): JournalReader {
   return (line) => {
     const event = line.includes('api_response"') ? parse(line) : null;
@@ -151,12 +170,19 @@ function journalReader(calls: CallTally, since: string): JournalReader {
     if (call === null || (text(event?.timestamp) ?? '') < since) return;
     const input = sum(call.input_token_count) ?? 0;
     // Some providers count thoughts only in the total.
-    const output = Math.max(sum(call.output_token_count) ?? 0, (sum(call.total_token_count) ?? 0) - input);
+    const output = Math.max(
+      sum(call.output_token_count) ?? 0,
+      (sum(call.total_token_count) ?? 0) - input,
+    );
     calls.add({ model: call.model, input, output, cacheRead: call.cached_content_token_count });
   };
 }
 
 function selectedModel({ flag, env, read }: ProgramSettings): SelectedModel {
-  const model = flag ?? text(object(parse(read('settings.json'))?.model)?.name) ?? text(env.OPENAI_MODEL) ?? env.QWEN_MODEL;
+  const model =
+    flag ??
+    text(object(parse(read('settings.json'))?.model)?.name) ??
+    text(env.OPENAI_MODEL) ??
+    env.QWEN_MODEL;
   return { model, baseUrl: env.OPENAI_BASE_URL };
 }

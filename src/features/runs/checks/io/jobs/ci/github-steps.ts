@@ -1,4 +1,7 @@
-/** Translates the steps of a GitHub Actions job. Local composite actions are expanded, and every other action is accounted for. */
+/**
+ * Translates the steps of a GitHub Actions job. Local composite actions are expanded, and every
+ * other action is accounted for.
+ */
 import { posix } from 'node:path';
 import type { work } from '../../../../contracts/index.ts';
 import { truncate } from '../../../../../../core/kernel/truncate.ts';
@@ -32,11 +35,19 @@ const COMMANDS: Readonly<Record<string, (inputs: Variables) => string | undefine
   'nick-fields/retry': ({ command }) => command,
   'nick-invision/retry': ({ command }) => command,
 };
-/** Actions that give CI's machine the code, tools, packages or caches. A checkout has those already. */
-const SETS_UP = /\/checkout$|setup|install|toolchain|cache|[/-]mise-action|harden-runner|github-actions-poetry/;
-/** Actions that send results elsewhere or only read the pull request, so that no test can depend on them. */
-const REPORTS = /upload|download-artifact|codecov|coveralls|codeql|report|comment|paths-filter|changed-files|lint|^docker\//;
-const STARTS_SERVER = /postgres|mysql|mariadb|redis|valkey|mongo|elasticsearch|opensearch|rabbitmq|kafka|sqlserver/;
+/**
+ * Actions that give CI's machine the code, tools, packages or caches. A checkout has those already.
+ */
+const SETS_UP =
+  /\/checkout$|setup|install|toolchain|cache|[/-]mise-action|harden-runner|github-actions-poetry/;
+/**
+ * Actions that send results elsewhere or only read the pull request, so that no test can depend on
+ * them.
+ */
+const REPORTS =
+  /upload|download-artifact|codecov|coveralls|codeql|report|comment|paths-filter|changed-files|lint|^docker\//;
+const STARTS_SERVER =
+  /postgres|mysql|mariadb|redis|valkey|mongo|elasticsearch|opensearch|rabbitmq|kafka|sqlserver/;
 const SERVER_REMEDY = 'starts a server: list that under services: in skein.yaml';
 const NESTING_MAX = 10;
 const STEPS_MAX = 250;
@@ -59,13 +70,25 @@ export class StepList {
     this.#defaults = defaults;
   }
 
-  /** `inherited` has the variables of the steps that call these as a composite action, and `callers` those actions. */
-  async add(steps: unknown, outer: Table, inherited: Variables = {}, callers: readonly string[] = []): Promise<void> {
+  /**
+   * `inherited` has the variables of the steps that call these as a composite action, and `callers`
+   * those actions.
+   */
+  async add(
+    steps: unknown,
+    outer: Table,
+    inherited: Variables = {},
+    callers: readonly string[] = [],
+  ): Promise<void> {
     const results: Record<string, Table> = {};
     const scripts = new Set<string>();
     for (const step of asList(steps).map(table)) {
       if (this.steps.length >= STEPS_MAX) throw new Error(`a job has more than ${STEPS_MAX} steps`);
-      const before = { ...outer, steps: results, env: { ...table(outer.env), ...this.#exported, ...inherited } };
+      const before = {
+        ...outer,
+        steps: results,
+        env: { ...table(outer.env), ...this.#exported, ...inherited },
+      };
       const env = { ...inherited, ...readVariables(step.env, before) };
       const contexts = { ...before, env: { ...before.env, ...env } };
       const inputs = readInputs(step.with, contexts);
@@ -76,26 +99,48 @@ export class StepList {
       const id = asText(step.id) ?? '';
       // A later step may fail the job for this one's failure.
       const isExamined = JSON.stringify(steps).includes(`steps.${id}.outcome`);
-      const settings = { ...inputs, ...step, 'continue-on-error': !isExamined && resolve(step['continue-on-error'], contexts) };
+      const settings = {
+        ...inputs,
+        ...step,
+        'continue-on-error': !isExamined && resolve(step['continue-on-error'], contexts),
+      };
       const own =
-        script === undefined ? null : scriptStep({ ...this.#script(script, settings, contexts, scripts, callers), env });
+        script === undefined
+          ? null
+          : scriptStep({ ...this.#script(script, settings, contexts, scripts, callers), env });
       const name = own === null ? action : stepName(own);
       const isRun = mayHold(step.if, contexts);
-      if (!isRun) this.omitted.push({ name, reason: own === null && SETS_UP.test(action) ? null : conditionReason(step.if) });
-      else if (own !== null) this.#addScript(step['working-directory'] === undefined ? this.#afterCd(own) : own);
-      else if (action.startsWith('./')) await this.#addComposite(action, inputs, contexts, env, callers);
-      else this.#addAction(action, inputs);
+      if (!isRun) {
+        this.omitted.push({
+          name,
+          reason: own === null && SETS_UP.test(action) ? null : conditionReason(step.if),
+        });
+      } else if (own !== null) {
+        this.#addScript(step['working-directory'] === undefined ? this.#afterCd(own) : own);
+      } else if (action.startsWith('./')) {
+        await this.#addComposite(action, inputs, contexts, env, callers);
+      } else {
+        this.#addAction(action, inputs);
+      }
 
       const outcome = isRun ? 'success' : 'skipped';
       results[id] = { outcome, conclusion: outcome, outputs: UNKNOWN };
       if (own !== null) scripts.add(id);
-      for (const [, variable] of script?.includes('GITHUB_ENV') ? script.matchAll(/(\w+)(?:=|<<)/g) : []) {
+      for (const [, variable] of script?.includes('GITHUB_ENV')
+        ? script.matchAll(/(\w+)(?:=|<<)/g)
+        : []) {
         this.#exported[variable!] = UNKNOWN;
       }
     }
   }
 
-  #script(script: string, step: Table, contexts: Table, scripts: ReadonlySet<string>, callers: readonly string[]): work.JobStep {
+  #script(
+    script: string,
+    step: Table,
+    contexts: Table,
+    scripts: ReadonlySet<string>,
+    callers: readonly string[],
+  ): work.JobStep {
     // A composite action does not inherit the job's defaults.
     const settings = { ...(callers.length === 0 && this.#defaults), ...step };
     let skip = step['continue-on-error'] === true ? MAY_FAIL : undefined;
@@ -109,11 +154,17 @@ export class StepList {
     // The path of the checkout may contain an unknown value, which the directory then repeats.
     const place = asText(settings['working-directory']) ?? '';
     const relative = this.#inRepository(interpolate(place, contexts));
-    const directory = relative.includes(UNKNOWN) ? fill(place).replaceAll(UNKNOWN, '$UNKNOWN') : relative;
+    const directory = relative.includes(UNKNOWN)
+      ? fill(place).replaceAll(UNKNOWN, '$UNKNOWN')
+      : relative;
     const result: work.JobStep = { run: fill(script), directory };
     if (result.run.includes(UNKNOWN)) skip ??= 'uses an input that only CI knows';
-    if (step.name !== undefined) result.name = interpolate(asText(step.name) ?? '', contexts, () => '…');
-    if (settings.shell !== undefined) result.shell = fill(asText(settings.shell) ?? '').replaceAll(UNKNOWN, 'bash');
+    if (step.name !== undefined) {
+      result.name = interpolate(asText(step.name) ?? '', contexts, () => '…');
+    }
+    if (settings.shell !== undefined) {
+      result.shell = fill(asText(settings.shell) ?? '').replaceAll(UNKNOWN, 'bash');
+    }
     const minutes = Number(resolve(settings['timeout-minutes'], contexts));
     if (minutes > 0) result.minutes = minutes;
     if (skip !== undefined) result.skip = skip;
@@ -122,16 +173,23 @@ export class StepList {
 
   /** A script may start by entering the directory of the checkout. */
   #afterCd({ directory: entered = '', ...step }: work.JobStep): work.JobStep {
-    const directory = this.#defaults['working-directory'] === undefined && entered !== '' ? this.#inRepository(entered) : entered;
+    const directory =
+      this.#defaults['working-directory'] === undefined && entered !== ''
+        ? this.#inRepository(entered)
+        : entered;
     return directory === '' ? step : { ...step, directory };
   }
 
   #addScript(step: work.JobStep): void {
     if (this.#otherCheckouts.some((path) => `${step.directory}/`.startsWith(`${path}/`))) {
-      return void this.omitted.push({ name: stepName(step), reason: 'runs in a checkout of another repository or commit' });
+      return void this.omitted.push({
+        name: stepName(step),
+        reason: 'runs in a checkout of another repository or commit',
+      });
     }
     const container = serverOfScript(step.run);
-    const { servers, rest } = container === undefined ? systemServers(step.run) : { servers: [container], rest: ':' };
+    const { servers, rest } =
+      container === undefined ? systemServers(step.run) : { servers: [container], rest: ':' };
     this.servers.push(...servers);
     if (rest === ':') this.omitted.push({ name: stepName(step), reason: null });
     else this.steps.push({ ...step, run: rest });
@@ -146,15 +204,25 @@ export class StepList {
   ): Promise<void> {
     const directory = this.#inRepository(uses);
     const files = ['action.yml', 'action.yaml'].map((name) => posix.join(directory, name));
-    const read = await readYaml(this.#tree, files.find((file) => this.#tree.treeFiles.includes(file)) ?? files[0]!);
+    const read = await readYaml(
+      this.#tree,
+      files.find((file) => this.#tree.treeFiles.includes(file)) ?? files[0]!,
+    );
     const action = typeof read === 'string' ? {} : read.content;
     const runs = table(action.runs);
     if (runs.using !== 'composite' || callers.includes(uses) || callers.length >= NESTING_MAX) {
-      this.steps.push({ run: '', name: truncate(uses, 200), skip: typeof read === 'string' ? read : 'an action' });
+      this.steps.push({
+        run: '',
+        name: truncate(uses, 200),
+        skip: typeof read === 'string' ? read : 'an action',
+      });
       return;
     }
 
-    const defaults = Object.entries(defaultInputs(action.inputs, contexts)).map(([name, value]) => [name, asText(value) ?? '']);
+    const defaults = Object.entries(defaultInputs(action.inputs, contexts)).map(([name, value]) => [
+      name,
+      asText(value) ?? '',
+    ]);
     const inputs = { ...Object.fromEntries(defaults), ...given };
     const path = posix.join(WORKSPACE, directory);
     const github = { ...table(contexts.github), action_path: path };
@@ -171,15 +239,22 @@ export class StepList {
     if (action.includes('download-artifact')) this.downloadsFiles = true;
     const isCheckout = action.endsWith('/checkout');
     const { repository = UNKNOWN, ref = 'HEAD', path = '' } = inputs;
-    const isOtherCode = isCheckout && (repository !== UNKNOWN || (path !== '' && !/^(?:HEAD|change)$/.test(ref)));
+    const isOtherCode =
+      isCheckout && (repository !== UNKNOWN || (path !== '' && !/^(?:HEAD|change)$/.test(ref)));
     if (isCheckout && !isOtherCode) this.#checkoutPath = path.replace(WORKSPACE, '.');
     if (isOtherCode && path !== '') this.#otherCheckouts.push(posix.normalize(path));
 
-    if (isOtherCode) this.steps.push({ run: '', name, skip: 'checks out another repository or commit' });
-    else if (server === undefined && STARTS_SERVER.test(action)) this.steps.push({ run: '', name, skip: SERVER_REMEDY });
-    else if (server !== undefined || SETS_UP.test(action)) this.omitted.push({ name, reason: null });
-    else if (REPORTS.test(action)) this.omitted.push({ name, reason: 'an action' });
-    else this.steps.push({ run: '', name, skip: 'an action' });
+    if (isOtherCode) {
+      this.steps.push({ run: '', name, skip: 'checks out another repository or commit' });
+    } else if (server === undefined && STARTS_SERVER.test(action)) {
+      this.steps.push({ run: '', name, skip: SERVER_REMEDY });
+    } else if (server !== undefined || SETS_UP.test(action)) {
+      this.omitted.push({ name, reason: null });
+    } else if (REPORTS.test(action)) {
+      this.omitted.push({ name, reason: 'an action' });
+    } else {
+      this.steps.push({ run: '', name, skip: 'an action' });
+    }
   }
 
   #inRepository(path: string): string {
@@ -194,7 +269,9 @@ export function conditionReason(condition: unknown): string {
   return `only if ${truncate(text.replaceAll(/\s+/g, ' ').trim(), 100)}`;
 }
 
-/** Reads an `env` mapping. A variable that is a secret, or whose value only CI knows, stays unset. */
+/**
+ * Reads an `env` mapping. A variable that is a secret, or whose value only CI knows, stays unset.
+ */
 export function readVariables(mapping: unknown, contexts: Table): Variables {
   const given = table(typeof mapping === 'string' ? resolve(mapping, contexts) : mapping);
   const isSet = ([name, value]: readonly [string, string]): boolean =>
@@ -204,13 +281,19 @@ export function readVariables(mapping: unknown, contexts: Table): Variables {
 
 export function defaultInputs(declared: unknown, contexts: Table): Table {
   return Object.fromEntries(
-    Object.entries(table(declared)).map(([name, input]) => [name, resolve(table(input).default, contexts)]),
+    Object.entries(table(declared)).map(([name, input]) => [
+      name,
+      resolve(table(input).default, contexts),
+    ]),
   );
 }
 
 function readInputs(mapping: unknown, contexts: Table): Variables {
   return Object.fromEntries(
-    Object.entries(table(mapping)).map(([name, value]) => [name, interpolate(asText(value) ?? '', contexts)]),
+    Object.entries(table(mapping)).map(([name, value]) => [
+      name,
+      interpolate(asText(value) ?? '', contexts),
+    ]),
   );
 }
 
@@ -219,5 +302,7 @@ function readAtRunTime(expression: string, scripts: ReadonlySet<string>): string
   const [, variable] = /^env\.(\w+)$/.exec(expression) ?? [];
   if (variable !== undefined) return `\${${variable}}`;
   const [, id = '', output] = /^steps\.([\w-]+)\.outputs\.([\w-]+)$/.exec(expression) ?? [];
-  return output !== undefined && scripts.has(id) ? `$(sed -n s/^${output}=//p "$GITHUB_OUTPUT" | tail -n 1)` : undefined;
+  return output !== undefined && scripts.has(id)
+    ? `$(sed -n s/^${output}=//p "$GITHUB_OUTPUT" | tail -n 1)`
+    : undefined;
 }

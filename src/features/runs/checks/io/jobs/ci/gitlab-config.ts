@@ -1,4 +1,7 @@
-/** Reads `.gitlab-ci.yml` as GitLab merges it: with its local includes and their inputs, `extends`, `!reference` and `default`. */
+/**
+ * Reads `.gitlab-ci.yml` as GitLab merges it: with its local includes and their inputs, `extends`,
+ * `!reference` and `default`.
+ */
 import { posix } from 'node:path';
 import { isRecord } from '../../../../../../core/kernel/copy.ts';
 import { table, type Table } from '../../../../workspace/io/environment/install/files.ts';
@@ -11,7 +14,11 @@ export interface Pipeline {
   readonly variables: Table;
   readonly stages: readonly string[];
   /** `missing` names the templates that a job refers to and that no readable file defines. */
-  readonly jobs: readonly { readonly name: string; readonly job: Table; readonly missing: readonly string[] }[];
+  readonly jobs: readonly {
+    readonly name: string;
+    readonly job: Table;
+    readonly missing: readonly string[];
+  }[];
   /** The includes that were not read, each with the reason. */
   readonly unread: readonly (readonly [name: string, reason: string])[];
 }
@@ -32,7 +39,10 @@ export async function readPipeline(tree: Tree): Promise<Pipeline> {
     const key = JSON.stringify([file, inputs]);
     if (visited.has(key)) return {};
     visited.add(key);
-    const read = visited.size > INCLUDES_MAX ? `there are more than ${INCLUDES_MAX} includes` : await readYaml(tree, file);
+    const read =
+      visited.size > INCLUDES_MAX
+        ? `there are more than ${INCLUDES_MAX} includes`
+        : await readYaml(tree, file);
     if (typeof read === 'string') {
       unread.push([file, read]);
       return {};
@@ -43,7 +53,12 @@ export async function readPipeline(tree: Tree): Promise<Pipeline> {
     for (const entry of asList(content.include)) {
       const local = asText(table(entry).local ?? entry);
       const isLocal = local !== undefined && !/^https?:/.test(local);
-      if (!isLocal) unread.push([local ?? asTexts(Object.values(table(entry)))[0] ?? 'include', 'it is included from elsewhere']);
+      if (!isLocal) {
+        unread.push([
+          local ?? asTexts(Object.values(table(entry)))[0] ?? 'include',
+          'it is included from elsewhere',
+        ]);
+      }
       for (const path of isLocal ? matchingFiles(tree, local) : []) {
         merged = merge(merged, await readFile(path, table(table(entry).inputs)));
       }
@@ -58,8 +73,13 @@ export async function readPipeline(tree: Tree): Promise<Pipeline> {
     if (name.startsWith('.') || KEYWORDS.has(name) || !isRecord(config[name])) return [];
     const missing = new Set<string>();
     const own = templates.job(name, missing);
-    const defaults = table(own.inherit).default === false ? {} : { ...globals, ...table(config.default) };
-    return { name, job: table(templates.withReferences({ ...defaults, ...own }, missing)), missing: [...missing] };
+    const defaults =
+      table(own.inherit).default === false ? {} : { ...globals, ...table(config.default) };
+    return {
+      name,
+      job: table(templates.withReferences({ ...defaults, ...own }, missing)),
+      missing: [...missing],
+    };
   });
   const variables = table(templates.withReferences(config.variables, new Set()));
   return { variables, stages: asTexts(config.stages ?? ['build', 'test', 'deploy']), jobs, unread };
@@ -76,10 +96,15 @@ class Templates {
   /** Returns a job or template, merged into those that it `extends`. */
   job(name: string, missing: Set<string>, depth = 0): Table {
     this.#lookups += 1;
-    if (depth > DEPTH_MAX || this.#lookups > LOOKUPS_MAX) throw new Error(`${name} extends or refers to itself`);
+    if (depth > DEPTH_MAX || this.#lookups > LOOKUPS_MAX) {
+      throw new Error(`${name} extends or refers to itself`);
+    }
     if (!Object.hasOwn(this.#config, name)) missing.add(name);
     const own = table(this.#config[name]);
-    return [...asTexts(own.extends).map((parent) => this.job(parent, missing, depth + 1)), own].reduce(merge);
+    return [
+      ...asTexts(own.extends).map((parent) => this.job(parent, missing, depth + 1)),
+      own,
+    ].reduce(merge);
   }
 
   withReferences(value: unknown, missing: Set<string>, depth = 0): unknown {
@@ -87,10 +112,18 @@ class Templates {
     if (!isRecord(value)) return value;
     const [name, ...keys] = asTexts(value['!reference']);
     if (name === undefined) {
-      return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, this.withReferences(item, missing, depth)]));
+      return Object.fromEntries(
+        Object.entries(value).map(([key, item]) => [
+          key,
+          this.withReferences(item, missing, depth),
+        ]),
+      );
     }
     const job = this.job(name, missing, depth);
-    const target = keys.reduce<unknown>((node, key) => table(node)[key], keys.length === 0 ? this.#config[name] : job);
+    const target = keys.reduce<unknown>(
+      (node, key) => table(node)[key],
+      keys.length === 0 ? this.#config[name] : job,
+    );
     return this.withReferences(target ?? [], missing, depth + 1);
   }
 }
@@ -100,7 +133,8 @@ function merge(base: Table, override: Table): Table {
   const merged = new Map(Object.entries(base));
   for (const [key, value] of Object.entries(override)) {
     const earlier = merged.get(key);
-    const areMappings = isRecord(earlier) && isRecord(value) && !('!reference' in earlier || '!reference' in value);
+    const areMappings =
+      isRecord(earlier) && isRecord(value) && !('!reference' in earlier || '!reference' in value);
     merged.set(key, areMappings ? merge(earlier, value) : value);
   }
   return Object.fromEntries(merged);
@@ -117,9 +151,12 @@ function withInputs(value: unknown, declared: Table, given: Table): unknown {
   if (Array.isArray(value)) return value.map((item) => withInputs(item, declared, given));
   const input = (name: string): unknown => given[name] ?? table(declared[name]).default;
   const pattern = /\$\[\[\s*inputs\.([\w-]+)[^\]]*\]\]/g;
-  const fill = (text: string): string => text.replaceAll(pattern, (_, name: string) => asText(input(name)) ?? '');
+  const fill = (text: string): string =>
+    text.replaceAll(pattern, (_, name: string) => asText(input(name)) ?? '');
   if (isRecord(value)) {
-    return Object.fromEntries(Object.entries(value).map(([key, item]) => [fill(key), withInputs(item, declared, given)]));
+    return Object.fromEntries(
+      Object.entries(value).map(([key, item]) => [fill(key), withInputs(item, declared, given)]),
+    );
   }
   if (typeof value !== 'string') return value;
   const [only] = value.matchAll(pattern);

@@ -1,9 +1,17 @@
-/** Decides whether GitLab starts a job for a merge request or a pushed branch, by its `rules`, `only` and `except`. */
+/**
+ * Decides whether GitLab starts a job for a merge request or a pushed branch, by its `rules`,
+ * `only` and `except`.
+ */
 import { table, type Table } from '../../../../workspace/io/environment/install/files.ts';
 import { mayHold, UNKNOWN } from './expressions.ts';
 import { asList, asText, asTexts, type Variables } from './translation.ts';
 
-const COMMON = { CI_DEFAULT_BRANCH: 'main', CI_COMMIT_TAG: '', CI_COMMIT_MESSAGE: 'Change', CI_COMMIT_TITLE: 'Change' };
+const COMMON = {
+  CI_DEFAULT_BRANCH: 'main',
+  CI_COMMIT_TAG: '',
+  CI_COMMIT_MESSAGE: 'Change',
+  CI_COMMIT_TITLE: 'Change',
+};
 const onBranch = (branch: string): Variables => ({
   ...COMMON,
   CI_PIPELINE_SOURCE: 'push',
@@ -27,7 +35,10 @@ const PIPELINES = [MERGE_REQUEST, onBranch('change'), onBranch('main'), onBranch
 const OPERAND = String.raw`\$\{?\w+\}?|"[^"]*"|'[^']*'|/(?:\\.|[^/])*/[a-z]*|null`;
 const COMPARISON = new RegExp(String.raw`(${OPERAND})(?:\s*([=!][=~])\s*(${OPERAND}))?`, 'g');
 
-/** Returns the job with the keys of the rule that starts it, or null if no such pipeline starts it by itself. */
+/**
+ * Returns the job with the keys of the rule that starts it, or null if no such pipeline starts it
+ * by itself.
+ */
 export function startedJob(job: Table, variables: Variables): Table | null {
   for (const pipeline of PIPELINES) {
     const env = { ...variables, ...pipeline };
@@ -36,8 +47,11 @@ export function startedJob(job: Table, variables: Variables): Table | null {
 
     // A rule that may or may not hold counts if it starts the job.
     const rules = asList(job.rules ?? {}).map(table);
-    const isStart = (rule: Table): boolean => !/never|manual|on_failure/.test(asText(rule.when ?? job.when) ?? '');
-    const rule = rules.find((each) => (isStart(each) ? mayMatch(each.if, env) : mustMatch(each, env)));
+    const isStart = (rule: Table): boolean =>
+      !/never|manual|on_failure/.test(asText(rule.when ?? job.when) ?? '');
+    const rule = rules.find((each) =>
+      isStart(each) ? mayMatch(each.if, env) : mustMatch(each, env),
+    );
     if (rule !== undefined && isStart(rule)) {
       return { ...job, ...rule, variables: { ...table(job.variables), ...table(rule.variables) } };
     }
@@ -46,14 +60,19 @@ export function startedJob(job: Table, variables: Variables): Table | null {
 }
 
 function mustMatch({ if: condition, changes, exists }: Table, env: Variables): boolean {
-  return (changes ?? exists) === undefined && (condition === undefined || !mayMatch(condition, env, true));
+  return (
+    (changes ?? exists) === undefined &&
+    (condition === undefined || !mayMatch(condition, env, true))
+  );
 }
 
 /** With `isNegated`, whether the condition may be false. */
 function mayMatch(condition: unknown, env: Variables, isNegated = false): boolean {
   if (condition === undefined) return true;
-  const plain = (asText(condition) ?? '').replaceAll(COMPARISON, (_, left: string, operator?: string, right?: string) =>
-    compare(valueOf(left, env), operator, valueOf(right ?? 'null', env)),
+  const plain = (asText(condition) ?? '').replaceAll(
+    COMPARISON,
+    (_, left: string, operator?: string, right?: string) =>
+      compare(valueOf(left, env), operator, valueOf(right ?? 'null', env)),
   );
   return mayHold(isNegated ? `!(${plain})` : plain, { unknown: UNKNOWN });
 }
@@ -72,7 +91,10 @@ function compare(left: string, operator: string | undefined, right: string): str
   return isMatch === null ? 'unknown' : String(isMatch === operator.startsWith('='));
 }
 
-/** Returns null for a pattern with a repeated group, which could take exponential time, or that JavaScript does not accept. */
+/**
+ * Returns null for a pattern with a repeated group, which could take exponential time, or that
+ * JavaScript does not accept.
+ */
 function matchesPattern(text: string, pattern: string): boolean | null {
   const [, source = '(', flags = ''] = /^\/(.*)\/([a-z]*)$/s.exec(pattern) ?? [];
   try {
@@ -82,17 +104,25 @@ function matchesPattern(text: string, pattern: string): boolean | null {
   }
 }
 
-/** Whether the pipeline meets the terms of `only` or `except`. `ifUnknown` is the answer for a term that cannot be decided. */
+/**
+ * Whether the pipeline meets the terms of `only` or `except`. `ifUnknown` is the answer for a term
+ * that cannot be decided.
+ */
 function isListed(terms: unknown, env: Variables, ifUnknown: boolean): boolean {
   const { refs = terms, variables } = table(terms);
-  const kinds = env.CI_COMMIT_BRANCH === '' ? ['merge_requests'] : ['branches', 'pushes', env.CI_COMMIT_BRANCH];
+  const kinds =
+    env.CI_COMMIT_BRANCH === '' ? ['merge_requests'] : ['branches', 'pushes', env.CI_COMMIT_BRANCH];
   const byRef = asTexts(refs).map((ref) => {
     const name = ref.replace(/@[^@]*$/, '');
-    return name.startsWith('/') ? (matchesPattern(env.CI_COMMIT_REF_NAME!, name) ?? ifUnknown) : kinds.includes(name);
+    return name.startsWith('/')
+      ? (matchesPattern(env.CI_COMMIT_REF_NAME!, name) ?? ifUnknown)
+      : kinds.includes(name);
   });
   const byVariable = asTexts(variables).map((condition) =>
     ifUnknown ? mayMatch(condition, env) : !mayMatch(condition, env, true),
   );
-  const groups = [byRef, byVariable].filter((group) => group.length > 0).map((group) => group.includes(true));
+  const groups = [byRef, byVariable]
+    .filter((group) => group.length > 0)
+    .map((group) => group.includes(true));
   return ifUnknown ? !groups.includes(false) : groups.includes(true);
 }

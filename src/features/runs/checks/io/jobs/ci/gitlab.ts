@@ -30,7 +30,8 @@ const ONE_NODE = { CI_NODE_INDEX: '1', CI_NODE_TOTAL: '1' };
 const DOCKER_IMAGE = /(?:^|\/)docker:|dind/;
 const CHANGES_SHELL =
   /(?:^|[\s;&|])(?:(?:cd|pushd|popd|export|source|set|unset|eval|shopt|trap)\s|\w+\s*\(\))|^\s*(?:\.\s|\w+=(?:\S*|".*"|\$\(.*\))$)/m;
-const ONLY_CHANGES_SHELL = /^(?:(?:export|source|\.|set|unset|eval|shopt)\s|\w+=)(?:[^\n;&|]|\$\(.*\))*$/;
+const ONLY_CHANGES_SHELL =
+  /^(?:(?:export|source|\.|set|unset|eval|shopt)\s|\w+=)(?:[^\n;&|]|\$\(.*\))*$/;
 
 export async function gitlabJobs(tree: Tree): Promise<TranslatedJob[]> {
   if (!tree.treeFiles.includes(GITLAB_FILE)) return [];
@@ -38,16 +39,23 @@ export async function gitlabJobs(tree: Tree): Promise<TranslatedJob[]> {
   const jobs = pipeline.jobs.map(async ({ name, job, missing }) => {
     const started = startedJob(job, readVariables(pipeline.variables, job.variables));
     const obstacle =
-      started === null ? 'does not start by itself for a merge request or a branch' : findObstacle(started, missing);
+      started === null
+        ? 'does not start by itself for a merge request or a branch'
+        : findObstacle(started, missing);
     if (started === null || obstacle !== null) return [leftOutJob(name, GITLAB_FILE, obstacle!)];
 
-    const rows = asList(table(job.parallel).matrix ?? {}).flatMap((axes) => combinations(table(axes)));
+    const rows = asList(table(job.parallel).matrix ?? {}).flatMap((axes) =>
+      combinations(table(axes)),
+    );
     return chooseRows(
       rows.map((row) => ({ row, jobs: [translateRow(pipeline, name, started, row, missing)] })),
       tree,
     );
   });
-  return [...pipeline.unread.map(([name, reason]) => leftOutJob(name, GITLAB_FILE, reason)), ...(await Promise.all(jobs)).flat()];
+  return [
+    ...pipeline.unread.map(([name, reason]) => leftOutJob(name, GITLAB_FILE, reason)),
+    ...(await Promise.all(jobs)).flat(),
+  ];
 }
 
 function findObstacle(job: Table, missing: readonly string[]): string | null {
@@ -59,11 +67,22 @@ function findObstacle(job: Table, missing: readonly string[]): string | null {
   return `its script is ${missing.length === 0 ? 'in an included file' : `in ${missing[0]}`}, which is not in the repository`;
 }
 
-function translateRow(pipeline: Pipeline, name: string, job: Table, row: Table, missing: readonly string[]): TranslatedJob {
+function translateRow(
+  pipeline: Pipeline,
+  name: string,
+  job: Table,
+  row: Table,
+  missing: readonly string[],
+): TranslatedJob {
   const globals = table(job.inherit).variables === false ? {} : pipeline.variables;
-  const env = readVariables(globals, job.variables, typeof job.parallel === 'number' ? ONE_NODE : row);
+  const env = readVariables(
+    globals,
+    job.variables,
+    typeof job.parallel === 'number' ? ONE_NODE : row,
+  );
 
-  // GitLab passes the job's variables to its services, and derives their host names from their images.
+  // GitLab passes the job's variables to its services, and derives their host names from their
+  // images.
   const services = asList(job.services).flatMap((entry) => {
     const image = readVariables(env, { image: table(entry).name ?? entry }).image ?? '';
     const path = image.replace(/[:@][^/]*$/, '');
@@ -79,21 +98,27 @@ function translateRow(pipeline: Pipeline, name: string, job: Table, row: Table, 
   });
 
   const steps = [
-    ...missing.map((template) => ({ run: '', name: template, skip: 'a template that is not in the repository' })),
+    ...missing.map((template) => ({
+      run: '',
+      name: template,
+      skip: 'a template that is not in the repository',
+    })),
     ...splitScript(asTexts([job.before_script, job.script])),
   ];
   return {
     name,
     file: GITLAB_FILE,
     ...withOwnPorts(services, env, steps),
-    omitted: asTexts(job.after_script).length === 0 ? [] : [{ name: 'after_script', reason: MAY_FAIL }],
+    omitted:
+      asTexts(job.after_script).length === 0 ? [] : [{ name: 'after_script', reason: MAY_FAIL }],
     inputs: artifactSources(pipeline, job),
   };
 }
 
 /**
- * GitLab runs all lines in one shell. Each becomes a step, which repeats the earlier lines that only set something. From a line
- * whose effect on the shell cannot be repeated, the rest is one step.
+ * GitLab runs all lines in one shell. Each becomes a step, which repeats the earlier lines that
+ * only set something. From a line whose effect on the shell cannot be repeated, the rest is one
+ * step.
  */
 function splitScript(given: readonly string[]): work.JobStep[] {
   const lines = given.map((line) => withoutActivation(line).trim()).flatMap(splitMoves);
@@ -101,16 +126,26 @@ function splitScript(given: readonly string[]): work.JobStep[] {
   const settings: string[] = [];
   let directory = '';
   for (const [at, line] of lines.entries()) {
-    const [, , target] = /^cd +(["']?)((?:\$\{?CI_PROJECT_DIR\}?|[\w@.])[\w@./-]*)\1$/.exec(line) ?? [];
-    if (target !== undefined && settings.every((setting) => /^(?:export )?\w+=[^$`]*$/.test(setting))) {
-      directory = target.startsWith('$') ? target.replace(/^\$\{?\w+\}?/, '.') : posix.join(directory, target);
+    const [, , target] =
+      /^cd +(["']?)((?:\$\{?CI_PROJECT_DIR\}?|[\w@.])[\w@./-]*)\1$/.exec(line) ?? [];
+    if (
+      target !== undefined &&
+      settings.every((setting) => /^(?:export )?\w+=[^$`]*$/.test(setting))
+    ) {
+      directory = target.startsWith('$')
+        ? target.replace(/^\$\{?\w+\}?/, '.')
+        : posix.join(directory, target);
     } else if (ONLY_CHANGES_SHELL.test(line) && CHANGES_SHELL.test(line)) {
       settings.push(line);
     } else if (line !== '') {
       const isLast = CHANGES_SHELL.test(line);
       const own = isLast ? lines.slice(at) : [line];
       const step = scriptStep({ run: [...settings, ...own].join('\n'), directory, shell: 'bash' });
-      steps.push(settings.length === 0 ? step : scriptStep({ ...step, name: own.join('; ').replaceAll(/\s+/g, ' ') }));
+      steps.push(
+        settings.length === 0
+          ? step
+          : scriptStep({ ...step, name: own.join('; ').replaceAll(/\s+/g, ' ') }),
+      );
       if (isLast) break;
     }
   }
@@ -122,7 +157,10 @@ function splitMoves(line: string): string[] {
   return line.startsWith('cd ') ? (splitChain(line) ?? [line]) : [line];
 }
 
-/** Merges the scopes. A variable may refer to any other, and one that is not defined is a secret, and unset. */
+/**
+ * Merges the scopes. A variable may refer to any other, and one that is not defined is a secret,
+ * and unset.
+ */
 function readVariables(...scopes: readonly unknown[]): Variables {
   const given = new Map(scopes.flatMap((scope) => Object.entries(table(scope))));
   const values = new Map([['CI_PROJECT_DIR', WORKSPACE]]);
@@ -131,23 +169,30 @@ function readVariables(...scopes: readonly unknown[]): Variables {
     values.set(name, ''); // for a variable that refers to itself
     const { value = given.get(name), expand } = table(given.get(name));
     const text = asText(value) ?? '';
-    const expanded = text.replaceAll(/\$\$|\$\{(\w+)\}|\$(\w+)/g, (all, braced?: string, bare?: string) =>
-      all === '$$' ? '$' : valueOf(braced ?? bare!),
+    const expanded = text.replaceAll(
+      /\$\$|\$\{(\w+)\}|\$(\w+)/g,
+      (all, braced?: string, bare?: string) => (all === '$$' ? '$' : valueOf(braced ?? bare!)),
     );
     const result = expand === false ? text : expanded;
     values.set(name, isVariable(name, result) ? result : '');
     return values.get(name)!;
   };
-  return Object.fromEntries([...given.keys()].flatMap((name) => (valueOf(name) === '' ? [] : [[name, valueOf(name)]])));
+  return Object.fromEntries(
+    [...given.keys()].flatMap((name) => (valueOf(name) === '' ? [] : [[name, valueOf(name)]])),
+  );
 }
 
 /** The jobs whose artifacts this one gets: those that it names, or else those of earlier stages. */
 function artifactSources({ jobs, stages }: Pipeline, job: Table): string[] {
   const stageOf = ({ stage }: Table): number => stages.indexOf(asText(stage) ?? 'test');
   const named = job.dependencies ?? job.needs;
-  const needs = asList(named).flatMap((need) => (table(need).artifacts === false ? [] : asTexts(table(need).job ?? need)));
+  const needs = asList(named).flatMap((need) =>
+    table(need).artifacts === false ? [] : asTexts(table(need).job ?? need),
+  );
   return jobs
     .filter((other) => table(other.job.artifacts).paths !== undefined)
-    .filter((other) => (named === undefined ? stageOf(other.job) < stageOf(job) : needs.includes(other.name)))
+    .filter((other) =>
+      named === undefined ? stageOf(other.job) < stageOf(job) : needs.includes(other.name),
+    )
     .map(({ name }) => name);
 }

@@ -17,7 +17,8 @@ export interface Variant {
 const ROWS_MAX = 256;
 const CHOSEN_MAX = 16;
 /** Keys whose values divide a job's work, even if they only appear in an option or a variable. */
-const DIVIDES_WORK = /shard|partition|split|chunk|group|suite|task|package$|crate|project|workspace|module|toxenv/i;
+const DIVIDES_WORK =
+  /shard|partition|split|chunk|group|suite|task|package$|crate|project|workspace|module|toxenv/i;
 const OTHER_PROCESSOR = new RegExp(
   `i[56]86|s390|powerpc|ppc|riscv|mips|wasm|musl|\\barm(?!64)|${process.arch === 'arm64' ? 'x86_64' : 'aarch64|arm64'}`,
 );
@@ -29,7 +30,9 @@ export function combinations(axes: Table): Table[] {
   let rows: Table[] = [{}];
   for (const [key, values] of Object.entries(axes)) {
     const choices = Array.isArray(values) ? values : [values];
-    rows = rows.flatMap((row) => choices.map((value: unknown) => ({ ...row, [key]: value }))).slice(0, ROWS_MAX);
+    rows = rows
+      .flatMap((row) => choices.map((value: unknown) => ({ ...row, [key]: value })))
+      .slice(0, ROWS_MAX);
   }
   return rows;
 }
@@ -42,23 +45,31 @@ export function matrixRows({ include, exclude, ...axes }: Table): Table[] {
   for (const entry of asList(include).map(table)) {
     const original = Object.fromEntries(Object.entries(entry).filter(([key]) => key in axes));
     if (!rows.some((row) => matches(row, original))) added.push(entry);
-    for (const [at, row] of rows.entries()) if (matches(row, original)) rows[at] = { ...row, ...entry };
+    for (const [at, row] of rows.entries()) {
+      if (matches(row, original)) rows[at] = { ...row, ...entry };
+    }
   }
   return rows.length + added.length === 0 ? [{}] : [...rows, ...added].slice(0, ROWS_MAX);
 }
 
 /**
- * Takes the row with the most steps that can run, and any other that has work of its own, as in a matrix of packages or shards. Rows
- * that differ only in versions, machines, options or variables would repeat that work, and are named as left out.
+ * Takes the row with the most steps that can run, and any other that has work of its own, as in a
+ * matrix of packages or shards. Rows that differ only in versions, machines, options or variables
+ * would repeat that work, and are named as left out.
  */
 export async function chooseRows(rows: readonly Variant[], tree: Tree): Promise<TranslatedJob[]> {
   const variants: Variant[] = [];
   const commands = new Map<Variant, string[]>();
   const usesDocker = new Map<string, boolean>();
   for (const { row, jobs } of rows) {
-    const variant = { row, jobs: await Promise.all(jobs.map((job) => withComposeServices(job, tree))) };
+    const variant = {
+      row,
+      jobs: await Promise.all(jobs.map((job) => withComposeServices(job, tree))),
+    };
     const runnable: TranslatedJob[] = [];
-    for (const job of rows.length === 1 ? [] : variant.jobs) runnable.push(await beforeDocker(job, tree, usesDocker));
+    for (const job of rows.length === 1 ? [] : variant.jobs) {
+      runnable.push(await beforeDocker(job, tree, usesDocker));
+    }
     variants.push(variant);
     commands.set(variant, workOf({ row, jobs: runnable }));
   }
@@ -68,7 +79,10 @@ export async function chooseRows(rows: readonly Variant[], tree: Tree): Promise<
   // Of two rows with the same work, the one that needs less preparation is more likely to run here.
   const size = ({ row, jobs }: Variant): number =>
     rowValues(row).length +
-    jobs.flatMap(({ steps, services }) => [...steps, ...services.filter(({ kind }) => kind === 'command')]).length;
+    jobs.flatMap(({ steps, services }) => [
+      ...steps,
+      ...services.filter(({ kind }) => kind === 'command'),
+    ]).length;
   const chosen: Variant[] = [];
   const covered = new Set<string>();
   for (const variant of variants.toSorted((a, b) => rank(b) - rank(a) || size(a) - size(b))) {
@@ -79,7 +93,9 @@ export async function chooseRows(rows: readonly Variant[], tree: Tree): Promise<
   }
 
   const jobs = chosen.flatMap(({ row, jobs: own }) =>
-    own.map((job) => (chosen.length === 1 ? job : { ...job, name: `${job.name} (${describeRow(row)})` })),
+    own.map((job) =>
+      chosen.length === 1 ? job : { ...job, name: `${job.name} (${describeRow(row)})` },
+    ),
   );
   const others = variants.filter((variant) => !chosen.includes(variant));
   const [first, ...rest] = jobs;
@@ -88,7 +104,10 @@ export async function chooseRows(rows: readonly Variant[], tree: Tree): Promise<
   // A step that another chosen row runs is not left out.
   const running = new Set(jobs.flatMap(({ steps }) => steps.map(stepName)));
   const name = `${others.length} of ${variants.length} rows of its matrix`;
-  const reason = truncate(`Skein runs ${chosen.map(({ row }) => describeRow(row)).join(' and ')}`, 200);
+  const reason = truncate(
+    `Skein runs ${chosen.map(({ row }) => describeRow(row)).join(' and ')}`,
+    200,
+  );
   return [{ ...first, omitted: [...first.omitted, { name, reason }] }, ...rest].map((job) => ({
     ...job,
     omitted: job.omitted.filter((omission) => !running.has(omission.name)),
@@ -96,11 +115,17 @@ export async function chooseRows(rows: readonly Variant[], tree: Tree): Promise<
 }
 
 /** `known` has the answer for each script, because most are the same in all rows. */
-async function beforeDocker(job: TranslatedJob, tree: Tree, known: Map<string, boolean>): Promise<TranslatedJob> {
+async function beforeDocker(
+  job: TranslatedJob,
+  tree: Tree,
+  known: Map<string, boolean>,
+): Promise<TranslatedJob> {
   for (const [at, step] of job.steps.entries()) {
     const run = expandVariables(step.run, { ...job.env, ...step.env });
     const key = `${step.directory} ${run}`;
-    if (!known.has(key)) known.set(key, needsDocker(await readStepPrograms({ ...step, run }, [], tree)));
+    if (!known.has(key)) {
+      known.set(key, needsDocker(await readStepPrograms({ ...step, run }, [], tree)));
+    }
     if (known.get(key) === true) return { ...job, steps: job.steps.slice(0, at) };
   }
   return job;
@@ -108,7 +133,9 @@ async function beforeDocker(job: TranslatedJob, tree: Tree, known: Map<string, b
 
 function workOf({ row, jobs }: Variant): string[] {
   if (OTHER_PROCESSOR.test(rowValues(row).join(' '))) return [];
-  const part = Object.entries(row).flatMap(([key, value]) => (DIVIDES_WORK.test(key) ? rowValues(value) : []));
+  const part = Object.entries(row).flatMap(([key, value]) =>
+    DIVIDES_WORK.test(key) ? rowValues(value) : [],
+  );
   return jobs.flatMap(({ steps, env, skip }) =>
     (skip === undefined ? steps : []).flatMap((step) => {
       const lines = expandVariables(step.run, { ...env, ...step.env })
@@ -117,14 +144,17 @@ function workOf({ row, jobs }: Variant): string[] {
       const words = lines.flatMap((line) =>
         PREPARES_MACHINE.test(line) ? [] : (line.replaceAll(SETTINGS, '').match(/\S+/g) ?? []),
       );
-      const isWork = step.skip === undefined && words.length > 0 && !PREPARES_MACHINE.test(lines.at(-1)!);
+      const isWork =
+        step.skip === undefined && words.length > 0 && !PREPARES_MACHINE.test(lines.at(-1)!);
       return isWork ? JSON.stringify([part, step.directory, words]) : [];
     }),
   );
 }
 
 function rowValues(value: unknown): string[] {
-  return isRecord(value) ? Object.values(value).flatMap(rowValues) : asList(value).flatMap((each) => asText(each) || []);
+  return isRecord(value)
+    ? Object.values(value).flatMap(rowValues)
+    : asList(value).flatMap((each) => asText(each) || []);
 }
 
 const describeRow = (row: Table): string =>

@@ -14,7 +14,10 @@ const TEXT_MAX = 512 * 1024;
 /** Pipelines share whole jobs through anchors, far more often than the parser's default allows. */
 const ALIASES_MAX = 10_000;
 
-/** Returns a sentence if the file cannot be read. GitLab's `!reference [a, b]` becomes `{ '!reference': [a, b] }`. */
+/**
+ * Returns a sentence if the file cannot be read. GitLab's `!reference [a, b]` becomes
+ * `{ '!reference': [a, b] }`.
+ */
 export async function readYaml(tree: Tree, file: string): Promise<YamlFile | string> {
   let text: string | null;
   try {
@@ -31,13 +34,22 @@ export async function readYaml(tree: Tree, file: string): Promise<YamlFile | str
       collection: 'seq',
       resolve: (path: { toJSON(): unknown }) => ({ '!reference': path.toJSON() }),
     } as const;
-    const documents = parseAllDocuments(text, { merge: true, uniqueKeys: false, logLevel: 'silent', customTags: [reference] });
+    const documents = parseAllDocuments(text, {
+      merge: true,
+      uniqueKeys: false,
+      logLevel: 'silent',
+      customTags: [reference],
+    });
     const [error] = documents.flatMap(({ errors }) => errors);
     if (error !== undefined) throw error;
-    const values = documents.map((document) => table(document.toJS({ maxAliasCount: ALIASES_MAX })));
+    const values = documents.map((document) =>
+      table(document.toJS({ maxAliasCount: ALIASES_MAX })),
+    );
     // An anchor that contains itself would make every later walk endless.
     JSON.stringify(values);
-    const [content = {}, header = {}] = values.filter((value) => Object.keys(value).length > 0).toReversed();
+    const [content = {}, header = {}] = values
+      .filter((value) => Object.keys(value).length > 0)
+      .toReversed();
     return { header, content };
   } catch (error) {
     return `${file} is not valid YAML: ${(error as Error).message.split('\n')[0]!.replace(/:$/, '')}`;

@@ -1,4 +1,6 @@
-/** What the translators of GitHub Actions and GitLab CI produce, and the helpers that they share. */
+/**
+ * What the translators of GitHub Actions and GitLab CI produce, and the helpers that they share.
+ */
 import type { work } from '../../../../contracts/index.ts';
 import { truncate } from '../../../../../../core/kernel/truncate.ts';
 import { joinInside } from '../../detection/projects.ts';
@@ -34,12 +36,26 @@ const NAME_MAX = 80;
 const LEADING_CD = /^cd +(["']?)([\w@][\w@./-]*)\1 *(?:&&|\n)\s*(?=\S)/;
 
 export function leftOutJob(name: string, file: string, skip: string): TranslatedJob {
-  return { name: truncate(name, 150), file, services: [], env: {}, steps: [], omitted: [], skip: truncate(skip, 300) };
+  return {
+    name: truncate(name, 150),
+    file,
+    services: [],
+    env: {},
+    steps: [],
+    omitted: [],
+    skip: truncate(skip, 300),
+  };
 }
 
-/** Whether a runner's label, such as `windows-latest`, names a system that this machine is not. Linux's jobs run everywhere. */
+/**
+ * Whether a runner's label, such as `windows-latest`, names a system that this machine is not.
+ * Linux's jobs run everywhere.
+ */
 export function isOtherSystem(label: string): boolean {
-  return /windows|\bwin\b/i.test(label) || (/macos|\bosx\b/i.test(label) && process.platform !== 'darwin');
+  return (
+    /windows|\bwin\b/i.test(label) ||
+    (/macos|\bosx\b/i.test(label) && process.platform !== 'darwin')
+  );
 }
 
 /** Normalises a step, and gives it a reason to be skipped if it is too long. */
@@ -47,10 +63,14 @@ export function scriptStep(given: work.JobStep): work.JobStep {
   const { run: text, name, directory: start = '', env = {}, shell, ...rest } = given;
   const script = withoutActivation(text.replaceAll('\r\n', '\n').replaceAll('\0', '')).trim();
   // The directory selects the project's environment, which a `cd` inside the script would not do.
-  const [cd = '', , target = ''] = (/\bcd\b[^]*\bcd\b/.test(script) ? null : LEADING_CD.exec(script)) ?? [];
+  const [cd = '', , target = ''] =
+    (/\bcd\b[^]*\bcd\b/.test(script) ? null : LEADING_CD.exec(script)) ?? [];
   const relative = start.replace(WORKSPACE, '.');
   const directory = /^[/~]|[${]/.test(relative) ? null : joinInside(relative, target);
-  const run = directory === null ? `cd "${start.replace(/^~/, '$HOME')}"\n${script}` : script.slice(cd.length);
+  const run =
+    directory === null
+      ? `cd "${start.replace(/^~/, '$HOME')}"\n${script}`
+      : script.slice(cd.length);
 
   const step: work.JobStep = { run, ...rest };
   if (name && (run.includes('\n') || run.length > NAME_MAX)) step.name = truncate(name, NAME_MAX);
@@ -67,7 +87,10 @@ export function stepName({ name, run }: Pick<work.JobStep, 'name' | 'run'>): str
   return name ?? truncate(lines.map((line) => line.replace(/\\$/, '').trim()).join('; '), NAME_MAX);
 }
 
-/** Replaces the variables that `env` has, for reading a script. It does not follow the shell's quoting. */
+/**
+ * Replaces the variables that `env` has, for reading a script. It does not follow the shell's
+ * quoting.
+ */
 export function expandVariables(script: string, env: Variables): string {
   return script.replaceAll(/\$\{(\w+)\}|\$(\w+)/g, (all, braced?: string, bare?: string) =>
     Object.hasOwn(env, braced ?? bare!) ? env[braced ?? bare!]! : all,

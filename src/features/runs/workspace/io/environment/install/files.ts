@@ -1,6 +1,6 @@
 /**
- * Helpers for reading a checkout's dependency manifests. An agent may have written them, so only regular files are read, and
- * never through a link that leaves the checkout.
+ * Helpers for reading a checkout's dependency manifests. An agent may have written them, so only
+ * regular files are read, and never through a link that leaves the checkout.
  */
 import { type Dirent, readdirSync, statSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
@@ -20,19 +20,24 @@ export const table = (value: unknown): Table =>
 export const parentDirectory = (path: string): string => posix.dirname(path).replace(/^\.$/, '');
 
 /**
- * Reads a file under the directory `top`, which must be a real path without symbolic links. Returns null if there is no such
- * file.
+ * Reads a file under the directory `top`, which must be a real path without symbolic links. Returns
+ * null if there is no such file.
  */
 export async function readCheckoutBytes(top: string, path: string): Promise<Buffer | null> {
   try {
     const real = realPath(join(top, path));
-    return real !== null && within(real, top) && statSync(real).isFile() ? await readFile(real) : null;
+    return real !== null && within(real, top) && statSync(real).isFile()
+      ? await readFile(real)
+      : null;
   } catch {
     return null;
   }
 }
 
-/** Reads a file as text with LF line endings and no byte order mark, so that a checkout and a working tree compare equal. */
+/**
+ * Reads a file as text with LF line endings and no byte order mark, so that a checkout and a
+ * working tree compare equal.
+ */
 export async function readCheckoutText(top: string, path: string): Promise<string | null> {
   return (
     (await readCheckoutBytes(top, path))
@@ -49,13 +54,22 @@ export function parseObject(text: string | null): Table | null {
 
 /** Lists the checkout's files that match `name`, excluding test fixtures and vendored code. */
 export function findManifests({ files }: InstallContext, name: RegExp): string[] {
-  return files.filter((path) => name.test(path) && !/(^|\/)(_{0,2}fixtures?_{0,2}|testdata|vendor|third_party)\//.test(path));
+  return files.filter(
+    (path) =>
+      name.test(path) && !/(^|\/)(_{0,2}fixtures?_{0,2}|testdata|vendor|third_party)\//.test(path),
+  );
 }
 
 /** Returns the `paths` whose text differs between the checkout and the user's working tree. */
-export async function changedManifests({ clone, repository }: InstallContext, paths: readonly string[]): Promise<string[]> {
+export async function changedManifests(
+  { clone, repository }: InstallContext,
+  paths: readonly string[],
+): Promise<string[]> {
   const same = await Promise.all(
-    paths.map(async (path) => (await readCheckoutText(clone, path)) === (await readCheckoutText(repository, path))),
+    paths.map(
+      async (path) =>
+        (await readCheckoutText(clone, path)) === (await readCheckoutText(repository, path)),
+    ),
   );
   return paths.filter((_, at) => !same[at]);
 }
@@ -69,14 +83,20 @@ export async function projectFiles(top: string): Promise<string[]> {
   const files: string[] = [];
   const queue = [{ directory: '', depth: 0 }];
   for (const [at, { directory, depth }] of queue.entries()) {
-    // The directories are read synchronously, which takes a quarter of the CPU time and matters because every checkout is walked.
-    // To keep the event loop responsive, yield after every 100 directories.
+    // The directories are read synchronously, which takes a quarter of the CPU time and matters
+    // because every checkout is walked. To keep the event loop responsive, yield after every 100
+    // directories.
     if (at % 100 === 99) await setImmediate();
     for (const entry of entriesIn(join(top, directory))) {
       const path = directory === '' ? entry.name : `${directory}/${entry.name}`;
       if (!entry.isDirectory()) {
         files.push(path);
-      } else if (entry.name !== 'node_modules' && entry.name !== '.git' && depth < DEPTH_MAX && queue.length <= DIRECTORIES_MAX) {
+      } else if (
+        entry.name !== 'node_modules' &&
+        entry.name !== '.git' &&
+        depth < DEPTH_MAX &&
+        queue.length <= DIRECTORIES_MAX
+      ) {
         queue.push({ directory: path, depth: depth + 1 });
       }
     }

@@ -1,9 +1,11 @@
 /**
- * Installs one JavaScript project's dependencies with npm, pnpm or Yarn 1, in a directory outside the checkout. It starts from a
- * copy of the user's `node_modules`, so only the changed packages have to be in the package manager's cache.
+ * Installs one JavaScript project's dependencies with npm, pnpm or Yarn 1, in a directory outside
+ * the checkout. It starts from a copy of the user's `node_modules`, so only the changed packages
+ * have to be in the package manager's cache.
  *
- * `request.clone` is the checkout, which an agent may have edited, and `request.repository` is the user's trusted working tree. A
- * project's `members` are the directories of its packages. "Logins" are the user's credentials for package registries.
+ * `request.clone` is the checkout, which an agent may have edited, and `request.repository` is the
+ * user's trusted working tree. A project's `members` are the directories of its packages. "Logins"
+ * are the user's credentials for package registries.
  */
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, readFile, realpath, stat, writeFile } from 'node:fs/promises';
@@ -13,9 +15,20 @@ import { removeAll, within } from '../../../../../../runtime/embedded/paths.ts';
 import { withoutSecrets } from '../credentials.ts';
 import { dependencyStamp } from '../languages.ts';
 import { readCheckoutBytes, parseObject, table, readCheckoutText } from './files.ts';
-import { type DependencyDeclarations, allDependencyNames, type NodeProject, resolvePackage } from './node-project.ts';
+import {
+  type DependencyDeclarations,
+  allDependencyNames,
+  type NodeProject,
+  resolvePackage,
+} from './node-project.ts';
 import { type DependencyProblem, type InstallContext, dependencyProblem } from './request.ts';
-import { userCacheDirectory, downloadProblem, userHome, runPackageManager, type PackageManagerCommand } from './run-installer.ts';
+import {
+  userCacheDirectory,
+  downloadProblem,
+  userHome,
+  runPackageManager,
+  type PackageManagerCommand,
+} from './run-installer.ts';
 import { type Installation, installOnce, installationKey } from './store.ts';
 
 /** Errors that network access would not fix. */
@@ -23,7 +36,8 @@ const INVALID =
   /EJSONPARSE|EINVALID(TAGNAME|PACKAGENAME)|EUNSUPPORTEDPROTOCOL|EOVERRIDE|EDUPLICATEWORKSPACE|npm (error|ERR!) code ENOENT|ERR_PNPM_(WORKSPACE_PKG_NOT_FOUND|BROKEN_LOCKFILE|LINKED_PKG_DIR_NOT_FOUND|SPEC_NOT_SUPPORTED|CATALOG_ENTRY)|refers to a non-existing file/;
 
 /**
- * Installs offline first, then online if needed and allowed. The resulting directory has the same layout as the repository root.
+ * Installs offline first, then online if needed and allowed. The resulting directory has the same
+ * layout as the repository root.
  */
 export async function installNodeProject(
   request: InstallContext,
@@ -31,17 +45,35 @@ export async function installNodeProject(
   declared: DependencyDeclarations,
 ): Promise<Installation> {
   const manifestPath = join(project.root, 'package.json');
-  const refuse = (why: string): Installation => ({ ok: false, problem: dependencyProblem('unsupported', manifestPath, why) });
-  if (project.manager === 'bun' || project.manager === 'Yarn 2 or later') return refuse(`the project uses ${project.manager}`);
-  if (declared.outside.length > 0) return refuse(`${declared.outside[0]} lies outside the repository`);
+  const refuse = (why: string): Installation => ({
+    ok: false,
+    problem: dependencyProblem('unsupported', manifestPath, why),
+  });
+  if (project.manager === 'bun' || project.manager === 'Yarn 2 or later') {
+    return refuse(`the project uses ${project.manager}`);
+  }
+  if (declared.outside.length > 0) {
+    return refuse(`${declared.outside[0]} lies outside the repository`);
+  }
   const inputs = await collectInstallInputs(request, project, declared);
-  // The installation is cached by everything that affects it. `stamp` is a hash of the state of the user's installed packages.
-  const stamp = await dependencyStamp(join(request.repository, project.root), request.env).catch(() => '');
+  // The installation is cached by everything that affects it. `stamp` is a hash of the state of the
+  // user's installed packages.
+  const stamp = await dependencyStamp(join(request.repository, project.root), request.env).catch(
+    () => '',
+  );
   // `process.versions.modules` is Node's ABI version, on which native addons depend.
-  const key = installationKey([project.manager, project.root, process.versions.modules, stamp, ...[...inputs].flat()]);
+  const key = installationKey([
+    project.manager,
+    project.root,
+    process.versions.modules,
+    stamp,
+    ...[...inputs].flat(),
+  ]);
   return installOnce(request, key, async (top) => {
     const offline = await tryInstall(request, project, inputs, top, false);
-    return offline?.kind === 'needs-network' && request.online ? tryInstall(request, project, inputs, top, true) : offline;
+    return offline?.kind === 'needs-network' && request.online
+      ? tryInstall(request, project, inputs, top, true)
+      : offline;
   });
 }
 
@@ -55,18 +87,22 @@ async function collectInstallInputs(
   for (const [directory, manifest] of declared.manifests) {
     if (manifest === null) continue;
     inputs.set(join(directory, 'package.json'), JSON.stringify(manifest));
-    // The package manager links a workspace package's executables only if they exist, and pnpm reads their first line. So provide
-    // stubs that have only the shebang.
-    for (const bin of typeof manifest.bin === 'string' ? [manifest.bin] : Object.values(table(manifest.bin))) {
+    // The package manager links a workspace package's executables only if they exist, and pnpm
+    // reads their first line. So provide stubs that have only the shebang.
+    for (const bin of typeof manifest.bin === 'string'
+      ? [manifest.bin]
+      : Object.values(table(manifest.bin))) {
       const path = typeof bin === 'string' ? posix.join(directory, bin) : '..';
       const text = path.startsWith('..') ? null : await readCheckoutText(request.clone, path);
-      if (text !== null && !inputs.has(path)) inputs.set(path, `${/^#!.*/.exec(text)?.[0] ?? ''}\n`);
+      if (text !== null && !inputs.has(path)) {
+        inputs.set(path, `${/^#!.*/.exec(text)?.[0] ?? ''}\n`);
+      }
     }
   }
   for (const [path, bytes] of declared.files) inputs.set(path, bytes);
-  // Take these settings files from the user's working tree, not from the checkout. A change must not choose which registry
-  // receives the user's login, or add code that runs with access to that login. If the checkout has no npm lock file, the user's
-  // is used too.
+  // Take these settings files from the user's working tree, not from the checkout. A change must
+  // not choose which registry receives the user's login, or add code that runs with access to that
+  // login. If the checkout has no npm lock file, the user's is used too.
   const userFiles = [
     '.npmrc',
     '.yarnrc',
@@ -82,8 +118,9 @@ async function collectInstallInputs(
 }
 
 /**
- * Makes one installation attempt in the directory `top`, and returns null on success. Packages are fetched with install scripts
- * disabled. The scripts of new packages run afterwards, without the logins.
+ * Makes one installation attempt in the directory `top`, and returns null on success. Packages are
+ * fetched with install scripts disabled. The scripts of new packages run afterwards, without the
+ * logins.
  */
 async function tryInstall(
   request: InstallContext,
@@ -97,19 +134,27 @@ async function tryInstall(
   const isSettings = (path: string): boolean => /^\.(npm|yarn)rc$/.test(posix.basename(path));
   const write = async (path: string, content: string | Buffer, logins: boolean): Promise<void> => {
     await mkdir(dirname(join(top, path)), { recursive: true });
-    await writeFile(join(top, path), isSettings(path) && !logins ? withoutSecrets(content.toString()) : content);
+    await writeFile(
+      join(top, path),
+      isSettings(path) && !logins ? withoutSecrets(content.toString()) : content,
+    );
   };
-  // pnpm's workspace file can name a registry and code to load. Withhold the logins if the change edited that file and it has
-  // such settings.
+  // pnpm's workspace file can name a registry and code to load. Withhold the logins if the change
+  // edited that file and it has such settings.
   const workspace = join(project.root, 'pnpm-workspace.yaml');
   const [proposed, trusted] = await Promise.all(
     [request.clone, request.repository].map((tree) => readCheckoutText(tree, workspace)),
   );
-  const logins = network && (proposed === trusted || !/registr|pnpmfile|configDependencies|\$\{/i.test(proposed ?? ''));
+  const logins =
+    network &&
+    (proposed === trusted || !/registr|pnpmfile|configDependencies|\$\{/i.test(proposed ?? ''));
   for (const [path, content] of inputs) await write(path, content, logins);
-  // Yarn does not remove old packages when no dependencies are left. In that case, skip the copy of the user's packages.
+  // Yarn does not remove old packages when no dependencies are left. In that case, skip the copy of
+  // the user's packages.
   const isEmpty = project.members.every(
-    (member) => allDependencyNames(parseObject(String(inputs.get(join(member, 'package.json'))))).length === 0,
+    (member) =>
+      allDependencyNames(parseObject(String(inputs.get(join(member, 'package.json'))))).length ===
+      0,
   );
   for (const member of isEmpty ? [] : project.members) {
     await copyModules(request, join(request.repository, member), join(top, member));
@@ -117,7 +162,13 @@ async function tryInstall(
   const before = await scanInstallation(top);
 
   const commands = await packageManagerCommands(request, project, network);
-  const tool = { cwd: join(top, project.root), writable: [top], caches: commands.caches, env: commands.env, network };
+  const tool = {
+    cwd: join(top, project.root),
+    writable: [top],
+    caches: commands.caches,
+    env: commands.env,
+    network,
+  };
   const installed = await runPackageManager(request, { ...tool, argv: commands.install, logins });
   const result = { ...installed, output: errorLines(installed.output).replaceAll(`${top}/`, '') };
   if (!result.ok) {
@@ -126,35 +177,57 @@ async function tryInstall(
       : downloadProblem(manifestPath, result, network);
   }
   // Strip the logins from the settings files before any install script runs.
-  for (const [path, content] of inputs) if (logins && isSettings(path)) await write(path, content, false);
+  for (const [path, content] of inputs) {
+    if (logins && isSettings(path)) await write(path, content, false);
+  }
 
   const added = [...(await scanInstallation(top)).packages].filter(
     ([path, found]) => before.packages.get(path)?.version !== found.version,
   );
-  // Package managers silently drop an optional dependency that they cannot fetch, such as the native binary for this platform. So
-  // after an offline installation, check that each new package with such binaries has at least one of them.
+  // Package managers silently drop an optional dependency that they cannot fetch, such as the
+  // native binary for this platform. So after an offline installation, check that each new package
+  // with such binaries has at least one of them.
   for (const [path, { name, binaries }] of network ? [] : added) {
     const found = binaries.map((binary) => resolvePackage(top, path, binary));
     if (found.length > 0 && found.every((each) => each === null)) {
-      return dependencyProblem('needs-network', manifestPath, `${binaries[0]}, which ${name} needs, is not in the cache`);
+      return dependencyProblem(
+        'needs-network',
+        manifestPath,
+        `${binaries[0]}, which ${name} needs, is not in the cache`,
+      );
     }
   }
-  const unbuilt = [...new Set(added.flatMap(([, found]) => (found.hasInstallScript ? found.name : [])))];
+  const unbuilt = [
+    ...new Set(added.flatMap(([, found]) => (found.hasInstallScript ? found.name : []))),
+  ];
   if (unbuilt.length > 0) {
-    const built = await runPackageManager(request, { ...tool, argv: [...commands.rebuild, ...unbuilt] });
+    const built = await runPackageManager(request, {
+      ...tool,
+      argv: [...commands.rebuild, ...unbuilt],
+    });
     if (!built.ok) {
-      return downloadProblem(manifestPath, { ...built, isMissing: false, output: errorLines(built.output) }, network);
+      return downloadProblem(
+        manifestPath,
+        { ...built, isMissing: false, output: errorLines(built.output) },
+        network,
+      );
     }
   }
-  const escaping = (await scanInstallation(top)).escaping.find((link) => !before.escaping.includes(link));
+  const escaping = (await scanInstallation(top)).escaping.find(
+    (link) => !before.escaping.includes(link),
+  );
   return escaping === undefined
     ? null
-    : dependencyProblem('unsupported', manifestPath, `${escaping}, which is outside the repository`);
+    : dependencyProblem(
+        'unsupported',
+        manifestPath,
+        `${escaping}, which is outside the repository`,
+      );
 }
 
 /**
- * Copies `from/node_modules`, if it exists. The files are not hard-linked, because an install script could then write to the
- * user's files.
+ * Copies `from/node_modules`, if it exists. The files are not hard-linked, because an install
+ * script could then write to the user's files.
  */
 async function copyModules(request: InstallContext, from: string, to: string): Promise<void> {
   const source = await realpath(join(from, 'node_modules')).catch(() => null);
@@ -169,9 +242,12 @@ async function copyModules(request: InstallContext, from: string, to: string): P
     ...(request.signal === undefined ? {} : { signal: request.signal }),
   });
   if (done.exitCode !== 0) {
-    throw new ActivityError(`cannot copy ${source}: ${done.error || done.stderr.toString('utf8') || done.ended}`, {
-      retryable: true,
-    });
+    throw new ActivityError(
+      `cannot copy ${source}: ${done.error || done.stderr.toString('utf8') || done.ended}`,
+      {
+        retryable: true,
+      },
+    );
   }
 }
 
@@ -182,7 +258,11 @@ interface Commands extends Required<Pick<PackageManagerCommand, 'caches' | 'env'
   readonly rebuild: readonly string[];
 }
 
-async function packageManagerCommands(request: InstallContext, project: NodeProject, network: boolean): Promise<Commands> {
+async function packageManagerCommands(
+  request: InstallContext,
+  project: NodeProject,
+  network: boolean,
+): Promise<Commands> {
   const { env } = request;
   const offline = network ? [] : ['--offline'];
   const common = {
@@ -191,19 +271,22 @@ async function packageManagerCommands(request: InstallContext, project: NodeProj
     npm_config_audit: 'false',
     npm_config_fund: 'false',
   };
-  // Downloads must not be written to the user's cache. An offline installation downloads nothing, so it can always use that
-  // cache. An online one uses it only in the full sandbox, whose overlay mount discards the writes.
+  // Downloads must not be written to the user's cache. An offline installation downloads nothing,
+  // so it can always use that cache. An online one uses it only in the full sandbox, whose overlay
+  // mount discards the writes.
   const usesCache = !network || request.sandbox === 'full';
   if (project.manager === 'pnpm') {
-    const modules = await readFile(join(request.repository, project.root, 'node_modules', '.modules.yaml'), 'utf8').catch(
-      () => '',
-    );
+    const modules = await readFile(
+      join(request.repository, project.root, 'node_modules', '.modules.yaml'),
+      'utf8',
+    ).catch(() => '');
     const data =
       env.PNPM_HOME ??
       (process.platform === 'darwin'
         ? join(userHome(request), 'Library/pnpm')
         : join(env.XDG_DATA_HOME ?? join(userHome(request), '.local/share'), 'pnpm'));
-    const store = /^\s*"?storeDir"?: ["']?(.+?)\/v\d+["']?,?$/m.exec(modules)?.[1] ?? join(data, 'store');
+    const store =
+      /^\s*"?storeDir"?: ["']?(.+?)\/v\d+["']?,?$/m.exec(modules)?.[1] ?? join(data, 'store');
     const cache = join(userCacheDirectory(request), 'pnpm');
     const options = [
       `--config.store-dir=${store}`,
@@ -234,7 +317,8 @@ async function packageManagerCommands(request: InstallContext, project: NodeProj
   const rebuild = ['npm', 'rebuild'];
   if (project.manager === 'yarn') {
     // Yarn uses a different cache directory for root.
-    const isRoot = process.platform === 'linux' && process.getuid?.() === 0 && env.XDG_CACHE_HOME === undefined;
+    const isRoot =
+      process.platform === 'linux' && process.getuid?.() === 0 && env.XDG_CACHE_HOME === undefined;
     const cache =
       env.YARN_CACHE_FOLDER ??
       (isRoot
@@ -248,9 +332,15 @@ async function packageManagerCommands(request: InstallContext, project: NodeProj
       env: { ...common, ...folder },
     };
   }
-  const npmrc = await readFile(env.npm_config_userconfig ?? join(userHome(request), '.npmrc'), 'utf8').catch(() => '');
-  const configured = /^cache\s*=\s*"?(.+?)"?\s*$/m.exec(npmrc)?.[1]?.replace(/^~(?=\/)/, userHome(request));
-  const cache = env.npm_config_cache ?? env.NPM_CONFIG_CACHE ?? configured ?? join(userHome(request), '.npm');
+  const npmrc = await readFile(
+    env.npm_config_userconfig ?? join(userHome(request), '.npmrc'),
+    'utf8',
+  ).catch(() => '');
+  const configured = /^cache\s*=\s*"?(.+?)"?\s*$/m
+    .exec(npmrc)?.[1]
+    ?.replace(/^~(?=\/)/, userHome(request));
+  const cache =
+    env.npm_config_cache ?? env.NPM_CONFIG_CACHE ?? configured ?? join(userHome(request), '.npm');
   const folder = usesCache && existsSync(cache) ? { npm_config_cache: cache } : {};
   return {
     install: ['npm', 'install', '--ignore-scripts', '--include=dev', ...offline],
@@ -261,7 +351,8 @@ async function packageManagerCommands(request: InstallContext, project: NodeProj
 }
 
 function errorLines(output: string): string {
-  const noise = /^(npm (warn|notice)|warning |info |Progress:|\[\d\/\d\])|complete log of this run/i;
+  const noise =
+    /^(npm (warn|notice)|warning |info |Progress:|\[\d\/\d\])|complete log of this run/i;
   return output
     .split('\n')
     .filter((line) => line.trim() !== '' && !noise.test(line))
@@ -272,22 +363,29 @@ interface InstalledPackage {
   readonly name: string;
   readonly version: unknown;
   readonly hasInstallScript: boolean;
-  /** The package's prebuilt binaries: its optional dependencies whose names contain this platform and architecture. */
+  /**
+   * The package's prebuilt binaries: its optional dependencies whose names contain this platform
+   * and architecture.
+   */
   readonly binaries: readonly string[];
 }
 
 /**
- * Scans an installation. `packages` has its packages by path. `escaping` describes its symbolic links to outside directories,
- * which would expose those directories to a checkout.
+ * Scans an installation. `packages` has its packages by path. `escaping` describes its symbolic
+ * links to outside directories, which would expose those directories to a checkout.
  */
-async function scanInstallation(top: string): Promise<{ packages: Map<string, InstalledPackage>; escaping: string[] }> {
+async function scanInstallation(
+  top: string,
+): Promise<{ packages: Map<string, InstalledPackage>; escaping: string[] }> {
   const packages = new Map<string, InstalledPackage>();
   const escaping: string[] = [];
   const visit = async (directory: string): Promise<void> => {
     const entries = await readdir(directory, { withFileTypes: true }).catch(() => []);
     const name = /node_modules\/((?:@[^/]+\/)?[^/@.-][^/]*)$/.exec(relative(top, directory))?.[1];
     const manifest =
-      name === undefined ? null : parseObject(await readCheckoutText(top, relative(top, join(directory, 'package.json'))));
+      name === undefined
+        ? null
+        : parseObject(await readCheckoutText(top, relative(top, join(directory, 'package.json'))));
     if (name !== undefined && manifest !== null) {
       const scripts = table(manifest.scripts);
       packages.set(relative(top, directory), {

@@ -1,6 +1,6 @@
 /**
- * Runs a package manager in the sandbox, with the user's registry and proxy settings. "Logins" are the user's credentials for
- * package registries.
+ * Runs a package manager in the sandbox, with the user's registry and proxy settings. "Logins" are
+ * the user's credentials for package registries.
  */
 import { existsSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
@@ -19,14 +19,15 @@ export interface PackageManagerCommand {
   readonly cwd?: string;
   readonly writable?: readonly string[];
   /**
-   * The user's cache directories. Those that exist are exposed through an overlay mount (a sandbox "layer") that discards writes.
+   * The user's cache directories. Those that exist are exposed through an overlay mount (a sandbox
+   * "layer") that discards writes.
    */
   readonly caches?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
   readonly network: boolean;
   /**
-   * Whether the program gets the logins. Set it only for a step that downloads and runs no code from the change or its
-   * dependencies.
+   * Whether the program gets the logins. Set it only for a step that downloads and runs no code
+   * from the change or its dependencies.
    */
   readonly logins?: boolean;
 }
@@ -41,7 +42,10 @@ export interface PackageManagerResult {
 }
 
 const TIMEOUT_MS = 10 * 60_000;
-/** Matches the environment variables that configure registries, proxies and certificates, which are passed on. */
+/**
+ * Matches the environment variables that configure registries, proxies and certificates, which are
+ * passed on.
+ */
 const SETTING =
   /^((https?|all|no)_proxy|npm_config_(registry|@.+:registry|(https_)?proxy|noproxy|cafile|strict_ssl|legacy_peer_deps|nodedir)|yarn_registry|go(proxy|noproxy|private|sumdb|nosumdb|insecure)|pip_((extra_)?index_url|find_links|no_index|cert|trusted_host|config_file)|uv_((extra_|default_)?index(_url)?|find_links|native_tls)|requests_ca_bundle|cargo_(http_\w+|registries_\w+_index|net_git_fetch_with_cli)|xdg_config_home)$/i;
 /** Matches the errors of a registry that could not be reached or refused the login. */
@@ -50,18 +54,32 @@ const UNREACHABLE =
 
 export const userHome = ({ env }: InstallContext): string => env.HOME ?? homedir();
 export const userCacheDirectory = (request: InstallContext): string =>
-  request.env.XDG_CACHE_HOME || join(userHome(request), process.platform === 'darwin' ? 'Library/Caches' : '.cache');
+  request.env.XDG_CACHE_HOME ||
+  join(userHome(request), process.platform === 'darwin' ? 'Library/Caches' : '.cache');
 
-export async function runPackageManager(request: InstallContext, tool: PackageManagerCommand): Promise<PackageManagerResult> {
+export async function runPackageManager(
+  request: InstallContext,
+  tool: PackageManagerCommand,
+): Promise<PackageManagerResult> {
   const temp = await createShortTemp('skein-install-');
   try {
     const logins = tool.logins === true;
-    const npmrc = request.env.npm_config_userconfig ?? request.env.NPM_CONFIG_USERCONFIG ?? join(userHome(request), '.npmrc');
-    if (!logins) await writeFile(join(temp, 'npmrc'), withoutSecrets(await readFile(npmrc, 'utf8').catch(() => '')));
+    const npmrc =
+      request.env.npm_config_userconfig ??
+      request.env.NPM_CONFIG_USERCONFIG ??
+      join(userHome(request), '.npmrc');
+    if (!logins) {
+      await writeFile(
+        join(temp, 'npmrc'),
+        withoutSecrets(await readFile(npmrc, 'utf8').catch(() => '')),
+      );
+    }
     // Without logins, drop any setting whose URL contains credentials.
     const settings = Object.entries(request.env).filter(
       (entry): entry is [string, string] =>
-        SETTING.test(entry[0]) && entry[1] !== undefined && (logins || !/:\/\/[^/]*@/.test(entry[1])),
+        SETTING.test(entry[0]) &&
+        entry[1] !== undefined &&
+        (logins || !/:\/\/[^/]*@/.test(entry[1])),
     );
     const extra = {
       ...Object.fromEntries(settings),
@@ -74,14 +92,25 @@ export async function runPackageManager(request: InstallContext, tool: PackageMa
     const caches = (tool.caches ?? []).filter((path) => existsSync(path));
     const done = await request.exec(tool.argv, {
       cwd: tool.cwd ?? temp,
-      env: childEnv({ from: request.env, temp, port: 0, passEnv: logins ? (request.passEnv ?? []) : [], extra }),
+      env: childEnv({
+        from: request.env,
+        temp,
+        port: 0,
+        passEnv: logins ? (request.passEnv ?? []) : [],
+        extra,
+      }),
       timeoutMs: TIMEOUT_MS,
       keepBytes: 256 * 1024,
       outputBytesMax: 64 * 1024 * 1024,
       sandbox: {
         mode: request.sandbox,
         writable: [temp, ...(tool.writable ?? [])],
-        readable: [request.clone, request.repository, ...caches, ...(logins ? registryConfiguration(request.env) : [])],
+        readable: [
+          request.clone,
+          request.repository,
+          ...caches,
+          ...(logins ? registryConfiguration(request.env) : []),
+        ],
         layers: caches,
         home: userHome(request),
         network: tool.network,
@@ -90,7 +119,9 @@ export async function runPackageManager(request: InstallContext, tool: PackageMa
       ...(request.signal === undefined ? {} : { signal: request.signal }),
     });
     if (done.ended === 'cancelled' || done.retryable === true) {
-      throw new ActivityError(`${tool.argv[0]} was interrupted while it installed dependencies`, { retryable: true });
+      throw new ActivityError(`${tool.argv[0]} was interrupted while it installed dependencies`, {
+        retryable: true,
+      });
     }
     const stdout = done.stdout.toString('utf8');
     const ending = done.ended === 'exit' ? '' : `${tool.argv[0]}: ${done.error || done.ended}`;
@@ -98,7 +129,8 @@ export async function runPackageManager(request: InstallContext, tool: PackageMa
       .join('\n')
       .replaceAll(/:\/\/[^/\s]*@/g, '://')
       .trim();
-    const isMissing = done.ended === 'not-started' || (done.exitCode === 127 && /^[^\n]*not found$/.test(output));
+    const isMissing =
+      done.ended === 'not-started' || (done.exitCode === 127 && /^[^\n]*not found$/.test(output));
     return { ok: done.ended === 'exit' && done.exitCode === 0, isMissing, stdout, output };
   } finally {
     removeAll(temp);
@@ -106,10 +138,15 @@ export async function runPackageManager(request: InstallContext, tool: PackageMa
 }
 
 /**
- * Classifies a failed download for the manifest `what`. The manifest counts as `broken` only if the registry answered. Otherwise
- * a package that does not exist cannot be told from one that is just not cached.
+ * Classifies a failed download for the manifest `what`. The manifest counts as `broken` only if the
+ * registry answered. Otherwise a package that does not exist cannot be told from one that is just
+ * not cached.
  */
-export function downloadProblem(what: string, result: PackageManagerResult, network: boolean): DependencyProblem {
+export function downloadProblem(
+  what: string,
+  result: PackageManagerResult,
+  network: boolean,
+): DependencyProblem {
   if (result.isMissing) return dependencyProblem('unsupported', what, result.output);
   return dependencyProblem(
     network && !UNREACHABLE.test(result.output) ? 'broken' : 'needs-network',

@@ -1,13 +1,24 @@
 /**
- * A cache of dependency installations, keyed by the hash of their inputs. It lives in `<prepared>/installed`, where `prepared` is
- * Skein's cache directory.
+ * A cache of dependency installations, keyed by the hash of their inputs. It lives in
+ * `<prepared>/installed`, where `prepared` is Skein's cache directory.
  *
- * Each installation is built in a directory of its own, and is then published as a symbolic link named by its key. Concurrent or
- * crashed installations therefore need no lock. The directory is never moved, because tools record absolute paths. Only the
- * installer can write to it. Agents and checks see it through an overlay mount that discards their writes.
+ * Each installation is built in a directory of its own, and is then published as a symbolic link
+ * named by its key. Concurrent or crashed installations therefore need no lock. The directory is
+ * never moved, because tools record absolute paths. Only the installer can write to it. Agents and
+ * checks see it through an overlay mount that discards their writes.
  */
 import { createHash } from 'node:crypto';
-import { lstat, lutimes, mkdir, mkdtemp, readdir, readlink, realpath, rm, symlink } from 'node:fs/promises';
+import {
+  lstat,
+  lutimes,
+  mkdir,
+  mkdtemp,
+  readdir,
+  readlink,
+  realpath,
+  rm,
+  symlink,
+} from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { removeAll } from '../../../../../../runtime/embedded/paths.ts';
 import type { DependencyProblem, InstallContext } from './request.ts';
@@ -22,8 +33,8 @@ type Build = (directory: string) => Promise<DependencyProblem | null>;
 const DAY_MS = 24 * 3_600_000;
 const UNUSED_MS_MAX = 14 * DAY_MS;
 /**
- * How many recently used installations are kept for up to `UNUSED_MS_MAX`. Any others are removed after a day without use, since
- * each may be as large as the user's own installation.
+ * How many recently used installations are kept for up to `UNUSED_MS_MAX`. Any others are removed
+ * after a day without use, since each may be as large as the user's own installation.
  */
 const KEPT_MAX = 4;
 
@@ -34,7 +45,10 @@ export function installationKey(inputs: Iterable<string | Uint8Array>): string {
 }
 
 /** Returns the directory of a finished installation and marks it as used, or returns null. */
-export async function findInstallation({ prepared }: InstallContext, key: string): Promise<string | null> {
+export async function findInstallation(
+  { prepared }: InstallContext,
+  key: string,
+): Promise<string | null> {
   const link = join(prepared, 'installed', key);
   const directory = await realpath(link).catch(() => null);
   if (directory !== null) await lutimes(link, new Date(), new Date()).catch(() => undefined);
@@ -44,13 +58,19 @@ export async function findInstallation({ prepared }: InstallContext, key: string
 const building = new Map<string, Promise<unknown>>();
 
 /** Builds the installation unless it exists. Failures are not cached. */
-export async function installOnce(request: InstallContext, key: string, build: Build): Promise<Installation> {
+export async function installOnce(
+  request: InstallContext,
+  key: string,
+  build: Build,
+): Promise<Installation> {
   const link = join(request.prepared, 'installed', key);
-  // Callers with the same key run one at a time. They do not share one promise, because their network access may differ and any
-  // caller may be cancelled.
+  // Callers with the same key run one at a time. They do not share one promise, because their
+  // network access may differ and any caller may be cancelled.
   const turn = (building.get(link) ?? Promise.resolve()).then(async (): Promise<Installation> => {
     const directory = await findInstallation(request, key);
-    return directory === null ? publish(join(request.prepared, 'installed'), key, build) : { ok: true, directory };
+    return directory === null
+      ? publish(join(request.prepared, 'installed'), key, build)
+      : { ok: true, directory };
   });
   const settled = turn.catch(() => undefined);
   building.set(link, settled);
@@ -69,9 +89,12 @@ async function publish(storeDirectory: string, key: string, build: Build): Promi
   try {
     const problem = await build(directory);
     if (problem !== null) return { ok: false, problem };
-    await symlink(basename(directory), join(storeDirectory, key)).catch((error: NodeJS.ErrnoException) => {
-      if (error.code !== 'EEXIST') throw error; // EEXIST means that another process published first
-    });
+    await symlink(basename(directory), join(storeDirectory, key)).catch(
+      (error: NodeJS.ErrnoException) => {
+        // EEXIST means that another process published first.
+        if (error.code !== 'EEXIST') throw error;
+      },
+    );
     published = await realpath(join(storeDirectory, key));
     return { ok: true, directory: published };
   } finally {
@@ -84,17 +107,25 @@ async function prune(storeDirectory: string): Promise<void> {
   const entries = await Promise.all(
     (await readdir(storeDirectory)).map(async (name) => ({
       name,
-      ageMs: Date.now() - ((await lstat(join(storeDirectory, name)).catch(() => null))?.mtimeMs ?? Date.now()),
+      ageMs:
+        Date.now() -
+        ((await lstat(join(storeDirectory, name)).catch(() => null))?.mtimeMs ?? Date.now()),
       target: await readlink(join(storeDirectory, name)).catch(() => null),
     })),
   );
   const used = new Set<string | null>();
-  for (const { name, ageMs, target } of entries.filter((entry) => entry.target !== null).toSorted((a, b) => a.ageMs - b.ageMs)) {
+  for (const { name, ageMs, target } of entries
+    .filter((entry) => entry.target !== null)
+    .toSorted((a, b) => a.ageMs - b.ageMs)) {
     const isWanted = ageMs < DAY_MS || (ageMs < UNUSED_MS_MAX && used.size < KEPT_MAX);
-    if (isWanted && (await realpath(join(storeDirectory, name)).catch(() => null)) !== null) used.add(target);
-    else await rm(join(storeDirectory, name), { force: true });
+    if (isWanted && (await realpath(join(storeDirectory, name)).catch(() => null)) !== null) {
+      used.add(target);
+    } else {
+      await rm(join(storeDirectory, name), { force: true });
+    }
   }
-  // Remove the directories that no remaining link points to. A recent one may still be under construction.
+  // Remove the directories that no remaining link points to. A recent one may still be under
+  // construction.
   for (const { name, ageMs, target } of entries) {
     if (target === null && !used.has(name) && ageMs > DAY_MS) removeAll(join(storeDirectory, name));
   }
